@@ -294,7 +294,7 @@ func (c *cluster) sh(script string) string {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "bash", "-Eeuo", "pipefail", "-c", shellWords+script)
+	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", shellWords+script)
 	cmd.Dir = "/"
 	cmd.Env = append(os.Environ(), "M="+c.mnt, "LC_ALL=C")
 	out, err := cmd.CombinedOutput()

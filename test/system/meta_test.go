@@ -37,7 +37,8 @@ func TestMetaMount(t *testing.T) {
 		fails cp <(echo ../x) "$gone"; fails mv "$gone" $T/trash; test -e "$gone"; rm "$gone"; test ! -e "$gone"; test ! -e .trash/gone
 
 		$V trashtime set 2h "$open"; $V trashtime get --json "$open" | grep -q 7200; $V fileinfo "$open"
-		rm "$open"; test "$(ls $T/sustained)" = "$(printf %08X $(stat -L -c %i /proc/self/fd/7))|"; grep -qx open <&7; exec 7<&-
+		rm "$open"; until test "$(ls $T/sustained)" = "$(printf %08X $(stat -L -c %i /proc/self/fd/7))|"; do sleep 0.01; done # $gone goes a moment later
+		grep -qx open <&7; exec 7<&-
 		fails setpriv --reuid 65534 --clear-groups ls $T/trash
 
 		cd /; umount $T; $V mount -o ro,mfsmeta,mfsflattrash $T; rm $M/new/place
