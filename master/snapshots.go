@@ -262,7 +262,7 @@ func (s *snapshot) begin() {
 			op.How |= 1 << i
 		}
 	}
-	if l.mastersHave(wire.Returns) {
+	if l.mastersHave(wire.Trash) {
 		op.How |= state.CopyDiscard
 	}
 	l.log1(op, func(res state.Result, err error) {

@@ -40,19 +40,8 @@ func (l *loop) discard(op *state.Remove) state.Op {
 
 // replace is the same for a rename.
 func (l *loop) replace(op *state.Rename) state.Op {
-	if l.attr(op.Parent).Flags&inode.Trashed != 0 && l.mastersHave(wire.Returns) {
-		return &state.MoveBack{Rename: *op}
-	}
 	if l.mastersHave(wire.Trash) {
 		return &state.Replace{Rename: *op}
-	}
-	return op
-}
-
-// restore is the op that brings something back.
-func (l *loop) restore(op *state.Restore) state.Op {
-	if l.mastersHave(wire.Returns) {
-		return &state.Return{Restore: *op}
 	}
 	return op
 }

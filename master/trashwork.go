@@ -214,7 +214,7 @@ func (w *trashWork) bringBack(n trashName, ino, home, to inode.Ino, item wire.Tr
 		w.later()
 		return
 	}
-	w.change(n, []inode.Ino{ino, home}, l.restore(&state.Restore{Parent: n.dir, Name: n.name, To: to}), item, func(res state.Result) {
+	w.change(n, []inode.Ino{ino, home}, &state.Restore{Parent: n.dir, Name: n.name, To: to}, item, func(res state.Result) {
 		size, inodes := l.weight(ino)
 		w.reply.Bytes += size
 		w.reply.Inodes += inodes

@@ -14,11 +14,10 @@ const (
 	Snapshots                        // chunks that several files have
 	Punches                          // lost chunks are taken from files
 	Maintenance                      // chunkservers may be away for a while
-	Returns                          // directories come back from the trash bit by bit; what a snapshot replaces goes there
 )
 
 // Known are the features of this version.
-const Known = Trash | FileFlags | Quotas | Snapshots | Punches | Maintenance | Returns
+const Known = Trash | FileFlags | Quotas | Snapshots | Punches | Maintenance
 
 // Has says whether all of want are there.
 func (f Features) Has(want Features) bool { return f&want == want }

@@ -69,12 +69,10 @@ func (p *renaming) fits(s *State, exchange bool) status.Code {
 	return status.OK
 }
 
-func (o *Rename) apply(s *State, e *Entry, r *Result) {
-	o.rename(s, e, r, (*State).loseName, (*State).revived)
-}
+func (o *Rename) apply(s *State, e *Entry, r *Result) { o.rename(s, e, r, (*State).loseName) }
 
-// rename checks everything, has lose take away the name that is replaced, and moves the other one. back is told of what has left the trash.
-func (o *Rename) rename(s *State, e *Entry, r *Result, lose func(*State, uint32, []uint64, int64, *Result), back func(*State, uint32)) {
+// rename checks everything, has lose take away the name that is replaced, and moves the other one.
+func (o *Rename) rename(s *State, e *Entry, r *Result, lose func(*State, uint32, []uint64, int64, *Result)) {
 	p, code := o.find(s)
 	if code != status.OK {
 		r.Code = code
@@ -108,9 +106,9 @@ func (o *Rename) rename(s *State, e *Entry, r *Result, lose func(*State, uint32,
 		s.moveName(p.from, p.toDir, o.NewName)
 		s.shiftLinks(p.fromDir, p.toDir, p.movedIsDir)
 		if out {
-			back(s, p.moved)
 			s.emptied(p.fromDir, emptyStays)
-		} else if s.returning() {
+		}
+		if out || s.returning() {
 			s.returned(p.moved)
 		}
 	}

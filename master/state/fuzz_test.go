@@ -43,8 +43,6 @@ func someOps() []Op {
 		&Restore{1, "name", 2},
 		&Purge{1, "name", 3},
 		&Expire{1, 2},
-		&Return{Restore{1, "name", 2}},
-		&MoveBack{Rename{Parent: 1, Name: "name", NewParent: 2, NewName: "other"}},
 		&Unshare{1, 2, 3},
 		&Share{1, 2, 3, 4, 5, 6},
 		&Snapshot{1, 2, "copy", CopyPlain | CopyLinks, 0o22, 3, 4, []uint32{5}, 6, 7},

@@ -148,7 +148,6 @@ func (l *Loader) Done(run func(checks []func() error) error) (*State, error) {
 		return nil, err
 	}
 	l.s.missing = l.s.sumMissing()
-	l.s.markTrashed()
 	if err := l.s.loadQuotas(run); err != nil {
 		return nil, err
 	}

@@ -15,8 +15,6 @@ const (
 	OpRestore
 	OpPurge
 	OpExpire
-	OpReturn
-	OpMoveBack
 )
 
 // MaxPurged bounds the names that one Purge or Expire gives up.
@@ -36,10 +34,6 @@ func newTrashOp(code OpCode) Op {
 		return &Purge{}
 	case OpExpire:
 		return &Expire{}
-	case OpReturn:
-		return &Return{}
-	case OpMoveBack:
-		return &MoveBack{}
 	}
 	return nil
 }
@@ -62,21 +56,7 @@ func (*Replace) Code() OpCode { return OpReplace }
 
 func (o *Replace) String() string { return "TRASH" + o.Rename.String() }
 
-func (o *Replace) apply(s *State, e *Entry, r *Result) {
-	o.rename(s, e, r, (*State).discard, (*State).revived)
-}
-
-// MoveBack is Replace of a name in the trash, with what Return does.
-type MoveBack struct{ Rename }
-
-// Code is OpMoveBack.
-func (*MoveBack) Code() OpCode { return OpMoveBack }
-
-func (o *MoveBack) String() string { return "BACK" + o.Rename.String() }
-
-func (o *MoveBack) apply(s *State, e *Entry, r *Result) {
-	o.rename(s, e, r, (*State).discard, (*State).returned)
-}
+func (o *Replace) apply(s *State, e *Entry, r *Result) { o.rename(s, e, r, (*State).discard) }
 
 // Mirror makes the directory in the trash where what is removed from Of will be. Result: Ino.
 type Mirror struct{ Of inode.Ino }
@@ -110,16 +90,6 @@ func (o *Restore) Fields(c *codec.Codec) {
 func (o *Restore) String() string {
 	return fmt.Sprintf("RESTORE(%d,%s,%d)", o.Parent, escape(o.Name), o.To)
 }
-
-// Return is Restore, but what is below a directory is put right by the Expire entries that follow.
-type Return struct{ Restore }
-
-// Code is OpReturn.
-func (*Return) Code() OpCode { return OpReturn }
-
-func (o *Return) String() string { return "BACK" + o.Restore.String() }
-
-func (o *Return) apply(s *State, _ *Entry, r *Result) { o.restore(s, r, (*State).returned) }
 
 // Purge gives up a name in the trash and what is below it, but no more than Max names. Result: Count, More, Inos.
 type Purge struct {

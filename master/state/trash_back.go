@@ -136,10 +136,7 @@ func (s *State) home(dir uint32) uint32 {
 	return slot
 }
 
-func (o *Restore) apply(s *State, _ *Entry, r *Result) { o.restore(s, r, (*State).revived) }
-
-// restore has back put right what has left the trash.
-func (o *Restore) restore(s *State, r *Result, back func(*State, uint32)) {
+func (o *Restore) apply(s *State, _ *Entry, r *Result) {
 	edge, from, code := s.findName(o.Parent, o.Name)
 	if code != status.OK {
 		r.Code = code
@@ -169,7 +166,7 @@ func (o *Restore) restore(s *State, r *Result, back func(*State, uint32)) {
 	isDir = s.inodes.at(child).kind() == inode.Dir
 	s.moveName(edge, to, s.freeName(to, s.before(edge), isDir))
 	s.shiftLinks(from, to, isDir)
-	back(s, child)
+	s.returned(child)
 	s.emptied(from, emptyStays)
 	s.changed(child, s.head.time)
 	s.modified(to, s.head.time)

@@ -126,9 +126,7 @@ func (o *Expire) apply(s *State, _ *Entry, r *Result) {
 			return
 		}
 		left--
-		if dir := s.trash.shades.at(x).dir; !s.trashed(dir) && s.trash.shades.at(x).due != comingBack {
-			s.freeShade(dir) // the directory above it was revived
-		} else if !s.trashed(dir) {
+		if dir := s.trash.shades.at(x).dir; !s.trashed(dir) {
 			s.comeBack(x, &left)
 		} else {
 			s.expireIn(x, o.Until, &left, r)

@@ -41,69 +41,37 @@ func (s *State) outside(slot uint32) (n uint32) {
 
 // returned puts an inode right that may have come back from the trash. What is below a directory follows later.
 func (s *State) returned(slot uint32) {
-	if !s.putRight(slot) || s.inodes.at(slot).kind() != inode.Dir {
-		return
-	}
-	if x := s.shadeOf(slot); x != 0 && s.trash.shades.at(x).due != comingBack {
-		s.trash.shades.mut(x).cursor = 0
-		s.setDue(x, comingBack)
-	}
-}
-
-// revived is returned with all that is below a directory, at once: the ops do so that a Return has replaced.
-func (s *State) revived(slot uint32) {
-	if s.putRight(slot) && s.inodes.at(slot).kind() == inode.Dir {
-		s.freeShade(slot)
-		s.revivedIn(slot)
-	}
-}
-
-func (s *State) revivedIn(dir uint32) {
-	names := s.dirs.at(s.inodes.at(dir).ext).names
-	s.treeUp(&names, 0, maxPlace, func(_ uint64, edge uint32) bool {
-		if child := s.edges.at(edge).child; s.putRight(child) && s.inodes.at(child).kind() == inode.Dir {
-			s.revivedIn(child)
-		}
-		return true
-	})
-}
-
-// putRight puts one inode right; false: it is in the trash.
-func (s *State) putRight(slot uint32) bool {
 	s.recount(slot)
 	dir := s.above(slot)
 	if dir == 0 || s.trashed(dir) {
-		return false
+		return
 	}
 	if s.inodes.at(slot).flags&uncounted != 0 {
 		w := s.weigh(slot)
 		s.counts(slot, &w, true)
 		s.inodes.mut(slot).flags &^= uncounted
 	}
-	if n := s.inodes.at(slot); n.kind() != inode.Dir && n.flags&nameless != 0 {
+	n := s.inodes.at(slot)
+	if n.kind() == inode.Dir {
+		if x := s.shadeOf(slot); x != 0 && s.trash.shades.at(x).due != comingBack {
+			s.trash.shades.mut(x).cursor = 0
+			s.setDue(x, comingBack)
+		}
+		return
+	}
+	if n.flags&nameless != 0 {
 		delete(s.orphans, slot)
 		s.closed(slot)
-	}
-	return true
-}
-
-// markTrashed sets the flag uncounted of what is in the trash, which images lack that were made before there was such a flag.
-func (s *State) markTrashed() {
-	for slot := uint32(1); slot < s.inodes.n && s.trash.shades.n > 0; slot++ {
-		n := s.inodes.at(slot)
-		if n.mode == 0 || n.name == 0 || !s.inTrash(slot) || slot == s.trashTop() {
-			continue
-		}
-		if n.flags&uncounted != 0 {
-			return // it is a newer one
-		}
-		s.inodes.mut(slot).flags |= uncounted
 	}
 }
 
 // comeBack goes on with a directory that came back, by no more names than left.
 func (s *State) comeBack(x uint32, left *int) {
 	rec := s.trash.shades.mut(x)
+	if rec.due != comingBack {
+		rec.cursor = 0
+		s.setDue(x, comingBack)
+	}
 	var some []uint32
 	names := s.dirs.at(s.inodes.at(rec.dir).ext).names
 	whole := s.treeUp(&names, rec.cursor, maxPlace, func(place uint64, edge uint32) bool {

@@ -281,8 +281,11 @@ func TestTrashRestored(t *testing.T) {
 		if left := sketch(x.kept, inode.Root, forget); len(left) > 0 {
 			t.Fatalf("left: %v", left)
 		}
-		rename, restore := Rename{Parent: x.kept.TrashTop(), Name: "top", NewParent: inode.Root, NewName: "top"}, Restore{Parent: x.kept.TrashTop(), Name: "top"}
-		x.must(t, []Op{&Replace{rename}, &MoveBack{rename}, &restore, &Return{restore}}[rapid.IntRange(0, 3).Draw(t, "how")])
+		if rapid.Bool().Draw(t, "rename") {
+			x.must(t, &Replace{Rename{Parent: x.kept.TrashTop(), Name: "top", NewParent: inode.Root, NewName: "top"}})
+		} else {
+			x.must(t, &Restore{Parent: x.kept.TrashTop(), Name: "top"})
+		}
 		for more := true; more; {
 			if err := x.kept.Check(); err != nil {
 				t.Fatal(err)
@@ -325,7 +328,7 @@ func TestTrashReturns(t *testing.T) {
 	if n := x.kept.Used(QuotaOf{UserQuota, 7})[inode.UsedInodes]; n != 1 {
 		t.Fatalf("%d files count, of which all but one were removed", n)
 	}
-	x.must(t, &Return{Restore{Parent: x.kept.TrashTop(), Name: "d"}})
+	x.must(t, &Restore{Parent: x.kept.TrashTop(), Name: "d"})
 	if a, _ := x.kept.Attr(linked); !x.kept.Returning() || a.Nlink != 2 || a.Flags&inode.Trashed != 0 {
 		t.Fatalf("back, with nothing left to do: %v, %+v", !x.kept.Returning(), a)
 	}
