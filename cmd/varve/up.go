@@ -115,7 +115,9 @@ func runUp(ctx context.Context, a upArgs) error {
 	if err != nil {
 		return err
 	}
-	ports, err := choosePorts(a.dir, a.servers, a.ha)
+	var claims portClaims
+	defer claims.release()
+	ports, err := choosePorts(a.dir, a.servers, a.ha, &claims)
 	if err != nil {
 		return err
 	}

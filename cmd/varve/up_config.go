@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -38,7 +39,7 @@ func (p *upPorts) masters(ha bool) []string {
 
 // choosePorts takes the addresses of the last start, else the usual ones, else
 // any that are free.
-func choosePorts(dir string, servers int, ha bool) (upPorts, error) {
+func choosePorts(dir string, servers int, ha bool, claims *portClaims) (upPorts, error) {
 	p := upPorts{Clients: loopback(9421), Chunkservers: loopback(9420), HTTP: loopback(9425)}
 	name := filepath.Join(dir, "ports.json")
 	if b, err := os.ReadFile(name); err == nil {
@@ -52,11 +53,10 @@ func choosePorts(dir string, servers int, ha bool) (upPorts, error) {
 	for i := len(p.Metrics); i < servers; i++ {
 		p.Metrics = append(p.Metrics, loopback(9428+100*i))
 	}
-	taken := map[string]bool{}
 	var err error
 	choose := func(addr *string) {
 		if err == nil {
-			*addr, err = freeAddr(*addr, taken)
+			*addr, err = claims.take(*addr)
 		}
 	}
 	choose(&p.Clients)
@@ -99,21 +99,46 @@ func (p *upPorts) chooseHA(choose func(*string)) {
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-// freeAddr gives addr when nobody listens there, else a free one.
-func freeAddr(addr string, taken map[string]bool) (string, error) {
-	for range 20 {
-		l, err := net.Listen("tcp", addr)
+// portClaims keep every other 'varve up' away from the ports of this one, also while the daemon that listens
+// there is being started. A claim is a socket with an abstract name: like a port it belongs to a network
+// namespace, and ends with its process.
+type portClaims []net.Listener
+
+// Spare ports lie below those that the kernel gives to outgoing connections, which heed no claims.
+const firstSpare, lastSpare = 10300, 11999
+
+// take claims addr if it is free, else a spare one.
+func (c *portClaims) take(addr string) (string, error) {
+	for spare := firstSpare; ; spare++ {
+		err := c.claim(addr)
 		if err == nil {
-			got := l.Addr().String()
-			l.Close()
-			if !taken[got] {
-				taken[got] = true
-				return got, nil
-			}
+			return addr, nil
 		}
-		addr = loopback(0)
+		if spare > lastSpare {
+			return "", fmt.Errorf("no free port on loopback from %d to %d: %w", firstSpare, lastSpare, err)
+		}
+		addr = loopback(spare)
 	}
-	return "", fmt.Errorf("no free port on loopback")
+}
+
+func (c *portClaims) claim(addr string) error {
+	claim, err := net.Listen("unix", "@varve-up-"+addr)
+	if err != nil {
+		return err
+	}
+	probe, err := net.Listen("tcp", addr)
+	if err != nil {
+		return errors.Join(err, claim.Close())
+	}
+	*c = append(*c, claim)
+	return probe.Close()
+}
+
+func (c *portClaims) release() {
+	for _, claim := range *c {
+		_ = claim.Close()
+	}
+	*c = nil
 }
 
 // writeConfigs writes the daemons' and the tools' configuration files.
