@@ -16,7 +16,7 @@ func come(p *Placement, now int64, id chunk.Server) error {
 // TestCrashLoop: a server that restarts faster than the sweep gets round, whatever
 // it has told by then, takes nothing from others and is taken in again and again.
 func TestCrashLoop(t *testing.T) {
-	const chunks, restarts = 5000, 5000
+	const chunks, restarts = 200, 5000
 	for name, tells := range map[string]func(p *Placement, now int64, all []Copy){
 		"nothing":  func(*Placement, int64, []Copy) {},
 		"some":     func(p *Placement, now int64, all []Copy) { p.Report(now, 2, all[:10], false) },
