@@ -434,8 +434,13 @@ func TestImagesFollowTheLog(t *testing.T) {
 }
 
 // TestLapsedMountComesFirst: a mount that was cut off until its capability went to another one does not get it
-// back from the next master because it is the first to ask.
+// back from the next master because it is the first to ask, whether or not the other one has told of a change yet.
 func TestLapsedMountComesFirst(t *testing.T) {
+	t.Run("told", func(t *testing.T) { lapsedMountComesFirst(t, true) })
+	t.Run("not told", func(t *testing.T) { lapsedMountComesFirst(t, false) })
+}
+
+func lapsedMountComesFirst(t *testing.T, told bool) {
 	dir := t.TempDir()
 	cfg := testConfig(t, dir)
 	m := startMaster(t, cfg)
@@ -446,7 +451,9 @@ func TestLapsedMountComesFirst(t *testing.T) {
 	a.conn.Close()
 	silent := time.Now()
 	b.acquire(f.Ino, inode.W) // waits until a's lease has run out
-	b.must(&wire.Commit{Files: []wire.CommitFile{{Ino: f.Ino, Size: 5, Mtime: 1}}}, &wire.CommitReply{})
+	if told {
+		b.must(&wire.Commit{Files: []wire.CommitFile{{Ino: f.Ino, Size: 5, Mtime: 1}}}, &wire.CommitReply{})
+	}
 	kill(m)
 
 	m = startMaster(t, testConfig(t, dir))

@@ -44,6 +44,7 @@ type session struct {
 	root     inode.Ino // 0: not resolved yet
 
 	state    sessionState
+	expiring bool       // see logExpiry
 	conn     *link.Conn // while attached
 	addr     string
 	version  string        // of its program
@@ -222,7 +223,7 @@ func (l *loop) unclaimed(s *session, ino inode.Ino) inode.Rights {
 
 // mayBeSeized says whether the lease of a mount that comes back had run out while a former master was still at
 // work: that one may have given to others what the mount claims, and they may have changed it. Until when it was is
-// told by its last entry; what nobody has logged since nobody can rely on.
+// told by its last entry.
 func (l *loop) mayBeSeized(claims []wire.Held) bool {
 	lapsed := wire.LapsedOf(claims)
 	return lapsed > 0 && l.now.Add(-lapsed).Before(l.former.Add(l.cfg.SessionLease/2))
@@ -375,11 +376,12 @@ func (l *loop) checkSessions() {
 			// when it has not pinged: the mount itself counts from its last ping.
 			if silent > l.cfg.SessionLease {
 				s.conn.Close()
-				l.expire(s)
+				l.detach(s.conn)
+				l.logExpiry(s)
 			}
 		case sessionReturning, sessionLost:
 			if silent > l.cfg.SessionLease {
-				l.expire(s)
+				l.logExpiry(s)
 			}
 		case sessionExpired:
 			if silent > l.cfg.SessionKeep {
@@ -387,6 +389,22 @@ func (l *loop) checkSessions() {
 			}
 		}
 	}
+}
+
+// logExpiry expires a silent session as soon as the changelog has an entry of this moment. By that entry the next
+// master knows that others may have got its capabilities (mayBeSeized).
+func (l *loop) logExpiry(s *session) {
+	if s.expiring {
+		return
+	}
+	s.expiring = true
+	seen := s.seen
+	l.log1(&state.Commit{}, func(_ state.Result, err error) {
+		s.expiring = false
+		if err == nil && s.seen.Equal(seen) && !s.gone() {
+			l.expire(s)
+		}
+	})
 }
 
 // expire makes a session's rights anybody's who asks for them.
