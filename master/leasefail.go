@@ -8,10 +8,18 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
+// beingRaised is an error while version and set of a lease are about to change.
+func (l *loop) beingRaised(id chunk.ID) error {
+	if _, busy := l.chunks.raising[id]; busy {
+		return status.Errorf(status.Again, "chunk %v: its copies are being raised", id)
+	}
+	return nil
+}
+
 // raiseThen raises the copies of a leased chunk, but for those on failed, and runs done.
 func (l *loop) raiseThen(id chunk.ID, failed []chunk.Server, done func(error)) {
-	if _, busy := l.chunks.raising[id]; busy {
-		done(status.Errorf(status.Again, "chunk %v: its copies are being raised", id))
+	if err := l.beingRaised(id); err != nil {
+		done(err)
 		return
 	}
 	info, ok := l.st.Chunk(id)

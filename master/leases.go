@@ -108,6 +108,9 @@ func (l *loop) lostForGood(id chunk.ID) bool {
 // the lease was granted looks like a member: the version is raised where the
 // writer's last writes are, and nowhere else.
 func (l *loop) renewable(c *change, k *state.ChunkSlot) error {
+	if err := l.beingRaised(k.ID); err != nil {
+		return err
+	}
 	if len(l.chunks.plan.LeaseSet(k.ID)) > 0 {
 		return nil
 	}

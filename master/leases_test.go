@@ -193,7 +193,7 @@ func TestNoVersionTwice(t *testing.T) {
 		return nil
 	})
 	fail(other, func(wire.Message) error { return status.Timeout })
-	if err := a.call(&wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: 1}, nil); err == nil {
+	if err := a.call(&wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: 1}, &wire.LeaseReply{}); err == nil {
 		t.Fatal("the copies were raised")
 	}
 	fail(other, nil)
@@ -202,6 +202,38 @@ func TestNoVersionTwice(t *testing.T) {
 	have, _ := first.copyOf(loc.Chunk)
 	if next := l.Chunks[0]; have.version == 1 || next.Version <= have.version || len(next.Replicas) != 1 {
 		t.Errorf("the copy that is left out is at version %d, the others at %+v", have.version, next)
+	}
+}
+
+// TestNoLeaseWhileRaising: a mount that has lost the answer to its LeaseFail asks for the lease anew. It must not get the
+// version that the copies are about to leave.
+func TestNoLeaseWhileRaising(t *testing.T) {
+	m, servers := cluster(t, testConfig(t, t.TempDir()), 2)
+	a := newMount(t, m).keepAlive()
+	ino, loc := a.create("f")
+	write(servers, loc, "x")
+	ordered, obey := make(chan struct{}), make(chan struct{})
+	servers[0].mu.Lock()
+	servers[0].fail = func(m wire.Message) error {
+		if _, ok := m.(*wire.SetVersion); ok {
+			close(ordered)
+			<-obey
+		}
+		return nil
+	}
+	servers[0].mu.Unlock()
+	raised := a.start(&wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: 1}, &wire.LeaseReply{})
+	<-ordered
+	var l wire.LeaseReply
+	if err := a.call(&wire.Lease{Ino: ino, Count: 1}, &l); status.CodeOf(err) != status.Again {
+		t.Errorf("while the copies are raised: %+v, %v", l.Chunks, err)
+	}
+	close(obey)
+	if err := <-raised; err != nil {
+		t.Fatal(err)
+	}
+	if a.must(&wire.Lease{Ino: ino, Count: 1}, &l); l.Chunks[0].Version != 2 {
+		t.Errorf("afterwards: %+v", l.Chunks)
 	}
 }
 
