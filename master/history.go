@@ -250,7 +250,7 @@ var spans = map[string]past.Level{"": past.Seconds, "hour": past.Seconds, "day":
 
 // answer answers wire.AskHistory, in any goroutine.
 func (h *historian) answer(args wire.HistoryArgs) (*wire.History, error) {
-	span, ok := spans[args.Span]
+	span, ok := spans[strings.ToLower(args.Span)]
 	if !ok {
 		return nil, status.Errorf(status.Invalid, "a span is hour, day, month or years, not %q", args.Span)
 	}

@@ -227,7 +227,7 @@ func TestHistoryOfAStart(t *testing.T) {
 // TestHistoryAnswers: what there is no history of is an error, and each span has its steps.
 func TestHistoryAnswers(t *testing.T) {
 	m := startMaster(t, testConfig(t, t.TempDir()))
-	for span, want := range map[string][2]float64{"": {1, 3600}, "hour": {1, 3600}, "day": {60, 1440}, "month": {1800, 1488}, "years": {86400, 731}} {
+	for span, want := range map[string][2]float64{"": {1, 3600}, "hour": {1, 3600}, "day": {60, 1440}, "Day": {60, 1440}, "month": {1800, 1488}, "years": {86400, 731}} {
 		h, err := askHere[wire.History](t, m, wire.AskHistory, wire.HistoryArgs{Span: span})
 		if err != nil || h.Of != "cluster" || h.Step != want[0] || float64(len(h.Series[0].Values)) != want[1] {
 			t.Errorf("%q: %v, of %s, steps of %v s", span, err, h.Of, h.Step)

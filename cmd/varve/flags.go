@@ -28,7 +28,7 @@ func changeFlags(set, reset inode.Extra) wire.TreeArgs {
 // parseFlags reads names with commas between them.
 func parseFlags(text string) (flags inode.Extra, err error) {
 	for name := range strings.SplitSeq(text, ",") {
-		flag := inode.ExtraNamed(strings.TrimSpace(name))
+		flag := inode.ExtraNamed(strings.ToLower(strings.TrimSpace(name)))
 		if flag == 0 {
 			return 0, fmt.Errorf("flag %q: there are %s", name, strings.Join(inode.ExtraNames(), ", "))
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/admin"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -284,7 +285,11 @@ func workOn(ctx context.Context, find *pathFinder, place trashPlace, filter wire
 		return work(t, ctx, wire.TrashWorkArgs{Paths: []string{place.rest}}, add)
 	})
 	for _, item := range sum.Items {
-		if item.Error != "" {
+		switch item.Error {
+		case "":
+		case status.NotFound.Error():
+			err = errors.Join(err, fmt.Errorf("%s is not in the trash; 'varve trash list' shows what is", printable(item.Path)))
+		default:
 			err = errors.Join(err, fmt.Errorf("%s: %s", printable(item.Path), item.Error))
 		}
 	}

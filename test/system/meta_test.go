@@ -35,6 +35,7 @@ func TestMetaMount(t *testing.T) {
 
 		echo -n s/d/f > "$three"; fails mv "$three" $T/trash/undel/; grep -qx one s/d/f; echo s/d/f2 > "$three"; mv "$three" $T/trash/undel/; grep -qx three s/d/f2
 		fails cp <(echo ../x) "$gone"; fails mv "$gone" $T/trash; test -e "$gone"; rm "$gone"; test ! -e "$gone"; test ! -e .trash/gone
+		fails $V trash restore gone 2>&1 | grep -q "gone is not in the trash"
 
 		$V trashtime set 2h "$open"; $V trashtime get --json "$open" | grep -q 7200; $V fileinfo "$open"
 		rm "$open"; until test "$(ls $T/sustained)" = "$(printf %08X $(stat -L -c %i /proc/self/fd/7))|"; do sleep 0.01; done # $gone goes a moment later

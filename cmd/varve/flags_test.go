@@ -1,0 +1,17 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestFlagsAsTyped(t *testing.T) {
+	for _, text := range []string{"appendonly,immutable", "Immutable, APPENDONLY"} {
+		if got, err := parseFlags(text); err != nil || got.String() != "appendonly,immutable" {
+			t.Errorf("%q: %v, %v", text, got, err)
+		}
+	}
+	if _, err := parseFlags("readonly"); err == nil || !strings.Contains(err.Error(), "immutable") {
+		t.Errorf("an unknown flag: %v", err)
+	}
+}
