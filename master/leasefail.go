@@ -43,9 +43,19 @@ func (l *loop) raiseThen(id chunk.ID, failed []chunk.Server, done func(error)) {
 	})
 }
 
+// raiseSet gives the orders of one attempt.
+func (l *loop) raiseSet(r *reconcile.Raise, done func([]reconcile.Answer[wire.Empty])) {
+	l.raiseCopies(r.Chunk, r.Ask, r.Leased, r.Next-1, r.Next, func(answers []reconcile.Answer[wire.Empty]) {
+		behind, final := r.Behind(answers)
+		l.raiseCopies(r.Chunk, behind, r.Low, r.Leased-1, r.Next, func(more []reconcile.Answer[wire.Empty]) {
+			done(append(final, more...))
+		})
+	})
+}
+
 // raise asks the copies, and then has the changelog learn their new version.
 func (l *loop) raise(r *reconcile.Raise, done func(error)) {
-	l.raiseCopies(r.Chunk, r.Ask, r.Low, r.High(), r.Next, func(answers []reconcile.Answer[wire.Empty]) {
+	l.raiseSet(r, func(answers []reconcile.Answer[wire.Empty]) {
 		info, ok := l.st.Chunk(r.Chunk)
 		s := l.sessions[info.Lease]
 		if !ok || s == nil {

@@ -303,6 +303,38 @@ func TestNoteOutlivesAFailedCopy(t *testing.T) {
 	b.wantSize("after a failed copy", ino, 6, then+70)
 }
 
+// TestNotesWhenVersionsAreLeftOut: the first order to raise the copies fails, so that they get a version that is not the
+// next one. A note of the lease goes along, one of an earlier lease does not.
+func TestNotesWhenVersionsAreLeftOut(t *testing.T) {
+	slow(t)
+	for name, size := range map[string]uint64{"of this lease": 6, "of an earlier one": 2} {
+		t.Run(name, func(t *testing.T) {
+			m, servers := cluster(t, shortLease(t), 2)
+			a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
+			ino, loc := a.create("f")
+			noted(servers, loc, "earlier", wire.Note{Size: 7, Mtime: then + 60})
+			end := wire.LeaseEnd{Chunk: loc.Chunk, Version: loc.Version, Written: true}
+			a.must(&wire.Commit{Files: []wire.CommitFile{{Ino: ino, Size: 2, Mtime: then + 70, Ended: []wire.LeaseEnd{end}}}}, &wire.CommitReply{})
+			if loc = a.leased(ino); size > 2 {
+				noted(servers, loc, "synced", wire.Note{Size: size, Mtime: then + 70})
+			}
+			answer := func(err error) {
+				for _, s := range servers {
+					s.mu.Lock()
+					s.fail = func(wire.Message) error { return err }
+					s.mu.Unlock()
+				}
+			}
+			answer(status.Timeout)
+			a.fails(&wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version}, status.NoServers)
+			answer(nil)
+			a.must(&wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version}, &wire.LeaseReply{})
+			a.conn.Close()
+			b.wantSize("after the writer's death", ino, size, then+70)
+		})
+	}
+}
+
 // TestNotesAmongOlderServers: one that knows no notes has a copy; nobody can have written any.
 func TestNotesAmongOlderServers(t *testing.T) {
 	slow(t)

@@ -68,7 +68,7 @@ func (l *loop) raiseCopies(id chunk.ID, on []chunk.Server, low, high, next chunk
 	m := &wire.SetVersion{Epoch: l.epoch, Chunk: id, Min: low, Max: high, Version: next}
 	orderAll(l, on, raiseLimit, m, func(answers []reconcile.Answer[wire.Empty]) {
 		for _, a := range answers {
-			if a.Err != nil && status.CodeOf(a.Err) != status.NoChunk {
+			if code := status.CodeOf(a.Err); code != status.OK && code != status.NoChunk && code != status.StaleVersion {
 				l.slog.Warn("a copy could not be raised", "chunk", id, "server", a.Server, "err", a.Err)
 			}
 		}

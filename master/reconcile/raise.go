@@ -18,6 +18,7 @@ type Raise struct {
 	Failed []chunk.Server // as the writer says
 	Ask    []chunk.Server // to be raised
 	Low    chunk.Version  // the oldest that may be raised
+	Leased chunk.Version  // of those that were written under the lease
 	Next   chunk.Version  // that they get
 	Blind  bool           // a chunkserver had not told what it has when the copies were looked up
 	known  bool           // the set was known
@@ -31,7 +32,7 @@ const mostAhead = 3
 // NewRaise begins with the set of the lease, or, when that is not known, with the likely copies:
 // whoever has the writer's last writes is at the chunk's Version.
 func NewRaise(c *state.ChunkInfo, set, likely, failed []chunk.Server, epoch uint64) *Raise {
-	r := &Raise{Chunk: c.ID, Failed: failed, Low: c.Min, Next: c.Version + 1, known: len(set) > 0}
+	r := &Raise{Chunk: c.ID, Failed: failed, Low: c.Min, Leased: c.Version, Next: c.Version + 1, known: len(set) > 0}
 	r.Next += skipped(r.known, epoch)
 	if !r.known {
 		set, r.Low = likely, c.Version
@@ -42,13 +43,17 @@ func NewRaise(c *state.ChunkInfo, set, likely, failed []chunk.Server, epoch uint
 	return r
 }
 
-// High is the newest version that is to be raised. It says whether all copies from Low on are of the lease, and so
-// their notes, see wire.SetVersion.
-func (r *Raise) High() chunk.Version {
-	if r.known || r.older {
-		return r.Next
+// Behind sorts the answers to an order for the versions from Leased on. Copies that the writer has not reached under this
+// lease need an order of their own, for those from Low to just below Leased: their notes must not go along, see wire.SetVersion.
+func (r *Raise) Behind(answers []Answer[wire.Empty]) (behind []chunk.Server, final []Answer[wire.Empty]) {
+	for _, a := range answers {
+		if r.Low < r.Leased && status.CodeOf(a.Err) == status.StaleVersion {
+			behind = append(behind, a.Server)
+		} else {
+			final = append(final, a)
+		}
 	}
-	return r.Next - 1
+	return behind, final
 }
 
 // Outcome is what became of a Raise.

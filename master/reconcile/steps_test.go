@@ -202,9 +202,6 @@ func TestVersionsOfTheirOwn(t *testing.T) {
 	for epoch := uint64(9); epoch < 20; epoch++ {
 		raise := NewRaise(&leased(1, 0).Chunk, nil, three, nil, epoch)
 		next := raise.Next
-		if raise.High() != next-1 || r.High() != r.Next {
-			t.Errorf("notes are left behind, or those of before the lease go along: %d below %d", raise.High(), next)
-		}
 		if given[next] {
 			t.Errorf("the master of epoch %d gives version %d once more", epoch, next)
 		}
