@@ -236,7 +236,7 @@ func (f *file) set(m wire.SetAttr) error {
 			f.wasSet(k, &m, &reply)
 		case cut: // what was to be cut off is gone here, and perhaps not there
 			f.half = true
-			f.m.w.truth.forfeited(f.m, f.ino)
+			f.m.w.truth.cutFailed(f.m, f.ino)
 			f.data.Fail(err)
 		}
 		f.data.Unclaim()

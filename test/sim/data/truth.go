@@ -53,6 +53,7 @@ type change struct {
 	size     uint64 // of the file before it
 	lost     bool   // its mount may have lost it
 	given    bool   // and will not write it any more
+	remnant  bool   // but for what a failed truncation has left of it
 }
 
 func (t *truth) begin(w *world) {
@@ -260,8 +261,18 @@ func (t *truth) forfeited(m *mount, ino inode.Ino) {
 	f.given = f.given || f.last == m
 	for _, c := range f.open {
 		if c.by == m {
-			c.given = true
+			c.given, c.remnant = true, false
 		}
+	}
+}
+
+// cutFailed is told that a program has got an error from a truncation. The mount has dropped what it had not sent, and
+// goes on with the rest.
+func (t *truth) cutFailed(m *mount, ino inode.Ino) {
+	left := slices.DeleteFunc(slices.Clone(t.files[ino].open), func(c *change) bool { return c.by != m || c.given && !c.remnant })
+	t.forfeited(m, ino)
+	for _, c := range left {
+		c.remnant = true
 	}
 }
 
@@ -269,6 +280,9 @@ func (t *truth) forfeited(m *mount, ino inode.Ino) {
 func (t *truth) regained(m *mount, a *inode.Attr) {
 	f := t.files[a.Ino]
 	for _, c := range f.open {
+		if c.by == m && c.remnant { // it may come once more, over whatever was seen meanwhile
+			f.open = append(f.open, &change{by: m, off: c.off, old: slices.Clone(c.whole), new: slices.Clone(c.whole), size: c.size, lost: true, given: true})
+		}
 		if c.by == m && !c.given {
 			c.lost = false
 			f.write(c.off, c.whole)
