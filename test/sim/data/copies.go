@@ -143,7 +143,7 @@ func (f *content) take(from *content, first, count, at uint64) {
 func (f *content) copy() *content {
 	k := &content{ino: f.ino, size: f.size, mtime: f.mtime, times: slices.Clone(f.times), pages: map[uint64]*page{}}
 	if f.last != nil && (f.shaky || !f.last.alive()) {
-		k.last, k.shaky = f.last, true
+		k.last, k.shaky, k.given = f.last, true, true
 	}
 	for n, p := range f.pages {
 		same := *p
@@ -152,7 +152,7 @@ func (f *content) copy() *content {
 	for _, c := range f.open {
 		same := *c
 		same.old, same.new, same.whole = slices.Clone(c.old), slices.Clone(c.new), slices.Clone(c.whole)
-		same.lost, same.given = c.doubtful(), true
+		same.lost, same.given, same.remnant = c.doubtful(), true, false
 		k.open = append(k.open, &same)
 	}
 	k.settle(func(c *change) bool { return !c.lost })
