@@ -46,5 +46,5 @@ func (l *loop) adopting(ino inode.Ino, first, count uint32) (id chunk.ID, found 
 // when that could not be done just now, as without a server that is away.
 func (l *loop) mayAdopt(k *state.ChunkSlot) bool {
 	r := l.lost.Get(k.ID)
-	return k.Lease == 0 && (r == nil || r.Active()) && l.adoptable(k.ID)
+	return k.Lease == 0 && (r == nil || r.Busy()) && l.adoptable(k.ID)
 }

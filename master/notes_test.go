@@ -375,8 +375,11 @@ func TestNotesThatCannotBeHad(t *testing.T) {
 	if got := b.getattr(ino).Rights; got&inode.R == 0 || got&inode.W != 0 {
 		t.Fatalf("rights %v", got)
 	}
+	b.set(func() { b.hold = true }) // a mount gives nothing back in the middle of a read
 	servers[0].register(m)
 	eventually(t, "who has cached it is told", func() bool { return b.recalled(ino) > 0 })
+	comes(t, "the place of what it reads", b.start(&wire.Layout{Ino: ino, Count: 1}, &wire.LayoutReply{}))
+	b.letGo()
 	eventually(t, "the file is right", func() bool { return b.getattr(ino).Attr.Size == 6 })
 	b.wantSize("with a copy", ino, 6, 70)
 	b.must(&wire.SetAttr{Ino: ino, Valid: wire.SetSize, Size: 1}, &wire.AttrReply{})

@@ -82,7 +82,7 @@ func (l *loop) unreconciled(ino inode.Ino, first, count uint32) (id chunk.ID, fo
 	}
 	l.st.FileChunks(ino, first, count, func(k state.ChunkSlot) bool {
 		r := l.lost.Get(k.ID)
-		id, found = k.ID, r != nil && (r.Active() || len(l.chunks.plan.Usable(k.ID)) > 0)
+		id, found = k.ID, r != nil && (r.Busy() || len(l.chunks.plan.Usable(k.ID)) > 0)
 		return !found
 	})
 	return id, found
@@ -236,32 +236,20 @@ func (l *loop) goOn(r *reconcile.Lost, next func(*reconcile.Facts) reconcile.Ste
 }
 
 // logNote has the changelog learn what a note says, in words that every version knows. Mounts that were
-// shown the file as it was before are asked to forget it. They may be reading the very chunk, and wait
-// for this to be over: so they are let go on.
+// shown the file as it was before are asked to forget it, but not waited for: they may be reading the very chunk,
+// and answer only when its lease has ended.
 func (l *loop) logNote(r *reconcile.Lost, note wire.Note) {
-	if l.caps.Others(r.Ino, 0) != 0 {
-		r.LetGo()
-	}
-	var c *change
-	c = &change{
-		touch: func() []inode.Ino { return []inode.Ino{r.Ino} },
-		op: func() (state.Op, error) {
-			if r.BeingCut() {
-				l.log1(&state.Commit{}, func(state.Result, error) { l.step(c) })
-				return nil, errParked
-			}
-			have, ok := l.st.Attr(r.Ino)
-			if _, exists := l.st.Chunk(r.ID); !ok || !exists {
-				return nil, nil
-			}
-			n := r.Note(note, &have)
-			l.slog.Info("the copies know more of a file than the changelog", "inode", r.Ino, "chunk", r.ID, "size", n.Size, "was", have.Size)
-			return &state.Commit{Files: []state.CommitFile{{Ino: r.Ino, Size: n.Size, Mtime: n.Mtime}}}, nil
-		},
-		fail: func(error) { r.PutOff(l.nanos()) },
-		done: func(state.Result) { l.goOn(r, r.NoteLogged) },
-	}
-	l.begin(c)
+	have := l.attr(r.Ino)
+	n := r.Note(note, &have)
+	l.slog.Info("the copies know more of a file than the changelog", "inode", r.Ino, "chunk", r.ID, "size", n.Size, "was", have.Size)
+	l.log1(&state.Commit{Files: []state.CommitFile{{Ino: r.Ino, Size: n.Size, Mtime: n.Mtime}}}, func(_ state.Result, err error) {
+		if err != nil {
+			r.PutOff(l.nanos())
+			return
+		}
+		l.revokeAll(nil, nil, r.Ino, inode.R|inode.W)
+		l.goOn(r, r.NoteLogged)
+	})
 }
 
 // endLease ends a dead writer's lease in the changelog, if there is one; the copies on good have version.

@@ -37,8 +37,7 @@ type Lost struct {
 	since  int64
 	retry  int64 // when to try again, while nothing is under way
 	active bool  // questions or orders are under way
-	noting bool  // what its notes say is on its way to the changelog
-	known  bool  // the changelog has it
+	known  bool  // the changelog has what its notes say
 	cut    bool  // an entry is on its way there that cuts the chunk off
 
 	settled bool          // the writer's last words are in the changelog
@@ -103,10 +102,7 @@ func (t *Table) Due(now int64) (due []*Lost) {
 }
 
 // Busy tells whether something is under way.
-func (r *Lost) Busy() bool { return r.active || r.noting }
-
-// Active tells whether it is worth to wait for what is under way.
-func (r *Lost) Active() bool { return r.active }
+func (r *Lost) Busy() bool { return r.active }
 
 // Then has f called when the chunk is reconciled, or the next time it could not be.
 func (r *Lost) Then(f func()) { r.waiters = append(r.waiters, f) }
@@ -123,21 +119,8 @@ func (r *Lost) End() {
 
 // PutOff has it tried again later. Those who wait are told: they may not want to.
 func (r *Lost) PutOff(now int64) {
-	r.active, r.noting, r.retry = false, false, now+retryTime
+	r.active, r.retry = false, now+retryTime
 	call(&r.readers)
-	call(&r.waiters)
-}
-
-// BeingCut tells whether it is still to be awaited what becomes of the entry that Cutting has told of; once for each.
-func (r *Lost) BeingCut() bool {
-	was := r.cut
-	r.cut = false
-	return was
-}
-
-// LetGo tells those who wait for the chunk that it may take long.
-func (r *Lost) LetGo() {
-	r.active = false
 	call(&r.waiters)
 }
 

@@ -111,13 +111,13 @@ func (r *Lost) Noted(f *Facts) Step {
 		}
 	}
 	switch {
-	case r.BeingCut():
+	case r.cut:
+		r.cut = false
 		return Step{Action: AwaitCut}
 	case note.Size <= f.Size && note.Mtime <= f.Mtime:
 		r.NotesKnown()
 		return r.compare(f)
 	}
-	r.noting = true
 	return Step{Action: LogNote, Note: note}
 }
 
@@ -160,7 +160,6 @@ func (r *Lost) late(f *Facts) bool { return f.Now-r.since >= lateTime }
 
 // NoteLogged goes on when the changelog has what the notes say.
 func (r *Lost) NoteLogged(f *Facts) Step {
-	r.noting = false
 	r.NotesKnown()
 	return r.compare(f)
 }

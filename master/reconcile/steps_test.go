@@ -51,12 +51,12 @@ func TestWayOfALostChunk(t *testing.T) {
 	if n := r.Note(step.Note, &inode.Attr{Size: 10, Mtime: 100}); n != (wire.Note{Size: 30, Mtime: 100}) {
 		t.Fatalf("%+v is logged", n)
 	}
-	if r.LetGo(); ended != 1 || r.Active() || !r.Busy() || known != 0 {
+	if ended != 0 || !r.Busy() || known != 0 {
 		t.Fatalf("while the note is logged: %+v, ended %d, known %d", r, ended, known)
 	}
 	f.Size = 30
 	wants(t, r.NoteLogged(f), Compare)
-	if known != 1 || len(table.Unread(7)) != 0 || !r.Active() {
+	if known != 1 || len(table.Unread(7)) != 0 || !r.Busy() {
 		t.Fatalf("with the note logged: %+v, known %d", r, known)
 	}
 	r.Digests = []digest{{1, nil, wire.DigestReply{Version: 5, Writes: 1}}, {2, nil, wire.DigestReply{Version: 5, Writes: 2, Length: 1}}}

@@ -37,7 +37,7 @@ var dataMutations = []aimed{
 	{mutation{"data-freed-in-haste", "a chunk is taken for one without copies while a chunkserver tells what it has", "master/reconcile/steps.go",
 		"return r.missing || f.Missing", "return f.Missing"}, choice},
 	{mutation{"data-any-copy-read", "readers do not wait until a dead writer's copies are compared", "master/reconcile.go",
-		"r != nil && (r.Active() || len(l.chunks.plan.Usable(k.ID)) > 0)", "r != nil && r.Active()"}, slices.Concat(restarts, data)},
+		"r != nil && (r.Busy() || len(l.chunks.plan.Usable(k.ID)) > 0)", "r != nil && r.Busy()"}, slices.Concat(restarts, data)},
 	{mutation{"data-replaced-not-awaited", "a sync does not wait for what has taken the place of bytes before it", "client/writeback/extent.go",
 		"if from.stamp != 0 && (e.stamp == 0 || from.stamp < e.stamp) {", "if false {"}, slices.Concat(lives, data)},
 	{mutation{"data-commit-without-w", "a mount that has lost W may still tell size and time", "master/handlers_mount_data.go",
