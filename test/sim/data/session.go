@@ -161,7 +161,7 @@ func (m *mount) attach(reply *wire.SessionReply, sent seed.Nanos) {
 		f.confirm(kept[f.ino])
 		// Others may have seen the file without what the mount goes on with. What the answer to a change of
 		// size or time says comes later.
-		if lapsed && f.caps.Holds(inode.W) && f.known && !f.half && f.timing == 0 {
+		if lapsed && f.caps.Holds(inode.W) && !f.data.Stranded() && f.known && !f.half && f.timing == 0 {
 			m.w.truth.regained(m, &f.attr)
 		}
 	}
