@@ -258,6 +258,7 @@ func (s *server) replicate(m *wire.Replicate) error {
 	}
 	delete(s.closed, id)
 	s.tell(func(n *news) { n.made = append(n.made, id) })
+	s.w.Notef("%s: has copied chunk %v, version %v, from %v", s.h, id, m.Version, m.Loc.Replicas)
 	s.w.stats.Copies++
 	return nil
 }

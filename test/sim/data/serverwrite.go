@@ -32,6 +32,9 @@ func (s *server) write(r *link.Request) {
 		w.forward()
 	}
 	t, err := w.store()
+	if m := &w.m; s.w.Tracing() {
+		s.w.Notef("%s: %d bytes at %d of chunk %v, version %v..%v: %v", s.h, m.Len, m.Off, m.Chunk, m.Min, m.Version, err)
+	}
 	if err == nil && w.m.Sync {
 		t.Then(func(err error) { w.stored(err) })
 		return

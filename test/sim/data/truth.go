@@ -182,6 +182,11 @@ func (f *content) cut(size uint64) {
 // counts for the mount's programs.
 func (t *truth) wrote(m *mount, ino inode.Ino, off uint64, p []byte, mtime int64) {
 	f := t.files[ino]
+	for _, c := range f.open {
+		// A mount writes only when it has decided about what was stranded. What is in doubt still was told by a Commit
+		// whose answer came late, and is not written again.
+		c.given = c.given || c.by == m && c.lost
+	}
 	c := &change{by: m, off: off, old: make([]byte, len(p)), new: append([]byte(nil), p...), whole: p, size: f.size}
 	f.read(off, c.old)
 	f.write(off, p)
