@@ -25,10 +25,13 @@ func changeFlags(set, reset inode.Extra) wire.TreeArgs {
 	return wire.TreeArgs{Flags: &wire.FlagChange{Set: set, Clear: reset}}
 }
 
+// typedFlags is parseFlags in any letter case, which the tools of MooseFS refuse.
+func typedFlags(text string) (inode.Extra, error) { return parseFlags(strings.ToLower(text)) }
+
 // parseFlags reads names with commas between them.
 func parseFlags(text string) (flags inode.Extra, err error) {
 	for name := range strings.SplitSeq(text, ",") {
-		flag := inode.ExtraNamed(strings.ToLower(strings.TrimSpace(name)))
+		flag := inode.ExtraNamed(strings.TrimSpace(name))
 		if flag == 0 {
 			return 0, fmt.Errorf("flag %q: there are %s", name, strings.Join(inode.ExtraNames(), ", "))
 		}
@@ -41,11 +44,11 @@ func flagsCommand() *cobra.Command {
 	c := &cobra.Command{Use: "flags", Short: "show and set flags of files and directories, such as immutable"}
 	set, clear := flagsValue, flagsValue
 	set.parse = func(text string) (wire.TreeArgs, error) {
-		flags, err := parseFlags(text)
+		flags, err := typedFlags(text)
 		return changeFlags(flags, 0), err
 	}
 	clear.parse = func(text string) (wire.TreeArgs, error) {
-		flags, err := parseFlags(text)
+		flags, err := typedFlags(text)
 		return changeFlags(0, flags), err
 	}
 	names := strings.Join(inode.ExtraNames(), ", ")

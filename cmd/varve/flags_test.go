@@ -7,11 +7,11 @@ import (
 
 func TestFlagsAsTyped(t *testing.T) {
 	for _, text := range []string{"appendonly,immutable", "Immutable, APPENDONLY"} {
-		if got, err := parseFlags(text); err != nil || got.String() != "appendonly,immutable" {
+		if got, err := typedFlags(text); err != nil || got.String() != "appendonly,immutable" {
 			t.Errorf("%q: %v, %v", text, got, err)
 		}
 	}
-	if _, err := parseFlags("readonly"); err == nil || !strings.Contains(err.Error(), "immutable") {
+	if _, err := typedFlags("readonly"); err == nil || !strings.Contains(err.Error(), "immutable") {
 		t.Errorf("an unknown flag: %v", err)
 	}
 }
