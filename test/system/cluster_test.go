@@ -303,3 +303,28 @@ func (c *cluster) sh(script string) string {
 	}
 	return string(out)
 }
+
+// stop has processes stand still, as if their hosts were gone. A signal takes a while to reach all threads.
+func (c *cluster) stop(role string) []int {
+	c.t.Helper()
+	pids := c.processes(role)
+	for _, pid := range pids {
+		if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
+			c.t.Fatal(err)
+		}
+		c.t.Cleanup(func() { _ = syscall.Kill(pid, syscall.SIGCONT) })
+		c.until(time.Minute, role+" stands still", func() bool { return standsStill(pid) })
+	}
+	return pids
+}
+
+// standsStill says whether all threads of a process are stopped.
+func standsStill(pid int) bool {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
+	for _, name := range threads {
+		if b, err := os.ReadFile(name); err == nil && !bytes.Contains(b, []byte("State:\tT")) {
+			return false
+		}
+	}
+	return true
+}

@@ -239,11 +239,7 @@ func TestKillWaiting(t *testing.T) {
 	masters := c.processes("master")
 	// With a lease from before, what is written would need no master.
 	c.until(time.Minute, "no chunk is open for writing", func() bool { return c.status().Chunks.Leased == 0 })
-	for _, pid := range masters {
-		if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
-			t.Fatal(err)
-		}
-	}
+	c.stop("master")
 	resume := func() {
 		for _, pid := range masters {
 			syscall.Kill(pid, syscall.SIGCONT)
@@ -386,13 +382,7 @@ func TestStopWithoutMaster(t *testing.T) {
 	for _, call := range calls {
 		all[call] = startWaiter(t, call, dir)
 	}
-	masters := c.processes("master")
-	for _, pid := range masters {
-		if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { syscall.Kill(pid, syscall.SIGCONT) })
-	}
+	c.stop("master")
 	for _, call := range calls {
 		all[call].begin()
 	}
@@ -428,17 +418,7 @@ func TestKillWaitingForData(t *testing.T) {
 	for _, call := range calls {
 		all[call] = startWaiter(t, call, dir)
 	}
-	var stopped []int
-	for _, role := range []string{"chunkd1", "chunkd2"} {
-		stopped = append(stopped, c.processes(role)...)
-	}
-	signalAll := func(sig syscall.Signal) {
-		for _, pid := range stopped {
-			syscall.Kill(pid, sig)
-		}
-	}
-	signalAll(syscall.SIGSTOP)
-	t.Cleanup(func() { signalAll(syscall.SIGCONT) })
+	stopped := append(c.stop("chunkd1"), c.stop("chunkd2")...)
 	for _, call := range calls {
 		all[call].begin()
 	}
@@ -453,7 +433,9 @@ func TestKillWaitingForData(t *testing.T) {
 		c.until(10*time.Second, call+" ends", w.over)
 		t.Logf("%s: killed in %v", call, time.Since(began).Round(time.Millisecond))
 	}
-	signalAll(syscall.SIGCONT)
+	for _, pid := range stopped {
+		_ = syscall.Kill(pid, syscall.SIGCONT)
+	}
 	for _, name := range []string{"fsync", "close", "exec"} {
 		if b, err := os.ReadFile(filepath.Join(dir, "old", name)); err != nil || len(b) != much {
 			t.Errorf("%s: what was written before the program was killed is not there: %d bytes, %v", name, len(b), err)

@@ -164,14 +164,3 @@ func TestPrometheus(t *testing.T) {
 	c.stop("master")
 	p.fires(c, "VarveNoLeader")
 }
-
-// stop has processes stand still, as if their hosts were gone.
-func (c *cluster) stop(role string) {
-	c.t.Helper()
-	for _, pid := range c.processes(role) {
-		if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
-			c.t.Fatal(err)
-		}
-		c.t.Cleanup(func() { _ = syscall.Kill(pid, syscall.SIGCONT) })
-	}
-}
