@@ -40,7 +40,7 @@ var writebackMutations = []aimed{
 	{mutation{"wb-stale-writer", "what was stranded is written over what another mount has changed", "client/writeback/capability.go",
 		"case size != f.baseSize || mtime != f.baseTime:", "case false:"}, lives},
 	{mutation{"wb-restart-under-chain", "a restart is not noticed while a write is on its way down a chain", "client/writeback/send.go",
-		"e.state == inFlight && (e.Chained || ", "e.state == inFlight && ("}, lives},
+		"e.state == inFlight && (e.Chained || ", "e.state == inFlight && (!e.Chained && "}, lives},
 	{mutation{"wb-learn-stranded", "what another mount has made of size and time counts as known before", "client/writeback/commit.go",
 		"f.sets != 0 || f.stranded {", "f.sets != 0 {"}, lives},
 	{mutation{"wb-lost-in-silence", "bytes that did not count yet go with W, and nobody is told", "client/writeback/capability.go",
