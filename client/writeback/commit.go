@@ -15,6 +15,14 @@ const (
 	CommitAll             // and end all leases: W is revoked
 )
 
+// commit is what a Commit has taken from its File, until the master has answered.
+type commit struct {
+	inFlight bool
+	kill     bool
+	sets     uint32
+	intents  []int
+}
+
 // leaseIdle is how long a chunk of an open file keeps its lease without a write.
 const leaseIdle = 5e9
 
@@ -84,15 +92,15 @@ func (f *File) Compose(now int64, how How, closed bool, m *wire.CommitFile) (use
 	if drop && len(f.holes.maybe) == 0 {
 		m.DropW, f.claim, useful = true, returningW, true
 	}
-	if f.committing = useful; useful {
-		f.setsTold, f.killTold = f.sets, f.kill
+	if f.commit.inFlight = useful; useful {
+		f.commit.sets, f.commit.kill = f.sets, f.kill
 		f.news, f.kill, f.sets = none, false, 0
 		for _, w := range f.chunks {
 			if w.untold() && !w.telling {
 				f.Changed(now, true) // soon
 			}
 		}
-		f.telling, f.intents = append(f.telling, f.intents...), nil
+		f.commit.intents, f.intents = append(f.commit.intents, f.intents...), nil
 	}
 	return useful
 }
@@ -111,9 +119,8 @@ func (f *File) Committed(now int64, m *wire.CommitFile, err error) {
 			f.MayHole(now, uint64(e.Index)*chunk.Size)
 		}
 	}
-	telling := f.telling
-	f.committing = false
-	f.telling, f.setsTold, f.killTold = nil, 0, false
+	telling := f.commit.intents
+	f.commit = commit{}
 	code := status.CodeOf(err)
 	if err == nil || code == status.Stale || code == status.NotFound {
 		f.noted(telling)
@@ -216,7 +223,9 @@ func (f *File) Sets() (sets uint32, kill bool) { return f.sets, f.kill }
 
 // Local is what an answer of the master about something else must not undo here: Sets, and what a Commit
 // that is in work tells.
-func (f *File) Local() (sets uint32, kill bool) { return f.sets | f.setsTold, f.kill || f.killTold }
+func (f *File) Local() (sets uint32, kill bool) {
+	return f.sets | f.commit.sets, f.kill || f.commit.kill
+}
 
 // TakeSets leaves them to somebody else who tells the master. What is left for the Commit, if times
 // says so, is the time of writing, whose intent the caller notes.
@@ -233,7 +242,7 @@ func (f *File) Intend(intent int) { f.intents = append(f.intents, intent) }
 // what they were has still to tell whether stranded data may be written. shown: programs see what is here,
 // and not what was known before others could change the file. Then it may also be newer while the file is claimed.
 func (f *File) Learn(known uint64, mtime int64, shown bool) bool {
-	if f.news != none || f.committing || f.claim != free && shown || f.sets != 0 || f.stranded {
+	if f.news != none || f.commit.inFlight || f.claim != free && shown || f.sets != 0 || f.stranded {
 		return false
 	}
 	f.knows(known, mtime)

@@ -49,18 +49,15 @@ type File struct {
 	synced uint64                   // stamp at the last Sync
 	singly uint8                    // how many Syncs in a row came after one write each
 
-	claim      claim
-	committing bool // a Commit is in work, which has taken the news
-	hardening  bool // the background makes it durable
+	claim     claim
+	commit    commit
+	hardening bool // the background makes it durable
 
 	// What the master does not know yet.
 	news     news
 	kill     bool   // suid, sgid and capabilities are to be cleared
 	sets     uint32 // wire.SetMode ...: attributes that were set here
-	setsTold uint32 // those in the Commit that is in work
-	killTold bool   // and whether it clears
 	intents  []int  // of sets, in the intent log
-	telling  []int  // of those in the Commit that is in work
 	since    int64  // time of the first such change
 	baseSize uint64 // what the master knows
 	baseTime int64

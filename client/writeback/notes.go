@@ -32,7 +32,7 @@ func covers(have, want *wire.Note) bool { return have.Size >= want.Size && have.
 // it may have gone back behind what a Commit has told.
 func (f *File) plain() bool {
 	sets, kill := f.Local()
-	return !f.stranded && !kill && sets == 0 && len(f.intents)+len(f.telling) == 0 && !f.untold()
+	return !f.stranded && !kill && sets == 0 && len(f.intents)+len(f.commit.intents) == 0 && !f.untold()
 }
 
 // kept says whether all replicas of a chunk keep what the file is.
