@@ -51,6 +51,7 @@ type Client struct {
 	surveys   int64         // questions at a time about the holes of one file
 	locks     atomic.Uint64 // last token of a waiting lock
 	early     *early
+	small     smallFiles
 	space     space
 	accounts  *accounts
 	bins      atomic.Bool // the master has put something into the trash

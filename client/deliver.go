@@ -113,7 +113,7 @@ func (n *node) hasten(leases bool) bool {
 		return false
 	}
 	// The kernel tells the end of an open file some time after close(2) has returned.
-	if n.opens > 0 && n.shut != d.Stamp() {
+	if n.opens > 0 && n.unflushed() {
 		return false
 	}
 	d.Hasten(n.c.now())

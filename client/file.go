@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/reader"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -125,7 +126,7 @@ func (f *File) Close() error {
 			f.c.spaceFreed()
 			n.linger = 0
 			n.toLimbo()
-		} else if n.data != nil {
+		} else if n.unflushed() {
 			n.data.Push()
 		}
 		if n.told {
@@ -168,10 +169,14 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 		*flags.Where = off
 	}
 	f.used = true
-	n.write(off, p, !flags.Sync && n.file().AwaitsSync(len(p)))
+	urgent := !flags.Sync && n.file().AwaitsSync(len(p))
+	n.write(off, p, urgent)
 	room.end()
 	if !flags.Mapped {
 		killed = n.kill(flags.Kill)
+	}
+	if urgent {
+		n.workHere((*link.Conn).Flush) // a goroutine would begin only when the writer has asked for the sync
 	}
 	if flags.Sync {
 		if err := n.sync(ctx, true); err != nil {
@@ -248,18 +253,21 @@ func (d *fileData) leaseAhead(index uint32) {
 
 // Flush sends all that was written to the file and returns when every replica
 // has accepted it; the size may be told to the master later. For a few bytes it
-// does not wait where all is well: they are under way, any other mount that
+// does not wait where all is well: they leave in a moment, any other mount that
 // wants to see them waits until they have arrived, and only an fsync could tell
 // that they survive a loss of power. It reports a failed write once to each File.
 func (f *File) Flush(ctx context.Context) error {
 	n := f.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.data != nil {
+	news := n.unflushed()
+	if news {
 		n.shut = n.data.Stamp()
 	}
 	if n.light() {
-		n.data.Push()
+		if news {
+			n.sendSoon()
+		}
 		return f.failure()
 	}
 	if err := n.flush(ctx); err != nil {
@@ -267,6 +275,9 @@ func (f *File) Flush(ctx context.Context) error {
 	}
 	return f.failure()
 }
+
+// unflushed says whether something was written since the last Flush. mu is held.
+func (n *node) unflushed() bool { return n.data != nil && n.shut != n.data.Stamp() }
 
 // light says whether close(2) need not wait for what was written: it is little,
 // nothing has failed, and there is room in the file system. mu is held.

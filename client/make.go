@@ -232,6 +232,9 @@ func (c *Client) made(k *session.Call, a *change, p, n *node, flags uint32, err 
 			n.confirm(r.Rights)
 			n.mu.Lock()
 		}
+		if n.shut > 0 {
+			n.sendSoon()
+		}
 	}
 	n.cond.Broadcast()
 	n.mu.Unlock()

@@ -68,7 +68,7 @@ func (n *node) seen(a *inode.Attr) Node {
 }
 
 // ttl is how long the kernel may rely on what a right backs now.
-func (c *Client) ttl() time.Duration { return max(0, c.ses.Left()-c.ses.Left()/8) }
+func (c *Client) ttl() time.Duration { return max(0, c.ses.Left()/8*7) }
 
 // enter waits until capability r (R or W) is held and returns with mu held and one
 // use of it counted. A revocation waits for leave.

@@ -10,6 +10,7 @@ import (
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -136,39 +137,58 @@ func (n *node) startWork(w *writeback.Chunk) {
 // work carries out the steps of a chunk until there is none for now. mu is held before and
 // after, and released during each step.
 func (n *node) work(w *writeback.Chunk) {
-	c := n.c
-	for {
-		n.data.begin()
-		if c.ctx.Err() != nil || n.dead {
-			w.Stop()
+	for n.step(w, (*link.Conn).Flush) {
+	}
+}
+
+// workHere does the work that has just become due for a chunk as far as it waits for nothing, and has a goroutine do
+// the rest. For flush see send. mu is held before and after.
+func (n *node) workHere(flush func(*link.Conn)) {
+	w := n.data.Adopt()
+	if w == nil {
+		return
+	}
+	for w.Prompt() && n.c.servers.Takes(w.Loc()) {
+		if !n.step(w, flush) {
 			return
-		}
-		s := w.Next(c.now())
-		switch s.Do {
-		case writeback.Rest:
-			return
-		case writeback.Pause:
-			if s.Why != "" {
-				c.log.Info(s.Why, "inode", uint64(n.ino), "chunk", w.Index(), "err", s.Err)
-			}
-			n.mu.Unlock()
-			c.sleep(c.ctx, time.Duration(s.For))
-			n.mu.Lock()
-		case writeback.AskLease:
-			n.askLease(w, &s)
-		case writeback.Regain:
-			n.regain()
-		case writeback.Send:
-			n.send(w, &s)
-		case writeback.Probe:
-			n.mu.Unlock()
-			unreached := c.probe(s.Loc.Chunk, s.Replicas)
-			n.mu.Lock()
-			w.Probed(c.now(), &s, unreached, c.servers.Never(s.Loc.Replicas))
-		case writeback.Drop:
-			n.dropReplicas(w, &s)
 		}
 	}
+	n.startWork(w)
+}
+
+// step carries out the next step of a chunk; false: there was none, and the work is over.
+func (n *node) step(w *writeback.Chunk, flush func(*link.Conn)) bool {
+	c := n.c
+	n.data.begin()
+	if c.ctx.Err() != nil || n.dead {
+		w.Stop()
+		return false
+	}
+	switch s := w.Next(c.now()); s.Do {
+	case writeback.Rest:
+		return false
+	case writeback.Pause:
+		if s.Why != "" {
+			c.log.Info(s.Why, "inode", uint64(n.ino), "chunk", w.Index(), "err", s.Err)
+		}
+		n.mu.Unlock()
+		c.sleep(c.ctx, time.Duration(s.For))
+		n.mu.Lock()
+	case writeback.AskLease:
+		n.askLease(w, &s)
+	case writeback.Regain:
+		n.regain()
+	case writeback.Send:
+		n.send(w, &s, flush)
+	case writeback.Probe:
+		n.mu.Unlock()
+		unreached := c.probe(s.Loc.Chunk, s.Replicas)
+		n.mu.Lock()
+		w.Probed(c.now(), &s, unreached, c.servers.Never(s.Loc.Replicas))
+	case writeback.Drop:
+		n.dropReplicas(w, &s)
+	}
+	return true
 }
 
 // probe tries to reach chunkservers that have a chunk and returns why it cannot.

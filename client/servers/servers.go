@@ -32,6 +32,8 @@ const (
 	// laneBusy is the work of a connection for reads, as Server.Begin counts it, from which on another one
 	// is made, if there may be more.
 	laneBusy = 2 << 20
+	// backedUp is how many bytes wait on a connection for writes that takes no more at once. Senders are held far above it.
+	backedUp = 1 << 20
 	// readCost is what a read counts for beside its bytes.
 	readCost = 64 << 10
 	// wideServers is how many chunkservers get all the connections that they may have. Where there are
@@ -113,6 +115,15 @@ func (s *Set) Never(list []wire.Replica) bool {
 	return len(list) > 0 && !slices.ContainsFunc(list, func(r wire.Replica) bool {
 		_, ok := s.reached[r.Server]
 		return ok
+	})
+}
+
+// Takes says whether a small write to a chunk can be sent without waiting: there are connections to all its copies, and
+// none is backed up.
+func (s *Set) Takes(loc wire.ChunkLoc) bool {
+	return !slices.ContainsFunc(loc.Replicas, func(r wire.Replica) bool {
+		conn := s.Get(r).writer(loc.Chunk).alive()
+		return conn == nil || conn.Backlog() >= backedUp
 	})
 }
 

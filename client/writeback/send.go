@@ -32,6 +32,29 @@ func (w *Chunk) start() {
 	w.f.out = append(w.f.out, Effect{Do: Work, Chunk: w})
 }
 
+// Adopt takes back an effect Work that has not been taken yet, and returns its chunk: the caller sees to the work, so
+// that nobody has to be woken. nil: there is none.
+func (f *File) Adopt() *Chunk {
+	for i := range f.out {
+		if w := f.out[i].Chunk; f.out[i].Do == Work {
+			f.out = slices.Delete(f.out, i, i+1)
+			return w
+		}
+	}
+	return nil
+}
+
+// Prompt says whether the next step takes no time: it is Rest, or a Send of a few bytes.
+func (w *Chunk) Prompt() bool {
+	bytes := 0
+	for _, e := range w.dirty {
+		if bytes += len(e.Data); bytes > FanOut {
+			return false
+		}
+	}
+	return w.Holds() && !w.unsound() && w.recovery.pause == 0
+}
+
 // Stop ends the work of somebody who cannot go on.
 func (w *Chunk) Stop() {
 	w.working = false

@@ -47,7 +47,12 @@ func (s *sim) reply() {
 func (s *sim) work(w *Chunk) {
 	for {
 		s.effects()
-		switch st := w.Next(s.now); st.Do {
+		prompt := w.Prompt()
+		st := w.Next(s.now)
+		if prompt && st.Do != Send && st.Do != Rest {
+			panic("BUG: the step of a prompt chunk waits")
+		}
+		switch st.Do {
 		case Rest:
 			return
 		case Pause:
