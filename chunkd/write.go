@@ -80,8 +80,8 @@ func (s *Server) write(r *link.Request) {
 		w.dropData() // the store has taken it over
 	}
 	if err == nil && w.m.Sync {
-		// Called back by the engine: no system call there, the write goroutine answers.
-		w.r.Lazy = true
+		// Called back by the engine, which has time for a system call only when nobody else waits for it.
+		w.r.Lazy = s.met.queue.Load() > 1
 		t.Then(func(err error) {
 			w.stored(w.disk.check(err))
 			w.drop()
