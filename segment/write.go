@@ -397,7 +397,8 @@ func (s *Store) tryReserve(h *head, p *part, urgent bool, n uint32, pieces int) 
 			continue
 		}
 		if p.room == nil {
-			s.newFrame(h, engine.Alloc(int(s.room(h.seg))))
+			// Always of one size, which is at hand: the end of a segment would ask for each smaller one in turn.
+			s.newFrame(h, engine.Alloc(int(s.frameMax))[:s.room(h.seg)])
 			continue
 		}
 		f := s.newFrame(h, p.room)
