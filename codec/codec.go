@@ -11,6 +11,7 @@ package codec
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"sync"
 )
 
@@ -205,6 +206,8 @@ func List[T any](c *Codec, v *[]T, limit, size int, each func(*Codec, *T)) {
 		if n > 0 {
 			*v = make([]T, n)
 		}
+	} else {
+		c.buf = slices.Grow(c.buf, n*size)
 	}
 	for i := range *v {
 		each(c, &(*v)[i])

@@ -254,12 +254,10 @@ func (c *Conn) queue(f frame) {
 	o := &c.out
 	o.mu.Lock()
 	switch {
-	case o.waiting+f.size() > directLimit:
+	case o.dead || o.waiting+f.size() > directLimit:
 		o.mu.Unlock()
 		c.send(f)
 		return
-	case o.dead:
-		f.drop()
 	case o.put(f):
 		o.writing = false // not yet
 	}
@@ -267,7 +265,10 @@ func (c *Conn) queue(f frame) {
 }
 
 // Flush sends what was queued.
-func (c *Conn) Flush() {
+func (c *Conn) Flush() { c.flush(false) }
+
+// flush is Flush; lazy: by the write goroutine.
+func (c *Conn) flush(lazy bool) {
 	o := &c.out
 	o.mu.Lock()
 	switch {
@@ -277,7 +278,7 @@ func (c *Conn) Flush() {
 		o.writing = true
 		o.mu.Unlock()
 		c.writeOut()
-	case c.raw == nil:
+	case c.raw == nil || lazy:
 		o.writing = true
 		o.handOver()
 		o.mu.Unlock()

@@ -25,6 +25,8 @@ type Request struct {
 	// Lazy leaves the answer to the write goroutine, for those who answer from a
 	// place that must not spend a system call, or many requests in a row.
 	Lazy bool
+	// Batch, if it is set, has the answer leave together with others.
+	Batch *Batch
 
 	body     []byte
 	conn     *Conn
@@ -69,7 +71,17 @@ func (r *Request) Reply(m wire.Message, data []byte, release func()) {
 		head, data = r.failure(status.Errorf(status.BadMessage,
 			"reply %T of %d+%d bytes, the limits are %d+%d", m, len(head)-wire.HeaderSize, len(data), wire.MaxBody, wire.MaxData)), nil
 	}
-	r.conn.send(frame{head: head, data: data, release: release, reply: true, lazy: r.Lazy})
+	r.send(frame{head: head, data: data, release: release})
+}
+
+// send sends the answer.
+func (r *Request) send(f frame) {
+	f.reply, f.lazy = true, r.Lazy
+	if r.Batch != nil && !r.conn.manual {
+		r.Batch.add(r.conn, f)
+	} else {
+		r.conn.send(f)
+	}
 }
 
 // ReplySoon is Reply without data for who answers in Serve. When the next request is
@@ -89,7 +101,7 @@ func (r *Request) ReplySoon(m wire.Message) {
 // Fail answers with the status code and the detail of err.
 func (r *Request) Fail(err error) {
 	if r.answer() {
-		r.conn.send(frame{head: r.failure(err), reply: true, lazy: r.Lazy})
+		r.send(frame{head: r.failure(err)})
 	}
 }
 

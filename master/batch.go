@@ -3,6 +3,7 @@ package master
 import (
 	"fmt"
 
+	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -128,7 +129,13 @@ func (l *loop) committed(list []journal.Committed) {
 
 // applyOwn applies a batch that this master proposed and answers the requests.
 func (l *loop) applyOwn(b *batch) {
-	l.hurry = l.hurry || len(b.entries) > 1
+	if len(b.entries) > 1 {
+		l.hurry, l.replies = true, new(link.Batch)
+		defer func() {
+			l.replies.Flush()
+			l.replies = nil
+		}()
+	}
 	for i := range b.entries {
 		res := l.st.Apply(&b.entries[i])
 		l.effects(&res.Effects)

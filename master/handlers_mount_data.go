@@ -131,7 +131,7 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 	}
 	var ended []state.LeaseEnd
 	c.op = func() (state.Op, error) {
-		op := &state.Commit{}
+		op := &state.Commit{Files: make([]state.CommitFile, 0, len(m.Files))}
 		for i := range m.Files {
 			if !taken[i] {
 				continue

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/helm"
 	"github.com/varvefs/varve/master/journal"
@@ -34,6 +35,7 @@ type loop struct {
 	met    *meters
 	slog   *slog.Logger
 	images *images
+	signer *wire.Signer
 	begun  time.Time
 	opened time.Time // when its image was read
 	behind bool      // the changelog behind it is not applied yet
@@ -45,6 +47,7 @@ type loop struct {
 	soon    []func()  // what this turn still has to do
 	taken   []func(*loop)
 	hurry   bool          // more work waits in this turn: leave the sending of replies to others
+	replies *link.Batch   // to the changes of the log entry that is being applied; nil: each leaves by itself
 	stopped chan struct{} // closed when the loop has ended
 	err     error         // why, if not at Close's wish; read after stopped
 

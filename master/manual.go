@@ -52,7 +52,7 @@ func NewManual(cfg Config, log *journal.Manual, clock func() time.Time, after fu
 		return nil, err
 	}
 	l := &loop{
-		cfg: cfg, in: newInbox(), log: log.Log, st: state.New(0), met: newMeters(cfg.Metrics), slog: cfg.Log, hangUp: hangUp,
+		cfg: cfg, signer: wire.NewSigner(cfg.Key), in: newInbox(), log: log.Log, st: state.New(0), met: newMeters(cfg.Metrics), slog: cfg.Log, hangUp: hangUp,
 		hand: &hand{clock, after}, helm: helm.New(log.LeasedIn), images: &images{active: true}, // none is begun
 	}
 	l.now = l.time()

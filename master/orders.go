@@ -149,5 +149,5 @@ func (l *loop) token(id chunk.ID, low, version chunk.Version, write bool) []byte
 		life = writeToken
 	}
 	t := wire.Token{Write: write, Chunk: id, Min: low, Version: version, Epoch: l.epoch, Expiry: l.now.Add(life).Unix()}
-	return t.Sign(l.cfg.Key)
+	return l.signer.Sign(&t)
 }

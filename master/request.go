@@ -36,7 +36,7 @@ func (l *loop) reply(q *request, m wire.Message) {
 			q.local(m, nil)
 			return
 		}
-		q.r.Lazy = l.hurry
+		q.r.Lazy, q.r.Batch = l.hurry, l.replies
 		q.r.Reply(m, nil, nil)
 		l.met.served(q.r.Kind, q.start)
 	})
@@ -53,7 +53,7 @@ func (l *loop) refuse(q *request, err error) {
 			q.local(nil, err)
 			return
 		}
-		q.r.Lazy = l.hurry
+		q.r.Lazy, q.r.Batch = l.hurry, l.replies
 		q.r.Fail(err)
 		l.met.refused(q.r.Kind, status.CodeOf(err), q.start)
 	})

@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/binary"
+	"hash"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/status"
@@ -27,7 +28,19 @@ const (
 )
 
 // Sign encodes the token and signs it with the cluster key.
-func (t *Token) Sign(key []byte) []byte {
+func (t *Token) Sign(key []byte) []byte { return NewSigner(key).Sign(t) }
+
+// Signer signs many tokens with one key, for one goroutine: to prepare the key costs more than a signature.
+type Signer struct {
+	mac hash.Hash
+	sum [sha256.Size]byte
+}
+
+// NewSigner returns a Signer with the cluster key.
+func NewSigner(key []byte) *Signer { return &Signer{mac: hmac.New(sha256.New, key)} }
+
+// Sign encodes a token and signs it.
+func (s *Signer) Sign(t *Token) []byte {
 	b := make([]byte, tokenBody, tokenSize)
 	b[0] = 1
 	if t.Write {
@@ -38,7 +51,8 @@ func (t *Token) Sign(key []byte) []byte {
 	binary.LittleEndian.PutUint32(b[14:], uint32(t.Version))
 	binary.LittleEndian.PutUint64(b[18:], t.Epoch)
 	binary.LittleEndian.PutUint64(b[26:], uint64(t.Expiry))
-	return append(b, tokenMAC(key, b)...)
+	defer s.mac.Reset()
+	return append(b, s.signature(b)...)
 }
 
 // OpenToken checks the signature of an encoded token. Whether it has expired
@@ -47,7 +61,7 @@ func OpenToken(key, b []byte) (Token, error) {
 	if len(b) != tokenSize || b[0] != 1 {
 		return Token{}, status.BadToken
 	}
-	if !hmac.Equal(tokenMAC(key, b[:tokenBody]), b[tokenBody:]) {
+	if !hmac.Equal(NewSigner(key).signature(b[:tokenBody]), b[tokenBody:]) {
 		return Token{}, status.BadToken
 	}
 	return Token{
@@ -60,9 +74,11 @@ func OpenToken(key, b []byte) (Token, error) {
 	}, nil
 }
 
-func tokenMAC(key, b []byte) []byte {
-	h := hmac.New(sha256.New, key)
-	h.Write([]byte("varve chunk token"))
-	h.Write(b)
-	return h.Sum(nil)[:16]
+var tokenPurpose = []byte("varve chunk token")
+
+// signature is that of a token's body. Before the next one mac must be reset.
+func (s *Signer) signature(body []byte) []byte {
+	s.mac.Write(tokenPurpose)
+	s.mac.Write(body)
+	return s.mac.Sum(s.sum[:0])[:tokenSize-tokenBody]
 }

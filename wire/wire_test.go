@@ -207,6 +207,19 @@ func TestToken(t *testing.T) {
 	}
 }
 
+// TestSigner: chunkservers of all versions check these bytes, whatever was signed before.
+func TestSigner(t *testing.T) {
+	const want = "01010700000000000000030000000400000005000000000000000600000000000000a613d0be5c8fa605b7c0f6f1b6eda840"
+	s := NewSigner([]byte("key"))
+	for range 3 {
+		b := s.Sign(&Token{Write: true, Chunk: 7, Min: 3, Version: 4, Epoch: 5, Expiry: 6})
+		s.Sign(&Token{Chunk: 8})
+		if got := hex.EncodeToString(b); got != want {
+			t.Fatalf("token %s, want %s", got, want)
+		}
+	}
+}
+
 // TestPiecesFit: the checksums of the largest data fit into a message.
 func TestPiecesFit(t *testing.T) {
 	for off := range uint32(chunk.Block) {
