@@ -3,14 +3,11 @@ package client
 import (
 	"context"
 	"errors"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/varvefs/varve/client/caller"
-	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
@@ -29,11 +26,6 @@ import (
 // file system.
 //
 // What cannot be made early waits for the master in the same queue: package client/meta has the order.
-
-const (
-	numbersMost = 1024 // inode numbers asked for at a time
-	numbersLow  = 256  // below this more are asked for
-)
 
 // change is a change of names or attributes on its way to the master.
 type change struct {
@@ -111,47 +103,6 @@ func (e *early) ready() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.queue.Ready()
-}
-
-// number takes an inode number for a new inode.
-func (e *early) number() (inode.Ino, bool) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if len(e.numbers) < numbersLow && !e.asking {
-		e.asking = e.c.spawn(e.reserve)
-	}
-	if len(e.numbers) == 0 {
-		return 0, false
-	}
-	ino := e.numbers[0]
-	e.numbers = e.numbers[1:]
-	return ino, true
-}
-
-// reserve asks the master for inode numbers.
-func (e *early) reserve() {
-	session := e.c.ses.ID()
-	var reply wire.ReserveReply
-	err := e.c.ses.Do(e.c.ctx, &wire.Reserve{Count: numbersMost}, &reply, nil)
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.asking = false
-	if err != nil {
-		e.c.log.Warn("no inode numbers were reserved", "err", err)
-		return
-	}
-	if e.c.ses.ID() != session {
-		return
-	}
-	e.numbers = append(e.numbers, reply.Inos...)
-}
-
-// disown forgets the numbers: the master may not know them as this session's. It
-// does not when a backup took the place of its directory.
-func (e *early) disown() {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.numbers = nil
 }
 
 // add puts a change that has been made here behind the others. The mu of the
@@ -328,145 +279,11 @@ func (e *early) lost() {
 	}
 }
 
-// outcome is what the master says of one inode after a change that speaks of it.
-type outcome struct {
-	rights inode.Rights
-	attr   *inode.Attr
-	name   string    // in this directory, that was changed
-	ino    inode.Ino // what it means since, 0: nothing
-}
-
-// take takes over the answer to a change, on the read goroutine. If the change was made early it is over for n, which
-// was pinned for it.
-func (n *node) take(k *session.Call, a *change, r outcome, err error) (out Node) {
-	kind := meta.Kinds[a.Req.Kind()]
-	n.mu.Lock()
-	if !a.Waits {
-		if kind.Attrs || n.attr.Kind != inode.Dir { // a Link speaks of a directory, too
-			n.setting--
-		}
-		n.untimed = n.untimed || kind.Untimed && err == nil
-		n.begun(-1)
-	}
-	if err == nil {
-		asked := inode.W
-		if r.attr.Kind == inode.File {
-			asked = 0
-		}
-		n.grant(k, r.rights, asked)
-		out = n.seen(r.attr)
-		if a.Waits && r.name != "" {
-			var ok bool
-			if out.EntryTTL, ok = n.learnName(k, r.name, r.ino, r.rights); !ok {
-				n.directory().changed(n, []string{r.name})
-			}
-		}
-	}
-	n.mu.Unlock()
-	if a.Waits {
-		return out
-	}
-	if err != nil && !(kind.Attrs && errors.Is(err, status.NotFound)) { // else it was removed meanwhile
-		n.spoilt(a.Req, err)
-	}
-	n.unpin()
-	return out
-}
-
-// begun adds to or takes from the count of early changes that speak of n. mu is held.
-func (n *node) begun(d int) {
-	n.early += d
-	if d < 0 {
-		n.timed()
-		n.cond.Broadcast()
-	}
-}
-
-// settle waits until the master knows all early changes that speak of n.
-func (c *Client) settle(ctx context.Context, n *node) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.awaitLogged(ctx)
-}
-
-// awaitLogged waits until the master knows all early changes that speak of n. mu
-// is held before and after.
-func (n *node) awaitLogged(ctx context.Context) error {
-	if n.early > 0 {
-		n.c.met.waits(ctx)
-	}
-	for n.early > 0 {
-		n.c.early.push()
-		if err := n.await(ctx); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// ask is session.do about an inode that the master must know already.
-func (n *node) ask(ctx context.Context, req, reply wire.Message, install func(*session.Call, error)) error {
-	n.mu.Lock()
-	for n.making {
-		n.c.early.push()
-		if err := n.await(ctx); err != nil {
-			n.mu.Unlock()
-			return err
-		}
-	}
-	n.mu.Unlock()
-	return n.c.ses.Do(ctx, req, reply, install)
-}
-
 // wanted says whether W on directories is of use.
 func (e *early) wanted() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.file != nil
-}
-
-// changeable says whether names in the directory may be changed early. mu is held.
-func (n *node) changeable() bool {
-	return n.can(inode.W) && n.can(inode.D) && n.known && !n.orphan && !n.dead && !n.guarded() && n.directory().listing == 0
-}
-
-// renamed notes in a directory's attributes that its names have changed. mu is held.
-func (n *node) renamed(now int64, entries, links int) {
-	n.attr.Mtime, n.attr.Ctime = now, now
-	n.attr.Size += uint64(entries)
-	n.attr.Nlink += uint32(links)
-	n.used = n.c.now()
-	n.dir.changes++
-}
-
-// spoilt reports an early change that the master refused: something that both
-// should have known alike they do not. What is known here of the inode is
-// dropped, and its fsync tells. n.mu is not held.
-func (n *node) spoilt(what wire.Message, err error) {
-	n.c.log.Error("a change that was answered before the master knew of it is lost",
-		"inode", uint64(n.ino), "change", what, "err", err)
-	if m, ok := what.(*wire.Make); ok && m.Ino != 0 && status.CodeOf(err) == status.Stale {
-		n.c.early.disown()
-	}
-	n.c.met.spoilt.Inc()
-	n.mu.Lock()
-	n.known = false
-	n.forgetXattrs()
-	if d := n.data; d != nil {
-		d.Fail(err)
-	} else {
-		n.failed = err
-		n.caps.Drop(caps.All)
-	}
-	if n.dir != nil {
-		n.dir.void(n)
-	}
-	n.cond.Broadcast()
-	n.mu.Unlock()
-	n.pin()
-	if !n.c.spawn(func() { n.c.forgetInKernel(n); n.unpin() }) {
-		n.unpin()
-	}
 }
 
 // note writes a change that goes with a Commit into the intent log.
@@ -486,62 +303,9 @@ func (e *early) noted(list []int) {
 	}
 }
 
-const (
-	idleAfter = 5e9 // ns without an early change after which W on a directory is given back
-	idleEvery = time.Second
-)
-
-// watch has W given back when it is not used, on a directory or what else has no data. mu of the
-// node is held.
-func (e *early) watch(n *node) {
-	n.used = e.c.now()
+// progress counts the early changes that are over, and those that are not.
+func (e *early) progress() (ended, open uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if _, known := e.alone[n]; !known {
-		e.alone[n.pin()] = struct{}{}
-	}
-}
-
-// giveBackIdle gives back W on what has not been changed for a
-// while: should this mount die, others need not wait for its session to expire.
-func (e *early) giveBackIdle() {
-	for e.c.sleep(e.c.ctx, idleEvery) {
-		e.mu.Lock()
-		list := slices.Collect(maps.Keys(e.alone))
-		e.mu.Unlock()
-		req := &wire.Release{}
-		for _, n := range list {
-			n.mu.Lock()
-			over := n.rest(req)
-			if over {
-				e.mu.Lock()
-				delete(e.alone, n)
-				e.mu.Unlock()
-			}
-			n.mu.Unlock()
-			if over {
-				n.unpin()
-			}
-		}
-		if len(req.Rights) == 0 {
-			continue
-		}
-		if err := e.c.ses.Do(e.c.ctx, req, nil, nil); err != nil && e.c.ctx.Err() == nil {
-			e.c.log.Debug("capabilities on idle directories were not given back", "err", err)
-		}
-	}
-}
-
-// rest gives W back if it is idle; true: it is not held any more.
-// mu is held.
-func (n *node) rest(req *wire.Release) bool {
-	switch {
-	case !n.holdsW():
-		return true
-	case n.early > 0, n.caps.Used(inode.W), n.caps.Revocations() > 0, n.c.now()-n.used <= idleAfter, len(req.Rights) == maxHeld:
-		return false
-	}
-	n.caps.Return(n.c.ses.Mark())
-	req.Rights = append(req.Rights, wire.Held{Ino: n.ino, Rights: inode.W})
-	return true
+	return e.ended, uint64(e.queue.Open())
 }

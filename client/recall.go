@@ -1,9 +1,12 @@
 package client
 
 import (
+	"cmp"
 	"slices"
+	"time"
 
 	"github.com/varvefs/varve/client/caps"
+	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/wire"
@@ -93,4 +96,63 @@ func (n *node) endRecall(w *recallWork, mark uint64) {
 	defer n.mu.Unlock()
 	n.caps.Answered(w.Revocation, mark)
 	n.cond.Broadcast()
+}
+
+// giveBack tells the master everything that was done under W, which has been
+// recalled on all of nodes: nothing new can be written meanwhile. Files are
+// written and committed together, since a listing by another mount recalls W on
+// all that was just made.
+func (c *Client) giveBack(nodes []*node) {
+	slices.SortFunc(nodes, func(a, b *node) int { return cmp.Compare(a.ino, b.ino) }) // all claim in this order
+	for c.ctx.Err() == nil {
+		left := nodes[:0:0]
+		for _, n := range nodes {
+			n.mu.Lock()
+			if !n.dead && !n.data.Stranded() && n.data.Pending() {
+				n.data.Push()
+				left = append(left, n)
+			}
+			n.mu.Unlock()
+		}
+		if len(left) == 0 {
+			return
+		}
+		nodes = left
+		for _, n := range nodes {
+			n.mu.Lock()
+			stamp := n.data.Stamp()
+			n.awaitWithW(func() bool { return n.data.Settled(stamp) })
+			n.mu.Unlock()
+		}
+		c.harden(nodes)
+		var ready []*node
+		for _, n := range nodes {
+			n.mu.Lock()
+			if n.awaitWithW(func() bool { return !n.data.Claimed() }) && n.data.AtRest() {
+				n.data.Claim()
+				ready = append(ready, n)
+			}
+			n.mu.Unlock()
+		}
+		c.survey(ready, writeback.CommitAll)
+		c.commit(c.ctx, ready, writeback.CommitAll)
+		if len(ready) < len(nodes) {
+			c.sleep(c.ctx, time.Millisecond)
+		}
+	}
+}
+
+// awaitWithW waits for ok; false: W was lost meanwhile, or the client is closed. Unwritten data is
+// then written only when W can be had again, for which the answer to the recall is needed: so
+// who gives W back must not wait for that. mu is held before and after.
+func (n *node) awaitWithW(ok func() bool) bool {
+	for !n.dead && !n.data.Stranded() {
+		if ok() {
+			return true
+		}
+		if n.await(n.c.ctx) != nil {
+			return false
+		}
+	}
+	return false
 }

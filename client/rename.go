@@ -2,12 +2,10 @@ package client
 
 import (
 	"context"
-	"errors"
 
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -202,83 +200,4 @@ func (r *renaming) take(k *session.Call, err error) {
 	}
 	r.q.take(k, &r.change, outcome{reply.NewDirRights, &reply.NewParent, req.NewName, reply.Moved.Ino}, err)
 	r.p.take(k, &r.change, outcome{reply.DirRights, &reply.Parent, req.Name, old}, err)
-}
-
-// Link gives an inode another name.
-func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (Node, error) {
-	p, err := c.beginChange(parent, name)
-	if err != nil {
-		return Node{}, err
-	}
-	defer p.unpin()
-	c.claim(ctx, p, name)
-	n := c.table.get(ino)
-	defer n.unpin()
-	var out Node
-	reply := &wire.EntryReply{}
-	a := &change{Op: meta.Op{
-		Req: &wire.Link{Ino: ino, Parent: parent, Name: name}, Reply: reply, Names: []meta.Name{{Dir: parent, Name: name}},
-		Inodes: []inode.Ino{parent, ino}, Made: ino, Free: true, Stamp: true,
-	}}
-	a.install = func(k *session.Call, err error) {
-		out = n.take(k, a, outcome{rights: reply.Rights, attr: &reply.Attr}, err)
-		out.EntryTTL = p.take(k, a, outcome{reply.DirRights, &reply.Parent, name, ino}, err).EntryTTL
-	}
-	if err := c.payForLink(ctx, p, n); err != nil {
-		return Node{}, err
-	}
-	if out, ok := c.linkEarly(a, p, n, name); ok {
-		return out, nil
-	}
-	err = c.early.ask(ctx, a)
-	if errors.Is(err, status.Stale) {
-		err = status.NotFound
-	}
-	if err != nil {
-		return Node{}, err
-	}
-	return out, nil
-}
-
-// linkEarly gives an inode another name before the master knows of it. It needs W on the inode, too: with
-// the only name that the master knows another mount could remove the inode before the master hears of this one.
-func (c *Client) linkEarly(a *change, p, n *node, name string) (out Node, ok bool) {
-	if !c.early.ready() || c.early.concerns(p, name) {
-		return Node{}, false
-	}
-	n.mu.Lock()
-	ok = n.attr.Kind != inode.Dir && n.settable() && !n.orphan && n.attr.Nlink < inode.LinkMax
-	if ok {
-		n.setting++
-		n.begun(1)
-	}
-	n.mu.Unlock()
-	if !ok {
-		return Node{}, false
-	}
-	p.mu.Lock()
-	if ino, known := p.dir.look(p, name); !p.changeable() || !known || ino != 0 {
-		p.mu.Unlock()
-		n.mu.Lock()
-		n.setting--
-		n.begun(-1)
-		n.mu.Unlock()
-		return Node{}, false
-	}
-	now := c.wallTime()
-	p.dir.put(p, name, n.ino)
-	p.renamed(now, 1, 0)
-	p.pin().begun(1)
-	out.EntryTTL = p.dir.ttl(p)
-	n.pin()
-	c.early.add(a)
-	p.mu.Unlock()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.early > 0 { // else the answer is here already
-		n.attr.Ctime = now
-		n.attr.Nlink++
-	}
-	out.Attr, out.AttrTTL = n.attr, c.ttl()
-	return out, true
 }

@@ -200,9 +200,3 @@ func (n *node) dropR() {
 		n.forgetCached()
 	}
 }
-
-// forgetXattrs forgets names and values of extended attributes. mu is held.
-func (n *node) forgetXattrs() {
-	n.xattrs, n.xnames, n.listed = nil, nil, false
-	n.xedits++
-}

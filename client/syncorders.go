@@ -2,6 +2,7 @@ package client
 
 import (
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -88,5 +89,41 @@ func (s *syncOrders) ask(list []*syncOrder) {
 	}
 	for range wait {
 		<-done // the end of a connection ends its orders
+	}
+}
+
+// harden makes what the replicas of the nodes' chunks have accepted durable. It
+// tries once; what has failed is under repair when it returns.
+func (c *Client) harden(nodes []*node) {
+	type item struct {
+		writeback.Hardening
+		n     *node
+		conns []int // indexes in orders
+	}
+	var items []*item
+	orders := newSyncOrders(c)
+	for _, n := range nodes {
+		n.mu.Lock()
+		if n.data != nil {
+			for _, h := range n.data.Accepted() {
+				it := &item{Hardening: h, n: n}
+				for i, known := range h.Conns {
+					conn, _ := known.(*link.Conn)
+					it.conns = append(it.conns, orders.add(conn, h.Loc.Replicas[i], h.Loc.Chunk))
+				}
+				items = append(items, it)
+			}
+		}
+		n.mu.Unlock()
+	}
+	orders.run()
+	for _, it := range items {
+		errs := make([]error, len(it.conns))
+		for i, at := range it.conns {
+			errs[i] = orders.list[at].result(it.Loc.Chunk)
+		}
+		it.n.mu.Lock()
+		it.Hardened(errs)
+		it.n.mu.Unlock()
 	}
 }

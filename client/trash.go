@@ -73,10 +73,3 @@ func (c *Client) tellRemovals(ctx context.Context) {
 		ended, _ = c.early.progress()
 	}
 }
-
-// progress counts the early changes that are over, and those that are not.
-func (e *early) progress() (ended, open uint64) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.ended, uint64(e.queue.Open())
-}

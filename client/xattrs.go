@@ -1,13 +1,153 @@
 package client
 
 import (
-	"slices"
-	"strings"
+	"bytes"
+	"context"
 
+	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
+
+// GetXattr returns the value of an extended attribute, or status.NoAttr.
+func (c *Client) GetXattr(ctx context.Context, ino inode.Ino, name string) ([]byte, error) {
+	if len(name) > inode.NameMax {
+		return nil, status.NameTooLong
+	}
+	n := c.table.get(ino)
+	defer n.unpin()
+	n.mu.Lock()
+	value, known := n.xattr(name)
+	edits := n.xedits
+	n.mu.Unlock()
+	if known {
+		if value == nil {
+			return nil, status.NoAttr
+		}
+		return value, nil
+	}
+	if err := n.tell(ctx); err != nil { // it may have been set early
+		return nil, err
+	}
+	var reply wire.BytesReply
+	err := n.ask(ctx, &wire.GetXattr{Ino: ino, Name: name}, &reply, func(k *session.Call, err error) {
+		code := status.CodeOf(err)
+		if code != status.OK && code != status.NoAttr {
+			return
+		}
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.grant(k, reply.Rights, 0)
+		if !n.can(inode.R) || !n.fresh(k) || !n.known || n.xedits != edits {
+			return
+		}
+		if n.xattrs == nil {
+			n.xattrs = make(map[string][]byte)
+		}
+		if len(n.xattrs) >= maxXattrs {
+			clear(n.xattrs)
+		}
+		n.xattrs[name] = nil
+		if code == status.OK && len(reply.Bytes) <= maxXattrBytes {
+			n.xattrs[name] = append([]byte{}, reply.Bytes...)
+		} else if code == status.OK {
+			delete(n.xattrs, name)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return reply.Bytes, nil
+}
+
+// SetXattr sets an extended attribute. flags are those of setxattr(2); kill
+// clears sgid, as the kernel asks for with an access ACL.
+func (c *Client) SetXattr(ctx context.Context, ino inode.Ino, name string, value []byte, flags uint32, kill bool) error {
+	switch {
+	case c.readOnly.Load():
+		return status.ReadOnly
+	case len(name) > inode.NameMax:
+		return status.NameTooLong
+	case len(value) > inode.XattrMax:
+		return status.AttrTooLarge
+	}
+	req := &wire.SetXattr{Ino: ino, Name: name, Value: bytes.Clone(value), Flags: flags, Kill: kill}
+	return c.changeXattr(ctx, ino, name, req)
+}
+
+// RemoveXattr removes an extended attribute.
+func (c *Client) RemoveXattr(ctx context.Context, ino inode.Ino, name string) error {
+	switch {
+	case c.readOnly.Load():
+		return status.ReadOnly
+	case len(name) > inode.NameMax:
+		return status.NameTooLong
+	}
+	return c.changeXattr(ctx, ino, name, &wire.RemoveXattr{Ino: ino, Name: name})
+}
+
+func (c *Client) changeXattr(ctx context.Context, ino inode.Ino, name string, req wire.Message) error {
+	n := c.table.get(ino)
+	defer n.unpin()
+	if n.frozen() {
+		return status.ReadOnly
+	}
+	if c.xattrEarly(n, req) {
+		return nil
+	}
+	if err := n.tell(ctx); err != nil {
+		return err
+	}
+	a := n.attrChange(req, nil)
+	take := a.install
+	a.install = func(k *session.Call, err error) {
+		n.mu.Lock()
+		delete(n.xattrs, name)
+		n.xnames, n.listed = nil, false
+		n.mu.Unlock()
+		take(k, err)
+	}
+	err := c.early.ask(ctx, a)
+	n.missing(err)
+	return err
+}
+
+// ListXattr returns the names of the extended attributes, each ended by a zero byte.
+func (c *Client) ListXattr(ctx context.Context, ino inode.Ino) ([]byte, error) {
+	n := c.table.get(ino)
+	defer n.unpin()
+	n.mu.Lock()
+	if n.known && n.can(inode.R) && (n.listed || n.attr.Flags&inode.HasXattr == 0) {
+		names := n.xnames
+		n.mu.Unlock()
+		return names, nil
+	}
+	edits := n.xedits
+	n.mu.Unlock()
+	var reply wire.BytesReply
+	err := n.ask(ctx, &wire.ListXattr{Ino: ino}, &reply, func(k *session.Call, err error) {
+		if err != nil {
+			return
+		}
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.grant(k, reply.Rights, 0)
+		if !n.known || !n.can(inode.R) || !n.fresh(k) || n.xedits != edits {
+			return
+		}
+		if n.attr.Flags&inode.HasCaps == 0 { // a write may have taken it, of which the master will hear
+			reply.Bytes = inode.HideXattrs(reply.Bytes, func(name string) bool { return name == inode.XattrCaps })
+		}
+		if len(reply.Bytes) <= maxXattrBytes {
+			n.xnames, n.listed = reply.Bytes, true
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return reply.Bytes, nil
+}
 
 const earlyXattr = 8 << 10 // bytes of a value up to which it has room in the intent log
 
@@ -52,68 +192,4 @@ func (c *Client) xattrEarly(n *node, req wire.Message) bool {
 	}
 	n.enqueue(req)
 	return true
-}
-
-// hasXattr says whether a name is among those that are known. mu is held.
-func (n *node) hasXattr(name string) bool {
-	return n.attr.Flags&inode.HasXattr != 0 && slices.Contains(strings.Split(string(n.xnames), "\x00"), name)
-}
-
-// putXattr notes a value. All names must be known. mu is held.
-func (n *node) putXattr(name string, value []byte) {
-	if !n.hasXattr(name) {
-		n.setXattrNames(append(n.xattrNames(), name))
-	}
-	if n.xattrs == nil {
-		n.xattrs = make(map[string][]byte)
-	}
-	if len(n.xattrs) >= maxXattrs {
-		clear(n.xattrs)
-	}
-	if delete(n.xattrs, name); len(value) <= maxXattrBytes {
-		n.xattrs[name] = append([]byte{}, value...)
-	}
-}
-
-// takeXattr notes that an attribute is no more. All names must be known. mu is held.
-func (n *node) takeXattr(name string) {
-	n.setXattrNames(slices.DeleteFunc(n.xattrNames(), func(s string) bool { return s == name }))
-	delete(n.xattrs, name)
-}
-
-// xattrNames are the names that are known. mu is held.
-func (n *node) xattrNames() []string {
-	if n.attr.Flags&inode.HasXattr == 0 {
-		return nil
-	}
-	return strings.FieldsFunc(string(n.xnames), func(r rune) bool { return r == 0 })
-}
-
-// setXattrNames notes all names, which come in the master's order. mu is held.
-func (n *node) setXattrNames(names []string) {
-	slices.Sort(names)
-	n.xnames, n.listed = nil, true
-	n.attr.Flags &^= inode.HasXattr | inode.HasACL | inode.HasCaps
-	for _, name := range names {
-		n.xnames = append(append(n.xnames, name...), 0)
-		n.attr.Flags |= inode.XattrFlags(name)
-	}
-}
-
-// lostCaps notes that the file capabilities are gone, as the flags say already. mu is held.
-func (n *node) lostCaps() {
-	if n.listed {
-		n.takeXattr(inode.XattrCaps)
-	}
-	delete(n.xattrs, inode.XattrCaps)
-}
-
-// chmodACL has the access list follow the mode. mu is held.
-func (n *node) chmodACL() {
-	acl, _ := inode.ParseACL(n.xattrs[inode.XattrAccess])
-	delete(n.xattrs, inode.XattrAccess)
-	if acl != nil {
-		acl.Chmod(n.attr.Mode)
-		n.xattrs[inode.XattrAccess] = acl.Encode()
-	}
 }

@@ -1,0 +1,114 @@
+package client
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/varvefs/varve/client/lru"
+	"github.com/varvefs/varve/inode"
+)
+
+// table is the bounded set of nodes, in the order of their last use.
+type table struct {
+	c     *Client
+	limit atomic.Int64
+
+	mu    sync.Mutex
+	nodes map[inode.Ino]*node
+	byUse lru.List[node]
+	names atomic.Int64 // names cached in all directories
+}
+
+func newTable(c *Client, limit int64) *table {
+	t := &table{
+		c: c, nodes: make(map[inode.Ino]*node),
+		byUse: lru.List[node]{Of: func(n *node) *lru.Links[node] { return &n.Links }},
+	}
+	t.limit.Store(limit)
+	return t
+}
+
+// Names for each node that is kept: with more, nodes are evicted; with many more, because
+// directories with them cannot be, no other name that is listed is kept.
+const (
+	namesEvict = 4
+	namesMost  = 16
+)
+
+// crowded says whether there are so many names that no other should be kept.
+func (t *table) crowded() bool { return t.names.Load() > namesMost*t.limit.Load() }
+
+// get returns the node of ino, made if need be, and pins it.
+func (t *table) get(ino inode.Ino) *node {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n := t.nodes[ino]
+	if n == nil {
+		n = &node{c: t.c, ino: ino}
+		n.mu.n, n.cond.L = n, &n.mu
+		t.nodes[ino] = n
+		t.byUse.Front(n)
+	} else if n != t.byUse.Newest {
+		t.byUse.Unlink(n)
+		t.byUse.Front(n)
+	}
+	n.pins.Add(1)
+	if limit := t.limit.Load(); int64(len(t.nodes)) > limit || t.names.Load() > namesEvict*limit {
+		t.evict()
+	}
+	return n
+}
+
+// size is the number of nodes.
+func (t *table) size() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.nodes)
+}
+
+// find returns the node of ino pinned, or nil.
+func (t *table) find(ino inode.Ino) *node {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n := t.nodes[ino]
+	if n != nil {
+		n.pins.Add(1)
+	}
+	return n
+}
+
+// evict forgets a few of the nodes that were not used for longest. Their rights
+// stay with the master: a recall of an unknown inode still tells the kernel.
+func (t *table) evict() {
+	n := t.byUse.Oldest
+	for range 16 {
+		if n == nil {
+			return
+		}
+		next := n.Newer
+		t.byUse.Unlink(n)
+		if n.pins.Load() > 0 || n.dir != nil && n.dir.lent > t.c.now() {
+			// It is in use, or a recall must be able to tell the kernel its names.
+			t.byUse.Front(n)
+		} else {
+			delete(t.nodes, n.ino)
+			if n.dir != nil {
+				t.names.Add(-int64(len(n.dir.names)))
+			}
+			n.forgetCached()
+		}
+		n = next
+	}
+}
+
+// all returns every node, pinned, those used last first.
+func (t *table) all() []*node {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	list := make([]*node, 0, len(t.nodes))
+	for n := t.byUse.Newest; n != nil; n = n.Older {
+		n.pins.Add(1)
+		list = append(list, n)
+	}
+	return list
+}

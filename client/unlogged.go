@@ -1,0 +1,147 @@
+package client
+
+import (
+	"context"
+	"errors"
+
+	"github.com/varvefs/varve/client/caps"
+	"github.com/varvefs/varve/client/meta"
+	"github.com/varvefs/varve/client/session"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// outcome is what the master says of one inode after a change that speaks of it.
+type outcome struct {
+	rights inode.Rights
+	attr   *inode.Attr
+	name   string    // in this directory, that was changed
+	ino    inode.Ino // what it means since, 0: nothing
+}
+
+// take takes over the answer to a change, on the read goroutine. If the change was made early it is over for n, which
+// was pinned for it.
+func (n *node) take(k *session.Call, a *change, r outcome, err error) (out Node) {
+	kind := meta.Kinds[a.Req.Kind()]
+	n.mu.Lock()
+	if !a.Waits {
+		if kind.Attrs || n.attr.Kind != inode.Dir { // a Link speaks of a directory, too
+			n.setting--
+		}
+		n.untimed = n.untimed || kind.Untimed && err == nil
+		n.begun(-1)
+	}
+	if err == nil {
+		asked := inode.W
+		if r.attr.Kind == inode.File {
+			asked = 0
+		}
+		n.grant(k, r.rights, asked)
+		out = n.seen(r.attr)
+		if a.Waits && r.name != "" {
+			var ok bool
+			if out.EntryTTL, ok = n.learnName(k, r.name, r.ino, r.rights); !ok {
+				n.directory().changed(n, []string{r.name})
+			}
+		}
+	}
+	n.mu.Unlock()
+	if a.Waits {
+		return out
+	}
+	if err != nil && !(kind.Attrs && errors.Is(err, status.NotFound)) { // else it was removed meanwhile
+		n.spoilt(a.Req, err)
+	}
+	n.unpin()
+	return out
+}
+
+// begun adds to or takes from the count of early changes that speak of n. mu is held.
+func (n *node) begun(d int) {
+	n.early += d
+	if d < 0 {
+		n.timed()
+		n.cond.Broadcast()
+	}
+}
+
+// settle waits until the master knows all early changes that speak of n.
+func (c *Client) settle(ctx context.Context, n *node) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.awaitLogged(ctx)
+}
+
+// awaitLogged waits until the master knows all early changes that speak of n. mu
+// is held before and after.
+func (n *node) awaitLogged(ctx context.Context) error {
+	if n.early > 0 {
+		n.c.met.waits(ctx)
+	}
+	for n.early > 0 {
+		n.c.early.push()
+		if err := n.await(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ask is session.do about an inode that the master must know already.
+func (n *node) ask(ctx context.Context, req, reply wire.Message, install func(*session.Call, error)) error {
+	n.mu.Lock()
+	for n.making {
+		n.c.early.push()
+		if err := n.await(ctx); err != nil {
+			n.mu.Unlock()
+			return err
+		}
+	}
+	n.mu.Unlock()
+	return n.c.ses.Do(ctx, req, reply, install)
+}
+
+// changeable says whether names in the directory may be changed early. mu is held.
+func (n *node) changeable() bool {
+	return n.can(inode.W) && n.can(inode.D) && n.known && !n.orphan && !n.dead && !n.guarded() && n.directory().listing == 0
+}
+
+// renamed notes in a directory's attributes that its names have changed. mu is held.
+func (n *node) renamed(now int64, entries, links int) {
+	n.attr.Mtime, n.attr.Ctime = now, now
+	n.attr.Size += uint64(entries)
+	n.attr.Nlink += uint32(links)
+	n.used = n.c.now()
+	n.dir.changes++
+}
+
+// spoilt reports an early change that the master refused: something that both
+// should have known alike they do not. What is known here of the inode is
+// dropped, and its fsync tells. n.mu is not held.
+func (n *node) spoilt(what wire.Message, err error) {
+	n.c.log.Error("a change that was answered before the master knew of it is lost",
+		"inode", uint64(n.ino), "change", what, "err", err)
+	if m, ok := what.(*wire.Make); ok && m.Ino != 0 && status.CodeOf(err) == status.Stale {
+		n.c.early.disown()
+	}
+	n.c.met.spoilt.Inc()
+	n.mu.Lock()
+	n.known = false
+	n.forgetXattrs()
+	if d := n.data; d != nil {
+		d.Fail(err)
+	} else {
+		n.failed = err
+		n.caps.Drop(caps.All)
+	}
+	if n.dir != nil {
+		n.dir.void(n)
+	}
+	n.cond.Broadcast()
+	n.mu.Unlock()
+	n.pin()
+	if !n.c.spawn(func() { n.c.forgetInKernel(n); n.unpin() }) {
+		n.unpin()
+	}
+}
