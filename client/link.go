@@ -54,7 +54,7 @@ func (c *Client) linkEarly(a *change, p, n *node, name string) (out Node, ok boo
 		return Node{}, false
 	}
 	n.mu.Lock()
-	ok = n.attr.Kind != inode.Dir && n.settable() && !n.orphan && n.attr.Nlink < inode.LinkMax
+	ok = n.attr.Kind != inode.Dir && n.queueable() && !n.orphan && n.attr.Nlink < inode.LinkMax
 	if ok {
 		n.setting++
 		n.begun(1)

@@ -14,7 +14,8 @@ import (
 // owner and times of a file, which its next Commit takes along. All of it is noted in the intent log.
 //
 // The line and Commits may overtake each other. So while something about a file's attributes is in the
-// line, all that is set follows there, and what waits for a Commit goes there first.
+// line, all that is set follows there, and what waits for a Commit goes there first. And while a Commit that sets
+// attributes is in work, nothing about them goes into the line, or is asked of the master.
 
 // settable are the parts of a SetAttr that can be made early.
 const settable = wire.SetMode | wire.SetUid | wire.SetGid | wire.SetAtime | wire.SetMtime | wire.SetAtimeNow | wire.SetMtimeNow | wire.SetKill
@@ -32,6 +33,9 @@ func (n *node) settable() bool {
 	}
 	return true
 }
+
+// queueable is settable for a change that goes through the line. mu is held.
+func (n *node) queueable() bool { return n.settable() && (n.data == nil || !n.data.Setting()) }
 
 // setEarly carries out a SetAttr before the master knows of it; ok false: it
 // cannot, and nothing has happened.
@@ -177,6 +181,11 @@ func (n *node) tell(ctx context.Context) error {
 	}
 	if n.data == nil {
 		return nil
+	}
+	for !n.dead && n.data.Setting() {
+		if err := n.await(ctx); err != nil {
+			return err
+		}
 	}
 	if sets, _ := n.data.Sets(); sets == 0 {
 		return nil

@@ -125,6 +125,9 @@ func (c *Client) ListXattr(ctx context.Context, ino inode.Ino) ([]byte, error) {
 	}
 	edits := n.xedits
 	n.mu.Unlock()
+	if err := c.settle(ctx, n); err != nil { // some may have been set early
+		return nil, err
+	}
 	var reply wire.BytesReply
 	err := n.ask(ctx, &wire.ListXattr{Ino: ino}, &reply, func(k *session.Call, err error) {
 		if err != nil {
@@ -163,7 +166,7 @@ func (c *Client) xattrEarly(n *node, req wire.Message) bool {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.settable() || !n.listed && n.attr.Flags&inode.HasXattr != 0 {
+	if !n.queueable() || !n.listed && n.attr.Flags&inode.HasXattr != 0 {
 		return false
 	}
 	var code status.Code

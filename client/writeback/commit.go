@@ -227,6 +227,9 @@ func (f *File) Local() (sets uint32, kill bool) {
 	return f.sets | f.commit.sets, f.kill || f.commit.kill
 }
 
+// Setting says whether a Commit is in work that tells of attributes which were set or cleared here.
+func (f *File) Setting() bool { return f.commit.sets != 0 || f.commit.kill }
+
 // TakeSets leaves them to somebody else who tells the master. What is left for the Commit, if times
 // says so, is the time of writing, whose intent the caller notes.
 func (f *File) TakeSets() (intents []int, times bool) {
