@@ -5,7 +5,6 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -79,12 +78,10 @@ func (n *node) borrow(ctx context.Context, off int64, size int) error {
 	n.mu.Unlock()
 	defer n.mu.Lock()
 	if a == nil || n.c.accounts.over(a) {
-		var reply wire.BorrowReply
-		err := n.ask(ctx, &wire.Borrow{Look: true, Ino: n.ino, Uid: uid, Gid: gid}, &reply, nil)
-		if err != nil && status.CodeOf(err) != status.Unsupported {
+		var err error
+		if a, err = n.findAccount(ctx, uid, gid); err != nil {
 			return err
 		}
-		a = n.c.accounts.open(accountOf{reply.Dir, uid, gid})
 		n.mu.Lock()
 		n.assign(a)
 		n.mu.Unlock()

@@ -34,6 +34,16 @@ func (c *Client) quotaDir(ctx context.Context, p *node) (dir inode.Ino, known bo
 	return reply.Dir, err == nil && known
 }
 
+// findAccount asks the master in which account it counts what an owner adds to n, or below it.
+func (n *node) findAccount(ctx context.Context, uid, gid uint32) (*account, error) {
+	var reply wire.BorrowReply
+	err := n.ask(ctx, &wire.Borrow{Look: true, Ino: n.ino, Uid: uid, Gid: gid}, &reply, nil)
+	if err != nil && status.CodeOf(err) != status.Unsupported {
+		return nil, err
+	}
+	return n.c.accounts.open(accountOf{reply.Dir, uid, gid}), nil
+}
+
 // noOwner is the number of a user or group that nobody has.
 const noOwner = math.MaxUint32
 
@@ -155,15 +165,17 @@ func (c *Client) payForLink(ctx context.Context, p, n *node) error {
 	if !limited {
 		return nil
 	}
-	var reply wire.BorrowReply
-	if err := p.ask(ctx, &wire.Borrow{Look: true, Ino: p.ino, Uid: a.Uid, Gid: a.Gid}, &reply, nil); err != nil {
-		return err
-	}
 	stored := min(a.Size, a.Blocks*unit)
 	use := inode.Usage{inode.UsedLength: a.Size, inode.UsedSize: stored, inode.UsedReal: stored * uint64(max(a.Goal, 1))}
-	account := c.accounts.open(accountOf{reply.Dir, a.Uid, a.Gid})
-	for !c.accounts.take(account, &use) {
-		if _, err := c.accounts.borrow(ctx, account, wire.Borrow{Need: use}); err != nil {
+	var account *account
+	for account == nil || !c.accounts.take(account, &use) {
+		var err error
+		if account == nil || c.accounts.over(account) { // other quotas count by now
+			account, err = p.findAccount(ctx, a.Uid, a.Gid)
+		} else {
+			_, err = c.accounts.borrow(ctx, account, wire.Borrow{Need: use})
+		}
+		if err != nil {
 			return err
 		}
 	}

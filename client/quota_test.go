@@ -2,13 +2,16 @@ package client
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
@@ -253,5 +256,42 @@ func TestQuotaOfNameless(t *testing.T) {
 			t.Error(err)
 		}
 		_ = f.Close()
+	}
+}
+
+// TestLinkWhileQuotaGoes: a file without a name gets one although the quota under which it began to borrow is removed.
+func TestLinkWhileQuotaGoes(t *testing.T) {
+	cl := startCluster(t, 1, false)
+	a := cl.connect(nil)
+	d := mkdir(t, a, a.Root(), "d")
+	limit(t, a, d, wire.QuotaOfDir, 0, map[string]uint64{"length": 1 << 20})
+	f, err := createIn(a, d, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	write(t, f, []byte("text"), 0)
+	account := a.accounts.open(accountOf{dir: d})
+	account.turn <- struct{}{}
+	used := func() int64 {
+		a.accounts.mu.Lock()
+		defer a.accounts.mu.Unlock()
+		return account.used
+	}
+	ctx, cancel := context.WithTimeout(bg, 20*time.Second)
+	defer cancel()
+	before, done := used(), make(chan error, 1)
+	go func() {
+		_, err := a.Link(ctx, f.Ino(), d, "name")
+		done <- err
+	}()
+	eventually(t, "the link has found the account", func() bool { return used() != before })
+	text, err := json.Marshal(wire.QuotaArgs{Ino: uint64(d), Of: wire.QuotaOfDir, Hard: map[string]*uint64{"length": nil}})
+	if err == nil {
+		_, err = a.Ask(bg, d, wire.AskSetQuota, text)
+	}
+	<-account.turn
+	if err = errors.Join(err, <-done); err != nil {
+		t.Fatal(err)
 	}
 }
