@@ -495,6 +495,35 @@ func TestEarlyForeignNumbers(t *testing.T) {
 	}
 }
 
+// TestOtherNameShowsChange: what a change of one name does to a file is seen at once under another one, by a
+// mount that never looks at the directory.
+func TestOtherNameShowsChange(t *testing.T) {
+	cl := startCluster(t, 1, false)
+	a, b := cl.connect(nil), cl.connect(nil)
+	d := alone(t, a, "d")
+	for name, change := range map[string]func() error{
+		"removed":  func() error { return a.Remove(bg, d, "removed", false) },
+		"moved":    func() error { return a.Rename(bg, d, "moved", d, "away", 0) },
+		"replaced": func() error { return a.Rename(bg, d, "new replaced", d, "replaced", 0) },
+	} {
+		f := create(t, a, name)
+		_, err := a.Link(bg, f.Ino(), d, name)
+		if err == nil {
+			_, err = a.Make(bg, wire.Make{Parent: d, Name: "new " + name, What: inode.FIFO})
+		}
+		if err = errors.Join(err, f.Close(), a.early.drain(bg)); err != nil {
+			t.Fatal(err)
+		}
+		before := attr(t, b, f.Ino())
+		if err := change(); err != nil {
+			t.Fatal(err)
+		}
+		if got, want := attr(t, b, f.Ino()), attr(t, a, f.Ino()); got != want || got.Ctime == before.Ctime {
+			t.Errorf("%s: the other mount sees %d links of %d, want %d of %d", name, got.Nlink, got.Ctime, want.Nlink, want.Ctime)
+		}
+	}
+}
+
 // TestLinkKeepsFile: who has been told that a file has another name can rely on it when another mount
 // removes the old one at once.
 func TestLinkKeepsFile(t *testing.T) {

@@ -116,11 +116,15 @@ func (n *node) disclaim() {
 
 // removable says whether a name of the inode can be removed early. mu is held.
 func (n *node) removable(dir bool) bool {
-	if !n.known || !n.can(inode.R) || n.dead || n.orphan || n.guarded() || (n.attr.Kind == inode.Dir) != dir {
+	if !n.known || !n.can(inode.R) || n.dead || n.orphan || n.guarded() || n.linked() || (n.attr.Kind == inode.Dir) != dir {
 		return false
 	}
 	return !dir || n.can(inode.W) && n.attr.Size == 0 && n.opens == 0 && n.directory().listing == 0
 }
+
+// linked says whether the inode has several names. Other mounts can then see it without asking for the directory in
+// which one of them changes, and so without waiting for what was done there early. mu is held.
+func (n *node) linked() bool { return n.attr.Kind != inode.Dir && n.attr.Nlink > 1 }
 
 // nameless notes that the inode has lost a name by an early change.
 func (n *node) nameless(now int64) {

@@ -18,12 +18,25 @@ import (
 
 // TestTwins: a mount that changes attributes before the master knows gives the same answers, at every moment,
 // as one that asks the master for each change, and leaves the same for others to see.
-func TestTwins(t *testing.T) {
+func TestTwins(t *testing.T) { compareTwins(t, 150, biography) }
+
+// compareTwins has both kinds of mount live the same lives, each in a new directory, and compares what they tell.
+func compareTwins(t *testing.T, seeds uint64, life func(t *testing.T, c, other *Client, dir inode.Ino, seed uint64) []string) {
+	t.Helper()
 	cl := startCluster(t, 1, false)
-	async, direct, other := cl.connect(nil), cl.connect(func(c *Config) { c.Intents = "" }), cl.connect(nil)
+	p := startProxy(t, cl.client)
+	async := cl.connect(func(c *Config) { c.Masters = []string{p.ln.Addr().String()} })
+	direct, other := cl.connect(func(c *Config) { c.Intents = "" }), cl.connect(nil)
 	one, two := alone(t, async, "async"), mkdir(t, direct, direct.Root(), "direct")
-	for seed := range uint64(200) {
-		got, want := biography(t, async, other, one, seed), biography(t, direct, other, two, seed)
+	for seed := range seeds {
+		here, there := mkdir(t, async, one, fmt.Sprint(seed)), mkdir(t, direct, two, fmt.Sprint(seed))
+		if err := async.early.drain(bg); err != nil {
+			t.Fatal(err)
+		}
+		if seed%3 == 0 { // the connection to the master breaks on the way
+			defer time.AfterFunc(time.Duration(seed%40)*time.Millisecond/2, func() { p.part(false) }).Stop()
+		}
+		got, want := life(t, async, other, here, seed), life(t, direct, other, there, seed)
 		for i := range want {
 			if got[i] != want[i] {
 				t.Errorf("seed %d:\n%s\nwhere the other has\n%s", seed, strings.Join(got[:i+1], "\n"), want[i])
@@ -38,10 +51,6 @@ var twinXattrs = []string{"user.a", "user.b", inode.XattrCaps, inode.XattrAccess
 // biography makes a file, changes it and looks at it as the seed says, and returns all answers.
 func biography(t *testing.T, c, other *Client, dir inode.Ino, seed uint64) (lines []string) {
 	t.Helper()
-	dir = mkdir(t, c, dir, fmt.Sprint(seed)) // which no other mount has looked at
-	if err := c.early.drain(bg); err != nil {
-		t.Fatal(err)
-	}
 	f, err := createIn(c, dir, fmt.Sprint(seed))
 	if err != nil {
 		t.Fatal(err)
@@ -89,7 +98,7 @@ func commitSlowly(t *testing.T, n *node, done *sync.WaitGroup) {
 		time.Sleep(2 * gatherTime)
 		var reply wire.CommitReply
 		_ = n.c.ses.Do(bg, &wire.Commit{Files: []wire.CommitFile{m}}, &reply, func(_ *session.Call, err error) {
-			if err = n.committed(&m, &reply, 0, err); err != nil {
+			if err = n.committed(&m, &reply, 0, err); err != nil && !errors.Is(err, status.NoLease) { // the file may be removed by now
 				t.Error(err)
 			}
 		})
@@ -99,8 +108,8 @@ func commitSlowly(t *testing.T, n *node, done *sync.WaitGroup) {
 func changeTwin(f *File, dir inode.Ino, rng *rand.Rand) (what string, err error) {
 	c, ino := f.c, f.Ino()
 	name, n := twinXattrs[rng.IntN(len(twinXattrs))], rng.Uint32N(0o10000)
-	set := wire.SetAttr{Mode: n, Uid: n, Size: uint64(n)}
-	switch rng.IntN(11) {
+	set := wire.SetAttr{Mode: n, Uid: n, Size: uint64(n), Mtime: int64(n)}
+	switch rng.IntN(12) {
 	case 0, 1, 2:
 		value := []byte(fmt.Sprint(n))
 		if name == inode.XattrAccess {
@@ -120,6 +129,8 @@ func changeTwin(f *File, dir inode.Ino, rng *rand.Rand) (what string, err error)
 		what, set.Valid = "chmod", wire.SetMode
 	case 9:
 		what, set.Valid = "chown", wire.SetUid
+	case 10:
+		what, set.Valid = "touch", wire.SetMtime
 	default:
 		what, set.Valid = "truncate", wire.SetSize
 	}
@@ -141,11 +152,16 @@ func lookAtTwin(c *Client, ino inode.Ino, how int, name string) string {
 	switch how {
 	case 0:
 		n, err := c.GetAttr(bg, ino)
-		return fmt.Sprintf("mode %o, owner %d, %d bytes, %d links: %v", n.Attr.Mode, n.Attr.Uid, n.Attr.Size, n.Attr.Nlink, status.CodeOf(err))
+		return fmt.Sprintf("%s: %v", showAttr(&n.Attr), status.CodeOf(err))
 	case 1:
 		names, err := c.ListXattr(bg, ino)
 		return fmt.Sprintf("names %q: %v", names, status.CodeOf(err))
 	}
 	value, err := c.GetXattr(bg, ino, name)
 	return fmt.Sprintf("%s is %x: %v", name, value, status.CodeOf(err))
+}
+
+// showAttr is what twins have in common: of the time of writing only one that was set.
+func showAttr(a *inode.Attr) string {
+	return fmt.Sprintf("%v %o, owner %d:%d, size %d, %d links, time %o", a.Kind, a.Mode, a.Uid, a.Gid, a.Size, a.Nlink, min(a.Mtime, 0o10000))
 }
