@@ -19,6 +19,7 @@ type dirState struct {
 	lent     int64    // monotonic: until then the kernel may have names
 	listing  int      // ReadDirs under way: no name may change early
 	changes  uint64   // early changes so far
+	lastLink string   // the name that the last early Link has made; it may mean something else by now
 
 	quota  inode.Ino // the nearest directory with a quota, from this one upwards; 0: none
 	placed bool      // it is known, and stays so as long as W is held

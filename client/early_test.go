@@ -524,6 +524,29 @@ func TestOtherNameShowsChange(t *testing.T) {
 	}
 }
 
+// TestLinkInPlaceIsEarly: a new file gets its final name beside the first one, which is removed, without the master.
+func TestLinkInPlaceIsEarly(t *testing.T) {
+	cl := startCluster(t, 1, false)
+	a := cl.connect(nil)
+	d := alone(t, a, "d")
+	f, err := createIn(a, d, "first name")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	_, err = a.Link(bg, f.Ino(), d, "final")
+	if err = errors.Join(err, a.early.drain(bg)); err != nil {
+		t.Fatal(err)
+	}
+	before := a.met.early.Get()
+	if err := a.Remove(bg, d, "first name", false); err != nil || a.met.early.Get() == before {
+		t.Errorf("the removal has waited for the master: %v", err)
+	}
+	if n, err := cl.connect(nil).Lookup(bg, d, "final"); err != nil || n.Attr.Nlink != 1 {
+		t.Errorf("%d names, %v", n.Attr.Nlink, err)
+	}
+}
+
 // TestLinkKeepsFile: who has been told that a file has another name can rely on it when another mount
 // removes the old one at once.
 func TestLinkKeepsFile(t *testing.T) {

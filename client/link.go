@@ -74,6 +74,7 @@ func (c *Client) linkEarly(a *change, p, n *node, name string) (out Node, ok boo
 	}
 	now := c.wallTime()
 	p.dir.put(p, name, n.ino)
+	p.dir.lastLink = name
 	p.renamed(now, 1, 0)
 	p.pin().begun(1)
 	out.EntryTTL = p.dir.ttl(p)

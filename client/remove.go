@@ -69,8 +69,9 @@ func (c *Client) removeEarly(a *change, p *node, v victim, req *wire.Remove) boo
 
 // victim is an inode that is about to lose a name, as far as it is known here.
 type victim struct {
-	n    *node // nil: it is not; else pinned until parted
-	open bool  // here, as the master is told
+	n     *node  // nil: it is not; else pinned until parted
+	open  bool   // here, as the master is told
+	names uint32 // that it is known to have in this directory
 }
 
 // named returns the node that a name is known to have, pinned, or nil; known says whether it is known that there
@@ -93,14 +94,25 @@ func (a *change) victimOf(p *node, name string) (v victim) {
 		return v
 	}
 	a.Inodes = append(a.Inodes, n.ino)
-	return victim{n: n, open: n.parting()}
+	return victim{n: n, open: n.parting(), names: p.namesOf(n.ino, name)}
+}
+
+// namesOf counts names that an inode is known to have in the directory: the given one, and the last link made
+// there. Programs like git put each new file in its place by a link, and remove its first name.
+func (n *node) namesOf(ino inode.Ino, name string) uint32 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if linked, _ := n.dir.look(n, n.dir.lastLink); linked == ino && n.dir.lastLink != name {
+		return 2
+	}
+	return 1
 }
 
 // claim keeps the inode for a change that is made early; false: it cannot be.
 func (v victim) claim(dir bool) bool {
 	v.n.mu.Lock()
 	defer v.n.mu.Unlock()
-	if !v.n.removable(dir) {
+	if !v.n.removable(dir) || v.n.namedElsewhere(v.names) {
 		return false
 	}
 	v.n.begun(1)
@@ -116,15 +128,17 @@ func (n *node) disclaim() {
 
 // removable says whether a name of the inode can be removed early. mu is held.
 func (n *node) removable(dir bool) bool {
-	if !n.known || !n.can(inode.R) || n.dead || n.orphan || n.guarded() || n.linked() || (n.attr.Kind == inode.Dir) != dir {
+	if !n.known || !n.can(inode.R) || n.dead || n.orphan || n.guarded() || (n.attr.Kind == inode.Dir) != dir {
 		return false
 	}
 	return !dir || n.can(inode.W) && n.attr.Size == 0 && n.opens == 0 && n.directory().listing == 0
 }
 
-// linked says whether the inode has several names. Other mounts can then see it without asking for the directory in
-// which one of them changes, and so without waiting for what was done there early. mu is held.
-func (n *node) linked() bool { return n.attr.Kind != inode.Dir && n.attr.Nlink > 1 }
+// namedElsewhere says whether the inode has more names than so many in one directory. Other mounts can then see it
+// without asking for that directory, and so without waiting for what was done there early. mu is held.
+func (n *node) namedElsewhere(here uint32) bool {
+	return n.attr.Kind != inode.Dir && n.attr.Nlink > here
+}
 
 // nameless notes that the inode has lost a name by an early change.
 func (n *node) nameless(now int64) {

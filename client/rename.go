@@ -90,7 +90,7 @@ func (r *renaming) makeEarly() bool {
 func (r *renaming) claim() bool {
 	r.m.mu.Lock()
 	isDir := r.m.attr.Kind == inode.Dir
-	ok := r.m.known && r.m.can(inode.R) && !r.m.dead && !r.m.guarded() && !r.m.linked() && (!isDir || r.p == r.q && r.v.n == nil && r.m.can(inode.W))
+	ok := r.m.known && r.m.can(inode.R) && !r.m.dead && !r.m.guarded() && !r.m.namedElsewhere(1) && (!isDir || r.p == r.q && r.v.n == nil && r.m.can(inode.W))
 	if ok {
 		r.m.begun(1)
 	}
