@@ -34,20 +34,20 @@ func TestAllocs(t *testing.T) {
 		most float64
 		call func()
 	}{
-		{"read 4 KiB", 6, func() {
+		{"read 4 KiB", 5, func() {
 			i += 7
 			m := wire.Read{Chunk: chunk.ID(1), Min: 1, Version: 1, Off: i % 256 * 4096, Len: 4096, Token: token}
 			if _, err := u.c.CallData(bg, &m, buf, &reply); err != nil {
 				t.Fatal(err)
 			}
 		}},
-		{"write 4 KiB, durable", 13, func() { i += 7; write(i % 256 * 4096) }},
+		{"write 4 KiB, durable", 9, func() { i += 7; write(i % 256 * 4096) }},
 	} {
 		// What runs beside the calls allocates by the second, the more the slower the disk is:
-		// the calls' own are in each round, so the least of some is nearest to them.
-		n := testing.AllocsPerRun(100, c.call)
-		for range 4 {
-			n = min(n, testing.AllocsPerRun(100, c.call))
+		// the calls' own are in each call, so the least of many is nearest to them.
+		n := testing.AllocsPerRun(1, c.call)
+		for range 250 {
+			n = min(n, testing.AllocsPerRun(1, c.call))
 		}
 		t.Logf("%s: %v allocations", c.name, n)
 		if n > c.most {
