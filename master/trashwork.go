@@ -62,10 +62,6 @@ func (l *loop) workOnTrash(q *request, text []byte, restore bool) {
 func (w *trashWork) step() {
 	for len(w.found) == 0 {
 		switch {
-		case w.l.now.After(w.until):
-			w.reply.More = true
-			w.l.answer(w.q, &w.reply, nil)
-			return
 		case len(w.dirs) > 0:
 			w.readOne()
 		case !w.nextAsked():
@@ -76,7 +72,8 @@ func (w *trashWork) step() {
 	top := len(w.found) - 1
 	next := w.found[top]
 	w.found = w.found[:top]
-	if w.l.now.After(w.until) { // what is found is found again
+	// A part ends only before something that the next one will find again: what the tool has named may be gone with the last of it.
+	if _, there := w.l.st.Lookup(next.dir, next.name); there && w.l.now.After(w.until) {
 		w.reply.More = true
 		w.l.answer(w.q, &w.reply, nil)
 		return
