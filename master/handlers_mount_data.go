@@ -90,11 +90,7 @@ func (l *loop) layout(q *request, m *wire.Layout) {
 		return
 	}
 	count := min(m.Count, maxChunks)
-	if id, dead := l.unreconciled(m.Ino, m.First, count); dead {
-		l.reconcileThen(id, q.again)
-		return
-	}
-	if id, found := l.adopting(m.Ino, m.First, count); found {
+	if id, open := l.undecided(m.Ino, m.First, count); open {
 		l.reconcileThen(id, q.again)
 		return
 	}

@@ -67,7 +67,7 @@ func (l *loop) describe(s *session, ino inode.Ino, reply *wire.EntryReply) {
 		target, _ := l.st.Target(ino)
 		reply.Target = []byte(target)
 	case inode.File:
-		if reply.Attr.Size > 0 {
+		if _, open := l.undecided(ino, 0, 1); reply.Attr.Size > 0 && !open {
 			reply.Chunks = l.locate(s.conn, ino, 0, 1)
 		}
 	}

@@ -183,7 +183,15 @@ func (l *loop) location(k *state.ChunkSlot, where []wire.Replica, write bool) wi
 	}
 }
 
-// locate describes the existing chunks of a range for reading.
+// undecided finds a chunk of a range of which it is still open which copies count. No reader may be sent there.
+func (l *loop) undecided(ino inode.Ino, first, count uint32) (id chunk.ID, found bool) {
+	if id, found = l.unreconciled(ino, first, count); found {
+		return id, true
+	}
+	return l.adopting(ino, first, count)
+}
+
+// locate describes the existing chunks of a range for reading, of which none is undecided.
 func (l *loop) locate(to *link.Conn, ino inode.Ino, first, count uint32) []wire.ChunkLoc {
 	var locs []wire.ChunkLoc
 	l.st.FileChunks(ino, first, count, func(k state.ChunkSlot) bool {

@@ -112,6 +112,31 @@ func TestEqualCopiesAreBothKept(t *testing.T) {
 	}
 }
 
+// TestLookupNamesNoCopiesThatMayDiffer: the answer to a Lookup brings the place of the first chunk, but not while it is
+// open which of a dead writer's copies count. Who read there could get bytes that are gone a moment later, or miss synced ones.
+func TestLookupNamesNoCopiesThatMayDiffer(t *testing.T) {
+	slow(t)
+	m, servers := cluster(t, shortLease(t), 2)
+	a, b := newMount(t, m), newMount(t, m).keepAlive()
+	ino, loc := a.create("f")
+	write(servers, loc, "data")
+	a.finish(ino, loc, 4)
+	loc = a.leased(ino)
+	holder := on(servers, loc.Replicas[0])
+	holder.wrote(loc, "more")
+	a.conn.Close()
+	holder.die()
+	eventually(t, "the session is closed", func() bool { return len(m.Status().Mounts) == 1 })
+	if got := b.lookup(inode.Root, "f").Chunks; len(got) > 0 {
+		t.Fatalf("a reader was sent to a copy that has missed writes: %+v", got)
+	}
+	holder.register(m)
+	b.must(&wire.Layout{Ino: ino, Count: 1}, &wire.LayoutReply{})
+	if got := b.lookup(inode.Root, "f").Chunks; len(got) != 1 || got[0].Min != 3 {
+		t.Fatalf("when the copies are equal: %+v", got)
+	}
+}
+
 func TestReconcileWaitsForTheServersOfTheLease(t *testing.T) {
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)

@@ -1,6 +1,7 @@
 package system
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -127,10 +128,21 @@ func (c *content) differs(path string, data []byte) error {
 	want := make([]byte, blockSize)
 	for i, gen := range c.gens {
 		if block(want, filepath.Base(path), gen, i); string(want) != string(data[i*blockSize:][:blockSize]) {
-			return fmt.Errorf("block %d is not of generation %d", i, gen)
+			return fmt.Errorf("block %d is of generation %d, not %d", i, generationOf(path, i, data[i*blockSize:][:blockSize]), gen)
 		}
 	}
 	return nil
+}
+
+// generationOf finds out which change has written a block of a journal; 0: none.
+func generationOf(path string, i int, data []byte) int {
+	want := make([]byte, 8)
+	for gen := 1; gen < 1<<12; gen++ {
+		if block(want, filepath.Base(path), gen, i); bytes.HasPrefix(data, want) {
+			return gen
+		}
+	}
+	return 0
 }
 
 // TestKillSynced kills every process while files are synced after each change: size, time of writing and
