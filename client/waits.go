@@ -9,6 +9,12 @@ import (
 // Caller is whom a call is made for.
 type Caller = caller.Caller
 
+// Gatherer is a Caller that has the questions of several calls leave together.
+type Gatherer = caller.Gatherer
+
+// Flusher is where questions are queued.
+type Flusher = caller.Flusher
+
 // CallerKey is the key of a context's Caller.
 type CallerKey = caller.Key
 

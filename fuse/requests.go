@@ -60,7 +60,7 @@ func newRequests(fd int, server *gofuse.ProtocolServer, fs *fileSystem, hot bool
 	r.frames.init(memory)
 	r.spinner.init(spinFor, set)
 	r.follow = newFollowing(set)
-	r.fs.turns.admit, r.fs.turns.pending = r.admit, r.pending
+	r.fs.turns.admit, r.fs.turns.pending, r.fs.turns.later = r.admit, r.pending, r.tray.sendLater
 	r.fs.waits.fate, r.fs.waits.answer = fateOfThread, r.answerInterrupted
 	err := r.initialize()
 	if err != nil {

@@ -2,8 +2,11 @@ package fuse
 
 import (
 	"runtime"
+	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/client"
 )
 
 // When several programs call at once, requests come while others are answered. Then all that wait are
@@ -32,6 +35,8 @@ type tray struct {
 	with  int      // so many of the last two are with the ring
 	ring  *ring    // nil: there is none, and requests come one by one
 
+	unsent []client.Flusher // where requests have queued questions that leave when nothing is left to do
+
 	last uint32 // the thread that made the last request which waited for us
 	many bool   // it was another one than that before
 	over bool   // there are no more requests
@@ -44,17 +49,38 @@ func (t *tray) mayRead() bool {
 	return t.ring != nil && t.size() > 0 && len(t.reads)+t.with < min(max(readsOnAll/runtime.GOMAXPROCS(0), readsLeast), trayMost/2)
 }
 
-// next returns the next request to be carried out. Before it waits for one, all answers are sent.
+// sendLater takes over the sending of what a request has queued, if others follow on the tray that may add to it.
+func (t *tray) sendLater(to client.Flusher) bool {
+	if len(t.todo) == 0 {
+		return false
+	}
+	if !slices.Contains(t.unsent, to) {
+		t.unsent = append(t.unsent, to)
+	}
+	return true
+}
+
+// sendQueued sends it.
+func (t *tray) sendQueued() {
+	for _, to := range t.unsent {
+		to.Flush()
+	}
+	clear(t.unsent)
+	t.unsent = t.unsent[:0]
+}
+
+// next returns the next request to be carried out. Before it waits for one, all questions and answers are sent.
 func (r *requests) next(awake bool) (*frame, error) {
 	t := &r.tray
 	for len(t.todo) == 0 {
+		t.sendQueued()
 		if len(t.done) > 1 || len(t.reads) > 0 || t.with > 0 {
 			r.turn()
 			continue
 		}
 		r.sendDone()
 		b := r.frames.next()
-		fd, n, err := r.read(b.in, awake && !t.many)
+		fd, n, err := r.read(b.in, awake)
 		if err != nil {
 			return nil, err
 		}

@@ -6,6 +6,8 @@ import (
 	"unsafe"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+
+	"github.com/varvefs/varve/client"
 )
 
 // turns passes around the right to read requests: at any time one goroutine has
@@ -16,6 +18,8 @@ import (
 type turns struct {
 	admit   func()      // makes another reader; called with mu held
 	pending func() bool // whether the kernel has another request
+
+	later func(client.Flusher) bool // see tray.sendLater; called with mu held
 
 	mu sync.Mutex
 	// busy is the number of the request whose goroutine has the right to read and
@@ -98,6 +102,13 @@ func (t *turns) endDisk(request uint64) {
 	if t.busy == request && t.pending() {
 		t.alone = 0
 	}
+}
+
+// sendLater leaves what a request has queued to whoever has the right to read, if that is still the one who answers it.
+func (t *turns) sendLater(request uint64, to client.Flusher) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.busy == request && t.later(to)
 }
 
 // yield gives the right on if the one who answers a request has it.

@@ -105,6 +105,9 @@ func (r *request) WaitsDisk() {
 // HasRead is client.Caller's.
 func (r *request) HasRead() { r.f.turns.endDisk(r.unique) }
 
+// SendsLater is client.Gatherer's.
+func (r *request) SendsLater(to client.Flusher) bool { return r.f.turns.sendLater(r.unique, to) }
+
 // Over ends with the mount.
 func (r *request) Over() <-chan struct{} { return r.Context.Done() }
 

@@ -28,6 +28,24 @@ type Caller interface {
 	Over() <-chan struct{}
 }
 
+// Gatherer is what a Caller may also be that has several calls at hand. Their questions to a server then leave
+// with one system call, and wake it once.
+type Gatherer interface {
+	// SendsLater is called before Waits by a call that has queued a question. true: the Gatherer flushes,
+	// when it has begun the other calls and before it waits for anything itself.
+	SendsLater(Flusher) bool
+}
+
+// Flusher is where questions are queued. It is comparable.
+type Flusher interface{ Flush() }
+
+// Send has a question leave that a call has queued, now or with those of other calls.
+func Send(ctx context.Context, to Flusher) {
+	if g, ok := Of(ctx).(Gatherer); !ok || !g.SendsLater(to) {
+		to.Flush()
+	}
+}
+
 // Key is the key of a context's Caller.
 type Key struct{}
 

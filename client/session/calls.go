@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/VictoriaMetrics/metrics"
+
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
@@ -75,13 +77,13 @@ func (s *Session) Do(ctx context.Context, req, reply wire.Message, install func(
 	if caller.Killed(ctx) {
 		return status.Errorf(status.Interrupted, "%T", req)
 	}
-	if caller.Of(ctx) != nil {
-		caller.Waits(ctx)
-		s.cfg.Link.Metrics.GetOrCreateCounter(
-			`varve_client_program_waits_total{for="` + strings.TrimPrefix(fmt.Sprintf("%T", req), "*wire.") + `"}`).Inc()
-	}
 	if !s.begin(k) {
 		return caller.Closed()
+	}
+	caller.Send(ctx, s)
+	if caller.Of(ctx) != nil {
+		caller.Waits(ctx)
+		s.waitsFor(req).Inc()
 	}
 	select {
 	case err := <-k.done:
@@ -109,7 +111,19 @@ func (s *Session) Do(ctx context.Context, req, reply wire.Message, install func(
 	return status.Errorf(status.Interrupted, "%T", req)
 }
 
-// begin registers the call and sends it if there is a connection; false: closed.
+// waitsFor is the counter of programs that have waited for a kind of request.
+func (s *Session) waitsFor(req wire.Message) *metrics.Counter {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := s.waits[req.Kind()]
+	if c == nil {
+		c = s.cfg.Link.Metrics.GetOrCreateCounter(`varve_client_program_waits_total{for="` + strings.TrimPrefix(fmt.Sprintf("%T", req), "*wire.") + `"}`)
+		s.waits[req.Kind()] = c
+	}
+	return c
+}
+
+// begin registers the call and queues it if there is a connection; false: closed.
 func (s *Session) begin(k *Call) bool {
 	s.mu.Lock()
 	if s.closed {
@@ -161,15 +175,11 @@ func (s *Session) Mark() uint64 {
 	return s.nextCall
 }
 
-// send sends a call; a queued one leaves with the next, or at Flush.
+// send queues a call, which leaves at Flush.
 func (s *Session) send(conn *link.Conn, k *Call) {
 	k.encode.Lock()
 	defer k.encode.Unlock()
-	start := conn.Start
-	if k.queued {
-		start = conn.Queue
-	}
-	start(k.Req, nil, func(r *link.Reply) { s.answered(conn, k, r) })
+	conn.Queue(k.Req, nil, func(r *link.Reply) { s.answered(conn, k, r) })
 }
 
 // Flush sends what was queued.

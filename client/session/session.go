@@ -85,6 +85,7 @@ type Session struct {
 	lastSeq    uint64
 	doneSeq    uint64
 	unanswered map[uint64]struct{}
+	waits      map[wire.Kind]*metrics.Counter
 	scouts     []string      // addresses of masters that are asked who leads
 	stirred    time.Time     // when a master was last reached or lost
 	stirs      chan struct{} // closed at the next time
@@ -100,7 +101,7 @@ type Session struct {
 func New(cfg Config, owner Owner) *Session {
 	s := &Session{
 		cfg: cfg, owner: owner, log: cfg.Link.Log,
-		pending: make(map[uint64]*Call), unanswered: make(map[uint64]struct{}),
+		pending: make(map[uint64]*Call), unanswered: make(map[uint64]struct{}), waits: make(map[wire.Kind]*metrics.Counter),
 		offers: make(chan offer), stirs: make(chan struct{}), stirred: time.Now(),
 		reconnects: cfg.Link.Metrics.GetOrCreateCounter("varve_client_master_reconnects_total"),
 		calls:      cfg.Link.Metrics.GetOrCreateHistogram("varve_client_master_call_seconds"),
