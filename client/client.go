@@ -54,7 +54,8 @@ type Client struct {
 	small     smallFiles
 	space     space
 	accounts  *accounts
-	bins      atomic.Bool // the master has put something into the trash
+	unwritten atomic.Int64 // files that were made since the last write
+	bins      atomic.Bool  // the master has put something into the trash
 
 	shareNot   atomic.Int64 // until then the cluster is not asked to share chunks
 	atimes     atimes

@@ -44,7 +44,7 @@ type early struct {
 	mu      sync.Mutex
 	queue   *meta.Queue[*change]
 	file    *intentFile        // nil: every change waits for the master
-	alone   map[*node]struct{} // directories and others without data, with W, pinned
+	alone   map[*node]struct{} // with W that no Commit will give back, pinned
 	numbers []inode.Ino        // for new inodes
 	asking  bool               // a Reserve is in work
 	ended   uint64             // changes that are over

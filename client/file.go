@@ -195,6 +195,7 @@ func (n *node) write(off int64, p []byte, urgent bool) {
 	if len(p) == 0 {
 		return
 	}
+	n.c.unwritten.Store(0)
 	d := n.file()
 	end := uint64(off) + uint64(len(p))
 	d.dropCached(uint64(off), end)

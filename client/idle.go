@@ -5,16 +5,18 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varvefs/varve/client/caps"
+	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
 )
 
 const (
-	idleAfter = 5e9 // ns without an early change after which W on a directory is given back
+	idleAfter = 5e9 // ns without an early change after which W is given back
 	idleEvery = time.Second
 )
 
-// watch has W given back when it is not used, on a directory or what else has no data. mu of the
+// watch has W given back when it is not used, on a directory or what else no Commit will speak of. mu of the
 // node is held.
 func (e *early) watch(n *node) {
 	n.used = e.c.now()
@@ -29,42 +31,71 @@ func (e *early) watch(n *node) {
 // while: should this mount die, others need not wait for its session to expire.
 func (e *early) giveBackIdle() {
 	for e.c.sleep(e.c.ctx, idleEvery) {
-		e.mu.Lock()
-		list := slices.Collect(maps.Keys(e.alone))
-		e.mu.Unlock()
-		req := &wire.Release{}
-		for _, n := range list {
-			n.mu.Lock()
-			over := n.rest(req)
-			if over {
-				e.mu.Lock()
-				delete(e.alone, n)
-				e.mu.Unlock()
-			}
-			n.mu.Unlock()
-			if over {
-				n.unpin()
-			}
-		}
-		if len(req.Rights) == 0 {
-			continue
-		}
-		if err := e.c.ses.Do(e.c.ctx, req, nil, nil); err != nil && e.c.ctx.Err() == nil {
-			e.c.log.Debug("capabilities on idle directories were not given back", "err", err)
-		}
+		e.giveBack(e.idle())
 	}
 }
 
-// rest gives W back if it is idle; true: it is not held any more.
-// mu is held.
-func (n *node) rest(req *wire.Release) bool {
-	switch {
-	case !n.holdsW():
-		return true
-	case n.early > 0, n.caps.Used(inode.W), n.caps.Revocations() > 0, n.c.now()-n.used <= idleAfter, len(req.Rights) == maxHeld:
+// returning is W on its way back. Until the master has answered it counts as revoked: a request that leaves
+// before the Release finds it still lent, and its reply would bring it again.
+type returning struct {
+	caps.Revocation
+	n *node // pinned
+}
+
+// idle takes W from what is idle, and stops watching what has none.
+func (e *early) idle() (list []returning) {
+	e.mu.Lock()
+	watched := slices.Collect(maps.Keys(e.alone))
+	e.mu.Unlock()
+	for _, n := range watched {
+		n.mu.Lock()
+		if len(list) < maxHeld && n.idle(len(watched) > freshMost) {
+			list = append(list, returning{n.caps.Revoke(inode.R | inode.D), n.pin()})
+			n.caps.Return(e.c.ses.Mark())
+		}
+		over := !n.holdsW()
+		if over {
+			e.mu.Lock()
+			_, over = e.alone[n]
+			delete(e.alone, n)
+			e.mu.Unlock()
+		}
+		n.mu.Unlock()
+		if over {
+			n.unpin()
+		}
+	}
+	return list
+}
+
+// idle says whether W is held for nothing. crowded: so many are watched that closed files do not wait. mu is held.
+func (n *node) idle(crowded bool) bool {
+	if !n.holdsW() || n.early > 0 || n.caps.Used(inode.W) || n.caps.Revocations() > 0 {
 		return false
 	}
-	n.caps.Return(n.c.ses.Mark())
-	req.Rights = append(req.Rights, wire.Held{Ino: n.ino, Rights: inode.W})
-	return true
+	if n.attr.Kind == inode.File && (n.opens > 0 || n.data != nil && n.data.Pending()) {
+		return false
+	}
+	return crowded && n.attr.Kind == inode.File || n.c.now()-n.used > idleAfter
+}
+
+// giveBack tells the master.
+func (e *early) giveBack(list []returning) {
+	if len(list) == 0 {
+		return
+	}
+	req := &wire.Release{Rights: make([]wire.Held, len(list))}
+	for i, r := range list {
+		req.Rights[i] = wire.Held{Ino: r.n.ino, Rights: inode.W}
+	}
+	err := e.c.ses.Do(e.c.ctx, req, nil, func(*session.Call, error) {
+		mark := e.c.ses.Mark()
+		for _, r := range list {
+			r.n.endRevocation(r.Revocation, mark)
+			r.n.unpin()
+		}
+	})
+	if err != nil && e.c.ctx.Err() == nil {
+		e.c.log.Debug("capabilities on what is idle were not given back yet", "err", err)
+	}
 }

@@ -28,6 +28,10 @@ func (c *Client) Make(ctx context.Context, m wire.Make) (Node, error) {
 	return out, err
 }
 
+// sparesMost is how many files in a row get their first chunk with them while nothing is written. Who makes more
+// is likely to leave them empty, and each chunk would have to be placed, logged and freed for nothing.
+const sparesMost = 4096
+
 // Create makes a file and opens it, or opens the one that has the name unless
 // O_EXCL is among the flags of open(2). An empty name makes a file without one
 // (O_TMPFILE).
@@ -38,7 +42,7 @@ func (c *Client) Create(ctx context.Context, m wire.Make, flags uint32) (Node, *
 	}
 	defer p.unpin()
 	m.What, m.Open = inode.File, true
-	m.Lease = flags&syscall.O_ACCMODE != syscall.O_RDONLY
+	m.Lease = flags&syscall.O_ACCMODE != syscall.O_RDONLY && c.unwritten.Add(1) <= sparesMost
 	for wait := time.Millisecond; ; wait = min(2*wait, backoffMax) {
 		p.mu.Lock()
 		ino, known := p.dir.look(p, m.Name)
@@ -291,5 +295,9 @@ func (n *node) lease(r *wire.EntryReply) {
 	if r.Lease && len(r.Chunks) == 1 && len(r.Chunks[0].Replicas) > 0 {
 		d.Use(n.c.now(), r.Chunks[0].Index).Lease(r.Chunks[0])
 	}
-	n.c.queue(n)
+	if d.Pending() {
+		n.c.queue(n)
+	} else {
+		n.c.early.watch(n)
+	}
 }

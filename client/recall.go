@@ -59,7 +59,7 @@ func (c *Client) recall(r *link.Request, work []*recallWork) {
 	r.Reply(reply, nil, nil)
 	mark := c.ses.Mark()
 	for _, w := range work {
-		w.n.endRecall(w, mark)
+		w.n.endRevocation(w.Revocation, mark)
 		w.n.unpin()
 	}
 }
@@ -90,11 +90,11 @@ func (c *Client) surrender(work []*recallWork) {
 	}
 }
 
-// endRecall makes the node usable again, for requests made from now on.
-func (n *node) endRecall(w *recallWork, mark uint64) {
+// endRevocation makes the node usable again, for requests made from now on.
+func (n *node) endRevocation(r caps.Revocation, mark uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.caps.Answered(w.Revocation, mark)
+	n.caps.Answered(r, mark)
 	n.cond.Broadcast()
 }
 

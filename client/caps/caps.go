@@ -184,7 +184,8 @@ func (s *State) Downgrade() {
 	}
 }
 
-// Return gives W back unasked. mark is as in Answered: a reply that is on its way may still lend it.
+// Return gives W back unasked. mark is as in Answered: a reply that is on its way may still lend it. If other requests
+// can leave before the one that tells the master, Revoke comes first, and Answered with its answer.
 func (s *State) Return(mark uint64) {
 	s.held &^= inode.W
 	s.fence = mark

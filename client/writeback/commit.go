@@ -174,7 +174,7 @@ func (f *File) ended(e wire.LeaseEnd, ok bool) {
 	if ok && e.Written && w.loc.Version == e.Version {
 		loc := w.loc
 		loc.Min = loc.Version
-		f.layout[e.Index] = loc
+		f.lay(e.Index, loc)
 	} else {
 		delete(f.layout, e.Index)
 	}

@@ -81,7 +81,7 @@ type File struct {
 
 // New returns a file of which the master knows size and time of writing.
 func New(cfg *Config, ino inode.Ino, size uint64, mtime int64) File {
-	return File{cfg: cfg, ino: ino, layout: make(map[uint32]wire.ChunkLoc), baseSize: size, baseTime: mtime}
+	return File{cfg: cfg, ino: ino, baseSize: size, baseTime: mtime}
 }
 
 // Chunk returns a chunk that is being written, or nil.
@@ -201,9 +201,16 @@ func (f *File) Place(loc wire.ChunkLoc) wire.ChunkLoc {
 		loc.Min = max(loc.Min, w.floor)
 	}
 	if w == nil || !w.Holds() {
-		f.layout[loc.Index] = loc
+		f.lay(loc.Index, loc)
 	}
 	return loc
+}
+
+func (f *File) lay(index uint32, loc wire.ChunkLoc) {
+	if f.layout == nil {
+		f.layout = make(map[uint32]wire.ChunkLoc)
+	}
+	f.layout[index] = loc
 }
 
 // Misplaced forgets a location that did not serve.
