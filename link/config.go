@@ -10,12 +10,13 @@ import (
 
 // Limits of one connection.
 const (
-	sendLimit   = 16 << 20 // bytes of call data that may wait before a call blocks
-	replyLimit  = 64 << 20 // bytes of replies that may wait before reading stops
-	directLimit = 64 << 10 // larger frames are left to the write goroutine
-	batchFrames = 256      // frames of one writev
-	batchBytes  = 4 << 20  // bytes after which a writev takes no further frame
-	stallFactor = 12       // times IdleTimeout without progress of a write
+	sendLimit   = 16 << 20  // bytes of call data that may wait before a call blocks
+	replyLimit  = 64 << 20  // bytes of replies that may wait before reading stops
+	directLimit = 64 << 10  // larger frames are left to the write goroutine
+	queueLimit  = 256 << 10 // bytes of small frames that wait for Flush at most
+	batchFrames = 256       // frames of one writev
+	batchBytes  = 4 << 20   // bytes after which a writev takes no further frame
+	stallFactor = 12        // times IdleTimeout without progress of a write
 	maxBeat     = time.Second
 )
 

@@ -254,7 +254,7 @@ func (c *Conn) queue(f frame) {
 	o := &c.out
 	o.mu.Lock()
 	switch {
-	case o.dead || o.waiting+f.size() > directLimit:
+	case o.dead || f.size() > directLimit || o.waiting+f.size() > queueLimit:
 		o.mu.Unlock()
 		c.send(f)
 		return

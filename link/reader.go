@@ -11,8 +11,9 @@ import (
 
 const (
 	readBuffer = 64 << 10
-	bulkData   = 32 << 10 // from here on data is bulk
-	bulkFill   = 4 << 10  // what is read ahead after bulk, so that little is copied
+	busyBuffer = 256 << 10 // once small frames have come faster than they were taken
+	bulkData   = 32 << 10  // from here on data is bulk
+	bulkFill   = 4 << 10   // what is read ahead after bulk, so that little is copied
 )
 
 // reader cuts the byte stream into frames. It is used by one goroutine;
@@ -23,6 +24,7 @@ type reader struct {
 	r, w     int
 	maxBody  uint32
 	bulk     bool          // the last frame had bulk data
+	behind   bool          // the last read took all that it had room for, and not for bulk
 	progress atomic.Uint64 // reads that brought bytes
 	waiting  atomic.Bool   // inside src.Read
 }
@@ -45,19 +47,13 @@ func (d *reader) read(p []byte) (int, error) {
 	return 0, err
 }
 
-// peek returns the next n bytes, n <= len(buf), without consuming them. They
+// peek returns the next n bytes, n <= readBuffer, without consuming them. They
 // are valid until the next peek.
 func (d *reader) peek(n int) ([]byte, error) {
 	for d.w-d.r < n {
-		if d.r > 0 && (d.r == d.w || d.r+n > len(d.buf)) {
-			d.w = copy(d.buf, d.buf[d.r:d.w])
-			d.r = 0
-		}
-		end := len(d.buf)
-		if d.bulk {
-			end = min(end, max(d.w+bulkFill, d.r+n))
-		}
-		m, err := d.read(d.buf[d.w:end])
+		room := d.room(n)
+		m, err := d.read(room)
+		d.behind = m == len(room) && !d.bulk
 		if err != nil {
 			if err == io.EOF && d.w > d.r {
 				err = io.ErrUnexpectedEOF
@@ -67,6 +63,21 @@ func (d *reader) peek(n int) ([]byte, error) {
 		d.w += m
 	}
 	return d.buf[d.r : d.r+n], nil
+}
+
+// room is where to read to while the next n bytes are not all here.
+func (d *reader) room(n int) []byte {
+	rest, most := d.buf[d.r:d.w], readBuffer
+	switch {
+	case d.bulk:
+		most = max(len(rest)+bulkFill, n)
+	case d.behind:
+		if most = busyBuffer; len(d.buf) < most {
+			d.buf = make([]byte, most)
+		}
+	}
+	d.r, d.w = 0, copy(d.buf, rest)
+	return d.buf[d.w:min(most, len(d.buf))]
 }
 
 // full fills p from the buffer and then straight from the source.
@@ -117,7 +128,7 @@ func (d *reader) next() (wire.Header, []byte, error) {
 	d.bulk = h.Data >= bulkData
 	var body []byte
 	n := wire.HeaderSize + int(h.Body)
-	if n <= len(d.buf) {
+	if n <= readBuffer {
 		if b, err = d.peek(n); err != nil {
 			return wire.Header{}, nil, unexpected(err)
 		}

@@ -67,6 +67,37 @@ func TestReaderCuts(t *testing.T) {
 	}
 }
 
+// TestReaderCatchesUp: small frames that pile up are taken with few reads, and a connection on which they come one
+// by one keeps its small buffer.
+func TestReaderCatchesUp(t *testing.T) {
+	const frames = 1000
+	var stream []byte
+	for i := range frames {
+		stream = wire.AppendFrame(stream, wire.Header{Kind: wire.KindPing, ID: uint64(i)}, &wire.Ping{}, 4096)
+		stream = append(stream, pattern(4096, uint64(i))...)
+	}
+	readAll := func(src io.Reader) *reader {
+		rd, data := newReader(src), make([]byte, 4096)
+		for i := range frames {
+			h, _, err := rd.next()
+			if err == nil {
+				err = rd.full(data)
+			}
+			if err != nil || h.ID != uint64(i) || !bytes.Equal(data, pattern(4096, uint64(i))) {
+				t.Fatalf("frame %d: %+v, %v", i, h, err)
+			}
+		}
+		return rd
+	}
+	// One read fills the buffer, the next one the frame that was cut.
+	if n, most := readAll(bytes.NewReader(stream)).progress.Load(), uint64(2*(len(stream)/busyBuffer+2)); n > most {
+		t.Errorf("%d reads, at most %d are needed", n, most)
+	}
+	if n := len(readAll(dribble{bytes.NewReader(stream), len(stream) / frames}).buf); n != readBuffer {
+		t.Errorf("a buffer of %d bytes for one frame at a time", n)
+	}
+}
+
 // FuzzReader: no stream makes the reader panic, and each frame that it lets
 // through is one that AppendFrame makes.
 func FuzzReader(f *testing.F) {
