@@ -1,6 +1,9 @@
 package data
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
@@ -111,6 +114,27 @@ func (f *file) acquire(r inode.Rights) (got bool, err error) {
 	f.caps.Told(r)
 	f.cond.Broadcast()
 	return got, err
+}
+
+// lookUp finds the file by its name, if it is one of the first ones. The answer brings R and the place of the first chunk.
+func (f *file) lookUp() {
+	i := slices.Index(f.m.w.files, f.ino)
+	if i >= f.m.w.plan.files {
+		return
+	}
+	var reply wire.EntryReply
+	_ = f.m.do(&wire.Lookup{Parent: inode.Root, Name: fmt.Sprint(i)}, &reply, func(k *request, err error) { // else enter asks
+		if err != nil {
+			return
+		}
+		f.caps.Grant(k.num, reply.Rights, 0)
+		f.learn(&reply.Attr)
+		if f.can(inode.R) && f.caps.Fresh(k.num) {
+			for _, loc := range reply.Chunks {
+				f.data.Place(loc)
+			}
+		}
+	})
 }
 
 // surrender waits for the uses of what is revoked, and tells the master what was done under it.

@@ -71,6 +71,9 @@ func (f *open) work(what int) error {
 	w := f.m.w
 	switch {
 	case what < 35:
+		if what < 12 {
+			f.lookUp()
+		}
 		return f.look(f.place(), w.size())
 	case what < 60:
 		return f.write(f.place(), w.size(), false)
