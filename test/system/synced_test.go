@@ -114,6 +114,7 @@ func (j *journal) check() error {
 			j.synced = j.next
 		}
 		j.synced.mtime = mtime
+		j.next = j.synced // what was seen stays
 		return nil
 	}
 	return fmt.Errorf("time %d, %d was synced, and %d is that of a change from %d on; it is not what was synced: %v; nor what it was becoming: %v",
@@ -172,10 +173,18 @@ func TestKillSynced(t *testing.T) {
 		c.killAll()
 		wg.Wait()
 		c.up()
-		for _, j := range files {
-			if err := j.check(); err != nil {
-				t.Fatalf("seed %d, round %d, %s after %d changes: %v", seed, round, j.path, j.gen, err)
+		check := func(when string) {
+			for _, j := range files {
+				if err := j.check(); err != nil {
+					t.Fatalf("seed %d, round %d, %s after %d changes, %s: %v", seed, round, j.path, j.gen, when, err)
+				}
 			}
+		}
+		check("at once")
+		if round%2 == 0 { // else the writers come back while copies are being replaced
+			c.down()
+			c.up()
+			check("read anew")
 		}
 	}
 	c.healed(time.Minute)
