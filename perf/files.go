@@ -33,7 +33,7 @@ type FilesOptions struct {
 }
 
 // FilesParts are the groups of rows, in their order.
-var FilesParts = []string{"data", "names", "tree"}
+var FilesParts = []string{"data", "names", "tree", "callers"}
 
 // Beside is what a row had in another directory, in turn with the first.
 type Beside struct {
@@ -143,7 +143,7 @@ func (w *fileWork) run(ctx context.Context, dir string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(w.dir)) }()
-	for i, part := range []func(context.Context) error{w.data, w.names, w.source} {
+	for i, part := range []func(context.Context) error{w.data, w.names, w.source, w.callers} {
 		if w.Parts != nil && !slices.Contains(w.Parts, FilesParts[i]) {
 			continue
 		}
@@ -302,6 +302,33 @@ func (w *fileWork) names(ctx context.Context) error {
 		}},
 	} {
 		if err := w.row(s.name, s.cold, func() (Row, error) { return counted(ctx, "", s.threads, w.Files, s.op) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// callers has many make small files at once, and look at them: each in a directory of its own, then all in one.
+func (w *fileWork) callers(ctx context.Context) error {
+	const threads = 16
+	dir := func(i int) string { return filepath.Join(w.dir, "of16-"+strconv.Itoa(i)) }
+	for i := range threads + 1 {
+		if err := os.Mkdir(dir(i), 0o755); err != nil {
+			return err
+		}
+	}
+	own := func(i int) string { return filepath.Join(dir(i%threads), strconv.Itoa(i)) }
+	for _, s := range []struct {
+		name  string
+		cold  bool
+		files int
+		op    func(i int) error
+	}{
+		{"create, 16 callers", false, threads * w.Files, func(i int) error { return makeEmpty(own(i)) }},
+		{"stat, cold, 16 callers", true, threads * w.Files, func(i int) error { _, err := os.Lstat(own(i)); return err }},
+		{"create, 16 callers in one directory", false, w.Files, func(i int) error { return makeEmpty(filepath.Join(dir(threads), strconv.Itoa(i))) }},
+	} {
+		if err := w.row(s.name, s.cold, func() (Row, error) { return counted(ctx, "", threads, s.files, s.op) }); err != nil {
 			return err
 		}
 	}

@@ -20,7 +20,7 @@ func TestFiles(t *testing.T) {
 	} else if err != nil {
 		t.Fatal(err)
 	}
-	if len(r.Rows) != 18 || cold != 1+2*2*10 {
+	if len(r.Rows) != 21 || cold != 1+2*2*11 {
 		t.Errorf("%d rows, caches dropped %d times", len(r.Rows), cold)
 	}
 	for _, row := range r.Rows {

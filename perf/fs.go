@@ -65,12 +65,15 @@ func FS(ctx context.Context, o Options) (*Report, error) {
 	return r, err
 }
 
+// roomFor gives each caller a processor of Go's scheduler, so that none waits for one that is in the kernel. It returns
+// how many there were.
+func roomFor(callers int) (before int) {
+	return runtime.GOMAXPROCS(max(callers, runtime.GOMAXPROCS(0)))
+}
+
 // timed repeats op for a while, by so many callers at the same time.
 func timed(ctx context.Context, name string, callers int, d time.Duration, op func(caller int) error) (Row, error) {
-	// Each caller has a processor of Go's scheduler, so that none waits for one that is in the kernel.
-	before := runtime.GOMAXPROCS(0)
-	runtime.GOMAXPROCS(max(callers, before))
-	defer runtime.GOMAXPROCS(before)
+	defer runtime.GOMAXPROCS(roomFor(callers))
 	lats, errs := make([][]time.Duration, callers), make([]error, callers)
 	var wg sync.WaitGroup
 	begin := time.Now()
@@ -136,6 +139,7 @@ func closeAll(f *os.File, err error) error {
 
 // counted runs op for 0..n-1, shared out among threads.
 func counted(ctx context.Context, name string, threads, n int, op func(i int) error) (Row, error) {
+	defer runtime.GOMAXPROCS(roomFor(threads))
 	lats := make([]time.Duration, n)
 	errs := make([]error, threads)
 	var wg sync.WaitGroup
