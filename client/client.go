@@ -55,6 +55,7 @@ type Client struct {
 	space     space
 	accounts  *accounts
 	unwritten atomic.Int64 // files that were made since the last write
+	spares    int64        // sparesMost, but in tests
 	bins      atomic.Bool  // the master has put something into the trash
 
 	shareNot   atomic.Int64 // until then the cluster is not asked to share chunks
@@ -84,7 +85,7 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	c := &Client{
 		cfg: cfg, log: cfg.Log, met: newCounters(cfg.Metrics), start: time.Now(),
 		budget: newBudget(most.WriteBuffer), batches: make(chan struct{}, most.Commits), surveys: most.Surveys, tasks: make(map[*node]int64), released: make(map[inode.Ino]struct{}),
-		atimes: atimes{m: make(map[inode.Ino]int64)}, atimeTrust: atimeTrust,
+		atimes: atimes{m: make(map[inode.Ino]int64)}, atimeTrust: atimeTrust, spares: sparesMost,
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.readOnly.Store(cfg.ReadOnly)

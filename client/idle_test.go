@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
@@ -54,7 +55,8 @@ func TestQuestionBeforeRelease(t *testing.T) {
 // They can be written all the same, the next ones have it again, and W on the others goes back to the master.
 func TestEmptyFilesGetNoChunks(t *testing.T) {
 	cl := startCluster(t, 2, false)
-	a := cl.connect(nil)
+	a := cl.connect(func(c *Config) { c.MaxDirty = time.Hour })
+	a.spares = 1
 	dir, made := alone(t, a, "d"), 0
 	makeOne := func(spare bool) *File {
 		t.Helper()
@@ -73,7 +75,10 @@ func TestEmptyFilesGetNoChunks(t *testing.T) {
 		}
 		return f
 	}
-	a.unwritten.Store(sparesMost - 1)
+	a.unwritten.Store(100) // long ago: none of them waits with a chunk any more
+	first := makeOne(true)
+	defer first.Close()
+	write(t, first, pattern(1, 1), 0) // so that it waits to the end
 	last, empty, open, late := makeOne(true), makeOne(false), makeOne(false), makeOne(false)
 	_, _, _ = last.Close(), empty.Close(), late.Close()
 	for _, f := range []*File{empty, open, late} {

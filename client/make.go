@@ -28,9 +28,19 @@ func (c *Client) Make(ctx context.Context, m wire.Make) (Node, error) {
 	return out, err
 }
 
-// sparesMost is how many files in a row get their first chunk with them while nothing is written. Who makes more
-// is likely to leave them empty, and each chunk would have to be placed, logged and freed for nothing.
+// sparesMost is how many new files wait with their first chunk while nothing is written.
 const sparesMost = 4096
+
+// wantsChunk says whether the next file is to get its first chunk with it. Who makes very many without a write is
+// likely to leave them empty, and each chunk would have to be placed, logged and freed for nothing.
+func (c *Client) wantsChunk() bool {
+	if c.unwritten.Add(1) <= c.spares {
+		return true
+	}
+	c.taskMu.Lock()
+	defer c.taskMu.Unlock()
+	return int64(len(c.tasks)) < c.spares
+}
 
 // Create makes a file and opens it, or opens the one that has the name unless
 // O_EXCL is among the flags of open(2). An empty name makes a file without one
@@ -42,7 +52,7 @@ func (c *Client) Create(ctx context.Context, m wire.Make, flags uint32) (Node, *
 	}
 	defer p.unpin()
 	m.What, m.Open = inode.File, true
-	m.Lease = flags&syscall.O_ACCMODE != syscall.O_RDONLY && c.unwritten.Add(1) <= sparesMost
+	m.Lease = flags&syscall.O_ACCMODE != syscall.O_RDONLY && c.wantsChunk()
 	for wait := time.Millisecond; ; wait = min(2*wait, backoffMax) {
 		p.mu.Lock()
 		ino, known := p.dir.look(p, m.Name)
