@@ -14,7 +14,8 @@
 // (turns.go), which waits awake for the next one for a moment when it has just
 // answered (spin.go), or stays on the processor of a caller that calls again and again
 // (follow.go). When requests of several callers wait it takes them all, and one system call of an
-// io_uring sends their answers and reads what READs want from disks of this host (tray.go).
+// io_uring sends their answers and reads what READs want from disks of this host (tray.go). What they
+// have to ask the master leaves together, too.
 // Those that programs make by the thousand are taken apart and answered in hot.go,
 // the others by go-fuse; both call the methods of fileSystem. A duplicate of the descriptor carries notifications that
 // go-fuse cannot send (notify.go).

@@ -35,6 +35,7 @@ type tree struct {
 	held  chan string              // tells that one waits
 
 	size atomic.Uint64 // of the file
+	far  farServer     // is asked for names that begin with "far"
 }
 
 const treeFile = 100 // node of every name but "dir" and "none"
@@ -99,7 +100,11 @@ func (f *tree) entry(out *gofuse.EntryOut, node uint64, cacheable bool) {
 
 func (f *tree) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name string, out *gofuse.EntryOut) gofuse.Status {
 	f.n.dirs.beginLook(inode.Ino(h.NodeId))
-	f.server.fs.context(cancel, h).Waits()
+	ctx := f.server.fs.context(cancel, h)
+	if strings.HasPrefix(name, "far") {
+		f.far.ask(ctx)
+	}
+	ctx.Waits()
 	f.enter("lookup " + name)
 	cacheable := f.n.dirs.endLook(inode.Ino(h.NodeId))
 	switch {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/client/caller"
 )
 
 // waiting is how many requests the kernel has for a mount that are not answered.
@@ -74,6 +76,69 @@ func TestRequestsAreGathered(t *testing.T) {
 		if got := int(f.server.requests.gathered.Get() - before); got < n-2-n/gatherMost && f.server.requests.tray.ring != nil {
 			t.Errorf("%d of %d requests were read with others", got, n)
 		}
+	}
+}
+
+// farServer answers the questions that are queued when it is flushed.
+type farServer struct {
+	mu     sync.Mutex
+	queued []chan struct{}
+	lots   int
+}
+
+func (s *farServer) ask(ctx *request) {
+	answer := make(chan struct{})
+	s.mu.Lock()
+	s.queued = append(s.queued, answer)
+	s.mu.Unlock()
+	caller.Send(ctx, s)
+	ctx.Waits()
+	select {
+	case <-answer:
+	case <-ctx.Over():
+	}
+}
+
+func (s *farServer) Flush() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lots += min(len(s.queued), 1)
+	for _, answer := range s.queued {
+		close(answer)
+	}
+	s.queued = nil
+}
+
+// TestQuestionsLeaveTogether: those of requests that came together do, and none is left behind, though the last
+// request on the tray may have none.
+func TestQuestionsLeaveTogether(t *testing.T) {
+	f, dir := mountTree(t)
+	const rounds, each = 10, 8
+	for round := range rounds {
+		calls := looksAtNames(t, dir, round+1)
+		for i := range each {
+			calls = append(calls, func() {
+				if err := stat(filepath.Join(dir, fmt.Sprintf("far%d-%d", round, i))); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		all, ended := f.pileUp(t, calls...), make(chan struct{})
+		go func() {
+			all.Wait()
+			close(ended)
+		}()
+		if !within(30*time.Second, ended) {
+			t.Error("a question was not sent")
+			f.far.Flush()
+			<-ended
+			return
+		}
+	}
+	f.far.mu.Lock()
+	defer f.far.mu.Unlock()
+	if f.far.lots > rounds*each/2 && f.server.requests.tray.ring != nil {
+		t.Errorf("%d questions left in %d lots", rounds*each, f.far.lots)
 	}
 }
 
