@@ -341,7 +341,7 @@ func (t *truth) seen(m *mount, a *inode.Attr, off uint64, p []byte) {
 		f.write(off, p)
 		t.w.stats.Doubts++
 		for i, c := range f.open {
-			if c.doubtful() && (c.by != m || c.given) { // who has written it sees it before anybody has it
+			if c.doubtful() && (c.by != m || c.given && !c.remnant) { // who has written it sees it before anybody has it
 				f.learn(i, off, off+uint64(len(p)), p)
 			}
 		}
