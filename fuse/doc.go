@@ -60,7 +60,8 @@
 // carried out (late.go).
 //
 // A notification about an open inode is sent only when the kernel has something to forget: one that comes
-// while the kernel asks for the size has a read go by an old one (loans.go).
+// while the kernel asks for the size has a read go by an old one (loans.go). That a file has become shorter
+// the kernel learns from READs, of which the right one has to be answered first (shortened.go).
 //
 // Locks, in the order in which they may be taken: inode.mu or dirs.mu, then
 // nothing; client locks, then turns.mu or waits.mu. None is held during a call of the client or

@@ -67,10 +67,10 @@ func newMeters(set *metrics.Set, open func() int) *meters {
 }
 
 // observe ends the measurement of a request. ENOENT of a lookup and ENODATA of
-// an attribute are answers, not errors.
+// an attribute are answers, not errors; so is EAGAIN to a kernel that reads ahead.
 func (m *meters) observe(o op, begin time.Time, code *gofuse.Status) {
 	m.seconds[o].UpdateDuration(begin)
-	answer := (o == opLookup && *code == gofuse.ENOENT) || (o == opXattr && *code == gofuse.ENODATA)
+	answer := (o == opLookup && *code == gofuse.ENOENT) || (o == opXattr && *code == gofuse.ENODATA) || (o == opRead && *code == gofuse.EAGAIN)
 	if *code != gofuse.OK && !answer {
 		m.errors[o].Inc()
 	}

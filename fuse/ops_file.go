@@ -48,6 +48,9 @@ func (f *fileSystem) startRead(in *gofuse.ReadIn, buf []byte) (r reading, code g
 	if !r.h.direct || in.ReadFlags&gofuse.READ_LOCKOWNER == 0 { // without an owner it is for a page
 		r.page = r.h.open.beginRead(span{r.off, r.off + int64(len(buf))}, r.ctx.Waits)
 	}
+	if len(buf) > inlineMost {
+		f.turns.yield(in.Unique)
+	}
 	r.h.open.settled(r.ctx)
 	if r.page != nil {
 		r.page.fetching()
@@ -82,11 +85,20 @@ func (f *fileSystem) finishRead(r *reading) (n int, code gofuse.Status) {
 		f.carried(&r.head, n, 0)
 		return n, statusOf(err)
 	}
-	for err == nil && !r.fresh && !r.page.fetched() {
-		r.page.fetching()
-		n, err = r.h.file.ReadAt(r.ctx, r.buf, r.off)
+	for err == nil && !r.fresh {
+		if n == 0 && r.off > 0 { // see shortened.go
+			if r.page.refuse() {
+				r.page.arrived()
+				return 0, gofuse.EAGAIN
+			}
+			r.page.awaitEarlier(r.ctx)
+		}
+		if r.fresh = r.page.fetched(); !r.fresh {
+			r.page.fetching()
+			n, err = r.h.file.ReadAt(r.ctx, r.buf, r.off)
+		}
 	}
-	if err != nil || n == 0 {
+	if err != nil {
 		r.page.arrived() // there are no bytes whose arrival could matter
 		return 0, statusOf(err)
 	}

@@ -65,6 +65,8 @@ type pages struct {
 	dropped uint64 // seq at the end of the last drop
 	wrote   uint64 // seq at the end of the last WRITE
 	fills   []fill // READs that were answered since then and may be in pages
+
+	refused []fill // READs that were refused, and whose pages may still be there, empty
 }
 
 // fill is an answered READ.
@@ -141,21 +143,20 @@ func (io *pageIO) arrived() {
 	p.reads = without(p.reads, io)
 	if io.final && p.stirred() {
 		p.seq++
-		p.fills = append(p.fills, fill{io.span, p.seq})
-		if len(p.fills) > fillsKept {
-			p.joinFills()
-		}
+		p.fills = remember(p.fills, fill{io.span, p.seq})
 	}
 	close(io.done)
 }
 
-// joinFills makes one of all fills that may cover more than they did.
-func (p *pages) joinFills() {
-	all := p.fills[0]
-	for _, f := range p.fills[1:] {
-		all.off, all.end, all.seq = min(all.off, f.off), max(all.end, f.end), max(all.seq, f.seq)
+// remember adds a READ to a list. Of too many it makes one, which may cover more than they did.
+func remember(list []fill, last fill) []fill {
+	if len(list) < fillsKept {
+		return append(list, last)
 	}
-	p.fills = append(p.fills[:0], all)
+	for _, f := range list {
+		last.off, last.end = min(last.off, f.off), max(last.end, f.end)
+	}
+	return append(list[:0], last)
 }
 
 // stirred says whether a page that was written to last may have been dropped
@@ -253,9 +254,9 @@ func (o *openInode) endDrop(begun uint64, s span) {
 	p.pending--
 	p.seq++
 	p.dropped = p.seq
-	p.fills = slices.DeleteFunc(p.fills, func(f fill) bool {
-		return f.seq < begun && s.off <= f.off && f.end <= s.end
-	})
+	gone := func(f fill) bool { return f.seq < begun && s.off <= f.off && f.end <= s.end }
+	p.fills = slices.DeleteFunc(p.fills, gone)
+	p.refused = slices.DeleteFunc(p.refused, gone)
 }
 
 func without(list []*pageIO, io *pageIO) []*pageIO {

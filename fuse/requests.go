@@ -181,17 +181,24 @@ func (r *requests) work() {
 			return
 		}
 		keep, later := inline(b.in[:b.n]), r.tray.mayRead()
-		if keep {
+		switch {
+		case keep:
 			r.fs.turns.keep(b.unique)
 			beside.next(b.thread, b.opcode)
-		} else {
+		case b.opcode == opcodeRead: // startRead gives the right on, when later READs can know of this one
+			beside.end()
+			r.fs.turns.keep(b.unique)
+		default:
 			beside.end()
 			r.fs.turns.pass()
 		}
 		if err := r.answer(b, keep && later); err != nil {
 			r.log.Warn("an answer to the kernel", "err", err)
 		}
-		if !keep || !r.fs.turns.kept(b.unique) {
+		if !keep {
+			r.fs.turns.yield(b.unique) // if it has not come that far
+		}
+		if !r.fs.turns.kept(b.unique) {
 			if b.disk != nil {
 				r.fs.tookRead(b, 0)
 				r.fs.endRead(b)
