@@ -253,7 +253,8 @@ func (f *file) wasSet(k *request, m *wire.SetAttr, reply *wire.AttrReply) {
 		f.data.WasCut(f.m.now(), m.Size, reply.Attr.Size, reply.Attr.Mtime)
 	} else {
 		f.data.Timed(reply.Attr.Mtime)
-		if f.caps.Holds(inode.W) { // what was written meanwhile was written before: the call has not returned
+		// What was written here meanwhile was written before: the call has not returned. When the lease is over, others may have come since.
+		if f.caps.Holds(inode.W) && (f.m.alive() || f.m.w.truth.files[f.ino].last == f.m) {
 			f.m.w.truth.wrote(f.m, f.ino, 0, nil, f.attr.Mtime)
 		}
 	}
