@@ -195,13 +195,14 @@ func (c *cluster) processes(role string) []int {
 	return pids
 }
 
-// kill sends SIGKILL to a daemon and returns when it is gone.
+// kill sends SIGKILL to a daemon and returns when it is gone. One that was just killed has to be started again first.
 func (c *cluster) kill(role string) {
 	c.t.Helper()
-	pids := c.processes(role)
-	if len(pids) == 0 {
-		c.t.Fatalf("no process %s to kill", role)
-	}
+	var pids []int
+	c.until(time.Minute, "there is a process "+role+" to kill", func() bool {
+		pids = c.processes(role)
+		return len(pids) > 0
+	})
 	for _, pid := range pids {
 		syscall.Kill(pid, syscall.SIGKILL)
 	}
