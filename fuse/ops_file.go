@@ -34,6 +34,7 @@ type reading struct {
 	bytes client.Reading
 	page  *pageIO // nil: it goes around the page cache
 	fresh bool    // page.fetched has said so
+	owned bool    // a program gets the answer itself: it has O_DIRECT, perhaps by fcntl(2) on a handle that is not direct
 }
 
 // startRead begins a READ. If that is OK finishRead must follow.
@@ -45,7 +46,8 @@ func (f *fileSystem) startRead(in *gofuse.ReadIn, buf []byte) (r reading, code g
 		return r, code
 	}
 	r.ctx = f.context(nil, &in.InHeader)
-	if !r.h.direct || in.ReadFlags&gofuse.READ_LOCKOWNER == 0 { // without an owner it is for a page
+	r.owned = in.ReadFlags&gofuse.READ_LOCKOWNER != 0
+	if !r.h.direct || !r.owned { // without an owner it is for a page
 		r.page = r.h.open.beginRead(span{r.off, r.off + int64(len(buf))}, r.ctx.Waits)
 	}
 	if len(buf) > inlineMost {
@@ -86,7 +88,7 @@ func (f *fileSystem) finishRead(r *reading) (n int, code gofuse.Status) {
 		return n, statusOf(err)
 	}
 	for err == nil && !r.fresh {
-		if n == 0 && r.off > 0 { // see shortened.go
+		if n == 0 && r.off > 0 && !r.owned { // see shortened.go
 			if r.page.refuse() {
 				r.page.arrived()
 				return 0, gofuse.EAGAIN

@@ -105,6 +105,8 @@ func (r *request) WaitsDisk() {
 // HasRead is client.Caller's.
 func (r *request) HasRead() { r.f.turns.endDisk(r.unique) }
 
+var _ client.Gatherer = (*request)(nil) // the client only finds out at run time
+
 // SendsLater is client.Gatherer's.
 func (r *request) SendsLater(to client.Flusher) bool { return r.f.turns.sendLater(r.unique, to) }
 

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 // TestReadEndsWhereAnotherMountHasCut: the kernel of a mount on which the file is open knows its old size, and reads
@@ -31,6 +33,12 @@ func TestReadEndsWhereAnotherMountHasCut(t *testing.T) {
 		{"all at once, to the end of a page", 8 << 20, 1 << 20, 0, at(0, 6<<20)},
 		{"one page less", 1<<20 + 4096, 1<<20 - 100, 0, at(0, 1<<20+4096)},
 		{"behind the end", 8 << 20, 1000, 1000, at(3<<20, 1<<20)},
+		{"made direct, behind the end", 8 << 20, 1000, 1000, func(f *os.File) ([]byte, error) {
+			if _, err := unix.FcntlInt(f.Fd(), unix.F_SETFL, unix.O_DIRECT); err != nil {
+				return nil, err
+			}
+			return at(3<<20, 1<<20)(f)
+		}},
 		{"emptied", 8 << 20, 0, 0, at(0, 6<<20)},
 		{"piece by piece", 8 << 20, 1_500_100, 0, func(f *os.File) ([]byte, error) { return io.ReadAll(f) }},
 		{"after a write to the last page", 1 << 16, 6000, 0, func(f *os.File) ([]byte, error) {
