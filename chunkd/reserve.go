@@ -1,6 +1,7 @@
 package chunkd
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,7 +29,13 @@ type reservations struct {
 
 	mu     sync.Mutex
 	chunks map[chunk.ID]*reservation
-	plenty map[*disk]time.Time // when a master was last told of a disk that it is not nearly full
+	plenty map[*disk][]allowance // of the last plentyLife, oldest first
+}
+
+// allowance is what mounts may have accepted without a reservation, by what a master was told of a disk.
+type allowance struct {
+	bytes uint64
+	told  time.Time
 }
 
 // reservation is what one chunk may still take.
@@ -91,7 +98,7 @@ func (v *reservations) set(id chunk.ID, bytes uint64, sh *shelf) error {
 	if bytes > space.Free || others > space.Free-bytes {
 		return status.Errorf(status.NoSpace, "disk %016x: %d bytes free, %d of them reserved", d.id, space.Free, others)
 	}
-	if space.Free-bytes-others < space.Total/wire.NearlyFull/2 && now.Sub(v.plenty[d]) < plentyLife {
+	if space.Free-bytes-others < v.heldBack(d, now) {
 		return status.Errorf(status.Busy, "disk %016x has filled up quickly", d.id)
 	}
 	if v.chunks == nil {
@@ -102,20 +109,31 @@ func (v *reservations) set(id chunk.ID, bytes uint64, sh *shelf) error {
 	return nil
 }
 
+// heldBack is how much of a disk is kept for what may still come without a reservation. mu is held.
+func (v *reservations) heldBack(d *disk, now time.Time) (bytes uint64) {
+	for _, a := range v.plenty[d] {
+		if now.Sub(a.told) < plentyLife {
+			bytes = max(bytes, a.bytes)
+		}
+	}
+	return bytes
+}
+
 // told notes what masters are told of the disks.
 func (v *reservations) told(disks []*disk, states []wire.Disk) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.plenty == nil {
-		v.plenty = make(map[*disk]time.Time)
-	}
+	now, plenty := time.Now(), make(map[*disk][]allowance, len(disks))
 	for i, d := range disks {
-		if !states[i].Failed && states[i].Free >= states[i].Total/wire.NearlyFull {
-			v.plenty[d] = time.Now()
-		} else if time.Since(v.plenty[d]) > plentyLife {
-			delete(v.plenty, d)
+		a := allowance{states[i].Unreserved(), now}
+		if a.bytes > 0 { // small writes take more of a disk than their bytes
+			a.bytes += states[i].Total / wire.NearlyFull / 2
 		}
+		plenty[d] = append(slices.DeleteFunc(v.plenty[d], func(old allowance) bool {
+			return old.bytes <= a.bytes || now.Sub(old.told) >= plentyLife
+		}), a)
 	}
+	v.plenty = plenty
 }
 
 // written takes what the disk has got for a chunk off its reservation.

@@ -79,8 +79,8 @@ func (o sessionOwner) Lost() { o.c.early.lost() }
 
 // Ping learns from the answer how much space is left.
 func (o sessionOwner) Ping() func(*link.Reply) {
-	taken := o.c.space.taken.Load()
-	return func(r *link.Reply) { o.c.space.heard(o.c, r, taken) }
+	delivered := o.c.space.taken.Load() - o.c.budget.inUse()
+	return func(r *link.Reply) { o.c.space.heard(o.c, r, delivered) }
 }
 
 // Woke has the kernel forget what it took for granted for a time: its own clock for this stands still

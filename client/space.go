@@ -43,24 +43,25 @@ func (s *space) isShort(at []wire.Replica) bool {
 	return false
 }
 
-// told takes over what the master says; taken is what had been accepted when it was asked.
-func (s *space) told(m *wire.PingReply, taken int64) {
+// told takes over what the master says; delivered is how much of taken the chunkservers had
+// when it was asked: the rest still needs space.
+func (s *space) told(m *wire.PingReply, delivered int64) {
 	if len(m.Short) == 0 {
 		s.short.Store(nil)
 	} else {
 		s.short.Store(&m.Short)
 	}
 	s.none.Store(m.Unreserved == 0)
-	s.limit.Store(taken + int64(min(m.Unreserved, 1<<62)))
+	s.limit.Store(delivered + int64(min(m.Unreserved, 1<<62)))
 }
 
 // heard reads the answer to a Ping. Masters of older versions say nothing of space: they
 // are asked for it, and what is left of it is not known for each chunkserver.
-func (s *space) heard(c *Client, r *link.Reply, taken int64) {
+func (s *space) heard(c *Client, r *link.Reply, delivered int64) {
 	var m wire.PingReply
 	if r.Kind == wire.KindPingReply {
 		if r.Decode(&m) == nil {
-			s.told(&m, taken)
+			s.told(&m, delivered)
 		}
 		return
 	}
@@ -69,7 +70,7 @@ func (s *space) heard(c *Client, r *link.Reply, taken int64) {
 			if fs.Free > fs.Total/16 {
 				m.Unreserved = fs.Total / 256
 			}
-			s.told(&m, taken)
+			s.told(&m, delivered)
 		}
 	})
 }

@@ -57,6 +57,8 @@ type session struct {
 	try      uint64              // of the last SessionOpen
 	codes    map[uint64][]uint32 // of Commits that were refused in part, by Seq; until the mount has them
 
+	unreserved uint64 // bytes that it may accept without a reservation, as it was last told
+
 	named  time.Time              // when the log last named it for being slow
 	open   map[inode.Ino]struct{} // open there although it holds no R
 	relock bool                   // its locks are not known: this master has begun to lead since

@@ -6,14 +6,23 @@ import (
 )
 
 // NearlyFull is the part of a disk that is free when it begins to count as nearly full: one
-// in so many. What all mounts together accept without a reservation from one Ping to the
-// next is at most an eighth of that, and a quarter of what is free beyond it.
+// in so many.
 const NearlyFull = 16
+
+// Unreserved is how many bytes all mounts together may have accepted for the disk without a reservation; 0: it is
+// nearly full, or has failed. The master shares them out, and the chunkserver keeps reservations off them.
+func (d *Disk) Unreserved() uint64 {
+	margin := d.Total / NearlyFull
+	if d.Failed || d.Free < margin {
+		return 0
+	}
+	return margin/8 + (d.Free-margin)/4
+}
 
 // PingReply tells a mount how far it may go with bytes that it accepts from programs
 // before a chunkserver has them. It is valid until the next one.
 type PingReply struct {
-	Unreserved uint64         // bytes that may be accepted without a reservation
+	Unreserved uint64         // bytes that may be accepted without a reservation, less those that are not delivered yet
 	Short      []chunk.Server // what goes to one of these is reserved first in any case
 }
 

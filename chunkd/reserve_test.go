@@ -1,0 +1,37 @@
+package chunkd
+
+import (
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// TestReservationsLeaveWhatWasAllowed: while mounts may have accepted bytes without a reservation, those who
+// reserve do not get their space. Afterwards they do.
+func TestReservationsLeaveWhatWasAllowed(t *testing.T) {
+	cfg := testConfig(t, newMaster(t), t.TempDir())
+	cfg.Limit, cfg.SegmentSize, cfg.Beat = 60<<20, 1<<20, time.Hour
+	s := startWith(t, cfg)
+	ready(t, s)
+	told := s.diskStates()[0]
+	reserve := func(bytes uint64) error { return s.reserved.set(chunk.ID(1), bytes, s.shelf) }
+	tooMuch := told.Free - told.Unreserved() + 1
+	wantCode(t, reserve(tooMuch), status.Busy)
+	if err := reserve(told.Free / 2); err != nil {
+		t.Errorf("half of an empty disk: %v", err)
+	}
+
+	full := told
+	full.Free = 0
+	s.reserved.told(s.shelf.all(), []wire.Disk{full})
+	wantCode(t, reserve(tooMuch), status.Busy) // mounts have not heard of it
+
+	s.reserved.mu.Lock()
+	defer s.reserved.mu.Unlock()
+	if n := s.reserved.heldBack(s.shelf.all()[0], time.Now().Add(plentyLife)); n != 0 {
+		t.Errorf("%d bytes are held back for ever", n)
+	}
+}
