@@ -9,13 +9,11 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// claimAgain is for how long, in ns, W is not asked for again when others were in the way.
-const claimAgain = 1e9
-
 // claim asks for W on a directory when a known name in it is about to be changed, so that the first
 // change can be early like those behind it. W costs one question; a change that is not early waits
 // until the master has synced its changelog. This is for whoever goes through a tree that was only looked at
-// before. If W does not come, or the question fails, the change is the master's to answer.
+// before. If W does not come, or the question fails, the change is the master's to answer,
+// and so are the next ones: W comes with the answer to one of them as soon as the others are out of the way.
 func (c *Client) claim(ctx context.Context, p *node, name string) {
 	if !p.claimable(name) || !c.early.ready() {
 		return
@@ -32,9 +30,7 @@ func (c *Client) claim(ctx context.Context, p *node, name string) {
 	})
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.can(inode.W) {
-		p.dir.refused = c.now() + claimAgain
-	}
+	p.dir.refused = !p.can(inode.W)
 }
 
 // claimable says whether W is what a change of a name lacks to be made early.
@@ -45,7 +41,7 @@ func (n *node) claimable(name string) bool {
 		return false
 	}
 	_, known := n.dir.look(n, name)
-	return known && name != "" && !n.caps.Revoking(caps.All) && n.c.now() >= n.dir.refused
+	return known && name != "" && !n.caps.Revoking(caps.All) && !n.dir.refused
 }
 
 // learnACL asks for the default access list of a directory in which names can be made early, once that is known.

@@ -15,7 +15,7 @@ type dirState struct {
 	parent   inode.Ino
 	version  uint64   // raised by every change of names that was not in a reply to ReadDir
 	voided   []string // names that the kernel may know and that are no longer backed
-	refused  int64    // monotonic: until then W is not asked for
+	refused  bool     // W was asked for in vain, and has not come since
 	lent     int64    // monotonic: until then the kernel may have names
 	listing  int      // ReadDirs under way: no name may change early
 	changes  uint64   // early changes so far

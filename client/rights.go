@@ -22,6 +22,7 @@ func (n *node) grant(k *session.Call, r inode.Rights, asked inode.Rights) {
 	}
 	if n.caps.Grant(k.Num(), r, asked)&(inode.W|inode.D) == inode.W|inode.D {
 		n.c.early.watch(n)
+		n.directory().refused = false
 	}
 }
 

@@ -15,9 +15,6 @@ const (
 	// maxTTL bounds every TTL given to the kernel, so that after this time
 	// nothing that was answered before a directory became hot is in use.
 	maxTTL = 10 * time.Second
-	// hotFor is how long after another mount's change the entries of a
-	// directory are answered with TTL 0: then there is nothing to expire.
-	hotFor = 5 * time.Second
 	// replyGrace is how long the kernel may take to apply the reply of a LOOKUP.
 	replyGrace = 5 * time.Millisecond
 	// sweepAt is the least number of remembered directories in a shard at
@@ -52,7 +49,8 @@ type dirState struct {
 	looking  int       // LOOKUPs and READDIRPLUSes in work
 	lastLook time.Time // when one of them ended
 
-	hotUntil time.Time // entries are answered with TTL 0 until then
+	hotUntil time.Time // entries are answered with TTL 0 until then, so that there is nothing to expire
+	crossed  bool      // and, however long it takes, until the requests are over that were in work at the last change
 	ttlUntil time.Time // entries answered before it became hot may be cached until then
 
 	pending int           // expiries that the kernel has not taken yet
@@ -137,7 +135,14 @@ func (d *dirs) endChange(ino inode.Ino) (cacheable bool) {
 	}
 	now := time.Now()
 	s.drop(ino, e, now)
-	return now.After(e.hotUntil) && d.names.Load()
+	return e.ended(now) && d.names.Load()
+}
+
+// ended is for a request that no longer counts as in work. It says whether what that has found is surely up to date.
+func (e *dirState) ended(now time.Time) (fresh bool) {
+	fresh = now.After(e.hotUntil) && !e.crossed
+	e.crossed = e.crossed && e.changing+e.looking > 0
+	return fresh
 }
 
 // beginLook and endLook are the same for a LOOKUP or a READDIRPLUS.
@@ -156,7 +161,7 @@ func (d *dirs) endLook(ino inode.Ino) (cacheable bool) {
 	e := s.m[ino]
 	e.looking--
 	e.lastLook = now
-	return now.After(e.hotUntil) && d.names.Load()
+	return e.ended(now) && d.names.Load()
 }
 
 // changed notes that another mount has changed name in ino. pending says that
@@ -177,7 +182,8 @@ func (d *dirs) changed(ino inode.Ino, name string) (pending, start, later bool) 
 		e.ttlUntil = now.Add(maxTTL + replyGrace)
 		later = now.Sub(e.lastLook) < replyGrace
 	}
-	e.hotUntil = now.Add(hotFor)
+	e.hotUntil = now.Add(inode.ContendedFor)
+	e.crossed = e.changing+e.looking > 0
 	if now.After(e.ttlUntil) {
 		return false, false, false
 	}

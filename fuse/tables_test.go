@@ -440,6 +440,26 @@ func TestDirsBecomeHot(t *testing.T) {
 	}
 }
 
+// TestDirsDoubtSlowRequests: what a request has found before another mount's change is not given to the kernel to
+// keep, even if the directory has long been quiet again when it is answered.
+func TestDirsDoubtSlowRequests(t *testing.T) {
+	d := newDirs()
+	for what, request := range map[string]struct {
+		begin func(inode.Ino)
+		end   func(inode.Ino) bool
+	}{"lookup": {d.beginLook, d.endLook}, "change": {d.beginChange, d.endChange}} {
+		request.begin(3)
+		d.changed(3, "a")
+		d.shard(3).m[3].hotUntil = time.Now().Add(-time.Minute)
+		if request.end(3) {
+			t.Errorf("the entry of a slow %s may be cached", what)
+		}
+		if request.begin(3); !request.end(3) {
+			t.Errorf("the entry of the next %s may not be cached", what)
+		}
+	}
+}
+
 func TestDirsExpireTwiceBehindALookup(t *testing.T) {
 	d := newDirs()
 	d.beginLook(3)

@@ -161,6 +161,10 @@ const (
 	D
 )
 
+// ContendedFor is for how long, in ns, a change of a name by one mount keeps others from caching names in that
+// directory: the master withholds D if they change it, too; a mount that only looks keeps the names from its kernel.
+const ContendedFor = 1e9
+
 func (r Rights) String() string {
 	s := ""
 	for i, c := range "RWD" {

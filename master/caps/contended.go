@@ -2,9 +2,6 @@ package caps
 
 import "github.com/varvefs/varve/inode"
 
-// contendedTime is how long after changes by two sessions a directory counts as contended, in ns.
-const contendedTime = 1e9
-
 // maxWatched bounds the directories that are watched.
 const maxWatched = 1 << 16
 
@@ -29,8 +26,8 @@ type changes struct {
 // Changed notes that a session changes a name in dir and tells whether dir is contended.
 func (c *Contended) Changed(dir inode.Ino, session uint64, now int64) bool {
 	d, known := c.dirs[dir]
-	if known && d.last != session && now-d.at < contendedTime {
-		d.until = now + contendedTime
+	if known && d.last != session && now-d.at < inode.ContendedFor {
+		d.until = now + inode.ContendedFor
 	}
 	if len(c.dirs) >= maxWatched && !known {
 		c.sweep(now)
@@ -60,7 +57,7 @@ func (c *Contended) Is(dir inode.Ino, now int64) bool {
 // sweep forgets directories that have been quiet, or all when none has.
 func (c *Contended) sweep(now int64) {
 	for dir, d := range c.dirs {
-		if now-d.at >= contendedTime {
+		if now-d.at >= inode.ContendedFor {
 			delete(c.dirs, dir)
 		}
 	}
