@@ -16,6 +16,10 @@ type Entry struct {
 }
 
 // Op is one kind of change. All implementations are in this package, in ops_*.go.
+//
+// An op is not the request of package wire that has its name. That says what a mount wants and believes; the op has
+// what the master has decided: who keeps an inode, whether a chunk has found a place, the new version. And each of the
+// two formats has to stay as it is when the other one grows.
 type Op interface {
 	codec.Fields
 	// Code is the number under which the op is written to the changelog.
