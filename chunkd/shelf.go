@@ -33,6 +33,15 @@ type shelf struct {
 // all lists the disks in the order of their directories.
 func (s *shelf) all() []*disk { return *s.places.Load() }
 
+// push ends a row of writes: what has gathered goes to the disks.
+func (s *shelf) push() {
+	for _, d := range s.all() {
+		if d.store != nil {
+			d.store.Push()
+		}
+	}
+}
+
 // openShelf opens all disks. Those that were used before say who this server
 // is and what other disks it has; empty ones are made for it. A disk that cannot
 // be opened, or is not in its place, is an error, unless another one can: then it

@@ -51,6 +51,10 @@ func (w *writing) reset() {
 // write takes a Write on the read goroutine. Forwarding comes first: the next
 // server works while this one does.
 func (s *Server) write(r *link.Request) {
+	more := r.Followed()
+	if !more {
+		defer s.shelf.push()
+	}
 	w := writings.Get().(*writing)
 	if w.back == nil {
 		w.back = w.lentBack
@@ -75,7 +79,7 @@ func (s *Server) write(r *link.Request) {
 		w.refs.Store(3)
 		w.forward()
 	}
-	t, err := w.store()
+	t, err := w.store(more && !w.m.Sync)
 	if !w.lent {
 		w.dropData() // the store has taken it over
 	}
@@ -132,8 +136,8 @@ func (w *writing) decode() error {
 	return nil
 }
 
-// store hands the write to the disk that has the chunk or is to have it.
-func (w *writing) store() (segment.Ticket, error) {
+// store hands the write to the disk that has the chunk or is to have it. more: it may wait there for those that follow.
+func (w *writing) store(more bool) (segment.Ticket, error) {
 	m, s := &w.m, w.s
 	sh := s.fence.of(m.Chunk)
 	sh.mu.Lock()
@@ -155,7 +159,7 @@ func (w *writing) store() (segment.Ticket, error) {
 	}
 	w.disk = d
 	o := segment.Write{
-		Chunk: m.Chunk, Version: m.Version, What: m.What, Create: m.Create, Off: m.Off, Len: m.Len, Data: w.r.Data, Sums: m.Sums,
+		Chunk: m.Chunk, Version: m.Version, What: m.What, Create: m.Create, Off: m.Off, Len: m.Len, Data: w.r.Data, Sums: m.Sums, More: more,
 	}
 	if w.noted {
 		putNote(w.note[:], &m.Note)

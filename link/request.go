@@ -84,11 +84,13 @@ func (r *Request) send(f frame) {
 	}
 }
 
-// ReplySoon is Reply without data for who answers in Serve. When the next request is
-// here already, and of the same kind, both answers leave together.
+// Followed says, in Serve, whether the next request is here already, and of the same kind.
+func (r *Request) Followed() bool { return !r.conn.manual && r.conn.rd.follows(r.Kind) }
+
+// ReplySoon is Reply without data for who answers in Serve. When the request is Followed, both answers leave together.
 func (r *Request) ReplySoon(m wire.Message) {
 	c := r.conn
-	if c.manual || !c.rd.follows(r.Kind) {
+	if !r.Followed() {
 		r.Reply(m, nil, nil)
 		return
 	}

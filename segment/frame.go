@@ -423,6 +423,7 @@ func (s *Store) acknowledge() {
 // wait gives up mu until something has changed. The caller looks again at what it
 // waits for.
 func (s *Store) wait() {
+	s.push()
 	if s.ready != nil || s.lent != nil || len(s.acked) > 0 && !s.acking {
 		s.unlock()
 		s.mu.Lock()

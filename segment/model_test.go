@@ -264,6 +264,9 @@ func (w *world) write(wr Write) error {
 		h.states = h.states[:i-h.base+1]
 		return err
 	}
+	if wr.More { // to wait for it would send its frame
+		return nil
+	}
 	tk.Then(func(err error) {
 		if err == nil {
 			h.ack(last)

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
@@ -80,6 +81,8 @@ type Store struct {
 	diskID  uint64 // these do not change once the store is open
 	segSize uint32 // bytes of a segment
 	perFile uint32 // segments of a container
+
+	gathering atomic.Bool // an open frame may wait for more writes; set with mu held
 
 	superMu   sync.Mutex // orders changes of the superblock; taken before mu
 	superFile engine.File

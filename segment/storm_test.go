@@ -195,6 +195,7 @@ func (w *world) foulAct() bool {
 	case 1:
 		err = w.write(Write{Chunk: id, Version: v, Create: true, What: WriteZero, Off: off, Len: 5000})
 	case 2:
+		w.s.Push()
 		w.s.keepOnce()
 		w.s.tick(0)
 	case 3:
@@ -220,7 +221,7 @@ func (w *world) foulAct() bool {
 	case 7: // a frame of its own
 		err = w.write(Write{Chunk: id, Version: v, Create: true, Off: min(off, modelSize-w.s.partMax) &^ (blockSize - 1), Data: w.fill(int(w.s.partMax))})
 	default:
-		err = w.write(Write{Chunk: id, Version: v, Create: true, Off: off, Data: w.fill(1 + w.rnd.IntN(9000))})
+		err = w.write(Write{Chunk: id, Version: v, Create: true, Off: off, Data: w.fill(1 + w.rnd.IntN(9000)), More: w.rnd.IntN(3) == 0})
 	}
 	for w.rnd.IntN(3) > 0 && w.disk.Step() {
 	}

@@ -30,6 +30,10 @@ type Write struct {
 	Sums    []uint32 // chunk.AppendSums of Data, checked; nil: computed here
 	Beside  Beside   // with Data only
 
+	// More says that other writes follow at once: the frame waits for them, until it is full, a write
+	// without More has joined it, somebody has to wait for the store, or Push is called.
+	More bool
+
 	// Room, if it is set, is a buffer aligned as engine.Alloc's are that holds HeadRoom
 	// bytes and then Data. The store may write to the former and keep all of it, so that
 	// a large write goes to the disk from where it is. Done is called once, by whom ever
@@ -67,6 +71,27 @@ func (s *Store) Write(w Write) (Ticket, error) {
 		w.Done()
 	}
 	return t, err
+}
+
+// Push lets the frames leave that wait for more writes.
+func (s *Store) Push() {
+	if s.gathering.Load() {
+		s.mu.Lock()
+		s.push()
+		s.unlock()
+	}
+}
+
+// push is Push with mu held.
+func (s *Store) push() {
+	if !s.gathering.Swap(false) {
+		return
+	}
+	for _, n := range [...]int{headSmall, headBulk} {
+		if f := s.heads[n].open; f != nil {
+			s.want(f)
+		}
+	}
 }
 
 // take is Write but for Done; kept: a frame will call it.
@@ -110,7 +135,7 @@ func (s *Store) write(w *Write) (f *frame, kept bool, err error) {
 		f, err = s.writeZero(w)
 		return f, false, err
 	}
-	p := part{chunk: w.Chunk, off: w.Off, data: w.Data, sums: w.Sums, beside: w.Beside, bulk: w.Len >= min(bulkSize, s.partMax)}
+	p := part{chunk: w.Chunk, off: w.Off, data: w.Data, sums: w.Sums, beside: w.Beside, more: w.More, bulk: w.Len >= min(bulkSize, s.partMax)}
 	if p.bulk && w.Len <= s.partMax && (w.Off|w.Len)&edgeMask == 0 && len(w.Room) == HeadRoom+len(w.Data) && engine.Aligned(w.Room) {
 		p.room, p.done = w.Room, w.Done
 	}
@@ -142,6 +167,7 @@ type part struct {
 	data  []byte
 	sums  []uint32
 	bulk  bool
+	more  bool // see Write.More
 
 	beside Beside // of the last part
 
@@ -185,7 +211,10 @@ func (s *Store) writeParts(p *part, fill func(entry) (entry, error)) (*frame, er
 		if p.kept {
 			s.want(f)
 		} else {
-			s.copyIn(f, pos, p.data[:n], true)
+			s.copyIn(f, pos, p.data[:n], !p.more)
+			if p.more {
+				s.gathering.Store(true)
+			}
 		}
 		last = f
 		p.off, p.data, p.sums = p.off+n, p.data[n:], p.sums[pieces:]
