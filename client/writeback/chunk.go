@@ -47,11 +47,12 @@ type Chunk struct {
 	torn    bool          // a write was given up: the copies may differ
 	round   uint32        // raised with every new loc
 
-	dirty  extents
-	sent   []*Extent // sent and not known to be durable, in that order
-	flying int       // of sent: without all answers
-	bytes  int64     // in them
-	heavy  int64     // bytes of sent
+	dirty   extents
+	sent    []*Extent // sent and not known to be durable, in that order
+	flying  int       // of sent: without all answers
+	chained int       // of those: down the chain
+	bytes   int64     // in all of them
+	heavy   int64     // bytes of sent
 
 	working  bool // somebody carries out its steps
 	more     bool // he rests because too much is in flight

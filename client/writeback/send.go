@@ -177,7 +177,7 @@ func (w *Chunk) take() []*Extent {
 // keep the order of what is sent to each replica directly; a chain does not
 // keep order with that.
 func (w *Chunk) collides(e *Extent) bool {
-	if w.flying == 0 {
+	if w.flying == 0 || w.chained == 0 && !w.chains(e) {
 		return false
 	}
 	for _, s := range w.sent {
@@ -204,9 +204,10 @@ func (w *Chunk) launch(e *Extent) {
 // depart counts an extent as in flight.
 func (w *Chunk) depart(e *Extent) {
 	e.state = inFlight
-	e.waiting = 1
-	if !e.Chained {
-		e.waiting = len(w.loc.Replicas)
+	e.waiting = len(w.loc.Replicas)
+	if e.Chained {
+		e.waiting = 1
+		w.chained++
 	}
 	w.flying++
 	w.bytes += e.cost()
@@ -264,6 +265,9 @@ func (w *Chunk) Answered(now int64, e *Extent, round uint32, server chunk.Server
 		return
 	}
 	w.flying--
+	if e.Chained {
+		w.chained--
+	}
 	w.bytes -= e.cost()
 	if e.dropped {
 		e.release()
