@@ -81,10 +81,25 @@ func (u *ring) slot(b *frame) uint64 {
 	panic("BUG: more with the ring than a tray has")
 }
 
+// publish shows the kernel what is prepared, and returns how much that is. giouring does it only as part of
+// system calls of its own.
+//
+//go:linkname publish github.com/pawelgaczynski/giouring.(*Ring).internalFlushSQ
+func publish(*giouring.Ring) uint32
+
+// begin begins what is prepared, without waiting and without a word to Go's scheduler: see quickAnswer. What
+// it could not begin is left for enter, which finds out why.
+func (u *ring) begin() {
+	_, _, _ = unix.RawSyscall6(unix.SYS_IO_URING_ENTER, uintptr(u.r.RingFd()), uintptr(publish(u.r)), 0, 0, 0, 0)
+}
+
 // enter begins what is prepared and waits until so much is through; not always, so that it may have to be called again.
 // It calls done for each with its result, and says whether there are requests.
 func (u *ring) enter(wait int, done func(b *frame, result int32)) (requests bool) {
-	_, err := u.r.SubmitAndWait(uint32(wait))
+	var err error
+	if u.r.SQReady() > 0 || int(u.r.CQReady()) < wait {
+		_, err = u.r.SubmitAndWait(uint32(wait))
+	}
 	switch {
 	case err == nil, errors.Is(err, unix.EINTR):
 	case errors.Is(err, unix.EAGAIN), errors.Is(err, unix.EBUSY), errors.Is(err, unix.ENOMEM):

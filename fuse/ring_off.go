@@ -13,4 +13,5 @@ func (*ring) close()                              {}
 func (*ring) answer(*frame)                       {}
 func (*ring) read(*frame)                         {}
 func (*ring) look(int)                            {}
+func (*ring) begin()                              {}
 func (*ring) enter(int, func(*frame, int32)) bool { return false }

@@ -142,6 +142,8 @@ func (r *requests) turn() {
 		if !t.over && t.with < trayMost {
 			t.ring.look(r.fd)
 		}
+	} else {
+		t.ring.begin()
 	}
 	if t.ring.enter(wait, r.through) {
 		r.gather()
