@@ -10,7 +10,6 @@ import (
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
-	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -45,8 +44,7 @@ type early struct {
 	queue   *meta.Queue[*change]
 	file    *intentFile        // nil: every change waits for the master
 	alone   map[*node]struct{} // with W that no Commit will give back, pinned
-	numbers []inode.Ino        // for new inodes
-	asking  bool               // a Reserve is in work
+	numbers numbers            // for new inodes
 	ended   uint64             // changes that are over
 
 	older atomic.Bool // the master gives W on directories and open files only that are made
@@ -242,9 +240,7 @@ func (e *early) begin(session uint64, cluster string) {
 		return
 	}
 	e.file.Begin(session, cluster)
-	if !e.asking {
-		e.asking = e.c.spawn(e.reserve)
-	}
+	e.askNumbers()
 }
 
 // drainLongest is the pause between two looks whether a line is empty that has not
@@ -272,7 +268,7 @@ func (e *early) drain(ctx context.Context) error {
 func (e *early) lost() {
 	e.mu.Lock()
 	line := e.queue.Drop()
-	e.numbers = nil
+	e.numbers.left = nil
 	e.mu.Unlock()
 	for _, a := range line {
 		e.finish(a, &session.Call{Req: a.Req}, status.Errorf(status.Stale, "%T: its session was ended", a.Req))

@@ -31,7 +31,7 @@ func alone(t *testing.T, c *Client, name string) inode.Ino {
 		}
 		c.early.mu.Lock()
 		defer c.early.mu.Unlock()
-		return len(c.early.numbers) > numbersLow && c.met.early.Get() > 0
+		return len(c.early.numbers.left) > lotLeast/2 && c.met.early.Get() > 0
 	})
 	return d
 }
@@ -467,8 +467,8 @@ func TestEarlyForeignNumbers(t *testing.T) {
 	a := cl.connect(nil)
 	d := alone(t, a, "d")
 	a.early.mu.Lock()
-	for i := range a.early.numbers {
-		a.early.numbers[i] += 1 << 50
+	for i := range a.early.numbers.left {
+		a.early.numbers.left[i] += 1 << 50
 	}
 	a.early.mu.Unlock()
 	made := func(name string) {

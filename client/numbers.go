@@ -5,34 +5,65 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
+// Inode numbers are asked for in lots, the next one when half of the last is left. A mount that uses them up
+// quickly gets larger ones, so that they last until a busy master has answered.
 const (
-	numbersMost = 1024 // inode numbers asked for at a time
-	numbersLow  = 256  // below this more are asked for
+	lotLeast = 1 << 10
+	lotMost  = 1 << 13
+	lotLasts = 1e9 // ns
 )
+
+// numbers are the inode numbers that the master has reserved for this session. They are guarded by early.mu.
+type numbers struct {
+	left   []inode.Ino
+	lot    int   // so many were asked for last
+	asked  int64 // monotonic: when
+	asking bool  // a Reserve is in work
+}
+
+// nextLot says how many to ask for.
+func (v *numbers) nextLot(now int64) int {
+	if v.lot == 0 || now-v.asked > lotLasts {
+		v.lot = lotLeast
+	} else {
+		v.lot = min(2*v.lot, lotMost)
+	}
+	v.asked = now
+	return v.lot
+}
 
 // number takes an inode number for a new inode.
 func (e *early) number() (inode.Ino, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if len(e.numbers) < numbersLow && !e.asking {
-		e.asking = e.c.spawn(e.reserve)
+	v := &e.numbers
+	if len(v.left) <= v.lot/2 {
+		e.askNumbers()
 	}
-	if len(e.numbers) == 0 {
+	if len(v.left) == 0 {
 		return 0, false
 	}
-	ino := e.numbers[0]
-	e.numbers = e.numbers[1:]
+	ino := v.left[0]
+	v.left = v.left[1:]
 	return ino, true
 }
 
+// askNumbers has the next lot asked for, unless that is under way. mu is held.
+func (e *early) askNumbers() {
+	if v := &e.numbers; !v.asking {
+		lot := v.nextLot(e.c.now())
+		v.asking = e.c.spawn(func() { e.reserve(lot) })
+	}
+}
+
 // reserve asks the master for inode numbers.
-func (e *early) reserve() {
+func (e *early) reserve(count int) {
 	session := e.c.ses.ID()
 	var reply wire.ReserveReply
-	err := e.c.ses.Do(e.c.ctx, &wire.Reserve{Count: numbersMost}, &reply, nil)
+	err := e.c.ses.Do(e.c.ctx, &wire.Reserve{Count: uint32(count)}, &reply, nil)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.asking = false
+	e.numbers.asking = false
 	if err != nil {
 		e.c.log.Warn("no inode numbers were reserved", "err", err)
 		return
@@ -40,7 +71,7 @@ func (e *early) reserve() {
 	if e.c.ses.ID() != session {
 		return
 	}
-	e.numbers = append(e.numbers, reply.Inos...)
+	e.numbers.left = append(e.numbers.left, reply.Inos...)
 }
 
 // disown forgets the numbers: the master may not know them as this session's. It
@@ -48,5 +79,5 @@ func (e *early) reserve() {
 func (e *early) disown() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.numbers = nil
+	e.numbers.left = nil
 }

@@ -40,8 +40,9 @@ func (s *State) newSlot(ino inode.Ino, session uint64) uint32 {
 		return s.freshInode()
 	}
 	ses := s.session(session)
-	i := slices.Index(ses.numbers, ino)
-	ses.numbers = slices.Delete(ses.numbers, i, i+1)
+	i := slices.Index(ses.numbers, ino) // mostly the first
+	copy(ses.numbers[1:], ses.numbers[:i])
+	ses.numbers = ses.numbers[1:]
 	return uint32(ino)
 }
 
