@@ -36,12 +36,16 @@ func (l *loop) checkGrace() {
 	}
 	l.graceQueue = nil
 	l.later(l.nextSnapshot)
+	l.later(l.retryReconciles)
 }
 
 // harmless tells whether a request may be served while mounts are missing: it
 // needs no right, or its session has confirmed one that excludes others', or it
 // was executed before the master changed.
 func (l *loop) harmless(q *request, m wire.Message) bool {
+	if q.role() == wire.RoleChunkd {
+		return true
+	}
 	switch m := m.(type) {
 	case *wire.Who, *wire.SessionOpen, *wire.SessionClose, *wire.Ping, *wire.Layout, *wire.StatFS, *wire.Release,
 		*wire.LockCancel, *wire.Clock, *wire.KnowsNotes, *wire.Knows, *wire.StatDir, *wire.Activity:

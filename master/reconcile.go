@@ -161,8 +161,9 @@ func (l *loop) retryReconciles() {
 	}
 }
 
+// tryReconcile waits for the end of the grace time: a mount that is missing could not be told of the file's size.
 func (l *loop) tryReconcile(r *reconcile.Lost) {
-	if !r.Busy() {
+	if !r.Busy() && !l.inGrace() {
 		l.goOn(r, r.Begin)
 	}
 }
