@@ -11,7 +11,8 @@ import (
 // stretch, checks it, and logs it again as one entry. Blocks are left alone while they
 // are written: to merge those that random writes have scattered would cost more than it
 // saves. A chunk of very many extents that has come to rest is merged all the same: it costs
-// one write of the chunk, and gives memory back for good.
+// one write of the chunk, and gives memory back for good. There is no hurry with that, and the
+// reads are as scattered as the writes were, so it gets a small part of the disk's time.
 
 const (
 	mergeWindow = 64 << 10 // bytes of a chunk that are looked at together, at most
@@ -22,6 +23,13 @@ const (
 	crowdedRest  = time.Minute // without a write until it is merged
 	crowdedLeast = 4           // extents in a run that is worth merging then
 )
+
+// tidying is how far the merging of a chunk at rest has come. It is guarded by Store.mu.
+type tidying struct {
+	chunk chunk.ID // 0: none
+	from  uint32
+	after time.Time // the end of the pause
+}
 
 // fragmented notes that a small write has made one more extent. mu is held.
 func (s *Store) fragmented(r *record, n uint32) {
@@ -41,32 +49,62 @@ func (s *Store) merge() bool {
 	defer s.unlock()
 	for id := range s.mergeable {
 		delete(s.mergeable, id)
-		return s.mergeChunk(id, min(mergeWindow, s.partMax), mergeLeast)
+		return s.mergeChunk(id)
 	}
-	for id, last := range s.crowded {
-		if time.Since(last) < crowdedRest || s.freeSegments() < s.lowWater() {
-			continue
-		}
-		delete(s.crowded, id)
-		return s.mergeChunk(id, s.partMax, crowdedLeast)
-	}
-	return false
+	return s.tidy()
 }
 
-// mergeChunk merges all runs of a chunk of at least so many extents in windows of so many
-// bytes, and tells whether it could. mu is held; it is given up.
-func (s *Store) mergeChunk(id chunk.ID, window uint32, least int) bool {
+// mergeChunk merges all runs of tiny extents of a chunk, and tells whether it could. mu is held; it is given up.
+func (s *Store) mergeChunk(id chunk.ID) bool {
 	for from := uint32(0); from < chunk.Size; {
 		if s.usable() != nil || s.freeSegments() <= dataFloor {
 			return false
 		}
-		run, next := s.mergeRun(id, from, window, least)
+		run, next := s.mergeRun(id, from, min(mergeWindow, s.partMax), mergeLeast)
 		if run != nil {
 			s.mergeExtents(id, run)
 		}
 		from = next
 	}
 	return true
+}
+
+// tidy merges the next run of a chunk that has come to rest, and tells whether there was one to look
+// at. The keeper is free for other work during the pause. mu is held; it is given up.
+func (s *Store) tidy() bool {
+	t, began := &s.tidying, time.Now()
+	if began.Before(t.after) || s.usable() != nil || s.freeSegments() < s.lowWater() {
+		return false
+	}
+	if t.chunk == 0 {
+		if t.chunk, t.from = s.takeRested(), 0; t.chunk == 0 {
+			return false
+		}
+	}
+	run, next := s.mergeRun(t.chunk, t.from, s.partMax, crowdedLeast)
+	if run == nil {
+		t.chunk = 0
+		return true
+	}
+	t.from = next
+	s.mergeExtents(t.chunk, run)
+	if s.step == nil {
+		pause := restMost * time.Since(began)
+		t.after = time.Now().Add(pause)
+		time.AfterFunc(pause, s.wakeKeeper)
+	}
+	return true
+}
+
+// takeRested takes a chunk from the crowded ones that is not written any more; 0: there is none. mu is held.
+func (s *Store) takeRested() chunk.ID {
+	for id, last := range s.crowded {
+		if time.Since(last) >= crowdedRest {
+			delete(s.crowded, id)
+			return id
+		}
+	}
+	return 0
 }
 
 // mergeRun finds the next run of neighbouring extents of a chunk that is worth merging:

@@ -259,7 +259,7 @@ func TestSharedStays(t *testing.T) {
 	merge := func(id chunk.ID) int {
 		w.s.mu.Lock()
 		defer w.s.unlock()
-		w.s.mergeChunk(id, mergeWindow, mergeLeast)
+		w.s.mergeChunk(id)
 		return int(w.s.stat.merged.Get())
 	}
 	if n := merge(1) + merge(2); n != 0 {

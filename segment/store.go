@@ -101,6 +101,7 @@ type Store struct {
 	still       map[chunk.ID]int       // chunks that take no data for a moment, because so many clones begin
 	mergeable   map[chunk.ID]struct{}  // chunks that small writes have cut into many extents
 	crowded     map[chunk.ID]time.Time // chunks of very many extents, and when one came last
+	tidying     tidying                // of one of them
 	lsn         uint64                 // last LSN given out
 	frameMax    uint32                 // bytes of a frame
 	partMax     uint32                 // bytes of one data entry
