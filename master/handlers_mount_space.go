@@ -40,7 +40,7 @@ func (l *loop) ping(q *request, _ *wire.Ping) {
 }
 
 // shareUnreserved gives s its part of all bytes that may be accepted without a reservation. Others keep theirs until their
-// next Ping, so it gets half of the rest at most: there is something left for a mount that comes after it.
+// next Ping: so a quarter is spared for when there is less, and s gets half of the rest at most, for mounts that come after it.
 func (l *loop) shareUnreserved(s *session, all uint64) uint64 {
 	rest := all
 	for _, other := range l.sessions {
@@ -48,7 +48,7 @@ func (l *loop) shareUnreserved(s *session, all uint64) uint64 {
 			rest -= min(rest, other.unreserved)
 		}
 	}
-	part := min(all/uint64(max(1, len(l.sessions))), rest/2)
+	part := min(all/4*3/uint64(max(1, len(l.sessions))), rest/2)
 	if s != nil {
 		s.unreserved = part
 	}
