@@ -53,6 +53,8 @@ var writebackMutations = []aimed{
 		"case f.plain() && f.kept(&is):", "case f.kept(&is):"}, lives},
 	{mutation{"wb-one-note-is-enough", "a sync returns when a note is on its way", "client/writeback/notes.go",
 		"w.Holds() && covers(&w.notes.kept, is)", "w.Holds() && (covers(&w.notes.kept, is) || f.noting(is))"}, lives},
+	{mutation{"wb-overtakes-chain", "a small write overtakes one that goes down the chain", "client/writeback/send.go",
+		"w.chained == 0 && !w.chains(e)", "!w.chains(e)"}, lives},
 	{mutation{"wb-own-note", "a mount takes what it has noted for another one's change", "client/writeback/capability.go",
 		"if slices.Contains(f.found, ", "if false && slices.Contains(f.found, "}, lives},
 }
