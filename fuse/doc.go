@@ -61,7 +61,8 @@
 //
 // A notification about an open inode is sent only when the kernel has something to forget: one that comes
 // while the kernel asks for the size has a read go by an old one (loans.go). That a file has become shorter
-// the kernel learns from READs, of which the right one has to be answered first (shortened.go).
+// the kernel learns from READs, of which the right one has to be answered first (shortened.go). That it has become longer
+// the kernel may not know when it writes (lengthened.go).
 //
 // Locks, in the order in which they may be taken: inode.mu or dirs.mu, then
 // nothing; client locks, then turns.mu or waits.mu. None is held during a call of the client or

@@ -130,6 +130,7 @@ func (n *Notifier) Data(ino inode.Ino) {
 		return
 	}
 	o := n.inodes.open(ino, false) // until its pages are gone, so that who opens it meanwhile knows of that
+	o.doubtSize()
 	answers := o.refetch()
 	d := o.once(func(by *carrier) { n.dropNow(by, o, wholeInode) })
 	n.await(o, wholeInode, answers, d)

@@ -147,6 +147,9 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 		}
 		io.answered()
 	}
+	if !mapped {
+		f.reached(in.Unique, h.open, int64(in.Offset))
+	}
 	if ctx.killed() {
 		f.forget(h.ino)
 	}
@@ -265,6 +268,7 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRa
 		return 0, statusOf(err)
 	}
 	n, err := f.client.CopyRange(ctx, from.file, int64(in.OffIn), to.file, int64(in.OffOut), int64(min(in.Len, copyMost)))
+	f.reached(in.Unique, to.open, int64(in.OffOut))
 	if ctx.killed() {
 		f.forget(to.ino)
 	}
@@ -305,6 +309,7 @@ func (f *fileSystem) Fallocate(cancel <-chan struct{}, in *gofuse.FallocateIn) (
 		return statusOf(err)
 	}
 	code = statusOf(h.file.Allocate(ctx, in.Mode, int64(in.Offset), int64(in.Length)))
+	f.reached(in.Unique, h.open, math.MaxInt64) // also within the page
 	if ctx.killed() {
 		f.forget(h.ino)
 	}

@@ -67,6 +67,7 @@ type pages struct {
 	fills   []fill // READs that were answered since then and may be in pages
 
 	refused []fill // READs that were refused, and whose pages may still be there, empty
+	last    lastPage
 }
 
 // fill is an answered READ.
@@ -141,6 +142,9 @@ func (io *pageIO) arrived() {
 	defer o.mu.Unlock()
 	p := &o.pages
 	p.reads = without(p.reads, io)
+	if io.final {
+		p.last.filled(io.span)
+	}
 	if io.final && p.stirred() {
 		p.seq++
 		p.fills = remember(p.fills, fill{io.span, p.seq})
