@@ -20,6 +20,7 @@ const (
 	held            // its location is good
 	returning       // held, and a Commit that ends it is in work
 	lapsed          // lost while that Commit is in work
+	renewing        // given up for another one, while only its location knows how many bytes count
 )
 
 // use is how far a chunk was written under its lease.
@@ -154,7 +155,7 @@ func (w *Chunk) lose() {
 // abandon notes that the lease is gone.
 func (w *Chunk) abandon() {
 	switch w.lease {
-	case held:
+	case held, renewing:
 		w.lease = noLease
 	case returning:
 		w.lease = lapsed
@@ -178,6 +179,9 @@ func (w *Chunk) fail(err error) {
 		bytes += int64(e.Len)
 	}
 	w.torn = w.use >= begun
+	if w.lease == renewing {
+		w.abandon()
+	}
 	if w.veiling() {
 		w.loc.Valid = min(w.loc.Valid, w.told)
 	}

@@ -73,7 +73,7 @@ func (f *File) Compose(now int64, how How, closed bool, m *wire.CommitFile) (use
 		if !w.ends(now, how, closed) {
 			continue
 		}
-		if w.torn || w.lease == noLease {
+		if w.torn || w.lease == noLease || w.lease == renewing {
 			// Its copies may differ: the master compares them when it finds that the
 			// lease was left behind.
 			f.forgetChunk(w.index)

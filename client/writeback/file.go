@@ -185,7 +185,7 @@ func (f *File) Strays(index uint32) bool {
 
 // Where tells where a chunk can be read. known: it is not for the master to say; exists: it is no hole.
 func (f *File) Where(index uint32) (loc wire.ChunkLoc, known, exists bool) {
-	if w := f.Chunk(index); w != nil && w.Holds() {
+	if w := f.Chunk(index); w != nil && (w.Holds() || w.lease == renewing) {
 		return w.loc, true, !w.fresh || w.use >= landed
 	}
 	loc, known = f.layout[index]

@@ -163,8 +163,12 @@ func (w *Chunk) Probed(now int64, s *Step, unreached map[chunk.Server]error, nev
 
 // askAnew gives up a lease that is of no use, for another one.
 func (w *Chunk) askAnew() {
+	untold := w.lease == held && w.untold()
 	w.lose()
 	w.again = true
+	if untold {
+		w.lease = renewing // readers wait for the next one: by the master's word they would get zeros
+	}
 }
 
 // silent says whether a replica has not answered, rather than refused.

@@ -1,0 +1,37 @@
+package writeback
+
+import (
+	"testing"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// TestReadWhileALeaseIsAskedAnew: the master still takes for zeros what was written behind a truncation, so readers
+// are not sent to it, until the next lease has come or never will.
+func TestReadWhileALeaseIsAskedAnew(t *testing.T) {
+	loc := wire.ChunkLoc{Chunk: 7, Version: 2, Min: 1, Valid: 100, Replicas: []wire.Replica{{Server: 1}}}
+	for _, granted := range []bool{true, false} {
+		f := New(&Config{Memory: &pool{}, Patience: 1 << 62, MaxDirty: 1e9}, 1, 100, 0)
+		w := f.Use(1, 0)
+		w.Lease(loc)
+		f.Write(1, 200, make([]byte, 10), true)
+		for c := (&conn{}); len(w.dirty) > 0; {
+			s := sendNext(t, w, c) // the trim, then the bytes
+			w.Answered(1, s.Extents[0], s.Round, 1, nil)
+		}
+		w.askAnew()
+		if at, known, _ := f.Where(0); !known || at.Valid != chunk.Size {
+			t.Fatalf("known: %v; %d bytes count", known, at.Valid)
+		}
+		if granted {
+			w.Lease(loc)
+		} else {
+			w.fail(status.IO)
+		}
+		if at, known, _ := f.Where(0); known != granted || granted && at.Valid != chunk.Size {
+			t.Errorf("granted: %v; known: %v; %d bytes count", granted, known, at.Valid)
+		}
+	}
+}
