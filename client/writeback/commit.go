@@ -156,7 +156,7 @@ func (f *File) Told(m *wire.CommitFile, known uint64, mtime int64, local uint64)
 // those of chunks that were given up.
 func (f *File) untold() bool {
 	for _, w := range f.chunks {
-		if w.untold() && !w.torn {
+		if (w.untold() || w.lease == renewing) && !w.torn {
 			return true
 		}
 	}

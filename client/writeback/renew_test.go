@@ -21,9 +21,16 @@ func TestReadWhileALeaseIsAskedAnew(t *testing.T) {
 			s := sendNext(t, w, c) // the trim, then the bytes
 			w.Answered(1, s.Extents[0], s.Round, 1, nil)
 		}
+		f.Accepted()[0].Hardened([]error{nil})
+		if !f.exposed {
+			t.Fatal("the bytes are still kept here")
+		}
 		w.askAnew()
 		if at, known, _ := f.Where(0); !known || at.Valid != chunk.Size {
 			t.Fatalf("known: %v; %d bytes count", known, at.Valid)
+		}
+		if f.Told(&wire.CommitFile{}, 210, 1, 210); f.Counted() || !f.exposed {
+			t.Error("the answer to a Commit that told nothing of the chunk makes its bytes count")
 		}
 		if granted {
 			w.Lease(loc)
