@@ -41,7 +41,7 @@ var rooms = map[string][]string{
 	"handover":         {},
 	"segment":          {"chunk", "status", "codec", "engine/..."},
 	"master/offheap":   {},
-	"master/state":     {"chunk", "inode", "status", "codec", "master/offheap"},
+	"master/state":     {"chunk", "inode", "status", "codec", "master/offheap", "master/internal/rights"},
 	"master/journal":   {"chunk", "status", "codec", "engine/...", "owner", "clock"},
 	"master/image":     {"chunk", "inode", "status", "codec", "owner", "master/state"},
 	"master/placement": {"chunk", "status", "master/offheap"},
@@ -70,6 +70,8 @@ var rooms = map[string][]string{
 	"cmd/varve":        {"..."},
 	"perf":             {"..."},
 	"test":             {"..."},
+
+	"master/internal/rights": {"inode", "status"},
 }
 
 // longFiles and longFuncs are the exceptions to the ratchet, each with its reason.
@@ -82,6 +84,7 @@ var (
 var pure = []string{
 	"elect", "master/state", "master/placement", "master/helm", "master/caps", "master/reconcile", "master/past",
 	"client/caps", "client/writeback", "client/meta", "client/limits",
+	"master/internal/rights",
 }
 
 // impure are the exceptions to TestPure, each with its reason.

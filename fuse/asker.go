@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
@@ -14,7 +15,19 @@ import (
 
 // asker is whose process asks.
 func (q *toolQuestion) asker() *wire.Asker {
-	return &wire.Asker{Uid: q.who.Uid, Gid: q.who.Gid, Groups: groupsOf(&q.who)}
+	return &wire.Asker{Uid: q.who.Uid, Gid: q.who.Gid, Groups: groupsOf(&q.who), Dropped: droppedBy(&q.who)}
+}
+
+// droppedBy gives the capabilities that a process of user 0 lacks, as far as its host's kernel tells them.
+func droppedBy(who *gofuse.Caller) uint64 {
+	if who.Uid != 0 || who.Pid == 0 {
+		return 0
+	}
+	var caps [2]unix.CapUserData
+	if unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3, Pid: int32(who.Pid)}, &caps[0]) != nil {
+		return 0
+	}
+	return uint64(^caps[0].Effective) // those that concern files are all among the first 32
 }
 
 // may says whether the user may do with an inode what need has of inode.MayRead and so on.

@@ -16,6 +16,8 @@ type Asker struct {
 	Uid    uint32   `json:"uid,omitempty"`
 	Gid    uint32   `json:"gid,omitempty"`
 	Groups []uint32 `json:"groups,omitempty"`
+	// Dropped are the capabilities that a process of user 0 lacks, as bits by the numbers of capabilities(7).
+	Dropped uint64 `json:"dropped,omitempty"`
 }
 
 // Cred is the asker as the rules of permissions know him.

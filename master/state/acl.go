@@ -19,3 +19,17 @@ func (s *State) chmodACL(slot uint32) {
 		s.setXattr(slot, inode.XattrAccess, a.Encode())
 	}
 }
+
+// Permissions gives what decides on access to an inode: its attributes, but for those that take time to find (blocks,
+// the flags HasQuota and Trashed), and its access list.
+func (s *State) Permissions(ino inode.Ino) (inode.Attr, inode.ACL, bool) {
+	slot := s.slotOf(ino)
+	if slot == 0 {
+		return inode.Attr{}, nil, false
+	}
+	a := s.common(slot)
+	if a.Flags&inode.HasACL == 0 {
+		return a, nil, true
+	}
+	return a, s.acl(slot, inode.XattrAccess), true
+}
