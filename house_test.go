@@ -30,6 +30,7 @@ const (
 var rooms = map[string][]string{
 	"chunk": {}, "status": {}, "codec": {}, "conf": {}, "buffer": {}, "owner": {}, "memory": {}, "clock": {},
 	"inode":            {"status"},
+	losslessJSON:       {},
 	"wire":             {"chunk", "inode", "status", "codec"},
 	"engine":           {"buffer"},
 	"link":             {"chunk", "status", "wire", "buffer"},
@@ -74,6 +75,9 @@ var rooms = map[string][]string{
 	"master/internal/rights": {"inode", "status"},
 }
 
+// losslessJSON stands in for encoding/json, so every room may import it.
+const losslessJSON = "internal/json"
+
 // longFiles and longFuncs are the exceptions to the ratchet, each with its reason.
 var (
 	longFiles = map[string]string{}
@@ -106,7 +110,7 @@ func room(pkg string) (string, bool) {
 func allowed(from, to string) bool {
 	home, _ := room(from)
 	list := append(slices.Clone(rooms[home]), home+"/...")
-	if strings.HasSuffix(from, "_test") {
+	if strings.HasSuffix(from, "_test") || to == losslessJSON {
 		return true
 	}
 	for _, a := range list {
@@ -171,6 +175,20 @@ func TestImports(t *testing.T) {
 			to, _ := strconv.Unquote(spec.Path.Value)
 			if to, ours := strings.CutPrefix(to, module); ours && !allowed(s.pkg, to) {
 				t.Errorf("%s: %s may not import %s", s.path, s.pkg, to)
+			}
+		}
+	}
+}
+
+// TestLosslessJSON keeps encoding/json, which changes names that are not UTF-8, out of the product.
+func TestLosslessJSON(t *testing.T) {
+	for _, s := range sources(t) {
+		if home, _ := room(s.pkg); slices.Contains([]string{losslessJSON, "perf", "test"}, home) || strings.HasSuffix(s.path, "_test.go") {
+			continue
+		}
+		for _, spec := range s.file.Imports {
+			if spec.Path.Value == `"encoding/json"` {
+				t.Errorf("%s: import %q in place of encoding/json; the functions are the same", s.path, module+losslessJSON)
 			}
 		}
 	}

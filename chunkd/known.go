@@ -2,7 +2,6 @@ package chunkd
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/json"
 )
 
 // Every disk of a server has a list of all of them, so that any of them may be lost. It tells a

@@ -2,10 +2,10 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"syscall"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

@@ -1,12 +1,12 @@
 package fuse
 
 import (
-	"encoding/json"
 	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

@@ -1,8 +1,7 @@
 package fuse
 
 import (
-	"encoding/json"
-
+	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

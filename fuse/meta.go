@@ -2,7 +2,6 @@ package fuse
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

@@ -1,11 +1,12 @@
 package gossip
 
 import (
-	"encoding/json"
 	"fmt"
 	"net"
 	"net/netip"
 	"strconv"
+
+	"github.com/varvefs/varve/internal/json"
 )
 
 // Roles of nodes.

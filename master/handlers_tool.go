@@ -1,11 +1,11 @@
 package master
 
 import (
-	"encoding/json"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/image"
 	"github.com/varvefs/varve/master/placement"

@@ -1,10 +1,10 @@
 package master
 
 import (
-	"encoding/json"
 	"fmt"
 	"time"
 
+	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/master/past"
 	"github.com/varvefs/varve/wire"
 )

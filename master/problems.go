@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
@@ -41,7 +42,17 @@ func quoted(word string) string {
 	if word != "" && strings.IndexFunc(word, func(r rune) bool { return !plain(r) }) < 0 {
 		return word
 	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	var b strings.Builder
+	for rest := strings.ReplaceAll(word, "'", `'\''`); rest != ""; {
+		r, n := utf8.DecodeRuneInString(rest)
+		if r == utf8.RuneError && n == 1 { // a clipboard would not keep the byte
+			fmt.Fprintf(&b, `'"$(printf '\%o')"'`, rest[0])
+		} else {
+			b.WriteRune(r)
+		}
+		rest = rest[n:]
+	}
+	return "'" + b.String() + "'"
 }
 
 // leaderFindings are those that only the leader can have.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/varvefs/varve/wire"
 )
@@ -20,9 +21,9 @@ func advised(s *wire.Status, kind string) (wire.Problem, bool) {
 
 // TestQuoted: a shell takes a quoted word for what it is.
 func TestQuoted(t *testing.T) {
-	for _, word := range []string{"", "plain-1.0:/x", "two words", "it's", `a"b$(id)\`, "line\nbreak", "*", "~", "ä;b&c"} {
+	for _, word := range []string{"", "plain-1.0:/x", "two words", "it's", `a"b$(id)\`, "line\nbreak", "*", "~", "ä;b&c", "M\xfc'ller"} {
 		out, err := exec.CommandContext(t.Context(), "sh", "-c", "printf %s "+quoted(word)).Output()
-		if err != nil || string(out) != word {
+		if err != nil || string(out) != word || !utf8.ValidString(quoted(word)) {
 			t.Errorf("%q became %q (%v)", word, out, err)
 		}
 	}

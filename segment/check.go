@@ -1,7 +1,6 @@
 package segment
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/json"
 )
 
 // Report is what Check found. Sizes are bytes.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -15,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )

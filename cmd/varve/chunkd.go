@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"runtime"
@@ -13,6 +12,7 @@ import (
 	"github.com/varvefs/varve/chunkd"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
+	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/segment"
 )
 

@@ -2,11 +2,12 @@ package main
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/varvefs/varve/internal/json"
 )
 
 // missingWhy says in words why a chunk cannot be read.

@@ -1,11 +1,11 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/perf"
 )
 

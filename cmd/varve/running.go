@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/conf"
+	"github.com/varvefs/varve/internal/json"
 )
 
 // runningUp is the note that a 'varve up' leaves so that tools of the same user find it.

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/admin"
+	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/wire"
 )
 

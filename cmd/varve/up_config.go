@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -9,6 +8,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/varvefs/varve/internal/json"
 )
 
 // upPorts are the addresses of a 'varve up', kept in DIR so that they are the

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"crypto/rand"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"slices"
 
+	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/master/journal/files"
 	"github.com/varvefs/varve/status"
 	"go.etcd.io/raft/v3"

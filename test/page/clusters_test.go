@@ -250,7 +250,7 @@ func older() answers {
 }
 
 // evil is what users and other hosts may call things: markup, quotes, control characters, other directions.
-const evil = `<img src=x onerror="document.title='owned'">"'&amp;` + "\u202egnp.\u2066\n\t\x1b[31m`$(id)`\u200b</script><script>fail()</script>"
+const evil = `<img src=x onerror="document.title='owned'">"'&amp;` + "\u202egnp.\u2066\n\t\x1b[31m`$(id)`\u200b\xfc</script><script>fail()</script>"
 
 // hostile has such a name wherever there can be one.
 func hostile() answers {

@@ -92,7 +92,7 @@ func TestHostileNames(t *testing.T) {
 	p := open(t, hostile(), "")
 	check := func(where string) {
 		t.Helper()
-		p.see(`<img src=x onerror="document.title='owned'">"'&amp;\u202egnp.\u2066\n\t\x1b[31m` + "`$(id)`" + `\u200b</script><script>fail()</script>`)
+		p.see(`<img src=x onerror="document.title='owned'">"'&amp;\u202egnp.\u2066\n\t\x1b[31m` + "`$(id)`" + `\u200b\xfc</script><script>fail()</script>`)
 		if n := eval[int](p, "document.querySelectorAll('img, iframe, object, script:not([src]), [style], [onerror]').length"); n != 0 {
 			t.Errorf("%s: %d elements were made of names", where, n)
 		}

@@ -51,10 +51,11 @@ export const date = (ns) => ns ? day(new Date(ns / 1e6)) : "never";
 // day is a date that all countries read in the same way.
 export const day = (t) => `${t.getFullYear()}-${String(t.getMonth() + 1).padStart(2, "0")}-${String(t.getDate()).padStart(2, "0")}`;
 
-// visible writes as in Go what would not be seen, or turn around what stands beside it.
+// visible writes as in Go what would not be seen, or turn around what stands beside it. A lone surrogate
+// \udcNN is how the master's JSON has a byte that is not UTF-8.
 export function visible(text) {
-  return String(text ?? "").replace(/[\p{Cc}\u061c\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/gu, (c) => {
-    const short = { "\n": "\\n", "\t": "\\t", "\r": "\\r" }[c], code = c.codePointAt(0).toString(16);
+  return String(text ?? "").replace(/[\p{Cc}\udc80-\udcff\u061c\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/gu, (c) => {
+    const short = { "\n": "\\n", "\t": "\\t", "\r": "\\r" }[c], code = c.codePointAt(0).toString(16).replace(/^dc/, "");
     return short ?? (code.length <= 2 ? "\\x" + code.padStart(2, "0") : "\\u" + code.padStart(4, "0"));
   });
 }
