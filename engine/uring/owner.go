@@ -47,6 +47,7 @@ type slot struct {
 	op    *engine.Op
 	file  *File
 	tries int
+	done  int // bytes
 }
 
 // startOwner makes a ring of that many entries, of which all but one (but at least one)
@@ -165,7 +166,7 @@ func (o *owner) issue() (more bool) {
 
 func (o *owner) prepare(i uint32) bool {
 	s := &o.slots[i]
-	return o.ring.prepare(s.op, s.file.Fd(), uint64(i))
+	return o.ring.prepare(s.op, s.done, s.file.Fd(), uint64(i))
 }
 
 // turn enters the kernel once and ends what is complete. With wait it sleeps until
@@ -201,7 +202,13 @@ func (o *owner) complete(id uint64, res int32) {
 			return
 		}
 	}
-	op, f := s.op, s.file
+	// Before Linux 5.9 a read through the page cache ends at the first page that is not there. The rest of a transfer
+	// that is really short brings its error, or nothing.
+	if s.done += n; n > 0 && n%engine.Align == 0 && s.done < len(s.op.Buf) {
+		o.again = append(o.again, i)
+		return
+	}
+	op, f, n := s.op, s.file, s.done
 	*s = slot{}
 	o.free = append(o.free, i)
 	o.finish(f, op, host.Whole(op.Kind, n, len(op.Buf), err))

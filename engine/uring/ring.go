@@ -5,6 +5,7 @@ package uring
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"unsafe"
 
 	"github.com/pawelgaczynski/giouring"
@@ -36,7 +37,7 @@ func newRing(entries uint32) (*ring, error) {
 	for _, flags := range setups {
 		r := giouring.NewRing()
 		if err = r.QueueInit(entries, flags); err == nil {
-			return &ring{r}, nil
+			return probed(r)
 		}
 		if !errors.Is(err, unix.EINVAL) {
 			break
@@ -44,6 +45,21 @@ func newRing(entries uint32) (*ring, error) {
 	}
 	return nil, fmt.Errorf("io_uring_setup: %w", err)
 }
+
+// opcodes are all that the ring uses.
+var opcodes = []uint8{giouring.OpRead, giouring.OpWrite, giouring.OpFsync}
+
+// probed takes over r if the kernel has all opcodes. The probe came with the last of them.
+func probed(r *giouring.Ring) (*ring, error) {
+	probe, err := r.GetProbeRing()
+	if err != nil || slices.ContainsFunc(opcodes, func(op uint8) bool { return !probe.IsSupported(op) }) {
+		r.QueueExit()
+		return nil, errors.Join(errTooOld, err)
+	}
+	return &ring{r}, nil
+}
+
+var errTooOld = errors.New("io_uring of this kernel lacks IORING_OP_READ and IORING_OP_WRITE, which came with Linux 5.6")
 
 // close gives the ring back. Nothing may be in flight.
 func (r *ring) close() { r.r.QueueExit() }
@@ -57,21 +73,22 @@ func (r *ring) entry() *giouring.SubmissionQueueEntry {
 	return sqe
 }
 
-// prepare queues op for descriptor fd; false when the queue is full. The caller keeps op,
-// and so its buffer, reachable until the completion.
-func (r *ring) prepare(op *engine.Op, fd int, id uint64) bool {
+// prepare queues op, but for its first done bytes, for descriptor fd; false when the queue is full. The caller keeps
+// op, and so its buffer, reachable until the completion.
+func (r *ring) prepare(op *engine.Op, done, fd int, id uint64) bool {
 	sqe := r.entry()
 	if sqe == nil {
 		return false
 	}
-	addr, n := uintptr(unsafe.Pointer(unsafe.SliceData(op.Buf))), uint32(len(op.Buf))
+	rest, off := op.Buf[done:], uint64(op.Off)+uint64(done)
+	addr, n := uintptr(unsafe.Pointer(unsafe.SliceData(rest))), uint32(len(rest))
 	switch op.Kind {
 	case engine.Read:
-		sqe.PrepareRead(fd, addr, n, uint64(op.Off))
+		sqe.PrepareRead(fd, addr, n, off)
 	case engine.Write:
-		sqe.PrepareWrite(fd, addr, n, uint64(op.Off))
+		sqe.PrepareWrite(fd, addr, n, off)
 	case engine.WriteSync:
-		sqe.PrepareWrite(fd, addr, n, uint64(op.Off))
+		sqe.PrepareWrite(fd, addr, n, off)
 		sqe.OpcodeFlags = unix.RWF_DSYNC
 	case engine.Sync:
 		sqe.PrepareFsync(fd, giouring.FsyncDatasync)

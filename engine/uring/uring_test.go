@@ -3,10 +3,13 @@
 package uring
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"runtime"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -178,5 +181,46 @@ func TestRetry(t *testing.T) {
 	o.complete(0, -int32(syscall.EAGAIN))
 	if !errors.Is(op.Err, syscall.EAGAIN) || len(o.free) != 1 {
 		t.Errorf("at the end: error %v, %d free", op.Err, len(o.free))
+	}
+}
+
+// TestShortTransferGoesOn: the rest of a transfer that the kernel has cut short follows, at its place.
+func TestShortTransferGoesOn(t *testing.T) {
+	f := newFile(t, entries, 64<<10)
+	data := engine.Alloc(3 * engine.Align)
+	for i := range data {
+		data[i] = byte(1 + i/engine.Align)
+	}
+	if err := engine.Do(f, engine.Write, data, engine.Align); err != nil {
+		t.Fatal(err)
+	}
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	r, err := newRing(2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.close()
+	o, done := &owner{ring: r, slots: make([]slot, 1), armed: true}, false
+	op := &engine.Op{Kind: engine.Read, Buf: engine.Alloc(len(data)), Off: engine.Align, Done: func(*engine.Op) { done = true }}
+	f.Enter(1)
+	o.slots[0] = slot{op: op, file: f}
+	o.complete(0, int32(copy(op.Buf, data[:engine.Align])))
+	for !done {
+		o.turn(!o.issue())
+	}
+	if op.Err != nil || !bytes.Equal(op.Buf, data) {
+		t.Errorf("the read brings other bytes than were written, or fails: %v", op.Err)
+	}
+}
+
+// TestOpcodesAreProbed: a kernel that lacks one gets no ring.
+func TestOpcodesAreProbed(t *testing.T) {
+	newFile(t, entries, 64<<10) // skips where io_uring is forbidden
+	all := opcodes
+	defer func() { opcodes = all }()
+	opcodes = append(slices.Clone(all), 250)
+	if _, err := Open(t.TempDir(), nil); !errors.Is(err, errTooOld) {
+		t.Errorf("got %v, want %v", err, errTooOld)
 	}
 }
