@@ -13,8 +13,8 @@
 // (device.go). requests.go reads requests from it, one goroutine at a time
 // (turns.go), which waits awake for the next one for a moment when it has just
 // answered (spin.go), or stays on the processor of a caller that calls again and again
-// (follow.go). When requests of several callers wait it takes them all, and one system call of an
-// io_uring sends their answers and reads what READs want from disks of this host (tray.go). What they
+// (follow.go). When requests of several callers wait it takes them all, and one system call
+// sends their answers and reads what READs want from disks of this host (tray.go, aio.go). What they
 // have to ask the master leaves together, too.
 // Those that programs make by the thousand are taken apart and answered in hot.go,
 // the others by go-fuse; both call the methods of fileSystem. A duplicate of the descriptor carries notifications that

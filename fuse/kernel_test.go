@@ -110,6 +110,8 @@ func (f *tree) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name string, o
 	switch {
 	case f.n.dirs.isProbe(name):
 		out.SetEntryTimeout(time.Hour)
+	case strings.HasPrefix(name, "wrong"):
+		return 1000 // no errno
 	case name == "dir":
 		f.entry(out, 2, cacheable)
 	case strings.HasPrefix(name, "none") && cacheable && f.n.dirs.absent.Load():

@@ -70,8 +70,8 @@ func newRequests(fd int, server *gofuse.ProtocolServer, fs *fileSystem, hot bool
 	if spinFor > 0 && runtime.GOMAXPROCS(0) > 1 {
 		if r.awake, err = cloneDevice(fd); err != nil {
 			log.Debug("requests are not awaited awake", "err", err)
-		} else if r.tray.ring, err = newRing(); err != nil {
-			log.Debug("requests are answered one by one", "err", err)
+		} else if r.tray.aio, err = newAIO(r.awake); err != nil {
+			log.Info("requests are answered one by one, which is slower for many programs at once", "err", err)
 		}
 	}
 	return r, nil
@@ -125,8 +125,8 @@ const devClone = 0x8004e500
 func (r *requests) serve() {
 	r.admit()
 	r.running.Wait()
-	if r.tray.ring != nil {
-		r.tray.ring.close()
+	if r.tray.aio != nil {
+		r.tray.aio.close()
 	}
 	unix.Close(r.fd)
 	if r.awake >= 0 {
@@ -350,7 +350,7 @@ func sendAnswer(fd int, b []byte) error {
 
 // answerError is the error of an answer that was written. ENOENT is none: nobody waits any more.
 func answerError(err error) error {
-	if err == unix.ENOENT || err == unix.ENODEV || err == unix.Errno(0) {
+	if err == unix.ENOENT || err == unix.ENODEV {
 		return nil
 	}
 	return err

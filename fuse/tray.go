@@ -1,20 +1,22 @@
 package fuse
 
 import (
+	"errors"
 	"runtime"
 	"slices"
 
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client"
 )
 
 // When several programs call at once, requests come while others are answered. Then all that wait are
-// read before the first is carried out, and one system call, of an io_uring, sends all answers, begins to
-// read what READs want from disks of this host, and waits for the first of those or for the next request.
+// read before the first is carried out, and one system call (aio.go) sends all answers and begins to
+// read what READs want from disks of this host.
 // That is worth it: to answer by itself wakes one caller, who takes the processor from us, and so on.
 //
-// With one caller there is nothing to put together, and the ring would only be a longer way.
+// With one caller there is nothing to put together, and that would only be a longer way.
 
 const (
 	trayMost   = 32 // requests on the tray
@@ -32,8 +34,8 @@ type tray struct {
 	todo  []*frame // they were read
 	done  []*frame // they are answered, but the kernel has not been told
 	reads []*frame // READs for which a disk is to be read
-	with  int      // so many of the last two are with the ring
-	ring  *ring    // nil: there is none, and requests come one by one
+	with  int      // so many of the last two are in flight
+	aio   *aio     // nil: there is none, and requests come one by one
 
 	unsent []client.Flusher // where requests have queued questions that leave when nothing is left to do
 
@@ -46,7 +48,7 @@ func (t *tray) size() int { return len(t.todo) + len(t.done) + len(t.reads) + t.
 
 // mayRead says whether a READ may leave it to the tray to read a disk: it is not alone there, nor are there too many.
 func (t *tray) mayRead() bool {
-	return t.ring != nil && t.size() > 0 && len(t.reads)+t.with < min(max(readsOnAll/runtime.GOMAXPROCS(0), readsLeast), trayMost/2)
+	return t.aio != nil && t.size() > 0 && len(t.reads)+t.with < min(max(readsOnAll/runtime.GOMAXPROCS(0), readsLeast), trayMost/2)
 }
 
 // sendLater takes over the sending of what a request has queued, if others follow on the tray that may add to it.
@@ -86,7 +88,7 @@ func (r *requests) next(awake bool) (*frame, error) {
 		}
 		b = r.take(b, fd, n)
 		if b.thread != 0 { // the kernel sends some in nobody's name
-			t.many, t.last = t.ring != nil && b.thread != t.last, b.thread
+			t.many, t.last = t.aio != nil && b.thread != t.last, b.thread
 		}
 		if t.many {
 			r.gather()
@@ -125,38 +127,45 @@ func (r *requests) gather() {
 	}
 }
 
-// turn sends all answers, begins to read disks, and returns when one of those reads is through or there are requests.
+// turn sends all answers and begins to read disks. While reads are in flight it waits until one is through or there
+// are requests.
 func (r *requests) turn() {
 	t := &r.tray
-	wait := len(t.done)
+	reading := len(t.reads)+t.with > 0
 	t.with += len(t.done) + len(t.reads)
 	for _, b := range t.done {
-		t.ring.answer(b)
+		t.aio.answer(b)
 	}
 	for _, b := range t.reads {
-		t.ring.read(b)
+		t.aio.read(b)
 	}
 	t.done, t.reads = t.done[:0], t.reads[:0]
-	if t.with > wait { // answers are through at once
-		wait++
-		if !t.over && t.with < trayMost {
-			t.ring.look(r.fd)
+	t.aio.submit(r.through)
+	t.aio.reap(r.through)
+	requests := reading
+	if t.with > 0 && len(t.done) == 0 {
+		device := r.fd
+		if t.over {
+			device = -1
 		}
-	} else {
-		t.ring.begin()
+		requests = t.aio.await(device)
+		t.aio.reap(r.through)
 	}
-	if t.ring.enter(wait, r.through) {
+	if requests {
 		r.gather()
 	}
 }
 
 // through is called for each answer that was sent, or could not be, and each disk that was read.
-func (r *requests) through(b *frame, result int32) {
+func (r *requests) through(b *frame, result int) {
 	r.tray.with--
 	switch {
+	case b.disk == nil && (result == b.m || result < 0 && answerError(unix.Errno(-result)) == nil):
+		r.sent(b)
 	case b.disk == nil:
-		r.sent(b, answerError(unix.Errno(max(-result, 0))))
-	case r.fs.tookRead(b, int(result)):
+		r.log.Warn("an answer to the kernel is sent again", "result", result, "request", b.opcode, "bytes", b.m)
+		r.reply(b)
+	case r.fs.tookRead(b, result):
 		r.fs.endRead(b)
 		r.answered(b)
 	default:
@@ -174,7 +183,7 @@ func (r *requests) answered(b *frame) {
 	if b.m > 0 {
 		r.tray.done = append(r.tray.done, b)
 	} else {
-		r.sent(b, nil)
+		r.sent(b)
 	}
 }
 
@@ -186,20 +195,20 @@ func (r *requests) sendDone() {
 	r.tray.done = r.tray.done[:0]
 }
 
-// reply sends the answer to a request, if it has one.
+// reply sends the answer to a request, if it has one. If the kernel does not take it the request gets EIO: its
+// caller would wait for ever.
 func (r *requests) reply(b *frame) {
-	var err error
 	if b.m > 0 {
-		err = sendAnswer(b.fd, b.out[:b.m])
+		if err := sendAnswer(b.fd, b.out[:b.m]); err != nil {
+			err = errors.Join(err, sendAnswer(b.fd, b.out[:refuse(b.out, b.unique, gofuse.EIO)]))
+			r.log.Warn("the kernel refuses an answer", "err", err, "request", b.opcode, "bytes", b.m)
+		}
 	}
-	r.sent(b, err)
+	r.sent(b)
 }
 
 // sent ends a request: the kernel has the answer.
-func (r *requests) sent(b *frame, err error) {
-	if err != nil {
-		r.log.Warn("an answer to the kernel", "err", err, "request", b.opcode, "bytes", b.m)
-	}
+func (r *requests) sent(b *frame) {
 	if b.opcode == opcodeRead {
 		r.fs.replies.sent(b.unique)
 	}
