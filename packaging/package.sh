@@ -41,7 +41,7 @@ pages "$mfs" '*'
 for name in mount.varve umount.fuse.varve; do ln -s ../bin/varve "$all/usr/sbin/$name"; done
 "$work/varve" completion bash > "$all/usr/share/bash-completion/completions/varve"
 "$work/varve" completion zsh > "$all/usr/share/zsh/vendor-completions/_varve"
-ln -s ../vendor-completions/_varve "$all/usr/share/zsh/site-functions/_varve" # Debian looks there, others here
+cp "$all"/usr/share/zsh/{vendor-completions,site-functions}/_varve # Debian looks there, others here
 "$work/varve" completion fish > "$all/usr/share/fish/vendor_completions.d/varve.fish"
 "$work/varve" sample-config | sed 's/^# user = ""$/user = "varve"/' > "$all/usr/share/varve/varve.toml"
 grep -q '^user = "varve"$' "$all/usr/share/varve/varve.toml"
@@ -69,8 +69,7 @@ for arch in "$@"; do
   make -s build GOARCH="$arch" VERSION="$version" BIN="$work/tree/usr/bin/varve"
   package varve "$arch"
   cp -a "$mfs/usr" "$work/tree/" # the archive has both
-  tar --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner --transform "s,^\.,varve-$version,S" -C "$work/tree" -c . |
-    gzip -9n > "$out/varve-$version-linux-$arch.tar.gz"
+  packaging/archive.sh "$work/tree" "varve-$version" > "$out/varve-$version-linux-$arch.tar.gz"
 done
 rm -rf "$work/tree"
 cp -a "$mfs" "$work/tree"

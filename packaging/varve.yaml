@@ -21,6 +21,7 @@ contents:
     dst: /
     type: tree
     expand: true
+    disown_subtree: [/usr/share/zsh/vendor-completions] # rpm sets mode and owner of the directories that a package owns
 scripts:
   postinstall: packaging/scripts/installed.sh
   preremove: packaging/scripts/removing.sh
