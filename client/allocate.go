@@ -21,6 +21,8 @@ func (f *File) Allocate(ctx context.Context, mode uint32, off, size int64) error
 		return status.Invalid
 	case uint64(off)+uint64(size) > inode.SizeMax:
 		return status.TooBig
+	case f.fence.lost.Load():
+		return ErrLockLost
 	}
 	grows, err := f.mayAllocate(ctx, mode)
 	if err != nil {
@@ -34,7 +36,7 @@ func (f *File) Allocate(ctx context.Context, mode uint32, off, size int64) error
 	switch mode {
 	case 0, AllocKeepSize:
 	case AllocPunchHole | AllocKeepSize, AllocZeroRange, AllocZeroRange | AllocKeepSize:
-		if err := f.n.zero(ctx, off, size); err != nil {
+		if err := f.zero(ctx, off, size); err != nil {
 			return err
 		}
 	default:
@@ -43,7 +45,7 @@ func (f *File) Allocate(ctx context.Context, mode uint32, off, size int64) error
 	if mode&AllocKeepSize != 0 {
 		return nil
 	}
-	if err := f.n.enter(ctx, inode.W); err != nil {
+	if err := f.enter(ctx, inode.W); err != nil {
 		return err
 	}
 	f.n.leave(inode.W)
@@ -56,7 +58,7 @@ func (f *File) Allocate(ctx context.Context, mode uint32, off, size int64) error
 		_, err := f.WriteAt(ctx, []byte{0}, off+size-1, WriteFlags{})
 		return err
 	}
-	_, err = f.c.SetAttr(ctx, f.n.ino, wire.SetAttr{Valid: wire.SetSize, Size: uint64(off + size)})
+	_, err = f.SetAttr(ctx, wire.SetAttr{Valid: wire.SetSize, Size: uint64(off + size)})
 	return err
 }
 
@@ -95,8 +97,9 @@ func (f *File) findSpace(ctx context.Context, off, size uint64) error {
 }
 
 // zero makes off..off+size read as zeros, as far as the file reaches.
-func (n *node) zero(ctx context.Context, off, size int64) error {
-	if err := n.enter(ctx, inode.W); err != nil {
+func (f *File) zero(ctx context.Context, off, size int64) error {
+	n := f.n
+	if err := f.enter(ctx, inode.W); err != nil {
 		return err
 	}
 	// The use of W is kept until the end: the layout stays what it is.
@@ -122,6 +125,9 @@ func (n *node) zero(ctx context.Context, off, size int64) error {
 			exists[i] = true
 		}
 		first += count
+	}
+	if err := f.fence.err(); err != nil {
+		return err
 	}
 	d, dense := n.file(), n.dense()
 	d.dropCached(uint64(off), uint64(end))

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"syscall"
@@ -14,7 +15,8 @@ import (
 )
 
 // File is an open file. Its methods may be called from any goroutine. Until
-// Close the inode lives on, even without a name.
+// Close the inode lives on, even without a name. After the loss of a lock
+// it fails with ErrLockLost (see Lock).
 type File struct {
 	c      *Client
 	n      *node
@@ -24,6 +26,7 @@ type File struct {
 	used   bool // it was read or written through it, as far as is known here; guarded by n.mu
 	closed atomic.Bool
 	stream reader.Stream
+	fence  fence
 }
 
 // OpenFile opens a file. Of the flags of open(2) O_TRUNC is carried out, and
@@ -84,6 +87,7 @@ func (n *node) enterToOpen(ctx context.Context) error {
 func (n *node) open(flags uint32) *File {
 	f := &File{c: n.c, n: n, flags: flags, keep: n.keep}
 	n.opens++
+	n.files.add(f)
 	n.limbo = false
 	if n.attr.Kind == inode.File {
 		n.keep = n.can(inode.R) && n.attr.Extra&inode.NoDataCache == 0
@@ -118,6 +122,7 @@ func (f *File) Close() error {
 	n := f.n
 	n.mu.Lock()
 	n.opens--
+	n.files.remove(f)
 	if n.opens == 0 {
 		if n.data != nil {
 			n.data.Closed(n.c.now())
@@ -165,6 +170,10 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 		}
 	}()
 	defer n.mu.Unlock()
+	if flags.Mapped && n.files.fenced > 0 {
+		room.end()
+		return 0, ErrLockLost
+	}
 	if flags.Where != nil {
 		*flags.Where = off
 	}
@@ -182,7 +191,7 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 		if err := n.sync(ctx, true); err != nil {
 			return 0, err
 		}
-		if err := f.failure(); err != nil {
+		if err := cmp.Or(f.fence.err(), f.failure()); err != nil {
 			return 0, err
 		}
 	}
@@ -296,7 +305,15 @@ func (f *File) Sync(ctx context.Context, datasync bool) error {
 	if err := n.sync(ctx, datasync); err != nil {
 		return err
 	}
-	return f.failure()
+	return cmp.Or(f.fence.err(), f.failure())
+}
+
+// SetAttr is Client.SetAttr through an open file, as ftruncate(2).
+func (f *File) SetAttr(ctx context.Context, set wire.SetAttr) (Node, error) {
+	if err := f.fence.err(); err != nil {
+		return Node{}, err
+	}
+	return f.c.SetAttr(f.fenced(ctx), f.n.ino, set)
 }
 
 // failure returns the error that a File has not yet seen, and notes that it has. mu is held.

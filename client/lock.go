@@ -3,16 +3,46 @@ package client
 import (
 	"context"
 	"errors"
+	"math"
 
 	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
+// Lock is Client.Lock for a lock that protects what is done through f; l.Ino is filled in here. When the lock is lost,
+// f fails with ErrLockLost until it is closed. Locks can still be freed through it.
+func (f *File) Lock(ctx context.Context, l wire.Lock) (wire.LockReply, error) {
+	l.Ino = f.n.ino
+	o, takes := lockOwner{l.Owner, l.Flock}, !l.Test && l.Type != wire.LockFree
+	if takes {
+		f.n.mu.Lock()
+		f.fence.add(o)
+		f.n.mu.Unlock()
+		return f.c.lock(ctx, l, f.fence.err)
+	}
+	reply, err := f.c.Lock(ctx, l)
+	if err == nil && !l.Test && (l.Flock || l.Start == 0 && l.End >= math.MaxInt64) {
+		f.n.mu.Lock()
+		f.fence.remove(o)
+		f.n.mu.Unlock()
+	}
+	return reply, err
+}
+
 // Lock sets, frees or tests an advisory lock. When ctx is over while it waits,
 // the request is withdrawn and the error is status.Interrupted, unless the
 // lock was had just then.
+//
+// A lock is lost when the master ends the session, or when the client misses the grace period of a new master and
+// another client locks the file. Then all Files of that inode that are open fail with ErrLockLost until they are closed.
 func (c *Client) Lock(ctx context.Context, l wire.Lock) (wire.LockReply, error) {
+	return c.lock(ctx, l, nil)
+}
+
+// lock is Lock with the fence of a File, or nil.
+func (c *Client) lock(ctx context.Context, l wire.Lock, lost func() error) (wire.LockReply, error) {
 	if n := c.table.find(l.Ino); n != nil {
 		err := c.settle(ctx, n)
 		n.unpin()
@@ -22,14 +52,14 @@ func (c *Client) Lock(ctx context.Context, l wire.Lock) (wire.LockReply, error) 
 	}
 	var reply wire.LockReply
 	if !l.Wait {
-		if err := c.ses.Do(ctx, &l, &reply, nil); err != nil {
+		if err := c.ses.Do(session.Fenced(ctx, lost), &l, &reply, nil); err != nil {
 			return wire.LockReply{}, err
 		}
 		return reply, nil
 	}
 	l.Token = c.locks.Add(1)
 	done := make(chan error, 1)
-	if !c.spawn(func() { done <- c.ses.Do(c.ctx, &l, &reply, nil) }) {
+	if !c.spawn(func() { done <- c.ses.Do(session.Fenced(c.ctx, lost), &l, &reply, nil) }) {
 		return reply, caller.Closed()
 	}
 	Waits(ctx)

@@ -37,8 +37,9 @@ type node struct {
 	failed  error // the last one that was lost, in this directory; for Dir.Sync
 
 	presence
-	shut uint64 // data.stamp at the last close(2)
-	keep bool   // the kernel's pages are as good as what is read now
+	files openFiles
+	shut  uint64 // data.stamp at the last close(2)
+	keep  bool   // the kernel's pages are as good as what is read now
 
 	learned int64 // monotonic: when the master last said what attr is
 	read    int64 // the access time by a read here that the master may not know; 0: none

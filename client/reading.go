@@ -36,7 +36,7 @@ type DiskRead = reader.Disk
 // BeginRead begins a ReadAt.
 func (f *File) BeginRead(ctx context.Context, p []byte, off int64) (Reading, error) {
 	n := f.n
-	if err := n.enter(ctx, inode.R); err != nil {
+	if err := f.enter(ctx, inode.R); err != nil {
 		return Reading{}, err
 	}
 	defer n.mu.Unlock()
@@ -98,7 +98,7 @@ func (f *File) Seek(ctx context.Context, off int64, whence int) (int64, error) {
 		return 0, status.Invalid
 	}
 	n := f.n
-	if err := n.enter(ctx, inode.R); err != nil {
+	if err := f.enter(ctx, inode.R); err != nil {
 		return 0, err
 	}
 	defer func() {

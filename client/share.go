@@ -1,10 +1,12 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -41,6 +43,7 @@ func (c *Client) shareRange(ctx context.Context, in *File, offIn int64, out *Fil
 	if err != nil {
 		panic("BUG: " + err.Error())
 	}
+	ctx = session.Fenced(ctx, func() error { return cmp.Or(in.fence.err(), out.fence.err()) })
 	if _, err = c.Ask(ctx, out.n.ino, wire.AskShare, args); err != nil {
 		if status.CodeOf(err) == status.Unsupported {
 			c.shareNot.Store(c.now() + int64(shareAgain))

@@ -64,7 +64,13 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	case in.Valid&(gofuse.FATTR_MTIME|gofuse.FATTR_MTIME_NOW) != 0:
 		f.writeMapped(ctx, ino)
 	}
-	n, err := f.client.SetAttr(ctx, ino, setAttr(in))
+	var n client.Node
+	var err error
+	if h := f.open.file(in.Fh); h != nil && in.Valid&gofuse.FATTR_FH != 0 {
+		n, err = h.file.SetAttr(ctx, setAttr(in))
+	} else {
+		n, err = f.client.SetAttr(ctx, ino, setAttr(in))
+	}
 	if ctx.killed() {
 		f.forget(ino)
 	}

@@ -142,7 +142,7 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 		stale := io.carriedOut()
 		if !mapped { // else the kernel keeps the pages until it has the answer
 			f.wroteThrough(h, in.Unique, io, w.Where, stale)
-		} else if code == gofuse.EPERM {
+		} else if code == gofuse.EPERM || code == gofuse.EIO {
 			f.notify.drop(h.open, io.rounded(pageSize)) // what the file must not have nobody shall read, once the kernel has the answer
 		}
 		io.answered()

@@ -86,7 +86,7 @@ func (f *fileSystem) setLock(ctx context.Context, h *handle, in *gofuse.LkIn, wa
 		// being granted, the close of the file still frees it.
 		h.open.own(who, in.Fh)
 	}
-	_, err := f.client.Lock(ctx, l)
+	_, err := h.file.Lock(ctx, l)
 	if errors.Is(err, status.Interrupted) {
 		return gofuse.EINTR
 	}
@@ -94,10 +94,10 @@ func (f *fileSystem) setLock(ctx context.Context, h *handle, in *gofuse.LkIn, wa
 }
 
 // unlock frees all that an owner has locked in a file.
-func (f *fileSystem) unlock(ctx context.Context, ino inode.Ino, who owner) {
-	l := wire.Lock{Ino: ino, Owner: who.id, Flock: who.flock, Type: wire.LockFree, End: lockEnd}
-	if _, err := f.client.Lock(ctx, l); err != nil {
-		f.log.Warn("unlock", "inode", ino, "err", err)
+func (f *fileSystem) unlock(ctx context.Context, h *handle, who owner) {
+	l := wire.Lock{Owner: who.id, Flock: who.flock, Type: wire.LockFree, End: lockEnd}
+	if _, err := h.file.Lock(ctx, l); err != nil {
+		f.log.Warn("unlock", "inode", h.ino, "err", err)
 	}
 }
 

@@ -50,7 +50,7 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 	if err != nil {
 		return statusOfInode(err)
 	}
-	f.opened(file, in.Flags, out)
+	f.opened(file, in.Pid, in.Flags, out)
 	return gofuse.OK
 }
 
@@ -61,7 +61,8 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 // chooses the offset by the size it last saw, and when another mount has
 // appended meanwhile the true offset is another one; in the page cache our bytes
 // would then hide the other mount's.
-func (f *fileSystem) opened(file *client.File, flags uint32, out *gofuse.OpenOut) {
+func (f *fileSystem) opened(file *client.File, thread, flags uint32, out *gofuse.OpenOut) {
+	file.OpenedBy(thread)
 	h := &handle{
 		ino:      file.Ino(),
 		file:     file,
@@ -109,7 +110,7 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name st
 		return statusOf(err)
 	}
 	f.fillEntry(&out.EntryOut, &in.InHeader, &n, cacheable)
-	f.opened(file, in.Flags, &out.OpenOut)
+	f.opened(file, in.Pid, in.Flags, &out.OpenOut)
 	return gofuse.OK
 }
 
@@ -126,7 +127,7 @@ func (f *fileSystem) Tmpfile(cancel <-chan struct{}, in *gofuse.CreateIn, out *g
 		return gofuse.EINTR
 	}
 	f.fillEntry(&out.EntryOut, &in.InHeader, &n, false) // there is no name that could be cached
-	f.opened(file, in.Flags, &out.OpenOut)
+	f.opened(file, in.Pid, in.Flags, &out.OpenOut)
 	return gofuse.OK
 }
 
@@ -204,7 +205,7 @@ func (f *fileSystem) Flush(cancel <-chan struct{}, in *gofuse.FlushIn) (code gof
 		f.notify.Attr(h.ino)
 	}
 	if who := (owner{id: in.LockOwner}); h.open.disown(who) {
-		f.unlock(steady{ctx}, h.ino, who)
+		f.unlock(steady{ctx}, h, who)
 	}
 	return code
 }
@@ -220,7 +221,7 @@ func (f *fileSystem) Release(_ <-chan struct{}, in *gofuse.ReleaseIn) {
 	}
 	left, freed := h.open.leftovers(in.Fh)
 	for _, who := range left {
-		f.unlock(f.context(nil, &in.InHeader), h.ino, who)
+		f.unlock(f.context(nil, &in.InHeader), h, who)
 	}
 	freed()
 	h.open.settled(f.context(nil, &in.InHeader))

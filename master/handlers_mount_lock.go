@@ -70,29 +70,22 @@ func (l *loop) wakeLocks(woken []locks.Woken) {
 	}
 }
 
-// takeUpLocks takes over the locks that a mount holds, once after this master has
-// begun to lead. A mount that comes after its lease has run out may find that
-// another has one of them.
-func (l *loop) takeUpLocks(s *session, held []wire.HeldLock) {
-	if !s.relock {
-		return
-	}
-	s.relock = false
-	lost := 0
-	for i := range held {
-		h := &held[i]
-		code, woken := l.locks.Set(locks.Request{
+// takeUpLocks takes over the locks that a mount claims on a new connection, and says whether it still has them.
+func (l *loop) takeUpLocks(s *session, m *wire.SessionOpen) (kept bool) {
+	claims := make([]locks.Request, len(m.Locks))
+	for i, h := range m.Locks {
+		claims[i] = locks.Request{
 			Ino: h.Ino, Flock: h.Flock,
 			Lock: locks.Lock{
 				Owner: locks.Owner{Session: s.id, Number: h.Owner}, Pid: h.Pid, Type: locks.Type(h.Type), Start: h.Start, End: h.End,
 			},
-		})
-		l.wakeLocks(woken)
-		if code != status.OK || h.Type == wire.LockFree {
-			lost++
 		}
 	}
-	if lost > 0 {
-		l.slog.Error("locks of a mount that came back late are held by others", "session", s.id, "host", s.host, "mount", s.mount, "lost", lost)
+	kept, woken := l.locks.Reclaim(s.id, claims, l.mayBeSeized(m.Held))
+	l.wakeLocks(woken)
+	if !kept {
+		l.slog.Error("a mount has lost its locks: it came back after the grace period, and others may have held them",
+			"session", s.id, "host", s.host, "mount", s.mount, "locks", len(claims))
 	}
+	return kept
 }

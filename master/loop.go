@@ -231,7 +231,8 @@ func (l *loop) lead() {
 	l.slog.Info("leading", "epoch", l.epoch, "index", l.index, "inodes", l.st.Totals().Inodes)
 	for _, info := range l.st.Sessions() {
 		s := l.newSession(info)
-		s.state, s.relock = sessionReturning, true
+		s.state = sessionReturning
+		l.locks.Expect(s.id)
 	}
 	l.returning = len(l.sessions)
 	l.caughtUp()

@@ -59,9 +59,8 @@ type session struct {
 
 	unreserved uint64 // bytes that it may accept without a reservation, as it was last told
 
-	named  time.Time              // when the log last named it for being slow
-	open   map[inode.Ino]struct{} // open there although it holds no R
-	relock bool                   // its locks are not known: this master has begun to lead since
+	named time.Time              // when the log last named it for being slow
+	open  map[inode.Ino]struct{} // open there although it holds no R
 }
 
 // gone tells whether the session can no longer be asked for anything.
@@ -157,9 +156,12 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen, root inode.Ino, er
 	}
 	returning := s.state == sessionReturning
 	l.attach(s, q)
-	l.takeUpLocks(s, m.Locks)
+	locked := l.takeUpLocks(s, m)
 	kept := l.confirm(s, m.Held, returning)
 	l.slog.Info("mount is back", "session", s.id, "host", s.host, "mount", s.mount, "addr", s.addr, "held", len(m.Held), "kept", len(kept))
+	if !locked {
+		kept = append(kept, wire.LocksLost())
+	}
 	l.reply(q, l.sessionReply(s, kept))
 	l.caps.EndAll(s.id, nil) // those who waited ask again if need be
 	l.checkGrace()

@@ -70,6 +70,11 @@ func LapsedOf(held []Held) time.Duration {
 	return 0
 }
 
+// LocksLost, as the last of SessionReply.Kept, says that the mount has lost the locks that it claims. The mount then
+// opens the session again without them. Like Lapsed it is an inode that cannot exist, which mounts of earlier versions
+// pass over.
+func LocksLost() Held { return Held{Open: true} }
+
 func (*SessionOpen) Kind() Kind { return KindSessionOpen }
 func (m *SessionOpen) Fields(c *codec.Codec) {
 	c.U64(&m.Session)

@@ -36,11 +36,12 @@ type Call struct {
 	// It also runs when the caller has given up.
 	Install func(k *Call, err error)
 
-	num    uint64     // order of making
-	conn   *link.Conn // on which it was last sent; guarded by Session.mu
-	sent   bool       // at least once; guarded by Session.mu
-	queued bool       // by Queue
-	encode sync.Mutex // held while Req is encoded or its Once changed
+	fence  func() error // see Fenced; nil: there is none
+	num    uint64       // order of making
+	conn   *link.Conn   // on which it was last sent; guarded by Session.mu
+	sent   bool         // at least once; guarded by Session.mu
+	queued bool         // by Queue
+	encode sync.Mutex   // held while Req is encoded or its Once changed
 	state  atomic.Int32
 	done   chan error // one element
 }
@@ -67,7 +68,7 @@ func (s *Session) Do(ctx context.Context, req, reply wire.Message, install func(
 	if reply == nil {
 		reply = &wire.Empty{}
 	}
-	k := &Call{Req: req, Reply: reply, Install: install, done: make(chan error, 1)}
+	k := &Call{Req: req, Reply: reply, Install: install, fence: fenceOf(ctx), done: make(chan error, 1)}
 	if t := s.cfg.Timeout; t > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, t)
@@ -78,7 +79,12 @@ func (s *Session) Do(ctx context.Context, req, reply wire.Message, install func(
 		return status.Errorf(status.Interrupted, "%T", req)
 	}
 	if !s.begin(k) {
-		return caller.Closed()
+		err := k.fenced()
+		if err == nil {
+			return caller.Closed()
+		}
+		k.install(err)
+		return err
 	}
 	caller.Send(ctx, s)
 	if caller.Of(ctx) != nil {
@@ -123,10 +129,10 @@ func (s *Session) waitsFor(req wire.Message) *metrics.Counter {
 	return c
 }
 
-// begin registers the call and queues it if there is a connection; false: closed.
+// begin registers the call and queues it if there is a connection; false: closed, or fenced.
 func (s *Session) begin(k *Call) bool {
 	s.mu.Lock()
-	if s.closed {
+	if s.closed || k.fenced() != nil {
 		s.mu.Unlock()
 		return false
 	}
@@ -206,8 +212,8 @@ func (s *Session) answered(conn *link.Conn, k *Call, r *link.Reply) {
 	if !s.mine(conn, k) {
 		return // a reply of a connection that has been replaced
 	}
-	if l, ok := k.Req.(*wire.Lock); ok && err == nil && !l.Test {
-		s.locks.note(l)
+	if l, ok := k.Req.(*wire.Lock); ok {
+		s.locks.answered(l, err)
 	}
 	k.install(err)
 	s.finish(k)

@@ -30,6 +30,12 @@
 // Every capability is good until the lease ends, which pings renew. It is measured on a clock that goes on
 // while the host sleeps.
 //
+// # Advisory locks
+//
+// Masters keep them in memory only, so the session knows those that were granted and claims them on each new
+// connection. They are lost when the session is, or when the master says so. Then Config.LocksLost hears of them, and
+// calls that relied on them fail (Fenced).
+//
 // # Locks
 //
 // Session.mu is taken before Call.encode; lockBook.mu is a leaf. None of them is held while the

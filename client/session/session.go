@@ -35,6 +35,10 @@ type Config struct {
 	Timeout time.Duration    // of one call; 0 waits for ever
 	Link    link.Config      // of connections to masters; with Log and Metrics
 	Tell    func(*link.Conn) // runs with each ping, for what else is to be told; nil: nothing
+
+	// LocksLost (may be nil) hears of advisory locks that others may have held, with one lock for each owner and
+	// file. It runs behind Owner.Kept, before the lease is renewed and before any request is sent again.
+	LocksLost func([]wire.HeldLock)
 }
 
 // Owner keeps what a session is good for. Its methods must not wait for a master.
@@ -337,20 +341,26 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTime)
 	defer cancel()
 	reopens := s.reopens.Load()
+	locks, unclaimed := s.lockClaims()
 	open := &wire.SessionOpen{
-		Session: s.id.Load(), Try: s.tries.Add(1), Host: s.cfg.Host, Mount: s.cfg.Mount, Path: s.cfg.Path, Locks: s.locks.list(),
+		Session: s.id.Load(), Try: s.tries.Add(1), Host: s.cfg.Host, Mount: s.cfg.Mount, Path: s.cfg.Path, Locks: locks,
 	}
 	s.owner.Describe(open)
 	if left := s.Left(); open.Session != 0 && left <= 0 {
 		open.Held = append(open.Held, wire.Lapsed(-left))
 	}
 	sent := clock.Boot()
-	done := make(chan error, 1)
+	done, refused := make(chan error, 1), false
 	conn.Start(open, nil, func(r *link.Reply) {
 		var reply wire.SessionReply
 		err := r.Decode(&reply)
 		r.Free()
 		if err == nil {
+			if refused = slices.Contains(reply.Kept, wire.LocksLost()); refused {
+				s.locks.loseAll()
+			} else if reply.Epoch != s.epoch.Load() {
+				s.locks.lose(unclaimed)
+			}
 			s.attach(&reply, sent)
 		}
 		done <- err
@@ -362,7 +372,9 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
 		conn.Close()
 		err = <-done
 	}
-	if err == nil {
+	if refused {
+		conn.Close() // the next SessionOpen claims no locks, and the master frees what it has kept of them
+	} else if err == nil {
 		conn.Start(&wire.Knows{Features: wire.Known}, nil, func(r *link.Reply) { r.Free() }) // earlier versions refuse it
 		s.resend(conn)
 		if s.reopens.Load() != reopens {
@@ -387,6 +399,7 @@ func (s *Session) attach(reply *wire.SessionReply, sent time.Duration) {
 		s.owner.Began(reply.Session, reply.Cluster)
 	}
 	s.owner.Kept(reply.Kept)
+	s.reportLostLocks()
 	s.lease.Store(int64(sent + lease))
 }
 
@@ -433,7 +446,7 @@ func (s *Session) lost() {
 	s.log.Error("the master has ended this session: locks and unwritten data may be lost",
 		"session", s.id.Load())
 	s.id.Store(0)
-	s.locks.drop()
+	s.locks.loseAll()
 	s.owner.Lost()
 	for _, k := range s.orphans() {
 		code := status.NoLease

@@ -41,6 +41,10 @@ func (f *File) LostW() {
 	f.say(Wake)
 }
 
+// LostLock notes, behind LostW, that an advisory lock on the file was lost. Stranded data is given up: the next holder
+// of the lock may have read the file without it.
+func (f *File) LostLock() { f.unlocked = f.stranded }
+
 // Stranded says whether W was lost with unwritten data, which can only be written when it comes back.
 func (f *File) Stranded() bool { return f.stranded }
 
@@ -66,6 +70,8 @@ func (f *File) RegainedW(size uint64, mtime int64, there bool) (kept bool) {
 	switch {
 	case size != f.baseSize || mtime != f.baseTime:
 		why = "it was changed by another mount while this one was cut off"
+	case f.unlocked:
+		why = "a lock on it was lost while this mount was cut off"
 	case f.blind:
 		why = "what other mounts have done to it since this one was cut off cannot be told"
 	case f.exposed || f.reach > size:
@@ -74,7 +80,7 @@ func (f *File) RegainedW(size uint64, mtime int64, there bool) (kept bool) {
 	case !there:
 		why = "the master took this mount for dead before it had written to a new chunk"
 	}
-	f.stranded, f.blind = false, false
+	f.stranded, f.blind, f.unlocked = false, false, false
 	f.say(Wake)
 	if why != "" {
 		f.forfeit(why)

@@ -68,6 +68,7 @@ type File struct {
 
 	stranded bool                // W was lost with unwritten data
 	blind    bool                // and what others have done since cannot be told
+	unlocked bool                // and so was an advisory lock on the file
 	losses   int                 // how often W was lost
 	left     map[uint32]chunk.ID // chunks of lost leases that hold the only bytes of what is not committed
 	found    []wire.Note         // under lost leases: the master may have taken one of them for true
@@ -325,7 +326,7 @@ func (f *File) Discard() (done bool) {
 		}
 	}
 	f.forgetNews()
-	f.stranded, f.left, f.holes = false, nil, holes{}
+	f.stranded, f.unlocked, f.left, f.holes = false, false, nil, holes{}
 	f.ForgetLayout()
 	return len(f.chunks) == 0 && f.claim == free && !f.hardening
 }

@@ -84,6 +84,8 @@ type Table struct {
 	waits map[waitKey]key     // where a waiting request is
 	owner map[Owner][]waitKey // requests that an owner waits for; record locks only
 	held  int
+
+	recovery recovery
 }
 
 // New makes an empty table.
@@ -132,6 +134,11 @@ func (f *file) conflict(want *Lock) int {
 // Again: r waits, and its Tag will be among the Woken of a later call. woken
 // are the requests whose wait this call has ended.
 func (t *Table) Set(r Request) (code status.Code, woken []Woken) {
+	t.recovery.note(&r)
+	return t.set(r)
+}
+
+func (t *Table) set(r Request) (code status.Code, woken []Woken) {
 	if r.Flock {
 		r.Start, r.End = 0, ^uint64(0)
 	}
@@ -321,6 +328,7 @@ func (t *Table) DropWaits(session uint64) (tags []any) {
 // CloseSession removes all locks and waiting requests of a session. Its own
 // waiting requests are among the woken with Interrupted.
 func (t *Table) CloseSession(session uint64) (woken []Woken) {
+	t.recovery.forget(session)
 	var keys []key
 	for k, f := range t.files {
 		if slices.ContainsFunc(f.held, func(l Lock) bool { return l.Owner.Session == session }) ||

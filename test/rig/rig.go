@@ -262,6 +262,13 @@ func (m *Mount) AwaitEnd() {
 // Kill ends the mount's process; the mount point becomes stale.
 func (m *Mount) Kill() { m.kill() }
 
+// Freeze stops the mount's process, as if its machine were paused, until thaw is called. Meanwhile the test must not
+// start a process while it has files open there: closing them in the child would wait for the mount.
+func (m *Mount) Freeze() (thaw func()) {
+	_ = m.cmd.Process.Signal(unix.SIGSTOP)
+	return func() { _ = m.cmd.Process.Signal(unix.SIGCONT) }
+}
+
 // takeDown ends everything, mounts first.
 func (c *Cluster) takeDown() {
 	var all []*process

@@ -1,0 +1,55 @@
+package session
+
+import (
+	"context"
+	"maps"
+	"slices"
+)
+
+type fenceKey struct{}
+
+// Fenced returns a context for calls that rely on an advisory lock. From the moment when lost returns an error, none
+// of them is sent, or sent again on a new connection: they fail with that error. lost must take no lock.
+func Fenced(ctx context.Context, lost func() error) context.Context {
+	return context.WithValue(ctx, fenceKey{}, lost)
+}
+
+func fenceOf(ctx context.Context) func() error {
+	lost, _ := ctx.Value(fenceKey{}).(func() error)
+	return lost
+}
+
+// fenced is why a call must not be sent, or nil.
+func (k *Call) fenced() error {
+	if k.fence == nil {
+		return nil
+	}
+	return k.fence()
+}
+
+// reportLostLocks hands the locks that were lost to the Owner, and fails the calls that relied on them. It runs while
+// there is no connection for calls.
+func (s *Session) reportLostLocks() {
+	lost := s.locks.takeLost()
+	if len(lost) == 0 {
+		return
+	}
+	s.log.Error("advisory locks are lost: their programs get I/O errors until they open the files again",
+		"locks", len(lost), "inode", uint64(lost[0].Ino), "pid", lost[0].Pid)
+	if s.cfg.LocksLost != nil {
+		s.cfg.LocksLost(lost)
+	}
+	var failed []*Call
+	s.mu.Lock()
+	for _, num := range slices.Sorted(maps.Keys(s.pending)) {
+		if k := s.pending[num]; k.fenced() != nil {
+			s.takeOut(k)
+			failed = append(failed, k)
+		}
+	}
+	s.mu.Unlock()
+	for _, k := range failed {
+		k.install(k.fenced())
+		k.end(k.fenced())
+	}
+}
