@@ -72,7 +72,8 @@ var rooms = map[string][]string{
 	"perf":             {"..."},
 	"test":             {"..."},
 
-	"master/internal/rights": {"inode", "status"},
+	"master/internal/inventory": {"chunk", "wire", "master/state"},
+	"master/internal/rights":    {"inode", "status"},
 }
 
 // losslessJSON stands in for encoding/json, so every room may import it.
@@ -89,6 +90,7 @@ var pure = []string{
 	"elect", "master/state", "master/placement", "master/helm", "master/caps", "master/reconcile", "master/past",
 	"client/caps", "client/writeback", "client/meta", "client/limits",
 	"master/internal/rights",
+	"master/internal/inventory",
 }
 
 // impure are the exceptions to TestPure, each with its reason.

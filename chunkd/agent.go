@@ -332,6 +332,11 @@ func (a *agent) pass(ctx context.Context, c *link.Conn) error {
 			return err
 		}
 	}
+	if len(n.lost) > 0 { // the master must know of the disk before it misses the copies, or it would give them up
+		if err := a.call(ctx, c, &wire.Beat{Disks: a.s.diskStates(), Errors: a.s.met.errors.Load()}); err != nil {
+			return err
+		}
+	}
 	for len(n.lost)+len(n.damaged) > 0 {
 		l, d := min(len(n.lost), reportBatch), min(len(n.damaged), reportBatch)
 		if err := a.call(ctx, c, &wire.Trouble{Lost: n.lost[:l], Damaged: n.damaged[:d]}); err != nil {

@@ -37,6 +37,7 @@ type disk struct {
 	refused   atomic.Pointer[string] // why it was not taken back, last
 	announced bool                   // an operator has said that it is a new one
 	gone      atomic.Bool            // its directory is not there, or could not be opened: it may come back
+	unlisted  atomic.Bool            // it is back, and the news for the masters lacks its chunks
 	once      sync.Once
 	closed    sync.Once
 }
@@ -116,6 +117,10 @@ func (d *disk) state() wire.Disk {
 	w := wire.Disk{Path: d.path, ID: d.id, Backend: d.backend, Damaged: d.bad.Load()}
 	if why := d.failure.Load(); why != nil {
 		w.Failed, w.Error = true, (*why)[:min(len(*why), 1024)]
+		return w
+	}
+	if d.unlisted.Load() {
+		w.Failed, w.Error = true, "it is back, and its chunks are being listed"
 		return w
 	}
 	sp := d.store.Space()

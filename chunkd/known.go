@@ -1,6 +1,7 @@
 package chunkd
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -104,8 +105,8 @@ func (k *known) store(d engine.Disk) error {
 func (s *shelf) remember(cfg *Config) {
 	now := make(map[string]uint64)
 	for _, d := range s.all() {
-		if d.id != 0 {
-			now[d.path] = d.id
+		if id := cmp.Or(d.id, s.known.Disks[d.path]); id != 0 { // a disk that cannot be opened keeps its place
+			now[d.path] = id
 		}
 	}
 	if maps.Equal(now, s.known.Disks) && !s.forgetful {

@@ -30,6 +30,7 @@ func (s *Server) revive() {
 			}
 			continue
 		}
+		back.unlisted.Store(true)
 		all := slices.Clone(s.shelf.all())
 		all[i] = back
 		s.shelf.places.Store(&all)
@@ -39,6 +40,7 @@ func (s *Server) revive() {
 			n++
 			s.appeared(k.Chunk)
 		}
+		back.unlisted.Store(false)
 		s.shelf.remember(&s.cfg)
 		s.log.Info("disk is back", "dir", back.path, "chunks", n)
 	}

@@ -173,7 +173,8 @@ func (s *shelf) adopt(d *disk) error {
 		s.server = id.Server
 	}
 	if id.Server != s.server {
-		return fmt.Errorf("%s belongs to chunkserver %v, another directory to %v; give each chunkserver its own directories", d.path, id.Server, s.server)
+		return fmt.Errorf("%s belongs to chunkserver %v, another directory to %v; give each chunkserver its own directories: "+
+			"a disk cannot move to another chunkserver", d.path, id.Server, s.server)
 	}
 	if s.cluster == "" {
 		s.cluster = id.Cluster

@@ -16,6 +16,7 @@ import (
 // chunkRoom is what the loop knows of chunkservers and copies.
 type chunkRoom struct {
 	plan    *placement.Placement
+	disks   *diskTracker // nil, as plan is, while this master does not lead
 	servers map[chunk.Server]*chunkd
 	waits   []*serverWait
 	raising map[chunk.ID]struct{}      // chunks whose copies are being raised
@@ -69,7 +70,7 @@ func newChunkRoom() *chunkRoom {
 // startChunks tells placement what the changelog knows.
 func (l *loop) startChunks() {
 	l.chunks = newChunkRoom()
-	l.chunks.begun = l.now
+	l.chunks.begun, l.chunks.disks = l.now, newDiskTracker(l)
 	l.chunks.plan = placement.New(placement.Config{
 		Seed:  uint64(l.begun.UnixNano()),
 		Delay: int64(l.cfg.RepairDelay), EndangeredDelay: int64(min(time.Second, l.cfg.RepairDelay)),
@@ -215,6 +216,7 @@ func (l *loop) chunkTick() {
 	}
 	l.retryReconciles()
 	l.maintenanceTick()
+	l.chunks.disks.tick()
 	l.tryAddresses()
 	if l.now.Sub(l.chunks.nudged) > nudgeTime {
 		l.chunks.nudged = l.now

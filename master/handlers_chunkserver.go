@@ -146,6 +146,9 @@ func (l *loop) welcome(q *request, m *wire.Register) {
 	s.conn = q.conn
 	q.conn.SetValue(s)
 	l.found(s)
+	if room.plan != nil {
+		room.disks.observe(s)
+	}
 	l.slog.Info("chunkserver connected", "server", s.id, "addr", s.addr, "disks", len(m.Disks), "to a standby", room.plan == nil)
 	l.reply(q, reply)
 }
@@ -201,6 +204,7 @@ func (l *loop) beat(q *request, m *wire.Beat) {
 	if s := l.serverOf(q); s != nil {
 		s.beat = *m
 		l.chunks.plan.Beat(l.nanos(), s.space())
+		l.chunks.disks.observe(s)
 		l.reply(q, &wire.Empty{})
 	}
 }

@@ -54,6 +54,7 @@ var questions = map[string]question{
 	wire.AskShare:      (*loop).askShare,
 	wire.AskDropCopy:   (*loop).askDropCopy,
 	wire.AskForget:     (*loop).askForget,
+	wire.AskForgetDisk: forgetDisk,
 	wire.AskMaintain:   (*loop).askMaintain,
 	wire.AskEndSession: (*loop).askEndSession,
 	wire.AskSnapshot:   (*loop).askSaveImage,

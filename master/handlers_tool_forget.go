@@ -110,11 +110,13 @@ func (l *loop) onlyOn(id chunk.Server, done func(n uint64, err error)) {
 func (l *loop) forgot(s state.ServerInfo) {
 	if c := l.chunks.servers[s.ID]; c != nil && c.conn != nil { // it came back meanwhile
 		l.log1(&state.ServerSeen{ID: s.ID, Addr: c.addr, Labels: c.reg.Labels}, nil)
+		l.chunks.disks.NotLogged(s.ID)
 		return
 	}
 	l.slog.Warn("chunkserver forgotten", "server", s.ID, "addr", s.Addr)
 	delete(l.chunks.servers, s.ID)
 	l.chunks.plan.Forget(s.ID)
+	l.chunks.disks.ForgetServer(s.ID)
 	l.wakeServerWaits()
 	l.retryReconciles()
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // repairing makes a file readable whose chunks have no valid copy: from older copies or, where there are none, with
-// zeros. That is for ever, so it begins only when no chunkserver is away that may have a better copy.
+// zeros. That is for ever, so it changes a chunk only while no chunkserver or disk is away that may have a better copy.
 type repairing struct {
 	l     *loop
 	q     *request
@@ -43,15 +43,19 @@ func (l *loop) askRepair(q *request, text []byte) {
 	case args.Owner != nil && *args.Owner != a.Uid:
 		err = status.Access
 	}
-	r := &repairing{l: l, q: q, ino: a.Ino}
-	if err == nil {
-		err = r.find()
-	}
 	if err != nil {
 		l.refuse(q, err)
 		return
 	}
-	r.next()
+	r := &repairing{l: l, q: q, ino: a.Ino}
+	switch err := r.find(); {
+	case err != nil:
+		l.refuse(q, err)
+	case len(r.lost) == 0:
+		r.next()
+	default:
+		l.newsThen(r.next) // a disk may have come back since the last beat
+	}
 }
 
 // find looks for chunks that nobody can read.
@@ -64,8 +68,9 @@ func (r *repairing) find() (err error) {
 		}
 		var readable bool
 		if readable, err = r.l.readable(k.ID); !readable && err == nil {
-			r.lost = append(r.lost, k)
-			err = r.l.whoMayHave(&k)
+			if r.lost = append(r.lost, k); len(r.lost) == 1 {
+				err = r.l.whoMayHave(&k)
+			}
 		}
 		return err == nil
 	})
@@ -89,40 +94,48 @@ func (l *loop) readable(id chunk.ID) (yes bool, err error) {
 
 // whoMayHave is an error that names the chunkservers and disks which are away and may have a copy of a chunk; nil: none is.
 func (l *loop) whoMayHave(k *state.ChunkSlot) error {
-	known := map[chunk.Server]bool{}
-	for _, c := range l.chunks.plan.Copies(k.ID) {
-		if !c.Up && c.State != placement.Stale {
-			known[c.Server] = true
-		}
-	}
-	var away, disks []string
+	copies := l.chunks.plan.Copies(k.ID)
+	var had, away, disks []string
 	for _, s := range l.st.Servers() {
-		c := l.chunks.servers[s.ID]
-		if c == nil || c.conn == nil || !c.told {
-			if len(known) == 0 || known[s.ID] {
-				away = append(away, fmt.Sprintf("%s (%v)", s.Addr, s.ID))
-			}
-			continue
-		}
-		for _, d := range c.beat.Disks {
-			if d.Failed {
-				disks = append(disks, fmt.Sprintf("%s on %s", d.Path, s.Addr))
-			}
+		name := fmt.Sprintf("%s (%v)", s.Addr, s.ID)
+		switch c := l.chunks.servers[s.ID]; {
+		case c != nil && c.conn != nil && c.told:
+		case c != nil && c.conn != nil:
+			return status.Errorf(status.Again, "chunk %d: chunkserver %s is still reporting its copies", k.Index, name)
+		case slices.ContainsFunc(copies, func(c placement.CopyInfo) bool { return c.Server == s.ID && c.State != placement.Stale }):
+			had = append(had, name)
+		default:
+			away = append(away, name)
 		}
 	}
 	verb := "may have"
-	if len(known) > 0 {
-		verb = "had"
+	if len(had) > 0 {
+		verb, away = "had", had
 	}
-	switch {
-	case len(away) > 0:
+	if len(away) > 0 {
 		return status.Errorf(status.Busy, "chunk %d: chunkserver %s %s a copy and is not connected; start it or, if it will never come back, "+
 			"use 'varve server forget'; nothing was changed", k.Index, strings.Join(away, ", "), verb)
-	case len(disks) > 0:
-		return status.Errorf(status.Busy, "chunk %d: failed disk %s may have a copy; bring it back or, if it is lost, take it out of the "+
-			"chunkserver's settings and start that again; nothing was changed", k.Index, strings.Join(disks, ", "))
+	}
+	for _, d := range l.chunks.disks.Away() {
+		disks = append(disks, fmt.Sprintf("%s on %s (%s)", d.Path, l.chunks.servers[d.Server].addr, cmp.Or(diskID(d.ID), "unreadable")))
+	}
+	if len(disks) > 0 {
+		return status.Errorf(status.Busy, "chunk %d: disk %s has failed or is missing, and may have a copy; bring it back or, if it is "+
+			"lost, use 'varve disk forget'; nothing was changed", k.Index, strings.Join(disks, ", "))
 	}
 	return nil
+}
+
+// stillLost is an error if a chunk has a copy again, or one may be away: repairing a large file takes time.
+func (r *repairing) stillLost(k *state.ChunkSlot) error {
+	readable, err := r.l.readable(k.ID)
+	switch {
+	case readable:
+		return status.Errorf(status.Again, "chunk %d: a copy has come back; run the command again", k.Index)
+	case err != nil:
+		return err
+	}
+	return r.l.whoMayHave(k)
 }
 
 // next repairs one chunk after the other.
@@ -151,6 +164,10 @@ func (r *repairing) choose(k *state.ChunkSlot, answers []reconcile.Answer[wire.D
 			return
 		}
 	}
+	if err := r.stillLost(k); err != nil {
+		r.l.refuse(r.q, err)
+		return
+	}
 	answers = slices.DeleteFunc(answers, func(a reconcile.Answer[wire.DigestReply]) bool { return a.Err != nil })
 	if len(answers) == 0 {
 		r.erase(k)
@@ -178,7 +195,7 @@ func (r *repairing) raise(k *state.ChunkSlot, old chunk.Version, servers []chunk
 			r.l.refuse(r.q, answers[0].Err)
 			return
 		}
-		r.log(&state.Adopt{Chunk: k.ID, Version: version}, func() {
+		r.log(func() (state.Op, error) { return &state.Adopt{Chunk: k.ID, Version: version}, nil }, func() {
 			r.l.slog.Warn("an older copy of a chunk counts, at a user's wish", "chunk", k.ID, "inode", r.ino, "version", old, "was", k.Version)
 			r.l.chunks.plan.Settle(k.ID, good)
 			r.reply.Repaired++
@@ -192,18 +209,18 @@ func (r *repairing) erase(k *state.ChunkSlot) {
 		r.l.refuse(r.q, status.Errorf(status.Unsupported, "a master of an earlier version could not follow; install this version on all masters first"))
 		return
 	}
-	r.log(&state.Punch{Chunk: k.ID}, func() {
+	r.log(func() (state.Op, error) { return &state.Punch{Chunk: k.ID}, r.stillLost(k) }, func() {
 		r.l.slog.Warn("a chunk without copies reads as zeros, at a user's wish", "chunk", k.ID, "inode", r.ino, "index", k.Index)
 		r.reply.Erased++
 	})
 }
 
 // log changes the file when no mount relies on what it was, and goes on.
-func (r *repairing) log(op state.Op, done func()) {
+func (r *repairing) log(op func() (state.Op, error), done func()) {
 	r.l.begin(&change{
 		q:     r.q,
 		touch: func() []inode.Ino { return []inode.Ino{r.ino} },
-		op:    func() (state.Op, error) { return op, nil },
+		op:    op,
 		done: func(res state.Result) {
 			if res.Code != status.OK {
 				r.l.refuse(r.q, res.Code)

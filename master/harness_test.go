@@ -376,6 +376,8 @@ type fakeChunkd struct {
 	old    bool   // of a version that knows no notes
 	addr   string // of its data port
 	pid    uint32
+
+	instead []wire.Disk // of its own disk
 }
 
 // newChunkd makes a chunkserver and registers it.
@@ -402,7 +404,12 @@ func newFake(t *testing.T, id chunk.Server) *fakeChunkd {
 // register connects, registers, reports and beats.
 func (s *fakeChunkd) register(m *Master) {
 	s.t.Helper()
-	if err := s.enter(m); err != nil {
+	var err error
+	eventually(s.t, "the master has compared what the chunkserver had before", func() bool {
+		err = s.enter(m)
+		return status.CodeOf(err) != status.Again
+	})
+	if err != nil {
 		s.t.Fatal(err)
 	}
 	conn, ctx := s.conn, context.Background()
@@ -444,6 +451,9 @@ func (s *fakeChunkd) enter(m *Master) error {
 }
 
 func (s *fakeChunkd) disks() []wire.Disk {
+	if s.instead != nil {
+		return s.instead
+	}
 	free := uint64(100 << 30)
 	if s.full {
 		free = 0

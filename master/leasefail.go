@@ -30,7 +30,7 @@ func (l *loop) raiseThen(id chunk.ID, failed []chunk.Server, done func(error)) {
 	l.chunks.raising[id] = struct{}{}
 	l.copiesThen(id, func() {
 		r := reconcile.NewRaise(&info, l.chunks.plan.LeaseSet(id), l.likelyCopies(id), failed, l.epoch)
-		r.Blind, r.Next = l.serversMissing(), max(r.Next, l.chunks.tried[id]+1)
+		r.Blind, r.Next = l.serversMissing() || l.chunks.disks.mayHold(&info), max(r.Next, l.chunks.tried[id]+1)
 		l.raise(r, func(err error) {
 			if err != nil {
 				l.chunks.tried[id] = r.Next
@@ -62,7 +62,11 @@ func (l *loop) raise(r *reconcile.Raise, done func(error)) {
 			done(status.Errorf(status.NoLease, "chunk %v", r.Chunk))
 			return
 		}
-		outcome, set, err := r.Judge(&info, l.serversMissing(), answers)
+		diskAway := l.chunks.disks.mayHold(&info)
+		if diskAway && len(reconcile.Good(answers)) == 0 {
+			answers = doubtNoChunk(l.chunks.disks, answers)
+		}
+		outcome, set, err := r.Judge(&info, l.serversMissing() || diskAway, answers)
 		tell := l.chunks.plan.LeaseFail
 		switch {
 		case err != nil:

@@ -62,13 +62,13 @@ type figures struct {
 type leaderFigures struct {
 	sessions, rights, locks, lockWaiters float64
 	servers, under, missing, over        float64
-	graceWaiting                         float64
+	graceWaiting, disksAway              float64
 	quotas, quotasFull                   float64
 }
 
 func notLeaderFigures() leaderFigures {
 	n := math.NaN()
-	return leaderFigures{n, n, n, n, n, n, n, n, n, n, n}
+	return leaderFigures{n, n, n, n, n, n, n, n, n, n, n, n}
 }
 
 func newMeters(set *metrics.Set) *meters {
@@ -115,6 +115,7 @@ func newMeters(set *metrics.Set) *meters {
 	gauge("quotas", func(f *figures) float64 { return f.quotas })
 	gauge("quotas_exceeded", func(f *figures) float64 { return f.quotasFull })
 	gauge("chunkservers", func(f *figures) float64 { return f.servers })
+	gauge("disks_away", func(f *figures) float64 { return f.disksAway })
 	gauge("applied_index", func(f *figures) float64 { return f.index })
 	gauge("image_index", func(f *figures) float64 { return f.imageIndex })
 	return m

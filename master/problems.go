@@ -104,6 +104,12 @@ func (f *findings) server(s *wire.ServerStatus) {
 			p.Text = fmt.Sprintf("Disk %s of chunkserver %s has failed: %s.", d.Path, s.Addr, d.Error)
 			p.Remedy = fmt.Sprintf("Its chunks are copied from other disks. If it was only not mounted, mount it on that host: it is taken back within seconds. After an error that will not come again, "+
 				"restart the chunkserver. Else put a new disk in its place and say so there: touch %s.", quoted(strings.TrimSuffix(d.Path, "/")+"/new-disk"))
+			if d.ID != "" && !d.Forgotten {
+				p.Remedy += fmt.Sprintf(" Then, or if it will not be replaced: varve disk forget %s", d.ID)
+			}
+		case d.State == wire.DiskMissing:
+			p.Text, p.Remedy = missingDisk(s, d)
+			p.Command = "varve disk forget " + d.ID
 		case d.State == "slow":
 			p.Text = fmt.Sprintf("Disk %s of chunkserver %s is slow: %s. Nothing new is placed on it.", d.Path, s.Addr, d.Error)
 			p.Remedy = "Look at the disk on its host (smartctl, the kernel's log). It is used as before when it has been quick for half a minute; if this comes again, replace it."

@@ -174,10 +174,10 @@ func (l *loop) facts(id chunk.ID) (*reconcile.Facts, bool) {
 	if !ok || info.Lease == 0 && !l.adoptable(id) {
 		return nil, false
 	}
-	file := l.attr(info.Ino)
+	file, lacking := l.attr(info.Ino), l.chunks.disks.UnsettledServers() // servers that lack a disk count as away
 	f := &reconcile.Facts{
 		Now: l.nanos(), Chunk: info, Size: file.Size, Mtime: file.Mtime, Set: l.chunks.plan.LeaseSet(id),
-		Missing: l.serversMissing(), Away: l.serversAway(), Epoch: l.epoch,
+		Missing: l.serversMissing() || lacking > 0, Away: l.serversAway() + lacking, Epoch: l.epoch,
 	}
 	for _, k := range l.chunks.plan.Copies(id) {
 		if k.Up {
@@ -205,7 +205,7 @@ func (l *loop) goOn(r *reconcile.Lost, next func(*reconcile.Facts) reconcile.Ste
 		l.newsThen(func() { l.goOn(r, r.Heard) })
 	case reconcile.ReadNotes:
 		orderAll(l, step.Servers, noteLimit, &wire.ReadNote{Epoch: l.epoch, Chunk: r.ID}, func(list []reconcile.Answer[wire.NoteReply]) {
-			r.Notes = list
+			r.Notes = doubtNoChunk(l.chunks.disks, list)
 			l.goOn(r, r.Noted)
 		})
 	case reconcile.AwaitCut:
@@ -216,7 +216,7 @@ func (l *loop) goOn(r *reconcile.Lost, next func(*reconcile.Facts) reconcile.Ste
 		l.awaitNotes(&waiter{run: func() { l.tryReconcile(r) }}, l.lost.Unread(r.Ino))
 	case reconcile.Compare:
 		orderAll(l, step.Servers, digestLimit, &wire.Digest{Epoch: l.epoch, Chunk: r.ID}, func(list []reconcile.Answer[wire.DigestReply]) {
-			r.Digests = list
+			r.Digests = doubtNoChunk(l.chunks.disks, list)
 			l.goOn(r, r.Compared)
 		})
 	case reconcile.Equalize:

@@ -48,9 +48,13 @@ func (l *loop) holder(id chunk.Server, addr string) *chunkd {
 func (l *loop) unrivalled(q *request, m *wire.Register, next func()) {
 	addr := l.announced(q.conn, m)
 	old := l.chunks.servers[m.Server]
+	twin := old != nil && old.conn != nil && old.conn.Err() == nil && !old.sameProcess(q.conn, m)
 	var why string
 	switch {
-	case old != nil && old.conn != nil && old.conn.Err() == nil && !old.sameProcess(q.conn, m):
+	case twin && old.otherDisks(m):
+		why = fmt.Sprintf("Two chunkservers have the identity %v: the one at %s, and another one at %s, which is refused. It has other disks of the same "+
+			"chunkserver, and their data is still needed: disks cannot move to another chunkserver, so put them back", m.Server, old.addr, addr)
+	case twin:
 		why = fmt.Sprintf("Two chunkservers have the identity %v: the one at %s, and another one at %s, which is refused. The directories of one are a copy of the other's: "+
 			"stop the copy and start it with empty directories", m.Server, old.addr, addr)
 	default:
@@ -71,6 +75,13 @@ func (l *loop) unrivalled(q *request, m *wire.Register, next func()) {
 // sameProcess tells whether a chunkserver that registers is the one that is known, and has lost its connection.
 func (s *chunkd) sameProcess(c *link.Conn, m *wire.Register) bool {
 	return s.reg.Pid == m.Pid && sameHost(s.conn, c)
+}
+
+// otherDisks tells whether a chunkserver that registers with this one's identity serves a disk that this one does not.
+func (s *chunkd) otherDisks(m *wire.Register) bool {
+	return slices.ContainsFunc(m.Disks, func(d wire.Disk) bool {
+		return !d.Failed && !slices.ContainsFunc(s.beat.Disks, func(own wire.Disk) bool { return own.ID == d.ID && !own.Failed })
+	})
 }
 
 // sameHost tells whether two connections come from one address.

@@ -154,6 +154,7 @@ func (l *loop) takeOver(s *chunkd) {
 	plan.Warm(l.nanos(), s.id, s.warm)
 	complete := s.told
 	s.told, s.warm = false, nil
+	l.chunks.disks.observe(s)
 	conn := s.conn
 	l.follow(s, func() {
 		if complete {

@@ -149,6 +149,7 @@ func (l *loop) serverStatus(s *wire.Status) {
 				s.Space.Free += out.Free
 			}
 		}
+		l.chunks.disks.describe(&out, known.ID)
 		s.Servers = append(s.Servers, out)
 	}
 }
@@ -164,13 +165,15 @@ func (l *loop) describeServer(out *wire.ServerStatus, c *chunkd) {
 		switch {
 		case d.Failed:
 			state = "failed"
+		case c.conn == nil:
+			state = wire.DiskOffline
 		case d.Slow:
 			state = "slow"
 		case d.Free < chunk.Size:
 			state = "full"
 		}
 		out.Disks = append(out.Disks, wire.DiskStatus{
-			Path: d.Path, State: state, Error: d.Error, Backend: d.Backend,
+			ID: diskID(d.ID), Path: d.Path, State: state, Error: d.Error, Backend: d.Backend,
 			Total: d.Total, Used: d.Used, Free: d.Free, Chunks: d.Chunks, Damaged: d.Damaged,
 			ScrubPasses: d.Scrub.Passes, ScrubProgress: float64(d.Scrub.Done) / max(1, float64(d.Scrub.All)),
 			ScrubFinished: d.Scrub.Finished, ScrubFound: d.Scrub.Found,
@@ -186,10 +189,10 @@ func (l *loop) describeServer(out *wire.ServerStatus, c *chunkd) {
 
 // placed sums up the copies. A chunk that was made ahead for its writer, who has not
 // written yet, is not missing, though a master that begins to lead knows of no copies.
-// While a chunkserver is away nobody can tell.
+// While a chunkserver or a disk is away nobody can tell.
 func (l *loop) placed() placement.Stats {
 	p := l.chunks.plan.Stats()
-	if p.Missing == 0 || l.serversMissing() {
+	if p.Missing == 0 || l.serversMissing() || l.chunks.disks.UnsettledServers() > 0 {
 		return p
 	}
 	l.st.Leases(func(c state.ChunkInfo) bool {
@@ -257,6 +260,7 @@ func (l *loop) measure() {
 			sessions: float64(len(l.sessions)), rights: float64(l.caps.Len()), locks: float64(held), lockWaiters: float64(waiting),
 			under: float64(p.UnderGoal), missing: float64(p.Missing), over: float64(p.OverGoal), graceWaiting: float64(len(l.graceQueue)),
 			quotas: float64(len(l.st.Quotas())), quotasFull: float64(l.troubledQuotas()),
+			disksAway: float64(len(l.chunks.disks.Away())),
 		}
 		for _, c := range l.chunks.servers {
 			if c.conn != nil {

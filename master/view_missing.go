@@ -3,6 +3,7 @@ package master
 import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/inventory"
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
@@ -23,10 +24,10 @@ func (l *loop) askMissing(q *request, text []byte) {
 		if l.chunks.plan.Stats().Missing == 0 {
 			return true
 		}
-		found := 0
+		found, away := 0, l.chunks.disks.Away()
 		at = l.chunks.plan.MissingFrom(at, missingTurn, func(id chunk.ID) bool {
 			if c, ok := l.st.Chunk(id); ok && !l.madeAhead(&c) {
-				reply.Chunks = append(reply.Chunks, l.missingChunk(&c))
+				reply.Chunks = append(reply.Chunks, l.missingChunk(&c, away))
 				found++
 			}
 			return found < namesTurn && len(reply.Chunks) < listPart
@@ -43,10 +44,12 @@ func (l *loop) askMissing(q *request, text []byte) {
 }
 
 // madeAhead tells whether a chunk without copies was made for a writer who has not written yet.
-func (l *loop) madeAhead(c *state.ChunkInfo) bool { return c.Fresh && !l.serversMissing() }
+func (l *loop) madeAhead(c *state.ChunkInfo) bool {
+	return c.Fresh && !l.serversMissing() && l.chunks.disks.UnsettledServers() == 0
+}
 
-// missingChunk says what is known of a chunk that nobody can read.
-func (l *loop) missingChunk(c *state.ChunkInfo) wire.MissingChunk {
+// missingChunk says what is known of a chunk that nobody can read, while some disks are away.
+func (l *loop) missingChunk(c *state.ChunkInfo, away []inventory.Disk) wire.MissingChunk {
 	out := wire.MissingChunk{ID: c.ID.String(), Ino: uint64(c.Ino), Index: c.Index, Paths: l.pathsOf([]string{}, c.Ino), Why: "no-copy"}
 	l.st.Sharers(c.ID, func(ino inode.Ino, _ uint32) bool {
 		out.Paths = l.pathsOf(out.Paths, ino)
@@ -70,8 +73,11 @@ func (l *loop) missingChunk(c *state.ChunkInfo) wire.MissingChunk {
 	for _, s := range l.st.Servers() { // one that has not come since this master leads may have anything
 		if l.chunks.servers[s.ID] == nil {
 			out.Server = s.ID.String()
-			break
+			return out
 		}
+	}
+	if len(away) > 0 {
+		out.Server, out.Disk = away[0].Server.String(), away[0].Path
 	}
 	return out
 }

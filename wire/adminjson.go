@@ -232,7 +232,7 @@ type ServerStatus struct {
 	Until       int64  `json:"maintenance_until,omitempty"` // 0: until somebody ends it
 }
 
-// DiskStatus is one disk of a chunkserver. State is ok, failed, slow or full.
+// DiskStatus is one disk of a chunkserver. State is ok, failed, slow, full, DiskMissing or DiskOffline.
 type DiskStatus struct {
 	Path    string `json:"path"`
 	State   string `json:"state"`
@@ -248,6 +248,9 @@ type DiskStatus struct {
 	ScrubProgress float64 `json:"scrub_progress"` // of the pass under way, 0..1
 	ScrubFinished int64   `json:"scrub_finished"` // the last pass; 0: never
 	ScrubFound    uint64  `json:"scrub_found"`    // damages, since the disk was made
+
+	ID        string `json:"id,omitempty"`        // the identity in its store; none: it could never be read
+	Forgotten bool   `json:"forgotten,omitempty"` // it has failed, and the operator has given it up
 
 	LastError int64       `json:"last_error,omitempty"` // when it had one, as far as its chunkserver knows; 0: none
 	Load      *LoadStatus `json:"load,omitempty"`       // none: its chunkserver does not tell

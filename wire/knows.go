@@ -14,10 +14,11 @@ const (
 	Snapshots                        // chunks that several files have
 	Punches                          // lost chunks are taken from files
 	Maintenance                      // chunkservers may be away for a while
+	Disks                            // the changelog has the disks of chunkservers
 )
 
 // Known are the features of this version.
-const Known = Trash | FileFlags | Quotas | Snapshots | Punches | Maintenance
+const Known = Trash | FileFlags | Quotas | Snapshots | Punches | Maintenance | Disks
 
 // Has says whether all of want are there.
 func (f Features) Has(want Features) bool { return f&want == want }

@@ -105,7 +105,8 @@ type MissingChunk struct {
 	Index  uint32   `json:"index"`            // in the file
 	Paths  []string `json:"paths"`            // all names of the file, and of others that share the chunk, at most 16; none: it was removed
 	Why    string   `json:"why"`              // no-copy; wrong-version: there are only old copies; damaged: parts can be read
-	Server string   `json:"server,omitempty"` // identity of a chunkserver that is away and may have it
+	Server string   `json:"server,omitempty"` // identity of a chunkserver that is away and may have it, or that of Disk
+	Disk   string   `json:"disk,omitempty"`   // path of a disk that is away and may have it
 }
 
 // OpenFilesArgs asks for the files that one mount has open, or all.

@@ -89,7 +89,7 @@ func root() *cobra.Command {
 		&cobra.Group{ID: "look", Title: "Look inside and measure:"},
 	)
 	group(c, "run", upCommand(), initCommand(), masterCommand(), metaloggerCommand(), chunkdCommand(), mountCommand())
-	group(c, "ask", statusCommand(), topCommand(), historyCommand(), missingFilesCommand(), serverCommand(), endSessionCommand(), goalCommand(), trashCommand(), trashTimeCommand(), flagsCommand(), quotaCommand(),
+	group(c, "ask", statusCommand(), topCommand(), historyCommand(), missingFilesCommand(), serverCommand(), diskCommand(), endSessionCommand(), goalCommand(), trashCommand(), trashTimeCommand(), flagsCommand(), quotaCommand(),
 		fileInfoCommand(), dirInfoCommand(), checkFileCommand(), filePathsCommand(), fileRepairCommand(),
 		snapshotCommand(), dropSnapshotCommand())
 	group(c, "look", inspectCommand(), salvageCommand(), perfCommand(), sampleCommand())

@@ -18,7 +18,7 @@ func missingFilesCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "missing", Short: "list the files that cannot be read, because chunks of them have no usable copy", Args: cobra.NoArgs,
 		Long: "List the files that cannot be read, because chunks of them have no usable copy.\n\n" +
-			"Those of which a chunkserver that is away may have a copy can be read again when it is back. The others are restored from a backup, or made\n" +
+			"Those of which a chunkserver or disk that is away may have a copy can be read again when it is back. The others are restored from a backup, or made\n" +
 			"readable with 'varve filerepair'.",
 	}
 	c.Flags().BoolVar(&asJSON, "json", false, "print a line of JSON for each chunk")
@@ -55,7 +55,7 @@ func missingFilesCommand() *cobra.Command {
 				names[i] = printable(path)
 			}
 			file := cmp.Or(strings.Join(names, ", "), fmt.Sprintf("inode %d, which was removed", k.Ino))
-			fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", k.Index, cmp.Or(missingWhy[k.Why], k.Why), cmp.Or(k.Server, "-"), file)
+			fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", k.Index, cmp.Or(missingWhy[k.Why], k.Why), cmp.Or(k.Server, "-")+printable(k.Disk), file)
 		}
 		return w.Flush()
 	}

@@ -191,18 +191,8 @@ func printServers(out io.Writer, st *wire.Status) {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\t%d\t%s\n", s.ID, s.Addr, s.State, s.Pid, s.Chunks, bytesText(s.Used), bytesText(s.Free), bytesText(s.Read), bytesText(s.Written), s.Errors, printable(cmp.Or(s.Version, "-")))
 	}
 	w.Flush()
-	w = table(out)
-	fmt.Fprintln(w, "\nDISK\tOF\tSTATE\tENGINE\tCHUNKS\tUSED\tFREE\tDAMAGED\tSCRUB")
-	for _, s := range st.Servers {
-		for _, d := range s.Disks {
-			state := d.State
-			if d.Error != "" {
-				state += ": " + escape(d.Error)
-			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%d\t%s\n", printable(d.Path), s.Addr, state, d.Backend, d.Chunks, bytesText(d.Used), bytesText(d.Free), d.Damaged, scrubText(&d))
-		}
-	}
-	w.Flush()
+	fmt.Fprintln(out)
+	_ = printDisks(out, st) // as for the other tables: a reader that has gone needs no word
 }
 
 // scrubText tells how far a disk has been checked.

@@ -27,6 +27,9 @@ func Dump(w io.Writer, r io.Reader) error {
 	for _, i := range s.Servers() {
 		fmt.Fprintf(out, "server %s addr=%s labels=%q seen=%s\n", i.ID, i.Addr, i.Labels, stamp(i.Seen))
 	}
+	for _, d := range s.Disks() {
+		fmt.Fprintf(out, "disk %016x server=%s path=%q state=%s\n", d.ID, d.Server, d.Path, d.State)
+	}
 	for _, i := range s.Sessions() {
 		fmt.Fprintf(out, "session %d host=%q mount=%q path=%q readonly=%v opened=%s\n",
 			i.ID, i.Host, i.Mount, i.Path, i.ReadOnly, stamp(i.Opened))

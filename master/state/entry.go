@@ -138,6 +138,8 @@ func newOp(code OpCode) Op {
 		return &SetExtra{}
 	case OpPunch:
 		return &Punch{}
+	case OpSetDisk:
+		return &SetDisk{}
 	case OpMaintain:
 		return &Maintain{}
 	}

@@ -63,6 +63,8 @@ func (l *Loader) Block(section string, block []byte) error {
 		}
 		l.s.servers = append(l.s.servers, info)
 		return nil
+	case sectionDisks:
+		return l.disk(block)
 	case sectionOrphans:
 		return l.holds(block)
 	}
@@ -75,7 +77,7 @@ func (l *Loader) outline(block []byte) error {
 		return err
 	}
 	for _, t := range out.tables {
-		if l.tables[t.name] == nil {
+		if l.tables[t.name] == nil && t.name != sectionDisks {
 			return fmt.Errorf("table %q is unknown; it was written by a newer version of varve", t.name)
 		}
 		l.want[t.name] = t.n

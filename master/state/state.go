@@ -38,6 +38,7 @@ type State struct {
 	head       header
 	sessions   []*session   // by number
 	servers    []ServerInfo // by number
+	disks      []Disk       // by server and identity
 	maintained maintained
 	orphans    map[uint32][]uint64 // inode slot -> sessions that hold it, ascending
 	scratch    Result              // of the entry being applied

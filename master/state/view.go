@@ -28,7 +28,7 @@ func (s *State) Freeze() *View {
 	for _, t := range v.tables() {
 		t.freeze()
 	}
-	v.servers = slices.Clone(s.servers)
+	v.servers, v.disks = slices.Clone(s.servers), slices.Clone(s.disks)
 	v.sessions = make([]*session, len(s.sessions))
 	for i, ses := range s.sessions {
 		c := *ses
@@ -50,7 +50,7 @@ func (v *View) Release() {
 }
 
 // An image is the state's sections, in this order: one block "state", the
-// tables, a block for each session and server, blocks of orphans.
+// tables, a block for each session, server and disk, blocks of orphans.
 const (
 	sectionState    = "state"
 	sectionSessions = "sessions"
@@ -196,6 +196,9 @@ func (v *View) Save(emit func(section string, block []byte) error) error {
 			o.tables = append(o.tables, tableLen{t.name, t.len()})
 		}
 	}
+	if len(s.disks) > 0 {
+		o.tables = append(o.tables, tableLen{sectionDisks, uint32(len(s.disks))})
+	}
 	if err := emit(sectionState, codec.Append(nil, o)); err != nil {
 		return err
 	}
@@ -227,6 +230,11 @@ func (v *View) saveSmall(emit func(section string, block []byte) error) error {
 	for i := range s.servers {
 		info := s.servers[i]
 		if err := emit(sectionServers, codec.Append(nil, &info)); err != nil {
+			return err
+		}
+	}
+	for _, d := range s.disks {
+		if err := emit(sectionDisks, codec.Append(nil, &d)); err != nil {
 			return err
 		}
 	}

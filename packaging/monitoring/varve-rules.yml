@@ -87,6 +87,13 @@ groups:
         annotations:
           summary: "The disk {{ $labels.dir }} of {{ $labels.instance }} has failed"
           description: "What it had is copied from other disks. Put an empty one in its place, then: chown varve: {{ $labels.dir }}; touch {{ $labels.dir }}/new-disk"
+      - alert: VarveDiskAway
+        expr: max by (job) (varve_master_disks_away) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} disks of {{ $labels.job }} have failed or are missing"
+          description: "'varve status' names them. Bring them back, or give them up with 'varve disk forget'."
       - alert: VarveDiskSlow
         expr: varve_chunkd_disk_slow == 1
         for: 5m

@@ -143,3 +143,11 @@ tests:
       - expr: 'ALERTS{alertname="VarveQuotaUsedUp", alertstate="firing"}'
         eval_time: 12m
         exp_samples: [{labels: 'ALERTS{alertname="VarveQuotaUsedUp", alertstate="firing", severity="info", job="varve"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'varve_master_disks_away{job="varve",instance="m1"}', values: '0x5 1x30'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveDiskAway", alertstate="firing"}', eval_time: 18m}
+      - expr: 'ALERTS{alertname="VarveDiskAway", alertstate="firing"}'
+        eval_time: 25m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveDiskAway", alertstate="firing", severity="warning", job="varve"}', value: 1}]

@@ -56,7 +56,7 @@ export const missingColumns = (servers) => [
   { name: "file", value: (c) => (c.paths ?? []).join("\n"), cell: (c) => c.paths?.length ? c.paths.map((p) => element("div", null, name(p))) : "(removed)" },
   { name: "part", value: (c) => c.index, cell: (c) => `from ${bytes(c.index * 2 ** 26)}`, figure: true, about: "each chunk is 64 MiB of a file" },
   { name: "why", value: (c) => reasons[c.why] ?? c.why },
-  servers.size > 0 && { name: "may be on", value: (c) => servers.get(c.server)?.addr ?? c.server ?? "", cell: (c) => servers.has(c.server) ? serverLink(servers.get(c.server)) : name(c.server ?? "") },
+  servers.size > 0 && { name: "may be on", value: (c) => servers.get(c.server)?.addr ?? c.server ?? "", cell: (c) => servers.has(c.server) ? [serverLink(servers.get(c.server)), name(c.disk)] : name(c.server ?? "") },
   { name: "chunk", value: (c) => c.id, cell: (c) => name(c.id), minor: true },
 ].filter(Boolean);
 

@@ -1,0 +1,91 @@
+package system
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/admin"
+	"github.com/varvefs/varve/test/ports"
+	"github.com/varvefs/varve/wire"
+)
+
+// addChunkd runs one more chunkserver in the cluster, and waits until the master has its copies.
+func (c *cluster) addChunkd(addr string, dirs ...string) (stop func()) {
+	c.t.Helper()
+	cmd := exec.Command(program, "chunkd", "--config", filepath.Join(c.dir, "daemons.toml"), "--listen", addr, "--http", ports.Free(c.t),
+		"--dirs", strings.Join(dirs, ","))
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if err := cmd.Start(); err != nil {
+		c.t.Fatal(err)
+	}
+	stop = func() {
+		_ = cmd.Process.Signal(syscall.SIGTERM) // it may have ended before
+		_ = cmd.Wait()
+	}
+	c.t.Cleanup(stop)
+	c.until(time.Minute, "the chunkserver has reported", func() bool {
+		st := c.status()
+		return st.Safe != wire.LevelUnknown && slices.ContainsFunc(st.Servers, func(s wire.ServerStatus) bool { return s.Pid == cmd.Process.Pid })
+	})
+	return stop
+}
+
+// TestDiskTakenOut: files on a disk that was taken out of chunkd.dirs are not repaired to zeros, and are whole when it is
+// back. They are repaired when the operator has forgotten the disk.
+func TestDiskTakenOut(t *testing.T) {
+	c := start(t, "--servers", "1", "--goal", "1", "--limit", "256MiB")
+	addr, a, b := ports.Free(t), filepath.Join(t.TempDir(), "a"), filepath.Join(t.TempDir(), "b")
+	stop := c.addChunkd(addr, a, b)
+	disk := func() admin.Disk {
+		var list []admin.Disk
+		if err := json.Unmarshal([]byte(c.varve("disk", "list", "--json")), &list); err != nil {
+			t.Fatal(err)
+		}
+		if i := slices.IndexFunc(list, func(d admin.Disk) bool { return d.Path == b }); i >= 0 {
+			return list[i]
+		}
+		return admin.Disk{}
+	}
+	files := 0
+	c.until(time.Minute, "the disk has chunks", func() bool {
+		files++
+		c.sh(fmt.Sprintf(`seq 50000 > $M/f%d; sync $M/f%[1]d`, files))
+		return disk().Chunks > 0
+	})
+	c.until(time.Minute, "the leases have ended", func() bool { return c.status().Chunks.Leased == 0 })
+	stop()
+	stop = c.addChunkd(addr, a)
+	var lost wire.MissingChunk
+	c.until(time.Minute, "a file is missing", func() bool {
+		return json.NewDecoder(strings.NewReader(c.varve("missing", "--json"))).Decode(&lost) == nil
+	})
+	file := c.mnt + lost.Paths[0]
+	if out, err := c.try("filerepair", file); err == nil || !strings.Contains(out, b) {
+		t.Fatalf("filerepair: %v\n%s", err, out)
+	}
+	if d := disk(); d.State != wire.DiskMissing || !strings.Contains(c.varve("status"), "PROBLEM: Disk "+b+" ("+d.ID+")") {
+		t.Errorf("%+v\n%s", d, c.varve("status"))
+	}
+	if out, err := c.try("disk", "forget", addr+b); err == nil || !strings.Contains(out, "--force") {
+		t.Errorf("forgetting the only copies: %v\n%s", err, out)
+	}
+	stop()
+	stop = c.addChunkd(addr, a, b)
+	c.sh(`for f in ` + c.second() + `/f*; do seq 50000 | cmp - $f; done`)
+
+	stop()
+	c.addChunkd(addr, a)
+	c.varve("disk", "forget", "--force", b+"/")
+	c.varve("filerepair", file)
+	if data, err := os.ReadFile(file); err != nil || len(data) == 0 || strings.Trim(string(data), "\x00") != "" || disk().Path != "" {
+		t.Errorf("%d bytes, %v; the disk: %+v", len(data), err, disk())
+	}
+}
