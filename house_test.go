@@ -31,6 +31,7 @@ var rooms = map[string][]string{
 	"chunk": {}, "status": {}, "codec": {}, "conf": {}, "buffer": {}, "owner": {}, "memory": {}, "clock": {},
 	"inode":            {"status"},
 	losslessJSON:       {},
+	"internal/account": {},
 	"wire":             {"chunk", "inode", "status", "codec"},
 	"engine":           {"buffer"},
 	"link":             {"chunk", "status", "wire", "buffer"},
@@ -182,15 +183,20 @@ func TestImports(t *testing.T) {
 	}
 }
 
-// TestLosslessJSON keeps encoding/json, which changes names that are not UTF-8, out of the product.
-func TestLosslessJSON(t *testing.T) {
+// TestReplacedPackages keeps two packages of the standard library out of the product.
+func TestReplacedPackages(t *testing.T) {
+	replaced := map[string]struct{ by, why string }{
+		`"encoding/json"`: {losslessJSON, "changes names that are not UTF-8"},
+		`"os/user"`:       {"internal/account", "knows no users of LDAP in a static binary"},
+	}
 	for _, s := range sources(t) {
-		if home, _ := room(s.pkg); slices.Contains([]string{losslessJSON, "perf", "test"}, home) || strings.HasSuffix(s.path, "_test.go") {
+		home, _ := room(s.pkg)
+		if home == "perf" || home == "test" || strings.HasSuffix(s.path, "_test.go") {
 			continue
 		}
 		for _, spec := range s.file.Imports {
-			if spec.Path.Value == `"encoding/json"` {
-				t.Errorf("%s: import %q in place of encoding/json; the functions are the same", s.path, module+losslessJSON)
+			if r, ok := replaced[spec.Path.Value]; ok && home != r.by {
+				t.Errorf("%s: %s %s; import %q instead", s.path, spec.Path.Value, r.why, module+r.by)
 			}
 		}
 	}

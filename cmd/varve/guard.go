@@ -7,9 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
-	"os/user"
 	"slices"
-	"strconv"
 	"sync"
 	"syscall"
 	"time"
@@ -119,16 +117,11 @@ func (s *masterSupervisor) started(int) {
 }
 
 func credential(name string) (*syscall.Credential, error) {
-	u, err := user.Lookup(name)
+	u, err := hostUsers.Lookup(name)
 	if err != nil {
-		return nil, fmt.Errorf("master.user: %w", err)
+		return nil, fmt.Errorf("master.user: %w; make it with 'useradd --system', or name another one", err)
 	}
-	uid, err1 := strconv.ParseUint(u.Uid, 10, 32)
-	gid, err2 := strconv.ParseUint(u.Gid, 10, 32)
-	if err1 != nil || err2 != nil {
-		return nil, fmt.Errorf("master.user: user %s has the numbers %s and %s", name, u.Uid, u.Gid)
-	}
-	return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}, nil
+	return &syscall.Credential{Uid: u.ID, Gid: u.GID}, nil
 }
 
 func openVIP(f *conf.File, log *slog.Logger) (*vip.Agent, error) {

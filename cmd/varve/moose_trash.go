@@ -129,6 +129,10 @@ func oneOfSame(list []wire.TrashEntry, which string) []wire.TrashEntry {
 }
 
 func printTrashed(list []wire.TrashEntry, dir string, long bool) {
+	if long {
+		prefetchNames(hostUsers, list, func(e *wire.TrashEntry) uint32 { return e.Uid })
+		prefetchNames(hostGroups, list, func(e *wire.TrashEntry) uint32 { return e.Gid })
+	}
 	for _, e := range list {
 		name := printable(filepath.Join(dir, e.Path))
 		if e.Kind == "directory" {
@@ -290,6 +294,7 @@ func mooseSustained(name string) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			prefetchNames(hostUsers, r.Files, func(f *wire.SustainedFile) uint32 { return f.Uid })
 			const few = 4
 			for _, f := range r.Files {
 				fmt.Printf("inode: %d  owner: %s  size: %d\n", f.Ino, printable(userName(f.Uid)), f.Size)

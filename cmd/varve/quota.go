@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os/user"
 	"strconv"
 	"strings"
 	"time"
@@ -45,39 +44,13 @@ func (o *quotaOwner) of() (admin.QuotaOf, error) {
 	case o.user != "" && o.group != "":
 		return admin.QuotaOf{}, errors.New("--user and --group name two quotas; set one after the other")
 	case o.user != "":
-		id, err := ownerNumber(o.user, func(name string) (string, error) {
-			u, err := user.Lookup(name)
-			if err != nil {
-				return "", err
-			}
-			return u.Uid, nil
-		})
+		id, err := hostUsers.ID(o.user)
 		return admin.QuotaOf{Kind: wire.QuotaOfUser, ID: id}, err
 	case o.group != "":
-		id, err := ownerNumber(o.group, func(name string) (string, error) {
-			g, err := user.LookupGroup(name)
-			if err != nil {
-				return "", err
-			}
-			return g.Gid, nil
-		})
+		id, err := hostGroups.ID(o.group)
 		return admin.QuotaOf{Kind: wire.QuotaOfGroup, ID: id}, err
 	}
 	return admin.QuotaOf{}, nil
-}
-
-// ownerNumber reads the name or number of a user or group. A name that is a number is meant, as for chown(1).
-func ownerNumber(text string, lookup func(name string) (string, error)) (uint32, error) {
-	text = strings.TrimSpace(text)
-	id, err := lookup(text)
-	if err != nil {
-		id = text
-	}
-	n, e := strconv.ParseUint(id, 10, 32)
-	if e != nil && err != nil {
-		return 0, fmt.Errorf("%w on this host; give the number instead", err)
-	}
-	return uint32(n), e
 }
 
 // limitFlag is an option that sets one limit; "none" takes it away.
@@ -280,6 +253,7 @@ func printQuotas(out io.Writer, list []wire.QuotaInfo, all bool) {
 	if len(list) == 0 {
 		return
 	}
+	prefetchQuotaOwners(list)
 	w := table(out)
 	fmt.Fprintln(w, "QUOTA\tOF\tUSED\tSOFT\tHARD\tSTATE")
 	for i := range list {
@@ -310,15 +284,10 @@ func quotaName(q *wire.QuotaInfo) string {
 	if q.Of == wire.QuotaOfDir {
 		return printable(cmp.Or(q.Path, "(removed)"))
 	}
-	id := strconv.FormatUint(q.ID, 10)
 	if q.Of == wire.QuotaOfUser {
-		if u, err := user.LookupId(id); err == nil {
-			return "user " + printable(u.Username)
-		}
-	} else if g, err := user.LookupGroupId(id); err == nil {
-		return "group " + printable(g.Name)
+		return "user " + printable(userName(uint32(q.ID)))
 	}
-	return q.Of + " " + id
+	return q.Of + " " + printable(groupName(uint32(q.ID)))
 }
 
 // quotaState says in a few words whether a limit is reached.

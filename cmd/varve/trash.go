@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/user"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -94,37 +92,6 @@ func (f *trashFilter) args(now time.Time) (wire.TrashListArgs, error) {
 	return args, nil
 }
 
-// userID finds a user by name or number.
-func userID(name string) (uint32, error) {
-	name = strings.TrimSpace(name)
-	if id, err := strconv.ParseUint(name, 10, 32); err == nil {
-		return uint32(id), nil
-	}
-	u, err := user.Lookup(name)
-	if err != nil {
-		return 0, fmt.Errorf("there is no user %q on this host; give the number", name)
-	}
-	id, err := strconv.ParseUint(u.Uid, 10, 32)
-	return uint32(id), err
-}
-
-// userName is the reverse.
-func userName(uid uint32) string {
-	text := strconv.FormatUint(uint64(uid), 10)
-	if u, err := user.LookupId(text); err == nil {
-		return u.Username
-	}
-	return text
-}
-
-func groupName(gid uint32) string {
-	text := strconv.FormatUint(uint64(gid), 10)
-	if g, err := user.LookupGroupId(text); err == nil {
-		return g.Name
-	}
-	return text
-}
-
 // listTrash calls fn for each removed object that args choose below a place, in parts.
 func listTrash(ctx context.Context, t *admin.Target, args wire.TrashListArgs, fn func(e *wire.TrashEntry) error) error {
 	for {
@@ -181,14 +148,20 @@ func trashListCommand() *cobra.Command {
 		for _, path := range paths {
 			place := findTrashed(path, false)
 			args.Path = place.rest
+			var rows []wire.TrashEntry
 			err := find.with(place.dir, func(t *admin.Target) error {
 				return listTrash(c.Context(), t, args, func(e *wire.TrashEntry) error {
 					if asJSON {
 						return printLine(filepath.Join(place.dir, e.Path), e)
 					}
-					return printTrashEntry(w, place.dir, e)
+					rows = append(rows, *e)
+					return nil
 				})
 			})
+			prefetchNames(hostUsers, rows, func(e *wire.TrashEntry) uint32 { return e.Uid })
+			for i := range rows {
+				errs = append(errs, printTrashEntry(w, place.dir, &rows[i]))
+			}
 			if err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", printable(path), reason(err, place.dir)))
 			}
