@@ -142,6 +142,11 @@ func (a *Agent) subscribe() error {
 	return nil
 }
 
+// Interface is the name of the network interface that gets the addresses.
+//
+// Deprecated: the name may be out of date at once, since the agent follows the addresses' network to other interfaces.
+func (a *Agent) Interface() string { return *a.dev.linkName.Load() }
+
 // Events delivers news; the oldest are lost when nobody reads.
 func (a *Agent) Events() <-chan Event { return a.events }
 
@@ -267,7 +272,7 @@ func (a *Agent) changed(now time.Duration, u *netlink.LinkUpdate) {
 	ours := at.Index == a.dev.link.Attrs().Index
 	moved := ours && known && (is.up && !was.up || !bytes.Equal(is.mac, was.mac))
 	if ours {
-		a.dev.link = u.Link // its name or hardware address may be another one
+		a.dev.setLink(u.Link) // its name or hardware address may be another one
 	}
 	if !a.own.Held() {
 		return

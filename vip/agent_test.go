@@ -162,6 +162,9 @@ func TestTakeAndDrop(t *testing.T) {
 	all := hosts(t, 3)
 	a, b, client := all[0], all[1], all[2]
 	first, second := a.open(), b.open()
+	if name := first.Interface(); name != "eth0" {
+		t.Errorf("the interface is %q", name)
+	}
 	if err := first.Hold(BootTime() + time.Minute); err != nil {
 		t.Fatal(err)
 	}

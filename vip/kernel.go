@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mdlayher/packet"
@@ -32,9 +33,10 @@ type device struct {
 
 	route     *netlink.Handle
 	link      netlink.Link
-	broadcast net.HardwareAddr // nil: there are no neighbours to tell, as on loopback or in a tunnel
-	arp       *socket          // nil without IPv4 addresses or neighbours
-	ndp       *socket          // nil without IPv6 addresses or neighbours
+	linkName  atomic.Pointer[string] // of link, for other goroutines
+	broadcast net.HardwareAddr       // nil: there are no neighbours to tell, as on loopback or in a tunnel
+	arp       *socket                // nil without IPv4 addresses or neighbours
+	ndp       *socket                // nil without IPv6 addresses or neighbours
 	listeners sync.WaitGroup
 	moved     bool // attached since the agent looked: the neighbours have to be told
 }
@@ -52,6 +54,11 @@ func openDevice(name string, addrs []netip.Prefix, claims chan<- claim) (*device
 	return d, nil
 }
 
+func (d *device) setLink(link netlink.Link) {
+	d.link = link
+	d.linkName.Store(new(link.Attrs().Name))
+}
+
 // attach finds the interface and opens the sockets.
 func (d *device) attach() (err error) {
 	d.detach()
@@ -65,7 +72,8 @@ func (d *device) attach() (err error) {
 	if err != nil {
 		return fmt.Errorf("network interface %s: %w", name, err)
 	}
-	d.link, d.moved = link, true
+	d.setLink(link)
+	d.moved = true
 	at := link.Attrs()
 	if d.broadcast = broadcastOf(at); d.broadcast == nil {
 		return nil
