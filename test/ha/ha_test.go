@@ -88,7 +88,7 @@ func launch(t *testing.T, src string, disk int64) (p *plan.Plan, dir, bin string
 // build builds a program of the sources in src.
 func build(t *testing.T, src, bin, program string) {
 	t.Helper()
-	c := exec.Command("go", "build", "-tags", "giouring", "-ldflags=-checklinkname=0", "-o", bin, program)
+	c := exec.Command("go", "build", "-trimpath", "-tags", "giouring", "-ldflags=-checklinkname=0", "-o", bin, program)
 	c.Dir, c.Env = src, append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := c.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

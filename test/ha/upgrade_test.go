@@ -18,17 +18,22 @@ import (
 // first is the first released version.
 const first = "79757e4"
 
-// TestUpgrade upgrades the first release, one machine after the other as docs/operations.md says, while
+// TestUpgrade upgrades each release, one machine after the other as docs/operations.md says, while
 // names and files are changed through two mounts, which go on with the old program. A mount with the new one
 // then shows the same.
 func TestUpgrade(t *testing.T) {
-	src := released(t, first)
-	a := start(t, src)
+	for _, version := range []string{first, "ff58a91"} {
+		t.Run(version, func(t *testing.T) { testUpgrade(t, version) })
+	}
+}
+
+func testUpgrade(t *testing.T, version string) {
+	a := start(t, released(t, version))
 	next, tester := filepath.Join(a.dir, "next"), filepath.Join(a.dir, "torment")
 	build(t, here, next, "./cmd/varve")
 	build(t, here, tester, "./test/torment")
-	data := a.files(tester)
-	a.round(fault{name: "upgrade from " + first, strike: func(_ *nemesis, active, standby string) error {
+	data := a.files(tester, version)
+	a.round(fault{name: "upgrade from " + version, strike: func(_ *nemesis, active, standby string) error {
 		return a.upgrade(next, active, standby)
 	}})
 	if err := data(); err != nil {
@@ -56,8 +61,8 @@ func released(t *testing.T, version string) string {
 }
 
 // files has the tester of contents work on both mounts until the function that it gives is called, which
-// says what was wrong. Truncations are left out: mounts of the first release lose bytes around them.
-func (a *arena) files(tester string) (end func() error) {
+// says what was wrong. With the first release truncations are left out: its mounts lose bytes around them.
+func (a *arena) files(tester, version string) (end func() error) {
 	t := a.t
 	t.Helper()
 	client := a.Hosts["client"]
@@ -65,7 +70,11 @@ func (a *arena) files(tester string) (end func() error) {
 		t.Fatal(err)
 	}
 	var said strings.Builder
-	c := exec.Command(tester, "-for", "1h", "-files", "2", "-only", "write,pwritev,append,read,stat,fsync,fdatasync,close,pause", "/mnt/one/files", "/mnt/two/files")
+	args := []string{"-for", "1h", "-files", "2"}
+	if version == first {
+		args = append(args, "-only", "write,pwritev,append,read,stat,fsync,fdatasync,close,pause")
+	}
+	c := exec.Command(tester, append(args, "/mnt/one/files", "/mnt/two/files")...)
 	c.Stdout, c.Stderr = &said, &said
 	if err := client.Start(c); err != nil {
 		t.Fatal(err)

@@ -1,7 +1,6 @@
 package system
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"fmt"
 	"io/fs"
@@ -18,39 +17,19 @@ import (
 )
 
 // What released versions have stored: NAME.tar.gz is the directory of a 'varve up' that was killed, NAME.txt
-// what was in its mount. They are made by
+// what was in its mount and, from ff58a91 on, NAME.trash.json what was in its trash. They are made by
 //
-//	VARVE_RELEASE=NAME go test -tags giouring -ldflags=-checklinkname=0 -run TestMakeReleased ./test/system
+//	VARVE_RELEASE=NAME go test -tags giouring -ldflags=-checklinkname=0 -timeout 20m -run TestMakeReleased ./test/system
 //
 // with the program of that commit or tag, and are never changed afterwards.
 const releasedDir = "testdata/released"
 
 // TestReleased opens what each released version has stored.
 func TestReleased(t *testing.T) {
-	archives, err := filepath.Glob(filepath.Join(releasedDir, "*.tar.gz"))
-	if err != nil || len(archives) == 0 {
-		t.Fatalf("no data of released versions: %v", err)
-	}
-	for _, archive := range archives {
-		name := strings.TrimSuffix(archive, ".tar.gz")
+	for _, name := range releases(t, ".tar.gz") {
 		t.Run(filepath.Base(name), func(t *testing.T) {
-			needMount(t)
-			needTool(t, "tar")
-			want, err := os.ReadFile(name + ".txt")
-			if err != nil {
-				t.Fatal(err)
-			}
-			c := &cluster{t: t, dir: filepath.Join(t.TempDir(), "state"), mnt: filepath.Join(t.TempDir(), "mnt"), args: releasedArgs}
-			if err := os.Mkdir(c.dir, 0o700); err != nil {
-				t.Fatal(err)
-			}
-			if out, err := exec.Command("tar", "-C", c.dir, "-xzpSf", archive).CombinedOutput(); err != nil {
-				t.Fatalf("tar: %v\n%s", err, out)
-			}
-			c.adoptIntents()
-			c.up()
-			t.Cleanup(c.down)
-			stays, gone, _ := strings.Cut(string(want), inTrash)
+			c := openReleased(t, name)
+			stays, gone, _ := strings.Cut(readText(t, name+".txt"), inTrash)
 			compareListings(t, stays, c.listing())
 			if gone != "" {
 				c.varve("trash", "restore", filepath.Join(c.mnt, "gone"))
@@ -58,6 +37,90 @@ func TestReleased(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestReleasedSettings checks what a listing does not show: quotas, flags, shared chunks, holes and the history.
+// It does so again after a restart, when this version has written an image.
+func TestReleasedSettings(t *testing.T) {
+	for _, name := range releases(t, trashSuffix) {
+		t.Run(filepath.Base(name), func(t *testing.T) {
+			c := openReleased(t, name)
+			c.tools("varve inspect history " + filepath.Join(c.dir, "master/history") + " | grep cluster")
+			for range 2 {
+				c.tools(`for where in image changelog; do cd "$M/set/$where"` + checkSettings + `; done`)
+				c.down()
+				c.up()
+			}
+			if log := readText(t, filepath.Join(c.dir, "master.log")); strings.Contains(log, "figures of the past") {
+				t.Errorf("the master has not read all of the history:\n%s", log)
+			}
+			c.tools(`for where in image changelog; do cd "$M/set/$where"
+  before=$(cat shared changed punched | cksum)
+  echo again | dd of=original conv=notrunc,fsync status=none
+  [ "$(for copy in shared changed punched; do dd if=$copy iflag=direct bs=1M status=none; done | cksum)" = "$before" ]
+done`)
+		})
+	}
+}
+
+// checkSettings looks at what fillSettings has made.
+const checkSettings = `
+quota() { varve quota get --json "$@" | tr -d ' \n'; }
+quota limited | grep '"soft":{"size":1073741824},"hard":{"inodes":2,"length":1000000},"grace_seconds":259200'
+(fails touch limited/third) 2>&1 | grep 'Disk quota exceeded'
+quota --user $(stat -c %u limited/first) . | grep '"used":{"inodes":1,"length":2,.*"hard":{"inodes":77}'
+quota --group $(stat -c %g limited/first) . | grep '"used":{"inodes":1,"length":2,.*"hard":{"inodes":88}'
+for flag in immutable appendonly undeletable noowner; do varve flags get $flag | grep -w $flag; done
+for flag in immutable appendonly undeletable; do (fails rm -f $flag) 2>&1 | grep 'not permitted'; done
+varve flags get shared | grep -w snapshot
+varve fileinfo shared | grep -w shared
+varve trashtime get --json limited | grep -w 604800
+[ $(du -k punched | cut -f1) -lt $(du -k original | cut -f1) ]`
+
+// releases are the paths, without their ending, of the releases that have a file with this ending.
+func releases(t *testing.T, ending string) []string {
+	t.Helper()
+	names, err := filepath.Glob(filepath.Join(releasedDir, "*"+ending))
+	if err != nil || len(names) == 0 {
+		t.Fatalf("no data of released versions: %v", err)
+	}
+	for i := range names {
+		names[i] = strings.TrimSuffix(names[i], ending)
+	}
+	return names
+}
+
+// openReleased runs this version on a copy of the data of a release.
+func openReleased(t *testing.T, name string) *cluster {
+	t.Helper()
+	needMount(t)
+	needTool(t, "tar")
+	c := &cluster{t: t, dir: filepath.Join(t.TempDir(), "state"), mnt: filepath.Join(t.TempDir(), "mnt"), args: releasedArgs}
+	if err := os.Mkdir(c.dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.Command("tar", "-C", c.dir, "-xzpSf", name+".tar.gz").CombinedOutput(); err != nil {
+		t.Fatalf("tar: %v\n%s", err, out)
+	}
+	c.adoptIntents()
+	c.up()
+	t.Cleanup(c.down)
+	return c
+}
+
+// tools is sh in the mount point, with the command varve.
+func (c *cluster) tools(script string) string {
+	c.t.Helper()
+	return c.sh(fmt.Sprintf("varve() { %q \"$@\"; }\ncd \"$M\"\n%s", program, script))
+}
+
+func readText(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
 }
 
 // inTrash stands before what was removed.
@@ -164,86 +227,3 @@ func describe(path string) (string, error) {
 	}
 	return line, nil
 }
-
-// TestMakeReleased makes the data of a released version.
-func TestMakeReleased(t *testing.T) {
-	release := os.Getenv("VARVE_RELEASE")
-	if release == "" {
-		t.Skip("only for a new release, see releasedDir")
-	}
-	source := t.TempDir()
-	if out, err := exec.Command("bash", "-euo", "pipefail", "-c", `git -C ../.. archive "$0" | tar -x -C "$1" && make -C "$1" build`, release, source).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	defer func(now string) { program = now }(program)
-	program = filepath.Join(source, "bin/varve")
-	c := start(t, releasedArgs...)
-	c.sh(fillReleased)
-	c.varve("goal", "set", "2", filepath.Join(c.mnt, "plain"))
-	gone := ""
-	if _, err := c.try("trash", "list", c.mnt); err == nil { // versions without a trash have no snapshots, either
-		c.varve("trashtime", "set", "36500d", c.mnt)
-		c.sh(`cd "$M"; mkdir -p gone/inner; echo kept > gone/file; ln gone/file gone/inner/other; echo x > gone/owned; chown 1001:1002 gone/owned; chmod 2750 gone/inner; sync .`)
-		gone = inTrash + c.listingOf("gone")
-		c.sh(`rm -r "$M/gone"`)
-		if out, err := exec.Command(program, "snapshot", filepath.Join(c.mnt, "rewritten"), filepath.Join(c.mnt, "empty/snapshot")).CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
-		c.sh(`echo changed | dd of="$M/empty/snapshot" bs=4096 seek=2 conv=notrunc,fsync status=none`)
-	}
-	late := filepath.Join(c.mnt, "made while the master was away")
-	open, err := os.OpenFile(filepath.Join(c.mnt, "open when it was killed"), os.O_RDWR|os.O_CREATE, 0o640)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err = open.Write(bytes.Repeat([]byte("synced "), 5000)); err == nil {
-		err = open.Sync()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := c.listing()
-	_ = syscall.Kill(c.cmd.Process.Pid, syscall.SIGSTOP) // so that it starts no other master
-	c.kill("master")
-	// What is made now is in the intent log only. The first release waits for the master instead.
-	if err := exec.Command("timeout", "-s", "KILL", "5", "ln", "-s", "nowhere", late).Run(); err == nil {
-		root := c.describe("")
-		want = root + strings.SplitAfterN(want, "\n", 2)[1] + c.describe(filepath.Base(late))
-	} else {
-		t.Log("nothing can be made without a master:", err)
-	}
-	c.killAll()
-	_ = open.Close() // whose mount is gone
-	_ = syscall.Unmount(c.mnt, unix.MNT_DETACH)
-	name := filepath.Join(releasedDir, release)
-	if err := os.MkdirAll(releasedDir, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := exec.Command("tar", "-C", c.dir, "--exclude=*.log", "--exclude=*.lock", "-cSzf", name+".tar.gz", ".").CombinedOutput(); err != nil {
-		t.Fatalf("tar: %v\n%s", err, out)
-	}
-	if err := os.WriteFile(name+".txt", []byte(want+gone), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	c.up() // for what ends the test
-}
-
-// fillReleased makes some of everything that can be stored.
-const fillReleased = `cd "$M"
-mkdir -p 'größe/日本語/عربي' deep/{a,b}/c empty "$(printf 'not\377UTF-8')"
-echo text > 'größe/日本語/файл.txt'
-echo quoted > "$(printf 'line\nend "and" \\')"
-seq 100000 > plain
-touch -d '1969-07-20 20:17:40.123456789 UTC' plain
-seq 30000 > rewritten; for i in 1 7 3 20; do seq $((i * 1000)) $((i * 1000 + 700)) | dd of=rewritten bs=4096 seek=$i conv=notrunc status=none; sync rewritten; done
-truncate -s 70000 rewritten; echo end >> rewritten
-truncate -s 200M holes; echo middle | dd of=holes bs=1M seek=100 conv=notrunc status=none; echo begin | dd of=holes conv=notrunc status=none
-echo linked > deep/a/one; ln deep/a/one deep/b/two; ln deep/a/one three
-ln -s ../plain deep/link; ln -s 'nowhere/ü' dangling
-mkfifo pipe; mknod null c 1 3
-echo acl > acl; chown 1001:1002 acl; setfacl -m u:4002:rw,g:4003:r acl
-mkdir acls; setfacl -d -m u:4002:rwx acls; setfacl -m g:4003:rx acls; echo inherited > acls/file
-echo x > attrs; setfattr -n user.größe -v 'a value' attrs; setfattr -n user.binary -v 0x00ff00 attrs; setfattr -n trusted.t -v t attrs
-chmod 4755 attrs; mkdir -m 3770 sticky; chown 1001:1002 sticky
-echo removed > removed; rm removed; echo moved > moved; mv moved deep/b/c/
-sync .`
