@@ -15,6 +15,7 @@ type dirState struct {
 	parent   inode.Ino
 	version  uint64   // raised by every change of names that was not in a reply to ReadDir
 	voided   []string // names that the kernel may know and that are no longer backed
+	telling  int      // goroutines that have taken names from voided and pass them to the Notifier
 	refused  bool     // W was asked for in vain, and has not come since
 	lent     int64    // monotonic: until then the kernel may have names
 	listing  int      // ReadDirs under way: no name may change early
@@ -123,4 +124,21 @@ func (c *Client) begin(dir inode.Ino) *node {
 	n.directory()
 	n.mu.Unlock()
 	return n
+}
+
+// NameLent is for a cache that has got its names from Lookup and the like. lent: it may have this name, and the Notifier
+// has not been told to drop it. backed: the Notifier will be told before another mount changes the name.
+func (c *Client) NameLent(parent inode.Ino, name string) (lent, backed bool) {
+	n := c.table.find(parent)
+	if n == nil {
+		return false, false
+	}
+	defer n.unpin()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.dir == nil {
+		return false, false
+	}
+	_, noted := n.dir.names[name]
+	return noted || len(n.dir.voided) > 0 || n.dir.telling > 0, noted && n.dir.ttl(n) > 0
 }

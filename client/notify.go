@@ -54,15 +54,21 @@ func (w *recallWork) tell(t Notifier) {
 // tellNames makes the kernel forget the names in a directory that it may have.
 func (n *node) tellNames(t Notifier) {
 	n.mu.Lock()
-	var names []string
-	if n.dir != nil {
-		names = n.dir.voided
-		n.dir.voided = nil
+	d := n.dir
+	if d == nil || len(d.voided) == 0 {
+		n.mu.Unlock()
+		return
 	}
+	names := d.voided
+	d.voided = nil
+	d.telling++
 	n.mu.Unlock()
 	for _, name := range names {
 		t.Entry(n.ino, name)
 	}
+	n.mu.Lock()
+	d.telling--
+	n.mu.Unlock()
 }
 
 // tellAttr makes the kernel ask for the attributes again. mu is held.

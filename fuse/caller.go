@@ -1,11 +1,13 @@
 package fuse
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -22,9 +24,19 @@ var lookingCalls = []int64{
 // onlyLooks says whether the thread with this number, which waits for us, is
 // surely in a system call that changes no directory. When the kernel does not
 // tell, it says no.
-func onlyLooks(thread uint32) bool {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", thread))
-	return err == nil && looks(string(text))
+func onlyLooks(thread uint32) bool { return looks(syscallOf(thread)) }
+
+// syscallOf is the line of /proc/PID/syscall of a thread that waits for us; "": the kernel does not tell. It does so only
+// for a thread that sleeps, and on a busy machine one that has made a request may need a while to get that far.
+func syscallOf(thread uint32) string {
+	for pause := 50 * time.Microsecond; pause < patience; pause *= 2 {
+		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", thread))
+		if !bytes.HasPrefix(text, []byte("running")) {
+			return string(text)
+		}
+		time.Sleep(pause)
+	}
+	return ""
 }
 
 // looks judges a line of /proc/PID/syscall: the number of the call, its

@@ -47,17 +47,19 @@ type dirShard struct {
 type dirState struct {
 	changing int       // requests for which the kernel holds the directory's lock exclusively
 	looking  int       // LOOKUPs and READDIRPLUSes in work
-	lastLook time.Time // when one of them ended
+	lastLook time.Time // when one of them ended whose entries may be cached
 
 	hotUntil time.Time // entries are answered with TTL 0 until then, so that there is nothing to expire
 	crossed  bool      // and, however long it takes, until the requests are over that were in work at the last change
 	ttlUntil time.Time // entries answered before it became hot may be cached until then
 
-	pending int           // expiries that the kernel has not taken yet
-	queue   []string      // names of those that are due, oldest first
-	working bool          // a goroutine empties queue
-	by      carrier       // it does so through this
-	moved   chan struct{} // closed when changing or pending change; nil: nobody waits
+	pending int            // expiries that the kernel has not taken yet
+	byName  map[string]int // the same, by name
+	queue   []string       // names of those that are due, oldest first
+	sending string         // the name that was taken from queue last
+	working bool           // a goroutine empties queue
+	by      carrier        // it does so through this
+	moved   chan struct{}  // closed when changing or pending change; nil: nobody waits
 }
 
 func newDirs() *dirs {
@@ -160,8 +162,11 @@ func (d *dirs) endLook(ino inode.Ino) (cacheable bool) {
 	now := time.Now()
 	e := s.m[ino]
 	e.looking--
-	e.lastLook = now
-	return e.ended(now) && d.names.Load()
+	fresh := e.ended(now)
+	if fresh {
+		e.lastLook = now
+	}
+	return fresh && d.names.Load()
 }
 
 // changed notes that another mount has changed name in ino. pending says that
@@ -180,18 +185,47 @@ func (d *dirs) changed(ino inode.Ino, name string) (pending, start, later bool) 
 	e := s.get(ino)
 	if now.After(e.hotUntil) {
 		e.ttlUntil = now.Add(maxTTL + replyGrace)
-		later = now.Sub(e.lastLook) < replyGrace
 	}
+	later = now.Sub(e.lastLook) < replyGrace
 	e.hotUntil = now.Add(inode.ContendedFor)
 	e.crossed = e.changing+e.looking > 0
 	if now.After(e.ttlUntil) {
 		return false, false, false
 	}
 	if later {
-		e.pending++ // the expiry that again will put into the queue
+		e.count(name) // the expiry that again will put into the queue
+	}
+	e.count(name)
+	return true, e.enqueue(name), later
+}
+
+// count counts an expiry as pending.
+func (e *dirState) count(name string) {
+	if e.byName == nil {
+		e.byName = make(map[string]int)
 	}
 	e.pending++
-	return true, e.enqueue(name), later
+	e.byName[name]++
+}
+
+// unbacked is changed for an entry that a rename of this mount is about to put there with a TTL to which it has no
+// right. The directory does not become hot.
+func (d *dirs) unbacked(n entryName) (start bool) {
+	s := d.shard(n.dir)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := s.get(n.dir)
+	e.count(n.name)
+	return e.enqueue(n.name)
+}
+
+// expiring says whether an expiry of a name is pending.
+func (d *dirs) expiring(n entryName) bool {
+	s := d.shard(n.dir)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := s.m[n.dir]
+	return e != nil && e.byName[n.name] > 0
 }
 
 // again puts a name into the queue that changed has counted already.
@@ -217,7 +251,13 @@ func (d *dirs) next(ino inode.Ino, done int) (name string, ok bool) {
 	defer s.mu.Unlock()
 	e := s.m[ino]
 	e.pending -= done
+	if e.byName[e.sending] > done {
+		e.byName[e.sending] -= done
+	} else {
+		delete(e.byName, e.sending)
+	}
 	if done > 0 && e.pending == 0 {
+		e.byName = nil
 		e.wake()
 	}
 	if len(e.queue) == 0 {
@@ -225,9 +265,8 @@ func (d *dirs) next(ino inode.Ino, done int) (name string, ok bool) {
 		s.drop(ino, e, time.Now())
 		return "", false
 	}
-	name = e.queue[0]
-	e.queue = e.queue[1:]
-	return name, true
+	e.sending, e.queue = e.queue[0], e.queue[1:]
+	return e.sending, true
 }
 
 // expirer is what ino's queue is emptied through. Something must be pending.
@@ -262,7 +301,7 @@ func (d *dirs) pending(ino inode.Ino) bool {
 // names up.) While somebody looks names up in ino, the lock may be his, for as long as we
 // take for the answer.
 func (d *dirs) awaitExpired(ctx context.Context, ino inode.Ino, onlyLooks func() bool) {
-	harmless := sync.OnceValue(onlyLooks)
+	harmless := false
 	for {
 		s := d.shard(ino)
 		s.mu.Lock()
@@ -281,11 +320,13 @@ func (d *dirs) awaitExpired(ctx context.Context, ino inode.Ino, onlyLooks func()
 		s.mu.Unlock()
 		client.Waits(ctx)
 
-		if !changing && !harmless() {
-			if e.by.await(moved, most) {
-				continue
+		if !changing && !harmless {
+			if !e.by.await(moved, most) {
+				if harmless = onlyLooks(); !harmless {
+					return
+				}
 			}
-			return
+			continue
 		}
 		over := time.NewTimer(maxTTL + replyGrace)
 		select {

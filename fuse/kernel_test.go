@@ -36,6 +36,8 @@ type tree struct {
 
 	size atomic.Uint64 // of the file
 	far  farServer     // is asked for names that begin with "far"
+
+	lender treeLender
 }
 
 const treeFile = 100 // node of every name but "dir" and "none"
@@ -118,6 +120,8 @@ func (f *tree) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name string, o
 		out.SetEntryTimeout(time.Hour)
 	case strings.HasPrefix(name, "none"):
 		return gofuse.ENOENT
+	case strings.HasPrefix(name, "other"):
+		f.entry(out, treeFile+1, cacheable)
 	default:
 		f.entry(out, treeFile, cacheable)
 	}
@@ -140,6 +144,14 @@ func (f *tree) Mkdir(_ <-chan struct{}, in *gofuse.MkdirIn, name string, out *go
 	f.enter("mkdir " + name)
 	f.n.dirs.endChange(inode.Ino(in.NodeId))
 	return gofuse.EACCES
+}
+
+func (f *tree) Rename(_ <-chan struct{}, in *gofuse.RenameIn, name, newName string) gofuse.Status {
+	from, to := entryName{inode.Ino(in.NodeId), name}, entryName{inode.Ino(in.Newdir), newName}
+	r := f.n.beginRename(&f.lender, from, to, in.Flags&unix.RENAME_EXCHANGE != 0)
+	f.enter("rename " + name)
+	r.end(true)
+	return gofuse.OK
 }
 
 func (f *tree) Open(_ <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) gofuse.Status {

@@ -116,17 +116,13 @@ func (f *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, name, n
 	if in.Flags&^(wire.RenameNoReplace|wire.RenameExchange|wire.RenameWhiteout) != 0 {
 		return gofuse.Status(unix.EINVAL)
 	}
-	from, to := f.nodes.ino(in.NodeId), f.nodes.ino(in.Newdir)
-	f.dirs.beginChange(from)
-	defer f.dirs.endChange(from)
-	if to != from {
-		f.dirs.beginChange(to)
-		defer f.dirs.endChange(to)
-	}
+	from, to := entryName{f.nodes.ino(in.NodeId), name}, entryName{f.nodes.ino(in.Newdir), newName}
+	r := f.notify.beginRename(f.client, from, to, in.Flags&wire.RenameExchange != 0)
 	ctx := f.context(cancel, &in.InHeader)
-	code = statusOf(f.client.Rename(ctx, from, name, to, newName, in.Flags))
+	code = statusOf(f.client.Rename(ctx, from.dir, name, to.dir, newName, in.Flags))
+	r.end(code == gofuse.OK)
 	if ctx.killed() {
-		f.forget(0, entryName{from, name}, entryName{to, newName})
+		f.forget(0, from, to)
 	}
 	return code
 }

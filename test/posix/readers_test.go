@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -18,7 +19,10 @@ import (
 func TestReadersAndDirectWriter(t *testing.T) {
 	const size, page, writes = 8 << 20, 4096, 25
 	c := rig.Start(t, rig.Options{Servers: 1})
-	name := filepath.Join(c.Mount(t), "file")
+	mnt := c.Mount(t)
+	name := filepath.Join(mnt, "file")
+	stalled := time.AfterFunc(2*time.Minute, func() { _ = unix.Unmount(mnt, unix.MNT_FORCE) }) // the calls fail then
+	defer stalled.Stop()
 	data, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	must(t, err)
 	defer unix.Munmap(data)
@@ -29,32 +33,30 @@ func TestReadersAndDirectWriter(t *testing.T) {
 		must(t, writer.Sync())
 	}
 	rewrite()
-	finishes(t, func() {
-		var over atomic.Bool
-		var readers sync.WaitGroup
-		var reads [6]atomic.Int64
-		defer readers.Wait()
-		defer over.Store(true)
-		for k := range reads {
-			f := open(t, name, os.O_RDONLY)
-			must(t, unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM))
-			readers.Go(func() {
-				for b := make([]byte, page); !over.Load(); reads[k].Add(1) {
-					if _, err := f.ReadAt(b, rand.Int64N(size/page)*page); err != nil {
-						t.Error(err)
-						return
-					}
+	var over atomic.Bool
+	var readers sync.WaitGroup
+	var reads [6]atomic.Int64
+	defer readers.Wait()
+	defer over.Store(true)
+	for k := range reads {
+		f := open(t, name, os.O_RDONLY)
+		must(t, unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM))
+		readers.Go(func() {
+			for b := make([]byte, page); !over.Load(); reads[k].Add(1) {
+				if _, err := f.ReadAt(b, rand.Int64N(size/page)*page); err != nil {
+					t.Error(err)
+					return
 				}
-			})
-		}
-		for range writes {
-			for k := range reads {
-				reads[k].Store(0)
 			}
-			for k := range reads {
-				rig.Eventually(t, "every reader goes on", func() bool { return reads[k].Load() > 20 })
-			}
-			rewrite()
+		})
+	}
+	for range writes {
+		for k := range reads {
+			reads[k].Store(0)
 		}
-	})
+		for k := range reads {
+			rig.Eventually(t, "every reader goes on", func() bool { return reads[k].Load() > 20 })
+		}
+		rewrite()
+	}
 }
