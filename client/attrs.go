@@ -81,7 +81,7 @@ func (c *Client) SetAttr(ctx context.Context, ino inode.Ino, set wire.SetAttr) (
 		n.unread()
 		n.mu.Unlock()
 	}
-	if !c.regroups(ctx, &set) {
+	if !n.regroups(ctx, &set) {
 		if out, ok := c.setEarly(n, &set); ok {
 			return out, nil
 		}

@@ -145,11 +145,17 @@ func (c *Client) recount(ino inode.Ino) {
 
 // regroups says whether a change gives an inode to another group, and groups may have quotas: then they count in the root, too.
 // Only root gives files to other users, which no quota forbids.
-func (c *Client) regroups(ctx context.Context, set *wire.SetAttr) bool {
-	if set.Valid&(wire.SetUid|wire.SetGid) != wire.SetGid {
+func (n *node) regroups(ctx context.Context, set *wire.SetAttr) bool {
+	if set.Valid&wire.SetGid == 0 {
 		return false
 	}
-	root, err := c.GetAttr(ctx, c.ses.Root())
+	n.mu.Lock()
+	exempt := n.known && (set.Gid == n.attr.Gid || set.Valid&wire.SetUid != 0 && set.Uid != n.attr.Uid)
+	n.mu.Unlock()
+	if exempt {
+		return false
+	}
+	root, err := n.c.GetAttr(ctx, n.c.ses.Root())
 	return err != nil || root.Attr.Flags&inode.HasQuota != 0
 }
 

@@ -186,7 +186,7 @@ func (q *toolQuestion) aboutInode() ([]byte, error) {
 	if args.From == 0 {
 		q.inform()
 	}
-	args.Ino = uint64(q.ino)
+	args.Ino, args.User = uint64(q.ino), q.asker()
 	return q.ask(args)
 }
 
@@ -217,16 +217,19 @@ func (q *toolQuestion) paths() ([]byte, error) {
 		args.Ino = uint64(q.ino)
 	}
 	root := q.f.client.Root()
-	args.Below = uint64(root)
+	args.Below, args.User = uint64(root), q.asker()
 	text, err := q.ask(args)
-	if err != nil || q.who.Uid == 0 {
-		return text, err
+	if err != nil {
+		return nil, err
 	}
 	var reply wire.PathsReply
 	if err := json.Unmarshal(text, &reply); err != nil {
 		return nil, err
 	}
-	reply.Paths = slices.DeleteFunc(reply.Paths, func(path string) bool { return !q.finds(root, path) })
+	if !reply.Checked && q.who.Uid != 0 { // the master is of an earlier version
+		reply.Paths = slices.DeleteFunc(reply.Paths, func(path string) bool { return !q.finds(root, path) })
+	}
+	reply.Checked = false
 	if len(reply.Paths) == 0 {
 		return nil, status.Access
 	}
@@ -266,7 +269,7 @@ func (q *toolQuestion) sustained() ([]byte, error) {
 
 func (q *toolQuestion) repair() ([]byte, error) {
 	q.inform()
-	args := wire.RepairArgs{Ino: uint64(q.ino)}
+	args := wire.RepairArgs{Ino: uint64(q.ino), User: q.asker()}
 	if q.who.Uid != 0 {
 		args.Owner = &q.who.Uid
 	}
@@ -280,7 +283,7 @@ func (q *toolQuestion) ofTree() ([]byte, error) {
 	if err := q.read(&args); err != nil {
 		return nil, err
 	}
-	args.Ino = uint64(q.ino)
+	args.Ino, args.User = uint64(q.ino), q.asker()
 	if args.Owner = nil; q.who.Uid != 0 {
 		args.Owner = &q.who.Uid
 	}

@@ -14,7 +14,7 @@ func (q *toolQuestion) quota() ([]byte, error) {
 	if err := q.read(&args); err != nil {
 		return nil, err
 	}
-	args.Ino = uint64(q.ino)
+	args.Ino, args.User = uint64(q.ino), q.asker()
 	switch {
 	case q.who.Uid == 0:
 	case q.What == wire.AskSetQuota:

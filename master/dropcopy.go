@@ -2,6 +2,7 @@ package master
 
 import (
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -17,6 +18,7 @@ type dropCopy struct {
 	l     *loop
 	q     *request
 	args  wire.DropArgs
+	who   *rights.Caller
 	dirs  []dropDir // that are being walked, each in the one before
 	look  bool      // nothing is removed yet
 	open  int       // removals under way
@@ -34,7 +36,7 @@ type dropDir struct {
 func (l *loop) askDropCopy(q *request, text []byte) {
 	d := &dropCopy{l: l, q: q}
 	l.whenShared(q, text, &d.args, func() {
-		d.look = !d.args.Part
+		d.look, d.who = !d.args.Part, l.caller(q, &d.args.Asker)
 		d.begin()
 	})
 }
@@ -43,12 +45,16 @@ func (l *loop) askDropCopy(q *request, text []byte) {
 func (d *dropCopy) begin() {
 	l, at := d.l, nameKey{inode.Ino(d.args.Parent), d.args.Name}
 	ino, found := l.st.Lookup(at.dir, at.name)
-	if !found {
-		l.refuse(d.q, status.NotFound)
-		return
+	err := d.who.Search(at.dir)
+	switch {
+	case err != nil:
+	case !found:
+		err = status.NotFound
+	case d.look:
+		err = d.who.Add(at.dir) // as unlink(2) says
 	}
-	if dir := l.attr(at.dir); d.look && !l.may(&dir, d.args.Cred(), 3) {
-		l.refuse(d.q, status.Access) // as unlink(2) says
+	if err != nil {
+		l.refuse(d.q, err)
 		return
 	}
 	d.reply = wire.DropReply{}
@@ -60,6 +66,8 @@ func (d *dropCopy) begin() {
 func (d *dropCopy) meet(at nameKey, ino inode.Ino) {
 	a := d.l.attr(ino)
 	switch {
+	case a.Kind == inode.Dir && a.Size > 0 && d.who.List(ino) != nil:
+		d.reply.Left++
 	case a.Kind == inode.Dir:
 		d.dirs = append(d.dirs, dropDir{ino: ino, name: at})
 	case d.look:
@@ -78,10 +86,7 @@ func (d *dropCopy) check(at nameKey, a *inode.Attr) {
 
 // allowed tells whether an inode is as a snapshot has made it, and who asks may take its name.
 func (d *dropCopy) allowed(at nameKey, a *inode.Attr) bool {
-	const sticky = 0o1000
-	dir, who := d.l.attr(at.dir), d.args.Cred()
-	return a.Extra&inode.Snapshot != 0 && d.l.may(&dir, who, 3) &&
-		(dir.Mode&sticky == 0 || who.Uid == 0 || who.Uid == dir.Uid || who.Uid == a.Uid)
+	return a.Extra&inode.Snapshot != 0 && d.who.Remove(at.dir, a.Ino) == nil
 }
 
 // step goes on with the walk: others are served between two steps.
@@ -156,6 +161,10 @@ func (d *dropCopy) remove(at nameKey, a *inode.Attr) {
 		q: d.q, names: []nameKey{at},
 		touch: func() []inode.Ino { return present(ino) },
 		op: func() (state.Op, error) {
+			// Mounts have told by now what they had changed.
+			if now, _ := l.st.Lookup(at.dir, at.name); now != ino || d.who.Remove(at.dir, ino) != nil {
+				return nil, status.Perm
+			}
 			return &state.DropCopied{Remove: state.Remove{
 				Parent: at.dir, Name: at.name, Dir: a.Kind == inode.Dir, Hold: l.openIn(ino, nil, ino, false),
 			}}, nil

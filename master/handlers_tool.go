@@ -39,17 +39,17 @@ type question func(l *loop, q *request, args []byte)
 var questions = map[string]question{
 	wire.AskStatus:     (*loop).askStatus,
 	wire.AskPath:       (*loop).askPath,
-	wire.AskFileInfo:   ask((*loop).askFileInfo),
-	wire.AskDirInfo:    ask((*loop).askDirInfo),
-	wire.AskCheckFile:  ask((*loop).askCheckFile),
-	wire.AskGetGoal:    ask((*loop).askGetGoal),
+	wire.AskFileInfo:   askFor((*loop).askFileInfo),
+	wire.AskDirInfo:    askFor((*loop).askDirInfo),
+	wire.AskCheckFile:  askFor((*loop).askCheckFile),
+	wire.AskGetGoal:    askFor((*loop).askGetGoal),
 	wire.AskSetGoal:    (*loop).askSet,
 	wire.AskSet:        (*loop).askSet,
 	wire.AskSetFlags:   (*loop).askSetFlags,
 	wire.AskCount:      (*loop).askCount,
-	wire.AskPaths:      ask((*loop).askPaths),
+	wire.AskPaths:      askFor((*loop).askPaths),
 	wire.AskRepair:     (*loop).askRepair,
-	wire.AskSustained:  ask((*loop).askSustained),
+	wire.AskSustained:  askFor((*loop).askSustained),
 	wire.AskCopyTree:   (*loop).askCopyTree,
 	wire.AskShare:      (*loop).askShare,
 	wire.AskDropCopy:   (*loop).askDropCopy,
@@ -63,9 +63,9 @@ var questions = map[string]question{
 	wire.AskAddVoter:   (*loop).askAdd,
 	wire.AskDropVoter:  (*loop).askRemove,
 
-	wire.AskGetQuota:   ask((*loop).askGetQuota),
+	wire.AskGetQuota:   askFor((*loop).askGetQuota),
 	wire.AskSetQuota:   (*loop).askSetQuota,
-	wire.AskListQuotas: ask((*loop).askListQuotas),
+	wire.AskListQuotas: askFor((*loop).askListQuotas),
 
 	wire.AskTrashList:    ask((*loop).askTrashList),
 	wire.AskTrashRestore: (*loop).askTrashRestore,
@@ -102,13 +102,18 @@ var changingQuestions = []string{
 
 // ask makes a question of a function that can answer at once.
 func ask[Args, Answer any](f func(*loop, Args) (*Answer, error)) question {
+	return askFor(func(l *loop, _ *request, args Args) (*Answer, error) { return f(l, args) })
+}
+
+// askFor is ask for an answer that depends on the mount through which it is asked for.
+func askFor[Args, Answer any](f func(*loop, *request, Args) (*Answer, error)) question {
 	return func(l *loop, q *request, text []byte) {
 		var args Args
 		if err := decodeArgs(text, &args); err != nil {
 			l.refuse(q, err)
 			return
 		}
-		answer, err := f(l, args)
+		answer, err := f(l, q, args)
 		l.answer(q, answer, err)
 	}
 }
@@ -205,12 +210,16 @@ func (l *loop) file(ino uint64) (inode.Attr, error) {
 }
 
 // askFileInfo tells where a file's chunks are.
-func (l *loop) askFileInfo(args wire.InoArgs) (*wire.FileInfo, error) {
+func (l *loop) askFileInfo(q *request, args wire.InoArgs) (*wire.FileInfo, error) {
+	who := l.caller(q, args.User)
 	a, err := l.file(args.Ino)
+	if err == nil {
+		err = mayInspect(who, a.Ino)
+	}
 	if err != nil {
 		return nil, err
 	}
-	info := &wire.FileInfo{Ino: args.Ino, Path: l.st.PathOf(a.Ino), Size: a.Size, Goal: a.Goal, Chunks: []wire.ChunkInfo{}}
+	info := &wire.FileInfo{Ino: args.Ino, Path: l.shownPath(who, a.Ino), Size: a.Size, Goal: a.Goal, Chunks: []wire.ChunkInfo{}}
 	l.st.FileChunks(a.Ino, args.From, ^args.From, func(k state.ChunkSlot) bool {
 		if len(info.Chunks) == maxListed {
 			info.Next = k.Index
@@ -247,12 +256,16 @@ func (l *loop) chunkInfo(k *state.ChunkSlot) wire.ChunkInfo {
 }
 
 // askCheckFile counts a file's chunks by their valid copies.
-func (l *loop) askCheckFile(args wire.InoArgs) (*wire.CheckFile, error) {
+func (l *loop) askCheckFile(q *request, args wire.InoArgs) (*wire.CheckFile, error) {
+	who := l.caller(q, args.User)
 	a, err := l.file(args.Ino)
+	if err == nil {
+		err = mayInspect(who, a.Ino)
+	}
 	if err != nil {
 		return nil, err
 	}
-	check := &wire.CheckFile{Ino: args.Ino, Path: l.st.PathOf(a.Ino), Copies: make([]uint64, 11)}
+	check := &wire.CheckFile{Ino: args.Ino, Path: l.shownPath(who, a.Ino), Copies: make([]uint64, 11)}
 	l.st.FileChunks(a.Ino, 0, ^uint32(0), func(k state.ChunkSlot) bool {
 		check.Chunks++
 		check.Holes = uint64(k.Index) + 1 - check.Chunks
@@ -280,8 +293,8 @@ func (l *loop) askCutOff(args wire.CutOffArgs) (*wire.CutOffReply, error) {
 	return reply, nil
 }
 
-func (l *loop) askDirInfo(args wire.InoArgs) (*wire.DirInfo, error) {
-	ino := inode.Ino(args.Ino)
+func (l *loop) askDirInfo(q *request, args wire.InoArgs) (*wire.DirInfo, error) {
+	who, ino := l.caller(q, args.User), inode.Ino(args.Ino)
 	c, ok := l.st.Counters(ino)
 	file := !ok && l.attr(ino).Kind == inode.File
 	if file {
@@ -290,7 +303,10 @@ func (l *loop) askDirInfo(args wire.InoArgs) (*wire.DirInfo, error) {
 	if !ok {
 		return nil, l.missing(ino, status.NotDir)
 	}
-	info := &wire.DirInfo{Ino: args.Ino, Path: l.st.PathOf(ino), File: file}
+	if err := mayInspect(who, ino); err != nil && !file {
+		return nil, err
+	}
+	info := &wire.DirInfo{Ino: args.Ino, Path: l.shownPath(who, ino), File: file}
 	addInfo(info, &c)
 	return info, nil
 }

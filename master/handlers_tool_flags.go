@@ -2,6 +2,7 @@ package master
 
 import (
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -27,10 +28,14 @@ func (l *loop) askSetFlags(q *request, text []byte) {
 		l.refuse(q, err)
 		return
 	}
-	w := &treeWalk{l: l, q: q, all: true, anyway: true}
+	w := newWalk(l, q, &args.GoalArgs)
+	w.all, w.anyway = true, true
+	if args.Flags.Guarded {
+		w.who.Dropped |= rights.CapImmutable
+	}
 	w.meet = func(a *inode.Attr) bool {
 		switch becomes := a.Extra.Change(args.Flags.Set, args.Flags.Clear, a.Kind); {
-		case !mayFlag(a, becomes, &args):
+		case !w.who.MayFlag(a, becomes):
 			w.reply.Denied++
 		case becomes != a.Extra:
 			return true
@@ -43,13 +48,4 @@ func (l *loop) askSetFlags(q *request, text []byte) {
 		return &state.SetExtra{Inos: found, Set: args.Flags.Set, Clear: args.Flags.Clear}
 	}
 	w.begin(&args.GoalArgs)
-}
-
-// mayFlag says whether who asks may give an inode these flags.
-func mayFlag(a *inode.Attr, becomes inode.Extra, args *wire.TreeArgs) bool {
-	owned, changes := args.Owner == nil || a.Uid == *args.Owner || a.Extra&inode.NoOwner != 0, a.Extra^becomes
-	if a.Extra&inode.Immutable != 0 && changes&inode.NoOwner != 0 {
-		return false // whose it is does not change either
-	}
-	return owned && (!args.Flags.Guarded || changes&inode.Guards == 0)
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -34,8 +35,11 @@ func (l *loop) quotaOf(args *wire.QuotaArgs) (state.QuotaOf, error) {
 }
 
 // askGetQuota tells the limits and the use, also where nothing is limited.
-func (l *loop) askGetQuota(args wire.QuotaArgs) (*wire.QuotaInfo, error) {
+func (l *loop) askGetQuota(q *request, args wire.QuotaArgs) (*wire.QuotaInfo, error) {
 	of, err := l.quotaOf(&args)
+	if err == nil && of.Kind == state.DirQuota {
+		err = mayInspect(l.caller(q, args.User), inode.Ino(of.ID))
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -80,10 +84,12 @@ func (l *loop) askSetQuota(q *request, text []byte) {
 	if err == nil {
 		of, err = l.quotaOf(&args)
 	}
-	switch {
+	switch who := l.caller(q, args.User); {
 	case err != nil:
-	case q.s != nil && q.s.readOnly:
+	case who.ReadOnly:
 		err = status.ReadOnly
+	case !who.Capable(rights.CapSysAdmin): // as for quotactl(2)
+		err = status.Errorf(status.Perm, "only root may set quotas, and in a container only with CAP_SYS_ADMIN")
 	case !l.mastersHave(wire.Quotas):
 		err = status.Errorf(status.Unsupported, "a master of an earlier version could not go on; 'varve status' says which, install this version there")
 	}
@@ -158,13 +164,22 @@ func (l *loop) countsIn(ino inode.Ino, of state.QuotaOf) bool {
 // quotasInList is how many quotas one answer has at most.
 const quotasInList = 1000
 
-func (l *loop) askListQuotas(args wire.QuotaListArgs) (*wire.QuotaList, error) {
+// askListQuotas lists the quotas that concern a user, or all; of directories only those that he can reach on his mount.
+func (l *loop) askListQuotas(q *request, args wire.QuotaListArgs) (*wire.QuotaList, error) {
+	who := l.caller(q, nil)
+	if args.User != nil {
+		who.Cred = inode.Cred{Uid: *args.User, Gid: noOwner, Groups: args.Groups}
+	}
+	everywhere := args.User == nil && who.Top() == inode.Root
 	reply := &wire.QuotaList{Quotas: []wire.QuotaInfo{}}
 	all := l.st.Quotas()
 	for i := max(args.From, 0); i < len(all); i++ {
 		if len(reply.Quotas) == quotasInList {
 			reply.Next = i
 			break
+		}
+		if of := all[i].Of; of.Kind == state.DirQuota && !everywhere && who.Reach(inode.Ino(of.ID)) != nil {
+			continue
 		}
 		if args.User == nil || l.concerns(all[i].Of, *args.User, args.Groups) {
 			reply.Quotas = append(reply.Quotas, *l.quotaInfo(&all[i]))

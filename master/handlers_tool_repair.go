@@ -36,12 +36,14 @@ func (l *loop) askRepair(q *request, text []byte) {
 		return
 	}
 	a, err := l.file(args.Ino)
-	switch {
+	switch who, _ := l.owner(q, args.User, args.Owner); {
 	case err != nil:
-	case q.s != nil && q.s.readOnly:
+	case who.ReadOnly:
 		err = status.ReadOnly
-	case args.Owner != nil && *args.Owner != a.Uid:
+	case !who.Owns(&a):
 		err = status.Access
+	case !a.Extra.MayOpen(false, false):
+		err = status.Errorf(status.Perm, "the file is immutable or append-only; root must clear that flag first")
 	}
 	if err != nil {
 		l.refuse(q, err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -27,12 +28,15 @@ const (
 // treeWalk meets an inode and all files and directories below it, a step at a time; between two steps
 // the loop serves others. Names that come or go meanwhile may be met or not. A file is met once for each of its names.
 type treeWalk struct {
-	l     *loop
-	q     *request
-	until time.Time       // answer then, and leave the rest for another request; zero: never
-	dirs  []wire.DirPlace // still to be read, the last first
-	reply wire.GoalReply
-	all   bool // symbolic links, devices and the like, too
+	l   *loop
+	q   *request
+	who *rights.Caller
+	// restricted: directories that the caller may not list are passed over, and count as denied.
+	restricted bool
+	until      time.Time       // answer then, and leave the rest for another request; zero: never
+	dirs       []wire.DirPlace // still to be read, the last first
+	reply      wire.GoalReply
+	all        bool // symbolic links, devices and the like, too
 	// anyway: the change does no harm to a file of which it is not known yet what its dead writer has synced.
 	anyway bool
 
@@ -41,7 +45,14 @@ type treeWalk struct {
 	found []inode.Ino                       // to be changed by the next entry
 }
 
-func (l *loop) askGetGoal(args wire.GoalArgs) (*wire.GoalReply, error) {
+// newWalk makes a walk for the caller that args name.
+func newWalk(l *loop, q *request, args *wire.GoalArgs) *treeWalk {
+	w := &treeWalk{l: l, q: q}
+	w.who, w.restricted = l.owner(q, args.User, args.Owner)
+	return w
+}
+
+func (l *loop) askGetGoal(q *request, args wire.GoalArgs) (*wire.GoalReply, error) {
 	a, ok := l.st.Attr(inode.Ino(args.Ino))
 	if !ok {
 		return nil, status.Errorf(status.NotFound, "inode %d", args.Ino)
@@ -55,6 +66,9 @@ func (l *loop) askGetGoal(args wire.GoalArgs) (*wire.GoalReply, error) {
 	reply.Dirs[goal]++
 	if !args.Recursive {
 		return reply, nil
+	}
+	if err := mayInspect(l.caller(q, args.User), a.Ino); err != nil {
+		return nil, err
 	}
 	c, _ := l.st.Counters(a.Ino)
 	for g := inode.GoalMin; g <= inode.GoalMax; g++ {
@@ -76,7 +90,7 @@ func (l *loop) askCount(q *request, text []byte) {
 		l.refuse(q, err)
 		return
 	}
-	w := &treeWalk{l: l, q: q}
+	w := newWalk(l, q, &args.GoalArgs)
 	switch args.Of {
 	case wire.CountGoals:
 		w.countValues(func(a *inode.Attr) uint32 { return uint32(a.Goal) })
@@ -183,10 +197,11 @@ func (l *loop) setTree(q *request, args *wire.GoalArgs, differs func(*inode.Attr
 	case args.Owner != nil && !l.settled(q, ino):
 		return // another mount may know of another owner
 	}
-	w := &treeWalk{l: l, q: q, set: set}
+	w := newWalk(l, q, args)
+	w.set = set
 	w.meet = func(a *inode.Attr) bool {
 		switch {
-		case args.Owner != nil && a.Uid != *args.Owner:
+		case !w.who.Owns(a):
 			w.reply.Denied++
 		case differs(a):
 			return true
@@ -254,6 +269,11 @@ func (w *treeWalk) answer() {
 func (w *treeWalk) read(limit int) (n int) {
 	top := len(w.dirs) - 1
 	dir := w.dirs[top]
+	if w.restricted && w.who.List(inode.Ino(dir.Ino)) == status.Access {
+		w.dirs = w.dirs[:top]
+		w.reply.Denied++
+		return 0
+	}
 	w.l.st.ReadDir(inode.Ino(dir.Ino), dir.Cookie, limit, func(_ string, cookie uint64, ino inode.Ino) bool {
 		n++
 		w.dirs[top].Cookie = cookie
@@ -309,6 +329,14 @@ func (w *treeWalk) change() {
 			}
 			if !w.anyway {
 				found = slices.DeleteFunc(found, w.unread)
+			}
+			if w.restricted { // a mount may have known of another owner until now
+				before := len(found)
+				found = slices.DeleteFunc(found, func(ino inode.Ino) bool {
+					a, exists := w.l.st.Attr(ino)
+					return exists && !w.meet(&a)
+				})
+				met -= uint64(before - len(found))
 			}
 			if len(found) == 0 {
 				return nil, nil

@@ -444,7 +444,7 @@ func (s *fakeChunkd) enter(m *Master) error {
 		return err
 	}
 	if !s.old {
-		conn.Notify(&wire.Knows{Features: wire.Known})
+		conn.Notify(&wire.Knows{Features: wire.Supported})
 	}
 	s.conn = conn
 	return nil

@@ -234,7 +234,7 @@ func (l *loop) allowAttr(c *change, ino inode.Ino, m *wire.SetAttr) error {
 			return err
 		}
 	}
-	if m.Valid&(inode.SetUid|inode.SetGid) != inode.SetGid || m.Gid == a.Gid {
+	if m.Valid&inode.SetGid == 0 || m.Gid == a.Gid || m.Valid&inode.SetUid != 0 && m.Uid != a.Uid {
 		return nil // only the superuser gives files away, and no quota keeps him from it
 	}
 	q, ok := l.st.Quota(state.QuotaOf{Kind: state.GroupQuota, ID: uint64(m.Gid)})

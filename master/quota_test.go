@@ -16,7 +16,7 @@ import (
 func quotaMount(t *testing.T, m *Master) *mount {
 	t.Helper()
 	mt := newMount(t, m)
-	mt.must(&wire.Knows{Features: wire.Known}, &wire.Empty{})
+	mt.must(&wire.Knows{Features: wire.Supported}, &wire.Empty{})
 	return mt
 }
 

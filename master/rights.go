@@ -1,6 +1,9 @@
 package master
 
 import (
+	"strings"
+
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/wire"
 )
@@ -16,4 +19,51 @@ func (l *loop) caller(q *request, user *wire.Asker) *rights.Caller {
 		c.Root, c.ReadOnly = q.s.root, q.s.readOnly
 	}
 	return c
+}
+
+// owner is caller for the questions in which mounts of earlier versions name only the user. Since his groups are not
+// known, restricted is false for those: what depends on modes cannot be checked.
+func (l *loop) owner(q *request, user *wire.Asker, uid *uint32) (c *rights.Caller, restricted bool) {
+	if user == nil && uid != nil {
+		return l.caller(q, &wire.Asker{Uid: *uid, Gid: noOwner}), false
+	}
+	return l.caller(q, user), user != nil
+}
+
+// mayInspect checks that the caller could open an inode, which it takes to learn where its data lies or how much is
+// below it. Its owner could give himself the right.
+func mayInspect(who *rights.Caller, ino inode.Ino) error {
+	if a, _, ok := who.Tree.Permissions(ino); !ok || who.Owns(&a) {
+		return nil // the question itself says what is missing
+	}
+	return who.Read(ino)
+}
+
+// findable lists the absolute paths of an inode that the caller could find: below the root of his mount, in a
+// directory that he can enter and list. It stops at most.
+func (l *loop) findable(who *rights.Caller, ino inode.Ino, most int) (paths []string) {
+	if ino == who.Top() {
+		return []string{l.st.PathOf(ino)}
+	}
+	all := who.Top() == inode.Root && who.Capable(rights.CapDACOverride) // the trash, too
+	l.st.Names(ino, func(dir inode.Ino, name string) {
+		if len(paths) < most && (all || who.Enter(dir) == nil && who.List(dir) == nil) {
+			if path := l.st.PathOf(dir); path != "" {
+				paths = append(paths, strings.TrimSuffix(path, "/")+"/"+name)
+			}
+		}
+	})
+	return paths
+}
+
+// shownPath is the path that answers give for an inode which the caller has opened: none of another hard link that he
+// could not find.
+func (l *loop) shownPath(who *rights.Caller, ino inode.Ino) string {
+	if a := l.attr(ino); (a.Kind == inode.Dir || a.Nlink == 1) && who.Inside(ino) {
+		return l.st.PathOf(ino)
+	}
+	if paths := l.findable(who, ino, 1); len(paths) > 0 {
+		return paths[0]
+	}
+	return ""
 }

@@ -46,21 +46,22 @@ func (s *sharing) begin(q *request) {
 // op makes the entry, or parks c until writers that are gone have left nothing to find out.
 func (s *sharing) op(c *change) (state.Op, error) {
 	l := s.l
-	for _, part := range []struct {
-		ino  inode.Ino
-		need uint32
-	}{{s.from, 4}, {s.to, 2}} {
-		a, err := l.file(uint64(part.ino))
+	who := l.caller(c.q, &s.args.Asker)
+	for _, ino := range []inode.Ino{s.from, s.to} {
+		_, err := l.file(uint64(ino))
+		if err == nil && ino == s.from {
+			err = who.Read(ino)
+		}
+		if err == nil && ino == s.to {
+			err = who.Write(ino, s.appends())
+		}
+		if err == nil {
+			err = l.mayResize(c, ino, ^uint64(0))
+		}
 		if err != nil {
 			return nil, err
 		}
-		if !l.may(&a, s.args.Cred(), part.need) {
-			return nil, status.Access
-		}
-		if err := l.mayResize(c, part.ino, ^uint64(0)); err != nil {
-			return nil, err
-		}
-		if id, dead := l.unreconciled(part.ino, 0, ^uint32(0)); dead && l.patient(c.q) {
+		if id, dead := l.unreconciled(ino, 0, ^uint32(0)); dead && l.patient(c.q) {
 			l.reconcileThen(id, func() { l.step(c) })
 			return nil, errParked
 		}
@@ -70,12 +71,15 @@ func (s *sharing) op(c *change) (state.Op, error) {
 		return nil, err
 	}
 	to := l.attr(s.to)
-	more := op.Size - min(op.Size, to.Size)
-	use := inode.Usage{inode.UsedLength: more, inode.UsedSize: more, inode.UsedReal: more * uint64(to.Goal)}
-	if err := l.allow(c, l.quotasFor(l.st.ParentOf(s.to), to.Uid, to.Gid), use); err != nil {
+	if err := l.allow(c, l.quotasFor(l.st.ParentOf(s.to), to.Uid, to.Gid), l.st.ShareGrowth(op)); err != nil {
 		return nil, err
 	}
 	return op, nil
+}
+
+// appends tells whether the chunks go behind all that the file has.
+func (s *sharing) appends() bool {
+	return s.args.At == nil || *s.args.At >= chunksOf(s.l.attr(s.to).Size)
 }
 
 // plan says which chunks go where.

@@ -55,6 +55,7 @@ type snapshot struct {
 	at      uint32    // where the look at capabilities goes on
 	writers []wroteBy
 	found   bool // somebody held W in this round
+	leftOut uint64
 }
 
 type wroteBy struct {
@@ -172,7 +173,7 @@ func (s *snapshot) over(ino inode.Ino, err error) {
 	}
 	l.letGo()
 	l.snaps.now = nil
-	l.answer(s.q, &wire.CopyReply{Ino: uint64(ino)}, err)
+	l.answer(s.q, &wire.CopyReply{Ino: uint64(ino), LeftOut: s.leftOut}, err)
 	l.later(l.nextSnapshot)
 }
 
@@ -265,7 +266,11 @@ func (s *snapshot) begin() {
 	if l.mastersHave(wire.Trash) {
 		op.How |= state.CopyDiscard
 	}
-	l.log1(op, func(res state.Result, err error) {
+	logged := state.Op(op)
+	if l.mastersHave(wire.CheckedCopies) {
+		logged = &state.CheckedSnapshot{Snapshot: *op, Dropped: a.Dropped}
+	}
+	l.log1(logged, func(res state.Result, err error) {
 		if err == nil && res.Code == status.Again {
 			l.letGo()
 			s.awaitLeases()
@@ -366,36 +371,37 @@ func (l *loop) nameCopy(copied *state.Copying) {
 	if code != status.OK {
 		landing = state.Landing{}
 	}
-	c := &change{touch: func() []inode.Ino { return landing.Replaced }}
+	c := &change{touch: func() []inode.Ino { return slices.Concat(landing.Replaced, landing.Restored) }}
 	for _, n := range landing.Names {
 		c.names = append(c.names, nameKey{n.Dir, n.Name})
 	}
 	end := func(ino inode.Ino, err error) {
 		l.snaps.naming = false
 		if s := l.snaps.now; s != nil {
+			s.leftOut = copied.LeftOut
 			s.over(ino, err)
 		}
 		l.later(l.copyOn)
 	}
 	var refused error
+	settled := false
 	c.op = func() (state.Op, error) {
-		op := &state.SnapshotEnd{}
-		switch refused = l.allowCopy(c, copied); refused {
-		case nil:
-		case errParked:
-			return nil, refused
-		default:
-			return &state.SnapshotEnd{Drop: true}, nil
-		}
-		if now, code := l.st.Landing(); code == status.OK && !slices.Equal(now.Names, landing.Names) {
-			return nil, errMoved
-		}
-		for _, ino := range landing.Replaced {
-			for _, id := range l.openIn(ino, nil, ino, false) {
-				op.Open = append(op.Open, state.Opened{Ino: ino, Session: id})
+		if !settled { // what stays because it is unchanged may have been changed by a mount that has not told yet
+			settled = true
+			w := &waiter{run: func() { l.step(c) }}
+			for _, ino := range landing.Kept {
+				l.revokeAll(w, nil, ino, inode.W)
+			}
+			if w.left > 0 {
+				return nil, errParked
 			}
 		}
-		return op, nil
+		op, err := l.endOfCopy(c, copied, &landing)
+		if err != nil && err != errParked && err != errMoved {
+			refused = err
+			return &state.SnapshotEnd{Drop: true}, nil
+		}
+		return op, err
 	}
 	c.done = func(res state.Result) {
 		if refused == nil && res.Code != status.OK {
@@ -430,21 +436,34 @@ func (l *loop) replacedByCopy(ino inode.Ino) {
 	}
 }
 
-// allowCopy is for a copy that is whole: users and groups have it already, directories do not.
-func (l *loop) allowCopy(c *change, copied *state.Copying) error {
-	var dirs []state.Quota
-	for _, q := range l.quotasFor(copied.Parent, copied.Uid, copied.Gid) {
-		if q.Of.Kind == state.DirQuota {
-			dirs = append(dirs, q)
-			continue
-		}
-		for what, used := range l.st.Used(q.Of) {
-			if most, limited := q.Most(what, l.now.UnixNano()); limited && used > most {
-				return status.Errorf(status.QuotaExceeded, "%s of %s", inode.UsageNames[what], l.quotaName(q.Of))
-			}
+// endOfCopy makes the entry that gives a copy its names, if they are still those of landing and quotas have room.
+func (l *loop) endOfCopy(c *change, copied *state.Copying, landing *state.Landing) (state.Op, error) {
+	op := &state.SnapshotEnd{}
+	now, code := l.st.Landing()
+	switch {
+	case code != status.OK:
+		return nil, code
+	case !slices.Equal(now.Names, landing.Names) || !slices.Equal(now.Restored, landing.Restored):
+		return nil, errMoved
+	}
+	open := map[inode.Ino]bool{}
+	for _, ino := range now.Replaced {
+		for _, id := range l.openIn(ino, nil, ino, false) {
+			op.Open, open[ino] = append(op.Open, state.Opened{Ino: ino, Session: id}), true
 		}
 	}
-	return l.allow(c, dirs, l.st.UseOf(copied.Copy))
+	for _, g := range l.st.SnapshotGrowth(func(ino inode.Ino) bool { return open[ino] }) {
+		own := g.Of == state.QuotaOf{Kind: state.UserQuota, ID: uint64(copied.Uid)} ||
+			g.Of == state.QuotaOf{Kind: state.GroupQuota, ID: uint64(copied.Gid)}
+		if g.Of.Kind != state.DirQuota && !own && copied.GivesAway {
+			continue // as with chown by root
+		}
+		quota, _ := l.st.Quota(g.Of)
+		if err := l.allow(c, []state.Quota{quota}, g.More); err != nil {
+			return nil, err
+		}
+	}
+	return op, nil
 }
 
 // errMoved: other names are in the way of a copy than before.

@@ -89,6 +89,7 @@ type InoArgs struct {
 	Ino   uint64 `json:"ino"`
 	Parts bool   `json:"parts,omitempty"` // FileInfo: the answer may be only a part, with a Next
 	From  uint32 `json:"from,omitempty"`  // FileInfo: the first chunk; the Next of the last part
+	User  *Asker `json:"user,omitempty"`  // who asks; a mount puts it in
 }
 
 // PathArgs is an absolute path in the file system.
@@ -104,6 +105,7 @@ type GoalArgs struct {
 	Owner     *uint32    `json:"owner,omitempty"` // change only what belongs to this user; none: all
 	Part      bool       `json:"part,omitempty"`  // answer after a moment, though there may be more to do
 	From      []DirPlace `json:"from,omitempty"`  // go on with the Rest of such an answer
+	User      *Asker     `json:"user,omitempty"`  // who asks; a mount puts it in
 }
 
 // GoalReply counts inodes by goal (asked) or says how many were changed (set).
@@ -112,7 +114,7 @@ type GoalReply struct {
 	Dirs      map[string]uint64 `json:"dirs,omitempty"`
 	Changed   uint64            `json:"changed"`
 	Unchanged uint64            `json:"unchanged"`
-	Denied    uint64            `json:"denied,omitempty"` // not the user's to change
+	Denied    uint64            `json:"denied,omitempty"` // not the user's to change, and directories that he may not list
 	Info      *DirInfo          `json:"info,omitempty"`   // see CountInfo
 	Rest      []DirPlace        `json:"rest,omitempty"`   // not empty: there is more to do
 }

@@ -8,17 +8,23 @@ type Features uint64
 
 // The features. The numbers are on the wire: append only.
 const (
-	Trash       Features = 1 << iota // removed files are kept for a while
-	FileFlags                        // immutable, append-only and the like
-	Quotas                           // limits for directories, users and groups
-	Snapshots                        // chunks that several files have
-	Punches                          // lost chunks are taken from files
-	Maintenance                      // chunkservers may be away for a while
-	Disks                            // the changelog has the disks of chunkservers
+	Trash         Features = 1 << iota // removed files are kept for a while
+	FileFlags                          // immutable, append-only and the like
+	Quotas                             // limits for directories, users and groups
+	Snapshots                          // chunks that several files have
+	Punches                            // lost chunks are taken from files
+	Maintenance                        // chunkservers may be away for a while
+	Disks                              // the changelog has the disks of chunkservers
+	CheckedCopies                      // snapshots follow all rules of cp -a
 )
 
-// Known are the features of this version.
-const Known = Trash | FileFlags | Quotas | Snapshots | Punches | Maintenance | Disks
+// Supported are the features of this version.
+const Supported = Trash | FileFlags | Quotas | Snapshots | Punches | Maintenance | Disks | CheckedCopies
+
+// Known are the features that came with the exchange of features.
+//
+// Deprecated: use Supported.
+const Known = Trash | FileFlags | Quotas | Snapshots | Punches | Maintenance
 
 // Has says whether all of want are there.
 func (f Features) Has(want Features) bool { return f&want == want }

@@ -107,6 +107,7 @@ type QuotaArgs struct {
 	Soft  map[string]*uint64 `json:"soft,omitempty"`  // new soft limits; null: none any more
 	Hard  map[string]*uint64 `json:"hard,omitempty"`  // new hard limits
 	Grace *uint32            `json:"grace,omitempty"` // seconds for which soft limits may be passed; 0: as many as usual
+	User  *Asker             `json:"user,omitempty"`  // who asks; a mount puts it in
 }
 
 // QuotaInfo is one quota.

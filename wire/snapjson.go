@@ -27,7 +27,7 @@ func (a *Asker) Cred() *inode.Cred { return &inode.Cred{Uid: a.Uid, Gid: a.Gid, 
 type CopyArgs struct {
 	Asker
 	Parent  uint64 `json:"parent,omitempty"`
-	Name    string `json:"name"`
+	Name    string `json:"name"`             // ".": the source is merged with the directory itself
 	Ticket  uint64 `json:"ticket,omitempty"` // of the source
 	Source  uint64 `json:"source,omitempty"` // instead
 	Plain   bool   `json:"plain,omitempty"`  // owner, mode and times are as of a new file
@@ -40,6 +40,8 @@ type CopyArgs struct {
 // CopyReply has the inode of the copy.
 type CopyReply struct {
 	Ino uint64 `json:"inode"`
+	// LeftOut counts the files and devices that the user may not read or make, and the directories that stayed empty.
+	LeftOut uint64 `json:"left_out,omitempty"`
 }
 
 // ShareArgs gives the file that the question is about chunks of another one.

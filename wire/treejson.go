@@ -35,12 +35,15 @@ type TreeArgs struct {
 type PathsArgs struct {
 	Ino   uint64 `json:"ino"`
 	Below uint64 `json:"below,omitempty"` // directory from which the paths begin, 0: the root. A mount puts in its own
+	User  *Asker `json:"user,omitempty"`  // who asks; a mount puts it in
 }
 
 // PathsReply has all paths of an inode, without a slash at either end: of the directory itself the path is empty.
 type PathsReply struct {
 	Ino   uint64   `json:"ino"`
 	Paths []string `json:"paths"`
+	// Checked tells a mount that the master has left out what PathsArgs.User could not find. Tools do not see it.
+	Checked bool `json:"checked,omitempty"`
 }
 
 // RepairArgs asks to make a file readable that has lost chunks. It fails, and changes nothing, while a
@@ -48,6 +51,7 @@ type PathsReply struct {
 type RepairArgs struct {
 	Ino   uint64  `json:"ino"`
 	Owner *uint32 `json:"owner,omitempty"` // only if it is this user's; a mount puts in who asks
+	User  *Asker  `json:"user,omitempty"`  // who asks; a mount puts it in
 }
 
 // RepairReply counts chunks, and holes before the last of them.

@@ -375,7 +375,7 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
 	if refused {
 		conn.Close() // the next SessionOpen claims no locks, and the master frees what it has kept of them
 	} else if err == nil {
-		conn.Start(&wire.Knows{Features: wire.Known}, nil, func(r *link.Reply) { r.Free() }) // earlier versions refuse it
+		conn.Start(&wire.Knows{Features: wire.Supported}, nil, func(r *link.Reply) { r.Free() }) // earlier versions refuse it
 		s.resend(conn)
 		if s.reopens.Load() != reopens {
 			conn.Close() // see Reopen

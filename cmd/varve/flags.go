@@ -17,7 +17,7 @@ var flagsValue = treeValue{
 	text: func(v uint32) string { return inode.Extra(v).String() },
 	args: func(v uint32) wire.TreeArgs { return changeFlags(inode.Extra(v), ^inode.Extra(v)) },
 	get: func(ctx context.Context, t *admin.Target, recursive bool, progress func(uint64)) (*wire.GoalReply, error) {
-		return t.Count(ctx, wire.CountFlags, recursive, progress)
+		return countListable(ctx, t, wire.CountFlags, recursive, progress)
 	},
 }
 

@@ -163,7 +163,7 @@ func checkFile(ctx context.Context, m *mooseRun, path string, t *admin.Target) e
 func countTree(ctx context.Context, t *admin.Target, of string) (*wire.GoalReply, error) {
 	var seen atomic.Uint64
 	defer showProgress("counting", func() (uint64, uint64) { return seen.Load(), 0 })()
-	return t.Count(ctx, of, true, seen.Store)
+	return countListable(ctx, t, of, true, seen.Store)
 }
 
 // mooseDirInfo is mfsdirinfo [-idfclsr] [-p] PATH...

@@ -124,7 +124,10 @@ func mooseCopy(ctx context.Context, src, dst string, many bool, args wire.CopyAr
 	case err != nil:
 		return fmt.Sprintf("%s: stat error: %s", filepath.Dir(filepath.Clean(dst)), mooseCall(err))
 	}
-	if err = makeCopy(ctx, p, args); err != nil {
+	err = makeCopy(ctx, p, args)
+	if _, partly := errors.AsType[leftOutError](err); partly { // MooseFS leaves it out without an error
+		fmt.Fprintf(os.Stderr, "%s: %v\n", printable(src), err)
+	} else if err != nil {
 		return fmt.Sprintf("%s->%s: %s", src, p, mooseErrnoText(err))
 	}
 	return ""

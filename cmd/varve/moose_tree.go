@@ -41,7 +41,7 @@ func countGoals(ctx context.Context, t *admin.Target, recursive bool, progress f
 	if !recursive {
 		return t.GetGoal(ctx, false) // which mounts and masters of earlier versions know
 	}
-	return t.Count(ctx, wire.CountGoals, true, progress)
+	return countListable(ctx, t, wire.CountGoals, true, progress)
 }
 
 func classArgs(text string) (wire.TreeArgs, error) {

@@ -19,9 +19,10 @@ import (
 
 // copyPlace is where a copy of src goes.
 type copyPlace struct {
-	src  string // as the user has named it
-	dir  string // resolved
-	name string
+	src    string // as the user has named it
+	dir    string // resolved
+	name   string
+	merged bool // dir/name is a directory that the source is merged with
 }
 
 func (p *copyPlace) String() string { return filepath.Join(p.dir, p.name) }
@@ -71,6 +72,7 @@ func placeOf(src, dst string, many bool) (*copyPlace, error) {
 			return nil, err
 		}
 		p.dir, p.name = filepath.Split(at)
+		p.merged = to.IsDir()
 	case strings.HasSuffix(dst, "/") && !from.IsDir():
 		return nil, &noDirError{dst}
 	default:
@@ -80,7 +82,10 @@ func placeOf(src, dst string, many bool) (*copyPlace, error) {
 		}
 		p.name = filepath.Base(dst)
 	}
-	in, err := os.Stat(p.dir)
+	in := to
+	if !p.merged {
+		in, err = os.Stat(p.dir)
+	}
 	if err == nil && in.Sys().(*syscall.Stat_t).Dev != from.Sys().(*syscall.Stat_t).Dev {
 		err = errOtherDevice
 	}
@@ -96,32 +101,54 @@ func real(path string) (string, error) {
 	return filepath.EvalSymlinks(path)
 }
 
+// leftOutError: the copy was made, but without what the user may not read or create.
+type leftOutError uint64
+
+func (e leftOutError) Error() string {
+	return fmt.Sprintf("the copy lacks %d files, devices or contents of directories that you may not read or create", uint64(e))
+}
+
 // makeCopy has the mount make the copy.
 func makeCopy(ctx context.Context, p *copyPlace, args wire.CopyArgs) error {
 	from, err := os.Lstat(filepath.Clean(p.src))
 	if err != nil {
 		return err
 	}
-	if there, err := os.Lstat(filepath.Join(p.dir, p.name)); err == nil && os.SameFile(from, there) {
+	if there, err := os.Lstat(p.String()); err == nil && os.SameFile(from, there) {
 		return status.Errorf(status.Invalid, "it would become a copy of itself")
 	}
-	dir, err := admin.OpenPath(ctx, p.dir)
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	src, err := admin.OpenEntry(ctx, p.src)
-	if err != nil {
-		return err
-	}
-	defer src.Close()
-	args.Name, args.Time = p.name, time.Now().UnixNano()
+	args.Time = time.Now().UnixNano()
 	if args.Plain {
 		old := syscall.Umask(0)
 		syscall.Umask(old)
 		args.Umask = uint32(old)
 	}
-	_, err = dir.CopyTree(ctx, src, args)
+	if p.merged { // needs nothing of the directory above, which may be outside the mount
+		err = copyInto(ctx, p.src, p.String(), ".", args)
+		if status.CodeOf(err) != status.Invalid { // masters of earlier versions do not know the name
+			return err
+		}
+	}
+	return copyInto(ctx, p.src, p.dir, p.name, args)
+}
+
+// copyInto asks the mount of a directory for a copy in it.
+func copyInto(ctx context.Context, source, into, name string, args wire.CopyArgs) error {
+	dir, err := admin.OpenPath(ctx, into)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	src, err := admin.OpenEntry(ctx, source)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	args.Name = name
+	r, err := dir.CopyTree(ctx, src, args)
+	if err == nil && r.LeftOut > 0 {
+		return leftOutError(r.LeftOut)
+	}
 	return err
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -41,8 +42,17 @@ var trashValue = treeValue{
 	parse: func(text string) (wire.TreeArgs, error) { return trashArgs(text, time.Second) },
 	args:  setTrash,
 	get: func(ctx context.Context, t *admin.Target, recursive bool, progress func(uint64)) (*wire.GoalReply, error) {
-		return t.Count(ctx, wire.CountTrash, recursive, progress)
+		return countListable(ctx, t, wire.CountTrash, recursive, progress)
 	},
+}
+
+// countListable is t.Count, and warns if the counts lack what is in directories that the user may not list.
+func countListable(ctx context.Context, t *admin.Target, of string, recursive bool, progress func(uint64)) (*wire.GoalReply, error) {
+	r, err := t.Count(ctx, of, recursive, progress)
+	if err == nil && r.Denied > 0 {
+		fmt.Fprintf(os.Stderr, "not counted: what is in %d directories that you may not list\n", r.Denied)
+	}
+	return r, err
 }
 
 func setGoal(value uint32) wire.TreeArgs {

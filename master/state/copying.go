@@ -2,6 +2,7 @@ package state
 
 import (
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/status"
 )
 
@@ -20,6 +21,11 @@ type copying struct {
 	source uint32 // in view
 	parent uint32 // in view: gives goal and trash time with CopyPlain
 	all    bool   // who wants it may read everything, and keep all owners
+
+	who     *rights.Caller // of a CheckedSnapshot, on the view; nil: the rules are those of the released op
+	leftOut uint64         // inodes that the user may not read or make
+	hidden  owners         // what of the copy has a name in it: quotas do not count that yet
+	working bool           // a step is being applied
 
 	levels []level           // what is being copied, each in the one before
 	top    uint32            // the copy, when it is whole
@@ -56,6 +62,9 @@ type Copying struct {
 	Uid    uint32    // who wanted it
 	Gid    uint32
 	Failed status.Code // it is being removed
+
+	LeftOut   uint64 // files, devices and contents of directories that the user may not read or make
+	GivesAway bool   // the user may give inodes to other users and groups, whatever their quotas say
 }
 
 // Copying tells of the snapshot that is being made; false: there is none.
@@ -66,6 +75,7 @@ func (s *State) Copying() (Copying, bool) {
 	}
 	k := Copying{
 		Parent: c.op.Parent, Name: c.op.Name, Source: c.op.Source, Time: c.op.Time, Uid: c.op.Uid, Gid: c.op.Gid, Whole: c.top != 0, Failed: c.failed,
+		LeftOut: c.leftOut, GivesAway: c.all && (c.who == nil || c.who.Capable(rights.CapChown)),
 	}
 	if k.Whole {
 		k.Copy = s.inodes.at(c.top).number(c.top)
@@ -74,7 +84,7 @@ func (s *State) Copying() (Copying, bool) {
 }
 
 // check finds what is wrong with a Snapshot, and the inodes.
-func (o *Snapshot) check(s *State) (source, parent uint32, code status.Code) {
+func (o *Snapshot) check(s *State, who *rights.Caller) (source, parent uint32, code status.Code) {
 	source = s.slotOf(o.Source)
 	parent, isDir := s.dirOf(o.Parent)
 	switch {
@@ -86,15 +96,11 @@ func (o *Snapshot) check(s *State) (source, parent uint32, code status.Code) {
 		return 0, 0, status.NotDir
 	case s.below(parent, source) || o.Source == inode.Root:
 		return 0, 0, status.Invalid
-	case nameForm(o.Name) != status.OK:
+	case nameForm(o.Name) != status.OK && (who == nil || o.Name != intoParent):
 		return 0, 0, nameForm(o.Name)
 	}
-	who := &inode.Cred{Uid: o.Uid, Gid: o.Gid, Groups: o.Groups}
-	if code := s.mayChange(parent, 0, who); code != status.OK {
+	if code := o.permitted(s, who, source, parent); code != status.OK {
 		return 0, 0, code
-	}
-	if !s.mayRead(source, who) {
-		return 0, 0, status.Access
 	}
 	for slot := uint32(1); slot < s.leases.n; slot++ {
 		if c := s.leases.at(slot).chunk; c != 0 && s.isIn(s.chunks.at(c).owner, source) {
@@ -133,8 +139,11 @@ func (s *State) mayRead(slot uint32, who *inode.Cred) bool {
 	return true
 }
 
-func (o *Snapshot) apply(s *State, e *Entry, r *Result) {
-	source, parent, code := o.check(s)
+func (o *Snapshot) apply(s *State, e *Entry, r *Result) { o.begin(s, nil, e, r) }
+
+// begin begins the copy, with who for a CheckedSnapshot.
+func (o *Snapshot) begin(s *State, who *rights.Caller, e *Entry, r *Result) {
+	source, parent, code := o.check(s, who)
 	if code != status.OK {
 		r.Code = code
 		return
@@ -142,6 +151,10 @@ func (o *Snapshot) apply(s *State, e *Entry, r *Result) {
 	c := &copying{
 		op: o, now: e.Time, view: s.Freeze(), source: source, parent: parent, all: o.Uid == 0,
 		links: map[uint32]uint32{}, kept: map[filePlace]filePlace{}, done: make([]uint64, s.inodes.n/64+1),
+		who: who, hidden: newOwners(),
+	}
+	if who != nil {
+		who.Tree = c.view.s
 	}
 	s.copying = c
 	s.clk.walks++
@@ -166,6 +179,8 @@ func (o *SnapshotStep) apply(s *State, _ *Entry, r *Result) {
 
 // copy goes on with up to most inodes and chunks.
 func (c *copying) copy(s *State, most uint32, r *Result) {
+	c.working = true
+	defer func() { c.working = false }()
 	for c.count = 0; c.count < most && len(c.levels) > 0; {
 		l := &c.levels[len(c.levels)-1]
 		if c.view.s.inodes.at(l.from).kind() == inode.Dir {
@@ -180,7 +195,7 @@ func (c *copying) copy(s *State, most uint32, r *Result) {
 func (c *copying) names(s *State, l *level, most uint32, r *Result) {
 	v, deeper := c.view.s, uint32(0)
 	t := v.dirs.at(v.inodes.at(l.from).ext).names
-	if c.empty(l.from) {
+	if c.withheld(l.from) {
 		t = tree{}
 	}
 	whole := v.treeUp(&t, l.next, maxPlace, func(place uint64, edge uint32) bool {
@@ -203,16 +218,13 @@ func (c *copying) names(s *State, l *level, most uint32, r *Result) {
 	}
 }
 
-// empty tells whether nothing of a directory is copied, because who wants the copy may not read it.
-func (c *copying) empty(dir uint32) bool { return !c.all && !c.view.s.mayRead(dir, c.cred()) }
-
 func (c *copying) cred() *inode.Cred {
 	return &inode.Cred{Uid: c.op.Uid, Gid: c.op.Gid, Groups: c.op.Groups}
 }
 
 // enter begins a directory, or a file of many chunks.
 func (c *copying) enter(s *State, from, edge uint32) {
-	if c.view.s.inodes.at(from).kind() == inode.File && c.empty(from) {
+	if c.view.s.inodes.at(from).kind() == inode.File && c.withheld(from) {
 		return
 	}
 	c.levels = append(c.levels, level{from: from, to: c.inode(s, from), edge: edge})
@@ -243,7 +255,7 @@ func (c *copying) leaf(s *State, dir, from, edge uint32, r *Result) {
 	n := v.inodes.at(from)
 	first := c.links[from]
 	switch {
-	case n.kind() == inode.File && c.empty(from):
+	case c.withheld(from):
 		return
 	case first != 0 && c.op.How&CopyLinks != 0:
 		s.addLinks(first, 1)
@@ -290,7 +302,6 @@ func (c *copying) inode(s *State, from uint32) uint32 {
 	v, o := c.view.s, c.op
 	src := *v.inodes.at(from)
 	t := *v.traitsOf(&src)
-	own := c.all || t.uid == o.Uid
 	slot := s.newInode(s.freshInode(), src.kind(), src.perm(), c.now)
 	n := s.inodes.mut(slot)
 	n.btime = o.Time
@@ -303,7 +314,11 @@ func (c *copying) inode(s *State, from uint32) uint32 {
 		t.nlink = 2
 	}
 	t.setExtra(v.traitsOf(&src).extra())
-	if !own || o.How&CopyPlain != 0 {
+	kept := (c.all || t.uid == o.Uid) && o.How&CopyPlain == 0
+	switch {
+	case c.who != nil:
+		c.attributes(s, slot, from, &t)
+	case !kept:
 		t.uid, t.gid = o.Uid, o.Gid
 		n.setPerm(src.perm() &^ 0o6000)
 		t.setExtra(0)
@@ -325,7 +340,7 @@ func (c *copying) inode(s *State, from uint32) uint32 {
 	case inode.CharDev, inode.BlockDev:
 		n.ext = src.ext
 	}
-	if own && o.How&CopyPlain == 0 {
+	if kept && c.who == nil {
 		v.xattrsOf(from, func(x uint32, name []byte) bool {
 			rec := v.xattrs.at(x)
 			s.setXattr(slot, string(name), v.blobs.get(rec.value, int(rec.size)))
@@ -387,6 +402,8 @@ func (c *copying) fail(s *State, code status.Code) {
 
 // remove frees up to most inodes of a copy that was given up.
 func (c *copying) remove(s *State, most uint32, r *Result) {
+	c.working = true
+	defer func() { c.working = false }()
 	for c.count = 0; c.count < most && len(c.rubbish) > 0; c.count++ {
 		slot := c.rubbish[len(c.rubbish)-1]
 		edge := uint32(0)

@@ -71,6 +71,8 @@ const (
 	OpSnapshotEnd  OpCode = 64
 	OpKeep         OpCode = 65
 	OpDropCopied   OpCode = 66
+
+	OpCheckedSnapshot OpCode = 67
 )
 
 // newOp gives an empty op to decode into, or nil when the code is unknown.
@@ -126,6 +128,8 @@ func newOp(code OpCode) Op {
 		return &Share{}
 	case OpSnapshot:
 		return &Snapshot{}
+	case OpCheckedSnapshot:
+		return &CheckedSnapshot{}
 	case OpSnapshotStep:
 		return &SnapshotStep{}
 	case OpSnapshotEnd:

@@ -50,6 +50,7 @@ func someOps() []Op {
 		&SnapshotStep{1},
 		&SnapshotEnd{true, []Opened{{1, 2}}},
 		&Keep{1, 2},
+		&CheckedSnapshot{Snapshot{Source: 2, Parent: 1, Name: ".", Groups: []uint32{3}}, 1 << 27},
 		&DropCopied{Remove{1, "name", true, []uint64{1}, 2}},
 	}
 }

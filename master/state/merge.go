@@ -2,6 +2,7 @@ package state
 
 import (
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/status"
 )
 
@@ -15,6 +16,8 @@ const maxMerged = 1 << 14
 type Landing struct {
 	Names    []NamePlace // that appear, or lead to another inode
 	Replaced []inode.Ino // lose their names
+	Restored []inode.Ino // directories that may get the attributes of the copy
+	Kept     []inode.Ino // all else that is in the way and stays: what it is now has decided that
 }
 
 // NamePlace is a name in a directory.
@@ -26,9 +29,45 @@ type NamePlace struct {
 // landing finds out what becomes of a copy.
 type landing struct {
 	Landing
-	s   *State
-	c   *copying
-	met int
+	s      *State
+	c      *copying
+	met    int
+	growth *growing
+}
+
+// meeting is an inode of the copy and the place where it is to have a name.
+type meeting struct {
+	copy   uint32
+	edge   uint32 // its name in the copy; 0: it is the top
+	source uint32 // in the view
+	dir    uint32
+	name   string
+	there  uint32 // the edge that has this name now; 0: none
+	old    uint32 // its inode
+}
+
+// first is the meeting of the whole copy.
+func (c *copying) first(s *State) (m meeting, code status.Code) {
+	m = meeting{copy: c.top, source: c.source, name: c.op.Name}
+	if m.name == intoParent {
+		_, m.old, code = s.newNameIn(c.op.Parent, "any") // whether it still takes names
+		return m, code
+	}
+	if m.there, m.dir, code = s.newNameIn(c.op.Parent, m.name); m.there != 0 {
+		m.old = s.edges.at(m.there).child
+	}
+	return m, code
+}
+
+// inside is the meeting of a name in a directory of the copy that is merged.
+func (c *copying) inside(s *State, up meeting, edge uint32) meeting {
+	e, v := s.edges.at(edge), c.view.s
+	m := meeting{copy: e.child, edge: edge, dir: up.old, name: string(s.nameOf(e))}
+	m.source = v.edges.at(v.lookup(up.source, m.name)).child
+	if m.there = s.lookup(m.dir, m.name); m.there != 0 {
+		m.old = s.edges.at(m.there).child
+	}
+	return m
 }
 
 // Landing tells what the end of the snapshot that is being made will change, or why it cannot be.
@@ -38,48 +77,76 @@ func (s *State) Landing() (Landing, status.Code) {
 		return Landing{}, status.NotFound
 	}
 	l := &landing{s: s, c: c}
-	edge, dir, code := s.newNameIn(c.op.Parent, c.op.Name)
-	if code == status.OK {
-		code = l.meet(c.top, dir, edge, c.op.Name)
-	}
+	code := l.find()
 	return l.Landing, code
 }
 
-// meet looks at one inode of the copy that is to have a name in dir; edge has it now, 0: nobody.
-func (l *landing) meet(slot, dir, edge uint32, name string) status.Code {
-	s := l.s
-	isDir := s.inodes.at(slot).kind() == inode.Dir
-	at := NamePlace{s.inodes.at(dir).number(dir), name}
-	if edge == 0 {
-		switch {
-		case !s.extra(dir).MayAdd():
-			return status.Perm
-		case isDir && s.traitsOf(s.inodes.at(dir)).nlink >= inode.LinkMax:
-			return status.TooManyLinks
+// find looks at all of the copy that meets what there is.
+func (l *landing) find() status.Code {
+	m, code := l.c.first(l.s)
+	if code != status.OK {
+		return code
+	}
+	if l.c.who != nil && m.dir != 0 {
+		if err := l.user().Search(l.number(m.dir)); err != nil {
+			return status.CodeOf(err)
 		}
-		l.Names = append(l.Names, at)
-		return s.mayChange(dir, 0, l.c.cred())
 	}
-	old := s.edges.at(edge).child
-	if isDir && s.inodes.at(old).kind() == inode.Dir {
-		return l.merge(slot, old)
-	}
-	switch {
-	case s.inodes.at(old).kind() != s.inodes.at(slot).kind():
-		return status.Perm
-	case l.c.op.How&CopyReplace == 0:
-		return status.Exists
-	case !s.extra(dir).MayTake(), !s.extra(old).MayGo():
-		return status.Perm
-	case !s.sameBytes(slot, old):
-		l.Names = append(l.Names, at)
-		l.Replaced = append(l.Replaced, s.inodes.at(old).number(old))
-		return s.mayChange(dir, old, l.c.cred())
-	}
-	return status.OK
+	return l.meet(m)
 }
 
-// mayChange is OK if a process may make names in a directory, and take that of old, if it is not 0.
+func (l *landing) number(slot uint32) inode.Ino { return l.s.inodes.at(slot).number(slot) }
+
+// user is the user of a CheckedSnapshot, on the tree as it is now.
+func (l *landing) user() *rights.Caller {
+	who := *l.c.who
+	who.Tree = l.s
+	return &who
+}
+
+// meet looks at one inode of the copy.
+func (l *landing) meet(m meeting) status.Code {
+	s := l.s
+	kind := s.inodes.at(m.copy).kind()
+	switch {
+	case m.old == 0 && !s.extra(m.dir).MayAdd():
+		return status.Perm
+	case m.old == 0 && kind == inode.Dir && s.traitsOf(s.inodes.at(m.dir)).nlink >= inode.LinkMax:
+		return status.TooManyLinks
+	case m.old == 0:
+		return l.name(m)
+	case s.inodes.at(m.old).kind() != kind:
+		return status.Perm
+	case kind == inode.Dir:
+		return l.merge(m)
+	case l.c.op.How&CopyReplace == 0:
+		return status.Exists
+	case !s.extra(m.dir).MayTake(), !s.extra(m.old).MayGo():
+		return status.Perm
+	case l.c.unchanged(s, m):
+		l.Kept = append(l.Kept, l.number(m.old))
+		l.growth.dropped(m)
+		return status.OK
+	}
+	l.Replaced = append(l.Replaced, l.number(m.old))
+	l.growth.replaced(m.old)
+	return l.name(m)
+}
+
+// name notes that an inode of the copy gets its name, if the user may give it.
+func (l *landing) name(m meeting) status.Code {
+	l.Names = append(l.Names, NamePlace{l.number(m.dir), m.name})
+	l.growth.lands(m)
+	switch {
+	case l.c.who == nil:
+		return l.s.mayChange(m.dir, m.old, l.c.cred())
+	case m.old == 0:
+		return status.CodeOf(l.user().Add(l.number(m.dir)))
+	}
+	return status.CodeOf(l.user().Remove(l.number(m.dir), l.number(m.old)))
+}
+
+// mayChange is OK if the released op lets a process make names in a directory, and take that of old, if it is not 0.
 func (s *State) mayChange(dir, old uint32, who *inode.Cred) status.Code {
 	const sticky = 0o1000
 	a := s.common(dir)
@@ -93,17 +160,28 @@ func (s *State) mayChange(dir, old uint32, who *inode.Cred) status.Code {
 }
 
 // merge looks at all that is in a directory of the copy.
-func (l *landing) merge(from, to uint32) (code status.Code) {
+func (l *landing) merge(m meeting) (code status.Code) {
 	s := l.s
-	t := s.dirs.at(s.inodes.at(from).ext).names
+	t := s.dirs.at(s.inodes.at(m.copy).ext).names
+	if l.c.who != nil && t.count > 0 {
+		if err := l.user().Search(l.number(m.old)); err != nil {
+			return status.CodeOf(err)
+		}
+	}
+	set := l.c.restoration(s, m)
+	if set != nil {
+		l.Restored = append(l.Restored, set.Ino)
+	} else {
+		l.Kept = append(l.Kept, l.number(m.old))
+	}
+	l.growth.dropped(m)
+	l.growth.regrouped(m.old, set)
 	s.treeUp(&t, 0, maxPlace, func(_ uint64, edge uint32) bool {
 		if l.met++; l.met > maxMerged {
 			code = status.TooBig
 			return false
 		}
-		e := s.edges.at(edge)
-		name := string(s.nameOf(e))
-		code = l.meet(e.child, to, s.lookup(to, name), name)
+		code = l.meet(l.c.inside(s, m, edge))
 		return code == status.OK
 	})
 	return code
@@ -127,22 +205,21 @@ func (c *copying) land(s *State, o *SnapshotEnd, now int64, r *Result) status.Co
 	if _, code := s.Landing(); code != status.OK {
 		return code
 	}
-	top := c.top
+	m, _ := c.first(s)
+	top, dir := m.copy, m.dir
 	c.top = 0
-	edge, dir, _ := s.newNameIn(c.op.Parent, c.op.Name)
-	if edge != 0 {
-		old := s.edges.at(edge).child
-		r.Ino = s.inodes.at(old).number(old)
+	if m.old != 0 {
+		r.Ino = s.inodes.at(m.old).number(m.old)
 		switch {
 		case s.inodes.at(top).kind() == inode.Dir:
-			o.merge(s, top, old, now, r)
+			o.merge(s, m, now, r)
 			s.freeInode(top, r)
 			return status.OK
-		case s.sameBytes(top, old):
+		case c.unchanged(s, m):
 			s.freeInode(top, r)
 			return status.OK
 		}
-		o.replace(s, edge, now, r)
+		o.replace(s, m.there, now, r)
 	}
 	s.addName(dir, top, c.op.Name)
 	if s.inodes.at(top).kind() == inode.Dir {
@@ -177,36 +254,37 @@ func (o *SnapshotEnd) holds(ino inode.Ino) (list []uint64) {
 }
 
 // merge moves all that is in one directory to another one.
-func (o *SnapshotEnd) merge(s *State, from, to uint32, now int64, r *Result) {
+func (o *SnapshotEnd) merge(s *State, up meeting, now int64, r *Result) {
+	c, from, to := s.copying, up.copy, up.old
 	var edges []uint32
 	t := s.dirs.at(s.inodes.at(from).ext).names
 	s.treeUp(&t, 0, maxPlace, func(_ uint64, edge uint32) bool { edges = append(edges, edge); return true })
 	moved := false
 	for _, edge := range edges {
-		slot, name := s.edges.at(edge).child, string(s.nameOf(s.edges.at(edge)))
-		isDir := s.inodes.at(slot).kind() == inode.Dir
-		if there := s.lookup(to, name); there != 0 {
-			old := s.edges.at(there).child
+		m := c.inside(s, up, edge)
+		isDir := s.inodes.at(m.copy).kind() == inode.Dir
+		if m.old != 0 {
 			if isDir {
-				o.merge(s, slot, old, now, r)
+				o.merge(s, m, now, r)
 			}
-			if isDir || s.sameBytes(slot, old) {
+			if isDir || c.unchanged(s, m) {
 				s.dropName(edge)
 				if isDir {
 					s.addLinks(from, -1)
 				}
-				s.letGo(slot, r)
+				s.letGo(m.copy, r)
 				continue
 			}
-			o.replace(s, there, now, r)
+			o.replace(s, m.there, now, r)
 		}
-		s.moveName(edge, to, name)
+		s.moveName(edge, to, m.name)
 		s.shiftLinks(from, to, isDir)
 		moved = true
 	}
 	if moved {
 		s.gained(to, now)
 	}
+	c.restore(s, up, now)
 }
 
 // letGo frees an inode of a copy that has lost a name, unless it has others.

@@ -14,6 +14,14 @@ func newOwners() owners {
 	return owners{users: map[uint32]inode.Usage{}, groups: map[uint32]inode.Usage{}}
 }
 
+// of is what a user or group has.
+func (o owners) of(who QuotaOf) inode.Usage {
+	if who.Kind == UserQuota {
+		return o.users[uint32(who.ID)]
+	}
+	return o.groups[uint32(who.ID)]
+}
+
 // change adds to what the owners of an inode have, and takes from it.
 func (o owners) change(t *traits, more, less *inode.Usage) {
 	change(o.users, t.uid, more, less)
@@ -49,11 +57,13 @@ func (s *State) owned(slot uint32) bool {
 // counts notes that an inode of weight w has got the name by which it counts, or that it has lost it.
 func (s *State) counts(slot uint32, w *weight, named bool) {
 	n := s.inodes.at(slot)
-	use := w.use(n.goal)
-	if named {
-		s.quotas.owners.change(s.traitsOf(n), &use, &nothing)
-	} else {
-		s.quotas.owners.change(s.traitsOf(n), &nothing, &use)
+	more, less := w.use(n.goal), nothing
+	if !named {
+		more, less = less, more
+	}
+	s.quotas.owners.change(s.traitsOf(n), &more, &less)
+	if c := s.copying; c != nil && c.working {
+		c.hidden.change(s.traitsOf(n), &more, &less)
 	}
 }
 
@@ -116,11 +126,13 @@ func (s *State) usedBelow(slot uint32) (sum inode.Usage) {
 
 // used is what a quota counts.
 func (s *State) used(of QuotaOf) inode.Usage {
-	switch of.Kind {
-	case UserQuota:
-		return s.quotas.owners.users[uint32(of.ID)]
-	case GroupQuota:
-		return s.quotas.owners.groups[uint32(of.ID)]
+	if of.Kind == UserQuota || of.Kind == GroupQuota {
+		use := s.quotas.owners.of(of)
+		if s.copying != nil { // a snapshot counts when it gets its name
+			hidden := s.copying.hidden.of(of)
+			use.Sub(&hidden)
+		}
+		return use
 	}
 	if slot, isDir := s.dirOf(inode.Ino(of.ID)); isDir {
 		return s.usedBelow(slot)

@@ -317,7 +317,7 @@ func (n *Net) Tell() {
 			conn.Notify(&b)
 			conn.Notify(&wire.Clock{Time: time.Now().UnixNano()})
 			conn.Notify(&wire.KnowsNotes{})
-			conn.Notify(&wire.Knows{Features: wire.Known})
+			conn.Notify(&wire.Knows{Features: wire.Supported})
 			if trouble.Text != "" {
 				conn.Notify(&trouble)
 			}

@@ -232,6 +232,18 @@ func (c *Caller) Flags() inode.Extra {
 	return ^inode.Guards
 }
 
+// MayFlag says whether the caller can give an inode other flags.
+func (c *Caller) MayFlag(a *inode.Attr, becomes inode.Extra) bool {
+	changes := a.Extra ^ becomes
+	switch {
+	case !c.Owns(a) && a.Extra&inode.NoOwner == 0, changes&^c.Flags() != 0:
+		return false
+	case changes&inode.NoOwner != 0 && !a.Extra.MaySet(inode.SetUid):
+		return false // its owner does not change either
+	}
+	return changes == 0 || a.Extra&inode.Immutable == 0 || c.Capable(CapImmutable)
+}
+
 // MayCopyXattr says whether the caller can read an extended attribute of an inode, and set it on one of his own.
 func (c *Caller) MayCopyXattr(from *inode.Attr, list inode.ACL, name string) bool {
 	switch {
