@@ -108,6 +108,9 @@ func (c *Conn) Err() error {
 // status.Closed. It does not wait for callbacks.
 func (c *Conn) Close() { c.fail(status.Errorf(status.Closed, "connection to %s", c.addr)) }
 
+// Abort ends the connection at once and drops what the kernel has not sent; calls without a reply fail with err.
+func (c *Conn) Abort(err error) { c.abandon(err) }
+
 // fail marks the connection dead and closes the socket, which makes both
 // goroutines stop. The read goroutine cleans up.
 func (c *Conn) fail(err error) {

@@ -60,6 +60,8 @@ func (l *loop) harmless(q *request, m wire.Message) bool {
 		return l.caps.Held(m.Ino, q.s.id)&inode.W != 0
 	case *wire.LeaseFail:
 		return l.caps.Held(m.Ino, q.s.id)&inode.W != 0
+	case *wire.LeaseRefill:
+		return l.caps.Held(m.Ino, q.s.id)&inode.W != 0
 	case *wire.Commit:
 		for i := range m.Files {
 			if l.caps.Held(m.Files[i].Ino, q.s.id)&inode.W == 0 {

@@ -34,6 +34,7 @@ var mountHandlers = map[wire.Kind]handler{
 	wire.KindReserve:      serve((*loop).reserve),
 	wire.KindLease:        serve((*loop).lease),
 	wire.KindLeaseFail:    serve((*loop).leaseFail),
+	wire.KindLeaseRefill:  serve((*loop).leaseRefill),
 	wire.KindCommit:       serve((*loop).commit),
 	wire.KindLayout:       serve((*loop).layout),
 	wire.KindLock:         serve((*loop).lock),

@@ -53,7 +53,12 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 
 // leaseFail answers wire.LeaseFail. Sent again after it was executed it finds a
 // newer version, and the mount asks for the lease anew.
-func (l *loop) leaseFail(q *request, m *wire.LeaseFail) {
+func (l *loop) leaseFail(q *request, m *wire.LeaseFail) { l.recoverLease(q, m, false) }
+
+// leaseRefill answers wire.LeaseRefill.
+func (l *loop) leaseRefill(q *request, m *wire.LeaseRefill) { l.recoverLease(q, &m.LeaseFail, true) }
+
+func (l *loop) recoverLease(q *request, m *wire.LeaseFail, refill bool) {
 	info, ok := l.st.Chunk(m.Chunk)
 	switch {
 	case !ok || info.Ino != m.Ino || info.Lease != q.s.id || l.lost.Get(m.Chunk) != nil || l.caps.Held(m.Ino, q.s.id)&inode.W == 0:
@@ -68,7 +73,7 @@ func (l *loop) leaseFail(q *request, m *wire.LeaseFail) {
 		l.slog.Warn("a mount reports failed copies", "chunk", m.Chunk, "inode", m.Ino, "session", q.s.id,
 			"failed", m.Failed, "set", l.chunks.plan.LeaseSet(m.Chunk))
 	}
-	l.raiseThen(m.Chunk, m.Failed, func(err error) {
+	l.raiseThen(m.Chunk, m.Failed, refill, func(err error) {
 		if err != nil {
 			l.refuse(q, err)
 			return

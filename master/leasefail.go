@@ -1,6 +1,8 @@
 package master
 
 import (
+	"slices"
+
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/master/reconcile"
 	"github.com/varvefs/varve/master/state"
@@ -16,8 +18,9 @@ func (l *loop) beingRaised(id chunk.ID) error {
 	return nil
 }
 
-// raiseThen raises the copies of a leased chunk, but for those on failed, and runs done.
-func (l *loop) raiseThen(id chunk.ID, failed []chunk.Server, done func(error)) {
+// raiseThen raises the copies of a leased chunk, but for those on failed, and runs done. For refill see
+// wire.LeaseRefill.
+func (l *loop) raiseThen(id chunk.ID, failed []chunk.Server, refill bool, done func(error)) {
 	if err := l.beingRaised(id); err != nil {
 		done(err)
 		return
@@ -31,6 +34,7 @@ func (l *loop) raiseThen(id chunk.ID, failed []chunk.Server, done func(error)) {
 	l.copiesThen(id, func() {
 		r := reconcile.NewRaise(&info, l.chunks.plan.LeaseSet(id), l.likelyCopies(id), failed, l.epoch)
 		r.Blind, r.Next = l.serversMissing() || l.chunks.disks.mayHold(&info), max(r.Next, l.chunks.tried[id]+1)
+		r.Refill = refill
 		l.raise(r, func(err error) {
 			if err != nil {
 				l.chunks.tried[id] = r.Next
@@ -84,6 +88,8 @@ func (l *loop) raise(r *reconcile.Raise, done func(error)) {
 				done(err)
 				return
 			}
+		case r.Refills(&info):
+			set = l.refill(&info, set)
 		}
 		l.logFor(s, &state.LeaseFail{Ino: info.Ino, Index: info.Index, Chunk: r.Chunk, Version: r.Next}, func(res state.Result, err error) {
 			if err == nil && res.Code != status.OK {
@@ -95,4 +101,14 @@ func (l *loop) raise(r *reconcile.Raise, done func(error)) {
 			done(err)
 		})
 	})
+}
+
+// refill adds chunkservers to the set of a fresh chunk until its goal is met. None of them has had a copy of it, so
+// that a writer which fails everywhere comes to an end.
+func (l *loop) refill(c *state.ChunkInfo, set []chunk.Server) []chunk.Server {
+	exclude := slices.Concat(set, l.chunks.outOfReach)
+	for _, k := range l.chunks.plan.Copies(c.ID) {
+		exclude = append(exclude, k.Server)
+	}
+	return append(set, l.chunks.plan.Place(l.nanos(), int(c.Goal)-len(set), exclude)...)
 }

@@ -117,7 +117,7 @@ func (l *loop) renewable(c *change, k *state.ChunkSlot) error {
 	if l.serversMissing() && l.awaitServers(c.q, func() { l.step(c) }) {
 		return errParked
 	}
-	l.raiseThen(k.ID, nil, func(err error) {
+	l.raiseThen(k.ID, nil, false, func(err error) {
 		if err != nil {
 			l.drop(c, err)
 			return

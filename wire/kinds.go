@@ -69,6 +69,9 @@ const (
 	KindActivity
 	KindActivityReply
 	KindMakeRoom
+	KindLeaseRefill
+	KindFaults // a chunkserver sends it, too
+	KindFaultsReply
 )
 
 // A chunkserver to the master and back.
@@ -107,6 +110,9 @@ const (
 	KindLendReply
 	KindReserveSpace
 	KindNotedWrite
+	KindProbe
+	KindProbeReply
+	KindSlowDisk
 )
 
 // A voter of the changelog to another one.

@@ -57,6 +57,7 @@ type Chunk struct {
 
 	working  bool // somebody carries out its steps
 	more     bool // he rests because too much is in flight
+	direct   bool // the chain is broken: large writes go to each replica, too
 	again    bool // everything in sent must be sent again
 	recovery recovery
 	asking   asking
@@ -91,6 +92,9 @@ func (w *Chunk) Lease(loc wire.ChunkLoc) {
 	wasEnding := w.ending()
 	same := w.loc.Chunk == loc.Chunk && (w.loc.Version == loc.Version || loc.Min == loc.Version)
 	if !same {
+		if w.loc.Chunk == loc.Chunk {
+			w.forgetUse()
+		}
 		w.use, w.torn, w.telling = unused, false, false
 		w.fresh, w.recovery.doubted, w.notes = loc.Fresh, 0, notes{}
 		w.untrim()

@@ -18,6 +18,14 @@ type Config struct {
 	// What may be in flight to one chunk; 0: maxFlying and maxFlyingBytes.
 	Flying      int
 	FlyingBytes int64
+
+	Routes Routes // nil: large writes always go down a chain
+}
+
+// Routes knows which chunkservers reach each other.
+type Routes interface {
+	// Chains says whether a write may go from one of the replicas to the next.
+	Chains(replicas []wire.Replica) bool
 }
 
 // news is what of size and times the master does not know.
@@ -69,6 +77,7 @@ type File struct {
 	stranded bool                // W was lost with unwritten data
 	blind    bool                // and what others have done since cannot be told
 	unlocked bool                // and so was an advisory lock on the file
+	forgot   chunk.ID            // the highest of the fresh chunks whose use was forgotten under an open lease: see forgetUse
 	losses   int                 // how often W was lost
 	left     map[uint32]chunk.ID // chunks of lost leases that hold the only bytes of what is not committed
 	found    []wire.Note         // under lost leases: the master may have taken one of them for true
@@ -100,6 +109,7 @@ func (f *File) find(index uint32) (int, bool) {
 // forgetChunk may be called while somebody goes through the chunks.
 func (f *File) forgetChunk(index uint32) {
 	if i, ok := f.find(index); ok {
+		f.chunks[i].forgetUse()
 		f.chunks = slices.Concat(f.chunks[:i], f.chunks[i+1:])
 	}
 }

@@ -69,7 +69,7 @@ func (w *Chunk) recover(now int64) Step {
 	}
 	switch r.stage {
 	case dropping:
-		return Step{Do: Drop, Loc: w.loc, Failed: r.failed, Round: w.round}
+		return Step{Do: Drop, Loc: w.loc, Failed: r.failed, Whole: w.whole(), Round: w.round}
 	case watching:
 		if r.since == 0 {
 			r.since = now
@@ -89,6 +89,20 @@ func (w *Chunk) recover(now int64) Step {
 		}
 	}
 	return s
+}
+
+// whole says whether sent has every byte that a replica was ever given, so that resend makes a complete copy on a
+// chunkserver that has none.
+func (w *Chunk) whole() bool {
+	return w.fresh && w.use < solid && len(w.sent) > 0 && !w.torn && w.loc.Chunk > w.f.forgot
+}
+
+// forgetUse is called before the chunk forgets how far it was written. The master may grant a lease that has not ended
+// once more, and then the chunk looks as fresh as one that has no bytes.
+func (w *Chunk) forgetUse() {
+	if w.fresh && w.use >= begun {
+		w.f.forgot = max(w.f.forgot, w.loc.Chunk)
+	}
 }
 
 // resend sends all again that is not known to be durable.
@@ -119,8 +133,8 @@ func (w *Chunk) trim(now int64) *Extent {
 	return &Extent{Off: w.loc.Valid, Len: chunk.Size - w.loc.Valid, kind: trim, stamp: w.f.stamp, born: now}
 }
 
-// Probed takes what has come of a Probe: why replicas could not be reached, and whether none
-// of the chunk's servers was ever reached from here.
+// Probed takes what has come of a Probe: why replicas could not be reached or are to be left, and whether none
+// of the chunk's servers was ever reached from here. It may name any replica of Loc.
 func (w *Chunk) Probed(now int64, s *Step, unreached map[chunk.Server]error, never bool) {
 	r := &w.recovery
 	if s.Round != w.round {
@@ -209,10 +223,13 @@ func (w *Chunk) verdict(s *Step, unreached map[chunk.Server]error) (failed []chu
 	for _, to := range s.Loc.Replicas {
 		err, ok := s.broken[to.Server]
 		if ok && silent(err) {
-			var out bool
-			if err, out = unreached[to.Server]; !out && !w.recovery.hasty {
+			if why, out := unreached[to.Server]; out {
+				err = why
+			} else if !w.recovery.hasty {
 				continue
 			}
+		} else if !ok {
+			err, ok = unreached[to.Server] // behind the head of a chain
 		}
 		if ok {
 			failed = append(failed, to.Server)

@@ -20,7 +20,7 @@ const sendBatch = 64
 
 // FanOut is the size up to which a write goes to all replicas directly: its
 // time is that of the slowest. Larger ones go down a chain, so that they cross
-// this host's network interface once.
+// this host's network interface once, unless Config.Routes says that the chain is broken.
 const FanOut = 64 << 10
 
 // start asks for somebody to work on the chunk, if nobody does.
@@ -148,6 +148,7 @@ func (w *Chunk) take() []*Extent {
 	keep := w.dirty[:0]
 	bytes := w.bytes
 	most, mostBytes := w.f.cfg.flying()
+	w.direct = w.f.cfg.Routes != nil && !w.f.cfg.Routes.Chains(w.loc.Replicas)
 	for i, e := range w.dirty {
 		if len(batch) >= sendBatch || w.flying+len(batch) >= most || bytes >= mostBytes {
 			keep = append(keep, w.dirty[i:]...)
@@ -190,7 +191,7 @@ func (w *Chunk) collides(e *Extent) bool {
 
 // chains says whether an extent travels down the chain of replicas.
 func (w *Chunk) chains(e *Extent) bool {
-	return e.kind == written && e.Len > FanOut && len(w.loc.Replicas) > 1
+	return e.kind == written && e.Len > FanOut && len(w.loc.Replicas) > 1 && !w.direct
 }
 
 // launch puts an extent into sent. Its bytes must not change any more.

@@ -242,8 +242,8 @@ func (m *master) lease(index uint32) ([]wire.ChunkLoc, error) {
 	return m.reply(k), nil
 }
 
-// drop raises the version of the copies that are left of a leased chunk.
-func (m *master) drop(loc *wire.ChunkLoc, failed []chunk.Server) ([]wire.ChunkLoc, error) {
+// drop raises the version of the copies that are left of a leased chunk. refill: see wire.LeaseRefill.
+func (m *master) drop(loc *wire.ChunkLoc, failed []chunk.Server, refill bool) ([]wire.ChunkLoc, error) {
 	k := m.chunks[loc.Index]
 	switch {
 	case !m.w || k == nil || !k.leased || k.loc.Chunk != loc.Chunk:
@@ -274,6 +274,12 @@ func (m *master) drop(loc *wire.ChunkLoc, failed []chunk.Server) ([]wire.ChunkLo
 	case len(good) == 0:
 		if good = m.pick(nil); len(good) == 0 {
 			return nil, status.NoServers
+		}
+	case refill && k.loc.Fresh:
+		for _, v := range m.s.servers {
+			if len(good) < 2 && !v.down && v.copies[loc.Chunk] == nil && !slices.Contains(failed, v.id) {
+				good = append(good, v)
+			}
 		}
 	}
 	k.set = good

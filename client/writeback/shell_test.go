@@ -79,7 +79,7 @@ func (s *sim) work(w *Chunk) {
 			w.Probed(s.now, &st, unreached, false)
 		case Drop:
 			s.call()
-			locs, err := s.m.drop(&st.Loc, st.Failed)
+			locs, err := s.m.drop(&st.Loc, st.Failed, st.Whole)
 			s.logf("drop %v of chunk %d: %v %v", st.Failed, w.Index(), locs, err)
 			s.reply()
 			s.others()

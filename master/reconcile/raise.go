@@ -21,6 +21,7 @@ type Raise struct {
 	Leased chunk.Version  // of those that were written under the lease
 	Next   chunk.Version  // that they get
 	Blind  bool           // a chunkserver had not told what it has when the copies were looked up
+	Refill bool           // the writer sends all bytes of the chunk again: see wire.LeaseRefill
 	known  bool           // the set was known
 	older  bool           // else: copies from before the lease will do
 	ahead  int            // how often copies were taken for being above Next
@@ -101,6 +102,8 @@ func (r *Raise) Judge(c *state.ChunkInfo, missing bool, answers []Answer[wire.Em
 	case len(good) == 0 && r.Low > c.Min:
 		r.Low, r.older = c.Min, true // nobody has a write of this lease
 		return Again, nil, nil
+	case len(good) > 0 && r.Refills(c):
+		return Raised, append(good, empty...), nil
 	case len(good) > 0:
 		return Raised, good, nil
 	case c.Fresh && (len(empty) > 0 || !r.known):
@@ -108,3 +111,6 @@ func (r *Raise) Judge(c *state.ChunkInfo, missing bool, answers []Answer[wire.Em
 	}
 	return 0, nil, status.Errorf(status.IO, "chunk %v: no copy is left", r.Chunk)
 }
+
+// Refills says whether chunkservers without a copy may be in the new set.
+func (r *Raise) Refills(c *state.ChunkInfo) bool { return r.Refill && c.Fresh }

@@ -18,6 +18,8 @@ type serverHost struct {
 	id   chunk.Server
 	disk *sim.Disk
 	run  *server // nil: the process is dead
+
+	stalled bool // the disk
 }
 
 // server is one process of a chunkserver: package chunkd, after the code of the same names,
@@ -33,6 +35,7 @@ type server struct {
 	peers   map[peerKey]*peer
 	agents  []*agent
 	cluster string
+	held    []func() // what waits for a disk that stalls
 }
 
 const hopTimeout = 300 * seed.Ms
@@ -123,6 +126,10 @@ func (s *server) kick() {
 
 // serve takes what mounts and other chunkservers ask.
 func (s *server) serve(_ *link.Conn, r *link.Request) {
+	s.whenDiskMoves(func() { s.dispatch(r) })
+}
+
+func (s *server) dispatch(r *link.Request) {
 	switch r.Kind {
 	case wire.KindWrite, wire.KindNotedWrite:
 		s.write(r)

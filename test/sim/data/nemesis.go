@@ -64,6 +64,7 @@ var faults = []struct {
 	{4, (*world).split},
 	{4, (*world).exclude},
 	{6, (*world).mend},
+	{8, (*world).sicken},
 }
 
 // moment is called when something has just been promised: fsync has returned, another mount may
@@ -82,12 +83,17 @@ func (w *world) later(do func()) {
 }
 
 func (w *world) killServer() {
-	h := w.servers[w.Rng.IntN(len(w.servers))]
+	h := w.anyServer()
+	w.kill(h, func() { w.later(h.start) })
+}
+
+// kill ends the process of a chunkserver, if there is one, and then calls restart.
+func (w *world) kill(h *serverHost, restart func()) {
 	if h.run != nil {
 		w.stats.Kills++
 		w.Notef("%s is killed", h)
 		h.end(sim.Newest)
-		w.later(h.start)
+		restart()
 	}
 }
 

@@ -29,7 +29,8 @@ type host struct {
 	n     int
 	name  string
 	power bool
-	proc  *process // nil: none
+	proc  *process   // nil: none
+	delay seed.Nanos // of all that it sends and gets
 }
 
 func (h *host) String() string { return h.name }
@@ -75,7 +76,8 @@ type end struct {
 	conn     *link.Manual
 	sent     []byte // on its way to the other side
 	moving   bool
-	over     bool // nothing arrives here or leaves any more
+	giveUp   seed.Nanos // when the other side resets the connection, while it is jammed
+	over     bool       // nothing arrives here or leaves any more
 }
 
 // dial connects a process to whatever listens at an address. It waits.
@@ -89,7 +91,7 @@ func (p *process) dial(addr string, h link.Handler) (*link.Conn, error) {
 	to := w.hosts[i]
 	q := to.proc
 	switch {
-	case !to.power, w.cut(p.host, to), q != nil && q.Stopped() > w.Now:
+	case !to.power, w.cut(p.host, to), w.cut(to, p.host), q != nil && q.Stopped() > w.Now:
 		w.Sleep(w.Between(100*seed.Ms, 300*seed.Ms))
 		return nil, status.Errorf(status.Timeout, "dial %s", to)
 	case q == nil || q.accept == nil:
@@ -129,7 +131,7 @@ func (a address) String() string  { return string(a) }
 func (e *end) Write(b []byte) (int, error) {
 	if !e.over {
 		e.sent = append(e.sent, b...)
-		e.move(e.p.w.latency())
+		e.move(e.p.w.latency() + e.p.w.delayed(e.p.host, e.other.p.host))
 	}
 	return len(b), nil
 }
@@ -146,7 +148,7 @@ func (e *end) move(after seed.Nanos) {
 		to := e.other
 		switch {
 		case to.over || len(e.sent) == 0:
-		case w.cut(e.p.host, to.p.host):
+		case w.cut(e.p.host, to.p.host), e.jammed():
 			e.move(20 * seed.Ms) // the kernel tries again
 		case to.p.Stopped() > w.Now:
 			e.move(to.p.Stopped() - w.Now)
@@ -180,7 +182,7 @@ func (e *end) finish(why error) {
 // of what was sent before, or because nothing comes any more.
 func (e *end) tell() {
 	w, to := e.p.w, e.other
-	if w.One(2) {
+	if w.One(2) || w.narrowed(e.p.host, to.p.host) {
 		e.sent = nil
 	}
 	var last func()
@@ -219,10 +221,15 @@ func (w *world) cut(from, to *host) bool { return from != to && w.cuts[[2]int{fr
 
 // isolate cuts the way between two hosts. Connections die of it after a while.
 func (w *world) isolate(a, b *host) {
-	if a == b || w.cut(a, b) {
+	if a == b || w.cut(a, b) && w.cut(b, a) {
 		return
 	}
 	w.cuts[[2]int{a.n, b.n}], w.cuts[[2]int{b.n, a.n}] = true, true
+	w.silenceBetween(a, b)
+}
+
+// silenceBetween lets the connections between two hosts die, unless something gets from a to b again in time.
+func (w *world) silenceBetween(a, b *host) {
 	for _, h := range []*host{a, b} {
 		if h.proc == nil {
 			continue

@@ -71,6 +71,9 @@ func (s *server) serveOrder(a *agent, c *link.Conn, r *link.Request) {
 	}
 	s.Go(func() {
 		s.w.Sleep(s.w.Rare(50 * seed.Us))
+		for s.h.stalled && !s.w.Calm && r.Kind != wire.KindLead {
+			s.w.Sleep(10 * seed.Ms)
+		}
 		err := c.Err() // those that have not begun when the connection ends are dropped
 		if err == nil {
 			err = s.admit(*epoch)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
@@ -33,6 +34,7 @@ type mount struct {
 	files   map[inode.Ino]*file
 	writes  map[string]*lane // to chunkservers, by address
 	reads   map[string]*lane
+	health  *health
 }
 
 // request is one call to the master, which is sent again after each reconnect.
@@ -55,13 +57,15 @@ func (h *host) startMount(n int) *mount {
 		process: h.newProcess(wire.RoleMount), n: n, at: h.w.Rng.IntN(len(h.w.masters)),
 		files: map[inode.Ino]*file{}, writes: map[string]*lane{}, reads: map[string]*lane{},
 	}
-	m.cfg = writeback.Config{Memory: memory{}, Patience: math.MaxInt64, MaxDirty: int64(h.w.plan.age)}
+	m.health = &health{m: m, leave: map[chunk.Server]seed.Nanos{}, faults: map[chunk.Server]wire.FaultKind{}}
+	m.cfg = writeback.Config{Memory: memory{}, Routes: m.health, Patience: math.MaxInt64, MaxDirty: int64(h.w.plan.age)}
 	if old := h.w.mounts; n < len(old) && !h.w.One(4) { // else the host has forgotten it
 		m.session, m.try = old[n].session, old[n].try
 	}
 	h.w.Notef("%s starts; left is session %d", h, m.session)
 	m.Go(m.run)
 	m.Go(m.background)
+	m.Go(m.health.run)
 	return m
 }
 

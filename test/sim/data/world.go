@@ -38,6 +38,7 @@ type world struct {
 	copies  int         // that were asked for
 	spares  []spareCopy // that programs have made and do not use
 	cuts    map[[2]int]bool
+	narrow  map[[2]int]bool // from one host to another large packets are lost
 	truth   truth
 	stats   Stats
 }
@@ -67,7 +68,7 @@ type plan struct {
 // Stats are what a run went through.
 type Stats struct {
 	Ops, Reads, Errors, Doubts, Recalls, Recoveries, Copies, Resent, Lost, Regained, Noted, Snapshots, Restored int
-	Kills, PowerCuts, Blackouts, Pauses, Cuts                                                                   int
+	Kills, PowerCuts, Blackouts, Pauses, Cuts, Sick, Left, Refills                                              int
 	Virtual                                                                                                     time.Duration
 	Sum                                                                                                         uint64 // over all that happened
 }
@@ -109,7 +110,7 @@ func (w *world) build() {
 	}
 	w.plan.goal, w.plan.notes = uint8(1+r.IntN(min(3, w.plan.servers))), !w.One(4)
 	w.plan.copy, w.plan.trash = []int{40, 150, 100_000}[r.IntN(3)], w.One(2)
-	w.cuts = map[[2]int]bool{}
+	w.cuts, w.narrow = map[[2]int]bool{}, map[[2]int]bool{}
 	w.truth.begin(w)
 	w.Notef("%+v", w.plan)
 	for i := range w.plan.masters {

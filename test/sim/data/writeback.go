@@ -104,18 +104,19 @@ func (f *file) carryOut(c *writeback.Chunk) {
 		case writeback.Send:
 			f.send(c, &s)
 		case writeback.Probe:
-			unreached := map[chunk.Server]error{}
-			for _, r := range s.Replicas {
-				if _, err := f.m.server(r.Addr); err != nil {
-					unreached[r.Server] = err
-				}
-			}
+			unreached := f.m.health.unusable(s.Replicas, s.Loc.Replicas)
 			c.Probed(f.m.now(), &s, unreached, false)
 		case writeback.Drop:
 			f.m.w.stats.Recoveries++
 			f.m.w.crisis()
 			var reply wire.LeaseReply
-			req := &wire.LeaseFail{Ino: f.ino, Index: c.Index(), Chunk: s.Loc.Chunk, Version: s.Loc.Version, Failed: s.Failed}
+			fail := wire.LeaseFail{Ino: f.ino, Index: c.Index(), Chunk: s.Loc.Chunk, Version: s.Loc.Version, Failed: s.Failed}
+			var req wire.Message = &fail
+			if s.Whole {
+				f.m.w.stats.Refills++
+				req = &wire.LeaseRefill{LeaseFail: fail}
+			}
+			f.m.w.Notef("%s: %T %+v", f.m.host, req, fail)
 			err := f.m.do(req, &reply, nil)
 			c.Dropped(f.m.now(), &s, reply.Chunks, err)
 		}
@@ -156,11 +157,12 @@ func (f *file) send(c *writeback.Chunk, s *writeback.Step) {
 			if errs[i] != nil {
 				answered(r.Server, errs[i])
 			} else {
-				conns[i].Start(req, e.Data, func(reply *link.Reply) {
+				f.m.health.watched(conns[i], replicas, req, e.Data, func(reply *link.Reply) {
 					var a wire.WriteReply
 					err := reply.Decode(&a)
 					reply.Free()
 					if err == nil && a.Failed != 0 {
+						f.m.health.hopFailed()
 						answered(a.Failed, &status.Error{Code: status.Code(a.Code), Detail: a.Detail})
 						return
 					}
@@ -232,7 +234,7 @@ func (f *file) harden() {
 				continue
 			}
 			open++
-			conn.Start(&wire.Sync{Chunks: []chunk.ID{h.Loc.Chunk}}, nil, func(r *link.Reply) {
+			f.m.health.watched(conn, h.Loc.Replicas, &wire.Sync{Chunks: []chunk.ID{h.Loc.Chunk}}, nil, func(r *link.Reply) {
 				errs[i] = r.Err
 				r.Free()
 				open--
