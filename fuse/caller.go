@@ -3,7 +3,9 @@ package fuse
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"os"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,35 +41,89 @@ func syscallOf(thread uint32) string {
 	return ""
 }
 
-// looks judges a line of /proc/PID/syscall: the number of the call, its
+// parseCall takes a line of /proc/PID/syscall apart: the number of the call, its
 // arguments, the stack pointer and the program counter in hexadecimal.
 //
 // In 32-bit programs the numbers mean something else: 5 opens a file on i386 and is
 // fstat on amd64. Their stacks lie below 4 GiB, where those of others do not.
-func looks(line string) bool {
+func parseCall(line string) (nr int64, args [6]uint64, ok bool) {
 	words := strings.Fields(line)
 	if len(words) < 9 {
-		return false // "running", or not in a system call
+		return 0, args, false // not in a system call
 	}
 	if stack, err := hexadecimal(words[7]); err != nil || stack < 1<<32 {
-		return false
+		return 0, args, false
 	}
 	nr, err := strconv.ParseInt(words[0], 10, 64)
-	if err != nil {
-		return false
+	for i := 0; i < len(args) && err == nil; i++ {
+		args[i], err = hexadecimal(words[1+i])
 	}
-	flags := "" // of an open
-	switch {
+	return nr, args, err == nil
+}
+
+// looks is onlyLooks for such a line.
+func looks(line string) bool {
+	switch nr, args, ok := parseCall(line); {
+	case !ok:
+		return false
 	case nr == unix.SYS_OPENAT:
-		flags = words[3]
+		return args[2]&unix.O_CREAT == 0
 	case nr == legacyOpen:
-		flags = words[2]
+		return args[1]&unix.O_CREAT == 0
 	default:
 		return slices.Contains(lookingCalls, nr) || slices.Contains(legacyLookingCalls, nr)
 	}
-	n, err := hexadecimal(flags)
-	return err == nil && n&unix.O_CREAT == 0
 }
+
+// renamesAcross says whether a thread that waits for us renames from or to name, with paths that may lead to two
+// directories. known false: the kernel does not tell.
+func renamesAcross(thread uint32, name string) (renames, known bool) {
+	// Before Linux 5.7 the file cannot be read while the thread is in execve(2).
+	lines := make(chan string, 1)
+	if inTime(patience, func() error { lines <- syscallOf(thread); return nil }) != nil {
+		return false, false
+	}
+	nr, args, ok := parseCall(<-lines)
+	switch {
+	case !ok:
+		return false, false
+	case nr == legacyRename:
+		args = [6]uint64{0, args[0], 0, args[1]}
+	case nr != unix.SYS_RENAMEAT2 && nr != legacyRenameAt:
+		return false, true
+	}
+	memory, err := os.Open(fmt.Sprintf("/proc/%d/mem", thread))
+	if err != nil {
+		return false, false
+	}
+	defer memory.Close()
+	from, to := pathAt(memory, args[1]), pathAt(memory, args[3])
+	fromDir, fromName := path.Split(strings.TrimRight(from, "/"))
+	toDir, toName := path.Split(strings.TrimRight(to, "/"))
+	across := fromDir != toDir || int32(args[0]) != int32(args[2])
+	return across && (name == fromName || name == toName), from != "" && to != ""
+}
+
+// pathAt reads a path from the memory of a process, and touches no page behind it; "": there is none.
+func pathAt(memory io.ReaderAt, address uint64) string {
+	const page = 4096 // the smallest
+	var text []byte
+	for len(text) < unix.PathMax {
+		at := address&^addressTag + uint64(len(text))
+		piece := make([]byte, page-at%page)
+		if _, err := memory.ReadAt(piece, int64(at)); err != nil {
+			break
+		}
+		piece, _, ended := bytes.Cut(piece, []byte{0})
+		if text = append(text, piece...); ended {
+			return string(text)
+		}
+	}
+	return ""
+}
+
+// addressTag is the byte of a pointer that arm64 ignores.
+const addressTag = 0xff << 56
 
 func hexadecimal(s string) (uint64, error) {
 	return strconv.ParseUint(strings.TrimPrefix(s, "0x"), 16, 64)

@@ -287,6 +287,15 @@ func (d *dirs) pending(ino inode.Ino) bool {
 	return e != nil && e.pending > 0
 }
 
+// changing says whether a request that changes ino is in work.
+func (d *dirs) changing(ino inode.Ino) bool {
+	s := d.shard(ino)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := s.m[ino]
+	return e != nil && e.changing > 0
+}
+
 // awaitExpired returns when the kernel has forgotten the names in ino that other
 // mounts have changed. It is called before ino's attributes are answered: the
 // kernel needs them before it follows any name in ino, so nobody follows a name

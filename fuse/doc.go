@@ -4,10 +4,10 @@
 // The mount command uses it; nobody else imports it.
 //
 // It keeps no truth of its own. A node id is an inode number (the mount's root
-// is node 1 whatever directory of the file system it shows), so that an inode
+// is node 1 whatever directory of the file system it shows), so that a file
 // which was merely looked up costs nothing here. State exists only for what is
-// open (handles.go, inodes.go) and for directories with a request in work
-// (dirs.go).
+// open (handles.go, inodes.go), for directories with a request in work
+// (dirs.go), and for where the kernel has each directory, which another mount may move (aliases.go, moved.go).
 //
 // The mount itself is made here with mount(2) on an own /dev/fuse descriptor
 // (device.go). requests.go reads requests from it, one goroutine at a time
@@ -64,7 +64,7 @@
 // the kernel learns from READs, of which the right one has to be answered first (shortened.go). That it has become longer
 // the kernel may not know when it writes (lengthened.go).
 //
-// Locks, in the order in which they may be taken: inode.mu or dirs.mu, then
+// Locks, in the order in which they may be taken: inode.mu, dirs.mu or aliases.mu, then
 // nothing; client locks, then turns.mu or waits.mu. None is held during a call of the client or
 // a notification.
 package fuse

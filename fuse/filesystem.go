@@ -32,6 +32,7 @@ type fileSystem struct {
 	notify  *Notifier
 	dirs    *dirs   // the Notifier's
 	inodes  *inodes // the Notifier's
+	aliases aliases
 	open    handles
 	replies replies
 	turns   turns
@@ -48,8 +49,12 @@ func (f *fileSystem) String() string { return "varve" }
 func (f *fileSystem) Init(*gofuse.Server) {}
 func (f *fileSystem) OnUnmount()          {}
 
-// Forget has nothing to do: an inode that is not open costs nothing here.
-func (f *fileSystem) Forget(nodeid, nlookup uint64) {}
+// Forget matters for directories only: another inode that is not open costs nothing here.
+func (f *fileSystem) Forget(nodeid, nlookup uint64) {
+	if nodeid&standIn == 0 {
+		f.aliases.forget(inode.Ino(nodeid), nlookup)
+	}
+}
 
 // Access is never asked for: the kernel checks permissions itself.
 func (f *fileSystem) Access(<-chan struct{}, *gofuse.AccessIn) gofuse.Status { return gofuse.ENOSYS }
@@ -70,7 +75,9 @@ func (f *fileSystem) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name str
 		return gofuse.OK
 	}
 	f.dirs.beginLook(parent)
-	n, err := f.client.Lookup(f.context(cancel, h), parent, name)
+	ctx := f.context(cancel, h)
+	n, err := f.client.Lookup(ctx, parent, name)
+	substitute := err == nil && n.Attr.Kind == inode.Dir && f.foundDir(ctx, n.Attr.Ino, entryName{parent, name})
 	cacheable := f.dirs.endLook(parent)
 	code = statusOf(err)
 	switch {
@@ -80,7 +87,11 @@ func (f *fileSystem) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name str
 	case code != gofuse.OK:
 		return code
 	}
-	f.fillEntry(out, h, &n, cacheable)
+	f.fillEntry(out, h, &n, cacheable && !substitute)
+	if substitute {
+		out.NodeId = f.aliases.newStandIn(n.Attr.Ino)
+		out.SetAttrTimeout(0)
+	}
 	return gofuse.OK
 }
 

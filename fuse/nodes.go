@@ -7,7 +7,7 @@ import (
 )
 
 // nodes maps inode numbers to the kernel's node ids. They are the same but for
-// the mount's root, which the kernel always calls 1.
+// the mount's root, which the kernel always calls 1, and for stand-ins (moved.go).
 type nodes struct{ root inode.Ino }
 
 func (n nodes) node(ino inode.Ino) uint64 {
@@ -20,6 +20,9 @@ func (n nodes) node(ino inode.Ino) uint64 {
 func (n nodes) ino(node uint64) inode.Ino {
 	if node == gofuse.FUSE_ROOT_ID {
 		return n.root
+	}
+	if node&standIn != 0 {
+		node &= 1<<standInBits - 1
 	}
 	return inode.Ino(node)
 }

@@ -58,7 +58,8 @@ func (f *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out 
 		if eo == nil {
 			return false
 		}
-		if off > behindDotDot { // the kernel takes no inodes for "." and ".."
+		// The kernel takes no inodes for "." and "..".
+		if off > behindDotDot && (e.Node.Attr.Kind != inode.Dir || f.listDirEntry(e.Node.Attr.Ino, entryName{dir, e.Name})) {
 			f.fillEntry(eo, &in.InHeader, &e.Node, true)
 			outs = append(outs, eo)
 		}

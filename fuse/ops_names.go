@@ -28,6 +28,9 @@ func (f *fileSystem) make(cancel <-chan struct{}, h *gofuse.InHeader, m wire.Mak
 	if err != nil {
 		return statusOf(err)
 	}
+	if m.What == inode.Dir {
+		f.aliases.answered(n.Attr.Ino, entryName{m.Parent, m.Name}, h.Pid)
+	}
 	f.fillEntry(out, h, &n, cacheable)
 	return gofuse.OK
 }
@@ -117,11 +120,14 @@ func (f *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, name, n
 		return gofuse.Status(unix.EINVAL)
 	}
 	from, to := entryName{f.nodes.ino(in.NodeId), name}, entryName{f.nodes.ino(in.Newdir), newName}
-	r := f.notify.beginRename(f.client, from, to, in.Flags&wire.RenameExchange != 0)
+	exchange := in.Flags&wire.RenameExchange != 0
+	r := f.notify.beginRename(f.client, from, to, exchange)
+	f.aliases.beginRename(from, to)
 	ctx := f.context(cancel, &in.InHeader)
 	code = statusOf(f.client.Rename(ctx, from.dir, name, to.dir, newName, in.Flags))
 	r.end(code == gofuse.OK)
-	if ctx.killed() {
+	f.aliases.endRename(from, to, in.Pid, code == gofuse.OK, exchange)
+	if ctx.killed() || (in.NodeId|in.Newdir)&standIn != 0 { // the kernel does not change the dentries that it keeps
 		f.forget(0, from, to)
 	}
 	return code

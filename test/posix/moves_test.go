@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
+	"sync"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -21,8 +23,157 @@ func testMovedIntoContended(t *testing.T, p pair) {
 		write(t, filepath.Join(a, name), "old")
 		write(t, filepath.Join(b, name+"-theirs"), "")
 		flags := uint(i % 2 * unix.RENAME_EXCHANGE)
-		must(t, unix.Renameat2(unix.AT_FDCWD, filepath.Join(own, name), unix.AT_FDCWD, filepath.Join(a, name), flags))
+		must(t, renameat2(filepath.Join(own, name), filepath.Join(a, name), flags))
 		must(t, os.Rename(filepath.Join(b, name), filepath.Join(b, name+"-taken")))
 		exists(t, filepath.Join(a, name), false)
 	}
+}
+
+// stages makes the directories of a job queue, and returns a function that gives the paths of a job in one of them.
+func stages(t *testing.T, p pair) func(stage, job string) (a, b string) {
+	for _, stage := range []string{"todo", "running", "done", "archive"} {
+		must(t, os.Mkdir(filepath.Join(p.a, stage), 0o755))
+	}
+	return func(stage, job string) (a, b string) { return p.at(filepath.Join(stage, job)) }
+}
+
+func renameat2(from, to string, flags uint) error {
+	return unix.Renameat2(unix.AT_FDCWD, from, unix.AT_FDCWD, to, flags)
+}
+
+// testMovedDirectory: mount a has seen a job in todo, b moves it to running, and a's next call about it finds it
+// there. The calls are the kernel's own: os.Rename would look first.
+func testMovedDirectory(t *testing.T, p pair) {
+	at := stages(t, p)
+	a := func(stage, job string) string { path, _ := at(stage, job); return path }
+	moved := func(job string) { // empty if its name says so
+		todoA, todoB := at("todo", job)
+		must(t, os.Mkdir(todoA, 0o755))
+		if !strings.HasPrefix(job, "empty") {
+			must(t, os.Mkdir(todoA+"/sub", 0o755))
+			write(t, todoA+"/sub/file", job)
+		}
+		_, running := at("running", job)
+		must(t, unix.Rename(todoB, running))
+	}
+	has := func(stage, name, job string) {
+		t.Helper()
+		pathA, pathB := at(stage, name)
+		wantText(t, pathA+"/sub/file", job)
+		wantText(t, pathB+"/sub/file", job)
+	}
+
+	moved("plain")
+	must(t, unix.Rename(a("running", "plain")+"/", a("done", "plain")))
+	exists(t, a("running", "plain"), false)
+	exists(t, a("todo", "plain"), false)
+	has("done", "plain", "plain")
+
+	moved("back")
+	must(t, renameat2(a("running", "back"), a("todo", "back"), unix.RENAME_NOREPLACE))
+	has("todo", "back", "back")
+
+	moved("aside")
+	must(t, unix.Rename(a("running", "aside"), a("running", "aside2")))
+	has("running", "aside2", "aside")
+
+	moved("chain")
+	must(t, unix.Rename(a("running", "chain"), a("done", "chain")))
+	must(t, unix.Rename(a("done", "chain"), a("archive", "chain")))
+	_, archive := at("archive", "chain")
+	_, running := at("running", "chain")
+	must(t, unix.Rename(archive, running))
+	must(t, unix.Rename(a("running", "chain"), a("done", "chain")))
+	has("done", "chain", "chain")
+
+	moved("listed")
+	_, err := os.ReadDir(a("running", ""))
+	must(t, err)
+	must(t, unix.Rename(a("running", "listed"), a("done", "listed")))
+	has("done", "listed", "listed")
+
+	moved("left")
+	moved("right")
+	_, running = at("running", "right")
+	_, done := at("done", "right")
+	must(t, unix.Rename(running, done))
+	must(t, renameat2(a("running", "left"), a("done", "right"), unix.RENAME_EXCHANGE))
+	has("running", "left", "right")
+	has("done", "right", "left")
+
+	moved("empty-target")
+	want(t, "rename onto it without replacing", renameat2(a("done", "plain"), a("running", "empty-target"), unix.RENAME_NOREPLACE), error(unix.EEXIST))
+	must(t, unix.Rename(a("done", "plain"), a("running", "empty-target")))
+	has("running", "empty-target", "plain")
+
+	moved("empty")
+	must(t, unix.Rmdir(a("running", "empty")))
+	exists(t, a("todo", "empty"), false)
+
+	moved("inside")
+	must(t, unix.Rename(a("running", "inside/sub/file"), a("running", "inside/file")))
+	exists(t, a("running", "inside/sub/file"), false)
+	want(t, "rename into itself", unix.Rename(a("running", "inside"), a("running", "inside/sub/x")), error(unix.EINVAL))
+
+	fileA, fileB := at("todo", "file")
+	write(t, fileA, "file")
+	_, running = at("running", "file")
+	must(t, unix.Rename(fileB, running))
+	must(t, unix.Rename(a("running", "file"), a("done", "file")))
+	wantText(t, a("done", "file"), "file")
+}
+
+// testMovedWhileInUse: the same with a program that works in the directory, and goes on doing so.
+func testMovedWhileInUse(t *testing.T, p pair) {
+	at := stages(t, p)
+	todoA, todoB := at("todo", "job")
+	_, runningB := at("running", "job")
+	doneA, doneB := at("done", "job")
+	must(t, os.Mkdir(todoA, 0o755))
+	cwd := int(open(t, todoA, os.O_RDONLY).Fd())
+	must(t, unix.Rename(todoB, runningB))
+	must(t, unix.Renameat(cwd, "../../running/job", cwd, "../../done/job"))
+	must(t, unix.Mkdirat(cwd, "result", 0o755))
+	exists(t, doneB+"/result", true)
+	exists(t, doneA+"/result", true)
+	path, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", cwd))
+	must(t, err)
+	want(t, "working directory", path, doneA)
+}
+
+// testJobQueue: several workers of one mount take what the other has moved, and are in each other's way in the kernel.
+func testJobQueue(t *testing.T, p pair) {
+	const workers, each = 4, 12
+	at := stages(t, p)
+	for i := range workers * each {
+		todoA, _ := at("todo", fmt.Sprint(i))
+		must(t, os.Mkdir(todoA, 0o755))
+		write(t, todoA+"/input", "input")
+	}
+	for i := range workers * each {
+		_, todo := at("todo", fmt.Sprint(i))
+		_, running := at("running", fmt.Sprint(i))
+		must(t, unix.Rename(todo, running))
+	}
+	var all sync.WaitGroup
+	for w := range workers {
+		all.Go(func() {
+			for i := w * each; i < (w+1)*each; i++ {
+				running, _ := at("running", fmt.Sprint(i))
+				next, _ := at([]string{"done", "todo"}[i%2], fmt.Sprint(i))
+				if i%3 != 0 {
+					if _, err := os.ReadFile(running + "/input"); err != nil {
+						t.Error(err)
+					}
+				}
+				if err := unix.Rename(running, next); err != nil {
+					t.Errorf("rename %s: %v", running, err)
+				}
+				if _, err := os.Stat(next + "/input"); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	all.Wait()
 }
