@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -90,6 +91,21 @@ func TestForeignOptions(t *testing.T) {
 	}
 	if o, err := ParseOptions("sloppy,bogus=1"); err != nil || len(o.Ignored) != 1 {
 		t.Errorf("sloppy: %v, %q", err, o.Ignored)
+	}
+}
+
+// The kernel gets a label with several categories in quotes, however the commas were protected.
+func TestLabels(t *testing.T) {
+	const label = "system_u:object_r:container_file_t:s0:c1,c2"
+	want := []string{`context="` + label + `"`, "rootcontext=u:r:t:s0"}
+	for _, typed := range []string{`"` + label + `"`, EscapeOption(label)} {
+		_, rest := SplitMooseOptions("context=" + typed + ",ro,rootcontext=u:r:t:s0")
+		if o, err := ParseOptions(rest); err != nil || !o.ReadOnly || !slices.Equal(o.Labels, want) {
+			t.Errorf("%s: %q, %v", typed, o.Labels, err)
+		}
+	}
+	if _, err := ParseOptions(`context=a\",allow_other`); err == nil {
+		t.Error("a label with a quote in it is taken")
 	}
 }
 

@@ -142,6 +142,12 @@ var knownOptions = slices.Concat(effects,
 // label makes an option that goes to SELinux.
 func label(name string) option {
 	return option{name: name, value: "LABEL", set: func(o *Options, v string) error {
+		if strings.Contains(v, `"`) {
+			return fmt.Errorf("is %q, a label has no quotes in it", v)
+		}
+		if strings.Contains(v, ",") { // between categories; the kernel would take it for the end of the option
+			v = `"` + v + `"`
+		}
 		o.Labels = append(o.Labels, name+"="+v)
 		return nil
 	}}

@@ -56,6 +56,9 @@ func helperCommand(name string) *cobra.Command {
 		if err := a.readHelper(args); err != nil {
 			return err
 		}
+		if err := a.restoreDropped(); err != nil {
+			return err
+		}
 		if fake {
 			_, err := fuse.ParseOptions(a.options)
 			return err

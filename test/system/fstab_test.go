@@ -38,7 +38,7 @@ func TestFstab(t *testing.T) {
 	a.daemon("chunkd")
 	a.await(1)
 	b.helpers("mfs#10.77.2.1,10.77.2.9:9421:/ /mnt/varve varve defaults,noatime,_netdev,nofail,x-systemd.automount,mfspreflabels=A 0 0",
-		"mfs#10.77.2.1:/ /mnt/meta varve noauto,mfsmeta 0 0")
+		"mfs#10.77.2.1:/ /mnt/meta varve noauto,mfsmeta 0 0", "10.77.2.1:/d /mnt/sub varve noauto,suid,dev 0 0")
 	b.sh("mkdir -p /mnt/varve /mnt/sub /mnt/meta; mount /mnt/meta; test -d /mnt/meta/trash/undel; umount /mnt/meta; mount -a -t varve; mount -a -t varve; echo text >/mnt/varve/f; mkdir /mnt/varve/d")
 	if out := b.sh("findmnt -n -o SOURCE,FSTYPE /mnt/varve"); strings.Join(strings.Fields(out), " ") != "mfs#10.77.2.1,10.77.2.9:9421:/ fuse.varve" {
 		t.Errorf("mounted as %s", out)
@@ -48,6 +48,19 @@ func TestFstab(t *testing.T) {
 		t.Error(out)
 	}
 	b.sh("mount -o remount,rw /mnt/varve; touch /mnt/varve/f; umount /mnt/varve")
+
+	// mount(8) does not pass suid and dev on.
+	for mount, want := range map[string]string{
+		"mount /mnt/sub":                              "rw,relatime",
+		"mount -o nodev /mnt/sub":                     "rw,nodev,relatime",
+		"mount 10.77.2.1:/ /mnt/sub -t varve -o suid": "rw,nodev,relatime",
+		"mount -t varve 10.77.2.1:/d /mnt/sub":        "rw,nosuid,nodev,relatime",
+		"mount -t varve -o noexec 10.77.2.1:/ /mnt/sub; mount -t varve -o remount,dev,exec 10.77.2.1:/ /mnt/sub": "rw,nosuid,relatime",
+	} {
+		if out := b.sh(mount + "; findmnt -n -o VFS-OPTIONS /mnt/sub; umount /mnt/sub"); strings.TrimSpace(out) != want {
+			t.Errorf("%s: %s, want %s", mount, out, want)
+		}
+	}
 
 	// Mounted read-only at first: client and master must learn that it is no longer.
 	b.sh("mount -r -t varve 10.77.2.1:/d /mnt/sub; findmnt -n -O ro /mnt/sub; mount -o remount,rw /mnt/sub; echo more >/mnt/sub/g; umount /mnt/sub")
