@@ -111,30 +111,42 @@ func (f *File) zero(ctx context.Context, off, size int64) error {
 	if end <= off {
 		return nil
 	}
-	exists := make(map[uint32]bool)
-	first, last := uint32(off/chunk.Size), uint32((end-1)/chunk.Size)
-	for first <= last {
-		count := min(last-first+1, 4096)
-		n.mu.Unlock()
-		locs, err := n.layout(ctx, first, count)
-		n.mu.Lock()
-		if err != nil {
-			return err
-		}
-		for i := range locs {
-			exists[i] = true
-		}
-		first += count
+	chunks, err := n.chunksIn(ctx, off, end)
+	if err != nil {
+		return err
 	}
 	if err := f.fence.err(); err != nil {
 		return err
 	}
 	d, dense := n.file(), n.dense()
 	d.dropCached(uint64(off), uint64(end))
-	d.Zero(n.c.now(), off, end-off, func(index uint32) bool { return exists[index] })
+	for _, index := range chunks {
+		from, to := max(off, int64(index)*chunk.Size), min(end, int64(index+1)*chunk.Size)
+		d.Zero(n.c.now(), from, to-from, func(uint32) bool { return true })
+	}
 	if from, to := (uint64(off)+holePage-1)/holePage, uint64(end)/holePage; dense && from < to {
 		n.attr.Blocks -= min(n.attr.Blocks, (to-from)*(holePage/unit))
 	}
 	n.touch(uint64(end))
 	return nil
+}
+
+// chunksIn lists the chunks of the bytes off..end that exist or are being written. mu is held before and after.
+func (n *node) chunksIn(ctx context.Context, off, end int64) (list []uint32, err error) {
+	d := n.file()
+	n.mu.Unlock()
+	defer n.mu.Lock()
+	err = n.eachChunk(ctx, off, end, func(index uint32) (_ bool, err error) {
+		n.mu.Lock()
+		exists := d.Chunk(index) != nil
+		n.mu.Unlock()
+		if !exists {
+			_, exists, err = n.locate(ctx, index)
+		}
+		if exists {
+			list = append(list, index)
+		}
+		return true, err
+	})
+	return list, err
 }

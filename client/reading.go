@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"syscall"
 
 	"github.com/varvefs/varve/chunk"
@@ -113,9 +114,24 @@ func (f *File) Seek(ctx context.Context, off int64, whence int) (int64, error) {
 		return 0, err
 	}
 	n.mu.Unlock()
-	at, err := f.c.reader.Seek(ctx, readFile{n}, off, size, whence == SeekData)
-	n.mu.Lock()
-	return at, err
+	defer n.mu.Lock()
+	if whence == SeekHole {
+		return f.c.reader.Seek(ctx, readFile{n}, off, size, false)
+	}
+	found := int64(-1)
+	err := n.eachChunk(ctx, off, size, func(index uint32) (bool, error) {
+		begin := int64(index) * chunk.Size
+		at, err := f.c.reader.Seek(ctx, readFile{n}, max(off, begin), min(size, begin+chunk.Size), true)
+		if errors.Is(err, status.NoDevice) {
+			return true, nil
+		}
+		found = at
+		return false, err
+	})
+	if err == nil && found < 0 {
+		return 0, status.NoDevice
+	}
+	return max(found, 0), err
 }
 
 // CutOff calls each with the bytes that the chunkservers have where the file reads as zeros
@@ -135,14 +151,11 @@ func (f *File) CutOff(ctx context.Context, each func(off int64, p []byte) error)
 		n.leave(inode.R)
 		n.mu.Unlock()
 	}()
-	for begin := int64(0); begin < size; begin += chunk.Size {
-		err := f.c.reader.CutOff(ctx, readFile{n}, uint32(begin/chunk.Size), uint32(min(size-begin, chunk.Size)),
+	return n.eachChunk(ctx, 0, size, func(index uint32) (bool, error) {
+		begin := int64(index) * chunk.Size
+		return true, f.c.reader.CutOff(ctx, readFile{n}, index, uint32(min(size-begin, chunk.Size)),
 			func(off uint32, p []byte) error { return each(begin+int64(off), p) })
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	})
 }
 
 // readFile is a file as package reader sees it: see reader.File.

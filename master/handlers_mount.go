@@ -37,6 +37,7 @@ var mountHandlers = map[wire.Kind]handler{
 	wire.KindLeaseRefill:  serve((*loop).leaseRefill),
 	wire.KindCommit:       serve((*loop).commit),
 	wire.KindLayout:       serve((*loop).layout),
+	wire.KindNextChunk:    serve((*loop).nextChunk),
 	wire.KindLock:         serve((*loop).lock),
 	wire.KindLockCancel:   serve((*loop).lockCancel),
 	wire.KindStatFS:       serve((*loop).statFS),

@@ -110,6 +110,21 @@ func (l *loop) layout(q *request, m *wire.Layout) {
 	l.reply(q, &wire.LayoutReply{Chunks: locs})
 }
 
+// nextChunk answers wire.NextChunk.
+func (l *loop) nextChunk(q *request, m *wire.NextChunk) {
+	l.reads++
+	if _, ok := l.st.Attr(m.Ino); !ok {
+		l.refuse(q, status.Errorf(status.Stale, "inode %d", m.Ino))
+		return
+	}
+	reply := &wire.NextChunkReply{Index: wire.NoChunk}
+	l.st.FileChunks(m.Ino, m.From, ^m.From, func(k state.ChunkSlot) bool {
+		reply.Index = k.Index
+		return false
+	})
+	l.reply(q, reply)
+}
+
 // commit answers wire.Commit. A file on which the mount has lost W is refused by
 // itself; the others go on.
 func (l *loop) commit(q *request, m *wire.Commit) {

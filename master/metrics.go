@@ -23,8 +23,8 @@ var kindNames = map[wire.Kind]string{
 	wire.KindAdmin: "admin", wire.KindRegister: "register", wire.KindReport: "report", wire.KindBeat: "beat",
 	wire.KindTrouble: "trouble", wire.KindWho: "who",
 	wire.KindBorrow: "borrow", wire.KindStatDir: "statdir", wire.KindActivity: "activity", wire.KindDiskLoad: "diskload",
-	wire.KindMakeRoom:    "make_room",
 	wire.KindLeaseRefill: "lease_refill", wire.KindFaults: "faults",
+	wire.KindMakeRoom: "make_room", wire.KindNextChunk: "next_chunk",
 }
 
 // meters are the master's metrics. Counters and histograms may be used from any

@@ -72,6 +72,8 @@ const (
 	KindLeaseRefill
 	KindFaults // a chunkserver sends it, too
 	KindFaultsReply
+	KindNextChunk
+	KindNextChunkReply
 )
 
 // A chunkserver to the master and back.

@@ -106,6 +106,14 @@ func (f *File) find(index uint32) (int, bool) {
 	return slices.BinarySearchFunc(f.chunks, index, func(w *Chunk, index uint32) int { return cmp.Compare(w.index, index) })
 }
 
+// NextChunk is the first index from this one on for which Chunk is not nil, or wire.NoChunk.
+func (f *File) NextChunk(from uint32) uint32 {
+	if i, _ := f.find(from); i < len(f.chunks) {
+		return f.chunks[i].index
+	}
+	return wire.NoChunk
+}
+
 // forgetChunk may be called while somebody goes through the chunks.
 func (f *File) forgetChunk(index uint32) {
 	if i, ok := f.find(index); ok {
