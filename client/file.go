@@ -23,6 +23,7 @@ type File struct {
 	flags  uint32
 	seen   uint64 // failures of writes already told; guarded by n.mu
 	keep   bool
+	late   bool // see WasRemoved
 	used   bool // it was read or written through it, as far as is known here; guarded by n.mu
 	closed atomic.Bool
 	stream reader.Stream
@@ -86,6 +87,7 @@ func (n *node) enterToOpen(ctx context.Context) error {
 // open makes a File, which takes over one pin of n. mu is held.
 func (n *node) open(flags uint32) *File {
 	f := &File{c: n.c, n: n, flags: flags, keep: n.keep}
+	f.late = (n.orphan || n.inTrash()) && (n.files.first == nil || n.files.first.late)
 	n.opens++
 	n.files.add(f)
 	n.limbo = false
@@ -98,6 +100,16 @@ func (n *node) open(flags uint32) *File {
 
 // Ino is the number of the open inode.
 func (f *File) Ino() inode.Ino { return f.n.ino }
+
+// WasRemoved says whether f was opened after the file had lost its last name, and had been closed in this client.
+func (f *File) WasRemoved() bool { return f.late }
+
+// Mode is the file's mode as this client last knew it. It asks no master.
+func (f *File) Mode() uint32 {
+	f.n.mu.Lock()
+	defer f.n.mu.Unlock()
+	return f.n.attr.Mode
+}
 
 // KeepCache says whether pages that the kernel kept from an earlier open are
 // still good.

@@ -34,7 +34,9 @@ func (n *node) learn(a *inode.Attr) {
 	local, shown := n.attr, n.known
 	n.known, n.learned = true, n.c.now()
 	n.attr = *a
-	n.attr.Atime = max(a.Atime, n.read)
+	if n.read != 0 {
+		n.attr.Atime = max(a.Atime, n.read)
+	}
 	if d := n.data; d == nil {
 	} else if d.Learn(a.Size, a.Mtime, shown) {
 		n.keepBlocks(&local)

@@ -110,6 +110,9 @@ func (f *fileSystem) lookupDot(ctx *request, h *gofuse.InHeader, ino inode.Ino, 
 	if err != nil {
 		return statusOfInode(err)
 	}
+	if n.Attr.Flags&inode.Trashed != 0 {
+		return errStale // see byhandle.go
+	}
 	if n.Attr.Kind == inode.Dir {
 		f.aliases.answered(ino, entryName{}, h.Pid)
 	}

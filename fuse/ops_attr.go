@@ -64,6 +64,11 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	case in.Valid&(gofuse.FATTR_MTIME|gofuse.FATTR_MTIME_NOW) != 0:
 		f.writeMapped(ctx, ino)
 	}
+	if in.Valid&(gofuse.FATTR_SIZE|gofuse.FATTR_UID|gofuse.FATTR_GID) != 0 && in.Valid&gofuse.FATTR_MODE == 0 {
+		if err := f.killSgid(ctx, ino, &in.InHeader); err != nil {
+			return statusOfInode(err)
+		}
+	}
 	var n client.Node
 	var err error
 	if h := f.open.file(in.Fh); h != nil && in.Valid&gofuse.FATTR_FH != 0 {

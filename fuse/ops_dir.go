@@ -32,6 +32,10 @@ func (f *fileSystem) OpenDir(cancel <-chan struct{}, in *gofuse.OpenIn, out *gof
 		d.Close()
 		return gofuse.EINTR
 	}
+	if f.staleHandle(ctx, ino, in.Pid) {
+		_ = d.Close()
+		return errStale
+	}
 	if in.Flags&unix.O_NOATIME != 0 {
 		d.KeepAtime()
 	}

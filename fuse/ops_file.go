@@ -2,7 +2,6 @@ package fuse
 
 import (
 	"cmp"
-	"context"
 	"math"
 	"time"
 
@@ -10,8 +9,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client"
-	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/wire"
 )
 
 // read reads into the buffer from which the answer is written.
@@ -150,6 +147,11 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 	if !mapped {
 		f.reached(in.Unique, h.open, int64(in.Offset))
 	}
+	if w.Kill && !mapped && written > 0 && h.file.Mode()&unix.S_ISGID != 0 {
+		if err := f.killSgid(ctx, h.ino, &in.InHeader); err != nil {
+			f.log.Warn("a write has left the sgid bit", "inode", h.ino, "err", err)
+		}
+	}
 	if ctx.killed() {
 		f.forget(h.ino)
 	}
@@ -276,18 +278,6 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRa
 		return 0, statusOf(err)
 	}
 	return uint32(n), gofuse.OK
-}
-
-// killIDs takes suid and sgid from a file that is about to be changed by a request which, unlike
-// WRITE and SETATTR, has no flag for it. The kernel has taken the file capabilities.
-func (f *fileSystem) killIDs(ctx context.Context, ino inode.Ino, h *gofuse.InHeader) error {
-	n, err := f.client.GetAttr(ctx, ino)
-	if err != nil || n.Attr.Mode&(unix.S_ISUID|unix.S_ISGID) == 0 || capable(h, unix.CAP_FSETID) {
-		return err
-	}
-	_, err = f.client.SetAttr(ctx, ino, wire.SetAttr{Valid: wire.SetKill})
-	f.notify.Attr(ino) // execve(2) goes by the mode that the kernel has
-	return err
 }
 
 // Fallocate allocates, punches holes and zeroes; the kernel lets no other modes pass.

@@ -29,11 +29,15 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 		// An unprivileged O_TRUNC takes suid and sgid away; the client's
 		// open has no word for it.
 		cut := wire.SetAttr{Valid: wire.SetSize | wire.SetKill}
-		if _, err := f.client.SetAttr(ctx, ino, cut); err != nil {
+		_, err := f.client.SetAttr(ctx, ino, cut)
+		if err == nil {
+			err = f.killSgid(ctx, ino, &in.InHeader)
+		}
+		if err != nil {
 			if ctx.killed() {
 				f.forget(ino)
 			}
-			return statusOfInode(err)
+			return f.openFailed(ctx, in, err)
 		}
 		flags &^= unix.O_TRUNC
 	}
@@ -48,10 +52,22 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 		return gofuse.EINTR
 	}
 	if err != nil {
-		return statusOfInode(err)
+		return f.openFailed(ctx, in, err)
+	}
+	if file.WasRemoved() && opensByHandle(ctx, in.Pid) {
+		_ = file.Close()
+		return errStale
 	}
 	f.opened(file, in.Pid, in.Flags, out)
 	return gofuse.OK
+}
+
+// openFailed is the answer to an OPEN that the client has refused.
+func (f *fileSystem) openFailed(ctx context.Context, in *gofuse.OpenIn, err error) gofuse.Status {
+	if errors.Is(err, status.ReadOnly) && f.staleHandle(ctx, f.nodes.ino(in.NodeId), in.Pid) {
+		return errStale
+	}
+	return statusOfInode(err)
 }
 
 // opened puts an open file into the table and tells the kernel how to treat it.

@@ -114,7 +114,7 @@ func (r *Lost) Noted(f *Facts) Step {
 	case r.cut:
 		r.cut = false
 		return Step{Action: AwaitCut}
-	case note.Size <= f.Size && note.Mtime <= f.Mtime:
+	case note.Size <= f.Size && note.Mtime <= max(f.Mtime, 0): // without notes it is 0, and a file may be older
 		r.NotesKnown()
 		return r.compare(f)
 	}

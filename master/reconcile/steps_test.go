@@ -85,6 +85,7 @@ func TestNotesThatSuffice(t *testing.T) {
 		enough bool
 	}{
 		{"one was written under the lease", nil, []Answer[wire.NoteReply]{answer(1, 5, nil), answer(2, 0, status.Timeout)}, true},
+		{"there is no note, and the file is older than 1970", func(f *Facts) { f.Mtime = -1 }, []Answer[wire.NoteReply]{answer(1, 5, nil)}, true},
 		{"a member was not written", nil, []Answer[wire.NoteReply]{answer(1, 0, status.NoChunk), answer(2, 0, status.Timeout)}, true},
 		{"a member knows no notes", nil, []Answer[wire.NoteReply]{answer(1, 0, status.Unsupported), answer(2, 0, status.Timeout)}, true},
 		{"no member says anything", nil, []Answer[wire.NoteReply]{answer(1, 0, status.Timeout), answer(2, 0, status.Closed)}, false},
