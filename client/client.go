@@ -52,6 +52,7 @@ type Client struct {
 	locks     atomic.Uint64 // last token of a waiting lock
 	early     *early
 	small     smallFiles
+	links     linkCredit
 	space     space
 	accounts  *accounts
 	unwritten atomic.Int64 // files that were made since the last write

@@ -270,7 +270,7 @@ func (d *Dir) install(k *session.Call, cookie uint64, r *wire.ReadDirReply) {
 	defer n.mu.Unlock()
 	n.grant(k, r.DirRights, 0)
 	s := n.directory()
-	s.parent = r.Parent
+	s.parent, s.byNumber = r.Parent, nil
 	if !n.can(inode.D) || !n.fresh(k) || r.DirRights&inode.D == 0 {
 		d.gathered = false
 		return

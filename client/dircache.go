@@ -13,14 +13,15 @@ type dirState struct {
 	complete bool                 // what is not in names does not exist
 	list     []listed             // the whole listing in the master's order; nil: not known
 	parent   inode.Ino
-	version  uint64   // raised by every change of names that was not in a reply to ReadDir
-	voided   []string // names that the kernel may know and that are no longer backed
-	telling  int      // goroutines that have taken names from voided and pass them to the Notifier
-	refused  bool     // W was asked for in vain, and has not come since
-	lent     int64    // monotonic: until then the kernel may have names
-	listing  int      // ReadDirs under way: no name may change early
-	changes  uint64   // early changes so far
-	lastLink string   // the name that the last early Link has made; it may mean something else by now
+	version  uint64      // raised by every change of names that was not in a reply to ReadDir
+	voided   []string    // names that the kernel may know and that are no longer backed
+	telling  int         // goroutines that have taken names from voided and pass them to the Notifier
+	refused  bool        // W was asked for in vain, and has not come since
+	lent     int64       // monotonic: until then the kernel may have names
+	listing  int         // ReadDirs under way: no name may change early
+	changes  uint64      // early changes so far
+	lastLink string      // the name that the last early Link has made; it may mean something else by now
+	byNumber []inode.Ino // see sorted; nil: not made yet
 
 	quota  inode.Ino // the nearest directory with a quota, from this one upwards; 0: none
 	placed bool      // it is known, and stays so as long as W is held
@@ -103,7 +104,7 @@ func (d *dirState) void(n *node) {
 	}
 	n.c.table.names.Add(-int64(len(d.names)))
 	clear(d.names)
-	d.complete, d.list = false, nil
+	d.complete, d.list, d.byNumber = false, nil, nil
 	d.version++
 }
 

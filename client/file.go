@@ -76,6 +76,7 @@ func (n *node) enterToOpen(ctx context.Context) error {
 			}
 			return nil
 		}
+		n.c.early.push() // the removal of another of its names may be in the line
 		err := n.await(ctx)
 		n.mu.Unlock()
 		if err != nil {

@@ -18,6 +18,9 @@ func (c *Client) Remove(ctx context.Context, parent inode.Ino, name string, dir 
 	}
 	defer p.unpin()
 	c.claim(ctx, p, name)
+	if !dir {
+		c.claimLinked(ctx, p, name)
+	}
 	req, reply := &wire.Remove{Parent: parent, Name: name, Dir: dir, Early: wire.Early{Want: c.early.wanted()}}, &wire.RemoveReply{}
 	a := &change{Op: meta.Op{Req: req, Reply: reply, Names: []meta.Name{{Dir: parent, Name: name}}, Inodes: []inode.Ino{parent}, Slow: true}}
 	v := a.victimOf(p, name)
@@ -42,14 +45,23 @@ func (c *Client) Remove(ctx context.Context, parent inode.Ino, name string, dir 
 
 // removeEarly removes a name before the master knows of it; false: it cannot, and nothing has happened.
 func (c *Client) removeEarly(a *change, p *node, v victim, req *wire.Remove) bool {
-	if v.n == nil || !c.early.ready() || !v.claim(req.Dir) {
+	if v.n == nil || !c.early.ready() {
 		return false
+	}
+	linked := false
+	if !v.claim(req.Dir) {
+		if linked = !req.Dir && !c.early.concerns(p, req.Name) && v.claimLinked(); !linked {
+			return false
+		}
 	}
 	p.mu.Lock()
 	if ino, known := p.dir.look(p, req.Name); !p.changeable() || !known || ino != v.n.ino {
 		p.mu.Unlock()
-		v.n.disclaim()
+		v.n.disclaim(linked)
 		return false
+	}
+	if linked {
+		a.Free, a.Made = true, v.n.ino
 	}
 	req.Time = c.wallTime()
 	p.dir.put(p, req.Name, 0)
@@ -119,9 +131,25 @@ func (v victim) claim(dir bool) bool {
 	return true
 }
 
-// disclaim ends a claim on an inode for a change that is not made early after all.
-func (n *node) disclaim() {
+// claimLinked is claim for a file with names elsewhere, under W on it. A revocation of W waits for the change, as for a
+// Link. So it must be Free: the master has nothing to revoke, and no earlier change of the name may be open.
+func (v victim) claimLinked() bool {
+	v.n.mu.Lock()
+	defer v.n.mu.Unlock()
+	if !v.n.removable(false) || !v.n.queueable() {
+		return false
+	}
+	v.n.setting++
+	v.n.begun(1)
+	return true
+}
+
+// disclaim ends a claim on an inode for a change that is not made early after all. linked: it was claimLinked.
+func (n *node) disclaim(linked bool) {
 	n.mu.Lock()
+	if linked {
+		n.setting--
+	}
 	n.begun(-1)
 	n.mu.Unlock()
 }
@@ -162,6 +190,9 @@ func (v victim) gone(c *Client, a *change, attr *inode.Attr, orphan bool, err er
 	early := v.n != nil && !a.Waits
 	if early {
 		v.n.mu.Lock()
+		if a.Free {
+			v.n.setting--
+		}
 		v.n.begun(-1)
 		if err != nil {
 			v.n.known, v.n.orphan = false, false

@@ -77,9 +77,9 @@ func (r *renaming) makeEarly() bool {
 		return false
 	}
 	if !r.carryOut() {
-		r.m.disclaim()
+		r.m.disclaim(false)
 		if r.v.n != nil {
-			r.v.n.disclaim()
+			r.v.n.disclaim(false)
 		}
 		return false
 	}
@@ -98,7 +98,7 @@ func (r *renaming) claim() bool {
 	if !ok || r.v.n == nil || r.v.claim(false) {
 		return ok
 	}
-	r.m.disclaim()
+	r.m.disclaim(false)
 	return false
 }
 

@@ -31,11 +31,11 @@ type Op struct {
 	Names      []Name      // that it makes, removes or moves
 	Inodes     []inode.Ino // all that it speaks of, directories included
 	Unknown    bool        // it may speak of others, too
-	Made       inode.Ino   // that it makes or links, or whose attributes it changes
+	Made       inode.Ino   // that it makes, links or takes one of several names from, or whose attributes it changes
 	Quiet      inode.Ino   // a directory in which nothing may be in flight, 0: none
 
-	Slow  bool // the master may have to wait for other mounts, and execute later ones before
-	Free  bool // the master never has to, and it changes no directory's attributes: it may overtake what is held up
+	Slow  bool // the master may execute later ones before: it waits for other mounts, or keeps a name locked
+	Free  bool // it never waits for other mounts, nor sets a directory's attributes: it may overtake what is held up
 	Stamp bool // the master stamps it by its own clock, or it corrects such a time
 
 	state  State
@@ -201,6 +201,8 @@ func (q *Queue[C]) overtaking() int {
 			made[o.Made] = made[o.Made] || len(o.Names) > 0
 		} else if !made[o.Made] && !slices.ContainsFunc(o.Names, func(n Name) bool { return made[n.Dir] }) {
 			return i
+		} else {
+			made[o.Made] = true // the removal of a name must not overtake the link that keeps its file alive
 		}
 	}
 	return len(q.line)

@@ -165,6 +165,9 @@ func (w *world) makeOrRemoveAt(n Name) {
 	if w.dirs[i] {
 		o.Quiet = i
 	}
+	if w.here.names(i) > 1 && !w.q.Concerns(n) {
+		o.Free, o.Made = true, i
+	}
 	w.made(o)
 }
 
@@ -256,7 +259,7 @@ func (w *world) execute(*rapid.T) {
 		if s.logged || s.parked && rapid.Bool().Draw(w.t, "still") {
 			continue
 		}
-		if s.op.Slow && !s.parked && rapid.Bool().Draw(w.t, "parked") {
+		if s.op.Slow && !s.op.Free && !s.parked && rapid.Bool().Draw(w.t, "parked") {
 			s.parked = true
 			continue
 		}
@@ -372,4 +375,37 @@ func (w *world) finish() {
 		w.q.End(s.op)
 	}
 	w.calls = nil
+}
+
+// TestRemovalOvertakes: the removal of one of several names passes what waits for another mount, since that mount may
+// wait for it; but not the link without which it would remove the last name.
+func TestRemovalOvertakes(t *testing.T) {
+	const dir, newDir, linked, other = 2, 3, 4, 5
+	log, err := OpenIntents(make([]byte, IntentsSize))
+	if err != nil {
+		t.Fatal(err)
+	}
+	log.Begin(1, "c")
+	q := NewQueue[*Op]()
+	q.Log = log
+	remove := func(name string, ino inode.Ino) *Op {
+		return &Op{Req: &wire.Remove{}, Names: []Name{{dir, name}}, Made: ino, Slow: true, Free: ino != 0}
+	}
+	slow, passes := remove("x", 0), remove("b", other)
+	for _, o := range []*Op{
+		slow,
+		{Req: &wire.Make{}, Names: []Name{{dir, "x"}}, Made: newDir},
+		{Req: &wire.Link{}, Names: []Name{{newDir, "a"}}, Made: linked, Free: true},
+		remove("a", linked),
+		passes,
+	} {
+		q.Add(o)
+	}
+	var sent []*Op
+	for o, ok := q.Next(); ok; o, ok = q.Next() {
+		sent = append(sent, o)
+	}
+	if !slices.Equal(sent, []*Op{slow, passes}) {
+		t.Errorf("%d changes are sent, want the first and the last", len(sent))
+	}
 }
