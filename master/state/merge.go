@@ -59,11 +59,18 @@ func (c *copying) first(s *State) (m meeting, code status.Code) {
 	return m, code
 }
 
-// inside is the meeting of a name in a directory of the copy that is merged.
-func (c *copying) inside(s *State, up meeting, edge uint32) meeting {
+// inside is the meeting of a name in a directory of the copy that is merged. The names must come in their order, which
+// is that of the source: place is where the search there goes on. The view has no index of names.
+func (c *copying) inside(s *State, up meeting, edge uint32, place *uint64) meeting {
 	e, v := s.edges.at(edge), c.view.s
 	m := meeting{copy: e.child, edge: edge, dir: up.old, name: string(s.nameOf(e))}
-	m.source = v.edges.at(v.lookup(up.source, m.name)).child
+	t := v.dirs.at(v.inodes.at(up.source).ext).names
+	if v.treeUp(&t, *place, maxPlace, func(at uint64, source uint32) bool {
+		*place, m.source = at+1, v.edges.at(source).child
+		return string(v.nameOf(v.edges.at(source))) != m.name
+	}) {
+		panic("BUG: a copy has a name that its source has not")
+	}
 	if m.there = s.lookup(m.dir, m.name); m.there != 0 {
 		m.old = s.edges.at(m.there).child
 	}
@@ -176,12 +183,13 @@ func (l *landing) merge(m meeting) (code status.Code) {
 	}
 	l.growth.dropped(m)
 	l.growth.regrouped(m.old, set)
+	var place uint64
 	s.treeUp(&t, 0, maxPlace, func(_ uint64, edge uint32) bool {
 		if l.met++; l.met > maxMerged {
 			code = status.TooBig
 			return false
 		}
-		code = l.meet(l.c.inside(s, m, edge))
+		code = l.meet(l.c.inside(s, m, edge, &place))
 		return code == status.OK
 	})
 	return code
@@ -259,9 +267,9 @@ func (o *SnapshotEnd) merge(s *State, up meeting, now int64, r *Result) {
 	var edges []uint32
 	t := s.dirs.at(s.inodes.at(from).ext).names
 	s.treeUp(&t, 0, maxPlace, func(_ uint64, edge uint32) bool { edges = append(edges, edge); return true })
-	moved := false
+	moved, place := false, uint64(0)
 	for _, edge := range edges {
-		m := c.inside(s, up, edge)
+		m := c.inside(s, up, edge, &place)
 		isDir := s.inodes.at(m.copy).kind() == inode.Dir
 		if m.old != 0 {
 			if isDir {
