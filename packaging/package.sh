@@ -69,6 +69,7 @@ for arch in "$@"; do
   make -s build GOARCH="$arch" VERSION="$version" BIN="$work/tree/usr/bin/varve"
   package varve "$arch"
   cp -a "$mfs/usr" "$work/tree/" # the archive has both
+  install -D -m 644 packaging/needrestart.conf "$work/tree/etc/needrestart/conf.d/varve.conf"
   packaging/archive.sh "$work/tree" "varve-$version" > "$out/varve-$version-linux-$arch.tar.gz"
 done
 rm -rf "$work/tree"

@@ -29,8 +29,10 @@ contents:
     dst: /
     type: tree
     expand: true
-overrides:
+overrides: # its links work with every later varve, which must not remove it
   deb:
-    depends: ["varve (= ${VERSION})"]
+    depends: ["varve (>= ${VERSION})"]
+    scripts:
+      postinstall: packaging/scripts/mfs-installed.sh
   rpm:
-    depends: ["varve = ${VERSION}"]
+    depends: ["varve >= ${VERSION}"]

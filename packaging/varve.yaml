@@ -22,6 +22,10 @@ contents:
     type: tree
     expand: true
     disown_subtree: [/usr/share/zsh/vendor-completions] # rpm sets mode and owner of the directories that a package owns
+  - src: packaging/needrestart.conf
+    dst: /etc/needrestart/conf.d/varve.conf
+    type: config|noreplace
+    file_info: {mode: 0644}
 scripts:
   postinstall: packaging/scripts/installed.sh
   preremove: packaging/scripts/removing.sh

@@ -13,6 +13,10 @@ getent group varve >/dev/null || groupadd --system varve
 getent passwd varve >/dev/null ||
   useradd --system --gid varve --home-dir /var/lib/varve --no-create-home --shell /usr/sbin/nologin varve
 [ -d /var/lib/varve ] || install -d -o varve -g varve /var/lib/varve
+# A mount has made it, or a disk is mounted there. What is in it keeps its owner.
+if [ -z "$before" ] && [ "$(stat -L -c %u /var/lib/varve)" = 0 ]; then
+  chown varve:varve /var/lib/varve || true
+fi
 # What is made in here, or copied here, belongs to the group varve: so the daemons can read the cluster key.
 [ -d /etc/varve ] || install -d -g varve -m 2755 /etc/varve
 [ -e /etc/varve/varve.toml ] || install -m 644 /usr/share/varve/varve.toml /etc/varve/varve.toml
