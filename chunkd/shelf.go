@@ -14,6 +14,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine/open"
+	"github.com/varvefs/varve/internal/datadir"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
 )
@@ -331,6 +332,10 @@ func (s *shelf) close() error {
 func openDisk(cfg *Config, dir string, o owner) (d *disk, fresh bool, err error) {
 	d = &disk{path: dir, log: cfg.Log, owner: o}
 	d.reads.limit = readLane
+	defer func() { err = datadir.Explain(err, dir) }()
+	if err := datadir.Check(dir); err != nil {
+		return d, false, err
+	}
 	if err := makeDir(dir); err != nil {
 		return d, false, err
 	}
@@ -362,8 +367,8 @@ func openDisk(cfg *Config, dir string, o owner) (d *disk, fresh bool, err error)
 // makeDir makes a directory unless there is something: a directory, or a device. What is
 // missing below /dev is a device that is not there, and not for us to make.
 func makeDir(dir string) error {
-	if _, err := os.Stat(dir); err == nil {
-		return nil
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
 	if strings.HasPrefix(filepath.Clean(dir), "/dev/") {
 		return fmt.Errorf("there is no device %s: %w", dir, fs.ErrNotExist)

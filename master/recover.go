@@ -22,6 +22,30 @@ func Survey(dir string, id, epoch uint64, log *slog.Logger) (*Recovery, error) {
 	return recovery(dir, id, epoch, log, false)
 }
 
+// Verify is Survey for a backup: it also fails if any image is damaged, or the changelog is not there.
+func Verify(dir string, log *slog.Logger) (*Recovery, error) {
+	s, err := Survey(dir, 0, 0, log)
+	if err != nil {
+		return nil, err
+	}
+	if s.NoFiles {
+		return nil, fmt.Errorf("%s has no changelog; copy all of the directory %s, too", dir, logDir)
+	}
+	list, err := image.List(dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range list {
+		if f.Index == s.Image.Index {
+			continue // Survey has read it
+		}
+		if _, err := verify(f.Path); err != nil {
+			return nil, fmt.Errorf("%s: %w; make another backup", f.Path, err)
+		}
+	}
+	return s, nil
+}
+
 // Recover makes the directory of a master or metalogger that of a single master
 // after the majority of the voters is lost for good; see journal.Survive, also for the
 // number id. Its epoch will be above epoch. Nothing may run on the directory.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
 	"github.com/varvefs/varve/guard"
+	"github.com/varvefs/varve/internal/datadir"
 	"github.com/varvefs/varve/master"
 	"github.com/varvefs/varve/master/offheap"
 	"github.com/varvefs/varve/memory"
@@ -22,13 +24,16 @@ func masterCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 	}
 	s := addSettings(c, "master", "cluster")
-	c.AddCommand(handoverCommand(), addCommand(), removeCommand(), recoverCommand())
+	c.AddCommand(handoverCommand(), addCommand(), removeCommand(), recoverCommand(), verifyCommand())
 	c.RunE = reporting(func(c *cobra.Command, _ []string) error {
 		f, err := s.load(c)
 		if err != nil {
 			return err
 		}
-		return runMaster(c, f)
+		if err := datadir.Check(f.Master.Dir); err != nil {
+			return fmt.Errorf("master.dir: %w", err)
+		}
+		return datadir.Explain(runMaster(c, f), f.Master.Dir)
 	})
 	return c
 }

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
+	"github.com/varvefs/varve/internal/datadir"
 	"github.com/varvefs/varve/master/metalog"
 )
 
@@ -24,7 +26,10 @@ func metaloggerCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return runMetalogger(c, f)
+		if err := datadir.Check(f.Metalog.Dir); err != nil {
+			return fmt.Errorf("metalogger.dir: %w", err)
+		}
+		return datadir.Explain(runMetalogger(c, f), f.Metalog.Dir)
 	})
 	return c
 }

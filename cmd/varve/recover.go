@@ -67,8 +67,8 @@ func recoverCommand() *cobra.Command {
 	return c
 }
 
-// recoverText says what a directory holds and what becomes, or became, of it.
-func recoverText(w io.Writer, dir string, s *master.Recovery, done bool) {
+// holdsText says what a directory holds.
+func holdsText(w io.Writer, dir string, s *master.Recovery) {
 	number := "of a voter without a number"
 	if s.Number != 0 {
 		number = fmt.Sprintf("of voter %d", s.Number)
@@ -77,6 +77,11 @@ func recoverText(w io.Writer, dir string, s *master.Recovery, done bool) {
 	fmt.Fprintf(w, "voters:     %s\n", votersText(&s.Members, s.Number))
 	fmt.Fprintf(w, "last entry: index %d of epoch %d; index %d is the last that is known here to have been committed\n", s.Last, s.LastTerm, s.Committed)
 	fmt.Fprintf(w, "last image: index %d of epoch %d; the changelog has what came after it\n", s.Image.Index, s.Image.Term)
+}
+
+// recoverText says what a directory holds and what becomes, or became, of it.
+func recoverText(w io.Writer, dir string, s *master.Recovery, done bool) {
+	holdsText(w, dir, s)
 	kept, lost, follows := "would be kept", "would be lost", "would follow"
 	if done {
 		kept, lost, follows = "kept", "lost", "follows"

@@ -75,6 +75,10 @@ func readKey(name string) ([]byte, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("there is no cluster key file %s; make one with 'varve init --key-file %s' on the first host and copy it to the others", name, name)
 	}
+	if errors.Is(err, fs.ErrPermission) {
+		return nil, fmt.Errorf("read the cluster key: %w: run a tool as root; for a daemon, give the file to its group: "+
+			"chgrp varve %s && chmod g+r %s", err, name, name)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read the cluster key: %w", err)
 	}

@@ -24,6 +24,7 @@ type Survivor struct {
 	Committed uint64 // last entry that this voter knows to be committed
 	Term      uint64 // that it is in
 	NewTerm   uint64 // that it will lead
+	NoFiles   bool   // the log has no file with entries: an image is all that is left
 }
 
 // Survey says what Survive would do to the log in cfg.Dir, and changes nothing.
@@ -107,7 +108,7 @@ func survey(dir files.Dir, cfg Config, term uint64) (*Survivor, *identity, error
 	if err != nil {
 		return nil, nil, err
 	}
-	s := &Survivor{Number: id.number(), Members: id.Members}
+	s := &Survivor{Number: id.number(), Members: id.Members, NoFiles: r.tail == nil}
 	if !found {
 		if id.Self, err = newFounder(); err != nil {
 			return nil, nil, err
