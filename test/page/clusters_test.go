@@ -123,7 +123,7 @@ func use(a answers) {
 		files.Files = append(files.Files, wire.OpenFile{Session: m.Session, Ino: entry.Ino, Paths: []string{entry.Name}, Writes: i%2 == 0})
 	}
 	top.Seconds = 5
-	top.Users = []wire.TopEntry{{Name: "1004", Ops: 900, Read: 3 << 20, Written: 412 << 20}, {Name: "1000", Ops: 4000, Read: 120 << 20, Written: 10 << 20}}
+	top.Users = []wire.TopEntry{{Name: "1004", Ops: 900, Read: 3 << 20, Written: 412 << 20}, {Name: "1000", User: "anna", Ops: 4000, Read: 120 << 20, Written: 10 << 20}}
 	for _, x := range s.Servers[:min(6, len(s.Servers))] {
 		top.Servers = append(top.Servers, wire.TopEntry{Name: x.Addr, Ops: x.Reads + x.Writes, Read: x.Read, Written: x.Written})
 	}
@@ -135,9 +135,10 @@ func use(a answers) {
 	a["quotas"] = wire.QuotaList{Quotas: []wire.QuotaInfo{
 		{Of: wire.QuotaOfDir, ID: 77, Path: "/home/anna", Used: map[string]uint64{"length": 99 * gib, "inodes": 1200}, Hard: map[string]uint64{"length": 100 * gib, "inodes": 100_000}},
 		{Of: wire.QuotaOfUser, ID: 1004, Used: map[string]uint64{"realsize": 2 * tib}, Hard: map[string]uint64{"realsize": 2 * tib}},
+		{Of: wire.QuotaOfUser, ID: 1000, Name: "anna", Used: map[string]uint64{"inodes": 7}, Hard: map[string]uint64{"inodes": 70}},
 		{Of: wire.QuotaOfGroup, ID: 50, Used: map[string]uint64{"size": 40 * gib}, Soft: map[string]uint64{"size": 30 * gib}, Passed: map[string]int64{"size": time.Now().Add(-30 * time.Hour).UnixNano()}},
 	}}
-	s.Quotas = &wire.QuotaStatus{Total: 3, Worst: a["quotas"].(wire.QuotaList).Quotas}
+	s.Quotas = &wire.QuotaStatus{Total: 4, Worst: a["quotas"].(wire.QuotaList).Quotas}
 }
 
 // history makes figures that go up and down, with a gap where the master was away.
@@ -249,6 +250,29 @@ func older() answers {
 	return answers{"status": s}
 }
 
+// wordy is a cluster in trouble whose names are as long as those of real ones.
+func wordy() answers {
+	const version = "0.0.0+20261226010219.g1234567"
+	a := troubled()
+	s := status(a)
+	for i := range s.Masters {
+		m := &s.Masters[i]
+		m.Name, m.Addr, m.Version = m.Name+".storage.example.org", fmt.Sprintf("192.168.100.11%d:9421", i), version
+	}
+	for i := range s.Servers {
+		x := &s.Servers[i]
+		x.Host, x.Addr, x.Version = x.Host+".storage.example.org", fmt.Sprintf("192.168.100.12%d:9422", i), version
+		for k := range x.Disks {
+			x.Disks[k].Path, x.Disks[k].LastError = fmt.Sprintf("/dev/disk/by-id/wwn-0x5000c500e1b2c3d%d", k), s.Time-int64(50*time.Hour)
+		}
+	}
+	for i := range s.Mounts {
+		m := &s.Mounts[i]
+		m.Host, m.Mount, m.Version = m.Host+".compute.example.org", "/srv/projects/shared", version
+	}
+	return a
+}
+
 // evil is what users and other hosts may call things: markup, quotes, control characters, other directions.
 const evil = `<img src=x onerror="document.title='owned'">"'&amp;` + "\u202egnp.\u2066\n\t\x1b[31m`$(id)`\u200b\xfc</script><script>fail()</script>"
 
@@ -286,7 +310,7 @@ func hostile() answers {
 	top := a["top"].(wire.Top)
 	for _, list := range [][]wire.TopEntry{top.Mounts, top.Users, top.Files, top.Servers} {
 		for i := range list {
-			list[i].Name = evil
+			list[i].Name, list[i].User = evil, evil
 		}
 	}
 	ops := a["operations"].(wire.OperationList)

@@ -17,8 +17,8 @@ func TestPictures(t *testing.T) {
 	if dir == "" {
 		t.Skip("makes pictures in VARVE_PICTURES")
 	}
-	sizes := map[string][2]int64{"phone": {390, 844}, "laptop": {1366, 768}, "wall": {2560, 1440}}
-	clusters := map[string]func() answers{"busy": func() answers { return busy(6, 4) }, "trouble": troubled, "leaderless": leaderless, "empty": empty, "older": older, "hostile": hostile, "large": func() answers { return busy(1000, 12) }}
+	sizes := map[string][2]int64{"phone": {390, 844}, "laptop": {1366, 768}, "desktop": {1440, 900}, "wall": {2560, 1440}}
+	clusters := map[string]func() answers{"busy": func() answers { return busy(6, 4) }, "trouble": troubled, "wordy": wordy, "leaderless": leaderless, "empty": empty, "older": older, "hostile": hostile, "large": func() answers { return busy(1000, 12) }}
 	only := strings.Fields(os.Getenv("VARVE_PICTURES_OF")) // as in "busy/disks/phone/dark"; none: all of the cluster in trouble
 	if len(only) == 0 {
 		for _, view := range views {

@@ -3,6 +3,8 @@ package page
 import (
 	"strings"
 	"testing"
+
+	"github.com/chromedp/chromedp"
 )
 
 // views are all in the navigation, by what is written there.
@@ -29,11 +31,11 @@ func walk(t *testing.T, a answers, wants map[string][]string) *tab {
 func TestBusyCluster(t *testing.T) {
 	walk(t, busy(6, 4), map[string][]string{
 		"overview":   {"All data is safe", "96.0 TiB free", "4.0 TiB of it in the trash", "6 of 6 up", "24 of 24 in order", "12 connected", "node1 leads", "backup:/mnt/varve connected 412 MiB/s"},
-		"now":        {"Rates of the last 5 s", "backup:/mnt/varve", "1004", "/projects/p3/data.bin", "10.0.1.21:9422"},
+		"now":        {"Rates of the last 5 s", "backup:/mnt/varve", "1004", "anna", "/projects/p3/data.bin", "10.0.1.21:9422"},
 		"servers":    {"10.0.1.21:9422", "store1", "rackA"},
 		"disks":      {"24 disks", "/data/disk1"},
 		"chunks":     {"There is nothing to copy", "8,199,988", "None: every chunk has a usable copy"},
-		"space":      {"120,000 objects", "user 1004 realsize 100 % exceeded", "/home/anna length 99 % nearly full", "group 50", "41,000 chunks"},
+		"space":      {"120,000 objects", "user 1004 realsize 100 % exceeded", "/home/anna length 99 % nearly full", "group 50", "user anna", "41,000 chunks"},
 		"mounts":     {"12 mounts", "web12:/mnt/varve"},
 		"operations": {"lookup", "fsync", "9,000"},
 		"files":      {"/projects/p0/data.bin", "waits", "4,096 to 8,191"},
@@ -71,11 +73,30 @@ func TestClusterInTrouble(t *testing.T) {
 }
 
 func TestClusterWithoutLeader(t *testing.T) {
-	walk(t, leaderless(), map[string][]string{
+	p := walk(t, leaderless(), map[string][]string{
 		"overview": {"Nobody can tell whether data is safe", "No master leads: 1 of 3 voters answers", "ssh node1 systemctl restart varve-master", "no leader", "as node1 said at"},
 		"now":      {"No answer: no master leads"}, "operations": {"No answer: no master leads"}, "files": {"No answer: no master leads"}, "space": {"No answer: no master leads"},
 		"masters": {"No master leads", "down (leader)"},
 	})
+	p.click("Overview")
+	p.until(`[['.verdict .mark', 'backgroundColor'], ['#safety', 'color'], ['.problems li', 'borderLeftColor']].every(
+		([what, part]) => getComputedStyle(document.querySelector(what) ?? document.body)[part] === 'rgb(179, 38, 30)')`) // red
+}
+
+// TestNoColumnIsCutOff: with names of real lengths every table fits a common screen. The columns that were left out for
+// that are offered.
+func TestNoColumnIsCutOff(t *testing.T) {
+	p := open(t, wordy(), "")
+	p.do(chromedp.EmulateViewport(1440, 900))
+	for _, v := range views {
+		p.click(titles[v])
+		p.until("document.querySelector('h1').textContent === '" + titles[v] + "' && !document.body.innerText.includes('Asking the master')")
+		p.until("[...document.querySelectorAll('.scroll')].every((e) => e.scrollWidth <= e.clientWidth)")
+	}
+	p.click("Disks")
+	p.see("more columns")
+	p.click("Show")
+	p.see("scrub", "Show only the columns that fit")
 }
 
 // TestOlderMaster has a master that knows only the status, and no advice in it.

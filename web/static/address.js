@@ -18,6 +18,9 @@ export function link(view, args = {}) {
   return "#" + view + (query && "?" + query);
 }
 
+// isArgument says whether an argument of the address stands for a name: bytes that are not UTF-8 do not come back from it.
+export const isArgument = (name, argument) => name === argument || String(name).replace(/\p{Cs}/gu, "\ufffd") === argument;
+
 // here is the address of the same view with some arguments changed.
 export function here(changes) {
   const { view, args } = place();

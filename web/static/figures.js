@@ -42,7 +42,7 @@ export const mountName = (m) => `${m.host}:${m.mount}`;
 export const mountNames = (s) => new Map((s?.mounts ?? []).map((m) => [m.session, mountName(m)]));
 
 // ofQuota says for whom a quota is.
-export const ofQuota = (q) => q.of === "dir" ? q.path || "/" : `${q.of} ${q.id}`;
+export const ofQuota = (q) => q.of === "dir" ? q.path || "/" : `${q.of} ${q.name || q.id}`;
 
 // limits lists what a quota limits, each with its share of use: of the hard limit, or of the soft one if there is no other.
 export function limits(q) {

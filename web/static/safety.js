@@ -12,10 +12,11 @@ const sentences = {
   warning: ["All data is safe", "Something wants attention."],
   risk: ["Data is at risk", "One more loss of a disk or server may lose data, or data cannot be written."],
   lost: ["Some data cannot be read", "There are chunks without any usable copy."],
-  unknown: ["Nobody can tell whether data is safe", "No master leads, or it still counts the chunks."],
+  down: ["No master leads", "Programs wait until one does. Nobody can tell whether data is safe."],
+  unknown: ["Nobody can tell whether data is safe", "The master still counts the chunks, or waits for chunkservers."],
 };
 
-export const marks = { good: "✓", note: "i", warning: "!", risk: "!", lost: "✕", unknown: "?" };
+export const marks = { good: "✓", note: "i", warning: "!", risk: "!", lost: "✕", down: "✕", unknown: "?" };
 
 // known says whether any leader has told about chunkservers, chunks and mounts.
 export const known = (s) => !s.source || s.source.time > 0;
@@ -27,12 +28,13 @@ export function safety(answer) {
   if (answer.error) {
     return { level: "unknown", text: "No answer from this master", more: `${visible(answer.error)}. What stands below is from ${time(answer.at * 1e6)}. Other masters serve this page, too.` };
   }
-  const level = Object.hasOwn(sentences, s.safe) ? s.safe : guess(s), [text, more] = sentences[level];
+  const led = s.masters.some((m) => m.role === "leader" && !m.down);
+  const level = !led ? "down" : Object.hasOwn(sentences, s.safe) ? s.safe : guess(s), [text, more] = sentences[level];
   return { level: level === "note" ? "good" : level, text, more };
 }
 
 function guess(s) {
-  if (!known(s) || !s.masters.some((m) => m.role === "leader" && !m.down)) return "unknown";
+  if (!known(s)) return "unknown";
   if (s.chunks.missing > 0) return "lost";
   if (s.chunks.under_goal > 0) return "risk";
   return s.problems?.length ? "warning" : "good";
@@ -51,7 +53,7 @@ export const problems = (list, links = true) => list.length > 0 && [
 ];
 
 const listed = (list, links) => element("ul", { class: "problems", "aria-label": "Problems" }, list.map((p) =>
-  element("li", { class: p.level, "data-key": [p.kind, p.server, p.disk].join(" ") },
+  element("li", { class: p.kind === "no-leader" ? "down" : p.level, "data-key": [p.kind, p.server, p.disk].join(" ") },
     element("p", { class: "what" }, element("span", { class: "mark", "aria-hidden": "true" }, marks[p.level] ?? "!"),
       element("span", { class: "unseen" }, p.level + ": "), visible(p.text)),
     p.remedy && element("p", null, visible(p.remedy)),

@@ -22,7 +22,7 @@ export const facts = (list) => element("dl", { class: "facts" }, list.filter(([,
 const colours = {
   good: ["up", "ok", "leader", "connected", "standby", "metalogger", "yes"],
   warning: ["full", "slow", "maintenance", "away for maintenance", "unknown", "nearly full", "waits"],
-  bad: ["down", "failed", "missing", "lost", "no", "exceeded"],
+  bad: ["down", "failed", "missing", "lost", "no leader", "no", "exceeded"],
 };
 
 const colour = (word) => Object.keys(colours).find((c) => colours[c].includes(word)) ?? "";

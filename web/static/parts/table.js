@@ -2,7 +2,7 @@
 
 import { alter, here, place } from "../address.js";
 import { element, show } from "./dom.js";
-import { count, name } from "./text.js";
+import { count, name, plural } from "./text.js";
 
 const longTable = 150; // rows from which on only those in sight are made
 const filterFrom = 8; // rows from which on there is a field for the filter
@@ -12,7 +12,8 @@ const filterFrom = 8; // rows from which on there is a field for the filter
 //   label    what the rows are, as in "disks"
 //   columns  {name, value, order, cell, figure, minor, about}: value(row) is filtered and sorted by, unless order(row) says where
 //            it comes; cell(row) is shown; without it, the value as text;
-//            figures stand on the right and sort downwards first; minor columns are left out on phones
+//            figures stand on the right and sort downwards first; minor columns are left out on phones, and
+//            elsewhere from the right as far as the table does not fit, until a link asks for all
 //   sort     the name of the column by which it is sorted at first, with "-" in front for downwards
 //   short    it needs no filter
 //   empty    what it says without rows
@@ -24,6 +25,8 @@ class Table extends HTMLElement {
   #shown = []; // the rows that match, in order
   #height = 33; // of a row
   #parts;
+  #width; // for which it was drawn
+  #leftOut = []; // names of the columns that do not fit
 
   get model() { return this.#model; }
   set model(m) {
@@ -38,10 +41,15 @@ class Table extends HTMLElement {
         scroll: element("div", { class: "scroll" }, element("table", null, element("thead"), element("tbody"))),
       };
       this.#parts.scroll.addEventListener("scroll", () => requestAnimationFrame(() => this.#body()));
-      new ResizeObserver(() => this.#shown.length > longTable && this.#body()).observe(this.#parts.scroll);
+      new ResizeObserver(() => requestAnimationFrame(() => this.#resized())).observe(this.#parts.scroll);
       this.append(this.#parts.bar, this.#parts.scroll);
     }
     this.#draw();
+  }
+
+  #resized() {
+    if (this.#width !== this.offsetWidth) this.#draw();
+    else if (this.#shown.length > longTable) this.#body();
   }
 
   #argument(what) { return this.#model.name ? `${this.#model.name}.${what}` : what; }
@@ -51,7 +59,6 @@ class Table extends HTMLElement {
     const filter = args[this.#argument("filter")] ?? "", order = args[this.#argument("sort")] ?? m.sort ?? "";
     this.#shown = sorted(matching(m, filter), m.columns, order);
     const long = this.#shown.length > longTable;
-    this.#bar(filter);
     this.#parts.scroll.className = long ? "scroll long" : "scroll";
     this.#parts.scroll.hidden = m.rows.length === 0;
     // A part of the page that scrolls can be reached by keyboard, and says what it is.
@@ -62,12 +69,40 @@ class Table extends HTMLElement {
     const t = this.#parts.scroll.firstChild;
     t.setAttribute("aria-label", m.label);
     t.setAttribute("aria-rowcount", this.#shown.length + 1);
-    show(t.tHead, element("tr", null, m.columns.map((c) => this.#head(c, order))));
-    this.#body();
+    const cells = () => {
+      show(t.tHead, element("tr", null, m.columns.map((c) => this.#head(c, order))));
+      this.#body();
+    };
+    cells();
+    const before = this.#leftOut.join();
+    this.#leftOut = args[this.#argument("columns")] === "all" ? [] : this.#surplus(order);
+    if (this.#leftOut.join() !== before) cells();
+    this.#bar(filter);
+    this.#width = this.offsetWidth;
   }
 
+  // #surplus names the minor columns without which the table fits. One that is left out needs some more room to come back, or
+  // it would come and go with the digits of the others.
+  #surplus(order) {
+    const { scroll } = this.#parts, t = scroll.firstChild, { columns } = this.#model, out = [], left = scroll.scrollLeft;
+    t.className = "measured";
+    let over = t.offsetWidth - scroll.clientWidth;
+    const widths = [...t.tHead.rows[0].cells].map((cell) => cell.offsetWidth);
+    t.className = "";
+    scroll.scrollLeft = left;
+    for (let i = columns.length - 1; i >= 0; i--) {
+      const c = columns[i];
+      if (!c.minor || widths[i] === 0 || c.name === order.replace(/^-/, "") || over <= (this.#leftOut.includes(c.name) ? -24 : 0)) continue;
+      out.push(c.name);
+      over -= widths[i] - 1; // they are rounded
+    }
+    return out;
+  }
+
+  #classes(c) { return [c.figure && "figure", c.minor && "minor", this.#leftOut.includes(c.name) && "left-out"].filter(Boolean).join(" ") || undefined; }
+
   #bar(filter) {
-    const m = this.#model, all = m.rows.length;
+    const m = this.#model, all = m.rows.length, columns = this.#argument("columns");
     const field = element("input", {
       type: "search", placeholder: "Filter", "aria-label": `Filter ${m.label}`, spellcheck: "false",
       oninput: (e) => alter({ [this.#argument("filter")]: e.target.value }),
@@ -76,6 +111,8 @@ class Table extends HTMLElement {
     show(this.#parts.bar,
       all === 0 && element("p", { class: "empty" }, m.empty ?? `No ${m.label}.`),
       !m.short && (all >= filterFrom || filter !== "") && [field, element("span", { role: "status" }, `${number} ${m.label}`)],
+      this.#leftOut.length > 0 && element("a", { href: here({ [columns]: "all" }), title: this.#leftOut.toReversed().join(", ") }, `Show ${plural(this.#leftOut.length, "more column")}`),
+      place().args[columns] === "all" && element("a", { href: here({ [columns]: "" }) }, "Show only the columns that fit"),
       m.more);
     const now = this.#parts.bar.querySelector("input");
     if (now && now.value !== filter) now.value = filter;
@@ -84,7 +121,7 @@ class Table extends HTMLElement {
   #head(c, order) {
     const down = order === "-" + c.name, up = order === c.name;
     const next = down ? c.name : up ? "-" + c.name : c.figure ? "-" + c.name : c.name;
-    return element("th", { scope: "col", class: classes(c), title: c.about, "aria-sort": down ? "descending" : up ? "ascending" : undefined },
+    return element("th", { scope: "col", class: this.#classes(c), title: c.about, "aria-sort": down ? "descending" : up ? "ascending" : undefined },
       element("a", { href: here({ [this.#argument("sort")]: next }) }, name(c.name), element("span", { "aria-hidden": "true" }, down ? " ▼" : up ? " ▲" : "")));
   }
 
@@ -101,11 +138,9 @@ class Table extends HTMLElement {
     }
     const space = (n) => element("tr", { class: "space", "aria-hidden": "true" }, element("td", { colspan: columns.length, height: n * this.#height }));
     show(body, from > 0 && space(from), rows.slice(from, to).map((r, i) => element("tr", { "aria-rowindex": from + i + 2 },
-      columns.map((c) => element("td", { class: classes(c) }, c.cell ? c.cell(r) : name(c.value(r)))))), to < rows.length && space(rows.length - to));
+      columns.map((c) => element("td", { class: this.#classes(c) }, c.cell ? c.cell(r) : name(c.value(r)))))), to < rows.length && space(rows.length - to));
   }
 }
-
-const classes = (c) => [c.figure && "figure", c.minor && "minor"].filter(Boolean).join(" ") || undefined;
 
 // matching are the rows that have all words of the filter in their values or in what is shown.
 function matching(m, filter) {

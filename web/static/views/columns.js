@@ -10,7 +10,7 @@ const figure = (name, value, text, more) => ({ name, value, cell: (r) => text(va
 const minor = { minor: true };
 
 export const serverLink = (s) => element("a", { href: link("server", { id: s.id }) }, name(s.addr || s.id));
-const diskLink = (d) => element("a", { href: link("disk", { server: d.of.id, path: d.path }) }, name(d.path));
+const diskLink = (d) => element("a", { href: link("disk", { server: d.of.id, path: d.path, id: d.id }) }, name(d.path));
 export const mountLink = (session, text) => element("a", { href: link("mount", { session }) }, name(text));
 
 const used = { name: "used", value: (x) => share(x.used_bytes, x.total_bytes), cell: (x) => fill(share(x.used_bytes, x.total_bytes)), figure: true };
@@ -22,7 +22,7 @@ export const servers = [
   { name: "state", value: standing, order: (s) => badness(standing(s)), cell: (s) => state(standing(s)) },
   { name: "labels", value: (s) => s.labels, cell: (s) => name(s.labels), minor: true },
   figure("disks", (s) => (s.disks ?? []).length, count, minor),
-  { ...figure("bad disks", (s) => (s.disks ?? []).filter((d) => d.state !== "ok").length, (n) => n ? element("span", { class: "state bad" }, count(n)) : "0"), about: "failed, slow or full" },
+  { ...figure("bad disks", (s) => (s.disks ?? []).filter((d) => !["ok", "offline"].includes(d.state)).length, (n) => n ? element("span", { class: "state bad" }, count(n)) : "0"), about: "failed, missing, slow or full" },
   used, free,
   figure("chunks", (s) => s.chunks, count, minor),
   figure("read", (s) => s.read_bytes_rate, bytesRate),

@@ -1,5 +1,6 @@
 // One disk.
 
+import { isArgument } from "../address.js";
 import { ask } from "../ask.js";
 import { diskState, mean, share } from "../figures.js";
 import { element } from "../parts/dom.js";
@@ -13,12 +14,13 @@ import { charts, spanChoice } from "./history.js";
 export const title = "Disk";
 export const within = "disks";
 
-export const draw = ({ server, path }) => answered(ask("status"), (s) => {
-  const of = s.servers.find((x) => x.id === server), d = of?.disks?.find((x) => x.path === path);
+export const draw = ({ server, path, id }) => answered(ask("status"), (s) => {
+  const of = s.servers.find((x) => isArgument(x.id, server)), there = of?.disks?.filter((x) => isArgument(x.path, path)) ?? [];
+  const d = there.find((x) => x.id === id) ?? there.at(-1); // one that is missing comes behind the new one in its place
   if (!d) return element("p", { class: "empty" }, "The masters know no such disk (any more): ", name(path));
   return [
     element("p", { class: "sentence" }, element("strong", null, name(d.path)), " of ", serverLink(of), " ", state(diskState({ ...d, of }))),
-    problems(advice(s).filter((p) => p.server === server && p.disk === path), false),
+    problems(advice(s).filter((p) => p.server === of.id && p.disk === d.path), false),
     facts([
       ["error", d.error && visible(d.error)],
       ["last error", d.last_error && time(d.last_error)],
@@ -28,9 +30,10 @@ export const draw = ({ server, path }) => answered(ask("status"), (s) => {
       ["scrub", `${percent(d.scrub_progress)} of pass ${count(d.scrub_passes + 1)}`],
       ["last scrub ended", time(d.scrub_finished)],
       ["damages found by scrubs", count(d.scrub_found)],
-      ["driven by", name(d.backend)],
+      ["driven by", d.backend && name(d.backend)],
+      ["identity", d.id && name(d.id)],
     ]),
-    section("Its work", d.load ? work(d.load) : element("p", { class: "empty" }, "Its chunkserver is of an older version, which does not tell this.")),
+    section("Its work", d.load ? work(d.load) : element("p", { class: "empty" }, d.total_bytes ? "Its chunkserver is of an older version, which does not tell this." : "It does none.")),
     section("What it did", spanChoice(), charts(`${server}/${path}`)),
   ];
 });

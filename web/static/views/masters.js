@@ -12,19 +12,20 @@ const figure = (name, value, text, more) => ({ name, value, cell: (m) => text(va
 
 const columns = [
   { name: "master", value: (m) => m.name, cell: (m) => name(m.name || m.id) },
+  figure("number", (m) => m.id, String, { about: "for varve master remove and handover" }),
   { name: "role", value: (m) => m.role, cell: (m) => [state(m.down ? "down" : m.role), m.down && ` (${m.role})`] },
   { name: "address", value: (m) => m.addr || m.raft, cell: (m) => name(m.addr || m.raft) },
   figure("behind", (m) => m.lag ?? undefined, count, { about: "changes that it should have applied and has not" }),
-  figure("lease", (m) => m.lease === "held" ? m.lease_seconds : undefined, duration, { about: "how long the leader may go on without an answer from the others" }),
+  figure("lease", (m) => m.lease === "held" ? m.lease_seconds : undefined, duration, { minor: true, about: "how long the leader may go on without an answer from the others" }),
   { name: "virtual address", value: (m) => m.holds_vip ? "here" : "" },
   figure("busy", (m) => m.down ? undefined : m.loop_busy, percent),
   figure("memory", (m) => m.memory_bytes || undefined, bytes),
-  figure("up", (m) => m.uptime_seconds || undefined, duration, { about: "since when it runs" }),
-  figure("epoch", (m) => m.epoch, count),
-  figure("image", (m) => m.image_index, count, { about: "the last change in its newest image" }),
-  figure("changes", (m) => m.applied, count, { about: "the last change that it has applied" }),
-  { name: "version", value: (m) => m.version, cell: (m) => name(m.version) },
-  { name: "trouble", value: (m) => m.trouble ?? "", cell: (m) => visible(m.trouble) },
+  { name: "version", value: (m) => m.version, cell: (m) => name(m.version), minor: true },
+  figure("up", (m) => m.uptime_seconds || undefined, duration, { minor: true, about: "since when it runs" }),
+  figure("epoch", (m) => m.epoch, count, { minor: true }),
+  figure("image", (m) => m.image_index, count, { minor: true, about: "the last change in its newest image" }),
+  figure("changes", (m) => m.applied, count, { minor: true, about: "the last change that it has applied" }),
+  { name: "trouble", value: (m) => m.trouble ?? "", cell: (m) => name(m.trouble) },
 ];
 
 export const draw = () => answered(ask("status"), (s) => {

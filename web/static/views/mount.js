@@ -1,5 +1,6 @@
 // One mount: what its programs do, and which files and locks they have.
 
+import { isArgument } from "../address.js";
 import { ask } from "../ask.js";
 import { mountName } from "../figures.js";
 import { element } from "../parts/dom.js";
@@ -12,7 +13,7 @@ export const title = "Mount";
 export const within = "mounts";
 
 export const draw = ({ session }) => answered(ask("status"), (s) => {
-  const m = s.mounts.find((x) => x.session === session);
+  const m = s.mounts.find((x) => isArgument(x.session, session));
   if (!m) return element("p", { class: "empty" }, "This mount has ended: the masters know no session ", name(session), " any more.");
   return [
     element("p", { class: "sentence" }, element("strong", null, name(mountName(m))), " ", state(m.state)),

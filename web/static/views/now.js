@@ -14,7 +14,7 @@ export const draw = () => answered(ask("top"), (t) => [
   element("p", { class: "sentence" }, t.seconds === 0 ? "The mounts are being asked for users and files …" : `Rates of the last ${duration(t.seconds)}.`),
   element("div", { class: "pair" },
     section("Mounts", list("mounts", t.mounts, (x) => x.session ? mountLink(x.session, x.name) : name(x.name))),
-    section("Users", list("users", t.users, (x) => name(x.name), t.seconds === 0)),
+    section("Users", list("users", t.users, (x) => name(x.user || x.name), t.seconds === 0)),
     section("Files", list("files", t.files, (x) => name(x.name), t.seconds === 0)),
     section("Chunkservers", list("chunkservers", t.servers, server))),
 ]);
@@ -25,7 +25,7 @@ function server(x) {
 }
 
 const list = (label, rows, cell, early) => table({ name: label, label, rows, sort: "-written", empty: early ? "Not told yet." : "Nobody uses any.", columns: [
-  { name: "name", value: (x) => x.name, cell },
+  { name: "name", value: (x) => x.user || x.name, cell },
   { name: "read", value: (x) => x.read_bytes_rate, cell: (x) => bytesRate(x.read_bytes_rate), figure: true },
   { name: "written", value: (x) => x.write_bytes_rate, cell: (x) => bytesRate(x.write_bytes_rate), figure: true },
   { name: "operations", value: (x) => x.ops_rate, cell: (x) => rate(x.ops_rate), figure: true },

@@ -20,7 +20,7 @@ export function draw() {
       const figure = (name, value) => ({ name, value, cell: (m) => value(m) ? count(value(m)) : "", figure: true });
       return table({ label: "mounts", rows: all, sort: "-all", columns: [
         { name: "mount", value: (m) => names.get(m.session) ?? m.session, cell: (m) => mountLink(m.session, names.get(m.session) ?? m.session) },
-        figure("all", sum), ...used.map(({ name, i }) => figure(name, (m) => of(m)[i] ?? 0)),
+        figure("all", sum), ...used.map(({ name, i }, k) => ({ ...figure(name, (m) => of(m)[i] ?? 0), minor: k >= 4 })),
       ] });
     }),
   ];

@@ -32,7 +32,7 @@ function all(s) {
     problems(advice(s)),
     element("div", { class: "tiles" }, known(s) ? tiles(s) : mastersTile(s)),
     element("section", { "data-key": "charts" }, element("h2", null, "The last hour"), charts("", { span: "hour", chosen: main, marks: failovers(s) })),
-    element("div", { class: "pair" },
+    element("div", { class: "pair wide" },
       section("Busiest mounts", table({ name: "busy", label: "mounts", columns: columns.mounts.filter((c) => !c.minor), rows: first(s.mounts, moved), empty: "No mount is connected." })),
       section("Slowest disks of the last minute", table({ name: "slow", label: "disks", columns: slowColumns, rows: first(disks(s).filter((d) => d.of.state === "up" && latency(d)), latency), empty: disks(s).some((d) => d.load) ? "No disk did anything." : "No chunkserver tells what its disks do." }))),
   ];

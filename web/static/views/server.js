@@ -1,5 +1,6 @@
 // One chunkserver: what it is, its disks, what it did, and which files wait for it.
 
+import { isArgument } from "../address.js";
 import { ask, askAll } from "../ask.js";
 import { share, standing } from "../figures.js";
 import { element } from "../parts/dom.js";
@@ -15,14 +16,14 @@ export const title = "Chunkserver";
 export const within = "servers";
 
 export const draw = ({ id }) => answered(ask("status"), (s) => {
-  const server = s.servers.find((x) => x.id === id);
+  const server = s.servers.find((x) => isArgument(x.id, id));
   if (!server) return element("p", { class: "empty" }, "The masters know no chunkserver with this identity (any more): ", name(id));
   return [
     element("p", { class: "sentence" }, element("strong", null, name(server.addr)), " ", state(standing(server))),
-    problems(advice(s).filter((p) => p.server === id), false),
+    problems(advice(s).filter((p) => p.server === server.id), false),
     facts(about(server)),
     section("Disks", table({ name: "disks", label: "disks", columns: columns.disks("minute"), rows: (server.disks ?? []).map((d) => ({ ...d, of: server })), sort: "disk" })),
-    server.state !== "up" && section("Files that wait for it", waiting(id)),
+    server.state !== "up" && section("Files that wait for it", waiting(server.id)),
     section("What it did", spanChoice(), charts(id)),
   ];
 });
