@@ -15,6 +15,7 @@
 //	           lost WHY       the addresses are not there although they should be
 //	           held           they are there again
 //	           concern TEXT   what an operator should see to, again while it lasts
+//	           metrics QUOTED its metrics as Prometheus' text, when they have changed; the master exports them
 //
 // If the supervisor dies the master gets SIGTERM, and hands over; if both die at
 // once, the kernel lets the addresses expire. If the master hangs, nothing

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -39,6 +40,8 @@ type Config struct {
 	// Concerns are sentences for operators, about the addresses for example. The master
 	// hears them; each comes again while it lasts. nil: there are none.
 	Concerns <-chan string
+	// Metrics writes the supervisor's metrics as Prometheus' text, for the master to export; nil: there are none.
+	Metrics func(io.Writer)
 	// Patience is how long the child may take to end when it is told to; default 30 s.
 	Patience time.Duration
 	Log      *slog.Logger // nil: slog.Default()
@@ -50,6 +53,8 @@ const (
 	firstPause = 100 * time.Millisecond
 	lastPause  = 5 * time.Second
 	quiet      = 10 * time.Second // a child that lived longer is started again at once
+
+	metricsEvery = time.Second
 )
 
 // Run starts the child, and again whenever it dies, until ctx ends; then it
@@ -170,12 +175,24 @@ func (c *child) stop(ctx context.Context, p *os.Process, ended <-chan struct{}) 
 	}
 }
 
-// inform passes concerns on to the child.
+// inform passes concerns on to the child, and metrics when they have changed.
 func (c *child) inform(ended <-chan struct{}) {
-	for {
+	t := time.NewTicker(metricsEvery)
+	defer t.Stop()
+	for told := ""; ; {
+		if c.cfg.Metrics != nil {
+			var b strings.Builder
+			if c.cfg.Metrics(&b); b.String() != told {
+				told = b.String()
+				if _, err := fmt.Fprintf(c.conn, "metrics %q\n", told); err != nil {
+					c.cfg.Log.Debug("the master does not get the supervisor's metrics", "err", err)
+				}
+			}
+		}
 		select {
 		case <-ended:
 			return
+		case <-t.C:
 		case text := <-c.cfg.Concerns:
 			if _, err := fmt.Fprintf(c.conn, "concern %s\n", strings.ReplaceAll(text, "\n", " ")); err != nil {
 				c.cfg.Log.Debug("the master does not hear of a concern", "err", err)

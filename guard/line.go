@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"slices"
@@ -36,6 +37,7 @@ type Line struct {
 	lost error // why the addresses are not there although this master holds them
 
 	concerns map[string]time.Time // and when each was heard last
+	metrics  string               // the supervisor's
 }
 
 // concernLasts is how long a concern counts that is not heard again.
@@ -60,6 +62,17 @@ func (l *Line) Concerns() (list []string) {
 	}
 	slices.Sort(list)
 	return list
+}
+
+// WriteMetrics writes the metrics that the supervisor has sent last. It has no port of its own.
+func (l *Line) WriteMetrics(w io.Writer) {
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	text := l.metrics
+	l.mu.Unlock()
+	fmt.Fprint(w, text)
 }
 
 // Attach connects with the supervisor that started this process; nil if none did.
@@ -98,6 +111,12 @@ func (l *Line) read() {
 		if word == "concern" {
 			l.mu.Lock()
 			l.concerns[rest] = time.Now()
+			l.mu.Unlock()
+			continue
+		}
+		if word == "metrics" {
+			l.mu.Lock()
+			l.metrics, _ = strconv.Unquote(rest) // "" for what is none
 			l.mu.Unlock()
 			continue
 		}

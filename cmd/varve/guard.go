@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/VictoriaMetrics/metrics"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
 	"github.com/varvefs/varve/guard"
@@ -26,12 +27,13 @@ func superviseMaster(ctx context.Context, f *conf.File, q quorum, key []byte) er
 	s := &masterSupervisor{f: f, ready: make(chan error, 1)}
 	cfg := guard.Config{Log: log, Command: s.command, Started: s.started}
 	if len(f.Master.VIP) > 0 {
-		agent, err := openVIP(f, log)
+		set := metrics.NewSet()
+		agent, err := openVIP(f, log, set)
 		if err != nil {
 			return err
 		}
 		defer agent.Close()
-		cfg.Addresses, cfg.Concerns = agent, vipConcerns(ctx, agent)
+		cfg.Addresses, cfg.Concerns, cfg.Metrics = agent, vipConcerns(ctx, agent), set.WritePrometheus
 	}
 	if len(q.voters) > 1 && f.Master.Gossip != "" {
 		cfg.Obituary = func(term uint64, others []string) {
@@ -124,7 +126,7 @@ func credential(name string) (*syscall.Credential, error) {
 	return &syscall.Credential{Uid: u.ID, Gid: u.GID}, nil
 }
 
-func openVIP(f *conf.File, log *slog.Logger) (*vip.Agent, error) {
+func openVIP(f *conf.File, log *slog.Logger, set *metrics.Set) (*vip.Agent, error) {
 	var list []netip.Prefix
 	for _, text := range f.Master.VIP {
 		p, err := netip.ParsePrefix(text)
@@ -133,7 +135,7 @@ func openVIP(f *conf.File, log *slog.Logger) (*vip.Agent, error) {
 		}
 		list = append(list, p)
 	}
-	return vip.Open(vip.Config{Addresses: list, Interface: f.Master.VIPInterface, Log: log})
+	return vip.Open(vip.Config{Addresses: list, Interface: f.Master.VIPInterface, Log: log, Metrics: set})
 }
 
 // vipConcerns are the agent's alarms as sentences, which end with ctx.

@@ -17,6 +17,7 @@ type panel struct {
 	wide  int    // columns of 24
 	shows []query
 	alarm float64 // from here on a number is red; 0: never
+	least float64 // below this it is red, too
 }
 
 // query is one line of a chart. $job stands for the cluster.
@@ -41,6 +42,11 @@ func number(title, unit, expr string, alarm float64) panel {
 	return panel{title: title, unit: unit, kind: "stat", wide: 4, shows: []query{{expr, ""}}, alarm: alarm}
 }
 
+func (p panel) atLeast(n float64) panel {
+	p.least = n
+	return p
+}
+
 func chart(title, unit string, shows ...query) panel {
 	return panel{title: title, unit: unit, kind: "timeseries", wide: 8, shows: shows}
 }
@@ -49,9 +55,9 @@ var sections = []section{
 	{"Is all data safe?", []panel{
 		number("Chunks without a copy", "none", `max(varve_master_chunks_missing{job="$job"})`, 1),
 		number("Chunks with too few copies", "none", `max(varve_master_chunks_under_goal{job="$job"})`, 1),
-		number("Masters that lead", "none", `sum(varve_journal_leads{job="$job"})`, 2),
-		number("Chunkservers", "none", `max(varve_master_chunkservers{job="$job"})`, 0),
-		number("Failed disks", "none", `sum(varve_chunkd_disk_failed{job="$job"})`, 1),
+		number("Masters that lead", "none", `sum(varve_journal_leads{job="$job"})`, 2).atLeast(1),
+		number("Chunkservers", "none", `max(varve_master_chunkservers{job="$job"})`, 0).atLeast(1),
+		number("Failed or missing disks", "none", `max(varve_master_disks_away{job="$job"})`, 1),
 		number("Space used", "percentunit", `1 - sum(varve_chunkd_disk_free_bytes{job="$job"}) / sum(varve_chunkd_disk_total_bytes{job="$job"})`, 0.9),
 	}},
 	{"What is it doing?", []panel{
@@ -176,6 +182,9 @@ func Dashboard() ([]byte, error) {
 			}
 			at := drawn{ID: len(d.Panels) + 1, Type: p.kind, Title: p.title, GridPos: place{high, p.wide, x, y}, Datasource: source, FieldConfig: &fieldConfig{Overrides: []struct{}{}}}
 			at.FieldConfig.Defaults = defaults{Unit: p.unit, Min: &zero, Thresholds: thresholds{"absolute", []step{{"green", nil}}}}
+			if p.least > 0 {
+				at.FieldConfig.Defaults.Thresholds.Steps = []step{{"red", nil}, {"green", &p.least}}
+			}
 			if p.alarm > 0 {
 				at.FieldConfig.Defaults.Thresholds.Steps = append(at.FieldConfig.Defaults.Thresholds.Steps, step{"red", &p.alarm})
 			}

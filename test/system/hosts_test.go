@@ -121,9 +121,9 @@ func (m machine) await(up int) {
 	})
 }
 
-func (m machine) mount() {
+func (m machine) mount(flags ...string) {
 	m.t.Helper()
-	m.sh("mkdir -p /mnt/varve; " + program + " mount /mnt/varve")
+	m.sh("mkdir -p /mnt/varve; " + program + " mount /mnt/varve " + strings.Join(flags, " "))
 	m.t.Cleanup(func() { _, _ = m.Run("timeout", "10", "umount", "-f", "-l", "/mnt/varve") })
 }
 

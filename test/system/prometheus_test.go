@@ -104,7 +104,7 @@ func (p *prometheus) fires(c *cluster, alert string) {
 }
 
 // TestPrometheus: every query of the dashboard has figures, and the alerts fire when their faults are caused. For
-// faults that cannot be made here, as that of a disk, test/monitoring has made-up figures.
+// faults that cannot be made here, as a slow disk, test/monitoring has made-up figures.
 func TestPrometheus(t *testing.T) {
 	needTool(t, "prometheus")
 	c := start(t, "--ha", "--limit", "1GiB")
@@ -152,6 +152,12 @@ func TestPrometheus(t *testing.T) {
 	for _, query := range monitoring.Queries("varve", "30s") {
 		c.until(time.Minute, query+" has figures", func() bool { return p.ask(query) != nil })
 	}
+
+	if err := os.Rename(filepath.Join(c.dir, "chunkd3"), filepath.Join(c.dir, "pulled")); err != nil {
+		t.Fatal(err)
+	}
+	p.fires(c, "VarveDiskFailed")
+	p.fires(c, "VarveDiskAway")
 
 	lead := c.awaitWhole()
 	if err := syscall.Kill(lead.Pid, syscall.SIGKILL); err != nil {
