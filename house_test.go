@@ -55,8 +55,8 @@ var rooms = map[string][]string{
 	"master/past":      {},
 	"master/voters":    {"status", "wire", "link", "master/journal"},
 	"master/metalog":   {"wire", "master/image", "master/journal", "master/voters"},
-	"master":           {"chunk", "inode", "status", "codec", "wire", "link", "owner", "master/..."},
 	"chunkd":           {"buffer", "chunk", "inode", "status", "wire", "link", "engine/...", "segment", "handover", "clock", "internal/datadir"},
+	"master":           {"chunk", "inode", "status", "codec", "wire", "link", "owner", "master/...", "internal/units"},
 	"client/caller":    {"status"},
 	"client/caps":      {"inode"},
 	"client/session":   {"inode", "status", "wire", "link", "clock", "client/caller"},
@@ -74,6 +74,7 @@ var rooms = map[string][]string{
 	"perf":             {"..."},
 	"test":             {"..."},
 
+	"internal/units":            {},
 	"master/internal/inventory": {"chunk", "wire", "master/state"},
 	"master/internal/rights":    {"inode", "status"},
 }

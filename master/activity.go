@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -112,6 +113,11 @@ func (l *loop) askTop(q *request, _ []byte) {
 	l.background.Go(func() { // thousands of mounts tell of fifty files each
 		rank(top, mounts, now)
 		in.post(func(l *loop) {
+			for i := range top.Users {
+				if id, err := strconv.ParseUint(top.Users[i].Name, 10, 32); err == nil {
+					top.Users[i].User = l.cfg.ownerName(state.UserQuota, id)
+				}
+			}
 			for i := range top.Files {
 				f := &top.Files[i]
 				f.Name = cmp.Or(l.st.PathOf(inode.Ino(f.Ino)), "inode "+strconv.FormatUint(f.Ino, 10))

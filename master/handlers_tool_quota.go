@@ -60,6 +60,7 @@ func (l *loop) quotaInfo(quota *state.Quota) *wire.QuotaInfo {
 	if quota.Of.Kind == state.DirQuota {
 		info.Path = l.st.PathOf(inode.Ino(quota.Of.ID))
 	}
+	info.Name = l.cfg.ownerName(quota.Of.Kind, quota.Of.ID)
 	used := l.st.Used(quota.Of)
 	for what, name := range inode.UsageNames {
 		info.Used[name] = used[what]

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/varvefs/varve/inode"
@@ -64,7 +65,7 @@ func (l *loop) leaderFindings(f *findings, s *wire.Status) {
 		})
 	}
 	for i := range s.Servers {
-		f.server(&s.Servers[i])
+		f.server(&s.Servers[i], s.Servers)
 	}
 	l.wayFindings(f)
 	l.clockFindings(f)
@@ -80,8 +81,29 @@ func (l *loop) leaderFindings(f *findings, s *wire.Status) {
 	}
 }
 
-// server tells of a chunkserver and its disks.
-func (f *findings) server(s *wire.ServerStatus) {
+// forgetAfter is how long a chunkserver must have been away before the master suggests forgetting it: a restart of its
+// host takes minutes.
+const forgetAfter = time.Hour
+
+// serverDown tells of a chunkserver that is not connected, one of all.
+func serverDown(s *wire.ServerStatus, all []wire.ServerStatus) wire.Problem {
+	p := wire.Problem{
+		Kind: "server-down", Level: wire.LevelWarning, Server: s.ID, Text: fmt.Sprintf("Chunkserver %s (%s) is not connected.", s.ID, s.Addr),
+		Remedy: "Start it again on its host (systemctl restart varve-chunkd). If it runs, its log says why it does not reach the master.",
+	}
+	switch {
+	case slices.ContainsFunc(all, func(o wire.ServerStatus) bool { return o.Addr == s.Addr && o.State == "up" }):
+		p.Remedy = "A chunkserver with other disks runs at its address. If the disks are only not mounted, stop that one, mount them and start it again."
+	case s.Seen < forgetAfter.Seconds():
+		return p
+	}
+	p.Remedy += " If it will never come back, forget it; that is refused while it may have the only copy of a chunk."
+	p.Command = "varve server forget " + quoted(s.ID)
+	return p
+}
+
+// server tells of a chunkserver, one of all, and its disks.
+func (f *findings) server(s *wire.ServerStatus, all []wire.ServerStatus) {
 	if s.Maintenance {
 		f.maintenance(s)
 	}
@@ -89,11 +111,7 @@ func (f *findings) server(s *wire.ServerStatus) {
 		if s.Maintenance {
 			return
 		}
-		f.add(wire.Problem{
-			Kind: "server-down", Level: wire.LevelWarning, Server: s.ID, Text: fmt.Sprintf("Chunkserver %s (%s) is not connected.", s.ID, s.Addr),
-			Remedy:  "Start it again on its host: systemctl restart varve-chunkd. If it will never come back, this command forgets it; it refuses that as long as the server may have the only copy of something.",
-			Command: "varve server forget " + quoted(s.ID),
-		})
+		f.add(serverDown(s, all))
 		return
 	}
 	for i := range s.Disks {
@@ -201,7 +219,7 @@ func (l *loop) chunkFindings(f *findings, s *wire.Status) {
 		f.add(wire.Problem{
 			Kind: "damaged", Level: wire.LevelWarning, Text: fmt.Sprintf("%d damaged copies were reported since the master started.", n),
 			Remedy:  "They are replaced from good ones. A disk that damages more and more should be taken out: the command shows how many each has.",
-			Command: "varve status",
+			Command: "varve disk list",
 		})
 	}
 }
@@ -253,7 +271,7 @@ func (l *loop) quotaFindings(f *findings, s *wire.Status) {
 	for _, text := range s.Problems {
 		f.add(wire.Problem{
 			Kind: "quota", Level: wire.LevelWarning, Text: text,
-			Remedy:  "Remove something that it counts, or allow more with 'varve quota set'. The command lists all quotas.",
+			Remedy:  "The command lists all quotas.",
 			Command: "varve quota list varve:/",
 		})
 	}

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -48,8 +50,19 @@ func TestAdvice(t *testing.T) {
 	eventually(t, "one copy is left", func() bool { return m.Status().Safe == wire.LevelRisk })
 	s := m.Status()
 	down, _ := advised(s, "server-down")
-	if down.Level != wire.LevelWarning || down.Remedy == "" || down.Server != s.Servers[0].ID || down.Command != "varve server forget "+down.Server {
-		t.Errorf("a server that is down: %+v", down)
+	if down.Level != wire.LevelWarning || down.Remedy == "" || down.Server != s.Servers[0].ID || strings.Contains(down.Remedy+down.Command, "forget") {
+		t.Errorf("a server that has just gone: %+v", down)
+	}
+	if d := s.Servers[0].Disks; len(d) != 1 || d[0].State != wire.DiskOffline {
+		t.Errorf("its disks: %+v", d)
+	}
+	long := s.Servers[0]
+	long.Seen = 3601
+	if p := serverDown(&long, s.Servers); p.Command != "varve server forget "+down.Server {
+		t.Errorf("after an hour: %+v", p)
+	}
+	if p := serverDown(&s.Servers[0], []wire.ServerStatus{{Addr: long.Addr, State: "up"}}); !strings.Contains(p.Remedy, "not mounted") || p.Command == "" {
+		t.Errorf("with another one at its address: %+v", p)
 	}
 	if under, _ := advised(s, "under-goal"); under.Level != wire.LevelRisk || s.Advice[0].Level != wire.LevelRisk {
 		t.Errorf("one copy left: %+v", s.Advice)
@@ -70,4 +83,22 @@ func TestAdvice(t *testing.T) {
 	servers[0].register(m)
 	servers[1].register(m)
 	eventually(t, "all is good again", func() bool { return m.Status().Safe == wire.LevelGood })
+}
+
+// TestQuotaProblemIsForPeople: it has the owner's name, and sizes with units.
+func TestQuotaProblemIsForPeople(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	cfg.UserName = func(id uint32) string { return map[uint32]string{0: "anna"}[id] }
+	m := startMaster(t, cfg)
+	a := newMount(t, m).keepAlive()
+	a.must(&wire.SetAttr{Ino: a.mkfile(inode.Root, "f").Ino, Valid: wire.SetSize, Size: 5 << 30}, &wire.AttrReply{})
+	onLoop(m, func(l *loop) {
+		op := &state.SetQuota{Of: state.QuotaOf{Kind: state.UserQuota}, Limits: state.HardLimit(inode.UsedLength)}
+		op.Hard[inode.UsedLength] = 4 << 30
+		l.log1(op, nil)
+	})
+	problem(t, m, "The quota of user anna is used up: length 5.0 GiB of 4.0 GiB.")
+	if q := m.Status().Quotas.Worst[0]; q.Name != "anna" {
+		t.Errorf("%+v", q)
+	}
 }

@@ -7,6 +7,9 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
+// onceLed is the remedy for what follows from having no word of a leader.
+const onceLed = "This ends when a leader answers."
+
 // standbyFindings are those of a master that does not serve and cannot ask the leader.
 func (l *loop) standbyFindings(f *findings, s *wire.Status) {
 	p := wire.Problem{Kind: "no-leader", Level: wire.LevelRisk, Text: "This master does not lead, nor does it know of another one that does."}
@@ -23,10 +26,10 @@ func (l *loop) standbyFindings(f *findings, s *wire.Status) {
 	}
 	f.add(p)
 	if s.Source.Time == 0 {
-		f.add(wire.Problem{Kind: "unknown", Level: wire.LevelNote, Text: "Nothing is known here of chunkservers, chunks and mounts before a master leads."})
+		f.add(wire.Problem{Kind: "unknown", Level: wire.LevelNote, Text: "Nothing is known here of chunkservers, chunks and mounts before a master leads.", Remedy: onceLed})
 		return
 	}
-	f.add(wire.Problem{Kind: "old-figures", Level: wire.LevelNote, Text: fmt.Sprintf("What is shown of chunkservers, chunks and mounts is %.0f s old.", s.Source.Age)})
+	f.add(wire.Problem{Kind: "old-figures", Level: wire.LevelNote, Text: fmt.Sprintf("What is shown of chunkservers, chunks and mounts is %.0f s old.", s.Source.Age), Remedy: onceLed})
 }
 
 // voterFindings say what is wrong with the quorum.
@@ -72,7 +75,7 @@ func (l *loop) voterFindings(f *findings, s *wire.Status) {
 		Kind: "voter-down", Level: wire.LevelWarning,
 		Text: fmt.Sprintf("Voter %s of the changelog does not answer: %d of %d voters are there, and %d must be for changes.",
 			strings.Join(down, ", "), there, voters, voters/2+1),
-		Remedy: "Start it again on its host: systemctl restart varve-master, or varve-metalogger. One that is lost for good is replaced with 'varve master remove' and 'varve master add'.",
+		Remedy: "Start it again on its host: systemctl restart varve-master, or varve-metalogger. One that is lost for good is replaced with 'varve master remove NUMBER' and 'varve master add'.",
 	}
 	if there <= voters/2+1 { // the next one that fails stops all changes, if they have not stopped already
 		p.Level = wire.LevelRisk

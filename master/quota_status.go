@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/units"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -31,22 +32,46 @@ func quotaPart(quota *state.Quota, used *inode.Usage) (part float64) {
 	return part
 }
 
+// ownerName is the name of a user or a group; "": it is not known, or the number is a directory's.
+func (c *Config) ownerName(kind state.QuotaKind, id uint64) string {
+	switch {
+	case kind == state.UserQuota && c.UserName != nil:
+		return c.UserName(uint32(id))
+	case kind == state.GroupQuota && c.GroupName != nil:
+		return c.GroupName(uint32(id))
+	}
+	return ""
+}
+
+// usageText says how much of a limit is in use.
+func usageText(what int, used, limit uint64) string {
+	if what == inode.UsedInodes {
+		return fmt.Sprintf("%s %d of %d", inode.UsageNames[what], used, limit)
+	}
+	return fmt.Sprintf("%s %s of %s", inode.UsageNames[what], units.Bytes(used), units.Bytes(limit))
+}
+
 // quotaProblem says what of a quota is used up or will be soon; "": nothing.
 func (l *loop) quotaProblem(quota *state.Quota) string {
 	const remedy = " Remove something there, or allow more with 'varve quota set'."
 	used, now := l.st.Used(quota.Of), l.now.UnixNano()
-	for what, name := range inode.UsageNames {
-		has := fmt.Sprintf("%s %d", name, used[what])
+	whose := func() string {
+		if name := l.cfg.ownerName(quota.Of.Kind, quota.Of.ID); name != "" {
+			return fmt.Sprintf("%s %s", quota.Of.Kind, name)
+		}
+		return l.quotaName(quota.Of)
+	}
+	for what := range used {
 		most, limited := quota.Most(what, now)
 		passed := quota.Passed[what]
 		switch {
 		case limited && used[what] > 0 && used[what] >= most:
-			return fmt.Sprintf("The quota of %s is used up: %s of %d.", l.quotaName(quota.Of), has, most) + remedy
+			return fmt.Sprintf("The quota of %s is used up: %s.", whose(), usageText(what, used[what], most)) + remedy
 		case passed != 0 && passed+quota.GraceTime() > now:
 			left := time.Duration(passed + quota.GraceTime() - now).Round(time.Minute)
-			return fmt.Sprintf("The soft quota of %s is passed: %s of %d. It becomes a hard one in %v.", l.quotaName(quota.Of), has, quota.Soft[what], left) + remedy
+			return fmt.Sprintf("The soft quota of %s is passed: %s. It becomes a hard one in %v.", whose(), usageText(what, used[what], quota.Soft[what]), left) + remedy
 		case limited && float64(used[what]) >= quotaNearly*float64(most) && used[what] > 0:
-			return fmt.Sprintf("The quota of %s is nearly used up: %s of %d.", l.quotaName(quota.Of), has, most) + remedy
+			return fmt.Sprintf("The quota of %s is nearly used up: %s.", whose(), usageText(what, used[what], most)) + remedy
 		}
 	}
 	return ""

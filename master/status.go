@@ -136,6 +136,7 @@ func (l *loop) serverStatus(s *wire.Status) {
 	for _, known := range all {
 		out := wire.ServerStatus{
 			ID: known.ID.String(), Addr: known.Addr, Labels: known.Labels, State: "down", Chunks: counts[known.ID], Disks: []wire.DiskStatus{},
+			Seen: l.now.Sub(l.chunks.begun).Seconds(), // at least, unless it has come to this leader
 		}
 		if m, ok := maintained[known.ID]; ok {
 			out.Maintenance, out.Until = true, m.Until

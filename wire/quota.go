@@ -115,6 +115,7 @@ type QuotaInfo struct {
 	Of     string            `json:"of"`
 	ID     uint64            `json:"id"`             // of the user or group, or the inode of the directory
 	Path   string            `json:"path,omitempty"` // of the directory
+	Name   string            `json:"name,omitempty"` // of the user or group, if the master's host knows it
 	Used   map[string]uint64 `json:"used"`
 	Soft   map[string]uint64 `json:"soft"`
 	Hard   map[string]uint64 `json:"hard"`

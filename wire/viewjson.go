@@ -176,6 +176,7 @@ type Top struct {
 // TopEntry has rates of one second.
 type TopEntry struct {
 	Name    string `json:"name"`              // of a mount HOST:MOUNTPOINT, of a user the number, of a chunkserver the address, of a file the path
+	User    string `json:"user,omitempty"`    // the name of a user, if the leader's host knows it
 	Session string `json:"session,omitempty"` // of a mount, or the one through which a file is used
 	Ino     uint64 `json:"ino,omitempty"`
 	Ops     uint64 `json:"ops_rate"`

@@ -20,15 +20,24 @@ func initCommand() *cobra.Command {
 		Short: "make the cluster key that all hosts share",
 		Long:  "Make the cluster key. Copy the file to every host of the cluster: whoever has it may join and mount.",
 		Args:  cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			if err := makeKey(keyFile); err != nil {
+	}
+	s := addSettings(c)
+	c.Flags().StringVar(&keyFile, "key-file", conf.Default().Cluster.KeyFile,
+		"where to write the key; without, cluster.key-file of the configuration (VARVE_CLUSTER_KEY_FILE)")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if !c.Flags().Changed("key-file") {
+			f, err := s.load(c)
+			if err != nil {
 				return err
 			}
-			fmt.Fprintf(c.OutOrStdout(), "made %s; copy it to the other hosts of the cluster\n", keyFile)
-			return nil
-		},
+			keyFile = f.Cluster.KeyFile
+		}
+		if err := makeKey(keyFile); err != nil {
+			return err
+		}
+		fmt.Fprintf(c.OutOrStdout(), "made %s; copy it to the other hosts of the cluster\n", keyFile)
+		return nil
 	}
-	c.Flags().StringVar(&keyFile, "key-file", conf.Default().Cluster.KeyFile, "where to write the key")
 	return c
 }
 

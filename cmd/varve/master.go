@@ -10,6 +10,7 @@ import (
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
 	"github.com/varvefs/varve/guard"
+	"github.com/varvefs/varve/internal/account"
 	"github.com/varvefs/varve/internal/datadir"
 	"github.com/varvefs/varve/master"
 	"github.com/varvefs/varve/master/offheap"
@@ -77,6 +78,7 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 	}
 	memory.Keep(c.Context(), offheap.Used, nil)
 	set := metrics.NewSet()
+	set.RegisterMetricsWriter(line.WriteMetrics)
 	log := logger(f.Cluster.Log)
 	m, err := master.Start(master.Config{
 		Dir: f.Master.Dir, Key: key, Name: name, Version: version,
@@ -87,7 +89,8 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 		RepairPerServer: f.Master.RepairPerHost, MinCopies: f.Master.MinCopies,
 		TrashTime: time.Duration(f.Master.TrashTime), KeepTrash: !f.Master.TrashYields,
 		HistoryBytes: historyBytes(memory.Available()),
-		Concerns:     line.Concerns, Metrics: set, Log: log,
+		UserName:     account.NewCache(account.Users).Name, GroupName: account.NewCache(account.Groups).Name,
+		Concerns: line.Concerns, Metrics: set, Log: log,
 	})
 	if err != nil {
 		return err

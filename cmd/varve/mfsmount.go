@@ -50,6 +50,7 @@ func mfsmountCommand() *cobra.Command {
 				a.options = f.option + "," + a.options
 			}
 		}
+		a.configured = a.options == ""
 		a.foreground = a.foreground || c.Flags().Changed("debug")
 		if err := a.readArgs(args, host, port, sub); err != nil {
 			return err

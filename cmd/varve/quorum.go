@@ -20,7 +20,7 @@ func handoverCommand() *cobra.Command {
 		Long:  "Make the leading master hand over to a standby, before its host is taken down for example.\nMounts and chunkservers go over by themselves; nothing is lost.",
 		Args:  cobra.NoArgs,
 	}
-	c.Flags().Uint64Var(&to, "to", 0, "number of the voter that should lead (0: the standby that has most of the changelog)")
+	c.Flags().Uint64Var(&to, "to", 0, "number of the voter that should lead, as in 'varve status' (0: the standby that has most of the changelog)")
 	s := addSettings(c, "cluster")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		f, err := s.loadTool(c, "")
@@ -70,7 +70,7 @@ func removeCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove NUMBER",
 		Short: "remove a master or metalogger from the voters",
-		Long:  "Remove a master or metalogger from the voters, one that is lost for example. Its number is not to be used again.",
+		Long:  "Remove a master or metalogger from the voters, one that is lost for example. 'varve status' shows its NUMBER,\nwhich is not to be used again.",
 		Args:  cobra.ExactArgs(1),
 	}
 	return changeVoters(c, func(ctx context.Context, cl *admin.Client, id uint64, _ []string) (string, error) {
@@ -85,7 +85,7 @@ func changeVoters(c *cobra.Command, change func(ctx context.Context, cl *admin.C
 	c.RunE = func(c *cobra.Command, args []string) error {
 		id, err := strconv.ParseUint(args[0], 10, 32)
 		if err != nil {
-			return fmt.Errorf("voter %q: it must be a number", args[0])
+			return fmt.Errorf("voter %q: it must be a number, as in the column NUMBER of 'varve status'", args[0])
 		}
 		cl, err := dialAdmin(c, s)
 		if err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -72,7 +73,7 @@ func runningUps() []runningUp {
 // user is asked before the system's configuration. Of several the one with this
 // master is taken; master may be "".
 func (s *settings) loadTool(c *cobra.Command, master string) (*conf.File, error) {
-	if s.file != "" {
+	if s.file != "" || master == "" && s.namesOtherHost(c) {
 		return s.load(c)
 	}
 	ups := runningUps()
@@ -96,6 +97,23 @@ func (s *settings) loadTool(c *cobra.Command, master string) (*conf.File, error)
 		return nil, fmt.Errorf("%d clusters of 'varve up' are running; choose one: %s", len(ups), strings.Join(names, " or "))
 	}
 	return s.load(c)
+}
+
+// namesOtherHost tells whether the flag or the environment names masters that are not those of a 'varve up', which are
+// on loopback. Its key would not fit them.
+func (s *settings) namesOtherHost(c *cobra.Command) bool {
+	f, err := conf.Load("", os.Environ())
+	if err != nil {
+		return false // load says what is wrong
+	}
+	masters := f.Cluster.Masters
+	if c.Flags().Changed("masters") {
+		masters = s.flags.Cluster.Masters
+	}
+	return slices.ContainsFunc(masters, func(addr string) bool {
+		host, _, _ := net.SplitHostPort(addr)
+		return host != "localhost" && !net.ParseIP(host).IsLoopback()
+	})
 }
 
 // readToolKey is readKey for tools. Without a key they have no cluster at all: perhaps a 'varve up' was meant that has ended.

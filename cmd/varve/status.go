@@ -15,12 +15,15 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/internal/units"
 	"github.com/varvefs/varve/wire"
 )
 
 func statusCommand() *cobra.Command {
 	var asJSON, leader, watch bool
 	c := &cobra.Command{Use: "status", Short: "show the cluster: masters, servers, disks, chunks, mounts", Args: cobra.NoArgs}
+	c.Long = "Show the cluster: first its problems, each with its remedy, then masters, chunkservers, disks, mounts and chunks.\n" +
+		"The exit code is 1 when no master answers or none leads, and 0 otherwise, also with problems."
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	c.Flags().BoolVar(&leader, "leader", false, "print only the process number of the master that leads")
 	c.Flags().BoolVar(&watch, "watch", false, "show it anew every two seconds, until q is pressed")
@@ -41,22 +44,22 @@ func statusCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if leader {
-			for _, m := range st.Masters {
-				if m.Role == "leader" {
-					fmt.Fprintln(c.OutOrStdout(), m.Pid)
-					return nil
-				}
-			}
-			return errors.New("no master leads")
-		}
-		if asJSON {
+		leading := slices.IndexFunc(st.Masters, func(m wire.MasterStatus) bool { return m.Role == "leader" && !m.Down })
+		switch {
+		case leader && leading >= 0:
+			fmt.Fprintln(c.OutOrStdout(), st.Masters[leading].Pid)
+		case leader:
+		case asJSON:
 			enc := json.NewEncoder(c.OutOrStdout())
 			enc.SetIndent("", "  ")
-			return enc.Encode(st)
+			err = enc.Encode(st)
+		default:
+			printStatus(c.OutOrStdout(), st)
 		}
-		printStatus(c.OutOrStdout(), st)
-		return nil
+		if err == nil && leading < 0 {
+			err = errors.New("no master leads")
+		}
+		return err
 	}
 	return c
 }
@@ -89,9 +92,6 @@ func printStatus(out io.Writer, st *wire.Status) {
 			fmt.Fprintf(out, "chunkservers, chunks and mounts as master %s told %.0f s ago\n", s.Master, s.Age)
 		}
 	}
-	for _, p := range st.Problems {
-		fmt.Fprintf(out, "PROBLEM: %s\n", escape(p))
-	}
 	printAdvice(out, st)
 	printMasters(out, st)
 	printServers(out, st)
@@ -123,12 +123,42 @@ func printStatus(out io.Writer, st *wire.Status) {
 	}
 }
 
-// printAdvice shows what is as an operator has ordered it, how far repair is, and whether data is in danger.
+// adviceText is a problem with its remedy, on one line: alarms are made with grep.
+func adviceText(p *wire.Problem) string {
+	text := p.Text
+	switch {
+	case p.Remedy != "":
+		text += " " + p.Remedy
+	case p.Level == wire.LevelNote:
+		text += " This passes by itself."
+	}
+	if p.Command != "" {
+		text += " Command: " + p.Command
+	}
+	return escape(text)
+}
+
+// printAdvice shows the problems, the worst first, what is as an operator has ordered it, and how far repair is.
 func printAdvice(out io.Writer, st *wire.Status) {
-	for _, p := range st.Advice {
-		if !slices.Contains(st.Problems, p.Text) {
-			fmt.Fprintf(out, "note: %s\n", escape(p.Text))
+	open := map[string]bool{}
+	for _, text := range st.Problems {
+		open[text] = true
+	}
+	var notes []string
+	for i := range st.Advice {
+		if p := &st.Advice[i]; open[p.Text] {
+			fmt.Fprintf(out, "PROBLEM: %s\n", adviceText(p))
+		} else {
+			notes = append(notes, adviceText(p))
 		}
+	}
+	if len(st.Advice) == 0 { // a master of an earlier version gives none
+		for _, text := range st.Problems {
+			fmt.Fprintf(out, "PROBLEM: %s\n", escape(text))
+		}
+	}
+	for _, text := range notes {
+		fmt.Fprintf(out, "note: %s\n", text)
 	}
 	if r := st.Repair; r != nil {
 		left := "nobody can tell for how long"
@@ -149,7 +179,7 @@ func table(out io.Writer) *tabwriter.Writer { return tabwriter.NewWriter(out, 0,
 // printMasters shows the voters, and how the leader came to lead.
 func printMasters(out io.Writer, st *wire.Status) {
 	w := table(out)
-	fmt.Fprintln(w, "\nMASTER\tROLE\tADDRESS\tPID\tEPOCH\tAPPLIED\tCOMMITTED\tLAG\tLEASE\tVIP\tMEMORY\tBUSY\tVERSION")
+	fmt.Fprintln(w, "\nMASTER\tROLE\tADDRESS\tNUMBER\tPID\tEPOCH\tAPPLIED\tCOMMITTED\tLAG\tLEASE\tVIP\tMEMORY\tBUSY\tVERSION")
 	for _, m := range st.Masters {
 		role, addr, lease, vip, lag := m.Role, m.Addr, m.Lease, "-", "-"
 		if m.Down {
@@ -170,8 +200,8 @@ func printMasters(out io.Writer, st *wire.Status) {
 		if m.Lag != nil {
 			lag = strconv.FormatUint(*m.Lag, 10)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\t%.0f %%\t%s\n",
-			printable(cmp.Or(m.Name, "-")), role, addr, m.Pid, m.Epoch, m.Applied, m.Commit, lag, lease, vip, bytesText(m.MemBytes), 100*m.LoopBusy, printable(cmp.Or(m.Version, "-")))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\t%.0f %%\t%s\n",
+			printable(cmp.Or(m.Name, "-")), role, addr, m.ID, m.Pid, m.Epoch, m.Applied, m.Commit, lag, lease, vip, bytesText(m.MemBytes), 100*m.LoopBusy, printable(cmp.Or(m.Version, "-")))
 	}
 	w.Flush()
 	if f := st.Failover; f != nil {
@@ -231,13 +261,5 @@ func savedText(n uint64) string {
 
 // bytesText rounds a number of bytes for people.
 func bytesText(n uint64) string {
-	const units = "KMGTPE"
-	if n < 1024 {
-		return fmt.Sprintf("%d B", n)
-	}
-	v, i := float64(n)/1024, 0
-	for v >= 1024 && i < len(units)-1 {
-		v, i = v/1024, i+1
-	}
-	return fmt.Sprintf("%.1f %ciB", v, units[i])
+	return units.Bytes(n)
 }

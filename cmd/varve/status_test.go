@@ -30,12 +30,12 @@ func TestStatusColumns(t *testing.T) {
 	var b strings.Builder
 	printStatus(&b, st)
 	out := b.String()
-	for _, want := range []string{"412 ms", "here", "last failover", "to master1 in epoch 7: voter 2 died; votes took 12 ms, then 3 ms to serve", "metalogger (down)", "failed: input/output error", " 12345 ", " v1.2\n", " v1.1-7\n", " v1.0\n", "user 4000000001", "and 1 others"} {
+	for _, want := range []string{"412 ms", "10.77.0.13:9419  3 ", "here", "last failover", "to master1 in epoch 7: voter 2 died; votes took 12 ms, then 3 ms to serve", "metalogger (down)", "failed: input/output error", " 12345 ", " v1.2\n", " v1.1-7\n", " v1.0\n", "user 4000000001", "and 1 others"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is missing:\n%s", want, out)
 		}
 	}
-	for head, tables := range map[string][]string{"MASTER": {"ROLE", "LAG", "LEASE", "VIP", "BUSY", "VERSION"}, "SERVER": {"STATE", "ERRORS", "VERSION"}, "MOUNT": {"HOST", "VERSION"}, "DISK": {"OF", "STATE", "SCRUB"}, "QUOTA": {"OF", "USED", "SOFT", "HARD", "STATE"}} {
+	for head, tables := range map[string][]string{"MASTER": {"ROLE", "NUMBER", "LAG", "LEASE", "VIP", "BUSY", "VERSION"}, "SERVER": {"STATE", "ERRORS", "VERSION"}, "MOUNT": {"HOST", "VERSION"}, "DISK": {"OF", "STATE", "SCRUB"}, "QUOTA": {"OF", "USED", "SOFT", "HARD", "STATE"}} {
 		lines := strings.Split(out[strings.Index(out, "\n"+head)+1:], "\n")
 		for _, column := range tables {
 			at := strings.Index(lines[0], column)
@@ -49,4 +49,23 @@ func TestStatusColumns(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Each line PROBLEM has its remedy and its command, the worst first.
+func TestProblemLines(t *testing.T) {
+	st := &wire.Status{Problems: []string{"Copies are made.", "A disk\nis missing."}, Advice: []wire.Problem{
+		{Level: wire.LevelWarning, Text: "A disk\nis missing.", Remedy: "Put it back.", Command: "varve disk list"},
+		{Level: wire.LevelNote, Text: "In maintenance.", Remedy: "End it."},
+		{Level: wire.LevelNote, Text: "Copies are made."},
+	}}
+	check := func(want string) {
+		t.Helper()
+		var b strings.Builder
+		if printAdvice(&b, st); b.String() != want {
+			t.Errorf("got\n%swant\n%s", b.String(), want)
+		}
+	}
+	check("PROBLEM: A disk\\nis missing. Put it back. Command: varve disk list\nPROBLEM: Copies are made. This passes by itself.\nnote: In maintenance. End it.\n")
+	st.Advice = nil // a master of an earlier version
+	check("PROBLEM: Copies are made.\nPROBLEM: A disk\\nis missing.\n")
 }

@@ -33,6 +33,8 @@ const (
 
 // supervisor starts children again when they die and stops them in order.
 type supervisor struct {
+	environ []string // of the children; nil: that of this process
+
 	dir string
 	mu  sync.Mutex
 	all []*running // in the order of their start
@@ -137,7 +139,7 @@ func (s *supervisor) launch(r *running) (wait func() error, err error) {
 	}
 	defer logFile.Close()
 	cmd := exec.Command(self, r.args...)
-	cmd.Stdout, cmd.Stderr = logFile, logFile
+	cmd.Stdout, cmd.Stderr, cmd.Env = logFile, logFile, s.environ
 	// A group of its own: Ctrl-C at the terminal is for the supervisor alone.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	ready, err := startReady(cmd)

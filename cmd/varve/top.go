@@ -207,7 +207,7 @@ func (s *topScreen) table(top *wire.Top) string {
 	}
 	fmt.Fprintf(w, "OPS/s\tREAD/s\tWRITE/s\t%s\n", last)
 	for _, e := range list {
-		name := printable(e.Name)
+		name := printable(cmp.Or(e.User, e.Name))
 		if s.view.name == "file" {
 			name = printable(cmp.Or(mounts[e.Session], "session "+e.Session)) + "\t" + name
 		}

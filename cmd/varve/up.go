@@ -28,6 +28,7 @@ type upArgs struct {
 	sync    string
 	limit   string
 	ha      bool
+	environ []string // of its children
 }
 
 func upCommand() *cobra.Command {
@@ -38,7 +39,10 @@ func upCommand() *cobra.Command {
 		Long:    "Run a master, chunkservers and a mount on this host, on loopback, each as a process of its own.\nState is kept in DIR and taken up again at the next start. A process that dies is started again.\nCtrl-C stops all of it cleanly.",
 		Example: "  varve up --dir /var/tmp/varve --mount /mnt/varve",
 		Args:    cobra.NoArgs,
-		RunE:    func(c *cobra.Command, _ []string) error { return runUp(c.Context(), a) },
+		RunE: func(c *cobra.Command, _ []string) error {
+			a.environ = childEnviron(os.Environ(), c.Flags().Changed)
+			return runUp(c.Context(), a)
+		},
 	}
 	c.Flags().StringVar(&a.dir, "dir", "", "directory for all state (required)")
 	c.Flags().StringVar(&a.mount, "mount", "", "directory to mount on; made when it does not exist (empty: no mount)")
@@ -131,6 +135,7 @@ func runUp(ctx context.Context, a upArgs) error {
 	defer removeNote()
 
 	s := newSupervisor(a.dir)
+	s.environ = a.environ
 	defer s.stop()
 	for _, c := range masterChildren(a, ports) {
 		if err := s.start(c); err != nil {

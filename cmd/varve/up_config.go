@@ -6,8 +6,11 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/varvefs/varve/conf"
 
 	"github.com/varvefs/varve/internal/json"
 )
@@ -167,6 +170,31 @@ func writeConfigs(a upArgs, p upPorts) error {
 		return err
 	}
 	return os.WriteFile(filepath.Join(a.dir, "daemons.toml"), []byte(daemons), 0o600)
+}
+
+// upOwns are the settings that say where a cluster is: 'varve up' chooses them, whatever the environment has for
+// another cluster. upFlags are those for which it has a flag, which overrides the environment as every flag does.
+var (
+	upOwns = map[string][]string{
+		"cluster":    {"masters", "key-file", "voters", "seeds"},
+		"master":     {"dir", "name", "clients", "chunkservers", "http", "id", "raft", "gossip", "vip", "vip-interface", "user"},
+		"metalogger": {"dir", "name", "id", "raft", "http", "gossip"},
+		"chunkd":     {"dirs", "listen", "advertise", "masters", "http", "gossip"},
+		"mount":      {"state"},
+	}
+	upFlags = []string{"backend", "sync", "limit"}
+)
+
+// childEnviron is the environment for the children of 'varve up'; given tells which flags it has got.
+func childEnviron(environ []string, given func(flag string) bool) []string {
+	drop := map[string]bool{}
+	for _, s := range conf.Default().Settings("") {
+		drop[s.Env()] = slices.Contains(upOwns[s.Section], s.Key) || slices.Contains(upFlags, s.Key) && given(s.Key)
+	}
+	return slices.DeleteFunc(append([]string{}, environ...), func(e string) bool {
+		name, _, _ := strings.Cut(e, "=")
+		return drop[name]
+	})
 }
 
 // masterChildren are the master, or two of them and a metalogger. They are

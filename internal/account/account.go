@@ -3,7 +3,8 @@
 // A static binary cannot load the modules of the name service switch, so package os/user knows only /etc/passwd and
 // /etc/group there. For what these lack (LDAP, SSSD, winbind, systemd-homed) this package runs getent(1).
 //
-// The tools and the supervisor of a master call it. A Database owns its cache, under one lock.
+// The tools and the supervisor of a master call it; the master itself uses a Cache. A Database and a Cache each own
+// their names, under one lock.
 package account
 
 import (

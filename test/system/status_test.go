@@ -3,6 +3,7 @@ package system
 import (
 	"net"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -39,4 +40,21 @@ func TestOperator(t *testing.T) {
 		return strings.Contains(out, "chunks have fewer copies than their goal") && strings.Contains(out, "Connected chunkservers: 1, and goals ask for up to 2 copies")
 	})
 	t.Log(out)
+	if !strings.Contains(out, "Add chunkservers.") || !strings.Contains(out, "Command: varve goal set -r 1") {
+		t.Error("the problem has no remedy")
+	}
+
+	// Without a majority the status is shown, and is a failure.
+	for _, m := range c.status().Masters {
+		if m.Role != "leader" && m.Pid > 0 {
+			if err := syscall.Kill(m.Pid, syscall.SIGSTOP); err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { _ = syscall.Kill(m.Pid, syscall.SIGCONT) })
+		}
+	}
+	c.until(time.Minute, "status fails", func() bool {
+		out, err = c.try("status")
+		return err != nil && strings.Contains(out, "PROBLEM: This master does not lead") && strings.HasSuffix(out, "no master leads\n")
+	})
 }
