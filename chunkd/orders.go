@@ -83,7 +83,10 @@ func (s *Server) serveOrder(a *agent, b *orderBook, c *link.Conn, r *link.Reques
 			reply, err = o.do(b.ctx)
 		}
 		if err != nil {
-			s.log.Warn("order failed", "order", fmt.Sprintf("%T", o.msg), "master", addrOf(c), "err", err)
+			// The master asks every server of a lease, also about a chunk that its writer has never written.
+			if asks := r.Kind == wire.KindDigest || r.Kind == wire.KindReadNote; !asks || status.CodeOf(err) != status.NoChunk {
+				s.log.Warn("order failed", "order", fmt.Sprintf("%T", o.msg), "master", addrOf(c), "err", err)
+			}
 			s.refuse(r, err)
 			return
 		}

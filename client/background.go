@@ -132,7 +132,7 @@ func (n *node) look(pressed, crowded bool) writeback.Need {
 	}
 	return d.Look(n.c.now(), writeback.View{
 		W: n.holdsW(), Frozen: n.caps.Barred(), Doomed: n.limbo && !closing, Closed: n.closed() && n.caps.Revocations() == 0,
-		Pressed: pressed, Hurried: crowded || closing,
+		Pressed: pressed, Hurried: crowded || closing || n.inTrash(),
 	})
 }
 

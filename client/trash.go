@@ -35,7 +35,7 @@ func (n *node) binned(held bool) {
 	n.told = n.told || held || n.opens > 0
 	switch {
 	case n.opens > 0:
-	case held:
+	case held, n.data != nil && n.data.Spare(): // a lease may have come with the answer to Make, after the removal had left
 		if n.data != nil {
 			n.data.Push()
 		}

@@ -267,7 +267,9 @@ func (l *loop) endLease(r *reconcile.Lost, version chunk.Version, good []chunk.S
 		case res.Code != status.OK: // the lease has ended otherwise
 			l.slog.Warn("a dead writer's chunk is not its own any more", "chunk", r.ID, "err", res.Code)
 		default:
-			l.slog.Info("a dead writer's chunk is whole again", "chunk", r.ID, "inode", res.Ino, "version", version, "copies", len(good))
+			if len(good) > 0 { // else it was never written
+				l.slog.Info("a dead writer's chunk is whole again", "chunk", r.ID, "inode", res.Ino, "version", version, "copies", len(good))
+			}
 			l.met.reconciledChunks.Inc()
 			l.chunks.plan.Settle(r.ID, good)
 		}

@@ -25,6 +25,8 @@ type fakeMaster struct {
 	mu      sync.Mutex
 	session uint64 // that it knows
 	whos    int
+	closing bool // pings are refused
+	refused int  // so many
 }
 
 func startMaster(t *testing.T, addr string, session uint64) *fakeMaster {
@@ -61,7 +63,7 @@ func (m *fakeMaster) serve(_ *link.Conn, r *link.Request) {
 	case wire.KindKnowsNotes, wire.KindKnows:
 		r.Reply(&wire.Empty{}, nil, nil)
 	case wire.KindPing:
-		r.Reply(&wire.PingReply{}, nil, nil)
+		m.ping(r)
 	case wire.KindSessionOpen:
 		m.open(r)
 	default:
@@ -69,6 +71,17 @@ func (m *fakeMaster) serve(_ *link.Conn, r *link.Request) {
 		return
 	}
 	r.Free()
+}
+
+func (m *fakeMaster) ping(r *link.Request) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.closing {
+		m.refused++
+		r.Fail(status.Errorf(status.Stale, "there is no session on this connection"))
+		return
+	}
+	r.Reply(&wire.PingReply{}, nil, nil)
 }
 
 func (m *fakeMaster) open(r *link.Request) {

@@ -196,7 +196,7 @@ func (s *Session) dial(ctx context.Context, addr string) (*link.Conn, error) {
 	return conn, err
 }
 
-// next waits for a leader that takes the session; nil: the client is closed.
+// next waits for a leader that takes the session; nil: the client is closed, or End has ended it.
 func (s *Session) next(first *offer) *link.Conn {
 	for {
 		var o offer
@@ -215,6 +215,11 @@ func (s *Session) next(first *offer) *link.Conn {
 		}
 		err := s.openOn(s.ctx, o.conn)
 		if status.CodeOf(err) == status.Stale && o.conn.Err() == nil {
+			if s.ending.Load() {
+				s.ended.Store(true)
+				o.taken <- false
+				return nil
+			}
 			s.lost()
 			err = s.openOn(s.ctx, o.conn)
 		}

@@ -77,6 +77,8 @@ type Session struct {
 	id      atomic.Uint64
 	tries   atomic.Uint64 // SessionOpens sent
 	reopens atomic.Uint64 // calls of Reopen
+	ending  atomic.Bool   // End was called
+	ended   atomic.Bool   // and the master no longer knows the session
 	notes   atomic.Bool   // all masters know wire.Note
 
 	mu         sync.Mutex
@@ -293,7 +295,7 @@ func (s *Session) renew(conn *link.Conn, lease time.Duration) {
 		if r.Err == nil {
 			s.lease.Store(int64(sent + lease))
 			answered(r)
-		} else if conn.Err() == nil {
+		} else if conn.Err() == nil && !s.ending.Load() { // else the answer to SessionClose is still to come
 			conn.Close() // it knows no such session: open it again
 		}
 	})
@@ -490,13 +492,28 @@ func (s *Session) orphans() (list []*Call) {
 	return list
 }
 
-// End closes the session at the master, if there is a connection.
+// endPatience is how long End waits for a connection: as long as a change of the leader takes.
+const endPatience = 1500 * time.Millisecond
+
+// End closes the session at the master. If the connection is lost meanwhile it asks the next leader, but it does not
+// wait for masters that are away.
 func (s *Session) End(ctx context.Context) error {
-	conn := s.connected()
-	if conn == nil {
-		return status.Errorf(status.Closed, "no master is connected")
+	s.ending.Store(true)
+	for since := time.Now(); !s.ended.Load(); {
+		err := status.Errorf(status.Closed, "no master is connected")
+		if conn := s.connected(); conn != nil {
+			err = conn.Call(ctx, &wire.SessionClose{}, nil, nil)
+			if err == nil || conn.Err() == nil && !again(err) && status.CodeOf(err) != status.Stale {
+				return err
+			}
+			conn.Close() // the next SessionOpen tells whether it has ended
+			since = time.Now()
+		}
+		if time.Since(since) > endPatience || s.Left() < -endPatience || !sleep(ctx, backoffMin) {
+			return err
+		}
 	}
-	return conn.Call(ctx, &wire.SessionClose{}, nil, nil)
+	return nil
 }
 
 // Close fails all calls that still wait, and waits for the goroutines of the session.
