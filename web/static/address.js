@@ -4,7 +4,7 @@
 // place is where the page is: {view, args}, with args as text by name.
 export function place() {
   const [view, query] = split(location.hash.slice(1), "?");
-  return { view: view || "overview", args: Object.fromEntries(new URLSearchParams(query)) };
+  return { view: view || "overview", args: Object.fromEntries(query.split("&").filter(Boolean).map((pair) => split(pair, "=").map(decode))) };
 }
 
 function split(text, at) {
@@ -12,9 +12,26 @@ function split(text, at) {
   return i < 0 ? [text, ""] : [text.slice(0, i), text.slice(i + 1)];
 }
 
+// queryOf writes [name, value] pairs as URLSearchParams does, but keeps the bytes of names that are not UTF-8. The master's
+// JSON has such a byte as a lone surrogate \udcNN; an address has it as %NN.
+export const queryOf = (pairs) => pairs.map((pair) => pair.map(encode).join("=")).join("&");
+
+const encode = (text) => String(text).replace(/([\udc80-\udcff])|[^\udc80-\udcff]+/gu, (part, byte) =>
+  byte ? "%" + (byte.charCodeAt(0) - 0xdc00).toString(16) : new URLSearchParams([["", part]]).toString().slice(1));
+
+// decode is the reverse. A first byte of UTF-8 says how many follow.
+const decode = (text) => text.replaceAll("+", " ").replace(
+  /%[cd][\da-f]%[89ab][\da-f]|%e[\da-f](?:%[89ab][\da-f]){2}|%f[\da-f](?:%[89ab][\da-f]){3}|%[\da-f]{2}/gi, (bytes) => {
+    try {
+      return decodeURIComponent(bytes);
+    } catch {
+      return bytes.replace(/%(..)/g, (_, hex) => String.fromCharCode(0xdc00 + parseInt(hex, 16)));
+    }
+  });
+
 // link is the address of a view. Arguments that are empty are left out.
 export function link(view, args = {}) {
-  const query = new URLSearchParams(Object.entries(args).filter(([, v]) => v !== undefined && v !== null && v !== "")).toString();
+  const query = queryOf(Object.entries(args).filter(([, v]) => v !== undefined && v !== null && v !== ""));
   return "#" + view + (query && "?" + query);
 }
 

@@ -1,5 +1,7 @@
 // Asks the master what the shown view needs, again and again, and no more. Large answers are asked for less often.
 
+import { queryOf } from "./address.js";
+
 const answers = new Map(); // by address
 let wanted = new Set(); // addresses that the last drawing looked at
 let redraw, timer;
@@ -39,7 +41,7 @@ export function askAll(name, list, args = {}, parts = 1) {
 
 function query(args) {
   const given = Object.entries(args).filter(([, v]) => v);
-  return given.length ? "?" + new URLSearchParams(given) : "";
+  return given.length ? "?" + queryOf(given) : "";
 }
 
 // drawing calls draw and notes what it asks for; whenever an answer comes, again is called.
