@@ -6,10 +6,12 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/clock"
+	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -31,8 +33,9 @@ type agent struct {
 	s    *Server
 	addr string
 	link link.Config
-	wake chan struct{} // urgent news has come
-	time clock.Remote  // the master's
+	wake chan struct{}             // urgent news has come
+	time clock.Remote              // the master's
+	conn atomic.Pointer[link.Conn] // the last one
 
 	passing sync.Mutex // held by pass, over its calls; taken before mu
 
@@ -118,12 +121,18 @@ func (a *agent) run() {
 func (a *agent) session(ctx context.Context) error {
 	orderCtx, cancel := context.WithCancel(ctx)
 	book := &orderBook{ctx: orderCtx}
-	c, err := link.Dial(ctx, "tcp", a.addr, a.link, link.HandlerFunc(func(c *link.Conn, r *link.Request) { a.s.serveOrder(a, book, c, r) }))
+	cfg := a.link
+	cfg.SmallPackets = a.s.health.SmallPackets(health.Master(a.addr))
+	c, err := link.Dial(ctx, "tcp", a.addr, cfg, link.HandlerFunc(func(c *link.Conn, r *link.Request) { a.s.serveOrder(a, book, c, r) }))
 	if err != nil {
 		cancel()
 		return err
 	}
+	a.conn.Store(c)
 	defer func() {
+		if c.Err() != nil {
+			a.s.health.Doubt(health.Master(a.addr))
+		}
 		c.Close()
 		cancel()
 		book.close()
@@ -147,6 +156,11 @@ func (a *agent) session(ctx context.Context) error {
 	t := time.NewTicker(beat)
 	defer t.Stop()
 	rates, load := a.s.rates(), a.s.load()
+	faults := &health.Reporter{Monitor: a.s.health, Call: func(ctx context.Context, req, reply wire.Message) error {
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		return c.Call(ctx, req, nil, reply)
+	}}
 	for {
 		select {
 		case <-ctx.Done():
@@ -161,6 +175,9 @@ func (a *agent) session(ctx context.Context) error {
 			}
 			if err == nil {
 				err = load.tell(ctx, a, c)
+			}
+			if err == nil {
+				err = faults.Report(ctx)
 			}
 			if err == nil && tells && time.Since(asked) > timeEvery {
 				asked = time.Now()

@@ -27,7 +27,9 @@ type disk struct {
 	store   *segment.Store // nil: could not be opened
 	watched chan struct{}  // closed when watch has ended
 	reads   lane
+	syncs   lane
 	notes   notes
+	timing  diskProbe
 
 	owner owner
 
@@ -128,7 +130,7 @@ func (d *disk) state() wire.Disk {
 	if why, short := d.store.Short(); short {
 		w.Error = "its file system or volume has no space left, not even for what was reserved; make room there, or delete its snapshots (" + why + ")"
 	}
-	if why, slow := d.store.Slow(); slow {
+	if why, slow := d.slow(); slow {
 		w.Slow, w.Error = true, why
 	}
 	sc := d.store.Scrubbed()

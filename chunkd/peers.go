@@ -3,9 +3,12 @@ package chunkd
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -30,14 +33,26 @@ type peerKey struct {
 type peers struct {
 	cfg     link.Config
 	timeout time.Duration // of a dial
+	health  *health.Monitor
 
 	mu     sync.Mutex
 	all    map[peerKey]*peer
 	closed bool
 }
 
-func newPeers(cfg link.Config, timeout time.Duration) *peers {
-	return &peers{cfg: cfg, timeout: timeout, all: make(map[peerKey]*peer)}
+func newPeers(cfg link.Config, timeout time.Duration, m *health.Monitor) *peers {
+	return &peers{cfg: cfg, timeout: timeout, health: m, all: make(map[peerKey]*peer)}
+}
+
+// abort ends the connections to a server: what waits on them fails with why.
+func (ps *peers) abort(to wire.Replica, why error) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for k, p := range ps.all {
+		if c := p.live.Load(); k.Replica == to && c != nil {
+			c.Abort(why)
+		}
+	}
 }
 
 func (ps *peers) get(k peerKey) *peer {
@@ -52,7 +67,7 @@ func (ps *peers) get(k peerKey) *peer {
 				}
 			}
 		}
-		p = &peer{owner: ps, to: k.Replica}
+		p = &peer{owner: ps, to: k.Replica, chain: k.rest != copyPeer}
 		p.room.L = &p.mu
 		ps.all[k] = p
 	}
@@ -99,6 +114,8 @@ func (ps *peers) isClosed() bool {
 type peer struct {
 	owner *peers
 	to    wire.Replica
+	chain bool                      // writes go this way
+	live  atomic.Pointer[link.Conn] // conn, for those who cannot wait for mu: back-pressure holds it
 
 	mu      sync.Mutex
 	room    sync.Cond // waiting has shrunk
@@ -142,8 +159,19 @@ func (p *peer) dial() {
 	ctx, cancel := context.WithTimeout(context.Background(), p.owner.timeout)
 	defer cancel()
 	cfg := p.owner.cfg
-	cfg.Peer = p.to.Server.String()
-	c, err := link.Dial(ctx, "tcp", p.to.Addr, cfg, nil)
+	cfg.Peer, cfg.SmallPackets = p.to.Server.String(), p.owner.health.SmallPackets(p.to)
+	var c *link.Conn
+	var err error
+	if p.chain {
+		err = p.owner.health.Blocked(p.to)
+	}
+	if err == nil {
+		c, err = link.Dial(ctx, "tcp", p.to.Addr, cfg, nil)
+	}
+	if err != nil {
+		p.owner.health.Doubt(p.to)
+	}
+	p.live.Store(c)
 	p.mu.Lock()
 	if err == nil {
 		p.conn, p.err = c, nil
@@ -166,4 +194,21 @@ func (p *peer) idle() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return !p.dialing && (p.conn == nil || p.conn.Err() != nil)
+}
+
+// doubt has the path to another server checked after a failure that may be the path's.
+func (s *Server) doubt(to wire.Replica, err error) {
+	if code := status.CodeOf(err); code == status.Closed || code == status.Timeout {
+		s.health.Doubt(to)
+	}
+}
+
+// redial ends the connections to another server or to a master: see health.Monitor.Redial.
+func (s *Server) redial(to wire.Replica, why error) {
+	s.peers.abort(to, why)
+	for _, a := range s.agents {
+		if c := a.conn.Load(); to == health.Master(a.addr) && c != nil {
+			c.Abort(why)
+		}
+	}
 }

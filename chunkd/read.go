@@ -2,6 +2,7 @@ package chunkd
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
@@ -127,7 +128,8 @@ func (s *Server) mapRanges(r *link.Request) {
 	})
 }
 
-// sync answers Sync: each disk that has some of the chunks is synced once.
+// sync answers Sync: each disk that has some of the chunks is synced once, in a lane of its own: one that hangs
+// does not hold up the syncs of the others.
 func (s *Server) sync(r *link.Request) {
 	begin := time.Now()
 	var m wire.Sync
@@ -146,16 +148,29 @@ func (s *Server) sync(r *link.Request) {
 		s.refuse(r, err)
 		return
 	}
-	s.syncs.run(func() {
-		err := eachDisk(byDisk, func(d *disk, ids []chunk.ID) error { return d.check(d.store.Sync(ids)) })
+	var left atomic.Int64
+	var failure atomic.Pointer[error]
+	done := func(err error) {
 		if err != nil {
-			s.refuse(r, err)
+			failure.Store(&err)
+		}
+		if left.Add(-1) > 0 {
+			return
+		}
+		if err := failure.Load(); err != nil {
+			s.refuse(r, *err)
 			return
 		}
 		since(s.met.sync, begin)
 		r.Reply(nil, nil, nil)
 		s.leave()
-	})
+	}
+	if left.Store(int64(len(byDisk))); len(byDisk) == 0 {
+		done(nil)
+	}
+	for d, ids := range byDisk {
+		d.syncs.run(func() { done(d.check(d.store.Sync(ids))) })
+	}
 }
 
 // eachDisk runs f for all disks at once and returns one of the errors.

@@ -16,6 +16,9 @@ import (
 // copyTimeout bounds one read from another server while a copy is made.
 const copyTimeout = 10 * time.Second
 
+// stalledAfter is how long an operation of a disk may be under way before no copy is begun there.
+const stalledAfter = 2 * time.Second
+
 // replicate makes a copy of a chunk from other servers. It takes the place of
 // what was here in one durable step, and only when it is whole.
 func (s *Server) replicate(ctx context.Context, m *wire.Replicate) error {
@@ -37,6 +40,9 @@ func (s *Server) replicate(ctx context.Context, m *wire.Replicate) error {
 		return err
 	}
 	defer s.fence.end(id)
+	if waited := d.store.Oldest(); waited > stalledAfter { // the master finds another place, or comes again
+		return status.Errorf(status.Busy, "copy of chunk %v: disk %s has not answered for %v", id, d.path, waited.Round(time.Second))
+	}
 	imp, err := d.store.Begin(id, m.Version)
 	if err != nil {
 		return d.check(err)
@@ -120,6 +126,7 @@ func (c *source) each(ctx context.Context, first int, ask func(context.Context, 
 		if e == nil || ctx.Err() != nil {
 			return e
 		}
+		c.s.doubt(r, e)
 		c.s.log.Warn("copying from a server failed", "chunk", c.loc.Chunk, "server", r.Server, "addr", r.Addr, "err", e)
 		err = fmt.Errorf("from %s: %w", r.Addr, e)
 	}

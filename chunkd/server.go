@@ -13,6 +13,7 @@ import (
 
 	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
@@ -29,10 +30,10 @@ type Server struct {
 	tokens   *tokens
 	reserved reservations
 	peers    *peers
+	health   *health.Monitor
 	lending  lending
 	ln       *link.Server
 	agents   []*agent
-	syncs    lane
 	orders   lane
 	copies   lane
 	memory   *buffer.Gate // for what was read and has not left
@@ -58,7 +59,7 @@ func Start(cfg Config) (*Server, error) {
 	}
 	s := &Server{cfg: cfg, log: cfg.Log, met: newMeters(cfg.Metrics), memory: buffer.NewGate(cfg.Memory), broken: make(map[chunk.ID]struct{})}
 	s.tokens = newTokens(cfg.Key, s.masterTime)
-	s.syncs.limit, s.orders.limit, s.copies.limit = orderLane, orderLane, replicateLane
+	s.orders.limit, s.copies.limit = orderLane, replicateLane
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	lc := link.Config{Key: cfg.Key, Role: wire.RoleChunkd, Want: wire.RoleMaster, Client: cfg.Version, Log: cfg.Log, Metrics: cfg.Metrics, IdleTimeout: cfg.IdleTimeout, HeadRoom: segment.HeadRoom}
 	for _, addr := range cfg.Masters { // before the disks, which may have news for them
@@ -70,7 +71,9 @@ func Start(cfg Config) (*Server, error) {
 	s.met.disks(s.shelf)
 	s.fence = newFence(s.shelf.epoch, s.shelf.setEpoch)
 	lc.Want, lc.Name = wire.RoleChunkd, s.shelf.server.String
-	s.peers = newPeers(lc, cfg.DialTimeout)
+	s.health = health.New(lc)
+	s.health.Redial = s.redial
+	s.peers = newPeers(lc, cfg.DialTimeout, s.health)
 	s.openLending()
 	s.ln, err = link.Listen(cfg.DataAddr, lc, link.Only(link.HandlerFunc(s.serve), wire.RoleMount, wire.RoleChunkd))
 	if err != nil {
@@ -82,6 +85,8 @@ func Start(cfg Config) (*Server, error) {
 	}
 	s.wg.Add(1)
 	go s.probe()
+	s.wg.Go(s.watchHealth)
+	s.wg.Go(func() { s.health.Run(s.ctx) })
 	return s, nil
 }
 
@@ -169,6 +174,10 @@ func (s *Server) serve(c *link.Conn, r *link.Request) {
 		s.lend(c, r)
 	case wire.KindReserveSpace:
 		s.reserve(r)
+	case wire.KindProbe:
+		s.answerProbe(r)
+	case wire.KindSlowDisk:
+		s.slowDisk(r)
 	case wire.KindPing, wire.KindKnowsNotes:
 		r.Free()
 		r.Reply(nil, nil, nil)

@@ -268,7 +268,7 @@ func (s *shelf) roomiest() (*disk, error) {
 			continue
 		}
 		free := d.store.Space().Free
-		if _, slow := d.store.Slow(); slow {
+		if _, slow := d.slow(); slow {
 			free /= slowShare
 		}
 		if best == nil || free > most {
@@ -331,7 +331,7 @@ func (s *shelf) close() error {
 // empty, or in which the making of a store was cut short before it held anything.
 func openDisk(cfg *Config, dir string, o owner) (d *disk, fresh bool, err error) {
 	d = &disk{path: dir, log: cfg.Log, owner: o}
-	d.reads.limit = readLane
+	d.reads.limit, d.syncs.limit = readLane, orderLane
 	defer func() { err = datadir.Explain(err, dir) }()
 	if err := datadir.Check(dir); err != nil {
 		return d, false, err

@@ -229,6 +229,7 @@ func (w *writing) answered(next chunk.Server, m wire.WriteReply, err error) {
 	w.hop = m
 	if err != nil {
 		w.s.met.hopFailures.Inc()
+		w.s.doubt(w.m.Chain[0], err)
 		w.s.log.Warn("next server of a chain failed", "server", next, "chunk", w.m.Chunk, "err", err)
 		text := err.Error()
 		w.hop = wire.WriteReply{Failed: next, Code: uint16(status.CodeOf(err)), Detail: text[:min(len(text), 1024)]}

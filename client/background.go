@@ -130,7 +130,9 @@ func (n *node) look(pressed, crowded bool) writeback.Need {
 	if n.making && d.Pending() {
 		return writeback.NeedTime
 	}
-	return d.Look(n.c.now(), writeback.View{
+	now := n.c.now()
+	d.Waiting(now, n.c.waiting)
+	return d.Look(now, writeback.View{
 		W: n.holdsW(), Frozen: n.caps.Barred(), Doomed: n.limbo && !closing, Closed: n.closed() && n.caps.Revocations() == 0,
 		Pressed: pressed, Hurried: crowded || closing || n.inTrash(),
 	})

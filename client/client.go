@@ -16,6 +16,7 @@ import (
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -44,6 +45,9 @@ type Client struct {
 	table     *table
 	activity  *Activity
 	servers   *servers.Set
+	reporter  *health.Reporter
+	ownLink   atomic.Bool // health.Monitor.OwnLink, when last asked
+	watchdog  *health.Watchdog
 	reader    *reader.Reader
 	budget    *budget
 	writeback writeback.Config
@@ -97,14 +101,18 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	c.activity = newActivity()
 	c.table, c.accounts = newTable(c, most.Inodes), newAccounts(c)
 	c.servers = servers.New(c.linkConfig(wire.RoleChunkd), servers.Conns{Reads: int(most.ReadConns), Writes: int(most.WriteConns)})
+	c.writeback.Routes = c.servers.Health()
+	c.reporter = &health.Reporter{Monitor: c.servers.Health()}
+	c.watchdog = health.NewWatchdog(c.reporter, c.servers.Abort)
 	c.reader = reader.New(c.ctx, reader.Config{
-		Servers: c.servers, Log: c.log, Metrics: cfg.Metrics, Timeout: cfg.Timeout, NoShort: cfg.NoShort, Go: c.spawn,
+		Servers: c.servers, Log: c.log, Metrics: cfg.Metrics, Timeout: cfg.Timeout, NoShort: cfg.NoShort, Go: c.spawn, Watchdog: c.watchdog,
 	})
 	c.reader.Limit(readerLimits(&most))
 	if cfg.Notify != nil {
 		c.SetNotifier(cfg.Notify)
 	}
 	c.ses = session.New(c.sessionConfig(), sessionOwner{c})
+	c.reporter.Call = c.ses.Try
 	if err := c.openEarly(ctx); err != nil {
 		c.stop()
 		return nil, err
@@ -116,6 +124,7 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	}
 	c.gauges(cfg.Metrics)
 	c.spawn(c.background)
+	c.watchServers()
 	c.spawn(c.releaser)
 	c.spawn(c.tellAtimes)
 	c.spawn(c.early.send)

@@ -16,7 +16,7 @@ const maxHeld = 65000 // inodes named in one SessionOpen
 func (c *Client) sessionConfig() session.Config {
 	return session.Config{
 		Masters: c.cfg.Masters, Host: c.cfg.Host, Mount: c.cfg.Mount, Path: c.cfg.Path, Timeout: c.cfg.Timeout,
-		Link: c.linkConfig(wire.RoleMaster), Tell: c.activity.tell, LocksLost: c.locksLost,
+		Link: c.linkConfig(wire.RoleMaster), Tell: c.activity.tell, Paths: masterPaths{c.servers.Health()}, LocksLost: c.locksLost,
 	}
 }
 

@@ -102,7 +102,9 @@ func (d *fileData) effect(e *writeback.Effect) {
 	case writeback.Forfeit:
 		log.Error("what was written is lost", "inode", uint64(n.ino), "err", e.Err)
 	case writeback.Refused:
-		log.Warn("chunkserver does not take writes", "addr", e.Replica.Addr, "chunk", e.Chunk.Loc().Chunk.String(), "err", e.Err)
+		if n.c.servers.Get(e.Replica).Complains() {
+			log.Warn("chunkserver does not take writes", "addr", e.Replica.Addr, "chunk", e.Chunk.Loc().Chunk.String(), "err", e.Err)
+		}
 	case writeback.Waiting:
 		log.Info("waiting for a chunkserver", "inode", uint64(n.ino), "chunk", e.Chunk.Loc().Chunk.String(), "err", e.Err)
 	}
@@ -182,7 +184,7 @@ func (n *node) step(w *writeback.Chunk, flush func(*link.Conn)) bool {
 		n.send(w, &s, flush)
 	case writeback.Probe:
 		n.mu.Unlock()
-		unreached := c.probe(s.Loc.Chunk, s.Replicas)
+		unreached := c.probe(&s.Loc, s.Replicas)
 		n.mu.Lock()
 		w.Probed(c.now(), &s, unreached, c.servers.Never(s.Loc.Replicas))
 	case writeback.Drop:
@@ -191,14 +193,17 @@ func (n *node) step(w *writeback.Chunk, flush func(*link.Conn)) bool {
 	return true
 }
 
-// probe tries to reach chunkservers that have a chunk and returns why it cannot.
-func (c *Client) probe(id chunk.ID, list []wire.Replica) map[chunk.Server]error {
+// probe tries to reach chunkservers that have a chunk, and returns why it cannot or why they are to be left.
+func (c *Client) probe(loc *wire.ChunkLoc, list []wire.Replica) map[chunk.Server]error {
 	unreached := make(map[chunk.Server]error)
 	for _, r := range list {
-		if _, err := c.servers.Get(r).Writer(c.ctx, id); err != nil {
+		if _, err := c.servers.Get(r).Writer(c.ctx, loc.Chunk); err != nil {
 			unreached[r.Server] = err
+		} else {
+			c.servers.Health().Doubt(r) // a handshake has small packets only
 		}
 	}
+	c.servers.Health().Unusable(c.ctx, loc, unreached)
 	return unreached
 }
 

@@ -41,6 +41,9 @@ type Config struct {
 	IdleTimeout time.Duration
 	// HeadRoom, 0 or 4096, is how many bytes a Request.Room has before the data.
 	HeadRoom int
+	// SmallPackets makes both sides send small packets only, for a path that loses large ones (Dial only).
+	// That takes several times the processor time.
+	SmallPackets bool
 	// HandshakeTimeout bounds the exchange of the keys' proofs; 0 is 5 s.
 	HandshakeTimeout time.Duration
 }

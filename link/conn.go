@@ -125,7 +125,7 @@ func (c *Conn) fail(err error) {
 // abandon is fail for a peer that may only be out of reach for a while. What the kernel still has for it is dropped: it
 // would try on, and old writes could arrive behind those of the next connection.
 func (c *Conn) abandon(err error) {
-	if tcp, ok := c.nc.(*net.TCPConn); ok {
+	if tcp := tcpOf(c.nc); tcp != nil {
 		_ = tcp.SetLinger(0)
 	}
 	c.fail(err)

@@ -2,7 +2,9 @@ package link
 
 import (
 	"context"
+	"errors"
 	"net"
+	"os"
 	"time"
 
 	"github.com/varvefs/varve/status"
@@ -17,14 +19,18 @@ func Dial(ctx context.Context, network, addr string, cfg Config, h Handler) (*Co
 	ctx, cancel := context.WithTimeout(ctx, cfg.HandshakeTimeout)
 	defer cancel()
 	d := net.Dialer{KeepAlive: -1} // the connection beats itself
+	if cfg.SmallPackets {
+		d.Control = announceSmall
+	}
 	nc, err := d.DialContext(ctx, network, addr)
 	if err != nil {
 		code := status.Closed
-		if ctx.Err() != nil {
+		if ctx.Err() != nil || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
 			code = status.Timeout
 		}
 		return nil, status.Errorf(code, "%v", err)
 	}
+	nc = bySegmentSize(nc)
 	deadline, _ := ctx.Deadline()
 	nc.SetDeadline(deadline)
 	stop := context.AfterFunc(ctx, func() { nc.SetDeadline(time.Unix(1, 0)) })

@@ -136,7 +136,7 @@ func (s *Server) serve(nc net.Conn) {
 	}
 	nc.SetDeadline(time.Time{})
 	g.rd.maxBody = wire.MaxBody
-	c := newConn(nc, g.rd, &s.cfg, s.met, h)
+	c := newConn(bySegmentSize(nc), g.rd, &s.cfg, s.met, h)
 	c.role, c.client = hello.Role, hello.Client
 	s.mu.Lock()
 	delete(s.socks, nc)

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/wire"
 )
@@ -21,16 +22,16 @@ import (
 const (
 	tryEvery  = 30 * time.Second // between two looks whether a chunkserver is where mounts are sent to
 	tryAgain  = 2 * time.Second  // when it was not
-	tryLimit  = 2 * time.Second
-	tryFailed = 2 // failures in a row after which it counts as out of reach
+	tryFailed = 2                // failures in a row after which it counts as out of reach
 )
 
 // reach is what the master knows of the way to a chunkserver's data port.
 type reach struct {
 	trying bool
-	next   time.Time // when to look again
-	fails  int       // in a row
-	err    error     // of the last one
+	next   time.Time      // when to look again
+	fails  int            // in a row
+	err    error          // of the last one
+	narrow wire.FaultKind // large packets are lost this way; 0: they are not
 }
 
 // lost tells whether mounts are likely to look for the server in vain.
@@ -139,21 +140,16 @@ func (l *loop) tryAddresses() {
 		}
 		s.reach.trying = true
 		conn, addr, in := s.conn, s.addr, l.in
-		cfg := link.Config{
-			Key: l.cfg.Key, Role: wire.RoleMount, Want: wire.RoleChunkd, Peer: s.id.String(), Client: "varve " + l.cfg.Version, HandshakeTimeout: tryLimit,
-		}
+		cfg := link.Config{Key: l.cfg.Key, Role: wire.RoleMount, Want: wire.RoleChunkd, Client: "varve " + l.cfg.Version}
 		go func() {
-			c, err := link.Dial(context.Background(), "tcp", addr, cfg, nil)
-			if err == nil {
-				c.Close()
-			}
-			in.post(func(l *loop) { l.tried(s, conn, addr, err) })
+			fault, err := health.CheckPath(context.Background(), cfg, wire.Replica{Server: s.id, Addr: addr})
+			in.post(func(l *loop) { l.tried(s, conn, addr, fault, err) })
 		}()
 	}
 }
 
 // tried notes what came of a look.
-func (l *loop) tried(s *chunkd, conn *link.Conn, addr string, err error) {
+func (l *loop) tried(s *chunkd, conn *link.Conn, addr string, fault wire.FaultKind, err error) {
 	r := &s.reach
 	r.trying = false
 	if s.conn != conn || s.addr != addr {
@@ -165,10 +161,17 @@ func (l *loop) tried(s *chunkd, conn *link.Conn, addr string, err error) {
 			l.chunks.noteLost()
 		}
 	}()
-	if r.err = err; err == nil {
+	narrow := r.narrow
+	switch r.err, r.narrow = err, 0; fault {
+	case 0:
 		r.fails, r.next = 0, l.now.Add(tryEvery)
-	} else {
+	case wire.FaultLargeOut, wire.FaultLargeIn:
+		r.fails, r.next, r.narrow = 0, l.now.Add(tryAgain), fault
+	default:
 		r.fails, r.next = r.fails+1, l.now.Add(tryAgain)
+	}
+	if narrow != 0 || r.narrow != 0 {
+		l.chunks.reportOwn(l.nanos())
 	}
 	if r.lost() && !was {
 		l.slog.Error("chunkserver is connected, but not reached where mounts look for it", "server", s.id, "addr", s.addr, "err", err)

@@ -25,6 +25,8 @@ type chunkRoom struct {
 	nudged  time.Time                  // when writers of short chunks were last asked to end their leases
 	rivals  rivals                     // chunkservers that were refused because of others
 	clones  clones
+	sick    *sickList
+	nudges  nudges
 
 	outOfReach []chunk.Server // connected, but not found where mounts look for them
 
@@ -64,7 +66,7 @@ type serverWait struct {
 }
 
 func newChunkRoom() *chunkRoom {
-	return &chunkRoom{servers: map[chunk.Server]*chunkd{}, raising: map[chunk.ID]struct{}{}, tried: map[chunk.ID]chunk.Version{}, clones: newClones(), ahead: map[chunk.Server]uint64{}, rivals: rivals{}, ending: map[chunk.Server]bool{}}
+	return &chunkRoom{servers: map[chunk.Server]*chunkd{}, raising: map[chunk.ID]struct{}{}, tried: map[chunk.ID]chunk.Version{}, clones: newClones(), sick: newSickList(), nudges: nudges{}, ahead: map[chunk.Server]uint64{}, rivals: rivals{}, ending: map[chunk.Server]bool{}}
 }
 
 // startChunks tells placement what the changelog knows.
@@ -159,6 +161,7 @@ func (l *loop) serverGone(c *link.Conn) {
 	}
 	l.slog.Warn("chunkserver lost", "server", s.id, "addr", s.addr, "err", c.Err())
 	l.chunks.plan.ServerDown(l.nanos(), s.id)
+	l.chunks.sick.Lost(l.nanos(), s.id)
 }
 
 // awaitServers runs f again when a chunkserver has come back; false: q has
@@ -211,6 +214,7 @@ func (l *loop) chunkTick() {
 			l.chunks.waits = append(l.chunks.waits, w)
 		}
 	}
+	l.chunks.sick.update(l.nanos(), l.chunks)
 	for _, o := range l.chunks.plan.Next(l.nanos()) {
 		l.carryOut(o)
 	}
@@ -241,11 +245,13 @@ func (l *loop) nudgeWriters() {
 		}
 	}
 	n := 0
+	l.chunks.nudges.expire(l.now)
 	l.st.Leases(func(c state.ChunkInfo) bool {
 		if copies := len(l.validCopies(c.ID)); copies == 0 || copies >= min(int(c.Goal), ready) {
 			return true
 		}
 		n++
+		l.chunks.nudges.add(l.now, c.ID)
 		for _, h := range l.caps.Holders(nil, c.Ino, 0, inode.W) {
 			l.revoke(nil, l.sessions[h.Session], c.Ino, inode.R|inode.D)
 		}

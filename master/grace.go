@@ -48,7 +48,7 @@ func (l *loop) harmless(q *request, m wire.Message) bool {
 	}
 	switch m := m.(type) {
 	case *wire.Who, *wire.SessionOpen, *wire.SessionClose, *wire.Ping, *wire.Layout, *wire.StatFS, *wire.Release,
-		*wire.LockCancel, *wire.Clock, *wire.KnowsNotes, *wire.Knows, *wire.StatDir, *wire.NextChunk, *wire.Activity:
+		*wire.LockCancel, *wire.Clock, *wire.KnowsNotes, *wire.Knows, *wire.StatDir, *wire.NextChunk, *wire.Activity, *wire.Faults:
 		return true
 	case *wire.Admin:
 		return !slices.Contains(changingQuestions, m.What)

@@ -20,6 +20,8 @@ var chunkserverHandlers = map[wire.Kind]handler{
 	wire.KindReport:   serve((*loop).report),
 	wire.KindBeat:     serve((*loop).beat),
 	wire.KindDiskLoad: serve((*loop).diskLoad),
+	wire.KindProbe:    answerProbe,
+	wire.KindFaults:   serve((*loop).faults),
 	wire.KindTrouble:  serve((*loop).trouble),
 	wire.KindClock:    serve((*loop).clock),
 	wire.KindOldNotes: serve((*loop).oldNotes),
@@ -143,6 +145,7 @@ func (l *loop) welcome(q *request, m *wire.Register) {
 		}
 	}
 	room.servers[m.Server] = s
+	room.sick.Connected(l.nanos(), m.Server)
 	s.conn = q.conn
 	q.conn.SetValue(s)
 	l.found(s)

@@ -35,6 +35,8 @@ var mountHandlers = map[wire.Kind]handler{
 	wire.KindLease:        serve((*loop).lease),
 	wire.KindLeaseFail:    serve((*loop).leaseFail),
 	wire.KindLeaseRefill:  serve((*loop).leaseRefill),
+	wire.KindProbe:        answerProbe,
+	wire.KindFaults:       serve((*loop).faults),
 	wire.KindCommit:       serve((*loop).commit),
 	wire.KindLayout:       serve((*loop).layout),
 	wire.KindNextChunk:    serve((*loop).nextChunk),

@@ -82,7 +82,7 @@ func (l *loop) raise(r *reconcile.Raise, done func(error)) {
 		case outcome == reconcile.Anew:
 			tell = l.chunks.plan.Created
 			var place placed
-			if err := l.place(&place, info.Goal, r.Failed...); err == nil {
+			if err := l.place(&place, s.id, info.Goal, r.Failed...); err == nil {
 				set = place[0]
 			} else if len(set) == 0 {
 				done(err)
@@ -106,7 +106,7 @@ func (l *loop) raise(r *reconcile.Raise, done func(error)) {
 // refill adds chunkservers to the set of a fresh chunk until its goal is met. None of them has had a copy of it, so
 // that a writer which fails everywhere comes to an end.
 func (l *loop) refill(c *state.ChunkInfo, set []chunk.Server) []chunk.Server {
-	exclude := slices.Concat(set, l.chunks.outOfReach)
+	exclude := slices.Concat(set, l.chunks.shunned(c.Lease))
 	for _, k := range l.chunks.plan.Copies(c.ID) {
 		exclude = append(exclude, k.Server)
 	}

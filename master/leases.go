@@ -18,10 +18,11 @@ const maxChunks = 1024
 // placed are the servers chosen for chunks that an entry will make, in order.
 type placed [][]chunk.Server
 
-// place chooses servers for one more chunk.
-func (l *loop) place(to *placed, goal uint8, exclude ...chunk.Server) error {
-	set := l.chunks.plan.Place(l.nanos(), int(goal), slices.Concat(exclude, l.chunks.outOfReach))
-	if missing := int(goal) - len(set); missing > 0 && len(l.chunks.outOfReach) > 0 { // they must do
+// place chooses servers for one more chunk of a session.
+func (l *loop) place(to *placed, session uint64, goal uint8, exclude ...chunk.Server) error {
+	shunned := l.chunks.shunned(session)
+	set := l.chunks.plan.Place(l.nanos(), int(goal), slices.Concat(exclude, shunned))
+	if missing := int(goal) - len(set); missing > 0 && len(shunned) > 0 { // they must do
 		set = append(set, l.chunks.plan.Place(l.nanos(), missing, slices.Concat(exclude, set))...)
 	}
 	if least := max(1, min(l.cfg.MinCopies, int(goal))); len(set) < least {
@@ -75,6 +76,8 @@ func (l *loop) leasable(c *change, m *wire.Lease) (have leased, err error) {
 			err = l.ownChunk(c, chunkPlace{m.Ino, k.Index})
 		case len(l.validCopies(k.ID)) < min(l.cfg.MinCopies, int(l.attr(m.Ino).Goal)):
 			err = l.noCopies(c, k.ID)
+		case l.copyFirst(c, k.ID):
+			err = errParked
 		}
 		return err == nil
 	})

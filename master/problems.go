@@ -68,6 +68,7 @@ func (l *loop) leaderFindings(f *findings, s *wire.Status) {
 		f.server(&s.Servers[i], s.Servers)
 	}
 	l.wayFindings(f)
+	l.sickFindings(f)
 	l.clockFindings(f)
 	l.chunkFindings(f, s)
 	if l.inGrace() {
@@ -148,7 +149,7 @@ func (f *findings) server(s *wire.ServerStatus, all []wire.ServerStatus) {
 // wayFindings tell who does not reach whom.
 func (l *loop) wayFindings(f *findings) {
 	for _, c := range l.chunks.sortedServers() {
-		if text := c.reachProblem(); text != "" {
+		if text := c.reachProblem(); text != "" && !slices.Contains(l.chunks.sick.starve, c.id) {
 			f.add(wire.Problem{
 				Kind: "server-unreachable", Level: wire.LevelWarning, Server: c.id.String(), Text: text,
 				Remedy: "Mounts read what only it has in vain. Change chunkd.listen or chunkd.advertise in its configuration and restart it, or open the port.",

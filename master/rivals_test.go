@@ -64,12 +64,12 @@ func TestOutOfReach(t *testing.T) {
 	onLoop(m, func(l *loop) {
 		for range 20 {
 			var place placed
-			if err := l.place(&place, 1); err != nil || place[0][0] != 6 {
+			if err := l.place(&place, 1, 1); err != nil || place[0][0] != 6 {
 				t.Errorf("placed on %v: %v", place, err)
 			}
 		}
 		var place placed
-		if err := l.place(&place, 2); err != nil || len(place[0]) != 2 {
+		if err := l.place(&place, 1, 2); err != nil || len(place[0]) != 2 {
 			t.Errorf("with two copies placed on %v: %v", place, err)
 		}
 	})

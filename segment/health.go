@@ -58,6 +58,14 @@ func (s *Store) Slow() (why string, slow bool) {
 	return s.health.why, s.health.slow
 }
 
+// Oldest is how long the oldest operation that is under way has taken so far.
+func (s *Store) Oldest() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	d, _ := s.oldest(time.Now())
+	return d
+}
+
 // watch is the watcher.
 func (s *Store) watch() {
 	defer s.workers.Done()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/varvefs/varve/engine"
@@ -155,7 +156,15 @@ func (s *Store) grow() error {
 	}
 	s.mu.Lock()
 	defer s.unlock()
-	if err != nil {
+	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) { // the disk is not full
+		if s.starved == nil {
+			s.log.Error("no new container", "disk", s.diskID, "error", err)
+		}
+		s.starved = err
+		s.changed.Broadcast()
+		return err
+	}
+	if s.starved = nil; err != nil {
 		s.maxSegments = len(s.segs) // until it is measured again
 		s.changed.Broadcast()
 		s.log.Error("no new container", "disk", s.diskID, "error", err)

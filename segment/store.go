@@ -106,6 +106,7 @@ type Store struct {
 	frameMax    uint32                 // bytes of a frame
 	partMax     uint32                 // bytes of one data entry
 	maxSegments int                    // segments that the limit allows
+	starved     error                  // why no container can be opened, while the process has no descriptors
 	stuck       bool                   // the cleaner found nothing that gives room
 	failed      error                  // the disk is given up
 	closing     bool

@@ -361,6 +361,9 @@ func (s *Store) reserve(p *part, urgent bool, n uint32, pieces int) (*frame, uin
 			return nil, 0, s.noSpaceBelow()
 		}
 		idle := len(h.flight) < maxFlight && h.broken == nil
+		if s.starved != nil && idle && s.atHand() <= floor(h, urgent) {
+			return nil, 0, status.Errorf(status.Busy, "disk %016x: %v; raise the chunkserver's limit of open files", s.diskID, s.starved)
+		}
 		if s.stuck && (!urgent || idle && s.freeSegments() <= metaFloor) {
 			return nil, 0, status.Errorf(status.NoSpace, "disk %016x: nothing left to clean", s.diskID)
 		}

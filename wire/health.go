@@ -28,7 +28,7 @@ const (
 
 // Fault is what the sender of Faults has measured.
 type Fault struct {
-	Server chunk.Server
+	Server chunk.Server // 0: a master
 	What   FaultKind
 	Age    uint32 // milliseconds since the last measurement began
 	Have   uint32 // FaultSlow: microseconds that a probe took; FaultDescriptors: the limit of open files
@@ -70,7 +70,7 @@ func (m *FaultsReply) Fields(c *codec.Codec) {
 
 // Probe measures the path to a chunkserver, and its disks. Its data is ignored. The chunkserver times a durable write
 // on each disk that has one of Chunks, and answers when they have ended, or after half a second. Reply: ProbeReply
-// with Echo bytes of data. Chunkservers of older versions answer Unsupported.
+// with Echo bytes of data. A master answers it, too. Older versions answer Unsupported.
 type Probe struct {
 	Echo   uint32
 	Chunks []chunk.ID

@@ -7,6 +7,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/servers"
+	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -21,7 +22,7 @@ const (
 )
 
 const (
-	// tellAfter is how long a read may be tried in silence.
+	// tellAfter is how long a read may be tried in silence; the pause doubles with each line in the log.
 	tellAfter = 5 * time.Second
 	// goneFor is how long a chunk is looked for of which no copy is left, although all chunkservers
 	// are there that the master knows, or whose chunkservers were never reached from here.
@@ -31,7 +32,7 @@ const (
 // fetch reads m bytes at off of a chunk, from whichever replica serves them. It
 // goes on while there is hope.
 func (r *Reader) fetch(ctx context.Context, f File, index, off, m uint32) (piece, error) {
-	began, told := r.now(), false
+	began, tellAt := r.now(), int64(tellAfter)
 	for wait := time.Duration(0); ; wait = min(max(2*wait, backoffMin), backoffMax) {
 		if wait > 0 && !r.sleep(ctx, wait) {
 			if r.ctx.Err() != nil {
@@ -55,8 +56,8 @@ func (r *Reader) fetch(ctx context.Context, f File, index, off, m uint32) (piece
 			return piece{}, caller.Error(ctx)
 		}
 		f.Misplaced(loc)
-		if !told && r.now()-began > int64(tellAfter) {
-			told = true
+		if r.now()-began > tellAt {
+			tellAt *= 2
 			r.cfg.Log.Warn("a read waits for chunkservers", "inode", uint64(f.Ino()), "chunk", loc.Chunk.String(), "err", err)
 		}
 		late := r.now()-began > r.patience()
@@ -101,7 +102,8 @@ func (r *Reader) readAny(ctx context.Context, loc wire.ChunkLoc, off, m uint32) 
 		waiting++
 	}
 	ask()
-	hedge := time.NewTimer(hedgeAfter(order[0]))
+	waited := hedgeAfter(order[0])
+	hedge := time.NewTimer(waited)
 	defer hedge.Stop()
 	var first error
 	for waiting > 0 {
@@ -129,6 +131,11 @@ func (r *Reader) readAny(ctx context.Context, loc wire.ChunkLoc, off, m uint32) 
 				r.met.hedges.Inc()
 				ask()
 			}
+			if r.cfg.Watchdog != nil {
+				r.cfg.Watchdog.Waits(health.Wait{Chunk: loc.Chunk, Replicas: loc.Replicas, For: waited})
+			}
+			waited += hedgeMax
+			hedge.Reset(hedgeMax)
 		case <-ctx.Done():
 			return nil, caller.Error(ctx)
 		}
@@ -148,7 +155,7 @@ func (r *Reader) dropAnswers(answers <-chan answer, n int) {
 }
 
 // rank orders the replicas: the blocks of a chunk are spread over them, but a
-// server with much less to do comes first.
+// server with much less to do comes first, and suspects last.
 func (r *Reader) rank(loc *wire.ChunkLoc, off uint32) []*servers.Server {
 	k := len(loc.Replicas)
 	order := make([]*servers.Server, k)
@@ -163,6 +170,12 @@ func (r *Reader) rank(loc *wire.ChunkLoc, off uint32) []*servers.Server {
 		}
 	}
 	order[0], order[best] = order[best], order[0]
+	for i, well := 0, 0; i < k; i++ {
+		if !order[i].Suspect() {
+			order[well], order[i] = order[i], order[well]
+			well++
+		}
+	}
 	return order
 }
 
@@ -191,6 +204,9 @@ func (r *Reader) ask(v *servers.Server, loc *wire.ChunkLoc, off, m uint32, answe
 				v.Took(time.Duration(r.now() - sent))
 			} else {
 				got.Free()
+			}
+			if a.err != nil && conn.Err() != nil {
+				v.Doubt()
 			}
 			answers <- a
 		})

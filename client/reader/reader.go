@@ -31,6 +31,7 @@ import (
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -79,12 +80,13 @@ type File interface {
 
 // Config says for whom a Reader works.
 type Config struct {
-	Servers *servers.Set
-	Log     *slog.Logger
-	Metrics *metrics.Set
-	Timeout time.Duration       // of a read for which no chunkserver can be had; 0: it waits for ever
-	NoShort bool                // no short-circuit reads
-	Go      func(f func()) bool // runs f in a goroutine of the owner; false: that is closed
+	Servers  *servers.Set
+	Log      *slog.Logger
+	Metrics  *metrics.Set
+	Timeout  time.Duration       // of a read for which no chunkserver can be had; 0: it waits for ever
+	NoShort  bool                // no short-circuit reads
+	Watchdog *health.Watchdog    // is told of reads that wait; may be nil
+	Go       func(f func()) bool // runs f in a goroutine of the owner; false: that is closed
 }
 
 // Limits bound what a Reader uses.

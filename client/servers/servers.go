@@ -17,6 +17,7 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -56,6 +57,7 @@ type Set struct {
 	cfg        link.Config
 	most       Conns
 	dialErrors *metrics.Counter
+	health     *health.Monitor
 	closed     atomic.Bool
 
 	mu      sync.Mutex
@@ -70,6 +72,7 @@ type Server struct {
 	addr    string
 	load    atomic.Int64 // bytes of reads in work
 	latency atomic.Int64 // of reads, smoothed, in nanoseconds
+	logged  atomic.Int64 // see Complains; ns since 1970
 	reads   []lane       // by Lane
 	writes  []lane       // by chunk: each keeps the order of its writes on one
 }
@@ -89,8 +92,52 @@ type lane struct {
 func New(cfg link.Config, most Conns) *Set {
 	cfg.IdleTimeout = idle
 	return &Set{
-		cfg: cfg, most: most, dialErrors: cfg.Metrics.GetOrCreateCounter("varve_client_chunkd_dial_errors_total"),
+		cfg: cfg, most: most, health: health.New(cfg), dialErrors: cfg.Metrics.GetOrCreateCounter("varve_client_chunkd_dial_errors_total"),
 		all: make(map[wire.Replica]*Server), reached: make(map[chunk.Server]struct{}),
+	}
+}
+
+// Redial ends all connections to a chunkserver: what waits on them fails with why.
+func (s *Set) Redial(to wire.Replica, why error) {
+	v := s.Get(to)
+	for _, lanes := range [][]lane{v.reads, v.writes} {
+		for i := range lanes {
+			lanes[i].abort(why)
+		}
+	}
+}
+
+// DoubtAll has the paths of all living connections checked.
+func (s *Set) DoubtAll() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, v := range s.all {
+		if v.connected() {
+			v.Doubt()
+		}
+	}
+}
+
+func (v *Server) connected() bool {
+	for _, lanes := range [][]lane{v.reads, v.writes} {
+		for i := range lanes {
+			if lanes[i].alive() != nil {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// Health is what is known of sick chunkservers. The owner runs it.
+func (s *Set) Health() *health.Monitor { return s.health }
+
+// Abort ends the connection on which a chunk is written to a chunkserver: what waits on it fails with why.
+func (s *Set) Abort(to wire.Replica, id chunk.ID, why error) { s.Get(to).writer(id).abort(why) }
+
+func (p *lane) abort(why error) {
+	if conn := p.alive(); conn != nil {
+		conn.Abort(why)
 	}
 }
 
@@ -154,7 +201,28 @@ func (v *Server) Dial(ctx context.Context, l Lane) (*link.Conn, error) {
 // Writer returns the living connection for all that is written to a chunk, made if need be: the server
 // takes the writes of one connection in their order.
 func (v *Server) Writer(ctx context.Context, id chunk.ID) (*link.Conn, error) {
-	return v.dial(ctx, v.writer(id))
+	p := v.writer(id)
+	if conn := p.alive(); conn != nil {
+		return conn, nil
+	}
+	if err := v.set.health.Blocked(v.replica()); err != nil {
+		return nil, err
+	}
+	return v.dial(ctx, p)
+}
+
+func (v *Server) replica() wire.Replica { return wire.Replica{Server: v.id, Addr: v.addr} }
+
+// Suspect says whether the server, or the path to it, is known to be sick.
+func (v *Server) Suspect() bool { return v.set.health.Suspect(v.replica()) }
+
+// Doubt has the path to the server checked.
+func (v *Server) Doubt() { v.set.health.Doubt(v.replica()) }
+
+// Complains says whether a failure of the server is to be logged: one a second is.
+func (v *Server) Complains() bool {
+	now, last := time.Now().UnixNano(), v.logged.Load()
+	return (now-last > int64(time.Second) || now < last) && v.logged.CompareAndSwap(last, now)
 }
 
 func (v *Server) writer(id chunk.ID) *lane { return &v.writes[uint64(id)%uint64(len(v.writes))] }
@@ -177,11 +245,12 @@ func (v *Server) dial(ctx context.Context, p *lane) (*link.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	cfg := v.set.cfg
-	cfg.Peer = v.id.String()
+	cfg.Peer, cfg.SmallPackets = v.id.String(), v.set.health.SmallPackets(v.replica())
 	conn, err := link.Dial(ctx, "tcp", v.addr, cfg, nil)
 	if err != nil {
 		p.err, p.failed = err, time.Now()
 		v.set.dialErrors.Inc()
+		v.Doubt()
 		return nil, err
 	}
 	p.err = nil

@@ -186,9 +186,9 @@ func (sc *scout) ask(conn *link.Conn) error {
 func (s *Session) dial(ctx context.Context, addr string) (*link.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTime)
 	defer cancel()
-	h := &handler{owner: s.owner, ended: make(chan struct{})}
+	h := &handler{owner: s.owner, addr: addr, paths: s.cfg.Paths, ended: make(chan struct{})}
 	cfg := s.cfg.Link
-	cfg.Peer = s.Cluster()
+	cfg.Peer, cfg.SmallPackets = s.Cluster(), h.paths != nil && h.paths.SmallPackets(addr)
 	conn, err := link.Dial(ctx, "tcp", addr, cfg, h)
 	if err == nil {
 		conn.SetValue(h)

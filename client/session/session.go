@@ -24,6 +24,7 @@ const (
 	backoffMin  = 20 * time.Millisecond
 	backoffMax  = time.Second
 	connectTime = 3 * time.Second // for connection, handshake and SessionOpen
+	doubtAfter  = time.Second     // a ping that takes longer may be stuck behind a large packet
 )
 
 // Config says whose session it is, and with which masters.
@@ -35,10 +36,19 @@ type Config struct {
 	Timeout time.Duration    // of one call; 0 waits for ever
 	Link    link.Config      // of connections to masters; with Log and Metrics
 	Tell    func(*link.Conn) // runs with each ping, for what else is to be told; nil: nothing
+	Paths   Paths            // nil: all carry large packets
 
 	// LocksLost (may be nil) hears of advisory locks that others may have held, with one lock for each owner and
 	// file. It runs behind Owner.Kept, before the lease is renewed and before any request is sent again.
 	LocksLost func([]wire.HeldLock)
+}
+
+// Paths knows which paths to masters lose large packets.
+type Paths interface {
+	// SmallPackets says whether a new connection is to have link.Config.SmallPackets.
+	SmallPackets(addr string) bool
+	// Doubt says that a connection has ended, or does not answer.
+	Doubt(addr string)
 }
 
 // Owner keeps what a session is good for. Its methods must not wait for a master.
@@ -80,6 +90,8 @@ type Session struct {
 	ending  atomic.Bool   // End was called
 	ended   atomic.Bool   // and the master no longer knows the session
 	notes   atomic.Bool   // all masters know wire.Note
+
+	latest atomic.Pointer[link.Conn] // on which the session is, or is being opened
 
 	mu         sync.Mutex
 	closed     bool
@@ -230,6 +242,13 @@ func (s *Session) hangUp() {
 	}
 }
 
+// Redial ends the connection of the session if it leads to the master at addr. The session goes on on another one.
+func (s *Session) Redial(addr string, why error) {
+	if conn := s.latest.Load(); conn != nil && conn.Value().(*handler).addr == addr {
+		conn.Abort(why)
+	}
+}
+
 // Reopen tells the master again what Owner.Describe says.
 func (s *Session) Reopen() {
 	s.reopens.Add(1)
@@ -239,6 +258,8 @@ func (s *Session) Reopen() {
 // handler takes the requests of a master on one connection.
 type handler struct {
 	owner Owner
+	addr  string
+	paths Paths         // may be nil
 	ended chan struct{} // closed behind the last frame
 }
 
@@ -246,7 +267,16 @@ type handler struct {
 func (h *handler) Opened(*link.Conn) {}
 
 // Closed notes that nothing comes any more.
-func (h *handler) Closed(*link.Conn, error) { close(h.ended) }
+func (h *handler) Closed(*link.Conn, error) {
+	h.doubt()
+	close(h.ended)
+}
+
+func (h *handler) doubt() {
+	if h.paths != nil {
+		h.paths.Doubt(h.addr)
+	}
+}
 
 // Serve hands a request on.
 func (h *handler) Serve(_ *link.Conn, r *link.Request) { h.owner.Serve(r) }
@@ -290,8 +320,10 @@ func (s *Session) ping(conn *link.Conn) *offer {
 // renew sends a Ping, whose answer renews the lease.
 func (s *Session) renew(conn *link.Conn, lease time.Duration) {
 	sent, answered := clock.Boot(), s.owner.Ping()
+	late := time.AfterFunc(doubtAfter, conn.Value().(*handler).doubt)
 	conn.Start(&wire.Ping{}, nil, func(r *link.Reply) {
 		defer r.Free()
+		late.Stop()
 		if r.Err == nil {
 			s.lease.Store(int64(sent + lease))
 			answered(r)
@@ -342,6 +374,7 @@ func (s *Session) connect(ctx context.Context) (*link.Conn, string, error) {
 func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTime)
 	defer cancel()
+	s.latest.Store(conn)
 	reopens := s.reopens.Load()
 	locks, unclaimed := s.lockClaims()
 	open := &wire.SessionOpen{
@@ -514,6 +547,15 @@ func (s *Session) End(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// Try asks the master, if there is a connection. Unlike Do it sends nothing again.
+func (s *Session) Try(ctx context.Context, req, reply wire.Message) error {
+	conn := s.connected()
+	if conn == nil {
+		return status.Errorf(status.Closed, "no master is connected")
+	}
+	return conn.Call(ctx, req, nil, reply)
 }
 
 // Close fails all calls that still wait, and waits for the goroutines of the session.

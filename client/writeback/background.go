@@ -1,6 +1,9 @@
 package writeback
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 const (
 	closedDelay = 200e6   // ns from the close of a file to its Commit, so that many go together
@@ -153,4 +156,23 @@ func (f *File) leaseIdle(now int64) bool {
 		}
 	}
 	return false
+}
+
+// Waiting calls each for the chunks whose replicas owe an answer, with how long the oldest request has waited, and
+// whether one goes down a chain. The wait for a Hardening counts from the first call that sees it.
+func (f *File) Waiting(now int64, each func(w *Chunk, nanos int64, chained bool)) {
+	for _, w := range f.chunks {
+		if w.flying == 0 && w.syncs == 0 {
+			continue
+		}
+		since := now
+		if w.syncs > 0 {
+			w.syncSeen = cmp.Or(w.syncSeen, now)
+			since = w.syncSeen
+		}
+		if i := slices.IndexFunc(w.sent, func(e *Extent) bool { return e.waiting > 0 }); i >= 0 {
+			since = min(since, w.sent[i].left)
+		}
+		each(w, now-since, w.chained > 0)
+	}
 }

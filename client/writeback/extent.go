@@ -72,6 +72,7 @@ type Extent struct {
 	buf   *Buffer
 	stamp uint64 // order of writing, in the file
 	born  int64  // when its first byte was written
+	left  int64  // when it was last sent
 	ready bool   // may be sent
 
 	state   progress

@@ -119,7 +119,7 @@ func (w *Chunk) resend(now int64) Step {
 		e.Chained, e.Note = false, nil // what has failed may have been the note
 		w.depart(e)
 	}
-	s := w.send(slices.Clone(w.sent))
+	s := w.send(now, slices.Clone(w.sent))
 	s.Again = true
 	return s
 }

@@ -106,10 +106,10 @@ func (w *Chunk) Next(now int64) Step {
 		// The bytes behind Valid become zeros before anything is written there.
 		e := w.trim(now)
 		w.launch(e)
-		return w.send([]*Extent{e})
+		return w.send(now, []*Extent{e})
 	}
 	if batch := w.take(); len(batch) > 0 {
-		return w.send(batch)
+		return w.send(now, batch)
 	}
 	return w.rest()
 }
@@ -120,7 +120,10 @@ func (w *Chunk) rest() Step {
 }
 
 // send makes the step for extents that launch or depart has counted.
-func (w *Chunk) send(list []*Extent) Step {
+func (w *Chunk) send(now int64, list []*Extent) Step {
+	for _, e := range list {
+		e.left = now
+	}
 	// A replica without a copy may make one as long as it gets all that was ever
 	// written: later it would have holes where there were bytes.
 	s := Step{Do: Send, Extents: list, Loc: w.loc, Create: w.fresh && w.use < solid, Round: w.round}
@@ -359,6 +362,7 @@ func (f *File) Accepted() (all []Hardening) {
 		}
 		if len(h.list) > 0 {
 			all = append(all, h)
+			w.syncs++
 		}
 	}
 	return all
@@ -368,6 +372,7 @@ func (f *File) Accepted() (all []Hardening) {
 func (h *Hardening) Hardened(errs []error) {
 	w := h.Chunk
 	defer w.f.say(Wake)
+	w.syncs, w.syncSeen = w.syncs-1, 0
 	if h.round != w.round {
 		return
 	}

@@ -9,10 +9,11 @@
 //	ServerUp, Report, Beat, ServerDown       as chunkservers come, tell and go
 //	Warm, Warming                            what they told this master as a standby
 //	Lost, Damaged                            as they have trouble
+//	SetHealth                                as they fall sick and recover
 //	Keep                                     as an operator says that one will be back
 //	Place, Created, Lease, LeaseFail,
 //	LeaseEnd, Settle, Freed, Changed         after the change was applied to the state
-//	Next, Done                               orders out, results in
+//	Next, Hasten, Done                       orders out, results in
 //	Copies, Usable, Matrix, Stats, Servers   questions
 //
 // Every known chunk has a slot of 16 bytes without pointers. No call walks all
@@ -171,6 +172,8 @@ type Placement struct {
 	kept    map[chunk.Server]int64    // in maintenance, until then
 	absent  int                       // those of them that have not come since Start: nobody knows what they have
 	doubt   bool                      // copies were lost since Start: a missing one need not be with them
+
+	health health
 
 	matrix  Matrix
 	leased  uint64

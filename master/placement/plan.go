@@ -205,11 +205,17 @@ func (p *Placement) replicate(now int64, ref uint32, v *survey, w *Want, out *[]
 	for _, c := range v.valid {
 		sources = append(sources, c.server())
 	}
+	sources = prefer(sources, func(i int) bool { return !p.health.sick(p.servers[i]) })
 	slices.SortStableFunc(sources, func(a, b int) int { return cmp.Compare(p.servers[a].out, p.servers[b].out) })
 	if p.servers[sources[0]].out >= p.cfg.Outgoing {
 		return busy
 	}
-	target, verdict := p.target(now, s, v)
+	target, verdict := p.target(now, s, v, func(srv *server, inPlace bool) bool {
+		return p.suits(srv, sources) && (!inPlace || !p.health.sick(srv))
+	})
+	if target < 0 && verdict == settled {
+		target, verdict = p.target(now, s, v, func(*server, bool) bool { return true })
+	}
 	if target < 0 {
 		if verdict == settled { // nowhere to go: a sweep comes back when a server does
 			if p.resting(now) {
@@ -218,6 +224,7 @@ func (p *Placement) replicate(now int64, ref uint32, v *survey, w *Want, out *[]
 		}
 		return verdict
 	}
+	sources = prefer(sources, func(i int) bool { return p.health.reach(p.servers[target], p.servers[i]) })
 	from := make([]chunk.Server, len(sources))
 	for k, i := range sources {
 		from[k] = p.servers[i].info.ID
@@ -230,10 +237,10 @@ func (p *Placement) replicate(now int64, ref uint32, v *survey, w *Want, out *[]
 	return settled
 }
 
-// target chooses the server of a new copy: one that has a bad copy, which is
+// target chooses the server of a new copy among those that ok allows: one that has a bad copy, which is
 // replaced in place, or else any by free space. -1 with busy: those in question
 // have no capacity now; with settled: there is none.
-func (p *Placement) target(now int64, s *slot, v *survey) (int, verdict) {
+func (p *Placement) target(now int64, s *slot, v *survey, ok func(srv *server, inPlace bool) bool) (int, verdict) {
 	why := settled
 	can := func(srv *server) bool {
 		if !srv.up || !srv.ready || srv.rest > now {
@@ -247,13 +254,13 @@ func (p *Placement) target(now int64, s *slot, v *survey) (int, verdict) {
 	}
 	for _, k := range v.bad {
 		i := p.table.copyAt(s, k).server()
-		if can(p.servers[i]) && p.servers[i].room() > 0 {
+		if ok(p.servers[i], true) && can(p.servers[i]) && p.servers[i].room() > 0 {
 			return i, settled
 		}
 	}
 	for _, reserve := range []uint64{p.cfg.Reserve, 0} {
 		srv := p.pick(func(srv *server) bool {
-			return srv.room() > reserve && p.seatOf(s, p.byID[srv.info.ID]) < 0 && can(srv)
+			return srv.room() > reserve && p.seatOf(s, p.byID[srv.info.ID]) < 0 && ok(srv, false) && can(srv)
 		})
 		if srv != nil {
 			return p.byID[srv.info.ID], settled

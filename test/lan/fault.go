@@ -9,6 +9,7 @@ import (
 type Fault struct {
 	From, To *Host // nil: any host
 	Percent  int   // of the frames that are lost; 0 means all
+	Above    int   // only packets of more bytes than this; 0: all
 	UDP      bool  // only UDP over IPv4
 }
 
@@ -43,6 +44,9 @@ func (l *LAN) SetFaults(faults ...Fault) error {
 		if f.UDP {
 			b.WriteString("ether type ip ip protocol udp ")
 		}
+		if f.Above > 0 {
+			fmt.Fprintf(&b, "meta length > %d ", f.Above)
+		}
 		if f.Percent > 0 && f.Percent < 100 {
 			fmt.Fprintf(&b, "numgen random mod 100 < %d ", f.Percent)
 		}
@@ -55,3 +59,11 @@ func (l *LAN) SetFaults(faults ...Fault) error {
 
 // Faults are those that were set last.
 func (l *LAN) Faults() []Fault { return l.faults }
+
+// Throttle limits what a host receives to a rate as tc(8) reads it, as in "1mbit"; "" lifts the limit.
+func (l *LAN) Throttle(h *Host, rate string) error {
+	if rate == "" {
+		return l.bridge.all("tc qdisc del dev " + h.port() + " root")
+	}
+	return l.bridge.all("tc qdisc replace dev " + h.port() + " root tbf rate " + rate + " burst 8kb latency 100ms")
+}

@@ -126,6 +126,10 @@ func (s *server) kick() {
 
 // serve takes what mounts and other chunkservers ask.
 func (s *server) serve(_ *link.Conn, r *link.Request) {
+	if r.Kind == wire.KindRead { // the model of a reader does not hedge
+		s.dispatch(r)
+		return
+	}
 	s.whenDiskMoves(func() { s.dispatch(r) })
 }
 

@@ -17,5 +17,7 @@
 // The goroutines of a process are fibers (seed.Life): each runs until it waits. So the models
 // read like the code that they follow.
 //
+// Beside parts that die there are parts that are sick (sick.go); health.go is what mounts do about them.
+//
 // truth.go says what must be true of every byte, size and time of writing, and when.
 package data

@@ -44,7 +44,7 @@ func (h *health) examine(replicas []wire.Replica) {
 	w := h.m.w
 	for _, r := range replicas {
 		s := w.serverAt(r.Server)
-		switch slow := s.stalled || s.delay > 0 || w.One(50); {
+		switch slow := s.stalled || s.delay > 0 || w.One(w.plan.wrong); {
 		case w.narrowed(h.m.host, s.host):
 			h.faults[r.Server] = wire.FaultLargeOut
 		case w.Calm || !slow:

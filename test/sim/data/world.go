@@ -59,6 +59,7 @@ type plan struct {
 	moment  int        // of so many promises one is followed by a fault
 	crisis  int        // of so many steps that make up for a fault one is accompanied by another
 	pairs   int        // of so many faults one is followed by another at once
+	wrong   int        // of so many examinations one finds a healthy chunkserver slow
 	far     bool       // files reach into a second chunk
 	notes   bool       // chunkservers keep what a sync would tell the master
 	copy    int        // of so many calls one copies a file
@@ -109,7 +110,14 @@ func (w *world) build() {
 		disk: []seed.Nanos{0, 0, 10 * seed.Ms}[r.IntN(3)], crisis: []int{4, 20, 100_000}[r.IntN(3)], pairs: []int{2, 5, 100_000}[r.IntN(3)],
 	}
 	w.plan.goal, w.plan.notes = uint8(1+r.IntN(min(3, w.plan.servers))), !w.One(4)
+	w.plan.wrong = []int{5, 100_000}[r.IntN(2)]
 	w.plan.copy, w.plan.trash = []int{40, 150, 100_000}[r.IntN(3)], w.One(2)
+	w.start()
+	w.After(1500*seed.Ms, w.fault)
+}
+
+// start starts the cluster of the plan.
+func (w *world) start() {
 	w.cuts, w.narrow = map[[2]int]bool{}, map[[2]int]bool{}
 	w.truth.begin(w)
 	w.Notef("%+v", w.plan)
@@ -129,7 +137,6 @@ func (w *world) build() {
 		w.mounts = append(w.mounts, w.newMount(w.newHost(fmt.Sprint("mount ", i+1)), i))
 	}
 	w.mounts[0].Go(w.makeFiles)
-	w.After(1500*seed.Ms, w.fault)
 }
 
 // newMount starts a mount with its programs.

@@ -1,0 +1,160 @@
+package health
+
+import (
+	"context"
+	"time"
+
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// path is one that is in doubt, or faulty.
+type path struct {
+	schedule
+	finding
+	missed bool // the last check made no connection; once is no fault yet
+}
+
+// finding is what is wrong with a path.
+type finding struct {
+	fault wire.FaultKind // 0: nothing, so far
+	err   error
+	small bool // connections are made with small packets, which get through
+}
+
+func (f *finding) narrow() bool { return f.fault == wire.FaultLargeOut || f.fault == wire.FaultLargeIn }
+
+// jammed says whether writes get stuck on the path.
+func (f *finding) jammed() bool { return f.fault == wire.FaultLargeOut && !f.small }
+
+// Doubt has the path to a server checked, because a connection to it has failed.
+func (m *Monitor) Doubt(to wire.Replica) {
+	m.mu.Lock()
+	defer m.unlock()
+	m.doubt(to)
+}
+
+func (m *Monitor) doubt(to wire.Replica) *path {
+	if m.paths[to] == nil {
+		m.paths[to] = &path{schedule: schedule{since: time.Now()}}
+		ring(m.wake)
+	}
+	return m.paths[to]
+}
+
+// finding is what is known for sure of a path.
+func (m *Monitor) finding(to wire.Replica) finding {
+	if !m.troubled.Load() {
+		return finding{}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	// What has mended one path may have mended all. A writer must not drop the replicas behind the others.
+	if p := m.paths[to]; p != nil && p.checked.After(m.mended) {
+		return p.finding
+	}
+	return finding{}
+}
+
+// Blocked says why a new connection for writes to a chunkserver would only wait for a timeout; nil: it may be tried.
+func (m *Monitor) Blocked(to wire.Replica) error {
+	if f := m.finding(to); f.jammed() || f.fault == wire.FaultSilent {
+		return f.err
+	}
+	return nil
+}
+
+// SmallPackets says whether a new connection to a server is to have link.Config.SmallPackets. While this host's own
+// link is in doubt, so is every path that has not been checked.
+func (m *Monitor) SmallPackets(to wire.Replica) bool {
+	if !m.troubled.Load() {
+		return false
+	}
+	m.mu.Lock()
+	defer m.unlock()
+	if p := m.paths[to]; p != nil && p.fault != 0 {
+		return p.small
+	}
+	if m.wide[to] || !m.ownLink() {
+		return false
+	}
+	m.doubt(to).small = true
+	return true
+}
+
+// OwnLink says whether it is likely to be this host's link that loses large packets: several paths do.
+func (m *Monitor) OwnLink() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.ownLink()
+}
+
+func (m *Monitor) ownLink() bool {
+	narrow := 0
+	for _, p := range m.paths {
+		if p.narrow() {
+			narrow++
+		}
+	}
+	return narrow >= 2
+}
+
+// check probes a path.
+func (m *Monitor) check(ctx context.Context, to wire.Replica) {
+	began, cfg := time.Now(), m.cfg
+	var f finding
+	if f.fault, f.err = CheckPath(ctx, cfg, to); f.narrow() {
+		cfg.SmallPackets = true
+		fault, _ := CheckPath(ctx, cfg, to) // the first error is the one to tell
+		f.small = fault == 0
+	}
+	if ctx.Err() != nil {
+		return
+	}
+	if to.Server == 0 && !f.narrow() {
+		f = finding{} // the owner looks after masters that are away
+	}
+	was, is := m.checked(to, began, f)
+	switch {
+	case was.fault == is.fault:
+	case is.fault == 0:
+		m.cfg.Log.Info("the path to a server is mended", "addr", to.Addr)
+	default:
+		m.cfg.Log.Warn("the path to a server is faulty; it is probed until it is mended", "addr", to.Addr, "small_packets_instead", is.small, "err", is.err)
+	}
+	switch {
+	case is.small && !was.small, is.jammed() && !was.jammed():
+		m.Redial(to, is.err)
+	case was.small && !is.small:
+		m.Redial(to, status.Errorf(status.Timeout, "the connection to %s needs small packets no longer", to.Addr))
+	}
+	if was.fault != is.fault {
+		ring(m.changed)
+	}
+}
+
+// checked notes what a check has found, and returns what was known of the path before and after it.
+func (m *Monitor) checked(to wire.Replica, began time.Time, f finding) (was, is finding) {
+	m.mu.Lock()
+	defer m.unlock()
+	p := m.doubt(to)
+	if was = p.finding; f.fault == 0 {
+		delete(m.paths, to)
+		if m.wide[to] = true; !m.ownLink() {
+			clear(m.wide)
+		}
+		if was.fault != 0 {
+			m.mended = time.Now()
+			for _, other := range m.paths {
+				other.next = time.Time{}
+			}
+		}
+		return was, f
+	}
+	p.probed(began)
+	if f.narrow() || p.missed {
+		p.finding = f
+	}
+	p.missed = !f.narrow()
+	return was, p.finding
+}
