@@ -83,6 +83,7 @@ type WriteFlags struct {
 	Kill   bool   // clear suid and sgid (FUSE_WRITE_KILL_SUIDGID); file capabilities go with every write
 	Mapped bool   // pages that were changed through a mapping: all of these stay
 	Sync   bool   // return when it is durable, as after Sync(datasync)
+	More   bool   // the next WriteAt may be the rest of this one: other clients wait for it, for a second at most
 	Where  *int64 // when not nil, receives the offset that was written at
 }
 

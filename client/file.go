@@ -28,6 +28,7 @@ type File struct {
 	closed atomic.Bool
 	stream reader.Stream
 	fence  fence
+	split  splitWrite
 }
 
 // OpenFile opens a file. Of the flags of open(2) O_TRUNC is carried out, and
@@ -136,6 +137,7 @@ func (f *File) Close() error {
 	n.mu.Lock()
 	n.opens--
 	n.files.remove(f)
+	f.split.end(n)
 	if n.opens == 0 {
 		if n.data != nil {
 			n.data.Closed(n.c.now())
@@ -191,6 +193,9 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 		*flags.Where = off
 	}
 	f.used = true
+	if flags.More && len(p) > 0 {
+		f.split.begin(n)
+	}
 	urgent := !flags.Sync && n.file().AwaitsSync(len(p))
 	n.write(off, p, urgent)
 	room.end()
@@ -283,6 +288,7 @@ func (f *File) Flush(ctx context.Context) error {
 	n := f.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	f.split.end(n)
 	news := n.unflushed()
 	if news {
 		n.shut = n.data.Stamp()
@@ -315,6 +321,7 @@ func (f *File) Sync(ctx context.Context, datasync bool) error {
 	n := f.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	f.split.end(n)
 	if err := n.sync(ctx, datasync); err != nil {
 		return err
 	}

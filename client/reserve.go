@@ -82,10 +82,9 @@ func (r *reservation) end() {
 func (f *File) enterToWrite(ctx context.Context, off int64, size int, appends bool) (at int64, r reservation, err error) {
 	n, plenty := f.n, f.c.space.take(size)
 	for {
-		if err := f.enter(ctx, inode.W); err != nil {
+		if err := f.awaitW(ctx); err != nil {
 			return 0, r, err
 		}
-		n.leave(inode.W)
 		if appends {
 			off = int64(n.attr.Size)
 		}

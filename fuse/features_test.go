@@ -20,6 +20,7 @@ func TestSuits(t *testing.T) {
 		linux52  = linux418 | gofuse.CAP_EXPLICIT_INVAL_DATA
 		linux511 = linux52 | gofuse.CAP_HANDLE_KILLPRIV_V2
 		linux62  = linux511 | gofuse.CAP_HAS_EXPIRE_ONLY
+		linux66  = linux62 | gofuse.CAP_DIRECT_IO_ALLOW_MMAP
 	)
 	for _, c := range []struct {
 		kernel string
@@ -28,9 +29,10 @@ func TestSuits(t *testing.T) {
 		err    string
 	}{
 		{"4.18", linux418, 0, "too old: Varve needs Linux 5.2 or newer"},
-		{"5.2", linux52, 2, ""},
-		{"5.11", linux511, 1, ""},
-		{"6.2", linux62, 0, ""},
+		{"5.2", linux52, 3, ""},
+		{"5.11", linux511, 2, ""},
+		{"6.2", linux62, 1, ""},
+		{"6.6", linux66, 0, ""},
 	} {
 		lacks, err := suits(c.flags)
 		if len(lacks) != c.lacks || (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {

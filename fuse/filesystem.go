@@ -41,6 +41,8 @@ type fileSystem struct {
 	meters  *meters
 	log     *slog.Logger
 	ctx     context.Context
+
+	mapsDirect bool // the kernel maps files that go around its page cache; set by INIT
 }
 
 func (f *fileSystem) String() string { return "varve" }

@@ -29,6 +29,7 @@ var features = []feature{
 	// An older kernel drops the whole tree below a name, with working directories and mounts in
 	// it, where it should only look the name up again. So it gets no names to keep.
 	{flag: gofuse.CAP_HAS_EXPIRE_ONLY, since: "6.2", lack: "the kernel caches no names"},
+	{flag: gofuse.CAP_DIRECT_IO_ALLOW_MMAP, since: "6.6", lack: "appends to a file that is open for reading go through the page cache"},
 }
 
 // suits says what a kernel that announces these flags lacks; the error, that it is too old.

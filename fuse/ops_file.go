@@ -189,6 +189,9 @@ func (f *fileSystem) writeFlags(h *handle, in *gofuse.WriteIn) client.WriteFlags
 	if in.Flags&unix.O_APPEND != 0 {
 		w.Append = true
 		w.Where = new(int64)
+		// Through the page cache, a write that begins inside a page which is not cached is cut at the end of that page.
+		inside := int64(in.Offset) % pageSize
+		w.More = !h.direct && in.Flags&unix.O_DIRECT == 0 && inside > 0 && inside+int64(in.Size) == pageSize
 	}
 	return w
 }

@@ -77,12 +77,16 @@ func (f *fileSystem) openFailed(ctx context.Context, in *gofuse.OpenIn, err erro
 // chooses the offset by the size it last saw, and when another mount has
 // appended meanwhile the true offset is another one; in the page cache our bytes
 // would then hide the other mount's.
+//
+// Before Linux 6.6 such a file cannot be mapped. There one that is open for reading is treated like a file whose flags
+// were set by fcntl(2): O_DIRECT is the kernel's business, and an append drops the pages that it has left wrong.
 func (f *fileSystem) opened(file *client.File, thread, flags uint32, out *gofuse.OpenOut) {
 	file.OpenedBy(thread)
+	mayGoAround := f.mapsDirect || flags&unix.O_ACCMODE == unix.O_WRONLY
 	h := &handle{
 		ino:      file.Ino(),
 		file:     file,
-		direct:   flags&(unix.O_DIRECT|unix.O_APPEND) != 0,
+		direct:   mayGoAround && flags&(unix.O_DIRECT|unix.O_APPEND) != 0,
 		writable: flags&unix.O_ACCMODE != unix.O_RDONLY,
 		mappable: flags&unix.O_ACCMODE == unix.O_RDWR,
 	}
@@ -91,7 +95,7 @@ func (f *fileSystem) opened(file *client.File, thread, flags uint32, out *gofuse
 		h.open.mapped(1)
 	}
 	switch {
-	case flags&unix.O_DIRECT != 0:
+	case h.direct && flags&unix.O_DIRECT != 0:
 		out.OpenFlags = gofuse.FOPEN_DIRECT_IO | gofuse.FOPEN_PARALLEL_DIRECT_WRITES
 	case h.direct:
 		out.OpenFlags = gofuse.FOPEN_DIRECT_IO

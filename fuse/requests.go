@@ -95,6 +95,7 @@ func (r *requests) initialize() error {
 	if len(lacks) > 0 {
 		r.log.Info("the mount is slower than with a newer kernel", "linux", release(), "why", strings.Join(lacks, "; "))
 	}
+	r.fs.mapsDirect = flags&gofuse.CAP_DIRECT_IO_ALLOW_MMAP != 0
 	r.fs.notify.dirs.names.Store(flags&gofuse.CAP_HAS_EXPIRE_ONLY != 0)
 	if err = r.answer(b, false); err == nil {
 		err = sendAnswer(r.fd, b.out[:b.m])

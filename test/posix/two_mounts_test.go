@@ -45,6 +45,7 @@ func TestTwoMounts(t *testing.T) {
 		"Xattrs":             testXattrsElsewhere,
 		"Permissions":        testPermissionsElsewhere,
 		"Appenders":          testAppenders,
+		"CachedAppenders":    testCachedAppenders,
 		"SameDirectory":      testSameDirectory,
 		"MovedIntoContended": testMovedIntoContended,
 		"MovedDirectory":     testMovedDirectory,

@@ -1,0 +1,61 @@
+package client
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+)
+
+// splitPatience is how long W is kept for the second part of a write, of which the caller cannot know that it exists.
+const splitPatience = time.Second
+
+// splitWrite keeps W from one part of a write to the next (WriteFlags.More): it is one use of W, which a revocation
+// waits for. Changed under node.mu.
+type splitWrite struct {
+	timer atomic.Pointer[time.Timer] // ends the use; nil: there is none
+}
+
+// begin begins the use. mu and W are held.
+func (s *splitWrite) begin(n *node) {
+	s.end(n)
+	n.caps.Use(inode.W)
+	var t *time.Timer
+	t = time.AfterFunc(splitPatience, func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if s.timer.Load() == t {
+			s.end(n)
+		}
+	})
+	s.timer.Store(t)
+}
+
+// end ends the use, and says whether there was one. mu is held.
+func (s *splitWrite) end(n *node) bool {
+	t := s.timer.Swap(nil)
+	if t != nil {
+		t.Stop()
+		n.leave(inode.W)
+	}
+	return t != nil
+}
+
+// awaitW returns with mu held when f may be written until mu is released. The second part of a write goes on under
+// the use of the first, though W may be revoked already. After an error mu is not held.
+func (f *File) awaitW(ctx context.Context) error {
+	n := f.n
+	if f.split.timer.Load() != nil {
+		n.mu.Lock()
+		if f.split.end(n) && n.holdsW() && n.c.ses.Alive() && !n.data.Stranded() && !n.data.Sealed() && f.fence.err() == nil {
+			return nil
+		}
+		n.mu.Unlock()
+	}
+	if err := f.enter(ctx, inode.W); err != nil {
+		return err
+	}
+	n.leave(inode.W)
+	return nil
+}
