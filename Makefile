@@ -17,7 +17,7 @@ TIME    ?= 30s
 # How long test-ha torments the six-machine plan.
 HA      ?= 30m
 
-.PHONY: build package up needs test test-ha test-race torture torture-all torment sim mutate fuzz lint bench clean
+.PHONY: build package up needs test test-ha test-vm test-race torture torture-all torment sim mutate fuzz lint bench clean
 
 build:
 	CGO_ENABLED=0 go build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/varve
@@ -71,6 +71,13 @@ mutate:
 # Every fault of test/ha on the six-machine plan, again and again.
 test-ha: needs build
 	VARVE_HA=$(HA) $(GOTEST) -count=1 -v -timeout 24h -run TestLong ./test/ha
+
+# Tests that depend on the kernel, and exports by NFS, under Debian's kernel in qemu. KERNEL=linux-image-... takes
+# another one of apt's, RUN=TestIO/Mmap other tests.
+test-vm:
+	mkdir -p $(DIR)-vm
+	CGO_ENABLED=0 $(GOTEST) -trimpath -c -o $(DIR)-vm/ ./test/posix ./test/vm
+	test/vm/run.sh $(DIR)-vm
 
 # Looks for wrong bytes in files for the time TORMENT, on a cluster of its own whose processes it kills;
 # or ON="DIR [OTHERDIR]", a directory or two mounts of one file system.

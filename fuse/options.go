@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client"
@@ -30,6 +31,9 @@ type Options struct {
 	ReadAheadKB   int // of the kernel, KiB
 	MaxBackground int // requests of read-ahead and asynchronous I/O in work
 	SpinUS        int // how long to wait awake for the kernel's next request, us
+
+	LocalPOSIX bool // locks of fcntl(2) hold on this mount only
+	LocalFlock bool // those of flock(2) do
 
 	Atime      Atime
 	NoDirAtime bool // reading a directory does not move its time of access
@@ -192,6 +196,17 @@ func (o *Options) mountFlags() uintptr {
 		}
 	}
 	return f
+}
+
+// localLocks are the flags of INIT without which the kernel keeps locks to itself.
+func (o *Options) localLocks() (flags uint64) {
+	if o.LocalPOSIX {
+		flags |= gofuse.CAP_POSIX_LOCKS
+	}
+	if o.LocalFlock {
+		flags |= gofuse.CAP_FLOCK_LOCKS
+	}
+	return flags
 }
 
 // helperWords are the same for fusermount3, which takes words.

@@ -90,6 +90,7 @@ var effects = []option{
 		func(o *Options, n int) { o.Retry = time.Duration(n) * time.Minute }),
 	text("fsname", "NAME", "first column of df", func(o *Options) *string { return &o.FSName }),
 	flag("noshortcircuit", "read from chunkservers of this host through a connection, not from their disks", func(o *Options) { o.NoShort = true }),
+	{name: "local_lock", value: "KIND", help: "posix, flock or all: these locks hold on this mount only; none is the default", set: setLocalLock},
 	number("readahead_kb", "KIB", "read-ahead of the kernel", 0, 1<<20, func(o *Options, n int) { o.ReadAheadKB = n }),
 	number("max_background", "N", "asynchronous requests in work", 1, maxBackground, func(o *Options, n int) { o.MaxBackground = n }),
 	number("spin_us", "US", "how long to wait awake for the next request, microseconds; 0: sleep at once", 0, maxSpinUS, func(o *Options, n int) { o.SpinUS = n }),
@@ -138,6 +139,15 @@ var knownOptions = slices.Concat(effects,
 	refusals("says what to mount, which belongs before the mount point: HOST:PORT:/SUBDIR", strings.Join(mooseWords, " ")),
 	refusals("is not for Varve, where files have owners and modes of their own: leave it out, and use chown and chmod", "uid gid umask"),
 )
+
+// setLocalLock reads local_lock, whose values are those of nfs(5).
+func setLocalLock(o *Options, kind string) error {
+	if !slices.Contains([]string{"none", "posix", "flock", "all"}, kind) {
+		return fmt.Errorf("is %q, it must be none, posix, flock or all", kind)
+	}
+	o.LocalPOSIX, o.LocalFlock = kind == "posix" || kind == "all", kind == "flock" || kind == "all"
+	return nil
+}
 
 // label makes an option that goes to SELinux.
 func label(name string) option {

@@ -158,6 +158,7 @@ func protocol(o *Options, log *slog.Logger) *gofuse.MountOptions {
 		Logger:               slog.NewLogLogger(log.Handler(), level),
 		PanicHandler:         func(reason any) gofuse.Status { return panicked(log, reason) },
 		EnableLocks:          true,
+		DisabledCapabilities: o.localLocks(),
 		EnableAcl:            true,
 		EnableSymlinkCaching: true,
 		// Pages stay until the Notifier drops them, whatever mtime says.
@@ -197,6 +198,7 @@ func (s *Server) start(o *Options) {
 		s.finish()
 	}()
 	s.raiseReadAhead(o)
+	go s.watchExports(s.fs.ctx)
 }
 
 // refusePoll asks for one POLL of a file that go-fuse keeps for this purpose

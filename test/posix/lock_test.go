@@ -221,3 +221,21 @@ func TestLocksOutliveTheMaster(t *testing.T) {
 	must(t, <-waited)
 	want(t, "a lock that was waited for", flock(ga, unix.LOCK_EX|unix.LOCK_NB), error(unix.EWOULDBLOCK))
 }
+
+// With local_lock the kernel keeps the locks of one kind, or of both, to itself.
+func TestLocalLocks(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1})
+	other := c.Mount(t)
+	for value, local := range map[string][2]bool{"posix": {true, false}, "flock": {false, true}, "all": {true, true}} {
+		dir := c.MountWith(t, rig.MountOptions{Options: "local_lock=" + value}).Dir
+		write(t, other+"/"+value, "")
+		for kind, lock := range []func(*os.File) error{
+			func(f *os.File) error { return fcntl(f, unix.F_OFD_SETLK, record(unix.F_WRLCK, 0, 0)) },
+			func(f *os.File) error { return flock(f, unix.LOCK_EX|unix.LOCK_NB) },
+		} {
+			must(t, lock(open(t, dir+"/"+value, os.O_RDWR)))
+			want(t, value+": on the same mount", lock(open(t, dir+"/"+value, os.O_RDWR)), error(unix.EAGAIN))
+			want(t, value+": another mount gets it, too", lock(open(t, other+"/"+value, os.O_RDWR)) == nil, local[kind])
+		}
+	}
+}

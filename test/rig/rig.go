@@ -262,6 +262,9 @@ func (m *Mount) AwaitEnd() {
 // Kill ends the mount's process; the mount point becomes stale.
 func (m *Mount) Kill() { m.kill() }
 
+// Log is the end of what the mount's process has logged.
+func (m *Mount) Log() string { return m.tail() }
+
 // Freeze stops the mount's process, as if its machine were paused, until thaw is called. Meanwhile the test must not
 // start a process while it has files open there: closing them in the child would wait for the mount.
 func (m *Mount) Freeze() (thaw func()) {

@@ -1,0 +1,32 @@
+#!/bin/busybox sh
+# The first process of the virtual machine that run.sh starts.
+/bin/busybox --install -s /bin
+export PATH=/usr/sbin:/bin GOMAXPROCS=2 VARVE_VM=1
+mkdir -p /proc /sys /dev /tmp /run /var/lib/nfs/sm /var/lib/nfs/sm.bak /var/lib/nfs/v4recovery /var/lib/nfs/rpc_pipefs
+ln -s /run /var/run
+ln -s /proc/self/mounts /etc/mtab
+mount -t proc proc /proc
+mount -t sysfs sys /sys
+mount -t devtmpfs dev /dev
+mount -t tmpfs -o size=2g tmp /tmp
+for module in fuse nfsd nfsv3 nfsv4; do modprobe $module; done
+mount -t fusectl fusectl /sys/fs/fuse/connections
+mount -t nfsd nfsd /proc/fs/nfsd
+mount -t rpc_pipefs pipes /var/lib/nfs/rpc_pipefs
+touch /var/lib/nfs/etab /var/lib/nfs/rmtab
+printf 'root:x:0:0::/:/bin/sh\n_rpc:x:101:65534::/:/bin/sh\nstatd:x:102:65534::/:/bin/sh\n' >/etc/passwd
+echo 'nobody:x:65534:65534::/:/bin/sh' >>/etc/passwd
+printf 'root:x:0:\nnogroup:x:65534:\n' >/etc/group
+printf '[General]\nDomain = localdomain\n' >/etc/idmapd.conf
+echo '127.0.0.1 localhost vm' >/etc/hosts
+hostname vm
+ip link set lo up
+ip address add 10.0.0.1/24 dev lo
+echo "Linux $(uname -r)"
+
+only=$(cat /run-only)
+failed=
+/bin/posix.test -test.v -test.short -test.run "${only:-^Test(IO|TwoMounts|UnusualCalls|FileHandles|LostLocks|LocalLocks)$}" || failed=1
+/bin/vm.test -test.v -test.run "$only" || failed=1
+[ -n "$failed" ] || echo 'all tests have passed'
+poweroff -f
