@@ -153,3 +153,35 @@ func TestStoreBelowMountPoint(t *testing.T) {
 		t.Errorf("disks that serve, when an operator says that it is a new one: %v", ok)
 	}
 }
+
+// TestUnreadableDiskKeepsItsPlace: a start at which a disk could not be opened does not make its mount point free for a
+// new store.
+func TestUnreadableDiskKeepsItsPlace(t *testing.T) {
+	base := t.TempDir()
+	a, b := filepath.Join(base, "a"), filepath.Join(base, "b")
+	serves := func() bool {
+		t.Helper()
+		s, err := Start(testConfig(t, nil, a, b))
+		if err != nil {
+			t.Fatal(err)
+		}
+		ok := s.shelf.all()[1].ok()
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+		return ok
+	}
+	serves()
+	if err := errors.Join(os.Rename(b, filepath.Join(base, "away")), os.Mkdir(b, 0o700), os.WriteFile(filepath.Join(b, "stray"), nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if serves() {
+		t.Fatal("a directory with other files serves")
+	}
+	if err := os.Remove(filepath.Join(b, "stray")); err != nil {
+		t.Fatal(err)
+	}
+	if serves() {
+		t.Error("a store was made in the empty mount point")
+	}
+}
