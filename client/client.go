@@ -182,7 +182,7 @@ func (c *Client) Close(ctx context.Context) error {
 	c.releaseAll()
 	e := c.ses.End(ctx)
 	if err == nil && e != nil {
-		c.log.Warn("the session was not closed at the master: nothing is lost, but other mounts may wait until it expires (master.session-lease)",
+		c.log.Warn("the session was not closed at the master: nothing is lost, but other mounts may wait for it to expire",
 			"err", e)
 	}
 	c.stop()

@@ -59,6 +59,8 @@
 // is with us, and drops the others first. A WRITE that a drop has caused is answered before it is
 // carried out (late.go).
 //
+// A rename moves the kernel's entry with its TTL, so that the new name may have to be expired (rename.go).
+//
 // A notification about an open inode is sent only when the kernel has something to forget: one that comes
 // while the kernel asks for the size has a read go by an old one (loans.go). That a file has become shorter
 // the kernel learns from READs, of which the right one has to be answered first (shortened.go). That it has become longer

@@ -79,7 +79,7 @@ func (f *fileSystem) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name str
 	f.dirs.beginLook(parent)
 	ctx := f.context(cancel, h)
 	n, err := f.client.Lookup(ctx, parent, name)
-	substitute := err == nil && n.Attr.Kind == inode.Dir && f.foundDir(ctx, n.Attr.Ino, entryName{parent, name})
+	substitute := err == nil && n.Attr.Kind == inode.Dir && f.foundDir(ctx, &n, entryName{parent, name})
 	cacheable := f.dirs.endLook(parent)
 	code = statusOf(err)
 	switch {
@@ -89,10 +89,9 @@ func (f *fileSystem) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name str
 	case code != gofuse.OK:
 		return code
 	}
-	f.fillEntry(out, h, &n, cacheable && !substitute)
+	f.fillEntry(out, h, &n, cacheable)
 	if substitute {
 		out.NodeId = f.aliases.newStandIn(n.Attr.Ino)
-		out.SetAttrTimeout(0)
 	}
 	return gofuse.OK
 }

@@ -3,6 +3,7 @@ package fuse
 import (
 	"time"
 
+	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/inode"
 )
 
@@ -31,9 +32,12 @@ func (t *aliases) newStandIn(ino inode.Ino) uint64 {
 }
 
 // foundDir prepares the answer to a LOOKUP that has found a directory. It returns whether that is to be a stand-in.
-func (f *fileSystem) foundDir(ctx *request, ino inode.Ino, at entryName) (substitute bool) {
+// When it has had to wait it takes n's TTLs: a revocation may have come while the kernel did not know the inode.
+func (f *fileSystem) foundDir(ctx *request, n *client.Node, at entryName) (substitute bool) {
+	ino := n.Attr.Ino
 	elsewhere, busy := f.aliases.elsewhere(ino, at.dir, ctx.thread)
 	if elsewhere {
+		n.EntryTTL, n.AttrTTL = 0, 0
 		ctx.Waits()
 		renames, known := renamesAcross(ctx.thread, at.name)
 		if renames && ino < 1<<standInBits {
@@ -42,28 +46,29 @@ func (f *fileSystem) foundDir(ctx *request, ino inode.Ino, at entryName) (substi
 		busy = busy || !known
 	}
 	f.aliases.answered(ino, at, ctx.thread)
-	if busy || !elsewhere {
-		f.evict(ctx, ino, busy)
+	if (busy || !elsewhere) && f.evict(ctx, ino, busy) {
+		n.EntryTTL, n.AttrTTL = 0, 0
 	}
 	return false
 }
 
 // evict waits for the eviction of a directory's old dentry, if one is due, unless the kernel is asleep with it: the
 // lock of the old parent may be held by a thread that waits for this LOOKUP.
-func (f *fileSystem) evict(ctx *request, ino inode.Ino, now bool) {
+func (f *fileSystem) evict(ctx *request, ino inode.Ino, now bool) (due bool) {
 	evicted, from := f.aliases.eviction(ino, ctx.thread, now, func(by *carrier, from entryName) bool {
 		return f.notify.evict(by, ino, from)
 	})
 	if evicted == nil {
-		return
+		return false
 	}
 	ctx.Waits()
 	// A change in work has all its locks, and ends without us.
 	for since := time.Now(); !evicted.await(evictPatience); {
 		if !f.dirs.changing(from.dir) || time.Since(since) > patience {
-			return
+			break
 		}
 	}
+	return true
 }
 
 // evictPatience is after what time of sleep an eviction is believed to wait for the LOOKUP that waits for it.

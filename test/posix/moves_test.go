@@ -102,7 +102,8 @@ func testMovedDirectory(t *testing.T, p pair) {
 	has("done", "right", "left")
 
 	moved("empty-target")
-	want(t, "rename onto it without replacing", renameat2(a("done", "plain"), a("running", "empty-target"), unix.RENAME_NOREPLACE), error(unix.EEXIST))
+	err = renameat2(a("done", "plain"), a("running", "empty-target"), unix.RENAME_NOREPLACE)
+	want(t, "rename onto it without replacing", err, error(unix.EEXIST))
 	must(t, unix.Rename(a("done", "plain"), a("running", "empty-target")))
 	has("running", "empty-target", "plain")
 
