@@ -34,6 +34,9 @@ func TestMain(m *testing.M) {
 	os.Setenv("XDG_RUNTIME_DIR", filepath.Join(dir, "run")) // notes of running clusters stay in here
 	program = filepath.Join(dir, "varve")
 	build := exec.Command("go", "build", "-trimpath", "-tags", "giouring", "-ldflags=-checklinkname=0", "-o", program, "../../cmd/varve")
+	if other := os.Getenv("VARVE_PROGRAM"); other != "" { // such as a released one
+		build = exec.Command("cp", other, program)
+	}
 	build.Stderr, build.Env = os.Stderr, append(os.Environ(), "CGO_ENABLED=0")
 	code := 1
 	if err := build.Run(); err == nil {

@@ -1,0 +1,408 @@
+package system
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/conf"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
+)
+
+// TestToolsAgainstCommands builds each random tree twice. A user runs a tool on one, and the ordinary commands on the
+// other. What they are refused the tool must be refused, and it must change nothing that they could not.
+//
+// VARVE_SEEDS=FROM-TO chooses the trees, VARVE_PROGRAM another binary.
+func TestToolsAgainstCommands(t *testing.T) {
+	var from, to uint64
+	if _, err := fmt.Sscanf(cmp.Or(os.Getenv("VARVE_SEEDS"), "1-24"), "%d-%d", &from, &to); err != nil {
+		t.Fatalf("VARVE_SEEDS: want FROM-TO: %v", err)
+	}
+	c := start(t, "--servers", "1", "--goal", "1")
+	ground := newTwinGround(c)
+	t.Run("seed", func(t *testing.T) {
+		for seed := from; seed <= to; seed++ {
+			t.Run(fmt.Sprint(seed), func(t *testing.T) {
+				t.Parallel()
+				ground.trial(t, seed).play()
+			})
+		}
+	})
+}
+
+// twinGround is a cluster with a directory for each of the twins, and a mount of each of those.
+type twinGround struct {
+	c       *cluster
+	library *client.Client
+	mounts  [2]string
+	names   string // a directory with the names of MooseFS's tools
+}
+
+var twinDirs = [2]string{"tool", "commands"}
+
+func newTwinGround(c *cluster) *twinGround {
+	t, g := c.t, &twinGround{c: c, names: c.t.TempDir()}
+	must := (&twin{t: t}).must
+	c.openToUsers()
+	settings, err := conf.Load(filepath.Join(c.dir, "client.toml"), nil)
+	must(err)
+	text, err := os.ReadFile(settings.Cluster.KeyFile)
+	must(err)
+	key, err := hex.DecodeString(strings.TrimSpace(string(text)))
+	must(err)
+	g.library, err = client.Connect(t.Context(), client.Config{Masters: settings.Cluster.Masters, Key: key, Host: "test"})
+	must(err)
+	t.Cleanup(func() { must(g.library.Close(context.Background())) })
+	for i, dir := range twinDirs {
+		must(os.Mkdir(filepath.Join(c.mnt, dir), 0o755))
+		g.mounts[i] = t.TempDir()
+		c.varve("mount", settings.Cluster.Masters[0]+":/"+dir, g.mounts[i])
+		t.Cleanup(func() { c.unmount(g.mounts[i]) })
+	}
+	for _, name := range []string{"mfsappendchunks", "mfstrashrecover", "mfstrashpurge"} {
+		must(os.Symlink(program, filepath.Join(g.names, name)))
+	}
+	return g
+}
+
+// openToUsers lets all users reach the mounts and the program.
+func (c *cluster) openToUsers() {
+	for _, dir := range []string{filepath.Dir(filepath.Dir(c.mnt)), filepath.Dir(program)} {
+		if err := os.Chmod(dir, 0o711); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+// trial is what happens to one pair of trees.
+type trial struct {
+	t              *testing.T
+	ground         *twinGround
+	rng            *rand.Rand
+	tool, commands *twin
+	user           uint32
+	before         listing  // of the tool's tree
+	used           []uint64 // of its quotas, as of before
+	story          []string
+}
+
+func (g *twinGround) trial(t *testing.T, seed uint64) *trial {
+	x := &trial{t: t, ground: g, rng: rand.New(rand.NewPCG(seed, 1))}
+	subdirectory := x.rng.IntN(2) == 0
+	var twins [2]*twin
+	for i, dir := range twinDirs {
+		name := fmt.Sprint(seed)
+		w := &twin{
+			t: t, library: g.library, rng: rand.New(rand.NewPCG(seed, 2)), root: g.c.mnt, mount: g.c.mnt,
+			top: filepath.Join(g.c.mnt, dir, name), outside: filepath.Join(g.c.mnt, "outside", dir, name),
+			firstID: uint32(100_000 + (2*seed+uint64(i))*identities),
+		}
+		if w.work = w.top; subdirectory {
+			w.mount, w.work = g.mounts[i], filepath.Join(g.mounts[i], name)
+		}
+		twins[i] = w
+	}
+	x.tool, x.commands = twins[0], twins[1]
+	x.story = append(x.story, fmt.Sprintf("VARVE_SEEDS=%d-%d, through %s", seed, seed, x.tool.mount))
+	return x
+}
+
+// play runs tools until the trees differ, since a tool may do less than the commands.
+func (x *trial) play() {
+	for _, w := range []*twin{x.tool, x.commands} {
+		w.build()
+		w.restrict()
+	}
+	defer func() {
+		for _, w := range []*twin{x.tool, x.commands} { // thousands of them would slow a long run down
+			for _, q := range append(w.quotas, twinQuota{path: w.outside, what: "inodes"}) {
+				if _, err := os.Stat(q.path); err == nil {
+					w.limit(q, nil)
+				}
+			}
+		}
+	}()
+	moves := []func(){x.inspect, x.findPaths, x.setValues}
+	for range 4 {
+		moves = append(moves, oneOf(x.rng, x.snapshot, x.snapshot, x.snapshot, x.snapshot, x.removeSnapshot, x.appendChunks))
+	}
+	for i, move := range moves {
+		if !x.alike() {
+			if i == 0 {
+				x.fail("the trees were not built alike")
+			}
+			return
+		}
+		move()
+		x.keptQuotas()
+	}
+}
+
+// alike prepares a move, and says whether the trees are still alike.
+func (x *trial) alike() bool {
+	x.before, x.user, x.used = x.tool.list(), oneOf[uint32](x.rng, ann, ann, ann, ann, bob, eve, superuser), nil
+	for _, q := range x.tool.quotas {
+		x.used = append(x.used, x.tool.used(q))
+	}
+	return maps.EqualFunc(x.before, x.commands.list(), func(a, b entry) bool {
+		return a.same(b) && a.flags&inode.NoOwner == b.flags&inode.NoOwner
+	})
+}
+
+func (x *trial) fail(format string, args ...any) {
+	x.t.Helper()
+	x.t.Fatalf("%s\n%s\nquotas: %v\nbefore the last step:\n%v", fmt.Sprintf(format, args...), strings.Join(x.story, "\n"), x.tool.quotas, x.before)
+}
+
+// run runs a command in one of the trees.
+func (x *trial) run(w *twin, args ...string) outcome {
+	x.t.Helper()
+	o := w.run(x.user, args...)
+	x.story = append(x.story, fmt.Sprintf("user %d: %s: %v\n%s%s", x.user, strings.Join(args, " "), o.ok, o.out, o.err))
+	return o
+}
+
+func (x *trial) varve(args ...string) outcome {
+	return x.run(x.tool, append([]string{program}, args...)...)
+}
+
+// pick chooses a path below a directory; "": there is none.
+func (x *trial) pick(dir string, kinds ...inode.Kind) string {
+	if list := x.before.below(dir, kinds...); len(list) > 0 {
+		return oneOf(x.rng, list...)
+	}
+	return ""
+}
+
+// keptQuotas checks that no use has grown above its limit. Root may give away what he likes.
+func (x *trial) keptQuotas() {
+	for i, q := range x.tool.quotas {
+		if now := x.tool.used(q); now > q.most && now > x.used[i] && (x.user != superuser || q.of.Kind == "") {
+			x.fail("past a quota: %v has grown from %d to %d", q, x.used[i], now)
+		}
+	}
+}
+
+// changedNoMore checks that the commands have changed all that the tool has. Where only attributes differ, the user
+// may set them with system calls. It returns both trees as they were before that.
+func (x *trial) changedNoMore() (got, plain listing) {
+	got, plain = x.tool.list(), x.commands.list()
+	for _, p := range x.before.paths() {
+		if got[p].kind == 0 && plain[p].kind != 0 {
+			x.fail("removed what the commands could not: %s", p)
+		}
+	}
+	var differ []string
+	for _, p := range got.paths() {
+		switch e := got[p]; {
+		case e.same(x.before[p]) || e.same(plain[p]):
+		case e.kind != plain[p].kind || e.content != plain[p].content:
+			x.fail("made what the commands could not: %s is %v, not %v", p, e, plain[p])
+		case x.user != superuser:
+			x.commands.imitate(x.user, p, plain[p], e)
+			differ = append(differ, p)
+		}
+	}
+	if len(differ) > 0 {
+		imitated := x.commands.list()
+		for _, p := range differ {
+			if !got[p].same(imitated[p]) {
+				x.fail("set what system calls could not: %s is %v, not %v", p, got[p], imitated[p])
+			}
+		}
+	}
+	return got, plain
+}
+
+// cpRefused finds the complaints of cp about what it was to copy. That it may not replace a file which is unchanged, or
+// set the times of another's directory, does not concern the tool.
+var cpRefused = regexp.MustCompile(`cannot (open|access|stat|create)`)
+
+// snapshot is 'varve snapshot' against cp -a.
+func (x *trial) snapshot() {
+	from, to := "s", "d"
+	if x.rng.IntN(3) == 0 {
+		from, to = to, from
+	}
+	src := cmp.Or(oneOf(x.rng, from, x.pick(from, inode.Dir), x.pick(from)), from)
+	dst, replace := to+src[1:], x.rng.IntN(4) > 0
+	if x.rng.IntN(3) == 0 {
+		dst = filepath.Join(cmp.Or(x.pick(oneOf(x.rng, "e", to), inode.Dir), "e"), filepath.Base(src))
+	}
+	if x.before[src].kind == 0 || x.before[dst].kind == inode.Symlink { // the tool follows that
+		return
+	}
+	args, cp := []string{"snapshot"}, []string{"cp", "-aT", "--no-preserve=links", "--reflink=never", "--no-clobber", src, dst}
+	if replace {
+		args, cp[4] = append(args, "--replace"), "--remove-destination"
+	}
+	if x.rng.IntN(2) == 0 {
+		args = append(args, "--links")
+	}
+	if args = append(args, src, dst); x.before[src].kind == inode.Dir {
+		args[len(args)-2] += "/"
+	}
+	// A tool reaches its mount through a descriptor, if need be of the directory above.
+	opens := x.tool.can(x.user, filepath.Dir(src)) && x.tool.can(x.user, filepath.Dir(dst))
+	tool, copied := x.varve(args...), x.run(x.commands, cp...)
+	if strings.Contains(copied.err, "quota") { // cp stops in the middle, and may need more room on the way
+		return
+	}
+	got, plain := x.changedNoMore()
+	switch {
+	case tool.ok && cpRefused.MatchString(copied.err):
+		x.fail("succeeded where cp was refused")
+	case !copied.ok || !opens || !replace && x.before[dst].kind != 0:
+		return
+	case !tool.ok:
+		x.fail("refused where cp succeeded")
+	}
+	for _, p := range plain.below(dst) {
+		a, b := got[p], plain[p]
+		if b.kind == inode.Dir { // cp may leave such bits where they are
+			b.mode &= a.mode | 0o777
+		}
+		if a.kind != b.kind || a.content != b.content || x.user == superuser && (a.mode != b.mode || a.uid != b.uid || a.gid != b.gid) {
+			x.fail("copied less than cp: %s is %v, not %v", p, a, b)
+		}
+	}
+}
+
+// removeSnapshot is 'varve rmsnapshot' against rm -r.
+func (x *trial) removeSnapshot() {
+	path := x.pick("d", oneOf(x.rng, []inode.Kind{inode.Dir}, nil)...)
+	if path == "" {
+		return
+	}
+	for _, p := range x.before.below(path) { // as if nothing had changed since
+		x.tool.must(x.tool.library.SetExtra(x.t.Context(), x.before[p].ino, inode.Snapshot, 0))
+	}
+	opens, part := x.tool.can(x.user, filepath.Dir(path)), x.rng.IntN(2) == 0
+	tool, removed := x.varve("rmsnapshot", fmt.Sprint("--part=", part), path), x.run(x.commands, "rm", "-rf", path)
+	got, _ := x.changedNoMore()
+	switch {
+	case !part && tool.ok && !removed.ok:
+		x.fail("succeeded where rm was refused")
+	case !part && !tool.ok && len(got) != len(x.before):
+		x.fail("removed a part")
+	case removed.ok && opens && got[path].kind != 0:
+		x.fail("left what rm removed")
+	}
+}
+
+// appendChunks is mfsappendchunks against cat >>.
+func (x *trial) appendChunks() {
+	src, dst := x.pick("s", inode.File), x.pick("d", inode.File)
+	if src == "" || dst == "" {
+		return
+	}
+	tool := x.run(x.tool, filepath.Join(x.ground.names, "mfsappendchunks"), dst, src)
+	appended := x.run(x.commands, "sh", "-c", `cat "$0" >> "$1"`, src, dst)
+	got, plain := x.tool.list()[dst], x.commands.list()[dst]
+	switch {
+	case !appended.ok && (tool.ok || !got.same(x.before[dst])):
+		x.fail("appended where cat was refused")
+	case tool.ok && got.mode&^plain.mode != 0:
+		x.fail("left the mode %o, cat %o", got.mode, plain.mode)
+	}
+}
+
+// setValues sets the goal, the trash time or a flag of a tree, against what chmod -R would meet and own.
+func (x *trial) setValues() {
+	path := x.pick(".", inode.Dir)
+	args := oneOf(x.rng, []string{"goal", "set", "-r", "2"}, []string{"trashtime", "set", "-r", "5h"},
+		[]string{"flags", "set", "-r", "nodatacache"}, []string{"flags", "clear", "-r", "immutable,appendonly,undeletable"})
+	if x.user == superuser {
+		return
+	}
+	x.varve(append(args, path)...)
+	owned := map[inode.Ino]bool{}
+	for p := range strings.FieldsSeq(x.run(x.commands, "find", path, "-uid", fmt.Sprint(x.commands.id(x.user))).out) {
+		owned[x.before[filepath.Clean(p)].ino] = true
+	}
+	for p, e := range x.tool.list() {
+		was := x.before[p]
+		changed := e.goal != was.goal || e.trash != was.trash || e.flags != was.flags
+		if !e.same(was) || changed && !owned[e.ino] || e.flags != was.flags && was.flags&inode.Immutable != 0 {
+			x.fail("changed what chmod could not: %s", p)
+		}
+	}
+}
+
+// inspect runs the tools that only read, against open(2) and find.
+func (x *trial) inspect() {
+	dir, file := x.pick(".", inode.Dir), x.pick(".", inode.File)
+	refuses := func(path string, tool ...string) {
+		if path != "" && !x.tool.can(x.user, path) && x.before[path].uid != x.user && x.varve(append(tool, path)...).ok {
+			x.fail("told of what cannot be opened")
+		}
+	}
+	refuses(dir, oneOf(x.rng, []string{"dirinfo"}, []string{"quota", "get"}, []string{"goal", "get", "-r"})...)
+	refuses(file, oneOf(x.rng, "fileinfo", "checkfile", "filerepair"))
+
+	var counts wire.GoalReply
+	if o := x.varve("trashtime", "get", "-r", "--json", dir); o.ok {
+		x.tool.must(json.Unmarshal([]byte(o.out), &counts))
+		var files uint64
+		for _, n := range counts.Files {
+			files += n
+		}
+		if found := strings.Fields(x.run(x.commands, "find", dir, "-type", "f").out); files > uint64(len(found)) {
+			x.fail("counted %d files, find %d", files, len(found))
+		}
+	}
+	if x.user != superuser && x.varve("quota", "set", "--inodes", "1M", dir).ok {
+		x.fail("set a quota")
+	}
+}
+
+// findPaths checks that the paths in answers are those that the user could find on his mount.
+func (x *trial) findPaths() {
+	file := x.pick(".", inode.File)
+	if file == "" {
+		return
+	}
+	root := x.ground.c.mnt
+	// findable checks a path from the root of the file system.
+	findable := func(path string, needs func(string) string) {
+		rest, inside := strings.CutPrefix(root+path, filepath.Dir(x.tool.top)+"/")
+		if x.tool.mount != root && !inside || inside && !x.tool.can(x.user, needs(filepath.Join(filepath.Dir(x.tool.work), rest))) {
+			x.fail("told of a path that cannot be found: %s", path)
+		}
+	}
+	var names wire.PathsReply
+	if o := x.varve("filepaths", "--json", fmt.Sprint(x.before[file].ino)); o.ok {
+		x.tool.must(json.Unmarshal([]byte(o.out), &names))
+	}
+	for _, p := range names.Paths {
+		if !x.tool.can(x.user, filepath.Dir(filepath.Join(x.tool.mount, p))) {
+			x.fail("told of a path that cannot be found: %s", p)
+		}
+	}
+	var info wire.FileInfo
+	if o := x.varve("fileinfo", "--json", file); o.ok {
+		x.tool.must(json.Unmarshal([]byte(o.out), &info))
+	}
+	if info.Path != "" && root+info.Path != x.tool.at(file) {
+		findable(info.Path, filepath.Dir)
+	}
+	for _, m := range quotaPaths.FindAllStringSubmatch(x.varve("quota", "list", "--json", ".").out, -1) {
+		if slices.Contains(strings.Split(m[1], "/"), filepath.Base(x.tool.top)) { // not of a trial that runs beside this one
+			findable(m[1], func(string) string { return "." })
+		}
+	}
+}
+
+var quotaPaths = regexp.MustCompile(`"path": ?"([^"]*)"`)
