@@ -17,7 +17,7 @@ TIME    ?= 30s
 # How long test-ha torments the six-machine plan.
 HA      ?= 30m
 
-.PHONY: build package up needs test test-ha test-vm test-race torture torture-all torment sim mutate fuzz lint bench clean
+.PHONY: build package up needs test test-ha test-vm test-race torture torture-all torment twins sim mutate fuzz lint bench clean
 
 build:
 	CGO_ENABLED=0 go build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/varve
@@ -85,6 +85,11 @@ TORMENT ?= 2h
 ON      ?=
 torment: needs build
 	go run ./test/torment -for $(TORMENT) -log $(DIR)-torment.log $(ON)
+
+# Runs the tools as random users on random trees, against the ordinary commands on twins of them. A failure prints
+# how to replay it. VARVE_PROGRAM names another binary to test.
+twins: needs
+	VARVE_SEEDS=$(FROM)-$(TO) $(GOTEST) -count=1 -timeout 0 -run '^TestToolsAgainstCommands$$' ./test/system
 
 # Runs every fuzz target for TIME each.
 fuzz:

@@ -120,6 +120,7 @@ func (f *File) zero(ctx context.Context, off, size int64) error {
 	}
 	d, dense := n.file(), n.dense()
 	d.dropCached(uint64(off), uint64(end))
+	d.bill.punched(uint64(off), uint64(end))
 	for _, index := range chunks {
 		from, to := max(off, int64(index)*chunk.Size), min(end, int64(index+1)*chunk.Size)
 		d.Zero(n.c.now(), from, to-from, func(uint32) bool { return true })

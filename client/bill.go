@@ -11,42 +11,47 @@ import (
 // bill is what of the account a file has, guarded by its node's mu.
 type bill struct {
 	account *account
-	owed    inode.Usage         // of account.held
-	paid    map[uint32]struct{} // chunks in holes, that the master may not have yet
-	offer   offer               // what the master has said of a write
+	owed    inode.Usage // of account.held
+	pages   pageMaps
+	age     uint32 // raised when pages change behind the back of loadPages
 }
 
-// offer is the use of a write to a file of size bytes.
-type offer struct {
-	off, end, size uint64
-	need           inode.Usage
+// forgetPages drops the page maps.
+func (b *bill) forgetPages() {
+	b.pages = nil
+	b.age++
 }
 
-// needs is what a write of off..end makes the file use more; false: only the master can tell. mu and W are held.
+// needs is what a write of off..end makes the file use more; false: page maps have to be loaded. mu and W are held.
 func (n *node) needs(off, end uint64) (use inode.Usage, known bool) {
-	d, size := n.file(), n.attr.Size
-	if o := &d.bill.offer; o.end == end && o.off == off && o.size == size && end > 0 {
-		return o.need, true
-	}
-	known = off <= size
-	if !n.dense() {
-		for index := off / chunk.Size; index*chunk.Size < min(end, size); index++ {
-			_, placed, exists := d.Where(uint32(index))
-			_, paid := d.bill.paid[uint32(index)]
-			known = known && (paid || placed && exists)
+	grown := max(n.attr.Size, end) - n.attr.Size
+	stored := grown
+	if n.sparse(off) {
+		stored = 0
+		for _, index := range n.mapsFor(off, end) {
+			m := n.pageMap(index)
+			if m == nil {
+				return use, false
+			}
+			stored += uint64(m.empty(pagesOf(index, off, end))) * holePage
 		}
 	}
-	grown := max(size, end) - size
-	return inode.Usage{inode.UsedLength: grown, inode.UsedSize: grown, inode.UsedReal: grown * uint64(max(n.attr.Goal, 1))}, known
+	return inode.Usage{inode.UsedLength: grown, inode.UsedSize: stored, inode.UsedReal: stored * uint64(max(n.attr.Goal, 1))}, true
 }
 
 // pay accepts a write as far as quotas go; false: room has to be borrowed first. mu and W are held.
 func (n *node) pay(off int64, size int) bool {
-	if n.attr.Flags&inode.HasQuota == 0 || size == 0 {
+	if size == 0 {
 		return true
 	}
-	end := uint64(off) + uint64(size)
-	use, known := n.needs(uint64(off), end)
+	if n.attr.Flags&inode.HasQuota == 0 {
+		if n.data != nil && len(n.data.bill.pages) > 0 { // the quota is gone
+			n.data.bill.forgetPages()
+		}
+		return true
+	}
+	from, end := uint64(off), uint64(off)+uint64(size)
+	use, known := n.needs(from, end)
 	if !known {
 		return false
 	}
@@ -57,22 +62,20 @@ func (n *node) pay(off int64, size int) bool {
 		}
 		b.owed.Add(&use)
 	}
-	if b.offer.end > 0 {
-		if b.paid == nil {
-			b.paid = make(map[uint32]struct{})
-		}
-		for index := uint64(off) / chunk.Size; index*chunk.Size < end; index++ {
-			b.paid[uint32(index)] = struct{}{}
-		}
-		b.offer = offer{}
+	for index := uint32(from / chunk.Size); len(b.pages) > 0 && uint64(index)*chunk.Size < end; index++ {
+		first, last := pagesOf(index, from, end)
+		b.pages[index].set(first, last, true)
 	}
 	return true
 }
 
-// borrow makes room for a write. mu is held before and after, and W may be gone.
+// borrow makes room for a write, or finds out what it needs. mu is held before and after, and W may be gone.
 func (n *node) borrow(ctx context.Context, off int64, size int) error {
-	o := offer{off: uint64(off), end: uint64(off) + uint64(size), size: n.attr.Size}
-	use, known := n.needs(o.off, o.end)
+	from, end := uint64(off), uint64(off)+uint64(size)
+	use, known := n.needs(from, end)
+	if !known {
+		return n.loadPages(ctx, from, end)
+	}
 	a, uid, gid := n.file().bill.account, n.attr.Uid, n.attr.Gid
 	n.data.Hasten(n.c.now()) // what the master knows is counted once
 	n.mu.Unlock()
@@ -86,17 +89,7 @@ func (n *node) borrow(ctx context.Context, off int64, size int) error {
 		n.assign(a)
 		n.mu.Unlock()
 	}
-	ask := wire.Borrow{Need: use}
-	if !known {
-		ask = wire.Borrow{Ino: n.ino, Off: o.off, End: o.end, Size: o.size}
-	}
-	need, err := n.c.accounts.borrow(ctx, a, ask)
-	if err == nil && !known {
-		o.need = need
-		n.mu.Lock()
-		n.file().bill.offer = o
-		n.mu.Unlock()
-	}
+	_, err := n.c.accounts.borrow(ctx, a, wire.Borrow{Need: use})
 	return err
 }
 
@@ -123,18 +116,15 @@ func (n *node) settle() {
 	if !n.owes() {
 		return
 	}
-	b, rest := &n.data.bill, uint64(0)
-	switch known := n.data.Known(); {
-	case n.dead:
-	case len(b.paid) > 0 && !n.data.AtRest():
-		return // it is not known what of the holes is filled
-	case n.attr.Size > known:
-		rest = n.attr.Size - known
+	b := &n.data.bill
+	var length, stored uint64
+	if !n.dead {
+		length = n.attr.Size - min(n.attr.Size, n.data.Known())
+		stored = length + b.pages.untold()
 	}
-	b.paid = nil
 	over := b.owed
 	keep := inode.Usage{
-		inode.UsedLength: rest, inode.UsedSize: rest, inode.UsedReal: rest * uint64(max(n.attr.Goal, 1)),
+		inode.UsedLength: length, inode.UsedSize: stored, inode.UsedReal: stored * uint64(max(n.attr.Goal, 1)),
 	}
 	over.Sub(&keep)
 	b.owed.Sub(&over)

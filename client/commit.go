@@ -72,6 +72,9 @@ func (n *node) compose(how writeback.How) (wire.CommitFile, bool) {
 		return m, false
 	}
 	useful := n.data.Compose(n.c.now(), how, closed, &m)
+	if useful {
+		n.tellPages(&m)
+	}
 	return m, useful
 }
 
@@ -118,6 +121,7 @@ func (n *node) committed(m *wire.CommitFile, reply *wire.CommitReply, i int, err
 	}
 	a := &reply.Attrs[i]
 	d.Told(m, a.Size, a.Mtime, n.attr.Size)
+	n.toldPages()
 	n.settle()
 	d.Unclaim() // the master's view is the newer one, but for what has changed since
 	blocks := n.attr.Blocks

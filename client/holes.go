@@ -58,6 +58,7 @@ func (n *node) fill(off, end uint64) {
 func (n *node) resized(size uint64) {
 	d, old := n.file(), n.attr.Size
 	d.Resized(size)
+	d.bill.punched(size, inode.SizeMax)
 	if n.holdsW() && n.opensHole(size) {
 		d.mayHole(min(old, size))
 	}

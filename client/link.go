@@ -31,7 +31,7 @@ func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (
 		out = n.take(k, a, outcome{rights: reply.Rights, attr: &reply.Attr}, err)
 		out.EntryTTL = p.take(k, a, outcome{reply.DirRights, &reply.Parent, name, ino}, err).EntryTTL
 	}
-	if err := c.payForLink(ctx, p, n); err != nil {
+	if err := n.tellUnnamed(ctx, p); err != nil {
 		return Node{}, err
 	}
 	if out, ok := c.linkEarly(a, p, n, name); ok {
@@ -43,6 +43,9 @@ func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (
 	}
 	if err != nil {
 		return Node{}, err
+	}
+	if out.Attr.Nlink == 1 { // its first name
+		c.recount(ino)
 	}
 	return out, nil
 }

@@ -159,35 +159,16 @@ func (n *node) regroups(ctx context.Context, set *wire.SetAttr) bool {
 	return err != nil || root.Attr.Flags&inode.HasQuota != 0
 }
 
-// payForLink is for a file without a name that gets one: until then it counts nowhere. The master adds the inode.
-func (c *Client) payForLink(ctx context.Context, p, n *node) error {
+// tellUnnamed has the master know how large a file without a name is before it gets one under a quota.
+func (n *node) tellUnnamed(ctx context.Context, p *node) error {
 	p.mu.Lock()
 	limited := p.attr.Flags&inode.HasQuota != 0
 	p.mu.Unlock()
 	n.mu.Lock()
-	a := n.attr
-	limited = limited && a.Kind == inode.File && a.Nlink == 0 && n.known
+	limited = limited && n.attr.Kind == inode.File && n.attr.Nlink == 0 && n.known
 	n.mu.Unlock()
 	if !limited {
 		return nil
 	}
-	stored := min(a.Size, a.Blocks*unit)
-	use := inode.Usage{inode.UsedLength: a.Size, inode.UsedSize: stored, inode.UsedReal: stored * uint64(max(a.Goal, 1))}
-	var account *account
-	for account == nil || !c.accounts.take(account, &use) {
-		var err error
-		if account == nil || c.accounts.over(account) { // other quotas count by now
-			account, err = p.findAccount(ctx, a.Uid, a.Gid)
-		} else {
-			_, err = c.accounts.borrow(ctx, account, wire.Borrow{Need: use})
-		}
-		if err != nil {
-			return err
-		}
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.assign(account)
-	n.file().bill.owed.Add(&use)
-	return nil
+	return n.tellSize(ctx)
 }

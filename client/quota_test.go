@@ -2,7 +2,6 @@ package client
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,7 +10,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
@@ -202,96 +200,180 @@ func TestQuotaOfOwner(t *testing.T) {
 	}
 }
 
-// TestQuotaWithHoles: of a file with holes counts what is in chunks, whether it is written ahead of the end or into a hole.
+// TestQuotaWithHoles: of a file with holes count the pages that are filled, while it is written and afterwards. At the
+// limit a program can write over what is there, and into what it has punched.
 func TestQuotaWithHoles(t *testing.T) {
 	cl := startCluster(t, 1, false)
-	a := cl.connect(nil)
+	a, b := cl.connect(nil), cl.connect(nil)
 	d := mkdir(t, a, a.Root(), "d")
-	const chunks = 64 << 20
-	limit(t, a, d, wire.QuotaOfDir, 0, map[string]uint64{"size": 4 * chunks})
+	const chunks, page, most = 64 << 20, 4096, 40
+	limit(t, a, d, wire.QuotaOfDir, 0, map[string]uint64{"size": most * page})
 	f, err := createIn(a, d, "f")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	write(t, f, []byte("at the beginning"), 0)
-	write(t, f, []byte("far away"), 1000*chunks)
+	one := bytes.Repeat([]byte("x"), page)
+	write(t, f, one, 0)
+	if _, err := a.SetAttr(bg, f.Ino(), wire.SetAttr{Valid: wire.SetSize, Size: 20 * chunks}); err != nil {
+		t.Fatalf("a greater size with holes: %v", err)
+	}
+	write(t, f, one, 1000*chunks)
+	place := func(i int) int64 { return int64(i%12)*chunks + int64(1+i)*3*page }
+	for i := range most - 2 {
+		write(t, f, one, place(i))
+		write(t, f, one[:100], place(i/2)+7)
+		if i%10 == 9 {
+			if err := f.Sync(bg, false); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	full := func(f *File) {
+		t.Helper()
+		for _, off := range []int64{page, 15 * chunks, 2000 * chunks} {
+			if _, err := f.WriteAt(bg, one, off, WriteFlags{}); status.CodeOf(err) != status.QuotaExceeded {
+				t.Errorf("a page more at %d: %v", off, err)
+			}
+		}
+		write(t, f, one, place(3))
+	}
+	full(f)
+	if err := f.Allocate(bg, AllocPunchHole|AllocKeepSize, place(5), page); err != nil {
+		t.Fatal(err)
+	}
 	if err := f.Sync(bg, false); err != nil {
 		t.Fatal(err)
 	}
-	for i, want := range []status.Code{status.OK, status.OK, status.QuotaExceeded, status.QuotaExceeded} {
-		if _, err := f.WriteAt(bg, []byte("in a hole"), int64(i+5)*chunks, WriteFlags{}); status.CodeOf(err) != want {
-			t.Errorf("hole %d: %v, want %v", i, err, want)
-		}
+	write(t, f, one, 16*chunks)
+	g, err := b.OpenFile(bg, f.Ino(), syscall.O_RDWR)
+	if err != nil {
+		t.Fatal(err)
 	}
-	write(t, f, []byte("where there is something"), 5*chunks+100)
-	if err := f.Sync(bg, false); err != nil {
-		t.Error(err)
-	}
-	if _, err := a.SetAttr(bg, f.Ino(), wire.SetAttr{Valid: wire.SetSize, Size: 1 << 50}); err != nil {
-		t.Errorf("a greater size with holes: %v", err)
+	defer g.Close()
+	write(t, g, one, place(20))
+	full(g)
+	n, err := a.GetAttr(bg, f.Ino())
+	if got := cl.used(t, a, d)["size"]; err != nil || got != most*page || n.Attr.Blocks*unit != got {
+		t.Errorf("%d bytes count, the file has %d blocks, want %d bytes: %v", got, n.Attr.Blocks, most*page, err)
 	}
 }
 
-// TestQuotaOfNameless: a file without a name counts when it gets one.
+// TestQuotaOfNameless: a file without a name counts where it was made, and where it gets one.
 func TestQuotaOfNameless(t *testing.T) {
 	cl := startCluster(t, 1, false)
 	a := cl.connect(nil)
 	d := mkdir(t, a, a.Root(), "d")
 	limit(t, a, d, wire.QuotaOfDir, 0, map[string]uint64{"length": 1 << 20})
-	for i, size := range []int{1<<20 + 1, 1 << 19, 1 << 19, 1} {
-		f, err := createIn(a, d, "")
+	for i, c := range []struct {
+		in   inode.Ino
+		size int
+		want status.Code
+	}{{a.Root(), 1<<20 + 1, status.QuotaExceeded}, {d, 3 << 18, status.OK}, {a.Root(), 1 << 18, status.OK}, {a.Root(), 1, status.QuotaExceeded}} {
+		f, err := createIn(a, c.in, "")
 		if err != nil {
 			t.Fatal(err)
 		}
-		write(t, f, make([]byte, size), 0)
-		want := status.OK
-		if i == 0 || i == 3 {
-			want = status.QuotaExceeded
+		write(t, f, make([]byte, c.size), 0)
+		if _, err := a.Link(bg, f.Ino(), d, fmt.Sprint("l", i)); status.CodeOf(err) != c.want {
+			t.Errorf("file %d gets a name: %v, want %v", i, err, c.want)
 		}
-		if _, err := a.Link(bg, f.Ino(), d, fmt.Sprint("l", i)); status.CodeOf(err) != want {
-			t.Errorf("file %d gets a name: %v, want %v", i, err, want)
-		}
-		if err := f.Sync(bg, false); err != nil {
+		if err := errors.Join(f.Sync(bg, false), f.Close()); err != nil {
 			t.Error(err)
 		}
-		_ = f.Close()
 	}
 }
 
-// TestLinkWhileQuotaGoes: a file without a name gets one although the quota under which it began to borrow is removed.
-func TestLinkWhileQuotaGoes(t *testing.T) {
+// TestQuotaOfOpenFiles: a file that is open and has no name counts until it is closed, with and without a trash, for
+// its directory and for its owner.
+func TestQuotaOfOpenFiles(t *testing.T) {
+	cl := startCluster(t, 1, false)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for i, how := range []string{"removed", "removed to the trash", "removed by another mount", "replaced", "never named", "of a user"} {
+		a, b, user := cl.connect(nil), cl.connect(nil), uint32(100+i)
+		d := mkdir(t, a, a.Root(), how)
+		of := wire.QuotaOfDir
+		if how == "of a user" {
+			of = wire.QuotaOfUser
+		}
+		limit(t, a, d, of, user, map[string]uint64{"size": 1 << 20})
+		create := func(name string) (*File, error) {
+			_, f, err := a.Create(bg, wire.Make{Parent: d, Name: name, Mode: 0o644, Uid: user}, syscall.O_RDWR)
+			return f, err
+		}
+		wg.Go(func() { // side by side: each waits for a close that does not come
+			if err := fillUnnamed(a, b, d, how, create); err != nil {
+				t.Errorf("%s: %v", how, err)
+			}
+		})
+	}
+}
+
+// fillUnnamed has a file lose its name and fill a quota of 1 MiB.
+func fillUnnamed(a, b *Client, d inode.Ino, how string, create func(name string) (*File, error)) error {
+	name, half := "f", make([]byte, 1<<19)
+	if how == "never named" {
+		name = ""
+	}
+	f, err := create(name)
+	if err != nil {
+		return err
+	}
+	g, err := create("g")
+	if err != nil {
+		return err
+	}
+	defer g.Close()
+	put := func(f *File, off int64) error { _, err := f.WriteAt(bg, half, off, WriteFlags{}); return err }
+	err = errors.Join(put(f, 0), f.Sync(bg, false))
+	switch how {
+	case "removed to the trash":
+		_, e := a.SetAttr(bg, f.Ino(), wire.SetAttr{Valid: wire.SetTrash, Trash: 3600})
+		err = errors.Join(err, e, a.Remove(bg, d, name, false))
+	case "removed by another mount":
+		err = errors.Join(err, b.Remove(bg, d, name, false))
+	case "replaced":
+		err = errors.Join(err, a.Rename(bg, d, "g", d, name, 0))
+	case "removed", "of a user":
+		err = errors.Join(err, a.Remove(bg, d, name, false))
+	}
+	if err = errors.Join(err, put(f, 1<<19), f.Sync(bg, false)); err != nil {
+		return err
+	}
+	if err := put(f, 1<<20); status.CodeOf(err) != status.QuotaExceeded {
+		return fmt.Errorf("past the limit: %v", err)
+	}
+	return errors.Join(f.Close(), put(g, 0), put(g, 1<<19))
+}
+
+// TestQuotaOfSharedChunks: chunks that a file gets into its holes need room, and a new group does whoever is named as owner.
+func TestQuotaOfSharedChunks(t *testing.T) {
 	cl := startCluster(t, 1, false)
 	a := cl.connect(nil)
 	d := mkdir(t, a, a.Root(), "d")
-	limit(t, a, d, wire.QuotaOfDir, 0, map[string]uint64{"length": 1 << 20})
-	f, err := createIn(a, d, "")
+	const size = 2 << 20
+	limit(t, a, d, wire.QuotaOfDir, 0, map[string]uint64{"size": size / 2})
+	limit(t, a, d, wire.QuotaOfGroup, 7, map[string]uint64{"size": size / 2})
+	from, err := createIn(a, a.Root(), "from")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close()
-	write(t, f, []byte("text"), 0)
-	account := a.accounts.open(accountOf{dir: d})
-	account.turn <- struct{}{}
-	used := func() int64 {
-		a.accounts.mu.Lock()
-		defer a.accounts.mu.Unlock()
-		return account.used
-	}
-	ctx, cancel := context.WithTimeout(bg, 20*time.Second)
-	defer cancel()
-	before, done := used(), make(chan error, 1)
-	go func() {
-		_, err := a.Link(ctx, f.Ino(), d, "name")
-		done <- err
-	}()
-	eventually(t, "the link has found the account", func() bool { return used() != before })
-	text, err := json.Marshal(wire.QuotaArgs{Ino: uint64(d), Of: wire.QuotaOfDir, Hard: map[string]*uint64{"length": nil}})
-	if err == nil {
-		_, err = a.Ask(bg, d, wire.AskSetQuota, text)
-	}
-	<-account.turn
-	if err = errors.Join(err, <-done); err != nil {
+	defer from.Close()
+	write(t, from, make([]byte, size), 0)
+	to, err := createIn(a, d, "to")
+	if err != nil {
 		t.Fatal(err)
+	}
+	defer to.Close()
+	if _, err := a.SetAttr(bg, to.Ino(), wire.SetAttr{Valid: wire.SetSize, Size: size}); err != nil {
+		t.Fatal(err)
+	}
+	if n, _ := a.CopyRange(bg, from, 0, to, 0, size); n > size/2 {
+		t.Errorf("%d bytes were copied into holes", n)
+	}
+	_, err = a.SetAttr(bg, from.Ino(), wire.SetAttr{Valid: wire.SetUid | wire.SetGid, Gid: 7})
+	if status.CodeOf(err) != status.QuotaExceeded {
+		t.Errorf("chown with the same user and a group without room: %v", err)
 	}
 }

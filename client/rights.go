@@ -17,6 +17,9 @@ func (n *node) grant(k *session.Call, r inode.Rights, asked inode.Rights) {
 		defer func() {
 			if n.holdsW() {
 				n.recounted()
+				if n.data != nil { // other mounts may have written
+					n.data.bill.forgetPages()
+				}
 			}
 		}()
 	}
@@ -158,6 +161,7 @@ func (n *node) bury() {
 	}
 	if n.data != nil {
 		n.data.Discard()
+		n.data.bill.forgetPages()
 		n.forgetCached()
 		n.settle()
 	}

@@ -4,7 +4,7 @@ package inode
 const (
 	UsedInodes = iota // inodes, each once
 	UsedLength        // sizes of files, bytes
-	UsedSize          // bytes in chunks: a chunk counts up to the end of the file
+	UsedSize          // bytes that are stored, without holes: what du(1) counts
 	UsedReal          // the same times the number of copies
 	UsageKinds        // how many there are
 )

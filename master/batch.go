@@ -137,7 +137,9 @@ func (l *loop) applyOwn(b *batch) {
 		}()
 	}
 	for i := range b.entries {
+		l.unnamed.before(b.changes[i])
 		res := l.st.Apply(&b.entries[i])
+		l.unnamed.after(b.changes[i], b.entries[i].Op, &res)
 		l.effects(&res.Effects)
 		l.applied(b.changes[i], res)
 	}

@@ -73,6 +73,7 @@ func (l *loop) attr(ino inode.Ino) inode.Attr {
 	if !ok {
 		a.Ino = ino
 	}
+	l.unnamed.mark(&a)
 	return a
 }
 

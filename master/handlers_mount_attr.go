@@ -74,6 +74,9 @@ func (l *loop) setAttr(q *request, m *wire.SetAttr) {
 			}
 			l.lost.Cutting(m.Ino)
 		}
+		if m.Valid&wire.SetSize != 0 && l.countsPages(m.Ino) {
+			return &state.SparseSetAttr{SetAttr: *op}, l.allowAttr(c, m.Ino, m)
+		}
 		return op, l.allowAttr(c, m.Ino, m)
 	}
 	l.begin(c)

@@ -43,7 +43,11 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 				return nil, err
 			}
 		}
-		return &state.Lease{Ino: m.Ino, First: m.First, Count: m.Count}, nil
+		op := &state.Lease{Ino: m.Ino, First: m.First, Count: m.Count}
+		if c.s.knows.Has(wire.ExactQuotas) && l.countsPages(m.Ino) {
+			return &state.SparseLease{Lease: *op}, nil
+		}
+		return op, nil
 	}
 	c.done = c.finish(l, func(state.Result) wire.Message {
 		return &wire.LeaseReply{Chunks: l.granted(c.s, m.Ino, m.First, m.Count, place), Blocks: l.attr(m.Ino).Blocks}

@@ -204,7 +204,9 @@ func (l *loop) openIn(ino inode.Ino, asks *session, believed inode.Ino, open boo
 // last gives the attributes of an inode that has lost a name.
 func (l *loop) last(res *state.Result, ino inode.Ino) inode.Attr {
 	if !res.Repeat && res.Last.Ino == ino {
-		return res.Last
+		a := res.Last
+		l.unnamed.mark(&a)
+		return a
 	}
 	a := l.attr(ino)
 	if a.Flags&inode.Trashed != 0 { // where it is nobody has seen it yet

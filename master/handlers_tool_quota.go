@@ -61,7 +61,7 @@ func (l *loop) quotaInfo(quota *state.Quota) *wire.QuotaInfo {
 		info.Path = l.st.PathOf(inode.Ino(quota.Of.ID))
 	}
 	info.Name = l.cfg.ownerName(quota.Of.Kind, quota.Of.ID)
-	used := l.st.Used(quota.Of)
+	used := l.unnamed.used(quota.Of)
 	for what, name := range inode.UsageNames {
 		info.Used[name] = used[what]
 		if quota.Limits&state.SoftLimit(what) != 0 {

@@ -90,6 +90,7 @@ type loop struct {
 	locks      *locks.Table
 	quota      ledger
 	quotaWaits []func() // of who waits for what was lent
+	unnamed    *unnamed
 	snaps      snapshots
 
 	trash trashKeeper
@@ -314,7 +315,7 @@ func (l *loop) clear() {
 	l.graceQueue = nil
 	l.locks = locks.New()
 	l.chunks, l.lost = newChunkRoom(), reconcile.New()
-	l.quota, l.quotaWaits = newLedger(), nil
+	l.quota, l.quotaWaits, l.unnamed = newLedger(), nil, newUnnamed(l.st)
 	l.trash = trashKeeper{}
 	l.snaps = snapshots{}
 }

@@ -70,6 +70,7 @@ func (l *loop) reload(index uint64) error {
 		return err
 	}
 	l.st, l.index, l.term = st, meta.Index, meta.Term
+	l.unnamed = newUnnamed(st)
 	l.images.last, l.images.at, l.images.index = file, l.now, meta.Index
 	l.slog.Info("state taken over from an image", "file", file.Path, "index", index, "took", time.Since(begun).Round(time.Millisecond))
 	return nil

@@ -89,6 +89,8 @@ func (l *loop) left(quotas ...state.Quota) (left, most inode.Usage) {
 	for i := range quotas {
 		q := &quotas[i]
 		used, taken := l.st.Used(q.Of), l.quota.taken[q.Of]
+		open := l.unnamed.sums.taken[q.Of]
+		taken.Add(&open)
 		l.softAnew(q, &used)
 		for what := range left {
 			if limit, limited := q.Most(what, l.now.UnixNano()); limited {
@@ -202,6 +204,9 @@ func (l *loop) quotaTick() {
 	if !l.st.HasQuotas() {
 		return
 	}
+	if !l.unnamed.scanned {
+		l.unnamed.scan()
+	}
 	const slice = 1024 // in one turn of the loop
 	var op state.QuotaPassed
 	if op, l.quota.next = l.st.PassedSoft(l.quota.next, slice); len(op.List) > 0 {
@@ -227,9 +232,12 @@ func (l *loop) allowAttr(c *change, ino inode.Ino, m *wire.SetAttr) error {
 	if m.Time != 0 && m.Valid&inode.SetSize == 0 || !ok || !l.st.HasQuotas() {
 		return nil
 	}
-	dir := l.st.ParentOf(ino)
+	dir := l.unnamed.countedIn(ino)
 	if m.Valid&inode.SetSize != 0 && m.Size > a.Size {
-		more := l.writeUse(&a, a.Size, m.Size, m.Size)
+		more := inode.Usage{inode.UsedLength: m.Size - a.Size}
+		if !l.countsPages(ino) {
+			more = l.writeUse(&a, a.Size, m.Size, m.Size)
+		}
 		if err := l.allow(c, l.quotasFor(dir, a.Uid, a.Gid), more); err != nil {
 			return err
 		}
@@ -244,6 +252,15 @@ func (l *loop) allowAttr(c *change, ino inode.Ino, m *wire.SetAttr) error {
 	return l.allow(c, []state.Quota{q}, l.useAlone(&a))
 }
 
+// countsPages says whether the changelog is to note at once where a file has holes, since a quota counts it.
+func (l *loop) countsPages(ino inode.Ino) bool {
+	if !l.st.HasQuotas() {
+		return false
+	}
+	a := l.attr(ino)
+	return a.Kind == inode.File && a.Flags&inode.HasQuota != 0 && l.mastersHave(wire.ExactQuotas)
+}
+
 // useAlone is what an inode uses without what is below it.
 func (l *loop) useAlone(a *inode.Attr) inode.Usage {
 	if a.Kind == inode.Dir {
@@ -252,7 +269,7 @@ func (l *loop) useAlone(a *inode.Attr) inode.Usage {
 	return l.st.UseOf(a.Ino)
 }
 
-// writeUse is what a file uses more when off..end is written, if it has size bytes until then. Of what lies in chunks it has
+// writeUse is for mounts and masters without ExactQuotas: the most that a file uses more when off..end is written, if it has size bytes until then. Of what lies in chunks it has
 // more where there is no chunk yet, and where the end of the file moves.
 func (l *loop) writeUse(a *inode.Attr, size, off, end uint64) (use inode.Usage) {
 	grown := max(size, end)
@@ -306,13 +323,14 @@ func (l *loop) allowMove(c *change, ino, from, to inode.Ino) error {
 	return l.allow(c, fresh, l.st.UseOf(ino))
 }
 
-// allowLink is for a file without a name that gets one. A mount that borrows has done so for its bytes.
+// allowLink is for a file without a name that gets one. A mount that borrows, but has no ExactQuotas, has done so for
+// its bytes.
 func (l *loop) allowLink(c *change, a *inode.Attr, dir inode.Ino) error {
-	use := inode.Usage{inode.UsedInodes: 1}
-	if !c.s.knows.Has(wire.Quotas) {
-		use = l.st.UseOf(a.Ino)
+	quotas, counted := l.unnamed.missing(a.Ino, l.quotasFor(dir, a.Uid, a.Gid))
+	if !counted && c.s.knows.Has(wire.Quotas) && !c.s.knows.Has(wire.ExactQuotas) {
+		return l.allow(c, quotas, inode.Usage{inode.UsedInodes: 1})
 	}
-	return l.allow(c, l.quotasFor(dir, a.Uid, a.Gid), use)
+	return l.allow(c, quotas, l.st.UseOf(a.Ino))
 }
 
 // allowBack says whether there is room for what comes back from the trash into a directory.
@@ -354,7 +372,7 @@ func (l *loop) allowCopies(c *change, op state.Op) error {
 			continue
 		}
 		use := inode.Usage{inode.UsedReal: l.st.UseOf(ino)[inode.UsedSize] * uint64(goal-a.Goal)}
-		if err := l.allow(c, l.quotasFor(l.st.ParentOf(ino), a.Uid, a.Gid), use); err != nil {
+		if err := l.allow(c, l.quotasFor(l.unnamed.countedIn(ino), a.Uid, a.Gid), use); err != nil {
 			return err
 		}
 	}

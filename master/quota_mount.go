@@ -30,7 +30,7 @@ func (l *loop) borrow(q *request, m *wire.Borrow) {
 	}
 	dir := m.Ino
 	if a.Kind != inode.Dir {
-		dir = l.st.ParentOf(m.Ino)
+		dir = l.unnamed.countedIn(m.Ino)
 	}
 	quotas := l.quotasFor(dir, m.Uid, m.Gid)
 	reply := &wire.BorrowReply{Need: m.Need}
@@ -97,7 +97,7 @@ func (l *loop) allowChunks(s *session, ino inode.Ino) error {
 		return nil
 	}
 	a := l.attr(ino)
-	quotas := l.quotasFor(l.st.ParentOf(ino), a.Uid, a.Gid)
+	quotas := l.quotasFor(l.unnamed.countedIn(ino), a.Uid, a.Gid)
 	use := inode.Usage{inode.UsedLength: 1, inode.UsedSize: 1, inode.UsedReal: 1}
 	if left, _ := l.left(quotas...); !fits(&use, &left) {
 		return l.exceeded(quotas, &use)
@@ -137,7 +137,7 @@ func (l *loop) statDir(q *request, m *wire.StatDir) {
 	reply := &wire.StatDirReply{Total: all.Total, Free: all.Free, Avail: all.Free, Inodes: all.Inodes, FreeInodes: wire.NoLimit}
 	free := uint64(wire.NoLimit)
 	for _, quota := range l.quotasFor(m.Ino, noOwner, noOwner) {
-		used := l.st.Used(quota.Of)
+		used := l.unnamed.used(quota.Of)
 		for what := range used {
 			limit := quota.Hard[what]
 			if quota.Limits&state.HardLimit(what) == 0 {

@@ -54,7 +54,7 @@ func usageText(what int, used, limit uint64) string {
 // quotaProblem says what of a quota is used up or will be soon; "": nothing.
 func (l *loop) quotaProblem(quota *state.Quota) string {
 	const remedy = " Remove something there, or allow more with 'varve quota set'."
-	used, now := l.st.Used(quota.Of), l.now.UnixNano()
+	used, now := l.unnamed.used(quota.Of), l.now.UnixNano()
 	whose := func() string {
 		if name := l.cfg.ownerName(quota.Of.Kind, quota.Of.ID); name != "" {
 			return fmt.Sprintf("%s %s", quota.Of.Kind, name)
@@ -89,7 +89,7 @@ func (l *loop) quotaStatus(s *wire.Status) {
 	}
 	list := make([]full, len(all))
 	for i := range all {
-		used := l.st.Used(all[i].Of)
+		used := l.unnamed.used(all[i].Of)
 		list[i] = full{quotaPart(&all[i], &used), &all[i]}
 	}
 	slices.SortStableFunc(list, func(a, b full) int { return cmp.Compare(b.part, a.part) })

@@ -75,7 +75,7 @@ func TestQuotaRefuses(t *testing.T) {
 	a.must(&wire.SetAttr{Ino: f, Valid: wire.SetSize, Size: 1000}, &wire.AttrReply{})
 	a.must(&wire.SetAttr{Ino: f, Valid: wire.SetSize, Size: 1}, &wire.AttrReply{})
 	a.must(&wire.Rename{Parent: d, Name: "z", NewParent: other, NewName: "z"}, &wire.RenameReply{})
-	a.must(&wire.Remove{Parent: d, Name: "early"}, &wire.RemoveReply{})
+	a.must(&wire.Remove{Parent: d, Name: "early", Ino: a.lookup(d, "early").Attr.Ino}, &wire.RemoveReply{})
 	a.must(&wire.Make{Parent: d, Name: "g", What: inode.File}, &wire.EntryReply{})
 	info := a.limit(d, map[string]int64{"inodes": -1, "length": -1})
 	if info.Used["inodes"] != 2 || info.Used["length"] != 1 || len(info.Hard) != 0 || info.Path != "/d" {
@@ -253,7 +253,7 @@ func TestQuotaAndTrash(t *testing.T) {
 	}
 	a.must(his(d, "f"), &wire.EntryReply{})
 	a.fails(his(inode.Root, "g"), status.QuotaExceeded)
-	a.must(&wire.Remove{Parent: d, Name: "f"}, &wire.RemoveReply{})
+	a.must(&wire.Remove{Parent: d, Name: "f", Ino: a.lookup(d, "f").Attr.Ino}, &wire.RemoveReply{})
 	a.must(his(inode.Root, "g"), &wire.EntryReply{})
 	restore := func() (r wire.TrashWorkReply) {
 		t.Helper()
@@ -264,7 +264,7 @@ func TestQuotaAndTrash(t *testing.T) {
 		t.Errorf("with another file of the user: %+v", r)
 	}
 	a.must(&wire.SetAttr{Ino: a.lookup(inode.Root, "g").Attr.Ino, Valid: wire.SetTrash}, &wire.AttrReply{})
-	a.must(&wire.Remove{Parent: inode.Root, Name: "g"}, &wire.RemoveReply{})
+	a.must(&wire.Remove{Parent: inode.Root, Name: "g", Ino: a.lookup(inode.Root, "g").Attr.Ino}, &wire.RemoveReply{})
 	if r := restore(); r.Inodes != 1 || len(r.Items) != 1 || r.Items[0].Error != "" {
 		t.Errorf("with room: %+v", r)
 	}

@@ -16,10 +16,11 @@ const (
 	Maintenance                        // chunkservers may be away for a while
 	Disks                              // the changelog has the disks of chunkservers
 	CheckedCopies                      // snapshots follow all rules of cp -a
+	ExactQuotas                        // quotas count the filled pages of files, and open files without a name
 )
 
 // Supported are the features of this version.
-const Supported = Trash | FileFlags | Quotas | Snapshots | Punches | Maintenance | Disks | CheckedCopies
+const Supported = Trash | FileFlags | Quotas | Snapshots | Punches | Maintenance | Disks | CheckedCopies | ExactQuotas
 
 // Known are the features that came with the exchange of features.
 //

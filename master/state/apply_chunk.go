@@ -139,7 +139,8 @@ func (o *LeaseDrop) apply(s *State, e *Entry, r *Result) {
 
 // noteWeight makes the change of a file's blocks visible in its generation.
 func (s *State) noteWeight(slot uint32, old weight) {
-	if s.weigh(slot) != old {
+	w := s.weigh(slot)
+	if w.holes = old.holes; w != old { // who reports holes touches the file
 		s.touch(slot)
 	}
 }

@@ -73,6 +73,8 @@ const (
 	OpDropCopied   OpCode = 66
 
 	OpCheckedSnapshot OpCode = 67
+	OpSparseLease     OpCode = 68
+	OpSparseSetAttr   OpCode = 69
 )
 
 // newOp gives an empty op to decode into, or nil when the code is unknown.
@@ -130,6 +132,10 @@ func newOp(code OpCode) Op {
 		return &Snapshot{}
 	case OpCheckedSnapshot:
 		return &CheckedSnapshot{}
+	case OpSparseLease:
+		return &SparseLease{}
+	case OpSparseSetAttr:
+		return &SparseSetAttr{}
 	case OpSnapshotStep:
 		return &SnapshotStep{}
 	case OpSnapshotEnd:

@@ -1,11 +1,17 @@
 package state
 
-import "github.com/varvefs/varve/chunk"
+import (
+	"fmt"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
+)
 
 // How much of a chunk has bytes. Most chunks have them as far as their file reaches; of
 // the others the mounts that wrote them tell how many pages are filled.
 
 const (
+	statBlock  = 512 // the unit of stat(2)
 	pageBytes  = 4096
 	chunkPages = chunk.Size / pageBytes
 )
@@ -60,9 +66,26 @@ func (s *State) sumMissing() map[uint32]uint64 {
 	return sums
 }
 
+// loadHoles adds the holes of files to the tallies that an image has.
+func (s *State) loadHoles() error {
+	for slot := range s.missing {
+		w := weight{holes: s.weigh(slot).holes}
+		dir := s.above(slot)
+		for up, steps := dir, s.inodes.n; up != 0; up, steps = s.above(up), steps-1 {
+			if steps == 0 || s.inodes.at(up).kind() != inode.Dir {
+				return fmt.Errorf("inode slot %d is not below a tree of directories", slot)
+			}
+		}
+		if w.holes > 0 {
+			s.lift(dir, s.inodes.at(slot).goal, &w)
+		}
+	}
+	return nil
+}
+
 // blocks is what stat(2) shows of a file: 512-byte units that have bytes.
 func (s *State) blocks(slot uint32) uint64 {
-	const unit = 512
+	const unit = statBlock
 	n := s.inodes.at(slot)
 	stored, missing := s.stored(n), s.missing[slot]
 	if missing == 0 || stored == 0 {

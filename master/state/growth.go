@@ -140,9 +140,13 @@ func (s *State) ShareGrowth(o *Share) (more inode.Usage) {
 	size := max(n.size, o.Size)
 	first, at, count := uint64(o.First), uint64(o.At), uint64(o.Count)
 	after, before := s.usedIn(from, first, count, at, size), s.usedIn(to, at, count, at, n.size)
-	if tail := n.size / chunk.Size; tail < at { // the end of the file leaves the chunk that had it
-		after += s.usedIn(to, tail, 1, tail, size)
-		before += s.usedIn(to, tail, 1, tail, n.size)
+	// Of the other chunks, more counts of those at the old end of the file and behind it.
+	tail := n.size / chunk.Size
+	for _, part := range [][2]uint64{{tail, at}, {max(tail, at+count), maxIndex + 1}} {
+		if from, end := part[0], part[1]; from < end {
+			after += s.usedIn(to, from, end-from, from, size)
+			before += s.usedIn(to, from, end-from, from, n.size)
+		}
 	}
 	more[inode.UsedLength] = size - n.size
 	more[inode.UsedSize] = after - min(after, before)
@@ -153,9 +157,9 @@ func (s *State) ShareGrowth(o *Share) (more inode.Usage) {
 // usedIn is how many bytes count of some chunks of a file, if they lie from index at on in a file of this size.
 func (s *State) usedIn(file uint32, first, count, at, size uint64) (sum uint64) {
 	t := s.chunkTree(s.inodes.at(file))
-	s.treeUp(&t, first, first+count-1, func(index uint64, _ uint32) bool {
+	s.treeUp(&t, first, first+count-1, func(index uint64, c uint32) bool {
 		start := (index - first + at) * chunk.Size
-		sum += min(size-min(size, start), chunk.Size)
+		sum += min(size-min(size, start), uint64(s.lookAt(c).pages)*pageBytes)
 		return true
 	})
 	return sum

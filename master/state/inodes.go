@@ -199,6 +199,9 @@ func (s *State) weigh(slot uint32) weight {
 	switch n.kind() {
 	case inode.File:
 		w := weight{files: 1, length: n.size, size: s.stored(n)}
+		if s.missing[slot] > 0 {
+			w.holes = w.size - min(w.size, s.blocks(slot)*statBlock)
+		}
 		if n.flags&manyChunks != 0 {
 			w.chunks = uint64(s.trees.at(n.ext).count)
 		} else if n.ext != 0 {

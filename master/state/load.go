@@ -150,6 +150,9 @@ func (l *Loader) Done(run func(checks []func() error) error) (*State, error) {
 		return nil, err
 	}
 	l.s.missing = l.s.sumMissing()
+	if err := l.s.loadHoles(); err != nil {
+		return nil, err
+	}
 	if err := l.s.loadQuotas(run); err != nil {
 		return nil, err
 	}

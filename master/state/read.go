@@ -238,8 +238,8 @@ func (c *Counters) add(w *weight, goal uint8) {
 	c.Others += w.others
 	c.Chunks += w.chunks
 	c.Length += w.length
-	c.Size += w.size
-	c.Real += w.size * uint64(goal)
+	c.Size += w.filled()
+	c.Real += w.filled() * uint64(goal)
 	c.GoalFiles[goal] += w.files
 	c.GoalDirs[goal] += w.dirs
 }

@@ -152,7 +152,8 @@ type weight struct {
 	others   uint64
 	chunks   uint64
 	length   uint64
-	size     uint64
+	size     uint64 // bytes in chunks, each up to the end of its file
+	holes    uint64 // of those, what is not filled. It is not in images: loadHoles adds it up
 }
 
 // tallyRec sums up what of one goal is below a directory.

@@ -11,6 +11,7 @@ func (w *weight) add(o *weight) {
 	w.chunks += o.chunks
 	w.length += o.length
 	w.size += o.size
+	w.holes += o.holes
 }
 
 func (w *weight) sub(o *weight) {
@@ -21,6 +22,7 @@ func (w *weight) sub(o *weight) {
 	w.chunks -= o.chunks
 	w.length -= o.length
 	w.size -= o.size
+	w.holes -= o.holes
 }
 
 // above gives the directory in which an inode's first name is, 0: none.

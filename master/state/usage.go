@@ -45,8 +45,11 @@ var nothing inode.Usage
 
 // use is what inodes with this weight and goal use.
 func (w *weight) use(goal uint8) inode.Usage {
-	return inode.Usage{w.files + w.dirs + w.symlinks + w.others, w.length, w.size, w.size * uint64(goal)}
+	return inode.Usage{w.files + w.dirs + w.symlinks + w.others, w.length, w.filled(), w.filled() * uint64(goal)}
 }
+
+// filled is what du(1) counts.
+func (w *weight) filled() uint64 { return w.size - w.holes }
 
 // owned tells whether an inode counts for its owners.
 func (s *State) owned(slot uint32) bool {
