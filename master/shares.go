@@ -74,6 +74,10 @@ func (s *sharing) op(c *change) (state.Op, error) {
 	if err := l.allow(c, l.quotasFor(l.unnamed.countedIn(s.to), to.Uid, to.Gid), l.st.ShareGrowth(op)); err != nil {
 		return nil, err
 	}
+	const sgid = 0o2000
+	if to.Mode&sgid != 0 && !who.MayKeepSgid(to.Gid) { // as a write does; Share takes it only where the group may execute
+		l.log1(&state.SetAttr{Ino: s.to, Valid: inode.SetMode, Mode: to.Mode &^ sgid}, nil)
+	}
 	return op, nil
 }
 

@@ -30,7 +30,7 @@ func TestToolsAgainstCommands(t *testing.T) {
 	if _, err := fmt.Sscanf(cmp.Or(os.Getenv("VARVE_SEEDS"), "1-24"), "%d-%d", &from, &to); err != nil {
 		t.Fatalf("VARVE_SEEDS: want FROM-TO: %v", err)
 	}
-	c := start(t, "--servers", "1", "--goal", "1")
+	c := start(t, "--servers", "1", "--goal", "1", "--sync", "quorum")
 	ground := newTwinGround(c)
 	t.Run("seed", func(t *testing.T) {
 		for seed := from; seed <= to; seed++ {
