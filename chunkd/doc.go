@@ -25,6 +25,7 @@
 //   - peers: connections to the next servers of chains. They are apart for each
 //     address and each length of the remaining chain, so that back-pressure only
 //     ever waits for a shorter chain and never in a circle.
+//   - probes: timed writes for mounts that compare disks, and for the return of one that was slow.
 //   - agents: one for each master: register, report, beat, serve orders.
 //
 // Writes. A write is forwarded first and stored second. It is answered when the
@@ -40,6 +41,6 @@
 // that version are refused for good: the master asks because it holds the writer
 // for dead, and what it compared must not change.
 //
-// Lock order: a shard of the fence before reservations.mu before the store; peer.mu before link. All
+// Lock order: a chunk that a write holds, or a shard of the fence before reservations.mu before the store; peer.mu before link. All
 // other locks are leaves. No lock is held while a network answer is waited for.
 package chunkd

@@ -1,6 +1,7 @@
 package chunkd
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -18,10 +19,12 @@ type fence struct {
 	shard   [shards]shard
 }
 
-// shard guards the chunks whose number falls on it: whoever checks a copy's
-// version and then changes the copy holds it in between.
+// shard guards the chunks whose number falls on it. A write holds its own chunk from the check of the version until
+// the store has it, and not mu: the store may wait for a disk that hangs.
 type shard struct {
 	mu     sync.Mutex
+	held   []chunk.ID                 // by writes
+	freed  sync.Cond                  // one of them is no longer
 	busy   map[chunk.ID]struct{}      // an order is changing this copy
 	closed map[chunk.ID]chunk.Version // writes at this version and below are refused
 }
@@ -30,6 +33,7 @@ func newFence(epoch uint64, persist func(uint64) error) *fence {
 	f := &fence{persist: persist}
 	f.high.Store(epoch)
 	for i := range f.shard {
+		f.shard[i].freed.L = &f.shard[i].mu
 		f.shard[i].busy = make(map[chunk.ID]struct{})
 		f.shard[i].closed = make(map[chunk.ID]chunk.Version)
 	}
@@ -68,7 +72,7 @@ func (f *fence) check(epoch uint64) error {
 // under the lock whether it may be. The caller ends with end.
 func (f *fence) begin(id chunk.ID, check func() error) error {
 	s := f.of(id)
-	s.mu.Lock()
+	s.lock(id)
 	defer s.mu.Unlock()
 	if _, busy := s.busy[id]; busy {
 		return status.Errorf(status.Busy, "chunk %v: another order is under way", id)
@@ -93,7 +97,7 @@ func (f *fence) end(id chunk.ID) {
 // the lock, and below from now on.
 func (f *fence) shut(id chunk.ID, current func() (chunk.Version, error)) error {
 	s := f.of(id)
-	s.mu.Lock()
+	s.lock(id)
 	defer s.mu.Unlock()
 	v, err := current()
 	if err == nil {
@@ -108,6 +112,33 @@ func (f *fence) forget(id chunk.ID) {
 	s.mu.Lock()
 	delete(s.closed, id)
 	s.mu.Unlock()
+}
+
+// lock locks mu at a moment when no write holds a chunk.
+func (s *shard) lock(id chunk.ID) {
+	s.mu.Lock()
+	for slices.Contains(s.held, id) {
+		s.freed.Wait()
+	}
+}
+
+// hold keeps orders and other writes from a chunk until release, if a write at version v may go on.
+func (s *shard) hold(id chunk.ID, v chunk.Version) error {
+	s.lock(id)
+	defer s.mu.Unlock()
+	err := s.writable(id, v)
+	if err == nil {
+		s.held = append(s.held, id)
+	}
+	return err
+}
+
+func (s *shard) release(id chunk.ID) {
+	s.mu.Lock()
+	i := slices.Index(s.held, id)
+	s.held = slices.Delete(s.held, i, i+1)
+	s.mu.Unlock()
+	s.freed.Broadcast()
 }
 
 // writable tells whether a write at version v may go on. The shard is locked.

@@ -115,6 +115,9 @@ const noteRest = 30
 // count for nothing. Other masters cannot tell.
 func (a *agent) sweepNotes(ctx context.Context, c *link.Conn, rest time.Duration) error {
 	for _, d := range a.s.shelf.alive() {
+		if _, slow := d.slow(); slow {
+			continue // the beats would wait for it
+		}
 		var m wire.OldNotes
 		for _, id := range d.notes.older(rest, reportBatch) {
 			if info, ok := d.store.Stat(noteOf(id)); ok {

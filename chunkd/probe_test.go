@@ -1,7 +1,9 @@
 package chunkd
 
 import (
+	"cmp"
 	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -44,4 +46,37 @@ func TestSlowDisk(t *testing.T) {
 	first.timing.slow = time.Now().Add(-quickFor)
 	first.timing.mu.Unlock()
 	eventually(t, "the disk's return", func() bool { return !first.state().Slow })
+}
+
+// TestHungDiskHoldsItsOwn: what waits for a disk holds up neither other chunks of its shard nor a new epoch.
+func TestHungDiskHoldsItsOwn(t *testing.T) {
+	f, other := newFence(0, nil), chunk.ID(2)
+	for f.of(other) != f.of(1) {
+		other++
+	}
+	if err := cmp.Or(f.of(1).hold(1, 1), f.of(1).hold(other, 1)); err != nil {
+		t.Fatal(err)
+	}
+	var released atomic.Bool
+	ordered := make(chan bool)
+	go func() { ordered <- f.begin(1, nil) == nil && released.Load() }()
+	f.of(1).release(other)
+	if err := f.begin(other, nil); err != nil {
+		t.Error(err)
+	}
+	released.Store(true)
+	if f.of(1).release(1); !<-ordered {
+		t.Error("an order has overtaken a write to its chunk")
+	}
+
+	hung := new(disk)
+	done, err := onMost([]*disk{hung, {}}, time.Millisecond, func(d *disk) error {
+		if d == hung {
+			<-t.Context().Done()
+		}
+		return nil
+	})
+	if done != 1 || err != nil {
+		t.Errorf("%d disks have the epoch: %v", done, err)
+	}
 }

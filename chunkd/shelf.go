@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine/open"
@@ -285,18 +286,9 @@ func (s *shelf) roomiest() (*disk, error) {
 const slowShare = 1 << 20
 
 // setEpoch makes an epoch durable. One disk would do; all are asked, so that
-// any of them may fail later.
+// any of them may fail later. One that hangs gets it when it moves again.
 func (s *shelf) setEpoch(epoch uint64) error {
-	var err error
-	done := 0
-	for _, d := range s.alive() {
-		if e := d.store.SetEpoch(epoch); e != nil {
-			d.check(e)
-			err = e
-			continue
-		}
-		done++
-	}
+	done, err := onMost(s.alive(), epochWait, func(d *disk) error { return d.check(d.store.SetEpoch(epoch)) })
 	if done > 0 {
 		return nil
 	}
@@ -304,6 +296,32 @@ func (s *shelf) setEpoch(epoch uint64) error {
 		err = status.Errorf(status.DiskFailed, "all disks of this server")
 	}
 	return fmt.Errorf("epoch %d cannot be stored: %w", epoch, err)
+}
+
+// epochWait is how long a new epoch waits for the other disks when one has it. All orders wait meanwhile.
+const epochWait = 250 * time.Millisecond
+
+// onMost runs f for all disks at once. It returns when all have ended, or patience after the first has succeeded, with
+// how many have succeeded and one of the errors.
+func onMost(disks []*disk, patience time.Duration, f func(*disk) error) (done int, err error) {
+	results := make(chan error, len(disks))
+	for _, d := range disks {
+		go func() { results <- f(d) }()
+	}
+	var enough <-chan time.Time
+	for range disks {
+		select {
+		case e := <-results:
+			if e != nil {
+				err = e
+			} else if done++; done == 1 {
+				enough = time.After(patience)
+			}
+		case <-enough:
+			return done, err
+		}
+	}
+	return done, err
 }
 
 // setCluster notes on all disks which cluster they belong to.

@@ -140,11 +140,10 @@ func (w *writing) decode() error {
 func (w *writing) store(more bool) (segment.Ticket, error) {
 	m, s := &w.m, w.s
 	sh := s.fence.of(m.Chunk)
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	if err := sh.writable(m.Chunk, m.Version); err != nil {
+	if err := sh.hold(m.Chunk, m.Version); err != nil {
 		return segment.Ticket{}, err
 	}
+	defer sh.release(m.Chunk)
 	d, info, err := s.shelf.findAt(m.Chunk, m.Min, m.Version)
 	fresh := false
 	if status.CodeOf(err) == status.NoChunk && m.Create {

@@ -273,6 +273,7 @@ func (n *node) regain() {
 	case status.CodeOf(err) == status.Perm: // it was made immutable meanwhile
 		d.RegainedW(reply.Attr.Size, reply.Attr.Mtime, false)
 	case err != nil:
+		c.log.Info("waiting for the capability to write", "inode", uint64(n.ino), "err", err)
 		pause = backoffMax
 	case !n.holdsW() || n.caps.Revoking(inode.W): // whoever answers the recall does not wait for a file without W
 		pause = backoffMin

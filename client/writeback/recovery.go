@@ -79,13 +79,25 @@ func (w *Chunk) recover(now int64) Step {
 		r.hasty = r.tries > maxRecoveries && len(r.broken) < len(w.loc.Replicas)
 		r.stage, r.wait = probing, PauseMin
 		if r.tries > 1 {
-			return Step{Do: Pause, For: min(PauseMin<<min(r.tries-2, 6), PauseMax)}
+			return w.backOff()
 		}
 	}
 	s := Step{Do: Probe, Loc: w.loc, Round: w.round, broken: maps.Clone(r.broken)}
 	for _, to := range w.loc.Replicas {
 		if err, ok := s.broken[to.Server]; ok && silent(err) {
 			s.Replicas = append(s.Replicas, to)
+		}
+	}
+	return s
+}
+
+// backOff is the pause before another attempt at recovery. The log is told when the attempts have doubled.
+func (w *Chunk) backOff() Step {
+	r := &w.recovery
+	s := Step{Do: Pause, For: min(PauseMin<<min(r.tries-2, 6), PauseMax)}
+	for _, to := range w.loc.Replicas {
+		if err := r.broken[to.Server]; err != nil && r.tries > maxRecoveries && r.tries&(r.tries-1) == 0 {
+			s.Why, s.Err = "writes fail again and again", err
 		}
 	}
 	return s
