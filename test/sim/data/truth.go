@@ -113,6 +113,8 @@ func (t *truth) apply(e *state.Entry) {
 		f.changes++
 	case *state.Snapshot:
 		t.taken = t.files[op.Source].copy()
+	case *state.CheckedSnapshot:
+		t.taken = t.files[op.Source].copy()
 	case *state.SnapshotEnd:
 		if !op.Drop {
 			t.taken.ino = res.Ino
