@@ -196,14 +196,20 @@ func (n *node) step(w *writeback.Chunk, flush func(*link.Conn)) bool {
 // probe tries to reach chunkservers that have a chunk, and returns why it cannot or why they are to be left.
 func (c *Client) probe(loc *wire.ChunkLoc, list []wire.Replica) map[chunk.Server]error {
 	unreached := make(map[chunk.Server]error)
-	for _, r := range list {
-		if _, err := c.servers.Get(r).Writer(c.ctx, loc.Chunk); err != nil {
-			unreached[r.Server] = err
-		} else {
-			c.servers.Health().Doubt(r) // a handshake has small packets only
+	try := func(suspects bool) {
+		for _, r := range list {
+			if v := c.servers.Get(r); v.Suspect() == suspects && unreached[r.Server] == nil {
+				if _, err := v.Writer(c.ctx, loc.Chunk); err != nil {
+					unreached[r.Server] = err
+				} else {
+					v.Doubt() // a handshake has small packets only
+				}
+			}
 		}
 	}
+	try(false)
 	c.servers.Health().Unusable(c.ctx, loc, unreached)
+	try(true) // no time is spent on those that are left anyway
 	return unreached
 }
 

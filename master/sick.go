@@ -44,7 +44,10 @@ func (k *sickList) update(now int64, room *chunkRoom) {
 	}
 	v := k.Verdict()
 	k.slow, k.stuck, k.avoid, k.apart, k.starve = slow, stuck, slices.Concat(v.Avoid, stuck), nil, nil
-	h := placement.Health{Avoid: k.avoid, Ailing: slices.Concat(slow, v.Ailing)}
+	h := placement.Health{Avoid: slices.Clone(k.avoid), Ailing: slices.Concat(slow, v.Ailing)}
+	for _, p := range v.Single { // a copy there would be of no use to the mount that has just left it
+		h.Avoid = append(h.Avoid, p.Server)
+	}
 	for _, p := range v.Apart {
 		h.Apart, k.apart = append(h.Apart, [2]chunk.Server{p.From.Server, p.Server}), append(k.apart, p.From.Server, p.Server)
 	}
