@@ -110,6 +110,7 @@ func (o *SetMany) apply(s *State, e *Entry, r *Result) {
 		}
 		if hit {
 			s.changed(slot, e.Time)
+			s.Trash().follow(slot)
 			r.Count++
 		}
 	}

@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
 )
@@ -138,6 +140,7 @@ func (s *State) loseName(edge uint32, hold []uint64, now int64, r *Result) {
 	if s.returning() {
 		s.returned(s.edges.at(edge).child)
 	}
+	s.Trash().losing(edge)
 	ref, counts := *s.edges.at(edge), s.isLink(edge)
 	s.dropName(edge)
 	if !counts {
@@ -159,6 +162,9 @@ func (s *State) loseName(edge uint32, hold []uint64, now int64, r *Result) {
 	}
 	if n.name != 0 {
 		s.buried(ref.child, hold, r)
+		return
+	}
+	if s.Trash().adopt(ref.child, hold, r) {
 		return
 	}
 	if holds := s.holding(ref.child, hold); len(holds) > 0 {
@@ -208,4 +214,15 @@ func (o *Link) apply(s *State, e *Entry, r *Result) {
 	m.flags &^= nameless
 	s.modified(dir, e.Time)
 	r.Ino = o.Ino
+}
+
+// holding lists the sessions that have an inode open which has lost a name: those of hold, and those that were known.
+func (s *State) holding(slot uint32, hold []uint64) []uint64 {
+	if known := s.orphans[slot]; len(known) > 0 {
+		hold = slices.Concat(hold, known)
+	}
+	if len(hold) == 0 {
+		return nil
+	}
+	return s.live(hold)
 }

@@ -69,11 +69,17 @@ func (p *renaming) fits(s *State, exchange bool) status.Code {
 	return status.OK
 }
 
-func (o *Rename) apply(s *State, e *Entry, r *Result) { o.rename(s, e, r, (*State).loseName) }
+func (o *Rename) apply(s *State, e *Entry, r *Result) { o.rename(s, e, r, (*State).loseName, 0) }
 
-// rename checks everything, has lose take away the name that is replaced, and moves the other one.
-func (o *Rename) rename(s *State, e *Entry, r *Result, lose func(*State, uint32, []uint64, int64, *Result)) {
+// rename checks everything, has lose take away the name that is replaced, and moves the other one. uid is
+// the user who does it.
+func (o *Rename) rename(s *State, e *Entry, r *Result, lose func(*State, uint32, []uint64, int64, *Result), uid uint32) {
 	p, code := o.find(s)
+	t := s.Trash()
+	restores := code == status.OK && t.entryOf(p.moved) != 0
+	if restores {
+		code = t.restorable(t.entryOf(p.moved), uid)
+	}
 	if code != status.OK {
 		r.Code = code
 		return
@@ -96,11 +102,18 @@ func (o *Rename) rename(s *State, e *Entry, r *Result, lose func(*State, uint32,
 			s.returned(p.moved)
 			s.returned(p.gone)
 		}
+		t.renamed(p.moved, o.Name)
+		t.renamed(p.gone, o.NewName)
 		s.changed(p.gone, now)
 		r.Last = s.attr(p.gone)
 	} else {
 		if p.to != 0 {
 			lose(s, p.to, o.Hold, now, r)
+		}
+		if restores {
+			t.moveOut(p.from, p.toDir, o.NewName, uid, r)
+			s.modified(p.toDir, now)
+			return
 		}
 		out := s.trashed(p.fromDir)
 		s.moveName(p.from, p.toDir, o.NewName)
@@ -111,6 +124,7 @@ func (o *Rename) rename(s *State, e *Entry, r *Result, lose func(*State, uint32,
 		if out || s.returning() {
 			s.returned(p.moved)
 		}
+		t.renamed(p.moved, o.Name)
 	}
 	s.changed(p.moved, now)
 	s.modified(p.fromDir, now)

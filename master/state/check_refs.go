@@ -178,6 +178,7 @@ func (c *refs) small() {
 		c.in(slot, s.inodes.n, true, "orphan", slot)
 	}
 	c.numbers()
+	c.trashV1()
 	c.trash()
 }
 
@@ -218,7 +219,7 @@ func (c *refs) indexes() {
 	numbers(&s.names.heads, s.names.buckets, s.edges.n, false, "bucket of names")
 	numbers(&s.owners.heads, s.owners.buckets, s.xattrs.n, false, "bucket of attributes")
 	numbers(&s.kinds.heads, s.kinds.buckets, s.traits.n, false, "bucket of traits")
-	numbers(&s.trash.byDir.heads, s.trash.byDir.buckets, s.trash.shades.n, false, "bucket of the trash")
+	numbers(&s.trashV1.byDir.heads, s.trashV1.byDir.buckets, s.trashV1.shades.n, false, "bucket of the trash")
 	if s.names.buckets == 0 && s.names.count > 0 || s.owners.buckets == 0 && s.owners.count > 0 || s.kinds.buckets == 0 && s.kinds.count > 0 {
 		c.fail("an index has records and no buckets")
 	}
@@ -237,8 +238,19 @@ func (c *refs) indexes() {
 	free(&s.traits.free, s.traits.n, "free traits")
 	free(&s.leases.free, s.leases.n, "free lease")
 	free(&s.xattrs.free, s.xattrs.n, "free attribute")
-	free(&s.trash.shades.free, s.trash.shades.n, "free directory of the trash")
+	free(&s.trashV1.shades.free, s.trashV1.shades.n, "free directory of the trash")
 	free(&s.aliases.free, s.aliases.n, "free alias")
+	b := &s.trash
+	for _, x := range []*index{&b.byInode, &b.byName, &b.byTarget} {
+		numbers(&x.heads, x.buckets, b.entries.n, false, "bucket of entries of the trash")
+	}
+	numbers(&b.byProcess.heads, b.byProcess.buckets, b.removers.n, false, "bucket of removers")
+	numbers(&b.byOwner.heads, b.byOwner.buckets, b.accounts.n, false, "bucket of accounts")
+	free(&b.entries.free, b.entries.n, "free entry of the trash")
+	free(&b.mirrors.free, b.mirrors.n, "free mirror")
+	free(&b.removers.free, b.removers.n, "free remover")
+	free(&b.accounts.free, b.accounts.n, "free account")
+	free(&b.frames.free, b.frames.n, "free frame")
 	for i := range s.blobs.shelves {
 		free(&s.blobs.shelves[i].free, s.blobs.shelves[i].n, "free blob")
 	}

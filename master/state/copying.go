@@ -36,6 +36,7 @@ type copying struct {
 	spares [inode.GoalMax + 1]uint32
 	done   []uint64 // bit by inode of view: the copy has its chunks
 
+	hollow  bool        // it has met a RemovedLink, whose copy would be a file of zeros
 	failed  status.Code // it was given up
 	rubbish []uint32    // then: inodes without a name whose contents are to be removed
 }
@@ -302,6 +303,7 @@ func (c *copying) inode(s *State, from uint32) uint32 {
 	v, o := c.view.s, c.op
 	src := *v.inodes.at(from)
 	t := *v.traitsOf(&src)
+	c.hollow = c.hollow || v.Trash().hollow(from)
 	slot := s.newInode(s.freshInode(), src.kind(), src.perm(), c.now)
 	n := s.inodes.mut(slot)
 	n.btime = o.Time

@@ -93,6 +93,7 @@ func (o *SetExtra) apply(s *State, e *Entry, r *Result) {
 		}
 		if s.setExtra(slot, s.extra(slot).Change(o.Set, o.Clear, s.inodes.at(slot).kind())) {
 			s.changed(slot, e.Time)
+			s.Trash().follow(slot)
 			r.Count++
 		}
 	}

@@ -106,6 +106,9 @@ func (s *State) attr(slot uint32) inode.Attr {
 	}
 	if s.inTrash(slot) {
 		a.Flags |= inode.Trashed
+		if s.Trash().hollow(slot) { // programs do not read a file that has no blocks
+			a.Blocks = (a.Size + 511) / 512
+		}
 	}
 	return a
 }

@@ -144,7 +144,7 @@ func (l *Loader) Done(run func(checks []func() error) error) (*State, error) {
 			return nil, fmt.Errorf("section %q has %d of %d records", c.name, c.have, c.want)
 		}
 	}
-	l.s.trash.byDir.count = l.s.trash.shades.live()
+	l.s.trashV1.byDir.count = l.s.trashV1.shades.live()
 	l.s.sharers.count = l.s.aliases.live()
 	if err := run(l.s.refChecks()); err != nil {
 		return nil, err
@@ -153,6 +153,7 @@ func (l *Loader) Done(run func(checks []func() error) error) (*State, error) {
 	if err := l.s.loadHoles(); err != nil {
 		return nil, err
 	}
+	l.s.Trash().loaded()
 	if err := l.s.loadQuotas(run); err != nil {
 		return nil, err
 	}

@@ -83,6 +83,9 @@ func (s *State) Landing() (Landing, status.Code) {
 	if c == nil || c.top == 0 {
 		return Landing{}, status.NotFound
 	}
+	if c.hollow {
+		return Landing{}, status.Perm
+	}
 	l := &landing{s: s, c: c}
 	code := l.find()
 	return l.Landing, code

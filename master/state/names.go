@@ -228,3 +228,19 @@ func (s *State) below(dir, slot uint32) bool {
 	}
 	return dir == slot
 }
+
+// eachName calls fn for the edges that name an inode, the one that counts in tallies first, until it returns false.
+func (s *State) eachName(slot uint32, fn func(edge uint32) bool) {
+	n := s.inodes.at(slot)
+	if n.flags&manyNames == 0 {
+		if n.name != 0 {
+			fn(n.name)
+		}
+		return
+	}
+	for l := n.name; l != 0; l = s.links.at(l).next {
+		if !fn(s.links.at(l).edge) {
+			return
+		}
+	}
+}

@@ -35,7 +35,7 @@ func newTrashOp(code OpCode) Op {
 	case OpExpire:
 		return &Expire{}
 	}
-	return nil
+	return newTrashV2Op(code)
 }
 
 // Discard is Remove, but what has a trash time goes to the trash. Result: as of Remove, Trash, Inos.
@@ -46,7 +46,9 @@ func (*Discard) Code() OpCode { return OpDiscard }
 
 func (o *Discard) String() string { return "TRASH" + o.Remove.String() }
 
-func (o *Discard) apply(s *State, e *Entry, r *Result) { o.remove(s, e, r, (*State).discard) }
+func (o *Discard) apply(s *State, e *Entry, r *Result) {
+	o.remove(s, e, r, (&removal{session: e.Session}).discard)
+}
 
 // Replace is Rename, but what has a trash time and loses its name goes to the trash. Result: as of Rename, Trash, Inos.
 type Replace struct{ Rename }
@@ -56,7 +58,9 @@ func (*Replace) Code() OpCode { return OpReplace }
 
 func (o *Replace) String() string { return "TRASH" + o.Rename.String() }
 
-func (o *Replace) apply(s *State, e *Entry, r *Result) { o.rename(s, e, r, (*State).discard) }
+func (o *Replace) apply(s *State, e *Entry, r *Result) {
+	o.rename(s, e, r, (&removal{session: e.Session, Remover: Remover{Cause: inode.Replaced}}).discard, 0)
+}
 
 // Mirror makes the directory in the trash where what is removed from Of will be. Result: Ino.
 type Mirror struct{ Of inode.Ino }

@@ -394,3 +394,6 @@ func (s *State) Below(ino, dir inode.Ino) bool {
 	slot, top := s.slotOf(ino), s.slotOf(dir)
 	return slot != 0 && top != 0 && s.below(slot, top)
 }
+
+// Compare orders quotas as Quotas lists them.
+func (o QuotaOf) Compare(p QuotaOf) int { return o.compare(p) }

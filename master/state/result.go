@@ -17,6 +17,7 @@ type Result struct {
 	Count   uint32        // SetMany: inodes changed; Expire, Purge: names given up
 	Inos    []inode.Ino   // Reserve: the numbers; else inodes in the trash that have changed or are gone besides
 	Trash   inode.Ino     // directory in the trash that has what was removed
+	Names   []NamePlace   // Recover: the new name of each entry
 	More    bool          // Expire, Purge: there is more to do
 	Chunks  []ChunkSlot   // Make, Lease, LeaseFail: the leased chunks
 	Codes   []status.Code // Commit: one a file when any of them failed, else nil
@@ -24,10 +25,12 @@ type Result struct {
 	Effects Effects
 }
 
-// Effects is what placement must be told.
+// Effects is what placement and mounts must be told.
 type Effects struct {
 	Freed []ChunkRef // no longer part of any file
 	Goal  []chunk.ID // their goal has changed
+
+	Trashed []inode.Ino // mirrors and links whose attributes have followed those of a living inode
 }
 
 // ChunkRef names a chunk that was freed; no copy is above Version.

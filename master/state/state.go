@@ -31,7 +31,8 @@ type State struct {
 	owners  index // inode -> its extended attributes
 	kinds   index // traits -> their record
 	quotas  quotas
-	trash   trash
+	trash   trashTables
+	trashV1 trashV1
 	sharers index // chunk -> its aliases
 
 	// What does not grow with the number of files.

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"unsafe"
 
@@ -57,7 +58,7 @@ func (s *State) tables() []named {
 		named{tableMaintained, &maintainedTable{&s.maintained}})
 	add(tableAliases, slabOf(&s.aliases, (*aliasRec).fields), &stackTable{stack: &s.aliases.free})
 	list = append(list, named{indexAliases, &indexTable{&s.sharers}})
-	return append(list, s.trashTables()...)
+	return slices.Concat(list, s.trashV1Tables(), s.trash.tables())
 }
 
 const (

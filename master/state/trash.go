@@ -1,234 +1,222 @@
 package state
 
 import (
-	"strings"
-
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
 )
 
-// The trash is a tree beside the one below the root. It mirrors that: what is removed as /a/b/c is
-// found as a/b/c below the top of the trash. The directories there are inodes of their own,
-// made when something comes into them, with what the real ones have of mode, owners, times and
-// extended attributes. Files and all else but directories move there with their inode. So names,
-// tallies, chunks and reading are those of any directory.
+// The trash is a second tree beside the one below the root: what is removed as /a/b/c is found as a/b/c below the top
+// of the trash. Names, tallies, chunks and reading are those of any directory. Each inode in it has exactly one name,
+// and an entry: a record of what it stands for (its role), who removed it and when, and when it expires.
 //
-// A name in the trash counts as a link only when its inode has no other name outside: the list of an
-// inode's names has those outside first. What was open when it lost its last name outside shows no
-// links until nobody has it open any more.
+// The directories of the trash are inodes of their own, which never leave it. A mirror belongs to a living directory:
+// it has its mode, owners, flags and access lists, and moves with it. When that directory is removed the mirror stands
+// for it. Restoring makes a new directory and moves the entries of that one removal there (trash_restore.go).
 //
-// No record tells of each removed thing when its time is up. Its ctime is when it was removed, and the
-// names of a directory are in the order in which they came; see trash_due.go.
+// A file moves to the trash with its last name. Any other name becomes a link: an inode without contents that
+// refers to the file, so that nobody reaches a living file through the trash (trash_link.go).
+//
+// INVARIANT: the mirror of a directory is in the mirror of its parent, under the same name.
 
-// shade is what a directory in the trash has besides its inode. One that came back keeps it until all that is in it has
-// been looked at (trash_return.go).
-type shade struct {
-	of      uint64 // number of the real directory; 0: it was removed
-	after   int64  // mtime that the last removal has given to the real one
-	due     int64  // when something here may be due
-	mark    uint64 // place: names below it, of which no time is known, came before marked
-	marked  int64
-	cursor  uint64 // place where the look for what is due goes on
-	soonest int64  // when the next is due, of what that look has passed
-	dir     uint32 // inode; 0: free
-	next    uint32 // in the bucket of the index
-	place   uint32 // in the heap
-	least   uint32 // shortest trash time of what came in, seconds
-	spare   bool   // means nothing any more
-}
+// Role says what an inode in the trash stands for.
+type Role uint8
 
-func (x *shade) fields(c *codec.Codec) {
-	c.U64(&x.of)
-	c.I64(&x.after)
-	c.I64(&x.due)
-	c.U64(&x.mark)
-	c.I64(&x.marked)
-	c.U64(&x.cursor)
-	c.I64(&x.soonest)
-	c.U32(&x.dir)
-	c.U32(&x.next)
-	c.U32(&x.place)
-	c.U32(&x.least)
-	c.Bool(&x.spare)
-}
-
-// trash is the part of a State that only the trash needs.
-type trash struct {
-	shades slab[shade] // the first one is that of the top
-	due    stack       // heap of shades, the one that is due first on top
-	byDir  index       // inode -> its shade
-}
-
-// topShade is the shade of the top of the trash.
-const topShade = 1
-
-// The tables of the trash came after others: images without them are complete.
+// The roles. The numbers are on disk: append only.
 const (
-	tableTrash      = "trash"
-	tableTrashDue   = "trash.due"
-	tableTrashIndex = "index.trash"
+	RemovedFile Role = iota + 1 // anything but a directory, with its own inode
+	RemovedLink                 // a name of a file that had others
+	RemovedDir
+	LiveMirror // has what was removed from a directory that exists
+	MovedDir   // a symbolic link at the place that a mirror had before its directory was renamed
 )
 
-func (s *State) trashTables() []named {
-	return []named{
-		{tableTrash, slabOf(&s.trash.shades, (*shade).fields)}, {tableTrash + ".free", &stackTable{&s.trash.shades.free}},
-		{tableTrashDue, &stackTable{&s.trash.due}}, {tableTrashIndex, &indexTable{&s.trash.byDir}},
-	}
+// entryRec is what an inode in the trash has besides its inodeRec.
+type entryRec struct {
+	removed   int64
+	due       int64  // when it expires
+	size      uint64 // as its account counts it
+	inode     uint32 // 0: free
+	next      uint32 // in the bucket of byInode
+	dir       uint32 // the directory that has its name
+	name      uint32 // blob: the name that it had. A LiveMirror has none
+	target    uint32 // inode: of a RemovedLink the file, of a LiveMirror the directory, of a MovedDir the mirror
+	remover   uint32 // removerRec, 0: none
+	run       uint32 // mirrorRec.run of its directory when it came
+	mirror    uint32 // mirrorRec, of a directory
+	heap      uint32 // place in the heap
+	account   uint32 // accountRec, of files and links
+	before    uint32 // in the queue of the account
+	after     uint32
+	versions  groupLinks // those of the same directory and name
+	referrers groupLinks // those of the same target
+	length    uint8      // of the name
+	role      Role
+	cause     inode.Cause
+	goal      uint8 // as its account counts it
+	filled    bool  // a RemovedLink shares the chunks of its file
 }
 
-// shadeChain links shades in their index.
-type shadeChain struct{ s *State }
-
-func (c shadeChain) hash(slot uint32) uint64   { return mix(uint64(c.s.trash.shades.at(slot).dir)) }
-func (c shadeChain) next(slot uint32) uint32   { return c.s.trash.shades.at(slot).next }
-func (c shadeChain) setNext(slot, next uint32) { c.s.trash.shades.mut(slot).next = next }
-
-// shadeOf finds the shade of a directory, 0: none.
-func (s *State) shadeOf(dir uint32) uint32 {
-	if s.trash.shades.n == 0 {
-		return 0
+func (x *entryRec) fields(c *codec.Codec) {
+	c.I64(&x.removed)
+	c.I64(&x.due)
+	c.U64(&x.size)
+	for _, v := range []*uint32{
+		&x.inode, &x.next, &x.dir, &x.name, &x.target, &x.remover, &x.run, &x.mirror, &x.heap, &x.account, &x.before, &x.after,
+		&x.versions.next, &x.versions.older, &x.versions.newer, &x.referrers.next, &x.referrers.older, &x.referrers.newer,
+	} {
+		c.U32(v)
 	}
-	x := s.trash.byDir.first(mix(uint64(dir)))
-	for x != 0 && s.trash.shades.at(x).dir != dir {
-		x = s.trash.shades.at(x).next
-	}
-	return x
+	c.U8(&x.length)
+	c.U8((*uint8)(&x.role))
+	c.U8((*uint8)(&x.cause))
+	c.U8(&x.goal)
+	c.Bool(&x.filled)
 }
 
-// trashTop is the inode of the top of the trash, 0: nothing was ever put there.
-func (s *State) trashTop() uint32 {
-	if s.trash.shades.n == 0 {
-		return 0
-	}
-	return s.trash.shades.at(topShade).dir
+// trashRoot is the one record that version 2 of the trash has from its beginning.
+type trashRoot struct {
+	top     uint32 // inode; 0: nothing was ever removed
+	restore restoreRec
 }
 
-// trashed tells whether a directory is in the trash. All that are have a shade.
-func (s *State) trashed(dir uint32) bool {
-	if s.shadeOf(dir) == 0 {
-		return false
-	}
-	top := s.trashTop()
-	for dir != 0 && dir != top {
-		dir = s.above(dir)
-	}
-	return dir != 0
+func (h *trashRoot) fields(c *codec.Codec) {
+	c.U32(&h.top)
+	h.restore.fields(c)
 }
 
-// inTrash tells whether an inode has no name but in the trash.
-func (s *State) inTrash(slot uint32) bool {
-	if s.trash.shades.n == 0 {
-		return false
-	}
-	if n := s.inodes.at(slot); n.kind() != inode.Dir {
-		if n.flags&manyNames != 0 && s.returning() {
-			return s.outside(slot) == 0
-		}
-		slot = s.above(slot)
-	}
-	return slot != 0 && s.trashed(slot)
+// trashTables is the part of a State that only the trash needs.
+type trashTables struct {
+	root     slab[trashRoot]
+	entries  slab[entryRec]
+	mirrors  slab[mirrorRec]
+	removers slab[removerRec]
+	accounts slab[accountRec]
+	frames   slab[frameRec]
+	heap     stack  // of entries, the one that expires first on top
+	quotas   quotas // of removed directories, under the numbers of their mirrors; only the list is used
+
+	byInode   index // inode -> entry
+	byName    index // directory and name -> newest entry
+	byTarget  index // inode -> newest entry that refers to it
+	byProcess index // remover -> its record
+	byOwner   index // user -> account
 }
 
-// InTrash tells whether an inode has no name but in the trash.
-func (s *State) InTrash(ino inode.Ino) bool {
-	slot := s.slotOf(ino)
-	return slot != 0 && s.inTrash(slot)
+func (t *trashTables) tables() (list []named) {
+	add := func(name string, records table, free *stack) {
+		list = append(list, named{"trash2." + name, records}, named{"trash2." + name + ".free", &stackTable{free}})
+	}
+	add("root", slabOf(&t.root, (*trashRoot).fields), &t.root.free)
+	add("entries", slabOf(&t.entries, (*entryRec).fields), &t.entries.free)
+	add("mirrors", slabOf(&t.mirrors, (*mirrorRec).fields), &t.mirrors.free)
+	add("removers", slabOf(&t.removers, (*removerRec).fields), &t.removers.free)
+	add("accounts", slabOf(&t.accounts, (*accountRec).fields), &t.accounts.free)
+	add("frames", slabOf(&t.frames, (*frameRec).fields), &t.frames.free)
+	return append(list, named{"trash2.heap", &stackTable{&t.heap}}, named{"trash2.quotas", &quotaTable{&t.quotas}},
+		named{"trash2.index.inodes", &indexTable{&t.byInode}}, named{"trash2.index.names", &indexTable{&t.byName}},
+		named{"trash2.index.targets", &indexTable{&t.byTarget}}, named{"trash2.index.removers", &indexTable{&t.byProcess}},
+		named{"trash2.index.accounts", &indexTable{&t.byOwner}})
 }
 
-// TrashTop is the directory that mirrors the root, 0: nothing was ever removed into the trash.
-func (s *State) TrashTop() inode.Ino {
-	if top := s.trashTop(); top != 0 {
-		return s.inodes.at(top).number(top)
-	}
-	return 0
-}
+// Trash is the trash of a State. Before UpgradeTrash it has no entries.
+type Trash struct{ s *State }
 
-// TrashOf gives the directory with what was removed below dir, 0: nothing was.
-func (s *State) TrashOf(dir inode.Ino) inode.Ino {
-	slot, isDir := s.dirOf(dir)
-	if !isDir || s.trash.shades.n == 0 {
-		return 0
-	}
-	if slot = s.findMirror(slot); slot == 0 {
+// Trash gives the trash.
+func (s *State) Trash() Trash { return Trash{s} }
+
+// Upgraded says whether UpgradeTrash has been applied.
+func (t Trash) Upgraded() bool { return t.s.trash.root.n > 0 }
+
+func (t Trash) root() *trashRoot       { return t.s.trash.root.at(1) }
+func (t Trash) at(x uint32) *entryRec  { return t.s.trash.entries.at(x) }
+func (t Trash) mut(x uint32) *entryRec { return t.s.trash.entries.mut(x) }
+
+// edge gives the name of an entry in the trash, 0 for the top.
+func (t Trash) edge(x uint32) uint32 { return t.s.inodes.at(t.at(x).inode).name }
+
+// was gives the name that an entry had.
+func (t Trash) was(x uint32) []byte { return t.s.blobs.get(t.at(x).name, int(t.at(x).length)) }
+
+func (s *State) numberOf(slot uint32) inode.Ino {
+	if slot == 0 {
 		return 0
 	}
 	return s.inodes.at(slot).number(slot)
 }
 
-// Mirrors gives the directory of which one in the trash has what was removed there; 0: it was removed
-// itself, or dir is not in the trash.
-func (s *State) Mirrors(dir inode.Ino) inode.Ino {
-	slot, isDir := s.dirOf(dir)
-	if !isDir || !s.trashed(slot) {
-		return 0
-	}
-	of := inode.Ino(s.trash.shades.at(s.shadeOf(slot)).of)
-	if s.slotOf(of) == 0 {
-		return 0
-	}
-	return of
+// countIn is the number of names in a directory.
+func (s *State) countIn(dir uint32) uint32 { return s.dirs.at(s.inodes.at(dir).ext).names.count }
+
+// newEntry makes the entry of an inode. It never expires and is in no group yet.
+func (t Trash) newEntry(slot uint32, role Role) uint32 {
+	x := t.s.trash.entries.alloc()
+	*t.mut(x) = entryRec{inode: slot, role: role, due: never, dir: t.s.above(slot)}
+	t.s.trash.byInode.insert(entryChain(t), x, mix(uint64(slot)))
+	t.heapAdd(x)
+	return x
 }
 
-// TrashDue is when something in the trash may be due, 0 while there is something to do for what came back; false: nothing ever is.
-func (s *State) TrashDue() (int64, bool) {
-	if s.trash.due.n == 0 {
-		return 0, false
-	}
-	at := s.trash.shades.at(s.dueAt(0)).due
-	return max(at, 0), at != never
+// record notes when an entry was removed under which name, and keeps it for the trash time of its inode.
+func (t Trash) record(x uint32, name string, at int64) {
+	e := t.mut(x)
+	e.removed, e.name, e.length = at, put(&t.s.blobs, name), uint8(len(name))
+	join(versionGroup(t), x, t.newest(e.dir, name))
+	t.setDue(x, later(at, t.s.traitsOf(t.s.inodes.at(e.inode)).trash))
 }
 
-// TrashedAs gives the name that something in the trash had before another one took it; "" if there is no such thing.
-func (s *State) TrashedAs(dir inode.Ino, name string) string {
-	edge, _, code := s.findName(dir, name)
-	if code != 0 {
-		return ""
+// unrecord undoes record.
+func (t Trash) unrecord(x uint32) {
+	e := t.mut(x)
+	if e.length == 0 {
+		return
 	}
-	return s.before(edge)
+	part(versionGroup(t), x)
+	t.s.blobs.drop(e.name, int(e.length))
+	e.name, e.length = 0, 0
 }
 
-// HomeOf gives the directory where what is in a directory of the trash is restored to, or the nearest one above it if
-// that has to be made again.
-func (s *State) HomeOf(dir inode.Ino) (home inode.Ino, there bool) {
-	slot, isDir := s.dirOf(dir)
-	if !isDir || !s.trashed(slot) {
-		return 0, false
+// refer gives an entry another target, 0: none.
+func (t Trash) refer(x, target uint32) {
+	if t.at(x).target != 0 {
+		part(referrerGroup(t), x)
 	}
-	slot, there = s.findHome(slot)
-	return s.inodes.at(slot).number(slot), there
+	head := t.referrer(target)
+	if t.mut(x).target = target; target != 0 {
+		join(referrerGroup(t), x, head)
+	}
 }
 
-// TrashFiles calls fn for what is in the trash but directories, of the inodes whose number leaves part when it is divided by
-// parts, until it returns false. It begins with inode slot from, looks at no more than most of them, and gives where to go
-// on, 0: that was all.
-func (s *State) TrashFiles(part, parts, from uint32, most int, fn func(inode.Ino) bool) (next uint32) {
-	slot := uint64(max(from, 1))
-	slot += (uint64(part) + uint64(parts) - slot%uint64(parts)) % uint64(parts)
-	for more := true; slot < uint64(s.inodes.n) && s.trash.shades.n > 0; slot += uint64(parts) {
-		if most--; most < 0 || !more {
-			return uint32(slot)
+// dropEntry frees an entry. Its inode and name are the caller's.
+func (t Trash) dropEntry(x uint32) {
+	e := *t.at(x)
+	t.unrecord(x)
+	t.refer(x, 0)
+	t.dequeue(x)
+	t.heapDrop(x)
+	t.dropRemover(e.remover)
+	if e.mirror != 0 {
+		t.takeQuota(e.inode)
+		t.s.trash.mirrors.release(e.mirror, mirrorRec{})
+		for moved := t.referrer(e.inode); moved != 0; moved = t.referrer(e.inode) {
+			t.refer(moved, 0)
+			t.setDue(moved, t.s.head.time)
 		}
-		if n := s.inodes.at(uint32(slot)); n.mode != 0 && n.kind() != inode.Dir && s.inTrash(uint32(slot)) {
-			more = fn(n.number(uint32(slot)))
-		}
 	}
-	return 0
+	t.s.trash.byInode.remove(entryChain(t), x, mix(uint64(e.inode)))
+	t.s.trash.entries.release(x, entryRec{})
 }
 
-// Restored is the path, below the root and without a slash before it, where a Restore brings something that is in the trash;
-// "" if it is not.
-func (s *State) Restored(ino inode.Ino) string {
-	slot := s.slotOf(ino)
-	if slot == 0 || slot == s.trashTop() || !s.inTrash(slot) {
-		return ""
-	}
-	edge, path := s.firstName(s.inodes.at(slot)), ""
-	for {
-		path = "/" + s.before(edge) + path
-		dir := s.edges.at(edge).parent
-		if home, there := s.findHome(dir); there {
-			return strings.TrimPrefix(strings.TrimSuffix(s.PathOf(s.inodes.at(home).number(home)), "/")+path, "/")
+// loaded counts what the indexes have, which an image does not say.
+func (t Trash) loaded() {
+	b := &t.s.trash
+	b.byInode.count, b.byProcess.count, b.byOwner.count = b.entries.live(), b.removers.live(), b.accounts.live()
+	for x := uint32(1); x < b.entries.n; x++ {
+		e := t.at(x)
+		if e.length > 0 && e.versions.newer == 0 {
+			b.byName.count++
 		}
-		edge = s.firstName(s.inodes.at(dir))
+		if e.target != 0 && e.referrers.newer == 0 {
+			b.byTarget.count++
+		}
 	}
 }

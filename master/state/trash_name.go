@@ -57,11 +57,8 @@ func inserted(name, more string, isDir bool) string {
 	return name + more + ext
 }
 
-// setAside gives the name of something in the trash to another one that comes.
-func (s *State) setAside(edge uint32) {
-	e := s.edges.at(edge)
-	parent, name, n := e.parent, string(s.nameOf(e)), s.inodes.at(e.child)
-	at, isDir := n.ctime, n.kind() == inode.Dir
+// stampedName gives a name with a time in it that is free in a directory.
+func (s *State) stampedName(parent uint32, name string, at int64, isDir bool) string {
 	aside := inserted(name, " ("+stamp(at)+")", isDir)
 	for i := 0; s.lookup(parent, aside) != 0; i++ {
 		more := fmt.Sprintf(" (%s.%06d", stamp(at), max(at, 0)/1e3%1e6)
@@ -70,41 +67,18 @@ func (s *State) setAside(edge uint32) {
 		}
 		aside = inserted(name, more+")", isDir)
 	}
-	s.moveName(edge, parent, aside)
+	return aside
 }
 
-// before is the name that something in the trash had before it was set aside.
-func (s *State) before(edge uint32) string {
-	name := string(s.nameOf(s.edges.at(edge)))
-	from := strings.LastIndex(name, " (")
-	if from <= 0 {
-		return name
-	}
-	to := from + strings.IndexByte(name[from:], ')')
-	if to < from || !stamped(name[from+2:to]) {
-		return name
-	}
-	return name[:from] + name[to+1:]
-}
-
-// stamped tells whether text begins as stamp writes it.
-func stamped(text string) bool {
-	const like = "0000-00-00 00.00.00"
-	if len(text) < len(like) {
-		return false
-	}
-	for i := range like {
-		if digit := text[i] >= '0' && text[i] <= '9'; digit != (like[i] == '0') || !digit && text[i] != like[i] {
-			return false
-		}
-	}
-	return true
-}
-
-// freeName gives a name that is free in a directory: this one, or with a number as in "main (1).c".
-func (s *State) freeName(dir uint32, name string, isDir bool) string {
+// vacantName gives a name that is free in a directory: this one, or with a number as in "main (1).c". Where the low
+// numbers are taken it counts on from unique, so that restoring many versions of one name does not try them all.
+func (s *State) vacantName(dir uint32, name string, isDir bool, unique uint64) string {
+	const low = 9
 	free := name
-	for i := 1; s.lookup(dir, free) != 0; i++ {
+	for i := uint64(1); s.lookup(dir, free) != 0; i++ {
+		if i == low+1 {
+			i += unique
+		}
 		free = inserted(name, fmt.Sprintf(" (%d)", i), isDir)
 	}
 	return free

@@ -2,7 +2,7 @@ package state
 
 import (
 	"fmt"
-	"maps"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -10,386 +10,441 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
 )
 
-// sketch describes the tree below a directory: all that stat(2) and others show but inode numbers and what
-// ignore takes away. Names of one inode are told apart from copies.
-func sketch(s *State, dir inode.Ino, ignore func(*inode.Attr)) []string {
-	var lines []string
-	first := map[inode.Ino]string{}
-	var walk func(dir inode.Ino, at string)
-	walk = func(dir inode.Ino, at string) {
-		names := map[string]inode.Ino{}
-		s.ReadDir(dir, 0, 0, func(name string, _ uint64, ino inode.Ino) bool { names[name] = ino; return true })
-		for _, name := range slices.Sorted(maps.Keys(names)) {
-			ino, path := names[name], at+"/"+name
-			a, _ := s.Attr(ino)
-			same := first[ino]
-			if same == "" {
-				first[ino] = path
-			}
-			a.Ino, a.Gen = 0, 0
-			ignore(&a)
-			target, _ := s.Target(ino)
-			lines = append(lines, fmt.Sprintf("%s = %q %+v %q %q", path, same, a, target, s.Xattrs(ino)))
-			if a.Kind == inode.Dir {
-				walk(ino, path)
-			}
-		}
+// scene is a tree with a trash, changed by path. Each op takes a millisecond and is followed by the consistency check.
+type scene struct {
+	*twins
+	t       failer
+	by      Remover
+	trusted bool // no check after each op
+}
+
+func newScene(t failer, upgraded bool) *scene {
+	c := &scene{twins: newTwins(t), t: t}
+	if upgraded {
+		c.do(&UpgradeTrash{})
 	}
-	walk(dir, "")
-	return lines
+	return c.as(1)
 }
 
-// twins are a state with a trash and one without. Ops name paths, since inode numbers differ.
-type twins struct {
-	plain, kept *State
-	now         int64
-	log         []Entry // of kept
+// as has a process make the next changes; 0: an unknown one.
+func (c *scene) as(pid uint32) *scene {
+	c.by = Remover{Known: pid != 0, Pid: pid, Command: "p"}
+	return c
 }
 
-func newTwins(t failer) *twins {
-	x := &twins{plain: New(0), kept: New(0)}
-	x.keep(&SetAttr{Ino: inode.Root, Valid: inode.SetTrash, Trash: 50})
-	x.both(t, func(*State) Op { return &SessionOpen{} })
-	return x
-}
-
-func (x *twins) keep(op Op) Result {
-	e := Entry{Time: x.now, Op: op}
-	x.log = append(x.log, e)
-	return x.kept.Apply(&e)
-}
-
-// must is keep for what cannot fail.
-func (x *twins) must(t failer, op Op) Result {
-	t.Helper()
-	r := x.keep(op)
-	if r.Code != 0 {
-		t.Fatalf("%s: %v", op, r.Code)
+func (c *scene) try(op Op) Result {
+	c.t.Helper()
+	c.now += 1e6
+	r := c.keep(op)
+	if c.trusted {
+		return r
+	}
+	if err := c.kept.Check(); err != nil {
+		c.t.Fatalf("%s: %v", op, err)
 	}
 	return r
 }
 
-// both applies what make makes for a state to both of them, which must agree.
-func (x *twins) both(t failer, make func(s *State) Op) {
-	t.Helper()
-	x.now += 1e9
-	want := x.plain.Apply(&Entry{Time: x.now, Op: make(x.plain)})
-	op := make(x.kept)
-	switch o := op.(type) {
-	case *Remove:
-		op = &Discard{*o}
-	case *Rename:
-		op = &Replace{*o}
+func (c *scene) do(op Op) Result {
+	c.t.Helper()
+	r := c.try(op)
+	if r.Code != status.OK {
+		c.t.Fatalf("%s: %v", op, r.Code)
 	}
-	got := x.keep(op)
-	if got.Code != want.Code || got.Orphan != want.Orphan || got.Last.Nlink != want.Last.Nlink {
-		t.Fatalf("%s: %v %v %+v; without a trash %v %v %+v", op, got.Code, got.Orphan, got.Last, want.Code, want.Orphan, want.Last)
-	}
+	return r
 }
 
-// at finds a path.
-func at(s *State, path string) inode.Ino {
-	ino := inode.Root
-	for _, name := range strings.FieldsFunc(path, func(r rune) bool { return r == '/' }) {
-		ino, _ = s.Lookup(ino, name)
+// at finds a path; one that begins with a tilde is in the trash.
+func (c *scene) at(p string) inode.Ino {
+	rest, trashed := strings.CutPrefix(p, "~")
+	if !trashed {
+		return at(c.kept, p)
+	}
+	ino := c.kept.TrashTop()
+	for _, name := range strings.FieldsFunc(rest, func(r rune) bool { return r == '/' }) {
+		ino, _ = c.kept.Lookup(ino, name)
 	}
 	return ino
 }
 
-// TestTrashUnseen does the same to a tree with a trash and to one without: but for the trash nobody can tell them apart.
-// What is in the trash is restored, purged or given up now and then, which only the consistency check sees.
-func TestTrashUnseen(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		x := newTwins(t)
-		dirs := []string{"/", "/a", "/b", "/a/b", "/a/c", "/a/b/a"}
-		path := func(label string) (string, string) {
-			return rapid.SampledFrom(dirs).Draw(t, label+" dir"), rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, label+" name")
+// make makes files, and directories of the paths that end with a slash.
+func (c *scene) make(paths ...string) {
+	c.t.Helper()
+	for _, p := range paths {
+		what := inode.File
+		if strings.HasSuffix(p, "/") {
+			what = inode.Dir
 		}
-		hold := func() []uint64 { return [][]uint64{nil, nil, {1}}[rapid.IntRange(0, 2).Draw(t, "open")] }
+		c.do(&Make{Parent: c.at(path.Dir(path.Clean(p))), Name: path.Base(p), What: what, Mode: 0o755})
+	}
+}
+
+func (c *scene) link(from, to string) {
+	c.t.Helper()
+	c.do(&Link{Ino: c.at(from), Parent: c.at(path.Dir(to)), Name: path.Base(to)})
+}
+
+func (c *scene) names(p string) (list []string) {
+	c.kept.ReadDir(c.at(p), 0, 0, func(name string, _ uint64, _ inode.Ino) bool { list = append(list, name); return true })
+	slices.Sort(list)
+	return list
+}
+
+// rm is rm -r.
+func (c *scene) rm(p string) {
+	c.t.Helper()
+	for _, name := range c.names(p) {
+		c.rm(p + "/" + name)
+	}
+	a, _ := c.kept.Attr(c.at(p))
+	c.do(&DiscardBy{Remove{Parent: c.at(path.Dir(p)), Name: path.Base(p), Dir: a.Kind == inode.Dir}, c.by})
+}
+
+func (c *scene) rename(from, to string) Op {
+	return &ReplaceBy{Rename{Parent: c.at(path.Dir(from)), Name: path.Base(from), NewParent: c.at(path.Dir(to)), NewName: path.Base(to)}, c.by}
+}
+
+func (c *scene) mv(from, to string) {
+	c.t.Helper()
+	c.do(c.rename(from, to))
+}
+
+func (c *scene) entry(p string) TrashEntry {
+	c.t.Helper()
+	e, ok := c.kept.Trash().Entry(c.at(p))
+	if !ok {
+		c.t.Fatalf("%s is not in the trash", p)
+	}
+	return e
+}
+
+func (c *scene) has(p string, want ...string) {
+	c.t.Helper()
+	if got := c.names(p); !slices.Equal(got, want) {
+		c.t.Fatalf("%s has %q, want %q", p, got, want)
+	}
+}
+
+// TestRestoreTakesOneRemoval: whatever was removed from a directory before its removal began stays in the trash.
+func TestRestoreTakesOneRemoval(t *testing.T) {
+	for name, earlier := range map[string]func(c *scene){
+		"another process": func(c *scene) { c.as(2).rm("/d/old") },
+		"another run":     func(c *scene) { c.by.Run = 9; c.rm("/d/old") },
+		"a journal":       func(c *scene) { c.by.Cause = inode.Journal; c.rm("/d/old") },
+		"replaced":        func(c *scene) { c.mv("/d/db", "/d/old"); c.mv("/d/old", "/d/db") },
+		"a subdirectory":  func(c *scene) { c.as(2).rm("/d/old"); c.make("/d/old/", "/d/old/f"); c.rm("/d/old") },
+		"an earlier life": func(c *scene) {
+			c.as(2).rm("/d/old")
+			c.as(1).rm("/d")
+			c.mv("~/d", "/d")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newScene(t, true)
+			c.make("/d/", "/d/old", "/d/db", "/d/sub/", "/d/sub/f")
+			earlier(c)
+			c.as(1).rm("/d")
+			c.mv("~/d", "/back")
+			c.has("/back", "db", "sub")
+			c.has("/back/sub", "f")
+			if n := c.kept.Trash().Filled(); n.Inodes != 4 || n.Left == 0 || c.entry("~/back/old").Was != "old" {
+				t.Errorf("%+v", n)
+			}
+		})
+	}
+	t.Run("the same process, which has made a name since", func(t *testing.T) {
+		c := newScene(t, true)
+		c.make("/d/", "/d/old")
+		c.rm("/d/old")
+		c.make("/d/db", "/d/x")
+		c.by.Anew = true
+		c.rm("/d/db")
+		c.as(1).rm("/d")
+		c.mv("~/d", "/d")
+		c.has("/d", "db", "x")
+	})
+}
+
+// TestRestoreByPauses: where the process is not known, as in all that version 1 has kept, a pause or a new name ends a
+// removal. A long time in a subdirectory is no pause.
+func TestRestoreByPauses(t *testing.T) {
+	for _, upgraded := range []bool{false, true} {
+		for _, pause := range []bool{false, true} {
+			c := newScene(t, upgraded).as(0)
+			c.make("/d/", "/d/a", "/d/journal", "/d/sub/", "/d/sub/1", "/d/sub/2", "/d/sub/3", "/d/scan (2024-05-01 10.00.00).pdf")
+			c.rm("/d/journal")
+			want := []string{"a", "scan (2024-05-01 10.00.00).pdf", "sub"}
+			if pause {
+				c.now += runGap + 1
+			} else {
+				c.make("/d/z")
+				want = append(want, "z")
+			}
+			c.rm("/d/a")
+			for _, name := range c.names("/d/sub") {
+				c.now += runGap / 2
+				c.rm("/d/sub/" + name)
+			}
+			c.rm("/d")
+			c.do(&UpgradeTrash{})
+			c.mv("~/d", "/d")
+			c.has("/d", want...)
+			c.has("/d/sub", "1", "2", "3")
+		}
+	}
+}
+
+func TestRestoreAtATime(t *testing.T) {
+	c := newScene(t, true)
+	c.make("/d/", "/d/before", "/d/f", "/d/after")
+	first := c.at("/d/f")
+	c.as(2).rm("/d/before")
+	then := c.now
+	c.rm("/d/after")
+	c.make("/d/tmp", "/d/later")
+	c.mv("/d/tmp", "/d/f")
+	c.as(3).rm("/d")
+	c.do(&Recover{Entries: []TrashPlace{c.entry("~/d").TrashPlace}, Selection: Selection{At: then}})
+	if c.has("/d", "after", "f"); c.at("/d/f") != first {
+		t.Error("f is not the version of that time")
+	}
+}
+
+// TestMirrorFollows: what was removed is behind the permissions that its directory and all above it have now.
+func TestMirrorFollows(t *testing.T) {
+	c := newScene(t, true)
+	c.make("/a/", "/a/d/", "/a/d/f", "/private/")
+	c.rm("/a/d/f")
+	c.mv("/a/d", "/a/e")
+	if to, _ := c.kept.Target(c.at("~/a/d")); to != "e" {
+		t.Errorf("the old name leads to %q", to)
+	}
+	c.mv("/a/e", "/private/secret")
+	c.do(&SetAttr{Ino: c.at("/private"), Valid: inode.SetMode, Mode: 0o700})
+	c.has("~/private/secret", "f")
+	if to, _ := c.kept.Target(c.at("~/a/e")); strings.Contains(to, "secret") {
+		t.Errorf("the old name leads to %q", to)
+	}
+	if a, _ := c.kept.Attr(c.at("~/private")); a.Mode != 0o700 {
+		t.Errorf("mode %o", a.Mode)
+	}
+}
+
+func TestRemovedLinks(t *testing.T) {
+	begin := func(t *testing.T) (*scene, inode.Ino) {
+		c := newScene(t, true)
+		c.make("/pub/", "/priv/", "/priv/f")
+		c.link("/priv/f", "/pub/f")
+		c.rm("/pub/f")
+		return c, c.at("/priv/f")
+	}
+	grow := func(c *scene, file inode.Ino) { c.do(&SetAttr{Ino: file, Valid: inode.SetSize, Size: 5}) }
+	t.Run("no way to the living file", func(t *testing.T) {
+		c, file := begin(t)
+		if link := c.at("~/pub/f"); link == file || c.kept.Trash().Shown(link) != link {
+			t.Error("the trash shows the file")
+		}
+		c.by.Uid = 7
+		if code := c.try(c.rename("~/pub/f", "/pub/f")).Code; code != status.Perm {
+			t.Errorf("another user restores it: %v", code)
+		}
+		if c.as(1).mv("~/pub/f", "/pub/f"); c.at("/pub/f") != file {
+			t.Error("it is no link")
+		}
+	})
+	t.Run("shown when all names are removed, unless it was written in between", func(t *testing.T) {
+		for _, written := range []bool{false, true} {
+			c, file := begin(t)
+			if written {
+				grow(c, file)
+			}
+			c.rm("/priv/f")
+			if shown := c.kept.Trash().Shown(c.at("~/pub/f")) == file; shown == written {
+				t.Errorf("written %v, shown %v", written, shown)
+			}
+		}
+	})
+	t.Run("the file outlives its last name", func(t *testing.T) {
+		c, file := begin(t)
+		grow(c, file)
+		c.rm("/priv/f")
+		c.do(&PurgeEntries{[]TrashPlace{c.entry("~/priv/f").TrashPlace}})
+		if a, _ := c.kept.Attr(c.at("~/pub/f")); a.Ino != file || a.Mode != 0o700 {
+			t.Errorf("%+v", a)
+		}
+	})
+	t.Run("it has what was written before its removal, and committed later", func(t *testing.T) {
+		c, file := begin(t)
+		link := c.at("~/pub/f")
+		c.do(&Commit{Files: []CommitFile{{Ino: file, Size: 3, Mtime: c.now - 1}}})
+		if a, _ := c.kept.Attr(link); a.Size != 3 || a.Blocks == 0 || c.kept.Trash().Fillable(link) != status.OK {
+			t.Errorf("%+v", a)
+		}
+		c.do(&Commit{Files: []CommitFile{{Ino: file, Size: 4, Mtime: c.now}}})
+		if code := c.try(&FillLink{link}).Code; code != status.Access {
+			t.Errorf("it gets what was written afterwards: %v", code)
+		}
+	})
+	t.Run("all expire after one trash time", func(t *testing.T) {
+		c, _ := begin(t)
+		for i := range 7 {
+			c.make(fmt.Sprintf("/%d/", i))
+			c.link("/priv/f", fmt.Sprintf("/%d/f", i))
+		}
+		for _, name := range c.names("/") {
+			c.rm("/" + name)
+		}
+		c.now += 50e9
+		for c.do(&Expire{Until: c.now + 1e6, Max: 3}).More {
+		}
+		c.has("~/")
+	})
+}
+
+func TestRestoredDirectoryHasItsQuota(t *testing.T) {
+	c := newScene(t, true)
+	c.make("/home/", "/home/f")
+	c.do(&SetQuota{Of: QuotaOf{DirQuota, uint64(c.at("/home"))}, Limits: HardLimit(inode.UsedInodes), Hard: inode.Usage{9}})
+	c.rm("/home")
+	if c.kept.HasQuotas() {
+		t.Error("a removed directory has a quota")
+	}
+	c.kept = loaded(t, saved(t, c.kept))
+	c.do(&Recover{Entries: []TrashPlace{c.entry("~/home/f").TrashPlace}})
+	if q, _ := c.kept.Quota(QuotaOf{DirQuota, uint64(c.at("/home"))}); q.Hard[inode.UsedInodes] != 9 {
+		t.Errorf("%+v", q)
+	}
+}
+
+// TestRestoreInSteps: a large directory is filled by the entries that follow, also by another master, and says if some
+// of it had been given up.
+func TestRestoreInSteps(t *testing.T) {
+	c := newScene(t, true)
+	c.trusted = true
+	c.make("/d/", "/d/sub/", "/other/")
+	for i := range 2 * restoreStep {
+		c.make(fmt.Sprint("/d/sub/", i))
+	}
+	c.rm("/d")
+	c.rm("/other")
+	c.trusted = false
+	c.do(&PurgeEntries{[]TrashPlace{c.entry("~/d/sub/0").TrashPlace}})
+	c.mv("~/d", "/d")
+	if code := c.try(c.rename("~/other", "/other")).Code; c.kept.Trash().Filling() != c.at("/d") || code != status.Busy {
+		t.Fatalf("%v is being filled, and another one gets %v", c.kept.Trash().Filling(), code)
+	}
+	for c.kept.Returning() {
+		c.kept = loaded(t, saved(t, c.kept))
+		c.do(&Expire{Until: c.now, Max: 200})
+	}
+	if n := c.kept.Trash().Filled(); n != (RestoreCounts{Inodes: 2*restoreStep + 1, Partial: 1}) || len(c.names("/d/sub")) != 2*restoreStep-1 {
+		t.Errorf("%+v, %d names", n, len(c.names("/d/sub")))
+	}
+	c.has("~/", "other")
+}
+
+// TestTrashAtRandom mixes everything that touches the trash, with the upgrade at any moment. The state stays consistent,
+// is the same from an image and from the changelog, and in the end all of the trash expires.
+func TestTrashAtRandom(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		c := newScene(t, rapid.Bool().Draw(t, "upgraded"))
+		name := func(t *rapid.T) string { return rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "name") }
+		var dirs, files []inode.Ino
+		dir := func(t *rapid.T) inode.Ino { return rapid.SampledFrom(dirs).Draw(t, "dir") }
+		hold := func(t *rapid.T) []uint64 { return [][]uint64{nil, nil, nil, {1}}[rapid.IntRange(0, 3).Draw(t, "open")] }
+		by := func(t *rapid.T) Remover {
+			return Remover{Pid: rapid.Uint32Range(0, 2).Draw(t, "pid"), Anew: rapid.IntRange(0, 5).Draw(t, "anew") == 0}
+		}
+		place := func(t *rapid.T) TrashPlace {
+			in, name := someTrash(t, c.kept)
+			ino, _ := c.kept.Lookup(in, name)
+			e, _ := c.kept.Trash().Entry(ino)
+			return e.TrashPlace
+		}
+		remove := func(t *rapid.T) {
+			in, name := dir(t), name(t)
+			ino, _ := c.kept.Lookup(in, name)
+			a, _ := c.kept.Attr(ino)
+			c.try(&DiscardBy{Remove{Parent: in, Name: name, Dir: a.Kind == inode.Dir, Hold: hold(t)}, by(t)})
+		}
+		create := func(t *rapid.T) {
+			c.try(&Make{Parent: dir(t), Name: name(t), What: rapid.SampledFrom([]inode.Kind{inode.File, inode.Dir}).Draw(t, "kind"),
+				Mode: 0o755, Uid: rapid.Uint32Range(0, 2).Draw(t, "uid")})
+		}
 		t.Repeat(map[string]func(*rapid.T){
-			"": func(t *rapid.T) {
-				for _, s := range []*State{x.plain, x.kept} {
-					if err := s.Check(); err != nil {
-						t.Fatal(err)
+			"": func(*rapid.T) {
+				dirs, files = nil, []inode.Ino{inode.Root}
+				c.kept.Inodes(func(a inode.Attr) bool {
+					if a.Flags&inode.Trashed == 0 && a.Kind == inode.Dir {
+						dirs = append(dirs, a.Ino)
+					} else if a.Flags&inode.Trashed == 0 {
+						files = append(files, a.Ino)
 					}
-				}
-				forget := func(a *inode.Attr) { a.Trash = 0 }
-				if a, b := sketch(x.plain, inode.Root, forget), sketch(x.kept, inode.Root, forget); !slices.Equal(a, b) {
-					t.Fatalf("without a trash\n%s\nwith one\n%s", strings.Join(a, "\n"), strings.Join(b, "\n"))
-				}
-			},
-			"make": func(t *rapid.T) {
-				dir, name := path("new")
-				what := rapid.SampledFrom([]inode.Kind{1, 2, 2, 3}).Draw(t, "kind")
-				x.both(t, func(s *State) Op {
-					o := &Make{Parent: at(s, dir), Name: name, What: what, Mode: 0o755}
-					if what == inode.Symlink {
-						o.Target = "x"
-					}
-					return o
+					return true
 				})
 			},
-			"remove": func(t *rapid.T) {
-				dir, name := path("old")
-				isDir, holds := rapid.Bool().Draw(t, "rmdir"), hold()
-				x.both(t, func(s *State) Op { return &Remove{Parent: at(s, dir), Name: name, Dir: isDir, Hold: holds} })
+			"make": create, "make more": create, "make still more": create, "remove": remove, "remove more": remove,
+			"remove a tree": func(t *rapid.T) {
+				if p := c.kept.PathOf(dir(t)); len(p) > 1 {
+					c.as(by(t).Pid).rm(p)
+				}
 			},
-			"rename": func(t *rapid.T) {
-				dir, name := path("old")
-				to, target := path("new")
-				flags, holds := rapid.SampledFrom([]uint32{0, 0, 2}).Draw(t, "flags"), hold()
-				x.both(t, func(s *State) Op {
-					return &Rename{Parent: at(s, dir), Name: name, NewParent: at(s, to), NewName: target, Flags: flags, Hold: holds}
-				})
+			"remove for good": func(t *rapid.T) {
+				c.try(&Remove{Parent: dir(t), Name: name(t), Dir: rapid.Bool().Draw(t, "rmdir"), Hold: hold(t)})
 			},
 			"link": func(t *rapid.T) {
-				dir, name := path("old")
-				to, target := path("new")
-				x.both(t, func(s *State) Op { return &Link{Ino: at(s, dir+"/"+name), Parent: at(s, to), Name: target} })
+				c.try(&Link{Ino: rapid.SampledFrom(files).Draw(t, "file"), Parent: dir(t), Name: name(t)})
 			},
-			"setattr": func(t *rapid.T) {
-				dir, name := path("old")
-				x.both(t, func(s *State) Op {
-					return &SetAttr{Ino: at(s, dir+"/"+name), Valid: inode.SetMode | inode.SetMtime, Mode: 0o700, Mtime: 3}
-				})
+			"rename": func(t *rapid.T) {
+				flags := rapid.SampledFrom([]uint32{0, 0, RenameExchange}).Draw(t, "flags")
+				c.try(&ReplaceBy{Rename{Parent: dir(t), Name: name(t), NewParent: dir(t), NewName: name(t), Flags: flags, Hold: hold(t)}, by(t)})
 			},
-			"setxattr": func(t *rapid.T) {
-				dir, name := path("old")
-				x.both(t, func(s *State) Op { return &SetXattr{Ino: at(s, dir+"/"+name), Name: "user.x", Value: []byte("y")} })
+			"set": func(t *rapid.T) {
+				c.try(&SetAttr{Ino: rapid.SampledFrom(append(dirs, files...)).Draw(t, "inode"), Valid: inode.SetMode | inode.SetUid | inode.SetTrash,
+					Mode: 0o700, Uid: 5, Trash: rapid.SampledFrom([]uint32{0, 9, 50}).Draw(t, "trash time")})
 			},
-			"release": func(*rapid.T) {
-				for _, s := range []*State{x.plain, x.kept} {
-					var all []inode.Ino
-					s.Orphans(func(ino inode.Ino, _ []uint64) bool { all = append(all, ino); return true })
-					e := Entry{Time: x.now, Session: 1, Op: &ReleaseHold{Inos: all}}
-					s.Apply(&e)
-					if s == x.kept {
-						x.log = append(x.log, e)
-					}
+			"move out": func(t *rapid.T) {
+				in, old := someTrash(t, c.kept)
+				c.try(&ReplaceBy{Rename{Parent: in, Name: old, NewParent: dir(t), NewName: name(t)}, by(t)})
+			},
+			"recover": func(t *rapid.T) {
+				sel := rapid.SampledFrom([]Selection{{}, {}, {All: true}, {At: c.now - 5e6}}).Draw(t, "selection")
+				if c.kept.Trash().Upgraded() {
+					c.try(&Recover{Entries: []TrashPlace{place(t), place(t)}, Selection: sel})
+				} else if in, old := someTrash(t, c.kept); in != 0 {
+					c.try(&Restore{Parent: in, Name: old})
 				}
 			},
+			"read": func(t *rapid.T) {
+				e, _ := c.kept.Trash().At(place(t))
+				c.try(&FillLink{e.Ino})
+			},
+			"purge": func(t *rapid.T) { c.try(&PurgeEntries{[]TrashPlace{place(t)}}) },
 			"expire": func(t *rapid.T) {
-				x.keep(&Expire{Until: x.now + rapid.Int64Range(-10, 60).Draw(t, "until")*1e9, Max: rapid.Uint32Range(1, 5).Draw(t, "max")})
+				c.now += rapid.Int64Range(0, 20).Draw(t, "seconds") * 1e9
+				c.try(&Expire{Until: c.now, Max: 3})
 			},
-			"write": func(t *rapid.T) {
-				if dir, name := someTrash(t, x.kept); dir != 0 {
-					ino, _ := x.kept.Lookup(dir, name)
-					if a, _ := x.kept.Attr(ino); a.Nlink == 0 || !x.named(ino) {
-						x.keep(&Commit{Files: []CommitFile{{Ino: ino, Mtime: x.now + rapid.Int64Range(-3, 3).Draw(t, "ahead")*1e9}}})
-					}
+			"upgrade": func(t *rapid.T) {
+				if rapid.IntRange(0, 2).Draw(t, "now") == 0 {
+					c.do(&UpgradeTrash{})
 				}
 			},
-			"purge": func(t *rapid.T) {
-				if dir, name := someTrash(t, x.kept); dir != 0 {
-					x.keep(&Purge{Parent: dir, Name: name, Max: rapid.Uint32Range(0, 3).Draw(t, "max")})
-				}
-			},
-			"reload": func(t *rapid.T) {
-				before := saved(t, x.kept)
-				x.kept = loaded(t, before)
-				if !slices.EqualFunc(before, saved(t, x.kept), sameBlock) {
-					t.Fatal("a loaded state is saved differently")
-				}
-			},
+			"reload": func(t *rapid.T) { c.kept = loaded(t, saved(t, c.kept)) },
 		})
+		c.do(&UpgradeTrash{})
 		s := New(0)
-		for i := range x.log {
-			s.Apply(&x.log[i])
+		for i := range c.log {
+			s.Apply(&c.log[i])
 		}
-		if !slices.EqualFunc(saved(t, s), saved(t, x.kept), sameBlock) {
+		if !slices.EqualFunc(saved(t, s), saved(t, c.kept), sameBlock) {
 			t.Fatal("the changelog gives another state")
 		}
+		c.now += 1e12
+		for c.do(&Expire{Until: c.now + 1e9, Max: 3}).More {
+		}
+		c.has("~/")
 	})
-}
-
-// named tells whether an inode has a name outside the trash.
-func (x *twins) named(ino inode.Ino) bool { return !x.kept.InTrash(ino) }
-
-// someTrash draws a name in the trash, 0: it is empty.
-func someTrash(t *rapid.T, s *State) (dir inode.Ino, name string) {
-	type entry struct {
-		dir  inode.Ino
-		name string
-	}
-	var all []entry
-	var walk func(inode.Ino)
-	walk = func(dir inode.Ino) {
-		s.ReadDir(dir, 0, 0, func(name string, _ uint64, ino inode.Ino) bool {
-			all = append(all, entry{dir, name})
-			walk(ino)
-			return true
-		})
-	}
-	walk(s.TrashTop())
-	if len(all) == 0 {
-		return 0, ""
-	}
-	e := rapid.SampledFrom(all).Draw(t, "trash")
-	return e.dir, e.name
-}
-
-// TestTrashRestored makes a tree, removes all of it in some order, while other things happen to the trash, and restores it: all is
-// as it was, but for the time of the last change of attributes.
-func TestTrashRestored(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		x := newTwins(t)
-		x.must(t, &Make{Parent: inode.Root, Name: "top", What: inode.Dir, Mode: 0o755})
-		dirs, files := []inode.Ino{at(x.kept, "/top")}, []inode.Ino(nil)
-		for i := range rapid.IntRange(1, 30).Draw(t, "inodes") {
-			x.now += 1e9
-			dir, name := rapid.SampledFrom(dirs).Draw(t, "in"), fmt.Sprintf("n%d", i)
-			what := rapid.SampledFrom([]inode.Kind{1, 1, 2, 3, 4}).Draw(t, "kind")
-			if len(files) > 0 && rapid.IntRange(0, 3).Draw(t, "link") == 0 {
-				x.must(t, &Link{Ino: rapid.SampledFrom(files).Draw(t, "linked"), Parent: dir, Name: name})
-				continue
-			}
-			o := &Make{Parent: dir, Name: name, What: what, Mode: rapid.Uint32Range(0, 0o7777).Draw(t, "mode"), Uid: uint32(i)}
-			if what == inode.Symlink {
-				o.Target = "somewhere"
-			}
-			r := x.keep(o)
-			if what == inode.Dir {
-				dirs = append(dirs, r.Ino)
-			} else {
-				files = append(files, r.Ino)
-			}
-			if rapid.Bool().Draw(t, "xattr") {
-				x.keep(&SetXattr{Ino: r.Ino, Name: "user.x", Value: []byte(name)})
-			}
-		}
-		forget := func(a *inode.Attr) { a.Ctime = 0 }
-		want := sketch(x.kept, inode.Root, forget)
-		var remove func(dir inode.Ino, name string)
-		remove = func(dir inode.Ino, name string) {
-			ino, _ := x.kept.Lookup(dir, name)
-			var names []string
-			x.kept.ReadDir(ino, 0, 0, func(name string, _ uint64, _ inode.Ino) bool { names = append(names, name); return true })
-			if len(names) > 1 {
-				names = rapid.Permutation(names).Draw(t, "order")
-			}
-			for _, name := range names {
-				remove(ino, name)
-			}
-			x.now += 1e6
-			a, _ := x.kept.Attr(ino)
-			x.must(t, &Discard{Remove{Parent: dir, Name: name, Dir: a.Kind == inode.Dir}})
-			x.keep(&Expire{Until: x.now, Max: 10})
-		}
-		remove(inode.Root, "top")
-		if left := sketch(x.kept, inode.Root, forget); len(left) > 0 {
-			t.Fatalf("left: %v", left)
-		}
-		if rapid.Bool().Draw(t, "rename") {
-			x.must(t, &Replace{Rename{Parent: x.kept.TrashTop(), Name: "top", NewParent: inode.Root, NewName: "top"}})
-		} else {
-			x.must(t, &Restore{Parent: x.kept.TrashTop(), Name: "top"})
-		}
-		for more := true; more; {
-			if err := x.kept.Check(); err != nil {
-				t.Fatal(err)
-			}
-			if got := sketch(x.kept, inode.Root, forget); !slices.Equal(got, want) {
-				t.Fatalf("restored\n%s\nwas\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
-			}
-			if more = x.kept.Returning(); more {
-				x.keep(&Expire{Until: x.now, Max: 1})
-			}
-		}
-		x.now += 1e12
-		for x.keep(&Expire{Until: x.now, Max: 3}).More {
-		}
-		if c, _ := x.kept.Counters(x.kept.TrashTop()); c.Inodes != 0 {
-			t.Fatalf("never given up: %+v", c)
-		}
-	})
-}
-
-// TestTrashReturns moves a directory out of the trash while its files are linked, open and owned by somebody, and changes it before all of it
-// was looked at: links, owners and orphans are right at any time.
-func TestTrashReturns(t *testing.T) {
-	x := newTwins(t)
-	x.must(t, &Make{Parent: inode.Root, Name: "d", What: inode.Dir, Mode: 0o755})
-	x.must(t, &Make{Parent: at(x.kept, "/d"), Name: "e", What: inode.Dir, Mode: 0o755})
-	for _, dir := range []string{"/d", "/d/e"} {
-		for i := range 20 {
-			x.must(t, &Make{Parent: at(x.kept, dir), Name: fmt.Sprint(i), What: inode.File, Uid: 7})
-		}
-	}
-	linked, open := at(x.kept, "/d/e/3"), at(x.kept, "/d/e/4")
-	x.must(t, &Link{Ino: linked, Parent: inode.Root, Name: "other"})
-	for _, dir := range []string{"/d/e", "/d"} {
-		for i := range 20 {
-			x.must(t, &Discard{Remove{Parent: at(x.kept, dir), Name: fmt.Sprint(i), Hold: []uint64{1}[:i/4%2]}})
-		}
-		x.must(t, &Discard{Remove{Parent: at(x.kept, dir[:len(dir)-2]), Name: dir[len(dir)-1:], Dir: true}})
-	}
-	if n := x.kept.Used(QuotaOf{UserQuota, 7})[inode.UsedInodes]; n != 1 {
-		t.Fatalf("%d files count, of which all but one were removed", n)
-	}
-	x.must(t, &Restore{Parent: x.kept.TrashTop(), Name: "d"})
-	if a, _ := x.kept.Attr(linked); !x.kept.Returning() || a.Nlink != 2 || a.Flags&inode.Trashed != 0 {
-		t.Fatalf("back, with nothing left to do: %v, %+v", !x.kept.Returning(), a)
-	}
-	if a, _ := x.kept.Attr(open); a.Nlink != 1 {
-		t.Fatalf("an open file is back: %+v", a)
-	}
-	x.must(t, &Discard{Remove{Parent: inode.Root, Name: "other"}})
-	if a, _ := x.kept.Attr(linked); a.Nlink != 1 || a.Flags&inode.Trashed != 0 {
-		t.Fatalf("the other name of a file that is back was removed: %+v", a)
-	}
-	x.must(t, &Rename{Parent: at(x.kept, "/d"), Name: "e", NewParent: inode.Root, NewName: "e"})
-	for steps := 0; ; steps++ {
-		if err := x.kept.Check(); err != nil {
-			t.Fatal(err)
-		}
-		if !x.kept.Returning() {
-			if steps < 3 {
-				t.Errorf("all was done in %d steps", steps)
-			}
-			break
-		}
-		x.must(t, &Expire{Until: x.now, Max: 1})
-	}
-	if n := x.kept.Used(QuotaOf{UserQuota, 7})[inode.UsedInodes]; n != 40 {
-		t.Errorf("%d of 40 files count", n)
-	}
-	if n := x.kept.Totals().Orphans; n != 0 {
-		t.Errorf("%d orphans", n)
-	}
-}
-
-// TestCopyDiscards merges a copy with a directory: the files that it replaces go to the trash, and come back from there.
-func TestCopyDiscards(t *testing.T) {
-	x := newTwins(t)
-	mkdir := func(path string) {
-		x.must(t, &Make{Parent: at(x.kept, path[:len(path)-2]), Name: path[len(path)-1:], What: inode.Dir, Mode: 0o755})
-	}
-	for _, dir := range []string{"/s", "/s/d", "/t", "/t/s", "/t/s/d"} {
-		mkdir(dir)
-	}
-	old := map[string]inode.Ino{}
-	for i, path := range []string{"/s", "/s/d", "/t/s", "/t/s/d"} {
-		r := x.must(t, &Make{Parent: at(x.kept, path), Name: "f", What: inode.File, Mode: 0o644})
-		x.must(t, &SetAttr{Ino: r.Ino, Valid: inode.SetSize, Size: uint64(i + 1)})
-		old[path] = r.Ino
-	}
-	x.must(t, &Snapshot{Source: at(x.kept, "/s"), Parent: at(x.kept, "/t"), Name: "s", How: CopyReplace | CopyDiscard, Most: 100})
-	r := x.must(t, &SnapshotEnd{Open: []Opened{{old["/t/s/d"], 1}}})
-	if err := x.kept.Check(); err != nil {
-		t.Fatal(err)
-	}
-	for _, path := range []string{"/t/s", "/t/s/d"} {
-		mirror := x.kept.TrashOf(at(x.kept, path))
-		if ino, _ := x.kept.Lookup(mirror, "f"); ino != old[path] || at(x.kept, path+"/f") == ino {
-			t.Errorf("%s/f was %v, the trash has %v", path, old[path], ino)
-		}
-		if !slices.Contains(r.Inos, mirror) {
-			t.Errorf("nobody is told of what is in the trash of %s: %v", path, r.Inos)
-		}
-	}
-	if n := x.kept.Totals().Orphans; n != 1 {
-		t.Errorf("%d files are open, want 1", n)
-	}
 }

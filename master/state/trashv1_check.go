@@ -27,10 +27,13 @@ func (c *checker) links(edges []uint32, nlink int) (n int) {
 	return first
 }
 
-// trash checks that each directory in the trash has a shade, that these are in order, and that nothing is
+// trashV1 checks that each directory in the trash has a shade, that these are in order, and that nothing is
 // due before they are.
-func (c *checker) trash() error {
+func (c *checker) trashV1() error {
 	s := c.s
+	if s.Trash().Upgraded() {
+		return nil
+	}
 	for slot := uint32(1); slot < s.inodes.n; slot++ {
 		if n := s.inodes.at(slot); n.mode == 0 || n.kind() != inode.Dir {
 			continue
@@ -49,8 +52,8 @@ func (c *checker) trash() error {
 		}
 	}
 	live := uint32(0)
-	for x := uint32(1); x < s.trash.shades.n; x++ {
-		rec := s.trash.shades.at(x)
+	for x := uint32(1); x < s.trashV1.shades.n; x++ {
+		rec := s.trashV1.shades.at(x)
 		if rec.dir == 0 {
 			continue
 		}
@@ -58,9 +61,9 @@ func (c *checker) trash() error {
 		switch {
 		case s.shadeOf(rec.dir) != x:
 			return fmt.Errorf("shade %d of directory slot %d is found as %d", x, rec.dir, s.shadeOf(rec.dir))
-		case rec.place >= s.trash.due.n || s.dueAt(rec.place) != x:
+		case rec.place >= s.trashV1.due.n || s.dueAt(rec.place) != x:
 			return fmt.Errorf("shade %d is not at its place %d", x, rec.place)
-		case rec.place > 0 && s.trash.shades.at(s.dueAt((rec.place-1)/2)).due > rec.due:
+		case rec.place > 0 && s.trashV1.shades.at(s.dueAt((rec.place-1)/2)).due > rec.due:
 			return fmt.Errorf("shade %d is due before the one above it", x)
 		}
 		if s.trashed(rec.dir) {
@@ -69,8 +72,8 @@ func (c *checker) trash() error {
 			}
 		}
 	}
-	if live != s.trash.due.n || live != s.trash.byDir.count {
-		return fmt.Errorf("%d shades, %d in the heap, %d in the index", live, s.trash.due.n, s.trash.byDir.count)
+	if live != s.trashV1.due.n || live != s.trashV1.byDir.count {
+		return fmt.Errorf("%d shades, %d in the heap, %d in the index", live, s.trashV1.due.n, s.trashV1.byDir.count)
 	}
 	return nil
 }
@@ -96,24 +99,24 @@ func (c *checker) overdue(rec *shade) (err error) {
 	return err
 }
 
-// trash checks the references of the trash.
-func (c *refs) trash() {
+// trashV1 checks the references of the trash.
+func (c *refs) trashV1() {
 	s := c.s
-	for x := uint32(1); x < s.trash.shades.n && c.err == nil; x++ {
-		rec := s.trash.shades.at(x)
+	for x := uint32(1); x < s.trashV1.shades.n && c.err == nil; x++ {
+		rec := s.trashV1.shades.at(x)
 		c.in(rec.dir, s.inodes.n, x == topShade, "directory in the trash", x)
-		c.in(rec.next, s.trash.shades.n, false, "next directory in the trash", x)
+		c.in(rec.next, s.trashV1.shades.n, false, "next directory in the trash", x)
 		if c.err == nil && rec.dir != 0 && s.inodes.at(rec.dir).kind() != inode.Dir {
 			c.fail("inode %d is in the trash as a directory", rec.dir)
 		}
-		if c.err == nil && rec.dir != 0 && (rec.place >= s.trash.due.n || s.dueAt(rec.place) != x) {
+		if c.err == nil && rec.dir != 0 && (rec.place >= s.trashV1.due.n || s.dueAt(rec.place) != x) {
 			c.fail("directory %d of the trash is not among those with a time", x)
 		}
 	}
-	for i := uint32(0); i < s.trash.due.n && c.err == nil; i++ {
-		c.in(s.dueAt(i), s.trash.shades.n, true, "time of the trash", i)
+	for i := uint32(0); i < s.trashV1.due.n && c.err == nil; i++ {
+		c.in(s.dueAt(i), s.trashV1.shades.n, true, "time of the trash", i)
 	}
-	if s.trash.byDir.buckets == 0 && s.trash.shades.live() > 0 {
+	if s.trashV1.byDir.buckets == 0 && s.trashV1.shades.live() > 0 {
 		c.fail("the trash has records and no buckets")
 	}
 }

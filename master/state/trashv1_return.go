@@ -22,11 +22,8 @@ const comingBack = math.MinInt64
 
 // returning tells whether something that came back from the trash has not been looked at.
 func (s *State) returning() bool {
-	return s.trash.due.n > 0 && s.trash.shades.at(s.dueAt(0)).due == comingBack
+	return s.trashV1.due.n > 0 && s.trashV1.shades.at(s.dueAt(0)).due == comingBack
 }
-
-// Returning tells whether an Expire has something to do for what came back from the trash.
-func (s *State) Returning() bool { return s.returning() }
 
 // outside counts the names of an inode outside the trash.
 func (s *State) outside(slot uint32) (n uint32) {
@@ -53,8 +50,8 @@ func (s *State) returned(slot uint32) {
 	}
 	n := s.inodes.at(slot)
 	if n.kind() == inode.Dir {
-		if x := s.shadeOf(slot); x != 0 && s.trash.shades.at(x).due != comingBack {
-			s.trash.shades.mut(x).cursor = 0
+		if x := s.shadeOf(slot); x != 0 && s.trashV1.shades.at(x).due != comingBack {
+			s.trashV1.shades.mut(x).cursor = 0
 			s.setDue(x, comingBack)
 		}
 		return
@@ -67,7 +64,7 @@ func (s *State) returned(slot uint32) {
 
 // comeBack goes on with a directory that came back, by no more names than left.
 func (s *State) comeBack(x uint32, left *int) {
-	rec := s.trash.shades.mut(x)
+	rec := s.trashV1.shades.mut(x)
 	if rec.due != comingBack {
 		rec.cursor = 0
 		s.setDue(x, comingBack)

@@ -1,51 +1,32 @@
 package state
 
-import (
-	"math"
-
-	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/status"
-)
+import "github.com/varvefs/varve/inode"
 
 // Each shade says when something in its directory may be due, and a heap has the one that is first on top.
 // INVARIANT: nothing that a shade's look would find is due before the shade is. A look goes through the names in
 // the order in which they came and stops where nothing behind can be due.
 
-// never is the due time of a shade with nothing that could be.
-const never = math.MaxInt64
+// looks is how many names are looked at for each that may be given up.
+const looks = 8
 
-const (
-	nanos = 1e9
-	// looks is how many names are looked at for each that may be given up.
-	looks = 8
-)
-
-// later is a time so many seconds behind another one.
-func later(at int64, secs uint32) int64 {
-	if at > never-int64(secs)*nanos {
-		return never
-	}
-	return at + int64(secs)*nanos
-}
-
-func (s *State) dueAt(i uint32) uint32 { return s.trash.due.read(i >> pageShift)[i&pageMask] }
+func (s *State) dueAt(i uint32) uint32 { return s.trashV1.due.read(i >> pageShift)[i&pageMask] }
 
 func (s *State) duePut(i, x uint32) {
-	s.trash.due.write(i >> pageShift)[i&pageMask] = x
-	s.trash.shades.mut(x).place = i
+	s.trashV1.due.write(i >> pageShift)[i&pageMask] = x
+	s.trashV1.shades.mut(x).place = i
 }
 
 // dueAdd puts a new shade into the heap.
 func (s *State) dueAdd(x uint32) {
-	s.trash.due.push(x)
-	s.trash.shades.mut(x).place = s.trash.due.n - 1
+	s.trashV1.due.push(x)
+	s.trashV1.shades.mut(x).place = s.trashV1.due.n - 1
 	s.dueMoved(x)
 }
 
 // dueDrop takes a shade out of the heap.
 func (s *State) dueDrop(x uint32) {
-	i := s.trash.shades.at(x).place
-	last, _ := s.trash.due.pop()
+	i := s.trashV1.shades.at(x).place
+	last, _ := s.trashV1.due.pop()
 	if last != x {
 		s.duePut(i, last)
 		s.dueMoved(last)
@@ -54,18 +35,18 @@ func (s *State) dueDrop(x uint32) {
 
 // setDue says when a shade is due.
 func (s *State) setDue(x uint32, at int64) {
-	if s.trash.shades.at(x).due != at {
-		s.trash.shades.mut(x).due = at
+	if s.trashV1.shades.at(x).due != at {
+		s.trashV1.shades.mut(x).due = at
 		s.dueMoved(x)
 	}
 }
 
 // dueMoved finds the right place for a shade of which the time has changed.
 func (s *State) dueMoved(x uint32) {
-	i, at := s.trash.shades.at(x).place, s.trash.shades.at(x).due
+	i, at := s.trashV1.shades.at(x).place, s.trashV1.shades.at(x).due
 	for i > 0 {
 		up := s.dueAt((i - 1) / 2)
-		if s.trash.shades.at(up).due <= at {
+		if s.trashV1.shades.at(up).due <= at {
 			break
 		}
 		s.duePut(i, up)
@@ -73,13 +54,13 @@ func (s *State) dueMoved(x uint32) {
 	}
 	for {
 		low := 2*i + 1
-		if low >= s.trash.due.n {
+		if low >= s.trashV1.due.n {
 			break
 		}
-		if low+1 < s.trash.due.n && s.trash.shades.at(s.dueAt(low+1)).due < s.trash.shades.at(s.dueAt(low)).due {
+		if low+1 < s.trashV1.due.n && s.trashV1.shades.at(s.dueAt(low+1)).due < s.trashV1.shades.at(s.dueAt(low)).due {
 			low++
 		}
-		if s.trash.shades.at(s.dueAt(low)).due >= at {
+		if s.trashV1.shades.at(s.dueAt(low)).due >= at {
 			break
 		}
 		s.duePut(i, s.dueAt(low))
@@ -97,10 +78,10 @@ func (s *State) expect(dir, keep uint32) {
 	if x == 0 {
 		return
 	}
-	if rec := s.trash.shades.at(x); keep < rec.least {
-		s.trash.shades.mut(x).least = keep
+	if rec := s.trashV1.shades.at(x); keep < rec.least {
+		s.trashV1.shades.mut(x).least = keep
 	}
-	s.setDue(x, min(s.trash.shades.at(x).due, later(s.head.time, keep)))
+	s.setDue(x, min(s.trashV1.shades.at(x).due, later(s.head.time, keep)))
 }
 
 // freeShade forgets the shade of a directory that is gone, or no longer in the trash.
@@ -110,29 +91,25 @@ func (s *State) freeShade(dir uint32) {
 		return
 	}
 	s.dueDrop(x)
-	s.trash.byDir.remove(shadeChain{s}, x, mix(uint64(dir)))
-	s.trash.shades.release(x, shade{})
+	s.trashV1.byDir.remove(shadeChain{s}, x, mix(uint64(dir)))
+	s.trashV1.shades.release(x, shade{})
 }
 
-func (o *Expire) apply(s *State, _ *Entry, r *Result) {
-	if o.Max > MaxPurged {
-		r.Code = status.Invalid
-		return
-	}
+func (o *Expire) applyV1(s *State, r *Result) {
 	left := int(o.Max) * looks
-	for left > 0 && s.trash.due.n > 0 {
+	for left > 0 && s.trashV1.due.n > 0 {
 		x := s.dueAt(0)
-		if s.trash.shades.at(x).due > o.Until {
+		if s.trashV1.shades.at(x).due > o.Until {
 			return
 		}
 		left--
-		if dir := s.trash.shades.at(x).dir; !s.trashed(dir) {
+		if dir := s.trashV1.shades.at(x).dir; !s.trashed(dir) {
 			s.comeBack(x, &left)
 		} else {
 			s.expireIn(x, o.Until, &left, r)
 		}
 	}
-	r.More = s.trash.due.n > 0 && s.trash.shades.at(s.dueAt(0)).due <= o.Until
+	r.More = s.trashV1.due.n > 0 && s.trashV1.shades.at(s.dueAt(0)).due <= o.Until
 }
 
 // look is a look for what is due in one directory.
@@ -151,7 +128,7 @@ func (s *State) expireIn(x uint32, until int64, left *int, r *Result) {
 	for _, edge := range l.found {
 		s.giveUp(edge, r)
 	}
-	rec := s.trash.shades.mut(x)
+	rec := s.trashV1.shades.mut(x)
 	if !l.whole {
 		return // it is still due
 	}
@@ -183,7 +160,7 @@ func (s *State) expireIn(x uint32, until int64, left *int, r *Result) {
 
 // lookIn looks at the names behind the cursor of a shade.
 func (s *State) lookIn(x uint32, l *look) {
-	rec := s.trash.shades.mut(x)
+	rec := s.trashV1.shades.mut(x)
 	if rec.cursor == 0 {
 		rec.soonest = never
 	}
@@ -221,24 +198,10 @@ func (s *State) lookIn(x uint32, l *look) {
 	})
 }
 
-// giveUp takes a name out of the trash for good.
-func (s *State) giveUp(edge uint32, r *Result) {
-	ref := *s.edges.at(edge)
-	number := s.inodes.at(ref.child).number(ref.child)
-	s.loseName(edge, nil, s.head.time, r)
-	r.Count++
-	r.Inos = append(r.Inos, number)
-	s.emptied(ref.parent, 0)
-}
-
-// emptied sees to a directory in the trash that has lost a name: after so many seconds one without any goes, too,
+// emptiedV1 sees to a directory in the trash that has lost a name: after so many seconds one without any goes, too,
 // unless it was removed itself and its own time is not up.
-func (s *State) emptied(dir, stays uint32) {
+func (s *State) emptiedV1(dir, stays uint32) {
 	if x := s.shadeOf(dir); x > topShade && s.dirs.at(s.inodes.at(dir).ext).names.count == 0 {
-		s.setDue(x, min(s.trash.shades.at(x).due, later(s.head.time, stays)))
+		s.setDue(x, min(s.trashV1.shades.at(x).due, later(s.head.time, stays)))
 	}
 }
-
-// emptyStays is for how many seconds a directory in the trash stays that has nothing left: somebody may be about to
-// remove it, too.
-const emptyStays = 60

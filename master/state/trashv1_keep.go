@@ -50,7 +50,7 @@ func (s *State) findMirror(dir uint32) uint32 {
 // isMirror tells whether slot, which is in the trash, mirrors dir.
 func (s *State) isMirror(slot, dir uint32) bool {
 	x := s.shadeOf(slot)
-	return x != 0 && inode.Ino(s.trash.shades.at(x).of) == s.inodes.at(dir).number(dir)
+	return x != 0 && inode.Ino(s.trashV1.shades.at(x).of) == s.inodes.at(dir).number(dir)
 }
 
 // newMirror makes a directory in the trash that is like dir; up 0: the top.
@@ -63,62 +63,27 @@ func (s *State) newMirror(dir, up uint32, name string) uint32 {
 		s.addName(up, slot, name)
 		s.addLinks(up, 1)
 	}
-	x := s.trash.shades.alloc()
+	x := s.trashV1.shades.alloc()
 	of := s.inodes.at(dir)
-	*s.trash.shades.mut(x) = shade{of: uint64(of.number(dir)), after: of.mtime, dir: slot, due: never, least: ^uint32(0)}
-	s.trash.byDir.insert(shadeChain{s}, x, mix(uint64(slot)))
+	*s.trashV1.shades.mut(x) = shade{of: uint64(of.number(dir)), after: of.mtime, dir: slot, due: never, least: ^uint32(0)}
+	s.trashV1.byDir.insert(shadeChain{s}, x, mix(uint64(slot)))
 	s.dueAdd(x)
 	return slot
-}
-
-// resemble gives a directory what another one has, but for its names, links, mtime and ctime.
-func (s *State) resemble(slot, like uint32) {
-	from := *s.inodes.at(like)
-	t := *s.traitsOf(&from)
-	own := s.traitsOf(s.inodes.at(slot))
-	t.nlink, t.high = own.nlink, own.high&genHigh|t.high&^genHigh
-	s.setTraits(slot, t)
-	if dir := s.above(slot); dir != 0 && s.inodes.at(slot).goal != from.goal {
-		w := weight{dirs: 1}
-		s.lift(dir, from.goal, &w)
-		s.sink(dir, s.inodes.at(slot).goal, &w)
-	}
-	n := s.inodes.mut(slot)
-	n.setPerm(from.perm())
-	n.goal, n.atime, n.btime = from.goal, from.atime, from.btime
-	if n.flags&inode.HasXattr != 0 {
-		s.freeXattrs(slot)
-		s.flagXattrs(slot)
-	}
-	type pair struct {
-		name  string
-		value []byte
-	}
-	var all []pair
-	s.xattrsOf(like, func(x uint32, name []byte) bool {
-		rec := s.xattrs.at(x)
-		all = append(all, pair{string(name), slices.Clone(s.blobs.get(rec.value, int(rec.size)))})
-		return true
-	})
-	for _, p := range all {
-		s.setXattr(slot, p.name, p.value)
-	}
-	s.touch(slot)
 }
 
 // removedFrom notes in the mirror of a directory that something was removed there, before that changes the
 // directory's times: its own are those of before the first of a row of removals.
 func (s *State) removedFrom(mirror, dir uint32, now int64) {
-	rec := s.trash.shades.mut(s.shadeOf(mirror))
+	rec := s.trashV1.shades.mut(s.shadeOf(mirror))
 	if own := s.inodes.at(dir).mtime; own != rec.after {
 		s.inodes.mut(mirror).mtime = own
 	}
 	rec.after = now
 }
 
-// discard takes a name away as unlink(2) or rmdir(2) do, and keeps what had it in the trash if it has a trash
+// discardV1 takes a name away as unlink(2) or rmdir(2) do, and keeps what had it in the trash if it has a trash
 // time and is not there already. The directory's times are the caller's.
-func (s *State) discard(edge uint32, hold []uint64, now int64, r *Result) {
+func (s *State) discardV1(edge uint32, hold []uint64, now int64, r *Result) {
 	if s.returning() {
 		s.returned(s.edges.at(edge).child)
 	}
@@ -143,7 +108,7 @@ func (s *State) discard(edge uint32, hold []uint64, now int64, r *Result) {
 func (s *State) keepDir(dir uint32, r *Result) {
 	slot := s.mirror(dir, r)
 	s.resemble(slot, dir)
-	rec, n := s.trash.shades.mut(s.shadeOf(slot)), s.inodes.mut(slot)
+	rec, n := s.trashV1.shades.mut(s.shadeOf(slot)), s.inodes.mut(slot)
 	if own := s.inodes.at(dir).mtime; own != rec.after {
 		n.mtime = own
 	}
@@ -151,9 +116,9 @@ func (s *State) keepDir(dir uint32, r *Result) {
 	s.expect(slot, s.traitsOf(n).trash)
 }
 
-// follow has the mirror of a directory change with it: what is there is shown to those who may see the directory.
-func (s *State) follow(dir uint32) {
-	if s.trash.shades.n == 0 || s.inodes.at(dir).kind() != inode.Dir {
+// followV1 has the mirror of a directory change with it: what is there is shown to those who may see the directory.
+func (s *State) followV1(dir uint32) {
+	if s.trashV1.shades.n == 0 || s.inodes.at(dir).kind() != inode.Dir {
 		return
 	}
 	if slot := s.findMirror(dir); slot != 0 {
@@ -198,17 +163,6 @@ func (s *State) buried(slot uint32, hold []uint64, r *Result) {
 	r.Last.Nlink = 0
 }
 
-// holding lists the sessions that have an inode open which has lost a name: those of hold, and those that were known.
-func (s *State) holding(slot uint32, hold []uint64) []uint64 {
-	if known := s.orphans[slot]; len(known) > 0 {
-		hold = slices.Concat(hold, known)
-	}
-	if len(hold) == 0 {
-		return nil
-	}
-	return s.live(hold)
-}
-
 // comeAnew has the time of an inode in the trash count from now: its names go behind all others of their directories.
 func (s *State) comeAnew(slot uint32) {
 	keep := s.traitsOf(s.inodes.at(slot)).trash
@@ -221,22 +175,6 @@ func (s *State) comeAnew(slot uint32) {
 		s.expect(dir, keep)
 		return true
 	})
-}
-
-// eachName calls fn for the edges that name an inode, the one that counts in tallies first, until it returns false.
-func (s *State) eachName(slot uint32, fn func(edge uint32) bool) {
-	n := s.inodes.at(slot)
-	if n.flags&manyNames == 0 {
-		if n.name != 0 {
-			fn(n.name)
-		}
-		return
-	}
-	for l := n.name; l != 0; l = s.links.at(l).next {
-		if !fn(s.links.at(l).edge) {
-			return
-		}
-	}
 }
 
 func (s *State) countNames(slot uint32) (n uint32) {
