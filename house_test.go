@@ -78,6 +78,7 @@ var rooms = map[string][]string{
 	"internal/health":           {"chunk", "status", "wire", "link"},
 	"master/internal/suspects":  {"chunk", "wire"},
 	"master/internal/inventory": {"chunk", "wire", "master/state"},
+	"master/internal/trash":     {"inode", "status", "master/state", "master/internal/rights"},
 	"master/internal/rights":    {"inode", "status"},
 }
 
@@ -96,6 +97,7 @@ var pure = []string{
 	"client/caps", "client/writeback", "client/meta", "client/limits",
 	"master/internal/suspects",
 	"master/internal/rights",
+	"master/internal/trash",
 	"master/internal/inventory",
 }
 

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"math/rand/v2"
 
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -16,11 +17,17 @@ func (t *Target) TrashList(ctx context.Context, args wire.TrashListArgs) (*wire.
 // TrashRestore brings back what was removed below a directory. each (may be nil) is told now and then what
 // was done since it was told last. When ctx ends, the rest stays in the trash.
 func (t *Target) TrashRestore(ctx context.Context, args wire.TrashWorkArgs, each func(*wire.TrashWorkReply)) error {
+	if args.Only != nil {
+		return t.trashWork(ctx, wire.AskTrashRestoreSome, args, each)
+	}
 	return t.trashWork(ctx, wire.AskTrashRestore, args, each)
 }
 
 // TrashPurge gives up what was removed below a directory, as TrashRestore brings it back.
 func (t *Target) TrashPurge(ctx context.Context, args wire.TrashWorkArgs, each func(*wire.TrashWorkReply)) error {
+	if args.Only != nil {
+		return t.trashWork(ctx, wire.AskTrashPurgeSome, args, each)
+	}
 	return t.trashWork(ctx, wire.AskTrashPurge, args, each)
 }
 
@@ -28,7 +35,7 @@ func (t *Target) trashWork(ctx context.Context, what string, args wire.TrashWork
 	if t.readOnly {
 		return status.ReadOnly
 	}
-	args.Ino = uint64(t.ino)
+	args.Ino, args.Call = uint64(t.ino), rand.Uint64()
 	for {
 		r, err := ask[wire.TrashWorkReply](ctx, t.put, what, args)
 		if err != nil {

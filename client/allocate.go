@@ -72,7 +72,6 @@ func (f *File) findSpace(ctx context.Context, off, size uint64) error {
 	}
 	full := blocksFor(max(file.Attr.Size, off+size))
 	need := min(size, unit*(full-min(full, file.Attr.Blocks)))
-	var trash yielding
 	for wait := backoffMin; need > 0; wait = min(2*wait, backoffMax/4) {
 		root, err := c.GetAttr(ctx, inode.Root) // whose number of copies StatFS goes by
 		if err != nil {
@@ -87,7 +86,9 @@ func (f *File) findSpace(ctx context.Context, off, size uint64) error {
 		switch {
 		case need <= free, fs.Total == 0: // without chunkservers a write waits for them
 			return nil
-		case need > all, c.now() > c.space.freeing.Load() && !trash.yields(ctx, c, need*of):
+		case need <= all && c.ses.Do(ctx, &wire.HasRoom{Bytes: (need - free) * of}, nil, nil) == nil:
+			return nil // nothing is set aside, so the trash yields only when the bytes are written
+		case need > all, c.now() > c.space.freeing.Load():
 			return status.Errorf(status.NoSpace, "inode %d: %d bytes are to be allocated, %d are free", f.n.ino, need, free)
 		case !c.sleep(ctx, wait):
 			return caller.Error(ctx)

@@ -16,7 +16,8 @@ func (c *Client) Ask(ctx context.Context, ino inode.Ino, what string, args []byt
 			return nil, err
 		}
 	}
-	if what == wire.AskTrashList || what == wire.AskTrashRestore || what == wire.AskTrashPurge {
+	switch what {
+	case wire.AskTrashList, wire.AskTrashRestore, wire.AskTrashPurge, wire.AskTrashRestoreSome, wire.AskTrashPurgeSome:
 		c.tellRemovals(ctx)
 	}
 	var reply wire.AdminReply

@@ -11,6 +11,11 @@ import (
 
 // Remove is unlink(2), or rmdir(2) with dir.
 func (c *Client) Remove(ctx context.Context, parent inode.Ino, name string, dir bool) error {
+	return c.RemoveBy(ctx, parent, name, dir, nil)
+}
+
+// RemoveBy is Remove that reports to the trash which process removes; nil: it is not known.
+func (c *Client) RemoveBy(ctx context.Context, parent inode.Ino, name string, dir bool, by *wire.Remover) error {
 	defer c.spaceFreed()
 	p, err := c.beginChange(parent, name)
 	if err != nil {
@@ -23,6 +28,10 @@ func (c *Client) Remove(ctx context.Context, parent inode.Ino, name string, dir 
 	}
 	req, reply := &wire.Remove{Parent: parent, Name: name, Dir: dir, Early: wire.Early{Want: c.early.wanted()}}, &wire.RemoveReply{}
 	a := &change{Op: meta.Op{Req: req, Reply: reply, Names: []meta.Name{{Dir: parent, Name: name}}, Inodes: []inode.Ino{parent}, Slow: true}}
+	if by != nil {
+		m := &wire.RemoveBy{Remove: *req, By: *by}
+		a.Req, req = m, &m.Remove
+	}
 	v := a.victimOf(p, name)
 	if v.n != nil {
 		req.Ino, req.Open = v.n.ino, v.open

@@ -22,6 +22,13 @@ type renaming struct {
 
 // Rename moves a name; flags are those of renameat2(2).
 func (c *Client) Rename(ctx context.Context, parent inode.Ino, name string, newParent inode.Ino, newName string, flags uint32) error {
+	return c.RenameBy(ctx, parent, name, newParent, newName, flags, nil)
+}
+
+// RenameBy is Rename that reports to the trash which process renames; nil: it is not known.
+func (c *Client) RenameBy(ctx context.Context, parent inode.Ino, name string, newParent inode.Ino, newName string, flags uint32,
+	by *wire.Remover,
+) error {
 	defer c.spaceFreed() // that of what was there
 	p, err := c.beginChange(parent, name)
 	if err != nil {
@@ -43,6 +50,10 @@ func (c *Client) Rename(ctx context.Context, parent inode.Ino, name string, newP
 	r.Op = meta.Op{
 		Req: r.req, Reply: r.reply, Slow: true,
 		Names: []meta.Name{{Dir: parent, Name: name}, {Dir: newParent, Name: newName}}, Inodes: []inode.Ino{parent, newParent},
+	}
+	if by != nil {
+		m := &wire.RenameBy{Rename: *r.req, By: *by}
+		r.Req, r.req = m, &m.Rename
 	}
 	var known bool
 	if r.m, known = p.named(name); r.m != nil {

@@ -44,7 +44,12 @@ func (y *yielding) yields(ctx context.Context, c *Client, need uint64) bool {
 		return false
 	}
 	y.bytes = max(2*y.bytes, need, 1)
-	if err := c.ses.Do(ctx, &wire.MakeRoom{Bytes: y.bytes}, &wire.Empty{}, nil); err != nil {
+	err := c.ses.Do(ctx, &wire.MakeRoom{Bytes: y.bytes}, &wire.Empty{}, nil)
+	if status.CodeOf(err) == status.NoSpace && y.bytes > need { // less may be there
+		y.bytes = max(need, 1)
+		err = c.ses.Do(ctx, &wire.MakeRoom{Bytes: y.bytes}, &wire.Empty{}, nil)
+	}
+	if err != nil {
 		return false // masters of earlier versions do not know the question
 	}
 	c.spaceFreed()

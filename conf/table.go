@@ -40,7 +40,8 @@ type Master struct {
 	RepairPerHost int      `toml:"repair-per-server" default:"4" check:"1..1000" help:"copies made at the same time by one chunkserver"`
 	MinCopies     int      `toml:"min-copies" default:"1" check:"1..9" help:"fewest copies with which a chunk is made or opened for writing; one that is being written goes on with those that are left"`
 	TrashTime     Duration `toml:"trash-time" default:"24h" check:"0,1s..1000000h" help:"how long removed files are kept in a cluster that is made now; 0: not at all. Later it is set for each directory"`
-	TrashYields   bool     `toml:"trash-yields" default:"true" help:"when disks run full the oldest removed files are given up before their time"`
+	TrashTimeMax  Duration `toml:"trash-time-max" default:"720h" check:"1s..1000000h" help:"longest trash time that users other than root may set"`
+	TrashYields   bool     `toml:"trash-yields" default:"true" help:"when writes fill the disks, removed files are given up before their time"`
 }
 
 // Metalog is the section of 'varve metalogger'.

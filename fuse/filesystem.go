@@ -9,6 +9,7 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/fuse/internal/removers"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
 )
@@ -43,6 +44,7 @@ type fileSystem struct {
 	ctx     context.Context
 
 	mapsDirect bool // the kernel maps files that go around its page cache; set by INIT
+	removers   removers.Table
 }
 
 func (f *fileSystem) String() string { return "varve" }

@@ -45,6 +45,9 @@ var toolQuestions = map[string]func(*toolQuestion) ([]byte, error){
 	wire.AskTrashList:    (*toolQuestion).listTrash,
 	wire.AskTrashRestore: (*toolQuestion).workOnTrash,
 	wire.AskTrashPurge:   (*toolQuestion).workOnTrash,
+
+	wire.AskTrashRestoreSome: (*toolQuestion).workOnTrash,
+	wire.AskTrashPurgeSome:   (*toolQuestion).workOnTrash,
 }
 
 // informPatience is how long a question waits at most for what is being written.

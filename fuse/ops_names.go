@@ -31,6 +31,7 @@ func (f *fileSystem) make(cancel <-chan struct{}, h *gofuse.InHeader, m wire.Mak
 	if m.What == inode.Dir {
 		f.aliases.answered(n.Attr.Ino, entryName{m.Parent, m.Name}, h.Pid)
 	}
+	f.removers.Named(h.Pid, m.Parent)
 	f.fillEntry(out, h, &n, cacheable)
 	return gofuse.OK
 }
@@ -81,6 +82,7 @@ func (f *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string
 	if err != nil {
 		return statusOf(err)
 	}
+	f.removers.Named(in.Pid, parent)
 	f.fillEntry(out, &in.InHeader, &n, cacheable)
 	return gofuse.OK
 }
@@ -103,7 +105,8 @@ func (f *fileSystem) remove(cancel <-chan struct{}, h *gofuse.InHeader, name str
 	f.dirs.beginChange(parent)
 	defer f.dirs.endChange(parent)
 	ctx := f.context(cancel, h)
-	code = statusOf(f.client.Remove(ctx, parent, name, dir))
+	by := f.removers.Removing(h.Pid, h.Uid, parent, name)
+	code = statusOf(f.client.RemoveBy(ctx, parent, name, dir, &by))
 	if ctx.killed() {
 		f.forget(0, entryName{parent, name})
 	}
@@ -124,7 +127,10 @@ func (f *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, name, n
 	r := f.notify.beginRename(f.client, from, to, exchange)
 	f.aliases.beginRename(from, to)
 	ctx := f.context(cancel, &in.InHeader)
-	code = statusOf(f.client.Rename(ctx, from.dir, name, to.dir, newName, in.Flags))
+	by := f.removers.Renaming(in.Pid, in.Uid)
+	if code = statusOf(f.client.RenameBy(ctx, from.dir, name, to.dir, newName, in.Flags, &by)); code == gofuse.OK {
+		f.removers.Named(in.Pid, to.dir)
+	}
 	r.end(code == gofuse.OK)
 	f.aliases.endRename(from, to, in.Pid, code == gofuse.OK, exchange)
 	if ctx.killed() || (in.NodeId|in.Newdir)&standIn != 0 { // the kernel does not change the dentries that it keeps

@@ -129,6 +129,7 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name st
 	if err != nil {
 		return statusOf(err)
 	}
+	f.removers.Created(in.Pid, m.Parent, name, n.Attr.Ino, in.Flags&unix.O_EXCL != 0)
 	f.fillEntry(&out.EntryOut, &in.InHeader, &n, cacheable)
 	f.opened(file, in.Pid, in.Flags, &out.OpenOut)
 	return gofuse.OK

@@ -118,6 +118,9 @@ func (l *loop) nanos() int64 { return int64(l.now.Sub(l.begun)) }
 
 // effects tells placement what an entry did.
 func (l *loop) effects(e *state.Effects) {
+	for _, ino := range e.Trashed {
+		l.revokeAll(nil, nil, ino, inode.R)
+	}
 	for _, f := range e.Freed {
 		l.chunks.plan.Freed(f.ID, f.Version)
 		if r := l.lost.Get(f.ID); r != nil {

@@ -44,8 +44,9 @@ type Config struct {
 	Beat            time.Duration // between two beats of a chunkserver; default 1 s
 	OrderLimit      time.Duration // a chunkserver that has not carried out an order by then has failed it; default 2 min
 
-	TrashTime time.Duration // how long removed files are kept in a cluster that is made now; default: not at all
-	KeepTrash bool          // also when disks run full: else the oldest are given up early
+	TrashTime    time.Duration // how long removed files are kept in a cluster that is made now; default: not at all
+	TrashTimeMax time.Duration // the longest that users other than root may set; default: no limit
+	KeepTrash    bool          // also when disks run full: else the oldest are given up early
 
 	HistoryBytes int64         // most that the figures of the past take, in memory; default 16 MiB, which is enough for some dozens of disks
 	historyEvery time.Duration // between two times that they are saved and fetched; default: as they need it. For tests

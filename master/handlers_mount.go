@@ -20,8 +20,10 @@ var mountHandlers = map[wire.Kind]handler{
 	wire.KindWasRead:      serve((*loop).wasRead),
 	wire.KindSetAttr:      serve((*loop).setAttr),
 	wire.KindMake:         serve((*loop).makeInode),
-	wire.KindRemove:       serve((*loop).remove),
-	wire.KindRename:       serve((*loop).rename),
+	wire.KindRemove:       serve(func(l *loop, q *request, m *wire.Remove) { l.remove(q, m, nil) }),
+	wire.KindRemoveBy:     serve(func(l *loop, q *request, m *wire.RemoveBy) { l.remove(q, &m.Remove, &m.By) }),
+	wire.KindRename:       serve(func(l *loop, q *request, m *wire.Rename) { l.rename(q, m, nil) }),
+	wire.KindRenameBy:     serve(func(l *loop, q *request, m *wire.RenameBy) { l.rename(q, &m.Rename, &m.By) }),
 	wire.KindLink:         serve((*loop).link),
 	wire.KindReadlink:     serve((*loop).readlink),
 	wire.KindReadDir:      serve((*loop).readDir),
@@ -50,8 +52,16 @@ var mountHandlers = map[wire.Kind]handler{
 	wire.KindBorrow:       serve((*loop).borrow),
 	wire.KindStatDir:      serve((*loop).statDir),
 	wire.KindActivity:     serve((*loop).activity),
-	wire.KindMakeRoom:     serve((*loop).makeRoom),
+	wire.KindMakeRoom:     serve(func(l *loop, q *request, m *wire.MakeRoom) { l.trash.space.makeRoom(q, m) }),
+	wire.KindHasRoom:      serve(func(l *loop, q *request, m *wire.HasRoom) { l.trash.space.hasRoom(q, m) }),
+	wire.KindAskFeatures:  answerFeatures,
 	wire.KindAdmin:        serve((*loop).admin),
+}
+
+// answerFeatures answers wire.AskFeatures on the connection's goroutine, and so before any later request.
+func answerFeatures(_ *inbox, _ *link.Conn, r *link.Request) {
+	r.Free()
+	r.Reply(&wire.Knows{Features: wire.Supported}, nil, nil)
 }
 
 // Serve decodes a request and hands it to the loop.
@@ -84,6 +94,9 @@ func (l *loop) settled(q *request, inos ...inode.Ino) bool {
 	for _, ino := range inos {
 		if l.caps.Others(ino, sessionID(q.s))&inode.W != 0 {
 			l.revokeAll(w, q.s, ino, inode.W)
+		}
+		if l.trash.filling(ino) {
+			l.trash.whenFilled(l.await(w))
 		}
 	}
 	if w.left == 0 {

@@ -98,6 +98,9 @@ func (l *loop) layout(q *request, m *wire.Layout) {
 		l.refuse(q, status.Errorf(status.Stale, "inode %d", m.Ino))
 		return
 	}
+	if !l.trash.readable(q, m.Ino) {
+		return
+	}
 	count := min(m.Count, maxChunks)
 	if id, open := l.undecided(m.Ino, m.First, count); open {
 		l.reconcileThen(id, q.again)
@@ -119,6 +122,9 @@ func (l *loop) nextChunk(q *request, m *wire.NextChunk) {
 	l.reads++
 	if _, ok := l.st.Attr(m.Ino); !ok {
 		l.refuse(q, status.Errorf(status.Stale, "inode %d", m.Ino))
+		return
+	}
+	if !l.trash.readable(q, m.Ino) {
 		return
 	}
 	reply := &wire.NextChunkReply{Index: wire.NoChunk}

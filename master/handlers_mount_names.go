@@ -25,13 +25,16 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 		l.refuse(q, status.NameTooLong)
 		return
 	}
-	if !l.settled(q, m.Parent) || !l.trashSettled(q, m.Parent, m.Name) {
+	if !l.settled(q, m.Parent) || !l.trash.settled(q, m.Parent, m.Name) {
 		return // its names are being changed by another mount that alone knows them
 	}
-	if l.lookupTrash(q, m) {
+	if l.trash.lookup(q, m) {
 		return
 	}
 	ino, found := l.st.Lookup(m.Parent, m.Name)
+	if parent.Flags&inode.Trashed != 0 {
+		ino = l.st.Trash().Shown(ino)
+	}
 	if found && !l.settled(q, ino) {
 		return
 	}
@@ -51,7 +54,7 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 // grantNames grants D on a directory. Marks on the directory do not matter: they
 // are about its attributes and about names that are locked one by one.
 func (l *loop) grantNames(s *session, dir inode.Ino) inode.Rights {
-	if !l.caps.Revoking(dir, s.id) && !l.inGrace() && l.forTrash(s, dir, inode.D) != 0 {
+	if !l.caps.Revoking(dir, s.id) && !l.inGrace() && l.trash.grantable(s, dir, inode.D) != 0 {
 		l.caps.Add(dir, s.id, inode.D)
 	}
 	return l.caps.Holds(dir, s.id)
@@ -156,17 +159,18 @@ func (c *change) finish(l *loop, build func(state.Result) wire.Message) func(sta
 	}
 }
 
-// remove answers wire.Remove.
-func (l *loop) remove(q *request, m *wire.Remove) {
+// remove answers wire.Remove and wire.RemoveBy.
+func (l *loop) remove(q *request, m *wire.Remove, by *wire.Remover) {
 	c := l.change(q, m.Once)
 	c.names = []nameKey{{m.Parent, m.Name}}
 	target := func() inode.Ino { ino, _ := l.st.Lookup(m.Parent, m.Name); return ino }
 	c.touch = func() []inode.Ino { return present(target()) }
 	c.op = func() (state.Op, error) {
-		return l.discard(&state.Remove{Parent: m.Parent, Name: m.Name, Dir: m.Dir, Hold: l.openIn(target(), c.s, m.Ino, m.Open), Time: m.Time}), nil
+		hold := l.openIn(target(), c.s, m.Ino, m.Open)
+		return l.trash.discard(&state.Remove{Parent: m.Parent, Name: m.Name, Dir: m.Dir, Hold: hold, Time: m.Time}, by), nil
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
-		l.trashChanged(&res)
+		l.trash.changed(&res)
 		reply := &wire.RemoveReply{Attr: l.last(&res, res.Ino), Orphan: res.Orphan && l.holdsOrphan(c.s, res.Ino), Parent: l.attr(m.Parent)}
 		reply.Rights = l.lostName(c.s, res.Ino)
 		reply.DirRights = l.grantAlone(c.s, m.Parent, m.Want)
@@ -245,23 +249,28 @@ func (l *loop) goneInode(ino inode.Ino) {
 	l.wakeLocks(l.locks.Forget(ino))
 }
 
-// rename answers wire.Rename.
-func (l *loop) rename(q *request, m *wire.Rename) {
+// rename answers wire.Rename and wire.RenameBy.
+func (l *loop) rename(q *request, m *wire.Rename, by *wire.Remover) {
 	c := l.change(q, m.Once)
 	c.names = []nameKey{{m.Parent, m.Name}, {m.NewParent, m.NewName}}
 	replaced := func() inode.Ino { ino, _ := l.st.Lookup(m.NewParent, m.NewName); return ino }
 	c.touch = func() []inode.Ino {
 		moved, _ := l.st.Lookup(m.Parent, m.Name)
-		return present(moved, replaced())
+		return present(moved, replaced(), l.trash.fileOfLink(moved))
 	}
+	var out moveOut
 	c.op = func() (state.Op, error) {
 		op := &state.Rename{Parent: m.Parent, Name: m.Name, NewParent: m.NewParent, NewName: m.NewName, Flags: m.Flags, Time: m.Time}
 		op.Hold = l.openIn(replaced(), c.s, m.Ino, m.Open)
-		return l.replace(op), l.allowRename(c, m)
+		moved, _ := l.st.Lookup(m.Parent, m.Name)
+		if e, restores := l.st.Trash().Entry(moved); restores {
+			return l.trash.replace(op, by), out.allow(l, c, &e, m.NewParent)
+		}
+		return l.trash.replace(op, by), l.allowRename(c, m)
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
 		l.movedQuotas(res.Ino, m)
-		l.trashChanged(&res)
+		l.trash.changed(&res)
 		reply := &wire.RenameReply{Moved: l.attr(res.Ino), Parent: l.attr(m.Parent), NewParent: l.attr(m.NewParent)}
 		reply.Rights = l.grant(c.s, res.Ino, inode.R)
 		if res.Gone != 0 {
@@ -325,7 +334,7 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 		limit = min(limit, int(m.Max))
 	}
 	reply := &wire.ReadDirReply{Parent: l.st.ParentOf(m.Ino), End: true}
-	if !l.settled(q, m.Ino) || !l.trashSettled(q, m.Ino, "") {
+	if !l.settled(q, m.Ino) || !l.trash.settled(q, m.Ino, "") {
 		return
 	}
 	if q.s != nil && l.st.Mirrors(m.Ino) == q.s.root {
@@ -337,7 +346,7 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 			reply.End = false
 			return false
 		}
-		reply.Entries = append(reply.Entries, wire.DirEntry{Name: name, Cookie: cookie, Attr: inode.Attr{Ino: ino}})
+		reply.Entries = append(reply.Entries, wire.DirEntry{Name: name, Cookie: cookie, Attr: inode.Attr{Ino: l.st.Trash().Shown(ino)}})
 		return true
 	})
 	if !ok {

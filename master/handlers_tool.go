@@ -67,10 +67,12 @@ var questions = map[string]question{
 	wire.AskSetQuota:   (*loop).askSetQuota,
 	wire.AskListQuotas: askFor((*loop).askListQuotas),
 
-	wire.AskTrashList:    ask((*loop).askTrashList),
-	wire.AskTrashRestore: (*loop).askTrashRestore,
-	wire.AskTrashPurge:   (*loop).askTrashPurge,
-	wire.AskTrashFiles:   ask((*loop).askTrashFiles),
+	wire.AskTrashList:        withTrash(askFor(askTrashList)),
+	wire.AskTrashRestore:     withTrash(askTrashRestore),
+	wire.AskTrashRestoreSome: withTrash(askTrashRestore),
+	wire.AskTrashPurge:       withTrash(askTrashPurge),
+	wire.AskTrashPurgeSome:   withTrash(askTrashPurge),
+	wire.AskTrashFiles:       askFor(askTrashFiles),
 
 	wire.AskPast: (*loop).askPast,
 
@@ -89,7 +91,7 @@ var mountQuestions = []string{
 	wire.AskGetQuota, wire.AskSetQuota, wire.AskListQuotas,
 	wire.AskFileInfo, wire.AskDirInfo, wire.AskCheckFile, wire.AskGetGoal, wire.AskSetGoal, wire.AskSet, wire.AskCount,
 	wire.AskPaths, wire.AskRepair, wire.AskSustained,
-	wire.AskTrashList, wire.AskTrashRestore, wire.AskTrashPurge, wire.AskTrashFiles,
+	wire.AskTrashList, wire.AskTrashRestore, wire.AskTrashPurge, wire.AskTrashFiles, wire.AskTrashRestoreSome, wire.AskTrashPurgeSome,
 	wire.AskCopyTree, wire.AskShare, wire.AskDropCopy,
 }
 
@@ -97,6 +99,7 @@ var mountQuestions = []string{
 // that have not come back to a new leader.
 var changingQuestions = []string{
 	wire.AskSetGoal, wire.AskSet, wire.AskSetFlags, wire.AskRepair, wire.AskTrashRestore, wire.AskTrashPurge,
+	wire.AskTrashRestoreSome, wire.AskTrashPurgeSome,
 	wire.AskCopyTree, wire.AskShare, wire.AskDropCopy,
 }
 

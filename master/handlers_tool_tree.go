@@ -169,6 +169,10 @@ func (l *loop) askSet(q *request, text []byte) {
 	want, has := uint32(args.Goal), func(a *inode.Attr) uint32 { return uint32(a.Goal) }
 	set := state.SetMany{Valid: inode.SetGoal, Goal: args.Goal}
 	if args.Trash != nil {
+		if err := l.trash.mayKeepFor(args.Owner, *args.Trash); err != nil {
+			l.refuse(q, err)
+			return
+		}
 		want, has = *args.Trash, func(a *inode.Attr) uint32 { return a.Trash }
 		set = state.SetMany{Valid: inode.SetTrash, Trash: want}
 	} else if args.Goal < inode.GoalMin || args.Goal > inode.GoalMax {

@@ -93,7 +93,7 @@ type loop struct {
 	unnamed    *unnamed
 	snaps      snapshots
 
-	trash trashKeeper
+	trash *trashKeeper
 
 	// Chunks and chunkservers.
 	chunks *chunkRoom
@@ -201,7 +201,7 @@ func (l *loop) tick() {
 		l.quotaTick()
 		l.runSoon()
 		l.chunkTick()
-		l.trashTick()
+		l.trash.tick()
 	}
 	l.imageTick()
 	l.tellLate()
@@ -316,7 +316,8 @@ func (l *loop) clear() {
 	l.locks = locks.New()
 	l.chunks, l.lost = newChunkRoom(), reconcile.New()
 	l.quota, l.quotaWaits, l.unnamed = newLedger(), nil, newUnnamed(l.st)
-	l.trash = trashKeeper{}
+	l.trash.close()
+	l.trash = newTrashKeeper(l)
 	l.snaps = snapshots{}
 }
 
@@ -364,6 +365,7 @@ func (l *loop) shutdown() {
 	l.isReady.Store(false)
 	close(l.images.hurry)
 	l.in.close()
+	defer l.trash.close()
 	if l.killed || l.err != nil {
 		return
 	}

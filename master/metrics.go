@@ -15,6 +15,7 @@ import (
 var kindNames = map[wire.Kind]string{
 	wire.KindSessionOpen: "session_open", wire.KindSessionClose: "session_close", wire.KindPing: "ping",
 	wire.KindLookup: "lookup", wire.KindGetAttr: "getattr", wire.KindSetAttr: "setattr", wire.KindMake: "make",
+	wire.KindRemoveBy: "remove", wire.KindRenameBy: "rename",
 	wire.KindRemove: "remove", wire.KindRename: "rename", wire.KindLink: "link", wire.KindReadlink: "readlink",
 	wire.KindReadDir: "readdir", wire.KindGetXattr: "getxattr", wire.KindSetXattr: "setxattr",
 	wire.KindRemoveXattr: "removexattr", wire.KindListXattr: "listxattr", wire.KindAcquire: "acquire",

@@ -333,19 +333,6 @@ func (l *loop) allowLink(c *change, a *inode.Attr, dir inode.Ino) error {
 	return l.allow(c, quotas, l.st.UseOf(a.Ino))
 }
 
-// allowBack says whether there is room for what comes back from the trash into a directory.
-func (l *loop) allowBack(ino, dir inode.Ino) error {
-	if !l.st.HasQuotas() {
-		return nil
-	}
-	a, use := l.attr(ino), l.st.UseOf(ino)
-	quotas := l.quotasFor(dir, a.Uid, a.Gid)
-	if left, _ := l.left(quotas...); !fits(&use, &left) {
-		return l.exceeded(quotas, &use)
-	}
-	return nil
-}
-
 // allowRename is for the one or two inodes that move.
 func (l *loop) allowRename(c *change, m *wire.Rename) error {
 	if m.Time != 0 || m.Parent == m.NewParent || !l.st.HasQuotas() {

@@ -50,7 +50,9 @@ func (s *sharing) op(c *change) (state.Op, error) {
 	for _, ino := range []inode.Ino{s.from, s.to} {
 		_, err := l.file(uint64(ino))
 		if err == nil && ino == s.from {
-			err = who.Read(ino)
+			if err = who.Read(ino); l.st.Trash().Hollow(ino) {
+				err = removedLink
+			}
 		}
 		if err == nil && ino == s.to {
 			err = who.Write(ino, s.appends())

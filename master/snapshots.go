@@ -411,7 +411,7 @@ func (l *loop) nameCopy(copied *state.Copying) {
 			end(0, refused)
 			return
 		}
-		l.trashChanged(&res)
+		l.trash.changed(&res)
 		for _, ino := range landing.Replaced {
 			l.replacedByCopy(ino)
 		}

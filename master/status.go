@@ -40,7 +40,7 @@ func (l *loop) ownStatus() *wire.Status {
 	}
 	t := l.st.Totals()
 	s.Inodes = wire.InodeStatus{Total: t.Inodes, Files: t.Files, Dirs: t.Dirs, Orphans: t.Orphans, Bytes: t.Length}
-	s.Trash = l.trashStatus()
+	s.Trash = l.trash.status()
 	return s
 }
 
@@ -249,7 +249,7 @@ func (l *loop) measure() {
 		aliases: float64(l.st.Aliases()),
 		index:   float64(l.index), imageIndex: float64(l.images.last.Index), leaderFigures: notLeaderFigures(),
 	}
-	if trash := l.trashStatus(); trash != nil {
+	if trash := l.trash.status(); trash != nil {
 		f.trashInodes, f.trashBytes = float64(trash.Inodes), float64(trash.Real)
 	}
 	var p placement.Stats

@@ -2,6 +2,7 @@ package master
 
 import (
 	"math"
+	"strconv"
 	"time"
 
 	"github.com/varvefs/varve/inode"
@@ -11,60 +12,170 @@ import (
 )
 
 const (
-	// trashStep is how many names one entry of the changelog gives up.
-	trashStep = 512
-	// trashSettle is how long the chunkservers are given to free the space of what was given up early, before
-	// more is.
-	trashSettle = 10 * time.Second
-	// trashRoom is the part of all space, one in so many, that the trash leaves free: more than what lets writes wait
-	// for reservations.
-	trashRoom = wire.NearlyFull * 3 / 4
+	trashStep   = 512  // how many entries one op restores or gives up
+	trashLooked = 8192 // how many one turn of the loop looks at
 )
 
-// trashKeeper gives up what has been in the trash for its time, or earlier where space runs out.
+// removedLink refuses to read a state.RemovedLink.
+var removedLink = status.Errorf(status.Access, "it is a removed name of a file that has others; restore it to read it")
+
+// trashKeeper is the leader's part in the trash. It makes the ops for removals, gives up what has expired, and goes on
+// with a directory that is being restored. All of its state is volatile.
 type trashKeeper struct {
-	busy   bool       // an entry of it is on its way
-	looked time.Time  // when it last looked for space
-	wanted uint64     // bytes with all copies that are still to be freed
-	freed  time.Time  // when that was last done
-	asked  []*request // of those whose writes find no space
+	l         *loop
+	space     trashSpace
+	plans     trashPlans
+	busy      bool     // an op of its own is on its way to the log
+	upgrading bool     // UpgradeTrash is
+	restorer  *change  // that is about to restore a directory
+	waiting   []func() // for a directory to be filled, or for the upgrade
 }
 
-// discard is the op for a removal: into the trash, where all masters know it.
-func (l *loop) discard(op *state.Remove) state.Op {
-	if l.mastersHave(wire.Trash) {
+func newTrashKeeper(l *loop) *trashKeeper {
+	k := &trashKeeper{l: l}
+	k.space.k = k
+	return k
+}
+
+// close ends what is under way.
+func (k *trashKeeper) close() {
+	if k != nil {
+		k.plans.close()
+	}
+}
+
+// upgraded says whether an op that is logged now finds version 2 of the trash. It logs the upgrade as soon as all
+// masters can follow.
+func (k *trashKeeper) upgraded() bool {
+	l := k.l
+	if l.st.Trash().Upgraded() || k.upgrading {
+		return true
+	}
+	if !l.mastersHave(wire.TrashV2) {
+		return false
+	}
+	k.upgrading = true
+	l.log1(&state.UpgradeTrash{}, func(res state.Result, err error) {
+		if k.upgrading = false; err == nil && res.Count > 0 {
+			l.slog.Info("the trash was converted to version 2", "entries", res.Count)
+		}
+		k.wake()
+	})
+	return true
+}
+
+func removerOf(by *wire.Remover) state.Remover {
+	return state.Remover{Known: true, Uid: by.Uid, Pid: by.Pid, Run: by.Run, Command: by.Command, Cause: by.Cause, Anew: by.Anew}
+}
+
+// discard is the op for a removal: into the trash, as far as all masters know it. by may be nil.
+func (k *trashKeeper) discard(op *state.Remove, by *wire.Remover) state.Op {
+	switch upgraded := k.upgraded(); {
+	case upgraded && by != nil:
+		return &state.DiscardBy{Remove: *op, By: removerOf(by)}
+	case upgraded || k.l.mastersHave(wire.Trash):
 		return &state.Discard{Remove: *op}
 	}
 	return op
 }
 
 // replace is the same for a rename.
-func (l *loop) replace(op *state.Rename) state.Op {
-	if l.mastersHave(wire.Trash) {
+func (k *trashKeeper) replace(op *state.Rename, by *wire.Remover) state.Op {
+	switch upgraded := k.upgraded(); {
+	case upgraded && by != nil:
+		return &state.ReplaceBy{Rename: *op, By: removerOf(by)}
+	case upgraded || k.l.mastersHave(wire.Trash):
 		return &state.Replace{Rename: *op}
 	}
 	return op
 }
 
-// trashChanged has mounts forget what they know of directories in the trash that an op has changed by the way, and
-// the loop what it knows of inodes that were given up. Nobody waits for the mounts.
-func (l *loop) trashChanged(res *state.Result) {
-	for _, ino := range append(res.Inos, res.Trash) {
-		if _, exists := l.st.Attr(ino); exists {
+// changed revokes what mounts hold on inodes that an op has changed by the way, and forgets those that it has given
+// up. It does not wait for the mounts.
+func (k *trashKeeper) changed(res *state.Result) {
+	l := k.l
+	l.revokeAll(nil, nil, res.Trash, inode.R)
+	for _, ino := range res.Inos {
+		if _, _, exists := l.st.Permissions(ino); exists {
 			l.revokeAll(nil, nil, ino, inode.R|inode.W|inode.D)
 		} else {
 			l.goneInode(ino)
 		}
 	}
-	if l.st.Returning() {
-		l.later(l.trashTick)
+	if above := res.Trash != 0 && k.space.removed(res.Last.Uid); above || l.st.Returning() {
+		l.later(k.tick)
+	}
+	k.wake()
+}
+
+// filling says whether a directory has come back and is not complete yet. Until it is, mounts get no capabilities on
+// it and their questions about it wait.
+func (k *trashKeeper) filling(dir inode.Ino) bool { return dir != 0 && dir == k.l.st.Trash().Filling() }
+
+// whenFilled runs f when no directory is being filled. f must not begin to restore one by itself.
+func (k *trashKeeper) whenFilled(f func()) { k.waiting = append(k.waiting, f) }
+
+func (k *trashKeeper) wake() {
+	if len(k.waiting) == 0 || k.l.st.Trash().Filling() != 0 {
+		return
+	}
+	waiting := k.waiting
+	k.waiting = nil
+	for _, f := range waiting {
+		f()
 	}
 }
 
-// forTrash is the part of what s wants on an inode that it may have: names in the trash change without a word to those
-// who have looked, and files there are written only by those who had them open when they were removed.
-func (l *loop) forTrash(s *session, ino inode.Ino, want inode.Rights) inode.Rights {
-	if want&(inode.W|inode.D) != 0 && l.frozen(s, ino) {
+// takeTurn lets a change restore a directory, or parks it while another one does.
+func (k *trashKeeper) takeTurn(c *change) error {
+	if other := k.restorer; other != nil && other != c && other.locked || k.l.st.Trash().Filling() != 0 {
+		k.whenFilled(func() { k.l.later(func() { k.l.step(c) }) })
+		return errParked
+	}
+	k.restorer = c
+	return nil
+}
+
+// fileOfLink gives the file that gets a name when an inode is restored, if that is a link; else 0.
+func (k *trashKeeper) fileOfLink(ino inode.Ino) inode.Ino {
+	if e, _ := k.l.st.Trash().Entry(ino); e.Role == state.RemovedLink {
+		return e.Target
+	}
+	return 0
+}
+
+// readable says whether the master can answer where the chunks of a file are. A link in the trash first gets those of
+// its file, and q is served again; or q is refused.
+func (k *trashKeeper) readable(q *request, ino inode.Ino) bool {
+	l := k.l
+	if !l.st.Trash().Hollow(ino) {
+		return true
+	}
+	if l.inGrace() {
+		l.graceQueue = append(l.graceQueue, q)
+		return false
+	}
+	l.begin(&change{
+		touch: func() []inode.Ino { return present(k.fileOfLink(ino)) },
+		op: func() (state.Op, error) {
+			if t := l.st.Trash(); t.Hollow(ino) && t.Fillable(ino) != status.OK {
+				return nil, removedLink
+			}
+			return &state.FillLink{Ino: ino}, nil
+		},
+		done: func(state.Result) { q.again() },
+		fail: func(err error) { l.refuse(q, err) },
+	})
+	return false
+}
+
+// grantable is the part of what s wants on an inode that the trash lets it have. Names there change without a
+// revocation, and files are written only by mounts that had them open when they were removed.
+func (k *trashKeeper) grantable(s *session, ino inode.Ino, want inode.Rights) inode.Rights {
+	switch {
+	case k.filling(ino):
+		return 0
+	case want&(inode.W|inode.D) != 0 && k.l.frozen(s, ino):
 		return want &^ (inode.W | inode.D)
 	}
 	return want
@@ -95,10 +206,11 @@ func (l *loop) writes(s *session, ino inode.Ino) (leased bool) {
 	return leased
 }
 
-// trashSettled is settled for what was removed from a directory: when somebody looks at that, other mounts tell what
-// they have removed there, and in the directory with this name. Of what is deeper they tell by themselves, a few
+// settled is loop.settled for what was removed from a directory: before a mount looks at that, other mounts report what
+// they have removed there, and in the directory with this name. What is deeper they report by themselves, a few
 // milliseconds after it was removed.
-func (l *loop) trashSettled(q *request, dir inode.Ino, name string) bool {
+func (k *trashKeeper) settled(q *request, dir inode.Ino, name string) bool {
+	l := k.l
 	real := l.st.Mirrors(dir)
 	if real == 0 {
 		return true
@@ -109,16 +221,22 @@ func (l *loop) trashSettled(q *request, dir inode.Ino, name string) bool {
 	return l.settled(q, real)
 }
 
-// lookupTrash answers a Lookup of the trash in the root of a mount; false: this is none.
-func (l *loop) lookupTrash(q *request, m *wire.Lookup) bool {
-	if m.Name != inode.TrashName || q.s == nil || m.Parent != q.s.root || !l.mastersHave(wire.Trash) {
+// lookup answers a Lookup of the trash in the root of a mount; false: this is none.
+func (k *trashKeeper) lookup(q *request, m *wire.Lookup) bool {
+	l := k.l
+	if m.Name != inode.TrashName || q.s == nil || m.Parent != q.s.root || !k.upgraded() && !l.mastersHave(wire.Trash) {
 		return false
 	}
 	if _, taken := l.st.Lookup(m.Parent, m.Name); taken {
 		return false
 	}
+	found := func(ino inode.Ino) {
+		reply := &wire.EntryReply{Found: true, DirRights: l.caps.Holds(q.s.root, q.s.id) &^ inode.D} // the name may not be kept
+		l.describe(q.s, ino, reply)
+		l.reply(q, reply)
+	}
 	if ino := l.st.TrashOf(m.Parent); ino != 0 {
-		l.foundTrash(q, ino)
+		found(ino)
 		return true
 	}
 	l.log1(&state.Mirror{Of: m.Parent}, func(res state.Result, err error) {
@@ -129,130 +247,81 @@ func (l *loop) lookupTrash(q *request, m *wire.Lookup) bool {
 			l.refuse(q, err)
 			return
 		}
-		l.trashChanged(&res)
-		l.foundTrash(q, res.Ino)
+		found(res.Ino)
 	})
 	return true
 }
 
-func (l *loop) foundTrash(q *request, ino inode.Ino) {
-	reply := &wire.EntryReply{Found: true, DirRights: l.caps.Holds(q.s.root, q.s.id) &^ inode.D} // the name may not be kept
-	l.describe(q.s, ino, reply)
-	l.reply(q, reply)
-}
-
-// trashTick begins to give up what is due.
-func (l *loop) trashTick() {
-	k := &l.trash
-	if k.busy || l.inGrace() {
+// tick logs the next op of the master's own, if one is needed.
+func (k *trashKeeper) tick() {
+	l := k.l
+	k.plans.expire(l.now)
+	k.wake()
+	if k.busy || l.inGrace() || !l.helm.Ready() || l.st.TrashTop() == 0 {
 		return
 	}
-	if l.now.Sub(k.looked) >= time.Second {
-		k.looked = l.now
-		l.wantRoom()
+	if !k.upgraded() && !l.mastersHave(wire.Trash) || k.upgrading {
+		return
 	}
-	due, ok := l.st.TrashDue()
-	if !ok {
-		k.wanted = 0
-		l.roomMade()
+	if l.now.Sub(k.space.looked) >= time.Second {
+		k.space.look()
 	}
 	now := l.now.UnixNano()
-	if !ok || due > now && k.wanted == 0 || !l.mastersHave(wire.Trash) {
-		return
+	if due, ok := l.st.TrashDue(); ok && due <= now && (l.st.Returning() || !k.space.urgent()) {
+		k.log(&state.Expire{Until: now, Max: trashStep})
+	} else if op := k.space.next(); op != nil {
+		k.log(op)
+	} else if k.space.urgent() {
+		k.soon()
 	}
-	// What is due first goes first, and with it what is due soon after it.
-	l.giveUp(max(now, due))
 }
 
-// giveUp gives up what is due until then, one entry after the other; between them the loop serves others.
-func (l *loop) giveUp(until int64) {
-	k := &l.trash
+// log logs an op that gives entries up, and then goes on. In between the loop serves others.
+func (k *trashKeeper) log(op state.Op) {
+	l := k.l
 	k.busy = true
-	before := l.trashBytes()
-	l.log1(&state.Expire{Until: until, Max: trashStep}, func(res state.Result, err error) {
-		k.busy = false
-		if err != nil {
+	before := k.bytes()
+	l.log1(op, func(res state.Result, err error) {
+		if k.busy = false; err != nil {
 			return
 		}
-		l.trashChanged(&res)
+		k.changed(&res)
 		l.met.trashGivenUp.Add(int(res.Count))
-		if k.wanted > 0 {
-			k.freed = l.now
-			if k.wanted -= min(k.wanted, before-min(before, l.trashBytes())); l.trashBytes() == 0 {
-				k.wanted = 0
-			}
-		}
-		l.roomMade()
-		if res.More || k.wanted > 0 {
-			l.in.post(func(l *loop) {
-				if l.helm.Ready() {
-					l.trashTick()
-				}
-			})
+		k.space.gaveUp(before - min(before, k.bytes()))
+		if res.More || k.space.urgent() {
+			k.soon()
 		}
 	})
 }
 
-// trashBytes is the space of all that is in the trash, with its copies.
-func (l *loop) trashBytes() uint64 {
-	c, _ := l.st.Counters(l.st.TrashTop())
+func (k *trashKeeper) soon() { k.l.in.post(func(l *loop) { l.trash.tick() }) }
+
+// mayKeepFor checks that a user, nil for root, may set a trash time of so many seconds.
+func (k *trashKeeper) mayKeepFor(uid *uint32, secs uint32) error {
+	most := k.l.cfg.TrashTimeMax
+	if uid == nil || *uid == 0 || most == 0 || time.Duration(secs)*time.Second <= most {
+		return nil
+	}
+	return status.Errorf(status.Perm, "only root may set a trash time above %s (the setting master.trash-time-max)", days(most))
+}
+
+// days writes a duration in days if it is whole days.
+func days(d time.Duration) string {
+	if day := 24 * time.Hour; d%day == 0 {
+		return strconv.Itoa(int(d/day)) + "d"
+	}
+	return d.String()
+}
+
+// bytes is the space of all that is in the trash, with its copies.
+func (k *trashKeeper) bytes() uint64 {
+	c, _ := k.l.st.Counters(k.l.st.TrashTop())
 	return c.Real
 }
 
-// wantRoom looks whether disks run full, and how much of the trash has to go early for that.
-func (l *loop) wantRoom() {
-	k := &l.trash
-	if k.wanted > 0 || l.cfg.KeepTrash || l.now.Sub(k.freed) < trashSettle || l.trashBytes() == 0 {
-		return
-	}
-	l.want(l.missingRoom())
-}
-
-// missingRoom is how much less is free than there should be.
-func (l *loop) missingRoom() uint64 {
-	all := l.space(1)
-	room := all.Total / trashRoom
-	return room - min(room, all.Free)
-}
-
-func (l *loop) want(bytes uint64) {
-	if bytes > l.trash.wanted {
-		l.trash.wanted = bytes
-		l.slog.Warn("disks run full: the oldest of the trash is given up early", "wanted", bytes, "trash", l.trashBytes())
-	}
-}
-
-// makeRoom answers wire.MakeRoom.
-func (l *loop) makeRoom(q *request, m *wire.MakeRoom) {
-	k := &l.trash
-	switch {
-	case l.cfg.KeepTrash, q.s != nil && q.s.readOnly:
-		l.refuse(q, status.NoSpace)
-	case l.trashBytes() > 0:
-		l.want(max(m.Bytes, l.missingRoom()))
-		k.asked = append(k.asked, q)
-		l.trashTick()
-	case !k.freed.IsZero() && l.now.Sub(k.freed) < trashSettle:
-		l.reply(q, &wire.Empty{}) // somebody else has asked for the last of it
-	default:
-		l.refuse(q, status.NoSpace)
-	}
-}
-
-// roomMade answers those who have asked for space, when what they wanted was given up.
-func (l *loop) roomMade() {
-	if l.trash.wanted > 0 {
-		return
-	}
-	for _, q := range l.trash.asked {
-		l.reply(q, &wire.Empty{})
-	}
-	l.trash.asked = nil
-}
-
-// trashStatus is what is in the trash.
-func (l *loop) trashStatus() *wire.TrashStatus {
-	c, ok := l.st.Counters(l.st.TrashTop())
+// status is what is in the trash.
+func (k *trashKeeper) status() *wire.TrashStatus {
+	c, ok := k.l.st.Counters(k.l.st.TrashTop())
 	if !ok {
 		return nil
 	}

@@ -54,6 +54,12 @@ func TestTrashYields(t *testing.T) {
 		if n := trashed(m); n != 1 {
 			t.Fatalf("%d inodes in the trash", n)
 		}
+		look := func() uint64 {
+			wanted := make(chan uint64)
+			m.in.post(func(l *loop) { l.trash.space.look(); wanted <- l.trash.space.wanted })
+			return <-wanted
+		}
+		look()
 		for _, s := range servers {
 			s.full = true
 			if err := s.conn.Call(context.Background(), &wire.Beat{Disks: s.disks()}, nil, nil); err != nil {
@@ -61,9 +67,7 @@ func TestTrashYields(t *testing.T) {
 			}
 		}
 		if keep {
-			wanted := make(chan uint64)
-			m.in.post(func(l *loop) { l.wantRoom(); wanted <- l.trash.wanted })
-			if n := <-wanted; n != 0 {
+			if n := look(); n != 0 {
 				t.Errorf("%d bytes of a trash that is to be kept are wanted", n)
 			}
 			continue

@@ -1,9 +1,15 @@
 package master
 
 import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/trash"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -12,244 +18,288 @@ import (
 const (
 	trashPart   = 200 * time.Millisecond // how long a part of a restore or purge takes
 	trashErrors = 100                    // most of them in one answer
-	trashGlance = 64                     // names of a directory that are looked at in one turn
 )
 
-// trashWork restores or purges what a tool has named, one thing after the other; between them the loop serves others.
+// trashWork restores or purges what a tool has named, one batch of entries after the other; between them the loop serves
+// others. It answers after trashPart, and the plan waits for the next question.
 type trashWork struct {
-	l       *loop
+	k       *trashKeeper
 	q       *request
 	args    wire.TrashWorkArgs
+	query   trash.Query // of what is being worked on
 	restore bool
-	start   inode.Ino // in the trash; 0: nothing was removed there
 	until   time.Time
-	dirs    []wire.DirPlace // directories in which things were removed, still to be gone through, the last first
-	found   []trashName     // what is to be done next, the last first
-	asked   wire.TrashItem  // what the tool has named, as it did
+	plan    *trashPlan // nil: the next of what the tool has named has not begun
 	reply   wire.TrashWorkReply
+	errors  int
 }
 
-type trashName struct {
-	dir  inode.Ino
-	name string
-}
+func askTrashRestore(l *loop, q *request, text []byte) { workOnTrash(l, q, text, true) }
+func askTrashPurge(l *loop, q *request, text []byte)   { workOnTrash(l, q, text, false) }
 
-func (l *loop) askTrashRestore(q *request, text []byte) { l.workOnTrash(q, text, true) }
-func (l *loop) askTrashPurge(q *request, text []byte)   { l.workOnTrash(q, text, false) }
-
-func (l *loop) workOnTrash(q *request, text []byte, restore bool) {
-	w := &trashWork{l: l, q: q, restore: restore, until: l.now.Add(trashPart)}
+func workOnTrash(l *loop, q *request, text []byte, restore bool) {
+	w := &trashWork{k: l.trash, q: q, restore: restore, until: l.now.Add(trashPart)}
 	err := decodeArgs(text, &w.args)
 	switch {
 	case err != nil:
 	case q.s != nil && q.s.readOnly:
 		err = status.ReadOnly
-	case !l.mastersHave(wire.Trash):
-		err = status.Errorf(status.Unsupported, "not all masters know the trash")
 	case w.args.Into && (!restore || w.args.All || len(w.args.Paths) > 0):
 		err = status.Errorf(status.Invalid, "what is restored into a directory is named by inode")
-	case !w.args.Into:
-		w.start, err = l.trashRoot(w.args.Ino)
+	default:
+		w.query, err = trashQuery(l, q, w.args.Ino, w.args.User, w.args.Only)
 	}
 	if err != nil {
 		l.refuse(q, err)
 		return
 	}
+	if w.args.Into {
+		w.query.Into = w.query.Dir
+	}
 	w.step()
 }
 
-// step does the next thing, or answers.
+// step plans the next batch and carries it out, or answers.
 func (w *trashWork) step() {
-	for len(w.found) == 0 {
-		switch {
-		case len(w.dirs) > 0:
-			w.readOne()
-		case !w.nextAsked():
-			w.l.answer(w.q, &w.reply, nil)
-			return
+	l, plans := w.k.l, &w.k.plans
+	if w.plan == nil && !w.begin() {
+		l.answer(w.q, &w.reply, nil)
+		return
+	}
+	w.gather()
+	switch {
+	case w.plan.ended && len(w.plan.ready) == 0:
+		plans.end(w.plan)
+		if w.plan = nil; w.reply.Done < len(w.args.Paths)+len(w.args.Inos) {
+			w.reply.Done++
+		} else {
+			w.args.All = false
 		}
-	}
-	top := len(w.found) - 1
-	next := w.found[top]
-	w.found = w.found[:top]
-	// A part ends only before something that the next one will find again: what the tool has named may be gone with the last of it.
-	if _, there := w.l.st.Lookup(next.dir, next.name); there && w.l.now.After(w.until) {
+		w.later()
+	case l.now.After(w.until):
+		plans.park(w.plan, w.key(), l.now)
 		w.reply.More = true
-		w.l.answer(w.q, &w.reply, nil)
-		return
-	}
-	w.do(next)
-}
-
-// readOne looks at some names of a directory in which things were removed.
-func (w *trashWork) readOne() {
-	top := len(w.dirs) - 1
-	d := w.dirs[top]
-	names, next := w.l.trashNames(inode.Ino(d.Ino), d.Cookie, trashGlance)
-	if len(names) == 0 {
-		w.dirs = w.dirs[:top]
-		return
-	}
-	w.dirs[top].Cookie = next
-	for _, name := range names {
-		w.found = append(w.found, trashName{inode.Ino(d.Ino), name})
+		l.answer(w.q, &w.reply, nil)
+	case len(w.plan.ready) == 0:
+		w.later()
+	case w.restore:
+		w.bringBack(w.batch())
+	default:
+		w.purge(w.batch())
 	}
 }
 
-// nextAsked takes up the next of what the tool has named; false: that was all.
-func (w *trashWork) nextAsked() bool {
-	if w.asked != (wire.TrashItem{}) {
-		w.asked = wire.TrashItem{}
-		w.reply.Done++
-	}
-	var n trashName
-	var err error
+// begin takes up the next of what the tool has named; false: that was all.
+func (w *trashWork) begin() bool {
+	w.query.Path, w.query.Ino = "", 0
 	switch i := w.reply.Done; {
 	case i < len(w.args.Paths):
-		w.asked.Path = w.args.Paths[i]
-		if err = status.NotFound; w.start != 0 {
-			n.dir, n.name, err = w.l.trashNamed(w.args.User, w.start, w.asked.Path)
-		}
+		w.query.Path = cmp.Or(w.args.Paths[i], "\x00") // no entry has the empty name
 	case i < len(w.args.Paths)+len(w.args.Inos):
-		w.asked.Ino = w.args.Inos[i-len(w.args.Paths)]
-		n.dir, n.name, err = w.l.trashPlace(w.args.User, inode.Ino(w.asked.Ino))
-	case w.args.All && w.start != 0:
-		w.args.All = false
-		w.dirs = append(w.dirs, wire.DirPlace{Ino: uint64(w.start)})
-		return true
-	default:
+		w.query.Ino = cmp.Or(inode.Ino(w.args.Inos[i-len(w.args.Paths)]), inode.Root) // nor the number 0
+	case !w.args.All:
 		return false
 	}
-	if err != nil {
-		w.failed(w.asked, err)
-		return true
+	steps := trash.Purge
+	if w.restore {
+		steps = trash.Restore
 	}
-	w.found = append(w.found, n)
+	if w.plan = w.k.plans.resume(w.key()); w.plan == nil {
+		w.plan = w.k.plans.begin(steps(w.query))
+	}
 	return true
 }
 
-func (w *trashWork) failed(item wire.TrashItem, err error) {
-	if len(w.reply.Items) < trashErrors {
+// key names the plan for the next question, which has the same arguments from this path or inode on.
+func (w *trashWork) key() planKey {
+	q := &w.query
+	return planKey{sessionID(w.q.s), q.Caller.Uid, fmt.Sprintln(w.restore, w.args.Call, q.Dir, q.Into, q.Ino, q.Path)}
+}
+
+// gather follows the plan until it has a batch, for one turn of the loop at most.
+func (w *trashWork) gather() {
+	p := w.plan
+	for looked := 0; looked < trashLooked && len(p.ready) < trashStep && !p.ended; looked++ {
+		if n := len(p.ready); w.restore && n > 0 && (p.ready[n-1].Entry.IsDir() || p.ready[n-1].Entry.Dir != p.ready[0].Entry.Dir) {
+			return
+		}
+		step, more := p.next()
+		p.ended, w.reply.Left = !more, w.reply.Left+step.Left
+		if step.Err != nil {
+			w.failed(step.Path, step.Err)
+		} else if step.Entry.Ino != 0 {
+			p.ready = append(p.ready, step)
+		}
+	}
+}
+
+// batch takes the steps for one op. A restore has one directory, or other entries of the same directory.
+func (w *trashWork) batch() []trash.Step {
+	ready := w.plan.ready
+	n := len(ready)
+	if last := &ready[n-1].Entry; w.restore && n > 1 && (last.IsDir() || last.Dir != ready[0].Entry.Dir) {
+		n--
+	}
+	w.plan.ready = slices.Clone(ready[n:])
+	return ready[:n]
+}
+
+// item names something in the answer as the question has.
+func (w *trashWork) item(path string) wire.TrashItem {
+	if w.query.Ino != 0 {
+		return wire.TrashItem{Ino: uint64(w.query.Ino)}
+	}
+	return wire.TrashItem{Path: path}
+}
+
+func (w *trashWork) failed(path string, err error) {
+	if w.errors++; w.errors <= trashErrors {
+		item := w.item(path)
 		item.Error, item.Code = err.Error(), uint32(status.CodeOf(err))
 		w.reply.Items = append(w.reply.Items, item)
 	}
 }
 
-// do restores or purges one thing. A directory that was not removed itself is gone through.
-func (w *trashWork) do(n trashName) {
-	l, u := w.l, w.args.User
-	item := w.asked
-	if item == (wire.TrashItem{}) || len(w.dirs) > 0 {
-		item = wire.TrashItem{Path: l.below(w.start, n.dir, n.name)}
-	}
-	ino, ok := l.st.Lookup(n.dir, n.name)
-	if !ok {
-		w.later()
-		return
-	}
-	a, _ := l.st.Attr(ino)
-	dir, _ := l.st.Attr(n.dir)
-	if a.Kind == inode.Dir && l.st.Mirrors(ino) != 0 {
-		if !l.allows(u, ino, inode.MayRead|inode.MayExec) {
-			w.failed(item, status.Access)
-		} else {
-			w.dirs = append(w.dirs, wire.DirPlace{Ino: uint64(ino)})
-		}
-		w.later()
-		return
-	}
-	to, home := inode.Ino(0), inode.Ino(w.args.Ino)
-	if w.args.Into {
-		to = home
-	} else if w.restore {
-		home, _ = l.st.HomeOf(n.dir)
-	}
-	switch {
-	case !l.allows(u, n.dir, inode.MayWrite|inode.MayExec), w.restore && !l.allows(u, home, inode.MayWrite|inode.MayExec):
-		w.failed(item, status.Access)
-		w.later()
-	case u != nil && !dir.MayRemove(&a, u.Uid):
-		w.failed(item, status.Perm)
-		w.later()
-	case w.restore:
-		w.bringBack(n, ino, home, to, item)
-	default:
-		w.purge(n, item)
-	}
-}
-
 // later goes on when others have had their turn.
 func (w *trashWork) later() {
-	if !w.l.in.post(func(*loop) { w.step() }) {
-		w.l.refuse(w.q, status.Closed)
+	if !w.k.resume(w.step, w.abort) {
+		w.abort(status.Closed)
 	}
 }
 
-// change makes a change of what is named, in nobody's name: the mount that asks has to hear of it, too.
-func (w *trashWork) change(n trashName, touch []inode.Ino, op state.Op, item wire.TrashItem, done func(state.Result)) {
-	w.l.begin(&change{
-		q: w.q, names: []nameKey{{n.dir, n.name}},
-		touch: func() []inode.Ino { return touch },
-		op:    func() (state.Op, error) { return op, nil },
-		done: func(res state.Result) {
-			w.l.trashChanged(&res)
-			if res.Code != status.OK {
-				w.failed(item, res.Code)
-				w.later()
-				return
-			}
-			done(res)
-		},
-		fail: func(err error) { w.l.refuse(w.q, err) },
-	})
+func (w *trashWork) abort(err error) {
+	w.k.plans.end(w.plan)
+	w.k.l.refuse(w.q, err)
 }
 
-func (w *trashWork) bringBack(n trashName, ino, home, to inode.Ino, item wire.TrashItem) {
-	l := w.l
-	if err := l.allowBack(ino, home); err != nil {
-		w.failed(item, err)
-		w.later()
-		return
+func placesOf(batch []trash.Step) (places []state.TrashPlace) {
+	for i := range batch {
+		places = append(places, batch[i].Entry.TrashPlace)
 	}
-	w.change(n, []inode.Ino{ino, home}, &state.Restore{Parent: n.dir, Name: n.name, To: to}, item, func(res state.Result) {
-		size, inodes := l.weight(ino)
-		w.reply.Bytes += size
-		w.reply.Inodes += inodes
-		if len(w.reply.Items) < trashListed {
-			top := inode.Ino(w.args.Ino)
-			if real := l.st.Mirrors(top); real != 0 {
-				top = real
-			}
-			item.To = l.below(top, ino, "")
-			w.reply.Items = append(w.reply.Items, item)
+	return places
+}
+
+// bringBack restores a batch, in no mount's name: the one that asks has its capabilities revoked, too.
+func (w *trashWork) bringBack(batch []trash.Step) {
+	l := w.k.l
+	var home inode.Ino
+	c := &change{q: w.q, fail: w.abort}
+	c.touch = func() []inode.Ino {
+		home, _ = w.query.Home(&batch[0].Entry)
+		inos := present(home)
+		for i := range batch {
+			inos = append(inos, present(batch[i].Entry.Ino, w.k.fileOfLink(batch[i].Entry.Ino))...)
 		}
-		// Whoever has looked there may believe that the name is free.
-		wait := &waiter{run: w.step}
-		for _, dir := range present(home, l.st.ParentOf(ino)) {
+		return inos
+	}
+	var allowed []trash.Step
+	c.op = func() (_ state.Op, err error) {
+		if allowed, err = w.allow(c, batch, home); len(allowed) == 0 {
+			return nil, err
+		}
+		return &state.Recover{Entries: placesOf(allowed), To: w.query.Into, Selection: w.query.Selection, Uid: w.query.Caller.Uid}, nil
+	}
+	c.done = func(res state.Result) {
+		w.k.changed(&res)
+		wait := &waiter{run: w.later}
+		defer l.await(wait)() // or it would run before all that it waits for is known
+		dirs := map[inode.Ino]bool{home: true}
+		for i := range allowed {
+			switch {
+			case res.Code != status.OK:
+				w.failed(allowed[i].Path, res.Code)
+			case res.Codes[i] != status.OK:
+				w.failed(allowed[i].Path, res.Codes[i])
+			default:
+				dirs[res.Names[i].Dir] = true
+				w.restored(&allowed[i], res.Names[i], wait)
+			}
+		}
+		for dir := range dirs { // a mount may have cached that the names are free
 			l.revokeAll(wait, nil, dir, inode.R|inode.W|inode.D)
 		}
-		if wait.left == 0 {
-			w.later()
-		}
-	})
-}
-
-// weight is how many bytes files have and how many inodes there are, in an inode and below it.
-func (l *loop) weight(ino inode.Ino) (size, inodes uint64) {
-	if c, isDir := l.st.Counters(ino); isDir {
-		return c.Length, c.Inodes + 1
 	}
-	return l.attr(ino).Size, 1
+	l.begin(c)
 }
 
-func (w *trashWork) purge(n trashName, item wire.TrashItem) {
-	before, _ := w.l.st.Counters(w.l.st.TrashTop())
-	w.change(n, nil, &state.Purge{Parent: n.dir, Name: n.name, Max: trashStep}, item, func(res state.Result) {
-		after, _ := w.l.st.Counters(w.l.st.TrashTop())
-		w.reply.Inodes += uint64(res.Count)
-		w.reply.Bytes += before.Length - min(before.Length, after.Length)
-		if res.More {
-			w.found = append(w.found, n)
+// allow gives the steps of a batch that quotas have room for, and reports the others, unless it parks the change.
+func (w *trashWork) allow(c *change, batch []trash.Step, home inode.Ino) (allowed []trash.Step, err error) {
+	if batch[0].Entry.IsDir() {
+		if err := w.k.takeTurn(c); err != nil {
+			return nil, err
+		}
+	}
+	refused := make([]error, len(batch))
+	for i := range batch {
+		if refused[i] = allowRestore(w.k.l, c, batch[i].Cost, home); refused[i] == errParked {
+			return nil, errParked
+		}
+	}
+	for i, err := range refused {
+		if err != nil {
+			w.failed(batch[i].Path, err)
+		} else {
+			allowed = append(allowed, batch[i])
+		}
+	}
+	return allowed, nil
+}
+
+// restored notes in the answer that an entry has a name again. wait waits for all that comes back with a directory.
+func (w *trashWork) restored(step *trash.Step, at state.NamePlace, wait *waiter) {
+	l := w.k.l
+	if len(w.reply.Items) < trashListed {
+		item := w.item(step.Path)
+		item.To = w.shown(at)
+		w.reply.Items = append(w.reply.Items, item)
+	}
+	if !step.Entry.IsDir() {
+		ino, _ := l.st.Lookup(at.Dir, at.Name)
+		w.reply.Inodes, w.reply.Bytes = w.reply.Inodes+1, w.reply.Bytes+l.attr(ino).Size
+		return
+	}
+	done := l.await(wait)
+	w.k.whenFilled(func() {
+		r, n := &w.reply, l.st.Trash().Filled()
+		r.Inodes, r.Bytes, r.Left, r.Partial = r.Inodes+n.Inodes, r.Bytes+n.Bytes, r.Left+n.Left, r.Partial+n.Partial
+		done()
+	})
+	w.k.wake()
+}
+
+// shown is the path of a name as seen from the directory of the question, or else from the root of the mount.
+func (w *trashWork) shown(at state.NamePlace) string {
+	st := w.k.l.st
+	whole := path.Join(st.PathOf(at.Dir), at.Name)
+	dir := w.query.Dir
+	if home, _ := st.HomeOf(dir); home != 0 {
+		dir = home
+	}
+	if rest, ok := strings.CutPrefix(whole, strings.TrimSuffix(st.PathOf(dir), "/")+"/"); ok {
+		return rest
+	}
+	return strings.TrimPrefix(whole, strings.TrimSuffix(st.PathOf(w.query.Caller.Top()), "/"))
+}
+
+func (w *trashWork) purge(batch []trash.Step) {
+	l := w.k.l
+	sizes := make([]uint64, len(batch))
+	for i := range batch {
+		if e := &batch[i].Entry; e.Role == state.RemovedFile {
+			sizes[i] = l.attr(e.Ino).Size
+		}
+	}
+	l.log1(&state.PurgeEntries{Entries: placesOf(batch)}, func(res state.Result, err error) {
+		if err != nil {
+			w.abort(err)
+			return
+		}
+		w.k.changed(&res)
+		for i := range batch {
+			e := &batch[i].Entry
+			if _, stays := l.st.Trash().At(e.TrashPlace); !stays && e.Role != state.LiveMirror && e.Role != state.MovedDir {
+				w.reply.Inodes, w.reply.Bytes = w.reply.Inodes+1, w.reply.Bytes+sizes[i]
+			}
 		}
 		w.later()
 	})

@@ -2,6 +2,7 @@ package perf
 
 import (
 	"context"
+	"fmt"
 	"runtime"
 	"testing"
 	"time"
@@ -22,7 +23,7 @@ func (g *grower) discard(parent inode.Ino, name string) {
 	for _, inner := range names {
 		g.discard(ino, inner)
 	}
-	g.apply(&state.Discard{Remove: state.Remove{Parent: parent, Name: name, Dir: a.Kind == inode.Dir}})
+	g.apply(&state.DiscardBy{Remove: state.Remove{Parent: parent, Name: name, Dir: a.Kind == inode.Dir}, By: state.Remover{Pid: 1}})
 }
 
 // BenchmarkTrashOfMaster removes a directory with a million files, and has a master restore it, move it out of the trash, or purge it while
@@ -59,6 +60,7 @@ func BenchmarkTrashOfMaster(b *testing.B) {
 			for b.Loop() {
 				var top inode.Ino
 				w := newBesideWork(b, func(g *grower) {
+					g.apply(&state.UpgradeTrash{})
 					g.apply(&state.SetAttr{Ino: inode.Root, Valid: inode.SetTrash, Trash: 1 << 30})
 					g.grow(files)
 					g.discard(inode.Root, "all")
@@ -93,6 +95,7 @@ func spent() time.Duration {
 // for so long nobody else is served.
 func BenchmarkTrash(b *testing.B) {
 	g := &grower{st: state.New(0), now: 1}
+	g.apply(&state.UpgradeTrash{})
 	g.apply(&state.SetAttr{Ino: inode.Root, Valid: inode.SetTrash, Trash: 1 << 30})
 	g.grow(1_000_000)
 	for _, what := range []string{"restore", "purge"} {
@@ -128,5 +131,73 @@ func BenchmarkTrash(b *testing.B) {
 			b.ReportMetric(sum.Seconds()*1000/float64(entries), "ms/entry")
 			b.ReportMetric(float64(entries), "entries")
 		})
+	}
+}
+
+// BenchmarkTrashGrowth measures the processor time of the state for each of few and of many names that are made, removed,
+// and then restored, expired or converted from version 1; and their memory in the trash.
+func BenchmarkTrashGrowth(b *testing.B) {
+	by := state.Remover{Pid: 1}
+	for _, shape := range []string{"files", "versions", "links"} {
+		for _, end := range []string{"restore", "expire", "upgrade"} {
+			for _, n := range []int{1000, 100_000, 1_000_000} {
+				if shape != "files" && (n > 100_000 || end == "upgrade" && n > 1000) {
+					continue
+				}
+				b.Run(fmt.Sprintf("%s/%s/%d", shape, end, n), func(b *testing.B) {
+					runtime.LockOSThread()
+					defer runtime.UnlockOSThread()
+					var removing, ending time.Duration
+					var bytes uint64
+					for b.Loop() {
+						g := &grower{st: state.New(0), now: 1}
+						if end != "upgrade" {
+							g.apply(&state.UpgradeTrash{})
+						}
+						g.apply(&state.SetAttr{Ino: inode.Root, Valid: inode.SetTrash, Trash: 1})
+						dir := g.apply(&state.Make{Parent: inode.Root, Name: "d", What: inode.Dir}).Ino
+						file := g.apply(&state.Make{Parent: inode.Root, Name: "f", What: inode.File}).Ino
+						begun := spent()
+						for i := range n {
+							name := "lock"
+							if shape == "files" {
+								name = fmt.Sprintf("file%07d", i)
+							}
+							if shape == "links" {
+								g.apply(&state.Link{Ino: file, Parent: dir, Name: name})
+							} else {
+								g.apply(&state.Make{Parent: dir, Name: name, What: inode.File})
+							}
+							g.apply(&state.DiscardBy{Remove: state.Remove{Parent: dir, Name: name}, By: by})
+						}
+						g.apply(&state.DiscardBy{Remove: state.Remove{Parent: inode.Root, Name: "d", Dir: true}, By: by})
+						removing, begun, bytes = removing+spent()-begun, spent(), g.st.Memory()
+						g.endTrash(end)
+						if ending += spent() - begun; g.err != nil {
+							b.Fatal(g.err)
+						}
+					}
+					b.ReportMetric(float64(removing)/float64(b.N*n), "ns/removal")
+					b.ReportMetric(float64(ending)/float64(b.N*n), "ns/"+end)
+					b.ReportMetric(float64(bytes)/float64(n), "B/name")
+				})
+			}
+		}
+	}
+}
+
+// endTrash restores every version in the removed directory d, has it expire, or converts it.
+func (g *grower) endTrash(how string) {
+	switch how {
+	case "upgrade":
+		g.apply(&state.UpgradeTrash{})
+	case "restore":
+		d, _ := g.st.Trash().Newest(g.st.TrashTop(), "d")
+		for g.apply(&state.Recover{Entries: []state.TrashPlace{d.TrashPlace}, Selection: state.Selection{All: true}}); g.st.Returning(); {
+			g.apply(&state.Expire{Max: 512})
+		}
+	default:
+		for g.apply(&state.Expire{Until: 1 << 62, Max: 512}).More {
+		}
 	}
 }

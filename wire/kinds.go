@@ -74,6 +74,10 @@ const (
 	KindFaultsReply
 	KindNextChunk
 	KindNextChunkReply
+	KindAskFeatures
+	KindRemoveBy
+	KindRenameBy
+	KindHasRoom
 )
 
 // A chunkserver to the master and back.

@@ -17,10 +17,11 @@ const (
 	Disks                              // the changelog has the disks of chunkservers
 	CheckedCopies                      // snapshots follow all rules of cp -a
 	ExactQuotas                        // quotas count the filled pages of files, and open files without a name
+	TrashV2                            // the trash knows who removed what
 )
 
 // Supported are the features of this version.
-const Supported = Trash | FileFlags | Quotas | Snapshots | Punches | Maintenance | Disks | CheckedCopies | ExactQuotas
+const Supported = Trash | FileFlags | Quotas | Snapshots | Punches | Maintenance | Disks | CheckedCopies | ExactQuotas | TrashV2
 
 // Known are the features that came with the exchange of features.
 //
@@ -36,3 +37,10 @@ type Knows struct{ Features Features }
 
 func (*Knows) Kind() Kind              { return KindKnows }
 func (m *Knows) Fields(c *codec.Codec) { codec.Uint(c, &m.Features) }
+
+// AskFeatures asks the master on this connection which features it has. It needs no session, and is answered before any
+// later request. Reply: Knows; older versions answer Unsupported.
+type AskFeatures struct{}
+
+func (*AskFeatures) Kind() Kind          { return KindAskFeatures }
+func (*AskFeatures) Fields(*codec.Codec) {}

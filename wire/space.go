@@ -50,8 +50,8 @@ func (m *ReserveSpace) Fields(c *codec.Codec) {
 	c.U64(&m.Bytes)
 }
 
-// MakeRoom tells the master that a write finds no space: it gives up the oldest of what was removed. Reply: Empty when that
-// is done, from when on chunkservers free the space; NoSpace if there is nothing to give up.
+// MakeRoom tells the master that a write finds no space: it gives up some of the trash. Reply: Empty when that
+// is done, from when on chunkservers free the space; NoSpace if the trash cannot help.
 type MakeRoom struct{ Bytes uint64 } // with all copies
 
 func (*MakeRoom) Kind() Kind              { return KindMakeRoom }

@@ -9,6 +9,10 @@ const (
 	AskTrashRestore = "trashrestore" // TrashWorkArgs; TrashWorkReply
 	AskTrashPurge   = "trashpurge"   // TrashWorkArgs; TrashWorkReply
 	AskTrashFiles   = "trashfiles"   // TrashFilesArgs; TrashFilesReply
+
+	// The same with TrashWorkArgs.Only. Earlier versions would pass over that, and take everything.
+	AskTrashRestoreSome = "trashrestoresome"
+	AskTrashPurgeSome   = "trashpurgesome"
 )
 
 // TrashListArgs chooses what is listed. The zero value of a field asks for everything.
@@ -21,6 +25,7 @@ type TrashListArgs struct {
 	Kind   string     `json:"kind,omitempty"`   // as in TrashEntry
 	After  int64      `json:"after,omitempty"`  // removed at this time or later, nanoseconds since 1970
 	Before int64      `json:"before,omitempty"` // removed before this time
+	At     int64      `json:"at,omitempty"`     // only what existed at this time
 	Inside bool       `json:"inside,omitempty"` // also each thing in directories that were removed as a whole
 	Max    int        `json:"max,omitempty"`    // entries of the answer, at most 1000
 	From   []DirPlace `json:"from,omitempty"`   // go on: the Next of the last answer to the same question
@@ -46,6 +51,14 @@ type TrashEntry struct {
 	Removed int64  `json:"removed"` // nanoseconds since 1970
 	Expires int64  `json:"expires"` // when it is given up, unless space runs out before
 	Open    bool   `json:"open,omitempty"`
+	Link    uint64 `json:"link,omitempty"`  // of a name of a file that had others: the number that means this name alone
+	Cause   string `json:"cause,omitempty"` // removed, replaced, temporary or journal
+	// Who removed it, as far as that is known.
+	ByUid     *uint32 `json:"by_uid,omitempty"`
+	ByPid     uint32  `json:"by_pid,omitempty"`
+	ByCommand string  `json:"by_command,omitempty"`
+	ByHost    string  `json:"by_host,omitempty"`
+	ByMount   string  `json:"by_mount,omitempty"`
 }
 
 // TrashWorkArgs says what to restore or to purge: by path, by inode, or all that was removed below
@@ -54,11 +67,26 @@ type TrashWorkArgs struct {
 	Ino   uint64   `json:"ino"`            // as in TrashListArgs
 	User  *Asker   `json:"user,omitempty"` // as in TrashListArgs
 	Paths []string `json:"paths,omitempty"`
-	Inos  []uint64 `json:"inos,omitempty"` // these need not be from below the directory
+	Inos  []uint64 `json:"inos,omitempty"` // from anywhere in the trash of the mount
 	All   bool     `json:"all,omitempty"`
 	// Into restores into the directory itself instead of where things were. Then all that is
 	// restored is named in Inos, since Ino says where it goes.
 	Into bool `json:"into,omitempty"`
+	// Only says which of the entries there are meant; nil: of each path the newest.
+	Only *TrashChoice `json:"only,omitempty"`
+	// Call is any number that tells this question, with its repetitions for More, from others with the same arguments.
+	Call uint64 `json:"call,omitempty"`
+}
+
+// TrashChoice chooses entries as the fields of TrashListArgs do.
+type TrashChoice struct {
+	Name   string  `json:"name,omitempty"`
+	Owner  *uint32 `json:"owner,omitempty"`
+	Kind   string  `json:"kind,omitempty"`
+	After  int64   `json:"after,omitempty"`
+	Before int64   `json:"before,omitempty"`
+	At     int64   `json:"at,omitempty"`
+	Every  bool    `json:"every,omitempty"` // older versions and temporary files, too
 }
 
 // TrashWorkReply says how far it is. It comes after a moment though there may be more to do: then
@@ -70,6 +98,10 @@ type TrashWorkReply struct {
 	Inodes uint64      `json:"inodes"` // restored or purged since the last answer
 	Bytes  uint64      `json:"bytes"`  // the sizes of their files
 	Items  []TrashItem `json:"items,omitempty"`
+	// Left is how many inodes stay in the trash at these paths: older versions, and what others removed.
+	Left uint64 `json:"left,omitempty"`
+	// Partial is how many directories came back without files that had been given up.
+	Partial uint64 `json:"partial,omitempty"`
 }
 
 // TrashItem says what became of something that was restored, or why nothing could be done with it.

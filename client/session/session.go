@@ -261,6 +261,22 @@ type handler struct {
 	addr  string
 	paths Paths         // may be nil
 	ended chan struct{} // closed behind the last frame
+	// features are those of the master, from before the session is open; none if it is too old to be asked.
+	features atomic.Uint64
+}
+
+// askFeatures has the master on a connection report its features before it answers anything else.
+func askFeatures(conn *link.Conn) {
+	conn.Start(&wire.AskFeatures{}, nil, func(r *link.Reply) {
+		defer r.Free()
+		if reply := (wire.Knows{}); r.Decode(&reply) == nil {
+			conn.Value().(*handler).features.Store(uint64(reply.Features))
+		}
+	})
+}
+
+func featuresOf(conn *link.Conn) wire.Features {
+	return wire.Features(conn.Value().(*handler).features.Load())
 }
 
 // Opened does nothing: the session begins with SessionOpen.
@@ -386,6 +402,7 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
 	}
 	sent := clock.Boot()
 	done, refused := make(chan error, 1), false
+	askFeatures(conn)
 	conn.Start(open, nil, func(r *link.Reply) {
 		var reply wire.SessionReply
 		err := r.Decode(&reply)

@@ -87,7 +87,7 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 		Sync: f.Master.Sync, ImageEvery: time.Duration(f.Master.ImageEvery), ImagesKept: f.Master.ImagesKept,
 		SessionLease: time.Duration(f.Master.SessionLease), RepairDelay: time.Duration(f.Master.RepairDelay),
 		RepairPerServer: f.Master.RepairPerHost, MinCopies: f.Master.MinCopies,
-		TrashTime: time.Duration(f.Master.TrashTime), KeepTrash: !f.Master.TrashYields,
+		TrashTime: time.Duration(f.Master.TrashTime), TrashTimeMax: time.Duration(f.Master.TrashTimeMax), KeepTrash: !f.Master.TrashYields,
 		HistoryBytes: historyBytes(memory.Available()),
 		UserName:     account.NewCache(account.Users).Name, GroupName: account.NewCache(account.Groups).Name,
 		Concerns: line.Concerns, Metrics: set, Log: log,

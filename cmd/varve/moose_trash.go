@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,13 +35,13 @@ func mooseTrashList(name string) *cobra.Command {
 		if len(paths) == 0 {
 			paths = []string{"."}
 		}
-		place := findTrashed(paths[0], false)
-		args.Path, args.Inside = place.rest, expand || f.name != ""
+		place := findTrashed(paths[0])
+		args.Path, args.Inside = place.rest, expand || f.name != "" || pipe && f.owner != ""
 		var list []wire.TrashEntry
 		err = m.find.with(place.dir, func(t *admin.Target) error {
 			return listTrash(m.find.c.Context(), t, args, func(e *wire.TrashEntry) error {
 				if strings.Contains(kinds, e.Kind[:1]) || e.Kind != "file" && e.Kind != "directory" {
-					list = append(list, *e)
+					list = append(list, byName(e))
 				}
 				return nil
 			})
@@ -49,7 +50,7 @@ func mooseTrashList(name string) *cobra.Command {
 		case err != nil:
 			m.tell(paths[0], err)
 		case pipe:
-			list = oneOfSame(list, same)
+			list = oneOfSame(eachOnce(list, f.owner == ""), same)
 			fmt.Println(len(list))
 			for _, e := range list {
 				fmt.Println(e.Ino)
@@ -76,6 +77,13 @@ func mooseTrashList(name string) *cobra.Command {
 	return c
 }
 
+// byName gives an entry the number that means its name, and no other one of the same file.
+func byName(e *wire.TrashEntry) wire.TrashEntry {
+	named := *e
+	named.Ino = cmp.Or(e.Link, e.Ino)
+	return named
+}
+
 // topLevel puts what lies deeper than below into the directories in which it was.
 func topLevel(list []wire.TrashEntry, below string) (top []wire.TrashEntry) {
 	at := map[string]int{}
@@ -98,6 +106,21 @@ func topLevel(list []wire.TrashEntry, below string) (top []wire.TrashEntry) {
 	return top
 }
 
+// eachOnce leaves out what is in a directory of the list, since that stands for all in it. Without whole, where that
+// might be other users' files, it leaves out the directories instead.
+func eachOnce(list []wire.TrashEntry, whole bool) []wire.TrashEntry {
+	dir := ""
+	return slices.DeleteFunc(list, func(e wire.TrashEntry) bool {
+		if dir != "" && strings.HasPrefix(e.Path, dir) {
+			return true
+		}
+		if dir = ""; e.Kind == "directory" && whole {
+			dir = e.Path + "/"
+		}
+		return e.Kind == "directory" && !whole && e.Inodes > 1
+	})
+}
+
 // oneOfSame chooses among those that were removed under the same path.
 func oneOfSame(list []wire.TrashEntry, which string) []wire.TrashEntry {
 	if strings.EqualFold(which, "A") {
@@ -109,22 +132,27 @@ func oneOfSame(list []wire.TrashEntry, which string) []wire.TrashEntry {
 		}
 		return path.Join(path.Dir(e.Path), e.Was)
 	}
-	same := map[string][]wire.TrashEntry{}
+	type ends struct{ earliest, latest wire.TrashEntry }
+	same := map[string]ends{}
 	for _, e := range list {
-		same[was(&e)] = append(same[was(&e)], e)
+		of, met := same[was(&e)]
+		if !met || e.Removed < of.earliest.Removed {
+			of.earliest = e
+		}
+		if !met || e.Removed >= of.latest.Removed {
+			of.latest = e
+		}
+		same[was(&e)] = of
 	}
 	return slices.DeleteFunc(list, func(e wire.TrashEntry) bool {
-		others := same[was(&e)]
-		byTime := func(a, b wire.TrashEntry) int { return int(min(max(a.Removed-b.Removed, -1), 1)) }
-		switch {
-		case len(others) == 1:
-			return false
+		switch of := same[was(&e)]; {
 		case strings.EqualFold(which, "E"):
-			return slices.MinFunc(others, byTime).Ino != e.Ino
+			return of.earliest.Ino != e.Ino
 		case strings.EqualFold(which, "L"):
-			return slices.MaxFunc(others, byTime).Ino != e.Ino
+			return of.latest.Ino != e.Ino
+		default:
+			return of.earliest.Ino != of.latest.Ino
 		}
-		return true
 	})
 }
 
@@ -205,7 +233,7 @@ func mooseTrashWork(verb string, work trashWork) func(name string) *cobra.Comman
 
 // work restores or purges a path or, if there are any, inodes.
 func (m *mooseRun) work(path, into string, inos []uint64, work trashWork) {
-	ctx, place := m.find.c.Context(), findTrashed(path, false)
+	ctx, place := m.find.c.Context(), findTrashed(path)
 	args := wire.TrashWorkArgs{Inos: inos}
 	if len(inos) == 0 {
 		if args.Paths = []string{place.rest}; place.rest == "" {
@@ -217,13 +245,22 @@ func (m *mooseRun) work(path, into string, inos []uint64, work trashWork) {
 			return m.workOnce(ctx, t, args, work)
 		}
 		if len(args.Inos) == 0 {
-			list := wire.TrashListArgs{Path: place.rest}
-			if err := listTrash(ctx, t, list, func(e *wire.TrashEntry) error { args.Inos = append(args.Inos, e.Ino); return nil }); err != nil {
+			var list []wire.TrashEntry
+			add := func(e *wire.TrashEntry) error { list = append(list, byName(e)); return nil }
+			if err := listTrash(ctx, t, wire.TrashListArgs{Path: place.rest}, add); err != nil {
 				return err
+			}
+			for _, e := range oneOfSame(list, "L") {
+				args.Inos = append(args.Inos, e.Ino)
 			}
 		}
 		return m.find.with(into, func(t *admin.Target) error {
-			return m.workOnce(ctx, t, wire.TrashWorkArgs{Inos: args.Inos, Into: true}, work)
+			for some := range slices.Chunk(args.Inos, trashInos) {
+				if err := m.workOnce(ctx, t, wire.TrashWorkArgs{Inos: some, Into: true}, work); err != nil {
+					return err
+				}
+			}
+			return nil
 		})
 	})
 	if err != nil {
@@ -234,6 +271,7 @@ func (m *mooseRun) work(path, into string, inos []uint64, work trashWork) {
 // workOnce puts one question and tells what became of its objects.
 func (m *mooseRun) workOnce(ctx context.Context, t *admin.Target, args wire.TrashWorkArgs, work trashWork) error {
 	return work(t, ctx, args, func(r *wire.TrashWorkReply) {
+		warnPartial(m.find.c.Name(), r)
 		for _, item := range r.Items {
 			name := item.Path
 			if name == "" {

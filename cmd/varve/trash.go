@@ -1,12 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -26,45 +28,70 @@ type trashPlace struct {
 	rest string // below it; empty: all that was removed there
 }
 
-// findTrashed finds the directory to ask for a path. A path in .trash means the place where things were. whole: a file or directory
-// that exists is meant itself, not what was removed below it.
-func findTrashed(path string, whole bool) trashPlace {
-	path = filepath.Clean(path)
-	if before, after, ok := strings.Cut(path+"/", "/"+trashDir+"/"); ok {
-		return trashPlace{dir: before + "/", rest: strings.TrimSuffix(after, "/")}
+// findTrashed finds the directory to ask for a path. A path in the trash means the place where things were.
+func findTrashed(path string) trashPlace {
+	if inner, ok := strings.CutPrefix(path, "varve:"); ok {
+		rest := strings.TrimPrefix(filepath.Clean("/"+inner), "/")
+		if first, below, _ := strings.Cut(rest, "/"); first == trashDir {
+			rest = below
+		}
+		return trashPlace{dir: "varve:/", rest: rest}
 	}
-	rest := ""
-	for dir := path; ; dir = filepath.Dir(dir) {
-		st, err := os.Stat(dir)
-		if err == nil && st.IsDir() && (!whole || dir != path) || dir == filepath.Dir(dir) || errors.Is(err, fs.ErrPermission) {
-			return trashPlace{dir: dir, rest: rest}
+	path = filepath.Clean(path)
+	place := trashPlace{}
+	for dir, rest := path, ""; ; dir = filepath.Dir(dir) {
+		if filepath.Base(dir) == trashDir && isTrash(dir) {
+			return trashPlace{dir: filepath.Dir(dir), rest: rest}
+		}
+		top := dir == filepath.Dir(dir)
+		if place.dir == "" && (top || isDir(dir)) {
+			place = trashPlace{dir: dir, rest: rest}
+		}
+		if top {
+			return place
 		}
 		rest = strings.TrimSuffix(filepath.Base(dir)+"/"+rest, "/")
 	}
 }
 
-// trashFilter is what the options choose.
-type trashFilter struct {
-	name, owner, since, until, kind string
-	inside                          bool
+func isDir(path string) bool {
+	st, err := os.Stat(path)
+	return err == nil && st.IsDir()
 }
 
-func (f *trashFilter) flags(c *cobra.Command) {
+// isTrash tells the trash from an ordinary directory of the same name: its parent does not list it.
+func isTrash(path string) bool {
+	if !isDir(path) {
+		return false
+	}
+	list, err := os.ReadDir(filepath.Dir(path))
+	return err == nil && !slices.ContainsFunc(list, func(e fs.DirEntry) bool { return e.Name() == trashDir })
+}
+
+// trashFilter is what the options choose.
+type trashFilter struct {
+	name, owner, since, until, at, kind string
+	inside                              bool
+}
+
+// flags adds the options, --at only with at.
+func (f *trashFilter) flags(c *cobra.Command, at bool) {
 	c.Flags().StringVarP(&f.name, "name", "n", "", "only names that match this pattern, as in '*.c'")
 	c.Flags().StringVarP(&f.owner, "user", "u", "", "only what belongs to this user, by name or number")
 	c.Flags().StringVar(&f.since, "since", "", "only what was removed then or later: 2026-12-23, '2026-12-23 15:04', 15:04, or 3h for three hours ago")
 	c.Flags().StringVar(&f.until, "until", "", "only what was removed by then")
+	if at {
+		c.Flags().StringVar(&f.at, "at", "", "only what was there at this time: the directory as it was then")
+	}
 	c.Flags().StringVar(&f.kind, "type", "", "only this kind: file, directory, symlink or other")
-}
-
-// any says whether there is a choice at all.
-func (f *trashFilter) any() bool {
-	return f.name != "" || f.owner != "" || f.since != "" || f.until != "" || f.kind != ""
 }
 
 // args makes the question of the options.
 func (f *trashFilter) args(now time.Time) (wire.TrashListArgs, error) {
-	args := wire.TrashListArgs{Name: f.name, Inside: f.inside, Kind: f.kind}
+	args := wire.TrashListArgs{Name: f.name, Inside: f.inside, Kind: strings.ToLower(strings.TrimSpace(f.kind))}
+	if !slices.Contains([]string{"", "file", "directory", "symlink", "other"}, args.Kind) {
+		return args, fmt.Errorf("--type %q: it must be file, directory, symlink or other", f.kind)
+	}
 	if _, err := filepath.Match(f.name, ""); err != nil {
 		return args, fmt.Errorf("--name %q: %w", f.name, err)
 	}
@@ -79,7 +106,7 @@ func (f *trashFilter) args(now time.Time) (wire.TrashListArgs, error) {
 		text string
 		end  bool
 		to   *int64
-	}{{f.since, false, &args.After}, {f.until, true, &args.Before}} {
+	}{{f.since, false, &args.After}, {f.until, true, &args.Before}, {f.at, false, &args.At}} {
 		if m.text == "" {
 			continue
 		}
@@ -113,12 +140,19 @@ func listTrash(ctx context.Context, t *admin.Target, args wire.TrashListArgs, fn
 func trashCommand() *cobra.Command {
 	c := &cobra.Command{Use: "trash", Short: "list, restore and purge removed files and directories"}
 	c.AddCommand(trashListCommand(),
-		trashWorkCommand("restore", "put removed files and directories back where they were", (*admin.Target).TrashRestore),
-		trashWorkCommand("purge", "give up removed files and directories for good, and free their space", (*admin.Target).TrashPurge))
+		trashWorkCommand("restore", "put removed files and directories back where they were", restoreHelp, (*admin.Target).TrashRestore),
+		trashWorkCommand("purge", "give up removed files and directories for good, and free their space", purgeHelp, (*admin.Target).TrashPurge))
 	return c
 }
 
 const trashHelp = `A path is one that was removed, or a directory: then all that was removed below it is meant. A path in .trash works, too.
+`
+
+const restoreHelp = `A removed directory comes back as it was when its removal began. Into one that exists comes the newest version of each
+name, without what was replaced by a rename, lock files and journals. The rest stays in the trash.
+`
+
+const purgeHelp = `Of a removed path with several versions the newest goes, unless a filter or --all is given.
 `
 
 func trashListCommand() *cobra.Command {
@@ -126,7 +160,7 @@ func trashListCommand() *cobra.Command {
 	var f trashFilter
 	var asJSON bool
 	c := &cobra.Command{Use: "list [PATH...]", Short: short, Long: sentence(short) + trashHelp + pathHelp}
-	f.flags(c)
+	f.flags(c, true)
 	c.Flags().BoolVarP(&f.inside, "recursive", "r", false, "also all that is in directories which were removed as a whole")
 	c.Flags().BoolVar(&asJSON, "json", false, "print a line of JSON for each; its field name has the path")
 	s := addSettings(c, "cluster")
@@ -142,11 +176,11 @@ func trashListCommand() *cobra.Command {
 		defer find.close()
 		w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 		if !asJSON {
-			fmt.Fprintln(w, "REMOVED\tEXPIRES\tOWNER\tSIZE\tPATH")
+			fmt.Fprintln(w, "REMOVED\tEXPIRES\tOWNER\tSIZE\tBY\tPATH")
 		}
 		var errs []error
 		for _, path := range paths {
-			place := findTrashed(path, false)
+			place := findTrashed(path)
 			args.Path = place.rest
 			var rows []wire.TrashEntry
 			err := find.with(place.dir, func(t *admin.Target) error {
@@ -159,8 +193,12 @@ func trashListCommand() *cobra.Command {
 				})
 			})
 			prefetchNames(hostUsers, rows, func(e *wire.TrashEntry) uint32 { return e.Uid })
+			prefetchNames(hostUsers, rows, func(e *wire.TrashEntry) uint32 { return *cmp.Or(e.ByUid, &e.Uid) })
 			for i := range rows {
 				errs = append(errs, printTrashEntry(w, place.dir, &rows[i]))
+			}
+			if errors.Is(err, status.NotFound) {
+				err = errors.New("it does not exist, and the trash has nothing of this path")
 			}
 			if err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", printable(path), reason(err, place.dir)))
@@ -176,104 +214,23 @@ func printTrashEntry(w *tabwriter.Writer, dir string, e *wire.TrashEntry) error 
 	if e.Kind == "directory" {
 		path += "/"
 	}
-	const form = "2006-01-02 15:04"
-	_, err := fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", time.Unix(0, e.Removed).Format(form), time.Unix(0, e.Expires).Format(form),
-		printable(userName(e.Uid)), strings.TrimSpace(numberFormat{letter: 'h'}.short(e.Size, inBytes)), path)
+	_, err := fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", time.Unix(0, e.Removed).Format(time.DateTime),
+		time.Unix(0, e.Expires).Format("2006-01-02 15:04"), printable(userName(e.Uid)),
+		strings.TrimSpace(numberFormat{letter: 'h'}.short(e.Size, inBytes)), printable(removedBy(e)), path)
 	return err
 }
 
-// trashWork is TrashRestore or TrashPurge.
-type trashWork func(t *admin.Target, ctx context.Context, args wire.TrashWorkArgs, each func(*wire.TrashWorkReply)) error
-
-// trashInos is how many inodes one question names: it must fit into wire.ToolBuffer.
-const trashInos = 500
-
-func trashWorkCommand(use, short string, work trashWork) *cobra.Command {
-	var f trashFilter
-	var asJSON bool
-	c := &cobra.Command{Use: use + " PATH...", Short: short, Long: sentence(short) + trashHelp + pathHelp, Args: cobra.MinimumNArgs(1)}
-	f.flags(c)
-	addJSONFlag(c, &asJSON)
-	s := addSettings(c, "cluster")
-	c.RunE = func(c *cobra.Command, paths []string) error {
-		filter, err := f.args(time.Now())
-		if err != nil {
-			return err
-		}
-		find := &pathFinder{c: c, s: s}
-		defer find.close()
-		var errs []error
-		for _, path := range paths {
-			place := findTrashed(path, false)
-			if place.rest == "" && !strings.Contains(path, trashDir) && !strings.HasSuffix(path, "/") && !isDir(path) {
-				place = findTrashed(path, true) // a newer file has the name
-			}
-			sum, err := workOn(c.Context(), find, place, filter, f.any(), work)
-			if err != nil {
-				errs = append(errs, fmt.Errorf("%s: %w", printable(path), reason(err, place.dir)))
-			}
-			if asJSON {
-				errs = append(errs, printLine(path, sum))
-			} else if err == nil || sum.Inodes > 0 {
-				printTrashWork(path, sum)
-			}
-		}
-		return errors.Join(errs...)
+// removedBy is who has removed something, in one word: ann@node7:rm[4711].
+func removedBy(e *wire.TrashEntry) string {
+	by := "?"
+	if e.ByUid != nil {
+		by = userName(*e.ByUid)
 	}
-	return c
-}
-
-func isDir(path string) bool {
-	st, err := os.Stat(path)
-	return err == nil && st.IsDir()
-}
-
-// workOn restores or purges what lies at a place. With a filter that is what it chooses.
-func workOn(ctx context.Context, find *pathFinder, place trashPlace, filter wire.TrashListArgs, some bool, work trashWork) (*wire.TrashWorkReply, error) {
-	sum := &wire.TrashWorkReply{}
-	add := func(r *wire.TrashWorkReply) {
-		sum.Done, sum.Inodes, sum.Bytes = sum.Done+r.Done, sum.Inodes+r.Inodes, sum.Bytes+r.Bytes
-		sum.Items = append(sum.Items, r.Items...)
+	if e.ByHost != "" {
+		by += "@" + e.ByHost
 	}
-	err := find.with(place.dir, func(t *admin.Target) error {
-		defer showProgress("working on the trash", func() (uint64, uint64) { return sum.Inodes, 0 })()
-		switch {
-		case some:
-			filter.Path, filter.Inside = place.rest, filter.Name != "" || filter.Kind != "" || filter.Owner != nil
-			var inos []uint64
-			if err := listTrash(ctx, t, filter, func(e *wire.TrashEntry) error { inos = append(inos, e.Ino); return nil }); err != nil {
-				return err
-			}
-			for len(inos) > 0 {
-				n := min(len(inos), trashInos)
-				if err := work(t, ctx, wire.TrashWorkArgs{Inos: inos[:n]}, add); err != nil {
-					return err
-				}
-				inos = inos[n:]
-			}
-			return nil
-		case place.rest == "":
-			return work(t, ctx, wire.TrashWorkArgs{All: true}, add)
-		}
-		return work(t, ctx, wire.TrashWorkArgs{Paths: []string{place.rest}}, add)
-	})
-	for _, item := range sum.Items {
-		switch item.Error {
-		case "":
-		case status.NotFound.Error():
-			err = errors.Join(err, fmt.Errorf("%s is not in the trash; 'varve trash list' shows what is", printable(item.Path)))
-		default:
-			err = errors.Join(err, fmt.Errorf("%s: %s", printable(item.Path), item.Error))
-		}
+	if e.ByPid != 0 {
+		by += fmt.Sprintf(":%s[%d]", e.ByCommand, e.ByPid)
 	}
-	return sum, err
-}
-
-func printTrashWork(path string, r *wire.TrashWorkReply) {
-	fmt.Printf("%s: %d files and directories, %s\n", printable(path), r.Inodes, strings.TrimSpace(numberFormat{letter: 'h'}.short(r.Bytes, inBytes)))
-	for _, item := range r.Items {
-		if item.Error == "" && item.To != "" && item.To != item.Path {
-			fmt.Printf("  %s is now %s\n", printable(item.Path), printable(item.To))
-		}
-	}
+	return strings.ReplaceAll(by, " ", "_")
 }

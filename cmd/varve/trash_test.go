@@ -13,24 +13,29 @@ import (
 // TestFindTrashed: what was removed is asked for at the nearest directory that is left.
 func TestFindTrashed(t *testing.T) {
 	root := t.TempDir()
-	if err := os.MkdirAll(filepath.Join(root, "proj"), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Join(root, "proj", ".trash"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join(root, "proj", "new.c"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	for path, want := range map[string]trashPlace{
-		"proj":                 {dir: "proj"},
-		"proj/":                {dir: "proj"},
-		"proj/gone/deep/a.c":   {dir: "proj", rest: "gone/deep/a.c"},
-		"proj/new.c":           {dir: "proj", rest: "new.c"}, // an older file with this name
-		".trash/proj/gone/a.c": {dir: "/", rest: "proj/gone/a.c"},
-		".trash":               {dir: "/"},
+		"proj":               {dir: "proj"},
+		"proj/":              {dir: "proj"},
+		"proj/gone/deep/a.c": {dir: "proj", rest: "gone/deep/a.c"},
+		"proj/new.c":         {dir: "proj", rest: "new.c"},      // an older file with this name
+		"proj/.trash/a.c":    {dir: "proj/.trash", rest: "a.c"}, // an ordinary directory
+		".trash/a.c":         {dir: "/", rest: ".trash/a.c"},    // one that was removed
 	} {
 		want.dir = filepath.Join(root, want.dir)
-		got := findTrashed(filepath.Join(root, path), false)
+		got := findTrashed(filepath.Join(root, path))
 		if got.dir = filepath.Clean(got.dir); got != want {
 			t.Errorf("%s: %+v, want %+v", path, got, want)
+		}
+	}
+	for path, rest := range map[string]string{"varve:/": "", "varve:/a//b/": "a/b", "varve:/.trash/a": "a", "varve:/a/.trash": "a/.trash"} {
+		if got := findTrashed(path); got != (trashPlace{dir: "varve:/", rest: rest}) {
+			t.Errorf("%s: %+v, want %q", path, got, rest)
 		}
 	}
 }

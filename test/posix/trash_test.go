@@ -7,7 +7,9 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -29,6 +31,9 @@ func TestTrash(t *testing.T) {
 		"Open":      testTrashOpen,
 		"Frozen":    testTrashFrozen,
 		"Versions":  testTrashVersions,
+		"Journal":   testTrashJournal,
+		"Link":      testTrashLink,
+		"Large":     testTrashLarge,
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := pair{filepath.Join(a, name), filepath.Join(b, name)}
@@ -240,6 +245,74 @@ func testTrashVersions(t *testing.T, p pair) {
 	list, err := os.ReadDir(filepath.Dir(trashOf(b)))
 	must(t, err)
 	want(t, "versions", len(list), 2)
+}
+
+// testTrashJournal: a process commits as SQLite does, and removes the directory in the same moment. That comes back
+// without the journal, which would roll the commit back.
+func testTrashJournal(t *testing.T, p pair) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	a, b := p.at("app")
+	must(t, os.Mkdir(a, 0o755))
+	write(t, filepath.Join(a, "old"), "x")
+	must(t, exec.Command("rm", filepath.Join(a, "old")).Run())
+	db := open(t, filepath.Join(a, "db"), os.O_RDWR|os.O_CREATE)
+	for range 2 {
+		write(t, filepath.Join(a, "db-journal"), "before")
+		must(t, unix.FcntlFlock(db.Fd(), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}))
+		must(t, os.Remove(filepath.Join(a, "db-journal")))
+		must(t, unix.FcntlFlock(db.Fd(), unix.F_SETLK, &unix.Flock_t{Type: unix.F_UNLCK}))
+	}
+	must(t, db.Close())
+	must(t, os.RemoveAll(a))
+	must(t, os.Rename(trashOf(b), b))
+	wantNames(t, a, "db")
+	wantNames(t, b, "db")
+	wantText(t, filepath.Join(trashOf(a), "db-journal"), "before")
+}
+
+// testTrashLink: a removed name of a living file shows what that had then, or an error; never what was written later.
+func testTrashLink(t *testing.T, p pair) {
+	file, _ := p.at("file")
+	write(t, file, "old")
+	for _, name := range []string{"read", "unread"} {
+		a, _ := p.at(name)
+		must(t, os.Link(file, a))
+		must(t, os.Remove(a))
+	}
+	a, b := p.at("read")
+	wantText(t, filepath.Join(p.b, "file"), "old")
+	wantText(t, trashOf(b), "old")
+	if err := os.WriteFile(trashOf(b), nil, 0); !errors.Is(err, syscall.EROFS) {
+		t.Errorf("writing through the trash: %v", err)
+	}
+	_, err := open(t, file, os.O_WRONLY).WriteAt([]byte("new"), 0)
+	must(t, err)
+	wantText(t, trashOf(a), "old")
+	a, b = p.at("unread")
+	if text, err := os.ReadFile(trashOf(b)); err == nil {
+		t.Errorf("the trash shows %q", text)
+	}
+	must(t, os.Rename(trashOf(b), b))
+	wantText(t, b, "new")
+	wantText(t, a, "new")
+}
+
+// testTrashLarge: no mount sees a directory while it is being filled.
+func testTrashLarge(t *testing.T, p pair) {
+	const files = 3000
+	a, b := p.at("d")
+	must(t, os.Mkdir(a, 0o755))
+	for i := range files {
+		must(t, unix.Mknod(filepath.Join(a, fmt.Sprint(i)), unix.S_IFREG|0o644, 0))
+	}
+	must(t, os.RemoveAll(a))
+	must(t, os.Rename(trashOf(a), a))
+	for _, dir := range []string{a, b} {
+		list, err := os.ReadDir(dir)
+		must(t, err)
+		want(t, "names in "+dir, len(list), files)
+	}
 }
 
 // TestTrashAfterCrashes kills the mount and the master while a tree is removed.

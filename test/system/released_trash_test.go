@@ -157,8 +157,7 @@ for version in version1 version3 version2; do back $version versions/report.txt;
 restore "$(having "$T" dated)" dated/notes; is dated/notes* dated
 
 restore "$T/db" "$PWD/db"; is db/data data
-[ -e db/data-journal ] || back journal db/data-journal
-is db/data-journal journal
+[ ! -e db/data-journal ]; back journal db/data-journal
 
 back living links/removed; [ links/living -ef links/removed ]; [ $(stat -c %h links/living) = 2 ]
 for name in one/early two/late; do restore "$T/links/$name" links/$name; is links/$name both; done
