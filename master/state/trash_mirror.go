@@ -117,8 +117,14 @@ func (t Trash) settle(x uint32, was string) {
 		t.emptied(from, emptyStays)
 		return
 	}
-	if from != to {
-		name = movedAway
+	t.forward(from, was, x)
+}
+
+// forward makes a MovedDir that leads from a name in a directory of the trash to a mirror.
+func (t Trash) forward(from uint32, was string, mirror uint32) {
+	s, slot, name := t.s, t.at(mirror).inode, movedAway
+	if t.at(mirror).dir == from {
+		name = string(s.nameOf(s.edges.at(t.edge(mirror))))
 	}
 	link := s.newStandIn(slot, inode.Symlink, 0o777)
 	n := s.inodes.mut(link)

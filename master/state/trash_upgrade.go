@@ -15,6 +15,14 @@ type upgrade struct {
 	Trash
 	names   []oldName
 	mirrors map[uint32]uint32 // living directory -> the mirror that it keeps, of several that renames have left
+	former  []formerMirror    // the others
+}
+
+// formerMirror is where a mirror was that has been merged with the present one of its directory.
+type formerMirror struct {
+	dir  inode.Ino
+	real uint32
+	name string
 }
 
 // oldName is one name in the trash.
@@ -54,6 +62,10 @@ func (*UpgradeTrash) apply(s *State, _ *Entry, r *Result) {
 				u.splitNames(old.file)
 			}
 		}
+		for i := len(u.names) - 1; i >= 0; i-- { // what is in a directory comes first
+			u.merge(&u.names[i])
+		}
+		u.names = slices.DeleteFunc(u.names, func(old oldName) bool { return old.edge == 0 })
 	}
 	s.trash.root.mut(s.trash.root.alloc()).top = top
 	if top != 0 {
@@ -141,6 +153,33 @@ func (u *upgrade) splitNames(file uint32) {
 	}
 }
 
+// merge moves what is in a mirror that a rename has left behind to the one that its directory keeps, and takes it away.
+func (u *upgrade) merge(old *oldName) {
+	s, ref := u.s, *u.s.edges.at(old.edge)
+	if s.inodes.at(ref.child).kind() != inode.Dir {
+		return
+	}
+	real := u.living(ref.child)
+	to := u.mirrors[real]
+	if to == 0 || s.below(to, ref.child) {
+		return
+	}
+	var edges []uint32
+	names := s.dirs.at(s.inodes.at(ref.child).ext).names
+	s.treeUp(&names, 0, maxPlace, func(_ uint64, edge uint32) bool { edges = append(edges, edge); return true })
+	for _, edge := range edges {
+		name, n := string(s.nameOf(s.edges.at(edge))), *s.inodes.at(s.edges.at(edge).child)
+		if s.lookup(to, name) != 0 {
+			name = s.stampedName(to, u.nameBeforeStamp(edge), n.ctime, n.kind() == inode.Dir)
+		}
+		s.moveName(edge, to, name)
+		s.shiftLinks(ref.child, to, n.kind() == inode.Dir)
+	}
+	u.former = append(u.former, formerMirror{dir: s.numberOf(ref.parent), real: real, name: u.nameBeforeStamp(old.edge)})
+	s.loseName(old.edge, nil, s.head.time, &Result{})
+	old.edge = 0
+}
+
 // convert makes the entries, empties the tables of version 1, and moves the mirrors to their directories.
 func (u *upgrade) convert(top uint32) {
 	s := u.s
@@ -166,6 +205,11 @@ func (u *upgrade) convert(top uint32) {
 	for _, x := range live {
 		u.settle(x, u.nameBeforeStamp(u.edge(x)))
 		u.emptied(u.at(x).inode, emptyStays)
+	}
+	for _, f := range u.former {
+		if dir := s.slotOf(f.dir); dir != 0 { // else it was merged, too
+			u.forward(dir, f.name, u.referrer(f.real))
+		}
 	}
 }
 

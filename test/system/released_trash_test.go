@@ -164,10 +164,10 @@ for name in one/early two/late; do restore "$T/links/$name" links/$name; is link
 [ links/one/early -ef links/two/late ]; [ $(stat -c %h links/one/early) = 2 ]
 
 back second remade/out/second; is remade/out/third third
-restore "$(having "$T" first)" remade/out/first; having remade first
+back first remade/out/first
 
 back twice twice/out/second
-restore "$(having "$T" once)" twice/out/first; having twice once
+back once twice/out/first
 
 back after new/sub/after; is new/sub/stays stays
 back before new/sub/before`

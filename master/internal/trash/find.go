@@ -36,8 +36,9 @@ type visit struct {
 	depth int
 }
 
-// find lists what the query means, the newest first; false: it has reported why there is nothing.
-func (w *walk) find() (list []found, ok bool) {
+// find lists what the query means, the newest first; false: it has reported why there is nothing. mayBeEmpty: it
+// is no error if nothing was removed from a directory that exists.
+func (w *walk) find(mayBeEmpty bool) (list []found, ok bool) {
 	f := &finder{walk: w, top: w.State.TrashOf(w.Caller.Top()), seen: map[visit]bool{}}
 	living := false
 	if w.Ino != 0 {
@@ -45,7 +46,7 @@ func (w *walk) find() (list []found, ok bool) {
 	} else {
 		living = f.byPath()
 	}
-	if len(f.found) == 0 && (f.denied != nil || !living) {
+	if len(f.found) == 0 && (!living || !mayBeEmpty) {
 		w.emit(Step{Path: w.Path, Err: cmp.Or[error](f.denied, status.NotFound)})
 		return nil, false
 	}

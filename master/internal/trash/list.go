@@ -11,7 +11,7 @@ import (
 func List(q Query, inside bool) iter.Seq[Step] {
 	return func(yield func(Step) bool) {
 		w := q.walk(yield)
-		all, _ := w.find()
+		all, _ := w.find(true)
 		for i := range all {
 			f := &all[i]
 			var meet func(e *state.TrashEntry)

@@ -12,7 +12,7 @@ import (
 func Purge(q Query) iter.Seq[Step] {
 	return func(yield func(Step) bool) {
 		w := q.walk(yield)
-		all, _ := w.find()
+		all, _ := w.find(w.Path == "")
 		for i := range all {
 			f := &all[i]
 			e, ok := w.open(f)

@@ -13,7 +13,7 @@ import (
 func Restore(q Query) iter.Seq[Step] {
 	return func(yield func(Step) bool) {
 		w := q.walk(yield)
-		all, ok := w.find()
+		all, ok := w.find(w.Path == "")
 		several := w.Filter != Filter{} || w.Selection != state.Selection{}
 		tried, living := false, false
 		for i := range all {
