@@ -3,6 +3,7 @@ package master
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -101,5 +102,109 @@ func TestTrashMakesRoom(t *testing.T) {
 				t.Errorf("%d inodes are still in the trash, want %d", n, left)
 			}
 		}
+	}
+}
+
+// TestTrashIsKeptWhereItCannotHelp: neither a question for room nor a write that could never fit costs anything.
+func TestTrashIsKeptWhereItCannotHelp(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	cfg.TrashTime = time.Hour
+	m, servers := cluster(t, cfg, 2)
+	a := newMount(t, m).keepAlive()
+	ino, loc := a.create("f")
+	write(servers, loc, "x")
+	a.finish(ino, loc, 1)
+	a.must(&wire.Remove{Parent: inode.Root, Name: "f", Ino: ino}, &wire.RemoveReply{})
+	a.must(&wire.HasRoom{Bytes: 1}, &wire.Empty{})
+	a.fails(&wire.HasRoom{Bytes: 1 << 20}, status.NoSpace)
+	a.fails(&wire.MakeRoom{Bytes: 1 << 62}, status.NoSpace)
+	if n := trashed(m); n != 1 {
+		t.Errorf("%d inodes are in the trash", n)
+	}
+}
+
+func TestLongestTrashTime(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	cfg.TrashTimeMax = time.Hour
+	a := newMount(t, startMaster(t, cfg)).keepAlive()
+	var made wire.EntryReply
+	a.must(&wire.Make{Parent: inode.Root, Name: "d", What: inode.Dir, Mode: 0o755, Uid: 7}, &made)
+	for _, c := range []struct {
+		user *uint32
+		secs uint32
+		want status.Code
+	}{{new(uint32(7)), 3600, status.OK}, {new(uint32(7)), 3601, status.Perm}, {nil, 3601, status.OK}} {
+		args := wire.TreeArgs{GoalArgs: wire.GoalArgs{Ino: uint64(made.Attr.Ino), Owner: c.user}, Trash: &c.secs}
+		if err := <-a.admin(wire.AskSet, args); status.CodeOf(err) != c.want {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+// TestMoveOutOfTrashNeedsQuota: all owners in a directory need room, however large it is, but not for what stays.
+func TestMoveOutOfTrashNeedsQuota(t *testing.T) {
+	const files = trashLooked + 1
+	cfg := testConfig(t, t.TempDir())
+	cfg.TrashTime = time.Hour
+	a := quotaMount(t, startMaster(t, cfg))
+	d := a.mkdir(inode.Root, "d").Ino
+	all := func(call func(name string) <-chan error) {
+		var calls []<-chan error
+		for i := range files + 1 {
+			calls = append(calls, call(fmt.Sprint(i)))
+		}
+		for _, c := range calls {
+			if err := <-c; err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	all(func(name string) <-chan error {
+		return a.start(&wire.Make{Parent: d, Name: name, What: inode.File, Uid: 7}, &wire.EntryReply{})
+	})
+	all(func(name string) <-chan error {
+		by := wire.Remover{Pid: 1}
+		if name == "0" {
+			by.Pid = 2
+		}
+		return a.start(&wire.RemoveBy{Remove: wire.Remove{Parent: d, Name: name, Ino: a.lookup(d, name).Attr.Ino}, By: by}, &wire.RemoveReply{})
+	})
+	a.must(&wire.RemoveBy{Remove: wire.Remove{Parent: inode.Root, Name: "d", Dir: true, Ino: d}, By: wire.Remover{Pid: 1}}, &wire.RemoveReply{})
+	top := a.lookup(inode.Root, inode.TrashName).Attr.Ino
+	limit := func(n uint64) {
+		a.ask(wire.AskSetQuota, wire.QuotaArgs{Of: wire.QuotaOfUser, ID: 7, Hard: map[string]*uint64{"inodes": &n}}, &wire.QuotaInfo{})
+	}
+	limit(files - 1)
+	a.fails(&wire.Rename{Parent: top, Name: "d", NewParent: inode.Root, NewName: "d"}, status.QuotaExceeded)
+	limit(files)
+	a.must(&wire.Rename{Parent: top, Name: "d", NewParent: inode.Root, NewName: "d"}, &wire.RenameReply{})
+	if n := a.lookup(inode.Root, "d").Attr.Size; n != files {
+		t.Errorf("the directory is seen with %d of %d names", n, files)
+	}
+}
+
+// TestListDeepTrash: the place where a listing goes on is short at any depth, and is of no use to another user.
+func TestListDeepTrash(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	cfg.TrashTime = time.Hour
+	a := newMount(t, startMaster(t, cfg)).keepAlive()
+	dir := inode.Root
+	for range 20 {
+		dir = a.mkdir(dir, "d").Ino
+	}
+	for _, name := range []string{"f", "g"} {
+		a.must(&wire.Remove{Parent: dir, Name: name, Ino: a.mkfile(dir, name).Ino}, &wire.RemoveReply{})
+	}
+	args := wire.TrashListArgs{Ino: uint64(inode.Root), Max: 1}
+	var first, second wire.TrashListReply
+	a.ask(wire.AskTrashList, args, &first)
+	args.From, args.User = first.Next, &wire.Asker{Uid: 7}
+	if err := <-a.admin(wire.AskTrashList, args); status.CodeOf(err) != status.Stale {
+		t.Errorf("another user goes on: %v", err)
+	}
+	args.User = nil
+	a.ask(wire.AskTrashList, args, &second)
+	if len(first.Next) != 1 || len(second.Entries) != 1 || second.Entries[0].Path != strings.Repeat("d/", 20)+"g" {
+		t.Errorf("%+v, then %+v", first, second)
 	}
 }
