@@ -159,7 +159,7 @@ func remedies(paths []suspects.Path) string {
 		switch p.What {
 		case wire.FaultLargeOut, wire.FaultLargeIn:
 			text = "Give these hosts and the switches between them the same MTU, and let ICMP pass; 'ping -M do -s SIZE HOST' shows the largest packet that gets through. " +
-				"Until then small packets are sent where that helps, which is several times slower."
+				"Until then small packets are sent where that helps, which is much slower."
 		case wire.FaultSlow:
 			text = "Look at the load of the slow host, and at the speed and the errors of its link (top, ethtool, ip -s link)."
 		}

@@ -71,6 +71,9 @@ func (s *Store) keepOnce() bool {
 	s.mu.Lock()
 	short := s.short.on
 	grow := !short && s.atHand() < growAhead && len(s.segs) < s.maxSegments
+	if !grow {
+		s.starved = nil // no container is wanted
+	}
 	lsn := s.lsn >= s.super.lsn-lsnSlack
 	ok := s.usable() == nil
 	s.unlock()
