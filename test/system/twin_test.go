@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/varvefs/varve/admin"
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/inode"
@@ -24,10 +25,10 @@ import (
 // TestToolsAgainstCommands builds each random tree twice. A user runs a tool on one, and the ordinary commands on the
 // other. What they are refused the tool must be refused, and it must change nothing that they could not.
 //
-// VARVE_SEEDS=FROM-TO chooses the trees, VARVE_PROGRAM another binary.
+// Every third tree is for the trash. VARVE_SEEDS=FROM-TO chooses the trees, VARVE_PROGRAM another binary.
 func TestToolsAgainstCommands(t *testing.T) {
 	var from, to uint64
-	if _, err := fmt.Sscanf(cmp.Or(os.Getenv("VARVE_SEEDS"), "1-24"), "%d-%d", &from, &to); err != nil {
+	if _, err := fmt.Sscanf(cmp.Or(os.Getenv("VARVE_SEEDS"), "1-36"), "%d-%d", &from, &to); err != nil {
 		t.Fatalf("VARVE_SEEDS: want FROM-TO: %v", err)
 	}
 	c := start(t, "--servers", "1", "--goal", "1", "--sync", "quorum")
@@ -36,7 +37,11 @@ func TestToolsAgainstCommands(t *testing.T) {
 		for seed := from; seed <= to; seed++ {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
 				t.Parallel()
-				ground.trial(t, seed).play()
+				if x := ground.trial(t, seed); seed%3 == 0 {
+					x.playTrash()
+				} else {
+					x.play()
+				}
 			})
 		}
 	})
@@ -123,18 +128,11 @@ func (g *twinGround) trial(t *testing.T, seed uint64) *trial {
 func (x *trial) play() {
 	for _, w := range []*twin{x.tool, x.commands} {
 		w.build()
-		w.restrict()
+		w.setFlags(w.list().below(".", inode.File, inode.Dir))
+		w.setQuotas()
+		defer w.dropQuotas()
 	}
-	defer func() {
-		for _, w := range []*twin{x.tool, x.commands} { // thousands of them would slow a long run down
-			for _, q := range append(w.quotas, twinQuota{path: w.outside, what: "inodes"}) {
-				if _, err := os.Stat(q.path); err == nil {
-					w.limit(q, nil)
-				}
-			}
-		}
-	}()
-	moves := []func(){x.inspect, x.findPaths, x.setValues}
+	moves := []func(){x.inspect, x.findPaths, x.setValues, x.snapshot}
 	for range 4 {
 		moves = append(moves, oneOf(x.rng, x.snapshot, x.snapshot, x.snapshot, x.snapshot, x.removeSnapshot, x.appendChunks))
 	}
@@ -152,18 +150,28 @@ func (x *trial) play() {
 
 // alike prepares a move, and says whether the trees are still alike.
 func (x *trial) alike() bool {
-	x.before, x.user, x.used = x.tool.list(), oneOf[uint32](x.rng, ann, ann, ann, ann, bob, eve, superuser), nil
-	for _, q := range x.tool.quotas {
-		x.used = append(x.used, x.tool.used(q))
-	}
+	x.user = oneOf[uint32](x.rng, ann, ann, ann, ann, bob, eve, superuser)
+	x.note()
 	return maps.EqualFunc(x.before, x.commands.list(), func(a, b entry) bool {
 		return a.same(b) && a.flags&inode.NoOwner == b.flags&inode.NoOwner
 	})
 }
 
+// note keeps what a move is compared with.
+func (x *trial) note() {
+	x.before, x.used = x.tool.list(), nil
+	for _, q := range x.tool.quotas {
+		x.used = append(x.used, x.tool.used(q))
+	}
+}
+
+// fail reports a fault, the first with all that led to it. The trial goes on, so that one fault hides no other.
 func (x *trial) fail(format string, args ...any) {
 	x.t.Helper()
-	x.t.Fatalf("%s\n%s\nquotas: %v\nbefore the last step:\n%v", fmt.Sprintf(format, args...), strings.Join(x.story, "\n"), x.tool.quotas, x.before)
+	first := !x.t.Failed()
+	if x.t.Errorf("fault: "+format, args...); first {
+		x.t.Logf("%s\nquotas: %v\nbefore the last step:\n%v", strings.Join(x.story, "\n"), x.tool.quotas, x.before)
+	}
 }
 
 // run runs a command in one of the trees.
@@ -236,7 +244,7 @@ func (x *trial) snapshot() {
 	if x.rng.IntN(3) == 0 {
 		from, to = to, from
 	}
-	src := cmp.Or(oneOf(x.rng, from, x.pick(from, inode.Dir), x.pick(from)), from)
+	src := cmp.Or(oneOf(x.rng, from, from, x.pick(from, inode.Dir), x.pick(from)), from)
 	dst, replace := to+src[1:], x.rng.IntN(4) > 0
 	if x.rng.IntN(3) == 0 {
 		dst = filepath.Join(cmp.Or(x.pick(oneOf(x.rng, "e", to), inode.Dir), "e"), filepath.Base(src))
@@ -244,6 +252,7 @@ func (x *trial) snapshot() {
 	if x.before[src].kind == 0 || x.before[dst].kind == inode.Symlink { // the tool follows that
 		return
 	}
+	src, dst = x.obstruct(src, dst)
 	args, cp := []string{"snapshot"}, []string{"cp", "-aT", "--no-preserve=links", "--reflink=never", "--no-clobber", src, dst}
 	if replace {
 		args, cp[4] = append(args, "--replace"), "--remove-destination"
@@ -266,8 +275,11 @@ func (x *trial) snapshot() {
 		x.fail("succeeded where cp was refused")
 	case !copied.ok || !opens || !replace && x.before[dst].kind != 0:
 		return
+	case strings.Contains(tool.err, "of group"): // cp passes over a group without room in silence
+		return
 	case !tool.ok:
 		x.fail("refused where cp succeeded")
+		return
 	}
 	for _, p := range plain.below(dst) {
 		a, b := got[p], plain[p]
@@ -278,6 +290,48 @@ func (x *trial) snapshot() {
 			x.fail("copied less than cp: %s is %v, not %v", p, a, b)
 		}
 	}
+}
+
+// obstruct often puts one obstacle in the way of a copy, since those that chance puts there hide each other: a closed
+// directory above an open one in which a file is missing, or a quota without room. It returns the part of the copy
+// that meets the obstacle.
+func (x *trial) obstruct(src, dst string) (from, to string) {
+	inner := ""
+	for _, p := range x.before.below(dst, inode.File) {
+		if strings.Count(p[len(dst):], "/") > 1 && x.before[src+p[len(dst):]].kind != 0 && x.tool.can(x.user, src+p[len(dst):]) {
+			inner = p
+			if x.rng.IntN(2) == 0 {
+				break
+			}
+		}
+	}
+	way, owner := x.rng.IntN(4), x.rng.IntN(2) == 0
+	for _, w := range []*twin{x.tool, x.commands} {
+		q := twinQuota{path: w.at(filepath.Dir(cmp.Or(inner, dst))), what: "inodes"}
+		if inner != "" && way < 3 {
+			_ = os.Remove(w.at(inner)) // flags may refuse these, in both trees
+			_ = os.Chmod(q.path, 0o777)
+		}
+		switch {
+		case inner != "" && way < 2:
+			_ = os.Chown(filepath.Dir(q.path), int(w.id(superuser)), -1)
+			_ = os.Chmod(filepath.Dir(q.path), 0o700)
+		case way == 2 && x.before[filepath.Dir(dst)].kind != 0:
+			if owner && inner == "" {
+				q.of = admin.QuotaOf{Kind: wire.QuotaOfGroup, ID: w.id(team)}
+			}
+			w.list() // the mount hands over the removal
+			q.most = w.used(q)
+			w.limit(q, &q.most)
+			w.quotas = append(w.quotas, q)
+		}
+	}
+	x.note()
+	if inner == "" || way == 3 {
+		return src, dst
+	}
+	to = filepath.Dir(filepath.Dir(inner))
+	return src + to[len(dst):], to
 }
 
 // removeSnapshot is 'varve rmsnapshot' against rm -r.

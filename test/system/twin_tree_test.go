@@ -210,6 +210,7 @@ func (w *twin) target(path string, f func(*admin.Target) error) {
 func (w *twin) build() {
 	w.odd = oneOf(w.rng, 10, 20, 40)
 	w.must(os.MkdirAll(w.top, 0o755))
+	w.must(unix.Chmod(w.top, oneOf[uint32](w.rng, 0o777, 0o777, 0o777, 0o755)))
 	w.must(os.MkdirAll(w.outside, 0o755))
 	w.makeDir("s", 0)
 	w.makeDir("e", 3)
@@ -317,15 +318,20 @@ func (w *twin) drift(dir string, percent int) {
 	}
 }
 
-// restrict sets flags, and quotas that are nearly used up.
-func (w *twin) restrict() {
+// setFlags gives flags to a few of the paths.
+func (w *twin) setFlags(paths []string) {
 	all := w.list()
-	for _, p := range all.below(".", inode.File, inode.Dir) {
+	for _, p := range paths {
 		flag := oneOf(w.rng, inode.Immutable, inode.AppendOnly, inode.Undeletable, inode.NoOwner)
 		if w.rng.IntN(400) < w.odd && p != "." {
 			w.must(w.library.SetExtra(w.t.Context(), all[p].ino, flag, 0))
 		}
 	}
+}
+
+// setQuotas sets up to two quotas that are nearly used up, and one outside the tree.
+func (w *twin) setQuotas() {
+	all := w.list()
 	for range oneOf(w.rng, 0, 0, 1, 2) {
 		q := twinQuota{path: w.top, what: oneOf(w.rng, "inodes", "size", "length")}
 		switch w.rng.IntN(4) {
@@ -334,7 +340,7 @@ func (w *twin) restrict() {
 		case 1:
 			q.of = admin.QuotaOf{Kind: wire.QuotaOfGroup, ID: w.id(team)}
 		default:
-			q.path = w.at(oneOf(w.rng, append(all.below("d", inode.Dir), "d", "e", "e")...))
+			q.path = w.at(oneOf(w.rng, append(all.below(".", inode.Dir), "e", "e")...))
 		}
 		if q.most = w.used(q) + w.rng.Uint64N(3); q.what != "inodes" {
 			q.most += w.rng.Uint64N(3000)
@@ -343,6 +349,15 @@ func (w *twin) restrict() {
 		w.quotas = append(w.quotas, q)
 	}
 	w.limit(twinQuota{path: w.outside, what: "inodes"}, new(uint64(1000)))
+}
+
+// dropQuotas removes them: thousands would slow a long run down.
+func (w *twin) dropQuotas() {
+	for _, q := range append(w.quotas, twinQuota{path: w.outside, what: "inodes"}) {
+		if _, err := os.Stat(q.path); err == nil {
+			w.limit(q, nil)
+		}
+	}
 }
 
 func (w *twin) limit(q twinQuota, most *uint64) {
