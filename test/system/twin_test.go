@@ -316,6 +316,12 @@ func (x *trial) obstruct(src, dst string) (from, to string) {
 		case inner != "" && way < 2:
 			_ = os.Chown(filepath.Dir(q.path), int(w.id(superuser)), -1)
 			_ = os.Chmod(filepath.Dir(q.path), 0o700)
+			open := src + filepath.Dir(inner)[len(dst):]
+			for _, p := range x.before.below(filepath.Dir(open)) { // nothing else is copied there
+				if filepath.Dir(p) == filepath.Dir(open) && p != open {
+					_ = os.RemoveAll(w.at(p))
+				}
+			}
 		case way == 2 && x.before[filepath.Dir(dst)].kind != 0:
 			if owner && inner == "" {
 				q.of = admin.QuotaOf{Kind: wire.QuotaOfGroup, ID: w.id(team)}
