@@ -54,7 +54,9 @@ func (r *trashTrial) remove() {
 	r.was = w.list()
 	for _, p := range append(r.was.below("d"), r.was.below("s")...) {
 		if _, err := os.Lstat(w.at(p)); err == nil && len(p) > 1 && r.rng.IntN(4) == 0 {
-			w.must(os.RemoveAll(w.at(p)))
+			if o := w.run(superuser, "rm", "-rf", p); !o.ok { // a process of its own: what this one has removed stays
+				r.t.Fatal(o.err)
+			}
 			r.removed = append(r.removed, p)
 		}
 	}
