@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/varvefs/varve/admin"
 	"github.com/varvefs/varve/client"
@@ -197,8 +198,15 @@ func (x *trial) pick(dir string, kinds ...inode.Kind) string {
 // keptQuotas checks that no use has grown above its limit. Root may give away what he likes.
 func (x *trial) keptQuotas() {
 	for i, q := range x.tool.quotas {
-		if now := x.tool.used(q); now > q.most && now > x.used[i] && (x.user != superuser || q.of.Kind == "") {
-			x.fail("past a quota: %v has grown from %d to %d", q, x.used[i], now)
+		if x.user == superuser && q.of.Kind != "" {
+			continue
+		}
+		// A purged file counts as open until the mount has told the master otherwise.
+		for until := time.Now().Add(15 * time.Second); x.tool.used(q) > max(q.most, x.used[i]); time.Sleep(50 * time.Millisecond) {
+			if time.Now().After(until) {
+				x.fail("past a quota: %v has grown from %d to %d", q, x.used[i], x.tool.used(q))
+				break
+			}
 		}
 	}
 }
