@@ -126,10 +126,3 @@ func fromEnd(at, n int64) int64 {
 	}
 	return min(max(at, 0), n)
 }
-
-// may tells whether somebody may do with an inode what need has of 4 (read), 2 (write) and 1 (search).
-func (l *loop) may(a *inode.Attr, who *inode.Cred, need uint32) bool {
-	value, _ := l.st.Xattr(a.Ino, inode.XattrAccess)
-	list, err := inode.ParseACL(value)
-	return err == nil && a.May(who, need, list)
-}
