@@ -66,7 +66,9 @@ func TestMissedGracePeriod(t *testing.T) {
 		if got := read(t, g, 0, 10); string(got) != "100" {
 			t.Errorf("%s has %q", name, got)
 		}
-		noError(t, lockAs(g, wire.LockWrite))
+		// The master frees the locks when the mount has come back without them, a moment after it has heard of the loss.
+		_, err := g.Lock(bg, wire.Lock{Owner: 1, Type: wire.LockWrite, End: ^uint64(0), Wait: true})
+		noError(t, err)
 	}
 	write(t, kept, []byte("101"), 0)
 	noError(t, kept.Sync(bg, false))
