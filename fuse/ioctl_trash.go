@@ -12,6 +12,9 @@ func (q *toolQuestion) listTrash() ([]byte, error) {
 	if err := json.Unmarshal(q.Args, &args); err != nil {
 		return nil, status.Errorf(status.BadMessage, "arguments: %v", err)
 	}
+	if len(args.From) == 0 {
+		q.inform()
+	}
 	args.Ino, args.User = uint64(q.ino), q.asker()
 	return q.ask(args)
 }
@@ -22,6 +25,7 @@ func (q *toolQuestion) workOnTrash() ([]byte, error) {
 	if err := json.Unmarshal(q.Args, &args); err != nil {
 		return nil, status.Errorf(status.BadMessage, "arguments: %v", err)
 	}
+	q.inform() // whose a file is that was removed just after a chown
 	args.Ino, args.User = uint64(q.ino), q.asker()
 	return q.ask(args)
 }

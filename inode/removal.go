@@ -8,7 +8,7 @@ const (
 	Unlinked  Cause = iota // by unlink(2) or rmdir(2)
 	Replaced               // by a rename or a snapshot that took the name
 	Temporary              // by the thread that had just created the file exclusively, such as a lock file
-	Journal                // by the thread that had just created the file, while it held a write lock on another one
+	Journal                // by the thread that had just created the file, or by SQLite, under a write lock on another one
 )
 
 func (c Cause) String() string {

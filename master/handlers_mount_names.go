@@ -262,6 +262,9 @@ func (l *loop) rename(q *request, m *wire.Rename, by *wire.Remover) {
 	c.op = func() (state.Op, error) {
 		op := &state.Rename{Parent: m.Parent, Name: m.Name, NewParent: m.NewParent, NewName: m.NewName, Flags: m.Flags, Time: m.Time}
 		op.Hold = l.openIn(replaced(), c.s, m.Ino, m.Open)
+		if m.NewName == inode.TrashName && m.NewParent == c.s.root && m.Time == 0 && replaced() == 0 && l.st.TrashOf(m.NewParent) != 0 {
+			return nil, status.Errorf(status.ReadOnly, "it would hide the trash")
+		}
 		moved, _ := l.st.Lookup(m.Parent, m.Name)
 		if e, restores := l.st.Trash().Entry(moved); restores {
 			return l.trash.replace(op, by), out.allow(l, c, &e, m.NewParent)

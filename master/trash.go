@@ -211,6 +211,16 @@ func (l *loop) writes(s *session, ino inode.Ino) (leased bool) {
 // milliseconds after it was removed.
 func (k *trashKeeper) settled(q *request, dir inode.Ino, name string) bool {
 	l := k.l
+	if !l.st.InTrash(dir) {
+		return true
+	}
+	ino, _ := l.st.Lookup(dir, name)
+	if e, _ := l.st.Trash().Entry(ino); e.Role == state.RemovedLink && l.now.UnixNano()-e.Removed < state.LinkCatchUp {
+		w := &waiter{run: q.again} // the mount that asks, too, may not have reported the size of the file yet
+		if l.revokeAll(w, nil, e.Target, inode.W); w.left > 0 {
+			return false
+		}
+	}
 	real := l.st.Mirrors(dir)
 	if real == 0 {
 		return true

@@ -120,7 +120,7 @@ func (w *trashWork) key() planKey {
 func (w *trashWork) gather() {
 	p := w.plan
 	for looked := 0; looked < trashLooked && len(p.ready) < trashStep && !p.ended; looked++ {
-		if n := len(p.ready); w.restore && n > 0 && (p.ready[n-1].Entry.IsDir() || p.ready[n-1].Entry.Dir != p.ready[0].Entry.Dir) {
+		if n := len(p.ready); w.restore && n > 0 && (p.ready[n-1].Alone || p.ready[n-1].Entry.Dir != p.ready[0].Entry.Dir) {
 			return
 		}
 		step, more := p.next()
@@ -133,11 +133,11 @@ func (w *trashWork) gather() {
 	}
 }
 
-// batch takes the steps for one op. A restore has one directory, or other entries of the same directory.
+// batch takes the steps for one op. A restore has one that is alone, or entries of the same directory.
 func (w *trashWork) batch() []trash.Step {
 	ready := w.plan.ready
 	n := len(ready)
-	if last := &ready[n-1].Entry; w.restore && n > 1 && (last.IsDir() || last.Dir != ready[0].Entry.Dir) {
+	if last := &ready[n-1]; w.restore && n > 1 && (last.Alone || last.Entry.Dir != ready[0].Entry.Dir) {
 		n--
 	}
 	w.plan.ready = slices.Clone(ready[n:])

@@ -29,7 +29,7 @@ func mooseTrashList(name string) *cobra.Command {
 	var long, expand, pipe bool
 	c := mooseNamed("list removed files", mooseArgs{use: "[PATH]"}, func(m *mooseRun, paths []string) error {
 		args, err := f.args(time.Now())
-		if err != nil {
+		if err = cmp.Or(refuseEmpty(m.find.c, paths), err); err != nil {
 			return err
 		}
 		if len(paths) == 0 {
@@ -199,7 +199,7 @@ func mooseTrashWork(verb string, work trashWork) func(name string) *cobra.Comman
 			default:
 				paths = append(paths, rest...)
 			}
-			if err != nil {
+			if err = cmp.Or(refuseEmpty(m.find.c, paths), err); err != nil {
 				return err
 			}
 			if len(paths)+len(inos) == 0 && !pipe {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"github.com/varvefs/varve/admin"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -37,6 +38,8 @@ func findTrashed(path string) trashPlace {
 		}
 		return trashPlace{dir: "varve:/", rest: rest}
 	}
+	st, err := os.Lstat(path)
+	link := err == nil && st.Mode()&fs.ModeSymlink != 0 // as for rm, it means itself unless a slash follows
 	path = filepath.Clean(path)
 	place := trashPlace{}
 	for dir, rest := path, ""; ; dir = filepath.Dir(dir) {
@@ -44,7 +47,7 @@ func findTrashed(path string) trashPlace {
 			return trashPlace{dir: filepath.Dir(dir), rest: rest}
 		}
 		top := dir == filepath.Dir(dir)
-		if place.dir == "" && (top || isDir(dir)) {
+		if place.dir == "" && (top || isDir(dir) && (!link || dir != path)) {
 			place = trashPlace{dir: dir, rest: rest}
 		}
 		if top {
@@ -86,6 +89,20 @@ func (f *trashFilter) flags(c *cobra.Command, at bool) {
 	c.Flags().StringVar(&f.kind, "type", "", "only this kind: file, directory, symlink or other")
 }
 
+// refuseEmpty refuses paths and options that are empty, as an unset variable of a script leaves them: they would mean
+// everything.
+func refuseEmpty(c *cobra.Command, paths []string) (err error) {
+	if slices.Contains(paths, "") {
+		return errors.New("a path is empty; write . for the working directory")
+	}
+	c.Flags().Visit(func(f *pflag.Flag) {
+		if strings.TrimSpace(f.Value.String()) == "" {
+			err = fmt.Errorf("--%s is empty; give it a value, or leave it out", f.Name)
+		}
+	})
+	return err
+}
+
 // args makes the question of the options.
 func (f *trashFilter) args(now time.Time) (wire.TrashListArgs, error) {
 	args := wire.TrashListArgs{Name: f.name, Inside: f.inside, Kind: strings.ToLower(strings.TrimSpace(f.kind))}
@@ -113,6 +130,9 @@ func (f *trashFilter) args(now time.Time) (wire.TrashListArgs, error) {
 		t, err := parseMoment(m.text, now, m.end)
 		if err != nil {
 			return args, err
+		}
+		if t.Year() < 1971 || t.Year() > 2261 {
+			return args, fmt.Errorf("%q: the year must be from 1971 to 2261", m.text)
 		}
 		*m.to = t.UnixNano()
 	}
@@ -166,7 +186,7 @@ func trashListCommand() *cobra.Command {
 	s := addSettings(c, "cluster")
 	c.RunE = func(c *cobra.Command, paths []string) error {
 		args, err := f.args(time.Now())
-		if err != nil {
+		if err = cmp.Or(refuseEmpty(c, paths), err); err != nil {
 			return err
 		}
 		if len(paths) == 0 {

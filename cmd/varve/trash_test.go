@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,7 +20,12 @@ func TestFindTrashed(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(root, "proj", "new.c"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
+	if err := os.Symlink("proj", filepath.Join(root, "current")); err != nil {
+		t.Fatal(err)
+	}
 	for path, want := range map[string]trashPlace{
+		"current":            {dir: "/", rest: "current"},
+		"current/a.c":        {dir: "current", rest: "a.c"},
 		"proj":               {dir: "proj"},
 		"proj/":              {dir: "proj"},
 		"proj/gone/deep/a.c": {dir: "proj", rest: "gone/deep/a.c"},
@@ -36,6 +42,17 @@ func TestFindTrashed(t *testing.T) {
 	for path, rest := range map[string]string{"varve:/": "", "varve:/a//b/": "a/b", "varve:/.trash/a": "a", "varve:/a/.trash": "a/.trash"} {
 		if got := findTrashed(path); got != (trashPlace{dir: "varve:/", rest: rest}) {
 			t.Errorf("%s: %+v, want %q", path, got, rest)
+		}
+	}
+}
+
+// TestEmptyArguments: an unset variable of a script purges nothing.
+func TestEmptyArguments(t *testing.T) {
+	for _, args := range [][]string{{"purge", ""}, {"purge", "--user", "", "."}, {"restore", "--until", " ", "."}, {"list", ""}} {
+		c := trashCommand()
+		c.SilenceErrors, c.SilenceUsage = true, true
+		if c.SetArgs(args); !strings.Contains(fmt.Sprint(c.Execute()), "is empty") {
+			t.Errorf("%q is not refused", args)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,7 +31,7 @@ func trashWorkCommand(use, short, help string, work trashWork) *cobra.Command {
 	s := addSettings(c, "cluster")
 	c.RunE = func(c *cobra.Command, paths []string) error {
 		filter, err := f.args(time.Now())
-		if err != nil {
+		if err = cmp.Or(refuseEmpty(c, paths), err); err != nil {
 			return err
 		}
 		if every && filter.At != 0 {

@@ -42,7 +42,7 @@ func (s *State) SnapshotGrowth(open func(inode.Ino) bool) (list []Growth) {
 		g.more[QuotaOf{GroupQuota, uint64(id)}] = use
 	}
 	g.forOwners(g.more, c.top)
-	(&landing{s: s, c: c, growth: g}).find()
+	_ = (&landing{s: s, c: c, growth: g}).find() // a copy that cannot land is refused for that reason
 	for slot, dir := range g.linked {
 		g.forDirs(g.more, dir, s.useAlone(slot))
 	}

@@ -75,7 +75,7 @@ func isNew(table string) bool {
 
 // setClock gives all tables their clock.
 func (s *State) setClock(c *clock) {
-	s.clk, s.owners.walked = c, true
+	s.clk, s.owners.walked, s.trash.byInode.walked = c, true, true
 	for i := range s.blobs.shelves {
 		s.blobs.shelves[i].size = blobSizes[i]
 	}

@@ -36,15 +36,15 @@ func (s *State) newLinkTo(file uint32) uint32 {
 	return slot
 }
 
+// LinkCatchUp is for how many nanoseconds a link gets what its file had before the removal, and was committed later.
+const LinkCatchUp = 10 * nanos
+
 // catchUp is for a file that its mount has committed. What it had written before it removed a name of the file a moment
 // ago belongs to that link, too.
 func (t Trash) catchUp(file uint32) {
-	const (
-		moment = 10 * nanos
-		most   = 16 // links
-	)
+	const most = 16 // links
 	s, x := t.s, t.referrer(file)
-	for i := 0; i < most && x != 0 && s.head.time-t.at(x).removed < moment; i, x = i+1, t.at(x).referrers.older {
+	for i := 0; i < most && x != 0 && s.head.time-t.at(x).removed < LinkCatchUp; i, x = i+1, t.at(x).referrers.older {
 		e, from := t.at(x), *s.inodes.at(file)
 		if e.role != RemovedLink || e.filled || from.kind() != inode.File || from.mtime > s.inodes.at(e.inode).ctime {
 			continue
@@ -54,6 +54,9 @@ func (t Trash) catchUp(file uint32) {
 		s.inodes.mut(e.inode).mtime = from.mtime
 		s.inodes.mut(e.inode).setPerm(from.perm() & 0o777)
 		s.reweigh(e.inode, old)
+		own := *s.traitsOf(s.inodes.at(e.inode))
+		own.uid, own.gid = s.traitsOf(&from).uid, s.traitsOf(&from).gid
+		s.setTraits(e.inode, own)
 		s.touch(e.inode)
 		s.scratch.Effects.Trashed = append(s.scratch.Effects.Trashed, s.numberOf(e.inode))
 	}

@@ -222,10 +222,10 @@ func (t Trash) fillWith(job *restoreRec, x, to uint32, of Removal, r *Result) {
 		!isDir && t.restorable(x, job.uid) != status.OK:
 		job.Left += t.inodesOf(x)
 	case isDir:
-		t.enter(x, to, t.nameFor(x, to))
+		t.enter(x, to, t.nameFor(x, to, job.Selection))
 	default:
 		job.Inodes++
-		if n := s.inodes.at(t.restoreFile(x, to, t.nameFor(x, to), r)); n.kind() == inode.File {
+		if n := s.inodes.at(t.restoreFile(x, to, t.nameFor(x, to, job.Selection), r)); n.kind() == inode.File {
 			job.Bytes += n.size
 		}
 	}
@@ -254,10 +254,11 @@ func (t Trash) prune(x uint32, r *Result) {
 	t.s.loseName(t.edge(x), nil, t.s.head.time, &Result{}) // r.Last is that of what a rename has replaced
 }
 
-// nameFor gives the name under which an entry comes back into a directory.
-func (t Trash) nameFor(x, to uint32) string {
+// nameFor gives the name under which an entry comes back into a directory. Where all versions come back, the
+// older ones keep the time in theirs.
+func (t Trash) nameFor(x, to uint32, sel Selection) string {
 	name := t.was(x)
-	if t.at(x).role == LiveMirror {
+	if t.at(x).role == LiveMirror || sel.All && t.at(x).versions.newer != 0 {
 		name = t.s.nameOf(t.s.edges.at(t.edge(x)))
 	}
 	return t.s.vacantName(to, string(name), t.at(x).mirror != 0, t.s.dirs.at(t.s.inodes.at(to).ext).next)
@@ -299,7 +300,7 @@ func (t Trash) home(x uint32) uint32 {
 	home, missing := t.findHome(x)
 	for i := len(missing) - 1; i >= 0; i-- {
 		t.s.modified(home, t.s.head.time)
-		home = t.remake(missing[i], home, t.nameFor(missing[i], home))
+		home = t.remake(missing[i], home, t.nameFor(missing[i], home, Selection{}))
 	}
 	return home
 }
@@ -339,7 +340,7 @@ func (o *Recover) recover(t Trash, x, to uint32, r *Result) (NamePlace, status.C
 	if t.at(x).mirror != 0 && s.traitsOf(s.inodes.at(to)).nlink >= inode.LinkMax {
 		return NamePlace{}, status.TooManyLinks
 	}
-	name := t.nameFor(x, to)
+	name := t.nameFor(x, to, o.Selection)
 	r.Ino = s.numberOf(t.restore(x, to, name, o.Selection, o.Uid, r))
 	s.modified(to, s.head.time)
 	return NamePlace{s.numberOf(to), name}, status.OK

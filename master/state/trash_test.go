@@ -197,6 +197,19 @@ func TestRestoreByPauses(t *testing.T) {
 	}
 }
 
+func TestRestoreAllGivesTheNewestTheName(t *testing.T) {
+	c := newScene(t, true)
+	c.make("/d/", "/d/f")
+	c.rm("/d/f")
+	c.make("/d/f")
+	newest := c.at("/d/f")
+	c.rm("/d")
+	c.do(&Recover{Entries: []TrashPlace{c.entry("~/d").TrashPlace}, Selection: Selection{All: true}})
+	if c.at("/d/f") != newest || len(c.names("/d")) != 2 {
+		t.Errorf("%q, and f is not the newest", c.names("/d"))
+	}
+}
+
 func TestRestoreAtATime(t *testing.T) {
 	c := newScene(t, true)
 	c.make("/d/", "/d/before", "/d/f", "/d/after")

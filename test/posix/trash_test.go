@@ -281,7 +281,7 @@ func testTrashLink(t *testing.T, p pair) {
 		must(t, os.Remove(a))
 	}
 	a, b := p.at("read")
-	wantText(t, filepath.Join(p.b, "file"), "old")
+	wantText(t, trashOf(a), "old")
 	wantText(t, trashOf(b), "old")
 	if err := os.WriteFile(trashOf(b), nil, 0); !errors.Is(err, syscall.EROFS) {
 		t.Errorf("writing through the trash: %v", err)

@@ -6,6 +6,8 @@
 package removers
 
 import (
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -46,7 +48,8 @@ type Table struct {
 type thread struct {
 	process Process
 	found   time.Time
-	created [recent]creation // the last one first
+	created [recent]creation  // the last one first
+	locked  [recent]inode.Ino // files on which its last record lock was one for writing
 }
 
 // creation is a file that a thread has created.
@@ -141,9 +144,13 @@ func (t *Table) Created(id uint32, dir inode.Ino, name string, ino inode.Ino, ex
 func (t *Table) Locked(id uint32, ino inode.Ino, holds bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	th := t.threads[id]
-	if th == nil {
-		return
+	th := t.thread(id)
+	switch i := slices.Index(th.locked[:], ino); {
+	case i >= 0 && !holds:
+		th.locked[i] = 0
+	case i < 0 && holds:
+		copy(th.locked[1:], th.locked[:])
+		th.locked[0] = ino
 	}
 	for i := range th.created {
 		if c := &th.created[i]; !holds || c.ino == ino {
@@ -189,7 +196,16 @@ func (t *Table) Removing(id, uid uint32, dir inode.Ino, name string) wire.Remove
 			break
 		}
 	}
+	if th.locked != [recent]inode.Ino{} && isSQLiteJournal(name) {
+		by.Cause = inode.Journal
+	}
 	return by
+}
+
+// isSQLiteJournal says whether a name is one of those that SQLite gives the files beside a database. It removes them
+// under a write lock, also those that another process has created.
+func isSQLiteJournal(name string) bool {
+	return strings.HasSuffix(name, "-journal") || strings.HasSuffix(name, "-wal") || strings.HasSuffix(name, "-shm")
 }
 
 // cause is why the thread that has created a file removes it.

@@ -47,6 +47,22 @@ func TestCauses(t *testing.T) {
 	}
 }
 
+// TestWriteAheadLog: the last process that closes a database removes its log, whichever has created it.
+func TestWriteAheadLog(t *testing.T) {
+	const dir, db, shm = 1, 2, 3
+	r := table(new(time.Time))
+	r.Locked(10, db, true)
+	r.Locked(10, shm, true)
+	r.Locked(10, shm, false)
+	if wal, other := r.Removing(10, 0, dir, "db-wal"), r.Removing(10, 0, dir, "notes"); wal.Cause != inode.Journal || other.Cause != inode.Unlinked {
+		t.Errorf("the log: %v, another file: %v", wal.Cause, other.Cause)
+	}
+	r.Locked(10, db, false)
+	if got := r.Removing(10, 0, dir, "db-wal").Cause; got != inode.Unlinked {
+		t.Errorf("rm of a log that is needed: %v", got)
+	}
+}
+
 func TestRuns(t *testing.T) {
 	var now time.Time
 	r := table(&now)

@@ -42,7 +42,6 @@ func (v *Eviction) Next(st *state.State, wanted uint64, most int, helps func(ino
 			freed, q.bytes = freed+bytes, q.bytes-bytes
 		}
 		if q.next, v.next[q.uid] = e.Later, e.Later; q.next == 0 {
-			queues = slices.DeleteFunc(queues, func(other *queue) bool { return other == q })
 			break // there may be more users than were looked at
 		}
 	}

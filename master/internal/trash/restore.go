@@ -77,9 +77,14 @@ func (w *walk) isCurrent(e *state.TrashEntry, named bool) bool {
 }
 
 func (w *walk) restore(e *state.TrashEntry) {
-	s := Step{Path: w.pathOf(e)}
+	_, missing := w.Home(e)
+	s := Step{Path: w.pathOf(e), Alone: e.IsDir() || len(missing) > 0}
 	if w.State.HasQuotas() {
 		s.Cost = w.measure(e)
+		for _, dir := range missing {
+			a, _ := w.State.Attr(dir)
+			s.Cost.add(&a, &inode.Usage{inode.UsedInodes: 1})
+		}
 	}
 	now, there := w.trash.At(e.TrashPlace)
 	if !there {

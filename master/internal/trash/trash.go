@@ -74,6 +74,7 @@ type Step struct {
 	Path  string           // below Query.Dir
 	Err   error            // why nothing is done with Path
 	Cost  *Cost            // of a restore, if there are quotas
+	Alone bool             // a restore that makes directories: the next step must be planned when they are there
 	Left  uint64           // inodes that the query does not take, though they are at its path
 }
 

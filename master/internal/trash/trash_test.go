@@ -226,6 +226,22 @@ func TestCost(t *testing.T) {
 	}
 }
 
+func TestCostOfDirectoriesOnTheWay(t *testing.T) {
+	x := newTree(t)
+	x.make("/d/", "/d/e/", "/d/e/f")
+	x.rm("/d")
+	x.do(&state.SetQuota{Of: state.QuotaOf{Kind: state.UserQuota}, Limits: state.HardLimit(inode.UsedInodes)})
+	var inodes uint64
+	for s := range Restore(x.query("d/e/f")) {
+		if s.Cost != nil {
+			inodes += s.Cost.Total[inode.UsedInodes]
+		}
+	}
+	if inodes != 3 {
+		t.Errorf("%d inodes", inodes)
+	}
+}
+
 func (x *tree) names(places []state.TrashPlace) string {
 	var list []string
 	for _, p := range places {
