@@ -67,7 +67,7 @@ func TestMissedGracePeriod(t *testing.T) {
 			t.Errorf("%s has %q", name, got)
 		}
 		// The master frees the locks when the mount has come back without them, a moment after it has heard of the loss.
-		_, err := g.Lock(bg, wire.Lock{Owner: 1, Type: wire.LockWrite, End: ^uint64(0), Wait: true})
+		_, err := g.Lock(bg, wire.Lock{Owner: 1, Flock: true, Type: wire.LockWrite, Wait: true})
 		noError(t, err)
 	}
 	write(t, kept, []byte("101"), 0)
