@@ -59,7 +59,7 @@ func (c *Client) RenameBy(ctx context.Context, parent inode.Ino, name string, ne
 	if r.m, known = p.named(name); r.m != nil {
 		r.Inodes = append(r.Inodes, r.m.ino)
 	}
-	r.Unknown = !known
+	r.Unknown = !known || c.isTrash(newParent, newName)
 	if r.v = r.victimOf(q, newName); r.v.n != nil {
 		r.req.Ino, r.req.Open = r.v.n.ino, r.v.open
 	}

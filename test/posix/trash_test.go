@@ -41,6 +41,13 @@ func TestTrash(t *testing.T) {
 			finishes(t, func() { test(t, p) })
 		})
 	}
+	t.Run("NotHidden", func(t *testing.T) {
+		dir := filepath.Join(a, "NotHidden")
+		must(t, os.Mkdir(dir, 0o755))
+		if err := unix.Rename(dir, filepath.Join(a, ".trash")); !errors.Is(err, syscall.EROFS) {
+			t.Errorf("a rename over the trash: %v", err)
+		}
+	})
 	t.Run("Part", func(t *testing.T) {
 		must(t, os.MkdirAll(filepath.Join(a, "Part/in"), 0o755))
 		write(t, filepath.Join(a, "Part/in/f"), "x")
