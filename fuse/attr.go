@@ -118,7 +118,7 @@ func ttl(d time.Duration) time.Duration { return min(max(d, 0), maxTTL) }
 func (f *fileSystem) fillEntry(out *gofuse.EntryOut, h *gofuse.InHeader, n *client.Node, cacheable bool) {
 	out.NodeId = f.nodes.node(n.Attr.Ino)
 	out.Generation = generation
-	if cacheable {
+	if cacheable && !isStandIn(h) {
 		out.SetEntryTimeout(ttl(n.EntryTTL))
 	}
 	out.SetAttrTimeout(f.inodes.get(n.Attr.Ino).named(f.attrTTL(n)))

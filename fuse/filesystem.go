@@ -82,7 +82,7 @@ func (f *fileSystem) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name str
 	ctx := f.context(cancel, h)
 	n, err := f.client.Lookup(ctx, parent, name)
 	substitute := err == nil && n.Attr.Kind == inode.Dir && f.foundDir(ctx, &n, entryName{parent, name})
-	cacheable := f.dirs.endLook(parent)
+	cacheable := f.dirs.endLook(parent) && !isStandIn(h)
 	code = statusOf(err)
 	switch {
 	case code == gofuse.ENOENT && n.EntryTTL > 0 && cacheable && f.dirs.absent.Load():

@@ -3,6 +3,8 @@ package fuse
 import (
 	"time"
 
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/inode"
 )
@@ -16,7 +18,9 @@ import (
 //     node for the same inode, without a dentry and with TTL 0. RENAME goes by names, and the next LOOKUP replaces
 //     the stand-in.
 //   - While other threads rename, or when the call comes again, the old dentry is evicted before the answer. Unless it
-//     is in use nothing is left to move.
+//     is in use nothing is left to move. Where the eviction waits for a lock that such a rename holds, the kernel could
+//     not move the dentry either, and the call gets a stand-in, too. Nothing is cached of or below a stand-in, since no
+//     notification reaches it.
 //   - Otherwise the kernel moves it.
 
 // The node id of a stand-in is the bit standIn, a serial number and the inode's number. An earlier stand-in may still
@@ -25,6 +29,9 @@ const (
 	standIn     = 1 << 63
 	standInBits = 48 // for the inode's number
 )
+
+// isStandIn says whether a request is about one.
+func isStandIn(h *gofuse.InHeader) bool { return h.NodeId&standIn != 0 }
 
 // newStandIn returns the node id of one.
 func (t *aliases) newStandIn(ino inode.Ino) uint64 {
@@ -46,29 +53,37 @@ func (f *fileSystem) foundDir(ctx *request, n *client.Node, at entryName) (subst
 		busy = busy || !known
 	}
 	f.aliases.answered(ino, at, ctx.thread)
-	if (busy || !elsewhere) && f.evict(ctx, ino, busy) {
+	if elsewhere && !busy {
+		return false
+	}
+	due, blocked := f.evict(ctx, ino, busy)
+	if due {
 		n.EntryTTL, n.AttrTTL = 0, 0
+	}
+	if blocked && ino < 1<<standInBits {
+		f.aliases.forget(ino, 1) // the kernel does not get the entry that was counted
+		return true
 	}
 	return false
 }
 
 // evict waits for the eviction of a directory's old dentry, if one is due, unless the kernel is asleep with it: the
 // lock of the old parent may be held by a thread that waits for this LOOKUP.
-func (f *fileSystem) evict(ctx *request, ino inode.Ino, now bool) (due bool) {
+func (f *fileSystem) evict(ctx *request, ino inode.Ino, now bool) (due, blocked bool) {
 	evicted, from := f.aliases.eviction(ino, ctx.thread, now, func(by *carrier, from entryName) bool {
 		return f.notify.evict(by, ino, from)
 	})
 	if evicted == nil {
-		return false
+		return false, false
 	}
 	ctx.Waits()
 	// A change in work has all its locks, and ends without us.
 	for since := time.Now(); !evicted.await(evictPatience); {
 		if !f.dirs.changing(from.dir) || time.Since(since) > patience {
-			break
+			return true, true
 		}
 	}
-	return true
+	return true, false
 }
 
 // evictPatience is after what time of sleep an eviction is believed to wait for the LOOKUP that waits for it.

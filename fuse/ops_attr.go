@@ -37,7 +37,11 @@ func (f *fileSystem) getAttr(cancel <-chan struct{}, h *gofuse.InHeader) (client
 	if h.NodeId == gofuse.FUSE_ROOT_ID && ofMount(h.Pid) {
 		return f.getRoot(ctx, ino)
 	}
-	return f.client.GetAttr(ctx, ino)
+	n, err := f.client.GetAttr(ctx, ino)
+	if isStandIn(h) {
+		n.AttrTTL = 0
+	}
+	return n, err
 }
 
 // Statx is asked for when somebody wants to know the time of birth.
