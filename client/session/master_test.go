@@ -62,6 +62,8 @@ func (m *fakeMaster) serve(_ *link.Conn, r *link.Request) {
 		r.Reply(&wire.Clock{Time: time.Now().UnixNano()}, nil, nil)
 	case wire.KindKnowsNotes, wire.KindKnows:
 		r.Reply(&wire.Empty{}, nil, nil)
+	case wire.KindAskFeatures: // as a master of an earlier version
+		r.Fail(status.Unsupported)
 	case wire.KindPing:
 		m.ping(r)
 	case wire.KindSessionOpen:
