@@ -197,12 +197,28 @@ func (l *Log) Behind(index uint64) uint64 { return l.st.behind(index) }
 // Oldest is when the oldest file that is kept was begun.
 func (l *Log) Oldest() time.Time { return time.Unix(0, l.st.oldest()) }
 
+// delivered is the last index that the reader of Committed has. The driver notes that just after it has handed the
+// entries over, so where less than want is noted it gets a turn first.
+func (l *Log) delivered(want uint64) uint64 {
+	noted := func() uint64 {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return l.applied
+	}
+	if noted() < want {
+		turn := make(chan struct{})
+		l.order(func() { close(turn) })
+		select {
+		case <-turn:
+		case <-l.done:
+		}
+	}
+	return noted()
+}
+
 // CompactOld is Compact, but a file stays until the next one was begun so long ago.
 func (l *Log) CompactOld(index uint64, keep time.Duration) error {
-	l.mu.Lock()
-	applied := l.applied
-	l.mu.Unlock()
-	if index > applied {
+	if applied := l.delivered(index); index > applied {
 		return fmt.Errorf("journal: compact at entry %d, but only %d were delivered", index, applied)
 	}
 	if err := l.st.advance(index); err != nil {
