@@ -135,6 +135,11 @@ func (f *fileSystem) answerTool(ctx *request, who gofuse.Caller, h *handle, head
 	if !ok {
 		return nil, status.Errorf(status.Unsupported, "question %q", q.What)
 	}
+	if slices.Contains(changingQuestions, q.What) {
+		if ctx.Waits(); throughReadOnly(who.Pid) {
+			return nil, status.ReadOnly
+		}
+	}
 	err := q.findName()
 	if err == nil {
 		q.now.json, err = answer(q)

@@ -8,8 +8,12 @@ import (
 	"slices"
 	"testing"
 	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/admin"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/rig"
 	"github.com/varvefs/varve/wire"
 )
@@ -80,6 +84,32 @@ func TestTrashTools(t *testing.T) {
 	must(t, os.RemoveAll(filepath.Join(mnt, "d (1)")))
 	work(t, root.TrashPurge, wire.TrashWorkArgs{All: true}, "")
 	want(t, "left", c.Status().Trash.Inodes, 0)
+}
+
+// TestQuestionThroughReadOnlyBindMount: the mount itself refuses, not only the tool.
+func TestQuestionThroughReadOnlyBindMount(t *testing.T) {
+	mnt, bound := rig.Start(t, rig.Options{Servers: 1, Trash: time.Hour}).Mount(t), t.TempDir()
+	must(t, unix.Mkfifo(filepath.Join(mnt, "f"), 0o600))
+	must(t, os.Remove(filepath.Join(mnt, "f")))
+	must(t, unix.Mount(mnt, bound, "", unix.MS_BIND, ""))
+	defer unix.Unmount(bound, unix.MNT_DETACH)
+	must(t, unix.Mount("", bound, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, ""))
+	purge := func(dir string) error {
+		f, err := os.Open(dir)
+		must(t, err)
+		defer f.Close()
+		q := &wire.Tool{What: wire.AskTrashPurge, Args: []byte(`{"all":true}`)}
+		frame := wire.AppendFrame(make([]byte, 0, wire.ToolBuffer), wire.Header{Kind: q.Kind(), ID: 1}, q, 0)[:wire.ToolBuffer]
+		if _, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), wire.ToolIoctl, uintptr(unsafe.Pointer(&frame[0]))); errno != 0 {
+			return errno
+		}
+		_, err = wire.DecodeToolReply(frame, 1)
+		return err
+	}
+	want(t, "through the bind mount", status.CodeOf(purge(bound)), status.ReadOnly)
+	wantNames(t, filepath.Join(mnt, ".trash"), "f")
+	must(t, purge(mnt))
+	wantNames(t, filepath.Join(mnt, ".trash"))
 }
 
 // work restores or purges and wants this error of one thing, or none.
