@@ -144,9 +144,11 @@ func (u *unnamed) missing(ino inode.Ino, quotas []state.Quota) ([]state.Quota, b
 	return slices.DeleteFunc(quotas, func(q state.Quota) bool { return slices.Contains(f.charge.of, q.Of) }), true
 }
 
-// used is what a quota counts, with these files.
+// used is what is shown of a quota: with the bytes of these files, but not their inodes. Mounts hold every small file for
+// a second after its removal, and a user who has removed one expects to see one less.
 func (u *unnamed) used(of state.QuotaOf) inode.Usage {
 	use, open := u.st.Used(of), u.sums.taken[of]
+	open[inode.UsedInodes] = 0
 	use.Add(&open)
 	return use
 }
