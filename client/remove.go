@@ -26,11 +26,11 @@ func (c *Client) RemoveBy(ctx context.Context, parent inode.Ino, name string, di
 	if !dir {
 		c.claimLinked(ctx, p, name)
 	}
-	req, reply := &wire.Remove{Parent: parent, Name: name, Dir: dir, Early: wire.Early{Want: c.early.wanted()}}, &wire.RemoveReply{}
+	m := &wire.RemoveBy{Remove: wire.Remove{Parent: parent, Name: name, Dir: dir, Early: wire.Early{Want: c.early.wanted()}}}
+	req, reply := &m.Remove, &wire.RemoveReply{}
 	a := &change{Op: meta.Op{Req: req, Reply: reply, Names: []meta.Name{{Dir: parent, Name: name}}, Inodes: []inode.Ino{parent}, Slow: true}}
 	if by != nil {
-		m := &wire.RemoveBy{Remove: *req, By: *by}
-		a.Req, req = m, &m.Remove
+		a.Req, m.By = m, *by
 	}
 	v := a.victimOf(p, name)
 	if v.n != nil {

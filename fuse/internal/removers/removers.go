@@ -78,12 +78,13 @@ func put[K comparable, V comparable](m *map[K]V, key K, value V) {
 		*m = map[K]V{}
 	}
 	(*m)[key] = value
+	if len(*m) <= most {
+		return
+	}
 	for other := range *m {
-		if len(*m) <= most {
-			return
-		}
 		if other != key {
 			delete(*m, other)
+			return
 		}
 	}
 }
