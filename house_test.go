@@ -74,6 +74,8 @@ var rooms = map[string][]string{
 	"perf":             {"..."},
 	"test":             {"..."},
 
+	"internal/hdd":              {},
+	"engine/sim":                {"engine", "internal/hdd"},
 	"internal/units":            {},
 	"internal/health":           {"chunk", "status", "wire", "link"},
 	"master/internal/suspects":  {"chunk", "wire"},
@@ -99,6 +101,7 @@ var pure = []string{
 	"master/internal/rights",
 	"master/internal/trash",
 	"master/internal/inventory",
+	"internal/hdd",
 }
 
 // impure are the exceptions to TestPure, each with its reason.

@@ -130,6 +130,7 @@ func (d *Disk) Crash(ch Chooser) *Disk {
 
 func (d *Disk) clone(ch Chooser) *Disk {
 	n := New(d.cfg)
+	n.meter = d.meter.Reboot()
 	for _, name := range d.names() {
 		c := d.files[name]
 		var inflight []*pending

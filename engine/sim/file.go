@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+
+	"github.com/varvefs/varve/internal/hdd"
 )
 
 // pageSize is the unit in which durable contents are kept, in bytes: that of the smallest
@@ -26,6 +28,10 @@ type file struct {
 	grain   int64
 	open    int // handles
 	removed bool
+
+	place       hdd.File
+	inodeCached bool
+
 	// pages are the durable contents that this disk has changed since it was last cloned;
 	// base those before. base, and the pages in it, are shared with clones and never change.
 	pages, base map[int64]*page
@@ -171,7 +177,7 @@ func (c *file) taint(clock uint64) {
 // in flight, oldest first.
 func (c *file) survive(ch Chooser, inflight []*pending) *file {
 	n := newFile(c.name, c.size, int(c.grain))
-	n.base = c.share()
+	n.base, n.place = c.share(), c.place
 	if len(c.loose) == 0 && len(inflight) == 0 {
 		return n
 	}

@@ -25,11 +25,13 @@ func (f *File) Size() int64 { return f.file.size }
 
 // ReadAt reads in the calling goroutine.
 func (f *File) ReadAt(buf []byte, off int64) error {
-	return f.direct(engine.Read, buf, off)
+	return f.direct(engine.Read, buf, off, true)
 }
 
 // Zero writes zeros in pieces of 1 MiB in the calling goroutine.
-func (f *File) Zero(off, n int64) error {
+func (f *File) Zero(off, n int64) error { return f.zero(off, n, true) }
+
+func (f *File) zero(off, n int64, metered bool) error {
 	err := error(nil)
 	switch {
 	case off%engine.Align != 0 || n%engine.Align != 0:
@@ -45,7 +47,7 @@ func (f *File) Zero(off, n int64) error {
 	clear(zeros)
 	for ; n > 0; n, off = n-int64(len(zeros)), off+int64(len(zeros)) {
 		zeros = zeros[:min(n, int64(len(zeros)))]
-		if err := f.direct(engine.Write, zeros, off); err != nil {
+		if err := f.direct(engine.Write, zeros, off, metered); err != nil {
 			return err
 		}
 	}
@@ -53,10 +55,16 @@ func (f *File) Zero(off, n int64) error {
 }
 
 // Discard is Zero: a power cut may leave what was there before.
-func (f *File) Discard(off, n int64) error { return f.Zero(off, n) }
+func (f *File) Discard(off, n int64) error {
+	f.disk.mu.Lock()
+	f.disk.meter.Commit()
+	f.disk.mu.Unlock()
+	return f.zero(off, n, false)
+}
 
-// direct carries out one operation in the calling goroutine, which may stall.
-func (f *File) direct(kind engine.Kind, buf []byte, off int64) error {
+// direct carries out one operation in the calling goroutine, which may stall. Unless it is
+// metered, it costs the hard disk nothing.
+func (f *File) direct(kind engine.Kind, buf []byte, off int64, metered bool) error {
 	d := f.disk
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -70,7 +78,11 @@ func (f *File) direct(kind engine.Kind, buf []byte, off int64) error {
 			d.changed.Wait()
 		}
 		if err = f.usable(); err == nil {
-			err = d.carryOut(&pending{op: op, file: f})
+			p := &pending{op: op, file: f}
+			if metered {
+				d.enqueue(p)
+			}
+			err = d.carryOut(p)
 		}
 	}
 	if err != nil {
@@ -111,6 +123,7 @@ func (f *File) Submit(ops ...*engine.Op) {
 		if op.Kind == engine.Write || op.Kind == engine.WriteSync {
 			p.sum = sum(op.Buf)
 		}
+		d.enqueue(p)
 		d.pending = append(d.pending, p)
 	}
 	d.kick()
@@ -230,6 +243,7 @@ func (d *Disk) carryOut(p *pending) (err error) {
 	if isWrite && p.sum != 0 && p.sum != sum(op.Buf) {
 		panic(fmt.Sprintf("BUG: the buffer of a %s of %s at %d was changed before it was done", op.Kind, c.name, op.Off))
 	}
+	d.await(p)
 	r := d.strikes(p.file, op)
 	defer func() { d.trace("%s %s %d+%d%s: %v", op.Kind, c.name, op.Off, len(op.Buf), r, err) }()
 	switch {

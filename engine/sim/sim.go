@@ -16,6 +16,9 @@
 // Operations complete in an order drawn from the seed: on a goroutine of the disk (Auto),
 // or one by one when the test says so (Manual), which makes a run repeatable.
 //
+// [Disk.Work] tells what the operations would have cost a hard disk, so that a test asserts
+// seeks and bytes instead of time.
+//
 // State: everything belongs to the Disk and is guarded by its mu, which is a leaf and is
 // not held while a Done runs.
 package sim
@@ -31,6 +34,7 @@ import (
 	"syscall"
 
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/hdd"
 )
 
 // ErrCrashed is the error of every operation on a disk that has crashed.
@@ -80,15 +84,17 @@ type Disk struct {
 	closed  bool
 	dead    bool // crashed
 	stats   Stats
+	meter   hdd.Meter
 }
 
 // pending is a submitted operation that has not ended.
 type pending struct {
 	op      *engine.Op
 	file    *File
-	horizon uint64 // Sync: writes that ended up to this clock become durable
-	stall   *Rule  // held back by it
-	sum     uint32 // of Buf, for writes
+	horizon uint64       // Sync: writes that ended up to this clock become durable
+	stall   *Rule        // held back by it
+	sum     uint32       // of Buf, for writes
+	read    *hdd.Request // of a Read, in the queue of the hard disk
 }
 
 var (
@@ -137,6 +143,7 @@ func (d *Disk) Create(name string, size int64) (engine.File, error) {
 		return nil, fail("create", name, syscall.ENOSPC)
 	}
 	c := newFile(name, size, d.cfg.Grain)
+	c.place, c.inodeCached = d.meter.Create(size), true
 	d.files[name] = c
 	d.used += size
 	return d.handle(c), nil
@@ -152,6 +159,10 @@ func (d *Disk) Open(name string) (engine.File, error) {
 	c := d.files[name]
 	if c == nil {
 		return nil, fail("open", name, fs.ErrNotExist)
+	}
+	if !c.inodeCached {
+		d.meter.Open(c.place)
+		c.inodeCached = true
 	}
 	return d.handle(c), nil
 }
@@ -194,6 +205,7 @@ func (d *Disk) Remove(name string) error {
 		return fail("remove", name, fs.ErrNotExist)
 	}
 	delete(d.files, name)
+	d.meter.Commit()
 	c.removed = true
 	if c.open == 0 {
 		d.used -= c.size
