@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"bytes"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/sim"
+	"github.com/varvefs/varve/internal/fdcache"
 	"github.com/varvefs/varve/status"
 )
 
@@ -54,6 +56,36 @@ func TestNoDescriptors(t *testing.T) {
 	for deadline := time.Now().Add(time.Minute); write() != nil; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("writes are still refused")
+		}
+	}
+}
+
+// TestFewDescriptors: a store of many containers is written, opened again and read with two descriptors.
+func TestFewDescriptors(t *testing.T) {
+	cfg := smallConfig(sim.New(sim.Config{}))
+	cfg.Limit *= 4
+	cfg.descriptors = fdcache.New(2)
+	s := mustOpen(t, cfg)
+	const size = 100_000
+	chunks := chunk.ID(s.Space().Total / 2 / size)
+	for id := chunk.ID(1); id <= chunks; id++ {
+		ticket, err := s.Write(Write{Chunk: id, Version: 1, Create: true, Data: fill(size, uint64(id))})
+		if err == nil {
+			err = ticket.Wait()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := s.Close(); err != nil || cfg.descriptors.Len() != 0 || s.super.containers < 4 {
+		t.Fatalf("%v; %d descriptors are left of %d containers", err, cfg.descriptors.Len(), s.super.containers)
+	}
+	s = mustOpen(t, cfg)
+	defer func() { _ = s.Close() }()
+	got := make([]byte, size)
+	for id := chunk.ID(1); id <= chunks; id++ {
+		if _, err := s.Read(id, 1, 1, 0, got, nil); err != nil || !bytes.Equal(got, fill(size, uint64(id))) {
+			t.Fatalf("chunk %v: %v", id, err)
 		}
 	}
 }

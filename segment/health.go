@@ -107,7 +107,7 @@ func (s *Store) oldest(now time.Time) (d time.Duration, what string) {
 func (s *Store) look(now time.Time) {
 	h := &s.health
 	took, what := s.oldest(now)
-	if took > h.giveUp && s.failed == nil {
+	if took > h.giveUp && s.failed == nil && !s.containers.starved() {
 		s.fail(fmt.Errorf("a %s has not ended for %v; the disk or its driver hangs", what, took.Round(time.Second)))
 		return
 	}

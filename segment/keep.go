@@ -48,6 +48,9 @@ func (s *Store) keep() {
 // tick does what is due every second.
 func (s *Store) tick(n int) {
 	s.mu.Lock()
+	if err := s.containers.err(); err != nil && s.usable() == nil {
+		s.fail(err)
+	}
 	if s.usable() == nil {
 		s.mark()
 		if s.index.live <= s.level(fillWarn) {
@@ -173,7 +176,7 @@ func (s *Store) grow() error {
 		s.log.Error("no new container", "disk", s.diskID, "error", err)
 		return err
 	}
-	fresh := slices.Clone(s.addContainer(f))
+	fresh := slices.Clone(s.addContainer(s.containers.adopt(f, n)))
 	slices.Reverse(fresh)
 	s.blank = append(fresh, s.blank...) // pick takes from the end
 	s.changed.Broadcast()

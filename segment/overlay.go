@@ -27,6 +27,7 @@ type overlayFile struct {
 	size int64
 	base *readOnly // nil: it was made here
 
+	users  int              // opens without a Close; guarded by overlay.mu
 	blocks map[int64][]byte // written blocks by number; guarded by overlay.mu
 }
 
@@ -57,13 +58,14 @@ func (o *overlay) Open(name string) (engine.File, error) {
 		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
 	}
 	if f := o.files[name]; f != nil {
+		f.users++
 		return f, nil
 	}
 	base, err := o.src.open(name)
 	if err != nil {
 		return nil, err
 	}
-	f := &overlayFile{disk: o, name: name, size: base.Size(), base: base, blocks: make(map[int64][]byte)}
+	f := &overlayFile{disk: o, name: name, size: base.Size(), base: base, users: 1, blocks: make(map[int64][]byte)}
 	o.files[name] = f
 	return f, nil
 }
@@ -119,8 +121,17 @@ func (o *overlay) Close() error {
 func (f *overlayFile) Name() string { return f.name }
 func (f *overlayFile) Size() int64  { return f.size }
 
-// Close does nothing: another Open of the same name may use the file.
-func (f *overlayFile) Close() error { return nil }
+// Close gives up the descriptor of a file that was not written to, unless another Open of the same name uses it.
+func (f *overlayFile) Close() error {
+	o := f.disk
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if f.users--; f.users > 0 || f.base == nil || len(f.blocks) > 0 || o.files[f.name] != f {
+		return nil
+	}
+	delete(o.files, f.name)
+	return f.base.Close()
+}
 
 func (f *overlayFile) ReadAt(buf []byte, off int64) error {
 	if err := engine.CheckRange(buf, off, f.size); err != nil {
@@ -148,7 +159,7 @@ func (f *overlayFile) Zero(int64, int64) error {
 
 func (f *overlayFile) Submit(ops ...*engine.Op) {
 	for _, op := range ops {
-		go op.Finish(f.name, f.carryOut(op))
+		go op.Finish(f.name, f.carryOut(op)) // carried out here: Close need not wait for it
 	}
 }
 

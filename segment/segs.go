@@ -292,6 +292,5 @@ func (s *Store) addContainer(f engine.File) []*segment {
 		g := &segment{n: uint32(first + i), file: f, base: int64(i) * int64(s.segSize)}
 		s.segs = append(s.segs, g)
 	}
-	s.files = append(s.files, f)
 	return s.segs[first:]
 }

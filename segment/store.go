@@ -15,6 +15,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/fdcache"
 	"github.com/varvefs/varve/status"
 )
 
@@ -36,6 +37,9 @@ type Config struct {
 	// SlowAfter is how long an operation of a good disk takes at most, FailAfter when one
 	// is held for never ending; 0: 2 s and 60 s.
 	SlowAfter, FailAfter time.Duration
+
+	// descriptors is for tests: the cache for containers, in place of that of the process.
+	descriptors *fdcache.Cache
 
 	// offline is for Check and InspectIndex: no goroutine runs, and abandon ends it.
 	offline bool
@@ -90,7 +94,7 @@ type Store struct {
 	mu          sync.Mutex
 	changed     *sync.Cond // frames done, segments freed, reads done
 	super       super
-	files       []engine.File // containers
+	containers  containers
 	index       *index
 	segs        []*segment
 	written     []*segment // free, written before
@@ -216,7 +220,9 @@ func Open(cfg Config) (*Store, error) {
 	s.diskID, s.segSize, s.perFile = s.super.id.Disk, s.super.segment, s.super.perFile
 	s.scrub.at = s.super.scrub
 	s.stat = newStats(cfg.Metrics)
-	if err := s.open(); err != nil {
+	s.containers = newContainers(&cfg, int64(s.perFile)*int64(s.segSize))
+	if err := s.open(); err != nil || s.containers.err() != nil {
+		err = cmp.Or(s.containers.err(), err)
 		return nil, errors.Join(fmt.Errorf("open segment store: %w", err), s.closeFiles())
 	}
 	if s.step == nil && !cfg.offline {
@@ -304,24 +310,30 @@ func (s *Store) changeSuper(change func(*super)) error {
 	return nil
 }
 
-// openContainers opens the containers that the superblock counts, and removes one whose
-// creation was cut short.
+// openContainers takes the containers that the superblock counts into the table, and removes
+// one whose creation was cut short.
 func (s *Store) openContainers() error {
 	names, err := s.disk.List()
 	if err != nil {
 		return err
 	}
+	there := make([]bool, min(int(s.super.containers), len(names)+1))
 	for _, name := range names {
-		if n, ok := containerNumber(name); ok && n >= s.super.containers {
+		if n, ok := containerNumber(name); ok && int(n) < len(there) {
+			there[n] = true
+		} else if ok && n >= s.super.containers {
 			s.log.Info("remove container that was never used", "file", name)
 			if err := s.disk.Remove(name); err != nil {
 				return err
 			}
 		}
 	}
+	if err := missingContainer(there); err != nil {
+		return err
+	}
 	want := int64(s.perFile) * int64(s.segSize)
 	for n := range s.super.containers {
-		f, err := s.disk.Open(containerName(n))
+		f, err := s.containers.open(s.disk, n)
 		if err != nil {
 			return err
 		}
@@ -469,11 +481,7 @@ func (s *Store) drain() error {
 }
 
 func (s *Store) closeFiles() error {
-	var errs []error
-	for _, f := range append([]engine.File{s.superFile}, s.files...) {
-		errs = append(errs, f.Close())
-	}
-	return errors.Join(errs...)
+	return errors.Join(s.superFile.Close(), s.containers.close())
 }
 
 var _ io.Closer = (*Store)(nil)
