@@ -17,7 +17,7 @@ TIME    ?= 30s
 # How long test-ha torments the six-machine plan.
 HA      ?= 30m
 
-.PHONY: build package up needs test test-ha test-vm test-race torture torture-all torment twins sim mutate fuzz lint bench clean
+.PHONY: build package up needs test test-ha test-vm test-race torture torture-all torment twins sim scale mutate fuzz lint bench clean
 
 build:
 	CGO_ENABLED=0 go build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/varve
@@ -53,6 +53,13 @@ TO      ?= 2000
 SIM     ?= ./test/sim ./test/sim/data
 sim:
 	VARVE_SIM_FROM=$(FROM) VARVE_SIM_TO=$(TO) GOGC=400 $(GOTEST) -count=1 -timeout 0 -v -run '^TestSeeds$$' $(SIM)
+
+# Fills a store on a simulated hard disk with SIZE of large files, and another with CHUNKS small chunks (0: leave it
+# out), and prints and checks what memory, starts, stops and checkpoints cost.
+SIZE    ?= 100GiB
+CHUNKS  ?= 1000000
+scale:
+	VARVE_SCALE_SIZE=$(SIZE) VARVE_SCALE_CHUNKS=$(CHUNKS) $(GOTEST) -count=1 -timeout 0 -v ./test/scale
 
 # Every sequence of three changes in all variants, some subsets of what is in flight at each
 # moment, in PIECES parts; more subsets of them, for as long as one likes, is "make torture".
