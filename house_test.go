@@ -83,6 +83,7 @@ var rooms = map[string][]string{
 	"master/internal/inventory": {"chunk", "wire", "master/state"},
 	"master/internal/trash":     {"inode", "status", "master/state", "master/internal/rights"},
 	"master/internal/rights":    {"inode", "status"},
+	"segment/internal/iosched":  {},
 }
 
 // losslessJSON stands in for encoding/json, so every room may import it.
@@ -103,6 +104,7 @@ var pure = []string{
 	"master/internal/trash",
 	"master/internal/inventory",
 	"internal/hdd",
+	"segment/internal/iosched",
 }
 
 // impure are the exceptions to TestPure, each with its reason.

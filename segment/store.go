@@ -30,6 +30,9 @@ type Config struct {
 	Log               *slog.Logger
 	Create            *Identity // make a store if the disk has none; nil: refuse
 
+	// Medium is the kind of the disk, by which its time is scheduled. It may differ from one Open to the next.
+	Medium engine.Medium
+
 	// Scrub is the time in which the whole store is read and checked, again and again; 0:
 	// never. What was done survives a restart.
 	Scrub time.Duration
@@ -79,6 +82,8 @@ type Store struct {
 	step  func() bool
 	stat  *stats
 	work  work
+
+	medium engine.Medium
 
 	queues bool // what is submitted to the disk from many goroutines shares system calls
 
@@ -207,6 +212,7 @@ func Open(cfg Config) (*Store, error) {
 	s := &Store{disk: cfg.Disk, log: cfg.Log, limit: cfg.Limit, share: uint64(max(cfg.Share, 1)), step: cfg.step, queues: strings.HasPrefix(cfg.Disk.Backend(), "uring"), imports: make(map[uint64]*Import), still: make(map[chunk.ID]int), mergeable: make(map[chunk.ID]struct{}), crowded: make(map[chunk.ID]time.Time),
 		events: make(chan Event, 1024), keeper: make(chan struct{}, 1), prepare: make(chan struct{}, 1), stop: make(chan struct{})}
 	s.changed = sync.NewCond(&s.mu)
+	s.medium = cfg.Medium
 	s.index = newIndex(s.touched)
 	s.health.enter, s.health.giveUp = cfg.SlowAfter, cfg.FailAfter
 	for i := range s.heads {
