@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -23,6 +24,16 @@ func (c *Client) Ask(ctx context.Context, ino inode.Ino, what string, args []byt
 	var reply wire.AdminReply
 	err = c.ses.Do(ctx, &wire.Admin{What: what, Args: args}, &reply, nil)
 	return reply.JSON, err
+}
+
+// MasterFeatures asks the leading master which features it has.
+func (c *Client) MasterFeatures(ctx context.Context) (wire.Features, error) {
+	var reply wire.Knows
+	err := c.ses.Do(ctx, &wire.AskFeatures{}, &reply, nil)
+	if status.CodeOf(err) == status.Unsupported {
+		return 0, nil
+	}
+	return reply.Features, err
 }
 
 // Cluster is the identity of the cluster, as its status shows it.

@@ -15,7 +15,7 @@ import (
 
 // asker is whose process asks.
 func (q *toolQuestion) asker() *wire.Asker {
-	return &wire.Asker{Uid: q.who.Uid, Gid: q.who.Gid, Groups: groupsOf(&q.who), Dropped: droppedBy(&q.who)}
+	return &wire.Asker{Uid: q.who.Uid, Gid: q.who.Gid, Groups: groupsOf(&q.who), Dropped: droppedBy(&q.who), Root: uint64(q.sees.root)}
 }
 
 // droppedBy gives the capabilities that a process of user 0 lacks, as far as its host's kernel tells them.

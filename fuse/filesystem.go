@@ -29,6 +29,7 @@ type fileSystem struct {
 	nodes   nodes          // behind the gate
 	gate    gate
 	dir     string                            // the mount point
+	minor   uint32                            // of its device; 0: not known
 	size    atomic.Pointer[wire.StatDirReply] // of the root, as it was told last
 	notify  *Notifier
 	dirs    *dirs   // the Notifier's

@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -56,12 +57,13 @@ const informPatience = 2 * time.Second
 // toolQuestion is one question.
 type toolQuestion struct {
 	wire.Tool
-	f   *fileSystem
-	ctx *request
-	ino inode.Ino
-	who gofuse.Caller // whose process asks, says the kernel
-	had toolAnswer    // the last answer to the same tool
-	now toolAnswer    // what is to be kept of this one
+	f    *fileSystem
+	ctx  *request
+	ino  inode.Ino
+	who  gofuse.Caller // whose process asks, says the kernel
+	sees confinement
+	had  toolAnswer // the last answer to the same tool
+	now  toolAnswer // what is to be kept of this one
 }
 
 // toolAnswer is what an open file or directory keeps for the next ioctl of a tool.
@@ -135,12 +137,10 @@ func (f *fileSystem) answerTool(ctx *request, who gofuse.Caller, h *handle, head
 	if !ok {
 		return nil, status.Errorf(status.Unsupported, "question %q", q.What)
 	}
-	if slices.Contains(changingQuestions, q.What) {
-		if ctx.Waits(); throughReadOnly(who.Pid) {
-			return nil, status.ReadOnly
-		}
+	err := q.confine()
+	if err == nil {
+		err = q.findName()
 	}
-	err := q.findName()
 	if err == nil {
 		q.now.json, err = answer(q)
 	}
@@ -224,7 +224,10 @@ func (q *toolQuestion) paths() ([]byte, error) {
 	if args.Ino == 0 {
 		args.Ino = uint64(q.ino)
 	}
-	root := q.f.client.Root()
+	root := cmp.Or(q.sees.root, q.f.client.Root())
+	if q.sees.assumed && root != q.f.client.Root() {
+		return nil, status.Errorf(status.Access, "the mount cannot tell from which directory the paths of this process begin")
+	}
 	args.Below, args.User = uint64(root), q.asker()
 	text, err := q.ask(args)
 	if err != nil {
@@ -272,6 +275,7 @@ func (q *toolQuestion) sustained() ([]byte, error) {
 	if q.who.Uid != 0 {
 		args.Owner = &q.who.Uid
 	}
+	args.Root = uint64(q.sees.root)
 	return q.ask(args)
 }
 

@@ -8,11 +8,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
-// The kernel refuses ordinary changes through a read-only bind mount, as containers get it, but passes every ioctl on,
-// and does not say through which mount it came. /proc does, where the mount may read it.
+// A bind mount, as containers get it, may be read-only and may show only a subdirectory; a chroot shows one, too. The
+// kernel holds ordinary calls to that, but passes every ioctl on, and does not say through which mount it came. /proc
+// does, where the mount may read it.
 
 // changingQuestions are those that change something.
 var changingQuestions = []string{
@@ -20,21 +24,162 @@ var changingQuestions = []string{
 	wire.AskDropCopy, wire.AskTrashRestore, wire.AskTrashPurge, wire.AskTrashRestoreSome, wire.AskTrashPurgeSome,
 }
 
-// throughReadOnly says whether a thread that waits in ioctl(2) has its descriptor on a read-only mount.
-func throughReadOnly(thread uint32) bool {
+// localQuestions change nothing, and their answers have nothing from outside of the open inode.
+var localQuestions = []string{wire.AskCluster, wire.AskGetGoal, wire.AskCount, wire.AskGetQuota, wire.AskReachable}
+
+// farQuestions reach beyond the open inode, unless the master knows wire.BindRoots.
+var farQuestions = []string{
+	wire.AskSustained, wire.AskListQuotas,
+	wire.AskTrashList, wire.AskTrashRestore, wire.AskTrashPurge, wire.AskTrashRestoreSome, wire.AskTrashPurgeSome,
+}
+
+// confinement is what a tool's process sees of the mount. The zero value is all of it.
+type confinement struct {
+	root inode.Ino
+	// assumed: the root could not be found out, and is the open inode. Ordinary calls reach what is below that for sure.
+	assumed bool
+}
+
+// confine finds out what the process sees of the mount, and refuses what it cannot be held to.
+func (q *toolQuestion) confine() error {
+	if slices.Contains(localQuestions, q.What) {
+		return nil
+	}
+	q.ctx.Waits()
+	changes := slices.Contains(changingQuestions, q.What)
+	via, err := routeOf(q.who.Pid, q.f.minor, q.ino)
+	switch {
+	case err != nil:
+		return err
+	case changes && via.readOnly():
+		return status.ReadOnly
+	case via.chroot != 0:
+		q.sees.root = via.chroot
+	case via.listed && via.mount.root == "/":
+	case via.listed:
+		q.sees.root = q.resolve(via.mount.root)
+		q.sees.assumed = q.sees.root == 0
+	default:
+		q.sees.assumed = !q.privileged()
+	}
+	if changes && via.found && !via.listed && !q.privileged() {
+		return status.Errorf(status.ReadOnly, "the mount is not in the process's table of mounts, and may be read-only")
+	}
+	if q.sees.root == q.f.client.Root() {
+		q.sees.root = 0
+	}
+	if q.sees.assumed || q.sees.root != 0 && !q.isBelow(q.sees.root) {
+		q.sees = confinement{root: q.ino, assumed: true}
+	}
+	if q.sees.root == 0 || q.sees.root == q.f.client.Root() || !slices.Contains(farQuestions, q.What) {
+		return nil
+	}
+	features, err := q.f.client.MasterFeatures(q.ctx)
+	if err == nil && !features.Has(wire.BindRoots) {
+		err = status.Errorf(status.Perm, "the master is of an earlier version, which cannot confine tools to a bind mount: "+
+			"ask on the mount itself, or upgrade the masters")
+	}
+	return err
+}
+
+// privileged says whether the process could mount the whole file system itself.
+func (q *toolQuestion) privileged() bool {
+	if q.who.Uid == 0 {
+		return droppedBy(&q.who)&(1<<unix.CAP_SYS_ADMIN) == 0
+	}
+	return int(q.who.Uid) == os.Geteuid()
+}
+
+// resolve finds the root of a bind mount by the path that the kernel has for it; 0: it was removed, or renamed by
+// another mount.
+func (q *toolQuestion) resolve(path string) inode.Ino {
+	if strings.HasSuffix(path, "//deleted") {
+		return 0
+	}
+	ino := q.f.client.Root()
+	for name := range strings.SplitSeq(strings.TrimPrefix(path, "/"), "/") {
+		n, err := q.f.client.Lookup(q.ctx, ino, name)
+		if err != nil {
+			return 0
+		}
+		ino = n.Attr.Ino
+	}
+	return ino
+}
+
+// isBelow says whether the open inode is root or has a name below it. It has none if it was moved out, was opened before a
+// chroot, or if the kernel's path of the bind mount is outdated and leads to another directory now.
+func (q *toolQuestion) isBelow(root inode.Ino) bool {
+	if root == q.ino {
+		return true
+	}
+	args, err := json.Marshal(wire.PathsArgs{Ino: uint64(q.ino), Below: uint64(root)})
+	if err == nil {
+		_, err = q.f.client.Ask(q.ctx, q.ino, wire.AskPaths, args)
+	}
+	return err == nil
+}
+
+// route is how an ioctl has come.
+type route struct {
+	found  bool // /proc shows the descriptor
+	listed bool // and its mount, unless that is detached
+	mount  mountInfo
+	chroot inode.Ino // the thread's root directory, if it is on the same mount
+}
+
+func (r *route) readOnly() bool { return slices.Contains(strings.Split(r.mount.flags, ","), "ro") }
+
+// routeOf looks at a thread that waits in ioctl(2) on an inode of the device with this minor number.
+func routeOf(thread, minor uint32, ino inode.Ino) (r route, err error) {
 	nr, args, ok := parseCall(syscallOf(thread))
 	if !ok || nr != unix.SYS_IOCTL {
-		return false
+		return r, nil
 	}
-	info, _ := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%d", thread, uint32(args[0])))
-	_, id, _ := strings.Cut(string(info), "\nmnt_id:\t")
-	id, _, _ = strings.Cut(id, "\n")
-	mounts, _ := os.ReadFile(fmt.Sprintf("/proc/%d/mountinfo", thread))
-	const options = 5 // the field
-	for line := range strings.Lines(string(mounts)) {
-		if fields := strings.Fields(line); len(fields) > options && fields[0] == id {
-			return slices.Contains(strings.Split(fields[options], ","), "ro")
+	open, err := targetOf(fmt.Sprintf("/proc/%d/fd/%d", thread, uint32(args[0])))
+	if os.IsPermission(err) {
+		return r, nil
+	}
+	if err != nil || open.ino != ino || minor != 0 && open.device != unix.Mkdev(0, minor) {
+		return r, status.Errorf(status.Stale, "the descriptor was closed or replaced during the question")
+	}
+	r.found = true
+	if root, err := targetOf(fmt.Sprintf("/proc/%d/root", thread)); err == nil && root.mount == open.mount {
+		r.chroot = root.ino
+	}
+	// The thread's table lacks the mounts above its root directory.
+	for _, process := range []string{fmt.Sprint(thread), "self"} {
+		table, _ := os.ReadFile("/proc/" + process + "/mountinfo")
+		for line := range strings.Lines(string(table)) {
+			if strings.HasPrefix(line, open.mount+" ") {
+				r.mount, r.listed = parseMountInfo(line)
+				return r, nil
+			}
 		}
 	}
-	return false
+	return r, nil
+}
+
+// linkTarget is what a link of /proc/PID leads to.
+type linkTarget struct {
+	mount  string // its ID
+	device uint64
+	ino    inode.Ino
+}
+
+// targetOf follows such a link, without a request to the file system behind it.
+func targetOf(link string) (linkTarget, error) {
+	fd, err := unix.Open(link, unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return linkTarget{}, err
+	}
+	defer func() { _ = unix.Close(fd) }()
+	var st unix.Statx_t
+	if err := unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_INO, &st); err != nil {
+		return linkTarget{}, err
+	}
+	info, err := os.ReadFile(fmt.Sprintf("/proc/self/fdinfo/%d", fd))
+	_, id, _ := strings.Cut(string(info), "\nmnt_id:\t")
+	id, _, _ = strings.Cut(id, "\n")
+	return linkTarget{mount: id, device: unix.Mkdev(st.Dev_major, st.Dev_minor), ino: inode.Ino(st.Ino)}, err
 }

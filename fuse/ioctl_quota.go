@@ -34,5 +34,6 @@ func (q *toolQuestion) quotas() ([]byte, error) {
 	if args.User, args.Groups = nil, nil; q.who.Uid != 0 {
 		args.User, args.Groups = &q.who.Uid, groupsOf(&q.who)
 	}
+	args.Root = uint64(q.sees.root)
 	return q.ask(args)
 }

@@ -178,7 +178,9 @@ func Unmount(dir string, lazy, force bool) error {
 // mountInfo is one line of /proc/self/mountinfo.
 type mountInfo struct {
 	minor   uint32 // of the device number; the major of a file system like ours is 0
+	root    string // the directory of the file system that the mount shows
 	point   string
+	flags   string // options of the mount alone
 	fsType  string
 	source  string
 	options string // of the mount and of the file system
@@ -215,7 +217,7 @@ func parseMountInfo(line string) (mountInfo, bool) {
 	if !ok {
 		return mountInfo{}, false
 	}
-	h, t := strings.Fields(head), strings.Fields(tail)
+	h, t := strings.Split(head, " "), strings.Fields(tail) // paths may have other white space
 	if len(h) < 6 || len(t) < 2 {
 		return mountInfo{}, false
 	}
@@ -225,7 +227,8 @@ func parseMountInfo(line string) (mountInfo, bool) {
 		return mountInfo{}, false
 	}
 	return mountInfo{
-		minor: uint32(minor), point: unescapeMount(h[4]), fsType: t[0], source: unescapeMount(t[1]), options: strings.Join(append(h[5:6:6], t[2:]...), ","),
+		minor: uint32(minor), root: unescapeMount(h[3]), point: unescapeMount(h[4]), flags: h[5],
+		fsType: t[0], source: unescapeMount(t[1]), options: strings.Join(append(h[5:6:6], t[2:]...), ","),
 	}, true
 }
 

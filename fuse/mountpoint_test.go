@@ -63,7 +63,7 @@ func TestCheckMountpointFollowsLinks(t *testing.T) {
 
 func TestParseMountInfo(t *testing.T) {
 	m, ok := parseMountInfo(`36 35 0:42 / /mnt/with\040blank rw,noatime master:1 shared:3 - fuse.varve varve#h:9421 rw,user_id=0`)
-	want := mountInfo{minor: 42, point: "/mnt/with blank", fsType: "fuse.varve", source: "varve#h:9421", options: "rw,noatime,rw,user_id=0"}
+	want := mountInfo{minor: 42, root: "/", flags: "rw,noatime", point: "/mnt/with blank", fsType: "fuse.varve", source: "varve#h:9421", options: "rw,noatime,rw,user_id=0"}
 	if !ok || m != want {
 		t.Errorf("parsed %+v, %v; want %+v", m, ok, want)
 	}

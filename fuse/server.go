@@ -179,7 +179,7 @@ func protocol(o *Options, log *slog.Logger) *gofuse.MountOptions {
 // start runs the request loops.
 func (s *Server) start(o *Options) {
 	if m, ok := mountedOn(s.dir); ok {
-		s.minor = m.minor
+		s.minor, s.fs.minor = m.minor, m.minor
 	}
 	served := make(chan struct{})
 	go func() {

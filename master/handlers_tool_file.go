@@ -40,7 +40,7 @@ const maxSustained = 10000
 
 // askSustained lists what was removed and is open. A mount of a subdirectory learns only of mounts at or below its root.
 func (l *loop) askSustained(q *request, args wire.SustainedArgs) (*wire.SustainedReply, error) {
-	who := l.caller(q, nil)
+	who := l.caller(q, &wire.Asker{Root: args.Root})
 	seen := func(id uint64) bool {
 		s := l.sessions[id]
 		return who.Top() == inode.Root || s != nil && who.Inside(s.root)

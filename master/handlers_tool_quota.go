@@ -167,7 +167,7 @@ const quotasInList = 1000
 
 // askListQuotas lists the quotas that concern a user, or all; of directories only those that he can reach on his mount.
 func (l *loop) askListQuotas(q *request, args wire.QuotaListArgs) (*wire.QuotaList, error) {
-	who := l.caller(q, nil)
+	who := l.caller(q, &wire.Asker{Root: args.Root})
 	if args.User != nil {
 		who.Cred = inode.Cred{Uid: *args.User, Gid: noOwner, Groups: args.Groups}
 	}

@@ -60,7 +60,9 @@ func askTrashList(l *loop, q *request, args wire.TrashListArgs) (*wire.TrashList
 	}
 	query.Path = args.Path
 	plans := &l.trash.plans
-	key := func(place wire.DirPlace) planKey { return planKey{sessionID(q.s), query.Caller.Uid, fmt.Sprint(place)} }
+	key := func(place wire.DirPlace) planKey {
+		return planKey{sessionID(q.s), query.Caller.Uid, fmt.Sprint(query.Caller.Top(), place)}
+	}
 	var plan *trashPlan
 	if len(args.From) == 0 {
 		plan = plans.begin(trash.List(query, args.Inside))

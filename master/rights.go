@@ -18,7 +18,19 @@ func (l *loop) caller(q *request, user *wire.Asker) *rights.Caller {
 	if q != nil && q.s != nil {
 		c.Root, c.ReadOnly = q.s.root, q.s.readOnly
 	}
+	if user != nil && user.Root != 0 {
+		l.confine(c, inode.Ino(user.Root))
+	}
 	return c
+}
+
+// confine gives the caller the root of a bind mount for his own. If that is not on his mount he reaches nothing.
+func (l *loop) confine(c *rights.Caller, root inode.Ino) {
+	const nowhere = ^inode.Ino(0)
+	if top := l.st.TrashOf(c.Top()); !c.Inside(root) && (top == 0 || !l.st.Below(root, top)) {
+		root = nowhere
+	}
+	c.Root = root
 }
 
 // owner is caller for the questions in which mounts of earlier versions name only the user. Since his groups are not
@@ -42,7 +54,7 @@ func mayInspect(who *rights.Caller, ino inode.Ino) error {
 // findable lists the absolute paths of an inode that the caller could find: below the root of his mount, in a
 // directory that he can enter and list. It stops at most.
 func (l *loop) findable(who *rights.Caller, ino inode.Ino, most int) (paths []string) {
-	if ino == who.Top() {
+	if ino == who.Top() && l.attr(ino).Kind == inode.Dir {
 		return []string{l.st.PathOf(ino)}
 	}
 	all := who.Top() == inode.Root && who.Capable(rights.CapDACOverride) // the trash, too

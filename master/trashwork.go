@@ -113,7 +113,7 @@ func (w *trashWork) begin() bool {
 // key names the plan for the next question, which has the same arguments from this path or inode on.
 func (w *trashWork) key() planKey {
 	q := &w.query
-	return planKey{sessionID(w.q.s), q.Caller.Uid, fmt.Sprintln(w.restore, w.args.Call, q.Dir, q.Into, q.Ino, q.Path)}
+	return planKey{sessionID(w.q.s), q.Caller.Uid, fmt.Sprintln(w.restore, w.args.Call, q.Caller.Top(), q.Dir, q.Into, q.Ino, q.Path)}
 }
 
 // gather follows the plan until it has a batch, for one turn of the loop at most.

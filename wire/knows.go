@@ -18,10 +18,12 @@ const (
 	CheckedCopies                      // snapshots follow all rules of cp -a
 	ExactQuotas                        // quotas count the filled pages of files, and open files without a name
 	TrashV2                            // the trash knows who removed what
+	BindRoots                          // the master confines tools below Asker.Root
 )
 
 // Supported are the features of this version.
-const Supported = Trash | FileFlags | Quotas | Snapshots | Punches | Maintenance | Disks | CheckedCopies | ExactQuotas | TrashV2
+const Supported = Trash | FileFlags | Quotas | Snapshots | Punches | Maintenance | Disks | CheckedCopies | ExactQuotas | TrashV2 |
+	BindRoots
 
 // Known are the features that came with the exchange of features.
 //

@@ -133,6 +133,7 @@ type QuotaListArgs struct {
 	// Only those that concern this user and these groups; nil: all.
 	User   *uint32  `json:"user,omitempty"`
 	Groups []uint32 `json:"groups,omitempty"`
+	Root   uint64   `json:"root,omitempty"` // as in Asker; a mount puts it in
 }
 
 // QuotaList is a part of all quotas. More come when it is asked for those from Next on, unless that is 0.

@@ -18,6 +18,8 @@ type Asker struct {
 	Groups []uint32 `json:"groups,omitempty"`
 	// Dropped are the capabilities that a process of user 0 lacks, as bits by the numbers of capabilities(7).
 	Dropped uint64 `json:"dropped,omitempty"`
+	// Root confines the process below an inode of its mount: it asks through a bind mount, or in a chroot. Needs BindRoots.
+	Root uint64 `json:"root,omitempty"`
 }
 
 // Cred is the asker as the rules of permissions know him.

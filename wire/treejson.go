@@ -64,6 +64,7 @@ type RepairReply struct {
 // SustainedArgs asks for files without a name that mounts have open still.
 type SustainedArgs struct {
 	Owner *uint32 `json:"owner,omitempty"` // only of this user; a mount puts in who asks, unless it is root
+	Root  uint64  `json:"root,omitempty"`  // as in Asker; a mount puts it in
 }
 
 // SustainedReply lists at most 10000 of them.

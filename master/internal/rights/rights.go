@@ -49,7 +49,7 @@ type Caller struct {
 	Tree Tree
 	inode.Cred
 	Dropped  Capabilities // what a process of user 0 lacks, as in a container; other users have none
-	Root     inode.Ino    // of the mount; 0: that of the file system
+	Root     inode.Ino    // of the mount, or of the bind mount or chroot that shows a part of it; 0: that of the file system
 	ReadOnly bool         // the mount is
 }
 

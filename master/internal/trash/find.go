@@ -40,6 +40,9 @@ type visit struct {
 // is no error if nothing was removed from a directory that exists.
 func (w *walk) find(mayBeEmpty bool) (list []found, ok bool) {
 	f := &finder{walk: w, top: w.State.TrashOf(w.Caller.Top()), seen: map[visit]bool{}}
+	if w.State.InTrash(w.Caller.Top()) { // a bind mount shows a directory of the trash
+		f.top = w.Caller.Top()
+	}
 	living := false
 	if w.Ino != 0 {
 		f.byInode()
