@@ -19,6 +19,7 @@ type Config struct {
 	Labels    string
 	Version   string        // of the program
 	Backend   string        // auto, uring or posix
+	DiskKind  string        // auto, hdd or ssd
 	Limit     uint64        // bytes to use in each directory; 0: what is free less a reserve
 	Share     int           // stores that share the file system of each directory; 0: 1
 	NoLending bool          // do not let mounts on this host read the disks themselves
@@ -75,4 +76,13 @@ func (c Config) withDefaults() (Config, error) {
 	def(&c.DialTimeout, 2*time.Second)
 	def(&c.StopTimeout, 3*time.Second)
 	return c, nil
+}
+
+// diskBuffers is the memory for each hard disk, see segment.Config.Buffers. All of them together get twice what is
+// read for others may have.
+func (c *Config) diskBuffers() int64 {
+	if c.Memory == nil {
+		return 0
+	}
+	return max(1, 2*c.Memory()/int64(max(len(c.Dirs), 1)))
 }

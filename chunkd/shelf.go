@@ -396,7 +396,13 @@ func makeDir(dir string) error {
 
 // openStore opens the disk's store, or makes it for an identity.
 func (d *disk) openStore(cfg *Config, create *segment.Identity) error {
+	medium, why, err := open.Medium(d.path, cfg.DiskKind)
+	if err != nil {
+		return err
+	}
+	cfg.Log.Info("kind of disk", "dir", d.path, "kind", medium, "why", why)
 	store, err := segment.Open(segment.Config{
+		Medium: medium, Buffers: cfg.diskBuffers(),
 		Disk: d.eng, Limit: cfg.Limit, Share: cfg.Share, Scrub: cfg.Scrub, SlowAfter: cfg.SlowAfter, SegmentSize: segmentSize(cfg), ContainerSegments: cfg.ContainerSegments,
 		Metrics: cfg.Metrics, Log: cfg.Log.With("dir", d.path), Create: create,
 	})

@@ -65,6 +65,7 @@ type Chunkd struct {
 	HTTP      Addr     `toml:"http" default:"127.0.0.1:9428" help:"/metrics, /healthz, /readyz; 0.0.0.0:9428 for other hosts too; port 0: any; empty: none"`
 	Gossip    Addr     `toml:"gossip" default:"" help:"listen for gossip here (usually 0.0.0.0:9426), TCP and UDP; empty: none"`
 	Backend   string   `toml:"backend" default:"auto" check:"auto|uring|posix" help:"how disks are driven"`
+	DiskKind  string   `toml:"disk-kind" default:"auto" check:"auto|hdd|ssd" help:"what the disks are; auto: as the kernel says of each, but virtual disks and ZFS count as ssd"`
 	Limit     Size     `toml:"limit" default:"0" check:"0,64MiB.." help:"bytes to use in each directory; 0: what the file system has, less a reserve"`
 	Share     int      `toml:"share" default:"1" check:"1..1000" help:"stores on the file system of each directory: each counts its part of what is free as its own"`
 	Scrub     Duration `toml:"scrub" default:"168h" check:"0,1s.." help:"time in which everything stored is read and checked, again and again; 0s: never"`

@@ -40,6 +40,8 @@ type shortage struct {
 	refused  []*frame  // to be written again
 	since    time.Time // nothing was written since then; zero: something was
 	hopeless bool      // for longer than roomPatience
+
+	began chan struct{} // wakes roomLoop
 }
 
 // noRoom tells whether a write failed because the host has no space for it. A write that ends
@@ -66,6 +68,10 @@ func (s *Store) runShort(err error) {
 		s.log.Warn("the file system has no space for a write to space that was reserved", "disk", fmt.Sprintf("%016x", s.diskID), "error", err)
 	}
 	p.on, p.why = true, err.Error()
+	select {
+	case p.began <- struct{}{}:
+	default:
+	}
 	if p.since.IsZero() {
 		p.since = time.Now()
 	}
@@ -128,17 +134,19 @@ func (s *Store) persist(f engine.File, b []byte, off int64) error {
 	}
 }
 
-// roomLoop does what is to be done while the host is short of space.
+// roomLoop does what is to be done while the host is short of space, and sleeps while it is not.
 func (s *Store) roomLoop() {
 	defer s.workers.Done()
-	tick := time.NewTicker(roomEvery)
-	defer tick.Stop()
+	s.mu.Lock()
+	began := s.short.began
+	s.mu.Unlock()
 	for {
 		select {
 		case <-s.stop:
 			return
-		case <-tick.C:
-			s.relieve()
+		case <-began:
+		}
+		for s.pause(roomEvery) && s.relieve() {
 		}
 	}
 }
@@ -174,7 +182,7 @@ func (s *Store) relieve() bool {
 	if s.makeBallast() {
 		s.mu.Lock()
 		if len(s.short.refused) == 0 {
-			s.short = shortage{}
+			s.short = shortage{began: s.short.began}
 			s.log.Info("the file system has space again", "disk", fmt.Sprintf("%016x", s.diskID))
 		}
 		s.changed.Broadcast()

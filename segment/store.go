@@ -33,6 +33,10 @@ type Config struct {
 	// Medium is the kind of the disk, by which its time is scheduled. It may differ from one Open to the next.
 	Medium engine.Medium
 
+	// Buffers is the memory, in bytes, with which the store of a hard disk gathers writes and reads ahead. It takes
+	// 16 MiB at least and 160 MiB at most, and none while it is idle; 0: the most.
+	Buffers int64
+
 	// Scrub is the time in which the whole store is read and checked, again and again; 0:
 	// never. What was done survives a restart.
 	Scrub time.Duration
@@ -213,6 +217,7 @@ func Open(cfg Config) (*Store, error) {
 		events: make(chan Event, 1024), keeper: make(chan struct{}, 1), prepare: make(chan struct{}, 1), stop: make(chan struct{})}
 	s.changed = sync.NewCond(&s.mu)
 	s.medium = cfg.Medium
+	s.short.began = make(chan struct{}, 1)
 	s.index = newIndex(s.touched)
 	s.health.enter, s.health.giveUp = cfg.SlowAfter, cfg.FailAfter
 	for i := range s.heads {

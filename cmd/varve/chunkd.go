@@ -96,7 +96,8 @@ func runChunkd(c *cobra.Command, f *conf.File) error {
 		Dirs: f.Chunkd.Dirs, Key: key, DataAddr: string(f.Chunkd.Listen), Advertise: string(f.Chunkd.Advertise),
 		Masters: discover(c.Context(), f, key, f.Chunkd.Masters, func(m gossip.Meta) uint16 { return m.Servers }, log), HTTP: mon.addr, Labels: f.Chunkd.Labels, Version: version,
 		Backend: f.Chunkd.Backend, Limit: uint64(f.Chunkd.Limit), Share: f.Chunkd.Share, Scrub: time.Duration(f.Chunkd.Scrub), NoLending: !f.Chunkd.Lend,
-		Lanes: min(runtime.GOMAXPROCS(0)/8, 4), Memory: func() int64 { return may() / readShare }, Metrics: set, Log: log,
+		DiskKind: f.Chunkd.DiskKind,
+		Lanes:    min(runtime.GOMAXPROCS(0)/8, 4), Memory: func() int64 { return may() / readShare }, Metrics: set, Log: log,
 	})
 	if err != nil {
 		return err
