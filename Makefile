@@ -17,7 +17,7 @@ TIME    ?= 30s
 # How long test-ha torments the six-machine plan.
 HA      ?= 30m
 
-.PHONY: build package up needs test test-ha test-vm test-race torture torture-all torment twins sim scale mutate fuzz lint bench clean
+.PHONY: build package up needs test test-ha test-vm test-race torture torture-all torment twins sim scale mutate fuzz lint bench bench-hdd clean
 
 build:
 	CGO_ENABLED=0 go build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/varve
@@ -119,6 +119,12 @@ bench: needs build
 	bin/varve perf stalls --dir $(DIR)-bench --size 2GiB --svg docs/bench/stalls.svg
 	bin/varve perf cleaning --dir $(DIR)-bench --svg docs/bench/cleaning.svg
 	bin/varve perf memory --dir $(DIR)-bench
+
+# Real clusters of Varve, and of MooseFS where it is installed, on modelled hard disks; as root. ARGS=--help lists the options.
+ARGS    ?=
+bench-hdd: build
+	CGO_ENABLED=0 go build -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) -o bin/harddisks ./perf/harddisks
+	bin/harddisks --varve $(BIN) $(ARGS)
 
 clean:
 	rm -rf bin dist

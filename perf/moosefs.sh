@@ -15,7 +15,7 @@ inside=(nsenter --net="/run/netns/$net")
 stop() {
   [ $? = 0 ] || cat "$dir"/*.log >&2
   {
-    umount "$dir/moosefs"
+    umount "$dir/MooseFS"
     for c in "$dir"/chunk?.cfg; do "${inside[@]}" mfschunkserver -c "$c" stop; done
     "${inside[@]}" mfsmaster -c "$dir/master.cfg" stop
   } >/dev/null 2>&1 || true
@@ -31,9 +31,9 @@ for n in "$net" "$net-varve"; do
   ip -n "$n" link set lo up
 done
 ip -n "$net" addr add 10.77.0.1/32 dev lo
-mkdir "$dir/master" "$dir/moosefs" "$dir/varve"
+mkdir "$dir/master" "$dir/MooseFS" "$dir/Varve"
 
-nsenter --net="/run/netns/$net-varve" bin/varve up --dir "$dir/state" --mount "$dir/varve" ${OPTIONS:+-o "$OPTIONS"} >"$dir/varve.log" 2>&1 &
+nsenter --net="/run/netns/$net-varve" bin/varve up --dir "$dir/state" --mount "$dir/Varve" ${OPTIONS:+-o "$OPTIONS"} >"$dir/varve.log" 2>&1 &
 varve=$!
 trap stop EXIT
 
@@ -52,9 +52,9 @@ MASTER_HOST = 10.77.0.1
 CSSERV_LISTEN_PORT = 950$i" >"$dir/chunk$i.cfg"
   "${inside[@]}" mfschunkserver -c "$dir/chunk$i.cfg" start >>"$dir/moosefs.log" 2>&1
 done
-"${inside[@]}" mfsmount "$dir/moosefs" -H 10.77.0.1 >>"$dir/moosefs.log" 2>&1
-until [ "$("${inside[@]}" ss -Htn state established sport = :9420 | wc -l)" = 3 ] && mountpoint -q "$dir/varve"; do sleep 0.2; done
-"${inside[@]}" mfssetgoal -r 2 "$dir/moosefs" >/dev/null
+"${inside[@]}" mfsmount "$dir/MooseFS" -H 10.77.0.1 >>"$dir/moosefs.log" 2>&1
+until [ "$("${inside[@]}" ss -Htn state established sport = :9420 | wc -l)" = 3 ] && mountpoint -q "$dir/Varve"; do sleep 0.2; done
+"${inside[@]}" mfssetgoal -r 2 "$dir/MooseFS" >/dev/null
 
 echo "MooseFS $(mfsmaster -v 2>&1 | sed -n 's/.*version: \([^ ]*\).*/\1/p') beside Varve $(bin/varve --version | cut -d' ' -f3)${OPTIONS:+ with $OPTIONS}" >&2
-bin/varve perf files "$@" "$dir/varve" "$dir/moosefs"
+bin/varve perf files "$@" "$dir/Varve" "$dir/MooseFS"

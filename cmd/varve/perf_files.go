@@ -15,7 +15,7 @@ import (
 func perfFilesCommand() *cobra.Command {
 	o := perf.FilesOptions{}
 	size := conf.Size(2 << 30)
-	var asJSON bool
+	var asJSON, asMarkdown bool
 	c := &cobra.Command{
 		Use:   "files DIR...",
 		Short: "what programs do to files in a mounted directory, or in several file systems in turn",
@@ -32,6 +32,8 @@ func perfFilesCommand() *cobra.Command {
 	durationFlag(c, &o.Duration, "duration", 4*time.Second, "time of each row of random reads or writes")
 	c.Flags().IntVar(&o.Files, "files", 3000, "small files to make")
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	c.Flags().BoolVar(&asMarkdown, "markdown", false, "print a table in Markdown whose ratios are the quotients of its columns")
+	c.MarkFlagsMutuallyExclusive("json", "markdown")
 	c.RunE = func(c *cobra.Command, dirs []string) error {
 		if size < 1<<20 || o.Duration <= 0 || o.Files < 1 || o.Rounds < 1 {
 			return fmt.Errorf("--size wants at least 1MiB, --duration, --files and --rounds more than 0")
@@ -49,6 +51,9 @@ func perfFilesCommand() *cobra.Command {
 		}
 		if asJSON {
 			return r.JSON(c.OutOrStdout())
+		}
+		if asMarkdown {
+			return r.Markdown(c.OutOrStdout(), dirs)
 		}
 		return r.Table(c.OutOrStdout())
 	}

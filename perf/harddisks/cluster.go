@@ -1,0 +1,183 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// system is what differs between Varve and MooseFS.
+type system interface {
+	version() (string, error)
+	master() (*exec.Cmd, error)
+	chunkserver(n int, disks []string) (*exec.Cmd, error)
+	mount(dir string) *exec.Cmd // it ends when the file system is mounted
+	twoCopies(dir string) *exec.Cmd
+	readyDisks() (int, error)
+}
+
+// cluster is a master, chunkservers and a mount, in the runner's namespaces.
+type cluster struct {
+	job
+	system  system
+	mnt     string
+	disks   []string // directories
+	servers []*exec.Cmd
+}
+
+func newCluster(j job) (*cluster, error) {
+	c := &cluster{job: j, mnt: filepath.Join(j.Dir, "mnt"), servers: make([]*exec.Cmd, j.Options.Servers)}
+	c.system = varve{j.Options.Varve, j.Dir}
+	if j.System == moosefsName {
+		c.system = moosefs{j.Dir}
+	}
+	for _, dir := range []string{"mnt", "log", "master"} {
+		if err := os.Mkdir(filepath.Join(j.Dir, dir), 0o755); err != nil {
+			return nil, err
+		}
+	}
+	for i, device := range j.Devices {
+		dir := filepath.Join(j.Dir, fmt.Sprintf("disk%d-%d", 1+i/j.Options.Disks, 1+i%j.Options.Disks))
+		if err := os.Mkdir(dir, 0o755); err != nil {
+			return nil, err
+		}
+		if err := unix.Mount(device, dir, "xfs", unix.MS_NOATIME, ""); err != nil {
+			return nil, fmt.Errorf("mount %s as XFS (modprobe xfs): %w", device, err)
+		}
+		c.disks = append(c.disks, dir)
+	}
+	return c, nil
+}
+
+// start returns when the cluster is mounted and all disks serve.
+func (c *cluster) start() error {
+	master, err := c.system.master()
+	if err == nil {
+		err = c.launch("master", master)
+	}
+	if err == nil { // a chunkserver of MooseFS that finds no master tries again only seconds later
+		err = c.await("the master answers", func() (bool, error) { _, err := c.system.readyDisks(); return true, err })
+	}
+	for n := 0; n < len(c.servers) && err == nil; n++ {
+		err = c.startServer(n)
+	}
+	if err == nil {
+		err = c.awaitDisks(len(c.disks))
+	}
+	if err == nil {
+		err = c.mount()
+	}
+	if err == nil {
+		_, err = output(c.system.twoCopies(c.mnt))
+	}
+	return err
+}
+
+// launch starts a process that writes to a log.
+func (c *cluster) launch(name string, cmd *exec.Cmd) error {
+	log, err := os.OpenFile(filepath.Join(c.Dir, "log", name), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	if err != nil {
+		return err
+	}
+	cmd.Stdout, cmd.Stderr = log, log
+	return errors.Join(cmd.Start(), log.Close())
+}
+
+func (c *cluster) startServer(n int) (err error) {
+	if c.servers[n], err = c.system.chunkserver(n, c.disks[n*c.Options.Disks:][:c.Options.Disks]); err != nil {
+		return err
+	}
+	return c.launch(fmt.Sprintf("chunkserver%d", n+1), c.servers[n])
+}
+
+// endServer returns when the master has noticed it.
+func (c *cluster) endServer(n int, signal syscall.Signal) error {
+	if err := c.servers[n].Process.Signal(signal); err != nil {
+		return err
+	}
+	if err := c.servers[n].Wait(); err != nil && signal != syscall.SIGKILL {
+		return fmt.Errorf("stop chunkserver %d: %w", n+1, err)
+	}
+	return c.awaitDisks(len(c.disks) - c.Options.Disks)
+}
+
+func (c *cluster) awaitDisks(want int) error {
+	return c.await(fmt.Sprintf("%d disks serve", want), func() (bool, error) {
+		n, err := c.system.readyDisks()
+		return n == want, err
+	})
+}
+
+// await asks until the answer is yes, without an error.
+func (c *cluster) await(what string, holds func() (bool, error)) error {
+	patience := time.Duration(c.Options.Slow * float64(5*time.Minute))
+	for began := time.Now(); ; time.Sleep(200 * time.Millisecond) {
+		ok, err := holds()
+		if ok && err == nil {
+			return nil
+		}
+		if time.Since(began) > patience {
+			return errors.Join(fmt.Errorf("waited %v until %s", patience, what), err)
+		}
+	}
+}
+
+func (c *cluster) mount() error {
+	cmd := c.system.mount(c.mnt)
+	if err := c.launch("mount", cmd); err != nil {
+		return err
+	}
+	if err := cmd.Wait(); err != nil {
+		return fmt.Errorf("%s: %w", cmd, err)
+	}
+	return nil
+}
+
+// flush puts onto the disks what the chunkservers' kernel has cached: MooseFS acknowledges from there.
+func (c *cluster) flush() error {
+	errs := make([]error, len(c.disks))
+	var wg sync.WaitGroup
+	for i, dir := range c.disks {
+		wg.Go(func() {
+			f, err := os.Open(dir)
+			if err == nil {
+				err = errors.Join(unix.Syncfs(int(f.Fd())), f.Close())
+			}
+			errs[i] = err
+		})
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// remountCold empties the caches of the mount and of the kernel.
+func (c *cluster) remountCold() error {
+	if err := unix.Unmount(c.mnt, 0); err != nil {
+		return fmt.Errorf("unmount %s: %w", c.mnt, err)
+	}
+	if err := errors.Join(c.flush(), dropCaches()); err != nil {
+		return err
+	}
+	return c.mount()
+}
+
+func dropCaches() error { return os.WriteFile("/proc/sys/vm/drop_caches", []byte("3"), 0) }
+
+// output runs a program and returns what it prints. An error has its complaints.
+func output(cmd *exec.Cmd) (string, error) {
+	var complaints strings.Builder
+	cmd.Stderr = &complaints
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w: %s", cmd, err, strings.TrimSpace(complaints.String()))
+	}
+	return strings.TrimSpace(string(out)), nil
+}

@@ -1,0 +1,300 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/internal/hdd"
+	"github.com/varvefs/varve/internal/json"
+)
+
+// Megabytes of the file of one stream, and of each of eight.
+const (
+	oneMB   = 512 << 20 / 1e6
+	eightMB = 128 << 20 / 1e6
+)
+
+// row is a line of the table.
+type row struct {
+	name, title, unit string
+	needs             string // the row that makes its files
+	cold              bool   // it begins without caches
+	varveOnly         bool
+
+	before func(*bench) error            // not measured
+	load   func(*bench) (float64, error) // returns the amount that the unit counts; for the unit s, nothing
+	after  func(*bench) error            // not measured
+}
+
+var rows = []row{
+	{name: "write_1", title: "one stream written", unit: "MB/s",
+		load: written(oneMB, "--name=one --filename=one --size=512m --bs=1m --rw=write --end_fsync=1")},
+	{name: "read_1", title: "read back", unit: "MB/s", needs: "write_1", cold: true, load: cat("one", oneMB)},
+	{name: "write_8", title: "eight streams written", unit: "MB/s", load: written(8*eightMB, eight+"--rw=write --end_fsync=1")},
+	{name: "read_1_of_8", title: "one of them read", unit: "MB/s", needs: "write_8", cold: true, load: cat("eight.3.0", eightMB)},
+	{name: "read_8", title: "all eight read", unit: "MB/s", needs: "write_8", cold: true,
+		load: func(b *bench) (float64, error) { _, err := b.fio(eight + "--rw=read"); return 8 * eightMB, err }},
+	{name: "rand_read_16", title: "random reads of 4 KiB, 16 callers", unit: "IOPS", needs: "write_1", cold: true,
+		load: func(b *bench) (float64, error) { return b.fio(randomReads + "--numjobs=16") }},
+	{name: "fsync_1", title: "append of 4 KiB with fsync, 1 caller", unit: "IOPS", load: written(0, appends+"--name=sync1")},
+	{name: "fsync_16", title: "append of 4 KiB with fsync, 16 callers", unit: "IOPS", load: written(0, appends+"--name=sync16 --numjobs=16")},
+	{name: "overwrite", title: "random overwrites of 4 KiB, a tenth of a file", unit: "IOPS", needs: "write_8",
+		load: written(0, "--name=overwrite --filename=eight.0.0 --size=128m --io_size=12m --bs=4k --rw=randwrite --end_fsync=1")},
+	{name: "read_overwritten", title: "that file read", unit: "MB/s", needs: "overwrite", cold: true, load: cat("eight.0.0", eightMB)},
+	{name: "untar", title: "a source tree unpacked", unit: "files/s", before: (*bench).packSources, load: (*bench).untar},
+	{name: "tar_back", title: "that tree read", unit: "files/s", needs: "untar", cold: true,
+		load: func(b *bench) (float64, error) { return b.entries, discard("tar", "cf", "-", "-C", b.mnt, "tree") }},
+	{name: "read_beside_write", title: "random reads of 4 KiB, 1 caller beside 4 writers", unit: "IOPS", needs: "write_1", cold: true,
+		before: (*bench).startWriters, load: func(b *bench) (float64, error) { return b.fio(randomReads) }, after: (*bench).awaitWriters},
+	{name: "restart", title: "start of a chunkserver (less is better)", unit: "s", cold: true,
+		before: (*bench).stopServer, load: (*bench).restartServer},
+	{name: "repair", title: "repair after the loss of a chunkserver", unit: "MB/s", needs: "write_8", varveOnly: true,
+		before: (*bench).loseServer, load: (*bench).repair},
+}
+
+// Arguments of fio.
+const (
+	eight       = "--name=eight --numjobs=8 --size=128m --bs=1m "
+	randomReads = "--name=random --filename=one --size=512m --bs=4k --rw=randread --time_based --runtime=8 --norandommap "
+	appends     = "--size=64m --bs=4k --rw=write --fsync=1 --create_on_open=1 --time_based --runtime=8 "
+	writers     = "--name=writer --numjobs=4 --size=1g --bs=1m --rw=write --create_on_open=1 --time_based --runtime=12"
+)
+
+func rowNames() (names []string) {
+	for _, r := range rows {
+		names = append(names, r.name)
+	}
+	return names
+}
+
+// chooseRows returns the rows of a list in the order of the table; an empty list is all that the cluster can run.
+func chooseRows(list string, servers int) ([]string, error) {
+	names := rowNames()
+	if list == "" {
+		return slices.DeleteFunc(names, func(name string) bool { return name == "repair" && servers < 3 }), nil
+	}
+	chosen := strings.Split(list, ",")
+	for _, name := range chosen {
+		if !slices.Contains(names, name) {
+			return nil, fmt.Errorf("--rows: there is no %q; there are %s", name, strings.Join(names, ","))
+		}
+		if name == "repair" && servers < 3 {
+			return nil, errors.New("the row repair wants --servers 3 or more")
+		}
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return !slices.Contains(chosen, name) }), nil
+}
+
+// withNeeds returns the chosen rows of a system, and those that make their files.
+func withNeeds(chosen []string, system string) (run []row) {
+	needed := slices.Clone(chosen)
+	for _, r := range slices.Backward(rows) {
+		if slices.Contains(needed, r.name) && (system == varveName || !r.varveOnly) {
+			run, needed = append(run, r), append(needed, r.needs)
+		}
+	}
+	slices.Reverse(run)
+	return run
+}
+
+// bench runs rows on a cluster.
+type bench struct {
+	*cluster
+	work    func() ([]hdd.Work, error)
+	entries float64    // of the source tree
+	writers chan error // in the background
+}
+
+func (b *bench) run() (c column, err error) {
+	if err := b.start(); err != nil {
+		return c, err
+	}
+	c.Name = b.System
+	if c.Version, err = b.system.version(); err != nil {
+		return c, err
+	}
+	for _, r := range withNeeds(b.Options.Rows, b.System) {
+		f, err := b.measure(r)
+		if err != nil {
+			return c, fmt.Errorf("%s: %w", r.name, err)
+		}
+		if slices.Contains(b.Options.Rows, r.name) {
+			c.Rows = append(c.Rows, f)
+			fmt.Fprintf(os.Stderr, "%s %s: %.1f %s, %d seeks, %.1f disk seconds\n", c.Name, r.name, f.Value, r.unit, f.Total.Seeks, f.Total.Seconds)
+		}
+	}
+	return c, nil
+}
+
+func (b *bench) measure(r row) (f figure, err error) {
+	if r.cold {
+		err = b.remountCold()
+	}
+	if err == nil && r.before != nil {
+		err = r.before(b)
+	}
+	if err != nil {
+		return f, err
+	}
+	before, err := b.work()
+	if err != nil {
+		return f, err
+	}
+	began := time.Now()
+	amount, err := r.load(b)
+	if err != nil {
+		return f, err
+	}
+	seconds := time.Since(began).Seconds() / b.Options.Slow
+	f = figure{Name: r.name, Unit: r.unit, Value: amount / seconds}
+	if r.unit == "s" {
+		f.Value = seconds
+	}
+	if f.Disks, err = b.work(); err != nil {
+		return f, err
+	}
+	for i := range f.Disks {
+		f.Disks[i] = f.Disks[i].Since(before[i])
+	}
+	f.Total = total(f.Disks)
+	if r.after != nil {
+		err = r.after(b)
+	}
+	return f, err
+}
+
+func total(each []hdd.Work) (sum hdd.Work) {
+	for _, w := range each {
+		sum = sum.Add(w)
+	}
+	return sum
+}
+
+// fio runs a job in the mount, and returns how many reads and writes it did.
+func (b *bench) fio(args string) (float64, error) {
+	common := []string{"--output-format=json", "--directory=" + b.mnt, "--fallocate=none", "--group_reporting"}
+	out, err := output(exec.Command("fio", append(common, strings.Fields(args)...)...))
+	if err != nil {
+		return 0, err
+	}
+	type direction struct {
+		Operations float64 `json:"total_ios"`
+	}
+	var report struct {
+		Jobs []struct {
+			Read  direction `json:"read"`
+			Write direction `json:"write"`
+		} `json:"jobs"`
+	}
+	if err := json.Unmarshal([]byte(out[max(0, strings.Index(out, "{")):]), &report); err != nil || len(report.Jobs) != 1 {
+		return 0, errors.Join(fmt.Errorf("fio printed %.200q", out), err)
+	}
+	return report.Jobs[0].Read.Operations + report.Jobs[0].Write.Operations, nil
+}
+
+// written is a job of fio that ends when its data is on the disks. Without megabytes its writes are counted.
+func written(megabytes float64, args string) func(*bench) (float64, error) {
+	return func(b *bench) (float64, error) {
+		amount, err := b.fio(args)
+		if megabytes > 0 {
+			amount = megabytes
+		}
+		return amount, errors.Join(err, b.flush())
+	}
+}
+
+func cat(name string, megabytes float64) func(*bench) (float64, error) {
+	return func(b *bench) (float64, error) {
+		_, err := output(exec.Command("sh", "-c", `cat "$0" >/dev/null`, filepath.Join(b.mnt, name)))
+		return megabytes, err
+	}
+}
+
+// discard runs a program with a pipe as its output: tar reads no files when it writes to /dev/null.
+func discard(program string, args ...string) error {
+	cmd := exec.Command(program, args...)
+	cmd.Stdout, cmd.Stderr = io.Discard, os.Stderr
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("%s: %w", cmd, err)
+	}
+	return nil
+}
+
+func (b *bench) archive() string { return filepath.Join(b.Dir, "sources.tar") }
+
+// packSources makes an archive of two packages of Go's library.
+func (b *bench) packSources() error {
+	root, err := output(exec.Command("go", "env", "GOROOT"))
+	if err != nil {
+		return err
+	}
+	list, err := output(exec.Command("tar", "cvf", b.archive(), "-C", root+"/src", "runtime", "net"))
+	b.entries = float64(1 + strings.Count(list, "\n"))
+	return errors.Join(err, os.Mkdir(b.mnt+"/tree", 0o755))
+}
+
+func (b *bench) untar() (float64, error) {
+	err := discard("tar", "xf", b.archive(), "-C", b.mnt+"/tree")
+	// statfs waits for an answer of the master.
+	return b.entries, errors.Join(err, unix.Statfs(b.mnt, new(unix.Statfs_t)), b.flush())
+}
+
+// startWriters returns when they have filled the queues.
+func (b *bench) startWriters() error {
+	b.writers = make(chan error, 1)
+	go func() { _, err := b.fio(writers); b.writers <- err }()
+	time.Sleep(3 * time.Second)
+	return nil
+}
+
+func (b *bench) awaitWriters() error { return errors.Join(<-b.writers, b.flush()) }
+
+func (b *bench) stopServer() error {
+	return errors.Join(b.endServer(0, syscall.SIGTERM), b.flush(), dropCaches())
+}
+
+func (b *bench) restartServer() (float64, error) {
+	if err := b.startServer(0); err != nil {
+		return 0, err
+	}
+	return 0, b.awaitDisks(len(b.disks))
+}
+
+// awaitUnderGoal waits until Varve has chunks with too few copies, or none.
+func (b *bench) awaitUnderGoal(some bool) error {
+	what := "no chunk is under its goal"
+	if some {
+		what = "a chunk is under its goal"
+	}
+	return b.await(what, func() (bool, error) {
+		s, err := b.system.(varve).status()
+		return s.Chunks.UnderGoal > 0 == some, err
+	})
+}
+
+func (b *bench) loseServer() error {
+	if err := errors.Join(b.awaitUnderGoal(false), b.flush(), b.endServer(0, syscall.SIGKILL)); err != nil {
+		return err
+	}
+	return b.awaitUnderGoal(true)
+}
+
+// repair returns the megabytes that the disks wrote until all chunks had their copies again.
+func (b *bench) repair() (float64, error) {
+	before, err := b.work()
+	if err = errors.Join(err, b.awaitUnderGoal(false)); err != nil {
+		return 0, err
+	}
+	after, err := b.work()
+	return float64(total(after).Since(total(before)).BytesWritten) / 1e6, err
+}
