@@ -10,6 +10,8 @@ LDFLAGS := -checklinkname=0
 GOTEST  := go test -tags $(TAGS) -ldflags=$(LDFLAGS)
 DIR     ?= /var/tmp/varve
 MNT     ?= /mnt/varve
+# Segments of the stores that make up creates: small, since each store reserves 17 and more. 64MiB is what servers have.
+SEGMENT ?= 4MiB
 # Packages without real disks, sockets or mounts: cheap enough for the race detector in every run.
 PURE    := . ./chunk ./inode ./status ./codec ./conf ./wire ./master/state ./master/image ./master/placement ./master/locks
 TIME    ?= 30s
@@ -29,7 +31,7 @@ package:
 
 up: build
 	@packaging/needs.sh fusermount3
-	bin/varve up --dir $(DIR) --mount $(MNT)
+	VARVE_CHUNKD_SEGMENT_SIZE=$(SEGMENT) bin/varve up --dir $(DIR) --mount $(MNT)
 
 needs:
 	@packaging/needs.sh

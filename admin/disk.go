@@ -70,7 +70,7 @@ func oneDisk(name string, found []Disk) (Disk, error) {
 		return Disk{}, fmt.Errorf("%d disks fit %q; name one by its identity, as 'varve disk list' shows it", len(found), name)
 	case found[0].ID == "":
 		return Disk{}, fmt.Errorf("the master knows no identity of disk %s of chunkserver %s; take it out of chunkd.dirs and "+
-			"restart the chunkserver", found[0].Path, found[0].Addr)
+			"reload the chunkserver", found[0].Path, found[0].Addr)
 	}
 	return found[0], nil
 }

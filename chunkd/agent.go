@@ -47,11 +47,13 @@ type agent struct {
 
 // news is what the master does not know yet.
 type news struct {
-	made    []chunk.ID // copies that appeared
-	raised  []chunk.ID // copies that have a new version
-	gone    []chunk.ID // copies that were removed by order
-	lost    []chunk.ID
-	damaged []chunk.ID
+	made     []chunk.ID // copies that appeared
+	raised   []chunk.ID // copies that have a new version
+	gone     []chunk.ID // copies that were removed by order
+	lost     []chunk.ID // copies that went with their disk
+	replaced []chunk.ID // copies that were removed for a better one on another disk
+	arrived  []*disk    // disks whose copies are to be listed
+	damaged  []chunk.ID
 }
 
 // tell adds news if the master listens; a later registration reports all anyway.
@@ -146,13 +148,10 @@ func (a *agent) session(ctx context.Context) error {
 		return err
 	}
 	asked, swept := time.Now(), time.Now()
-	if err := a.reportAll(ctx, c); err != nil {
+	a.listAll()
+	if err := a.pass(ctx, c); err != nil {
 		return err
 	}
-	a.mu.Lock()
-	a.live = true
-	a.mu.Unlock()
-	a.s.log.Info("registered", "master", a.addr, "server", a.s.shelf.server)
 	t := time.NewTicker(beat)
 	defer t.Stop()
 	rates, load := a.s.rates(), a.s.load()
@@ -297,69 +296,4 @@ func (s *Server) join(cluster string) error {
 		return s.shelf.setCluster(cluster)
 	}
 	return status.Errorf(status.Invalid, "the master is of cluster %s, the disks belong to %s", cluster, s.shelf.cluster)
-}
-
-// reportAll lists all copies. News is collected from before the listing on, so
-// that nothing falls in between.
-func (a *agent) reportAll(ctx context.Context, c *link.Conn) error {
-	a.set(true, false)
-	var all []wire.Copy
-	for _, d := range a.s.shelf.alive() {
-		all = append(all, d.chunks()...)
-	}
-	for {
-		n := min(len(all), reportBatch)
-		if err := a.call(ctx, c, &wire.Report{Copies: all[:n], Last: n == len(all)}); err != nil {
-			return err
-		}
-		if all = all[n:]; len(all) == 0 {
-			break
-		}
-	}
-	if ids := a.s.brokenChunks(); len(ids) > 0 {
-		a.tell(func(n *news) { n.damaged = append(n.damaged, ids...) }, true)
-	}
-	return nil
-}
-
-// describe makes one report's worth of copies, and returns what is left over.
-func (s *Server) describe(ids []chunk.ID) (copies []wire.Copy, rest []chunk.ID) {
-	k := min(len(ids), reportBatch)
-	for _, id := range ids[:k] {
-		if _, info, err := s.shelf.find(id); err == nil {
-			copies = append(copies, wire.Copy{Chunk: id, Version: info.Version, Length: info.Length})
-		}
-	}
-	return copies, ids[k:]
-}
-
-// pass tells the master the news. When it returns, the master has all that was
-// news when it was called.
-func (a *agent) pass(ctx context.Context, c *link.Conn) error {
-	a.passing.Lock()
-	defer a.passing.Unlock()
-	n := a.take()
-	for len(n.made)+len(n.raised)+len(n.gone) > 0 {
-		var r wire.Report
-		r.Copies, n.made = a.s.describe(n.made)
-		r.Raised, n.raised = a.s.describe(n.raised)
-		g := min(len(n.gone), reportBatch)
-		r.Gone, n.gone = n.gone[:g], n.gone[g:]
-		if err := a.call(ctx, c, &r); err != nil {
-			return err
-		}
-	}
-	if len(n.lost) > 0 { // the master must know of the disk before it misses the copies, or it would give them up
-		if err := a.call(ctx, c, &wire.Beat{Disks: a.s.diskStates(), Errors: a.s.met.errors.Load()}); err != nil {
-			return err
-		}
-	}
-	for len(n.lost)+len(n.damaged) > 0 {
-		l, d := min(len(n.lost), reportBatch), min(len(n.damaged), reportBatch)
-		if err := a.call(ctx, c, &wire.Trouble{Lost: n.lost[:l], Damaged: n.damaged[:d]}); err != nil {
-			return err
-		}
-		n.lost, n.damaged = n.lost[l:], n.damaged[d:]
-	}
-	return nil
 }

@@ -26,6 +26,7 @@ type Config struct {
 	Scrub     time.Duration // in which all that is stored is read and checked, again and again; 0: never
 	Lanes     int           // connections to the next server of chains, each the work of one core; 0: 1
 	Memory    func() int64  // bytes that what is read for others may have at a time; nil: any number
+	StartWait time.Duration // longest wait of Start for other disks when one serves; they follow one by one. 0: for all
 	Metrics   *metrics.Set
 	Log       *slog.Logger
 
@@ -38,6 +39,8 @@ type Config struct {
 	Beat              time.Duration // overrides what the master says
 	SlowAfter         time.Duration // see segment.Config
 	StopTimeout       time.Duration // longest wait for requests under way at Close; default 3 s
+
+	opening func(dir string) // for tests: called before a store is opened
 }
 
 const (
@@ -50,8 +53,8 @@ const (
 )
 
 func (c Config) withDefaults() (Config, error) {
-	if len(c.Dirs) == 0 {
-		return c, errors.New("no directory to store chunks in")
+	if err := checkDirs(c.Dirs); err != nil {
+		return c, err
 	}
 	if len(c.Key) == 0 {
 		return c, errors.New("no cluster key")
@@ -78,11 +81,19 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// diskBuffers is the memory for each hard disk, see segment.Config.Buffers. All of them together get twice what is
-// read for others may have.
-func (c *Config) diskBuffers() int64 {
+// checkDirs refuses what is no list of disks.
+func checkDirs(dirs []string) error {
+	if len(dirs) == 0 {
+		return errors.New("no directory to store chunks in")
+	}
+	return nil
+}
+
+// diskBuffers is the memory for each of so many hard disks, see segment.Config.Buffers. All of them together get twice
+// what is read for others may have.
+func (c *Config) diskBuffers(disks int) int64 {
 	if c.Memory == nil {
 		return 0
 	}
-	return max(1, 2*c.Memory()/int64(max(len(c.Dirs), 1)))
+	return max(1, 2*c.Memory()/int64(max(disks, 1)))
 }

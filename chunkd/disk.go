@@ -3,8 +3,10 @@ package chunkd
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,10 +24,10 @@ type disk struct {
 	log     *slog.Logger
 	dir     os.FileInfo // the directory or device as it was opened
 	id      uint64
+	label   label
 	backend string
 	eng     engine.Disk
-	store   *segment.Store // nil: could not be opened
-	watched chan struct{}  // closed when watch has ended
+	store   *segment.Store // nil: it stands in the place of a disk that is not open
 	reads   lane
 	syncs   lane
 	notes   notes
@@ -33,21 +35,42 @@ type disk struct {
 
 	owner owner
 
-	bad       atomic.Uint64 // damaged chunks found since start
-	failure   atomic.Pointer[string]
-	failedAt  atomic.Int64           // ns since 1970
-	refused   atomic.Pointer[string] // why it was not taken back, last
-	announced bool                   // an operator has said that it is a new one
-	gone      atomic.Bool            // its directory is not there, or could not be opened: it may come back
-	unlisted  atomic.Bool            // it is back, and the news for the masters lacks its chunks
-	once      sync.Once
-	closed    sync.Once
+	bad      atomic.Uint64 // damaged chunks found since start
+	failure  atomic.Pointer[string]
+	failedAt atomic.Int64           // ns since 1970
+	refused  atomic.Pointer[string] // why it was not taken back, last
+	gone     atomic.Bool            // its directory is not there, or could not be opened: it may come back
+	unlisted atomic.Bool            // it has arrived, and the news for the masters lacks its chunks
+	retry    retry
+	once     sync.Once
+	reported sync.Once // its chunks, as lost
+	closed   sync.Once
 }
 
-// owner is told what happens to a disk. lost runs once, in a goroutine of its own.
+// owner is told what happens to a disk. lost runs once.
 type owner interface {
 	lost(*disk)
 	damaged(*disk, ...chunk.ID)
+}
+
+// standIn is what is in the place of a disk that is not open, and why it is not. id is 0 if no disk is known there.
+func (s *Server) standIn(dir string, id uint64, why error) *disk {
+	d := &disk{path: dir, log: s.log, owner: s, id: id}
+	d.markFailed(why)
+	d.gone.Store(true)
+	if why == errBeingOpened {
+		d.failedAt.Store(0)
+	}
+	return d
+}
+
+// errBeingOpened is why a disk does not serve that has nothing wrong with it.
+var errBeingOpened = errors.New(wire.BeingOpened)
+
+// opening tells whether d stands in for a disk that is being opened.
+func (d *disk) opening() bool {
+	why := d.failure.Load()
+	return why != nil && *why == wire.BeingOpened
 }
 
 // ok tells whether the disk serves.
@@ -74,24 +97,44 @@ func (d *disk) fail(err error) {
 	d.once.Do(func() {
 		d.markFailed(err)
 		d.log.Error("disk has failed, its chunks are lost to this server", "dir", d.path, "err", err)
-		go d.owner.lost(d)
+		go d.reportLost()
 	})
 }
 
-// chunks lists what the disk has, failed or not.
-func (d *disk) chunks() []wire.Copy {
-	var list []wire.Copy
-	if d.store != nil {
-		d.store.Chunks(func(id chunk.ID, info segment.Info) bool {
-			if isNote(id) {
-				d.notes.met(id &^ noteBit)
-				return true
-			}
-			list = append(list, wire.Copy{Chunk: id, Version: info.Version, Length: info.Length})
-			return true
-		})
+// reportLost returns when the owner has been told that the disk's chunks are lost.
+func (d *disk) reportLost() { d.reported.Do(func() { d.owner.lost(d) }) }
+
+// copies yields what the disk has, failed or not.
+func (d *disk) copies(yield func(wire.Copy) bool) {
+	if d.store == nil {
+		return
 	}
-	return list
+	d.store.Chunks(func(id chunk.ID, info segment.Info) bool {
+		if isNote(id) {
+			d.notes.met(id &^ noteBit)
+			return true
+		}
+		return yield(wire.Copy{Chunk: id, Version: info.Version, Length: info.Length})
+	})
+}
+
+// chunks lists the numbers of those copies.
+func (d *disk) chunks() (ids []chunk.ID) {
+	for k := range d.copies {
+		ids = append(ids, k.Chunk)
+	}
+	return ids
+}
+
+// setCluster notes which cluster the disk belongs to.
+func (d *disk) setCluster(name string) error {
+	if name == "" || d.store.Identity().Cluster == name {
+		return nil
+	}
+	if err := d.store.SetCluster(name); err != nil {
+		return fmt.Errorf("disk %s: %w", d.path, d.check(err))
+	}
+	return nil
 }
 
 // probe notices a directory that was removed, unmounted or mounted over: open
@@ -107,8 +150,8 @@ func (d *disk) probe() {
 		leave(fmt.Errorf("it cannot be reached any more: %w", err))
 	case !os.SameFile(now, d.dir):
 		leave(errors.New("something else is in the place of what was opened"))
-	default:
-		if files, err := d.eng.List(); err == nil && len(files) == 0 {
+	case now.IsDir():
+		if _, err := os.Stat(filepath.Join(d.path, segment.SuperblockName)); errors.Is(err, fs.ErrNotExist) {
 			leave(errors.New("the files in the directory are gone"))
 		}
 	}
@@ -118,11 +161,15 @@ func (d *disk) probe() {
 func (d *disk) state() wire.Disk {
 	w := wire.Disk{Path: d.path, ID: d.id, Backend: d.backend, Damaged: d.bad.Load()}
 	if why := d.failure.Load(); why != nil {
-		w.Failed, w.Error = true, (*why)[:min(len(*why), 1024)]
+		text := *why
+		if refused := d.refused.Load(); refused != nil && *refused != text {
+			text += "; what is there now is not taken: " + *refused
+		}
+		w.Failed, w.Error = true, text[:min(len(text), 1024)]
 		return w
 	}
 	if d.unlisted.Load() {
-		w.Failed, w.Error = true, "it is back, and its chunks are being listed"
+		w.Failed, w.Error = true, wire.BeingOpened
 		return w
 	}
 	sp := d.store.Space()
@@ -143,21 +190,18 @@ func (d *disk) state() wire.Disk {
 
 // watch reads what the store has to announce, until it is closed.
 func (d *disk) watch() {
-	defer close(d.watched)
 	for e := range d.store.Events() {
 		switch e.Kind {
 		case segment.Damaged:
 			d.log.Error("stored bytes are damaged", "dir", d.path, "chunk", e.Chunk, "err", e.Err)
-			d.owner.damaged(d, e.Chunk&^noteBit)
+			if _, ok := d.store.Stat(e.Chunk); ok { // else it was a duplicate, or is removed
+				d.owner.damaged(d, e.Chunk&^noteBit)
+			}
 		case segment.Lost:
 			// Any chunk of this disk may lack its last change, and nothing else would
 			// tell: all its copies are doubtful until they are replaced.
-			copies := d.chunks()
-			d.log.Error("a part of the log is unreadable, all copies on this disk are doubtful", "dir", d.path, "copies", len(copies), "err", e.Err)
-			ids := make([]chunk.ID, len(copies))
-			for i := range copies {
-				ids[i] = copies[i].Chunk
-			}
+			ids := d.chunks()
+			d.log.Error("a part of the log is unreadable, all copies on this disk are doubtful", "dir", d.path, "copies", len(ids), "err", e.Err)
 			d.owner.damaged(d, ids...)
 		case segment.Failed:
 			d.fail(e.Err)
@@ -170,7 +214,6 @@ func (d *disk) close() error {
 	d.closed.Do(func() {
 		if d.store != nil {
 			err = d.store.Close()
-			<-d.watched
 		}
 		if d.eng != nil {
 			err = errors.Join(err, d.eng.Close())

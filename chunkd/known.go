@@ -1,7 +1,6 @@
 package chunkd
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -9,7 +8,10 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
@@ -25,6 +27,8 @@ const (
 	knownName = "disks"  // of the list's file
 	knownHalf = 32 << 10 // bytes; the halves of the file are written in turn
 	knownHead = 8        // bytes of length and checksum before the list
+
+	listWait = 10 * time.Second // for the other disks when one has the list
 
 	// newDiskName is the file by which an operator says that what is in a disk's place is
 	// another one, to be taken in.
@@ -101,25 +105,70 @@ func (k *known) store(d engine.Disk) error {
 	return errors.Join(engine.Do(f, engine.WriteSync, b, int64(k.Number%2)*knownHalf), f.Close())
 }
 
-// remember brings the list of all disks up to date, if anything has changed.
-func (s *shelf) remember(cfg *Config) {
-	now := make(map[string]uint64)
-	for _, d := range s.all() {
-		if id := cmp.Or(d.id, s.known.Disks[d.path]); id != 0 { // a disk that cannot be opened keeps its place
-			now[d.path] = id
+// diskList keeps the list of this server up to date on its disks.
+type diskList struct {
+	writing sync.Mutex // held by remember; taken before mu
+
+	mu    sync.Mutex
+	now   known // its map is replaced, never changed
+	stale bool  // a disk has another list
+}
+
+func (l *diskList) get() known {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.now
+}
+
+// met notes which list a disk has that begins to serve.
+func (l *diskList) met(k known) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stale = l.stale || k.Number != l.now.Number
+	l.now.Number = max(l.now.Number, k.Number)
+}
+
+// next makes the list of some disks the present one, and tells whether it has to be written.
+func (l *diskList) next(all []*disk) (known, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	disks := make(map[string]uint64)
+	for _, d := range all {
+		id := d.id
+		if d.store == nil { // a disk that cannot be opened keeps its place
+			id = l.now.Disks[d.path]
+		}
+		if id != 0 {
+			disks[d.path] = id
 		}
 	}
-	if maps.Equal(now, s.known.Disks) && !s.forgetful {
+	if maps.Equal(disks, l.now.Disks) && !l.stale {
+		return l.now, false
+	}
+	l.now, l.stale = known{l.now.Number + 1, disks}, false
+	return l.now, true
+}
+
+// remember brings the list up to date on all disks, if anything has changed. coming are about to take their places.
+func (s *shelf) remember(coming ...*disk) {
+	l := &s.known
+	l.writing.Lock()
+	defer l.writing.Unlock()
+	list, changed := l.next(slices.Concat(s.all(), coming))
+	if !changed {
 		return
 	}
-	s.known = known{s.known.Number + 1, now}
-	s.forgetful = false
-	for _, d := range s.alive() {
-		if err := s.known.store(d.eng); err != nil {
-			s.forgetful = true
-			cfg.Log.Warn("the list of this server's disks is not stored", "dir", d.path, "err", err)
+	disks := append(s.alive(), coming...)
+	done, _ := onMost(disks, listWait, func(d *disk) error {
+		err := list.store(d.eng)
+		if err != nil {
+			d.log.Warn("the list of this server's disks is not stored", "dir", d.path, "err", err)
 		}
-	}
+		return err
+	})
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stale = l.stale || done < len(disks)
 }
 
 // vacant tells whether a directory is missing, or has no files but perhaps the one that says

@@ -55,19 +55,28 @@ func (l *lending) close() error {
 // number returns a file's number, and where it begins in what will be handed out.
 func (l *lending) number(f engine.File) (n uint32, base int64, err error) {
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	if n, ok := l.known[f]; ok {
-		return n, l.files[n].base, nil
+	n, ok := l.known[f]
+	if ok {
+		base = l.files[n].base
+	}
+	l.mu.Unlock()
+	if ok {
+		return n, base, nil
 	}
 	lender, ok := f.(engine.Lender)
 	if !ok {
 		return 0, 0, status.Errorf(status.Unsupported, "%s cannot be read by others", f.Name())
 	}
-	fd, base, err := lender.Lend()
+	fd, base, err := lender.Lend() // without mu: it may have to open the file
 	if err != nil {
 		return 0, 0, status.Errorf(status.Unsupported, "%v", err)
 	}
 	unix.Close(fd)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if n, ok := l.known[f]; ok {
+		return n, base, nil
+	}
 	n = uint32(len(l.files))
 	l.files = append(l.files, lent{lender, base})
 	l.known[f] = n

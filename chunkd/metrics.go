@@ -37,31 +37,47 @@ func newMeters(set *metrics.Set) *meters {
 	return m
 }
 
-// disks adds the gauges of each disk.
-func (m *meters) disks(s *shelf) {
-	for i, d := range s.all() {
-		now := func() *disk { return s.all()[i] } // it may be another one after a while
-		flag := func(b bool) float64 {
-			if b {
-				return 1
+// diskGauges are what each disk has a gauge of.
+var diskGauges = map[string]func(*disk) float64{
+	"total_bytes":       func(d *disk) float64 { return float64(d.state().Total) },
+	"used_bytes":        func(d *disk) float64 { return float64(d.state().Used) },
+	"free_bytes":        func(d *disk) float64 { return float64(d.state().Free) },
+	"chunks":            func(d *disk) float64 { return float64(d.state().Chunks) },
+	"damaged_chunks":    func(d *disk) float64 { return float64(d.bad.Load()) },
+	"failed":            func(d *disk) float64 { return oneIf(!d.ok() && !d.opening()) },
+	"slow":              func(d *disk) float64 { return oneIf(d.state().Slow) },
+	"scrub_passes":      func(d *disk) float64 { return float64(d.state().Scrub.Passes) },
+	"scrub_ratio":       func(d *disk) float64 { sc := d.state().Scrub; return float64(sc.Done) / max(1, float64(sc.All)) },
+	"scrub_damages":     func(d *disk) float64 { return float64(d.state().Scrub.Found) },
+	"scrub_end_seconds": func(d *disk) float64 { return float64(d.state().Scrub.Finished) / 1e9 },
+}
+
+func oneIf(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+func diskGauge(name, dir string) string {
+	return fmt.Sprintf("varve_chunkd_disk_%s{dir=%q}", name, dir)
+}
+
+// addDisk adds the gauges of whichever disk is in a directory's place.
+func (m *meters) addDisk(s *shelf, dir string) {
+	for name, of := range diskGauges {
+		m.set.GetOrCreateGauge(diskGauge(name, dir), func() float64 {
+			if d := s.at(dir); d != nil {
+				return of(d)
 			}
 			return 0
-		}
-		for name, f := range map[string]func() float64{
-			"total_bytes":       func() float64 { return float64(now().state().Total) },
-			"used_bytes":        func() float64 { return float64(now().state().Used) },
-			"free_bytes":        func() float64 { return float64(now().state().Free) },
-			"chunks":            func() float64 { return float64(now().state().Chunks) },
-			"damaged_chunks":    func() float64 { return float64(now().bad.Load()) },
-			"failed":            func() float64 { return flag(!now().ok()) },
-			"slow":              func() float64 { return flag(now().state().Slow) },
-			"scrub_passes":      func() float64 { return float64(now().state().Scrub.Passes) },
-			"scrub_ratio":       func() float64 { sc := now().state().Scrub; return float64(sc.Done) / max(1, float64(sc.All)) },
-			"scrub_damages":     func() float64 { return float64(now().state().Scrub.Found) },
-			"scrub_end_seconds": func() float64 { return float64(now().state().Scrub.Finished) / 1e9 },
-		} {
-			m.set.GetOrCreateGauge(fmt.Sprintf("varve_chunkd_disk_%s{dir=%q}", name, d.path), f)
-		}
+		})
+	}
+}
+
+func (m *meters) removeDisk(dir string) {
+	for name := range diskGauges {
+		m.set.UnregisterMetric(diskGauge(name, dir))
 	}
 }
 

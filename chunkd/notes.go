@@ -53,7 +53,9 @@ func (n *notes) met(id chunk.ID) {
 func (n *notes) forget(id chunk.ID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	delete(n.since, id)
+	if delete(n.since, id); len(n.since) == 0 {
+		n.since = nil // a map does not shrink
+	}
 }
 
 func (n *notes) count() int {

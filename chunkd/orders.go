@@ -149,6 +149,9 @@ func (s *Server) remove(copies []wire.Copy) error {
 			}
 			return err
 		})
+		if err == errOpening { // if it is there, the master hears of it again
+			continue
+		}
 		switch status.CodeOf(err) {
 		case status.OK:
 			begun = append(begun, k.Chunk)
@@ -211,9 +214,9 @@ func (s *Server) setVersion(m *wire.SetVersion) error {
 // version already is a repeated order, and may have been written to since.
 func (s *Server) clone(m *wire.Clone) error {
 	var d *disk
-	there := false
+	there, disks := false, s.shelf.lookup.Load()
 	err := s.fence.begin(m.To, func() (err error) {
-		if d, _, err = s.shelf.findAt(m.To, m.ToVersion, m.ToVersion); status.CodeOf(err) != status.NoChunk {
+		if d, _, err = s.shelf.findAt(m.To, m.ToVersion, m.ToVersion); !notFound(err) {
 			there = err == nil
 			return err
 		}
@@ -238,6 +241,7 @@ func (s *Server) clone(m *wire.Clone) error {
 	}
 	s.renewed(m.To)
 	s.appeared(m.To)
+	s.madeBeside(disks, m.To)
 	return nil
 }
 

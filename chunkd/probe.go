@@ -151,7 +151,7 @@ func (s *Server) answerProbe(r *link.Request) {
 }
 
 // disksOf lists the disks that have some chunks. The first write of one that is not here may be waiting for a disk
-// that is slow, or for the one that gets new chunks.
+// that is slow or stalls, or for the one that has got the last new chunk.
 func (s *shelf) disksOf(ids []chunk.ID) (list []*disk) {
 	add := func(d *disk) {
 		if !slices.Contains(list, d) {
@@ -169,9 +169,12 @@ func (s *shelf) disksOf(ids []chunk.ID) (list []*disk) {
 	if !absent {
 		return list
 	}
-	next, _ := s.roomiest() // none if all have failed
+	last := s.placer.last.Load()
+	if last == nil {
+		last, _ = s.roomiest() // none if all have failed
+	}
 	for _, d := range s.alive() {
-		if _, slow := d.slow(); slow || d == next {
+		if _, slow := d.slow(); slow || d == last || d.store.Oldest() > probeWait {
 			add(d)
 		}
 	}

@@ -288,37 +288,24 @@ func TestAllDisksGone(t *testing.T) {
 	wantCode(t, err, status.DiskFailed)
 }
 
+// TestMixedUpDisks: a disk that cannot be used is named, and the others serve. Without any the server does not start.
 func TestMixedUpDisks(t *testing.T) {
 	m := newMaster(t)
-	a, b := t.TempDir(), t.TempDir()
-	for _, dir := range []string{a, b} {
-		if err := start(t, m, dir).Close(); err != nil {
-			t.Fatal(err)
+	a, alien, copied := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "copy")
+	must(t, start(t, m, a).Close())
+	must(t, start(t, newMasterAt(t, "127.0.0.1:0", "cluster-2", 99), alien).Close())
+	must(t, os.CopyFS(copied, os.DirFS(a)))
+	s := start(t, m, copied, a, alien, "/dev/null/x", filepath.Join(t.TempDir(), "new"))
+	for i, want := range []string{"is a copy of " + a, "", "belongs to cluster cluster-2", "not a directory", ""} {
+		if d := s.Stats().Disks[i]; d.Failed != (want != "") || !strings.Contains(d.Error, want) {
+			t.Errorf("disk %d: %+v, want %q", i, d, want)
 		}
 	}
-	fails := func(want string, dirs ...string) {
-		t.Helper()
-		s, err := Start(testConfig(t, m, dirs...))
-		if err == nil {
-			s.Close()
-			t.Fatalf("%v: started", dirs)
-		}
-		if !strings.Contains(err.Error(), want) {
-			t.Fatalf("%v: %v", dirs, err)
-		}
+	if s, err := Start(testConfig(t, m, a, t.TempDir())); err == nil {
+		t.Errorf("started on the disk of a server that runs: %v", s.Close())
+	} else if !strings.Contains(err.Error(), "in use") {
+		t.Error(err)
 	}
-	fails("belongs to chunkserver", a, b)
-	copied := filepath.Join(t.TempDir(), "copy")
-	if err := os.CopyFS(copied, os.DirFS(a)); err != nil {
-		t.Fatal(err)
-	}
-	fails("is a copy of", a, copied)
-	s := start(t, m, a)
-	fails("in use", a)
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
-	start(t, m, a, filepath.Join(t.TempDir(), "new")) // a further disk joins
 }
 
 // TestLostLog: when a part of the log cannot be read after a crash, every copy on

@@ -25,6 +25,7 @@ func (s *Server) replicate(ctx context.Context, m *wire.Replicate) error {
 	begin := time.Now()
 	id := m.Loc.Chunk
 	var d *disk
+	disks := s.shelf.lookup.Load()
 	err := s.fence.begin(id, func() error {
 		have, info, err := s.shelf.find(id)
 		if err == nil && info.Version > m.Version {
@@ -33,7 +34,7 @@ func (s *Server) replicate(ctx context.Context, m *wire.Replicate) error {
 		if d = have; err == nil {
 			return nil // in the same store the exchange is one step
 		}
-		d, err = s.shelf.roomiest()
+		d, err = s.shelf.draw()
 		return err
 	})
 	if err != nil {
@@ -58,6 +59,7 @@ func (s *Server) replicate(ctx context.Context, m *wire.Replicate) error {
 	s.fence.forget(id)
 	s.renewed(id)
 	s.appeared(id)
+	s.madeBeside(disks, id)
 	since(s.met.replicate, begin)
 	s.log.Info("copy made", "chunk", id, "version", m.Version, "bytes", n, "took", time.Since(begin).Round(time.Millisecond))
 	return nil

@@ -70,12 +70,23 @@ func (s *Server) reserve(r *link.Request) {
 // set replaces the reservation of a chunk, unless its disk has too little space beside
 // those of others.
 func (v *reservations) set(id chunk.ID, bytes uint64, sh *shelf) error {
-	d, _, err := sh.find(id)
-	if err != nil {
-		if d, err = v.diskFor(id, sh); err != nil {
-			return err
+	if d, _, err := sh.find(id); err == nil || bytes == 0 {
+		return v.setOn(d, id, bytes)
+	}
+	if d := v.reservedOn(id); d != nil {
+		return v.setOn(d, id, bytes)
+	}
+	d, err := sh.draw()
+	if err == nil && v.setOn(d, id, bytes) != nil {
+		if d, err = sh.roomiest(); err == nil {
+			err = v.setOn(d, id, bytes)
 		}
 	}
+	return err
+}
+
+// setOn is set for a chunk that is on d, or will be.
+func (v *reservations) setOn(d *disk, id chunk.ID, bytes uint64) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if bytes == 0 {
@@ -153,15 +164,26 @@ func (v *reservations) written(id chunk.ID, off, n uint32) {
 	v.some.Store(len(v.chunks) > 0)
 }
 
-// diskFor picks the disk for a new chunk: where space is reserved for it, else the roomiest.
-func (v *reservations) diskFor(id chunk.ID, sh *shelf) (*disk, error) {
-	if v.some.Load() {
-		v.mu.Lock()
-		o := v.chunks[id]
-		v.mu.Unlock()
-		if o != nil && o.disk.ok() {
-			return o.disk, nil
-		}
+// reservedOn is the disk on which space is reserved for a chunk, or nil.
+func (v *reservations) reservedOn(id chunk.ID) *disk {
+	if !v.some.Load() {
+		return nil
 	}
-	return sh.roomiest()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if o := v.chunks[id]; o != nil && o.disk.ok() {
+		return o.disk
+	}
+	return nil
+}
+
+// diskFor picks the disk for a new chunk, which looks like a small file or not: first where space is reserved for it.
+func (v *reservations) diskFor(id chunk.ID, sh *shelf, small bool) (*disk, error) {
+	if d := v.reservedOn(id); d != nil {
+		return d, nil
+	}
+	if small {
+		return sh.drawSmall()
+	}
+	return sh.draw()
 }

@@ -71,16 +71,16 @@ func TestDiskOfOthers(t *testing.T) {
 	dirs := []string{filepath.Join(t.TempDir(), "a"), filepath.Join(t.TempDir(), "b")}
 	s := start(t, m, dirs...)
 	eventually(t, "registered", func() bool { return s.Ready() == nil })
-	other, err := Start(testConfig(t, nil, filepath.Join(t.TempDir(), "c")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer other.Close()
+	away := filepath.Join(t.TempDir(), "c")
+	must(t, start(t, newMasterAt(t, "127.0.0.1:0", "cluster-2", 1), away).Close())
+	must(t, s.Close())
+	s = start(t, m, dirs...) // labels are those of the start
+	other := startWith(t, testConfig(t, nil, away))
 	mine := s.shelf.all()
 	for want, pair := range map[string][2]*disk{
-		"in the place of":        {mine[0], mine[1]},
-		"belongs to chunkserver": {{path: "x"}, other.shelf.all()[0]},
-		"is a copy of":           {{path: "x"}, mine[1]},
+		"in the place of":    {mine[0], mine[1]},
+		"belongs to cluster": {{path: "x"}, other.shelf.all()[0]},
+		"is a copy of":       {{path: "x"}, mine[1]},
 	} {
 		if err := s.same(pair[0], pair[1]); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q, have %v", want, err)

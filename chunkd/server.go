@@ -26,6 +26,7 @@ type Server struct {
 	log      *slog.Logger
 	met      *meters
 	shelf    *shelf
+	intake   intake
 	fence    *fence
 	tokens   *tokens
 	reserved reservations
@@ -50,7 +51,7 @@ type Server struct {
 }
 
 // Start opens the disks, listens, and begins to register with the masters. It
-// returns when data can be served; whether a master has taken the server up is
+// returns when data can be served (see Config.StartWait); whether a master has taken the server up is
 // what Ready tells.
 func Start(cfg Config) (*Server, error) {
 	cfg, err := cfg.withDefaults()
@@ -65,11 +66,9 @@ func Start(cfg Config) (*Server, error) {
 	for _, addr := range cfg.Masters { // before the disks, which may have news for them
 		s.agents = append(s.agents, &agent{s: s, addr: addr, link: lc, wake: make(chan struct{}, 1)})
 	}
-	if s.shelf, err = openShelf(&cfg, s); err != nil {
-		return nil, fmt.Errorf("chunkserver: %w", err)
+	if err := s.openDisks(); err != nil {
+		return nil, errors.Join(fmt.Errorf("chunkserver: %w", err), s.closeDisks())
 	}
-	s.met.disks(s.shelf)
-	s.fence = newFence(s.shelf.epoch, s.shelf.setEpoch)
 	lc.Want, lc.Name = wire.RoleChunkd, s.shelf.server.String
 	s.health = health.New(lc)
 	s.health.Redial = s.redial
@@ -77,7 +76,7 @@ func Start(cfg Config) (*Server, error) {
 	s.openLending()
 	s.ln, err = link.Listen(cfg.DataAddr, lc, link.Only(link.HandlerFunc(s.serve), wire.RoleMount, wire.RoleChunkd))
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("chunkserver: %w", err), s.lending.close(), s.shelf.close())
+		return nil, errors.Join(fmt.Errorf("chunkserver: %w", err), s.lending.close(), s.closeDisks())
 	}
 	for _, a := range s.agents {
 		s.wg.Add(1)
@@ -124,7 +123,7 @@ func (s *Server) Close() error {
 		s.peers.close()
 		err := s.ln.Close()
 		s.wg.Wait()
-		s.closed = errors.Join(err, s.lending.close(), s.shelf.close())
+		s.closed = errors.Join(err, s.lending.close(), s.closeDisks())
 	})
 	return s.closed
 }
@@ -212,11 +211,7 @@ func (s *Server) refuse(r *link.Request, err error) {
 
 // lost is called when a disk has failed.
 func (s *Server) lost(d *disk) {
-	copies := d.chunks()
-	ids := make([]chunk.ID, len(copies))
-	for i := range copies {
-		ids[i] = copies[i].Chunk
-	}
+	ids := d.chunks()
 	for _, a := range s.agents {
 		a.tell(func(n *news) { n.lost = append(n.lost, ids...) }, true)
 	}
@@ -262,6 +257,9 @@ func (s *Server) brokenChunks() []chunk.ID {
 
 // appeared notes a new copy for the next report.
 func (s *Server) appeared(id chunk.ID) {
+	if f := s.intake.seen.Load(); f != nil {
+		f.add(id)
+	}
 	for _, a := range s.agents {
 		a.tell(func(n *news) { n.made = append(n.made, id) }, false)
 	}

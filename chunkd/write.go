@@ -144,10 +144,11 @@ func (w *writing) store(more bool) (segment.Ticket, error) {
 		return segment.Ticket{}, err
 	}
 	defer sh.release(m.Chunk)
+	disks := s.shelf.lookup.Load()
 	d, info, err := s.shelf.findAt(m.Chunk, m.Min, m.Version)
 	fresh := false
-	if status.CodeOf(err) == status.NoChunk && m.Create {
-		d, err = s.reserved.diskFor(m.Chunk, s.shelf)
+	if notFound(err) && m.Create { // also while disks are opened: the writer sends all that the chunk has
+		d, err = s.reserved.diskFor(m.Chunk, s.shelf, m.Off == 0 && m.Len < smallChunk)
 		fresh = true
 	}
 	if err == nil && (fresh || info.Version < m.Version) {
@@ -179,6 +180,7 @@ func (w *writing) store(more bool) (segment.Ticket, error) {
 	case err != nil:
 	case fresh:
 		s.appeared(m.Chunk)
+		s.madeBeside(disks, m.Chunk)
 	case info.Version < m.Version:
 		s.raised(m.Chunk)
 	}

@@ -58,19 +58,20 @@ type Metalog struct {
 
 // Chunkd is the section of 'varve chunkd'.
 type Chunkd struct {
-	Dirs      []string `toml:"dirs" default:"/var/lib/varve/chunks" help:"directories or block devices (/dev/...), one for each disk, to store chunks in; a device is used whole, without a file system"`
-	Listen    Addr     `toml:"listen" default:"0.0.0.0:9422" help:"listen for data here"`
-	Advertise Addr     `toml:"advertise" default:"" help:"address at which mounts and other chunkservers reach this one; empty: that of its connection to the master, or the host's own if that is a loopback address"`
-	Masters   []string `toml:"masters" default:"127.0.0.1:9420" check:"addrs 9420" help:"addresses of the masters' chunkserver port, HOST:PORT"`
-	HTTP      Addr     `toml:"http" default:"127.0.0.1:9428" help:"/metrics, /healthz, /readyz; 0.0.0.0:9428 for other hosts too; port 0: any; empty: none"`
-	Gossip    Addr     `toml:"gossip" default:"" help:"listen for gossip here (usually 0.0.0.0:9426), TCP and UDP; empty: none"`
-	Backend   string   `toml:"backend" default:"auto" check:"auto|uring|posix" help:"how disks are driven"`
-	DiskKind  string   `toml:"disk-kind" default:"auto" check:"auto|hdd|ssd" help:"what the disks are; auto: as the kernel says of each, but virtual disks and ZFS count as ssd"`
-	Limit     Size     `toml:"limit" default:"0" check:"0,64MiB.." help:"bytes to use in each directory; 0: what the file system has, less a reserve"`
-	Share     int      `toml:"share" default:"1" check:"1..1000" help:"stores on the file system of each directory: each counts its part of what is free as its own"`
-	Scrub     Duration `toml:"scrub" default:"168h" check:"0,1s.." help:"time in which everything stored is read and checked, again and again; 0s: never"`
-	Lend      bool     `toml:"lend" default:"true" help:"let mounts on this host read the disks themselves: they get descriptors for reading"`
-	Labels    string   `toml:"labels" default:"" help:"labels of this server, letters A to Z"`
+	Dirs        []string `toml:"dirs" default:"/var/lib/varve/chunks" help:"directories or block devices (/dev/...), one for each disk, to store chunks in; a device is used whole, without a file system"`
+	Listen      Addr     `toml:"listen" default:"0.0.0.0:9422" help:"listen for data here"`
+	Advertise   Addr     `toml:"advertise" default:"" help:"address at which mounts and other chunkservers reach this one; empty: that of its connection to the master, or the host's own if that is a loopback address"`
+	Masters     []string `toml:"masters" default:"127.0.0.1:9420" check:"addrs 9420" help:"addresses of the masters' chunkserver port, HOST:PORT"`
+	HTTP        Addr     `toml:"http" default:"127.0.0.1:9428" help:"/metrics, /healthz, /readyz; 0.0.0.0:9428 for other hosts too; port 0: any; empty: none"`
+	Gossip      Addr     `toml:"gossip" default:"" help:"listen for gossip here (usually 0.0.0.0:9426), TCP and UDP; empty: none"`
+	Backend     string   `toml:"backend" default:"auto" check:"auto|uring|posix" help:"how disks are driven"`
+	DiskKind    string   `toml:"disk-kind" default:"auto" check:"auto|hdd|ssd" help:"what the disks are; auto: as the kernel says of each, but virtual disks and ZFS count as ssd"`
+	Limit       Size     `toml:"limit" default:"0" check:"0,64MiB.." help:"bytes to use in each directory; 0: what the file system has, less a reserve"`
+	Share       int      `toml:"share" default:"1" check:"1..1000" help:"stores on the file system of each directory: each counts its part of what is free as its own"`
+	SegmentSize Size     `toml:"segment-size" default:"0" check:"0,4MiB..64MiB" help:"size of the segments of new stores, rounded down to MiB; a store takes 17 of them at least; 0: 64MiB, less under a limit below 4GiB"`
+	Scrub       Duration `toml:"scrub" default:"168h" check:"0,1s.." help:"time in which everything stored is read and checked, again and again; 0s: never"`
+	Lend        bool     `toml:"lend" default:"true" help:"let mounts on this host read the disks themselves: they get descriptors for reading"`
+	Labels      string   `toml:"labels" default:"" help:"labels of this server, letters A to Z"`
 }
 
 // Mount is the section of 'varve mount'.

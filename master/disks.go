@@ -111,7 +111,7 @@ func (t *diskTracker) describe(out *wire.ServerStatus, server chunk.Server) {
 	for _, d := range t.Of(server) {
 		id := diskID(d.ID)
 		i := slices.IndexFunc(out.Disks, func(o wire.DiskStatus) bool {
-			return o.ID == id || o.ID == "" && o.Path == d.Path && d.Condition == inventory.Failed
+			return o.ID == id || o.ID == "" && o.Path == d.Path && (d.Condition == inventory.Failed || d.Condition == inventory.Opening)
 		})
 		switch forgotten := d.State == state.DiskForgotten; {
 		case i >= 0:
@@ -172,9 +172,9 @@ func (t *diskTracker) forgettable(s state.ServerInfo, id string) (inventory.Disk
 	case c == nil || c.conn == nil:
 		return d, status.Errorf(status.Busy, "chunkserver %s is not connected; start it or, if it will never come back, "+
 			"forget it with all its disks: 'varve server forget %v'", s.Addr, s.ID)
-	case d.Condition == inventory.Serving:
+	case d.Condition == inventory.Serving, d.Condition == inventory.Opening:
 		return d, status.Errorf(status.Busy, "disk %s of chunkserver %s is in use; take it out of chunkd.dirs and "+
-			"restart the chunkserver first", d.Path, s.Addr)
+			"reload the chunkserver first", d.Path, s.Addr)
 	case !c.told:
 		return d, status.Errorf(status.Again, "chunkserver %s is still reporting its copies", s.Addr)
 	}
@@ -208,7 +208,7 @@ func missingDisk(s *wire.ServerStatus, d *wire.DiskStatus) (text, remedy string)
 	const forget = " If it is gone for good, forget it; that is refused while it may have the only copy of a chunk."
 	if slices.ContainsFunc(s.Disks, func(o wire.DiskStatus) bool { return o.Path == d.Path && o.State != wire.DiskMissing }) {
 		return text + "another disk is in its place.",
-			"If it is only not mounted, mount it on another directory, add that to chunkd.dirs and restart the chunkserver." + forget
+			"If it is only not mounted, mount it on another directory, add that to chunkd.dirs and reload the chunkserver." + forget
 	}
-	return text + "the chunkserver runs without it.", "Put it back into chunkd.dirs on that host and restart the chunkserver." + forget
+	return text + "the chunkserver runs without it.", "Put it back into chunkd.dirs on that host and reload the chunkserver." + forget
 }

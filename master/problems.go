@@ -122,7 +122,7 @@ func (f *findings) server(s *wire.ServerStatus, all []wire.ServerStatus) {
 		case d.State == "failed":
 			p.Text = fmt.Sprintf("Disk %s of chunkserver %s has failed: %s.", d.Path, s.Addr, d.Error)
 			p.Remedy = fmt.Sprintf("Its chunks are copied from other disks. If it was only not mounted, mount it on that host: it is taken back within seconds. After an error that will not come again, "+
-				"restart the chunkserver. Else put a new disk in its place and say so there: touch %s.", quoted(strings.TrimSuffix(d.Path, "/")+"/new-disk"))
+				"reload the chunkserver (systemctl reload varve-chunkd). Else put a new disk in its place and say so there: touch %s.", quoted(strings.TrimSuffix(d.Path, "/")+"/new-disk"))
 			if d.ID != "" && !d.Forgotten {
 				p.Remedy += fmt.Sprintf(" Then, or if it will not be replaced: varve disk forget %s", d.ID)
 			}

@@ -53,7 +53,7 @@ func (l *loop) unrivalled(q *request, m *wire.Register, next func()) {
 	switch {
 	case twin && old.otherDisks(m):
 		why = fmt.Sprintf("Two chunkservers have the identity %v: the one at %s, and another one at %s, which is refused. It has other disks of the same "+
-			"chunkserver, and their data is still needed: disks cannot move to another chunkserver, so put them back", m.Server, old.addr, addr)
+			"chunkserver, and their data is still needed: put them back, or give them to a chunkserver that has a disk of its own", m.Server, old.addr, addr)
 	case twin:
 		why = fmt.Sprintf("Two chunkservers have the identity %v: the one at %s, and another one at %s, which is refused. The directories of one are a copy of the other's: "+
 			"stop the copy and start it with empty directories", m.Server, old.addr, addr)

@@ -164,10 +164,12 @@ func (l *loop) describeServer(out *wire.ServerStatus, c *chunkd) {
 		d := &c.beat.Disks[i]
 		state := "ok"
 		switch {
-		case d.Failed:
+		case d.Failed && !d.Opening():
 			state = "failed"
 		case c.conn == nil:
 			state = wire.DiskOffline
+		case d.Opening():
+			state = wire.DiskOpening
 		case d.Slow:
 			state = "slow"
 		case d.Free < chunk.Size:

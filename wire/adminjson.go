@@ -234,7 +234,7 @@ type ServerStatus struct {
 	Until       int64  `json:"maintenance_until,omitempty"` // 0: until somebody ends it
 }
 
-// DiskStatus is one disk of a chunkserver. State is ok, failed, slow, full, DiskMissing or DiskOffline.
+// DiskStatus is one disk of a chunkserver. State is ok, failed, slow, full, DiskOpening, DiskMissing or DiskOffline.
 type DiskStatus struct {
 	Path    string `json:"path"`
 	State   string `json:"state"`

@@ -9,6 +9,9 @@ const (
 	DiskOffline = "offline" // its chunkserver is not connected
 )
 
+// DiskOpening is the state of a DiskStatus whose chunkserver has not finished opening it.
+const DiskOpening = "opening"
+
 // ForgetDiskArgs names a disk.
 type ForgetDiskArgs struct {
 	Server string `json:"server"`          // identity or address of its chunkserver

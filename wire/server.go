@@ -21,6 +21,13 @@ type Disk struct {
 	Scrub   Scrub
 }
 
+// BeingOpened is the Error of a disk that is Failed only in that it does not serve yet. A chunkserver reports disks so
+// before it knows what its master understands, and every version keeps such a disk's chunks for possibly there.
+const BeingOpened = "it is being opened"
+
+// Opening reports whether the disk is about to serve.
+func (d *Disk) Opening() bool { return d.Failed && d.Error == BeingOpened }
+
 // Scrub is how far a disk has been read and checked.
 type Scrub struct {
 	Passes   uint32 // over the whole disk, since it was made

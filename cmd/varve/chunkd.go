@@ -3,8 +3,12 @@ package main
 import (
 	"fmt"
 	"io"
+	"log/slog"
+	"os"
+	"os/signal"
 	"runtime"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
@@ -37,7 +41,7 @@ func chunkdCommand() *cobra.Command {
 		if *keyFile != "" {
 			f.Cluster.KeyFile = *keyFile
 		}
-		return runChunkd(c, f)
+		return runChunkd(c, f, func() (*conf.File, error) { return s.load(c) })
 	})
 	return c
 }
@@ -74,7 +78,14 @@ func checkStore(out io.Writer, dir string, asJSON bool) error {
 // readShare is the part of the memory, as its divisor, for what was read and is on its way to others.
 const readShare = 4
 
-func runChunkd(c *cobra.Command, f *conf.File) error {
+// startWait is how long a chunkserver of which one disk is open waits for the others before it serves.
+const startWait = 500 * time.Millisecond
+
+// runChunkd runs a chunkserver. load reads its configuration again.
+func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error)) error {
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
 	key, err := readKey(f.Cluster.KeyFile)
 	if err != nil {
 		return err
@@ -96,8 +107,8 @@ func runChunkd(c *cobra.Command, f *conf.File) error {
 		Dirs: f.Chunkd.Dirs, Key: key, DataAddr: string(f.Chunkd.Listen), Advertise: string(f.Chunkd.Advertise),
 		Masters: discover(c.Context(), f, key, f.Chunkd.Masters, func(m gossip.Meta) uint16 { return m.Servers }, log), HTTP: mon.addr, Labels: f.Chunkd.Labels, Version: version,
 		Backend: f.Chunkd.Backend, Limit: uint64(f.Chunkd.Limit), Share: f.Chunkd.Share, Scrub: time.Duration(f.Chunkd.Scrub), NoLending: !f.Chunkd.Lend,
-		DiskKind: f.Chunkd.DiskKind,
-		Lanes:    min(runtime.GOMAXPROCS(0)/8, 4), Memory: func() int64 { return may() / readShare }, Metrics: set, Log: log,
+		Lanes: min(runtime.GOMAXPROCS(0)/8, 4), Memory: func() int64 { return may() / readShare }, Metrics: set, Log: log,
+		DiskKind: f.Chunkd.DiskKind, StartWait: startWait, SegmentSize: uint32(f.Chunkd.SegmentSize) &^ (1<<20 - 1),
 	})
 	if err != nil {
 		return err
@@ -113,10 +124,34 @@ func runChunkd(c *cobra.Command, f *conf.File) error {
 	}
 	log.Info("chunkserver is ready", "data", server.Addr(), "http", mon.addr, "dirs", f.Chunkd.Dirs)
 	tellParent(mon.addr, nil)
-	<-c.Context().Done()
+	for c.Context().Err() == nil {
+		select {
+		case <-c.Context().Done():
+		case <-hangups:
+			if err := reloadChunkd(server, f, load, log); err != nil {
+				log.Error("reload failed, all stays as it was", "err", err)
+			}
+		}
+	}
 	log.Info("chunkserver stops")
 	begin := time.Now()
 	err = server.Close()
 	log.Info("chunkserver stopped", "took", time.Since(begin))
 	return err
+}
+
+// reloadChunkd gives a chunkserver that runs with the configuration old the disks of the present one.
+func reloadChunkd(server *chunkd.Server, old *conf.File, load func() (*conf.File, error), log *slog.Logger) error {
+	f, err := load()
+	if err != nil {
+		return err
+	}
+	before := old.Settings("chunkd")
+	for i, set := range f.Settings("chunkd") {
+		if set.Key != "dirs" && set.String() != before[i].String() {
+			log.Warn("a changed setting takes effect at the next restart", "setting", "chunkd."+set.Key)
+		}
+	}
+	log.Info("reload", "dirs", f.Chunkd.Dirs)
+	return server.Reload(f.Chunkd.Dirs)
 }

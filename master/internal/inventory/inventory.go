@@ -21,6 +21,7 @@ type Condition uint8
 const (
 	Unreported Condition = iota // the chunkserver has not registered with this leader
 	Serving
+	Opening // it is in the report, and is about to serve
 	Failed  // it is in the report, and does not serve
 	Missing // it is not in the report
 )
@@ -36,7 +37,7 @@ type Disk struct {
 }
 
 // Away reports whether the disk may have copies that its chunkserver cannot list.
-func (d *Disk) Away() bool { return d.Condition >= Failed && d.State != state.DiskForgotten }
+func (d *Disk) Away() bool { return d.Condition >= Opening && d.State != state.DiskForgotten }
 
 // unsettled reports whether the disk is away and may have the last writes of an open lease.
 func (d *Disk) unsettled() bool { return d.Away() && d.State == state.DiskActive }
@@ -93,7 +94,7 @@ func (t *Table) Observe(now int64, server chunk.Server, reported []wire.Disk) (l
 		switch {
 		case d.Condition == Serving && was != Serving:
 			arrived = append(arrived, *d)
-		case d.Away() && was < Failed:
+		case d.Away() && d.Condition != Opening && was < Failed:
 			d.since = now
 			left = append(left, *d)
 		}
@@ -122,6 +123,8 @@ func (d *Disk) reportedAs(r *wire.Disk) Condition {
 	old, c := d.Disk, Failed
 	if d.Path = r.Path; !r.Failed {
 		d.State, c = state.DiskActive, Serving
+	} else if r.Opening() {
+		c = Opening
 	}
 	d.logged = d.logged && d.Disk == old
 	return c
@@ -167,7 +170,7 @@ func (t *Table) UnsettledServers() int { return len(t.unsettled) }
 func (t *Table) Settle(before int64) {
 	for server := range t.unsettled {
 		for i := range t.disks[server] {
-			if d := &t.disks[server][i]; d.unsettled() && d.since < before {
+			if d := &t.disks[server][i]; d.unsettled() && d.Condition != Opening && d.since < before {
 				d.State, d.logged = state.DiskAbsent, false
 			}
 		}

@@ -1,0 +1,141 @@
+package chunkd
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+)
+
+// A disk that was away, or was another server's, may have chunks that the other disks have, too. The masters know of one
+// copy for each server, so only one stays: that of the highest version, else one that is not known to be damaged, else
+// the one that has served so far. Whether it is recent enough is for the masters to say.
+
+const (
+	duplicateBatch = 1024                  // chunks that are removed together
+	duplicateRetry = 20 * time.Millisecond // after which a chunk is looked at again that an order was changing
+)
+
+// idFilter says of most chunks that they were not added. It spares the start asking all disks about the chunks of each,
+// and takes a bit for each number that the cluster has given out, 32 MiB at most.
+type idFilter [1 << 13]atomic.Pointer[idPage]
+
+type idPage [512]atomic.Uint64
+
+// add adds a chunk, and tells whether it may have been there.
+func (f *idFilter) add(id chunk.ID) bool {
+	const pageBits = 64 * len(idPage{})
+	n := uint64(id)
+	slot := &f[n/uint64(pageBits)%uint64(len(f))]
+	if slot.Load() == nil {
+		slot.CompareAndSwap(nil, new(idPage))
+	}
+	bit := uint64(1) << (n % 64)
+	return slot.Load()[n%uint64(pageBits)/64].Or(bit)&bit != 0
+}
+
+// removeDuplicatesOf removes the duplicates that a disk has brought.
+func (s *Server) removeDuplicatesOf(d *disk) {
+	if len(s.shelf.all()) < 2 {
+		return
+	}
+	seen, removed := s.intake.seen.Load(), 0
+	var batch []chunk.ID
+	for k := range d.copies {
+		if s.ctx.Err() != nil {
+			return
+		}
+		if seen != nil && !seen.add(k.Chunk) || len(s.duplicates(k.Chunk)) == 0 {
+			continue
+		}
+		if batch = append(batch, k.Chunk); len(batch) == duplicateBatch {
+			removed += s.removeDuplicates(batch)
+			batch = batch[:0]
+		}
+	}
+	if removed += s.removeDuplicates(batch); removed > 0 {
+		s.log.Warn("of chunks that were on two disks one copy was removed", "dir", d.path, "chunks", removed)
+	}
+}
+
+// madeBeside is called when a copy was made that the disks of before did not have: one that has arrived since may.
+func (s *Server) madeBeside(before *lookup, id chunk.ID) {
+	if s.shelf.lookup.Load() != before {
+		go s.removeDuplicates([]chunk.ID{id})
+	}
+}
+
+// duplicate is a copy that is to go.
+type duplicate struct {
+	disk   *disk
+	served bool // it is the one that was found so far
+}
+
+// duplicates lists the copies of a chunk but for the one that stays.
+func (s *Server) duplicates(id chunk.ID) (list []duplicate) {
+	var best duplicate
+	var version chunk.Version
+	for _, d := range s.shelf.lookup.Load().disks {
+		if !d.ok() {
+			continue
+		}
+		switch info, ok := d.store.Stat(id); {
+		case !ok:
+		case best.disk == nil:
+			best, version = duplicate{d, true}, info.Version
+		case info.Version > version || info.Version == version && best.served && s.isBroken(id):
+			list = append(list, best)
+			best, version = duplicate{d, false}, info.Version
+		default:
+			list = append(list, duplicate{d, false})
+		}
+	}
+	return list
+}
+
+func (s *Server) isBroken(id chunk.ID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, broken := s.broken[id]
+	return broken
+}
+
+// removeDuplicates leaves one copy of each chunk, and returns how many it has removed.
+func (s *Server) removeDuplicates(ids []chunk.ID) (removed int) {
+	for len(ids) > 0 && s.ctx.Err() == nil {
+		var begun, busy, replaced []chunk.ID
+		byDisk := make(map[*disk][]chunk.ID)
+		for _, id := range ids {
+			if s.fence.begin(id, nil) != nil {
+				busy = append(busy, id)
+				continue
+			}
+			begun = append(begun, id)
+			list := s.duplicates(id)
+			for _, k := range list {
+				byDisk[k.disk] = append(byDisk[k.disk], id, noteOf(id))
+				k.disk.notes.forget(id)
+			}
+			if removed += len(list); slices.ContainsFunc(list, func(k duplicate) bool { return k.served }) {
+				replaced = append(replaced, id)
+			}
+		}
+		if err := eachDisk(byDisk, func(d *disk, ids []chunk.ID) error { return d.check(d.store.Delete(ids)) }); err != nil {
+			s.log.Warn("duplicates of chunks are not removed", "err", err)
+		}
+		for _, id := range replaced {
+			s.renewed(id)
+		}
+		if len(replaced) > 0 {
+			s.tellAll(func(n *news) { n.replaced, n.made = append(n.replaced, replaced...), append(n.made, replaced...) })
+		}
+		for _, id := range begun {
+			s.fence.end(id)
+		}
+		if ids = busy; len(ids) > 0 {
+			time.Sleep(duplicateRetry)
+		}
+	}
+	return removed
+}

@@ -1,0 +1,172 @@
+package chunkd
+
+import (
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// New chunks go to the disks in turn, by smooth weighted round robin: with each draw every disk gains its share as
+// credit, and the one that is drawn pays for the whole. So the chunks of one stream, and those of streams that run side
+// by side, go to different disks. What is waiting for a disk counts against its credit.
+//
+// A disk's share grows with the root of its free space: beside disks that are half full an empty one gets 1.4 times as
+// much as each, beside those that are 90 % full 3 times as much. So it catches up without becoming the bottleneck.
+//
+// Small files that are written one after the other are mostly read so, too. They go to one disk for a whole run, where
+// they lie side by side in the log and share their flushes.
+
+const (
+	chunkTime = 250 * time.Millisecond // waiting disk time that counts as much as one chunk
+	maxCredit = 4                      // chunks that a disk can be owed, or ahead
+
+	smallChunk = 256 << 10       // bytes; a chunk that begins with a shorter write is taken for a small file
+	runBytes   = 32 << 20        // that a disk takes, of whatever kind, before a run of small files ends
+	runChunks  = 4096            // in one run
+	runPause   = 2 * time.Second // without a small file, after which a run has ended
+	runLoad    = time.Second     // waiting disk time at which a run moves on
+
+	slowShare = 1 << 20 // how many times as much room a slow disk must have to be the roomiest
+)
+
+// placer draws disks for new chunks. Its lock is taken before those of the stores.
+type placer struct {
+	last atomic.Pointer[disk] // that has got a new chunk
+
+	mu   sync.Mutex
+	turn roundRobin[*disk]
+	run  run
+}
+
+// run is small files that go to one disk.
+type run struct {
+	disk   *disk
+	used   uint64 // bytes of the disk at the beginning
+	chunks int
+	last   time.Time
+}
+
+// candidate is a disk that can be drawn.
+type candidate[D comparable] struct {
+	disk        D
+	total, free uint64
+	load        time.Duration
+}
+
+func (c *candidate[D]) weight() float64 { return math.Sqrt(float64(c.total) * float64(c.free)) }
+
+// roundRobin has the credit of each disk, in chunks.
+type roundRobin[D comparable] struct {
+	credit map[D]float64
+	last   D
+}
+
+// draw picks one of some candidates, which have free space.
+func (r *roundRobin[D]) draw(list []candidate[D]) D {
+	var sum float64
+	for i := range list {
+		sum += list[i].weight()
+	}
+	credit := make(map[D]float64, len(list)) // disks that are no candidates lose theirs
+	best, most := list[0].disk, math.Inf(-1)
+	for _, c := range list {
+		credit[c.disk] = min(r.credit[c.disk]+c.weight()/sum, maxCredit)
+		score := credit[c.disk] - float64(c.load)/float64(chunkTime)
+		if c.disk == r.last { // its chunk does not show in its load yet
+			score--
+		}
+		if score > most {
+			best, most = c.disk, score
+		}
+	}
+	credit[best] = max(credit[best]-1, -maxCredit)
+	r.credit, r.last = credit, best
+	return best
+}
+
+// offer describes a disk, unless it has failed, is slow or is nearly full.
+func (d *disk) offer() (c candidate[*disk], used uint64, ok bool) {
+	if !d.ok() {
+		return c, 0, false
+	}
+	space := d.store.Space()
+	if _, slow := d.slow(); slow || space.Free <= space.Total/wire.NearlyFull {
+		return c, 0, false
+	}
+	return candidate[*disk]{d, space.Total, space.Free, d.store.Load()}, space.Used, true
+}
+
+// draw picks the disk for a new chunk.
+func (s *shelf) draw() (*disk, error) {
+	s.placer.mu.Lock()
+	defer s.placer.mu.Unlock()
+	return s.drawLocked()
+}
+
+func (s *shelf) drawLocked() (d *disk, err error) {
+	disks := s.lookup.Load().disks
+	list := make([]candidate[*disk], 0, len(disks))
+	for _, d := range disks {
+		if c, _, ok := d.offer(); ok {
+			list = append(list, c)
+		}
+	}
+	if len(list) == 0 {
+		d, err = s.roomiest()
+	} else {
+		d = s.placer.turn.draw(list)
+	}
+	s.placer.last.Store(d)
+	return d, err
+}
+
+// drawSmall picks the disk for a new chunk that looks like a small file.
+func (s *shelf) drawSmall() (*disk, error) {
+	p := &s.placer
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	if !p.run.goesOn(now) {
+		d, err := s.drawLocked()
+		if err != nil {
+			return nil, err
+		}
+		p.run = run{disk: d, used: d.store.Space().Used}
+	}
+	p.run.chunks++
+	p.run.last = now
+	p.last.Store(p.run.disk)
+	return p.run.disk, nil
+}
+
+// goesOn tells whether the next small file belongs to the run.
+func (r *run) goesOn(now time.Time) bool {
+	if r.disk == nil || r.chunks >= runChunks || now.Sub(r.last) > runPause {
+		return false
+	}
+	c, used, ok := r.disk.offer()
+	return ok && used < r.used+min(runBytes, c.free/16) && c.load < runLoad
+}
+
+// roomiest is the disk with the most free space, a slow one only if there is no other with room.
+func (s *shelf) roomiest() (*disk, error) {
+	var best *disk
+	var most uint64
+	for _, d := range s.alive() {
+		free := d.store.Space().Free
+		if _, slow := d.slow(); slow {
+			free /= slowShare
+		}
+		if best == nil || free > most {
+			best, most = d, free
+		}
+	}
+	if best == nil {
+		return nil, status.Errorf(status.DiskFailed, "all disks of this server")
+	}
+	return best, nil
+}

@@ -1,0 +1,66 @@
+package chunkd
+
+import (
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/wire"
+)
+
+// drawn draws n times, and counts each disk's chunks and those that went to the disk of the one before.
+func drawn(list []candidate[int], n int) (got map[int]int, repeated int) {
+	var r roundRobin[int]
+	got, last := map[int]int{}, -1
+	for range n {
+		d := r.draw(list)
+		if got[d]++; d == last {
+			repeated++
+		}
+		last = d
+	}
+	return got, repeated
+}
+
+func TestDraw(t *testing.T) {
+	const tb = 1 << 40
+	disks := func(free uint64) (list []candidate[int]) {
+		for i := range 36 {
+			list = append(list, candidate[int]{disk: i, total: 20 * tb, free: free})
+		}
+		return list
+	}
+	if got, _ := drawn(disks(10*tb), 36); len(got) != 36 {
+		t.Errorf("36 chunks lie on %d disks", len(got))
+	}
+	list := disks(4 * tb)
+	list[7].free = 20 * tb
+	if got, repeated := drawn(list, 3600); got[7] < 150 || got[7] > 300 || got[8] < 90 || repeated > 0 {
+		t.Errorf("an empty disk gets %d of 3600 chunks, another %d; %d follow one on their disk", got[7], got[8], repeated)
+	}
+	list[7].load, list[8].load = 2*time.Second, 100*time.Millisecond
+	if got, _ := drawn(list, 3600); got[7] != 0 || got[8] < 90 {
+		t.Errorf("an overloaded disk gets %d chunks, one that has work %d", got[7], got[8])
+	}
+}
+
+// TestSmallFilesLieTogether, until their disk has taken a run's worth.
+func TestSmallFilesLieTogether(t *testing.T) {
+	s := start(t, newMaster(t), t.TempDir(), t.TempDir(), t.TempDir())
+	first, err := s.shelf.drawSmall()
+	must(t, err)
+	r, u := s.shelf.placer.run, use(t, s)
+	if !r.goesOn(r.last) || r.goesOn(r.last.Add(2*runPause)) {
+		t.Error("a run ends at once, or not after a pause")
+	}
+	s.shelf.placer.run.last = time.Now().Add(time.Hour) // however slow the test is
+	if u.write(wire.Write{Chunk: 1, Create: true, Sync: true}, data(5000, 1)); first.state().Chunks != 1 {
+		t.Fatal("a small file has left the run")
+	}
+	for off := uint32(0); off < chunk.Size/4; off += 1 << 20 {
+		u.write(wire.Write{Chunk: 1, Off: off}, make([]byte, 1<<20))
+	}
+	if u.sync(1); r.goesOn(r.last) {
+		t.Error("a run goes on whose files have grown")
+	}
+}

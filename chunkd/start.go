@@ -1,0 +1,237 @@
+package chunkd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+)
+
+// A start reads the labels of all disks at once, which say who this server is and what other disks it has. Then it opens
+// their stores at once, and each serves as soon as it is open (intake.go).
+
+const (
+	// labelWait is how long the start waits for the labels of the other disks when it has one: they may have to spin up.
+	labelWait = 15 * time.Second
+
+	// openWait is how long the masters are kept from repairing what may be on a disk that is being opened. They
+	// themselves wait for ten minutes at most.
+	openWait = 8 * time.Minute
+)
+
+// examination is examine under way.
+type examination struct {
+	dir  string
+	done chan struct{} // closed when the next two are set
+	disk *disk
+	err  error
+}
+
+// used is the label of a disk that has a store; nil if it has none, or has not said so yet.
+func (e *examination) used() *label {
+	select {
+	case <-e.done:
+		if e.err == nil && !e.disk.label.fresh() {
+			return &e.disk.label
+		}
+	default:
+	}
+	return nil
+}
+
+// examineAll examines all disks. One that hangs keeps it for labelWait, if another has a store.
+func (s *Server) examineAll() (all []*examination) {
+	ended := make(chan *examination, len(s.cfg.Dirs))
+	for _, dir := range distinct(s.cfg.Dirs) {
+		e := &examination{dir: dir, done: make(chan struct{})}
+		all = append(all, e)
+		go func() {
+			e.disk, e.err = examine(&s.cfg, dir, s)
+			close(e.done)
+			ended <- e
+		}()
+	}
+	var enough <-chan time.Time
+	for range all {
+		select {
+		case e := <-ended:
+			if enough == nil && e.used() != nil {
+				enough = time.After(labelWait)
+			}
+		case <-enough:
+			return all
+		}
+	}
+	return all
+}
+
+// distinct leaves out directories that were named before.
+func distinct(dirs []string) (list []string) {
+	for _, dir := range dirs {
+		if !slices.Contains(list, dir) {
+			list = append(list, dir)
+		}
+	}
+	return list
+}
+
+// claimant is a server that some of the disks say they belong to.
+type claimant struct {
+	server  chunk.Server
+	cluster string
+	list    known
+	disks   []uint64
+}
+
+// complete is the part of the disks in its list that is here.
+func (c *claimant) complete() float64 {
+	here := 0
+	for _, id := range c.list.Disks {
+		if slices.Contains(c.disks, id) {
+			here++
+		}
+	}
+	return float64(here) / float64(max(1, len(c.list.Disks)))
+}
+
+// claimantOf says which server this is, when disks of others were put into it: one that has joined a cluster, the one that
+// is most complete, the first. nil: no disk has a store.
+func claimantOf(labels []*label) *claimant {
+	var all []*claimant
+	for _, l := range labels {
+		i := slices.IndexFunc(all, func(c *claimant) bool { return c.server == l.Server })
+		if i < 0 {
+			i, all = len(all), append(all, &claimant{server: l.Server})
+		}
+		c := all[i]
+		c.cluster, c.disks = cmp.Or(c.cluster, l.Cluster), append(c.disks, l.Disk)
+		if l.list.Number > c.list.Number {
+			c.list = l.list
+		}
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	return slices.MaxFunc(all, func(a, b *claimant) int {
+		return cmp.Or(cmp.Compare(oneIf(a.cluster != ""), oneIf(b.cluster != "")), cmp.Compare(a.complete(), b.complete()))
+	})
+}
+
+// identify takes the identity of the server and its epoch from the labels.
+func (s *Server) identify(found []*examination) error {
+	var labels []*label
+	for _, e := range found {
+		if l := e.used(); l != nil {
+			labels = append(labels, l)
+		}
+	}
+	c := claimantOf(labels)
+	if c == nil {
+		for _, e := range found {
+			if e.err != nil && hasSuperblock(e.dir) { // the empty directories may be mount points that only it knows
+				return fmt.Errorf("disk %s: %w", e.dir, e.err)
+			}
+		}
+		c = &claimant{server: chunk.Server(random())}
+	}
+	var epoch uint64
+	for _, l := range labels {
+		if l.Cluster == c.cluster || l.Cluster == "" && l.Server == c.server {
+			epoch = max(epoch, l.epoch)
+		}
+	}
+	s.shelf.server, s.shelf.cluster, s.shelf.known.now = c.server, c.cluster, c.list
+	s.fence = newFence(epoch, s.shelf.setEpoch)
+	return nil
+}
+
+// openDisks opens the disks at the start. It fails only if none can be used; others that cannot count as failed.
+func (s *Server) openDisks() error {
+	s.shelf = newShelf()
+	found := s.examineAll()
+	if err := s.identify(found); err != nil {
+		for _, e := range found { // all have ended
+			_ = e.disk.close()
+		}
+		return err
+	}
+	list := s.shelf.known.get()
+	places := make([]*disk, len(found))
+	for i, e := range found {
+		id := list.Disks[e.dir]
+		if l := e.used(); l != nil && list.Disks[e.dir] == l.Disk { // the original, if there are copies of it
+			_ = s.intake.claim(id, e.dir)
+		}
+		places[i] = s.standIn(e.dir, id, errBeingOpened)
+		places[i].retry.running.Store(true)
+		s.met.addDisk(s.shelf, e.dir)
+	}
+	s.shelf.arrange(places)
+	if len(found) > 1 {
+		s.intake.seen.Store(new(idFilter))
+	}
+	s.shelf.awaited.Store(int32(len(found)))
+	results := make(chan error, len(found))
+	for i, e := range found {
+		s.intake.begin(s.shelf, func() { results <- s.openAtStart(places[i], e) })
+	}
+	return s.awaitDisks(results, len(found))
+}
+
+// openAtStart takes a disk in. The masters wait for it meanwhile.
+func (s *Server) openAtStart(place *disk, e *examination) error {
+	ended := sync.OnceFunc(func() {
+		if s.shelf.awaited.Add(-1) == 0 {
+			s.intake.seen.Store(nil)
+			s.tellAll(func(*news) {})
+		}
+	})
+	defer ended()
+	late := time.AfterFunc(openWait, func() {
+		why := fmt.Sprintf("it is not open after %v; it serves as soon as it is", openWait)
+		s.log.Error("disk hangs", "dir", place.path, "err", why)
+		place.failure.Store(&why)
+		ended()
+	})
+	defer late.Stop()
+	<-e.done
+	return s.takeIn(place, e.disk, e.err, true)
+}
+
+// awaitDisks waits for the results of n disks, after the first success for Config.StartWait.
+func (s *Server) awaitDisks(results <-chan error, n int) error {
+	var errs []error
+	var enough <-chan time.Time
+	for range n {
+		select {
+		case err := <-results:
+			if err != nil {
+				errs = append(errs, err)
+			} else if enough == nil && s.cfg.StartWait > 0 {
+				enough = time.After(s.cfg.StartWait)
+			}
+		case <-enough:
+			return nil
+		}
+	}
+	if len(errs) == n {
+		return errors.Join(errs...)
+	}
+	s.shelf.remember()
+	return nil
+}
+
+// closeDisks closes the disks that serve, and gives those that are being opened Config.StopTimeout to get so far that
+// they close, too. To end the process before does them no harm.
+func (s *Server) closeDisks() error {
+	s.stop()
+	err := s.shelf.close()
+	for end := time.Now().Add(s.cfg.StopTimeout); s.intake.running.Load() > 0 && time.Now().Before(end); {
+		time.Sleep(2 * time.Millisecond)
+	}
+	return err
+}
