@@ -184,7 +184,7 @@ func (s *server) start() usage {
 	s.disk = s.medium.attach()
 	u := s.cost(func() {
 		var err error
-		s.store, err = segment.Open(segment.Config{Disk: s.disk, Metrics: set, Create: &segment.Identity{Server: 1, Cluster: "scale"}})
+		s.store, err = segment.Open(segment.Config{Disk: s.disk, Medium: engine.HDD, Metrics: set, Create: &segment.Identity{Server: 1, Cluster: "scale"}})
 		must(s.t, err)
 	})
 	s.taken, s.seen = set.GetOrCreateCounter("varve_segment_checkpoints_total"), 0

@@ -20,12 +20,8 @@ func TestMakeReleased(t *testing.T) {
 	if release == "" {
 		t.Skip("only for a new release, see releasedDir")
 	}
-	source := t.TempDir()
-	if out, err := exec.Command("bash", "-euo", "pipefail", "-c", `git -C ../.. archive "$0" | tar -x -C "$1" && make -C "$1" build`, release, source).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
 	defer func(now string) { program = now }(program)
-	program = filepath.Join(source, "bin/varve")
+	program = buildReleased(t, release)
 	c := start(t, releasedArgs...)
 	c.tools(`varve trashtime set 36500d .`) // the tests do not depend on the date
 	c.sh(fillReleased)
@@ -77,6 +73,15 @@ varve snapshot rewritten empty/snapshot; echo changed | dd of=empty/snapshot bs=
 		t.Fatal(err)
 	}
 	c.up() // for what ends the test
+}
+
+// buildReleased returns the program of a commit or tag.
+func buildReleased(t *testing.T, release string) string {
+	source := t.TempDir()
+	if out, err := exec.Command("bash", "-euo", "pipefail", "-c", `git -C ../.. archive "$0" | tar -x -C "$1" && make -C "$1" build`, release, source).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return filepath.Join(source, "bin/varve")
 }
 
 // removalGap is the time between the early and the late removals of a history.
