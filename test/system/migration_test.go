@@ -87,12 +87,12 @@ func testMigration(t *testing.T, release, copyFile string) {
 	c.up()
 	compare()
 	c.down()
-	if out, err := exec.Command(today, "chunkd", "--check", "--dirs", filepath.Join(c.dir, "chunkd1")).CombinedOutput(); err != nil {
+	if out, err := exec.Command(today, "chunkd", "--check", filepath.Join(c.dir, "chunkd1")).CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
 
-const tinyIndexCache = "VARVE_CHUNKD_INDEX_CACHE=64KiB"
+const tinyIndexCache = "GOMEMLIMIT=32MiB"
 
 // changeFiles writes a large file and small ones, copies, overwrites and removes, differently for each n.
 const changeFiles = `
