@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
@@ -116,12 +116,16 @@ func fillForRecovery(ctx context.Context, disk engine.Disk, from, size int64) er
 	return errors.Join(err, store.Sync(ids), store.Close())
 }
 
-// timeOpen opens and closes the store of a disk, with or without its checkpoints.
+// timeOpen opens and closes the store of a disk, with or without its checkpoint.
 func timeOpen(disk engine.Disk, keep bool) (took, cpu time.Duration, err error) {
-	for slot := 0; slot < 2 && !keep; slot++ {
-		if err := disk.Remove(fmt.Sprintf("checkpoint-%d", slot)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return 0, 0, err
+	names, err := disk.List()
+	for _, name := range names {
+		if !keep && strings.HasPrefix(name, "directory-") {
+			err = errors.Join(err, disk.Remove(name))
 		}
+	}
+	if err != nil {
+		return 0, 0, err
 	}
 	began, used := time.Now(), cpuTime()
 	store, err := segment.Open(segment.Config{Disk: disk, Limit: recoveryLimit})

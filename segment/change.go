@@ -130,6 +130,10 @@ func (s *Store) delete(id chunk.ID, most chunk.Version) (*frame, error) {
 		}
 		return nil, nil
 	}
+	if err := s.pinToReplace(id); err != nil {
+		return nil, err
+	}
+	defer s.index.unpin(id)
 	f, _, err := s.reserve(&part{chunk: id}, true, 0, 0)
 	if err != nil {
 		return nil, err

@@ -47,6 +47,9 @@ func Check(dir string, at func(n, segments uint32)) (*Report, error) {
 		return nil, err
 	}
 	rep := &Report{Dir: dir}
+	if s.stat.indexErrors.Get() > 0 {
+		rep.Problems = append(rep.Problems, "the index is damaged; the next start makes it again from the whole log")
+	}
 	damaged := make(map[chunk.ID]bool)
 	var reading sync.WaitGroup
 	reading.Go(func() {
@@ -167,7 +170,11 @@ func InspectIndex(dir string, w io.Writer, asJSON bool, only chunk.ID) error {
 	})
 	slices.Sort(ids)
 	for _, id := range ids {
-		if err = s.viewOf(id).print(w, asJSON); err != nil {
+		var v *chunkView
+		if v, err = s.viewOf(id); err == nil {
+			err = v.print(w, asJSON)
+		}
+		if err != nil {
 			break
 		}
 	}
@@ -177,15 +184,18 @@ func InspectIndex(dir string, w io.Writer, asJSON bool, only chunk.ID) error {
 	return errors.Join(err, done())
 }
 
-func (s *Store) viewOf(id chunk.ID) *chunkView {
+func (s *Store) viewOf(id chunk.ID) (*chunkView, error) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlock()
+	if err := s.load(id); err != nil {
+		return nil, err
+	}
 	r := s.index.find(id)
 	v := &chunkView{Chunk: id, Version: r.version, Writes: r.writes, Length: r.length, Extents: []extentView{}}
 	for _, e := range s.index.unpacked(&r.body) {
 		v.Extents = append(v.Extents, extentView{e.off, e.len, e.seg, e.pos, e.zero()})
 	}
-	return v
+	return v, nil
 }
 
 func (v *chunkView) print(w io.Writer, asJSON bool) error {

@@ -3,338 +3,469 @@ package segment
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+	"slices"
+	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/segment/internal/blobs"
 )
 
-// A checkpoint is the index as it was at one moment, in one of two files that take turns.
-// Recovery begins with it and replays only what the log has since. It is a help, never
-// needed: when it is damaged the other one does, or the log alone.
-//
-// The file begins with a block that says what it is; pages of records follow. The block
-// is written when all pages are durable, and so is all of the log that they tell of.
+// A checkpoint appends the maps that have changed to the files of maps and the records that have changed to the file of
+// the directory, and then names both in the superblock. When the file of the directory is full, it writes all records
+// to a new one that has three times their size, so that a checkpoint costs what has changed. The index on the disk is
+// never needed: all of it can be made again from the log.
+
+// checkpointer takes the checkpoints of a store.
+type checkpointer struct {
+	s     *Store
+	maps  *blobs.Writer // of the goroutine that is taking one
+	paced bool          // the same
+
+	// Guarded by Store.mu.
+	taking  bool
+	begun   bool      // one was, since the store was opened
+	urgent  bool      // one is due, whatever has changed
+	rewrite bool      // the next one writes a new directory
+	last    uint64    // the highest number of a file of the directory so far
+	opened  int       // segments opened since the last one began
+	seeks   int       // that a start would need for what else has happened since, beside changes.regions
+	rest    time.Time // until then none is taken for the sake of seeks
+	retry   time.Time // of one that has failed
+}
 
 const (
-	checkpointSlots = 2
-	magicCheckpoint = 0x43565256 // "VRVC"
-	magicPage       = 0x50565256 // "VRVP"
-	pageHeader      = 32
-	pageFull        = 1 << 20 // bytes from which on a page takes no more records
+	closeAfter  = 8       // segments that must have been opened for Close to take the first checkpoint
+	tailMost    = 128     // segments that are opened between two checkpoints
+	seeksMost   = 800     // that a start needs beside those
+	changedHigh = 1 << 20 // records
+	retryAfter  = 30 * time.Second
+	compactMost = 256 << 20 // bytes of maps that one checkpoint moves
 )
 
-// The kinds of pages.
-const (
-	pageSegments = iota + 1 // sealed segments and the chunks they have entries of
-	pageChunks
-	pageImports // copies in the making
-	pageKinds
-)
-
-// checkpoint is the first block of the file.
-type checkpoint struct {
-	generation uint64
-	disk       uint64
-	lsn        uint64 // entries up to this one are in it
-	at         uint64 // last LSN drawn when it was completed; durable is as of then
-	bytes      uint64 // of all pages, with their padding
-	pages      uint32
-	segments   uint32 // in the store
-	durable    [heads]mark
+// due says whether it is time for a checkpoint: when the cache needs one, or a start would take long. mu is held.
+func (c *checkpointer) due() bool {
+	s, x, now := c.s, c.s.index, time.Now()
+	if c.taking || s.short.on || s.usable() != nil || now.Before(c.retry) {
+		return false
+	}
+	least := max(4, int(s.segSize>>21)) // 2 GiB of log are worth the flushes
+	return c.urgent || c.opened >= min(max(least, len(s.segs)/16), tailMost) ||
+		x.cache.dirty.len > 0 && x.dirtyBytes() > x.cache.budget/2 ||
+		x.changes.records.len+len(x.changes.gone) >= changedHigh ||
+		c.seeks+len(x.changes.regions) >= seeksMost && !now.Before(c.rest)
 }
 
-func checkpointName(slot int) string { return fmt.Sprintf("checkpoint-%d", slot) }
+// dueAtClose says whether Close takes one. mu is held.
+func (c *checkpointer) dueAtClose() bool {
+	return c.s.super.root.generation != 0 || c.urgent || c.opened >= closeAfter
+}
 
-// checkpointSlot is the slot of a checkpoint's file.
-func checkpointSlot(name string) (int, bool) {
-	for i := range checkpointSlots {
-		if name == checkpointName(i) {
-			return i, true
+// run takes checkpoints in the background.
+func (c *checkpointer) run() {
+	defer c.s.workers.Done()
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for {
+		select {
+		case <-c.s.stop:
+			return
+		case <-tick.C:
+			c.takeIfDue()
 		}
 	}
-	return 0, false
 }
 
-func (c *checkpoint) put(b []byte) {
-	clear(b[:blockSize])
-	le.PutUint32(b[0:], magicCheckpoint)
-	le.PutUint16(b[4:], formatVersion)
-	le.PutUint64(b[16:], c.disk)
-	le.PutUint64(b[24:], c.generation)
-	le.PutUint64(b[32:], c.lsn)
-	le.PutUint64(b[40:], c.at)
-	le.PutUint64(b[48:], c.bytes)
-	le.PutUint32(b[56:], c.pages)
-	le.PutUint32(b[60:], c.segments)
-	for i, m := range c.durable {
-		le.PutUint64(b[64+16*i:], m.seq)
-		le.PutUint32(b[72+16*i:], m.seg)
-		le.PutUint32(b[76+16*i:], m.end)
+// takeIfDue takes a checkpoint if it is time, and tells whether it did.
+func (c *checkpointer) takeIfDue() bool {
+	s := c.s
+	s.mu.Lock()
+	s.trimCache()
+	due := c.due()
+	s.unlock()
+	if !due {
+		return false
 	}
-	le.PutUint32(b[8:], chunk.Sum(b[:blockSize]))
-}
-
-func decodeCheckpoint(b []byte) (checkpoint, error) {
-	if err := decodeBlock(b, magicCheckpoint, "checkpoint"); err != nil {
-		return checkpoint{}, err
+	began := time.Now()
+	err := c.take(true)
+	s.mu.Lock()
+	defer s.unlock()
+	if err != nil && s.usable() == nil {
+		s.log.Warn("no checkpoint", "disk", fmt.Sprintf("%016x", s.diskID), "error", err)
 	}
-	c := checkpoint{disk: le.Uint64(b[16:]), generation: le.Uint64(b[24:]), lsn: le.Uint64(b[32:]), at: le.Uint64(b[40:]),
-		bytes: le.Uint64(b[48:]), pages: le.Uint32(b[56:]), segments: le.Uint32(b[60:])}
-	for i := range c.durable {
-		c.durable[i] = mark{le.Uint64(b[64+16*i:]), le.Uint32(b[72+16*i:]), le.Uint32(b[76+16*i:])}
-	}
-	if c.generation == 0 || c.at < c.lsn || c.bytes%blockSize != 0 || uint64(c.pages) > c.bytes/blockSize {
-		return c, fmt.Errorf("checkpoint %d: %d pages in %d bytes, of %d and %d", c.generation, c.pages, c.bytes, c.lsn, c.at)
-	}
-	return c, nil
-}
-
-// newPage begins a page.
-func newPage(kind uint8) []byte {
-	b := make([]byte, pageHeader, blockSize)
-	le.PutUint32(b[0:], magicPage)
-	b[4] = kind
-	return b
-}
-
-// sealPage completes the header of a page.
-func sealPage(b []byte, generation uint64, number uint32) {
-	le.PutUint32(b[12:], uint32(len(b)))
-	le.PutUint64(b[16:], generation)
-	le.PutUint32(b[24:], number)
-	le.PutUint32(b[8:], 0)
-	le.PutUint32(b[8:], chunk.Sum(b))
-}
-
-// pageSize checks the start of a page and returns its bytes, without padding.
-func pageSize(b []byte, generation uint64, number uint32) (uint32, error) {
-	if le.Uint32(b) != magicPage || le.Uint64(b[16:]) != generation || le.Uint32(b[24:]) != number || le.Uint32(b[12:]) < pageHeader {
-		return 0, fmt.Errorf("page %d is not of checkpoint %d", number, generation)
-	}
-	return le.Uint32(b[12:]), nil
-}
-
-// checkPage checks a whole page and returns its kind and its records.
-func checkPage(b []byte, number uint32) (uint8, []byte, error) {
-	sum := chunk.Sum(b[:8])
-	sum = chunk.SumUpdate(sum, make([]byte, 4))
-	if sum = chunk.SumUpdate(sum, b[12:]); sum != le.Uint32(b[8:]) {
-		return 0, nil, fmt.Errorf("checksum of page %d is %08x, it says %08x", number, sum, le.Uint32(b[8:]))
-	}
-	return b[4], b[pageHeader:], nil
-}
-
-// Records of pages. A chunk, and an import, is followed by its extents, an extent by its
-// sums; a segment by the IDs of its chunks.
-const (
-	savedChunk   = 48
-	savedImport  = 24
-	savedSegment = 16
-	savedExtent  = 20
-)
-
-// appendChunk saves a record and what it is made of.
-func (x *index) appendChunk(b []byte, r *record) []byte {
-	b = le.AppendUint64(b, uint64(r.id))
-	b = le.AppendUint64(b, r.hide)
-	b = le.AppendUint64(b, r.base)
-	b = le.AppendUint32(b, uint32(r.version))
-	b = le.AppendUint32(b, r.writes)
-	b = le.AppendUint32(b, r.attest)
-	b = le.AppendUint32(b, r.state)
-	b = le.AppendUint32(b, uint32(r.flags&(recAlive|recDead)))
-	b = le.AppendUint32(b, r.body.n)
-	return x.appendExtents(b, &r.body)
-}
-
-// appendImport saves a copy in the making.
-func (x *index) appendImport(b []byte, imp *Import) []byte {
-	b = le.AppendUint64(b, uint64(imp.id))
-	b = le.AppendUint64(b, imp.number)
-	b = le.AppendUint32(b, uint32(imp.version))
-	b = le.AppendUint32(b, imp.body.n)
-	return x.appendExtents(b, &imp.body)
-}
-
-func (x *index) appendExtents(b []byte, of *body) []byte {
-	l := x.all(of)
-	for i := range l {
-		e := x.unpack(&l[i])
-		b = le.AppendUint32(b, e.off)
-		b = le.AppendUint32(b, e.len)
-		b = le.AppendUint32(b, e.seg)
-		b = le.AppendUint32(b, e.pos)
-		b = le.AppendUint32(b, e.edge)
-		if e.shared() {
-			b = le.AppendUint32(b, e.told)
-		}
-		for _, sum := range x.sumsOf(&e) {
-			b = le.AppendUint32(b, sum)
+	if s.step == nil {
+		if c.rest = time.Now().Add(10 * time.Since(began)); err != nil {
+			c.retry = time.Now().Add(retryAfter)
 		}
 	}
-	return b
+	return err == nil
 }
 
-// appendSegment saves what is needed of a sealed segment.
-func appendSegment(b []byte, l *listed) []byte {
-	b = le.AppendUint32(b, l.n)
-	b = le.AppendUint32(b, l.frames)
-	b = le.AppendUint32(b, l.end)
-	b = le.AppendUint32(b, uint32(len(l.chunks)))
-	for _, id := range l.chunks {
-		b = le.AppendUint64(b, uint64(id))
+// exclusively calls fn while no other goroutine takes a checkpoint. mu is not held.
+func (c *checkpointer) exclusively(fn func() error) error {
+	s := c.s
+	s.mu.Lock()
+	for c.taking {
+		s.wait()
 	}
-	return b
+	c.taking = true
+	s.unlock()
+	err := fn()
+	s.mu.Lock()
+	defer s.unlock()
+	c.taking = false
+	s.changed.Broadcast()
+	return err
 }
 
-// listed is what a checkpoint knows of a segment that was sealed.
-type listed struct {
-	n, frames, end uint32
-	chunks         []chunk.ID // sorted
+// attempt is one checkpoint in the making.
+type attempt struct {
+	*snapshot
+	pages   pageWriter
+	want    [heads]uint64 // frames that it tells of
+	retired int           // Store.retired at the beginning: frames whose write failed get another place when their segment is
+	changed int           // length of root.changed at the beginning
+	unused  []uint32      // files of maps that it does not name
+	count   uint32        // segments of the store
+	size    int64         // of its pages at most, in bytes
+
+	appendable bool // the file of the directory so far can take more
 }
 
-var errShort = errors.New("page ends within a record")
-
-// loader takes the records of pages apart.
-type loader struct {
-	segments func(l *listed) error
-	chunk    func(r *record, extents []extent, sums []uint32) error // sums of all extents, one after the other
-	imported func(id chunk.ID, number uint64, version chunk.Version, extents []extent, sums []uint32) error
-	segs     uint32 // segments of the store
-	segSize  uint32
-
-	extents []extent
-	sums    []uint32
-}
-
-// page calls the loader's functions for the records of a page.
-func (d *loader) page(kind uint8, b []byte) error {
-	var err error
-	for len(b) > 0 && err == nil {
-		switch kind {
-		case pageSegments:
-			b, err = d.takeSegment(b)
-		case pageChunks:
-			b, err = d.takeChunk(b)
-		case pageImports:
-			b, err = d.takeImport(b)
-		default:
-			err = fmt.Errorf("page of kind %d", kind)
+// take takes a checkpoint: paced, at half of the speed that the disk has at the time. mu is not held.
+func (c *checkpointer) take(paced bool) error {
+	return c.exclusively(func() error {
+		began := time.Now()
+		c.paced = paced
+		file, err := c.openDirectory()
+		if err != nil {
+			return err
 		}
+		a := c.begin(file, c.markSparse())
+		start := a.pages.off
+		if err = c.write(a); err == nil {
+			err = c.commit(a)
+		}
+		c.finish(a, err == nil)
+		if a.pages.file != nil {
+			err = errors.Join(err, a.pages.file.Close())
+		}
+		if err != nil {
+			return err
+		}
+		c.s.stat.checkpoints.Inc()
+		c.s.log.Debug("checkpoint", "disk", fmt.Sprintf("%016x", c.s.diskID), "directory", a.pages.generation, "whole", a.whole,
+			"bytes", a.pages.off-start, "maps", len(a.saved), "took", time.Since(began))
+		return c.removeUnused(a)
+	})
+}
+
+// do carries out an operation of a checkpoint.
+func (c *checkpointer) do(f engine.File, kind engine.Kind, buf []byte, off int64) error {
+	began := time.Now()
+	err := c.s.do(f, kind, buf, off)
+	if kind == engine.Write && c.paced && c.s.step == nil {
+		c.s.pause(time.Since(began))
 	}
 	return err
 }
 
-func (d *loader) takeSegment(b []byte) ([]byte, error) {
-	if len(b) < savedSegment {
-		return nil, errShort
+// openDirectory opens the file that the last checkpoint has written to; nil: there is none.
+func (c *checkpointer) openDirectory() (engine.File, error) {
+	c.s.mu.Lock()
+	n := c.s.super.root.generation
+	c.s.unlock()
+	if n == 0 {
+		return nil, nil
 	}
-	l := listed{n: le.Uint32(b), frames: le.Uint32(b[4:]), end: le.Uint32(b[8:])}
-	n := uint64(le.Uint32(b[12:]))
-	if b = b[savedSegment:]; l.n >= d.segs || n > uint64(len(b))/8 {
-		return nil, fmt.Errorf("segment %d of %d chunks: %w", l.n, n, errShort)
+	f, err := c.s.disk.Open(directoryName(n))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
 	}
-	l.chunks = make([]chunk.ID, n)
-	for i := range l.chunks {
-		l.chunks[i] = chunk.ID(le.Uint64(b[8*i:]))
-		if i > 0 && l.chunks[i] <= l.chunks[i-1] {
-			return nil, fmt.Errorf("segment %d: chunks are not in order", l.n)
-		}
-	}
-	return b[8*n:], d.segments(&l)
+	return f, err
 }
 
-func (d *loader) takeChunk(b []byte) ([]byte, error) {
-	if len(b) < savedChunk {
-		return nil, errShort
+// markSparse makes the next checkpoint move what is alive in the files of maps that are mostly dead, and returns them.
+func (c *checkpointer) markSparse() []uint32 {
+	s := c.s
+	if !c.paced {
+		return nil
 	}
-	r := record{id: chunk.ID(le.Uint64(b)), hide: le.Uint64(b[8:]), base: le.Uint64(b[16:]), version: chunk.Version(le.Uint32(b[24:])),
-		writes: le.Uint32(b[28:]), attest: le.Uint32(b[32:]), state: le.Uint32(b[36:]), flags: b[40] & (recAlive | recDead)}
-	for _, seg := range []uint32{r.attest, r.state} {
-		if seg >= d.segs && seg != noSegment {
-			return nil, fmt.Errorf("chunk %v: told by segment %d", r.id, seg)
+	s.mu.Lock()
+	defer s.unlock()
+	x := s.index
+	sparse := x.files.Sparse(compactMost)
+	if len(sparse) == 0 {
+		return nil
+	}
+	for n := range x.dir.used.all() {
+		if slices.Contains(sparse, x.dir.at(n).place.File) {
+			x.changes.records.add(n)
+		}
+		if n%(4*directoryPage) == 0 {
+			s.unlock()
+			s.mu.Lock()
 		}
 	}
-	b, err := d.takeExtents(b[savedChunk:], le.Uint32(b[44:]))
-	if err != nil {
-		return nil, fmt.Errorf("chunk %v: %w", r.id, err)
-	}
-	return b, d.chunk(&r, d.extents, d.sums)
+	return sparse
 }
 
-func (d *loader) takeImport(b []byte) ([]byte, error) {
-	if len(b) < savedImport {
-		return nil, errShort
+// begin fixes the moment that the checkpoint is of. file is that of the directory so far.
+func (c *checkpointer) begin(file engine.File, sparse []uint32) *attempt {
+	s := c.s
+	s.mu.Lock()
+	defer s.unlock()
+	x, old := s.index, &s.super.root
+	s.setAside()
+	p := &snapshot{lsn: s.lsn, changes: x.changes, sparse: sparse, owed: x.changes.records.clone()}
+	for _, imp := range s.imports {
+		p.imports = x.appendImport(p.imports, imp)
 	}
-	id, number, version := chunk.ID(le.Uint64(b)), le.Uint64(b[8:]), chunk.Version(le.Uint32(b[16:]))
-	b, err := d.takeExtents(b[savedImport:], le.Uint32(b[20:]))
-	if err != nil {
-		return nil, fmt.Errorf("import of chunk %v: %w", id, err)
+	a := &attempt{snapshot: p, want: s.accepted(), retired: s.retired, changed: len(old.changed), unused: x.files.Unused(),
+		count: uint32(len(s.segs)), appendable: file != nil && !c.rewrite,
+		pages: pageWriter{file: file, do: c.do, kind: pageDirectory, generation: old.generation, pages: old.pages, off: int64(old.bytes), chain: old.chain}}
+	c.saveSegments(p)
+	room := int64(0)
+	if a.appendable {
+		if room = file.Size(); c.paced {
+			room -= room / 4 // for the checkpoint of Close
+		}
 	}
-	return b, d.imported(id, number, version, d.extents, d.sums)
+	if a.pages.off+p.size() > room {
+		c.last++
+		p.whole, p.owed = true, x.dir.used.clone()
+		a.pages = pageWriter{file: file, do: c.do, kind: pageDirectory, generation: c.last}
+		c.saveSegments(p)
+	}
+	x.snap, x.changes, a.size = p, changes{}, p.size()
+	c.begun, c.urgent, c.rewrite, c.opened, c.seeks = true, false, false, 0, 0
+	return a
 }
 
-// takeExtents decodes n extents and their sums, and checks that they can be.
-func (d *loader) takeExtents(b []byte, n uint32) ([]byte, error) {
-	if uint64(n)*savedExtent > uint64(len(b)) {
-		return nil, errShort
+// saveSegments takes the rows of the segment table that a snapshot needs. mu is held.
+func (c *checkpointer) saveSegments(p *snapshot) {
+	s := c.s
+	var spare bitset
+	for _, g := range s.spare {
+		spare.add(g.n)
 	}
-	d.extents, d.sums = d.extents[:0], d.sums[:0]
-	end := uint64(0)
-	for range n {
-		if len(b) < savedExtent {
-			return nil, errShort
+	p.segments = p.segments[:0]
+	for _, g := range s.segs {
+		if !g.dirty && !p.whole && !slices.Contains(p.sparse, g.list.File) {
+			continue
 		}
-		e := extent{off: le.Uint32(b), len: le.Uint32(b[4:]), seg: le.Uint32(b[8:]), pos: le.Uint32(b[12:]), edge: le.Uint32(b[16:])}
-		b = b[savedExtent:]
-		pre, post := uint64(e.pre()), uint64(e.post())
-		next := uint64(e.off) + uint64(e.len)
-		if e.len == 0 || uint64(e.off) < end || next > chunk.Size || e.seg >= d.segs || pre > uint64(e.off) || pre > uint64(e.pos) ||
-			e.edge&^(extentZero|extentShared|1<<24-1) != 0 || e.zero() && e.shared() || !e.zero() && uint64(e.pos)+uint64(e.len)+post > uint64(d.segSize) || next+post > chunk.Size {
-			return nil, fmt.Errorf("extent of %d bytes at %d in segment %d at %d", e.len, e.off, e.seg, e.pos)
+		v := g.saved(spare.has(g.n))
+		if h := s.index.shares[g.n]; h != nil {
+			v.runs, v.sharers = slices.Clone(h.runs), s.index.sharers(g.n)
 		}
-		if e.shared() {
-			if len(b) < 4 {
-				return nil, errShort
+		p.segments, g.dirty = append(p.segments, v), v.look // it is saved until it has come to rest
+	}
+}
+
+// write writes the maps and the pages, durably.
+func (c *checkpointer) write(a *attempt) (err error) {
+	s, w := c.s, &a.pages
+	if a.whole {
+		if old := w.file; old != nil {
+			w.file = nil
+			if err := old.Close(); err != nil {
+				return err
 			}
-			if e.told, b = le.Uint32(b), b[4:]; e.told >= d.segs && e.told != noSegment {
-				return nil, fmt.Errorf("extent at %d: told by segment %d", e.off, e.told)
-			}
 		}
-		k := int(e.pieces())
-		if 4*k > len(b) {
-			return nil, errShort
+		if w.file, err = s.disk.Create(directoryName(w.generation), 3*a.size+int64(min(s.segSize, 1<<20))); err != nil {
+			return err
 		}
-		for i := range k {
-			d.sums = append(d.sums, le.Uint32(b[4*i:]))
-		}
-		d.extents, b, end = append(d.extents, e), b[4*k:], next
 	}
-	return b, nil
+	w.records = append(append(w.records, savesBegin), a.imports...)
+	for i := 0; i < len(a.changes.gone) && !a.whole && err == nil; i++ {
+		w.records = appendGone(w.records, a.changes.gone[i])
+		err = w.flushFull()
+	}
+	for i := 0; i < len(a.segments) && err == nil; i++ {
+		err = c.writeSegment(a, &a.segments[i])
+	}
+	for err == nil {
+		s.mu.Lock()
+		taken := a.takeSome(s.index)
+		err = s.failed
+		if s.closing && c.paced && a.whole && a.appendable {
+			err = errors.New("store is closed") // Close saves what has changed, which is quicker
+		}
+		s.unlock()
+		if len(taken) == 0 {
+			break
+		}
+		for i := 0; i < len(taken) && err == nil; i++ {
+			err = c.writeRecord(a, &taken[i])
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(c.maps.Sync(), w.flush()); err != nil {
+		return err
+	}
+	return c.do(w.file, engine.Sync, nil, 0)
 }
 
-// openCheckpoint opens a slot's file and reads its first block.
-func openCheckpoint(d engine.Disk, slot int) (engine.File, checkpoint, error) {
-	f, err := d.Open(checkpointName(slot))
+// writeSegment writes a row of the segment table. A long list of chunks that does not change any more goes to the maps.
+func (c *checkpointer) writeSegment(a *attempt, g *savedSegment) (err error) {
+	s := c.s
+	if slices.Contains(a.sparse, g.list.File) {
+		if ids, err := readList(s.index.files, g.list, g.n); err == nil { // else the scrubber makes it again
+			g.chunks, g.list = ids, blobs.Place{}
+		}
+	}
+	if g.was == wasSealed && len(g.chunks) > listResident {
+		if g.list, err = c.maps.Append(listKey(g.n), appendIDs(nil, g.chunks)); err != nil {
+			return err
+		}
+		g.chunks, g.moved = nil, true
+	}
+	a.pages.records = g.append(a.pages.records)
+	return a.pages.flushFull()
+}
+
+// writeRecord writes a record, and its map if that gets another place.
+func (c *checkpointer) writeRecord(a *attempt, t *takenRecord) (err error) {
+	s := c.s
+	if t.saved != nil {
+		if t.saved.changed {
+			t.place = blobs.Place{}
+		} else if t.extents, err = s.index.files.Read(t.place, uint64(t.id)); err != nil {
+			s.resave(t.id)
+		}
+		if t.extents != nil {
+			if t.place, err = c.maps.Append(uint64(t.id), t.extents); err != nil {
+				return err
+			}
+		}
+		t.saved.place = t.place
+	}
+	a.pages.records = t.append(a.pages.records)
+	return a.pages.flushFull()
+}
+
+// resave makes the next checkpoint save a map that is damaged on the disk. mu is not held.
+func (s *Store) resave(id chunk.ID) {
+	s.mu.Lock()
+	defer s.unlock()
+	if s.load(id) == nil {
+		if r := s.index.find(id); r != nil {
+			s.index.modifyMap(r)
+		}
+	}
+}
+
+// commit makes the checkpoint count, when all entries that it tells of are durable.
+func (c *checkpointer) commit(a *attempt) error {
+	s, w := c.s, &a.pages
+	s.mu.Lock()
+	err := s.waitDurable(a.want)
+	if err == nil && s.retired != a.retired {
+		err = errors.New("a write failed meanwhile, and what it was to hold went elsewhere")
+	}
+	next := root{chain: w.chain, inexact: s.index.inexact, checkpoint: checkpoint{generation: w.generation, lsn: a.lsn, at: s.lsn,
+		bytes: uint64(w.off), pages: w.pages, segments: a.count}}
+	for i := range s.heads {
+		next.durable[i] = s.heads[i].durable
+	}
+	s.unlock()
 	if err != nil {
-		return nil, checkpoint{}, err
+		return err
 	}
-	b := engine.Alloc(blockSize)
-	defer engine.Free(b)
-	var c checkpoint
-	if f.Size() < blockSize {
-		err = fmt.Errorf("%s: %d bytes", f.Name(), f.Size())
-	} else if err = f.ReadAt(b, 0); err == nil {
-		c, err = decodeCheckpoint(b)
+	return s.changeSuper(func(p *super) {
+		next.changed = slices.Clone(p.root.changed[a.changed:])
+		p.root = next
+	})
+}
+
+// finish takes the places of what was saved into the index, or leaves all to the next checkpoint.
+func (c *checkpointer) finish(a *attempt, ok bool) {
+	s := c.s
+	if !ok {
+		_ = c.maps.Close() // what it was writing is given up
+		if a.whole {
+			_ = s.disk.Remove(directoryName(a.pages.generation)) // else the next checkpoint does
+		}
 	}
-	if err == nil && c.bytes > uint64(f.Size())-blockSize {
-		err = fmt.Errorf("checkpoint %d: %d bytes in a file of %d", c.generation, c.bytes, f.Size())
+	s.mu.Lock()
+	defer s.unlock()
+	x := s.index
+	x.snap = nil
+	for i := range a.segments {
+		v := &a.segments[i]
+		if g := s.segs[v.n]; !ok {
+			g.dirty = true
+		} else if v.moved && g.inLog() && g.lsn == v.lsn {
+			s.relist(g, v.list)
+			g.chunks = nil
+		}
 	}
-	if err == nil && int(c.generation%checkpointSlots) != slot {
-		err = fmt.Errorf("checkpoint %d in slot %d", c.generation, slot)
+	if !ok {
+		x.keepChanges(&a.changes)
+		c.urgent, c.rewrite = true, c.rewrite || !a.appendable
 	}
-	if err != nil {
-		return nil, c, errors.Join(err, f.Close())
+	for i := range a.saved {
+		if x.settle(a.saved[i], ok); i%takeRecords == takeRecords-1 {
+			s.unlock()
+			s.mu.Lock()
+		}
 	}
-	return f, c, nil
+	s.trimCache()
+}
+
+// removeUnused removes the files that the last checkpoint has no need of.
+func (c *checkpointer) removeUnused(a *attempt) error {
+	if a.whole {
+		names, err := c.s.disk.List()
+		if err != nil {
+			return err
+		}
+		if err := removeCheckpoints(c.s.disk, names, a.pages.generation, true); err != nil {
+			return err
+		}
+	}
+	return c.s.index.files.Remove(a.unused)
+}
+
+// removeCheckpoints removes the files of the directory but the one to keep, and the legacy ones if it is told to.
+func removeCheckpoints(d engine.Disk, names []string, keep uint64, legacy bool) error {
+	for _, name := range names {
+		n, ok := directoryNumber(name)
+		if _, old := legacySlot(name); ok && n != keep || old && legacy {
+			if err := d.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// scrub checks the file of the directory, which nothing else reads before the next start, and has a damaged one
+// replaced. mu is not held.
+func (c *checkpointer) scrub() {
+	s := c.s
+	_ = c.exclusively(func() error { // which returns no error of its own
+		s.mu.Lock()
+		of := s.super.root
+		s.unlock()
+		if of.generation == 0 {
+			return nil
+		}
+		f, err := s.disk.Open(directoryName(of.generation))
+		if err == nil {
+			err = errors.Join(readDirectory(newPageReader(f, &of.checkpoint, 0), &of, s.segSize, new(directoryCount)), f.Close())
+		}
+		if err != nil && !noDescriptors(err) {
+			s.mu.Lock()
+			defer s.unlock()
+			c.urgent, c.rewrite = true, true
+			if !errors.Is(err, fs.ErrNotExist) { // else it has made room
+				s.indexDamaged(fmt.Errorf("%s: %w", directoryName(of.generation), err))
+			}
+		}
+		return nil
+	})
 }

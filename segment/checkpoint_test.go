@@ -3,7 +3,6 @@ package segment
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"slices"
 	"strings"
@@ -17,21 +16,24 @@ import (
 )
 
 // story is all that an index says, as text.
-func story(s *Store) []string {
+func story(t testing.TB, s *Store) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var lines []string
-	for id := range s.index.table {
-		r := s.index.find(id)
+	for r := range s.index.dir.all() {
+		id := r.id
 		if !r.alive() {
 			continue
 		}
 		lines = append(lines, fmt.Sprintf("chunk %v version %d writes %d length %d base %d attest %d", id, r.version, r.writes, r.length, r.base, r.attest))
-		for _, e := range s.index.unpacked(&r.body) {
+		m := mapOf(t, s, r)
+		for _, e := range m.extents {
+			sums := m.sums[:e.pieces()]
+			m.sums = m.sums[len(sums):]
 			if e.zero() {
 				continue // the log forgets those whose data is gone
 			}
-			lines = append(lines, fmt.Sprintf("chunk %v %d+%d in %d at %d edge %x sums %x", id, e.off, e.len, e.seg, e.pos, e.edge, s.index.sumsOf(&e)))
+			lines = append(lines, fmt.Sprintf("chunk %v %d+%d in %d at %d edge %x sums %x", id, e.off, e.len, e.seg, e.pos, e.edge, sums))
 		}
 	}
 	for _, g := range s.segs {
@@ -48,13 +50,23 @@ func difference(a, b []string) string {
 	return strings.Join(slices.DeleteFunc(slices.Clone(a), func(line string) bool { return slices.Contains(b, line) }), "\n")
 }
 
-// openClone opens what a crash would leave of a world's disk, without the checkpoints whose
-// slots are named. used tells whether one was used.
-func (w *world) openClone(ch sim.Chooser, without ...int) (s *Store, used bool) {
+// withoutIndex removes all but the log and the superblock.
+func withoutIndex(d *sim.Disk) error {
+	names, err := d.List()
+	for _, name := range names {
+		if _, ok := containerNumber(name); !ok && name != superName {
+			err = errors.Join(err, d.Remove(name))
+		}
+	}
+	return err
+}
+
+// openClone opens what a crash would leave of a world's disk, after some changes. used tells whether a checkpoint was.
+func (w *world) openClone(ch sim.Chooser, changes ...func(*sim.Disk) error) (s *Store, used bool) {
 	w.t.Helper()
 	d := w.disk.CrashClone(ch)
-	for _, slot := range without {
-		if err := d.Remove(checkpointName(slot)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	for _, change := range changes {
+		if err := change(d); err != nil {
 			w.t.Fatal(err)
 		}
 	}
@@ -67,28 +79,28 @@ func (w *world) openClone(ch sim.Chooser, without ...int) (s *Store, used bool) 
 		w.fatal("open after a crash: %v", err)
 	}
 	checkBooks(w.t, w.name, s)
+	if n := s.stat.indexErrors.Get(); n > 0 && len(changes) == 0 {
+		w.fatal("the index is damaged on an honest disk: %s", log.String())
+	}
 	return s, strings.Contains(log.String(), "checkpoint=true")
 }
 
-// compare holds that a crash now leads to the same index with each checkpoint and without.
+// compare holds that a crash now leads to the same index with the checkpoint and without.
 func (w *world) compare() (used int) {
 	w.t.Helper()
 	seed := w.rnd.Uint64()
-	plain, with := w.openClone(sim.Random(seed), 0, 1)
+	plain, with := w.openClone(sim.Random(seed), withoutIndex)
 	if with {
 		w.fatal("a checkpoint that is not there was used")
 	}
-	want := story(plain)
-	for _, without := range [][]int{nil, {0}, {1}} {
-		s, with := w.openClone(sim.Random(seed), without...)
-		if with {
-			used++
-		}
-		if got := story(s); !slices.Equal(got, want) {
-			w.fatal("with a checkpoint (%v; without those of %v) there is\n%s\nthe log alone says\n%s", with, without, difference(got, want), difference(want, got))
-		}
+	s, with := w.openClone(sim.Random(seed))
+	if got, want := story(w.t, s), story(w.t, plain); !slices.Equal(got, want) {
+		w.fatal("with a checkpoint (%v) there is\n%s\nthe log alone says\n%s", with, difference(got, want), difference(want, got))
 	}
-	return used
+	if with {
+		return 1
+	}
+	return 0
 }
 
 // TestCheckpointIsTheLog takes checkpoints at any time of random histories, while much
@@ -104,7 +116,7 @@ func TestCheckpointIsTheLog(t *testing.T) {
 		w := newWorld(t, fmt.Sprintf("seed %d", run), uint64(run), 512)
 		inside := false
 		w.onStep = func() {
-			if s := w.s; s.snap == nil || inside {
+			if s := w.s; s.index.snap == nil || inside {
 				return
 			}
 			inside = true
@@ -119,7 +131,7 @@ func TestCheckpointIsTheLog(t *testing.T) {
 		for range steps {
 			w.random()
 			if w.rnd.IntN(12) == 0 {
-				if err := w.s.checkpoint(true); err != nil {
+				if err := w.s.checkpoints.take(true); err != nil {
 					w.fatal("checkpoint: %v", err)
 				}
 				taken++
@@ -135,7 +147,7 @@ func TestCheckpointIsTheLog(t *testing.T) {
 		w.check(w.s, true)
 	}
 	t.Logf("%d checkpoints taken, %d used", taken, used)
-	if used < taken {
+	if 2*used < taken {
 		t.Error("checkpoints are hardly ever used")
 	}
 }
@@ -156,30 +168,22 @@ func (w *world) quick() {
 	w.must(w.write(Write{Chunk: id, Version: v, Create: true, Off: off, Data: w.fill(1 + w.rnd.IntN(5000))}))
 }
 
-// TestCheckpointDamaged damages the newest checkpoint, then both: the older one is used, then
-// the log.
+// TestCheckpointDamaged damages each page of the directory, and loses the write of each: the log is used.
 func TestCheckpointDamaged(t *testing.T) {
 	w := checkpointed(t)
-	newest := w.s.checkpoints.generation
 	whole, used := w.openClone(sim.Newest)
-	if want := story(whole); !used {
-		t.Fatal("no checkpoint was used")
-	} else {
-		for i, at := range []int64{100, blockSize + 20, blockSize + 100, 2*blockSize + 60} {
-			for damaged := 1; damaged <= checkpointSlots; damaged++ {
-				was := make(map[string][]byte)
-				for k := range damaged {
-					name := checkpointName(int((newest - uint64(k)) % checkpointSlots))
-					was[name] = w.disk.Peek(name, at, 8)
-					w.disk.Poke(name, at, []byte("varve!!!"))
-				}
-				s, used := w.openClone(sim.Newest)
-				if used != (damaged == 1) || !slices.Equal(story(s), want) {
-					t.Errorf("damage %d in %d checkpoints: one used: %v; or the index differs", i, damaged, used)
-				}
-				for name, b := range was {
-					w.disk.Poke(name, at, b)
-				}
+	of := w.s.super.root
+	if !used || of.pages != 2 {
+		t.Fatalf("a checkpoint of %d pages was used: %v", of.pages, used)
+	}
+	for _, at := range []int64{0, 20, 100, blockSize, blockSize + 60} {
+		for _, with := range [][]byte{[]byte("varve!!!"), make([]byte, blockSize-at%blockSize)} {
+			s, used := w.openClone(sim.Newest, func(d *sim.Disk) error {
+				d.Poke(directoryName(of.generation), at, with)
+				return nil
+			})
+			if used || s.stat.indexErrors.Get() != 1 || !slices.Equal(story(t, s), story(t, whole)) {
+				t.Errorf("damage at %d: the checkpoint was used: %v; or the index differs", at, used)
 			}
 		}
 	}
@@ -193,7 +197,7 @@ func checkpointed(t *testing.T) *world {
 		w.must(w.write(Write{Chunk: id, Version: 1, Create: true, Off: uint32(i%7) * 4096, Data: w.fill(3000 + i*100)}))
 		if i%15 == 14 {
 			w.must(w.s.Sync([]chunk.ID{1, 2, 3, 4, 5}))
-			w.must(w.s.checkpoint(false))
+			w.must(w.s.checkpoints.take(false))
 		}
 	}
 	w.must(w.s.Sync([]chunk.ID{1, 2, 3, 4, 5}))
@@ -245,7 +249,7 @@ func TestCheckpointOfBrokenHead(t *testing.T) {
 			t.Fatal("no write has failed")
 		}
 	}
-	if err := w.s.checkpoint(false); err == nil {
+	if err := w.s.checkpoints.take(false); err == nil {
 		t.Error("the checkpoint counts")
 	}
 	w.must(w.s.Sync([]chunk.ID{1}))
@@ -278,7 +282,7 @@ func TestCheckpointNoRoom(t *testing.T) {
 			t.Fatal("the second container is not made")
 		}
 	}
-	if err := s.checkpoint(false); !errors.Is(err, syscall.ENOSPC) {
+	if err := s.checkpoints.take(false); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("checkpoint without room: %v", err)
 	}
 	if _, err := s.Write(Write{Chunk: 1, Version: 1, Data: fill(100, 1)}); err != nil {
@@ -287,39 +291,4 @@ func TestCheckpointNoRoom(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// FuzzCheckpoint gives pages of any bytes to the decoder.
-func FuzzCheckpoint(f *testing.F) {
-	x := newIndex(func(uint32, int64) {})
-	r := x.make(7)
-	r.flags, r.attest = recAlive, 1
-	x.put(&r.body, extent{off: 8192, len: 5000, seg: 2, pos: 12288}, []uint32{1, 2})
-	x.put(&r.body, extent{off: 100, len: 50, seg: 1, pos: 4300, edge: 10 | 5<<12}, []uint32{3})
-	x.put(&r.body, extent{off: 20000, len: 9, seg: 1, edge: extentZero}, nil)
-	f.Add(uint8(pageChunks), x.appendChunk(nil, r))
-	x.put(&r.body, extent{off: 40960, len: 4096, seg: 1, pos: 12288, edge: extentShared, told: 3}, []uint32{4})
-	x.put(&r.body, extent{off: 60000, len: 70, seg: 3, pos: 16000, edge: 100 | extentShared, told: noSegment}, []uint32{5})
-	f.Add(uint8(pageChunks), x.appendChunk(nil, r))
-	f.Add(uint8(pageSegments), appendSegment(nil, &listed{n: 3, frames: 4, end: 8192, chunks: []chunk.ID{1, 9}}))
-	f.Add(uint8(pageImports), x.appendImport(nil, &Import{id: 5, number: 77, version: 2}))
-	f.Fuzz(func(t *testing.T, kind uint8, b []byte) {
-		x := newIndex(func(uint32, int64) {})
-		same := []bool{true, true, false, true}
-		s := &Store{index: x}
-		again := newPage(kind)[:0]
-		d := loader{segs: 4, segSize: minSegment,
-			segments: func(l *listed) error { again = appendSegment(again, l); return nil },
-			chunk: func(r *record, extents []extent, sums []uint32) error {
-				if x.find(r.id) == nil {
-					s.adopt(r, extents, sums, same)
-				}
-				return nil
-			},
-			imported: func(chunk.ID, uint64, chunk.Version, []extent, []uint32) error { return nil },
-		}
-		if d.page(kind, b) == nil && kind == pageSegments && string(again) != string(b) {
-			t.Errorf("%x is encoded again as %x", b, again)
-		}
-	})
 }

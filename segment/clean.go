@@ -2,12 +2,12 @@ package segment
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/segment/internal/blobs"
 	"github.com/varvefs/varve/status"
 )
 
@@ -22,13 +22,20 @@ func (s *Store) clean() bool {
 	s.mu.Lock()
 	defer s.unlock()
 	g := s.victim()
-	if g == nil {
+	if g == nil || s.announceVictim(g) != nil {
 		return false
 	}
 	g.state = segCleaning
 	s.emptying(g)
 	defer s.rested()
-	err := s.empty(g)
+	ids, err := s.chunksOf(g)
+	if err == nil {
+		err = s.empty(g, ids)
+	}
+	if errors.Is(err, status.Busy) || noDescriptors(err) {
+		g.state = segSealed // it is tried again
+		return false
+	}
 	if err == nil {
 		s.unlock()
 		err = s.markFree(g, !g.unsealed || !g.begun)
@@ -45,7 +52,7 @@ func (s *Store) clean() bool {
 		}
 		return s.usable() == nil
 	}
-	s.emptied(g)
+	s.emptied(g, ids)
 	s.stat.cleaned.Inc()
 	if g.retired {
 		g.state = segBad
@@ -64,19 +71,18 @@ func (s *Store) clean() bool {
 // of may still be named: it was not moved because no other segment had entries of the
 // chunk, and then, while the mark was on its way, the chunk began another life. What it
 // hid is gone with the segment. mu is held.
-func (s *Store) emptied(g *segment) {
-	for _, id := range g.chunks {
+func (s *Store) emptied(g *segment, ids []chunk.ID) {
+	for _, id := range ids {
 		if r := s.index.find(id); r != nil && r.state == g.n {
-			s.save(r)
+			s.index.modify(r)
 			s.index.point(&r.state, noSegment)
 			r.hide, r.base = 0, 0
 		}
 		s.unmention(g, id)
 	}
-	if g.live != 0 {
-		panic(fmt.Sprintf("BUG: segment %d was marked free with %d live bytes", g.n, g.live))
-	}
-	g.chunks, g.unsealed, g.evict = nil, false, false
+	s.forgetLive(g)
+	s.relist(g, blobs.Place{})
+	g.chunks, g.unsealed, g.evict, g.announced = nil, false, false, false
 }
 
 // progress notes that cleaning is not in vain. mu is held.
@@ -87,7 +93,7 @@ func (s *Store) progress() {
 // emptiable tells whether the cleaner may take a segment: one that is sealed and all
 // durable, or one that damage kept from being emptied, when nothing in it is alive.
 func (g *segment) emptiable() bool {
-	full := g.state == segSealed || g.state == segBad && !g.retired && g.live == 0 && g.chunks != nil
+	full := g.state == segSealed || g.state == segBad && !g.retired && g.live == 0 && g.inLog()
 	return full && g.pending == 0 && len(g.flight) == 0
 }
 
@@ -103,13 +109,17 @@ func (g *segment) follows(unsealed []*segment) bool {
 	return false
 }
 
-// empty takes all that is alive out of g and returns when g holds nothing any more that
+// empty takes all that is alive out of g, which has entries of the given chunks, and returns when g holds nothing any more that
 // a crash could need. mu is held; it is given up for I/O and to wait.
-func (s *Store) empty(g *segment) error {
+func (s *Store) empty(g *segment, ids []chunk.ID) error {
 	s.forgetMoves(g)
 	for {
-		if err := s.moveAll(g); err != nil {
+		left, err := s.moveAll(g, ids)
+		if err != nil {
 			return err
+		}
+		if !left && s.index.inexact {
+			delete(s.index.shares, g.n) // a map that was lost is still counted
 		}
 		if s.index.shares[g.n] == nil {
 			break
@@ -128,18 +138,37 @@ func (s *Store) empty(g *segment) error {
 	return s.testify()
 }
 
-// moveAll moves what all chunks have in g. mu is held; it is given up.
-func (s *Store) moveAll(g *segment) error {
+// moveAll moves what all chunks have in g, and tells whether some wait for shared bytes that others have taken along.
+// mu is held; it is given up.
+func (s *Store) moveAll(g *segment, ids []chunk.ID) (left bool, err error) {
 	var errs []error
-	for _, id := range append(s.index.sharers(g.n), g.chunks...) {
-		if err := s.moveChunk(g, id); err != nil {
-			errs = append(errs, err)
-			if s.usable() != nil {
+	for _, id := range append(s.index.sharers(g.n), ids...) {
+		err := s.pin(id)
+		if err == nil {
+			err = s.moveChunk(g, id)
+			left = left || s.index.inexact && s.holdsIn(g, id)
+			s.index.unpin(id)
+		}
+		if err != nil {
+			if errs = append(errs, err); s.usable() != nil {
 				break
 			}
 		}
 	}
-	return errors.Join(errs...)
+	return left, errors.Join(errs...)
+}
+
+// holdsIn tells whether a chunk, or a copy of it in the making, has an extent in g. mu is held.
+func (s *Store) holdsIn(g *segment, id chunk.ID) bool {
+	in := func(b *body) bool {
+		return b != nil && slices.ContainsFunc(s.index.all(b), func(p packed) bool { return p.seg == g.n })
+	}
+	for _, imp := range s.imports {
+		if imp.id == id && in(&imp.body) {
+			return true
+		}
+	}
+	return in(s.bodyOf(id, nil))
 }
 
 // testify makes sure that a frame outside of the victim says how far all heads are
@@ -280,7 +309,7 @@ func (s *Store) bodyIn(g *segment, id chunk.ID, imp **Import) *body {
 		return false
 	}
 	*imp = nil
-	if r := s.index.find(id); r != nil && has(&r.body) {
+	if r := s.index.find(id); r != nil && has(r.extents()) {
 		return &r.body
 	}
 	for _, i := range s.imports {
@@ -388,7 +417,7 @@ func (s *Store) bodyOf(id chunk.ID, imp *Import) *body {
 		return &imp.body
 	}
 	if r := s.index.find(id); r != nil {
-		return &r.body
+		return r.extents()
 	}
 	return nil
 }

@@ -59,6 +59,11 @@ func (s *Store) markClones() error {
 func (s *Store) beginClone(from chunk.ID, fromVersion chunk.Version, to chunk.ID, toVersion chunk.Version) (*Import, error) {
 	s.mu.Lock()
 	defer s.unlock()
+	if err := s.pin(from); err != nil {
+		return nil, err
+	}
+	defer s.index.unpin(from)
+	s.checkpoints.seeks += lookSeeks // a start reads the seal, and the map of the other chunk
 	s.still[from]++
 	defer func() {
 		if s.still[from]--; s.still[from] == 0 {

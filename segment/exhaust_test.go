@@ -58,7 +58,7 @@ var acts = []act{
 	{"sync", func(w *world) { w.must(w.s.Sync([]chunk.ID{1, 2})) }},
 	{"clean", func(w *world) { w.cleanOne() }},
 	{"mark", func(w *world) { w.s.tick(0) }},
-	{"checkpoint", func(w *world) { w.must(w.s.checkpoint(false)) }},
+	{"checkpoint", func(w *world) { w.must(w.s.checkpoints.take(false)) }},
 }
 
 // must accepts what the model does not follow: a version that went back.

@@ -80,87 +80,6 @@ type body struct {
 	ref, n, room uint32
 }
 
-// index knows what chunks there are and where their bytes lie. It is guarded by
-// Store.mu and knows nothing of frames in flight: those are found by their place.
-type index struct {
-	table   map[chunk.ID]uint32 // number of the record
-	recs    slab[uint32, record]
-	extents slab[uint32, packed]
-	sums    slab[uint64, uint32] // 2^32 sums are those of 16 TiB
-	live    int64                // cost of all extents in bytes
-	count   uint64
-	snap    uint16                       // number of the last snapshot
-	shares  map[uint32]*shares           // by segment, where there are any; nil: they are not counted yet
-	touched func(seg uint32, cost int64) // the live bytes of a segment change by cost
-	scratch []packed
-	one     [1]uint32
-}
-
-// record is what is known of a chunk. It holds no pointers.
-type record struct {
-	id      chunk.ID
-	hide    uint64 // entries of the log with lower numbers do not count...
-	base    uint64 // ...except those of this import
-	seq     uint64 // last frame of head that has an entry of this chunk
-	version chunk.Version
-	writes  uint32
-	body    body
-	length  uint32 // end of the last data
-	attest  uint32 // segment of the newest entry that tells the version
-	state   uint32 // segment of the entry that tells hide and base, noSegment: both are 0
-	refs    uint32 // segments that have entries of this chunk
-	head    uint8
-	flags   uint8
-	snap    uint16 // the last snapshot that has the record, or that it is younger than
-}
-
-const (
-	recAlive   = 1 << iota // the chunk exists
-	recDead                // it was deleted, and older entries may be in the log
-	recDamaged             // damage was announced
-	recSwitch              // an import took its place, and that is not durable yet
-)
-
-func (r *record) alive() bool { return r.flags&recAlive != 0 }
-
-func newIndex(touched func(seg uint32, cost int64)) *index {
-	return &index{table: make(map[chunk.ID]uint32), touched: touched}
-}
-
-// find returns the record of a chunk, nil if there is none. The pointer is good until
-// the record is dropped.
-func (x *index) find(id chunk.ID) *record {
-	n, ok := x.table[id]
-	if !ok {
-		return nil
-	}
-	return &x.recs.at(n, 1)[0]
-}
-
-// make returns the record of a chunk and makes one that does not exist as a chunk.
-func (x *index) make(id chunk.ID) *record {
-	if r := x.find(id); r != nil {
-		return r
-	}
-	n, _ := x.recs.alloc(1)
-	x.table[id] = n
-	r := &x.recs.at(n, 1)[0]
-	*r = record{id: id, attest: noSegment, state: noSegment, snap: x.snap}
-	return r
-}
-
-// forget drops a record that nothing in the log refers to any more.
-func (x *index) forget(r *record) {
-	if r.refs != 0 || r.alive() || r.body.n != 0 {
-		panic("BUG: record in use forgotten")
-	}
-	x.point(&r.attest, noSegment)
-	x.point(&r.state, noSegment)
-	n := x.table[r.id]
-	delete(x.table, r.id)
-	x.recs.release(n, 1)
-}
-
 // all returns the extents of b; seg and pos may be changed in place.
 func (x *index) all(b *body) []packed { return x.extents.at(b.ref, b.n) }
 
@@ -291,7 +210,7 @@ func (x *index) within(id chunk.ID, off, end uint32) (cost int64) {
 	if r == nil {
 		return 0
 	}
-	l := x.all(&r.body)
+	l := x.all(r.extents())
 	for i := x.search(l, off); i < len(l) && l[i].off() < end; i++ {
 		if e := x.unpack(&l[i]); e.off >= off && e.end() <= end && !x.several(&e) {
 			cost += e.cost()
@@ -316,6 +235,23 @@ func (x *index) zero(b *body, off, end, seg, pos uint32) {
 		}
 		x.put(b, extent{off: from, len: to - from, seg: seg, pos: pos, edge: extentZero}, nil)
 		off = to
+	}
+}
+
+// lay changes b as an entry of segment seg says, whose payload starts at byte pos of it.
+func (x *index) lay(b *body, e *entry, seg, pos uint32, sums []uint32) {
+	edge := uint32(e.pre) | uint32(e.post)<<12
+	switch e.kind {
+	case kindData:
+		x.put(b, extent{off: e.off, len: e.len, seg: seg, pos: pos, edge: edge}, sums)
+	case kindZero:
+		x.zero(b, e.off, e.off+e.len, seg, pos)
+	case kindShare:
+		shared := extent{off: e.off, len: e.len, seg: e.seg, pos: e.pos, edge: edge | extentShared, told: seg}
+		x.share(e.chunk, &shared)
+		x.put(b, shared, sums)
+	case kindDelete:
+		x.clear(b)
 	}
 }
 

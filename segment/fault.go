@@ -144,6 +144,7 @@ func (s *Store) relocate(f *frame, g *segment) {
 func (s *Store) follow(e *entry, old, g *segment, off, size, to uint32) {
 	r := s.index.find(e.chunk)
 	s.mention(g, r)
+	s.index.modify(r)
 	if r.attest == old.n && e.flags&flagMoved == 0 && e.imp == 0 {
 		s.index.point(&r.attest, g.n)
 	}
@@ -153,7 +154,10 @@ func (s *Store) follow(e *entry, old, g *segment, off, size, to uint32) {
 	if e.kind != kindData && e.kind != kindZero && e.kind != kindShare {
 		return
 	}
-	bodies := []*body{&r.body}
+	var bodies []*body
+	if r.cached() { // else all that it names is durable
+		bodies = append(bodies, s.index.modifyMap(r))
+	}
 	for _, imp := range s.imports {
 		if imp.id == e.chunk {
 			bodies = append(bodies, &imp.body)

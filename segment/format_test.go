@@ -7,6 +7,7 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"reflect"
 	"testing"
 
 	"github.com/varvefs/varve/chunk"
@@ -171,7 +172,7 @@ func TestSuperFormat(t *testing.T) {
 	s := sampleSuper()
 	s.put(b, 2)
 	golden(t, "superblock", b)
-	if got, err := decodeSuper(b, 2); err != nil || got != s {
+	if got, err := decodeSuper(b, 2); err != nil || !reflect.DeepEqual(got, s) {
 		t.Fatalf("decoded %+v, %v", got, err)
 	}
 	if _, err := decodeSuper(b, 3); err == nil {
@@ -179,7 +180,7 @@ func TestSuperFormat(t *testing.T) {
 	}
 	s.clones = true
 	s.put(b, 2)
-	if got, err := decodeSuper(b, 2); err != nil || got != s || le.Uint32(b[12:]) != 2 {
+	if got, err := decodeSuper(b, 2); err != nil || !reflect.DeepEqual(got, s) || le.Uint32(b[12:]) != 2 {
 		t.Fatalf("with clones: decoded %+v of format %d, %v", got, le.Uint32(b[12:]), err)
 	}
 	le.PutUint32(b[12:], formatClones+1)
@@ -266,7 +267,7 @@ func FuzzSuper(f *testing.F) {
 			}
 			again := make([]byte, blockSize)
 			s.put(again, 0)
-			if got, err := decodeSuper(again, 0); err != nil || got != s {
+			if got, err := decodeSuper(again, 0); err != nil || !reflect.DeepEqual(got, s) {
 				t.Fatalf("%+v is encoded and decoded as %+v, %v", s, got, err)
 			}
 		}
@@ -289,7 +290,7 @@ func TestSuperCopies(t *testing.T) {
 			if err := s.write(f, nil); err != nil {
 				t.Fatal(err)
 			}
-			if got, err := readSuper(f); err != nil || got != s {
+			if got, err := readSuper(f); err != nil || !reflect.DeepEqual(got, s) {
 				t.Fatalf("read %+v, %v", got, err)
 			}
 			first := int64(s.generation%2) * 2
@@ -310,7 +311,7 @@ func TestSuperCopies(t *testing.T) {
 				if s.generation == sampleSuper().generation+1 && i == 1 {
 					continue // there is no state before the first
 				}
-				if err != nil || got != want {
+				if err != nil || !reflect.DeepEqual(got, want) {
 					t.Fatalf("with %d copies destroyed: read %+v, %v", i+1, got, err)
 				}
 			}

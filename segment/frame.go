@@ -476,6 +476,7 @@ func do(f engine.File, kind engine.Kind, buf []byte, off int64, step func() bool
 func (s *Store) mention(g *segment, r *record) {
 	if _, ok := g.set[r.id]; !ok {
 		g.set[r.id] = struct{}{}
+		s.index.modify(r)
 		r.refs++
 	}
 }

@@ -96,7 +96,7 @@ func TestTombstonesGo(t *testing.T) {
 	deadline := time.Now().Add(20 * time.Second)
 	for n := 0; ; {
 		s.mu.Lock()
-		n = len(s.index.table)
+		n = s.index.dir.len()
 		s.unlock()
 		if n < 700 { // what the open segments and those not yet worth cleaning hold
 			break

@@ -26,7 +26,7 @@ func TestTrimOutlivesCheckpoint(t *testing.T) {
 	w.disk.Drain()
 	second := s.heads[headSmall].seg
 	next()
-	w.must(s.checkpoint(false))
+	w.must(s.checkpoints.take(false))
 	w.must(w.write(Write{Chunk: 1, Version: 1, What: WriteTrim}))
 	w.disk.Drain()
 	clean := func(n uint32) {
@@ -52,6 +52,6 @@ func TestTrimOutlivesCheckpoint(t *testing.T) {
 	if w.s.segs[first].state != segSealed {
 		t.Fatalf("segment %d is %v", first, w.s.segs[first].state)
 	}
-	d, _ := w.openClone(sim.Newest, 0, 1)
+	d, _ := w.openClone(sim.Newest, withoutIndex)
 	w.check(d, true)
 }

@@ -80,6 +80,10 @@ func (imp *Import) Commit() error {
 func (imp *Import) commit() (Ticket, error) {
 	s := imp.store
 	s.mu.Lock()
+	if err := s.pinToReplace(imp.id); err != nil {
+		s.unlock()
+		return Ticket{}, err
+	}
 	f, err := s.logState(imp.id, func(r *record, e *entry) error {
 		if imp.ended {
 			return status.Errorf(status.Closed, "import of chunk %v", imp.id)
@@ -89,13 +93,13 @@ func (imp *Import) commit() (Ticket, error) {
 		}
 		r = s.index.make(imp.id)
 		e.version, e.hide, e.base = imp.version, s.nextLSN(), imp.number
-		s.save(r)
-		s.index.clear(&r.body)
+		s.index.dropMap(r)
 		r.body, imp.body, imp.ended = imp.body, body{}, true
-		r.flags = r.flags&^recDamaged | recSwitch
+		r.length, r.flags = s.index.length(&r.body), r.flags&^recDamaged|recSwitch
 		delete(s.imports, imp.number)
 		return nil
 	})
+	s.index.unpin(imp.id)
 	s.unlock()
 	t := Ticket{f}
 	if err == nil {

@@ -33,10 +33,13 @@ func Inspect(dir string, w io.Writer, asJSON, verify bool) error {
 	p := &inspector{w: w, json: asJSON, verify: verify, super: sb}
 	p.superblock()
 	p.table(src)
-	for slot := range checkpointSlots {
+	for slot := range legacySlots {
 		if err := p.checkpoint(src, slot); err != nil {
 			return err
 		}
+	}
+	if err := p.directory(src); err != nil {
+		return err
 	}
 	for n := range sb.containers {
 		if err := p.container(src, n); err != nil {
@@ -94,6 +97,19 @@ type (
 		Segments   uint32   `json:"segments"`
 		Durable    []uint64 `json:"durable"`
 		Damage     string   `json:"damage,omitempty"`
+	}
+	directoryView struct {
+		File        string   `json:"directory"`
+		LSN         uint64   `json:"lsn"`
+		Completed   uint64   `json:"completed_lsn"`
+		Bytes       uint64   `json:"bytes"`
+		Pages       uint32   `json:"pages"`
+		Segments    uint32   `json:"segments"`
+		Durable     []uint64 `json:"durable"`
+		Changed     []uint32 `json:"changed_segments"`
+		Checkpoints int      `json:"checkpoints,omitempty"`
+		Records     int      `json:"records,omitempty"`
+		Damage      string   `json:"damage,omitempty"`
 	}
 	segmentView struct {
 		Segment     uint32      `json:"segment"`

@@ -2,16 +2,13 @@ package segment
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
-
-	"github.com/varvefs/varve/engine"
 )
 
-// checkpoint prints the checkpoint of a slot, if there is one. With verify it checks all its
+// checkpoint prints the legacy checkpoint of a slot, if there is one. With verify it checks all its
 // pages. A damaged checkpoint is a damage like others: the store does without.
 func (p *inspector) checkpoint(src *origin, slot int) error {
-	f, err := src.open(checkpointName(slot))
+	f, err := src.open(legacyName(slot))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -20,12 +17,7 @@ func (p *inspector) checkpoint(src *origin, slot int) error {
 	}
 	defer f.Close()
 	v := checkpointView{Slot: slot}
-	b := engine.Alloc(blockSize)
-	defer engine.Free(b)
-	if err := f.ReadAt(b, 0); err != nil {
-		return fmt.Errorf("%s: %w", f.Name(), err)
-	}
-	c, err := decodeCheckpoint(b)
+	c, err := readLegacyHeader(f, p.super.id.Disk)
 	if err == errBlank {
 		return nil // made, and not yet completed for the first time
 	}
@@ -34,10 +26,8 @@ func (p *inspector) checkpoint(src *origin, slot int) error {
 		for _, m := range c.durable {
 			v.Durable = append(v.Durable, m.seq)
 		}
-		if c.disk != p.super.id.Disk {
-			err = fmt.Errorf("it is of disk %016x", c.disk)
-		} else if p.verify {
-			err = verifyPages(f, &c)
+		if p.verify {
+			err = newPageReader(f, &c, blockSize).each(func(uint8, []byte) error { return nil })
 		}
 	}
 	if err != nil {
@@ -56,29 +46,42 @@ func (p *inspector) checkpoint(src *origin, slot int) error {
 	return nil
 }
 
-// verifyPages reads and checks all pages of a checkpoint.
-func verifyPages(f *readOnly, c *checkpoint) error {
-	first := make([]byte, blockSize)
-	off := int64(blockSize)
-	for n := range c.pages {
-		if err := f.ReadAt(first, off); err != nil {
-			return fmt.Errorf("page %d: %w", n, err)
-		}
-		size, err := pageSize(first, c.generation, n)
-		if err != nil {
-			return err
-		}
-		if int64(size) > f.Size()-off {
-			return fmt.Errorf("page %d of %d bytes ends behind the file", n, size)
-		}
-		page := make([]byte, size)
-		if err := f.ReadAt(page, off); err != nil {
-			return fmt.Errorf("page %d: %w", n, err)
-		}
-		if _, _, err := checkPage(page, n); err != nil {
-			return err
-		}
-		off += (int64(size) + blockSize - 1) &^ (blockSize - 1)
+// directory prints the last checkpoint, if there is one. With verify it checks all pages of the directory; Check reads
+// the maps.
+func (p *inspector) directory(src *origin) error {
+	of := &p.super.root
+	if of.generation == 0 {
+		return nil
 	}
-	return nil
+	v := directoryView{File: directoryName(of.generation), LSN: of.lsn, Completed: of.at, Bytes: of.bytes, Pages: of.pages,
+		Segments: of.segments, Changed: append([]uint32{}, of.changed...)}
+	for _, m := range of.durable {
+		v.Durable = append(v.Durable, m.seq)
+	}
+	f, err := src.open(v.File)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil // it has made room
+	} else if err != nil {
+		return err
+	}
+	if p.verify {
+		var n directoryCount
+		if err := readDirectory(newPageReader(f, &of.checkpoint, 0), of, p.super.segment, &n); err != nil {
+			v.Damage = err.Error()
+			p.damages++
+		}
+		v.Checkpoints, v.Records = n.checkpoints, n.segments+n.chunks
+	}
+	if p.json {
+		p.object(v)
+		return f.Close()
+	}
+	p.printf("%s: checkpoint of lsn %d completed at %d, %d pages of %d bytes, %d segments, durable %d, changed since %d\n", v.File, v.LSN,
+		v.Completed, v.Pages, v.Bytes, v.Segments, v.Durable, v.Changed)
+	if v.Damage != "" {
+		p.printf("  DAMAGED: %s\n", v.Damage)
+	} else if p.verify {
+		p.printf("  %d records of %d checkpoints\n", v.Records, v.Checkpoints)
+	}
+	return f.Close()
 }

@@ -131,7 +131,7 @@ func TestInspectCheckpoint(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := s.checkpoint(false); err != nil {
+	if err := s.checkpoints.take(false); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Close(); err != nil {
@@ -144,7 +144,7 @@ func TestInspectCheckpoint(t *testing.T) {
 	if err := Inspect(dir, &out, false, true); err != nil || !strings.Contains(out.String(), "checkpoint") {
 		t.Fatalf("%v: %s", err, out.String())
 	}
-	names, err := filepath.Glob(filepath.Join(dir, "checkpoint-*"))
+	names, err := filepath.Glob(filepath.Join(dir, "directory-*"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,7 +153,7 @@ func TestInspectCheckpoint(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := f.WriteAt([]byte("spoilt"), blockSize+40); err != nil {
+		if _, err := f.WriteAt([]byte("spoilt"), 40); err != nil {
 			t.Fatal(err)
 		}
 		if err := f.Close(); err != nil {

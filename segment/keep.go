@@ -32,17 +32,37 @@ func (s *Store) keep() {
 	defer s.workers.Done()
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
+	var seen activity
 	for n := 1; ; n++ {
 		select {
 		case <-s.stop:
 			return
 		case <-s.keeper:
 		case <-tick.C:
-			s.tick(n)
+			if s.tick(n); s.activity() == seen && !seen.waiting && n%restingTicks != 0 {
+				continue // to look for a victim takes milliseconds on a large disk
+			}
 		}
+		seen = s.activity()
 		for s.keepOnce() {
 		}
 	}
+}
+
+// restingTicks is how many seconds the keeper of a store in which nothing happens lets pass.
+const restingTicks = 300
+
+// activity is what changes when the keeper may have new work.
+type activity struct {
+	lsn     uint64
+	free    int
+	waiting bool // for the time to come, or for the host
+}
+
+func (s *Store) activity() activity {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return activity{s.lsn, s.freeSegments(), len(s.crowded) > 0 || s.tidying.chunk != 0 || s.starved != nil || s.short.on}
 }
 
 // tick does what is due every second.
@@ -73,7 +93,7 @@ func (s *Store) tick(n int) {
 func (s *Store) keepOnce() bool {
 	s.mu.Lock()
 	short := s.short.on
-	grow := !short && s.atHand() < growAhead && len(s.segs) < s.maxSegments
+	grow := !short && s.atHand() < growAhead && len(s.spare) == 0 && len(s.segs) < s.maxSegments
 	if !grow {
 		s.starved = nil // no container is wanted
 	}
@@ -89,10 +109,10 @@ func (s *Store) keepOnce() bool {
 			return false
 		}
 	}
-	if grow && s.grow() == nil {
+	if s.takeSpare() || grow && s.grow() == nil {
 		return true
 	}
-	return s.clean() || !short && s.merge() || s.step != nil && s.checkpointIfDue()
+	return s.clean() || !short && s.merge() || s.step != nil && s.checkpoints.takeIfDue()
 }
 
 // growAhead is how many segments the keeper has ready to be opened at any time.
@@ -118,7 +138,7 @@ func (s *Store) measure() error {
 			return err
 		}
 		s.mu.Lock()
-		own := uint64(len(s.segs)-s.hollow()) * uint64(s.segSize)
+		own := uint64(len(s.segs)-s.hollow) * uint64(s.segSize)
 		s.unlock()
 		limit = own
 		if keep := total / 100 * 3; free > keep {
@@ -129,23 +149,13 @@ func (s *Store) measure() error {
 	defer s.unlock()
 	n := min(limit/uint64(s.segSize), math.MaxInt32)
 	n -= n % uint64(s.perFile)
-	if s.maxSegments = int(n); s.hollow() == 0 {
+	if s.maxSegments = int(n); s.hollow == 0 {
 		s.maxSegments = max(int(n), len(s.segs))
 	}
 	if s.maxSegments < minSegments {
 		return fmt.Errorf("room for %d segments of %d bytes; %d are the least", n, s.segSize, minSegments)
 	}
 	return nil
-}
-
-// hollow is the number of free segments whose space is the host's. mu is held.
-func (s *Store) hollow() (n int) {
-	for _, g := range s.segs {
-		if g.hollow {
-			n++
-		}
-	}
-	return n
 }
 
 // grow adds a container. A full file system lowers the limit instead.

@@ -110,6 +110,9 @@ func (s *Store) takeRested() chunk.ID {
 // mergeRun finds the next run of neighbouring extents of a chunk that is worth merging:
 // all durable, all in one window. It returns where to look next. mu is held.
 func (s *Store) mergeRun(id chunk.ID, from, window uint32, least int) (run []extent, next uint32) {
+	if s.load(id) != nil {
+		return nil, chunk.Size
+	}
 	r := s.index.find(id)
 	if r == nil || !r.alive() || r.flags&(recDamaged|recSwitch) != 0 {
 		return nil, chunk.Size
@@ -141,6 +144,8 @@ func (s *Store) mergeExtents(id chunk.ID, run []extent) {
 	off := run[0].off
 	data := make([]byte, run[len(run)-1].end()-off)
 	r.off, r.buf, r.alone = off, data, s.step != nil
+	s.index.cache.pins[id]++ // mergeRun has loaded it
+	defer s.index.unpin(id)
 	rec := s.index.find(id)
 	s.gather(&rec.body, off, off+uint32(len(data)), r)
 	s.unlock()

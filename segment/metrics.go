@@ -7,7 +7,7 @@ import (
 // stats are the figures that a store publishes. Stores that share a set add up.
 type stats struct {
 	frames, entries, written, moved, merged, cleaned, corrupt, failures, lost, again, checkpoints *metrics.Counter
-	scrubbed, scrubErrors, slowTicks                                                              *metrics.Counter
+	scrubbed, scrubErrors, slowTicks, mapReads, indexErrors                                       *metrics.Counter
 }
 
 func newStats(set *metrics.Set) *stats {
@@ -25,6 +25,8 @@ func newStats(set *metrics.Set) *stats {
 		scrubbed:    set.GetOrCreateCounter("varve_segment_scrubbed_bytes_total"),
 		lost:        set.GetOrCreateCounter("varve_segment_lost_frames_total"),
 		scrubErrors: set.GetOrCreateCounter("varve_segment_scrub_errors_total"),
+		mapReads:    set.GetOrCreateCounter("varve_segment_map_reads_total"),
+		indexErrors: set.GetOrCreateCounter("varve_segment_index_errors_total"),
 		slowTicks:   set.GetOrCreateCounter("varve_segment_slow_seconds_total"),
 	}
 }

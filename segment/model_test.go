@@ -101,6 +101,7 @@ type world struct {
 
 	explored moment // when explore was here last
 	keepAll  bool   // histories keep what is older than what was acknowledged
+	cache    int64  // bytes; not 0: few free segments are at hand, too
 	damaged  bool   // the disk is not honest: reads may fail
 }
 
@@ -110,12 +111,15 @@ type pair struct {
 	n, m       int
 }
 
+// cacheOf gives half of the worlds a cache that is too small: for any map, or for most.
+func cacheOf(seed uint64) int64 { return [...]int64{1, 0, 1000, 0}[seed%4] }
+
 func newWorld(t testing.TB, name string, seed uint64, grain int) *world {
 	return newWorldOn(t, name, seed, sim.New(sim.Config{Seed: seed, Mode: sim.Manual, Grain: grain}))
 }
 
 func newWorldOn(t testing.TB, name string, seed uint64, d *sim.Disk) *world {
-	w := &world{t: t, name: name, rnd: rand.New(rand.NewPCG(seed, 99)), chunks: make(map[chunk.ID]*history), disk: d, met: metrics.NewSet()}
+	w := &world{t: t, name: name, rnd: rand.New(rand.NewPCG(seed, 99)), chunks: make(map[chunk.ID]*history), disk: d, met: metrics.NewSet(), cache: cacheOf(seed)}
 	w.open()
 	return w
 }
@@ -125,7 +129,8 @@ func newDeviceWorld(t testing.TB, name string, seed uint64) *world {
 	if _, err := d.Create(deviceName, 24<<20); err != nil {
 		t.Fatal(err)
 	}
-	w := &world{t: t, name: name, rnd: rand.New(rand.NewPCG(seed, 99)), chunks: make(map[chunk.ID]*history), disk: d, device: true, met: metrics.NewSet()}
+	w := &world{t: t, name: name, rnd: rand.New(rand.NewPCG(seed, 99)), chunks: make(map[chunk.ID]*history), disk: d, device: true, met: metrics.NewSet(),
+		cache: cacheOf(seed)}
 	w.open()
 	return w
 }
@@ -151,7 +156,11 @@ func (w *world) on(d *sim.Disk, step func() bool) engine.Disk {
 }
 
 func (w *world) config(step func() bool) Config {
-	return Config{SegmentSize: minSegment, ContainerSegments: 4, Limit: 20 * minSegment, Create: &testIdentity, Log: testLog, step: step}
+	cfg := Config{SegmentSize: minSegment, ContainerSegments: 4, Limit: 20 * minSegment, Create: &testIdentity, Log: testLog, step: step}
+	if w.cache > 0 {
+		cfg.IndexCache, cfg.atHandMost = w.cache, dataFloor+2
+	}
+	return cfg
 }
 
 func (w *world) open() {
@@ -507,6 +516,65 @@ func (w *world) restart(ch sim.Chooser) {
 	}
 }
 
+// mapOf returns the map of a chunk without a change of the cache, unless it is damaged. mu is held.
+func mapOf(t testing.TB, s *Store, r *record) *extentMap {
+	t.Helper()
+	if !r.cached() {
+		if m, err := readMap(s.index.files, r.place, r.id, uint32(len(s.segs)), s.segSize); err == nil {
+			return m
+		}
+		if err := s.load(r.id); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return s.index.export(r.extents())
+}
+
+// listOf returns the chunks that a sealed segment has entries of. mu is held.
+func listOf(t testing.TB, s *Store, g *segment) []chunk.ID {
+	t.Helper()
+	if g.set != nil {
+		return nil
+	}
+	ids, err := s.chunksOf(g)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return ids
+}
+
+// checkCache weighs the maps again, and counts what is live in their files. mu is held.
+func checkCache(t testing.TB, name string, s *Store) {
+	t.Helper()
+	x := s.index
+	var all, clean int64
+	used := make(map[uint32]bool)
+	for n := range x.dir.used.all() {
+		r := x.dir.at(n)
+		if all += x.weigh(&r.body); x.cache.clean.has(n) {
+			clean += x.weigh(&r.body)
+		}
+		if kept := r.flags&recSaving != 0 || x.cache.dirty.has(n); kept == x.cache.clean.has(n) && r.body.n > 0 {
+			t.Fatalf("%s: chunk %v: its map must stay: %v, and so says the cache: %v", name, r.id, kept, !kept)
+		}
+		used[r.place.File] = true
+	}
+	for _, imp := range s.imports {
+		all += x.weigh(&imp.body)
+	}
+	for _, g := range s.segs {
+		used[g.list.File] = true
+	}
+	if all != x.cachedBytes() || clean != x.cache.cleanBytes {
+		t.Fatalf("%s: maps of %d bytes, %d clean; the books say %d and %d", name, all, clean, x.cachedBytes(), x.cache.cleanBytes)
+	}
+	for _, n := range x.files.Unused() {
+		if used[n] {
+			t.Fatalf("%s: file %d of maps is in use, and may be removed", name, n)
+		}
+	}
+}
+
 // checkBooks recomputes what a store keeps count of.
 func checkBooks(t testing.TB, name string, s *Store) {
 	t.Helper()
@@ -519,13 +587,15 @@ func checkBooks(t testing.TB, name string, s *Store) {
 		live[seg] += cost
 		total += cost
 	}
-	extents := func(b *body) {
+	extents := func(m *extentMap) (length uint32) {
 		end := uint32(0)
-		for _, e := range s.index.unpacked(b) {
+		for _, e := range m.extents {
 			if e.off < end || e.len == 0 {
 				t.Fatalf("%s: extents overlap at %d", name, e.off)
 			}
-			end = e.end()
+			if end = e.end(); !e.zero() {
+				length = end
+			}
 			if !e.shared() {
 				add(e.seg, e.cost())
 				continue
@@ -535,18 +605,18 @@ func checkBooks(t testing.TB, name string, s *Store) {
 				add(e.told, entryCost)
 			}
 		}
+		return length
 	}
 	for _, g := range s.segs {
 		for id := range g.set {
 			refs[id]++
 		}
-		for _, id := range g.chunks {
+		for _, id := range listOf(t, s, g) {
 			refs[id]++
 		}
 	}
-	for id := range s.index.table {
-		r := s.index.find(id)
-		extents(&r.body)
+	for r := range s.index.dir.all() {
+		id, length := r.id, extents(mapOf(t, s, r))
 		for _, seg := range []uint32{r.attest, r.state} {
 			if seg != noSegment {
 				add(seg, entryCost)
@@ -557,23 +627,24 @@ func checkBooks(t testing.TB, name string, s *Store) {
 		}
 		if r.alive() {
 			count++
-			if r.attest == noSegment || r.length != s.index.length(&r.body) {
+			if r.attest == noSegment || r.length != length {
 				t.Fatalf("%s: chunk %v: attest %d, length %d", name, id, r.attest, r.length)
 			}
 		}
 	}
 	for _, imp := range s.imports {
-		extents(&imp.body)
+		extents(s.index.export(&imp.body))
 	}
+	checkCache(t, name, s)
 	for seg, saved := range checkShares(t, name, s) {
 		add(seg, -saved)
 	}
 	for i, g := range s.segs {
-		if g.live != live[i] {
+		if g.live != live[i] && !s.index.inexact {
 			t.Fatalf("%s: segment %d has %d live bytes, the books say %d", name, i, live[i], g.live)
 		}
 	}
-	if total != s.index.live || count != s.index.count {
+	if total != s.index.live && !s.index.inexact || count != s.index.count {
 		t.Fatalf("%s: %d live bytes of %d chunks, the books say %d of %d", name, total, count, s.index.live, s.index.count)
 	}
 }

@@ -10,11 +10,12 @@ type packed struct {
 }
 
 const (
-	packedOff = 1<<26 - 1 // in at: the first byte
-	packedRun = 26        // in at, from this bit on: five high bits of the run's number
-	packedOdd = 1 << 31   // in at: not data in whole blocks; the run begins with len and edge
-	oddWords  = 2
-	toldWord  = 2 // the next one, if the extent is shared
+	packedSize = 16        // bytes
+	packedOff  = 1<<26 - 1 // in at: the first byte
+	packedRun  = 26        // in at, from this bit on: five high bits of the run's number
+	packedOdd  = 1 << 31   // in at: not data in whole blocks; the run begins with len and edge
+	oddWords   = 2
+	toldWord   = 2 // the next one, if the extent is shared
 )
 
 // whole tells whether e is data in whole blocks, of a number that packed.at takes.
@@ -112,6 +113,31 @@ func (x *index) release(p *packed, n uint32) {
 		x.sums.release(p.run(), e.words()+n)
 	} else if n > 1 {
 		x.sums.release(p.run(), n)
+	}
+}
+
+// runLength is the length of an extent's run of sums; 0: it has none.
+func (x *index) runLength(p *packed) uint32 {
+	if p.at&packedOdd != 0 {
+		e := x.unpackOdd(p)
+		return e.words() + e.pieces()
+	}
+	if n := p.blocks(); n > 1 {
+		return n
+	}
+	return 0
+}
+
+// unpackMap makes the content of b, which is empty, of extents that are in the books already.
+func (x *index) unpackMap(b *body, m *extentMap) {
+	if b.n = uint32(len(m.extents)); b.n == 0 {
+		return
+	}
+	b.ref, b.room = x.extents.alloc(b.n)
+	l, sums := x.all(b), m.sums
+	for i := range m.extents {
+		k := m.extents[i].pieces()
+		l[i], sums = x.pack(&m.extents[i], sums[:k]), sums[k:]
 	}
 }
 

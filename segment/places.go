@@ -29,7 +29,7 @@ func (s *Store) Places(id chunk.ID, lowest, highest chunk.Version, off, n uint32
 		return list, sums, status.Errorf(status.Invalid, "chunk %v: places of %d bytes at %d", id, n, off)
 	}
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlock()
 	rec, err := s.readable(id, lowest, highest)
 	if err != nil {
 		return list, sums, err
@@ -55,8 +55,14 @@ func (s *Store) Places(id chunk.ID, lowest, highest chunk.Version, off, n uint32
 	return list, sums, nil
 }
 
-// readable returns the record of a chunk that may be read at one of the versions. mu is held.
+// readable returns the record of a chunk that may be read at one of the versions, with its map. mu is held; it is
+// given up to load that.
 func (s *Store) readable(id chunk.ID, lowest, highest chunk.Version) (*record, error) {
+	if !s.closing {
+		if err := s.load(id); err != nil {
+			return nil, err
+		}
+	}
 	rec := s.index.find(id)
 	switch {
 	case s.closing:

@@ -382,7 +382,10 @@ func (s *Store) damaged(id chunk.ID, err error) {
 // status.NoChunk.
 func (s *Store) Map(id chunk.ID) ([]Range, error) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlock()
+	if err := s.load(id); err != nil {
+		return nil, err
+	}
 	r := s.index.find(id)
 	if r == nil || !r.alive() {
 		return nil, status.Errorf(status.NoChunk, "chunk %v", id)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,7 +24,8 @@ import (
 // cut.
 type recovery struct {
 	s     *Store
-	found []*found
+	found []*found // the segments that were looked at, and their neighbours
+	at    []*found // the same by number; nil: the others
 	marks [heads]claim
 	keep  [heads]uint64 // last frame that counts
 	final map[chunk.ID]verdict
@@ -34,76 +34,30 @@ type recovery struct {
 	kept     atomic.Int64    // bytes of seals in memory
 	suspects map[uint32]bool // names of chunks that such frames were about
 
-	saved []*saved // checkpoints, the newest first
-	base  *saved   // the one that the index begins with, nil: none
-	same  []bool   // segments in the life that they were in then
+	losses []loss // to be announced if this attempt is the last
 
-	shared *library
+	base     *checkpoint // that the index begins with, nil: none
+	claims   *checkpoint // the same, or one that cannot be used: how far the heads were durable still counts
+	legacy   *legacy     // nil: base is of the directory
+	believed bitset      // segments that are what base says
+	same     []bool      // segments in the life that they were in then
+	imports  map[uint64]*savedImport
+
+	inMemory  bool               // maps are not written to the disk
+	gaps      bitset             // records whose maps may have gaps
+	shares    map[uint32]*shares // the counts of shared bytes...
+	uncounted bitset             // ...without those of these records
+	shared    *library
 }
 
 // verdict is what the newest entry that says so lets count of a chunk's past.
 type verdict struct{ lsn, hide, base uint64 }
 
-func (s *Store) recover() error {
-	began := time.Now()
-	r := &recovery{s: s, final: make(map[chunk.ID]verdict), suspects: make(map[uint32]bool)}
-	r.findSaved()
-	r.lookAll()
-	for _, step := range []func() error{r.mark, r.cut, r.repair, r.restore, r.judge, r.replay} {
-		if err := step(); err != nil {
-			return err
-		}
-	}
-	r.settle()
-	if len(s.segs) > 0 {
-		s.log.Info("segment store recovered", "disk", fmt.Sprintf("%016x", s.diskID), "chunks", s.index.count,
-			"segments", len(s.segs), "lost_frames", r.lost, "checkpoint", r.since() > 0, "took", time.Since(began))
-	}
-	return nil
-}
-
-// keepMost is how many bytes of seals are kept in memory between the passes over the log;
-// what is beyond is read again.
-const keepMost = 256 << 20
-
-// lookers is how many segments are looked at at the same time.
-const lookers = 16
-
-// lookAll finds out what every segment holds.
-func (r *recovery) lookAll() {
-	s := r.s
-	r.found = make([]*found, len(s.segs))
-	var lists map[uint32]*listed
-	var lsn uint64
-	if len(r.saved) > 0 {
-		lists, lsn = r.saved[0].lists, r.saved[0].lsn
-	}
-	var next atomic.Int64
-	work := func() {
-		for i := next.Add(1) - 1; i < int64(len(s.segs)); i = next.Add(1) - 1 {
-			fd := lookListed(s.segs[i], s.segSize, s.diskID, lists[uint32(i)], lsn)
-			if fd.sealed == nil || r.kept.Add(int64(fd.sealed.bodySize)) > keepMost {
-				engine.Free(fd.body)
-				fd.listed, fd.body = nil, nil
-			}
-			r.found[i] = fd
-		}
-	}
-	if s.step != nil {
-		work()
-		return
-	}
-	var wg sync.WaitGroup
-	for range min(lookers, len(s.segs)) {
-		wg.Go(work)
-	}
-	wg.Wait()
-}
-
 // mark finds how far each head is known to be durable.
 func (r *recovery) mark() error {
 	r.lookNext()
-	for _, c := range r.saved {
+	r.addNeighbours()
+	if c := r.claims; c != nil {
 		for i, m := range c.durable {
 			if l := (claim{m, c.at}); m.seq > 0 && l.newer(r.marks[i]) {
 				r.marks[i] = l
@@ -120,8 +74,8 @@ func (r *recovery) mark() error {
 	return nil
 }
 
-// lookNext looks into the segments that the youngest seals name as the next ones, if
-// they seem to be free: the write of their first frame may have been lost.
+// lookNext looks into the segments that the youngest seals name as the next ones, and those that were open at
+// the checkpoint, if they seem to be free: the write of their first frame may have been lost.
 func (r *recovery) lookNext() {
 	var newest [heads]*trailer
 	for _, fd := range r.found {
@@ -129,12 +83,9 @@ func (r *recovery) lookNext() {
 			newest[t.head] = t
 		}
 	}
-	for _, t := range newest {
-		if t == nil || uint64(t.next) >= uint64(len(r.found)) {
-			continue
-		}
-		fd := r.found[t.next]
-		if fd.sealed != nil || len(fd.frames)+len(fd.late) > 0 {
+	for _, fd := range r.found {
+		next := slices.ContainsFunc(newest[:], func(t *trailer) bool { return t != nil && t.next == fd.g.n })
+		if !next && fd.g.state != segOpen || fd.sealed != nil || len(fd.frames)+len(fd.late) > 0 {
 			continue
 		}
 		w := newWindow(fd.g, r.s.segSize)
@@ -164,6 +115,19 @@ func (r *recovery) framesOf(fd *found) (frames []*foundFrame, body []byte, err e
 		return nil, nil, fmt.Errorf("%s: segment %d: seal: %w", fd.g.file.Name(), fd.g.n, err)
 	}
 	return frames, body, nil
+}
+
+// eachEntry calls fn for the entries of a segment.
+func (r *recovery) eachEntry(fd *found, fn func(e *entry)) error {
+	frames, body, err := r.framesOf(fd)
+	defer engine.Free(body)
+	for i := 0; i < len(frames) && err == nil; i++ {
+		err = decodeEntries(frames[i].bytes, &frames[i].header, func(e *entry, _ []uint32) error {
+			fn(e)
+			return nil
+		})
+	}
+	return err
 }
 
 // cut decides which frames count.
@@ -305,10 +269,10 @@ func (r *recovery) before(h uint8, fd *found, f *foundFrame) (last uint64, sure 
 // the mark says, unless that segment was emptied or opened again since.
 func (r *recovery) lookForMark(h uint8) {
 	m := r.marks[h]
-	if m.seq == 0 || uint64(m.seg) >= uint64(len(r.found)) {
+	if m.seq == 0 || uint64(m.seg) >= uint64(len(r.at)) || r.believed.has(m.seg) {
 		return
 	}
-	fd := r.found[m.seg]
+	fd := r.at[m.seg]
 	first, last, incarnation := fd.numbers()
 	there := first > 0 && first <= m.seq && m.seq <= last
 	if there || fd.spoiled && first > 0 || m.lsn < max(fd.emptied, incarnation) || r.elsewhere(h, fd, m.seq) {
@@ -341,15 +305,28 @@ func (r *recovery) elsewhere(h uint8, fd *found, seq uint64) bool {
 func (r *recovery) announceLost(fd *found, n uint64, names []uint32) {
 	fd.spoiled = true // nothing more is written to it
 	r.lost += n
-	r.s.stat.lost.Add(int(n))
 	for _, name := range names {
 		r.suspects[name] = true
 	}
 	err := fmt.Errorf("%s: segment %d: %d frames that were durable cannot be read: %w", fd.g.file.Name(), fd.g.n, n,
 		cmp.Or(fd.stop, errors.New("no valid header")))
-	r.s.log.Error("part of the log is lost", "disk", fmt.Sprintf("%016x", r.s.diskID), "error", err)
-	if n > 1 || names == nil {
-		r.s.announce(Event{Kind: Lost, Err: err})
+	r.losses = append(r.losses, loss{err, n > 1 || names == nil})
+}
+
+// loss is a part of the log that cannot be read.
+type loss struct {
+	err     error
+	unknown bool // whose entries it had
+}
+
+// announceLosses tells of the parts of the log that are lost.
+func (r *recovery) announceLosses() {
+	r.s.stat.lost.Add(int(r.lost))
+	for _, l := range r.losses {
+		r.s.log.Error("part of the log is lost", "disk", fmt.Sprintf("%016x", r.s.diskID), "error", l.err)
+		if l.unknown {
+			r.s.announce(Event{Kind: Lost, Err: l.err})
+		}
 	}
 }
 
@@ -476,6 +453,7 @@ func (r *recovery) repair() error {
 		g := fd.g
 		var err error
 		switch {
+		case fd.believed:
 		case fd.sealed != nil:
 			g.adoptSeal(fd.sealed)
 		case len(fd.frames) > 0:

@@ -108,6 +108,9 @@ func (s *Store) has(m *move, e *extent) bool {
 			return true
 		}
 	}
+	if r := s.index.find(m.chunk); r != nil && !r.cached() {
+		return false // they are moved once more
+	}
 	b := s.bodyOf(m.chunk, m.imp)
 	if b == nil {
 		return false

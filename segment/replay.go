@@ -146,7 +146,7 @@ func (b *batch) load(r *recovery, fd *found) error {
 }
 
 // each calls fn for the entries of segments of the log that want says, in the order of their LSNs.
-func (r *recovery) each(want func(*found) bool, fn func(p *placed)) error {
+func (r *recovery) each(want func(*found) bool, fn func(p *placed) error) error {
 	list := r.cursors(want)
 	defer func() {
 		for _, c := range list {
@@ -172,9 +172,11 @@ func (r *recovery) each(want func(*found) bool, fn func(p *placed)) error {
 			return nil
 		}
 		b := next.now.entries
-		fn(&b[next.at]) // even if another is its equal: one that was written again
-		for next.at++; next.at < len(b) && b[next.at].lsn < second; next.at++ {
-			fn(&b[next.at])
+		for first := true; next.at < len(b) && (first || b[next.at].lsn < second); next.at++ {
+			first = false // even if another is its equal: one that was written again
+			if err := fn(&b[next.at]); err != nil {
+				return err
+			}
 		}
 	}
 }
@@ -183,7 +185,7 @@ func (r *recovery) each(want func(*found) bool, fn func(p *placed)) error {
 // entry that says so can be younger than what it hides, having been moved.
 func (r *recovery) judge() error {
 	since := r.since()
-	err := r.each(func(fd *found) bool { return fd.tells }, func(p *placed) {
+	return r.each(func(fd *found) bool { return fd.tells }, func(p *placed) error {
 		switch {
 		case p.again, p.lsn <= since:
 		case p.kind == kindDelete:
@@ -191,9 +193,8 @@ func (r *recovery) judge() error {
 		case p.tells():
 			r.final[p.chunk] = verdict{p.lsn, p.hide, p.base}
 		}
+		return nil
 	})
-	r.switchOver()
-	return err
 }
 
 // replay builds the index.
@@ -202,6 +203,7 @@ func (r *recovery) replay() error {
 	for _, fd := range r.found {
 		if st := fd.g.state; (st == segSealed || st == segOpen) && !fd.known {
 			fd.g.set = make(map[chunk.ID]struct{})
+			s.checkpoints.opened++
 		}
 	}
 	since := r.since()
@@ -209,7 +211,7 @@ func (r *recovery) replay() error {
 	defer shared.free()
 	var rec *record // of the entry before
 	r.shared = shared
-	return r.each(func(*found) bool { return true }, func(p *placed) {
+	return r.each(func(*found) bool { return true }, func(p *placed) error {
 		if rec == nil || rec.id != p.chunk {
 			if rec = s.index.find(p.chunk); rec == nil {
 				v := r.final[p.chunk]
@@ -217,53 +219,97 @@ func (r *recovery) replay() error {
 				rec.hide, rec.base = v.hide, v.base
 			}
 		}
-		switch {
-		case p.again, p.lsn <= since, p.imp != 0 && p.imp != rec.base, p.imp == 0 && p.lsn < rec.hide:
+		if p.again || p.lsn <= since || !rec.counts(&p.entry) {
 			s.mention(p.g, rec)
-			return
-		case p.flags&flagMoved != 0 && !rec.alive():
+			return nil
+		}
+		if p.flags&flagMoved != 0 && !rec.alive() {
 			rec.version = max(rec.version, p.version) // the entry that tells more is still to come
 		}
-		if p.kind != kindShare {
-			s.apply(rec, &p.entry, p.g, p.pos, p.sums)
-		} else {
-			shared.share(rec, p)
+		if p.kind == kindShare {
+			return shared.share(rec, p)
 		}
+		if p.kind != kindState {
+			if err := r.open(rec); err != nil {
+				return err
+			}
+		}
+		s.apply(rec, &p.entry, p.g, p.pos, p.sums)
+		return nil
 	})
 }
 
+// counts tells whether an entry of the chunk is not hidden by a later one.
+func (r *record) counts(e *entry) bool {
+	if e.imp != 0 {
+		return e.imp == r.base
+	}
+	return e.lsn >= r.hide
+}
+
 // settle finishes the books when the index is built.
-func (r *recovery) settle() {
-	s := r.s
-	for i, g := range s.segs {
-		switch g.state {
-		case segBlank:
-			s.blank = append(s.blank, g)
-		case segFree:
-			s.written = append(s.written, g)
-		case segSealed:
-			if !r.found[i].known {
-				g.close()
+func (r *recovery) settle() error {
+	s, x := r.s, r.s.index
+	damaged, err := r.shared.missing()
+	if err != nil {
+		return err
+	}
+	for n := range r.gaps.all() {
+		if err := r.read(x.dir.at(n)); err != nil {
+			return err
+		}
+		x.closeGaps(x.modifyMap(x.dir.at(n)))
+	}
+	if err := r.countShares(); err != nil {
+		return err
+	}
+	for n := range x.changes.records.all() {
+		rec := x.dir.at(n)
+		switch empty := rec.cached() && rec.body.n == 0; {
+		case rec.refs == 0 && !rec.alive() && empty: // deleted since the checkpoint, and all of it emptied
+			x.forget(rec)
+		case !rec.alive() && !empty: // only moved entries of it are left: the one that made it is lost
+			if err := r.read(rec); err != nil {
+				return err
 			}
-		}
-	}
-	slices.Reverse(s.blank) // pick takes from the end: fill the first container first
-	slices.Reverse(s.written)
-	r.shared.missing()
-	for id := range s.index.table {
-		rec := s.index.find(id)
-		s.index.closeGaps(&rec.body)
-		switch {
-		case rec.refs == 0 && !rec.alive() && rec.body.n == 0: // deleted since the checkpoint, and all of it emptied
-			s.index.forget(rec)
-		case !rec.alive() && rec.body.n > 0:
-			// Only moved entries of it are left: the one that made it is lost.
 			s.setAlive(rec, true)
-			s.index.point(&rec.attest, s.index.all(&rec.body)[0].seg)
-			s.announceDamage(rec, errors.New("part of the log is lost"))
-		case rec.alive() && r.suspects[nameOf(id)]:
-			s.announceDamage(rec, errors.New("part of the log is lost"))
+			x.point(&rec.attest, x.all(&rec.body)[0].seg)
+			damaged = append(damaged, damage{rec, errLogLost})
+		case rec.alive() && r.suspects[nameOf(rec.id)]:
+			damaged = append(damaged, damage{rec, errLogLost})
 		}
 	}
-	s.index.countShares(s.super.clones)
+	r.announceLosses()
+	for _, d := range damaged {
+		s.announceDamage(d.rec, d.err)
+	}
+	r.listSegments()
+	return nil
+}
+
+// damage is a chunk of which something is missing.
+type damage struct {
+	rec *record
+	err error
+}
+
+var errLogLost = errors.New("part of the log is lost")
+
+// listSegments makes the lists of the free segments, and ends the books of those that were replayed.
+func (r *recovery) listSegments() {
+	s := r.s
+	for _, g := range slices.Backward(s.segs) { // pick takes from the end: fill the first container first
+		believed := r.believed.has(g.n)
+		switch g.dirty = g.dirty || !believed; {
+		case g.state == segSealed && g.set != nil:
+			g.close()
+		case g.state != segBlank && g.state != segFree:
+		case believed:
+			s.spare = append(s.spare, g)
+		case g.state == segBlank:
+			s.blank = append(s.blank, g)
+		default:
+			s.written = append(s.written, g)
+		}
+	}
 }

@@ -2,6 +2,7 @@ package segment
 
 import (
 	"errors"
+	"slices"
 	"sort"
 
 	"github.com/varvefs/varve/chunk"
@@ -35,127 +36,135 @@ func (b *library) free() {
 }
 
 // framesOf returns the frames of a segment, none if they cannot be read.
-func (b *library) framesOf(fd *found) []*foundFrame {
-	if frames := b.shelf[fd.g.n]; frames != nil {
+func (b *library) framesOf(g *segment) []*foundFrame {
+	if frames := b.shelf[g.n]; frames != nil {
 		return frames
 	}
-	frames, body, err := b.r.framesOf(fd)
+	var frames []*foundFrame
+	var body []byte
+	var err error
+	if b.r.believed.has(g.n) {
+		fd := look(g, b.r.s.segSize, b.r.s.diskID)
+		if frames, body = fd.listed, fd.body; fd.sealed == nil { // the headers that the seal repeats
+			frames = append(fd.frames, fd.late...)
+		}
+	} else {
+		frames, body, err = b.r.framesOf(b.r.at[g.n])
+	}
 	if err != nil {
 		b.r.s.log.Warn("nobody can tell what was shared in a segment", "disk", b.r.s.diskID, "error", err)
 	}
 	if body == nil {
 		return frames
 	}
-	if b.size+len(body) > keepMost/4 || b.shelf == nil {
+	if b.size+len(body) > int(b.r.keepMost()/4) || b.shelf == nil {
 		b.free()
 		b.shelf = make(map[uint32][]*foundFrame)
 	}
-	b.shelf[fd.g.n] = frames
+	b.shelf[g.n] = frames
 	b.bodies = append(b.bodies, body)
 	b.size += len(body)
 	return frames
 }
 
-// sumsOf returns the sums of the bytes that an entry shares, nil if they are not there any more.
-func (b *library) sumsOf(e *entry) []uint32 {
-	if uint64(e.seg) >= uint64(len(b.r.found)) {
-		return nil
-	}
-	fd := b.r.found[e.seg]
-	if st := fd.g.state; st != segSealed && st != segOpen {
-		return nil
-	}
-	frames := b.framesOf(fd)
+// sharedSums returns the sums of the bytes that an entry shares, given the frames of their segment, and the chunk that
+// they came with. No sums: they are not there any more.
+func sharedSums(frames []*foundFrame, e *entry) (found []uint32, owner chunk.ID) {
 	i := sort.Search(len(frames), func(i int) bool { return frames[i].off+frames[i].size > e.pos })
 	if i == len(frames) || frames[i].off > e.pos {
-		return nil
+		return nil, 0
 	}
 	f := frames[i]
-	var found []uint32
 	first, end := e.off-uint32(e.pre), e.off+e.len+uint32(e.post)
 	err := decodeEntries(f.bytes, &f.header, func(d *entry, sums []uint32) error {
 		from, to := d.off-uint32(d.pre), d.off+d.len+uint32(d.post)
 		if d.kind == kindData && d.lsn < e.lsn && f.off+d.pos-d.off == e.pos-e.off && from <= first && end <= to {
-			found = append(found, sums[first/blockSize-from/blockSize:][:chunk.Pieces(first, end-first)]...)
+			found, owner = append(found, sums[first/blockSize-from/blockSize:][:chunk.Pieces(first, end-first)]...), d.chunk
 		}
 		return nil
 	})
 	if err != nil {
-		return nil // it was checked when it was read
+		return nil, 0 // it was checked when it was read
 	}
-	return found
+	return found, owner
 }
 
 // share lays shared bytes over what a chunk has.
-func (b *library) share(rec *record, p *placed) {
-	s := b.r.s
-	if sums := b.sumsOf(&p.entry); sums != nil {
+func (b *library) share(rec *record, p *placed) error {
+	s, x := b.r.s, b.r.s.index
+	var sums []uint32
+	var owner chunk.ID
+	if uint64(p.seg) < uint64(len(s.segs)) {
+		if g := s.segs[p.seg]; g.state == segSealed || g.state == segOpen {
+			sums, owner = sharedSums(b.framesOf(g), &p.entry)
+		}
+	}
+	if o := x.find(owner); o != nil && sums != nil { // it may have the bytes still, and they have not been counted so far
+		if err := b.r.open(o); err != nil {
+			return err
+		}
+	}
+	if err := b.r.open(rec); err != nil {
+		return err
+	}
+	if sums != nil {
 		s.apply(rec, &p.entry, p.g, p.pos, sums)
-		return
+		return nil
 	}
 	s.mention(p.g, rec)
 	b.stale = append(b.stale, staleShare{rec.id, p.off, p.off + p.len})
-	s.index.put(&rec.body, *gap(p.off, p.len, len(b.stale)), nil)
-	rec.length = s.index.length(&rec.body)
+	b.r.gaps.add(x.dir.number(rec.id))
+	x.put(x.modifyMap(rec), *gap(p.off, p.len, len(b.stale)), nil)
+	rec.length = x.length(&rec.body)
+	return nil
 }
 
-// missing announces the chunks of which something is missing.
-func (b *library) missing() {
+// missing lists the chunks of which something is missing.
+func (b *library) missing() (list []damage, err error) {
 	x := b.r.s.index
 	for i, p := range b.stale {
 		rec := x.find(p.chunk)
 		if rec == nil || !rec.alive() {
 			continue
 		}
+		if err := b.r.read(rec); err != nil {
+			return nil, err
+		}
 		l := x.all(&rec.body)
 		for k := x.search(l, p.off); k < len(l) && l[k].off() < p.end; k++ {
 			if e := x.unpack(&l[k]); e.seg == noSegment && e.pos == uint32(i+1) {
-				b.r.s.announceDamage(rec, errors.New("bytes that it shared are lost"))
+				list = append(list, damage{rec, errors.New("bytes that it shared are lost")})
 				break
 			}
 		}
 	}
+	return list, nil
 }
 
-// countShares counts what several extents have, now that all are known. clones: there may be such.
-func (x *index) countShares(clones bool) {
-	x.shares = make(map[uint32]*shares)
-	if !clones {
-		return
-	}
-	type owned struct {
-		extent
-		id chunk.ID
-	}
-	var list []owned
-	for id := range x.table {
-		b := &x.find(id).body
-		for i, l := 0, x.all(b); i < len(l); i++ {
-			if l[i].at&packedOdd != 0 {
-				if e := x.unpack(&l[i]); e.shared() {
-					list = append(list, owned{e, id})
-				}
+// countShares counts what the chunks that recovery has opened have in common with others: first their shared extents,
+// then their own ones, as far as those are shared by others.
+func (r *recovery) countShares() error {
+	x := r.s.index
+	x.shares = r.shares
+	for _, shared := range []bool{true, false} {
+		for n := range r.uncounted.all() {
+			rec := x.dir.at(n)
+			if err := r.read(rec); err != nil {
+				return err
 			}
-		}
-	}
-	if len(list) == 0 {
-		return
-	}
-	sort.Slice(list, func(i, j int) bool { return list[i].before(&list[j].extent) })
-	for i := range list {
-		e := &list[i]
-		h := x.sharesOf(e.seg)
-		h.chunks[e.id] = struct{}{}
-		x.join(h, e.seg, h.fill(e.pos, e.pos+e.len, 0))
-	}
-	for id := range x.table {
-		b := &x.find(id).body
-		for i, l := 0, x.all(b); i < len(l); i++ {
-			if h := x.shares[l[i].seg]; h != nil {
-				if e := x.unpack(&l[i]); !e.zero() && !e.shared() {
+			list := slices.DeleteFunc(x.unpacked(&rec.body), func(e extent) bool { return e.zero() || e.shared() != shared })
+			byPlace(list)
+			for _, e := range list {
+				if shared {
+					h := x.sharesOf(e.seg)
+					h.chunks[rec.id] = struct{}{}
+					x.join(h, e.seg, h.fill(e.pos, e.pos+e.len, 0))
+				} else if x.shares[e.seg] != nil {
+					h := x.sharesOf(e.seg)
 					x.join(h, e.seg, h.within(e.pos, e.pos+e.len))
 				}
 			}
 		}
 	}
+	return nil
 }

@@ -1,14 +1,13 @@
 package segment
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
+	"maps"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/segment/internal/blobs"
 )
 
 // A restored index is that of the checkpoint, less what names segments that have begun
@@ -16,203 +15,96 @@ import (
 // overwritten or deleted, and the log tells so or has nothing of the chunk any more. On
 // top of that come the entries of the log that are younger than the checkpoint.
 
-// saved is a checkpoint that was found.
-type saved struct {
-	checkpoint
-	file    engine.File
-	lists   map[uint32]*listed // by segment
-	first   uint32             // page behind the lists...
-	off     int64              // ...and where it lies
-	imports map[uint64]*savedCopy
-	alone   bool // do everything in one goroutine
+// restoring takes the records of the directory into the store.
+type restoring struct {
+	s       *Store
+	look    bitset // segments that the checkpoint does not vouch for
+	saved   bitset // those that it has a record of
+	shares  map[uint32]*shares
+	imports map[uint64]*savedImport
 }
 
-// savedCopy is a copy in the making.
-type savedCopy struct {
-	extents []extent
-	sums    []uint32
-}
+func (d *restoring) begin()                    { clear(d.imports) }
+func (d *restoring) imported(imp *savedImport) { d.imports[imp.number] = imp }
 
-// findSaved opens the checkpoints that there are, the newest first.
-func (r *recovery) findSaved() {
-	s := r.s
-	for slot := range checkpointSlots {
-		f, c, err := openCheckpoint(s.disk, slot)
-		if err == nil && (c.disk != s.diskID || c.lsn >= s.super.lsn || c.segments > uint32(len(s.segs))) {
-			err = errors.Join(fmt.Errorf("checkpoint %d is not of this disk as it is", c.generation), f.Close())
-		}
-		if err != nil {
-			if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errBlank) {
-				s.log.Warn("checkpoint not used", "disk", fmt.Sprintf("%016x", s.diskID), "slot", slot, "error", err)
-			}
-			continue
-		}
-		s.checkpoints.generation = max(s.checkpoints.generation, c.generation)
-		r.saved = append(r.saved, &saved{checkpoint: c, file: f, alone: s.step != nil})
+func (d *restoring) segment(v *savedSegment) {
+	g := d.s.segs[v.n]
+	g.state = [...]segState{wasUnknown: segBad, wasBlank: segBlank, wasFree: segFree, wasSealed: segSealed, wasOpen: segOpen}[v.was]
+	g.head, g.begun, g.frames, g.end, g.live = v.head, v.was == wasSealed, v.frames, v.end, v.live
+	g.first, g.last, g.lsn, g.incarnation, g.list, g.chunks = v.first, v.last, v.lsn, v.incarnation, v.list, v.chunks
+	if len(g.chunks) == 0 && (g.list.Size != 0 || v.was != wasSealed) {
+		g.chunks = nil
 	}
-	slices.SortFunc(r.saved, func(a, b *saved) int { return cmp.Compare(b.generation, a.generation) })
-	r.saved = slices.DeleteFunc(r.saved, func(c *saved) bool {
-		err := r.readLists(c)
-		if err != nil {
-			r.unusable(c, err)
-		}
-		return err != nil
-	})
-}
-
-func (r *recovery) unusable(c *saved, err error) {
-	r.s.log.Warn("checkpoint damaged", "disk", fmt.Sprintf("%016x", r.s.diskID), "generation", c.generation, "error", errors.Join(err, c.file.Close()))
-}
-
-// readLists reads what the segments were about that were sealed.
-func (r *recovery) readLists(c *saved) error {
-	c.lists = make(map[uint32]*listed)
-	d := loader{segs: c.segments, segSize: r.s.segSize, segments: func(l *listed) error {
-		kept := *l
-		c.lists[l.n] = &kept
-		return nil
-	}}
-	c.off = blockSize
-	return c.pagesFrom(0, blockSize, func(kind uint8, b []byte, end int64) (bool, error) {
-		if kind != pageSegments {
-			return false, nil
-		}
-		c.first, c.off = c.first+1, end
-		return true, d.page(kind, b)
-	})
-}
-
-// readAhead is how many bytes of a checkpoint are read at once.
-const readAhead = 4 << 20
-
-// piece is a page on its way from the disk.
-type piece struct {
-	kind uint8
-	b    []byte
-	end  int64
-	err  error
-}
-
-// pagesFrom calls fn with the pages from number on, the first of which lies at off, until
-// it wants no more. They are read and checked ahead of it.
-func (c *saved) pagesFrom(number uint32, off int64, fn func(kind uint8, b []byte, end int64) (more bool, err error)) error {
-	if c.alone {
-		var err error
-		return errors.Join(c.fetch(number, off, func(p piece) bool {
-			var more bool
-			more, err = fn(p.kind, p.b, p.end)
-			return more && err == nil
-		}), err)
+	d.saved.add(v.n)
+	if d.look.remove(v.n); v.look {
+		d.look.add(v.n)
 	}
-	pieces := make(chan piece, 2)
-	stop := make(chan struct{})
-	go func() {
-		defer close(pieces)
-		err := c.fetch(number, off, func(p piece) bool {
-			select {
-			case pieces <- p:
-				return true
-			case <-stop:
-				return false
-			}
-		})
-		if err != nil {
-			select {
-			case pieces <- piece{err: err}:
-			case <-stop:
-			}
-		}
-	}()
-	var err error
-	more := true
-	for p := range pieces {
-		if !more {
-			continue // until fetch has seen that it is to stop: it uses the file
-		}
-		if err = p.err; err == nil {
-			more, err = fn(p.kind, p.b, p.end)
-		}
-		if more = more && err == nil; !more {
-			close(stop)
+	if delete(d.shares, v.n); len(v.runs) > 0 {
+		d.shares[v.n] = newShares(v.runs, v.sharers)
+	}
+}
+
+func (d *restoring) chunk(v *record) {
+	dir := &d.s.index.dir
+	n := dir.number(v.id)
+	if n == 0 {
+		n = dir.add(v.id)
+	}
+	r := dir.at(n)
+	if v.next = r.next; v.place.Size != 0 {
+		v.flags |= recUncached
+	}
+	*r = *v
+}
+
+func (d *restoring) gone(id chunk.ID) {
+	if n := d.s.index.dir.number(id); n != 0 {
+		d.s.index.dir.remove(n)
+	}
+}
+
+// readDirectory makes the index, and the table of segments, what they were at the last checkpoint, and finds out which
+// segments must be looked at.
+func (r *recovery) readDirectory() error {
+	s, x, of := r.s, r.s.index, &r.s.super.root
+	if of.lsn >= s.super.lsn || of.segments > uint32(len(s.segs)) {
+		return errors.New("it is not of this disk as it is")
+	}
+	f, err := s.disk.Open(directoryName(of.generation))
+	if err != nil {
+		return err
+	}
+	d := restoring{s: s, shares: r.shares, imports: r.imports}
+	if err := errors.Join(readDirectory(newPageReader(f, &of.checkpoint, 0), of, s.segSize, &d), f.Close()); err != nil {
+		return err
+	}
+	if d.saved.len != int(of.segments) {
+		return fmt.Errorf("it has %d of %d segments", d.saved.len, of.segments)
+	}
+	for rec := range x.dir.all() {
+		if x.files.Keep(rec.place); rec.alive() {
+			x.count++
 		}
 	}
-	return err
+	all := slices.Contains(of.changed, anySegment)
+	for _, g := range s.segs {
+		x.files.Keep(g.list)
+		if x.live += g.live; !all && d.saved.has(g.n) && !d.look.has(g.n) {
+			r.believed.add(g.n)
+		}
+	}
+	for _, n := range of.changed {
+		r.believed.remove(n)
+	}
+	x.inexact = of.inexact
+	return x.files.Remove(x.files.Unused())
 }
 
-// fetch reads pages and hands them out, checked, until it is told that they are no longer
-// wanted.
-func (c *saved) fetch(number uint32, off int64, hand func(piece) bool) error {
-	limit := int64(blockSize + c.bytes)
-	buf := engine.Alloc(int(min(readAhead, limit)))
-	defer engine.Free(buf)
-	var have []byte // from off on
-	fill := func(n int) error {
-		for len(have) < n {
-			at := off + int64(len(have))
-			if k := min(readAhead, limit-at); k <= 0 {
-				return errShort
-			} else if err := c.file.ReadAt(buf[:k], at); err != nil {
-				return err
-			} else {
-				have = append(have, buf[:k]...)
-			}
-		}
-		return nil
-	}
-	for ; number < c.pages; number++ {
-		if err := fill(blockSize); err != nil {
-			return err
-		}
-		n, err := pageSize(have, c.generation, number)
-		if err != nil {
-			return err
-		}
-		whole := (int64(n) + blockSize - 1) &^ (blockSize - 1)
-		if whole > limit-off {
-			return errShort
-		}
-		if err := fill(int(whole)); err != nil {
-			return err
-		}
-		kind, b, err := checkPage(have[:n:n], number)
-		if err != nil {
-			return err
-		}
-		off += whole
-		if !hand(piece{kind: kind, b: b, end: off}) {
-			return nil
-		}
-		have = slices.Clone(have[whole:]) // the page stays with whom it was handed to
-	}
-	return nil
-}
-
-// restore makes the index of the newest checkpoint that can be read, if there is one and
-// nothing that was durable is missing in the log.
-func (r *recovery) restore() error {
-	for _, c := range r.saved {
-		if r.lost > 0 || r.base != nil {
-			break
-		}
-		if err := r.load(c); err != nil {
-			r.s.log.Warn("checkpoint damaged", "disk", fmt.Sprintf("%016x", r.s.diskID), "generation", c.generation, "error", err)
-			r.forget()
-		}
-	}
-	var err error
-	for _, c := range r.saved {
-		err = errors.Join(err, c.file.Close())
-	}
-	return err
-}
-
-// forget empties the index.
-func (r *recovery) forget() {
-	s := r.s
-	r.base = nil
-	s.index = newIndex(s.touched)
-	for _, fd := range r.found {
-		fd.g.live, fd.g.chunks, fd.known = 0, nil, false
+// findSame finds the segments that are in the life that they were in at the checkpoint.
+func (r *recovery) findSame() {
+	r.same = make([]bool, len(r.s.segs))
+	for n, fd := range r.at {
+		r.same[n] = fd == nil || fd.believed || fd.same(r.base.lsn)
 	}
 }
 
@@ -225,89 +117,160 @@ func (fd *found) same(lsn uint64) bool {
 	return len(fd.frames) > 0 && fd.frames[0].lsn <= lsn
 }
 
-// load makes the index of a checkpoint.
-func (r *recovery) load(c *saved) error {
-	s := r.s
-	r.base, c.imports = c, make(map[uint64]*savedCopy)
-	same := make([]bool, len(r.found))
-	for i, fd := range r.found {
-		same[i] = fd.same(c.lsn)
-		l := c.lists[uint32(i)]
-		if t := fd.sealed; same[i] && l != nil && t != nil && t.frames == l.frames && t.end == l.end {
-			fd.known, fd.g.chunks = true, l.chunks
+// sealedAs tells whether a segment is sealed with so many frames up to an end.
+func (fd *found) sealedAs(frames, end uint32) bool {
+	return fd.sealed != nil && fd.sealed.frames == frames && fd.sealed.end == end
+}
+
+// restore takes out of the index what the checkpoint has and the log will not confirm: the copies that were in the
+// making, the mentions by segments that are replayed, and all that lay in segments that are not the same any more.
+func (r *recovery) restore() error {
+	s, x := r.s, r.s.index
+	var stale bitset // records
+	for _, fd := range r.found {
+		if err := r.unmention(fd, &stale); err != nil {
+			return err
 		}
 	}
-	d := loader{segs: c.segments, segSize: s.segSize,
-		chunk: func(rec *record, extents []extent, sums []uint32) error {
-			if s.index.find(rec.id) != nil {
-				return fmt.Errorf("chunk %v is there twice", rec.id)
-			}
-			s.adopt(rec, extents, sums, same)
-			return nil
-		},
-		imported: func(_ chunk.ID, number uint64, _ chunk.Version, extents []extent, sums []uint32) error {
-			c.imports[number] = &savedCopy{slices.Clone(extents), slices.Clone(sums)}
-			return nil
-		},
-	}
-	number := c.first
-	err := c.pagesFrom(c.first, c.off, func(kind uint8, b []byte, _ int64) (bool, error) {
-		number++
-		if kind == pageSegments {
-			return false, fmt.Errorf("page %d: segments behind chunks", number-1)
-		}
-		return true, d.page(kind, b)
-	})
-	if err != nil {
+	if err := r.prefetch(&stale); err != nil {
 		return err
 	}
-	r.same = same
-	for _, fd := range r.found {
-		if fd.known {
-			for _, id := range fd.g.chunks {
-				s.index.make(id).refs++
+	for _, imp := range r.imports {
+		var b body
+		x.unpackMap(&b, &imp.extentMap)
+		x.shares = r.shares
+		x.clear(&b)
+		x.shares = nil
+	}
+	for n := range stale.all() {
+		rec := x.dir.at(n)
+		r.dropStaleEntries(rec)
+		if err := r.open(rec); err != nil {
+			return err
+		}
+		if m := x.export(&rec.body); slices.ContainsFunc(m.extents, func(e extent) bool { return !e.holds(r.same) }) {
+			if err := r.replace(rec, m); err != nil {
+				return err
 			}
+		}
+	}
+	for _, fd := range r.found {
+		if g := fd.g; !fd.believed {
+			if !r.same[g.n] {
+				if g.live != 0 && !x.inexact {
+					return fmt.Errorf("%d bytes of segment %d are of no chunk", g.live, g.n)
+				}
+				s.forgetLive(g)
+				delete(r.shares, g.n)
+			}
+			*g = segment{n: g.n, file: g.file, base: g.base, live: g.live, list: g.list, chunks: g.chunks}
 		}
 	}
 	return nil
 }
 
-// adopt takes over a record of a checkpoint, without what lies in segments that are not
-// the same any more.
-func (s *Store) adopt(saved *record, extents []extent, sums []uint32, same []bool) {
-	rec := s.index.make(saved.id)
-	rec.hide, rec.base, rec.version, rec.writes = saved.hide, saved.base, saved.version, saved.writes
-	rec.flags = saved.flags & recDead
-	if saved.state != noSegment && same[saved.state] {
-		s.index.point(&rec.state, saved.state)
+// unmention takes back the mentions by a segment, unless it is still what the checkpoint says. It adds the chunks to
+// stale that may have something in an earlier life of it.
+func (r *recovery) unmention(fd *found, stale *bitset) error {
+	x, g := r.s.index, fd.g
+	if fd.known = fd.believed || g.state == segSealed && r.same[g.n] && fd.sealedAs(g.frames, g.end); fd.known {
+		return nil
 	}
-	if saved.attest != noSegment && same[saved.attest] {
-		s.index.point(&rec.attest, saved.attest)
-		s.setAlive(rec, saved.flags&recAlive != 0)
+	ids := g.chunks
+	if g.list.Size != 0 {
+		var err error
+		if ids, err = readList(x.files, g.list, g.n); err != nil {
+			return err
+		}
 	}
-	s.index.adopt(&rec.body, extents, sums, same)
-	rec.length = s.index.length(&rec.body)
+	for _, id := range ids {
+		rec := x.find(id)
+		if rec == nil || rec.refs == 0 {
+			return fmt.Errorf("segment %d has entries of chunk %v, which has no record", g.n, id)
+		}
+		if n := x.modify(rec); !r.same[g.n] {
+			stale.add(n)
+		}
+		rec.refs--
+	}
+	if h := r.shares[g.n]; h != nil && !r.same[g.n] {
+		for id := range h.chunks {
+			if n := x.dir.number(id); n != 0 {
+				stale.add(n)
+			}
+		}
+	}
+	g.chunks = nil
+	r.s.relist(g, blobs.Place{})
+	return nil
 }
 
-// adopt makes the content of b, which is empty, of extents in order; sums are those of all
-// of them. In place of those in segments that are not the same any more there are gaps.
-func (x *index) adopt(b *body, extents []extent, sums []uint32, same []bool) {
-	if len(extents) == 0 {
-		return
-	}
-	b.n = uint32(len(extents))
-	b.ref, b.room = x.extents.alloc(b.n)
-	to := x.all(b)[:0]
-	for i := range extents {
-		e := extents[i]
-		k := e.pieces()
-		if e.holds(same) {
-			to = append(to, x.hold(&e, sums[:k]))
-		} else {
-			to = append(to, x.hold(gap(e.off, e.len, 0), nil))
+// prefetch reads the maps that recovery will need in the order in which they lie, as far as the cache takes them.
+func (r *recovery) prefetch(stale *bitset) error {
+	x, need := r.s.index, stale.clone()
+	for _, fd := range r.found {
+		if fd.known {
+			continue
 		}
-		sums = sums[k:]
+		err := r.eachEntry(fd, func(e *entry) {
+			if e.lsn > r.base.lsn {
+				need.add(x.dir.number(e.chunk))
+			}
+		})
+		if err != nil {
+			return err
+		}
 	}
+	need.remove(0)
+	list := slices.Collect(need.all())
+	slices.SortFunc(list, func(a, b uint32) int { return x.dir.at(a).place.Compare(x.dir.at(b).place) })
+	for _, n := range list {
+		if x.cachedBytes() >= x.cache.budget/4*3 {
+			break
+		}
+		if err := r.read(x.dir.at(n)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// dropStaleEntries makes a record forget the entries in segments that are not the same any more.
+func (r *recovery) dropStaleEntries(rec *record) {
+	x := r.s.index
+	x.modify(rec)
+	if rec.state != noSegment && !r.same[rec.state] {
+		x.point(&rec.state, noSegment)
+	}
+	if rec.attest == noSegment || !r.same[rec.attest] {
+		x.point(&rec.attest, noSegment)
+		r.s.setAlive(rec, false)
+	}
+}
+
+// replace makes a map of the checkpoint that of a chunk. In place of the extents that do not count any more there are gaps.
+func (r *recovery) replace(rec *record, m *extentMap) error {
+	x := r.s.index
+	if err := r.open(rec); err != nil {
+		return err
+	}
+	b := x.modifyMap(rec)
+	x.clear(b)
+	if b.n = uint32(len(m.extents)); b.n > 0 {
+		b.ref, b.room = x.extents.alloc(b.n)
+	}
+	l, sums := x.all(b), m.sums
+	for i := range m.extents {
+		e := &m.extents[i]
+		if k := e.pieces(); e.holds(r.same) {
+			l[i], sums = x.hold(e, sums[:k]), sums[k:]
+		} else {
+			l[i], sums = x.hold(gap(e.off, e.len, 0), nil), sums[k:]
+			r.gaps.add(x.dir.number(rec.id))
+		}
+	}
+	rec.length = x.length(b)
+	return nil
 }
 
 // gap stands for bytes of which the log must have something younger than what told of them. Until that comes,
@@ -337,34 +300,37 @@ func (x *index) closeGaps(b *body) {
 // holds tells whether an extent of a checkpoint still counts. If not, the log has another entry. That of
 // a clone in the making may not have been logged yet.
 func (e *extent) holds(same []bool) bool {
-	return same[e.seg] && (!e.shared() || e.told != noSegment && same[e.told])
+	return e.seg != noSegment && same[e.seg] && (!e.shared() || e.told != noSegment && same[e.told])
 }
 
 // switchOver puts in place what was a copy in the making when the checkpoint was taken and
 // replaced its chunk since, and drops what was replaced or deleted since.
-func (r *recovery) switchOver() {
+func (r *recovery) switchOver() error {
 	if r.base == nil {
-		return
+		return nil
 	}
-	s := r.s
-	for id, v := range r.final {
-		imp := r.base.imports[v.base]
-		rec := s.index.find(id)
-		if rec == nil && imp != nil && v.base != 0 {
-			rec = s.index.make(id)
-		}
-		if rec == nil {
+	x := r.s.index
+	for _, id := range slices.Sorted(maps.Keys(r.final)) {
+		v := r.final[id]
+		imp, rec := r.imports[v.base], x.find(id)
+		if rec == nil && imp == nil {
 			continue // replay makes it
 		}
+		rec = x.make(id)
+		x.modify(rec)
 		rec.hide, rec.base = v.hide, v.base
-		if v.hide > r.base.lsn {
-			s.index.clear(&rec.body)
-			if imp != nil && v.base != 0 {
-				s.index.adopt(&rec.body, imp.extents, imp.sums, r.same)
-			}
-			rec.length = s.index.length(&rec.body)
+		if v.hide <= r.base.lsn {
+			continue
+		}
+		m := new(extentMap)
+		if imp != nil {
+			m = &imp.extentMap
+		}
+		if err := r.replace(rec, m); err != nil {
+			return err
 		}
 	}
+	return nil
 }
 
 // since is the LSN up to which the checkpoint tells everything.
@@ -373,20 +339,4 @@ func (r *recovery) since() uint64 {
 		return 0
 	}
 	return r.base.lsn
-}
-
-// lookListed looks at a segment that a checkpoint knows as sealed: its trailer says whether
-// it is what it was. If not, all is looked at.
-func lookListed(g *segment, size uint32, disk uint64, l *listed, lsn uint64) *found {
-	if l != nil {
-		b := engine.Alloc(blockSize)
-		defer engine.Free(b)
-		if err := g.file.ReadAt(b, g.base+int64(size-blockSize)); err == nil {
-			t, err := decodeTrailer(b, size)
-			if err == nil && t.disk == disk && t.seg == g.n && t.frames == l.frames && t.end == l.end && t.lsn <= lsn {
-				return &found{g: g, sealed: &t, tells: true} // for all we know
-			}
-		}
-	}
-	return look(g, size, disk)
 }

@@ -172,7 +172,7 @@ func (s *Store) relieve() bool {
 		size, free := s.ballastSize()
 		s.mu.Lock()
 		s.writeAgain(free >= 2*uint64(size))
-		if p := &s.short; !p.since.IsZero() && time.Since(p.since) > roomPatience {
+		if p := &s.short; !p.since.IsZero() && time.Since(p.since) > roomPatience && s.step == nil {
 			p.hopeless = true
 			s.giveNotice()
 		}
@@ -204,7 +204,7 @@ func (s *Store) discardOne() bool {
 	if s.usable() != nil {
 		return false
 	}
-	for _, list := range []*[]*segment{&s.written, &s.blank} {
+	for _, list := range []*[]*segment{&s.written, &s.blank, &s.spare} {
 		i := slices.IndexFunc(*list, func(g *segment) bool { return !g.hollow })
 		if i < 0 {
 			continue
@@ -222,6 +222,7 @@ func (s *Store) discardOne() bool {
 		err := d.Discard(g.base+blockSize, int64(s.segSize)-2*blockSize)
 		s.mu.Lock()
 		s.preparing--
+		s.hollow++
 		g.state, g.hollow = state, true // after an error, too: it would only fail again
 		*list = slices.Insert(*list, 0, g)
 		s.changed.Broadcast()
@@ -284,8 +285,11 @@ func (s *Store) dropBallast() bool {
 	if s.disk.Remove(ballastName) == nil {
 		return true
 	}
-	for slot := range checkpointSlots {
-		if s.disk.Remove(checkpointName(slot)) == nil {
+	s.mu.Lock()
+	directory := directoryName(s.super.root.generation)
+	s.unlock()
+	for _, name := range []string{legacyName(0), legacyName(1), directory} {
+		if s.disk.Remove(name) == nil {
 			s.log.Warn("checkpoint removed, the file system has no other space", "disk", fmt.Sprintf("%016x", s.diskID))
 			return true
 		}

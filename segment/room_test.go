@@ -135,7 +135,7 @@ func TestOpenWhileFull(t *testing.T) {
 	if _, err := s.Write(Write{Chunk: 1, Version: 1, Create: true, Data: fill(5000, 1)}); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(s.checkpoint(false), s.Close()); err != nil {
+	if err := errors.Join(s.checkpoints.take(false), s.Close()); err != nil {
 		t.Fatal(err)
 	}
 	d.Inject(sim.Fault{Effect: sim.Fail, Err: syscall.ENOSPC, Kinds: []engine.Kind{engine.WriteSync}, File: superName, Times: 1})

@@ -117,6 +117,7 @@ func (s *Store) scrubStep(every time.Duration) bool {
 // endPass ends a pass and begins the next.
 func (s *Store) endPass() {
 	s.scrubSuper()
+	s.checkpoints.scrub()
 	s.mu.Lock()
 	m := &s.scrub.at
 	now := time.Now().UnixNano()
@@ -224,6 +225,7 @@ func (s *Store) scrubAll(at func(n, segments uint32)) (found uint64) {
 		}
 	}
 	s.scrubSuper()
+	s.checkpoints.scrub()
 	return s.Scrubbed().Found - before
 }
 
@@ -232,12 +234,12 @@ func (s *Store) scrubAll(at func(n, segments uint32)) (found uint64) {
 func (s *Store) scrubSegment(n uint32, pace func(bytes int) bool) bool {
 	s.mu.Lock()
 	g := s.segs[n]
-	ids := slices.Clone(g.chunks)
-	for id := range g.set {
-		ids = append(ids, id)
-	}
-	ids = append(ids, s.index.sharers(n)...)
+	ids, err := s.chunksOf(g)
+	ids = slices.Concat(ids, s.index.sharers(n))
 	s.unlock()
+	if err != nil {
+		s.scrubFound(g, err)
+	}
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
 		if !s.scrubChunk(g, id, pace) {
@@ -289,8 +291,9 @@ func (s *Store) scrubChunk(g *segment, id chunk.ID, pace func(bytes int) bool) b
 // scrubBatch gathers durable extents of a chunk in g from byte from of the chunk on, and
 // returns where to go on. mu is held.
 func (s *Store) scrubBatch(g *segment, id chunk.ID, from uint32, r *reader) uint32 {
+	err := s.load(id) // which tells of damage
 	rec := s.index.find(id)
-	if rec == nil {
+	if rec == nil || err != nil {
 		return chunk.Size
 	}
 	total := uint32(0)

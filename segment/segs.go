@@ -9,6 +9,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/segment/internal/blobs"
 )
 
 // segState says what a segment is good for.
@@ -43,6 +44,8 @@ type segment struct {
 	begun       bool    // its first frame is durable
 	hollow      bool    // free, and its space was given back to the host
 	reserve     bool    // was opened for what must always find room, not for data
+	dirty       bool    // the next checkpoint saves it
+	announced   bool    // a start looks at it, so that it may be emptied
 	incarnation uint64  // LSN drawn when writing to it began
 	end         uint32  // bytes filled by frames, also those not yet durable
 	previous    uint32  // sum of the last header
@@ -54,9 +57,10 @@ type segment struct {
 	first, last uint64  // numbers of its first and last frame
 	lsn         uint64  // of its first entry
 	frames      uint32
+	list        blobs.Place           // of chunks, if that is on the disk only
 	body        []byte                // seal body so far; nil when sealed
 	set         map[chunk.ID]struct{} // chunks that it has entries of; nil when sealed
-	chunks      []chunk.ID            // the same, sorted; nil when open
+	chunks      []chunk.ID            // the same, sorted; nil when open, or on the disk: see Store.chunksOf
 	flight      []*frame              // its frames that are not durable, in order
 	held        []*frame              // frames, and its seal, that wait for its first frame
 }
@@ -118,6 +122,9 @@ func (s *Store) room(g *segment) uint32 {
 
 // start makes g the place where h grows. mu is held.
 func (s *Store) start(g *segment, h *head) {
+	if g.hollow {
+		s.hollow--
+	}
 	g.state, g.head, g.begun, g.hollow = segOpen, h.n, false, false
 	g.incarnation = s.nextLSN()
 	g.end, g.previous, g.frames, g.first, g.last, g.lsn = 0, 0, 0, 0, 0, 0
@@ -145,11 +152,7 @@ func (s *Store) sealOf(g *segment, next uint32) (buf []byte, at uint32) {
 
 // close ends the books of an open segment.
 func (g *segment) close() {
-	g.chunks = make([]chunk.ID, 0, len(g.set))
-	for id := range g.set {
-		g.chunks = append(g.chunks, id)
-	}
-	slices.Sort(g.chunks)
+	g.chunks = sortedIDs(g.set)
 	g.state, g.set, g.body = segSealed, nil, nil
 }
 
@@ -247,6 +250,7 @@ func (s *Store) unmention(g *segment, id chunk.ID) {
 	if r == nil || r.refs == 0 {
 		panic(fmt.Sprintf("BUG: segment %d has entries of chunk %v, which has no record", g.n, id))
 	}
+	s.index.modify(r)
 	r.refs--
 	if r.refs == 0 && !r.alive() {
 		s.index.forget(r)
@@ -259,13 +263,13 @@ func (s *Store) atHand() int { return len(s.written) + len(s.blank) + s.preparin
 // freeSegments is how many segments can be opened, also those not yet made, but for hollow ones
 // whose space others have taken. mu is held.
 func (s *Store) freeSegments() int {
-	return max(0, s.atHand()+s.maxSegments-len(s.segs))
+	return max(0, s.atHand()+len(s.spare)+s.announcing+s.maxSegments-len(s.segs))
 }
 
 // touched notes that the live bytes of a segment change by cost. mu is held.
 func (s *Store) touched(seg uint32, cost int64) {
 	g := s.segs[seg]
-	g.live += cost
+	g.live, g.dirty = g.live+cost, true
 	if cost < 0 {
 		s.stuck = false
 		if g.state == segSealed && g.live < s.cheap() {
@@ -273,6 +277,17 @@ func (s *Store) touched(seg uint32, cost int64) {
 		}
 	}
 }
+
+// forgetLive takes a segment that holds nothing any more out of the live bytes. mu is held.
+func (s *Store) forgetLive(g *segment) {
+	if g.live != 0 && !s.index.inexact {
+		panic(fmt.Sprintf("BUG: segment %d was marked free with %d live bytes", g.n, g.live))
+	}
+	s.index.account(g.n, -g.live)
+}
+
+// inLog tells whether a segment has frames that count.
+func (g *segment) inLog() bool { return g.set != nil || g.chunks != nil || g.list.Size != 0 }
 
 // containerName is the file of container n.
 func containerName(n uint32) string { return fmt.Sprintf("segments-%05d", n) }
@@ -289,7 +304,7 @@ func containerNumber(name string) (uint32, bool) {
 func (s *Store) addContainer(f engine.File) []*segment {
 	first := len(s.segs)
 	for i := range int(s.perFile) {
-		g := &segment{n: uint32(first + i), file: f, base: int64(i) * int64(s.segSize)}
+		g := &segment{n: uint32(first + i), file: f, base: int64(i) * int64(s.segSize), dirty: true}
 		s.segs = append(s.segs, g)
 	}
 	return s.segs[first:]

@@ -16,7 +16,8 @@ import (
 //
 // Bytes that several extents have take room once, and are free when the last one is gone. So
 // the index counts the extents that have them, in runs of bytes of a segment, from when they are shared
-// for the first time on. It does so for those bytes only. The counts are not stored: recovery makes them anew.
+// for the first time on. It does so for those bytes only. Checkpoints save the counts, and recovery counts again
+// for the chunks that have changed since.
 
 // shares is what of one segment is shared, or was.
 type shares struct {
@@ -30,6 +31,19 @@ type run struct {
 	pos, end uint32 // bytes of the segment
 	refs     uint32 // extents that have them
 	moved    uint32 // number of the move that has put them elsewhere, from 1; 0: none
+}
+
+func newShares(runs []run, chunks []chunk.ID) *shares {
+	h := &shares{runs: runs, chunks: make(map[chunk.ID]struct{}, len(chunks))}
+	for _, id := range chunks {
+		h.chunks[id] = struct{}{}
+	}
+	for _, r := range runs {
+		if r.refs > 0 {
+			h.held += uint64(r.end - r.pos)
+		}
+	}
+	return h
 }
 
 // weight is what bytes take in a segment with their sums, such that a run weighs what its parts do.
@@ -110,7 +124,9 @@ func (x *index) share(id chunk.ID, e *extent) {
 	x.join(h, e.seg, h.fill(e.pos, e.pos+e.len, 1))
 }
 
+// sharesOf returns the counts of a segment, to be changed.
 func (x *index) sharesOf(seg uint32) *shares {
+	x.touched(seg, 0)
 	h := x.shares[seg]
 	if h == nil {
 		h = &shares{chunks: make(map[chunk.ID]struct{})}
@@ -129,7 +145,7 @@ func (x *index) leave(p *packed, from, to uint32) {
 		return
 	}
 	from, to = max(from, e.off), min(to, e.end())
-	h := x.shares[e.seg]
+	h := x.sharesOf(e.seg)
 	runs := h.within(e.pos+from-e.off, e.pos+to-e.off)
 	for i := range runs {
 		r := &runs[i]

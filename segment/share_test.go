@@ -21,8 +21,8 @@ func checkShares(t testing.TB, name string, s *Store) map[uint32]int64 {
 		step int
 	}
 	edges := make(map[uint32][]edge)
-	note := func(b *body) {
-		for _, e := range s.index.unpacked(b) {
+	note := func(m *extentMap) {
+		for _, e := range m.extents {
 			if !e.zero() {
 				edges[e.seg] = append(edges[e.seg], edge{e.pos, 1}, edge{e.pos + e.len, -1})
 			}
@@ -31,11 +31,11 @@ func checkShares(t testing.TB, name string, s *Store) map[uint32]int64 {
 			}
 		}
 	}
-	for id := range s.index.table {
-		note(&s.index.find(id).body)
+	for r := range s.index.dir.all() {
+		note(mapOf(t, s, r))
 	}
 	for _, imp := range s.imports {
-		note(&imp.body)
+		note(s.index.export(&imp.body))
 	}
 	saved := make(map[uint32]int64)
 	for seg, l := range edges {

@@ -48,6 +48,12 @@ type Config struct {
 	// descriptors is for tests: the cache for containers, in place of that of the process.
 	descriptors *fdcache.Cache
 
+	// IndexCache is the memory for the extent maps and checksums of chunks, in bytes; 0: 256 MiB. A GiB of large files
+	// has a MiB of them. The others are read from the disk when they are needed.
+	IndexCache int64
+
+	atHandMost int // for tests; 0: the constant
+
 	// offline is for Check and InspectIndex: no goroutine runs, and abandon ends it.
 	offline bool
 
@@ -108,7 +114,12 @@ type Store struct {
 	segs        []*segment
 	written     []*segment // free, written before
 	blank       []*segment // free, never written
-	preparing   int        // free, in the hands of the preparer
+	spare       []*segment // free, and not to be written before the superblock says so: see spare.go
+	announcing  int        // spare ones on their way to hand
+	atHandMost  int
+	loading     map[chunk.ID]bool // chunks whose maps are being read
+	hollow      int               // free, and their space is the host's
+	preparing   int               // free, in the hands of the preparer
 	heads       [heads]head
 	imports     map[uint64]*Import
 	still       map[chunk.ID]int       // chunks that take no data for a moment, because so many clones begin
@@ -145,8 +156,7 @@ type Store struct {
 	acking bool     // somebody does that
 	inKeep bool     // with step: the keeper's work is being done
 
-	checkpoints checkpointing
-	snap        *snapshot // nil: none is being taken
+	checkpoints checkpointer
 
 	events  chan Event
 	keeper  chan struct{}
@@ -218,7 +228,7 @@ func Open(cfg Config) (*Store, error) {
 	s.changed = sync.NewCond(&s.mu)
 	s.medium = cfg.Medium
 	s.short.began = make(chan struct{}, 1)
-	s.index = newIndex(s.touched)
+	s.checkpoints.s, s.loading, s.atHandMost = s, make(map[chunk.ID]bool), cmp.Or(cfg.atHandMost, atHandMost)
 	s.health.enter, s.health.giveUp = cfg.SlowAfter, cfg.FailAfter
 	for i := range s.heads {
 		s.heads[i].n = uint8(i)
@@ -232,7 +242,7 @@ func Open(cfg Config) (*Store, error) {
 	s.scrub.at = s.super.scrub
 	s.stat = newStats(cfg.Metrics)
 	s.containers = newContainers(&cfg, int64(s.perFile)*int64(s.segSize))
-	if err := s.open(); err != nil || s.containers.err() != nil {
+	if err := s.open(&cfg); err != nil || s.containers.err() != nil {
 		err = cmp.Or(s.containers.err(), err)
 		return nil, errors.Join(fmt.Errorf("open segment store: %w", err), s.closeFiles())
 	}
@@ -241,7 +251,7 @@ func Open(cfg Config) (*Store, error) {
 		s.makeBallast()
 		s.workers.Add(5)
 		go s.keep()
-		go s.checkpointLoop()
+		go s.checkpoints.run()
 		go s.watch()
 		go s.roomLoop()
 		if cfg.Scrub > 0 {
@@ -254,7 +264,7 @@ func Open(cfg Config) (*Store, error) {
 	return s, nil
 }
 
-func (s *Store) open() error {
+func (s *Store) open(cfg *Config) error {
 	s.partMax = min(1<<20, s.segSize/8&^(blockSize-1))
 	s.frameMax = headerSize + s.partMax + blockSize
 	s.lsn = s.super.lsn
@@ -264,7 +274,7 @@ func (s *Store) open() error {
 	if err := s.openContainers(); err != nil {
 		return err
 	}
-	if err := s.recover(); err != nil {
+	if err := s.recover(cmp.Or(cfg.IndexCache, defaultIndexCache), cfg.offline); err != nil {
 		return err
 	}
 	if err := s.measure(); err != nil {
@@ -460,10 +470,10 @@ func (s *Store) Close() error {
 		s.mark()
 	}
 	err := s.drain()
-	last := err == nil && s.checkpoints.opened >= closeAfter
+	last := err == nil && s.checkpoints.dueAtClose()
 	s.unlock()
 	if last {
-		if err := s.checkpoint(false); err != nil {
+		if err := s.checkpoints.take(false); err != nil {
 			s.log.Warn("no checkpoint at the end", "disk", fmt.Sprintf("%016x", s.diskID), "error", err)
 		}
 	}
@@ -492,7 +502,11 @@ func (s *Store) drain() error {
 }
 
 func (s *Store) closeFiles() error {
-	return errors.Join(s.superFile.Close(), s.containers.close())
+	err := errors.Join(s.superFile.Close(), s.containers.close())
+	if w := s.checkpoints.maps; w != nil {
+		err = errors.Join(err, w.Close())
+	}
+	return err
 }
 
 var _ io.Closer = (*Store)(nil)
@@ -555,15 +569,26 @@ func (r *record) info() Info {
 // Chunks calls fn for every chunk, in no order, until it returns false. Chunks that come
 // or go meanwhile may be seen or not. fn may call the store.
 func (s *Store) Chunks(fn func(chunk.ID, Info) bool) {
-	s.mu.Lock()
-	ids := make([]chunk.ID, 0, s.index.count)
-	for id := range s.index.table {
-		ids = append(ids, id)
+	type listed struct {
+		id   chunk.ID
+		info Info
 	}
-	s.unlock()
-	for _, id := range ids {
-		if info, ok := s.Stat(id); ok && !fn(id, info) {
-			return
+	batch := make([]listed, 0, directoryPage)
+	for next, more := uint32(0), true; more; batch = batch[:0] {
+		s.mu.Lock()
+		for dir := &s.index.dir; len(batch) < cap(batch); next++ {
+			if next, more = dir.used.next(next); !more {
+				break
+			}
+			if r := dir.at(next); r.alive() {
+				batch = append(batch, listed{r.id, r.info()})
+			}
+		}
+		s.unlock()
+		for _, c := range batch {
+			if !fn(c.id, c.info) {
+				return
+			}
 		}
 	}
 }

@@ -48,6 +48,7 @@ type super struct {
 	created    int64  // nanoseconds since 1970
 	clones     bool   // the log may have shared bytes
 	scrub      scrubMark
+	root       root
 }
 
 func (s *super) put(b []byte, copy int) {
@@ -63,6 +64,7 @@ func (s *super) put(b []byte, copy int) {
 	le.PutUint64(b[48:], uint64(s.id.Server))
 	le.PutUint64(b[56:], s.epoch)
 	s.scrub.put(b)
+	s.root.put(b)
 	le.PutUint64(b[64:], s.lsn)
 	le.PutUint64(b[72:], uint64(s.created))
 	le.PutUint32(b[80:], uint32(len(s.id.Cluster)))
@@ -119,7 +121,7 @@ func decodeSuper(b []byte, copy int) (super, error) {
 	}
 	s.id.Cluster = string(b[84 : 84+n])
 	s.scrub.get(b)
-	return s, nil
+	return s, s.root.get(b)
 }
 
 // geometry refuses sizes that a store cannot have.
@@ -141,6 +143,7 @@ func readSuper(f engine.File) (super, error) {
 	var best super
 	var errs []error
 	unborn := 0
+	var valid [2]bool // a copy of an even, of an odd generation
 	b := engine.Alloc(blockSize)
 	defer engine.Free(b)
 	for i := range superCopies {
@@ -157,9 +160,14 @@ func readSuper(f engine.File) (super, error) {
 			return best, fmt.Errorf("%s: %w", superName, err)
 		case err != nil:
 			errs = append(errs, fmt.Errorf("copy %d: %w", i, err))
-		case s.generation > best.generation:
-			best = s
+		default:
+			if valid[i/2] = true; s.generation > best.generation {
+				best = s
+			}
 		}
+	}
+	if best.root.generation != 0 && valid != [2]bool{true, true} { // a newer one may have listed more
+		best.root.changed = append(best.root.changed, anySegment)
 	}
 	switch {
 	case best.generation != 0:

@@ -27,6 +27,8 @@ func (s *Store) victim() *segment {
 	}
 	var emptiest *segment
 	var full []*segment
+	free := s.freeSegments()
+	leisurely := free > s.pressed() && free < s.lowWater()
 	for _, g := range s.segs {
 		if !g.emptiable() || g.follows(unsealed) {
 			continue
@@ -37,12 +39,13 @@ func (s *Store) victim() *segment {
 		if emptiest == nil || g.live < emptiest.live {
 			emptiest = g
 		}
-		full = append(full, g)
+		if leisurely {
+			full = append(full, g)
+		}
 	}
 	if s.index.live < s.leastLive {
 		s.progress()
 	}
-	free := s.freeSegments()
 	switch {
 	case emptiest == nil:
 	case s.short.on: // what is moved takes space before any comes back
@@ -52,7 +55,7 @@ func (s *Store) victim() *segment {
 		return s.noneWorth()
 	case emptiest.live < s.cheap():
 		return emptiest
-	case free > s.pressed() && free < s.lowWater():
+	case leisurely:
 		if g := s.worthiest(full); g != nil {
 			return g
 		}

@@ -18,21 +18,22 @@ type foundFrame struct {
 
 // found is what a segment looks like on disk.
 type found struct {
-	g       *segment
-	blank   bool          // nothing was ever written to it
-	marked  [2]uint64     // LSNs of the free marks in its first and its last block, 0: none
-	emptied uint64        // the LSN that counts
-	sealed  *trailer      // it has a valid seal
-	spoiled bool          // its last block is neither blank nor valid
-	frames  []*foundFrame // of a segment without a valid seal
-	listed  []*foundFrame // of one with a valid seal, if there was memory to keep them
-	body    []byte        // from engine.Alloc: what listed is made of
-	tells   bool          // one of the frames does
-	late    []*foundFrame // frames behind the place where the walk ended
-	stop    error         // why the walk ended
-	known   bool          // the checkpoint has all that it tells
-	rivals  []*found      // segments opened later that have frames of the same numbers
-	durable [heads]claim  // how far its frames know the heads to be durable
+	g        *segment
+	blank    bool          // nothing was ever written to it
+	marked   [2]uint64     // LSNs of the free marks in its first and its last block, 0: none
+	emptied  uint64        // the LSN that counts
+	sealed   *trailer      // it has a valid seal
+	spoiled  bool          // its last block is neither blank nor valid
+	frames   []*foundFrame // of a segment without a valid seal
+	listed   []*foundFrame // of one with a valid seal, if there was memory to keep them
+	body     []byte        // from engine.Alloc: what listed is made of
+	tells    bool          // one of the frames does
+	late     []*foundFrame // frames behind the place where the walk ended
+	stop     error         // why the walk ended
+	believed bool          // it was not looked at: the checkpoint vouches for it
+	known    bool          // the checkpoint has all that it tells
+	rivals   []*found      // segments opened later that have frames of the same numbers
+	durable  [heads]claim  // how far its frames know the heads to be durable
 }
 
 // claim is what a frame says of a head: that it was durable up to a mark when the frame

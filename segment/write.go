@@ -128,6 +128,16 @@ func (s *Store) take(w *Write) (t Ticket, kept bool, err error) {
 
 // write does the work of Write. mu is held; it is given up for large copies.
 func (s *Store) write(w *Write) (f *frame, kept bool, err error) {
+	if err := s.pin(w.Chunk); err != nil {
+		return nil, false, err
+	}
+	defer s.index.unpin(w.Chunk)
+	if id := w.Beside.Chunk; id != 0 {
+		if err := s.pin(id); err != nil {
+			return nil, false, err
+		}
+		defer s.index.unpin(id)
+	}
 	if err := s.admit(w); err != nil {
 		return nil, false, err
 	}
@@ -473,40 +483,29 @@ func (s *Store) log1(f *frame, e *entry, sums []uint32) {
 // apply changes the index as an entry of segment g says, whose payload starts at byte
 // pos of g. mu is held.
 func (s *Store) apply(r *record, e *entry, g *segment, pos uint32, sums []uint32) {
-	s.save(r)
+	x := s.index
 	s.mention(g, r)
-	b := &r.body
-	if e.imp != 0 && e.imp != r.base {
-		imp := s.imports[e.imp]
-		if imp == nil {
-			return // never committed, or given up
+	switch {
+	case e.imp != 0 && e.imp != r.base:
+		if imp := s.imports[e.imp]; imp != nil { // else it was never committed, or given up
+			x.lay(&imp.body, e, g.n, pos, sums)
 		}
-		b = &imp.body
-	}
-	switch e.kind {
-	case kindData:
-		s.index.put(b, extent{off: e.off, len: e.len, seg: g.n, pos: pos, edge: uint32(e.pre) | uint32(e.post)<<12}, sums)
-	case kindZero:
-		s.index.zero(b, e.off, e.off+e.len, g.n, pos)
-	case kindShare:
-		x := extent{off: e.off, len: e.len, seg: e.seg, pos: e.pos, edge: uint32(e.pre) | uint32(e.post)<<12 | extentShared, told: g.n}
-		s.index.share(r.id, &x)
-		s.index.put(b, x, sums)
-	case kindState:
-		r.hide, r.base = e.hide, e.base
-		if r.hide != 0 || r.base != 0 {
-			s.index.point(&r.state, g.n)
+	case e.kind == kindState:
+		x.modify(r)
+		if r.hide, r.base = e.hide, e.base; r.hide != 0 || r.base != 0 {
+			x.point(&r.state, g.n)
 		}
-	case kindDelete:
-		s.index.clear(b)
+	case e.kind == kindDelete:
+		x.dropMap(r)
 		s.setAlive(r, false)
-		s.index.point(&r.attest, noSegment)
-		s.index.point(&r.state, g.n)
-		r.hide, r.base, r.version, r.writes, r.length, r.flags = e.lsn, 0, 0, 0, 0, recDead
+		x.point(&r.attest, noSegment)
+		x.point(&r.state, g.n)
+		r.hide, r.base, r.version, r.writes, r.length, r.flags = e.lsn, 0, 0, 0, 0, r.flags&^recOfChunk|recDead
 		return
-	}
-	if b == &r.body {
-		r.length = s.index.length(b)
+	default:
+		b := x.modifyMap(r)
+		x.lay(b, e, g.n, pos, sums)
+		r.length = x.length(b)
 	}
 	if e.imp == 0 && e.flags&flagMoved == 0 {
 		s.setAlive(r, true)

@@ -61,7 +61,8 @@ func (h *serverHost) start() {
 	var err error
 	s.store, err = segment.OpenManual(segment.Config{
 		Disk: d, SegmentSize: 512 << 10, ContainerSegments: 8, Limit: 256 << 20, Metrics: set, Log: w.Log.With("host", h.name),
-		Create: &segment.Identity{Disk: uint64(h.id), Server: h.id},
+		IndexCache: int64(h.id%2) * 64, // every other one keeps hardly a map in memory
+		Create:     &segment.Identity{Disk: uint64(h.id), Server: h.id},
 	}, d.Step)
 	if err != nil {
 		w.Failf("%s: open the store: %v", h, err)
