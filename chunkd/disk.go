@@ -27,6 +27,7 @@ type disk struct {
 	label   label
 	backend string
 	eng     engine.Disk
+	medium  engine.Medium
 	store   *segment.Store // nil: it stands in the place of a disk that is not open
 	reads   lane
 	syncs   lane

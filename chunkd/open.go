@@ -127,7 +127,7 @@ func (d *disk) openStore(cfg *Config, server segment.Identity, disks int) error 
 	if err != nil {
 		return datadir.Explain(err, d.path)
 	}
-	d.store, d.id = store, store.Identity().Disk
+	d.store, d.id, d.medium = store, store.Identity().Disk, medium
 	return nil
 }
 

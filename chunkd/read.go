@@ -95,6 +95,26 @@ func (s *Server) readFailed(d *disk, id chunk.ID, err error) {
 	d.check(err)
 }
 
+// diskOf answers DiskOf.
+func (s *Server) diskOf(r *link.Request) {
+	var m wire.DiskOf
+	err := r.Decode(&m)
+	r.Free()
+	if err == nil {
+		err = s.tokens.mayRead(m.Token, m.Chunk, m.Version)
+	}
+	var d *disk
+	if err == nil {
+		d, _, err = s.shelf.findAt(m.Chunk, m.Min, m.Version)
+	}
+	if err != nil {
+		s.refuse(r, err)
+		return
+	}
+	r.Reply(&wire.DiskOfReply{Disk: d.id, Rotational: d.medium == engine.HDD}, nil, nil)
+	s.leave()
+}
+
 // mapRanges answers Map.
 func (s *Server) mapRanges(r *link.Request) {
 	var m wire.Map

@@ -167,6 +167,8 @@ func (s *Server) serve(c *link.Conn, r *link.Request) {
 		s.sync(r)
 	case wire.KindMap:
 		s.mapRanges(r)
+	case wire.KindDiskOf:
+		s.diskOf(r)
 	case wire.KindPlaces:
 		s.places(r)
 	case wire.KindLend:

@@ -24,5 +24,5 @@ func (cfg *Config) limits() limits.Limits {
 
 // readerLimits are those of the reader.
 func readerLimits(most *limits.Limits) reader.Limits {
-	return reader.Limits{Cache: most.Cache, Ahead: most.ReadAhead, Maps: most.Maps, Files: most.LentFiles}
+	return reader.Limits{Cache: most.Cache, Ahead: most.ReadAhead, AheadHDD: most.ReadAheadHDD, Maps: most.Maps, Files: most.LentFiles}
 }

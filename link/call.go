@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/status"
@@ -18,6 +19,9 @@ type Reply struct {
 	Err  error // of the other side, or why there is no answer
 	Kind wire.Kind
 	Data []byte // from link's pool, until Free
+	// Transfer is the time from the header to the last byte of Data, if that has 32 KiB or more.
+	Transfer time.Duration
+
 	body []byte
 }
 
@@ -141,10 +145,17 @@ func (s *calls) callback(rd *reader, h wire.Header, body []byte, k *call) error 
 	r := &Reply{Kind: h.Kind}
 	if h.Data > 0 {
 		r.Data = buffer.Get(int(h.Data))
+		var began time.Time
+		if rd.bulk {
+			began = time.Now()
+		}
 		if err := rd.full(r.Data); err != nil {
 			r.Free()
 			k.done(&Reply{Err: status.Errorf(status.Closed, "connection lost within a reply: %v", err)})
 			return err
+		}
+		if rd.bulk {
+			r.Transfer = time.Since(began)
 		}
 	}
 	if h.Status != status.OK {

@@ -119,6 +119,8 @@ const (
 	KindProbe
 	KindProbeReply
 	KindSlowDisk
+	KindDiskOf
+	KindDiskOfReply
 )
 
 // A voter of the changelog to another one.

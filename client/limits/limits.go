@@ -15,12 +15,13 @@ type Machine struct {
 
 // Limits are the most that a client uses.
 type Limits struct {
-	WriteBuffer int64 // bytes written and not yet durable
-	Cache       int64 // bytes of files that are kept
-	ReadAhead   int64 // bytes of them read ahead of one program
-	Inodes      int64 // whose attributes and names are kept
-	Maps        int64 // bytes for where data lies on the disks of this host
-	LentFiles   int64 // descriptors that chunkservers of this host have lent
+	WriteBuffer  int64 // bytes written and not yet durable
+	Cache        int64 // bytes of files that are kept
+	ReadAhead    int64 // bytes of them read ahead of one program
+	ReadAheadHDD int64 // instead, where the file is on hard disks
+	Inodes       int64 // whose attributes and names are kept
+	Maps         int64 // bytes for where data lies on the disks of this host
+	LentFiles    int64 // descriptors that chunkservers of this host have lent
 
 	ReadConns   int64 // connections to one chunkserver for reads
 	WriteConns  int64 // and for writes: each chunk stays on one
@@ -104,6 +105,8 @@ func For(m Machine, given Limits) Limits {
 			*v = min(*v, max(has[b.of]/b.part, b.must))
 		}
 	}
+	// A chunk is on few hard disks, so that a stream needs several chunks to keep many of them busy.
+	l.ReadAheadHDD = min(cmp.Or(max(given.ReadAhead, 0), gib), l.Cache/4*3)
 	l.ReadAhead = min(l.ReadAhead, l.Cache/4)
 	return l
 }

@@ -9,15 +9,15 @@ import (
 // the host or its cgroup has.
 func TestMachines(t *testing.T) {
 	small := Limits{
-		WriteBuffer: 64 * mib, Cache: 64 * mib, ReadAhead: 16 * mib, Inodes: 32 * kib, Maps: 8 * mib, LentFiles: 256,
+		WriteBuffer: 64 * mib, Cache: 64 * mib, ReadAhead: 16 * mib, ReadAheadHDD: 48 * mib, Inodes: 32 * kib, Maps: 8 * mib, LentFiles: 256,
 		ReadConns: 1, WriteConns: 1, Flying: 256, FlyingBytes: 16 * mib, Commits: 4, Surveys: 16,
 	}
 	usual := Limits{
-		WriteBuffer: 256 * mib, Cache: 256 * mib, ReadAhead: 16 * mib, Inodes: 256 * kib, Maps: 64 * mib, LentFiles: 4096,
+		WriteBuffer: 256 * mib, Cache: 256 * mib, ReadAhead: 16 * mib, ReadAheadHDD: 192 * mib, Inodes: 256 * kib, Maps: 64 * mib, LentFiles: 4096,
 		ReadConns: 1, WriteConns: 1, Flying: 256, FlyingBytes: 16 * mib, Commits: 4, Surveys: 16,
 	}
 	large := Limits{
-		WriteBuffer: 8 * gib, Cache: 4 * gib, ReadAhead: 64 * mib, Inodes: 4 * mib, Maps: 1 * gib, LentFiles: 32 * kib,
+		WriteBuffer: 8 * gib, Cache: 4 * gib, ReadAhead: 64 * mib, ReadAheadHDD: 1 * gib, Inodes: 4 * mib, Maps: 1 * gib, LentFiles: 32 * kib,
 		ReadConns: 8, WriteConns: 4, Flying: 1024, FlyingBytes: 64 * mib, Commits: 16, Surveys: 64,
 	}
 	// All the cores of a large host, but a cgroup with little memory.
@@ -27,6 +27,7 @@ func TestMachines(t *testing.T) {
 	unknown.LentFiles = 256
 	chosen := usual
 	chosen.WriteBuffer, chosen.Cache, chosen.ReadAhead, chosen.Inodes = 3*gib, 32*mib, 8*mib, 10
+	chosen.ReadAheadHDD = 24 * mib
 	for _, c := range []struct {
 		name  string
 		m     Machine

@@ -1,13 +1,18 @@
 package reader
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/varvefs/varve/client/lru"
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/link"
 )
+
+// unreadFor is how long a block that was read ahead is kept in preference to others: its program may have paused for good.
+const unreadFor = 10 * time.Second
 
 // cache holds blocks of files that were read ahead. A block is good as long as
 // capability R is held and nothing in it was written: the owner then drops it.
@@ -16,16 +21,22 @@ import (
 // Every block counts until its memory is free, also when nobody wants it any more: one
 // that is being loaded or read cannot go. If they leave no room, no other block is made,
 // and what it was for is read without one.
+//
+// Blocks that wait for their stream go last: the streams that have any share three quarters of the memory equally.
 type cache struct {
 	unit   uint64       // bytes of the file that a block stands for
 	window atomic.Int64 // most to be read ahead of one reader, bytes
+	each   atomic.Int64 // memory for each of the streams
 
-	mu    sync.Mutex
-	limit int64
-	ahead int64 // what window can grow to
-	bytes int64 // of all blocks that have memory
-	files map[File]map[uint64]*block
-	byUse lru.List[block] // those that nobody uses
+	mu     sync.Mutex
+	limit  int64
+	ahead  int64 // what window can grow to
+	bytes  int64 // of all blocks that have memory
+	files  map[File]map[uint64]*block
+	byUse  lru.List[block] // those that nobody uses
+	unread lru.List[block] // instead, if they wait for their stream
+
+	streams int64 // that have unread blocks
 }
 
 // block is unit bytes of a file, or up to its end. What it holds is their data, or the
@@ -39,7 +50,8 @@ type block struct {
 	lru.Links[block]
 	users   int
 	dropped bool
-	unread  bool // it was made ahead of a reader, who has not come yet
+	aheadOf *Stream   // it was made ahead of this one, and was not read yet
+	since   time.Time // when it began to wait for it
 
 	ready  chan struct{} // closed when the following are set
 	piece  piece
@@ -72,10 +84,8 @@ func (p *piece) copyTo(dst []byte, off uint32) {
 }
 
 func newCache(unit uint64) *cache {
-	return &cache{
-		unit: unit, files: make(map[File]map[uint64]*block),
-		byUse: lru.List[block]{Of: func(b *block) *lru.Links[block] { return &b.Links }},
-	}
+	links := func(b *block) *lru.Links[block] { return &b.Links }
+	return &cache{unit: unit, files: make(map[File]map[uint64]*block), byUse: lru.List[block]{Of: links}, unread: lru.List[block]{Of: links}}
 }
 
 // resize sets how much memory blocks may have, and how much of it one reader's at most that
@@ -85,6 +95,7 @@ func (c *cache) resize(limit, ahead int64) {
 	defer c.mu.Unlock()
 	c.limit, c.ahead = limit, ahead
 	c.window.Store(ahead)
+	c.count(0)
 	c.makeRoom(0)
 }
 
@@ -102,37 +113,59 @@ func (c *cache) get(f File, index uint64, size int64) (b *block, made bool) {
 	defer c.mu.Unlock()
 	if b = c.files[f][index]; b != nil {
 		if b.users == 0 {
-			c.byUse.Unlink(b)
+			c.listOf(b).Unlink(b)
 		}
 		b.users++
-		if b.unread {
-			b.unread = false
+		if b.aheadOf != nil {
+			c.expect(b, nil)
 			c.widen(blockSize)
 		}
 		return b, false
 	}
-	if size == 0 || !c.makeRoom(size) {
-		return nil, false
+	b = c.create(f, index, size)
+	return b, b != nil
+}
+
+// makeAhead makes a block ahead of a stream and returns it for one use; nil: it is there, or there is no room. f is locked.
+func (c *cache) makeAhead(f File, index uint64, size int64, s *Stream) *block {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.files[f][index] != nil {
+		return nil
 	}
-	b = &block{file: f, index: index, size: size, users: 1, ready: make(chan struct{})}
+	b := c.create(f, index, size)
+	if b != nil {
+		c.expect(b, s)
+	}
+	return b
+}
+
+// create makes a block that has one use; nil: there is no room. mu is held.
+func (c *cache) create(f File, index uint64, size int64) *block {
+	if size == 0 || !c.makeRoom(size) {
+		return nil
+	}
+	b := &block{file: f, index: index, size: size, users: 1, ready: make(chan struct{})}
 	if c.files[f] == nil {
 		c.files[f] = make(map[uint64]*block)
 	}
 	c.files[f][index] = b
 	c.bytes += size
-	return b, true
+	return b
 }
 
 // makeRoom drops the blocks that were not used for longest until size bytes fit. mu is held.
 func (c *cache) makeRoom(size int64) bool {
+	for b := c.unread.Oldest; b != nil && time.Since(b.since) > unreadFor; b = c.unread.Oldest {
+		c.demote(b)
+	}
 	for c.bytes+size > c.limit {
 		b := c.byUse.Oldest
 		if b == nil {
 			c.widen(-blockSize)
-			return false
-		}
-		if b.unread {
-			c.widen(-blockSize)
+			if b = c.unread.Oldest; b == nil {
+				return false
+			}
 		}
 		c.remove(b)
 	}
@@ -145,11 +178,82 @@ func (c *cache) widen(n int64) {
 	c.window.Store(max(min(c.window.Load()+n, c.ahead), min(aheadFirst, c.ahead)))
 }
 
-// early notes that a block, which was just made, is read ahead.
-func (c *cache) early(b *block) {
+// share is the most that one stream may read ahead.
+func (c *cache) share() int64 { return min(c.window.Load(), c.each.Load()) }
+
+// count changes the number of streams. mu is held.
+func (c *cache) count(by int64) {
+	c.streams += by
+	c.each.Store(max(c.limit/4*3/max(c.streams, 1), aheadFirst))
+}
+
+// listOf is where a block is while it has no use. mu is held.
+func (c *cache) listOf(b *block) *lru.List[block] {
+	if b.aheadOf != nil {
+		return &c.unread
+	}
+	return &c.byUse
+}
+
+// expect sets the stream for which a block waits, or nil. The block is in no list. mu is held.
+func (c *cache) expect(b *block, s *Stream) {
+	if old := b.aheadOf; old != nil {
+		if old.unread--; old.unread == 0 {
+			c.count(-1)
+		}
+	}
+	if b.aheadOf = s; s != nil {
+		if s.unread++; s.unread == 1 {
+			c.count(1)
+		}
+	}
+}
+
+// demote makes an unread block one like any other. mu is held.
+func (c *cache) demote(b *block) {
+	if b.users == 0 {
+		c.unread.Unlink(b)
+		c.byUse.Front(b)
+	}
+	c.expect(b, nil)
+}
+
+// release demotes what was read ahead of a stream that has ended.
+func (c *cache) release(f File, s *Stream) {
 	c.mu.Lock()
-	b.unread = true
-	c.mu.Unlock()
+	defer c.mu.Unlock()
+	for _, b := range c.files[f] {
+		if s.unread == 0 {
+			return
+		}
+		if b.aheadOf == s {
+			c.demote(b)
+		}
+	}
+}
+
+// needed says whether a reader can still get any of some blocks, of which the caller has one use each.
+func (c *cache) needed(blocks []*block) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.ContainsFunc(blocks, func(b *block) bool { return !b.dropped || b.users > 1 })
+}
+
+// abandon drops blocks that were never loaded and ends the use that made them; false: a reader waits for one of them.
+func (c *cache) abandon(blocks []*block) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if slices.ContainsFunc(blocks, func(b *block) bool { return b.users > 1 }) {
+		return false
+	}
+	for _, b := range blocks {
+		if !b.dropped {
+			c.remove(b)
+		}
+		b.users = 0
+		c.free(b)
+	}
+	return true
 }
 
 // hold adds a use to a block that is in use.
@@ -168,6 +272,9 @@ func (c *cache) put(b *block) {
 	case b.users > 0:
 	case b.dropped:
 		c.free(b)
+	case b.aheadOf != nil:
+		b.since = time.Now()
+		c.unread.Front(b)
 	default:
 		c.byUse.Front(b)
 	}
@@ -234,9 +341,10 @@ func (c *cache) remove(b *block) {
 	}
 	b.dropped = true
 	if b.users == 0 {
-		c.byUse.Unlink(b)
+		c.listOf(b).Unlink(b)
 		c.free(b)
 	}
+	c.expect(b, nil)
 }
 
 // free ends what a dropped block counts for. mu is held.

@@ -52,10 +52,9 @@ func TestCacheCounts(t *testing.T) {
 func TestReadAheadFollowsMemory(t *testing.T) {
 	c, f := newCache(blockSize), &testFile{}
 	c.resize(4*blockSize, 16*blockSize)
+	s := new(Stream)
 	ahead := func(i uint64) {
-		b := load(t, c, f, i)
-		c.early(b)
-		c.put(b)
+		c.put(c.makeAhead(f, i, blockSize, s))
 	}
 	for i := range uint64(30) {
 		ahead(i)

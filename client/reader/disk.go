@@ -16,7 +16,7 @@ type Disk struct {
 // Disk returns the read of a disk that brings all of rd, or nil where more has to be done, or waited
 // for. Take must follow when Buf is filled, or is not to be used any more.
 func (rd *Read) Disk() *Disk {
-	if len(rd.wants) != 1 || len(rd.load) > 0 || rd.wants[0].where == nil || rd.wants[0].load != nil {
+	if len(rd.wants) != 1 || len(rd.runs) > 0 || rd.wants[0].where == nil || rd.wants[0].load != nil {
 		return nil
 	}
 	w := &rd.wants[0]

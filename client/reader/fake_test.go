@@ -36,11 +36,12 @@ type testFile struct {
 	loc       wire.ChunkLoc
 	unknown   bool // where it is
 	misplaced atomic.Int32
+	pins      atomic.Int32
 }
 
 func (f *testFile) Ino() inode.Ino { return 7 }
-func (f *testFile) Pin()           {}
-func (f *testFile) Unpin()         {}
+func (f *testFile) Pin()           { f.pins.Add(1) }
+func (f *testFile) Unpin()         { f.pins.Add(-1) }
 func (f *testFile) Size() uint64   { return f.size }
 
 func (f *testFile) Unwritten(_, off uint32, p []byte) []wire.Range {
@@ -64,6 +65,7 @@ type testServer struct {
 	srv  *link.Server
 
 	full    atomic.Bool // it takes no other connection
+	hdd     atomic.Bool
 	reads   atomic.Int32
 	damaged atomic.Bool                   // what it sends does not match its checksums
 	hold    atomic.Pointer[chan struct{}] // not nil: reads wait until it is closed
@@ -129,6 +131,8 @@ func (s *testServer) serve(_ *link.Conn, r *link.Request) {
 			return
 		}
 		r.Reply(reply, data, nil)
+	case wire.KindDiskOf:
+		r.Reply(&wire.DiskOfReply{Rotational: s.hdd.Load()}, nil, nil)
 	case wire.KindPlaces:
 		var m wire.Places
 		if err := r.Decode(&m); err != nil {

@@ -76,6 +76,7 @@ func (r *Reader) fetch(ctx context.Context, f File, index, off, m uint32) (piece
 
 // answer is what came of one read request.
 type answer struct {
+	from  *servers.Server
 	reply *link.Reply
 	sums  wire.ReadReply
 	err   error
@@ -87,49 +88,74 @@ func (r *Reader) readAny(ctx context.Context, loc wire.ChunkLoc, off, m uint32) 
 	if len(loc.Replicas) == 0 {
 		return nil, status.Errorf(status.NoChunk, "no copy of chunk %v is known", loc.Chunk)
 	}
-	order := r.rank(&loc, off)
-	answers := make(chan answer, len(order))
-	next, waiting := 0, 0
+	order := r.rank(&loc, off/blockSize)
+	caller.Waits(ctx)
+	return r.attempt(&loc, order, off, m).wait(ctx, hedgeAfter(order[0]))
+}
+
+// attempt is a read that is asked of one replica after the other.
+type attempt struct {
+	r       *Reader
+	loc     *wire.ChunkLoc
+	off, m  uint32
+	order   []*servers.Server
+	answers chan answer
+
+	asked, waiting int
+	overtaken      bool // the bytes have come from a replica that was asked because another one took too long
+}
+
+// attempt asks the first replica of order. wait must follow.
+func (r *Reader) attempt(loc *wire.ChunkLoc, order []*servers.Server, off, m uint32) *attempt {
+	t := &attempt{r: r, loc: loc, off: off, m: m, order: order, answers: make(chan answer, len(order))}
+	t.askNext()
+	return t
+}
+
+// askNext asks another replica; false: there is none.
+func (t *attempt) askNext() bool {
+	if t.asked == len(t.order) {
+		return false
+	}
+	t.r.ask(t.order[t.asked], t.loc, t.off, t.m, t.answers)
+	t.asked++
+	t.waiting++
+	return true
+}
+
+// wait returns the first answer that is right. It asks the next replica when one fails, or after patience.
+func (t *attempt) wait(ctx context.Context, patience time.Duration) (*link.Reply, error) {
+	r, loc, waited := t.r, t.loc, patience
 	defer func() {
-		if waiting > 0 {
-			r.dropAnswers(answers, waiting)
+		if t.waiting > 0 {
+			r.dropAnswers(t.answers, t.waiting)
 		}
 	}()
-	caller.Waits(ctx)
-	ask := func() {
-		r.ask(order[next], &loc, off, m, answers)
-		next++
-		waiting++
-	}
-	ask()
-	waited := hedgeAfter(order[0])
 	hedge := time.NewTimer(waited)
 	defer hedge.Stop()
 	var first error
-	for waiting > 0 {
+	for t.waiting > 0 {
 		select {
-		case a := <-answers:
-			waiting--
+		case a := <-t.answers:
+			t.waiting--
 			if a.err == nil {
-				if bad := chunk.Verify(a.sums.Sums, off, a.reply.Data); bad >= 0 || len(a.reply.Data) != int(m) {
+				if bad := chunk.Verify(a.sums.Sums, t.off, a.reply.Data); bad >= 0 || len(a.reply.Data) != int(t.m) {
 					r.met.corrupt.Inc()
 					a.reply.Free()
 					a.err = status.Errorf(status.Corrupt, "chunk %v: what came does not match its checksums", loc.Chunk)
 				}
 			}
 			if a.err == nil {
+				t.overtaken = t.waiting > 0 && a.from != t.order[0]
 				return a.reply, nil
 			}
 			if first == nil || status.CodeOf(first) == status.Corrupt {
 				first = a.err
 			}
-			if next < len(order) {
-				ask()
-			}
+			t.askNext()
 		case <-hedge.C:
-			if next < len(order) {
+			if t.askNext() {
 				r.met.hedges.Inc()
-				ask()
 			}
 			if r.cfg.Watchdog != nil {
 				r.cfg.Watchdog.Waits(health.Wait{Chunk: loc.Chunk, Replicas: loc.Replicas, For: waited})
@@ -154,18 +180,39 @@ func (r *Reader) dropAnswers(answers <-chan answer, n int) {
 	})
 }
 
-// rank orders the replicas: the blocks of a chunk are spread over them, but a
+// neighbours is how many chunks that were made one after the other are read from the same replicas.
+const neighbours = 4096
+
+// affinity orders the chunkservers for the beginning of a chunk (rendezvous hashing). The order is the same for files that were
+// written together, whichever of the servers each of them is on: they lie together in the log, and a store that is asked for
+// one reads its neighbours along.
+func affinity(id chunk.ID, server chunk.Server) uint64 {
+	h := (uint64(id)/neighbours*0x9e3779b97f4a7c15 ^ uint64(server)) * 0xbf58476d1ce4e5b9
+	return (h ^ h>>29) * 0x94d049bb133111eb
+}
+
+// rank orders the replicas for a part of a chunk: the parts are spread over them, but a
 // server with much less to do comes first, and suspects last.
-func (r *Reader) rank(loc *wire.ChunkLoc, off uint32) []*servers.Server {
+func (r *Reader) rank(loc *wire.ChunkLoc, part uint32) []*servers.Server {
+	return r.rankBy(loc, part, 4*blockSize)
+}
+
+// rankBy is rank where much is so many bytes.
+func (r *Reader) rankBy(loc *wire.ChunkLoc, part uint32, much int64) []*servers.Server {
 	k := len(loc.Replicas)
 	order := make([]*servers.Server, k)
-	start := (uint64(loc.Chunk) + uint64(off/blockSize)) % uint64(k)
+	start := 0
+	for i, at := range loc.Replicas {
+		if affinity(loc.Chunk, at.Server) > affinity(loc.Chunk, loc.Replicas[start].Server) {
+			start = i
+		}
+	}
 	for i := range order {
-		order[i] = r.cfg.Servers.Get(loc.Replicas[(int(start)+i)%k])
+		order[i] = r.cfg.Servers.Get(loc.Replicas[(start+int(part)+i)%k])
 	}
 	best := 0
 	for i, v := range order {
-		if v.Load()+4*blockSize < order[best].Load() {
+		if v.Load()+much < order[best].Load() {
 			best = i
 		}
 	}
@@ -193,7 +240,7 @@ func (r *Reader) ask(v *servers.Server, loc *wire.ChunkLoc, off, m uint32, answe
 		sent := r.now()
 		conn.Start(req, nil, func(got *link.Reply) {
 			v.End(lane, int64(m))
-			a := answer{err: got.Err}
+			a := answer{from: v, err: got.Err}
 			if a.err == nil {
 				if a.err = got.Decode(&a.sums); a.err == nil {
 					kept := *got

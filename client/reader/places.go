@@ -65,8 +65,8 @@ func (p *place) stored() int64 { return int64(p.pre) + int64(p.n) + int64(p.post
 // this host has them and no write is on its way there; the caller runs load, if it is not nil,
 // for itself and the others who wait for the map. There is none while a truncation is under
 // way, which has dropped those that it cuts: what loads in the background would make them anew.
-// f is locked.
-func (r *Reader) window(f File, index, off uint32) (b *block, load func()) {
+// u is the run that the bytes are in, or nil. f is locked.
+func (r *Reader) window(f File, index, off uint32, u *run) (b *block, load func()) {
 	if r.cfg.NoShort {
 		return nil, nil
 	}
@@ -75,7 +75,7 @@ func (r *Reader) window(f File, index, off uint32) (b *block, load func()) {
 		return nil, nil
 	}
 	start := off / windowSize * windowSize
-	v, conn := r.neighbour(loc.Replicas, start)
+	v, conn := r.neighbour(loc.Replicas, start, u)
 	if v == nil {
 		return nil, nil
 	}
@@ -97,11 +97,29 @@ func (r *Reader) window(f File, index, off uint32) (b *block, load func()) {
 	return b, load
 }
 
-// neighbour picks a replica on this host: windows are spread over them, and so over disks.
-func (r *Reader) neighbour(replicas []wire.Replica, start uint32) (*lender, *link.Conn) {
+// near says whether a run is read from a disk of this host.
+func (r *Reader) near(u *run, replicas []wire.Replica) bool {
+	if r.cfg.NoShort {
+		return false
+	}
+	v, _ := r.neighbour(replicas, 0, u)
+	return v != nil
+}
+
+// neighbour picks a replica on this host: windows are spread over them, and so over disks. A run, if there is one, stays on one
+// hard disk.
+func (r *Reader) neighbour(replicas []wire.Replica, start uint32, u *run) (*lender, *link.Conn) {
+	part := start / windowSize
+	switch {
+	case u == nil:
+	case u.disk != nil:
+		replicas = []wire.Replica{u.disk.at}
+	case u.stream.hdd.Load():
+		part = start / runShort
+	}
 	k := len(replicas)
 	for i := range k {
-		v := r.lender(replicas[(int(start/windowSize)+i)%k])
+		v := r.lender(replicas[(int(part)+i)%k])
 		if conn := v.lends(); conn != nil {
 			return v, conn
 		}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caller"
-	"github.com/varvefs/varve/engine"
 )
 
 // Read is a read that is planned. It must be done.
@@ -14,7 +13,10 @@ type Read struct {
 	f     File
 	bytes int
 	wants []want
-	load  []*block // that are to be loaded for it, or ahead of it
+
+	stream  *Stream
+	runs    []*run // that are to be loaded for it, or ahead of it
+	surveys []*survey
 }
 
 // want is one run of bytes to be fetched for a Read.
@@ -32,8 +34,10 @@ type want struct {
 // must last until the Read is done.
 func (r *Reader) Plan(f File, s *Stream, p []byte, off int64) Read {
 	size := int64(f.Size())
-	through, from, to := s.see(off, int64(len(p)), size, r.cache.window.Load())
-	rd := Read{r: r, f: f, bytes: len(p)}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	through, from, to := s.see(off, int64(len(p)), size, r.mostAhead(s))
+	rd := Read{r: r, f: f, bytes: len(p), stream: s}
 	for len(p) > 0 {
 		index, in := uint32(off/chunk.Size), uint32(off%chunk.Size)
 		m := min(len(p), int(chunk.Size-in))
@@ -43,12 +47,18 @@ func (r *Reader) Plan(f File, s *Stream, p []byte, off int64) Read {
 		p, off = p[m:], off+int64(m)
 	}
 	rd.wants = joinWants(rd.wants)
-	for o := from / blockSize * blockSize; o < to; o += blockSize {
-		if b := r.readAhead(f, uint64(o)/blockSize); b != nil {
-			rd.load = append(rd.load, b)
-		}
+	if from < to {
+		rd.readAhead(from, to)
 	}
 	return rd
+}
+
+// mostAhead is the largest window that a stream may have now.
+func (r *Reader) mostAhead(s *Stream) int64 {
+	if s.hdd.Load() {
+		return r.cache.share()
+	}
+	return min(r.cache.share(), r.ahead.Load())
 }
 
 // fetch plans to bring bytes of a chunk, each block of them by itself. f is locked.
@@ -58,13 +68,13 @@ func (rd *Read) fetch(index, off uint32, dst []byte, through bool) {
 		m := min(uint32(len(dst)), blockSize-off%blockSize)
 		w := want{index: index, off: off, dst: dst[:m]}
 		var made bool
-		w.block, made = r.block(rd.f, index, off, through)
+		w.block, made = r.block(rd.f, index, off, through, nil)
 		if made {
 			r.cache.hold(w.block) // one use for the load, one for this reader
-			rd.load = append(rd.load, w.block)
+			rd.add(w.block, runShort)
 		}
 		if w.block == nil {
-			w.where, w.load = r.window(rd.f, index, off)
+			w.where, w.load = r.window(rd.f, index, off, nil)
 		}
 		rd.wants = append(rd.wants, w)
 		dst, off = dst[m:], off+m
@@ -86,30 +96,19 @@ func joinWants(wants []want) []want {
 }
 
 // block returns the block that holds a chunk's bytes at off for one use, if it
-// is there or (with create) may be made. f is locked.
-func (r *Reader) block(f File, index, off uint32, create bool) (b *block, made bool) {
+// is there or (with create) may be made. For a stream that reads ahead it returns only a block that it has made. f is locked.
+func (r *Reader) block(f File, index, off uint32, create bool, ahead *Stream) (b *block, made bool) {
 	off -= off % blockSize
 	start := uint64(index)*chunk.Size + uint64(off)
 	size := int64(0)
 	if end := f.Size(); create && start < end && !f.Unsettled(index, off, off+blockSize) {
 		size = int64(min(end-start, blockSize))
 	}
+	if ahead != nil {
+		b = r.cache.makeAhead(f, start/blockSize, size, ahead)
+		return b, b != nil
+	}
 	return r.cache.get(f, start/blockSize, size)
-}
-
-// readAhead makes the block with the given number, if it is not there. f is locked.
-func (r *Reader) readAhead(f File, number uint64) *block {
-	off := number * blockSize
-	b, made := r.block(f, uint32(off/chunk.Size), uint32(off%chunk.Size), true)
-	if made {
-		r.met.ahead.Inc()
-		r.cache.early(b)
-		return b
-	}
-	if b != nil {
-		r.cache.put(b)
-	}
-	return nil
 }
 
 // Keep puts the bytes of a whole small file into the cache when they have become durable, before
@@ -127,63 +126,41 @@ func (r *Reader) Keep(f File, p []byte) {
 
 // Do carries the read out. f is not locked.
 func (rd Read) Do(ctx context.Context) error {
-	for _, b := range rd.load {
-		rd.r.startLoad(rd.f, b)
-	}
-	err := rd.r.fulfil(ctx, rd.f, rd.wants)
+	rd.start()
+	err := rd.fulfil(ctx)
 	if err == nil {
 		rd.r.met.bytes.Add(rd.bytes)
 	}
 	return err
 }
 
-// startLoad loads a block in the background and ends the use that made it.
-func (r *Reader) startLoad(f File, b *block) {
-	f.Pin()
-	ok := r.cfg.Go(func() {
-		off := b.index * blockSize
-		b.piece, b.err = r.load(f, uint32(off/chunk.Size), uint32(off%chunk.Size), uint32(b.size))
-		r.loaded(f, b)
-	})
-	if !ok {
-		b.err = caller.Closed()
-		r.loaded(f, b)
+// start begins to load the blocks that were made for the read, and ahead of it.
+func (rd *Read) start() {
+	for _, v := range rd.surveys {
+		rd.r.startSurvey(rd.f, rd.stream, v)
 	}
-}
-
-// loaded ends what startLoad has begun.
-func (r *Reader) loaded(f File, b *block) {
-	if b.err != nil {
-		r.cache.failed(b)
-	}
-	close(b.ready)
-	r.cache.put(b)
-	f.Unpin()
-}
-
-// load reads m bytes at off of a chunk for the cache: from a disk of this host if one has
-// them, else from a chunkserver.
-func (r *Reader) load(f File, index, off, m uint32) (piece, error) {
-	f.Lock()
-	where, load := r.window(f, index, off)
-	f.Unlock()
-	if where != nil {
-		mem := engine.Alloc(int(m))
-		if r.readShort(r.ctx, where, load, mem[:m], off) {
-			return piece{data: mem[:m], mem: mem}, nil
+	var queued []*run
+	for _, u := range rd.runs {
+		rd.f.Pin()
+		if u.survey == nil {
+			rd.r.startRun(u)
+		} else {
+			queued = append(queued, u)
 		}
-		engine.Free(mem)
 	}
-	return r.fetch(r.ctx, f, index, off, m)
+	if queued != nil {
+		rd.r.disks.add(queued)
+	}
 }
 
 // fulfil fetches all wants, several at a time.
-func (r *Reader) fulfil(ctx context.Context, f File, wants []want) error {
+func (rd *Read) fulfil(ctx context.Context) error {
+	r, f, s, wants := rd.r, rd.f, rd.stream, rd.wants
 	switch len(wants) {
 	case 0:
 		return nil
 	case 1:
-		return r.one(ctx, f, wants[0])
+		return r.one(ctx, f, s, wants[0])
 	}
 	errs := make(chan error, len(wants))
 	mine := -1 // the last one is done here
@@ -193,19 +170,19 @@ func (r *Reader) fulfil(ctx context.Context, f File, wants []want) error {
 		}
 		if mine >= 0 {
 			before := wants[mine]
-			if !r.cfg.Go(func() { errs <- r.one(ctx, f, before) }) {
-				errs <- r.one(ctx, f, before)
+			if !r.cfg.Go(func() { errs <- r.one(ctx, f, s, before) }) {
+				errs <- r.one(ctx, f, s, before)
 			}
 		}
 		mine = i
 	}
 	if mine >= 0 {
-		errs <- r.one(ctx, f, wants[mine])
+		errs <- r.one(ctx, f, s, wants[mine])
 	}
 	// Blocks come last: what loads one may wait for places that a want above asks for.
 	for _, w := range wants {
 		if w.block != nil {
-			errs <- r.one(ctx, f, w)
+			errs <- r.one(ctx, f, s, w)
 		}
 	}
 	var err error
@@ -218,13 +195,15 @@ func (r *Reader) fulfil(ctx context.Context, f File, wants []want) error {
 }
 
 // one fetches one want.
-func (r *Reader) one(ctx context.Context, f File, w want) error {
+func (r *Reader) one(ctx context.Context, f File, s *Stream, w want) error {
 	if b := w.block; b != nil {
 		defer r.cache.put(b)
 		select {
 		case <-b.ready:
 		default:
 			caller.Waits(ctx)
+			s.waited.Add(int64(len(w.dst)))
+			r.disks.hurry(b)
 			select {
 			case <-b.ready:
 			case <-ctx.Done():

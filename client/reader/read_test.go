@@ -22,13 +22,13 @@ func TestReadOfBlockAndPlaces(t *testing.T) {
 	p := make([]byte, 200)
 	f.Lock()
 	r.Forget(f)
-	block, made := r.block(f, 0, blockSize, true)
+	loading, made := r.block(f, 0, blockSize, true, nil)
 	rd := r.Plan(f, new(Stream), p, off)
 	f.Unlock()
-	if !made || len(rd.wants) != 2 || rd.wants[0].load == nil || rd.wants[1].block != block {
+	if !made || len(rd.wants) != 2 || rd.wants[0].load == nil || rd.wants[1].block != loading {
 		t.Fatalf("the read is not what this test is about: %v, %+v", made, rd.wants)
 	}
-	r.startLoad(f, block)
+	r.startRun(&run{f: f, stream: new(Stream), blocks: []*block{loading}})
 	ctx, cancel := context.WithTimeout(bg, 10*time.Second)
 	defer cancel()
 	if err := rd.Do(ctx); err != nil {

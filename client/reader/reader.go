@@ -1,5 +1,5 @@
 // Package reader reads the bytes of files for package client: from blocks that are kept (cache.go)
-// or were read ahead (stream.go), from the disks of this host where a chunkserver has lent its files
+// or were read ahead (stream.go decides how far, ahead.go reads, scheduler.go spreads that over hard disks), from the disks of this host where a chunkserver has lent its files
 // (short.go says why such bytes are right), and else from whichever chunkserver is quickest
 // (fetch.go). Where an answer can't be had it goes on trying as long as there is hope.
 //
@@ -13,10 +13,9 @@
 //
 // # Locks
 //
-// File.Lock comes first, then one of cache.mu, Stream.mu, lenders.mu and lender.mu, or the owner's
-// in Config.Go. None of the reader's is held while another one is taken, but for lenders.mu before
-// that of package servers, and lender.mu before the owner's in Config.Go; none of them while
-// waiting for anything.
+// File.Lock comes first, then Stream.mu, then one of scheduler.mu, lenders.mu and lender.mu, or the owner's in
+// Config.Go. cache.mu is the last. lenders.mu comes before that of package servers, and lender.mu before the owner's in
+// Config.Go. None is held while waiting for anything.
 package reader
 
 import (
@@ -24,6 +23,7 @@ import (
 	"log/slog"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
@@ -93,8 +93,10 @@ type Config struct {
 type Limits struct {
 	Cache int64 // bytes of files that are kept
 	Ahead int64 // of them, what is read ahead of one program
-	Maps  int64 // bytes of memory for where bytes lie on the disks of this host
-	Files int64 // descriptors that chunkservers have lent
+	// AheadHDD counts in place of Ahead where the file is on hard disks, if it is more.
+	AheadHDD int64
+	Maps     int64 // bytes of memory for where bytes lie on the disks of this host
+	Files    int64 // descriptors that chunkservers have lent
 }
 
 // Reader reads files. Its methods may be called from any goroutine.
@@ -106,6 +108,8 @@ type Reader struct {
 	cache   *cache
 	maps    *cache // where bytes lie, see short.go
 	lenders lenders
+	disks   scheduler
+	ahead   atomic.Int64 // Limits.Ahead
 }
 
 // New makes a Reader. It has no limits but those of Limit, which must be called before the first read.
@@ -114,6 +118,7 @@ func New(ctx context.Context, cfg Config) *Reader {
 		cfg: cfg, ctx: ctx, met: newCounters(cfg.Metrics), start: time.Now(), cache: newCache(blockSize), maps: newCache(windowSize),
 		lenders: lenders{m: make(map[wire.Replica]*lender)},
 	}
+	r.disks = scheduler{start: r.startRun, drop: r.dropRun, now: r.now, disks: make(map[diskID]*diskQueue)}
 	gauge := func(name string, f func() int64) {
 		cfg.Metrics.GetOrCreateGauge("varve_client_"+name, func() float64 { return float64(f()) })
 	}
@@ -125,7 +130,8 @@ func New(ctx context.Context, cfg Config) *Reader {
 
 // Limit sets what the Reader may use, at any time.
 func (r *Reader) Limit(l Limits) {
-	r.cache.resize(l.Cache, l.Ahead)
+	r.cache.resize(l.Cache, max(l.Ahead, l.AheadHDD))
+	r.ahead.Store(l.Ahead)
 	r.maps.resize(l.Maps, 0)
 	r.lenders.most.Store(l.Files)
 }

@@ -1,29 +1,55 @@
 package reader
 
-import "sync"
-
-const (
-	seqSlack   = 4 * blockSize // how far a read may be from where the last ended and still be sequential
-	aheadFirst = 2 * blockSize // first window
-	startsFrom = 32 << 10      // a first read of so much at offset 0 is taken for the start of a stream
+import (
+	"sync"
+	"sync/atomic"
+	"time"
 )
 
-// Stream watches what one program reads of a file for sequential reads. The kernel's own
-// requests come several at a time and out of order. Its zero value is ready for use.
+const (
+	seqSlack   = 4 * blockSize  // how far a read may be from where the last ended and still be sequential
+	lateSlack  = 32 * blockSize // how far behind that a request of the kernel may be that others have overtaken...
+	lateFrom   = 8              // ...after so many reads in sequence
+	aheadFirst = 2 * blockSize  // first window
+	startsFrom = 32 << 10       // a first read of so much at offset 0 is taken for the start of a stream
+
+	// headBytes is what the kernel asks for when a program reads only the first MiB of a file. The window does not grow
+	// before that.
+	headBytes = 4 * blockSize
+	// hddGain is by how many bytes the window grows on hard disks for each byte that the program had to wait for. On
+	// SSDs it is one.
+	hddGain = 12
+	// linkTime is how long the network may need for a window: where the network is the limit, more disks do not help, and
+	// other reads would wait behind the read-ahead.
+	linkTime = 500 * time.Millisecond
+)
+
+// Stream watches what one program reads of a file for sequential reads, and decides how far to read ahead: the window grows
+// while the program has to wait. The kernel's own requests come several at a time and out of order. Its zero value is ready
+// for use.
 type Stream struct {
-	mu     sync.Mutex
-	next   int64 // end of what was read
-	run    int   // reads in sequence
-	window int64
-	upto   int64 // end of what was asked for ahead
-	over   bool
+	hdd      atomic.Bool  // the chunk that was surveyed last has a replica on a hard disk
+	transfer atomic.Int64 // nanoseconds that a block takes on its connection, smoothed
+	waited   atomic.Int64 // bytes of this sequence that were not there when the program asked for them
+	unread   int          // blocks that were read ahead and wait for the program; guarded by cache.mu
+
+	mu    sync.Mutex
+	first int64 // where the sequence began
+	next  int64 // end of what was read
+	run   int   // reads in sequence
+	upto  int64 // end of what was asked for ahead
+	late  int64 // bytes that were read far behind next since it moved
+	over  bool
+
+	// Of what is read ahead; r is nil while there is nothing to release.
+	r      *Reader
+	f      File
+	survey *survey // of the last chunk that the window has reached
 }
 
 // see notes a read and tells whether it goes through blocks, and the range
-// that is worth reading ahead (empty: from == to).
+// that is worth reading ahead (empty: from == to). mu is held.
 func (s *Stream) see(off, n, size, most int64) (blocks bool, from, to int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	if n >= size || s.over {
 		return false, 0, 0 // the whole file in one go
 	}
@@ -35,13 +61,15 @@ func (s *Stream) see(off, n, size, most int64) (blocks bool, from, to int64) {
 		}
 	case off >= s.next-seqSlack && off <= s.next+seqSlack && n >= 4096 && (off == s.next || n >= startsFrom):
 		s.run++
+	case s.run >= lateFrom && n >= startsFrom && off < s.next && off >= s.next-lateSlack && s.late < lateSlack:
+		s.late += n
+		return true, 0, 0
 	default:
-		s.run, s.window, s.upto = 0, 0, 0
+		s.restart(off)
 	}
 	end := off + n
-	forward := end > s.next
-	if forward || s.run == 0 {
-		s.next = end
+	if end > s.next || s.run == 0 {
+		s.next, s.late = end, 0
 	}
 	if s.run == 0 || s.run < 3 && n < startsFrom {
 		return false, 0, 0
@@ -49,21 +77,51 @@ func (s *Stream) see(off, n, size, most int64) (blocks bool, from, to int64) {
 	if s.run < 2 {
 		return true, 0, 0
 	}
-	if forward && (s.window == 0 || s.next+s.window/2 > s.upto) {
-		s.window = min(max(aheadFirst, 2*s.window), most)
+	window := min(s.window(), most)
+	from, to = max(end, s.upto), end+window
+	if s.hdd.Load() && window >= runShort {
+		to -= to % runFor(window)
 	}
-	from = max(end, s.upto)
-	to = min(end+s.window, size)
-	if to <= from {
+	if to = min(to, size); to <= from {
 		return true, 0, 0
 	}
 	s.upto = to
 	return true, from, to
 }
 
+// window is how far the stream wants to read ahead. mu is held.
+func (s *Stream) window() int64 {
+	waited := max(s.waited.Load()-headBytes, 0)
+	if !s.hdd.Load() {
+		return aheadFirst + waited
+	}
+	// A program that never waits gets long runs, too: they save the disk's time.
+	least := min(max(s.next-s.first-headBytes, aheadFirst), 2*runShort)
+	linkMost := int64(linkTime) / max(s.transfer.Load(), 1) * blockSize
+	return max(least, min(hddGain*waited, linkMost))
+}
+
+// transferred notes how long a block took on its connection.
+func (s *Stream) transferred(d time.Duration) {
+	old := s.transfer.Load()
+	s.transfer.Store(old + (int64(d)-old)/16)
+}
+
+// restart begins another sequence at off. mu is held.
+func (s *Stream) restart(off int64) {
+	if s.r != nil {
+		s.r.disks.cancel(s)
+		s.r.cache.release(s.f, s)
+		s.r, s.f, s.survey = nil, nil, nil
+	}
+	s.first, s.run, s.upto = off, 0, 0
+	s.waited.Store(0)
+}
+
 // Close ends reading ahead: the program has done with the file.
 func (s *Stream) Close() {
 	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.restart(0)
 	s.over = true
-	s.mu.Unlock()
 }

@@ -1,0 +1,224 @@
+package reader
+
+import (
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/client/servers"
+	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/wire"
+)
+
+// A hard disk reads 8 MiB in the time of five seeks.
+const (
+	runShort = 8 * blockSize
+	runLong  = 16 * blockSize
+)
+
+// runPatience is how long a hard disk may take for the next block of a run until another replica is asked. Other mounts'
+// runs may be before it.
+const runPatience = time.Second
+
+// runFor is the length of runs, of which a window is to hold several.
+func runFor(window int64) int64 {
+	if window >= 6*runLong {
+		return runLong
+	}
+	return runShort
+}
+
+// run is blocks that follow each other in a chunk, and are asked of one replica, together and in order. It has a use of each,
+// and from Read.start on a pin of the file.
+type run struct {
+	f      File
+	stream *Stream
+	blocks []*block
+	survey *survey    // not nil: the scheduler chooses a disk, and the moment
+	disk   *diskQueue // what it has chosen; nil: none
+	wanted bool       // a program waits for it; guarded by scheduler.mu
+}
+
+// start is where the run begins: the index of the chunk, and the offset in it.
+func (u *run) start() (index, off uint32) { return u.blocks[0].start() }
+
+// start is where a block of data begins: the index of the chunk, and the offset in it.
+func (b *block) start() (index, off uint32) {
+	at := b.index * blockSize
+	return uint32(at / chunk.Size), uint32(at % chunk.Size)
+}
+
+// add notes a block that was made for rd, or ahead of it. Runs end at multiples of length.
+func (rd *Read) add(b *block, length int64) *run {
+	if k := len(rd.runs) - 1; k >= 0 && b.index%uint64(length/blockSize) != 0 {
+		if u := rd.runs[k]; u.blocks[len(u.blocks)-1].index+1 == b.index {
+			u.blocks = append(u.blocks, b)
+			return u
+		}
+	}
+	u := &run{f: rd.f, stream: rd.stream, blocks: []*block{b}}
+	rd.runs = append(rd.runs, u)
+	return u
+}
+
+// readAhead makes the blocks of from..to that are not there. f and the stream are locked.
+func (rd *Read) readAhead(from, to int64) {
+	r, s, length := rd.r, rd.stream, int64(runShort)
+	hdd := s.hdd.Load()
+	if hdd {
+		length = runFor(to - s.next + runLong)
+	}
+	s.r, s.f = r, rd.f
+	for o := from / blockSize * blockSize; o < to; o += blockSize {
+		index := uint32(o / chunk.Size)
+		b, made := r.block(rd.f, index, uint32(o%chunk.Size), true, s)
+		if !made {
+			continue
+		}
+		r.met.ahead.Inc()
+		if (s.survey == nil || s.survey.index != index) && (hdd || int64(rd.f.Size())-o > runShort) {
+			s.survey = &survey{index: index}
+			rd.surveys = append(rd.surveys, s.survey)
+		}
+		// What is shorter stays on the disk at which the stream is.
+		if u := rd.add(b, length); hdd && len(u.blocks) == runShort/blockSize {
+			u.survey = s.survey
+		}
+	}
+}
+
+// startRun loads a run in the background.
+func (r *Reader) startRun(u *run) {
+	if r.cfg.Go(func() { r.loadRun(u); u.f.Unpin() }) {
+		return
+	}
+	for _, b := range u.blocks {
+		r.loaded(u, b, piece{}, caller.Closed())
+	}
+	u.f.Unpin()
+}
+
+// dropRun ends a run that was not started; false: a reader waits for it.
+func (r *Reader) dropRun(u *run) bool {
+	if !r.cache.abandon(u.blocks) {
+		return false
+	}
+	u.f.Unpin()
+	return true
+}
+
+// loaded hands a block to its readers, and ends the run's use of it.
+func (r *Reader) loaded(u *run, b *block, p piece, err error) {
+	if b.piece, b.err = p, err; err != nil {
+		r.cache.failed(b)
+	}
+	close(b.ready)
+	r.cache.put(b)
+	if u.disk != nil {
+		r.disks.done(u.disk)
+	}
+}
+
+// loadRun reads a run: from a disk of this host if one has it, else from a chunkserver.
+func (r *Reader) loadRun(u *run) {
+	index, off := u.start()
+	var loc wire.ChunkLoc
+	var ok bool
+	var err error
+	if r.cache.needed(u.blocks) { // a write or a revocation may have come while the run was queued
+		loc, ok, err = u.f.Locate(r.ctx, index)
+	}
+	if err != nil || !ok {
+		for _, b := range u.blocks {
+			r.loaded(u, b, piece{}, err)
+		}
+		return
+	}
+	if len(loc.Replicas) == 0 || r.near(u, loc.Replicas) {
+		r.loadEach(u, u.blocks)
+		return
+	}
+	order := r.rankBy(&loc, off/runShort, 2*runShort) // a stream's own blocks are no reason to change the disk
+	patience := hedgeAfter(order[0])
+	if u.disk != nil {
+		prefer(order, r.cfg.Servers.Get(u.disk.at))
+	}
+	if u.stream.hdd.Load() {
+		patience = runPatience
+	}
+	attempts := make([]*attempt, len(u.blocks))
+	for i, b := range u.blocks {
+		if _, off := b.start(); off < loc.Valid {
+			attempts[i] = r.attempt(&loc, order, off, min(uint32(b.size), loc.Valid-off))
+		}
+	}
+	r.collect(u, attempts, patience)
+}
+
+// collect waits for the answers to the requests of a run. Patience counts from the answer before. When it has run out once, the
+// remaining blocks do not wait for that replica.
+func (r *Reader) collect(u *run, attempts []*attempt, patience time.Duration) {
+	var failed []*block
+	for i, b := range u.blocks {
+		a := attempts[i]
+		if a == nil {
+			r.loaded(u, b, piece{}, nil)
+			continue
+		}
+		reply, err := a.wait(r.ctx, patience)
+		if err != nil {
+			failed = append(failed, b)
+			continue
+		}
+		if a.overtaken {
+			patience = 0
+			if u.disk != nil {
+				u.disk.overtaken.Store(r.now())
+			}
+		}
+		u.stream.transferred(reply.Transfer)
+		r.loaded(u, b, piece{data: reply.Data, reply: reply}, nil)
+	}
+	r.loadEach(u, failed)
+}
+
+// prefer moves a server to the front, unless it is suspect.
+func prefer(order []*servers.Server, v *servers.Server) {
+	for i := range order {
+		if order[i] == v && !v.Suspect() {
+			order[0], order[i] = v, order[0]
+		}
+	}
+}
+
+// loadEach loads blocks of a run each by itself, all at once, and tries again while there is hope.
+func (r *Reader) loadEach(u *run, blocks []*block) {
+	for i, b := range blocks {
+		u.f.Pin()
+		load := func() {
+			p, err := r.load(u, b)
+			r.loaded(u, b, p, err)
+			u.f.Unpin()
+		}
+		if i == len(blocks)-1 || !r.cfg.Go(load) {
+			load()
+		}
+	}
+}
+
+// load reads one block: from a disk of this host if one has it, else from a chunkserver.
+func (r *Reader) load(u *run, b *block) (piece, error) {
+	index, off := b.start()
+	m := uint32(b.size)
+	u.f.Lock()
+	where, load := r.window(u.f, index, off, u)
+	u.f.Unlock()
+	if where != nil {
+		mem := engine.Alloc(int(m))
+		if r.readShort(r.ctx, where, load, mem[:m], off) {
+			return piece{data: mem[:m], mem: mem}, nil
+		}
+		engine.Free(mem)
+	}
+	return r.fetch(r.ctx, u.f, index, off, m)
+}

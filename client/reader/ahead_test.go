@@ -1,0 +1,233 @@
+package reader
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/wire"
+)
+
+// hardDisks returns a reader of a file of 64 MiB that two servers have on hard disks.
+func hardDisks(t *testing.T) (*Reader, *testFile, []*testServer) {
+	data := random(chunk.Size)
+	at := []*testServer{startServer(t, data), startServer(t, data)}
+	at[0].hdd.Store(true)
+	at[1].hdd.Store(true)
+	r, f := newTestReader(t, func(cfg *Config) { cfg.NoShort = true }, at...)
+	r.Limit(Limits{Cache: 128 << 20, Ahead: 8 << 20, AheadHDD: 96 << 20})
+	return r, f, at
+}
+
+func (r *Reader) readIn(t *testing.T, f File, s *Stream, p []byte, off int) {
+	t.Helper()
+	f.Lock()
+	rd := r.Plan(f, s, p, int64(off))
+	f.Unlock()
+	if err := rd.Do(bg); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func eventually(t *testing.T, what string, ok func() bool) {
+	t.Helper()
+	for end := time.Now().Add(20 * time.Second); !ok(); time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatal("not so: " + what)
+		}
+	}
+}
+
+// TestStreamFromHardDisks: the bytes are right, each is asked for once, and nothing stays pinned.
+func TestStreamFromHardDisks(t *testing.T) {
+	r, f, at := hardDisks(t)
+	s, p := new(Stream), make([]byte, blockSize)
+	for off := 0; off < chunk.Size; off += len(p) {
+		r.readIn(t, f, s, p, off)
+		same(t, p, at[0].data[off:][:len(p)])
+	}
+	s.Close()
+	if n := r.met.requests.Get() - r.met.hedges.Get(); n > 64+1 {
+		t.Errorf("%d requests for 64 blocks", n)
+	}
+	eventually(t, "the file is unpinned", func() bool { return f.pins.Load() == 0 })
+}
+
+// TestQueuedRunsEnd: runs that no disk has begun are not read when the program closes the file, or when the capability goes.
+func TestQueuedRunsEnd(t *testing.T) {
+	for _, revoke := range []bool{false, true} {
+		r, f, at := hardDisks(t)
+		s, v := new(Stream), &survey{}
+		s.hdd.Store(true)
+		s.survey = v
+		rd := Read{r: r, f: f, stream: s}
+		rd.readAhead(0, 32*blockSize)
+		rd.start()
+		if revoke {
+			r.Forget(f)
+		} else {
+			s.Close()
+		}
+		r.disks.surveyed(v, 1, []diskID{{at: f.loc.Replicas[0]}})
+		eventually(t, "the file is unpinned", func() bool { return f.pins.Load() == 0 })
+		if n := r.met.requests.Get(); n != 0 || r.cache.size() != 0 || r.cache.streams != 0 {
+			t.Errorf("revoked: %v: %d requests, %d bytes, %d streams", revoke, n, r.cache.size(), r.cache.streams)
+		}
+		same(t, r.read(t, f, 20*blockSize, 100), at[0].data[20*blockSize:][:100])
+	}
+}
+
+// TestRunOfDamagedReplica: the other replica stands in for the disk that was chosen.
+func TestRunOfDamagedReplica(t *testing.T) {
+	r, f, at := hardDisks(t)
+	at[0].damaged.Store(true)
+	s, p := new(Stream), make([]byte, blockSize)
+	for off := 0; off < 40*blockSize; off += len(p) {
+		r.readIn(t, f, s, p, off)
+		same(t, p, at[1].data[off:][:len(p)])
+	}
+}
+
+// TestScheduler: a disk has one run at a time, takes the oldest that it has a replica of, and a program that waits does not queue.
+func TestScheduler(t *testing.T) {
+	var started []*run
+	s := scheduler{start: func(u *run) { started = append(started, u) }, now: func() int64 { return 1 }, disks: map[diskID]*diskQueue{}}
+	first, second := &survey{}, &survey{index: 1}
+	var runs []*run
+	for i := range 16 {
+		u := &run{survey: []*survey{first, second}[i/8]}
+		for k := range 8 {
+			u.blocks = append(u.blocks, &block{index: uint64(8*i + k)})
+		}
+		runs = append(runs, u)
+	}
+	expect := func(what string, pairs ...int) { // run, disk
+		t.Helper()
+		var got []int
+		for _, u := range started {
+			got = append(got, slices.Index(runs, u), int(u.disk.id))
+		}
+		if started = nil; !slices.Equal(got, pairs) {
+			t.Fatalf("%s: runs and disks %v, want %v", what, got, pairs)
+		}
+	}
+	finish := func(id uint64, blocks int) {
+		for range blocks {
+			s.done(s.disks[diskID{id: id}])
+		}
+	}
+	s.add(runs)
+	expect("before the surveys")
+	s.surveyed(first, 1, []diskID{{id: 1}, {id: 2}})
+	s.surveyed(second, 2, []diskID{{id: 2}, {id: 3}})
+	expect("at first", 0, 1, 1, 2, 8, 3)
+	finish(3, 8-refillAt-1)
+	expect("within a run")
+	finish(3, 1)
+	expect("near its end", 9, 3)
+	finish(2, 8)
+	expect("a disk with both chunks", 2, 2)
+	s.hurry(runs[15].blocks[3])
+	expect("a program waits", 15, 2)
+	s.disks[diskID{id: 1}].overtaken.Store(1)
+	finish(1, 8)
+	expect("a disk that was too slow")
+}
+
+// TestWindow: how far a stream is ahead after it has read so much.
+func TestWindow(t *testing.T) {
+	const most = 192 * blockSize
+	for _, c := range []struct {
+		name        string
+		hdd, waits  bool
+		transfer    time.Duration
+		read, ahead int64 // MiB
+	}{
+		{"the head of a file", true, true, 0, 4, 2},
+		{"a program that waits for hard disks", true, true, 0, 32, 192},
+		{"a slow program", true, false, 0, 64, 16},
+		{"a slow network", true, true, 15 * time.Millisecond, 64, 32},
+		{"SSDs that keep up", false, false, 0, 64, 2},
+	} {
+		var s Stream
+		s.hdd.Store(c.hdd)
+		s.transfer.Store(int64(c.transfer))
+		for i := range c.read {
+			_, from, to := s.see(i*blockSize, blockSize, 1<<40, most)
+			if c.hdd && i > 16 && to > from && (from%runShort != 0 || to%runShort != 0) {
+				t.Errorf("%s: %d..%d is no whole run", c.name, from, to)
+			}
+			if c.waits {
+				s.waited.Add(blockSize)
+			}
+		}
+		if got := (s.upto - s.next) / blockSize; got != c.ahead {
+			t.Errorf("%s: %d MiB ahead, want %d", c.name, got, c.ahead)
+		}
+	}
+}
+
+// TestLateRequest: a request of the kernel that many others have overtaken does not end the stream; going back for good does.
+func TestLateRequest(t *testing.T) {
+	var s Stream
+	see := func(i int64) { s.see(i*blockSize, blockSize, 1<<40, 16*blockSize) }
+	for i := range int64(40) {
+		see(i)
+	}
+	if see(30); s.next != 40*blockSize {
+		t.Errorf("the stream is at %d", s.next)
+	}
+	if see(2); s.next != 3*blockSize {
+		t.Errorf("the stream is at %d", s.next)
+	}
+}
+
+// TestStreamsShareMemory: streams get equal parts, and blocks that were read go before those that wait for their stream.
+func TestStreamsShareMemory(t *testing.T) {
+	c, f := newCache(blockSize), &testFile{}
+	c.resize(64*blockSize, 48*blockSize)
+	streams := make([]Stream, 4)
+	for i := range streams {
+		c.put(c.makeAhead(f, uint64(i), blockSize, &streams[i]))
+	}
+	for i := range uint64(100) {
+		c.put(load(t, c, f, 10+i))
+	}
+	if got := c.share(); got != 12*blockSize {
+		t.Errorf("each of four streams gets %d bytes", got)
+	}
+	for i := range 3 {
+		c.release(f, &streams[i])
+	}
+	if got := c.share(); got != 48*blockSize {
+		t.Errorf("the last stream gets %d bytes", got)
+	}
+	c.unread.Oldest.since = time.Now().Add(-2 * unreadFor)
+	if c.put(load(t, c, f, 200)); c.streams != 0 {
+		t.Error("a program that has paused still counts")
+	}
+}
+
+// TestSmallFilesFromOneReplica: files that were written together are read from the same server, however the master lists the
+// replicas; all files together are spread.
+func TestSmallFilesFromOneReplica(t *testing.T) {
+	data := random(100)
+	r, f := newTestReader(t, nil, startServer(t, data), startServer(t, data))
+	first := func(id chunk.ID) string {
+		slices.Reverse(f.loc.Replicas)
+		return r.rank(&wire.ChunkLoc{Chunk: id, Replicas: f.loc.Replicas}, 0)[0].Addr()
+	}
+	count := map[string]int{}
+	for i := range chunk.ID(200) {
+		if first(neighbours+i) != first(neighbours) {
+			t.Fatalf("chunk %d is read from another server", i)
+		}
+		count[first(i*neighbours)]++
+	}
+	for addr, n := range count {
+		if n < 70 || n > 130 {
+			t.Errorf("%s has %d of 200", addr, n)
+		}
+	}
+}

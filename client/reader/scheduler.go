@@ -1,0 +1,208 @@
+package reader
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/client/servers"
+	"github.com/varvefs/varve/wire"
+)
+
+const (
+	// refillAt is how many blocks a hard disk may have left when it is given its next run: it does not idle while the
+	// requests travel.
+	refillAt = 3
+	// surveyPatience is how long chunkservers may take to say which disks have a chunk.
+	surveyPatience = 300 * time.Millisecond
+	// avoidFor is how long a disk gets no run that another one can read, after it has been too slow for one.
+	avoidFor = 10 * time.Second
+)
+
+// scheduler gives the runs of all streams to hard disks, one to each at a time. A disk that becomes free takes the oldest run
+// of which it has a replica. So every disk reads long runs in order, one that is slow or busy with other mounts gets fewer, and
+// runs that are not begun cost nothing when their program stops.
+type scheduler struct {
+	start func(*run)      // does not wait
+	drop  func(*run) bool // false: it is wanted
+	now   func() int64
+
+	mu      sync.Mutex
+	waiting []*run // oldest first
+	disks   map[diskID]*diskQueue
+}
+
+// diskID names a disk of the cluster.
+type diskID struct {
+	at wire.Replica
+	id uint64
+}
+
+// diskQueue is a disk that has runs in flight, or has had some.
+type diskQueue struct {
+	diskID
+	overtaken atomic.Int64 // monotonic time when another replica last had to stand in; 0: never
+
+	// Guarded by scheduler.mu.
+	blocks int    // in flight
+	end    runEnd // of its last run
+}
+
+// runEnd is where a disk can go on without a seek.
+type runEnd struct {
+	chunk chunk.ID
+	block uint64
+}
+
+// survey says which disks have a chunk of a file. All but index is guarded by scheduler.mu.
+type survey struct {
+	index uint32
+	done  bool
+	chunk chunk.ID
+	disks []*diskQueue // none: any replica will do, at any time
+}
+
+// add queues runs.
+func (s *scheduler) add(runs []*run) {
+	s.mu.Lock()
+	s.waiting = append(s.waiting, runs...)
+	s.dispatch()
+}
+
+// surveyed takes the result of a survey.
+func (s *scheduler) surveyed(v *survey, id chunk.ID, disks []diskID) {
+	s.mu.Lock()
+	v.done, v.chunk = true, id
+	for _, name := range disks {
+		if s.disks[name] == nil {
+			s.disks[name] = &diskQueue{diskID: name}
+		}
+		v.disks = append(v.disks, s.disks[name])
+	}
+	s.dispatch()
+}
+
+// done notes that a block has come from a disk, or will not.
+func (s *scheduler) done(d *diskQueue) {
+	s.mu.Lock()
+	if d.blocks--; d.blocks != refillAt {
+		s.mu.Unlock()
+		return
+	}
+	s.dispatch()
+}
+
+// hurry starts the run that has a block for which a program waits, if that is still queued.
+func (s *scheduler) hurry(b *block) {
+	s.mu.Lock()
+	for _, u := range s.waiting {
+		if u.f == b.file && slices.Contains(u.blocks, b) {
+			u.wanted = true
+			s.dispatch()
+			return
+		}
+	}
+	s.mu.Unlock()
+}
+
+// cancel drops the queued runs of a stream, but for those of which another program wants a block.
+func (s *scheduler) cancel(of *Stream) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.waiting = slices.DeleteFunc(s.waiting, func(u *run) bool { return u.stream == of && s.drop(u) })
+}
+
+// dispatch starts the runs whose time has come. mu is held, and released.
+func (s *scheduler) dispatch() {
+	var due []*run
+	now := s.now()
+	s.waiting = slices.DeleteFunc(s.waiting, func(u *run) bool {
+		if !u.survey.done {
+			return false
+		}
+		d := u.best(now)
+		if d != nil && d.blocks > refillAt && !u.wanted {
+			return false
+		}
+		if u.disk = d; d != nil {
+			d.blocks += len(u.blocks)
+			d.end = runEnd{u.survey.chunk, u.blocks[len(u.blocks)-1].index + 1}
+		}
+		due = append(due, u)
+		return true
+	})
+	s.mu.Unlock()
+	for _, u := range due {
+		s.start(u)
+	}
+}
+
+// best is the disk that would be through with the run first; nil: the survey has found none. scheduler.mu is held.
+func (u *run) best(now int64) (best *diskQueue) {
+	cost := func(d *diskQueue) int {
+		if at := d.overtaken.Load(); at != 0 && now-at < int64(avoidFor) {
+			return 1<<20 + d.blocks
+		}
+		if d.end == (runEnd{u.survey.chunk, u.blocks[0].index}) && d.blocks <= refillAt {
+			return -1
+		}
+		return d.blocks
+	}
+	for _, d := range u.survey.disks {
+		if best == nil || cost(d) < cost(best) {
+			best = d
+		}
+	}
+	return best
+}
+
+// startSurvey asks the chunkservers of a chunk for its disks, in the background.
+func (r *Reader) startSurvey(f File, s *Stream, v *survey) {
+	f.Pin()
+	ok := r.cfg.Go(func() {
+		defer f.Unpin()
+		loc, ok, err := f.Locate(r.ctx, v.index)
+		if err != nil || !ok {
+			r.disks.surveyed(v, 0, nil)
+			return
+		}
+		disks, hdd := r.disksOf(&loc)
+		if len(disks) > 0 {
+			s.hdd.Store(hdd)
+		}
+		r.disks.surveyed(v, loc.Chunk, disks)
+	})
+	if !ok {
+		r.disks.surveyed(v, 0, nil)
+		f.Unpin()
+	}
+}
+
+// disksOf lists the disks of a chunk, as far as their chunkservers answer, and says whether a hard disk is among them.
+func (r *Reader) disksOf(loc *wire.ChunkLoc) (disks []diskID, hdd bool) {
+	ctx, cancel := context.WithTimeout(r.ctx, surveyPatience)
+	defer cancel()
+	replies := make([]*wire.DiskOfReply, len(loc.Replicas))
+	var all sync.WaitGroup
+	for i, at := range loc.Replicas {
+		if v := r.cfg.Servers.Get(at); !v.Suspect() {
+			all.Go(func() {
+				var reply wire.DiskOfReply
+				conn, err := v.Dial(r.ctx, servers.Read)
+				if err == nil && conn.Call(ctx, &wire.DiskOf{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Token: loc.Token}, nil, &reply) == nil {
+					replies[i] = &reply
+				}
+			})
+		}
+	}
+	all.Wait()
+	for i, reply := range replies {
+		if reply != nil {
+			disks, hdd = append(disks, diskID{loc.Replicas[i], reply.Disk}), hdd || reply.Rotational
+		}
+	}
+	return disks, hdd
+}
