@@ -23,7 +23,24 @@ const (
 	mib = 1 << 20
 	tib = 1 << 40
 
-	indexCache = mib // bytes: little, so that nearly all of the heap is what must be resident
+	smallCache = mib       // bytes of the index cache while the heap is measured
+	largeCache = 256 * mib // before a crash: checkpoints are rare then, and the tail of the log is long
+)
+
+// What a store may cost.
+const (
+	residentPerTiB   = 8 * mib // bytes, of large files
+	residentPerChunk = 100     // bytes, of a small one
+	residentFixed    = 2 * mib // bytes, whatever the size: open segments, pages that are partly used
+
+	cleanStartSeeks = 500
+	crashStartSeeks = 2000
+	stopSeconds     = 10
+	smallStopBytes  = 2 * mib // written by a stop after one write
+
+	// Bytes that all checkpoints together write for each write of the workload.
+	checkpointPerMiB   = 2048
+	checkpointPerChunk = 400
 )
 
 // workload says how a store is filled: by streams that take turns, each with one write to its chunk.
@@ -39,6 +56,9 @@ var (
 	smallChunks = workload{streams: 1, writeSize: 4096, chunkSize: 4096, perSecond: 10_000}
 )
 
+// batch is how many writes follow each other without a pause.
+func (w workload) batch() int { return int(w.perSecond / 20) }
+
 // place returns where write number i goes.
 func (w workload) place(i int) (id chunk.ID, off uint32) {
 	turn, perChunk := i/w.streams, w.chunkSize/w.writeSize
@@ -46,10 +66,11 @@ func (w workload) place(i int) (id chunk.ID, off uint32) {
 }
 
 func TestLargeFiles(t *testing.T) {
-	size, err := conf.ParseSize(cmp.Or(os.Getenv("VARVE_SCALE_SIZE"), "4GiB"))
+	size, err := conf.ParseSize(cmp.Or(os.Getenv("VARVE_SCALE_SIZE"), "3GiB"))
 	must(t, err)
 	f := measure(t, largeFiles, int(size/mib))
 	t.Logf("resident: %.2f MiB for a TiB", float64(f.resident)/mib/(float64(f.stored)/tib))
+	f.check(t, f.stored/(tib/residentPerTiB), f.stored/mib*checkpointPerMiB)
 }
 
 func TestSmallChunks(t *testing.T) {
@@ -57,6 +78,7 @@ func TestSmallChunks(t *testing.T) {
 	must(t, err)
 	f := measure(t, smallChunks, chunks)
 	t.Logf("resident: %.1f bytes for a chunk", float64(f.resident)/float64(f.chunks))
+	f.check(t, f.chunks*residentPerChunk, f.chunks*checkpointPerChunk)
 }
 
 // figures are what a store of some size costs.
@@ -95,6 +117,25 @@ func measure(t *testing.T, w workload, writes int) (f figures) {
 	return f
 }
 
+// check holds the figures to the limits.
+func (f figures) check(t *testing.T, resident, checkpoints int64) {
+	for _, c := range []struct {
+		what      string
+		got, most int64
+	}{
+		{"resident bytes", f.resident, resident + residentFixed},
+		{"seeks of a start after a clean stop", f.cleanStart.Seeks, cleanStartSeeks},
+		{"seeks of a start after kill -9", f.crashStart.Seeks, crashStartSeeks},
+		{"disk seconds of a stop", int64(math.Ceil(f.stop.Seconds)), stopSeconds},
+		{"bytes of a stop after a small change", f.smallStop.BytesWritten, smallStopBytes},
+		{"bytes of all checkpoints", f.fill.indexBytes + f.stop.indexBytes, checkpoints},
+	} {
+		if c.got > c.most {
+			t.Errorf("%s: %d, want at most %d", c.what, c.got, c.most)
+		}
+	}
+}
+
 func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
@@ -111,19 +152,18 @@ type server struct {
 	store  *segment.Store
 	rooms  chan []byte // buffers to lend
 	sums   []uint32
+	cache  int64 // of the next start
 	writes int
 
 	taken       *metrics.Counter // of checkpoints
 	seen        uint64
-	lastWrites  int   // at the last checkpoint
 	lastUsage   usage // at the last checkpoint
-	interval    int   // the most writes between two checkpoints
 	checkpoints []usage
 }
 
 func newServer(t *testing.T, w workload) *server {
 	const rooms = 256
-	s := &server{t: t, load: w, medium: newMedium(t), rooms: make(chan []byte, rooms)}
+	s := &server{t: t, load: w, cache: smallCache, medium: newMedium(t), rooms: make(chan []byte, rooms)}
 	size := segment.HeadRoom + w.writeSize
 	memory := offHeap(rooms * size) // the payload is the kernel's one page of zeros, which stays in the processor's cache
 	t.Cleanup(func() {
@@ -159,11 +199,18 @@ func (s *server) measure(writes int) (f figures) {
 	started := s.heap()
 	f.smallStop = s.stop()
 	started -= s.heap()
-	f.resident = max(0, max(filled, started)-empty-indexCache)
+	f.resident = max(0, max(filled, started)-empty-smallCache)
 
-	// The worst moment for a crash is just before a checkpoint.
+	// The worst moment for a crash is just before a checkpoint: find how far apart they are, and go most of the way.
+	s.cache = largeCache
 	s.start()
-	s.write(cmp.Or(s.interval, writes) * 9 / 10)
+	before := s.writes
+	for s.seen == 0 && s.writes < before+writes {
+		s.write(s.load.batch())
+	}
+	if s.seen > 0 {
+		s.write((s.writes - before) * 9 / 10)
+	}
 	s.kill()
 	f.crashStart = s.start()
 	s.verify()
@@ -184,11 +231,11 @@ func (s *server) start() usage {
 	s.disk = s.medium.attach()
 	u := s.cost(func() {
 		var err error
-		s.store, err = segment.Open(segment.Config{Disk: s.disk, Medium: engine.HDD, Metrics: set, Create: &segment.Identity{Server: 1, Cluster: "scale"}})
+		s.store, err = segment.Open(segment.Config{Disk: s.disk, Medium: engine.HDD, IndexCache: s.cache, Metrics: set, Create: &segment.Identity{Server: 1, Cluster: "scale"}})
 		must(s.t, err)
 	})
 	s.taken, s.seen = set.GetOrCreateCounter("varve_segment_checkpoints_total"), 0
-	s.lastWrites, s.lastUsage = s.writes, s.medium.usage()
+	s.lastUsage = s.medium.usage()
 	return u
 }
 
@@ -207,7 +254,7 @@ func (s *server) kill() {
 // write goes on with the workload, and waits until all of it is durable.
 func (s *server) write(n int) {
 	w := s.load
-	batch := int(w.perSecond / 20)
+	batch := w.batch()
 	last := make([]segment.Ticket, w.streams)
 	for range n {
 		id, off := w.place(s.writes)
@@ -234,8 +281,7 @@ func (s *server) noteCheckpoint() {
 	if n := s.taken.Get(); n > s.seen {
 		now := s.medium.usage()
 		s.checkpoints = append(s.checkpoints, now.since(s.lastUsage))
-		s.interval = max(s.interval, s.writes-s.lastWrites)
-		s.seen, s.lastWrites, s.lastUsage = n, s.writes, now
+		s.seen, s.lastUsage = n, now
 	}
 }
 
