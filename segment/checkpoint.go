@@ -65,7 +65,7 @@ func (c *checkpointer) dueAtClose() bool {
 // run takes checkpoints in the background.
 func (c *checkpointer) run() {
 	defer c.s.workers.Done()
-	tick := time.NewTicker(time.Second)
+	tick := alignedTicker(time.Second)
 	defer tick.Stop()
 	for {
 		select {

@@ -69,7 +69,7 @@ func (s *Store) Oldest() time.Duration {
 // watch is the watcher.
 func (s *Store) watch() {
 	defer s.workers.Done()
-	tick := time.NewTicker(min(time.Second, s.health.enter/2))
+	tick := alignedTicker(min(time.Second, s.health.enter/2))
 	defer tick.Stop()
 	for {
 		select {

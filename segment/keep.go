@@ -30,7 +30,7 @@ func (s *Store) wakePreparer() {
 // keep is the keeper: it makes sure that there are free segments.
 func (s *Store) keep() {
 	defer s.workers.Done()
-	tick := time.NewTicker(time.Second)
+	tick := alignedTicker(time.Second)
 	defer tick.Stop()
 	var seen activity
 	for n := 1; ; n++ {
