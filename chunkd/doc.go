@@ -9,8 +9,9 @@
 //
 // The rooms of the package:
 //
-//   - shelf: the disks; which one has a chunk, which one takes a new one, what
-//     happens when one fails, is slow, or comes back.
+//   - shelf: the disks; which one has a chunk, what happens when one fails, is slow, or comes back.
+//     Its placer draws the disk for a new chunk.
+//   - intake: disks on their way to serving, at the start, after a reload, or when they are put back.
 //   - fence: what may still be done to a chunk: the highest epoch seen
 //     (persisted), copies that are being changed by an order, copies whose
 //     writer is dead.
@@ -41,6 +42,6 @@
 // that version are refused for good: the master asks because it holds the writer
 // for dead, and what it compared must not change.
 //
-// Lock order: a chunk that a write holds, or a shard of the fence before reservations.mu before the store; peer.mu before link. All
+// Lock order: a chunk that a write holds, or a shard of the fence before reservations.mu or placer.mu before the store; peer.mu before link. All
 // other locks are leaves. No lock is held while a network answer is waited for.
 package chunkd

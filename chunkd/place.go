@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -29,6 +30,10 @@ const (
 	runChunks  = 4096            // in one run
 	runPause   = 2 * time.Second // without a small file, after which a run has ended
 	runLoad    = time.Second     // waiting disk time at which a run moves on
+
+	// growRoom is what a disk must have free beyond being nearly full. Mounts accept bytes by the space of the roomiest
+	// disk, so the chunks that were drawn for another must have room to grow.
+	growRoom = 2 * chunk.Size
 
 	slowShare = 1 << 20 // how many times as much room a slow disk must have to be the roomiest
 )
@@ -94,7 +99,7 @@ func (d *disk) offer() (c candidate[*disk], used uint64, ok bool) {
 		return c, 0, false
 	}
 	space := d.store.Space()
-	if _, slow := d.slow(); slow || space.Free <= space.Total/wire.NearlyFull {
+	if _, slow := d.slow(); slow || space.Free <= space.Total/wire.NearlyFull+growRoom {
 		return c, 0, false
 	}
 	return candidate[*disk]{d, space.Total, space.Free, d.store.Load()}, space.Used, true

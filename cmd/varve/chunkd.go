@@ -24,6 +24,7 @@ func chunkdCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "chunkd",
 		Short: "run a chunkserver: stores chunks",
+		Long:  "Run a chunkserver, which stores chunks.\nOn SIGHUP it reads chunkd.dirs again: it opens the disks that were added, closes those that were taken out, and tries those that have failed.",
 		Args:  cobra.NoArgs,
 	}
 	s := addSettings(c, "chunkd")

@@ -52,11 +52,11 @@ func printDisks(out io.Writer, st *wire.Status) error {
 		if d.Forgotten {
 			state += " (forgotten)"
 		}
-		if d.Error != "" {
+		if d.Error != "" && d.State != wire.DiskOpening {
 			state += ": " + escape(d.Error)
 		}
 		figures, scrub := "-\t-\t-\t-", "-"
-		if d.State != wire.DiskMissing && (d.State != wire.DiskOffline || d.Total > 0) {
+		if d.State != wire.DiskMissing && d.State != wire.DiskOpening && (d.State != wire.DiskOffline || d.Total > 0) {
 			figures = fmt.Sprintf("%d\t%s\t%s\t%d", d.Chunks, bytesText(d.Used), bytesText(d.Free), d.Damaged)
 			scrub = scrubText(&d.DiskStatus)
 		}

@@ -53,7 +53,7 @@ func (v *cliView) metaloggers(*cliOptions) ([]cliTable, error) {
 }
 
 // diskStates are the words of MooseFS for what it has, too.
-var diskStates = map[string]string{"failed": "damaged", wire.DiskMissing: "damaged", wire.DiskOffline: "offline"}
+var diskStates = map[string]string{"failed": "damaged", wire.DiskMissing: "damaged", wire.DiskOffline: "offline", wire.DiskOpening: "scanning"}
 
 // diskFigures are those of a disk in one of the times that -m names.
 type diskFigures struct {

@@ -20,8 +20,14 @@ import (
 // addChunkd runs one more chunkserver in the cluster, and waits until the master has its copies.
 func (c *cluster) addChunkd(addr string, dirs ...string) (stop func()) {
 	c.t.Helper()
-	cmd := exec.Command(program, "chunkd", "--config", filepath.Join(c.dir, "daemons.toml"), "--listen", addr, "--http", ports.Free(c.t),
-		"--dirs", strings.Join(dirs, ","))
+	_, stop = c.runChunkd("--config", filepath.Join(c.dir, "daemons.toml"), "--listen", addr, "--dirs", strings.Join(dirs, ","))
+	return stop
+}
+
+// runChunkd is addChunkd with any arguments.
+func (c *cluster) runChunkd(args ...string) (p *os.Process, stop func()) {
+	c.t.Helper()
+	cmd := exec.Command(program, append([]string{"chunkd", "--http", ports.Free(c.t)}, args...)...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		c.t.Fatal(err)
@@ -35,7 +41,7 @@ func (c *cluster) addChunkd(addr string, dirs ...string) (stop func()) {
 		st := c.status()
 		return st.Safe != wire.LevelUnknown && slices.ContainsFunc(st.Servers, func(s wire.ServerStatus) bool { return s.Pid == cmd.Process.Pid })
 	})
-	return stop
+	return cmd.Process, stop
 }
 
 // TestDiskTakenOut: files on a disk that was taken out of chunkd.dirs are not repaired to zeros, and are whole when it is
@@ -88,4 +94,31 @@ func TestDiskTakenOut(t *testing.T) {
 	if data, err := os.ReadFile(file); err != nil || len(data) == 0 || strings.Trim(string(data), "\x00") != "" || disk().Path != "" {
 		t.Errorf("%d bytes, %v; the disk: %+v", len(data), err, disk())
 	}
+}
+
+// TestDiskOfDeadServer: after SIGHUP a chunkserver serves the only copies, which a dead one had, and that can be forgotten.
+func TestDiskOfDeadServer(t *testing.T) {
+	c := start(t, "--servers", "1", "--goal", "1", "--limit", "256MiB")
+	addr, own, moved, config := ports.Free(t), t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "varve.toml")
+	stop := c.addChunkd(addr, moved)
+	c.sh(`for i in $(seq 40); do seq $i 5000 > $M/f$i; done; sync $M/f*`)
+	c.until(time.Minute, "the leases have ended", func() bool { return c.status().Chunks.Leased == 0 })
+	stop()
+	configure := func(dirs string) { // chunkd is the last section
+		c.sh(fmt.Sprintf(`{ cat %s/daemons.toml; echo 'dirs = %s'; } > %s`, c.dir, dirs, config))
+	}
+	configure(fmt.Sprintf("[%q]", own))
+	p, _ := c.runChunkd("--config", config, "--listen", ports.Free(t))
+	for _, dirs := range []string{"[unquoted", fmt.Sprintf("[%q, %q]", own, moved)} {
+		configure(dirs)
+		if err := p.Signal(syscall.SIGHUP); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.until(time.Minute, "no chunk needs the dead chunkserver", func() bool {
+		_, err := c.try("server", "forget", addr)
+		return err == nil
+	})
+	c.sh(`for i in $(seq 40); do seq $i 5000 | cmp - ` + c.second() + `/f$i; done`)
+	c.until(time.Minute, "all is well", func() bool { return len(c.status().Problems) == 0 })
 }

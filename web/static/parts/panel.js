@@ -21,7 +21,7 @@ export const facts = (list) => element("dl", { class: "facts" }, list.filter(([,
 
 const colours = {
   good: ["up", "ok", "leader", "connected", "standby", "metalogger", "yes"],
-  warning: ["full", "slow", "maintenance", "away for maintenance", "unknown", "nearly full", "waits"],
+  warning: ["full", "slow", "opening", "maintenance", "away for maintenance", "unknown", "nearly full", "waits"],
   bad: ["down", "failed", "missing", "lost", "no leader", "no", "exceeded"],
 };
 
