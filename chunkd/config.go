@@ -30,6 +30,10 @@ type Config struct {
 	Metrics   *metrics.Set
 	Log       *slog.Logger
 
+	// IndexCache is the bytes that all stores together may cache of their indexes at a time, see segment.Config; nil:
+	// each has its default.
+	IndexCache func() int64
+
 	// For tests and for small machines; 0 means the default.
 	SegmentSize       uint32        // bytes, see segment.Config
 	ContainerSegments uint32        // see segment.Config

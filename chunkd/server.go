@@ -128,16 +128,19 @@ func (s *Server) Close() error {
 	return s.closed
 }
 
-// probe looks after the disks' directories.
+// probe looks after the disks' directories, and their shares of the index cache.
 func (s *Server) probe() {
 	defer s.wg.Done()
 	t := time.NewTicker(s.probeEvery())
 	defer t.Stop()
-	for {
+	for n := 1; ; n++ {
 		select {
 		case <-s.ctx.Done():
 			return
 		case <-t.C:
+			if n%shareEvery == 0 {
+				s.shareCache()
+			}
 			for _, d := range s.shelf.alive() {
 				d.probe()
 			}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"log/slog"
@@ -79,6 +80,9 @@ func checkStore(out io.Writer, dir string, asJSON bool) error {
 // readShare is the part of the memory, as its divisor, for what was read and is on its way to others.
 const readShare = 4
 
+// indexShare is the same for the index cache, unless that is set.
+const indexShare = 4
+
 // startWait is how long a chunkserver of which one disk is open waits for the others before it serves.
 const startWait = 500 * time.Millisecond
 
@@ -109,7 +113,8 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error)) 
 		Masters: discover(c.Context(), f, key, f.Chunkd.Masters, func(m gossip.Meta) uint16 { return m.Servers }, log), HTTP: mon.addr, Labels: f.Chunkd.Labels, Version: version,
 		Backend: f.Chunkd.Backend, Limit: uint64(f.Chunkd.Limit), Share: f.Chunkd.Share, Scrub: time.Duration(f.Chunkd.Scrub), NoLending: !f.Chunkd.Lend,
 		Lanes: min(runtime.GOMAXPROCS(0)/8, 4), Memory: func() int64 { return may() / readShare }, Metrics: set, Log: log,
-		DiskKind: f.Chunkd.DiskKind, StartWait: startWait, SegmentSize: uint32(f.Chunkd.SegmentSize) &^ (1<<20 - 1),
+		IndexCache: func() int64 { return cmp.Or(int64(f.Chunkd.IndexCache), may()/indexShare) },
+		DiskKind:   f.Chunkd.DiskKind, StartWait: startWait, SegmentSize: uint32(f.Chunkd.SegmentSize) &^ (1<<20 - 1),
 	})
 	if err != nil {
 		return err
