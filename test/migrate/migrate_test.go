@@ -68,11 +68,15 @@ func (s *store) migrate(old, today, back version, crashed bool) {
 	if crashed {
 		s.crash(old, 500)
 	}
-	for range 6 {
+	for range s.rnd.IntN(4) {
 		s.crash(today, 200)
 	}
+	s.crashEachStep(today)
+	if left, _ := filepath.Glob(filepath.Join(s.dir, "checkpoint-*")); len(left) > 0 {
+		s.fail("after a whole run there is still %v", left)
+	}
 	s.verify(today)
-	s.run(today, 0, 30) // enough for a checkpoint of its own
+	s.run(today, 0, 30)
 	if crashed {
 		s.crash(today, 1000)
 	}
@@ -81,9 +85,8 @@ func (s *store) migrate(old, today, back version, crashed bool) {
 	if s.rnd.IntN(2) == 0 {
 		s.crash(back, 500)
 	}
-	for range 3 {
-		s.crash(today, 200)
-	}
+	s.crash(today, 200)
+	s.crashEachStep(today)
 	s.verify(today)
 	s.verify(today) // from what its stop has written
 	if out, err := exec.Command(today.program, "-check", "-dir", s.dir).CombinedOutput(); err != nil {
@@ -145,8 +148,18 @@ func (s *store) crash(v version, operations float64) {
 	s.run(v, int(math.Pow(operations, s.rnd.Float64()))+s.rnd.IntN(4), math.MaxInt)
 }
 
+// crashEachStep starts and stops the store again and again, each time killed a little later, until a process lives to
+// its end. The stop writes a checkpoint, so this hits the steps of a migration.
+func (s *store) crashEachStep(v version) {
+	rnd, kills := rand.New(rand.NewPCG(s.rnd.Uint64(), 0)), 0
+	for at := 1 + rnd.IntN(2); s.run(v, at, 0); at += 1 + rnd.IntN(2) {
+		kills++
+	}
+	s.t.Logf("%d kills until a start and a stop were complete", kills)
+}
+
 // run sends requests with changes, and stops the process unless it is killed before.
-func (s *store) run(v version, killAt, requests int) {
+func (s *store) run(v version, killAt, requests int) (killed bool) {
 	rnd := rand.New(rand.NewPCG(s.rnd.Uint64(), 0)) // how far it gets must not change what later processes do
 	p := s.start(v, killAt)
 	for alive := p.recover(); alive && requests > 0; requests-- {
@@ -154,7 +167,7 @@ func (s *store) run(v version, killAt, requests int) {
 			s.model.acknowledge()
 		}
 	}
-	p.end()
+	return p.end()
 }
 
 // verify compares all chunks with the model.
@@ -218,15 +231,17 @@ func (p *process) recover() (alive bool) {
 	return alive
 }
 
-func (p *process) end() {
+func (p *process) end() (killed bool) {
 	defer p.cancel()
 	must(p.t, p.stdin.Close())
 	err := p.cmd.Wait()
 	p.story.WriteString(p.log.String())
-	if killed := p.cmd.ProcessState.Sys().(syscall.WaitStatus).Signal() == syscall.SIGKILL; err != nil && !(killed && p.mortal) {
+	killed = p.cmd.ProcessState.Sys().(syscall.WaitStatus).Signal() == syscall.SIGKILL
+	if err != nil && !(killed && p.mortal) {
 		p.fail("the process ended: %v", err)
 	}
 	if strings.Contains(p.log.String(), "level=ERROR") {
 		p.fail("the store logged an error")
 	}
+	return killed
 }
