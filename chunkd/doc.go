@@ -19,6 +19,7 @@
 //     the store on the connection's read goroutine, so that writes of one
 //     connection keep their order; everything that waits for a disk runs in a
 //     lane, a bounded crew of goroutines.
+//   - backlog: a queue for each chunk with large writes, which keeps their order without holding up the connection.
 //   - reservations: space for what mounts have accepted and not yet sent, where a disk is
 //     nearly full.
 //   - lending: for mounts on this host: where bytes lie, and descriptors of the disks' files

@@ -56,15 +56,21 @@ func (s *Server) reserve(r *link.Request) {
 			err = status.Errorf(status.BadToken, "chunk %v: a reader's token", m.Chunk)
 		}
 	}
-	if err == nil {
-		err = s.reserved.set(m.Chunk, m.Bytes, s.shelf)
-	}
 	if err != nil {
 		s.refuse(r, err)
 		return
 	}
-	r.Reply(&wire.Empty{}, nil, nil)
-	s.leave()
+	set := func() {
+		if err := s.reserved.set(m.Chunk, m.Bytes, s.shelf); err != nil {
+			s.refuse(r, err)
+			return
+		}
+		r.Reply(&wire.Empty{}, nil, nil)
+		s.leave()
+	}
+	if !s.backlog.add(m.Chunk, 0, set) { // the mount counts on what it has sent being on the disk
+		set()
+	}
 }
 
 // set replaces the reservation of a chunk, unless its disk has too little space beside

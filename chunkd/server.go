@@ -30,6 +30,7 @@ type Server struct {
 	fence    *fence
 	tokens   *tokens
 	reserved reservations
+	backlog  *backlog
 	peers    *peers
 	health   *health.Monitor
 	lending  lending
@@ -59,7 +60,7 @@ func Start(cfg Config) (*Server, error) {
 		return nil, fmt.Errorf("chunkserver: %w", err)
 	}
 	s := &Server{cfg: cfg, log: cfg.Log, met: newMeters(cfg.Metrics), memory: buffer.NewGate(cfg.Memory), broken: make(map[chunk.ID]struct{})}
-	s.tokens = newTokens(cfg.Key, s.masterTime)
+	s.tokens, s.backlog = newTokens(cfg.Key, s.masterTime), newBacklog(s.backlogLimit)
 	s.orders.limit, s.copies.limit = orderLane, replicateLane
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	lc := link.Config{Key: cfg.Key, Role: wire.RoleChunkd, Want: wire.RoleMaster, Client: cfg.Version, Log: cfg.Log, Metrics: cfg.Metrics, IdleTimeout: cfg.IdleTimeout, HeadRoom: segment.HeadRoom}
@@ -69,6 +70,7 @@ func Start(cfg Config) (*Server, error) {
 	if err := s.openDisks(); err != nil {
 		return nil, errors.Join(fmt.Errorf("chunkserver: %w", err), s.closeDisks())
 	}
+	cfg.Metrics.GetOrCreateGauge("varve_chunkd_write_backlog_bytes", func() float64 { return float64(s.backlog.held()) })
 	lc.Want, lc.Name = wire.RoleChunkd, s.shelf.server.String
 	s.health = health.New(lc)
 	s.health.Redial = s.redial

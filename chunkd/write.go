@@ -79,20 +79,31 @@ func (s *Server) write(r *link.Request) {
 		w.refs.Store(3)
 		w.forward()
 	}
+	if s.backlog.concerns(w.size) && s.backlog.add(w.m.Chunk, w.size, w.keepLater) {
+		return
+	}
+	w.keep(more, !chained)
+}
+
+// keepLater is keep on a goroutine of the backlog.
+func (w *writing) keepLater() { w.keep(false, false) }
+
+// keep has the store take the write. more: see store. here: the answer may be given on the read goroutine, which calls.
+func (w *writing) keep(more, here bool) {
 	t, err := w.store(more && !w.m.Sync)
 	if !w.lent {
 		w.dropData() // the store has taken it over
 	}
 	if err == nil && w.m.Sync {
 		// Called back by the engine, which has time for a system call only when nobody else waits for it.
-		w.r.Lazy = s.met.queue.Load() > 1
+		w.r.Lazy = w.s.met.queue.Load() > 1
 		t.Then(func(err error) {
 			w.stored(w.disk.check(err))
 			w.drop()
 		})
 		return
 	}
-	w.here = !chained
+	w.here = here
 	w.stored(err)
 	w.drop()
 }
