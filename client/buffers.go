@@ -21,36 +21,64 @@ const (
 
 var buffers = sync.Pool{New: func() any { return new(writeback.Buffer) }}
 
+// fileMemory is the part of the budget that one file has.
+type fileMemory struct {
+	budget *budget
+	used   int64 // guarded by budget.mu
+}
+
 // Get returns a buffer of at least n bytes, n <= blockSize.
-func (b *budget) Get(n int) *writeback.Buffer {
+func (m *fileMemory) Get(n int) *writeback.Buffer {
 	size := smallestBuffer
 	for size < n {
 		size *= bufferStep
 	}
 	s := buffers.Get().(*writeback.Buffer)
-	s.Bytes, s.Owner = buffer.Get(size), b
-	b.add(int64(size) + bufferCost)
+	s.Bytes, s.Owner = buffer.Get(size), m
+	m.budget.add(m, int64(size)+bufferCost)
 	return s
 }
 
 // Put takes back a buffer that nobody uses any more.
-func (b *budget) Put(s *writeback.Buffer) {
-	b.add(-int64(len(s.Bytes)) - bufferCost)
+func (m *fileMemory) Put(s *writeback.Buffer) {
+	m.budget.add(m, -int64(len(s.Bytes))-bufferCost)
 	buffer.Put(s.Bytes)
 	*s = writeback.Buffer{}
 	buffers.Put(s)
 }
 
+// streams is 1 if the file has enough memory to count as a stream, else 0.
+func (m *fileMemory) streams() int64 { return min(m.used/blockSize, 1) }
+
 // budget bounds the memory of data that is not yet durable. It is a gate, not
 // a limit to the byte: who passes may exceed it by what he writes.
+//
+// Any file may take from the first three quarters. Beyond them a file gets more only while it has less than its share, so
+// that a stream on slow disks does not hold up the others. The shares leave an eighth for small writes.
 type budget struct {
 	pressure chan struct{}   // one element: somebody wants memory
 	over     <-chan struct{} // closed with the client; may be nil
 
-	mu    sync.Mutex
-	limit int64
-	used  int64
-	free  chan struct{} // closed when memory comes free while somebody waits
+	mu      sync.Mutex
+	limit   int64
+	used    int64
+	streams int64         // files that have a block or more
+	free    chan struct{} // closed when memory comes free while somebody waits
+}
+
+// share is what each stream may have when memory is short. mu is held.
+func (b *budget) share() int64 { return max((b.limit-b.limit/8)/max(b.streams, 1), 2*blockSize) }
+
+// run is writeback.Config.Run: a stream fills one half of its share while the other is made durable.
+func (b *budget) run() int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return min(b.share()/2, writeback.RunMost)
+}
+
+// admits says whether a file may take more. mu is held.
+func (b *budget) admits(m *fileMemory) bool {
+	return b.used < b.limit-b.limit/4 || b.used < b.limit && m.used < b.share()
 }
 
 func newBudget(limit int64) *budget {
@@ -73,10 +101,14 @@ func (b *budget) admit() {
 	}
 }
 
-func (b *budget) add(n int64) {
+func (b *budget) add(m *fileMemory, n int64) {
 	b.mu.Lock()
-	b.used += n
-	b.admit()
+	b.streams -= m.streams()
+	b.used, m.used = b.used+n, m.used+n
+	b.streams += m.streams()
+	if n < 0 {
+		b.admit()
+	}
 	tight := n > 0 && b.used > b.limit/2
 	b.mu.Unlock()
 	if tight {
@@ -105,11 +137,11 @@ func (b *budget) fuller(parts int64) bool {
 	return b.used > b.limit/parts
 }
 
-// wait returns when there is memory. The caller holds no lock and no use of a right.
-func (b *budget) wait(ctx context.Context) error {
-	for {
+// wait returns when there is memory for the file. The caller holds no lock and no use of a right.
+func (m *fileMemory) wait(ctx context.Context) error {
+	for b := m.budget; ; {
 		b.mu.Lock()
-		if b.used < b.limit {
+		if b.admits(m) {
 			b.mu.Unlock()
 			return nil
 		}

@@ -2,37 +2,40 @@ package client
 
 import "testing"
 
-func TestBufferClasses(t *testing.T) {
-	b := newBudget(1 << 30)
-	for _, n := range []int{1, 4096, 4097, 16384, 16385, 65536, 65537, 262144, 262145, blockSize} {
-		buf := b.Get(n)
-		if len(buf.Bytes) < n || n > smallestBuffer && len(buf.Bytes) >= 4*n {
-			t.Errorf("a buffer of %d bytes for %d", len(buf.Bytes), n)
+// TestStreamsShareMemory: a stream whose disks take nothing leaves the others their share, and all leave room for small
+// writes.
+func TestStreamsShareMemory(t *testing.T) {
+	const limit, mib = 256 << 20, 1 << 20
+	b := newBudget(limit)
+	files := make([]fileMemory, 8)
+	fill := func(m *fileMemory) {
+		for b.admits(m) {
+			b.add(m, mib)
 		}
-		b.Put(buf)
 	}
-	if b.inUse() != 0 {
-		t.Errorf("%d bytes in use", b.inUse())
+	if fill(&files[0]); files[0].used != limit/8*7 {
+		t.Errorf("one stream has %d MiB", files[0].used/mib)
 	}
-}
-
-// TestBudgetGrows: a writer that waits for memory goes on when there is more of it.
-func TestBudgetGrows(t *testing.T) {
-	b := newBudget(1 << 20)
-	s := b.Get(1 << 20)
-	done := make(chan error)
-	go func() { done <- b.wait(t.Context()) }()
-	for waits := false; !waits; {
-		b.mu.Lock()
-		waits = b.free != nil
-		b.mu.Unlock()
+	for i := range files[1:] {
+		if !b.admits(&files[i+1]) {
+			t.Fatalf("stream %d cannot begin", i+1)
+		}
+		b.add(&files[i+1], mib)
 	}
-	b.resize(4 << 20)
-	if err := <-done; err != nil {
-		t.Error(err)
+	for range limit / mib { // each disk takes a block, the first stream asks first
+		for i := range files {
+			b.add(&files[i], -min(mib, files[i].used-mib))
+		}
+		for i := range files {
+			fill(&files[i])
+		}
 	}
-	b.Put(s)
-	if b.inUse() != 0 {
-		t.Errorf("%d bytes are in use by nobody", b.inUse())
+	for i := range files {
+		if files[i].used != limit/8*7/8 {
+			t.Errorf("stream %d has %d MiB", i, files[i].used/mib)
+		}
+	}
+	if !b.admits(new(fileMemory)) || b.run() != files[0].used/2 {
+		t.Errorf("%d MiB are in use, a run has %d", b.used/mib, b.run()/mib)
 	}
 }

@@ -50,6 +50,7 @@ type Client struct {
 	watchdog  *health.Watchdog
 	reader    *reader.Reader
 	budget    *budget
+	newFiles  newFiles
 	writeback writeback.Config
 	batches   chan struct{} // Commits in work
 	surveys   int64         // questions at a time about the holes of one file
@@ -94,9 +95,9 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.readOnly.Store(cfg.ReadOnly)
-	c.budget.over = c.ctx.Done()
+	c.budget.over, c.newFiles.changed = c.ctx.Done(), make(chan struct{}, 1)
 	c.writeback = writeback.Config{
-		Memory: c.budget, Patience: c.patience(), MaxDirty: int64(cfg.MaxDirty), Flying: int(most.Flying), FlyingBytes: most.FlyingBytes,
+		Run: c.budget.run, Patience: c.patience(), MaxDirty: int64(cfg.MaxDirty), Flying: int(most.Flying), FlyingBytes: most.FlyingBytes,
 	}
 	c.activity = newActivity()
 	c.table, c.accounts = newTable(c, most.Inodes), newAccounts(c)
@@ -127,6 +128,7 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	c.watchServers()
 	c.spawn(c.releaser)
 	c.spawn(c.tellAtimes)
+	c.spawn(c.tellSizes)
 	c.spawn(c.early.send)
 	c.spawn(c.early.giveBackIdle)
 	return c, nil

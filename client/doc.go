@@ -25,6 +25,7 @@
 // old, when memory is short, and by Flush, Sync and recalls. What is sent when, under which lease, and once
 // more when a replica fails, is decided by package writeback; writeback.go carries that out, on the
 // goroutine of whoever waits for it where there is one. Small files that are closed within a moment leave together (small.go).
+// Streams share the memory for written data (buffers.go), and the master is told when new files tend to be small (newfiles.go).
 // Size, mtime and the end of leases are told by Commits, many files in one. Deliver has
 // all of this done at once for files that are closed. Where space is short, a write reserves
 // its space on the chunkservers before it is answered (reserve.go).
@@ -42,7 +43,7 @@
 //
 // # Locks
 //
-// Order: node.mu, then one of table.mu, budget.mu, Client.taskMu, Client.laterMu, smallFiles.mu, Client.runMu and the
+// Order: node.mu, then one of table.mu, budget.mu, newFiles.mu, Client.taskMu, Client.laterMu, smallFiles.mu, Client.runMu and the
 // locks of packages session, reader and servers, none of which is held while another of them is taken, but
 // for table.mu before cache.mu of reader, and what the comment of reader says: lenders.mu before the lock of
 // servers, and lender.mu before Client.runMu. No two nodes' mu are held together.

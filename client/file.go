@@ -23,9 +23,11 @@ type File struct {
 	flags  uint32
 	seen   uint64 // failures of writes already told; guarded by n.mu
 	keep   bool
+	made   bool // by Create
 	late   bool // see WasRemoved
 	used   bool // it was read or written through it, as far as is known here; guarded by n.mu
 	closed atomic.Bool
+	memory *fileMemory
 	stream reader.Stream
 	fence  fence
 	split  splitWrite
@@ -96,6 +98,9 @@ func (n *node) open(flags uint32) *File {
 	if n.attr.Kind == inode.File {
 		n.keep = n.can(inode.R) && n.attr.Extra&inode.NoDataCache == 0
 		_, f.seen = n.file().Failure()
+		f.memory = &n.data.memory
+	} else {
+		f.memory = &fileMemory{budget: n.c.budget}
 	}
 	return f
 }
@@ -135,6 +140,9 @@ func (f *File) Close() error {
 	f.stream.Close()
 	n := f.n
 	n.mu.Lock()
+	if f.made {
+		f.c.newFiles.closed(f.c.now(), n.attr.Size)
+	}
 	n.opens--
 	n.files.remove(f)
 	f.split.end(n)
@@ -170,7 +178,7 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 	if off < 0 || !flags.Append && uint64(off)+uint64(len(p)) > inode.SizeMax {
 		return 0, status.TooBig
 	}
-	if err := f.c.budget.wait(ctx); err != nil {
+	if err := f.memory.wait(ctx); err != nil {
 		return 0, err
 	}
 	n := f.n

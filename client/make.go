@@ -60,6 +60,8 @@ func (c *Client) Create(ctx context.Context, m wire.Make, flags uint32) (Node, *
 		if m.Name != "" && known && ino != 0 {
 			err = status.Exists
 		} else if out, f, e := c.make(ctx, p, m, flags); e == nil {
+			f.made = true
+			c.newFiles.made(c.now())
 			return out, f, nil
 		} else {
 			err = e

@@ -92,38 +92,63 @@ func (s *syncOrders) ask(list []*syncOrder) {
 	}
 }
 
+// hardening is a chunk that is being made durable.
+type hardening struct {
+	writeback.Hardening
+	n      *node
+	orders []int // for each replica, in syncOrders.list
+}
+
 // harden makes what the replicas of the nodes' chunks have accepted durable. It
 // tries once; what has failed is under repair when it returns.
 func (c *Client) harden(nodes []*node) {
-	type item struct {
-		writeback.Hardening
-		n     *node
-		conns []int // indexes in orders
-	}
-	var items []*item
-	orders := newSyncOrders(c)
+	var list []hardening
 	for _, n := range nodes {
 		n.mu.Lock()
 		if n.data != nil {
 			for _, h := range n.data.Accepted() {
-				it := &item{Hardening: h, n: n}
-				for i, known := range h.Conns {
-					conn, _ := known.(*link.Conn)
-					it.conns = append(it.conns, orders.add(conn, h.Loc.Replicas[i], h.Loc.Chunk))
-				}
-				items = append(items, it)
+				list = append(list, hardening{Hardening: h, n: n})
 			}
 		}
 		n.mu.Unlock()
 	}
-	orders.run()
-	for _, it := range items {
-		errs := make([]error, len(it.conns))
-		for i, at := range it.conns {
-			errs[i] = orders.list[at].result(it.Loc.Chunk)
+	c.syncChunks(list)
+}
+
+// hardenRun has a goroutine make one chunk durable. mu is held.
+func (n *node) hardenRun(w *writeback.Chunk) {
+	h, ok := w.Accepted()
+	if !ok {
+		return
+	}
+	n.pin()
+	if !n.c.spawn(func() {
+		defer n.unpin()
+		n.c.syncChunks([]hardening{{Hardening: h, n: n}})
+	}) {
+		n.unpin()
+	}
+}
+
+// syncChunks sends one Sync to each chunkserver, and tells the chunks what has come of it.
+func (c *Client) syncChunks(list []hardening) {
+	orders := newSyncOrders(c)
+	for i := range list {
+		h := &list[i]
+		for k, known := range h.Conns {
+			conn, _ := known.(*link.Conn)
+			h.orders = append(h.orders, orders.add(conn, h.Loc.Replicas[k], h.Loc.Chunk))
 		}
-		it.n.mu.Lock()
-		it.Hardened(errs)
-		it.n.mu.Unlock()
+	}
+	orders.run()
+	for i := range list {
+		h := &list[i]
+		errs := make([]error, len(h.orders))
+		for k, at := range h.orders {
+			errs[k] = orders.list[at].result(h.Loc.Chunk)
+		}
+		h.n.mu.Lock()
+		h.Hardened(errs)
+		h.n.mu.Unlock()
 	}
 }

@@ -40,12 +40,14 @@ type fileData struct {
 	queued  bool   // in Client.tasks, which pins the node
 	resting bool   // and passed by for a moment
 	bill    bill
+	memory  fileMemory
 }
 
 // file returns the data of n. mu is held.
 func (n *node) file() *fileData {
 	if n.data == nil {
-		n.data = &fileData{File: writeback.New(&n.c.writeback, n.ino, n.attr.Size, n.attr.Mtime), n: n}
+		n.data = &fileData{File: writeback.New(&n.c.writeback, n.ino, n.attr.Size, n.attr.Mtime), n: n, memory: fileMemory{budget: n.c.budget}}
+		n.data.SetMemory(&n.data.memory)
 	}
 	return n.data
 }
@@ -89,6 +91,8 @@ func (d *fileData) effect(e *writeback.Effect) {
 		n.c.queue(n)
 	case writeback.Work:
 		n.startWork(e.Chunk)
+	case writeback.Harden:
+		n.hardenRun(e.Chunk)
 	case writeback.Noted:
 		n.c.early.noted(e.Intents)
 	case writeback.Bury:

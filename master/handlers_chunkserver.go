@@ -207,6 +207,7 @@ func (l *loop) beat(q *request, m *wire.Beat) {
 	if s := l.serverOf(q); s != nil {
 		s.beat = *m
 		l.chunks.plan.Beat(l.nanos(), s.space())
+		l.chunks.plan.SetQueued(s.id, m.Queue)
 		l.chunks.disks.observe(s)
 		l.reply(q, &wire.Empty{})
 	}

@@ -53,6 +53,7 @@ var mountHandlers = map[wire.Kind]handler{
 	wire.KindStatDir:      serve((*loop).statDir),
 	wire.KindActivity:     serve((*loop).activity),
 	wire.KindMakeRoom:     serve(func(l *loop, q *request, m *wire.MakeRoom) { l.trash.space.makeRoom(q, m) }),
+	wire.KindSmallFiles:   serve((*loop).expectSmall),
 	wire.KindHasRoom:      serve(func(l *loop, q *request, m *wire.HasRoom) { l.trash.space.hasRoom(q, m) }),
 	wire.KindAskFeatures:  answerFeatures,
 	wire.KindAdmin:        serve((*loop).admin),

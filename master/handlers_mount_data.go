@@ -36,7 +36,7 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 			}
 		}
 		for n := have.all; n < m.Count; n++ {
-			if err := l.place(place, c.s.id, l.attr(m.Ino).Goal); err != nil {
+			if err := l.placeNext(place, c.s, m.Ino, m.First); err != nil {
 				if err == status.NoServers && l.awaitServers(c.q, func() { l.step(c) }) {
 					return nil, errParked
 				}

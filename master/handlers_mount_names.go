@@ -108,7 +108,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 				goal = parent.Goal
 			}
 			place = place[:0]
-			lease = l.place(&place, c.s.id, goal) == nil
+			lease = l.placeFirst(&place, c.s, goal) == nil
 		}
 		return &state.Make{
 			Parent: m.Parent, Name: m.Name, What: m.What, Mode: m.Mode, Umask: m.Umask, Uid: m.Uid, Gid: m.Gid,

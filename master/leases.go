@@ -1,8 +1,6 @@
 package master
 
 import (
-	"slices"
-
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
@@ -14,26 +12,6 @@ import (
 
 // maxChunks bounds the chunks of one Lease or Layout.
 const maxChunks = 1024
-
-// placed are the servers chosen for chunks that an entry will make, in order.
-type placed [][]chunk.Server
-
-// place chooses servers for one more chunk of a session.
-func (l *loop) place(to *placed, session uint64, goal uint8, exclude ...chunk.Server) error {
-	shunned := l.chunks.shunned(session)
-	set := l.chunks.plan.Place(l.nanos(), int(goal), slices.Concat(exclude, shunned))
-	if missing := int(goal) - len(set); missing > 0 && len(shunned) > 0 { // they must do
-		set = append(set, l.chunks.plan.Place(l.nanos(), missing, slices.Concat(exclude, set))...)
-	}
-	if least := max(1, min(l.cfg.MinCopies, int(goal))); len(set) < least {
-		if l.full(least) {
-			return status.NoSpace
-		}
-		return status.NoServers
-	}
-	*to = append(*to, set)
-	return nil
-}
 
 // full tells whether enough servers for a chunk are up, but too few with free space.
 func (l *loop) full(copies int) bool {

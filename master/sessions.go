@@ -58,6 +58,7 @@ type session struct {
 	codes    map[uint64][]uint32 // of Commits that were refused in part, by Seq; until the mount has them
 
 	unreserved uint64 // bytes that it may accept without a reservation, as it was last told
+	small      smallFiles
 
 	named time.Time              // when the log last named it for being slow
 	open  map[inode.Ino]struct{} // open there although it holds no R

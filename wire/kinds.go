@@ -78,6 +78,7 @@ const (
 	KindRemoveBy
 	KindRenameBy
 	KindHasRoom
+	KindSmallFiles
 )
 
 // A chunkserver to the master and back.

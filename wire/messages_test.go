@@ -21,7 +21,7 @@ func messages() []Message {
 		&LockCancel{}, &StatFS{}, &StatFSReply{}, &Admin{}, &AdminReply{}, &Empty{}, &Recall{}, &RecallReply{}, &Who{}, &WhoReply{}, &PingReply{}, &Clock{}, &WasRead{}, &KnowsNotes{}, &Knows{}, &Borrow{}, &BorrowReply{}, &StatDir{}, &StatDirReply{}, &Activity{}, &ActivityReply{}, &MakeRoom{},
 		&LeaseRefill{}, &Faults{}, &FaultsReply{},
 		&NextChunk{}, &NextChunkReply{},
-		&AskFeatures{}, &RemoveBy{}, &RenameBy{}, &HasRoom{},
+		&AskFeatures{}, &RemoveBy{}, &RenameBy{}, &HasRoom{}, &SmallFiles{},
 		&Register{}, &RegisterReply{}, &Report{}, &Beat{}, &Trouble{}, &Delete{}, &SetVersion{}, &Replicate{}, &Digest{}, &DigestReply{}, &Lead{}, &ReadNote{}, &NoteReply{}, &OldNotes{}, &OldNotesReply{}, &Clone{}, &DiskLoad{},
 		&Write{}, &WriteReply{}, &Sync{}, &Read{}, &ReadReply{}, &Map{}, &MapReply{}, &Places{}, &PlacesReply{}, &Lend{}, &LendReply{}, &ReserveSpace{}, &NotedWrite{},
 		&Probe{}, &ProbeReply{}, &SlowDisk{}, &DiskOf{}, &DiskOfReply{},

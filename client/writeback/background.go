@@ -52,7 +52,7 @@ func (f *File) Look(now int64, v View) Need {
 		return NeedTime
 	}
 	age := f.cfg.MaxDirty * 3 / 4
-	weak, settled := f.age(now, age, v.Pressed)
+	weak, settled := f.age(now, age, v)
 	if weak {
 		return NeedDurable
 	}
@@ -124,11 +124,13 @@ func (f *File) expectant(now int64) bool { return now-f.closed <= freshKept && f
 
 // age makes old dirty extents ready and tells whether data waits to be made
 // durable for too long (weak), or nothing is left to be sent at all (settled).
-func (f *File) age(now, age int64, pressed bool) (weak, settled bool) {
+func (f *File) age(now, age int64, v View) (weak, settled bool) {
 	settled = true
 	for _, w := range f.chunks {
-		for _, e := range w.dirty {
-			if !e.ready && (pressed || now-e.born > age) {
+		filling := !v.Closed && w.filling(now)
+		for i, e := range w.dirty {
+			growing := filling && i == len(w.dirty)-1
+			if !e.ready && (v.Pressed && !growing || now-e.born > age) {
 				e.ready = true
 			}
 		}
@@ -136,11 +138,7 @@ func (f *File) age(now, age int64, pressed bool) (weak, settled bool) {
 			w.start()
 		}
 		settled = settled && len(w.dirty) == 0 && w.flying == 0 && !w.again
-		if len(w.sent) > 0 && w.flying < len(w.sent) {
-			if pressed || w.heavy > heavyBytes || now-w.sent[0].born > age+weakDelay {
-				weak = true
-			}
-		}
+		weak = weak || w.weak(now, age+weakDelay, v.Pressed, filling)
 		if !w.Holds() && w.Idle() {
 			f.forgetChunk(w.index)
 		}

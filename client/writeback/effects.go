@@ -20,6 +20,7 @@ const (
 	Bury                // the inode, or the session, is no more
 	Forfeit             // for the log: all that the master does not know is given up, says Err
 	Small               // Buf has all bytes of a small file, which are durable; whoever takes it releases it
+	Harden              // Chunk has a run: what Chunk.Accepted returns is to be made durable
 )
 
 // Effect is begun before the lock of the file is let go.

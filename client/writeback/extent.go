@@ -91,8 +91,11 @@ func (e *Extent) What() uint8 {
 	return wire.WriteZero
 }
 
+// extentCost is what an extent in flight counts for beside its data, in bytes.
+const extentCost = 512
+
 // cost is what an extent counts for while it is in flight, in bytes.
-func (e *Extent) cost() int64 { return int64(len(e.Data)) + 512 }
+func (e *Extent) cost() int64 { return int64(len(e.Data)) + extentCost }
 
 func (e *Extent) end() uint32 { return e.Off + e.Len }
 

@@ -19,6 +19,9 @@ type Config struct {
 	Flying      int
 	FlyingBytes int64
 
+	// Run says how many accepted bytes of a chunk are made durable at once; nil: RunMost.
+	Run func() int64
+
 	Routes Routes // nil: large writes always go down a chain
 }
 
@@ -50,12 +53,14 @@ const (
 // File is what is known of, and has to be told about, the bytes of a file that was written.
 type File struct {
 	cfg    *Config
+	memory Memory
 	ino    inode.Ino
 	chunks []*Chunk                 // with unwritten data or a write lease, by index
 	layout map[uint32]wire.ChunkLoc // where to read the others; Chunk 0: a hole
 	stamp  uint64                   // of the last write
 	synced uint64                   // stamp at the last Sync
 	singly uint8                    // how many Syncs in a row came after one write each
+	stream stream
 
 	claim     claim
 	commit    commit
@@ -91,8 +96,11 @@ type File struct {
 
 // New returns a file of which the master knows size and time of writing.
 func New(cfg *Config, ino inode.Ino, size uint64, mtime int64) File {
-	return File{cfg: cfg, ino: ino, baseSize: size, baseTime: mtime}
+	return File{cfg: cfg, memory: cfg.Memory, ino: ino, baseSize: size, baseTime: mtime}
 }
+
+// SetMemory has the file take its buffers from another Memory than that of its Config.
+func (f *File) SetMemory(m Memory) { f.memory = m }
 
 // Chunk returns a chunk that is being written, or nil.
 func (f *File) Chunk(index uint32) *Chunk {
@@ -151,7 +159,7 @@ func (f *File) Write(now, off int64, p []byte, urgent bool) {
 		w := f.Use(now, index)
 		for m > 0 {
 			k := min(m, BlockSize-in%BlockSize)
-			e := w.dirty.put(f.cfg.Memory, in, p[:k], f.stamp, now)
+			e := w.dirty.put(f.memory, in, p[:k], f.stamp, now)
 			if urgent {
 				e.Sync, e.ready = true, true
 				w.start()
@@ -159,6 +167,9 @@ func (f *File) Write(now, off int64, p []byte, urgent bool) {
 			if e.end()%BlockSize == 0 && e.Len >= fullEnough && !e.ready {
 				e.ready = true
 				w.start()
+			}
+			if e.Len == BlockSize {
+				f.stream = stream{index, now}
 			}
 			p, in, m = p[k:], in+k, m-k
 		}

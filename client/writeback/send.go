@@ -306,6 +306,7 @@ func (w *Chunk) accepted(now int64, e *Extent) {
 		}
 		w.prune()
 	}
+	w.harden()
 }
 
 // prune drops what is durable from sent, but for what lies over something older that
@@ -351,21 +352,28 @@ type Hardening struct {
 // Accepted returns what is to be made durable; tell Hardened what has come of each.
 func (f *File) Accepted() (all []Hardening) {
 	for _, w := range f.chunks {
-		if !w.Holds() || w.unsound() {
-			continue
-		}
-		h := Hardening{Chunk: w, Loc: w.loc, Conns: w.conns, round: w.round}
-		for _, e := range w.sent {
-			if e.state == accepted {
-				h.list = append(h.list, e)
-			}
-		}
-		if len(h.list) > 0 {
+		if h, ok := w.Accepted(); ok {
 			all = append(all, h)
-			w.syncs++
 		}
 	}
 	return all
+}
+
+// Accepted is File.Accepted for one chunk; false: there is nothing.
+func (w *Chunk) Accepted() (Hardening, bool) {
+	if !w.Holds() || w.unsound() {
+		return Hardening{}, false
+	}
+	h := Hardening{Chunk: w, Loc: w.loc, Conns: w.conns, round: w.round}
+	for _, e := range w.sent {
+		if e.state == accepted {
+			h.list = append(h.list, e)
+		}
+	}
+	if len(h.list) > 0 {
+		w.syncs++
+	}
+	return h, len(h.list) > 0
 }
 
 // Hardened takes what each replica has said, in the order of Conns; nil: it is durable there.
@@ -391,4 +399,5 @@ func (h *Hardening) Hardened(errs []error) {
 		e.state = durable
 	}
 	w.prune()
+	w.harden()
 }

@@ -150,29 +150,33 @@ func (s *sim) order(st *Step, e *Extent, index uint32, i int, done func(error)) 
 // harden makes what was accepted durable.
 func (s *sim) harden() {
 	for _, h := range s.f.Accepted() {
-		errs, left := make([]error, len(h.Conns)), len(h.Conns)
-		for i, known := range h.Conns {
-			c, _ := known.(*conn)
-			done := func(err error) { errs[i], left = err, left-1 }
-			if c == nil || c.err != nil {
-				done(status.Closed)
-				continue
-			}
-			c.queue = append(c.queue, &request{done: done, do: func() error {
-				k := c.at.copies[h.Loc.Chunk]
-				if k == nil {
-					return status.NoChunk
-				}
-				k.sync()
-				return nil
-			}})
-		}
-		for left > 0 {
-			s.others()
-		}
-		s.logf("chunk %d is durable: %v", h.Chunk.index, errs)
-		h.Hardened(errs)
+		s.hardenChunk(h)
 	}
+}
+
+func (s *sim) hardenChunk(h Hardening) {
+	errs, left := make([]error, len(h.Conns)), len(h.Conns)
+	for i, known := range h.Conns {
+		c, _ := known.(*conn)
+		done := func(err error) { errs[i], left = err, left-1 }
+		if c == nil || c.err != nil {
+			done(status.Closed)
+			continue
+		}
+		c.queue = append(c.queue, &request{done: done, do: func() error {
+			k := c.at.copies[h.Loc.Chunk]
+			if k == nil {
+				return status.NoChunk
+			}
+			k.sync()
+			return nil
+		}})
+	}
+	for left > 0 {
+		s.others()
+	}
+	s.logf("chunk %d is durable: %v", h.Chunk.index, errs)
+	h.Hardened(errs)
 }
 
 func (s *sim) flush() {

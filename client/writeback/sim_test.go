@@ -230,6 +230,10 @@ func (s *sim) effect(e Effect) {
 		s.queued = true
 	case Work:
 		s.spawn("work", func() { s.work(e.Chunk) })
+	case Harden:
+		if h, ok := e.Chunk.Accepted(); ok {
+			s.spawn("run", func() { s.hardenChunk(h) })
+		}
 	case Small:
 		s.small(e.Buf.Bytes[:e.Len])
 		e.Buf.Release()

@@ -11,7 +11,8 @@
 //	Lost, Damaged                            as they have trouble
 //	SetHealth                                as they fall sick and recover
 //	Keep                                     as an operator says that one will be back
-//	Place, Created, Lease, LeaseFail,
+//	SetQueued                                as they say what waits for them
+//	Draw, Created, Lease, LeaseFail,
 //	LeaseEnd, Settle, Freed, Changed         after the change was applied to the state
 //	Next, Hasten, Done                       orders out, results in
 //	Copies, Usable, Matrix, Stats, Servers   questions

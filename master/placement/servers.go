@@ -16,11 +16,13 @@ const MaxServers = maxSeats / 2
 type server struct {
 	info     ServerInfo
 	up       bool
-	ready    bool   // its list of copies is complete
-	at       int64  // when it came or went
-	promised uint64 // bytes for which it was chosen since its last beat
-	rest     int64  // until then it gets no copies: it failed to make one
-	restDel  int64  // the same for deletes
+	ready    bool    // its list of copies is complete
+	at       int64   // when it came or went
+	promised uint64  // bytes for which it was chosen since its last beat
+	given    float64 // chunks for which it was chosen lately: see loadKept
+	queued   uint32  // requests that wait there
+	rest     int64   // until then it gets no copies: it failed to make one
+	restDel  int64   // the same for deletes
 
 	// A server has two seats for ever: one for the copies that it has told since
 	// it last came, the other for those that it had before. When it comes back
@@ -151,7 +153,7 @@ func (p *Placement) ServerUp(now int64, info ServerInfo) error {
 	}
 	p.dropWarm(i)
 	srv.info, srv.up, srv.ready, srv.at = info, true, false, now
-	srv.promised, srv.rest, srv.restDel = 0, 0, 0
+	srv.promised, srv.queued, srv.rest, srv.restDel = 0, 0, 0, 0
 	return nil
 }
 
@@ -163,7 +165,7 @@ func (p *Placement) Beat(now int64, info ServerInfo) {
 	}
 	srv := p.servers[i]
 	poor := srv.info.Free < p.cfg.Reserve
-	srv.info, srv.promised = info, 0
+	srv.info, srv.promised, srv.given = info, 0, srv.given*loadKept
 	if poor && info.Free >= p.cfg.Reserve {
 		p.startSweep() // it can take what nobody else could
 	}
@@ -201,35 +203,6 @@ func (p *Placement) Forget(id chunk.Server) {
 	delete(p.awaited, id)
 	delete(p.kept, id)
 	p.startSweep()
-}
-
-// Place chooses n servers for a new chunk, or for a copy, by free space. None of
-// exclude is chosen. Fewer than n come back when there are not enough. Near the end of space
-// promises do not count: most chunks take less, and what does not fit the server refuses. One
-// that would refuse nearly all is chosen only where all are like that.
-func (p *Placement) Place(now int64, n int, exclude []chunk.Server) []chunk.Server {
-	var out []chunk.Server
-	for i, has := range [...]func(*server) bool{
-		func(s *server) bool { return s.room() > p.cfg.Reserve },
-		func(s *server) bool { return s.room() > 0 },
-		func(s *server) bool { return s.info.Free > promise },
-		func(s *server) bool { return s.info.Free > 0 },
-	} {
-		if i == 3 && len(out) > 0 {
-			break
-		}
-		for len(out) < n {
-			srv := p.pick(func(s *server) bool {
-				return s.rest <= now && has(s) && !slices.Contains(exclude, s.info.ID) && !slices.Contains(out, s.info.ID)
-			})
-			if srv == nil {
-				break
-			}
-			srv.promised += promise
-			out = append(out, srv.info.ID)
-		}
-	}
-	return out
 }
 
 // room is the free space that was not promised away.

@@ -68,6 +68,10 @@ func (f *file) effect(e *writeback.Effect) {
 		f.cond.Broadcast()
 	case writeback.Work:
 		f.m.Go(func() { f.carryOut(e.Chunk) })
+	case writeback.Harden:
+		if h, ok := e.Chunk.Accepted(); ok {
+			f.m.Go(func() { f.hardenChunk(h) })
+		}
 	case writeback.Small:
 		e.Buf.Release()
 	case writeback.Forfeit:
@@ -226,25 +230,29 @@ func (f *file) harden() {
 	list := f.data.Accepted()
 	slices.SortFunc(list, func(a, b writeback.Hardening) int { return cmp.Compare(index(a.Chunk), index(b.Chunk)) })
 	for _, h := range list {
-		errs, open, cond := make([]error, len(h.Conns)), 0, seed.Cond{}
-		for i, known := range h.Conns {
-			conn, _ := known.(*link.Conn)
-			if conn == nil {
-				errs[i] = status.Errorf(status.Closed, "chunkserver %v", h.Loc.Replicas[i].Server)
-				continue
-			}
-			open++
-			f.m.health.watched(conn, h.Loc.Replicas, &wire.Sync{Chunks: []chunk.ID{h.Loc.Chunk}}, nil, func(r *link.Reply) {
-				errs[i] = r.Err
-				r.Free()
-				open--
-				cond.Broadcast()
-			})
-		}
-		for open > 0 {
-			cond.Wait(f.m.w.Run)
-		}
-		h.Hardened(errs)
-		f.begin()
+		f.hardenChunk(h)
 	}
+}
+
+func (f *file) hardenChunk(h writeback.Hardening) {
+	errs, open, cond := make([]error, len(h.Conns)), 0, seed.Cond{}
+	for i, known := range h.Conns {
+		conn, _ := known.(*link.Conn)
+		if conn == nil {
+			errs[i] = status.Errorf(status.Closed, "chunkserver %v", h.Loc.Replicas[i].Server)
+			continue
+		}
+		open++
+		f.m.health.watched(conn, h.Loc.Replicas, &wire.Sync{Chunks: []chunk.ID{h.Loc.Chunk}}, nil, func(r *link.Reply) {
+			errs[i] = r.Err
+			r.Free()
+			open--
+			cond.Broadcast()
+		})
+	}
+	for open > 0 {
+		cond.Wait(f.m.w.Run)
+	}
+	h.Hardened(errs)
+	f.begin()
 }

@@ -1,0 +1,60 @@
+package writeback
+
+import "github.com/varvefs/varve/chunk"
+
+// A stream has several chunks in flight, each on its own disks. Every chunk is made durable by itself, in runs, as soon
+// as its replicas have accepted one: its memory comes free at the pace of its own disks, and each Sync, which costs a
+// hard disk a flush, covers many megabytes. The background leaves such chunks alone.
+
+// RunMost is the longest run, in bytes: a hard disk writes it in ten times the time of a flush.
+const RunMost = 16 << 20
+
+// streamPause is how long after it has filled a block a writer still counts as a stream, in nanoseconds.
+const streamPause = 300e6
+
+// stream is where and when a file's writer has last filled a whole block.
+type stream struct {
+	index  uint32
+	filled int64 // 0: never
+}
+
+// run is how many accepted bytes of a chunk are made durable at once.
+func (c *Config) run() int64 {
+	if c.Run == nil {
+		return RunMost
+	}
+	return c.Run()
+}
+
+// harden asks for the chunk to be made durable if it has a run, or a stream has passed through it.
+func (w *Chunk) harden() {
+	waits := w.heavy - w.bytes + int64(w.flying)*extentCost
+	if w.syncs > 0 || waits < fullEnough {
+		return
+	}
+	if waits >= w.f.cfg.run() || w.flying == 0 && len(w.dirty) == 0 && w.sent[len(w.sent)-1].end() == chunk.Size {
+		w.f.out = append(w.f.out, Effect{Do: Harden, Chunk: w})
+	}
+}
+
+// filling says whether a stream is writing to the chunk, and has the memory for long runs.
+func (w *Chunk) filling(now int64) bool {
+	s := &w.f.stream
+	return s.filled != 0 && s.index == w.index && now-s.filled < streamPause && w.f.cfg.run() > BlockSize
+}
+
+// draining says whether whole blocks are in flight to the chunk, or are being made durable.
+func (w *Chunk) draining() bool {
+	return (w.flying > 0 || w.syncs > 0) && len(w.sent) > 0 && w.sent[len(w.sent)-1].Len == BlockSize
+}
+
+// weak says whether the background has to make what the replicas have accepted durable. most: the age that it may have.
+func (w *Chunk) weak(now, most int64, pressed, filling bool) bool {
+	switch {
+	case w.flying >= len(w.sent):
+		return false
+	case filling || w.draining():
+		return w.syncs == 0 && now-w.sent[0].left > most
+	}
+	return pressed || w.heavy > heavyBytes || now-w.sent[0].born > most
+}
