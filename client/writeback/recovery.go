@@ -106,15 +106,19 @@ func (w *Chunk) backOff() Step {
 // whole says whether sent has every byte that a replica was ever given, so that resend makes a complete copy on a
 // chunkserver that has none.
 func (w *Chunk) whole() bool {
-	return w.fresh && w.use < solid && len(w.sent) > 0 && !w.torn && w.loc.Chunk > w.f.forgot
+	return w.fresh && w.use < solid && len(w.sent) > 0 && !w.torn && w.loc.Chunk != w.f.forgot[w.index]
 }
 
 // forgetUse is called before the chunk forgets how far it was written. The master may grant a lease that has not ended
 // once more, and then the chunk looks as fresh as one that has no bytes.
 func (w *Chunk) forgetUse() {
-	if w.fresh && w.use >= begun {
-		w.f.forgot = max(w.f.forgot, w.loc.Chunk)
+	if !w.fresh || w.use < begun {
+		return
 	}
+	if w.f.forgot == nil {
+		w.f.forgot = make(map[uint32]chunk.ID)
+	}
+	w.f.forgot[w.index] = w.loc.Chunk
 }
 
 // resend sends all again that is not known to be durable.
