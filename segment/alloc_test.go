@@ -20,7 +20,7 @@ func TestAllocs(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	s := mustOpen(t, Config{Disk: d, SegmentSize: 32 << 20, ContainerSegments: 4, Limit: 1 << 30, Create: &testIdentity, Log: testLog})
+	s := mustOpen(t, Config{Disk: d, SegmentSize: 16 << 20, ContainerSegments: 4, Limit: 512 << 20, Create: &testIdentity, Log: testLog})
 	defer s.Close()
 	block := engine.Alloc(blockSize)
 	copy(block, fill(blockSize, 1))

@@ -19,9 +19,10 @@ import (
 
 // checkpointer takes the checkpoints of a store.
 type checkpointer struct {
-	s     *Store
-	maps  *blobs.Writer // of the goroutine that is taking one
-	paced bool          // the same
+	s        *Store
+	resident resident
+	maps     *blobs.Writer // of the goroutine that is taking one
+	paced    bool          // the same
 
 	// Guarded by Store.mu.
 	taking  bool
@@ -34,6 +35,14 @@ type checkpointer struct {
 	rest    time.Time // until then none is taken for the sake of seeks
 	retry   time.Time // of one that has failed
 }
+
+// resident is what a checkpoint leaves within reach.
+type resident struct {
+	segments int // free ones of each kind that stay at hand, and that every start looks at
+	ids      int // of its chunks that a sealed segment keeps in memory
+}
+
+var usualResident = resident{segments: 32, ids: 12}
 
 const (
 	closeAfter  = 8       // segments that must have been opened for Close to take the first checkpoint
@@ -317,7 +326,7 @@ func (c *checkpointer) writeSegment(a *attempt, g *savedSegment) (err error) {
 			g.chunks, g.list = ids, blobs.Place{}
 		}
 	}
-	if g.was == wasSealed && len(g.chunks) > listResident {
+	if g.was == wasSealed && len(g.chunks) > c.resident.ids {
 		if g.list, err = c.maps.Append(listKey(g.n), appendIDs(nil, g.chunks)); err != nil {
 			return err
 		}

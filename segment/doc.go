@@ -6,14 +6,16 @@
 // says what every byte means. While frames are in flight the next one fills, so
 // that many writers share one sync; nothing is acknowledged before its frame, and
 // all older frames of the same head, are on the medium. Which bytes of a chunk lie
-// where is known to an index in memory that is rebuilt from the log at Open.
+// where is known to the index, all of which can be made again from the log.
 //
 // chunkd calls it, one Store for each disk; cmd and tests call [Inspect], [InspectIndex]
 // and [Check], which open a store on an overlay and change nothing on disk. It calls
 // engine and imports the nouns chunk and status.
 //
-// Checkpoints bound the time of Open: the index is saved now and then, while writes go
-// on, and recovery replays only what came after.
+// The index is a cache. Resident are the directory, with one record for each chunk, and the table of
+// segments. The extent maps, with the checksums, are read when they are needed (load.go) and evicted
+// within a budget (cache.go). A checkpoint saves what has changed, while writes go on (checkpoint.go);
+// Open reads the directory and replays the segments that have changed since (start.go, spare.go).
 //
 // Clones. A chunk can be made of another one's bytes without copying them: extents of several chunks then
 // name the same places, share.go counts them, and the cleaner keeps them together.

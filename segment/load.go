@@ -128,9 +128,6 @@ func (x *index) dropMap(r *record) {
 	x.clear(x.modifyMap(r))
 }
 
-// listResident is how many IDs of its chunks a sealed segment keeps in memory.
-const listResident = 12
-
 // listKey is the key of the blob that lists the chunks of a segment.
 func listKey(seg uint32) uint64 { return uint64(seg) }
 

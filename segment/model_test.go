@@ -99,10 +99,12 @@ type world struct {
 	seed   uint64       // of the next fill
 	met    *metrics.Set // of the stores that are only looked at
 
-	explored moment // when explore was here last
-	keepAll  bool   // histories keep what is older than what was acknowledged
-	cache    int64  // bytes; not 0: few free segments are at hand, too
-	damaged  bool   // the disk is not honest: reads may fail
+	explored moment   // when explore was here last
+	keepAll  bool     // histories keep what is older than what was acknowledged
+	cache    int64    // bytes; not 0: few free segments are at hand, too
+	segments int      // that the store has room for; 0: 20
+	legacy   [][]byte // the last two legacy checkpoints
+	damaged  bool     // the disk is not honest: reads may fail
 }
 
 // pair is a write with something beside it: the states that the two chunks come to together.
@@ -156,9 +158,9 @@ func (w *world) on(d *sim.Disk, step func() bool) engine.Disk {
 }
 
 func (w *world) config(step func() bool) Config {
-	cfg := Config{SegmentSize: minSegment, ContainerSegments: 4, Limit: 20 * minSegment, Create: &testIdentity, Log: testLog, step: step}
+	cfg := Config{SegmentSize: minSegment, ContainerSegments: 4, Limit: uint64(cmp.Or(w.segments, 20)) * minSegment, Create: &testIdentity, Log: testLog, step: step}
 	if w.cache > 0 {
-		cfg.IndexCache, cfg.atHandMost = w.cache, dataFloor+2
+		cfg.IndexCache, cfg.resident = w.cache, resident{segments: dataFloor + 2, ids: 2}
 	}
 	return cfg
 }

@@ -11,7 +11,6 @@ import (
 
 const (
 	announceMost = 32 // segments that are announced together
-	atHandMost   = 32 // free segments of each kind that a checkpoint leaves at hand
 	announceTry  = 3  // times
 	lookSeeks    = 4  // that a start needs for a segment
 )
@@ -19,7 +18,7 @@ const (
 // setAside makes spare ones of the free segments that are too many to be looked at by every start. mu is held.
 func (s *Store) setAside() {
 	for _, list := range []*[]*segment{&s.blank, &s.written} {
-		if n := len(*list) - s.atHandMost; n > 0 { // pick takes from the end
+		if n := len(*list) - s.checkpoints.resident.segments; n > 0 { // pick takes from the end
 			s.spare = append(s.spare, (*list)[:n]...)
 			*list = slices.Clone((*list)[n:])
 		}
@@ -56,7 +55,7 @@ func (s *Store) takeSpare() bool {
 	if s.atHand() >= growAhead || len(s.spare) == 0 {
 		return false
 	}
-	rest := max(0, len(s.spare)-min(announceMost, s.atHandMost))
+	rest := max(0, len(s.spare)-min(announceMost, s.checkpoints.resident.segments))
 	list := slices.Clone(s.spare[rest:])
 	s.spare = s.spare[:rest] // a checkpoint that begins now says to look at them
 	s.announcing = len(list)

@@ -52,7 +52,7 @@ type Config struct {
 	// has a MiB of them. The others are read from the disk when they are needed.
 	IndexCache int64
 
-	atHandMost int // for tests; 0: the constant
+	resident resident // for tests; zero: the usual
 
 	// offline is for Check and InspectIndex: no goroutine runs, and abandon ends it.
 	offline bool
@@ -112,11 +112,10 @@ type Store struct {
 	containers  containers
 	index       *index
 	segs        []*segment
-	written     []*segment // free, written before
-	blank       []*segment // free, never written
-	spare       []*segment // free, and not to be written before the superblock says so: see spare.go
-	announcing  int        // spare ones on their way to hand
-	atHandMost  int
+	written     []*segment        // free, written before
+	blank       []*segment        // free, never written
+	spare       []*segment        // free, and not to be written before the superblock says so: see spare.go
+	announcing  int               // spare ones on their way to hand
 	loading     map[chunk.ID]bool // chunks whose maps are being read
 	hollow      int               // free, and their space is the host's
 	preparing   int               // free, in the hands of the preparer
@@ -228,7 +227,7 @@ func Open(cfg Config) (*Store, error) {
 	s.changed = sync.NewCond(&s.mu)
 	s.medium = cfg.Medium
 	s.short.began = make(chan struct{}, 1)
-	s.checkpoints.s, s.loading, s.atHandMost = s, make(map[chunk.ID]bool), cmp.Or(cfg.atHandMost, atHandMost)
+	s.checkpoints, s.loading = checkpointer{s: s, resident: cmp.Or(cfg.resident, usualResident)}, make(map[chunk.ID]bool)
 	s.health.enter, s.health.giveUp = cfg.SlowAfter, cfg.FailAfter
 	for i := range s.heads {
 		s.heads[i].n = uint8(i)
