@@ -14,7 +14,8 @@ const (
 )
 
 // backlog keeps large writes off the read goroutines. One connection carries the writes for all disks of the server, and
-// a store that has enough to do makes its caller wait: on the read goroutine that would leave the other disks idle.
+// a store that has enough to do makes its caller wait: on the read goroutine that would leave the other disks idle. The same
+// goes for a write of any size to a chunk whose extent map has to be read first.
 //
 // Each chunk with such writes has a queue and a goroutine. What else comes for the chunk meanwhile joins the queue, so
 // its requests keep their order. When the queues have all the memory that they may, the read goroutines wait again, each
@@ -57,12 +58,17 @@ func (b *backlog) concerns(size int) bool { return size >= backlogFrom || b.some
 
 // add has do called behind what waits for a chunk. false: nothing does, and the caller is to carry the request out.
 func (b *backlog) add(id chunk.ID, size int, do func()) bool {
+	return b.enter(id, size, size >= backlogFrom, do)
+}
+
+// enter is add for a request that may begin a queue, or only join one.
+func (b *backlog) enter(id chunk.ID, size int, begins bool, do func()) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	e := backlogEntry{do, int64(size) + backlogCost}
 	for {
 		q := b.queues[id]
-		if q == nil && size < backlogFrom {
+		if q == nil && !begins {
 			return false
 		}
 		if b.bytes+e.bytes > b.most() {

@@ -71,3 +71,46 @@ func TestBacklogIsBounded(t *testing.T) {
 	<-added
 	eventually(t, "the backlog is empty", func() bool { return b.held() == 0 })
 }
+
+// TestUncachedWriteIsQueued: a small write to a chunk whose map is on the disk only goes through the backlog, and those behind
+// it keep their order.
+func TestUncachedWriteIsQueued(t *testing.T) {
+	s := start(t, newMaster(t))
+	ready(t, s)
+	u := use(t, s)
+	u.write(wire.Write{Chunk: 1, Create: true, Sync: true}, data(5000, 1))
+	d, _, err := s.shelf.find(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the map is evicted", func() bool {
+		d.store.SetIndexCache(1)
+		return !d.store.Cached(1)
+	})
+	s.backlog.mu.Lock()
+	answers, want := make(chan int, 3), data(5000, 1)
+	for i := range cap(answers) {
+		m, p := wire.Write{Chunk: 1}, data(100-i, uint64(i))
+		u.fill(&m, p)
+		copy(want, p)
+		u.c.Start(&m, p, func(r *link.Reply) {
+			if r.Err != nil {
+				t.Errorf("write %d: %v", i, r.Err)
+			}
+			r.Free()
+			answers <- i
+		})
+	}
+	queued := false
+	most := s.backlog.most
+	s.backlog.most = func() int64 { queued = true; return most() }
+	s.backlog.mu.Unlock()
+	for i := range cap(answers) {
+		if n := <-answers; n != i {
+			t.Errorf("answer %d is to write %d", i, n)
+		}
+	}
+	if u.want(1, 1, 0, want); !queued {
+		t.Error("the read goroutine has waited for the map")
+	}
+}

@@ -1,6 +1,7 @@
 package chunkd
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -24,6 +25,8 @@ type writing struct {
 	disk  *disk
 	size  int  // bytes of data
 	here  bool // it is answered on the read goroutine
+
+	mayDefer bool // to the backlog, rather than wait for the disk on the read goroutine
 
 	answers atomic.Int32 // of store and next server, still missing
 	data    atomic.Int32 // users of the data: store, next server
@@ -82,6 +85,7 @@ func (s *Server) write(r *link.Request) {
 	if s.backlog.concerns(w.size) && s.backlog.add(w.m.Chunk, w.size, w.keepLater) {
 		return
 	}
+	w.mayDefer = true
 	w.keep(more, !chained)
 }
 
@@ -91,6 +95,12 @@ func (w *writing) keepLater() { w.keep(false, false) }
 // keep has the store take the write. more: see store. here: the answer may be given on the read goroutine, which calls.
 func (w *writing) keep(more, here bool) {
 	t, err := w.store(more && !w.m.Sync)
+	if err == errUncached {
+		if w.mayDefer = false; !w.s.backlog.enter(w.m.Chunk, w.size, true, w.keepLater) {
+			w.keep(more, here)
+		}
+		return
+	}
 	if !w.lent {
 		w.dropData() // the store has taken it over
 	}
@@ -147,6 +157,9 @@ func (w *writing) decode() error {
 	return nil
 }
 
+// errUncached says that the store would have to read before it takes a write.
+var errUncached = errors.New("the chunk's map is not cached")
+
 // store hands the write to the disk that has the chunk or is to have it. more: it may wait there for those that follow.
 func (w *writing) store(more bool) (segment.Ticket, error) {
 	m, s := &w.m, w.s
@@ -167,6 +180,9 @@ func (w *writing) store(more bool) (segment.Ticket, error) {
 	}
 	if err != nil {
 		return segment.Ticket{}, err
+	}
+	if w.mayDefer && !fresh && !d.store.Cached(m.Chunk) {
+		return segment.Ticket{}, errUncached
 	}
 	w.disk = d
 	o := segment.Write{

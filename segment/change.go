@@ -89,7 +89,7 @@ func (s *Store) logState(id chunk.ID, fill func(*record, *entry) error) (*frame,
 func (s *Store) Delete(ids []chunk.ID) error {
 	frames := make(map[*frame]struct{})
 	s.mu.Lock()
-	for _, id := range ids {
+	for _, id := range s.index.byMap(ids) {
 		f, err := s.delete(id, math.MaxUint32)
 		if err != nil {
 			s.unlock()
@@ -99,7 +99,9 @@ func (s *Store) Delete(ids []chunk.ID) error {
 			frames[f] = struct{}{}
 		}
 	}
-	s.wakeKeeper()
+	if s.freeSegments() < s.lowWater() { // else touched does, for a segment that is worth it
+		s.wakeKeeper()
+	}
 	s.unlock()
 	for f := range frames {
 		if err := (Ticket{f}).Wait(); err != nil {

@@ -3,6 +3,7 @@ package segment
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"syscall"
 
 	"github.com/varvefs/varve/chunk"
@@ -22,6 +23,25 @@ func (s *Store) SetIndexCache(bytes int64) {
 	defer s.unlock()
 	s.index.cache.budget = bytes
 	s.trimCache()
+}
+
+// Cached tells whether a chunk can be changed without a read of its extent map.
+func (s *Store) Cached(id chunk.ID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := s.index.find(id)
+	return r == nil || r.cached()
+}
+
+// byMap returns chunks in the order in which their maps lie on the disk.
+func (x *index) byMap(ids []chunk.ID) []chunk.ID {
+	place := func(id chunk.ID) (p blobs.Place) {
+		if r := x.find(id); r != nil && !r.cached() {
+			p = r.place
+		}
+		return p
+	}
+	return slices.SortedStableFunc(slices.Values(ids), func(a, b chunk.ID) int { return place(a).Compare(place(b)) })
 }
 
 // trimCache evicts maps until the cache is within its budget, as far as they are clean. mu is held; it is given up.
