@@ -49,15 +49,20 @@ func newMedium(t testing.TB) *medium {
 type usage struct {
 	hdd.Work
 	indexBytes int64
+	processor  float64 // seconds of the whole process
 }
 
 func (m *medium) usage() usage {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return usage{m.meter.Work(), m.indexBytes}
+	var r syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &r) // it fails only for bad arguments
+	return usage{m.meter.Work(), m.indexBytes, float64(r.Utime.Nano()+r.Stime.Nano()) / 1e9}
 }
 
-func (u usage) since(o usage) usage { return usage{u.Since(o.Work), u.indexBytes - o.indexBytes} }
+func (u usage) since(o usage) usage {
+	return usage{u.Since(o.Work), u.indexBytes - o.indexBytes, u.processor - o.processor}
+}
 
 // disk is one process's access to the medium, with nothing in the kernel's caches.
 type disk struct {

@@ -98,8 +98,8 @@ func measure(t *testing.T, w workload, writes int) (f figures) {
 	synctest.Test(t, func(t *testing.T) { f = newServer(t, w).measure(writes) })
 	t.Logf("%.1f GiB in %d chunks; resident beside the cache: %d bytes", float64(f.stored)/(1<<30), f.chunks, f.resident)
 	report := func(what string, u usage) {
-		t.Logf("%-28s %8d seeks %9.2f disk seconds %13d bytes read %14d written, %11d to index files",
-			what, u.Seeks, u.Seconds, u.BytesRead, u.BytesWritten, u.indexBytes)
+		t.Logf("%-28s %8d seeks %9.2f disk seconds %7.2f processor seconds %13d bytes read %14d written, %11d to index files",
+			what, u.Seeks, u.Seconds, u.processor, u.BytesRead, u.BytesWritten, u.indexBytes)
 	}
 	report("fill", f.fill)
 	report("stop after the fill", f.stop)
