@@ -35,7 +35,12 @@ func (v Version) String() string { return fmt.Sprintf("%d", uint32(v)) }
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Sum is the CRC32C (Castagnoli polynomial, RFC 3720 section 12.1) of b.
-func Sum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
+func Sum(b []byte) uint32 {
+	if len(b) == Block {
+		return sumBlock((*[Block]byte)(b))
+	}
+	return crc32.Checksum(b, castagnoli)
+}
 
 // SumUpdate continues a CRC32C over b.
 func SumUpdate(sum uint32, b []byte) uint32 { return crc32.Update(sum, castagnoli, b) }
