@@ -68,6 +68,21 @@ func (r *Reading) Took(n int) bool {
 	return r.there
 }
 
+// RemoteRead is a request to a chunkserver for which no goroutine has to wait.
+type RemoteRead = reader.Remote
+
+// Remote returns the request to a chunkserver which is all that is left to be done, or nil. If the caller starts it, End must wait
+// for its callback, and Arrived comes before End if that says that the bytes are there.
+func (r *Reading) Remote() *RemoteRead {
+	if r.n == nil {
+		return nil
+	}
+	return r.read.Remote()
+}
+
+// Arrived says that the RemoteRead has brought the bytes.
+func (r *Reading) Arrived() { r.there = true }
+
 // End waits for the bytes and returns their number.
 func (r *Reading) End(ctx context.Context) (int, error) {
 	if r.n == nil {
@@ -77,6 +92,25 @@ func (r *Reading) End(ctx context.Context) (int, error) {
 	if !r.there {
 		err = r.read.Do(ctx)
 	}
+	return r.end(err)
+}
+
+// View is bytes of a file in the client's cache. It must be released.
+type View = reader.View
+
+// EndInView is End that leaves the bytes in the cache, if they are all there. Else the View is empty.
+func (r *Reading) EndInView(ctx context.Context) (int, View, error) {
+	if r.n == nil || r.there {
+		n, err := r.End(ctx)
+		return n, View{}, err
+	}
+	v, err := r.read.View(ctx)
+	n, err := r.end(err)
+	return n, v, err
+}
+
+// end gives the use of R back.
+func (r *Reading) end(err error) (int, error) {
 	r.n.mu.Lock()
 	r.n.leave(inode.R)
 	r.n.mu.Unlock()

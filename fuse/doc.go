@@ -15,7 +15,8 @@
 // answered (spin.go), or stays on the processor of a caller that calls again and again
 // (follow.go). When requests of several callers wait it takes them all, and one system call
 // sends their answers and reads what READs want from disks of this host (tray.go, aio.go). What they
-// have to ask the master leaves together, too.
+// have to ask the master leaves together, too. A small READ that goes to a chunkserver is answered by the goroutine
+// that reads the connection (remote.go); a large one straight from the client's cache.
 // Those that programs make by the thousand are taken apart and answered in hot.go,
 // the others by go-fuse; both call the methods of fileSystem. A duplicate of the descriptor carries notifications that
 // go-fuse cannot send (notify.go).

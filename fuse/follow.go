@@ -130,6 +130,12 @@ func (f *follow) stay(cpu int) {
 	}
 }
 
+// leave is end for a caller whose answer comes from another thread.
+func (f *follow) leave() {
+	f.row = 0
+	f.end()
+}
+
 // end lets our thread go where it likes.
 func (f *follow) end() {
 	if !f.near() {

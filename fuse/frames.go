@@ -28,9 +28,11 @@ type frame struct {
 	thread uint32
 	opcode uint32
 
-	m    int              // length of the answer; 0: there is none
-	read reading          // of a READ that waits for a disk
-	disk *client.DiskRead // what it wants from there; nil: it does not
+	m      int                // length of the answer; 0: there is none
+	read   reading            // of a READ that waits for a disk or a chunkserver
+	remote *client.RemoteRead // what it wants from a chunkserver, until that is asked
+	view   client.View        // not empty: the bytes of the answer, of which out has only the header
+	disk   *client.DiskRead   // what it wants from there; nil: it does not
 }
 
 // begin takes note of a request of n bytes.
@@ -101,6 +103,9 @@ func (b *frame) size() (n int64) {
 
 // put takes the frame of a request back that was answered.
 func (f *frames) put(b *frame) {
+	if !b.view.Empty() {
+		b.view.Release()
+	}
 	if size := b.size(); size > 0 {
 		f.gate.Leave(size)
 	}

@@ -101,9 +101,10 @@ func readOf(in, out []byte) (q *gofuse.ReadIn, ok bool) {
 	return q, uint64(len(out)) >= uint64(q.Size)
 }
 
-// beginRead is answerHot for a READ. When nothing is left to do but to read a disk of this host it sets b.disk
-// instead; then tookRead and endRead must follow.
-func (f *fileSystem) beginRead(b *frame) (n int, ok bool) {
+// beginRead is answerHot for a READ. When nothing is left to do but to read a disk of this host, and the tray may do that, it sets
+// b.disk instead; then tookRead and endRead must follow. When one request to a chunkserver is left of a small one it sets b.remote,
+// and endRead must follow. The bytes of a large one may be in b.view.
+func (f *fileSystem) beginRead(b *frame, onTray bool) (n int, ok bool) {
 	return f.answerBy(func(f *fileSystem, in, out []byte) (n int, code gofuse.Status, ok bool) {
 		q, ok := readOf(in, out)
 		if !ok {
@@ -113,12 +114,19 @@ func (f *fileSystem) beginRead(b *frame) (n int, ok bool) {
 		if code != gofuse.OK {
 			return 0, code, true
 		}
-		if b.disk = r.bytes.Disk(); b.disk != nil {
+		if q.Size > inlineMost {
+			n, code = f.finishRead(&r, &b.view)
+			return n, code, true
+		}
+		if b.remote = r.bytes.Remote(); b.remote == nil && onTray {
+			b.disk = r.bytes.Disk()
+		}
+		if b.disk != nil || b.remote != nil {
 			b.read = r
 			r.ctx.begin()
 			return 0, gofuse.OK, true
 		}
-		n, code = f.finishRead(&r)
+		n, code = f.finishRead(&r, nil)
 		return n, code, true
 	}, b.in[:b.n], b.out)
 }
@@ -133,7 +141,7 @@ func (f *fileSystem) tookRead(b *frame, n int) bool {
 // endRead makes the answer.
 func (f *fileSystem) endRead(b *frame) {
 	n, code, _ := f.carryOut(func(f *fileSystem, _, _ []byte) (n int, code gofuse.Status, ok bool) {
-		n, code = f.finishRead(&b.read)
+		n, code = f.finishRead(&b.read, nil)
 		return n, code, true
 	}, nil, nil)
 	b.read = reading{}

@@ -17,7 +17,7 @@ func (f *fileSystem) read(in *gofuse.ReadIn, buf []byte) (n int, code gofuse.Sta
 	if code != gofuse.OK {
 		return 0, code
 	}
-	return f.finishRead(&r)
+	return f.finishRead(&r, nil)
 }
 
 // reading is a READ that has begun.
@@ -67,9 +67,12 @@ func (f *fileSystem) startRead(in *gofuse.ReadIn, buf []byte) (r reading, code g
 
 // took says how many bytes a disk has brought, and returns whether finishRead need not wait.
 func (r *reading) took(n int) bool {
-	if !r.bytes.Took(n) {
-		return false
-	}
+	return r.bytes.Took(n) && r.arrived()
+}
+
+// arrived says that the bytes are there, and returns whether finishRead need not wait.
+func (r *reading) arrived() bool {
+	r.bytes.Arrived()
 	r.fresh = r.page != nil && r.page.fetched()
 	return r.fresh || r.page == nil
 }
@@ -77,9 +80,16 @@ func (r *reading) took(n int) bool {
 // finishRead ends a READ. The pages of one for the page cache stay locked until the kernel has the
 // answer. If they are dropped meanwhile, the bytes may be older than what
 // dropped them, and are fetched again. In between other mounts had their turn.
-func (f *fileSystem) finishRead(r *reading) (n int, code gofuse.Status) {
+//
+// With a view the bytes may be left there and not in r.buf. The caller releases it in any case.
+func (f *fileSystem) finishRead(r *reading, view *client.View) (n int, code gofuse.Status) {
 	defer f.meters.observe(opRead, r.since, &code)
-	n, err := r.bytes.End(r.ctx)
+	var err error
+	if view != nil {
+		n, *view, err = r.bytes.EndInView(r.ctx)
+	} else {
+		n, err = r.bytes.End(r.ctx)
+	}
 	if r.page == nil {
 		f.carried(&r.head, n, 0)
 		return n, statusOf(err)
@@ -93,6 +103,9 @@ func (f *fileSystem) finishRead(r *reading) (n int, code gofuse.Status) {
 			r.page.awaitEarlier(r.ctx)
 		}
 		if r.fresh = r.page.fetched(); !r.fresh {
+			if view != nil {
+				view.Release()
+			}
 			r.page.fetching()
 			n, err = r.h.file.ReadAt(r.ctx, r.buf, r.off)
 		}

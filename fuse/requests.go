@@ -32,7 +32,8 @@ type requests struct {
 	fd     int // reading it sleeps; owned
 	awake  int // the same connection, and reading it never sleeps; -1: there is none
 
-	spinner spin // of the one whose turn it is
+	spinner spin    // of the one whose turn it is
+	polling polling // too
 	follow  *following
 	running sync.WaitGroup // those who read or answer
 	idle    chan struct{}  // hands the right to read to one who rests
@@ -126,6 +127,7 @@ const devClone = 0x8004e500
 func (r *requests) serve() {
 	r.admit()
 	r.running.Wait()
+	r.polling.end()
 	if r.tray.aio != nil {
 		r.tray.aio.close()
 	}
@@ -172,7 +174,7 @@ func (r *requests) work() {
 	beside := r.follow.reader()
 	defer beside.end()
 	r.sendDone() // who had the right before us waits for something, and so need not those that he has answered
-	for answered := false; ; answered = true {
+	for answered := false; ; {
 		b, err := r.next(answered && !beside.near())
 		if err != nil {
 			r.ending.Do(func() { close(r.dead) })
@@ -182,10 +184,13 @@ func (r *requests) work() {
 			return
 		}
 		keep, later := inline(b.in[:b.n]), r.tray.mayRead()
+		polls := r.polling.count(r.awake)
 		switch {
 		case keep:
 			r.fs.turns.keep(b.unique)
-			beside.next(b.thread, b.opcode)
+			if !polls { // a goroutine that is tied to a thread parks dearly
+				beside.next(b.thread, b.opcode)
+			}
 		case b.opcode == opcodeRead: // startRead gives the right on, when later READs can know of this one
 			beside.end()
 			r.fs.turns.keep(b.unique)
@@ -203,13 +208,21 @@ func (r *requests) work() {
 			if b.disk != nil {
 				r.fs.tookRead(b, 0)
 				r.fs.endRead(b)
+			} else if b.remote != nil {
+				b.remote = nil
+				r.fs.endRead(b)
 			}
 			r.reply(b)
 			return
 		}
-		if b.disk != nil {
+		switch answered = b.remote == nil; {
+		case b.remote != nil:
+			beside.leave()
+			r.polling.remote = true
+			r.askRemote(b)
+		case b.disk != nil:
 			r.tray.reads = append(r.tray.reads, b)
-		} else {
+		default:
 			r.answered(b)
 		}
 	}
@@ -220,6 +233,9 @@ func (r *requests) work() {
 // made to read because an answer has to wait sleeps, and leaves the processor to
 // those that are waited for.
 func (r *requests) read(b []byte, answered bool) (fd, n int, err error) {
+	if n, ok := r.polling.read(b); ok {
+		return r.awake, n, nil
+	}
 	if answered && r.awake >= 0 && r.spinner.begin() {
 		for r.spinner.more() {
 			if n, err = tryRead(r.awake, b); err != unix.EAGAIN && !passing(err) {
@@ -261,6 +277,7 @@ func tryRead(fd int, b []byte) (int, error) {
 
 // answer has a request carried out; b.m is the length of the answer then, 0: there is none. With later, a READ
 // may be left at the point where only a disk is to be read: then b.disk is set, and tookRead and endRead must follow.
+// One that waits for a chunkserver may be left in any case: see beginRead.
 func (r *requests) answer(b *frame, later bool) error {
 	if b.n < headerSize {
 		return fmt.Errorf("a request of %d bytes", b.n)
@@ -274,8 +291,8 @@ func (r *requests) answer(b *frame, later bool) error {
 	case done:
 	case interrupt:
 		done = r.fs.waits.interruptHot((*gofuse.InterruptIn)(unsafe.Pointer(&b.in[0])).Unique)
-	case r.hot && later && b.opcode == opcodeRead:
-		if m, done = r.fs.beginRead(b); b.disk != nil {
+	case r.hot && b.opcode == opcodeRead:
+		if m, done = r.fs.beginRead(b, later); b.disk != nil || b.remote != nil {
 			return nil
 		}
 	case r.hot:

@@ -199,12 +199,24 @@ func (r *requests) sendDone() {
 // caller would wait for ever.
 func (r *requests) reply(b *frame) {
 	if b.m > 0 {
-		if err := sendAnswer(b.fd, b.out[:b.m]); err != nil {
+		if err := b.send(); err != nil {
 			err = errors.Join(err, sendAnswer(b.fd, b.out[:refuse(b.out, b.unique, gofuse.EIO)]))
 			r.log.Warn("the kernel refuses an answer", "err", err, "request", b.opcode, "bytes", b.m)
 		}
 	}
 	r.sent(b)
+}
+
+// send writes the answer.
+func (b *frame) send() error {
+	if b.view.Empty() || b.m == outHeaderSize {
+		return sendAnswer(b.fd, b.out[:b.m])
+	}
+	for {
+		if _, err := unix.Writev(b.fd, [][]byte{b.out[:outHeaderSize], b.view.Parts[0], b.view.Parts[1]}); err != unix.EINTR {
+			return answerError(err)
+		}
+	}
 }
 
 // sent ends a request: the kernel has the answer.

@@ -50,6 +50,7 @@ type block struct {
 	lru.Links[block]
 	users   int
 	dropped bool
+	taken   int64     // bytes that were read of it
 	aheadOf *Stream   // it was made ahead of this one, and was not read yet
 	since   time.Time // when it began to wait for it
 
@@ -277,6 +278,16 @@ func (c *cache) put(b *block) {
 		c.unread.Front(b)
 	default:
 		c.byUse.Front(b)
+	}
+}
+
+// consume notes that n bytes were read of a block that is in use. Of a file that is larger than the cache a block goes when all of
+// it was read: it would be gone before the next pass, and meanwhile displace others. Its buffer serves the next one.
+func (c *cache) consume(b *block, n, fileSize int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if b.taken += n; b.taken >= b.size && fileSize > c.limit && !b.dropped {
+		c.remove(b)
 	}
 }
 

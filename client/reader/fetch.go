@@ -78,7 +78,6 @@ func (r *Reader) fetch(ctx context.Context, f File, index, off, m uint32) (piece
 type answer struct {
 	from  *servers.Server
 	reply *link.Reply
-	sums  wire.ReadReply
 	err   error
 }
 
@@ -100,7 +99,9 @@ type attempt struct {
 	off, m  uint32
 	order   []*servers.Server
 	answers chan answer
+	remote  *Remote // not nil: it takes the answers
 
+	waited         time.Duration // before wait
 	asked, waiting int
 	overtaken      bool // the bytes have come from a replica that was asked because another one took too long
 }
@@ -117,7 +118,9 @@ func (t *attempt) askNext() bool {
 	if t.asked == len(t.order) {
 		return false
 	}
-	t.r.ask(t.order[t.asked], t.loc, t.off, t.m, t.answers)
+	if conn := t.ask(t.order[t.asked]); conn != nil {
+		conn.Flush()
+	}
 	t.asked++
 	t.waiting++
 	return true
@@ -125,26 +128,19 @@ func (t *attempt) askNext() bool {
 
 // wait returns the first answer that is right. It asks the next replica when one fails, or after patience.
 func (t *attempt) wait(ctx context.Context, patience time.Duration) (*link.Reply, error) {
-	r, loc, waited := t.r, t.loc, patience
+	r, loc, waited := t.r, t.loc, t.waited+patience
 	defer func() {
 		if t.waiting > 0 {
 			r.dropAnswers(t.answers, t.waiting)
 		}
 	}()
-	hedge := time.NewTimer(waited)
+	hedge := time.NewTimer(patience)
 	defer hedge.Stop()
 	var first error
 	for t.waiting > 0 {
 		select {
 		case a := <-t.answers:
 			t.waiting--
-			if a.err == nil {
-				if bad := chunk.Verify(a.sums.Sums, t.off, a.reply.Data); bad >= 0 || len(a.reply.Data) != int(t.m) {
-					r.met.corrupt.Inc()
-					a.reply.Free()
-					a.err = status.Errorf(status.Corrupt, "chunk %v: what came does not match its checksums", loc.Chunk)
-				}
-			}
 			if a.err == nil {
 				t.overtaken = t.waiting > 0 && a.from != t.order[0]
 				return a.reply, nil
@@ -231,36 +227,14 @@ func hedgeAfter(v *servers.Server) time.Duration {
 	return min(max(hedgeFactor*v.Latency(), hedgeMin), hedgeMax)
 }
 
-// ask sends one read; its answer goes to answers.
-func (r *Reader) ask(v *servers.Server, loc *wire.ChunkLoc, off, m uint32, answers chan<- answer) {
-	req := &wire.Read{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Off: off, Len: m, Token: loc.Token}
+// ask queues one read, and returns the connection that is to be flushed; nil: one is being made.
+func (t *attempt) ask(v *servers.Server) *link.Conn {
+	r, m := t.r, int64(t.m)
 	r.met.requests.Inc()
-	lane := v.Begin(int64(m))
-	start := func(conn *link.Conn) {
-		sent := r.now()
-		conn.Start(req, nil, func(got *link.Reply) {
-			v.End(lane, int64(m))
-			a := answer{from: v, err: got.Err}
-			if a.err == nil {
-				if a.err = got.Decode(&a.sums); a.err == nil {
-					kept := *got
-					a.reply = &kept
-				}
-			}
-			if a.err == nil {
-				v.Took(time.Duration(r.now() - sent))
-			} else {
-				got.Free()
-			}
-			if a.err != nil && conn.Err() != nil {
-				v.Doubt()
-			}
-			answers <- a
-		})
-	}
+	lane := v.Begin(m)
 	if conn := v.Alive(lane); conn != nil {
-		start(conn)
-		return
+		t.queue(v, lane, conn)
+		return conn
 	}
 	ok := r.cfg.Go(func() {
 		conn, err := v.Dial(r.ctx, lane)
@@ -268,14 +242,55 @@ func (r *Reader) ask(v *servers.Server, loc *wire.ChunkLoc, off, m uint32, answe
 			conn, err = v.Dial(r.ctx, servers.Read)
 		}
 		if err != nil {
-			v.End(lane, int64(m))
-			answers <- answer{err: err}
+			v.End(lane, m)
+			t.deliver(answer{err: err})
 			return
 		}
-		start(conn)
+		t.queue(v, lane, conn)
+		conn.Flush()
 	})
 	if !ok {
-		v.End(lane, int64(m))
-		answers <- answer{err: caller.Closed()}
+		v.End(lane, m)
+		t.deliver(answer{err: caller.Closed()})
+	}
+	return nil
+}
+
+// queue is ask with a connection.
+func (t *attempt) queue(v *servers.Server, lane servers.Lane, conn *link.Conn) {
+	loc, sent := t.loc, t.r.now()
+	conn.Queue(&wire.Read{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Off: t.off, Len: t.m, Token: loc.Token}, nil, func(got *link.Reply) {
+		v.End(lane, int64(t.m))
+		if err := t.check(got); err != nil {
+			got.Free()
+			if conn.Err() != nil {
+				v.Doubt()
+			}
+			t.deliver(answer{from: v, err: err})
+			return
+		}
+		v.Took(time.Duration(t.r.now() - sent))
+		t.deliver(answer{from: v, reply: got})
+	})
+}
+
+// check verifies a reply. It runs on the connection's read goroutine, where the bytes are still in the processor's cache.
+func (t *attempt) check(got *link.Reply) error {
+	var reply wire.ReadReply
+	if err := got.Decode(&reply); err != nil {
+		return err
+	}
+	if len(got.Data) != int(t.m) || chunk.Verify(reply.Sums, t.off, got.Data) >= 0 {
+		t.r.met.corrupt.Inc()
+		return status.Errorf(status.Corrupt, "chunk %v: what came does not match its checksums", t.loc.Chunk)
+	}
+	return nil
+}
+
+func (t *attempt) deliver(a answer) {
+	if t.remote != nil {
+		t.remote.answered(a)
+	} else {
+		t.answers <- a
 	}
 }

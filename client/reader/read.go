@@ -17,6 +17,8 @@ type Read struct {
 	stream  *Stream
 	runs    []*run // that are to be loaded for it, or ahead of it
 	surveys []*survey
+	size    int64 // of the file
+	remote  *Remote
 }
 
 // want is one run of bytes to be fetched for a Read.
@@ -37,7 +39,7 @@ func (r *Reader) Plan(f File, s *Stream, p []byte, off int64) Read {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	through, from, to := s.see(off, int64(len(p)), size, r.mostAhead(s))
-	rd := Read{r: r, f: f, bytes: len(p), stream: s}
+	rd := Read{r: r, f: f, bytes: len(p), stream: s, size: size}
 	for len(p) > 0 {
 		index, in := uint32(off/chunk.Size), uint32(off%chunk.Size)
 		m := min(len(p), int(chunk.Size-in))
@@ -127,7 +129,10 @@ func (r *Reader) Keep(f File, p []byte) {
 // Do carries the read out. f is not locked.
 func (rd Read) Do(ctx context.Context) error {
 	rd.start()
-	err := rd.fulfil(ctx)
+	var err error
+	if q := rd.remote; q == nil || q.done == nil || !q.resume(ctx) {
+		err = rd.fulfil(ctx)
+	}
 	if err == nil {
 		rd.r.met.bytes.Add(rd.bytes)
 	}
@@ -155,12 +160,12 @@ func (rd *Read) start() {
 
 // fulfil fetches all wants, several at a time.
 func (rd *Read) fulfil(ctx context.Context) error {
-	r, f, s, wants := rd.r, rd.f, rd.stream, rd.wants
+	r, wants := rd.r, rd.wants
 	switch len(wants) {
 	case 0:
 		return nil
 	case 1:
-		return r.one(ctx, f, s, wants[0])
+		return rd.one(ctx, wants[0])
 	}
 	errs := make(chan error, len(wants))
 	mine := -1 // the last one is done here
@@ -169,20 +174,20 @@ func (rd *Read) fulfil(ctx context.Context) error {
 			continue
 		}
 		if mine >= 0 {
-			before := wants[mine]
-			if !r.cfg.Go(func() { errs <- r.one(ctx, f, s, before) }) {
-				errs <- r.one(ctx, f, s, before)
+			before, copied := wants[mine], *rd // rd stays on its caller's stack
+			if !r.cfg.Go(func() { errs <- copied.one(ctx, before) }) {
+				errs <- rd.one(ctx, before)
 			}
 		}
 		mine = i
 	}
 	if mine >= 0 {
-		errs <- r.one(ctx, f, s, wants[mine])
+		errs <- rd.one(ctx, wants[mine])
 	}
 	// Blocks come last: what loads one may wait for places that a want above asks for.
 	for _, w := range wants {
 		if w.block != nil {
-			errs <- r.one(ctx, f, s, w)
+			errs <- rd.one(ctx, w)
 		}
 	}
 	var err error
@@ -194,28 +199,38 @@ func (rd *Read) fulfil(ctx context.Context) error {
 	return err
 }
 
-// one fetches one want.
-func (r *Reader) one(ctx context.Context, f File, s *Stream, w want) error {
-	if b := w.block; b != nil {
-		defer r.cache.put(b)
+// await waits until the block of a want is loaded.
+func (rd *Read) await(ctx context.Context, w want) error {
+	b := w.block
+	select {
+	case <-b.ready:
+	default:
+		caller.Waits(ctx)
+		rd.stream.waited.Add(int64(len(w.dst)))
+		rd.r.disks.hurry(b)
 		select {
 		case <-b.ready:
-		default:
-			caller.Waits(ctx)
-			s.waited.Add(int64(len(w.dst)))
-			r.disks.hurry(b)
-			select {
-			case <-b.ready:
-			case <-ctx.Done():
-				return caller.Error(ctx)
-			}
+		case <-ctx.Done():
+			return caller.Error(ctx)
 		}
-		if b.err != nil {
-			return b.err
+	}
+	if b.err == nil {
+		rd.r.met.cacheHits.Inc()
+		rd.r.cache.consume(b, int64(len(w.dst)), rd.size)
+	}
+	return b.err
+}
+
+// one fetches one want.
+func (rd *Read) one(ctx context.Context, w want) error {
+	r, f := rd.r, rd.f
+	if b := w.block; b != nil {
+		defer r.cache.put(b)
+		err := rd.await(ctx, w)
+		if err == nil {
+			b.piece.copyTo(w.dst, w.off%blockSize)
 		}
-		r.met.cacheHits.Inc()
-		b.piece.copyTo(w.dst, w.off%blockSize)
-		return nil
+		return err
 	}
 	if w.where != nil && r.readShort(ctx, w.where, w.load, w.dst, w.off) {
 		return nil

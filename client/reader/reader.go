@@ -13,7 +13,7 @@
 //
 // # Locks
 //
-// File.Lock comes first, then Stream.mu, then one of scheduler.mu, lenders.mu and lender.mu, or the owner's in
+// File.Lock comes first, then Stream.mu, then one of scheduler.mu, remotes.mu, lenders.mu and lender.mu, or the owner's in
 // Config.Go. cache.mu is the last. lenders.mu comes before that of package servers, and lender.mu before the owner's in
 // Config.Go. None is held while waiting for anything.
 package reader
@@ -29,6 +29,7 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 
 	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/client/lru"
 	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/health"
@@ -108,6 +109,7 @@ type Reader struct {
 	cache   *cache
 	maps    *cache // where bytes lie, see short.go
 	lenders lenders
+	remotes remotes
 	disks   scheduler
 	ahead   atomic.Int64 // Limits.Ahead
 }
@@ -119,6 +121,7 @@ func New(ctx context.Context, cfg Config) *Reader {
 		lenders: lenders{m: make(map[wire.Replica]*lender)},
 	}
 	r.disks = scheduler{start: r.startRun, drop: r.dropRun, now: r.now, disks: make(map[diskID]*diskQueue)}
+	r.remotes.list.Of = func(q *Remote) *lru.Links[Remote] { return &q.Links }
 	gauge := func(name string, f func() int64) {
 		cfg.Metrics.GetOrCreateGauge("varve_client_"+name, func() float64 { return float64(f()) })
 	}

@@ -1,0 +1,146 @@
+package reader
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/client/lru"
+	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/wire"
+)
+
+// Remote is a read that one request to a chunkserver brings, and for which no goroutine waits: the connection's read goroutine
+// ends it. To park a goroutine and wake it costs more than all else that the mount does for 4 KiB.
+type Remote struct {
+	attempt
+	where wire.ChunkLoc
+	dst   []byte
+	done  func(there bool) // nil: Start was not called
+	late  bool             // it was given up for its time
+
+	// Guarded by remotes.mu.
+	lru.Links[Remote]
+	began, due int64 // monotonic; due is 0 when it is not in the list
+}
+
+// Remote returns the request that brings all of rd, or nil where more has to be done. It need not be started.
+func (rd *Read) Remote() *Remote {
+	if len(rd.wants) != 1 || len(rd.runs) > 0 || rd.wants[0].block != nil || rd.wants[0].where != nil {
+		return nil
+	}
+	w := &rd.wants[0]
+	rd.f.Lock()
+	loc, ok := rd.f.Placed(w.index)
+	rd.f.Unlock()
+	m := uint32(len(w.dst))
+	if !ok || len(loc.Replicas) == 0 || w.off+m > loc.Valid {
+		return nil
+	}
+	q := &Remote{where: loc, dst: w.dst}
+	order := rd.r.rank(&q.where, w.off/blockSize)
+	q.attempt = attempt{r: rd.r, loc: &q.where, off: w.off, m: m, order: order, answers: make(chan answer, len(order)), remote: q}
+	rd.remote = q
+	return q
+}
+
+// Start queues the request, and returns the connection that is to be flushed, or nil. done is called once, perhaps before Start
+// returns, and must not block. With true the bytes are there and the Read is done. With false the chunkserver has failed or takes
+// too long, and Do goes on from there.
+func (q *Remote) Start(done func(there bool)) caller.Flusher {
+	q.done, q.asked, q.waiting = done, 1, 1
+	q.r.remotes.add(q, q.r.now(), hedgeAfter(q.order[0]))
+	if conn := q.ask(q.order[0]); conn != nil {
+		return conn
+	}
+	return nil
+}
+
+// answered takes an answer on the connection's read goroutine.
+func (q *Remote) answered(a answer) {
+	first := q.r.remotes.remove(q)
+	if !first || a.err != nil {
+		q.answers <- a
+		if first {
+			q.done(false)
+		}
+		return
+	}
+	q.take(a.reply)
+	q.r.met.bytes.Add(len(q.dst))
+	q.done(true)
+}
+
+func (q *Remote) take(reply *link.Reply) {
+	copy(q.dst, reply.Data)
+	reply.Free()
+}
+
+// resume waits for a request that was started, and asks the other replicas; false: none has the bytes now.
+func (q *Remote) resume(ctx context.Context) bool {
+	caller.Waits(ctx)
+	patience := hedgeAfter(q.order[0])
+	if q.late {
+		q.waited, patience = time.Duration(q.r.now()-q.began), 0
+	}
+	reply, err := q.wait(ctx, patience)
+	if err == nil {
+		q.take(reply)
+	}
+	return err == nil
+}
+
+// lookEvery is how often remotes looks for requests that take too long.
+const lookEvery = hedgeMin / 3
+
+// remotes are the Remotes that were started and have no answer. They share a timer: to set one wakes a thread.
+type remotes struct {
+	mu      sync.Mutex
+	list    lru.List[Remote]
+	looking bool
+}
+
+func (s *remotes) add(q *Remote, now int64, patience time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	q.began, q.due = now, now+int64(patience)
+	s.list.Front(q)
+	if !s.looking {
+		s.looking = true
+		time.AfterFunc(lookEvery, q.r.giveUpRemotes)
+	}
+}
+
+// remove takes a request out; false: it is out already.
+func (s *remotes) remove(q *Remote) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if q.due == 0 {
+		return false
+	}
+	s.list.Unlink(q)
+	q.due = 0
+	return true
+}
+
+// giveUpRemotes hands the requests that take too long back to their owners.
+func (r *Reader) giveUpRemotes() {
+	s, now := &r.remotes, r.now()
+	var late []*Remote
+	s.mu.Lock()
+	for q := s.list.Oldest; q != nil; q = q.Newer {
+		if q.due <= now {
+			s.list.Unlink(q) // which leaves its own links
+			q.due, q.late = 0, true
+			late = append(late, q)
+		}
+	}
+	if s.looking = s.list.Oldest != nil; s.looking {
+		time.AfterFunc(lookEvery, r.giveUpRemotes)
+	}
+	s.mu.Unlock()
+	for _, q := range late {
+		q.done(false)
+	}
+}
