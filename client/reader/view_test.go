@@ -10,7 +10,7 @@ import (
 func TestView(t *testing.T) {
 	data := random(12 * blockSize)
 	r, f := newTestReader(t, func(cfg *Config) { cfg.NoShort = true }, startServer(t, data))
-	r.Limit(Limits{Cache: 8 * blockSize, Ahead: 2 * blockSize})
+	r.Limit(Limits{Cache: 11 * blockSize, Ahead: 2 * blockSize})
 	f.loc.Valid = 10*blockSize + 5
 	want := slices.Concat(data[:f.loc.Valid], make([]byte, len(data)-int(f.loc.Valid)))
 	for _, forget := range []bool{false, true} {
@@ -29,6 +29,6 @@ func TestView(t *testing.T) {
 			same(t, slices.Concat(v.Parts[:]...), want[off:][:3*blockSize/4])
 			v.Release()
 		}
-		eventually(t, "the cache is empty", func() bool { return r.cache.size() == 0 })
+		eventually(t, "the cache is empty", func() bool { return forget || r.cache.size() == 0 })
 	}
 }

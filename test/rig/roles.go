@@ -141,7 +141,7 @@ func (r *mountRole) run(log *slog.Logger) error {
 	notify := fuse.NewNotifier()
 	c, err := client.Connect(ctx, client.Config{
 		Masters: []string{r.Master}, Key: key, Path: r.Path, Host: r.Name, Mount: r.Dir,
-		ReadOnly: opts.ReadOnly, Atime: opts.Atime, NoDirAtime: opts.NoDirAtime, Notify: notify, Log: log, Timeout: r.Timeout, Intents: r.Dir + ".intents",
+		ReadOnly: opts.ReadOnly, NoShort: opts.NoShort, Atime: opts.Atime, NoDirAtime: opts.NoDirAtime, Notify: notify, Log: log, Timeout: r.Timeout, Intents: r.Dir + ".intents",
 	})
 	if err != nil {
 		return err
