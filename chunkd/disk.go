@@ -42,6 +42,7 @@ type disk struct {
 	refused  atomic.Pointer[string] // why it was not taken back, last
 	gone     atomic.Bool            // its directory is not there, or could not be opened: it may come back
 	unlisted atomic.Bool            // it has arrived, and the news for the masters lacks its chunks
+	unclean  atomic.Bool            // its store has closed without making durable what it had accepted
 	retry    retry
 	once     sync.Once
 	reported sync.Once // its chunks, as lost
@@ -215,6 +216,7 @@ func (d *disk) close() error {
 	d.closed.Do(func() {
 		if d.store != nil {
 			err = d.store.Close()
+			d.unclean.Store(err != nil)
 		}
 		if d.eng != nil {
 			err = errors.Join(err, d.eng.Close())

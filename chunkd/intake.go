@@ -74,6 +74,7 @@ func (s *Server) takeIn(place, d *disk, err error, asked bool) error {
 		if old := s.shelf.known.get().Disks[d.path]; old != 0 && old != d.id { // else a start after a crash would refuse it
 			s.shelf.remember(d)
 		}
+		s.resendTo(d)
 		d.unlisted.Store(true)
 		if s.shelf.replace(place, d) {
 			s.arrived(d)

@@ -186,3 +186,43 @@ func TestIDFilter(t *testing.T) {
 		}
 	}
 }
+
+// TestNoCopyWithAHole: a chunk whose disk leaves between two writes is made anew only under a higher version.
+func TestNoCopyWithAHole(t *testing.T) {
+	s := start(t, newMaster(t), t.TempDir(), t.TempDir(), t.TempDir())
+	u := use(t, s)
+	for i, leave := range []func(*disk){
+		func(d *disk) {
+			must(t, s.Reload(slices.DeleteFunc(slices.Clone(s.cfg.Dirs), func(dir string) bool { return dir == d.path })))
+		},
+		func(d *disk) { d.fail(syscall.EIO) },
+	} {
+		id := chunk.ID(i + 1)
+		u.write(wire.Write{Chunk: id, Create: true}, data(4096, 1))
+		d, _, err := s.shelf.find(id)
+		must(t, err)
+		leave(d)
+		_, err = u.send(wire.Write{Chunk: id, Create: true, Off: 4096}, data(4096, 2))
+		wantCode(t, err, status.DiskFailed)
+		u.write(wire.Write{Chunk: id, Version: 2, Create: true}, data(8192, 3))
+	}
+	if s.shelf.forgetDeparted(time.Now().Add(2 * departedFor)); len(s.shelf.lookup.Load().departed) > 0 {
+		t.Error("a disk that was taken out stays in memory")
+	}
+}
+
+// TestWritersResendToAFailedDisk: before a disk serves again that has lost accepted writes, writers lose their connection.
+func TestWritersResendToAFailedDisk(t *testing.T) {
+	dir := t.TempDir()
+	s := start(t, newMaster(t), dir)
+	u, d := use(t, s), s.shelf.at(dir)
+	u.write(wire.Write{Chunk: 1, Create: true}, data(10, 1))
+	d.fail(syscall.EIO)
+	d.retire()
+	d.unclean.Store(true)
+	must(t, s.Reload([]string{dir}))
+	serves(t, s, dir)
+	if u.c.Call(bg, &wire.Sync{Chunks: []chunk.ID{1}}, nil, nil) == nil {
+		t.Error("the writer can sync as if nothing had happened")
+	}
+}

@@ -142,6 +142,7 @@ func (s *Server) probe() {
 		case <-t.C:
 			if n%shareEvery == 0 {
 				s.shareCache()
+				s.shelf.forgetDeparted(time.Now())
 			}
 			for _, d := range s.shelf.alive() {
 				d.probe()

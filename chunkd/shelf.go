@@ -36,7 +36,8 @@ type shelf struct {
 type lookup struct {
 	// disks are in the order in which they began to serve. Of two copies of a chunk the first is found, so that a disk
 	// which arrives changes nothing until its duplicates are removed (duplicates.go).
-	disks []*disk
+	disks    []*disk
+	departed []departure
 
 	// hints spare asking each disk for a chunk that is in use: its number, shifted by hintBits, and the index of its disk.
 	hints [1 << 12]atomic.Uint64
@@ -69,10 +70,15 @@ func (s *shelf) at(dir string) *disk {
 
 // arrange makes all the places. mu is held, or the shelf is not shared yet.
 func (s *shelf) arrange(all []*disk) {
-	next := new(lookup)
-	for _, d := range slices.Concat(s.lookup.Load().disks, all) {
-		if d.store != nil && slices.Contains(all, d) && !slices.Contains(next.disks, d) {
+	old := s.lookup.Load()
+	next := &lookup{departed: slices.Clone(old.departed)}
+	for _, d := range slices.Concat(old.disks, all) {
+		switch {
+		case d.store == nil || slices.Contains(next.disks, d):
+		case slices.Contains(all, d):
 			next.disks = append(next.disks, d)
+		default:
+			next.departed = append(next.departed, departure{d, time.Now()})
 		}
 	}
 	s.lookup.Store(next)

@@ -171,8 +171,10 @@ func (w *writing) store(more bool) (segment.Ticket, error) {
 	disks := s.shelf.lookup.Load()
 	d, info, err := s.shelf.findAt(m.Chunk, m.Min, m.Version)
 	fresh := false
-	if notFound(err) && m.Create { // also while disks are opened: the writer sends all that the chunk has
-		d, err = s.reserved.diskFor(m.Chunk, s.shelf, m.Off == 0 && m.Len < smallChunk)
+	if notFound(err) && m.Create { // also while disks are opened: after a restart the writer sends all again
+		if err = s.shelf.mayMake(m.Chunk, m.Version); err == nil {
+			d, err = s.reserved.diskFor(m.Chunk, s.shelf, m.Off == 0 && m.Len < smallChunk)
+		}
 		fresh = true
 	}
 	if err == nil && (fresh || info.Version < m.Version) {
