@@ -29,7 +29,7 @@ func benchStore(b *testing.B) *Store {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { s.Close() })
-	for s.preparedSegments() < preparedAhead {
+	for s.preparedSegments() == 0 {
 	}
 	return s
 }

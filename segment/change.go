@@ -11,10 +11,17 @@ import (
 // do not exist count as durable.
 func (s *Store) Sync(ids []chunk.ID) error {
 	s.mu.Lock()
+	for _, id := range ids {
+		if err := s.logChunk(id); err != nil {
+			s.unlock()
+			return err
+		}
+	}
 	var frames []*frame
 	for _, id := range ids {
 		if r := s.index.find(id); r != nil {
 			if f := s.frameOf(r); f != nil && (len(frames) == 0 || frames[len(frames)-1] != f) {
+				s.want(f)
 				frames = append(frames, f)
 			}
 		}
@@ -136,7 +143,7 @@ func (s *Store) delete(id chunk.ID, most chunk.Version) (*frame, error) {
 		return nil, err
 	}
 	defer s.index.unpin(id)
-	f, _, err := s.reserve(&part{chunk: id}, true, 0, 0)
+	f, _, err := s.reserve(&part{chunk: id, deletes: true}, true, 0, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -145,6 +152,7 @@ func (s *Store) delete(id chunk.ID, most chunk.Version) (*frame, error) {
 		return s.delete(id, most)
 	}
 	s.log1(f, &entry{kind: kindDelete, chunk: id, lsn: s.nextLSN()}, nil)
+	s.dropStream(streamKey{chunk: id})
 	s.want(f)
 	return f, nil
 }

@@ -113,7 +113,7 @@ func TestCheckpointIsTheLog(t *testing.T) {
 	}
 	used, taken := 0, 0
 	for run := range runs {
-		w := newWorld(t, fmt.Sprintf("seed %d", run), uint64(run), 512)
+		w := newWorld(t, fmt.Sprintf("seed %d", run), uint64(run), 512).eitherMedium(run)
 		inside := false
 		w.onStep = func() {
 			if s := w.s; s.index.snap == nil || inside {

@@ -181,7 +181,7 @@ func (s *Store) testify() error {
 		}
 		for i := range s.heads {
 			h := &s.heads[(headClean+i)%heads]
-			if h.broken != nil || len(h.flight) >= maxFlight {
+			if h.broken != nil || s.full(h) {
 				continue
 			}
 			if h.open == nil && (h.seg == nil || s.room(h.seg) < headerSize) {
@@ -218,6 +218,7 @@ func (s *Store) moveChunk(g *segment, id chunk.ID) error {
 		if !more {
 			return s.moveState(g, id)
 		}
+		s.planMove(r)
 		s.unlock()
 		err = r.run()
 		s.letGo(r)

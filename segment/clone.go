@@ -75,6 +75,9 @@ func (s *Store) beginClone(from chunk.ID, fromVersion chunk.Version, to chunk.ID
 		if err := s.usable(); err != nil {
 			return nil, err
 		}
+		if err := s.logChunk(from); err != nil {
+			return nil, err
+		}
 		if r := s.index.find(to); r != nil && r.alive() {
 			if r.version != toVersion {
 				return nil, status.Errorf(status.StaleVersion, "chunk %v has version %d, the clone is to have %d", to, r.version, toVersion)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/sim"
 	"github.com/varvefs/varve/status"
 )
@@ -19,7 +20,7 @@ func TestCrashAtRandom(t *testing.T) {
 	}
 	total, cleaned, merged, clones := 0, 0, 0, 0
 	for run := range runs {
-		w := newWorld(t, fmt.Sprintf("seed %d", run), uint64(run), 512)
+		w := newWorld(t, fmt.Sprintf("seed %d", run), uint64(run), 512).eitherMedium(run)
 		w.onStep = func() {
 			if w.rnd.IntN(40) == 0 {
 				w.crash(sim.Random(w.rnd.Uint64()), 1)
@@ -55,7 +56,7 @@ func TestCrashOnDevice(t *testing.T) {
 	}
 	total := 0
 	for run := range runs {
-		w := newDeviceWorld(t, fmt.Sprintf("device, seed %d", run), uint64(run))
+		w := newDeviceWorld(t, fmt.Sprintf("device, seed %d", run), uint64(run)).eitherMedium(run)
 		w.onStep = func() {
 			if w.rnd.IntN(40) == 0 {
 				w.crash(sim.Random(w.rnd.Uint64()), 1)
@@ -93,6 +94,18 @@ func (w *world) cloneAnew(id chunk.ID) {
 	}
 }
 
+// streams writes large pieces to some chunks in turn, and waits for few of them.
+func (w *world) streams(ids ...chunk.ID) error {
+	for i := range w.rnd.IntN(6) {
+		id, off := ids[i%len(ids)], uint32(w.rnd.IntN(int(modelSize-w.s.partMax)/blockSize+1))*blockSize
+		v := max(w.history(id).last().version, 1)
+		if err := w.write(Write{Chunk: id, Version: v, Create: true, Off: off, Data: w.fill(int(w.s.partMax)), More: w.rnd.IntN(2) == 0}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // besides is how much higher the number is of what is written beside a chunk.
 const besides = 100
 
@@ -125,7 +138,10 @@ func (w *world) random() {
 	case 4:
 		err = w.write(Write{Chunk: id, Version: v, Create: true, What: WriteTrim, Off: off})
 	case 5:
-		err = w.s.Sync([]chunk.ID{id})
+		h := w.history(id)
+		if err = w.s.Sync([]chunk.ID{id}); err == nil {
+			h.ack(h.base + len(h.states) - 1)
+		}
 	case 6, 7, 8, 9:
 		for range 1 + w.rnd.IntN(5) {
 			if w.onStep != nil {
@@ -155,6 +171,9 @@ func (w *world) random() {
 	case 14: // a frame of its own
 		off = min(off, modelSize-w.s.partMax) &^ (blockSize - 1)
 		err = w.write(Write{Chunk: id, Version: v, Create: true, Off: off, Data: w.fill(int(w.s.partMax))})
+		if w.medium == engine.HDD && err == nil {
+			err = w.streams(id, 1+id%6)
+		}
 	case 12:
 		err = w.write(Write{Chunk: id, Version: v + 1, Create: true, Off: off, Data: w.fill(n)})
 	case 22, 23, 24:

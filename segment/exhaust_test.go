@@ -3,6 +3,7 @@ package segment
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/sim"
 	"github.com/varvefs/varve/status"
 )
@@ -252,8 +254,10 @@ func TestCrashEverywhere(t *testing.T) {
 						if pieces > 0 && (i < len(most)-1 || n/shards%pieces != piece) {
 							continue
 						}
-						for variant := range 4 {
-							if i == len(most)-1 && tortureTime()+time.Duration(pieces) == 0 && variant != turns[n/shards%len(turns)] {
+						for variant := range 8 {
+							// A hard disk has each of the shortest sequences, and every seventh of the others.
+							usual := tortureTime()+time.Duration(pieces) == 0
+							if usual && (i == len(most)-1 && variant&3 != turns[n/shards%len(turns)] || variant >= 4 && i > 0 && n%7 != 0) {
 								continue
 							}
 							some := budget
@@ -282,8 +286,8 @@ func power(n, k int) int {
 
 // sequence does sequence n of length acts and returns the number of crash states.
 func sequence(t *testing.T, half *world, n, length, variant, most int) int {
-	full, eager := variant&1 != 0, variant&2 != 0
-	name := fmt.Sprintf("half full %v, eager %v:", full, eager)
+	full, eager, medium := variant&1 != 0, variant&2 != 0, variant>>2
+	name := fmt.Sprintf("%v, half full %v, eager %v:", engine.Medium(medium), full, eager)
 	var seq []act
 	for k := n; len(seq) < length; k /= len(acts) {
 		seq = append(seq, acts[k%len(acts)])
@@ -296,6 +300,7 @@ func sequence(t *testing.T, half *world, n, length, variant, most int) int {
 	} else {
 		w = newWorld(t, name, seed, 512)
 	}
+	w.eitherMedium(medium)
 	w.onStep = func() { w.explore(most) }
 	w.explore(most)
 	for _, a := range seq {
@@ -304,6 +309,9 @@ func sequence(t *testing.T, half *world, n, length, variant, most int) int {
 		for eager && w.disk.Step() {
 			w.explore(most)
 		}
+	}
+	if w.medium == engine.HDD {
+		w.must(w.s.Sync(slices.Sorted(maps.Keys(w.chunks))))
 	}
 	for w.disk.Step() {
 		w.explore(most)

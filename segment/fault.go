@@ -25,6 +25,7 @@ func (s *Store) writeFailed(f *frame, err error) {
 	}
 	f.bad = true
 	s.faults++
+	s.batches.failedIn = g.file
 	s.log.Error("write failed", "disk", s.diskID, "segment", g.n, "offset", f.off, "bytes", f.size, "error", err)
 	if s.faults > maxFaults || s.failed != nil {
 		s.fail(fmt.Errorf("%d writes failed, the last: %w", s.faults, err))

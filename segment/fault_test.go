@@ -21,7 +21,7 @@ func TestWriteErrors(t *testing.T) {
 	}
 	faults := uint64(0)
 	for run := range runs {
-		w := newWorld(t, fmt.Sprintf("seed %d", run), 1000+uint64(run), 512)
+		w := newWorld(t, fmt.Sprintf("seed %d", run), 1000+uint64(run), 512).eitherMedium(run)
 		w.onStep = func() {
 			if w.rnd.IntN(30) == 0 {
 				w.crash(sim.Random(w.rnd.Uint64()), 1)
@@ -31,7 +31,7 @@ func TestWriteErrors(t *testing.T) {
 		for range steps {
 			if left > 0 && w.rnd.IntN(40) == 0 {
 				left--
-				w.disk.Inject(sim.Fault{Effect: sim.Fail, Kinds: []engine.Kind{engine.WriteSync}, File: containerName(uint32(w.rnd.IntN(4))), Times: 1})
+				w.disk.Inject(sim.Fault{Effect: sim.Fail, Kinds: w.writeKinds(), File: containerName(uint32(w.rnd.IntN(4))), Times: 1})
 			}
 			w.random()
 			if w.rnd.IntN(150) == 0 {

@@ -1,15 +1,17 @@
 package segment
 
 import (
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/segment/internal/iosched"
 )
 
 const (
-	maxFlight  = 8    // frames of one head that are in flight
+	maxFlight  = 8    // frames of one head that are in flight on an SSD
 	eagerSmall = 2    // a frame that is not full leaves when fewer are in flight
 	inlineMax  = 3072 // payload that may lie in the header when it is alone in its frame
 	inlineFew  = 256  // payload that always may
@@ -44,6 +46,7 @@ type frame struct {
 	loose    bool // seal of a retired segment: nobody waits for it, and it may fail
 	hurry    bool // somebody waits for it: it leaves as soon as it may
 	closed   bool // takes no more entries
+	queued   bool // it may leave, and waits for others to share a flush with
 	launched bool // the engine has it, or is about to
 	written  bool // its I/O is done
 	bad      bool // its I/O failed: it is written again elsewhere
@@ -53,9 +56,14 @@ type frame struct {
 	waits *waiter // those in Ticket.Wait
 	then  []func(error)
 
-	began time.Time // when the engine got it
-	next  *frame    // in Store.ready, or in Store.lent
-	io    *carrier  // from launch until the I/O is done
+	gathered chunk.ID // without a head: it stands for the writes of this chunk that are not logged yet
+
+	tick  uint64        // of the scheduler when it was begun
+	cost  iosched.Nanos // its part of what is pending
+	ahead iosched.Nanos // what was pending when the engine got it
+	began time.Time     // when the engine got it
+	next  *frame        // in Store.ready, or in Store.lent
+	io    *carrier      // from launch until the I/O is done
 }
 
 // carrier is the operation of a frame that is launched. Carriers and waiters are used again
@@ -68,7 +76,7 @@ type carrier struct {
 
 var carriers = sync.Pool{New: func() any {
 	c := new(carrier)
-	c.op.Kind, c.ops[0] = engine.WriteSync, &c.op
+	c.ops[0] = &c.op
 	return c
 }}
 
@@ -89,7 +97,7 @@ type answer struct {
 // newFrame starts a frame in buf at the end of the head's segment. mu is held.
 func (s *Store) newFrame(h *head, buf []byte) *frame {
 	f := &frame{store: s, head: h, seg: h.seg, buf: buf, off: h.seg.end, limit: uint32(len(buf)), used: fixedSize, size: headerSize, repeated: uint16(len(h.names))}
-	f.inline = headerSize - 4*uint32(len(h.names))
+	f.inline, f.tick = headerSize-4*uint32(len(h.names)), s.sched.ticks
 	putNames(f.buf, h.names)
 	h.names = h.names[:0]
 	h.seg.flight = append(h.seg.flight, f)
@@ -157,6 +165,10 @@ func (s *Store) close(h *head) {
 	}
 	f.sum = hd.put(f.buf)
 	g.note(&hd, f.buf[:f.used])
+	if f.cost = s.sched.model.Transfer(int(size)); len(h.flight) == 0 || !s.sched.hdd {
+		f.cost += s.sched.model.Access
+	}
+	s.sched.pending += f.cost
 	h.flight = append(h.flight, f)
 	s.stat.frames.Inc()
 	s.stat.entries.Add(int(f.count))
@@ -172,17 +184,26 @@ func (s *Store) close(h *head) {
 func (s *Store) launch(f *frame) {
 	g := f.seg
 	if len(g.flight) > 0 && g.flight[0].off == 0 && g.flight[0] != f {
-		g.held = append(g.held, f)
+		g.held, f.queued = append(g.held, f), false
 		return
 	}
 	f.written, f.bad = false, false
+	if s.sched.hdd && !f.loose {
+		f.queued, s.sched.stale = true, true
+		return
+	}
+	s.carry(f, engine.WriteSync)
+	f.next = s.ready
+	s.ready = f
+}
+
+// carry makes the operation that writes a frame. mu is held.
+func (s *Store) carry(f *frame, kind engine.Kind) {
 	if f.io = carriers.Get().(*carrier); f.io.op.Done == nil {
 		f.io.op.Done = f.io.completed
 	}
-	f.io.f, f.io.op.Buf, f.io.op.Off = f, f.buf[:f.size], g.base+int64(f.off)
-	f.launched, f.began = true, time.Now()
-	f.next = s.ready
-	s.ready = f
+	f.io.f, f.io.op.Kind, f.io.op.Buf, f.io.op.Off = f, kind, f.buf[:f.size], f.seg.base+int64(f.off)
+	f.queued, f.launched, f.began, f.ahead = false, true, time.Now(), s.sched.pending
 }
 
 // filled tells that one reservation is copied. mu is held.
@@ -204,17 +225,19 @@ func (s *Store) filled(f *frame) {
 
 // pump lets the open frame of h leave if there is a reason to. Natural group commit: a
 // frame leaves at once when little is in flight, else it waits and collects until a
-// frame before it is done. What only the cleaner has filled waits until it is full. mu
-// is held.
+// frame before it is done. What only the cleaner has filled waits until it is full. For a
+// hard disk dispatch decides. mu is held.
 func (s *Store) pump(h *head) {
-	if f := h.open; f != nil && f.hurry && f.count > 0 && len(h.flight) < eagerSmall && h.broken == nil {
+	if s.sched.hdd {
+		s.sched.stale = true
+	} else if f := h.open; f != nil && f.hurry && f.count > 0 && len(h.flight) < eagerSmall && h.broken == nil {
 		s.close(h)
 	}
 }
 
 // want tells that somebody waits for a frame. mu is held.
 func (s *Store) want(f *frame) {
-	if !f.closed {
+	if !f.closed || s.sched.hdd && !f.hurry {
 		f.hurry = true
 		s.pump(f.head)
 	}
@@ -230,7 +253,7 @@ func (s *Store) mark() {
 			continue
 		}
 		f := s.newFrame(h, engine.Alloc(headerSize))
-		f.lsn = s.nextLSN()
+		f.lsn, f.hurry = s.nextLSN(), true
 		s.close(h)
 	}
 }
@@ -244,8 +267,21 @@ func (c *carrier) completed(op *engine.Op) {
 	s.mu.Lock()
 	f.io, c.f, op.Buf, op.Err = nil, nil, nil, nil
 	carriers.Put(c)
-	f.written = true
-	s.health.worst = max(s.health.worst, took)
+	s.health.ended(f.began, took, f.ahead)
+	if b := &s.batches.of[f.head.n]; slices.Contains(b.frames, f) {
+		b.wrote(s, f, err)
+	} else {
+		s.ended(f, err)
+	}
+	s.unlock()
+}
+
+// ended takes the result of a frame's I/O: without an error the frame is on the medium. mu is held.
+func (s *Store) ended(f *frame, err error) {
+	if f.written = true; f == s.batches.padded {
+		s.batches.padded = nil
+	}
+	s.sched.stale = s.sched.hdd
 	switch {
 	case f.loose:
 		f.seg.landed(f)
@@ -261,7 +297,6 @@ func (c *carrier) completed(op *engine.Op) {
 		s.retire(f.head)
 		s.short.since, s.short.hopeless = time.Time{}, false
 	}
-	s.unlock()
 }
 
 // advance takes the frames that are durable in order off the head's queue. mu is held.
@@ -286,6 +321,7 @@ func (s *Store) advance(h *head) {
 // finish tells all waiters of a frame how it ended and lets go of its buffer. mu is held.
 func (s *Store) finish(f *frame, err error) {
 	f.finished, f.err = true, err
+	s.sched.pending, f.cost = s.sched.pending-f.cost, 0
 	s.answer(f, err)
 	if f.seal && err == nil {
 		s.wakeKeeper()
@@ -327,8 +363,9 @@ type Ticket struct{ f *frame }
 
 // Wait returns when the write is durable, or the error that keeps it from becoming so.
 func (t Ticket) Wait() error {
+	t, err := t.logged()
 	if t.f == nil {
-		return nil
+		return err
 	}
 	s := t.f.store
 	s.mu.Lock()
@@ -348,7 +385,7 @@ func (t Ticket) Wait() error {
 		}
 		s.unlock()
 	}
-	err := <-w.done
+	err = <-w.done
 	w.next = nil
 	waiters.Put(w)
 	return err
@@ -356,10 +393,11 @@ func (t Ticket) Wait() error {
 
 // Then calls fn when the write is durable or has failed: now, if that is already known,
 // else on a goroutine of the engine, for one write of a head after the other. fn must
-// be short, must not block and must not call the store.
+// be short, must not block and must not call the store. Then may wait as Write does.
 func (t Ticket) Then(fn func(error)) {
+	t, err := t.logged()
 	if t.f == nil {
-		fn(nil)
+		fn(err)
 		return
 	}
 	s := t.f.store
@@ -370,15 +408,18 @@ func (t Ticket) Then(fn func(error)) {
 		s.unlock()
 		return
 	}
-	err := t.f.err
+	err = t.f.err
 	s.unlock()
 	fn(err)
 }
 
 // unlock gives up mu and does what was queued under it.
 func (s *Store) unlock() {
-	ready, lent := s.ready, s.lent
-	s.ready, s.lent = nil, nil
+	if s.sched.stale {
+		s.dispatch()
+	}
+	ready, lent, submit := s.ready, s.lent, s.sched.submit
+	s.ready, s.lent, s.sched.submit = nil, nil, nil
 	run := len(s.acked) > 0 && !s.acking
 	if run {
 		s.acking = true
@@ -388,6 +429,9 @@ func (s *Store) unlock() {
 		f := ready
 		ready, f.next = f.next, nil
 		f.seg.file.Submit(f.io.ops[:]...)
+	}
+	for _, o := range submit {
+		o.file.Submit(o.op)
 	}
 	for lent != nil {
 		f := lent
@@ -423,8 +467,15 @@ func (s *Store) acknowledge() {
 // wait gives up mu until something has changed. The caller looks again at what it
 // waits for.
 func (s *Store) wait() {
-	s.push()
-	if s.ready != nil || s.lent != nil || len(s.acked) > 0 && !s.acking {
+	if s.push(); s.sched.hdd {
+		s.hurryAll()
+	}
+	s.await()
+}
+
+// await is wait for a caller that needs no frame which waits for company.
+func (s *Store) await() {
+	if s.dispatch(); s.ready != nil || s.sched.submit != nil || s.lent != nil || len(s.acked) > 0 && !s.acking {
 		s.unlock()
 		s.mu.Lock()
 		return

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/segment/internal/iosched"
 	"github.com/varvefs/varve/status"
 )
 
@@ -47,6 +48,11 @@ func (imp *Import) Write(off uint32, data []byte, sums []uint32) error {
 	if !ok {
 		return status.Errorf(status.Corrupt, "chunk %v: data of the import at %d", imp.id, off)
 	}
+	w := Write{Chunk: imp.id, Off: off, Len: uint32(len(data)), Data: data, Sums: sums}
+	if s.gatherable(&w) {
+		ownRoom(&w)
+		s.rest(iosched.Repair)
+	}
 	s.mu.Lock()
 	defer s.unlock()
 	if err := s.usable(); err != nil {
@@ -55,8 +61,16 @@ func (imp *Import) Write(off uint32, data []byte, sums []uint32) error {
 	if err := s.spaceFor(off, uint32(len(data)), 0, fillImport); err != nil {
 		return err
 	}
-	p := part{chunk: imp.id, imp: imp, off: off, data: data, sums: sums, bulk: true}
-	_, err := s.writeParts(&p, func(e entry) (entry, error) {
+	if !imp.ended && s.gatherWrite(&w, imp) != nil {
+		return nil
+	}
+	return imp.log(&part{chunk: imp.id, off: off, data: data, sums: sums})
+}
+
+// log logs data of the copy. mu is held; it is given up.
+func (imp *Import) log(p *part) error {
+	p.imp, p.bulk = imp, true
+	_, err := imp.store.writeParts(p, func(e entry) (entry, error) {
 		if imp.ended {
 			return e, status.Errorf(status.Closed, "import of chunk %v", imp.id)
 		}
@@ -80,6 +94,12 @@ func (imp *Import) Commit() error {
 func (imp *Import) commit() (Ticket, error) {
 	s := imp.store
 	s.mu.Lock()
+	if st := s.gathered.streams[streamKey{imp.id, imp}]; st != nil {
+		if err := s.logStream(st); err != nil {
+			s.unlock()
+			return Ticket{}, err
+		}
+	}
 	if err := s.pinToReplace(imp.id); err != nil {
 		s.unlock()
 		return Ticket{}, err
@@ -128,6 +148,7 @@ func (imp *Import) Abort() {
 		return
 	}
 	imp.ended = true
+	s.dropStream(streamKey{imp.id, imp})
 	s.index.clear(&imp.body)
 	delete(s.imports, imp.number)
 	s.wakeKeeper()

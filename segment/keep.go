@@ -71,6 +71,9 @@ func (s *Store) tick(n int) {
 	if err := s.containers.err(); err != nil && s.usable() == nil {
 		s.fail(err)
 	}
+	if s.sched.manual && s.age() { // else the watcher does
+		s.logRested()
+	}
 	if s.usable() == nil {
 		s.mark()
 		if s.index.live <= s.level(fillWarn) {
@@ -245,14 +248,28 @@ func (s *Store) prepareLoop() {
 	}
 }
 
-// preparedAhead is how many segments that were written before are kept at hand.
-const preparedAhead = 2
+const (
+	preparedAhead = 2  // segments that were written before are kept at hand for small frames
+	prepareAfter  = 16 // small frames show that more will come
+)
+
+// toPrepare is how many segments that were written before are worth having. Large frames gain less than the zeros
+// cost, and a hard disk gets its zeros with the frames, see pad. mu is held.
+func (s *Store) toPrepare() int {
+	switch {
+	case s.sched.hdd || s.pacing.small < 0:
+		return 0
+	case s.pacing.small < prepareAfter:
+		return 1
+	}
+	return preparedAhead
+}
 
 // prepareOne prepares a segment if there are too few and tells whether it did.
 func (s *Store) prepareOne() bool {
 	s.mu.Lock()
 	n := len(s.blank)
-	if len(s.written) >= preparedAhead || n == 0 || s.short.on || s.usable() != nil {
+	if len(s.written) >= s.toPrepare() || n == 0 || s.short.on || s.usable() != nil {
 		s.unlock()
 		return false
 	}

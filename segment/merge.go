@@ -148,6 +148,7 @@ func (s *Store) mergeExtents(id chunk.ID, run []extent) {
 	defer s.index.unpin(id)
 	rec := s.index.find(id)
 	s.gather(&rec.body, off, off+uint32(len(data)), r)
+	s.planMerge(r)
 	s.unlock()
 	err := r.run()
 	s.letGo(r)

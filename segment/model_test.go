@@ -90,6 +90,7 @@ type world struct {
 	rnd    *rand.Rand
 	disk   *sim.Disk
 	device bool // the store is on a table of files (package raw) on one file of the disk
+	medium engine.Medium
 	s      *Store
 	chunks map[chunk.ID]*history
 	pairs  []pair
@@ -158,11 +159,28 @@ func (w *world) on(d *sim.Disk, step func() bool) engine.Disk {
 }
 
 func (w *world) config(step func() bool) Config {
-	cfg := Config{SegmentSize: minSegment, ContainerSegments: 4, Limit: uint64(cmp.Or(w.segments, 20)) * minSegment, Create: &testIdentity, Log: testLog, step: step}
+	cfg := Config{SegmentSize: minSegment, ContainerSegments: 4, Limit: uint64(cmp.Or(w.segments, 20)) * minSegment, Create: &testIdentity, Log: testLog, Medium: w.medium, step: step}
 	if w.cache > 0 {
 		cfg.IndexCache, cfg.resident = w.cache, resident{segments: dataFloor + 2, ids: 2}
 	}
 	return cfg
+}
+
+// eitherMedium makes the disk of every third run a hard disk.
+func (w *world) eitherMedium(run int) *world {
+	if run%3 == 1 {
+		w.medium = engine.HDD
+		w.restart(sim.Newest)
+	}
+	return w
+}
+
+// writeKinds are the operations by which frames get to the disk.
+func (w *world) writeKinds() []engine.Kind {
+	if w.medium == engine.HDD {
+		return []engine.Kind{engine.Write, engine.WriteSync, engine.Sync}
+	}
+	return []engine.Kind{engine.WriteSync}
 }
 
 func (w *world) open() {
@@ -275,7 +293,7 @@ func (w *world) write(wr Write) error {
 		h.states = h.states[:i-h.base+1]
 		return err
 	}
-	if wr.More { // to wait for it would send its frame
+	if wr.More || w.medium == engine.HDD && w.rnd.IntN(3) > 0 { // to wait for it would send its frame
 		return nil
 	}
 	tk.Then(func(err error) {

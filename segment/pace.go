@@ -1,6 +1,10 @@
 package segment
 
-import "time"
+import (
+	"time"
+
+	"github.com/varvefs/varve/segment/internal/iosched"
+)
 
 // The cleaner and those who write share the disk and the room. While there is room, the
 // cleaner steps back when frames take longer than they do without it. When room gets short
@@ -15,6 +19,7 @@ type pacing struct {
 	latency  time.Duration // of a frame with small writes, lately
 	calm     time.Duration // the same while nothing was being cleaned
 	last     time.Time     // when such a frame was done
+	small    int           // the small frames of the small head lately, less its large ones
 	rest     time.Duration // for each time that cleaning takes: how often that long it rests
 }
 
@@ -67,6 +72,11 @@ func (s *Store) timed(f *frame) {
 		return
 	}
 	p := &s.pacing
+	if f.size > bulkSize {
+		p.small = max(p.small-1, -prepareAfter)
+	} else if p.small = min(p.small+1, 2*prepareAfter); p.small == 0 || p.small == prepareAfter {
+		s.wakePreparer()
+	}
 	p.last = time.Now()
 	took := p.last.Sub(f.began)
 	p.latency += (took - p.latency) / 16
@@ -83,6 +93,13 @@ func (s *Store) ease(began time.Time) {
 	}
 	took := time.Since(began)
 	s.mu.Lock()
+	if s.sched.hdd {
+		pressed := s.freeSegments() <= s.pressed()
+		if s.unlock(); !pressed {
+			s.rest(iosched.Clean)
+		}
+		return
+	}
 	p := &s.pacing
 	switch {
 	case s.freeSegments() <= s.pressed() || time.Since(p.last) > idleAfter:

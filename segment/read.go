@@ -9,6 +9,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/segment/internal/iosched"
 	"github.com/varvefs/varve/status"
 )
 
@@ -28,9 +29,18 @@ func (s *Store) Read(id chunk.ID, lowest, highest chunk.Version, off uint32, buf
 	defer r.recycle()
 	r.off, r.buf, r.alone = off, buf, s.step != nil
 	s.mu.Lock()
+	if st := s.gathered.within(id, off, uint32(len(buf))); st != nil {
+		if err := s.logStream(st); err != nil {
+			s.unlock()
+			return sums, err
+		}
+	}
 	rec, err := s.readable(id, lowest, highest)
 	if err == nil {
 		s.gather(&rec.body, off, off+uint32(len(buf)), r)
+		if s.sched.hdd {
+			s.planRead(id, r)
+		}
 		s.readBegins(r)
 	}
 	s.unlock()
@@ -51,8 +61,9 @@ type source struct {
 	extent
 	sums []uint32 // of its pieces
 	g    *segment
-	f    *frame // holds the bytes while they are not durable
-	buf  []byte // what was read, from the first stored byte of the first piece on
+	f    *frame    // holds the bytes while they are not durable
+	from *prefetch // has the bytes, or will
+	buf  []byte    // what was read, from the first stored byte of the first piece on
 
 	copied bool      // buf is not the caller's
 	lead   int       // source whose op brings the bytes
@@ -68,6 +79,7 @@ type reader struct {
 	sums []uint32  // sums of all sources
 	ops  []*source // those that have an op
 	send []*engine.Op
+	own  []*prefetch // in a store that is driven by hand: to be read by this reader
 	wait sync.WaitGroup
 	done func(*engine.Op) // wait.Done, made once
 
@@ -76,6 +88,8 @@ type reader struct {
 	again int           // sources that had to be read twice
 	took  time.Duration // by the ops
 	begun time.Time     // when they were
+
+	cost, ahead iosched.Nanos // its part of what is pending, and all that was when it began
 
 	watched bool      // it is in health.reads...
 	began   time.Time // ...since then...
@@ -146,6 +160,12 @@ func (s *Store) letGo(r *reader) {
 	}
 	for i := range r.list {
 		p := &r.list[i]
+		if p.from != nil {
+			if p.mem != nil { // it had to be read again
+				s.ahead.cache.drop(p.from)
+			}
+			s.ahead.cache.release(p.from)
+		}
 		if p.f != nil {
 			p.f.readers--
 			p.f.release()
@@ -202,7 +222,10 @@ func (r *reader) trust(p *source) error {
 	if r.list[p.lead].op.Err == nil && chunk.Verify(p.sums, p.off-p.pre(), p.buf) < 0 {
 		return nil
 	}
-	r.again++
+	if r.again++; p.from != nil { // others read that buffer
+		p.mem = engine.Alloc(len(p.buf))
+		p.buf = p.mem[:len(p.buf)]
+	}
 	return p.readPieces()
 }
 
@@ -241,6 +264,9 @@ func (r *reader) fetch() {
 			p.buf = p.f.buf[p.start()-p.f.off:][:p.stored()]
 			continue
 		}
+		if p.from != nil {
+			continue
+		}
 		first := p.start() &^ edgeMask
 		end := p.start() + p.stored()
 		last := i
@@ -263,6 +289,23 @@ func (r *reader) fetch() {
 		i = last
 	}
 	r.start()
+	r.awaitPrefetches()
+}
+
+// awaitPrefetches waits for the bytes that come through the cache.
+func (r *reader) awaitPrefetches() {
+	for _, p := range r.own {
+		p.op.Err = p.g.file.ReadAt(p.op.Buf, p.op.Off)
+		p.op.Done(&p.op)
+	}
+	r.own = nil
+	for i := range r.list {
+		if p := &r.list[i]; p.from != nil {
+			<-p.from.loaded
+			p.buf, p.copied = p.from.buf[p.start()-p.from.off:][:p.stored()], true
+			p.lead, p.op.Err = i, p.from.op.Err
+		}
+	}
 }
 
 const (
@@ -279,7 +322,7 @@ func (p *source) stored() uint32 { return p.pre() + p.len + p.post() }
 // continues tells whether p is worth reading together with what ends at end and has
 // size bytes so far, beginning with q.
 func (p *source) continues(q *source, end, size uint32) bool {
-	return p.f == nil && p.g == q.g && p.start() >= end && p.start()-end <= readGap && size+readGap+p.stored() <= readSpan
+	return p.f == nil && p.from == nil && p.g == q.g && p.start() >= end && p.start()-end <= readGap && size+readGap+p.stored() <= readSpan
 }
 
 // direct is the part of the caller's buffer that p alone can be read into, nil if that
@@ -383,6 +426,9 @@ func (s *Store) damaged(id chunk.ID, err error) {
 func (s *Store) Map(id chunk.ID) ([]Range, error) {
 	s.mu.Lock()
 	defer s.unlock()
+	if err := s.logChunk(id); err != nil {
+		return nil, err
+	}
 	if err := s.load(id); err != nil {
 		return nil, err
 	}

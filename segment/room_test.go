@@ -27,7 +27,7 @@ func TestHostIsFull(t *testing.T) {
 	}
 	refused := uint64(0)
 	for run := range runs {
-		w := newWorld(t, fmt.Sprintf("seed %d", run), 2000+uint64(run), 512)
+		w := newWorld(t, fmt.Sprintf("seed %d", run), 2000+uint64(run), 512).eitherMedium(run)
 		w.onStep = func() {
 			if w.rnd.IntN(30) == 0 {
 				w.crash(sim.Random(w.rnd.Uint64()), 1)

@@ -1,18 +1,158 @@
 package segment
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/segment/internal/iosched"
 )
 
-// modelOf is what operations cost on a medium.
-func modelOf(m engine.Medium) iosched.Model {
-	if m == engine.HDD {
-		return iosched.HDD
+// An SSD gets every operation at once. On a hard disk a seek costs as much as a megabyte or two, so the store makes large
+// jobs of what belongs together, and the scheduler gives them the disk one at a time:
+//
+//   - gather.go keeps the writes of a stream until they make a run in the log;
+//   - batch.go writes many frames with one flush;
+//   - readahead.go reads in large sorted pieces, and more than was asked for.
+
+// Bounds of Config.Buffers.
+const (
+	buffersLeast = 16 << 20
+	buffersMost  = 160 << 20
+)
+
+// runParts is how many entries of the largest size make a run: what is written and read with one seek, 8 MiB.
+const runParts = 8
+
+// job is a piece of work that has the disk to itself.
+type job interface {
+	// begin queues the job's operations; the job calls scheduler.done when they have ended. mu is held.
+	begin(s *Store)
+}
+
+// scheduler shares the time of the disk. Guarded by Store.mu, but for the constant fields.
+type scheduler struct {
+	hdd    bool // constant, as are the next three
+	model  iosched.Model
+	epoch  time.Time
+	manual bool // time passes by ticks alone, so that a run can be repeated
+
+	queue   iosched.Queue[job]
+	ticks   uint64        // of about a second
+	pending iosched.Nanos // disk time of the frames that are closed and of the reads under way
+	stale   bool          // something has changed since dispatch looked
+	submit  []submission  // to be handed to the engine by unlock
+}
+
+// submission is an operation and its file.
+type submission struct {
+	file engine.File
+	op   *engine.Op
+}
+
+// schedule sets up the scheduler and the parts that make its jobs.
+func (s *Store) schedule(cfg *Config) {
+	s.sched = scheduler{hdd: cfg.Medium == engine.HDD, model: iosched.SSD, epoch: time.Now(), manual: cfg.step != nil}
+	s.batches.frames = maxFlight
+	if !s.sched.hdd {
+		return
 	}
-	return iosched.SSD
+	s.sched.model = iosched.HDD
+	buffers := int(max(buffersLeast, min(cmp.Or(cfg.Buffers, buffersMost), buffersMost)))
+	s.ahead.cache.budget, s.ahead.near = buffers/10*4, nearMost/2
+	s.gathered.budget = buffers / 10 * 3
+	s.batches.frames = max(maxFlight, buffers/10*3>>20)
+}
+
+func (d *scheduler) now() iosched.Nanos {
+	if d.manual {
+		return iosched.Nanos(d.ticks) * iosched.Nanos(time.Second)
+	}
+	return iosched.Nanos(time.Since(d.epoch))
+}
+
+// done ends the job that has the disk.
+func (d *scheduler) done() {
+	d.queue.Done(d.now())
+	d.stale = true
+}
+
+// dispatch starts what may start. mu is held.
+func (s *Store) dispatch() {
+	d := &s.sched
+	for d.stale {
+		d.stale = false
+		for i := range s.heads {
+			s.offerFrames(&s.heads[i])
+		}
+		if j, ok := d.queue.Next(d.now()); ok {
+			j.begin(s)
+		}
+	}
+}
+
+// age lets a tick pass: what has waited for company since the tick before goes to the disk. It reports whether
+// logRested has work. mu is held.
+func (s *Store) age() bool {
+	if !s.sched.hdd {
+		return false
+	}
+	s.sched.ticks++
+	s.hurryOld()
+	s.ahead.cache.expire(s.sched.ticks)
+	return s.gathered.rested(s.sched.ticks) != nil
+}
+
+// rest waits until background work of a class may go on; false: the store closes. mu is not held.
+func (s *Store) rest(c iosched.Class) bool {
+	for {
+		s.mu.Lock()
+		d := s.sched.queue.Rest(c, s.sched.now())
+		s.mu.Unlock()
+		if d < iosched.Nanos(time.Millisecond) || s.sched.manual {
+			return true
+		}
+		if !s.pause(time.Duration(d)) {
+			return false
+		}
+	}
+}
+
+// turn is the job of a goroutine that waits to have the disk.
+type turn chan struct{}
+
+func (t turn) begin(*Store) { close(t) }
+
+// inTurn calls read, which reads a segment from a byte on, when it has the disk. mu is not held.
+func (s *Store) inTurn(c iosched.Class, g *segment, off uint32, read func()) {
+	d := &s.sched
+	if !d.hdd || d.manual {
+		read()
+		return
+	}
+	t := make(turn)
+	s.mu.Lock()
+	s.queueRead(t, c, g, off)
+	s.unlock()
+	<-t
+	read()
+	s.mu.Lock()
+	d.done()
+	s.unlock()
+}
+
+// queueRead lets a job that reads a segment from a byte on wait for its turn. mu is held.
+func (s *Store) queueRead(j job, c iosched.Class, g *segment, off uint32) {
+	s.sched.queue.AddRead(j, c, int64(g.n)*int64(s.segSize)+int64(off), s.sched.now())
+	s.sched.stale = true
+}
+
+// Medium is the kind of disk for which the store schedules its work.
+func (s *Store) Medium() engine.Medium {
+	if s.sched.hdd {
+		return engine.HDD
+	}
+	return engine.SSD
 }
 
 // Load estimates the disk time of the reads under way and of the writes that are accepted and not yet durable. It is
@@ -20,14 +160,5 @@ func modelOf(m engine.Medium) iosched.Model {
 func (s *Store) Load() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	m, load := modelOf(s.medium), iosched.Nanos(0)
-	for i := range s.heads {
-		for _, f := range s.heads[i].flight {
-			load += m.Cost(int(f.size))
-		}
-	}
-	for _, r := range s.health.reads {
-		load += m.Cost(len(r.buf))
-	}
-	return time.Duration(load)
+	return time.Duration(s.sched.pending + s.sched.model.Transfer(s.gathered.bytes))
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/segment/internal/iosched"
 )
 
 // The scrubber reads the whole store again and again and checks it: what is alive in each
@@ -18,8 +19,9 @@ import (
 // knows what it says: its segment is emptied or sealed, its mark written again.
 
 const (
-	scrubBatch = 1 << 20     // bytes of a chunk that are read together
-	scrubNote  = time.Minute // between two notes of the position in the superblock
+	scrubBatch = 1 << 20          // bytes of a chunk that are read together
+	scrubNote  = time.Minute      // between two notes of the position in the superblock
+	scrubGrace = 10 * time.Minute // by which a pass may be late however short its period is
 	scrubYield = 5 * time.Millisecond
 )
 
@@ -31,12 +33,17 @@ type Scrubbed struct {
 	Began    time.Time // the pass under way; zero: none has begun
 	Finished time.Time // the last pass; zero: never
 	Found    uint64    // damages, since the store was made
+
+	// Behind is how late the pass under way is, once that is more than a tenth of Config.Scrub; else 0. The disk has too
+	// little time to spare for that period, or the store was closed for long.
+	Behind time.Duration
 }
 
 // scrubber is the state of the scrubber. Guarded by Store.mu.
 type scrubber struct {
-	at    scrubMark
-	noted time.Time
+	at     scrubMark
+	noted  time.Time
+	behind time.Duration // see Scrubbed.Behind
 }
 
 // scrubMark is what the superblock keeps of it.
@@ -72,7 +79,8 @@ func (s *Store) Scrubbed() Scrubbed {
 		return time.Unix(0, ns)
 	}
 	m := &s.scrub.at
-	return Scrubbed{Passes: m.passes, Segment: m.next, Segments: uint32(len(s.segs)), Began: at(m.began), Finished: at(m.finished), Found: m.found}
+	return Scrubbed{Passes: m.passes, Segment: m.next, Segments: uint32(len(s.segs)), Began: at(m.began), Finished: at(m.finished), Found: m.found,
+		Behind: s.scrub.behind}
 }
 
 // scrubLoop scrubs the store, a pass in every.
@@ -100,7 +108,9 @@ func (s *Store) scrubStep(every time.Duration) bool {
 		return true
 	}
 	share := every / time.Duration(total)
-	if !s.pause(time.Until(began.Add(share * time.Duration(n)))) {
+	due := began.Add(share * time.Duration(n))
+	s.scrubLate(time.Since(due), every)
+	if !s.pause(time.Until(due)) {
 		return false
 	}
 	p := pacer{s: s, share: share, began: time.Now()}
@@ -112,6 +122,23 @@ func (s *Store) scrubStep(every time.Duration) bool {
 	s.unlock()
 	s.noteScrub(scrubNote)
 	return true
+}
+
+// scrubLate notes how late the scrubber is, and logs when it falls behind and when it has caught up.
+func (s *Store) scrubLate(late, every time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	was, limit := s.scrub.behind > 0, max(every/10, scrubGrace)
+	switch {
+	case late > limit || was && late > limit/2:
+		if s.scrub.behind = late; !was {
+			s.log.Warn("scrubber cannot keep its period; give it a longer one, or take load off the disk", "disk", fmt.Sprintf("%016x", s.diskID),
+				"period", every, "behind", late.Round(time.Minute))
+		}
+	case was:
+		s.scrub.behind = 0
+		s.log.Info("scrubber is on time again", "disk", fmt.Sprintf("%016x", s.diskID))
+	}
 }
 
 // endPass ends a pass and begins the next.
@@ -163,9 +190,9 @@ func (s *Store) pause(d time.Duration) bool {
 	}
 }
 
-// pacer spreads the reads of a segment over the time that it has. Who is late may take a
-// quarter of the disk's time at most; and as long as others use the disk he lets them go
-// first for a while.
+// pacer spreads the reads of a segment over the time that it has. When it is late, the scrubber
+// takes a quarter of the disk's time at most, but all of a hard disk that no client uses. On
+// an SSD it lets others go first for a while.
 type pacer struct {
 	s     *Store
 	share time.Duration // of one segment
@@ -174,10 +201,23 @@ type pacer struct {
 	last  time.Time
 }
 
-// read is called before n bytes are read; false: stop.
+// read is called before n bytes are read, and with 0 before a chunk is looked up; false: stop.
 func (p *pacer) read(n int) bool {
 	now := time.Now()
 	due := time.Until(p.began.Add(time.Duration(float64(p.share) * float64(p.bytes) / float64(p.s.segSize))))
+	if p.s.sched.hdd {
+		if p.bytes == 0 && !p.last.IsZero() { // the look-up may have read a map
+			p.s.mu.Lock()
+			p.s.sched.queue.Charge(iosched.Scrub, iosched.Nanos(now.Sub(p.last)), p.s.sched.now())
+			p.s.mu.Unlock()
+		}
+		ok := p.s.pause(due) && p.s.rest(iosched.Scrub)
+		p.bytes, p.last = p.bytes+int64(n), time.Now()
+		return ok
+	}
+	if n == 0 {
+		return p.s.pause(0)
+	}
 	if !p.last.IsZero() {
 		due = max(due, min(3*now.Sub(p.last), time.Second))
 	}
@@ -241,12 +281,13 @@ func (s *Store) scrubSegment(n uint32, pace func(bytes int) bool) bool {
 		s.scrubFound(g, err)
 	}
 	slices.Sort(ids)
-	for _, id := range slices.Compact(ids) {
+	suspects, whole := s.sweepSegment(g, slices.Compact(ids), pace)
+	for _, id := range suspects {
 		if !s.scrubChunk(g, id, pace) {
 			return false
 		}
 	}
-	if !pace(blockSize) {
+	if !whole || !pace(blockSize) {
 		return false
 	}
 	s.scrubLog(g)
@@ -399,10 +440,14 @@ func (s *Store) scrubOpen(g *segment) {
 	}
 	incarnation := g.incarnation
 	s.unlock()
-	b := engine.Alloc(blockSize)
-	defer engine.Free(b)
-	for _, p := range list {
-		err := g.file.ReadAt(b, g.base+int64(p.off))
+	w := newWindow(g, s.segSize)
+	defer w.free()
+	for i, p := range list {
+		read := w.single
+		if w.has(p.off) || i+1 < len(list) && list[i+1].off-p.off < bulkSize { // small frames come many with one read
+			read = w.block
+		}
+		b, err := read(p.off)
 		var h header
 		if err == nil {
 			h, err = decodeHeader(b)

@@ -93,8 +93,6 @@ type Store struct {
 	stat  *stats
 	work  work
 
-	medium engine.Medium
-
 	queues bool // what is submitted to the disk from many goroutines shares system calls
 
 	diskID  uint64 // these do not change once the store is open
@@ -142,6 +140,11 @@ type Store struct {
 	pacing      pacing
 	plan        []*segment // to be emptied next
 	moves       []move     // of shared bytes out of the segment that is being emptied
+
+	sched    scheduler
+	gathered gatherer
+	batches  batcher
+	ahead    readPlanner
 
 	health health
 	short  shortage
@@ -225,7 +228,7 @@ func Open(cfg Config) (*Store, error) {
 	s := &Store{disk: cfg.Disk, log: cfg.Log, limit: cfg.Limit, share: uint64(max(cfg.Share, 1)), step: cfg.step, queues: strings.HasPrefix(cfg.Disk.Backend(), "uring"), imports: make(map[uint64]*Import), still: make(map[chunk.ID]int), mergeable: make(map[chunk.ID]struct{}), crowded: make(map[chunk.ID]time.Time),
 		events: make(chan Event, 1024), keeper: make(chan struct{}, 1), prepare: make(chan struct{}, 1), stop: make(chan struct{})}
 	s.changed = sync.NewCond(&s.mu)
-	s.medium = cfg.Medium
+	s.schedule(&cfg)
 	s.short.began = make(chan struct{}, 1)
 	s.checkpoints, s.loading = checkpointer{s: s, resident: cmp.Or(cfg.resident, usualResident)}, make(map[chunk.ID]bool)
 	s.health.enter, s.health.giveUp = cfg.SlowAfter, cfg.FailAfter
@@ -453,6 +456,7 @@ func (s *Store) announceDamage(r *record, err error) {
 // disk stays open. Calls under way end with status.Closed.
 func (s *Store) Close() error {
 	s.mu.Lock()
+	unlogged := s.stopGathering()
 	if s.closing {
 		s.unlock()
 		return status.Errorf(status.Closed, "segment store")
@@ -479,7 +483,7 @@ func (s *Store) Close() error {
 	s.mu.Lock()
 	close(s.events)
 	s.unlock()
-	return errors.Join(err, s.closeFiles())
+	return errors.Join(cmp.Or(err, unlogged), s.closeFiles())
 }
 
 // drain waits until nothing is in flight and returns why the disk failed, if it has.
@@ -557,6 +561,9 @@ func (s *Store) Stat(id chunk.ID) (Info, bool) {
 	r := s.index.find(id)
 	if r == nil || !r.alive() {
 		return Info{}, false
+	}
+	if st := s.gathered.of(id); st != nil {
+		return st.info, true
 	}
 	return r.info(), true
 }

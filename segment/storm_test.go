@@ -75,7 +75,7 @@ func storm(t *testing.T, seed uint64) tally {
 		sim.New(sim.Config{Seed: seed, Mode: sim.Manual, Grain: grain}))
 	w.rnd = rnd
 	if rnd.IntN(3) > 0 {
-		return w.honestStorm()
+		return w.eitherMedium(int(seed % 3)).honestStorm()
 	}
 	return w.foulStorm()
 }
@@ -103,7 +103,7 @@ func (w *world) honestStorm() (sum tally) {
 	for range 200 + rnd.IntN(600) {
 		if writeErrors > 0 && left > 0 && rnd.IntN(writeErrors) == 0 {
 			left--
-			w.disk.Inject(sim.Fault{Effect: sim.Fail, Kinds: []engine.Kind{engine.WriteSync}, File: containerName(uint32(rnd.IntN(4))), Skip: rnd.IntN(4), Times: 1})
+			w.disk.Inject(sim.Fault{Effect: sim.Fail, Kinds: w.writeKinds(), File: containerName(uint32(rnd.IntN(4))), Skip: rnd.IntN(4), Times: 1})
 		}
 		if fullHost && rnd.IntN(50) == 0 {
 			w.disk.SetCapacity(int64(1+rnd.IntN(24)) * minSegment)

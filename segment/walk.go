@@ -75,7 +75,7 @@ func (w *window) free() { engine.Free(w.buf) }
 
 // block returns the block at off. It is good until the next call.
 func (w *window) block(off uint32) ([]byte, error) {
-	if off < w.at || off+blockSize > w.at+w.have {
+	if !w.has(off) {
 		if len(w.buf) == blockSize {
 			w.free()
 			w.buf = engine.Alloc(int(min(windowSize, w.size)))
@@ -92,6 +92,9 @@ func (w *window) block(off uint32) ([]byte, error) {
 	}
 	return w.buf[off-w.at:][:blockSize], nil
 }
+
+// has reports whether the block at off is in the window.
+func (w *window) has(off uint32) bool { return off >= w.at && off+blockSize <= w.at+w.have }
 
 // single returns the block at off without reading more.
 func (w *window) single(off uint32) ([]byte, error) {

@@ -42,6 +42,8 @@ type Write struct {
 	// call the store.
 	Room []byte
 	Done func()
+
+	gathered bool // it was accepted before, and comes out of its stream
 }
 
 // Beside is a small chunk that is written from its start in the same frame as the end of a Write: after a
@@ -73,7 +75,8 @@ func (s *Store) Write(w Write) (Ticket, error) {
 	return t, err
 }
 
-// Push lets the frames leave that wait for more writes.
+// Push lets the frames leave that wait for more writes. On a hard disk they stay until a caller waits for them, for two
+// seconds at most.
 func (s *Store) Push() {
 	if s.gathering.Load() {
 		s.mu.Lock()
@@ -120,7 +123,13 @@ func (s *Store) take(w *Write) (t Ticket, kept bool, err error) {
 		}
 		w.Sums = sums
 	}
+	if w.Room == nil && s.gatherable(w) {
+		ownRoom(w)
+	}
 	s.mu.Lock()
+	if s.sched.hdd {
+		s.sched.queue.Request(s.sched.now(), false)
+	}
 	t.f, kept, err = s.write(w)
 	s.unlock()
 	return t, kept, err
@@ -145,10 +154,10 @@ func (s *Store) write(w *Write) (f *frame, kept bool, err error) {
 		f, err = s.writeZero(w)
 		return f, false, err
 	}
-	p := part{chunk: w.Chunk, off: w.Off, data: w.Data, sums: w.Sums, beside: w.Beside, more: w.More, bulk: w.Len >= min(bulkSize, s.partMax)}
-	if p.bulk && w.Len <= s.partMax && (w.Off|w.Len)&edgeMask == 0 && len(w.Room) == HeadRoom+len(w.Data) && engine.Aligned(w.Room) {
-		p.room, p.done = w.Room, w.Done
+	if f := s.gatherWrite(w, nil); f != nil {
+		return f, true, nil
 	}
+	p := s.partOf(w)
 	first := true
 	f, err = s.writeParts(&p, func(e entry) (entry, error) {
 		r := s.index.find(w.Chunk) // looked up for each part: mu may have been given up
@@ -169,6 +178,15 @@ func (s *Store) write(w *Write) (f *frame, kept bool, err error) {
 	return f, p.kept, err
 }
 
+// partOf is all of a data write.
+func (s *Store) partOf(w *Write) part {
+	p := part{chunk: w.Chunk, off: w.Off, data: w.Data, sums: w.Sums, beside: w.Beside, more: w.More, gathered: w.gathered, bulk: w.Len >= min(bulkSize, s.partMax)}
+	if p.bulk && w.Len <= s.partMax && (w.Off|w.Len)&edgeMask == 0 && len(w.Room) == HeadRoom+len(w.Data) && engine.Aligned(w.Room) {
+		p.room, p.done = w.Room, w.Done
+	}
+	return p
+}
+
 // part is what is left of a data write.
 type part struct {
 	chunk chunk.ID
@@ -178,6 +196,9 @@ type part struct {
 	sums  []uint32
 	bulk  bool
 	more  bool // see Write.More
+
+	gathered bool // it comes out of a stream
+	deletes  bool // it ends the chunk, whose stream need not be logged
 
 	beside Beside // of the last part
 
@@ -218,9 +239,13 @@ func (s *Store) writeParts(p *part, fill func(entry) (entry, error)) (*frame, er
 		if p.spare(n) > 0 {
 			s.logBeside(f, &p.beside, e.version)
 		}
-		if p.kept {
+		switch {
+		case s.sched.hdd && p.kept: // it leaves when a caller waits, or with others
+		case s.sched.hdd:
+			s.copyIn(f, pos, p.data[:n], false)
+		case p.kept:
 			s.want(f)
-		} else {
+		default:
 			s.copyIn(f, pos, p.data[:n], !p.more)
 			if p.more {
 				s.gathering.Store(true)
@@ -312,7 +337,7 @@ func (s *Store) admit(w *Write) error {
 	if err := s.fits(s.index.find(w.Chunk), w); err != nil {
 		return err
 	}
-	if w.What != WriteData {
+	if w.What != WriteData || w.gathered {
 		return nil
 	}
 	err := s.spaceFor(w.Off, w.Len, 0, fillWrite)
@@ -339,7 +364,7 @@ func (s *Store) spaceFor(off, n uint32, gone, percent int64) error {
 		return s.noSpaceBelow()
 	}
 	e := extent{off: off, len: n}
-	if more := e.cost() - gone; more > 0 && s.index.live+more > s.level(percent) {
+	if more := e.cost() - gone; more > 0 && s.index.live+int64(s.gathered.bytes)+more > s.level(percent) {
 		return status.Errorf(status.NoSpace, "disk %016x: %d bytes in use", s.diskID, s.index.live)
 	}
 	return nil
@@ -359,25 +384,37 @@ func (s *Store) reserve(p *part, urgent bool, n uint32, pieces int) (*frame, uin
 		if err := s.usable(); err != nil {
 			return nil, 0, err
 		}
-		if urgent || s.mayEnter() && !s.short.on && s.still[p.chunk] == 0 {
+		if st := s.streamBefore(p); st != nil {
+			if err := s.logStream(st); err != nil {
+				return nil, 0, err
+			}
+			continue
+		}
+		full := false
+		if urgent || s.mayEnter() && !s.short.on && (s.still[p.chunk] == 0 || p.gathered) {
 			if h := s.headFor(p, h); h != nil {
 				if f, pos, ok := s.tryReserve(h, p, urgent, n, pieces); ok {
 					s.enter(n)
 					return f, pos, nil
 				}
+				full = s.sched.hdd && s.full(h)
 			}
 		}
 		if s.short.refuses() && (!urgent || s.short.hopeless) {
 			return nil, 0, s.noSpaceBelow()
 		}
-		idle := len(h.flight) < maxFlight && h.broken == nil
+		idle := !s.full(h) && h.broken == nil
 		if s.starved != nil && idle && s.atHand() <= floor(h, urgent) {
 			return nil, 0, status.Errorf(status.Busy, "disk %016x: %v; raise the chunkserver's limit of open files", s.diskID, s.starved)
 		}
 		if s.stuck && (!urgent || idle && s.freeSegments() <= metaFloor) {
 			return nil, 0, status.Errorf(status.NoSpace, "disk %016x: nothing left to clean", s.diskID)
 		}
-		s.wait()
+		if full { // a batch is on its way
+			s.await()
+		} else {
+			s.wait()
+		}
 	}
 }
 
@@ -419,13 +456,13 @@ func (s *Store) tryReserve(h *head, p *part, urgent bool, n uint32, pieces int) 
 					return f, pos, true
 				}
 			}
-			if len(h.flight) >= maxFlight || h.broken != nil {
+			if s.full(h) || h.broken != nil {
 				return nil, 0, false
 			}
 			s.close(h)
 			continue
 		}
-		if len(h.flight) >= maxFlight || h.broken != nil {
+		if s.full(h) || h.broken != nil {
 			return nil, 0, false
 		}
 		need := headerSize + n + blockSize

@@ -1,0 +1,247 @@
+package segment
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/segment/internal/iosched"
+)
+
+// On a hard disk each flush costs two seeks, one to the file system's journal and one back. So a closed frame is queued
+// until a caller waits for it, until its head has half of what it may have in flight, or for a second or two. Then the
+// queued frames of the head are written as a batch, without DSYNC, and one flush makes them durable. A few small frames
+// that a caller waits for go to the disk directly, as on an SSD.
+
+const (
+	directMost  = 256 << 10 // bytes of frames that do not wait for their turn
+	sliceFrames = 4         // of a batch while small requests wait behind it
+	padBelow    = 64 << 10  // bytes of a frame that zeros are written behind
+)
+
+var errDoubtful = errors.New("another write to the file failed before the flush")
+
+// batcher is the state of the batches. Guarded by Store.mu.
+type batcher struct {
+	frames int // that the bulk head may have in flight; constant
+	of     [heads]flushBatch
+
+	failedIn engine.File // where a write failed last
+
+	padded    *frame // is being written with zeros behind it
+	zeroedIn  uint64 // incarnation of the small head's segment...
+	zeroedEnd uint32 // ...and how far it has been written
+}
+
+// flushBatch is the frames of a head that share a flush.
+type flushBatch struct {
+	head    *head // nil: it neither waits for its turn nor has it
+	frames  []*frame
+	errs    []error // of each frame's write, or of its flush
+	written int     // frames whose write has ended
+	flushes int     // under way
+	faults  int     // of the store when it began
+}
+
+// flightMost is how many frames a head may have in flight.
+func (b *batcher) flightMost(h *head) int {
+	if h.n == headBulk {
+		return b.frames
+	}
+	return max(maxFlight, b.frames/3)
+}
+
+// full reports whether a head takes no further frame now. mu is held.
+func (s *Store) full(h *head) bool { return len(h.flight) >= s.batches.flightMost(h) }
+
+// backlog is what a head has in flight.
+type backlog struct {
+	launched int // frames that the engine has
+	waiting  int // other frames
+	queued   int // those of them that may leave...
+	bytes    uint32
+	wanted   bool // ...and a caller waits for one of these
+}
+
+func (h *head) backlog() (b backlog) {
+	hurry := false
+	for _, f := range slices.Backward(h.flight) {
+		hurry = hurry || f.hurry
+		if f.launched {
+			b.launched++
+			continue
+		}
+		if b.waiting++; f.queued {
+			b.queued, b.bytes, b.wanted = b.queued+1, b.bytes+f.size, b.wanted || hurry
+		}
+	}
+	return b
+}
+
+// offerFrames sends the queued frames of a head to the disk, or asks for its turn, if there is a reason to. mu is held.
+func (s *Store) offerFrames(h *head) {
+	b := &s.batches.of[h.n]
+	if b.head != nil || h.broken != nil || h.n == headSmall && s.batches.padded != nil {
+		return
+	}
+	if f := h.open; f != nil && f.hurry && h.backlog().launched < eagerSmall {
+		s.close(h)
+	}
+	switch l := h.backlog(); {
+	case l.queued == 0:
+	case l.wanted && l.queued <= eagerSmall && l.bytes <= directMost:
+		s.sendDirectly(h)
+	case l.wanted || l.waiting >= s.batches.flightMost(h)/2 || s.full(h):
+		class := iosched.Write
+		if b.head = h; h.n == headClean {
+			class = iosched.Clean
+		}
+		s.sched.queue.AddWrite(b, class)
+	}
+}
+
+// sendDirectly writes each queued frame of a head with DSYNC. mu is held.
+func (s *Store) sendDirectly(h *head) {
+	for _, f := range h.flight {
+		if !f.queued {
+			continue
+		}
+		s.carry(f, engine.WriteSync)
+		s.sched.submit = append(s.sched.submit, submission{f.seg.file, &f.io.op})
+		if f.count > 0 && h.n != headClean {
+			s.sched.queue.Request(s.sched.now(), true)
+			s.pad(f)
+		}
+	}
+}
+
+// pad writes zeros behind a small frame, with the same operation, where more of its kind are to be expected. A frame
+// that lands on them changes nothing in the file system's journal, which saves two seeks; the zeros cost less than one.
+// The head's next frame waits until they are written. mu is held.
+func (s *Store) pad(f *frame) {
+	b, g, end := &s.batches, f.seg, f.off+f.size
+	if f.head.n != headSmall || f.size > padBelow || f.done != nil || g != f.head.seg || end != g.end || s.short.on ||
+		b.zeroedIn == g.incarnation && end <= b.zeroedEnd || !s.sched.queue.Interactive(s.sched.now()) {
+		return
+	}
+	clear(f.buf[f.size:])
+	f.io.op.Buf = f.buf
+	b.padded, b.zeroedIn, b.zeroedEnd = f, g.incarnation, f.off+uint32(len(f.buf))
+}
+
+// begin writes the first frame of the batch. The others follow when the disk has that one, so that it meets them in order.
+func (b *flushBatch) begin(s *Store) {
+	h, most := b.head, len(b.head.flight)+1
+	if s.sched.queue.Interactive(s.sched.now()) {
+		most = sliceFrames
+	}
+	if f := h.open; f != nil && f.hurry && h.broken == nil && len(h.flight) < most {
+		s.close(h)
+	}
+	for _, f := range h.flight {
+		if f.queued && h.broken == nil && len(b.frames) < most {
+			s.carry(f, engine.Write)
+			f.hurry = true // if it has to be written again
+			b.frames, b.errs = append(b.frames, f), append(b.errs, nil)
+		}
+	}
+	if b.faults = s.faults; len(b.frames) == 0 {
+		b.end(s)
+		return
+	}
+	b.submit(s, b.frames[:1])
+}
+
+func (b *flushBatch) submit(s *Store, frames []*frame) {
+	for _, f := range frames {
+		s.sched.submit = append(s.sched.submit, submission{f.seg.file, &f.io.op})
+	}
+}
+
+// wrote notes that the write of a frame has ended, and flushes each file behind the last. mu is held.
+func (b *flushBatch) wrote(s *Store, f *frame, err error) {
+	b.errs[slices.Index(b.frames, f)] = err
+	if b.written++; b.written == 1 {
+		b.submit(s, b.frames[1:])
+	}
+	if b.written < len(b.frames) {
+		return
+	}
+	var files []engine.File
+	for _, f := range b.frames {
+		if file := f.seg.file; !slices.Contains(files, file) {
+			files = append(files, file)
+			b.flush(s, file)
+		}
+	}
+}
+
+// flush makes the batch's frames in a file durable. mu is held.
+func (b *flushBatch) flush(s *Store, file engine.File) {
+	began := time.Now()
+	b.flushes++
+	s.sched.submit = append(s.sched.submit, submission{file, &engine.Op{Kind: engine.Sync, Done: func(op *engine.Op) {
+		s.work.did(engine.Sync, 0, began, time.Since(began), op.Err)
+		s.mu.Lock()
+		s.health.ended(began, time.Since(began), b.frames[0].ahead)
+		for i, f := range b.frames {
+			if f.seg.file == file && op.Err != nil && (b.errs[i] == nil || noRoom(b.errs[i])) {
+				b.errs[i] = op.Err
+			}
+		}
+		if b.flushes--; b.flushes == 0 {
+			b.end(s)
+		}
+		s.unlock()
+	}}})
+}
+
+// end gives each frame its result. All failures of a batch count as one fault of the disk. mu is held.
+func (b *flushBatch) end(s *Store) {
+	faults := s.faults
+	if faults != b.faults && len(b.frames) > 0 && s.failed == nil {
+		// The kernel reports a failed write-back once, and the write that failed meanwhile may have got that report.
+		// The buffers are at hand: the frames are written again.
+		for i, f := range b.frames {
+			if b.errs[i] == nil && f.seg.file == s.batches.failedIn {
+				b.errs[i] = errDoubtful
+			}
+		}
+	}
+	for i, f := range b.frames {
+		if b.errs[i] != nil {
+			s.faults = faults
+		}
+		s.ended(f, b.errs[i])
+	}
+	clear(b.frames)
+	*b = flushBatch{frames: b.frames[:0], errs: b.errs[:0]}
+	s.sched.done()
+	s.changed.Broadcast()
+}
+
+// hurryAll lets all frames leave that wait for company. mu is held.
+func (s *Store) hurryAll() {
+	for i := range s.heads {
+		if h := &s.heads[i]; h.open != nil {
+			s.want(h.open)
+		} else if len(h.flight) > 0 {
+			s.want(h.flight[len(h.flight)-1])
+		}
+	}
+}
+
+// hurryOld does so for the heads with a frame that has waited for a whole tick. mu is held.
+func (s *Store) hurryOld() {
+	old := func(f *frame) bool { return f != nil && !f.launched && f.tick+1 < s.sched.ticks }
+	for i := range s.heads {
+		switch h := &s.heads[i]; {
+		case !old(h.open) && !slices.ContainsFunc(h.flight, old):
+		case h.open != nil:
+			s.want(h.open)
+		default:
+			s.want(h.flight[len(h.flight)-1])
+		}
+	}
+}

@@ -1,0 +1,253 @@
+package segment
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/segment/internal/iosched"
+)
+
+// What a read costs a hard disk is its seeks. So a large read is sorted by place and reads over gaps; a reader that goes
+// through a chunk in order gets the rest of its run with the same seek; and a small file brings its neighbours in the log
+// along, which were written with it. All that goes through the read cache. Other small reads go to the disk as they are.
+
+const (
+	smallRead   = 256 << 10 // bytes below which a read does not wait for its turn
+	aheadFactor = 4         // times what a stream has read is read ahead at most
+	aheadSeeks  = 16        // that read-ahead may cost; a chunk in more pieces gets less of it
+	readStreams = 64        // sequential readers that are told apart
+	nearLeast   = 128 << 10 // bytes of neighbours while no reader needs them...
+	nearMost    = 2 << 20   // ...and while readers do
+	nearPieces  = 4         // pieces of a small file whose neighbours are read, at most
+)
+
+// readPlanner is what is known of the readers of a hard disk. Guarded by Store.mu.
+type readPlanner struct {
+	cache   readCache
+	readers [readStreams]readStream // most recent first
+	near    uint32                  // bytes of neighbours to read
+}
+
+// readStream is a reader that may go through a chunk in order.
+type readStream struct {
+	chunk chunk.ID
+	next  uint32 // the end of what it has read
+	bytes uint32 // so far
+}
+
+// follow notes a read, and returns its stream as it was before; one without bytes if the read continues none. The
+// requests of a stream overtake each other, and it may take every other run from another replica.
+func (a *readPlanner) follow(id chunk.ID, off, n, run uint32) (before readStream) {
+	i := slices.IndexFunc(a.readers[:], func(st readStream) bool {
+		slack := min(st.bytes/2, run/2)
+		return st.chunk == id && (off <= st.next+slack && off+slack >= st.next || off > st.next && off%run == 0 && st.bytes >= run/2)
+	})
+	if i >= 0 {
+		before = a.readers[i]
+	} else {
+		i = len(a.readers) - 1
+	}
+	copy(a.readers[1:], a.readers[:i])
+	a.readers[0] = readStream{id, max(before.next, off+n), min(before.bytes+n, chunk.Size)}
+	return before
+}
+
+// span is bytes of a segment, of which so many are needed.
+type span struct {
+	g        *segment
+	from, to uint32
+	needed   int
+}
+
+func (p *source) span() span { return span{p.g, p.start(), p.start() + p.stored(), int(p.stored())} }
+
+// join sorts spans by place, and makes whole blocks of them, as few as gaps of so many bytes allow and none longer than most.
+func join(spans []span, gap, most uint32) (joined []span, bytes int) {
+	slices.SortFunc(spans, func(a, b span) int { return cmp.Or(cmp.Compare(a.g.n, b.g.n), cmp.Compare(a.from, b.from)) })
+	for _, p := range spans {
+		p.from, p.to = p.from&^edgeMask, (p.to+edgeMask)&^edgeMask
+		if n := len(joined) - 1; n >= 0 && joined[n].g == p.g && p.from <= joined[n].to+gap && p.to-joined[n].from <= most {
+			joined[n].to, joined[n].needed = max(joined[n].to, p.to), joined[n].needed+p.needed
+		} else {
+			joined = append(joined, p)
+		}
+	}
+	for _, p := range joined {
+		bytes += int(p.to - p.from)
+	}
+	return joined, bytes
+}
+
+// attach lets the sources of r that the cache has take their bytes from there, and returns the spans of the others. mu is held.
+func (s *Store) attach(r *reader) (missing []span) {
+	a := &s.ahead
+	for i := range r.list {
+		p := &r.list[i]
+		if p.f != nil || p.from != nil {
+			continue
+		}
+		if p.from = a.cache.find(p.g, p.start(), p.start()+p.stored()); p.from == nil {
+			missing = append(missing, p.span())
+			continue
+		}
+		a.cache.use(p.from, s.sched.ticks)
+		if p.from.unread -= int(p.stored()); p.from.neighbours && p.from.unread < 0 {
+			p.from.neighbours, a.near = false, min(2*a.near, nearMost)
+		}
+	}
+	return missing
+}
+
+// planRead decides how a hard disk brings what a client reads of a chunk. mu is held.
+func (s *Store) planRead(id chunk.ID, r *reader) {
+	n, run := uint32(len(r.buf)), runParts*s.partMax
+	stream := s.ahead.follow(id, r.off, n, run)
+	missing := s.attach(r)
+	rec := s.index.find(id)
+	small := n < min(smallRead, s.partMax) && stream.bytes == 0
+	s.sched.queue.Request(s.sched.now(), small && len(missing) > 0)
+	switch {
+	case len(missing) == 0 || rec == nil || !rec.cached():
+		return
+	case r.off == 0 && rec.length < s.partMax && len(missing) <= nearPieces && s.readNeighbours(r, missing):
+	case small:
+		return
+	default:
+		// Not beyond the run: the reader may ask another replica for the next one.
+		end := r.off + n
+		ahead := min(aheadFactor*stream.bytes, (run-end%run)%run)
+		from := r.off
+		if stream.bytes > 0 && stream.next < from && from-stream.next <= run/2 {
+			from = max(stream.next, from-from%run) // what was overtaken
+		}
+		for ; ahead >= blockSize || from < r.off; ahead, from = ahead/2, r.off {
+			more := s.uncached(&rec.body, from, r.off, slices.Clone(missing))
+			if s.readSpans(r, s.uncached(&rec.body, end, end+ahead, more), aheadSeeks, iosched.Read) {
+				s.attach(r)
+				return
+			}
+		}
+		if !s.readSpans(r, missing, len(missing), iosched.Read) { // as little as may be, beyond the budget until it is taken
+			joined, _ := join(missing, readGap, run)
+			for _, p := range joined {
+				s.prefetch(r, p, iosched.Read).once = true
+			}
+		}
+	}
+	s.attach(r)
+}
+
+// uncached appends the spans of the bytes from..to of b that only the disk has. mu is held.
+func (s *Store) uncached(b *body, from, to uint32, spans []span) []span {
+	l := s.index.all(b)
+	for i := s.index.search(l, from); from < to && i < len(l) && l[i].off() < to; i++ {
+		e := s.index.unpack(&l[i])
+		if e.zero() {
+			continue
+		}
+		e, _ = e.cut(max(from, e.off), min(to, e.end()))
+		p := (&source{extent: e, g: s.segs[e.seg]}).span()
+		if p.g.frameAt(e.pos) == nil && s.ahead.cache.find(p.g, p.from, p.to) == nil {
+			spans = append(spans, p)
+		}
+	}
+	return spans
+}
+
+// readSpans reads spans over the gaps between them, unless that takes more seeks than so many, or more room than the
+// cache has. mu is held.
+func (s *Store) readSpans(r *reader, spans []span, seeks int, class iosched.Class) bool {
+	joined, bytes := join(spans, s.partMax, (runParts+1)*s.partMax)
+	if len(joined) > seeks || !s.ahead.cache.makeRoom(bytes, s.sched.ticks) {
+		return false
+	}
+	for _, p := range joined {
+		s.prefetch(r, p, class).once = p.needed >= int(p.to-p.from)/4*3
+	}
+	return true
+}
+
+// readNeighbours reads the pieces of a small file with what lies around them, and reports whether the cache had room.
+// It reads more while other files are found there, and less while they are not. mu is held.
+func (s *Store) readNeighbours(r *reader, spans []span) bool {
+	a := &s.ahead
+	a.near = max(a.near-a.near/8, nearLeast)
+	spans = slices.Clone(spans)
+	for i := range spans {
+		p := &spans[i]
+		p.from, p.to = p.from-min(p.from, a.near/4), max(p.to, min(p.to+a.near, p.g.durableEnd()))
+	}
+	joined, bytes := join(spans, 0, s.segSize)
+	if !a.cache.makeRoom(bytes, s.sched.ticks) {
+		return false
+	}
+	for _, p := range joined {
+		s.newPrefetch(r, p, false).neighbours = true
+	}
+	return true
+}
+
+// planMove lets the cleaner read the segment that it empties in runs, whichever chunks it takes one after the other,
+// unless little of it is alive. mu is held.
+func (s *Store) planMove(r *reader) {
+	if !s.sched.hdd {
+		return
+	}
+	run := runParts * s.partMax
+	for _, p := range s.attach(r) {
+		if p.g.live < s.cheap() || s.ahead.cache.find(p.g, p.from, p.to) != nil {
+			continue
+		}
+		p.from, p.to = p.from-p.from%run, min(p.from-p.from%run+run+s.frameMax, p.g.durableEnd())
+		if p.to > p.from && s.ahead.cache.makeRoom(int(p.to-p.from), s.sched.ticks) {
+			s.prefetch(r, p, iosched.Clean)
+		}
+	}
+	s.attach(r)
+}
+
+// planMerge sorts the reads of a merge, which finds the next ones in the same gaps. mu is held.
+func (s *Store) planMerge(r *reader) {
+	if !s.sched.hdd {
+		return
+	}
+	if missing := s.attach(r); s.readSpans(r, missing, len(missing), iosched.Clean) {
+		s.attach(r)
+	}
+}
+
+// durableEnd is the byte of g up to which its frames are on the disk.
+func (g *segment) durableEnd() uint32 {
+	if len(g.flight) > 0 {
+		return g.flight[0].off
+	}
+	return g.end
+}
+
+// prefetch puts a span of whole blocks into the cache. A large one is read when it is its turn. mu is held.
+func (s *Store) prefetch(r *reader, at span, class iosched.Class) *prefetch {
+	turn := at.to-at.from >= smallRead && !s.sched.manual
+	p := s.newPrefetch(r, at, turn)
+	if turn {
+		s.queueRead(p, class, at.g, at.from)
+	}
+	return p
+}
+
+// newPrefetch puts a span of whole blocks into the cache, and has it read unless it waits for its turn. mu is held.
+func (s *Store) newPrefetch(r *reader, at span, turn bool) *prefetch {
+	p := &prefetch{g: at.g, incarnation: at.g.incarnation, off: at.from, buf: engine.Alloc(int(at.to - at.from)), loaded: make(chan struct{}),
+		users: 1, unread: at.needed, used: s.sched.ticks, turn: turn}
+	p.cost = s.sched.model.Cost(len(p.buf))
+	s.sched.pending += p.cost
+	s.ahead.cache.add(p)
+	if s.sched.manual {
+		r.own = append(r.own, p)
+	}
+	if !turn {
+		p.begin(s)
+	}
+	return p
+}
