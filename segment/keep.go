@@ -300,15 +300,18 @@ func (s *Store) prepareOne() bool {
 // time: nobody waits for it.
 func (s *Store) zeroFill(g *segment) error {
 	const step = 1 << 20
+	rest := time.NewTimer(0)
+	defer rest.Stop()
 	for off := int64(0); off < int64(s.segSize); off += step {
 		began := time.Now()
 		if err := g.file.Zero(g.base+off, min(step, int64(s.segSize)-off)); err != nil {
 			return err
 		}
+		rest.Reset(time.Since(began))
 		select {
 		case <-s.stop:
 			return errors.New("store is closed")
-		case <-time.After(time.Since(began)):
+		case <-rest.C:
 		}
 	}
 	if err := s.do(g.file, engine.Sync, nil, 0); err != nil {

@@ -74,6 +74,9 @@ func (g *segment) note(h *header, used []byte) {
 	g.last = h.seq
 	g.end = h.off + h.size
 	g.previous = h.sum
+	if need := 4 + len(used); cap(g.body)-len(g.body) < need {
+		g.body = slices.Grow(g.body, max(4*need, len(g.body), min(3*len(g.body), 64<<10)))
+	}
 	g.body = le.AppendUint32(g.body, uint32(len(used)))
 	g.body = append(g.body, used...)
 }
