@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
@@ -61,6 +62,10 @@ func (d *disk) timeWrite() *timedWrite {
 	p.last = w
 	go func() {
 		defer close(w.done)
+		if took, ok := d.latestWrites(w.began); ok {
+			w.took = took
+			return
+		}
 		before := d.store.Work(w.began)
 		_, err := d.store.Write(segment.Write{Chunk: probeChunk, Version: 1, What: segment.WriteZero, Create: true, Len: 1, More: true})
 		if err == nil {
@@ -74,6 +79,17 @@ func (d *disk) timeWrite() *timedWrite {
 		p.timed(w.took, health.Busy(ops-opsBefore, bytes-bytesBefore, took))
 	}()
 	return w
+}
+
+// latestWrites is how long the writes of a hard disk have taken in the last second or two, if there were any. They say
+// as much as a timed write, which would cost a stream three seeks. A disk that is held for slow gets its timed writes.
+func (d *disk) latestWrites(now time.Time) (took time.Duration, ok bool) {
+	if _, slow := d.slow(); slow || d.store.Medium() != engine.HDD {
+		return 0, false
+	}
+	w := d.store.Work(now.Add(-time.Second))
+	took = max(w.Writes.Longest, w.Syncs.Longest)
+	return max(took, d.store.Oldest()), took > 0
 }
 
 func completed(w *segment.Work) (ops, bytes uint64) {

@@ -17,6 +17,7 @@ import (
 const (
 	directMost  = 256 << 10 // bytes of frames that do not wait for their turn
 	sliceFrames = 4         // of a batch while small requests wait behind it
+	markAfter   = 5         // ticks without a frame after which a head gets its mark: the pauses of a stream are not worth the seeks
 	padBelow    = 64 << 10  // bytes of a frame that zeros are written behind
 )
 
@@ -27,7 +28,8 @@ type batcher struct {
 	frames int // that the bulk head may have in flight; constant
 	of     [heads]flushBatch
 
-	failedIn engine.File // where a write failed last
+	lastTick [heads]uint64 // of each head's last frame
+	failedIn engine.File   // where a write failed last
 
 	padded    *frame // is being written with zeros behind it
 	zeroedIn  uint64 // incarnation of the small head's segment...
@@ -109,7 +111,7 @@ func (s *Store) sendDirectly(h *head) {
 		}
 		s.carry(f, engine.WriteSync)
 		s.sched.submit = append(s.sched.submit, submission{f.seg.file, &f.io.op})
-		if f.count > 0 && h.n != headClean {
+		if f.data && h.n != headClean {
 			s.sched.queue.Request(s.sched.now(), true)
 			s.pad(f)
 		}

@@ -43,6 +43,7 @@ type frame struct {
 	filling  int  // reservations that are not yet copied
 	readers  int  // reads that copy out of buf
 	seal     bool // seal of a segment, no entries
+	data     bool // an entry has payload
 	loose    bool // seal of a retired segment: nobody waits for it, and it may fail
 	hurry    bool // somebody waits for it: it leaves as soon as it may
 	closed   bool // takes no more entries
@@ -101,7 +102,7 @@ func (s *Store) newFrame(h *head, buf []byte) *frame {
 	putNames(f.buf, h.names)
 	h.names = h.names[:0]
 	h.seg.flight = append(h.seg.flight, f)
-	h.open = f
+	h.open, s.batches.lastTick[h.n] = f, f.tick
 	return f
 }
 
@@ -140,7 +141,7 @@ func (f *frame) add(e *entry, sums []uint32) {
 	}
 	at := f.used - uint32(entrySize+4*len(sums))
 	e.append(f.buf[at:at:f.used], f.lsn, sums)
-	f.count++
+	f.count, f.data = f.count+1, f.data || e.kind == kindData
 	name := nameOf(e.chunk)
 	if names := f.head.names; len(names) == 0 || names[len(names)-1] != name {
 		f.head.names = append(names, name)
@@ -250,6 +251,9 @@ func (s *Store) mark() {
 	for i := range s.heads {
 		h := &s.heads[i]
 		if len(h.names) == 0 || h.open != nil || len(h.flight) > 0 || h.seg == nil || h.broken != nil || s.room(h.seg) < headerSize {
+			continue
+		}
+		if s.sched.hdd && !s.closing && s.sched.ticks < s.batches.lastTick[i]+markAfter {
 			continue
 		}
 		f := s.newFrame(h, engine.Alloc(headerSize))
