@@ -184,13 +184,14 @@ func (s *Store) close(h *head) {
 // block that is torn is never from a life of the segment that did not begin. mu is held.
 func (s *Store) launch(f *frame) {
 	g := f.seg
+	s.sched.stale = s.sched.hdd
 	if len(g.flight) > 0 && g.flight[0].off == 0 && g.flight[0] != f {
 		g.held, f.queued = append(g.held, f), false
 		return
 	}
 	f.written, f.bad = false, false
 	if s.sched.hdd && !f.loose {
-		f.queued, s.sched.stale = true, true
+		f.queued = true
 		return
 	}
 	s.carry(f, engine.WriteSync)

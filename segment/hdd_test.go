@@ -236,7 +236,7 @@ func TestScrubberReadsLargePieces(t *testing.T) {
 	for _, m := range []engine.Medium{engine.SSD, engine.HDD} {
 		p := newSpindle(t, m)
 		p.smallFiles(1000)
-		n := p.ops(func() { p.scrubSegment(p.heads[headSmall].seg.n, func(int) bool { return true }) })
+		n := p.ops(func() { p.scrubSegment(0, func(int) bool { return true }) })
 		if got := p.stat.scrubbed.Get(); n.Reads > 100 || got < 800*6000 {
 			t.Errorf("%v: %d bytes of small chunks are scrubbed with %+v", m, got, n)
 		}

@@ -391,7 +391,7 @@ func (s *Store) reserve(p *part, urgent bool, n uint32, pieces int) (*frame, uin
 			continue
 		}
 		full := false
-		if urgent || s.mayEnter() && !s.short.on && (s.still[p.chunk] == 0 || p.gathered) {
+		if urgent || s.mayEnter() && (p.gathered || !s.short.on && s.still[p.chunk] == 0) {
 			if h := s.headFor(p, h); h != nil {
 				if f, pos, ok := s.tryReserve(h, p, urgent, n, pieces); ok {
 					s.enter(n)
@@ -442,6 +442,8 @@ func (s *Store) headFor(p *part, h *head) *head {
 
 // tryReserve is reserve without waiting, for a given head. mu is held.
 func (s *Store) tryReserve(h *head, p *part, urgent bool, n uint32, pieces int) (*frame, uint32, bool) {
+	// What was gathered is in memory anyway, and must be readable while the host takes no frames.
+	full := func() bool { return h.broken != nil || s.full(h) && !(p.gathered && s.short.on) }
 	for {
 		if h.seg != nil && h.seg.reserve && !urgent && h.n != headClean {
 			if s.atHand() < dataFloor {
@@ -456,13 +458,13 @@ func (s *Store) tryReserve(h *head, p *part, urgent bool, n uint32, pieces int) 
 					return f, pos, true
 				}
 			}
-			if s.full(h) || h.broken != nil {
+			if full() {
 				return nil, 0, false
 			}
 			s.close(h)
 			continue
 		}
-		if s.full(h) || h.broken != nil {
+		if full() {
 			return nil, 0, false
 		}
 		need := headerSize + n + blockSize
