@@ -184,6 +184,9 @@ func (d *disk) state() wire.Disk {
 	}
 	sc := d.store.Scrubbed()
 	w.Scrub = wire.Scrub{Passes: sc.Passes, Done: sc.Segment, All: sc.Segments, Found: sc.Found}
+	if sc.Behind > 0 && w.Error == "" && w.Free >= chunk.Size { // masters take the Error of a full disk for the reason
+		w.Error = fmt.Sprintf("%s by %v", wire.ScrubLate, sc.Behind.Round(time.Minute))
+	}
 	if !sc.Finished.IsZero() {
 		w.Scrub.Finished = sc.Finished.UnixNano()
 	}

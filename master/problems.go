@@ -132,6 +132,9 @@ func (f *findings) server(s *wire.ServerStatus, all []wire.ServerStatus) {
 		case d.State == "slow":
 			p.Text = fmt.Sprintf("Disk %s of chunkserver %s is slow: %s. Nothing new is placed on it.", d.Path, s.Addr, d.Error)
 			p.Remedy = "Look at the disk on its host (smartctl, the kernel's log). It is used as before when it has been quick for half a minute; if this comes again, replace it."
+		case d.State == "ok" && strings.HasPrefix(d.Error, wire.ScrubLate):
+			p.Kind, p.Text = "disk-scrub-late", fmt.Sprintf("Disk %s of chunkserver %s is not checked as often as it should be: %s.", d.Path, s.Addr, d.Error)
+			p.Remedy = "If the chunkserver was down for long, it catches up by itself. Else set a longer chunkd.scrub there, or take load off the disk."
 		case d.State == "full" && d.Error != "":
 			p.Text = fmt.Sprintf("Disk %s of chunkserver %s is full: %s.", d.Path, s.Addr, d.Error)
 			p.Remedy = "Free space on the file system that has the directory, or add a disk."

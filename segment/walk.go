@@ -257,7 +257,8 @@ func follows(last, f *foundFrame, emptied uint64) error {
 }
 
 // ahead collects the frames behind off that are younger than last. It gives up when
-// more than what can be in flight holds none.
+// more than what an SSD can have in flight holds none. A hard disk may leave a longer gap in
+// a batch; no frame behind that was acknowledged, and the next incarnation disowns them.
 func (fd *found) ahead(w *window, off uint32, last *foundFrame, disk uint64) {
 	reach := uint32((maxFlight + 2) * (headerSize + 1<<20 + blockSize))
 	var newest uint64

@@ -21,6 +21,9 @@ type Disk struct {
 	Scrub   Scrub
 }
 
+// ScrubLate begins the Error of a disk that has nothing wrong with it but that its scrubber cannot keep its period.
+const ScrubLate = "its scrubber is late"
+
 // BeingOpened is the Error of a disk that is Failed only in that it does not serve yet. A chunkserver reports disks so
 // before it knows what its master understands, and every version keeps such a disk's chunks for possibly there.
 const BeingOpened = "it is being opened"
