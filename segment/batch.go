@@ -47,15 +47,17 @@ type flushBatch struct {
 }
 
 // flightMost is how many frames a head may have in flight.
-func (b *batcher) flightMost(h *head) int {
-	if h.n == headBulk {
-		return b.frames
+// They span two segments at most, but for the smallest: a failed flush costs each of them.
+func (s *Store) flightMost(h *head) int {
+	frames := s.batches.frames
+	if h.n != headBulk {
+		frames /= 3
 	}
-	return max(maxFlight, b.frames/3)
+	return max(maxFlight, min(frames, int(s.segSize/s.frameMax)))
 }
 
 // full reports whether a head takes no further frame now. mu is held.
-func (s *Store) full(h *head) bool { return len(h.flight) >= s.batches.flightMost(h) }
+func (s *Store) full(h *head) bool { return len(h.flight) >= s.flightMost(h) }
 
 // backlog is what a head has in flight.
 type backlog struct {
@@ -94,7 +96,7 @@ func (s *Store) offerFrames(h *head) {
 	case l.queued == 0:
 	case l.wanted && l.queued <= eagerSmall && l.bytes <= directMost:
 		s.sendDirectly(h)
-	case l.wanted || l.waiting >= s.batches.flightMost(h)/2 || s.full(h):
+	case l.wanted || l.waiting >= s.flightMost(h)/2 || s.full(h):
 		class := iosched.Write
 		if b.head = h; h.n == headClean {
 			class = iosched.Clean

@@ -30,8 +30,7 @@ func TestWriteErrors(t *testing.T) {
 		left := maxFaults
 		for range steps {
 			if left > 0 && w.rnd.IntN(40) == 0 {
-				left--
-				w.disk.Inject(sim.Fault{Effect: sim.Fail, Kinds: w.writeKinds(), File: containerName(uint32(w.rnd.IntN(4))), Times: 1})
+				w.disk.Inject(sim.Fault{Effect: sim.Fail, Kinds: w.failing(&left), File: containerName(uint32(w.rnd.IntN(4))), Times: 1})
 			}
 			w.random()
 			if w.rnd.IntN(150) == 0 {

@@ -175,10 +175,15 @@ func (w *world) eitherMedium(run int) *world {
 	return w
 }
 
-// writeKinds are the operations by which frames get to the disk.
-func (w *world) writeKinds() []engine.Kind {
+// failing draws the kinds of operation of which one is to fail, and takes the segments that this may cost off left.
+func (w *world) failing(left *int) []engine.Kind {
+	if w.medium == engine.HDD && *left == maxFaults && w.rnd.IntN(2) == 0 {
+		*left = 0
+		return []engine.Kind{engine.Sync}
+	}
+	*left--
 	if w.medium == engine.HDD {
-		return []engine.Kind{engine.Write, engine.WriteSync, engine.Sync}
+		return []engine.Kind{engine.Write, engine.WriteSync}
 	}
 	return []engine.Kind{engine.WriteSync}
 }

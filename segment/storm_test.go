@@ -102,8 +102,7 @@ func (w *world) honestStorm() (sum tally) {
 	left := maxFaults
 	for range 200 + rnd.IntN(600) {
 		if writeErrors > 0 && left > 0 && rnd.IntN(writeErrors) == 0 {
-			left--
-			w.disk.Inject(sim.Fault{Effect: sim.Fail, Kinds: w.writeKinds(), File: containerName(uint32(rnd.IntN(4))), Skip: rnd.IntN(4), Times: 1})
+			w.disk.Inject(sim.Fault{Effect: sim.Fail, Kinds: w.failing(&left), File: containerName(uint32(rnd.IntN(4))), Skip: rnd.IntN(4), Times: 1})
 		}
 		if fullHost && rnd.IntN(50) == 0 {
 			w.disk.SetCapacity(int64(1+rnd.IntN(24)) * minSegment)
