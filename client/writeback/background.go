@@ -157,7 +157,8 @@ func (f *File) leaseIdle(now int64) bool {
 }
 
 // Waiting calls each for the chunks whose replicas owe an answer, with how long the oldest request has waited, and
-// whether one goes down a chain. The wait for a Hardening counts from the first call that sees it.
+// whether one goes down a chain. The wait for a Hardening counts from the first call that sees it. Chunks whose
+// replicas have just taken much are left out: an examination would cost their disks flushes, and find nothing.
 func (f *File) Waiting(now int64, each func(w *Chunk, nanos int64, chained bool)) {
 	for _, w := range f.chunks {
 		if w.flying == 0 && w.syncs == 0 {
@@ -171,6 +172,8 @@ func (f *File) Waiting(now int64, each func(w *Chunk, nanos int64, chained bool)
 		if i := slices.IndexFunc(w.sent, func(e *Extent) bool { return e.waiting > 0 }); i >= 0 {
 			since = min(since, w.sent[i].left)
 		}
-		each(w, now-since, w.chained > 0)
+		if now >= w.busyUntil {
+			each(w, now-since, w.chained > 0)
+		}
 	}
 }

@@ -55,8 +55,9 @@ type Chunk struct {
 	bytes   int64     // in all of them
 	heavy   int64     // bytes of sent
 
-	syncs    int   // Hardenings without an answer
-	syncSeen int64 // when Waiting first saw one of them; 0: it has not
+	syncs     int   // Hardenings without an answer
+	syncSeen  int64 // when Waiting first saw one of them; 0: it has not
+	busyUntil int64 // until then the replicas' progress explains a wait
 
 	working  bool // somebody carries out its steps
 	more     bool // he rests because too much is in flight

@@ -295,6 +295,7 @@ func (w *Chunk) accepted(now int64, e *Extent) {
 	e.state = accepted
 	w.use = max(w.use, landed)
 	w.recovery.succeeded()
+	w.progressed(now, e)
 	if e.kind == trim {
 		w.loc.Valid = chunk.Size
 		w.f.Changed(now, true)

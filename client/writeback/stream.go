@@ -12,6 +12,13 @@ const RunMost = 16 << 20
 // streamPause is how long after it has filled a block a writer still counts as a stream, in nanoseconds.
 const streamPause = 300e6
 
+// Replicas that take blocks at busyRate or more are busy, not sick, though their answers come late and in bursts. Each
+// block explains so much of a wait as it would take at that rate, and all together at most busyFor.
+const (
+	busyRate = 5 << 20 // bytes a second
+	busyFor  = 1e9     // ns
+)
+
 // stream is where and when a file's writer has last filled a whole block.
 type stream struct {
 	index  uint32
@@ -34,6 +41,13 @@ func (w *Chunk) harden() {
 	}
 	if waits >= w.f.cfg.run() || w.flying == 0 && len(w.dirty) == 0 && w.sent[len(w.sent)-1].end() == chunk.Size {
 		w.f.out = append(w.f.out, Effect{Do: Harden, Chunk: w})
+	}
+}
+
+// progressed notes that the replicas have accepted an extent.
+func (w *Chunk) progressed(now int64, e *Extent) {
+	if e.kind == written && e.Len == BlockSize {
+		w.busyUntil = min(max(w.busyUntil, now)+BlockSize*1e9/busyRate, now+busyFor)
 	}
 }
 

@@ -76,3 +76,19 @@ func TestNextRunFollows(t *testing.T) {
 		t.Error("no Sync follows")
 	}
 }
+
+// TestBusyReplicasAreNotExamined: a wait counts only as far as the progress of the replicas does not explain it.
+func TestBusyReplicasAreNotExamined(t *testing.T) {
+	for blocks, explained := range map[int]int64{1: 200e6, 8: busyFor} {
+		f, w := leased(blocks * BlockSize)
+		accept(f, w)
+		f.Accepted() // and the Sync gets no answer
+		f.Waiting(1, func(*Chunk, int64, bool) {})
+		for now, want := range map[int64]int64{explained: 0, explained + 1: explained} {
+			var got int64
+			if f.Waiting(now, func(_ *Chunk, nanos int64, _ bool) { got = nanos }); got != want {
+				t.Errorf("after %d blocks, at %d: a wait of %d", blocks, now, got)
+			}
+		}
+	}
+}
