@@ -40,7 +40,7 @@ type Config struct {
 	// Machine is what there is for this process. What follows from it is in package limits.
 	Machine Machine
 
-	WriteBuffer int64         // bytes of unwritten and not yet durable data; 0: as Machine has it, 256 MiB or more
+	WriteBuffer int64         // bytes of unwritten and not yet durable data; 0: as Machine has it, 512 MiB or more
 	ReadAhead   int64         // bytes read ahead of one sequential reader; 0: as Machine has it, 16 MiB or more
 	CacheBytes  int64         // bytes of file data kept; 0: as Machine has it, 256 MiB or more
 	Inodes      int           // inodes whose attributes are kept; 0: as Machine has it, 262144 or more

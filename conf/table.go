@@ -78,7 +78,7 @@ type Chunkd struct {
 // Mount is the section of 'varve mount'.
 type Mount struct {
 	HTTP        Addr     `toml:"http" default:"" help:"/metrics, /healthz, /readyz; empty: none"`
-	WriteBuffer Size     `toml:"write-buffer" default:"0" check:"0,8MiB.." help:"memory for data not yet written, at most; less where memory is short; 0: 128MiB for each core, from 256MiB to 8GiB"`
+	WriteBuffer Size     `toml:"write-buffer" default:"0" check:"0,8MiB.." help:"memory for data not yet written, at most; less where memory is short; 0: 128MiB for each core, from 512MiB to 8GiB"`
 	ReadAhead   Size     `toml:"read-ahead" default:"0" check:"0,4KiB.." help:"largest read-ahead of one file; less where memory is short; 0: 1MiB for each core, from 16MiB to 64MiB, and on hard disks three quarters of the cache, up to 1GiB"`
 	Cache       Size     `toml:"cache" default:"0" check:"0,64KiB.." help:"memory for data read, at most; less where memory is short; 0: a 128th of the host's memory, from 256MiB to 8GiB"`
 	MaxDirty    Duration `toml:"max-dirty" default:"1s" check:"0,1ms..1h" help:"how long written data may wait; 0: 1s"`

@@ -71,8 +71,8 @@ type bound struct {
 // memory. least is what two cores can use. Of a process's memory another eighth is for the
 // kernel's requests, and the rest for what is in work and what the garbage collector has not found yet.
 var rules = []rule{
-	// What is written between two looks of the background (0.1 s), and until the disks have it.
-	{func(l *Limits) *int64 { return &l.WriteBuffer }, growth{128 * mib, 1, cores, 256 * mib, 8 * gib}, bound{4, memory, 8 * mib}},
+	// What is written until the disks have it. least keeps seven chunks of one stream in flight, or eight streams in long runs.
+	{func(l *Limits) *int64 { return &l.WriteBuffer }, growth{128 * mib, 1, cores, 512 * mib, 8 * gib}, bound{4, memory, 8 * mib}},
 	{func(l *Limits) *int64 { return &l.Cache }, growth{1, 64, memory, 256 * mib, 8 * gib}, bound{4, memory, 0}},
 	// Never more than a quarter of the cache, see For.
 	{func(l *Limits) *int64 { return &l.ReadAhead }, growth{1 * mib, 1, cores, 16 * mib, 64 * mib}, bound{}},

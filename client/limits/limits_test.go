@@ -13,7 +13,7 @@ func TestMachines(t *testing.T) {
 		ReadConns: 1, WriteConns: 1, Flying: 256, FlyingBytes: 16 * mib, Commits: 4, Surveys: 16,
 	}
 	usual := Limits{
-		WriteBuffer: 256 * mib, Cache: 256 * mib, ReadAhead: 16 * mib, ReadAheadHDD: 192 * mib, Inodes: 256 * kib, Maps: 64 * mib, LentFiles: 4096,
+		WriteBuffer: 512 * mib, Cache: 256 * mib, ReadAhead: 16 * mib, ReadAheadHDD: 192 * mib, Inodes: 256 * kib, Maps: 64 * mib, LentFiles: 4096,
 		ReadConns: 1, WriteConns: 1, Flying: 256, FlyingBytes: 16 * mib, Commits: 4, Surveys: 16,
 	}
 	large := Limits{

@@ -159,7 +159,7 @@ func (f *File) Write(now, off int64, p []byte, urgent bool) {
 		w := f.Use(now, index)
 		for m > 0 {
 			k := min(m, BlockSize-in%BlockSize)
-			e := w.dirty.put(f.memory, in, p[:k], f.stamp, now)
+			e := w.dirty.put(f.memoryAt(now, index, in), in, p[:k], f.stamp, now)
 			if urgent {
 				e.Sync, e.ready = true, true
 				w.start()
@@ -169,7 +169,7 @@ func (f *File) Write(now, off int64, p []byte, urgent bool) {
 				w.start()
 			}
 			if e.Len == BlockSize {
-				f.stream = stream{index, now}
+				f.stream = stream{index, e.end(), now}
 			}
 			p, in, m = p[k:], in+k, m-k
 		}

@@ -92,3 +92,22 @@ func TestBusyReplicasAreNotExamined(t *testing.T) {
 		}
 	}
 }
+
+// TestRunsGetShorter: a stream that waits does not keep more than a run from those that have come since.
+func TestRunsGetShorter(t *testing.T) {
+	f, w := leased(8 * BlockSize)
+	accept(f, w)
+	f.cfg.Run = func() int64 { return 4 * BlockSize }
+	if need := f.Look(2, View{W: true, Pressed: true}); need != NeedDurable {
+		t.Errorf("need %d", need)
+	}
+}
+
+func TestStreamGetsWholeBlocks(t *testing.T) {
+	f, w := leased(BlockSize)
+	f.Write(1, BlockSize, make([]byte, 100), false)
+	f.Write(1, 5*BlockSize, make([]byte, 100), false)
+	if next, other := cap(w.dirty[1].Data), cap(w.dirty[2].Data); next < BlockSize || other >= BlockSize {
+		t.Errorf("buffers of %d bytes behind the block, and %d elsewhere", next, other)
+	}
+}
