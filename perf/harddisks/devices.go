@@ -54,6 +54,7 @@ func makeDevices(ctx context.Context, dir string, n int, size int64, slow float6
 	if err != nil {
 		return d, fmt.Errorf("mount FUSE, which needs /dev/fuse (modprobe fuse): %w", err)
 	}
+	err = closeAllOnExec()
 	for i := 0; i < n && err == nil; i++ {
 		var l *loop
 		if l, err = attachLoop(filepath.Join(at, strconv.Itoa(i))); err == nil {
@@ -62,6 +63,18 @@ func makeDevices(ctx context.Context, dir string, n int, size int64, slow float6
 		}
 	}
 	return d, errors.Join(err, unix.Unmount(at, unix.MNT_DETACH))
+}
+
+// closeAllOnExec keeps child processes from inheriting the descriptor of /dev/fuse, which go-fuse leaves to them. If
+// this process is killed, the kernel must abort the connection: else the children wait for the disks for ever.
+func closeAllOnExec() error {
+	open, err := os.ReadDir("/proc/self/fd")
+	for _, entry := range open {
+		if fd, err := strconv.Atoi(entry.Name()); err == nil && fd > 2 {
+			unix.CloseOnExec(fd)
+		}
+	}
+	return err
 }
 
 // makeImage returns the descriptor of a sparse file without a name that holds an empty XFS.
