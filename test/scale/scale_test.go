@@ -195,6 +195,7 @@ func (s *server) measure(writes int) (f figures) {
 	f.cleanStart = s.start()
 	f.coldRead = s.cost(func() { s.read(writes / 2) })
 	s.verify()
+	time.Sleep(time.Minute) // an idle store gives back what it has read ahead
 	s.write(1)
 	started := s.heap()
 	f.smallStop = s.stop()
