@@ -132,7 +132,8 @@ func (s *Store) relocate(f *frame, g *segment) {
 		panic(fmt.Sprintf("BUG: own frame: %v", err))
 	}
 	old.landed(f)
-	f.seg, f.off, f.launched = g, g.end, false
+	f.seg, f.off = g, g.end
+	f.launched, f.written, f.bad = false, false, false // it may have to wait for the first frame of g
 	g.flight = append(g.flight, f)
 	hd.seg, hd.off, hd.incarnation, hd.previous, hd.time = g.n, g.end, g.incarnation, g.previous, time.Now().UnixNano()
 	f.sum = hd.put(f.buf)
