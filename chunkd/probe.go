@@ -62,7 +62,7 @@ func (d *disk) timeWrite() *timedWrite {
 	p.last = w
 	go func() {
 		defer close(w.done)
-		if took, ok := d.latestWrites(w.began); ok {
+		if took, ok := d.latestOps(w.began); ok {
 			w.took = took
 			return
 		}
@@ -81,14 +81,14 @@ func (d *disk) timeWrite() *timedWrite {
 	return w
 }
 
-// latestWrites is how long the writes of a hard disk have taken in the last second or two, if there were any. They say
+// latestOps is how long the operations of a hard disk have taken in the last second or two, if there were any. They say
 // as much as a timed write, which would cost a stream three seeks. A disk that is held for slow gets its timed writes.
-func (d *disk) latestWrites(now time.Time) (took time.Duration, ok bool) {
+func (d *disk) latestOps(now time.Time) (took time.Duration, ok bool) {
 	if _, slow := d.slow(); slow || d.store.Medium() != engine.HDD {
 		return 0, false
 	}
 	w := d.store.Work(now.Add(-time.Second))
-	took = max(w.Writes.Longest, w.Syncs.Longest)
+	took = max(w.Reads.Longest, w.Writes.Longest, w.Syncs.Longest)
 	return max(took, d.store.Oldest()), took > 0
 }
 

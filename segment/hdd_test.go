@@ -102,13 +102,52 @@ func TestStreamsLieTogether(t *testing.T) {
 	if p.Load() != 0 {
 		t.Errorf("a load of %v when all is durable", p.Load())
 	}
-	// Each stream: its first part, the ramp, and a read for each run, or two where a segment ends.
+	// Each stream: its first part, and a read for each run, or two where a segment ends.
 	if n := p.ops(func() { inTurns(streams, runs*spindleRun, p.get) }); n.Reads > streams*(runs+3) || n.BytesRead > total+total/20 {
 		t.Errorf("%d runs are read with %+v", streams*runs, n)
 	}
 	if p.ahead.cache.bytes != 0 || p.Load() != 0 {
 		t.Errorf("%d bytes stay in the cache, the load is %v", p.ahead.cache.bytes, p.Load())
 	}
+}
+
+func TestRunsAreReadInAnyOrder(t *testing.T) {
+	const runs = 32
+	p, rnd := newSpindle(t, engine.HDD), rand.New(rand.NewPCG(1, 1))
+	p.streams(1, runs*spindleRun)
+	n := p.ops(func() { // one part of each run
+		for _, run := range rnd.Perm(runs) {
+			p.get(1, run*spindleRun+spindlePart, spindlePart)
+		}
+	})
+	if n.BytesRead > 2*runs*spindlePart {
+		t.Errorf("%d parts at random are read with %+v", runs, n)
+	}
+	p.ahead.cache.expire(cacheAge)
+	clear(p.ahead.runs[:])
+	n = p.ops(func() {
+		for run := range runs {
+			for _, part := range rnd.Perm(runParts) {
+				p.get(1, run*spindleRun+part*spindlePart, spindlePart)
+			}
+		}
+	})
+	if n.Reads > runs+runs/2 || n.BytesRead > (runs+2)*spindleRun {
+		t.Errorf("%d runs are read with %+v", runs, n)
+	}
+}
+
+// TestFailedFlush: one failure costs the segment of its frames, and no other.
+func TestFailedFlush(t *testing.T) {
+	p := newSpindle(t, engine.HDD)
+	p.streams(1, spindlePart)
+	p.disk.Inject(sim.Fault{Effect: sim.Fail, Kinds: []engine.Kind{engine.Sync}, Times: 1})
+	p.streams(2, spindleRun)
+	if p.retired != 1 || p.faults != 1 {
+		t.Errorf("%d segments retired for %d faults", p.retired, p.faults)
+	}
+	p.reopen()
+	inTurns(2, spindleRun, p.get)
 }
 
 func TestGatheringIsBounded(t *testing.T) {
@@ -137,11 +176,16 @@ func TestCloseLogsWhatIsGathered(t *testing.T) {
 	p := newSpindle(t, engine.HDD)
 	inTurns(2, spindleRun/2, func(id chunk.ID, off, n int) { p.put(id, off, n) })
 	p.must(p.Close())
+	p.reopen()
+	inTurns(2, spindleRun/2, p.get)
+}
+
+// reopen cuts the power, and opens what is left as an SSD.
+func (p *spindle) reopen() {
 	p.disk = p.disk.Crash(sim.Oldest)
 	var err error
 	p.Manual, err = OpenManual(Config{Disk: p.disk, Limit: 1 << 30}, p.disk.Step)
 	p.must(err)
-	inTurns(2, spindleRun/2, p.get)
 }
 
 func TestOverwrittenChunkIsReadOverGaps(t *testing.T) {

@@ -2,6 +2,7 @@ package segment
 
 import (
 	"cmp"
+	"math/bits"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
@@ -27,6 +28,8 @@ const (
 type readPlanner struct {
 	cache   readCache
 	readers [readStreams]readStream // most recent first
+	runs    [readStreams]readRun    // most recent first
+	doubt   int                     // rises with each run that large reads begin, and falls when they go on there
 	near    uint32                  // bytes of neighbours to read
 }
 
@@ -52,6 +55,46 @@ func (a *readPlanner) follow(id chunk.ID, off, n, run uint32) (before readStream
 	copy(a.readers[1:], a.readers[:i])
 	a.readers[0] = readStream{id, max(before.next, off+n), min(before.bytes+n, chunk.Size)}
 	return before
+}
+
+// readRun is a run of a chunk that large reads have touched.
+type readRun struct {
+	chunk chunk.ID
+	index uint32
+	parts uint8 // a bit for each that was read
+}
+
+const (
+	doubtTrust = 4 // below it the first read of a run gets all of it
+	doubtMost  = 8
+)
+
+// touch notes a read of one whole part, and returns the parts of its run that are to be read along, a bit for each. A mount
+// asks for all parts of a run at once, and its requests arrive in any order. So the first one gets the whole run, unless
+// the others have lately not followed: then the second one does.
+func (a *readPlanner) touch(id chunk.ID, part uint32) (others uint8) {
+	r, bit := readRun{chunk: id, index: part / runParts}, uint8(1)<<(part%runParts)
+	i := slices.IndexFunc(a.runs[:], func(o readRun) bool { return o.chunk == id && o.index == r.index && o.parts&bit == 0 })
+	again := i >= 0
+	if again {
+		r = a.runs[i]
+	} else {
+		i = len(a.runs) - 1
+	}
+	copy(a.runs[1:], a.runs[:i])
+	r.parts |= bit
+	a.runs[0] = r
+	trusted := a.doubt < doubtTrust
+	switch n := bits.OnesCount8(r.parts); {
+	case n == 1:
+		a.doubt = min(a.doubt+1, doubtMost)
+	case n >= runParts/2:
+		a.doubt = max(a.doubt-1, -doubtMost)
+	}
+	if trusted || again && i < runParts || bits.OnesCount8(r.parts) >= runParts/2 {
+		return ^r.parts
+	}
+	return 0
 }
 
 // span is bytes of a segment, of which so many are needed.
@@ -104,6 +147,10 @@ func (s *Store) attach(r *reader) (missing []span) {
 func (s *Store) planRead(id chunk.ID, r *reader) {
 	n, run := uint32(len(r.buf)), runParts*s.partMax
 	stream := s.ahead.follow(id, r.off, n, run)
+	whole, others := n == s.partMax && r.off%n == 0, uint8(0)
+	if whole {
+		others = s.ahead.touch(id, r.off/n)
+	}
 	missing := s.attach(r)
 	rec := s.index.find(id)
 	small := n < min(smallRead, s.partMax) && stream.bytes == 0
@@ -114,29 +161,40 @@ func (s *Store) planRead(id chunk.ID, r *reader) {
 	case r.off == 0 && rec.length < s.partMax && len(missing) <= nearPieces && s.readNeighbours(r, missing):
 	case small:
 		return
-	default:
-		// Not beyond the run: the reader may ask another replica for the next one.
-		end := r.off + n
-		ahead := min(aheadFactor*stream.bytes, (run-end%run)%run)
-		from := r.off
-		if stream.bytes > 0 && stream.next < from && from-stream.next <= run/2 {
-			from = max(stream.next, from-from%run) // what was overtaken
-		}
-		for ; ahead >= blockSize || from < r.off; ahead, from = ahead/2, r.off {
-			more := s.uncached(&rec.body, from, r.off, slices.Clone(missing))
-			if s.readSpans(r, s.uncached(&rec.body, end, end+ahead, more), aheadSeeks, iosched.Read) {
-				s.attach(r)
-				return
-			}
-		}
-		if !s.readSpans(r, missing, len(missing), iosched.Read) { // as little as may be, beyond the budget until it is taken
-			joined, _ := join(missing, readGap, run)
-			for _, p := range joined {
-				s.prefetch(r, p, iosched.Read).once = true
-			}
+	case others != 0 && s.readParts(r, &rec.body, others, missing):
+	case s.readOn(r, &rec.body, stream, missing):
+	case s.readSpans(r, missing, len(missing), iosched.Read):
+	default: // as little as may be, beyond the budget until it is taken
+		joined, _ := join(missing, readGap, run)
+		for _, p := range joined {
+			s.prefetch(r, p, iosched.Read).once = true
 		}
 	}
 	s.attach(r)
+}
+
+// readParts reads spans together with some parts of the run that r is in, and reports whether it could. mu is held.
+func (s *Store) readParts(r *reader, b *body, parts uint8, spans []span) bool {
+	spans = slices.Clone(spans)
+	first := r.off - r.off%(runParts*s.partMax)
+	for i := range uint32(runParts) {
+		if parts&(1<<i) != 0 {
+			spans = s.uncached(b, first+i*s.partMax, first+(i+1)*s.partMax, spans)
+		}
+	}
+	return s.readSpans(r, spans, aheadSeeks, iosched.Read)
+}
+
+// readOn reads spans together with as much of what follows r as its stream has earned and the cache takes, and reports
+// whether there was any. It stops at the end of the run: the reader may ask another replica for the next. mu is held.
+func (s *Store) readOn(r *reader, b *body, stream readStream, spans []span) bool {
+	end, run := r.off+uint32(len(r.buf)), runParts*s.partMax
+	for n := min(aheadFactor*stream.bytes, (run-end%run)%run); n >= blockSize; n /= 2 {
+		if s.readSpans(r, s.uncached(b, end, end+n, slices.Clone(spans)), aheadSeeks, iosched.Read) {
+			return true
+		}
+	}
+	return false
 }
 
 // uncached appends the spans of the bytes from..to of b that only the disk has. mu is held.
@@ -159,7 +217,7 @@ func (s *Store) uncached(b *body, from, to uint32, spans []span) []span {
 // readSpans reads spans over the gaps between them, unless that takes more seeks than so many, or more room than the
 // cache has. mu is held.
 func (s *Store) readSpans(r *reader, spans []span, seeks int, class iosched.Class) bool {
-	joined, bytes := join(spans, s.partMax, (runParts+1)*s.partMax)
+	joined, bytes := join(spans, s.frameMax+headerSize, (runParts+1)*s.partMax)
 	if len(joined) > seeks || !s.ahead.cache.makeRoom(bytes, s.sched.ticks) {
 		return false
 	}
