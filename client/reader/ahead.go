@@ -16,9 +16,12 @@ const (
 	runLong  = 16 * blockSize
 )
 
-// runPatience is how long a hard disk may take for the next block of a run until another replica is asked. Other mounts'
-// runs may be before it.
-const runPatience = time.Second
+const (
+	// runPatience is how long a hard disk may take for the next block of a run until another replica is asked...
+	runPatience = time.Second
+	// ...and blockTime is added for each block that the mount has asked of its server.
+	blockTime = 20 * time.Millisecond
+)
 
 // runFor is the length of runs, of which a window is to hold several.
 func runFor(window int64) int64 {
@@ -138,21 +141,17 @@ func (r *Reader) loadRun(u *run) {
 		r.loadEach(u, u.blocks)
 		return
 	}
-	order := r.rankBy(&loc, off/runShort, 2*runShort) // a stream's own blocks are no reason to change the disk
-	patience := hedgeAfter(order[0])
+	order := r.rankRun(&loc, off)
 	if u.disk != nil {
 		prefer(order, r.cfg.Servers.Get(u.disk.at))
-	}
-	if u.stream.hdd.Load() {
-		patience = runPatience
 	}
 	attempts := make([]*attempt, len(u.blocks))
 	for i, b := range u.blocks {
 		if _, off := b.start(); off < loc.Valid {
-			attempts[i] = r.attempt(&loc, order, off, min(uint32(b.size), loc.Valid-off))
+			attempts[i] = r.attempt(&loc, u.stream, order, off, min(uint32(b.size), loc.Valid-off))
 		}
 	}
-	r.collect(u, attempts, patience)
+	r.collect(u, attempts, hedgeAfter(order[0]))
 }
 
 // collect waits for the answers to the requests of a run. Patience counts from the answer before. When it has run out once, the
@@ -220,5 +219,5 @@ func (r *Reader) load(u *run, b *block) (piece, error) {
 		}
 		engine.Free(mem)
 	}
-	return r.fetch(r.ctx, u.f, index, off, m)
+	return r.fetch(r.ctx, u.f, u.stream, index, off, m)
 }

@@ -168,6 +168,21 @@ func TestWindow(t *testing.T) {
 	}
 }
 
+// TestManyStreams: with a small share of memory a stream on hard disks still asks for whole runs before the kernel wants them,
+// and what the kernel waits for counts against the share.
+func TestManyStreams(t *testing.T) {
+	var s Stream
+	s.hdd.Store(true)
+	s.waited.Store(1 << 30)
+	s.awaited.Store(16 * blockSize)
+	for i := range int64(64) {
+		_, _, to := s.see(i*blockSize, blockSize, 1<<40, 24*blockSize)
+		if ahead := s.upto - s.next; i > 0 && (to%runShort != 0 || ahead <= 0 || ahead > runShort) {
+			t.Fatalf("at MiB %d: %d bytes ahead, up to %d", i, ahead, to)
+		}
+	}
+}
+
 // TestLateRequest: a request of the kernel that many others have overtaken does not end the stream; going back for good does.
 func TestLateRequest(t *testing.T) {
 	var s Stream

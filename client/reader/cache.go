@@ -36,7 +36,7 @@ type cache struct {
 	byUse  lru.List[block] // those that nobody uses
 	unread lru.List[block] // instead, if they wait for their stream
 
-	streams int64 // that have unread blocks
+	streams int64 // that have unread blocks, or wait for some
 }
 
 // block is unit bytes of a file, or up to its end. What it holds is their data, or the
@@ -199,15 +199,26 @@ func (c *cache) listOf(b *block) *lru.List[block] {
 // expect sets the stream for which a block waits, or nil. The block is in no list. mu is held.
 func (c *cache) expect(b *block, s *Stream) {
 	if old := b.aheadOf; old != nil {
-		if old.unread--; old.unread == 0 {
-			c.count(-1)
-		}
+		c.track(old, -1)
 	}
 	if b.aheadOf = s; s != nil {
-		if s.unread++; s.unread == 1 {
-			c.count(1)
-		}
+		c.track(s, 1)
 	}
+}
+
+// track changes Stream.unread by one. mu is held.
+func (c *cache) track(s *Stream, by int) {
+	if s.unread += by; s.unread == 0 || s.unread == by {
+		c.count(int64(by))
+	}
+}
+
+// awaits notes that a read of n bytes begins to wait for a block (by 1), or ends that (-1).
+func (c *cache) awaits(s *Stream, n int64, by int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s.awaited.Add(n * int64(by))
+	c.track(s, by)
 }
 
 // demote makes an unread block one like any other. mu is held.

@@ -30,8 +30,8 @@ const (
 )
 
 // fetch reads m bytes at off of a chunk, from whichever replica serves them. It
-// goes on while there is hope.
-func (r *Reader) fetch(ctx context.Context, f File, index, off, m uint32) (piece, error) {
+// goes on while there is hope. s is the stream that they are part of, or nil.
+func (r *Reader) fetch(ctx context.Context, f File, s *Stream, index, off, m uint32) (piece, error) {
 	began, tellAt := r.now(), int64(tellAfter)
 	for wait := time.Duration(0); ; wait = min(max(2*wait, backoffMin), backoffMax) {
 		if wait > 0 && !r.sleep(ctx, wait) {
@@ -48,7 +48,7 @@ func (r *Reader) fetch(ctx context.Context, f File, index, off, m uint32) (piece
 			return piece{}, nil
 		}
 		k := min(m, loc.Valid-off)
-		reply, err := r.readAny(ctx, loc, off, k)
+		reply, err := r.readAny(ctx, loc, s, off, k)
 		if err == nil {
 			return piece{data: reply.Data, reply: reply}, nil
 		}
@@ -83,13 +83,18 @@ type answer struct {
 
 // readAny reads from the replica with the least to do, and from the next when
 // that fails or takes too long. The error is that of the first.
-func (r *Reader) readAny(ctx context.Context, loc wire.ChunkLoc, off, m uint32) (*link.Reply, error) {
+func (r *Reader) readAny(ctx context.Context, loc wire.ChunkLoc, s *Stream, off, m uint32) (*link.Reply, error) {
 	if len(loc.Replicas) == 0 {
 		return nil, status.Errorf(status.NoChunk, "no copy of chunk %v is known", loc.Chunk)
 	}
-	order := r.rank(&loc, off/blockSize)
+	var order []*servers.Server
+	if s == nil {
+		order = r.rank(&loc, off/blockSize)
+	} else {
+		order = r.rankRun(&loc, off)
+	}
 	caller.Waits(ctx)
-	return r.attempt(&loc, order, off, m).wait(ctx, hedgeAfter(order[0]))
+	return r.attempt(&loc, s, order, off, m).wait(ctx, hedgeAfter(order[0]))
 }
 
 // attempt is a read that is asked of one replica after the other.
@@ -99,6 +104,7 @@ type attempt struct {
 	off, m  uint32
 	order   []*servers.Server
 	answers chan answer
+	stream  *Stream // not nil: it is part of this one
 	remote  *Remote // not nil: it takes the answers
 
 	waited         time.Duration // before wait
@@ -107,8 +113,8 @@ type attempt struct {
 }
 
 // attempt asks the first replica of order. wait must follow.
-func (r *Reader) attempt(loc *wire.ChunkLoc, order []*servers.Server, off, m uint32) *attempt {
-	t := &attempt{r: r, loc: loc, off: off, m: m, order: order, answers: make(chan answer, len(order))}
+func (r *Reader) attempt(loc *wire.ChunkLoc, s *Stream, order []*servers.Server, off, m uint32) *attempt {
+	t := &attempt{r: r, loc: loc, stream: s, off: off, m: m, order: order, answers: make(chan answer, len(order))}
 	t.askNext()
 	return t
 }
@@ -124,6 +130,15 @@ func (t *attempt) askNext() bool {
 	t.asked++
 	t.waiting++
 	return true
+}
+
+// queueTime is how long the request may wait for a hard disk that is well: behind runs of other mounts, and behind what this one
+// has asked of the server. To ask a second disk for a stream's bytes because the first is busy makes both busier.
+func (t *attempt) queueTime() time.Duration {
+	if t.stream == nil || !t.stream.hdd.Load() {
+		return 0
+	}
+	return min(runPatience+time.Duration(t.order[0].Load()/blockSize)*blockTime, 3*runPatience)
 }
 
 // wait returns the first answer that is right. It asks the next replica when one fails, or after patience.
@@ -150,6 +165,11 @@ func (t *attempt) wait(ctx context.Context, patience time.Duration) (*link.Reply
 			}
 			t.askNext()
 		case <-hedge.C:
+			if more := t.queueTime() - waited; more > 0 && patience > 0 {
+				waited += more
+				hedge.Reset(more)
+				continue
+			}
 			if t.askNext() {
 				r.met.hedges.Inc()
 			}
@@ -191,6 +211,11 @@ func affinity(id chunk.ID, server chunk.Server) uint64 {
 // server with much less to do comes first, and suspects last.
 func (r *Reader) rank(loc *wire.ChunkLoc, part uint32) []*servers.Server {
 	return r.rankBy(loc, part, 4*blockSize)
+}
+
+// rankRun is rank for a stream. It stays on a replica for a run, and its own blocks are no reason to change.
+func (r *Reader) rankRun(loc *wire.ChunkLoc, off uint32) []*servers.Server {
+	return r.rankBy(loc, off/runShort, 4*runShort)
 }
 
 // rankBy is rank where much is so many bytes.

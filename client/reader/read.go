@@ -23,12 +23,13 @@ type Read struct {
 
 // want is one run of bytes to be fetched for a Read.
 type want struct {
-	index uint32
-	off   uint32 // in the chunk
-	dst   []byte
-	block *block // not nil: it is in there
-	where *block // not nil: where it lies on a disk of this host
-	load  func() // not nil: brings where
+	index  uint32
+	off    uint32 // in the chunk
+	dst    []byte
+	block  *block  // not nil: it is in there
+	where  *block  // not nil: where it lies on a disk of this host
+	load   func()  // not nil: brings where
+	stream *Stream // not nil: it is read in sequence
 }
 
 // Plan copies to p what is unwritten of the bytes from off on, and plans how the others come there.
@@ -69,6 +70,9 @@ func (rd *Read) fetch(index, off uint32, dst []byte, through bool) {
 	for len(dst) > 0 {
 		m := min(uint32(len(dst)), blockSize-off%blockSize)
 		w := want{index: index, off: off, dst: dst[:m]}
+		if through {
+			w.stream = rd.stream
+		}
 		var made bool
 		w.block, made = r.block(rd.f, index, off, through, nil)
 		if made {
@@ -207,6 +211,8 @@ func (rd *Read) await(ctx context.Context, w want) error {
 	default:
 		caller.Waits(ctx)
 		rd.stream.waited.Add(int64(len(w.dst)))
+		rd.r.cache.awaits(rd.stream, int64(len(w.dst)), 1)
+		defer rd.r.cache.awaits(rd.stream, int64(len(w.dst)), -1)
 		rd.r.disks.hurry(b)
 		select {
 		case <-b.ready:
@@ -235,7 +241,7 @@ func (rd *Read) one(ctx context.Context, w want) error {
 	if w.where != nil && r.readShort(ctx, w.where, w.load, w.dst, w.off) {
 		return nil
 	}
-	piece, err := r.fetch(ctx, f, w.index, w.off, uint32(len(w.dst)))
+	piece, err := r.fetch(ctx, f, w.stream, w.index, w.off, uint32(len(w.dst)))
 	if err != nil {
 		return err
 	}

@@ -60,7 +60,7 @@ func (r *Reader) CutOff(ctx context.Context, f File, index, end uint32, each fun
 	}
 	for _, g := range clip(ranges, loc.Valid, end) {
 		for off := g.Off; off < g.Off+g.Len; off += blockSize {
-			reply, err := r.readAny(ctx, loc, off, min(blockSize, g.Off+g.Len-off))
+			reply, err := r.readAny(ctx, loc, nil, off, min(blockSize, g.Off+g.Len-off))
 			if err != nil {
 				return err
 			}

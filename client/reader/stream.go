@@ -31,7 +31,8 @@ type Stream struct {
 	hdd      atomic.Bool  // the chunk that was surveyed last has a replica on a hard disk
 	transfer atomic.Int64 // nanoseconds that a block takes on its connection, smoothed
 	waited   atomic.Int64 // bytes of this sequence that were not there when the program asked for them
-	unread   int          // blocks that were read ahead and wait for the program; guarded by cache.mu
+	awaited  atomic.Int64 // bytes for which reads wait now; changed under cache.mu
+	unread   int          // blocks that wait for the program, and reads that wait for blocks; guarded by cache.mu
 
 	mu    sync.Mutex
 	first int64 // where the sequence began
@@ -80,6 +81,9 @@ func (s *Stream) see(off, n, size, most int64) (blocks bool, from, to int64) {
 	window := min(s.window(), most)
 	from, to = max(end, s.upto), end+window
 	if s.hdd.Load() && window >= runShort {
+		// The kernel reads ahead, too. The blocks that it waits for are part of the stream's memory.
+		window = max(min(window, most-s.awaited.Load()), runShort)
+		to = end + window
 		to -= to % runFor(window)
 	}
 	if to = min(to, size); to <= from {
