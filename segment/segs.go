@@ -85,6 +85,9 @@ func (g *segment) note(h *header, used []byte) {
 func (g *segment) landed(f *frame) {
 	if f.seal {
 		g.pending = 0
+		if len(g.flight) == 0 {
+			g.flight = nil // its capacity would stay resident for every sealed segment
+		}
 		return
 	}
 	if i := slices.Index(g.flight, f); i >= 0 {

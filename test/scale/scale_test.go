@@ -31,7 +31,7 @@ const (
 const (
 	residentPerTiB   = 8 * mib // bytes, of large files
 	residentPerChunk = 100     // bytes, of a small one
-	residentFixed    = 2 * mib // bytes, whatever the size: open segments, pages that are partly used
+	residentFixed    = mib     // bytes, whatever the size: open segments, pages that are partly used
 
 	cleanStartSeeks = 500
 	crashStartSeeks = 2000
