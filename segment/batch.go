@@ -69,7 +69,7 @@ type backlog struct {
 }
 
 func (h *head) backlog() (b backlog) {
-	hurry := false
+	hurry := h.open != nil && h.open.hurry
 	for _, f := range slices.Backward(h.flight) {
 		hurry = hurry || f.hurry
 		if f.launched {
@@ -129,9 +129,10 @@ func (s *Store) pad(f *frame) {
 		b.zeroedIn == g.incarnation && end <= b.zeroedEnd || !s.sched.queue.Interactive(s.sched.now()) {
 		return
 	}
-	clear(f.buf[f.size:])
-	f.io.op.Buf = f.buf
-	b.padded, b.zeroedIn, b.zeroedEnd = f, g.incarnation, f.off+uint32(len(f.buf))
+	n := min(uint32(len(f.buf)), f.size+s.room(g)) // the buffer was cut for another place if the frame is written again
+	clear(f.buf[f.size:n])
+	f.io.op.Buf = f.buf[:n]
+	b.padded, b.zeroedIn, b.zeroedEnd = f, g.incarnation, f.off+n
 }
 
 // begin writes the first frame of the batch. The others follow when the disk has that one, so that it meets them in order.
@@ -203,22 +204,21 @@ func (b *flushBatch) flush(s *Store, file engine.File) {
 
 // end gives each frame its result. All failures of a batch count as one fault of the disk. mu is held.
 func (b *flushBatch) end(s *Store) {
-	faults := s.faults
-	if faults != b.faults && len(b.frames) > 0 && s.failed == nil {
-		// The kernel reports a failed write-back once, and the write that failed meanwhile may have got that report.
-		// The buffers are at hand: the frames are written again.
-		for i, f := range b.frames {
-			if b.errs[i] == nil && f.seg.file == s.batches.failedIn {
-				b.errs[i] = errDoubtful
-			}
-		}
+	doubtful, faults := s.faults != b.faults, s.faults
+	if slices.ContainsFunc(b.errs, func(err error) bool { return err != nil && !noRoom(err) }) {
+		faults++
 	}
+	failedIn := s.batches.failedIn
 	for i, f := range b.frames {
-		if b.errs[i] != nil {
-			s.faults = faults
+		err := b.errs[i]
+		if err == nil && doubtful && f.seg.file == failedIn {
+			// The kernel reports a failed write-back once, and the write that failed meanwhile may have got that report.
+			err = errDoubtful
 		}
-		s.ended(f, b.errs[i])
+		s.faults = faults - 1 // writeFailed counts it
+		s.ended(f, err)
 	}
+	s.faults = faults
 	clear(b.frames)
 	*b = flushBatch{frames: b.frames[:0], errs: b.errs[:0]}
 	s.sched.done()
