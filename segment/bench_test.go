@@ -37,7 +37,7 @@ func benchStore(b *testing.B) *Store {
 func (s *Store) preparedSegments() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.written)
+	return len(s.free.written)
 }
 
 // BenchmarkRawSync is what the disk alone takes for a frame with one block.

@@ -141,7 +141,7 @@ func TestMapLost(t *testing.T) {
 		w.disk.Drain()
 		w.disk.Poke(told.file.Name(), told.base, was)
 		for _, g := range []*segment{source, told} {
-			if g.evict = true; !w.s.clean() || g.state != segFree || g.live != 0 {
+			if g.evict = true; !w.s.cleaner.clean() || g.state != segFree || g.live != 0 {
 				t.Fatalf("segment %d is %v with %d live bytes", g.n, g.state, g.live)
 			}
 		}

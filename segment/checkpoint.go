@@ -226,7 +226,7 @@ func (c *checkpointer) begin(file engine.File, sparse []uint32) *attempt {
 	s.mu.Lock()
 	defer s.unlock()
 	x, old := s.index, &s.super.root
-	s.setAside()
+	s.free.setAside(c.resident.segments)
 	p := &snapshot{lsn: s.lsn, changes: x.changes, sparse: sparse, owed: x.changes.records.clone()}
 	for _, imp := range s.imports {
 		p.imports = x.appendImport(p.imports, imp)
@@ -256,7 +256,7 @@ func (c *checkpointer) begin(file engine.File, sparse []uint32) *attempt {
 func (c *checkpointer) saveSegments(p *snapshot) {
 	s := c.s
 	var spare bitset
-	for _, g := range s.spare {
+	for _, g := range s.free.spare {
 		spare.add(g.n)
 	}
 	p.segments = p.segments[:0]

@@ -17,12 +17,27 @@ import (
 // A moved entry tells only which bytes lie where now. It is logged when the index still
 // names the old place, under the same mu, so that no write in between is undone.
 
+// cleaner is the state of the keeper's cleaning. Guarded by Store.mu.
+type cleaner struct {
+	s *Store
+
+	plan  []*segment // to be emptied next, for want of room
+	dead  []*segment // with next to nothing alive, as the last search found them
+	moves []move     // of shared bytes out of the segment that is being emptied
+
+	stuck     bool  // it found nothing that gives room
+	futile    int   // segments emptied since there was progress
+	mostFree  int   // free segments when there was
+	leastLive int64 // live bytes when there was
+}
+
 // clean empties one segment if that is worth while, and tells whether it did.
-func (s *Store) clean() bool {
+func (c *cleaner) clean() bool {
+	s := c.s
 	s.mu.Lock()
 	defer s.unlock()
-	g := s.victim()
-	if g == nil || s.announceVictim(g) != nil {
+	g := c.victim()
+	if g == nil || c.announce(g) != nil {
 		return false
 	}
 	g.state = segCleaning
@@ -30,7 +45,7 @@ func (s *Store) clean() bool {
 	defer s.rested()
 	ids, err := s.chunksOf(g)
 	if err == nil {
-		err = s.empty(g, ids)
+		err = c.empty(g, ids)
 	}
 	if errors.Is(err, status.Busy) || noDescriptors(err) {
 		g.state = segSealed // it is tried again
@@ -52,26 +67,46 @@ func (s *Store) clean() bool {
 		}
 		return s.usable() == nil
 	}
-	s.emptied(g, ids)
+	c.emptied(g, ids)
 	s.stat.cleaned.Inc()
 	if g.retired {
 		g.state = segBad
 		return true
 	}
 	g.state = segFree
-	s.written = append(s.written, g)
-	if s.futile++; s.freeSegments() > s.mostFree || s.index.live < s.leastLive {
-		s.progress()
+	s.free.put(g)
+	if c.futile++; s.freeSegments() > c.mostFree || s.index.live < c.leastLive {
+		c.progress()
 	}
 	s.changed.Broadcast()
 	return true
+}
+
+// announce lists the segment that is to be emptied in the superblock, with those that are likely to follow. mu is held;
+// it is given up.
+func (c *cleaner) announce(victim *segment) error {
+	if victim.announced {
+		return nil
+	}
+	var list []*segment
+	for _, g := range slices.Concat([]*segment{victim}, c.plan, c.dead) {
+		if !g.announced && g.emptiable() {
+			g.announced, list = true, append(list, g)
+		}
+	}
+	err := c.s.announceSegments(list)
+	for _, g := range list {
+		g.announced = err == nil
+	}
+	return err
 }
 
 // emptied takes a segment that was marked free out of the books. A deletion that it told
 // of may still be named: it was not moved because no other segment had entries of the
 // chunk, and then, while the mark was on its way, the chunk began another life. What it
 // hid is gone with the segment. mu is held.
-func (s *Store) emptied(g *segment, ids []chunk.ID) {
+func (c *cleaner) emptied(g *segment, ids []chunk.ID) {
+	s := c.s
 	for _, id := range ids {
 		if r := s.index.find(id); r != nil && r.state == g.n {
 			s.index.modify(r)
@@ -86,8 +121,9 @@ func (s *Store) emptied(g *segment, ids []chunk.ID) {
 }
 
 // progress notes that cleaning is not in vain. mu is held.
-func (s *Store) progress() {
-	s.futile, s.mostFree, s.leastLive = 0, s.freeSegments(), s.index.live
+func (c *cleaner) progress() {
+	s := c.s
+	c.futile, c.mostFree, c.leastLive = 0, s.freeSegments(), s.index.live
 }
 
 // emptiable tells whether the cleaner may take a segment: one that is sealed and all
@@ -111,10 +147,11 @@ func (g *segment) follows(unsealed []*segment) bool {
 
 // empty takes all that is alive out of g, which has entries of the given chunks, and returns when g holds nothing any more that
 // a crash could need. mu is held; it is given up for I/O and to wait.
-func (s *Store) empty(g *segment, ids []chunk.ID) error {
-	s.forgetMoves(g)
+func (c *cleaner) empty(g *segment, ids []chunk.ID) error {
+	s := c.s
+	c.forgetMoves(g)
 	for {
-		left, err := s.moveAll(g, ids)
+		left, err := c.moveAll(g, ids)
 		if err != nil {
 			return err
 		}
@@ -140,13 +177,14 @@ func (s *Store) empty(g *segment, ids []chunk.ID) error {
 
 // moveAll moves what all chunks have in g, and tells whether some wait for shared bytes that others have taken along.
 // mu is held; it is given up.
-func (s *Store) moveAll(g *segment, ids []chunk.ID) (left bool, err error) {
+func (c *cleaner) moveAll(g *segment, ids []chunk.ID) (left bool, err error) {
+	s := c.s
 	var errs []error
 	for _, id := range append(s.index.sharers(g.n), ids...) {
 		err := s.pin(id)
 		if err == nil {
-			err = s.moveChunk(g, id)
-			left = left || s.index.inexact && s.holdsIn(g, id)
+			err = c.moveChunk(g, id)
+			left = left || s.index.inexact && c.holdsIn(g, id)
 			s.index.unpin(id)
 		}
 		if err != nil {
@@ -159,7 +197,8 @@ func (s *Store) moveAll(g *segment, ids []chunk.ID) (left bool, err error) {
 }
 
 // holdsIn tells whether a chunk, or a copy of it in the making, has an extent in g. mu is held.
-func (s *Store) holdsIn(g *segment, id chunk.ID) bool {
+func (c *cleaner) holdsIn(g *segment, id chunk.ID) bool {
+	s := c.s
 	in := func(b *body) bool {
 		return b != nil && slices.ContainsFunc(s.index.all(b), func(p packed) bool { return p.seg == g.n })
 	}
@@ -205,18 +244,19 @@ func (s *Store) testify() error {
 }
 
 // moveChunk moves what a chunk has in g. mu is held; it is given up.
-func (s *Store) moveChunk(g *segment, id chunk.ID) error {
+func (c *cleaner) moveChunk(g *segment, id chunk.ID) error {
+	s := c.s
 	r := readers.Get().(*reader)
 	defer r.recycle()
 	r.alone = s.step != nil
 	for {
 		began := time.Now()
-		imp, more, err := s.collect(g, id, r)
+		imp, more, err := c.collect(g, id, r)
 		if err != nil {
 			return err
 		}
 		if !more {
-			return s.moveState(g, id)
+			return c.moveState(g, id)
 		}
 		s.planMove(r)
 		s.unlock()
@@ -229,11 +269,11 @@ func (s *Store) moveChunk(g *segment, id chunk.ID) error {
 		if err != nil {
 			return status.Errorf(status.Corrupt, "chunk %v: %v", id, err)
 		}
-		if err := s.waitSwitch(id); err != nil {
+		if err := c.waitSwitch(id); err != nil {
 			return err
 		}
 		for i := range r.list {
-			if err := s.moveData(g, id, imp, &r.list[i]); err != nil {
+			if err := c.moveData(g, id, imp, &r.list[i]); err != nil {
 				return err
 			}
 		}
@@ -246,7 +286,8 @@ func (s *Store) moveChunk(g *segment, id chunk.ID) error {
 
 // waitSwitch waits until a chunk that was replaced by an import is so durably: a moved
 // part of the new content must not end up in the old one. mu is held; it is given up.
-func (s *Store) waitSwitch(id chunk.ID) error {
+func (c *cleaner) waitSwitch(id chunk.ID) error {
+	s := c.s
 	for {
 		r := s.index.find(id)
 		if r == nil || r.flags&recSwitch == 0 {
@@ -264,15 +305,16 @@ const moveBatch = 1 << 20
 
 // collect gathers extents of a chunk, or of a copy of it in the making, whose bytes must be moved out
 // of g. What takes only an entry it logs at once. mu is held; it is given up.
-func (s *Store) collect(g *segment, id chunk.ID, r *reader) (*Import, bool, error) {
+func (c *cleaner) collect(g *segment, id chunk.ID, r *reader) (*Import, bool, error) {
+	s := c.s
 	var imp *Import
-	for b := s.bodyIn(g, id, &imp); b != nil; b = s.bodyIn(g, id, &imp) {
+	for b := c.bodyIn(g, id, &imp); b != nil; b = c.bodyIn(g, id, &imp) {
 		total := uint32(0)
 		for off := uint32(0); b != nil && total < moveBatch; b = s.bodyOf(id, imp) {
 			l := s.index.all(b)
 			i := s.index.search(l, off)
 			for ; i < len(l) && total < moveBatch; i++ {
-				todo := s.chore(g, &l[i])
+				todo := c.chore(g, &l[i])
 				if todo == choreEntry {
 					break
 				}
@@ -286,7 +328,7 @@ func (s *Store) collect(g *segment, id chunk.ID, r *reader) (*Import, bool, erro
 				break
 			}
 			off = l[i].off()
-			if err := s.moveEntry(g, id, imp, off); err != nil {
+			if err := c.moveEntry(g, id, imp, off); err != nil {
 				return nil, false, err
 			}
 		}
@@ -299,11 +341,12 @@ func (s *Store) collect(g *segment, id chunk.ID, r *reader) (*Import, bool, erro
 
 // bodyIn returns a body of a chunk that has something to be moved out of g, and the import it belongs to,
 // nil if there is none. mu is held.
-func (s *Store) bodyIn(g *segment, id chunk.ID, imp **Import) *body {
+func (c *cleaner) bodyIn(g *segment, id chunk.ID, imp **Import) *body {
+	s := c.s
 	has := func(b *body) bool {
 		l := s.index.all(b)
 		for i := range l {
-			if s.chore(g, &l[i]) != choreNone {
+			if c.chore(g, &l[i]) != choreNone {
 				return true
 			}
 		}
@@ -324,8 +367,9 @@ func (s *Store) bodyIn(g *segment, id chunk.ID, imp **Import) *body {
 
 // moveEntry logs again what the first extent of a chunk behind off has in g, if that takes no bytes: zeros, or where shared
 // bytes are. mu is held; it is given up to wait.
-func (s *Store) moveEntry(g *segment, id chunk.ID, imp *Import, off uint32) error {
-	if err := s.waitSwitch(id); err != nil {
+func (c *cleaner) moveEntry(g *segment, id chunk.ID, imp *Import, off uint32) error {
+	s := c.s
+	if err := c.waitSwitch(id); err != nil {
 		return err
 	}
 	f, _, err := s.reserveClean(0, 0, 0)
@@ -338,7 +382,7 @@ func (s *Store) moveEntry(g *segment, id chunk.ID, imp *Import, off uint32) erro
 		l := s.index.all(b)
 		if i := s.index.search(l, off); i < len(l) {
 			cur = s.index.unpack(&l[i])
-			todo = s.chore(g, &l[i])
+			todo = c.chore(g, &l[i])
 		}
 	}
 	if r := s.index.find(id); todo != choreEntry || r != nil && r.flags&recSwitch != 0 {
@@ -352,7 +396,7 @@ func (s *Store) moveEntry(g *segment, id chunk.ID, imp *Import, off uint32) erro
 	}
 	sums := s.index.sumsOf(&cur)
 	if cur.seg == g.n {
-		part, first, _ := s.rehoused(g, &cur)
+		part, first, _ := c.rehoused(g, &cur)
 		cur, sums = part, sums[first:][:part.pieces()]
 	}
 	m.kind = kindShare
@@ -362,7 +406,8 @@ func (s *Store) moveEntry(g *segment, id chunk.ID, imp *Import, off uint32) erro
 }
 
 // moveData logs what is left of an extent that was read. mu is held; it is given up.
-func (s *Store) moveData(g *segment, id chunk.ID, imp *Import, p *source) error {
+func (c *cleaner) moveData(g *segment, id chunk.ID, imp *Import, p *source) error {
+	s := c.s
 	for {
 		cur, ok := s.index.still(s.bodyOf(id, imp), &p.extent, g.n)
 		if !ok {
@@ -376,7 +421,7 @@ func (s *Store) moveData(g *segment, id chunk.ID, imp *Import, p *source) error 
 		again, ok := s.index.still(s.bodyOf(id, imp), &p.extent, g.n)
 		if r := s.index.find(id); !ok || again != cur || r != nil && r.flags&recSwitch != 0 {
 			f.undo(pos, n, pieces)
-			if err := s.waitSwitch(id); err != nil {
+			if err := c.waitSwitch(id); err != nil {
 				return err
 			}
 			continue
@@ -388,7 +433,7 @@ func (s *Store) moveData(g *segment, id chunk.ID, imp *Import, p *source) error 
 		f.seg.inherit(g, n)
 		s.earn(n)
 		s.logMoved(f, &m, imp, p.sums[first:][:pieces])
-		s.rehouse(g, &cur, f.seg, f.off+m.pos, id, imp)
+		c.rehouse(g, &cur, f.seg, f.off+m.pos, id, imp)
 		s.stat.moved.Add(int(n))
 		s.copyIn(f, pos, p.buf[skip:][:n], false)
 	}
@@ -449,7 +494,8 @@ func (s *Store) reserveClean(off, n uint32, pieces int) (*frame, uint32, error) 
 
 // moveState logs anew what is known of a chunk, or that it is gone, if the entry that
 // told it lies in g and may be needed. mu is held; it is given up to wait.
-func (s *Store) moveState(g *segment, id chunk.ID) error {
+func (c *cleaner) moveState(g *segment, id chunk.ID) error {
+	s := c.s
 	needed := func() (*record, bool) {
 		r := s.index.find(id)
 		switch {

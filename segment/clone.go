@@ -97,14 +97,14 @@ func (s *Store) beginClone(from chunk.ID, fromVersion chunk.Version, to chunk.ID
 			return nil, err
 		}
 		// Only what is durable is shared: what is not may still get another place, with the only chunk that has it.
-		if f := s.flying(&r.body); f != nil {
+		if f := s.flying(r.extents()); f != nil {
 			s.want(f)
 			s.wait()
 			continue
 		}
 		imp := &Import{store: s, id: to, version: toVersion, number: s.nextLSN(), fresh: true}
 		s.imports[imp.number] = imp
-		s.index.lend(to, &imp.body, &r.body)
+		s.index.lend(to, &imp.body, r.extents())
 		return imp, nil
 	}
 }

@@ -84,7 +84,7 @@ func (w *world) cleanOne() {
 		best.evict = true
 	}
 	w.s.unlock()
-	w.s.clean()
+	w.s.cleaner.clean()
 }
 
 // sectors is how many sectors of the disk have a choice at a cut of the power.

@@ -507,7 +507,7 @@ func (s *Store) stepOn() {
 	}
 	s.inKeep = true
 	defer func() { s.inKeep = false }()
-	if !s.keepOnce() && !s.stuck && s.usable() == nil {
+	if !s.keepOnce() && !s.cleaner.stuck && s.usable() == nil {
 		panic("BUG: somebody waits for something that nobody does")
 	}
 }

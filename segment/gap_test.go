@@ -35,7 +35,7 @@ func TestTrimOutlivesCheckpoint(t *testing.T) {
 		w.s.segs[n].evict = true
 		w.s.unlock()
 		for range 20 {
-			w.s.clean()
+			w.s.cleaner.clean()
 		}
 		if w.s.segs[n].state != segFree {
 			t.Fatalf("segment %d is %v", n, w.s.segs[n].state)

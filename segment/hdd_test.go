@@ -303,7 +303,7 @@ func TestCleanerReadsRuns(t *testing.T) {
 		p.must(p.Expire(id, 1))
 	}
 	p.segs[0].evict = true
-	if n := p.ops(func() { p.clean() }); p.stat.cleaned.Get() != 1 || n.Reads > 12 {
+	if n := p.ops(func() { p.cleaner.clean() }); p.stat.cleaned.Get() != 1 || n.Reads > 12 {
 		t.Errorf("%d segments are emptied with %+v", p.stat.cleaned.Get(), n)
 	}
 	p.get(2, 0, 6000)

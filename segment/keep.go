@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"syscall"
 	"time"
 
@@ -96,7 +95,7 @@ func (s *Store) tick(n int) {
 func (s *Store) keepOnce() bool {
 	s.mu.Lock()
 	short := s.short.on
-	grow := !short && s.atHand() < growAhead && len(s.spare) == 0 && len(s.segs) < s.maxSegments
+	grow := !short && s.free.atHand() < growAhead && len(s.free.spare) == 0 && len(s.segs) < s.maxSegments
 	if !grow {
 		s.starved = nil // no container is wanted
 	}
@@ -115,7 +114,7 @@ func (s *Store) keepOnce() bool {
 	if s.takeSpare() || grow && s.grow() == nil {
 		return true
 	}
-	return s.clean() || !short && s.merge() || s.step != nil && s.checkpoints.takeIfDue()
+	return s.cleaner.clean() || !short && s.merge() || s.step != nil && s.checkpoints.takeIfDue()
 }
 
 // growAhead is how many segments the keeper has ready to be opened at any time.
@@ -141,7 +140,7 @@ func (s *Store) measure() error {
 			return err
 		}
 		s.mu.Lock()
-		own := uint64(len(s.segs)-s.hollow) * uint64(s.segSize)
+		own := uint64(len(s.segs)-s.free.hollow) * uint64(s.segSize)
 		s.unlock()
 		limit = own
 		if keep := total / 100 * 3; free > keep {
@@ -152,7 +151,7 @@ func (s *Store) measure() error {
 	defer s.unlock()
 	n := min(limit/uint64(s.segSize), math.MaxInt32)
 	n -= n % uint64(s.perFile)
-	if s.maxSegments = int(n); s.hollow == 0 {
+	if s.maxSegments = int(n); s.free.hollow == 0 {
 		s.maxSegments = max(int(n), len(s.segs))
 	}
 	if s.maxSegments < minSegments {
@@ -189,9 +188,7 @@ func (s *Store) grow() error {
 		s.log.Error("no new container", "disk", s.diskID, "error", err)
 		return err
 	}
-	fresh := slices.Clone(s.addContainer(s.containers.adopt(f, n)))
-	slices.Reverse(fresh)
-	s.blank = append(fresh, s.blank...) // pick takes from the end
+	s.free.putLast(s.addContainer(s.containers.adopt(f, n)))
 	s.changed.Broadcast()
 	s.wakePreparer()
 	return nil
@@ -268,31 +265,25 @@ func (s *Store) toPrepare() int {
 // prepareOne prepares a segment if there are too few and tells whether it did.
 func (s *Store) prepareOne() bool {
 	s.mu.Lock()
-	n := len(s.blank)
-	if len(s.written) >= s.toPrepare() || n == 0 || s.short.on || s.usable() != nil {
+	n := len(s.free.blank)
+	if len(s.free.written) >= s.toPrepare() || n == 0 || s.short.on || s.usable() != nil {
 		s.unlock()
 		return false
 	}
-	g := s.blank[n-1]
-	s.blank = s.blank[:n-1]
-	g.state = segPrepare
-	s.preparing++
+	g := s.free.lend(&s.free.blank, n-1)
 	s.unlock()
 	err := s.zeroFill(g)
 	s.mu.Lock()
 	defer s.unlock()
-	s.preparing--
 	s.changed.Broadcast() // in any case: a head that found none but this one waits
 	if err != nil {
 		if s.usable() == nil {
 			s.log.Warn("segment not prepared", "segment", g.n, "error", err)
 		}
-		g.state = segBlank
-		s.blank = append(s.blank, g)
+		s.free.giveBack(g, segBlank, &s.free.blank, len(s.free.blank))
 		return false
 	}
-	g.state = segFree
-	s.written = append(s.written, g)
+	s.free.giveBack(g, segFree, &s.free.written, len(s.free.written))
 	return true
 }
 

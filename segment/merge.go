@@ -117,7 +117,7 @@ func (s *Store) mergeRun(id chunk.ID, from, window uint32, least int) (run []ext
 	if r == nil || !r.alive() || r.flags&(recDamaged|recSwitch) != 0 {
 		return nil, chunk.Size
 	}
-	l := s.index.all(&r.body)
+	l := s.index.all(r.extents())
 	for i := s.index.search(l, from); i < len(l); {
 		k := i
 		for ; k < len(l); k++ {
@@ -147,7 +147,7 @@ func (s *Store) mergeExtents(id chunk.ID, run []extent) {
 	s.index.cache.pins[id]++ // mergeRun has loaded it
 	defer s.index.unpin(id)
 	rec := s.index.find(id)
-	s.gather(&rec.body, off, off+uint32(len(data)), r)
+	s.gather(rec.extents(), off, off+uint32(len(data)), r)
 	s.planMerge(r)
 	s.unlock()
 	err := r.run()
@@ -184,7 +184,7 @@ func (s *Store) unchanged(id chunk.ID, run []extent) bool {
 	if r == nil || !r.alive() || r.flags&recSwitch != 0 {
 		return false
 	}
-	l := s.index.all(&r.body)
+	l := s.index.all(r.extents())
 	i := s.index.search(l, run[0].off)
 	if i+len(run) > len(l) {
 		return false

@@ -64,7 +64,7 @@ func TestWitness(t *testing.T) {
 		w.must(w.write(Write{Chunk: chunk.ID(1 + i%3), Version: 1, Create: true, Off: uint32(i%4) * 8192, Data: w.fill(8192)}))
 	}
 	w.must(w.s.Sync([]chunk.ID{1, 2, 3}))
-	for w.s.clean() {
+	for w.s.cleaner.clean() {
 		r := &recovery{s: w.s}
 		r.lookAll()
 		if err := r.mark(); err != nil {
@@ -190,7 +190,7 @@ func TestCleanerAwaitsImport(t *testing.T) {
 	w.s.mu.Lock()
 	g.evict = true
 	w.s.unlock()
-	for g.state != segFree && w.s.clean() {
+	for g.state != segFree && w.s.cleaner.clean() {
 	}
 	if g.state != segFree {
 		t.Errorf("the segment is %v", g.state)
@@ -233,7 +233,7 @@ func TestPins(t *testing.T) {
 			w.tiny(30000) // something for the disk to do
 		}
 	}
-	for g.state != segFree && w.s.clean() {
+	for g.state != segFree && w.s.cleaner.clean() {
 	}
 	if !read || g.state != segFree {
 		t.Errorf("segment is %v, its reader was waited for: %v", g.state, read)
@@ -264,7 +264,7 @@ func TestCleanerSeesOverwrite(t *testing.T) {
 		}
 	}
 	g.evict = true
-	for g.state != segFree && w.s.clean() {
+	for g.state != segFree && w.s.cleaner.clean() {
 	}
 	if !overwritten || g.state != segFree {
 		t.Errorf("segment is %v, overwritten meanwhile: %v", g.state, overwritten)

@@ -37,7 +37,7 @@ func (s *Store) Places(id chunk.ID, lowest, highest chunk.Version, off, n uint32
 	if s.gathered.within(id, off, n) != nil {
 		return list, sums, status.Errorf(status.Busy, "chunk %v: the bytes at %d are not on disk yet", id, off)
 	}
-	l := s.index.all(&rec.body)
+	l := s.index.all(rec.extents())
 	for i := s.index.search(l, off); i < len(l) && l[i].off() < off+n; i++ {
 		e := s.index.unpack(&l[i])
 		if e.zero() {

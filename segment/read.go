@@ -37,7 +37,7 @@ func (s *Store) Read(id chunk.ID, lowest, highest chunk.Version, off uint32, buf
 	}
 	rec, err := s.readable(id, lowest, highest)
 	if err == nil {
-		s.gather(&rec.body, off, off+uint32(len(buf)), r)
+		s.gather(rec.extents(), off, off+uint32(len(buf)), r)
 		if s.sched.hdd {
 			s.planRead(id, r)
 		}
@@ -437,7 +437,7 @@ func (s *Store) Map(id chunk.ID) ([]Range, error) {
 		return nil, status.Errorf(status.NoChunk, "chunk %v", id)
 	}
 	var list []Range
-	for _, e := range s.index.unpacked(&r.body) {
+	for _, e := range s.index.unpacked(r.extents()) {
 		if e.zero() {
 			continue
 		}

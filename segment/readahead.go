@@ -161,8 +161,8 @@ func (s *Store) planRead(id chunk.ID, r *reader) {
 	case r.off == 0 && rec.length < s.partMax && len(missing) <= nearPieces && s.readNeighbours(r, missing):
 	case small:
 		return
-	case others != 0 && s.readParts(r, &rec.body, others, missing):
-	case s.readOn(r, &rec.body, stream, missing):
+	case others != 0 && s.readParts(r, rec.extents(), others, missing):
+	case s.readOn(r, rec.extents(), stream, missing):
 	case s.readSpans(r, missing, len(missing), iosched.Read):
 	default: // as little as may be, beyond the budget until it is taken
 		joined, _ := join(missing, readGap, run)

@@ -49,7 +49,7 @@ func TestRebirthWhileFreed(t *testing.T) {
 					w.must(rebirth.do(w))
 				}
 			}
-			for g.state != segFree && w.s.clean() {
+			for g.state != segFree && w.s.cleaner.clean() {
 			}
 			w.onStep = nil
 			if !born || g.state != segFree {

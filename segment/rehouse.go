@@ -24,8 +24,8 @@ const (
 )
 
 // chore tells what is to be done for an extent before g is empty. mu is held.
-func (s *Store) chore(g *segment, p *packed) chore {
-	x := s.index
+func (c *cleaner) chore(g *segment, p *packed) chore {
+	x := c.s.index
 	if p.seg != g.n {
 		if len(x.shares) > 0 && p.at&packedOdd != 0 {
 			if e := x.unpack(p); e.shared() && e.told == g.n {
@@ -41,7 +41,7 @@ func (s *Store) chore(g *segment, p *packed) chore {
 	if e.zero() {
 		return choreEntry
 	}
-	if _, _, todo := s.rehoused(g, &e); todo != choreBytes {
+	if _, _, todo := c.rehoused(g, &e); todo != choreBytes {
 		return todo
 	}
 	return choreBytes
@@ -49,8 +49,8 @@ func (s *Store) chore(g *segment, p *packed) chore {
 
 // rehouse notes that the bytes of e, which lay in g, are at a place of another segment now, if others
 // have them, too. mu is held.
-func (s *Store) rehouse(g *segment, e *extent, to *segment, pos uint32, id chunk.ID, imp *Import) {
-	h := s.index.shares[g.n]
+func (c *cleaner) rehouse(g *segment, e *extent, to *segment, pos uint32, id chunk.ID, imp *Import) {
+	h := c.s.index.shares[g.n]
 	if h == nil {
 		return
 	}
@@ -61,15 +61,16 @@ func (s *Store) rehouse(g *segment, e *extent, to *segment, pos uint32, id chunk
 		}
 		if !noted {
 			noted = true
-			s.moves = append(s.moves, move{e.pos, to.n, pos, id, imp})
+			c.moves = append(c.moves, move{e.pos, to.n, pos, id, imp})
 		}
-		runs[i].moved = uint32(len(s.moves))
+		runs[i].moved = uint32(len(c.moves))
 	}
 }
 
 // rehoused looks whether some of the bytes of e, which is in g, are elsewhere already. choreEntry: part, whose
 // sums are those of e from the given one on, is the first that are. choreNone: they are on their way. mu is held.
-func (s *Store) rehoused(g *segment, e *extent) (part extent, first uint32, todo chore) {
+func (c *cleaner) rehoused(g *segment, e *extent) (part extent, first uint32, todo chore) {
+	s := c.s
 	h := s.index.shares[g.n]
 	if h == nil {
 		return part, 0, choreBytes
@@ -80,14 +81,14 @@ func (s *Store) rehoused(g *segment, e *extent) (part extent, first uint32, todo
 		if r.moved == 0 {
 			continue
 		}
-		m := &s.moves[r.moved-1]
+		m := &c.moves[r.moved-1]
 		from, end := max(r.pos, e.pos), min(r.end, e.pos+e.len)
 		part, first = e.cut(e.off+from-e.pos, e.off+end-e.pos)
 		part.seg, part.pos = m.seg, m.to+from-m.pos
 		switch {
 		case s.segs[m.seg].frameAt(part.pos) != nil:
 			return part, 0, choreNone
-		case s.has(m, &part):
+		case c.has(m, &part):
 			return part, first, choreEntry
 		}
 		r.moved = 0 // whoever took them along has lost them
@@ -96,7 +97,8 @@ func (s *Store) rehoused(g *segment, e *extent) (part extent, first uint32, todo
 }
 
 // has tells whether somebody has the bytes of e where a move has put them. mu is held.
-func (s *Store) has(m *move, e *extent) bool {
+func (c *cleaner) has(m *move, e *extent) bool {
+	s := c.s
 	next := e.pos
 	if h := s.index.shares[e.seg]; h != nil {
 		for _, r := range h.over(e.pos, e.pos+e.len) {
@@ -127,9 +129,9 @@ func (s *Store) has(m *move, e *extent) bool {
 }
 
 // forgetMoves begins to empty a segment. mu is held.
-func (s *Store) forgetMoves(g *segment) {
-	s.moves = s.moves[:0]
-	if h := s.index.shares[g.n]; h != nil {
+func (c *cleaner) forgetMoves(g *segment) {
+	c.moves = c.moves[:0]
+	if h := c.s.index.shares[g.n]; h != nil {
 		for i := range h.runs {
 			h.runs[i].moved = 0
 		}

@@ -305,11 +305,9 @@ func (r *recovery) listSegments() {
 			g.close()
 		case g.state != segBlank && g.state != segFree:
 		case believed:
-			s.spare = append(s.spare, g)
-		case g.state == segBlank:
-			s.blank = append(s.blank, g)
+			s.free.spare = append(s.free.spare, g)
 		default:
-			s.written = append(s.written, g)
+			s.free.put(g)
 		}
 	}
 }

@@ -204,7 +204,7 @@ func (s *Store) discardOne() bool {
 	if s.usable() != nil {
 		return false
 	}
-	for _, list := range []*[]*segment{&s.written, &s.blank, &s.spare} {
+	for _, list := range []*[]*segment{&s.free.written, &s.free.blank, &s.free.spare} {
 		i := slices.IndexFunc(*list, func(g *segment) bool { return !g.hollow })
 		if i < 0 {
 			continue
@@ -215,16 +215,12 @@ func (s *Store) discardOne() bool {
 			return false
 		}
 		state := g.state
-		*list = slices.Delete(*list, i, i+1)
-		g.state = segPrepare
-		s.preparing++
+		s.free.lend(list, i)
 		s.unlock()
 		err := d.Discard(g.base+blockSize, int64(s.segSize)-2*blockSize)
 		s.mu.Lock()
-		s.preparing--
-		s.hollow++
-		g.state, g.hollow = state, true // after an error, too: it would only fail again
-		*list = slices.Insert(*list, 0, g)
+		g.hollow, s.free.hollow = true, s.free.hollow+1 // after an error, too: it would only fail again
+		s.free.giveBack(g, state, list, 0)
 		s.changed.Broadcast()
 		if err != nil {
 			s.log.Warn("the space of a free segment is not given back", "segment", g.n, "error", err)

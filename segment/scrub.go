@@ -338,7 +338,7 @@ func (s *Store) scrubBatch(g *segment, id chunk.ID, from uint32, r *reader) uint
 		return chunk.Size
 	}
 	total := uint32(0)
-	l := s.index.all(&rec.body)
+	l := s.index.all(rec.extents())
 	for i := s.index.search(l, from); i < len(l); i++ {
 		if l[i].seg != g.n {
 			continue
@@ -492,14 +492,17 @@ func (s *Store) leaveHead(g *segment) {
 // scrubFree checks the marks of a free segment and writes them again if one is wrong.
 func (s *Store) scrubFree(g *segment) {
 	s.mu.Lock()
-	i := slices.Index(s.written, g)
+	list := &s.free.written
+	i := slices.Index(*list, g)
+	if i < 0 {
+		list = &s.free.spare
+		i = slices.Index(*list, g)
+	}
 	if i < 0 {
 		s.unlock()
 		return
 	}
-	s.written = slices.Delete(s.written, i, i+1) // nobody opens it meanwhile
-	g.state = segPrepare
-	s.preparing++
+	s.free.lend(list, i)
 	s.unlock()
 	err := s.checkMarks(g)
 	if err != nil {
@@ -508,14 +511,13 @@ func (s *Store) scrubFree(g *segment) {
 	}
 	s.mu.Lock()
 	defer s.unlock()
-	s.preparing--
 	if err != nil {
-		g.state, g.retired = segBad, true
+		s.free.giveBack(g, segBad, nil, 0)
+		g.retired, g.dirty = true, true
 		s.retired++
 		return
 	}
-	g.state = segFree
-	s.written = slices.Insert(s.written, min(i, len(s.written)), g)
+	s.free.giveBack(g, segFree, list, i)
 	s.changed.Broadcast()
 }
 

@@ -128,10 +128,7 @@ func (s *Store) room(g *segment) uint32 {
 
 // start makes g the place where h grows. mu is held.
 func (s *Store) start(g *segment, h *head) {
-	if g.hollow {
-		s.hollow--
-	}
-	g.state, g.head, g.begun, g.hollow = segOpen, h.n, false, false
+	g.state, g.head, g.begun = segOpen, h.n, false
 	g.incarnation = s.nextLSN()
 	g.end, g.previous, g.frames, g.first, g.last, g.lsn = 0, 0, 0, 0, 0, 0
 	if g.live != 0 {
@@ -195,11 +192,11 @@ func floor(h *head, urgent bool) int {
 // one it leaves. It reports whether there was one. mu is held and the head has no open
 // frame.
 func (s *Store) roll(h *head, least int) bool {
-	if s.atHand() <= least {
+	if s.free.atHand() <= least {
 		s.wakeKeeper() // which makes more, or cleans
 		return false
 	}
-	g := s.pick(h)
+	g := s.free.pick(h.n == headBulk)
 	if g == nil {
 		return false // the preparer has it
 	}
@@ -212,31 +209,14 @@ func (s *Store) roll(h *head, least int) bool {
 	}
 	s.start(g, h)
 	if h.n != headClean {
-		s.progress()
+		s.cleaner.progress()
 	}
-	g.reserve = s.atHand() < dataFloor
-	if s.atHand() < growAhead || s.freeSegments() < s.lowWater() {
+	g.reserve = s.free.atHand() < dataFloor
+	if s.free.atHand() < growAhead || s.freeSegments() < s.lowWater() {
 		s.wakeKeeper()
 	}
 	s.wakePreparer()
 	return true
-}
-
-// pick takes a segment to write to off the free ones: written before for what is synced
-// frame by frame, new ones for streams. mu is held.
-func (s *Store) pick(h *head) *segment {
-	want, other := &s.written, &s.blank
-	if h.n == headBulk {
-		want, other = other, want
-	}
-	for _, l := range []*[]*segment{want, other} {
-		if n := len(*l); n > 0 {
-			g := (*l)[n-1]
-			*l = (*l)[:n-1]
-			return g
-		}
-	}
-	return nil
 }
 
 // putBack returns a segment without frames to the free ones. mu is held.
@@ -246,7 +226,7 @@ func (s *Store) putBack(g *segment) {
 	}
 	g.set, g.body, g.chunks, g.flight = nil, nil, nil, nil
 	g.state = segFree
-	s.written = append(s.written, g)
+	s.free.put(g)
 }
 
 // unmention takes back that a segment has entries of a chunk, and forgets a chunk that
@@ -263,13 +243,10 @@ func (s *Store) unmention(g *segment, id chunk.ID) {
 	}
 }
 
-// atHand is how many segments can be opened at once. mu is held.
-func (s *Store) atHand() int { return len(s.written) + len(s.blank) + s.preparing }
-
 // freeSegments is how many segments can be opened, also those not yet made, but for hollow ones
 // whose space others have taken. mu is held.
 func (s *Store) freeSegments() int {
-	return max(0, s.atHand()+len(s.spare)+s.announcing+s.maxSegments-len(s.segs))
+	return max(0, s.free.len()+s.maxSegments-len(s.segs))
 }
 
 // touched notes that the live bytes of a segment change by cost. mu is held.
@@ -277,7 +254,7 @@ func (s *Store) touched(seg uint32, cost int64) {
 	g := s.segs[seg]
 	g.live, g.dirty = g.live+cost, true
 	if cost < 0 {
-		s.stuck = false
+		s.cleaner.stuck = false
 		if g.state == segSealed && g.live < s.cheap() {
 			s.wakeKeeper()
 		}

@@ -172,7 +172,7 @@ func (w *world) empty(g *segment) {
 	for range 4 { // a segment in which a write has failed goes first
 		if g.emptiable() {
 			g.evict = true
-			w.s.clean()
+			w.s.cleaner.clean()
 		}
 	}
 	if g.emptiable() {
@@ -235,7 +235,7 @@ func TestSharedLeft(t *testing.T) {
 	w.leaveHeads()
 	written := false
 	w.onStep = func() {
-		if len(w.s.moves) > 0 && !written {
+		if len(w.s.cleaner.moves) > 0 && !written {
 			written = true
 			w.must(w.write(Write{Chunk: 1, Version: 1, Data: w.fill(7000)}))
 			v := w.history(2).last().version

@@ -15,16 +15,6 @@ const (
 	lookSeeks    = 4  // that a start needs for a segment
 )
 
-// setAside makes spare ones of the free segments that are too many to be looked at by every start. mu is held.
-func (s *Store) setAside() {
-	for _, list := range []*[]*segment{&s.blank, &s.written} {
-		if n := len(*list) - s.checkpoints.resident.segments; n > 0 { // pick takes from the end
-			s.spare = append(s.spare, (*list)[:n]...)
-			*list = slices.Clone((*list)[n:])
-		}
-	}
-}
-
 // announceSegments notes in the superblock that segments are about to change. Only the keeper does. mu is held; it is
 // given up.
 func (s *Store) announceSegments(list []*segment) error {
@@ -52,54 +42,15 @@ func (s *Store) announceSegments(list []*segment) error {
 func (s *Store) takeSpare() bool {
 	s.mu.Lock()
 	defer s.unlock()
-	if s.atHand() >= growAhead || len(s.spare) == 0 {
+	if s.free.atHand() >= growAhead || len(s.free.spare) == 0 {
 		return false
 	}
-	rest := max(0, len(s.spare)-min(announceMost, s.checkpoints.resident.segments))
-	list := slices.Clone(s.spare[rest:])
-	s.spare = s.spare[:rest] // a checkpoint that begins now says to look at them
-	s.announcing = len(list)
+	list := s.free.takeSpare(min(announceMost, s.checkpoints.resident.segments)) // a checkpoint that begins now says to look at them
 	err := s.announceSegments(list)
-	if s.announcing = 0; err != nil {
-		s.spare = append(s.spare, list...)
+	if s.free.announced(list, err == nil); err != nil {
 		return false
-	}
-	for _, g := range slices.Backward(list) {
-		to := &s.written
-		if g.state == segBlank {
-			to = &s.blank
-		}
-		*to = slices.Insert(*to, 0, g)
 	}
 	s.changed.Broadcast()
 	s.wakePreparer()
 	return true
-}
-
-// announceVictim announces the segment that is to be emptied, with those that are likely to follow. mu is held; it is
-// given up.
-func (s *Store) announceVictim(victim *segment) error {
-	if victim.announced {
-		return nil
-	}
-	var list []*segment
-	add := func(g *segment) {
-		if !g.announced && g.emptiable() && len(list) < announceMost {
-			g.announced, list = true, append(list, g)
-		}
-	}
-	add(victim)
-	for _, g := range s.plan {
-		add(g)
-	}
-	for _, g := range s.segs {
-		if g.live < s.cheap() {
-			add(g)
-		}
-	}
-	err := s.announceSegments(list)
-	for _, g := range list {
-		g.announced = err == nil
-	}
-	return err
 }

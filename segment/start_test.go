@@ -85,8 +85,8 @@ func TestStartReadsTheTail(t *testing.T) {
 	for w.s.keepOnce() {
 	}
 	w.must(w.s.checkpoints.take(true))
-	if n := w.readsAtStart(); n > 80 || len(w.s.spare) < 300 {
-		t.Errorf("%d reads with %d spare segments", n, len(w.s.spare))
+	if n := w.readsAtStart(); n > 80 || len(w.s.free.spare) < 300 {
+		t.Errorf("%d reads with %d spare segments", n, len(w.s.free.spare))
 	}
 	w.must(w.write(Write{Chunk: 850, Version: 1, Data: w.fill(100)}))
 	w.disk.Drain()
@@ -112,10 +112,10 @@ func TestSpareSegments(t *testing.T) {
 	}
 	w.populate(100, 4)
 	w.must(w.s.checkpoints.take(true))
-	spare := len(w.s.spare)
+	spare := len(w.s.free.spare)
 	w.populate(200, 60)
-	if w.compare() == 0 || len(w.s.spare) >= spare {
-		t.Errorf("%d spare segments of %d are left; or no checkpoint is used", len(w.s.spare), spare)
+	if w.compare() == 0 || len(w.s.free.spare) >= spare {
+		t.Errorf("%d spare segments of %d are left; or no checkpoint is used", len(w.s.free.spare), spare)
 	}
 }
 
@@ -134,15 +134,15 @@ func TestChangedUnknown(t *testing.T) {
 			w.delete(id + 1)
 		}
 		w.disk.Drain()
-		if !w.s.clean() {
+		if !w.s.cleaner.clean() {
 			t.Fatal("nothing is cleaned")
 		}
 		for i := int64(0); i < 2 && how == "damaged"; i++ {
 			w.disk.Poke(superName, (int64(w.s.super.generation%2)*2+i)*superStride+500, []byte("???"))
 		}
 		s, used := w.openClone(sim.Newest)
-		if w.check(s, true); len(s.written) != len(w.s.written) || !used {
-			t.Errorf("%s: the checkpoint is used: %v; %d free segments of %d", how, used, len(s.written), len(w.s.written))
+		if w.check(s, true); len(s.free.written) != len(w.s.free.written) || !used {
+			t.Errorf("%s: the checkpoint is used: %v; %d free segments of %d", how, used, len(s.free.written), len(w.s.free.written))
 		}
 	}
 }

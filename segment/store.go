@@ -110,13 +110,8 @@ type Store struct {
 	containers  containers
 	index       *index
 	segs        []*segment
-	written     []*segment        // free, written before
-	blank       []*segment        // free, never written
-	spare       []*segment        // free, and not to be written before the superblock says so: see spare.go
-	announcing  int               // spare ones on their way to hand
+	free        freePool
 	loading     map[chunk.ID]bool // chunks whose maps are being read
-	hollow      int               // free, and their space is the host's
-	preparing   int               // free, in the hands of the preparer
 	heads       [heads]head
 	imports     map[uint64]*Import
 	still       map[chunk.ID]int       // chunks that take no data for a moment, because so many clones begin
@@ -128,18 +123,12 @@ type Store struct {
 	partMax     uint32                 // bytes of one data entry
 	maxSegments int                    // segments that the limit allows
 	starved     error                  // why no container can be opened, while the process has no descriptors
-	stuck       bool                   // the cleaner found nothing that gives room
 	failed      error                  // the disk is given up
 	closing     bool
-	faults      int   // failed writes
-	retired     int   // segments that are never used again
-	futile      int   // segments emptied since there was progress
-	mostFree    int   // free segments when there was
-	leastLive   int64 // live bytes when there was
-	warned      bool  // that it is nearly full
+	faults      int  // failed writes
+	retired     int  // segments that are never used again
+	warned      bool // that it is nearly full
 	pacing      pacing
-	plan        []*segment // to be emptied next
-	moves       []move     // of shared bytes out of the segment that is being emptied
 
 	sched    scheduler
 	gathered gatherer
@@ -158,6 +147,7 @@ type Store struct {
 	acking bool     // somebody does that
 	inKeep bool     // with step: the keeper's work is being done
 
+	cleaner     cleaner
 	checkpoints checkpointer
 
 	events  chan Event
@@ -230,6 +220,7 @@ func Open(cfg Config) (*Store, error) {
 	s.changed = sync.NewCond(&s.mu)
 	s.schedule(&cfg)
 	s.short.began = make(chan struct{}, 1)
+	s.cleaner.s = s
 	s.checkpoints, s.loading = checkpointer{s: s, resident: cmp.Or(cfg.resident, usualResident)}, make(map[chunk.ID]bool)
 	s.health.enter, s.health.giveUp = cfg.SlowAfter, cfg.FailAfter
 	for i := range s.heads {

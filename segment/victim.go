@@ -15,9 +15,13 @@ import (
 // when that is the same for all. When room gets short, the emptiest.
 
 // victim picks the segment to empty, nil if none is worth it. mu is held.
-func (s *Store) victim() *segment {
+func (c *cleaner) victim() *segment {
+	s := c.s
 	if s.usable() != nil {
 		return nil
+	}
+	if g := c.nextDead(); g != nil {
+		return g
 	}
 	var unsealed []*segment
 	for _, g := range s.segs {
@@ -39,12 +43,15 @@ func (s *Store) victim() *segment {
 		if emptiest == nil || g.live < emptiest.live {
 			emptiest = g
 		}
+		if g.live < s.cheap() && len(unsealed) == 0 && len(c.dead) < announceMost {
+			c.dead = append(c.dead, g)
+		}
 		if leisurely {
 			full = append(full, g)
 		}
 	}
-	if s.index.live < s.leastLive {
-		s.progress()
+	if s.index.live < c.leastLive {
+		c.progress()
 	}
 	switch {
 	case emptiest == nil:
@@ -52,34 +59,50 @@ func (s *Store) victim() *segment {
 		if emptiest.live == 0 {
 			return emptiest
 		}
-		return s.noneWorth()
+		return c.noneWorth()
 	case emptiest.live < s.cheap():
 		return emptiest
 	case leisurely:
-		if g := s.worthiest(full); g != nil {
+		if g := c.worthiest(full); g != nil {
 			return g
 		}
-		return s.pressing(emptiest)
+		return c.pressing(emptiest)
 	case free < s.lowWater():
-		s.plan = nil
-		return s.pressing(emptiest)
+		c.plan = nil
+		return c.pressing(emptiest)
 	}
+	return nil
+}
+
+// nextDead returns another of the dead segments that the last search has found, which saves a search for each when
+// terabytes are deleted. When room is short, all have to be looked at again. mu is held.
+func (c *cleaner) nextDead() *segment {
+	s := c.s
+	for len(c.dead) > 0 && !s.short.on && s.freeSegments() >= s.lowWater() {
+		g := c.dead[0]
+		if c.dead = c.dead[1:]; g.emptiable() && g.live < s.cheap() {
+			return g
+		}
+	}
+	c.dead = nil
 	return nil
 }
 
 // pressing returns the emptiest segment if to empty it gains anything, or notes that
 // nothing does. mu is held.
-func (s *Store) pressing(emptiest *segment) *segment {
-	if emptiest.live < s.payload()/20*19 && s.futile < len(s.segs) {
+func (c *cleaner) pressing(emptiest *segment) *segment {
+	s := c.s
+	if emptiest.live < s.payload()/20*19 && c.futile < len(s.segs) {
 		return emptiest
 	}
-	return s.noneWorth()
+	return c.noneWorth()
 }
 
 // noneWorth says so to those who wait for room. mu is held.
-func (s *Store) noneWorth() *segment {
+func (c *cleaner) noneWorth() *segment {
+	s := c.s
 	if s.freeSegments() <= dataFloor {
-		s.stuck = true
+		c.stuck = true
 		s.changed.Broadcast()
 	}
 	return nil
@@ -93,11 +116,12 @@ const (
 // worthiest returns the next of the segments that are worth most. Several are picked at a
 // time and emptied from the oldest to the youngest, so that what is kept lies beside what
 // is as old. mu is held.
-func (s *Store) worthiest(full []*segment) *segment {
+func (c *cleaner) worthiest(full []*segment) *segment {
+	s := c.s
 	limit := int64(float64(s.payload()) * worthMax)
-	for len(s.plan) > 0 {
-		g := s.plan[0]
-		s.plan = s.plan[1:]
+	for len(c.plan) > 0 {
+		g := c.plan[0]
+		c.plan = c.plan[1:]
 		if slices.Contains(full, g) && g.live < limit {
 			return g
 		}
@@ -115,14 +139,14 @@ func (s *Store) worthiest(full []*segment) *segment {
 	}
 	slices.SortFunc(list, func(a, b worth) int { return cmp.Compare(b.value, a.value) })
 	for _, w := range list[:min(planned, len(list))] {
-		s.plan = append(s.plan, w.g)
+		c.plan = append(c.plan, w.g)
 	}
-	slices.SortFunc(s.plan, func(a, b *segment) int { return cmp.Compare(a.born(), b.born()) })
-	if len(s.plan) == 0 {
+	slices.SortFunc(c.plan, func(a, b *segment) int { return cmp.Compare(a.born(), b.born()) })
+	if len(c.plan) == 0 {
 		return nil
 	}
-	g := s.plan[0]
-	s.plan = s.plan[1:]
+	g := c.plan[0]
+	c.plan = c.plan[1:]
 	return g
 }
 

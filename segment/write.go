@@ -404,10 +404,10 @@ func (s *Store) reserve(p *part, urgent bool, n uint32, pieces int) (*frame, uin
 			return nil, 0, s.noSpaceBelow()
 		}
 		idle := !s.full(h) && h.broken == nil
-		if s.starved != nil && idle && s.atHand() <= floor(h, urgent) {
+		if s.starved != nil && idle && s.free.atHand() <= floor(h, urgent) {
 			return nil, 0, status.Errorf(status.Busy, "disk %016x: %v; raise the chunkserver's limit of open files", s.diskID, s.starved)
 		}
-		if s.stuck && (!urgent || idle && s.freeSegments() <= metaFloor) {
+		if s.cleaner.stuck && (!urgent || idle && s.freeSegments() <= metaFloor) {
 			return nil, 0, status.Errorf(status.NoSpace, "disk %016x: nothing left to clean", s.diskID)
 		}
 		if full { // a batch is on its way
@@ -446,7 +446,7 @@ func (s *Store) tryReserve(h *head, p *part, urgent bool, n uint32, pieces int) 
 	full := func() bool { return h.broken != nil || s.full(h) && !(p.gathered && s.short.on) }
 	for {
 		if h.seg != nil && h.seg.reserve && !urgent && h.n != headClean {
-			if s.atHand() < dataFloor {
+			if s.free.atHand() < dataFloor {
 				s.wakeKeeper()
 				return nil, 0, false
 			}
