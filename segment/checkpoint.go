@@ -36,13 +36,14 @@ type checkpointer struct {
 	retry   time.Time // of one that has failed
 }
 
-// resident is what a checkpoint leaves within reach.
+// resident is how much stays within reach.
 type resident struct {
-	segments int // free ones of each kind that stay at hand, and that every start looks at
-	ids      int // of its chunks that a sealed segment keeps in memory
+	segments int   // free ones of each kind that stay at hand, and that every start looks at
+	ids      int   // of its chunks that a sealed segment keeps in memory
+	atStart  int64 // bytes of maps that recovery keeps, however small the cache is
 }
 
-var usualResident = resident{segments: 32, ids: 12}
+var usualResident = resident{segments: 32, ids: 12, atStart: 8 << 20}
 
 const (
 	closeAfter  = 8       // segments that must have been opened for Close to take the first checkpoint

@@ -161,7 +161,10 @@ func (w *world) on(d *sim.Disk, step func() bool) engine.Disk {
 func (w *world) config(step func() bool) Config {
 	cfg := Config{SegmentSize: minSegment, ContainerSegments: 4, Limit: uint64(cmp.Or(w.segments, 20)) * minSegment, Create: &testIdentity, Log: testLog, Medium: w.medium, step: step}
 	if w.cache > 0 {
-		cfg.IndexCache, cfg.resident = w.cache, resident{segments: dataFloor + 2, ids: 2}
+		cfg.IndexCache, cfg.resident = w.cache, resident{segments: dataFloor + 2, ids: 2, atStart: 2000}
+		if cfg.Medium == engine.HDD { // a failed flush costs several of these small segments
+			cfg.resident.segments = growAhead
+		}
 	}
 	return cfg
 }

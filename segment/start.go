@@ -18,9 +18,6 @@ import (
 // What a start begins with, and which segments it looks at. It tries the directory, or a legacy checkpoint. If that is
 // damaged, or a part of the log is lost, it begins again with the log alone.
 
-// recoveryCache is the least budget of the cache at a start, in bytes: the map of any chunk fits many times.
-const recoveryCache = 8 << 20
-
 // recover makes the index and the table of segments. offline: what it writes stays in memory anyway.
 func (s *Store) recover(budget int64, offline bool) error {
 	began := time.Now()
@@ -47,6 +44,7 @@ func (s *Store) recover(budget int64, offline bool) error {
 		return err
 	}
 	s.index.cache.budget = budget
+	s.checkpoints.urgent = s.checkpoints.urgent || len(s.segs)-r.believed.len > 2*tailMost
 	if len(s.segs) > 0 {
 		s.log.Info("segment store recovered", "disk", fmt.Sprintf("%016x", s.diskID), "chunks", s.index.count,
 			"segments", len(s.segs), "lost_frames", r.lost, "checkpoint", r.since() > 0, "took", time.Since(began))
@@ -64,9 +62,7 @@ func (s *Store) newRecovery(budget int64, offline bool) *recovery {
 		h.seg, h.seq, h.names, h.durable = nil, 0, nil, mark{seg: noSegment}
 	}
 	s.index = newIndex(s.touched)
-	if s.index.cache.budget = budget; s.step == nil {
-		s.index.cache.budget = max(budget, recoveryCache)
-	}
+	s.index.cache.budget = max(budget, s.checkpoints.resident.atStart)
 	return &recovery{s: s, inMemory: offline, final: make(map[chunk.ID]verdict), suspects: make(map[uint32]bool),
 		shares: make(map[uint32]*shares), imports: make(map[uint64]*savedImport)}
 }
