@@ -89,6 +89,47 @@ func (x *index) evict(room int64) (more bool) {
 	return false
 }
 
+// repackMost is how many bytes of maps are copied while Store.mu is held.
+const repackMost = 8 << 20
+
+// fragmented tells whether the slabs have far more memory than the cache may use, and can be replaced at little cost. They
+// keep what is freed for runs of the same size, which a workload that has changed does not ask for.
+func (x *index) fragmented() bool {
+	have := int64(x.extents.elements())*packedSize + int64(x.sums.elements())*4
+	return x.snap == nil && x.dirtyBytes() <= repackMost && have > max(x.cache.budget, x.cachedBytes())*3/2+4<<20
+}
+
+// repack gives the memory of the slabs back. It evicts the maps that it may, and copies the others, among them those of
+// the copies in the making. No checkpoint is being taken.
+func (x *index) repack(imports map[uint64]*Import) {
+	c := &x.cache
+	var kept []*body
+	for n := range c.clean.all() {
+		if r := x.dir.at(n); c.pins[r.id] > 0 {
+			kept = append(kept, &r.body)
+		} else {
+			r.body, r.flags = body{}, r.flags|recUncached
+			c.clean.remove(n)
+		}
+	}
+	clean := len(kept)
+	for n := range c.dirty.all() {
+		kept = append(kept, &x.dir.at(n).body)
+	}
+	for _, imp := range imports {
+		kept = append(kept, &imp.body)
+	}
+	old := &index{extents: x.extents, sums: x.sums}
+	x.extents, x.sums, c.cleanBytes = slab[uint32, packed]{}, slab[uint64, uint32]{}, 0
+	for i, b := range kept {
+		m := old.export(b)
+		*b = body{}
+		if x.unpackMap(b, m); i < clean {
+			c.cleanBytes += x.weigh(b)
+		}
+	}
+}
+
 // unpin takes back Store.pin.
 func (x *index) unpin(id chunk.ID) {
 	if x.cache.pins[id]--; x.cache.pins[id] == 0 {

@@ -204,6 +204,33 @@ func TestMapsAreCompacted(t *testing.T) {
 	w.compare()
 }
 
+// TestCacheGivesMemoryBack: when the budget falls, so does the memory, and not only what of it is used.
+func TestCacheGivesMemoryBack(t *testing.T) {
+	x := newIndex(func(uint32, int64) {})
+	sums := make([]uint32, 256)
+	for id := range chunk.ID(200) {
+		r := x.make(id + 1)
+		for i := range uint32(64) {
+			x.put(x.modifyMap(r), extent{off: i << 20, len: 1 << 20, pos: i << 20}, sums)
+		}
+		if n := x.dir.number(r.id); id > 0 {
+			x.cache.dirty.remove(n)
+			x.markClean(n)
+		}
+	}
+	want := x.export(x.find(1).extents())
+	if x.cache.budget = 16 << 20; x.evict(0) || x.fragmented() {
+		t.Fatal("a cache within its budget is not left alone")
+	}
+	if x.cache.budget = 1 << 20; x.evict(0) || !x.fragmented() {
+		t.Fatalf("%d sums in memory are not too many", x.sums.elements())
+	}
+	x.repack(nil)
+	if got := x.export(x.find(1).extents()); x.sums.elements() > 64<<10 || !slices.Equal(got.sums, want.sums) || len(got.extents) != 64 {
+		t.Errorf("%d sums in memory; the map that has changed has %d extents", x.sums.elements(), len(got.extents))
+	}
+}
+
 // TestSmallCacheBusy: many goroutines write, read, clone and delete while checkpoints are taken and maps evicted.
 func TestSmallCacheBusy(t *testing.T) {
 	cfg := smallConfig(sim.New(sim.Config{}))

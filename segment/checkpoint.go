@@ -91,7 +91,9 @@ func (c *checkpointer) run() {
 func (c *checkpointer) takeIfDue() bool {
 	s := c.s
 	s.mu.Lock()
-	s.trimCache()
+	if s.trimCache(); !c.taking && s.index.fragmented() {
+		s.index.repack(s.imports)
+	}
 	due := c.due()
 	s.unlock()
 	if !due {

@@ -151,6 +151,9 @@ func (w *world) random() {
 		}
 	case 10:
 		w.s.keepOnce()
+		if w.cache > 0 && !w.s.checkpoints.taking {
+			w.s.index.repack(w.s.imports)
+		}
 		w.s.tick(0)
 		if n := w.s.Scrubbed(); !w.damaged && n.Segments > 0 {
 			w.s.scrubSegment(uint32(w.rnd.IntN(int(n.Segments))), func(int) bool { return true })
