@@ -29,7 +29,7 @@ var footprintRows = []footprintRow{
 // footprintPer is how many extents a chunk has: as many as it may have before it is merged.
 const footprintPer = 2000
 
-// Footprint measures the memory that a store's index and checksums take, by the size of
+// Footprint measures the memory that a store's index and checksums take when all of them are cached, by the size of
 // extents, and what the garbage collector costs while a store of so many extents of 4 KiB
 // is read and written. The store is on a disk that forgets: zeros are all that is written.
 func Footprint(ctx context.Context, o Options, extents int) (*Report, error) {
@@ -76,7 +76,7 @@ func (w footprintRow) per() int { return min(footprintPer, chunk.Size/w.extent) 
 // fill makes the store and tells how many bytes of memory it takes more than an empty one.
 func (w footprintRow) fill(ctx context.Context) (*segment.Store, float64, error) {
 	disk := &forgetful{memoryDisk: newMemoryDisk(1<<50, 0)}
-	s, err := segment.Open(segment.Config{Disk: disk, Limit: 16 << 40, Create: &segment.Identity{Server: 1, Cluster: "perf"}})
+	s, err := segment.Open(segment.Config{Disk: disk, Limit: 16 << 40, IndexCache: 1 << 50, Create: &segment.Identity{Server: 1, Cluster: "perf"}})
 	if err != nil {
 		return nil, 0, err
 	}
