@@ -102,3 +102,11 @@ func TestQuotaProblemIsForPeople(t *testing.T) {
 		t.Errorf("%+v", q)
 	}
 }
+
+func TestLateScrubberIsAProblem(t *testing.T) {
+	var f findings
+	f.server(&wire.ServerStatus{State: "up", Disks: []wire.DiskStatus{{State: "ok"}, {State: "ok", Path: "/b", Error: wire.ScrubLate + " by 20h0m0s"}}}, nil)
+	if len(f.problems) != 1 || f.problems[0].Kind != "disk-scrub-late" || f.problems[0].Disk != "/b" {
+		t.Errorf("problems %+v", f.problems)
+	}
+}

@@ -44,7 +44,7 @@ type readStream struct {
 // requests of a stream overtake each other, and it may take every other run from another replica.
 func (a *readPlanner) follow(id chunk.ID, off, n, run uint32) (before readStream) {
 	i := slices.IndexFunc(a.readers[:], func(st readStream) bool {
-		slack := min(st.bytes/2, run/2)
+		slack := min(st.bytes/2, run/2, 4*n)
 		return st.chunk == id && (off <= st.next+slack && off+slack >= st.next || off > st.next && off%run == 0 && st.bytes >= run/2)
 	})
 	if i >= 0 {

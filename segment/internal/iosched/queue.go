@@ -22,7 +22,8 @@ const (
 	deadline   = 500 * millisecond  // after which a read is no longer passed by those nearer to the head
 	creditMost = 500 * millisecond  // of disk time that reads or writes can save up while the others have the disk
 	quietAfter = 100 * millisecond  // without a request of a client the disk counts as idle
-	smallSpan  = 2000 * millisecond // two small requests within it make the disk interactive for as long
+	smallOnce  = 1000 * millisecond // for which one small request makes the disk interactive
+	smallSpan  = 5000 * millisecond // two within it do so for as long
 	restMost   = 1000 * millisecond
 )
 
@@ -119,7 +120,7 @@ func (q *Queue[Job]) Running(now Nanos) Nanos {
 func (q *Queue[Job]) Request(now Nanos, small bool) {
 	q.quietFrom = now + quietAfter
 	if small {
-		if now < q.smallUntil {
+		if q.interactive = now + smallOnce; now < q.smallUntil {
 			q.interactive = now + smallSpan
 		}
 		q.smallUntil = now + smallSpan
