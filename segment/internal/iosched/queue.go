@@ -19,7 +19,7 @@ const (
 var restFactor = [classes]Nanos{Repair: 1, Clean: 4, Scrub: 3}
 
 const (
-	deadline   = 500 * millisecond  // after which a read is no longer passed by those nearer to the head
+	deadline   = 200 * millisecond  // after which a read is no longer passed by those nearer to the head
 	creditMost = 500 * millisecond  // of disk time that reads or writes can save up while the others have the disk
 	quietAfter = 100 * millisecond  // without a request of a client the disk counts as idle
 	smallOnce  = 1000 * millisecond // for which one small request makes the disk interactive
@@ -79,23 +79,23 @@ func (q *Queue[Job]) Next(now Nanos) (j Job, ok bool) {
 	return e.job, true
 }
 
-// nearest is the read that comes first in front of the head, or the oldest if that has waited too long and no read
-// follows the last one closely.
+// nearest is the read that comes first in front of the head. If the oldest has waited too long it is that one, or the
+// first of those just before it on the disk, which it may continue.
 func (q *Queue[Job]) nearest(now Nanos) (best int) {
+	from := q.head
+	if oldest := q.reads[0]; now-oldest.since > deadline {
+		from = oldest.place - nearby
+	}
 	for i, e := range q.reads {
-		if uint64(e.place-q.head) < uint64(q.reads[best].place-q.head) {
+		if uint64(e.place-from) < uint64(q.reads[best].place-from) {
 			best = i
 		}
-	}
-	waited := now - q.reads[0].since
-	if near := uint64(q.reads[best].place-q.head) <= nearby; waited > 2*deadline || waited > deadline && !near {
-		return 0
 	}
 	return best
 }
 
 // nearby is the distance, in bytes, from the start of a read within which the next one may continue it.
-const nearby = 16 << 20
+const nearby = 10 << 20
 
 // Done ends the job that runs.
 func (q *Queue[Job]) Done(now Nanos) {

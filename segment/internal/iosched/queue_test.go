@@ -41,7 +41,7 @@ func TestStreamDoesNotStarveOthers(t *testing.T) {
 	for i := range int64(100) {
 		q.AddRead("stream", Read, 1<<30+i<<23, 0)
 	}
-	if n := slices.Index(serve(&q, 0, func(string) Nanos { return 50 * millisecond }), "behind"); n > 21 {
+	if n := slices.Index(serve(&q, 0, func(string) Nanos { return 50 * millisecond }), "behind"); n > 5 {
 		t.Errorf("a read is passed by %d of 50 ms each", n)
 	}
 }
