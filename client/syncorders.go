@@ -1,6 +1,8 @@
 package client
 
 import (
+	"sync"
+
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/link"
@@ -92,6 +94,9 @@ func (s *syncOrders) ask(list []*syncOrder) {
 	}
 }
 
+// ownSync is how many accepted bytes of a chunk are worth a Sync of their own, which may cost a hard disk a flush.
+const ownSync = 8 << 20
+
 // hardening is a chunk that is being made durable.
 type hardening struct {
 	writeback.Hardening
@@ -100,19 +105,33 @@ type hardening struct {
 }
 
 // harden makes what the replicas of the nodes' chunks have accepted durable. It
-// tries once; what has failed is under repair when it returns.
+// tries once; what has failed is under repair when it returns. Chunks with much data get Syncs of their own, so that
+// their memory comes free without waiting for the disks of others.
 func (c *Client) harden(nodes []*node) {
-	var list []hardening
+	var list, large []hardening
 	for _, n := range nodes {
 		n.mu.Lock()
 		if n.data != nil {
 			for _, h := range n.data.Accepted() {
-				list = append(list, hardening{Hardening: h, n: n})
+				if h.Bytes >= ownSync {
+					large = append(large, hardening{Hardening: h, n: n})
+				} else {
+					list = append(list, hardening{Hardening: h, n: n})
+				}
 			}
 		}
 		n.mu.Unlock()
 	}
+	if len(large) == 0 || len(large)+len(list) == 1 {
+		c.syncChunks(append(list, large...))
+		return
+	}
+	var wg sync.WaitGroup
+	for i := range large {
+		wg.Go(func() { c.syncChunks(large[i : i+1]) })
+	}
 	c.syncChunks(list)
+	wg.Wait()
 }
 
 // hardenRun has a goroutine make one chunk durable. mu is held.

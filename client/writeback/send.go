@@ -346,6 +346,7 @@ type Hardening struct {
 	Chunk *Chunk
 	Loc   wire.ChunkLoc
 	Conns []Conn // on which it was accepted, in the order of Loc.Replicas: a server that was restarted knows nothing of it
+	Bytes int64
 	round uint32
 	list  []*Extent
 }
@@ -368,7 +369,7 @@ func (w *Chunk) Accepted() (Hardening, bool) {
 	h := Hardening{Chunk: w, Loc: w.loc, Conns: w.conns, round: w.round}
 	for _, e := range w.sent {
 		if e.state == accepted {
-			h.list = append(h.list, e)
+			h.list, h.Bytes = append(h.list, e), h.Bytes+int64(len(e.Data))
 		}
 	}
 	if len(h.list) > 0 {
