@@ -92,7 +92,7 @@ func testMigration(t *testing.T, release, copyFile string) {
 	}
 }
 
-const tinyIndexCache = "VARVE_CHUNKD_INDEX_CACHE=1MiB" // the least that it takes
+const tinyIndexCache = "VARVE_CHUNKD_INDEX_CACHE=4KiB" // the least that it takes
 
 // changeFiles writes a large file and small ones, copies, overwrites and removes, differently for each n.
 const changeFiles = `
