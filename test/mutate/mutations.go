@@ -25,7 +25,7 @@ var mutations = []mutation{
 	{"stream-passed", "a change of a chunk is logged before its gathered writes", "segment/gather.go",
 		"if len(g.streams) == 0 || p.gathered {", "if len(g.streams) == 0 || p.gathered || !p.deletes {"},
 	{"stream-unsynced", "a Sync leaves gathered writes in memory", "segment/change.go",
-		"if err := s.logChunk(id); err != nil {", "if err := error(nil); err != nil {"},
+		"if err := s.logChunk(id); err != nil {", "if err := error(nil); id == 0 {"},
 	{"ack-early", "a frame counts as durable as soon as the disk has it", "segment/frame.go",
 		"h.flight[n].written && !h.flight[n].bad {", "h.flight[n].launched && !h.flight[n].bad {"},
 	{"loan-early", "a buffer on loan is given back under those who read it", "segment/frame.go",
