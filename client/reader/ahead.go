@@ -21,6 +21,8 @@ const (
 	runPatience = time.Second
 	// ...and blockTime is added for each block that the mount has asked of its server.
 	blockTime = 20 * time.Millisecond
+	// busyPatience is the most, also where the server answers other reads meanwhile: one of its disks may hang.
+	busyPatience = 6 * time.Second
 )
 
 // runFor is the length of runs, of which a window is to hold several.

@@ -183,6 +183,26 @@ func TestManyStreams(t *testing.T) {
 	}
 }
 
+// TestBusyDiskIsWaitedFor: a stream on hard disks asks no second replica while the first server answers, but not for ever.
+func TestBusyDiskIsWaitedFor(t *testing.T) {
+	r, f := newTestReader(t, nil, startServer(t, random(100)))
+	a := attempt{stream: new(Stream), order: r.rank(&f.loc, 0), asked: 1}
+	if a.queueTime(hedgeMin) > 0 {
+		t.Error("an SSD is waited for")
+	}
+	a.stream.hdd.Store(true)
+	if a.queueTime(hedgeMin) <= 0 {
+		t.Error("a hard disk is not waited for")
+	}
+	eventually(t, "a server that answers is waited for", func() bool {
+		a.order[0].Took(0)
+		return a.queueTime(3*runPatience) > 0
+	})
+	if a.queueTime(busyPatience) > 0 {
+		t.Error("a disk that hangs is waited for")
+	}
+}
+
 // TestLateRequest: a request of the kernel that many others have overtaken does not end the stream; going back for good does.
 func TestLateRequest(t *testing.T) {
 	var s Stream

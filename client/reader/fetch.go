@@ -132,13 +132,15 @@ func (t *attempt) askNext() bool {
 	return true
 }
 
-// queueTime is how long the request may wait for a hard disk that is well: behind runs of other mounts, and behind what this one
-// has asked of the server. To ask a second disk for a stream's bytes because the first is busy makes both busier.
-func (t *attempt) queueTime() time.Duration {
-	if t.stream == nil || !t.stream.hdd.Load() {
+// queueTime is how much longer the request may wait for a hard disk, behind other runs: while the server answers other reads it is
+// taken for busy. To ask a second disk for a stream's bytes because the first is busy makes both busier.
+func (t *attempt) queueTime(waited time.Duration) time.Duration {
+	if t.stream == nil || !t.stream.hdd.Load() || t.asked > 1 {
 		return 0
 	}
-	return min(runPatience+time.Duration(t.order[0].Load()/blockSize)*blockTime, 3*runPatience)
+	v := t.order[0]
+	quiet := runPatience + time.Duration(v.Load()/blockSize)*blockTime
+	return min(quiet-min(waited, v.Silence()), busyPatience-waited)
 }
 
 // wait returns the first answer that is right. It asks the next replica when one fails, or after patience.
@@ -165,7 +167,7 @@ func (t *attempt) wait(ctx context.Context, patience time.Duration) (*link.Reply
 			}
 			t.askNext()
 		case <-hedge.C:
-			if more := t.queueTime() - waited; more > 0 && patience > 0 {
+			if more := t.queueTime(waited); more > 0 && patience > 0 {
 				waited += more
 				hedge.Reset(more)
 				continue

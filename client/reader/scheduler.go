@@ -17,7 +17,7 @@ const (
 	// requests travel.
 	refillAt = 3
 	// surveyPatience is how long chunkservers may take to say which disks have a chunk.
-	surveyPatience = 300 * time.Millisecond
+	surveyPatience = time.Second
 	// avoidFor is how long a disk gets no run that another one can read, after it has been too slow for one.
 	avoidFor = 10 * time.Second
 )
@@ -169,7 +169,7 @@ func (r *Reader) startSurvey(f File, s *Stream, v *survey) {
 			r.disks.surveyed(v, 0, nil)
 			return
 		}
-		disks, hdd := r.disksOf(&loc)
+		disks, hdd := r.disksOf(&loc, s)
 		if len(disks) > 0 {
 			s.hdd.Store(hdd)
 		}
@@ -182,7 +182,8 @@ func (r *Reader) startSurvey(f File, s *Stream, v *survey) {
 }
 
 // disksOf lists the disks of a chunk, as far as their chunkservers answer, and says whether a hard disk is among them.
-func (r *Reader) disksOf(loc *wire.ChunkLoc) (disks []diskID, hdd bool) {
+// The stream learns of a hard disk at once.
+func (r *Reader) disksOf(loc *wire.ChunkLoc, s *Stream) (disks []diskID, hdd bool) {
 	ctx, cancel := context.WithTimeout(r.ctx, surveyPatience)
 	defer cancel()
 	replies := make([]*wire.DiskOfReply, len(loc.Replicas))
@@ -194,6 +195,7 @@ func (r *Reader) disksOf(loc *wire.ChunkLoc) (disks []diskID, hdd bool) {
 				conn, err := v.Dial(r.ctx, servers.Read)
 				if err == nil && conn.Call(ctx, &wire.DiskOf{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Token: loc.Token}, nil, &reply) == nil {
 					replies[i] = &reply
+					s.hdd.CompareAndSwap(false, reply.Rotational)
 				}
 			})
 		}

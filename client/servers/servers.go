@@ -67,14 +67,15 @@ type Set struct {
 
 // Server is one chunkserver at one address of its data port.
 type Server struct {
-	set     *Set
-	id      chunk.Server
-	addr    string
-	load    atomic.Int64 // bytes of reads in work
-	latency atomic.Int64 // of reads, smoothed, in nanoseconds
-	logged  atomic.Int64 // see Complains; ns since 1970
-	reads   []lane       // by Lane
-	writes  []lane       // by chunk: each keeps the order of its writes on one
+	set      *Set
+	id       chunk.Server
+	addr     string
+	load     atomic.Int64 // bytes of reads in work
+	latency  atomic.Int64 // of reads, smoothed, in nanoseconds
+	answered atomic.Int64 // when the last read was, see Silence; ns since epoch
+	logged   atomic.Int64 // see Complains; ns since 1970
+	reads    []lane       // by Lane
+	writes   []lane       // by chunk: each keeps the order of its writes on one
 }
 
 // lane is one connection, which is made again when it has ended.
@@ -315,8 +316,15 @@ func (v *Server) Load() int64 { return v.load.Load() }
 
 // Took notes how long a read took that was answered.
 func (v *Server) Took(d time.Duration) {
+	v.answered.Store(int64(time.Since(epoch)))
 	v.latency.Store(v.latency.Load() + (int64(d)-v.latency.Load())/16)
 }
+
+// epoch is the zero of monotonic times.
+var epoch = time.Now()
+
+// Silence is how long ago the server has last answered a read.
+func (v *Server) Silence() time.Duration { return time.Since(epoch) - time.Duration(v.answered.Load()) }
 
 // Latency is how long a read takes these days.
 func (v *Server) Latency() time.Duration { return time.Duration(v.latency.Load()) }
