@@ -170,7 +170,13 @@ func (l *loop) serverGone(c *link.Conn) {
 // awaitServers runs f again when a chunkserver has come back; false: q has
 // waited long enough, or no server is missing.
 func (l *loop) awaitServers(q *request, f func()) bool {
-	if !l.patient(q) || !l.serversMissing() {
+	return l.awaitCopies(q, l.serversMissing(), f)
+}
+
+// awaitCopies runs f again when a chunkserver or a disk has come back; false: q has waited long enough, or nothing is
+// missing.
+func (l *loop) awaitCopies(q *request, missing bool, f func()) bool {
+	if !l.patient(q) || !missing {
 		return false
 	}
 	l.chunks.waits = append(l.chunks.waits, &serverWait{q.patience, f})

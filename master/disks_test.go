@@ -214,6 +214,27 @@ func TestLivingWriterOnAMissingDisk(t *testing.T) {
 	}
 }
 
+// TestLeaseWaitsForADisk: a write to a chunk whose only copy is on a disk that is out for a moment waits, as it does for
+// a chunkserver.
+func TestLeaseWaitsForADisk(t *testing.T) {
+	m, servers := oneCopy(t, testConfig(t, t.TempDir()))
+	a := newMount(t, m).keepAlive()
+	ino, loc := a.createAlone("f")
+	write(servers, loc, "x")
+	a.finish(ino, loc, 1)
+	putBack := servers[0].restartWith(m, otherDisk("/e"))
+	answer := make(chan error, 1)
+	go func() { answer <- a.call(&wire.Lease{Ino: ino, Count: 1}, &wire.LeaseReply{}) }()
+	eventually(t, "the lease waits", func() (waits bool) {
+		onLoop(m, func(l *loop) { waits = len(l.chunks.waits) > 0 })
+		return waits || len(answer) > 0
+	})
+	putBack(m)
+	if err := <-answer; err != nil {
+		t.Fatal(err)
+	}
+}
+
 // TestSettledDiskHoldsUpNoLease: a disk that waits for its replacement costs no writer anything after a failover.
 func TestSettledDiskHoldsUpNoLease(t *testing.T) {
 	cfg := testConfig(t, t.TempDir())

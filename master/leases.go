@@ -69,7 +69,7 @@ func (l *loop) noCopies(c *change, id chunk.ID) error {
 		l.newsThen(func() { l.step(c) })
 		return errParked
 	}
-	if l.awaitServers(c.q, func() { l.step(c) }) {
+	if l.awaitCopies(c.q, l.serversMissing() || len(l.chunks.disks.Away()) > 0, func() { l.step(c) }) {
 		return errParked
 	}
 	if l.lostForGood(id) {
