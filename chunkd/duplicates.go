@@ -2,18 +2,21 @@ package chunkd
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/engine"
 )
 
 // A disk that was away, or was another server's, may have chunks that the other disks have, too. The masters know of one
-// copy for each server, so only one stays: that of the highest version, else one that is not known to be damaged, else
-// the one that has served so far. Whether it is recent enough is for the masters to say.
+// copy for each server, so only one stays: that of the highest version, else the one that has served so far, unless
+// reading it finds damage. Whether it is recent enough is for the masters to say.
 
 const (
 	duplicateBatch = 1024                  // chunks that are removed together
+	duplicateReads = 16                    // copies that are read at the same time
 	duplicateRetry = 20 * time.Millisecond // after which a chunk is looked at again that an order was changing
 )
 
@@ -70,6 +73,7 @@ func (s *Server) madeBeside(before *lookup, id chunk.ID) {
 type duplicate struct {
 	disk   *disk
 	served bool // it is the one that was found so far
+	equal  bool // it has the version of that one
 }
 
 // duplicates lists the copies of a chunk but for the one that stays.
@@ -83,12 +87,12 @@ func (s *Server) duplicates(id chunk.ID) (list []duplicate) {
 		switch info, ok := d.store.Stat(id); {
 		case !ok:
 		case best.disk == nil:
-			best, version = duplicate{d, true}, info.Version
+			best, version = duplicate{disk: d, served: true}, info.Version
 		case info.Version > version || info.Version == version && best.served && s.isBroken(id):
 			list = append(list, best)
-			best, version = duplicate{d, false}, info.Version
+			best, version = duplicate{disk: d}, info.Version
 		default:
-			list = append(list, duplicate{d, false})
+			list = append(list, duplicate{disk: d, equal: best.served && info.Version == version})
 		}
 	}
 	return list
@@ -101,8 +105,42 @@ func (s *Server) isBroken(id chunk.ID) bool {
 	return broken
 }
 
+// verifyServed reads the copies that would stay in the place of an equal one. Those that are damaged are known as such
+// afterwards: the other may be the last good one of the cluster.
+func (s *Server) verifyServed(ids []chunk.ID) {
+	var next atomic.Int64
+	var readers sync.WaitGroup
+	for range min(duplicateReads, len(ids)) {
+		readers.Go(func() {
+			for i := next.Add(1) - 1; i < int64(len(ids)); i = next.Add(1) - 1 {
+				if slices.ContainsFunc(s.duplicates(ids[i]), func(k duplicate) bool { return k.equal }) {
+					s.verify(ids[i])
+				}
+			}
+		})
+	}
+	readers.Wait()
+}
+
+// verify reads the copy of a chunk. One that gets another version meanwhile stays for that reason.
+func (s *Server) verify(id chunk.ID) {
+	d, info, err := s.shelf.find(id)
+	if err != nil {
+		return
+	}
+	buf := engine.Alloc(int(min(copyBlock, info.Length)))
+	defer engine.Free(buf)
+	for off := uint32(0); off < info.Length && s.ctx.Err() == nil; off += copyBlock {
+		if _, err := d.store.Read(id, info.Version, info.Version, off, buf[:min(copyBlock, info.Length-off)], nil); err != nil {
+			s.readFailed(d, id, err)
+			return
+		}
+	}
+}
+
 // removeDuplicates leaves one copy of each chunk, and returns how many it has removed.
 func (s *Server) removeDuplicates(ids []chunk.ID) (removed int) {
+	s.verifyServed(ids)
 	for len(ids) > 0 && s.ctx.Err() == nil {
 		var begun, busy, replaced []chunk.ID
 		byDisk := make(map[*disk][]chunk.ID)

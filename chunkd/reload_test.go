@@ -108,6 +108,25 @@ func TestDiskOfDeadServer(t *testing.T) {
 	}
 }
 
+// TestSoundDuplicateStays: the server's own copy has damage that no read has found yet. That of the disk which is taken in
+// is not removed for it.
+func TestSoundDuplicateStays(t *testing.T) {
+	m, own, foreign, p := newMaster(t), t.TempDir(), t.TempDir(), data(100_000, 1)
+	var s *Server
+	for _, dir := range []string{foreign, own} {
+		s = start(t, m, dir)
+		use(t, s).write(wire.Write{Chunk: 1, Create: true, Sync: true}, p)
+		must(t, s.Close())
+	}
+	damage(t, own, p[50_000:][:100])
+	s = start(t, m, own)
+	ready(t, s)
+	must(t, s.Reload([]string{own, foreign}))
+	serves(t, s, own, foreign)
+	eventually(t, "one copy is left", func() bool { return s.intake.running.Load() == 0 })
+	use(t, s).want(1, 1, 0, p)
+}
+
 // TestDisksServeOneByOne: while one disk is still being opened the others serve and are reported, and the server
 // neither says that its list is complete nor that it lacks a chunk.
 func TestDisksServeOneByOne(t *testing.T) {
