@@ -51,6 +51,9 @@ func (d *disk) openEngine(cfg *Config) (err error) {
 	if d.dir, err = os.Stat(d.path); err != nil {
 		return err
 	}
+	if d.dir.Mode().IsRegular() && d.dir.Size() < minSegment {
+		return fmt.Errorf("it is a file of %d bytes; name a directory or a block device", d.dir.Size())
+	}
 	if d.eng, err = open.Open(d.path, cfg.Backend, cfg.Log); err != nil {
 		return err
 	}

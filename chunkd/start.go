@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -69,10 +70,10 @@ func (s *Server) examineAll() (all []*examination) {
 	return all
 }
 
-// distinct leaves out directories that were named before.
+// distinct leaves out directories that were named before, with a slash at the end or without.
 func distinct(dirs []string) (list []string) {
 	for _, dir := range dirs {
-		if !slices.Contains(list, dir) {
+		if !slices.ContainsFunc(list, func(o string) bool { return filepath.Clean(o) == filepath.Clean(dir) }) {
 			list = append(list, dir)
 		}
 	}

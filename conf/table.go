@@ -69,7 +69,7 @@ type Chunkd struct {
 	Limit       Size     `toml:"limit" default:"0" check:"0,64MiB.." help:"bytes to use in each directory; 0: what the file system has, less a reserve"`
 	Share       int      `toml:"share" default:"1" check:"1..1000" help:"stores on the file system of each directory: each counts its part of what is free as its own"`
 	IndexCache  Size     `toml:"index-cache" default:"0" check:"0,4KiB.." help:"memory for the extent maps and checksums of all disks, of which a TiB of large files has a GiB; the others are read when needed; 0: an eighth of the host's or the cgroup's memory"`
-	SegmentSize Size     `toml:"segment-size" default:"0" check:"0,4MiB..64MiB" help:"size of the segments of new stores, rounded down to MiB; a store takes 17 of them at least; 0: 64MiB, less under a limit below 4GiB"`
+	SegmentSize Size     `toml:"segment-size" default:"0" check:"0,4MiB..64MiB" help:"size of the segments of new stores, from 4MiB to 64MiB and rounded down to MiB; a store needs room for 16 of them; 0: 64MiB, less under a limit below 4GiB"`
 	Scrub       Duration `toml:"scrub" default:"168h" check:"0,1s.." help:"time in which everything stored is read and checked, again and again; 0s: never"`
 	Lend        bool     `toml:"lend" default:"true" help:"let mounts on this host read the disks themselves: they get descriptors for reading"`
 	Labels      string   `toml:"labels" default:"" help:"labels of this server, letters A to Z"`

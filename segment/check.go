@@ -19,18 +19,19 @@ import (
 
 // Report is what Check found. Sizes are bytes.
 type Report struct {
-	Dir      string   `json:"dir"`
-	Disk     string   `json:"disk"`
-	Server   string   `json:"server"`
-	Cluster  string   `json:"cluster"`
-	Chunks   uint64   `json:"chunks"`
-	Live     uint64   `json:"live_bytes"`
-	Capacity uint64   `json:"capacity_bytes"`
-	Segments uint32   `json:"segments"`
-	Damages  uint64   `json:"damages"`
-	Damaged  []string `json:"damaged_chunks,omitempty"`
-	Problems []string `json:"problems,omitempty"` // of the log, as sentences
-	Took     float64  `json:"seconds"`
+	Dir          string   `json:"dir"`
+	Disk         string   `json:"disk"`
+	Server       string   `json:"server"`
+	Cluster      string   `json:"cluster"`
+	Chunks       uint64   `json:"chunks"`
+	Live         uint64   `json:"live_bytes"`
+	Capacity     uint64   `json:"capacity_bytes"`
+	Segments     uint32   `json:"segments"`
+	Damages      uint64   `json:"damages"`
+	IndexDamages uint64   `json:"index_damages,omitempty"` // those of them that cost no data
+	Damaged      []string `json:"damaged_chunks,omitempty"`
+	Problems     []string `json:"problems,omitempty"` // of the log, as sentences
+	Took         float64  `json:"seconds"`
 }
 
 // Check opens the store in dir, or on a device, as a start would, reads and checks all that it holds, and
@@ -47,9 +48,7 @@ func Check(dir string, at func(n, segments uint32)) (*Report, error) {
 		return nil, err
 	}
 	rep := &Report{Dir: dir}
-	if s.stat.indexErrors.Get() > 0 {
-		rep.Problems = append(rep.Problems, "the index is damaged; the next start makes it again from the whole log")
-	}
+	atStart := s.stat.indexErrors.Get()
 	damaged := make(map[chunk.ID]bool)
 	var reading sync.WaitGroup
 	reading.Go(func() {
@@ -71,6 +70,11 @@ func Check(dir string, at func(n, segments uint32)) (*Report, error) {
 		rep.Damaged = append(rep.Damaged, id.String())
 	}
 	slices.Sort(rep.Damaged)
+	if rep.IndexDamages = s.stat.indexErrors.Get(); atStart > 0 {
+		rep.Problems = append(rep.Problems, "the index is damaged or missing; the next start makes it again from the whole log")
+	} else if rep.IndexDamages > 0 {
+		rep.Problems = append(rep.Problems, fmt.Sprintf("%d parts of the index; they are made again from the log when they are needed or scrubbed", rep.IndexDamages))
+	}
 	rep.Damages = max(rep.Damages, uint64(len(rep.Damaged)+len(rep.Problems)))
 	rep.Took = time.Since(began).Seconds()
 	return rep, err

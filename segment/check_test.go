@@ -3,6 +3,7 @@ package segment
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -183,5 +184,29 @@ func testOffline(t *testing.T, dev, under string) {
 	}
 	if _, err := Check(filepath.Join(t.TempDir(), "nothing"), nil); err == nil {
 		t.Error("check of nothing")
+	}
+}
+
+// TestCheckIndex: damage of the index is told as such.
+func TestCheckIndex(t *testing.T) {
+	for name, spoil := range map[string]func(path string) error{
+		"maps-1":      func(path string) error { return os.WriteFile(path, make([]byte, 256<<10), 0o600) },
+		"maps-*":      os.Remove,
+		"directory-1": os.Remove,
+	} {
+		dir := t.TempDir()
+		d, err := posix.Open(dir, testLog)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := mustOpen(t, smallConfig(d))
+		_, err = s.Write(Write{Chunk: 1, Version: 1, Create: true, Data: fill(5000, 1)})
+		if err := errors.Join(err, s.checkpoints.take(false), s.Close(), d.Close(), spoil(filepath.Join(dir, strings.ReplaceAll(name, "*", "1")))); err != nil {
+			t.Fatal(err)
+		}
+		rep, err := Check(dir, nil)
+		if err != nil || rep.Damages != 1 || rep.IndexDamages != 1 || len(rep.Damaged) > 0 || !strings.Contains(rep.Problems[0], "index") {
+			t.Errorf("%s: %v: %+v", name, err, rep)
+		}
 	}
 }

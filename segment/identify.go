@@ -13,7 +13,7 @@ func Identify(d engine.Disk) (id Identity, epoch uint64, err error) {
 	f, err := d.Open(superName)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err = noContainers(d); err == nil {
-			err = fmt.Errorf("%s: the disk holds no store: %w", superName, fs.ErrNotExist)
+			err = fmt.Errorf("it has files but holds no store (%s: %w); a new disk must be empty", superName, fs.ErrNotExist)
 		}
 	}
 	if err != nil {

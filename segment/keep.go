@@ -155,7 +155,8 @@ func (s *Store) measure() error {
 		s.maxSegments = max(int(n), len(s.segs))
 	}
 	if s.maxSegments < minSegments {
-		return fmt.Errorf("room for %d segments of %d bytes; %d are the least", n, s.segSize, minSegments)
+		return fmt.Errorf("%d bytes are too few for a store, which needs %d segments of %d bytes; give it more room, or smaller segments",
+			limit, minSegments, s.segSize)
 	}
 	return nil
 }

@@ -72,20 +72,40 @@ type logged struct {
 	incarnation uint64
 }
 
+// segmentsOf finds the segments that have entries of a chunk. It asks first those whose lists are in memory, and those
+// that the record names, and reads no further list when it has all. mu is held; it is given up.
+func (s *Store) segmentsOf(r *record) ([]*segment, error) {
+	lives := make(map[*segment]uint64) // with the LSN of their first frame
+	var found []*segment
+	for _, likely := range []bool{true, false} {
+		for _, g := range s.segs {
+			if _, seen := lives[g]; seen || !g.inLog() || likely && g.list.Size != 0 && g.n != r.attest && g.n != r.state {
+				continue
+			}
+			ids, err := s.chunksOf(g)
+			if err != nil {
+				return nil, err
+			}
+			if _, ok := slices.BinarySearch(ids, r.id); !ok {
+				continue
+			}
+			lives[g], found = g.lsn, append(found, g)
+			if len(found) >= int(r.refs) && !slices.ContainsFunc(found, func(g *segment) bool { return !g.inLog() || g.lsn != lives[g] }) {
+				return found, nil
+			}
+		}
+	}
+	return found, nil
+}
+
 // entriesOf reads all entries that the log has of a chunk, in order. mu is held; it is given up.
 func (s *Store) entriesOf(r *record) ([]logged, error) {
+	segments, err := s.segmentsOf(r)
+	if err != nil {
+		return nil, err
+	}
 	var list []logged
-	for _, g := range s.segs {
-		if !g.inLog() {
-			continue
-		}
-		ids, err := s.chunksOf(g)
-		if err != nil {
-			return nil, err
-		}
-		if _, ok := slices.BinarySearch(ids, r.id); !ok {
-			continue
-		}
+	for _, g := range segments {
 		frames, err := s.durableFrames(g)
 		if err != nil {
 			return nil, err

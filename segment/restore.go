@@ -96,6 +96,9 @@ func (r *recovery) readDirectory() error {
 	for _, n := range of.changed {
 		r.believed.remove(n)
 	}
+	if missing := x.files.Missing(); len(missing) > 0 { // it takes longer to make each of its maps by itself
+		return fmt.Errorf("%s is missing", blobs.Name(missing[0]))
+	}
 	x.inexact = of.inexact
 	return x.files.Remove(x.files.Unused())
 }

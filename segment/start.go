@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -27,7 +26,7 @@ func (s *Store) recover(budget int64, offline bool) error {
 		err = r.run()
 	}
 	if errors.Is(err, errIndex) && !noDescriptors(err) {
-		if r.lost == 0 && !errors.Is(err, fs.ErrNotExist) {
+		if r.lost == 0 {
 			s.indexDamaged(err)
 		}
 		s.log.Warn("the whole log is read, which takes hours on a large disk", "disk", fmt.Sprintf("%016x", s.diskID), "why", err)

@@ -71,6 +71,9 @@ func checkStore(out io.Writer, dir string, asJSON bool) error {
 			fmt.Fprintf(out, "damaged: %s\n", escape(p))
 		}
 	}
+	if rep.Damages > 0 && rep.Damages == rep.IndexDamages {
+		return fmt.Errorf("%s: all data is sound, but its index is not; the chunkserver mends that by itself", dir)
+	}
 	if rep.Damages > 0 {
 		return fmt.Errorf("%s: %d damages found; start the chunkserver, it reports them and the master has the chunks copied anew", dir, rep.Damages)
 	}

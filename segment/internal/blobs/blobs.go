@@ -56,7 +56,10 @@ type Files struct {
 }
 
 // usage is what is known of one file, in bytes.
-type usage struct{ size, live int64 }
+type usage struct {
+	size, live int64
+	missing    bool
+}
 
 // window is a part of a file that was read. Small blobs that were written together are mostly read together.
 type window struct {
@@ -108,11 +111,18 @@ func (f *Files) count(p Place, n int64) {
 	defer f.mu.Unlock()
 	u := f.table[p.File]
 	if u == nil { // the file is missing; its number must not be used again
-		u = new(usage)
+		u = &usage{missing: true}
 		f.table[p.File], f.last = u, max(f.last, p.File)
 	}
 	u.live += n
 	u.size = max(u.size, int64(p.Off)+int64(p.Size)) // Open does not look at the files
+}
+
+// Missing lists the files that have live blobs and were not among the names.
+func (f *Files) Missing() []uint32 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(f.table)), func(n uint32) bool { return !f.table[n].missing })
 }
 
 // Unused lists the files that have no live blob and get no more.
