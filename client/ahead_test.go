@@ -32,6 +32,8 @@ func TestReadAheadIsCoherent(t *testing.T) {
 				t.Fatalf("no short-circuit reads: %v: difference in MiB %d", noShort, off/mib)
 			}
 		}
-		g.Close()
+		if err := g.Close(); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

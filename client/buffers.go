@@ -69,8 +69,8 @@ type budget struct {
 // share is what each stream may have when memory is short. mu is held.
 func (b *budget) share() int64 { return max((b.limit-b.limit/8)/max(b.streams, 1), 2*blockSize) }
 
-// run is writeback.Config.Run: a stream fills one half of its share while the other is made durable.
-func (b *budget) run() int64 {
+// Run implements writeback.Runs: a stream fills one half of its share while the other is made durable.
+func (b *budget) Run() int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return min(b.share()/2, writeback.RunMost)

@@ -35,7 +35,7 @@ func TestStreamsShareMemory(t *testing.T) {
 			t.Errorf("stream %d has %d MiB", i, files[i].used/mib)
 		}
 	}
-	if !b.admits(new(fileMemory)) || b.run() != files[0].used/2 {
-		t.Errorf("%d MiB are in use, a run has %d", b.used/mib, b.run()/mib)
+	if !b.admits(new(fileMemory)) || b.Run() != files[0].used/2 {
+		t.Errorf("%d MiB are in use, a run has %d", b.used/mib, b.Run()/mib)
 	}
 }

@@ -97,7 +97,7 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	c.readOnly.Store(cfg.ReadOnly)
 	c.budget.over, c.newFiles.changed = c.ctx.Done(), make(chan struct{}, 1)
 	c.writeback = writeback.Config{
-		Run: c.budget.run, Patience: c.patience(), MaxDirty: int64(cfg.MaxDirty), Flying: int(most.Flying), FlyingBytes: most.FlyingBytes,
+		Runs: c.budget, Patience: c.patience(), MaxDirty: int64(cfg.MaxDirty), Flying: int(most.Flying), FlyingBytes: most.FlyingBytes,
 	}
 	c.activity = newActivity()
 	c.table, c.accounts = newTable(c, most.Inodes), newAccounts(c)

@@ -19,11 +19,21 @@ type Config struct {
 	Flying      int
 	FlyingBytes int64
 
-	// Run says how many accepted bytes of a chunk are made durable at once; nil: RunMost.
-	Run func() int64
-
+	Runs   Runs   // nil: each has RunMost bytes
 	Routes Routes // nil: large writes always go down a chain
 }
+
+// Runs knows how much of a stream is made durable at once.
+type Runs interface {
+	// Run is that many accepted bytes of a chunk.
+	Run() int64
+}
+
+// FixedRun is Runs of so many bytes.
+type FixedRun int64
+
+// Run implements Runs.
+func (n FixedRun) Run() int64 { return int64(n) }
 
 // Routes knows which chunkservers reach each other.
 type Routes interface {

@@ -46,7 +46,7 @@ func (s *sim) begin() {
 	}
 	s.m = master{s: s, chunks: make(map[uint32]*leasedChunk), w: true}
 	s.w, s.alive = true, true
-	s.f = New(&Config{Memory: &s.mem, Patience: 1 << 62, MaxDirty: 1e9, Run: func() int64 { return fullEnough }}, 1, 0, 0)
+	s.f = New(&Config{Memory: &s.mem, Patience: 1 << 62, MaxDirty: 1e9, Runs: FixedRun(fullEnough)}, 1, 0, 0)
 	s.sizes, s.times = []version{{}}, []version{{}}
 	s.copies = 1 + s.rnd.IntN(2)
 	for i := range s.survives {

@@ -44,10 +44,10 @@ func (s *stream) goesOn(now int64) bool { return s.filled != 0 && now-s.filled <
 
 // run is how many accepted bytes of a chunk are made durable at once.
 func (c *Config) run() int64 {
-	if c.Run == nil {
+	if c.Runs == nil {
 		return RunMost
 	}
-	return c.Run()
+	return c.Runs.Run()
 }
 
 // answered is how many bytes are kept that are no longer in flight.

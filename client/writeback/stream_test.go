@@ -28,7 +28,7 @@ func accept(f *File, w *Chunk) (runs []Hardening) {
 // Sync for each run and one for the rest of the chunk.
 func TestStreamIsMadeDurableInRuns(t *testing.T) {
 	f, w := leased(BlockSize)
-	f.cfg.Run = func() int64 { return 10 * BlockSize }
+	f.cfg.Runs = FixedRun(10 * BlockSize)
 	var runs []int
 	p := make([]byte, BlockSize/4)
 	for off := int64(BlockSize); off < chunk.Size; off += int64(len(p)) {
@@ -97,7 +97,7 @@ func TestBusyReplicasAreNotExamined(t *testing.T) {
 func TestRunsGetShorter(t *testing.T) {
 	f, w := leased(8 * BlockSize)
 	accept(f, w)
-	f.cfg.Run = func() int64 { return 4 * BlockSize }
+	f.cfg.Runs = FixedRun(4 * BlockSize)
 	if need := f.Look(2, View{W: true, Pressed: true}); need != NeedDurable {
 		t.Errorf("need %d", need)
 	}
