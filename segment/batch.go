@@ -48,8 +48,9 @@ type flushBatch struct {
 
 // flightMost is how many frames a head may have in flight.
 // They span two segments at most, but for the smallest: a failed flush costs each of them.
-func (s *Store) flightMost(h *head) int {
-	frames := s.batches.frames
+func (fl *frameLog) flightMost(h *head) int {
+	s := fl.s
+	frames := fl.batches.frames
 	if h.n != headBulk {
 		frames /= 3
 	}
@@ -57,7 +58,7 @@ func (s *Store) flightMost(h *head) int {
 }
 
 // full reports whether a head takes no further frame now. mu is held.
-func (s *Store) full(h *head) bool { return len(h.flight) >= s.flightMost(h) }
+func (fl *frameLog) full(h *head) bool { return len(h.flight) >= fl.flightMost(h) }
 
 // backlog is what a head has in flight.
 type backlog struct {
@@ -84,38 +85,39 @@ func (h *head) backlog() (b backlog) {
 }
 
 // offerFrames sends the queued frames of a head to the disk, or asks for its turn, if there is a reason to. mu is held.
-func (s *Store) offerFrames(h *head) {
-	b := &s.batches.of[h.n]
-	if b.head != nil || h.broken != nil || h.n == headSmall && s.batches.padded != nil {
+func (fl *frameLog) offerFrames(h *head) {
+	b := &fl.batches.of[h.n]
+	if b.head != nil || h.broken != nil || h.n == headSmall && fl.batches.padded != nil {
 		return
 	}
 	if f := h.open; f != nil && f.hurry && h.backlog().launched < eagerSmall {
-		s.close(h)
+		fl.close(h)
 	}
 	switch l := h.backlog(); {
 	case l.queued == 0:
 	case l.wanted && l.queued <= eagerSmall && l.bytes <= directMost:
-		s.sendDirectly(h)
-	case l.wanted || l.waiting >= s.flightMost(h)/2 || s.full(h):
+		fl.sendDirectly(h)
+	case l.wanted || l.waiting >= fl.flightMost(h)/2 || fl.full(h):
 		class := iosched.Write
 		if b.head = h; h.n == headClean {
 			class = iosched.Clean
 		}
-		s.sched.queue.AddWrite(b, class)
+		fl.s.sched.queue.AddWrite(b, class)
 	}
 }
 
 // sendDirectly writes each queued frame of a head with DSYNC. mu is held.
-func (s *Store) sendDirectly(h *head) {
+func (fl *frameLog) sendDirectly(h *head) {
+	s := fl.s
 	for _, f := range h.flight {
 		if !f.queued {
 			continue
 		}
-		s.carry(f, engine.WriteSync)
+		fl.carry(f, engine.WriteSync)
 		s.sched.submit = append(s.sched.submit, submission{f.seg.file, &f.io.op})
 		if f.data && h.n != headClean {
 			s.sched.queue.Request(s.sched.now(), true)
-			s.pad(f)
+			fl.pad(f)
 		}
 	}
 }
@@ -123,13 +125,14 @@ func (s *Store) sendDirectly(h *head) {
 // pad writes zeros behind a small frame, with the same operation, where more of its kind are to be expected. A frame
 // that lands on them changes nothing in the file system's journal, which saves two seeks; the zeros cost less than one.
 // The head's next frame waits until they are written. mu is held.
-func (s *Store) pad(f *frame) {
-	b, g, end := &s.batches, f.seg, f.off+f.size
+func (fl *frameLog) pad(f *frame) {
+	s := fl.s
+	b, g, end := &fl.batches, f.seg, f.off+f.size
 	if f.head.n != headSmall || f.size > padBelow || f.done != nil || g != f.head.seg || end != g.end || s.short.on ||
 		b.zeroedIn == g.incarnation && end <= b.zeroedEnd || !s.sched.queue.Interactive(s.sched.now()) {
 		return
 	}
-	n := min(uint32(len(f.buf)), f.size+s.room(g)) // the buffer was cut for another place if the frame is written again
+	n := min(uint32(len(f.buf)), f.size+fl.room(g)) // the buffer was cut for another place if the frame is written again
 	clear(f.buf[f.size:n])
 	f.io.op.Buf = f.buf[:n]
 	b.padded, b.zeroedIn, b.zeroedEnd = f, g.incarnation, f.off+n
@@ -142,16 +145,16 @@ func (b *flushBatch) begin(s *Store) {
 		most = sliceFrames
 	}
 	if f := h.open; f != nil && f.hurry && h.broken == nil && len(h.flight) < most {
-		s.close(h)
+		s.frames.close(h)
 	}
 	for _, f := range h.flight {
 		if f.queued && h.broken == nil && len(b.frames) < most {
-			s.carry(f, engine.Write)
+			s.frames.carry(f, engine.Write)
 			f.hurry = true // if it has to be written again
 			b.frames, b.errs = append(b.frames, f), append(b.errs, nil)
 		}
 	}
-	if b.faults = s.faults; len(b.frames) == 0 {
+	if b.faults = s.frames.faults; len(b.frames) == 0 {
 		b.end(s)
 		return
 	}
@@ -204,21 +207,21 @@ func (b *flushBatch) flush(s *Store, file engine.File) {
 
 // end gives each frame its result. All failures of a batch count as one fault of the disk. mu is held.
 func (b *flushBatch) end(s *Store) {
-	doubtful, faults := s.faults != b.faults, s.faults
+	doubtful, faults := s.frames.faults != b.faults, s.frames.faults
 	if slices.ContainsFunc(b.errs, func(err error) bool { return err != nil && !noRoom(err) }) {
 		faults++
 	}
-	failedIn := s.batches.failedIn
+	failedIn := s.frames.batches.failedIn
 	for i, f := range b.frames {
 		err := b.errs[i]
 		if err == nil && doubtful && f.seg.file == failedIn {
 			// The kernel reports a failed write-back once, and the write that failed meanwhile may have got that report.
 			err = errDoubtful
 		}
-		s.faults = faults - 1 // writeFailed counts it
-		s.ended(f, err)
+		s.frames.faults = faults - 1 // writeFailed counts it
+		s.frames.ended(f, err)
 	}
-	s.faults = faults
+	s.frames.faults = faults
 	clear(b.frames)
 	*b = flushBatch{frames: b.frames[:0], errs: b.errs[:0]}
 	s.sched.done()
@@ -226,26 +229,26 @@ func (b *flushBatch) end(s *Store) {
 }
 
 // hurryAll lets all frames leave that wait for company. mu is held.
-func (s *Store) hurryAll() {
-	for i := range s.heads {
-		if h := &s.heads[i]; h.open != nil {
-			s.want(h.open)
+func (fl *frameLog) hurryAll() {
+	for i := range fl.heads {
+		if h := &fl.heads[i]; h.open != nil {
+			fl.want(h.open)
 		} else if len(h.flight) > 0 {
-			s.want(h.flight[len(h.flight)-1])
+			fl.want(h.flight[len(h.flight)-1])
 		}
 	}
 }
 
 // hurryOld does so for the heads with a frame that has waited for a whole tick. mu is held.
-func (s *Store) hurryOld() {
-	old := func(f *frame) bool { return f != nil && !f.launched && f.tick+1 < s.sched.ticks }
-	for i := range s.heads {
-		switch h := &s.heads[i]; {
+func (fl *frameLog) hurryOld() {
+	old := func(f *frame) bool { return f != nil && !f.launched && f.tick+1 < fl.s.sched.ticks }
+	for i := range fl.heads {
+		switch h := &fl.heads[i]; {
 		case !old(h.open) && !slices.ContainsFunc(h.flight, old):
 		case h.open != nil:
-			s.want(h.open)
+			fl.want(h.open)
 		default:
-			s.want(h.flight[len(h.flight)-1])
+			fl.want(h.flight[len(h.flight)-1])
 		}
 	}
 }

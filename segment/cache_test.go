@@ -123,7 +123,7 @@ func TestMapLost(t *testing.T) {
 		w.leaveHeads()
 		source := w.one(segSealed)
 		w.clone(1, 2)
-		told := w.s.heads[headSmall].seg
+		told := w.s.frames.heads[headSmall].seg
 		w.leaveHeads()
 		w.must(w.s.checkpoints.take(false))
 		place := w.s.index.find(2).place

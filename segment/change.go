@@ -20,8 +20,8 @@ func (s *Store) Sync(ids []chunk.ID) error {
 	var frames []*frame
 	for _, id := range ids {
 		if r := s.index.find(id); r != nil {
-			if f := s.frameOf(r); f != nil && (len(frames) == 0 || frames[len(frames)-1] != f) {
-				s.want(f)
+			if f := s.frames.frameOf(r); f != nil && (len(frames) == 0 || frames[len(frames)-1] != f) {
+				s.frames.want(f)
 				frames = append(frames, f)
 			}
 		}
@@ -41,8 +41,8 @@ func (s *Store) Sync(ids []chunk.ID) error {
 
 // frameOf returns the frame with the last entry of a chunk, nil if it is durable. mu is
 // held.
-func (s *Store) frameOf(r *record) *frame {
-	h := &s.heads[r.head]
+func (fl *frameLog) frameOf(r *record) *frame {
+	h := &fl.heads[r.head]
 	if h.open != nil && r.seq == h.seq+1 {
 		return h.open
 	}
@@ -88,7 +88,7 @@ func (s *Store) logState(id chunk.ID, fill func(*record, *entry) error) (*frame,
 	}
 	e.lsn = s.nextLSN()
 	s.log1(f, &e, nil)
-	s.want(f)
+	s.frames.want(f)
 	return f, nil
 }
 
@@ -135,7 +135,7 @@ func (s *Store) delete(id chunk.ID, most chunk.Version) (*frame, error) {
 	}
 	if r == nil || !r.alive() {
 		if r != nil { // perhaps a deletion that is on its way
-			return s.frameOf(r), nil
+			return s.frames.frameOf(r), nil
 		}
 		return nil, nil
 	}
@@ -153,6 +153,6 @@ func (s *Store) delete(id chunk.ID, most chunk.Version) (*frame, error) {
 	}
 	s.log1(f, &entry{kind: kindDelete, chunk: id, lsn: s.nextLSN()}, nil)
 	s.dropStream(streamKey{chunk: id})
-	s.want(f)
+	s.frames.want(f)
 	return f, nil
 }

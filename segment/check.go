@@ -60,7 +60,7 @@ func Check(dir string, at func(n, segments uint32)) (*Report, error) {
 			}
 		}
 	})
-	rep.Damages = s.scrubAll(at)
+	rep.Damages = s.scrub.scrubAll(at)
 	id, sp := s.Identity(), s.Space()
 	rep.Disk, rep.Server, rep.Cluster = fmt.Sprintf("%016x", id.Disk), id.Server.String(), id.Cluster
 	rep.Chunks, rep.Live, rep.Capacity, rep.Segments = sp.Chunks, sp.Used, sp.Total, s.Scrubbed().Segments

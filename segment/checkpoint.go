@@ -136,7 +136,7 @@ type attempt struct {
 	*snapshot
 	pages   pageWriter
 	want    [heads]uint64 // frames that it tells of
-	retired int           // Store.retired at the beginning: frames whose write failed get another place when their segment is
+	retired int           // frameLog.retired at the beginning: frames whose write failed get another place when their segment is
 	changed int           // length of root.changed at the beginning
 	unused  []uint32      // files of maps that it does not name
 	count   uint32        // segments of the store
@@ -234,7 +234,7 @@ func (c *checkpointer) begin(file engine.File, sparse []uint32) *attempt {
 	for _, imp := range s.imports {
 		p.imports = x.appendImport(p.imports, imp)
 	}
-	a := &attempt{snapshot: p, want: s.accepted(), retired: s.retired, changed: len(old.changed), unused: x.files.Unused(),
+	a := &attempt{snapshot: p, want: s.frames.accepted(), retired: s.frames.retired, changed: len(old.changed), unused: x.files.Unused(),
 		count: uint32(len(s.segs)), appendable: file != nil && !c.rewrite,
 		pages: pageWriter{file: file, do: c.do, kind: pageDirectory, generation: old.generation, pages: old.pages, off: int64(old.bytes), chain: old.chain}}
 	c.saveSegments(p)
@@ -374,14 +374,14 @@ func (s *Store) resave(id chunk.ID) {
 func (c *checkpointer) commit(a *attempt) error {
 	s, w := c.s, &a.pages
 	s.mu.Lock()
-	err := s.waitDurable(a.want)
-	if err == nil && s.retired != a.retired {
+	err := s.frames.waitDurable(a.want)
+	if err == nil && s.frames.retired != a.retired {
 		err = errors.New("a write failed meanwhile, and what it was to hold went elsewhere")
 	}
 	next := root{chain: w.chain, inexact: s.index.inexact, checkpoint: checkpoint{generation: w.generation, lsn: a.lsn, at: s.lsn,
 		bytes: uint64(w.off), pages: w.pages, segments: a.count}}
-	for i := range s.heads {
-		next.durable[i] = s.heads[i].durable
+	for i := range s.frames.heads {
+		next.durable[i] = s.frames.heads[i].durable
 	}
 	s.unlock()
 	if err != nil {

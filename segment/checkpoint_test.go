@@ -155,7 +155,7 @@ func TestCheckpointIsTheLog(t *testing.T) {
 // quick changes something without waiting.
 func (w *world) quick() {
 	id := chunk.ID(1 + w.rnd.IntN(6))
-	h := &w.s.heads[headSmall]
+	h := &w.s.frames.heads[headSmall]
 	if len(h.flight) >= maxFlight-2 || w.s.freeSegments() <= dataFloor+2 {
 		return
 	}
@@ -244,7 +244,7 @@ func TestCheckpointOfBrokenHead(t *testing.T) {
 	w.disk.Drain()
 	w.disk.Inject(sim.Fault{Effect: sim.Fail, Kinds: []engine.Kind{engine.WriteSync}, Times: 1})
 	w.must(w.write(Write{Chunk: 1, Version: 1, Off: blockSize, Data: w.fill(3 * int(w.s.partMax))}))
-	for w.s.heads[headBulk].broken == nil {
+	for w.s.frames.heads[headBulk].broken == nil {
 		if !w.disk.Step() {
 			t.Fatal("no write has failed")
 		}

@@ -57,7 +57,7 @@ func (c *cleaner) clean() bool {
 		s.mu.Lock()
 		if err != nil && !g.retired {
 			g.retired = true
-			s.retired++
+			s.frames.retired++
 		}
 	}
 	if err != nil {
@@ -161,12 +161,12 @@ func (c *cleaner) empty(g *segment, ids []chunk.ID) error {
 		if s.index.shares[g.n] == nil {
 			break
 		}
-		if err := s.settle(); err != nil { // then others may be told where bytes are that they share
+		if err := s.frames.settle(); err != nil { // then others may be told where bytes are that they share
 			return err
 		}
 	}
 	// What is dead in g may be so by entries that are not durable yet.
-	if err := s.settle(); err != nil {
+	if err := s.frames.settle(); err != nil {
 		return err
 	}
 	for g.pins > 0 {
@@ -218,26 +218,26 @@ func (s *Store) testify() error {
 		if err := s.usable(); err != nil {
 			return err
 		}
-		for i := range s.heads {
-			h := &s.heads[(headClean+i)%heads]
-			if h.broken != nil || s.full(h) {
+		for i := range s.frames.heads {
+			h := &s.frames.heads[(headClean+i)%heads]
+			if h.broken != nil || s.frames.full(h) {
 				continue
 			}
-			if h.open == nil && (h.seg == nil || s.room(h.seg) < headerSize) {
+			if h.open == nil && (h.seg == nil || s.frames.room(h.seg) < headerSize) {
 				continue
 			}
 			f := h.open
 			if f == nil {
-				f = s.newFrame(h, engine.Alloc(headerSize))
+				f = s.frames.newFrame(h, engine.Alloc(headerSize))
 				f.lsn = s.nextLSN()
 			}
-			s.close(h)
+			s.frames.close(h)
 			for !f.finished {
 				s.wait()
 			}
 			return f.err
 		}
-		if !s.roll(&s.heads[headClean], 0) {
+		if !s.frames.roll(&s.frames.heads[headClean], 0) {
 			s.wait()
 		}
 	}
@@ -485,7 +485,7 @@ func (s *Store) reserveClean(off, n uint32, pieces int) (*frame, uint32, error) 
 		if err := s.usable(); err != nil {
 			return nil, 0, err
 		}
-		if f, pos, ok := s.tryReserve(&s.heads[headClean], &part{off: off}, true, n, pieces); ok {
+		if f, pos, ok := s.tryReserve(&s.frames.heads[headClean], &part{off: off}, true, n, pieces); ok {
 			return f, pos, nil
 		}
 		s.wait()
@@ -511,11 +511,11 @@ func (c *cleaner) moveState(g *segment, id chunk.ID) error {
 		if !ok {
 			return nil
 		}
-		if r.seq > s.heads[r.head].durable.seq { // stays behind what is on its way
+		if r.seq > s.frames.heads[r.head].durable.seq { // stays behind what is on its way
 			if err := s.usable(); err != nil {
 				return err
 			}
-			s.want(s.frameOf(r))
+			s.frames.want(s.frames.frameOf(r))
 			s.wait()
 			continue
 		}
@@ -523,7 +523,7 @@ func (c *cleaner) moveState(g *segment, id chunk.ID) error {
 		if err != nil {
 			return err
 		}
-		if r, ok = needed(); !ok || r.seq > s.heads[r.head].durable.seq {
+		if r, ok = needed(); !ok || r.seq > s.frames.heads[r.head].durable.seq {
 			f.undo(0, 0, 0)
 			continue
 		}

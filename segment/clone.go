@@ -98,7 +98,7 @@ func (s *Store) beginClone(from chunk.ID, fromVersion chunk.Version, to chunk.ID
 		}
 		// Only what is durable is shared: what is not may still get another place, with the only chunk that has it.
 		if f := s.flying(r.extents()); f != nil {
-			s.want(f)
+			s.frames.want(f)
 			s.wait()
 			continue
 		}
@@ -139,7 +139,7 @@ func (imp *Import) logShares() error {
 			if err := s.usable(); err != nil {
 				return err
 			}
-			s.want(f)
+			s.frames.want(f)
 			s.wait()
 			continue
 		}

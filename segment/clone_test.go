@@ -244,9 +244,9 @@ func (s *Store) evictAll() {
 	s.mu.Lock()
 	defer s.unlock()
 	var old []*segment
-	for i := range s.heads {
-		if h := &s.heads[i]; h.seg != nil && h.seg.frames > 0 && h.open == nil {
-			s.roll(h, metaFloor)
+	for i := range s.frames.heads {
+		if h := &s.frames.heads[i]; h.seg != nil && h.seg.frames > 0 && h.open == nil {
+			s.frames.roll(h, metaFloor)
 		}
 	}
 	for _, g := range s.segs {

@@ -156,7 +156,7 @@ func (w *world) random() {
 		}
 		w.s.tick(0)
 		if n := w.s.Scrubbed(); !w.damaged && n.Segments > 0 {
-			w.s.scrubSegment(uint32(w.rnd.IntN(int(n.Segments))), func(int) bool { return true })
+			w.s.scrub.scrubSegment(uint32(w.rnd.IntN(int(n.Segments))), func(int) bool { return true })
 		}
 	case 11:
 		w.find(w.s, id, true)

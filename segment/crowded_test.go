@@ -33,15 +33,15 @@ func TestCrowdedChunk(t *testing.T) {
 		defer s.mu.Unlock()
 		return s.index.find(1).body.n
 	}
-	for s.merge() {
+	for s.merger.merge() {
 	}
 	if n := extents(); n < blocks/2 {
 		t.Fatalf("%d extents are left of a chunk that is being written", n)
 	}
 	s.mu.Lock()
-	s.crowded[1] = time.Now().Add(-2 * crowdedRest)
+	s.merger.crowded[1] = time.Now().Add(-2 * crowdedRest)
 	s.unlock()
-	for s.merge() {
+	for s.merger.merge() {
 	}
 	if n := extents(); n > crowdedMost {
 		t.Errorf("%d extents are left of a chunk at rest", n)

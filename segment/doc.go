@@ -29,6 +29,9 @@
 // Disk time. An SSD gets every operation at once. For a hard disk (Config.Medium) the store gathers the writes of
 // streams, shares flushes and reads ahead, and a scheduler gives these jobs the disk in turn: see sched.go.
 //
+// Parts. The index (index.go), the writing end of the log (log.go), the free segments (pool.go), the
+// scheduler (sched.go), the cleaner, the merger, the scrubber and the checkpointer each have their own state.
+//
 // State and locks. Store.mu guards everything that is not said to be constant:
 // index, segment table, heads, open frames. It is held for memory work only, never
 // for I/O and never while a caller's function runs; functions that want it held say
@@ -37,7 +40,7 @@
 // calling back those who wait, giving back buffers that were on loan) is queued and done by Store.unlock.
 //
 // Goroutines. keeper grows the store, cleans and erases segments; preparer fills new
-// segments of an SSD with zeros; the taker of checkpoints saves the index; scrubLoop checks what
+// segments of an SSD with zeros; the checkpointer saves the index; scrubLoop checks what
 // is stored; watch looks how quick the disk is, and sends off what has waited
 // long enough for company. Everything else runs in the callers'
 // goroutines and in the engine's completions.

@@ -190,8 +190,8 @@ func past(t testing.TB) *world {
 		if i%10 == 9 {
 			w.cleanOne()
 		}
-		small, bulk, live := w.s.heads[headSmall].seg, w.s.heads[headBulk].seg, w.s.index.live
-		if i > 400 && bulk != nil && w.s.room(small) < 3*blockSize && w.s.room(bulk) < 4*blockSize && live > w.s.capacity()*2/5 {
+		small, bulk, live := w.s.frames.heads[headSmall].seg, w.s.frames.heads[headBulk].seg, w.s.index.live
+		if i > 400 && bulk != nil && w.s.frames.room(small) < 3*blockSize && w.s.frames.room(bulk) < 4*blockSize && live > w.s.capacity()*2/5 {
 			break
 		}
 		if i > 100000 {

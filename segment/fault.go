@@ -16,7 +16,8 @@ const maxFaults = 3
 // no later sync is trusted to have saved them: the segment is retired, and what it was
 // to hold is written to another one from the buffers, which are kept until then. mu is
 // held.
-func (s *Store) writeFailed(f *frame, err error) {
+func (fl *frameLog) writeFailed(f *frame, err error) {
+	s := fl.s
 	h, g := f.head, f.seg
 	s.stat.failures.Inc()
 	if noRoom(err) && s.failed == nil {
@@ -24,22 +25,23 @@ func (s *Store) writeFailed(f *frame, err error) {
 		return
 	}
 	f.bad = true
-	s.faults++
-	s.batches.failedIn = g.file
+	fl.faults++
+	fl.batches.failedIn = g.file
 	s.log.Error("write failed", "disk", s.diskID, "segment", g.n, "offset", f.off, "bytes", f.size, "error", err)
-	if s.faults > maxFaults || s.failed != nil {
-		s.fail(fmt.Errorf("%d writes failed, the last: %w", s.faults, err))
+	if fl.faults > maxFaults || s.failed != nil {
+		s.fail(fmt.Errorf("%d writes failed, the last: %w", fl.faults, err))
 		return
 	}
 	if h.broken == nil {
 		h.broken = g
 	}
-	s.retire(h)
+	fl.retire(h)
 }
 
 // retire writes the frames of the head's broken segment anew as soon as the engine has
 // let go of all of them. mu is held.
-func (s *Store) retire(h *head) {
+func (fl *frameLog) retire(h *head) {
+	s := fl.s
 	g := h.broken
 	if g == nil {
 		return
@@ -48,7 +50,7 @@ func (s *Store) retire(h *head) {
 		if h.open.count == 0 {
 			panic("BUG: open frame without entries")
 		}
-		s.close(h)
+		fl.close(h)
 	}
 	var again []*frame
 	for _, f := range h.flight {
@@ -61,7 +63,7 @@ func (s *Store) retire(h *head) {
 		again = append(again, f)
 	}
 	g.retired, g.held = true, nil
-	s.retired++
+	fl.retired++
 	young := h.seg // the head may have gone on to another segment already
 	if young == g {
 		young = nil
@@ -71,19 +73,19 @@ func (s *Store) retire(h *head) {
 		if f.seal { // it cannot be written elsewhere, and recovery can do without
 			h.flight = slices.Delete(h.flight, slices.Index(h.flight, f), slices.Index(h.flight, f)+1)
 			g.pending, g.unsealed = 0, true
-			s.finish(f, nil)
+			fl.finish(f, nil)
 			continue
 		}
-		if (h.seg == nil || s.room(h.seg) < f.size) && !s.roll(h, 1) {
+		if (h.seg == nil || fl.room(h.seg) < f.size) && !fl.roll(h, 1) {
 			s.fail(fmt.Errorf("no segment to write the frames of segment %d to", g.n))
 			return
 		}
-		s.relocate(f, h.seg)
+		fl.relocate(f, h.seg)
 	}
-	s.leave(g)
+	fl.leave(g)
 	if young != nil {
 		if h.seg != nil {
-			s.seal(h.seg, noSegment)
+			fl.seal(h.seg, noSegment)
 		}
 		h.seg = young
 	}
@@ -92,11 +94,11 @@ func (s *Store) retire(h *head) {
 	for _, f := range h.flight {
 		if f.bad { // the segment behind it failed meanwhile
 			h.broken = f.seg
-			s.retire(h)
+			fl.retire(h)
 			return
 		}
 	}
-	s.advance(h)
+	fl.advance(h)
 	s.changed.Broadcast()
 }
 
@@ -104,7 +106,7 @@ func (s *Store) retire(h *head) {
 // the next recovery that nothing is missing behind its last frame; until it is there the
 // cleaner keeps what follows that frame. If its new life has not begun on disk it gets no
 // seal: the free mark at its end still tells. mu is held.
-func (s *Store) leave(g *segment) {
+func (fl *frameLog) leave(g *segment) {
 	if g.state != segOpen {
 		return
 	}
@@ -113,19 +115,19 @@ func (s *Store) leave(g *segment) {
 		g.close()
 		return
 	}
-	f := s.sealFrame(g, noSegment)
+	f := fl.sealFrame(g, noSegment)
 	f.loose = true
-	s.launch(f)
+	fl.launch(f)
 }
 
 // relocate gives a frame that is not durable a new place at the end of g and lets it
 // leave again. mu is held.
-func (s *Store) relocate(f *frame, g *segment) {
+func (fl *frameLog) relocate(f *frame, g *segment) {
 	var hd header
 	hd.get(f.buf)
 	old, from := f.seg, f.off
 	err := decodeEntries(f.buf, &hd, func(e *entry, _ []uint32) error {
-		s.follow(e, old, g, from, f.size, g.end)
+		fl.follow(e, old, g, from, f.size, g.end)
 		return nil
 	})
 	if err != nil {
@@ -138,12 +140,13 @@ func (s *Store) relocate(f *frame, g *segment) {
 	hd.seg, hd.off, hd.incarnation, hd.previous, hd.time = g.n, g.end, g.incarnation, g.previous, time.Now().UnixNano()
 	f.sum = hd.put(f.buf)
 	g.note(&hd, f.buf[:f.used])
-	s.launch(f)
+	fl.launch(f)
 }
 
 // follow changes what the index says of an entry whose frame moves from byte off of old
 // to byte to of g. mu is held.
-func (s *Store) follow(e *entry, old, g *segment, off, size, to uint32) {
+func (fl *frameLog) follow(e *entry, old, g *segment, off, size, to uint32) {
+	s := fl.s
 	r := s.index.find(e.chunk)
 	s.mention(g, r)
 	s.index.modify(r)
@@ -191,20 +194,21 @@ func (s *Store) fail(err error) {
 		s.log.Error("disk failed", "disk", s.diskID, "error", err)
 		s.announce(Event{Kind: Failed, Err: err})
 	}
-	s.giveUp()
+	s.frames.giveUp()
 }
 
 // giveUp tells all that waits that the store takes nothing more. mu is held.
-func (s *Store) giveUp() {
-	for i := range s.heads {
-		h := &s.heads[i]
+func (fl *frameLog) giveUp() {
+	s := fl.s
+	for i := range fl.heads {
+		h := &fl.heads[i]
 		for _, f := range h.flight {
-			s.finish(f, s.failed)
+			fl.finish(f, s.failed)
 		}
 		h.flight = nil
 		s.short.refused = nil
 		if h.open != nil {
-			s.finish(h.open, s.failed)
+			fl.finish(h.open, s.failed)
 			h.open = nil
 		}
 	}

@@ -96,13 +96,14 @@ type answer struct {
 }
 
 // newFrame starts a frame in buf at the end of the head's segment. mu is held.
-func (s *Store) newFrame(h *head, buf []byte) *frame {
+func (fl *frameLog) newFrame(h *head, buf []byte) *frame {
+	s := fl.s
 	f := &frame{store: s, head: h, seg: h.seg, buf: buf, off: h.seg.end, limit: uint32(len(buf)), used: fixedSize, size: headerSize, repeated: uint16(len(h.names))}
 	f.inline, f.tick = headerSize-4*uint32(len(h.names)), s.sched.ticks
 	putNames(f.buf, h.names)
 	h.names = h.names[:0]
 	h.seg.flight = append(h.seg.flight, f)
-	h.open, s.batches.lastTick[h.n] = f, f.tick
+	h.open, fl.batches.lastTick[h.n] = f, f.tick
 	return f
 }
 
@@ -149,7 +150,8 @@ func (f *frame) add(e *entry, sums []uint32) {
 }
 
 // close ends a frame and writes its header. mu is held.
-func (s *Store) close(h *head) {
+func (fl *frameLog) close(h *head) {
+	s := fl.s
 	f := h.open
 	h.open = nil
 	size := (f.size + blockSize - 1) &^ (blockSize - 1)
@@ -161,8 +163,8 @@ func (s *Store) close(h *head) {
 	g := f.seg
 	hd := header{head: h.n, used: f.used, inline: f.inline, size: size, entries: f.count, disk: s.diskID, seg: g.n, off: f.off,
 		incarnation: g.incarnation, seq: f.seq, lsn: f.lsn, previous: g.previous, repeated: f.repeated, time: time.Now().UnixNano()}
-	for i := range s.heads {
-		hd.durable[i] = s.heads[i].durable
+	for i := range fl.heads {
+		hd.durable[i] = fl.heads[i].durable
 	}
 	f.sum = hd.put(f.buf)
 	g.note(&hd, f.buf[:f.used])
@@ -175,14 +177,15 @@ func (s *Store) close(h *head) {
 	s.stat.entries.Add(int(f.count))
 	s.stat.written.Add(int(size))
 	if f.filling == 0 && h.broken != g {
-		s.launch(f)
+		fl.launch(f)
 	}
 }
 
 // launch queues a frame for the engine; unlock hands it over. Nothing else is written
 // to a segment before its first frame is durable: so that what is found behind a first
 // block that is torn is never from a life of the segment that did not begin. mu is held.
-func (s *Store) launch(f *frame) {
+func (fl *frameLog) launch(f *frame) {
+	s := fl.s
 	g := f.seg
 	s.sched.stale = s.sched.hdd
 	if len(g.flight) > 0 && g.flight[0].off == 0 && g.flight[0] != f {
@@ -194,22 +197,22 @@ func (s *Store) launch(f *frame) {
 		f.queued = true
 		return
 	}
-	s.carry(f, engine.WriteSync)
+	fl.carry(f, engine.WriteSync)
 	f.next = s.ready
 	s.ready = f
 }
 
 // carry makes the operation that writes a frame. mu is held.
-func (s *Store) carry(f *frame, kind engine.Kind) {
+func (fl *frameLog) carry(f *frame, kind engine.Kind) {
 	if f.io = carriers.Get().(*carrier); f.io.op.Done == nil {
 		f.io.op.Done = f.io.completed
 	}
 	f.io.f, f.io.op.Kind, f.io.op.Buf, f.io.op.Off = f, kind, f.buf[:f.size], f.seg.base+int64(f.off)
-	f.queued, f.launched, f.began, f.ahead = false, true, time.Now(), s.sched.pending
+	f.queued, f.launched, f.began, f.ahead = false, true, time.Now(), fl.s.sched.pending
 }
 
 // filled tells that one reservation is copied. mu is held.
-func (s *Store) filled(f *frame) {
+func (fl *frameLog) filled(f *frame) {
 	f.filling--
 	if f.filling > 0 {
 		return
@@ -218,48 +221,50 @@ func (s *Store) filled(f *frame) {
 	case f.finished: // the disk failed meanwhile
 		f.release()
 	case f.seg == f.head.broken:
-		s.retire(f.head)
+		fl.retire(f.head)
 	case f.closed:
-		s.launch(f)
+		fl.launch(f)
 	}
-	s.changed.Broadcast()
+	fl.s.changed.Broadcast()
 }
 
 // pump lets the open frame of h leave if there is a reason to. Natural group commit: a
 // frame leaves at once when little is in flight, else it waits and collects until a
 // frame before it is done. What only the cleaner has filled waits until it is full. For a
 // hard disk dispatch decides. mu is held.
-func (s *Store) pump(h *head) {
+func (fl *frameLog) pump(h *head) {
+	s := fl.s
 	if s.sched.hdd {
 		s.sched.stale = true
 	} else if f := h.open; f != nil && f.hurry && f.count > 0 && len(h.flight) < eagerSmall && h.broken == nil {
-		s.close(h)
+		fl.close(h)
 	}
 }
 
 // want tells that somebody waits for a frame. mu is held.
-func (s *Store) want(f *frame) {
-	if !f.closed || s.sched.hdd && !f.hurry {
+func (fl *frameLog) want(f *frame) {
+	if !f.closed || fl.s.sched.hdd && !f.hurry {
 		f.hurry = true
-		s.pump(f.head)
+		fl.pump(f.head)
 	}
 }
 
 // mark writes a frame without entries to each head whose last frame has some and
 // nothing behind it. The mark says that the frame was durable and what it was about: if
 // it decays, that is seen. mu is held.
-func (s *Store) mark() {
-	for i := range s.heads {
-		h := &s.heads[i]
-		if len(h.names) == 0 || h.open != nil || len(h.flight) > 0 || h.seg == nil || h.broken != nil || s.room(h.seg) < headerSize {
+func (fl *frameLog) mark() {
+	s := fl.s
+	for i := range fl.heads {
+		h := &fl.heads[i]
+		if len(h.names) == 0 || h.open != nil || len(h.flight) > 0 || h.seg == nil || h.broken != nil || fl.room(h.seg) < headerSize {
 			continue
 		}
-		if s.sched.hdd && !s.closing && s.sched.ticks < s.batches.lastTick[i]+markAfter {
+		if s.sched.hdd && !s.closing && s.sched.ticks < fl.batches.lastTick[i]+markAfter {
 			continue
 		}
-		f := s.newFrame(h, engine.Alloc(headerSize))
+		f := fl.newFrame(h, engine.Alloc(headerSize))
 		f.lsn, f.hurry = s.nextLSN(), true
-		s.close(h)
+		fl.close(h)
 	}
 }
 
@@ -273,39 +278,40 @@ func (c *carrier) completed(op *engine.Op) {
 	f.io, c.f, op.Buf, op.Err = nil, nil, nil, nil
 	carriers.Put(c)
 	s.health.ended(f.began, took, f.ahead)
-	if b := &s.batches.of[f.head.n]; slices.Contains(b.frames, f) {
+	if b := &s.frames.batches.of[f.head.n]; slices.Contains(b.frames, f) {
 		b.wrote(s, f, err)
 	} else {
-		s.ended(f, err)
+		s.frames.ended(f, err)
 	}
 	s.unlock()
 }
 
 // ended takes the result of a frame's I/O: without an error the frame is on the medium. mu is held.
-func (s *Store) ended(f *frame, err error) {
-	if f.written = true; f == s.batches.padded {
-		s.batches.padded = nil
+func (fl *frameLog) ended(f *frame, err error) {
+	s := fl.s
+	if f.written = true; f == fl.batches.padded {
+		fl.batches.padded = nil
 	}
 	s.sched.stale = s.sched.hdd
 	switch {
 	case f.loose:
 		f.seg.landed(f)
 		f.seg.unsealed = err != nil
-		s.finish(f, err)
+		fl.finish(f, err)
 	case f.finished:
 		f.release()
 	case err != nil:
-		s.writeFailed(f, err)
+		fl.writeFailed(f, err)
 	default:
 		s.timed(f)
-		s.advance(f.head)
-		s.retire(f.head)
+		fl.advance(f.head)
+		fl.retire(f.head)
 		s.short.since, s.short.hopeless = time.Time{}, false
 	}
 }
 
 // advance takes the frames that are durable in order off the head's queue. mu is held.
-func (s *Store) advance(h *head) {
+func (fl *frameLog) advance(h *head) {
 	n := 0
 	for n < len(h.flight) && h.flight[n].written && !h.flight[n].bad {
 		f := h.flight[n]
@@ -313,21 +319,22 @@ func (s *Store) advance(h *head) {
 			h.durable = mark{f.seq, f.seg.n, f.off + f.size}
 		}
 		f.seg.landed(f)
-		s.finish(f, nil)
+		fl.finish(f, nil)
 		n++
 	}
 	if n > 0 {
 		h.flight = append(h.flight[:0], h.flight[n:]...)
-		s.changed.Broadcast()
+		fl.s.changed.Broadcast()
 	}
-	s.pump(h)
+	fl.pump(h)
 }
 
 // finish tells all waiters of a frame how it ended and lets go of its buffer. mu is held.
-func (s *Store) finish(f *frame, err error) {
+func (fl *frameLog) finish(f *frame, err error) {
+	s := fl.s
 	f.finished, f.err = true, err
 	s.sched.pending, f.cost = s.sched.pending-f.cost, 0
-	s.answer(f, err)
+	fl.answer(f, err)
 	if f.seal && err == nil {
 		s.wakeKeeper()
 	}
@@ -335,7 +342,8 @@ func (s *Store) finish(f *frame, err error) {
 }
 
 // answer tells all who wait for a frame. mu is held.
-func (s *Store) answer(f *frame, err error) {
+func (fl *frameLog) answer(f *frame, err error) {
+	s := fl.s
 	for w := f.waits; w != nil; {
 		next := w.next // w is another's when it is told
 		w.done <- err
@@ -381,7 +389,7 @@ func (t Ticket) Wait() error {
 	}
 	w := waiters.Get().(*waiter)
 	w.next, t.f.waits = t.f.waits, w
-	s.want(t.f)
+	s.frames.want(t.f)
 	s.unlock()
 	if s.step != nil {
 		s.mu.Lock()
@@ -409,7 +417,7 @@ func (t Ticket) Then(fn func(error)) {
 	s.mu.Lock()
 	if !t.f.finished {
 		t.f.then = append(t.f.then, fn)
-		s.want(t.f)
+		s.frames.want(t.f)
 		s.unlock()
 		return
 	}
@@ -472,8 +480,8 @@ func (s *Store) acknowledge() {
 // wait gives up mu until something has changed. The caller looks again at what it
 // waits for.
 func (s *Store) wait() {
-	if s.push(); s.sched.hdd {
-		s.hurryAll()
+	if s.frames.push(); s.sched.hdd {
+		s.frames.hurryAll()
 	}
 	s.await()
 }

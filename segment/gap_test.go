@@ -13,18 +13,18 @@ func TestTrimOutlivesCheckpoint(t *testing.T) {
 	s := w.s
 	next := func() { // the head goes on in another segment
 		s.mu.Lock()
-		s.roll(&s.heads[headSmall], 0)
+		s.frames.roll(&s.frames.heads[headSmall], 0)
 		s.unlock()
 		w.disk.Drain()
 	}
 	w.must(w.write(Write{Chunk: 2, Version: 1, Create: true, Data: w.fill(7000)})) // so that nobody empties it
 	w.must(w.write(Write{Chunk: 1, Version: 1, Create: true, Data: w.fill(100)}))
 	w.disk.Drain()
-	first := s.heads[headSmall].seg.n
+	first := s.frames.heads[headSmall].seg.n
 	next()
 	w.must(w.write(Write{Chunk: 1, Version: 1, Create: true, Data: w.fill(100)}))
 	w.disk.Drain()
-	second := s.heads[headSmall].seg
+	second := s.frames.heads[headSmall].seg
 	next()
 	w.must(s.checkpoints.take(false))
 	w.must(w.write(Write{Chunk: 1, Version: 1, What: WriteTrim}))
@@ -42,7 +42,7 @@ func TestTrimOutlivesCheckpoint(t *testing.T) {
 		}
 	}
 	clean(second.n)
-	third := s.heads[headSmall].seg
+	third := s.frames.heads[headSmall].seg
 	w.disk.Drain()
 	w.restart(sim.Newest)
 	s = w.s

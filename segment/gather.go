@@ -270,7 +270,7 @@ func (t Ticket) logged() (Ticket, error) {
 		return Ticket{}, err
 	}
 	if r := s.index.find(id); r != nil && s.failed == nil {
-		return Ticket{s.frameOf(r)}, nil
+		return Ticket{s.frames.frameOf(r)}, nil
 	}
 	return Ticket{}, s.failed
 }

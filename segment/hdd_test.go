@@ -143,8 +143,8 @@ func TestFailedFlush(t *testing.T) {
 	p.streams(1, spindlePart)
 	p.disk.Inject(sim.Fault{Effect: sim.Fail, Kinds: []engine.Kind{engine.Sync}, Times: 1})
 	p.streams(2, spindleRun)
-	if p.retired != 1 || p.faults != 1 {
-		t.Errorf("%d segments retired for %d faults", p.retired, p.faults)
+	if p.frames.retired != 1 || p.frames.faults != 1 {
+		t.Errorf("%d segments retired for %d faults", p.frames.retired, p.frames.faults)
 	}
 	p.reopen()
 	inTurns(2, spindleRun, p.get)
@@ -280,7 +280,7 @@ func TestScrubberReadsLargePieces(t *testing.T) {
 	for _, m := range []engine.Medium{engine.SSD, engine.HDD} {
 		p := newSpindle(t, m)
 		p.smallFiles(1000)
-		n := p.ops(func() { p.scrubSegment(0, func(int) bool { return true }) })
+		n := p.ops(func() { p.scrub.scrubSegment(0, func(int) bool { return true }) })
 		if got := p.stat.scrubbed.Get(); n.Reads > 100 || got < 800*6000 {
 			t.Errorf("%v: %d bytes of small chunks are scrubbed with %+v", m, got, n)
 		}
@@ -290,7 +290,7 @@ func TestScrubberReadsLargePieces(t *testing.T) {
 func TestScrubberSaysThatItIsLate(t *testing.T) {
 	p := newSpindle(t, engine.HDD)
 	for _, c := range []struct{ late, want time.Duration }{{time.Hour, 0}, {20 * time.Hour, 20 * time.Hour}, {10 * time.Hour, 10 * time.Hour}, {time.Hour, 0}} {
-		if p.scrubLate(c.late, 168*time.Hour); p.Scrubbed().Behind != c.want {
+		if p.scrub.scrubLate(c.late, 168*time.Hour); p.Scrubbed().Behind != c.want {
 			t.Errorf("late by %v: behind by %v", c.late, p.Scrubbed().Behind)
 		}
 	}

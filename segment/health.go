@@ -119,8 +119,8 @@ func (s *Store) oldest(now time.Time) (d time.Duration, what string, late bool) 
 			d, what = t, kind
 		}
 	}
-	for i := range s.heads {
-		for _, f := range s.heads[i].flight {
+	for i := range s.frames.heads {
+		for _, f := range s.frames.heads[i].flight {
 			if f.launched && !f.written {
 				note(now.Sub(f.began), f.ahead, "write")
 			}

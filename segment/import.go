@@ -155,17 +155,17 @@ func (imp *Import) Abort() {
 }
 
 // settle waits until all that is accepted now is durable. mu is held; it is given up.
-func (s *Store) settle() error { return s.waitDurable(s.accepted()) }
+func (fl *frameLog) settle() error { return fl.waitDurable(fl.accepted()) }
 
 // accepted is, for each head, the number of the frame with the last entry that was
 // accepted; the frame will not wait for more. mu is held.
-func (s *Store) accepted() (want [heads]uint64) {
-	for i := range s.heads {
-		h := &s.heads[i]
+func (fl *frameLog) accepted() (want [heads]uint64) {
+	for i := range fl.heads {
+		h := &fl.heads[i]
 		want[i] = h.seq
 		if h.open != nil {
 			want[i]++
-			s.want(h.open)
+			fl.want(h.open)
 		}
 	}
 	return want
@@ -173,9 +173,10 @@ func (s *Store) accepted() (want [heads]uint64) {
 
 // waitDurable waits until each head is durable up to the frame with the given number. mu is
 // held; it is given up.
-func (s *Store) waitDurable(want [heads]uint64) error {
-	for i := range s.heads {
-		for s.heads[i].durable.seq < want[i] {
+func (fl *frameLog) waitDurable(want [heads]uint64) error {
+	s := fl.s
+	for i := range fl.heads {
+		for fl.heads[i].durable.seq < want[i] {
 			if s.failed != nil {
 				return s.failed
 			}

@@ -61,7 +61,7 @@ type activity struct {
 func (s *Store) activity() activity {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return activity{s.lsn, s.freeSegments(), len(s.crowded) > 0 || s.tidying.chunk != 0 || s.starved != nil || s.short.on}
+	return activity{s.lsn, s.freeSegments(), len(s.merger.crowded) > 0 || s.merger.tidying.chunk != 0 || s.starved != nil || s.short.on}
 }
 
 // tick does what is due every second.
@@ -74,7 +74,7 @@ func (s *Store) tick(n int) {
 		s.logRested()
 	}
 	if s.usable() == nil {
-		s.mark()
+		s.frames.mark()
 		if s.index.live <= s.level(fillWarn) {
 			s.warned = false
 		} else if !s.warned {
@@ -114,7 +114,7 @@ func (s *Store) keepOnce() bool {
 	if s.takeSpare() || grow && s.grow() == nil {
 		return true
 	}
-	return s.cleaner.clean() || !short && s.merge() || s.step != nil && s.checkpoints.takeIfDue()
+	return s.cleaner.clean() || !short && s.merger.merge() || s.step != nil && s.checkpoints.takeIfDue()
 }
 
 // growAhead is how many segments the keeper has ready to be opened at any time.
@@ -203,8 +203,8 @@ func (s *Store) grow() error {
 func (s *Store) markFree(g *segment, endTells bool) error {
 	s.mu.Lock()
 	lsn := s.nextLSN()
-	for i := range s.heads {
-		if d := &s.heads[i].durable; d.seg == g.n { // from here on no frame says that g has it
+	for i := range s.frames.heads {
+		if d := &s.frames.heads[i].durable; d.seg == g.n { // from here on no frame says that g has it
 			d.seg, d.end = noSegment, 0
 		}
 	}

@@ -24,6 +24,15 @@ const (
 	crowdedLeast = 4           // extents in a run that is worth merging then
 )
 
+// merger knows the chunks that are worth merging. Guarded by Store.mu.
+type merger struct {
+	s *Store
+
+	mergeable map[chunk.ID]struct{}  // chunks that small writes have cut into many extents
+	crowded   map[chunk.ID]time.Time // chunks of very many extents, and when one came last
+	tidying   tidying                // of one of them
+}
+
 // tidying is how far the merging of a chunk at rest has come. It is guarded by Store.mu.
 type tidying struct {
 	chunk chunk.ID // 0: none
@@ -32,37 +41,39 @@ type tidying struct {
 }
 
 // fragmented notes that a small write has made one more extent. mu is held.
-func (s *Store) fragmented(r *record, n uint32) {
+func (mg *merger) fragmented(r *record, n uint32) {
 	if r.body.n > crowdedMost {
-		s.crowded[r.id] = time.Now()
+		mg.crowded[r.id] = time.Now()
 	}
 	if n < blockSize/2 && r.body.n%mergeEvery == 0 && r.body.n > 0 {
-		s.mergeable[r.id] = struct{}{}
-		s.wakeKeeper()
+		mg.mergeable[r.id] = struct{}{}
+		mg.s.wakeKeeper()
 	}
 }
 
 // merge merges the small extents of one chunk that has many, and tells whether there
 // was one to look at.
-func (s *Store) merge() bool {
+func (mg *merger) merge() bool {
+	s := mg.s
 	s.mu.Lock()
 	defer s.unlock()
-	for id := range s.mergeable {
-		delete(s.mergeable, id)
-		return s.mergeChunk(id)
+	for id := range mg.mergeable {
+		delete(mg.mergeable, id)
+		return mg.mergeChunk(id)
 	}
-	return s.tidy()
+	return mg.tidy()
 }
 
 // mergeChunk merges all runs of tiny extents of a chunk, and tells whether it could. mu is held; it is given up.
-func (s *Store) mergeChunk(id chunk.ID) bool {
+func (mg *merger) mergeChunk(id chunk.ID) bool {
+	s := mg.s
 	for from := uint32(0); from < chunk.Size; {
 		if s.usable() != nil || s.freeSegments() <= dataFloor {
 			return false
 		}
-		run, next := s.mergeRun(id, from, min(mergeWindow, s.partMax), mergeLeast)
+		run, next := mg.mergeRun(id, from, min(mergeWindow, s.partMax), mergeLeast)
 		if run != nil {
-			s.mergeExtents(id, run)
+			mg.mergeExtents(id, run)
 		}
 		from = next
 	}
@@ -71,23 +82,24 @@ func (s *Store) mergeChunk(id chunk.ID) bool {
 
 // tidy merges the next run of a chunk that has come to rest, and tells whether there was one to look
 // at. The keeper is free for other work during the pause. mu is held; it is given up.
-func (s *Store) tidy() bool {
-	t, began := &s.tidying, time.Now()
+func (mg *merger) tidy() bool {
+	s := mg.s
+	t, began := &mg.tidying, time.Now()
 	if began.Before(t.after) || s.usable() != nil || s.freeSegments() < s.lowWater() {
 		return false
 	}
 	if t.chunk == 0 {
-		if t.chunk, t.from = s.takeRested(), 0; t.chunk == 0 {
+		if t.chunk, t.from = mg.takeRested(), 0; t.chunk == 0 {
 			return false
 		}
 	}
-	run, next := s.mergeRun(t.chunk, t.from, s.partMax, crowdedLeast)
+	run, next := mg.mergeRun(t.chunk, t.from, s.partMax, crowdedLeast)
 	if run == nil {
 		t.chunk = 0
 		return true
 	}
 	t.from = next
-	s.mergeExtents(t.chunk, run)
+	mg.mergeExtents(t.chunk, run)
 	if s.step == nil {
 		pause := restMost * time.Since(began)
 		t.after = time.Now().Add(pause)
@@ -97,10 +109,10 @@ func (s *Store) tidy() bool {
 }
 
 // takeRested takes a chunk from the crowded ones that is not written any more; 0: there is none. mu is held.
-func (s *Store) takeRested() chunk.ID {
-	for id, last := range s.crowded {
+func (mg *merger) takeRested() chunk.ID {
+	for id, last := range mg.crowded {
 		if time.Since(last) >= crowdedRest {
-			delete(s.crowded, id)
+			delete(mg.crowded, id)
 			return id
 		}
 	}
@@ -109,7 +121,8 @@ func (s *Store) takeRested() chunk.ID {
 
 // mergeRun finds the next run of neighbouring extents of a chunk that is worth merging:
 // all durable, all in one window. It returns where to look next. mu is held.
-func (s *Store) mergeRun(id chunk.ID, from, window uint32, least int) (run []extent, next uint32) {
+func (mg *merger) mergeRun(id chunk.ID, from, window uint32, least int) (run []extent, next uint32) {
+	s := mg.s
 	if s.load(id) != nil {
 		return nil, chunk.Size
 	}
@@ -138,7 +151,8 @@ func (s *Store) mergeRun(id chunk.ID, from, window uint32, least int) (run []ext
 
 // mergeExtents logs a run of extents as one entry, if it is still what it was once it is
 // read. mu is held; it is given up.
-func (s *Store) mergeExtents(id chunk.ID, run []extent) {
+func (mg *merger) mergeExtents(id chunk.ID, run []extent) {
+	s := mg.s
 	r := readers.Get().(*reader)
 	defer r.recycle()
 	off := run[0].off
@@ -167,7 +181,7 @@ func (s *Store) mergeExtents(id chunk.ID, run []extent) {
 	if err != nil {
 		return
 	}
-	if !s.unchanged(id, run) {
+	if !mg.unchanged(id, run) {
 		f.undo(pos, n, pieces)
 		return
 	}
@@ -179,7 +193,8 @@ func (s *Store) mergeExtents(id chunk.ID, run []extent) {
 
 // unchanged tells whether the extents of a chunk in the range of run are those of run.
 // mu is held.
-func (s *Store) unchanged(id chunk.ID, run []extent) bool {
+func (mg *merger) unchanged(id chunk.ID, run []extent) bool {
+	s := mg.s
 	r := s.index.find(id)
 	if r == nil || !r.alive() || r.flags&recSwitch != 0 {
 		return false

@@ -32,7 +32,7 @@ func TestMore(t *testing.T) {
 			w.check(w.s, true)
 			end(w)
 			w.disk.Drain()
-			if n := w.s.stat.frames.Get() - before; n != 1 || w.s.heads[headSmall].open != nil {
+			if n := w.s.stat.frames.Get() - before; n != 1 || w.s.frames.heads[headSmall].open != nil {
 				t.Fatalf("%d frames have left, want one with everything", n)
 			}
 		})

@@ -34,7 +34,7 @@ func TestTornFrameIsCovered(t *testing.T) {
 	w := newWorld(t, "torn frame", 1, 512)
 	w.must(w.write(Write{Chunk: 1, Version: 1, Create: true, Data: w.fill(100)}))
 	w.disk.Drain()
-	g := w.s.heads[headSmall].seg
+	g := w.s.frames.heads[headSmall].seg
 	end := g.end
 	at := g.base + int64(end)
 	w.disk.Poke(containerName(0), at+2048, []byte("left from an earlier life"))
@@ -72,7 +72,7 @@ func TestWitness(t *testing.T) {
 		}
 		for i, m := range r.marks {
 			// The last frame of a head may be the witness itself.
-			h := &w.s.heads[i]
+			h := &w.s.frames.heads[i]
 			if last := h.durable.seq; m.seq+1 < last || m.seq < last && len(h.names) > 0 {
 				t.Errorf("head %s is durable up to frame %d, after a crash %d would be known", headNames[i], last, m.seq)
 			}
@@ -157,13 +157,13 @@ func TestCleanerAwaitsImport(t *testing.T) {
 	if err := imp.Write(8192, part, nil); err != nil {
 		t.Fatal(err)
 	}
-	g := w.s.heads[headBulk].seg
+	g := w.s.frames.heads[headBulk].seg
 	for g.state == segOpen {
 		w.must(w.write(Write{Chunk: 2, Version: 1, Create: true, Data: w.fill(8192)}))
 	}
 	w.must(w.s.Sync([]chunk.ID{1, 2}))
 	w.disk.Drain()
-	small := w.s.heads[headSmall].seg
+	small := w.s.frames.heads[headSmall].seg
 	held := w.disk.Inject(sim.Fault{Effect: sim.Stall, Kinds: []engine.Kind{engine.WriteSync}, File: small.file.Name(), Off: small.base + int64(small.end), Len: blockSize})
 	h := w.history(1)
 	n := h.add(next)
@@ -203,8 +203,8 @@ func TestCleanerAwaitsImport(t *testing.T) {
 func TestPins(t *testing.T) {
 	w := newWorld(t, "pins", 1, 512)
 	w.must(w.write(Write{Chunk: 1, Version: 1, Create: true, Data: w.fill(9000)}))
-	g := w.s.heads[headSmall].seg
-	if b := w.s.heads[headBulk].seg; g == nil || g.frames == 0 {
+	g := w.s.frames.heads[headSmall].seg
+	if b := w.s.frames.heads[headBulk].seg; g == nil || g.frames == 0 {
 		g = b
 	}
 	for g.state == segOpen {
@@ -247,13 +247,13 @@ func TestPins(t *testing.T) {
 func TestCleanerSeesOverwrite(t *testing.T) {
 	w := newWorld(t, "overwrite", 1, 512)
 	w.must(w.write(Write{Chunk: 1, Version: 1, Create: true, Data: w.fill(3000)}))
-	g := w.s.heads[headSmall].seg
+	g := w.s.frames.heads[headSmall].seg
 	for g.state == segOpen {
 		w.must(w.write(Write{Chunk: 2, Version: 1, Create: true, Data: w.fill(4096)}))
 	}
 	w.must(w.s.Sync([]chunk.ID{1, 2}))
 	w.disk.Drain()
-	clean := &w.s.heads[headClean]
+	clean := &w.s.frames.heads[headClean]
 	clean.broken = &segment{n: noSegment} // nothing enters the head
 	overwritten := false
 	w.onStep = func() {
@@ -279,7 +279,7 @@ func TestFrameElsewhere(t *testing.T) {
 	w := newWorld(t, "elsewhere", 1, 512)
 	w.tiny(0)
 	w.disk.Drain()
-	g := w.s.heads[headSmall].seg
+	g := w.s.frames.heads[headSmall].seg
 	b := w.disk.Peek(g.file.Name(), g.base, headerSize)
 	var other *segment
 	for _, o := range w.s.segs {

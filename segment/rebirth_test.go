@@ -33,7 +33,7 @@ func TestRebirthWhileFreed(t *testing.T) {
 			w.must(w.write(Write{Chunk: 1, Version: 1, Create: true, Data: w.fill(4096)}))
 			w.delete(1)
 			w.disk.Drain()
-			g := w.s.heads[headSmall].seg
+			g := w.s.frames.heads[headSmall].seg
 			for g.state == segOpen { // so that it is sealed, and all but the last write is dead
 				w.must(w.write(Write{Chunk: 2, Version: 1, Create: true, Data: w.fill(4096)}))
 			}

@@ -470,8 +470,8 @@ func (r *recovery) repair() error {
 			return err
 		}
 	}
-	for i := range r.s.heads {
-		h := &r.s.heads[i]
+	for i := range r.s.frames.heads {
+		h := &r.s.frames.heads[i]
 		h.seq = max(r.keep[i], r.marks[i].seq)
 		h.durable = mark{seq: h.seq, seg: noSegment}
 		for _, g := range r.s.segs {
@@ -480,8 +480,8 @@ func (r *recovery) repair() error {
 			}
 		}
 	}
-	for i := range r.s.heads {
-		r.cover(&r.s.heads[i])
+	for i := range r.s.frames.heads {
+		r.cover(&r.s.frames.heads[i])
 	}
 	return nil
 }
@@ -504,8 +504,8 @@ func (r *recovery) cover(h *head) {
 	hd := header{head: h.n, used: fixedSize, inline: headerSize - 4*uint32(len(h.names)), size: headerSize, disk: s.diskID, seg: g.n,
 		off: g.end, incarnation: g.incarnation, seq: h.seq + 1, lsn: s.nextLSN(), previous: g.previous, repeated: uint16(len(h.names)),
 		time: time.Now().UnixNano()}
-	for i := range s.heads {
-		hd.durable[i] = s.heads[i].durable
+	for i := range s.frames.heads {
+		hd.durable[i] = s.frames.heads[i].durable
 	}
 	putNames(b, h.names)
 	hd.put(b)
@@ -549,9 +549,9 @@ func (r *recovery) reopen(fd *found, newest bool) error {
 		g.note(&f.header, f.bytes)
 	}
 	g.head, g.incarnation, g.state, g.begun = fd.frames[0].head, fd.last().incarnation, segOpen, true
-	h := &s.heads[g.head]
+	h := &s.frames.heads[g.head]
 	damaged := fd.spoiled || uint32(len(g.body)) > s.segSize-g.end-2*blockSize
-	if newest && !damaged && s.room(g) > 0 && fd.last().seq == max(r.keep[g.head], r.marks[g.head].seq) {
+	if newest && !damaged && s.frames.room(g) > 0 && fd.last().seq == max(r.keep[g.head], r.marks[g.head].seq) {
 		// A new incarnation: what is torn behind the end can never count again.
 		g.incarnation = s.nextLSN()
 		h.seg = g
@@ -572,7 +572,7 @@ func (r *recovery) reopen(fd *found, newest bool) error {
 // reseal seals a segment that no head continues.
 func (r *recovery) reseal(g *segment) {
 	s := r.s
-	buf, _ := s.sealOf(g, noSegment)
+	buf, _ := s.frames.sealOf(g, noSegment)
 	defer engine.Free(buf)
 	g.state = segSealed
 	if err := do(g.file, engine.WriteSync, buf, g.base+int64(s.segSize)-int64(len(buf)), s.step); err != nil {

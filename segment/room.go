@@ -83,12 +83,12 @@ func (s *Store) postpone(f *frame, err error) {
 	s.runShort(err)
 	if s.closing { // nobody would write it
 		s.failed = s.noSpaceBelow()
-		s.giveUp()
+		s.frames.giveUp()
 		return
 	}
 	f.launched, f.written = false, false
 	s.short.refused = append(s.short.refused, f)
-	s.retire(f.head)
+	s.frames.retire(f.head)
 }
 
 // writeAgain hands the frames to the engine that the host has refused, small ones only unless
@@ -101,7 +101,7 @@ func (s *Store) writeAgain(room bool) bool {
 		switch {
 		case f.launched || f.finished: // it has gone to another segment
 		case room || f.size <= smallFrame:
-			s.launch(f)
+			s.frames.launch(f)
 		default:
 			s.short.refused = append(s.short.refused, f)
 		}
@@ -234,13 +234,13 @@ func (s *Store) discardOne() bool {
 // they hold has been accepted, and becomes durable when the host lets it. mu is held.
 func (s *Store) giveNotice() {
 	err := s.noSpaceBelow()
-	for i := range s.heads {
-		h := &s.heads[i]
+	for i := range s.frames.heads {
+		h := &s.frames.heads[i]
 		for _, f := range h.flight {
-			s.answer(f, err)
+			s.frames.answer(f, err)
 		}
 		if h.open != nil {
-			s.answer(h.open, err)
+			s.frames.answer(h.open, err)
 		}
 	}
 	s.changed.Broadcast()

@@ -42,8 +42,8 @@ func TestHostIsFull(t *testing.T) {
 				w.s.relieve()
 			}
 		}
-		if w.s.retired > 0 || w.s.failed != nil {
-			t.Fatalf("%s: %d segments retired, failure: %v", w.name, w.s.retired, w.s.failed)
+		if w.s.frames.retired > 0 || w.s.failed != nil {
+			t.Fatalf("%s: %d segments retired, failure: %v", w.name, w.s.frames.retired, w.s.failed)
 		}
 		refused += w.s.stat.failures.Get()
 		w.check(w.s, true)
@@ -243,8 +243,8 @@ func TestBtrfs(t *testing.T) {
 	}
 	s = mustOpen(t, cfg)
 	check()
-	if s.retired > 0 || s.failed != nil {
-		t.Errorf("%d segments retired, failure: %v", s.retired, s.failed)
+	if s.frames.retired > 0 || s.failed != nil {
+		t.Errorf("%d segments retired, failure: %v", s.frames.retired, s.failed)
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)

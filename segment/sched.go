@@ -53,7 +53,7 @@ type submission struct {
 // schedule sets up the scheduler and the parts that make its jobs.
 func (s *Store) schedule(cfg *Config) {
 	s.sched = scheduler{hdd: cfg.Medium == engine.HDD, model: iosched.SSD, epoch: time.Now(), manual: cfg.step != nil}
-	s.batches.frames = maxFlight
+	s.frames.batches.frames = maxFlight
 	if !s.sched.hdd {
 		return
 	}
@@ -61,7 +61,7 @@ func (s *Store) schedule(cfg *Config) {
 	buffers := int(max(buffersLeast, min(cmp.Or(cfg.Buffers, buffersMost), buffersMost)))
 	s.ahead.cache.budget, s.ahead.near = buffers/10*4, nearMost/2
 	s.gathered.budget = buffers / 10 * 3
-	s.batches.frames = max(maxFlight, buffers/10*3>>20)
+	s.frames.batches.frames = max(maxFlight, buffers/10*3>>20)
 }
 
 func (d *scheduler) now() iosched.Nanos {
@@ -82,8 +82,8 @@ func (s *Store) dispatch() {
 	d := &s.sched
 	for d.stale {
 		d.stale = false
-		for i := range s.heads {
-			s.offerFrames(&s.heads[i])
+		for i := range s.frames.heads {
+			s.frames.offerFrames(&s.frames.heads[i])
 		}
 		if j, ok := d.queue.Next(d.now()); ok {
 			j.begin(s)
@@ -98,7 +98,7 @@ func (s *Store) age() bool {
 		return false
 	}
 	s.sched.ticks++
-	s.hurryOld()
+	s.frames.hurryOld()
 	s.ahead.cache.expire(s.sched.ticks)
 	return s.gathered.rested(s.sched.ticks) != nil
 }

@@ -41,6 +41,7 @@ type Scrubbed struct {
 
 // scrubber is the state of the scrubber. Guarded by Store.mu.
 type scrubber struct {
+	s      *Store
 	at     scrubMark
 	noted  time.Time
 	behind time.Duration // see Scrubbed.Behind
@@ -84,17 +85,18 @@ func (s *Store) Scrubbed() Scrubbed {
 }
 
 // scrubLoop scrubs the store, a pass in every.
-func (s *Store) scrubLoop(every time.Duration) {
-	defer s.workers.Done()
-	for s.scrubStep(every) {
+func (sc *scrubber) scrubLoop(every time.Duration) {
+	defer sc.s.workers.Done()
+	for sc.scrubStep(every) {
 	}
-	s.noteScrub(0)
+	sc.noteScrub(0)
 }
 
 // scrubStep scrubs the next segment when it is due, and tells whether to go on.
-func (s *Store) scrubStep(every time.Duration) bool {
+func (sc *scrubber) scrubStep(every time.Duration) bool {
+	s := sc.s
 	s.mu.Lock()
-	m := &s.scrub.at
+	m := &sc.at
 	if m.began == 0 {
 		m.began = time.Now().UnixNano()
 	}
@@ -104,64 +106,67 @@ func (s *Store) scrubStep(every time.Duration) bool {
 		if !s.pause(time.Until(began.Add(every))) {
 			return false
 		}
-		s.endPass()
+		sc.endPass()
 		return true
 	}
 	share := every / time.Duration(total)
 	due := began.Add(share * time.Duration(n))
-	s.scrubLate(time.Since(due), every)
+	sc.scrubLate(time.Since(due), every)
 	if !s.pause(time.Until(due)) {
 		return false
 	}
 	p := pacer{s: s, share: share, began: time.Now()}
-	if !s.scrubSegment(n, p.read) {
+	if !sc.scrubSegment(n, p.read) {
 		return false
 	}
 	s.mu.Lock()
 	m.next = n + 1
 	s.unlock()
-	s.noteScrub(scrubNote)
+	sc.noteScrub(scrubNote)
 	return true
 }
 
 // scrubLate notes how late the scrubber is, and logs when it falls behind and when it has caught up.
-func (s *Store) scrubLate(late, every time.Duration) {
+func (sc *scrubber) scrubLate(late, every time.Duration) {
+	s := sc.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	was, limit := s.scrub.behind > 0, max(every/10, scrubGrace)
+	was, limit := sc.behind > 0, max(every/10, scrubGrace)
 	switch {
 	case late > limit || was && late > limit/2:
-		if s.scrub.behind = late; !was {
+		if sc.behind = late; !was {
 			s.log.Warn("scrubber cannot keep its period; give it a longer one, or take load off the disk", "disk", fmt.Sprintf("%016x", s.diskID),
 				"period", every, "behind", late.Round(time.Minute))
 		}
 	case was:
-		s.scrub.behind = 0
+		sc.behind = 0
 		s.log.Info("scrubber is on time again", "disk", fmt.Sprintf("%016x", s.diskID))
 	}
 }
 
 // endPass ends a pass and begins the next.
-func (s *Store) endPass() {
-	s.scrubSuper()
+func (sc *scrubber) endPass() {
+	s := sc.s
+	sc.scrubSuper()
 	s.checkpoints.scrub()
 	s.mu.Lock()
-	m := &s.scrub.at
+	m := &sc.at
 	now := time.Now().UnixNano()
 	s.log.Info("store scrubbed", "disk", fmt.Sprintf("%016x", s.diskID), "pass", m.passes+1, "took", time.Duration(now-m.began).Round(time.Millisecond),
 		"damages_ever", m.found)
 	m.passes, m.next, m.began, m.finished = m.passes+1, 0, now, now
 	s.unlock()
-	s.noteScrub(0)
+	sc.noteScrub(0)
 }
 
 // noteScrub keeps the position for the next start, unless it did so less than the given
 // time ago.
-func (s *Store) noteScrub(least time.Duration) {
+func (sc *scrubber) noteScrub(least time.Duration) {
+	s := sc.s
 	s.mu.Lock()
-	m, due := s.scrub.at, time.Since(s.scrub.noted) >= least && s.failed == nil && s.super.scrub != s.scrub.at
+	m, due := sc.at, time.Since(sc.noted) >= least && s.failed == nil && s.super.scrub != sc.at
 	if due {
-		s.scrub.noted = time.Now()
+		sc.noted = time.Now()
 	}
 	s.unlock()
 	if !due {
@@ -241,8 +246,8 @@ func (p *pacer) read(n int) bool {
 func (s *Store) busy() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i := range s.heads {
-		if len(s.heads[i].flight) > 0 {
+	for i := range s.frames.heads {
+		if len(s.frames.heads[i].flight) > 0 {
 			return true
 		}
 	}
@@ -252,50 +257,53 @@ func (s *Store) busy() bool {
 // Scrub reads and checks the whole store at once, at full speed, beside what the scrubber
 // does. It returns the number of damages found; each is in the log, damaged chunks are
 // announced by Events.
-func (s *Store) Scrub() (found uint64) { return s.scrubAll(func(uint32, uint32) {}) }
+func (s *Store) Scrub() (found uint64) { return s.scrub.scrubAll(func(uint32, uint32) {}) }
 
 // scrubAll is Scrub; at is called before each segment, of which there are so many.
-func (s *Store) scrubAll(at func(n, segments uint32)) (found uint64) {
+func (sc *scrubber) scrubAll(at func(n, segments uint32)) (found uint64) {
+	s := sc.s
 	before := s.Scrubbed().Found
 	segments := s.Scrubbed().Segments
 	for n := range segments {
 		at(n, segments)
-		if !s.scrubSegment(n, func(int) bool { return true }) {
+		if !sc.scrubSegment(n, func(int) bool { return true }) {
 			break
 		}
 	}
-	s.scrubSuper()
+	sc.scrubSuper()
 	s.checkpoints.scrub()
 	return s.Scrubbed().Found - before
 }
 
 // scrubSegment checks segment n and tells whether it came to its end. pace is called
 // before each read.
-func (s *Store) scrubSegment(n uint32, pace func(bytes int) bool) bool {
+func (sc *scrubber) scrubSegment(n uint32, pace func(bytes int) bool) bool {
+	s := sc.s
 	s.mu.Lock()
 	g := s.segs[n]
 	ids, err := s.chunksOf(g)
 	ids = slices.Concat(ids, s.index.sharers(n))
 	s.unlock()
 	if err != nil {
-		s.scrubFound(g, err)
+		sc.scrubFound(g, err)
 	}
 	slices.Sort(ids)
-	suspects, whole := s.sweepSegment(g, slices.Compact(ids), pace)
+	suspects, whole := sc.sweepSegment(g, slices.Compact(ids), pace)
 	for _, id := range suspects {
-		if !s.scrubChunk(g, id, pace) {
+		if !sc.scrubChunk(g, id, pace) {
 			return false
 		}
 	}
 	if !whole || !pace(blockSize) {
 		return false
 	}
-	s.scrubLog(g)
+	sc.scrubLog(g)
 	return true
 }
 
 // scrubChunk checks what a chunk, or a copy of it in the making, has in g.
-func (s *Store) scrubChunk(g *segment, id chunk.ID, pace func(bytes int) bool) bool {
+func (sc *scrubber) scrubChunk(g *segment, id chunk.ID, pace func(bytes int) bool) bool {
+	s := sc.s
 	for from := uint32(0); from < chunk.Size; {
 		if !pace(scrubBatch) {
 			return false
@@ -308,7 +316,7 @@ func (s *Store) scrubChunk(g *segment, id chunk.ID, pace func(bytes int) bool) b
 			r.recycle()
 			return false
 		}
-		from = s.scrubBatch(g, id, from, r)
+		from = sc.scrubBatch(g, id, from, r)
 		s.unlock()
 		if len(r.list) > 0 {
 			err := r.run()
@@ -319,7 +327,7 @@ func (s *Store) scrubChunk(g *segment, id chunk.ID, pace func(bytes int) bool) b
 			s.letGo(r)
 			s.stat.scrubbed.Add(bytes)
 			if err != nil {
-				s.scrubFound(g, fmt.Errorf("chunk %v: %w", id, err))
+				sc.scrubFound(g, fmt.Errorf("chunk %v: %w", id, err))
 				s.damaged(id, err)
 				from = chunk.Size // the whole chunk is replaced
 			}
@@ -331,7 +339,8 @@ func (s *Store) scrubChunk(g *segment, id chunk.ID, pace func(bytes int) bool) b
 
 // scrubBatch gathers durable extents of a chunk in g from byte from of the chunk on, and
 // returns where to go on. mu is held.
-func (s *Store) scrubBatch(g *segment, id chunk.ID, from uint32, r *reader) uint32 {
+func (sc *scrubber) scrubBatch(g *segment, id chunk.ID, from uint32, r *reader) uint32 {
+	s := sc.s
 	err := s.load(id) // which tells of damage
 	rec := s.index.find(id)
 	if rec == nil || err != nil {
@@ -357,10 +366,11 @@ func (s *Store) scrubBatch(g *segment, id chunk.ID, from uint32, r *reader) uint
 }
 
 // scrubFound counts and tells of a damage.
-func (s *Store) scrubFound(g *segment, err error) {
+func (sc *scrubber) scrubFound(g *segment, err error) {
+	s := sc.s
 	s.stat.scrubErrors.Inc()
 	s.mu.Lock()
-	s.scrub.at.found++
+	sc.at.found++
 	s.unlock()
 	n := noSegment
 	if g != nil {
@@ -370,7 +380,8 @@ func (s *Store) scrubFound(g *segment, err error) {
 }
 
 // scrubLog checks what the next recovery needs to find the frames of g, and heals it.
-func (s *Store) scrubLog(g *segment) {
+func (sc *scrubber) scrubLog(g *segment) {
+	s := sc.s
 	s.mu.Lock()
 	state, incarnation, first, last := g.state, g.incarnation, g.first, g.last
 	sealed := state == segSealed && g.pending == 0 && len(g.flight) == 0 && !g.unsealed
@@ -380,7 +391,7 @@ func (s *Store) scrubLog(g *segment) {
 	s.unlock()
 	switch {
 	case sealed:
-		err := s.checkSeal(g, incarnation, first, last)
+		err := sc.checkSeal(g, incarnation, first, last)
 		s.mu.Lock()
 		if g.pins--; g.pins == 0 {
 			s.changed.Broadcast()
@@ -391,17 +402,18 @@ func (s *Store) scrubLog(g *segment) {
 		}
 		s.unlock()
 		if err != nil {
-			s.scrubFound(g, fmt.Errorf("seal: %w; the segment is emptied", err))
+			sc.scrubFound(g, fmt.Errorf("seal: %w; the segment is emptied", err))
 		}
 	case state == segOpen:
-		s.scrubOpen(g)
+		sc.scrubOpen(g)
 	case state == segFree:
-		s.scrubFree(g)
+		sc.scrubFree(g)
 	}
 }
 
 // checkSeal checks the seal of a segment against memory.
-func (s *Store) checkSeal(g *segment, incarnation, first, last uint64) error {
+func (sc *scrubber) checkSeal(g *segment, incarnation, first, last uint64) error {
+	s := sc.s
 	b := engine.Alloc(blockSize)
 	defer engine.Free(b)
 	if err := g.file.ReadAt(b, g.base+int64(s.segSize)-blockSize); err != nil {
@@ -423,7 +435,8 @@ func (s *Store) checkSeal(g *segment, incarnation, first, last uint64) error {
 
 // scrubOpen checks the headers of a segment that is being written against those in memory.
 // If one is wrong the head goes on to another segment: the seal repeats all headers.
-func (s *Store) scrubOpen(g *segment) {
+func (sc *scrubber) scrubOpen(g *segment) {
+	s := sc.s
 	type place struct {
 		off, sum uint32
 	}
@@ -461,11 +474,11 @@ func (s *Store) scrubOpen(g *segment) {
 		s.mu.Lock()
 		same := g.state == segOpen && g.incarnation == incarnation
 		if same {
-			s.leaveHead(g)
+			sc.leaveHead(g)
 		}
 		s.unlock()
 		if same {
-			s.scrubFound(g, fmt.Errorf("frame at %d: %w; its segment is sealed", p.off, err))
+			sc.scrubFound(g, fmt.Errorf("frame at %d: %w; its segment is sealed", p.off, err))
 		}
 		return
 	}
@@ -473,24 +486,26 @@ func (s *Store) scrubOpen(g *segment) {
 
 // leaveHead lets the head of an open segment go on elsewhere, as soon as that is possible.
 // mu is held.
-func (s *Store) leaveHead(g *segment) {
-	h := &s.heads[g.head]
+func (sc *scrubber) leaveHead(g *segment) {
+	s := sc.s
+	h := &s.frames.heads[g.head]
 	if h.seg != g || h.broken != nil || g.frames == 0 {
 		return
 	}
 	if h.open != nil {
-		s.want(h.open)
+		s.frames.want(h.open)
 		for h.seg == g && h.open != nil && h.open.seg == g && s.usable() == nil {
 			s.wait()
 		}
 	}
 	if h.seg == g && h.open == nil && h.broken == nil && s.usable() == nil {
-		s.roll(h, metaFloor)
+		s.frames.roll(h, metaFloor)
 	}
 }
 
 // scrubFree checks the marks of a free segment and writes them again if one is wrong.
-func (s *Store) scrubFree(g *segment) {
+func (sc *scrubber) scrubFree(g *segment) {
+	s := sc.s
 	s.mu.Lock()
 	list := &s.free.written
 	i := slices.Index(*list, g)
@@ -504,9 +519,9 @@ func (s *Store) scrubFree(g *segment) {
 	}
 	s.free.lend(list, i)
 	s.unlock()
-	err := s.checkMarks(g)
+	err := sc.checkMarks(g)
 	if err != nil {
-		s.scrubFound(g, fmt.Errorf("free mark: %w; it is written again", err))
+		sc.scrubFound(g, fmt.Errorf("free mark: %w; it is written again", err))
 		err = s.markFree(g, false)
 	}
 	s.mu.Lock()
@@ -514,14 +529,15 @@ func (s *Store) scrubFree(g *segment) {
 	if err != nil {
 		s.free.giveBack(g, segBad, nil, 0)
 		g.retired, g.dirty = true, true
-		s.retired++
+		s.frames.retired++
 		return
 	}
 	s.free.giveBack(g, segFree, list, i)
 	s.changed.Broadcast()
 }
 
-func (s *Store) checkMarks(g *segment) error {
+func (sc *scrubber) checkMarks(g *segment) error {
+	s := sc.s
 	b := engine.Alloc(blockSize)
 	defer engine.Free(b)
 	for _, off := range []int64{0, int64(s.segSize) - blockSize} {
@@ -540,7 +556,8 @@ func (s *Store) checkMarks(g *segment) error {
 }
 
 // scrubSuper checks all copies of the superblock and writes them again if one is wrong.
-func (s *Store) scrubSuper() {
+func (sc *scrubber) scrubSuper() {
+	s := sc.s
 	b := engine.Alloc(blockSize)
 	defer engine.Free(b)
 	var bad error
@@ -571,7 +588,7 @@ func (s *Store) scrubSuper() {
 	if bad == nil {
 		return
 	}
-	s.scrubFound(nil, bad)
+	sc.scrubFound(nil, bad)
 	for range 2 { // each writes two of the four
 		if err := s.changeSuper(func(*super) {}); err != nil {
 			s.log.Error("superblock", "error", err)

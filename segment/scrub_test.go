@@ -135,22 +135,22 @@ func TestScrubFindsWrongWrites(t *testing.T) {
 func TestScrubGoesOn(t *testing.T) {
 	w := scrubWorld(t)
 	for range 7 {
-		if !w.s.scrubStep(time.Nanosecond) {
+		if !w.s.scrub.scrubStep(time.Nanosecond) {
 			t.Fatal("the scrubber stops")
 		}
 	}
-	w.s.noteScrub(0)
+	w.s.scrub.noteScrub(0)
 	w.s.mu.Lock()
 	w.s.scrub.at.found = 11
 	w.s.unlock()
-	w.s.noteScrub(0)
+	w.s.scrub.noteScrub(0)
 	w.restart(sim.Oldest)
 	got := w.s.Scrubbed()
 	if got.Segment != 7 || got.Passes != 0 || got.Found != 11 || got.Began.IsZero() || !got.Finished.IsZero() {
 		t.Fatalf("after a restart: %+v", got)
 	}
 	for range int(got.Segments) - 7 + 1 {
-		w.s.scrubStep(time.Nanosecond)
+		w.s.scrub.scrubStep(time.Nanosecond)
 	}
 	if got = w.s.Scrubbed(); got.Passes != 1 || got.Segment != 0 || got.Finished.IsZero() {
 		t.Fatalf("after a pass: %+v", got)

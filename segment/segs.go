@@ -98,7 +98,7 @@ func (g *segment) landed(f *frame) {
 		held := g.held
 		g.held = nil
 		for _, h := range held {
-			f.store.launch(h)
+			f.store.frames.launch(h)
 		}
 	}
 }
@@ -119,7 +119,8 @@ func (g *segment) sealSize() uint32 {
 }
 
 // room is what a frame may take that starts at the end of g, in bytes.
-func (s *Store) room(g *segment) uint32 {
+func (fl *frameLog) room(g *segment) uint32 {
+	s := fl.s
 	if used := g.end + g.sealSize(); used < s.segSize {
 		return min(s.segSize-used, s.frameMax)
 	}
@@ -127,7 +128,8 @@ func (s *Store) room(g *segment) uint32 {
 }
 
 // start makes g the place where h grows. mu is held.
-func (s *Store) start(g *segment, h *head) {
+func (fl *frameLog) start(g *segment, h *head) {
+	s := fl.s
 	g.state, g.head, g.begun = segOpen, h.n, false
 	g.incarnation = s.nextLSN()
 	g.end, g.previous, g.frames, g.first, g.last, g.lsn = 0, 0, 0, 0, 0, 0
@@ -141,7 +143,8 @@ func (s *Store) start(g *segment, h *head) {
 }
 
 // sealOf builds the seal of a segment. It lies at the end of the segment.
-func (s *Store) sealOf(g *segment, next uint32) (buf []byte, at uint32) {
+func (fl *frameLog) sealOf(g *segment, next uint32) (buf []byte, at uint32) {
+	s := fl.s
 	body := (uint32(len(g.body)) + blockSize - 1) &^ (blockSize - 1)
 	at = s.segSize - blockSize - body
 	buf = engine.Alloc(int(body + blockSize))
@@ -160,18 +163,19 @@ func (g *segment) close() {
 }
 
 // seal ends an open segment: its seal goes out behind its last frame. mu is held.
-func (s *Store) seal(g *segment, next uint32) {
-	f := s.sealFrame(g, next)
+func (fl *frameLog) seal(g *segment, next uint32) {
+	f := fl.sealFrame(g, next)
 	f.head.flight = append(f.head.flight, f)
-	s.launch(f)
+	fl.launch(f)
 }
 
 // sealFrame ends an open segment and builds what seals it. mu is held.
-func (s *Store) sealFrame(g *segment, next uint32) *frame {
-	buf, at := s.sealOf(g, next)
+func (fl *frameLog) sealFrame(g *segment, next uint32) *frame {
+	s := fl.s
+	buf, at := fl.sealOf(g, next)
 	g.close()
 	g.pending = 1
-	return &frame{store: s, head: &s.heads[g.head], seg: g, buf: buf, off: at, size: uint32(len(buf)), seal: true, closed: true}
+	return &frame{store: s, head: &fl.heads[g.head], seg: g, buf: buf, off: at, size: uint32(len(buf)), seal: true, closed: true}
 }
 
 // floor says how many segments at hand an opening must leave for those who come before:
@@ -191,7 +195,8 @@ func floor(h *head, urgent bool) int {
 // roll moves a head on to a free segment, if there are more than least, and seals the
 // one it leaves. It reports whether there was one. mu is held and the head has no open
 // frame.
-func (s *Store) roll(h *head, least int) bool {
+func (fl *frameLog) roll(h *head, least int) bool {
+	s := fl.s
 	if s.free.atHand() <= least {
 		s.wakeKeeper() // which makes more, or cleans
 		return false
@@ -202,12 +207,12 @@ func (s *Store) roll(h *head, least int) bool {
 	}
 	if old := h.seg; old != nil {
 		if old.frames > 0 {
-			s.seal(old, g.n)
+			fl.seal(old, g.n)
 		} else {
-			s.putBack(old)
+			fl.putBack(old)
 		}
 	}
-	s.start(g, h)
+	fl.start(g, h)
 	if h.n != headClean {
 		s.cleaner.progress()
 	}
@@ -220,7 +225,8 @@ func (s *Store) roll(h *head, least int) bool {
 }
 
 // putBack returns a segment without frames to the free ones. mu is held.
-func (s *Store) putBack(g *segment) {
+func (fl *frameLog) putBack(g *segment) {
+	s := fl.s
 	for id := range g.set {
 		s.unmention(g, id)
 	}

@@ -157,9 +157,9 @@ func sharedWorld(t *testing.T, name string) *world {
 func (w *world) leaveHeads() {
 	w.disk.Drain()
 	w.s.mu.Lock()
-	for i := range w.s.heads {
-		if h := &w.s.heads[i]; h.seg != nil && h.seg.frames > 0 {
-			w.s.roll(h, metaFloor)
+	for i := range w.s.frames.heads {
+		if h := &w.s.frames.heads[i]; h.seg != nil && h.seg.frames > 0 {
+			w.s.frames.roll(h, metaFloor)
 		}
 	}
 	w.s.unlock()
@@ -259,7 +259,7 @@ func TestSharedStays(t *testing.T) {
 	merge := func(id chunk.ID) int {
 		w.s.mu.Lock()
 		defer w.s.unlock()
-		w.s.mergeChunk(id)
+		w.s.merger.mergeChunk(id)
 		return int(w.s.stat.merged.Get())
 	}
 	if n := merge(1) + merge(2); n != 0 {

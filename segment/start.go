@@ -56,8 +56,8 @@ func (s *Store) newRecovery(budget int64, offline bool) *recovery {
 	for _, g := range s.segs {
 		*g = segment{n: g.n, file: g.file, base: g.base}
 	}
-	for i := range s.heads {
-		h := &s.heads[i]
+	for i := range s.frames.heads {
+		h := &s.frames.heads[i]
 		h.seg, h.seq, h.names, h.durable = nil, 0, nil, mark{seg: noSegment}
 	}
 	s.index = newIndex(s.touched)

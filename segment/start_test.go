@@ -152,7 +152,7 @@ func TestChangedUnknown(t *testing.T) {
 func (w *world) writeLegacy(generation uint64) {
 	s := w.s
 	s.mu.Lock()
-	w.must(s.settle())
+	w.must(s.frames.settle())
 	c := checkpoint{generation: generation, lsn: s.lsn, at: s.lsn, segments: uint32(len(s.segs))}
 	var pages [pageImports + 1][]byte
 	for _, g := range s.segs {
@@ -170,8 +170,8 @@ func (w *world) writeLegacy(generation uint64) {
 		b := le.AppendUint64(le.AppendUint64(pages[pageImports], uint64(imp.id)), n)
 		pages[pageImports] = s.index.appendMap(appendAll(b, uint32(imp.version)), &imp.body)
 	}
-	for i := range s.heads {
-		c.durable[i] = s.heads[i].durable
+	for i := range s.frames.heads {
+		c.durable[i] = s.frames.heads[i].durable
 	}
 	s.unlock()
 	d := sim.New(sim.Config{})

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
@@ -70,18 +69,6 @@ const (
 	lsnSlack    = 1 << 32
 )
 
-// head is a place where the log grows. Guarded by Store.mu; n is constant.
-type head struct {
-	n       uint8
-	seg     *segment // open segment, nil: none yet
-	open    *frame   // frame that is filling, nil: none
-	flight  []*frame // closed frames and seals in order
-	seq     uint64   // number of the last frame that was closed
-	durable mark
-	names   []uint32 // chunks of the open frame, else of the last one that was closed
-	broken  *segment // a write to it failed; nothing leaves until its frames are written elsewhere
-}
-
 // Store is the segment store of one disk. All methods may be called from several
 // goroutines.
 type Store struct {
@@ -99,8 +86,6 @@ type Store struct {
 	segSize uint32 // bytes of a segment
 	perFile uint32 // segments of a container
 
-	gathering atomic.Bool // an open frame may wait for more writes; set with mu held
-
 	superMu   sync.Mutex // orders changes of the superblock; taken before mu
 	superFile engine.File
 
@@ -112,27 +97,21 @@ type Store struct {
 	segs        []*segment
 	free        freePool
 	loading     map[chunk.ID]bool // chunks whose maps are being read
-	heads       [heads]head
+	frames      frameLog
 	imports     map[uint64]*Import
-	still       map[chunk.ID]int       // chunks that take no data for a moment, because so many clones begin
-	mergeable   map[chunk.ID]struct{}  // chunks that small writes have cut into many extents
-	crowded     map[chunk.ID]time.Time // chunks of very many extents, and when one came last
-	tidying     tidying                // of one of them
-	lsn         uint64                 // last LSN given out
-	frameMax    uint32                 // bytes of a frame
-	partMax     uint32                 // bytes of one data entry
-	maxSegments int                    // segments that the limit allows
-	starved     error                  // why no container can be opened, while the process has no descriptors
-	failed      error                  // the disk is given up
+	still       map[chunk.ID]int // chunks that take no data for a moment, because so many clones begin
+	lsn         uint64           // last LSN given out
+	frameMax    uint32           // bytes of a frame
+	partMax     uint32           // bytes of one data entry
+	maxSegments int              // segments that the limit allows
+	starved     error            // why no container can be opened, while the process has no descriptors
+	failed      error            // the disk is given up
 	closing     bool
-	faults      int  // failed writes
-	retired     int  // segments that are never used again
 	warned      bool // that it is nearly full
 	pacing      pacing
 
 	sched    scheduler
 	gathered gatherer
-	batches  batcher
 	ahead    readPlanner
 
 	health health
@@ -147,6 +126,7 @@ type Store struct {
 	acking bool     // somebody does that
 	inKeep bool     // with step: the keeper's work is being done
 
+	merger      merger
 	cleaner     cleaner
 	checkpoints checkpointer
 
@@ -215,17 +195,18 @@ func (c *Config) defaults() {
 // open until the store is closed.
 func Open(cfg Config) (*Store, error) {
 	cfg.defaults()
-	s := &Store{disk: cfg.Disk, log: cfg.Log, limit: cfg.Limit, share: uint64(max(cfg.Share, 1)), step: cfg.step, queues: strings.HasPrefix(cfg.Disk.Backend(), "uring"), imports: make(map[uint64]*Import), still: make(map[chunk.ID]int), mergeable: make(map[chunk.ID]struct{}), crowded: make(map[chunk.ID]time.Time),
+	s := &Store{disk: cfg.Disk, log: cfg.Log, limit: cfg.Limit, share: uint64(max(cfg.Share, 1)), step: cfg.step, queues: strings.HasPrefix(cfg.Disk.Backend(), "uring"), imports: make(map[uint64]*Import), still: make(map[chunk.ID]int),
 		events: make(chan Event, 1024), keeper: make(chan struct{}, 1), prepare: make(chan struct{}, 1), stop: make(chan struct{})}
 	s.changed = sync.NewCond(&s.mu)
 	s.schedule(&cfg)
 	s.short.began = make(chan struct{}, 1)
-	s.cleaner.s = s
+	s.frames.s, s.cleaner.s, s.scrub.s = s, s, s
+	s.merger = merger{s: s, mergeable: make(map[chunk.ID]struct{}), crowded: make(map[chunk.ID]time.Time)}
 	s.checkpoints, s.loading = checkpointer{s: s, resident: cmp.Or(cfg.resident, usualResident)}, make(map[chunk.ID]bool)
 	s.health.enter, s.health.giveUp = cfg.SlowAfter, cfg.FailAfter
-	for i := range s.heads {
-		s.heads[i].n = uint8(i)
-		s.heads[i].durable.seg = noSegment
+	for i := range s.frames.heads {
+		s.frames.heads[i].n = uint8(i)
+		s.frames.heads[i].durable.seg = noSegment
 	}
 	var err error
 	if s.superFile, s.super, err = openSuper(&cfg); err != nil {
@@ -249,7 +230,7 @@ func Open(cfg Config) (*Store, error) {
 		go s.roomLoop()
 		if cfg.Scrub > 0 {
 			s.workers.Add(1)
-			go s.scrubLoop(cfg.Scrub)
+			go s.scrub.scrubLoop(cfg.Scrub)
 		}
 		go s.prepareLoop()
 		s.wakeKeeper()
@@ -461,7 +442,7 @@ func (s *Store) Close() error {
 	s.workers.Wait()
 	s.mu.Lock()
 	if s.drain() == nil {
-		s.mark()
+		s.frames.mark()
 	}
 	err := s.drain()
 	last := err == nil && s.checkpoints.dueAtClose()
@@ -480,14 +461,14 @@ func (s *Store) Close() error {
 // drain waits until nothing is in flight and returns why the disk failed, if it has.
 // mu is held.
 func (s *Store) drain() error {
-	for i := range s.heads {
-		h := &s.heads[i]
+	for i := range s.frames.heads {
+		h := &s.frames.heads[i]
 		for len(h.flight) > 0 || h.open != nil {
 			if s.failed != nil && len(h.flight) == 0 {
 				break
 			}
 			if h.open != nil {
-				s.want(h.open)
+				s.frames.want(h.open)
 			}
 			s.wait()
 		}
@@ -532,7 +513,7 @@ func (s *Store) capacity() int64 { return s.level(fillWrite) }
 // level is the cost of live extents at which the store is full to the given percentage. mu
 // is held.
 func (s *Store) level(percent int64) int64 {
-	n := s.maxSegments - s.retired
+	n := s.maxSegments - s.frames.retired
 	n -= max(reserved, n*3/100)
 	return max(0, int64(n)) * s.payload() / 100 * percent
 }

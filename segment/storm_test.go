@@ -203,7 +203,7 @@ func (w *world) foulAct() bool {
 		w.s.mu.Lock()
 		n := uint32(w.rnd.IntN(len(w.s.segs)))
 		w.s.unlock()
-		w.s.scrubSegment(n, func(int) bool { return w.rnd.IntN(20) > 0 })
+		w.s.scrub.scrubSegment(n, func(int) bool { return w.rnd.IntN(20) > 0 })
 	case 5:
 		if n := w.find(w.s, id, true); n < 0 {
 			w.fatal("chunk %v reads wrong", id)

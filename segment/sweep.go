@@ -32,7 +32,8 @@ type swept struct {
 
 // sweepSegment returns those of some chunks whose bytes in g did not read right, and reports whether it came to its end.
 // pace is called before each read, and with 0 before each chunk is looked up.
-func (s *Store) sweepSegment(g *segment, ids []chunk.ID, pace func(bytes int) bool) ([]chunk.ID, bool) {
+func (sc *scrubber) sweepSegment(g *segment, ids []chunk.ID, pace func(bytes int) bool) ([]chunk.ID, bool) {
+	s := sc.s
 	w := sweep{g: g}
 	for _, id := range ids {
 		if !pace(0) {
@@ -66,7 +67,7 @@ func (w *sweep) list(s *Store, id chunk.ID) {
 	defer r.recycle()
 	for from := uint32(0); from < chunk.Size; r.reset() {
 		s.mu.Lock()
-		if from = s.scrubBatch(w.g, id, from, r); s.closing {
+		if from = s.scrub.scrubBatch(w.g, id, from, r); s.closing {
 			from = chunk.Size
 		}
 		s.unlock()

@@ -21,16 +21,16 @@ func TestTidyingPauses(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.mu.Lock()
-	s.crowded[1], s.tidying.after = time.Now().Add(-2*crowdedRest), time.Now().Add(time.Hour)
-	if s.tidy() {
+	s.merger.crowded[1], s.merger.tidying.after = time.Now().Add(-2*crowdedRest), time.Now().Add(time.Hour)
+	if s.merger.tidy() {
 		t.Error("it goes on during a pause")
 	}
-	s.tidying.after = time.Time{}
+	s.merger.tidying.after = time.Time{}
 	s.unlock()
 	s.wakeKeeper()
 	for end := time.Now().Add(crowdedRest / 2); ; time.Sleep(10 * time.Millisecond) {
 		s.mu.Lock()
-		extents, state := s.index.find(1).body.n, s.tidying
+		extents, state := s.index.find(1).body.n, s.merger.tidying
 		s.unlock()
 		if extents < blocks/10 && !state.after.IsZero() {
 			break

@@ -78,21 +78,21 @@ func (s *Store) Write(w Write) (Ticket, error) {
 // Push lets the frames leave that wait for more writes. On a hard disk they stay until a caller waits for them, for two
 // seconds at most.
 func (s *Store) Push() {
-	if s.gathering.Load() {
+	if s.frames.gathering.Load() {
 		s.mu.Lock()
-		s.push()
+		s.frames.push()
 		s.unlock()
 	}
 }
 
 // push is Push with mu held.
-func (s *Store) push() {
-	if !s.gathering.Swap(false) {
+func (fl *frameLog) push() {
+	if !fl.gathering.Swap(false) {
 		return
 	}
 	for _, n := range [...]int{headSmall, headBulk} {
-		if f := s.heads[n].open; f != nil {
-			s.want(f)
+		if f := fl.heads[n].open; f != nil {
+			fl.want(f)
 		}
 	}
 }
@@ -244,11 +244,11 @@ func (s *Store) writeParts(p *part, fill func(entry) (entry, error)) (*frame, er
 		case s.sched.hdd:
 			s.copyIn(f, pos, p.data[:n], false)
 		case p.kept:
-			s.want(f)
+			s.frames.want(f)
 		default:
 			s.copyIn(f, pos, p.data[:n], !p.more)
 			if p.more {
-				s.gathering.Store(true)
+				s.frames.gathering.Store(true)
 			}
 		}
 		last = f
@@ -280,13 +280,13 @@ func (s *Store) copyIn(f *frame, pos uint32, data []byte, wanted bool) {
 		copy(f.buf[pos:], data)
 	}
 	if wanted {
-		s.want(f)
+		s.frames.want(f)
 	}
 	if large {
 		s.unlock()
 		copy(f.buf[pos:], data)
 		s.mu.Lock()
-		s.filled(f)
+		s.frames.filled(f)
 	}
 }
 
@@ -311,7 +311,7 @@ func (s *Store) writeZero(w *Write) (*frame, error) {
 		e.writes = r.writes + 1
 	}
 	s.log1(f, &e, nil)
-	s.want(f)
+	s.frames.want(f)
 	return f, nil
 }
 
@@ -376,9 +376,9 @@ func (s *Store) spaceFor(off, n uint32, gone, percent int64) error {
 // reserve. The place must be used by log1 or given back by undo before mu is given up.
 // mu is held; reserve gives it up to wait for room.
 func (s *Store) reserve(p *part, urgent bool, n uint32, pieces int) (*frame, uint32, error) {
-	h := &s.heads[headSmall]
+	h := &s.frames.heads[headSmall]
 	if p.bulk {
-		h = &s.heads[headBulk]
+		h = &s.frames.heads[headBulk]
 	}
 	for {
 		if err := s.usable(); err != nil {
@@ -392,18 +392,18 @@ func (s *Store) reserve(p *part, urgent bool, n uint32, pieces int) (*frame, uin
 		}
 		full := false
 		if urgent || s.mayEnter() && (p.gathered || !s.short.on && s.still[p.chunk] == 0) {
-			if h := s.headFor(p, h); h != nil {
+			if h := s.frames.headFor(p, h); h != nil {
 				if f, pos, ok := s.tryReserve(h, p, urgent, n, pieces); ok {
 					s.enter(n)
 					return f, pos, nil
 				}
-				full = s.sched.hdd && s.full(h)
+				full = s.sched.hdd && s.frames.full(h)
 			}
 		}
 		if s.short.refuses() && (!urgent || s.short.hopeless) {
 			return nil, 0, s.noSpaceBelow()
 		}
-		idle := !s.full(h) && h.broken == nil
+		idle := !s.frames.full(h) && h.broken == nil
 		if s.starved != nil && idle && s.free.atHand() <= floor(h, urgent) {
 			return nil, 0, status.Errorf(status.Busy, "disk %016x: %v; raise the chunkserver's limit of open files", s.diskID, s.starved)
 		}
@@ -420,21 +420,21 @@ func (s *Store) reserve(p *part, urgent bool, n uint32, pieces int) (*frame, uin
 
 // headOf returns the head where an entry of a chunk must go, h if it is free to choose.
 // mu is held.
-func (s *Store) headOf(id chunk.ID, h *head) *head {
-	if r := s.index.find(id); r != nil && r.seq > s.heads[r.head].durable.seq {
-		return &s.heads[r.head]
+func (fl *frameLog) headOf(id chunk.ID, h *head) *head {
+	if r := fl.s.index.find(id); r != nil && r.seq > fl.heads[r.head].durable.seq {
+		return &fl.heads[r.head]
 	}
 	return h
 }
 
 // headFor returns the head where the next part must go with what is beside it; nil: the last
 // entries of the two are on their way in different heads. mu is held.
-func (s *Store) headFor(p *part, h *head) *head {
-	h = s.headOf(p.chunk, h)
+func (fl *frameLog) headFor(p *part, h *head) *head {
+	h = fl.headOf(p.chunk, h)
 	if p.beside.Chunk == 0 {
 		return h
 	}
-	if b := s.headOf(p.beside.Chunk, h); s.headOf(p.chunk, b) == b {
+	if b := fl.headOf(p.beside.Chunk, h); fl.headOf(p.chunk, b) == b {
 		return b
 	}
 	return nil
@@ -443,7 +443,7 @@ func (s *Store) headFor(p *part, h *head) *head {
 // tryReserve is reserve without waiting, for a given head. mu is held.
 func (s *Store) tryReserve(h *head, p *part, urgent bool, n uint32, pieces int) (*frame, uint32, bool) {
 	// What was gathered is in memory anyway, and must be readable while the host takes no frames.
-	full := func() bool { return h.broken != nil || s.full(h) && !(p.gathered && s.short.on) }
+	full := func() bool { return h.broken != nil || s.frames.full(h) && !(p.gathered && s.short.on) }
 	for {
 		if h.seg != nil && h.seg.reserve && !urgent && h.n != headClean {
 			if s.free.atHand() < dataFloor {
@@ -461,7 +461,7 @@ func (s *Store) tryReserve(h *head, p *part, urgent bool, n uint32, pieces int) 
 			if full() {
 				return nil, 0, false
 			}
-			s.close(h)
+			s.frames.close(h)
 			continue
 		}
 		if full() {
@@ -471,18 +471,18 @@ func (s *Store) tryReserve(h *head, p *part, urgent bool, n uint32, pieces int) 
 		if n <= inlineFew {
 			need = headerSize
 		}
-		if h.seg == nil || s.room(h.seg) < need {
-			if !s.roll(h, floor(h, urgent)) {
+		if h.seg == nil || s.frames.room(h.seg) < need {
+			if !s.frames.roll(h, floor(h, urgent)) {
 				return nil, 0, false
 			}
 			continue
 		}
 		if p.room == nil {
 			// Always of one size, which is at hand: the end of a segment would ask for each smaller one in turn.
-			s.newFrame(h, engine.Alloc(int(s.frameMax))[:s.room(h.seg)])
+			s.frames.newFrame(h, engine.Alloc(int(s.frameMax))[:s.frames.room(h.seg)])
 			continue
 		}
-		f := s.newFrame(h, p.room)
+		f := s.frames.newFrame(h, p.room)
 		f.done, p.kept = p.done, true
 	}
 }
@@ -515,7 +515,7 @@ func (s *Store) log1(f *frame, e *entry, sums []uint32) {
 	}
 	s.apply(r, e, f.seg, f.off+e.pos, sums)
 	if e.kind == kindData {
-		s.fragmented(r, e.len)
+		s.merger.fragmented(r, e.len)
 	}
 }
 

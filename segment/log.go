@@ -1,0 +1,29 @@
+package segment
+
+import "sync/atomic"
+
+// frameLog is the writing end of the log. It fills frames (frame.go), sends them to the disk singly or in batches
+// (batch.go), moves its heads from segment to segment (segs.go), and writes again what has failed (fault.go). Guarded by
+// Store.mu.
+type frameLog struct {
+	s *Store
+
+	heads   [heads]head
+	batches batcher
+	faults  int // failed writes
+	retired int // segments that are never used again
+
+	gathering atomic.Bool // an open frame may wait for more writes; set with mu held
+}
+
+// head is a place where the log grows. Guarded by Store.mu; n is constant.
+type head struct {
+	n       uint8
+	seg     *segment // open segment, nil: none yet
+	open    *frame   // frame that is filling, nil: none
+	flight  []*frame // closed frames and seals in order
+	seq     uint64   // number of the last frame that was closed
+	durable mark
+	names   []uint32 // chunks of the open frame, else of the last one that was closed
+	broken  *segment // a write to it failed; nothing leaves until its frames are written elsewhere
+}
