@@ -156,7 +156,7 @@ func TestCheckpointIsTheLog(t *testing.T) {
 func (w *world) quick() {
 	id := chunk.ID(1 + w.rnd.IntN(6))
 	h := &w.s.frames.heads[headSmall]
-	if len(h.flight) >= maxFlight-2 || w.s.freeSegments() <= dataFloor+2 {
+	if len(h.flight) >= maxFlight-2 || w.s.freeSegments() <= dataFloor+2 || w.s.free.atHand() <= dataFloor {
 		return
 	}
 	if w.rnd.IntN(4) == 0 {
