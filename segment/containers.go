@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/internal/fdcache"
+	"github.com/varvefs/varve/status"
 )
 
 // containers are the files that hold the segments. Where each would take a descriptor they are opened on demand,
@@ -60,6 +61,9 @@ func (c *containers) err() error {
 
 // starved reports whether operations wait for a descriptor, and not for the disk.
 func (c *containers) starved() bool { return c.cached != nil && c.cached.Starved() }
+
+// errStarved is the error of a write that would wait for a descriptor: another chunkserver can take it.
+var errStarved = status.Errorf(status.Busy, "a file of the disk cannot be opened; raise the chunkserver's limit of open files")
 
 func (c *containers) close() error {
 	if c.cached != nil {

@@ -27,6 +27,41 @@ func (d *starving) Create(name string, size int64) (engine.File, error) {
 	return d.Disk.Create(name, size)
 }
 
+func (d *starving) Open(name string) (engine.File, error) {
+	if d.on.Load() {
+		return nil, syscall.EMFILE
+	}
+	return d.Disk.Open(name)
+}
+
+// TestNoDescriptorForAContainer: a write to a container that exists and is not open is refused, too, and does not wait.
+func TestNoDescriptorForAContainer(t *testing.T) {
+	d := &starving{Disk: sim.New(sim.Config{})}
+	cfg := smallConfig(d)
+	cfg.descriptors, cfg.SlowAfter = fdcache.New(8), 20*time.Millisecond
+	s := mustOpen(t, cfg)
+	s.mu.Lock()
+	for _, g := range s.segs {
+		_ = g.file.Close() // only its descriptor
+	}
+	d.on.Store(true)
+	s.unlock()
+	var err error
+	for id := chunk.ID(1); err == nil; id++ {
+		var ticket Ticket
+		if ticket, err = s.Write(Write{Chunk: id, Version: 1, Create: true, Data: fill(100_000, 1)}); err == nil {
+			err = ticket.Wait()
+		}
+	}
+	if status.CodeOf(err) != status.Busy {
+		t.Error(err)
+	}
+	d.on.Store(false)
+	if err := s.Close(); err != nil {
+		t.Error(err)
+	}
+}
+
 // TestNoDescriptors: a write that needs a container which cannot be opened is refused, the disk does not count as full,
 // and all goes on when there are descriptors again.
 func TestNoDescriptors(t *testing.T) {

@@ -139,7 +139,11 @@ func (s *Store) oldest(now time.Time) (d time.Duration, what string, late bool) 
 func (s *Store) look(now time.Time) {
 	h := &s.health
 	took, what, late := s.oldest(now)
-	if took > h.giveUp && s.failed == nil && !s.containers.starved() {
+	if s.containers.starved() {
+		s.frames.giveNotice(errStarved)
+		return // the disk is not to blame
+	}
+	if took > h.giveUp && s.failed == nil {
 		s.fail(fmt.Errorf("a %s has not ended for %v; the disk or its driver hangs", what, took.Round(time.Second)))
 		return
 	}

@@ -27,3 +27,18 @@ type head struct {
 	names   []uint32 // chunks of the open frame, else of the last one that was closed
 	broken  *segment // a write to it failed; nothing leaves until its frames are written elsewhere
 }
+
+// giveNotice gives an error to the callers that wait for a frame. The frames stay: what they hold has been accepted, and
+// becomes durable when the host lets it. mu is held.
+func (fl *frameLog) giveNotice(err error) {
+	for i := range fl.heads {
+		h := &fl.heads[i]
+		for _, f := range h.flight {
+			fl.answer(f, err)
+		}
+		if h.open != nil {
+			fl.answer(h.open, err)
+		}
+	}
+	fl.s.changed.Broadcast()
+}

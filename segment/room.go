@@ -174,7 +174,7 @@ func (s *Store) relieve() bool {
 		s.writeAgain(free >= 2*uint64(size))
 		if p := &s.short; !p.since.IsZero() && time.Since(p.since) > roomPatience && s.step == nil {
 			p.hopeless = true
-			s.giveNotice()
+			s.frames.giveNotice(s.noSpaceBelow())
 		}
 		s.unlock()
 		return true
@@ -228,22 +228,6 @@ func (s *Store) discardOne() bool {
 		return true
 	}
 	return false
-}
-
-// giveNotice tells those who wait for a frame that there is no space. The frames stay: what
-// they hold has been accepted, and becomes durable when the host lets it. mu is held.
-func (s *Store) giveNotice() {
-	err := s.noSpaceBelow()
-	for i := range s.frames.heads {
-		h := &s.frames.heads[i]
-		for _, f := range h.flight {
-			s.frames.answer(f, err)
-		}
-		if h.open != nil {
-			s.frames.answer(h.open, err)
-		}
-	}
-	s.changed.Broadcast()
 }
 
 // noSpaceBelow is the error of what the host has no space for. mu is held.

@@ -403,6 +403,9 @@ func (s *Store) reserve(p *part, urgent bool, n uint32, pieces int) (*frame, uin
 		if s.short.refuses() && (!urgent || s.short.hopeless) {
 			return nil, 0, s.noSpaceBelow()
 		}
+		if s.containers.starved() {
+			return nil, 0, errStarved
+		}
 		idle := !s.frames.full(h) && h.broken == nil
 		if s.starved != nil && idle && s.free.atHand() <= floor(h, urgent) {
 			return nil, 0, status.Errorf(status.Busy, "disk %016x: %v; raise the chunkserver's limit of open files", s.diskID, s.starved)
