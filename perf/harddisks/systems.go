@@ -21,7 +21,8 @@ type varve struct{ program, dir string }
 // command keeps all state in the cluster's directory, where it does not meet that of a running 'varve up'.
 func (v varve) command(args ...string) *exec.Cmd {
 	c := exec.Command(v.program, args...)
-	c.Env = append(os.Environ(), "XDG_RUNTIME_DIR="+v.dir, "VARVE_CLUSTER_KEY_FILE="+v.dir+"/key", "VARVE_MOUNT_STATE="+v.dir+"/mount")
+	c.Env = append(os.Environ(), "XDG_RUNTIME_DIR="+v.dir, "VARVE_CLUSTER_KEY_FILE="+v.dir+"/key", "VARVE_MOUNT_STATE="+v.dir+"/mount",
+		"VARVE_CHUNKD_DISK_KIND=hdd") // the files behind the loop devices have no path by which a chunkserver could tell
 	return c
 }
 
