@@ -50,10 +50,10 @@ func TestToolsAgainstCommands(t *testing.T) {
 
 // twinGround is a cluster with a directory for each of the twins, and a mount of each of those.
 type twinGround struct {
-	c       *cluster
-	library *client.Client
-	mounts  [2]string
-	names   string // a directory with the names of MooseFS's tools
+	c      *cluster
+	direct *client.Client
+	mounts [2]string
+	names  string // a directory with the names of MooseFS's tools
 }
 
 var twinDirs = [2]string{"tool", "commands"}
@@ -68,9 +68,9 @@ func newTwinGround(c *cluster) *twinGround {
 	must(err)
 	key, err := hex.DecodeString(strings.TrimSpace(string(text)))
 	must(err)
-	g.library, err = client.Connect(t.Context(), client.Config{Masters: settings.Cluster.Masters, Key: key, Host: "test"})
+	g.direct, err = client.Connect(t.Context(), client.Config{Masters: settings.Cluster.Masters, Key: key, Host: "test"})
 	must(err)
-	t.Cleanup(func() { must(g.library.Close(context.Background())) })
+	t.Cleanup(func() { must(g.direct.Close(context.Background())) })
 	for i, dir := range twinDirs {
 		must(os.Mkdir(filepath.Join(c.mnt, dir), 0o755))
 		g.mounts[i] = t.TempDir()
@@ -111,7 +111,7 @@ func (g *twinGround) trial(t *testing.T, seed uint64) *trial {
 	for i, dir := range twinDirs {
 		name := fmt.Sprint(seed)
 		w := &twin{
-			t: t, library: g.library, rng: rand.New(rand.NewPCG(seed, 2)), root: g.c.mnt, mount: g.c.mnt,
+			t: t, direct: g.direct, rng: rand.New(rand.NewPCG(seed, 2)), root: g.c.mnt, mount: g.c.mnt,
 			top: filepath.Join(g.c.mnt, dir, name), outside: filepath.Join(g.c.mnt, "outside", dir, name),
 			firstID: uint32(100_000 + (2*seed+uint64(i))*identities),
 		}
@@ -355,7 +355,7 @@ func (x *trial) removeSnapshot() {
 		return
 	}
 	for _, p := range x.before.below(path) { // as if nothing had changed since
-		x.tool.must(x.tool.library.SetExtra(x.t.Context(), x.before[p].ino, inode.Snapshot, 0))
+		x.tool.must(x.tool.direct.SetExtra(x.t.Context(), x.before[p].ino, inode.Snapshot, 0))
 	}
 	opens, part := x.tool.can(x.user, filepath.Dir(path)), x.rng.IntN(2) == 0
 	tool, removed := x.varve("rmsnapshot", fmt.Sprint("--part=", part), path), x.run(x.commands, "rm", "-rf", path)

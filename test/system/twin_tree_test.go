@@ -41,7 +41,7 @@ const (
 // twin is one of two trees that are built alike from a seed.
 type twin struct {
 	t       *testing.T
-	library *client.Client
+	direct  *client.Client
 	root    string // the mount of the whole file system
 	top     string // the tree, on that mount
 	outside string // a directory beside it, which the mount of the subdirectory does not show
@@ -324,7 +324,7 @@ func (w *twin) setFlags(paths []string) {
 	for _, p := range paths {
 		flag := oneOf(w.rng, inode.Immutable, inode.AppendOnly, inode.Undeletable, inode.NoOwner)
 		if w.rng.IntN(400) < w.odd && p != "." {
-			w.must(w.library.SetExtra(w.t.Context(), all[p].ino, flag, 0))
+			w.must(w.direct.SetExtra(w.t.Context(), all[p].ino, flag, 0))
 		}
 	}
 }
@@ -390,7 +390,7 @@ func (w *twin) listAt(top string) listing {
 	n := client.Node{Attr: inode.Attr{Ino: inode.Root}}
 	for name := range strings.SplitSeq(strings.TrimPrefix(top, w.root+"/"), "/") {
 		var err error
-		n, err = w.library.Lookup(w.t.Context(), n.Attr.Ino, name)
+		n, err = w.direct.Lookup(w.t.Context(), n.Attr.Ino, name)
 		w.must(err)
 	}
 	all := listing{}
@@ -400,7 +400,7 @@ func (w *twin) listAt(top string) listing {
 		if a.Kind != inode.Dir {
 			return
 		}
-		dir, err := w.library.OpenDir(w.t.Context(), a.Ino)
+		dir, err := w.direct.OpenDir(w.t.Context(), a.Ino)
 		w.must(err)
 		var names []client.DirEntry
 		w.must(dir.Read(w.t.Context(), 0, func(e client.DirEntry) bool { names = append(names, e); return true }))
@@ -429,10 +429,10 @@ func (w *twin) describe(path string, a *inode.Attr) entry {
 	if a.Flags&inode.HasXattr == 0 {
 		return e
 	}
-	names, err := w.library.ListXattr(w.t.Context(), a.Ino)
+	names, err := w.direct.ListXattr(w.t.Context(), a.Ino)
 	w.must(err)
 	for name := range strings.SplitSeq(strings.TrimSuffix(string(names), "\x00"), "\x00") {
-		value, err := w.library.GetXattr(w.t.Context(), a.Ino, name)
+		value, err := w.direct.GetXattr(w.t.Context(), a.Ino, name)
 		w.must(err)
 		e.xattrs[name] = string(w.renumber(name, value, w.index))
 	}
