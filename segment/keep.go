@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"syscall"
 	"time"
 
 	"github.com/varvefs/varve/engine"
@@ -175,7 +174,7 @@ func (s *Store) grow() error {
 	}
 	s.mu.Lock()
 	defer s.unlock()
-	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) { // the disk is not full
+	if noDescriptors(err) { // the disk is not full
 		if s.starved == nil {
 			s.log.Error("no new container", "disk", s.diskID, "error", err)
 		}
