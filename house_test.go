@@ -82,6 +82,7 @@ var rooms = map[string][]string{
 	"master/internal/suspects":  {"chunk", "wire"},
 	"master/internal/inventory": {"chunk", "wire", "master/state"},
 	"master/internal/trash":     {"inode", "status", "master/state", "master/internal/rights"},
+	"master/internal/wait":      {"status"},
 	"master/internal/rights":    {"inode", "status"},
 	"segment/internal/iosched":  {},
 }
@@ -101,6 +102,7 @@ var pure = []string{
 	"client/caps", "client/writeback", "client/meta", "client/limits",
 	"master/internal/suspects",
 	"master/internal/rights",
+	"master/internal/wait",
 	"master/internal/trash",
 	"master/internal/inventory",
 	"internal/hdd",

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -35,7 +36,7 @@ type change struct {
 	// each time the change goes on.
 	touch func() []inode.Ino
 	// op makes the entry's operation when nobody stands in the way any more; nil:
-	// there is nothing to log. It may return errParked when it has arranged for
+	// there is nothing to log. It may return wait.ErrWaiting when it has arranged for
 	// step to run again.
 	op func() (state.Op, error)
 	// done gets the result, OK or not, right after the entry was applied; also
@@ -52,9 +53,6 @@ type change struct {
 	told   bool // names were recalled
 	locked bool
 }
-
-// errParked: the change waits; its step will be run again.
-var errParked = status.Errorf(status.Again, "parked")
 
 type nameKey struct {
 	dir  inode.Ino
@@ -196,12 +194,14 @@ func (l *loop) unmark(c *change) {
 				delete(l.marksBy, k)
 			}
 		}
-		for _, q := range l.acquires[ino] {
-			l.later(q.again)
-		}
-		delete(l.acquires, ino)
+		l.waits.Wake(unmarked(ino))
 	}
 	c.marked = c.marked[:0]
+}
+
+// unmarked is the condition that a change of ino has ended.
+func unmarked(ino inode.Ino) wait.Condition {
+	return wait.Condition{Event: wait.InodeUnmarked, Key: uint64(ino)}
 }
 
 // marked tells whether somebody other than s is about to change ino.
@@ -226,7 +226,7 @@ func (l *loop) step(c *change) {
 		l.drop(c, status.Errorf(status.Stale, "session %d has ended", c.s.id))
 		return
 	}
-	w := &waiter{run: func() { l.step(c) }}
+	w := l.waits.Group(func() { l.step(c) })
 	if !c.told {
 		c.told = true
 		for _, k := range c.names {
@@ -241,12 +241,12 @@ func (l *loop) step(c *change) {
 	for _, ino := range c.marked {
 		l.revokeAll(w, c.s, ino, inode.R|inode.W)
 	}
-	if w.left > 0 {
+	if w.Waiting() {
 		return
 	}
 	l.uncharge(c)
 	op, err := c.op()
-	if err == errParked {
+	if err == wait.ErrWaiting {
 		return
 	}
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
@@ -18,7 +19,6 @@ type chunkRoom struct {
 	plan    *placement.Placement
 	disks   *diskTracker // nil, as plan is, while this master does not lead
 	servers map[chunk.Server]*chunkd
-	waits   []*serverWait
 	raising map[chunk.ID]struct{}      // chunks whose copies are being raised
 	tried   map[chunk.ID]chunk.Version // that some copies may have got, though the changelog has not: no other may get it
 	ahead   map[chunk.Server]uint64    // chunkservers that have obeyed a later epoch, which is given
@@ -34,8 +34,7 @@ type chunkRoom struct {
 	counting bool                  // plan does not yet know all chunks of the tree
 	begun    time.Time             // when this master began to lead
 	copied   copyMeter
-	isWarm   bool     // plan has all that chunkservers told this master as a standby
-	whenWarm []func() // what waits for that
+	isWarm   bool // plan has all that chunkservers told this master as a standby
 }
 
 // chunkd is one chunkserver that has registered since this master leads.
@@ -57,12 +56,6 @@ type chunkd struct {
 
 	// warm is what it has listed, while this master does not lead.
 	warm map[chunk.ID]chunk.Version
-}
-
-// serverWait is something that waits for chunkservers to come back.
-type serverWait struct {
-	until time.Time
-	run   func()
 }
 
 func newChunkRoom() *chunkRoom {
@@ -179,7 +172,7 @@ func (l *loop) awaitCopies(q *request, missing bool, f func()) bool {
 	if !l.patient(q) || !missing {
 		return false
 	}
-	l.chunks.waits = append(l.chunks.waits, &serverWait{q.patience, f})
+	l.waits.UntilDeadline(wait.For(wait.ServerBack), int64(q.patience.Sub(l.begun)), f)
 	return true
 }
 
@@ -205,24 +198,8 @@ func (l *loop) serversAway() (n int) {
 	return n
 }
 
-func (l *loop) wakeServerWaits() {
-	for _, w := range l.chunks.waits {
-		l.later(w.run)
-	}
-	l.chunks.waits = nil
-}
-
-// chunkTick carries on repair and lets those go on who have waited too long.
+// chunkTick carries on repair.
 func (l *loop) chunkTick() {
-	waits := l.chunks.waits
-	l.chunks.waits = nil
-	for _, w := range waits {
-		if l.now.After(w.until) {
-			l.later(w.run)
-		} else {
-			l.chunks.waits = append(l.chunks.waits, w)
-		}
-	}
 	l.chunks.sick.update(l.nanos(), l.chunks)
 	for _, o := range l.chunks.plan.Next(l.nanos()) {
 		l.carryOut(o)

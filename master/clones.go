@@ -6,6 +6,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -57,7 +58,7 @@ func (l *loop) ownChunk(c *change, at chunkPlace) error {
 		return nil
 	case want.To == 0:
 		l.log1(&state.Keep{Ino: at.ino, Index: at.index}, func(state.Result, error) { l.step(c) })
-		return errParked
+		return wait.ErrWaiting
 	}
 	if len(l.cloners(want.From)) < min(l.cfg.MinCopies, int(l.attr(at.ino).Goal)) {
 		return l.noCopies(c, want.From)
@@ -69,7 +70,7 @@ func (l *loop) ownChunk(c *change, at chunkPlace) error {
 		}
 		l.step(c)
 	})
-	return errParked
+	return wait.ErrWaiting
 }
 
 // cloners are the chunkservers with a copy of a chunk that can clone it.

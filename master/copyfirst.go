@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/internal/wait"
 )
 
 // A chunk that has lost a copy can be copied only while it has no lease, and a database asks for the next one at once.
@@ -53,6 +54,6 @@ func (l *loop) copyFirst(c *change, id chunk.ID) bool {
 		delete(l.chunks.nudges, id)
 		return false
 	}
-	l.chunks.waits = append(l.chunks.waits, &serverWait{l.now, func() { l.step(c) }}) // until the next tick
+	l.waits.UntilDeadline(wait.For(wait.ServerBack), l.nanos(), func() { l.step(c) }) // until the next tick at most
 	return true
 }

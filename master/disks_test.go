@@ -9,6 +9,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/master/voters"
 	"github.com/varvefs/varve/status"
@@ -226,7 +227,7 @@ func TestLeaseWaitsForADisk(t *testing.T) {
 	answer := make(chan error, 1)
 	go func() { answer <- a.call(&wire.Lease{Ino: ino, Count: 1}, &wire.LeaseReply{}) }()
 	eventually(t, "the lease waits", func() (waits bool) {
-		onLoop(m, func(l *loop) { waits = len(l.chunks.waits) > 0 })
+		onLoop(m, func(l *loop) { waits = l.waits.Count(wait.For(wait.ServerBack)) > 0 })
 		return waits || len(answer) > 0
 	})
 	putBack(m)

@@ -4,13 +4,14 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/wire"
 )
 
 // Rights are not in the changelog. A master that begins to lead therefore waits
 // until every session that the changelog knows has come back and said what it
 // holds, or until its lease has run out, before it does anything that might be
-// in a mount's way. Requests that cannot be wait in graceQueue.
+// in a mount's way. Requests that cannot be wait for wait.GraceOver.
 
 // inGrace tells whether some mount has not been heard of yet.
 func (l *loop) inGrace() bool { return l.returning > 0 }
@@ -30,11 +31,8 @@ func (l *loop) checkGrace() {
 	if l.returning > 0 {
 		return
 	}
-	l.slog.Info("all mounts are back or have expired", "waiting requests", len(l.graceQueue))
-	for _, q := range l.graceQueue {
-		l.later(q.again)
-	}
-	l.graceQueue = nil
+	l.slog.Info("all mounts are back or have expired", "waiting requests", l.waits.Count(wait.For(wait.GraceOver)))
+	l.waits.Wake(wait.For(wait.GraceOver))
 	l.later(l.nextSnapshot)
 	l.later(l.retryReconciles)
 }

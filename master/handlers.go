@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -56,12 +57,12 @@ func dispatch(handlers map[wire.Kind]handler, in *inbox, c *link.Conn, r *link.R
 // who answers wire.Who: at once when this master leads and serves, else when it
 // does or when the time is over.
 func (l *loop) who(q *request, m *wire.Who) {
-	if l.helm.Ready() || m.WaitMillis == 0 || len(l.asking) >= maxAsking {
+	if l.helm.Ready() || m.WaitMillis == 0 || l.waits.Count(wait.For(wait.Leader)) >= maxAsking {
 		l.reply(q, l.whoReply())
 		return
 	}
-	wait := time.Duration(min(m.WaitMillis, 10_000)) * time.Millisecond
-	l.asking = append(l.asking, &whoAsks{q, l.now.Add(wait)})
+	limit := time.Duration(min(m.WaitMillis, 10_000)) * time.Millisecond
+	l.waits.UntilDeadline(wait.For(wait.Leader), l.nanos()+int64(limit), func() { l.reply(q, l.whoReply()) })
 }
 
 // statFS answers wire.StatFS.

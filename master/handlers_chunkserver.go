@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -197,7 +198,7 @@ func (l *loop) toldAll(s *chunkd) {
 	}
 	s.told = true
 	l.slog.Info("chunkserver has reported its copies", "server", s.id, "addr", s.addr)
-	l.wakeServerWaits()
+	l.waits.Wake(wait.For(wait.ServerBack))
 	l.lost.Hurry() // it may have what the others lack
 	l.retryReconciles()
 }

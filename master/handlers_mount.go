@@ -91,21 +91,21 @@ func (l *loop) attr(ino inode.Ino) inode.Attr {
 // settled makes sure that no other mount has changes of ino which the master
 // does not know, nor has left any. If one may have, q is served again when it has told them.
 func (l *loop) settled(q *request, inos ...inode.Ino) bool {
-	w := &waiter{run: q.again}
+	w := l.waits.Group(q.again)
 	for _, ino := range inos {
 		if l.caps.Others(ino, sessionID(q.s))&inode.W != 0 {
 			l.revokeAll(w, q.s, ino, inode.W)
 		}
 		if l.trash.filling(ino) {
-			l.trash.whenFilled(l.await(w))
+			l.trash.whenFilled(w.Add())
 		}
 	}
-	if w.left == 0 {
+	if !w.Waiting() {
 		for _, ino := range inos {
 			l.awaitSize(w, ino)
 		}
 	}
-	return w.left == 0
+	return !w.Waiting()
 }
 
 // change makes a changing request of q's mount. The request to answer is the

@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -70,7 +71,7 @@ func (l *loop) setAttr(q *request, m *wire.SetAttr) {
 		}
 		if m.Valid&wire.SetSize != 0 {
 			if l.awaitLostTail(c, m.Ino) {
-				return nil, errParked
+				return nil, wait.ErrWaiting
 			}
 			l.lost.Cutting(m.Ino)
 		}
@@ -161,11 +162,11 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 		return
 	}
 	if l.heldBack(m.Ino) {
-		l.snaps.parked = append(l.snaps.parked, q)
+		l.waits.Until(wait.For(wait.SnapshotTaken), q.again)
 		return
 	}
 	if l.marked(m.Ino, q.s) {
-		l.acquires[m.Ino] = append(l.acquires[m.Ino], q)
+		l.waits.Until(unmarked(m.Ino), q.again)
 		return
 	}
 	c := l.change(q, wire.Once{})
@@ -178,7 +179,7 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 			return nil, err
 		}
 		if l.awaitLostTail(c, m.Ino) {
-			return nil, errParked
+			return nil, wait.ErrWaiting
 		}
 		return nil, nil
 	}
@@ -191,28 +192,6 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 		return l.attrReply(c.s, m.Ino)
 	})
 	l.begin(c)
-}
-
-// answerAcquires answers those Acquires of a mount that wait for an inode on
-// which the mount is about to be asked for rights.
-func (l *loop) answerAcquires(s *session, ino inode.Ino) {
-	list := l.acquires[ino]
-	if len(list) == 0 {
-		return
-	}
-	rest := list[:0]
-	for _, q := range list {
-		if q.s == s {
-			l.later(q.again)
-		} else {
-			rest = append(rest, q)
-		}
-	}
-	if len(rest) == 0 {
-		delete(l.acquires, ino)
-		return
-	}
-	l.acquires[ino] = rest
 }
 
 // release answers wire.Release.

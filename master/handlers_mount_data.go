@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/master/voters"
 	"github.com/varvefs/varve/status"
@@ -38,7 +39,7 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 		for n := have.all; n < m.Count; n++ {
 			if err := l.placeNext(place, c.s, m.Ino, m.First); err != nil {
 				if err == status.NoServers && l.awaitServers(c.q, func() { l.step(c) }) {
-					return nil, errParked
+					return nil, wait.ErrWaiting
 				}
 				return nil, err
 			}

@@ -343,7 +343,7 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 	if q.s != nil && l.st.Mirrors(m.Ino) == q.s.root {
 		reply.Parent = q.s.root
 	}
-	w := &waiter{run: q.again}
+	w := l.waits.Group(q.again)
 	ok := l.st.ReadDir(m.Ino, m.Cookie, limit+1, func(name string, cookie uint64, ino inode.Ino) bool {
 		if len(reply.Entries) == limit {
 			reply.End = false
@@ -359,12 +359,12 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 	for i := range reply.Entries {
 		l.revokeAll(w, q.s, reply.Entries[i].Attr.Ino, inode.W)
 	}
-	if w.left == 0 {
+	if !w.Waiting() {
 		for i := range reply.Entries {
 			l.awaitSize(w, reply.Entries[i].Attr.Ino)
 		}
 	}
-	if w.left > 0 {
+	if w.Waiting() {
 		return
 	}
 	if l.marked(m.Ino, q.s) || l.contended.Is(m.Ino, l.nanos()) {

@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/image"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -195,7 +196,7 @@ func (l *loop) askPath(q *request, text []byte) {
 	if err == nil {
 		ino, err = l.walk(q, args.Path)
 	}
-	if err != errParked {
+	if err != wait.ErrWaiting {
 		l.answer(q, &wire.InoArgs{Ino: uint64(ino)}, err)
 	}
 }

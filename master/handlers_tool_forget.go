@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -117,6 +118,6 @@ func (l *loop) forgot(s state.ServerInfo) {
 	delete(l.chunks.servers, s.ID)
 	l.chunks.plan.Forget(s.ID)
 	l.chunks.disks.ForgetServer(s.ID)
-	l.wakeServerWaits()
+	l.waits.Wake(wait.For(wait.ServerBack))
 	l.retryReconciles()
 }

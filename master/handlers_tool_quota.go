@@ -119,15 +119,16 @@ func (l *loop) askSetQuota(q *request, text []byte) {
 			return
 		}
 		quota, has := l.st.Quota(of)
-		w := &waiter{run: func() { l.answer(q, l.quotaInfo(&quota), nil) }}
+		answer := func() { l.answer(q, l.quotaInfo(&quota), nil) }
+		w := l.waits.Group(answer)
 		if has && !had {
 			l.recount(w, func(ino inode.Ino) bool { return l.countsIn(ino, of) })
 			for _, s := range l.sortedSessions() {
 				l.revokeAll(w, nil, s.root, inode.R|inode.W) // by which a mount knows whether owners have quotas
 			}
 		}
-		if w.left == 0 {
-			w.run()
+		if !w.Waiting() {
+			answer()
 		}
 	})
 }

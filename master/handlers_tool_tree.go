@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/rights"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -329,7 +330,7 @@ func (w *treeWalk) change() {
 		touch: func() []inode.Ino { return found },
 		op: func() (state.Op, error) {
 			if l := w.l; l.patient(w.q) && l.awaitAllNotes(c, found) {
-				return nil, errParked
+				return nil, wait.ErrWaiting
 			}
 			if !w.anyway {
 				found = slices.DeleteFunc(found, w.unread)

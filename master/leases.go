@@ -4,6 +4,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -41,7 +42,7 @@ func (l *loop) leasable(c *change, m *wire.Lease) (have leased, err error) {
 			// Granted by a reply that the mount never saw, and then taken for the
 			// lease of a dead writer: it ends first.
 			l.reconcileThen(k.ID, func() { l.step(c) })
-			err = errParked
+			err = wait.ErrWaiting
 		case k.Lease == c.s.id:
 			have.mine++
 			err = l.renewable(c, &k)
@@ -49,13 +50,13 @@ func (l *loop) leasable(c *change, m *wire.Lease) (have leased, err error) {
 			err = status.Errorf(status.NoServers, "chunk %v: the copies that a dead writer has left cannot be had", k.ID)
 		case k.Lease != 0, l.mayAdopt(&k):
 			l.reconcileThen(k.ID, func() { l.step(c) })
-			err = errParked
+			err = wait.ErrWaiting
 		case k.Shared:
 			err = l.ownChunk(c, chunkPlace{m.Ino, k.Index})
 		case len(l.validCopies(k.ID)) < min(l.cfg.MinCopies, int(l.attr(m.Ino).Goal)):
 			err = l.noCopies(c, k.ID)
 		case l.copyFirst(c, k.ID):
-			err = errParked
+			err = wait.ErrWaiting
 		}
 		return err == nil
 	})
@@ -67,10 +68,10 @@ func (l *loop) noCopies(c *change, id chunk.ID) error {
 	if !c.heard {
 		c.heard = true
 		l.newsThen(func() { l.step(c) })
-		return errParked
+		return wait.ErrWaiting
 	}
 	if l.awaitCopies(c.q, l.serversMissing() || len(l.chunks.disks.Away()) > 0, func() { l.step(c) }) {
-		return errParked
+		return wait.ErrWaiting
 	}
 	if l.lostForGood(id) {
 		return status.Errorf(status.IO, "chunk %v: no copy is left", id)
@@ -96,7 +97,7 @@ func (l *loop) renewable(c *change, k *state.ChunkSlot) error {
 		return nil
 	}
 	if l.serversMissing() && l.awaitServers(c.q, func() { l.step(c) }) {
-		return errParked
+		return wait.ErrWaiting
 	}
 	l.raiseThen(k.ID, nil, false, func(err error) {
 		if err != nil {
@@ -105,7 +106,7 @@ func (l *loop) renewable(c *change, k *state.ChunkSlot) error {
 		}
 		l.step(c)
 	})
-	return errParked
+	return wait.ErrWaiting
 }
 
 // likelyCopies lists those, and others that a writer may have written to under the lease of an earlier master: nobody has

@@ -11,6 +11,7 @@ import (
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/helm"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/locks"
 	"github.com/varvefs/varve/master/reconcile"
@@ -44,7 +45,8 @@ type loop struct {
 	hand    *hand     // what drives it instead of run; nil: nothing does
 	now     time.Time // when this turn began
 	ticked  time.Time // last tick
-	soon    []func()  // what this turn still has to do
+	waits   *wait.Table
+	soon    []func() // what this turn still has to do
 	taken   []func(*loop)
 	hurry   bool          // more work waits in this turn: leave the sending of replies to others
 	replies *link.Batch   // to the changes of the log entry that is being applied; nil: each leaves by itself
@@ -54,7 +56,6 @@ type loop struct {
 	// The changelog.
 	helm     *helm.Helm
 	epoch    uint64 // term that this master leads
-	early    []func()
 	batch    *batch
 	inFlight int
 	lastTime int64
@@ -62,8 +63,6 @@ type loop struct {
 	reached  atomic.Uint64 // index, for any goroutine
 	term     uint64
 
-	// Who asks for the leader (standby.go).
-	asking []*whoAsks
 	hangUp func() // closes all connections of mounts, tools and chunkservers
 	self   atomic.Pointer[wire.VoterBeat]
 
@@ -75,23 +74,20 @@ type loop struct {
 	historian *historian                // keeps figures of the past; nil where the loop is driven by hand
 
 	// Mounts.
-	sessions   map[uint64]*session
-	caps       *caps.Table
-	holders    []caps.Holder // scratch
-	names      map[nameKey]*nameLock
-	marks      map[inode.Ino]int32 // changes under way that touch an inode
-	marksBy    map[inoSession]int32
-	acquires   map[inode.Ino][]*request // waiting until a marked inode is free
-	contended  *caps.Contended
-	returning  int       // mounts not heard of since this master leads
-	former     time.Time // of the last entry before this master led
-	watched    time.Time // when somebody last asked who is busy
-	graceQueue []*request
-	locks      *locks.Table
-	quota      ledger
-	quotaWaits []func() // of who waits for what was lent
-	unnamed    *unnamed
-	snaps      snapshots
+	sessions  map[uint64]*session
+	caps      *caps.Table
+	holders   []caps.Holder // scratch
+	names     map[nameKey]*nameLock
+	marks     map[inode.Ino]int32 // changes under way that touch an inode
+	marksBy   map[inoSession]int32
+	contended *caps.Contended
+	returning int       // mounts not heard of since this master leads
+	former    time.Time // of the last entry before this master led
+	watched   time.Time // when somebody last asked who is busy
+	locks     *locks.Table
+	quota     ledger
+	unnamed   *unnamed
+	snaps     snapshots
 
 	trash *trashKeeper
 
@@ -196,6 +192,7 @@ func (l *loop) tick() {
 		l.wasDeaf(pause)
 	}
 	l.ticked = l.now
+	l.waits.Expire(l.nanos())
 	if l.helm.Ready() {
 		l.checkSessions()
 		l.quotaTick()
@@ -204,7 +201,6 @@ func (l *loop) tick() {
 		l.trash.tick()
 	}
 	l.imageTick()
-	l.tellLate()
 	l.followed()
 	if l.now.Sub(l.rateAt) >= time.Second {
 		l.measure()
@@ -274,12 +270,9 @@ func (l *loop) openAfter(op state.Op) {
 func (l *loop) becomeReady() {
 	l.helm.Serve()
 	l.isReady.Store(true)
-	for _, f := range l.early {
-		l.later(f)
-	}
-	l.early = nil
+	l.waits.Wake(wait.For(wait.Ready))
 	l.nextSnapshot()
-	l.tellWho()
+	l.waits.Wake(wait.For(wait.Leader))
 	l.tookOver()
 	l.describeSelf()
 }
@@ -292,7 +285,7 @@ func (l *loop) depose() {
 	}
 	l.isReady.Store(false)
 	l.hangUp()
-	l.batch, l.inFlight, l.early, l.soon = nil, 0, nil, nil
+	l.batch, l.inFlight, l.soon = nil, 0, nil
 	for _, s := range l.sessions {
 		s.conn = nil // what it has answered and is not yet served is about rights that are void
 	}
@@ -310,12 +303,11 @@ func (l *loop) clear() {
 	l.names = map[nameKey]*nameLock{}
 	l.marks = map[inode.Ino]int32{}
 	l.marksBy = map[inoSession]int32{}
-	l.acquires = map[inode.Ino][]*request{}
+	l.waits = wait.New(l.later)
 	l.returning = 0
-	l.graceQueue = nil
 	l.locks = locks.New()
 	l.chunks, l.lost = newChunkRoom(), reconcile.New()
-	l.quota, l.quotaWaits, l.unnamed = newLedger(), nil, newUnnamed(l.st)
+	l.quota, l.unnamed = newLedger(), newUnnamed(l.st)
 	l.trash.close()
 	l.trash = newTrashKeeper(l)
 	l.snaps = snapshots{}
@@ -328,7 +320,7 @@ func (l *loop) enter(q *request, m wire.Message) {
 			l.standby(q, m)
 			return
 		}
-		l.early = append(l.early, func() { l.enter(q, m) })
+		l.waits.Until(wait.For(wait.Ready), func() { l.enter(q, m) })
 		return
 	}
 	if q.s == nil && q.role() == wire.RoleMount && m.Kind() != wire.KindSessionOpen && m.Kind() != wire.KindWho {
@@ -342,7 +334,7 @@ func (l *loop) enter(q *request, m wire.Message) {
 		s.ops++
 	}
 	if l.inGrace() && !l.harmless(q, m) {
-		l.graceQueue = append(l.graceQueue, q)
+		l.waits.Until(wait.For(wait.GraceOver), q.again)
 		return
 	}
 	q.again()

@@ -47,10 +47,10 @@ func orderAll[R any, P interface {
 	wire.Message
 }](l *loop, to []chunk.Server, limit time.Duration, m wire.Message, done func([]reconcile.Answer[R])) {
 	answers := make([]reconcile.Answer[R], len(to))
-	w := &waiter{run: func() { done(answers) }}
-	last := l.await(w)
+	w := l.waits.Group(func() { done(answers) })
+	last := w.Add()
 	for i, id := range to {
-		a, answered := &answers[i], l.await(w)
+		a, answered := &answers[i], w.Add()
 		a.Server = id
 		l.order(id, limit, m, P(&a.Reply), func(err error) {
 			a.Err = err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -161,8 +162,8 @@ func (l *loop) allow(c *change, quotas []state.Quota, use inode.Usage) error {
 	if !fits(&use, &most) || l.now.After(c.patience) {
 		return l.exceeded(quotas, &use)
 	}
-	l.quotaWaits = append(l.quotaWaits, func() { l.step(c) })
-	return errParked
+	l.waits.Until(wait.For(wait.QuotaReturned), func() { l.step(c) })
+	return wait.ErrWaiting
 }
 
 // exceeded says which of the quotas has no room for a use.
@@ -196,11 +197,7 @@ func (l *loop) uncharge(c *change) {
 
 // quotaTick lets those try again who wait for what was lent, and looks which soft limits are passed.
 func (l *loop) quotaTick() {
-	waits := l.quotaWaits
-	l.quotaWaits = nil
-	for _, f := range waits {
-		l.later(f)
-	}
+	l.waits.Wake(wait.For(wait.QuotaReturned))
 	if !l.st.HasQuotas() {
 		return
 	}

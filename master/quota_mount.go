@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -107,7 +108,7 @@ func (l *loop) allowChunks(s *session, ino inode.Ino) error {
 
 // recount has mounts ask again for the inodes that they may change alone, where other quotas count than they know of. w, which may be
 // nil, waits for them.
-func (l *loop) recount(w *waiter, concerns func(inode.Ino) bool) {
+func (l *loop) recount(w *wait.Group, concerns func(inode.Ino) bool) {
 	list := l.caps.With(inode.W)
 	slices.Sort(list)
 	for _, ino := range slices.Compact(list) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/reconcile"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -94,44 +95,44 @@ func (l *loop) sizeless(ino inode.Ino) bool {
 }
 
 // awaitSize makes w wait until an inode may be shown, or there is a reason to look again.
-func (l *loop) awaitSize(w *waiter, ino inode.Ino) {
+func (l *loop) awaitSize(w *wait.Group, ino inode.Ino) {
 	if l.sizeless(ino) {
 		l.awaitNotes(w, l.lost.Unread(ino))
 	}
 }
 
 // awaitNotes makes w wait until the notes of some chunks are known, or could not be had.
-func (l *loop) awaitNotes(w *waiter, of []*reconcile.Lost) {
+func (l *loop) awaitNotes(w *wait.Group, of []*reconcile.Lost) {
 	for _, r := range of {
-		r.WhenNoted(l.await(w))
+		r.WhenNoted(w.Add())
 	}
 }
 
 // awaitAllNotes parks c until the notes of some files are known, or could not be had; false: they are known.
 func (l *loop) awaitAllNotes(c *change, files []inode.Ino) bool {
-	w := &waiter{run: func() { l.step(c) }}
+	w := l.waits.Group(func() { l.step(c) })
 	for _, ino := range files {
 		l.awaitNotes(w, l.lost.Unread(ino))
 	}
-	return w.left > 0
+	return w.Waiting()
 }
 
 // mayResize parks c, which changes size or times of a file, or lets a mount do so, until it is known
-// what a writer that is gone has synced: errParked, or an error when it cannot be known. What c cuts off,
+// what a writer that is gone has synced: wait.ErrWaiting, or an error when it cannot be known. What c cuts off,
 // being chunks from number cut on, does not matter.
 func (l *loop) mayResize(c *change, ino inode.Ino, cut uint64) error {
-	var wait []*reconcile.Lost
+	var unread []*reconcile.Lost
 	for _, r := range l.lost.Unread(ino) {
 		if info, ok := l.st.Chunk(r.ID); ok && uint64(info.Index) < cut {
-			wait = append(wait, r)
+			unread = append(unread, r)
 		}
 	}
 	switch {
-	case len(wait) == 0:
+	case len(unread) == 0:
 		return nil
 	case l.patient(c.q):
-		l.awaitNotes(&waiter{run: func() { l.step(c) }}, wait)
-		return errParked
+		l.awaitNotes(l.waits.Group(func() { l.step(c) }), unread)
+		return wait.ErrWaiting
 	}
 	return status.Errorf(status.NoServers, "inode %d: the copies that a dead writer has left cannot be had", ino)
 }
@@ -144,7 +145,7 @@ func (l *loop) mayTakeBack(c *change, ino inode.Ino, cut uint64) (err error) {
 		if k.Lease == 0 || l.lost.Get(k.ID) == nil {
 			return true
 		}
-		if err = errParked; l.patient(c.q) {
+		if err = wait.ErrWaiting; l.patient(c.q) {
 			l.reconcileThen(k.ID, func() { l.step(c) })
 		} else {
 			err = status.Errorf(status.NoServers, "inode %d: the copies that a dead writer has left cannot be had", ino)
@@ -213,7 +214,7 @@ func (l *loop) goOn(r *reconcile.Lost, next func(*reconcile.Facts) reconcile.Ste
 	case reconcile.LogNote:
 		l.logNote(r, step.Note)
 	case reconcile.AwaitNotes:
-		l.awaitNotes(&waiter{run: func() { l.tryReconcile(r) }}, l.lost.Unread(r.Ino))
+		l.awaitNotes(l.waits.Group(func() { l.tryReconcile(r) }), l.lost.Unread(r.Ino))
 	case reconcile.Compare:
 		orderAll(l, step.Servers, digestLimit, &wire.Digest{Epoch: l.epoch, Chunk: r.ID}, func(list []reconcile.Answer[wire.DigestReply]) {
 			r.Digests = doubtNoChunk(l.chunks.disks, list)

@@ -4,34 +4,16 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/caps"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/wire"
 )
 
 // maxRevoked bounds the items of one Recall message.
 const maxRevoked = 4096
 
-// waiter is something that goes on when a number of answers have come.
-type waiter struct {
-	left int
-	run  func()
-}
-
-// await makes w, which may be nil, wait for one more answer. That is told by the function.
-func (l *loop) await(w *waiter) func() {
-	if w == nil {
-		return nil
-	}
-	w.left++
-	return func() {
-		if w.left--; w.left == 0 {
-			l.later(w.run)
-		}
-	}
-}
-
 // revokeAll asks all sessions but s for those of their capabilities on ino that are in
 // drop, and makes w wait for them. Sessions that are gone are not asked.
-func (l *loop) revokeAll(w *waiter, s *session, ino inode.Ino, drop inode.Rights) {
+func (l *loop) revokeAll(w *wait.Group, s *session, ino inode.Ino, drop inode.Rights) {
 	l.holders = l.caps.Holders(l.holders[:0], ino, sessionID(s), drop)
 	for _, h := range l.holders {
 		l.revoke(w, l.sessions[h.Session], ino, h.Held&^drop)
@@ -39,20 +21,20 @@ func (l *loop) revokeAll(w *waiter, s *session, ino inode.Ino, drop inode.Rights
 }
 
 // revoke asks one session to keep no more than keep on ino. w may be nil.
-func (l *loop) revoke(w *waiter, s *session, ino inode.Ino, keep inode.Rights) {
+func (l *loop) revoke(w *wait.Group, s *session, ino inode.Ino, keep inode.Rights) {
 	if s.gone() {
 		l.seize(s, ino, keep)
 		return
 	}
-	if l.caps.Revoke(ino, s.id, keep, l.nanos(), l.await(w)) {
-		l.asked(s, ino)
+	if l.caps.Revoke(ino, s.id, keep, l.nanos(), w.Add()) {
+		l.asked(ino)
 	}
 }
 
 // revokeName tells all sessions but s that hold D on a directory that a name
 // there is about to change. In a contended directory D is taken from them
 // altogether: a revocation for each name would cost more than asking for a name again.
-func (l *loop) revokeName(w *waiter, s *session, k nameKey) {
+func (l *loop) revokeName(w *wait.Group, s *session, k nameKey) {
 	contended := l.contended.Changed(k.dir, sessionID(s), l.nanos())
 	l.holders = l.caps.Holders(l.holders[:0], k.dir, sessionID(s), inode.D)
 	for _, h := range l.holders {
@@ -61,16 +43,16 @@ func (l *loop) revokeName(w *waiter, s *session, k nameKey) {
 			l.seize(holder, k.dir, 0)
 		case contended:
 			l.revoke(w, holder, k.dir, 0)
-		case l.caps.RevokeName(k.dir, k.name, holder.id, l.nanos(), l.await(w)):
-			l.asked(holder, k.dir)
+		case l.caps.RevokeName(k.dir, k.name, holder.id, l.nanos(), w.Add()):
+			l.asked(k.dir)
 		}
 	}
 }
 
 // asked notes that a session will be asked for something on ino.
-func (l *loop) asked(s *session, ino inode.Ino) {
+func (l *loop) asked(ino inode.Ino) {
 	l.met.recalls.Inc()
-	l.answerAcquires(s, ino)
+	l.waits.Wake(unmarked(ino)) // an Acquire of the session that waits there is answered now
 }
 
 // sendRevocations sends what has gathered, when the loop has run out of other work.

@@ -9,6 +9,7 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/caps"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -98,7 +99,7 @@ func (l *loop) sessionOpen(q *request, m *wire.SessionOpen) {
 		return
 	}
 	root, err := l.walkDir(q, m.Path)
-	if err == errParked {
+	if err == wait.ErrWaiting {
 		return
 	}
 	if err != nil {
@@ -265,7 +266,7 @@ func (l *loop) sessionReply(s *session, kept []wire.Held) *wire.SessionReply {
 	}
 }
 
-// walk finds an inode by its path from the root. errParked: a mount may have changes on the way
+// walk finds an inode by its path from the root. wait.ErrWaiting: a mount may have changes on the way
 // that the master does not know, and q is served again when it has told them. A nil q asks nobody.
 func (l *loop) walk(q *request, path string) (inode.Ino, error) {
 	ino := inode.Root
@@ -274,7 +275,7 @@ func (l *loop) walk(q *request, path string) (inode.Ino, error) {
 			continue
 		}
 		if q != nil && !l.settled(q, ino) {
-			return 0, errParked
+			return 0, wait.ErrWaiting
 		}
 		next, ok := l.st.Lookup(ino, name)
 		if !ok {

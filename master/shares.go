@@ -3,6 +3,7 @@ package master
 import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -65,7 +66,7 @@ func (s *sharing) op(c *change) (state.Op, error) {
 		}
 		if id, dead := l.unreconciled(ino, 0, ^uint32(0)); dead && l.patient(c.q) {
 			l.reconcileThen(id, func() { l.step(c) })
-			return nil, errParked
+			return nil, wait.ErrWaiting
 		}
 	}
 	op, err := s.plan()

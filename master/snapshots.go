@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -35,13 +36,12 @@ const (
 // snapshots are made one after the other.
 type snapshots struct {
 	queue  []*snapshot
-	now    *snapshot  // nil: none is being made, or nobody waits for it any more
-	hold   inode.Ino  // nobody is granted W below; 0: nothing is held
-	parked []*request // for W there
-	step   uint32     // inodes and chunks of the next one
-	each   float64    // nanoseconds that one of them takes
-	flying int        // steps in the changelog
-	naming bool       // the copy is whole and is about to get its name
+	now    *snapshot // nil: none is being made, or nobody waits for it any more
+	hold   inode.Ino // nobody is granted W below; 0: nothing is held
+	step   uint32    // inodes and chunks of the next one
+	each   float64   // nanoseconds that one of them takes
+	flying int       // steps in the changelog
+	naming bool      // the copy is whole and is about to get its name
 }
 
 // snapshot is one that was asked for.
@@ -180,10 +180,7 @@ func (s *snapshot) over(ino inode.Ino, err error) {
 // letGo lets those have W again who wait for it.
 func (l *loop) letGo() {
 	l.snaps.hold = 0
-	for _, q := range l.snaps.parked {
-		l.later(q.again)
-	}
-	l.snaps.parked = nil
+	l.waits.Wake(wait.For(wait.SnapshotTaken))
 }
 
 // heldBack tells whether nobody is to be granted W on ino now.
@@ -198,11 +195,12 @@ func (l *loop) lateComer(m *wire.Make) bool { return m.Time == 0 && l.heldBack(m
 // round revokes W below the source once.
 func (s *snapshot) round() {
 	s.at, s.found = 0, false
-	s.look(&waiter{left: 1, run: s.settled})
+	w := s.l.waits.Group(s.settled)
+	s.look(w, w.Add())
 }
 
 // look goes on with a round.
-func (s *snapshot) look(w *waiter) {
+func (s *snapshot) look(w *wait.Group, done func()) {
 	l := s.l
 	if l.snaps.now != s {
 		return // this master was deposed
@@ -218,12 +216,10 @@ func (s *snapshot) look(w *waiter) {
 		l.revoke(w, l.sessions[h.session], h.ino, h.held&^inode.W)
 	}
 	if s.at != 0 {
-		l.in.post(func(*loop) { s.look(w) }) // false: the loop has ended
+		l.in.post(func(*loop) { s.look(w, done) }) // false: the loop has ended
 		return
 	}
-	if w.left--; w.left == 0 {
-		l.later(w.run)
-	}
+	done()
 }
 
 // settled goes on when all who held W have told what they did.
@@ -388,16 +384,16 @@ func (l *loop) nameCopy(copied *state.Copying) {
 	c.op = func() (state.Op, error) {
 		if !settled { // what stays because it is unchanged may have been changed by a mount that has not told yet
 			settled = true
-			w := &waiter{run: func() { l.step(c) }}
+			w := l.waits.Group(func() { l.step(c) })
 			for _, ino := range landing.Kept {
 				l.revokeAll(w, nil, ino, inode.W)
 			}
-			if w.left > 0 {
-				return nil, errParked
+			if w.Waiting() {
+				return nil, wait.ErrWaiting
 			}
 		}
 		op, err := l.endOfCopy(c, copied, &landing)
-		if err != nil && err != errParked && err != errMoved {
+		if err != nil && err != wait.ErrWaiting && err != errMoved {
 			refused = err
 			return &state.SnapshotEnd{Drop: true}, nil
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -197,10 +198,7 @@ func (l *loop) warmUp() {
 			l.in.post(func(*loop) { step() }) // false: the loop has ended
 		default:
 			room.isWarm = true
-			for _, f := range room.whenWarm {
-				l.later(f)
-			}
-			room.whenWarm = nil
+			l.waits.Wake(wait.For(wait.ReportsLoaded))
 		}
 	}
 	step()
@@ -212,13 +210,7 @@ func (l *loop) whenWarm(f func()) {
 		f()
 		return
 	}
-	l.chunks.whenWarm = append(l.chunks.whenWarm, f)
-}
-
-// whoAsks is a question who leads that waits for its answer.
-type whoAsks struct {
-	q     *request
-	until time.Time
+	l.waits.Until(wait.For(wait.ReportsLoaded), f)
 }
 
 // maxAsking bounds the questions that wait; further ones are answered at once.
@@ -226,23 +218,4 @@ const maxAsking = 10_000
 
 func (l *loop) whoReply() *wire.WhoReply {
 	return &wire.WhoReply{Leads: l.helm.Ready(), Epoch: l.epoch, Masters: l.masters()}
-}
-
-// tellWho answers all who wait to hear who leads: this master does.
-func (l *loop) tellWho() {
-	for _, a := range l.asking {
-		l.reply(a.q, l.whoReply())
-	}
-	l.asking = nil
-}
-
-// tellLate answers those who have waited long enough.
-func (l *loop) tellLate() {
-	l.asking = slices.DeleteFunc(l.asking, func(a *whoAsks) bool {
-		late := l.now.After(a.until)
-		if late {
-			l.reply(a.q, l.whoReply())
-		}
-		return late
-	})
 }

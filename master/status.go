@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
@@ -261,7 +262,7 @@ func (l *loop) measure() {
 		held, waiting := l.locks.Len()
 		f.leaderFigures = leaderFigures{
 			sessions: float64(len(l.sessions)), rights: float64(l.caps.Len()), locks: float64(held), lockWaiters: float64(waiting),
-			under: float64(p.UnderGoal), missing: float64(p.Missing), over: float64(p.OverGoal), graceWaiting: float64(len(l.graceQueue)),
+			under: float64(p.UnderGoal), missing: float64(p.Missing), over: float64(p.OverGoal), graceWaiting: float64(l.waits.Count(wait.For(wait.GraceOver))),
 			quotas: float64(len(l.st.Quotas())), quotasFull: float64(l.troubledQuotas()),
 			disksAway: float64(len(l.chunks.disks.Away())),
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -130,7 +131,7 @@ func (k *trashKeeper) wake() {
 func (k *trashKeeper) takeTurn(c *change) error {
 	if other := k.restorer; other != nil && other != c && other.locked || k.l.st.Trash().Filling() != 0 {
 		k.whenFilled(func() { k.l.later(func() { k.l.step(c) }) })
-		return errParked
+		return wait.ErrWaiting
 	}
 	k.restorer = c
 	return nil
@@ -152,7 +153,7 @@ func (k *trashKeeper) readable(q *request, ino inode.Ino) bool {
 		return true
 	}
 	if l.inGrace() {
-		l.graceQueue = append(l.graceQueue, q)
+		l.waits.Until(wait.For(wait.GraceOver), q.again)
 		return false
 	}
 	l.begin(&change{
@@ -216,8 +217,8 @@ func (k *trashKeeper) settled(q *request, dir inode.Ino, name string) bool {
 	}
 	ino, _ := l.st.Lookup(dir, name)
 	if e, _ := l.st.Trash().Entry(ino); e.Role == state.RemovedLink && l.now.UnixNano()-e.Removed < state.LinkCatchUp {
-		w := &waiter{run: q.again} // the mount that asks, too, may not have reported the size of the file yet
-		if l.revokeAll(w, nil, e.Target, inode.W); w.left > 0 {
+		w := l.waits.Group(q.again) // the mount that asks, too, may not have reported the size of the file yet
+		if l.revokeAll(w, nil, e.Target, inode.W); w.Waiting() {
 			return false
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/trash"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 )
@@ -48,7 +49,7 @@ func (m *moveOut) allow(l *loop, c *change, e *state.TrashEntry, to inode.Ino) e
 			if !k.resume(func() { l.step(c) }, func(err error) { l.drop(c, err) }) {
 				return status.Closed
 			}
-			return errParked
+			return wait.ErrWaiting
 		}
 		step, more := m.plan.next()
 		if m.cost = step.Cost; m.cost != nil || !more {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/trash"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -201,8 +202,8 @@ func (w *trashWork) bringBack(batch []trash.Step) {
 	}
 	c.done = func(res state.Result) {
 		w.k.changed(&res)
-		wait := &waiter{run: w.later}
-		defer l.await(wait)() // or it would run before all that it waits for is known
+		all := w.k.l.waits.Group(w.later)
+		defer all.Add()() // or it would run before all that it waits for is known
 		dirs := map[inode.Ino]bool{home: true}
 		for i := range allowed {
 			switch {
@@ -212,11 +213,11 @@ func (w *trashWork) bringBack(batch []trash.Step) {
 				w.failed(allowed[i].Path, res.Codes[i])
 			default:
 				dirs[res.Names[i].Dir] = true
-				w.restored(&allowed[i], res.Names[i], wait)
+				w.restored(&allowed[i], res.Names[i], all)
 			}
 		}
 		for dir := range dirs { // a mount may have cached that the names are free
-			l.revokeAll(wait, nil, dir, inode.R|inode.W|inode.D)
+			l.revokeAll(all, nil, dir, inode.R|inode.W|inode.D)
 		}
 	}
 	l.begin(c)
@@ -231,8 +232,8 @@ func (w *trashWork) allow(c *change, batch []trash.Step, home inode.Ino) (allowe
 	}
 	refused := make([]error, len(batch))
 	for i := range batch {
-		if refused[i] = allowRestore(w.k.l, c, batch[i].Cost, home); refused[i] == errParked {
-			return nil, errParked
+		if refused[i] = allowRestore(w.k.l, c, batch[i].Cost, home); refused[i] == wait.ErrWaiting {
+			return nil, wait.ErrWaiting
 		}
 	}
 	for i, err := range refused {
@@ -246,7 +247,7 @@ func (w *trashWork) allow(c *change, batch []trash.Step, home inode.Ino) (allowe
 }
 
 // restored notes in the answer that an entry has a name again. wait waits for all that comes back with a directory.
-func (w *trashWork) restored(step *trash.Step, at state.NamePlace, wait *waiter) {
+func (w *trashWork) restored(step *trash.Step, at state.NamePlace, all *wait.Group) {
 	l := w.k.l
 	if len(w.reply.Items) < trashListed {
 		item := w.item(step.Path)
@@ -258,7 +259,7 @@ func (w *trashWork) restored(step *trash.Step, at state.NamePlace, wait *waiter)
 		w.reply.Inodes, w.reply.Bytes = w.reply.Inodes+1, w.reply.Bytes+l.attr(ino).Size
 		return
 	}
-	done := l.await(wait)
+	done := all.Add()
 	w.k.whenFilled(func() {
 		r, n := &w.reply, l.st.Trash().Filled()
 		r.Inodes, r.Bytes, r.Left, r.Partial = r.Inodes+n.Inodes, r.Bytes+n.Bytes, r.Left+n.Left, r.Partial+n.Partial
