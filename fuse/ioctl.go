@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -17,38 +16,54 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Tools such as 'varve goal' ask the mount on which their path lies; wire.Tool says how.
-// To let them ask more, add a line to toolQuestions.
+// Tools such as 'varve goal' ask the mount on which their path lies; wire.Tool says how. The mount adds who asks and about
+// which inode, and the master decides. The mount checks only what the master cannot see: the bind mount through which the
+// question came (ioctl_bind.go).
 
-// toolQuestions has what a tool may ask about an inode. Each gives its answer in JSON.
-var toolQuestions = map[string]func(*toolQuestion) ([]byte, error){
-	wire.AskCluster:   (*toolQuestion).cluster,
-	wire.AskFileInfo:  (*toolQuestion).aboutInode,
-	wire.AskDirInfo:   (*toolQuestion).aboutInode,
-	wire.AskCheckFile: (*toolQuestion).aboutInode,
-	wire.AskPaths:     (*toolQuestion).paths,
-	wire.AskRepair:    (*toolQuestion).repair,
-	wire.AskSustained: (*toolQuestion).sustained,
-	wire.AskGetGoal:   (*toolQuestion).ofTree,
-	wire.AskCount:     (*toolQuestion).ofTree,
-	wire.AskSetGoal:   (*toolQuestion).ofTree,
-	wire.AskSet:       (*toolQuestion).ofTree,
-	wire.AskSetFlags:  (*toolQuestion).setFlags,
+// toolRow is how the mount treats a question.
+type toolRow struct {
+	answer func(*toolQuestion) ([]byte, error) // in JSON
+	reach  reach
+	reads  bool // changes nothing: a read-only bind mount lets it pass
+}
 
-	wire.AskGetQuota:   (*toolQuestion).quota,
-	wire.AskSetQuota:   (*toolQuestion).quota,
-	wire.AskListQuotas: (*toolQuestion).quotas,
-	wire.AskReachable:  (*toolQuestion).reachable,
-	wire.AskCopyTree:   (*toolQuestion).copyTree,
-	wire.AskShare:      (*toolQuestion).share,
-	wire.AskDropCopy:   (*toolQuestion).dropCopy,
+// reach is how far a question looks.
+type reach uint8
 
-	wire.AskTrashList:    (*toolQuestion).listTrash,
-	wire.AskTrashRestore: (*toolQuestion).workOnTrash,
-	wire.AskTrashPurge:   (*toolQuestion).workOnTrash,
+const (
+	wholeMount reach = iota // beyond the open inode, as far as the process can
+	subtree                 // at the open inode and what is below it; its answer may have paths
+	inodeOnly               // its answer has nothing from outside of the open inode
+)
 
-	wire.AskTrashRestoreSome: (*toolQuestion).workOnTrash,
-	wire.AskTrashPurgeSome:   (*toolQuestion).workOnTrash,
+// toolQuestions has what a tool may ask about an inode.
+var toolQuestions = map[string]toolRow{
+	wire.AskCluster:   {answer: (*toolQuestion).cluster, reach: inodeOnly, reads: true},
+	wire.AskReachable: {answer: (*toolQuestion).reachable, reach: inodeOnly, reads: true},
+	wire.AskGetGoal:   {answer: (*toolQuestion).ofTree, reach: inodeOnly, reads: true},
+	wire.AskCount:     {answer: (*toolQuestion).ofTree, reach: inodeOnly, reads: true},
+	wire.AskGetQuota:  {answer: (*toolQuestion).quota, reach: inodeOnly, reads: true},
+
+	wire.AskFileInfo:  {answer: (*toolQuestion).aboutInode, reach: subtree, reads: true},
+	wire.AskDirInfo:   {answer: (*toolQuestion).aboutInode, reach: subtree, reads: true},
+	wire.AskCheckFile: {answer: (*toolQuestion).aboutInode, reach: subtree, reads: true},
+	wire.AskPaths:     {answer: (*toolQuestion).paths, reach: subtree, reads: true},
+	wire.AskRepair:    {answer: (*toolQuestion).repair, reach: subtree},
+	wire.AskSetGoal:   {answer: (*toolQuestion).ofTree, reach: subtree},
+	wire.AskSet:       {answer: (*toolQuestion).ofTree, reach: subtree},
+	wire.AskSetFlags:  {answer: (*toolQuestion).setFlags, reach: subtree},
+	wire.AskSetQuota:  {answer: (*toolQuestion).quota, reach: subtree},
+	wire.AskCopyTree:  {answer: (*toolQuestion).copyTree, reach: subtree},
+	wire.AskShare:     {answer: (*toolQuestion).share, reach: subtree},
+	wire.AskDropCopy:  {answer: (*toolQuestion).dropCopy, reach: subtree},
+
+	wire.AskSustained:        {answer: (*toolQuestion).sustained, reads: true},
+	wire.AskListQuotas:       {answer: (*toolQuestion).quotas, reads: true},
+	wire.AskTrashList:        {answer: (*toolQuestion).listTrash, reads: true},
+	wire.AskTrashRestore:     {answer: (*toolQuestion).workOnTrash},
+	wire.AskTrashRestoreSome: {answer: (*toolQuestion).workOnTrash},
+	wire.AskTrashPurge:       {answer: (*toolQuestion).workOnTrash},
+	wire.AskTrashPurgeSome:   {answer: (*toolQuestion).workOnTrash},
 }
 
 // informPatience is how long a question waits at most for what is being written.
@@ -133,16 +148,16 @@ func (f *fileSystem) answerTool(ctx *request, who gofuse.Caller, h *handle, head
 	if err := wire.DecodeBody(head.Kind, body, &q.Tool); err != nil {
 		return nil, err
 	}
-	answer, ok := toolQuestions[q.What]
+	row, ok := toolQuestions[q.What]
 	if !ok {
 		return nil, status.Errorf(status.Unsupported, "question %q", q.What)
 	}
-	err := q.confine()
+	err := q.confine(row)
 	if err == nil {
 		err = q.findName()
 	}
 	if err == nil {
-		q.now.json, err = answer(q)
+		q.now.json, err = row.answer(q)
 	}
 	if err != nil {
 		return nil, err
@@ -245,25 +260,6 @@ func (q *toolQuestion) paths() ([]byte, error) {
 		return nil, status.Access
 	}
 	return json.Marshal(reply)
-}
-
-// finds says whether the user can list the directory that has path, from dir on.
-func (q *toolQuestion) finds(dir inode.Ino, path string) bool {
-	for {
-		a, err := q.f.client.GetAttr(q.ctx, dir)
-		if err != nil || !q.may(&a.Attr, inode.MayExec) {
-			return false
-		}
-		name, rest, more := strings.Cut(path, "/")
-		if !more {
-			return q.may(&a.Attr, inode.MayRead)
-		}
-		n, err := q.f.client.Lookup(q.ctx, dir, name)
-		if err != nil {
-			return false
-		}
-		dir, path = n.Attr.Ino, rest
-	}
 }
 
 // sustained lists removed files that are open anywhere, for users their own.

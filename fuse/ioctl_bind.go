@@ -18,21 +18,6 @@ import (
 // kernel holds ordinary calls to that, but passes every ioctl on, and does not say through which mount it came. /proc
 // does, where the mount may read it.
 
-// changingQuestions are those that change something.
-var changingQuestions = []string{
-	wire.AskSetGoal, wire.AskSet, wire.AskSetFlags, wire.AskRepair, wire.AskSetQuota, wire.AskCopyTree, wire.AskShare,
-	wire.AskDropCopy, wire.AskTrashRestore, wire.AskTrashPurge, wire.AskTrashRestoreSome, wire.AskTrashPurgeSome,
-}
-
-// localQuestions change nothing, and their answers have nothing from outside of the open inode.
-var localQuestions = []string{wire.AskCluster, wire.AskGetGoal, wire.AskCount, wire.AskGetQuota, wire.AskReachable}
-
-// farQuestions reach beyond the open inode, unless the master knows wire.BindRoots.
-var farQuestions = []string{
-	wire.AskSustained, wire.AskListQuotas,
-	wire.AskTrashList, wire.AskTrashRestore, wire.AskTrashPurge, wire.AskTrashRestoreSome, wire.AskTrashPurgeSome,
-}
-
 // confinement is what a tool's process sees of the mount. The zero value is all of it.
 type confinement struct {
 	root inode.Ino
@@ -41,12 +26,12 @@ type confinement struct {
 }
 
 // confine finds out what the process sees of the mount, and refuses what it cannot be held to.
-func (q *toolQuestion) confine() error {
-	if slices.Contains(localQuestions, q.What) {
+func (q *toolQuestion) confine(row toolRow) error {
+	if row.reach == inodeOnly {
 		return nil
 	}
 	q.ctx.Waits()
-	changes := slices.Contains(changingQuestions, q.What)
+	changes := !row.reads
 	via, err := routeOf(q.who.Pid, q.f.minor, q.ino)
 	switch {
 	case err != nil:
@@ -71,15 +56,10 @@ func (q *toolQuestion) confine() error {
 	if q.sees.assumed || q.sees.root != 0 && !q.isBelow(q.sees.root) {
 		q.sees = confinement{root: q.ino, assumed: true}
 	}
-	if q.sees.root == 0 || q.sees.root == q.f.client.Root() || !slices.Contains(farQuestions, q.What) {
+	if q.sees.root == 0 || q.sees.root == q.f.client.Root() || row.reach != wholeMount {
 		return nil
 	}
-	features, err := q.f.client.MasterFeatures(q.ctx)
-	if err == nil && !features.Has(wire.BindRoots) {
-		err = status.Errorf(status.Perm, "the master is of an earlier version, which cannot confine tools to a bind mount: "+
-			"ask on the mount itself, or upgrade the masters")
-	}
-	return err
+	return q.checkConfinable()
 }
 
 // privileged says whether the process could mount the whole file system itself.

@@ -1,13 +1,10 @@
 package fuse
 
 import (
-	"slices"
-
-	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
-// quota answers questions about one quota. Everybody may see that of a directory which he can open, and his own; only the superuser sets them.
+// quota answers questions about one quota.
 func (q *toolQuestion) quota() ([]byte, error) {
 	q.inform()
 	var args wire.QuotaArgs
@@ -15,12 +12,8 @@ func (q *toolQuestion) quota() ([]byte, error) {
 		return nil, err
 	}
 	args.Ino, args.User = uint64(q.ino), q.asker()
-	switch {
-	case q.who.Uid == 0:
-	case q.What == wire.AskSetQuota:
-		return nil, status.Errorf(status.Perm, "only root may set quotas")
-	case args.Of == wire.QuotaOfUser && args.ID != q.who.Uid, args.Of == wire.QuotaOfGroup && !slices.Contains(groupsOf(&q.who), args.ID):
-		return nil, status.Errorf(status.Perm, "only root may see the quota of others")
+	if err := q.checkQuota(&args); err != nil {
+		return nil, err
 	}
 	return q.ask(args)
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/varvefs/varve/internal/json"
@@ -13,12 +12,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// viewQuestions only look. Whoever is asked has the leader answer them.
-var viewQuestions = []string{
-	wire.AskMissing, wire.AskOpenFiles, wire.AskLocks, wire.AskOperations, wire.AskTop, wire.AskHistory,
-}
-
-// viewPatience is how long another master may take to answer one.
+// viewPatience is how long another master may take to answer a question that is forwarded to it.
 const viewPatience = 3 * time.Second
 
 // Ask puts a question of wire.Admin for a program of this process, and gives the leader's answer, whichever
@@ -29,18 +23,15 @@ func (m *Master) Ask(ctx context.Context, what string, args []byte) ([]byte, err
 		err  error
 	}
 	done := make(chan result, 1)
-	ask := &wire.Admin{What: what, Args: args}
-	q := &request{start: time.Now(), local: func(answer wire.Message, err error) {
+	q := &request{role: tools, m: &wire.Admin{What: what, Args: args}, start: time.Now()}
+	q.local = func(answer wire.Message, err error) {
 		r := result{err: err}
 		if reply, ok := answer.(*wire.AdminReply); ok {
 			r.text = reply.JSON
 		}
 		done <- r
-	}}
-	if !m.in.post(func(l *loop) {
-		q.again = func() { l.admin(q, ask) }
-		l.enter(q, ask)
-	}) {
+	}
+	if !m.in.post(q.enter) {
 		return nil, status.Errorf(status.Closed, "the master stops")
 	}
 	select {
@@ -152,9 +143,4 @@ func toLeader(addr string, cfg Config, patience time.Duration, what string, args
 		return nil, err
 	}
 	return reply.JSON, nil
-}
-
-// passes says whether a master that does not lead has a question answered by the leader.
-func (q *request) passes(m *wire.Admin) bool {
-	return q.local != nil || slices.Contains(viewQuestions, m.What)
 }

@@ -66,14 +66,8 @@ type inoSession struct {
 
 // begin sets a change going.
 func (l *loop) begin(c *change) {
-	if c.s != nil {
-		if c.s.readOnly {
-			c.fail(status.ReadOnly)
-			return
-		}
-		if c.once.Seq != 0 && l.repeated(c) {
-			return
-		}
+	if c.s != nil && c.once.Seq != 0 && l.repeated(c) {
+		return
 	}
 	l.lockNames(c)
 }

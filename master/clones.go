@@ -155,14 +155,14 @@ func (k *cloning) tell(err error) {
 func (l *loop) unknownClone(id chunk.ID) bool { return l.chunks.clones.making[id] != nil }
 
 // serverKnows takes the notice of a chunkserver that says what it knows.
-func (d *chunkserverHandler) serverKnows(c *link.Conn, r *link.Request) {
+func (g *gate) serverKnows(c *link.Conn, r *link.Request) {
 	var m wire.Knows
 	err := r.Decode(&m)
 	r.Free()
 	if err != nil {
 		return
 	}
-	d.in.post(func(l *loop) {
+	g.in.post(func(l *loop) {
 		if s, _ := c.Value().(*chunkd); s != nil && s.conn == c {
 			s.knows = m.Features
 		}

@@ -1,8 +1,6 @@
 package master
 
 import (
-	"slices"
-
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/wire"
@@ -37,40 +35,45 @@ func (l *loop) checkGrace() {
 	l.later(l.retryReconciles)
 }
 
-// harmless tells whether a request may be served while mounts are missing: it
-// needs no right, or its session has confirmed one that excludes others', or it
-// was executed before the master changed.
-func (l *loop) harmless(q *request, m wire.Message) bool {
-	if q.role() == wire.RoleChunkd {
-		return true
+// The conditions below let a request through while mounts are missing.
+
+// repeats reports whether a request was executed before the leader changed, so that only its answer is due.
+func repeats(l *loop, q *request) bool {
+	m, ok := q.m.(interface{ OnceOf() *wire.Once })
+	if ok {
+		_, ok = l.st.Replied(q.s.id, m.OnceOf().Seq)
 	}
-	switch m := m.(type) {
-	case *wire.Who, *wire.SessionOpen, *wire.SessionClose, *wire.Ping, *wire.Layout, *wire.StatFS, *wire.Release,
-		*wire.LockCancel, *wire.Clock, *wire.KnowsNotes, *wire.Knows, *wire.StatDir, *wire.NextChunk, *wire.Activity, *wire.Faults:
-		return true
-	case *wire.Admin:
-		return !slices.Contains(changingQuestions, m.What)
-	case *wire.Lock: // what a missing mount holds is not known
-		return m.Type == wire.LockFree && !m.Test
-	case *wire.GetAttr:
-		return l.caps.Held(m.Ino, q.s.id)&inode.R != 0
+	return ok
+}
+
+// unlocks reports whether a wire.Lock only releases. For all else the locks of the missing mounts would have to be known.
+func unlocks(_ *loop, q *request) bool {
+	m := q.m.(*wire.Lock)
+	return m.Type == wire.LockFree && !m.Test
+}
+
+// holdsAttr reports whether the session of a wire.GetAttr has confirmed R on the inode, so that no other holds W.
+func holdsAttr(l *loop, q *request) bool {
+	return l.caps.Held(q.m.(*wire.GetAttr).Ino, q.s.id)&inode.R != 0
+}
+
+// holdsFiles reports whether the session has confirmed W on all files that a request writes to.
+func holdsFiles(l *loop, q *request) bool {
+	holds := func(ino inode.Ino) bool { return l.caps.Held(ino, q.s.id)&inode.W != 0 }
+	switch m := q.m.(type) {
 	case *wire.Lease:
-		return l.caps.Held(m.Ino, q.s.id)&inode.W != 0
+		return holds(m.Ino)
 	case *wire.LeaseFail:
-		return l.caps.Held(m.Ino, q.s.id)&inode.W != 0
+		return holds(m.Ino)
 	case *wire.LeaseRefill:
-		return l.caps.Held(m.Ino, q.s.id)&inode.W != 0
+		return holds(m.Ino)
 	case *wire.Commit:
 		for i := range m.Files {
-			if l.caps.Held(m.Files[i].Ino, q.s.id)&inode.W == 0 {
+			if !holds(m.Files[i].Ino) {
 				return false
 			}
 		}
 		return true
-	}
-	if o, ok := m.(interface{ OnceOf() *wire.Once }); ok {
-		_, replied := l.st.Replied(q.s.id, o.OnceOf().Seq)
-		return replied
 	}
 	return false
 }

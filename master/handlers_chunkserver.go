@@ -5,48 +5,12 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
-
-// chunkserverHandler serves the connections of chunkservers.
-type chunkserverHandler struct{ in *inbox }
-
-var chunkserverHandlers = map[wire.Kind]handler{
-	wire.KindRegister: serve((*loop).register),
-	wire.KindReport:   serve((*loop).report),
-	wire.KindBeat:     serve((*loop).beat),
-	wire.KindDiskLoad: serve((*loop).diskLoad),
-	wire.KindProbe:    answerProbe,
-	wire.KindFaults:   serve((*loop).faults),
-	wire.KindTrouble:  serve((*loop).trouble),
-	wire.KindClock:    serve((*loop).clock),
-	wire.KindOldNotes: serve((*loop).oldNotes),
-}
-
-// Serve decodes a request and hands it to the loop.
-func (d *chunkserverHandler) Serve(c *link.Conn, r *link.Request) {
-	if r.Notice && r.Kind == wire.KindKnows {
-		d.serverKnows(c, r)
-		return
-	}
-	dispatch(chunkserverHandlers, d.in, c, r)
-}
-
-// Pause has the loop serve what has come.
-func (d *chunkserverHandler) Pause(*link.Conn) { d.in.ring() }
-
-// Opened does nothing: a chunkserver begins with Register.
-func (d *chunkserverHandler) Opened(*link.Conn) {}
-
-// Closed tells the loop that a chunkserver's connection has ended.
-func (d *chunkserverHandler) Closed(c *link.Conn, _ error) {
-	d.in.post(func(l *loop) { l.serverGone(c) })
-}
 
 // register answers wire.Register.
 func (l *loop) register(q *request, m *wire.Register) {

@@ -86,10 +86,6 @@ func (l *loop) setAttr(q *request, m *wire.SetAttr) {
 // wasRead answers wire.WasRead. An access time that is older than another change of the inode, or
 // about to be, says nothing.
 func (l *loop) wasRead(q *request, m *wire.WasRead) {
-	if q.s.readOnly {
-		l.refuse(q, status.ReadOnly)
-		return
-	}
 	for _, r := range m.Inodes {
 		a, ok := l.st.Attr(r.Ino)
 		at := min(r.Time, l.now.UnixNano())
@@ -154,7 +150,7 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 	case m.Rights&inode.D != 0 && !l.contended.Is(m.Ino, l.nanos()):
 		l.grantNames(q.s, m.Ino)
 	}
-	if m.Rights&inode.W == 0 || m.Rights&inode.D != 0 {
+	if acquiresNoWrite(l, q) {
 		if l.settled(q, m.Ino) {
 			l.grantAlone(q.s, m.Ino, m.Rights&inode.W != 0)
 			l.reply(q, l.attrReply(q.s, m.Ino))
@@ -192,6 +188,12 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 		return l.attrReply(c.s, m.Ino)
 	})
 	l.begin(c)
+}
+
+// acquiresNoWrite reports whether a wire.Acquire does not insist on W: with D, it takes W only if that is free.
+func acquiresNoWrite(_ *loop, q *request) bool {
+	want := q.m.(*wire.Acquire).Rights
+	return want&inode.W == 0 || want&inode.D != 0
 }
 
 // release answers wire.Release.

@@ -1,12 +1,9 @@
 package master
 
 import (
-	"slices"
-
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/json"
-	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/image"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/placement"
@@ -17,120 +14,6 @@ import (
 
 // maxListed bounds the chunks that one FileInfo names.
 const maxListed = 8192
-
-// toolHandler serves the connections of tools.
-type toolHandler struct{ in *inbox }
-
-var toolHandlers = map[wire.Kind]handler{
-	wire.KindAdmin:  serve((*loop).admin),
-	wire.KindStatFS: serve((*loop).statFS),
-	wire.KindWho:    serve((*loop).who),
-}
-
-// Serve decodes a question and hands it to the loop.
-func (d *toolHandler) Serve(c *link.Conn, r *link.Request) { dispatch(toolHandlers, d.in, c, r) }
-
-// Pause has the loop serve what has come.
-func (d *toolHandler) Pause(*link.Conn) { d.in.ring() }
-
-// question answers one kind of wire.Admin. Its error becomes the reply's.
-type question func(l *loop, q *request, args []byte)
-
-// questions has what a tool may ask.
-var questions = map[string]question{
-	wire.AskStatus:     (*loop).askStatus,
-	wire.AskPath:       (*loop).askPath,
-	wire.AskFileInfo:   askFor((*loop).askFileInfo),
-	wire.AskDirInfo:    askFor((*loop).askDirInfo),
-	wire.AskCheckFile:  askFor((*loop).askCheckFile),
-	wire.AskGetGoal:    askFor((*loop).askGetGoal),
-	wire.AskSetGoal:    (*loop).askSet,
-	wire.AskSet:        (*loop).askSet,
-	wire.AskSetFlags:   (*loop).askSetFlags,
-	wire.AskCount:      (*loop).askCount,
-	wire.AskPaths:      askFor((*loop).askPaths),
-	wire.AskRepair:     (*loop).askRepair,
-	wire.AskSustained:  askFor((*loop).askSustained),
-	wire.AskCopyTree:   (*loop).askCopyTree,
-	wire.AskShare:      (*loop).askShare,
-	wire.AskDropCopy:   (*loop).askDropCopy,
-	wire.AskForget:     (*loop).askForget,
-	wire.AskForgetDisk: forgetDisk,
-	wire.AskMaintain:   (*loop).askMaintain,
-	wire.AskEndSession: (*loop).askEndSession,
-	wire.AskSnapshot:   (*loop).askSaveImage,
-	wire.AskCutOff:     ask((*loop).askCutOff),
-	wire.AskHandover:   (*loop).askHandover,
-	wire.AskAddVoter:   (*loop).askAdd,
-	wire.AskDropVoter:  (*loop).askRemove,
-
-	wire.AskGetQuota:   askFor((*loop).askGetQuota),
-	wire.AskSetQuota:   (*loop).askSetQuota,
-	wire.AskListQuotas: askFor((*loop).askListQuotas),
-
-	wire.AskTrashList:        withTrash(askFor(askTrashList)),
-	wire.AskTrashRestore:     withTrash(askTrashRestore),
-	wire.AskTrashRestoreSome: withTrash(askTrashRestore),
-	wire.AskTrashPurge:       withTrash(askTrashPurge),
-	wire.AskTrashPurgeSome:   withTrash(askTrashPurge),
-	wire.AskTrashFiles:       askFor(askTrashFiles),
-
-	wire.AskPast: (*loop).askPast,
-
-	wire.AskHistory:    (*loop).askHistory,
-	wire.AskMissing:    (*loop).askMissing,
-	wire.AskOperations: (*loop).askOperations,
-	wire.AskTop:        (*loop).askTop,
-	wire.AskOpenFiles:  (*loop).askOpenFiles,
-	wire.AskLocks:      (*loop).askLocks,
-}
-
-// mountQuestions are those that a mount may pass on for the tools that work through it:
-// about an inode that they have opened there.
-var mountQuestions = []string{
-	wire.AskSetFlags,
-	wire.AskGetQuota, wire.AskSetQuota, wire.AskListQuotas,
-	wire.AskFileInfo, wire.AskDirInfo, wire.AskCheckFile, wire.AskGetGoal, wire.AskSetGoal, wire.AskSet, wire.AskCount,
-	wire.AskPaths, wire.AskRepair, wire.AskSustained,
-	wire.AskTrashList, wire.AskTrashRestore, wire.AskTrashPurge, wire.AskTrashFiles, wire.AskTrashRestoreSome, wire.AskTrashPurgeSome,
-	wire.AskCopyTree, wire.AskShare, wire.AskDropCopy,
-}
-
-// changingQuestions are those whose answer changes something that mounts may know, or have written: it waits for mounts
-// that have not come back to a new leader.
-var changingQuestions = []string{
-	wire.AskSetGoal, wire.AskSet, wire.AskSetFlags, wire.AskRepair, wire.AskTrashRestore, wire.AskTrashPurge,
-	wire.AskTrashRestoreSome, wire.AskTrashPurgeSome,
-	wire.AskCopyTree, wire.AskShare, wire.AskDropCopy,
-}
-
-// ask makes a question of a function that can answer at once.
-func ask[Args, Answer any](f func(*loop, Args) (*Answer, error)) question {
-	return askFor(func(l *loop, _ *request, args Args) (*Answer, error) { return f(l, args) })
-}
-
-// askFor is ask for an answer that depends on the mount through which it is asked for.
-func askFor[Args, Answer any](f func(*loop, *request, Args) (*Answer, error)) question {
-	return func(l *loop, q *request, text []byte) {
-		var args Args
-		if err := decodeArgs(text, &args); err != nil {
-			l.refuse(q, err)
-			return
-		}
-		answer, err := f(l, q, args)
-		l.answer(q, answer, err)
-	}
-}
-
-func decodeArgs(text []byte, args any) error {
-	if len(text) == 0 {
-		return nil
-	}
-	if err := json.Unmarshal(text, args); err != nil {
-		return status.Errorf(status.BadMessage, "arguments: %v", err)
-	}
-	return nil
-}
 
 // answer replies in JSON, or with err.
 func (l *loop) answer(q *request, answer any, err error) {
@@ -157,16 +40,6 @@ func (q *request) adminReply(answer any) (*wire.AdminReply, error) {
 		err = status.Errorf(status.TooBig, "the answer has %d bytes, the most is %d; ask the master's /metrics instead", len(text), wire.MaxJSON)
 	}
 	return &wire.AdminReply{JSON: text}, err
-}
-
-// admin answers wire.Admin.
-func (l *loop) admin(q *request, m *wire.Admin) {
-	f, ok := questions[m.What]
-	if !ok || q.s != nil && !slices.Contains(mountQuestions, m.What) {
-		l.refuse(q, status.Errorf(status.Unsupported, "question %q", m.What))
-		return
-	}
-	f(l, q, m.Args)
 }
 
 // askStatus answers wire.AskStatus.

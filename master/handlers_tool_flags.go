@@ -17,10 +17,6 @@ func (l *loop) askSetFlags(q *request, text []byte) {
 	case err != nil:
 	case args.Flags == nil:
 		err = status.Errorf(status.Invalid, "no flags")
-	case !l.mastersHave(wire.FileFlags):
-		err = status.Errorf(status.Unsupported, "a master of an earlier version knows no flags; upgrade it first")
-	case q.s != nil && q.s.readOnly:
-		err = status.ReadOnly
 	case args.Owner != nil && !l.settled(q, inode.Ino(args.Ino)):
 		return // another mount may know of another owner
 	}

@@ -37,8 +37,13 @@ func (l *loop) quotaOf(args *wire.QuotaArgs) (state.QuotaOf, error) {
 // askGetQuota tells the limits and the use, also where nothing is limited.
 func (l *loop) askGetQuota(q *request, args wire.QuotaArgs) (*wire.QuotaInfo, error) {
 	of, err := l.quotaOf(&args)
-	if err == nil && of.Kind == state.DirQuota {
-		err = mayInspect(l.caller(q, args.User), inode.Ino(of.ID))
+	switch who := l.caller(q, args.User); {
+	case err != nil:
+	case of.Kind == state.DirQuota:
+		err = mayInspect(who, inode.Ino(of.ID))
+	case who.Uid == 0, of.Kind == state.UserQuota && args.ID == who.Uid, of.Kind == state.GroupQuota && who.In(args.ID):
+	default:
+		err = status.Errorf(status.Perm, "only root may see the quota of others")
 	}
 	if err != nil {
 		return nil, err
@@ -87,12 +92,8 @@ func (l *loop) askSetQuota(q *request, text []byte) {
 	}
 	switch who := l.caller(q, args.User); {
 	case err != nil:
-	case who.ReadOnly:
-		err = status.ReadOnly
 	case !who.Capable(rights.CapSysAdmin): // as for quotactl(2)
 		err = status.Errorf(status.Perm, "only root may set quotas, and in a container only with CAP_SYS_ADMIN")
-	case !l.mastersHave(wire.Quotas):
-		err = status.Errorf(status.Unsupported, "a master of an earlier version could not go on; 'varve status' says which, install this version there")
 	}
 	if err != nil {
 		l.refuse(q, err)

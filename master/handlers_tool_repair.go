@@ -38,8 +38,6 @@ func (l *loop) askRepair(q *request, text []byte) {
 	a, err := l.file(args.Ino)
 	switch who, _ := l.owner(q, args.User, args.Owner); {
 	case err != nil:
-	case who.ReadOnly:
-		err = status.ReadOnly
 	case !who.Owns(&a):
 		err = status.Access
 	case !a.Extra.MayOpen(false, false):

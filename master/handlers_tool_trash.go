@@ -19,18 +19,18 @@ const (
 )
 
 // withTrash makes a question wait for version 2 of the trash.
-func withTrash(answer question) question {
-	return func(l *loop, q *request, args []byte) {
+func withTrash(answer handler) handler {
+	return handler{serve: func(l *loop, q *request) {
 		switch k := l.trash; {
 		case l.st.Trash().Upgraded() || l.st.TrashTop() == 0:
-			answer(l, q, args)
+			answer.serve(l, q)
 		case k.upgraded():
 			k.whenFilled(func() { l.later(q.again) })
 		default:
 			l.refuse(q, status.Errorf(status.Again, "a master is of an earlier version, or has not been heard of; "+
 				"until all are upgraded, use ls, mv and rm in %s", inode.TrashName))
 		}
-	}
+	}}
 }
 
 // trashQuery is what a question asks about in a directory.

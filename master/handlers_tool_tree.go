@@ -195,11 +195,7 @@ func (l *loop) askSet(q *request, text []byte) {
 // setTree logs a change of an inode, or of all in a tree, for which differs says that it would change something.
 func (l *loop) setTree(q *request, args *wire.GoalArgs, differs func(*inode.Attr) bool, set func([]inode.Ino) state.Op) {
 	ino := inode.Ino(args.Ino)
-	switch {
-	case q.s != nil && q.s.readOnly:
-		l.refuse(q, status.ReadOnly)
-		return
-	case args.Owner != nil && !l.settled(q, ino):
+	if args.Owner != nil && !l.settled(q, ino) {
 		return // another mount may know of another owner
 	}
 	w := newWalk(l, q, args)

@@ -17,7 +17,6 @@ import (
 	"github.com/varvefs/varve/master/reconcile"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/master/voters"
-	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -311,33 +310,6 @@ func (l *loop) clear() {
 	l.trash.close()
 	l.trash = newTrashKeeper(l)
 	l.snaps = snapshots{}
-}
-
-// enter is where a request of a mount or tool comes in.
-func (l *loop) enter(q *request, m wire.Message) {
-	if !l.helm.Ready() {
-		if !l.helm.Leading() {
-			l.standby(q, m)
-			return
-		}
-		l.waits.Until(wait.For(wait.Ready), func() { l.enter(q, m) })
-		return
-	}
-	if q.s == nil && q.role() == wire.RoleMount && m.Kind() != wire.KindSessionOpen && m.Kind() != wire.KindWho {
-		s, _ := q.conn.Value().(*session)
-		if s == nil || s.conn != q.conn || s.state != sessionAttached {
-			l.refuse(q, status.Errorf(status.Stale, "there is no session on this connection"))
-			return
-		}
-		q.s = s
-		s.seen = l.now
-		s.ops++
-	}
-	if l.inGrace() && !l.harmless(q, m) {
-		l.waits.Until(wait.For(wait.GraceOver), q.again)
-		return
-	}
-	q.again()
 }
 
 // die ends the loop because of an error that nothing can be done about.

@@ -64,9 +64,9 @@ func NewManual(cfg Config, log *journal.Manual, clock func() time.Time, after fu
 // Handler serves connections of a role.
 func (m *Manual) Handler(r wire.Role) link.Handler {
 	if r == wire.RoleChunkd {
-		return &chunkserverHandler{m.l.in}
+		return &gate{m.l.in, chunkservers}
 	}
-	return &mountHandler{m.l.in}
+	return &gate{m.l.in, mounts}
 }
 
 func (m *Manual) turn(do func()) error {

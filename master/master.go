@@ -88,20 +88,19 @@ func (m *Master) listen() (err error) {
 		}
 		return ""
 	}
-	mounts, tools, chunkds := &mountHandler{m.in}, &toolHandler{m.in}, &chunkserverHandler{m.in}
 	m.clients, err = link.Listen(m.cfg.ClientAddr, cfg, func(r wire.Role) (link.Handler, error) {
 		switch r {
 		case wire.RoleMount:
-			return mounts, nil
+			return &gate{m.in, mounts}, nil
 		case wire.RoleAdmin:
-			return tools, nil
+			return &gate{m.in, tools}, nil
 		}
 		return nil, status.Errorf(status.Unsupported, "mounts and tools only on this port")
 	})
 	if err != nil {
 		return fmt.Errorf("port for mounts: %w", err)
 	}
-	m.servers, err = link.Listen(m.cfg.ServerAddr, cfg, link.Only(chunkds, wire.RoleChunkd))
+	m.servers, err = link.Listen(m.cfg.ServerAddr, cfg, link.Only(&gate{m.in, chunkservers}, wire.RoleChunkd))
 	if err != nil {
 		m.clients.Close()
 		return fmt.Errorf("port for chunkservers: %w", err)

@@ -12,6 +12,9 @@ import (
 type request struct {
 	r     *link.Request
 	conn  *link.Conn
+	role  allow // mounts, tools or chunkservers
+	m     wire.Message
+	row   *row
 	s     *session // nil before SessionOpen, and for tools
 	start time.Time
 	over  bool
@@ -57,13 +60,4 @@ func (l *loop) refuse(q *request, err error) {
 		q.r.Fail(err)
 		l.met.refused(q.r.Kind, status.CodeOf(err), q.start)
 	})
-}
-
-// role is what asks.
-func (q *request) role() wire.Role {
-	if q.local != nil {
-		return wire.RoleAdmin
-	}
-	role, _ := q.conn.Peer()
-	return role
 }

@@ -112,7 +112,7 @@ func (l *loop) faults(q *request, m *wire.Faults) {
 }
 
 // answerProbe answers wire.Probe. It needs no session, and not the loop.
-func answerProbe(_ *inbox, _ *link.Conn, r *link.Request) {
+func answerProbe(r *link.Request) {
 	var m wire.Probe
 	err := r.Decode(&m)
 	r.Free()

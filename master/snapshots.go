@@ -96,7 +96,7 @@ const (
 func (l *loop) whenShared(q *request, text []byte, args any, f func()) {
 	err := decodeArgs(text, args)
 	if err == nil {
-		err = l.maySnapshot(q)
+		err = l.maySnapshot()
 	}
 	switch {
 	case err == nil:
@@ -117,10 +117,7 @@ func (l *loop) whenShared(q *request, text []byte, args any, f func()) {
 }
 
 // maySnapshot says why chunks cannot be shared now, if that is so.
-func (l *loop) maySnapshot(q *request) error {
-	if q.s != nil && q.s.readOnly {
-		return status.ReadOnly
-	}
+func (l *loop) maySnapshot() error {
 	if !l.mastersHave(wire.Snapshots) {
 		return status.Errorf(status.Unsupported, "there is a master of a version that does not know snapshots")
 	}

@@ -16,46 +16,22 @@ import (
 // the lists as they are and makes its placement of them when it begins to lead.
 // Mounts keep a connection to it and ask who leads.
 
-// standby serves a request while another master leads, or none.
-func (l *loop) standby(q *request, m wire.Message) {
-	switch m := m.(type) {
-	case *wire.Who, *wire.Clock:
-		q.again()
-		return
-	case *wire.Admin:
-		if m.What == wire.AskStatus || m.What == wire.AskPast {
-			q.again()
-			return
-		}
-		if q.passes(m) {
-			l.passOn(q, m)
-			return
-		}
-	case *wire.Register:
-		l.standbyRegister(q, m)
-		return
-	case *wire.Report:
-		l.standbyReport(q, m)
-		return
-	case *wire.Beat:
-		if s := l.serverOf(q); s != nil {
-			s.beat = *m
-			l.reply(q, &wire.Empty{})
-		}
-		return
-	case *wire.DiskLoad:
-		q.again()
-		return
-	case *wire.Trouble:
-		if s := l.serverOf(q); s != nil {
-			for _, id := range m.Lost {
-				delete(s.warm, id)
-			}
-			l.reply(q, &wire.Empty{})
-		}
-		return
+// standbyBeat answers wire.Beat on a standby.
+func (l *loop) standbyBeat(q *request, m *wire.Beat) {
+	if s := l.serverOf(q); s != nil {
+		s.beat = *m
+		l.reply(q, &wire.Empty{})
 	}
-	l.refuse(q, notLeading)
+}
+
+// standbyTrouble answers wire.Trouble on a standby.
+func (l *loop) standbyTrouble(q *request, m *wire.Trouble) {
+	if s := l.serverOf(q); s != nil {
+		for _, id := range m.Lost {
+			delete(s.warm, id)
+		}
+		l.reply(q, &wire.Empty{})
+	}
 }
 
 // followed notes when a standby has caught up: when it has applied what the leader

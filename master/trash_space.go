@@ -166,7 +166,7 @@ func (s *trashSpace) answer(q *request) {
 func (s *trashSpace) makeRoom(q *request, m *wire.MakeRoom) {
 	l, have := s.k.l, s.k.bytes()
 	switch {
-	case l.cfg.KeepTrash, q.s.readOnly, have > 0 && m.Bytes > have+l.space(1).Free:
+	case l.cfg.KeepTrash, have > 0 && m.Bytes > have+l.space(1).Free:
 		l.refuse(q, status.NoSpace)
 	case have == 0:
 		s.answer(q)

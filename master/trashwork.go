@@ -43,8 +43,6 @@ func workOnTrash(l *loop, q *request, text []byte, restore bool) {
 	err := decodeArgs(text, &w.args)
 	switch {
 	case err != nil:
-	case q.s != nil && q.s.readOnly:
-		err = status.ReadOnly
 	case w.args.Into && (!restore || w.args.All || len(w.args.Paths) > 0):
 		err = status.Errorf(status.Invalid, "what is restored into a directory is named by inode")
 	default:

@@ -1,0 +1,140 @@
+package master
+
+import (
+	"time"
+
+	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// gate is where the requests of one role come in. Its methods run on the read goroutines of the connections.
+type gate struct {
+	in   *inbox
+	role allow // mounts, tools or chunkservers
+}
+
+// Serve decodes a request and hands it to the loop, which sees it when the inbox is rung: by Pause.
+func (g *gate) Serve(c *link.Conn, r *link.Request) {
+	if g.role == chunkservers && r.Notice && r.Kind == wire.KindKnows {
+		g.serverKnows(c, r)
+		return
+	}
+	q := &request{r: r, conn: c, role: g.role, start: time.Now(), row: requests[r.Kind]}
+	switch {
+	case r.Notice:
+	case r.Kind == wire.KindAdmin && g.role != chunkservers:
+		q.m = &wire.Admin{}
+	case q.row == nil || q.row.allow&g.role == 0:
+	case q.row.handler.direct != nil:
+		q.row.handler.direct(r)
+		return
+	default:
+		q.m = q.row.handler.message()
+	}
+	if q.m == nil {
+		r.Free()
+		r.Fail(status.Errorf(status.Unsupported, "request of kind %#x", uint16(r.Kind)))
+		return
+	}
+	err := r.Decode(q.m)
+	r.Free()
+	if err == nil && !g.in.put(q.enter) {
+		err = status.Errorf(status.Closed, "the master stops")
+	}
+	if err != nil {
+		r.Fail(err)
+	}
+}
+
+// Pause has the loop serve what has come.
+func (g *gate) Pause(*link.Conn) { g.in.ring() }
+
+// Opened does nothing: a mount begins with SessionOpen, a chunkserver with Register.
+func (g *gate) Opened(*link.Conn) {}
+
+// Closed reports the end of a connection to the loop.
+func (g *gate) Closed(c *link.Conn, _ error) {
+	switch g.role {
+	case mounts:
+		g.in.post(func(l *loop) { l.detach(c) })
+	case chunkservers:
+		g.in.post(func(l *loop) { l.serverGone(c) })
+	}
+}
+
+// noRow stands for a question that this role may not ask, or that this version does not know. The leader may.
+var noRow = &row{}
+
+// enter checks a request against its row, on the loop, and then serves it, refuses it or lets it wait.
+func (q *request) enter(l *loop) {
+	if m, ok := q.m.(*wire.Admin); ok {
+		if q.row = questions[m.What]; q.row == nil || q.row.allow&q.role == 0 {
+			q.row = noRow
+		}
+	}
+	q.again = func() {
+		if q.s != nil && q.s.state >= sessionClosing {
+			l.refuse(q, status.Errorf(status.Stale, "session %d has ended", q.s.id))
+			return
+		}
+		q.row.handler.serve(l, q)
+	}
+	switch {
+	case !l.helm.Leading():
+		q.enterStandby(l)
+		return
+	case !l.helm.Ready():
+		l.waits.Until(wait.For(wait.Ready), func() { q.enter(l) })
+		return
+	}
+	switch allowed, err := q.admit(l); {
+	case err != nil:
+		l.refuse(q, err)
+	case l.inGrace() && allowed&inGrace == 0 && !repeats(l, q):
+		l.waits.Until(wait.For(wait.GraceOver), q.again)
+	default:
+		q.again()
+	}
+}
+
+// admit finds the session of a mount's request and returns the request's permissions, or why it is refused.
+func (q *request) admit(l *loop) (allow, error) {
+	allowed := q.row.allow
+	if q.role == mounts && allowed&noSession == 0 {
+		s, _ := q.conn.Value().(*session)
+		if s == nil || s.conn != q.conn || s.state != sessionAttached {
+			return 0, status.Errorf(status.Stale, "there is no session on this connection")
+		}
+		q.s, s.seen = s, l.now
+		s.ops++
+	}
+	if q.row.also != nil {
+		allowed |= q.row.also(l, q)
+	}
+	switch {
+	case q.row == noRow:
+		return 0, status.Errorf(status.Unsupported, "question %q", q.m.(*wire.Admin).What)
+	case q.s != nil && q.s.readOnly && allowed&readOnly == 0:
+		return 0, status.ReadOnly
+	case q.row.needs != 0 && !l.mastersHave(q.row.needs):
+		return 0, status.Errorf(status.Unsupported,
+			"a master of an earlier version does not know this; 'varve status' says which: upgrade it first")
+	}
+	return allowed, nil
+}
+
+// enterStandby is enter while another master leads, or none. The leader answers all questions of this process.
+func (q *request) enterStandby(l *loop) {
+	switch {
+	case q.row.standby.serve != nil:
+		q.row.standby.serve(l, q)
+	case q.row.allow&anyMaster != 0:
+		q.again()
+	case q.row.allow&forward != 0 || q.local != nil:
+		l.passOn(q, q.m.(*wire.Admin))
+	default:
+		l.refuse(q, notLeading)
+	}
+}

@@ -1,0 +1,156 @@
+package master
+
+import "github.com/varvefs/varve/wire"
+
+// A row of the table of requests has a handler and says who may ask, and when. The gate (gate.go) checks it once, when
+// the request comes in. What a row does not allow is refused, or waits.
+type row struct {
+	handler handler
+	allow   allow
+	// also is what some requests of this kind are allowed beyond that.
+	also func(*loop, *request) allow
+	// needs are the features that every master must have, since each must be able to apply what is logged.
+	needs wire.Features
+	// standby is the handler while another master leads, if that differs.
+	standby handler
+}
+
+// allow is a set of permissions.
+type allow uint16
+
+const (
+	mounts       allow = 1 << iota // mounts may ask; a question, for the tools that work through them
+	tools                          // programs that have the cluster key
+	chunkservers                   // chunkservers
+
+	readOnly  // changes nothing in the file system: read-only mounts may ask, too
+	noSession // a mount may ask before it has opened a session
+	inGrace   // cannot conflict with a mount that has not returned to a new leader yet
+	anyMaster // a master that does not lead answers itself
+	forward   // a master that does not lead has the leader answer
+)
+
+// requests has the row of each kind of message, but for wire.Admin, whose rows are in questions.
+var requests = map[wire.Kind]*row{
+	wire.KindWho:         {handler: message((*loop).who), allow: mounts | tools | readOnly | noSession | inGrace | anyMaster},
+	wire.KindClock:       {handler: message((*loop).clock), allow: mounts | chunkservers | readOnly | inGrace | anyMaster},
+	wire.KindProbe:       {handler: direct(answerProbe), allow: mounts | chunkservers},
+	wire.KindAskFeatures: {handler: direct(answerFeatures), allow: mounts},
+	wire.KindFaults:      {handler: message((*loop).faults), allow: mounts | chunkservers | readOnly | inGrace},
+
+	// Sessions and capabilities.
+	wire.KindSessionOpen:  {handler: message((*loop).sessionOpen), allow: mounts | readOnly | noSession | inGrace},
+	wire.KindSessionClose: {handler: message((*loop).sessionClose), allow: mounts | readOnly | inGrace},
+	wire.KindPing:         {handler: message((*loop).ping), allow: mounts | readOnly | inGrace},
+	wire.KindKnowsNotes:   {handler: message((*loop).knowsNotes), allow: mounts | readOnly | inGrace},
+	wire.KindKnows:        {handler: message((*loop).mountKnows), allow: mounts | readOnly | inGrace},
+	wire.KindActivity:     {handler: message((*loop).activity), allow: mounts | readOnly | inGrace},
+	wire.KindAcquire:      {handler: message((*loop).acquire), allow: mounts, also: when(acquiresNoWrite, readOnly)},
+	wire.KindRelease:      {handler: message((*loop).release), allow: mounts | readOnly | inGrace},
+	wire.KindLock:         {handler: message((*loop).lock), allow: mounts | readOnly, also: when(unlocks, inGrace)},
+	wire.KindLockCancel:   {handler: message((*loop).lockCancel), allow: mounts | readOnly | inGrace},
+
+	// Names and attributes.
+	wire.KindLookup:      {handler: message((*loop).lookup), allow: mounts | readOnly},
+	wire.KindReadDir:     {handler: message((*loop).readDir), allow: mounts | readOnly},
+	wire.KindReadlink:    {handler: message((*loop).readlink), allow: mounts | readOnly},
+	wire.KindGetAttr:     {handler: message((*loop).getAttr), allow: mounts | readOnly, also: when(holdsAttr, inGrace)},
+	wire.KindGetXattr:    {handler: message((*loop).getXattr), allow: mounts | readOnly},
+	wire.KindListXattr:   {handler: message((*loop).listXattr), allow: mounts | readOnly},
+	wire.KindReserve:     {handler: message((*loop).reserve), allow: mounts},
+	wire.KindMake:        {handler: message((*loop).makeInode), allow: mounts},
+	wire.KindLink:        {handler: message((*loop).link), allow: mounts},
+	wire.KindSetAttr:     {handler: message((*loop).setAttr), allow: mounts},
+	wire.KindWasRead:     {handler: message((*loop).wasRead), allow: mounts},
+	wire.KindSetXattr:    {handler: message((*loop).setXattr), allow: mounts},
+	wire.KindRemoveXattr: {handler: message((*loop).removeXattr), allow: mounts},
+	wire.KindRemove:      {handler: message(func(l *loop, q *request, m *wire.Remove) { l.remove(q, m, nil) }), allow: mounts},
+	wire.KindRemoveBy:    {handler: message(func(l *loop, q *request, m *wire.RemoveBy) { l.remove(q, &m.Remove, &m.By) }), allow: mounts},
+	wire.KindRename:      {handler: message(func(l *loop, q *request, m *wire.Rename) { l.rename(q, m, nil) }), allow: mounts},
+	wire.KindRenameBy:    {handler: message(func(l *loop, q *request, m *wire.RenameBy) { l.rename(q, &m.Rename, &m.By) }), allow: mounts},
+
+	// Data.
+	wire.KindLayout:      {handler: message((*loop).layout), allow: mounts | readOnly | inGrace},
+	wire.KindNextChunk:   {handler: message((*loop).nextChunk), allow: mounts | readOnly | inGrace},
+	wire.KindSmallFiles:  {handler: message((*loop).expectSmall), allow: mounts | readOnly},
+	wire.KindLease:       {handler: message((*loop).lease), allow: mounts, also: when(holdsFiles, inGrace)},
+	wire.KindLeaseFail:   {handler: message((*loop).leaseFail), allow: mounts, also: when(holdsFiles, inGrace)},
+	wire.KindLeaseRefill: {handler: message((*loop).leaseRefill), allow: mounts, also: when(holdsFiles, inGrace)},
+	wire.KindCommit:      {handler: message((*loop).commit), allow: mounts, also: when(holdsFiles, inGrace)},
+
+	// Space.
+	wire.KindStatFS:   {handler: message((*loop).statFS), allow: mounts | tools | readOnly | inGrace},
+	wire.KindStatDir:  {handler: message((*loop).statDir), allow: mounts | readOnly | inGrace},
+	wire.KindBorrow:   {handler: message((*loop).borrow), allow: mounts | readOnly},
+	wire.KindHasRoom:  {handler: message(func(l *loop, q *request, m *wire.HasRoom) { l.trash.space.hasRoom(q, m) }), allow: mounts | readOnly},
+	wire.KindMakeRoom: {handler: message(func(l *loop, q *request, m *wire.MakeRoom) { l.trash.space.makeRoom(q, m) }), allow: mounts},
+
+	// Chunkservers.
+	wire.KindRegister: {handler: message((*loop).register), allow: chunkservers | inGrace, standby: message((*loop).standbyRegister)},
+	wire.KindReport:   {handler: message((*loop).report), allow: chunkservers | inGrace, standby: message((*loop).standbyReport)},
+	wire.KindBeat:     {handler: message((*loop).beat), allow: chunkservers | inGrace, standby: message((*loop).standbyBeat)},
+	wire.KindTrouble:  {handler: message((*loop).trouble), allow: chunkservers | inGrace, standby: message((*loop).standbyTrouble)},
+	wire.KindDiskLoad: {handler: message((*loop).diskLoad), allow: chunkservers | inGrace | anyMaster},
+	wire.KindOldNotes: {handler: message((*loop).oldNotes), allow: chunkservers | inGrace},
+}
+
+// What most questions have in common.
+const (
+	inspects = mounts | tools | readOnly | inGrace // a user's tool looks at files
+	modifies = mounts | tools                      // a user's tool changes them
+	operates = tools | inGrace                     // an operator looks at the cluster or changes it
+)
+
+// questions has the row of each question of wire.Admin.
+var questions = map[string]*row{
+	// Files and trees.
+	wire.AskFileInfo:  {handler: askFor((*loop).askFileInfo), allow: inspects},
+	wire.AskDirInfo:   {handler: askFor((*loop).askDirInfo), allow: inspects},
+	wire.AskCheckFile: {handler: askFor((*loop).askCheckFile), allow: inspects},
+	wire.AskGetGoal:   {handler: askFor((*loop).askGetGoal), allow: inspects},
+	wire.AskCount:     {handler: question((*loop).askCount), allow: inspects},
+	wire.AskPaths:     {handler: askFor((*loop).askPaths), allow: inspects},
+	wire.AskSustained: {handler: askFor((*loop).askSustained), allow: inspects},
+	wire.AskSetGoal:   {handler: question((*loop).askSet), allow: modifies},
+	wire.AskSet:       {handler: question((*loop).askSet), allow: modifies},
+	wire.AskSetFlags:  {handler: question((*loop).askSetFlags), allow: modifies, needs: wire.FileFlags},
+	wire.AskRepair:    {handler: question((*loop).askRepair), allow: modifies},
+	wire.AskCopyTree:  {handler: question((*loop).askCopyTree), allow: modifies},
+	wire.AskShare:     {handler: question((*loop).askShare), allow: modifies},
+	wire.AskDropCopy:  {handler: question((*loop).askDropCopy), allow: modifies},
+
+	// Quotas.
+	wire.AskGetQuota:   {handler: askFor((*loop).askGetQuota), allow: inspects},
+	wire.AskListQuotas: {handler: askFor((*loop).askListQuotas), allow: inspects},
+	wire.AskSetQuota:   {handler: question((*loop).askSetQuota), allow: modifies | inGrace, needs: wire.Quotas},
+
+	// The trash.
+	wire.AskTrashList:        {handler: withTrash(askFor(askTrashList)), allow: inspects},
+	wire.AskTrashFiles:       {handler: askFor(askTrashFiles), allow: inspects},
+	wire.AskTrashRestore:     {handler: withTrash(question(askTrashRestore)), allow: modifies},
+	wire.AskTrashRestoreSome: {handler: withTrash(question(askTrashRestore)), allow: modifies},
+	wire.AskTrashPurge:       {handler: withTrash(question(askTrashPurge)), allow: modifies},
+	wire.AskTrashPurgeSome:   {handler: withTrash(question(askTrashPurge)), allow: modifies},
+
+	// The state of the cluster.
+	wire.AskStatus:     {handler: question((*loop).askStatus), allow: operates | anyMaster},
+	wire.AskPast:       {handler: question((*loop).askPast), allow: operates | anyMaster},
+	wire.AskHistory:    {handler: question((*loop).askHistory), allow: operates | forward},
+	wire.AskMissing:    {handler: question((*loop).askMissing), allow: operates | forward},
+	wire.AskOperations: {handler: question((*loop).askOperations), allow: operates | forward},
+	wire.AskTop:        {handler: question((*loop).askTop), allow: operates | forward},
+	wire.AskOpenFiles:  {handler: question((*loop).askOpenFiles), allow: operates | forward},
+	wire.AskLocks:      {handler: question((*loop).askLocks), allow: operates | forward},
+	wire.AskPath:       {handler: question((*loop).askPath), allow: operates},
+	wire.AskCutOff:     {handler: ask((*loop).askCutOff), allow: operates},
+
+	// Changes of the cluster.
+	wire.AskForget:     {handler: question((*loop).askForget), allow: operates},
+	wire.AskForgetDisk: {handler: question(forgetDisk), allow: operates},
+	wire.AskMaintain:   {handler: question((*loop).askMaintain), allow: operates},
+	wire.AskEndSession: {handler: question((*loop).askEndSession), allow: operates},
+	wire.AskSnapshot:   {handler: question((*loop).askSaveImage), allow: operates},
+	wire.AskHandover:   {handler: question((*loop).askHandover), allow: operates},
+	wire.AskAddVoter:   {handler: question((*loop).askAdd), allow: operates},
+	wire.AskDropVoter:  {handler: question((*loop).askRemove), allow: operates},
+}
