@@ -83,6 +83,7 @@ var rooms = map[string][]string{
 	"master/internal/inventory": {"chunk", "wire", "master/state"},
 	"master/internal/trash":     {"inode", "status", "master/state", "master/internal/rights"},
 	"master/internal/wait":      {"status"},
+	"master/internal/pipeline":  {"inode", "status", "wire", "master/state", "master/internal/wait"},
 	"master/internal/rights":    {"inode", "status"},
 	"segment/internal/iosched":  {},
 }

@@ -45,9 +45,12 @@ type change struct {
 	// fail is told when the change will not happen.
 	fail func(error)
 
-	heard    bool      // chunkservers were asked for news of copies
-	charges  []*charge // what it will use of quotas
-	patience time.Time // until when it waits for what was lent of them
+	heard bool // chunkservers were asked for news of copies
+
+	// For pipeline.Pending.
+	loop     *loop
+	deferred []func()
+	deadline time.Time
 
 	marked []inode.Ino
 	told   bool // names were recalled
@@ -66,6 +69,7 @@ type inoSession struct {
 
 // begin sets a change going.
 func (l *loop) begin(c *change) {
+	c.loop = l
 	if c.s != nil && c.once.Seq != 0 && l.repeated(c) {
 		return
 	}
@@ -238,7 +242,7 @@ func (l *loop) step(c *change) {
 	if w.Waiting() {
 		return
 	}
-	l.uncharge(c)
+	c.release()
 	op, err := c.op()
 	if err == wait.ErrWaiting {
 		return
@@ -272,7 +276,7 @@ func (l *loop) drop(c *change, err error) {
 // grant rights, and forgets its number: from now on the state remembers it.
 func (l *loop) over(c *change) {
 	l.unmark(c)
-	l.uncharge(c)
+	c.release()
 	if c.s != nil && c.once.Seq != 0 && c.s.pending[c.once.Seq] == c {
 		delete(c.s.pending, c.once.Seq)
 	}

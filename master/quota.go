@@ -153,13 +153,12 @@ func (l *loop) allow(c *change, quotas []state.Quota, use inode.Usage) error {
 	}
 	left, most := l.left(quotas...)
 	if fits(&use, &left) {
-		c.charges = append(c.charges, l.quota.take(quotas, &use))
+		k := l.quota.take(quotas, &use)
+		c.Defer(func() { l.quota.giveBack(k) })
 		return nil
 	}
-	if c.patience.IsZero() {
-		c.patience = l.now.Add(quotaWait)
-	}
-	if !fits(&use, &most) || l.now.After(c.patience) {
+	deadline := c.Deadline(l.now.Add(quotaWait))
+	if !fits(&use, &most) || l.now.After(deadline) {
 		return l.exceeded(quotas, &use)
 	}
 	l.waits.Until(wait.For(wait.QuotaReturned), func() { l.step(c) })
@@ -185,14 +184,6 @@ func (l *loop) quotaName(of state.QuotaOf) string {
 		return l.st.PathOf(inode.Ino(of.ID))
 	}
 	return fmt.Sprintf("%s %d", of.Kind, of.ID)
-}
-
-// uncharge ends what was taken for a change.
-func (l *loop) uncharge(c *change) {
-	for _, k := range c.charges {
-		l.quota.giveBack(k)
-	}
-	c.charges = nil
 }
 
 // quotaTick lets those try again who wait for what was lent, and looks which soft limits are passed.

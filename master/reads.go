@@ -3,7 +3,7 @@ package master
 import (
 	"time"
 
-	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/master/internal/pipeline"
 )
 
 // leaseRetry is how soon the lease is looked at again while replies wait for it.
@@ -30,4 +30,4 @@ func (l *loop) lookAgain() {
 }
 
 // notLeading is the answer of a master that does not serve.
-var notLeading = status.Errorf(status.NotLeader, "this master does not lead; ask the others")
+var notLeading = pipeline.ErrDeposed

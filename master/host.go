@@ -1,0 +1,61 @@
+package master
+
+import (
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
+)
+
+// host is the loop as its parts see it: a pipeline.Host. A part that needs more has a type that embeds host, beside its
+// handlers.
+type host struct{ l *loop }
+
+func (h host) Now() time.Time     { return h.l.now }
+func (h host) Later(f func())     { h.l.later(f) }
+func (h host) Post(f func()) bool { return h.l.in.post(func(*loop) { f() }) }
+func (h host) Waits() *wait.Table { return h.l.waits }
+
+func (h host) After(d time.Duration, f func()) { h.l.after(d, func() { h.Post(f) }) }
+
+func (h host) MastersHave(f wire.Features) bool { return h.l.mastersHave(f) }
+
+func (h host) Log(op state.Op, done func(state.Result, error)) { h.l.log1(op, done) }
+
+func (h host) Revoke(w *wait.Group, ino inode.Ino, drop inode.Rights) {
+	h.l.revokeAll(w, nil, ino, drop)
+}
+
+func (h host) Submit(d *pipeline.Change) {
+	c := &change{touch: d.Touch, done: d.Done, fail: d.Fail}
+	for _, n := range d.Names {
+		c.names = append(c.names, nameKey{n.Dir, n.Name})
+	}
+	c.op = func() (state.Op, error) { return d.Op(c) }
+	h.l.begin(c)
+}
+
+// A change that has begun is a pipeline.Pending.
+
+func (c *change) Retry()               { c.loop.step(c) }
+func (c *change) Abort(err error)      { c.loop.drop(c, err) }
+func (c *change) Active() bool         { return c.locked }
+func (c *change) Defer(release func()) { c.deferred = append(c.deferred, release) }
+
+func (c *change) Deadline(first time.Time) time.Time {
+	if c.deadline.IsZero() {
+		c.deadline = first
+	}
+	return c.deadline
+}
+
+// release ends an attempt: it runs what was given to Defer.
+func (c *change) release() {
+	for _, f := range c.deferred {
+		f()
+	}
+	c.deferred = nil
+}
