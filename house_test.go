@@ -84,6 +84,7 @@ var rooms = map[string][]string{
 	"master/internal/trash":     {"inode", "status", "master/state", "master/internal/rights"},
 	"master/internal/wait":      {"status"},
 	"master/internal/pipeline":  {"inode", "status", "wire", "master/state", "master/internal/wait"},
+	"master/internal/quota":     {"chunk", "inode", "status", "wire", "internal/units", "master/state", "master/internal/pipeline", "master/internal/rights", "master/internal/wait"},
 	"master/internal/rights":    {"inode", "status"},
 	"segment/internal/iosched":  {},
 }

@@ -137,11 +137,12 @@ func (l *loop) applyOwn(b *batch) {
 		}()
 	}
 	for i := range b.entries {
-		l.unnamed.before(b.changes[i])
+		c := b.changes[i]
+		l.quota.BeforeApply(c.marked)
 		res := l.st.Apply(&b.entries[i])
-		l.unnamed.after(b.changes[i], b.entries[i].Op, &res)
+		l.quota.AfterApply(c.marked, featuresOf(c.s), b.entries[i].Op, &res)
 		l.effects(&res.Effects)
-		l.applied(b.changes[i], res)
+		l.applied(c, res)
 	}
 	l.met.changes.Add(len(b.entries))
 	l.changes += uint64(len(b.entries))

@@ -19,7 +19,7 @@ func (l *loop) attr(ino inode.Ino) inode.Attr {
 	if !ok {
 		a.Ino = ino
 	}
-	l.unnamed.mark(&a)
+	l.quota.FlagOrphan(&a)
 	return a
 }
 

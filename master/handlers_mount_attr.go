@@ -75,10 +75,10 @@ func (l *loop) setAttr(q *request, m *wire.SetAttr) {
 			}
 			l.lost.Cutting(m.Ino)
 		}
-		if m.Valid&wire.SetSize != 0 && l.countsPages(m.Ino) {
-			return &state.SparseSetAttr{SetAttr: *op}, l.allowAttr(c, m.Ino, m)
+		if m.Valid&wire.SetSize != 0 && l.quota.CountsPages(m.Ino) {
+			return &state.SparseSetAttr{SetAttr: *op}, l.quota.ReserveSetAttr(c, m)
 		}
-		return op, l.allowAttr(c, m.Ino, m)
+		return op, l.quota.ReserveSetAttr(c, m)
 	}
 	l.begin(c)
 }

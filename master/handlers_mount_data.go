@@ -32,7 +32,7 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 			return nil, nil // a new token is all that is wanted
 		}
 		if have.all < m.Count {
-			if err := l.allowChunks(c.s, m.Ino); err != nil {
+			if err := l.quota.CheckNewChunk(c.s.knows, m.Ino); err != nil {
 				return nil, err
 			}
 		}
@@ -45,7 +45,7 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 			}
 		}
 		op := &state.Lease{Ino: m.Ino, First: m.First, Count: m.Count}
-		if c.s.knows.Has(wire.ExactQuotas) && l.countsPages(m.Ino) {
+		if c.s.knows.Has(wire.ExactQuotas) && l.quota.CountsPages(m.Ino) {
 			return &state.SparseLease{Lease: *op}, nil
 		}
 		return op, nil

@@ -96,7 +96,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		c.names = []nameKey{{m.Parent, m.Name}}
 	}
 	c.op = func() (state.Op, error) {
-		if err := l.allowMake(c, m); err != nil {
+		if err := l.quota.ReserveMake(c, m); err != nil {
 			return nil, err
 		}
 		lease := m.Lease && m.Open && m.What == inode.File && !l.lateComer(m)
@@ -119,7 +119,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		reply := &wire.EntryReply{Found: true, Changed: true, Parent: l.attr(m.Parent)}
 		reply.DirRights = l.grantAlone(c.s, m.Parent, m.Want)
 		reply.Attr = l.attr(res.Ino)
-		rights := rightsOfMade(m) &^ l.withheld(c.s, res.Ino)
+		rights := rightsOfMade(m) &^ l.quota.Ungrantable(c.s.knows, res.Ino)
 		if l.lateComer(m) {
 			rights &^= inode.W
 		}
@@ -209,7 +209,7 @@ func (l *loop) openIn(ino inode.Ino, asks *session, believed inode.Ino, open boo
 func (l *loop) last(res *state.Result, ino inode.Ino) inode.Attr {
 	if !res.Repeat && res.Last.Ino == ino {
 		a := res.Last
-		l.unnamed.mark(&a)
+		l.quota.FlagOrphan(&a)
 		return a
 	}
 	a := l.attr(ino)
@@ -269,10 +269,10 @@ func (l *loop) rename(q *request, m *wire.Rename, by *wire.Remover) {
 		if e, restores := l.st.Trash().Entry(moved); restores {
 			return l.trash.replace(op, by), out.allow(l, c, &e, m.NewParent)
 		}
-		return l.trash.replace(op, by), l.allowRename(c, m)
+		return l.trash.replace(op, by), l.quota.ReserveRename(c, m)
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
-		l.movedQuotas(res.Ino, m)
+		l.quota.Renamed(res.Ino, m)
 		l.trash.changed(&res)
 		reply := &wire.RenameReply{Moved: l.attr(res.Ino), Parent: l.attr(m.Parent), NewParent: l.attr(m.NewParent)}
 		reply.Rights = l.grant(c.s, res.Ino, inode.R)
@@ -295,11 +295,7 @@ func (l *loop) link(q *request, m *wire.Link) {
 	c.names = []nameKey{{m.Parent, m.Name}}
 	c.touch = func() []inode.Ino { return []inode.Ino{m.Ino} }
 	c.op = func() (state.Op, error) {
-		var err error
-		if a := l.attr(m.Ino); a.Nlink == 0 {
-			err = l.allowLink(c, &a, m.Parent)
-		}
-		return &state.Link{Ino: m.Ino, Parent: m.Parent, Name: m.Name}, err
+		return &state.Link{Ino: m.Ino, Parent: m.Parent, Name: m.Name}, l.quota.ReserveLink(c, c.s.knows, m)
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
 		reply := &wire.EntryReply{Found: true, Changed: true, Parent: l.attr(m.Parent), DirRights: l.caps.Holds(m.Parent, c.s.id)}

@@ -91,7 +91,7 @@ func (l *loop) askFileInfo(q *request, args wire.InoArgs) (*wire.FileInfo, error
 	who := l.caller(q, args.User)
 	a, err := l.file(args.Ino)
 	if err == nil {
-		err = mayInspect(who, a.Ino)
+		err = who.Inspect(a.Ino)
 	}
 	if err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func (l *loop) askCheckFile(q *request, args wire.InoArgs) (*wire.CheckFile, err
 	who := l.caller(q, args.User)
 	a, err := l.file(args.Ino)
 	if err == nil {
-		err = mayInspect(who, a.Ino)
+		err = who.Inspect(a.Ino)
 	}
 	if err != nil {
 		return nil, err
@@ -180,7 +180,7 @@ func (l *loop) askDirInfo(q *request, args wire.InoArgs) (*wire.DirInfo, error) 
 	if !ok {
 		return nil, l.missing(ino, status.NotDir)
 	}
-	if err := mayInspect(who, ino); err != nil && !file {
+	if err := who.Inspect(ino); err != nil && !file {
 		return nil, err
 	}
 	info := &wire.DirInfo{Ino: args.Ino, Path: l.shownPath(who, ino), File: file}

@@ -21,7 +21,7 @@ func (l *loop) askPaths(q *request, args wire.PathsArgs) (*wire.PathsReply, erro
 		reply.Paths = append(reply.Paths, "")
 		return reply, nil
 	}
-	for _, path := range l.findable(who, ino, math.MaxInt) {
+	for _, path := range who.Paths(l.st, ino, math.MaxInt) {
 		if rest, ok := strings.CutPrefix(path, top); ok {
 			reply.Paths = append(reply.Paths, rest)
 		}

@@ -68,7 +68,7 @@ func (l *loop) askGetGoal(q *request, args wire.GoalArgs) (*wire.GoalReply, erro
 	if !args.Recursive {
 		return reply, nil
 	}
-	if err := mayInspect(l.caller(q, args.User), a.Ino); err != nil {
+	if err := l.caller(q, args.User).Inspect(a.Ino); err != nil {
 		return nil, err
 	}
 	c, _ := l.st.Counters(a.Ino)
@@ -343,7 +343,7 @@ func (w *treeWalk) change() {
 				return nil, nil
 			}
 			op := w.set(found)
-			return op, w.l.allowCopies(c, op)
+			return op, w.l.quota.ReserveGoal(c, op)
 		},
 		done: func(res state.Result) {
 			if res.Code != status.OK {

@@ -59,3 +59,8 @@ func (c *change) release() {
 	}
 	c.deferred = nil
 }
+
+// answerer makes the function with which a part answers a tool's request.
+func answerer[Answer any](l *loop, q *request) func(*Answer, error) {
+	return func(answer *Answer, err error) { l.answer(q, answer, err) }
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/helm"
+	"github.com/varvefs/varve/master/internal/quota"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/locks"
@@ -84,8 +85,7 @@ type loop struct {
 	former    time.Time // of the last entry before this master led
 	watched   time.Time // when somebody last asked who is busy
 	locks     *locks.Table
-	quota     ledger
-	unnamed   *unnamed
+	quota     *quota.Manager
 	snaps     snapshots
 
 	trash *trashKeeper
@@ -194,7 +194,7 @@ func (l *loop) tick() {
 	l.waits.Expire(l.nanos())
 	if l.helm.Ready() {
 		l.checkSessions()
-		l.quotaTick()
+		l.quota.Tick()
 		l.runSoon()
 		l.chunkTick()
 		l.trash.tick()
@@ -306,7 +306,7 @@ func (l *loop) clear() {
 	l.returning = 0
 	l.locks = locks.New()
 	l.chunks, l.lost = newChunkRoom(), reconcile.New()
-	l.quota, l.unnamed = newLedger(), newUnnamed(l.st)
+	l.quota = quota.New(quotaHost{host{l}}, l.st)
 	l.trash.close()
 	l.trash = newTrashKeeper(l)
 	l.snaps = snapshots{}

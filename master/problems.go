@@ -270,8 +270,7 @@ func serversUp(s *wire.Status) (up int) {
 
 // quotaFindings tell of quotas that are used up or nearly so.
 func (l *loop) quotaFindings(f *findings, s *wire.Status) {
-	s.Problems = nil
-	l.quotaStatus(s)
+	s.Quotas, s.Problems = l.quota.Status()
 	for _, text := range s.Problems {
 		f.add(wire.Problem{
 			Kind: "quota", Level: wire.LevelWarning, Text: text,

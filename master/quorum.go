@@ -10,6 +10,7 @@ import (
 
 	"github.com/varvefs/varve/master/helm"
 	"github.com/varvefs/varve/master/image"
+	"github.com/varvefs/varve/master/internal/quota"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/voters"
 	"github.com/varvefs/varve/wire"
@@ -70,7 +71,7 @@ func (l *loop) reload(index uint64) error {
 		return err
 	}
 	l.st, l.index, l.term = st, meta.Index, meta.Term
-	l.unnamed = newUnnamed(st)
+	l.quota = quota.New(quotaHost{host{l}}, l.st)
 	l.images.last, l.images.at, l.images.index = file, l.now, meta.Index
 	l.slog.Info("state taken over from an image", "file", file.Path, "index", index, "took", time.Since(begun).Round(time.Millisecond))
 	return nil

@@ -346,7 +346,7 @@ func (l *loop) ended(s *session) {
 	s.state = sessionClosed
 	l.caps.EndAll(s.id, nil)
 	l.caps.Leave(s.id)
-	l.quota.forget(s.id)
+	l.quota.EndSession(s.id)
 	delete(l.sessions, s.id)
 	l.wakeLocks(l.locks.CloseSession(s.id))
 	for _, c := range l.st.LeasesOf(s.id) {
@@ -422,7 +422,7 @@ func (l *loop) expire(s *session) {
 		}
 	}
 	s.state, s.conn = sessionExpired, nil
-	l.quota.forget(s.id)
+	l.quota.EndSession(s.id)
 	l.caps.EndAll(s.id, func(r *caps.Revocation) { l.seize(s, r.Ino, r.Keep) })
 	l.checkGrace()
 }

@@ -74,7 +74,7 @@ func (s *sharing) op(c *change) (state.Op, error) {
 		return nil, err
 	}
 	to := l.attr(s.to)
-	if err := l.allow(c, l.quotasFor(l.unnamed.countedIn(s.to), to.Uid, to.Gid), l.st.ShareGrowth(op)); err != nil {
+	if err := l.quota.ReserveGrowth(c, s.to, l.st.ShareGrowth(op)); err != nil {
 		return nil, err
 	}
 	const sgid = 0o2000

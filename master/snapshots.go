@@ -451,8 +451,7 @@ func (l *loop) endOfCopy(c *change, copied *state.Copying, landing *state.Landin
 		if g.Of.Kind != state.DirQuota && !own && copied.GivesAway {
 			continue // as with chown by root
 		}
-		quota, _ := l.st.Quota(g.Of)
-		if err := l.allow(c, []state.Quota{quota}, g.More); err != nil {
+		if err := l.quota.Reserve(c, g.Of, g.More); err != nil {
 			return nil, err
 		}
 	}

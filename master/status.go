@@ -263,7 +263,7 @@ func (l *loop) measure() {
 		f.leaderFigures = leaderFigures{
 			sessions: float64(len(l.sessions)), rights: float64(l.caps.Len()), locks: float64(held), lockWaiters: float64(waiting),
 			under: float64(p.UnderGoal), missing: float64(p.Missing), over: float64(p.OverGoal), graceWaiting: float64(l.waits.Count(wait.For(wait.GraceOver))),
-			quotas: float64(len(l.st.Quotas())), quotasFull: float64(l.troubledQuotas()),
+			quotas: float64(len(l.st.Quotas())), quotasFull: float64(l.quota.Troubled()),
 			disksAway: float64(len(l.chunks.disks.Away())),
 		}
 		for _, c := range l.chunks.servers {

@@ -17,14 +17,12 @@ func allowRestore(l *loop, c *change, cost *trash.Cost, dir inode.Ino) error {
 	if cost == nil {
 		return nil
 	}
-	if err := l.allow(c, l.quotasFor(dir, noOwner, noOwner), cost.Total); err != nil {
+	if err := l.quota.ReserveInDir(c, dir, cost.Total); err != nil {
 		return err
 	}
 	for _, of := range slices.SortedFunc(maps.Keys(cost.Owners), state.QuotaOf.Compare) {
-		if q, limited := l.st.Quota(of); limited {
-			if err := l.allow(c, []state.Quota{q}, cost.Owners[of]); err != nil {
-				return err
-			}
+		if err := l.quota.Reserve(c, of, cost.Owners[of]); err != nil {
+			return err
 		}
 	}
 	return nil

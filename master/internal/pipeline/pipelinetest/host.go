@@ -141,6 +141,9 @@ func (h *Host) Advance(d time.Duration) {
 	h.Run()
 }
 
+// Depose drops all that is queued or waits. Timers stay.
+func (h *Host) Depose() { h.queue, h.answers, h.waits = nil, nil, wait.New(h.Later) }
+
 // Apply applies an operation of Session at once. The test fails if the state refuses it.
 func (h *Host) Apply(op state.Op) state.Result {
 	h.T.Helper()
@@ -175,9 +178,20 @@ func (h *Host) Create(p string, uid uint32, size uint64) inode.Ino {
 		Parent: h.At(path.Dir(p)), Name: path.Base(p), What: inode.File, Mode: 0o644, Uid: uid, Lease: size > 0,
 	}).Ino
 	if size > 0 {
-		h.Apply(&state.Commit{Files: []state.CommitFile{{Ino: ino, Size: size}}})
+		h.Finish(ino, size)
 	}
 	return ino
+}
+
+// Finish gives a file a size, and ends the lease on its first chunk.
+func (h *Host) Finish(ino inode.Ino, size uint64) {
+	h.T.Helper()
+	file := state.CommitFile{Ino: ino, Size: size}
+	h.State.FileChunks(ino, 0, 1, func(k state.ChunkSlot) bool {
+		file.Ended = []state.LeaseEnd{{Chunk: k.ID, Version: k.Version, Written: true}}
+		return false
+	})
+	h.Apply(&state.Commit{Files: []state.CommitFile{file}})
 }
 
 // pending implements pipeline.Pending.
