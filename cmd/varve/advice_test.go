@@ -17,8 +17,12 @@ func TestAdvisedCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	inner, err := filepath.Glob("../../master/internal/*/*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
 	found := 0
-	for _, name := range files {
+	for _, name := range append(files, inner...) {
 		text, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -16,11 +17,14 @@ func TestWrongCalls(t *testing.T) {
 		t.Fatal(err)
 	}
 	busy := t.TempDir()
-	unlock, err := lockDir(busy)
+	lock, err := os.Create(filepath.Join(busy, "up.lock")) // as a running 'varve up' holds it
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer unlock()
+	defer lock.Close()
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		t.Fatal(err)
+	}
 	for line, want := range map[string]string{
 		"mout /mnt":     "unknown command 'varve mout'; did you mean 'varve mount'?",
 		"goal gte /mnt": "unknown command 'varve goal gte'; did you mean 'varve goal get'?",
@@ -48,21 +52,5 @@ func TestWrongCalls(t *testing.T) {
 		if err := run(t.Context(), c, strings.Fields(line)); err != nil || out.Len() == 0 {
 			t.Errorf("varve %s: %v, printed %d bytes", line, err, out.Len())
 		}
-	}
-}
-
-// TestFreshUntilGoal: a 'varve up' whose first start was interrupted still sets the goal at the next one.
-func TestFreshUntilGoal(t *testing.T) {
-	dir := t.TempDir()
-	for range 2 {
-		if fresh, err := prepareKey(dir); !fresh || err != nil {
-			t.Fatalf("before the goal is set: fresh %t, %v", fresh, err)
-		}
-	}
-	if err := os.Remove(filepath.Join(dir, freshMark)); err != nil {
-		t.Fatal(err)
-	}
-	if fresh, err := prepareKey(dir); fresh || err != nil {
-		t.Fatalf("after it: fresh %t, %v", fresh, err)
 	}
 }

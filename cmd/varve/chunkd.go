@@ -2,23 +2,24 @@ package main
 
 import (
 	"cmp"
-	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"os/signal"
 	"runtime"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/chunkd"
+	"github.com/varvefs/varve/cmd/varve/internal/daemon"
+	"github.com/varvefs/varve/cmd/varve/internal/discovery"
+	"github.com/varvefs/varve/cmd/varve/internal/monitor"
+	"github.com/varvefs/varve/cmd/varve/internal/offline"
+	"github.com/varvefs/varve/cmd/varve/internal/output"
+	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
-	"github.com/varvefs/varve/internal/json"
-	"github.com/varvefs/varve/segment"
 )
 
 func chunkdCommand() *cobra.Command {
@@ -28,56 +29,24 @@ func chunkdCommand() *cobra.Command {
 		Long:  "Run a chunkserver, which stores chunks.\nOn SIGHUP it reads chunkd.dirs again: it opens the disks that were added, closes those that were taken out, and tries those that have failed.",
 		Args:  cobra.NoArgs,
 	}
-	s := addSettings(c, "chunkd")
+	s := settings.Add(c, "chunkd")
 	keyFile := c.Flags().String("key-file", "", "file with the cluster key (default: cluster.key-file of the configuration)")
 	check := c.Flags().String("check", "", "check the store in this directory or on this device and exit; the chunkserver must not run, nothing is changed")
 	asJSON := c.Flags().Bool("json", false, "with --check: print JSON")
-	c.RunE = reporting(func(c *cobra.Command, _ []string) error {
+	c.RunE = daemon.Reporting(func(c *cobra.Command, _ []string) error {
 		if *check != "" {
-			return checkStore(c.OutOrStdout(), *check, *asJSON)
+			return offline.CheckStore(c.OutOrStdout(), *check, *asJSON)
 		}
-		f, err := s.load(c)
+		f, err := s.Load(c)
 		if err != nil {
 			return err
 		}
 		if *keyFile != "" {
 			f.Cluster.KeyFile = *keyFile
 		}
-		return runChunkd(c, f, func() (*conf.File, error) { return s.load(c) })
+		return runChunkd(c, f, func() (*conf.File, error) { return s.Load(c) })
 	})
 	return c
-}
-
-// checkStore is 'varve chunkd --check DIR'.
-func checkStore(out io.Writer, dir string, asJSON bool) error {
-	var at, segments atomic.Uint32
-	end := showProgress("checking "+dir, func() (done, whole uint64) { return uint64(at.Load()), uint64(segments.Load()) })
-	rep, err := segment.Check(dir, func(n, of uint32) { at.Store(n); segments.Store(of) })
-	end()
-	if err != nil {
-		return err
-	}
-	if asJSON {
-		if err := json.NewEncoder(out).Encode(rep); err != nil {
-			return err
-		}
-	} else {
-		fmt.Fprintf(out, "%s: disk %s of chunkserver %s, cluster %q\n", printable(rep.Dir), rep.Disk, rep.Server, rep.Cluster)
-		fmt.Fprintf(out, "%d chunks, %s of %s used, %d segments, checked in %.1f s\n", rep.Chunks, bytesText(rep.Live), bytesText(rep.Capacity), rep.Segments, rep.Took)
-		for _, id := range rep.Damaged {
-			fmt.Fprintf(out, "damaged: chunk %s\n", id)
-		}
-		for _, p := range rep.Problems {
-			fmt.Fprintf(out, "damaged: %s\n", escape(p))
-		}
-	}
-	if rep.Damages > 0 && rep.Damages == rep.IndexDamages {
-		return fmt.Errorf("%s: all data is sound, but its index is not; the chunkserver mends that by itself", dir)
-	}
-	if rep.Damages > 0 {
-		return fmt.Errorf("%s: %d damages found; start the chunkserver, it reports them and the master has the chunks copied anew", dir, rep.Damages)
-	}
-	return nil
 }
 
 // readShare is the part of the memory, as its divisor, for what was read and is on its way to others.
@@ -94,26 +63,26 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error)) 
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)
-	key, err := readKey(f.Cluster.KeyFile)
+	key, err := settings.ReadKey(f.Cluster.KeyFile)
 	if err != nil {
 		return err
 	}
 	set := metrics.NewSet()
-	log := logger(f.Cluster.Log)
+	log := output.Logger(f.Cluster.Log)
 	var server *chunkd.Server
 	started := make(chan struct{})
-	mon, err := startMonitor(string(f.Chunkd.HTTP), set, func() error {
+	mon, err := monitor.Start(string(f.Chunkd.HTTP), set, func() error {
 		<-started
 		return server.Ready()
 	})
 	if err != nil {
 		return err
 	}
-	defer mon.close()
-	may := keepMemory(c.Context(), nil)
+	defer mon.Close()
+	may := daemon.KeepMemory(c.Context(), nil)
 	server, err = chunkd.Start(chunkd.Config{
 		Dirs: f.Chunkd.Dirs, Key: key, DataAddr: string(f.Chunkd.Listen), Advertise: string(f.Chunkd.Advertise),
-		Masters: discover(c.Context(), f, key, f.Chunkd.Masters, func(m gossip.Meta) uint16 { return m.Servers }, log), HTTP: mon.addr, Labels: f.Chunkd.Labels, Version: version,
+		Masters: discovery.Masters(c.Context(), f, key, f.Chunkd.Masters, func(m gossip.Meta) uint16 { return m.Servers }, log), HTTP: mon.Addr, Labels: f.Chunkd.Labels, Version: version,
 		Backend: f.Chunkd.Backend, Limit: uint64(f.Chunkd.Limit), Share: f.Chunkd.Share, Scrub: time.Duration(f.Chunkd.Scrub), NoLending: !f.Chunkd.Lend,
 		Lanes: min(runtime.GOMAXPROCS(0)/8, 4), Memory: func() int64 { return may() / readShare }, Metrics: set, Log: log,
 		IndexCache: func() int64 { return cmp.Or(int64(f.Chunkd.IndexCache), may()/indexShare) },
@@ -123,7 +92,7 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error)) 
 		return err
 	}
 	close(started)
-	node, err := startChunkdGossip(f, key, server.Addr().String(), log, set)
+	node, err := discovery.AnnounceChunkd(f, key, server.Addr().String(), version, log, set)
 	if err != nil {
 		server.Close()
 		return err
@@ -131,8 +100,8 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error)) 
 	if node != nil {
 		defer node.Close()
 	}
-	log.Info("chunkserver is ready", "data", server.Addr(), "http", mon.addr, "dirs", f.Chunkd.Dirs)
-	tellParent(mon.addr, nil)
+	log.Info("chunkserver is ready", "data", server.Addr(), "http", mon.Addr, "dirs", f.Chunkd.Dirs)
+	daemon.NotifyParent(mon.Addr, nil)
 	for c.Context().Err() == nil {
 		select {
 		case <-c.Context().Done():

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"go/ast"
 	"go/format"
@@ -49,6 +50,13 @@ func TestReleasedInterfaces(t *testing.T) {
 			}
 		}
 	}
+}
+
+// movedTypes are types with JSON fields that no other module can import, by the names that the lists have for them.
+var movedTypes = map[string]string{
+	"cmd/varve/internal/attrs.FlagCounts":   "cmd/varve.flagCounts",
+	"cmd/varve/internal/settings.RunningUp": "cmd/varve.runningUp",
+	"cmd/varve/internal/up.addresses":       "cmd/varve.upPorts",
 }
 
 // internalMethod is one of a type that is not exported.
@@ -156,13 +164,14 @@ func namesIn(pkg string, n ast.Node) []string {
 		if !ok {
 			return nil
 		}
+		typ := pkg + "." + n.Name.Name
 		for _, f := range s.Fields.List {
 			if f.Tag == nil {
 				continue
 			}
 			tag, _ := strconv.Unquote(f.Tag.Value)
 			if name, _, _ := strings.Cut(reflect.StructTag(tag).Get("json"), ","); name != "" && name != "-" {
-				all = append(all, fmt.Sprintf("JSON field %s of %s.%s", name, pkg, n.Name.Name))
+				all = append(all, fmt.Sprintf("JSON field %s of %s", name, cmp.Or(movedTypes[typ], typ)))
 			}
 		}
 	}

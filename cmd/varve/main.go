@@ -1,7 +1,9 @@
 // Command varve is the whole of Varve: every daemon and every tool is a
 // subcommand, a link to it called mfsmount, mfssetgoal, ... behaves as that
-// tool of MooseFS, and one called mount.TYPE or umount.TYPE as mount(8) and umount(8) want it. This package only reads
-// settings and wires rooms together.
+// tool of MooseFS, and one called mount.TYPE or umount.TYPE as mount(8) and umount(8) want it.
+//
+// This package is the wiring: it assembles the commands, which are in the packages below internal, and builds master,
+// metalogger and chunkserver from their settings.
 package main
 
 import (
@@ -15,22 +17,36 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"github.com/varvefs/varve/cmd/varve/internal/attrs"
+	"github.com/varvefs/varve/cmd/varve/internal/bench"
+	"github.com/varvefs/varve/cmd/varve/internal/fileinfo"
+	"github.com/varvefs/varve/cmd/varve/internal/history"
+	"github.com/varvefs/varve/cmd/varve/internal/moosefs"
+	"github.com/varvefs/varve/cmd/varve/internal/mount"
+	"github.com/varvefs/varve/cmd/varve/internal/offline"
+	"github.com/varvefs/varve/cmd/varve/internal/operator"
+	"github.com/varvefs/varve/cmd/varve/internal/output"
+	"github.com/varvefs/varve/cmd/varve/internal/quota"
+	"github.com/varvefs/varve/cmd/varve/internal/salvage"
+	"github.com/varvefs/varve/cmd/varve/internal/snapshot"
+	"github.com/varvefs/varve/cmd/varve/internal/trash"
+	"github.com/varvefs/varve/cmd/varve/internal/up"
 )
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	name := filepath.Base(os.Args[0])
-	if name == "varve" && byMountFuse(os.Args[1:]) {
-		name = fuseHelper
+	if name == "varve" && mount.ByMountFuse(os.Args[1:]) {
+		name = mount.FuseHelper
 	}
 	err := run(ctx, rootFor(name), os.Args[1:])
 	stop()
-	if code := exitCode(0); errors.As(err, &code) {
+	if code := moosefs.ExitCode(0); errors.As(err, &code) {
 		os.Exit(int(code))
 	}
 	if err != nil {
-		if !errors.Is(err, errTold) {
-			fmt.Fprintln(os.Stderr, speaker(name)+":", message(err))
+		if !errors.Is(err, moosefs.ErrReported) {
+			fmt.Fprintln(os.Stderr, speaker(name)+":", output.Message(err))
 		}
 		os.Exit(1)
 	}
@@ -55,12 +71,12 @@ func run(ctx context.Context, c *cobra.Command, args []string) error {
 
 // rootFor gives the command for the name that the binary was called by.
 func rootFor(name string) *cobra.Command {
-	c := mooseCommand(name)
+	c := moosefs.Command(name)
 	switch {
-	case strings.HasPrefix(name, helperPrefix):
-		c = helperCommand(name)
-	case strings.HasPrefix(name, unhelperPrefix):
-		c = unhelperCommand(name)
+	case strings.HasPrefix(name, mount.HelperPrefix):
+		c = mount.HelperCommand(name)
+	case strings.HasPrefix(name, mount.UnhelperPrefix):
+		c = mount.UnhelperCommand(name)
 	}
 	if c != nil {
 		setVersion(c)
@@ -88,11 +104,14 @@ func root() *cobra.Command {
 		&cobra.Group{ID: "ask", Title: "Ask and order:"},
 		&cobra.Group{ID: "look", Title: "Look inside and measure:"},
 	)
-	group(c, "run", upCommand(), initCommand(), masterCommand(), metaloggerCommand(), chunkdCommand(), mountCommand())
-	group(c, "ask", statusCommand(), topCommand(), historyCommand(), missingFilesCommand(), serverCommand(), diskCommand(), endSessionCommand(), goalCommand(), trashCommand(), trashTimeCommand(), flagsCommand(), quotaCommand(),
-		fileInfoCommand(), dirInfoCommand(), checkFileCommand(), filePathsCommand(), fileRepairCommand(),
-		snapshotCommand(), dropSnapshotCommand())
-	group(c, "look", inspectCommand(), salvageCommand(), perfCommand(), sampleCommand())
+	group(c, "run", up.Command(), initCommand(), masterCommand(), metaloggerCommand(), chunkdCommand(), mount.Command())
+	group(c, "ask",
+		operator.StatusCommand(), operator.TopCommand(), history.Command(), operator.MissingCommand(),
+		operator.ServerCommand(), operator.DiskCommand(), operator.EndSessionCommand(),
+		attrs.GoalCommand(), trash.Command(), attrs.TrashTimeCommand(), attrs.FlagsCommand(), quota.Command(),
+		fileinfo.Command(), fileinfo.DirCommand(), fileinfo.CheckCommand(), fileinfo.PathsCommand(),
+		fileinfo.RepairCommand(), snapshot.Command(), snapshot.RemoveCommand())
+	group(c, "look", offline.InspectCommand(), salvage.Command(), bench.Command(), sampleCommand())
 	c.AddCommand(manCommand())
 	return c
 }

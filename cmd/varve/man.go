@@ -7,17 +7,19 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
+	"github.com/varvefs/varve/cmd/varve/internal/moosefs"
+	"github.com/varvefs/varve/cmd/varve/internal/mount"
 )
 
 // linkNames are the names under which packages install links to the binary.
 func linkNames() []string {
 	names := []string{
-		helperPrefix + "varve", unhelperPrefix + "fuse.varve",
-		helperPrefix + "moosefs", helperPrefix + "mfsmount", helperPrefix + "fuse.mfsmount", // types in lines of fstab
+		mount.HelperPrefix + "varve", mount.UnhelperPrefix + "fuse.varve",
+		mount.HelperPrefix + "moosefs", mount.HelperPrefix + "mfsmount", mount.HelperPrefix + "fuse.mfsmount", // types in lines of fstab
 	}
-	for _, t := range mooseTools() {
-		if t.command != nil {
-			names = append(names, t.name)
+	for _, t := range moosefs.Tools() {
+		if t.Implemented() {
+			names = append(names, t.Name)
 		}
 	}
 	return names

@@ -2,11 +2,20 @@ package main
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
 	"github.com/spf13/cobra"
+	"github.com/varvefs/varve/cmd/varve/internal/daemon"
+	"github.com/varvefs/varve/cmd/varve/internal/election"
+	"github.com/varvefs/varve/cmd/varve/internal/monitor"
+	"github.com/varvefs/varve/cmd/varve/internal/offline"
+	"github.com/varvefs/varve/cmd/varve/internal/operator"
+	"github.com/varvefs/varve/cmd/varve/internal/output"
+	"github.com/varvefs/varve/cmd/varve/internal/settings"
+	"github.com/varvefs/varve/cmd/varve/internal/supervisor"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
 	"github.com/varvefs/varve/guard"
@@ -24,10 +33,10 @@ func masterCommand() *cobra.Command {
 		Short: "run a master: holds the tree and the changelog",
 		Args:  cobra.NoArgs,
 	}
-	s := addSettings(c, "master", "cluster")
-	c.AddCommand(handoverCommand(), addCommand(), removeCommand(), recoverCommand(), verifyCommand())
-	c.RunE = reporting(func(c *cobra.Command, _ []string) error {
-		f, err := s.load(c)
+	s := settings.Add(c, "master", "cluster")
+	c.AddCommand(operator.HandoverCommand(), operator.AddVoterCommand(), operator.RemoveVoterCommand(), offline.RecoverCommand(), offline.VerifyCommand())
+	c.RunE = daemon.Reporting(func(c *cobra.Command, _ []string) error {
+		f, err := s.Load(c)
 		if err != nil {
 			return err
 		}
@@ -41,8 +50,8 @@ func masterCommand() *cobra.Command {
 
 // guarded tells whether the master runs below a supervisor: to have its death told, for
 // virtual addresses, or because it is to run as another user than root.
-func guarded(f *conf.File, q quorum) bool {
-	return len(q.voters) > 1 || len(f.Master.VIP) > 0 || f.Master.User != "" && os.Geteuid() == 0
+func guarded(f *conf.File, q election.Quorum) bool {
+	return len(q.Voters) > 1 || len(f.Master.VIP) > 0 || f.Master.User != "" && os.Geteuid() == 0
 }
 
 // historyBytes is how much of a machine's memory the figures of the past may take: enough for some dozens of disks
@@ -50,7 +59,7 @@ func guarded(f *conf.File, q quorum) bool {
 func historyBytes(machine int64) int64 { return min(max(machine/128, 16<<20), 1<<30) }
 
 func runMaster(c *cobra.Command, f *conf.File) error {
-	key, err := readKey(f.Cluster.KeyFile)
+	key, err := settings.ReadKey(f.Cluster.KeyFile)
 	if err != nil {
 		return err
 	}
@@ -58,19 +67,19 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 	if err != nil {
 		return err
 	}
-	q, err := quorumOf(f, "master", f.Master.ID, string(f.Master.Raft))
+	q, err := election.QuorumOf(f, "master", f.Master.ID, string(f.Master.Raft))
 	if err != nil {
 		return err
 	}
-	if len(q.voters) == 0 && f.Master.ID == 0 { // alone: one of several that has survived the others keeps its number
+	if len(q.Voters) == 0 && f.Master.ID == 0 { // alone: one of several that has survived the others keeps its number
 		n, err := master.Number(f.Master.Dir)
 		if err != nil {
 			return err
 		}
-		q.id = max(n, 1)
+		q.ID = max(n, 1)
 	}
 	if guarded(f, q) && os.Getenv(guard.Variable) == "" {
-		return superviseMaster(c.Context(), f, q, key)
+		return supervisor.Run(c.Context(), f, q, key)
 	}
 	line, err := guard.Attach()
 	if err != nil {
@@ -79,11 +88,11 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 	memory.Keep(c.Context(), offheap.Used, nil)
 	set := metrics.NewSet()
 	set.RegisterMetricsWriter(line.WriteMetrics)
-	log := logger(f.Cluster.Log)
+	log := output.Logger(f.Cluster.Log)
 	m, err := master.Start(master.Config{
 		Dir: f.Master.Dir, Key: key, Name: name, Version: version,
 		ClientAddr: string(f.Master.Clients), ServerAddr: string(f.Master.Chunkservers),
-		ID: q.id, Peers: q.voters, RaftAddr: q.listen, HTTPAddr: string(f.Master.HTTP),
+		ID: q.ID, Peers: q.Voters, RaftAddr: q.Listen, HTTPAddr: string(f.Master.HTTP),
 		Sync: f.Master.Sync, ImageEvery: time.Duration(f.Master.ImageEvery), ImagesKept: f.Master.ImagesKept,
 		SessionLease: time.Duration(f.Master.SessionLease), RepairDelay: time.Duration(f.Master.RepairDelay),
 		RepairPerServer: f.Master.RepairPerHost, MinCopies: f.Master.MinCopies,
@@ -95,34 +104,44 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 	if err != nil {
 		return err
 	}
-	mon, err := startMonitor(string(f.Master.HTTP), set, m.Ready)
+	mon, err := monitor.Start(string(f.Master.HTTP), set, m.Ready)
 	if err != nil {
 		m.Close()
 		return err
 	}
-	el, err := startElection(electionConfig{
-		f: f, q: q, key: key, dir: f.Master.Dir, bind: string(f.Master.Gossip), line: line, log: log, set: set,
-		meta:    gossip.Meta{Role: gossip.Master, Host: name, Clients: portOf(m.ClientAddr()), Servers: portOf(m.ServerAddr()), HTTP: gossip.PortOf(mon.addr)},
-		journal: m.Log(), ready: m.Ready,
+	el, err := election.Start(election.Config{
+		Settings: f, Quorum: q, Key: key, Dir: f.Master.Dir, Bind: string(f.Master.Gossip), Line: line, Log: log, Metrics: set,
+		Meta:    gossip.Meta{Role: gossip.Master, Host: name, Version: version, Clients: portOf(m.ClientAddr()), Servers: portOf(m.ServerAddr()), HTTP: gossip.PortOf(mon.Addr)},
+		Journal: m.Log(), Ready: m.Ready,
 	})
 	if err != nil {
-		mon.close()
+		mon.Close()
 		m.Close()
 		return err
 	}
 	if el != nil {
-		m.SetElections(el.run)
+		m.SetElections(el.Runner)
 	}
-	web.Register(mon.mux, m)
-	log.Info("master is ready", "clients", m.ClientAddr(), "chunkservers", m.ServerAddr(), "http", mon.addr, "dir", f.Master.Dir)
-	tellParent(mon.addr, nil)
+	web.Register(mon.Mux, m)
+	log.Info("master is ready", "clients", m.ClientAddr(), "chunkservers", m.ServerAddr(), "http", mon.Addr, "dir", f.Master.Dir)
+	daemon.NotifyParent(mon.Addr, nil)
 	select {
 	case <-c.Context().Done():
 		log.Info("master stops")
-		el.leave()
+		el.Leave()
 	case <-m.Done():
 	}
-	el.close()
-	mon.close()
+	el.Close()
+	mon.Close()
 	return m.Close()
+}
+
+func portOf(a net.Addr) uint16 { return gossip.PortOf(a.String()) }
+
+// nameOr is the configured name of this host, or the one that it has.
+func nameOr(configured string) (string, error) {
+	if configured != "" {
+		return configured, nil
+	}
+	return os.Hostname()
 }

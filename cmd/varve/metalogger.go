@@ -6,6 +6,11 @@ import (
 
 	"github.com/VictoriaMetrics/metrics"
 	"github.com/spf13/cobra"
+	"github.com/varvefs/varve/cmd/varve/internal/daemon"
+	"github.com/varvefs/varve/cmd/varve/internal/election"
+	"github.com/varvefs/varve/cmd/varve/internal/monitor"
+	"github.com/varvefs/varve/cmd/varve/internal/output"
+	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
 	"github.com/varvefs/varve/internal/datadir"
@@ -20,9 +25,9 @@ func metaloggerCommand() *cobra.Command {
 			"and never serves. From its files alone a master can be started anew; see docs/recovery.md.",
 		Args: cobra.NoArgs,
 	}
-	s := addSettings(c, "metalogger", "cluster")
-	c.RunE = reporting(func(c *cobra.Command, _ []string) error {
-		f, err := s.load(c)
+	s := settings.Add(c, "metalogger", "cluster")
+	c.RunE = daemon.Reporting(func(c *cobra.Command, _ []string) error {
+		f, err := s.Load(c)
 		if err != nil {
 			return err
 		}
@@ -35,7 +40,7 @@ func metaloggerCommand() *cobra.Command {
 }
 
 func runMetalogger(c *cobra.Command, f *conf.File) error {
-	key, err := readKey(f.Cluster.KeyFile)
+	key, err := settings.ReadKey(f.Cluster.KeyFile)
 	if err != nil {
 		return err
 	}
@@ -43,42 +48,42 @@ func runMetalogger(c *cobra.Command, f *conf.File) error {
 	if err != nil {
 		return err
 	}
-	q, err := quorumOf(f, "metalogger", f.Metalog.ID, string(f.Metalog.Raft))
+	q, err := election.QuorumOf(f, "metalogger", f.Metalog.ID, string(f.Metalog.Raft))
 	if err != nil {
 		return err
 	}
-	keepMemory(c.Context(), nil)
+	daemon.KeepMemory(c.Context(), nil)
 	set := metrics.NewSet()
-	log := logger(f.Cluster.Log)
+	log := output.Logger(f.Cluster.Log)
 	m, err := metalog.Start(metalog.Config{
-		Dir: f.Metalog.Dir, Key: key, ID: q.id, Peers: q.voters, RaftAddr: q.listen, Name: name, Version: version,
+		Dir: f.Metalog.Dir, Key: key, ID: q.ID, Peers: q.Voters, RaftAddr: q.Listen, Name: name, Version: version,
 		HTTP: string(f.Metalog.HTTP), Keep: time.Duration(f.Metalog.Keep), Sync: f.Metalog.Sync, Metrics: set, Log: log,
 	})
 	if err != nil {
 		return err
 	}
-	mon, err := startMonitor(string(f.Metalog.HTTP), set, m.Ready)
+	mon, err := monitor.Start(string(f.Metalog.HTTP), set, m.Ready)
 	if err != nil {
 		m.Close()
 		return err
 	}
-	el, err := startElection(electionConfig{
-		f: f, q: q, key: key, dir: f.Metalog.Dir, bind: string(f.Metalog.Gossip), log: log, set: set,
-		meta: gossip.Meta{Role: gossip.Metalogger, Host: name, HTTP: gossip.PortOf(mon.addr)}, journal: m.Log(),
+	el, err := election.Start(election.Config{
+		Settings: f, Quorum: q, Key: key, Dir: f.Metalog.Dir, Bind: string(f.Metalog.Gossip), Log: log, Metrics: set,
+		Meta: gossip.Meta{Role: gossip.Metalogger, Host: name, Version: version, HTTP: gossip.PortOf(mon.Addr)}, Journal: m.Log(),
 	})
 	if err != nil {
-		mon.close()
+		mon.Close()
 		m.Close()
 		return err
 	}
-	log.Info("metalogger is ready", "voters", m.Addr(), "http", mon.addr, "dir", f.Metalog.Dir)
-	tellParent(mon.addr, nil)
+	log.Info("metalogger is ready", "voters", m.Addr(), "http", mon.Addr, "dir", f.Metalog.Dir)
+	daemon.NotifyParent(mon.Addr, nil)
 	select {
 	case <-c.Context().Done():
 		log.Info("metalogger stops")
 	case <-m.Done():
 	}
-	el.close()
-	mon.close()
+	el.Close()
+	mon.Close()
 	return m.Close()
 }

@@ -4,14 +4,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/varvefs/varve/cmd/varve/internal/moosefs"
 )
 
 // TestMissingMooseTools: a script must not take it for success that a tool does not exist.
 func TestMissingMooseTools(t *testing.T) {
 	names := []string{"mfsnosuchtool"}
-	for _, tool := range mooseTools() {
-		if tool.command == nil {
-			names = append(names, tool.name)
+	for _, tool := range moosefs.Tools() {
+		if !tool.Implemented() {
+			names = append(names, tool.Name)
 		}
 	}
 	for _, name := range names {
@@ -27,13 +29,13 @@ func TestMissingMooseTools(t *testing.T) {
 // TestMooseNames: each name is in the table once, and its command is called by it.
 func TestMooseNames(t *testing.T) {
 	var names []string
-	for _, tool := range mooseTools() {
-		if slices.Contains(names, tool.name) {
-			t.Errorf("%s is in the table twice", tool.name)
+	for _, tool := range moosefs.Tools() {
+		if slices.Contains(names, tool.Name) {
+			t.Errorf("%s is in the table twice", tool.Name)
 		}
-		names = append(names, tool.name)
-		if c := rootFor(tool.name); c.Name() != tool.name {
-			t.Errorf("%s is called %s", tool.name, c.Name())
+		names = append(names, tool.Name)
+		if c := rootFor(tool.Name); c.Name() != tool.Name {
+			t.Errorf("%s is called %s", tool.Name, c.Name())
 		}
 	}
 }

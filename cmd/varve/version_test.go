@@ -44,26 +44,3 @@ func TestPages(t *testing.T) {
 		}
 	}
 }
-
-// TestKeyForGroup: in a directory that gives its group to what is made in it, this group may read the key.
-func TestKeyForGroup(t *testing.T) {
-	dir := t.TempDir()
-	for name, want := range map[string]os.FileMode{"alone": 0o600, "group": 0o640} {
-		in := filepath.Join(dir, name)
-		if err := os.Mkdir(in, 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if name == "group" {
-			if err := os.Chmod(in, 0o755|os.ModeSetgid); err != nil {
-				t.Fatal(err)
-			}
-		}
-		key := filepath.Join(in, "cluster.key")
-		if err := makeKey(key); err != nil {
-			t.Fatal(err)
-		}
-		if st, err := os.Stat(key); err != nil || st.Mode().Perm() != want {
-			t.Errorf("%s: mode %v, %v, want %v", name, st.Mode(), err, want)
-		}
-	}
-}

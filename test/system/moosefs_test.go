@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// The files of cmd/varve/testdata/moosefs have shell commands, and what the tools of MooseFS 3.0.117 answer to
+// The files of cmd/varve/internal/moosefs/testdata have shell commands, and what the tools of MooseFS 3.0.117 answer to
 // them in an empty directory with goal 2 on three chunkservers. Where Varve answers something else, on purpose, the reason
 // and that answer follow. With VARVE_RECORD_MOOSEFS=DIR, a directory on a MooseFS, TestMooseFSTools writes the answers
 // of the tools that are installed there.
@@ -119,7 +119,7 @@ var sizes = regexp.MustCompile(`(?m)^ (size|realsize):.*$`)
 
 func TestMooseFSTools(t *testing.T) {
 	needTool(t, "setpriv")
-	files, err := filepath.Glob("../../cmd/varve/testdata/moosefs/*.txt")
+	files, err := filepath.Glob("../../cmd/varve/internal/moosefs/testdata/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no recorded answers: %v", err)
 	}

@@ -70,7 +70,7 @@ func explained(t *testing.T, addr string) {
 		name := regexp.MustCompile(`^varve_\w+`).FindString(line)
 		of := regexp.MustCompile(`_(bucket|sum|count)$`).ReplaceAllString(name, "")
 		if name != "" && !strings.Contains(text, "# HELP "+name+" ") && !strings.Contains(text, "# HELP "+of+" ") && !strings.Contains(text, "# HELP "+of+"_classic ") {
-			t.Errorf("%s: %s is not in cmd/varve/metrics.txt", addr, name)
+			t.Errorf("%s: %s is not in cmd/varve/internal/monitor/metrics.txt", addr, name)
 		}
 	}
 }

@@ -1,0 +1,134 @@
+// Package mount implements 'varve mount', mfsmount(8) and the helpers that mount(8) and umount(8) call, and runs the
+// process that serves a mount.
+package mount
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path"
+
+	"github.com/spf13/cobra"
+	"github.com/varvefs/varve/cmd/varve/internal/daemon"
+	"github.com/varvefs/varve/cmd/varve/internal/settings"
+	"github.com/varvefs/varve/conf"
+	"github.com/varvefs/varve/fuse"
+)
+
+// arguments are what the mount commands share.
+type arguments struct {
+	source     string   // as it was given
+	masters    []string // of source; none: those of the configuration
+	path       string   // of source
+	dir        string
+	options    string
+	configured bool // no options were given: those of the configuration count
+	keyFile    string
+	foreground bool
+	verbose    bool // say which options have no effect, and why
+	logFile    string
+	version    string // of the program
+}
+
+// Command is 'varve mount'.
+func Command() *cobra.Command {
+	var a arguments
+	c := &cobra.Command{
+		Use:     "mount [HOST:PORT[:/SUBDIR]] DIR",
+		Short:   "mount the file system on a directory",
+		Long:    "Mount the file system on DIR and return when it is mounted; 'umount DIR' ends it.\nWithout HOST:PORT the masters of the configuration, or of a running 'varve up', are used.\n\nMount options:\n" + fuse.OptionsHelp(),
+		Example: "  varve mount 192.0.2.1:9421 /mnt/varve\n  varve mount 192.0.2.1:9421:/projects /mnt/projects -o ro\n  varve mount /mnt/varve -o remount,ro",
+		Args:    cobra.RangeArgs(1, 2),
+	}
+	s := settings.Add(c, "mount")
+	c.Flags().StringVar(&a.keyFile, "key-file", "", "file with the cluster key (default: cluster.key-file of the configuration)")
+	c.Flags().StringVarP(&a.options, "option", "o", "", "mount options, separated by commas")
+	c.Flags().BoolVarP(&a.foreground, "foreground", "f", false, "stay in the foreground")
+	c.Flags().BoolVarP(&a.verbose, "verbose", "v", false, "say which mount options have no effect here, and why")
+	c.Flags().StringVar(&a.logFile, "log-file", "", "append messages to this file (default: standard error with -f, else none)")
+	c.RunE = daemon.Reporting(func(c *cobra.Command, args []string) error {
+		a.configured = !c.Flags().Changed("option")
+		if err := a.readArgs(args, "", "", ""); err != nil {
+			return err
+		}
+		return a.mount(c, s)
+	})
+	return c
+}
+
+// readArgs reads what to mount, and where. Host, port and directory, as mfsmount has them in flags, count more
+// than the source, and mfsmaster=, mfsport= and mfssubfolder= among the options most.
+func (a *arguments) readArgs(args []string, host, port, sub string) (err error) {
+	a.dir = args[len(args)-1]
+	if len(args) == 2 {
+		a.source = args[0]
+	}
+	moose, rest := fuse.SplitMooseOptions(a.options)
+	a.options = rest
+	host = cmp.Or(moose["mfsmaster"], host)
+	port = cmp.Or(moose["mfsport"], port, conf.ClientPort)
+	sub = cmp.Or(moose["mfssubfolder"], sub)
+	if host == "" {
+		a.masters, a.path, err = conf.ParseSource(a.source, port)
+	} else {
+		a.masters, err = conf.ParseAddresses(host, port)
+	}
+	if sub != "" || a.path == "" {
+		a.path = path.Join("/", sub)
+	}
+	return err
+}
+
+// mount mounts with the settings of a tool, or changes what is mounted.
+func (a arguments) mount(c *cobra.Command, s *settings.Flags) error {
+	opts, err := fuse.ParseOptions(a.options)
+	if err != nil {
+		return err
+	}
+	if opts.Remount {
+		return fuse.Remount(a.dir, a.options)
+	}
+	master := ""
+	if len(a.masters) > 0 {
+		master = a.masters[0]
+	}
+	f, err := s.LoadTool(c, master)
+	if err != nil {
+		return err
+	}
+	if a.masters != nil {
+		f.Cluster.Masters = a.masters
+	}
+	f.Cluster.KeyFile = cmp.Or(a.keyFile, f.Cluster.KeyFile)
+	if a.configured {
+		if opts, err = fuse.ParseOptions(f.Mount.Options); err != nil {
+			return fmt.Errorf("mount.options: %w", err)
+		}
+	}
+	a.version = c.Root().Version
+	return mountNow(c.Context(), f, a, opts)
+}
+
+// mountNow mounts in this process (-f) or in one of its own.
+func mountNow(ctx context.Context, f *conf.File, a arguments, opts fuse.Options) error {
+	if a.verbose {
+		for _, hint := range opts.Ignored {
+			fmt.Fprintln(os.Stderr, "varve: no effect of mount option", hint)
+		}
+	}
+	if err := fuse.CleanStale(a.dir); err != nil {
+		return err
+	}
+	if err := fuse.CheckMountpoint(a.dir, opts); err != nil {
+		return err
+	}
+	key, err := settings.ReadToolKey(f.Cluster.KeyFile)
+	if err != nil {
+		return err
+	}
+	if !a.foreground {
+		return daemon.Background("--foreground")
+	}
+	return serveMount(ctx, f, a, opts, key)
+}

@@ -1,0 +1,266 @@
+package mount
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"log/syslog"
+	"net/url"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/VictoriaMetrics/metrics"
+	"github.com/varvefs/varve/buffer"
+	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/cmd/varve/internal/daemon"
+	"github.com/varvefs/varve/cmd/varve/internal/discovery"
+	"github.com/varvefs/varve/cmd/varve/internal/monitor"
+	"github.com/varvefs/varve/cmd/varve/internal/output"
+	"github.com/varvefs/varve/cmd/varve/internal/settings"
+	"github.com/varvefs/varve/conf"
+	"github.com/varvefs/varve/fuse"
+	"github.com/varvefs/varve/gossip"
+)
+
+// mounting is the process of one mount.
+type mounting struct {
+	f       *conf.File
+	a       arguments
+	opts    fuse.Options
+	key     []byte
+	dir     string // absolute
+	intents string // file for the intent log; empty: none
+	log     *slog.Logger
+	set     *metrics.Set
+	notify  *fuse.Notifier
+	client  atomic.Pointer[client.Client] // nil until a master was reached
+	may     func() int64                  // bytes of memory
+}
+
+// serveMount mounts, and returns when it is unmounted and all is written.
+func serveMount(ctx context.Context, f *conf.File, a arguments, opts fuse.Options, key []byte) error {
+	if err := logTo(a.logFile); err != nil {
+		return err
+	}
+	dir, err := filepath.Abs(a.dir)
+	if err != nil {
+		return err
+	}
+	m := &mounting{f: f, a: a, opts: opts, key: key, dir: dir, log: output.Logger(f.Cluster.Log), set: metrics.NewSet(), notify: fuse.NewNotifier()}
+	m.intents = intentLog(f.Mount.State, dir, opts, m.log)
+	m.may = daemon.KeepMemory(ctx, func(bytes int64) {
+		if cl := m.client.Load(); cl != nil {
+			cl.SetMemory(bytes)
+		}
+	})
+	daemon.LowerOOMScore()
+	go buffer.Settle(ctx)
+	mon, err := monitor.Start(string(f.Mount.HTTP), m.set, m.ready)
+	if err != nil {
+		return err
+	}
+	defer mon.Close()
+	if opts.Meta {
+		return m.serveMeta(ctx)
+	}
+	if !opts.Later {
+		if err := m.connect(ctx); err != nil {
+			return err
+		}
+	}
+	server, err := fuse.Mount(fuse.Config{
+		Client: m.client.Load(), Mountpoint: dir, Options: opts, Source: strings.Join(f.Cluster.Masters, ","), Notifier: m.notify, Log: m.log, Metrics: m.set,
+		Memory: func() int64 { return m.may() / requestShare },
+	})
+	if err != nil {
+		return errors.Join(err, m.close())
+	}
+	m.log.Info("mounted", "dir", dir, "masters", f.Cluster.Masters, "path", a.path)
+	daemon.Detach()
+	daemon.NotifyParent(mon.Addr, nil)
+	if err := daemon.NotifySystemd(); err != nil {
+		m.log.Warn("a service that waits for this mount does not start", "err", err)
+	}
+	go func() {
+		<-ctx.Done()
+		unmount(server, m.log)
+	}()
+	if opts.Later {
+		err = m.connectLater(ctx, server)
+	}
+	server.Serve()
+	m.log.Info("unmounted", "dir", dir)
+	return errors.Join(err, m.close())
+}
+
+// ready is what the monitor reports.
+func (m *mounting) ready() error {
+	if m.client.Load() == nil {
+		return errors.New("no master has been reached yet")
+	}
+	return nil
+}
+
+// connectPatience is how long a mount tries to reach the masters before it asks the seeds again, and gives up
+// if no option says otherwise.
+const connectPatience = 30 * time.Second
+
+// connect opens the session.
+func (m *mounting) connect(ctx context.Context) error {
+	patience := m.opts.Retry
+	switch {
+	case patience < 0 && m.opts.Later:
+		patience = 1 << 62
+	case patience < 0:
+		patience = connectPatience
+	}
+	host, _ := os.Hostname()
+	for begin := time.Now(); ; {
+		masters := discovery.Masters(ctx, m.f, m.key, m.f.Cluster.Masters, func(m gossip.Meta) uint16 { return m.Clients }, m.log)
+		try, cancel := context.WithTimeout(ctx, max(min(patience-time.Since(begin), connectPatience), time.Second))
+		cl, err := client.Connect(try, client.Config{
+			Masters: masters, Key: m.key, Path: m.a.path, Host: host, Mount: m.dir, Version: m.a.version, ReadOnly: m.opts.ReadOnly, NoShort: m.opts.NoShort,
+			Atime: m.opts.Atime, NoDirAtime: m.opts.NoDirAtime,
+			Notify: m.notify, Log: m.log, Metrics: m.set,
+			Machine:     client.Machine{Cores: runtime.GOMAXPROCS(0), Memory: m.may(), Files: daemon.FileLimit()},
+			WriteBuffer: int64(m.f.Mount.WriteBuffer), ReadAhead: int64(m.f.Mount.ReadAhead), CacheBytes: int64(m.f.Mount.Cache),
+			MaxDirty: time.Duration(m.f.Mount.MaxDirty), Timeout: time.Duration(m.f.Mount.Timeout),
+			Intents: m.intents,
+		})
+		silent := try.Err() != nil
+		cancel()
+		if err == nil {
+			m.f.Cluster.Masters = masters
+			m.client.Store(cl)
+			cl.SetMemory(m.may())
+			return nil
+		}
+		if !silent || ctx.Err() != nil || time.Since(begin) >= patience {
+			return fmt.Errorf("connect to %s: %w", strings.Join(masters, ", "), settings.Unreachable(err))
+		}
+	}
+}
+
+// connectLater gives a mount its client when a master was reached. If none will have it, the mount ends, and
+// the system's log says why: the parent process has ended.
+func (m *mounting) connectLater(ctx context.Context, server *fuse.Server) error {
+	ctx, unmounted := context.WithCancel(ctx)
+	go func() {
+		server.Serve()
+		unmounted()
+	}()
+	err := m.connect(ctx)
+	switch {
+	case err == nil:
+		m.log.Info("connected", "dir", m.dir)
+		server.Connect(m.client.Load())
+		return nil
+	case ctx.Err() != nil:
+		return nil
+	}
+	m.log.Error("the mount ends", "dir", m.dir, "err", err)
+	if w, e := syslog.New(syslog.LOG_DAEMON|syslog.LOG_ERR, "varve"); e == nil {
+		_ = w.Err(fmt.Sprintf("the mount %s ends: %v", m.dir, err))
+		_ = w.Close()
+	}
+	return errors.Join(err, server.Abort())
+}
+
+// close writes what is left and ends the session.
+func (m *mounting) close() error {
+	cl := m.client.Load()
+	if cl == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), closePatience)
+	defer cancel()
+	return cl.Close(ctx)
+}
+
+// requestShare is the part of the memory, as its divisor, that the kernel's requests in work have.
+const requestShare = 8
+
+const (
+	// busyPatience is how long a mount that should end waits for the programs that use it.
+	busyPatience = 10 * time.Second
+	// closePatience is how long it then tries to write what programs have left.
+	closePatience = 30 * time.Second
+)
+
+// LongestStop bounds the time from a signal to the end of a mount's process.
+const LongestStop = 2*busyPatience + closePatience
+
+// mounted is a file system that this process serves.
+type mounted interface {
+	Dir() string
+	Unmount() error
+	Abort() error
+}
+
+// unmount ends a mount on a signal. Programs that still use it after a while, or
+// at a second signal, get an error: they may be waiting for masters that are away.
+func unmount(server mounted, log *slog.Logger) {
+	again := make(chan os.Signal, 1)
+	signal.Notify(again, syscall.SIGINT, syscall.SIGTERM)
+	defer signal.Stop(again)
+	done := make(chan error, 1)
+	go func() {
+		err := server.Unmount()
+		for begin := time.Now(); errors.Is(err, syscall.EBUSY) && time.Since(begin) < busyPatience; {
+			err = server.Unmount() // which waits a little itself
+		}
+		done <- err
+	}()
+	var err error
+	select {
+	case err = <-done:
+	case <-again:
+		err = errors.New("asked twice to end")
+	case <-time.After(2 * busyPatience): // umount(2) itself waits: for data of mapped files
+		err = errors.New("the kernel does not unmount")
+	}
+	if err == nil {
+		return
+	}
+	log.Warn("ending the mount under the programs that use it", "dir", server.Dir(), "err", err)
+	if err := server.Abort(); err != nil {
+		log.Error("unmount", "dir", server.Dir(), "err", err)
+	}
+}
+
+// intentLog names the intent log of a mount point, each has its own; empty: there
+// is to be none.
+func intentLog(state, dir string, opts fuse.Options, log *slog.Logger) string {
+	if state == "" || opts.Sync || opts.DirSync || opts.ReadOnly {
+		return ""
+	}
+	state, err := filepath.Abs(state)
+	if err == nil {
+		err = os.MkdirAll(state, 0o700)
+	}
+	if err != nil {
+		log.Warn("changes of names will wait for the master; set mount.state to a directory of your own", "err", err)
+		return ""
+	}
+	return filepath.Join(state, url.PathEscape(dir)+".intents")
+}
+
+// logTo makes a file the place for messages.
+func logTo(name string) error {
+	if name == "" {
+		return nil
+	}
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	if err != nil {
+		return fmt.Errorf("open the log: %w", err)
+	}
+	os.Stderr = f
+	return nil
+}

@@ -1,0 +1,261 @@
+// Package operator implements the commands with which an operator watches and steers a running cluster: 'varve status',
+// 'top', 'missing', 'server', 'disk', 'endsession', and the changes of leader and voters below 'varve master'.
+package operator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/varvefs/varve/cmd/varve/internal/output"
+	"github.com/varvefs/varve/cmd/varve/internal/quota"
+	"github.com/varvefs/varve/cmd/varve/internal/settings"
+	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/internal/units"
+	"github.com/varvefs/varve/wire"
+)
+
+// StatusCommand is 'varve status'.
+func StatusCommand() *cobra.Command {
+	var asJSON, leader, watch bool
+	c := &cobra.Command{Use: "status", Short: "show the cluster: masters, servers, disks, chunks, mounts", Args: cobra.NoArgs}
+	c.Long = "Show the cluster: first its problems, each with its remedy, then masters, chunkservers, disks, mounts and chunks.\n" +
+		"The exit code is 1 when no master answers or none leads, and 0 otherwise, also with problems."
+	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	c.Flags().BoolVar(&leader, "leader", false, "print only the process number of the master that leads")
+	c.Flags().BoolVar(&watch, "watch", false, "show it anew every two seconds, until q is pressed")
+	s := settings.Add(c, "cluster")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if watch {
+			if asJSON || leader {
+				return errors.New("--watch goes with neither --json nor --leader")
+			}
+			return watchStatus(c, s)
+		}
+		cl, err := settings.Dial(c, s)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		st, err := cl.Status(c.Context())
+		if err != nil {
+			return err
+		}
+		leading := slices.IndexFunc(st.Masters, func(m wire.MasterStatus) bool { return m.Role == "leader" && !m.Down })
+		switch {
+		case leader && leading >= 0:
+			fmt.Fprintln(c.OutOrStdout(), st.Masters[leading].Pid)
+		case leader:
+		case asJSON:
+			enc := json.NewEncoder(c.OutOrStdout())
+			enc.SetIndent("", "  ")
+			err = enc.Encode(st)
+		default:
+			printStatus(c.OutOrStdout(), st)
+		}
+		if err == nil && leading < 0 {
+			err = errors.New("no master leads")
+		}
+		return err
+	}
+	return c
+}
+
+// watchStatus shows the status until the user ends it.
+func watchStatus(c *cobra.Command, s *settings.Flags) error {
+	a := &asker{c: c, s: s} // its connection ends with the process
+	fetch := func(ctx context.Context) string {
+		err := a.dial()
+		var st *wire.Status
+		if err == nil {
+			st, err = a.cl.Status(ctx)
+		}
+		if err != nil {
+			a.close()
+			return fmt.Sprintf("%s  no answer: %s\n", time.Now().Format(time.TimeOnly), output.Escape(err.Error()))
+		}
+		var b strings.Builder
+		printStatus(&b, st)
+		return b.String()
+	}
+	return output.Live(c.Context(), os.Stdin, os.Stdout, topEvery, fetch, func(text string) string { return text }, nil)
+}
+
+func printStatus(out io.Writer, st *wire.Status) {
+	fmt.Fprintf(out, "cluster %s, %s\n", cmp.Or(st.Cluster, "not begun yet"), time.Unix(0, st.Time).Format(time.DateTime))
+	known := true // what only a leader knows
+	if s := st.Source; s != nil {
+		if known = s.Time != 0; known {
+			fmt.Fprintf(out, "chunkservers, chunks and mounts as master %s told %.0f s ago\n", s.Master, s.Age)
+		}
+	}
+	printAdvice(out, st)
+	printMasters(out, st)
+	printServers(out, st)
+	w := output.Table(out)
+	fmt.Fprintln(w, "\nMOUNT\tHOST\tPATH\tSTATE\tOPEN\tOPS\tVERSION")
+	for _, m := range st.Mounts {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\n", output.Printable(m.Mount), output.Printable(m.Host), output.Printable(m.Path), m.State, m.Open, m.Ops, output.Printable(cmp.Or(m.Version, "-")))
+	}
+	w.Flush()
+	if q := st.Quotas; q != nil {
+		fmt.Fprintln(out)
+		quota.Print(out, q.Worst, false)
+		if more := q.Total - len(q.Worst); more > 0 {
+			fmt.Fprintf(out, "and %d others, less full: see 'varve quota list'\n", more)
+		}
+	}
+	k := st.Chunks
+	fmt.Fprintln(out)
+	if known {
+		fmt.Fprintf(out, "space   %s of %s used, %s free\n", units.Bytes(st.Space.Used), units.Bytes(st.Space.Total), units.Bytes(st.Space.Free))
+	}
+	fmt.Fprintf(out, "inodes  %d: %d files, %d directories, %d open but removed\n", st.Inodes.Total, st.Inodes.Files, st.Inodes.Dirs, st.Inodes.Orphans)
+	if t := st.Trash; t != nil {
+		fmt.Fprintf(out, "trash   %d of the inodes, with %s in all copies\n", t.Inodes, units.Bytes(t.Real))
+	}
+	if known {
+		fmt.Fprintf(out, "chunks  %d in %d copies: %d under goal, %d over goal, %d missing, %d open for writing, %d being copied%s\n", k.Total, k.Copies, k.UnderGoal, k.OverGoal, k.Missing, k.Leased, k.Replicating, savedText(k.Saved))
+		fmt.Fprint(out, matrixText(k.Matrix))
+	}
+}
+
+// adviceText is a problem with its remedy, on one line: alarms are made with grep.
+func adviceText(p *wire.Problem) string {
+	text := p.Text
+	switch {
+	case p.Remedy != "":
+		text += " " + p.Remedy
+	case p.Level == wire.LevelNote:
+		text += " This passes by itself."
+	}
+	if p.Command != "" {
+		text += " Command: " + p.Command
+	}
+	return output.Escape(text)
+}
+
+// printAdvice shows the problems, the worst first, what is as an operator has ordered it, and how far repair is.
+func printAdvice(out io.Writer, st *wire.Status) {
+	open := map[string]bool{}
+	for _, text := range st.Problems {
+		open[text] = true
+	}
+	var notes []string
+	for i := range st.Advice {
+		if p := &st.Advice[i]; open[p.Text] {
+			fmt.Fprintf(out, "PROBLEM: %s\n", adviceText(p))
+		} else {
+			notes = append(notes, adviceText(p))
+		}
+	}
+	if len(st.Advice) == 0 { // a master of an earlier version gives none
+		for _, text := range st.Problems {
+			fmt.Fprintf(out, "PROBLEM: %s\n", output.Escape(text))
+		}
+	}
+	for _, text := range notes {
+		fmt.Fprintf(out, "note: %s\n", text)
+	}
+	if r := st.Repair; r != nil {
+		left := "nobody can tell for how long"
+		switch {
+		case r.Waits != "":
+			left = "it waits: " + r.Waits
+		case r.Left >= 0:
+			left = "about " + time.Duration(r.Left*float64(time.Second)).Round(time.Second).String()
+		}
+		fmt.Fprintf(out, "repair: %d chunks, about %s, %s/s, %s\n", r.Chunks, units.Bytes(r.Bytes), units.Bytes(r.Rate), output.Escape(left))
+	}
+}
+
+// printMasters shows the voters, and how the leader came to lead.
+func printMasters(out io.Writer, st *wire.Status) {
+	w := output.Table(out)
+	fmt.Fprintln(w, "\nMASTER\tROLE\tADDRESS\tNUMBER\tPID\tEPOCH\tAPPLIED\tCOMMITTED\tLAG\tLEASE\tVIP\tMEMORY\tBUSY\tVERSION")
+	for _, m := range st.Masters {
+		role, addr, lease, vip, lag := m.Role, m.Addr, m.Lease, "-", "-"
+		if m.Down {
+			role += " (down)"
+		}
+		if addr == "" {
+			addr = m.Raft
+		}
+		switch m.Lease {
+		case "held":
+			lease = fmt.Sprintf("%.0f ms", 1000*m.LeaseLeft)
+		case "":
+			lease = "-"
+		}
+		if m.HoldsVIP {
+			vip = "here"
+		}
+		if m.Lag != nil {
+			lag = strconv.FormatUint(*m.Lag, 10)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\t%.0f %%\t%s\n",
+			output.Printable(cmp.Or(m.Name, "-")), role, addr, m.ID, m.Pid, m.Epoch, m.Applied, m.Commit, lag, lease, vip, units.Bytes(m.MemBytes), 100*m.LoopBusy, output.Printable(cmp.Or(m.Version, "-")))
+	}
+	w.Flush()
+	if f := st.Failover; f != nil {
+		fmt.Fprintf(out, "last failover  %s, to %s in epoch %d: %s; votes took %.0f ms, then %.0f ms to serve\n",
+			time.Unix(0, f.Time).Format(time.DateTime), output.Printable(f.ToName), f.Epoch, output.Escape(f.Cause), 1000*f.Votes, 1000*f.Ready)
+	}
+}
+
+// printServers shows the chunkservers, and then all disks.
+func printServers(out io.Writer, st *wire.Status) {
+	w := output.Table(out)
+	fmt.Fprintln(w, "\nSERVER\tADDRESS\tSTATE\tPID\tCHUNKS\tUSED\tFREE\tREAD/s\tWRITE/s\tERRORS\tVERSION")
+	for _, s := range st.Servers {
+		if s.Maintenance {
+			s.State += " (maintenance)"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\t%d\t%s\n", s.ID, s.Addr, s.State, s.Pid, s.Chunks, units.Bytes(s.Used), units.Bytes(s.Free), units.Bytes(s.Read), units.Bytes(s.Written), s.Errors, output.Printable(cmp.Or(s.Version, "-")))
+	}
+	w.Flush()
+	fmt.Fprintln(out)
+	_ = printDisks(out, st) // as for the other tables: a reader that has gone needs no word
+}
+
+// scrubText says how far a disk has been checked.
+func scrubText(d *wire.DiskStatus) string {
+	last := "never finished"
+	if d.ScrubFinished > 0 {
+		last = "last finished " + time.Unix(0, d.ScrubFinished).Format(time.DateTime)
+	}
+	return fmt.Sprintf("%.0f %% of pass %d, %s, %d damages found", 100*d.ScrubProgress, d.ScrubPasses+1, last, d.ScrubFound)
+}
+
+// matrixText shows the chunks by goal and copies, without the empty rows.
+func matrixText(matrix [][]uint64) string {
+	var b strings.Builder
+	for goal, row := range matrix {
+		var cells []string
+		for copies, n := range row {
+			if n > 0 {
+				cells = append(cells, fmt.Sprintf("%d with %d copies", n, copies))
+			}
+		}
+		if len(cells) > 0 {
+			fmt.Fprintf(&b, "  goal %d: %s\n", goal, strings.Join(cells, ", "))
+		}
+	}
+	return b.String()
+}
+
+// savedText describes the chunks that files share; "": there are none.
+func savedText(n uint64) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; %d more are shared", n)
+}

@@ -1,0 +1,56 @@
+// Package output writes what commands print: names that are safe for a terminal, tables, numbers, lines of JSON,
+// progress bars, full-screen views and logs.
+package output
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"strings"
+	"text/tabwriter"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/varvefs/varve/internal/json"
+)
+
+// Capital begins a text with a capital letter.
+func Capital(text string) string {
+	r, n := utf8.DecodeRuneInString(text)
+	return string(unicode.ToUpper(r)) + text[n:]
+}
+
+// Logger writes structured lines to standard error.
+func Logger(level string) *slog.Logger {
+	var l slog.Level
+	if err := l.UnmarshalText([]byte(level)); err != nil {
+		l = slog.LevelInfo
+	}
+	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: l}))
+}
+
+// Table is a writer of aligned columns; all rows between its head and Flush must
+// have the same number of cells, or what comes after a shorter one stands elsewhere.
+func Table(out io.Writer) *tabwriter.Writer { return tabwriter.NewWriter(out, 0, 0, 2, ' ', 0) }
+
+// Sentence makes one of a command's short description, and begins another paragraph.
+func Sentence(short string) string { return strings.ToUpper(short[:1]) + short[1:] + ".\n\n" }
+
+// JSONLine prints a struct as one line of JSON, with the path that it is about.
+func JSONLine(path string, fields any) error {
+	name, err := json.Marshal(path)
+	if err != nil {
+		return err
+	}
+	text, err := json.Marshal(fields)
+	if err != nil {
+		return err
+	}
+	comma := ","
+	if len(text) == len("{}") {
+		comma = ""
+	}
+	fmt.Printf("{\"name\":%s%s%s\n", name, comma, text[1:])
+	return nil
+}

@@ -1,0 +1,54 @@
+// Package settings gives a command its configuration (defaults, file, environment, flags, or that of a running 'varve
+// up'), the cluster key, and a connection to the masters that it names.
+package settings
+
+import (
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+	"github.com/varvefs/varve/conf"
+)
+
+// Flags are the sections of the configuration that a command shows as flags.
+type Flags struct {
+	file  string // --config
+	flags *conf.File
+	parts []string
+}
+
+// Add gives a command the flags of the sections, and --config.
+func Add(c *cobra.Command, parts ...string) *Flags {
+	s := &Flags{flags: conf.Default(), parts: parts}
+	c.Flags().StringVar(&s.file, "config", "", "configuration file (default "+conf.SystemFile+" where it exists)")
+	for _, part := range parts {
+		for _, set := range s.flags.Settings(part) {
+			c.Flags().Var(set, set.Key, set.Help+" ("+set.Env()+")")
+		}
+	}
+	return s
+}
+
+// Load gives the configuration: defaults, file, environment, flags.
+func (s *Flags) Load(c *cobra.Command) (*conf.File, error) {
+	var f *conf.File
+	var err error
+	if s.file != "" {
+		f, err = conf.Load(s.file, os.Environ())
+	} else {
+		f, err = conf.LoadSystem(os.Environ())
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, part := range s.parts {
+		for _, set := range f.Settings(part) {
+			if flag := c.Flags().Lookup(set.Key); flag != nil && flag.Changed {
+				if err := set.Set(flag.Value.String()); err != nil {
+					return nil, fmt.Errorf("--%s: %w", set.Key, err)
+				}
+			}
+		}
+	}
+	return f, nil
+}
