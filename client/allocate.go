@@ -81,12 +81,12 @@ func (f *File) findSpace(ctx context.Context, off, size uint64) error {
 		if err != nil {
 			return err
 		}
-		copies, of := uint64(max(root.Attr.Goal, 1)), uint64(max(file.Attr.Goal, 1))
-		free, all := fs.Free*copies/of, fs.Total*copies/of
+		shown, own := classOf(&root.Attr), classOf(&file.Attr)
+		free, all := own.Fit(shown.Cost(fs.Free)), own.Fit(shown.Cost(fs.Total))
 		switch {
 		case need <= free, fs.Total == 0: // without chunkservers a write waits for them
 			return nil
-		case need <= all && c.ses.Do(ctx, &wire.HasRoom{Bytes: (need - free) * of}, nil, nil) == nil:
+		case need <= all && c.ses.Do(ctx, &wire.HasRoom{Bytes: own.Cost(need - free)}, nil, nil) == nil:
 			return nil // nothing is set aside, so the trash yields only when the bytes are written
 		case need > all, c.now() > c.space.freeing.Load():
 			return status.Errorf(status.NoSpace, "inode %d: %d bytes are to be allocated, %d are free", f.n.ino, need, free)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -36,7 +37,7 @@ func (n *node) needs(off, end uint64) (use inode.Usage, known bool) {
 			stored += uint64(m.empty(pagesOf(index, off, end))) * holePage
 		}
 	}
-	return inode.Usage{inode.UsedLength: grown, inode.UsedSize: stored, inode.UsedReal: stored * uint64(max(n.attr.Goal, 1))}, true
+	return inode.Usage{inode.UsedLength: grown, inode.UsedSize: stored, inode.UsedReal: classOf(&n.attr).Cost(stored)}, true
 }
 
 // pay accepts a write as far as quotas go; false: room has to be borrowed first. mu and W are held.
@@ -124,7 +125,7 @@ func (n *node) settle() {
 	}
 	over := b.owed
 	keep := inode.Usage{
-		inode.UsedLength: length, inode.UsedSize: stored, inode.UsedReal: stored * uint64(max(n.attr.Goal, 1)),
+		inode.UsedLength: length, inode.UsedSize: stored, inode.UsedReal: classOf(&n.attr).Cost(stored),
 	}
 	over.Sub(&keep)
 	b.owed.Sub(&over)
@@ -142,3 +143,6 @@ func (n *node) recounted() {
 		n.assign(nil)
 	}
 }
+
+// classOf is the class by which the space of a file is counted: one copy while its attributes are not known.
+func classOf(a *inode.Attr) class.Class { return class.Of(a.Goal).OrSingle() }

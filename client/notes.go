@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -29,7 +30,7 @@ func (n *node) noteCopies() int {
 	if n.attr.Mtime > n.attr.Ctime {
 		return 0 // it was set to the future: the next write takes it back
 	}
-	return min(notedCopies, int(n.attr.Goal))
+	return class.Of(n.attr.Goal).Quorum(notedCopies)
 }
 
 // knowNotes says whether all chunkservers with a chunk are known to know notes.

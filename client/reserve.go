@@ -149,7 +149,7 @@ func (n *node) reserve(ctx context.Context, off int64, size int) (r reservation,
 				}
 				return
 			}
-			code, need := status.CodeOf(err), uint64(max(n.attr.Goal, 1))*wire.SpaceFor(in, m)
+			code, need := status.CodeOf(err), classOf(&n.attr).Cost(wire.SpaceFor(in, m))
 			if code != status.Busy && code != status.NoSpace {
 				return
 			}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/wire"
 )
@@ -24,9 +25,8 @@ func (l *loop) statFS(q *request, _ *wire.StatFS) {
 	l.reply(q, l.space(l.attr(inode.Root).Goal))
 }
 
-// space is that of the whole file system, for files with so many copies.
-func (l *loop) space(copies uint8) *wire.StatFSReply {
-	goal := max(uint64(copies), 1)
+// space is that of the whole file system, for files with a goal.
+func (l *loop) space(goal uint8) *wire.StatFSReply {
 	reply := &wire.StatFSReply{Inodes: l.st.Totals().Inodes}
 	for _, c := range l.chunks.servers {
 		if c.conn != nil {
@@ -35,8 +35,8 @@ func (l *loop) space(copies uint8) *wire.StatFSReply {
 			reply.Free += space.Free
 		}
 	}
-	reply.Total /= goal
-	reply.Free /= goal
+	c := class.Of(goal)
+	reply.Total, reply.Free = c.Fit(reply.Total), c.Fit(reply.Free)
 	return reply
 }
 

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -231,13 +232,13 @@ func (l *loop) chunkFindings(f *findings, s *wire.Status) {
 // goalFinding says so when there are not as many chunkservers as copies are wanted:
 // then new data has too few from the moment it is acknowledged.
 func (l *loop) goalFinding(f *findings, s *wire.Status) {
-	goal := int(l.attr(inode.Root).Goal)
+	strictest := class.Of(l.attr(inode.Root).Goal)
 	for g, row := range s.Chunks.Matrix {
-		if g > goal && slices.Max(row) > 0 {
-			goal = g
+		if slices.Max(row) > 0 {
+			strictest = class.Stricter(strictest, class.Of(uint8(g)))
 		}
 	}
-	up, least := serversUp(s), min(l.cfg.MinCopies, goal)
+	up, goal, least := serversUp(s), strictest.Copies(), strictest.Quorum(l.cfg.MinCopies)
 	p := wire.Problem{Kind: "few-servers", Level: wire.LevelRisk}
 	switch {
 	case len(s.Servers) == 0 || up >= goal:

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -42,12 +43,13 @@ func (l *loop) toldSince() bool {
 
 // safe says whether all data is safe.
 func (l *loop) safe(s *wire.Status) string {
+	quorum := class.Of(l.attr(inode.Root).Goal).Quorum(l.cfg.MinCopies)
 	switch {
 	case !l.toldSince():
 		return wire.LevelUnknown
 	case s.Chunks.Missing > 0:
 		return wire.LevelLost
-	case l.chunks.plan.Stats().Endangered > 0 || serversUp(s) < max(1, min(l.cfg.MinCopies, int(l.attr(inode.Root).Goal))):
+	case l.chunks.plan.Stats().Endangered > 0 || serversUp(s) < max(1, quorum):
 		return wire.LevelRisk
 	case s.Chunks.UnderGoal > 0:
 		return wire.LevelWarning
@@ -62,8 +64,8 @@ func (l *loop) repairStatus(s *wire.Status) *wire.RepairStatus {
 	}
 	var copies uint64
 	for goal, row := range s.Chunks.Matrix {
-		for valid := 1; valid < min(goal, len(row)); valid++ {
-			copies += row[valid] * uint64(goal-valid)
+		for valid := 1; valid < len(row); valid++ {
+			copies += row[valid] * uint64(class.Of(uint8(goal)).Shortfall(valid))
 		}
 	}
 	root, _ := l.st.Counters(inode.Root)
@@ -85,8 +87,8 @@ const inMaintenance = "a chunkserver is in maintenance"
 func (l *loop) whyNoCopies(s *wire.Status) string {
 	short := false // there is a chunk that another server could take
 	for goal, row := range s.Chunks.Matrix {
-		for valid := 1; valid < min(goal, len(row), serversUp(s)); valid++ {
-			short = short || row[valid] > 0
+		for valid := 1; valid < min(len(row), serversUp(s)); valid++ {
+			short = short || row[valid] > 0 && class.Of(uint8(goal)).Need(valid).Repairable()
 		}
 	}
 	for i := range s.Servers {
@@ -124,15 +126,17 @@ func (l *loop) classStatus(s *wire.Status) (list []wire.ClassStatus) {
 	root, _ := l.st.Counters(inode.Root)
 	up := serversUp(s)
 	for goal := 1; goal < len(root.GoalFiles) && goal < len(s.Chunks.Matrix); goal++ {
+		of := class.Of(uint8(goal))
 		c := wire.ClassStatus{
-			Name: strconv.Itoa(goal), Goal: uint8(goal), Files: root.GoalFiles[goal], Dirs: root.GoalDirs[goal], Can: up >= goal,
+			Name: strconv.Itoa(goal), Goal: of.Goal(), Files: root.GoalFiles[goal], Dirs: root.GoalDirs[goal],
+			Can: up >= of.Copies(),
 		}
 		for valid, n := range s.Chunks.Matrix[goal] {
 			c.Chunks += n
-			switch {
-			case valid == 0:
+			switch need := of.Need(valid); {
+			case need == class.Missing:
 				c.Gone += n
-			case valid < goal:
+			case need.Repairable():
 				c.Under += n
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/class"
 )
 
 // ensure returns the slot of a chunk that the changelog knows, made if needed,
@@ -121,17 +122,17 @@ func (p *Placement) recount(ref uint32) {
 	if p.hold != 0 || s.flags&(slotLeased|slotBusy) != 0 {
 		return // there will be a sweep, LeaseEnd or Done
 	}
-	switch goal := s.goal(); {
-	case s.place != placeNone && !unsure && !bad && valid == goal:
+	switch need := s.need(); {
+	case s.place != placeNone && !unsure && !bad && need == class.Met:
 		s.place = placeNone // what it waited for has come; its entry is passed over
 	case unsure:
 		p.enqueue(ref, placeVerify)
-	case valid == 0:
-	case valid < goal && valid == 1:
+	case need == class.Missing:
+	case need == class.Endangered:
 		p.enqueue(ref, placeHot)
-	case valid < goal:
+	case need == class.Degraded:
 		p.enqueue(ref, placeUnder)
-	case valid > goal || bad:
+	case need == class.Excess || bad:
 		p.enqueue(ref, placeExcess)
 	}
 }

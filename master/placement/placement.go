@@ -29,6 +29,7 @@ import (
 	"unsafe"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/class"
 )
 
 // second in nanoseconds; package time is banned here with its clock.
@@ -242,15 +243,15 @@ func (p *Placement) Stats() Stats {
 	for goal := range p.matrix {
 		for valid, n := range p.matrix[goal] {
 			st.Chunks += n
-			switch {
-			case valid == 0:
+			switch class.Of(uint8(goal)).Need(valid) {
+			case class.Missing:
 				st.Missing += n
-			case valid < goal:
+			case class.Endangered:
+				st.Endangered += n
 				st.UnderGoal += n
-				if valid == 1 {
-					st.Endangered += n
-				}
-			case valid > goal:
+			case class.Degraded:
+				st.UnderGoal += n
+			case class.Excess:
 				st.OverGoal += n
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/status"
 )
 
@@ -148,13 +149,13 @@ func (p *Placement) consider(now int64, ref uint32, out *[]Order) verdict {
 	if !ok || s.flags&(slotLeased|slotBusy|slotOrphan) != 0 || w.Leased {
 		return settled // LeaseEnd or Done will come back to it
 	}
-	hot := s.valid() == 1 && s.goal() > 1
+	hot := s.need() == class.Endangered
 	if r, ok := p.retries[id]; ok && r.until > now {
 		p.postpone(ref, r.until, hot)
 		return settled
 	}
 	v := p.survey(now, s)
-	goal := int(w.Goal)
+	goal := class.Of(w.Goal).Copies()
 	if p.absent > 0 && !p.doubt && v.known < goal {
 		if v.coming == 0 {
 			v.until = now + keptLook
@@ -371,7 +372,7 @@ func (p *Placement) justified(server int, d *Copy) bool {
 			valid++
 		}
 	}
-	if w.Leased || valid < int(w.Goal) {
+	if w.Leased || class.Of(w.Goal).Shortfall(valid) > 0 {
 		p.table.copyAt(s, k).set(refGoing, false)
 		p.recount(ref)
 		return false

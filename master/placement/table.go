@@ -2,6 +2,7 @@ package placement
 
 import (
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/offheap"
 )
 
@@ -62,7 +63,10 @@ type slot struct {
 
 func (s *slot) goal() uint8  { return s.packed >> 4 }
 func (s *slot) valid() uint8 { return s.packed & 15 }
-func (s *slot) live() bool   { return s.flags&slotLive != 0 }
+
+// need is what the chunk needs, by the counts in the slot.
+func (s *slot) need() class.Need { return class.Of(s.goal()).Need(int(s.valid())) }
+func (s *slot) live() bool       { return s.flags&slotLive != 0 }
 
 func (s *slot) block() uint32 { return uint32(s.copies[0]) | uint32(s.copies[1])<<16 }
 

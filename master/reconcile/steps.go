@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -152,7 +153,7 @@ func leastNoted(c *state.ChunkInfo) int {
 	if raised := c.Min == c.Version && (!c.Fresh || c.Version > 1); raised {
 		return 1
 	}
-	return min(notedCopies, int(c.Goal))
+	return class.Of(c.Goal).Quorum(notedCopies)
 }
 
 // late tells whether better copies were waited for long enough.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/status"
 )
 
@@ -150,7 +151,7 @@ func (s *State) ShareGrowth(o *Share) (more inode.Usage) {
 	}
 	more[inode.UsedLength] = size - n.size
 	more[inode.UsedSize] = after - min(after, before)
-	more[inode.UsedReal] = more[inode.UsedSize] * uint64(n.goal)
+	more[inode.UsedReal] = class.Of(n.goal).Cost(more[inode.UsedSize])
 	return more
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 )
 
 // Lookup finds a name; an empty name, "." and ".." are never found.
@@ -239,7 +240,7 @@ func (c *Counters) add(w *weight, goal uint8) {
 	c.Chunks += w.chunks
 	c.Length += w.length
 	c.Size += w.filled()
-	c.Real += w.filled() * uint64(goal)
+	c.Real += class.Of(goal).Cost(w.filled())
 	c.GoalFiles[goal] += w.files
 	c.GoalDirs[goal] += w.dirs
 }

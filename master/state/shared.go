@@ -2,6 +2,7 @@ package state
 
 import (
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/class"
 )
 
 // A chunk may be part of several files, or several times of one: a snapshot copies no bytes. One of these places has the
@@ -235,14 +236,14 @@ func (s *State) Aliases() uint64 { return uint64(s.sharers.count) }
 // goalOf is the highest goal of the files that have a chunk.
 func (s *State) goalOf(slot uint32) uint8 {
 	k := s.chunks.at(slot)
-	goal := s.inodes.at(k.owner).goal
+	c := class.Of(s.inodes.at(k.owner).goal)
 	if k.uses&mixedGoals != 0 {
 		s.eachAlias(slot, func(a uint32) bool {
-			goal = max(goal, s.inodes.at(s.chunks.at(a).owner).goal)
+			c = class.Stricter(c, class.Of(s.inodes.at(s.chunks.at(a).owner).goal))
 			return true
 		})
 	}
-	return goal
+	return c.Goal()
 }
 
 // goalSet notes a new goal of a file for one of its chunks, and gives the chunk whose copies it concerns.

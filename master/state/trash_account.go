@@ -3,6 +3,7 @@ package state
 import (
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 )
 
 // accountRec sums up the files and links in the trash that belong to one user, and has them in the order of their
@@ -46,7 +47,7 @@ func (t Trash) accountOf(uid uint32) uint32 {
 
 // use is what an entry adds to its account.
 func (x *entryRec) use() inode.Usage {
-	return inode.Usage{inode.UsedInodes: 1, inode.UsedSize: x.size, inode.UsedReal: x.size * uint64(x.goal)}
+	return inode.Usage{inode.UsedInodes: 1, inode.UsedSize: x.size, inode.UsedReal: class.Of(x.goal).Cost(x.size)}
 }
 
 // enqueue puts an entry behind all others of the owner of its inode, who has had so much until now.

@@ -1,6 +1,9 @@
 package state
 
-import "github.com/varvefs/varve/inode"
+import (
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
+)
 
 // owners is what users and groups have. Who has nothing is not in it.
 // INVARIANT: it is the sum of all inodes that have a name and are not uncounted: of those below the root. What comes back from the
@@ -45,7 +48,7 @@ var nothing inode.Usage
 
 // use is what inodes with this weight and goal use.
 func (w *weight) use(goal uint8) inode.Usage {
-	return inode.Usage{w.files + w.dirs + w.symlinks + w.others, w.length, w.filled(), w.filled() * uint64(goal)}
+	return inode.Usage{w.files + w.dirs + w.symlinks + w.others, w.length, w.filled(), class.Of(goal).Cost(w.filled())}
 }
 
 // filled is what du(1) counts.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
@@ -138,7 +139,7 @@ func (m *Manager) writeUse(a *inode.Attr, size, off, end uint64) (use inode.Usag
 			stored(index, 0)
 		}
 	}
-	use[inode.UsedReal] = use[inode.UsedSize] * uint64(a.Goal)
+	use[inode.UsedReal] = class.Of(a.Goal).Cost(use[inode.UsedSize])
 	return use
 }
 
@@ -193,13 +194,15 @@ func (m *Manager) ReserveGoal(c pipeline.Pending, op state.Op) error {
 	if !ok || set.Valid&inode.SetGoal == 0 || !m.st.HasQuotas() {
 		return nil
 	}
-	goal := set.Goal
+	to := class.Of(set.Goal)
 	for _, ino := range set.Inos {
 		a := m.attr(ino)
-		if a.Kind != inode.File || goal <= a.Goal {
+		from := class.Of(a.Goal)
+		if a.Kind != inode.File || to.Cost(chunk.Size) <= from.Cost(chunk.Size) {
 			continue
 		}
-		use := inode.Usage{inode.UsedReal: m.st.UseOf(ino)[inode.UsedSize] * uint64(goal-a.Goal)}
+		size := m.st.UseOf(ino)[inode.UsedSize]
+		use := inode.Usage{inode.UsedReal: to.Cost(size) - from.Cost(size)}
 		if err := m.reserve(c, m.quotasOfInode(&a), use); err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/internal/units"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
@@ -139,8 +140,8 @@ func (m *Manager) StatDir(dir inode.Ino, all *wire.StatFSReply) *wire.StatDirRep
 			}
 			have := used[what]
 			if what == inode.UsedReal {
-				copies := uint64(max(a.Goal, 1))
-				limit, have = limit/copies, have/copies
+				c := class.Of(a.Goal)
+				limit, have = c.Fit(limit), c.Fit(have)
 			}
 			rest := limit - min(limit, have)
 			switch {

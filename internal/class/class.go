@@ -1,0 +1,67 @@
+// Package class has all arithmetic with a goal: how many copies a chunk should have, what a size costs, how much fits
+// into some space, and what a chunk needs. The changelog, the wire and inode.Attr store a goal as a number; code that
+// computes with it converts it with Of.
+//
+// The package is pure and has no state. The master, its state and placement, and the client use it.
+package class
+
+// Class is a storage policy. So far there are only the classes that a goal names: so many full copies. The zero Class
+// has no copies and costs nothing; it is that of an inode whose attributes are not known.
+type Class struct{ copies uint8 }
+
+// Of returns the class that a goal names.
+func Of(goal uint8) Class { return Class{copies: goal} }
+
+// Goal returns the number by which the class is stored.
+func (c Class) Goal() uint8 { return c.copies }
+
+// OrSingle returns c or, for the zero Class, the class of one copy.
+func (c Class) OrSingle() Class { return Stricter(c, Of(1)) }
+
+// Stricter returns the class that protects data better. A chunk that files of both classes share gets it.
+func Stricter(a, b Class) Class { return Class{copies: max(a.copies, b.copies)} }
+
+// Copies returns how many copies each chunk should have.
+func (c Class) Copies() int { return int(c.copies) }
+
+// Quorum returns how many copies an operation needs that asks for n: a class with fewer never has that many.
+func (c Class) Quorum(n int) int { return min(n, c.Copies()) }
+
+// Cost returns the bytes on disks that size bytes of a file take.
+func (c Class) Cost(size uint64) uint64 { return size * uint64(c.copies) }
+
+// Fit returns how many bytes of a file fit into space bytes on disks. The zero Class counts as one copy.
+func (c Class) Fit(space uint64) uint64 { return space / uint64(c.OrSingle().copies) }
+
+// Shortfall returns how many copies must be made of a chunk that has valid ones.
+func (c Class) Shortfall(valid int) int { return max(c.Copies()-valid, 0) }
+
+// Need is what a chunk needs to meet its class. A higher value is more urgent.
+type Need uint8
+
+// The needs.
+const (
+	Met        Need = iota // it has as many valid copies as it should
+	Excess                 // it has more
+	Degraded               // it has fewer, and survives the loss of another one
+	Endangered             // it has fewer, and only one
+	Missing                // it has none, so there is nothing to copy from
+)
+
+// Need returns what a chunk with so many valid copies needs.
+func (c Class) Need(valid int) Need {
+	switch {
+	case valid == 0:
+		return Missing
+	case valid > c.Copies():
+		return Excess
+	case valid == c.Copies():
+		return Met
+	case valid == 1:
+		return Endangered
+	}
+	return Degraded
+}
+
+// Repairable reports whether the chunk has too few copies, and one from which more can be made.
+func (n Need) Repairable() bool { return n == Degraded || n == Endangered }
