@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
@@ -70,9 +69,5 @@ func TestActivity(t *testing.T) {
 	o.must(wire.AskTop, nil, &top)
 	if top.Seconds == 0 || len(top.Mounts) != 2 || len(top.Users)+len(top.Files) != 0 {
 		t.Errorf("when nobody does anything: %+v", top)
-	}
-	old := &activity{at: time.Now().Add(-2 * silentAfter), Activity: wire.Activity{Nanos: 1, Did: wire.Usage{Ops: 1}}}
-	if ops, _, _ := old.rates(time.Now()); ops != 0 {
-		t.Errorf("a mount that is silent does %d operations", ops)
 	}
 }

@@ -51,8 +51,8 @@ func (l *loop) askHistory(q *request, text []byte) {
 		l.refuse(q, err)
 		return
 	}
-	h := l.historian
-	l.answerLater(q, func() (any, error) { return h.answer(args) })
+	h := l.history
+	l.answerLater(q, func() (any, error) { return h.Chart(args) })
 }
 
 // answerLater answers with what f returns, which runs beside the loop, and so does the making of JSON: a long

@@ -76,7 +76,7 @@ func (l *loop) propose() {
 		return
 	}
 	l.inFlight++
-	l.batches++
+	l.load.CountBatch()
 	l.met.batches.Inc()
 	l.met.batchEntries.Update(float64(len(b.entries)))
 }
@@ -145,7 +145,7 @@ func (l *loop) applyOwn(b *batch) {
 		l.applied(c, res)
 	}
 	l.met.changes.Add(len(b.entries))
-	l.changes += uint64(len(b.entries))
+	l.load.CountChanges(len(b.entries))
 }
 
 // applyOther applies an entry of before the start, or of another master.
@@ -160,6 +160,6 @@ func (l *loop) applyOther(c *journal.Committed) error {
 			l.effects(&res.Effects)
 		}
 	}
-	l.changes += uint64(len(entries))
+	l.load.CountChanges(len(entries))
 	return nil
 }

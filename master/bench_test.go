@@ -10,7 +10,6 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/helm"
-	"github.com/varvefs/varve/master/past"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -75,7 +74,7 @@ func BenchmarkLookupPipelined(b *testing.B) {
 	}
 }
 
-// BenchmarkHistory is what the figures of the past take each second: loop is the part in the loop's goroutine.
+// BenchmarkHistory is what the sample for the history takes of the loop each second.
 func BenchmarkHistory(b *testing.B) {
 	for _, servers := range []int{10, 1000} {
 		l := &loop{helm: helm.New(nil), now: time.Unix(1_780_000_000, 0), chunks: newChunkRoom()}
@@ -90,15 +89,7 @@ func BenchmarkHistory(b *testing.B) {
 		}
 		b.Run(fmt.Sprintf("loop/servers=%d", servers), func(b *testing.B) {
 			for b.Loop() {
-				l.moment(&figures{}, 0, true)
-			}
-		})
-		b.Run(fmt.Sprintf("beside/servers=%d", servers), func(b *testing.B) {
-			h := &historian{past: past.New(16 << 20)}
-			m := l.moment(&figures{}, 0, true)
-			for b.Loop() {
-				m.now = m.now.Add(time.Second)
-				h.past.Add(m.now.UnixNano(), h.things(&m))
+				l.sample(&figures{}, 0, true)
 			}
 		})
 	}

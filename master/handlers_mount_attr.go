@@ -13,7 +13,7 @@ import (
 
 // getAttr answers wire.GetAttr.
 func (l *loop) getAttr(q *request, m *wire.GetAttr) {
-	l.reads++
+	l.load.CountRead()
 	if _, ok := l.st.Attr(m.Ino); !ok {
 		l.refuse(q, status.Errorf(status.Stale, "inode %d", m.Ino))
 		return
@@ -112,7 +112,7 @@ func (l *loop) removeXattr(q *request, m *wire.RemoveXattr) {
 
 // getXattr answers wire.GetXattr.
 func (l *loop) getXattr(q *request, m *wire.GetXattr) {
-	l.reads++
+	l.load.CountRead()
 	value, ok := l.st.Xattr(m.Ino, m.Name)
 	if !ok {
 		l.refuse(q, l.missing(m.Ino, status.NoAttr))
@@ -123,7 +123,7 @@ func (l *loop) getXattr(q *request, m *wire.GetXattr) {
 
 // listXattr answers wire.ListXattr.
 func (l *loop) listXattr(q *request, m *wire.ListXattr) {
-	l.reads++
+	l.load.CountRead()
 	if _, ok := l.st.Attr(m.Ino); !ok {
 		l.refuse(q, l.missing(m.Ino, status.Stale))
 		return

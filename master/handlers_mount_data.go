@@ -94,7 +94,7 @@ func (l *loop) recoverLease(q *request, m *wire.LeaseFail, refill bool) {
 // layout answers wire.Layout. It waits for nobody's rights; only when no chunk
 // can be read now, but perhaps soon, is the answer put off.
 func (l *loop) layout(q *request, m *wire.Layout) {
-	l.reads++
+	l.load.CountRead()
 	if _, ok := l.st.Attr(m.Ino); !ok {
 		l.refuse(q, status.Errorf(status.Stale, "inode %d", m.Ino))
 		return
@@ -120,7 +120,7 @@ func (l *loop) layout(q *request, m *wire.Layout) {
 
 // nextChunk answers wire.NextChunk.
 func (l *loop) nextChunk(q *request, m *wire.NextChunk) {
-	l.reads++
+	l.load.CountRead()
 	if _, ok := l.st.Attr(m.Ino); !ok {
 		l.refuse(q, status.Errorf(status.Stale, "inode %d", m.Ino))
 		return

@@ -12,7 +12,7 @@ const maxReadDir = 4096
 
 // lookup answers wire.Lookup.
 func (l *loop) lookup(q *request, m *wire.Lookup) {
-	l.reads++
+	l.load.CountRead()
 	parent, ok := l.st.Attr(m.Parent)
 	switch {
 	case !ok:
@@ -308,7 +308,7 @@ func (l *loop) link(q *request, m *wire.Link) {
 
 // readlink answers wire.Readlink.
 func (l *loop) readlink(q *request, m *wire.Readlink) {
-	l.reads++
+	l.load.CountRead()
 	target, ok := l.st.Target(m.Ino)
 	if !ok {
 		l.refuse(q, l.missing(m.Ino, status.Invalid))
@@ -327,7 +327,7 @@ func (l *loop) missing(ino inode.Ino, code status.Code) error {
 
 // readDir answers wire.ReadDir.
 func (l *loop) readDir(q *request, m *wire.ReadDir) {
-	l.reads++
+	l.load.CountRead()
 	limit := maxReadDir
 	if m.Max > 0 {
 		limit = min(limit, int(m.Max))

@@ -53,7 +53,7 @@ func (l *loop) askStatus(q *request, text []byte) {
 		l.answerStatus(q, l.status(), args.Packed)
 		return
 	}
-	l.reportTo(func(s *wire.Status) { l.answerStatus(q, s, args.Packed) })
+	l.relay.Status(func(s *wire.Status) { l.answerStatus(q, s, args.Packed) })
 }
 
 // answerStatus answers with a status, which may be long.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/history"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/ports"
 	"github.com/varvefs/varve/wire"
@@ -44,7 +45,7 @@ func remembers(t *testing.T, m *Master, of, name string, want map[int64]float64)
 	t.Helper()
 	missing := ""
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		h, err := m.loop.historian.answer(wire.HistoryArgs{Of: of})
+		h, err := m.loop.history.Chart(wire.HistoryArgs{Of: of})
 		if missing = ""; err != nil {
 			missing = err.Error()
 			continue
@@ -126,7 +127,7 @@ func TestHistoryFailover(t *testing.T) {
 func TestHistoryRestart(t *testing.T) {
 	cfg := testConfig(t, t.TempDir())
 	cfg.historyEvery = 100 * time.Millisecond
-	file := filepath.Join(cfg.Dir, historyName)
+	file := filepath.Join(cfg.Dir, history.FileName)
 	m := startMaster(t, cfg)
 	all := seen(t, m, "", "inodes", 1)
 	eventually(t, "it is saved", func() bool {

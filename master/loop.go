@@ -11,7 +11,10 @@ import (
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/helm"
+	"github.com/varvefs/varve/master/internal/activity"
+	"github.com/varvefs/varve/master/internal/history"
 	"github.com/varvefs/varve/master/internal/quota"
+	"github.com/varvefs/varve/master/internal/relay"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/locks"
@@ -70,8 +73,8 @@ type loop struct {
 
 	elections atomic.Pointer[Elections] // nil: nobody
 	failover  *wire.FailoverStatus      // how this master came to lead; nil: it does not, or alone
-	heard     report                    // what the last leader said
-	historian *historian                // keeps figures of the past; nil where the loop is driven by hand
+	relay     *relay.Relay              // has the status of the last leader
+	history   *history.Recorder         // nil where the loop is driven by hand
 
 	// Mounts.
 	sessions  map[uint64]*session
@@ -83,7 +86,6 @@ type loop struct {
 	contended *caps.Contended
 	returning int       // mounts not heard of since this master leads
 	former    time.Time // of the last entry before this master led
-	watched   time.Time // when somebody last asked who is busy
 	locks     *locks.Table
 	quota     *quota.Manager
 	snaps     snapshots
@@ -96,13 +98,8 @@ type loop struct {
 	host   netip.Addr       // by which others have reached this host; see ownHost
 	spread bool             // there were chunkservers on other hosts
 
-	// Figures of the last second.
-	reads, changes, batches uint64
-	due, dueNext            uint64 // what was committed a second before rateAt, and at it
-	rates                   wire.RateStatus
-	rateAt                  time.Time
-	busy                    busyMeter
-	isReady                 atomic.Bool // for Ready; any goroutine
+	load    activity.Meter
+	isReady atomic.Bool // for Ready; any goroutine
 
 	background sync.WaitGroup // goroutines that write images
 	killed     bool           // stop without leaving anything behind; set by tests before stop
@@ -114,9 +111,10 @@ func (l *loop) run(stop <-chan struct{}) {
 	tick := time.NewTicker(tickTime)
 	defer tick.Stop()
 	l.now = time.Now()
-	l.rateAt, l.busy.since, l.ticked = l.now, l.now, l.now
+	l.ticked = l.now
+	l.load.Start(l.now)
 	for l.err == nil {
-		l.busy.sleep()
+		l.load.Sleep(time.Now())
 		select {
 		case <-stop:
 			l.shutdown()
@@ -147,7 +145,7 @@ func (l *loop) run(stop <-chan struct{}) {
 func (l *loop) wakeUp() {
 	l.now = l.time()
 	l.hurry = false
-	l.busy.woke(l.now)
+	l.load.Wake(l.now)
 }
 
 // serve runs what others have posted.
@@ -201,7 +199,7 @@ func (l *loop) tick() {
 	}
 	l.imageTick()
 	l.followed()
-	if l.now.Sub(l.rateAt) >= time.Second {
+	if l.load.Elapsed(l.now) >= time.Second {
 		l.measure()
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/helm"
+	"github.com/varvefs/varve/master/internal/relay"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
@@ -56,7 +57,9 @@ func NewManual(cfg Config, log *journal.Manual, clock func() time.Time, after fu
 		hand: &hand{clock, after}, helm: helm.New(log.LeasedIn), images: &images{active: true}, // none is begun
 	}
 	l.now = l.time()
-	l.begun, l.opened, l.ticked, l.rateAt = l.now, l.now, l.now, l.now
+	l.begun, l.opened, l.ticked = l.now, l.now, l.now
+	l.load.Start(l.now)
+	l.relay = relay.New(relayHost{host{l}}, cfg.Log)
 	l.clear()
 	return &Manual{l}, nil
 }

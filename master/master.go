@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/master/internal/history"
+	"github.com/varvefs/varve/master/internal/relay"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/voters"
 	"github.com/varvefs/varve/status"
@@ -54,6 +56,7 @@ func Start(cfg Config) (*Master, error) {
 	}
 	l.reached.Store(l.index)
 	l.met.started("image", read.Sub(begun))
+	l.relay = relay.New(relayHost{host{l}}, cfg.Log)
 	l.clear()
 	m := &Master{cfg: cfg, loop: l, in: l.in, stop: make(chan struct{}), done: make(chan struct{})}
 	if err := m.join(meta); err != nil {
@@ -62,7 +65,9 @@ func Start(cfg Config) (*Master, error) {
 	if err := m.listen(); err != nil {
 		return nil, fmt.Errorf("master: %w", m.closeLog(err))
 	}
-	l.historian = newHistorian(cfg)
+	l.history = history.Start(history.Config{
+		Dir: cfg.Dir, Bytes: cfg.HistoryBytes, Every: cfg.historyEvery, Query: relayHost{host{l}}.Query, Log: cfg.Log,
+	})
 	go l.run(m.stop)
 	go m.watch()
 	return m, nil
@@ -143,7 +148,7 @@ func (m *Master) Status() *wire.Status {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	answer := make(chan *wire.Status, 1)
-	if m.in.post(func(l *loop) { l.reportTo(func(s *wire.Status) { answer <- s }) }) {
+	if m.in.post(func(l *loop) { l.relay.Status(func(s *wire.Status) { answer <- s }) }) {
 		select {
 		case s := <-answer:
 			return s
@@ -169,7 +174,7 @@ func (m *Master) watch() {
 	m.clients.Close()
 	m.servers.Close()
 	m.loop.background.Wait()
-	m.loop.historian.close(!m.loop.killed)
+	m.loop.history.Close(!m.loop.killed)
 	if m.net != nil {
 		m.net.Close()
 	}

@@ -140,27 +140,3 @@ func (m *meters) refused(kind wire.Kind, code status.Code, start time.Time) {
 	m.served(kind, start)
 	m.set.GetOrCreateCounter(fmt.Sprintf("varve_master_op_errors_total{op=%q,code=%q}", kindNames[kind], code.String())).Inc()
 }
-
-// busyMeter measures which share of the time the loop works.
-type busyMeter struct {
-	slept time.Time
-	idle  time.Duration
-	since time.Time
-}
-
-// sleep is called before the loop waits.
-func (b *busyMeter) sleep() { b.slept = time.Now() }
-
-// woke is called when the wait is over.
-func (b *busyMeter) woke(now time.Time) { b.idle += now.Sub(b.slept) }
-
-// share gives the share since the last call, 0..1.
-func (b *busyMeter) share(now time.Time) float64 {
-	total := now.Sub(b.since)
-	idle := b.idle
-	b.idle, b.since = 0, now
-	if total <= 0 || idle >= total {
-		return 0
-	}
-	return 1 - float64(idle)/float64(total)
-}

@@ -9,6 +9,7 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/caps"
+	"github.com/varvefs/varve/master/internal/activity"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -53,7 +54,7 @@ type session struct {
 	seen     time.Time     // last word of the mount
 	ahead    time.Duration // its host's clock, of this one
 	ops      uint64
-	activity *activity           // what it said last of its programs; nil: nothing
+	activity *activity.Sample    // what it said last of its programs; nil: nothing
 	pending  map[uint64]*change  // changing requests under way, by Seq
 	try      uint64              // of the last SessionOpen
 	codes    map[uint64][]uint32 // of Commits that were refused in part, by Seq; until the mount has them

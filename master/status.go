@@ -37,7 +37,7 @@ func (l *loop) ownStatus() *wire.Status {
 	s := &wire.Status{
 		Cluster: l.st.Cluster(), Version: l.cfg.Version, Time: l.now.UnixNano(),
 		Masters: append([]wire.MasterStatus{l.masterStatus()}, l.voterStatus()...), Servers: []wire.ServerStatus{}, Mounts: []wire.MountStatus{},
-		Rates: l.rates, Problems: []string{}, Safe: wire.LevelUnknown, Advice: []wire.Problem{},
+		Rates: l.load.Rates(), Problems: []string{}, Safe: wire.LevelUnknown, Advice: []wire.Problem{},
 	}
 	t := l.st.Totals()
 	s.Inodes = wire.InodeStatus{Total: t.Inodes, Files: t.Files, Dirs: t.Dirs, Orphans: t.Orphans, Bytes: t.Length}
@@ -64,8 +64,8 @@ func (l *loop) masterStatus() wire.MasterStatus {
 		Applied: l.index, ImageAt: l.images.last.Index, UptimeSec: l.now.Sub(l.begun).Seconds(),
 		LoopBusy: l.met.figures.Load().busy, MemBytes: memory(),
 	}
-	if l.due > 0 {
-		lag := l.due - min(l.due, l.index)
+	if due := l.load.Due(); due > 0 {
+		lag := due - min(due, l.index)
 		m.Lag = &lag
 	}
 	m.HoldsVIP, m.Trouble = l.holdsVIP(), log.Trouble
@@ -229,25 +229,20 @@ func (l *loop) mountStatus(m *session) wire.MountStatus {
 	}
 	if m.state == sessionAttached {
 		out.State = "connected"
-		out.OpsRate, out.Read, out.Written = m.activity.rates(l.now)
+		out.OpsRate, out.Read, out.Written = m.activity.Rates(l.now)
 	}
 	return out
 }
 
 // measure publishes the figures of the last second.
 func (l *loop) measure() {
-	seconds := l.now.Sub(l.rateAt).Seconds()
-	rate := func(n uint64) uint64 { return uint64(float64(n)/seconds + 0.5) }
-	l.rates = wire.RateStatus{Reads: rate(l.reads), Changes: rate(l.changes), Batches: rate(l.batches)}
-	l.reads, l.changes, l.batches, l.rateAt = 0, 0, 0, l.now
-	l.due, l.dueNext = l.dueNext, l.log.Status().Commit
+	seconds := l.load.Elapsed(l.now).Seconds()
+	busy := l.load.Roll(l.now, l.log.Status().Commit)
 	l.describeSelf()
-	if !l.helm.Ready() && l.leaderAddr() != "" && l.now.Sub(l.heard.asked) >= max(remindEvery, remindShare*l.heard.took) {
-		l.reportTo(func(*wire.Status) {})
-	}
+	l.relay.Refresh()
 	t := l.st.Totals()
 	f := &figures{
-		busy:   l.busy.share(l.now),
+		busy:   busy,
 		inodes: float64(t.Inodes), orphans: float64(t.Orphans), chunks: float64(t.Chunks), leases: float64(t.Leases),
 		aliases: float64(l.st.Aliases()),
 		index:   float64(l.index), imageIndex: float64(l.images.last.Index), leaderFigures: notLeaderFigures(),
@@ -273,7 +268,7 @@ func (l *loop) measure() {
 		}
 	}
 	l.met.figures.Store(f)
-	if l.historian != nil {
-		l.historian.tell(l.moment(f, p.Replicating, !l.helm.Ready() || l.toldSince()))
+	if l.history != nil {
+		l.history.Add(l.sample(f, p.Replicating, !l.helm.Ready() || l.toldSince()))
 	}
 }

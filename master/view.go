@@ -1,12 +1,14 @@
 package master
 
 import (
-	"cmp"
-	"slices"
+	"maps"
+	"strconv"
 	"strings"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/listing"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
 )
 
 // What an operator asks to see may be long, and the answer needs a look at millions of things. Each turn of the loop looks at a
@@ -46,43 +48,68 @@ func (l *loop) pathsOf(paths []string, ino inode.Ino) []string {
 	return paths
 }
 
-// lowest keeps the entries with the lowest inode numbers from one on, as many as one answer has. Those of one inode are never parted:
-// the next answer begins with another inode.
-type lowest[T any] struct {
-	from, end inode.Ino // end: nothing from here on is kept; 0: all is
-	ino       func(*T) inode.Ino
-	list      []T
-	room      int // entries with which to cut again
+// answerInSteps runs a job, one step in each turn of the loop, and answers with its reply. It refuses the request if
+// this master stops leading meanwhile.
+func answerInSteps[Reply any](l *loop, q *request, job listing.Job[Reply]) {
+	leadership := l.chunks // replaced when leadership is lost
+	var turn func(*loop)
+	turn = func(*loop) {
+		if l.chunks != leadership {
+			l.refuse(q, notLeading)
+		} else if reply := job(); reply != nil {
+			l.answerLater(q, func() (any, error) { return reply, nil })
+		} else if !l.in.post(turn) {
+			l.refuse(q, status.Closed)
+		}
+	}
+	turn(l)
 }
 
-func (k *lowest[T]) add(e T) {
-	if ino := k.ino(&e); ino < k.from || k.end != 0 && ino >= k.end {
+// sessionNamed finds a session by its number.
+func (l *loop) sessionNamed(text string) (*session, error) {
+	id, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		return nil, status.Errorf(status.Invalid, "session %q: 'varve status --json' has their numbers", text)
+	}
+	s := l.sessions[id]
+	if s == nil {
+		return nil, status.Errorf(status.Stale, "there is no session %d", id)
+	}
+	return s, nil
+}
+
+// askOpenFiles answers wire.AskOpenFiles.
+func (l *loop) askOpenFiles(q *request, text []byte) {
+	var args wire.OpenFilesArgs
+	if err := decodeArgs(text, &args); err != nil {
+		l.refuse(q, err)
 		return
 	}
-	if k.list = append(k.list, e); len(k.list) >= max(k.room, 4*listPart) {
-		k.cut()
-		k.room = 2 * len(k.list)
+	var only uint64
+	if args.Session != "" {
+		s, err := l.sessionNamed(args.Session)
+		if err != nil {
+			l.refuse(q, err)
+			return
+		}
+		only = s.id
 	}
+	var sessions []listing.Session
+	for _, s := range l.sortedSessions() {
+		if only == 0 || s.id == only {
+			open := func(yield func(inode.Ino) bool) { maps.Keys(s.open)(yield) } // as it is in that step
+			sessions = append(sessions, listing.Session{ID: s.id, Open: open})
+		}
+	}
+	answerInSteps(l, q, listing.OpenFiles(l.st, sessions, only, inode.Ino(args.From)))
 }
 
-// cut sorts the entries and lets go what is too many.
-func (k *lowest[T]) cut() {
-	slices.SortStableFunc(k.list, func(a, b T) int { return cmp.Compare(k.ino(&a), k.ino(&b)) })
-	if len(k.list) <= listPart {
+// askLocks answers wire.AskLocks.
+func (l *loop) askLocks(q *request, text []byte) {
+	var args wire.PartArgs
+	if err := decodeArgs(text, &args); err != nil {
+		l.refuse(q, err)
 		return
 	}
-	last := k.ino(&k.list[listPart-1])
-	n := listPart
-	for n < len(k.list) && k.ino(&k.list[n]) == last {
-		n++
-	}
-	if n < len(k.list) {
-		k.list, k.end = k.list[:n], last+1
-	}
-}
-
-// result gives the entries, and where the next answer begins; 0: there is none.
-func (k *lowest[T]) result() ([]T, uint64) {
-	k.cut()
-	return k.list, uint64(k.end)
+	answerInSteps(l, q, listing.Locks(l.st, l.locks, inode.Ino(args.From)))
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/internal/activity"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -39,12 +40,12 @@ func largeCluster(b *testing.B) *Master {
 			l.chunks.servers[id] = s
 			mount := l.newSession(state.SessionInfo{ID: uint64(id), Host: "h", Mount: "/mnt"})
 			mount.state = sessionLost
-			told := &activity{at: l.now, Activity: wire.Activity{Nanos: 1e9, Watched: 1e9}}
+			told := &wire.Activity{Nanos: 1e9, Watched: 1e9}
 			for i := range uint64(wire.MaxBusy) {
 				told.Users = append(told.Users, wire.Usage{ID: i, Ops: i})
 				told.Files = append(told.Files, wire.Usage{ID: i * uint64(id), Ops: i})
 			}
-			mount.activity = told
+			mount.activity = activity.NewSample(l.now, told)
 		}
 	})
 	return m

@@ -104,37 +104,3 @@ func TestLockList(t *testing.T) {
 	a.must(&wire.Lock{Ino: f.Ino, Owner: 1, Type: wire.LockFree, End: ^uint64(0)}, &wire.LockReply{})
 	comes(t, "the lock", done)
 }
-
-// TestLowest: a list in parts has everything once, and never parts what belongs to one inode.
-func TestLowest(t *testing.T) {
-	type entry struct{ ino, n int }
-	var all []entry
-	for i := range 6 * listPart {
-		all = append(all, entry{(i * 7919) % (4 * listPart) / 3 * 3, i})
-	}
-	for range 2500 { // one with more than an answer has
-		all = append(all, entry{900, len(all)})
-	}
-	seen := map[int]bool{}
-	last := -1
-	for from, parts := uint64(0), 0; from != 0 || parts == 0; parts++ {
-		k := &lowest[entry]{from: inode.Ino(from), ino: func(e *entry) inode.Ino { return inode.Ino(e.ino) }}
-		for _, e := range all {
-			k.add(e)
-		}
-		var list []entry
-		list, from = k.result()
-		if len(list) == 0 || list[0].ino <= last {
-			t.Fatalf("part %d has %d entries behind inode %d", parts, len(list), last)
-		}
-		for _, e := range list {
-			if seen[e.n] || e.ino < last {
-				t.Fatalf("entry %+v comes twice, or out of order", e)
-			}
-			seen[e.n], last = true, e.ino
-		}
-	}
-	if len(seen) != len(all) {
-		t.Errorf("%d of %d entries were listed", len(seen), len(all))
-	}
-}

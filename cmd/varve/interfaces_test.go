@@ -54,6 +54,8 @@ func TestReleasedInterfaces(t *testing.T) {
 
 // movedTypes are types with JSON fields that no other module can import, by the names that the lists have for them.
 var movedTypes = map[string]string{
+	"master/internal/history.SyncArgs":      "master.pastArgs",
+	"master/internal/history.SyncReply":     "master.pastReply",
 	"cmd/varve/internal/attrs.FlagCounts":   "cmd/varve.flagCounts",
 	"cmd/varve/internal/settings.RunningUp": "cmd/varve.runningUp",
 	"cmd/varve/internal/up.addresses":       "cmd/varve.upPorts",

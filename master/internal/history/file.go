@@ -1,4 +1,4 @@
-package master
+package history
 
 import (
 	"bufio"
@@ -13,19 +13,19 @@ import (
 	"github.com/varvefs/varve/owner"
 )
 
-// historyFile is where a master keeps the figures of the past. What has changed is appended; when little of
+// file is where a master keeps the time series. What has changed is appended; when little of
 // the file counts any more, it is written anew. One goroutine at a time uses it.
-type historyFile struct {
+type file struct {
 	path  string
 	size  int64
 	sound bool // it can be appended to
 }
 
-// historySlack is how much of the file may be out of date, beside as much as there is.
-const historySlack = 1 << 20
+// slack is how much of the file may be out of date, beside as much as there is.
+const slack = 1 << 20
 
 // load reads what is whole in the file. The error says what is not.
-func (h *historyFile) load(p *past.Past, now time.Time) error {
+func (h *file) load(p *past.Past, now time.Time) error {
 	f, err := os.Open(h.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -52,8 +52,8 @@ func (h *historyFile) load(p *past.Past, now time.Time) error {
 }
 
 // prepare takes what is to be written now; the function writes it, in any goroutine.
-func (h *historyFile) prepare(changed, all func() []past.Record, size int64) (write func() error) {
-	if !h.sound || h.size > 2*size+historySlack {
+func (h *file) prepare(changed, all func() []past.Record, size int64) (write func() error) {
+	if !h.sound || h.size > 2*size+slack {
 		list := all()
 		return func() error { return h.replace(list) }
 	}
@@ -62,12 +62,12 @@ func (h *historyFile) prepare(changed, all func() []past.Record, size int64) (wr
 }
 
 // save is prepare and its function in one.
-func (h *historyFile) save(changed, all func() []past.Record, size int64) error {
+func (h *file) save(changed, all func() []past.Record, size int64) error {
 	return h.prepare(changed, all, size)()
 }
 
 // append adds records. What is written in part is replaced with the next save.
-func (h *historyFile) append(list []past.Record) error {
+func (h *file) append(list []past.Record) error {
 	if len(list) == 0 {
 		return nil
 	}
@@ -84,7 +84,7 @@ func (h *historyFile) append(list []past.Record) error {
 }
 
 // replace writes the file anew, atomically.
-func (h *historyFile) replace(list []past.Record) error {
+func (h *file) replace(list []past.Record) error {
 	h.sound, h.size = false, 0
 	tmp := h.path + ".tmp"
 	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o640)
@@ -111,7 +111,7 @@ func (h *historyFile) replace(list []past.Record) error {
 	return syncDir(filepath.Dir(h.path))
 }
 
-func (h *historyFile) write(f *os.File, list []past.Record) error {
+func (h *file) write(f *os.File, list []past.Record) error {
 	out := bufio.NewWriterSize(f, 1<<18)
 	for _, r := range list {
 		n, err := r.WriteTo(out)

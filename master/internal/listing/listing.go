@@ -1,0 +1,75 @@
+// Package listing computes the long lists that an operator asks for: open files, locks and missing chunks.
+//
+// A list needs a look at millions of things, so it is a Job that does a bounded share of the work in each turn of the
+// master's loop, and one reply is a page of it. The loop owns a job and all that the job reads, which may change
+// between two steps.
+package listing
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/state"
+)
+
+const (
+	pageSize     = 1000 // entries of one reply, plus those of the same inode as the last
+	pathsPerStep = 100  // files whose paths one step finds
+	maxPaths     = 16   // of one file
+)
+
+// Job does one step of its work. It returns the reply when that is complete, and nil before.
+type Job[Reply any] func() *Reply
+
+// appendPaths adds the paths of an inode, up to maxPaths in all.
+func appendPaths(paths []string, st *state.State, ino inode.Ino) []string {
+	st.Names(ino, func(parent inode.Ino, name string) {
+		if path := st.PathOf(parent); path != "" && len(paths) < maxPaths {
+			paths = append(paths, strings.TrimSuffix(path, "/")+"/"+name)
+		}
+	})
+	return paths
+}
+
+// page selects, of entries that come in any order, those with the lowest inode numbers from one on. The entries of one
+// inode stay together: the next page begins with another inode.
+type page[T any] struct {
+	from, end inode.Ino // end: nothing from here on is kept; 0: all is
+	ino       func(*T) inode.Ino
+	list      []T
+	limit     int // length at which to cut again
+}
+
+func (p *page[T]) add(e T) {
+	if ino := p.ino(&e); ino < p.from || p.end != 0 && ino >= p.end {
+		return
+	}
+	if p.list = append(p.list, e); len(p.list) >= max(p.limit, 4*pageSize) {
+		p.cut()
+		p.limit = 2 * len(p.list)
+	}
+}
+
+// cut sorts the entries and drops those that belong to later pages.
+func (p *page[T]) cut() {
+	slices.SortStableFunc(p.list, func(a, b T) int { return cmp.Compare(p.ino(&a), p.ino(&b)) })
+	if len(p.list) <= pageSize {
+		return
+	}
+	last := p.ino(&p.list[pageSize-1])
+	n := pageSize
+	for n < len(p.list) && p.ino(&p.list[n]) == last {
+		n++
+	}
+	if n < len(p.list) {
+		p.list, p.end = p.list[:n], last+1
+	}
+}
+
+// result returns the entries, and where the next page begins; 0: there is none.
+func (p *page[T]) result() ([]T, uint64) {
+	p.cut()
+	return p.list, uint64(p.end)
+}
