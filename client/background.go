@@ -102,6 +102,7 @@ func (c *Client) sweep(pressed bool) {
 			n.data.Claim()
 			c.alone(n)
 		}
+		n.dispatch()
 		n.mu.Unlock()
 	}
 	if len(weak) > 0 {
@@ -145,10 +146,11 @@ func (n *node) closed() bool {
 
 // hardenBatch makes accepted data durable.
 func (c *Client) hardenBatch(nodes []*node) {
-	c.harden(nodes)
+	c.syncFiles(nodes)
 	for _, n := range nodes {
 		n.mu.Lock()
 		n.data.Hardening(false)
+		n.dispatch()
 		n.mu.Unlock()
 	}
 }
@@ -158,7 +160,7 @@ func (c *Client) hardenBatch(nodes []*node) {
 func (c *Client) commitBatch(nodes []*node) {
 	c.batches <- struct{}{}
 	defer func() { <-c.batches }()
-	c.harden(nodes)
+	c.syncFiles(nodes)
 	c.survey(nodes, writeback.CommitIdle)
 	c.commit(c.ctx, nodes, writeback.CommitIdle)
 }
@@ -171,14 +173,16 @@ func (c *Client) alone(n *node) {
 		defer n.unpin()
 		n.mu.Lock()
 		if n.data.Stranded() {
-			n.regain()
+			n.data.regain()
 			n.data.Unclaim()
+			n.dispatch()
 			n.mu.Unlock()
 			return
 		}
-		err := n.flushDurable(c.ctx)
+		err := n.data.flushDurable(c.ctx)
 		if err != nil || n.dead {
 			n.data.Unclaim()
+			n.dispatch()
 			n.mu.Unlock()
 			return
 		}

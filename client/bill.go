@@ -79,6 +79,7 @@ func (n *node) borrow(ctx context.Context, off int64, size int) error {
 	}
 	a, uid, gid := n.file().bill.account, n.attr.Uid, n.attr.Gid
 	n.data.Hasten(n.c.now()) // what the master knows is counted once
+	n.dispatch()
 	n.mu.Unlock()
 	defer n.mu.Lock()
 	if a == nil || n.c.accounts.over(a) {

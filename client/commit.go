@@ -28,6 +28,7 @@ func (c *Client) commit(ctx context.Context, nodes []*node, how writeback.How) [
 			}
 			n.data.Unclaim()
 		}
+		n.dispatch()
 		n.mu.Unlock()
 	}
 	if len(sent) == 0 {
@@ -52,6 +53,7 @@ func (c *Client) commit(ctx context.Context, nodes []*node, how writeback.How) [
 		if c.ctx.Err() != nil {
 			nodes[i].mu.Lock()
 			nodes[i].data.Unclaim()
+			nodes[i].dispatch()
 			nodes[i].mu.Unlock()
 		}
 	}
@@ -90,6 +92,7 @@ func (n *node) committed(m *wire.CommitFile, reply *wire.CommitReply, i int, err
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	defer n.dispatch()
 	d := n.data
 	defer d.Unclaim()
 	if n.dead && err != nil {

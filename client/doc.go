@@ -25,6 +25,7 @@
 // old, when memory is short, and by Flush, Sync and recalls. What is sent when, under which lease, and once
 // more when a replica fails, is decided by package writeback; writeback.go carries that out, on the
 // goroutine of whoever waits for it where there is one. Small files that are closed within a moment leave together (small.go).
+// The steps of an fsync stand in order in node.fsyncOnce (sync.go).
 // Streams share the memory for written data (buffers.go), and the master is told when new files tend to be small (newfiles.go).
 // Size, mtime and the end of leases are told by Commits, many files in one. Deliver has
 // all of this done at once for files that are closed. Where space is short, a write reserves
@@ -48,6 +49,8 @@
 // for table.mu before cache.mu of reader, and what the comment of reader says: lenders.mu before the lock of
 // servers, and lender.mu before Client.runMu. No two nodes' mu are held together.
 // None of them is held while waiting for the network, for memory or for the
-// kernel; node.await releases node.mu. Whoever lets go of node.mu begins what has become due for the
-// node's data (nodeLock). Read goroutines of connections take them.
+// kernel; node.await releases node.mu. Read goroutines of connections take them.
+//
+// Releasing a lock starts nothing. Code that changes the state of write-back calls node.dispatch before it releases
+// node.mu; nodeLock asserts that.
 package client

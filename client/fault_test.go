@@ -573,6 +573,7 @@ func TestLostWhileGivenBack(t *testing.T) {
 	f.n.mu.Lock()
 	f.n.caps.Drop(inode.W)
 	f.n.data.LostW()
+	f.n.dispatch()
 	f.n.mu.Unlock()
 	for _, d := range cl.chunkds {
 		cl.startChunkd(d, true)

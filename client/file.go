@@ -161,6 +161,7 @@ func (f *File) Close() error {
 			f.c.releaseLater(n)
 		}
 	}
+	n.dispatch()
 	n.cond.Broadcast()
 	n.mu.Unlock()
 	n.unpin()
@@ -211,10 +212,11 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 		killed = n.kill(flags.Kill)
 	}
 	if urgent {
-		n.workHere((*link.Conn).Flush) // a goroutine would begin only when the writer has asked for the sync
+		n.data.workHere((*link.Conn).Flush) // a goroutine would begin only when the writer has asked for the sync
 	}
+	n.dispatch()
 	if flags.Sync {
-		if err := n.sync(ctx, true); err != nil {
+		if err := n.fsync(ctx, true); err != nil {
 			return 0, err
 		}
 		if err := cmp.Or(f.fence.err(), f.failure()); err != nil {
@@ -330,7 +332,7 @@ func (f *File) Sync(ctx context.Context, datasync bool) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	f.split.end(n)
-	if err := n.sync(ctx, datasync); err != nil {
+	if err := n.fsync(ctx, datasync); err != nil {
 		return err
 	}
 	return cmp.Or(f.fence.err(), f.failure())

@@ -163,6 +163,7 @@ func (c *Client) makeEarly(a *change, p *node, m *wire.Make, flags uint32) (out 
 		n.data.bill.account = a.account
 	}
 	out = Node{Attr: n.attr, AttrTTL: c.ttl()}
+	n.dispatch()
 	n.mu.Unlock()
 	p.dir.put(p, m.Name, m.Ino)
 	links := 0
@@ -244,6 +245,7 @@ func (c *Client) made(k *session.Call, a *change, p, n *node, flags uint32, err 
 			f = n.firstSeen(m, r, flags)
 		}
 		if lost != 0 {
+			n.dispatch()
 			n.mu.Unlock()
 			n.confirm(r.Rights)
 			n.mu.Lock()
@@ -252,6 +254,7 @@ func (c *Client) made(k *session.Call, a *change, p, n *node, flags uint32, err 
 			n.sendSoon()
 		}
 	}
+	n.dispatch()
 	n.cond.Broadcast()
 	n.mu.Unlock()
 	out.EntryTTL = p.take(k, a, outcome{r.DirRights, &r.Parent, m.Name, r.Attr.Ino}, err).EntryTTL

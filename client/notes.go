@@ -70,12 +70,13 @@ func (n *node) moment() int64 {
 func (n *node) endNotes(ctx context.Context, is wire.Note) error {
 	d := n.data
 	for !n.dead && n.holdsW() && (d.Outgrown(is) || is.Size > n.attr.Size && n.owes()) {
-		err := n.flushDurable(ctx)
+		err := d.flushDurable(ctx)
 		for err == nil && !n.dead && !d.AtRest() {
 			err = n.await(ctx)
 		}
 		if err != nil {
 			d.Unclaim()
+			n.dispatch()
 			return err
 		}
 		n.mu.Unlock()

@@ -106,7 +106,7 @@ func (n *node) tellSize(ctx context.Context) error {
 		if d == nil || n.dead || n.attr.Size <= d.Known() || d.Stranded() {
 			return nil
 		}
-		if err := n.flushDurable(ctx); err != nil {
+		if err := d.flushDurable(ctx); err != nil {
 			return err
 		}
 		if d.Claimed() {

@@ -110,6 +110,7 @@ func (c *Client) giveBack(nodes []*node) {
 			n.mu.Lock()
 			if !n.dead && !n.data.Stranded() && n.data.Pending() {
 				n.data.Push()
+				n.dispatch()
 				left = append(left, n)
 			}
 			n.mu.Unlock()
@@ -124,7 +125,7 @@ func (c *Client) giveBack(nodes []*node) {
 			n.awaitWithW(func() bool { return n.data.Settled(stamp) })
 			n.mu.Unlock()
 		}
-		c.harden(nodes)
+		c.syncFiles(nodes)
 		var ready []*node
 		for _, n := range nodes {
 			n.mu.Lock()

@@ -146,6 +146,7 @@ func (n *node) acquire(ctx context.Context, r inode.Rights) (got bool, err error
 	n.cond.Broadcast()
 	if status.CodeOf(err) == status.Stale || status.CodeOf(err) == status.NotFound {
 		n.bury()
+		n.dispatch()
 	}
 	return got, err
 }
@@ -189,6 +190,7 @@ func (n *node) confirm(r inode.Rights) bool {
 	if gone&inode.D != 0 && n.dir != nil {
 		n.dir.void(n)
 	}
+	n.dispatch()
 	n.cond.Broadcast()
 	return true
 }

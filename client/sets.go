@@ -49,6 +49,7 @@ func (c *Client) setEarly(n *node, set *wire.SetAttr) (out Node, ok bool) {
 		return Node{}, false
 	}
 	n.set(set)
+	n.dispatch()
 	return Node{Attr: n.attr, AttrTTL: c.ttl()}, true
 }
 
@@ -190,5 +191,5 @@ func (n *node) tell(ctx context.Context) error {
 	if sets, _ := n.data.Sets(); sets == 0 {
 		return nil
 	}
-	return n.sync(ctx, false)
+	return n.fsync(ctx, false)
 }

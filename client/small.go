@@ -41,7 +41,8 @@ func (c *Client) sendSmall() {
 		n.mu.Lock()
 		if n.data != nil && !n.dead && !n.limbo {
 			n.data.Push()
-			n.workHere(func(conn *link.Conn) { used[conn] = struct{}{} })
+			n.data.workHere(func(conn *link.Conn) { used[conn] = struct{}{} })
+			n.dispatch()
 		}
 		n.mu.Unlock()
 		n.unpin()

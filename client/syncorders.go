@@ -104,10 +104,10 @@ type hardening struct {
 	orders []int // for each replica, in syncOrders.list
 }
 
-// harden makes what the replicas of the nodes' chunks have accepted durable. It
-// tries once; what has failed is under repair when it returns. Chunks with much data get Syncs of their own, so that
-// their memory comes free without waiting for the disks of others.
-func (c *Client) harden(nodes []*node) {
+// syncFiles has the replicas of the nodes' chunks make durable what they have accepted. It tries once, and starts
+// replica recovery where that fails. Chunks with much data get Syncs of their own, so that their memory comes free
+// without waiting for the disks of others.
+func (c *Client) syncFiles(nodes []*node) {
 	var list, large []hardening
 	for _, n := range nodes {
 		n.mu.Lock()
@@ -134,8 +134,9 @@ func (c *Client) harden(nodes []*node) {
 	wg.Wait()
 }
 
-// hardenRun has a goroutine make one chunk durable. mu is held.
-func (n *node) hardenRun(w *writeback.Chunk) {
+// startSync has a goroutine sync the replicas of one chunk. n.mu is held.
+func (d *fileData) startSync(w *writeback.Chunk) {
+	n := d.n
 	h, ok := w.Accepted()
 	if !ok {
 		return
@@ -168,6 +169,7 @@ func (c *Client) syncChunks(list []hardening) {
 		}
 		h.n.mu.Lock()
 		h.Hardened(errs)
+		h.n.dispatch()
 		h.n.mu.Unlock()
 	}
 }

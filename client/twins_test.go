@@ -83,7 +83,8 @@ func commitSlowly(t *testing.T, n *node, done *sync.WaitGroup) {
 	t.Helper()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if err := errors.Join(n.awaitLogged(bg), n.flushDurable(bg)); err != nil {
+	defer n.dispatch()
+	if err := errors.Join(n.awaitLogged(bg), n.data.flushDurable(bg)); err != nil {
 		t.Fatal(err)
 	}
 	if !n.data.Claim() {

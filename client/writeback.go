@@ -58,23 +58,28 @@ func (d *fileData) change(grown bool) { d.Changed(d.n.c.now(), grown) }
 // holdsW says whether W is there for work that began under it. mu is held.
 func (n *node) holdsW() bool { return n.caps.Holds(inode.W) }
 
-// nodeLock is the lock of a node. Before it is let go, also to wait, the effects of
-// what has happened to the node's data are begun.
+// nodeLock is the lock of a node. It asserts that no effect of package writeback is left behind: see dispatch.
 type nodeLock struct {
 	sync.Mutex
 	n *node
 }
 
-// Unlock begins the effects and unlocks.
+// Unlock unlocks. It starts nothing.
 func (l *nodeLock) Unlock() {
-	if d := l.n.data; d != nil {
-		d.begin()
+	if d := l.n.data; d != nil && len(d.Take()) > 0 {
+		panic("BUG: a node is unlocked before the effects of its write-back were dispatched")
 	}
 	l.Mutex.Unlock()
 }
 
-// begin begins the effects of what has happened. n.mu is held.
-func (d *fileData) begin() {
+// dispatch starts what package writeback has asked for: it starts workers and syncs, queues the file for the
+// background and wakes waiters. Code that changes the state of write-back calls it before it releases mu or waits.
+// TestEffectsAreDispatched checks that on every path through the source. mu is held.
+func (n *node) dispatch() {
+	d := n.data
+	if d == nil {
+		return
+	}
 	for list := d.Take(); len(list) > 0; list = d.Take() {
 		for i := range list {
 			d.effect(&list[i])
@@ -90,9 +95,9 @@ func (d *fileData) effect(e *writeback.Effect) {
 	case writeback.Queue:
 		n.c.queue(n)
 	case writeback.Work:
-		n.startWork(e.Chunk)
+		d.startWork(e.Chunk)
 	case writeback.Harden:
-		n.hardenRun(e.Chunk)
+		d.startSync(e.Chunk)
 	case writeback.Noted:
 		n.c.early.noted(e.Intents)
 	case writeback.Bury:
@@ -125,12 +130,13 @@ func (d *fileData) keep(p []byte) {
 	n.c.reader.Keep(readFile{n}, p)
 }
 
-// startWork has a goroutine carry out the steps of a chunk. mu is held.
-func (n *node) startWork(w *writeback.Chunk) {
+// startWork has a goroutine carry out the steps of a chunk. n.mu is held.
+func (d *fileData) startWork(w *writeback.Chunk) {
+	n := d.n
 	n.pin()
 	ok := n.c.spawn(func() {
 		n.mu.Lock()
-		n.work(w)
+		d.work(w)
 		n.mu.Unlock()
 		n.unpin()
 	})
@@ -140,37 +146,41 @@ func (n *node) startWork(w *writeback.Chunk) {
 	}
 }
 
-// work carries out the steps of a chunk until there is none for now. mu is held before and
+// work carries out the steps of a chunk until there is none for now. n.mu is held before and
 // after, and released during each step.
-func (n *node) work(w *writeback.Chunk) {
-	for n.step(w, (*link.Conn).Flush) {
+func (d *fileData) work(w *writeback.Chunk) {
+	for d.step(w, (*link.Conn).Flush) {
 	}
+	d.n.dispatch()
 }
 
 // workHere does the work that has just become due for a chunk as far as it waits for nothing, and has a goroutine do
-// the rest. For flush see send. mu is held before and after.
-func (n *node) workHere(flush func(*link.Conn)) {
-	w := n.data.Adopt()
+// the rest. For flush see send. n.mu is held before and after.
+func (d *fileData) workHere(flush func(*link.Conn)) {
+	n := d.n
+	w := d.Adopt()
 	if w == nil {
 		return
 	}
 	for w.Prompt() && n.c.servers.Takes(w.Loc()) {
-		if !n.step(w, flush) {
+		if !d.step(w, flush) {
 			return
 		}
 	}
-	n.startWork(w)
+	d.startWork(w)
 }
 
 // step carries out the next step of a chunk; false: there was none, and the work is over.
-func (n *node) step(w *writeback.Chunk, flush func(*link.Conn)) bool {
-	c := n.c
-	n.data.begin()
+func (d *fileData) step(w *writeback.Chunk, flush func(*link.Conn)) bool {
+	n, c := d.n, d.n.c
+	n.dispatch() // the outcome of the last step
 	if c.ctx.Err() != nil || n.dead {
 		w.Stop()
 		return false
 	}
-	switch s := w.Next(c.now()); s.Do {
+	s := w.Next(c.now())
+	n.dispatch()
+	switch s.Do {
 	case writeback.Rest:
 		return false
 	case writeback.Pause:
@@ -181,18 +191,18 @@ func (n *node) step(w *writeback.Chunk, flush func(*link.Conn)) bool {
 		c.sleep(c.ctx, time.Duration(s.For))
 		n.mu.Lock()
 	case writeback.AskLease:
-		n.askLease(w, &s)
+		d.askLease(w, &s)
 	case writeback.Regain:
-		n.regain()
+		d.regain()
 	case writeback.Send:
-		n.send(w, &s, flush)
+		d.send(w, &s, flush)
 	case writeback.Probe:
 		n.mu.Unlock()
 		unreached := c.probe(&s.Loc, s.Replicas)
 		n.mu.Lock()
 		w.Probed(c.now(), &s, unreached, c.servers.Never(s.Loc.Replicas))
 	case writeback.Drop:
-		n.dropReplicas(w, &s)
+		d.dropReplicas(w, &s)
 	}
 	return true
 }
@@ -217,8 +227,9 @@ func (c *Client) probe(loc *wire.ChunkLoc, list []wire.Replica) map[chunk.Server
 	return unreached
 }
 
-// askLease asks for the write lease of a chunk. mu is held before and after.
-func (n *node) askLease(w *writeback.Chunk, s *writeback.Step) {
+// askLease asks for the write lease of a chunk. n.mu is held before and after.
+func (d *fileData) askLease(w *writeback.Chunk, s *writeback.Step) {
+	n := d.n
 	if n.making {
 		_ = n.await(n.c.ctx) // the answer brings the lease
 		return
@@ -232,8 +243,9 @@ func (n *node) askLease(w *writeback.Chunk, s *writeback.Step) {
 	}
 }
 
-// dropReplicas has the master drop copies. mu is held before and after.
-func (n *node) dropReplicas(w *writeback.Chunk, s *writeback.Step) {
+// dropReplicas has the master drop copies. n.mu is held before and after.
+func (d *fileData) dropReplicas(w *writeback.Chunk, s *writeback.Step) {
+	n := d.n
 	n.c.met.dropped.Add(len(s.Failed))
 	n.mu.Unlock()
 	var reply wire.LeaseReply
@@ -251,10 +263,10 @@ func (n *node) dropReplicas(w *writeback.Chunk, s *writeback.Step) {
 	}
 }
 
-// regain asks for W again after it was lost with unwritten data. mu is held before
+// regain asks for W again after it was lost with unwritten data. n.mu is held before
 // and after.
-func (n *node) regain() {
-	d, c := n.data, n.c
+func (d *fileData) regain() {
+	n, c := d.n, d.n.c
 	n.mu.Unlock()
 	var reply wire.AttrReply
 	var call *session.Call
@@ -271,7 +283,7 @@ func (n *node) regain() {
 	n.mu.Lock()
 	there := true
 	if err == nil && d.Stranded() {
-		there, err = n.stillThere(d.Left())
+		there, err = d.stillThere(d.Left())
 	}
 	if !d.Stranded() || c.ctx.Err() != nil {
 		return
@@ -296,6 +308,7 @@ func (n *node) regain() {
 	default:
 		n.known, n.attr = true, reply.Attr
 	}
+	n.dispatch()
 	if pause > 0 {
 		n.mu.Unlock()
 		c.sleep(c.ctx, pause)
@@ -304,8 +317,9 @@ func (n *node) regain() {
 }
 
 // stillThere asks whether the file still has the chunks that were written under
-// lost leases. mu is held before and after.
-func (n *node) stillThere(left map[uint32]chunk.ID) (bool, error) {
+// lost leases. n.mu is held before and after.
+func (d *fileData) stillThere(left map[uint32]chunk.ID) (bool, error) {
+	n := d.n
 	if len(left) == 0 {
 		return true, nil
 	}

@@ -2,6 +2,7 @@ package data
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
@@ -88,80 +89,85 @@ func (f *file) flush() {
 	}
 }
 
+// syncReplicas has the replicas make durable what they have accepted, and waits for replica recovery if one fails.
+func (f *file) syncReplicas() {
+	f.harden()
+	f.flush()
+}
+
 // flushDurable is flush until all replicas have it on disk.
 func (f *file) flushDurable() {
 	stamp := f.data.Stamp()
-	for {
-		f.flush()
-		if f.data.Durable(stamp) {
-			return
-		}
-		f.harden()
+	for f.flush(); !f.data.Durable(stamp); {
+		f.syncReplicas()
 	}
 }
+
+// errRetry ends a pass of fsync that has to be repeated.
+var errRetry = errors.New("fsync has to be repeated")
 
 // sync is fsync(2), or fdatasync(2).
 func (f *file) sync(datasync bool) error {
 	for {
-		for f.data.Stranded() { // it is not clear what becomes of it
-			f.wait()
-		}
-		losses := f.data.Losses()
-		err := f.syncOnce(datasync)
-		switch {
-		case err != nil && status.CodeOf(err) != status.NoLease:
+		if err := f.fsyncOnce(datasync); !errors.Is(err, errRetry) && status.CodeOf(err) != status.NoLease {
 			return err
-		case err != nil || losses != f.data.Losses():
-		case !f.data.Young() || f.m.alive():
-			return nil
-		default:
-			if err := f.m.do(&wire.Ping{}, &wire.PingReply{}, nil); err != nil {
-				return err
-			}
-			f.m.w.Sleep(2 * seed.Ms)
 		}
 	}
 }
 
-func (f *file) syncOnce(datasync bool) error {
+// fsyncOnce has the steps of its namesake in package client, but for async metadata operations.
+func (f *file) fsyncOnce(datasync bool) error {
+	for f.data.Stranded() {
+		f.wait()
+	}
+	losses := f.data.Losses()
 	f.data.Synced()
-	for {
-		// A truncation by somebody else may have come between the data and the Commit.
-		if err := f.persist(datasync); err != nil || f.data.Counted() {
-			return err
-		}
-	}
-}
 
-func (f *file) persist(datasync bool) error {
-	is := f.is()
-	noted := f.data.SyncLast(is, f.noteCopies())
-	var early error
-	busy := false
-	if !noted && !datasync && f.caps.Holds(inode.W) && f.data.ClaimTimes(f.attr.Size) {
-		busy = true
+	current, stamp := f.is(), f.data.Stamp()
+	piggybacked := f.data.SyncLast(current, f.noteCopies())
+	var err error
+	committing := !piggybacked && !datasync && f.caps.Holds(inode.W) && f.data.ClaimTimes(f.attr.Size)
+	if committing {
 		f.m.Go(func() {
-			early = f.commit(writeback.CommitNews)
-			busy = false
+			err = f.commit(writeback.CommitNews)
+			committing = false
 			f.cond.Broadcast()
 		})
 	}
-	f.flushDurable()
-	for busy {
+
+	f.flush()
+	if !f.data.Durable(stamp) {
+		f.syncReplicas()
+	}
+	durable := f.data.Durable(stamp)
+	for committing {
 		f.wait()
 	}
-	for early == nil {
-		switch f.data.Awaits(datasync, is) {
-		case writeback.ForNothing:
-			return nil
-		case writeback.ForClaim:
-			f.wait()
-		case writeback.ForCommit:
-			f.data.Claim()
-			return f.commit(writeback.CommitNews)
+	if err != nil || !durable {
+		return cmp.Or(err, errRetry)
+	}
+
+	for f.data.Awaits(datasync, current) == writeback.ForClaim {
+		f.wait()
+	}
+	if f.data.Awaits(datasync, current) == writeback.ForCommit {
+		f.data.Claim()
+		if err := f.commit(writeback.CommitNews); err != nil {
+			return err
 		}
 	}
-	return early
+
+	switch {
+	case !f.data.Counted() || losses != f.data.Losses():
+		return errRetry
+	case f.data.Young() && !f.m.alive():
+		if err := f.m.do(&wire.Ping{}, &wire.PingReply{}, nil); err != nil {
+			return err
+		}
+		f.m.w.Sleep(2 * seed.Ms)
+		return errRetry
+	}
+	return nil
 }
 
 // giveBack tells the master everything that was done under W, which was recalled: nothing
