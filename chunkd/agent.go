@@ -25,9 +25,6 @@ const (
 	timeEvery    = 10 * time.Second // the master is asked what time it is: somebody may set its clock
 )
 
-// features are what masters may ask for that not every version knows.
-const features = wire.Snapshots
-
 // agent represents this server at one master, for as long as the server runs.
 type agent struct {
 	s    *Server
@@ -217,7 +214,7 @@ func (a *agent) register(ctx context.Context, c *link.Conn) (beat time.Duration,
 	if err := s.join(reply.Cluster); err != nil {
 		return 0, err
 	}
-	c.Notify(&wire.Knows{Features: features})
+	c.ExchangeFeatures()
 	if err := s.fence.admit(reply.Epoch); err != nil && status.CodeOf(err) != status.OldEpoch {
 		return 0, err // a deposed master is no reason to hang up: its orders are refused
 	}

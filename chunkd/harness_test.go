@@ -103,7 +103,7 @@ func (m *testMaster) serve(c *link.Conn, r *link.Request) {
 			return
 		}
 		c.SetValue(reg.Server)
-		m.conns[reg.Server], m.regs[reg.Server] = c, reg
+		m.conns[reg.Server], m.regs[reg.Server], m.knows[reg.Server] = c, reg, c.Features()
 		m.copies[reg.Server], m.whole[reg.Server] = map[chunk.ID]wire.Copy{}, false
 		r.Reply(&wire.RegisterReply{Cluster: m.cluster, Epoch: m.epoch, BeatMillis: 20}, nil, nil)
 		return
@@ -125,12 +125,6 @@ func (m *testMaster) serve(c *link.Conn, r *link.Request) {
 		}
 		m.beats[id]++
 		m.last[id] = b
-	case wire.KindKnows:
-		var k wire.Knows
-		if err := r.Decode(&k); err != nil || !r.Notice {
-			m.t.Errorf("features %+v, a notice %v: %v", k, r.Notice, err)
-		}
-		m.knows[id] = k.Features
 	case wire.KindClock:
 		m.time(r)
 		return

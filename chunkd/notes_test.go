@@ -12,7 +12,8 @@ import (
 func (u *user) noted(m wire.Write, data []byte, n wire.Note) error {
 	u.fill(&m, data)
 	var reply wire.WriteReply
-	err := u.c.Call(bg, &wire.NotedWrite{Write: m, Note: n}, data, &reply)
+	m.Note = &n
+	err := u.c.Call(bg, &m, data, &reply)
 	if err == nil && reply.Failed != 0 {
 		err = status.Code(reply.Code)
 	}

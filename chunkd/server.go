@@ -165,7 +165,7 @@ func (s *Server) serve(c *link.Conn, r *link.Request) {
 		return
 	}
 	switch r.Kind {
-	case wire.KindWrite, wire.KindNotedWrite:
+	case wire.KindWrite:
 		s.write(r)
 	case wire.KindRead:
 		s.read(r)

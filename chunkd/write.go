@@ -18,8 +18,7 @@ import (
 type writing struct {
 	s     *Server
 	r     *link.Request
-	m     wire.NotedWrite
-	noted bool // else it is a plain Write
+	m     wire.Write
 	note  [noteSize]byte
 	begin time.Time
 	disk  *disk
@@ -120,14 +119,8 @@ func (w *writing) keep(more, here bool) {
 
 // decode reads the message and refuses what cannot be right.
 func (w *writing) decode() error {
-	m := &w.m.Write
-	var err error
-	if w.noted = w.r.Kind == wire.KindNotedWrite; w.noted {
-		err = w.r.Decode(&w.m)
-	} else {
-		err = w.r.Decode(m)
-	}
-	if err != nil {
+	m := &w.m
+	if err := w.r.Decode(m); err != nil {
 		return err
 	}
 	bad := func(format string, args ...any) error {
@@ -144,7 +137,7 @@ func (w *writing) decode() error {
 		return bad("%d bytes of data with %d checksums for %d bytes at %d", len(w.r.Data), len(m.Sums), m.Len, m.Off)
 	case m.What != wire.WriteData && len(w.r.Data) > 0:
 		return bad("data where none belongs")
-	case w.noted && (m.What != wire.WriteData || !m.Sync):
+	case m.Note != nil && (m.What != wire.WriteData || !m.Sync):
 		return bad("a note without synced data")
 	}
 	epoch, err := w.s.tokens.mayWrite(m)
@@ -190,8 +183,8 @@ func (w *writing) store(more bool) (segment.Ticket, error) {
 	o := segment.Write{
 		Chunk: m.Chunk, Version: m.Version, What: m.What, Create: m.Create, Off: m.Off, Len: m.Len, Data: w.r.Data, Sums: m.Sums, More: more,
 	}
-	if w.noted {
-		putNote(w.note[:], &m.Note)
+	if m.Note != nil {
+		putNote(w.note[:], m.Note)
 		o.Beside = segment.Beside{Chunk: noteOf(m.Chunk), Data: w.note[:]}
 	}
 	if w.r.Room != nil {
@@ -202,7 +195,7 @@ func (w *writing) store(more bool) (segment.Ticket, error) {
 	if err == nil && m.What == wire.WriteData {
 		s.reserved.written(m.Chunk, m.Off, m.Len)
 	}
-	if err == nil && w.noted {
+	if err == nil && m.Note != nil {
 		d.notes.met(m.Chunk)
 	}
 	switch {
@@ -221,10 +214,6 @@ func (w *writing) forward() {
 	next := w.m.Chain[0]
 	fwd := w.m
 	fwd.Chain = w.m.Chain[1:]
-	var m wire.Message = &fwd.Write
-	if w.noted {
-		m = &fwd
-	}
 	sent := time.Now()
 	w.hopTime = time.AfterFunc(w.s.cfg.HopTimeout, func() {
 		w.answered(next.Server, wire.WriteReply{}, status.Errorf(status.Timeout, "%s has not answered for %v", next.Addr, w.s.cfg.HopTimeout))
@@ -237,7 +226,7 @@ func (w *writing) forward() {
 			w.drop()
 			return
 		}
-		c.Start(m, w.r.Data, func(r *link.Reply) {
+		c.Start(&fwd, w.r.Data, func(r *link.Reply) {
 			var m wire.WriteReply
 			err := r.Decode(&m)
 			r.Free()

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -26,14 +25,10 @@ func (c *Client) Ask(ctx context.Context, ino inode.Ino, what string, args []byt
 	return reply.JSON, err
 }
 
-// MasterFeatures asks the leading master which features it has.
+// MasterFeatures waits until the leading master answers, and gives the features that it shares with this client.
 func (c *Client) MasterFeatures(ctx context.Context) (wire.Features, error) {
-	var reply wire.Knows
-	err := c.ses.Do(ctx, &wire.AskFeatures{}, &reply, nil)
-	if status.CodeOf(err) == status.Unsupported {
-		return 0, nil
-	}
-	return reply.Features, err
+	err := c.ses.Do(ctx, &wire.Ping{}, nil, nil)
+	return c.ses.Features(), err
 }
 
 // Cluster is the identity of the cluster, as its status shows it.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/varvefs/varve/client/caller"
@@ -46,8 +45,6 @@ type early struct {
 	alone   map[*node]struct{} // with W that no Commit will give back, pinned
 	numbers numbers            // for new inodes
 	ended   uint64             // changes that are over
-
-	older atomic.Bool // the master gives W on directories and open files only that are made
 }
 
 func newEarly(c *Client) *early {

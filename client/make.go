@@ -209,7 +209,7 @@ func (n *node) unborn(p *node, m *wire.Make, list []byte) {
 	case inode.CharDev, inode.BlockDev:
 		n.attr.Rdev = m.Rdev
 	}
-	if !m.Open && !n.c.early.older.Load() {
+	if !m.Open && n.c.ses.Features().Has(wire.CreateCaps) {
 		n.caps.Own(inode.W)
 		n.giveBackLater()
 	}
@@ -235,8 +235,8 @@ func (c *Client) made(k *session.Call, a *change, p, n *node, flags uint32, err 
 		}
 		n.grant(k, r.Rights, asked)
 		out = n.seen(&r.Attr)
-		if m.Want && !m.Open && m.What != inode.Dir {
-			n.notOpened(r.Rights)
+		if m.Want && !m.Open && m.What != inode.Dir && n.holdsW() {
+			n.giveBackLater()
 		}
 		if m.Open && lost == 0 {
 			n.lease(r)
@@ -280,14 +280,6 @@ func (n *node) firstSeen(m *wire.Make, r *wire.EntryReply, flags uint32) *File {
 		n.told, n.orphan = true, true
 	}
 	return n.pin().open(flags)
-}
-
-// notOpened notes what the master has granted on a new inode that is no directory and was not opened. mu is held.
-func (n *node) notOpened(r inode.Rights) {
-	n.c.early.older.Store(r&inode.W == 0)
-	if n.holdsW() {
-		n.giveBackLater()
-	}
 }
 
 // giveBackLater has W given back when the attributes of a new inode are not changed any more. mu is held.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"slices"
 
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
@@ -33,14 +34,9 @@ func (n *node) noteCopies() int {
 	return class.Of(n.attr.Goal).Quorum(notedCopies)
 }
 
-// knowNotes says whether all chunkservers with a chunk are known to know notes.
-func (c *Client) knowNotes(loc *wire.ChunkLoc, conns []*link.Conn) bool {
-	for i, r := range loc.Replicas {
-		if conns[i] == nil || !c.servers.Get(r).KnowsNotes(loc.Chunk, conns[i]) {
-			return false
-		}
-	}
-	return true
+// haveNotes reports whether all chunkservers of a chunk are connected and store notes.
+func haveNotes(conns []*link.Conn) bool {
+	return !slices.ContainsFunc(conns, func(conn *link.Conn) bool { return !conn.Has(wire.Notes) })
 }
 
 // becomes says what size and time of writing are after a SetAttr. mu is held.

@@ -162,16 +162,16 @@ func (n *node) tellPages(m *wire.CommitFile) {
 	if len(d.bill.pages) == 0 {
 		return
 	}
-	var list []wire.LeaseEnd
+	var list []wire.PageCount
 	for _, index := range slices.Sorted(maps.Keys(d.bill.pages)) {
 		p, w := d.bill.pages[index], d.Chunk(index)
 		leased := w != nil && w.Holds() // else the chunk may not exist yet, or this Commit ends its lease
 		if p.telling = false; (!p.told || p.count != p.known || !leased) && len(list) < tellMost {
-			list = append(list, wire.Filled(index, p.count))
+			list = append(list, wire.PageCount{Index: index, Pages: p.count})
 			p.telling, p.sent = leased, p.count
 		}
 	}
-	m.Ended = append(list, m.Ended...)
+	m.Filled = append(list, m.Filled...)
 }
 
 // toldPages notes that the master has taken a Commit, and drops the maps of chunks that are not written any more.

@@ -26,12 +26,9 @@ func (c *Client) RemoveBy(ctx context.Context, parent inode.Ino, name string, di
 	if !dir {
 		c.claimLinked(ctx, p, name)
 	}
-	m := &wire.RemoveBy{Remove: wire.Remove{Parent: parent, Name: name, Dir: dir, Early: wire.Early{Want: c.early.wanted()}}}
-	req, reply := &m.Remove, &wire.RemoveReply{}
+	req := &wire.Remove{Parent: parent, Name: name, Dir: dir, Early: wire.Early{Want: c.early.wanted()}, By: own(by)}
+	reply := &wire.RemoveReply{}
 	a := &change{Op: meta.Op{Req: req, Reply: reply, Names: []meta.Name{{Dir: parent, Name: name}}, Inodes: []inode.Ino{parent}, Slow: true}}
-	if by != nil {
-		a.Req, m.By = m, *by
-	}
 	v := a.victimOf(p, name)
 	if v.n != nil {
 		req.Ino, req.Open = v.n.ino, v.open
@@ -50,6 +47,15 @@ func (c *Client) RemoveBy(ctx context.Context, parent inode.Ino, name string, di
 	err = c.early.ask(ctx, a)
 	c.tellUnheard(ctx, err, reply.Attr.Ino)
 	return err
+}
+
+// own copies the caller's description of a process: a change may be sent after the call has returned.
+func own(by *wire.Remover) *wire.Remover {
+	if by == nil {
+		return nil
+	}
+	copied := *by
+	return &copied
 }
 
 // removeEarly removes a name before the master knows of it; false: it cannot, and nothing has happened.

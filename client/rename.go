@@ -51,10 +51,7 @@ func (c *Client) RenameBy(ctx context.Context, parent inode.Ino, name string, ne
 		Req: r.req, Reply: r.reply, Slow: true,
 		Names: []meta.Name{{Dir: parent, Name: name}, {Dir: newParent, Name: newName}}, Inodes: []inode.Ino{parent, newParent},
 	}
-	if by != nil {
-		m := &wire.RenameBy{Rename: *r.req, By: *by}
-		r.Req, r.req = m, &m.Rename
-	}
+	r.req.By = own(by)
 	var known bool
 	if r.m, known = p.named(name); r.m != nil {
 		r.Inodes = append(r.Inodes, r.m.ino)

@@ -250,13 +250,8 @@ func (d *fileData) dropReplicas(w *writeback.Chunk, s *writeback.Step) {
 	n.mu.Unlock()
 	var reply wire.LeaseReply
 	req := &wire.LeaseFail{Ino: n.ino, Index: w.Index(), Chunk: s.Loc.Chunk, Version: s.Loc.Version, Failed: s.Failed}
-	var err error = status.Unsupported
-	if s.Whole {
-		err = n.c.ses.Do(n.c.ctx, &wire.LeaseRefill{LeaseFail: *req}, &reply, nil)
-	}
-	if status.CodeOf(err) == status.Unsupported {
-		err = n.c.ses.Do(n.c.ctx, req, &reply, nil)
-	}
+	req.Refill = s.Whole
+	err := n.c.ses.Do(n.c.ctx, req, &reply, nil)
 	n.mu.Lock()
 	if !n.dead && n.c.ctx.Err() == nil {
 		w.Dropped(n.c.now(), s, reply.Chunks, err)

@@ -6,6 +6,9 @@
 // length that is checked against a limit and against the bytes that are left
 // before anything is allocated. Used by wire (messages), master/state (log
 // entries) and master/image; it owns no state.
+//
+// A struct can grow: Fields lists a later field under "if c.Has(feature)". A feature is a bit whose meaning is the
+// caller's. AppendWith and DecodeWith take the features that writer and reader share; Append and Decode take none.
 package codec
 
 import (
@@ -24,16 +27,24 @@ type Codec struct {
 	off      int
 	decoding bool
 	err      error
+	features uint64
+	used     uint64 // those of features for which Fields has asked
 }
 
 // Append encodes f behind dst.
 func Append(dst []byte, f Fields) []byte {
-	c := codecs.Get().(*Codec)
-	c.buf = dst
-	f.Fields(c)
-	dst = c.buf
-	c.recycle()
+	dst, _ = AppendWith(dst, f, 0)
 	return dst
+}
+
+// AppendWith encodes f behind dst, with the fields of some features. used are those on which the bytes depend.
+func AppendWith(dst []byte, f Fields, features uint64) (out []byte, used uint64) {
+	c := codecs.Get().(*Codec)
+	c.buf, c.features = dst, features
+	f.Fields(c)
+	out, used = c.buf, c.used
+	c.recycle()
+	return out, used
 }
 
 // codecs are used again and again: one would go to the heap for each message, since
@@ -46,10 +57,13 @@ func (c *Codec) recycle() {
 }
 
 // Decode fills f from b. All of b must be used.
-func Decode(b []byte, f Fields) error {
+func Decode(b []byte, f Fields) error { return DecodeWith(b, f, 0) }
+
+// DecodeWith is Decode for what AppendWith has encoded. It leaves the fields of other features as they are.
+func DecodeWith(b []byte, f Fields, features uint64) error {
 	c := codecs.Get().(*Codec)
 	defer c.recycle()
-	c.buf, c.decoding = b, true
+	c.buf, c.decoding, c.features = b, true, features
 	f.Fields(c)
 	if c.err == nil && c.off != len(b) {
 		c.err = fmt.Errorf("%d bytes too many behind %T", len(b)-c.off, f)
@@ -74,6 +88,15 @@ func DecodePrefix(b []byte, f Fields) ([]byte, error) {
 
 // Decoding tells a Fields method which way it runs.
 func (c *Codec) Decoding() bool { return c.decoding }
+
+// Has reports to a Fields method whether the fields of a feature are encoded.
+func (c *Codec) Has(feature uint64) bool {
+	if c.features&feature != feature {
+		return false
+	}
+	c.used |= feature
+	return true
+}
 
 // Fail makes the decoding fail with err, unless it already has.
 func (c *Codec) Fail(err error) {
@@ -214,6 +237,22 @@ func List[T any](c *Codec, v *[]T, limit, size int, each func(*Codec, *T)) {
 		if c.err != nil {
 			return
 		}
+	}
+}
+
+// Optional is a struct that may be absent: a Bool, and then its fields if the pointer is not nil.
+func Optional[T any, P interface {
+	*T
+	Fields
+}](c *Codec, v *P) {
+	present := *v != nil
+	if c.Bool(&present); c.decoding {
+		if *v = nil; present {
+			*v = new(T)
+		}
+	}
+	if present {
+		(*v).Fields(c)
 	}
 }
 

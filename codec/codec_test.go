@@ -52,6 +52,36 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
+// grown has gained a field with feature 4.
+type grown struct {
+	A uint8
+	B *sample
+}
+
+func (g *grown) Fields(c *Codec) {
+	if c.U8(&g.A); c.Has(4) {
+		Optional(c, &g.B)
+	}
+}
+
+func TestFeatures(t *testing.T) {
+	in := grown{1, &full}
+	if b, used := AppendWith(nil, &in, 3); !bytes.Equal(b, []byte{1}) || used != 0 {
+		t.Errorf("without the feature: %x, by %b", b, used)
+	}
+	b, used := AppendWith(nil, &in, 7)
+	var out grown
+	if err := DecodeWith(b, &out, used); err != nil || used != 4 || !reflect.DeepEqual(in, out) {
+		t.Errorf("%+v, by %b: %v", out, used, err)
+	}
+	if Decode(b, &out) == nil {
+		t.Error("the field of a feature was taken without the feature")
+	}
+	if err := DecodeWith([]byte{1, 0}, &out, 4); err != nil || out.B != nil {
+		t.Errorf("an absent struct is %+v: %v", out.B, err)
+	}
+}
+
 // Encoding only reads: a value may be encoded by several goroutines at once. The
 // race detector says when it is not so.
 func TestEncodeReadsOnly(t *testing.T) {

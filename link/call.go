@@ -22,7 +22,8 @@ type Reply struct {
 	// Transfer is the time from the header to the last byte of Data, if that has 32 KiB or more.
 	Transfer time.Duration
 
-	body []byte
+	body     []byte
+	features wire.Features
 }
 
 // Decode fills m from the reply. It gives r.Err when there is one.
@@ -30,7 +31,7 @@ func (r *Reply) Decode(m wire.Message) error {
 	if r.Err != nil {
 		return r.Err
 	}
-	return wire.DecodeBody(r.Kind, r.body, m)
+	return r.features.DecodeBody(r.Kind, r.body, m)
 }
 
 // Free gives the reply's buffers back; Data must not be used any more.
@@ -107,13 +108,13 @@ func (s *calls) end(err error) {
 }
 
 // reply hands a reply frame to its call. An error is one of the connection.
-func (s *calls) reply(rd *reader, h wire.Header, body []byte) error {
+func (s *calls) reply(rd *reader, f wire.Features, h wire.Header, body []byte) error {
 	k := s.remove(h.ID)
 	if k == nil { // cancelled
 		return rd.skip(int(h.Data))
 	}
 	if k.done != nil {
-		return s.callback(rd, h, body, k)
+		return s.callback(rd, f, h, body, k)
 	}
 	var err error
 	if int(h.Data) > len(k.into) {
@@ -133,7 +134,7 @@ func (s *calls) reply(rd *reader, h wire.Header, body []byte) error {
 		if h.Status != status.OK {
 			err = failure(h, body)
 		} else if k.msg != nil {
-			err = wire.DecodeBody(h.Kind, body, k.msg)
+			err = f.DecodeBody(h.Kind, body, k.msg)
 		}
 	}
 	k.ch <- err
@@ -141,8 +142,8 @@ func (s *calls) reply(rd *reader, h wire.Header, body []byte) error {
 }
 
 // callback reads the data of a reply and runs a Start's done.
-func (s *calls) callback(rd *reader, h wire.Header, body []byte, k *call) error {
-	r := &Reply{Kind: h.Kind}
+func (s *calls) callback(rd *reader, f wire.Features, h wire.Header, body []byte, k *call) error {
+	r := &Reply{Kind: h.Kind, features: f}
 	if h.Data > 0 {
 		r.Data = buffer.Get(int(h.Data))
 		var began time.Time
@@ -194,7 +195,7 @@ func (c *Conn) CallData(ctx context.Context, req wire.Message, into []byte, repl
 
 func (c *Conn) call(ctx context.Context, req wire.Message, data, into []byte, reply wire.Message) (int, error) {
 	id := c.calls.lastID.Add(1)
-	head, err := request(id, req, data)
+	head, err := c.request(id, req, data)
 	if err != nil {
 		return 0, err
 	}
@@ -251,7 +252,7 @@ func (c *Conn) Queue(req wire.Message, data []byte, done func(*Reply)) {
 // prepare registers a request of Start and makes its frame; ok false: it has failed.
 func (c *Conn) prepare(req wire.Message, data []byte, done func(*Reply)) (f frame, ok bool) {
 	id := c.calls.lastID.Add(1)
-	head, err := request(id, req, data)
+	head, err := c.request(id, req, data)
 	if err != nil {
 		go done(&Reply{Err: err})
 		return frame{}, false
@@ -274,16 +275,16 @@ func (c *Conn) prepare(req wire.Message, data []byte, done func(*Reply)) (f fram
 // Notify sends a message that has no reply. It never blocks, and nobody learns
 // whether it arrived.
 func (c *Conn) Notify(m wire.Message) {
-	head := encode(wire.Header{Flags: wire.FlagNotice, Kind: m.Kind()}, m, 0)
+	head := encode(c.features, wire.Header{Flags: wire.FlagNotice, Kind: m.Kind()}, m, 0)
 	c.send(frame{head: head})
 }
 
 // request encodes a call's frame.
-func request(id uint64, req wire.Message, data []byte) ([]byte, error) {
+func (c *Conn) request(id uint64, req wire.Message, data []byte) ([]byte, error) {
 	if len(data) > wire.MaxData {
 		return nil, status.Errorf(status.BadMessage, "%T with %d bytes of data, the limit is %d", req, len(data), wire.MaxData)
 	}
-	head := encode(wire.Header{Kind: req.Kind(), ID: id}, req, len(data))
+	head := encode(c.features, wire.Header{Kind: req.Kind(), ID: id}, req, len(data))
 	if n := len(head) - wire.HeaderSize; n > wire.MaxBody {
 		buffer.Put(head)
 		return nil, status.Errorf(status.BadMessage, "%T of %d bytes, the limit is %d", req, n, wire.MaxBody)

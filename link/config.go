@@ -26,7 +26,7 @@ type Config struct {
 	Role wire.Role // what this process is
 	Want wire.Role // what the called process must be (Dial only)
 	// Name is asked at each handshake for what tells a called process from others of
-	// its role, as wire.Introduction has it; nil: it does not say.
+	// its role, as wire.Challenge has it; nil: it does not say.
 	Name func() string
 	// Peer is the name that the called process must have (Dial only): an address may
 	// belong to another one by now. Empty: whoever answers is right. Programs from before
@@ -44,6 +44,8 @@ type Config struct {
 	// SmallPackets makes both sides send small packets only, for a path that loses large ones (Dial only).
 	// That takes several times the processor time.
 	SmallPackets bool
+	// Omit are features that this side does not offer. Tests play an earlier version with it.
+	Omit wire.Features
 	// HandshakeTimeout bounds the exchange of the keys' proofs; 0 is 5 s.
 	HandshakeTimeout time.Duration
 }
@@ -63,6 +65,9 @@ func (c Config) withDefaults() Config {
 	}
 	return c
 }
+
+// offer gives the features of this side.
+func (c *Config) offer() wire.Features { return wire.Supported &^ c.Omit }
 
 // beat is the longest silence that this side keeps.
 func (c *Config) beat() time.Duration { return min(c.IdleTimeout/4, maxBeat) }

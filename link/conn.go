@@ -30,6 +30,9 @@ type Conn struct {
 	client  string    // the peer's version text
 	addr    string
 
+	features wire.Features // agreed in the handshake; messages are encoded by these
+	revealed atomic.Uint64 // further ones, of a peer without wire.Negotiation
+
 	calls calls
 	out   outbox
 
@@ -196,14 +199,17 @@ func (c *Conn) finish() {
 
 // dispatch hands one frame to whom it is for and reads its data.
 func (c *Conn) dispatch(h wire.Header, body []byte) error {
+	if !c.features.Has(wire.Negotiation) {
+		c.reveal(wire.Revealed(h, body))
+	}
 	if h.Flags&wire.FlagReply != 0 {
-		return c.calls.reply(c.rd, h, body)
+		return c.calls.reply(c.rd, c.features, h, body)
 	}
 	notice := h.Flags&wire.FlagNotice != 0
 	if notice && h.Kind == wire.KindEmpty && h.Data == 0 {
 		return nil // the other side is alive
 	}
-	r := &Request{Kind: h.Kind, Notice: notice, conn: c, id: h.ID}
+	r := &Request{Kind: h.Kind.Current(), Notice: notice, conn: c, id: h.ID, sentAs: h.Kind}
 	if h.Data > 0 {
 		r.makeRoom(c.cfg.HeadRoom, int(h.Data))
 		if err := c.rd.full(r.Data); err != nil {
@@ -213,6 +219,11 @@ func (c *Conn) dispatch(h wire.Header, body []byte) error {
 	}
 	if len(body) > 0 {
 		r.body = append(buffer.Get(len(body))[:0], body...)
+	}
+	if h.Kind == wire.KindKnows { // link is its only reader
+		r.Free()
+		r.Reply(nil, nil, nil)
+		return nil
 	}
 	if c.handler == nil {
 		r.Fail(status.Errorf(status.Unsupported, "request of kind %#x: nobody serves requests here", uint16(h.Kind)))
@@ -247,7 +258,7 @@ func (c *Conn) tick() {
 		c.seenWrite, c.stalled = progress, 0
 	}
 	if sent == c.seenSent && !writing {
-		c.send(frame{head: encode(wire.Header{Flags: wire.FlagNotice, Kind: wire.KindEmpty}, nil, 0)})
+		c.send(frame{head: encode(c.features, wire.Header{Flags: wire.FlagNotice, Kind: wire.KindEmpty}, nil, 0)})
 		sent++
 	}
 	c.seenSent = sent

@@ -46,7 +46,7 @@ func Dial(ctx context.Context, network, addr string, cfg Config, h Handler) (*Co
 	nc.SetDeadline(time.Time{})
 	g.rd.maxBody = wire.MaxBody
 	c := newConn(nc, g.rd, &cfg, newCounters(cfg.Metrics), h)
-	c.role = cfg.Want
+	c.role, c.features = cfg.Want, g.features
 	c.start()
 	return c, nil
 }

@@ -20,12 +20,14 @@
 // nothing arrived for Config.IdleTimeout. When a connection dies, every call
 // that has no reply yet ends with an error, after the last callback for a frame.
 //
-// Handshake (wire/handshake.go): Hello, Challenge, Proof, Welcome. Both ends
-// prove that they have the key; it never travels. The called side also says who it
-// is (Introduction instead of Challenge), and the calling side hangs up when it
-// wanted another one: an address is not an identity. What is not a frame, has
-// another protocol version or another key is answered with a status where
+// Handshake (wire/handshake.go): Hello, Challenge, Proof, Welcome. Both ends prove that they have the key; it never
+// travels. The called side also gives its name, and the calling side hangs up when it wanted another one: an address
+// is not an identity. What is not a frame, has another protocol version or another key is answered with a status where
 // possible and closed, and logged at a bounded rate.
+//
+// Features. Hello and Challenge offer the features of their senders, and both proofs cover the offers. Conn.Has reports
+// those that both ends have, and every message is encoded and decoded by them. So callers and handlers deal with one
+// form of each message, whatever the version of the peer (wire/legacy.go).
 //
 // Lock order: Conn.calls.mu and Conn.out.mu are never held together, and no
 // callback runs under either.

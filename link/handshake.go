@@ -2,7 +2,6 @@ package link
 
 import (
 	"crypto/hmac"
-	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -37,6 +36,8 @@ func proof(key []byte, side string, hello *wire.Hello, server *[32]byte, name st
 type greeter struct {
 	nc net.Conn
 	rd *reader
+	// features are those that this side offers, and from the peer's first frame on those that both have.
+	features wire.Features
 }
 
 func newGreeter(nc net.Conn) *greeter {
@@ -46,7 +47,7 @@ func newGreeter(nc net.Conn) *greeter {
 }
 
 func (g *greeter) put(h wire.Header, m wire.Message) error {
-	b := encode(h, m, 0)
+	b := encode(g.features, h, m, 0)
 	defer buffer.Put(b)
 	_, err := g.nc.Write(b)
 	return err
@@ -60,8 +61,8 @@ func (g *greeter) refuse(err error) error {
 	return err
 }
 
-// get reads the next frame, which must be m, or one of others.
-func (g *greeter) get(m wire.Message, others ...wire.Message) (wire.Header, error) {
+// get reads the next frame, which must be m.
+func (g *greeter) get(m wire.Message) (wire.Header, error) {
 	// A stranger's words may be shorter than a header: do not wait for more.
 	b, err := g.rd.peek(2)
 	if err != nil {
@@ -80,23 +81,23 @@ func (g *greeter) get(m wire.Message, others ...wire.Message) (wire.Header, erro
 	if h.Data != 0 {
 		return h, status.Errorf(status.BadMessage, "data in the handshake")
 	}
-	for _, o := range others {
-		if o.Kind() == h.Kind {
-			m = o
-		}
+	if m.Kind() == wire.KindHello || m.Kind() == wire.KindChallenge {
+		g.features = g.features.Agree(h, body)
 	}
-	return h, wire.DecodeBody(h.Kind, body, m)
+	return h, g.features.DecodeBody(h.Kind, body, m)
 }
 
 // greetServer is the calling side's handshake.
 func (g *greeter) greetServer(cfg *Config) error {
-	hello := wire.Hello{Role: cfg.Role, Want: cfg.Want, Client: cfg.Client[:min(len(cfg.Client), 256)]}
-	rand.Read(hello.Nonce[:])
-	if err := g.put(wire.Header{Kind: wire.KindHello, Flags: wire.FlagWho}, &hello); err != nil {
+	g.features = cfg.offer()
+	hello := wire.Hello{
+		Role: cfg.Role, Want: cfg.Want, Nonce: g.features.Nonce(), Client: cfg.Client[:min(len(cfg.Client), 256)],
+	}
+	if err := g.put(g.features.HelloHeader(), &hello); err != nil {
 		return err
 	}
-	var in wire.Introduction
-	if _, err := g.get(&in.Challenge, &in); err != nil {
+	var in wire.Challenge
+	if _, err := g.get(&in); err != nil {
 		return err
 	}
 	want := proof(cfg.Key, "varve server", &hello, &in.Nonce, in.Name)
@@ -116,9 +117,9 @@ func (g *greeter) greetServer(cfg *Config) error {
 
 // greetClient is the called side's handshake. accept is asked before Welcome.
 func (g *greeter) greetClient(cfg *Config, accept func(wire.Role) (Handler, error)) (*wire.Hello, Handler, error) {
+	g.features = cfg.offer()
 	var hello wire.Hello
-	h, err := g.get(&hello)
-	if err != nil {
+	if _, err := g.get(&hello); err != nil {
 		if status.CodeOf(err) == status.BadVersion {
 			err = g.refuse(err)
 		}
@@ -127,7 +128,7 @@ func (g *greeter) greetClient(cfg *Config, accept func(wire.Role) (Handler, erro
 	if hello.Want != cfg.Role {
 		return nil, nil, g.refuse(status.Errorf(status.BadMessage, "this is the port of a %v, not of a %v", cfg.Role, hello.Want))
 	}
-	in, err := g.challenge(cfg, &hello, h.Flags&wire.FlagWho != 0)
+	in, err := g.challenge(cfg, &hello)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -146,16 +147,14 @@ func (g *greeter) greetClient(cfg *Config, accept func(wire.Role) (Handler, erro
 	return &hello, handler, g.put(wire.Header{Kind: wire.KindWelcome}, &wire.Welcome{})
 }
 
-// challenge answers a Hello; who: the caller understands who this side says it is.
-func (g *greeter) challenge(cfg *Config, hello *wire.Hello, who bool) (*wire.Introduction, error) {
-	in := &wire.Introduction{}
-	var m wire.Message = &in.Challenge
-	if who && cfg.Name != nil {
-		in.Name, m = cfg.Name(), in
+// challenge answers a Hello.
+func (g *greeter) challenge(cfg *Config, hello *wire.Hello) (*wire.Challenge, error) {
+	m := &wire.Challenge{Nonce: g.features.Nonce()}
+	if g.features.Has(wire.PeerNames) && cfg.Name != nil {
+		m.Name = cfg.Name()
 	}
-	rand.Read(in.Nonce[:])
-	in.Proof = proof(cfg.Key, "varve server", hello, &in.Nonce, in.Name)
-	return in, g.put(wire.Header{Kind: m.Kind()}, m)
+	m.Proof = proof(cfg.Key, "varve server", hello, &m.Nonce, m.Name)
+	return m, g.put(wire.Header{Kind: wire.KindChallenge}, m)
 }
 
 // handshakeError names the peer and keeps the status code.

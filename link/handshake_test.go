@@ -132,7 +132,7 @@ func TestOtherVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	b := encode(wire.Header{Kind: wire.KindHello}, &wire.Hello{}, 0)
+	b := encode(0, wire.Header{Kind: wire.KindHello}, &wire.Hello{}, 0)
 	b[2] = wire.Version + 8
 	if _, err := nc.Write(b); err != nil {
 		t.Fatal(err)
@@ -164,10 +164,10 @@ func TestOtherVersion(t *testing.T) {
 // TestStrangers: what is not our protocol is hung up on, at once.
 func TestStrangers(t *testing.T) {
 	s, _ := loggedServer(t)
-	huge := encode(wire.Header{Kind: wire.KindHello}, nil, 0)
+	huge := encode(0, wire.Header{Kind: wire.KindHello}, nil, 0)
 	huge[18] = 0x30 // a body of 3 MiB before the key is proved
-	early := encode(wire.Header{Kind: wire.KindRead}, &wire.Read{}, 0)
-	withData := encode(wire.Header{Kind: wire.KindHello}, &wire.Hello{Want: wire.RoleChunkd}, 9)
+	early := encode(0, wire.Header{Kind: wire.KindRead}, &wire.Read{}, 0)
+	withData := encode(0, wire.Header{Kind: wire.KindHello}, &wire.Hello{Want: wire.RoleChunkd}, 9)
 	random := make([]byte, 100)
 	rand.Read(random)
 	for name, b := range map[string][]byte{
@@ -204,7 +204,7 @@ func TestGarbageAfterHandshake(t *testing.T) {
 	s := listen(t, w)
 	c := dial(t, s, nil)
 	<-w.opened
-	b := encode(wire.Header{Kind: wire.KindRead}, &wire.Read{}, 0)
+	b := encode(0, wire.Header{Kind: wire.KindRead}, &wire.Read{}, 0)
 	b[len(b)-1] ^= 1
 	if _, err := c.nc.Write(b); err != nil {
 		t.Fatal(err)
@@ -274,6 +274,7 @@ func TestPipe(t *testing.T) {
 		}
 		g.rd.maxBody = wire.MaxBody
 		c := newConn(b, g.rd, &scfg, met, h)
+		c.features = g.features
 		c.start()
 		ready <- c
 	}()
@@ -283,6 +284,7 @@ func TestPipe(t *testing.T) {
 	}
 	g.rd.maxBody = wire.MaxBody
 	c := newConn(a, g.rd, &ccfg, met, nil)
+	c.features = g.features
 	c.start()
 	peer := <-ready
 	into := make([]byte, 1<<20)

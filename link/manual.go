@@ -16,11 +16,11 @@ type Manual struct{ *Conn }
 // manualBuffer is little: frames come as a whole, and simulations make connections all the time.
 const manualBuffer = 4 << 10
 
-// NewManual makes the side of a connection whose other one has the given role.
+// NewManual makes the side of a connection whose other one has the given role, and the same Config.Omit.
 func NewManual(nc net.Conn, peer wire.Role, cfg Config, h Handler) *Manual {
 	cfg = cfg.withDefaults()
 	c := newConn(nc, &reader{buf: make([]byte, manualBuffer), maxBody: wire.MaxBody}, &cfg, newCounters(cfg.Metrics), h)
-	c.manual, c.role = true, peer
+	c.manual, c.role, c.features = true, peer, cfg.offer()
 	if w, watched := h.(Watcher); watched {
 		w.Opened(c)
 	}

@@ -28,6 +28,7 @@ type Request struct {
 	// Batch, if it is set, has the answer leave together with others.
 	Batch *Batch
 
+	sentAs   wire.Kind // of the frame: Kind, or that of its legacy form
 	body     []byte
 	conn     *Conn
 	id       uint64
@@ -49,7 +50,9 @@ func (r *Request) Conn() *Conn { return r.conn }
 
 // Decode fills m from the request; status.BadMessage when it is of another kind
 // or malformed. It works until Free.
-func (r *Request) Decode(m wire.Message) error { return wire.DecodeBody(r.Kind, r.body, m) }
+func (r *Request) Decode(m wire.Message) error {
+	return r.conn.features.DecodeBody(r.sentAs, r.body, m)
+}
 
 // Reply answers with a message (nil: wire.Empty) and optional data. It does not
 // block. The data is not copied: it must not change until release (may be nil)
@@ -65,7 +68,7 @@ func (r *Request) Reply(m wire.Message, data []byte, release func()) {
 		return
 	}
 	h := wire.Header{Flags: wire.FlagReply, Kind: m.Kind(), ID: r.id}
-	head := encode(h, m, len(data))
+	head := encode(r.conn.features, h, m, len(data))
 	if len(head)-wire.HeaderSize > wire.MaxBody || len(data) > wire.MaxData {
 		buffer.Put(head)
 		head, data = r.failure(status.Errorf(status.BadMessage,
@@ -85,7 +88,7 @@ func (r *Request) send(f frame) {
 }
 
 // Followed says, in Serve, whether the next request is here already, and of the same kind.
-func (r *Request) Followed() bool { return !r.conn.manual && r.conn.rd.follows(r.Kind) }
+func (r *Request) Followed() bool { return !r.conn.manual && r.conn.rd.follows(r.sentAs) }
 
 // ReplySoon is Reply without data for who answers in Serve. When the request is Followed, both answers leave together.
 func (r *Request) ReplySoon(m wire.Message) {
@@ -96,7 +99,8 @@ func (r *Request) ReplySoon(m wire.Message) {
 	}
 	if r.answer() {
 		c.soon = true
-		c.queue(frame{head: encode(wire.Header{Flags: wire.FlagReply, Kind: m.Kind(), ID: r.id}, m, 0), reply: true})
+		h := wire.Header{Flags: wire.FlagReply, Kind: m.Kind(), ID: r.id}
+		c.queue(frame{head: encode(c.features, h, m, 0), reply: true})
 	}
 }
 
@@ -114,7 +118,7 @@ func (r *Request) failure(err error) []byte {
 	}
 	text := status.DetailOf(err)
 	h := wire.Header{Flags: wire.FlagReply, Kind: wire.KindEmpty, Status: code, ID: r.id}
-	return encode(h, &wire.Detail{Text: text[:min(len(text), maxDetail)]}, 0)
+	return encode(r.conn.features, h, &wire.Detail{Text: text[:min(len(text), maxDetail)]}, 0)
 }
 
 // answer notes that the request is answered; false: it wants no answer.

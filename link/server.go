@@ -137,7 +137,7 @@ func (s *Server) serve(nc net.Conn) {
 	nc.SetDeadline(time.Time{})
 	g.rd.maxBody = wire.MaxBody
 	c := newConn(bySegmentSize(nc), g.rd, &s.cfg, s.met, h)
-	c.role, c.client = hello.Role, hello.Client
+	c.role, c.client, c.features = hello.Role, hello.Client, g.features
 	s.mu.Lock()
 	delete(s.socks, nc)
 	closed := s.closed

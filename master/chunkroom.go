@@ -46,7 +46,6 @@ type chunkd struct {
 	beat  wire.Beat
 	seen  time.Time
 	told  bool          // has listed all its copies
-	knows wire.Features // what it can be asked for
 	ahead time.Duration // its clock, of this one
 	reach
 	loads map[uint64]*diskLoad // by disk

@@ -5,7 +5,6 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -76,7 +75,7 @@ func (l *loop) ownChunk(c *change, at chunkPlace) error {
 // cloners are the chunkservers with a copy of a chunk that can clone it.
 func (l *loop) cloners(id chunk.ID) (list []chunk.Server) {
 	for _, server := range l.validCopies(id) {
-		if s := l.chunks.servers[server]; s != nil && s.knows.Has(wire.Snapshots) {
+		if s := l.chunks.servers[server]; s != nil && s.conn.Has(wire.Snapshots) {
 			list = append(list, server)
 		}
 	}
@@ -153,18 +152,3 @@ func (k *cloning) tell(err error) {
 // unknownClone tells whether a copy that a chunkserver reports is a clone of which the changelog does not know yet: it will be
 // taken in with the others.
 func (l *loop) unknownClone(id chunk.ID) bool { return l.chunks.clones.making[id] != nil }
-
-// serverKnows takes the notice of a chunkserver that says what it knows.
-func (g *gate) serverKnows(c *link.Conn, r *link.Request) {
-	var m wire.Knows
-	err := r.Decode(&m)
-	r.Free()
-	if err != nil {
-		return
-	}
-	g.in.post(func(l *loop) {
-		if s, _ := c.Value().(*chunkd); s != nil && s.conn == c {
-			s.knows = m.Features
-		}
-	})
-}

@@ -267,6 +267,7 @@ func TestDisksBesideAnOlderMaster(t *testing.T) {
 	c.kill(other)
 	old, err := link.Dial(t.Context(), "tcp", lead.cfg.RaftAddr, link.Config{
 		Key: testKey, Role: wire.RoleVoter, Want: wire.RoleVoter, Log: lead.cfg.Log, Name: func() string { return fmt.Sprint(id) },
+		Omit: wire.Supported,
 	}, nil)
 	if err != nil {
 		t.Fatal(err)

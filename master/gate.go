@@ -17,10 +17,6 @@ type gate struct {
 
 // Serve decodes a request and hands it to the loop, which sees it when the inbox is rung: by Pause.
 func (g *gate) Serve(c *link.Conn, r *link.Request) {
-	if g.role == chunkservers && r.Notice && r.Kind == wire.KindKnows {
-		g.serverKnows(c, r)
-		return
-	}
 	q := &request{r: r, conn: c, role: g.role, start: time.Now(), row: requests[r.Kind]}
 	switch {
 	case r.Notice:

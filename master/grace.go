@@ -65,8 +65,6 @@ func holdsFiles(l *loop, q *request) bool {
 		return holds(m.Ino)
 	case *wire.LeaseFail:
 		return holds(m.Ino)
-	case *wire.LeaseRefill:
-		return holds(m.Ino)
 	case *wire.Commit:
 		for i := range m.Files {
 			if !holds(m.Files[i].Ino) {

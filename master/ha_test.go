@@ -720,18 +720,22 @@ func TestWithAnOlderMaster(t *testing.T) {
 	known := func(want bool) func() bool {
 		return func() bool {
 			got := make(chan bool, 1)
-			return lead.loop.in.post(func(l *loop) { got <- l.holesKnown() }) && <-got == want
+			return lead.loop.in.post(func(l *loop) { got <- l.mastersHave(wire.Holes) }) && <-got == want
 		}
 	}
 	eventually(t, "all are of this version", known(true))
 	early := newMount(t, lead)
 	eventually(t, "notes may be written", func() bool { return early.call(&wire.KnowsNotes{}, nil) == nil })
+	var ping wire.PingReply
+	if early.must(&wire.Ping{}, &ping); ping.Lacking != 0 {
+		t.Errorf("all masters are of this version, and lack %b", ping.Lacking)
+	}
 	other := c.other(lead)
 	id := other.cfg.ID
 	c.kill(other)
 	old, err := link.Dial(t.Context(), "tcp", lead.cfg.RaftAddr, link.Config{
 		Key: testKey, Role: wire.RoleVoter, Want: wire.RoleVoter, Client: "varve older", Log: lead.cfg.Log,
-		Name: func() string { return fmt.Sprint(id) },
+		Name: func() string { return fmt.Sprint(id) }, Omit: wire.Supported,
 	}, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -743,10 +747,14 @@ func TestWithAnOlderMaster(t *testing.T) {
 	servers := []*fakeChunkd{newChunkd(t, lead, 1), newChunkd(t, lead, 2)}
 	mt := newMount(t, lead).keepAlive()
 	mt.fails(&wire.KnowsNotes{}, status.Unsupported)
+	if mt.must(&wire.Ping{}, &ping); !ping.Lacking.Has(wire.Notes) {
+		t.Errorf("a master has no notes, but they lack only %b", ping.Lacking)
+	}
 	ino, loc := mt.create("sparse")
 	write(servers, loc, "data")
 	var r wire.CommitReply
-	mt.must(&wire.Commit{Files: []wire.CommitFile{{Ino: ino, Size: 1 << 20, Ended: []wire.LeaseEnd{wire.Filled(loc.Index, 1)}}}}, &r)
+	filled := []wire.PageCount{{Index: loc.Index, Pages: 1}}
+	mt.must(&wire.Commit{Files: []wire.CommitFile{{Ino: ino, Size: 1 << 20, Filled: filled}}}, &r)
 	if got := r.Attrs[0].Blocks; r.Codes[0] != 0 || got != 1<<20/512 {
 		t.Fatalf("%d blocks (code %d); the holes were logged", got, r.Codes[0])
 	}

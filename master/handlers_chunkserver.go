@@ -97,7 +97,7 @@ func (l *loop) welcome(q *request, m *wire.Register) {
 		l.serverGone(old)
 		old.Close()
 	}
-	s.reg, s.beat, s.seen, s.told, s.knows = *m, wire.Beat{Disks: m.Disks}, l.now, false, 0
+	s.reg, s.beat, s.seen, s.told = *m, wire.Beat{Disks: m.Disks}, l.now, false
 	reply := &wire.RegisterReply{Cluster: l.st.Cluster(), BeatMillis: uint32(l.cfg.Beat.Milliseconds())}
 	if room.plan == nil {
 		s.warm = map[chunk.ID]chunk.Version{}

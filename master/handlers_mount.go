@@ -2,15 +2,8 @@ package master
 
 import (
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/wire"
 )
-
-// answerFeatures answers wire.AskFeatures.
-func answerFeatures(r *link.Request) {
-	r.Free()
-	r.Reply(&wire.Knows{Features: wire.Supported}, nil, nil)
-}
 
 // attr gives the attributes of an inode for a reply. One that is gone has
 // nothing but its number: only the answer to a repeated request names such.

@@ -3,10 +3,10 @@ package master
 import (
 	"slices"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
-	"github.com/varvefs/varve/master/voters"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -32,7 +32,7 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 			return nil, nil // a new token is all that is wanted
 		}
 		if have.all < m.Count {
-			if err := l.quota.CheckNewChunk(c.s.knows, m.Ino); err != nil {
+			if err := l.quota.CheckNewChunk(c.s.peer.Features(), m.Ino); err != nil {
 				return nil, err
 			}
 		}
@@ -45,7 +45,7 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 			}
 		}
 		op := &state.Lease{Ino: m.Ino, First: m.First, Count: m.Count}
-		if c.s.knows.Has(wire.ExactQuotas) && l.quota.CountsPages(m.Ino) {
+		if c.s.peer.Has(wire.ExactQuotas) && l.quota.CountsPages(m.Ino) {
 			return &state.SparseLease{Lease: *op}, nil
 		}
 		return op, nil
@@ -58,12 +58,7 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 
 // leaseFail answers wire.LeaseFail. Sent again after it was executed it finds a
 // newer version, and the mount asks for the lease anew.
-func (l *loop) leaseFail(q *request, m *wire.LeaseFail) { l.recoverLease(q, m, false) }
-
-// leaseRefill answers wire.LeaseRefill.
-func (l *loop) leaseRefill(q *request, m *wire.LeaseRefill) { l.recoverLease(q, &m.LeaseFail, true) }
-
-func (l *loop) recoverLease(q *request, m *wire.LeaseFail, refill bool) {
+func (l *loop) leaseFail(q *request, m *wire.LeaseFail) {
 	info, ok := l.st.Chunk(m.Chunk)
 	switch {
 	case !ok || info.Ino != m.Ino || info.Lease != q.s.id || l.lost.Get(m.Chunk) != nil || l.caps.Held(m.Ino, q.s.id)&inode.W == 0:
@@ -78,7 +73,7 @@ func (l *loop) recoverLease(q *request, m *wire.LeaseFail, refill bool) {
 		l.slog.Warn("a mount reports failed copies", "chunk", m.Chunk, "inode", m.Ino, "session", q.s.id,
 			"failed", m.Failed, "set", l.chunks.plan.LeaseSet(m.Chunk))
 	}
-	l.raiseThen(m.Chunk, m.Failed, refill, func(err error) {
+	l.raiseThen(m.Chunk, m.Failed, m.Refill, func(err error) {
 		if err != nil {
 			l.refuse(q, err)
 			return
@@ -164,7 +159,9 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 				continue
 			}
 			f := commitFile(&m.Files[i])
-			f.Ended = slices.DeleteFunc(f.Ended, func(e state.LeaseEnd) bool { return e.Chunk == 0 && !l.holesKnown() })
+			if filled := m.Files[i].Filled; len(filled) > 0 && l.mastersHave(wire.Holes) {
+				f.Ended = appendFilled(f.Ended, filled)
+			}
 			ended = append(ended, l.mine(c.s, f.Ended)...)
 			op.Files = append(op.Files, f)
 		}
@@ -251,9 +248,17 @@ func commitFile(f *wire.CommitFile) state.CommitFile {
 	return out
 }
 
-// knowsNotes answers wire.KnowsNotes: notes must not get lost when another master begins to lead.
+// appendFilled adds counts of pages in the form that they have in the changelog: as leases without a chunk.
+func appendFilled(ended []state.LeaseEnd, filled []wire.PageCount) []state.LeaseEnd {
+	for _, p := range filled {
+		ended = append(ended, state.LeaseEnd{Index: p.Index, Version: chunk.Version(p.Pages)})
+	}
+	return ended
+}
+
+// knowsNotes answers wire.KnowsNotes, by which a mount of ff58a91 asks for what others find in PingReply.Lacking.
 func (l *loop) knowsNotes(q *request, _ *wire.KnowsNotes) {
-	if !l.allMasters(func(b *voters.Beat) bool { return b.Notes }) {
+	if !l.mastersHave(wire.Notes) {
 		l.refuse(q, status.Errorf(status.Unsupported, "there is a master that does not know notes"))
 		return
 	}

@@ -81,7 +81,7 @@ func (l *loop) takeUpLocks(s *session, m *wire.SessionOpen) (kept bool) {
 			},
 		}
 	}
-	kept, woken := l.locks.Reclaim(s.id, claims, l.mayBeSeized(m.Held))
+	kept, woken := l.locks.Reclaim(s.id, claims, l.mayBeSeized(m.Lapsed))
 	l.wakeLocks(woken)
 	if !kept {
 		l.slog.Error("a mount has lost its locks: it came back after the grace period, and others may have held them",

@@ -119,7 +119,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		reply := &wire.EntryReply{Found: true, Changed: true, Parent: l.attr(m.Parent)}
 		reply.DirRights = l.grantAlone(c.s, m.Parent, m.Want)
 		reply.Attr = l.attr(res.Ino)
-		rights := rightsOfMade(m) &^ l.quota.Ungrantable(c.s.knows, res.Ino)
+		rights := rightsOfMade(m) &^ l.quota.Ungrantable(c.s.peer.Features(), res.Ino)
 		if l.lateComer(m) {
 			rights &^= inode.W
 		}
@@ -159,15 +159,15 @@ func (c *change) finish(l *loop, build func(state.Result) wire.Message) func(sta
 	}
 }
 
-// remove answers wire.Remove and wire.RemoveBy.
-func (l *loop) remove(q *request, m *wire.Remove, by *wire.Remover) {
+// remove answers wire.Remove.
+func (l *loop) remove(q *request, m *wire.Remove) {
 	c := l.change(q, m.Once)
 	c.names = []nameKey{{m.Parent, m.Name}}
 	target := func() inode.Ino { ino, _ := l.st.Lookup(m.Parent, m.Name); return ino }
 	c.touch = func() []inode.Ino { return present(target()) }
 	c.op = func() (state.Op, error) {
 		hold := l.openIn(target(), c.s, m.Ino, m.Open)
-		return l.trash.discard(&state.Remove{Parent: m.Parent, Name: m.Name, Dir: m.Dir, Hold: hold, Time: m.Time}, by), nil
+		return l.trash.discard(&state.Remove{Parent: m.Parent, Name: m.Name, Dir: m.Dir, Hold: hold, Time: m.Time}, m.By), nil
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
 		l.trash.changed(&res)
@@ -249,8 +249,8 @@ func (l *loop) goneInode(ino inode.Ino) {
 	l.wakeLocks(l.locks.Forget(ino))
 }
 
-// rename answers wire.Rename and wire.RenameBy.
-func (l *loop) rename(q *request, m *wire.Rename, by *wire.Remover) {
+// rename answers wire.Rename.
+func (l *loop) rename(q *request, m *wire.Rename) {
 	c := l.change(q, m.Once)
 	c.names = []nameKey{{m.Parent, m.Name}, {m.NewParent, m.NewName}}
 	replaced := func() inode.Ino { ino, _ := l.st.Lookup(m.NewParent, m.NewName); return ino }
@@ -267,9 +267,9 @@ func (l *loop) rename(q *request, m *wire.Rename, by *wire.Remover) {
 		}
 		moved, _ := l.st.Lookup(m.Parent, m.Name)
 		if e, restores := l.st.Trash().Entry(moved); restores {
-			return l.trash.replace(op, by), out.allow(l, c, &e, m.NewParent)
+			return l.trash.replace(op, m.By), out.allow(l, c, &e, m.NewParent)
 		}
-		return l.trash.replace(op, by), l.quota.ReserveRename(c, m)
+		return l.trash.replace(op, m.By), l.quota.ReserveRename(c, m)
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
 		l.quota.Renamed(res.Ino, m)
@@ -295,7 +295,7 @@ func (l *loop) link(q *request, m *wire.Link) {
 	c.names = []nameKey{{m.Parent, m.Name}}
 	c.touch = func() []inode.Ino { return []inode.Ino{m.Ino} }
 	c.op = func() (state.Op, error) {
-		return &state.Link{Ino: m.Ino, Parent: m.Parent, Name: m.Name}, l.quota.ReserveLink(c, c.s.knows, m)
+		return &state.Link{Ino: m.Ino, Parent: m.Parent, Name: m.Name}, l.quota.ReserveLink(c, c.s.peer.Features(), m)
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
 		reply := &wire.EntryReply{Found: true, Changed: true, Parent: l.attr(m.Parent), DirRights: l.caps.Holds(m.Parent, c.s.id)}

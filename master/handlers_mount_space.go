@@ -9,6 +9,7 @@ import (
 // ping answers wire.Ping with what the mount has to know of free space.
 func (l *loop) ping(q *request, _ *wire.Ping) {
 	reply := &wire.PingReply{Unreserved: math.MaxInt64} // without chunkservers nothing is known
+	reply.Lacking = wire.Supported &^ l.masterFeatures()
 	all, up, roomy := uint64(math.MaxInt64), 0, 0
 	for _, s := range l.chunks.servers {
 		if s.conn == nil {

@@ -117,12 +117,17 @@ type mount struct {
 	before  func(wire.RecallItem) // runs before an answer, in a goroutine of its own
 }
 
-// dialMount connects without a session.
+// dialMount connects without a session, as a mount that does not ask about quotas before it accepts.
 func dialMount(t *testing.T, m *Master) *mount {
+	t.Helper()
+	return dialMountWithout(t, m, wire.Quotas|wire.ExactQuotas)
+}
+
+func dialMountWithout(t *testing.T, m *Master, omit wire.Features) *mount {
 	t.Helper()
 	mt := &mount{t: t, open: map[inode.Ino]bool{}}
 	conn, err := link.Dial(context.Background(), "tcp", m.ClientAddr().String(), link.Config{
-		Key: testKey, Role: wire.RoleMount, Want: wire.RoleMaster, Client: "test mount",
+		Key: testKey, Role: wire.RoleMount, Want: wire.RoleMaster, Client: "test mount", Omit: omit,
 	}, link.HandlerFunc(mt.serve))
 	if err != nil {
 		t.Fatal(err)
@@ -432,9 +437,11 @@ func (s *fakeChunkd) register(m *Master) {
 
 // enter connects and registers.
 func (s *fakeChunkd) enter(m *Master) error {
-	conn, err := link.Dial(context.Background(), "tcp", m.ServerAddr().String(), link.Config{
-		Key: testKey, Role: wire.RoleChunkd, Want: wire.RoleMaster,
-	}, link.HandlerFunc(s.serve))
+	cfg := link.Config{Key: testKey, Role: wire.RoleChunkd, Want: wire.RoleMaster}
+	if s.old {
+		cfg.Omit = wire.Supported
+	}
+	conn, err := link.Dial(context.Background(), "tcp", m.ServerAddr().String(), cfg, link.HandlerFunc(s.serve))
 	if err != nil {
 		return err
 	}
@@ -442,9 +449,6 @@ func (s *fakeChunkd) enter(m *Master) error {
 	reg := &wire.Register{Server: s.id, Addr: s.addr, Pid: s.pid, Disks: s.disks()}
 	if err := conn.Call(context.Background(), reg, nil, &wire.RegisterReply{}); err != nil {
 		return err
-	}
-	if !s.old {
-		conn.Notify(&wire.Knows{Features: wire.Supported})
 	}
 	s.conn = conn
 	return nil

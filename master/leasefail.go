@@ -19,7 +19,7 @@ func (l *loop) beingRaised(id chunk.ID) error {
 }
 
 // raiseThen raises the copies of a leased chunk, but for those on failed, and runs done. For refill see
-// wire.LeaseRefill.
+// wire.LeaseFail.Refill.
 func (l *loop) raiseThen(id chunk.ID, failed []chunk.Server, refill bool, done func(error)) {
 	if err := l.beingRaised(id); err != nil {
 		done(err)

@@ -15,7 +15,6 @@ import (
 var kindNames = map[wire.Kind]string{
 	wire.KindSessionOpen: "session_open", wire.KindSessionClose: "session_close", wire.KindPing: "ping",
 	wire.KindLookup: "lookup", wire.KindGetAttr: "getattr", wire.KindSetAttr: "setattr", wire.KindMake: "make",
-	wire.KindRemoveBy: "remove", wire.KindRenameBy: "rename",
 	wire.KindRemove: "remove", wire.KindRename: "rename", wire.KindLink: "link", wire.KindReadlink: "readlink",
 	wire.KindReadDir: "readdir", wire.KindGetXattr: "getxattr", wire.KindSetXattr: "setxattr",
 	wire.KindRemoveXattr: "removexattr", wire.KindListXattr: "listxattr", wire.KindAcquire: "acquire",
@@ -24,7 +23,7 @@ var kindNames = map[wire.Kind]string{
 	wire.KindAdmin: "admin", wire.KindRegister: "register", wire.KindReport: "report", wire.KindBeat: "beat",
 	wire.KindTrouble: "trouble", wire.KindWho: "who",
 	wire.KindBorrow: "borrow", wire.KindStatDir: "statdir", wire.KindActivity: "activity", wire.KindDiskLoad: "diskload",
-	wire.KindLeaseRefill: "lease_refill", wire.KindFaults: "faults",
+	wire.KindFaults:   "faults",
 	wire.KindMakeRoom: "make_room", wire.KindNextChunk: "next_chunk",
 }
 

@@ -15,8 +15,8 @@ import (
 // quotaMount is a mount that asks before it accepts.
 func quotaMount(t *testing.T, m *Master) *mount {
 	t.Helper()
-	mt := newMount(t, m)
-	mt.must(&wire.Knows{Features: wire.Supported}, &wire.Empty{})
+	mt := dialMountWithout(t, m, 0)
+	mt.must(&wire.SessionOpen{Host: "host", Mount: "/mnt"}, &mt.session)
 	return mt
 }
 

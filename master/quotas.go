@@ -42,13 +42,7 @@ func featuresOf(s *session) wire.Features {
 	if s == nil {
 		return 0
 	}
-	return s.knows
-}
-
-// mountKnows answers wire.Knows.
-func (l *loop) mountKnows(q *request, m *wire.Knows) {
-	q.s.knows = m.Features
-	l.reply(q, &wire.Empty{})
+	return s.peer.Features()
 }
 
 // borrow answers wire.Borrow.

@@ -32,18 +32,16 @@ const (
 
 // requests has the row of each kind of message, but for wire.Admin, whose rows are in questions.
 var requests = map[wire.Kind]*row{
-	wire.KindWho:         {handler: message((*loop).who), allow: mounts | tools | readOnly | noSession | inGrace | anyMaster},
-	wire.KindClock:       {handler: message((*loop).clock), allow: mounts | chunkservers | readOnly | inGrace | anyMaster},
-	wire.KindProbe:       {handler: direct(answerProbe), allow: mounts | chunkservers},
-	wire.KindAskFeatures: {handler: direct(answerFeatures), allow: mounts},
-	wire.KindFaults:      {handler: message((*loop).faults), allow: mounts | chunkservers | readOnly | inGrace},
+	wire.KindWho:    {handler: message((*loop).who), allow: mounts | tools | readOnly | noSession | inGrace | anyMaster},
+	wire.KindClock:  {handler: message((*loop).clock), allow: mounts | chunkservers | readOnly | inGrace | anyMaster},
+	wire.KindProbe:  {handler: direct(answerProbe), allow: mounts | chunkservers},
+	wire.KindFaults: {handler: message((*loop).faults), allow: mounts | chunkservers | readOnly | inGrace},
 
 	// Sessions and capabilities.
 	wire.KindSessionOpen:  {handler: message((*loop).sessionOpen), allow: mounts | readOnly | noSession | inGrace},
 	wire.KindSessionClose: {handler: message((*loop).sessionClose), allow: mounts | readOnly | inGrace},
 	wire.KindPing:         {handler: message((*loop).ping), allow: mounts | readOnly | inGrace},
 	wire.KindKnowsNotes:   {handler: message((*loop).knowsNotes), allow: mounts | readOnly | inGrace},
-	wire.KindKnows:        {handler: message((*loop).mountKnows), allow: mounts | readOnly | inGrace},
 	wire.KindActivity:     {handler: message((*loop).activity), allow: mounts | readOnly | inGrace},
 	wire.KindAcquire:      {handler: message((*loop).acquire), allow: mounts, also: when(acquiresNoWrite, readOnly)},
 	wire.KindRelease:      {handler: message((*loop).release), allow: mounts | readOnly | inGrace},
@@ -64,19 +62,16 @@ var requests = map[wire.Kind]*row{
 	wire.KindWasRead:     {handler: message((*loop).wasRead), allow: mounts},
 	wire.KindSetXattr:    {handler: message((*loop).setXattr), allow: mounts},
 	wire.KindRemoveXattr: {handler: message((*loop).removeXattr), allow: mounts},
-	wire.KindRemove:      {handler: message(func(l *loop, q *request, m *wire.Remove) { l.remove(q, m, nil) }), allow: mounts},
-	wire.KindRemoveBy:    {handler: message(func(l *loop, q *request, m *wire.RemoveBy) { l.remove(q, &m.Remove, &m.By) }), allow: mounts},
-	wire.KindRename:      {handler: message(func(l *loop, q *request, m *wire.Rename) { l.rename(q, m, nil) }), allow: mounts},
-	wire.KindRenameBy:    {handler: message(func(l *loop, q *request, m *wire.RenameBy) { l.rename(q, &m.Rename, &m.By) }), allow: mounts},
+	wire.KindRemove:      {handler: message((*loop).remove), allow: mounts},
+	wire.KindRename:      {handler: message((*loop).rename), allow: mounts},
 
 	// Data.
-	wire.KindLayout:      {handler: message((*loop).layout), allow: mounts | readOnly | inGrace},
-	wire.KindNextChunk:   {handler: message((*loop).nextChunk), allow: mounts | readOnly | inGrace},
-	wire.KindSmallFiles:  {handler: message((*loop).expectSmall), allow: mounts | readOnly},
-	wire.KindLease:       {handler: message((*loop).lease), allow: mounts, also: when(holdsFiles, inGrace)},
-	wire.KindLeaseFail:   {handler: message((*loop).leaseFail), allow: mounts, also: when(holdsFiles, inGrace)},
-	wire.KindLeaseRefill: {handler: message((*loop).leaseRefill), allow: mounts, also: when(holdsFiles, inGrace)},
-	wire.KindCommit:      {handler: message((*loop).commit), allow: mounts, also: when(holdsFiles, inGrace)},
+	wire.KindLayout:     {handler: message((*loop).layout), allow: mounts | readOnly | inGrace},
+	wire.KindNextChunk:  {handler: message((*loop).nextChunk), allow: mounts | readOnly | inGrace},
+	wire.KindSmallFiles: {handler: message((*loop).expectSmall), allow: mounts | readOnly},
+	wire.KindLease:      {handler: message((*loop).lease), allow: mounts, also: when(holdsFiles, inGrace)},
+	wire.KindLeaseFail:  {handler: message((*loop).leaseFail), allow: mounts, also: when(holdsFiles, inGrace)},
+	wire.KindCommit:     {handler: message((*loop).commit), allow: mounts, also: when(holdsFiles, inGrace)},
 
 	// Space.
 	wire.KindStatFS:   {handler: message((*loop).statFS), allow: mounts | tools | readOnly | inGrace},

@@ -50,7 +50,7 @@ type session struct {
 	conn     *link.Conn // while attached
 	addr     string
 	version  string        // of its program
-	knows    wire.Features // what it has said
+	peer     *link.Conn    // its latest connection, also when that has ended: for its features
 	seen     time.Time     // last word of the mount
 	ahead    time.Duration // its host's clock, of this one
 	ops      uint64
@@ -120,7 +120,7 @@ func (l *loop) sessionOpen(q *request, m *wire.SessionOpen) {
 		s := l.newSession(info)
 		s.root = root
 		l.attach(s, q)
-		kept := l.confirm(s, m.Held, false)
+		kept := l.confirm(s, m, false)
 		l.slog.Info("mount connected", "session", s.id, "host", s.host, "mount", s.mount, "path", s.path, "addr", s.addr)
 		l.reply(q, l.sessionReply(s, kept))
 	})
@@ -160,21 +160,21 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen, root inode.Ino, er
 	returning := s.state == sessionReturning
 	l.attach(s, q)
 	locked := l.takeUpLocks(s, m)
-	kept := l.confirm(s, m.Held, returning)
+	kept := l.confirm(s, m, returning)
 	l.slog.Info("mount is back", "session", s.id, "host", s.host, "mount", s.mount, "addr", s.addr, "held", len(m.Held), "kept", len(kept))
-	if !locked {
-		kept = append(kept, wire.LocksLost())
-	}
-	l.reply(q, l.sessionReply(s, kept))
+	reply := l.sessionReply(s, kept)
+	reply.LocksLost = !locked
+	l.reply(q, reply)
 	l.caps.EndAll(s.id, nil) // those who waited ask again if need be
 	l.checkGrace()
 }
 
 // confirm makes s hold and have open just what it claims and may have.
-func (l *loop) confirm(s *session, claims []wire.Held, returning bool) (kept []wire.Held) {
+func (l *loop) confirm(s *session, m *wire.SessionOpen, returning bool) (kept []wire.Held) {
+	claims := m.Held
 	claimed := make(map[inode.Ino]inode.Rights, len(claims))
 	opened := make(map[inode.Ino]struct{})
-	late := l.mayBeSeized(claims)
+	late := l.mayBeSeized(m.Lapsed)
 	for _, h := range claims {
 		a, ok := l.st.Attr(h.Ino)
 		if !ok {
@@ -231,8 +231,7 @@ func (l *loop) unclaimed(s *session, ino inode.Ino) inode.Rights {
 // mayBeSeized says whether the lease of a mount that comes back had run out while a former master was still at
 // work: that one may have given to others what the mount claims, and they may have changed it. Until when it was is
 // told by its last entry.
-func (l *loop) mayBeSeized(claims []wire.Held) bool {
-	lapsed := wire.LapsedOf(claims)
+func (l *loop) mayBeSeized(lapsed time.Duration) bool {
 	return lapsed > 0 && l.now.Add(-lapsed).Before(l.former.Add(l.cfg.SessionLease/2))
 }
 
@@ -252,7 +251,7 @@ func (l *loop) releaseStale(s *session, opened map[inode.Ino]struct{}) {
 
 // attach ties a session to the connection of q.
 func (l *loop) attach(s *session, q *request) {
-	s.conn, s.state, s.seen, s.knows = q.conn, sessionAttached, l.now, 0
+	s.conn, s.state, s.seen, s.peer = q.conn, sessionAttached, l.now, q.conn
 	_, s.addr = q.conn.Peer()
 	s.version = strings.TrimPrefix(q.conn.PeerVersion(), "varve ")
 	q.conn.SetValue(s)

@@ -122,7 +122,7 @@ func (l *loop) maySnapshot() error {
 		return status.Errorf(status.Unsupported, "there is a master of a version that does not know snapshots")
 	}
 	for _, s := range l.chunks.servers {
-		if s.conn != nil && !s.knows.Has(wire.Snapshots) {
+		if s.conn != nil && !s.conn.Has(wire.Snapshots) {
 			return status.Errorf(status.Unsupported, "chunkserver %s is of a version that does not know snapshots", s.addr)
 		}
 	}

@@ -167,9 +167,9 @@ func TestMoveOutOfTrashNeedsQuota(t *testing.T) {
 		if name == "0" {
 			by.Pid = 2
 		}
-		return a.start(&wire.RemoveBy{Remove: wire.Remove{Parent: d, Name: name, Ino: a.lookup(d, name).Attr.Ino}, By: by}, &wire.RemoveReply{})
+		return a.start(&wire.Remove{Parent: d, Name: name, Ino: a.lookup(d, name).Attr.Ino, By: &by}, &wire.RemoveReply{})
 	})
-	a.must(&wire.RemoveBy{Remove: wire.Remove{Parent: inode.Root, Name: "d", Dir: true, Ino: d}, By: wire.Remover{Pid: 1}}, &wire.RemoveReply{})
+	a.must(&wire.Remove{Parent: inode.Root, Name: "d", Dir: true, Ino: d, By: &wire.Remover{Pid: 1}}, &wire.RemoveReply{})
 	top := a.lookup(inode.Root, inode.TrashName).Attr.Ino
 	limit := func(n uint64) {
 		a.ask(wire.AskSetQuota, wire.QuotaArgs{Of: wire.QuotaOfUser, ID: 7, Hard: map[string]*uint64{"inodes": &n}}, &wire.QuotaInfo{})

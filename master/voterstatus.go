@@ -1,7 +1,6 @@
 package master
 
 import (
-	"slices"
 	"time"
 
 	"github.com/varvefs/varve/master/voters"
@@ -29,28 +28,23 @@ func (l *loop) voterStatus() (list []wire.MasterStatus) {
 	return list
 }
 
-// holesKnown says whether every master can read an image that tells of holes in files. Until then
-// none is logged: a master of an older version that needs an image could not come back.
-func (l *loop) holesKnown() bool {
-	return l.allMasters(func(b *voters.Beat) bool { return b.Holes })
-}
+// mastersHave reports whether every master has some features. Until then nothing is logged that needs them: a master
+// of an older version could not go on.
+func (l *loop) mastersHave(f wire.Features) bool { return l.masterFeatures().Has(f) }
 
-// mastersHave says whether every master has some features. Until then nothing is logged that needs
-// them: one of an older version could not go on.
-func (l *loop) mastersHave(f wire.Features) bool {
-	return l.allMasters(func(b *voters.Beat) bool { return b.Features.Has(f) })
-}
-
-// allMasters says whether something is known to be true of every other master that may come to lead.
-func (l *loop) allMasters(is func(*voters.Beat) bool) bool {
+// masterFeatures are the features that every master is known to have that may come to lead.
+func (l *loop) masterFeatures() wire.Features {
+	all := wire.Supported
 	if l.net == nil {
-		return true
+		return all
 	}
 	members := l.log.Members()
-	return !slices.ContainsFunc(l.net.Beats(), func(b voters.Beat) bool {
-		_, member := members.Find(b.ID)
-		return !is(&b) && b.What != wire.VoterMetalogger && (member || len(members.List) == 0)
-	})
+	for _, b := range l.net.Beats() {
+		if _, member := members.Find(b.ID); b.What != wire.VoterMetalogger && (member || len(members.List) == 0) {
+			all &= b.Features
+		}
+	}
+	return all
 }
 
 // describeVoter tells what a voter last said of itself. What cannot have stayed

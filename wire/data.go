@@ -31,6 +31,9 @@ type Write struct {
 	Token   []byte
 	Sums    []uint32 // chunk.AppendSums of the data
 	Chain   []Replica
+	// Note, of a write of data with Sync, becomes durable with its last byte, in place of the chunk's earlier one. All
+	// replicas and all masters must have the feature Notes.
+	Note *Note
 }
 
 func (*Write) Kind() Kind { return KindWrite }
@@ -47,6 +50,9 @@ func (m *Write) Fields(c *codec.Codec) {
 	c.Bytes(&m.Token, maxToken)
 	c.U32s(&m.Sums, maxPieces)
 	codec.List(c, &m.Chain, maxReplicas, 12, func(c *codec.Codec, r *Replica) { r.Fields(c) })
+	if has(c, Negotiation) {
+		codec.Optional(c, &m.Note)
+	}
 }
 
 // WriteReply of a failed write names the hop that failed (0: this server). It

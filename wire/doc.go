@@ -18,6 +18,8 @@
 //
 // Data is covered by the checksums that the message in the body carries, one
 // for each piece of a chunk (chunk.AppendSums), so it is never summed twice.
+//
+// Which fields a body has depends on the Features that the two ends have agreed on in the handshake.
 package wire
 
 import (
@@ -41,7 +43,7 @@ const (
 const (
 	FlagReply  = 1 << iota // answers the call with the same id
 	FlagNotice             // no reply is expected
-	FlagWho                // of a Hello: an Introduction may answer it
+	FlagWho                // of a Hello: the caller has PeerNames
 )
 
 // Kind names a message. The numbers are on the wire: append only.
@@ -63,13 +65,27 @@ type Header struct {
 	Data   uint32
 }
 
-// AppendFrame appends a header and the body made of m (which may be nil: an
-// empty body) behind dst. dataLen bytes of data must follow on the connection.
+// AppendFrame appends a header and the body made of m (which may be nil: an empty body) behind dst, for a peer with
+// these features. dataLen bytes of data must follow on the connection.
+func (f Features) AppendFrame(dst []byte, h Header, m Message, dataLen int) []byte {
+	if !f.Has(Negotiation) {
+		if old := f.toLegacy(m); old != nil {
+			m, h.Kind = old, old.Kind()
+		}
+	}
+	return f.appendFrame(dst, h, m, dataLen)
+}
+
+// AppendFrame is Features.AppendFrame without a handshake: the fields of all features are left out.
 func AppendFrame(dst []byte, h Header, m codec.Fields, dataLen int) []byte {
+	return Features(0).appendFrame(dst, h, m, dataLen)
+}
+
+func (f Features) appendFrame(dst []byte, h Header, m codec.Fields, dataLen int) []byte {
 	start := len(dst)
 	dst = append(dst, make([]byte, HeaderSize)...)
 	if m != nil {
-		dst = codec.Append(dst, m)
+		dst, _ = codec.AppendWith(dst, m, uint64(f))
 	}
 	b := dst[start:]
 	binary.LittleEndian.PutUint16(b[0:], Magic)
@@ -122,13 +138,30 @@ func CheckBody(header, body []byte) error {
 	return nil
 }
 
-// DecodeBody fills m from the body of a frame of kind k; status.BadMessage when
-// it is another message or malformed.
-func DecodeBody(k Kind, body []byte, m Message) error {
+// DecodeBody fills m from the body of a frame of kind k from a peer with these features; status.BadMessage when it is
+// another message or malformed.
+func (f Features) DecodeBody(k Kind, body []byte, m Message) error {
 	if k != m.Kind() {
-		return status.Errorf(status.BadMessage, "message of kind %#x where %T (%#x) is expected", uint16(k), m, uint16(m.Kind()))
+		if ok, err := f.decodeLegacyKind(k, body, m); ok {
+			return err
+		}
 	}
-	if err := codec.Decode(body, m); err != nil {
+	err := f.decodeBody(k, body, m)
+	if err == nil {
+		fromLegacy(m)
+	}
+	return err
+}
+
+// DecodeBody decodes what the function AppendFrame has encoded.
+func DecodeBody(k Kind, body []byte, m Message) error { return Features(0).decodeBody(k, body, m) }
+
+func (f Features) decodeBody(k Kind, body []byte, m Message) error {
+	if k != m.Kind() {
+		return status.Errorf(status.BadMessage, "message of kind %#x where %T (%#x) is expected",
+			uint16(k), m, uint16(m.Kind()))
+	}
+	if err := codec.DecodeWith(body, m, uint64(f)); err != nil {
 		return status.Errorf(status.BadMessage, "%v", err)
 	}
 	return nil

@@ -208,6 +208,9 @@ type LeaseFail struct {
 	Chunk   chunk.ID
 	Version chunk.Version
 	Failed  []chunk.Server
+	// Refill: the mount still has every byte that was ever written to the chunk, and sends them all again. So a member
+	// that has no copy yet stays in the set, and another chunkserver takes the place of one that has failed.
+	Refill bool
 }
 
 func (*LeaseFail) Kind() Kind { return KindLeaseFail }
@@ -218,6 +221,9 @@ func (m *LeaseFail) Fields(c *codec.Codec) {
 	codec.Uint(c, &m.Chunk)
 	c.U32((*uint32)(&m.Version))
 	codec.List(c, &m.Failed, maxReplicas, 8, func(c *codec.Codec, s *chunk.Server) { codec.Uint(c, s) })
+	if has(c, Negotiation) {
+		c.Bool(&m.Refill)
+	}
 }
 
 // Commit tells the master what a mount did under W, for many files at once.
@@ -247,11 +253,12 @@ type CommitFile struct {
 	Gid   uint32
 	Atime int64
 	Ctime int64 // never goes back
+
+	Filled []PageCount // of several for one chunk the last counts
 }
 
 // LeaseEnd: the lease on a chunk is given back. All replicas hold the same
 // bytes, durably when Written; otherwise nothing was sent under the lease.
-// See Filled for one without a chunk.
 type LeaseEnd struct {
 	Index   uint32
 	Chunk   chunk.ID
@@ -259,11 +266,10 @@ type LeaseEnd struct {
 	Written bool
 }
 
-// Filled tells how many pages of 4 KiB of a chunk have bytes, where that is not all as far
-// as the file reaches. It travels among the leases that end, since masters of earlier
-// versions pass over that of a chunk which does not exist.
-func Filled(index, pages uint32) LeaseEnd {
-	return LeaseEnd{Index: index, Version: chunk.Version(pages)}
+// PageCount is how many pages of 4 KiB of a sparse chunk have bytes.
+type PageCount struct {
+	Index uint32 // of the chunk in its file
+	Pages uint32
 }
 
 func (*Commit) Kind() Kind { return KindCommit }
@@ -291,6 +297,12 @@ func (f *CommitFile) Fields(c *codec.Codec) {
 	c.U32(&f.Gid)
 	c.I64(&f.Atime)
 	c.I64(&f.Ctime)
+	if has(c, Negotiation) {
+		codec.List(c, &f.Filled, maxItems, 8, func(c *codec.Codec, p *PageCount) {
+			c.U32(&p.Index)
+			c.U32(&p.Pages)
+		})
+	}
 }
 
 // CommitReply: status codes in the order of Commit.Files, and the attributes after it.

@@ -1,6 +1,8 @@
 package wire
 
 import (
+	"crypto/rand"
+	"encoding/binary"
 	"fmt"
 
 	"github.com/varvefs/varve/codec"
@@ -18,7 +20,44 @@ const (
 	RoleVoter // a master or metalogger to another one
 )
 
-// Hello is the first frame of the side that connects.
+// A nonce carries the features that its sender offers:
+//
+//	 0  16 random bytes
+//	16  u64 features
+//	24  offerMark
+//
+// It is the one part of the handshake that every release accepts with any content and covers with both proofs, so an
+// offer can be neither changed nor removed on its way. (TLS 1.3 protects against a downgrade in the same place.)
+const (
+	offerAt   = 16
+	markAt    = 24
+	nonceSize = 32
+	offerMark = "FEATURES"
+)
+
+// Nonce makes a nonce that offers f. Without Negotiation all of it is random.
+func (f Features) Nonce() (nonce [nonceSize]byte) {
+	_, _ = rand.Read(nonce[:]) // never fails
+	if f.Has(Negotiation) {
+		binary.LittleEndian.PutUint64(nonce[offerAt:], uint64(f))
+		copy(nonce[markAt:], offerMark)
+	}
+	return nonce
+}
+
+// Agree gives those of f that a peer has, too, by its first frame: a Hello, or the answer to one.
+func (f Features) Agree(h Header, body []byte) Features {
+	nonce := body
+	if h.Kind == KindHello {
+		nonce = body[min(2, len(body)):] // behind the roles
+	}
+	if !f.Has(Negotiation) || len(nonce) < nonceSize || string(nonce[markAt:nonceSize]) != offerMark {
+		return f & legacyOffer(h)
+	}
+	return f & Features(binary.LittleEndian.Uint64(nonce[offerAt:]))
+}
+
+// Hello is the first frame of the side that connects. It cannot grow: the features are not agreed on yet.
 type Hello struct {
 	Role   Role
 	Want   Role // role of the side that is called
@@ -34,32 +73,21 @@ func (m *Hello) Fields(c *codec.Codec) {
 	c.Str(&m.Client, maxText)
 }
 
-// Challenge answers Hello: the called side's nonce, and its proof that it has
-// the key: HMAC-SHA256(key, "varve server" || both nonces || both roles).
+// Challenge answers Hello: the called side's nonce, which offers the features that both sides have, and its proof that
+// it has the key: HMAC-SHA256(key, "varve server" || both nonces || both roles || Name).
 type Challenge struct {
 	Nonce [32]byte
 	Proof [32]byte
+	Name  string // of a chunkserver its identity, of a voter its number, of a master its cluster; "": not known yet
 }
 
 func (*Challenge) Kind() Kind { return KindChallenge }
 func (m *Challenge) Fields(c *codec.Codec) {
 	fixed(c, m.Nonce[:])
 	fixed(c, m.Proof[:])
-}
-
-// Introduction is a Challenge that also says who the called side is among those of
-// its role. It answers a Hello with FlagWho; callers that do not set the flag, and
-// called sides that do not know it, have the Challenge. The name, if there is one,
-// follows the roles in both proofs.
-type Introduction struct {
-	Challenge
-	Name string // of a chunkserver its identity, of a voter its number, of a master its cluster; "": not known yet
-}
-
-func (*Introduction) Kind() Kind { return KindIntroduction }
-func (m *Introduction) Fields(c *codec.Codec) {
-	m.Challenge.Fields(c)
-	c.Str(&m.Name, maxText)
+	if has(c, Negotiation) {
+		c.Str(&m.Name, maxText)
+	}
 }
 
 // Proof is the connecting side's: HMAC-SHA256(key, "varve client" || the same).

@@ -5,13 +5,6 @@ import (
 	"github.com/varvefs/varve/codec"
 )
 
-// LeaseRefill is a LeaseFail of a mount that still has every byte that was ever written to the chunk, and sends them
-// all again. So a member that has no copy yet stays in the set, and another chunkserver takes the place of one that
-// has failed. Reply: LeaseReply. Masters of older versions answer Unsupported.
-type LeaseRefill struct{ LeaseFail }
-
-func (*LeaseRefill) Kind() Kind { return KindLeaseRefill }
-
 // FaultKind says what is wrong with a chunkserver, or with the path to it.
 type FaultKind uint8
 

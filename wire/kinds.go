@@ -69,14 +69,14 @@ const (
 	KindActivity
 	KindActivityReply
 	KindMakeRoom
-	KindLeaseRefill
+	_          // not used
 	KindFaults // a chunkserver sends it, too
 	KindFaultsReply
 	KindNextChunk
 	KindNextChunkReply
-	KindAskFeatures
-	KindRemoveBy
-	KindRenameBy
+	_ // not used
+	_ // not used
+	_ // not used
 	KindHasRoom
 	KindSmallFiles
 )

@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"sync/atomic"
 
+	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
 )
 
@@ -19,9 +20,9 @@ func messages() []Message {
 		&Reserve{}, &ReserveReply{},
 		&Lease{}, &LeaseReply{}, &LeaseFail{}, &Commit{}, &CommitReply{}, &Layout{}, &LayoutReply{}, &Lock{}, &LockReply{},
 		&LockCancel{}, &StatFS{}, &StatFSReply{}, &Admin{}, &AdminReply{}, &Empty{}, &Recall{}, &RecallReply{}, &Who{}, &WhoReply{}, &PingReply{}, &Clock{}, &WasRead{}, &KnowsNotes{}, &Knows{}, &Borrow{}, &BorrowReply{}, &StatDir{}, &StatDirReply{}, &Activity{}, &ActivityReply{}, &MakeRoom{},
-		&LeaseRefill{}, &Faults{}, &FaultsReply{},
+		&Faults{}, &FaultsReply{},
 		&NextChunk{}, &NextChunkReply{},
-		&AskFeatures{}, &RemoveBy{}, &RenameBy{}, &HasRoom{}, &SmallFiles{},
+		&HasRoom{}, &SmallFiles{},
 		&Register{}, &RegisterReply{}, &Report{}, &Beat{}, &Trouble{}, &Delete{}, &SetVersion{}, &Replicate{}, &Digest{}, &DigestReply{}, &Lead{}, &ReadNote{}, &NoteReply{}, &OldNotes{}, &OldNotesReply{}, &Clone{}, &DiskLoad{},
 		&Write{}, &WriteReply{}, &Sync{}, &Read{}, &ReadReply{}, &Map{}, &MapReply{}, &Places{}, &PlacesReply{}, &Lend{}, &LendReply{}, &ReserveSpace{}, &NotedWrite{},
 		&Probe{}, &ProbeReply{}, &SlowDisk{}, &DiskOf{}, &DiskOfReply{},
@@ -43,14 +44,21 @@ type filler struct {
 	list int // elements of a list
 }
 
-func (f filler) fill(v reflect.Value) {
+// fill fills those fields of v that are not zero in mask, a value of the same type.
+func (f filler) fill(v, mask reflect.Value) {
+	if mask.IsZero() {
+		return
+	}
 	switch v.Kind() {
 	case reflect.Pointer:
-		f.fill(v.Elem())
+		if v.IsNil() {
+			v.Set(reflect.New(v.Type().Elem()))
+		}
+		f.fill(v.Elem(), mask.Elem())
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if v.Type().Field(i).Type != reflect.TypeFor[inode.Extra]() {
-				f.fill(v.Field(i))
+				f.fill(v.Field(i), mask.Field(i))
 			}
 		}
 		if a, ok := v.Addr().Interface().(*inode.Attr); ok { // they share a number on the wire
@@ -58,12 +66,12 @@ func (f filler) fill(v reflect.Value) {
 		}
 	case reflect.Array:
 		for i := range v.Len() {
-			f.fill(v.Index(i))
+			f.fill(v.Index(i), mask.Index(0))
 		}
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), f.list, f.list))
 		for i := range v.Len() {
-			f.fill(v.Index(i))
+			f.fill(v.Index(i), mask.Index(0))
 		}
 	case reflect.String:
 		b := make([]byte, f.list+3)
@@ -80,15 +88,68 @@ func (f filler) fill(v reflect.Value) {
 	}
 }
 
-// counted fills with 1, 2, 3, ...: the same bytes in every run.
-func counted(m Message) Message {
+// ones sets every field of v.
+func ones(v reflect.Value) {
+	switch v.Kind() {
+	case reflect.Pointer:
+		if v.IsNil() {
+			v.Set(reflect.New(v.Type().Elem()))
+		}
+		ones(v.Elem())
+	case reflect.Struct:
+		for i := range v.NumField() {
+			ones(v.Field(i))
+		}
+	case reflect.Slice:
+		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+		fallthrough
+	case reflect.Array:
+		ones(v.Index(0))
+	case reflect.String:
+		v.SetString("1")
+	case reflect.Bool:
+		v.SetBool(true)
+	case reflect.Int64:
+		v.SetInt(1)
+	default:
+		v.SetUint(1)
+	}
+}
+
+// fieldsOf is a mask of the fields that a message has under some features: those that survive encoding. Under
+// Supported it has all fields, so that one that Fields forgets is noticed.
+func fieldsOf(m Message, f Features) reflect.Value {
+	all, mask := blank(m), blank(m)
+	if ones(reflect.ValueOf(all)); f == Supported {
+		return reflect.ValueOf(all)
+	}
+	if err := f.decode(f.encode(all), mask); err != nil {
+		panic(err)
+	}
+	return reflect.ValueOf(mask)
+}
+
+func (f Features) encode(m Message) []byte {
+	b, _ := codec.AppendWith(nil, m, uint64(f))
+	return b
+}
+
+func (f Features) decode(b []byte, m Message) error { return codec.DecodeWith(b, m, uint64(f)) }
+
+// forms are the features that the tests try: those of each release, and of this version.
+var forms = []Features{0, Legacy, Supported}
+
+// counted makes a message whose fields under some features are 1, 2, 3, ...: the same bytes in every run.
+func counted(m Message, f Features) Message {
 	var n atomic.Uint64
-	filler{next: func() uint64 { return n.Add(1) }, list: 2}.fill(reflect.ValueOf(m))
+	m = blank(m)
+	filler{next: func() uint64 { return n.Add(1) }, list: 2}.fill(reflect.ValueOf(m), fieldsOf(m, f))
 	return m
 }
 
-// random fills from a seed.
-func random(m Message, rng *rand.Rand) Message {
-	filler{next: rng.Uint64, list: 1 + rng.IntN(5)}.fill(reflect.ValueOf(m))
+// random is counted with numbers from a seed.
+func random(m Message, f Features, rng *rand.Rand) Message {
+	m = blank(m)
+	filler{next: rng.Uint64, list: 1 + rng.IntN(5)}.fill(reflect.ValueOf(m), fieldsOf(m, f))
 	return m
 }

@@ -161,6 +161,7 @@ type Remove struct {
 	Ino    inode.Ino
 	Open   bool
 	Early
+	By *Remover // nil: not known
 }
 
 func (*Remove) Kind() Kind { return KindRemove }
@@ -172,6 +173,9 @@ func (m *Remove) Fields(c *codec.Codec) {
 	codec.Uint(c, &m.Ino)
 	c.Bool(&m.Open)
 	m.Early.fields(c)
+	if has(c, TrashV2) {
+		codec.Optional(c, &m.By)
+	}
 }
 
 // RemoveReply: Attr is the removed inode's, with its new link count; Rights are
@@ -215,6 +219,7 @@ type Rename struct {
 	Ino       inode.Ino
 	Open      bool
 	Early
+	By *Remover // nil: not known
 }
 
 func (*Rename) Kind() Kind { return KindRename }
@@ -228,6 +233,9 @@ func (m *Rename) Fields(c *codec.Codec) {
 	codec.Uint(c, &m.Ino)
 	c.Bool(&m.Open)
 	m.Early.fields(c)
+	if has(c, TrashV2) {
+		codec.Optional(c, &m.By)
+	}
 }
 
 // RenameReply: Moved is the inode that moved; Gone, when Replaced is set, the

@@ -20,28 +20,6 @@ func (n *Note) Fields(c *codec.Codec) {
 	c.I64(&n.Mtime)
 }
 
-// NotedWrite is a Write of data with Sync that makes a note durable with its last byte, in place
-// of the chunk's earlier one. Only who has heard that all replicas and the master know
-// notes may send it. Reply: WriteReply.
-type NotedWrite struct {
-	Write
-	Note Note
-}
-
-func (*NotedWrite) Kind() Kind { return KindNotedWrite }
-func (m *NotedWrite) Fields(c *codec.Codec) {
-	m.Write.Fields(c)
-	m.Note.Fields(c)
-}
-
-// KnowsNotes asks whether the other side knows notes. Reply: Empty; versions that don't answer
-// Unsupported, and so does a master as long as another one may come to lead that doesn't. Voters
-// send it to each other behind a VoterBeat, as a notice, which older versions pass over.
-type KnowsNotes struct{}
-
-func (*KnowsNotes) Kind() Kind          { return KindKnowsNotes }
-func (*KnowsNotes) Fields(*codec.Codec) {}
-
 // ReadNote asks a chunkserver for the note beside a copy whose writer is gone. As with Digest
 // the server first makes all it has accepted durable, and from then on the copy takes no writes at
 // its present version. Reply: NoteReply.

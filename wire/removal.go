@@ -19,51 +19,14 @@ type Remover struct {
 // MaxCommand bounds Remover.Command.
 const MaxCommand = 64
 
-func (by *Remover) fields(c *codec.Codec) {
+// Fields implements codec.Fields.
+func (by *Remover) Fields(c *codec.Codec) {
 	c.U32(&by.Uid)
 	c.U32(&by.Pid)
 	c.U32(&by.Run)
 	c.Str(&by.Command, MaxCommand)
 	c.U8((*uint8)(&by.Cause))
 	c.Bool(&by.Anew)
-}
-
-// RemoveBy is Remove that says who removes.
-type RemoveBy struct {
-	Remove
-	By Remover
-}
-
-func (*RemoveBy) Kind() Kind { return KindRemoveBy }
-func (m *RemoveBy) Fields(c *codec.Codec) {
-	m.Remove.Fields(c)
-	m.By.fields(c)
-}
-
-// RenameBy is Rename that says who renames.
-type RenameBy struct {
-	Rename
-	By Remover
-}
-
-func (*RenameBy) Kind() Kind { return KindRenameBy }
-func (m *RenameBy) Fields(c *codec.Codec) {
-	m.Rename.Fields(c)
-	m.By.fields(c)
-}
-
-// For gives a request in the form that a master with these features understands.
-func For(m Message, features Features) Message {
-	if features.Has(TrashV2) {
-		return m
-	}
-	switch m := m.(type) {
-	case *RemoveBy:
-		return &m.Remove
-	case *RenameBy:
-		return &m.Rename
-	}
-	return m
 }
 
 // HasRoom asks whether the trash would yield so many bytes to writes. Nothing is given up. Reply: Empty, or NoSpace.

@@ -225,7 +225,7 @@ func (m *Replicate) Fields(c *codec.Codec) {
 }
 
 // Clone orders that a chunk To is made, at ToVersion, with the bytes that From has here at Version,
-// without copying them. Chunkservers that know this order have sent Knows with Snapshots. Reply:
+// without copying them. It needs the feature Snapshots. Reply:
 // Empty, when it is durable, also when To is there at ToVersion already. Errors: status.NoChunk
 // without From, status.StaleVersion if From or To has another version.
 type Clone struct {

@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"math"
 	"time"
 
 	"github.com/varvefs/varve/codec"
@@ -21,6 +20,9 @@ type SessionOpen struct {
 	ReadOnly bool
 	Held     []Held // files that are open or have unwritten data
 	Locks    []HeldLock
+	// Lapsed is how long ago the session's lease ran out; 0: it lasts. Since then the master may have granted to other
+	// mounts what this one holds.
+	Lapsed time.Duration
 }
 
 // HeldLock is an advisory lock that a process on the mount's host holds: a master
@@ -53,28 +55,6 @@ type Held struct {
 	Open   bool
 }
 
-// Lapsed tells for how long the lease of a mount's session has run out: others may have been given since
-// what it holds. It travels among what is held, as an inode that cannot exist, which masters of earlier
-// versions pass over.
-func Lapsed(d time.Duration) Held {
-	return Held{Ino: inode.Ino(max(1, min(d.Milliseconds(), math.MaxUint32))) << 32}
-}
-
-// LapsedOf finds what Lapsed has told; 0: nothing.
-func LapsedOf(held []Held) time.Duration {
-	for _, h := range held {
-		if h.Ino != 0 && h.Ino<<32 == 0 {
-			return time.Duration(h.Ino>>32) * time.Millisecond
-		}
-	}
-	return 0
-}
-
-// LocksLost, as the last of SessionReply.Kept, says that the mount has lost the locks that it claims. The mount then
-// opens the session again without them. Like Lapsed it is an inode that cannot exist, which mounts of earlier versions
-// pass over.
-func LocksLost() Held { return Held{Open: true} }
-
 func (*SessionOpen) Kind() Kind { return KindSessionOpen }
 func (m *SessionOpen) Fields(c *codec.Codec) {
 	c.U64(&m.Session)
@@ -89,6 +69,9 @@ func (m *SessionOpen) Fields(c *codec.Codec) {
 		c.Bool(&h.Open)
 	})
 	codec.List(c, &m.Locks, maxItems, 38, func(c *codec.Codec, l *HeldLock) { l.Fields(c) })
+	if has(c, Negotiation) {
+		c.I64((*int64)(&m.Lapsed))
+	}
 }
 
 // SessionReply grants the session. Rights last until LeaseMillis after the last
@@ -102,6 +85,7 @@ type SessionReply struct {
 	Epoch       uint64
 	Cluster     string
 	Kept        []Held
+	LocksLost   bool // the mount has lost the locks that it claims, and opens the session again without them
 }
 
 func (*SessionReply) Kind() Kind { return KindSessionReply }
@@ -116,6 +100,9 @@ func (m *SessionReply) Fields(c *codec.Codec) {
 		codec.Uint(c, &h.Rights)
 		c.Bool(&h.Open)
 	})
+	if has(c, Negotiation) {
+		c.Bool(&m.LocksLost)
+	}
 }
 
 // SessionClose ends a session cleanly: rights, locks and open files are given up. Reply: Empty.

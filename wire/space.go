@@ -24,12 +24,16 @@ func (d *Disk) Unreserved() uint64 {
 type PingReply struct {
 	Unreserved uint64         // bytes that may be accepted without a reservation, less those that are not delivered yet
 	Short      []chunk.Server // what goes to one of these is reserved first in any case
+	Lacking    Features       // that another master, which may come to lead, does not have
 }
 
 func (*PingReply) Kind() Kind { return KindPingReply }
 func (m *PingReply) Fields(c *codec.Codec) {
 	c.U64(&m.Unreserved)
 	codec.List(c, &m.Short, maxItems, 8, func(c *codec.Codec, s *chunk.Server) { codec.Uint(c, s) })
+	if has(c, Negotiation) {
+		codec.Uint(c, &m.Lacking)
+	}
 }
 
 // ReserveSpace asks a chunkserver to keep space free for a chunk that the sender has under

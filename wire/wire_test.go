@@ -9,21 +9,18 @@ import (
 	"math/rand/v2"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/status"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the golden files anew")
 
-const golden = "testdata/messages.txt"
-
-// TestGolden holds the bytes of every message: they may change only together
-// with Version.
+// TestGolden holds the bytes of every message without features: they may change only together with Version.
 func TestGolden(t *testing.T) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Every message of protocol version %d, its fields filled with 1, 2, 3, ...,\n# as a frame with id 7 and no data. Made by: go test ./wire -run TestGolden -rewrite\n", Version)
@@ -32,15 +29,39 @@ func TestGolden(t *testing.T) {
 		if _, isError := m.(*Detail); isError {
 			h.Flags, h.Status = FlagReply, status.NoChunk
 		}
-		frame := AppendFrame(nil, h, counted(m), 0)
-		fmt.Fprintf(&b, "\n%04x %T\n", uint16(m.Kind()), m)
-		text := hex.EncodeToString(frame)
-		for len(text) > 0 {
-			n := min(64, len(text))
-			fmt.Fprintf(&b, "  %s\n", text[:n])
-			text = text[n:]
+		dump(&b, m, Features(0).AppendFrame(nil, h, counted(m, 0), 0))
+	}
+	compare(t, "testdata/messages.txt", &b)
+}
+
+// TestGoldenFeatures holds, for each feature, the bytes of the messages that have grown by it.
+func TestGoldenFeatures(t *testing.T) {
+	var b strings.Builder
+	b.WriteString("# As messages.txt: the messages that have grown by a feature, with that one and all before it.\n")
+	for f := Features(1); f < endOfFeatures; f <<= 1 {
+		heading := fmt.Sprintf("\n# feature %#x\n", uint64(f))
+		for _, m := range messages() {
+			with := f<<1 - 1
+			if m = counted(m, with); m.Kind() != m.Kind().Current() || bytes.Equal(with.encode(m), (f-1).encode(m)) {
+				continue
+			}
+			b.WriteString(heading)
+			heading = ""
+			dump(&b, m, with.appendFrame(nil, Header{Kind: m.Kind(), ID: 7}, m, 0))
 		}
 	}
+	compare(t, "testdata/features.txt", &b)
+}
+
+func dump(b *strings.Builder, m Message, frame []byte) {
+	fmt.Fprintf(b, "\n%04x %T\n", uint16(m.Kind()), m)
+	for line := range slices.Chunk(frame, 32) {
+		fmt.Fprintf(b, "  %x\n", line)
+	}
+}
+
+func compare(t *testing.T, golden string, b *strings.Builder) {
+	t.Helper()
 	if *rewrite {
 		if err := os.WriteFile(golden, []byte(b.String()), 0o644); err != nil {
 			t.Fatal(err)
@@ -82,21 +103,22 @@ func TestEveryKind(t *testing.T) {
 // TestRoundTrip: every field of every message survives, and no other bytes decode.
 func TestRoundTrip(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
-	for range 50 {
+	for i := range 50 * len(forms) {
+		f := forms[i%len(forms)]
 		for _, m := range messages() {
-			random(m, rng)
-			b := codec.Append(nil, m)
+			m = random(m, f, rng)
+			b := f.encode(m)
 			got := blank(m)
-			if err := codec.Decode(b, got); err != nil {
+			if err := f.decode(b, got); err != nil {
 				t.Fatalf("%T: %v", m, err)
 			}
 			if !reflect.DeepEqual(m, got) {
 				t.Fatalf("%T changed on its way:\nsent %+v\ncame %+v", m, m, got)
 			}
-			if codec.Decode(append(b, 0), blank(m)) == nil {
+			if f.decode(append(b, 0), blank(m)) == nil {
 				t.Fatalf("%T: a byte too many went unnoticed", m)
 			}
-			if len(b) > 0 && codec.Decode(b[:rng.IntN(len(b))], blank(m)) == nil {
+			if len(b) > 0 && f.decode(b[:rng.IntN(len(b))], blank(m)) == nil {
 				t.Fatalf("%T: missing bytes went unnoticed", m)
 			}
 		}
@@ -105,16 +127,18 @@ func TestRoundTrip(t *testing.T) {
 
 // TestZero: a message with nothing set survives, too.
 func TestZero(t *testing.T) {
-	for _, m := range messages() {
-		got := counted(blank(m))
-		if e, ok := got.(*EntryReply); ok {
-			*e = EntryReply{} // attributes that are absent are not touched
-		}
-		if err := codec.Decode(codec.Append(nil, m), got); err != nil {
-			t.Fatalf("%T: %v", m, err)
-		}
-		if !bytes.Equal(codec.Append(nil, got), codec.Append(nil, m)) {
-			t.Fatalf("%T: zero became %+v", m, got)
+	for _, f := range forms {
+		for _, m := range messages() {
+			got := counted(m, f)
+			if e, ok := got.(*EntryReply); ok {
+				*e = EntryReply{} // attributes that are absent are not touched
+			}
+			if err := f.decode(f.encode(m), got); err != nil {
+				t.Fatalf("%T: %v", m, err)
+			}
+			if !bytes.Equal(f.encode(got), f.encode(m)) {
+				t.Fatalf("%T: zero became %+v", m, got)
+			}
 		}
 	}
 }
@@ -122,14 +146,16 @@ func TestZero(t *testing.T) {
 // TestListBombs: a length that the bytes cannot hold is refused before anything
 // is allocated for it.
 func TestListBombs(t *testing.T) {
-	for _, m := range messages() {
-		b := codec.Append(nil, random(m, rand.New(rand.NewPCG(1, 1))))
-		for i := 0; i+4 <= len(b); i++ {
-			bomb := bytes.Clone(b)
-			copy(bomb[i:], "\xff\xff\xff\x7f")
-			allocs := testing.AllocsPerRun(1, func() { _ = codec.Decode(bomb, blank(m)) })
-			if allocs > 500 {
-				t.Fatalf("%T: %v allocations for %d bytes with a length at %d", m, allocs, len(b), i)
+	for _, f := range []Features{0, Supported} {
+		for _, m := range messages() {
+			b := f.encode(random(m, f, rand.New(rand.NewPCG(1, 1))))
+			for i := 0; i+4 <= len(b); i++ {
+				bomb := bytes.Clone(b)
+				copy(bomb[i:], "\xff\xff\xff\x7f")
+				allocs := testing.AllocsPerRun(1, func() { _ = f.decode(bomb, blank(m)) })
+				if allocs > 500 {
+					t.Fatalf("%T: %v allocations for %d bytes with a length at %d", m, allocs, len(b), i)
+				}
 			}
 		}
 	}
@@ -229,22 +255,26 @@ func TestPiecesFit(t *testing.T) {
 	}
 }
 
-// FuzzDecode: no bytes make a message's decoder panic; what decodes encodes to
-// bytes that decode to the same.
+// FuzzDecode: under any features no bytes make a message's decoder panic, nor its translation from a legacy form; what
+// decodes encodes to bytes that decode to the same.
 func FuzzDecode(f *testing.F) {
 	rng := rand.New(rand.NewPCG(5, 6))
 	for i, m := range messages() {
-		f.Add(uint8(i), codec.Append(nil, random(m, rng)))
-		f.Add(uint8(i), []byte{})
+		for _, with := range []Features{Legacy, Supported} {
+			f.Add(uint8(i), uint64(with), with.encode(random(m, with, rng)))
+		}
+		f.Add(uint8(i), uint64(0), []byte{})
 	}
-	f.Fuzz(func(t *testing.T, which uint8, b []byte) {
-		all := messages()
+	f.Fuzz(func(t *testing.T, which uint8, features uint64, b []byte) {
+		all, with := messages(), Features(features)
 		m := all[int(which)%len(all)]
-		if codec.Decode(b, m) != nil {
+		current := all[slices.IndexFunc(all, func(c Message) bool { return c.Kind() == m.Kind().Current() })]
+		_ = with.DecodeBody(m.Kind(), b, blank(current))
+		if with.decode(b, m) != nil {
 			return
 		}
 		again := blank(m)
-		if err := codec.Decode(codec.Append(nil, m), again); err != nil {
+		if err := with.decode(with.encode(m), again); err != nil {
 			t.Fatalf("%T: %v", m, err)
 		}
 		if !reflect.DeepEqual(m, again) {
@@ -256,6 +286,7 @@ func FuzzDecode(f *testing.F) {
 // FuzzHeader: no bytes make the header's decoder panic or exceed the limits.
 func FuzzHeader(f *testing.F) {
 	f.Add(AppendFrame(nil, Header{Kind: KindRead, ID: 3}, &Read{}, 10))
+	f.Add(AppendFrame(nil, Supported.HelloHeader(), &Hello{Nonce: Supported.Nonce()}, 0))
 	f.Add([]byte("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		h, err := DecodeHeader(b)
@@ -264,6 +295,7 @@ func FuzzHeader(f *testing.F) {
 		}
 		if len(b) >= HeaderSize {
 			_ = CheckBody(b[:HeaderSize], b[HeaderSize:])
+			_ = Supported.Agree(h, b[HeaderSize:])
 		}
 	})
 }

@@ -28,7 +28,8 @@ import (
 //	4096  the ring, 8 MiB
 //
 // A record begins at a multiple of 8: u32 bytes of the body, u32 CRC32C of the
-// body, then the body: u16 kind and the fields of a wire message, with its Once. The
+// body, then the body: u16 kind and the fields of a wire message, with its Once. If bit 15 of the kind is set, the message
+// has the fields of some wire.Features, and the body ends with those as a u64. The
 // length 0xffffffff says that the next record is at the start of the ring. Bit 31 of any
 // other length says that the change is logged, although an earlier one is not. All
 // numbers are little endian. A nil log has no room, and nothing to be done with.
@@ -57,6 +58,7 @@ const (
 	IntentsSize   = intentHeader + intentRing // bytes of the file
 	intentSkip    = ^uint32(0)
 	intentDone    = 1 << 31  // of a record's length
+	intentGrown   = 1 << 15  // of a record's kind
 	intentMost    = 16 << 10 // bytes of one record
 )
 
@@ -111,7 +113,11 @@ func (l *Intents) Add(m wire.Message) int {
 		at = 0
 	}
 	body := binary.LittleEndian.AppendUint16(l.ring[at+8:at+8:at+intentMost], uint16(m.Kind()))
-	body = codec.Append(body, m)
+	body, features := codec.AppendWith(body, m, uint64(wire.Supported))
+	if features != 0 {
+		binary.LittleEndian.PutUint16(body, uint16(m.Kind())|intentGrown)
+		body = binary.LittleEndian.AppendUint64(body, features)
+	}
 	binary.LittleEndian.PutUint32(l.ring[at:], uint32(len(body)))
 	binary.LittleEndian.PutUint32(l.ring[at+4:], crc32.Checksum(body, intentTable))
 	l.tail += uint64(8 + (len(body)+7)&^7)
@@ -194,13 +200,16 @@ func decodeIntent(b []byte) (wire.Message, uint64, error) {
 	if crc32.Checksum(body, intentTable) != binary.LittleEndian.Uint32(b[4:]) {
 		return nil, 0, errors.New("wrong checksum")
 	}
-	kind := wire.Kind(binary.LittleEndian.Uint16(body))
+	kind, fields, features := wire.Kind(binary.LittleEndian.Uint16(body)), body[2:], uint64(0)
+	if end := len(fields) - 8; kind&intentGrown != 0 && end >= 0 {
+		kind, fields, features = kind&^intentGrown, fields[:end], binary.LittleEndian.Uint64(fields[end:])
+	}
 	k, known := Kinds[kind]
 	if !known {
 		return nil, 0, fmt.Errorf("kind %#x", uint16(kind))
 	}
 	m := k.Req()
-	if err := codec.Decode(body[2:], m); err != nil {
+	if err := codec.DecodeWith(fields, m, features); err != nil {
 		return nil, 0, err
 	}
 	return m, uint64(8 + (n+7)&^7), nil

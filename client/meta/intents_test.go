@@ -3,9 +3,11 @@ package meta
 import (
 	"bytes"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"testing"
 
+	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -48,6 +50,21 @@ func TestIntentsWrap(t *testing.T) {
 	mem[8]++
 	if _, err := OpenIntents(mem); err == nil {
 		t.Error("a log of another version was opened")
+	}
+}
+
+// TestIntentsWithFeatures: a record keeps the fields that a message has gained, and one without any is as in ff58a91.
+func TestIntentsWithFeatures(t *testing.T) {
+	log := opened(t, make([]byte, IntentsSize))
+	want := []wire.Message{&wire.Make{Name: "a"}, &wire.Remove{Name: "b", By: &wire.Remover{Pid: 7}}, &wire.Rename{}}
+	for _, m := range want {
+		log.Add(m)
+	}
+	if _, got, err := log.Pending(); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v: %v", got, err)
+	}
+	if old := codec.Append([]byte{0x09, 0x01}, want[0]); !bytes.HasPrefix(log.ring[8:], old) || int(log.ring[0]) != len(old) {
+		t.Errorf("record %x, want the body %x", log.ring[:8+len(old)], old)
 	}
 }
 

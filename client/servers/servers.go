@@ -80,8 +80,7 @@ type Server struct {
 
 // lane is one connection, which is made again when it has ended.
 type lane struct {
-	work  atomic.Int64              // reads on it, see Server.Begin
-	notes atomic.Pointer[link.Conn] // at whose end wire.Note is known
+	work atomic.Int64 // reads on it, see Server.Begin
 
 	mu     sync.Mutex // held while dialing
 	conn   atomic.Pointer[link.Conn]
@@ -259,27 +258,17 @@ func (v *Server) dial(ctx context.Context, p *lane) (*link.Conn, error) {
 	v.set.reached[v.id] = struct{}{}
 	v.set.mu.Unlock()
 	p.conn.Store(conn)
-	p.askNotes(conn)
+	conn.ExchangeFeatures()
 	if v.set.closed.Load() {
 		conn.Close() // Close may have missed it
 	}
 	return conn, nil
 }
 
-// askNotes finds out whether the server knows notes.
-func (p *lane) askNotes(conn *link.Conn) {
-	conn.Start(&wire.KnowsNotes{}, nil, func(r *link.Reply) {
-		if r.Err == nil {
-			p.notes.Store(conn)
-		}
-		r.Free()
-	})
-}
-
-// KnowsNotes says whether the server at the end of a connection that Writer gave is known to know wire.Note.
-func (v *Server) KnowsNotes(id chunk.ID, conn *link.Conn) bool {
-	return v.writer(id).notes.Load() == conn
-}
+// KnowsNotes reports whether the server at the end of a connection stores notes.
+//
+// Deprecated: use conn.Has(wire.Notes).
+func (v *Server) KnowsNotes(_ chunk.ID, conn *link.Conn) bool { return conn.Has(wire.Notes) }
 
 // Alive returns the living connection of a lane, or nil.
 func (v *Server) Alive(l Lane) *link.Conn { return v.reads[l].alive() }

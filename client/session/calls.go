@@ -123,7 +123,7 @@ func (s *Session) waitsFor(req wire.Message) *metrics.Counter {
 	defer s.mu.Unlock()
 	c := s.waits[req.Kind()]
 	if c == nil {
-		c = s.cfg.Link.Metrics.GetOrCreateCounter(`varve_client_program_waits_total{for="` + strings.TrimPrefix(fmt.Sprintf("%T", wire.For(req, 0)), "*wire.") + `"}`)
+		c = s.cfg.Link.Metrics.GetOrCreateCounter(`varve_client_program_waits_total{for="` + strings.TrimPrefix(fmt.Sprintf("%T", req), "*wire.") + `"}`)
 		s.waits[req.Kind()] = c
 	}
 	return c
@@ -185,7 +185,7 @@ func (s *Session) Mark() uint64 {
 func (s *Session) send(conn *link.Conn, k *Call) {
 	k.encode.Lock()
 	defer k.encode.Unlock()
-	conn.Queue(wire.For(k.Req, featuresOf(conn)), nil, func(r *link.Reply) { s.answered(conn, k, r) })
+	conn.Queue(k.Req, nil, func(r *link.Reply) { s.answered(conn, k, r) })
 }
 
 // Flush sends what was queued.

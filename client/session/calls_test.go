@@ -248,15 +248,15 @@ func TestSessionIsLost(t *testing.T) {
 // A master of an earlier version gets a removal in the form that it knows.
 func TestRemovalForAnEarlierMaster(t *testing.T) {
 	addr := ports.Free(t)
-	m := startMaster(t, addr, 7)
+	m := startMasterWithout(t, addr, 7, wire.Supported&^wire.Legacy)
 	s, _ := connect(t, addr)
 	done := make(chan error, 1)
 	go func() {
-		done <- s.Do(t.Context(), &wire.RemoveBy{Remove: wire.Remove{Name: "f"}, By: wire.Remover{Pid: 1}}, nil, nil)
+		done <- s.Do(t.Context(), &wire.Remove{Name: "f", By: &wire.Remover{Pid: 1}}, nil, nil)
 	}()
 	var got wire.Remove
 	m.next(t, &got).Reply(&wire.Empty{}, nil, nil)
-	if err := <-done; err != nil || got.Name != "f" || got.Seq == 0 {
+	if err := <-done; err != nil || got.Name != "f" || got.Seq == 0 || got.By != nil {
 		t.Errorf("%+v: %v", got, err)
 	}
 }

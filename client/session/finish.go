@@ -64,16 +64,12 @@ func finishAt(ctx context.Context, cfg Config, addr string, left *Left, refused 
 	case err != nil:
 		return err
 	}
-	var master wire.Knows
-	if err := conn.Call(ctx, &wire.AskFeatures{}, nil, &master); err != nil && status.CodeOf(err) != status.Unsupported {
-		return err
-	}
 	for i, m := range left.Changes {
 		once := m.(change).OnceOf()
 		if once.Done = 0; once.Seq == 0 {
 			once.Seq = unnumbered + uint64(i)
 		}
-		err := conn.Call(ctx, wire.For(m, master.Features), nil, nil)
+		err := conn.Call(ctx, m, nil, nil)
 		if err != nil && (conn.Err() != nil || again(err) || ctx.Err() != nil) {
 			return err
 		}

@@ -31,8 +31,13 @@ type fakeMaster struct {
 
 func startMaster(t *testing.T, addr string, session uint64) *fakeMaster {
 	t.Helper()
+	return startMasterWithout(t, addr, session, 0)
+}
+
+func startMasterWithout(t *testing.T, addr string, session uint64, omit wire.Features) *fakeMaster {
+	t.Helper()
 	m := &fakeMaster{session: session, asked: make(chan *link.Request, 100)}
-	cfg := link.Config{Key: testKey, Role: wire.RoleMaster, Log: slog.New(slog.DiscardHandler)}
+	cfg := link.Config{Key: testKey, Role: wire.RoleMaster, Log: slog.New(slog.DiscardHandler), Omit: omit}
 	eventually(t, "the address is free", func() bool {
 		srv, err := link.Listen(addr, cfg, link.Only(link.HandlerFunc(m.serve), wire.RoleMount))
 		m.srv = srv
@@ -60,10 +65,8 @@ func (m *fakeMaster) serve(_ *link.Conn, r *link.Request) {
 		r.Reply(&wire.WhoReply{Leads: true, Epoch: 1}, nil, nil)
 	case wire.KindClock:
 		r.Reply(&wire.Clock{Time: time.Now().UnixNano()}, nil, nil)
-	case wire.KindKnowsNotes, wire.KindKnows:
+	case wire.KindKnowsNotes:
 		r.Reply(&wire.Empty{}, nil, nil)
-	case wire.KindAskFeatures: // as a master of an earlier version
-		r.Fail(status.Unsupported)
 	case wire.KindPing:
 		m.ping(r)
 	case wire.KindSessionOpen:

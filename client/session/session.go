@@ -137,6 +137,9 @@ func (s *Session) Epoch() uint64 { return s.epoch.Load() }
 // Root is the inode of Config.Path.
 func (s *Session) Root() inode.Ino { return inode.Ino(s.root.Load()) }
 
+// Features are those of the connection on which the session is open, or is being opened.
+func (s *Session) Features() wire.Features { return s.latest.Load().Features() }
+
 // Cluster is the identity of the cluster.
 func (s *Session) Cluster() string {
 	s.mu.Lock()
@@ -261,22 +264,6 @@ type handler struct {
 	addr  string
 	paths Paths         // may be nil
 	ended chan struct{} // closed behind the last frame
-	// features are those of the master, from before the session is open; none if it is too old to be asked.
-	features atomic.Uint64
-}
-
-// askFeatures has the master on a connection report its features before it answers anything else.
-func askFeatures(conn *link.Conn) {
-	conn.Start(&wire.AskFeatures{}, nil, func(r *link.Reply) {
-		defer r.Free()
-		if reply := (wire.Knows{}); r.Decode(&reply) == nil {
-			conn.Value().(*handler).features.Store(uint64(reply.Features))
-		}
-	})
-}
-
-func featuresOf(conn *link.Conn) wire.Features {
-	return wire.Features(conn.Value().(*handler).features.Load())
 }
 
 // Opened does nothing: the session begins with SessionOpen.
@@ -342,20 +329,25 @@ func (s *Session) renew(conn *link.Conn, lease time.Duration) {
 		late.Stop()
 		if r.Err == nil {
 			s.lease.Store(int64(sent + lease))
+			s.noteLacking(conn, r)
 			answered(r)
 		} else if conn.Err() == nil && !s.ending.Load() { // else the answer to SessionClose is still to come
 			conn.Close() // it knows no such session: open it again
 		}
 	})
 	s.askTime(conn, func() {})
-	s.askNotes(conn)
 	if s.cfg.Tell != nil {
 		s.cfg.Tell(conn)
 	}
 }
 
-// askNotes finds out whether all masters know notes.
-func (s *Session) askNotes(conn *link.Conn) {
+// noteLacking learns from the answer to a Ping whether all masters have notes. An older master has to be asked.
+func (s *Session) noteLacking(conn *link.Conn, r *link.Reply) {
+	if conn.Has(wire.Negotiation) {
+		var reply wire.PingReply
+		s.notes.Store(r.Decode(&reply) == nil && (conn.Features() &^ reply.Lacking).Has(wire.Notes))
+		return
+	}
 	conn.Start(&wire.KnowsNotes{}, nil, func(r *link.Reply) {
 		if conn.Err() == nil {
 			s.notes.Store(r.Err == nil)
@@ -398,17 +390,16 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
 	}
 	s.owner.Describe(open)
 	if left := s.Left(); open.Session != 0 && left <= 0 {
-		open.Held = append(open.Held, wire.Lapsed(-left))
+		open.Lapsed = max(-left, 1)
 	}
 	sent := clock.Boot()
 	done, refused := make(chan error, 1), false
-	askFeatures(conn)
 	conn.Start(open, nil, func(r *link.Reply) {
 		var reply wire.SessionReply
 		err := r.Decode(&reply)
 		r.Free()
 		if err == nil {
-			if refused = slices.Contains(reply.Kept, wire.LocksLost()); refused {
+			if refused = reply.LocksLost; refused {
 				s.locks.loseAll()
 			} else if reply.Epoch != s.epoch.Load() {
 				s.locks.lose(unclaimed)
@@ -427,7 +418,7 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
 	if refused {
 		conn.Close() // the next SessionOpen claims no locks, and the master frees what it has kept of them
 	} else if err == nil {
-		conn.Start(&wire.Knows{Features: wire.Supported}, nil, func(r *link.Reply) { r.Free() }) // earlier versions refuse it
+		conn.ExchangeFeatures()
 		s.resend(conn)
 		if s.reopens.Load() != reopens {
 			conn.Close() // see Reopen

@@ -86,7 +86,7 @@ func (f *File) Compose(now int64, how How, closed bool, m *wire.CommitFile) (use
 		}
 	}
 	if told := f.tellHoles(); len(told) > 0 {
-		m.Ended = append(m.Ended, told...)
+		m.Filled = append(m.Filled, told...)
 		useful = true
 	}
 	if drop && len(f.holes.maybe) == 0 {
@@ -113,10 +113,11 @@ func (w *Chunk) ends(now int64, how How, closed bool) bool {
 // Committed takes the master's answer to a Commit. When it is good, Told follows.
 func (f *File) Committed(now int64, m *wire.CommitFile, err error) {
 	for _, e := range m.Ended {
-		if e.Chunk != 0 {
-			f.ended(e, err == nil)
-		} else if err != nil {
-			f.MayHole(now, uint64(e.Index)*chunk.Size)
+		f.ended(e, err == nil)
+	}
+	if err != nil {
+		for _, p := range m.Filled {
+			f.MayHole(now, uint64(p.Index)*chunk.Size)
 		}
 	}
 	telling := f.commit.intents

@@ -79,7 +79,7 @@ type Step struct {
 	Loc      wire.ChunkLoc
 	Create   bool // a replica may have to make its copy
 	Again    bool // the extents are sent once more
-	Whole    bool // Drop: all that was ever written to the chunk is sent again, see wire.LeaseRefill
+	Whole    bool // Drop: all that was ever written to the chunk is sent again, see wire.LeaseFail.Refill
 	Extents  []*Extent
 	Replicas []wire.Replica
 	Failed   []chunk.Server

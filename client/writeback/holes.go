@@ -58,14 +58,14 @@ func (f *File) Surveyed(asked int64, list, pages []uint32) {
 }
 
 // tellHoles gives what a Commit says of the holes that were found, and takes it for told.
-func (f *File) tellHoles() (list []wire.LeaseEnd) {
+func (f *File) tellHoles() (list []wire.PageCount) {
 	h := &f.holes
 	for _, index := range slices.Sorted(maps.Keys(h.found)) {
 		if w := f.Chunk(index); w != nil && w.used >= h.asked {
 			continue // it was written since
 		}
 		if _, ok := h.maybe[index]; ok {
-			list = append(list, wire.Filled(index, h.found[index]))
+			list = append(list, wire.PageCount{Index: index, Pages: h.found[index]})
 			delete(h.maybe, index)
 		}
 	}

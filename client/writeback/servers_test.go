@@ -242,7 +242,7 @@ func (m *master) lease(index uint32) ([]wire.ChunkLoc, error) {
 	return m.reply(k), nil
 }
 
-// drop raises the version of the copies that are left of a leased chunk. refill: see wire.LeaseRefill.
+// drop raises the version of the copies that are left of a leased chunk. refill: see wire.LeaseFail.Refill.
 func (m *master) drop(loc *wire.ChunkLoc, failed []chunk.Server, refill bool) ([]wire.ChunkLoc, error) {
 	k := m.chunks[loc.Index]
 	switch {

@@ -21,7 +21,7 @@ type Raise struct {
 	Leased chunk.Version  // of those that were written under the lease
 	Next   chunk.Version  // that they get
 	Blind  bool           // a chunkserver had not told what it has when the copies were looked up
-	Refill bool           // the writer sends all bytes of the chunk again: see wire.LeaseRefill
+	Refill bool           // the writer sends all bytes of the chunk again: see wire.LeaseFail.Refill
 	known  bool           // the set was known
 	older  bool           // else: copies from before the lease will do
 	ahead  int            // how often copies were taken for being above Next

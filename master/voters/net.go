@@ -71,14 +71,16 @@ type Beat struct {
 	Trouble   string        // what an operator should see to; empty: nothing
 	Usurped   string        // why this side does not reach it: another voter answers at its address; empty: not so
 	Ahead     time.Duration // its clock, of this one
-	Holes     bool          // it reads images that tell of holes in files
-	Notes     bool          // it knows notes (wire.KnowsNotes)
-	Features  wire.Features // that it has
+	Features  wire.Features // that it shares with this voter
 	Due       uint64        // what this log knew to be committed a beat before: who keeps up has applied it. 0: not known
 
-	committed   uint64    // what it knew to be committed at committedAt
-	committedAt time.Time // when a beat was heard
-	troubled    time.Time // when Trouble was heard
+	// Deprecated: use Features.Has(wire.Holes) and Features.Has(wire.Notes).
+	Holes, Notes bool
+
+	from        *link.Conn // on which it came
+	committed   uint64     // what it knew to be committed at committedAt
+	committedAt time.Time  // when a beat was heard
+	troubled    time.Time  // when Trouble was heard
 }
 
 // Net is this voter's connections to the others.
@@ -281,7 +283,8 @@ func (n *Net) Beats() []Beat {
 	slices.SortFunc(peers, func(a, b *peer) int { return cmp.Compare(a.id, b.id) })
 	for _, p := range peers {
 		b := n.beats[p.id]
-		b.ID = p.id
+		b.ID, b.Features = p.id, b.Features|b.from.Features()
+		b.Holes, b.Notes = b.Features.Has(wire.Holes), b.Features.Has(wire.Notes)
 		list = append(list, b)
 	}
 	n.mu.Unlock()
@@ -316,8 +319,7 @@ func (n *Net) Tell() {
 		if conn != nil {
 			conn.Notify(&b)
 			conn.Notify(&wire.Clock{Time: time.Now().UnixNano()})
-			conn.Notify(&wire.KnowsNotes{})
-			conn.Notify(&wire.Knows{Features: wire.Supported})
+			conn.ExchangeFeatures()
 			if trouble.Text != "" {
 				conn.Notify(&trouble)
 			}
@@ -415,7 +417,7 @@ func (n *Net) serve(c *link.Conn, r *link.Request) {
 			return
 		}
 		c.SetValue(&b)
-		n.noteBeat(b)
+		n.noteBeat(b, c)
 	case wire.KindVoterTrouble:
 		var t wire.VoterTrouble
 		err := r.Decode(&t)
@@ -433,20 +435,7 @@ func (n *Net) serve(c *link.Conn, r *link.Request) {
 			n.hostile(c, err)
 			return
 		}
-		// The version that first told its time was the first one with the table of holes, too.
-		n.amend(c, func(b *Beat) { b.Ahead, b.Holes = time.Until(time.Unix(0, t.Time)), true })
-	case wire.KindKnowsNotes:
-		r.Free()
-		n.amend(c, func(b *Beat) { b.Notes = true })
-	case wire.KindKnows:
-		var t wire.Knows
-		err := r.Decode(&t)
-		r.Free()
-		if err != nil {
-			n.hostile(c, err)
-			return
-		}
-		n.amend(c, func(b *Beat) { b.Features = t.Features })
+		n.amend(c, func(b *Beat) { b.Ahead = time.Until(time.Unix(0, t.Time)) })
 	case wire.KindImageAsk, wire.KindImageRead:
 		n.serveImage(r)
 	default:
@@ -455,7 +444,7 @@ func (n *Net) serve(c *link.Conn, r *link.Request) {
 	}
 }
 
-func (n *Net) noteBeat(b wire.VoterBeat) {
+func (n *Net) noteBeat(b wire.VoterBeat, from *link.Conn) {
 	log := n.attached()
 	var committed uint64
 	if log != nil {
@@ -468,10 +457,9 @@ func (n *Net) noteBeat(b wire.VoterBeat) {
 		if now.At.Sub(last.troubled) < troubleLasts {
 			now.Trouble, now.troubled = last.Trouble, last.troubled
 		}
-		same := last.Pid == b.Pid && last.Uptime <= b.Uptime
-		now.Ahead, now.Holes, now.Notes = last.Ahead, last.Holes && same, last.Notes && same
-		if same {
-			now.Features = last.Features
+		now.Ahead, now.from = last.Ahead, from
+		if last.Pid == b.Pid && last.Uptime <= b.Uptime { // an older version reveals them anew on each connection
+			now.Features = last.Features | last.from.Features()
 		}
 		n.beats[b.ID] = now
 	}

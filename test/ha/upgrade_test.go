@@ -18,9 +18,9 @@ import (
 // first is the first released version.
 const first = "79757e4"
 
-// TestUpgrade upgrades each release, one machine after the other as docs/operations.md says, while
-// names and files are changed through two mounts, which go on with the old program. A mount with the new one
-// then shows the same.
+// TestUpgrade upgrades each release, one machine after the other as docs/operations.md says, while names and files are
+// changed through two mounts that go on with the old program, and a third that has the new one from the start. So new
+// mounts work on old servers, old mounts on new ones, and both on the same files. A fresh mount then shows the same.
 func TestUpgrade(t *testing.T) {
 	for _, version := range []string{first, "ff58a91"} {
 		t.Run(version, func(t *testing.T) { testUpgrade(t, version) })
@@ -32,11 +32,14 @@ func testUpgrade(t *testing.T, version string) {
 	next, tester := filepath.Join(a.dir, "next"), filepath.Join(a.dir, "torment")
 	build(t, here, next, "./cmd/varve")
 	build(t, here, tester, "./test/torment")
-	data := a.files(tester, version)
+	if _, err := a.MountWith(next, "ahead"); err != nil {
+		t.Fatal(err)
+	}
+	old, mixed := a.files(tester, version, "one", "two"), a.files(tester, version, "ahead", "one")
 	a.round(fault{name: "upgrade from " + version, strike: func(_ *nemesis, active, standby string) error {
 		return a.upgrade(next, active, standby)
 	}})
-	if err := data(); err != nil {
+	if err := errors.Join(old(), mixed()); err != nil {
 		t.Error(err)
 	}
 	if _, err := a.Mount("new"); err != nil {
@@ -60,13 +63,14 @@ func released(t *testing.T, version string) string {
 	return dir
 }
 
-// files has the tester of contents work on both mounts until the function that it gives is called, which
+// files has the tester of contents work on two mounts until the function that it gives is called, which
 // says what was wrong. With the first release truncations are left out: its mounts lose bytes around them.
-func (a *arena) files(tester, version string) (end func() error) {
+func (a *arena) files(tester, version, mount, other string) (end func() error) {
 	t := a.t
 	t.Helper()
 	client := a.Hosts["client"]
-	if _, err := client.Run("mkdir", "/mnt/one/files"); err != nil {
+	dir := "/files-" + mount
+	if _, err := client.Run("mkdir", "/mnt/"+mount+dir); err != nil {
 		t.Fatal(err)
 	}
 	var said strings.Builder
@@ -74,14 +78,14 @@ func (a *arena) files(tester, version string) (end func() error) {
 	if version == first {
 		args = append(args, "-only", "write,pwritev,append,read,stat,fsync,fdatasync,close,pause")
 	}
-	c := exec.Command(tester, append(args, "/mnt/one/files", "/mnt/two/files")...)
+	c := exec.Command(tester, append(args, "/mnt/"+mount+dir, "/mnt/"+other+dir)...)
 	c.Stdout, c.Stderr = &said, &said
 	if err := client.Start(c); err != nil {
 		t.Fatal(err)
 	}
 	return func() error {
 		err := errors.Join(c.Process.Signal(os.Interrupt), c.Wait())
-		t.Logf("files: %s", said.String()[strings.LastIndex(strings.TrimSpace(said.String()), "\n")+1:])
+		t.Logf("files on %s and %s: %s", mount, other, said.String()[strings.LastIndex(strings.TrimSpace(said.String()), "\n")+1:])
 		if err != nil {
 			return fmt.Errorf("%w\n%s", err, said.String())
 		}

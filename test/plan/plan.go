@@ -230,12 +230,17 @@ func (p *Plan) Varve(host string, args ...string) (string, error) {
 // Mount mounts the file system on the client's /mnt/NAME, with more arguments of
 // 'varve mount' if need be, and gives the path by which this process sees it.
 func (p *Plan) Mount(name string, args ...string) (string, error) {
+	return p.MountWith(p.o.Binary, name, args...)
+}
+
+// MountWith is Mount with another program than the daemons have.
+func (p *Plan) MountWith(binary, name string, args ...string) (string, error) {
 	h := p.Hosts["client"]
 	if _, err := h.Run("mkdir", "-p", "/mnt/"+name); err != nil {
 		return "", err
 	}
 	log := filepath.Join(p.o.Dir, "client-mount-"+name+".log")
-	args = append([]string{"60", p.o.Binary, "mount", "--log-file", log}, append(args, "/mnt/"+name)...)
+	args = append([]string{"60", binary, "mount", "--log-file", log}, append(args, "/mnt/"+name)...)
 	_, err := h.Run("timeout", args...)
 	return h.Root() + "/mnt/" + name, err
 }

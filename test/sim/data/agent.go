@@ -59,7 +59,6 @@ func (a *agent) session() {
 	}, &reply); err != nil {
 		return
 	}
-	c.Notify(&wire.Knows{Features: wire.Snapshots})
 	if s.cluster == "" {
 		if err := s.store.SetCluster(reply.Cluster); err != nil {
 			s.w.Failf("%s: %v", s.h, err)

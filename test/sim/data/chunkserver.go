@@ -136,7 +136,7 @@ func (s *server) serve(_ *link.Conn, r *link.Request) {
 
 func (s *server) dispatch(r *link.Request) {
 	switch r.Kind {
-	case wire.KindWrite, wire.KindNotedWrite:
+	case wire.KindWrite:
 		s.write(r)
 	case wire.KindRead:
 		s.read(r)

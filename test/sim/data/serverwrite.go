@@ -13,8 +13,7 @@ type writing struct {
 	s       *server
 	r       *link.Request
 	m       wire.Write
-	note    *wire.Note // that came with it
-	answers int        // of store and next server, still missing
+	answers int // of store and next server, still missing
 	err     error
 	hop     wire.WriteReply
 	hopSeen bool
@@ -44,13 +43,7 @@ func (s *server) write(r *link.Request) {
 
 func (w *writing) decode() error {
 	m, s := &w.m, w.s
-	if w.r.Kind == wire.KindNotedWrite {
-		var n wire.NotedWrite
-		if err := w.r.Decode(&n); err != nil {
-			return err
-		}
-		*m, w.note = n.Write, &n.Note
-	} else if err := w.r.Decode(m); err != nil {
+	if err := w.r.Decode(m); err != nil {
 		return err
 	}
 	tok, err := s.open(m.Token, m.Chunk)
@@ -98,8 +91,8 @@ func (w *writing) store() (segment.Ticket, error) {
 	o := segment.Write{
 		Chunk: m.Chunk, Version: m.Version, What: m.What, Create: m.Create, Off: m.Off, Len: m.Len, Data: w.r.Data, Sums: m.Sums,
 	}
-	if w.note != nil {
-		o.Beside = beside(m.Chunk, w.note)
+	if m.Note != nil {
+		o.Beside = beside(m.Chunk, m.Note)
 	}
 	t, err := s.store.Write(o)
 	switch {

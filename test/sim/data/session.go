@@ -121,6 +121,9 @@ func (m *mount) open(addr string) (*link.Conn, error) {
 	}
 	m.try++
 	open := &wire.SessionOpen{Session: m.session, Try: m.try, Host: m.host.name, Mount: "/mnt", Held: m.held()}
+	if m.session != 0 && !m.alive() {
+		open.Lapsed = max(time.Duration(w.Now-m.lease), 1)
+	}
 	sent := w.Now
 	answered, cond := false, seed.Cond{}
 	c.Start(open, nil, func(r *link.Reply) {
@@ -216,13 +219,10 @@ func (m *mount) ping(c *link.Conn) {
 // alive tells whether capabilities are good now.
 func (m *mount) alive() bool { return !m.Dead() && m.w.Now < m.lease }
 
-// held lists what must outlive the connection, and tells for how long the lease has run out.
+// held lists what must outlive the connection.
 func (m *mount) held() (list []wire.Held) {
 	for _, f := range m.sorted() {
 		list = append(list, wire.Held{Ino: f.ino, Rights: f.caps.Held(), Open: f.opens > 0})
-	}
-	if m.session != 0 && !m.alive() {
-		list = append(list, wire.Lapsed(time.Duration(m.w.Now-m.lease)))
 	}
 	return list
 }

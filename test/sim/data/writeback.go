@@ -115,13 +115,11 @@ func (f *file) carryOut(c *writeback.Chunk) {
 			f.m.w.crisis()
 			var reply wire.LeaseReply
 			fail := wire.LeaseFail{Ino: f.ino, Index: c.Index(), Chunk: s.Loc.Chunk, Version: s.Loc.Version, Failed: s.Failed}
-			var req wire.Message = &fail
-			if s.Whole {
+			if fail.Refill = s.Whole; s.Whole {
 				f.m.w.stats.Refills++
-				req = &wire.LeaseRefill{LeaseFail: fail}
 			}
-			f.m.w.Notef("%s: %T %+v", f.m.host, req, fail)
-			err := f.m.do(req, &reply, nil)
+			f.m.w.Notef("%s: LeaseFail %+v", f.m.host, fail)
+			err := f.m.do(&fail, &reply, nil)
 			c.Dropped(f.m.now(), &s, reply.Chunks, err)
 		}
 	}
@@ -147,9 +145,7 @@ func (f *file) send(c *writeback.Chunk, s *writeback.Step) {
 		if e.Chained {
 			m.Chain = replicas[1:]
 		}
-		var req wire.Message = m
-		if e.Note != nil {
-			req = &wire.NotedWrite{Write: *m, Note: *e.Note}
+		if m.Note = e.Note; e.Note != nil {
 			f.m.w.stats.Noted++
 			f.m.w.Notef("%s: notes %+v of file %d with chunk %v, version %v, on %v", f.m.host, *e.Note, f.ino, m.Chunk, m.Version, replicas)
 		}
@@ -161,7 +157,7 @@ func (f *file) send(c *writeback.Chunk, s *writeback.Step) {
 			if errs[i] != nil {
 				answered(r.Server, errs[i])
 			} else {
-				f.m.health.watched(conns[i], replicas, req, e.Data, func(reply *link.Reply) {
+				f.m.health.watched(conns[i], replicas, m, e.Data, func(reply *link.Reply) {
 					var a wire.WriteReply
 					err := reply.Decode(&a)
 					reply.Free()

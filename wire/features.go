@@ -1,0 +1,39 @@
+package wire
+
+import "github.com/varvefs/varve/codec"
+
+// Features are parts of the protocol and of the stored formats that not every released version has. The two ends of a
+// connection agree on those that both have in the handshake; link.Conn.Has reports them, and a Fields method sees them
+// through its codec. CONTRIBUTING.md shows how a message gets a new field.
+type Features uint64
+
+// The features. The numbers are on the wire: append only.
+const (
+	Trash         Features = 1 << iota // removed files are kept for a while
+	FileFlags                          // immutable, append-only and the like
+	Quotas                             // limits for directories, users and groups
+	Snapshots                          // chunks that several files have
+	Punches                            // lost chunks are taken from files
+	Maintenance                        // chunkservers may be away for a while
+	Disks                              // the changelog has the disks of chunkservers
+	CheckedCopies                      // snapshots follow all rules of cp -a
+	ExactQuotas                        // quotas count the filled pages of files, and open files without a name
+	TrashV2                            // the trash records which process removed a file
+	BindRoots                          // the master confines tools below Asker.Root
+	PeerNames                          // the called side gives its name in the handshake
+	Holes                              // images have the filled pages of sparse chunks
+	Notes                              // chunkservers store a Note with a write
+	CreateCaps                         // the master grants W on every new inode for which Make.Want asks
+	Negotiation                        // the handshake carries features, and messages have fields for what legacy.go lists
+
+	endOfFeatures
+)
+
+// Supported are the features of this version.
+const Supported = endOfFeatures - 1
+
+// Has reports whether all of want are there.
+func (f Features) Has(want Features) bool { return f&want == want }
+
+// has reports whether a message that goes through c has the fields that came with a feature.
+func has(c *codec.Codec, f Features) bool { return c.Has(uint64(f)) }
