@@ -90,6 +90,7 @@ var rooms = map[string][]string{
 	"master/internal/wait":      {"status"},
 	"master/internal/pipeline":  {"inode", "status", "wire", "master/state", "master/internal/wait"},
 	"master/internal/quota":     {"chunk", "inode", "status", "wire", "internal/units", "master/state", "master/internal/pipeline", "master/internal/rights", "master/internal/wait", "internal/class"},
+	"master/internal/snapshot":  {"chunk", "inode", "status", "wire", "master/state", "master/internal/pipeline", "master/internal/rights", "master/internal/trash", "master/internal/wait"},
 	"master/internal/rights":    {"inode", "status"},
 	"segment/internal/iosched":  {},
 }

@@ -37,15 +37,27 @@ func question(f func(l *loop, q *request, args []byte)) handler {
 	return handler{serve: func(l *loop, q *request) { f(l, q, q.m.(*wire.Admin).Args) }}
 }
 
-// askFor is question for a function that can answer at once.
-func askFor[Args, Answer any](f func(*loop, *request, Args) (*Answer, error)) handler {
+// askLater is question with decoded arguments. f sees to the answer, for instance with answerer.
+func askLater[Args any](f func(*loop, *request, *Args)) handler {
 	return question(func(l *loop, q *request, text []byte) {
 		var args Args
 		if err := decodeArgs(text, &args); err != nil {
 			l.refuse(q, err)
 			return
 		}
-		answer, err := f(l, q, args)
+		f(l, q, &args)
+	})
+}
+
+// answerer makes the function with which a part answers a tool's request.
+func answerer[Answer any](l *loop, q *request) func(*Answer, error) {
+	return func(answer *Answer, err error) { l.answer(q, answer, err) }
+}
+
+// askFor is question for a function that can answer at once.
+func askFor[Args, Answer any](f func(*loop, *request, Args) (*Answer, error)) handler {
+	return askLater(func(l *loop, q *request, args *Args) {
+		answer, err := f(l, q, *args)
 		l.answer(q, answer, err)
 	})
 }

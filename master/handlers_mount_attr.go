@@ -157,7 +157,7 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 		}
 		return
 	}
-	if l.heldBack(m.Ino) {
+	if l.snapshots.BehindBarrier(m.Ino) {
 		l.waits.Until(wait.For(wait.SnapshotTaken), q.again)
 		return
 	}
@@ -180,7 +180,7 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 		return nil, nil
 	}
 	c.done = c.finish(l, func(state.Result) wire.Message {
-		if l.heldBack(m.Ino) { // since it began to wait for others: it will ask again
+		if l.snapshots.BehindBarrier(m.Ino) { // since it began to wait for others: it will ask again
 			l.grant(c.s, m.Ino, inode.R)
 		} else {
 			l.grant(c.s, m.Ino, inode.R|inode.W)

@@ -99,7 +99,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		if err := l.quota.ReserveMake(c, m); err != nil {
 			return nil, err
 		}
-		lease := m.Lease && m.Open && m.What == inode.File && !l.lateComer(m)
+		lease := m.Lease && m.Open && m.What == inode.File && !l.snapshots.MadeBehindBarrier(m)
 		if lease {
 			// Without room for its first chunk the file is made all the same:
 			// the write will say what is wrong.
@@ -120,7 +120,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		reply.DirRights = l.grantAlone(c.s, m.Parent, m.Want)
 		reply.Attr = l.attr(res.Ino)
 		rights := rightsOfMade(m) &^ l.quota.Ungrantable(c.s.peer.Features(), res.Ino)
-		if l.lateComer(m) {
+		if l.snapshots.MadeBehindBarrier(m) {
 			rights &^= inode.W
 		}
 		reply.Rights = l.grant(c.s, res.Ino, rights)

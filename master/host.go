@@ -5,10 +5,24 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/internal/quota"
+	"github.com/varvefs/varve/master/internal/snapshot"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
+
+// resetParts replaces the parts that act on the tree: when a term of leadership ends, and when the state is replaced.
+func (l *loop) resetParts() {
+	if l.quota != nil {
+		l.snapshots.Close()
+		l.trash.close()
+	}
+	h := host{l}
+	l.quota = quota.New(quotaHost{h}, l.st)
+	l.snapshots = snapshot.New(snapshotHost{h}, l.st, l.quota, l.slog)
+	l.trash = newTrashKeeper(l)
+}
 
 // host is the loop as its parts see it: a pipeline.Host. A part that needs more has a type that embeds host, beside its
 // handlers.
@@ -18,6 +32,9 @@ func (h host) Now() time.Time     { return h.l.now }
 func (h host) Later(f func())     { h.l.later(f) }
 func (h host) Post(f func()) bool { return h.l.in.post(func(*loop) { f() }) }
 func (h host) Waits() *wait.Table { return h.l.waits }
+
+func (h host) InGrace() bool        { return h.l.inGrace() }
+func (h host) Forget(ino inode.Ino) { h.l.goneInode(ino) }
 
 func (h host) After(d time.Duration, f func()) { h.l.after(d, func() { h.Post(f) }) }
 
@@ -58,9 +75,4 @@ func (c *change) release() {
 		f()
 	}
 	c.deferred = nil
-}
-
-// answerer makes the function with which a part answers a tool's request.
-func answerer[Answer any](l *loop, q *request) func(*Answer, error) {
-	return func(answer *Answer, err error) { l.answer(q, answer, err) }
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/varvefs/varve/master/internal/history"
 	"github.com/varvefs/varve/master/internal/quota"
 	"github.com/varvefs/varve/master/internal/relay"
+	"github.com/varvefs/varve/master/internal/snapshot"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/locks"
@@ -88,7 +89,7 @@ type loop struct {
 	former    time.Time // of the last entry before this master led
 	locks     *locks.Table
 	quota     *quota.Manager
-	snaps     snapshots
+	snapshots *snapshot.Manager
 
 	trash *trashKeeper
 
@@ -268,7 +269,7 @@ func (l *loop) becomeReady() {
 	l.helm.Serve()
 	l.isReady.Store(true)
 	l.waits.Wake(wait.For(wait.Ready))
-	l.nextSnapshot()
+	l.snapshots.Resume()
 	l.waits.Wake(wait.For(wait.Leader))
 	l.tookOver()
 	l.describeSelf()
@@ -304,10 +305,7 @@ func (l *loop) clear() {
 	l.returning = 0
 	l.locks = locks.New()
 	l.chunks, l.lost = newChunkRoom(), reconcile.New()
-	l.quota = quota.New(quotaHost{host{l}}, l.st)
-	l.trash.close()
-	l.trash = newTrashKeeper(l)
-	l.snaps = snapshots{}
+	l.resetParts()
 }
 
 // die ends the loop because of an error that nothing can be done about.

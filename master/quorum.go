@@ -10,7 +10,6 @@ import (
 
 	"github.com/varvefs/varve/master/helm"
 	"github.com/varvefs/varve/master/image"
-	"github.com/varvefs/varve/master/internal/quota"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/voters"
 	"github.com/varvefs/varve/wire"
@@ -71,7 +70,7 @@ func (l *loop) reload(index uint64) error {
 		return err
 	}
 	l.st, l.index, l.term = st, meta.Index, meta.Term
-	l.quota = quota.New(quotaHost{host{l}}, l.st)
+	l.resetParts()
 	l.images.last, l.images.at, l.images.index = file, l.now, meta.Index
 	l.slog.Info("state taken over from an image", "file", file.Path, "index", index, "took", time.Since(begun).Round(time.Millisecond))
 	return nil

@@ -66,13 +66,8 @@ func (l *loop) askGetQuota(q *request, args wire.QuotaArgs) (*wire.QuotaInfo, er
 }
 
 // askSetQuota answers wire.AskSetQuota.
-func (l *loop) askSetQuota(q *request, text []byte) {
-	var args wire.QuotaArgs
-	if err := decodeArgs(text, &args); err != nil {
-		l.refuse(q, err)
-		return
-	}
-	l.quota.Set(l.caller(q, args.User), &args, answerer[wire.QuotaInfo](l, q))
+func (l *loop) askSetQuota(q *request, args *wire.QuotaArgs) {
+	l.quota.Set(l.caller(q, args.User), args, answerer[wire.QuotaInfo](l, q))
 }
 
 // askListQuotas answers wire.AskListQuotas.

@@ -110,14 +110,14 @@ var questions = map[string]*row{
 	wire.AskSet:       {handler: question((*loop).askSet), allow: modifies},
 	wire.AskSetFlags:  {handler: question((*loop).askSetFlags), allow: modifies, needs: wire.FileFlags},
 	wire.AskRepair:    {handler: question((*loop).askRepair), allow: modifies},
-	wire.AskCopyTree:  {handler: question((*loop).askCopyTree), allow: modifies},
-	wire.AskShare:     {handler: question((*loop).askShare), allow: modifies},
-	wire.AskDropCopy:  {handler: question((*loop).askDropCopy), allow: modifies},
+	wire.AskCopyTree:  {handler: sharing((*loop).askCopyTree), allow: modifies},
+	wire.AskShare:     {handler: sharing((*loop).askShare), allow: modifies},
+	wire.AskDropCopy:  {handler: sharing((*loop).askDropCopy), allow: modifies},
 
 	// Quotas.
 	wire.AskGetQuota:   {handler: askFor((*loop).askGetQuota), allow: inspects},
 	wire.AskListQuotas: {handler: askFor((*loop).askListQuotas), allow: inspects},
-	wire.AskSetQuota:   {handler: question((*loop).askSetQuota), allow: modifies | inGrace, needs: wire.Quotas},
+	wire.AskSetQuota:   {handler: askLater((*loop).askSetQuota), allow: modifies | inGrace, needs: wire.Quotas},
 
 	// The trash.
 	wire.AskTrashList:        {handler: withTrash(askFor(askTrashList)), allow: inspects},

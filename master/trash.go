@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/trash"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -16,9 +17,6 @@ const (
 	trashStep   = 512  // how many entries one op restores or gives up
 	trashLooked = 8192 // how many one turn of the loop looks at
 )
-
-// removedLink refuses to read a state.RemovedLink.
-var removedLink = status.Errorf(status.Access, "it is a removed name of a file that has others; restore it to read it")
 
 // trashKeeper is the leader's part in the trash. It makes the ops for removals, gives up what has expired, and goes on
 // with a directory that is being restored. All of its state is volatile.
@@ -160,7 +158,7 @@ func (k *trashKeeper) readable(q *request, ino inode.Ino) bool {
 		touch: func() []inode.Ino { return present(k.fileOfLink(ino)) },
 		op: func() (state.Op, error) {
 			if t := l.st.Trash(); t.Hollow(ino) && t.Fillable(ino) != status.OK {
-				return nil, removedLink
+				return nil, trash.ErrRemovedLink
 			}
 			return &state.FillLink{Ino: ino}, nil
 		},

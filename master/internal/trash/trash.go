@@ -12,7 +12,12 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
 )
+
+// ErrRemovedLink refuses to read a state.RemovedLink.
+var ErrRemovedLink = status.Errorf(status.Access,
+	"it is a removed name of a file that has others; restore it to read it")
 
 // Filter chooses entries. The zero value chooses all.
 type Filter struct {

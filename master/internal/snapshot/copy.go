@@ -1,0 +1,192 @@
+package snapshot
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+)
+
+// A step of a copy has as many items, which are inodes and chunks, as take about stepTime.
+const (
+	stepTime    = 3 * time.Millisecond
+	minStep     = 128
+	maxStep     = 8192
+	maxInFlight = 2 // steps in the changelog at once
+)
+
+// pacer chooses the size of steps.
+type pacer struct {
+	items   uint32  // of the next step
+	perItem float64 // nanoseconds
+}
+
+// size is the number of items of the next step.
+func (p *pacer) size() uint32 {
+	p.items = min(max(p.items, minStep), maxStep)
+	return p.items
+}
+
+// observe records how long a step took. That includes other requests of the same turn, and time without the processor,
+// so the estimate follows the fastest recent steps. Otherwise a busy machine would get more and more steps, each of
+// which has to be synced.
+func (p *pacer) observe(took time.Duration, items uint32) {
+	if items == 0 {
+		return
+	}
+	perItem := max(float64(took)/float64(items), 1)
+	if p.perItem > 0 {
+		perItem = min(perItem, p.perItem*1.05)
+	}
+	p.perItem = perItem
+	p.items = uint32(min(float64(stepTime)/perItem, float64(p.items)*1.5, maxStep))
+}
+
+// continueCopy logs the next step of the copy that is being made, or discarded.
+func (m *Manager) continueCopy() {
+	c, copying := m.st.Copying()
+	switch {
+	case !copying:
+		if m.inFlight == 0 {
+			m.host.Later(m.Resume)
+		}
+		return
+	case c.Whole && c.Failed == status.OK:
+		m.link(&c)
+		return
+	}
+	if m.inFlight < maxInFlight {
+		m.inFlight++
+		m.host.Log(&state.SnapshotStep{Most: m.pace.size()}, func(res state.Result, err error) {
+			m.inFlight--
+			if err != nil {
+				return // the next leader continues
+			}
+			m.pace.observe(m.host.TurnTime(), res.Count)
+			m.host.Later(m.continueCopy)
+		})
+	}
+	if m.inFlight < maxInFlight {
+		// In the next turn, so that the second step is synced while the first is applied, with other changes between.
+		m.host.Post(func() {
+			if !m.closed && m.inFlight > 0 {
+				m.continueCopy()
+			}
+		})
+	}
+}
+
+// errNamesChanged restarts a linker: the copy meets other names than those that were locked.
+var errNamesChanged = status.Errorf(status.Again, "names have changed")
+
+// linker is the change that links a complete copy into the tree: under its own name, and into the directories that
+// exist already.
+type linker struct {
+	m       *Manager
+	copied  *state.Copying
+	landing state.Landing
+	flushed bool  // W was revoked on landing.Kept
+	refused error // why the copy is discarded instead
+}
+
+// link starts a linker, unless there is one. It waits for the end of the grace period, since a mount that has not
+// returned may have cached that a name does not exist.
+func (m *Manager) link(copied *state.Copying) {
+	if m.linking || m.host.InGrace() {
+		return
+	}
+	m.linking = true
+	k := &linker{m: m, copied: copied}
+	if landing, code := m.st.Landing(); code == status.OK {
+		k.landing = landing
+	}
+	c := &pipeline.Change{Touch: k.touch, Op: k.op, Done: k.done, Fail: k.fail}
+	for _, n := range k.landing.Names {
+		c.Names = append(c.Names, pipeline.Name{Dir: n.Dir, Name: n.Name})
+	}
+	m.host.Submit(c)
+}
+
+func (k *linker) touch() []inode.Ino { return slices.Concat(k.landing.Replaced, k.landing.Restored) }
+
+func (k *linker) op(c pipeline.Pending) (state.Op, error) {
+	if !k.flushed { // a file that stays because it is unchanged may have dirty data in a mount
+		k.flushed = true
+		w := k.m.host.Waits().Group(c.Retry)
+		for _, ino := range k.landing.Kept {
+			k.m.host.Revoke(w, ino, inode.W)
+		}
+		if w.Waiting() {
+			return nil, wait.ErrWaiting
+		}
+	}
+	op, err := k.endOp(c)
+	if err != nil && !errors.Is(err, wait.ErrWaiting) && !errors.Is(err, errNamesChanged) {
+		k.refused = err
+		return &state.SnapshotEnd{Drop: true}, nil
+	}
+	return op, err
+}
+
+// endOp makes the operation that links the copy, if its names are still those that were locked and quotas have room.
+func (k *linker) endOp(c pipeline.Pending) (state.Op, error) {
+	m := k.m
+	now, code := m.st.Landing()
+	switch {
+	case code != status.OK:
+		return nil, code
+	case !slices.Equal(now.Names, k.landing.Names) || !slices.Equal(now.Restored, k.landing.Restored):
+		return nil, errNamesChanged
+	}
+	op, open := &state.SnapshotEnd{}, map[inode.Ino]bool{}
+	for _, ino := range now.Replaced {
+		for _, id := range m.host.OpenIn(ino) {
+			op.Open, open[ino] = append(op.Open, state.Opened{Ino: ino, Session: id}), true
+		}
+	}
+	for _, g := range m.st.SnapshotGrowth(func(ino inode.Ino) bool { return open[ino] }) {
+		own := g.Of == state.QuotaOf{Kind: state.UserQuota, ID: uint64(k.copied.Uid)} ||
+			g.Of == state.QuotaOf{Kind: state.GroupQuota, ID: uint64(k.copied.Gid)}
+		if g.Of.Kind != state.DirQuota && !own && k.copied.GivesAway {
+			continue // as with chown by root
+		}
+		if err := m.quotas.Reserve(c, g.Of, g.More); err != nil {
+			return nil, err
+		}
+	}
+	return op, nil
+}
+
+func (k *linker) done(res state.Result) {
+	m := k.m
+	if err := pipeline.Err(&res, k.refused); err != nil {
+		k.end(0, err)
+		return
+	}
+	m.host.TrashChanged(&res)
+	for _, ino := range k.landing.Replaced { // unless it has other names, or is open
+		if a, exists := m.st.Attr(ino); !exists || a.Flags&inode.Trashed != 0 && len(m.st.Holds(ino)) == 0 {
+			m.host.Forget(ino)
+		}
+	}
+	m.log.Info("snapshot made", "source", k.copied.Source, "copy", res.Ino)
+	k.end(res.Ino, nil)
+}
+
+func (k *linker) fail(err error) { k.end(0, err) }
+
+// end answers the tool, unless another linker has to try again.
+func (k *linker) end(ino inode.Ino, err error) {
+	m := k.m
+	m.linking = false
+	if r := m.current; r != nil && !errors.Is(err, errNamesChanged) {
+		r.leftOut = k.copied.LeftOut
+		r.finish(ino, err)
+	}
+	m.host.Later(m.continueCopy)
+}

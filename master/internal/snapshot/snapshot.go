@@ -1,0 +1,149 @@
+// Package snapshot drives, on the leading master, the requests that share chunks between files: it takes snapshots,
+// removes them, and appends the chunks of one file to another. Package state does the copying.
+//
+// A snapshot has a tree as it is at one instant, the same for all files, so mounts must first flush what they have
+// written below the source. The master revokes W there in rounds:
+//
+//  1. Without a barrier: a mount may acquire W again at once. Most dirty data leaves the mounts in this round.
+//  2. Behind the barrier: no mount is granted W below the source until the copy has begun, or for barrierTime.
+//
+// A program that writes meanwhile waits, as it does when another mount reads its file. Whatever it did before anything
+// that is in the snapshot is in there, too. The copy is then made in steps, between which other requests are served,
+// and at last it is linked into the tree. Snapshots are taken one after the other.
+//
+// The master's loop owns the Manager: there is no lock. Its state is volatile; a new leader finds an unfinished copy in
+// the tree and continues it.
+package snapshot
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
+)
+
+// Host is the master's loop.
+type Host interface {
+	pipeline.Host
+	// TurnTime is how long the current turn of the loop has taken so far.
+	TurnTime() time.Duration
+	// InGrace reports whether a mount has not returned to this new leader yet.
+	InGrace() bool
+	// RevokeWrites looks at a slice of all capabilities, from a cursor that begins at 0, and revokes W on the inodes
+	// that match. w waits for the answers. next is 0 after the last slice.
+	RevokeWrites(w *wait.Group, cursor uint32, match func(inode.Ino) bool) (next uint32, revoked bool)
+	// RecoverLease starts the recovery of a leased chunk, if its writer is gone.
+	RecoverLease(c *state.ChunkInfo)
+	// StartImage starts an image of the state, if one is due or requested. None can start during a copy.
+	StartImage()
+	// OpenIn lists the sessions that may have an inode open.
+	OpenIn(ino inode.Ino) []uint64
+	// Forget drops the capabilities and locks on an inode that no mount can reach any more.
+	Forget(ino inode.Ino)
+	// TrashChanged reports the result of an operation that may have moved files into or out of the trash.
+	TrashChanged(res *state.Result)
+}
+
+// Quotas is the part of quota.Manager that copies need.
+type Quotas interface {
+	Reserve(c pipeline.Pending, of state.QuotaOf, use inode.Usage) error
+	ReserveGrowth(c pipeline.Pending, ino inode.Ino, use inode.Usage) error
+}
+
+// Manager takes the snapshots of one state, for one term of leadership.
+type Manager struct {
+	host   Host
+	st     *state.State
+	quotas Quotas
+	log    *slog.Logger
+
+	queue   []*request
+	current *request  // nil: there is no copy, or no tool waits for it
+	barrier inode.Ino // no mount is granted W below it; 0: there is none
+
+	pace     pacer
+	inFlight int  // steps of the copy in the changelog
+	linking  bool // the copy is complete, and the change that links it has begun
+	closed   bool
+}
+
+// request is one wire.AskCopyTree.
+type request struct {
+	m       *Manager
+	args    *wire.CopyArgs
+	answer  func(*wire.CopyReply, error)
+	source  inode.Ino
+	since   time.Time
+	raised  time.Time // when the barrier was; zero: the next round has none
+	revoked bool      // this round has found a writer
+	leftOut uint64
+}
+
+// New makes a Manager. Resume sets it going.
+func New(host Host, st *state.State, quotas Quotas, log *slog.Logger) *Manager {
+	return &Manager{host: host, st: st, quotas: quotas, log: log}
+}
+
+// Close abandons all snapshots when the master is deposed. Their tools ask the next leader.
+func (m *Manager) Close() { m.closed, m.current = true, nil }
+
+// Take answers wire.AskCopyTree: it takes a snapshot, after those that were requested earlier.
+func (m *Manager) Take(args *wire.CopyArgs, answer func(*wire.CopyReply, error)) {
+	r := &request{m: m, args: args, answer: answer, source: inode.Ino(args.Source), since: m.host.Now()}
+	if r.repeated() {
+		return
+	}
+	if c, copying := m.st.Copying(); copying && m.current == nil && c.Time == args.Time && c.Source == r.source {
+		m.current = r // the previous leader began it
+		return
+	}
+	m.queue = append(m.queue, r)
+	m.Resume()
+}
+
+// Resume continues an unfinished copy, or starts the next snapshot. The loop calls it when it begins to serve, and when
+// the grace period ends.
+func (m *Manager) Resume() {
+	if _, copying := m.st.Copying(); copying {
+		m.continueCopy()
+		return
+	}
+	if m.current != nil || len(m.queue) == 0 {
+		return
+	}
+	m.host.StartImage()
+	r := m.queue[0]
+	m.queue = m.queue[1:]
+	if r.repeated() {
+		m.host.Later(m.Resume)
+		return
+	}
+	m.current = r
+	r.round()
+}
+
+// repeated answers a request whose snapshot exists already, because the first answer was lost with a leader.
+func (r *request) repeated() bool {
+	ino, found := r.m.st.Lookup(inode.Ino(r.args.Parent), r.args.Name)
+	if a, _ := r.m.st.Attr(ino); !found || a.Btime != r.args.Time || a.Extra&inode.Snapshot == 0 {
+		return false
+	}
+	r.answer(&wire.CopyReply{Ino: uint64(ino)}, nil)
+	return true
+}
+
+// finish answers the current request, and starts the next one.
+func (r *request) finish(ino inode.Ino, err error) {
+	m := r.m
+	if m.current != r {
+		return
+	}
+	m.liftBarrier()
+	m.current = nil
+	r.answer(&wire.CopyReply{Ino: uint64(ino), LeftOut: r.leftOut}, err)
+	m.host.Later(m.Resume)
+}

@@ -1,0 +1,264 @@
+package snapshot
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/internal/pipeline/pipelinetest"
+	"github.com/varvefs/varve/master/internal/rights"
+	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// fixture is a Manager, its host and its quotas, with the files src/f and outside.
+type fixture struct {
+	*pipelinetest.Host
+	m             *Manager
+	file, outside inode.Ino
+
+	grace     bool
+	quotaErr  error
+	recovered []chunk.ID
+	forgotten []inode.Ino
+}
+
+func newFixture(t *testing.T) *fixture {
+	f := &fixture{Host: pipelinetest.New(t)}
+	f.Mkdir("src")
+	f.file, f.outside = f.Create("src/f", 0, 10), f.Create("outside", 0, 0)
+	f.lead()
+	return f
+}
+
+func (f *fixture) lead() { f.m = New(f, f.State, f, slog.New(slog.DiscardHandler)) }
+
+func (f *fixture) TurnTime() time.Duration         { return stepTime }
+func (f *fixture) InGrace() bool                   { return f.grace }
+func (f *fixture) RecoverLease(c *state.ChunkInfo) { f.recovered = append(f.recovered, c.ID) }
+func (f *fixture) StartImage()                     {}
+func (f *fixture) OpenIn(inode.Ino) []uint64       { return nil }
+func (f *fixture) Forget(ino inode.Ino)            { f.forgotten = append(f.forgotten, ino) }
+func (f *fixture) TrashChanged(*state.Result)      {}
+
+func (f *fixture) Reserve(pipeline.Pending, state.QuotaOf, inode.Usage) error   { return f.quotaErr }
+func (f *fixture) ReserveGrowth(pipeline.Pending, inode.Ino, inode.Usage) error { return f.quotaErr }
+
+// RevokeWrites has two slices, and all capabilities are in the second.
+func (f *fixture) RevokeWrites(w *wait.Group, cursor uint32, match func(inode.Ino) bool) (next uint32, revoked bool) {
+	if cursor == 0 {
+		return 1, false
+	}
+	for ino, held := range f.Caps {
+		if held&inode.W != 0 && match(ino) {
+			f.Revoke(w, ino, inode.W)
+			revoked = true
+		}
+	}
+	return 0, revoked
+}
+
+// outcome is the answer to a request. err is wait.ErrWaiting until that has come.
+type outcome[Reply any] struct {
+	f     *fixture
+	reply *Reply
+	err   error
+}
+
+func expect[Reply any](f *fixture) *outcome[Reply] {
+	return &outcome[Reply]{f: f, err: wait.ErrWaiting}
+}
+
+func (o *outcome[Reply]) answer(reply *Reply, err error) { o.reply, o.err = reply, err }
+
+func (o *outcome[Reply]) want(err error) *Reply {
+	o.f.T.Helper()
+	if o.f.Run(); !errors.Is(o.err, err) {
+		o.f.T.Fatalf("got %v, want %v", o.err, err)
+	}
+	return o.reply
+}
+
+func (f *fixture) take(name string) *outcome[wire.CopyReply] {
+	o := expect[wire.CopyReply](f)
+	f.m.Take(&wire.CopyArgs{Source: uint64(f.At("src")), Parent: uint64(inode.Root), Name: name, Time: 42}, o.answer)
+	return o
+}
+
+func (f *fixture) stepUntil(what string, ok func() bool) {
+	f.T.Helper()
+	for !ok() {
+		if !f.Step() {
+			f.T.Fatalf("never happened: %s", what)
+		}
+	}
+}
+
+func (f *fixture) copying() bool {
+	_, copying := f.State.Copying()
+	return copying
+}
+
+// stallBehindBarrier gives the mount W on the file just before the barrier, and has it answer no revocation.
+func (f *fixture) stallBehindBarrier() {
+	f.T.Helper()
+	f.stepUntil("the barrier is raised", func() bool { return f.m.BehindBarrier(f.file) })
+	f.Caps[f.file], f.Stalled = inode.W, true
+}
+
+func TestBarrier(t *testing.T) {
+	f := newFixture(t)
+	f.Caps[f.file], f.Caps[f.outside], f.Stalled = inode.W, inode.W, true
+	o := f.take("copy")
+	if o.want(wait.ErrWaiting); f.m.BehindBarrier(f.file) {
+		t.Fatal("the first round has a barrier")
+	}
+	f.Stalled = false
+	f.stallBehindBarrier()
+	o.want(wait.ErrWaiting)
+	src := f.At("src")
+	if f.m.BehindBarrier(f.outside) || !f.m.MadeBehindBarrier(&wire.Make{Parent: src}) ||
+		f.m.MadeBehindBarrier(&wire.Make{Parent: src, Early: wire.Early{Time: 1}}) || len(f.Logged) > 0 {
+		t.Fatalf("the barrier is at %d, and %v was logged", f.m.barrier, f.Logged)
+	}
+	woken := false
+	f.Waits().Until(wait.For(wait.SnapshotTaken), func() { woken = true })
+	f.Stalled = false
+	if r := o.want(nil); inode.Ino(r.Ino) != f.At("copy") || f.At("copy/f") == 0 {
+		t.Fatalf("the answer is %+v", r)
+	}
+	if !woken || f.m.BehindBarrier(f.file) || f.Caps[f.file] != 0 || f.Caps[f.outside] != inode.W {
+		t.Fatalf("woken: %v; the barrier is at %d; the mount holds %v", woken, f.m.barrier, f.Caps)
+	}
+}
+
+func TestBarrierIsLiftedForSlowMount(t *testing.T) {
+	f := newFixture(t)
+	o := f.take("copy")
+	f.stallBehindBarrier()
+	if f.Advance(barrierTime); f.m.BehindBarrier(f.file) {
+		t.Fatal("writers still wait")
+	}
+	f.Advance(quiesceLimit)
+	f.Stalled = false
+	o.want(status.Busy)
+	f.take("next").want(nil)
+}
+
+func TestLeaseDelaysSnapshot(t *testing.T) {
+	f := newFixture(t)
+	ino := f.Apply(&state.Make{Parent: f.At("src"), Name: "g", What: inode.File, Lease: true}).Ino
+	o := f.take("copy")
+	if o.want(wait.ErrWaiting); len(f.recovered) != 1 || f.m.BehindBarrier(ino) {
+		t.Fatalf("recovered %v; the barrier is at %d", f.recovered, f.m.barrier)
+	}
+	f.Finish(ino, 1)
+	f.Advance(leaseRetry)
+	o.want(nil)
+}
+
+func TestNewLeaderContinues(t *testing.T) {
+	f := newFixture(t)
+	for i := range 10 * minStep {
+		f.Create(fmt.Sprint("src/", i), 0, 0)
+	}
+	lost := f.take("copy")
+	f.stepUntil("the copy begins", f.copying)
+	f.m.Close()
+	f.Depose()
+	lost.want(wait.ErrWaiting)
+
+	f.grace = true
+	f.lead()
+	f.m.Resume()
+	again := f.take("copy")
+	if again.want(wait.ErrWaiting); f.At("copy") != 0 {
+		t.Fatal("the copy was linked during the grace period")
+	}
+	f.grace = false
+	f.m.Resume()
+	ino, logged := again.want(nil).Ino, len(f.Logged)
+	if f.take("copy").want(nil).Ino != ino || len(f.Logged) != logged || f.At("copy/1279") == 0 {
+		t.Fatalf("a repeated request has logged %v", f.Logged[logged:])
+	}
+}
+
+func TestCopyBeyondQuotaIsDiscarded(t *testing.T) {
+	f := newFixture(t)
+	f.Apply(&state.SetQuota{Of: state.QuotaOf{Kind: state.UserQuota}, Limits: state.HardLimit(inode.UsedInodes)})
+	inodes := f.State.Totals().Inodes
+	f.quotaErr = status.QuotaExceeded
+	first, second := f.take("a"), f.take("b")
+	first.want(status.QuotaExceeded)
+	second.want(status.QuotaExceeded)
+	if got := f.State.Totals().Inodes; got != inodes || f.copying() {
+		t.Fatalf("%d inodes, want %d", got, inodes)
+	}
+}
+
+func TestPacer(t *testing.T) {
+	var p pacer
+	for range 20 {
+		p.observe(time.Duration(p.size())*time.Microsecond, p.size())
+	}
+	if p.size() != 3000 {
+		t.Fatalf("%d items of 1 µs in a step", p.size())
+	}
+	if p.observe(time.Second, p.size()); p.size() < 2800 {
+		t.Fatalf("%d items after one slow turn", p.size())
+	}
+}
+
+func TestRemove(t *testing.T) {
+	f := newFixture(t)
+	remove := func(name string, part bool) *outcome[wire.DropReply] {
+		o := expect[wire.DropReply](f)
+		f.m.Remove(&rights.Caller{Tree: f.State}, &wire.DropArgs{Parent: uint64(inode.Root), Name: name, Part: part}, o.answer)
+		return o
+	}
+	f.take("whole").want(nil)
+	f.take("changed").want(nil)
+	f.Create("changed/new", 0, 0)
+	file := f.At("whole/f")
+	if r := remove("whole", false).want(nil); r.Removed != 2 || f.At("whole") != 0 || !slices.Contains(f.forgotten, file) {
+		t.Fatalf("%+v; forgotten are %v", r, f.forgotten)
+	}
+	if remove("changed", false).want(status.Perm); f.At("changed/f") == 0 {
+		t.Fatal("a refused removal has removed a file")
+	}
+	if r := remove("changed", true).want(nil); r.Removed != 1 || r.Left != 2 || f.At("changed/new") == 0 {
+		t.Fatalf("of a changed snapshot: %+v", r)
+	}
+	remove("none", false).want(status.NotFound)
+}
+
+func TestShare(t *testing.T) {
+	f := newFixture(t)
+	share := func(uid uint32, args wire.ShareArgs) *outcome[wire.ShareReply] {
+		o := expect[wire.ShareReply](f)
+		args.From, args.To = uint64(f.file), uint64(f.outside)
+		f.m.Share(&ShareRequest{
+			Args: &args, Answer: o.answer,
+			Caller:        func() *rights.Caller { return &rights.Caller{Tree: f.State, Cred: inode.Cred{Uid: uid, Gid: uid}} },
+			AwaitRecovery: func(pipeline.Pending, inode.Ino) error { return nil },
+		})
+		return o
+	}
+	for _, want := range []uint64{10, chunk.Size + 10} {
+		if r := share(0, wire.ShareArgs{}).want(nil); r.Size != want {
+			t.Fatalf("%d bytes after an append, want %d", r.Size, want)
+		}
+	}
+	share(7, wire.ShareArgs{}).want(status.Access)
+	share(0, wire.ShareArgs{At: new(int64(0))}).want(status.Invalid)
+	f.quotaErr = status.QuotaExceeded
+	share(0, wire.ShareArgs{}).want(status.QuotaExceeded)
+}
