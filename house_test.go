@@ -93,6 +93,8 @@ var rooms = map[string][]string{
 	"master/internal/snapshot":  {"chunk", "inode", "status", "wire", "master/state", "master/internal/pipeline", "master/internal/rights", "master/internal/trash", "master/internal/wait"},
 	"master/internal/rights":    {"inode", "status"},
 	"segment/internal/iosched":  {},
+
+	"master/internal/trashkeeper": {"chunk", "inode", "status", "wire", "master/state", "master/internal/pipeline", "master/internal/rights", "master/internal/trash", "master/internal/wait"},
 }
 
 // losslessJSON stands in for encoding/json, so every room may import it.

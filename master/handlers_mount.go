@@ -24,9 +24,7 @@ func (l *loop) settled(q *request, inos ...inode.Ino) bool {
 		if l.caps.Others(ino, sessionID(q.s))&inode.W != 0 {
 			l.revokeAll(w, q.s, ino, inode.W)
 		}
-		if l.trash.filling(ino) {
-			l.trash.whenFilled(w.Add())
-		}
+		l.trash.AwaitRestore(w, ino)
 	}
 	if !w.Waiting() {
 		for _, ino := range inos {

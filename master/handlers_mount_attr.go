@@ -37,7 +37,7 @@ func (l *loop) attrReply(s *session, ino inode.Ino) *wire.AttrReply {
 func (l *loop) changeAttr(q *request, once wire.Once, ino inode.Ino, op state.Op) *change {
 	c := l.change(q, once)
 	c.touch = func() []inode.Ino { return []inode.Ino{ino} }
-	c.op = func() (state.Op, error) { return op, l.changeable(c.s, ino) }
+	c.op = func() (state.Op, error) { return op, l.trash.CheckWritable(c.s.id, ino) }
 	c.done = c.finish(l, func(state.Result) wire.Message { return l.attrReply(c.s, ino) })
 	return c
 }
@@ -54,7 +54,7 @@ func (l *loop) setAttr(q *request, m *wire.SetAttr) {
 	}
 	c := l.changeAttr(q, m.Once, m.Ino, op)
 	c.op = func() (state.Op, error) {
-		if err := l.changeable(c.s, m.Ino); err != nil {
+		if err := l.trash.CheckWritable(c.s.id, m.Ino); err != nil {
 			return nil, err
 		}
 		if m.Valid&(wire.SetSize|wire.SetMtime|wire.SetMtimeNow) != 0 {
@@ -168,7 +168,7 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 	c := l.change(q, wire.Once{})
 	c.touch = func() []inode.Ino { return []inode.Ino{m.Ino} }
 	c.op = func() (state.Op, error) {
-		if err := l.changeable(c.s, m.Ino); err != nil {
+		if err := l.trash.CheckWritable(c.s.id, m.Ino); err != nil {
 			return nil, err
 		}
 		if err := l.mayResize(c, m.Ino, math.MaxUint64); err != nil {

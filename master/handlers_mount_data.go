@@ -94,7 +94,7 @@ func (l *loop) layout(q *request, m *wire.Layout) {
 		l.refuse(q, status.Errorf(status.Stale, "inode %d", m.Ino))
 		return
 	}
-	if !l.trash.readable(q, m.Ino) {
+	if !l.hasChunks(q, m.Ino) {
 		return
 	}
 	count := min(m.Count, maxChunks)
@@ -120,7 +120,7 @@ func (l *loop) nextChunk(q *request, m *wire.NextChunk) {
 		l.refuse(q, status.Errorf(status.Stale, "inode %d", m.Ino))
 		return
 	}
-	if !l.trash.readable(q, m.Ino) {
+	if !l.hasChunks(q, m.Ino) {
 		return
 	}
 	reply := &wire.NextChunkReply{Index: wire.NoChunk}

@@ -2,6 +2,7 @@ package master
 
 import (
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/trashkeeper"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -25,10 +26,10 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 		l.refuse(q, status.NameTooLong)
 		return
 	}
-	if !l.settled(q, m.Parent) || !l.trash.settled(q, m.Parent, m.Name) {
+	if !l.settled(q, m.Parent) || !l.trashSettled(q, m.Parent, m.Name) {
 		return // its names are being changed by another mount that alone knows them
 	}
-	if l.trash.lookup(q, m) {
+	if l.lookupTrash(q, m) {
 		return
 	}
 	ino, found := l.st.Lookup(m.Parent, m.Name)
@@ -54,7 +55,7 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 // grantNames grants D on a directory. Marks on the directory do not matter: they
 // are about its attributes and about names that are locked one by one.
 func (l *loop) grantNames(s *session, dir inode.Ino) inode.Rights {
-	if !l.caps.Revoking(dir, s.id) && !l.inGrace() && l.trash.grantable(s, dir, inode.D) != 0 {
+	if !l.caps.Revoking(dir, s.id) && !l.inGrace() && l.trash.Grantable(s.id, dir, inode.D) != 0 {
 		l.caps.Add(dir, s.id, inode.D)
 	}
 	return l.caps.Holds(dir, s.id)
@@ -167,10 +168,10 @@ func (l *loop) remove(q *request, m *wire.Remove) {
 	c.touch = func() []inode.Ino { return present(target()) }
 	c.op = func() (state.Op, error) {
 		hold := l.openIn(target(), c.s, m.Ino, m.Open)
-		return l.trash.discard(&state.Remove{Parent: m.Parent, Name: m.Name, Dir: m.Dir, Hold: hold, Time: m.Time}, m.By), nil
+		return l.trash.RemoveOp(&state.Remove{Parent: m.Parent, Name: m.Name, Dir: m.Dir, Hold: hold, Time: m.Time}, m.By), nil
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
-		l.trash.changed(&res)
+		l.trash.Changed(&res)
 		reply := &wire.RemoveReply{Attr: l.last(&res, res.Ino), Orphan: res.Orphan && l.holdsOrphan(c.s, res.Ino), Parent: l.attr(m.Parent)}
 		reply.Rights = l.lostName(c.s, res.Ino)
 		reply.DirRights = l.grantAlone(c.s, m.Parent, m.Want)
@@ -233,7 +234,7 @@ func (l *loop) holdsOrphan(s *session, ino inode.Ino) bool {
 // forgets all about one that is gone, or in the trash and open nowhere.
 func (l *loop) lostName(s *session, ino inode.Ino) inode.Rights {
 	a, exists := l.st.Attr(ino)
-	if exists && (a.Flags&inode.Trashed == 0 || len(l.st.Holds(ino)) > 0 || l.writes(s, ino)) {
+	if exists && (a.Flags&inode.Trashed == 0 || len(l.st.Holds(ino)) > 0 || l.trash.StillWritten(s.id, ino)) {
 		return l.caps.Holds(ino, s.id)
 	}
 	l.goneInode(ino)
@@ -256,9 +257,9 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 	replaced := func() inode.Ino { ino, _ := l.st.Lookup(m.NewParent, m.NewName); return ino }
 	c.touch = func() []inode.Ino {
 		moved, _ := l.st.Lookup(m.Parent, m.Name)
-		return present(moved, replaced(), l.trash.fileOfLink(moved))
+		return present(moved, replaced(), l.trash.LinkTarget(moved))
 	}
-	var out moveOut
+	var out trashkeeper.MoveOut
 	c.op = func() (state.Op, error) {
 		op := &state.Rename{Parent: m.Parent, Name: m.Name, NewParent: m.NewParent, NewName: m.NewName, Flags: m.Flags, Time: m.Time}
 		op.Hold = l.openIn(replaced(), c.s, m.Ino, m.Open)
@@ -267,13 +268,13 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 		}
 		moved, _ := l.st.Lookup(m.Parent, m.Name)
 		if e, restores := l.st.Trash().Entry(moved); restores {
-			return l.trash.replace(op, m.By), out.allow(l, c, &e, m.NewParent)
+			return l.trash.RenameOp(op, m.By), l.trash.AdmitMove(c, &out, &e, m.NewParent)
 		}
-		return l.trash.replace(op, m.By), l.quota.ReserveRename(c, m)
+		return l.trash.RenameOp(op, m.By), l.quota.ReserveRename(c, m)
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
 		l.quota.Renamed(res.Ino, m)
-		l.trash.changed(&res)
+		l.trash.Changed(&res)
 		reply := &wire.RenameReply{Moved: l.attr(res.Ino), Parent: l.attr(m.Parent), NewParent: l.attr(m.NewParent)}
 		reply.Rights = l.grant(c.s, res.Ino, inode.R)
 		if res.Gone != 0 {
@@ -333,7 +334,7 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 		limit = min(limit, int(m.Max))
 	}
 	reply := &wire.ReadDirReply{Parent: l.st.ParentOf(m.Ino), End: true}
-	if !l.settled(q, m.Ino) || !l.trash.settled(q, m.Ino, "") {
+	if !l.settled(q, m.Ino) || !l.trashSettled(q, m.Ino, "") {
 		return
 	}
 	if q.s != nil && l.st.Mirrors(m.Ino) == q.s.root {

@@ -170,7 +170,7 @@ func (l *loop) askSet(q *request, text []byte) {
 	want, has := uint32(args.Goal), func(a *inode.Attr) uint32 { return uint32(a.Goal) }
 	set := state.SetMany{Valid: inode.SetGoal, Goal: args.Goal}
 	if args.Trash != nil {
-		if err := l.trash.mayKeepFor(args.Owner, *args.Trash); err != nil {
+		if err := l.trash.CheckTrashTime(args.Owner, *args.Trash); err != nil {
 			l.refuse(q, err)
 			return
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/quota"
 	"github.com/varvefs/varve/master/internal/snapshot"
+	"github.com/varvefs/varve/master/internal/trashkeeper"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
@@ -16,12 +17,14 @@ import (
 func (l *loop) resetParts() {
 	if l.quota != nil {
 		l.snapshots.Close()
-		l.trash.close()
+		l.trash.Close()
 	}
 	h := host{l}
 	l.quota = quota.New(quotaHost{h}, l.st)
 	l.snapshots = snapshot.New(snapshotHost{h}, l.st, l.quota, l.slog)
-	l.trash = newTrashKeeper(l)
+	l.trash = trashkeeper.New(trashHost{h}, l.st, l.quota, trashkeeper.Config{
+		NoReclaim: l.cfg.KeepTrash, MaxTime: l.cfg.TrashTimeMax, Log: l.slog,
+	})
 }
 
 // host is the loop as its parts see it: a pipeline.Host. A part that needs more has a type that embeds host, beside its

@@ -16,6 +16,7 @@ import (
 	"github.com/varvefs/varve/master/internal/quota"
 	"github.com/varvefs/varve/master/internal/relay"
 	"github.com/varvefs/varve/master/internal/snapshot"
+	"github.com/varvefs/varve/master/internal/trashkeeper"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/locks"
@@ -90,8 +91,7 @@ type loop struct {
 	locks     *locks.Table
 	quota     *quota.Manager
 	snapshots *snapshot.Manager
-
-	trash *trashKeeper
+	trash     *trashkeeper.Keeper
 
 	// Chunks and chunkservers.
 	chunks *chunkRoom
@@ -196,7 +196,7 @@ func (l *loop) tick() {
 		l.quota.Tick()
 		l.runSoon()
 		l.chunkTick()
-		l.trash.tick()
+		l.trash.Tick()
 	}
 	l.imageTick()
 	l.followed()
@@ -325,7 +325,7 @@ func (l *loop) shutdown() {
 	l.isReady.Store(false)
 	close(l.images.hurry)
 	l.in.close()
-	defer l.trash.close()
+	defer l.trash.Close()
 	if l.killed || l.err != nil {
 		return
 	}

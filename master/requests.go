@@ -77,8 +77,8 @@ var requests = map[wire.Kind]*row{
 	wire.KindStatFS:   {handler: message((*loop).statFS), allow: mounts | tools | readOnly | inGrace},
 	wire.KindStatDir:  {handler: message((*loop).statDir), allow: mounts | readOnly | inGrace},
 	wire.KindBorrow:   {handler: message((*loop).borrow), allow: mounts | readOnly},
-	wire.KindHasRoom:  {handler: message(func(l *loop, q *request, m *wire.HasRoom) { l.trash.space.hasRoom(q, m) }), allow: mounts | readOnly},
-	wire.KindMakeRoom: {handler: message(func(l *loop, q *request, m *wire.MakeRoom) { l.trash.space.makeRoom(q, m) }), allow: mounts},
+	wire.KindHasRoom:  {handler: message((*loop).hasRoom), allow: mounts | readOnly},
+	wire.KindMakeRoom: {handler: message((*loop).makeRoom), allow: mounts},
 
 	// Chunkservers.
 	wire.KindRegister: {handler: message((*loop).register), allow: chunkservers | inGrace, standby: message((*loop).standbyRegister)},
@@ -122,10 +122,10 @@ var questions = map[string]*row{
 	// The trash.
 	wire.AskTrashList:        {handler: withTrash(askFor(askTrashList)), allow: inspects},
 	wire.AskTrashFiles:       {handler: askFor(askTrashFiles), allow: inspects},
-	wire.AskTrashRestore:     {handler: withTrash(question(askTrashRestore)), allow: modifies},
-	wire.AskTrashRestoreSome: {handler: withTrash(question(askTrashRestore)), allow: modifies},
-	wire.AskTrashPurge:       {handler: withTrash(question(askTrashPurge)), allow: modifies},
-	wire.AskTrashPurgeSome:   {handler: withTrash(question(askTrashPurge)), allow: modifies},
+	wire.AskTrashRestore:     {handler: withTrash(askLater(askTrashRestore)), allow: modifies},
+	wire.AskTrashRestoreSome: {handler: withTrash(askLater(askTrashRestore)), allow: modifies},
+	wire.AskTrashPurge:       {handler: withTrash(askLater(askTrashPurge)), allow: modifies},
+	wire.AskTrashPurgeSome:   {handler: withTrash(askLater(askTrashPurge)), allow: modifies},
 
 	// The state of the cluster.
 	wire.AskStatus:     {handler: question((*loop).askStatus), allow: operates | anyMaster},

@@ -133,7 +133,7 @@ func (l *loop) grant(s *session, ino inode.Ino, want inode.Rights) inode.Rights 
 			want &^= inode.R
 		}
 	}
-	want = l.trash.grantable(s, ino, want)
+	want = l.trash.Grantable(s.id, ino, want)
 	if got := l.caps.Grant(ino, s.id, want); got&inode.R != 0 {
 		delete(s.open, ino)
 	}

@@ -22,7 +22,7 @@ type snapshotHost struct{ host }
 
 func (h snapshotHost) TurnTime() time.Duration        { return h.l.time().Sub(h.l.now) }
 func (h snapshotHost) OpenIn(ino inode.Ino) []uint64  { return h.l.openIn(ino, nil, ino, false) }
-func (h snapshotHost) TrashChanged(res *state.Result) { h.l.trash.changed(res) }
+func (h snapshotHost) TrashChanged(res *state.Result) { h.l.trash.Changed(res) }
 
 func (h snapshotHost) RevokeWrites(w *wait.Group, cursor uint32, match func(inode.Ino) bool) (uint32, bool) {
 	type writer struct {

@@ -41,7 +41,7 @@ func (l *loop) ownStatus() *wire.Status {
 	}
 	t := l.st.Totals()
 	s.Inodes = wire.InodeStatus{Total: t.Inodes, Files: t.Files, Dirs: t.Dirs, Orphans: t.Orphans, Bytes: t.Length}
-	s.Trash = l.trash.status()
+	s.Trash = l.trash.Status()
 	return s
 }
 
@@ -247,7 +247,7 @@ func (l *loop) measure() {
 		aliases: float64(l.st.Aliases()),
 		index:   float64(l.index), imageIndex: float64(l.images.last.Index), leaderFigures: notLeaderFigures(),
 	}
-	if trash := l.trash.status(); trash != nil {
+	if trash := l.trash.Status(); trash != nil {
 		f.trashInodes, f.trashBytes = float64(trash.Inodes), float64(trash.Real)
 	}
 	var p placement.Stats

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/trashkeeper"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -27,7 +28,7 @@ func TestTrashExpires(t *testing.T) {
 	m := startMaster(t, cfg)
 	a := newMount(t, m).keepAlive()
 	d := a.mkdir(inode.Root, "d")
-	const files = 2 * trashStep
+	const files = 2 * trashkeeper.BatchSize
 	var last inode.Ino
 	for i := range files {
 		last = a.mkfile(d.Ino, fmt.Sprint(i)).Ino
@@ -57,7 +58,7 @@ func TestTrashYields(t *testing.T) {
 		}
 		look := func() uint64 {
 			wanted := make(chan uint64)
-			m.in.post(func(l *loop) { l.trash.space.look(); wanted <- l.trash.space.wanted })
+			m.in.post(func(l *loop) { wanted <- l.trash.CheckSpace() })
 			return <-wanted
 		}
 		look()
@@ -143,7 +144,7 @@ func TestLongestTrashTime(t *testing.T) {
 
 // TestMoveOutOfTrashNeedsQuota: all owners in a directory need room, however large it is, but not for what stays.
 func TestMoveOutOfTrashNeedsQuota(t *testing.T) {
-	const files = trashLooked + 1
+	const files = trashkeeper.StepsPerTurn + 1
 	cfg := testConfig(t, t.TempDir())
 	cfg.TrashTime = time.Hour
 	a := quotaMount(t, startMaster(t, cfg))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/trashkeeper"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -29,7 +30,7 @@ func TestTrashWorkThatOutlastsItsPart(t *testing.T) {
 				b.getattr(d)
 			}
 			b.mu.Lock()
-			b.before = func(wire.RecallItem) { time.Sleep(trashPart + 10*time.Millisecond) } // that long is the point
+			b.before = func(wire.RecallItem) { time.Sleep(trashkeeper.PartTime + 10*time.Millisecond) } // that long is the point
 			b.mu.Unlock()
 			var restored []string
 			for more := true; more; {

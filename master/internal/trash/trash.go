@@ -1,9 +1,9 @@
 // Package trash plans what is done with the trash: which entries a path means, which of them a user may list, restore
 // and purge, what that adds to quotas, and which are given up when space is short.
 //
-// It reads the state and changes nothing; package master logs what it plans. The trash may have millions of entries,
-// so each plan is a sequence that also yields after each entry which it passes over. Between two steps the loop serves
-// others, and the state may change: plans keep inode numbers and places, and look again.
+// It reads the state and changes nothing; package trashkeeper logs what it plans. The trash may have millions of
+// entries, so each plan is a sequence that also yields after each entry which it passes over. Between two steps the
+// loop serves others, and the state may change: plans keep inode numbers and places, and look again.
 package trash
 
 import (

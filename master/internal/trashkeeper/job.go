@@ -1,0 +1,213 @@
+package trashkeeper
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/trash"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+const (
+	// PartTime is how long a job works before it answers. The tool then asks for the next part.
+	PartTime = 200 * time.Millisecond
+	// maxErrors is how many errors one answer has at most.
+	maxErrors = 100
+)
+
+// job restores or purges what a tool has named, one batch of entries after the other; between them the loop serves other
+// requests. After PartTime it answers, and parks its plan for the next request.
+type job struct {
+	k       *Keeper
+	session uint64
+	args    *wire.TrashWorkArgs
+	answer  func(*wire.TrashWorkReply, error)
+	restore bool // or else purge
+	until   time.Time
+
+	query  trash.Query // of the path or inode that it works on
+	plan   *plan       // nil: the next path or inode has not begun
+	reply  wire.TrashWorkReply
+	errors int
+}
+
+// Restore answers wire.AskTrashRestore.
+func (k *Keeper) Restore(from Tool, args *wire.TrashWorkArgs, answer func(*wire.TrashWorkReply, error)) {
+	j := &job{k: k, args: args, answer: answer, restore: true}
+	j.start(from)
+}
+
+// Purge answers wire.AskTrashPurge.
+func (k *Keeper) Purge(from Tool, args *wire.TrashWorkArgs, answer func(*wire.TrashWorkReply, error)) {
+	j := &job{k: k, args: args, answer: answer}
+	j.start(from)
+}
+
+func (j *job) start(from Tool) {
+	args := j.args
+	if args.Into && (!j.restore || args.All || len(args.Paths) > 0) {
+		j.answer(nil, status.Errorf(status.Invalid, "what is restored into a directory is named by inode"))
+		return
+	}
+	query, err := j.k.query(from.Caller, args.Ino, args.Only)
+	if err != nil {
+		j.answer(nil, err)
+		return
+	}
+	if args.Into {
+		query.Into = query.Dir
+	}
+	j.session, j.query, j.until = from.Session, query, j.k.host.Now().Add(PartTime)
+	j.step()
+}
+
+// step plans the next batch and carries it out, or answers.
+func (j *job) step() {
+	now, plans := j.k.host.Now(), &j.k.plans
+	if j.plan == nil && !j.begin() {
+		j.answer(&j.reply, nil)
+		return
+	}
+	j.gather()
+	switch {
+	case j.plan.ended && len(j.plan.ready) == 0:
+		plans.end(j.plan)
+		if j.plan = nil; j.reply.Done < len(j.args.Paths)+len(j.args.Inos) {
+			j.reply.Done++
+		} else {
+			j.args.All = false
+		}
+		j.yield()
+	case now.After(j.until):
+		plans.park(j.plan, j.key(), now)
+		j.reply.More = true
+		j.answer(&j.reply, nil)
+	case len(j.plan.ready) == 0:
+		j.yield()
+	case j.restore:
+		j.restoreBatch(j.batch())
+	default:
+		j.purgeBatch(j.batch())
+	}
+}
+
+// begin begins or resumes the plan for the next path or inode; false: there is none left.
+func (j *job) begin() bool {
+	j.query.Path, j.query.Ino = "", 0
+	switch i := j.reply.Done; {
+	case i < len(j.args.Paths):
+		j.query.Path = cmp.Or(j.args.Paths[i], "\x00") // no entry has the empty name
+	case i < len(j.args.Paths)+len(j.args.Inos):
+		j.query.Ino = cmp.Or(inode.Ino(j.args.Inos[i-len(j.args.Paths)]), inode.Root) // nor the number 0
+	case !j.args.All:
+		return false
+	}
+	steps := trash.Purge
+	if j.restore {
+		steps = trash.Restore
+	}
+	if j.plan = j.k.plans.resume(j.key()); j.plan == nil {
+		j.plan = j.k.plans.begin(steps(j.query))
+	}
+	return true
+}
+
+// key names the plan for the next request, which has the same arguments from this path or inode on.
+func (j *job) key() planKey {
+	q := &j.query
+	request := fmt.Sprintln(j.restore, j.args.Call, q.Caller.Top(), q.Dir, q.Into, q.Ino, q.Path)
+	return planKey{j.session, q.Caller.Uid, request}
+}
+
+// gather follows the plan until it has a batch, for one turn of the loop at most.
+func (j *job) gather() {
+	p := j.plan
+	for looked := 0; looked < StepsPerTurn && len(p.ready) < BatchSize && !p.ended; looked++ {
+		if n := len(p.ready); j.restore && n > 0 && (p.ready[n-1].Alone || p.ready[n-1].Entry.Dir != p.ready[0].Entry.Dir) {
+			return
+		}
+		step, more := p.next()
+		p.ended, j.reply.Left = !more, j.reply.Left+step.Left
+		if step.Err != nil {
+			j.failed(step.Path, step.Err)
+		} else if step.Entry.Ino != 0 {
+			p.ready = append(p.ready, step)
+		}
+	}
+}
+
+// batch takes the steps for one op. A restore has one that is alone, or entries of the same directory.
+func (j *job) batch() []trash.Step {
+	ready := j.plan.ready
+	n := len(ready)
+	if last := &ready[n-1]; j.restore && n > 1 && (last.Alone || last.Entry.Dir != ready[0].Entry.Dir) {
+		n--
+	}
+	j.plan.ready = slices.Clone(ready[n:])
+	return ready[:n]
+}
+
+// item names something in the answer as the request has.
+func (j *job) item(path string) wire.TrashItem {
+	if j.query.Ino != 0 {
+		return wire.TrashItem{Ino: uint64(j.query.Ino)}
+	}
+	return wire.TrashItem{Path: path}
+}
+
+func (j *job) failed(path string, err error) {
+	if j.errors++; j.errors <= maxErrors {
+		item := j.item(path)
+		item.Error, item.Code = err.Error(), uint32(status.CodeOf(err))
+		j.reply.Items = append(j.reply.Items, item)
+	}
+}
+
+// yield continues after the loop has served other requests.
+func (j *job) yield() {
+	if !j.k.yield(j.step, j.abort) {
+		j.abort(status.Closed)
+	}
+}
+
+func (j *job) abort(err error) {
+	j.k.plans.end(j.plan)
+	j.answer(nil, err)
+}
+
+func placesOf(batch []trash.Step) (places []state.TrashPlace) {
+	for i := range batch {
+		places = append(places, batch[i].Entry.TrashPlace)
+	}
+	return places
+}
+
+func (j *job) purgeBatch(batch []trash.Step) {
+	k := j.k
+	sizes := make([]uint64, len(batch))
+	for i := range batch {
+		if e := &batch[i].Entry; e.Role == state.RemovedFile {
+			a, _ := k.st.Attr(e.Ino)
+			sizes[i] = a.Size
+		}
+	}
+	k.host.Log(&state.PurgeEntries{Entries: placesOf(batch)}, func(res state.Result, err error) {
+		if err != nil {
+			j.abort(err)
+			return
+		}
+		k.Changed(&res)
+		for i := range batch {
+			e := &batch[i].Entry
+			if _, stays := k.st.Trash().At(e.TrashPlace); !stays && e.Role != state.LiveMirror && e.Role != state.MovedDir {
+				j.reply.Inodes, j.reply.Bytes = j.reply.Inodes+1, j.reply.Bytes+sizes[i]
+			}
+		}
+		j.yield()
+	})
+}

@@ -1,0 +1,192 @@
+package trashkeeper
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/trash"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+const (
+	// checkInterval is how often Tick checks space and quotas.
+	checkInterval = time.Second
+	// freeDelay is how long chunkservers may take to free the space of purged files, and to report that.
+	freeDelay = 10 * time.Second
+	// lowWater: while less than 1/lowWater of all space is free, each byte that is written displaces one of the trash.
+	// That is more space than the part below which writes wait for reservations.
+	lowWater = wire.NearlyFull * 3 / 4
+)
+
+// reclaimer decides which entries are purged before they expire: for writes that need their space, and where a user has
+// more in the trash than the user's quota.
+type reclaimer struct {
+	host Host
+	st   *state.State
+	cfg  Config
+
+	checked     time.Time
+	total, free uint64 // at that time
+
+	wanted   uint64 // bytes, with all replicas, that are still to be freed
+	eviction trash.Eviction
+	freed    time.Time     // when some last were
+	waiting  []func(error) // the answers to mounts whose writes find no space
+	over     []uint32      // users whose trash may exceed their quotas
+}
+
+// CheckSpace finds out how much was written below the low-water mark since its last call, and whose trash exceeds a
+// quota. It returns the bytes that are to be reclaimed for writes.
+func (k *Keeper) CheckSpace() (wanted uint64) {
+	r := &k.reclaim
+	total, free := r.host.Space()
+	if total == r.total && free < r.free && !r.cfg.NoReclaim { // with another total, a server has come or gone
+		r.want(min(r.wanted+r.free-free, r.shortfall()))
+	}
+	r.checked, r.total, r.free = r.host.Now(), total, free
+	if r.st.HasQuotas() {
+		for _, a := range r.st.Trash().Accounts() {
+			r.checkUser(a.Uid)
+		}
+	}
+	return r.wanted
+}
+
+// Reclaim answers wire.MakeRoom: it purges entries for a write that has found no space. answer gets nil if the mount
+// should try again, and status.NoSpace if not.
+func (k *Keeper) Reclaim(bytes uint64, answer func(error)) {
+	r, have := &k.reclaim, size(k.st)
+	switch _, free := k.host.Space(); {
+	case k.cfg.NoReclaim, have > 0 && bytes > have+free:
+		answer(status.NoSpace)
+	case have == 0:
+		answer(r.outcome())
+	default:
+		r.want(max(bytes, r.shortfall(), 1))
+		r.waiting = append(r.waiting, answer)
+		k.Tick()
+	}
+}
+
+// CheckReclaimable answers wire.HasRoom: status.NoSpace unless Reclaim could free so many bytes.
+func (k *Keeper) CheckReclaimable(bytes uint64) error {
+	if k.cfg.NoReclaim || bytes > size(k.st) {
+		return status.NoSpace
+	}
+	return nil
+}
+
+// urgent reports whether there is something to reclaim.
+func (r *reclaimer) urgent() bool { return r.wanted > 0 || len(r.over) > 0 }
+
+// checkUser reports whether a user has too much in the trash, and if so queues the excess for next.
+func (r *reclaimer) checkUser(uid uint32) bool {
+	if !r.st.HasQuotas() || len(trash.Excess(r.st, uid, 1)) == 0 {
+		return false
+	}
+	if !slices.Contains(r.over, uid) {
+		r.over = append(r.over, uid)
+	}
+	return true
+}
+
+// shortfall is how far the free space is below the low-water mark.
+func (r *reclaimer) shortfall() uint64 {
+	total, free := r.host.Space()
+	mark := total / lowWater
+	return mark - min(mark, free)
+}
+
+// want raises the number of bytes that are to be freed.
+func (r *reclaimer) want(bytes uint64) {
+	if bytes <= r.wanted || size(r.st) == 0 {
+		return
+	}
+	if r.wanted == 0 && r.host.Now().Sub(r.freed) > freeDelay {
+		r.cfg.Log.Warn("disks run full: the trash is given up early, first of those who have the most there",
+			"wanted", bytes, "trash", size(r.st))
+	}
+	r.wanted = bytes
+}
+
+// next returns the next operation that purges entries early; nil: there is none in this turn.
+func (r *reclaimer) next() state.Op {
+	for ; len(r.over) > 0; r.over = r.over[1:] {
+		if list := trash.Excess(r.st, r.over[0], BatchSize); len(list) > 0 {
+			return &state.PurgeEntries{Entries: list}
+		}
+	}
+	if r.wanted == 0 {
+		return nil
+	}
+	if !r.st.Trash().Upgraded() { // version 1 has only the order of expiry
+		if due, ok := r.st.TrashDue(); ok && size(r.st) > 0 {
+			return &state.Expire{Until: due, Max: BatchSize}
+		}
+		r.end()
+		return nil
+	}
+	list, _, done := r.eviction.Next(r.st, r.wanted, BatchSize, r.helps())
+	if len(list) > 0 {
+		return &state.PurgeEntries{Entries: list}
+	}
+	if done {
+		r.end()
+	}
+	return nil
+}
+
+// helps returns a function that reports whether purging a file frees space on a chunkserver that is short of it. If no
+// chunkserver has reported that it is, any will do.
+func (r *reclaimer) helps() func(inode.Ino) bool {
+	short := map[chunk.Server]bool{}
+	for id, disks := range r.host.Disks() {
+		if slices.ContainsFunc(disks, func(d wire.Disk) bool { return !d.Failed && d.Free < d.Total/lowWater }) {
+			short[id] = true
+		}
+	}
+	isShort := func(id chunk.Server) bool { return short[id] }
+	return func(ino inode.Ino) (frees bool) {
+		if len(r.st.Holds(ino)) > 0 {
+			return false
+		}
+		r.st.FileChunks(ino, 0, math.MaxUint32, func(k state.ChunkSlot) bool {
+			frees = !k.Shared && (len(short) == 0 || slices.ContainsFunc(r.host.Replicas(k.ID), isShort))
+			return !frees
+		})
+		return frees
+	}
+}
+
+// purged records that the trash has shrunk by so many bytes.
+func (r *reclaimer) purged(bytes uint64) {
+	if r.wanted == 0 || bytes == 0 {
+		return
+	}
+	if r.freed = r.host.Now(); bytes >= r.wanted {
+		r.end()
+		return
+	}
+	r.wanted -= bytes
+}
+
+// end answers the mounts that wait for space: enough was purged, or all that helps.
+func (r *reclaimer) end() {
+	for _, answer := range r.waiting {
+		answer(r.outcome())
+	}
+	r.wanted, r.waiting, r.eviction = 0, nil, trash.Eviction{}
+}
+
+// outcome is nil if space is about to be free, and else status.NoSpace.
+func (r *reclaimer) outcome() error {
+	if !r.freed.IsZero() && r.host.Now().Sub(r.freed) < freeDelay {
+		return nil
+	}
+	return status.NoSpace
+}

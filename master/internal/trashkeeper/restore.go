@@ -1,0 +1,188 @@
+package trashkeeper
+
+import (
+	"errors"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/internal/trash"
+	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+)
+
+// admitDir lets a change restore a directory, or returns wait.ErrWaiting while another one does.
+func (k *Keeper) admitDir(c pipeline.Pending) error {
+	if other := k.restorer; other != nil && other != c && other.Active() || k.st.Trash().Filling() != 0 {
+		k.whenIdle(c.Retry)
+		return wait.ErrWaiting
+	}
+	k.restorer = c
+	return nil
+}
+
+// reserve reserves the cost of a restore in the quotas of a directory and of all owners. cost is nil if there were no
+// quotas.
+func (k *Keeper) reserve(c pipeline.Pending, cost *trash.Cost, dir inode.Ino) error {
+	if cost == nil {
+		return nil
+	}
+	if err := k.quotas.ReserveInDir(c, dir, cost.Total); err != nil {
+		return err
+	}
+	for _, of := range slices.SortedFunc(maps.Keys(cost.Owners), state.QuotaOf.Compare) {
+		if err := k.quotas.Reserve(c, of, cost.Owners[of]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// MoveOut is what a rename out of the trash keeps between its attempts. It begins as the zero value.
+type MoveOut struct {
+	of   inode.Ino
+	plan *plan // that measures it; nil: cost is known
+	cost *trash.Cost
+}
+
+// AdmitMove lets a change rename an entry of the trash into a directory, if quotas have room. It returns
+// wait.ErrWaiting while it measures a large directory, and while another directory is being restored.
+func (k *Keeper) AdmitMove(c pipeline.Pending, m *MoveOut, e *state.TrashEntry, to inode.Ino) error {
+	if k.st.HasQuotas() && m.of != e.Ino {
+		k.plans.end(m.plan)
+		*m = MoveOut{of: e.Ino, plan: k.plans.begin(trash.Measure(k.st, *e))}
+	}
+	for steps := 0; m.plan != nil; steps++ {
+		if steps == StepsPerTurn {
+			if !k.yield(c.Retry, c.Abort) {
+				return status.Closed
+			}
+			return wait.ErrWaiting
+		}
+		step, more := m.plan.next()
+		if m.cost = step.Cost; m.cost != nil || !more {
+			k.plans.end(m.plan)
+			m.plan = nil
+		}
+	}
+	if e.IsDir() {
+		if err := k.admitDir(c); err != nil {
+			return err
+		}
+	}
+	return k.reserve(c, m.cost, to)
+}
+
+// restore is the change that restores one batch of a job. It is in no session's name, so the mount through which the
+// tool asks has its capabilities revoked, too.
+type restore struct {
+	job      *job
+	batch    []trash.Step
+	home     inode.Ino    // the directory that the batch returns to
+	admitted []trash.Step // the part of batch that quotas have room for
+}
+
+func (j *job) restoreBatch(batch []trash.Step) {
+	r := &restore{job: j, batch: batch}
+	j.k.host.Submit(&pipeline.Change{Touch: r.touch, Op: r.op, Done: r.done, Fail: j.abort})
+}
+
+func (r *restore) touch() []inode.Ino {
+	r.home, _ = r.job.query.Home(&r.batch[0].Entry)
+	inos := appendPresent(nil, r.home)
+	for i := range r.batch {
+		ino := r.batch[i].Entry.Ino
+		inos = appendPresent(inos, ino, r.job.k.LinkTarget(ino))
+	}
+	return inos
+}
+
+func (r *restore) op(c pipeline.Pending) (state.Op, error) {
+	j := r.job
+	if r.batch[0].Entry.IsDir() {
+		if err := j.k.admitDir(c); err != nil {
+			return nil, err
+		}
+	}
+	refused := make([]error, len(r.batch))
+	for i := range r.batch {
+		if refused[i] = j.k.reserve(c, r.batch[i].Cost, r.home); errors.Is(refused[i], wait.ErrWaiting) {
+			return nil, wait.ErrWaiting
+		}
+	}
+	for i, err := range refused {
+		if err != nil {
+			j.failed(r.batch[i].Path, err)
+		} else {
+			r.admitted = append(r.admitted, r.batch[i])
+		}
+	}
+	if len(r.admitted) == 0 {
+		return nil, nil
+	}
+	q := &j.query
+	return &state.Recover{Entries: placesOf(r.admitted), To: q.Into, Selection: q.Selection, Uid: q.Caller.Uid}, nil
+}
+
+func (r *restore) done(res state.Result) {
+	j, k := r.job, r.job.k
+	k.Changed(&res)
+	w := k.host.Waits().Group(j.yield)
+	defer w.Add()() // so that the job continues even if there is nothing to wait for
+	dirs := map[inode.Ino]bool{r.home: true}
+	for i := range r.admitted {
+		switch step := &r.admitted[i]; {
+		case res.Code != status.OK:
+			j.failed(step.Path, res.Code)
+		case res.Codes[i] != status.OK:
+			j.failed(step.Path, res.Codes[i])
+		default:
+			dirs[res.Names[i].Dir] = true
+			j.restored(w, step, res.Names[i])
+		}
+	}
+	for dir := range dirs { // a mount may have cached that the names do not exist
+		k.host.Revoke(w, dir, inode.R|inode.W|inode.D)
+	}
+}
+
+// restored adds an entry that has a name again to the reply. w waits until a directory has been filled.
+func (j *job) restored(w *wait.Group, step *trash.Step, at state.NamePlace) {
+	k, r := j.k, &j.reply
+	if len(r.Items) < maxListed {
+		item := j.item(step.Path)
+		item.To = j.shown(at)
+		r.Items = append(r.Items, item)
+	}
+	if !step.Entry.IsDir() {
+		ino, _ := k.st.Lookup(at.Dir, at.Name)
+		a, _ := k.st.Attr(ino)
+		r.Inodes, r.Bytes = r.Inodes+1, r.Bytes+a.Size
+		return
+	}
+	done := w.Add()
+	k.whenIdle(func() { // it runs in the turn of the wake-up, so before the next restore can be applied
+		n := k.st.Trash().Filled()
+		r.Inodes, r.Bytes, r.Left, r.Partial = r.Inodes+n.Inodes, r.Bytes+n.Bytes, r.Left+n.Left, r.Partial+n.Partial
+		done()
+	})
+	k.wakeIfIdle()
+}
+
+// shown is the path of a name as seen from the directory of the request, or else from the root of the mount.
+func (j *job) shown(at state.NamePlace) string {
+	st := j.k.st
+	whole := path.Join(st.PathOf(at.Dir), at.Name)
+	dir := j.query.Dir
+	if home, _ := st.HomeOf(dir); home != 0 {
+		dir = home
+	}
+	if rest, ok := strings.CutPrefix(whole, strings.TrimSuffix(st.PathOf(dir), "/")+"/"); ok {
+		return rest
+	}
+	return strings.TrimPrefix(whole, strings.TrimSuffix(st.PathOf(j.query.Caller.Top()), "/"))
+}
