@@ -15,7 +15,7 @@
 //   - fence: what may still be done to a chunk: the highest epoch seen
 //     (persisted), copies that are being changed by an order, copies whose
 //     writer is dead.
-//   - desk: requests of mounts and of other chunkservers. A write is handed to
+//   - Server.serve: requests of mounts and of other chunkservers. A write is handed to
 //     the store on the connection's read goroutine, so that writes of one
 //     connection keep their order; everything that waits for a disk runs in a
 //     lane, a bounded crew of goroutines.

@@ -4,7 +4,7 @@ import "github.com/varvefs/varve/codec"
 
 // Admin is an operator's question or order; What names it and Args are JSON.
 // Questions are rare and grow often, so they are JSON inside the frame; the
-// structs are in package admin. Reply: AdminReply.
+// structs are in the files *json.go of this package. Reply: AdminReply.
 type Admin struct {
 	What string
 	Args []byte

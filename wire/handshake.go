@@ -8,7 +8,7 @@ import (
 	"github.com/varvefs/varve/codec"
 )
 
-// Role says which desk a connection is for.
+// Role says what the process at one end of a connection is.
 type Role uint8
 
 // Roles of the two ends of a connection.

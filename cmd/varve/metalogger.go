@@ -22,7 +22,7 @@ func metaloggerCommand() *cobra.Command {
 		Use:   "metalogger",
 		Short: "run a metalogger: keeps the changelog, and votes when a master has to be elected",
 		Long: "Run a metalogger: the third vote beside two masters. It keeps the changelog and the images of the tree, but no tree,\n" +
-			"and never serves. From its files alone a master can be started anew; see docs/recovery.md.",
+			"and never serves. From its files alone a master can be started anew; see docs/operating/recovery.md.",
 		Args: cobra.NoArgs,
 	}
 	s := settings.Add(c, "metalogger", "cluster")

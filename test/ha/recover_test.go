@@ -148,7 +148,7 @@ func (c *clinic) read(names ...string) {
 	}
 }
 
-// TestOneVoterIsLeft follows docs/recovery.md: the membership has changed since the last
+// TestOneVoterIsLeft follows docs/operating/recovery.md: the membership has changed since the last
 // image, all voters stop, one directory is left, and becomes three voters again. Then a
 // backup is put back that is older than what the chunkservers have seen.
 func TestOneVoterIsLeft(t *testing.T) {

@@ -18,9 +18,10 @@ import (
 // first is the first released version.
 const first = "79757e4"
 
-// TestUpgrade upgrades each release, one machine after the other as docs/operations.md says, while names and files are
-// changed through two mounts that go on with the old program, and a third that has the new one from the start. So new
-// mounts work on old servers, old mounts on new ones, and both on the same files. A fresh mount then shows the same.
+// TestUpgrade upgrades each release, one machine after the other as docs/operating/upgrades.md says, while names and
+// files are changed through two mounts that go on with the old program, and files through a third that has the new one
+// from the start. So new mounts work on old servers, old mounts on new ones, and both on the same files. A fresh mount
+// then shows the same.
 func TestUpgrade(t *testing.T) {
 	for _, version := range []string{first, "ff58a91"} {
 		t.Run(version, func(t *testing.T) { testUpgrade(t, version) })

@@ -28,13 +28,13 @@ func shell(t *testing.T, dir, script string, args ...string) string {
 // TestArchiveLeavesDirectories unpacks an archive with the documented command over a root whose directories are links,
 // or have other modes than usual.
 func TestArchiveLeavesDirectories(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/deployment.md")
+	manual, err := os.ReadFile("../../docs/operating/deployment.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	options := regexp.MustCompile(`tar -C / (.*varve-\*-linux-amd64\.tar\.gz)`).FindSubmatch(manual)
 	if options == nil {
-		t.Fatal("docs/deployment.md has no command that unpacks the archive")
+		t.Fatal("docs/operating/deployment.md has no command that unpacks the archive")
 	}
 	shell(t, t.TempDir(), `
 mkdir -p tree/usr/{bin,sbin,share/{man/man1,doc/varve,fish}}

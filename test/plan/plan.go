@@ -1,4 +1,4 @@
-// Package plan runs the six-machine plan of docs/deployment.md on one machine:
+// Package plan runs the six-machine plan of docs/operating/deployment.md on one machine:
 // two masters, a metalogger, two chunkservers and a client, each a host of
 // test/lan, started from the files of packaging: the configuration, /etc/hosts, and the
 // command lines of the systemd units. test/ha torments it; perf/oldway measures

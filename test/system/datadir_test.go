@@ -59,11 +59,11 @@ chmod 600 key; run chunkd /mnt/disk | grep 'chgrp varve /mnt/key'`), 0o644); err
 	(&cluster{t: t}).sh("V=" + program + " unshare --mount --net --pid --fork --kill-child --mount-proc bash -euo pipefail " + script)
 }
 
-// TestBackupRecipe follows docs/recovery.md, with the directory of a master that has stopped.
+// TestBackupRecipe follows docs/operating/recovery.md, with the directory of a master that has stopped.
 func TestBackupRecipe(t *testing.T) {
-	recipe := regexp.MustCompile("(?s)## Backup and restore.*?```sh\n(.*?)```").FindStringSubmatch(readText(t, "../../docs/recovery.md"))
+	recipe := regexp.MustCompile("(?s)## Backup and restore.*?```sh\n(.*?)```").FindStringSubmatch(readText(t, "../../docs/operating/recovery.md"))
 	if recipe == nil {
-		t.Fatal("docs/recovery.md has no recipe for a backup")
+		t.Fatal("docs/operating/recovery.md has no recipe for a backup")
 	}
 	c := start(t, "--servers", "1", "--goal", "1")
 	c.sh(`echo x > "$M/file"`)

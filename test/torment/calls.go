@@ -356,7 +356,7 @@ func (h *handles) hint(s model.Step) error {
 		case model.Forget:
 			return unix.Fadvise(fd, s.Off, s.N, unix.FADV_DONTNEED)
 		case model.WillNeed:
-			// The kernel reads ahead up to the size that it knows; docs/guarantees.md.
+			// The kernel reads ahead up to the size that it knows; docs/reference/guarantees.md.
 			if err := unix.Fstat(fd, new(unix.Stat_t)); err != nil {
 				return err
 			}

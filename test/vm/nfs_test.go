@@ -59,7 +59,7 @@ func daemon(t *testing.T, name string, args ...string) {
 // recipe is the block of the manual that has a word, for a mount on dir.
 func recipe(t *testing.T, word, dir string) string {
 	t.Helper()
-	page, err := os.ReadFile("/docs/nfs.md")
+	page, err := os.ReadFile("/docs/operating/nfs.md")
 	must(t, err)
 	for i, block := range strings.Split(string(page), "```\n") {
 		if i%2 == 1 && strings.Contains(block, word) {

@@ -40,13 +40,13 @@ add() {
     esac
   done
 }
-rm -rf root; mkdir -p root/{bin,etc,docs,lib/modules/"$release"}
+rm -rf root; mkdir -p root/{bin,etc,docs/operating,lib/modules/"$release"}
 for program in rpcbind rpc.statd rpc.mountd rpc.nfsd exportfs mount.nfs ganesha.nfsd; do add $program /usr/sbin; done
 add libfsalvfs.so /usr/lib/x86_64-linux-gnu/ganesha
 add nsswitch.so /usr/lib/x86_64-linux-gnu/libnfsidmap
 cp "$busybox" posix.test vm.test root/bin/
 cp "$here/init.sh" root/init
-cp "$here/../../docs/nfs.md" root/docs/
+cp "$here/../../docs/operating/nfs.md" root/docs/operating/
 cp /etc/{netconfig,services,protocols,rpc} root/etc/
 printf '%s' "${RUN:-}" >root/run-only
 modules=$(find "$kernel" -type d -path "*/modules/$release")
