@@ -74,12 +74,16 @@ var rooms = map[string][]string{
 	"perf":             {"..."},
 	"test":             {"..."},
 
-	"internal/hdd":              {},
-	"engine/sim":                {"engine", "internal/hdd"},
-	"internal/class":            {},
-	"internal/units":            {},
-	"internal/fdcache":          {"engine"},
-	"internal/health":           {"chunk", "status", "wire", "link"},
+	"internal/hdd":     {},
+	"engine/sim":       {"engine", "internal/hdd"},
+	"internal/class":   {},
+	"internal/units":   {},
+	"internal/fdcache": {"engine"},
+	"internal/health":  {"chunk", "status", "wire", "link"},
+	"master/internal/chunks": {
+		"chunk", "inode", "status", "wire", "internal/class", "master/state", "master/placement", "master/reconcile",
+		"master/internal/pipeline", "master/internal/wait", "master/internal/inventory", "master/internal/suspects",
+	},
 	"master/internal/suspects":  {"chunk", "wire"},
 	"master/internal/inventory": {"chunk", "wire", "master/state"},
 	"master/internal/trash":     {"inode", "status", "master/state", "master/internal/rights"},
@@ -224,6 +228,20 @@ func TestReplacedPackages(t *testing.T) {
 		for _, spec := range s.file.Imports {
 			if r, ok := replaced[spec.Path.Value]; ok && home != r.by {
 				t.Errorf("%s: %s %s; import %q instead", s.path, spec.Path.Value, r.why, module+r.by)
+			}
+		}
+	}
+}
+
+// TestPlacementHasOneCaller keeps placement behind the manager of chunks.
+func TestPlacementHasOneCaller(t *testing.T) {
+	for _, s := range sources(t) {
+		if s.pkg == "master/internal/chunks" || strings.HasSuffix(s.path, "_test.go") {
+			continue
+		}
+		for _, spec := range s.file.Imports {
+			if spec.Path.Value == strconv.Quote(module+"master/placement") {
+				t.Errorf("%s imports master/placement; use master/internal/chunks", s.path)
 			}
 		}
 	}

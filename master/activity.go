@@ -36,10 +36,10 @@ func (l *loop) askTop(q *request, _ []byte) {
 			mounts = append(mounts, activity.Mount{Session: s.id, Name: s.host + ":" + s.mount, Sample: s.activity})
 		}
 	}
-	for _, c := range l.chunks.sortedServers() {
-		if c.conn != nil {
-			b := &c.beat
-			servers = append(servers, wire.TopEntry{Name: c.addr, Ops: b.ReadOps + b.WriteOps, Read: b.ReadBytes, Written: b.WriteBytes})
+	for _, c := range l.chunks.Servers.Sorted() {
+		if c.Connected {
+			b := &c.Beat
+			servers = append(servers, wire.TopEntry{Name: c.Addr, Ops: b.ReadOps + b.WriteOps, Read: b.ReadBytes, Written: b.WriteBytes})
 		}
 	}
 	now, in := l.now, l.in

@@ -3,6 +3,7 @@ package master
 import (
 	"fmt"
 
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/state"
@@ -162,4 +163,12 @@ func (l *loop) applyOther(c *journal.Committed) error {
 	}
 	l.load.CountChanges(len(entries))
 	return nil
+}
+
+// effects passes on what an entry did.
+func (l *loop) effects(e *state.Effects) {
+	for _, ino := range e.Trashed {
+		l.revokeAll(nil, nil, ino, inode.R)
+	}
+	l.chunks.Applied(e)
 }

@@ -2,14 +2,18 @@ package master
 
 import (
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/VictoriaMetrics/metrics"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/helm"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -77,15 +81,22 @@ func BenchmarkLookupPipelined(b *testing.B) {
 // BenchmarkHistory is what the sample for the history takes of the loop each second.
 func BenchmarkHistory(b *testing.B) {
 	for _, servers := range []int{10, 1000} {
-		l := &loop{helm: helm.New(nil), now: time.Unix(1_780_000_000, 0), chunks: newChunkRoom()}
+		l := &loop{
+			helm: helm.New(nil), now: time.Unix(1_780_000_000, 0), st: state.New(0),
+			met: newMeters(metrics.NewSet()), slog: slog.New(slog.DiscardHandler),
+		}
+		l.st.Apply(&state.Entry{Op: &state.SetCluster{ID: "bench"}})
+		l.chunks = newChunkManager(l)
 		l.helm.Serve()
 		for i := range servers {
 			disks := make([]wire.Disk, 4)
 			for k := range disks {
 				disks[k] = wire.Disk{Path: fmt.Sprint("/srv/disk", k), Total: 8 << 40, Used: uint64(i+k) << 30}
 			}
-			id := chunk.Server(i + 1)
-			l.chunks.servers[id] = &chunkd{id: id, conn: new(link.Conn), beat: wire.Beat{Disks: disks, ReadBytes: uint64(i) << 20}}
+			conn := registerMute(b, l, chunk.Server(i+1), disks)
+			if err := l.chunks.Registry.Beat(conn, &wire.Beat{Disks: disks, ReadBytes: uint64(i) << 20}); err != nil {
+				b.Fatal(err)
+			}
 		}
 		b.Run(fmt.Sprintf("loop/servers=%d", servers), func(b *testing.B) {
 			for b.Loop() {

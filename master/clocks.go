@@ -16,9 +16,9 @@ func (l *loop) clockProblems(add func(format string, args ...any)) {
 			add("The clock of %s is %s that of the leading master. Set whichever is wrong: timedatectl set-ntp true.", who, text)
 		}
 	}
-	for _, s := range l.chunks.sortedServers() {
-		if s.conn != nil {
-			name("chunkserver "+s.addr, s.ahead)
+	for _, s := range l.chunks.Servers.Sorted() {
+		if s.Connected {
+			name("chunkserver "+s.Addr, s.ClockAhead)
 		}
 	}
 	for _, s := range l.sortedSessions() {

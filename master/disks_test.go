@@ -9,6 +9,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/master/voters"
@@ -81,7 +82,7 @@ func TestRepairWaitsForDisks(t *testing.T) {
 			var r wire.RepairReply
 			repair := func() error { return newTool(t, m).ask(wire.AskRepair, wire.RepairArgs{Ino: uint64(ino)}, &r) }
 			forget := func(force bool) error {
-				args := wire.ForgetDiskArgs{Server: servers[0].addr, Disk: diskID(1), Force: force}
+				args := wire.ForgetDiskArgs{Server: servers[0].addr, Disk: chunks.DiskID(1), Force: force}
 				return newTool(t, m).ask(wire.AskForgetDisk, args, &wire.ForgetDiskReply{})
 			}
 			refused := func(what string, err error, text string) {
@@ -172,7 +173,7 @@ func TestDeadWriterOnAMissingDisk(t *testing.T) {
 			a.conn.Close()
 			eventually(t, "the session is closed", func() bool { return len(m.Status().Mounts) == 0 })
 			tried := make(chan struct{})
-			onLoop(m, func(l *loop) { l.reconcileThen(loc.Chunk, func() { close(tried) }) })
+			onLoop(m, func(l *loop) { l.chunks.Recovery.Then(loc.Chunk, func() { close(tried) }) })
 			<-tried
 			putBack(m)
 			b := newMount(t, m).keepAlive()

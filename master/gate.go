@@ -56,7 +56,7 @@ func (g *gate) Closed(c *link.Conn, _ error) {
 	case mounts:
 		g.in.post(func(l *loop) { l.detach(c) })
 	case chunkservers:
-		g.in.post(func(l *loop) { l.serverGone(c) })
+		g.in.post(func(l *loop) { l.chunks.Registry.Disconnected(peerOf(c)) })
 	}
 }
 
@@ -124,8 +124,6 @@ func (q *request) admit(l *loop) (allow, error) {
 // enterStandby is enter while another master leads, or none. The leader answers all questions of this process.
 func (q *request) enterStandby(l *loop) {
 	switch {
-	case q.row.standby.serve != nil:
-		q.row.standby.serve(l, q)
 	case q.row.allow&anyMaster != 0:
 		q.again()
 	case q.row.allow&forward != 0 || q.local != nil:

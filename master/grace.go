@@ -32,7 +32,7 @@ func (l *loop) checkGrace() {
 	l.slog.Info("all mounts are back or have expired", "waiting requests", l.waits.Count(wait.For(wait.GraceOver)))
 	l.waits.Wake(wait.For(wait.GraceOver))
 	l.later(l.snapshots.Resume)
-	l.later(l.retryReconciles)
+	l.later(l.chunks.Recovery.Retry)
 }
 
 // The conditions below let a request through while mounts are missing.

@@ -27,29 +27,17 @@ func (l *loop) statFS(q *request, _ *wire.StatFS) {
 
 // space is that of the whole file system, for files with a goal.
 func (l *loop) space(goal uint8) *wire.StatFSReply {
-	reply := &wire.StatFSReply{Inodes: l.st.Totals().Inodes}
-	for _, c := range l.chunks.servers {
-		if c.conn != nil {
-			space := c.space()
-			reply.Total += space.Total
-			reply.Free += space.Free
-		}
-	}
 	c := class.Of(goal)
-	reply.Total, reply.Free = c.Fit(reply.Total), c.Fit(reply.Free)
-	return reply
+	total, free := l.chunks.Servers.Space()
+	return &wire.StatFSReply{Total: c.Fit(total), Free: c.Fit(free), Inodes: l.st.Totals().Inodes}
 }
 
 // clock answers wire.Clock, and notes how far the asker's clock is ahead.
 func (l *loop) clock(q *request, m *wire.Clock) {
 	ahead := time.Unix(0, m.Time).Sub(q.start.Round(0))
-	switch peer := q.conn.Value().(type) {
-	case *chunkd:
-		peer.ahead = ahead
-	case *session:
-		if peer != nil {
-			peer.ahead = ahead
-		}
+	if s, _ := q.conn.Value().(*session); s != nil {
+		s.ahead = ahead
 	}
+	l.chunks.Servers.SetClock(peerOf(q.conn), ahead)
 	l.reply(q, &wire.Clock{Time: time.Now().UnixNano()})
 }

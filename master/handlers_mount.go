@@ -28,7 +28,7 @@ func (l *loop) settled(q *request, inos ...inode.Ino) bool {
 	}
 	if !w.Waiting() {
 		for _, ino := range inos {
-			l.awaitSize(w, ino)
+			l.chunks.Recovery.AwaitSize(w, ino)
 		}
 	}
 	return !w.Waiting()

@@ -62,18 +62,18 @@ func (l *loop) setAttr(q *request, m *wire.SetAttr) {
 			if m.Valid&wire.SetSize != 0 {
 				cut = (m.Size + chunk.Size - 1) / chunk.Size
 			}
-			if err := l.mayResize(c, m.Ino, cut); err != nil {
+			if err := l.chunks.Recovery.MayResize(waitingChange{c}, m.Ino, cut); err != nil {
 				return nil, err
 			}
-			if err := l.mayTakeBack(c, m.Ino, cut); err != nil {
+			if err := l.chunks.Recovery.MayRewind(waitingChange{c}, m.Ino, cut); err != nil {
 				return nil, err
 			}
 		}
 		if m.Valid&wire.SetSize != 0 {
-			if l.awaitLostTail(c, m.Ino) {
+			if l.chunks.Recovery.AwaitTail(waitingChange{c}, m.Ino) {
 				return nil, wait.ErrWaiting
 			}
-			l.lost.Cutting(m.Ino)
+			l.chunks.Recovery.Truncating(m.Ino)
 		}
 		if m.Valid&wire.SetSize != 0 && l.quota.CountsPages(m.Ino) {
 			return &state.SparseSetAttr{SetAttr: *op}, l.quota.ReserveSetAttr(c, m)
@@ -171,10 +171,10 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 		if err := l.trash.CheckWritable(c.s.id, m.Ino); err != nil {
 			return nil, err
 		}
-		if err := l.mayResize(c, m.Ino, math.MaxUint64); err != nil {
+		if err := l.chunks.Recovery.MayResize(waitingChange{c}, m.Ino, math.MaxUint64); err != nil {
 			return nil, err
 		}
-		if l.awaitLostTail(c, m.Ino) {
+		if l.chunks.Recovery.AwaitTail(waitingChange{c}, m.Ino) {
 			return nil, wait.ErrWaiting
 		}
 		return nil, nil
@@ -203,7 +203,7 @@ func (l *loop) release(q *request, m *wire.Release) {
 		if had := l.caps.Held(h.Ino, q.s.id); had&h.Rights != 0 {
 			l.caps.Keep(h.Ino, q.s.id, had&^h.Rights)
 			if had&h.Rights&inode.W != 0 {
-				l.reconcileFile(q.s, h.Ino, true)
+				l.chunks.Recovery.StartFile(q.s.id, h.Ino, true)
 			}
 		}
 		if h.Open {

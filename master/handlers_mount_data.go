@@ -5,11 +5,15 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
+
+// maxChunks bounds the chunks of one Lease or Layout.
+const maxChunks = 1024
 
 // lease answers wire.Lease.
 func (l *loop) lease(q *request, m *wire.Lease) {
@@ -17,28 +21,28 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 		l.refuse(q, status.Errorf(status.Invalid, "leases on %d chunks", m.Count))
 		return
 	}
-	var place *placed // nil until op is called: the request was executed before
+	var place *chunks.Placed // nil until op is called: the request was executed before
 	c := l.change(q, m.Once)
 	c.op = func() (state.Op, error) {
 		if l.caps.Held(m.Ino, c.s.id)&inode.W == 0 {
 			return nil, status.Errorf(status.NoLease, "inode %d: capability W is not held", m.Ino)
 		}
-		place = new(placed)
-		have, err := l.leasable(c, m)
+		place = new(chunks.Placed)
+		have, err := l.chunks.Leases.Prepare(waitingChange{c}, m.Ino, m.First, m.Count)
 		if err != nil {
 			return nil, err
 		}
-		if have.mine == m.Count {
+		if have.Leased == m.Count {
 			return nil, nil // a new token is all that is wanted
 		}
-		if have.all < m.Count {
+		if have.All < m.Count {
 			if err := l.quota.CheckNewChunk(c.s.peer.Features(), m.Ino); err != nil {
 				return nil, err
 			}
 		}
-		for n := have.all; n < m.Count; n++ {
-			if err := l.placeNext(place, c.s, m.Ino, m.First); err != nil {
-				if err == status.NoServers && l.awaitServers(c.q, func() { l.step(c) }) {
+		for n := have.All; n < m.Count; n++ {
+			if err := l.chunks.Placer.Next(place, c.s.id, m.Ino, m.First); err != nil {
+				if err == status.NoServers && l.chunks.Servers.Await(waitingChange{c}) {
 					return nil, wait.ErrWaiting
 				}
 				return nil, err
@@ -51,39 +55,27 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 		return op, nil
 	}
 	c.done = c.finish(l, func(state.Result) wire.Message {
-		return &wire.LeaseReply{Chunks: l.granted(c.s, m.Ino, m.First, m.Count, place), Blocks: l.attr(m.Ino).Blocks}
+		locs := l.chunks.Leases.Granted(c.s.id, peerOf(c.s.conn), m.Ino, m.First, m.Count, place)
+		return &wire.LeaseReply{Chunks: locs, Blocks: l.attr(m.Ino).Blocks}
 	})
 	l.begin(c)
 }
 
-// leaseFail answers wire.LeaseFail. Sent again after it was executed it finds a
-// newer version, and the mount asks for the lease anew.
+// leaseFail answers wire.LeaseFail.
 func (l *loop) leaseFail(q *request, m *wire.LeaseFail) {
-	info, ok := l.st.Chunk(m.Chunk)
-	switch {
-	case !ok || info.Ino != m.Ino || info.Lease != q.s.id || l.lost.Get(m.Chunk) != nil || l.caps.Held(m.Ino, q.s.id)&inode.W == 0:
+	if l.caps.Held(m.Ino, q.s.id)&inode.W == 0 {
 		l.refuse(q, status.Errorf(status.NoLease, "chunk %v", m.Chunk))
 		return
-	case info.Version != m.Version:
-		l.refuse(q, status.Errorf(status.StaleVersion, "chunk %v is at version %d", m.Chunk, info.Version))
-		return
 	}
-	l.met.leaseFails.Inc()
-	if len(m.Failed) > 0 { // else none has, but old writes may be on their way
-		l.slog.Warn("a mount reports failed copies", "chunk", m.Chunk, "inode", m.Ino, "session", q.s.id,
-			"failed", m.Failed, "set", l.chunks.plan.LeaseSet(m.Chunk))
-	}
-	l.raiseThen(m.Chunk, m.Failed, m.Refill, func(err error) {
-		if err != nil {
-			l.refuse(q, err)
-			return
-		}
-		reply := &wire.LeaseReply{Blocks: l.attr(m.Ino).Blocks}
-		if k, ok := l.st.Chunk(m.Chunk); ok {
-			reply.Chunks = []wire.ChunkLoc{l.location(&k.ChunkSlot, l.members(q.conn, l.chunks.plan.LeaseSet(m.Chunk)), true)}
-		}
-		l.reply(q, reply)
+	l.chunks.Leases.Fail(q.s.id, peerOf(q.conn), m, func(locs []wire.ChunkLoc, err error) {
+		l.respond(q, &wire.LeaseReply{Chunks: locs, Blocks: l.attr(m.Ino).Blocks}, err)
 	})
+}
+
+// expectSmall answers wire.SmallFiles.
+func (l *loop) expectSmall(q *request, m *wire.SmallFiles) {
+	q.s.small.Expect(l.now, m.Expected)
+	l.reply(q, &wire.Empty{})
 }
 
 // layout answers wire.Layout. It waits for nobody's rights; only when no chunk
@@ -98,16 +90,16 @@ func (l *loop) layout(q *request, m *wire.Layout) {
 		return
 	}
 	count := min(m.Count, maxChunks)
-	if id, open := l.undecided(m.Ino, m.First, count); open {
-		l.reconcileThen(id, q.again)
+	if id, open := l.chunks.Recovery.Undecided(m.Ino, m.First, count); open {
+		l.chunks.Recovery.Then(id, q.again)
 		return
 	}
-	locs := l.locate(q.conn, m.Ino, m.First, count)
+	locs := l.chunks.Replicas.Locate(peerOf(q.conn), m.Ino, m.First, count)
 	readable := len(locs) == 0
 	for i := range locs {
 		readable = readable || len(locs[i].Replicas) > 0
 	}
-	if !readable && l.awaitServers(q, q.again) {
+	if !readable && l.chunks.Servers.Await(waitingRequest{l, q}) {
 		return
 	}
 	l.reply(q, &wire.LayoutReply{Chunks: locs})
@@ -162,7 +154,7 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 			if filled := m.Files[i].Filled; len(filled) > 0 && l.mastersHave(wire.Holes) {
 				f.Ended = appendFilled(f.Ended, filled)
 			}
-			ended = append(ended, l.mine(c.s, f.Ended)...)
+			ended = append(ended, l.chunks.Leases.Held(c.s.id, f.Ended)...)
 			op.Files = append(op.Files, f)
 		}
 		if len(op.Files) == 0 {
@@ -171,7 +163,7 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 		return op, nil
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
-		l.leasesEnded(ended)
+		l.chunks.Leases.Ended(ended)
 		if !res.Repeat {
 			c.s.keepCodes(m.Once, commitCodes(taken, res.Codes))
 		}
@@ -183,7 +175,8 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 			f := &m.Files[i]
 			reply.Attrs[i] = l.attr(f.Ino)
 			if f.DropW && status.Code(reply.Codes[i]) != status.NoLease {
-				l.dropWrite(c.s, f.Ino)
+				l.caps.Keep(f.Ino, c.s.id, inode.R|inode.D)
+				l.chunks.Recovery.StartFile(c.s.id, f.Ino, true) // leases that the mount has not ended
 			}
 		}
 		return reply
@@ -194,7 +187,7 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 // losing tells whether one of the ending leases is about to be taken for that of
 // a dead writer: then it is too late to end it.
 func (l *loop) losing(ended []wire.LeaseEnd) bool {
-	return slices.ContainsFunc(ended, func(e wire.LeaseEnd) bool { return l.lost.Get(e.Chunk) != nil })
+	return slices.ContainsFunc(ended, func(e wire.LeaseEnd) bool { return l.chunks.Recovery.Has(e.Chunk) })
 }
 
 // commitCodes makes the codes of a CommitReply of which files the master took

@@ -2,6 +2,8 @@ package master
 
 import (
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/trashkeeper"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -71,8 +73,8 @@ func (l *loop) describe(s *session, ino inode.Ino, reply *wire.EntryReply) {
 		target, _ := l.st.Target(ino)
 		reply.Target = []byte(target)
 	case inode.File:
-		if _, open := l.undecided(ino, 0, 1); reply.Attr.Size > 0 && !open {
-			reply.Chunks = l.locate(s.conn, ino, 0, 1)
+		if _, open := l.chunks.Recovery.Undecided(ino, 0, 1); reply.Attr.Size > 0 && !open {
+			reply.Chunks = l.chunks.Replicas.Locate(peerOf(s.conn), ino, 0, 1)
 		}
 	}
 }
@@ -91,7 +93,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		l.refuse(q, status.Errorf(status.Invalid, "a file without a name must be open"))
 		return
 	}
-	var place placed
+	var place chunks.Placed
 	c := l.change(q, m.Once)
 	if m.Name != "" {
 		c.names = []nameKey{{m.Parent, m.Name}}
@@ -109,7 +111,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 				goal = parent.Goal
 			}
 			place = place[:0]
-			lease = l.placeFirst(&place, c.s, goal) == nil
+			lease = l.chunks.Placer.First(&place, c.s.id, class.Of(goal), &c.s.small) == nil
 		}
 		return &state.Make{
 			Parent: m.Parent, Name: m.Name, What: m.What, Mode: m.Mode, Umask: m.Umask, Uid: m.Uid, Gid: m.Gid,
@@ -128,7 +130,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		if m.What == inode.Symlink {
 			reply.Target = []byte(m.Target)
 		}
-		reply.Chunks = l.granted(c.s, res.Ino, 0, 1, &place)
+		reply.Chunks = l.chunks.Leases.Granted(c.s.id, peerOf(c.s.conn), res.Ino, 0, 1, &place)
 		reply.Lease = len(reply.Chunks) > 0
 		return reply
 	})
@@ -358,7 +360,7 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 	}
 	if !w.Waiting() {
 		for i := range reply.Entries {
-			l.awaitSize(w, reply.Entries[i].Attr.Ino)
+			l.chunks.Recovery.AwaitSize(w, reply.Entries[i].Attr.Ino)
 		}
 	}
 	if w.Waiting() {

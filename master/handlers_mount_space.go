@@ -10,32 +10,8 @@ import (
 func (l *loop) ping(q *request, _ *wire.Ping) {
 	reply := &wire.PingReply{Unreserved: math.MaxInt64} // without chunkservers nothing is known
 	reply.Lacking = wire.Supported &^ l.masterFeatures()
-	all, up, roomy := uint64(math.MaxInt64), 0, 0
-	for _, s := range l.chunks.servers {
-		if s.conn == nil {
-			continue
-		}
-		up++
-		var most uint64 // of a disk where a new chunk may go
-		short := false
-		for i := range s.beat.Disks {
-			d := &s.beat.Disks[i]
-			most = max(most, d.Unreserved())
-			short = short || !d.Failed && d.Free < d.Total/wire.NearlyFull
-		}
-		if short {
-			reply.Short = append(reply.Short, s.id)
-		}
-		if most > 0 {
-			roomy++
-			all = min(all, most)
-		}
-	}
-	if roomy < min(l.cfg.MinCopies, up) {
-		all = 0
-	}
-	if up > 0 {
-		reply.Unreserved = l.shareUnreserved(q.s, all)
+	if room := l.chunks.Servers.Headroom(); room.Known {
+		reply.Short, reply.Unreserved = room.Short, l.shareUnreserved(q.s, room.Unreserved)
 	}
 	l.reply(q, reply)
 }

@@ -5,8 +5,8 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/master/image"
+	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/wait"
-	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -112,24 +112,10 @@ func (l *loop) askFileInfo(q *request, args wire.InoArgs) (*wire.FileInfo, error
 }
 
 func (l *loop) chunkInfo(k *state.ChunkSlot) wire.ChunkInfo {
-	out := wire.ChunkInfo{Index: k.Index, ID: k.ID.String(), Version: uint32(k.Version), Leased: k.Lease != 0, Shared: k.Shared, Copies: []wire.CopyInfo{}}
-	for _, c := range l.chunks.plan.Copies(k.ID) {
-		if !c.Up {
-			continue
-		}
-		info := wire.CopyInfo{Server: c.Server.String(), State: "stale"}
-		switch c.State {
-		case placement.Valid:
-			info.State = "valid"
-		case placement.Damaged:
-			info.State = "damaged"
-		}
-		if s := l.chunks.servers[c.Server]; s != nil {
-			info.Addr = s.addr
-		}
-		out.Copies = append(out.Copies, info)
+	return wire.ChunkInfo{
+		Index: k.Index, ID: k.ID.String(), Version: uint32(k.Version), Leased: k.Lease != 0, Shared: k.Shared,
+		Copies: l.chunks.Replicas.Describe(k.ID),
 	}
-	return out
 }
 
 // askCheckFile counts a file's chunks by their valid copies.
@@ -146,7 +132,7 @@ func (l *loop) askCheckFile(q *request, args wire.InoArgs) (*wire.CheckFile, err
 	l.st.FileChunks(a.Ino, 0, ^uint32(0), func(k state.ChunkSlot) bool {
 		check.Chunks++
 		check.Holes = uint64(k.Index) + 1 - check.Chunks
-		check.Copies[min(len(l.validCopies(k.ID)), 10)]++
+		check.Copies[min(len(l.chunks.Replicas.Valid(k.ID)), 10)]++
 		return true
 	})
 	return check, nil
@@ -156,7 +142,7 @@ func (l *loop) askCheckFile(q *request, args wire.InoArgs) (*wire.CheckFile, err
 // chunks as one turn of the loop may look at.
 func (l *loop) askCutOff(args wire.CutOffArgs) (*wire.CutOffReply, error) {
 	reply := &wire.CutOffReply{}
-	reply.Next = l.st.ChunksFrom(args.From, walkSlice, func(k state.ChunkInfo) {
+	reply.Next = l.st.ChunksFrom(args.From, chunks.ScanStep, func(k state.ChunkInfo) {
 		if k.Valid == chunk.Size {
 			return
 		}

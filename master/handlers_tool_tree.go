@@ -152,7 +152,7 @@ func (l *loop) copiedBytes(a *inode.Attr) (sum uint64) {
 	}
 	l.st.FileChunks(a.Ino, 0, ^uint32(0), func(k state.ChunkSlot) bool {
 		if from := uint64(k.Index) * chunk.Size; from < a.Size {
-			sum += min(a.Size-from, chunk.Size) * uint64(len(l.validCopies(k.ID)))
+			sum += min(a.Size-from, chunk.Size) * uint64(len(l.chunks.Replicas.Valid(k.ID)))
 		}
 		return true
 	})
@@ -307,7 +307,7 @@ func (w *treeWalk) next() {
 // unread tells whether a file must stay as it is: how many copies have what its dead writer has synced is told by
 // the number that were wanted then.
 func (w *treeWalk) unread(ino inode.Ino) bool {
-	if len(w.l.lost.Unread(ino)) == 0 {
+	if !w.l.chunks.Recovery.Unread(ino) {
 		return false
 	}
 	w.l.slog.Warn("a file is not changed before the copies are back that a dead writer has left", "inode", ino)
@@ -325,7 +325,7 @@ func (w *treeWalk) change() {
 		q:     w.q,
 		touch: func() []inode.Ino { return found },
 		op: func() (state.Op, error) {
-			if l := w.l; l.patient(w.q) && l.awaitAllNotes(c, found) {
+			if w.l.chunks.Recovery.AwaitNotes(waitingChange{c}, found) {
 				return nil, wait.ErrWaiting
 			}
 			if !w.anyway {

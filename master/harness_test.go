@@ -430,7 +430,10 @@ func (s *fakeChunkd) register(m *Master) {
 	}
 	eventually(s.t, "the master knows what the chunkserver has", func() bool {
 		told := make(chan bool, 1)
-		m.loop.in.post(func(l *loop) { told <- l.chunks.servers[s.id].told })
+		m.loop.in.post(func(l *loop) {
+			server, _ := l.chunks.Servers.Get(s.id)
+			told <- server.Reported
+		})
 		return <-told
 	})
 }

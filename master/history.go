@@ -41,12 +41,12 @@ func (l *loop) sample(f *figures, copying uint64, complete bool) history.Sample 
 		ops, _, _ := s.activity.Rates(l.now)
 		m.Cluster.Operations += float64(ops)
 	}
-	m.Servers = make([]history.Server, 0, len(l.chunks.servers))
-	for id, c := range l.chunks.servers {
-		if c.conn != nil {
-			s := history.Server{ID: id, Beat: c.beat}
-			if l.now.Sub(c.loaded) < history.LoadValid {
-				s.Load = c.load
+	m.Servers = make([]history.Server, 0, l.chunks.Servers.Len())
+	for c := range l.chunks.Servers.All() {
+		if c.Connected {
+			s := history.Server{ID: c.ID, Beat: c.Beat}
+			if l.now.Sub(c.LoadAt) < history.LoadValid {
+				s.Load = c.Load
 			}
 			m.Servers = append(m.Servers, s)
 		}

@@ -123,7 +123,7 @@ func TestCommitWithoutRightIsRefused(t *testing.T) {
 func TestLeaseFail(t *testing.T) {
 	m, servers := cluster(t, testConfig(t, t.TempDir()), 2)
 	// The first look for writers of chunks with too few copies comes with the first tick, and would take W away.
-	m.in.post(func(l *loop) { l.chunks.nudged = l.now })
+	m.in.post(func(l *loop) { l.chunks.Replicator.Postpone() })
 	a := newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	write(servers, loc, "hello")

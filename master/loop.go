@@ -2,7 +2,6 @@ package master
 
 import (
 	"log/slog"
-	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/helm"
 	"github.com/varvefs/varve/master/internal/activity"
+	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/history"
 	"github.com/varvefs/varve/master/internal/quota"
 	"github.com/varvefs/varve/master/internal/relay"
@@ -20,7 +20,6 @@ import (
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/locks"
-	"github.com/varvefs/varve/master/reconcile"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/master/voters"
 	"github.com/varvefs/varve/wire"
@@ -93,11 +92,7 @@ type loop struct {
 	snapshots *snapshot.Manager
 	trash     *trashkeeper.Keeper
 
-	// Chunks and chunkservers.
-	chunks *chunkRoom
-	lost   *reconcile.Table // chunks whose writers are gone
-	host   netip.Addr       // by which others have reached this host; see ownHost
-	spread bool             // there were chunkservers on other hosts
+	chunks *chunks.Manager // replaced whenever this master begins or ceases to lead
 
 	load    activity.Meter
 	isReady atomic.Bool // for Ready; any goroutine
@@ -149,6 +144,9 @@ func (l *loop) wakeUp() {
 	l.load.Wake(l.now)
 }
 
+// nanos is now in nanoseconds since the start.
+func (l *loop) nanos() int64 { return int64(l.now.Sub(l.begun)) }
+
 // serve runs what others have posted.
 func (l *loop) serve() {
 	list := l.in.take(l.taken)
@@ -195,7 +193,7 @@ func (l *loop) tick() {
 		l.checkSessions()
 		l.quota.Tick()
 		l.runSoon()
-		l.chunkTick()
+		l.chunks.Tick()
 		l.trash.Tick()
 	}
 	l.imageTick()
@@ -231,13 +229,8 @@ func (l *loop) lead() {
 	}
 	l.returning = len(l.sessions)
 	l.caughtUp()
-	l.takeOverChunks()
-	l.st.Leases(func(c state.ChunkInfo) bool {
-		if l.sessions[c.Lease] == nil {
-			l.reconcile(c.ID) // its writer's session was closed before
-		}
-		return true
-	})
+	begun := time.Now()
+	l.chunks = l.chunks.Lead(func() { l.met.started("chunks", time.Since(begun)) })
 	l.open()
 }
 
@@ -287,9 +280,7 @@ func (l *loop) depose() {
 	for _, s := range l.sessions {
 		s.conn = nil // what it has answered and is not yet served is about rights that are void
 	}
-	for _, s := range l.chunks.servers {
-		s.conn = nil // its reports that are not yet served were for a leader
-	}
+	l.chunks = l.chunks.StepDown()
 	l.clear()
 	l.describeSelf()
 }
@@ -304,7 +295,6 @@ func (l *loop) clear() {
 	l.waits = wait.New(l.later)
 	l.returning = 0
 	l.locks = locks.New()
-	l.chunks, l.lost = newChunkRoom(), reconcile.New()
 	l.resetParts()
 }
 

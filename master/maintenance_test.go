@@ -103,7 +103,7 @@ func TestMaintenanceGoesOn(t *testing.T) {
 		return s.Repair != nil && s.Repair.Waits == inMaintenance && s.Chunks.UnderGoal == 1
 	})
 	known := make(chan int, 1)
-	next.in.post(func(l *loop) { known <- len(l.chunks.plan.Copies(loc.Chunk)) })
+	next.in.post(func(l *loop) { known <- l.chunks.Replicas.Known(loc.Chunk) })
 	if n := <-known; n != 2 {
 		t.Errorf("the new leader knows of %d copies", n)
 	}

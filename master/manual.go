@@ -61,6 +61,7 @@ func NewManual(cfg Config, log *journal.Manual, clock func() time.Time, after fu
 	l.load.Start(l.now)
 	l.relay = relay.New(relayHost{host{l}}, cfg.Log)
 	l.clear()
+	l.chunks = newChunkManager(l)
 	return &Manual{l}, nil
 }
 

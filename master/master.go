@@ -62,6 +62,7 @@ func Start(cfg Config) (*Master, error) {
 	if err := m.join(meta); err != nil {
 		return nil, fmt.Errorf("master: %w", err)
 	}
+	l.chunks = newChunkManager(l)
 	if err := m.listen(); err != nil {
 		return nil, fmt.Errorf("master: %w", m.closeLog(err))
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -78,7 +79,7 @@ func (l *loop) leaderFindings(f *findings, s *wire.Status) {
 			Text: fmt.Sprintf("%d mounts have not come back since the master started; changes wait for them up to %v.", l.returning, l.cfg.SessionLease),
 		})
 	}
-	if n := l.lost.Len(); n > 0 {
+	if n := l.chunks.Recovery.Len(); n > 0 {
 		f.add(wire.Problem{Kind: "reconciling", Level: wire.LevelNote, Text: fmt.Sprintf("%d chunks of writers that are gone are being reconciled.", n)})
 	}
 }
@@ -150,17 +151,49 @@ func (f *findings) server(s *wire.ServerStatus, all []wire.ServerStatus) {
 	}
 }
 
+// maintenance tells of a chunkserver in maintenance.
+func (f *findings) maintenance(s *wire.ServerStatus) {
+	until := "until somebody ends it"
+	if s.Until != 0 {
+		until = "until " + time.Unix(0, s.Until).Format(time.DateTime)
+	}
+	text := fmt.Sprintf("Chunkserver %s (%s) is in maintenance %s.", s.ID, s.Addr, until)
+	if s.State == "down" {
+		text += " It is away; what it has is not copied as long as there is another copy."
+	}
+	f.notes = append(f.notes, wire.Problem{
+		Kind: "maintenance", Level: wire.LevelNote, Server: s.ID, Text: text,
+		Remedy: "When the work is done, start it and run the command.", Command: "varve server maintenance off " + quoted(s.ID),
+	})
+}
+
+// missingDisk names a disk that its chunkserver no longer reports.
+func missingDisk(s *wire.ServerStatus, d *wire.DiskStatus) (text, remedy string) {
+	text = fmt.Sprintf("Disk %s (%s) of chunkserver %s is missing: ", d.Path, d.ID, s.Addr)
+	const forget = " If it is gone for good, forget it; that is refused while it may have the only copy of a chunk."
+	if slices.ContainsFunc(s.Disks, func(o wire.DiskStatus) bool { return o.Path == d.Path && o.State != wire.DiskMissing }) {
+		return text + "another disk is in its place.",
+			"If it is only not mounted, mount it on another directory, add that to chunkd.dirs and reload the chunkserver." + forget
+	}
+	return text + "the chunkserver runs without it.", "Put it back into chunkd.dirs on that host and reload the chunkserver." + forget
+}
+
 // wayFindings tell who does not reach whom.
 func (l *loop) wayFindings(f *findings) {
-	for _, c := range l.chunks.sortedServers() {
-		if text := c.reachProblem(); text != "" && !slices.Contains(l.chunks.sick.starve, c.id) {
+	starved := l.chunks.Health.Verdict().Starved
+	for _, c := range l.chunks.Servers.Sorted() {
+		named := slices.ContainsFunc(starved, func(f wire.Fault) bool { return f.Server == c.ID })
+		if c.Connected && c.Unreachable != nil && !named {
+			text := fmt.Sprintf("Chunkserver %v is connected, but others do not reach it at %s: %v. Let it listen there "+
+				"(chunkd.listen) and open the port in the firewall, or set chunkd.advertise to an address at which all hosts "+
+				"reach it.", c.ID, c.Addr, c.Unreachable)
 			f.add(wire.Problem{
-				Kind: "server-unreachable", Level: wire.LevelWarning, Server: c.id.String(), Text: text,
+				Kind: "server-unreachable", Level: wire.LevelWarning, Server: c.ID.String(), Text: text,
 				Remedy: "Mounts read what only it has in vain. Change chunkd.listen or chunkd.advertise in its configuration and restart it, or open the port.",
 			})
 		}
 	}
-	for _, text := range l.chunks.rivals.list(l.now) {
+	for _, text := range l.chunks.Registry.Conflicts() {
 		f.add(wire.Problem{
 			Kind: "server-refused", Level: wire.LevelWarning, Text: text + ".",
 			Remedy: "One of both is left out until each has its own identity and address.",
@@ -188,7 +221,7 @@ func (l *loop) clockFindings(f *findings) {
 
 // chunkFindings tell of chunks that have not the copies that they should have.
 func (l *loop) chunkFindings(f *findings, s *wire.Status) {
-	if l.chunks.counting {
+	if l.chunks.Census.Counting() {
 		f.add(wire.Problem{
 			Kind: "counting", Level: wire.LevelNote,
 			Text: fmt.Sprintf("The chunks are still being counted since this master began to lead: %d of %d.", s.Chunks.Total, l.st.Totals().Chunks),
@@ -200,14 +233,14 @@ func (l *loop) chunkFindings(f *findings, s *wire.Status) {
 			Remedy:  "Bring back the chunkservers and disks that are away: they have them. The command lists the files. Those whose copies are gone for good can be restored from a backup, or made readable with zeros in their place (varve filerepair).",
 			Command: "varve missing",
 		}
-		if !l.toldSince() {
+		if !l.chunks.Census.Complete() {
 			p.Level, p.Remedy = wire.LevelNote, "Wait: chunkservers are still telling what they have."
 		}
 		f.add(p)
 	}
 	if n := s.Chunks.UnderGoal; n > 0 {
 		p := wire.Problem{Kind: "under-goal", Level: wire.LevelNote, Text: fmt.Sprintf("%d chunks have fewer copies than their goal; %d are being copied.", n, s.Chunks.Replicating)}
-		if l.chunks.plan.Stats().Endangered > 0 {
+		if l.chunks.Census.Counts().Endangered > 0 {
 			p.Level, p.Remedy = wire.LevelRisk, "Some have one copy left. Stop no chunkserver and take out no disk until all are copied."
 		}
 		if r := s.Repair; r != nil && r.Waits != "" {
@@ -281,17 +314,13 @@ func (l *loop) quotaFindings(f *findings, s *wire.Status) {
 	}
 }
 
-// aheadFinding tells of chunkservers that outdated has refused.
+// aheadFinding tells of chunkservers that are refused for having obeyed a later epoch.
 func (l *loop) aheadFinding(f *findings) {
-	var seen uint64
-	for _, epoch := range l.chunks.ahead {
-		seen = max(seen, epoch)
-	}
-	if n := len(l.chunks.ahead); n > 0 {
+	if n, seen := l.chunks.Registry.Newer(); n > 0 {
 		f.add(wire.Problem{
 			Kind: "old-master", Level: wire.LevelRisk,
 			Text: fmt.Sprintf("%d chunkservers are refused: they have obeyed a master of epoch %d, this one leads epoch %d. Its directory is older than that master's. "+
-				"Start that one instead; if it is lost: %s.", n, seen, l.epoch, l.newEpoch(seen)),
+				"Start that one instead; if it is lost: %s.", n, seen, l.epoch, chunks.EpochRemedy(l.cfg.Dir, seen)),
 			Remedy: "Changes that were made since that directory's state are only in the newer one. Look for it before anything else is written.",
 		})
 	}

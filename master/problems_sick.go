@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/suspects"
 	"github.com/varvefs/varve/wire"
 )
@@ -20,7 +21,7 @@ const (
 
 // sickFindings name what the table of suspects blames, with the evidence.
 func (l *loop) sickFindings(f *findings) {
-	v, n := l.chunks.sick.Verdict(), partyNames{l.chunks.servers, l.sessions}
+	v, n := l.chunks.Health.Verdict(), partyNames{l.chunks.Servers, l.sessions}
 	for _, s := range v.Starved {
 		f.add(wire.Problem{
 			Kind: "server-descriptors", Level: wire.LevelWarning, Server: s.Server.String(),
@@ -38,12 +39,13 @@ func (l *loop) sickFindings(f *findings) {
 				"It is used again when it has not been lost for %.0f s.", time.Duration(suspects.StableAfter).Seconds()),
 		})
 	}
+	unreachable := l.chunks.Health.Unreachable()
 	for _, b := range v.Blamed[:min(len(v.Blamed), mostFindings)] {
-		if s := l.chunks.servers[b.Server]; s == nil || !s.reach.lost() { // else wayFindings has named it
+		if s, _ := l.chunks.Servers.Get(b.Server); s.Unreachable == nil { // else wayFindings has named it
 			f.add(n.blamed(&b))
 		}
 	}
-	single := slices.DeleteFunc(slices.Clone(v.Single), func(p suspects.Path) bool { return slices.Contains(l.chunks.outOfReach, p.Server) })
+	single := slices.DeleteFunc(slices.Clone(v.Single), func(p suspects.Path) bool { return slices.Contains(unreachable, p.Server) })
 	for i := range min(len(single), mostFindings) {
 		f.add(n.single(single[i]))
 	}
@@ -58,13 +60,13 @@ func (l *loop) sickFindings(f *findings) {
 
 // partyNames says what an operator calls the ends of a path.
 type partyNames struct {
-	servers  map[chunk.Server]*chunkd
+	servers  *chunks.Servers
 	sessions map[uint64]*session
 }
 
 func (n partyNames) addr(id chunk.Server) string {
-	if s := n.servers[id]; s != nil {
-		return s.addr
+	if s, ok := n.servers.Get(id); ok {
+		return s.Addr
 	} else if id == 0 {
 		return "the master"
 	}

@@ -61,3 +61,12 @@ func (l *loop) refuse(q *request, err error) {
 		l.met.refused(q.r.Kind, status.CodeOf(err), q.start)
 	})
 }
+
+// respond is refuse if err is not nil, and else reply.
+func (l *loop) respond(q *request, m wire.Message, err error) {
+	if err != nil {
+		l.refuse(q, err)
+		return
+	}
+	l.reply(q, m)
+}

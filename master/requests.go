@@ -11,8 +11,6 @@ type row struct {
 	also func(*loop, *request) allow
 	// needs are the features that every master must have, since each must be able to apply what is logged.
 	needs wire.Features
-	// standby is the handler while another master leads, if that differs.
-	standby handler
 }
 
 // allow is a set of permissions.
@@ -81,10 +79,10 @@ var requests = map[wire.Kind]*row{
 	wire.KindMakeRoom: {handler: message((*loop).makeRoom), allow: mounts},
 
 	// Chunkservers.
-	wire.KindRegister: {handler: message((*loop).register), allow: chunkservers | inGrace, standby: message((*loop).standbyRegister)},
-	wire.KindReport:   {handler: message((*loop).report), allow: chunkservers | inGrace, standby: message((*loop).standbyReport)},
-	wire.KindBeat:     {handler: message((*loop).beat), allow: chunkservers | inGrace, standby: message((*loop).standbyBeat)},
-	wire.KindTrouble:  {handler: message((*loop).trouble), allow: chunkservers | inGrace, standby: message((*loop).standbyTrouble)},
+	wire.KindRegister: {handler: message((*loop).register), allow: chunkservers | inGrace | anyMaster},
+	wire.KindReport:   {handler: message((*loop).report), allow: chunkservers | inGrace | anyMaster},
+	wire.KindBeat:     {handler: message((*loop).beat), allow: chunkservers | inGrace | anyMaster},
+	wire.KindTrouble:  {handler: message((*loop).trouble), allow: chunkservers | inGrace | anyMaster},
 	wire.KindDiskLoad: {handler: message((*loop).diskLoad), allow: chunkservers | inGrace | anyMaster},
 	wire.KindOldNotes: {handler: message((*loop).oldNotes), allow: chunkservers | inGrace},
 }
@@ -109,7 +107,7 @@ var questions = map[string]*row{
 	wire.AskSetGoal:   {handler: question((*loop).askSet), allow: modifies},
 	wire.AskSet:       {handler: question((*loop).askSet), allow: modifies},
 	wire.AskSetFlags:  {handler: question((*loop).askSetFlags), allow: modifies, needs: wire.FileFlags},
-	wire.AskRepair:    {handler: question((*loop).askRepair), allow: modifies},
+	wire.AskRepair:    {handler: askLater((*loop).askRepair), allow: modifies},
 	wire.AskCopyTree:  {handler: sharing((*loop).askCopyTree), allow: modifies},
 	wire.AskShare:     {handler: sharing((*loop).askShare), allow: modifies},
 	wire.AskDropCopy:  {handler: sharing((*loop).askDropCopy), allow: modifies},
@@ -140,9 +138,9 @@ var questions = map[string]*row{
 	wire.AskCutOff:     {handler: ask((*loop).askCutOff), allow: operates},
 
 	// Changes of the cluster.
-	wire.AskForget:     {handler: question((*loop).askForget), allow: operates},
-	wire.AskForgetDisk: {handler: question(forgetDisk), allow: operates},
-	wire.AskMaintain:   {handler: question((*loop).askMaintain), allow: operates},
+	wire.AskForget:     {handler: askLater((*loop).askForget), allow: operates},
+	wire.AskForgetDisk: {handler: askLater((*loop).askForgetDisk), allow: operates},
+	wire.AskMaintain:   {handler: askLater((*loop).askMaintain), allow: operates},
 	wire.AskEndSession: {handler: question((*loop).askEndSession), allow: operates},
 	wire.AskSnapshot:   {handler: question((*loop).askSaveImage), allow: operates},
 	wire.AskHandover:   {handler: question((*loop).askHandover), allow: operates},

@@ -66,10 +66,8 @@ func TestEveryHandlerHasARow(t *testing.T) {
 
 func TestRowsFitTheirHandlers(t *testing.T) {
 	for kind, r := range requests {
-		for _, h := range []handler{r.handler, r.standby} {
-			if h.message != nil && h.message().Kind() != kind {
-				t.Errorf("the row of kind %#x has a handler of %T", uint16(kind), h.message())
-			}
+		if h := r.handler; h.message != nil && h.message().Kind() != kind {
+			t.Errorf("the row of kind %#x has a handler of %T", uint16(kind), h.message())
 		}
 		if r.handler.message == nil && r.handler.direct == nil || r.allow&forward != 0 {
 			t.Errorf("the row of kind %#x is that of a question", uint16(kind))

@@ -92,7 +92,7 @@ func (l *loop) revoked(s *session, conn *link.Conn, list []*caps.Revocation, ope
 	s.seen = l.now
 	for _, r := range list {
 		if l.caps.Held(r.Ino, s.id)&^r.Keep&inode.W != 0 {
-			l.reconcileFile(s, r.Ino, true) // leases that it has not given back
+			l.chunks.Recovery.StartFile(s.id, r.Ino, true) // leases that it has not given back
 		}
 		if r.Keep&inode.R == 0 {
 			delete(s.open, r.Ino)
@@ -115,7 +115,7 @@ func (l *loop) seize(s *session, ino inode.Ino, keep inode.Rights) {
 		s.open[ino] = struct{}{}
 	}
 	if had&^keep&inode.W != 0 {
-		l.reconcileFile(s, ino, false)
+		l.chunks.Recovery.StartFile(s.id, ino, false)
 	}
 }
 
@@ -128,8 +128,8 @@ func (l *loop) grant(s *session, ino inode.Ino, want inode.Rights) inode.Rights 
 	if want&inode.W != 0 && !l.st.Exclusive(ino) {
 		want &^= inode.W
 	}
-	if len(l.lost.Unread(ino)) > 0 {
-		if want &^= inode.W; l.sizeless(ino) {
+	if l.chunks.Recovery.Unread(ino) {
+		if want &^= inode.W; l.chunks.Recovery.Sizeless(ino) {
 			want &^= inode.R
 		}
 	}

@@ -300,12 +300,12 @@ func TestAnswerBehindTheEnd(t *testing.T) {
 // TestReportBehindTheEnd: a chunkserver has reported, and before that is served another master leads. This one has no
 // table any more to put it in.
 func TestReportBehindTheEnd(t *testing.T) {
-	m, servers := cluster(t, testConfig(t, t.TempDir()), 1)
+	m := startMaster(t, testConfig(t, t.TempDir()))
 	served := make(chan bool)
 	m.in.post(func(l *loop) {
-		conn := l.chunks.servers[servers[0].id].conn
+		conn := registerMute(t, l, 1, nil)
 		l.depose()
-		served <- l.serverOf(&request{conn: conn, over: true}) != nil
+		l.chunks.Registry.Report(conn, &wire.Report{}, func(err error) { served <- err == nil })
 	})
 	if <-served {
 		t.Error("a report that was for a leader is served")

@@ -2,12 +2,12 @@ package master
 
 import (
 	"errors"
-	"net/netip"
 	"strings"
 	"testing"
 
+	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/wire"
 )
 
 // onLoop runs f on the master's loop.
@@ -63,42 +63,14 @@ func TestOutOfReach(t *testing.T) {
 	problem(t, m, "Chunkserver 0000000000000005 is connected, but others do not reach it at "+lost.addr)
 	onLoop(m, func(l *loop) {
 		for range 20 {
-			var place placed
-			if err := l.place(&place, 1, 1); err != nil || place[0][0] != 6 {
+			var place chunks.Placed
+			if err := l.chunks.Placer.First(&place, 1, class.Of(1), &chunks.SmallFiles{}); err != nil || place[0][0] != 6 {
 				t.Errorf("placed on %v: %v", place, err)
 			}
 		}
-		var place placed
-		if err := l.place(&place, 1, 2); err != nil || len(place[0]) != 2 {
+		var place chunks.Placed
+		if err := l.chunks.Placer.First(&place, 1, class.Of(2), &chunks.SmallFiles{}); err != nil || len(place[0]) != 2 {
 			t.Errorf("with two copies placed on %v: %v", place, err)
 		}
 	})
-}
-
-// TestAnnounced: other hosts are not sent to their own loopback address.
-func TestAnnounced(t *testing.T) {
-	m := startMaster(t, testConfig(t, t.TempDir()))
-	s := newChunkd(t, m, 5)
-	onLoop(m, func(l *loop) {
-		c := l.chunks.servers[5]
-		for _, x := range []struct{ host, announced, want string }{
-			{"", "127.0.0.1:9422", "127.0.0.1:9422"},
-			{"192.0.2.1", "127.0.0.1:9422", "192.0.2.1:9422"},
-			{"192.0.2.1", "127.0.1.1:9422", "192.0.2.1:9422"},
-			{"192.0.2.1", "localhost:9422", "192.0.2.1:9422"},
-			{"2001:db8::1", "[::1]:9422", "[2001:db8::1]:9422"},
-			{"192.0.2.1", "192.0.2.7:9422", "192.0.2.7:9422"},
-			{"192.0.2.1", "name:9422", "name:9422"},
-		} {
-			l.host = netip.Addr{}
-			if x.host != "" {
-				l.host = netip.MustParseAddr(x.host)
-			}
-			if got := l.announced(c.conn, &wire.Register{Addr: x.announced}); got != x.want {
-				t.Errorf("host %q: %s is announced as %s, not %s", x.host, x.announced, got, x.want)
-			}
-		}
-		l.host = netip.Addr{}
-	})
-	s.die()
 }

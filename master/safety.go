@@ -9,47 +9,15 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// copyMeter measures how fast chunks are copied.
-type copyMeter struct {
-	done uint64  // since the last second began
-	rate float64 // copies in a second, over the last ten or so
-}
-
-// second ends a second, which took so long.
-func (m *copyMeter) second(took float64) {
-	const share = 0.1
-	m.rate += share * (float64(m.done)/took - m.rate)
-	if m.done = 0; m.rate < 0.01 {
-		m.rate = 0
-	}
-}
-
-// toldSince says whether all that is known to be missing is: chunkservers that are there have told all, and the
-// others had time to come since this master began to lead.
-func (l *loop) toldSince() bool {
-	if l.chunks.counting || !l.chunks.isWarm {
-		return false
-	}
-	away := false
-	for _, known := range l.st.Servers() {
-		c := l.chunks.servers[known.ID]
-		if c != nil && c.conn != nil && !c.told {
-			return false
-		}
-		away = away || c == nil || c.conn == nil
-	}
-	return !away || l.now.Sub(l.chunks.begun) > l.cfg.RepairDelay
-}
-
 // safe says whether all data is safe.
 func (l *loop) safe(s *wire.Status) string {
 	quorum := class.Of(l.attr(inode.Root).Goal).Quorum(l.cfg.MinCopies)
 	switch {
-	case !l.toldSince():
+	case !l.chunks.Census.Complete():
 		return wire.LevelUnknown
 	case s.Chunks.Missing > 0:
 		return wire.LevelLost
-	case l.chunks.plan.Stats().Endangered > 0 || serversUp(s) < max(1, quorum):
+	case l.chunks.Census.Counts().Endangered > 0 || serversUp(s) < max(1, quorum):
 		return wire.LevelRisk
 	case s.Chunks.UnderGoal > 0:
 		return wire.LevelWarning
@@ -70,8 +38,8 @@ func (l *loop) repairStatus(s *wire.Status) *wire.RepairStatus {
 	}
 	root, _ := l.st.Counters(inode.Root)
 	mean := float64(root.Size) / float64(max(root.Chunks, 1))
-	r := &wire.RepairStatus{Chunks: s.Chunks.UnderGoal, Bytes: uint64(float64(copies) * mean), Rate: uint64(l.chunks.copied.rate * mean), Left: -1}
-	if rate := l.chunks.copied.rate; rate > 0 {
+	r := &wire.RepairStatus{Chunks: s.Chunks.UnderGoal, Bytes: uint64(float64(copies) * mean), Rate: uint64(l.chunks.Replicator.Rate() * mean), Left: -1}
+	if rate := l.chunks.Replicator.Rate(); rate > 0 {
 		r.Left = float64(copies) / rate
 	}
 	if s.Chunks.Replicating == 0 {
@@ -97,9 +65,9 @@ func (l *loop) whyNoCopies(s *wire.Status) string {
 		}
 	}
 	left := time.Duration(0)
-	for _, c := range l.chunks.servers {
-		if c.conn == nil {
-			left = max(left, l.cfg.RepairDelay-l.now.Sub(c.seen))
+	for c := range l.chunks.Servers.All() {
+		if !c.Connected {
+			left = max(left, l.cfg.RepairDelay-l.now.Sub(c.Seen))
 		}
 	}
 	room := uint64(0)

@@ -10,6 +10,7 @@ import (
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/internal/activity"
+	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -60,7 +61,7 @@ type session struct {
 	codes    map[uint64][]uint32 // of Commits that were refused in part, by Seq; until the mount has them
 
 	unreserved uint64 // bytes that it may accept without a reservation, as it was last told
-	small      smallFiles
+	small      chunks.SmallFiles
 
 	named time.Time              // when the log last named it for being slow
 	open  map[inode.Ino]struct{} // open there although it holds no R
@@ -134,7 +135,7 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen, root inode.Ino, er
 		l.refuse(q, status.Errorf(status.Stale, "session %d has ended", m.Session))
 		return
 	}
-	if s.conn != nil && s.conn.Err() == nil && !sameHost(s.conn, q.conn) {
+	if s.conn != nil && s.conn.Err() == nil && !chunks.SameHost(peerOf(s.conn), peerOf(q.conn)) {
 		l.ifGone(q, s.conn, func() { l.sessionTakeUp(q, m, root, err) }, func() {
 			l.slog.Error("a mount wants the session of another one, which lives: its state directory (mount.state) is a copy", "session", s.id, "host", s.host, "addr", s.addr, "other", m.Host)
 			l.refuse(q, status.Errorf(status.Stale, "session %d is that of %s on %s, which lives; mount.state here is a copy of its", s.id, s.mount, s.host))
@@ -206,7 +207,7 @@ func (l *loop) confirm(s *session, m *wire.SessionOpen, returning bool) (kept []
 	l.caps.KeepOnly(s.id, func(ino inode.Ino, _ inode.Rights) inode.Rights { return claimed[ino] })
 	for _, c := range l.st.LeasesOf(s.id) {
 		if claimed[c.Ino]&inode.W == 0 {
-			l.reconcile(c.ID)
+			l.chunks.Recovery.Start(c.ID)
 		}
 	}
 	s.open = opened
@@ -256,7 +257,7 @@ func (l *loop) attach(s *session, q *request) {
 	s.version = strings.TrimPrefix(q.conn.PeerVersion(), "varve ")
 	q.conn.SetValue(s)
 	q.s = s
-	l.reachedBy(q.conn, false)
+	l.chunks.Servers.MountConnected(peerOf(q.conn))
 }
 
 func (l *loop) sessionReply(s *session, kept []wire.Held) *wire.SessionReply {
@@ -350,7 +351,7 @@ func (l *loop) ended(s *session) {
 	delete(l.sessions, s.id)
 	l.wakeLocks(l.locks.CloseSession(s.id))
 	for _, c := range l.st.LeasesOf(s.id) {
-		l.reconcile(c.ID)
+		l.chunks.Recovery.Start(c.ID)
 	}
 	if s.conn != nil {
 		s.conn.SetValue((*session)(nil))
@@ -418,7 +419,7 @@ func (l *loop) expire(s *session) {
 	l.slog.Warn("mount has not been heard of; others may take its capabilities", "session", s.id, "host", s.host, "mount", s.mount)
 	if s.state == sessionReturning {
 		for _, c := range l.st.LeasesOf(s.id) {
-			l.reconcile(c.ID) // what rights it had is not known
+			l.chunks.Recovery.Start(c.ID) // what rights it had is not known
 		}
 	}
 	s.state, s.conn = sessionExpired, nil
@@ -446,4 +447,45 @@ func (l *loop) sortedSessions() []*session {
 	}
 	slices.SortFunc(list, func(a, b *session) int { return cmp.Compare(a.id, b.id) })
 	return list
+}
+
+// ifGone goes on with a request with gone when the process at the other end of c is dead, or
+// with alive when it answers. One of both comes: a connection on which nothing is heard ends.
+func (l *loop) ifGone(q *request, c *link.Conn, gone, alive func()) {
+	in, room := l.in, l.chunks
+	c.Start(&wire.Ping{}, nil, func(r *link.Reply) { // whatever the answer is, even that it does not know the question
+		r.Free()
+		in.post(func(l *loop) {
+			switch {
+			case room != l.chunks: // this master has begun or ceased to lead
+				l.refuse(q, notLeading)
+			case c.Err() != nil:
+				gone()
+			default:
+				alive()
+			}
+		})
+	})
+}
+
+// askEndSession ends the session of a mount that is gone, without waiting for its lease.
+func (l *loop) askEndSession(q *request, text []byte) {
+	var args wire.SessionArgs
+	err := decodeArgs(text, &args)
+	var s *session
+	if err == nil {
+		s, err = l.sessionNamed(args.Session)
+	}
+	switch {
+	case err != nil:
+	case s.state == sessionAttached:
+		err = status.Errorf(status.Busy, "%s on %s (session %d) is connected; unmount it there, or end its process", s.mount, s.host, s.id)
+	case s.state >= sessionClosing:
+		err = status.Errorf(status.Stale, "session %d is ending", s.id)
+	}
+	if err != nil {
+		l.refuse(q, err)
+		return
+	}
+	l.closeSession(s, "an operator says that it is gone", func(err error) { l.answer(q, &args, err) })
 }

@@ -44,7 +44,7 @@ func (h snapshotHost) RevokeWrites(w *wait.Group, cursor uint32, match func(inod
 
 func (h snapshotHost) RecoverLease(c *state.ChunkInfo) {
 	if writer := h.l.sessions[c.Lease]; writer == nil || writer.gone() {
-		h.l.reconcile(c.ID)
+		h.l.chunks.Recovery.Start(c.ID)
 	}
 }
 
@@ -86,9 +86,9 @@ func (l *loop) canShareChunks() error {
 	if !l.mastersHave(wire.Snapshots) {
 		return status.Errorf(status.Unsupported, "there is a master of a version that does not know snapshots")
 	}
-	for _, s := range l.chunks.servers {
-		if s.conn != nil && !s.conn.Has(wire.Snapshots) {
-			return status.Errorf(status.Unsupported, "chunkserver %s is of a version that does not know snapshots", s.addr)
+	for s := range l.chunks.Servers.All() {
+		if s.Connected && !s.Features.Has(wire.Snapshots) {
+			return status.Errorf(status.Unsupported, "chunkserver %s is of a version that does not know snapshots", s.Addr)
 		}
 	}
 	return nil
@@ -113,11 +113,10 @@ func (l *loop) askShare(q *request, args *wire.ShareArgs) {
 		AwaitRecovery: func(p pipeline.Pending, ino inode.Ino) error {
 			c := p.(*change)
 			c.q = q
-			if err := l.mayResize(c, ino, math.MaxUint64); err != nil {
+			if err := l.chunks.Recovery.MayResize(waitingChange{c}, ino, math.MaxUint64); err != nil {
 				return err
 			}
-			if id, dead := l.unreconciled(ino, 0, math.MaxUint32); dead && l.patient(q) {
-				l.reconcileThen(id, c.Retry)
+			if l.chunks.Recovery.AwaitFile(waitingChange{c}, ino) {
 				return wait.ErrWaiting
 			}
 			return nil

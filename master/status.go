@@ -7,11 +7,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/journal"
-	"github.com/varvefs/varve/master/placement"
-	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -48,8 +46,14 @@ func (l *loop) ownStatus() *wire.Status {
 // clusterStatus adds what the leader alone knows.
 func (l *loop) clusterStatus(s *wire.Status) {
 	s.Failover = l.failover
-	l.serverStatus(s)
-	l.chunkStatus(s)
+	s.Servers, s.Chunks = l.chunks.Census.Servers(), l.chunks.Census.Chunks()
+	for i := range s.Servers {
+		if server := &s.Servers[i]; server.State == "up" {
+			s.Space.Total += server.Total
+			s.Space.Used += server.Used
+			s.Space.Free += server.Free
+		}
+	}
 	for _, m := range l.sortedSessions() {
 		s.Mounts = append(s.Mounts, l.mountStatus(m))
 	}
@@ -126,102 +130,6 @@ func memory() uint64 {
 	return s[0].Value.Uint64() - s[1].Value.Uint64()
 }
 
-// serverStatus lists all chunkservers of the changelog, and sums up those that are up.
-func (l *loop) serverStatus(s *wire.Status) {
-	counts := map[chunk.Server]uint64{}
-	for _, p := range l.chunks.plan.Servers() {
-		counts[p.ID] = p.Copies
-	}
-	maintained, all := l.maintained(), l.st.Servers()
-	s.Servers = make([]wire.ServerStatus, 0, len(all))
-	for _, known := range all {
-		out := wire.ServerStatus{
-			ID: known.ID.String(), Addr: known.Addr, Labels: known.Labels, State: "down", Chunks: counts[known.ID], Disks: []wire.DiskStatus{},
-			Seen: l.now.Sub(l.chunks.begun).Seconds(), // at least, unless it has come to this leader
-		}
-		if m, ok := maintained[known.ID]; ok {
-			out.Maintenance, out.Until = true, m.Until
-		}
-		if c := l.chunks.servers[known.ID]; c != nil {
-			l.describeServer(&out, c)
-			if c.conn != nil {
-				out.State = "up"
-				s.Space.Total += out.Total
-				s.Space.Used += out.Used
-				s.Space.Free += out.Free
-			}
-		}
-		l.chunks.disks.describe(&out, known.ID)
-		s.Servers = append(s.Servers, out)
-	}
-}
-
-func (l *loop) describeServer(out *wire.ServerStatus, c *chunkd) {
-	out.Addr, out.HTTP, out.Pid, out.Version, out.Labels = c.addr, c.reg.HTTP, int(c.reg.Pid), c.reg.Version, c.reg.Labels
-	out.Read, out.Written, out.Reads, out.Writes = c.beat.ReadBytes, c.beat.WriteBytes, c.beat.ReadOps, c.beat.WriteOps
-	out.Errors, out.Queue, out.Seen = c.beat.Errors, c.beat.Queue, l.now.Sub(c.seen).Seconds()
-	out.Disks = make([]wire.DiskStatus, 0, len(c.beat.Disks))
-	for i := range c.beat.Disks {
-		d := &c.beat.Disks[i]
-		state := "ok"
-		switch {
-		case d.Failed && !d.Opening():
-			state = "failed"
-		case c.conn == nil:
-			state = wire.DiskOffline
-		case d.Opening():
-			state = wire.DiskOpening
-		case d.Slow:
-			state = "slow"
-		case d.Free < chunk.Size:
-			state = "full"
-		}
-		out.Disks = append(out.Disks, wire.DiskStatus{
-			ID: diskID(d.ID), Path: d.Path, State: state, Error: d.Error, Backend: d.Backend,
-			Total: d.Total, Used: d.Used, Free: d.Free, Chunks: d.Chunks, Damaged: d.Damaged,
-			ScrubPasses: d.Scrub.Passes, ScrubProgress: float64(d.Scrub.Done) / max(1, float64(d.Scrub.All)),
-			ScrubFinished: d.Scrub.Finished, ScrubFound: d.Scrub.Found,
-		})
-		l.describeLoad(&out.Disks[i], c.loads[d.ID])
-		if !d.Failed {
-			out.Total += d.Total
-			out.Used += d.Used
-			out.Free += d.Free
-		}
-	}
-}
-
-// placed sums up the copies. A chunk that was made ahead for its writer, who has not
-// written yet, is not missing, though a master that begins to lead knows of no copies.
-// While a chunkserver or a disk is away nobody can tell.
-func (l *loop) placed() placement.Stats {
-	p := l.chunks.plan.Stats()
-	if p.Missing == 0 || l.serversMissing() || l.chunks.disks.UnsettledServers() > 0 {
-		return p
-	}
-	l.st.Leases(func(c state.ChunkInfo) bool {
-		if c.Fresh && len(l.validCopies(c.ID)) == 0 {
-			p.Missing--
-		}
-		return p.Missing > 0
-	})
-	return p
-}
-
-func (l *loop) chunkStatus(s *wire.Status) {
-	p := l.placed()
-	s.Chunks = wire.ChunkStatus{
-		Total: p.Chunks, Copies: p.Copies, UnderGoal: p.UnderGoal, OverGoal: p.OverGoal, Missing: p.Missing,
-		Damaged: p.Damaged, Leased: p.Leased, Replicating: p.Replicating, Deleting: p.Deleting, Saved: l.st.Aliases(),
-	}
-	for _, row := range l.chunks.plan.Matrix() {
-		s.Chunks.Matrix = append(s.Chunks.Matrix, append([]uint64(nil), row[:]...))
-	}
-	for len(s.Chunks.Matrix) < 11 {
-		s.Chunks.Matrix = append(s.Chunks.Matrix, make([]uint64, 11))
-	}
-}
-
 func (l *loop) mountStatus(m *session) wire.MountStatus {
 	out := wire.MountStatus{
 		Session: strconv.FormatUint(m.id, 10), Host: m.host, Addr: m.addr, Version: m.version, Mount: m.mount, Path: m.path, ReadOnly: m.readOnly,
@@ -250,25 +158,21 @@ func (l *loop) measure() {
 	if trash := l.trash.Status(); trash != nil {
 		f.trashInodes, f.trashBytes = float64(trash.Inodes), float64(trash.Real)
 	}
-	var p placement.Stats
+	var p chunks.Counts
 	if l.helm.Ready() {
-		l.chunks.copied.second(seconds)
-		p = l.placed()
+		l.chunks.Replicator.Measure(seconds)
+		p = l.chunks.Census.Counts()
 		held, waiting := l.locks.Len()
 		f.leaderFigures = leaderFigures{
 			sessions: float64(len(l.sessions)), rights: float64(l.caps.Len()), locks: float64(held), lockWaiters: float64(waiting),
 			under: float64(p.UnderGoal), missing: float64(p.Missing), over: float64(p.OverGoal), graceWaiting: float64(l.waits.Count(wait.For(wait.GraceOver))),
 			quotas: float64(len(l.st.Quotas())), quotasFull: float64(l.quota.Troubled()),
-			disksAway: float64(len(l.chunks.disks.Away())),
+			disksAway: float64(l.chunks.Disks.Away()),
 		}
-		for _, c := range l.chunks.servers {
-			if c.conn != nil {
-				f.servers++
-			}
-		}
+		f.servers = float64(l.chunks.Servers.Connected())
 	}
 	l.met.figures.Store(f)
 	if l.history != nil {
-		l.history.Add(l.sample(f, p.Replicating, !l.helm.Ready() || l.toldSince()))
+		l.history.Add(l.sample(f, p.Replicating, !l.helm.Ready() || l.chunks.Census.Complete()))
 	}
 }

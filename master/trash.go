@@ -15,18 +15,15 @@ type trashHost struct{ host }
 func (h trashHost) Held(ino inode.Ino, session uint64) inode.Rights {
 	return h.l.caps.Held(ino, session)
 }
-func (h trashHost) Replicas(id chunk.ID) []chunk.Server { return h.l.validCopies(id) }
+func (h trashHost) Replicas(id chunk.ID) []chunk.Server { return h.l.chunks.Replicas.Valid(id) }
 func (h trashHost) CountPurged(entries int)             { h.l.met.trashGivenUp.Add(entries) }
 
-func (h trashHost) Space() (total, free uint64) {
-	all := h.l.space(1)
-	return all.Total, all.Free
-}
+func (h trashHost) Space() (total, free uint64) { return h.l.chunks.Servers.Space() }
 
 func (h trashHost) Disks() iter.Seq2[chunk.Server, []wire.Disk] {
 	return func(yield func(chunk.Server, []wire.Disk) bool) {
-		for id, server := range h.l.chunks.servers {
-			if server.conn != nil && !yield(id, server.beat.Disks) {
+		for s := range h.l.chunks.Servers.All() {
+			if s.Connected && !yield(s.ID, s.Beat.Disks) {
 				return
 			}
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// largeCluster gives a master a thousand chunkservers of twelve disks, none of which is connected, and a thousand mounts that tell of
-// fifty users and files each.
+// largeCluster gives a master a thousand chunkservers of twelve disks, of which one is connected, and a thousand mounts
+// that report fifty users and files each.
 func largeCluster(b *testing.B) *Master {
 	b.Helper()
 	cfg := testConfig(&testing.T{}, b.TempDir())
@@ -31,13 +31,14 @@ func largeCluster(b *testing.B) *Master {
 	}
 	inLoop(b, m, func(l *loop) {
 		for id := chunk.Server(1); id <= 1000; id++ {
-			l.st.Apply(&state.Entry{Op: &state.ServerSeen{ID: id, Addr: fmt.Sprintf("10.0.%d.%d:9422", id/250, id%250)}})
-			s := &chunkd{id: id, loads: map[uint64]*diskLoad{}, seen: l.now}
+			var disks []wire.Disk
 			for d := range uint64(12) {
-				s.beat.Disks = append(s.beat.Disks, wire.Disk{ID: d, Path: fmt.Sprint("/disk", d), Total: 1 << 44, Free: 1 << 43})
-				s.loads[d] = new(diskLoad)
+				disks = append(disks, wire.Disk{ID: d + 1, Path: fmt.Sprint("/disk", d), Total: 1 << 44, Free: 1 << 43})
 			}
-			l.chunks.servers[id] = s
+			conn := registerMute(b, l, id, disks)
+			if addLoad(b, l, conn); id > 1 {
+				l.chunks.Registry.Disconnected(conn)
+			}
 			mount := l.newSession(state.SessionInfo{ID: uint64(id), Host: "h", Mount: "/mnt"})
 			mount.state = sessionLost
 			told := &wire.Activity{Nanos: 1e9, Watched: 1e9}
@@ -51,6 +52,16 @@ func largeCluster(b *testing.B) *Master {
 	return m
 }
 
+func addLoad(b *testing.B, l *loop, conn muteConn) {
+	load := &wire.DiskLoad{Nanos: 1e10, Disks: make([]wire.DiskCalls, 12)}
+	for i := range load.Disks {
+		load.Disks[i].ID = uint64(i + 1)
+	}
+	if err := l.chunks.Servers.AddLoad(conn, load); err != nil {
+		b.Error(err)
+	}
+}
+
 func inLoop(b *testing.B, m *Master, f func(*loop)) {
 	b.Helper()
 	done := make(chan struct{})
@@ -61,17 +72,10 @@ func inLoop(b *testing.B, m *Master, f func(*loop)) {
 // BenchmarkLargeCluster is for how long the loop of a large cluster is held by questions, and by what a chunkserver tells of its disks.
 func BenchmarkLargeCluster(b *testing.B) {
 	m := largeCluster(b)
-	load := &wire.DiskLoad{Nanos: 1e10, Disks: make([]wire.DiskCalls, 12)}
 	for name, f := range map[string]func(*loop){
 		"status": func(l *loop) { l.status() },
 		"top":    func(l *loop) { l.askTop(&request{local: func(wire.Message, error) {}}, nil) },
-		"disks": func(l *loop) {
-			s := l.chunks.servers[1]
-			for i := range load.Disks {
-				load.Disks[i].ID = uint64(i)
-			}
-			l.sumLoad(s, load)
-		},
+		"disks":  func(l *loop) { addLoad(b, l, muteConn{1}) },
 	} {
 		b.Run(name, func(b *testing.B) {
 			inLoop(b, m, func(l *loop) {

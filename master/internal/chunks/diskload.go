@@ -1,4 +1,4 @@
-package master
+package chunks
 
 import (
 	"time"
@@ -6,8 +6,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Sums of what each disk did lately: in cells of some length, so that a sum over a time is that of its last cells. A disk
-// takes 2 KiB.
+// What each disk did lately is kept in cells of some length, so that the sum over a time is that of its last cells. A
+// disk takes 2 KiB.
 
 // loadSpan is a time that is summed up.
 type loadSpan struct {
@@ -85,26 +85,39 @@ func (d *diskLoad) sum(span int) wire.DiskWork {
 	}
 	seconds := func(nanos uint64) float64 { return float64(nanos) / 1e9 }
 	return wire.DiskWork{
-		Seconds: seconds(c.nanos), Reads: c.reads.Count, Writes: c.writes.Count, Syncs: c.syncs.Count, ReadBytes: c.reads.Bytes, WriteBytes: c.writes.Bytes,
+		Seconds: seconds(c.nanos), Reads: c.reads.Count, Writes: c.writes.Count, Syncs: c.syncs.Count,
+		ReadBytes: c.reads.Bytes, WriteBytes: c.writes.Bytes,
 		ReadSeconds: seconds(c.reads.Nanos), WriteSeconds: seconds(c.writes.Nanos), SyncSeconds: seconds(c.syncs.Nanos),
-		ReadLongest: seconds(c.reads.Longest), WriteLongest: seconds(c.writes.Longest), SyncLongest: seconds(c.syncs.Longest),
+		ReadLongest: seconds(c.reads.Longest), WriteLongest: seconds(c.writes.Longest),
+		SyncLongest: seconds(c.syncs.Longest),
 	}
 }
 
-// diskLoad answers wire.DiskLoad, also on a standby, which may have to tell it tomorrow.
-func (l *loop) diskLoad(q *request, m *wire.DiskLoad) {
-	s := l.serverOf(q)
-	if s == nil {
+// summarize computes the sums in advance: a status of thousands of disks has no time to.
+func (d *diskLoad) summarize(at time.Duration) {
+	d.sums, d.until = &wire.LoadStatus{Minute: d.sum(0), Hour: d.sum(1), Day: d.sum(2)}, at+2*loadSpans[0].cell
+}
+
+// describe adds to a disk's status what it did lately. d may be nil.
+func (d *diskLoad) describe(out *wire.DiskStatus, at time.Duration) {
+	if d == nil {
 		return
 	}
-	s.load, s.loaded = m, l.now
-	l.sumLoad(s, m)
-	l.reply(q, &wire.Empty{})
+	if at > d.until {
+		d.turn(at)
+		d.summarize(at)
+	}
+	out.LastError, out.Load = d.erred, d.sums
 }
 
-// sumLoad adds what the disks of a chunkserver did to their sums.
-func (l *loop) sumLoad(s *chunkd, m *wire.DiskLoad) {
-	old := s.loads
+// AddLoad takes in a chunkserver's wire.DiskLoad. A standby keeps the sums too, since it may come to lead.
+func (t *Servers) AddLoad(c Conn, m *wire.DiskLoad) error {
+	s, err := t.sender(c)
+	if err != nil {
+		return err
+	}
+	at, old := time.Duration(t.nanos()), s.loads
+	s.load, s.loadAt = m, t.host.Now()
 	s.loads = make(map[uint64]*diskLoad, len(m.Disks)) // without disks that are gone
 	for i := range m.Disks {
 		k := &m.Disks[i]
@@ -113,25 +126,9 @@ func (l *loop) sumLoad(s *chunkd, m *wire.DiskLoad) {
 			d = new(diskLoad)
 		}
 		d.erred = max(d.erred, k.Erred)
-		d.add(l.now.Sub(l.begun), &loadCell{nanos: m.Nanos, reads: k.Reads, writes: k.Writes, syncs: k.Syncs})
-		d.sumUp(l.now.Sub(l.begun))
+		d.add(at, &loadCell{nanos: m.Nanos, reads: k.Reads, writes: k.Writes, syncs: k.Syncs})
+		d.summarize(at)
 		s.loads[k.ID] = d
 	}
-}
-
-// sumUp makes the sums, which a status of thousands of disks has no time to do.
-func (d *diskLoad) sumUp(at time.Duration) {
-	d.sums, d.until = &wire.LoadStatus{Minute: d.sum(0), Hour: d.sum(1), Day: d.sum(2)}, at+2*loadSpans[0].cell
-}
-
-// describeLoad adds to a disk's status what it did lately.
-func (l *loop) describeLoad(out *wire.DiskStatus, d *diskLoad) {
-	if d == nil {
-		return
-	}
-	if at := l.now.Sub(l.begun); at > d.until {
-		d.turn(at)
-		d.sumUp(at)
-	}
-	out.LastError, out.Load = d.erred, d.sums
+	return nil
 }

@@ -1,0 +1,112 @@
+package master
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/health"
+	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/master/internal/chunks"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
+)
+
+// newChunkManager makes the loop's first chunks.Manager. The loop has its connections to other voters by then.
+func newChunkManager(l *loop) *chunks.Manager {
+	c := &l.cfg
+	cfg := chunks.Config{
+		Dir: c.Dir, RepairDelay: c.RepairDelay, RepairPerServer: c.RepairPerServer, MinCopies: c.MinCopies,
+		ServerWait: c.ServerWait, Beat: c.Beat, OrderLimit: c.OrderLimit, Log: l.slog, Start: l.begun, Signer: l.signer,
+		Clones: l.met.clones, Recoveries: l.met.reconciledChunks, LeaseFailures: l.met.leaseFails,
+	}
+	if l.net != nil {
+		cfg.VoterHost = l.net.Host
+	}
+	if l.hand == nil { // a Manual has no network
+		asMount := link.Config{Key: c.Key, Role: wire.RoleMount, Want: wire.RoleChunkd, Client: "varve " + c.Version}
+		cfg.Probe = func(to wire.Replica) (wire.FaultKind, error) {
+			return health.CheckPath(context.Background(), asMount, to)
+		}
+	}
+	return chunks.New(chunkHost{host{l}}, cfg)
+}
+
+// chunkHost is the loop as a chunks.Host.
+type chunkHost struct{ host }
+
+func (h chunkHost) State() *state.State       { return h.l.st }
+func (h chunkHost) Epoch() uint64             { return h.l.epoch }
+func (h chunkHost) Leased() bool              { return h.l.log.Leased() }
+func (h chunkHost) HasSession(id uint64) bool { return h.l.sessions[id] != nil }
+
+func (h chunkHost) Timer(d time.Duration, f func()) (stop func()) {
+	return h.l.after(d, func() { h.Post(f) })
+}
+
+func (h chunkHost) LogFor(session uint64, op state.Op, done func(state.Result, error)) {
+	h.l.logFor(h.l.sessions[session], op, done)
+}
+
+func (h chunkHost) RevokeWrite(ino inode.Ino) {
+	for _, holder := range h.l.caps.Holders(nil, ino, 0, inode.W) {
+		h.l.revoke(nil, h.l.sessions[holder.Session], ino, inode.R|inode.D)
+	}
+}
+
+// peerConn is a connection as a chunks.Conn.
+type peerConn struct{ *link.Conn }
+
+// peerOf wraps a connection, which may be nil.
+func peerOf(c *link.Conn) chunks.Conn {
+	if c == nil {
+		return nil
+	}
+	return peerConn{c}
+}
+
+func (c peerConn) Start(m, reply wire.Message, done func(error)) {
+	c.Conn.Start(m, nil, func(r *link.Reply) {
+		err := r.Decode(reply)
+		r.Free()
+		done(err)
+	})
+}
+
+func (c peerConn) Ends() (local, remote netip.Addr) {
+	_, addr := c.Peer()
+	return hostOf(c.LocalAddr().String()), hostOf(addr)
+}
+
+// hostOf is the IP address in host:port; the zero Addr if there is none.
+func hostOf(addr string) netip.Addr {
+	p, _ := netip.ParseAddrPort(addr)
+	return p.Addr().Unmap()
+}
+
+// waitingRequest is a request as a chunks.Waiter.
+type waitingRequest struct {
+	l *loop
+	q *request
+}
+
+func (w waitingRequest) Retry() { w.q.again() }
+
+func (w waitingRequest) Patience() time.Time {
+	if w.q.patience.IsZero() {
+		w.q.patience = w.l.now.Add(w.l.cfg.ServerWait)
+	}
+	return w.q.patience
+}
+
+// waitingChange is a change that has begun as a chunks.Change. Its patience is that of its request.
+type waitingChange struct{ *change }
+
+func (c waitingChange) Session() uint64     { return sessionID(c.s) }
+func (c waitingChange) Patience() time.Time { return waitingRequest{c.loop, c.q}.Patience() }
+
+func (c waitingChange) MarkPolled() (before bool) {
+	before, c.heard = c.heard, true
+	return before
+}

@@ -1,0 +1,207 @@
+package chunks
+
+import (
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/internal/inventory"
+	"github.com/varvefs/varve/master/placement"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
+)
+
+// Census counts and describes chunks, chunkservers and disks for the status. The caller owns what it returns.
+type Census struct {
+	*term
+	servers  *Servers
+	replicas *Replicas
+	disks    *Disks
+}
+
+// Counting reports whether the chunks of the tree are still being loaded.
+func (c *Census) Counting() bool { return c.replicas.counting }
+
+// Complete reports whether the chunks that count as missing are: the connected chunkservers have reported all their
+// copies, and the others had time to connect since this master began to lead.
+func (c *Census) Complete() bool {
+	if c.replicas.counting || !c.replicas.warm {
+		return false
+	}
+	away := false
+	for _, known := range c.host.State().Servers() {
+		s := c.servers.byID[known.ID]
+		if s.connected() && !s.reported {
+			return false
+		}
+		away = away || !s.connected()
+	}
+	return !away || c.host.Now().Sub(c.begun) > c.cfg.RepairDelay
+}
+
+// Counts are numbers of chunks.
+type Counts struct {
+	UnderGoal   uint64
+	OverGoal    uint64
+	Endangered  uint64 // of UnderGoal: with one valid copy
+	Missing     uint64 // without a valid copy
+	Replicating uint64
+}
+
+// Counts is cheap enough for every second.
+func (c *Census) Counts() Counts {
+	p := c.stats()
+	return Counts{
+		UnderGoal: p.UnderGoal, OverGoal: p.OverGoal, Endangered: p.Endangered, Missing: p.Missing,
+		Replicating: p.Replicating,
+	}
+}
+
+// allPresent reports whether no chunkserver and no disk is away that a writer may have written to. Only then is it
+// certain that a fresh chunk without copies has not been written yet, rather than gone missing.
+func (c *Census) allPresent() bool { return !c.servers.Missing() && c.disks.unsettled() == 0 }
+
+// stats is placement's, without the chunks among the missing that were created ahead of their writers: a master that
+// begins to lead knows of no copies of them.
+func (c *Census) stats() placement.Stats {
+	p := c.replicas.plan.Stats()
+	if p.Missing == 0 || !c.allPresent() {
+		return p
+	}
+	c.host.State().Leases(func(k state.ChunkInfo) bool {
+		if k.Fresh && len(c.replicas.Valid(k.ID)) == 0 {
+			p.Missing--
+		}
+		return p.Missing > 0
+	})
+	return p
+}
+
+// Chunks is the part of the status about chunks.
+func (c *Census) Chunks() wire.ChunkStatus {
+	p := c.stats()
+	out := wire.ChunkStatus{
+		Total: p.Chunks, Copies: p.Copies, UnderGoal: p.UnderGoal, OverGoal: p.OverGoal, Missing: p.Missing,
+		Damaged: p.Damaged, Leased: p.Leased, Replicating: p.Replicating, Deleting: p.Deleting,
+		Saved: c.host.State().Aliases(),
+	}
+	for _, row := range c.replicas.plan.Matrix() {
+		out.Matrix = append(out.Matrix, row[:])
+	}
+	return out
+}
+
+// Servers describes all chunkservers of the changelog, with their disks.
+func (c *Census) Servers() []wire.ServerStatus {
+	copies, maintained := map[chunk.Server]uint64{}, map[chunk.Server]int64{}
+	for _, p := range c.replicas.plan.Servers() {
+		copies[p.ID] = p.Copies
+	}
+	for _, m := range c.host.State().Maintained() {
+		maintained[m.ID] = m.Until
+	}
+	all := c.host.State().Servers()
+	list := make([]wire.ServerStatus, len(all))
+	for i, known := range all {
+		out := &list[i]
+		*out = wire.ServerStatus{
+			ID: known.ID.String(), Addr: known.Addr, Labels: known.Labels, State: "down", Chunks: copies[known.ID],
+			Disks: []wire.DiskStatus{},
+			Seen:  c.host.Now().Sub(c.begun).Seconds(), // at least, unless it has registered with this leader
+		}
+		out.Until, out.Maintenance = maintained[known.ID]
+		if s := c.servers.byID[known.ID]; s != nil {
+			c.describe(out, s)
+		}
+		c.disks.describe(out, known.ID)
+	}
+	return list
+}
+
+// describe fills in what a chunkserver has reported.
+func (c *Census) describe(out *wire.ServerStatus, s *server) {
+	if s.connected() {
+		out.State = "up"
+	}
+	reg, beat := &s.reg, &s.beat
+	out.Addr, out.HTTP, out.Pid, out.Version, out.Labels = s.addr, reg.HTTP, int(reg.Pid), reg.Version, reg.Labels
+	out.Read, out.Written, out.Reads, out.Writes = beat.ReadBytes, beat.WriteBytes, beat.ReadOps, beat.WriteOps
+	out.Errors, out.Queue, out.Seen = beat.Errors, beat.Queue, c.host.Now().Sub(s.seen).Seconds()
+	out.Disks = make([]wire.DiskStatus, len(beat.Disks))
+	at := time.Duration(c.nanos())
+	for i := range beat.Disks {
+		d := &beat.Disks[i]
+		out.Disks[i] = wire.DiskStatus{
+			ID: DiskID(d.ID), Path: d.Path, State: diskState(d, s.connected()), Error: d.Error, Backend: d.Backend,
+			Total: d.Total, Used: d.Used, Free: d.Free, Chunks: d.Chunks, Damaged: d.Damaged,
+			ScrubPasses: d.Scrub.Passes, ScrubProgress: float64(d.Scrub.Done) / max(1, float64(d.Scrub.All)),
+			ScrubFinished: d.Scrub.Finished, ScrubFound: d.Scrub.Found,
+		}
+		s.loads[d.ID].describe(&out.Disks[i], at)
+		if !d.Failed {
+			out.Total += d.Total
+			out.Used += d.Used
+			out.Free += d.Free
+		}
+	}
+}
+
+func diskState(d *wire.Disk, connected bool) string {
+	switch {
+	case d.Failed && !d.Opening():
+		return "failed"
+	case !connected:
+		return wire.DiskOffline
+	case d.Opening():
+		return wire.DiskOpening
+	case d.Slow:
+		return "slow"
+	case d.Free < chunk.Size:
+		return "full"
+	}
+	return "ok"
+}
+
+// missingStep is how many slots one call of MissingFrom looks at: less than a millisecond.
+const missingStep = 100_000
+
+// MissingFrom calls found for chunks without a valid copy, from the position at on, until found returns false or one
+// turn of the loop has done enough. It returns where to go on; 0: that was the end. The chunks have no Paths.
+func (c *Census) MissingFrom(at uint64, found func(chunk.ID, wire.MissingChunk) bool) (next uint64) {
+	if c.replicas.plan.Stats().Missing == 0 {
+		return 0
+	}
+	away := c.disks.table.Away()
+	return c.replicas.plan.MissingFrom(at, missingStep, func(id chunk.ID) bool {
+		k, ok := c.host.State().Chunk(id)
+		return !ok || k.Fresh && c.allPresent() || found(id, c.missingChunk(&k, away))
+	})
+}
+
+// missingChunk says why a chunk cannot be read, and which chunkserver or disk that is away may have it.
+func (c *Census) missingChunk(info *state.ChunkInfo, away []inventory.Disk) wire.MissingChunk {
+	out := wire.MissingChunk{ID: info.ID.String(), Ino: uint64(info.Ino), Index: info.Index, Why: "no-copy"}
+	for _, k := range c.replicas.plan.Copies(info.ID) {
+		switch {
+		case !k.Up && k.State != placement.Stale:
+			out.Server = k.Server.String()
+		case !k.Up:
+		case k.State == placement.Damaged:
+			out.Why = "damaged"
+		case out.Why == "no-copy":
+			out.Why = "wrong-version"
+		}
+	}
+	if out.Server != "" {
+		return out
+	}
+	for _, s := range c.host.State().Servers() { // one that has not registered with this leader may have anything
+		if c.servers.byID[s.ID] == nil {
+			out.Server = s.ID.String()
+			return out
+		}
+	}
+	if len(away) > 0 {
+		out.Server, out.Disk = away[0].Server.String(), away[0].Path
+	}
+	return out
+}

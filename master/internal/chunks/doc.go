@@ -1,0 +1,35 @@
+// Package chunks is the master's manager of chunks and chunkservers. It is the only caller of package placement.
+//
+// The master's loop owns a Manager and calls it; there are no locks. The Manager sees the loop through Host, and a
+// chunkserver through Conn. It lives for one term as standby or leader: Lead and StepDown return its successor. Nothing
+// here is stored: chunkservers report their copies again to every master.
+//
+// # Parts
+//
+// Each part owns its state, and knows only parts that stand above it in this list.
+//
+//	Servers       the chunkservers: connection, address, last heartbeat, load of the disks
+//	orders        requests to chunkservers, with their time limits
+//	Replicas      where the copies of each chunk are, and in which state
+//	Disks         the inventory of disks, and those that are away
+//	Health        chunkservers and paths that are sick but not dead
+//	Placer        the choice of chunkservers for a new chunk
+//	Replicator    copies that are made, verified and deleted in the background
+//	Recovery      replica recovery: ends the leases of dead writers
+//	clones        copy-on-write of chunks that files share
+//	versions      a new version for the copies of a lease, after one has failed
+//	Leases        grants, renews and ends leases
+//	Maintenance   chunkservers whose absence starts no repair
+//	Registry      registration, reports and heartbeats, and their takeover by a new leader
+//	Decommission  chunkservers and disks that leave for good
+//	Salvage       files with chunks that have no valid copy
+//	Census        counts and descriptions for the status
+//
+// What a chunk should have is decided by package class, where it goes by Placer, and when it is copied by Replicator.
+//
+// # A repair
+//
+// Registry.Disconnected marks a chunkserver as down in placement. When the repair delay is over, Manager.Tick gets an
+// order from placement for each chunk that is short of a copy; Replicator sends it to the target, which reads from a
+// chunkserver with a valid copy, and hands the result back to placement.
+package chunks

@@ -1,0 +1,364 @@
+package chunks
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/master/internal/pipeline/pipelinetest"
+	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+const (
+	session     = pipelinetest.Session
+	repairDelay = 10 * time.Second
+	serverWait  = 30 * time.Second
+	tick        = 100 * time.Millisecond
+)
+
+// fakeHost adds to the fake loop what this package needs of it. It has one session.
+type fakeHost struct {
+	*pipelinetest.Host
+	epoch     uint64
+	grace     bool
+	closed    bool        // the session
+	preempted []inode.Ino // the arguments of RevokeWrite
+}
+
+func (h *fakeHost) State() *state.State       { return h.Host.State }
+func (h *fakeHost) Epoch() uint64             { return h.epoch }
+func (h *fakeHost) Leased() bool              { return true }
+func (h *fakeHost) InGrace() bool             { return h.grace }
+func (h *fakeHost) HasSession(id uint64) bool { return id == session && !h.closed }
+func (h *fakeHost) RevokeWrite(ino inode.Ino) { h.preempted = append(h.preempted, ino) }
+
+func (h *fakeHost) Timer(d time.Duration, f func()) (stop func()) {
+	stopped := false
+	h.After(d, func() {
+		if !stopped {
+			f()
+		}
+	})
+	return func() { stopped = true }
+}
+
+func (h *fakeHost) LogFor(_ uint64, op state.Op, done func(state.Result, error)) {
+	h.Later(func() { done(h.Apply(op), nil) })
+}
+
+type counter int
+
+func (c *counter) Inc() { *c++ }
+
+// cluster is a Manager with a fake host and fake chunkservers.
+type cluster struct {
+	*Manager
+	t       *testing.T
+	host    *fakeHost
+	servers []*fakeServer // the one with identity i is at index i-1
+	files   int
+
+	clones, recoveries, leaseFailures counter
+}
+
+// newCluster makes a leader with so many chunkservers that are ready.
+func newCluster(t *testing.T, servers int) *cluster {
+	c := &cluster{t: t, host: &fakeHost{Host: pipelinetest.New(t), epoch: 1}}
+	c.host.Apply(&state.SetCluster{ID: "cluster"})
+	c.Manager = New(c.host, Config{
+		Dir: "/dir", RepairDelay: repairDelay, RepairPerServer: 4, MinCopies: 1, ServerWait: serverWait,
+		Beat: time.Second, OrderLimit: time.Minute, Log: slog.New(slog.DiscardHandler),
+		Start: c.host.Now(), Signer: wire.NewSigner([]byte("key")),
+		Clones: &c.clones, Recoveries: &c.recoveries, LeaseFailures: &c.leaseFailures,
+	})
+	c.lead()
+	for range servers {
+		c.addServer().join()
+	}
+	return c
+}
+
+func (c *cluster) lead() {
+	c.host.epoch++
+	c.Manager = c.Lead(func() {})
+	c.host.Run()
+}
+
+// stepDown makes the master a standby, without connections.
+func (c *cluster) stepDown() {
+	for _, s := range c.servers {
+		s.conn.Close()
+	}
+	c.Manager = c.StepDown()
+}
+
+// pass lets time pass in ticks.
+func (c *cluster) pass(d time.Duration) {
+	for end := c.host.Now().Add(d); c.host.Now().Before(end); {
+		c.host.Advance(tick)
+		c.host.Waits().Expire(c.term.nanos())
+		c.Tick()
+		c.host.Run()
+	}
+}
+
+func (c *cluster) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *cluster) server(id chunk.Server) *fakeServer { return c.servers[id-1] }
+
+// create makes a file with the root's goal of 2, and leases its first chunk.
+func (c *cluster) create() (inode.Ino, wire.ChunkLoc) {
+	c.t.Helper()
+	var placed Placed
+	c.must(c.Placer.First(&placed, session, class.Of(2), &SmallFiles{}))
+	c.files++
+	ino := c.host.Apply(&state.Make{Parent: inode.Root, Name: fmt.Sprint(c.files), What: inode.File, Lease: true}).Ino
+	return ino, c.Leases.Granted(session, nil, ino, 0, 1, &placed)[0]
+}
+
+// write creates or changes the copies of a leased chunk.
+func (c *cluster) write(loc wire.ChunkLoc) {
+	for _, r := range loc.Replicas {
+		c.server(r.Server).copies[loc.Chunk] = &fakeCopy{version: loc.Version, writes: 1}
+	}
+}
+
+// finish ends a lease as its writer does.
+func (c *cluster) finish(ino inode.Ino, loc wire.ChunkLoc) {
+	ended := c.Leases.Held(session, []state.LeaseEnd{{Chunk: loc.Chunk, Version: loc.Version, Written: true}})
+	c.host.Apply(&state.Commit{Files: []state.CommitFile{{Ino: ino, Size: 5, Ended: ended}}})
+	c.Leases.Ended(ended)
+}
+
+// store makes a file with one chunk at rest.
+func (c *cluster) store() (inode.Ino, wire.ChunkLoc) {
+	c.t.Helper()
+	ino, loc := c.create()
+	c.write(loc)
+	c.finish(ino, loc)
+	return ino, loc
+}
+
+func (c *cluster) chunk(id chunk.ID) state.ChunkInfo {
+	info, _ := c.host.State().Chunk(id)
+	return info
+}
+
+// wantValid checks where the valid copies of a chunk are.
+func (c *cluster) wantValid(id chunk.ID, want ...chunk.Server) {
+	c.t.Helper()
+	have := c.Replicas.Valid(id)
+	if !slices.Equal(slices.Sorted(slices.Values(have)), slices.Sorted(slices.Values(want))) {
+		c.t.Fatalf("chunk %v has valid copies on %v, want %v", id, have, want)
+	}
+}
+
+// ordered counts the orders of a kind that all chunkservers have got.
+func (c *cluster) ordered(kind wire.Kind) (n int) {
+	for _, s := range c.servers {
+		n += s.orders[kind]
+	}
+	return n
+}
+
+// other returns a chunkserver that is not in a location.
+func (c *cluster) other(loc wire.ChunkLoc) chunk.Server {
+	i := slices.IndexFunc(c.servers, func(s *fakeServer) bool { return !slices.Contains(serversOf(loc), s.reg.Server) })
+	return c.servers[i].reg.Server
+}
+
+func serversOf(loc wire.ChunkLoc) (list []chunk.Server) {
+	for _, r := range loc.Replicas {
+		list = append(list, r.Server)
+	}
+	return list
+}
+
+// leaseRequest is a Change that calls Leases.Prepare for the first chunk of a file until that no longer waits.
+type leaseRequest struct {
+	c        *cluster
+	ino      inode.Ino
+	patience time.Time
+	polled   bool
+	err      error
+}
+
+func (c *cluster) prepare(ino inode.Ino) *leaseRequest {
+	r := &leaseRequest{c: c, ino: ino, patience: c.host.Now().Add(serverWait)}
+	r.Retry()
+	c.host.Run()
+	return r
+}
+
+func (r *leaseRequest) Retry()              { _, r.err = r.c.Leases.Prepare(r, r.ino, 0, 1) }
+func (r *leaseRequest) Abort(err error)     { r.err = err }
+func (r *leaseRequest) Session() uint64     { return session }
+func (r *leaseRequest) Patience() time.Time { return r.patience }
+func (r *leaseRequest) waiting() bool       { return r.err == wait.ErrWaiting }
+
+func (r *leaseRequest) MarkPolled() (before bool) {
+	before, r.polled = r.polled, true
+	return before
+}
+
+// outcome holds what a function has passed to its callback.
+type outcome[T any] struct {
+	reply T
+	err   error
+}
+
+// await calls start, and runs the host until start's callback has been called.
+func await[T any](c *cluster, start func(done func(T, error))) (T, error) {
+	c.t.Helper()
+	o := outcome[T]{err: errNoAnswer}
+	start(func(reply T, err error) { o = outcome[T]{reply, err} })
+	if c.host.Run(); errors.Is(o.err, errNoAnswer) {
+		c.t.Fatal(o.err)
+	}
+	return o.reply, o.err
+}
+
+var errNoAnswer = errors.New("there is no answer")
+
+func wantCode(t *testing.T, what string, err error, want status.Code) {
+	t.Helper()
+	if status.CodeOf(err) != want {
+		t.Fatalf("%s: %v, want %v", what, err, want)
+	}
+}
+
+// fakeServer is a chunkserver that keeps the versions of its copies, and answers orders at once.
+type fakeServer struct {
+	c      *cluster
+	reg    wire.Register
+	conn   *fakeConn
+	copies map[chunk.ID]*fakeCopy
+	orders map[wire.Kind]int
+	silent bool // it answers nothing
+}
+
+type fakeCopy struct {
+	version chunk.Version
+	writes  uint64 // stands for the bytes, too
+	note    wire.Note
+}
+
+func (c *cluster) addServer() *fakeServer {
+	id := len(c.servers) + 1
+	s := &fakeServer{c: c, copies: map[chunk.ID]*fakeCopy{}, orders: map[wire.Kind]int{}, reg: wire.Register{
+		Server: chunk.Server(id), Addr: fmt.Sprintf("192.0.2.%d:9422", id), Pid: uint32(id),
+		Disks: []wire.Disk{{ID: uint64(id), Path: "/disk", Total: 1 << 40, Free: 1 << 39}},
+	}}
+	c.servers = append(c.servers, s)
+	return s
+}
+
+// register makes a new connection and registers.
+func (s *fakeServer) register() (*wire.RegisterReply, error) {
+	s.conn = &fakeConn{server: s, local: netip.MustParseAddr("192.0.2.200"), remote: netip.MustParseAddr("192.0.2.100")}
+	return await(s.c, func(done func(*wire.RegisterReply, error)) { s.c.Registry.Register(s.conn, &s.reg, done) })
+}
+
+// report lists all copies.
+func (s *fakeServer) report() (err error) {
+	m := &wire.Report{Last: true}
+	for id, k := range s.copies {
+		m.Copies = append(m.Copies, wire.Copy{Chunk: id, Version: k.version})
+	}
+	s.c.Registry.Report(s.conn, m, func(e error) { err = e })
+	s.c.host.Run()
+	return err
+}
+
+func (s *fakeServer) join() {
+	s.c.t.Helper()
+	_, err := s.register()
+	s.c.must(err)
+	s.c.must(s.report())
+}
+
+func (s *fakeServer) die() {
+	s.conn.Close()
+	s.c.Registry.Disconnected(s.conn)
+}
+
+func (s *fakeServer) serve(m, reply wire.Message) error {
+	switch m := m.(type) {
+	case *wire.Replicate:
+		source := *s.c.server(m.Loc.Replicas[0].Server).copies[m.Loc.Chunk]
+		s.copies[m.Loc.Chunk] = &source
+	case *wire.Delete:
+		for _, k := range m.Copies {
+			delete(s.copies, k.Chunk)
+		}
+	case *wire.SetVersion:
+		return s.with(m.Chunk, func(k *fakeCopy) error {
+			if k.version != m.Version && (k.version < m.Min || k.version > m.Max) {
+				return status.StaleVersion
+			}
+			k.version = m.Version
+			return nil
+		})
+	case *wire.Clone:
+		return s.with(m.From, func(k *fakeCopy) error {
+			s.copies[m.To] = &fakeCopy{version: m.ToVersion, writes: k.writes}
+			return nil
+		})
+	case *wire.ReadNote:
+		return s.with(m.Chunk, func(k *fakeCopy) error {
+			*reply.(*wire.NoteReply) = wire.NoteReply{Version: k.version, Noted: k.version, Note: k.note}
+			return nil
+		})
+	case *wire.Digest:
+		return s.with(m.Chunk, func(k *fakeCopy) error {
+			*reply.(*wire.DigestReply) = wire.DigestReply{
+				Version: k.version, Length: 5, Writes: k.writes, Blocks: []uint32{uint32(k.writes)},
+			}
+			return nil
+		})
+	}
+	return nil
+}
+
+func (s *fakeServer) with(id chunk.ID, f func(*fakeCopy) error) error {
+	if k := s.copies[id]; k != nil {
+		return f(k)
+	}
+	return status.NoChunk
+}
+
+// fakeConn is a Conn.
+type fakeConn struct {
+	server        *fakeServer
+	local, remote netip.Addr
+	err           error
+}
+
+func (c *fakeConn) Ends() (local, remote netip.Addr) { return c.local, c.remote }
+func (c *fakeConn) Features() wire.Features          { return wire.Snapshots }
+func (c *fakeConn) Err() error                       { return c.err }
+func (c *fakeConn) Close()                           { c.err = status.Closed }
+
+func (c *fakeConn) Start(m, reply wire.Message, done func(error)) {
+	switch c.server.orders[m.Kind()]++; {
+	case c.err != nil:
+		done(c.err)
+	case !c.server.silent:
+		done(c.server.serve(m, reply))
+	}
+}

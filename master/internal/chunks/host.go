@@ -1,0 +1,131 @@
+package chunks
+
+import (
+	"log/slog"
+	"net/netip"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
+)
+
+// Host is the master's loop.
+type Host interface {
+	pipeline.Host
+
+	// State is the tree. A standby may replace it between two turns.
+	State() *state.State
+	// Epoch is the term that this master leads.
+	Epoch() uint64
+	// Leased reports whether this master holds the leader's lease, so that no other can lead.
+	Leased() bool
+	// InGrace reports whether mounts have yet to return to this leader.
+	InGrace() bool
+	// Timer is After for a function that can be canceled.
+	Timer(d time.Duration, f func()) (stop func())
+
+	// HasSession reports whether a session is open.
+	HasSession(session uint64) bool
+	// LogFor is Log in the name of an open session.
+	LogFor(session uint64, op state.Op, done func(state.Result, error))
+	// RevokeWrite asks the mount that holds W on a file to return it, and does not wait.
+	RevokeWrite(ino inode.Ino)
+}
+
+// Conn is the connection of a chunkserver or a mount. Values are equal if they are the same connection.
+type Conn interface {
+	// Start sends a request and decodes the answer into reply. done runs once, on any goroutine.
+	Start(m, reply wire.Message, done func(error))
+	// Ends returns the IP addresses of the master's end and of the other one; the zero Addr where there is none.
+	Ends() (local, remote netip.Addr)
+	// Features is what the peer can be asked for.
+	Features() wire.Features
+	// Err is nil while the connection lives.
+	Err() error
+	Close()
+}
+
+// Waiter is a request that can wait for chunkservers.
+type Waiter interface {
+	// Retry resumes the request.
+	Retry()
+	// Patience returns when the request stops waiting for chunkservers. The first call starts that time.
+	Patience() time.Time
+}
+
+// Change is a Waiter that is about to log an operation.
+type Change interface {
+	Waiter
+	// Session is the session that asks, or 0.
+	Session() uint64
+	// Abort ends the waiting change with an error.
+	Abort(err error)
+	// MarkPolled notes that the chunkservers are polled for this change, and reports whether that happened before.
+	MarkPolled() (before bool)
+}
+
+// Counter is a metric.
+type Counter interface{ Inc() }
+
+// Config has the settings of a Manager. Those without a comment are described at master.Config.
+type Config struct {
+	Dir             string
+	RepairDelay     time.Duration
+	RepairPerServer int
+	MinCopies       int
+	ServerWait      time.Duration
+	Beat            time.Duration
+	OrderLimit      time.Duration
+	Log             *slog.Logger
+
+	Start  time.Time    // of the master: the origin of the times in Host.Waits
+	Signer *wire.Signer // of chunk tokens
+
+	// VoterHost returns the address at which other voters reach this host, if it is known. nil: there are no others.
+	VoterHost func() netip.Addr
+	// Probe checks the path to a chunkserver's data port. It blocks, on a goroutine of its own. nil: nothing is probed.
+	Probe func(wire.Replica) (wire.FaultKind, error)
+
+	Clones, Recoveries, LeaseFailures Counter
+}
+
+// term is what all parts of a Manager share.
+type term struct {
+	host  Host
+	cfg   *Config
+	log   *slog.Logger
+	begun time.Time
+	leads bool
+	ended bool // the Manager has a successor: what was under way is dropped
+}
+
+// nanos is the time as the pure packages count it.
+func (t *term) nanos() int64 { return int64(t.host.Now().Sub(t.cfg.Start)) }
+
+// attr returns the attributes of an inode; zeros if it does not exist.
+func (t *term) attr(ino inode.Ino) inode.Attr {
+	a, _ := t.host.State().Attr(ino)
+	return a
+}
+
+func (t *term) classOf(ino inode.Ino) class.Class { return class.Of(t.attr(ino).Goal) }
+
+// writeQuorum is the fewest copies with which a chunk of a file is written.
+func (t *term) writeQuorum(ino inode.Ino) int { return t.classOf(ino).Quorum(t.cfg.MinCopies) }
+
+// patient reports whether w may wait any longer.
+func (t *term) patient(w Waiter) bool { return !t.host.Now().After(w.Patience()) }
+
+// resume returns a callback that retries a waiting change, or aborts it with the callback's error.
+func resume(c Change) func(error) {
+	return func(err error) {
+		if err != nil {
+			c.Abort(err)
+			return
+		}
+		c.Retry()
+	}
+}

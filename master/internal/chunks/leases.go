@@ -1,0 +1,196 @@
+package chunks
+
+import (
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// Leases follows a lease through its life. The changelog has its holder and version; placement has its set, the
+// chunkservers to which the holder writes. The caller checks capabilities and quotas, and logs grants and ends.
+type Leases struct {
+	*term
+	servers    *Servers
+	orders     *orders
+	replicas   *Replicas
+	disks      *Disks
+	replicator *Replicator
+	recovery   *Recovery
+	clones     *clones
+	versions   *versions
+}
+
+// Existing counts the chunks that a file has in a range.
+type Existing struct {
+	All    uint32
+	Leased uint32 // by the session that asks
+}
+
+// Prepare checks whether the existing chunks of a range can be leased now. It returns wait.ErrWaiting if c waits: until
+// a dead writer's chunk is recovered, a shared one is cloned, a copy is back or made, or the set of a lease is known.
+func (l *Leases) Prepare(c Change, ino inode.Ino, first, count uint32) (have Existing, err error) {
+	session := c.Session()
+	l.host.State().FileChunks(ino, first, count, func(k state.ChunkSlot) bool {
+		have.All++
+		switch {
+		case k.Lease == session && l.recovery.Has(k.ID):
+			// Granted by a reply that the mount never saw, and then taken for the lease of a dead writer: it ends first.
+			l.recovery.Then(k.ID, c.Retry)
+			err = wait.ErrWaiting
+		case k.Lease == session:
+			have.Leased++
+			err = l.renewable(c, k.ID)
+		case k.Lease != 0 && !l.patient(c):
+			err = status.Errorf(status.NoServers, "chunk %v: the copies that a dead writer has left cannot be had", k.ID)
+		case k.Lease != 0, l.recovery.mayAdopt(&k):
+			l.recovery.Then(k.ID, c.Retry)
+			err = wait.ErrWaiting
+		case k.Shared:
+			err = l.unshare(c, position{ino, k.Index})
+		case len(l.replicas.Valid(k.ID)) < l.writeQuorum(ino):
+			err = l.awaitCopies(c, k.ID)
+		case l.replicator.awaitCopy(c, k.ID):
+			err = wait.ErrWaiting
+		}
+		return err == nil
+	})
+	return have, err
+}
+
+// awaitCopies makes c wait for the chunkservers or disks of a chunk that has too few copies, or gives up.
+func (l *Leases) awaitCopies(c Change, id chunk.ID) error {
+	switch {
+	case !c.MarkPolled():
+		l.orders.poll(c.Retry)
+		return wait.ErrWaiting
+	case l.servers.awaitIf(c, l.servers.Missing() || l.disks.Away() > 0):
+		return wait.ErrWaiting
+	case l.replicas.lostForGood(id):
+		return status.Errorf(status.IO, "chunk %v: no copy is left", id)
+	}
+	return status.Errorf(status.NoServers, "chunk %v: too few servers with a copy are connected", id)
+}
+
+// unshare makes c wait until a file has a chunk of its own at a position where it shares one.
+func (l *Leases) unshare(c Change, at position) error {
+	want, needed := l.clones.needed(at)
+	switch {
+	case !needed:
+		return nil
+	case want.To == 0:
+		l.host.Log(&state.Keep{Ino: at.ino, Index: at.index}, func(state.Result, error) { c.Retry() })
+	case len(l.clones.capable(want.From)) < l.writeQuorum(at.ino):
+		return l.awaitCopies(c, want.From)
+	default:
+		l.clones.start(want, at, resume(c))
+	}
+	return wait.ErrWaiting
+}
+
+// renewable makes c wait until the set of a lease is known. A master that began to lead while the lease was open does
+// not know it, and a copy that was away at the grant looks like a member. So the version is raised where the writer's
+// last writes are, and nowhere else.
+func (l *Leases) renewable(c Change, id chunk.ID) error {
+	if err := l.versions.busy(id); err != nil || len(l.replicas.plan.LeaseSet(id)) > 0 {
+		return err
+	}
+	if !l.servers.Missing() || !l.servers.Await(c) {
+		l.versions.raise(id, nil, false, resume(c))
+	}
+	return wait.ErrWaiting
+}
+
+// Granted records the sets of the leases that a session has got in a range, and returns their locations for its mount.
+// Chunks that the entry has created are where placed says. placed is nil if an earlier master has granted the leases,
+// so that their sets are not known. The mount asks again for what has no location.
+func (l *Leases) Granted(
+	session uint64, mount Conn, ino inode.Ino, first, count uint32, placed *Placed,
+) []wire.ChunkLoc {
+	var locs []wire.ChunkLoc
+	plan := l.replicas.plan
+	l.host.State().FileChunks(ino, first, count, func(k state.ChunkSlot) bool {
+		if k.Lease != session || l.recovery.Has(k.ID) {
+			return true
+		}
+		set := plan.LeaseSet(k.ID)
+		switch {
+		case len(set) > 0 || placed == nil:
+		case k.Fresh && len(*placed) > 0:
+			set, *placed = (*placed)[0], (*placed)[1:]
+			plan.Created(k.ID, set)
+		case !k.Fresh:
+			set = plan.Lease(k.ID)
+		}
+		if loc := l.replicas.location(&k, l.servers.members(mount, set), true); len(loc.Replicas) > 0 {
+			locs = append(locs, loc)
+		}
+		return true
+	})
+	return locs
+}
+
+// Fail takes in a writer's report of failed copies: it raises the version on the others, and calls done with the new
+// location, or with none if the chunk is gone. A report that is sent again after it was executed finds a newer version,
+// and the mount asks for the lease anew.
+func (l *Leases) Fail(session uint64, mount Conn, m *wire.LeaseFail, done func([]wire.ChunkLoc, error)) {
+	info, ok := l.host.State().Chunk(m.Chunk)
+	switch {
+	case !ok || info.Ino != m.Ino || info.Lease != session || l.recovery.Has(m.Chunk):
+		done(nil, status.Errorf(status.NoLease, "chunk %v", m.Chunk))
+		return
+	case info.Version != m.Version:
+		done(nil, status.Errorf(status.StaleVersion, "chunk %v is at version %d", m.Chunk, info.Version))
+		return
+	}
+	l.cfg.LeaseFailures.Inc()
+	if len(m.Failed) > 0 { // else none has, but old writes may be in flight
+		l.log.Warn("a mount reports failed copies", "chunk", m.Chunk, "inode", m.Ino, "session", session,
+			"failed", m.Failed, "set", l.replicas.plan.LeaseSet(m.Chunk))
+	}
+	l.versions.raise(m.Chunk, m.Failed, m.Refill, func(err error) {
+		k, ok := l.host.State().Chunk(m.Chunk)
+		if err != nil || !ok {
+			done(nil, err)
+			return
+		}
+		set := l.servers.members(mount, l.replicas.plan.LeaseSet(m.Chunk))
+		done([]wire.ChunkLoc{l.replicas.location(&k.ChunkSlot, set, true)}, nil)
+	})
+}
+
+// Held picks those of the ending leases that a session has.
+func (l *Leases) Held(session uint64, ending []state.LeaseEnd) (list []state.LeaseEnd) {
+	for _, e := range ending {
+		if k, ok := l.host.State().Chunk(e.Chunk); ok && k.Lease == session {
+			list = append(list, e)
+		}
+	}
+	return list
+}
+
+// Ended follows an entry that has ended leases, which Held picked before it was logged.
+func (l *Leases) Ended(ended []state.LeaseEnd) {
+	for _, e := range ended {
+		if k, ok := l.host.State().Chunk(e.Chunk); ok && k.Lease == 0 {
+			l.replicas.plan.LeaseEnd(e.Chunk, e.Written)
+		}
+	}
+}
+
+// ObsoleteNotes answers a chunkserver that asks which notes it may drop: only those of an open lease count.
+func (l *Leases) ObsoleteNotes(c Conn, m *wire.OldNotes) (*wire.OldNotesReply, error) {
+	if _, err := l.servers.sender(c); err != nil {
+		return nil, err
+	}
+	reply := &wire.OldNotesReply{}
+	for _, k := range m.Notes {
+		info, ok := l.host.State().Chunk(k.Chunk)
+		if !ok || k.Version < info.Version || info.Lease == 0 && k.Version == info.Version {
+			reply.Notes = append(reply.Notes, k)
+		}
+	}
+	return reply, nil
+}

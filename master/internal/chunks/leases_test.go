@@ -1,0 +1,205 @@
+package chunks
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+func TestPlace(t *testing.T) {
+	c := newCluster(t, 0)
+	place := func(goal uint8) ([]chunk.Server, error) {
+		var placed Placed
+		err := c.Placer.First(&placed, session, class.Of(goal), &SmallFiles{})
+		return slices.Sorted(slices.Values(slices.Concat(placed...))), err
+	}
+	want := func(goal uint8, servers ...chunk.Server) {
+		t.Helper()
+		if set, err := place(goal); err != nil || !slices.Equal(set, servers) {
+			t.Fatalf("goal %d: placed on %v (%v), want %v", goal, set, err, servers)
+		}
+	}
+	_, err := place(2)
+	wantCode(t, "without chunkservers", err, status.NoServers)
+	c.addServer().join()
+	want(2, 1)
+	c.addServer().join()
+	want(2, 1, 2)
+
+	for range probeFailures {
+		c.Health.probed(c.Servers.byID[1], wire.FaultRefused, status.Closed)
+	}
+	for range 20 {
+		want(1, 2)
+	}
+	want(2, 1, 2) // an unreachable chunkserver is better than none
+
+	for _, s := range c.servers {
+		s.reg.Disks[0].Free = 0
+		c.must(c.Registry.Beat(s.conn, &wire.Beat{Disks: s.reg.Disks}))
+	}
+	_, err = place(2)
+	wantCode(t, "with full disks", err, status.NoSpace)
+}
+
+func TestSmallFilesStayTogether(t *testing.T) {
+	c := newCluster(t, 5)
+	var small SmallFiles
+	small.Expect(c.host.Now(), true)
+	var placed Placed
+	for range 10 {
+		c.must(c.Placer.First(&placed, session, class.Of(2), &small))
+	}
+	if sets := slices.CompactFunc(placed, slices.Equal); len(sets) != 1 {
+		t.Errorf("placed on %v", sets)
+	}
+}
+
+func (c *cluster) fail(ino inode.Ino, loc wire.ChunkLoc, failed ...chunk.Server) ([]wire.ChunkLoc, error) {
+	c.t.Helper()
+	m := &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version, Failed: failed}
+	return await(c, func(done func([]wire.ChunkLoc, error)) { c.Leases.Fail(session, nil, m, done) })
+}
+
+// The writer goes on with a new version, which the failed copy does not get.
+func TestLeaseFailRaisesVersion(t *testing.T) {
+	c := newCluster(t, 2)
+	ino, loc := c.create()
+	c.write(loc)
+	locs, err := c.fail(ino, loc, 1)
+	c.must(err)
+	raised := locs[0]
+	if raised.Version <= loc.Version || !slices.Equal(serversOf(raised), []chunk.Server{2}) || len(raised.Token) == 0 {
+		t.Fatalf("the lease goes on as %+v", raised)
+	}
+	failed, good := c.server(1).copies[loc.Chunk].version, c.server(2).copies[loc.Chunk].version
+	if logged := c.chunk(loc.Chunk).Version; failed != loc.Version || good != raised.Version || logged != good {
+		t.Errorf("versions: failed copy %d, good one %d, changelog %d, writer %d", failed, good, logged, raised.Version)
+	}
+	c.wantValid(loc.Chunk, 2)
+
+	_, err = c.fail(ino, loc, 1)
+	wantCode(t, "the same report again", err, status.StaleVersion)
+	c.finish(ino, raised)
+	_, err = c.fail(ino, raised, 2)
+	wantCode(t, "a report after the lease", err, status.NoLease)
+	if c.leaseFailures != 1 {
+		t.Errorf("%d failures were counted", c.leaseFailures)
+	}
+}
+
+// A new leader does not know the set of an open lease, and raises the version before it renews the lease.
+func TestRenewalAfterTakeover(t *testing.T) {
+	c := newCluster(t, 2)
+	ino, loc := c.create()
+	c.write(loc)
+	c.stepDown()
+	c.lead()
+	c.server(1).join()
+	r := c.prepare(ino)
+	if !r.waiting() {
+		t.Fatalf("while a chunkserver is away: %v", r.err)
+	}
+	c.server(2).join()
+	c.must(r.err)
+	locs := c.Leases.Granted(session, nil, ino, 0, 1, nil)
+	if len(locs) != 1 || locs[0].Version <= loc.Version || len(locs[0].Replicas) != 2 {
+		t.Errorf("renewed as %+v", locs)
+	}
+}
+
+func TestLeaseWaitsForCopies(t *testing.T) {
+	c := newCluster(t, 1)
+	ino, _ := c.store()
+	s := c.server(1)
+	s.die()
+	r := c.prepare(ino)
+	if c.pass(serverWait - time.Second); !r.waiting() {
+		t.Fatalf("before its time is over: %v", r.err)
+	}
+	c.pass(2 * time.Second)
+	wantCode(t, "after its time", r.err, status.NoServers)
+
+	r = c.prepare(ino)
+	s.join()
+	c.must(r.err)
+
+	clear(s.copies)
+	s.join()
+	wantCode(t, "when no chunkserver has a copy", c.prepare(ino).err, status.IO)
+}
+
+// The copy with the most writes wins, and the file gets the size that the writer noted with them.
+func TestRecovery(t *testing.T) {
+	c := newCluster(t, 2)
+	ino, loc := c.create()
+	c.write(loc)
+	*c.server(2).copies[loc.Chunk] = fakeCopy{version: loc.Version, writes: 2, note: wire.Note{Size: 5}}
+	c.host.Caps[ino] = inode.R
+	c.host.grace = true
+	c.Recovery.StartFile(session, ino, false)
+	r := c.prepare(ino)
+	c.pass(time.Second)
+	if _, undecided := c.Recovery.Undecided(ino, 0, 1); !undecided || !c.Recovery.Sizeless(ino) || !r.waiting() {
+		t.Fatalf("in the grace time: undecided %v, sizeless %v, lease %v", undecided, c.Recovery.Sizeless(ino), r.err)
+	}
+
+	c.host.grace = false
+	c.pass(tick)
+	c.must(r.err)
+	info := c.chunk(loc.Chunk)
+	if info.Lease != 0 || info.Version <= loc.Version || c.server(2).copies[loc.Chunk].version != info.Version {
+		t.Errorf("recovered as %+v", info)
+	}
+	if size := c.term.attr(ino).Size; size != 5 || c.host.Caps[ino] != 0 || c.Recovery.Len() != 0 || c.recoveries != 1 {
+		t.Errorf("size %d, capabilities %v, %d in recovery, %d counted",
+			size, c.host.Caps[ino], c.Recovery.Len(), c.recoveries)
+	}
+	c.wantValid(loc.Chunk, 2)
+	c.pass(time.Second)
+	c.wantValid(loc.Chunk, 1, 2)
+	if k := c.server(1).copies[loc.Chunk]; k.writes != 2 {
+		t.Errorf("the copy that was behind is %+v", k)
+	}
+}
+
+// A lease whose session was closed under the last leader is recovered by the next, once a copy is back.
+func TestRecoveryAfterTakeover(t *testing.T) {
+	c := newCluster(t, 1)
+	ino, loc := c.create()
+	c.write(loc)
+	c.host.Apply(&state.Commit{Files: []state.CommitFile{{Ino: ino, Size: 5}}})
+	c.stepDown()
+	c.host.closed = true
+	c.lead()
+	if c.pass(3 * time.Second); !c.Recovery.Has(loc.Chunk) {
+		t.Fatal("the chunk is not in recovery while its only copy is away")
+	}
+	c.server(1).join()
+	if info := c.chunk(loc.Chunk); c.Recovery.Has(loc.Chunk) || info.Lease != 0 {
+		t.Errorf("after the copy is back: %+v", info)
+	}
+	c.wantValid(loc.Chunk, 1)
+}
+
+// A file that shares a chunk gets a clone of it before it gets a lease.
+func TestClone(t *testing.T) {
+	c := newCluster(t, 2)
+	from, loc := c.store()
+	to := c.host.Create("copy", 0, 0)
+	c.host.Apply(&state.Share{From: from, Count: 1, To: to, Size: 5})
+	c.must(c.prepare(to).err)
+	own := c.Replicas.Locate(nil, to, 0, 1)[0].Chunk
+	if n := c.ordered(wire.KindClone); own == loc.Chunk || n != 2 || c.clones != 1 {
+		t.Fatalf("the file has chunk %v in place of %v, after %d orders; %d counted", own, loc.Chunk, n, c.clones)
+	}
+	c.wantValid(own, 1, 2)
+	c.wantValid(loc.Chunk, 1, 2)
+}

@@ -1,0 +1,108 @@
+package chunks
+
+import (
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/state"
+)
+
+// Manager holds the parts for one term; the package comment describes them. On a standby only Servers and Registry may
+// be used.
+type Manager struct {
+	Servers      *Servers
+	Replicas     *Replicas
+	Disks        *Disks
+	Health       *Health
+	Placer       *Placer
+	Replicator   *Replicator
+	Recovery     *Recovery
+	Leases       *Leases
+	Maintenance  *Maintenance
+	Registry     *Registry
+	Decommission *Decommission
+	Salvage      *Salvage
+	Census       *Census
+
+	term *term
+}
+
+// New makes the Manager of a master that does not lead.
+func New(host Host, cfg Config) *Manager {
+	return assemble(&term{host: host, cfg: &cfg, log: cfg.Log}, ownAddress{})
+}
+
+func assemble(t *term, own ownAddress) *Manager {
+	servers := newServers(t, own)
+	orders := &orders{term: t, servers: servers}
+	replicas := newReplicas(t, servers)
+	disks := newDisks(t, replicas)
+	health := newHealth(t, servers, replicas)
+	placer := &Placer{term: t, servers: servers, plan: replicas.plan, health: health}
+	replicator := newReplicator(t, servers, orders, replicas)
+	recovery := newRecovery(t, servers, orders, replicas, disks)
+	maintenance := newMaintenance(t, servers, replicas)
+	clones := newClones(t, servers, orders, replicas)
+	registry := &Registry{
+		term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, health: health,
+		recovery: recovery, clones: clones, conflicts: conflicts{}, newer: map[chunk.Server]uint64{},
+	}
+	return &Manager{
+		Servers: servers, Replicas: replicas, Disks: disks, Health: health, Placer: placer, Replicator: replicator,
+		Recovery: recovery, Maintenance: maintenance, Registry: registry,
+		Leases: &Leases{
+			term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, replicator: replicator,
+			recovery: recovery, clones: clones, versions: newVersions(t, servers, orders, replicas, disks, placer),
+		},
+		Decommission: &Decommission{term: t, servers: servers, replicas: replicas, disks: disks, recovery: recovery},
+		Salvage:      &Salvage{term: t, servers: servers, orders: orders, replicas: replicas, disks: disks},
+		Census:       &Census{term: t, servers: servers, replicas: replicas, disks: disks},
+		term:         t,
+	}
+}
+
+// successor ends m's term. Of all that m knows, the next Manager starts with the address of this host.
+func (m *Manager) successor(leads bool) *Manager {
+	t := m.term
+	t.ended = true
+	return assemble(&term{host: t.host, cfg: t.cfg, log: t.log, begun: t.host.Now(), leads: leads}, m.Servers.own)
+}
+
+// Lead ends the term as a standby, and returns the leader's Manager. That is built from the tree and from what the
+// chunkservers have reported to m, and starts to recover the leases of sessions that are closed. counted is called
+// when all chunks of the tree are loaded, which takes many turns of the loop if there are many.
+func (m *Manager) Lead(counted func()) *Manager {
+	next := m.successor(true)
+	next.Replicas.start()
+	next.Maintenance.apply()
+	next.Replicas.load(counted)
+	next.Registry.takeOver(m.Servers)
+	next.Recovery.startOrphans()
+	return next
+}
+
+// StepDown ends the term as the leader, and returns the Manager of a standby. The host closes all connections. Requests
+// that they have delivered before were meant for a leader, and are refused as those of unregistered connections.
+func (m *Manager) StepDown() *Manager {
+	return m.successor(false)
+}
+
+// Tick does what depends on time alone. The leader calls it ten times a second.
+func (m *Manager) Tick() {
+	m.Health.update()
+	m.Replicator.dispatch()
+	m.Recovery.Retry()
+	m.Maintenance.expire()
+	m.Disks.tick()
+	m.Health.probe()
+	m.Replicator.preemptWriters()
+}
+
+// Applied follows the effects of an entry that the leader has applied.
+func (m *Manager) Applied(e *state.Effects) {
+	for _, f := range e.Freed {
+		m.Replicas.plan.Freed(f.ID, f.Version)
+		m.Recovery.freed(f.ID)
+	}
+	for _, id := range e.Goal {
+		m.Replicas.plan.Changed(id)
+	}
+}

@@ -1,0 +1,98 @@
+package chunks
+
+import (
+	"slices"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/master/placement"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// Placer chooses the chunkservers for the copies that a writer creates.
+type Placer struct {
+	*term
+	servers *Servers
+	plan    *placement.Placement
+	health  *Health
+}
+
+// Placed has the chunkservers chosen for each chunk that an entry of the changelog will create, in order.
+type Placed [][]chunk.Server
+
+// SmallFiles is the state by which the small files of one mount are kept together. The mount's session holds it.
+type SmallFiles struct {
+	until time.Time // the mount expects its new files to be small
+	run   placement.Run
+}
+
+// Expect takes in a mount's wire.SmallFiles.
+func (s *SmallFiles) Expect(now time.Time, small bool) {
+	if s.until = (time.Time{}); small {
+		s.until = now.Add(wire.SmallFilesFor)
+	}
+}
+
+// First places the first chunk of a file that a session is creating.
+func (p *Placer) First(to *Placed, session uint64, c class.Class, small *SmallFiles) error {
+	var r placement.Request
+	if p.host.Now().Before(small.until) {
+		r.Run = &small.run
+	}
+	return p.draw(to, session, c, r)
+}
+
+// Next places one more chunk of a range of a file that begins at index.
+func (p *Placer) Next(to *Placed, session uint64, ino inode.Ino, index uint32) error {
+	var r placement.Request
+	if n := len(*to); n > 0 {
+		r.Beside = (*to)[n-1]
+	} else if index > 0 {
+		p.host.State().FileChunks(ino, index-1, 1, func(k state.ChunkSlot) bool {
+			r.Beside = p.plan.LeaseSet(k.ID)
+			return false
+		})
+	}
+	return p.draw(to, session, p.classOf(ino), r)
+}
+
+// replace places a leased chunk anew that has no copy yet.
+func (p *Placer) replace(c *state.ChunkInfo, exclude []chunk.Server) ([]chunk.Server, error) {
+	var placed Placed
+	if err := p.draw(&placed, c.Lease, class.Of(c.Goal), placement.Request{Exclude: exclude}); err != nil {
+		return nil, err
+	}
+	return placed[0], nil
+}
+
+// draw chooses chunkservers: those that the session's mount does not reach well only where there are no others.
+func (p *Placer) draw(to *Placed, session uint64, c class.Class, r placement.Request) error {
+	shunned, exclude := p.health.shunned(session), r.Exclude
+	r.Copies, r.Exclude = c.Copies(), slices.Concat(exclude, shunned)
+	set := p.plan.Draw(p.nanos(), r)
+	if missing := c.Shortfall(len(set)); missing > 0 && len(shunned) > 0 {
+		set = append(set, p.plan.Place(p.nanos(), missing, slices.Concat(exclude, set))...)
+	}
+	if least := max(1, c.Quorum(p.cfg.MinCopies)); len(set) < least {
+		if p.servers.full(least) {
+			return status.NoSpace
+		}
+		return status.NoServers
+	}
+	*to = append(*to, set)
+	return nil
+}
+
+// refill adds chunkservers to the set of a fresh chunk until its class is met. None of them has had a copy of it, so
+// that a writer which fails everywhere comes to an end.
+func (p *Placer) refill(c *state.ChunkInfo, set []chunk.Server) []chunk.Server {
+	exclude := slices.Concat(set, p.health.shunned(c.Lease))
+	for _, k := range p.plan.Copies(c.ID) {
+		exclude = append(exclude, k.Server)
+	}
+	return append(set, p.plan.Place(p.nanos(), class.Of(c.Goal).Shortfall(len(set)), exclude)...)
+}

@@ -1,0 +1,230 @@
+package chunks
+
+import (
+	"slices"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/placement"
+	"github.com/varvefs/varve/master/reconcile"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// Recovery ends the leases of writers that are gone. It reads the size and time that the writer noted with its synced
+// writes, compares the copies, keeps the best, and ends the lease in the changelog. Package reconcile decides each
+// step; this file carries the steps out, and recovery_waits.go holds back the requests that depend on the outcome.
+type Recovery struct {
+	*term
+	servers  *Servers
+	orders   *orders
+	replicas *Replicas
+	disks    *Disks
+	table    *reconcile.Table
+}
+
+func newRecovery(t *term, servers *Servers, orders *orders, replicas *Replicas, disks *Disks) *Recovery {
+	return &Recovery{term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, table: reconcile.New()}
+}
+
+// Len counts the chunks in recovery.
+func (r *Recovery) Len() int { return r.table.Len() }
+
+// Has reports whether a chunk is in recovery. Its writer can neither use its lease nor end it.
+func (r *Recovery) Has(id chunk.ID) bool { return r.table.Get(id) != nil }
+
+// Start begins to recover a chunk, unless that is under way.
+func (r *Recovery) Start(id chunk.ID) { r.start(id) }
+
+func (r *Recovery) start(id chunk.ID) *reconcile.Lost {
+	lost := r.table.Get(id)
+	if lost == nil {
+		var written inode.Ino
+		if info, ok := r.host.State().Chunk(id); ok && info.Lease != 0 {
+			written = info.Ino
+		}
+		lost = r.table.Add(id, written, r.nanos())
+		r.host.Later(func() { r.attempt(lost) })
+	}
+	return lost
+}
+
+// StartFile recovers all chunks of a file that a session has leased. committed: the mount lives and has committed all
+// that it did, so that its notes say nothing new.
+func (r *Recovery) StartFile(session uint64, ino inode.Ino, committed bool) {
+	var ids []chunk.ID
+	r.host.State().FileChunks(ino, 0, ^uint32(0), func(k state.ChunkSlot) bool {
+		if k.Lease == session {
+			ids = append(ids, k.ID)
+		}
+		return true
+	})
+	for _, id := range ids {
+		if lost := r.start(id); committed {
+			lost.NotesKnown()
+		}
+	}
+}
+
+// startOrphans recovers the leases whose sessions were closed under an earlier leader.
+func (r *Recovery) startOrphans() {
+	r.host.State().Leases(func(c state.ChunkInfo) bool {
+		if !r.host.HasSession(c.Lease) {
+			r.start(c.ID)
+		}
+		return true
+	})
+}
+
+// freed ends the recovery of a chunk that no file has any more.
+func (r *Recovery) freed(id chunk.ID) {
+	if lost := r.table.Get(id); lost != nil {
+		lost.End()
+	}
+}
+
+// Retry goes on with the chunks whose time has come.
+func (r *Recovery) Retry() {
+	for _, lost := range r.table.Due(r.nanos()) {
+		r.attempt(lost)
+	}
+}
+
+// hurry makes the next Retry go on with all chunks.
+func (r *Recovery) hurry() { r.table.Hurry() }
+
+// attempt begins an attempt, but not in the grace time: a mount that is missing could not learn of the file's size.
+func (r *Recovery) attempt(lost *reconcile.Lost) {
+	if !lost.Busy() && !r.host.InGrace() {
+		r.step(lost, lost.Begin)
+	}
+}
+
+// adoptable reports whether all copies of a chunk without a lease are newer than the changelog says.
+//
+// A grant raises the version of a chunk's copies. When the end of the changelog is lost (state.Leap), grants may be
+// lost with it. The copies still belong to the same file, for no number is given twice, and have the bytes of the last
+// writer. So the chunk is recovered like that of any dead writer as soon as a mount asks for it.
+func (r *Recovery) adoptable(id chunk.ID) bool {
+	if r.host.State().Leapt() == 0 {
+		return false
+	}
+	some := false
+	for _, k := range r.replicas.plan.Copies(id) {
+		switch k.State {
+		case placement.Valid, placement.Unsure:
+			return false
+		case placement.Ahead:
+			some = some || k.Up
+		}
+	}
+	return some
+}
+
+// facts collects what is known of a chunk; false: its lease has ended, and there is nothing to adopt.
+func (r *Recovery) facts(id chunk.ID) (*reconcile.Facts, bool) {
+	info, ok := r.host.State().Chunk(id)
+	if !ok || info.Lease == 0 && !r.adoptable(id) {
+		return nil, false
+	}
+	file, lacking := r.attr(info.Ino), r.disks.unsettled() // chunkservers that lack a disk count as away
+	f := &reconcile.Facts{
+		Now: r.nanos(), Epoch: r.host.Epoch(), Chunk: info, Size: file.Size, Mtime: file.Mtime,
+		Set: r.replicas.plan.LeaseSet(id), Up: r.replicas.holders(id),
+		Missing: r.servers.Missing() || lacking > 0, Away: r.servers.away() + lacking,
+	}
+	slices.Sort(f.Up)
+	return f, true
+}
+
+// step carries out the step that next decides, unless the recovery is over.
+func (r *Recovery) step(lost *reconcile.Lost, next func(*reconcile.Facts) reconcile.Step) {
+	if r.ended || r.table.Get(lost.ID) != lost {
+		return
+	}
+	f, ok := r.facts(lost.ID)
+	if !ok {
+		lost.End()
+		return
+	}
+	switch step := next(f); step.Action {
+	case reconcile.Settle:
+		r.host.Log(&state.Commit{}, func(state.Result, error) { r.step(lost, lost.Settled) })
+	case reconcile.HearNews:
+		r.orders.poll(func() { r.step(lost, lost.Heard) })
+	case reconcile.ReadNotes:
+		broadcast(r.orders, step.Servers, noteLimit, &wire.ReadNote{Epoch: f.Epoch, Chunk: lost.ID}, func(list notes) {
+			lost.Notes = doubtNoChunk(r.disks, list)
+			r.step(lost, lost.Noted)
+		})
+	case reconcile.AwaitCut:
+		r.host.Log(&state.Commit{}, func(state.Result, error) { r.step(lost, lost.Noted) })
+	case reconcile.LogNote:
+		r.logNote(lost, step.Note)
+	case reconcile.AwaitNotes:
+		awaitNotes(r.host.Waits().Group(func() { r.attempt(lost) }), r.table.Unread(lost.Ino))
+	case reconcile.Compare:
+		r.orders.digest(lost.ID, step.Servers, func(list digests) {
+			lost.Digests = doubtNoChunk(r.disks, list)
+			r.step(lost, lost.Compared)
+		})
+	case reconcile.Equalize:
+		if step.Doubt {
+			r.log.Error("a dead writer's chunk is taken from a copy that may have missed its last writes; "+
+				"better ones did not come back", "chunk", lost.ID, "inode", f.Chunk.Ino, "server", step.Best)
+		}
+		r.orders.raise(lost.ID, step.Servers, step.Version, step.Version, step.Next, func(answers acks) {
+			if good := reconcile.Good(answers); len(good) > 0 {
+				r.endLease(lost, step.Next, good)
+			} else {
+				lost.PutOff(r.nanos())
+			}
+		})
+	case reconcile.EndLease:
+		r.endLease(lost, 0, nil)
+	}
+}
+
+// logNote logs what a note says, with an operation that every version knows. The capabilities on the file are revoked,
+// but the mounts are not waited for: they may be reading this very chunk, and answer only when its lease has ended.
+func (r *Recovery) logNote(lost *reconcile.Lost, note wire.Note) {
+	have := r.attr(lost.Ino)
+	n := lost.Note(note, &have)
+	r.log.Info("the copies know more of a file than the changelog",
+		"inode", lost.Ino, "chunk", lost.ID, "size", n.Size, "was", have.Size)
+	op := &state.Commit{Files: []state.CommitFile{{Ino: lost.Ino, Size: n.Size, Mtime: n.Mtime}}}
+	r.host.Log(op, func(_ state.Result, err error) {
+		if err != nil {
+			lost.PutOff(r.nanos())
+			return
+		}
+		r.host.Revoke(nil, lost.Ino, inode.R|inode.W)
+		r.step(lost, lost.NoteLogged)
+	})
+}
+
+// endLease ends the lease in the changelog, or adopts a chunk that has none. The copies on good have version.
+func (r *Recovery) endLease(lost *reconcile.Lost, version chunk.Version, good []chunk.Server) {
+	var op state.Op = &state.LeaseDrop{Chunk: lost.ID, Version: version}
+	if info, ok := r.host.State().Chunk(lost.ID); ok && info.Lease == 0 {
+		op = &state.Adopt{Chunk: lost.ID, Version: version}
+	}
+	r.host.Log(op, func(res state.Result, err error) {
+		switch {
+		case err != nil:
+			lost.PutOff(r.nanos())
+			return
+		case res.Code != status.OK: // the lease has ended otherwise
+			r.log.Warn("a dead writer's chunk is not its own any more", "chunk", lost.ID, "err", res.Code)
+		default:
+			if len(good) > 0 { // else it was never written
+				r.log.Info("a dead writer's chunk is whole again",
+					"chunk", lost.ID, "inode", res.Ino, "version", version, "copies", len(good))
+			}
+			r.cfg.Recoveries.Inc()
+			r.replicas.plan.Settle(lost.ID, good)
+		}
+		lost.End()
+	})
+}

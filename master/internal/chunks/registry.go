@@ -1,0 +1,283 @@
+package chunks
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/placement"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// Registry serves a chunkserver's connection from its registration to its end, and passes what it reports on to the
+// other parts. Chunkservers report to standbys too. A standby only keeps the lists of copies, and builds its placement
+// from them when it begins to lead (takeover.go).
+type Registry struct {
+	*term
+	servers  *Servers
+	orders   *orders
+	replicas *Replicas
+	disks    *Disks
+	health   *Health
+	recovery *Recovery
+	clones   *clones
+
+	conflicts conflicts
+	newer     map[chunk.Server]uint64 // chunkservers refused for having obeyed a later epoch, with that epoch
+}
+
+// registration is a wire.Register that has no answer yet.
+type registration struct {
+	*wire.Register
+	conn Conn
+	done func(*wire.RegisterReply, error)
+}
+
+func (q *registration) refuse(err error) { q.done(nil, err) }
+
+// Register admits the chunkserver at c, or refuses it.
+func (r *Registry) Register(c Conn, m *wire.Register, done func(*wire.RegisterReply, error)) {
+	q, cluster := &registration{Register: m, conn: c, done: done}, r.host.State().Cluster()
+	switch {
+	case !r.leads:
+		r.registerOnStandby(q)
+	case m.Server == 0:
+		q.refuse(status.Errorf(status.Invalid, "a chunkserver without identity"))
+	case m.Cluster != "" && m.Cluster != cluster:
+		r.log.Error("chunkserver of another cluster refused", "addr", m.Addr, "its cluster", m.Cluster, "cluster", cluster)
+		q.refuse(errOtherCluster(m.Cluster, cluster))
+	case m.Epoch > r.host.Epoch():
+		r.refuseNewer(q)
+	default:
+		r.checkConflicts(q, r.enroll)
+	}
+}
+
+func errOtherCluster(its, ours string) error {
+	return status.Errorf(status.Invalid, "the disks belong to cluster %s, this is %s", its, ours)
+}
+
+// registerOnStandby admits a chunkserver that the changelog has as it is. A new one must register with the leader
+// first; it tries again.
+func (r *Registry) registerOnStandby(q *registration) {
+	cluster, addr := r.host.State().Cluster(), r.servers.advertised(q.conn, q.Register)
+	known := slices.ContainsFunc(r.host.State().Servers(), func(s state.ServerInfo) bool {
+		return s.ID == q.Server && s.Addr == addr && s.Labels == q.Labels
+	})
+	switch {
+	case q.Server == 0 || q.Cluster != "" && cluster != "" && q.Cluster != cluster:
+		q.refuse(errOtherCluster(q.Cluster, cluster))
+	case cluster == "" || !known:
+		q.refuse(pipeline.ErrDeposed)
+	default:
+		r.checkConflicts(q, r.admit)
+	}
+}
+
+// refuseNewer refuses a chunkserver that has obeyed a master of a later epoch. That is one way for a master to learn
+// that it was deposed. But while it holds its lease no other can lead: then its directory is older than that master's,
+// a backup for example.
+func (r *Registry) refuseNewer(q *registration) {
+	epoch := r.host.Epoch()
+	details := []any{"addr", q.Addr, "its epoch", q.Epoch, "epoch", epoch}
+	if !r.host.Leased() {
+		r.log.Warn("chunkserver has obeyed a master of a later epoch", details...)
+		q.refuse(status.Errorf(status.OldEpoch, "epoch %d here, %d there", epoch, q.Epoch))
+		return
+	}
+	if _, logged := r.newer[q.Server]; !logged {
+		r.log.Error("chunkserver refused: it has obeyed a master of a later epoch, so that this master's directory is an "+
+			"older state. If the newer one is lost: "+EpochRemedy(r.cfg.Dir, q.Epoch), details...)
+	}
+	r.newer[q.Server] = q.Epoch
+	q.refuse(status.Errorf(status.OldEpoch, "epoch %d here, %d there: the master's directory is an older state; "+
+		"if the newer one is lost, 'varve master recover --epoch %d' on its host", epoch, q.Epoch, q.Epoch))
+}
+
+// Newer counts the chunkservers that are refused for having obeyed a later epoch, and returns the highest of these.
+func (r *Registry) Newer() (servers int, epoch uint64) {
+	for _, e := range r.newer {
+		epoch = max(epoch, e)
+	}
+	return len(r.newer), epoch
+}
+
+// EpochRemedy says how the master with a directory gets to an epoch above one that chunkservers have seen.
+func EpochRemedy(dir string, seen uint64) string {
+	return fmt.Sprintf("stop all masters and metaloggers, then 'varve master recover --dir %s --epoch %d --yes'",
+		dir, seen)
+}
+
+// enroll logs a chunkserver that is new, or has another address or other labels, and admits it.
+func (r *Registry) enroll(q *registration) {
+	addr, known := r.servers.advertised(q.conn, q.Register), r.host.State().Servers()
+	i := slices.IndexFunc(known, func(s state.ServerInfo) bool { return s.ID == q.Server })
+	switch {
+	case i >= 0 && known[i].Addr == addr && known[i].Labels == q.Labels:
+		r.admit(q)
+	case i < 0 && len(known) >= placement.MaxServers:
+		r.refuseForNow(q, status.Errorf(status.Busy, "%d chunkservers are known, the most there can be; "+
+			"remove those that will not come back with 'varve server forget'", len(known)))
+	default:
+		r.host.Log(&state.ServerSeen{ID: q.Server, Addr: addr, Labels: q.Labels}, func(_ state.Result, err error) {
+			if err != nil {
+				q.refuse(err)
+				return
+			}
+			r.admit(q)
+		})
+	}
+}
+
+func (r *Registry) refuseForNow(q *registration, err error) {
+	r.log.Warn("chunkserver refused", "server", q.Server, "addr", q.Addr, "err", err)
+	q.refuse(err)
+}
+
+// admit enters a chunkserver in the table. If it has a connection, that is replaced: it has restarted, or lost the
+// connection without the master noticing.
+func (r *Registry) admit(q *registration) {
+	if err := q.conn.Err(); err != nil {
+		q.refuse(err) // Disconnected may have been called already
+		return
+	}
+	s := r.servers.byID[q.Server]
+	if s == nil {
+		s = &server{id: q.Server}
+	} else if old := s.conn; old != nil {
+		r.Disconnected(old)
+		old.Close()
+	}
+	s.reg, s.beat, s.seen, s.reported = *q.Register, wire.Beat{Disks: q.Disks}, r.host.Now(), false
+	reply := &wire.RegisterReply{Cluster: r.host.State().Cluster(), BeatMillis: uint32(r.cfg.Beat.Milliseconds())}
+	if r.leads {
+		reply.Epoch = r.host.Epoch()
+		delete(r.newer, s.id)
+		if err := r.replicas.plan.ServerUp(r.nanos(), s.space()); err != nil {
+			r.refuseForNow(q, err)
+			return
+		}
+	} else {
+		s.listed = map[chunk.ID]chunk.Version{}
+	}
+	r.servers.attach(s, q.conn)
+	r.servers.learnAddress(q.conn, true)
+	s.addr = r.servers.advertised(q.conn, &s.reg)
+	r.health.connected(s)
+	if r.leads {
+		r.disks.observe(s)
+	}
+	r.log.Info("chunkserver connected", "server", s.id, "addr", s.addr, "disks", len(q.Disks), "to a standby", !r.leads)
+	q.done(reply, nil)
+}
+
+// Disconnected notes that a connection has ended, whether it has registered or not.
+func (r *Registry) Disconnected(c Conn) {
+	s := r.servers.detach(c)
+	if s == nil || !r.leads {
+		return
+	}
+	r.log.Warn("chunkserver lost", "server", s.id, "addr", s.addr, "err", c.Err())
+	r.replicas.plan.ServerDown(r.nanos(), s.id)
+	r.health.disconnected(s.id)
+}
+
+// Report takes in a part of a chunkserver's list of copies, or changes of it. It calls done before it returns, and
+// before it sends the chunkserver anything.
+func (r *Registry) Report(c Conn, m *wire.Report, done func(error)) {
+	s, err := r.servers.sender(c)
+	if err != nil {
+		done(err)
+		return
+	}
+	if !r.leads {
+		s.list(m)
+		done(nil)
+		return
+	}
+	if !s.reported { // a takeover may be under way: this master may not know the new versions
+		m.Copies = append(m.Copies, m.Raised...)
+	}
+	copies := make([]placement.Copy, 0, len(m.Copies))
+	for _, k := range m.Copies {
+		if !r.clones.inProgress(k.Chunk) { // else it is entered with the other copies of the clone
+			copies = append(copies, placement.Copy{Chunk: k.Chunk, Version: k.Version})
+		}
+	}
+	r.replicas.plan.Report(r.nanos(), s.id, copies, m.Last)
+	done(nil)
+	if m.Last && !s.reported { // copies may have been made while it listed them
+		r.catchUp(s, func() { r.reportComplete(s) })
+	}
+}
+
+// catchUp sends wire.Lead, which fences a chunkserver against earlier leaders, and calls f on its answer. The
+// chunkserver answers when it has reported all copies that it has.
+func (r *Registry) catchUp(s *server, f func()) {
+	conn := s.conn
+	r.orders.send(s.id, r.cfg.OrderLimit, &wire.Lead{Epoch: r.host.Epoch()}, nil, func(err error) {
+		switch {
+		case s.conn != conn: // it has left, or registered again
+		case err != nil:
+			r.log.Warn("chunkserver does not follow; it has to register again", "server", s.id, "addr", s.addr, "err", err)
+			conn.Close()
+		default:
+			f()
+		}
+	})
+}
+
+// reportComplete notes that all copies of a chunkserver are known, and resumes what waited for them.
+func (r *Registry) reportComplete(s *server) {
+	if s.reported {
+		return
+	}
+	s.reported = true
+	r.log.Info("chunkserver has reported its copies", "server", s.id, "addr", s.addr)
+	r.host.Waits().Wake(wait.For(wait.ServerBack))
+	r.recovery.hurry() // it may have what the others lack
+	r.recovery.Retry()
+}
+
+// Beat takes in a heartbeat.
+func (r *Registry) Beat(c Conn, m *wire.Beat) error {
+	s, err := r.servers.sender(c)
+	if err != nil {
+		return err
+	}
+	if s.beat = *m; !r.leads {
+		return nil
+	}
+	r.replicas.plan.Beat(r.nanos(), s.space())
+	r.replicas.plan.SetQueued(s.id, m.Queue)
+	if arrived := r.disks.observe(s); arrived && s.reported { // a heartbeat can overtake the report of a disk's copies
+		s.reported = false
+		r.catchUp(s, func() { r.reportComplete(s) })
+	}
+	return nil
+}
+
+// Trouble takes in a chunkserver's report of lost and damaged copies.
+func (r *Registry) Trouble(c Conn, m *wire.Trouble) error {
+	s, err := r.servers.sender(c)
+	if err != nil {
+		return err
+	}
+	if !r.leads {
+		s.unlist(m.Lost)
+		return nil
+	}
+	if len(m.Lost) > 0 {
+		r.log.Warn("chunkserver has lost copies", "server", s.id, "addr", s.addr, "copies", len(m.Lost))
+		r.replicas.plan.Lost(s.id, m.Lost)
+	}
+	if len(m.Damaged) > 0 {
+		r.log.Warn("chunkserver has damaged copies", "server", s.id, "addr", s.addr, "copies", len(m.Damaged))
+		r.replicas.plan.Damaged(s.id, m.Damaged)
+	}
+	return nil
+}

@@ -1,0 +1,196 @@
+package chunks
+
+import (
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/placement"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// Replicas is the leader's map from chunks to their copies. It builds the Placement, which the other parts update.
+type Replicas struct {
+	*term
+	servers  *Servers
+	plan     *placement.Placement // nil on a standby
+	counting bool                 // plan does not have all chunks of the tree yet
+	warm     bool                 // plan has all that chunkservers reported to this master as a standby
+}
+
+func newReplicas(t *term, servers *Servers) *Replicas {
+	r := &Replicas{term: t, servers: servers}
+	if cfg := t.cfg; t.leads {
+		r.plan = placement.New(placement.Config{
+			Seed:  uint64(cfg.Start.UnixNano()),
+			Delay: int64(cfg.RepairDelay), EndangeredDelay: int64(min(time.Second, cfg.RepairDelay)),
+			Incoming: cfg.RepairPerServer, Outgoing: cfg.RepairPerServer,
+		}, stateView{t.host.State()})
+	}
+	return r
+}
+
+// stateView is the tree as a placement.View.
+type stateView struct{ st *state.State }
+
+func (v stateView) Chunk(id chunk.ID) (placement.Want, bool) {
+	c, ok := v.st.Chunk(id)
+	return placement.Want{Version: c.Version, Min: c.Min, Goal: c.Goal, Leased: c.Lease != 0}, ok
+}
+
+func (v stateView) Allocated(id chunk.ID) bool { return v.st.Allocated(id) }
+
+// start makes placement wait for the chunkservers of the changelog before it repairs anything.
+func (r *Replicas) start() {
+	var known []chunk.Server
+	for _, s := range r.host.State().Servers() {
+		known = append(known, s.ID)
+	}
+	r.plan.Start(r.nanos(), known)
+}
+
+// load enters all chunks of the tree. A chunk counts as missing from then on, unless a copy was reported before.
+func (r *Replicas) load(counted func()) {
+	r.counting = true
+	r.scan(func(c state.ChunkInfo) { r.plan.Load(c.ID) }, func(err error) {
+		if err == nil {
+			r.counting = false
+			counted()
+		}
+	})
+}
+
+// ScanStep is how many chunks of the tree one turn of the loop may visit: less than a millisecond.
+const ScanStep = 4096
+
+// scan visits all chunks, ScanStep in each turn of the loop, and then calls done; with an error if the term has ended.
+// Chunks that come or go meanwhile may be visited or not. A small tree is done before scan returns.
+func (r *Replicas) scan(visit func(state.ChunkInfo), done func(error)) {
+	var at uint32
+	var step func()
+	step = func() {
+		if r.ended {
+			done(pipeline.ErrDeposed)
+			return
+		}
+		at = r.host.State().ChunksFrom(at, ScanStep, visit)
+		switch {
+		case at == 0:
+			done(nil)
+		case !r.host.Post(step):
+			done(status.Closed)
+		}
+	}
+	step()
+}
+
+// warmStep is how many copies of a standby's lists one turn of the loop takes in.
+const warmStep = 4096
+
+// warmUp takes in the lists that were given to Placement.Warm, some in each turn of the loop.
+func (r *Replicas) warmUp() {
+	switch {
+	case r.ended:
+	case r.plan.Warming(warmStep):
+		r.host.Post(r.warmUp)
+	default:
+		r.warm = true
+		r.host.Waits().Wake(wait.For(wait.ReportsLoaded))
+	}
+}
+
+// whenWarm calls f when warmUp is done.
+func (r *Replicas) whenWarm(f func()) {
+	if r.warm {
+		f()
+		return
+	}
+	r.host.Waits().Until(wait.For(wait.ReportsLoaded), f)
+}
+
+// Valid lists the connected chunkservers with a copy from which a writer may go on.
+func (r *Replicas) Valid(id chunk.ID) (list []chunk.Server) {
+	for _, k := range r.plan.Copies(id) {
+		if k.State == placement.Valid && k.Up && !k.Deleting {
+			list = append(list, k.Server)
+		}
+	}
+	return list
+}
+
+// likely is Valid with the copies that a writer may have written under the lease of an earlier master: their version
+// has not been verified since it was reported, or orders have raised it of which the changelog does not know.
+func (r *Replicas) likely(id chunk.ID) (list []chunk.Server) {
+	for _, k := range r.plan.Copies(id) {
+		current := k.State == placement.Valid || k.State == placement.Unsure || k.State == placement.Ahead
+		if current && k.Up && !k.Deleting {
+			list = append(list, k.Server)
+		}
+	}
+	return list
+}
+
+// holders lists the connected chunkservers with a copy in any state.
+func (r *Replicas) holders(id chunk.ID) (list []chunk.Server) {
+	for _, k := range r.plan.Copies(id) {
+		if k.Up {
+			list = append(list, k.Server)
+		}
+	}
+	return list
+}
+
+// lostForGood reports whether a chunk has no copy, and no chunkserver is away that could have one.
+func (r *Replicas) lostForGood(id chunk.ID) bool {
+	return !r.servers.Missing() && len(r.servers.sources(nil, r.plan.Usable(id))) == 0
+}
+
+// Locate describes the existing chunks of a range to a mount that wants to read them. The caller has checked that none
+// is Recovery.Undecided.
+func (r *Replicas) Locate(mount Conn, ino inode.Ino, first, count uint32) []wire.ChunkLoc {
+	var locs []wire.ChunkLoc
+	r.host.State().FileChunks(ino, first, count, func(k state.ChunkSlot) bool {
+		loc := r.location(&k, r.servers.sources(mount, r.plan.Usable(k.ID)), false)
+		loc.Gone = len(loc.Replicas) == 0 && r.lostForGood(k.ID)
+		locs = append(locs, loc)
+		return true
+	})
+	return locs
+}
+
+// location describes a chunk, with a token to read or to write it.
+func (r *Replicas) location(k *state.ChunkSlot, where []wire.Replica, write bool) wire.ChunkLoc {
+	return wire.ChunkLoc{
+		Index: k.Index, Chunk: k.ID, Version: k.Version, Min: k.Min, Valid: k.Valid, Fresh: k.Fresh,
+		Replicas: where, Token: r.token(k.ID, k.Min, k.Version, write),
+	}
+}
+
+// Known counts the copies of a chunk in any state, also those on chunkservers that are away.
+func (r *Replicas) Known(id chunk.ID) int { return len(r.plan.Copies(id)) }
+
+// Describe lists the copies of a chunk on connected chunkservers, for a tool. The result is not nil.
+func (r *Replicas) Describe(id chunk.ID) []wire.CopyInfo {
+	list := []wire.CopyInfo{}
+	for _, k := range r.plan.Copies(id) {
+		if !k.Up {
+			continue
+		}
+		info := wire.CopyInfo{Server: k.Server.String(), State: "stale"}
+		switch k.State {
+		case placement.Valid:
+			info.State = "valid"
+		case placement.Damaged:
+			info.State = "damaged"
+		}
+		if s := r.servers.byID[k.Server]; s != nil {
+			info.Addr = s.addr
+		}
+		list = append(list, info)
+	}
+	return list
+}

@@ -1,0 +1,221 @@
+package chunks
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/placement"
+	"github.com/varvefs/varve/master/reconcile"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// Salvage makes files readable whose chunks have no valid copy: from older copies or, where there are none, with zeros.
+// That cannot be undone, so it changes a chunk only while no chunkserver or disk is away that may have a better copy.
+type Salvage struct {
+	*term
+	servers  *Servers
+	orders   *orders
+	replicas *Replicas
+	disks    *Disks
+}
+
+// File salvages a file, one chunk after the other. The caller has checked that the user may.
+func (s *Salvage) File(ino inode.Ino, done func(*wire.RepairReply, error)) {
+	j := &salvageJob{Salvage: s, ino: ino, done: done}
+	switch err := j.find(); {
+	case err != nil:
+		j.fail(err)
+	case len(j.lost) == 0:
+		j.next()
+	default:
+		s.orders.poll(j.next) // a disk may have come back since the last heartbeat
+	}
+}
+
+// readable reports whether a chunk has a copy of its present version, even a damaged one: its intact parts can be read.
+func (s *Salvage) readable(id chunk.ID) (yes bool, err error) {
+	for _, k := range s.replicas.plan.Copies(id) {
+		switch {
+		case !k.Up:
+		case k.State == placement.Valid || k.State == placement.Damaged:
+			return true, nil
+		case k.State == placement.Unsure:
+			err = status.Errorf(status.Again, "chunkserver %v is being asked what it has", k.Server)
+		}
+	}
+	return false, err
+}
+
+// noneAway returns an error that names the chunkservers or disks that are away and may have a copy of a chunk.
+func (s *Salvage) noneAway(k *state.ChunkSlot) error {
+	copies := s.replicas.plan.Copies(k.ID)
+	var had, away, disks []string
+	for _, known := range s.host.State().Servers() {
+		name := fmt.Sprintf("%s (%v)", known.Addr, known.ID)
+		current := func(c placement.CopyInfo) bool { return c.Server == known.ID && c.State != placement.Stale }
+		switch server := s.servers.byID[known.ID]; {
+		case server.ready():
+		case server.connected():
+			return status.Errorf(status.Again, "chunk %d: chunkserver %s is still reporting its copies", k.Index, name)
+		case slices.ContainsFunc(copies, current):
+			had = append(had, name)
+		default:
+			away = append(away, name)
+		}
+	}
+	verb := "may have"
+	if len(had) > 0 {
+		verb, away = "had", had
+	}
+	if len(away) > 0 {
+		return status.Errorf(status.Busy, "chunk %d: chunkserver %s %s a copy and is not connected; start it or, if it "+
+			"will never come back, use 'varve server forget'; nothing was changed", k.Index, strings.Join(away, ", "), verb)
+	}
+	for _, d := range s.disks.table.Away() {
+		id := cmp.Or(DiskID(d.ID), "unreadable")
+		disks = append(disks, fmt.Sprintf("%s on %s (%s)", d.Path, s.servers.byID[d.Server].addr, id))
+	}
+	if len(disks) > 0 {
+		return status.Errorf(status.Busy, "chunk %d: disk %s has failed or is missing, and may have a copy; bring it back "+
+			"or, if it is lost, use 'varve disk forget'; nothing was changed", k.Index, strings.Join(disks, ", "))
+	}
+	return nil
+}
+
+// stillLost returns an error if a chunk has a copy again, or one may be away: salvaging a large file takes time.
+func (s *Salvage) stillLost(k *state.ChunkSlot) error {
+	readable, err := s.readable(k.ID)
+	switch {
+	case readable:
+		return status.Errorf(status.Again, "chunk %d: a copy has come back; run the command again", k.Index)
+	case err != nil:
+		return err
+	}
+	return s.noneAway(k)
+}
+
+// salvageJob is the work on one file.
+type salvageJob struct {
+	*Salvage
+	ino   inode.Ino
+	lost  []state.ChunkSlot // still to be salvaged
+	reply wire.RepairReply
+	done  func(*wire.RepairReply, error)
+}
+
+func (j *salvageJob) fail(err error) { j.done(nil, err) }
+
+// find lists the chunks that cannot be read.
+func (j *salvageJob) find() (err error) {
+	end := uint64(0)
+	j.host.State().FileChunks(j.ino, 0, ^uint32(0), func(k state.ChunkSlot) bool {
+		end = uint64(k.Index) + 1
+		if k.Lease != 0 {
+			return true
+		}
+		var readable bool
+		if readable, err = j.readable(k.ID); !readable && err == nil {
+			if j.lost = append(j.lost, k); len(j.lost) == 1 {
+				err = j.noneAway(&k)
+			}
+		}
+		return err == nil
+	})
+	j.reply.Unchanged = end - uint64(len(j.lost))
+	return err
+}
+
+func (j *salvageJob) next() {
+	if len(j.lost) == 0 {
+		j.done(&j.reply, nil)
+		return
+	}
+	k := j.lost[0]
+	j.lost = j.lost[1:]
+	j.orders.digest(k.ID, j.replicas.holders(k.ID), func(answers digests) { j.choose(&k, answers) })
+}
+
+// choose goes on with the newest of the old copies.
+func (j *salvageJob) choose(k *state.ChunkSlot, answers digests) {
+	for _, a := range answers {
+		if a.Err != nil && status.CodeOf(a.Err) != status.NoChunk {
+			j.fail(a.Err)
+			return
+		}
+	}
+	if err := j.stillLost(k); err != nil {
+		j.fail(err)
+		return
+	}
+	answers = slices.DeleteFunc(answers, func(a reconcile.Answer[wire.DigestReply]) bool { return a.Err != nil })
+	if len(answers) == 0 {
+		j.erase(k)
+		return
+	}
+	best := slices.MaxFunc(answers, func(a, b reconcile.Answer[wire.DigestReply]) int {
+		x, y := &a.Reply, &b.Reply
+		return cmp.Or(cmp.Compare(x.Version, y.Version), cmp.Compare(x.Writes, y.Writes), cmp.Compare(x.Length, y.Length))
+	}).Reply
+	var servers []chunk.Server
+	for _, a := range answers {
+		if a.Reply.Version == best.Version && slices.Equal(a.Reply.Blocks, best.Blocks) {
+			servers = append(servers, a.Server)
+		}
+	}
+	j.adopt(k, best.Version, servers)
+}
+
+// adopt makes old copies the valid ones.
+func (j *salvageJob) adopt(k *state.ChunkSlot, old chunk.Version, servers []chunk.Server) {
+	version := max(k.Version, old) + 1
+	j.orders.raise(k.ID, servers, old, old, version, func(answers acks) {
+		good := reconcile.Good(answers)
+		if len(good) == 0 {
+			j.fail(answers[0].Err)
+			return
+		}
+		op := &state.Adopt{Chunk: k.ID, Version: version}
+		j.submit(func(pipeline.Pending) (state.Op, error) { return op, nil }, func() {
+			j.log.Warn("an older copy of a chunk counts, at a user's wish",
+				"chunk", k.ID, "inode", j.ino, "version", old, "was", k.Version)
+			j.replicas.plan.Settle(k.ID, good)
+			j.reply.Repaired++
+		})
+	})
+}
+
+// erase removes a chunk without copies from the file.
+func (j *salvageJob) erase(k *state.ChunkSlot) {
+	if !j.host.MastersHave(wire.Punches) {
+		j.fail(errOldMaster)
+		return
+	}
+	j.submit(func(pipeline.Pending) (state.Op, error) { return &state.Punch{Chunk: k.ID}, j.stillLost(k) }, func() {
+		j.log.Warn("a chunk without copies reads as zeros, at a user's wish", "chunk", k.ID, "inode", j.ino, "index", k.Index)
+		j.reply.Erased++
+	})
+}
+
+// submit changes the file when no mount relies on what it was, and goes on with the next chunk.
+func (j *salvageJob) submit(op func(pipeline.Pending) (state.Op, error), applied func()) {
+	j.host.Submit(&pipeline.Change{
+		Touch: func() []inode.Ino { return []inode.Ino{j.ino} },
+		Op:    op,
+		Done: func(res state.Result) {
+			if res.Code != status.OK {
+				j.fail(res.Code)
+				return
+			}
+			applied()
+			j.next()
+		},
+		Fail: j.fail,
+	})
+}

@@ -1,0 +1,80 @@
+package chunks
+
+import (
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/wire"
+)
+
+// list adds a report to a standby's list of a chunkserver's copies.
+func (s *server) list(m *wire.Report) {
+	s.unlist(m.Gone)
+	for _, c := range append(m.Copies, m.Raised...) {
+		s.listed[c.Chunk] = c.Version
+	}
+	s.reported = s.reported || m.Last
+}
+
+func (s *server) unlist(gone []chunk.ID) {
+	for _, id := range gone {
+		delete(s.listed, id)
+	}
+}
+
+// takeOver moves the chunkservers of a standby's table to the new leader, with their lists: those that are connected,
+// and those that have left during their maintenance.
+func (r *Registry) takeOver(standby *Servers) {
+	for _, s := range standby.byID {
+		if s.connected() {
+			r.servers.attach(s, s.conn)
+		}
+	}
+	for _, s := range r.servers.sorted() {
+		r.takeOverConnected(s)
+	}
+	for _, m := range r.host.State().Maintained() {
+		if s := standby.byID[m.ID]; s != nil && !s.connected() && s.reported {
+			r.takeOverAway(s)
+		}
+	}
+	r.replicas.warmUp()
+}
+
+// takeOverConnected fences a chunkserver against the old leader. It reports what is new before it answers; until then
+// its list is not relied on.
+func (r *Registry) takeOverConnected(s *server) {
+	plan, conn, listed := r.replicas.plan, s.conn, s.listed
+	s.listed = nil
+	s.addr = r.servers.advertised(conn, &s.reg) // the other voters may have been away when it registered
+	if err := plan.ServerUp(r.nanos(), s.space()); err != nil {
+		r.log.Warn("chunkserver cannot be taken over; it has to register again", "server", s.id, "addr", s.addr, "err", err)
+		conn.Close()
+		return
+	}
+	plan.Warm(r.nanos(), s.id, listed)
+	complete := s.reported
+	s.reported = false
+	r.disks.observe(s)
+	r.catchUp(s, func() {
+		if !complete {
+			return // the last part of its list is still to come
+		}
+		r.replicas.whenWarm(func() {
+			if s.conn == conn {
+				plan.Report(r.nanos(), s.id, nil, true)
+				r.reportComplete(s)
+			}
+		})
+	})
+}
+
+// takeOverAway enters the copies of a chunkserver in maintenance that is not connected.
+func (r *Registry) takeOverAway(s *server) {
+	plan := r.replicas.plan
+	if err := plan.ServerUp(r.nanos(), s.space()); err != nil {
+		return // what it has is copied, as if nothing were known of it
+	}
+	plan.Warm(r.nanos(), s.id, s.listed)
+	plan.ServerDown(r.nanos(), s.id)
+	s.listed = nil
+	r.servers.byID[s.id] = s
+}

@@ -1,0 +1,121 @@
+package chunks
+
+import (
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/reconcile"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+)
+
+// versions raises the version of a leased chunk on the copies with which its writer goes on, so that the others are
+// stale. reconcile.Raise decides which they are.
+type versions struct {
+	*term
+	servers  *Servers
+	orders   *orders
+	replicas *Replicas
+	disks    *Disks
+	placer   *Placer
+
+	raising map[chunk.ID]bool
+	// tried has versions that some copies may have got though the changelog has not. No other copy may get them.
+	tried map[chunk.ID]chunk.Version
+}
+
+func newVersions(t *term, servers *Servers, orders *orders, replicas *Replicas, d *Disks, p *Placer) *versions {
+	return &versions{
+		term: t, servers: servers, orders: orders, replicas: replicas, disks: d, placer: p,
+		raising: map[chunk.ID]bool{}, tried: map[chunk.ID]chunk.Version{},
+	}
+}
+
+// busy returns an error while the version and the set of a lease are about to change.
+func (v *versions) busy(id chunk.ID) error {
+	if v.raising[id] {
+		return status.Errorf(status.Again, "chunk %v: its copies are being raised", id)
+	}
+	return nil
+}
+
+// raise raises the copies of a leased chunk, except those on failed, and calls done. For refill see wire.LeaseFail.
+func (v *versions) raise(id chunk.ID, failed []chunk.Server, refill bool, done func(error)) {
+	if err := v.busy(id); err != nil {
+		done(err)
+		return
+	}
+	info, ok := v.host.State().Chunk(id)
+	if !ok {
+		done(status.Errorf(status.NoLease, "chunk %v", id))
+		return
+	}
+	v.raising[id] = true
+	begin := func() {
+		r := reconcile.NewRaise(&info, v.replicas.plan.LeaseSet(id), v.replicas.likely(id), failed, v.host.Epoch())
+		r.Blind, r.Next, r.Refill = v.servers.Missing() || v.disks.mayHold(&info), max(r.Next, v.tried[id]+1), refill
+		v.attempt(r, func(err error) {
+			if err != nil {
+				v.tried[id] = r.Next
+			} else {
+				delete(v.tried, id)
+			}
+			delete(v.raising, id)
+			done(err)
+		})
+	}
+	if len(v.replicas.plan.LeaseSet(id)) > 0 {
+		begin()
+	} else { // an earlier master has granted the lease
+		v.orders.poll(begin)
+	}
+}
+
+// attempt sends the orders of one attempt: first for copies that the writer has written to, then for those behind.
+func (v *versions) attempt(r *reconcile.Raise, done func(error)) {
+	v.orders.raise(r.Chunk, r.Ask, r.Leased, r.Next-1, r.Next, func(answers acks) {
+		behind, final := r.Behind(answers)
+		v.orders.raise(r.Chunk, behind, r.Low, r.Leased-1, r.Next, func(more acks) {
+			v.conclude(r, append(final, more...), done)
+		})
+	})
+}
+
+// conclude judges the answers to an attempt, and logs the new version or makes another attempt.
+func (v *versions) conclude(r *reconcile.Raise, answers acks, done func(error)) {
+	info, ok := v.host.State().Chunk(r.Chunk)
+	if !ok || !v.host.HasSession(info.Lease) {
+		done(status.Errorf(status.NoLease, "chunk %v", r.Chunk))
+		return
+	}
+	diskAway := v.disks.mayHold(&info)
+	if diskAway && len(reconcile.Good(answers)) == 0 {
+		answers = doubtNoChunk(v.disks, answers)
+	}
+	outcome, set, err := r.Judge(&info, v.servers.Missing() || diskAway, answers)
+	record := v.replicas.plan.LeaseFail
+	switch {
+	case err != nil:
+		done(err)
+		return
+	case outcome == reconcile.Again:
+		v.attempt(r, done)
+		return
+	case outcome == reconcile.Anew:
+		record = v.replicas.plan.Created
+		if others, err := v.placer.replace(&info, r.Failed); err == nil {
+			set = others
+		} else if len(set) == 0 {
+			done(err)
+			return
+		}
+	case r.Refills(&info):
+		set = v.placer.refill(&info, set)
+	}
+	op := &state.LeaseFail{Ino: info.Ino, Index: info.Index, Chunk: r.Chunk, Version: r.Next}
+	v.host.LogFor(info.Lease, op, func(res state.Result, err error) {
+		if err = pipeline.Err(&res, err); err == nil {
+			record(r.Chunk, set)
+		}
+		done(err)
+	})
+}
