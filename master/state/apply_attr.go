@@ -85,7 +85,7 @@ func (s *State) setGoal(slot uint32, goal uint8, r *Result) bool {
 	n.goal = goal
 	if n.kind() == inode.File {
 		t := s.chunkTree(n)
-		s.treeUp(&t, 0, maxIndex, func(_ uint64, c uint32) bool {
+		s.nodes.ascend(&t, 0, maxIndex, func(_ uint64, c uint32) bool {
 			r.Effects.Goal = append(r.Effects.Goal, s.goalSet(c))
 			return true
 		})

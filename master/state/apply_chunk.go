@@ -40,7 +40,7 @@ func (o *Lease) check(s *State, e *Entry) (uint32, status.Code) {
 		return 0, status.TooBig
 	}
 	t := s.chunkTree(s.inodes.at(slot))
-	s.treeUp(&t, uint64(o.First), uint64(o.First)+uint64(o.Count)-1, func(_ uint64, c uint32) bool {
+	s.nodes.ascend(&t, uint64(o.First), uint64(o.First)+uint64(o.Count)-1, func(_ uint64, c uint32) bool {
 		switch d := s.detailOf(c); {
 		case d.lease != 0 && s.leases.at(d.lease).session != e.Session:
 			code = status.Busy
@@ -66,7 +66,7 @@ func (o *Lease) apply(s *State, e *Entry, r *Result) {
 	old := s.weigh(slot)
 	for i := o.First; i-o.First < o.Count; i++ {
 		t := s.chunkTree(s.inodes.at(slot))
-		c := s.treeGet(&t, uint64(i))
+		c := s.nodes.get(&t, uint64(i))
 		if c == 0 {
 			c = s.newLeasedChunk(slot, i, e.Session)
 		} else if d := s.detailOf(c); d.lease == 0 {
@@ -242,7 +242,7 @@ func (f *CommitFile) set(s *State, slot uint32) {
 func (s *State) trimmed(slot uint32, indexes []uint32, session uint64) {
 	for _, i := range indexes {
 		t := s.chunkTree(s.inodes.at(slot))
-		if c := s.treeGet(&t, uint64(i)); c != 0 && s.leaseBy(c, session) {
+		if c := s.nodes.get(&t, uint64(i)); c != 0 && s.leaseBy(c, session) {
 			s.setValid(c, chunk.Size)
 		}
 	}
@@ -278,7 +278,7 @@ func (f *CommitFile) fill(s *State, slot uint32) {
 			continue
 		}
 		t := s.chunkTree(s.inodes.at(slot))
-		if c := s.treeGet(&t, uint64(told.Index)); c != 0 {
+		if c := s.nodes.get(&t, uint64(told.Index)); c != 0 {
 			s.setFilled(c, uint32(told.Version))
 			s.touch(slot)
 		}
@@ -291,7 +291,7 @@ func (s *State) cut(slot uint32, size uint64, session uint64, r *Result) {
 	s.clip(slot, size)
 	t := s.chunkTree(s.inodes.at(slot))
 	var victims []uint64
-	s.treeUp(&t, beyond(size), maxIndex, func(i uint64, c uint32) bool {
+	s.nodes.ascend(&t, beyond(size), maxIndex, func(i uint64, c uint32) bool {
 		if !s.leaseBy(c, session) {
 			victims = append(victims, i)
 		}
@@ -299,6 +299,6 @@ func (s *State) cut(slot uint32, size uint64, session uint64, r *Result) {
 	})
 	for _, i := range victims {
 		t := s.chunkTree(s.inodes.at(slot))
-		s.freeOne(s.treeGet(&t, i), r)
+		s.freeOne(s.nodes.get(&t, i), r)
 	}
 }

@@ -137,7 +137,7 @@ func (o *Remove) remove(s *State, e *Entry, r *Result, lose func(*State, uint32,
 // loseName takes a name away, and the inode if it was the last one and nobody
 // has it open. The directory's times are the caller's.
 func (s *State) loseName(edge uint32, hold []uint64, now int64, r *Result) {
-	if s.returning() {
+	if s.trashV1.returning() {
 		s.returned(s.edges.at(edge).child)
 	}
 	s.Trash().losing(edge)
@@ -182,7 +182,7 @@ func (o *Link) apply(s *State, e *Entry, r *Result) {
 		r.Code = status.NotFound
 		return
 	}
-	if s.returning() {
+	if s.trashV1.returning() {
 		s.returned(slot)
 	}
 	edge, dir, code := s.newNameIn(o.Parent, o.Name)

@@ -98,7 +98,7 @@ func (o *Rename) rename(s *State, e *Entry, r *Result, lose func(*State, uint32,
 		s.swapNames(p.from, p.to)
 		s.shiftLinks(p.fromDir, p.toDir, p.movedIsDir)
 		s.shiftLinks(p.toDir, p.fromDir, p.goneIsDir)
-		if s.returning() {
+		if s.trashV1.returning() {
 			s.returned(p.moved)
 			s.returned(p.gone)
 		}
@@ -121,7 +121,7 @@ func (o *Rename) rename(s *State, e *Entry, r *Result, lose func(*State, uint32,
 		if out {
 			s.emptied(p.fromDir, emptyStays)
 		}
-		if out || s.returning() {
+		if out || s.trashV1.returning() {
 			s.returned(p.moved)
 		}
 		t.renamed(p.moved, o.Name)

@@ -140,7 +140,7 @@ func (c *checker) dir(slot uint32) error {
 	d := s.dirs.at(n.ext)
 	subdirs, count := uint32(0), uint32(0)
 	var bad error
-	s.treeUp(&d.names, 0, maxPlace, func(place uint64, edge uint32) bool {
+	s.nodes.ascend(&d.names, 0, maxPlace, func(place uint64, edge uint32) bool {
 		e := s.edges.at(edge)
 		if e.parent != slot || e.place() != place || place >= d.next {
 			bad = fmt.Errorf("place %d is taken by name %d of directory slot %d, place %d", place, edge, e.parent, e.place())
@@ -171,7 +171,7 @@ func (c *checker) file(slot uint32) error {
 	t := s.chunkTree(s.inodes.at(slot))
 	count := uint32(0)
 	var bad error
-	s.treeUp(&t, 0, maxIndex, func(index uint64, k uint32) bool {
+	s.nodes.ascend(&t, 0, maxIndex, func(index uint64, k uint32) bool {
 		rec := s.chunks.at(k)
 		if at := s.detailOf(k).index; rec.owner != slot || uint64(at) != index || s.versionOf(s.chunkFor(k)) == 0 {
 			bad = fmt.Errorf("index %d has chunk %s of inode slot %d, index %d", index, rec.number(k), rec.owner, at)
@@ -195,7 +195,7 @@ func (c *checker) shape(t *tree) error {
 	}
 	if t.height > 0 {
 		highest := uint64(0)
-		c.s.treeDown(t, 1<<48, func(key uint64, _ uint32) bool { highest = key; return false })
+		c.s.nodes.descend(t, 1<<48, func(key uint64, _ uint32) bool { highest = key; return false })
 		if highest <= top(t.height-1) {
 			return fmt.Errorf("tree of height %d for key %d", t.height, highest)
 		}
@@ -262,7 +262,7 @@ func (c *checker) chunks() error {
 				return fmt.Errorf("chunk %s has a detail that says nothing", k.number(slot))
 			}
 		}
-		if s.treeGet(&t, uint64(d.index)) != slot {
+		if s.nodes.get(&t, uint64(d.index)) != slot {
 			return fmt.Errorf("chunk %s is not in its file", k.number(slot))
 		}
 		if d.lease == 0 {

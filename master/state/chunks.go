@@ -44,7 +44,7 @@ func (s *State) newLeasedChunk(owner, index uint32, session uint64) uint32 {
 	s.head.chunks++
 	s.lease(slot, session, 1, true)
 	t := s.chunkTree(s.inodes.at(owner))
-	s.treeSet(&t, uint64(index), slot)
+	s.nodes.insert(&t, uint64(index), slot)
 	s.setChunkTree(owner, t)
 	return slot
 }
@@ -167,7 +167,7 @@ func (s *State) freeChunkSlot(slot uint32) {
 func (s *State) freeOne(slot uint32, r *Result) {
 	owner := s.chunks.at(slot).owner
 	t := s.chunkTree(s.inodes.at(owner))
-	s.treeDel(&t, uint64(s.detailOf(slot).index))
+	s.nodes.remove(&t, uint64(s.detailOf(slot).index))
 	s.setChunkTree(owner, t)
 	s.freeChunk(slot, r)
 }
@@ -179,17 +179,17 @@ func (s *State) freeChunksFrom(owner uint32, first uint64, r *Result) {
 		return
 	}
 	var victims []uint32
-	s.treeUp(&t, first, maxIndex, func(_ uint64, slot uint32) bool {
+	s.nodes.ascend(&t, first, maxIndex, func(_ uint64, slot uint32) bool {
 		victims = append(victims, slot)
 		return true
 	})
 	if first == 0 {
-		s.nodesFree(t.root, t.height)
+		s.nodes.freeSubtree(t.root, t.height)
 		t = tree{}
 	}
 	for _, slot := range victims {
 		if first > 0 {
-			s.treeDel(&t, uint64(s.detailOf(slot).index))
+			s.nodes.remove(&t, uint64(s.detailOf(slot).index))
 		}
 	}
 	s.setChunkTree(owner, t)
@@ -219,7 +219,7 @@ func (s *State) clip(owner uint32, size uint64) {
 		return
 	}
 	t := s.chunkTree(s.inodes.at(owner))
-	if slot := s.treeGet(&t, size/chunk.Size); slot != 0 && s.detailOf(slot).valid > tail {
+	if slot := s.nodes.get(&t, size/chunk.Size); slot != 0 && s.detailOf(slot).valid > tail {
 		s.setValid(slot, tail)
 	}
 }
@@ -227,7 +227,7 @@ func (s *State) clip(owner uint32, size uint64) {
 // leasedAt says whether the chunk in which the byte at off lies is under a lease.
 func (s *State) leasedAt(owner uint32, off uint64) bool {
 	t := s.chunkTree(s.inodes.at(owner))
-	slot := s.treeGet(&t, off/chunk.Size)
+	slot := s.nodes.get(&t, off/chunk.Size)
 	return slot != 0 && s.leaseOf(slot) != 0
 }
 

@@ -199,7 +199,7 @@ func (c *copying) names(s *State, l *level, most uint32, r *Result) {
 	if c.withheld(l.from) {
 		t = tree{}
 	}
-	whole := v.treeUp(&t, l.next, maxPlace, func(place uint64, edge uint32) bool {
+	whole := v.nodes.ascend(&t, l.next, maxPlace, func(place uint64, edge uint32) bool {
 		l.next = place + 1
 		child := v.edges.at(edge).child
 		c.count++
@@ -266,7 +266,7 @@ func (c *copying) leaf(s *State, dir, from, edge uint32, r *Result) {
 	slot := c.inode(s, from)
 	if n.kind() == inode.File {
 		t := v.chunkTree(n)
-		v.treeUp(&t, 0, maxIndex, func(index uint64, at uint32) bool {
+		v.nodes.ascend(&t, 0, maxIndex, func(index uint64, at uint32) bool {
 			c.chunk(s, filePlace{from, uint32(index)}, at, slot, first, r)
 			c.count++
 			return true
@@ -286,7 +286,7 @@ func (c *copying) chunks(s *State, l *level, most uint32, r *Result) {
 	if n := v.inodes.at(l.from); n.kind() == inode.File {
 		t = v.chunkTree(n)
 	}
-	if !v.treeUp(&t, l.next, maxIndex, func(index uint64, at uint32) bool {
+	if !v.nodes.ascend(&t, l.next, maxIndex, func(index uint64, at uint32) bool {
 		l.next = index + 1
 		c.chunk(s, filePlace{l.from, uint32(index)}, at, l.to, 0, r)
 		c.count++
@@ -411,7 +411,7 @@ func (c *copying) remove(s *State, most uint32, r *Result) {
 		edge := uint32(0)
 		if n := s.inodes.at(slot); n.kind() == inode.Dir {
 			t := s.dirs.at(n.ext).names
-			s.treeUp(&t, 0, maxPlace, func(_ uint64, e uint32) bool { edge = e; return false })
+			s.nodes.ascend(&t, 0, maxPlace, func(_ uint64, e uint32) bool { edge = e; return false })
 		}
 		if edge == 0 {
 			c.rubbish = c.rubbish[:len(c.rubbish)-1]

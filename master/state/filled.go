@@ -94,7 +94,7 @@ func (s *State) blocks(slot uint32) uint64 {
 	end := uint64(0) // units in the last chunk, of which missing speaks as if it were whole
 	last := (n.size - 1) / chunk.Size
 	t := s.chunkTree(n)
-	if c := s.treeGet(&t, last); c != 0 {
+	if c := s.nodes.get(&t, last); c != 0 {
 		tail := n.size - last*chunk.Size
 		stored -= tail
 		end = (tail + unit - 1) / unit

@@ -158,7 +158,7 @@ func (s *State) ShareGrowth(o *Share) (more inode.Usage) {
 // usedIn is how many bytes count of some chunks of a file, if they lie from index at on in a file of this size.
 func (s *State) usedIn(file uint32, first, count, at, size uint64) (sum uint64) {
 	t := s.chunkTree(s.inodes.at(file))
-	s.treeUp(&t, first, first+count-1, func(index uint64, c uint32) bool {
+	s.nodes.ascend(&t, first, first+count-1, func(index uint64, c uint32) bool {
 		start := (index - first + at) * chunk.Size
 		sum += min(size-min(size, start), uint64(s.lookAt(c).pages)*pageBytes)
 		return true

@@ -121,7 +121,7 @@ func (s *State) common(slot uint32) inode.Attr {
 	if n.flags&nameless != 0 {
 		links = 0
 	}
-	if n.flags&(nameless|manyNames) != 0 && n.name != 0 && s.returning() {
+	if n.flags&(nameless|manyNames) != 0 && n.name != 0 && s.trashV1.returning() {
 		if outside := s.outside(slot); outside > 0 {
 			links = outside
 		}
@@ -189,8 +189,8 @@ func (s *State) stored(n *inodeRec) uint64 {
 	t := s.trees.at(n.ext)
 	last := (n.size - 1) / chunk.Size
 	whole := uint64(t.count)
-	s.treeUp(t, last+1, ^uint64(0), func(uint64, uint32) bool { whole--; return true })
-	if s.treeGet(t, last) == 0 {
+	s.nodes.ascend(t, last+1, ^uint64(0), func(uint64, uint32) bool { whole--; return true })
+	if s.nodes.get(t, last) == 0 {
 		return whole * chunk.Size
 	}
 	return (whole-1)*chunk.Size + n.size - last*chunk.Size

@@ -29,7 +29,7 @@ func (s *State) wanted(slot uint32) bool {
 		return false
 	}
 	t := v.chunkTree(n)
-	return v.treeGet(&t, uint64(at.index)) != 0 && v.isIn(at.file, c.source)
+	return v.nodes.get(&t, uint64(at.index)) != 0 && v.isIn(at.file, c.source)
 }
 
 // spare gives the hidden file for chunks of files with some goal: nobody is to make or remove copies meanwhile.
@@ -68,7 +68,7 @@ func (o *Keep) apply(s *State, _ *Entry, r *Result) {
 		return
 	}
 	t := s.chunkTree(s.inodes.at(slot))
-	at := s.treeGet(&t, uint64(o.Index))
+	at := s.nodes.get(&t, uint64(o.Index))
 	switch {
 	case at != 0 && s.wanted(at):
 		s.addChunk(s.newAlias(s.chunkFor(at), s.copying.aside(s, s.lookAt(at))))
@@ -88,8 +88,8 @@ func (c *copying) chunk(s *State, at filePlace, was, to, first uint32, r *Result
 	p.owner, p.index = to, at.index
 	if aside, kept := c.kept[at]; kept && first == 0 {
 		t := s.chunkTree(s.inodes.at(aside.file))
-		slot := s.treeGet(&t, uint64(aside.index))
-		s.treeDel(&t, uint64(aside.index))
+		slot := s.nodes.get(&t, uint64(aside.index))
+		s.nodes.remove(&t, uint64(aside.index))
 		s.setChunkTree(aside.file, t)
 		s.placeOf(slot)
 		s.put(slot, p)
@@ -101,7 +101,7 @@ func (c *copying) chunk(s *State, at filePlace, was, to, first uint32, r *Result
 		at.file = first
 	}
 	t := s.chunkTree(s.inodes.at(at.file))
-	of := s.chunkFor(s.treeGet(&t, uint64(at.index)))
+	of := s.chunkFor(s.nodes.get(&t, uint64(at.index)))
 	s.addChunk(s.newAlias(of, p))
 	if k := s.chunks.at(of); k.uses&mixedGoals != 0 {
 		r.Effects.Goal = append(r.Effects.Goal, k.number(of))

@@ -65,7 +65,7 @@ func (c *copying) inside(s *State, up meeting, edge uint32, place *uint64) meeti
 	e, v := s.edges.at(edge), c.view.s
 	m := meeting{copy: e.child, edge: edge, dir: up.old, name: string(s.nameOf(e))}
 	t := v.dirs.at(v.inodes.at(up.source).ext).names
-	if v.treeUp(&t, *place, maxPlace, func(at uint64, source uint32) bool {
+	if v.nodes.ascend(&t, *place, maxPlace, func(at uint64, source uint32) bool {
 		*place, m.source = at+1, v.edges.at(source).child
 		return string(v.nameOf(v.edges.at(source))) != m.name
 	}) {
@@ -187,7 +187,7 @@ func (l *landing) merge(m meeting) (code status.Code) {
 	l.growth.dropped(m)
 	l.growth.regrouped(m.old, set)
 	var place uint64
-	s.treeUp(&t, 0, maxPlace, func(_ uint64, edge uint32) bool {
+	s.nodes.ascend(&t, 0, maxPlace, func(_ uint64, edge uint32) bool {
 		if l.met++; l.met > maxMerged {
 			code = status.TooBig
 			return false
@@ -205,8 +205,8 @@ func (s *State) sameBytes(a, b uint32) bool {
 		return false
 	}
 	tx, ty := s.chunkTree(x), s.chunkTree(y)
-	return tx.count == ty.count && s.treeUp(&tx, 0, maxIndex, func(i uint64, c uint32) bool {
-		d := s.treeGet(&ty, i)
+	return tx.count == ty.count && s.nodes.ascend(&tx, 0, maxIndex, func(i uint64, c uint32) bool {
+		d := s.nodes.get(&ty, i)
 		return d != 0 && s.chunkFor(c) == s.chunkFor(d) && s.detailOf(c).valid == s.detailOf(d).valid
 	})
 }
@@ -269,7 +269,7 @@ func (o *SnapshotEnd) merge(s *State, up meeting, now int64, r *Result) {
 	c, from, to := s.copying, up.copy, up.old
 	var edges []uint32
 	t := s.dirs.at(s.inodes.at(from).ext).names
-	s.treeUp(&t, 0, maxPlace, func(_ uint64, edge uint32) bool { edges = append(edges, edge); return true })
+	s.nodes.ascend(&t, 0, maxPlace, func(_ uint64, edge uint32) bool { edges = append(edges, edge); return true })
 	moved, place := false, uint64(0)
 	for _, edge := range edges {
 		m := c.inside(s, up, edge, &place)

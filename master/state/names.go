@@ -131,14 +131,14 @@ func (s *State) addName(parent, child uint32, name string) {
 func (s *State) enter(dir, edge uint32) {
 	d := s.dirs.mut(s.inodes.at(dir).ext)
 	s.edges.mut(edge).setPlace(d.next)
-	s.treeSet(&d.names, d.next, edge)
+	s.nodes.insert(&d.names, d.next, edge)
 	d.next++
 }
 
 // leave takes an edge out of its directory.
 func (s *State) leave(dir, edge uint32) {
 	d := s.dirs.mut(s.inodes.at(dir).ext)
-	s.treeDel(&d.names, s.edges.at(edge).place())
+	s.nodes.remove(&d.names, s.edges.at(edge).place())
 }
 
 // dropName takes a name from its inode. Link counts and times are the caller's.

@@ -74,7 +74,7 @@ func (s *State) Shared(ino inode.Ino, index uint32) (Clone, bool) {
 		return Clone{}, false
 	}
 	t := s.chunkTree(s.inodes.at(slot))
-	at := s.treeGet(&t, uint64(index))
+	at := s.nodes.get(&t, uint64(index))
 	if at == 0 || !s.shares(at) {
 		return Clone{}, false
 	}
@@ -125,7 +125,7 @@ func (o *Unshare) apply(s *State, _ *Entry, r *Result) {
 		return
 	}
 	t := s.chunkTree(s.inodes.at(slot))
-	at, clone := s.treeGet(&t, uint64(o.Index)), s.aliasAt(o.Clone)
+	at, clone := s.nodes.get(&t, uint64(o.Index)), s.aliasAt(o.Clone)
 	if at == 0 || clone == 0 || at != clone && s.chunkFor(clone) != at || s.wanted(at) {
 		r.Code = status.NoChunk
 		return
@@ -162,7 +162,7 @@ func (o *Share) check(s *State) (from, to uint32, code status.Code) {
 		first uint64
 	}{{from, first}, {to, at}} {
 		t := s.chunkTree(s.inodes.at(part.file))
-		s.treeUp(&t, part.first, part.first+count-1, func(_ uint64, c uint32) bool {
+		s.nodes.ascend(&t, part.first, part.first+count-1, func(_ uint64, c uint32) bool {
 			if s.leaseOf(c) != 0 {
 				code = status.Busy
 			}
@@ -194,11 +194,11 @@ func (o *Share) apply(s *State, e *Entry, r *Result) {
 // shareOne gives one chunk of a file to another one.
 func (s *State) shareOne(from, first, to, at uint32, r *Result) {
 	t := s.chunkTree(s.inodes.at(to))
-	if had := s.treeGet(&t, uint64(at)); had != 0 {
+	if had := s.nodes.get(&t, uint64(at)); had != 0 {
 		s.freeOne(had, r)
 	}
 	src := s.chunkTree(s.inodes.at(from)) // what was freed may have been passed on to it
-	c := s.treeGet(&src, uint64(first))
+	c := s.nodes.get(&src, uint64(first))
 	if c == 0 {
 		return
 	}
@@ -212,6 +212,6 @@ func (s *State) shareOne(from, first, to, at uint32, r *Result) {
 func (s *State) addChunk(slot uint32) {
 	owner := s.chunks.at(slot).owner
 	t := s.chunkTree(s.inodes.at(owner))
-	s.treeSet(&t, uint64(s.detailOf(slot).index), slot)
+	s.nodes.insert(&t, uint64(s.detailOf(slot).index), slot)
 	s.setChunkTree(owner, t)
 }

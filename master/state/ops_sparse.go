@@ -27,7 +27,7 @@ func (o *SparseLease) apply(s *State, e *Entry, r *Result) {
 	var holes []uint64
 	t := s.chunkTree(s.inodes.at(slot))
 	for i := uint64(o.First); i < min(uint64(o.First)+uint64(o.Count), beyond(s.inodes.at(slot).size)); i++ {
-		if s.treeGet(&t, i) == 0 {
+		if s.nodes.get(&t, i) == 0 {
 			holes = append(holes, i)
 		}
 	}
@@ -35,7 +35,7 @@ func (o *SparseLease) apply(s *State, e *Entry, r *Result) {
 	old := s.weigh(slot)
 	t = s.chunkTree(s.inodes.at(slot))
 	for _, i := range holes {
-		s.setFilled(s.treeGet(&t, i), 0)
+		s.setFilled(s.nodes.get(&t, i), 0)
 	}
 	s.reweigh(slot, old)
 }
@@ -58,7 +58,7 @@ func (o *SparseSetAttr) apply(s *State, e *Entry, r *Result) {
 		return
 	}
 	old, t := s.weigh(slot), s.chunkTree(s.inodes.at(slot))
-	s.treeUp(&t, was/chunk.Size, maxIndex, func(index uint64, c uint32) bool {
+	s.nodes.ascend(&t, was/chunk.Size, maxIndex, func(index uint64, c uint32) bool {
 		if _, partly := s.filledOf(c); !partly {
 			s.setFilled(c, uint32((was-min(was, index*chunk.Size)+pageBytes-1)/pageBytes))
 		}

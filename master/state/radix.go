@@ -14,6 +14,9 @@ type tree struct {
 // node has 16 slots of values (lowest level) or of nodes; 0: none.
 type node [16]uint32
 
+// forest has the nodes of all trees of a State, and the operations on a tree.
+type forest struct{ slab[node] }
+
 const (
 	nodeBits = 4
 	nodeMask = 1<<nodeBits - 1
@@ -27,27 +30,28 @@ func top(height uint8) uint64 {
 	return 1<<(nodeBits*height) - 1
 }
 
-func (s *State) treeGet(t *tree, key uint64) uint32 {
+// get returns the value of a key; 0: it is not in the tree.
+func (f *forest) get(t *tree, key uint64) uint32 {
 	if t.root == 0 || key > top(t.height) {
 		return 0
 	}
 	slot := t.root
 	for h := t.height; h > 0 && slot != 0; h-- {
-		slot = s.nodes.at(slot)[key>>(nodeBits*(h-1))&nodeMask]
+		slot = f.at(slot)[key>>(nodeBits*(h-1))&nodeMask]
 	}
 	return slot
 }
 
-// treeSet adds a key that is not in the tree. t must not be in a table that the
-// call may change, other than nodes.
-func (s *State) treeSet(t *tree, key uint64, value uint32) {
+// insert adds a key that is not in the tree. t must not be in a table that the
+// call may change, other than the forest.
+func (f *forest) insert(t *tree, key uint64, value uint32) {
 	if t.count == 0 {
 		t.height = 0
 	}
 	for key > top(t.height) {
 		if t.root != 0 {
-			up := s.nodes.alloc()
-			s.nodes.mut(up)[0] = t.root
+			up := f.alloc()
+			f.mut(up)[0] = t.root
 			t.root = up
 		}
 		t.height++
@@ -58,39 +62,39 @@ func (s *State) treeSet(t *tree, key uint64, value uint32) {
 		return
 	}
 	if t.root == 0 {
-		t.root = s.nodes.alloc()
+		t.root = f.alloc()
 	}
 	slot := t.root
 	for h := t.height - 1; h > 0; h-- {
 		i := key >> (nodeBits * h) & nodeMask
-		next := s.nodes.at(slot)[i]
+		next := f.at(slot)[i]
 		if next == 0 {
-			next = s.nodes.alloc()
-			s.nodes.mut(slot)[i] = next
+			next = f.alloc()
+			f.mut(slot)[i] = next
 		}
 		slot = next
 	}
-	s.nodes.mut(slot)[key&nodeMask] = value
+	f.mut(slot)[key&nodeMask] = value
 }
 
-// treeReplace gives a key that is in the tree another value.
-func (s *State) treeReplace(t *tree, key uint64, value uint32) {
+// replace gives a key that is in the tree another value.
+func (f *forest) replace(t *tree, key uint64, value uint32) {
 	if t.height == 0 {
 		t.root = value
 		return
 	}
 	slot := t.root
 	for h := t.height - 1; h > 0; h-- {
-		slot = s.nodes.at(slot)[key>>(nodeBits*h)&nodeMask]
+		slot = f.at(slot)[key>>(nodeBits*h)&nodeMask]
 	}
-	s.nodes.mut(slot)[key&nodeMask] = value
+	f.mut(slot)[key&nodeMask] = value
 }
 
-// treeDel removes a key that is in the tree.
-func (s *State) treeDel(t *tree, key uint64) {
+// remove removes a key that is in the tree.
+func (f *forest) remove(t *tree, key uint64) {
 	t.count--
 	if t.count == 0 {
-		s.nodesFree(t.root, t.height)
+		f.freeSubtree(t.root, t.height)
 		t.root, t.height = 0, 0
 		return
 	}
@@ -98,55 +102,55 @@ func (s *State) treeDel(t *tree, key uint64) {
 	slot := t.root
 	for h := t.height; h > 0; h-- {
 		path[h-1] = slot
-		slot = s.nodes.at(slot)[key>>(nodeBits*(h-1))&nodeMask]
+		slot = f.at(slot)[key>>(nodeBits*(h-1))&nodeMask]
 	}
 	for h := uint8(0); h < t.height; h++ {
-		n := s.nodes.mut(path[h])
+		n := f.mut(path[h])
 		n[key>>(nodeBits*h)&nodeMask] = 0
 		if *n != (node{}) {
 			break
 		}
-		s.nodes.release(path[h], node{})
+		f.release(path[h], node{})
 	}
 	for t.height > 0 {
-		n := *s.nodes.at(t.root)
+		n := *f.at(t.root)
 		low := n[0]
 		n[0] = 0
 		if n != (node{}) {
 			break
 		}
-		s.nodes.release(t.root, node{})
+		f.release(t.root, node{})
 		t.root = low
 		t.height--
 	}
 }
 
-// nodesFree frees all nodes below and including slot.
-func (s *State) nodesFree(slot uint32, height uint8) {
+// freeSubtree frees all nodes below and including slot.
+func (f *forest) freeSubtree(slot uint32, height uint8) {
 	if height == 0 || slot == 0 {
 		return
 	}
-	n := *s.nodes.at(slot)
+	n := *f.at(slot)
 	for _, sub := range n {
-		s.nodesFree(sub, height-1)
+		f.freeSubtree(sub, height-1)
 	}
-	s.nodes.release(slot, node{})
+	f.release(slot, node{})
 }
 
-// treeUp calls fn for the keys from..to in ascending order until it returns
+// ascend calls fn for the keys from..to in ascending order until it returns
 // false. fn must not change the tree.
-func (s *State) treeUp(t *tree, from, to uint64, fn func(key uint64, value uint32) bool) bool {
+func (f *forest) ascend(t *tree, from, to uint64, fn func(key uint64, value uint32) bool) bool {
 	if t.root == 0 || from > top(t.height) {
 		return true
 	}
-	return s.nodeUp(t.root, t.height, 0, from, to, fn)
+	return f.ascendFrom(t.root, t.height, 0, from, to, fn)
 }
 
-func (s *State) nodeUp(slot uint32, height uint8, base, from, to uint64, fn func(uint64, uint32) bool) bool {
+func (f *forest) ascendFrom(slot uint32, height uint8, base, from, to uint64, fn func(uint64, uint32) bool) bool {
 	if height == 0 {
 		return fn(base, slot)
 	}
-	n := s.nodes.at(slot)
+	n := f.at(slot)
 	first := uint64(0)
 	if from > base {
 		first = (from - base) >> (nodeBits * (height - 1))
@@ -156,34 +160,34 @@ func (s *State) nodeUp(slot uint32, height uint8, base, from, to uint64, fn func
 		if at > to {
 			return true
 		}
-		if n[i] != 0 && !s.nodeUp(n[i], height-1, at, from, to, fn) {
+		if n[i] != 0 && !f.ascendFrom(n[i], height-1, at, from, to, fn) {
 			return false
 		}
 	}
 	return true
 }
 
-// treeDown calls fn for the keys below bound in descending order until it
+// descend calls fn for the keys below bound in descending order until it
 // returns false. fn must not change the tree.
-func (s *State) treeDown(t *tree, bound uint64, fn func(key uint64, value uint32) bool) bool {
+func (f *forest) descend(t *tree, bound uint64, fn func(key uint64, value uint32) bool) bool {
 	if t.root == 0 || bound == 0 {
 		return true
 	}
-	return s.nodeDown(t.root, t.height, 0, bound, fn)
+	return f.descendFrom(t.root, t.height, 0, bound, fn)
 }
 
-func (s *State) nodeDown(slot uint32, height uint8, base, bound uint64, fn func(uint64, uint32) bool) bool {
+func (f *forest) descendFrom(slot uint32, height uint8, base, bound uint64, fn func(uint64, uint32) bool) bool {
 	if height == 0 {
 		return fn(base, slot)
 	}
-	n := s.nodes.at(slot)
+	n := f.at(slot)
 	last := (bound - 1 - base) >> (nodeBits * (height - 1))
 	for i := min(last, nodeMask) + 1; i > 0; {
 		i--
 		if n[i] == 0 {
 			continue
 		}
-		if !s.nodeDown(n[i], height-1, base+i<<(nodeBits*(height-1)), bound, fn) {
+		if !f.descendFrom(n[i], height-1, base+i<<(nodeBits*(height-1)), bound, fn) {
 			return false
 		}
 	}

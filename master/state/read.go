@@ -123,7 +123,7 @@ func (s *State) ReadDir(ino inode.Ino, cookie uint64, max int, fn func(name stri
 	}
 	t := s.dirs.at(s.inodes.at(dir).ext).names
 	left := max
-	s.treeDown(&t, bound, func(place uint64, edge uint32) bool {
+	s.nodes.descend(&t, bound, func(place uint64, edge uint32) bool {
 		e := s.edges.at(edge)
 		left--
 		return fn(string(s.nameOf(e)), place+1, s.inodes.at(e.child).number(e.child)) && left != 0
@@ -149,7 +149,7 @@ func (s *State) FileChunks(ino inode.Ino, first, count uint32, fn func(ChunkSlot
 		return
 	}
 	t := s.chunkTree(s.inodes.at(slot))
-	s.treeUp(&t, uint64(first), uint64(first)+uint64(count)-1, func(_ uint64, c uint32) bool {
+	s.nodes.ascend(&t, uint64(first), uint64(first)+uint64(count)-1, func(_ uint64, c uint32) bool {
 		return fn(s.slotInfo(c))
 	})
 }

@@ -17,7 +17,7 @@ func TestSame(t *testing.T) {
 	same(t, slabOf(&s.inodes, (*inodeRec).fields))
 	same(t, slabOf(&s.edges, (*edgeRec).fields))
 	same(t, slabOf(&s.links, (*linkRec).fields))
-	same(t, slabOf(&s.nodes, (*node).fields))
+	same(t, slabOf(&s.nodes.slab, (*node).fields))
 	same(t, slabOf(&s.chunks, (*chunkRec).fields))
 	same(t, slabOf(&s.details, (*detailRec).fields))
 	same(t, slabOf(&s.traits, (*traitsRec).fields))

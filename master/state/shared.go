@@ -136,7 +136,7 @@ func (s *State) put(slot uint32, p place) {
 // replace gives a file another slot for a chunk that it has.
 func (s *State) replace(p place, slot uint32) {
 	t := s.chunkTree(s.inodes.at(p.owner))
-	s.treeReplace(&t, uint64(p.index), slot)
+	s.nodes.replace(&t, uint64(p.index), slot)
 	s.setChunkTree(p.owner, t)
 }
 

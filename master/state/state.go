@@ -18,7 +18,7 @@ type State struct {
 	dirs    slab[dirRec]
 	tallies slab[tallyRec]
 	trees   slab[tree] // of files with more than their first chunk
-	nodes   slab[node] // of all trees
+	nodes   forest
 	chunks  slab[chunkRec]
 	details slab[detailRec]
 	filled  stack // by detailRec: how many pages of the chunk are filled, plus 1; 0: all. Empty while no chunk has holes

@@ -43,7 +43,7 @@ func (s *State) tables() []named {
 	add("dirs", slabOf(&s.dirs, (*dirRec).fields), &stackTable{stack: &s.dirs.free})
 	add("tallies", slabOf(&s.tallies, (*tallyRec).fields), &stackTable{stack: &s.tallies.free})
 	add("trees", slabOf(&s.trees, (*tree).fields), &stackTable{stack: &s.trees.free})
-	add("nodes", slabOf(&s.nodes, (*node).fields), &stackTable{stack: &s.nodes.free})
+	add("nodes", slabOf(&s.nodes.slab, (*node).fields), &stackTable{stack: &s.nodes.free})
 	add("chunks", slabOf(&s.chunks, (*chunkRec).fields), &stackTable{stack: &s.chunks.free})
 	add("details", slabOf(&s.details, (*detailRec).fields), &stackTable{stack: &s.details.free})
 	add("traits", slabOf(&s.traits, (*traitsRec).fields), &stackTable{stack: &s.traits.free})
@@ -58,7 +58,7 @@ func (s *State) tables() []named {
 		named{tableMaintained, &maintainedTable{&s.maintained}})
 	add(tableAliases, slabOf(&s.aliases, (*aliasRec).fields), &stackTable{stack: &s.aliases.free})
 	list = append(list, named{indexAliases, &indexTable{&s.sharers}})
-	return slices.Concat(list, s.trashV1Tables(), s.trash.tables())
+	return slices.Concat(list, s.trashV1.tables(), s.trash.tables())
 }
 
 const (

@@ -151,7 +151,7 @@ func (s *State) purge(edge uint32, left *int, r *Result) bool {
 	for child := s.edges.at(edge).child; s.inodes.at(child).kind() == inode.Dir; {
 		var some []uint32
 		names := s.dirs.at(s.inodes.at(child).ext).names
-		s.treeDown(&names, maxPlace+1, func(_ uint64, inner uint32) bool {
+		s.nodes.descend(&names, maxPlace+1, func(_ uint64, inner uint32) bool {
 			some = append(some, inner)
 			return len(some) < *left
 		})

@@ -161,7 +161,7 @@ func (t Trash) Fillable(ino inode.Ino) (code status.Code) {
 		file.Flags&inode.HasACL != 0 || chunks.count > maxFilled {
 		return status.Access
 	}
-	s.treeUp(&chunks, 0, maxIndex, func(_ uint64, c uint32) bool {
+	s.nodes.ascend(&chunks, 0, maxIndex, func(_ uint64, c uint32) bool {
 		if s.leaseOf(c) != 0 {
 			code = status.Busy
 		}
@@ -179,7 +179,7 @@ func (o *FillLink) apply(s *State, _ *Entry, r *Result) {
 	e, old := t.mut(t.entryOf(link)), s.weigh(link)
 	var indexes []uint32
 	chunks := s.chunkTree(s.inodes.at(e.target))
-	s.treeUp(&chunks, 0, maxIndex, func(i uint64, _ uint32) bool { indexes = append(indexes, uint32(i)); return true })
+	s.nodes.ascend(&chunks, 0, maxIndex, func(i uint64, _ uint32) bool { indexes = append(indexes, uint32(i)); return true })
 	for _, i := range indexes {
 		s.shareOne(e.target, i, link, i, r)
 	}

@@ -87,7 +87,7 @@ func (t Trash) next(ino inode.Ino, from uint64) (x uint32) {
 		return 0
 	}
 	names := s.dirs.at(s.inodes.at(dir).ext).names
-	s.treeUp(&names, from, maxPlace, func(_ uint64, edge uint32) bool {
+	s.nodes.ascend(&names, from, maxPlace, func(_ uint64, edge uint32) bool {
 		x = t.entryOf(s.edges.at(edge).child)
 		return false
 	})
@@ -147,18 +147,18 @@ func (s *State) Mirrors(dir inode.Ino) inode.Ino {
 	if t := s.Trash(); t.Upgraded() {
 		return s.numberOf(t.at(t.entryOf(slot)).target)
 	}
-	return s.numberOf(s.slotOf(inode.Ino(s.trashV1.shades.at(s.shadeOf(slot)).of)))
+	return s.numberOf(s.slotOf(inode.Ino(s.trashV1.shades.at(s.trashV1.shadeOf(slot)).of)))
 }
 
 // Returning tells whether an Expire has something to do for what came back from the trash.
-func (s *State) Returning() bool { return s.Trash().restoring() || s.returning() }
+func (s *State) Returning() bool { return s.Trash().restoring() || s.trashV1.returning() }
 
 // TrashDue is when something in the trash may be due, 0 while there is something to do for what came back; false:
 // nothing ever is.
 func (s *State) TrashDue() (int64, bool) {
 	at := s.Trash().due()
 	if s.trashV1.due.n > 0 {
-		at = s.trashV1.shades.at(s.dueAt(0)).due
+		at = s.trashV1.shades.at(s.trashV1.dueAt(0)).due
 	}
 	if s.Returning() {
 		at = 0

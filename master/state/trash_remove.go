@@ -151,7 +151,7 @@ func (s *State) trashTop() uint32 {
 	if t := s.Trash(); t.Upgraded() {
 		return t.root().top
 	}
-	return s.trashTopV1()
+	return s.trashV1.top()
 }
 
 // trashed tells whether a directory is in the trash.

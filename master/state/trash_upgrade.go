@@ -48,11 +48,11 @@ func (*UpgradeTrash) apply(s *State, _ *Entry, r *Result) {
 	if s.Trash().Upgraded() {
 		return
 	}
-	for s.returning() {
+	for s.trashV1.returning() {
 		left := math.MaxInt
-		s.comeBack(s.dueAt(0), &left)
+		s.comeBack(s.trashV1.dueAt(0), &left)
 	}
-	u, top := &upgrade{Trash: s.Trash(), mirrors: map[uint32]uint32{}}, s.trashTopV1()
+	u, top := &upgrade{Trash: s.Trash(), mirrors: map[uint32]uint32{}}, s.trashV1.top()
 	if top != 0 {
 		u.survey(top)
 		split := map[uint32]bool{0: true}
@@ -77,7 +77,7 @@ func (*UpgradeTrash) apply(s *State, _ *Entry, r *Result) {
 // living gives the directory that a directory of the trash mirrors, 0: there is none.
 func (u *upgrade) living(dir uint32) uint32 {
 	s := u.s
-	real := s.slotOf(inode.Ino(s.trashV1.shades.at(s.shadeOf(dir)).of))
+	real := s.slotOf(inode.Ino(s.trashV1.shades.at(s.trashV1.shadeOf(dir)).of))
 	if real == 0 || s.traitsOf(s.inodes.at(real)).nlink == 0 {
 		return 0
 	}
@@ -90,7 +90,7 @@ func (u *upgrade) survey(dir uint32) span {
 	self, names := s.inodes.at(dir), s.dirs.at(s.inodes.at(dir).ext).names
 	whole := span{first: self.ctime, last: self.ctime, born: self.btime}
 	var spans []span
-	s.treeUp(&names, 0, maxPlace, func(_ uint64, edge uint32) bool {
+	s.nodes.ascend(&names, 0, maxPlace, func(_ uint64, edge uint32) bool {
 		child := s.edges.at(edge).child
 		n, i := s.inodes.at(child), len(u.names)
 		u.names = append(u.names, oldName{removed: n.ctime, edge: edge})
@@ -111,7 +111,7 @@ func (u *upgrade) survey(dir uint32) span {
 	if real := u.living(dir); real != 0 && (u.mirrors[real] == 0 || s.findMirror(real) == dir) {
 		u.mirrors[real] = dir
 	}
-	if s.trashV1.shades.at(s.shadeOf(dir)).of != 0 {
+	if s.trashV1.shades.at(s.trashV1.shadeOf(dir)).of != 0 {
 		return whole
 	}
 	slices.SortStableFunc(spans, func(a, b span) int { return cmp.Compare(b.last, a.last) })
@@ -166,7 +166,7 @@ func (u *upgrade) merge(old *oldName) {
 	}
 	var edges []uint32
 	names := s.dirs.at(s.inodes.at(ref.child).ext).names
-	s.treeUp(&names, 0, maxPlace, func(_ uint64, edge uint32) bool { edges = append(edges, edge); return true })
+	s.nodes.ascend(&names, 0, maxPlace, func(_ uint64, edge uint32) bool { edges = append(edges, edge); return true })
 	for _, edge := range edges {
 		name, n := string(s.nameOf(s.edges.at(edge))), *s.inodes.at(s.edges.at(edge).child)
 		if s.lookup(to, name) != 0 {
@@ -192,7 +192,7 @@ func (u *upgrade) convert(top uint32) {
 		}
 	}
 	s.trashV1 = trashV1{}
-	for _, table := range s.trashV1Tables() {
+	for _, table := range s.trashV1.tables() {
 		table.setClock(s.clk)
 	}
 	depth := map[uint32]int{}
@@ -217,7 +217,7 @@ func (u *upgrade) convertName(old oldName) (x uint32) {
 	s, slot := u.s, u.s.edges.at(old.edge).child
 	switch {
 	case s.inodes.at(slot).kind() == inode.Dir:
-		x = u.newDirEntry(slot, RemovedDir, s.trashV1.shades.at(s.shadeOf(slot)).after)
+		x = u.newDirEntry(slot, RemovedDir, s.trashV1.shades.at(s.trashV1.shadeOf(slot)).after)
 		real := u.living(slot)
 		if real != 0 {
 			s.resemble(slot, real)

@@ -68,43 +68,43 @@ const (
 	tableTrashIndex = "index.trash"
 )
 
-func (s *State) trashV1Tables() []named {
+func (v *trashV1) tables() []named {
 	return []named{
-		{tableTrash, slabOf(&s.trashV1.shades, (*shade).fields)}, {tableTrash + ".free", &stackTable{&s.trashV1.shades.free}},
-		{tableTrashDue, &stackTable{&s.trashV1.due}}, {tableTrashIndex, &indexTable{&s.trashV1.byDir}},
+		{tableTrash, slabOf(&v.shades, (*shade).fields)}, {tableTrash + ".free", &stackTable{&v.shades.free}},
+		{tableTrashDue, &stackTable{&v.due}}, {tableTrashIndex, &indexTable{&v.byDir}},
 	}
 }
 
 // shadeChain links shades in their index.
-type shadeChain struct{ s *State }
+type shadeChain struct{ v *trashV1 }
 
-func (c shadeChain) hash(slot uint32) uint64   { return mix(uint64(c.s.trashV1.shades.at(slot).dir)) }
-func (c shadeChain) next(slot uint32) uint32   { return c.s.trashV1.shades.at(slot).next }
-func (c shadeChain) setNext(slot, next uint32) { c.s.trashV1.shades.mut(slot).next = next }
+func (c shadeChain) hash(slot uint32) uint64   { return mix(uint64(c.v.shades.at(slot).dir)) }
+func (c shadeChain) next(slot uint32) uint32   { return c.v.shades.at(slot).next }
+func (c shadeChain) setNext(slot, next uint32) { c.v.shades.mut(slot).next = next }
 
 // shadeOf finds the shade of a directory, 0: none.
-func (s *State) shadeOf(dir uint32) uint32 {
-	if s.trashV1.shades.n == 0 {
+func (v *trashV1) shadeOf(dir uint32) uint32 {
+	if v.shades.n == 0 {
 		return 0
 	}
-	x := s.trashV1.byDir.first(mix(uint64(dir)))
-	for x != 0 && s.trashV1.shades.at(x).dir != dir {
-		x = s.trashV1.shades.at(x).next
+	x := v.byDir.first(mix(uint64(dir)))
+	for x != 0 && v.shades.at(x).dir != dir {
+		x = v.shades.at(x).next
 	}
 	return x
 }
 
-// trashTopV1 is the inode of the top of the trash, 0: nothing was ever put there.
-func (s *State) trashTopV1() uint32 {
-	if s.trashV1.shades.n == 0 {
+// top is the inode of the top of the trash, 0: nothing was ever put there.
+func (v *trashV1) top() uint32 {
+	if v.shades.n == 0 {
 		return 0
 	}
-	return s.trashV1.shades.at(topShade).dir
+	return v.shades.at(topShade).dir
 }
 
 // trashedV1 tells whether a directory is in the trash. All that are have a shade.
 func (s *State) trashedV1(dir uint32) bool {
-	if s.shadeOf(dir) == 0 {
+	if s.trashV1.shadeOf(dir) == 0 {
 		return false
 	}
 	top := s.trashTop()
@@ -120,7 +120,7 @@ func (s *State) inTrashV1(slot uint32) bool {
 		return false
 	}
 	if n := s.inodes.at(slot); n.kind() != inode.Dir {
-		if n.flags&manyNames != 0 && s.returning() {
+		if n.flags&manyNames != 0 && s.trashV1.returning() {
 			return s.outside(slot) == 0
 		}
 		slot = s.above(slot)

@@ -25,8 +25,8 @@ func (s *State) rewrittenV1(slot uint32) {
 		s.comeAnew(slot)
 		return
 	}
-	x := s.shadeOf(s.above(slot))
-	s.setDue(x, min(s.trashV1.shades.at(x).due, later(n.ctime, s.traitsOf(n).trash)))
+	x := s.trashV1.shadeOf(s.above(slot))
+	s.trashV1.setDue(x, min(s.trashV1.shades.at(x).due, later(n.ctime, s.traitsOf(n).trash)))
 }
 
 // inOrder tells whether what came into a directory of the trash behind an inode did so later than its ctime says of that.
@@ -39,7 +39,7 @@ func (s *State) inOrder(slot uint32) bool {
 	e := s.edges.at(n.name)
 	names := s.dirs.at(s.inodes.at(e.parent).ext).names
 	left, ok := most, true
-	s.treeUp(&names, e.place()+1, maxPlace, func(_ uint64, edge uint32) bool {
+	s.nodes.ascend(&names, e.place()+1, maxPlace, func(_ uint64, edge uint32) bool {
 		next := s.inodes.at(s.edges.at(edge).child)
 		left--
 		if next.kind() == inode.Dir || next.flags&(nameless|manyNames) != 0 {
@@ -58,7 +58,7 @@ func (s *State) keptForV1(slot uint32) {
 	if n.kind() != inode.Dir {
 		n.ctime = s.head.time
 		s.comeAnew(slot)
-	} else if x := s.shadeOf(slot); s.trashV1.shades.at(x).of == 0 {
+	} else if x := s.trashV1.shadeOf(slot); s.trashV1.shades.at(x).of == 0 {
 		n.ctime = s.head.time
 		s.expect(slot, s.traitsOf(n).trash)
 	}
@@ -89,7 +89,7 @@ func (s *State) recount(slot uint32) {
 // findHome finds the directory that one in the trash mirrors, or mirrored; there false: only the nearest one above
 // it exists.
 func (s *State) findHome(dir uint32) (home uint32, there bool) {
-	x := s.shadeOf(dir)
+	x := s.trashV1.shadeOf(dir)
 	if x == topShade {
 		return uint32(inode.Root), true
 	}
@@ -121,7 +121,7 @@ func (s *State) home(dir uint32) uint32 {
 	s.addName(up, slot, s.freeName(up, name, true))
 	s.addLinks(up, 1)
 	s.modified(up, s.head.time)
-	rec := s.trashV1.shades.mut(s.shadeOf(dir)) // what else was in it belongs there, too
+	rec := s.trashV1.shades.mut(s.trashV1.shadeOf(dir)) // what else was in it belongs there, too
 	rec.of, rec.after = uint64(s.inodes.at(slot).number(slot)), s.inodes.at(slot).mtime
 	return slot
 }

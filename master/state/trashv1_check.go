@@ -10,7 +10,7 @@ import (
 // links counts those names of an inode that are links, and wants them before the others; -1: they are not. Where not all of
 // what comes back from the trash has been looked at, any number is right.
 func (c *checker) links(edges []uint32, nlink int) (n int) {
-	if len(edges) > 1 && c.s.returning() {
+	if len(edges) > 1 && c.s.trashV1.returning() {
 		return nlink
 	}
 	inside := func(edge uint32) bool { return c.s.trashed(c.s.edges.at(edge).parent) }
@@ -42,11 +42,11 @@ func (c *checker) trashV1() error {
 		for s.above(top) != 0 {
 			top = s.above(top)
 		}
-		if top == s.trashTop() && s.shadeOf(slot) == 0 {
+		if top == s.trashTop() && s.trashV1.shadeOf(slot) == 0 {
 			return fmt.Errorf("directory slot %d is in the trash and has no shade", slot)
 		}
 	}
-	for slot := uint32(1); slot < s.inodes.n && !s.returning(); slot++ {
+	for slot := uint32(1); slot < s.inodes.n && !s.trashV1.returning(); slot++ {
 		if n := s.inodes.at(slot); n.name != 0 && n.flags&uncounted != 0 && !s.inTrash(slot) {
 			return fmt.Errorf("inode slot %d has come back from the trash, and its owners do not have it", slot)
 		}
@@ -59,11 +59,11 @@ func (c *checker) trashV1() error {
 		}
 		live++
 		switch {
-		case s.shadeOf(rec.dir) != x:
-			return fmt.Errorf("shade %d of directory slot %d is found as %d", x, rec.dir, s.shadeOf(rec.dir))
-		case rec.place >= s.trashV1.due.n || s.dueAt(rec.place) != x:
+		case s.trashV1.shadeOf(rec.dir) != x:
+			return fmt.Errorf("shade %d of directory slot %d is found as %d", x, rec.dir, s.trashV1.shadeOf(rec.dir))
+		case rec.place >= s.trashV1.due.n || s.trashV1.dueAt(rec.place) != x:
 			return fmt.Errorf("shade %d is not at its place %d", x, rec.place)
-		case rec.place > 0 && s.trashV1.shades.at(s.dueAt((rec.place-1)/2)).due > rec.due:
+		case rec.place > 0 && s.trashV1.shades.at(s.trashV1.dueAt((rec.place-1)/2)).due > rec.due:
 			return fmt.Errorf("shade %d is due before the one above it", x)
 		}
 		if s.trashed(rec.dir) {
@@ -83,7 +83,7 @@ func (c *checker) overdue(rec *shade) (err error) {
 	s := c.s
 	names := s.dirs.at(s.inodes.at(rec.dir).ext).names
 	last := int64(0)
-	s.treeUp(&names, 0, maxPlace, func(place uint64, edge uint32) bool {
+	s.nodes.ascend(&names, 0, maxPlace, func(place uint64, edge uint32) bool {
 		child := s.edges.at(edge).child
 		n := s.inodes.at(child)
 		if n.kind() == inode.Dir || n.flags&nameless != 0 || n.flags&manyNames != 0 && !s.inTrash(child) {
@@ -109,12 +109,12 @@ func (c *refs) trashV1() {
 		if c.err == nil && rec.dir != 0 && s.inodes.at(rec.dir).kind() != inode.Dir {
 			c.fail("inode %d is in the trash as a directory", rec.dir)
 		}
-		if c.err == nil && rec.dir != 0 && (rec.place >= s.trashV1.due.n || s.dueAt(rec.place) != x) {
+		if c.err == nil && rec.dir != 0 && (rec.place >= s.trashV1.due.n || s.trashV1.dueAt(rec.place) != x) {
 			c.fail("directory %d of the trash is not among those with a time", x)
 		}
 	}
 	for i := uint32(0); i < s.trashV1.due.n && c.err == nil; i++ {
-		c.in(s.dueAt(i), s.trashV1.shades.n, true, "time of the trash", i)
+		c.in(s.trashV1.dueAt(i), s.trashV1.shades.n, true, "time of the trash", i)
 	}
 	if s.trashV1.byDir.buckets == 0 && s.trashV1.shades.live() > 0 {
 		c.fail("the trash has records and no buckets")

@@ -9,96 +9,96 @@ import "github.com/varvefs/varve/inode"
 // looks is how many names are looked at for each that may be given up.
 const looks = 8
 
-func (s *State) dueAt(i uint32) uint32 { return s.trashV1.due.read(i >> pageShift)[i&pageMask] }
+func (v *trashV1) dueAt(i uint32) uint32 { return v.due.read(i >> pageShift)[i&pageMask] }
 
-func (s *State) duePut(i, x uint32) {
-	s.trashV1.due.write(i >> pageShift)[i&pageMask] = x
-	s.trashV1.shades.mut(x).place = i
+func (v *trashV1) duePut(i, x uint32) {
+	v.due.write(i >> pageShift)[i&pageMask] = x
+	v.shades.mut(x).place = i
 }
 
 // dueAdd puts a new shade into the heap.
-func (s *State) dueAdd(x uint32) {
-	s.trashV1.due.push(x)
-	s.trashV1.shades.mut(x).place = s.trashV1.due.n - 1
-	s.dueMoved(x)
+func (v *trashV1) dueAdd(x uint32) {
+	v.due.push(x)
+	v.shades.mut(x).place = v.due.n - 1
+	v.dueMoved(x)
 }
 
 // dueDrop takes a shade out of the heap.
-func (s *State) dueDrop(x uint32) {
-	i := s.trashV1.shades.at(x).place
-	last, _ := s.trashV1.due.pop()
+func (v *trashV1) dueDrop(x uint32) {
+	i := v.shades.at(x).place
+	last, _ := v.due.pop()
 	if last != x {
-		s.duePut(i, last)
-		s.dueMoved(last)
+		v.duePut(i, last)
+		v.dueMoved(last)
 	}
 }
 
 // setDue says when a shade is due.
-func (s *State) setDue(x uint32, at int64) {
-	if s.trashV1.shades.at(x).due != at {
-		s.trashV1.shades.mut(x).due = at
-		s.dueMoved(x)
+func (v *trashV1) setDue(x uint32, at int64) {
+	if v.shades.at(x).due != at {
+		v.shades.mut(x).due = at
+		v.dueMoved(x)
 	}
 }
 
 // dueMoved finds the right place for a shade of which the time has changed.
-func (s *State) dueMoved(x uint32) {
-	i, at := s.trashV1.shades.at(x).place, s.trashV1.shades.at(x).due
+func (v *trashV1) dueMoved(x uint32) {
+	i, at := v.shades.at(x).place, v.shades.at(x).due
 	for i > 0 {
-		up := s.dueAt((i - 1) / 2)
-		if s.trashV1.shades.at(up).due <= at {
+		up := v.dueAt((i - 1) / 2)
+		if v.shades.at(up).due <= at {
 			break
 		}
-		s.duePut(i, up)
+		v.duePut(i, up)
 		i = (i - 1) / 2
 	}
 	for {
 		low := 2*i + 1
-		if low >= s.trashV1.due.n {
+		if low >= v.due.n {
 			break
 		}
-		if low+1 < s.trashV1.due.n && s.trashV1.shades.at(s.dueAt(low+1)).due < s.trashV1.shades.at(s.dueAt(low)).due {
+		if low+1 < v.due.n && v.shades.at(v.dueAt(low+1)).due < v.shades.at(v.dueAt(low)).due {
 			low++
 		}
-		if s.trashV1.shades.at(s.dueAt(low)).due >= at {
+		if v.shades.at(v.dueAt(low)).due >= at {
 			break
 		}
-		s.duePut(i, s.dueAt(low))
+		v.duePut(i, v.dueAt(low))
 		i = low
 	}
-	if s.dueAt(i) != x {
-		s.duePut(i, x)
+	if v.dueAt(i) != x {
+		v.duePut(i, x)
 	}
 }
 
 // expect notes that something with this trash time has come into a directory in the trash, or that it was
 // itself removed.
 func (s *State) expect(dir, keep uint32) {
-	x := s.shadeOf(dir)
+	x := s.trashV1.shadeOf(dir)
 	if x == 0 {
 		return
 	}
 	if rec := s.trashV1.shades.at(x); keep < rec.least {
 		s.trashV1.shades.mut(x).least = keep
 	}
-	s.setDue(x, min(s.trashV1.shades.at(x).due, later(s.head.time, keep)))
+	s.trashV1.setDue(x, min(s.trashV1.shades.at(x).due, later(s.head.time, keep)))
 }
 
 // freeShade forgets the shade of a directory that is gone, or no longer in the trash.
 func (s *State) freeShade(dir uint32) {
-	x := s.shadeOf(dir)
+	x := s.trashV1.shadeOf(dir)
 	if x == 0 {
 		return
 	}
-	s.dueDrop(x)
-	s.trashV1.byDir.remove(shadeChain{s}, x, mix(uint64(dir)))
+	s.trashV1.dueDrop(x)
+	s.trashV1.byDir.remove(shadeChain{&s.trashV1}, x, mix(uint64(dir)))
 	s.trashV1.shades.release(x, shade{})
 }
 
 func (o *Expire) applyV1(s *State, r *Result) {
 	left := int(o.Max) * looks
 	for left > 0 && s.trashV1.due.n > 0 {
-		x := s.dueAt(0)
+		x := s.trashV1.dueAt(0)
 		if s.trashV1.shades.at(x).due > o.Until {
 			return
 		}
@@ -109,7 +109,7 @@ func (o *Expire) applyV1(s *State, r *Result) {
 			s.expireIn(x, o.Until, &left, r)
 		}
 	}
-	r.More = s.trashV1.due.n > 0 && s.trashV1.shades.at(s.dueAt(0)).due <= o.Until
+	r.More = s.trashV1.due.n > 0 && s.trashV1.shades.at(s.trashV1.dueAt(0)).due <= o.Until
 }
 
 // look is a look for what is due in one directory.
@@ -142,16 +142,16 @@ func (s *State) expireIn(x uint32, until int64, left *int, r *Result) {
 		soonest = min(soonest, max(later(rec.marked, rec.least), until+1))
 	}
 	if d.names.count > 0 || x == topShade {
-		s.setDue(x, soonest)
+		s.trashV1.setDue(x, soonest)
 		return
 	}
 	n := s.inodes.at(rec.dir)
 	if at := later(n.ctime, s.traitsOf(n).trash); rec.of == 0 && at > until {
-		s.setDue(x, at)
+		s.trashV1.setDue(x, at)
 		return
 	}
 	if *left <= 0 {
-		s.setDue(x, until)
+		s.trashV1.setDue(x, until)
 		return
 	}
 	*left -= looks
@@ -166,7 +166,7 @@ func (s *State) lookIn(x uint32, l *look) {
 	}
 	old := rec.marked != 0 && later(rec.marked, rec.least) <= l.until
 	names := s.dirs.at(s.inodes.at(rec.dir).ext).names
-	s.treeUp(&names, rec.cursor, maxPlace, func(place uint64, edge uint32) bool {
+	s.nodes.ascend(&names, rec.cursor, maxPlace, func(place uint64, edge uint32) bool {
 		if *l.left <= 0 {
 			rec.cursor, l.whole = place, false
 			return false
@@ -201,7 +201,7 @@ func (s *State) lookIn(x uint32, l *look) {
 // emptiedV1 sees to a directory in the trash that has lost a name: after so many seconds one without any goes, too,
 // unless it was removed itself and its own time is not up.
 func (s *State) emptiedV1(dir, stays uint32) {
-	if x := s.shadeOf(dir); x > topShade && s.dirs.at(s.inodes.at(dir).ext).names.count == 0 {
-		s.setDue(x, min(s.trashV1.shades.at(x).due, later(s.head.time, stays)))
+	if x := s.trashV1.shadeOf(dir); x > topShade && s.dirs.at(s.inodes.at(dir).ext).names.count == 0 {
+		s.trashV1.setDue(x, min(s.trashV1.shades.at(x).due, later(s.head.time, stays)))
 	}
 }

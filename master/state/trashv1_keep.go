@@ -49,7 +49,7 @@ func (s *State) findMirror(dir uint32) uint32 {
 
 // isMirror tells whether slot, which is in the trash, mirrors dir.
 func (s *State) isMirror(slot, dir uint32) bool {
-	x := s.shadeOf(slot)
+	x := s.trashV1.shadeOf(slot)
 	return x != 0 && inode.Ino(s.trashV1.shades.at(x).of) == s.inodes.at(dir).number(dir)
 }
 
@@ -66,15 +66,15 @@ func (s *State) newMirror(dir, up uint32, name string) uint32 {
 	x := s.trashV1.shades.alloc()
 	of := s.inodes.at(dir)
 	*s.trashV1.shades.mut(x) = shade{of: uint64(of.number(dir)), after: of.mtime, dir: slot, due: never, least: ^uint32(0)}
-	s.trashV1.byDir.insert(shadeChain{s}, x, mix(uint64(slot)))
-	s.dueAdd(x)
+	s.trashV1.byDir.insert(shadeChain{&s.trashV1}, x, mix(uint64(slot)))
+	s.trashV1.dueAdd(x)
 	return slot
 }
 
 // removedFrom notes in the mirror of a directory that something was removed there, before that changes the
 // directory's times: its own are those of before the first of a row of removals.
 func (s *State) removedFrom(mirror, dir uint32, now int64) {
-	rec := s.trashV1.shades.mut(s.shadeOf(mirror))
+	rec := s.trashV1.shades.mut(s.trashV1.shadeOf(mirror))
 	if own := s.inodes.at(dir).mtime; own != rec.after {
 		s.inodes.mut(mirror).mtime = own
 	}
@@ -84,7 +84,7 @@ func (s *State) removedFrom(mirror, dir uint32, now int64) {
 // discardV1 takes a name away as unlink(2) or rmdir(2) do, and keeps what had it in the trash if it has a trash
 // time and is not there already. The directory's times are the caller's.
 func (s *State) discardV1(edge uint32, hold []uint64, now int64, r *Result) {
-	if s.returning() {
+	if s.trashV1.returning() {
 		s.returned(s.edges.at(edge).child)
 	}
 	ref := *s.edges.at(edge)
@@ -108,7 +108,7 @@ func (s *State) discardV1(edge uint32, hold []uint64, now int64, r *Result) {
 func (s *State) keepDir(dir uint32, r *Result) {
 	slot := s.mirror(dir, r)
 	s.resemble(slot, dir)
-	rec, n := s.trashV1.shades.mut(s.shadeOf(slot)), s.inodes.mut(slot)
+	rec, n := s.trashV1.shades.mut(s.trashV1.shadeOf(slot)), s.inodes.mut(slot)
 	if own := s.inodes.at(dir).mtime; own != rec.after {
 		n.mtime = own
 	}

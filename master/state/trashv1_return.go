@@ -21,8 +21,8 @@ import (
 const comingBack = math.MinInt64
 
 // returning tells whether something that came back from the trash has not been looked at.
-func (s *State) returning() bool {
-	return s.trashV1.due.n > 0 && s.trashV1.shades.at(s.dueAt(0)).due == comingBack
+func (v *trashV1) returning() bool {
+	return v.due.n > 0 && v.shades.at(v.dueAt(0)).due == comingBack
 }
 
 // outside counts the names of an inode outside the trash.
@@ -50,9 +50,9 @@ func (s *State) returned(slot uint32) {
 	}
 	n := s.inodes.at(slot)
 	if n.kind() == inode.Dir {
-		if x := s.shadeOf(slot); x != 0 && s.trashV1.shades.at(x).due != comingBack {
+		if x := s.trashV1.shadeOf(slot); x != 0 && s.trashV1.shades.at(x).due != comingBack {
 			s.trashV1.shades.mut(x).cursor = 0
-			s.setDue(x, comingBack)
+			s.trashV1.setDue(x, comingBack)
 		}
 		return
 	}
@@ -67,11 +67,11 @@ func (s *State) comeBack(x uint32, left *int) {
 	rec := s.trashV1.shades.mut(x)
 	if rec.due != comingBack {
 		rec.cursor = 0
-		s.setDue(x, comingBack)
+		s.trashV1.setDue(x, comingBack)
 	}
 	var some []uint32
 	names := s.dirs.at(s.inodes.at(rec.dir).ext).names
-	whole := s.treeUp(&names, rec.cursor, maxPlace, func(place uint64, edge uint32) bool {
+	whole := s.nodes.ascend(&names, rec.cursor, maxPlace, func(place uint64, edge uint32) bool {
 		if *left <= 0 {
 			return false
 		}
