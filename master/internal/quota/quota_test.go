@@ -193,7 +193,8 @@ func TestRenameNeedsRoomOnlyInNewQuotas(t *testing.T) {
 	f.Create("other/g", 0, 1)
 	f.limit("length", 10)
 	rename := func(from inode.Ino, name string) *outcome {
-		return f.submit(&state.Rename{Parent: from, Name: name, NewParent: sub, NewName: name}, func(c pipeline.Pending) error {
+		op := &state.Rename{Parent: from, Name: name, NewParent: sub, NewName: name}
+		return f.submit(op, func(c pipeline.Pending) error {
 			return f.m.ReserveRename(c, &wire.Rename{Parent: from, Name: name, NewParent: sub, NewName: name})
 		})
 	}
@@ -261,7 +262,8 @@ func TestReports(t *testing.T) {
 	if list := f.m.List(f.user(0), &wire.QuotaListArgs{User: new(uint32(7))}).Quotas; len(list) != 1 || list[0].ID != 7 {
 		t.Errorf("user 7 gets %+v", list)
 	}
-	if r := f.m.StatDir(f.d, &wire.StatFSReply{Total: 5000, Free: 500}); r.Total != 1000 || r.Free != 905 || r.Avail != 500 {
+	r := f.m.StatDir(f.d, &wire.StatFSReply{Total: 5000, Free: 500})
+	if r.Total != 1000 || r.Free != 905 || r.Avail != 500 {
 		t.Errorf("the directory has %+v", r)
 	}
 }

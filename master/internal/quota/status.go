@@ -62,7 +62,8 @@ func (m *Manager) problem(quota *state.Quota) string {
 			return fmt.Sprintf("The soft quota of %s is passed: %s. It becomes a hard one in %v.",
 				whose(), usageText(what, used[what], quota.Soft[what]), left) + remedy
 		case limited && float64(used[what]) >= nearlyFull*float64(most) && used[what] > 0:
-			return fmt.Sprintf("The quota of %s is nearly used up: %s.", whose(), usageText(what, used[what], most)) + remedy
+			return fmt.Sprintf("The quota of %s is nearly used up: %s.",
+				whose(), usageText(what, used[what], most)) + remedy
 		}
 	}
 	return ""

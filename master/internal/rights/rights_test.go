@@ -1,6 +1,8 @@
 package rights
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/varvefs/varve/inode"
@@ -109,6 +111,29 @@ func TestRules(t *testing.T) {
 	} {
 		if c.got != c.want {
 			t.Errorf("%s: %v, want %v", name, c.got, c.want)
+		}
+	}
+}
+
+// numbered names each directory by its number.
+type numbered struct{}
+
+func (numbered) PathOf(ino inode.Ino) string { return fmt.Sprintf("/%d", uint64(ino)) }
+
+func TestInspectAndPaths(t *testing.T) {
+	fs := tree{}
+	root := fs.add(inode.Dir, 0o755, 0, 0, inode.Root)
+	private := fs.add(inode.Dir, 0o700, 1, 0, root)
+	public := fs.add(inode.Dir, 0o755, 1, 0, root)
+	file := fs.add(inode.File, 0, 1, 0, private, public)
+	for uid, want := range map[uint32]struct {
+		inspect error
+		paths   []string
+	}{1: {nil, []string{"/2/", "/3/"}}, 2: {status.Access, []string{"/3/"}}} {
+		c := &Caller{Tree: fs, Cred: inode.Cred{Uid: uid, Gid: uid}}
+		err, paths := c.Inspect(file), c.Paths(numbered{}, file, 9)
+		if err != want.inspect || !slices.Equal(paths, want.paths) {
+			t.Errorf("user %d: %v and %q, want %v", uid, err, paths, want)
 		}
 	}
 }

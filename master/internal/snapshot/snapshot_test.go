@@ -221,7 +221,8 @@ func TestRemove(t *testing.T) {
 	f := newFixture(t)
 	remove := func(name string, part bool) *outcome[wire.DropReply] {
 		o := expect[wire.DropReply](f)
-		f.m.Remove(&rights.Caller{Tree: f.State}, &wire.DropArgs{Parent: uint64(inode.Root), Name: name, Part: part}, o.answer)
+		args := &wire.DropArgs{Parent: uint64(inode.Root), Name: name, Part: part}
+		f.m.Remove(&rights.Caller{Tree: f.State}, args, o.answer)
 		return o
 	}
 	f.take("whole").want(nil)
@@ -245,9 +246,10 @@ func TestShare(t *testing.T) {
 	share := func(uid uint32, args wire.ShareArgs) *outcome[wire.ShareReply] {
 		o := expect[wire.ShareReply](f)
 		args.From, args.To = uint64(f.file), uint64(f.outside)
+		who := &rights.Caller{Tree: f.State, Cred: inode.Cred{Uid: uid, Gid: uid}}
 		f.m.Share(&ShareRequest{
 			Args: &args, Answer: o.answer,
-			Caller:        func() *rights.Caller { return &rights.Caller{Tree: f.State, Cred: inode.Cred{Uid: uid, Gid: uid}} },
+			Caller:        func() *rights.Caller { return who },
 			AwaitRecovery: func(pipeline.Pending, inode.Ino) error { return nil },
 		})
 		return o

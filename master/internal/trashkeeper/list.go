@@ -121,7 +121,8 @@ func (k *Keeper) Files(top inode.Ino, args *wire.TrashFilesArgs) (*wire.TrashFil
 		home := strings.TrimPrefix(k.st.Restored(ino), above)
 		a, _ := k.st.Attr(ino)
 		e, known := k.st.Trash().Entry(ino)
-		if home == "" || a.Kind == inode.Dir || known && e.Role != state.RemovedFile || !k.st.Below(ino, k.st.TrashOf(top)) {
+		if home == "" || a.Kind == inode.Dir || known && e.Role != state.RemovedFile ||
+			!k.st.Below(ino, k.st.TrashOf(top)) {
 			return
 		}
 		f := wire.TrashFile{
