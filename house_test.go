@@ -60,12 +60,12 @@ var rooms = map[string][]string{
 	"client/caller":    {"status"},
 	"client/caps":      {"inode"},
 	"client/session":   {"inode", "status", "wire", "link", "clock", "client/caller"},
-	"client":           {"chunk", "inode", "status", "codec", "wire", "link", "buffer", "engine", "handover", "clock", "internal/health", "internal/class"},
-	"client/writeback": {"chunk", "inode", "status", "wire"},
+	"client":           {"chunk", "inode", "status", "codec", "wire", "link", "buffer", "engine", "handover", "clock", "internal/health", "internal/class", "internal/layout"},
+	"client/writeback": {"chunk", "inode", "status", "wire", "internal/layout"},
 	"client/lru":       {},
 	"client/limits":    {},
 	"client/servers":   {"chunk", "status", "wire", "link", "internal/health"},
-	"client/reader":    {"chunk", "inode", "status", "wire", "link", "engine", "handover", "client/caller", "client/lru", "client/servers", "internal/health"},
+	"client/reader":    {"chunk", "inode", "status", "wire", "link", "engine", "handover", "client/caller", "client/lru", "client/servers", "internal/health", "internal/layout"},
 	"client/meta":      {"inode", "codec", "wire"},
 	"admin":            {"chunk", "inode", "status", "wire", "link"},
 	"fuse":             {"buffer", "chunk", "inode", "status", "wire", "client"},
@@ -78,6 +78,7 @@ var rooms = map[string][]string{
 	"engine/sim":       {"engine", "internal/hdd"},
 	"internal/class":   {},
 	"internal/units":   {},
+	"internal/layout":  {"chunk", "wire"},
 	"internal/fdcache": {"engine"},
 	"internal/health":  {"chunk", "status", "wire", "link"},
 	"master/internal/chunks": {
@@ -113,7 +114,7 @@ var (
 // pure are the packages without clock, disk, network or goroutines.
 var pure = []string{
 	"elect", "master/state", "master/placement", "master/helm", "master/caps", "master/reconcile", "master/past",
-	"client/caps", "client/writeback", "client/meta", "client/limits",
+	"client/caps", "client/writeback", "client/meta", "client/limits", "internal/layout",
 	"master/internal/suspects",
 	"master/internal/rights",
 	"master/internal/listing",

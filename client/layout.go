@@ -16,7 +16,7 @@ const layoutAhead = 16
 func (n *node) locate(ctx context.Context, index uint32) (loc wire.ChunkLoc, ok bool, err error) {
 	n.mu.Lock()
 	d := n.file()
-	if loc, known, exists := d.Where(index); known {
+	if loc, known, exists := d.layout.Lookup(index); known {
 		n.mu.Unlock()
 		return loc, exists, nil
 	}
@@ -44,10 +44,10 @@ func (n *node) layout(ctx context.Context, first, count uint32) (map[uint32]wire
 			return
 		}
 		for i := range count {
-			n.data.Place(wire.ChunkLoc{Index: first + i})
+			n.data.layout.Learn(wire.ChunkLoc{Index: first + i})
 		}
 		for i := range reply.Chunks {
-			reply.Chunks[i] = n.data.Place(reply.Chunks[i])
+			reply.Chunks[i] = n.data.layout.Learn(reply.Chunks[i])
 		}
 	})
 	if err != nil {
@@ -67,6 +67,6 @@ func (n *node) misplaced(loc wire.ChunkLoc) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.data != nil {
-		n.data.Misplaced(loc)
+		n.data.layout.Invalidate(loc)
 	}
 }

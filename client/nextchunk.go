@@ -29,7 +29,7 @@ func (n *node) eachChunk(ctx context.Context, off, end int64, do func(index uint
 func (n *node) nextChunk(ctx context.Context, from uint32) (uint32, error) {
 	n.mu.Lock()
 	d := n.file()
-	_, _, exists := d.Where(from)
+	_, _, exists := d.layout.Lookup(from)
 	written := d.NextChunk(from) // the master may not have it yet
 	n.mu.Unlock()
 	if exists || written == from {

@@ -14,11 +14,6 @@ import (
 
 // What a Sync would tell the master goes with the last write, where that can be (see package writeback).
 
-// notedCopies is how many copies a chunk must have at least for notes, if that many are wanted: a master
-// that does not know which ones there were, and finds all but one of the chunkservers, knows then that it
-// has met one.
-const notedCopies = 2
-
 // is says what the master, or the chunkservers, must know of the file as it is. mu is held.
 func (n *node) is() wire.Note { return wire.Note{Size: n.attr.Size, Mtime: n.attr.Mtime} }
 
@@ -31,7 +26,7 @@ func (n *node) noteCopies() int {
 	if n.attr.Mtime > n.attr.Ctime {
 		return 0 // it was set to the future: the next write takes it back
 	}
-	return class.Of(n.attr.Goal).Quorum(notedCopies)
+	return class.Of(n.attr.Goal).Quorum(wire.NoteReplicas)
 }
 
 // haveNotes reports whether all chunkservers of a chunk are connected and store notes.

@@ -101,7 +101,7 @@ func (n *node) pageMap(index uint32) *pageMap {
 		return m
 	}
 	var filled []wire.Range
-	_, placed, exists := d.Where(index)
+	_, placed, exists := d.layout.Lookup(index)
 	switch start := uint64(index) * chunk.Size; {
 	case start >= n.attr.Size, placed && !exists && d.Chunk(index) == nil:
 	case n.dense() && !d.MayHoleAny():

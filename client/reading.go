@@ -225,7 +225,7 @@ func (f readFile) Placed(index uint32) (loc wire.ChunkLoc, ok bool) {
 	if n.data == nil || n.caps.Barred() || !n.can(inode.R) {
 		return loc, false
 	}
-	loc, known, exists := n.data.Where(index)
+	loc, known, exists := n.data.layout.Lookup(index)
 	return loc, known && exists
 }
 

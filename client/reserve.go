@@ -125,7 +125,7 @@ func (n *node) nearlyFull(off int64, size int) (short bool) {
 	}
 	d := n.file()
 	writeback.Pieces(off, int64(size), func(index uint32, _, _ uint32) {
-		if loc, known, _ := d.Where(index); known {
+		if loc, known, _ := d.layout.Lookup(index); known {
 			short = short || space.isShort(loc.Replicas)
 		} else {
 			short = short || uint64(index)*chunk.Size < n.attr.Size

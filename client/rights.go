@@ -205,7 +205,7 @@ func (n *node) dropR() {
 	}
 	n.read = 0 // if it was set elsewhere the master sees that it was read before
 	if n.data != nil {
-		n.data.ForgetLayout()
+		n.data.layout.Clear()
 		n.forgetCached()
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/layout"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -36,6 +37,7 @@ func (c *Client) patience() int64 {
 type fileData struct {
 	writeback.File
 	n       *node
+	layout  layout.Cache
 	ahead   uint32 // index of the last chunk leased ahead
 	queued  bool   // in Client.tasks, which pins the node
 	resting bool   // and passed by for a moment
@@ -48,6 +50,7 @@ func (n *node) file() *fileData {
 	if n.data == nil {
 		n.data = &fileData{File: writeback.New(&n.c.writeback, n.ino, n.attr.Size, n.attr.Mtime), n: n, memory: fileMemory{budget: n.c.budget}}
 		n.data.SetMemory(&n.data.memory)
+		n.data.SetLayout(&n.data.layout)
 	}
 	return n.data
 }

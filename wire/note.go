@@ -15,6 +15,10 @@ type Note struct {
 	Mtime int64
 }
 
+// NoteReplicas is how many replicas a chunk must have before a mount leaves a Note with them, if the file is to have at
+// least that many. A master that does not know the replicas, and reaches all chunkservers but one, has then met one.
+const NoteReplicas = 2
+
 func (n *Note) Fields(c *codec.Codec) {
 	c.U64(&n.Size)
 	c.I64(&n.Mtime)

@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/internal/health"
+	"github.com/varvefs/varve/internal/layout"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -21,13 +22,8 @@ const (
 	hedgeMax    = 300 * time.Millisecond
 )
 
-const (
-	// tellAfter is how long a read may be tried in silence; the pause doubles with each line in the log.
-	tellAfter = 5 * time.Second
-	// goneFor is how long a chunk is looked for of which no copy is left, although all chunkservers
-	// are there that the master knows, or whose chunkservers were never reached from here.
-	goneFor = 30 * time.Second
-)
+// tellAfter is how long a read may be tried in silence; the pause doubles with each line in the log.
+const tellAfter = 5 * time.Second
 
 // fetch reads m bytes at off of a chunk, from whichever replica serves them. It
 // goes on while there is hope. s is the stream that they are part of, or nil.
@@ -65,7 +61,7 @@ func (r *Reader) fetch(ctx context.Context, f File, s *Stream, index, off, m uin
 		case status.CodeOf(err) == status.Corrupt:
 			late = r.now()-began > int64(backoffMax) // all copies are: waiting does not help
 		case loc.Gone, r.cfg.Servers.Never(loc.Replicas):
-			late = late || r.now()-began > int64(goneFor)
+			late = late || r.now()-began > layout.GoneFor
 		}
 		if late || r.ctx.Err() != nil {
 			r.cfg.Log.Error("cannot read", "inode", uint64(f.Ino()), "chunk", loc.Chunk.String(), "offset", off, "err", err)

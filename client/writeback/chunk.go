@@ -117,7 +117,7 @@ func (w *Chunk) Lease(loc wire.ChunkLoc) {
 	w.relocate()
 	w.asking = asking{}
 	w.again = len(w.sent) > 0
-	delete(w.f.layout, w.index)
+	w.f.locations().Drop(w.index)
 }
 
 // locate takes over where the copies are. What was made of their bytes under this

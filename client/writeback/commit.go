@@ -174,10 +174,10 @@ func (f *File) ended(e wire.LeaseEnd, ok bool) {
 	w.relocate() // a replica that has failed since does not matter any more
 	if ok && e.Written && w.loc.Version == e.Version {
 		loc := w.loc
-		loc.Min = loc.Version
-		f.lay(e.Index, loc)
+		loc.Index, loc.Min = e.Index, loc.Version
+		f.locations().Put(loc)
 	} else {
-		delete(f.layout, e.Index)
+		f.locations().Drop(e.Index)
 	}
 	if ok {
 		w.notes = notes{}

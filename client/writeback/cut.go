@@ -43,11 +43,7 @@ func (f *File) resume() {
 func (f *File) WasCut(now int64, size, known uint64, mtime int64) {
 	f.news = none
 	f.baseSize, f.baseTime, f.blind = known, mtime, f.stranded
-	for index := range f.layout {
-		if uint64(index+1)*chunk.Size > size {
-			delete(f.layout, index)
-		}
-	}
+	f.locations().Truncate(size)
 	for _, w := range f.chunks {
 		base := uint64(w.index) * chunk.Size
 		switch {

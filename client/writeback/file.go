@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/layout"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -65,11 +66,11 @@ type File struct {
 	cfg    *Config
 	memory Memory
 	ino    inode.Ino
-	chunks []*Chunk                 // with unwritten data or a write lease, by index
-	layout map[uint32]wire.ChunkLoc // where to read the others; Chunk 0: a hole
-	stamp  uint64                   // of the last write
-	synced uint64                   // stamp at the last Sync
-	singly uint8                    // how many Syncs in a row came after one write each
+	chunks []*Chunk      // with unwritten data or a write lease, by index
+	layout *layout.Cache // see SetLayout
+	stamp  uint64        // of the last write
+	synced uint64        // stamp at the last Sync
+	singly uint8         // how many Syncs in a row came after one write each
 	stream stream
 
 	claim     claim
@@ -223,46 +224,6 @@ func (f *File) Strays(index uint32) bool {
 	return w != nil && w.strays()
 }
 
-// Where tells where a chunk can be read. known: it is not for the master to say; exists: it is no hole.
-func (f *File) Where(index uint32) (loc wire.ChunkLoc, known, exists bool) {
-	if w := f.Chunk(index); w != nil && (w.Holds() || w.lease == renewing) {
-		return w.loc, true, !w.fresh || w.use >= landed
-	}
-	loc, known = f.layout[index]
-	return loc, known, known && loc.Chunk != 0
-}
-
-// Place notes where a chunk is, unless it is being written here, which knows better. It returns the location with the
-// oldest version that will do: a master that has just begun to lead does not know whether its copies have what was written
-// here under a lease that has no end yet.
-func (f *File) Place(loc wire.ChunkLoc) wire.ChunkLoc {
-	w := f.Chunk(loc.Index)
-	if w != nil && w.loc.Chunk == loc.Chunk && w.floor <= loc.Version {
-		loc.Min = max(loc.Min, w.floor)
-	}
-	if w == nil || !w.Holds() {
-		f.lay(loc.Index, loc)
-	}
-	return loc
-}
-
-func (f *File) lay(index uint32, loc wire.ChunkLoc) {
-	if f.layout == nil {
-		f.layout = make(map[uint32]wire.ChunkLoc)
-	}
-	f.layout[index] = loc
-}
-
-// Misplaced forgets a location that did not serve.
-func (f *File) Misplaced(loc wire.ChunkLoc) {
-	if have, ok := f.layout[loc.Index]; ok && have.Chunk == loc.Chunk && have.Version == loc.Version {
-		delete(f.layout, loc.Index)
-	}
-}
-
-// ForgetLayout forgets where the chunks are that are not written here.
-func (f *File) ForgetLayout() { clear(f.layout) }
-
 // Pending says whether anything must still be done for the file.
 func (f *File) Pending() bool {
 	return f.news != none || f.kill || f.sets != 0 || len(f.chunks) > 0 || len(f.holes.maybe) > 0 || f.claim != free || f.stranded
@@ -366,7 +327,7 @@ func (f *File) Discard() (done bool) {
 	}
 	f.forgetNews()
 	f.stranded, f.unlocked, f.left, f.holes = false, false, nil, holes{}
-	f.ForgetLayout()
+	f.locations().Clear()
 	return len(f.chunks) == 0 && f.claim == free && !f.hardening
 }
 

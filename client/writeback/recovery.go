@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/layout"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -21,7 +22,7 @@ const (
 	maxRecoveries = 3
 	// GoneFor is how long a chunk is looked for whose chunkservers were never
 	// reached from here, although the master has them, in nanoseconds.
-	GoneFor = 30e9
+	GoneFor = layout.GoneFor
 	// noLeaseFor bounds how long a client and a master differ about capability W.
 	noLeaseFor = 10e9
 )

@@ -18,13 +18,8 @@ import (
 //     it; where a copy comes back later, the file is corrected, and what mounts have cached of it is recalled;
 //   - whoever would change its size or time of writing waits, and is refused in the end. It would be undone.
 
-const (
-	// lateTime is how long a copy that may have missed writes waits for better ones to come back, in ns.
-	lateTime = 120e9
-
-	// notedCopies is how many copies a chunk has at least that mounts write notes to, if that many are wanted.
-	notedCopies = 2
-)
+// lateTime is how long a copy that may have missed writes waits for better ones to come back, in ns.
+const lateTime = 120e9
 
 // Facts are what is known when a step is chosen.
 type Facts struct {
@@ -153,7 +148,7 @@ func leastNoted(c *state.ChunkInfo) int {
 	if raised := c.Min == c.Version && (!c.Fresh || c.Version > 1); raised {
 		return 1
 	}
-	return class.Of(c.Goal).Quorum(notedCopies)
+	return class.Of(c.Goal).Quorum(wire.NoteReplicas)
 }
 
 // late tells whether better copies were waited for long enough.

@@ -55,8 +55,8 @@ var writebackMutations = []aimed{
 		"w.Holds() && covers(&w.notes.kept, is)", "w.Holds() && (covers(&w.notes.kept, is) || f.noting(is))"}, lives},
 	{mutation{"wb-overtakes-chain", "a small write overtakes one that goes down the chain", "client/writeback/send.go",
 		"w.chained == 0 && !w.chains(e)", "!w.chains(e)"}, lives},
-	{mutation{"wb-read-untold", "readers ask the master while a lease is asked for anew", "client/writeback/file.go",
-		"(w.Holds() || w.lease == renewing)", "w.Holds()"}, lives},
+	{mutation{"wb-read-untold", "readers ask the master while a lease is asked for anew", "client/writeback/layout.go",
+		"w.Holds() || w.lease == renewing", "w.Holds()"}, lives},
 	{mutation{"wb-own-note", "a mount takes what it has noted for another one's change", "client/writeback/capability.go",
 		"if slices.Contains(f.found, ", "if false && slices.Contains(f.found, "}, lives},
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/layout"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
 )
@@ -21,9 +22,10 @@ type file struct {
 	known bool
 
 	data    writeback.File // what was written, and what becomes of it
-	opens   int            // by programs
-	timing  int            // so many programs set the time of writing beside others that use the file
-	half    bool           // a truncation was begun that nobody has answered
+	layout  layout.Cache
+	opens   int  // by programs
+	timing  int  // so many programs set the time of writing beside others that use the file
+	half    bool // a truncation was begun that nobody has answered
 	forfeit error
 	weak    bool // what is not secured may be lost with W
 }
@@ -32,6 +34,7 @@ func (m *mount) file(ino inode.Ino) *file {
 	f := m.files[ino]
 	if f == nil {
 		f = &file{m: m, ino: ino, data: writeback.New(&m.cfg, ino, 0, 0)}
+		f.data.SetLayout(&f.layout)
 		m.files[ino] = f
 	}
 	return f
@@ -131,7 +134,7 @@ func (f *file) lookUp() {
 		f.learn(&reply.Attr)
 		if f.can(inode.R) && f.caps.Fresh(k.num) {
 			for _, loc := range reply.Chunks {
-				f.data.Place(loc)
+				f.layout.Learn(loc)
 			}
 		}
 	})
@@ -153,7 +156,7 @@ func (f *file) surrender(r caps.Revocation) {
 // forget drops what only R made good.
 func (f *file) forget() {
 	f.known = false
-	f.data.ForgetLayout()
+	f.layout.Clear()
 }
 
 // confirm keeps of the capabilities only those that a master has confirmed.

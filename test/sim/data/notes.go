@@ -59,7 +59,7 @@ func (f *file) noteCopies() int {
 	if !f.m.w.plan.notes || !f.can(inode.W) || f.caps.Barred() || f.attr.Mtime > f.attr.Ctime {
 		return 0
 	}
-	return min(2, int(f.attr.Goal))
+	return min(wire.NoteReplicas, int(f.attr.Goal))
 }
 
 // moment is the time of a change: not before what the master may find in a note.

@@ -90,7 +90,7 @@ func (f *file) fetch(index, off uint32, p []byte) error {
 			}
 			w.Notef("%s: read of file %d chunk %v at %s: %v", f.m.host, f.ino, loc.Chunk, r.Addr, err)
 		}
-		f.data.Misplaced(loc)
+		f.layout.Invalidate(loc)
 		if w.Now-began > 20_000*seed.Ms && (w.Calm || loc.Gone) {
 			w.Failf("%s: file %d chunk %v cannot be read: %+v", f.m.host, f.ino, loc.Chunk, loc)
 		}
@@ -99,7 +99,7 @@ func (f *file) fetch(index, off uint32, p []byte) error {
 
 // locate tells where a chunk is to be read.
 func (f *file) locate(index uint32) (loc wire.ChunkLoc, hole bool, err error) {
-	if loc, known, exists := f.data.Where(index); known {
+	if loc, known, exists := f.layout.Lookup(index); known {
 		return loc, !exists, nil
 	}
 	var reply wire.LayoutReply
@@ -107,9 +107,9 @@ func (f *file) locate(index uint32) (loc wire.ChunkLoc, hole bool, err error) {
 		if err != nil || !f.can(inode.R) || !f.caps.Fresh(k.num) {
 			return
 		}
-		f.data.Place(wire.ChunkLoc{Index: index})
+		f.layout.Learn(wire.ChunkLoc{Index: index})
 		for i := range reply.Chunks {
-			reply.Chunks[i] = f.data.Place(reply.Chunks[i])
+			reply.Chunks[i] = f.layout.Learn(reply.Chunks[i])
 		}
 	})
 	if len(reply.Chunks) > 0 {
