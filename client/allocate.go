@@ -119,14 +119,14 @@ func (f *File) zero(ctx context.Context, off, size int64) error {
 	if err := f.fence.err(); err != nil {
 		return err
 	}
-	d, dense := n.file(), n.dense()
+	d, wasDense := n.file(), dense(&n.attr)
 	d.dropCached(uint64(off), uint64(end))
 	d.bill.punched(uint64(off), uint64(end))
 	for _, index := range chunks {
 		from, to := max(off, int64(index)*chunk.Size), min(end, int64(index+1)*chunk.Size)
 		d.Zero(n.c.now(), from, to-from, func(uint32) bool { return true })
 	}
-	if from, to := (uint64(off)+holePage-1)/holePage, uint64(end)/holePage; dense && from < to {
+	if from, to := (uint64(off)+holePage-1)/holePage, uint64(end)/holePage; wasDense && from < to {
 		n.attr.Blocks -= min(n.attr.Blocks, (to-from)*(holePage/unit))
 	}
 	n.touch(uint64(end))
@@ -144,7 +144,7 @@ func (n *node) chunksIn(ctx context.Context, off, end int64) (list []uint32, err
 		exists := d.Chunk(index) != nil
 		n.mu.Unlock()
 		if !exists {
-			_, exists, err = n.locate(ctx, index)
+			_, exists, err = readFile{n}.Locate(ctx, index)
 		}
 		if exists {
 			list = append(list, index)

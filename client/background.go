@@ -83,7 +83,7 @@ func (c *Client) sweep(pressed bool) {
 			n.mu.Unlock()
 			continue
 		}
-		switch n.look(pressed, crowded) {
+		switch n.data.look(pressed, crowded) {
 		case writeback.NeedRest:
 			c.rest(n)
 		case writeback.NeedNothing:
@@ -118,9 +118,10 @@ func (c *Client) sweep(pressed bool) {
 	}
 }
 
-// look sends what is old and says what else the node needs. mu is held.
-func (n *node) look(pressed, crowded bool) writeback.Need {
-	d, closing := n.data, n.c.closing.Load()
+// look sends what is old and says what else the node needs. n.mu is held.
+func (d *fileData) look(pressed, crowded bool) writeback.Need {
+	n := d.n
+	closing := n.c.closing.Load()
 	if n.dead {
 		n.forgetCached()
 		if d.Discard() {

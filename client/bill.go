@@ -4,13 +4,18 @@ import (
 	"context"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/layout"
 	"github.com/varvefs/varve/wire"
 )
 
 // bill is what of the account a file has, guarded by its node's mu.
 type bill struct {
+	file   *writeback.File
+	layout *layout.Cache
+
 	account *account
 	owed    inode.Usage // of account.held
 	pages   pageMaps
@@ -23,21 +28,21 @@ func (b *bill) forgetPages() {
 	b.age++
 }
 
-// needs is what a write of off..end makes the file use more; false: page maps have to be loaded. mu and W are held.
-func (n *node) needs(off, end uint64) (use inode.Usage, known bool) {
-	grown := max(n.attr.Size, end) - n.attr.Size
+// needs is what a write of off..end adds to the usage of a file; false: page maps have to be loaded. W is held.
+func (b *bill) needs(attr *inode.Attr, off, end uint64) (use inode.Usage, known bool) {
+	grown := max(attr.Size, end) - attr.Size
 	stored := grown
-	if n.sparse(off) {
+	if b.sparse(attr, off) {
 		stored = 0
-		for _, index := range n.mapsFor(off, end) {
-			m := n.pageMap(index)
+		for _, index := range mapsFor(attr.Size, off, end) {
+			m := b.pageMap(attr, index)
 			if m == nil {
 				return use, false
 			}
 			stored += uint64(m.empty(pagesOf(index, off, end))) * holePage
 		}
 	}
-	return inode.Usage{inode.UsedLength: grown, inode.UsedSize: stored, inode.UsedReal: classOf(&n.attr).Cost(stored)}, true
+	return inode.Usage{inode.UsedLength: grown, inode.UsedSize: stored, inode.UsedReal: classOf(attr).Cost(stored)}, true
 }
 
 // pay accepts a write as far as quotas go; false: room has to be borrowed first. mu and W are held.
@@ -52,11 +57,11 @@ func (n *node) pay(off int64, size int) bool {
 		return true
 	}
 	from, end := uint64(off), uint64(off)+uint64(size)
-	use, known := n.needs(from, end)
+	b := &n.file().bill
+	use, known := b.needs(&n.attr, from, end)
 	if !known {
 		return false
 	}
-	b := &n.file().bill
 	if use != (inode.Usage{}) {
 		if b.account == nil || !n.c.accounts.take(b.account, &use) {
 			return false
@@ -73,7 +78,7 @@ func (n *node) pay(off int64, size int) bool {
 // borrow makes room for a write, or finds out what it needs. mu is held before and after, and W may be gone.
 func (n *node) borrow(ctx context.Context, off int64, size int) error {
 	from, end := uint64(off), uint64(off)+uint64(size)
-	use, known := n.needs(from, end)
+	use, known := n.file().bill.needs(&n.attr, from, end)
 	if !known {
 		return n.loadPages(ctx, from, end)
 	}
@@ -88,34 +93,33 @@ func (n *node) borrow(ctx context.Context, off int64, size int) error {
 			return err
 		}
 		n.mu.Lock()
-		n.assign(a)
+		n.data.bill.assign(n.c.accounts, a)
 		n.mu.Unlock()
 	}
 	_, err := n.c.accounts.borrow(ctx, a, wire.Borrow{Need: use})
 	return err
 }
 
-// assign gives the file another account, with all that it owes. mu is held.
-func (n *node) assign(a *account) {
-	b := &n.file().bill
+// assign gives the file another account, with all that it owes.
+func (b *bill) assign(all *accounts, a *account) {
 	if b.account == a {
 		return
 	}
 	if b.account != nil {
-		n.c.accounts.settle(b.account, &b.owed)
+		all.settle(b.account, &b.owed)
 	}
 	b.account = a
 	if a != nil {
-		n.c.accounts.add(a, &b.owed)
+		all.add(a, &b.owed)
 	}
 }
 
-// owes says whether something was accepted for the file that counts in a quota, and the master may not know. mu is held.
-func (n *node) owes() bool { return n.data != nil && n.data.bill.owed != inode.Usage{} }
+// owes reports whether writes were accepted that count in a quota, and of which the master may not know.
+func (b *bill) owes() bool { return b.owed != inode.Usage{} }
 
 // settle takes from the account what the master has come to know of the file. mu is held.
 func (n *node) settle() {
-	if !n.owes() {
+	if n.data == nil || !n.data.bill.owes() {
 		return
 	}
 	b := &n.data.bill
@@ -141,7 +145,7 @@ func (n *node) recounted() {
 		n.dir.placed = false
 	}
 	if n.data != nil && n.data.bill.account != nil {
-		n.assign(nil)
+		n.data.bill.assign(n.c.accounts, nil)
 	}
 }
 

@@ -19,7 +19,7 @@ func (c *Client) commit(ctx context.Context, nodes []*node, how writeback.How) [
 	var sent []int
 	for i, n := range nodes {
 		n.mu.Lock()
-		if f, ok := n.compose(how); ok {
+		if f, ok := n.data.compose(how); ok {
 			req.Files = append(req.Files, f)
 			sent = append(sent, i)
 		} else {
@@ -39,7 +39,7 @@ func (c *Client) commit(ctx context.Context, nodes []*node, how writeback.How) [
 	var reply wire.CommitReply
 	err := c.ses.Do(context.WithoutCancel(ctx), req, &reply, func(k *session.Call, err error) {
 		for j, i := range sent {
-			errs[i] = nodes[i].committed(&req.Files[j], &reply, j, err)
+			errs[i] = nodes[i].data.committed(&req.Files[j], &reply, j, err)
 		}
 	})
 	if err == nil {
@@ -60,8 +60,9 @@ func (c *Client) commit(ctx context.Context, nodes []*node, how writeback.How) [
 	return failed
 }
 
-// compose says what to tell the master of n; false: nothing. mu is held.
-func (n *node) compose(how writeback.How) (wire.CommitFile, bool) {
+// compose says what to tell the master of n; false: nothing. n.mu is held.
+func (d *fileData) compose(how writeback.How) (wire.CommitFile, bool) {
+	n := d.n
 	if n.setting > 0 {
 		n.enqueueSets() // this Commit may overtake the line
 	}
@@ -73,16 +74,17 @@ func (n *node) compose(how writeback.How) (wire.CommitFile, bool) {
 	if n.dead || n.making || !n.holdsW() {
 		return m, false
 	}
-	useful := n.data.Compose(n.c.now(), how, closed, &m)
+	useful := d.Compose(n.c.now(), how, closed, &m)
 	if useful {
-		n.tellPages(&m)
+		d.bill.reportPages(&m)
 	}
 	return m, useful
 }
 
 // committed takes the master's answer about one file, on the read goroutine,
 // and ends the claim.
-func (n *node) committed(m *wire.CommitFile, reply *wire.CommitReply, i int, err error) error {
+func (d *fileData) committed(m *wire.CommitFile, reply *wire.CommitReply, i int, err error) error {
+	n := d.n
 	if err == nil {
 		if i >= len(reply.Codes) || i >= len(reply.Attrs) {
 			err = status.Errorf(status.BadMessage, "commit of inode %d was not answered", n.ino)
@@ -93,7 +95,6 @@ func (n *node) committed(m *wire.CommitFile, reply *wire.CommitReply, i int, err
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	defer n.dispatch()
-	d := n.data
 	defer d.Unclaim()
 	if n.dead && err != nil {
 		err = status.Stale // whatever the answer was
@@ -124,7 +125,7 @@ func (n *node) committed(m *wire.CommitFile, reply *wire.CommitReply, i int, err
 	}
 	a := &reply.Attrs[i]
 	d.Told(m, a.Size, a.Mtime, n.attr.Size)
-	n.toldPages()
+	d.bill.pagesCommitted()
 	n.settle()
 	d.Unclaim() // the master's view is the newer one, but for what has changed since
 	blocks := n.attr.Blocks

@@ -591,7 +591,7 @@ func TestXattrAskedBefore(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.mu.Lock()
-	delete(n.xattrs, "user.a") // only so many are kept
+	delete(n.xattrs.values, "user.a") // only so many are kept
 	n.mu.Unlock()
 	cl.stopMaster()
 	before, asked := c.ses.Waiting(), make(chan error, 1)

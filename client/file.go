@@ -266,7 +266,7 @@ func (n *node) kill(ids bool) bool {
 	if n.attr.Kill(ids); n.attr == old {
 		return false
 	}
-	n.forgetXattrs()
+	n.xattrs.clear()
 	n.file().Killed(n.c.now())
 	return n.attr.Mode != old.Mode
 }

@@ -25,8 +25,8 @@ const (
 
 func blocksFor(bytes uint64) uint64 { return (bytes + unit - 1) / unit }
 
-// dense says whether the file has no holes, as far as is known. mu is held.
-func (n *node) dense() bool { return n.attr.Blocks >= blocksFor(n.attr.Size) }
+// dense reports whether a file has no holes, as far as is known.
+func dense(a *inode.Attr) bool { return a.Blocks >= blocksFor(a.Size) }
 
 // mayHole notes that the chunk with the byte at off may have holes. mu and W are held.
 func (d *fileData) mayHole(off uint64) { d.MayHole(d.n.c.now(), off) }
@@ -34,7 +34,7 @@ func (d *fileData) mayHole(off uint64) { d.MayHole(d.n.c.now(), off) }
 // fill counts what a write of off..end fills, before the file grows by it. mu and W are held.
 func (n *node) fill(off, end uint64) {
 	size, all := n.attr.Size, blocksFor(max(n.attr.Size, end))
-	if off <= size && n.dense() {
+	if off <= size && dense(&n.attr) {
 		n.attr.Blocks = all
 		return
 	}
@@ -72,7 +72,7 @@ func (n *node) opensHole(size uint64) bool {
 	case !n.known || size == old:
 		return false
 	case size < old:
-		return size%chunk.Size != 0 && !n.dense()
+		return size%chunk.Size != 0 && !dense(&n.attr)
 	case n.data != nil && n.data.Chunk(uint32(old/chunk.Size)) != nil:
 		return true // it may be there, and have nothing yet
 	}
@@ -93,15 +93,17 @@ func (c *Client) survey(nodes []*node, how writeback.How) {
 	defer wg.Wait()
 	for _, n := range nodes {
 		n.mu.Lock()
-		list := n.data.Survey(c.now(), how, n.closed())
+		d := n.data
+		list := d.Survey(c.now(), how, n.closed())
 		n.mu.Unlock()
 		if len(list) > 0 {
-			wg.Go(func() { n.survey(list) })
+			wg.Go(func() { d.survey(list) })
 		}
 	}
 }
 
-func (n *node) survey(maybe []uint32) {
+func (d *fileData) survey(maybe []uint32) {
+	n := d.n
 	asked := n.c.now()
 	ctx, cancel := context.WithTimeout(n.c.ctx, surveyWait)
 	defer cancel()
@@ -111,18 +113,19 @@ func (n *node) survey(maybe []uint32) {
 	for i, index := range maybe {
 		tickets <- struct{}{}
 		wg.Go(func() {
-			pages[i] = n.filledPages(ctx, index)
+			pages[i] = d.filledPages(ctx, index)
 			<-tickets
 		})
 	}
 	wg.Wait()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.data.Surveyed(asked, maybe, pages)
+	d.Surveyed(asked, maybe, pages)
 }
 
 // filledPages is how many pages of a chunk have bytes; chunkPages when nobody says.
-func (n *node) filledPages(ctx context.Context, index uint32) uint32 {
+func (d *fileData) filledPages(ctx context.Context, index uint32) uint32 {
+	n := d.n
 	ranges, err := n.c.reader.Filled(ctx, readFile{n}, index)
 	if err != nil {
 		n.c.log.Warn("it is not known how much of a chunk is filled; it counts as full", "inode", uint64(n.ino), "chunk", index, "err", err)

@@ -12,8 +12,9 @@ import (
 // layoutAhead is how many chunks' locations are asked for at a time.
 const layoutAhead = 16
 
-// locate tells where a chunk is to be read; ok false: it is a hole.
-func (n *node) locate(ctx context.Context, index uint32) (loc wire.ChunkLoc, ok bool, err error) {
+// Locate returns where a chunk is to be read; ok false: it is a hole.
+func (f readFile) Locate(ctx context.Context, index uint32) (loc wire.ChunkLoc, ok bool, err error) {
+	n := f.n
 	n.mu.Lock()
 	d := n.file()
 	if loc, known, exists := d.layout.Lookup(index); known {
@@ -62,8 +63,9 @@ func (n *node) layout(ctx context.Context, first, count uint32) (map[uint32]wire
 	return locs, nil
 }
 
-// misplaced forgets a location that did not serve.
-func (n *node) misplaced(loc wire.ChunkLoc) {
+// Misplaced forgets a location that did not serve.
+func (f readFile) Misplaced(loc wire.ChunkLoc) {
+	n := f.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.data != nil {

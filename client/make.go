@@ -189,7 +189,7 @@ func (n *node) unborn(p *node, m *wire.Make, list []byte) {
 	n.known, n.learned, n.making, n.early = true, n.c.now(), true, 1
 	n.caps.Own(inode.R)
 	if access != nil {
-		n.putXattr(inode.XattrAccess, access.Encode())
+		n.xattrs.set(&n.attr, inode.XattrAccess, access.Encode())
 	}
 	switch m.What {
 	case inode.File:
@@ -201,7 +201,7 @@ func (n *node) unborn(p *node, m *wire.Make, list []byte) {
 		n.directory().complete, n.dir.parent = true, p.ino
 		n.dir.quota, n.dir.placed = p.dir.quota, p.dir.placed
 		if len(list) > 0 {
-			n.putXattr(inode.XattrDefault, list)
+			n.xattrs.set(&n.attr, inode.XattrDefault, list)
 		}
 		n.c.early.watch(n)
 	case inode.Symlink:

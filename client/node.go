@@ -45,10 +45,7 @@ type node struct {
 	read    int64 // the access time by a read here that the master may not know; 0: none
 
 	target []byte
-	xedits uint64            // changes made here of what is known of extended attributes
-	xattrs map[string][]byte // nil value: absent
-	xnames []byte
-	listed bool // xnames is known
+	xattrs xattrCache
 
 	dir  *dirState // of a directory
 	data *fileData // of a file that was read or written

@@ -57,10 +57,10 @@ func (n *node) moment() int64 {
 
 // endNotes ends the leases of chunks whose notes would undo a change, after which the file is as told, if
 // this mount died, or whose bytes would count twice in a quota that the master asks for more. The caller has claimed the file and keeps others from writing; after an error it is not
-// claimed any more. mu is held before and after.
-func (n *node) endNotes(ctx context.Context, is wire.Note) error {
-	d := n.data
-	for !n.dead && n.holdsW() && (d.Outgrown(is) || is.Size > n.attr.Size && n.owes()) {
+// claimed any more. n.mu is held before and after.
+func (d *fileData) endNotes(ctx context.Context, is wire.Note) error {
+	n := d.n
+	for !n.dead && n.holdsW() && (d.Outgrown(is) || is.Size > n.attr.Size && d.bill.owes()) {
 		err := d.flushDurable(ctx)
 		for err == nil && !n.dead && !d.AtRest() {
 			err = n.await(ctx)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -73,17 +74,16 @@ func (b *bill) punched(off, end uint64) {
 	}
 }
 
-// sparse says whether a write at off needs page maps. mu is held.
-func (n *node) sparse(off uint64) bool {
-	d := n.file()
-	return off > n.attr.Size || !n.dense() || d.MayHoleAny() || len(d.bill.pages) > 0
+// sparse says whether a write at off needs page maps.
+func (b *bill) sparse(attr *inode.Attr, off uint64) bool {
+	return off > attr.Size || !dense(attr) || b.file.MayHoleAny() || len(b.pages) > 0
 }
 
 // mapsFor lists the chunks whose maps a write of off..end needs. Where it leaves a hole behind the end of the file,
-// that includes the chunk there and the one leased ahead, which the master would take for full. mu is held.
-func (n *node) mapsFor(off, end uint64) (list []uint32) {
+// that includes the chunk there and the one leased ahead, which the master would take for full.
+func mapsFor(size, off, end uint64) (list []uint32) {
 	first := uint32(off / chunk.Size)
-	if tail := uint32(n.attr.Size / chunk.Size); off > n.attr.Size {
+	if tail := uint32(size / chunk.Size); off > size {
 		for index := tail; index < min(tail+2, first); index++ {
 			list = append(list, index)
 		}
@@ -94,22 +94,21 @@ func (n *node) mapsFor(off, end uint64) (list []uint32) {
 	return list
 }
 
-// pageMap gives the map of a chunk; nil: loadPages has to ask a chunkserver first. mu and W are held.
-func (n *node) pageMap(index uint32) *pageMap {
-	d := n.file()
-	if m := d.bill.pages[index]; m != nil {
+// pageMap gives the map of a chunk; nil: loadPages has to ask a chunkserver first. W is held.
+func (b *bill) pageMap(attr *inode.Attr, index uint32) *pageMap {
+	if m := b.pages[index]; m != nil {
 		return m
 	}
 	var filled []wire.Range
-	_, placed, exists := d.layout.Lookup(index)
+	_, placed, exists := b.layout.Lookup(index)
 	switch start := uint64(index) * chunk.Size; {
-	case start >= n.attr.Size, placed && !exists && d.Chunk(index) == nil:
-	case n.dense() && !d.MayHoleAny():
-		filled = []wire.Range{{Len: uint32(min(n.attr.Size-start, chunk.Size))}}
+	case start >= attr.Size, placed && !exists && b.file.Chunk(index) == nil:
+	case dense(attr) && !b.file.MayHoleAny():
+		filled = []wire.Range{{Len: uint32(min(attr.Size-start, chunk.Size))}}
 	default:
 		return nil
 	}
-	return d.bill.addPages(index, filled)
+	return b.addPages(index, filled)
 }
 
 // addPages makes the map of a chunk.
@@ -130,8 +129,8 @@ func (b *bill) addPages(index uint32, filled []wire.Range) *pageMap {
 // loadPages asks chunkservers for the maps that a write needs. mu is held before and after, and W may be gone.
 func (n *node) loadPages(ctx context.Context, off, end uint64) error {
 	d := n.file()
-	for _, index := range n.mapsFor(off, end) {
-		if !n.holdsW() || n.pageMap(index) != nil {
+	for _, index := range mapsFor(n.attr.Size, off, end) {
+		if !n.holdsW() || d.bill.pageMap(&n.attr, index) != nil {
 			continue
 		}
 		if d.Chunk(index) != nil { // it was written, or punched, without a map
@@ -156,15 +155,14 @@ func (n *node) loadPages(ctx context.Context, off, end uint64) error {
 // tellMost is how many maps one Commit reports.
 const tellMost = 4096
 
-// tellPages adds the counts that the master does not have to a Commit. They go first: a survey knows better. mu is held.
-func (n *node) tellPages(m *wire.CommitFile) {
-	d := n.data
-	if len(d.bill.pages) == 0 {
+// reportPages adds the counts that the master does not have to a Commit. They go first: a survey knows better.
+func (b *bill) reportPages(m *wire.CommitFile) {
+	if len(b.pages) == 0 {
 		return
 	}
 	var list []wire.PageCount
-	for _, index := range slices.Sorted(maps.Keys(d.bill.pages)) {
-		p, w := d.bill.pages[index], d.Chunk(index)
+	for _, index := range slices.Sorted(maps.Keys(b.pages)) {
+		p, w := b.pages[index], b.file.Chunk(index)
 		leased := w != nil && w.Holds() // else the chunk may not exist yet, or this Commit ends its lease
 		if p.telling = false; (!p.told || p.count != p.known || !leased) && len(list) < tellMost {
 			list = append(list, wire.PageCount{Index: index, Pages: p.count})
@@ -174,16 +172,14 @@ func (n *node) tellPages(m *wire.CommitFile) {
 	m.Filled = append(list, m.Filled...)
 }
 
-// toldPages notes that the master has taken a Commit, and drops the maps of chunks that are not written any more.
-// mu is held.
-func (n *node) toldPages() {
-	d := n.data
-	for index, p := range d.bill.pages {
+// pagesCommitted notes that the master has taken a Commit, and drops the maps of chunks that are not written any more.
+func (b *bill) pagesCommitted() {
+	for index, p := range b.pages {
 		if p.telling {
 			p.telling, p.told, p.known = false, true, p.sent
 		}
-		if d.Chunk(index) == nil && p.count == p.sent {
-			delete(d.bill.pages, index)
+		if b.file.Chunk(index) == nil && p.count == p.sent {
+			delete(b.pages, index)
 		}
 	}
 }

@@ -229,12 +229,6 @@ func (f readFile) Placed(index uint32) (loc wire.ChunkLoc, ok bool) {
 	return loc, known && exists
 }
 
-func (f readFile) Locate(ctx context.Context, index uint32) (loc wire.ChunkLoc, ok bool, err error) {
-	return f.n.locate(ctx, index)
-}
-
-func (f readFile) Misplaced(loc wire.ChunkLoc) { f.n.misplaced(loc) }
-
 // dropCached forgets the cached bytes off..end of a file, and where they lie. n.mu is held.
 func (d *fileData) dropCached(off, end uint64) { d.n.c.reader.Drop(readFile{d.n}, off, end) }
 

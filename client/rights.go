@@ -55,7 +55,7 @@ func (n *node) learn(a *inode.Attr) {
 		n.attr.Take(sets, &local)
 	}
 	if n.attr.Mode != local.Mode || n.attr.Flags != local.Flags {
-		n.forgetXattrs() // an access list follows the mode, and capabilities go with a change of owner
+		n.xattrs.clear() // an access list follows the mode, and capabilities go with a change of owner
 	}
 	n.orphan = a.Nlink == 0 && !n.inTrash()
 }
@@ -156,7 +156,7 @@ func (n *node) bury() {
 	n.dead = true
 	n.caps.Drop(caps.All)
 	n.known = false
-	n.forgetXattrs()
+	n.xattrs.clear()
 	if n.dir != nil {
 		n.dir.void(n)
 	}
@@ -199,7 +199,7 @@ func (n *node) confirm(r inode.Rights) bool {
 func (n *node) dropR() {
 	n.known, n.keep = false, false
 	n.target = nil
-	n.forgetXattrs()
+	n.xattrs.clear()
 	if n.dir != nil {
 		n.dir.parent = 0
 	}

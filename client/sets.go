@@ -56,14 +56,14 @@ func (c *Client) setEarly(n *node, set *wire.SetAttr) (out Node, ok bool) {
 // set carries out a SetAttr here. mu is held.
 func (n *node) set(set *wire.SetAttr) {
 	n.resolve(set)
-	n.xedits++ // an access list follows the mode
+	n.xattrs.edits++ // an access list follows the mode
 	hadCaps := n.attr.Flags&inode.HasCaps != 0
 	n.setAttrs(set)
 	if n.attr.Kind != inode.File {
 		n.enqueue(set)
 		return
 	}
-	n.file().Set(n.c.now(), n.setsOf(set), hadCaps && n.attr.Flags&inode.HasCaps == 0, n.c.early.note(set))
+	n.file().Set(n.c.now(), setsOf(set), hadCaps && n.attr.Flags&inode.HasCaps == 0, n.c.early.note(set))
 	if n.setting > 0 {
 		n.enqueueSets()
 	}
@@ -156,15 +156,15 @@ func (n *node) setAttrs(set *wire.SetAttr) {
 	had := n.attr.Flags
 	n.attr.Set(set.Valid, &inode.Attr{Mode: set.Mode, Uid: set.Uid, Gid: set.Gid, Atime: set.Atime, Mtime: set.Mtime}, set.Time)
 	if had&^n.attr.Flags&inode.HasCaps != 0 {
-		n.lostCaps()
+		n.xattrs.dropCaps(&n.attr)
 	}
 	if set.Valid&wire.SetMode != 0 {
-		n.chmodACL()
+		n.xattrs.chmod(n.attr.Mode)
 	}
 }
 
 // setsOf says what a Commit must carry for a SetAttr of a file.
-func (n *node) setsOf(set *wire.SetAttr) uint32 {
+func setsOf(set *wire.SetAttr) uint32 {
 	sets := set.Valid & (wire.SetMode | wire.SetUid | wire.SetGid | wire.SetAtime)
 	if set.Valid&(wire.SetUid|wire.SetGid|wire.SetKill) != 0 {
 		sets |= wire.SetMode

@@ -374,7 +374,7 @@ func TestShortCleaner(t *testing.T) {
 
 // readFrom reads m bytes of a file's first chunk from one chunkserver.
 func (c *Client) readFrom(n *node, addr string, off, m uint32) (int, error) {
-	loc, ok, err := n.locate(bg, 0)
+	loc, ok, err := readFile{n}.Locate(bg, 0)
 	if err != nil || !ok {
 		return 0, fmt.Errorf("no chunk: %v", err)
 	}

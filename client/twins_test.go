@@ -90,7 +90,7 @@ func commitSlowly(t *testing.T, n *node, done *sync.WaitGroup) {
 	if !n.data.Claim() {
 		return
 	}
-	m, useful := n.compose(writeback.CommitNews)
+	m, useful := n.data.compose(writeback.CommitNews)
 	if !useful {
 		n.data.Unclaim()
 		return
@@ -99,7 +99,7 @@ func commitSlowly(t *testing.T, n *node, done *sync.WaitGroup) {
 		time.Sleep(2 * gatherTime)
 		var reply wire.CommitReply
 		_ = n.c.ses.Do(bg, &wire.Commit{Files: []wire.CommitFile{m}}, &reply, func(_ *session.Call, err error) {
-			if err = n.committed(&m, &reply, 0, err); err != nil && !errors.Is(err, status.NoLease) { // the file may be removed by now
+			if err = n.data.committed(&m, &reply, 0, err); err != nil && !errors.Is(err, status.NoLease) { // the file may be removed by now
 				t.Error(err)
 			}
 		})

@@ -128,7 +128,7 @@ func (n *node) spoilt(what wire.Message, err error) {
 	n.c.met.spoilt.Inc()
 	n.mu.Lock()
 	n.known = false
-	n.forgetXattrs()
+	n.xattrs.clear()
 	if d := n.data; d != nil {
 		d.Fail(err)
 	} else {

@@ -51,6 +51,7 @@ func (n *node) file() *fileData {
 		n.data = &fileData{File: writeback.New(&n.c.writeback, n.ino, n.attr.Size, n.attr.Mtime), n: n, memory: fileMemory{budget: n.c.budget}}
 		n.data.SetMemory(&n.data.memory)
 		n.data.SetLayout(&n.data.layout)
+		n.data.bill = bill{file: &n.data.File, layout: &n.data.layout}
 	}
 	return n.data
 }

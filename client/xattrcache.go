@@ -7,90 +7,125 @@ import (
 	"github.com/varvefs/varve/inode"
 )
 
-// What is kept of extended attributes for one inode.
+// Limits of the xattrCache of one inode.
 const (
 	maxXattrs     = 16
 	maxXattrBytes = 4 << 10
 )
+
+// xattrCache holds extended attributes of one inode under capability R, guarded by node.mu. The flags of the inode
+// summarize them, so some methods take its attributes.
+type xattrCache struct {
+	values map[string][]byte // nil value: absent
+	names  []byte            // each ended by a zero byte, in the master's order
+	listed bool              // names is valid
+	edits  uint64            // counts local changes: a reply to a request from before one is out of date
+}
 
 // xattr returns what is known of an attribute; a nil value: it does not exist. mu is held.
 func (n *node) xattr(name string) (value []byte, known bool) {
 	if !n.known || !n.can(inode.R) {
 		return nil, false
 	}
-	if !n.attr.MayHaveXattr(name) {
+	return n.xattrs.get(&n.attr, name)
+}
+
+func (x *xattrCache) get(a *inode.Attr, name string) (value []byte, known bool) {
+	if !a.MayHaveXattr(name) {
 		return nil, true
 	}
-	value, known = n.xattrs[name]
-	return value, known || n.listed && !n.hasXattr(name)
+	value, known = x.values[name]
+	return value, known || x.listed && !x.has(a, name)
 }
 
-// hasXattr says whether a name is among those that are known. mu is held.
-func (n *node) hasXattr(name string) bool {
-	return n.attr.Flags&inode.HasXattr != 0 && slices.Contains(strings.Split(string(n.xnames), "\x00"), name)
+// complete reports whether all names are known.
+func (x *xattrCache) complete(a *inode.Attr) bool { return x.listed || a.Flags&inode.HasXattr == 0 }
+
+// has reports whether a name is among the known ones.
+func (x *xattrCache) has(a *inode.Attr, name string) bool {
+	return a.Flags&inode.HasXattr != 0 && slices.Contains(strings.Split(string(x.names), "\x00"), name)
 }
 
-// putXattr notes a value. All names must be known. mu is held.
-func (n *node) putXattr(name string, value []byte) {
-	if !n.hasXattr(name) {
-		n.setXattrNames(append(n.xattrNames(), name))
+// store caches a value, or that the attribute does not exist.
+func (x *xattrCache) store(name string, value []byte, exists bool) {
+	if x.values == nil {
+		x.values = make(map[string][]byte)
 	}
-	if n.xattrs == nil {
-		n.xattrs = make(map[string][]byte)
+	if len(x.values) >= maxXattrs {
+		clear(x.values)
 	}
-	if len(n.xattrs) >= maxXattrs {
-		clear(n.xattrs)
-	}
-	if delete(n.xattrs, name); len(value) <= maxXattrBytes {
-		n.xattrs[name] = append([]byte{}, value...)
+	switch {
+	case !exists:
+		x.values[name] = nil
+	case len(value) <= maxXattrBytes:
+		x.values[name] = append([]byte{}, value...)
+	default:
+		delete(x.values, name)
 	}
 }
 
-// takeXattr notes that an attribute is no more. All names must be known. mu is held.
-func (n *node) takeXattr(name string) {
-	n.setXattrNames(slices.DeleteFunc(n.xattrNames(), func(s string) bool { return s == name }))
-	delete(n.xattrs, name)
+// storeNames caches the master's list of names.
+func (x *xattrCache) storeNames(names []byte) {
+	if len(names) <= maxXattrBytes {
+		x.names, x.listed = names, true
+	}
 }
 
-// xattrNames are the names that are known. mu is held.
-func (n *node) xattrNames() []string {
-	if n.attr.Flags&inode.HasXattr == 0 {
+// set applies a local setxattr. The cache must be complete.
+func (x *xattrCache) set(a *inode.Attr, name string, value []byte) {
+	if !x.has(a, name) {
+		x.setNames(a, append(x.list(a), name))
+	}
+	x.store(name, value, true)
+}
+
+// remove applies a local removexattr. The cache must be complete.
+func (x *xattrCache) remove(a *inode.Attr, name string) {
+	x.setNames(a, slices.DeleteFunc(x.list(a), func(s string) bool { return s == name }))
+	delete(x.values, name)
+}
+
+func (x *xattrCache) list(a *inode.Attr) []string {
+	if a.Flags&inode.HasXattr == 0 {
 		return nil
 	}
-	return strings.FieldsFunc(string(n.xnames), func(r rune) bool { return r == 0 })
+	return strings.FieldsFunc(string(x.names), func(r rune) bool { return r == 0 })
 }
 
-// setXattrNames notes all names, which come in the master's order. mu is held.
-func (n *node) setXattrNames(names []string) {
+// setNames replaces all names, and the flags that follow from them.
+func (x *xattrCache) setNames(a *inode.Attr, names []string) {
 	slices.Sort(names)
-	n.xnames, n.listed = nil, true
-	n.attr.Flags &^= inode.HasXattr | inode.HasACL | inode.HasCaps
+	x.names, x.listed = nil, true
+	a.Flags &^= inode.HasXattr | inode.HasACL | inode.HasCaps
 	for _, name := range names {
-		n.xnames = append(append(n.xnames, name...), 0)
-		n.attr.Flags |= inode.XattrFlags(name)
+		x.names = append(append(x.names, name...), 0)
+		a.Flags |= inode.XattrFlags(name)
 	}
 }
 
-// lostCaps notes that the file capabilities are gone, as the flags say already. mu is held.
-func (n *node) lostCaps() {
-	if n.listed {
-		n.takeXattr(inode.XattrCaps)
+// dropCaps removes the file capabilities, whose flag is cleared already.
+func (x *xattrCache) dropCaps(a *inode.Attr) {
+	if x.listed {
+		x.remove(a, inode.XattrCaps)
 	}
-	delete(n.xattrs, inode.XattrCaps)
+	delete(x.values, inode.XattrCaps)
 }
 
-// chmodACL has the access list follow the mode. mu is held.
-func (n *node) chmodACL() {
-	acl, _ := inode.ParseACL(n.xattrs[inode.XattrAccess])
-	delete(n.xattrs, inode.XattrAccess)
+// chmod adapts the access ACL to a new mode.
+func (x *xattrCache) chmod(mode uint32) {
+	acl, _ := inode.ParseACL(x.values[inode.XattrAccess])
+	delete(x.values, inode.XattrAccess)
 	if acl != nil {
-		acl.Chmod(n.attr.Mode)
-		n.xattrs[inode.XattrAccess] = acl.Encode()
+		acl.Chmod(mode)
+		x.values[inode.XattrAccess] = acl.Encode()
 	}
 }
 
-// forgetXattrs forgets names and values of extended attributes. mu is held.
-func (n *node) forgetXattrs() {
-	n.xattrs, n.xnames, n.listed = nil, nil, false
-	n.xedits++
+// invalidate drops one value, and the list of names.
+func (x *xattrCache) invalidate(name string) {
+	delete(x.values, name)
+	x.names, x.listed = nil, false
 }
+
+// clear drops everything.
+func (x *xattrCache) clear() { *x = xattrCache{edits: x.edits + 1} }

@@ -19,7 +19,7 @@ func (c *Client) GetXattr(ctx context.Context, ino inode.Ino, name string) ([]by
 	defer n.unpin()
 	n.mu.Lock()
 	value, known := n.xattr(name)
-	edits := n.xedits
+	edits := n.xattrs.edits
 	n.mu.Unlock()
 	if known {
 		if value == nil {
@@ -39,21 +39,10 @@ func (c *Client) GetXattr(ctx context.Context, ino inode.Ino, name string) ([]by
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.grant(k, reply.Rights, 0)
-		if !n.can(inode.R) || !n.fresh(k) || !n.known || n.xedits != edits {
+		if !n.can(inode.R) || !n.fresh(k) || !n.known || n.xattrs.edits != edits {
 			return
 		}
-		if n.xattrs == nil {
-			n.xattrs = make(map[string][]byte)
-		}
-		if len(n.xattrs) >= maxXattrs {
-			clear(n.xattrs)
-		}
-		n.xattrs[name] = nil
-		if code == status.OK && len(reply.Bytes) <= maxXattrBytes {
-			n.xattrs[name] = append([]byte{}, reply.Bytes...)
-		} else if code == status.OK {
-			delete(n.xattrs, name)
-		}
+		n.xattrs.store(name, reply.Bytes, code == status.OK)
 	})
 	if err != nil {
 		return nil, err
@@ -103,8 +92,7 @@ func (c *Client) changeXattr(ctx context.Context, ino inode.Ino, name string, re
 	take := a.install
 	a.install = func(k *session.Call, err error) {
 		n.mu.Lock()
-		delete(n.xattrs, name)
-		n.xnames, n.listed = nil, false
+		n.xattrs.invalidate(name)
 		n.mu.Unlock()
 		take(k, err)
 	}
@@ -118,12 +106,12 @@ func (c *Client) ListXattr(ctx context.Context, ino inode.Ino) ([]byte, error) {
 	n := c.table.get(ino)
 	defer n.unpin()
 	n.mu.Lock()
-	if n.known && n.can(inode.R) && (n.listed || n.attr.Flags&inode.HasXattr == 0) {
-		names := n.xnames
+	if n.known && n.can(inode.R) && n.xattrs.complete(&n.attr) {
+		names := n.xattrs.names
 		n.mu.Unlock()
 		return names, nil
 	}
-	edits := n.xedits
+	edits := n.xattrs.edits
 	n.mu.Unlock()
 	if err := c.settle(ctx, n); err != nil { // some may have been set early
 		return nil, err
@@ -136,15 +124,13 @@ func (c *Client) ListXattr(ctx context.Context, ino inode.Ino) ([]byte, error) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.grant(k, reply.Rights, 0)
-		if !n.known || !n.can(inode.R) || !n.fresh(k) || n.xedits != edits {
+		if !n.known || !n.can(inode.R) || !n.fresh(k) || n.xattrs.edits != edits {
 			return
 		}
 		if n.attr.Flags&inode.HasCaps == 0 { // a write may have taken it, of which the master will hear
 			reply.Bytes = inode.HideXattrs(reply.Bytes, func(name string) bool { return name == inode.XattrCaps })
 		}
-		if len(reply.Bytes) <= maxXattrBytes {
-			n.xnames, n.listed = reply.Bytes, true
-		}
+		n.xattrs.storeNames(reply.Bytes)
 	})
 	if err != nil {
 		return nil, err
@@ -166,13 +152,13 @@ func (c *Client) xattrEarly(n *node, req wire.Message) bool {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.queueable() || !n.listed && n.attr.Flags&inode.HasXattr != 0 {
+	if !n.queueable() || !n.xattrs.complete(&n.attr) {
 		return false
 	}
 	var code status.Code
-	has, keep, a := n.hasXattr(set.Name), false, n.attr
+	has, keep, a := n.xattrs.has(&n.attr, set.Name), false, n.attr
 	if isSet {
-		keep, code = a.SetXattr(set.Name, set.Value, set.Flags, set.Kill, has, len(n.xnames))
+		keep, code = a.SetXattr(set.Name, set.Value, set.Flags, set.Kill, has, len(n.xattrs.names))
 	} else if code = inode.CheckXattr(set.Name); !has && !inode.IsACL(set.Name) {
 		code = status.NoAttr
 	}
@@ -187,12 +173,12 @@ func (c *Client) xattrEarly(n *node, req wire.Message) bool {
 		return true
 	}
 	n.enqueueSets()
-	n.xedits++
+	n.xattrs.edits++
 	n.attr.Mode, n.attr.Ctime = a.Mode, max(a.Ctime, c.wallTime())
 	if keep {
-		n.putXattr(set.Name, set.Value)
+		n.xattrs.set(&n.attr, set.Name, set.Value)
 	} else {
-		n.takeXattr(set.Name)
+		n.xattrs.remove(&n.attr, set.Name)
 	}
 	n.enqueue(req)
 	return true
