@@ -43,7 +43,7 @@ func (l *loop) askTop(q *request, _ []byte) {
 		}
 	}
 	now, in := l.now, l.in
-	l.background.Go(func() { // thousands of mounts tell of fifty files each
+	l.exit.background.Go(func() { // thousands of mounts tell of fifty files each
 		top := activity.Rank(mounts, servers, now)
 		in.post(func(l *loop) {
 			for i := range top.Users {

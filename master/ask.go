@@ -37,7 +37,7 @@ func (m *Master) Ask(ctx context.Context, what string, args []byte) ([]byte, err
 	select {
 	case r := <-done:
 		return r.text, r.err
-	case <-m.loop.stopped:
+	case <-m.loop.exit.stopped:
 		return nil, status.Errorf(status.Closed, "the master has stopped")
 	case <-ctx.Done():
 		return nil, status.Errorf(status.Timeout, "the master does not answer %q", what)
@@ -59,7 +59,7 @@ func (l *loop) askHistory(q *request, text []byte) {
 // answer would hold up others. f has nothing of the loop's.
 func (l *loop) answerLater(q *request, f func() (any, error)) {
 	in := l.in
-	l.background.Go(func() {
+	l.exit.background.Go(func() {
 		answer, err := f()
 		var reply *wire.AdminReply
 		if err == nil {

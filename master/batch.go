@@ -28,28 +28,48 @@ type batch struct {
 	life    uint64 // of the helm, when it was begun
 }
 
+// batcher gathers operations into batches, and counts those that the journal has not committed yet.
+type batcher struct {
+	open     *batch // nil: nothing has gathered
+	inFlight int
+	lastTime int64 // of the last operation
+}
+
+// add puts an entry into the open batch, with a time that is not before that of any earlier one.
+func (b *batcher) add(c *change, e state.Entry, life uint64) (full bool) {
+	b.lastTime = max(b.lastTime, e.Time)
+	e.Time = b.lastTime
+	if b.open == nil {
+		b.open = &batch{life: life}
+	}
+	b.open.entries = append(b.open.entries, e)
+	b.open.changes = append(b.open.changes, c)
+	b.open.data = state.AppendEntry(b.open.data, &e)
+	return len(b.open.data) >= maxBatch
+}
+
+// due reports whether a batch has gathered and the journal has room for it.
+func (b *batcher) due() bool { return b.open != nil && b.inFlight < maxInFlight }
+
+// take closes the open batch.
+func (b *batcher) take() *batch {
+	open := b.open
+	b.open = nil
+	return open
+}
+
+// reset forgets all batches: this master leads no longer.
+func (b *batcher) reset() { b.open, b.inFlight = nil, 0 }
+
 // append puts a change's operation into the batch that is being built.
 func (l *loop) append(c *change, op state.Op) {
-	e := state.Entry{Time: l.entryTime(), Op: op}
+	e := state.Entry{Time: max(l.now.UnixNano(), l.st.Time()), Op: op}
 	if c.s != nil {
 		e.Session, e.Seq, e.Done = c.s.id, c.once.Seq, c.once.Done
 	}
-	if l.batch == nil {
-		l.batch = &batch{life: l.helm.Life()}
-	}
-	b := l.batch
-	b.entries = append(b.entries, e)
-	b.changes = append(b.changes, c)
-	b.data = state.AppendEntry(b.data, &e)
-	if len(b.data) >= maxBatch {
+	if full := l.batches.add(c, e, l.helm.Life()); full {
 		l.propose()
 	}
-}
-
-// entryTime is now, but never before an earlier entry.
-func (l *loop) entryTime() int64 {
-	l.lastTime = max(l.lastTime, l.now.UnixNano(), l.st.Time())
-	return l.lastTime
 }
 
 // log1 logs an operation of the master itself, which touches nothing that
@@ -70,13 +90,12 @@ func (l *loop) logFor(s *session, op state.Op, done func(state.Result, error)) {
 
 // propose hands the batch to the journal.
 func (l *loop) propose() {
-	b := l.batch
-	l.batch = nil
+	b := l.batches.take()
 	if err := l.log.Propose(b.data, b); err != nil {
 		l.fail(b, err)
 		return
 	}
-	l.inFlight++
+	l.batches.inFlight++
 	l.load.CountBatch()
 	l.met.batches.Inc()
 	l.met.batchEntries.Update(float64(len(b.entries)))
@@ -91,14 +110,14 @@ func (l *loop) fail(b *batch, err error) {
 
 // committed applies what the log has committed.
 func (l *loop) committed(list []journal.Committed) {
-	defer func() { l.reached.Store(l.index) }()
+	defer func() { l.published.applied.Store(l.index) }()
 	l.hurry = len(list) > 1
 	for i := range list {
 		c := &list[i]
 		b, own := c.Tag.(*batch)
 		own = own && b.life == l.helm.Life() // else this master was deposed after it proposed b
 		if own {
-			l.inFlight--
+			l.batches.inFlight--
 		}
 		switch {
 		case c.Err != nil:
@@ -139,9 +158,9 @@ func (l *loop) applyOwn(b *batch) {
 	}
 	for i := range b.entries {
 		c := b.changes[i]
-		l.quota.BeforeApply(c.marked)
+		l.quota.BeforeApply(c.claim.Marked())
 		res := l.st.Apply(&b.entries[i])
-		l.quota.AfterApply(c.marked, featuresOf(c.s), b.entries[i].Op, &res)
+		l.quota.AfterApply(c.claim.Marked(), featuresOf(c.s), b.entries[i].Op, &res)
 		l.effects(&res.Effects)
 		l.applied(c, res)
 	}

@@ -82,7 +82,7 @@ func BenchmarkLookupPipelined(b *testing.B) {
 func BenchmarkHistory(b *testing.B) {
 	for _, servers := range []int{10, 1000} {
 		l := &loop{
-			helm: helm.New(nil), now: time.Unix(1_780_000_000, 0), st: state.New(0),
+			helm: helm.New(nil), clock: clock{now: time.Unix(1_780_000_000, 0)}, st: state.New(0),
 			met: newMeters(metrics.NewSet()), slog: slog.New(slog.DiscardHandler),
 		}
 		l.st.Apply(&state.Entry{Op: &state.SetCluster{ID: "bench"}})

@@ -32,8 +32,8 @@ func (l *loop) space(goal uint8) *wire.StatFSReply {
 	return &wire.StatFSReply{Total: c.Fit(total), Free: c.Fit(free), Inodes: l.st.Totals().Inodes}
 }
 
-// clock answers wire.Clock, and notes how far the asker's clock is ahead.
-func (l *loop) clock(q *request, m *wire.Clock) {
+// compareClocks answers wire.Clock, and notes how far the asker's clock is ahead.
+func (l *loop) compareClocks(q *request, m *wire.Clock) {
 	ahead := time.Unix(0, m.Time).Sub(q.start.Round(0))
 	if s, _ := q.conn.Value().(*session); s != nil {
 		s.ahead = ahead

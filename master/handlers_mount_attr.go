@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/conflict"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -89,7 +90,7 @@ func (l *loop) wasRead(q *request, m *wire.WasRead) {
 	for _, r := range m.Inodes {
 		a, ok := l.st.Attr(r.Ino)
 		at := min(r.Time, l.now.UnixNano())
-		if !ok || l.marks[r.Ino] != 0 || at <= a.Atime || at <= a.Ctime || !m.Strict && !a.AtimeDue(at) {
+		if !ok || l.conflicts.Marked(r.Ino) || at <= a.Atime || at <= a.Ctime || !m.Strict && !a.AtimeDue(at) {
 			continue
 		}
 		// Of all ops it is this one that leaves the ctime alone and that every version knows.
@@ -161,8 +162,8 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 		l.waits.Until(wait.For(wait.SnapshotTaken), q.again)
 		return
 	}
-	if l.marked(m.Ino, q.s) {
-		l.waits.Until(unmarked(m.Ino), q.again)
+	if l.conflicts.MarkedByOthers(m.Ino, q.s.id) {
+		l.waits.Until(conflict.Unmarked(m.Ino), q.again)
 		return
 	}
 	c := l.change(q, wire.Once{})

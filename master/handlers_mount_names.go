@@ -4,6 +4,7 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/internal/chunks"
+	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/trashkeeper"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -42,7 +43,7 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 		return
 	}
 	reply := &wire.EntryReply{Found: found}
-	if l.nameMarked(m.Parent, m.Name, q.s) || l.contended.Is(m.Parent, l.nanos()) {
+	if l.conflicts.LockedByOthers(pipeline.Name{Dir: m.Parent, Name: m.Name}, q.s.id) || l.contended.Is(m.Parent, l.nanos()) {
 		// What is held already stays; this answer may not be kept.
 		reply.DirRights = l.caps.Holds(m.Parent, q.s.id) &^ inode.D
 	} else {
@@ -96,7 +97,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 	var place chunks.Placed
 	c := l.change(q, m.Once)
 	if m.Name != "" {
-		c.names = []nameKey{{m.Parent, m.Name}}
+		c.claim.Names = []pipeline.Name{{Dir: m.Parent, Name: m.Name}}
 	}
 	c.op = func() (state.Op, error) {
 		if err := l.quota.ReserveMake(c, m); err != nil {
@@ -165,7 +166,7 @@ func (c *change) finish(l *loop, build func(state.Result) wire.Message) func(sta
 // remove answers wire.Remove.
 func (l *loop) remove(q *request, m *wire.Remove) {
 	c := l.change(q, m.Once)
-	c.names = []nameKey{{m.Parent, m.Name}}
+	c.claim.Names = []pipeline.Name{{Dir: m.Parent, Name: m.Name}}
 	target := func() inode.Ino { ino, _ := l.st.Lookup(m.Parent, m.Name); return ino }
 	c.touch = func() []inode.Ino { return present(target()) }
 	c.op = func() (state.Op, error) {
@@ -255,7 +256,7 @@ func (l *loop) goneInode(ino inode.Ino) {
 // rename answers wire.Rename.
 func (l *loop) rename(q *request, m *wire.Rename) {
 	c := l.change(q, m.Once)
-	c.names = []nameKey{{m.Parent, m.Name}, {m.NewParent, m.NewName}}
+	c.claim.Names = []pipeline.Name{{Dir: m.Parent, Name: m.Name}, {Dir: m.NewParent, Name: m.NewName}}
 	replaced := func() inode.Ino { ino, _ := l.st.Lookup(m.NewParent, m.NewName); return ino }
 	c.touch = func() []inode.Ino {
 		moved, _ := l.st.Lookup(m.Parent, m.Name)
@@ -295,7 +296,7 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 // link answers wire.Link.
 func (l *loop) link(q *request, m *wire.Link) {
 	c := l.change(q, m.Once)
-	c.names = []nameKey{{m.Parent, m.Name}}
+	c.claim.Names = []pipeline.Name{{Dir: m.Parent, Name: m.Name}}
 	c.touch = func() []inode.Ino { return []inode.Ino{m.Ino} }
 	c.op = func() (state.Op, error) {
 		return &state.Link{Ino: m.Ino, Parent: m.Parent, Name: m.Name}, l.quota.ReserveLink(c, c.s.peer.Features(), m)
@@ -366,7 +367,7 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 	if w.Waiting() {
 		return
 	}
-	if l.marked(m.Ino, q.s) || l.contended.Is(m.Ino, l.nanos()) {
+	if l.conflicts.MarkedByOthers(m.Ino, q.s.id) || l.contended.Is(m.Ino, l.nanos()) {
 		reply.DirRights = l.caps.Holds(m.Ino, q.s.id) &^ inode.D // the listing may not be kept
 	} else {
 		reply.DirRights = l.grantNames(q.s, m.Ino)

@@ -31,7 +31,7 @@ func (l *loop) askAdd(q *request, text []byte) {
 	}
 	net, log, in := l.net, l.log, l.in
 	net.Invite(args.ID, args.Addr)
-	l.background.Go(func() {
+	l.exit.background.Go(func() {
 		defer net.Dismiss(args.ID)
 		err := addMember(net, log, args)
 		in.post(func(l *loop) { l.answer(q, &wire.VoterArgs{ID: args.ID, Addr: args.Addr}, err) })
@@ -101,7 +101,7 @@ func (l *loop) askRemove(q *request, text []byte) {
 		return
 	}
 	log, in := l.log, l.in
-	l.background.Go(func() {
+	l.exit.background.Go(func() {
 		err := changeMember(log, journal.Member{ID: args.ID}, true)
 		in.post(func(l *loop) { l.answer(q, &args, err) })
 	})
@@ -149,7 +149,7 @@ func (l *loop) askHandover(q *request, text []byte) {
 	}
 	l.slog.Info("handing over", "to", next.ID, "name", next.Name, "epoch", l.epoch)
 	l.answer(q, &wire.HandoverReply{ID: next.ID, Name: next.Name, Addr: next.Clients, Epoch: l.epoch}, nil)
-	if e := l.elections.Load(); e != nil {
+	if e := l.published.elections.Load(); e != nil {
 		(*e).Handover(next.ID)
 		return
 	}

@@ -52,7 +52,7 @@ func startMaster(t *testing.T, cfg Config) *Master {
 // kill ends a master without any of the care of Close.
 func kill(m *Master) {
 	m.once.Do(func() {
-		m.loop.killed = true
+		m.loop.exit.killed = true
 		close(m.stop)
 	})
 	<-m.done

@@ -51,9 +51,7 @@ func (h host) Revoke(w *wait.Group, ino inode.Ino, drop inode.Rights) {
 
 func (h host) Submit(d *pipeline.Change) {
 	c := &change{touch: d.Touch, done: d.Done, fail: d.Fail}
-	for _, n := range d.Names {
-		c.names = append(c.names, nameKey{n.Dir, n.Name})
-	}
+	c.claim.Names = d.Names
 	c.op = func() (state.Op, error) { return d.Op(c) }
 	h.l.begin(c)
 }
@@ -62,7 +60,7 @@ func (h host) Submit(d *pipeline.Change) {
 
 func (c *change) Retry()               { c.loop.step(c) }
 func (c *change) Abort(err error)      { c.loop.drop(c, err) }
-func (c *change) Active() bool         { return c.locked }
+func (c *change) Active() bool         { return c.claim.Locked() }
 func (c *change) Defer(release func()) { c.deferred = append(c.deferred, release) }
 
 func (c *change) Deadline(first time.Time) time.Time {

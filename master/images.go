@@ -130,7 +130,7 @@ func (l *loop) saveImage(done func(image.File, error)) {
 	view := l.st.Freeze()
 	meta := image.Meta{Index: l.index, Term: l.term, Time: l.now.UnixNano()}
 	cfg, in, log, met := l.cfg, l.in, l.log, l.met
-	l.background.Go(func() {
+	l.exit.background.Go(func() {
 		begun := time.Now()
 		file, err := writeImage(cfg, view, meta, log, im.rest)
 		met.imageSeconds.UpdateDuration(begun)
@@ -184,7 +184,7 @@ func (l *loop) imageSaved(file image.File, err error, took time.Duration, asked 
 
 // finalImage writes an image at a clean stop, so that the next start is quick.
 func (l *loop) finalImage() {
-	if _, copying := l.st.Copying(); l.index == l.images.last.Index || l.err != nil || copying {
+	if _, copying := l.st.Copying(); l.index == l.images.last.Index || l.exit.err != nil || copying {
 		return
 	}
 	view := l.st.Freeze()

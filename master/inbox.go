@@ -11,6 +11,8 @@ type inbox struct {
 	rung   bool // wake has been told of the queue
 	closed bool
 	wake   chan struct{} // one element: the queue may not be empty
+
+	spare []func(*loop) // the loop's: the last queue that it has taken
 }
 
 // putMost is how many functions wait for ring at most.
@@ -67,12 +69,13 @@ func (b *inbox) call() {
 	}
 }
 
-// take exchanges the queue for an empty one.
-func (b *inbox) take(empty []func(*loop)) []func(*loop) {
+// take empties the queue. The result is good until the next call.
+func (b *inbox) take() []func(*loop) {
 	b.mu.Lock()
 	full := b.queue
-	b.queue, b.rung = empty[:0], false
+	b.queue, b.rung = b.spare[:0], false
 	b.mu.Unlock()
+	b.spare = full
 	return full
 }
 

@@ -27,12 +27,12 @@ func TestInboxRingsOnce(t *testing.T) {
 	if !b.called() || b.called() {
 		t.Error("not rung once")
 	}
-	if got := len(b.take(nil)); got != 2 {
+	if got := len(b.take()); got != 2 {
 		t.Errorf("%d functions, want 2", got)
 	}
 	b.put(f)
 	b.post(f) // takes along what was put
-	if !b.called() || len(b.take(nil)) != 2 {
+	if !b.called() || len(b.take()) != 2 {
 		t.Error("post does not ring")
 	}
 	for range putMost {

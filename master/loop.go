@@ -12,6 +12,7 @@ import (
 	"github.com/varvefs/varve/master/helm"
 	"github.com/varvefs/varve/master/internal/activity"
 	"github.com/varvefs/varve/master/internal/chunks"
+	"github.com/varvefs/varve/master/internal/conflict"
 	"github.com/varvefs/varve/master/internal/history"
 	"github.com/varvefs/varve/master/internal/quota"
 	"github.com/varvefs/varve/master/internal/relay"
@@ -28,88 +29,92 @@ import (
 // tickTime is how often the loop looks at what depends on time alone.
 const tickTime = 100 * time.Millisecond
 
-// loop is the one goroutine that owns the tree and everything that is known
-// about mounts and chunkservers. Its fields are touched by it alone unless they
-// say otherwise.
+// loop is the one goroutine that owns the tree, the pipeline of changes and the sessions, and runs the parts of the
+// master. Only it touches its fields, but for published and exit.
 type loop struct {
 	cfg    Config
-	in     *inbox
-	log    *journal.Log
-	net    *voters.Net // nil: the only voter
 	st     *state.State
 	met    *meters
 	slog   *slog.Logger
-	images *images
 	signer *wire.Signer
-	begun  time.Time
-	opened time.Time // when its image was read
-	behind bool      // the changelog behind it is not applied yet
-	goal   uint64    // entry up to which a standby has to apply it; 0: not known
 
-	hand    *hand     // what drives it instead of run; nil: nothing does
-	now     time.Time // when this turn began
-	ticked  time.Time // last tick
+	// Turns.
+	clock
+	in      *inbox
 	waits   *wait.Table
-	soon    []func() // what this turn still has to do
-	taken   []func(*loop)
-	hurry   bool          // more work waits in this turn: leave the sending of replies to others
-	replies *link.Batch   // to the changes of the log entry that is being applied; nil: each leaves by itself
-	stopped chan struct{} // closed when the loop has ended
-	err     error         // why, if not at Close's wish; read after stopped
+	soon    []func()    // what this turn still has to do
+	hurry   bool        // more work waits in this turn: leave the sending of replies to others
+	replies *link.Batch // to the changes of the log entry that is being applied; nil: each leaves by itself
 
 	// The changelog.
-	helm     *helm.Helm
-	epoch    uint64 // term that this master leads
-	batch    *batch
-	inFlight int
-	lastTime int64
-	index    uint64        // of the last entry applied
-	reached  atomic.Uint64 // index, for any goroutine
-	term     uint64
-
-	hangUp func() // closes all connections of mounts, tools and chunkservers
-	self   atomic.Pointer[wire.VoterBeat]
-
-	cluster atomic.Pointer[string] // what this master is called by those who connect
-
-	elections atomic.Pointer[Elections] // nil: nobody
-	failover  *wire.FailoverStatus      // how this master came to lead; nil: it does not, or alone
-	relay     *relay.Relay              // has the status of the last leader
-	history   *history.Recorder         // nil where the loop is driven by hand
+	log     *journal.Log
+	net     *voters.Net // nil: the only voter
+	helm    *helm.Helm
+	epoch   uint64 // term that this master leads
+	index   uint64 // of the last entry applied
+	term    uint64 // of that entry
+	batches batcher
+	images  *images
+	catchUp *catchUp // nil: the start is over
 
 	// Mounts.
 	sessions  map[uint64]*session
 	caps      *caps.Table
 	holders   []caps.Holder // scratch
-	names     map[nameKey]*nameLock
-	marks     map[inode.Ino]int32 // changes under way that touch an inode
-	marksBy   map[inoSession]int32
+	conflicts *conflict.Table
 	contended *caps.Contended
 	returning int       // mounts not heard of since this master leads
 	former    time.Time // of the last entry before this master led
 	locks     *locks.Table
+	hangUp    func() // closes all connections of mounts, tools and chunkservers
+
+	// Parts that see the loop through a host.
 	quota     *quota.Manager
 	snapshots *snapshot.Manager
 	trash     *trashkeeper.Keeper
+	chunks    *chunks.Manager // replaced whenever this master begins or ceases to lead
 
-	chunks *chunks.Manager // replaced whenever this master begins or ceases to lead
+	failover *wire.FailoverStatus // how this master came to lead; nil: it does not, or alone
+	relay    *relay.Relay         // has the status of the last leader
+	history  *history.Recorder    // nil where the loop is driven by hand
+	load     activity.Meter
 
-	load    activity.Meter
-	isReady atomic.Bool // for Ready; any goroutine
+	published published
+	exit      exit
+}
 
-	background sync.WaitGroup // goroutines that write images
+// published is what other goroutines know of the loop.
+type published struct {
+	ready     atomic.Bool
+	applied   atomic.Uint64 // the loop's index
+	self      atomic.Pointer[wire.VoterBeat]
+	cluster   atomic.Pointer[string]    // what this master is called by those who connect
+	elections atomic.Pointer[Elections] // nil: the changelog decides alone
+}
+
+// exit is how the loop ends.
+type exit struct {
+	stopped    chan struct{}  // closed when it has
+	err        error          // why, if not by Close; other goroutines read it after stopped
+	background sync.WaitGroup // goroutines that work beside the loop
 	killed     bool           // stop without leaving anything behind; set by tests before stop
+}
+
+// catchUp is the start of a master: it has read its image, and applies the changelog behind that.
+type catchUp struct {
+	since  time.Time
+	target uint64 // entry up to which a standby has to apply it; 0: not known
 }
 
 // run is the loop.
 func (l *loop) run(stop <-chan struct{}) {
-	defer close(l.stopped)
+	defer close(l.exit.stopped)
 	tick := time.NewTicker(tickTime)
 	defer tick.Stop()
 	l.now = time.Now()
 	l.ticked = l.now
 	l.load.Start(l.now)
-	for l.err == nil {
+	for l.exit.err == nil {
 		l.load.Sleep(time.Now())
 		select {
 		case <-stop:
@@ -144,19 +149,15 @@ func (l *loop) wakeUp() {
 	l.load.Wake(l.now)
 }
 
-// nanos is now in nanoseconds since the start.
-func (l *loop) nanos() int64 { return int64(l.now.Sub(l.begun)) }
-
 // serve runs what others have posted.
 func (l *loop) serve() {
-	list := l.in.take(l.taken)
+	list := l.in.take()
 	l.hurry = len(list) > 1
 	for i, f := range list {
 		f(l)
 		list[i] = nil
 		l.runSoon()
 	}
-	l.taken = list
 }
 
 // later runs f in this turn, after what is being done now.
@@ -174,7 +175,7 @@ func (l *loop) runSoon() {
 // finish ends a turn: what has gathered leaves.
 func (l *loop) finish() {
 	l.runSoon()
-	if l.batch != nil && l.inFlight < maxInFlight {
+	if l.batches.due() {
 		l.propose()
 	}
 	if l.helm.LetGo() {
@@ -184,10 +185,9 @@ func (l *loop) finish() {
 
 // tick does what depends on time alone.
 func (l *loop) tick() {
-	if pause := l.now.Sub(l.ticked) - tickTime; pause > 4*tickTime {
+	if pause := l.overdue(); pause > 4*tickTime {
 		l.wasDeaf(pause)
 	}
-	l.ticked = l.now
 	l.waits.Expire(l.nanos())
 	if l.helm.Ready() {
 		l.checkSessions()
@@ -260,7 +260,7 @@ func (l *loop) openAfter(op state.Op) {
 
 func (l *loop) becomeReady() {
 	l.helm.Serve()
-	l.isReady.Store(true)
+	l.published.ready.Store(true)
 	l.waits.Wake(wait.For(wait.Ready))
 	l.snapshots.Resume()
 	l.waits.Wake(wait.For(wait.Leader))
@@ -271,12 +271,13 @@ func (l *loop) becomeReady() {
 // depose stops serving: another master leads. Everything volatile is dropped.
 func (l *loop) depose() {
 	l.slog.Warn("this master leads no longer", "epoch", l.epoch)
-	if l.isReady.Load() {
+	if l.published.ready.Load() {
 		l.remember()
 	}
-	l.isReady.Store(false)
+	l.published.ready.Store(false)
 	l.hangUp()
-	l.batch, l.inFlight, l.soon = nil, 0, nil
+	l.batches.reset()
+	l.soon = nil
 	for _, s := range l.sessions {
 		s.conn = nil // what it has answered and is not yet served is about rights that are void
 	}
@@ -289,10 +290,8 @@ func (l *loop) depose() {
 func (l *loop) clear() {
 	l.sessions = map[uint64]*session{}
 	l.caps, l.contended = caps.New(), caps.NewContended()
-	l.names = map[nameKey]*nameLock{}
-	l.marks = map[inode.Ino]int32{}
-	l.marksBy = map[inoSession]int32{}
 	l.waits = wait.New(l.later)
+	l.conflicts = conflict.New(l.waits, func(session uint64, dir inode.Ino) bool { return l.caps.Held(dir, session)&inode.W != 0 })
 	l.returning = 0
 	l.locks = locks.New()
 	l.resetParts()
@@ -300,8 +299,8 @@ func (l *loop) clear() {
 
 // die ends the loop because of an error that nothing can be done about.
 func (l *loop) die(err error) {
-	if l.err == nil {
-		l.err = err
+	if l.exit.err == nil {
+		l.exit.err = err
 		l.slog.Error("the master stops", "err", err)
 	}
 }
@@ -312,19 +311,19 @@ const stopWait = 5 * time.Second
 // shutdown ends the loop: what is on its way to the log is applied and answered,
 // then an image is written.
 func (l *loop) shutdown() {
-	l.isReady.Store(false)
+	l.published.ready.Store(false)
 	close(l.images.hurry)
 	l.in.close()
 	defer l.trash.Close()
-	if l.killed || l.err != nil {
+	if l.exit.killed || l.exit.err != nil {
 		return
 	}
-	if l.batch != nil {
+	if l.batches.open != nil {
 		l.propose()
 	}
 	limit := time.NewTimer(stopWait)
 	defer limit.Stop()
-	for l.inFlight > 0 && l.err == nil {
+	for l.batches.inFlight > 0 && l.exit.err == nil {
 		select {
 		case list, open := <-l.log.Committed():
 			if !open {
@@ -333,10 +332,10 @@ func (l *loop) shutdown() {
 			l.wakeUp()
 			l.committed(list)
 		case <-limit.C:
-			l.slog.Warn("the changelog does not end", "in flight", l.inFlight)
+			l.slog.Warn("the changelog does not end", "in flight", l.batches.inFlight)
 			return
 		}
 	}
-	l.background.Wait() // an image that is being written now
+	l.exit.background.Wait() // an image that is being written now
 	l.finalImage()
 }

@@ -16,48 +16,19 @@ import (
 // turn of the loop. Its connections are link.Manuals. A simulation decides in which order.
 type Manual struct{ l *loop }
 
-// hand is what a Manual has of its caller instead of the system's clock and timers.
-type hand struct {
-	clock func() time.Time
-	after func(time.Duration, func())
-}
-
-// time is the wall clock.
-func (l *loop) time() time.Time {
-	if l.hand != nil {
-		return l.hand.clock()
-	}
-	return time.Now()
-}
-
-// after runs f later, unless stop is called before.
-func (l *loop) after(d time.Duration, f func()) (stop func()) {
-	if l.hand == nil {
-		t := time.AfterFunc(d, f)
-		return func() { t.Stop() }
-	}
-	over := false
-	l.hand.after(d, func() {
-		if !over {
-			f()
-		}
-	})
-	return func() { over = true }
-}
-
 // NewManual makes a master that is driven by hand. Its changelog, which the caller drives, too,
 // is delivered from the first entry on: there are no images. hangUp closes all connections.
-func NewManual(cfg Config, log *journal.Manual, clock func() time.Time, after func(time.Duration, func()), hangUp func()) (*Manual, error) {
+func NewManual(cfg Config, log *journal.Manual, now func() time.Time, after func(time.Duration, func()), hangUp func()) (*Manual, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
 	}
 	l := &loop{
 		cfg: cfg, signer: wire.NewSigner(cfg.Key), in: newInbox(), log: log.Log, st: state.New(0), met: newMeters(cfg.Metrics), slog: cfg.Log, hangUp: hangUp,
-		hand: &hand{clock, after}, helm: helm.New(log.LeasedIn), images: &images{active: true}, // none is begun
+		clock: clock{hand: &hand{now, after}}, helm: helm.New(log.LeasedIn), images: &images{active: true}, // none is begun
 	}
 	l.now = l.time()
-	l.begun, l.opened, l.ticked = l.now, l.now, l.now
+	l.begun, l.ticked = l.now, l.now
 	l.load.Start(l.now)
 	l.relay = relay.New(relayHost{host{l}}, cfg.Log)
 	l.clear()
@@ -77,7 +48,7 @@ func (m *Manual) turn(do func()) error {
 	m.l.wakeUp()
 	do()
 	m.l.finish()
-	return m.l.err
+	return m.l.exit.err
 }
 
 // Committed takes what the changelog has committed.

@@ -50,11 +50,12 @@ func Start(cfg Config) (*Master, error) {
 	}
 	read := time.Now()
 	l := &loop{
-		cfg: cfg, signer: wire.NewSigner(cfg.Key), in: newInbox(), st: st, met: newMeters(cfg.Metrics), slog: cfg.Log, begun: begun, opened: read, behind: true,
+		cfg: cfg, signer: wire.NewSigner(cfg.Key), in: newInbox(), st: st, met: newMeters(cfg.Metrics), slog: cfg.Log,
+		clock: clock{begun: begun}, catchUp: &catchUp{since: read}, exit: exit{stopped: make(chan struct{})},
 		images: &images{dir: cfg.Dir, last: file, at: begun, index: meta.Index, hurry: make(chan struct{})},
-		index:  meta.Index, term: meta.Term, stopped: make(chan struct{}),
+		index:  meta.Index, term: meta.Term,
 	}
-	l.reached.Store(l.index)
+	l.published.applied.Store(l.index)
 	l.met.started("image", read.Sub(begun))
 	l.relay = relay.New(relayHost{host{l}}, cfg.Log)
 	l.clear()
@@ -89,7 +90,7 @@ func (m *Master) closeLog(cause error) error {
 func (m *Master) listen() (err error) {
 	cfg := link.Config{Key: m.cfg.Key, Role: wire.RoleMaster, Client: "varve " + m.cfg.Version, Log: m.cfg.Log, Metrics: m.cfg.Metrics}
 	cfg.Name = func() string {
-		if cluster := m.loop.cluster.Load(); cluster != nil {
+		if cluster := m.loop.published.cluster.Load(); cluster != nil {
 			return *cluster
 		}
 		return ""
@@ -130,11 +131,11 @@ func (m *Master) ServerAddr() net.Addr { return m.servers.Addr() }
 // Ready is nil while this master leads and serves.
 func (m *Master) Ready() error {
 	select {
-	case <-m.loop.stopped:
+	case <-m.loop.exit.stopped:
 		return status.Errorf(status.Closed, "the master has stopped")
 	default:
 	}
-	if !m.loop.isReady.Load() {
+	if !m.loop.published.ready.Load() {
 		return status.Errorf(status.NotLeader, "the master has not read its changelog yet, or does not lead")
 	}
 	return nil
@@ -153,7 +154,7 @@ func (m *Master) Status() *wire.Status {
 		select {
 		case s := <-answer:
 			return s
-		case <-m.loop.stopped:
+		case <-m.loop.exit.stopped:
 		case <-ctx.Done():
 		}
 	}
@@ -170,16 +171,16 @@ func (m *Master) Close() error {
 
 // watch ends everything in order: no new requests, the loop, the log.
 func (m *Master) watch() {
-	<-m.loop.stopped
+	<-m.loop.exit.stopped
 	m.in.close()
 	m.clients.Close()
 	m.servers.Close()
-	m.loop.background.Wait()
-	m.loop.history.Close(!m.loop.killed)
+	m.loop.exit.background.Wait()
+	m.loop.history.Close(!m.loop.exit.killed)
 	if m.net != nil {
 		m.net.Close()
 	}
-	m.err = m.loop.err
+	m.err = m.loop.exit.err
 	if err := m.log.Close(); m.err == nil {
 		m.err = err
 	}

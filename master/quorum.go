@@ -88,7 +88,7 @@ type Elections interface {
 }
 
 // SetElections says who carries out handovers; without, the changelog does it alone.
-func (m *Master) SetElections(e Elections) { m.loop.elections.Store(&e) }
+func (m *Master) SetElections(e Elections) { m.loop.published.elections.Store(&e) }
 
 // imageShelf gives this master's images to other voters.
 type imageShelf struct{ dir string }
@@ -127,15 +127,15 @@ func (l *loop) describeSelf() {
 		Clients: l.reachable(l.cfg.ClientAddr), Chunkds: l.reachable(l.cfg.ServerAddr), Raft: l.cfg.Peers[l.cfg.ID], HTTP: l.cfg.HTTPAddr,
 		ImageAt: l.images.last.Index, Uptime: uint64(time.Since(l.begun)), Memory: memory(),
 	}
-	l.self.Store(b)
+	l.published.self.Store(b)
 	cluster := l.st.Cluster()
-	l.cluster.Store(&cluster)
+	l.published.cluster.Store(&cluster)
 }
 
 // beat is what the other voters hear of this one; any goroutine.
 func (m *Master) beat() wire.VoterBeat {
-	b := *m.loop.self.Load()
-	b.Applied = m.loop.reached.Load()
+	b := *m.loop.published.self.Load()
+	b.Applied = m.loop.published.applied.Load()
 	if log := m.opened.Load(); log != nil {
 		s := log.Status()
 		b.Term, b.Leader, b.Commit, b.Last = s.Term, s.Leader, s.Commit, s.Last

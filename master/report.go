@@ -14,7 +14,7 @@ func (h relayHost) Leader() string       { return h.l.leaderAddr() }
 func (h relayHost) Status() *wire.Status { return h.l.status() }
 
 func (h relayHost) Background(work, done func()) {
-	h.l.background.Go(func() {
+	h.l.exit.background.Go(func() {
 		work()
 		h.Post(done)
 	})

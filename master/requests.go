@@ -31,7 +31,7 @@ const (
 // requests has the row of each kind of message, but for wire.Admin, whose rows are in questions.
 var requests = map[wire.Kind]*row{
 	wire.KindWho:    {handler: message((*loop).who), allow: mounts | tools | readOnly | noSession | inGrace | anyMaster},
-	wire.KindClock:  {handler: message((*loop).clock), allow: mounts | chunkservers | readOnly | inGrace | anyMaster},
+	wire.KindClock:  {handler: message((*loop).compareClocks), allow: mounts | chunkservers | readOnly | inGrace | anyMaster},
 	wire.KindProbe:  {handler: direct(answerProbe), allow: mounts | chunkservers},
 	wire.KindFaults: {handler: message((*loop).faults), allow: mounts | chunkservers | readOnly | inGrace},
 

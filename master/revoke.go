@@ -4,6 +4,8 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/caps"
+	"github.com/varvefs/varve/master/internal/conflict"
+	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/wire"
 )
@@ -34,17 +36,17 @@ func (l *loop) revoke(w *wait.Group, s *session, ino inode.Ino, keep inode.Right
 // revokeName tells all sessions but s that hold D on a directory that a name
 // there is about to change. In a contended directory D is taken from them
 // altogether: a revocation for each name would cost more than asking for a name again.
-func (l *loop) revokeName(w *wait.Group, s *session, k nameKey) {
-	contended := l.contended.Changed(k.dir, sessionID(s), l.nanos())
-	l.holders = l.caps.Holders(l.holders[:0], k.dir, sessionID(s), inode.D)
+func (l *loop) revokeName(w *wait.Group, s *session, k pipeline.Name) {
+	contended := l.contended.Changed(k.Dir, sessionID(s), l.nanos())
+	l.holders = l.caps.Holders(l.holders[:0], k.Dir, sessionID(s), inode.D)
 	for _, h := range l.holders {
 		switch holder := l.sessions[h.Session]; {
 		case holder.gone():
-			l.seize(holder, k.dir, 0)
+			l.seize(holder, k.Dir, 0)
 		case contended:
-			l.revoke(w, holder, k.dir, 0)
-		case l.caps.RevokeName(k.dir, k.name, holder.id, l.nanos(), w.Add()):
-			l.asked(k.dir)
+			l.revoke(w, holder, k.Dir, 0)
+		case l.caps.RevokeName(k.Dir, k.Name, holder.id, l.nanos(), w.Add()):
+			l.asked(k.Dir)
 		}
 	}
 }
@@ -52,7 +54,7 @@ func (l *loop) revokeName(w *wait.Group, s *session, k nameKey) {
 // asked notes that a session will be asked for something on ino.
 func (l *loop) asked(ino inode.Ino) {
 	l.met.recalls.Inc()
-	l.waits.Wake(unmarked(ino)) // an Acquire of the session that waits there is answered now
+	l.waits.Wake(conflict.Unmarked(ino)) // an Acquire of the session that waits there is answered now
 }
 
 // sendRevocations sends what has gathered, when the loop has run out of other work.
@@ -122,7 +124,7 @@ func (l *loop) seize(s *session, ino inode.Ino, keep inode.Rights) {
 // grant gives s as much of want on ino as stands in nobody's way and tells what
 // s holds then.
 func (l *loop) grant(s *session, ino inode.Ino, want inode.Rights) inode.Rights {
-	if l.caps.Revoking(ino, s.id) || l.marked(ino, s) || l.inGrace() {
+	if l.caps.Revoking(ino, s.id) || l.conflicts.MarkedByOthers(ino, s.id) || l.inGrace() {
 		return l.caps.Holds(ino, s.id)
 	}
 	if want&inode.W != 0 && !l.st.Exclusive(ino) {

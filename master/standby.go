@@ -15,26 +15,26 @@ import (
 // followed notes when a standby has caught up: when it has applied what the leader
 // had committed by its first word to this standby.
 func (l *loop) followed() {
-	if !l.behind || l.net == nil {
+	if l.catchUp == nil || l.net == nil {
 		return
 	}
-	if leader := l.log.Status().Leader; l.goal == 0 && leader != 0 {
+	if leader := l.log.Status().Leader; l.catchUp.target == 0 && leader != 0 {
 		for _, b := range l.net.Beats() {
 			if b.ID == leader {
-				l.goal = b.Commit
+				l.catchUp.target = b.Commit
 			}
 		}
 	}
-	if l.goal != 0 && l.index >= l.goal {
+	if l.catchUp.target != 0 && l.index >= l.catchUp.target {
 		l.caughtUp()
 	}
 }
 
 // caughtUp ends the start of a master: what comes behind is new.
 func (l *loop) caughtUp() {
-	if l.behind {
-		l.behind = false
-		l.met.started("changelog", time.Since(l.opened))
+	if l.catchUp != nil {
+		l.met.started("changelog", time.Since(l.catchUp.since))
+		l.catchUp = nil
 		go debug.FreeOSMemory() // what reading image and changelog took is not needed again
 	}
 }

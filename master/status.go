@@ -95,7 +95,7 @@ func (l *loop) leaseStatus() (text string, seconds float64) {
 
 // holdsVIP tells whether this host has the virtual addresses.
 func (l *loop) holdsVIP() bool {
-	e := l.elections.Load()
+	e := l.published.elections.Load()
 	return e != nil && (*e).Holds()
 }
 

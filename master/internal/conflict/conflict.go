@@ -1,0 +1,167 @@
+// Package conflict records which names and inodes the changes in the master's pipeline are about to change.
+//
+// A name is locked: changes of one name follow each other, so that its meaning does not move while capabilities are
+// revoked. An inode is only marked: no change queues behind a mark, but other sessions are granted nothing on the inode
+// until the change has ended. The master's loop owns the Table: there is no mutex.
+package conflict
+
+import (
+	"slices"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/internal/wait"
+)
+
+// Claim is what one change has in the Table.
+type Claim struct {
+	Session uint64 // 0: the master's own change
+	Names   []pipeline.Name
+
+	marked []inode.Ino
+	locked bool
+}
+
+// Marked lists the inodes that the claim has marked, the directories of its names among them.
+func (c *Claim) Marked() []inode.Ino { return c.marked }
+
+// Locked reports whether the claim holds its names.
+func (c *Claim) Locked() bool { return c.locked }
+
+// Table has the locks and marks of all changes.
+type Table struct {
+	waits    *wait.Table
+	holdsDir func(session uint64, dir inode.Ino) bool
+
+	locks    map[pipeline.Name]*lock
+	lastLock uint64
+	marks    map[inode.Ino]int32
+	marksBy  map[sessionInode]int32
+}
+
+type lock struct {
+	id    uint64
+	owner *Claim
+	under *lock // of another session's change, which this one has overtaken
+}
+
+func (l *lock) released() wait.Condition { return wait.Condition{Event: wait.NameUnlocked, Key: l.id} }
+
+type sessionInode struct {
+	session uint64
+	ino     inode.Ino
+}
+
+// New makes an empty table. holdsDir reports whether a session holds W on a directory.
+func New(waits *wait.Table, holdsDir func(session uint64, dir inode.Ino) bool) *Table {
+	return &Table{
+		waits: waits, holdsDir: holdsDir,
+		locks: map[pipeline.Name]*lock{}, marks: map[inode.Ino]int32{}, marksBy: map[sessionInode]int32{},
+	}
+}
+
+// Lock takes all names of c and marks their directories, or takes none and returns the condition to wait for.
+func (t *Table) Lock(c *Claim) (until wait.Condition, ok bool) {
+	for _, n := range c.Names {
+		if l := t.locks[n]; l != nil && l.owner != c && !t.overtakes(c, l.owner, n.Dir) {
+			return l.released(), false
+		}
+	}
+	for _, n := range c.Names {
+		if under := t.locks[n]; under == nil || under.owner != c {
+			t.lastLock++
+			t.locks[n] = &lock{id: t.lastLock, owner: c, under: under}
+		}
+		t.Mark(c, n.Dir)
+	}
+	c.locked = true
+	return wait.Condition{}, true
+}
+
+// overtakes reports whether c goes before a change that has locked one of its names. While c's mount holds W on the
+// directory, changes of other mounts there wait for its revocation; and the mount gives W back only when its async
+// metadata operations, c among them, are in the log. If c queued, each would wait for the other.
+func (t *Table) overtakes(c, owner *Claim, dir inode.Ino) bool {
+	return c.Session != 0 && owner.Session != c.Session && t.holdsDir(c.Session, dir)
+}
+
+// Unlock releases the names of c, if it holds them, and wakes the changes that wait for them.
+func (t *Table) Unlock(c *Claim) {
+	if !c.locked {
+		return
+	}
+	c.locked = false
+	for _, n := range c.Names {
+		top := t.locks[n]
+		at := &top
+		for *at != nil && (*at).owner != c {
+			at = &(*at).under
+		}
+		own := *at
+		if own == nil {
+			continue // the same name twice
+		}
+		if *at = own.under; top == nil {
+			delete(t.locks, n)
+		} else {
+			t.locks[n] = top
+		}
+		t.waits.Wake(own.released())
+	}
+}
+
+// LockedByOthers reports whether a change that is not of this session holds a name.
+func (t *Table) LockedByOthers(n pipeline.Name, session uint64) bool {
+	for l := t.locks[n]; l != nil; l = l.under {
+		if l.owner.Session != session {
+			return true
+		}
+	}
+	return false
+}
+
+// Mark records that c is about to change ino.
+func (t *Table) Mark(c *Claim, ino inode.Ino) {
+	if slices.Contains(c.marked, ino) {
+		return
+	}
+	c.marked = append(c.marked, ino)
+	t.marks[ino]++
+	if c.Session != 0 {
+		t.marksBy[sessionInode{c.Session, ino}]++
+	}
+}
+
+// Unmark removes all marks of c, and wakes what waits for Unmarked.
+func (t *Table) Unmark(c *Claim) {
+	for _, ino := range c.marked {
+		decrement(t.marks, ino)
+		if c.Session != 0 {
+			decrement(t.marksBy, sessionInode{c.Session, ino})
+		}
+		t.waits.Wake(Unmarked(ino))
+	}
+	c.marked = c.marked[:0]
+}
+
+func decrement[K comparable](counts map[K]int32, key K) {
+	if n := counts[key] - 1; n > 0 {
+		counts[key] = n
+	} else {
+		delete(counts, key)
+	}
+}
+
+// Unmarked is the condition that a change of ino has ended.
+func Unmarked(ino inode.Ino) wait.Condition {
+	return wait.Condition{Event: wait.InodeUnmarked, Key: uint64(ino)}
+}
+
+// Marked reports whether any change is about to change ino.
+func (t *Table) Marked(ino inode.Ino) bool { return t.marks[ino] != 0 }
+
+// MarkedByOthers reports whether a change that is not of this session is about to change ino.
+func (t *Table) MarkedByOthers(ino inode.Ino, session uint64) bool {
+	n := t.marks[ino]
+	return n != 0 && n != t.marksBy[sessionInode{session, ino}]
+}
