@@ -48,11 +48,7 @@ func featuresOf(s *session) wire.Features {
 // borrow answers wire.Borrow.
 func (l *loop) borrow(q *request, m *wire.Borrow) {
 	reply, err := l.quota.Grant(q.s.id, m)
-	if err != nil {
-		l.refuse(q, err)
-		return
-	}
-	l.reply(q, reply)
+	l.respond(q, reply, err)
 }
 
 // statDir answers wire.StatDir.

@@ -110,16 +110,23 @@ func (l *loop) askShare(q *request, args *wire.ShareArgs) {
 		Args:   args,
 		Answer: answerer[wire.ShareReply](l, q),
 		Caller: func() *rights.Caller { return l.caller(q, &args.Asker) },
-		AwaitRecovery: func(p pipeline.Pending, ino inode.Ino) error {
-			c := p.(*change)
-			c.q = q
-			if err := l.chunks.Recovery.MayResize(waitingChange{c}, ino, math.MaxUint64); err != nil {
+		AwaitRecovery: func(c pipeline.Pending, ino inode.Ino) error {
+			w := waitingShare{waitingRequest{l, q}, c}
+			if err := l.chunks.Recovery.MayResize(w, ino, math.MaxUint64); err != nil {
 				return err
 			}
-			if l.chunks.Recovery.AwaitFile(waitingChange{c}, ino) {
+			if l.chunks.Recovery.AwaitFile(w, ino) {
 				return wait.ErrWaiting
 			}
 			return nil
 		},
 	})
 }
+
+// waitingShare is the change of a wire.AskShare as a chunks.Waiter. Its patience is that of its request.
+type waitingShare struct {
+	waitingRequest
+	change pipeline.Pending
+}
+
+func (w waitingShare) Retry() { w.change.Retry() }

@@ -15,6 +15,7 @@ type trashHost struct{ host }
 func (h trashHost) Held(ino inode.Ino, session uint64) inode.Rights {
 	return h.l.caps.Held(ino, session)
 }
+
 func (h trashHost) Replicas(id chunk.ID) []chunk.Server { return h.l.chunks.Replicas.Valid(id) }
 func (h trashHost) CountPurged(entries int)             { h.l.met.trashGivenUp.Add(entries) }
 
@@ -35,8 +36,8 @@ func (l *loop) trashSettled(q *request, dir inode.Ino, name string) bool {
 	return l.trash.Settled(dir, name, q.again, func(ino inode.Ino) bool { return l.settled(q, ino) })
 }
 
-// hasChunks reports whether a file has its chunks. A removed hard link first gets those of its file, and q is then served
-// again, or refused.
+// hasChunks reports whether a file has its chunks. A removed hard link first gets those of its file, and q is then
+// served again, or refused.
 func (l *loop) hasChunks(q *request, ino inode.Ino) bool {
 	if !l.st.Trash().Hollow(ino) {
 		return true
@@ -64,22 +65,13 @@ func (l *loop) lookupTrash(q *request, m *wire.Lookup) bool {
 }
 
 // makeRoom answers wire.MakeRoom.
-func (l *loop) makeRoom(q *request, m *wire.MakeRoom) { l.trash.Reclaim(m.Bytes, acknowledger(l, q)) }
+func (l *loop) makeRoom(q *request, m *wire.MakeRoom) {
+	l.trash.Reclaim(m.Bytes, func(err error) { l.respond(q, &wire.Empty{}, err) })
+}
 
 // hasRoom answers wire.HasRoom.
 func (l *loop) hasRoom(q *request, m *wire.HasRoom) {
-	acknowledger(l, q)(l.trash.CheckReclaimable(m.Bytes))
-}
-
-// acknowledger makes the function that answers a request with wire.Empty, or with an error.
-func acknowledger(l *loop, q *request) func(error) {
-	return func(err error) {
-		if err != nil {
-			l.refuse(q, err)
-			return
-		}
-		l.reply(q, &wire.Empty{})
-	}
+	l.respond(q, &wire.Empty{}, l.trash.CheckReclaimable(m.Bytes))
 }
 
 // withTrash makes a handler wait for version 2 of the trash.
