@@ -20,17 +20,15 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// takesRequest reports whether a function has a *request among its parameters, and is a method of nothing but the loop.
-func takesRequest(f *ast.FuncDecl) bool {
-	is := func(name string) func(*ast.Field) bool {
-		return func(field *ast.Field) bool { return types.ExprString(field.Type) == name }
-	}
-	return slices.ContainsFunc(f.Type.Params.List, is("*request")) && (f.Recv == nil || is("*loop")(f.Recv.List[0]))
+// isHandler reports whether a function is a method of the loop that is called ask..., or whose comment says
+// "NAME answers wire.X".
+func isHandler(f *ast.FuncDecl) bool {
+	name := f.Name.Name
+	return f.Recv != nil && types.ExprString(f.Recv.List[0].Type) == "*loop" &&
+		(regexp.MustCompile(`^ask[A-Z]`).MatchString(name) || strings.HasPrefix(f.Doc.Text(), name+" answers wire."))
 }
 
-// A handler takes a request, and is called ask..., or its comment says "NAME answers wire.X".
 func TestEveryHandlerHasARow(t *testing.T) {
-	isHandler := regexp.MustCompile(`^(ask[A-Z]\w* |\w+ answers wire\.)`)
 	paths, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
@@ -47,7 +45,7 @@ func TestEveryHandlerHasARow(t *testing.T) {
 			case *ast.Ident:
 				inTable[n.Name] = inTable[n.Name] || path == "requests.go"
 			case *ast.FuncDecl:
-				if takesRequest(n) && (isHandler.MatchString(n.Name.Name+" ") || isHandler.MatchString(n.Doc.Text())) {
+				if isHandler(n) {
 					handlers = append(handlers, n.Name.Name)
 				}
 			}
