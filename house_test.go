@@ -55,7 +55,7 @@ var rooms = map[string][]string{
 	"master/past":      {},
 	"master/voters":    {"status", "wire", "link", "master/journal"},
 	"master/metalog":   {"wire", "master/image", "master/journal", "master/voters"},
-	"chunkd":           {"buffer", "chunk", "inode", "status", "wire", "link", "engine/...", "segment", "handover", "clock", "internal/datadir", "internal/health"},
+	"chunkd":           {"buffer", "chunk", "inode", "status", "wire", "link", "engine/...", "segment", "handover", "clock", "internal/datadir", "internal/health", "internal/replica"},
 	"master":           {"chunk", "inode", "status", "codec", "wire", "link", "owner", "master/...", "internal/units", "internal/health", "internal/class"},
 	"client/caller":    {"status"},
 	"client/caps":      {"inode"},
@@ -79,6 +79,7 @@ var rooms = map[string][]string{
 	"internal/class":   {},
 	"internal/units":   {},
 	"internal/layout":  {"chunk", "wire"},
+	"internal/replica": {"chunk", "status", "wire"},
 	"internal/fdcache": {"engine"},
 	"internal/health":  {"chunk", "status", "wire", "link"},
 	"master/internal/chunks": {
@@ -115,7 +116,7 @@ var (
 // pure are the packages without clock, disk, network or goroutines.
 var pure = []string{
 	"elect", "master/state", "master/placement", "master/helm", "master/caps", "master/reconcile", "master/past",
-	"client/caps", "client/writeback", "client/meta", "client/limits", "internal/layout",
+	"client/caps", "client/writeback", "client/meta", "client/limits", "internal/layout", "internal/replica",
 	"master/internal/suspects",
 	"master/internal/rights",
 	"master/internal/listing",

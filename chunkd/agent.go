@@ -12,6 +12,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/clock"
 	"github.com/varvefs/varve/internal/health"
+	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -44,9 +45,7 @@ type agent struct {
 
 // news is what the master does not know yet.
 type news struct {
-	made     []chunk.ID // copies that appeared
-	raised   []chunk.ID // copies that have a new version
-	gone     []chunk.ID // copies that were removed by order
+	changes  replica.Changes
 	lost     []chunk.ID // copies that went with their disk
 	replaced []chunk.ID // copies that were removed for a better one on another disk
 	arrived  []*disk    // disks whose copies are to be listed
@@ -203,7 +202,7 @@ func (a *agent) register(ctx context.Context, c *link.Conn) (beat time.Duration,
 	s.mu.Unlock()
 	m := wire.Register{
 		Server: s.shelf.server, Addr: a.dataAddr(c), HTTP: s.cfg.HTTP, Pid: uint32(os.Getpid()), Version: s.cfg.Version,
-		Labels: s.cfg.Labels, Cluster: cluster, Epoch: s.fence.high.Load(), Disks: s.diskStates(),
+		Labels: s.cfg.Labels, Cluster: cluster, Epoch: s.fence.Epoch(), Disks: s.diskStates(),
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -215,8 +214,8 @@ func (a *agent) register(ctx context.Context, c *link.Conn) (beat time.Duration,
 		return 0, err
 	}
 	c.ExchangeFeatures()
-	if err := s.fence.admit(reply.Epoch); err != nil && status.CodeOf(err) != status.OldEpoch {
-		return 0, err // a deposed master is no reason to hang up: its orders are refused
+	if err := replica.AdmitRegistration(s.fence, reply.Epoch); err != nil {
+		return 0, err
 	}
 	if s.cfg.Beat > 0 {
 		return s.cfg.Beat, nil

@@ -55,7 +55,7 @@ func BenchmarkChain1M(b *testing.B) {
 		cfg.SegmentSize, cfg.Limit = 16<<20, 2<<30
 		s := startWith(b, cfg)
 		ready(b, s)
-		return []wire.Replica{replica(s)}
+		return []wire.Replica{replicaOf(s)}
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -32,7 +33,7 @@ func TestChainOfThree(t *testing.T) {
 	a, b, c := start(t, m), start(t, m), start(t, m)
 	u := use(t, a)
 	const id = chunk.ID(21)
-	chain := []wire.Replica{replica(b), replica(c)}
+	chain := []wire.Replica{replicaOf(b), replicaOf(c)}
 	model := make([]byte, 6<<20)
 	rng := rand.New(rand.NewPCG(1, 2))
 	var wg sync.WaitGroup
@@ -60,7 +61,7 @@ func TestChainOfThree(t *testing.T) {
 		}
 	}
 	da, db, dc := digestOf(t, m, a, id), digestOf(t, m, b, id), digestOf(t, m, c, id)
-	if !sameDigest(da, db) || !sameDigest(da, dc) || da.Writes != 40 || len(da.Blocks) != int((da.Length+digestBlock-1)/digestBlock) {
+	if !sameDigest(da, db) || !sameDigest(da, dc) || da.Writes != 40 || len(da.Blocks) != int((da.Length+replica.DigestBlock-1)/replica.DigestBlock) {
 		t.Fatalf("digests differ:\n%+v\n%+v\n%+v", da, db, dc)
 	}
 	// The master holds the writer for dead: it writes no more.
@@ -77,7 +78,7 @@ func TestDeadHopIsNamed(t *testing.T) {
 	m := newMaster(t)
 	a, b, c := start(t, m), start(t, m), start(t, m)
 	u := use(t, a)
-	chain := []wire.Replica{replica(b), replica(c)}
+	chain := []wire.Replica{replicaOf(b), replicaOf(c)}
 	d := data(100000, 1)
 	u.write(wire.Write{Chunk: 1, Create: true, Chain: chain}, d)
 	if err := c.Close(); err != nil {
@@ -108,7 +109,7 @@ func TestRefusingHop(t *testing.T) {
 	u := use(t, a)
 	d := data(1000, 1)
 	u.write(wire.Write{Chunk: 1, Create: true}, d)
-	reply, err := u.send(wire.Write{Chunk: 1, Chain: []wire.Replica{replica(b)}}, d)
+	reply, err := u.send(wire.Write{Chunk: 1, Chain: []wire.Replica{replicaOf(b)}}, d)
 	if err != nil || reply.Failed != b.ID() || status.Code(reply.Code) != status.NoChunk {
 		t.Fatalf("%v, %+v", err, reply)
 	}
@@ -153,7 +154,7 @@ func TestOwnFailureInChain(t *testing.T) {
 	a, b := start(t, m), start(t, m)
 	d := data(1000, 1)
 	use(t, b).write(wire.Write{Chunk: 1, Create: true}, d)
-	_, err := use(t, a).send(wire.Write{Chunk: 1, Off: 10, Chain: []wire.Replica{replica(b)}}, d)
+	_, err := use(t, a).send(wire.Write{Chunk: 1, Off: 10, Chain: []wire.Replica{replicaOf(b)}}, d)
 	wantCode(t, err, status.NoChunk)
 	use(t, b).want(1, 1, 10, d)
 }
@@ -169,7 +170,7 @@ func TestManyWriters(t *testing.T) {
 		go func() {
 			defer wg.Done()
 			first, second, third := servers[w%3], servers[(w+1)%3], servers[(w+2)%3]
-			chain := []wire.Replica{replica(second), replica(third)}
+			chain := []wire.Replica{replicaOf(second), replicaOf(third)}
 			u := use(t, first)
 			rng := rand.New(rand.NewPCG(9, uint64(w)))
 			var all sync.WaitGroup

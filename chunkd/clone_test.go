@@ -58,7 +58,7 @@ func TestCloneOrder(t *testing.T) {
 		t.Errorf("after the order was repeated, the note is %+v", n)
 	}
 
-	must(t, m.order(other, &wire.Replicate{Epoch: 7, Loc: wire.ChunkLoc{Chunk: 6, Min: 2, Version: 2, Replicas: []wire.Replica{replica(s)}}, Version: 2}, nil))
+	must(t, m.order(other, &wire.Replicate{Epoch: 7, Loc: wire.ChunkLoc{Chunk: 6, Min: 2, Version: 2, Replicas: []wire.Replica{replicaOf(s)}}, Version: 2}, nil))
 	use(t, other).want(6, 2, 0, model)
 	must(t, m.order(s, &wire.Delete{Epoch: 7, Copies: []wire.Copy{{Chunk: 5, Version: 2}}}, nil))
 	u.want(6, 2, 0, model)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -112,11 +113,11 @@ func (d *disk) copies(yield func(wire.Copy) bool) {
 		return
 	}
 	d.store.Chunks(func(id chunk.ID, info segment.Info) bool {
-		if isNote(id) {
-			d.notes.met(id &^ noteBit)
+		if replica.IsNote(id) {
+			d.notes.met(id &^ replica.NoteBit)
 			return true
 		}
-		return yield(wire.Copy{Chunk: id, Version: info.Version, Length: info.Length})
+		return yield(replica.Info(info).Copy(id))
 	})
 }
 
@@ -200,7 +201,7 @@ func (d *disk) watch() {
 		case segment.Damaged:
 			d.log.Error("stored bytes are damaged", "dir", d.path, "chunk", e.Chunk, "err", e.Err)
 			if _, ok := d.store.Stat(e.Chunk); ok { // else it was a duplicate, or is removed
-				d.owner.damaged(d, e.Chunk&^noteBit)
+				d.owner.damaged(d, e.Chunk&^replica.NoteBit)
 			}
 		case segment.Lost:
 			// Any chunk of this disk may lack its last change, and nothing else would

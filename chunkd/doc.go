@@ -4,17 +4,15 @@
 //
 // cmd starts it with [Start]. It calls link for all connections, one
 // segment.Store for each disk for all storage, and nothing of the master: what
-// it may serve is decided by signed tokens, versions and epochs (wire/token.go,
-// wire/data.go, wire/server.go).
+// it may serve is decided by signed tokens, versions and epochs. Those rules, and
+// the steps of each order, are package replica; host.go connects it to the disks.
 //
 // The rooms of the package:
 //
 //   - shelf: the disks; which one has a chunk, what happens when one fails, is slow, or comes back.
 //     Its placer draws the disk for a new chunk.
 //   - intake: disks on their way to serving, at the start, after a reload, or when they are put back.
-//   - fence: what may still be done to a chunk: the highest epoch seen
-//     (persisted), copies that are being changed by an order, copies whose
-//     writer is dead.
+//   - fence: the locks around the fencing of package replica, and the persisted epoch.
 //   - Server.serve: requests of mounts and of other chunkservers. A write is handed to
 //     the store on the connection's read goroutine, so that writes of one
 //     connection keep their order; everything that waits for a disk runs in a
@@ -34,14 +32,6 @@
 // store has accepted it and the next server has answered; with Sync when the
 // store has it on disk. A next server that fails or is silent for
 // Config.HopTimeout is named in the reply and never holds it longer.
-//
-// Fencing. An order of an epoch below the highest one seen is refused. A write
-// whose epoch is old is refused when it would make a copy or raise its version:
-// that is the effect of a grant that the new master may not know. A write to a
-// copy that is at the lease's version already goes on, since granted I/O does
-// not wait for a master; the version itself fences it. After a Digest, writes at
-// that version are refused for good: the master asks because it holds the writer
-// for dead, and what it compared must not change.
 //
 // Lock order: a chunk that a write holds, or a shard of the fence before reservations.mu or placer.mu before the store; peer.mu before link. All
 // other locks are leaves. No lock is held while a network answer is waited for.

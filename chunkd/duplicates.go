@@ -8,6 +8,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/replica"
 )
 
 // A disk that was away, or was another server's, may have chunks that the other disks have, too. The masters know of one
@@ -145,14 +146,14 @@ func (s *Server) removeDuplicates(ids []chunk.ID) (removed int) {
 		var begun, busy, replaced []chunk.ID
 		byDisk := make(map[*disk][]chunk.ID)
 		for _, id := range ids {
-			if s.fence.begin(id, nil) != nil {
+			if s.fence.begin(id) != nil {
 				busy = append(busy, id)
 				continue
 			}
 			begun = append(begun, id)
 			list := s.duplicates(id)
 			for _, k := range list {
-				byDisk[k.disk] = append(byDisk[k.disk], id, noteOf(id))
+				byDisk[k.disk] = append(byDisk[k.disk], id, replica.NoteOf(id))
 				k.disk.notes.forget(id)
 			}
 			if removed += len(list); slices.ContainsFunc(list, func(k duplicate) bool { return k.served }) {
@@ -163,10 +164,14 @@ func (s *Server) removeDuplicates(ids []chunk.ID) (removed int) {
 			s.log.Warn("duplicates of chunks are not removed", "err", err)
 		}
 		for _, id := range replaced {
-			s.renewed(id)
+			s.fence.reopen(id)
 		}
+		s.repaired(replaced)
 		if len(replaced) > 0 {
-			s.tellAll(func(n *news) { n.replaced, n.made = append(n.replaced, replaced...), append(n.made, replaced...) })
+			s.tellAll(func(n *news) {
+				n.replaced = append(n.replaced, replaced...)
+				n.changes.Add(replica.Created, replaced...)
+			})
 		}
 		for _, id := range begun {
 			s.fence.end(id)

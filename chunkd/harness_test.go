@@ -347,7 +347,7 @@ func data(n int, seed uint64) []byte {
 	return b
 }
 
-func replica(s *Server) wire.Replica {
+func replicaOf(s *Server) wire.Replica {
 	return wire.Replica{Server: s.ID(), Addr: s.Addr().String()}
 }
 

@@ -116,7 +116,7 @@ func (s *Server) belongs(d *disk) error {
 	switch {
 	case l.Cluster != "" && cluster != "" && l.Cluster != cluster:
 		return fmt.Errorf("it belongs to cluster %s, this server to %s; give it back, or empty it if nothing on it is needed", l.Cluster, cluster)
-	case foreign && l.Cluster != "" && (cluster == "" || l.epoch > s.fence.high.Load()):
+	case foreign && l.Cluster != "" && (cluster == "" || l.epoch > s.fence.Epoch()):
 		return fmt.Errorf("it belongs to chunkserver %v, and is taken in when a master of cluster %s and of epoch %d or later has registered this one", l.Server, l.Cluster, l.epoch)
 	}
 	other := s.intake.claim(l.Disk, d.path)
@@ -158,7 +158,7 @@ func (s *Server) prepare(d *disk) error {
 		d.label.list = known{}
 		s.log.Warn("disk of another chunkserver is taken in with its chunks", "dir", d.path, "from", from, "chunks", d.store.Space().Chunks)
 	}
-	return d.store.SetEpoch(s.fence.high.Load())
+	return d.store.SetEpoch(s.fence.Epoch())
 }
 
 // arrived does what is due when a disk has got its place. The masters hear of its copies when it has no duplicates.

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -63,7 +64,7 @@ func TestNote(t *testing.T) {
 			_, b := m.reported(s, 6)
 			return a && b
 		})
-		if _, ok := m.reported(s, noteOf(5)); ok {
+		if _, ok := m.reported(s, replica.NoteOf(5)); ok {
 			t.Fatal("a note is reported as a copy")
 		}
 		must(t, s.Close())
@@ -85,7 +86,7 @@ func TestNoteNeedsSyncedData(t *testing.T) {
 func TestNoteGoesDownTheChain(t *testing.T) {
 	m := newMaster(t)
 	a, b, c := start(t, m), start(t, m), start(t, m)
-	w := wire.Write{Chunk: 5, Create: true, Sync: true, Chain: []wire.Replica{replica(b), replica(c)}}
+	w := wire.Write{Chunk: 5, Create: true, Sync: true, Chain: []wire.Replica{replicaOf(b), replicaOf(c)}}
 	must(t, use(t, a).noted(w, data(300000, 1), wire.Note{Size: 7, Mtime: 8}))
 	for _, s := range []*Server{a, b, c} {
 		if n := noteFrom(t, m, s, 5); n.Noted != 1 || n.Note != (wire.Note{Size: 7, Mtime: 8}) {
@@ -141,7 +142,7 @@ func TestNoteGoesWithItsChunk(t *testing.T) {
 	}
 	must(t, m.order(s, &wire.Delete{Epoch: 7, Copies: []wire.Copy{{Chunk: 5, Version: 1}}}, nil))
 	for range 2 {
-		if _, ok := s.shelf.all()[0].store.Stat(noteOf(5)); ok {
+		if _, ok := s.shelf.all()[0].store.Stat(replica.NoteOf(5)); ok {
 			t.Fatal("the note of a chunk that is gone is still there")
 		}
 		if n := s.Stats().Disks[0].Chunks; n != 1 {
@@ -162,7 +163,7 @@ func TestOldNotesGo(t *testing.T) {
 		must(t, u.noted(wire.Write{Chunk: id, Create: true, Sync: true}, data(100, 1), wire.Note{Size: 100}))
 	}
 	store := s.shelf.all()[0].store
-	there := func(id chunk.ID) bool { _, ok := store.Stat(noteOf(id)); return ok }
+	there := func(id chunk.ID) bool { _, ok := store.Stat(replica.NoteOf(id)); return ok }
 	eventually(t, "the old notes are gone", func() bool { return !there(5) && !there(7) })
 	if !there(6) {
 		t.Fatal("a note that counts is gone")

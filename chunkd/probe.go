@@ -9,6 +9,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/internal/health"
+	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/wire"
@@ -19,7 +20,7 @@ const (
 	// quickFor is how long all timed writes must have been quick before a disk that a mount found slow is trusted again.
 	quickFor = 15 * time.Second
 	// probeChunk is what a timed write makes and removes. As the note of no chunk it is swept up after a crash.
-	probeChunk chunk.ID = noteBit
+	probeChunk chunk.ID = replica.NoteBit
 )
 
 // timedWrite is a durable write to a disk, for the sake of how long it takes.

@@ -59,9 +59,9 @@ func TestHungDiskHoldsItsOwn(t *testing.T) {
 	}
 	var released atomic.Bool
 	ordered := make(chan bool)
-	go func() { ordered <- f.begin(1, nil) == nil && released.Load() }()
+	go func() { ordered <- f.begin(1) == nil && released.Load() }()
 	f.of(1).release(other)
-	if err := f.begin(other, nil); err != nil {
+	if err := f.begin(other); err != nil {
 		t.Error(err)
 	}
 	released.Store(true)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
@@ -38,8 +39,8 @@ func (s *Server) read(r *link.Request) {
 	m := &g.m
 	err := r.Decode(m)
 	r.Free()
-	if err == nil && (m.Len == 0 || m.Len > wire.MaxData || uint64(m.Off)+uint64(m.Len) > chunk.Size) {
-		err = status.Errorf(status.BadMessage, "read of %d bytes at %d of chunk %v", m.Len, m.Off, m.Chunk)
+	if err == nil {
+		err = replica.CheckRead(m)
 	}
 	if err == nil {
 		err = s.tokens.mayRead(m.Token, m.Chunk, m.Version)
@@ -194,7 +195,7 @@ func (s *Server) sync(r *link.Request) {
 }
 
 // eachDisk runs f for all disks at once and returns one of the errors.
-func eachDisk(m map[*disk][]chunk.ID, f func(*disk, []chunk.ID) error) error {
+func eachDisk[D comparable](m map[D][]chunk.ID, f func(D, []chunk.ID) error) error {
 	errs := make(chan error, len(m))
 	for d, ids := range m {
 		if len(m) == 1 {

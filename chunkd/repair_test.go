@@ -14,7 +14,7 @@ import (
 func loc(id chunk.ID, v chunk.Version, from ...*Server) wire.ChunkLoc {
 	l := wire.ChunkLoc{Chunk: id, Min: v, Version: v}
 	for _, s := range from {
-		l.Replicas = append(l.Replicas, replica(s))
+		l.Replicas = append(l.Replicas, replicaOf(s))
 	}
 	return l
 }

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -19,28 +19,9 @@ const copyTimeout = 10 * time.Second
 // stalledAfter is how long an operation of a disk may be under way before no copy is begun there.
 const stalledAfter = 2 * time.Second
 
-// replicate makes a copy of a chunk from other servers. It takes the place of
-// what was here in one durable step, and only when it is whole.
-func (s *Server) replicate(ctx context.Context, m *wire.Replicate) error {
-	begin := time.Now()
-	id := m.Loc.Chunk
-	var d *disk
-	disks := s.shelf.lookup.Load()
-	err := s.fence.begin(id, func() error {
-		have, info, err := s.shelf.find(id)
-		if err == nil && info.Version > m.Version {
-			return status.Errorf(status.StaleVersion, "chunk %v: version %v here, the copy would be %v", id, info.Version, m.Version)
-		}
-		if d = have; err == nil {
-			return nil // in the same store the exchange is one step
-		}
-		d, err = s.shelf.draw()
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	defer s.fence.end(id)
+// importChunk copies a chunk from other servers to d: see replica.Disk.
+func (s *Server) importChunk(ctx context.Context, d *disk, m *wire.Replicate) error {
+	begin, id := time.Now(), m.Loc.Chunk
 	if waited := d.store.Oldest(); waited > stalledAfter { // the master finds another place, or comes again
 		return status.Errorf(status.Busy, "copy of chunk %v: disk %s has not answered for %v", id, d.path, waited.Round(time.Second))
 	}
@@ -56,10 +37,6 @@ func (s *Server) replicate(ctx context.Context, m *wire.Replicate) error {
 	if err != nil {
 		return fmt.Errorf("copy of chunk %v: %w", id, d.check(err))
 	}
-	s.fence.forget(id)
-	s.renewed(id)
-	s.appeared(id)
-	s.madeBeside(disks, id)
 	since(s.met.replicate, begin)
 	s.log.Info("copy made", "chunk", id, "version", m.Version, "bytes", n, "took", time.Since(begin).Round(time.Millisecond))
 	return nil
@@ -77,7 +54,7 @@ func (s *Server) fetch(ctx context.Context, loc *wire.ChunkLoc, imp *segment.Imp
 	if len(loc.Replicas) == 0 {
 		return 0, status.Errorf(status.NoChunk, "no server to copy from")
 	}
-	src := &source{s: s, loc: loc, token: s.tokens.own(loc.Chunk, loc.Min, loc.Version, s.fence.high.Load())}
+	src := &source{s: s, loc: loc, token: s.tokens.own(loc.Chunk, loc.Min, loc.Version, s.fence.Epoch())}
 	ranges, err := src.mapped(ctx)
 	if err != nil {
 		return 0, err
@@ -100,13 +77,12 @@ func (s *Server) fetch(ctx context.Context, loc *wire.ChunkLoc, imp *segment.Imp
 		}()
 	}
 	total := int64(0)
-	for _, r := range ranges {
-		for r.Len > 0 && ctx.Err() == nil {
-			n := min(r.Len, copyBlock-r.Off%copyBlock)
-			blocks <- wire.Range{Off: r.Off, Len: n}
-			r.Off, r.Len = r.Off+n, r.Len-n
-			total += int64(n)
+	for b := range replica.Blocks(ranges, copyBlock) {
+		if ctx.Err() != nil {
+			break
 		}
+		blocks <- b
+		total += int64(b.Len)
 	}
 	close(blocks)
 	wg.Wait()
@@ -116,26 +92,21 @@ func (s *Server) fetch(ctx context.Context, loc *wire.ChunkLoc, imp *segment.Imp
 // each asks the servers that have the chunk one after the other until ask
 // succeeds; first is where to begin.
 func (c *source) each(ctx context.Context, first int, ask func(context.Context, wire.Replica) error) error {
-	var err error
-	for i := range c.loc.Replicas {
-		r := c.loc.Replicas[(first+i)%len(c.loc.Replicas)]
-		if r.Server == c.s.shelf.server {
-			continue
+	return replica.TrySources(c.loc, c.s.shelf.server, first, func(r wire.Replica) error {
+		if err := ctx.Err(); err != nil {
+			return err
 		}
 		one, cancel := context.WithTimeout(ctx, copyTimeout)
-		e := ask(one, r)
-		cancel()
-		if e == nil || ctx.Err() != nil {
-			return e
+		defer cancel()
+		err := ask(one, r)
+		if err == nil || ctx.Err() != nil {
+			return err
 		}
-		c.s.doubt(r, e)
-		c.s.log.Warn("copying from a server failed", "chunk", c.loc.Chunk, "server", r.Server, "addr", r.Addr, "err", e)
-		err = fmt.Errorf("from %s: %w", r.Addr, e)
-	}
-	if err == nil {
-		err = status.Errorf(status.NoChunk, "no other server to copy from")
-	}
-	return err
+		c.s.doubt(r, err)
+		c.s.log.Warn("copying from a server failed",
+			"chunk", c.loc.Chunk, "server", r.Server, "addr", r.Addr, "err", err)
+		return fmt.Errorf("from %s: %w", r.Addr, err)
+	})
 }
 
 // mapped asks which bytes of the chunk hold data.
@@ -150,12 +121,7 @@ func (c *source) mapped(ctx context.Context) ([]wire.Range, error) {
 		if err := conn.Call(ctx, &req, nil, &reply); err != nil {
 			return err
 		}
-		for _, g := range reply.Ranges {
-			if g.Len == 0 || uint64(g.Off)+uint64(g.Len) > chunk.Size {
-				return status.Errorf(status.BadMessage, "range of %d bytes at %d", g.Len, g.Off)
-			}
-		}
-		return nil
+		return replica.CheckRanges(reply.Ranges)
 	})
 	return reply.Ranges, err
 }
@@ -174,8 +140,8 @@ func (c *source) block(ctx context.Context, g wire.Range, buf []byte, imp *segme
 		if err != nil {
 			return err
 		}
-		if n != int(g.Len) || len(reply.Sums) != chunk.Pieces(g.Off, g.Len) {
-			return status.Errorf(status.BadMessage, "%d bytes and %d checksums for %d bytes at %d", n, len(reply.Sums), g.Len, g.Off)
+		if err := replica.CheckBlock(g, n, reply.Sums); err != nil {
+			return err
 		}
 		c.s.met.copyBytes.Add(n)
 		return imp.Write(g.Off, buf[:n], reply.Sums)

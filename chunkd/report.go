@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/wire"
 )
@@ -105,28 +106,16 @@ func (a *agent) list(ctx context.Context, c *link.Conn, d *disk) error {
 
 // reportChanges reports the copies that were made, raised and removed.
 func (a *agent) reportChanges(ctx context.Context, c *link.Conn, n *news) error {
-	for len(n.made)+len(n.raised)+len(n.gone) > 0 {
-		var r wire.Report
-		r.Copies, n.made = a.s.describe(n.made)
-		r.Raised, n.raised = a.s.describe(n.raised)
-		g := min(len(n.gone), reportBatch)
-		r.Gone, n.gone = n.gone[:g], n.gone[g:]
-		if err := a.call(ctx, c, &r); err != nil {
+	stat := func(id chunk.ID) (replica.Info, bool) {
+		_, info, err := a.s.shelf.find(id)
+		return replica.Info(info), err == nil
+	}
+	for r := range n.changes.Reports(reportBatch, stat) {
+		if err := a.call(ctx, c, r); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// describe makes one report's worth of copies, and returns what is left over.
-func (s *Server) describe(ids []chunk.ID) (copies []wire.Copy, rest []chunk.ID) {
-	k := min(len(ids), reportBatch)
-	for _, id := range ids[:k] {
-		if _, info, err := s.shelf.find(id); err == nil {
-			copies = append(copies, wire.Copy{Chunk: id, Version: info.Version, Length: info.Length})
-		}
-	}
-	return copies, ids[k:]
 }
 
 func (a *agent) reportTrouble(ctx context.Context, c *link.Conn, lost, damaged []chunk.ID) error {

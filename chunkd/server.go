@@ -14,6 +14,7 @@ import (
 	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/health"
+	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
@@ -244,12 +245,13 @@ func (s *Server) damaged(d *disk, ids ...chunk.ID) {
 	}
 }
 
-// renewed forgets that a chunk was damaged: the copy is new, or gone.
-func (s *Server) renewed(id chunk.ID) {
-	s.fence.forget(id)
+// repaired forgets that replicas were damaged: they are new, or gone.
+func (s *Server) repaired(ids []chunk.ID) {
 	s.mu.Lock()
-	delete(s.broken, id)
-	s.mu.Unlock()
+	defer s.mu.Unlock()
+	for _, id := range ids {
+		delete(s.broken, id)
+	}
 }
 
 // brokenChunks lists the damaged copies that nobody has replaced yet.
@@ -263,26 +265,21 @@ func (s *Server) brokenChunks() []chunk.ID {
 	return ids
 }
 
-// appeared notes a new copy for the next report.
-func (s *Server) appeared(id chunk.ID) {
-	if f := s.intake.seen.Load(); f != nil {
-		f.add(id)
+// changed records a change of replicas for the next report to each master. disks are those that were searched for the
+// replicas before the change.
+func (s *Server) changed(disks *lookup, change replica.Change, ids ...chunk.ID) {
+	created := change == replica.Created
+	if f := s.intake.seen.Load(); f != nil && created {
+		for _, id := range ids {
+			f.add(id)
+		}
 	}
 	for _, a := range s.agents {
-		a.tell(func(n *news) { n.made = append(n.made, id) }, false)
+		a.tell(func(n *news) { n.changes.Add(change, ids...) }, false)
 	}
-}
-
-// raised notes a copy's new version for the next report.
-func (s *Server) raised(id chunk.ID) {
-	for _, a := range s.agents {
-		a.tell(func(n *news) { n.raised = append(n.raised, id) }, false)
-	}
-}
-
-// removed notes copies that were removed, for masters that did not order it.
-func (s *Server) removed(ids []chunk.ID) {
-	for _, a := range s.agents {
-		a.tell(func(n *news) { n.gone = append(n.gone, ids...) }, false)
+	if created {
+		for _, id := range ids {
+			s.madeBeside(disks, id)
+		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
 )
@@ -44,9 +45,6 @@ type lookup struct {
 }
 
 const hintBits = 8
-
-// errOpening is the answer for a chunk that may be on a disk which does not serve yet.
-var errOpening = status.Errorf(status.Again, "the chunkserver is still opening its disks")
 
 func newShelf() *shelf {
 	s := new(shelf)
@@ -148,19 +146,16 @@ func (s *shelf) find(id chunk.ID) (*disk, segment.Info, error) {
 		}
 	}
 	if opening {
-		return nil, segment.Info{}, errOpening
+		return nil, segment.Info{}, replica.ErrOpening
 	}
 	return nil, segment.Info{}, status.Errorf(status.NoChunk, "chunk %v", id)
 }
 
-// notFound tells whether an error of find means that no disk which serves has the chunk.
-func notFound(err error) bool { return err == errOpening || status.CodeOf(err) == status.NoChunk }
-
 // findAt is find for a copy whose version must be in lo..hi.
 func (s *shelf) findAt(id chunk.ID, lo, hi chunk.Version) (*disk, segment.Info, error) {
 	d, info, err := s.find(id)
-	if err == nil && (info.Version < lo || info.Version > hi) {
-		err = status.Errorf(status.StaleVersion, "chunk %v: version %v here, %v..%v asked for", id, info.Version, lo, hi)
+	if err == nil {
+		err = replica.CheckVersion(id, info.Version, lo, hi)
 	}
 	return d, info, err
 }

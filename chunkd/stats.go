@@ -27,7 +27,7 @@ type Stats struct {
 // Stats tells how the server is; counts are since its start.
 func (s *Server) Stats() Stats {
 	st := Stats{
-		Server: s.shelf.server, Addr: s.Addr().String(), Epoch: s.fence.high.Load(), Disks: s.diskStates(), Queue: s.met.queue.Load(),
+		Server: s.shelf.server, Addr: s.Addr().String(), Epoch: s.fence.Epoch(), Disks: s.diskStates(), Queue: s.met.queue.Load(),
 		Reads: s.met.reads.Load(), Writes: s.met.writes.Load(), Errors: s.met.errors.Load(),
 		ReadBytes: s.met.readBytes.Get(), WriteBytes: s.met.writeBytes.Get(),
 	}

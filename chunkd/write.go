@@ -2,12 +2,12 @@ package chunkd
 
 import (
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
@@ -19,7 +19,7 @@ type writing struct {
 	s     *Server
 	r     *link.Request
 	m     wire.Write
-	note  [noteSize]byte
+	note  [replica.NoteSize]byte
 	begin time.Time
 	disk  *disk
 	size  int  // bytes of data
@@ -123,31 +123,14 @@ func (w *writing) decode() error {
 	if err := w.r.Decode(m); err != nil {
 		return err
 	}
-	bad := func(format string, args ...any) error {
-		return status.Errorf(status.BadMessage, "write to chunk %v: %s", m.Chunk, fmt.Sprintf(format, args...))
+	if err := replica.CheckWrite(m, len(w.r.Data)); err != nil {
+		return err
 	}
-	switch {
-	case m.Chunk == 0 || m.What > wire.WriteTrim || m.Min > m.Version:
-		return bad("what %d, version %v..%v", m.What, m.Min, m.Version)
-	case m.What != wire.WriteTrim && (m.Len == 0 || uint64(m.Off)+uint64(m.Len) > chunk.Size):
-		return bad("%d bytes at %d", m.Len, m.Off)
-	case m.What == wire.WriteTrim && m.Off > chunk.Size:
-		return bad("trim at %d", m.Off)
-	case m.What == wire.WriteData && (uint32(len(w.r.Data)) != m.Len || len(m.Sums) != chunk.Pieces(m.Off, m.Len)):
-		return bad("%d bytes of data with %d checksums for %d bytes at %d", len(w.r.Data), len(m.Sums), m.Len, m.Off)
-	case m.What != wire.WriteData && len(w.r.Data) > 0:
-		return bad("data where none belongs")
-	case m.Note != nil && (m.What != wire.WriteData || !m.Sync):
-		return bad("a note without synced data")
-	}
-	epoch, err := w.s.tokens.mayWrite(m)
+	tok, err := w.s.tokens.open(m.Token, m.Chunk)
 	if err != nil {
 		return err
 	}
-	if epoch > w.s.fence.high.Load() { // signed by a master, so it has begun
-		return w.s.fence.admit(epoch)
-	}
-	return nil
+	return replica.AdmitWrite(w.s.fence, &tok, m)
 }
 
 // errUncached says that the store would have to read before it takes a write.
@@ -162,21 +145,20 @@ func (w *writing) store(more bool) (segment.Ticket, error) {
 	}
 	defer sh.release(m.Chunk)
 	disks := s.shelf.lookup.Load()
-	d, info, err := s.shelf.findAt(m.Chunk, m.Min, m.Version)
-	fresh := false
-	if notFound(err) && m.Create { // also while disks are opened: after a restart the writer sends all again
+	d, info, err := s.shelf.find(m.Chunk)
+	change, err := replica.PlanWrite(m, info.Version, err)
+	if change == replica.Created {
 		if err = s.shelf.mayMake(m.Chunk, m.Version); err == nil {
 			d, err = s.reserved.diskFor(m.Chunk, s.shelf, m.Off == 0 && m.Len < smallChunk)
 		}
-		fresh = true
 	}
-	if err == nil && (fresh || info.Version < m.Version) {
-		err = s.fence.check(m.Epoch)
+	if err == nil {
+		err = change.CheckEpoch(s.fence, m)
 	}
 	if err != nil {
 		return segment.Ticket{}, err
 	}
-	if w.mayDefer && !fresh && !d.store.Cached(m.Chunk) {
+	if w.mayDefer && change != replica.Created && !d.store.Cached(m.Chunk) {
 		return segment.Ticket{}, errUncached
 	}
 	w.disk = d
@@ -184,8 +166,8 @@ func (w *writing) store(more bool) (segment.Ticket, error) {
 		Chunk: m.Chunk, Version: m.Version, What: m.What, Create: m.Create, Off: m.Off, Len: m.Len, Data: w.r.Data, Sums: m.Sums, More: more,
 	}
 	if m.Note != nil {
-		putNote(w.note[:], m.Note)
-		o.Beside = segment.Beside{Chunk: noteOf(m.Chunk), Data: w.note[:]}
+		w.note = replica.EncodeNote(m.Note)
+		o.Beside = segment.Beside{Chunk: replica.NoteOf(m.Chunk), Data: w.note[:]}
 	}
 	if w.r.Room != nil {
 		w.lent, o.Room, o.Done = true, w.r.Room, w.back
@@ -198,22 +180,15 @@ func (w *writing) store(more bool) (segment.Ticket, error) {
 	if err == nil && m.Note != nil {
 		d.notes.met(m.Chunk)
 	}
-	switch {
-	case err != nil:
-	case fresh:
-		s.appeared(m.Chunk)
-		s.madeBeside(disks, m.Chunk)
-	case info.Version < m.Version:
-		s.raised(m.Chunk)
+	if err == nil && change != replica.Unchanged {
+		s.changed(disks, change, m.Chunk)
 	}
 	return t, d.check(err)
 }
 
 // forward sends the write to the next server of the chain.
 func (w *writing) forward() {
-	next := w.m.Chain[0]
-	fwd := w.m
-	fwd.Chain = w.m.Chain[1:]
+	next, fwd := replica.NextHop(&w.m)
 	sent := time.Now()
 	w.hopTime = time.AfterFunc(w.s.cfg.HopTimeout, func() {
 		w.answered(next.Server, wire.WriteReply{}, status.Errorf(status.Timeout, "%s has not answered for %v", next.Addr, w.s.cfg.HopTimeout))
@@ -250,8 +225,7 @@ func (w *writing) answered(next chunk.Server, m wire.WriteReply, err error) {
 		w.s.met.hopFailures.Inc()
 		w.s.doubt(w.m.Chain[0], err)
 		w.s.log.Warn("next server of a chain failed", "server", next, "chunk", w.m.Chunk, "err", err)
-		text := err.Error()
-		w.hop = wire.WriteReply{Failed: next, Code: uint16(status.CodeOf(err)), Detail: text[:min(len(text), 1024)]}
+		w.hop = replica.HopFailure(next, err)
 	}
 	w.step()
 }

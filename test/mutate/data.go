@@ -8,11 +8,13 @@ var data = [][]string{{"./test/sim/data", "-run", "^TestSeeds$"}}
 // choice are the tests of what becomes of a dead writer's copies: few of those clusters come to need it.
 var choice = [][]string{{"./master/reconcile"}}
 
+// rules are the tests of the chunkserver's rules by themselves.
+var rules = [][]string{{"./internal/replica"}}
+
 // restarts are those of masters that begin to lead while files are being written.
 var restarts = [][]string{{"./master", "-run", "Restart|Reconcil|Dead|Lapsed|Lost|BehindTheEnd"}}
 
-// dataMutations break what keeps user data whole, and the same on all mounts. Those in
-// test/sim/data break a model of package chunkd or client in a way in which these may break.
+// dataMutations break what keeps user data whole, and the same on all mounts.
 var dataMutations = []aimed{
 	{mutation{"data-durable-too-early", "what replicas have accepted counts as being on their disks", "client/writeback/file.go",
 		"!w.reached(stamp, durable)", "!w.reached(stamp, accepted)"}, data},
@@ -54,10 +56,16 @@ var dataMutations = []aimed{
 		"	next := m.successor(false)\n	next.Servers.byConn = m.Servers.byConn\n	return next\n"}, slices.Concat(restarts, data)},
 	{mutation{"data-sync-does-not-wait", "a store answers a Sync before the frame is on the disk", "segment/change.go",
 		"	for _, f := range frames {\n", "	for _, f := range frames[:0] {\n"}, data},
-	{mutation{"data-digest-leaves-open", "a copy takes writes after the master has compared it", "chunkd/fence.go",
-		"		s.closed[id] = max(s.closed[id], v)\n", "		_ = v\n"}, [][]string{{"./chunkd", "-run", "Note|Digest|Chain|Lease"}}},
-	{mutation{"data-stale-after-revocation", "a mount keeps what it knew by R", "test/sim/data/file.go",
-		"	if r.Gone&inode.R != 0 {\n		f.forget()\n", "	if r.Gone&inode.R != 0 {\n"}, data},
+	{mutation{"data-digest-leaves-open", "a copy takes writes after the master has compared it", "internal/replica/fence.go",
+		"	f.closed[id] = max(f.closed[id], v)\n", "	_ = v\n"}, [][]string{{"./chunkd", "-run", "Note|Digest|Chain|Lease"}}},
+	{mutation{"data-stale-replica-serves", "a replica that has missed a version takes reads and writes", "internal/replica/access.go",
+		"have < lo || have > hi", "have > hi"}, data},
+	{mutation{"data-new-replica-unreported", "no master learns of a replica that a write creates", "internal/replica/access.go",
+		"		return Created, nil\n", "		return Unchanged, nil\n"}, slices.Concat(data, rules)},
+	{mutation{"data-note-not-raised", "a synced size is lost when a replica is dropped", "internal/replica/notes.go",
+		"return d.SetVersion(NoteOf(m.Chunk), m.Version)", "return nil"}, slices.Concat(data, rules)},
+	{mutation{"data-stale-after-revocation", "a mount keeps what it knew by R", "client/recall.go",
+		"			w.n.dropR()\n", ""}, [][]string{{"./client", "-run", "TestAttributes|TestTwoClients"}}},
 	{mutation{"data-claims-what-is-gone", "a new master gives back what its predecessor may have given to others", "master/sessions.go",
 		"case returning && late:", "case returning && late && false:"}, slices.Concat(restarts, data)},
 	{mutation{"data-same-version-again", "a master gives copies a version that those of its predecessor may have", "master/reconcile/reconcile.go",

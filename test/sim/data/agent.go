@@ -2,36 +2,32 @@ package data
 
 import (
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
-	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
 )
 
 // agent represents a chunkserver at one master, for as long as the process runs.
 type agent struct {
-	s      *server
-	addr   string
-	listen bool // news is collected: a registration is under way or done
-	news   news
+	s       *server
+	addr    string
+	listen  bool // changes are collected: a registration is under way or done
+	changes replica.Changes
 
 	passing bool
 	passed  seed.Cond
 }
 
-// news is what the master does not know yet.
-type news struct {
-	made   []chunk.ID // copies that appeared
-	raised []chunk.ID // copies that have a new version
-	gone   []chunk.ID // copies that were removed by order
-}
+// reportBatch is how many replicas one report has of each kind of change.
+const reportBatch = 1000
 
-// tell notes news for the next report of all agents.
-func (s *server) tell(add func(*news)) {
+// Changed implements replica.Host.
+func (s *server) Changed(change replica.Change, ids ...chunk.ID) {
 	for _, a := range s.agents {
 		if a.listen {
-			add(&a.news)
+			a.changes.Add(change, ids...)
 		}
 	}
 }
@@ -40,7 +36,7 @@ func (s *server) tell(add func(*news)) {
 func (a *agent) run() {
 	for {
 		a.session()
-		a.listen, a.news = false, news{}
+		a.listen, a.changes = false, replica.Changes{}
 		a.s.w.Sleep(a.s.w.Between(20*seed.Ms, 120*seed.Ms))
 	}
 }
@@ -55,7 +51,7 @@ func (a *agent) session() {
 	defer c.Close()
 	var reply wire.RegisterReply
 	if err := s.call(c, &wire.Register{
-		Server: s.h.id, Addr: s.h.addr(), Pid: uint32(s.h.n), Cluster: s.cluster, Epoch: s.high, Disks: s.disks(),
+		Server: s.h.id, Addr: s.h.addr(), Pid: uint32(s.h.n), Cluster: s.cluster, Epoch: s.Epoch(), Disks: s.disks(),
 	}, &reply); err != nil {
 		return
 	}
@@ -65,14 +61,14 @@ func (a *agent) session() {
 		}
 		s.cluster = reply.Cluster
 	}
-	if err := s.admit(reply.Epoch); err != nil && status.CodeOf(err) != status.OldEpoch {
+	if err := replica.AdmitRegistration(s, reply.Epoch); err != nil {
 		s.w.Failf("%s: %v", s.h, err)
 	}
-	a.listen, a.news = true, news{}
+	a.listen, a.changes = true, replica.Changes{}
 	report := wire.Report{Last: true}
 	s.store.Chunks(func(id chunk.ID, info segment.Info) bool {
-		if id&noteBit == 0 {
-			report.Copies = append(report.Copies, wire.Copy{Chunk: id, Version: info.Version, Length: info.Length})
+		if !replica.IsNote(id) {
+			report.Copies = append(report.Copies, replica.Info(info).Copy(id))
 		}
 		return true
 	})
@@ -102,19 +98,12 @@ func (a *agent) pass(c *link.Conn) error {
 		a.passing = false
 		a.passed.Broadcast()
 	}()
-	n := a.news
-	a.news = news{}
-	if len(n.made)+len(n.raised)+len(n.gone) == 0 {
-		return nil
-	}
-	return a.s.call(c, &wire.Report{Copies: a.s.describe(n.made), Raised: a.s.describe(n.raised), Gone: n.gone}, nil)
-}
-
-func (s *server) describe(ids []chunk.ID) (copies []wire.Copy) {
-	for _, id := range ids {
-		if info, ok := s.store.Stat(id); ok {
-			copies = append(copies, wire.Copy{Chunk: id, Version: info.Version, Length: info.Length})
+	changes := a.changes
+	a.changes = replica.Changes{}
+	for r := range changes.Reports(reportBatch, orderDisk{a.s}.Stat) {
+		if err := a.s.call(c, r, nil); err != nil {
+			return err
 		}
 	}
-	return copies
+	return nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine/sim"
+	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
@@ -22,16 +23,14 @@ type serverHost struct {
 	stalled bool // the disk
 }
 
-// server is one process of a chunkserver: package chunkd, after the code of the same names,
-// on the real store. What waits for others there waits in a fiber here.
+// server is one process of a chunkserver: the rules of package replica on the real store. It stands in for the
+// goroutines, locks and connections of package chunkd; what waits there waits in a fiber here.
 type server struct {
 	*process
 	h       *serverHost
 	store   *segment.Manual
 	moving  bool // the disk
-	high    uint64
-	busy    map[chunk.ID]bool          // an order is changing this copy
-	closed  map[chunk.ID]chunk.Version // writes at this version and below are refused
+	fence   replica.Fence
 	peers   map[peerKey]*peer
 	agents  []*agent
 	cluster string
@@ -55,7 +54,7 @@ func (h *serverHost) start() {
 	}
 	s := &server{
 		process: h.newProcess(wire.RoleChunkd), h: h,
-		busy: map[chunk.ID]bool{}, closed: map[chunk.ID]chunk.Version{}, peers: map[peerKey]*peer{},
+		peers: map[peerKey]*peer{},
 	}
 	d := h.disk
 	var err error
@@ -67,7 +66,7 @@ func (h *serverHost) start() {
 	if err != nil {
 		w.Failf("%s: open the store: %v", h, err)
 	}
-	s.high, s.cluster = s.store.Epoch(), s.store.Identity().Cluster
+	s.cluster = s.store.Identity().Cluster
 	s.accept = func(wire.Role) link.Handler { return link.HandlerFunc(s.serve) }
 	h.run = s
 	w.Notef("%s starts with %d chunks", h, s.store.Space().Chunks)
@@ -153,30 +152,27 @@ func (s *server) dispatch(r *link.Request) {
 // mayRead checks a reader's token.
 func (s *server) mayRead(b []byte, id chunk.ID, v chunk.Version) error {
 	tok, err := s.open(b, id)
-	if err == nil && v > tok.Version {
-		err = status.Errorf(status.BadToken, "chunk %v: version %v with a token for %v", id, v, tok.Version)
+	if err != nil {
+		return err
 	}
-	return err
+	return replica.AdmitRead(&tok, v)
 }
 
 func (s *server) open(b []byte, id chunk.ID) (wire.Token, error) {
 	tok, err := wire.OpenToken(key, b)
-	if err == nil && (tok.Chunk != id || s.w.wall().Unix() > tok.Expiry) {
-		err = status.Errorf(status.BadToken, "chunk %v", id)
+	if err != nil {
+		return tok, err
 	}
-	return tok, err
+	return tok, replica.CheckToken(&tok, id, s.w.wall().Unix())
 }
 
-// findAt is what the store says of a copy whose version must be in lo..hi.
-func (s *server) findAt(id chunk.ID, lo, hi chunk.Version) (segment.Info, error) {
-	info, ok := s.store.Stat(id)
-	switch {
-	case !ok:
-		return info, status.Errorf(status.NoChunk, "chunk %v", id)
-	case info.Version < lo || info.Version > hi:
-		return info, status.Errorf(status.StaleVersion, "chunk %v: version %v here, %v..%v asked for", id, info.Version, lo, hi)
+// findAt describes a replica whose version must be in lo..hi.
+func (s *server) findAt(id chunk.ID, lo, hi chunk.Version) (replica.Info, error) {
+	_, info, err := s.Find(id)
+	if err != nil {
+		return info, err
 	}
-	return info, nil
+	return info, replica.CheckVersion(id, info.Version, lo, hi)
 }
 
 // read answers a Read after a while, of which the bytes may be from any moment.
@@ -184,6 +180,9 @@ func (s *server) read(r *link.Request) {
 	var m wire.Read
 	err := r.Decode(&m)
 	r.Free()
+	if err == nil {
+		err = replica.CheckRead(&m)
+	}
 	if err == nil {
 		err = s.mayRead(m.Token, m.Chunk, m.Version)
 	}
@@ -212,7 +211,7 @@ func (s *server) mapRanges(r *link.Request) {
 	if err == nil {
 		err = s.mayRead(m.Token, m.Chunk, m.Version)
 	}
-	var info segment.Info
+	var info replica.Info
 	if err == nil {
 		info, err = s.findAt(m.Chunk, m.Min, m.Version)
 	}
@@ -237,8 +236,8 @@ func (s *server) sync(r *link.Request) {
 	err := r.Decode(&m)
 	r.Free()
 	for _, id := range m.Chunks {
-		if _, ok := s.store.Stat(id); !ok && err == nil {
-			err = status.Errorf(status.NoChunk, "chunk %v", id)
+		if err == nil {
+			_, _, err = s.Find(id)
 		}
 	}
 	if err != nil {

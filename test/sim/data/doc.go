@@ -8,11 +8,18 @@
 //
 // What is real: the loop of package master with all that it knows (master.Manual) on a real
 // changelog (journal.Manual), the segment stores (segment.Manual) on engine/sim, connections but
-// for sockets (link.Manual), and package client/writeback, which decides about written data.
-// What is modelled, after the code of the same name: package chunkd around its stores, and of
-// package client the session, capabilities and reads. Elections, virtual addresses and images are
-// the business of package sim; here a master that dies is replaced by itself, or by the vote of
-// the others.
+// for sockets (link.Manual), the chunkserver's rules and orders (internal/replica), and of the mount the
+// packages that decide about written data, capabilities and locations (client/writeback, client/caps, internal/layout).
+//
+// What is modelled is the code around those that consists of goroutines, locks, timers and sockets:
+//   - Of package chunkd: dispatching requests, joining the answers of disk and chain to a write, the hop timeout,
+//     connections to peers, the loop that registers and beats, and the reads behind a copy or a digest. A server has
+//     one disk, so failing, arriving and duplicate disks are left to the tests of chunkd, as are space reservations,
+//     the write backlog, short-circuit reads and the expiry of notes.
+//   - Of package client: the session, revocations, reads, and the sequences of fsync and truncate.
+//
+// Elections, virtual addresses and images are the business of package sim; here a master that dies is replaced by
+// itself, or by the vote of the others.
 //
 // The goroutines of a process are fibers (seed.Life): each runs until it waits. So the models
 // read like the code that they follow.

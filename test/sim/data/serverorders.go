@@ -1,7 +1,10 @@
 package data
 
 import (
+	"cmp"
+
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
@@ -9,304 +12,200 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// admit refuses an epoch below the highest one seen and makes a higher one durable.
-func (s *server) admit(epoch uint64) error {
-	if epoch > s.high {
-		if err := s.store.SetEpoch(epoch); err != nil {
-			return err
-		}
-		s.high = epoch
-	}
-	return s.check(epoch)
-}
-
-func (s *server) check(epoch uint64) error {
-	if epoch < s.high {
-		return status.Errorf(status.OldEpoch, "epoch %d, when %d has begun", epoch, s.high)
-	}
-	return nil
-}
-
-// serveOrder carries out what a master orders, in a fiber: orders overtake each other.
+// serveOrder has package replica carry out what a master orders, in a fiber: orders overtake each other.
 func (s *server) serveOrder(a *agent, c *link.Conn, r *link.Request) {
-	var m wire.Message
-	var epoch *uint64
-	var do func() (wire.Message, error)
-	none := func(err error) (wire.Message, error) { return nil, err }
-	switch r.Kind {
-	case wire.KindPing:
+	if r.Kind == wire.KindPing {
 		r.Free()
 		r.Reply(nil, nil, nil)
 		return
-	case wire.KindLead:
-		o := new(wire.Lead)
-		m, epoch, do = o, &o.Epoch, func() (wire.Message, error) { return none(a.pass(c)) }
-	case wire.KindDelete:
-		o := new(wire.Delete)
-		m, epoch, do = o, &o.Epoch, func() (wire.Message, error) { return none(s.remove(o.Copies)) }
-	case wire.KindSetVersion:
-		o := new(wire.SetVersion)
-		m, epoch, do = o, &o.Epoch, func() (wire.Message, error) { return none(s.setVersion(o)) }
-	case wire.KindReplicate:
-		o := new(wire.Replicate)
-		m, epoch, do = o, &o.Epoch, func() (wire.Message, error) { return none(s.replicate(o)) }
-	case wire.KindClone:
-		o := new(wire.Clone)
-		m, epoch, do = o, &o.Epoch, func() (wire.Message, error) { return none(s.clone(o)) }
-	case wire.KindDigest:
-		o := new(wire.Digest)
-		m, epoch, do = o, &o.Epoch, func() (wire.Message, error) { return s.digest(o.Chunk) }
-	case wire.KindReadNote:
-		o := new(wire.ReadNote)
-		m, epoch, do = o, &o.Epoch, func() (wire.Message, error) { return s.readNote(o.Chunk) }
-	default:
-		r.Fail(status.Errorf(status.Unsupported, "order of kind %#x", uint16(r.Kind)))
-		return
 	}
-	err := r.Decode(m)
+	o, err := replica.NewOrder(r.Kind)
+	if err == nil {
+		err = r.Decode(o.Message)
+	}
 	r.Free()
 	if err != nil {
 		r.Fail(err)
 		return
 	}
 	s.Go(func() {
-		s.w.Sleep(s.w.Rare(50 * seed.Us))
+		s.yield()
 		for s.h.stalled && !s.w.Calm && r.Kind != wire.KindLead {
 			s.w.Sleep(10 * seed.Ms)
 		}
 		err := c.Err() // those that have not begun when the connection ends are dropped
-		if err == nil {
-			err = s.admit(*epoch)
-		}
 		var reply wire.Message
 		if err == nil {
-			reply, err = do()
+			reply, err = replica.Execute(orderHost{s, a, c}, o)
 		}
 		s.kick()
 		if r.Kind != wire.KindDelete && r.Kind != wire.KindLead {
 			s.w.crisis()
 		}
 		if err != nil {
-			s.w.Notef("%s: order %T %+v failed: %v", s.h, m, m, err)
+			s.w.Notef("%s: order %T %+v failed: %v", s.h, o.Message, o.Message, err)
 			r.Fail(err)
 			return
+		}
+		if r.Kind == wire.KindReadNote {
+			s.w.Notef("%s: order %T %+v: %+v", s.h, o.Message, o.Message, reply)
 		}
 		r.Reply(reply, nil, nil)
 	})
 }
 
-// begin marks a copy as being changed by an order.
-func (s *server) begin(id chunk.ID) error {
-	if s.busy[id] {
-		return status.Errorf(status.Busy, "chunk %v: another order is under way", id)
-	}
-	s.busy[id] = true
-	return nil
+// yield lets other fibers run, as goroutines do while an order waits for the disk.
+func (s *server) yield() { s.w.Sleep(s.w.Rare(50 * seed.Us)) }
+
+func (s *server) Epoch() uint64 { return s.store.Epoch() }
+
+func (s *server) StoreEpoch(epoch uint64) error { return s.store.SetEpoch(epoch) }
+
+// orderHost is the server as the replica.Host of one order. Fibers need no locks.
+type orderHost struct {
+	*server
+	agent *agent
+	conn  *link.Conn
 }
 
-// remove deletes copies whose version is at most the one in the list.
-func (s *server) remove(copies []wire.Copy) error {
-	var ids []chunk.ID
-	var first error
-	for _, k := range copies {
-		info, ok := s.store.Stat(k.Chunk)
-		if !ok || info.Version > k.Version {
-			continue
-		}
-		if err := s.begin(k.Chunk); err != nil {
-			first = err
-			continue
-		}
-		ids = append(ids, k.Chunk)
-	}
-	s.w.Sleep(s.w.Rare(50 * seed.Us))
-	err := s.store.Delete(ids)
-	for _, id := range ids {
-		delete(s.closed, id)
-		delete(s.busy, id)
-	}
-	if err != nil {
-		return err
-	}
-	if len(ids) > 0 {
-		s.tell(func(n *news) { n.gone = append(n.gone, ids...) })
-	}
-	return first
+func (h orderHost) Lock(chunk.ID) *replica.Fence      { return &h.fence }
+func (h orderHost) Unlock(chunk.ID)                   {}
+func (h orderHost) ChooseDisk() (replica.Disk, error) { return orderDisk{h.server}, nil }
+func (h orderHost) Report() error                     { return h.agent.pass(h.conn) }
+
+func (h orderHost) EachDisk(chunks map[replica.Disk][]chunk.ID, do func(replica.Disk, []chunk.ID) error) error {
+	d := orderDisk{h.server}
+	return do(d, chunks[d])
 }
 
-// setVersion raises a copy's version. A copy that has it already is a repeated order.
-func (s *server) setVersion(m *wire.SetVersion) error {
-	info, ok := s.store.Stat(m.Chunk)
-	switch {
-	case s.busy[m.Chunk]:
-		return s.begin(m.Chunk)
-	case !ok:
-		return status.Errorf(status.NoChunk, "chunk %v", m.Chunk)
-	case info.Version != m.Version && (info.Version < m.Min || info.Version > m.Max):
-		return status.Errorf(status.StaleVersion, "chunk %v: version %v here, %v..%v asked for", m.Chunk, info.Version, m.Min, m.Max)
-	}
-	s.busy[m.Chunk] = true
-	defer delete(s.busy, m.Chunk)
-	s.w.Sleep(s.w.Rare(50 * seed.Us))
-	if err := s.carryNote(m); err != nil {
-		return err
-	}
-	if info.Version == m.Version {
-		return s.store.Sync([]chunk.ID{m.Chunk})
-	}
-	if err := s.store.SetVersion(m.Chunk, m.Version); err != nil {
-		return err
-	}
-	delete(s.closed, m.Chunk)
-	s.tell(func(n *news) { n.raised = append(n.raised, m.Chunk) })
-	return nil
-}
-
-// clone makes a copy of a chunk that shares the bytes of another one. Repeated orders change nothing.
-func (s *server) clone(m *wire.Clone) error {
-	if err := s.begin(m.To); err != nil {
-		return err
-	}
-	defer delete(s.busy, m.To)
-	_, there := s.store.Stat(m.To)
-	if _, ok := s.store.Stat(m.To | noteBit); ok && !there {
-		if err := s.store.Delete([]chunk.ID{m.To | noteBit}); err != nil {
-			return err
-		}
-	}
-	s.w.Sleep(s.w.Rare(50 * seed.Us))
-	if err := s.store.Clone(m.From, m.Version, m.To, m.ToVersion); err != nil || there {
-		return err
-	}
-	delete(s.closed, m.To)
-	s.tell(func(n *news) { n.made = append(n.made, m.To) })
-	return nil
-}
-
-// still makes a copy durable, with what else is named. It takes no more writes at its present version.
-func (s *server) still(id chunk.ID, more ...chunk.ID) (info segment.Info, err error) {
-	info, ok := s.store.Stat(id)
+// Find implements replica.Host.
+func (s *server) Find(id chunk.ID) (replica.Disk, replica.Info, error) {
+	d := orderDisk{s}
+	info, ok := d.Stat(id)
 	if !ok {
-		return info, status.Errorf(status.NoChunk, "chunk %v", id)
+		return nil, info, status.Errorf(status.NoChunk, "chunk %v", id)
 	}
-	s.closed[id] = max(s.closed[id], info.Version)
-	s.w.Sleep(s.w.Rare(50 * seed.Us))
-	if err := s.store.Sync(append(more, id)); err != nil {
-		return info, err
-	}
-	if info, ok = s.store.Stat(id); !ok {
-		return info, status.Errorf(status.NoChunk, "chunk %v", id)
-	}
-	return info, nil
+	return d, info, nil
 }
 
-// digest makes the DigestReply of a copy.
-func (s *server) digest(id chunk.ID) (wire.Message, error) {
-	info, err := s.still(id)
+// orderDisk is the server's store as a replica.Disk.
+type orderDisk struct{ *server }
+
+func (d orderDisk) Stat(id chunk.ID) (replica.Info, bool) {
+	info, ok := d.store.Stat(id)
+	return replica.Info(info), ok
+}
+
+func (d orderDisk) Sync(ids []chunk.ID) error {
+	d.yield()
+	return d.store.Sync(ids)
+}
+
+func (d orderDisk) SetVersion(id chunk.ID, v chunk.Version) error {
+	d.yield()
+	return d.store.SetVersion(id, v)
+}
+
+func (d orderDisk) Delete(ids []chunk.ID) error {
+	d.yield()
+	return d.store.Delete(ids)
+}
+
+func (d orderDisk) Clone(m *wire.Clone) error {
+	d.yield()
+	return d.store.Clone(m.From, m.Version, m.To, m.ToVersion)
+}
+
+func (d orderDisk) Read(id chunk.ID, v chunk.Version, p []byte) error {
+	_, err := d.store.Read(id, v, v, 0, p, nil)
+	return err
+}
+
+// Checksums skips holes, of which the simulation's chunks mostly consist.
+func (d orderDisk) Checksums(id chunk.ID, info replica.Info) (sums []uint32, err error) {
+	ranges, err := d.store.Map(id)
 	if err != nil {
 		return nil, err
 	}
-	reply := &wire.DigestReply{Version: info.Version, Length: info.Length, Writes: info.Writes}
-	ranges, err := s.store.Map(id)
-	if err != nil {
-		return nil, err
-	}
-	buf := make([]byte, digestBlock)
-	for off := uint32(0); off < info.Length; off += digestBlock {
-		b := buf[:min(digestBlock, info.Length-off)]
+	buf := make([]byte, replica.DigestBlock)
+	for off := uint32(0); off < info.Length; off += replica.DigestBlock {
+		b := buf[:min(replica.DigestBlock, info.Length-off)]
 		for len(ranges) > 0 && ranges[0].Off+ranges[0].Len <= off {
 			ranges = ranges[1:]
 		}
 		switch {
-		case len(ranges) > 0 && ranges[0].Off < off+digestBlock:
-			if _, err := s.store.Read(id, info.Version, info.Version, off, b, nil); err != nil {
+		case len(ranges) > 0 && ranges[0].Off < off+replica.DigestBlock:
+			if _, err := d.store.Read(id, info.Version, info.Version, off, b, nil); err != nil {
 				return nil, err
 			}
-			reply.Blocks = append(reply.Blocks, chunk.Sum(b))
-		case len(b) == digestBlock:
-			reply.Blocks = append(reply.Blocks, emptyBlock)
+			sums = append(sums, chunk.Sum(b))
+		case len(b) == replica.DigestBlock:
+			sums = append(sums, emptyBlock)
 		default:
-			reply.Blocks = append(reply.Blocks, chunk.Sum(make([]byte, len(b))))
+			sums = append(sums, chunk.Sum(make([]byte, len(b))))
 		}
 	}
-	return reply, nil
+	return sums, nil
 }
 
-// digestBlock is the unit of DigestReply.Blocks in bytes.
-const digestBlock = 64 << 10
+// emptyBlock is the checksum of a block that is a hole.
+var emptyBlock = chunk.Sum(make([]byte, replica.DigestBlock))
 
-// emptyBlock is the checksum of one that is a hole: most are.
-var emptyBlock = chunk.Sum(make([]byte, digestBlock))
-
-// replicate makes a copy of a chunk from other servers.
-func (s *server) replicate(m *wire.Replicate) error {
-	id := m.Loc.Chunk
-	if info, ok := s.store.Stat(id); ok && info.Version > m.Version {
-		return status.Errorf(status.StaleVersion, "chunk %v: version %v here, the copy would be %v", id, info.Version, m.Version)
-	}
-	if err := s.begin(id); err != nil {
-		return err
-	}
-	defer delete(s.busy, id)
-	imp, err := s.store.Begin(id, m.Version)
+func (d orderDisk) Import(m *wire.Replicate) error {
+	imp, err := d.store.Begin(m.Loc.Chunk, m.Version)
 	if err != nil {
 		return err
 	}
 	defer imp.Abort()
-	if err := s.fetch(&m.Loc, imp); err != nil {
+	if err := d.fetch(&m.Loc, imp); err != nil {
 		return err
 	}
 	if err := imp.Commit(); err != nil {
 		return err
 	}
-	delete(s.closed, id)
-	s.tell(func(n *news) { n.made = append(n.made, id) })
-	s.w.Notef("%s: has copied chunk %v, version %v, from %v", s.h, id, m.Version, m.Loc.Replicas)
-	s.w.stats.Copies++
+	d.w.Notef("%s: has copied chunk %v, version %v, from %v", d.h, m.Loc.Chunk, m.Version, m.Loc.Replicas)
+	d.w.stats.Copies++
 	return nil
 }
 
-// fetch reads all data of a chunk into imp.
+// fetch reads all data of a chunk into imp, one block at a time.
 func (s *server) fetch(loc *wire.ChunkLoc, imp *segment.Import) error {
-	tok := wire.Token{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Epoch: s.high, Expiry: s.w.wall().Unix() + 600}
+	tok := replica.CopyToken(loc.Chunk, loc.Min, loc.Version, s.Epoch(), s.w.wall().Unix())
 	token := tok.Sign(key)
-	var ranges wire.MapReply
-	err := s.each(loc, func(c *link.Conn) error {
-		return s.call(c, &wire.Map{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Token: token}, &ranges)
-	})
-	for _, g := range ranges.Ranges {
-		for g.Len > 0 && err == nil {
-			n := min(g.Len, 64<<10)
-			err = s.each(loc, func(c *link.Conn) error {
-				var reply wire.ReadReply
-				b, err := s.callData(c, &wire.Read{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Off: g.Off, Len: n, Token: token}, &reply)
-				if err != nil {
-					return err
-				}
-				return imp.Write(g.Off, b, reply.Sums)
-			})
-			g.Off, g.Len = g.Off+n, g.Len-n
+	var mapped wire.MapReply
+	err := s.trySources(loc, func(c *link.Conn) error {
+		req := &wire.Map{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Token: token}
+		if err := s.call(c, req, &mapped); err != nil {
+			return err
 		}
+		return replica.CheckRanges(mapped.Ranges)
+	})
+	for g := range replica.Blocks(mapped.Ranges, 64<<10) {
+		if err != nil {
+			break
+		}
+		err = s.trySources(loc, func(c *link.Conn) error {
+			var reply wire.ReadReply
+			req := &wire.Read{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Off: g.Off, Len: g.Len, Token: token}
+			b, err := s.callData(c, req, &reply)
+			if err = cmp.Or(err, replica.CheckBlock(g, len(b), reply.Sums)); err != nil {
+				return err
+			}
+			return imp.Write(g.Off, b, reply.Sums)
+		})
 	}
 	return err
 }
 
-// each asks the servers that have the chunk one after the other until ask succeeds.
-func (s *server) each(loc *wire.ChunkLoc, ask func(*link.Conn) error) error {
-	err := error(status.Errorf(status.NoChunk, "no other server to copy from"))
-	for _, r := range loc.Replicas {
-		if r.Server == s.h.id {
-			continue
-		}
+// trySources is replica.TrySources with a connection to each source.
+func (s *server) trySources(loc *wire.ChunkLoc, ask func(*link.Conn) error) error {
+	return replica.TrySources(loc, s.h.id, 0, func(r wire.Replica) (err error) {
 		p := s.peer(r, 100)
 		if p.conn == nil || p.conn.Err() != nil {
 			if p.conn, err = s.dial(r.Addr, nil); err != nil {
-				continue
+				return err
 			}
 		}
-		if err = ask(p.conn); err == nil {
-			return nil
-		}
-	}
-	return err
+		return ask(p.conn)
+	})
 }

@@ -2,6 +2,7 @@ package data
 
 import (
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
@@ -46,44 +47,25 @@ func (w *writing) decode() error {
 	if err := w.r.Decode(m); err != nil {
 		return err
 	}
-	tok, err := s.open(m.Token, m.Chunk)
-	switch {
-	case err != nil:
+	if err := replica.CheckWrite(m, len(w.r.Data)); err != nil {
 		return err
-	case !tok.Write || tok.Version != m.Version || m.Min < tok.Min:
-		return status.Errorf(status.BadToken, "chunk %v: write of version %v..%v with a token for %v..%v", m.Chunk, m.Min, m.Version, tok.Min, tok.Version)
-	case tok.Epoch > s.high:
-		return s.admit(tok.Epoch)
 	}
-	return nil
-}
-
-// writable tells whether a write at version v may go on.
-func (s *server) writable(id chunk.ID, v chunk.Version) error {
-	if s.busy[id] {
-		return status.Errorf(status.StaleVersion, "chunk %v: an order of the master is changing it", id)
+	tok, err := s.open(m.Token, m.Chunk)
+	if err != nil {
+		return err
 	}
-	if c, ok := s.closed[id]; ok {
-		if v <= c {
-			return status.Errorf(status.NoLease, "chunk %v: the lease on version %v has ended", id, v)
-		}
-		delete(s.closed, id)
-	}
-	return nil
+	return replica.AdmitWrite(s, &tok, m)
 }
 
 func (w *writing) store() (segment.Ticket, error) {
 	m, s := &w.m, w.s
-	if err := s.writable(m.Chunk, m.Version); err != nil {
+	if err := s.fence.Writable(m.Chunk, m.Version); err != nil {
 		return segment.Ticket{}, err
 	}
-	info, err := s.findAt(m.Chunk, m.Min, m.Version)
-	fresh := status.CodeOf(err) == status.NoChunk && m.Create
-	if fresh {
-		err = nil
-	}
-	if err == nil && (fresh || info.Version < m.Version) {
-		err = s.check(m.Epoch)
+	_, info, err := s.Find(m.Chunk)
+	change, err := replica.PlanWrite(m, info.Version, err)
+	if err == nil {
+		err = change.CheckEpoch(s, m)
 	}
 	if err != nil {
 		return segment.Ticket{}, err
@@ -92,24 +74,20 @@ func (w *writing) store() (segment.Ticket, error) {
 		Chunk: m.Chunk, Version: m.Version, What: m.What, Create: m.Create, Off: m.Off, Len: m.Len, Data: w.r.Data, Sums: m.Sums,
 	}
 	if m.Note != nil {
-		o.Beside = beside(m.Chunk, m.Note)
+		note := replica.EncodeNote(m.Note)
+		o.Beside = segment.Beside{Chunk: replica.NoteOf(m.Chunk), Data: note[:]}
 	}
 	t, err := s.store.Write(o)
-	switch {
-	case err != nil:
-	case fresh:
-		s.tell(func(n *news) { n.made = append(n.made, m.Chunk) })
-	case info.Version < m.Version:
-		s.tell(func(n *news) { n.raised = append(n.raised, m.Chunk) })
+	if err == nil {
+		s.Changed(change, m.Chunk)
 	}
 	return t, err
 }
 
 // forward sends the write to the next server of the chain.
 func (w *writing) forward() {
-	next, s := w.m.Chain[0], w.s
-	fwd := w.m
-	fwd.Chain = w.m.Chain[1:]
+	s := w.s
+	next, fwd := replica.NextHop(&w.m)
 	s.After(hopTimeout, func() { w.answered(next.Server, wire.WriteReply{}, status.Errorf(status.Timeout, "%s", next.Addr)) })
 	s.peer(next, len(fwd.Chain)).do(func(c *link.Conn, err error) {
 		if err != nil {
@@ -132,7 +110,7 @@ func (w *writing) answered(next chunk.Server, m wire.WriteReply, err error) {
 	}
 	w.hopSeen, w.hop = true, m
 	if err != nil {
-		w.hop = wire.WriteReply{Failed: next, Code: uint16(status.CodeOf(err)), Detail: err.Error()}
+		w.hop = replica.HopFailure(next, err)
 	}
 	w.step()
 }

@@ -1,0 +1,67 @@
+package replica
+
+import (
+	"encoding/binary"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/wire"
+)
+
+// A note (wire.Note) is the size and mtime that a mount piggybacks on a write. It is stored as a tiny chunk of its own
+// on the disk of its chunk, in the same frame as the write. So cleaning, checksums, checkpoints and recovery treat it
+// like any other chunk, and versions without notes see a replica of an unknown chunk. Its version is the one that the
+// chunk had at that write. It is never reported as a replica.
+//
+// Its bytes: size (8), mtime (8, signed, ns since 1970), little-endian.
+
+const (
+	// NoteBit marks the ID of a note. Masters assign no ID that has it.
+	NoteBit = 1 << 63
+	// NoteSize is the length of a stored note, in bytes.
+	NoteSize = 16
+)
+
+// NoteOf is the ID under which the note of a chunk is stored.
+func NoteOf(id chunk.ID) chunk.ID { return id | NoteBit }
+
+// IsNote reports whether an ID is that of a note.
+func IsNote(id chunk.ID) bool { return id&NoteBit != 0 }
+
+// EncodeNote returns the stored form of a note.
+func EncodeNote(n *wire.Note) (b [NoteSize]byte) {
+	binary.LittleEndian.PutUint64(b[:], n.Size)
+	binary.LittleEndian.PutUint64(b[8:], uint64(n.Mtime))
+	return b
+}
+
+// readNote returns the note of a replica, and closes its lease.
+func readNote(h Host, id chunk.ID) (wire.Message, error) {
+	d, info, err := closeLease(h, id, NoteOf(id))
+	if err != nil {
+		return nil, err
+	}
+	reply := &wire.NoteReply{Version: info.Version}
+	note, ok := d.Stat(NoteOf(id))
+	if !ok {
+		return reply, nil
+	}
+	var b [NoteSize]byte
+	if err := d.Read(NoteOf(id), note.Version, b[:]); err != nil {
+		return nil, err
+	}
+	reply.Noted = note.Version
+	reply.Note = wire.Note{Size: binary.LittleEndian.Uint64(b[:]), Mtime: int64(binary.LittleEndian.Uint64(b[8:]))}
+	return reply, nil
+}
+
+// raiseNote raises a note with its replica when the lease goes on without a failed replica: what the writer has synced
+// must count as before. A note of the lease has the version just below the new one; one from before the lease is older.
+// A master that skips versions says with Max that all from Min on belong to the lease.
+func raiseNote(d Disk, m *wire.SetVersion) error {
+	note, ok := d.Stat(NoteOf(m.Chunk))
+	ofLease := note.Version+1 == m.Version || m.Max+1 == m.Version && note.Version >= m.Min
+	if !ok || m.Min == m.Version || !ofLease {
+		return nil
+	}
+	return d.SetVersion(NoteOf(m.Chunk), m.Version)
+}

@@ -1,0 +1,246 @@
+package replica
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// Order is a request of a master.
+type Order struct {
+	// Message is where the caller decodes the request.
+	Message wire.Message
+	// Bulk marks an order that reads or writes a whole chunk. It must not hold up the others.
+	Bulk bool
+
+	epoch *uint64
+	run   func(Host) (wire.Message, error)
+}
+
+// NewOrder returns an empty order of a kind.
+func NewOrder(k wire.Kind) (Order, error) {
+	switch k {
+	case wire.KindLead:
+		m := new(wire.Lead)
+		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { return nil, h.Report() }}, nil
+	case wire.KindDelete:
+		m := new(wire.Delete)
+		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { return nil, remove(h, m.Copies) }}, nil
+	case wire.KindSetVersion:
+		m := new(wire.SetVersion)
+		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { return nil, setVersion(h, m) }}, nil
+	case wire.KindClone:
+		m := new(wire.Clone)
+		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { return nil, clone(h, m) }}, nil
+	case wire.KindReplicate:
+		m := new(wire.Replicate)
+		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return nil, replicate(h, m) }}, nil
+	case wire.KindDigest:
+		m := new(wire.Digest)
+		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return digest(h, m.Chunk) }}, nil
+	case wire.KindReadNote:
+		m := new(wire.ReadNote)
+		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { return readNote(h, m.Chunk) }}, nil
+	}
+	return Order{}, status.Errorf(status.Unsupported, "order of kind %#x", uint16(k))
+}
+
+// Execute carries out a decoded order, unless its epoch is over. The reply may be nil.
+func Execute(h Host, o Order) (wire.Message, error) {
+	if err := Admit(h, *o.epoch); err != nil {
+		return nil, err
+	}
+	return o.run(h)
+}
+
+// begin reserves a replica for an order until end, if check agrees.
+func begin(h Host, id chunk.ID, check func() error) error {
+	f := h.Lock(id)
+	defer h.Unlock(id)
+	return f.Begin(id, check)
+}
+
+func end(h Host, id chunk.ID) {
+	h.Lock(id).End(id)
+	h.Unlock(id)
+}
+
+func reopen(h Host, id chunk.ID) {
+	h.Lock(id).Reopen(id)
+	h.Unlock(id)
+}
+
+// findAt is Host.Find for a replica of exactly one version.
+func findAt(h Host, id chunk.ID, v chunk.Version) (Disk, error) {
+	d, info, err := h.Find(id)
+	if err != nil {
+		return nil, err
+	}
+	return d, CheckVersion(id, info.Version, v, v)
+}
+
+// remove deletes the replicas whose version is at most the listed one, with their notes. A replica that is absent or
+// newer is no error.
+func remove(h Host, copies []wire.Copy) error {
+	var first error
+	byDisk := make(map[Disk][]chunk.ID)
+	begun := make([]chunk.ID, 0, len(copies))
+	for _, k := range copies {
+		err := begin(h, k.Chunk, func() error {
+			d, info, err := h.Find(k.Chunk)
+			if err != nil {
+				return err
+			}
+			if info.Version > k.Version {
+				return status.StaleVersion
+			}
+			byDisk[d] = append(byDisk[d], k.Chunk, NoteOf(k.Chunk))
+			return nil
+		})
+		switch {
+		case err == nil:
+			begun = append(begun, k.Chunk)
+		case NotFound(err): // a disk that is still being opened will report what it has
+		case !errors.Is(err, status.StaleVersion):
+			first = cmp.Or(first, err)
+		}
+	}
+	err := h.EachDisk(byDisk, Disk.Delete)
+	if err == nil && len(begun) > 0 {
+		h.Changed(Deleted, begun...)
+	}
+	for _, id := range begun {
+		if err == nil {
+			reopen(h, id)
+		}
+		end(h, id)
+	}
+	return cmp.Or(first, err)
+}
+
+// setVersion raises the version of a replica. A replica that has the version already means a repeated order.
+func setVersion(h Host, m *wire.SetVersion) error {
+	if m.Min > m.Max || m.Version < m.Max {
+		return status.Errorf(status.BadMessage, "chunk %v: version %v..%v to %v", m.Chunk, m.Min, m.Max, m.Version)
+	}
+	var d Disk
+	var info Info
+	err := begin(h, m.Chunk, func() (err error) {
+		if d, info, err = h.Find(m.Chunk); err != nil || info.Version == m.Version {
+			return err
+		}
+		return CheckVersion(m.Chunk, info.Version, m.Min, m.Max)
+	})
+	if err != nil {
+		return err
+	}
+	defer end(h, m.Chunk)
+	if err := raiseNote(d, m); err != nil {
+		return err
+	}
+	if info.Version == m.Version {
+		return d.Sync([]chunk.ID{m.Chunk})
+	}
+	if err := d.SetVersion(m.Chunk, m.Version); err != nil {
+		return err
+	}
+	reopen(h, m.Chunk)
+	h.Changed(Raised, m.Chunk)
+	return nil
+}
+
+// clone creates a replica, without a note, that shares the bytes of another one. A target that has the version already
+// means a repeated order, and may have been written since.
+func clone(h Host, m *wire.Clone) error {
+	var d Disk
+	exists := false
+	err := begin(h, m.To, func() (err error) {
+		if d, err = findAt(h, m.To, m.ToVersion); !NotFound(err) {
+			exists = err == nil
+			return err
+		}
+		d, err = findAt(h, m.From, m.Version)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	defer end(h, m.To)
+	if exists {
+		return d.Sync([]chunk.ID{m.To})
+	}
+	if _, ok := d.Stat(NoteOf(m.To)); ok {
+		if err := d.Delete([]chunk.ID{NoteOf(m.To)}); err != nil {
+			return err
+		}
+	}
+	if err := d.Clone(m); err != nil {
+		return err
+	}
+	reopen(h, m.To)
+	h.Changed(Created, m.To)
+	return nil
+}
+
+// replicate copies a chunk from other servers, unless the replica here is newer.
+func replicate(h Host, m *wire.Replicate) error {
+	id := m.Loc.Chunk
+	var d Disk
+	err := begin(h, id, func() (err error) {
+		var info Info
+		if d, info, err = h.Find(id); err != nil { // else its disk replaces the old replica in one step
+			d, err = h.ChooseDisk()
+		} else if info.Version > m.Version {
+			err = status.Errorf(status.StaleVersion,
+				"chunk %v: version %v here, the copy would be %v", id, info.Version, m.Version)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	defer end(h, id)
+	if err := d.Import(m); err != nil {
+		return err
+	}
+	reopen(h, id)
+	h.Changed(Created, id)
+	return nil
+}
+
+// digest describes what a replica has on disk, and closes its lease.
+func digest(h Host, id chunk.ID) (wire.Message, error) {
+	d, info, err := closeLease(h, id)
+	if err != nil {
+		return nil, err
+	}
+	sums, err := d.Checksums(id, info)
+	if err != nil {
+		return nil, err
+	}
+	return &wire.DigestReply{Version: info.Version, Length: info.Length, Writes: info.Writes, Blocks: sums}, nil
+}
+
+// closeLease refuses further writes at the replica's version, and makes it durable together with the chunks in more.
+func closeLease(h Host, id chunk.ID, more ...chunk.ID) (Disk, Info, error) {
+	f := h.Lock(id)
+	d, info, err := h.Find(id)
+	if err == nil {
+		f.Close(id, info.Version)
+	}
+	h.Unlock(id)
+	if err != nil {
+		return nil, info, err
+	}
+	if err := d.Sync(append(more, id)); err != nil {
+		return nil, info, err
+	}
+	info, ok := d.Stat(id)
+	if !ok {
+		return nil, info, status.Errorf(status.NoChunk, "chunk %v", id)
+	}
+	return d, info, nil
+}
