@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/activity"
+	"github.com/varvefs/varve/master/internal/history"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -39,11 +40,13 @@ func (l *loop) askTop(q *request, _ []byte) {
 	for _, c := range l.chunks.Servers.Sorted() {
 		if c.Connected {
 			b := &c.Beat
-			servers = append(servers, wire.TopEntry{Name: c.Addr, Ops: b.ReadOps + b.WriteOps, Read: b.ReadBytes, Written: b.WriteBytes})
+			servers = append(servers, wire.TopEntry{
+				Name: c.Addr, Ops: b.ReadOps + b.WriteOps, Read: b.ReadBytes, Written: b.WriteBytes,
+			})
 		}
 	}
 	now, in := l.now, l.in
-	l.exit.background.Go(func() { // thousands of mounts tell of fifty files each
+	l.exit.background.Go(func() { // thousands of mounts report fifty files each
 		top := activity.Rank(mounts, servers, now)
 		in.post(func(l *loop) {
 			for i := range top.Users {
@@ -58,4 +61,15 @@ func (l *loop) askTop(q *request, _ []byte) {
 			l.answer(q, top, nil)
 		})
 	})
+}
+
+// askPast answers wire.AskPast, whether this master leads or not.
+func (l *loop) askPast(q *request, text []byte) {
+	var args history.SyncArgs
+	if err := decodeArgs(text, &args); err != nil {
+		l.refuse(q, err)
+		return
+	}
+	h := l.history
+	l.answerLater(q, func() (any, error) { return h.Sync(args) })
 }

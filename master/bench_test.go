@@ -100,7 +100,7 @@ func BenchmarkHistory(b *testing.B) {
 		}
 		b.Run(fmt.Sprintf("loop/servers=%d", servers), func(b *testing.B) {
 			for b.Loop() {
-				l.sample(&figures{}, 0, true)
+				l.sample(&figures{}, 0)
 			}
 		})
 	}

@@ -34,7 +34,7 @@
 // say what they hold when they come back, and a master that begins to lead waits
 // for them as long as they could rely on it (grace.go).
 //
-// Figures of the past are no part of it either: each master keeps them in a file of its own (history.go), and
+// Neither are the time series: each master keeps them in a file of its own (internal/history), and
 // fetches from the others what it lacks. A goroutine beside the loop owns them.
 //
 // # Locks

@@ -74,10 +74,9 @@ type loop struct {
 	trash     *trashkeeper.Keeper
 	chunks    *chunks.Manager // replaced whenever this master begins or ceases to lead
 
-	failover *wire.FailoverStatus // how this master came to lead; nil: it does not, or alone
-	relay    *relay.Relay         // has the status of the last leader
-	history  *history.Recorder    // nil where the loop is driven by hand
-	load     activity.Meter
+	relay   *relay.Relay      // has the status of the last leader
+	history *history.Recorder // nil where the loop is driven by hand
+	load    activity.Meter
 
 	published published
 	exit      exit

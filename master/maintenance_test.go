@@ -12,6 +12,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
+const inMaintenance = "a chunkserver is in maintenance"
+
 // secondsOf is a maintenance that lasts longer than any test.
 const secondsOf = 3600
 

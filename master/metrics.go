@@ -46,6 +46,8 @@ type meters struct {
 	takeoverSeconds  *metrics.Histogram // from asking for votes to serving
 	trashGivenUp     *metrics.Counter   // names
 	figures          atomic.Pointer[figures]
+
+	failover *wire.FailoverStatus // how this master last came to lead; nil: alone, or never. For the loop only
 }
 
 // figures are what the gauges show.

@@ -1,11 +1,9 @@
 package master
 
 import (
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
-	"unicode/utf8"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/state"
@@ -19,16 +17,6 @@ func advised(s *wire.Status, kind string) (wire.Problem, bool) {
 		return wire.Problem{}, false
 	}
 	return s.Advice[i], true
-}
-
-// TestQuoted: a shell takes a quoted word for what it is.
-func TestQuoted(t *testing.T) {
-	for _, word := range []string{"", "plain-1.0:/x", "two words", "it's", `a"b$(id)\`, "line\nbreak", "*", "~", "ä;b&c", "M\xfc'ller"} {
-		out, err := exec.CommandContext(t.Context(), "sh", "-c", "printf %s "+quoted(word)).Output()
-		if err != nil || string(out) != word || !utf8.ValidString(quoted(word)) {
-			t.Errorf("%q became %q (%v)", word, out, err)
-		}
-	}
 }
 
 // TestAdvice follows a cluster from good to lost and back: each problem has its level and its remedy.
@@ -55,14 +43,6 @@ func TestAdvice(t *testing.T) {
 	}
 	if d := s.Servers[0].Disks; len(d) != 1 || d[0].State != wire.DiskOffline {
 		t.Errorf("its disks: %+v", d)
-	}
-	long := s.Servers[0]
-	long.Seen = 3601
-	if p := serverDown(&long, s.Servers); p.Command != "varve server forget "+down.Server {
-		t.Errorf("after an hour: %+v", p)
-	}
-	if p := serverDown(&s.Servers[0], []wire.ServerStatus{{Addr: long.Addr, State: "up"}}); !strings.Contains(p.Remedy, "not mounted") || p.Command == "" {
-		t.Errorf("with another one at its address: %+v", p)
 	}
 	if under, _ := advised(s, "under-goal"); under.Level != wire.LevelRisk || s.Advice[0].Level != wire.LevelRisk {
 		t.Errorf("one copy left: %+v", s.Advice)
@@ -100,13 +80,5 @@ func TestQuotaProblemIsForPeople(t *testing.T) {
 	problem(t, m, "The quota of user anna is used up: length 5.0 GiB of 4.0 GiB.")
 	if q := m.Status().Quotas.Worst[0]; q.Name != "anna" {
 		t.Errorf("%+v", q)
-	}
-}
-
-func TestLateScrubberIsAProblem(t *testing.T) {
-	var f findings
-	f.server(&wire.ServerStatus{State: "up", Disks: []wire.DiskStatus{{State: "ok"}, {State: "ok", Path: "/b", Error: wire.ScrubLate + " by 20h0m0s"}}}, nil)
-	if len(f.problems) != 1 || f.problems[0].Kind != "disk-scrub-late" || f.problems[0].Disk != "/b" {
-		t.Errorf("problems %+v", f.problems)
 	}
 }

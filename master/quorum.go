@@ -173,3 +173,42 @@ func (l *loop) masters() []string {
 	}
 	return list
 }
+
+// leaderAddr is where another master that leads serves tools; "" if none is known.
+func (l *loop) leaderAddr() string {
+	if l.net == nil {
+		return ""
+	}
+	leader := l.log.Status().Leader
+	for _, b := range l.net.Beats() {
+		if b.ID == leader && b.What == wire.VoterMaster {
+			return b.Clients
+		}
+	}
+	return ""
+}
+
+// holdsVIP reports whether this host has the virtual addresses.
+func (l *loop) holdsVIP() bool {
+	e := l.published.elections.Load()
+	return e != nil && (*e).Holds()
+}
+
+// mastersHave reports whether every master has some features. Until then nothing is logged that needs them: a master
+// of an older version could not go on.
+func (l *loop) mastersHave(f wire.Features) bool { return l.masterFeatures().Has(f) }
+
+// masterFeatures are the features that every master is known to have that may come to lead.
+func (l *loop) masterFeatures() wire.Features {
+	all := wire.Supported
+	if l.net == nil {
+		return all
+	}
+	members := l.log.Members()
+	for _, b := range l.net.Beats() {
+		if _, member := members.Find(b.ID); b.What != wire.VoterMetalogger && (member || len(members.List) == 0) {
+			all &= b.Features
+		}
+	}
+	return all
+}

@@ -3,6 +3,7 @@ package master
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -488,4 +489,17 @@ func (l *loop) askEndSession(q *request, text []byte) {
 		return
 	}
 	l.closeSession(s, "an operator says that it is gone", func(err error) { l.answer(q, &args, err) })
+}
+
+// sessionNamed finds a session by its number.
+func (l *loop) sessionNamed(text string) (*session, error) {
+	id, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		return nil, status.Errorf(status.Invalid, "session %q: 'varve status --json' has their numbers", text)
+	}
+	s := l.sessions[id]
+	if s == nil {
+		return nil, status.Errorf(status.Stale, "there is no session %d", id)
+	}
+	return s, nil
 }

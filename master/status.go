@@ -3,86 +3,134 @@ package master
 import (
 	"math"
 	"os"
-	"runtime/metrics"
 	"strconv"
 	"time"
 
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/chunks"
-	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/internal/report"
 	"github.com/varvefs/varve/master/journal"
+	"github.com/varvefs/varve/master/voters"
 	"github.com/varvefs/varve/wire"
 )
 
 // status describes the whole cluster, as far as this master knows it.
 func (l *loop) status() *wire.Status {
-	s, f := l.ownStatus(), &findings{}
-	if l.helm.Ready() {
-		l.clusterStatus(s)
-		l.leaderFindings(f, s)
-	} else {
-		l.lastKnown(s)
-		l.standbyFindings(f, s)
-	}
-	l.quotaFindings(f, s)
-	l.voterFindings(f, s)
-	l.aheadFinding(f)
-	f.tell(s)
-	return s
-}
-
-// ownStatus is what every master knows: the voters and the tree.
-func (l *loop) ownStatus() *wire.Status {
-	s := &wire.Status{
-		Cluster: l.st.Cluster(), Version: l.cfg.Version, Time: l.now.UnixNano(),
-		Masters: append([]wire.MasterStatus{l.masterStatus()}, l.voterStatus()...), Servers: []wire.ServerStatus{}, Mounts: []wire.MountStatus{},
-		Rates: l.load.Rates(), Problems: []string{}, Safe: wire.LevelUnknown, Advice: []wire.Problem{},
-	}
-	t := l.st.Totals()
-	s.Inodes = wire.InodeStatus{Total: t.Inodes, Files: t.Files, Dirs: t.Dirs, Orphans: t.Orphans, Bytes: t.Length}
-	s.Trash = l.trash.Status()
-	return s
-}
-
-// clusterStatus adds what the leader alone knows.
-func (l *loop) clusterStatus(s *wire.Status) {
-	s.Failover = l.failover
-	s.Servers, s.Chunks = l.chunks.Census.Servers(), l.chunks.Census.Chunks()
-	for i := range s.Servers {
-		if server := &s.Servers[i]; server.State == "up" {
-			s.Space.Total += server.Total
-			s.Space.Used += server.Used
-			s.Space.Free += server.Free
-		}
-	}
-	for _, m := range l.sortedSessions() {
-		s.Mounts = append(s.Mounts, l.mountStatus(m))
-	}
-	s.Safe, s.Repair, s.Classes = l.safe(s), l.repairStatus(s), l.classStatus(s)
-}
-
-func (l *loop) masterStatus() wire.MasterStatus {
 	log := l.log.Status()
+	in := &report.Input{
+		Now: l.now.UnixNano(), Format: localTime{}, Cluster: l.st.Cluster(), Self: l.observeSelf(&log),
+		Quorum: observeQuorum(&log, l.log.Members(), l.net, l.now), Rates: l.load.Rates(), Tree: l.st.Totals(),
+		Trash: l.trash.Status(), Newer: report.Newer{Own: l.epoch}, Elected: l.helm.Leading(),
+	}
+	in.Quotas, in.QuotaProblems = l.quota.Status()
+	in.Newer.Servers, in.Newer.Epoch = l.chunks.Registry.Newer()
+	in.Newer.Remedy = chunks.EpochRemedy(l.cfg.Dir, in.Newer.Epoch)
+	if l.helm.Ready() {
+		in.Leader = l.observeCluster()
+	} else {
+		in.Last, in.Source = l.relay.Cached()
+	}
+	return report.Status(in)
+}
+
+// remember caches what this master knows as the leader that it no longer is.
+func (l *loop) remember() {
+	l.relay.Store(report.Status(&report.Input{
+		Now: l.now.UnixNano(), Format: localTime{}, Self: wire.MasterStatus{Name: l.cfg.Name},
+		Leader: l.observeCluster(),
+	}))
+}
+
+// localTime is the report.Format of this host.
+type localTime struct{}
+
+func (localTime) Time(instant int64) string { return time.Unix(0, instant).Format(time.DateTime) }
+func (localTime) Duration(d int64) string   { return time.Duration(d).String() }
+
+// observeSelf describes this master.
+func (l *loop) observeSelf(log *journal.Status) wire.MasterStatus {
 	m := wire.MasterStatus{
-		ID: l.cfg.ID, Version: l.cfg.Version, Commit: log.Commit, Match: log.Last, Raft: l.cfg.Peers[l.cfg.ID],
-		Name: l.cfg.Name, Role: "standby", Pid: os.Getpid(), Addr: l.reachable(l.cfg.ClientAddr), Epoch: log.Term,
-		Applied: l.index, ImageAt: l.images.last.Index, UptimeSec: l.now.Sub(l.begun).Seconds(),
-		LoopBusy: l.met.figures.Load().busy, MemBytes: memory(),
+		ID: l.cfg.ID, Name: l.cfg.Name, Version: l.cfg.Version, Pid: os.Getpid(), Role: "standby",
+		Addr: l.reachable(l.cfg.ClientAddr), Raft: l.cfg.Peers[l.cfg.ID], HoldsVIP: l.holdsVIP(),
+		Epoch: log.Term, Commit: log.Commit, Match: log.Last, Trouble: log.Trouble,
+		Applied: l.index, Lag: report.Lag(l.load.Due(), l.index), ImageAt: l.images.last.Index,
+		UptimeSec: l.now.Sub(l.begun).Seconds(), LoopBusy: l.met.figures.Load().busy, MemBytes: memory(),
 	}
-	if due := l.load.Due(); due > 0 {
-		lag := due - min(due, l.index)
-		m.Lag = &lag
-	}
-	m.HoldsVIP, m.Trouble = l.holdsVIP(), log.Trouble
 	if l.helm.Ready() {
 		m.Role = "leader"
-		m.Lease, m.LeaseLeft = l.leaseStatus()
+		m.Lease, m.LeaseLeft = leaseStatus(l.log.Lease())
 	}
 	return m
 }
 
-// leaseStatus describes the lease of a leader.
-func (l *loop) leaseStatus() (text string, seconds float64) {
-	until := l.log.Lease()
+// observeQuorum collects what is known of the other voters. net is nil for the only voter.
+func observeQuorum(log *journal.Status, members journal.Members, net *voters.Net, now time.Time) report.Quorum {
+	q := report.Quorum{Networked: net != nil, Term: log.Term, Leader: log.Leader}
+	for _, m := range members.List {
+		q.Members = append(q.Members, report.Member{ID: m.ID, Addr: m.Addr, Learner: m.Learner})
+	}
+	if net == nil {
+		return q
+	}
+	for _, b := range net.Beats() {
+		v := report.Voter{
+			VoterBeat: b.VoterBeat, Heard: !b.At.IsZero(), Age: int64(now.Sub(b.At)), ClockAhead: int64(b.Ahead),
+			Due: b.Due, Trouble: b.Trouble, Usurped: b.Usurped,
+		}
+		for _, p := range log.Peers {
+			if p.ID == b.ID {
+				v.Match, v.Inactive = p.Match, !p.Active
+			}
+		}
+		q.Voters = append(q.Voters, v)
+	}
+	return q
+}
+
+// observeCluster collects what only the leader knows.
+func (l *loop) observeCluster() *report.Leader {
+	m := l.chunks
+	c := &report.Leader{
+		Failover: l.met.failover, Servers: m.Census.Servers(), Chunks: m.Census.Chunks(),
+		RootGoal: l.attr(inode.Root).Goal, MinCopies: l.cfg.MinCopies,
+		Counting: m.Census.Counting(), Complete: m.Census.Complete(), Endangered: m.Census.Counts().Endangered,
+		CopyRate: m.Replicator.Rate(), Recovering: m.Recovery.Len(),
+		Returning: l.returning, SessionLease: int64(l.cfg.SessionLease),
+		Suspects: m.Health.Verdict(), OutOfReach: m.Health.Unreachable(), Conflicts: m.Registry.Conflicts(),
+	}
+	c.Root, _ = l.st.Counters(inode.Root)
+	if l.cfg.Concerns != nil {
+		c.Concerns = l.cfg.Concerns()
+	}
+	for _, s := range m.Servers.Sorted() {
+		c.Peers = append(c.Peers, report.Peer{
+			ID: s.ID, Addr: s.Addr, Connected: s.Connected, ClockAhead: int64(s.ClockAhead), Unreachable: s.Unreachable,
+		})
+		c.Delayed = c.Delayed || !s.Connected && l.now.Sub(s.Seen) < l.cfg.RepairDelay
+	}
+	c.Mounts = make([]report.Mount, 0, len(l.sessions))
+	for _, s := range l.sortedSessions() {
+		c.Mounts = append(c.Mounts, s.observe(l.now, l.caps.LenOf(s.id)))
+	}
+	return c
+}
+
+// observe describes a session that holds so many capabilities.
+func (s *session) observe(now time.Time, capabilities int) report.Mount {
+	m := report.Mount{ID: s.id, IP: hostOf(s.addr).String(), ClockAhead: int64(s.ahead), MountStatus: wire.MountStatus{
+		Session: strconv.FormatUint(s.id, 10), Host: s.host, Addr: s.addr, Version: s.version, State: "lost",
+		Mount: s.mount, Path: s.path, ReadOnly: s.readOnly,
+		Open: len(s.open), Rights: capabilities, Seen: now.Sub(s.seen).Seconds(), Ops: s.ops,
+	}}
+	if s.state == sessionAttached {
+		m.State = "connected"
+		m.OpsRate, m.Read, m.Written = s.activity.Rates(now)
+	}
+	return m
+}
+
+// leaseStatus describes the lease of a leader, which ends at a time of journal.BootTime.
+func leaseStatus(until int64) (text string, seconds float64) {
 	switch left := time.Duration(until - journal.BootTime()); {
 	case until == math.MaxInt64:
 		return "alone", 0
@@ -93,22 +141,17 @@ func (l *loop) leaseStatus() (text string, seconds float64) {
 	}
 }
 
-// holdsVIP tells whether this host has the virtual addresses.
-func (l *loop) holdsVIP() bool {
-	e := l.published.elections.Load()
-	return e != nil && (*e).Holds()
-}
-
 // tookOver notes how this master came to lead, when it begins to serve.
 func (l *loop) tookOver() {
-	l.failover = nil
+	l.met.failover = nil
 	how, ok := l.log.Takeover()
 	if !ok || how.Term != l.epoch {
 		return
 	}
 	f := &wire.FailoverStatus{
 		Time: l.now.UnixNano(), Epoch: l.epoch, From: how.From, To: l.cfg.ID, ToName: l.cfg.Name, Cause: how.Cause,
-		Silent: how.Silent.Seconds(), Votes: how.Votes.Seconds(), Ready: time.Duration(journal.BootTime() - how.Won).Seconds(),
+		Silent: how.Silent.Seconds(), Votes: how.Votes.Seconds(),
+		Ready: time.Duration(journal.BootTime() - how.Won).Seconds(),
 	}
 	if l.net != nil {
 		for _, b := range l.net.Beats() {
@@ -117,62 +160,8 @@ func (l *loop) tookOver() {
 			}
 		}
 	}
-	l.failover = f
+	l.met.failover = f
 	l.met.takeoverSeconds.Update(f.Votes + f.Ready)
-	l.slog.Info("serving", "epoch", l.epoch, "cause", f.Cause, "votes took", how.Votes, "then", time.Duration(f.Ready*1e9).Round(100*time.Microsecond))
-}
-
-// memory is what the runtime has from the host, in bytes, without the pause of
-// runtime.ReadMemStats.
-func memory() uint64 {
-	s := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
-	metrics.Read(s)
-	return s[0].Value.Uint64() - s[1].Value.Uint64()
-}
-
-func (l *loop) mountStatus(m *session) wire.MountStatus {
-	out := wire.MountStatus{
-		Session: strconv.FormatUint(m.id, 10), Host: m.host, Addr: m.addr, Version: m.version, Mount: m.mount, Path: m.path, ReadOnly: m.readOnly,
-		State: "lost", Open: len(m.open), Rights: l.caps.LenOf(m.id), Seen: l.now.Sub(m.seen).Seconds(), Ops: m.ops,
-	}
-	if m.state == sessionAttached {
-		out.State = "connected"
-		out.OpsRate, out.Read, out.Written = m.activity.Rates(l.now)
-	}
-	return out
-}
-
-// measure publishes the figures of the last second.
-func (l *loop) measure() {
-	seconds := l.load.Elapsed(l.now).Seconds()
-	busy := l.load.Roll(l.now, l.log.Status().Commit)
-	l.describeSelf()
-	l.relay.Refresh()
-	t := l.st.Totals()
-	f := &figures{
-		busy:   busy,
-		inodes: float64(t.Inodes), orphans: float64(t.Orphans), chunks: float64(t.Chunks), leases: float64(t.Leases),
-		aliases: float64(l.st.Aliases()),
-		index:   float64(l.index), imageIndex: float64(l.images.last.Index), leaderFigures: notLeaderFigures(),
-	}
-	if trash := l.trash.Status(); trash != nil {
-		f.trashInodes, f.trashBytes = float64(trash.Inodes), float64(trash.Real)
-	}
-	var p chunks.Counts
-	if l.helm.Ready() {
-		l.chunks.Replicator.Measure(seconds)
-		p = l.chunks.Census.Counts()
-		held, waiting := l.locks.Len()
-		f.leaderFigures = leaderFigures{
-			sessions: float64(len(l.sessions)), rights: float64(l.caps.Len()), locks: float64(held), lockWaiters: float64(waiting),
-			under: float64(p.UnderGoal), missing: float64(p.Missing), over: float64(p.OverGoal), graceWaiting: float64(l.waits.Count(wait.For(wait.GraceOver))),
-			quotas: float64(len(l.st.Quotas())), quotasFull: float64(l.quota.Troubled()),
-			disksAway: float64(l.chunks.Disks.Away()),
-		}
-		f.servers = float64(l.chunks.Servers.Connected())
-	}
-	l.met.figures.Store(f)
-	if l.history != nil {
-		l.history.Add(l.sample(f, p.Replicating, !l.helm.Ready() || l.chunks.Census.Complete()))
-	}
+	l.slog.Info("serving", "epoch", l.epoch, "cause", f.Cause, "votes took", how.Votes, "then",
+		time.Duration(f.Ready*1e9).Round(100*time.Microsecond))
 }

@@ -174,7 +174,8 @@ func (r *Recorder) call(f func()) error {
 }
 
 // spans are the words of wire.HistoryArgs.
-var spans = map[string]past.Level{"": past.Seconds, "hour": past.Seconds, "day": past.Minutes, "month": past.HalfHours, "years": past.Days}
+var spans = map[string]past.Level{"": past.Seconds, "hour": past.Seconds, "day": past.Minutes,
+	"month": past.HalfHours, "years": past.Days}
 
 // Chart answers wire.AskHistory.
 func (r *Recorder) Chart(args wire.HistoryArgs) (*wire.History, error) {

@@ -33,7 +33,10 @@ const (
 func (r *Recorder) Sync(args SyncArgs) (*SyncReply, error) {
 	var reply SyncReply
 	var err error
-	if e := r.call(func() { reply.Pieces, reply.Next, err = r.past.Lacking(args.Marks, args.From, syncPage) }); e != nil {
+	if e := r.call(func() {
+		reply.Pieces, reply.Next, err = r.past.Lacking(args.Marks, args.From,
+			syncPage)
+	}); e != nil {
 		return nil, e
 	}
 	return &reply, err

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/locks"
 	"github.com/varvefs/varve/master/state"
@@ -82,6 +83,29 @@ func TestLongLists(t *testing.T) {
 	want := wire.LockInfo{Session: "1", Ino: uint64(inos[0]), Path: "/f0", Kind: "posix", Type: "exclusive", End: 9}
 	if held.Locks[0] != want {
 		t.Errorf("%+v, want %+v", held.Locks[0], want)
+	}
+}
+
+func TestMissing(t *testing.T) {
+	st, inos := newTree(t, pageSize+10)
+	for i := range 2 * maxPaths {
+		apply(t, st, &state.Link{Ino: inos[0], Parent: inode.Root, Name: fmt.Sprint("link", i)})
+	}
+	scan := func(at uint64, found func(chunk.ID, wire.MissingChunk) bool) uint64 {
+		for ; at < uint64(len(inos)); at++ {
+			if !found(chunk.ID(at+1), wire.MissingChunk{Ino: uint64(inos[at])}) {
+				return at + 1
+			}
+		}
+		return 0
+	}
+	first, steps := finish(Missing(st, scan, 0))
+	rest, _ := finish(Missing(st, scan, first.Next))
+	if len(first.Chunks) != pageSize || steps != pageSize/pathsPerStep || len(rest.Chunks) != 10 || rest.Next != 0 {
+		t.Fatalf("%d in %d steps, then %d", len(first.Chunks), steps, len(rest.Chunks))
+	}
+	if c := first.Chunks; len(c[0].Paths) != maxPaths || !slices.Equal(c[1].Paths, []string{"/f1"}) {
+		t.Errorf("%+v", c[:2])
 	}
 }
 

@@ -39,7 +39,10 @@ func Locks(st *state.State, table *locks.Table, from inode.Ino) Job[wire.LockLis
 
 func (j *lockList) step() *wire.LockList {
 	if j.reply == nil {
-		j.at = j.table.Each(j.at, lockedPerStep, func(ino inode.Ino, flock bool) { j.found.add(lockedFile{ino, flock}) })
+		j.at = j.table.Each(j.at, lockedPerStep, func(ino inode.Ino, flock bool) {
+			j.found.add(lockedFile{ino,
+				flock})
+		})
 		if j.at != 0 {
 			return nil
 		}
@@ -68,7 +71,8 @@ func (j *lockList) describe(f lockedFile) {
 	path := j.st.PathOf(f.ino)
 	add := func(k *locks.Lock, waits bool) {
 		info := wire.LockInfo{
-			Session: strconv.FormatUint(k.Owner.Session, 10), Ino: uint64(f.ino), Path: path, Kind: "posix", Type: "shared",
+			Session: strconv.FormatUint(k.Owner.Session, 10), Ino: uint64(f.ino), Path: path, Kind: "posix",
+			Type:  "shared",
 			Owner: k.Owner.Number, Pid: k.Pid, Start: k.Start, End: k.End, Waits: waits,
 		}
 		if f.flock {

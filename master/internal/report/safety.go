@@ -1,0 +1,118 @@
+package report
+
+import (
+	"strconv"
+
+	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/wire"
+)
+
+// safe says whether all data is safe.
+func (l *Leader) safe() string {
+	quorum := class.Of(l.RootGoal).Quorum(l.MinCopies)
+	switch {
+	case !l.Complete:
+		return wire.LevelUnknown
+	case l.Chunks.Missing > 0:
+		return wire.LevelLost
+	case l.Endangered > 0 || l.serversUp() < max(1, quorum):
+		return wire.LevelRisk
+	case l.Chunks.UnderGoal > 0:
+		return wire.LevelWarning
+	}
+	return wire.LevelGood
+}
+
+// repair says how much is still to be copied; nil: nothing.
+func (l *Leader) repair() *wire.RepairStatus {
+	if l.Chunks.UnderGoal == 0 {
+		return nil
+	}
+	var copies uint64
+	for goal, row := range l.Chunks.Matrix {
+		for valid := 1; valid < len(row); valid++ {
+			copies += row[valid] * uint64(class.Of(uint8(goal)).Shortfall(valid))
+		}
+	}
+	mean := float64(l.Root.Size) / float64(max(l.Root.Chunks, 1))
+	r := &wire.RepairStatus{
+		Chunks: l.Chunks.UnderGoal, Bytes: uint64(float64(copies) * mean), Rate: uint64(l.CopyRate * mean), Left: -1,
+	}
+	if rate := l.CopyRate; rate > 0 {
+		r.Left = float64(copies) / rate
+	}
+	if l.Chunks.Replicating == 0 {
+		r.Waits = l.whyNoCopies()
+	}
+	return r
+}
+
+// inMaintenance is one answer of whyNoCopies.
+const inMaintenance = "a chunkserver is in maintenance"
+
+// whyNoCopies says what keeps chunks from being copied; "": nothing known, it may begin at any moment.
+func (l *Leader) whyNoCopies() string {
+	up := l.serversUp()
+	short := false // there is a chunk that another server could take
+	for goal, row := range l.Chunks.Matrix {
+		for valid := 1; valid < min(len(row), up); valid++ {
+			short = short || row[valid] > 0 && class.Of(uint8(goal)).Need(valid).Repairable()
+		}
+	}
+	for i := range l.Servers {
+		if l.Servers[i].Maintenance && l.Servers[i].State == "down" {
+			return inMaintenance
+		}
+	}
+	room := uint64(0)
+	for i := range l.Servers {
+		if l.Servers[i].State == "up" {
+			room = max(room, l.Servers[i].Free)
+		}
+	}
+	switch {
+	case !short:
+		return "there are no more chunkservers that could take copies"
+	case l.Delayed:
+		return "a chunkserver that has just gone may come back at once"
+	case room == 0:
+		return "all disks are full"
+	case l.Chunks.Leased >= l.Chunks.UnderGoal:
+		return "the chunks are open for writing"
+	}
+	return ""
+}
+
+// classes lists the goals that are in use.
+func (l *Leader) classes() (list []wire.ClassStatus) {
+	up := l.serversUp()
+	for goal := 1; goal < len(l.Root.GoalFiles) && goal < len(l.Chunks.Matrix); goal++ {
+		of := class.Of(uint8(goal))
+		c := wire.ClassStatus{
+			Name: strconv.Itoa(goal), Goal: of.Goal(), Files: l.Root.GoalFiles[goal], Dirs: l.Root.GoalDirs[goal],
+			Can: up >= of.Copies(),
+		}
+		for valid, n := range l.Chunks.Matrix[goal] {
+			c.Chunks += n
+			switch need := of.Need(valid); {
+			case need == class.Missing:
+				c.Gone += n
+			case need.Repairable():
+				c.Under += n
+			}
+		}
+		if c.Files+c.Dirs+c.Chunks > 0 {
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
+func (l *Leader) serversUp() (up int) {
+	for i := range l.Servers {
+		if l.Servers[i].State == "up" {
+			up++
+		}
+	}
+	return up
+}

@@ -1,0 +1,93 @@
+package master
+
+import (
+	"runtime/metrics"
+
+	"github.com/varvefs/varve/master/internal/chunks"
+	"github.com/varvefs/varve/master/internal/history"
+	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/wire"
+)
+
+// measure publishes the figures of the last second.
+func (l *loop) measure() {
+	seconds := l.load.Elapsed(l.now).Seconds()
+	busy := l.load.Roll(l.now, l.log.Status().Commit)
+	l.describeSelf()
+	l.relay.Refresh()
+	t := l.st.Totals()
+	f := &figures{
+		busy: busy, index: float64(l.index), imageIndex: float64(l.images.last.Index),
+		inodes: float64(t.Inodes), orphans: float64(t.Orphans), chunks: float64(t.Chunks), leases: float64(t.Leases),
+		aliases: float64(l.st.Aliases()), leaderFigures: notLeaderFigures(),
+	}
+	if trash := l.trash.Status(); trash != nil {
+		f.trashInodes, f.trashBytes = float64(trash.Inodes), float64(trash.Real)
+	}
+	var p chunks.Counts
+	if l.helm.Ready() {
+		l.chunks.Replicator.Measure(seconds)
+		p = l.chunks.Census.Counts()
+		held, waiting := l.locks.Len()
+		f.leaderFigures = leaderFigures{
+			sessions: float64(len(l.sessions)), rights: float64(l.caps.Len()),
+			locks: float64(held), lockWaiters: float64(waiting),
+			under: float64(p.UnderGoal), missing: float64(p.Missing), over: float64(p.OverGoal),
+			servers: float64(l.chunks.Servers.Connected()), disksAway: float64(l.chunks.Disks.Away()),
+			quotas: float64(len(l.st.Quotas())), quotasFull: float64(l.quota.Troubled()),
+			graceWaiting: float64(l.waits.Count(wait.For(wait.GraceOver))),
+		}
+	}
+	l.met.figures.Store(f)
+	if l.history != nil {
+		l.history.Add(l.sample(f, p.Replicating))
+	}
+}
+
+// sample collects what the history records of this second.
+func (l *loop) sample(f *figures, copying uint64) history.Sample {
+	m := history.Sample{Now: l.now, Leads: l.helm.Ready()}
+	if !m.Leads {
+		if addr := l.leaderAddr(); addr != "" {
+			m.Masters = []string{addr}
+		}
+		return m
+	}
+	if l.net != nil {
+		for _, b := range l.net.Beats() {
+			if b.What == wire.VoterMaster && b.Clients != "" {
+				m.Masters = append(m.Masters, b.Clients)
+			}
+		}
+	}
+	rates := l.load.Rates()
+	m.Cluster = history.Cluster{
+		Complete: l.chunks.Census.Complete(), Reads: float64(rates.Reads), Changes: float64(rates.Changes),
+		Trash: f.trashBytes, Inodes: f.inodes, Chunks: f.chunks,
+		Under: f.under, Missing: f.missing, Copying: float64(copying),
+		Mounts: f.sessions, Chunkservers: f.servers, Busy: f.busy, Memory: float64(memory()),
+	}
+	for _, s := range l.sessions {
+		ops, _, _ := s.activity.Rates(l.now)
+		m.Cluster.Operations += float64(ops)
+	}
+	m.Servers = make([]history.Server, 0, l.chunks.Servers.Len())
+	for c := range l.chunks.Servers.All() {
+		if c.Connected {
+			s := history.Server{ID: c.ID, Beat: c.Beat}
+			if l.now.Sub(c.LoadAt) < history.LoadValid {
+				s.Load = c.Load
+			}
+			m.Servers = append(m.Servers, s)
+		}
+	}
+	return m
+}
+
+// memory is what the runtime has from the host, in bytes, without the pause of
+// runtime.ReadMemStats.
+func memory() uint64 {
+	s := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	metrics.Read(s)
+	return s[0].Value.Uint64() - s[1].Value.Uint64()
+}
