@@ -82,7 +82,7 @@ func workload(name, short string, run func(*cobra.Command, *workloadFlags, perf.
 	c.Flags().IntVar(&f.rounds, "rounds", 1, "how often each row of 'engine' and 'segment' is measured, in turn with fio; the medians count")
 	c.Flags().IntVar(&f.extents, "extents", 50e6, "extents whose garbage collection 'memory' measures; each takes 20 bytes of memory")
 	c.Flags().StringVar(&f.svg, "svg", "", "draw the rows of 'recovery', 'stalls' or 'cleaning' into this file")
-	c.MarkFlagRequired("dir")
+	_ = c.MarkFlagRequired("dir")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if f.size < 16<<20 || f.duration <= 0 || f.files < 1 || f.rounds < 1 || f.extents < 1 {
 			return fmt.Errorf("--size wants at least 16MiB, --duration, --files, --rounds and --extents more than 0")

@@ -29,8 +29,8 @@ func failoverCommand() *cobra.Command {
 	durationFlag(c, &o.Pace, "pace", 2*time.Millisecond, "pause of a caller between two changes")
 	durationFlag(c, &o.Duration, "duration", 20*time.Second, "how long to work")
 	c.Flags().BoolVar(&check, "check", false, "look for what was acknowledged")
-	c.MarkFlagRequired("dir")
-	c.MarkFlagRequired("record")
+	_ = c.MarkFlagRequired("dir")
+	_ = c.MarkFlagRequired("record")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if !check {
 			r, err := perf.Failover(c.Context(), o)

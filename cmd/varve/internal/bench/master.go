@@ -30,7 +30,7 @@ func masterCommand() *cobra.Command {
 	c.Flags().Var(&tail, "tail", "bytes of changelog behind the image that a restart reads")
 	c.Flags().BoolVar(&o.Shared, "shared", false, "give clients, leader and the other voters no processors of their own")
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
-	c.MarkFlagRequired("dir")
+	_ = c.MarkFlagRequired("dir")
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if o.Files < 0 || o.Clients < 1 || o.Duration <= 0 {
 			return fmt.Errorf("--files wants 0 or more, --clients and --duration more than 0")

@@ -28,14 +28,14 @@ func NotifyParent(text string, err error) {
 	if convErr != nil {
 		return
 	}
-	os.Unsetenv(ReadyEnv)
+	_ = os.Unsetenv(ReadyEnv)
 	f := os.NewFile(uintptr(fd), "ready")
 	if err != nil {
 		fmt.Fprintf(f, "error %s\n", strings.ReplaceAll(err.Error(), "\n", "; "))
 	} else {
 		fmt.Fprintf(f, "ready %s\n", text)
 	}
-	f.Close()
+	_ = f.Close()
 }
 
 // NotifySystemd reports to the service manager that this process is ready, if it was
@@ -45,11 +45,11 @@ func NotifySystemd() error {
 	if name == "" {
 		return nil
 	}
-	os.Unsetenv("NOTIFY_SOCKET")
+	_ = os.Unsetenv("NOTIFY_SOCKET")
 	c, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: name, Net: "unixgram"})
 	if err == nil {
 		_, err = c.Write([]byte("READY=1"))
-		c.Close()
+		_ = c.Close()
 	}
 	if err != nil {
 		return fmt.Errorf("tell the service manager: %w", err)
@@ -82,7 +82,7 @@ func Start(cmd *exec.Cmd) (*os.File, error) {
 	}
 	cmd.Env = append(env, fmt.Sprintf("%s=%d", ReadyEnv, 2+len(cmd.ExtraFiles)))
 	if err := cmd.Start(); err != nil {
-		r.Close()
+		_ = r.Close()
 		return nil, err
 	}
 	return r, nil

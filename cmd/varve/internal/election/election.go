@@ -243,6 +243,6 @@ func (e *Voter) Close() {
 	<-e.ended
 	e.Runner.Close()
 	if e.node != nil {
-		e.node.Close()
+		_ = e.node.Close()
 	}
 }

@@ -51,7 +51,7 @@ func Start(addr string, set *metrics.Set, ready func() error) (*Server, error) {
 	m.Mux.HandleFunc("GET /debug/pprof/profile", loopbackOnly(pprof.Profile))
 	m.Mux.HandleFunc("GET /debug/pprof/trace", loopbackOnly(pprof.Trace))
 	m.server = &http.Server{Handler: m.Mux, ReadHeaderTimeout: 5 * time.Second, MaxHeaderBytes: 16 << 10}
-	go m.server.Serve(l)
+	go func() { _ = m.server.Serve(l) }() // until Close
 	return m, nil
 }
 
@@ -74,8 +74,8 @@ func (m *Server) Close() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	m.server.Shutdown(ctx)
-	m.server.Close()
+	_ = m.server.Shutdown(ctx)
+	_ = m.server.Close()
 }
 
 // listenError says which setting to change when a port cannot be had.

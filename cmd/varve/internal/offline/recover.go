@@ -47,7 +47,7 @@ func RecoverCommand() *cobra.Command {
 	c.Flags().Uint64Var(&id, "id", 0, "number that the master will have, one that no voter has had (0: the one that the directory has)")
 	c.Flags().Uint64Var(&epoch, "epoch", 0, "an epoch that chunkservers have seen: the new one will be above it (0: far above the directory's own)")
 	c.Flags().BoolVar(&yes, "yes", false, "do it; without, only say what it means")
-	c.MarkFlagRequired("dir")
+	_ = c.MarkFlagRequired("dir")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		out, log := c.OutOrStdout(), output.Logger("warn")
 		if !yes {

@@ -105,7 +105,7 @@ func printStatus(out io.Writer, st *wire.Status) {
 	for _, m := range st.Mounts {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\n", output.Printable(m.Mount), output.Printable(m.Host), output.Printable(m.Path), m.State, m.Open, m.Ops, output.Printable(cmp.Or(m.Version, "-")))
 	}
-	w.Flush()
+	_ = w.Flush()
 	if q := st.Quotas; q != nil {
 		fmt.Fprintln(out)
 		quota.Print(out, q.Worst, false)
@@ -204,7 +204,7 @@ func printMasters(out io.Writer, st *wire.Status) {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\t%.0f %%\t%s\n",
 			output.Printable(cmp.Or(m.Name, "-")), role, addr, m.ID, m.Pid, m.Epoch, m.Applied, m.Commit, lag, lease, vip, units.Bytes(m.MemBytes), 100*m.LoopBusy, output.Printable(cmp.Or(m.Version, "-")))
 	}
-	w.Flush()
+	_ = w.Flush()
 	if f := st.Failover; f != nil {
 		fmt.Fprintf(out, "last failover  %s, to %s in epoch %d: %s; votes took %.0f ms, then %.0f ms to serve\n",
 			time.Unix(0, f.Time).Format(time.DateTime), output.Printable(f.ToName), f.Epoch, output.Escape(f.Cause), 1000*f.Votes, 1000*f.Ready)
@@ -221,7 +221,7 @@ func printServers(out io.Writer, st *wire.Status) {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\t%d\t%s\n", s.ID, s.Addr, s.State, s.Pid, s.Chunks, units.Bytes(s.Used), units.Bytes(s.Free), units.Bytes(s.Read), units.Bytes(s.Written), s.Errors, output.Printable(cmp.Or(s.Version, "-")))
 	}
-	w.Flush()
+	_ = w.Flush()
 	fmt.Fprintln(out)
 	_ = printDisks(out, st) // as for the other tables: a reader that has gone needs no word
 }

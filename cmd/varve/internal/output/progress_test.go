@@ -36,7 +36,7 @@ func openTerminal(t *testing.T) (pty, tty *os.File) {
 	if err != nil {
 		t.Skipf("no terminal can be made: %v", err)
 	}
-	t.Cleanup(func() { pty.Close() })
+	t.Cleanup(func() { _ = pty.Close() })
 	n, err := unix.IoctlGetInt(int(pty.Fd()), unix.TIOCGPTN)
 	if err == nil {
 		err = unix.IoctlSetPointerInt(int(pty.Fd()), unix.TIOCSPTLCK, 0)
@@ -47,7 +47,7 @@ func openTerminal(t *testing.T) (pty, tty *os.File) {
 	if err != nil {
 		t.Skipf("no terminal can be made: %v", err)
 	}
-	t.Cleanup(func() { tty.Close() })
+	t.Cleanup(func() { _ = tty.Close() })
 	return pty, tty
 }
 

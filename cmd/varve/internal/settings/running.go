@@ -42,7 +42,7 @@ func (u RunningUp) LeaveNote() (func(), error) {
 		return nil, err
 	}
 	name := filepath.Join(dir, fmt.Sprintf("up-%d.json", u.Pid))
-	return func() { os.Remove(name) }, os.WriteFile(name, b, 0o600)
+	return func() { _ = os.Remove(name) }, os.WriteFile(name, b, 0o600)
 }
 
 // runningUps reads the notes of those that still run and removes the others.
@@ -60,7 +60,7 @@ func runningUps() []RunningUp {
 			continue
 		}
 		if errors.Is(syscall.Kill(u.Pid, 0), syscall.ESRCH) {
-			os.Remove(name)
+			_ = os.Remove(name)
 			continue
 		}
 		all = append(all, u)

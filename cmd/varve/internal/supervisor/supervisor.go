@@ -110,7 +110,7 @@ func (s *launcher) command() (*exec.Cmd, error) {
 // started passes the word of the first child on to who started the supervisor.
 func (s *launcher) started(int) {
 	s.mu.Lock()
-	s.pw.Close()
+	_ = s.pw.Close()
 	r, first := s.pr, !s.told
 	s.told = true
 	s.mu.Unlock()

@@ -84,7 +84,7 @@ func (s *supervisor) keep(r *running, first chan<- error) {
 		if first != nil {
 			if err != nil {
 				if wait != nil {
-					wait()
+					_ = wait()
 				}
 				first <- err
 				return
@@ -228,6 +228,6 @@ func (s *supervisor) signal(r *running, sig syscall.Signal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if r.proc != nil {
-		r.proc.Signal(sig)
+		_ = r.proc.Signal(sig)
 	}
 }

@@ -57,7 +57,7 @@ func Command() *cobra.Command {
 	c.Flags().StringVar(&a.sync, "sync", "fsync", "when a metadata change is acknowledged: fsync or quorum")
 	c.Flags().BoolVar(&a.ha, "ha", false, "run two masters and a metalogger instead of one master")
 	c.Flags().StringVar(&a.limit, "limit", "0", "bytes that each chunkserver may use; 0: what the file system has, less a reserve")
-	c.MarkFlagRequired("dir")
+	_ = c.MarkFlagRequired("dir")
 	return c
 }
 
@@ -195,10 +195,10 @@ func lockDir(dir string) (func(), error) {
 		return nil, err
 	}
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		f.Close()
+		_ = f.Close()
 		return nil, fmt.Errorf("another 'varve up' runs in %s; stop it first, or choose another --dir", dir)
 	}
-	return func() { f.Close() }, nil
+	return func() { _ = f.Close() }, nil
 }
 
 // waitCluster waits until all chunkservers are registered and sets the goal of a new cluster.
