@@ -9,7 +9,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// TestFeatures: both ends of any two versions agree on what they share, and handlers see fields whatever the peer sends.
+// TestFeatures: any two versions agree on what they share, and handlers see fields whatever the peer sends.
 func TestFeatures(t *testing.T) {
 	versions := []wire.Features{0, wire.Legacy, wire.Supported &^ wire.TrashV2, wire.Supported}
 	for _, called := range versions {
@@ -72,7 +72,8 @@ func TestRevealedFeatures(t *testing.T) {
 			}
 		})), nil)
 		c.ExchangeFeatures()
-		if err := errors.Join(c.Call(bg, &wire.Knows{Features: wire.Quotas}, nil, nil), c.Call(bg, &wire.Clock{}, nil, nil)); err != nil {
+		err := errors.Join(c.Call(bg, &wire.Knows{Features: wire.Quotas}, nil, nil), c.Call(bg, &wire.Clock{}, nil, nil))
+		if err != nil {
 			t.Fatal(err)
 		}
 		if !c.Has(wire.CreateCaps) || c.Has(wire.Notes) != (answer == nil) || c.Has(wire.Quotas) {

@@ -24,7 +24,7 @@ const (
 	Holes                              // images have the filled pages of sparse chunks
 	Notes                              // chunkservers store a Note with a write
 	CreateCaps                         // the master grants W on every new inode for which Make.Want asks
-	Negotiation                        // the handshake carries features, and messages have fields for what legacy.go lists
+	Negotiation                        // the handshake carries features, and messages can grow
 
 	endOfFeatures
 )

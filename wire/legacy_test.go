@@ -12,7 +12,7 @@ func TestLegacyForms(t *testing.T) {
 	note, held, end := Note{Size: 5, Mtime: 6}, Held{Ino: 9, Open: true}, LeaseEnd{Index: 1, Chunk: 2, Version: 3}
 	for _, c := range []struct{ current, legacy Message }{
 		{&Challenge{Proof: [32]byte{1}, Name: "a"}, &Introduction{Challenge: Challenge{Proof: [32]byte{1}}, Name: "a"}},
-		{&Write{Chunk: 4, Sums: []uint32{7}, Note: &note}, &NotedWrite{Write: Write{Chunk: 4, Sums: []uint32{7}}, Note: note}},
+		{&Write{Sums: []uint32{7}, Note: &note}, &NotedWrite{Write: Write{Sums: []uint32{7}}, Note: note}},
 		{&Write{Chunk: 4}, &Write{Chunk: 4}},
 		{&SessionOpen{Held: []Held{held}, Lapsed: time.Second}, &SessionOpen{Held: []Held{held, {Ino: 1000 << 32}}}},
 		{
@@ -40,7 +40,8 @@ func TestLegacyForms(t *testing.T) {
 func TestFieldsWithoutLegacyForm(t *testing.T) {
 	by := &Remover{Pid: 1}
 	for _, m := range []Message{
-		&Remove{By: by}, &Rename{By: by}, &LeaseFail{Refill: true}, &SessionReply{LocksLost: true}, &PingReply{Lacking: Notes},
+		&Remove{By: by}, &Rename{By: by}, &LeaseFail{Refill: true},
+		&SessionReply{LocksLost: true}, &PingReply{Lacking: Notes},
 	} {
 		h := Header{Kind: m.Kind()}
 		if got, want := Legacy.AppendFrame(nil, h, m, 0), AppendFrame(nil, h, blank(m), 0); !bytes.Equal(got, want) {
@@ -55,7 +56,9 @@ func TestExchanges(t *testing.T) {
 		{RoleMount, RoleMaster}:  {{Message: &Knows{Features: 0x3f}}},
 		{RoleMount, RoleChunkd}:  {{Message: &KnowsNotes{}, Reveals: Notes}},
 		{RoleChunkd, RoleMaster}: {{Message: &Knows{Features: Snapshots}, Notice: true}},
-		{RoleVoter, RoleVoter}:   {{Message: &KnowsNotes{}, Notice: true}, {Message: &Knows{Features: 0x3f}, Notice: true}},
+		{RoleVoter, RoleVoter}: {
+			{Message: &KnowsNotes{}, Notice: true}, {Message: &Knows{Features: 0x3f}, Notice: true},
+		},
 	} {
 		if got := Supported.Exchanges(roles[0], roles[1]); !reflect.DeepEqual(got, want) {
 			t.Errorf("%v: %+v", roles, got)
@@ -63,7 +66,7 @@ func TestExchanges(t *testing.T) {
 	}
 }
 
-// TestRevealed: a voter of ff58a91 shows all its features, and no peer can claim one that changes the form of a message.
+// TestRevealed: a voter of ff58a91 shows all its features, and none that changes a message's form.
 func TestRevealed(t *testing.T) {
 	got := PeerNames
 	for _, m := range []Message{&VoterBeat{}, &Clock{}, &KnowsNotes{}, &Knows{Features: Supported}} {
@@ -77,7 +80,8 @@ func TestRevealed(t *testing.T) {
 // TestOffer holds the bytes of an offer, and what stands for one in the first frames of the releases.
 func TestOffer(t *testing.T) {
 	later := Negotiation | 1<<63
-	if nonce := later.Nonce(); string(nonce[16:]) != "\x00\x80\x00\x00\x00\x00\x00\x80FEATURES" || nonce == later.Nonce() {
+	nonce := later.Nonce()
+	if string(nonce[16:]) != "\x00\x80\x00\x00\x00\x00\x00\x80FEATURES" || nonce == later.Nonce() {
 		t.Errorf("nonce %x", nonce)
 	}
 	for _, f := range []Features{0, PeerNames, Supported, later} {

@@ -27,12 +27,11 @@ import (
 //	40    identity of the cluster that the session is of, ended by a zero byte; empty: not known
 //	4096  the ring, 8 MiB
 //
-// A record begins at a multiple of 8: u32 bytes of the body, u32 CRC32C of the
-// body, then the body: u16 kind and the fields of a wire message, with its Once. If bit 15 of the kind is set, the message
-// has the fields of some wire.Features, and the body ends with those as a u64. The
-// length 0xffffffff says that the next record is at the start of the ring. Bit 31 of any
-// other length says that the change is logged, although an earlier one is not. All
-// numbers are little endian. A nil log has no room, and nothing to be done with.
+// A record begins at a multiple of 8: u32 bytes of the body, u32 CRC32C of the body, then the body: u16 kind and the
+// fields of a wire message, with its Once. If bit 15 of the kind is set, the message has the fields of some
+// wire.Features, and the body ends with those as a u64. The length 0xffffffff says that the next record is at the start
+// of the ring. Bit 31 of any other length says that the change is logged, although an earlier one is not. All numbers
+// are little endian. A nil log has no room, and nothing to be done with.
 type Intents struct {
 	mem  []byte
 	ring []byte

@@ -63,7 +63,8 @@ func TestIntentsWithFeatures(t *testing.T) {
 	if _, got, err := log.Pending(); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v: %v", got, err)
 	}
-	if old := codec.Append([]byte{0x09, 0x01}, want[0]); !bytes.HasPrefix(log.ring[8:], old) || int(log.ring[0]) != len(old) {
+	old := codec.Append([]byte{0x09, 0x01}, want[0])
+	if !bytes.HasPrefix(log.ring[8:], old) || int(log.ring[0]) != len(old) {
 		t.Errorf("record %x, want the body %x", log.ring[:8+len(old)], old)
 	}
 }

@@ -260,3 +260,16 @@ func TestRemovalForAnEarlierMaster(t *testing.T) {
 		t.Errorf("%+v: %v", got, err)
 	}
 }
+
+// A master of ff58a91 is asked whether all masters have notes; a newer one reports it with each ping.
+func TestNotesOfAllMasters(t *testing.T) {
+	for _, has := range []wire.Features{wire.Legacy, wire.Supported} {
+		addr := ports.Free(t)
+		startMasterWithout(t, addr, 7, wire.Supported&^has)
+		s, _ := connect(t, addr)
+		eventually(t, "notes may be written", s.Notes)
+		if !s.Features().Has(wire.CreateCaps) || s.Features().Has(wire.TrashV2) != has.Has(wire.TrashV2) {
+			t.Errorf("features %b with a master that has %b", s.Features(), has)
+		}
+	}
+}

@@ -25,7 +25,8 @@ func TestExampleRuns(t *testing.T) {
 		t.Fatalf("%q, %v", text, err)
 	}
 	other := cluster.Client(t)
-	if n, err := other.Lookup(t.Context(), other.Root(), "hello.txt"); err != nil || n.Attr.Size != 13 || n.Attr.Uid != 1000 {
+	n, err := other.Lookup(t.Context(), other.Root(), "hello.txt")
+	if err != nil || n.Attr.Size != 13 || n.Attr.Uid != 1000 {
 		t.Errorf("another client finds %+v, %v", n.Attr, err)
 	}
 	if _, err := hello(t.Context(), cluster.Masters(), keyFile); !errors.Is(err, status.Exists) {
