@@ -3,7 +3,7 @@
 //
 // It is pure: time comes in as nanoseconds of any clock that only goes forward,
 // chance from a seed, knowledge of files through View; what is to be done goes
-// out as orders. The master's loop owns a Placement and is the only caller:
+// out as orders. Package master/internal/chunks owns a Placement and is the only caller:
 //
 //	Start, Load                              after the changelog was replayed
 //	ServerUp, Report, Beat, ServerDown       as chunkservers come, tell and go
