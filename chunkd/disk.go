@@ -68,12 +68,12 @@ func (s *Server) standIn(dir string, id uint64, why error) *disk {
 }
 
 // errBeingOpened is why a disk does not serve that has nothing wrong with it.
-var errBeingOpened = errors.New(wire.BeingOpened)
+var errBeingOpened = errors.New("it is being opened")
 
 // opening tells whether d stands in for a disk that is being opened.
 func (d *disk) opening() bool {
 	why := d.failure.Load()
-	return why != nil && *why == wire.BeingOpened
+	return why != nil && *why == errBeingOpened.Error()
 }
 
 // ok tells whether the disk serves.
@@ -169,10 +169,11 @@ func (d *disk) state() wire.Disk {
 			text += "; what is there now is not taken: " + *refused
 		}
 		w.Failed, w.Error = true, text[:min(len(text), 1024)]
+		w.Opening = text == errBeingOpened.Error()
 		return w
 	}
 	if d.unlisted.Load() {
-		w.Failed, w.Error = true, wire.BeingOpened
+		w.Failed, w.Opening, w.Error = true, true, errBeingOpened.Error()
 		return w
 	}
 	sp := d.store.Space()
@@ -184,10 +185,7 @@ func (d *disk) state() wire.Disk {
 		w.Slow, w.Error = true, why
 	}
 	sc := d.store.Scrubbed()
-	w.Scrub = wire.Scrub{Passes: sc.Passes, Done: sc.Segment, All: sc.Segments, Found: sc.Found}
-	if sc.Behind > 0 && w.Error == "" && w.Free >= chunk.Size { // masters take the Error of a full disk for the reason
-		w.Error = fmt.Sprintf("%s by %v", wire.ScrubLate, sc.Behind.Round(time.Minute))
-	}
+	w.Scrub = wire.Scrub{Passes: sc.Passes, Done: sc.Segment, All: sc.Segments, Found: sc.Found, Behind: int64(sc.Behind)}
 	if !sc.Finished.IsZero() {
 		w.Scrub.Finished = sc.Finished.UnixNano()
 	}

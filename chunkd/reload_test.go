@@ -165,7 +165,7 @@ func TestDisksServeOneByOne(t *testing.T) {
 	m.mu.Lock()
 	whole, disk := m.whole[s.ID()], m.last[s.ID()].Disks[0]
 	m.mu.Unlock()
-	if whole || !disk.Opening() || disk.ID == 0 || s.Ready() == nil {
+	if whole || !disk.Opening || disk.ID == 0 || s.Ready() == nil {
 		t.Errorf("the list is complete: %t; the disk: %+v", whole, disk)
 	}
 	release()

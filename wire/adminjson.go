@@ -246,10 +246,11 @@ type DiskStatus struct {
 	Chunks  uint64 `json:"chunks"`
 	Damaged uint64 `json:"damaged"`
 
-	ScrubPasses   uint32  `json:"scrub_passes"`   // since the disk was made
-	ScrubProgress float64 `json:"scrub_progress"` // of the pass under way, 0..1
-	ScrubFinished int64   `json:"scrub_finished"` // the last pass; 0: never
-	ScrubFound    uint64  `json:"scrub_found"`    // damages, since the disk was made
+	ScrubPasses   uint32  `json:"scrub_passes"`                   // since the disk was made
+	ScrubProgress float64 `json:"scrub_progress"`                 // of the pass under way, 0..1
+	ScrubFinished int64   `json:"scrub_finished"`                 // the last pass; 0: never
+	ScrubFound    uint64  `json:"scrub_found"`                    // damages, since the disk was made
+	ScrubBehind   float64 `json:"scrub_behind_seconds,omitempty"` // by which it misses its period
 
 	ID        string `json:"id,omitempty"`        // the identity in its store; none: it could never be read
 	Forgotten bool   `json:"forgotten,omitempty"` // it has failed, and the operator has given it up

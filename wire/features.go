@@ -25,6 +25,7 @@ const (
 	Notes                              // chunkservers store a Note with a write
 	CreateCaps                         // the master grants W on every new inode for which Make.Want asks
 	Negotiation                        // the handshake carries features, and messages can grow
+	DiskStates                         // Disk says that it is being opened, and how late its scrubber is
 
 	endOfFeatures
 )

@@ -19,17 +19,10 @@ type Disk struct {
 	Damaged uint64 // checksum errors found since start
 	Slow    bool   // it answers, but far too late
 	Scrub   Scrub
+	// Opening: it is Failed only in that it does not serve yet. A master without DiskStates sees a failed disk, and
+	// keeps its chunks for possibly there, too.
+	Opening bool
 }
-
-// ScrubLate begins the Error of a disk that has nothing wrong with it but that its scrubber cannot keep its period.
-const ScrubLate = "its scrubber is late"
-
-// BeingOpened is the Error of a disk that is Failed only in that it does not serve yet. A chunkserver reports disks so
-// before it knows what its master understands, and every version keeps such a disk's chunks for possibly there.
-const BeingOpened = "it is being opened"
-
-// Opening reports whether the disk is about to serve.
-func (d *Disk) Opening() bool { return d.Failed && d.Error == BeingOpened }
 
 // Scrub is how far a disk has been read and checked.
 type Scrub struct {
@@ -38,6 +31,7 @@ type Scrub struct {
 	All      uint32 // segments of the disk
 	Finished int64  // the last pass, ns since 1970; 0: never
 	Found    uint64 // damages, since the disk was made
+	Behind   int64  // ns by which it misses its period
 }
 
 func (s *Scrub) Fields(c *codec.Codec) {
@@ -46,6 +40,9 @@ func (s *Scrub) Fields(c *codec.Codec) {
 	c.U32(&s.All)
 	c.I64(&s.Finished)
 	c.U64(&s.Found)
+	if has(c, DiskStates) {
+		c.I64(&s.Behind)
+	}
 }
 
 func (d *Disk) Fields(c *codec.Codec) {
@@ -61,6 +58,9 @@ func (d *Disk) Fields(c *codec.Codec) {
 	c.U64(&d.Damaged)
 	c.Bool(&d.Slow)
 	d.Scrub.Fields(c)
+	if has(c, DiskStates) {
+		c.Bool(&d.Opening)
+	}
 }
 
 const diskSize = 4*3 + 8*6 + 2 + 28

@@ -135,6 +135,7 @@ func (c *Census) describe(out *wire.ServerStatus, s *server) {
 			Total: d.Total, Used: d.Used, Free: d.Free, Chunks: d.Chunks, Damaged: d.Damaged,
 			ScrubPasses: d.Scrub.Passes, ScrubProgress: float64(d.Scrub.Done) / max(1, float64(d.Scrub.All)),
 			ScrubFinished: d.Scrub.Finished, ScrubFound: d.Scrub.Found,
+			ScrubBehind: time.Duration(d.Scrub.Behind).Seconds(),
 		}
 		s.loads[d.ID].describe(&out.Disks[i], at)
 		if !d.Failed {
@@ -147,11 +148,11 @@ func (c *Census) describe(out *wire.ServerStatus, s *server) {
 
 func diskState(d *wire.Disk, connected bool) string {
 	switch {
-	case d.Failed && !d.Opening():
+	case d.Failed && !d.Opening:
 		return "failed"
 	case !connected:
 		return wire.DiskOffline
-	case d.Opening():
+	case d.Opening:
 		return wire.DiskOpening
 	case d.Slow:
 		return "slow"

@@ -123,7 +123,7 @@ func (d *Disk) reportedAs(r *wire.Disk) Condition {
 	old, c := d.Disk, Failed
 	if d.Path = r.Path; !r.Failed {
 		d.State, c = state.DiskActive, Serving
-	} else if r.Opening() {
+	} else if r.Opening {
 		c = Opening
 	}
 	d.logged = d.logged && d.Disk == old

@@ -95,12 +95,12 @@ func TestLife(t *testing.T) {
 // TestOpening: a disk that is being opened may have copies, but has not left and is never settled.
 func TestOpening(t *testing.T) {
 	table := New([]state.Disk{{Server: 1, ID: 5, Path: "/a"}})
-	disk := wire.Disk{Path: "/a", ID: 5, Failed: true, Error: wire.BeingOpened}
+	disk := wire.Disk{Path: "/a", ID: 5, Failed: true, Opening: true}
 	left, _ := table.Observe(1, 1, []wire.Disk{disk})
 	if table.Settle(100); len(left) > 0 || len(table.Away()) != 1 || !table.Unsettled(1) {
 		t.Errorf("left %v, away %v", left, table.Away())
 	}
-	disk.Error = "input/output error"
+	disk.Opening, disk.Error = false, "input/output error"
 	if left, _ := table.Observe(2, 1, []wire.Disk{disk}); len(left) != 1 {
 		t.Errorf("a disk that could not be opened: left %v", left)
 	}

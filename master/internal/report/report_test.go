@@ -210,7 +210,7 @@ func TestQuoted(t *testing.T) {
 
 func TestLateScrubberIsAProblem(t *testing.T) {
 	var f findings
-	f.server(&wire.ServerStatus{State: "up", Disks: []wire.DiskStatus{{State: "ok"}, {State: "ok", Path: "/b", Error: wire.ScrubLate + " by 20h0m0s"}}}, nil)
+	f.server(&wire.ServerStatus{State: "up", Disks: []wire.DiskStatus{{State: "ok"}, {State: "ok", Path: "/b", ScrubBehind: 20 * 3600}}}, nil)
 	if len(f.problems) != 1 || f.problems[0].Kind != "disk-scrub-late" || f.problems[0].Disk != "/b" {
 		t.Errorf("problems %+v", f.problems)
 	}

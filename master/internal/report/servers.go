@@ -65,10 +65,10 @@ func (f *findings) server(s *wire.ServerStatus, all []wire.ServerStatus) {
 				s.Addr, d.Error)
 			p.Remedy = "Look at the disk on its host (smartctl, the kernel's log). It is used as before when it has " +
 				"been quick for half a minute; if this comes again, replace it."
-		case d.State == "ok" && strings.HasPrefix(d.Error, wire.ScrubLate):
+		case d.State == "ok" && d.ScrubBehind > 0:
 			p.Kind = "disk-scrub-late"
-			p.Text = fmt.Sprintf("Disk %s of chunkserver %s is not checked as often as it should be: %s.", d.Path,
-				s.Addr, d.Error)
+			p.Text = fmt.Sprintf("Disk %s of chunkserver %s is not checked as often as it should be: its scrubber is "+
+				"%.1f hours late.", d.Path, s.Addr, d.ScrubBehind/3600)
 			p.Remedy = "If the chunkserver was down for long, it catches up by itself. Else set a longer " +
 				"chunkd.scrub there, or take load off the disk."
 		case d.State == "full" && d.Error != "":
