@@ -27,7 +27,7 @@ func (c *Client) Ask(ctx context.Context, ino inode.Ino, what string, args []byt
 
 // MasterFeatures waits until the leading master answers, and gives the features that it shares with this client.
 func (c *Client) MasterFeatures(ctx context.Context) (wire.Features, error) {
-	err := c.ses.Do(ctx, &wire.Ping{}, nil, nil)
+	err := c.ses.Do(ctx, &wire.Ping{}, &wire.PingReply{}, nil)
 	return c.ses.Features(), err
 }
 
