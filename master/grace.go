@@ -1,32 +1,37 @@
 package master
 
 import (
+	"time"
+
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/wire"
 )
 
-// Rights are not in the changelog. A master that begins to lead therefore waits
-// until every session that the changelog knows has come back and said what it
-// holds, or until its lease has run out, before it does anything that might be
-// in a mount's way. Requests that cannot be wait for wait.GraceOver.
+// grace is the time after a takeover. Capabilities are not in the changelog, so a new leader waits until every session
+// that the changelog knows has returned and reported what it holds, or has expired. Until then, requests that might
+// conflict with one of them wait for wait.GraceOver.
+type grace struct {
+	returning int       // mounts not heard of since this master leads
+	lastEntry time.Time // the time of the last entry before this master led
+}
 
 // inGrace tells whether some mount has not been heard of yet.
-func (l *loop) inGrace() bool { return l.returning > 0 }
+func (l *loop) inGrace() bool { return l.grace.returning > 0 }
 
 // checkGrace counts the mounts that are still missing and ends the grace time
 // when there are none.
 func (l *loop) checkGrace() {
-	if l.returning == 0 {
+	if l.grace.returning == 0 {
 		return
 	}
-	l.returning = 0
+	l.grace.returning = 0
 	for _, s := range l.sessions {
 		if s.state == sessionReturning {
-			l.returning++
+			l.grace.returning++
 		}
 	}
-	if l.returning > 0 {
+	if l.grace.returning > 0 {
 		return
 	}
 	l.slog.Info("all mounts are back or have expired", "waiting requests", l.waits.Count(wait.For(wait.GraceOver)))

@@ -26,7 +26,7 @@ func (l *loop) askRepair(q *request, args *wire.RepairArgs) {
 	if args.Owner != nil && !l.settled(q, inode.Ino(args.Ino)) {
 		return
 	}
-	a, err := l.file(args.Ino)
+	a, err := l.tree().File(args.Ino)
 	switch who, _ := l.owner(q, args.User, args.Owner); {
 	case err != nil:
 		l.refuse(q, err)

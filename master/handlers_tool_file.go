@@ -1,38 +1,33 @@
 package master
 
 import (
-	"cmp"
-	"math"
 	"slices"
-	"strings"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/master/internal/chunks"
+	"github.com/varvefs/varve/master/internal/inspect"
+	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/wire"
 )
 
-// askPaths lists the names of an inode that the caller could find.
+// tree is the loop's state as package inspect sees it.
+func (l *loop) tree() inspect.Tree { return inspect.Tree{State: l.st, Replicas: l.chunks.Replicas} }
+
+// aboutInode is the handler of a question that package inspect answers.
+func aboutInode[Answer any](f func(inspect.Tree, *rights.Caller, wire.InoArgs) (*Answer, error)) handler {
+	return askFor(func(l *loop, q *request, args wire.InoArgs) (*Answer, error) {
+		return f(l.tree(), l.caller(q, args.User), args)
+	})
+}
+
+// askPaths answers wire.AskPaths.
 func (l *loop) askPaths(q *request, args wire.PathsArgs) (*wire.PathsReply, error) {
-	who, ino := l.caller(q, args.User), inode.Ino(args.Ino)
-	below := cmp.Or(inode.Ino(args.Below), who.Top())
-	top := strings.TrimSuffix(l.st.PathOf(below), "/") + "/"
-	reply := &wire.PathsReply{Ino: args.Ino, Paths: []string{}, Checked: args.User != nil}
-	if ino == below {
-		reply.Paths = append(reply.Paths, "")
-		return reply, nil
-	}
-	for _, path := range who.Paths(l.st, ino, math.MaxInt) {
-		if rest, ok := strings.CutPrefix(path, top); ok {
-			reply.Paths = append(reply.Paths, rest)
-		}
-	}
-	switch {
-	case len(reply.Paths) > 0:
-		return reply, nil
-	case l.st.Within(ino, below):
-		return nil, status.Access
-	}
-	return nil, status.NotFound
+	return l.tree().Paths(l.caller(q, args.User), args)
+}
+
+// askCutOff answers wire.AskCutOff.
+func (l *loop) askCutOff(args wire.CutOffArgs) (*wire.CutOffReply, error) {
+	return l.tree().CutOff(args, chunks.ScanStep), nil
 }
 
 // maxSustained bounds the files of one answer.

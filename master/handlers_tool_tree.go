@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/inspect"
 	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
@@ -140,7 +141,7 @@ func (w *treeWalk) sumUp(unique bool) {
 		} else if a.Kind == inode.Symlink {
 			c.Length = a.Size
 		}
-		addInfo(w.reply.Info, &c)
+		inspect.AddCounters(w.reply.Info, &c)
 		return false
 	}
 }

@@ -32,11 +32,10 @@ const tickTime = 100 * time.Millisecond
 // loop is the one goroutine that owns the tree, the pipeline of changes and the sessions, and runs the parts of the
 // master. Only it touches its fields, but for published and exit.
 type loop struct {
-	cfg    Config
-	st     *state.State
-	met    *meters
-	slog   *slog.Logger
-	signer *wire.Signer
+	cfg  Config
+	st   *state.State
+	met  *meters
+	slog *slog.Logger
 
 	// Turns.
 	clock
@@ -60,11 +59,9 @@ type loop struct {
 	// Mounts.
 	sessions  map[uint64]*session
 	caps      *caps.Table
-	holders   []caps.Holder // scratch
 	conflicts *conflict.Table
 	contended *caps.Contended
-	returning int       // mounts not heard of since this master leads
-	former    time.Time // of the last entry before this master led
+	grace     grace
 	locks     *locks.Table
 	hangUp    func() // closes all connections of mounts, tools and chunkservers
 
@@ -219,14 +216,13 @@ func (l *loop) lead() {
 		return
 	}
 	l.met.takeovers.Inc()
-	l.former = time.Unix(0, l.st.Time())
 	l.slog.Info("leading", "epoch", l.epoch, "index", l.index, "inodes", l.st.Totals().Inodes)
 	for _, info := range l.st.Sessions() {
 		s := l.newSession(info)
 		s.state = sessionReturning
 		l.locks.Expect(s.id)
 	}
-	l.returning = len(l.sessions)
+	l.grace = grace{returning: len(l.sessions), lastEntry: time.Unix(0, l.st.Time())}
 	l.caughtUp()
 	begun := time.Now()
 	l.chunks = l.chunks.Lead(func() { l.met.started("chunks", time.Since(begun)) })
@@ -291,7 +287,7 @@ func (l *loop) clear() {
 	l.caps, l.contended = caps.New(), caps.NewContended()
 	l.waits = wait.New(l.later)
 	l.conflicts = conflict.New(l.waits, func(session uint64, dir inode.Ino) bool { return l.caps.Held(dir, session)&inode.W != 0 })
-	l.returning = 0
+	l.grace = grace{}
 	l.locks = locks.New()
 	l.resetParts()
 }

@@ -24,7 +24,7 @@ func NewManual(cfg Config, log *journal.Manual, now func() time.Time, after func
 		return nil, err
 	}
 	l := &loop{
-		cfg: cfg, signer: wire.NewSigner(cfg.Key), in: newInbox(), log: log.Log, st: state.New(0), met: newMeters(cfg.Metrics), slog: cfg.Log, hangUp: hangUp,
+		cfg: cfg, in: newInbox(), log: log.Log, st: state.New(0), met: newMeters(cfg.Metrics), slog: cfg.Log, hangUp: hangUp,
 		clock: clock{hand: &hand{now, after}}, helm: helm.New(log.LeasedIn), images: &images{active: true}, // none is begun
 	}
 	l.now = l.time()

@@ -50,7 +50,7 @@ func Start(cfg Config) (*Master, error) {
 	}
 	read := time.Now()
 	l := &loop{
-		cfg: cfg, signer: wire.NewSigner(cfg.Key), in: newInbox(), st: st, met: newMeters(cfg.Metrics), slog: cfg.Log,
+		cfg: cfg, in: newInbox(), st: st, met: newMeters(cfg.Metrics), slog: cfg.Log,
 		clock: clock{begun: begun}, catchUp: &catchUp{since: read}, exit: exit{stopped: make(chan struct{})},
 		images: &images{dir: cfg.Dir, last: file, at: begun, index: meta.Index, hurry: make(chan struct{})},
 		index:  meta.Index, term: meta.Term,

@@ -124,7 +124,7 @@ func (s *imageShelf) Open(index uint64) (*os.File, error) {
 func (l *loop) describeSelf() {
 	b := &wire.VoterBeat{
 		ID: l.cfg.ID, What: wire.VoterMaster, Name: l.cfg.Name, Version: l.cfg.Version, Pid: uint32(os.Getpid()),
-		Clients: l.reachable(l.cfg.ClientAddr), Chunkds: l.reachable(l.cfg.ServerAddr), Raft: l.cfg.Peers[l.cfg.ID], HTTP: l.cfg.HTTPAddr,
+		Clients: l.cfg.reachable(l.cfg.ClientAddr), Chunkds: l.cfg.reachable(l.cfg.ServerAddr), Raft: l.cfg.Peers[l.cfg.ID], HTTP: l.cfg.HTTPAddr,
 		ImageAt: l.images.last.Index, Uptime: uint64(time.Since(l.begun)), Memory: memory(),
 	}
 	l.published.self.Store(b)
@@ -140,19 +140,19 @@ func (m *Master) beat() wire.VoterBeat {
 		s := log.Status()
 		b.Term, b.Leader, b.Commit, b.Last = s.Term, s.Leader, s.Commit, s.Last
 	}
-	b.Holds, b.Busy = m.loop.holdsVIP(), uint16(1000*m.loop.met.figures.Load().busy)
+	b.Holds, b.Busy = m.loop.published.holdsVIP(), uint16(1000*m.loop.met.figures.Load().busy)
 	return b
 }
 
 // reachable makes an address that listens everywhere one that others can use:
 // the host is the one that other voters reach this one at.
-func (l *loop) reachable(addr string) string {
+func (c *Config) reachable(addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return addr
 	}
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-		if own, _, err := net.SplitHostPort(l.cfg.Peers[l.cfg.ID]); err == nil {
+		if own, _, err := net.SplitHostPort(c.Peers[c.ID]); err == nil {
 			return net.JoinHostPort(own, port)
 		}
 	}
@@ -165,7 +165,7 @@ func (l *loop) masters() []string {
 	if l.net == nil {
 		return nil
 	}
-	list := []string{l.reachable(l.cfg.ClientAddr)}
+	list := []string{l.cfg.reachable(l.cfg.ClientAddr)}
 	for _, b := range l.net.Beats() {
 		if b.What == wire.VoterMaster && b.Clients != "" {
 			list = append(list, b.Clients)
@@ -189,8 +189,8 @@ func (l *loop) leaderAddr() string {
 }
 
 // holdsVIP reports whether this host has the virtual addresses.
-func (l *loop) holdsVIP() bool {
-	e := l.published.elections.Load()
+func (p *published) holdsVIP() bool {
+	e := p.elections.Load()
 	return e != nil && (*e).Holds()
 }
 

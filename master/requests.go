@@ -1,6 +1,9 @@
 package master
 
-import "github.com/varvefs/varve/wire"
+import (
+	"github.com/varvefs/varve/master/internal/inspect"
+	"github.com/varvefs/varve/wire"
+)
 
 // A row of the table of requests has a handler and says who may ask, and when. The gate (gate.go) checks it once, when
 // the request comes in. What a row does not allow is refused, or waits.
@@ -97,9 +100,9 @@ const (
 // questions has the row of each question of wire.Admin.
 var questions = map[string]*row{
 	// Files and trees.
-	wire.AskFileInfo:  {handler: askFor((*loop).askFileInfo), allow: inspects},
-	wire.AskDirInfo:   {handler: askFor((*loop).askDirInfo), allow: inspects},
-	wire.AskCheckFile: {handler: askFor((*loop).askCheckFile), allow: inspects},
+	wire.AskFileInfo:  {handler: aboutInode(inspect.Tree.FileInfo), allow: inspects},
+	wire.AskDirInfo:   {handler: aboutInode(inspect.Tree.DirInfo), allow: inspects},
+	wire.AskCheckFile: {handler: aboutInode(inspect.Tree.CheckFile), allow: inspects},
 	wire.AskGetGoal:   {handler: askFor((*loop).askGetGoal), allow: inspects},
 	wire.AskCount:     {handler: question((*loop).askCount), allow: inspects},
 	wire.AskPaths:     {handler: askFor((*loop).askPaths), allow: inspects},

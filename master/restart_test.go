@@ -470,7 +470,7 @@ func lapsedMountComesFirst(t *testing.T, told bool) {
 		}
 		return 0
 	}
-	if got := claim(a, f.Ino, wire.Lapsed(time.Since(silent)-cfg.SessionLease)); got != 0 {
+	if got := claim(a, f.Ino, wire.Lapsed(time.Since(silent)-cfg.SessionLease)); got != 0 { //nolint:staticcheck // as a mount of ff58a91
 		t.Errorf("the mount that was cut off has %v", got)
 	}
 	if got := claim(b, f.Ino); got&inode.W == 0 {

@@ -16,8 +16,8 @@ const maxRevoked = 4096
 // revokeAll asks all sessions but s for those of their capabilities on ino that are in
 // drop, and makes w wait for them. Sessions that are gone are not asked.
 func (l *loop) revokeAll(w *wait.Group, s *session, ino inode.Ino, drop inode.Rights) {
-	l.holders = l.caps.Holders(l.holders[:0], ino, sessionID(s), drop)
-	for _, h := range l.holders {
+	var few [4]caps.Holder
+	for _, h := range l.caps.Holders(few[:0], ino, sessionID(s), drop) {
 		l.revoke(w, l.sessions[h.Session], ino, h.Held&^drop)
 	}
 }
@@ -38,8 +38,8 @@ func (l *loop) revoke(w *wait.Group, s *session, ino inode.Ino, keep inode.Right
 // altogether: a revocation for each name would cost more than asking for a name again.
 func (l *loop) revokeName(w *wait.Group, s *session, k pipeline.Name) {
 	contended := l.contended.Changed(k.Dir, sessionID(s), l.nanos())
-	l.holders = l.caps.Holders(l.holders[:0], k.Dir, sessionID(s), inode.D)
-	for _, h := range l.holders {
+	var few [4]caps.Holder
+	for _, h := range l.caps.Holders(few[:0], k.Dir, sessionID(s), inode.D) {
 		switch holder := l.sessions[h.Session]; {
 		case holder.gone():
 			l.seize(holder, k.Dir, 0)

@@ -40,15 +40,3 @@ func (l *loop) owner(q *request, user *wire.Asker, uid *uint32) (c *rights.Calle
 	}
 	return l.caller(q, user), user != nil
 }
-
-// shownPath is the path that answers give for an inode which the caller has opened: none of another hard link that he
-// could not find.
-func (l *loop) shownPath(who *rights.Caller, ino inode.Ino) string {
-	if a := l.attr(ino); (a.Kind == inode.Dir || a.Nlink == 1) && who.Inside(ino) {
-		return l.st.PathOf(ino)
-	}
-	if paths := who.Paths(l.st, ino, 1); len(paths) > 0 {
-		return paths[0]
-	}
-	return ""
-}

@@ -234,7 +234,7 @@ func (l *loop) unclaimed(s *session, ino inode.Ino) inode.Rights {
 // work: that one may have given to others what the mount claims, and they may have changed it. Until when it was is
 // told by its last entry.
 func (l *loop) mayBeSeized(lapsed time.Duration) bool {
-	return lapsed > 0 && l.now.Add(-lapsed).Before(l.former.Add(l.cfg.SessionLease/2))
+	return lapsed > 0 && l.now.Add(-lapsed).Before(l.grace.lastEntry.Add(l.cfg.SessionLease/2))
 }
 
 // releaseStale gives up holds on orphans that the mount no longer has open.

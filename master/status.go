@@ -51,7 +51,7 @@ func (localTime) Duration(d int64) string   { return time.Duration(d).String() }
 func (l *loop) observeSelf(log *journal.Status) wire.MasterStatus {
 	m := wire.MasterStatus{
 		ID: l.cfg.ID, Name: l.cfg.Name, Version: l.cfg.Version, Pid: os.Getpid(), Role: "standby",
-		Addr: l.reachable(l.cfg.ClientAddr), Raft: l.cfg.Peers[l.cfg.ID], HoldsVIP: l.holdsVIP(),
+		Addr: l.cfg.reachable(l.cfg.ClientAddr), Raft: l.cfg.Peers[l.cfg.ID], HoldsVIP: l.published.holdsVIP(),
 		Epoch: log.Term, Commit: log.Commit, Match: log.Last, Trouble: log.Trouble,
 		Applied: l.index, Lag: report.Lag(l.load.Due(), l.index), ImageAt: l.images.last.Index,
 		UptimeSec: l.now.Sub(l.begun).Seconds(), LoopBusy: l.met.figures.Load().busy, MemBytes: memory(),
@@ -95,7 +95,7 @@ func (l *loop) observeCluster() *report.Leader {
 		RootGoal: l.attr(inode.Root).Goal, MinCopies: l.cfg.MinCopies,
 		Counting: m.Census.Counting(), Complete: m.Census.Complete(), Endangered: m.Census.Counts().Endangered,
 		CopyRate: m.Replicator.Rate(), Recovering: m.Recovery.Len(),
-		Returning: l.returning, SessionLease: int64(l.cfg.SessionLease),
+		Returning: l.grace.returning, SessionLease: int64(l.cfg.SessionLease),
 		Suspects: m.Health.Verdict(), OutOfReach: m.Health.Unreachable(), Conflicts: m.Registry.Conflicts(),
 	}
 	c.Root, _ = l.st.Counters(inode.Root)

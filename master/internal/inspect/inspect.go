@@ -1,0 +1,185 @@
+// Package inspect answers the questions of tools about one inode: where its chunks are, what is below it, and which
+// names it has. It shows a caller only what ordinary calls would. The package is pure and has no state.
+package inspect
+
+import (
+	"cmp"
+	"math"
+	"strings"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/rights"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// maxListed bounds the chunks that one FileInfo names.
+const maxListed = 8192
+
+// Replicas knows the copies of chunks.
+type Replicas interface {
+	Valid(chunk.ID) []chunk.Server
+	Describe(chunk.ID) []wire.CopyInfo
+}
+
+// Tree is what is inspected.
+type Tree struct {
+	State    *state.State
+	Replicas Replicas
+}
+
+// File finds a file's attributes.
+func (t Tree) File(ino uint64) (inode.Attr, error) {
+	a, ok := t.State.Attr(inode.Ino(ino))
+	switch {
+	case !ok:
+		return a, status.Errorf(status.NotFound, "inode %d", ino)
+	case a.Kind != inode.File:
+		return a, status.Errorf(status.Invalid, "inode %d is a %v, not a file", ino, a.Kind)
+	}
+	return a, nil
+}
+
+// FileInfo lists where a file's chunks are.
+func (t Tree) FileInfo(who *rights.Caller, args wire.InoArgs) (*wire.FileInfo, error) {
+	a, err := t.File(args.Ino)
+	if err == nil {
+		err = who.Inspect(a.Ino)
+	}
+	if err != nil {
+		return nil, err
+	}
+	info := &wire.FileInfo{
+		Ino: args.Ino, Path: t.shownPath(who, a.Ino), Size: a.Size, Goal: a.Goal, Chunks: []wire.ChunkInfo{},
+	}
+	t.State.FileChunks(a.Ino, args.From, ^args.From, func(k state.ChunkSlot) bool {
+		if len(info.Chunks) == maxListed {
+			info.Next = k.Index
+			return false
+		}
+		info.Chunks = append(info.Chunks, t.chunkInfo(&k))
+		return true
+	})
+	if info.Next > 0 && !args.Parts {
+		return nil, status.Errorf(status.TooBig, "%s has more than %d chunks, too many to list; checkfile counts them",
+			info.Path, maxListed)
+	}
+	return info, nil
+}
+
+func (t Tree) chunkInfo(k *state.ChunkSlot) wire.ChunkInfo {
+	return wire.ChunkInfo{
+		Index: k.Index, ID: k.ID.String(), Version: uint32(k.Version), Leased: k.Lease != 0, Shared: k.Shared,
+		Copies: t.Replicas.Describe(k.ID),
+	}
+}
+
+// CheckFile counts a file's chunks by their valid copies.
+func (t Tree) CheckFile(who *rights.Caller, args wire.InoArgs) (*wire.CheckFile, error) {
+	a, err := t.File(args.Ino)
+	if err == nil {
+		err = who.Inspect(a.Ino)
+	}
+	if err != nil {
+		return nil, err
+	}
+	check := &wire.CheckFile{Ino: args.Ino, Path: t.shownPath(who, a.Ino), Copies: make([]uint64, 11)}
+	t.State.FileChunks(a.Ino, 0, ^uint32(0), func(k state.ChunkSlot) bool {
+		check.Chunks++
+		check.Holes = uint64(k.Index) + 1 - check.Chunks
+		check.Copies[min(len(t.Replicas.Valid(k.ID)), 10)]++
+		return true
+	})
+	return check, nil
+}
+
+// CutOff lists parts of files in which less counts than the file has bytes, among the next step chunks.
+func (t Tree) CutOff(args wire.CutOffArgs, step uint32) *wire.CutOffReply {
+	reply := &wire.CutOffReply{}
+	reply.Next = t.State.ChunksFrom(args.From, step, func(k state.ChunkInfo) {
+		if k.Valid == chunk.Size {
+			return
+		}
+		a, _ := t.State.Attr(k.Ino)
+		off := uint64(k.Index)*chunk.Size + uint64(k.Valid)
+		end := min(a.Size, uint64(k.Index+1)*chunk.Size)
+		if path := t.State.PathOf(k.Ino); off < end && path != "" {
+			reply.Parts = append(reply.Parts, wire.CutOff{Ino: uint64(k.Ino), Path: path, Off: off, End: end})
+		}
+	})
+	return reply
+}
+
+// DirInfo sums up what is below a directory, or what a file has.
+func (t Tree) DirInfo(who *rights.Caller, args wire.InoArgs) (*wire.DirInfo, error) {
+	ino := inode.Ino(args.Ino)
+	c, ok := t.State.Counters(ino)
+	a, exists := t.State.Attr(ino)
+	if !exists {
+		return nil, status.Errorf(status.Stale, "inode %d", ino)
+	}
+	file := !ok && a.Kind == inode.File
+	if file {
+		c, ok = t.State.Own(ino)
+	}
+	if !ok {
+		return nil, status.NotDir
+	}
+	if err := who.Inspect(ino); err != nil && !file {
+		return nil, err
+	}
+	info := &wire.DirInfo{Ino: args.Ino, Path: t.shownPath(who, ino), File: file}
+	AddCounters(info, &c)
+	return info, nil
+}
+
+// AddCounters adds counters of the tree to an answer.
+func AddCounters(info *wire.DirInfo, c *state.Counters) {
+	info.Inodes += c.Inodes
+	info.Dirs += c.Dirs
+	info.Files += c.Files
+	info.Links += c.Symlinks
+	info.Others += c.Others
+	info.Chunks += c.Chunks
+	info.Length += c.Length
+	info.Size += c.Size
+	info.Real += c.Real
+}
+
+// Paths lists the names of an inode that the caller could find.
+func (t Tree) Paths(who *rights.Caller, args wire.PathsArgs) (*wire.PathsReply, error) {
+	ino := inode.Ino(args.Ino)
+	below := cmp.Or(inode.Ino(args.Below), who.Top())
+	top := strings.TrimSuffix(t.State.PathOf(below), "/") + "/"
+	reply := &wire.PathsReply{Ino: args.Ino, Paths: []string{}, Checked: args.User != nil}
+	if ino == below {
+		reply.Paths = append(reply.Paths, "")
+		return reply, nil
+	}
+	for _, path := range who.Paths(t.State, ino, math.MaxInt) {
+		if rest, ok := strings.CutPrefix(path, top); ok {
+			reply.Paths = append(reply.Paths, rest)
+		}
+	}
+	switch {
+	case len(reply.Paths) > 0:
+		return reply, nil
+	case t.State.Within(ino, below):
+		return nil, status.Access
+	}
+	return nil, status.NotFound
+}
+
+// shownPath is the path that answers give for an inode which the caller has opened: none of another hard link
+// that the caller could not find.
+func (t Tree) shownPath(who *rights.Caller, ino inode.Ino) string {
+	if a, _ := t.State.Attr(ino); (a.Kind == inode.Dir || a.Nlink == 1) && who.Inside(ino) {
+		return t.State.PathOf(ino)
+	}
+	if paths := who.Paths(t.State, ino, 1); len(paths) > 0 {
+		return paths[0]
+	}
+	return ""
+}
