@@ -15,9 +15,9 @@
 //	Health        chunkservers and paths that are sick but not dead
 //	Placer        the choice of chunkservers for a new chunk
 //	Replicator    copies that are made, verified and deleted in the background
-//	Recovery      replica recovery: ends the leases of dead writers
+//	Recovery      lease recovery: ends the leases of dead writers
 //	clones        copy-on-write of chunks that files share
-//	versions      a new version for the copies of a lease, after one has failed
+//	versions      replica recovery: a new version for the copies of a lease, after one has failed
 //	Leases        grants, renews and ends leases
 //	Maintenance   chunkservers whose absence starts no repair
 //	Registry      registration, reports and heartbeats, and their takeover by a new leader
