@@ -11,29 +11,20 @@ import (
 
 // A master without wire.BindRoots does not check for whom a tool asks. During a rolling upgrade the mount stands in.
 
-// masterChecks reports whether the master checks the rights of a tool's user.
-func (q *toolQuestion) masterChecks() (bool, error) {
-	features, err := q.f.client.MasterFeatures(q.ctx)
-	return features.Has(wire.BindRoots), err
-}
-
 // checkConfinable refuses a question from a bind mount that such a master would answer for the whole mount.
 func (q *toolQuestion) checkConfinable() error {
-	if checks, err := q.masterChecks(); err != nil || checks {
+	if features, err := q.f.client.MasterFeatures(q.ctx); err != nil || features.Has(wire.BindRoots) {
 		return err
 	}
 	return status.Errorf(status.Perm, "the master is of an earlier version, which cannot confine tools to a bind mount: "+
 		"ask on the mount itself, or upgrade the masters")
 }
 
-// checkQuota keeps users from setting quotas and from seeing those of others.
+// checkQuota keeps users from setting quotas and from seeing those of others. It does so whichever master leads now: a
+// failover may take the question to an older one.
 func (q *toolQuestion) checkQuota(args *wire.QuotaArgs) error {
-	if q.who.Uid == 0 {
-		return nil
-	}
-	switch checks, err := q.masterChecks(); {
-	case err != nil || checks:
-		return err
+	switch {
+	case q.who.Uid == 0:
 	case q.What == wire.AskSetQuota:
 		return status.Errorf(status.Perm, "only root may set quotas")
 	case args.Of == wire.QuotaOfUser && args.ID != q.who.Uid,

@@ -88,7 +88,7 @@ func (q *request) enter(l *loop) {
 	switch allowed, err := q.admit(l); {
 	case err != nil:
 		l.refuse(q, err)
-	case l.inGrace() && allowed&inGrace == 0 && !repeats(l, q):
+	case l.inGrace() && allowed&inGrace == 0 && (q.row.also != nil || !repeats(l, q)):
 		l.waits.Until(wait.For(wait.GraceOver), q.again)
 	default:
 		q.again()

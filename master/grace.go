@@ -42,7 +42,8 @@ func (l *loop) checkGrace() {
 
 // The conditions below let a request through while mounts are missing.
 
-// repeats reports whether a request was executed before the leader changed, so that only its answer is due.
+// repeats reports whether a request was executed before the leader changed, so that only its answer is due. It does
+// not count for a row with a condition of its own: those answers name leases.
 func repeats(l *loop, q *request) bool {
 	m, ok := q.m.(interface{ OnceOf() *wire.Once })
 	if ok {

@@ -113,7 +113,8 @@ func TestGateIsClosedToOtherRoles(t *testing.T) {
 
 func TestReadOnlyMountChangesNothing(t *testing.T) {
 	m := startMaster(t, testConfig(t, t.TempDir()))
-	file := newMount(t, m).mkfile(inode.Root, "f")
+	writer := newMount(t, m)
+	file := writer.mkfile(inode.Root, "f")
 	ro := dialMount(t, m)
 	ro.must(&wire.SessionOpen{Host: "host", Mount: "/mnt", ReadOnly: true}, &ro.session)
 	index := func() (n uint64) {
@@ -135,11 +136,13 @@ func TestReadOnlyMountChangesNothing(t *testing.T) {
 			}
 		}
 	}
-	if got := ro.acquire(file.Ino, inode.R); got&inode.W != 0 {
-		t.Errorf("a read-only mount holds %v", got)
-	}
 	if after := index(); after != before {
 		t.Errorf("the changelog went from entry %d to %d", before, after)
+	}
+	dir := writer.mkdir(inode.Root, "d")
+	writer.must(&wire.SessionClose{}, nil)
+	if got := ro.acquire(file.Ino, inode.R) | ro.acquire(dir.Ino, inode.R|inode.D|inode.W); got&inode.W != 0 {
+		t.Errorf("a read-only mount holds %v", got)
 	}
 }
 
