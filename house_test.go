@@ -15,6 +15,7 @@ import (
 	"sort"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -182,6 +183,14 @@ type source struct {
 
 func sources(t *testing.T) []source {
 	t.Helper()
+	all, err := parseAll()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
+
+var parseAll = sync.OnceValues(func() ([]source, error) {
 	var all []source
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -204,11 +213,8 @@ func sources(t *testing.T) []source {
 		all = append(all, source{path, filepath.ToSlash(filepath.Dir(path)), f, fset})
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return all
-}
+	return all, err
+})
 
 func TestImports(t *testing.T) {
 	for _, s := range sources(t) {
