@@ -126,14 +126,7 @@ func setVersion(h Host, m *wire.SetVersion) error {
 	if m.Min > m.Max || m.Version < m.Max {
 		return status.Errorf(status.BadMessage, "chunk %v: version %v..%v to %v", m.Chunk, m.Min, m.Max, m.Version)
 	}
-	var d Disk
-	var info Info
-	err := begin(h, m.Chunk, func() (err error) {
-		if d, info, err = h.Find(m.Chunk); err != nil || info.Version == m.Version {
-			return err
-		}
-		return CheckVersion(m.Chunk, info.Version, m.Min, m.Max)
-	})
+	d, info, err := beginRaise(h, m)
 	if err != nil {
 		return err
 	}
@@ -150,6 +143,23 @@ func setVersion(h Host, m *wire.SetVersion) error {
 	reopen(h, m.Chunk)
 	h.Changed(Raised, m.Chunk)
 	return nil
+}
+
+// beginRaise reserves the replica of a SetVersion. If there is none, it closes the old version: the master may give this
+// chunkserver the chunk anew, and a late write must not create it first, at a version that nothing can raise any more.
+func beginRaise(h Host, m *wire.SetVersion) (d Disk, info Info, err error) {
+	f := h.Lock(m.Chunk)
+	defer h.Unlock(m.Chunk)
+	err = f.Begin(m.Chunk, func() (err error) {
+		if d, info, err = h.Find(m.Chunk); err != nil || info.Version == m.Version {
+			return err
+		}
+		return CheckVersion(m.Chunk, info.Version, m.Min, m.Max)
+	})
+	if status.CodeOf(err) == status.NoChunk && m.Version > m.Max {
+		f.Close(m.Chunk, m.Min)
+	}
+	return d, info, err
 }
 
 // clone creates a replica, without a note, that shares the bytes of another one. A target that has the version already

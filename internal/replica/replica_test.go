@@ -196,6 +196,18 @@ func TestComparingClosesTheLease(t *testing.T) {
 	}
 }
 
+// A write that was still on its way when the master found no replica here must not make one.
+func TestRaiseWithoutReplicaFencesLateWrites(t *testing.T) {
+	f := newFake(map[chunk.ID]chunk.Version{})
+	_, err := f.execute(t, &wire.SetVersion{Epoch: 5, Chunk: 7, Min: 1, Max: 1, Version: 1}) // only verifies
+	wantCode(t, err, status.NoChunk)
+	wantCode(t, f.fence.Writable(7, 1), status.OK)
+	_, err = f.execute(t, &wire.SetVersion{Epoch: 5, Chunk: 7, Min: 1, Max: 2, Version: 3})
+	wantCode(t, err, status.NoChunk)
+	wantCode(t, f.fence.Writable(7, 1), status.NoLease)
+	wantCode(t, f.fence.Writable(7, 2), status.OK)
+}
+
 func TestDeleteWhileDisksOpen(t *testing.T) {
 	f := newFake(nil)
 	f.opening = true
