@@ -10,37 +10,26 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-const tokenCache = 1 << 14
-
-// tokens checks access tokens. Verified ones are remembered, since a stream
-// shows the same one with each request.
+// tokens checks access tokens. With a Signer that has its key set up, a check costs less than a lookup among the tokens
+// of many small files would.
 type tokens struct {
-	key []byte
-	now func() time.Time // by the masters' clocks: they date tokens
-	mu  sync.RWMutex
-	ok  map[string]wire.Token
+	key     []byte
+	now     func() time.Time // by the masters' clocks: they date tokens
+	signers sync.Pool        // of *wire.Signer
 }
 
-func newTokens(key []byte, now func() time.Time) *tokens {
-	return &tokens{key: key, now: now, ok: make(map[string]wire.Token)}
-}
+func newTokens(key []byte, now func() time.Time) *tokens { return &tokens{key: key, now: now} }
 
 // open returns a token that is genuine, in time and for this chunk.
 func (t *tokens) open(b []byte, id chunk.ID) (wire.Token, error) {
-	t.mu.RLock()
-	tok, known := t.ok[string(b)]
-	t.mu.RUnlock()
-	if !known {
-		var err error
-		if tok, err = wire.OpenToken(t.key, b); err != nil {
-			return tok, status.Errorf(status.CodeOf(err), "chunk %v", id)
-		}
-		t.mu.Lock()
-		if len(t.ok) >= tokenCache {
-			clear(t.ok)
-		}
-		t.ok[string(b)] = tok
-		t.mu.Unlock()
+	signer, ok := t.signers.Get().(*wire.Signer)
+	if !ok {
+		signer = wire.NewSigner(t.key)
+	}
+	tok, err := signer.Open(b)
+	t.signers.Put(signer)
+	if err != nil {
+		return tok, status.Errorf(status.CodeOf(err), "chunk %v", id)
 	}
 	return tok, replica.CheckToken(&tok, id, t.now().Unix())
 }

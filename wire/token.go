@@ -57,11 +57,15 @@ func (s *Signer) Sign(t *Token) []byte {
 
 // OpenToken checks the signature of an encoded token. Whether it has expired
 // and whether it names the chunk in question is for the caller to check.
-func OpenToken(key, b []byte) (Token, error) {
+func OpenToken(key, b []byte) (Token, error) { return NewSigner(key).Open(b) }
+
+// Open is OpenToken with the Signer's key.
+func (s *Signer) Open(b []byte) (Token, error) {
 	if len(b) != tokenSize || b[0] != 1 {
 		return Token{}, status.BadToken
 	}
-	if !hmac.Equal(NewSigner(key).signature(b[:tokenBody]), b[tokenBody:]) {
+	defer s.mac.Reset()
+	if !hmac.Equal(s.signature(b[:tokenBody]), b[tokenBody:]) {
 		return Token{}, status.BadToken
 	}
 	return Token{
