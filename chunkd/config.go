@@ -48,12 +48,14 @@ type Config struct {
 }
 
 const (
-	readLane      = 64 // reads under way on one disk
-	orderLane     = 64 // deletions and version changes under way
-	replicateLane = 16 // copies made at the same time; the master limits them further
+	readLane      = 64  // reads under way on one disk
+	orderLane     = 64  // deletions and version changes under way
+	digestLane    = 16  // checksums of whole chunks being computed
+	replicateLane = 256 // orders for copies under way; the master limits them further
 	reportBatch   = 16384
 	copyBlock     = 1 << 20 // bytes of one read while a copy is made
-	copyDepth     = 4       // such reads under way for one copy
+	copyDepth     = 8       // such reads under way for one copy: what a hard disk reads with one seek
+	copyWidth     = 32      // chunks of one order that are fetched at the same time
 )
 
 func (c Config) withDefaults() (Config, error) {

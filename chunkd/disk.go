@@ -21,19 +21,20 @@ import (
 
 // disk is one directory, or block device, with its store.
 type disk struct {
-	path    string
-	log     *slog.Logger
-	dir     os.FileInfo // the directory or device as it was opened
-	id      uint64
-	label   label
-	backend string
-	eng     engine.Disk
-	medium  engine.Medium
-	store   *segment.Store // nil: it stands in the place of a disk that is not open
-	reads   lane
-	syncs   lane
-	notes   notes
-	timing  diskProbe
+	path      string
+	log       *slog.Logger
+	dir       os.FileInfo // the directory or device as it was opened
+	id        uint64
+	label     label
+	backend   string
+	eng       engine.Disk
+	medium    engine.Medium
+	store     *segment.Store // nil: it stands in the place of a disk that is not open
+	reads     lane
+	copyReads lane // for other servers' copies
+	syncs     lane
+	notes     notes
+	timing    diskProbe
 
 	owner owner
 

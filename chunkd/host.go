@@ -104,3 +104,7 @@ func (d orderDisk) Checksums(id chunk.ID, info replica.Info) (sums []uint32, err
 }
 
 func (d orderDisk) Import(m *wire.Replicate) error { return d.h.s.importChunk(d.h.ctx, d.disk, m) }
+
+func (d orderDisk) ImportMany(list []*wire.Replicate) []error {
+	return d.h.s.importMany(d.h.ctx, d.disk, list)
+}

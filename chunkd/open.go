@@ -31,7 +31,7 @@ func (l *label) fresh() bool { return l.Disk == 0 }
 // files is left as it is, and gets no engine: it may be the mount point of a disk that is not mounted.
 func examine(cfg *Config, dir string, o owner) (*disk, error) {
 	d := &disk{path: dir, log: cfg.Log, owner: o}
-	d.reads.limit, d.syncs.limit = readLane, orderLane
+	d.reads.limit, d.copyReads.limit, d.syncs.limit = readLane, readLane, orderLane
 	if vacant(dir) {
 		d.label.announced = saidNew(dir)
 		return d, nil

@@ -64,7 +64,10 @@ func (s *Server) serveOrder(a *agent, b *orderBook, c *link.Conn, r *link.Reques
 		return
 	}
 	lane := &s.orders
-	if o.Bulk {
+	switch {
+	case r.Kind == wire.KindDigest: // a writer waits for it
+		lane = &s.digests
+	case o.Bulk:
 		lane = &s.copies
 	}
 	lane.run(func() {

@@ -53,16 +53,25 @@ func (s *Server) read(r *link.Request) {
 		g.recycle()
 		return
 	}
+	if m.Background { // in a lane of its own: it may have to wait
+		g.disk.copyReads.run(g.now)
+		return
+	}
 	g.disk.reads.run(g.now)
 }
 
 // readNow reads and replies. g goes back when the reply has left.
 func (g *reading) readNow() {
 	s, m := g.s, &g.m
+	read := (*segment.Store).Read
+	if m.Background {
+		read = (*segment.Store).ReadForRepair
+		g.disk.store.YieldToClients()
+	}
 	s.memory.Enter(int64(m.Len))
 	g.buf = engine.Alloc(int(m.Len))[:m.Len]
 	var err error
-	g.reply.Sums, err = g.disk.store.Read(m.Chunk, m.Min, m.Version, m.Off, g.buf, g.reply.Sums[:0])
+	g.reply.Sums, err = read(g.disk.store, m.Chunk, m.Min, m.Version, m.Off, g.buf, g.reply.Sums[:0])
 	if err != nil {
 		s.readFailed(g.disk, m.Chunk, err)
 		s.refuse(g.r, err)

@@ -39,7 +39,9 @@ type Server struct {
 	agents   []*agent
 	orders   lane
 	copies   lane
+	digests  lane
 	memory   *buffer.Gate // for what was read and has not left
+	fetched  *buffer.Gate // for what was read from other servers, until a store has it
 
 	ctx     context.Context // over when Close begins
 	stop    context.CancelFunc
@@ -62,7 +64,8 @@ func Start(cfg Config) (*Server, error) {
 	}
 	s := &Server{cfg: cfg, log: cfg.Log, met: newMeters(cfg.Metrics), memory: buffer.NewGate(cfg.Memory), broken: make(map[chunk.ID]struct{})}
 	s.tokens, s.backlog = newTokens(cfg.Key, s.masterTime), newBacklog(s.backlogLimit)
-	s.orders.limit, s.copies.limit = orderLane, replicateLane
+	s.fetched = buffer.NewGate(cfg.Memory)
+	s.orders.limit, s.copies.limit, s.digests.limit = orderLane, replicateLane, digestLane
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	lc := link.Config{Key: cfg.Key, Role: wire.RoleChunkd, Want: wire.RoleMaster, Client: cfg.Version, Log: cfg.Log, Metrics: cfg.Metrics, IdleTimeout: cfg.IdleTimeout, HeadRoom: segment.HeadRoom}
 	for _, addr := range cfg.Masters { // before the disks, which may have news for them

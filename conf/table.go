@@ -37,7 +37,7 @@ type Master struct {
 	ImagesKept    int      `toml:"images-kept" default:"3" check:"1..100" help:"images to keep"`
 	SessionLease  Duration `toml:"session-lease" default:"10s" check:"0,100ms..24h" help:"how long a silent mount keeps its capabilities and locks; 0: 10s"`
 	RepairDelay   Duration `toml:"repair-delay" default:"10s" check:"0,1ms.." help:"how long a lost chunkserver may come back before its chunks are copied anew; chunks with one copy left wait 1s; 0: 10s"`
-	RepairPerHost int      `toml:"repair-per-server" default:"4" check:"1..1000" help:"copies made at the same time by one chunkserver"`
+	RepairPerHost int      `toml:"repair-per-server" default:"4" check:"1..1000" help:"repair orders in flight to a chunkserver, and from it, for each of its disks"`
 	MinCopies     int      `toml:"min-copies" default:"1" check:"1..9" help:"fewest copies with which a chunk is made or opened for writing; one that is being written goes on with those that are left"`
 	TrashTime     Duration `toml:"trash-time" default:"24h" check:"0,1s..1000000h" help:"how long removed files are kept in a cluster that is made now; 0: not at all. Later it is set for each directory"`
 	TrashTimeMax  Duration `toml:"trash-time-max" default:"720h" check:"1s..1000000h" help:"longest trash time that users other than root may set"`

@@ -38,7 +38,7 @@ type Config struct {
 	RightsLimit  int           // rights of one session above which the oldest are recalled; default 500,000
 
 	RepairDelay     time.Duration // how long a lost chunkserver may come back; default 10 s
-	RepairPerServer int           // copies made at once by one chunkserver; default 4
+	RepairPerServer int           // repair orders in flight to a chunkserver, and from it, for each disk; default 4
 	MinCopies       int           // fewest copies with which writing goes on; default 1
 	ServerWait      time.Duration // how long a request waits for lost chunkservers; default 30 s
 	Beat            time.Duration // between two beats of a chunkserver; default 1 s

@@ -77,6 +77,15 @@ func (s *Store) SetVersion(id chunk.ID, v chunk.Version) error {
 
 // logState logs an entry that fill completes; it may refuse. mu is held.
 func (s *Store) logState(id chunk.ID, fill func(*record, *entry) error) (*frame, error) {
+	f, err := s.logStateIdly(id, fill)
+	if err == nil {
+		s.frames.want(f)
+	}
+	return f, err
+}
+
+// logStateIdly is logState for an entry whose frame may wait for more. mu is held.
+func (s *Store) logStateIdly(id chunk.ID, fill func(*record, *entry) error) (*frame, error) {
 	f, _, err := s.reserve(&part{chunk: id}, true, 0, 0)
 	if err != nil {
 		return nil, err
@@ -88,7 +97,6 @@ func (s *Store) logState(id chunk.ID, fill func(*record, *entry) error) (*frame,
 	}
 	e.lsn = s.nextLSN()
 	s.log1(f, &e, nil)
-	s.frames.want(f)
 	return f, nil
 }
 

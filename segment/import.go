@@ -2,9 +2,9 @@ package segment
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/segment/internal/iosched"
 	"github.com/varvefs/varve/status"
 )
 
@@ -18,6 +18,7 @@ type Import struct {
 	version chunk.Version
 	number  uint64 // LSN drawn at Begin: its name in the log
 	fresh   bool   // the chunk must not exist
+	shared  bool   // its frames wait for those of other copies
 
 	// Guarded by Store.mu.
 	body  body
@@ -36,6 +37,15 @@ func (s *Store) Begin(id chunk.ID, version chunk.Version) (*Import, error) {
 	return imp, nil
 }
 
+// BeginShared is Begin for one of many small copies, which CommitAll ends: their data shares frames.
+func (s *Store) BeginShared(id chunk.ID, version chunk.Version) (*Import, error) {
+	imp, err := s.Begin(id, version)
+	if err == nil {
+		imp.shared = true
+	}
+	return imp, err
+}
+
 // Write adds data at off. sums are chunk.AppendSums of it and are checked; nil means
 // that they are computed. Parts never written are holes. Errors are those of
 // Store.Write.
@@ -51,8 +61,8 @@ func (imp *Import) Write(off uint32, data []byte, sums []uint32) error {
 	w := Write{Chunk: imp.id, Off: off, Len: uint32(len(data)), Data: data, Sums: sums}
 	if s.gatherable(&w) {
 		ownRoom(&w)
-		s.rest(iosched.Repair)
 	}
+	s.YieldToClients()
 	s.mu.Lock()
 	defer s.unlock()
 	if err := s.usable(); err != nil {
@@ -64,7 +74,8 @@ func (imp *Import) Write(off uint32, data []byte, sums []uint32) error {
 	if !imp.ended && s.gatherWrite(&w, imp) != nil {
 		return nil
 	}
-	return imp.log(&part{chunk: imp.id, off: off, data: data, sums: sums})
+	s.chargeRepair(s.sched.model.Transfer(len(data)))
+	return imp.log(&part{chunk: imp.id, off: off, data: data, sums: sums, more: imp.shared})
 }
 
 // log logs data of the copy. mu is held; it is given up.
@@ -91,20 +102,47 @@ func (imp *Import) Commit() error {
 	return t.Wait()
 }
 
+// CommitAll is Commit for several copies of this store, with as few flushes as may be. It returns the result of each.
+// After a crash each of them is there whole, or not at all.
+func (s *Store) CommitAll(imports []*Import) []error {
+	tickets, errs := make([]Ticket, len(imports)), make([]error, len(imports))
+	s.mu.Lock()
+	for i, imp := range imports {
+		tickets[i].f, errs[i] = imp.logCommit()
+	}
+	s.chargeRepair(2 * s.sched.model.Access) // of the flush
+	s.unlock()
+	for i, t := range slices.Backward(tickets) { // the last frame takes those before it along
+		if errs[i] == nil {
+			errs[i] = t.Wait()
+		}
+	}
+	return errs
+}
+
 func (imp *Import) commit() (Ticket, error) {
 	s := imp.store
 	s.mu.Lock()
+	defer s.unlock()
+	f, err := imp.logCommit()
+	if err == nil {
+		s.frames.want(f)
+	}
+	return Ticket{f}, err
+}
+
+// logCommit logs the entry that puts the copy in place. Its frame leaves when somebody waits. mu is held; it is given up.
+func (imp *Import) logCommit() (*frame, error) {
+	s := imp.store
 	if st := s.gathered.streams[streamKey{imp.id, imp}]; st != nil {
 		if err := s.logStream(st); err != nil {
-			s.unlock()
-			return Ticket{}, err
+			return nil, err
 		}
 	}
 	if err := s.pinToReplace(imp.id); err != nil {
-		s.unlock()
-		return Ticket{}, err
+		return nil, err
 	}
-	f, err := s.logState(imp.id, func(r *record, e *entry) error {
+	f, err := s.logStateIdly(imp.id, func(r *record, e *entry) error {
 		if imp.ended {
 			return status.Errorf(status.Closed, "import of chunk %v", imp.id)
 		}
@@ -120,12 +158,11 @@ func (imp *Import) commit() (Ticket, error) {
 		return nil
 	})
 	s.index.unpin(imp.id)
-	s.unlock()
-	t := Ticket{f}
 	if err == nil {
-		t.Then(imp.switched)
+		f.then = append(f.then, imp.switched)
+		s.frames.gathering.Store(true) // the cleaner may come to wait for it
 	}
-	return t, err
+	return f, err
 }
 
 // switched notes that the copy is in place durably.

@@ -22,12 +22,25 @@ import (
 // status.Corrupt if stored bytes do not match their sums or cannot be read,
 // status.Invalid outside of the chunk. On an error buf's contents are undefined.
 func (s *Store) Read(id chunk.ID, lowest, highest chunk.Version, off uint32, buf []byte, sums []uint32) ([]uint32, error) {
+	return s.read(iosched.Read, id, lowest, highest, off, buf, sums)
+}
+
+// ReadForRepair is Read as background work. The caller calls YieldToClients first.
+func (s *Store) ReadForRepair(
+	id chunk.ID, lowest, highest chunk.Version, off uint32, buf []byte, sums []uint32,
+) ([]uint32, error) {
+	return s.read(iosched.Repair, id, lowest, highest, off, buf, sums)
+}
+
+func (s *Store) read(
+	class iosched.Class, id chunk.ID, lowest, highest chunk.Version, off uint32, buf []byte, sums []uint32,
+) ([]uint32, error) {
 	if len(buf) > chunk.Size || uint64(off)+uint64(len(buf)) > chunk.Size {
 		return sums, status.Errorf(status.Invalid, "chunk %v: read of %d bytes at %d", id, len(buf), off)
 	}
 	r := readers.Get().(*reader)
 	defer r.recycle()
-	r.off, r.buf, r.alone = off, buf, s.step != nil
+	r.off, r.buf, r.alone, r.class = off, buf, s.step != nil, class
 	s.mu.Lock()
 	if st := s.gathered.within(id, off, uint32(len(buf))); st != nil {
 		if err := s.logStream(st); err != nil {
@@ -83,6 +96,7 @@ type reader struct {
 	wait sync.WaitGroup
 	done func(*engine.Op) // wait.Done, made once
 
+	class iosched.Class // for whom planRead reads
 	alone bool          // do everything in this goroutine
 	queue bool          // leave even a single op to the engine
 	again int           // sources that had to be read twice
@@ -114,6 +128,7 @@ func (r *reader) reset() {
 	}
 	clear(r.list)
 	clear(r.ops)
+	r.class = iosched.Read
 	r.list, r.sums, r.ops, r.buf, r.again, r.queue = r.list[:0], r.sums[:0], r.ops[:0], nil, 0, false
 }
 

@@ -154,20 +154,25 @@ func (s *Store) planRead(id chunk.ID, r *reader) {
 	missing := s.attach(r)
 	rec := s.index.find(id)
 	small := n < min(smallRead, s.partMax) && stream.bytes == 0
-	s.sched.queue.Request(s.sched.now(), small && len(missing) > 0)
+	if r.class == iosched.Read {
+		s.sched.queue.Request(s.sched.now(), small && len(missing) > 0)
+	}
 	switch {
 	case len(missing) == 0 || rec == nil || !rec.cached():
 		return
 	case r.off == 0 && rec.length < s.partMax && len(missing) <= nearPieces && s.readNeighbours(r, missing):
 	case small:
+		if r.class == iosched.Repair {
+			s.chargeRepair(s.sched.model.Cost(int(n)))
+		}
 		return
 	case others != 0 && s.readParts(r, rec.extents(), others, missing):
 	case s.readOn(r, rec.extents(), stream, missing):
-	case s.readSpans(r, missing, len(missing), iosched.Read):
+	case s.readSpans(r, missing, len(missing), r.class):
 	default: // as little as may be, beyond the budget until it is taken
 		joined, _ := join(missing, readGap, run)
 		for _, p := range joined {
-			s.prefetch(r, p, iosched.Read).once = true
+			s.prefetch(r, p, r.class).once = true
 		}
 	}
 	s.attach(r)
@@ -182,7 +187,7 @@ func (s *Store) readParts(r *reader, b *body, parts uint8, spans []span) bool {
 			spans = s.uncached(b, first+i*s.partMax, first+(i+1)*s.partMax, spans)
 		}
 	}
-	return s.readSpans(r, spans, aheadSeeks, iosched.Read)
+	return s.readSpans(r, spans, aheadSeeks, r.class)
 }
 
 // readOn reads spans together with as much of what follows r as its stream has earned and the cache takes, and reports
@@ -190,7 +195,7 @@ func (s *Store) readParts(r *reader, b *body, parts uint8, spans []span) bool {
 func (s *Store) readOn(r *reader, b *body, stream readStream, spans []span) bool {
 	end, run := r.off+uint32(len(r.buf)), runParts*s.partMax
 	for n := min(aheadFactor*stream.bytes, (run-end%run)%run); n >= blockSize; n /= 2 {
-		if s.readSpans(r, s.uncached(b, end, end+n, slices.Clone(spans)), aheadSeeks, iosched.Read) {
+		if s.readSpans(r, s.uncached(b, end, end+n, slices.Clone(spans)), aheadSeeks, r.class) {
 			return true
 		}
 	}
@@ -305,6 +310,9 @@ func (s *Store) newPrefetch(r *reader, at span, turn bool) *prefetch {
 		r.own = append(r.own, p)
 	}
 	if !turn {
+		if r.class == iosched.Repair {
+			s.chargeRepair(p.cost)
+		}
 		p.begin(s)
 	}
 	return p

@@ -118,6 +118,21 @@ func (s *Store) rest(c iosched.Class) bool {
 	}
 }
 
+// YieldToClients waits until repair may use the disk: at once if that is idle or an SSD, else when its clients have had
+// their share.
+func (s *Store) YieldToClients() {
+	if s.sched.hdd {
+		s.rest(iosched.Repair)
+	}
+}
+
+// chargeRepair notes disk time that repair takes outside of a job of its own. mu is held.
+func (s *Store) chargeRepair(took iosched.Nanos) {
+	if s.sched.hdd {
+		s.sched.queue.Charge(iosched.Repair, took, s.sched.now())
+	}
+}
+
 // turn is the job of a goroutine that waits to have the disk.
 type turn chan struct{}
 

@@ -89,6 +89,8 @@ type Read struct {
 	Off     uint32
 	Len     uint32
 	Token   []byte
+
+	Background bool // for a copy: the reads of mounts go first. With the feature BatchedRepair.
 }
 
 func (*Read) Kind() Kind { return KindRead }
@@ -99,6 +101,9 @@ func (m *Read) Fields(c *codec.Codec) {
 	c.U32(&m.Off)
 	c.U32(&m.Len)
 	c.Bytes(&m.Token, maxToken)
+	if has(c, BatchedRepair) {
+		c.Bool(&m.Background)
+	}
 }
 
 // ReadReply carries the checksums of the data, cut as chunk.AppendSums does.

@@ -26,6 +26,7 @@ const (
 	CreateCaps                         // the master grants W on every new inode for which Make.Want asks
 	Negotiation                        // the handshake carries features, and messages can grow
 	DiskStates                         // Disk says that it is being opened, and how late its scrubber is
+	BatchedRepair                      // chunkservers take ReplicateMany, and a Read can be background work
 
 	endOfFeatures
 )

@@ -100,6 +100,8 @@ const (
 	KindOldNotesReply
 	KindClone
 	KindDiskLoad // of the chunkserver
+	KindReplicateMany
+	KindReplicateManyReply
 )
 
 // A mount or chunkserver to a chunkserver.

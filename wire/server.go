@@ -3,6 +3,7 @@ package wire
 import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/codec"
+	"github.com/varvefs/varve/status"
 )
 
 // Disk is one directory or device of a chunkserver. Sizes are bytes.
@@ -222,6 +223,29 @@ func (m *Replicate) Fields(c *codec.Codec) {
 	c.U64(&m.Epoch)
 	m.Loc.Fields(c)
 	c.U32((*uint32)(&m.Version))
+}
+
+// ReplicateMany is Replicate for several small chunks that the same servers have. It needs the feature BatchedRepair.
+// Reply: ReplicateManyReply, when all copies are durable that could be made.
+type ReplicateMany struct {
+	Epoch  uint64
+	From   []Replica // best first
+	Copies []Copy    // each is read at its Version, and gets it; Length is not used
+}
+
+func (*ReplicateMany) Kind() Kind { return KindReplicateMany }
+func (m *ReplicateMany) Fields(c *codec.Codec) {
+	c.U64(&m.Epoch)
+	codec.List(c, &m.From, maxReplicas, 12, func(c *codec.Codec, r *Replica) { r.Fields(c) })
+	codec.List(c, &m.Copies, maxItems, 16, func(c *codec.Codec, k *Copy) { k.Fields(c) })
+}
+
+// ReplicateManyReply has the result for each of ReplicateMany.Copies.
+type ReplicateManyReply struct{ Codes []status.Code }
+
+func (*ReplicateManyReply) Kind() Kind { return KindReplicateManyReply }
+func (m *ReplicateManyReply) Fields(c *codec.Codec) {
+	codec.List(c, &m.Codes, maxItems, 2, codec.Uint[status.Code])
 }
 
 // Clone orders that a chunk To is made, at ToVersion, with the bytes that From has here at Version,

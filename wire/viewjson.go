@@ -50,6 +50,8 @@ type RepairStatus struct {
 	Rate   uint64  `json:"bytes_rate"`      // copied in a second, lately
 	Left   float64 `json:"seconds_left"`    // at that rate; below 0: nobody can tell
 	Waits  string  `json:"waits,omitempty"` // why nothing is copied, if that is so
+
+	ChunkRate float64 `json:"chunks_rate,omitempty"` // copies made in a second, lately
 }
 
 // ClassStatus is a storage class: 1 to 9 are that many copies anywhere.

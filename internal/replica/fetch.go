@@ -49,6 +49,25 @@ func Blocks(ranges []wire.Range, size uint32) iter.Seq[wire.Range] {
 	}
 }
 
+// Runs groups the Blocks of ranges: each group lies between two multiples of so many blocks, and has at most so many.
+func Runs(ranges []wire.Range, size, blocks uint32) iter.Seq[[]wire.Range] {
+	return func(yield func([]wire.Range) bool) {
+		var run []wire.Range
+		for b := range Blocks(ranges, size) {
+			if len(run) == int(blocks) || len(run) > 0 && run[0].Off/(size*blocks) != b.Off/(size*blocks) {
+				if !yield(run) {
+					return
+				}
+				run = nil
+			}
+			run = append(run, b)
+		}
+		if len(run) > 0 {
+			yield(run)
+		}
+	}
+}
+
 // CheckBlock refuses a source's answer of size bytes if it lacks bytes or checksums of the block.
 func CheckBlock(block wire.Range, size int, sums []uint32) error {
 	if size != int(block.Len) || len(sums) != chunk.Pieces(block.Off, block.Len) {

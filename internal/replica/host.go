@@ -43,6 +43,8 @@ type Disk interface {
 	Checksums(id chunk.ID, info Info) ([]uint32, error)
 	// Import fetches a chunk from other servers. It replaces the disk's replica in one step, and only when it is whole.
 	Import(m *wire.Replicate) error
+	// ImportMany is Import for small chunks, which share their flushes. It returns the result of each.
+	ImportMany(list []*wire.Replicate) []error
 }
 
 // Info describes a replica.

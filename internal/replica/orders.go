@@ -38,6 +38,9 @@ func NewOrder(k wire.Kind) (Order, error) {
 	case wire.KindReplicate:
 		m := new(wire.Replicate)
 		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return nil, replicate(h, m) }}, nil
+	case wire.KindReplicateMany:
+		m := new(wire.ReplicateMany)
+		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return replicateMany(h, m), nil }}, nil
 	case wire.KindDigest:
 		m := new(wire.Digest)
 		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return digest(h, m.Chunk) }}, nil
@@ -192,32 +195,6 @@ func clone(h Host, m *wire.Clone) error {
 	}
 	reopen(h, m.To)
 	h.Changed(Created, m.To)
-	return nil
-}
-
-// replicate copies a chunk from other servers, unless the replica here is newer.
-func replicate(h Host, m *wire.Replicate) error {
-	id := m.Loc.Chunk
-	var d Disk
-	err := begin(h, id, func() (err error) {
-		var info Info
-		if d, info, err = h.Find(id); err != nil { // else its disk replaces the old replica in one step
-			d, err = h.ChooseDisk()
-		} else if info.Version > m.Version {
-			err = status.Errorf(status.StaleVersion,
-				"chunk %v: version %v here, the copy would be %v", id, info.Version, m.Version)
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	defer end(h, id)
-	if err := d.Import(m); err != nil {
-		return err
-	}
-	reopen(h, id)
-	h.Changed(Created, id)
 	return nil
 }
 

@@ -89,6 +89,20 @@ func (f *fake) Import(m *wire.Replicate) error {
 	return f.did("import")
 }
 
+// ImportMany fails for the chunks that no source has: those from 100 on.
+func (f *fake) ImportMany(list []*wire.Replicate) []error {
+	errs := make([]error, len(list))
+	for i, m := range list {
+		if m.Loc.Chunk >= 100 {
+			errs[i] = status.NoChunk
+		} else {
+			f.chunks[m.Loc.Chunk] = m.Version
+		}
+	}
+	_ = f.did("import many")
+	return errs
+}
+
 func (f *fake) Read(_ chunk.ID, _ chunk.Version, p []byte) error {
 	copy(p, f.note[:])
 	return f.did("read")

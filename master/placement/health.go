@@ -58,11 +58,11 @@ func (p *Placement) Hasten(now int64, id chunk.ID) (out []Order, copying bool) {
 		return nil, false
 	}
 	p.consider(now, ref, &out)
-	for _, o := range p.orders {
-		if o.kind == Replicate && o.chunk == id {
-			target := p.servers[o.server]
-			return out, !p.health.sick(target) && p.suits(target, []int{o.source})
-		}
+	p.flow.endRound()
+	o := p.flow.copying[id]
+	if o == nil {
+		return out, false
 	}
-	return out, false
+	target := p.servers[o.server]
+	return out, !p.health.sick(target) && p.suits(target, []int{o.batch.source})
 }

@@ -14,7 +14,7 @@
 //	SetQueued                                as they say what waits for them
 //	Draw, Created, Lease, LeaseFail,
 //	LeaseEnd, Settle, Freed, Changed         after the change was applied to the state
-//	Next, Hasten, Done                       orders out, results in
+//	Next, Refill, Hasten, Done               orders out, results in
 //	Copies, Usable, Matrix, Stats, Servers   questions
 //
 // Every known chunk has a slot of 16 bytes without pointers. No call walks all
@@ -44,12 +44,15 @@ type Config struct {
 	OrphanDelay     int64  // ns until a copy of a chunk that was freed is removed; default 60 s
 	RetryMin        int64  // ns until a failed order is tried again; doubles up to RetryMax; default 1 s
 	RetryMax        int64  // default 60 s
-	Incoming        int    // copies being made on a server at once; default 4
-	Outgoing        int    // copies being read from a server at once; default 4
+	Incoming        int    // batches being copied to a server at once, for each disk; default 4
+	Outgoing        int    // the same for those read from it; default 4
 	Deletes         int    // delete orders of a server at once; default 2
 	DeleteBatch     int    // copies in one of them; default 256
 	Reserve         uint64 // bytes of free space below which a server is a last resort; default 256 MiB
 	Sweep           int    // slots that one Next looks at after a server came or went; default 200,000
+
+	// Size estimates the bytes of a chunk that is to be copied. By default all chunks are full.
+	Size func(chunk.ID) uint32
 }
 
 // Want is what the changelog says about a chunk.
@@ -74,6 +77,9 @@ type ServerInfo struct {
 	ID    chunk.Server
 	Total uint64 // bytes
 	Free  uint64
+
+	Disks   int  // that serve
+	Batches bool // it takes batches; else it gets one chunk at a time, and counts as one disk
 }
 
 // Copy is one copy that a chunkserver reports.
@@ -129,6 +135,8 @@ type Order struct {
 	Chunk   chunk.ID       // Replicate, Verify
 	Version chunk.Version  // Replicate, Verify
 	From    []chunk.Server // Replicate: best first
+	Size    uint32         // Replicate: see Config.Size
+	Batch   uint64         // Replicate: the orders of one call that agree in it are sent as one; they agree in From too
 	Deletes []Copy         // Delete: each is to be removed if its version is at most this
 }
 
@@ -142,7 +150,7 @@ type Stats struct {
 	Missing     uint64 // no valid copy
 	Damaged     uint64 // copies reported since start
 	Leased      uint64
-	Replicating uint64 // orders in flight
+	Replicating uint64 // chunks in flight
 	Deleting    uint64 // copies waiting or in flight
 	Queued      uint64 // chunks waiting for an order
 	Orphans     uint64 // copies of no chunk, waiting to be removed
@@ -155,7 +163,7 @@ type ServerStats struct {
 	Up       bool
 	Ready    bool   // has told all its copies
 	Copies   uint64 // of all states
-	Incoming int
+	Incoming int    // batches
 	Outgoing int
 	Deleting int // copies waiting or in flight
 }
@@ -191,6 +199,7 @@ type Placement struct {
 
 	orders    map[uint64]*order
 	lastOrder uint64
+	flow      flow
 }
 
 // Matrix counts chunks by goal (first index) and valid copies (second; 10 stands
@@ -210,12 +219,16 @@ func New(cfg Config, view View) *Placement {
 	def(&cfg.DeleteBatch, 256)
 	def(&cfg.Reserve, 256<<20)
 	def(&cfg.Sweep, 200_000)
+	if cfg.Size == nil {
+		cfg.Size = func(chunk.ID) uint32 { return chunk.Size }
+	}
 	return &Placement{
 		cfg: cfg, view: view, seed: cfg.Seed,
 		byID:    map[chunk.Server]int{},
 		awaited: map[chunk.Server]struct{}{},
 		retries: map[chunk.ID]retry{},
 		orders:  map[uint64]*order{},
+		flow:    flow{copying: map[chunk.ID]*order{}, open: map[likeness]*batch{}},
 	}
 }
 
@@ -262,11 +275,7 @@ func (p *Placement) Stats() Stats {
 		}
 		st.Deleting += uint64(len(s.doomed) + s.dooming)
 	}
-	for _, o := range p.orders {
-		if o.kind == Replicate {
-			st.Replicating++
-		}
-	}
+	st.Replicating = uint64(p.Copying())
 	for i := range p.queues {
 		st.Queued += uint64(p.queues[i].len())
 	}

@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
@@ -14,6 +13,7 @@ const (
 	wakeLimit    = 20_000 // slots whose waiting time is over, or that wait no more
 	lookLimit    = 5_000  // slots that are waiting for an order
 	refusalLimit = 256    // slots in a row that no server has capacity for
+	fillLimit    = 1024   // the same while a batch has room
 	verifyLimit  = 16     // Verify orders of a server at once
 	crowded      = 10 * second
 )
@@ -22,7 +22,8 @@ const (
 type order struct {
 	kind    OrderKind
 	server  int
-	source  int // Replicate
+	batch   *batch // Replicate
+	size    uint32 // Replicate
 	chunk   chunk.ID
 	version chunk.Version
 	deletes []Copy
@@ -45,7 +46,6 @@ const (
 // Next carries on with what has to be done and returns the orders that may go
 // out now. now must not be less than in earlier calls.
 func (p *Placement) Next(now int64) []Order {
-	var out []Order
 	if p.hold != 0 && !p.held(now) {
 		p.hold = 0
 		p.startSweep()
@@ -65,11 +65,18 @@ func (p *Placement) Next(now int64) []Order {
 			p.recount(ref)
 		}
 	}
+	return p.deletes(now, p.Refill(now))
+}
+
+// Refill is the part of Next that is worth doing whenever orders have ended: it returns orders for the chunks that wait
+// for a server with capacity, the most endangered first.
+func (p *Placement) Refill(now int64) (out []Order) {
+	defer p.flow.endRound()
 	looked, passed := 0, 0
 	for _, place := range []uint8{placeHot, placeVerify, placeUnder, placeExcess} {
 		q := &p.queues[place]
-		refused := 0
-		for n := q.len(); n > 0 && refused < refusalLimit && looked < lookLimit && passed < wakeLimit; n-- {
+		n, refused := q.len(), 0
+		for ; n > 0 && refused < p.refusals() && looked < lookLimit && passed < wakeLimit; n-- {
 			ref := q.pop()
 			s := p.table.at(ref)
 			if !s.live() || s.place != place {
@@ -84,8 +91,19 @@ func (p *Placement) Next(now int64) []Order {
 				q.push(ref)
 			}
 		}
+		if place == placeHot {
+			p.flow.urgent = n > 0
+		}
 	}
-	return p.deletes(now, out)
+	return out
+}
+
+// refusals is after how many chunks for which no server has capacity a round leaves their queue.
+func (p *Placement) refusals() int {
+	if len(p.flow.open) > 0 {
+		return fillLimit
+	}
+	return refusalLimit
 }
 
 // survey is what consider finds in a slot.
@@ -178,13 +196,17 @@ func (p *Placement) consider(now int64, ref uint32, out *[]Order) verdict {
 }
 
 // issue sends an order on its way.
-func (p *Placement) issue(o *order, from []chunk.Server, out *[]Order) {
+func (p *Placement) issue(o *order, out *[]Order) {
 	p.lastOrder++
 	p.orders[p.lastOrder] = o
-	*out = append(*out, Order{
+	sent := Order{
 		ID: p.lastOrder, Kind: o.kind, Server: p.servers[o.server].info.ID,
-		Chunk: o.chunk, Version: o.version, From: from, Deletes: o.deletes,
-	})
+		Chunk: o.chunk, Version: o.version, Size: o.size, Deletes: o.deletes,
+	}
+	if b := o.batch; b != nil {
+		sent.Batch, sent.From = b.id, b.from
+	}
+	*out = append(*out, sent)
 }
 
 func (p *Placement) verify(ref uint32, k int, w *Want, out *[]Order) verdict {
@@ -195,20 +217,23 @@ func (p *Placement) verify(ref uint32, k int, w *Want, out *[]Order) verdict {
 	}
 	p.servers[i].verifies++
 	s.flags |= slotBusy
-	p.issue(&order{kind: Verify, server: i, chunk: p.table.id(ref), version: w.Version}, nil, out)
+	p.issue(&order{kind: Verify, server: i, chunk: p.table.id(ref), version: w.Version}, out)
 	return settled
 }
 
 // replicate orders one more copy of a chunk.
 func (p *Placement) replicate(now int64, ref uint32, v *survey, w *Want, out *[]Order) verdict {
+	if p.join(ref, w, out) {
+		return settled
+	}
 	s := p.table.at(ref)
 	sources := make([]int, 0, len(v.valid))
 	for _, c := range v.valid {
 		sources = append(sources, c.server())
 	}
 	sources = prefer(sources, func(i int) bool { return !p.health.sick(p.servers[i]) })
-	slices.SortStableFunc(sources, func(a, b int) int { return cmp.Compare(p.servers[a].out, p.servers[b].out) })
-	if p.servers[sources[0]].out >= p.cfg.Outgoing {
+	p.leastLoadedFirst(sources)
+	if !p.canSend(p.servers[sources[0]]) {
 		return busy
 	}
 	target, verdict := p.target(now, s, v, func(srv *server, inPlace bool) bool {
@@ -226,15 +251,7 @@ func (p *Placement) replicate(now int64, ref uint32, v *survey, w *Want, out *[]
 		return verdict
 	}
 	sources = prefer(sources, func(i int) bool { return p.health.reach(p.servers[target], p.servers[i]) })
-	from := make([]chunk.Server, len(sources))
-	for k, i := range sources {
-		from[k] = p.servers[i].info.ID
-	}
-	p.servers[target].in++
-	p.servers[target].promised += promise
-	p.servers[sources[0]].out++
-	s.flags |= slotBusy
-	p.issue(&order{kind: Replicate, server: target, source: sources[0], chunk: p.table.id(ref), version: w.Version}, from, out)
+	p.launch(ref, w, target, sources, out)
 	return settled
 }
 
@@ -247,7 +264,7 @@ func (p *Placement) target(now int64, s *slot, v *survey, ok func(srv *server, i
 		if !srv.up || !srv.ready || srv.rest > now {
 			return false
 		}
-		if srv.in >= p.cfg.Incoming {
+		if !p.canTake(srv) {
 			why = busy
 			return false
 		}
@@ -343,7 +360,7 @@ func (p *Placement) deletes(now int64, out []Order) []Order {
 			if len(list) > 0 {
 				srv.deletes++
 				srv.dooming += len(list)
-				p.issue(&order{kind: Delete, server: i, deletes: list}, nil, &out)
+				p.issue(&order{kind: Delete, server: i, deletes: list}, &out)
 			}
 		}
 	}
@@ -387,8 +404,7 @@ func (p *Placement) finish(id uint64, o *order) {
 	srv := p.servers[o.server]
 	switch o.kind {
 	case Replicate:
-		srv.in--
-		p.servers[o.source].out--
+		p.unload(o)
 	case Verify:
 		srv.verifies--
 	case Delete:

@@ -55,6 +55,9 @@ type late struct {
 	ref uint32
 }
 
+// before orders entries that are due together by their slots, which is about how small files lie on the disks.
+func (e late) before(o late) bool { return e.due < o.due || e.due == o.due && e.ref < o.ref }
+
 // heap has the earliest first.
 type heap []late
 
@@ -62,7 +65,7 @@ func (h *heap) push(e late) {
 	*h = append(*h, e)
 	for i := len(*h) - 1; i > 0; {
 		up := (i - 1) / 2
-		if (*h)[up].due <= (*h)[i].due {
+		if !(*h)[i].before((*h)[up]) {
 			return
 		}
 		(*h)[up], (*h)[i] = (*h)[i], (*h)[up]
@@ -80,10 +83,10 @@ func (h *heap) pop() late {
 		if c >= n {
 			return top
 		}
-		if c+1 < n && (*h)[c+1].due < (*h)[c].due {
+		if c+1 < n && (*h)[c+1].before((*h)[c]) {
 			c++
 		}
-		if (*h)[i].due <= (*h)[c].due {
+		if !(*h)[c].before((*h)[i]) {
 			return top
 		}
 		(*h)[i], (*h)[c] = (*h)[c], (*h)[i]

@@ -2,7 +2,6 @@ package placement
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
@@ -34,7 +33,7 @@ type server struct {
 	rejoining bool      // it went before it had told all: what it did tell moves to the other seat
 	forgotten bool      // it will not come back: what is at either seat is no more
 
-	in, out  int // Replicate orders in flight
+	in, out  traffic
 	verifies int
 	deletes  int    // Delete orders in flight
 	doomed   []Copy // copies to be deleted, not yet ordered
@@ -109,7 +108,7 @@ func (p *Placement) enroll(id chunk.Server) (int, bool) {
 }
 
 // vacant reports whether nothing refers to a server.
-func (s *server) vacant() bool { return !s.up && s.copies == [2]uint64{} && s.out == 0 }
+func (s *server) vacant() bool { return !s.up && s.copies == [2]uint64{} && s.out.batches == 0 }
 
 // Start says which servers the changelog knows. Nothing is repaired or removed
 // until all of them have come and told what they have, or Config.Delay is over.
@@ -181,11 +180,17 @@ func (p *Placement) ServerDown(now int64, id chunk.Server) {
 	srv := p.servers[i]
 	srv.rejoining = !srv.ready && !srv.gone && srv.copies[srv.seat&1^1] > 0
 	srv.up, srv.ready, srv.at = false, false, now
-	for _, oid := range slices.Sorted(maps.Keys(p.orders)) {
-		if o := p.orders[oid]; o.server == i {
-			p.finish(oid, o)
-			p.recheck(o.chunk)
+	var void []uint64
+	for oid, o := range p.orders {
+		if o.server == i {
+			void = append(void, oid)
 		}
+	}
+	slices.Sort(void)
+	for _, oid := range void {
+		o := p.orders[oid]
+		p.finish(oid, o)
+		p.recheck(o.chunk)
 	}
 	srv.doomed, srv.dooming = nil, 0
 	p.startSweep()
@@ -242,7 +247,8 @@ func (p *Placement) Servers() []ServerStats {
 	var out []ServerStats
 	for id, i := range p.byID {
 		s := p.servers[i]
-		st := ServerStats{ServerInfo: s.info, Up: s.up, Ready: s.ready, Incoming: s.in, Outgoing: s.out, Deleting: len(s.doomed) + s.dooming}
+		st := ServerStats{ServerInfo: s.info, Up: s.up, Ready: s.ready, Deleting: len(s.doomed) + s.dooming}
+		st.Incoming, st.Outgoing = s.in.batches, s.out.batches
 		st.ID = id
 		st.Copies = s.copies[s.seat&1]
 		if !s.ready && !s.gone { // what it had is all that is known

@@ -48,6 +48,7 @@ type options struct {
 	Disks    int      `json:"disks_per_server"`
 	DiskSize int64    `json:"disk_bytes"`
 	Slow     float64  `json:"slow"`
+	Files    int      `json:"small_files"`
 }
 
 func main() {
@@ -75,6 +76,7 @@ func parse(args []string) (o options, err error) {
 	f.StringVar(&o.JSON, "json", "", "write the figures to this file as JSON, too; - prints them instead of the table")
 	f.IntVar(&o.Servers, "servers", 3, "chunkservers")
 	f.IntVar(&o.Disks, "disks", 2, "disks of each chunkserver")
+	f.IntVar(&o.Files, "files", 10_000, "files of the row repair_small")
 	f.Var(&size, "disk-size", "bytes of each disk")
 	f.Float64Var(&o.Slow, "slow", 3, "stretch the disks' times by this factor; raise it if the processors are the limit")
 	if err := f.Parse(args); err != nil {
@@ -88,6 +90,8 @@ func parse(args []string) (o options, err error) {
 		return o, errors.New("--servers wants 2 to 100, since files have two copies, and --disks 1 to 100")
 	case !(o.Slow >= 1 && o.Slow <= 100):
 		return o, errors.New("--slow wants 1 to 100")
+	case o.Files < 1:
+		return o, errors.New("--files wants at least 1")
 	case o.DiskSize < 16<<30:
 		return o, errors.New("--disk-size wants at least 16GiB")
 	}

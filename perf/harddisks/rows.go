@@ -60,6 +60,10 @@ var rows = []row{
 		before: (*bench).stopServer, load: (*bench).restartServer},
 	{name: "repair", title: "repair after the loss of a chunkserver", unit: "MB/s", needs: "write_8", varveOnly: true,
 		before: (*bench).loseServer, load: (*bench).repair},
+	{name: "read_beside_repair", title: "one stream read during such a repair", unit: "MB/s", needs: "write_1",
+		cold: true, varveOnly: true, before: (*bench).beginRepair, load: cat("one", oneMB), after: (*bench).endRepair},
+	{name: "repair_small", title: "repair of files of 4 KiB", unit: "chunks/s", varveOnly: true,
+		before: (*bench).loseSmallFiles, load: (*bench).repairSmall},
 }
 
 // Arguments of fio.
@@ -81,15 +85,15 @@ func rowNames() (names []string) {
 func chooseRows(list string, servers int) ([]string, error) {
 	names := rowNames()
 	if list == "" {
-		return slices.DeleteFunc(names, func(name string) bool { return name == "repair" && servers < 3 }), nil
+		return slices.DeleteFunc(names, func(name string) bool { return losesServer(name) && servers < 3 }), nil
 	}
 	chosen := strings.Split(list, ",")
 	for _, name := range chosen {
 		if !slices.Contains(names, name) {
 			return nil, fmt.Errorf("--rows: there is no %q; there are %s", name, strings.Join(names, ","))
 		}
-		if name == "repair" && servers < 3 {
-			return nil, errors.New("the row repair wants --servers 3 or more")
+		if losesServer(name) && servers < 3 {
+			return nil, fmt.Errorf("the row %s wants --servers 3 or more", name)
 		}
 	}
 	return slices.DeleteFunc(names, func(name string) bool { return !slices.Contains(chosen, name) }), nil
@@ -113,6 +117,7 @@ type bench struct {
 	work    func() ([]hdd.Work, error)
 	entries float64    // of the source tree
 	writers chan error // in the background
+	lost    bool       // the first chunkserver is down
 }
 
 func (b *bench) run() (c column, err error) {
@@ -268,33 +273,4 @@ func (b *bench) restartServer() (float64, error) {
 		return 0, err
 	}
 	return 0, b.awaitDisks(len(b.disks))
-}
-
-// awaitUnderGoal waits until Varve has chunks with too few copies, or none.
-func (b *bench) awaitUnderGoal(some bool) error {
-	what := "no chunk is under its goal"
-	if some {
-		what = "a chunk is under its goal"
-	}
-	return b.await(what, func() (bool, error) {
-		s, err := b.system.(varve).status()
-		return s.Chunks.UnderGoal > 0 == some, err
-	})
-}
-
-func (b *bench) loseServer() error {
-	if err := errors.Join(b.awaitUnderGoal(false), b.flush(), b.endServer(0, syscall.SIGKILL)); err != nil {
-		return err
-	}
-	return b.awaitUnderGoal(true)
-}
-
-// repair returns the megabytes that the disks wrote until all chunks had their copies again.
-func (b *bench) repair() (float64, error) {
-	before, err := b.work()
-	if err = errors.Join(err, b.awaitUnderGoal(false)); err != nil {
-		return 0, err
-	}
-	after, err := b.work()
-	return float64(total(after).Since(total(before)).BytesWritten) / 1e6, err
 }

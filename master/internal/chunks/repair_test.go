@@ -25,7 +25,7 @@ func TestLostServerIsRepaired(t *testing.T) {
 		t.Errorf("%d orders for the target, %+v", n, c.Census.Counts())
 	}
 	c.wantValid(loc.Chunk, set[1], target)
-	if c.Replicator.Measure(1); c.Replicator.Rate() == 0 {
+	if c.Replicator.Measure(1); c.Replicator.Speed().Copies == 0 {
 		t.Error("the copy was not measured")
 	}
 

@@ -28,10 +28,17 @@ func newReplicas(t *term, servers *Servers) *Replicas {
 		r.plan = placement.New(placement.Config{
 			Seed:  uint64(cfg.Start.UnixNano()),
 			Delay: int64(cfg.RepairDelay), EndangeredDelay: int64(min(time.Second, cfg.RepairDelay)),
-			Incoming: cfg.RepairPerServer, Outgoing: cfg.RepairPerServer,
+			Incoming: cfg.RepairPerServer, Outgoing: cfg.RepairPerServer, Size: r.size,
 		}, stateView{t.host.State()})
 	}
 	return r
+}
+
+// size estimates the bytes of a chunk from the length of its file. Holes count.
+func (r *Replicas) size(id chunk.ID) uint32 {
+	c, _ := r.host.State().Chunk(id)
+	length, start := r.attr(c.Ino).Size, uint64(c.Index)*chunk.Size
+	return uint32(min(length-min(length, start), chunk.Size))
 }
 
 // stateView is the tree as a placement.View.

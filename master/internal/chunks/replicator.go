@@ -1,7 +1,9 @@
 package chunks
 
 import (
+	"cmp"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
@@ -26,8 +28,8 @@ type Replicator struct {
 	preempted   map[chunk.ID]*preemption
 	lastPreempt time.Time
 
-	copied uint64  // since the last Measure
-	rate   float64 // see Rate
+	refilling bool // a call of refill is on its way
+	progress  progress
 }
 
 const (
@@ -49,9 +51,37 @@ func newReplicator(t *term, servers *Servers, orders *orders, replicas *Replicas
 }
 
 // dispatch sends the orders that are due.
-func (r *Replicator) dispatch() {
-	for _, o := range r.replicas.plan.Next(r.nanos()) {
-		r.send(o)
+func (r *Replicator) dispatch() { r.sendAll(r.replicas.plan.Next(r.nanos())) }
+
+// refillSoon has the servers whose orders have ended get new ones, in a turn of the loop of its own. All orders that
+// end until then share that turn.
+func (r *Replicator) refillSoon() {
+	if r.refilling {
+		return
+	}
+	r.refilling = true
+	r.host.Post(func() {
+		if r.refilling = false; !r.ended {
+			r.sendAll(r.replicas.plan.Refill(r.nanos()))
+		}
+	})
+}
+
+// sendAll sends orders, those of a batch in one message.
+func (r *Replicator) sendAll(orders []placement.Order) {
+	batches := map[uint64][]placement.Order{}
+	for _, o := range orders {
+		if o.Kind == placement.Replicate {
+			batches[o.Batch] = append(batches[o.Batch], o)
+		}
+	}
+	for _, o := range orders {
+		switch batch := batches[o.Batch]; {
+		case len(batch) <= 1:
+			r.send(o)
+		case o.ID == o.Batch:
+			r.sendBatch(batch)
+		}
 	}
 }
 
@@ -60,11 +90,52 @@ func (r *Replicator) send(o placement.Order) {
 	r.orders.send(o.Server, r.cfg.OrderLimit, r.message(&o), nil, func(err error) {
 		if err != nil {
 			r.log.Warn("order failed", "order", o.Kind, "server", o.Server, "chunk", o.Chunk, "err", err)
-		} else if o.Kind == placement.Replicate {
-			r.copied++
 		}
-		r.replicas.plan.Done(r.nanos(), o.ID, status.CodeOf(err))
+		r.done(&o, status.CodeOf(err))
 	})
+}
+
+// sendBatch is send for copies that have the same sources and the same target.
+func (r *Replicator) sendBatch(batch []placement.Order) {
+	slices.SortFunc(batch, func(a, b placement.Order) int { return cmp.Compare(a.Chunk, b.Chunk) })
+	m := &wire.ReplicateMany{Epoch: r.host.Epoch(), From: r.servers.sources(nil, batch[0].From)}
+	for _, o := range batch {
+		m.Copies = append(m.Copies, wire.Copy{Chunk: o.Chunk, Version: o.Version})
+	}
+	var reply wire.ReplicateManyReply
+	r.orders.send(batch[0].Server, r.cfg.OrderLimit, m, &reply, func(err error) {
+		if err == nil && len(reply.Codes) != len(batch) {
+			err = status.Errorf(status.BadMessage, "%d results for %d chunks", len(reply.Codes), len(batch))
+		}
+		var failed []placement.Order
+		for i := range batch {
+			code := status.CodeOf(err)
+			if err == nil {
+				code = reply.Codes[i]
+			}
+			if r.done(&batch[i], code); code != status.OK {
+				failed = append(failed, batch[i])
+			}
+		}
+		if len(failed) > 0 {
+			if err == nil {
+				err = reply.Codes[slices.IndexFunc(reply.Codes, func(c status.Code) bool { return c != status.OK })]
+			}
+			r.log.Warn("order failed", "order", placement.Replicate, "server", failed[0].Server,
+				"chunks", len(failed), "of", len(batch), "first", failed[0].Chunk, "err", err)
+		}
+	})
+}
+
+// done returns the result of an order to placement.
+func (r *Replicator) done(o *placement.Order, code status.Code) {
+	if code == status.OK && o.Kind == placement.Replicate {
+		r.progress.copied(o.Size)
+	}
+	r.replicas.plan.Done(r.nanos(), o.ID, code)
+	if o.Kind != placement.Delete {
+		r.refillSoon()
+	}
 }
 
 func (r *Replicator) message(o *placement.Order) wire.Message {
@@ -126,9 +197,7 @@ func (r *Replicator) awaitCopy(w Waiter, id chunk.ID) bool {
 		return false
 	}
 	orders, copying := r.replicas.plan.Hasten(r.nanos(), id)
-	for _, o := range orders {
-		r.send(o)
-	}
+	r.sendAll(orders)
 	if !copying {
 		delete(r.preempted, id)
 		return false
@@ -137,14 +206,10 @@ func (r *Replicator) awaitCopy(w Waiter, id chunk.ID) bool {
 	return true
 }
 
-// Measure ends an interval of about a second for Rate.
+// Measure ends an interval of about a second for Speed and for the log.
 func (r *Replicator) Measure(seconds float64) {
-	const weight = 0.1
-	r.rate += weight * (float64(r.copied)/seconds - r.rate)
-	if r.copied = 0; r.rate < 0.01 {
-		r.rate = 0
-	}
+	r.progress.measure(r.log, seconds, r.replicas.plan.Copying() > 0)
 }
 
-// Rate is how many copies are made in a second, as a moving average over some ten intervals.
-func (r *Replicator) Rate() float64 { return r.rate }
+// Speed is how fast copies have been made lately.
+func (r *Replicator) Speed() Speed { return r.progress.speed() }

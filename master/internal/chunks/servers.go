@@ -63,8 +63,10 @@ const slowShare = 64
 // space sums up the disks.
 func (s *server) space() placement.ServerInfo {
 	info := placement.ServerInfo{ID: s.id}
+	info.Batches = s.connected() && s.conn.Features().Has(wire.BatchedRepair)
 	for i := range s.beat.Disks {
 		if d := &s.beat.Disks[i]; !d.Failed {
+			info.Disks++
 			info.Total += d.Total
 			if d.Slow {
 				info.Free += d.Free / slowShare

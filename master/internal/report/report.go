@@ -68,6 +68,7 @@ type Leader struct {
 	Complete   bool    // chunkservers have reported their chunks, or had time to: what seems missing is missing
 	Endangered uint64  // chunks that have one copy left
 	CopyRate   float64 // copies that repair makes in a second
+	CopyBytes  float64 // that they have
 	Delayed    bool    // repair waits for a chunkserver that has just gone
 	Recovering int     // chunks of dead writers that are being reconciled
 

@@ -166,8 +166,8 @@ func TestRepair(t *testing.T) {
 	if s := Status(in); len(s.Problems) != 0 || len(s.Advice) != 2 {
 		t.Errorf("in maintenance: problems %q, advice %+v", s.Problems, s.Advice)
 	}
-	l.Chunks.Replicating, l.CopyRate = 1, 2
-	if r := Status(in).Repair; *r != (wire.RepairStatus{Chunks: 10, Bytes: 1000, Rate: 200, Left: 5}) {
+	l.Chunks.Replicating, l.CopyRate, l.CopyBytes = 1, 2, 200
+	if r := Status(in).Repair; *r != (wire.RepairStatus{Chunks: 10, Bytes: 1000, Rate: 200, ChunkRate: 2, Left: 5}) {
 		t.Errorf("while it copies: %+v", r)
 	}
 }

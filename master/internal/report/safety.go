@@ -36,7 +36,8 @@ func (l *Leader) repair() *wire.RepairStatus {
 	}
 	mean := float64(l.Root.Size) / float64(max(l.Root.Chunks, 1))
 	r := &wire.RepairStatus{
-		Chunks: l.Chunks.UnderGoal, Bytes: uint64(float64(copies) * mean), Rate: uint64(l.CopyRate * mean), Left: -1,
+		Chunks: l.Chunks.UnderGoal, Bytes: uint64(float64(copies) * mean), Left: -1,
+		Rate: uint64(l.CopyBytes), ChunkRate: l.CopyRate,
 	}
 	if rate := l.CopyRate; rate > 0 {
 		r.Left = float64(copies) / rate

@@ -139,7 +139,7 @@ func (q *Queue[Job]) Charge(c Class, took, now Nanos) {
 // disk, and its share of a busy one.
 func (q *Queue[Job]) Rest(c Class, now Nanos) Nanos {
 	until := q.quietFrom
-	if q.running && q.class == Read {
+	if q.running && q.class == Read || slices.ContainsFunc(q.reads, func(e entry[Job]) bool { return e.class == Read }) {
 		until = now + quietAfter
 	}
 	return max(0, min(until, q.due[c])-now)

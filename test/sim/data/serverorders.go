@@ -168,6 +168,34 @@ func (d orderDisk) Import(m *wire.Replicate) error {
 	return nil
 }
 
+// ImportMany fetches the chunks one after the other, and commits together those that have arrived.
+func (d orderDisk) ImportMany(list []*wire.Replicate) []error {
+	errs := make([]error, len(list))
+	var whole []*segment.Import
+	var places []int
+	for i, m := range list {
+		var imp *segment.Import
+		if imp, errs[i] = d.store.BeginShared(m.Loc.Chunk, m.Version); errs[i] != nil {
+			continue
+		}
+		defer imp.Abort()
+		if errs[i] = d.fetch(&m.Loc, imp); errs[i] == nil {
+			whole, places = append(whole, imp), append(places, i)
+		}
+	}
+	d.w.crisis()
+	d.yield()
+	for k, err := range d.store.CommitAll(whole) {
+		m := list[places[k]]
+		if errs[places[k]] = err; err == nil {
+			d.w.Notef("%s: has copied chunk %v, version %v, in a batch from %v", d.h, m.Loc.Chunk, m.Version, m.Loc.Replicas)
+			d.w.stats.Copies++
+			d.w.stats.Batched++
+		}
+	}
+	return errs
+}
+
 // fetch reads all data of a chunk into imp, one block at a time.
 func (s *server) fetch(loc *wire.ChunkLoc, imp *segment.Import) error {
 	tok := replica.CopyToken(loc.Chunk, loc.Min, loc.Version, s.Epoch(), s.w.wall().Unix())

@@ -69,9 +69,11 @@ type plan struct {
 // Stats are what a run went through.
 type Stats struct {
 	Ops, Reads, Errors, Doubts, Recalls, Recoveries, Copies, Resent, Lost, Regained, Noted, Snapshots, Restored int
-	Kills, PowerCuts, Blackouts, Pauses, Cuts, Sick, Left, Refills                                              int
-	Virtual                                                                                                     time.Duration
-	Sum                                                                                                         uint64 // over all that happened
+
+	Batched                                                        int // of the Copies
+	Kills, PowerCuts, Blackouts, Pauses, Cuts, Sick, Left, Refills int
+	Virtual                                                        time.Duration
+	Sum                                                            uint64 // over all that happened
 }
 
 // Run runs a seed. The error is a *seed.Failure. trace may be nil.

@@ -173,7 +173,12 @@ func printAdvice(out io.Writer, st *wire.Status) {
 		case r.Left >= 0:
 			left = "about " + time.Duration(r.Left*float64(time.Second)).Round(time.Second).String()
 		}
-		fmt.Fprintf(out, "repair: %d chunks, about %s, %s/s, %s\n", r.Chunks, units.Bytes(r.Bytes), units.Bytes(r.Rate), output.Escape(left))
+		rate := units.Bytes(r.Rate) + "/s"
+		if r.ChunkRate >= 1 {
+			rate += fmt.Sprintf(", %.0f chunks/s", r.ChunkRate)
+		}
+		fmt.Fprintf(out, "repair: %d chunks, about %s, %s, %s\n",
+			r.Chunks, units.Bytes(r.Bytes), rate, output.Escape(left))
 	}
 }
 

@@ -1,0 +1,175 @@
+package chunkd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/replica"
+	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/segment"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// copyTimeout bounds one read from another server while a copy is made.
+const copyTimeout = 10 * time.Second
+
+// fetcher reads the chunks of one order from other servers.
+type fetcher struct {
+	s *Server
+
+	mu     sync.Mutex
+	silent map[chunk.Server]error // those that have not answered in time: each further read would wait as long
+	logged bool
+}
+
+// source is one chunk at the servers that have it.
+type source struct {
+	*fetcher
+	loc   *wire.ChunkLoc
+	token []byte
+}
+
+// fetch reads all data of a chunk into imp.
+func (f *fetcher) fetch(ctx context.Context, loc *wire.ChunkLoc, imp *segment.Import) error {
+	if len(loc.Replicas) == 0 {
+		return status.Errorf(status.NoChunk, "no server to copy from")
+	}
+	src := &source{fetcher: f, loc: loc, token: f.s.tokens.own(loc.Chunk, loc.Min, loc.Version, f.s.fence.Epoch())}
+	ranges, err := src.mapped(ctx)
+	if err != nil {
+		return err
+	}
+	for run := range replica.Runs(ranges, copyBlock, copyDepth) {
+		if err := src.copyRun(ctx, run, imp); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// silence returns the error of a server that has not answered in time, else nil.
+func (f *fetcher) silence(server chunk.Server) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.silent[server]
+}
+
+// failed notes that a server has not delivered. Only the first failure of an order is logged.
+func (f *fetcher) failed(id chunk.ID, r wire.Replica, err error) error {
+	f.s.doubt(r, err)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.logged {
+		f.logged = true
+		f.s.log.Warn("copying from a server failed", "chunk", id, "server", r.Server, "addr", r.Addr, "err", err)
+	}
+	if status.CodeOf(err) == status.DiskFailed { // it is not the disk here that is to be taken out of service
+		err = status.Errorf(status.NoChunk, "%v", err)
+	}
+	err = fmt.Errorf("from %s: %w", r.Addr, err)
+	if status.CodeOf(err) == status.Timeout {
+		if f.silent == nil {
+			f.silent = map[chunk.Server]error{}
+		}
+		f.silent[r.Server] = err
+	}
+	return err
+}
+
+// each asks the servers that have the chunk one after the other until ask succeeds; first is where to begin.
+func (c *source) each(ctx context.Context, first int, ask func(context.Context, *link.Conn) error) error {
+	return replica.TrySources(c.loc, c.s.shelf.server, first, func(r wire.Replica) error {
+		if err := cmp.Or(ctx.Err(), c.silence(r.Server)); err != nil {
+			return err
+		}
+		one, cancel := context.WithTimeout(ctx, copyTimeout)
+		defer cancel()
+		conn, err := c.s.peers.conn(one, r)
+		if err == nil {
+			err = ask(one, conn)
+		}
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		return c.failed(c.loc.Chunk, r, err)
+	})
+}
+
+// mapped asks which bytes of the chunk hold data.
+func (c *source) mapped(ctx context.Context) ([]wire.Range, error) {
+	var reply wire.MapReply
+	err := c.each(ctx, 0, func(ctx context.Context, conn *link.Conn) error {
+		req := wire.Map{Chunk: c.loc.Chunk, Min: c.loc.Min, Version: c.loc.Version, Token: c.token}
+		if err := conn.Call(ctx, &req, nil, &reply); err != nil {
+			return err
+		}
+		return replica.CheckRanges(reply.Ranges)
+	})
+	return reply.Ranges, err
+}
+
+// block is bytes of a chunk on their way, with the checksums of the server that stores them.
+type block struct {
+	wire.Range
+	data []byte
+	sums []uint32
+	err  error
+}
+
+// copyRun copies blocks that follow each other. It asks one server for all of them at once, so that a hard disk reads
+// them with one seek, and writes them in order, so that they lie as a stream's do.
+func (c *source) copyRun(ctx context.Context, run []wire.Range, imp *segment.Import) error {
+	var bytes int64
+	for _, g := range run {
+		bytes += int64(g.Len)
+	}
+	c.s.fetched.Enter(bytes)
+	defer c.s.fetched.Leave(bytes)
+	blocks := make([]block, len(run))
+	for i, g := range run {
+		blocks[i] = block{Range: g, data: engine.Alloc(int(g.Len))[:g.Len]}
+		defer engine.Free(blocks[i].data)
+	}
+	first := int(run[0].Off / (copyDepth * copyBlock))
+	concurrently(len(blocks), copyDepth, func(i int) { blocks[i].err = c.read(ctx, first, &blocks[i]) })
+	for i := range blocks {
+		b := &blocks[i]
+		if b.err != nil {
+			return b.err
+		}
+		if err := imp.Write(b.Off, b.data, b.sums); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// read fills a block. Bytes that do not match their checksums are asked of the next server.
+func (c *source) read(ctx context.Context, first int, b *block) error {
+	return c.each(ctx, first, func(ctx context.Context, conn *link.Conn) error {
+		var reply wire.ReadReply
+		req := wire.Read{
+			Chunk: c.loc.Chunk, Min: c.loc.Min, Version: c.loc.Version, Off: b.Off, Len: b.Len, Token: c.token,
+			Background: true,
+		}
+		n, err := conn.CallData(ctx, &req, b.data, &reply)
+		if err != nil {
+			return err
+		}
+		if err := replica.CheckBlock(b.Range, n, reply.Sums); err != nil {
+			return err
+		}
+		if chunk.Verify(reply.Sums, b.Off, b.data) >= 0 {
+			return status.Errorf(status.Corrupt, "chunk %v: the bytes at %d have changed on the way", c.loc.Chunk, b.Off)
+		}
+		b.sums = reply.Sums
+		c.s.met.copyBytes.Add(n)
+		return nil
+	})
+}

@@ -1,0 +1,90 @@
+package replica
+
+import (
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// replicate copies a chunk from other servers, unless the replica here is newer.
+func replicate(h Host, m *wire.Replicate) error {
+	id := m.Loc.Chunk
+	d, err := beginCopy(h, m, h.ChooseDisk)
+	if err != nil {
+		return err
+	}
+	defer end(h, id)
+	if err := d.Import(m); err != nil {
+		return err
+	}
+	reopen(h, id)
+	h.Changed(Created, id)
+	return nil
+}
+
+// beginCopy reserves a replica until end, and returns the disk for its copy. A disk that has an old replica replaces it
+// in one step; else choose is asked.
+func beginCopy(h Host, m *wire.Replicate, choose func() (Disk, error)) (d Disk, err error) {
+	id := m.Loc.Chunk
+	err = begin(h, id, func() (err error) {
+		var info Info
+		if d, info, err = h.Find(id); err != nil {
+			d, err = choose()
+		} else if info.Version > m.Version {
+			err = status.Errorf(status.StaleVersion,
+				"chunk %v: version %v here, the copy would be %v", id, info.Version, m.Version)
+		}
+		return err
+	})
+	return d, err
+}
+
+// replicateMany is replicate for each chunk of a batch. The new replicas go to one disk, where they lie together.
+func replicateMany(h Host, m *wire.ReplicateMany) *wire.ReplicateManyReply {
+	var chosen Disk
+	choose := func() (Disk, error) {
+		if chosen == nil {
+			d, err := h.ChooseDisk()
+			if err != nil {
+				return nil, err
+			}
+			chosen = d
+		}
+		return chosen, nil
+	}
+	type job struct {
+		order *wire.Replicate
+		code  *status.Code
+	}
+	reply := &wire.ReplicateManyReply{Codes: make([]status.Code, len(m.Copies))}
+	jobs, byDisk := make(map[chunk.ID]job, len(m.Copies)), map[Disk][]chunk.ID{}
+	for i, k := range m.Copies {
+		one := &wire.Replicate{Epoch: m.Epoch, Version: k.Version, Loc: wire.ChunkLoc{
+			Chunk: k.Chunk, Version: k.Version, Min: k.Version, Valid: chunk.Size, Replicas: m.From,
+		}}
+		d, err := beginCopy(h, one, choose)
+		if reply.Codes[i] = status.CodeOf(err); err == nil {
+			jobs[k.Chunk], byDisk[d] = job{one, &reply.Codes[i]}, append(byDisk[d], k.Chunk)
+		}
+	}
+	_ = h.EachDisk(byDisk, func(d Disk, ids []chunk.ID) error { // each chunk has its own result
+		list, made := make([]*wire.Replicate, len(ids)), make([]chunk.ID, 0, len(ids))
+		for i, id := range ids {
+			list[i] = jobs[id].order
+		}
+		for i, err := range d.ImportMany(list) {
+			if *jobs[ids[i]].code = status.CodeOf(err); err == nil {
+				reopen(h, ids[i])
+				made = append(made, ids[i])
+			}
+		}
+		if len(made) > 0 {
+			h.Changed(Created, made...)
+		}
+		for _, id := range ids {
+			end(h, id)
+		}
+		return nil
+	})
+	return reply
+}
