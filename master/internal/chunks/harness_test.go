@@ -249,7 +249,8 @@ type fakeServer struct {
 	conn   *fakeConn
 	copies map[chunk.ID]*fakeCopy
 	orders map[wire.Kind]int
-	silent bool // it answers nothing
+	silent bool          // it answers nothing
+	more   wire.Features // than those of a release
 }
 
 type fakeCopy struct {
@@ -302,6 +303,15 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 	case *wire.Replicate:
 		source := *s.c.server(m.Loc.Replicas[0].Server).copies[m.Loc.Chunk]
 		s.copies[m.Loc.Chunk] = &source
+	case *wire.ReplicateMany:
+		results := reply.(*wire.ReplicateManyReply)
+		for _, k := range m.Copies {
+			err := s.c.server(m.From[0].Server).with(k.Chunk, func(source *fakeCopy) error {
+				s.copies[k.Chunk] = &fakeCopy{version: source.version, writes: source.writes}
+				return nil
+			})
+			results.Codes = append(results.Codes, status.CodeOf(err))
+		}
 	case *wire.Delete:
 		for _, k := range m.Copies {
 			delete(s.copies, k.Chunk)
@@ -350,7 +360,7 @@ type fakeConn struct {
 }
 
 func (c *fakeConn) Ends() (local, remote netip.Addr) { return c.local, c.remote }
-func (c *fakeConn) Features() wire.Features          { return wire.Snapshots }
+func (c *fakeConn) Features() wire.Features          { return wire.Snapshots | c.server.more }
 func (c *fakeConn) Err() error                       { return c.err }
 func (c *fakeConn) Close()                           { c.err = status.Closed }
 

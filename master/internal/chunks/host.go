@@ -75,6 +75,7 @@ type Config struct {
 	Dir             string
 	RepairDelay     time.Duration
 	RepairPerServer int
+	RepairChunkSize uint32
 	MinCopies       int
 	ServerWait      time.Duration
 	Beat            time.Duration

@@ -36,6 +36,9 @@ func newReplicas(t *term, servers *Servers) *Replicas {
 
 // size estimates the bytes of a chunk from the length of its file. Holes count.
 func (r *Replicas) size(id chunk.ID) uint32 {
+	if r.cfg.RepairChunkSize > 0 {
+		return r.cfg.RepairChunkSize
+	}
 	c, _ := r.host.State().Chunk(id)
 	length, start := r.attr(c.Ino).Size, uint64(c.Index)*chunk.Size
 	return uint32(min(length-min(length, start), chunk.Size))

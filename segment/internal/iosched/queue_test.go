@@ -86,3 +86,13 @@ func TestBackgroundGetsGapsAndItsShare(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitingClientIsNotQuiet(t *testing.T) {
+	var q Queue[string]
+	q.Request(0, false)
+	q.AddRead("client", Read, 0, 0)
+	q.Charge(Repair, 500*millisecond, 2*quietAfter)
+	if q.Rest(Repair, 2*quietAfter) == 0 {
+		t.Error("repair goes on while a client's read waits for its turn")
+	}
+}

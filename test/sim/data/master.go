@@ -69,6 +69,7 @@ func (h *masterHost) start() {
 		Dir: "/", Key: key, ClientAddr: h.addr(), ServerAddr: h.addr(), ID: h.id, Log: w.Log.With("host", h.name), Metrics: set,
 		SessionLease: time.Duration(sessionLease), SessionKeep: time.Duration(2 * sessionLease), RepairDelay: time.Duration(400 * seed.Ms),
 		ServerWait: 30 * time.Second, Beat: time.Duration(beat), OrderLimit: 2 * time.Second,
+		RepairChunkSize: pageSize, // the files are long, and nearly all holes
 	}, r.log, w.wall, func(d time.Duration, do func()) { r.After(seed.Nanos(d), do) }, r.hangUp)
 	if err != nil {
 		w.Failf("%s: %v", h, err)
