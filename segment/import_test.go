@@ -37,7 +37,7 @@ func TestSmallCopiesShareFlushes(t *testing.T) {
 	p := newSpindle(t, engine.HDD)
 	before := p.disk.Work()
 	importSmall(t, p.Store, chunks)
-	if w := p.disk.Work().Since(before); w.Flushes > 6 || w.Seeks > 16 {
+	if w := p.disk.Work().Since(before); w.Flushes > 10 || w.Seeks > 16 {
 		t.Errorf("%d copies cost %+v", chunks, w)
 	}
 	p = newSpindle(t, engine.SSD)

@@ -30,6 +30,7 @@
 // # A repair
 //
 // Registry.Disconnected marks a chunkserver as down in placement. When the repair delay is over, Manager.Tick gets an
-// order from placement for each chunk that is short of a copy; Replicator sends it to the target, which reads from a
-// chunkserver with a valid copy, and hands the result back to placement.
+// order from placement for each chunk that is short of a copy, as far as the chunkservers have capacity. Replicator
+// sends it to the target, those for small chunks in batches. The target reads from a chunkserver with a valid copy.
+// Replicator hands each result back to placement, and asks it for more orders.
 package chunks
