@@ -103,12 +103,21 @@ func (s *Store) age() bool {
 	return s.gathered.rested(s.sched.ticks) != nil
 }
 
+// repairRest is the longest that repair rests at a time. Its many callers get their turns in no order, and each has a
+// time limit.
+const repairRest = iosched.Nanos(2 * time.Second)
+
 // rest waits until background work of a class may go on; false: the store closes. mu is not held.
 func (s *Store) rest(c iosched.Class) bool {
+	var rested iosched.Nanos
 	for {
 		s.mu.Lock()
 		d := s.sched.queue.Rest(c, s.sched.now())
 		s.mu.Unlock()
+		if c == iosched.Repair {
+			d = min(d, repairRest-rested)
+			rested += d
+		}
 		if d < iosched.Nanos(time.Millisecond) || s.sched.manual {
 			return true
 		}
