@@ -43,7 +43,7 @@ type Config struct {
 	ServerWait      time.Duration // how long a request waits for lost chunkservers; default 30 s
 	Beat            time.Duration // between two beats of a chunkserver; default 1 s
 	OrderLimit      time.Duration // a chunkserver that has not carried out an order by then has failed it; default 2 min
-	RepairChunkSize uint32        // for simulations: the bytes that repair takes each chunk to have; default: by its file
+	RepairChunkSize uint32        // for simulations: bytes that repair assumes of each chunk; default: by its file
 
 	TrashTime    time.Duration // how long removed files are kept in a cluster that is made now; default: not at all
 	TrashTimeMax time.Duration // the longest that users other than root may set; default: no limit

@@ -131,7 +131,8 @@ func (imp *Import) commit() (Ticket, error) {
 	return Ticket{f}, err
 }
 
-// logCommit logs the entry that puts the copy in place. Its frame leaves when somebody waits. mu is held; it is given up.
+// logCommit logs the entry that puts the copy in place. Its frame leaves when somebody waits.
+// mu is held; it is given up.
 func (imp *Import) logCommit() (*frame, error) {
 	s := imp.store
 	if st := s.gathered.streams[streamKey{imp.id, imp}]; st != nil {

@@ -51,7 +51,9 @@ func TestPowerCutInBatch(t *testing.T) {
 	const chunks = 150
 	for _, medium := range []engine.Medium{engine.HDD, engine.SSD} {
 		d := sim.New(sim.Config{Seed: 1, Mode: sim.Manual})
-		cfg := Config{Disk: d, Medium: medium, SegmentSize: 1 << 20, Limit: 64 << 20, Create: &testIdentity, Log: testLog}
+		cfg := Config{
+			Disk: d, Medium: medium, SegmentSize: 1 << 20, Limit: 64 << 20, Create: &testIdentity, Log: testLog,
+		}
 		var cuts []*sim.Disk
 		cutting := false
 		s, err := OpenManual(cfg, func() bool {

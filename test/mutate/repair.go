@@ -8,10 +8,10 @@ var (
 
 // repairMutations break the batches of repair.
 var repairMutations = []aimed{
-	{mutation{"place-batch-unlike", "a chunk joins the batch of chunks that other servers have", "master/placement/flow.go",
-		"l.copies[i] = *p.table.copyAt(s, i)", "l.copies[i] = 0"}, repairPlan},
-	{mutation{"place-batch-urgent", "chunks with two copies take the capacity of those with one", "master/placement/flow.go",
-		"case p.flow.urgent:", "case false:"}, repairPlan},
+	{mutation{"place-batch-unlike", "a chunk joins the batch of chunks that other servers have",
+		"master/placement/flow.go", "l.copies[i] = *p.table.copyAt(s, i)", "l.copies[i] = 0"}, repairPlan},
+	{mutation{"place-batch-urgent", "chunks with two copies take the capacity of those with one",
+		"master/placement/flow.go", "case p.flow.urgent:", "case false:"}, repairPlan},
 	{mutation{"place-batch-result", "a chunk counts as copied if the first of its batch is",
 		"master/internal/chunks/replicator.go", "code = reply.Codes[i]", "code = reply.Codes[0]"}, repairOrders},
 	{mutation{"place-batch-release", "a chunkserver of a release gets batches", "master/placement/flow.go",

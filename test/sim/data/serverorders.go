@@ -188,7 +188,8 @@ func (d orderDisk) ImportMany(list []*wire.Replicate) []error {
 	for k, err := range d.store.CommitAll(whole) {
 		m := list[places[k]]
 		if errs[places[k]] = err; err == nil {
-			d.w.Notef("%s: has copied chunk %v, version %v, in a batch from %v", d.h, m.Loc.Chunk, m.Version, m.Loc.Replicas)
+			d.w.Notef("%s: has copied chunk %v, version %v, in a batch from %v",
+				d.h, m.Loc.Chunk, m.Version, m.Loc.Replicas)
 			d.w.stats.Copies++
 			d.w.stats.Batched++
 		}
