@@ -63,15 +63,18 @@ func (s *Server) read(r *link.Request) {
 // readNow reads and replies. g goes back when the reply has left.
 func (g *reading) readNow() {
 	s, m := g.s, &g.m
-	read := (*segment.Store).Read
+	repair := segment.Repair{Store: g.disk.store}
 	if m.Background {
-		read = (*segment.Store).ReadForRepair
-		g.disk.store.YieldToClients()
+		repair.Yield()
 	}
 	s.memory.Enter(int64(m.Len))
 	g.buf = engine.Alloc(int(m.Len))[:m.Len]
 	var err error
-	g.reply.Sums, err = read(g.disk.store, m.Chunk, m.Min, m.Version, m.Off, g.buf, g.reply.Sums[:0])
+	if m.Background {
+		g.reply.Sums, err = repair.Read(m.Chunk, m.Min, m.Version, m.Off, g.buf, g.reply.Sums[:0])
+	} else {
+		g.reply.Sums, err = g.disk.store.Read(m.Chunk, m.Min, m.Version, m.Off, g.buf, g.reply.Sums[:0])
+	}
 	if err != nil {
 		s.readFailed(g.disk, m.Chunk, err)
 		s.refuse(g.r, err)

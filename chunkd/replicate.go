@@ -52,10 +52,10 @@ func (s *Server) importMany(ctx context.Context, d *disk, list []*wire.Replicate
 	if err := d.stalled(); err != nil {
 		return slices.Repeat([]error{err}, len(list))
 	}
-	begin, f := time.Now(), &fetcher{s: s}
+	begin, f, repair := time.Now(), &fetcher{s: s}, segment.Repair{Store: d.store}
 	imports, errs := make([]*segment.Import, len(list)), make([]error, len(list))
 	concurrently(len(list), copyWidth, func(i int) {
-		if imports[i], errs[i] = d.store.BeginShared(list[i].Loc.Chunk, list[i].Version); errs[i] != nil {
+		if imports[i], errs[i] = repair.Begin(list[i].Loc.Chunk, list[i].Version); errs[i] != nil {
 			return
 		}
 		if errs[i] = f.fetch(ctx, &list[i].Loc, imports[i]); errs[i] != nil {
@@ -68,7 +68,7 @@ func (s *Server) importMany(ctx context.Context, d *disk, list []*wire.Replicate
 			whole = append(whole, imp)
 		}
 	}
-	results := d.store.CommitAll(whole)
+	results := repair.CommitAll(whole)
 	for i, imp := range imports {
 		if errs[i] == nil {
 			errs[i], results = results[0], results[1:]

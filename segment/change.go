@@ -77,15 +77,16 @@ func (s *Store) SetVersion(id chunk.ID, v chunk.Version) error {
 
 // logState logs an entry that fill completes; it may refuse. mu is held.
 func (s *Store) logState(id chunk.ID, fill func(*record, *entry) error) (*frame, error) {
-	f, err := s.logStateIdly(id, fill)
+	f, err := s.frames.logState(id, fill)
 	if err == nil {
 		s.frames.want(f)
 	}
 	return f, err
 }
 
-// logStateIdly is logState for an entry whose frame may wait for more. mu is held.
-func (s *Store) logStateIdly(id chunk.ID, fill func(*record, *entry) error) (*frame, error) {
+// logState is Store.logState for an entry whose frame may wait for more. mu is held.
+func (fl *frameLog) logState(id chunk.ID, fill func(*record, *entry) error) (*frame, error) {
+	s := fl.s
 	f, _, err := s.reserve(&part{chunk: id}, true, 0, 0)
 	if err != nil {
 		return nil, err

@@ -2,7 +2,6 @@ package segment
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/status"
@@ -37,15 +36,6 @@ func (s *Store) Begin(id chunk.ID, version chunk.Version) (*Import, error) {
 	return imp, nil
 }
 
-// BeginShared is Begin for one of many small copies, which CommitAll ends: their data shares frames.
-func (s *Store) BeginShared(id chunk.ID, version chunk.Version) (*Import, error) {
-	imp, err := s.Begin(id, version)
-	if err == nil {
-		imp.shared = true
-	}
-	return imp, err
-}
-
 // Write adds data at off. sums are chunk.AppendSums of it and are checked; nil means
 // that they are computed. Parts never written are holes. Errors are those of
 // Store.Write.
@@ -62,7 +52,7 @@ func (imp *Import) Write(off uint32, data []byte, sums []uint32) error {
 	if s.gatherable(&w) {
 		ownRoom(&w)
 	}
-	s.YieldToClients()
+	Repair{s}.Yield()
 	s.mu.Lock()
 	defer s.unlock()
 	if err := s.usable(); err != nil {
@@ -74,7 +64,7 @@ func (imp *Import) Write(off uint32, data []byte, sums []uint32) error {
 	if !imp.ended && s.gatherWrite(&w, imp) != nil {
 		return nil
 	}
-	s.chargeRepair(s.sched.model.Transfer(len(data)))
+	s.sched.chargeRepair(s.sched.model.Transfer(len(data)))
 	return imp.log(&part{chunk: imp.id, off: off, data: data, sums: sums, more: imp.shared})
 }
 
@@ -102,24 +92,6 @@ func (imp *Import) Commit() error {
 	return t.Wait()
 }
 
-// CommitAll is Commit for several copies of this store, with as few flushes as may be. It returns the result of each.
-// After a crash each of them is there whole, or not at all.
-func (s *Store) CommitAll(imports []*Import) []error {
-	tickets, errs := make([]Ticket, len(imports)), make([]error, len(imports))
-	s.mu.Lock()
-	for i, imp := range imports {
-		tickets[i].f, errs[i] = imp.logCommit()
-	}
-	s.chargeRepair(2 * s.sched.model.Access) // of the flush
-	s.unlock()
-	for i, t := range slices.Backward(tickets) { // the last frame takes those before it along
-		if errs[i] == nil {
-			errs[i] = t.Wait()
-		}
-	}
-	return errs
-}
-
 func (imp *Import) commit() (Ticket, error) {
 	s := imp.store
 	s.mu.Lock()
@@ -143,7 +115,7 @@ func (imp *Import) logCommit() (*frame, error) {
 	if err := s.pinToReplace(imp.id); err != nil {
 		return nil, err
 	}
-	f, err := s.logStateIdly(imp.id, func(r *record, e *entry) error {
+	f, err := s.frames.logState(imp.id, func(r *record, e *entry) error {
 		if imp.ended {
 			return status.Errorf(status.Closed, "import of chunk %v", imp.id)
 		}

@@ -18,7 +18,7 @@ func importSmall(t *testing.T, s *Store, n int) {
 	t.Helper()
 	var imports []*Import
 	for id := range chunk.ID(n) {
-		imp, err := s.BeginShared(id+1, 2)
+		imp, err := Repair{s}.Begin(id+1, 2)
 		if err == nil {
 			err = imp.Write(0, fill(smallCopy, uint64(id+1)), nil)
 		}
@@ -27,7 +27,7 @@ func importSmall(t *testing.T, s *Store, n int) {
 		}
 		imports = append(imports, imp)
 	}
-	if err := errors.Join(s.CommitAll(imports)...); err != nil {
+	if err := errors.Join(Repair{s}.CommitAll(imports)...); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -104,7 +104,7 @@ func TestReadForRepair(t *testing.T) {
 	buf := make([]byte, spindlePart)
 	n := p.ops(func() {
 		inTurns(2, runs*spindleRun, func(id chunk.ID, off, _ int) {
-			_, err := p.ReadForRepair(id, 1, 1, uint32(off), buf, nil)
+			_, err := Repair{p.Store}.Read(id, 1, 1, uint32(off), buf, nil)
 			p.must(err)
 		})
 	})

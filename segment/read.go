@@ -22,18 +22,12 @@ import (
 // status.Corrupt if stored bytes do not match their sums or cannot be read,
 // status.Invalid outside of the chunk. On an error buf's contents are undefined.
 func (s *Store) Read(id chunk.ID, lowest, highest chunk.Version, off uint32, buf []byte, sums []uint32) ([]uint32, error) {
-	return s.read(iosched.Read, id, lowest, highest, off, buf, sums)
+	return readAs(s, iosched.Read, id, lowest, highest, off, buf, sums)
 }
 
-// ReadForRepair is Read as background work. The caller calls YieldToClients first.
-func (s *Store) ReadForRepair(
-	id chunk.ID, lowest, highest chunk.Version, off uint32, buf []byte, sums []uint32,
-) ([]uint32, error) {
-	return s.read(iosched.Repair, id, lowest, highest, off, buf, sums)
-}
-
-func (s *Store) read(
-	class iosched.Class, id chunk.ID, lowest, highest chunk.Version, off uint32, buf []byte, sums []uint32,
+// readAs is Read on the disk time of a class.
+func readAs(
+	s *Store, class iosched.Class, id chunk.ID, lowest, highest chunk.Version, off uint32, buf []byte, sums []uint32,
 ) ([]uint32, error) {
 	if len(buf) > chunk.Size || uint64(off)+uint64(len(buf)) > chunk.Size {
 		return sums, status.Errorf(status.Invalid, "chunk %v: read of %d bytes at %d", id, len(buf), off)

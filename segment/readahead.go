@@ -163,7 +163,7 @@ func (s *Store) planRead(id chunk.ID, r *reader) {
 	case r.off == 0 && rec.length < s.partMax && len(missing) <= nearPieces && s.readNeighbours(r, missing):
 	case small:
 		if r.class == iosched.Repair {
-			s.chargeRepair(s.sched.model.Cost(int(n)))
+			s.sched.chargeRepair(s.sched.model.Cost(int(n)))
 		}
 		return
 	case others != 0 && s.readParts(r, rec.extents(), others, missing):
@@ -311,7 +311,7 @@ func (s *Store) newPrefetch(r *reader, at span, turn bool) *prefetch {
 	}
 	if !turn {
 		if r.class == iosched.Repair {
-			s.chargeRepair(p.cost)
+			s.sched.chargeRepair(p.cost)
 		}
 		p.begin(s)
 	}

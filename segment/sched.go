@@ -127,18 +127,10 @@ func (s *Store) rest(c iosched.Class) bool {
 	}
 }
 
-// YieldToClients waits until repair may use the disk: at once if that is idle or an SSD, else when its clients have had
-// their share.
-func (s *Store) YieldToClients() {
-	if s.sched.hdd {
-		s.rest(iosched.Repair)
-	}
-}
-
 // chargeRepair notes disk time that repair takes outside of a job of its own. mu is held.
-func (s *Store) chargeRepair(took iosched.Nanos) {
-	if s.sched.hdd {
-		s.sched.queue.Charge(iosched.Repair, took, s.sched.now())
+func (d *scheduler) chargeRepair(took iosched.Nanos) {
+	if d.hdd {
+		d.queue.Charge(iosched.Repair, took, d.now())
 	}
 }
 

@@ -18,6 +18,6 @@ var repairMutations = []aimed{
 		"size <= smallChunk && p.servers[target].info.Batches", "size <= smallChunk"}, repairOrders},
 	{mutation{"place-batch-newer", "a copy replaces a newer replica", "internal/replica/replicate.go",
 		"info.Version > m.Version", "info.Version > m.Version+1"}, rules},
-	{mutation{"place-batch-durable", "a batch is acknowledged before it is durable", "segment/import.go",
+	{mutation{"place-batch-durable", "a batch is acknowledged before it is durable", "segment/repair.go",
 		"errs[i] = t.Wait()", "_ = t"}, repairStore},
 }

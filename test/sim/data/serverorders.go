@@ -170,12 +170,12 @@ func (d orderDisk) Import(m *wire.Replicate) error {
 
 // ImportMany fetches the chunks one after the other, and commits together those that have arrived.
 func (d orderDisk) ImportMany(list []*wire.Replicate) []error {
-	errs := make([]error, len(list))
+	errs, repair := make([]error, len(list)), segment.Repair{Store: d.store.Store}
 	var whole []*segment.Import
 	var places []int
 	for i, m := range list {
 		var imp *segment.Import
-		if imp, errs[i] = d.store.BeginShared(m.Loc.Chunk, m.Version); errs[i] != nil {
+		if imp, errs[i] = repair.Begin(m.Loc.Chunk, m.Version); errs[i] != nil {
 			continue
 		}
 		defer imp.Abort()
@@ -185,7 +185,7 @@ func (d orderDisk) ImportMany(list []*wire.Replicate) []error {
 	}
 	d.w.crisis()
 	d.yield()
-	for k, err := range d.store.CommitAll(whole) {
+	for k, err := range repair.CommitAll(whole) {
 		m := list[places[k]]
 		if errs[places[k]] = err; err == nil {
 			d.w.Notef("%s: has copied chunk %v, version %v, in a batch from %v",
