@@ -103,12 +103,13 @@ func (p *Placement) recount(ref uint32) {
 		return
 	}
 	var valid uint8
-	unsure, bad := false, false
+	unsure, bad, shared := false, false, false
 	for i := range int(s.n) {
 		c := *p.table.copyAt(s, i)
 		switch {
 		case p.counts(s, c):
 			valid++
+			shared = shared || p.hosts.of[c.server()].servers > 1
 		case c.has(refGoing) || !p.here(c):
 		case c.state() == Unsure:
 			unsure = true
@@ -119,17 +120,26 @@ func (p *Placement) recount(ref uint32) {
 	if valid != s.valid() {
 		p.count(s, s.goal(), valid)
 	}
+	oneHost, misplaced := false, false
+	if shared && valid > 1 && s.goal() > 1 {
+		var room [maxCopies]*domain
+		hosts := p.validHosts(s, room[:0])
+		oneHost, misplaced = hosts.width() == 1, p.misplaced(hosts)
+	}
+	p.markOneHost(s, oneHost)
 	if p.hold != 0 || s.flags&(slotLeased|slotBusy) != 0 {
 		return // there will be a sweep, LeaseEnd or Done
 	}
 	switch need := s.need(); {
-	case s.place != placeNone && !unsure && !bad && need == class.Met:
-		s.place = placeNone // what it waited for has come; its entry is passed over
+	case !unsure && !bad && need == class.Met:
+		p.awaitMove(ref, s, misplaced)
 	case unsure:
 		p.enqueue(ref, placeVerify)
 	case need == class.Missing:
 	case need == class.Endangered:
 		p.enqueue(ref, placeHot)
+	case need == class.Degraded && oneHost && misplaced:
+		p.enqueue(ref, placeExposed)
 	case need == class.Degraded:
 		p.enqueue(ref, placeUnder)
 	case need == class.Excess || bad:
@@ -150,7 +160,7 @@ func (p *Placement) enqueue(ref uint32, place uint8) {
 	switch {
 	case s.place != placeNone && s.place <= place,
 		s.place == placeHotLate && place == placeHot,
-		s.place == placeLate && place == placeUnder:
+		s.place == placeLate && (place == placeUnder || place == placeExposed):
 		return
 	}
 	s.place = place
@@ -371,6 +381,7 @@ func (p *Placement) erase(ref uint32) {
 	if s.flags&slotLeased != 0 {
 		p.leased--
 	}
+	p.markOneHost(s, false)
 	p.table.remove(ref)
 }
 

@@ -23,10 +23,15 @@ const (
 	runPause = 2 * second
 )
 
+// In a cluster of more than twice so many servers a draw is among sampleSize of them, taken at random. It looks at all
+// only if none of those will do.
+const sampleSize = 32
+
 // Request is what servers are wanted for.
 type Request struct {
 	Copies  int
 	Exclude []chunk.Server // are not chosen
+	With    []chunk.Server // have copies of the chunk already: they are not chosen, and other hosts are preferred
 	Beside  []chunk.Server // have the chunk before it in its file: others are preferred
 	Run     *Run           // not nil: the chunk is expected to be a small file
 }
@@ -37,6 +42,7 @@ type Run struct {
 	servers []chunk.Server
 	files   int
 	last    int64
+	changes uint64 // of the hosts, when it began
 }
 
 // Place is Draw for n servers that are not among exclude.
@@ -44,35 +50,45 @@ func (p *Placement) Place(now int64, n int, exclude []chunk.Server) []chunk.Serv
 	return p.Draw(now, Request{Copies: n, Exclude: exclude})
 }
 
-// Draw chooses servers for a new chunk, or for a copy, by free space and load. Fewer than wanted come back when there
-// are not enough. Near the end of space promises do not count: most chunks take less, and what does not fit the server
+// Draw chooses servers for a new chunk, or for a copy: on as many hosts as can be had, and then by free space and load.
+// Fewer than wanted come back when there are not enough. A host that is down to its reserve comes after a second server
+// of another host. Near the end of space promises do not count: most chunks take less, and what does not fit the server
 // refuses. One that would refuse nearly all is chosen only where all are like that.
 func (p *Placement) Draw(now int64, r Request) []chunk.Server {
 	if r.Run != nil && p.continues(now, &r) {
 		return slices.Clone(r.Run.servers)
 	}
-	var out []chunk.Server
-	for i, has := range [...]func(*server) bool{
-		p.roomy,
-		func(s *server) bool { return s.room() > 0 },
-		func(s *server) bool { return s.info.Free > promise },
-		func(s *server) bool { return s.info.Free > 0 },
-	} {
-		if i == 3 && len(out) > 0 {
-			break
-		}
-		for len(out) < r.Copies {
-			srv := p.race(r.Beside, func(s *server) bool { return r.allows(now, s) && has(s) && !slices.Contains(out, s.info.ID) })
-			if srv == nil {
-				break
-			}
-			srv.promised += promise
-			srv.given++
-			out = append(out, srv.info.ID)
-		}
+	out := p.fill(now, &r, nil, p.roomy, func(s *server) bool { return s.info.Free > max(p.reserveOf(s), promise) })
+	out = p.fill(now, &r, out,
+		func(s *server) bool { return s.room() > 0 }, func(s *server) bool { return s.info.Free > promise })
+	if len(out) == 0 {
+		out = p.fill(now, &r, out, func(s *server) bool { return s.info.Free > 0 })
 	}
 	if r.Run != nil {
-		*r.Run = Run{servers: slices.Clone(out), files: 1, last: now}
+		*r.Run = Run{servers: slices.Clone(out), files: 1, last: now, changes: p.hosts.changes}
+	}
+	return out
+}
+
+// fill adds servers to those that are chosen for a request. Each is on a host with as few copies as can be, and there
+// passes the first of the tests of space that any passes.
+func (p *Placement) fill(now int64, r *Request, out []chunk.Server, tests ...func(*server) bool) []chunk.Server {
+	var room [maxCopies]*domain
+	hosts := p.hostsOf(out, p.hostsOf(r.With, room[:0]))
+	for most := 0; len(out) < r.Copies && most <= hosts.most(); most++ {
+		for _, has := range tests {
+			for len(out) < r.Copies && p.hosts.fewest(hosts) <= most {
+				srv := p.race(r.Beside, func(s *server) bool {
+					return r.allows(now, s) && has(s) && hosts.in(p.hostOf(s)) <= most && !slices.Contains(out, s.info.ID)
+				})
+				if srv == nil {
+					break
+				}
+				srv.promised += promise
+				srv.given++
+				out, hosts = append(out, srv.info.ID), append(hosts, p.hostOf(srv))
+			}
+		}
 	}
 	return out
 }
@@ -80,13 +96,16 @@ func (p *Placement) Draw(now int64, r Request) []chunk.Server {
 func (p *Placement) roomy(s *server) bool { return s.room() > p.cfg.Reserve }
 
 func (r *Request) allows(now int64, s *server) bool {
-	return s.up && s.rest <= now && !slices.Contains(r.Exclude, s.info.ID)
+	return s.up && s.rest <= now && !slices.Contains(r.Exclude, s.info.ID) && !slices.Contains(r.With, s.info.ID)
 }
 
 // continues adds a file to the run of a request, if all its servers will still do.
 func (p *Placement) continues(now int64, r *Request) bool {
 	run := r.Run
 	if len(run.servers) != r.Copies || run.files >= runFiles || now-run.last > runPause {
+		return false
+	}
+	if run.changes != p.hosts.changes && p.misplaced(p.hostsOf(run.servers, nil)) {
 		return false
 	}
 	for _, id := range run.servers {
@@ -101,10 +120,53 @@ func (p *Placement) continues(now int64, r *Request) bool {
 	return true
 }
 
+// sample fills room with servers taken at random, and returns them; none in a small cluster.
+func (p *Placement) sample(room *[sampleSize]*server) []*server {
+	if len(p.servers) <= 2*sampleSize {
+		return nil
+	}
+	for i := range room {
+		room[i] = p.servers[p.random(uint64(len(p.servers)))]
+	}
+	return room[:]
+}
+
+// pick draws one of the servers that are up and that ok allows; free space is their chance. nil: there is none.
+func (p *Placement) pick(ok func(*server) bool) *server {
+	var room [sampleSize]*server
+	if srv := p.pickAmong(p.sample(&room), ok); srv != nil {
+		return srv
+	}
+	return p.pickAmong(p.servers, ok)
+}
+
+func (p *Placement) pickAmong(servers []*server, ok func(*server) bool) (found *server) {
+	var sum uint64
+	for _, s := range servers {
+		if !s.up || !ok(s) {
+			continue
+		}
+		w := s.room()>>20 + 1
+		sum += w
+		if p.random(sum) < w {
+			found = s
+		}
+	}
+	return found
+}
+
 // race draws one of the servers that ok allows; nil: there is none.
-func (p *Placement) race(beside []chunk.Server, ok func(*server) bool) (first *server) {
+func (p *Placement) race(beside []chunk.Server, ok func(*server) bool) *server {
+	var room [sampleSize]*server
+	if srv := p.raceAmong(p.sample(&room), beside, ok); srv != nil {
+		return srv
+	}
+	return p.raceAmong(p.servers, beside, ok)
+}
+
+func (p *Placement) raceAmong(servers []*server, beside []chunk.Server, ok func(*server) bool) (first *server) {
 	least := math.Inf(1)
-	for _, s := range p.servers {
+	for _, s := range servers {
 		load, room := s.given+float64(s.queued)/queuedChunk, float64(s.room()>>20+1)
 		if slices.Contains(beside, s.info.ID) {
 			load++

@@ -43,7 +43,7 @@ type likeness struct {
 type flow struct {
 	copying map[chunk.ID]*order
 	open    map[likeness]*batch // those of this round of planning that have room
-	// urgent says that chunks with one copy are waiting which this round has not looked at. Others get idle servers only.
+	// urgent says that this round has left chunks at a higher risk unseen. Others get idle servers only.
 	urgent bool
 }
 

@@ -32,7 +32,7 @@ type script struct {
 // TestGolden plays conversations between a master and its chunkservers:
 //
 //	new [delay=10s] ...       start afresh
-//	up SERVER free=GB total=GB
+//	up SERVER free=GB total=GB [host=N]
 //	file CHUNK goal=N [version=V] [min=V] [leased]   what the changelog says from now on
 //	report SERVER CHUNK:VERSION ... [last]
 //	at SECONDS                time goes on; prints the orders that go out
@@ -110,6 +110,9 @@ func (s *script) run(t *testing.T, d *datadriven.TestData, out *strings.Builder)
 			if err := s.p.ServerUp(s.now, info); err != nil {
 				fmt.Fprintln(out, err)
 			}
+			if host := number(t, d, "host", 0); host != 0 {
+				s.p.SetHost(info.ID, fmt.Sprint(host))
+			}
 		} else {
 			s.p.Beat(s.now, info)
 		}
@@ -135,6 +138,8 @@ func (s *script) run(t *testing.T, d *datadriven.TestData, out *strings.Builder)
 		for _, v := range s.p.Servers() {
 			fmt.Fprintf(out, "%d up=%v ready=%v copies=%d in=%d out=%d deleting=%d\n", v.ID, v.Up, v.Ready, v.Copies, v.Incoming, v.Outgoing, v.Deleting)
 		}
+	case "one-host":
+		fmt.Fprintln(out, s.p.OnOneHost())
 	case "stats":
 		fmt.Fprintf(out, "%+v\n", s.p.Stats())
 	default:
@@ -253,7 +258,7 @@ func (s *script) at(t *testing.T, d *datadriven.TestData, when string, out *stri
 func check(t testing.TB, p *Placement) {
 	t.Helper()
 	var m Matrix
-	var leased, orphans, riddles uint64
+	var leased, orphans, riddles, oneHost uint64
 	live := 0
 	copies := make([]uint64, 2*len(p.servers))
 	refs := slices.Collect(maps.Values(p.table.where))
@@ -280,6 +285,13 @@ func check(t testing.TB, p *Placement) {
 		if !p.sweeping() && s.flags&slotOrphan == 0 && valid != int(s.valid()) {
 			t.Fatalf("chunk %d has %d valid copies, counted as %d", p.table.id(ref), valid, s.valid())
 		}
+		if s.flags&slotOneHost != 0 {
+			oneHost++
+		}
+		is := s.goal() > 1 && valid > 1 && p.validHosts(s, nil).width() == 1
+		if !p.sweeping() && is != (s.flags&slotOneHost != 0) {
+			t.Fatalf("chunk %d is on one host: %v, but not counted so", p.table.id(ref), is)
+		}
 		if s.flags&slotCounted != 0 {
 			m[s.goal()][min(s.valid(), 10)]++
 		}
@@ -295,6 +307,9 @@ func check(t testing.TB, p *Placement) {
 	if m != p.matrix || leased != p.leased || orphans != p.orphans || riddles != p.riddles || live != p.table.live {
 		t.Fatalf("counts are wrong:\nmatrix %v\n is in fact %v\nleased %d/%d orphans %d/%d riddles %d/%d live %d/%d",
 			p.matrix, m, p.leased, leased, p.orphans, orphans, p.riddles, riddles, p.table.live, live)
+	}
+	if oneHost != p.oneHost {
+		t.Fatalf("%d chunks are on one host, counted as %d", oneHost, p.oneHost)
 	}
 	for n, had := range copies {
 		if counted := p.servers[n/2].copies[n&1]; had != counted {

@@ -9,6 +9,7 @@
 //	ServerUp, Report, Beat, ServerDown       as chunkservers come, tell and go
 //	Warm, Warming                            what they told this master as a standby
 //	Lost, Damaged                            as they have trouble
+//	SetHost                                  as it becomes known which of them share a host
 //	SetHealth                                as they fall sick and recover
 //	Keep                                     as an operator says that one will be back
 //	SetQueued                                as they say what waits for them
@@ -184,9 +185,11 @@ type Placement struct {
 	doubt   bool                      // copies were lost since Start: a missing one need not be with them
 
 	health health
+	hosts  domains
 
 	matrix  Matrix
 	leased  uint64
+	oneHost uint64 // slots
 	orphans uint64 // slots
 	riddles uint64 // slots
 	damaged uint64 // reports
@@ -225,6 +228,7 @@ func New(cfg Config, view View) *Placement {
 	return &Placement{
 		cfg: cfg, view: view, seed: cfg.Seed,
 		byID:    map[chunk.Server]int{},
+		hosts:   domains{byName: map[string]*domain{}},
 		awaited: map[chunk.Server]struct{}{},
 		retries: map[chunk.ID]retry{},
 		orders:  map[uint64]*order{},

@@ -1,8 +1,6 @@
 package placement
 
 import (
-	"slices"
-
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/status"
@@ -73,7 +71,7 @@ func (p *Placement) Next(now int64) []Order {
 func (p *Placement) Refill(now int64) (out []Order) {
 	defer p.flow.endRound()
 	looked, passed := 0, 0
-	for _, place := range []uint8{placeHot, placeVerify, placeUnder, placeExcess} {
+	for _, place := range turns {
 		q := &p.queues[place]
 		n, refused := q.len(), 0
 		for ; n > 0 && refused < p.refusals() && looked < lookLimit && passed < wakeLimit; n-- {
@@ -91,8 +89,8 @@ func (p *Placement) Refill(now int64) (out []Order) {
 				q.push(ref)
 			}
 		}
-		if place == placeHot {
-			p.flow.urgent = n > 0
+		if place == placeHot || place == placeExposed || place == placeUnder {
+			p.flow.urgent = p.flow.urgent || n > 0
 		}
 	}
 	return out
@@ -114,6 +112,7 @@ type survey struct {
 	coming int       // copies that are away and may come back
 	known  int       // copies that are here or away, given up or not
 	until  int64     // when the next of them is given up
+	moving bool      // it has all its copies, and one more is wanted on a host that has none
 }
 
 func (p *Placement) survey(now int64, s *slot) survey {
@@ -136,13 +135,12 @@ func (p *Placement) survey(now int64, s *slot) survey {
 		}
 	}
 	v.known = len(v.valid) + len(away)
-	delay := p.cfg.Delay
-	if len(v.valid) <= 1 {
-		delay = p.cfg.EndangeredDelay
-	}
 	for _, c := range away {
 		srv := p.serverOf(c)
-		until := srv.at + delay
+		until := srv.at + p.cfg.Delay
+		if len(v.valid) == 0 || len(v.valid) == 1 && !p.onlyBeside(v.valid[0], c) {
+			until = srv.at + p.cfg.EndangeredDelay
+		}
 		if srv.up { // it is telling what it has
 			until = srv.at + tellingLimit
 		} else if kept := p.kept[srv.info.ID]; kept > now {
@@ -190,9 +188,26 @@ func (p *Placement) consider(now int64, ref uint32, out *[]Order) verdict {
 	case len(v.valid) < goal:
 		p.postpone(ref, min(v.until, now+p.patience()), hot)
 		return settled
+	case len(v.valid) == goal && len(v.bad) == 0:
+		return p.move(now, ref, &v, &w, out)
 	}
 	p.doomExcess(ref, &v, goal)
 	return settled
+}
+
+// move orders a copy on another host for a chunk that is misplaced. A copy that is away may be just that, and is
+// waited for.
+func (p *Placement) move(now int64, ref uint32, v *survey, w *Want, out *[]Order) verdict {
+	var room [maxCopies]*domain
+	switch {
+	case !p.misplaced(p.validHosts(p.table.at(ref), room[:0])):
+		return settled
+	case v.coming > 0:
+		p.postpone(ref, min(v.until, now+p.patience()), false)
+		return settled
+	}
+	v.moving = true
+	return p.replicate(now, ref, v, w, out)
 }
 
 // issue sends an order on its way.
@@ -255,41 +270,6 @@ func (p *Placement) replicate(now int64, ref uint32, v *survey, w *Want, out *[]
 	return settled
 }
 
-// target chooses the server of a new copy among those that ok allows: one that has a bad copy, which is
-// replaced in place, or else any by free space. -1 with busy: those in question
-// have no capacity now; with settled: there is none.
-func (p *Placement) target(now int64, s *slot, v *survey, ok func(srv *server, inPlace bool) bool) (int, verdict) {
-	why := settled
-	can := func(srv *server) bool {
-		if !srv.up || !srv.ready || srv.rest > now {
-			return false
-		}
-		if !p.canTake(srv) {
-			why = busy
-			return false
-		}
-		return true
-	}
-	for _, k := range v.bad {
-		i := p.table.copyAt(s, k).server()
-		if ok(p.servers[i], true) && can(p.servers[i]) && p.servers[i].room() > 0 {
-			return i, settled
-		}
-	}
-	for _, reserve := range []uint64{p.cfg.Reserve, 0} {
-		srv := p.pick(func(srv *server) bool {
-			return srv.room() > reserve && p.seatOf(s, p.byID[srv.info.ID]) < 0 && ok(srv, false) && can(srv)
-		})
-		if srv != nil {
-			return p.byID[srv.info.ID], settled
-		}
-		if why == busy {
-			return -1, busy
-		}
-	}
-	return -1, why
-}
-
 // resting reports whether any server is passed over only because it failed.
 func (p *Placement) resting(now int64) bool {
 	for _, s := range p.servers {
@@ -298,42 +278,6 @@ func (p *Placement) resting(now int64) bool {
 		}
 	}
 	return false
-}
-
-// doomExcess has copies deleted that are bad or too many: there are enough valid
-// ones. Of the valid ones those on the fullest servers go.
-func (p *Placement) doomExcess(ref uint32, v *survey, goal int) {
-	s := p.table.at(ref)
-	for _, k := range v.bad {
-		p.doom(ref, p.table.copyAt(s, k))
-	}
-	for len(v.valid) > goal {
-		worst := 0
-		for k := range v.valid {
-			if p.fullness(v.valid[k]) > p.fullness(v.valid[worst]) {
-				worst = k
-			}
-		}
-		for k := range int(s.n) {
-			if c := p.table.copyAt(s, k); *c == v.valid[worst] {
-				p.doom(ref, c)
-				break
-			}
-		}
-		v.valid = slices.Delete(v.valid, worst, worst+1)
-	}
-	if n := uint8(len(v.valid)); n != s.valid() {
-		p.count(s, s.goal(), n)
-	}
-}
-
-// fullness is the used share of a copy's server, in millionths.
-func (p *Placement) fullness(c copyRef) uint64 {
-	info := &p.serverOf(c).info
-	if info.Total == 0 || info.Free > info.Total {
-		return 0
-	}
-	return (info.Total - info.Free) / (info.Total/1_000_000 + 1)
 }
 
 func (p *Placement) doom(ref uint32, c *copyRef) {
@@ -389,7 +333,7 @@ func (p *Placement) justified(server int, d *Copy) bool {
 			valid++
 		}
 	}
-	if w.Leased || class.Of(w.Goal).Shortfall(valid) > 0 {
+	if w.Leased || class.Of(w.Goal).Shortfall(valid) > 0 || p.widens(s, *p.table.copyAt(s, k), class.Of(w.Goal)) {
 		p.table.copyAt(s, k).set(refGoing, false)
 		p.recount(ref)
 		return false

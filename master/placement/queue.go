@@ -7,11 +7,17 @@ const (
 	placeHot           // one valid copy left
 	placeVerify        // a copy must be asked for its version
 	placeHotLate       // in delayed, and was hot
+	placeExposed       // fewer valid copies than the goal, and all on one host of several
 	placeUnder         // fewer valid copies than the goal
 	placeExcess        // more copies than the goal, or bad ones that can go
+	placeOneHost       // all its copies, but on one host, and another could take one
+	placeCrowded       // the same with copies on several hosts, of which one has two
 	placeLate          // in delayed
 	places
 )
+
+// turns are the places that have a queue, in the order in which they are served.
+var turns = [...]uint8{placeHot, placeVerify, placeExposed, placeUnder, placeExcess, placeOneHost, placeCrowded}
 
 // queueBlock is how many slot numbers lie together, 16 KiB.
 const queueBlock = 4096

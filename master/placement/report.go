@@ -21,6 +21,7 @@ func (p *Placement) Report(now int64, id chunk.Server, copies []Copy, last bool)
 		return
 	}
 	srv.ready, srv.gone = true, true
+	p.stand(srv)
 	delete(p.awaited, id)
 	p.startSweep()
 }

@@ -48,6 +48,9 @@ const tellingLimit = 600 * second
 // chunks never get near their full size.
 const promise = 1 << 20
 
+// index is the place of a server in Placement.servers.
+func (s *server) index() int { return int(s.seat / 2) }
+
 // serverOf returns the server of a copy.
 func (p *Placement) serverOf(c copyRef) *server { return p.servers[c.server()] }
 
@@ -104,6 +107,7 @@ func (p *Placement) enroll(id chunk.Server) (int, bool) {
 	p.dropWarm(i)
 	p.servers[i] = &server{info: ServerInfo{ID: id}, seat: uint16(2 * i)}
 	p.byID[id] = i
+	p.hosts.assign(i, "")
 	return i, true
 }
 
@@ -153,6 +157,7 @@ func (p *Placement) ServerUp(now int64, info ServerInfo) error {
 	p.dropWarm(i)
 	srv.info, srv.up, srv.ready, srv.at = info, true, false, now
 	srv.promised, srv.queued, srv.rest, srv.restDel = 0, 0, 0, 0
+	p.stand(srv)
 	return nil
 }
 
@@ -165,6 +170,7 @@ func (p *Placement) Beat(now int64, info ServerInfo) {
 	srv := p.servers[i]
 	poor := srv.info.Free < p.cfg.Reserve
 	srv.info, srv.promised, srv.given = info, 0, srv.given*loadKept
+	p.stand(srv)
 	if poor && info.Free >= p.cfg.Reserve {
 		p.startSweep() // it can take what nobody else could
 	}
@@ -180,6 +186,7 @@ func (p *Placement) ServerDown(now int64, id chunk.Server) {
 	srv := p.servers[i]
 	srv.rejoining = !srv.ready && !srv.gone && srv.copies[srv.seat&1^1] > 0
 	srv.up, srv.ready, srv.at = false, false, now
+	p.stand(srv)
 	var void []uint64
 	for oid, o := range p.orders {
 		if o.server == i {
@@ -216,24 +223,6 @@ func (s *server) room() uint64 {
 		return 0
 	}
 	return s.info.Free - s.promised
-}
-
-// pick draws one of the servers that are up and that ok allows; free space is
-// their chance.
-func (p *Placement) pick(ok func(*server) bool) *server {
-	var sum uint64
-	var found *server
-	for _, s := range p.servers {
-		if !s.up || !ok(s) {
-			continue
-		}
-		w := s.room()>>20 + 1
-		sum += w
-		if p.random(sum) < w {
-			found = s
-		}
-	}
-	return found
 }
 
 // random returns a number below n (splitmix64; its bias does not matter here).

@@ -26,6 +26,7 @@ type held struct {
 // box is a simulated chunkserver.
 type box struct {
 	id     chunk.Server
+	host   string // "": it shares none
 	up     bool
 	disk   map[chunk.ID]held
 	told   []Copy     // still to be reported
@@ -48,6 +49,7 @@ type cluster struct {
 	boxes   []*box
 	gens    map[chunk.ID]int // what the newest write of a chunk was
 	writers map[chunk.ID]*writer
+	hosts   int  // that servers are on; 0: each has its own
 	calm    bool // no more faults
 	trace   []string
 }
@@ -63,6 +65,7 @@ func newCluster(t *testing.T, seed uint64) *cluster {
 	for i := range 3 + c.rnd.IntN(5) {
 		c.boxes = append(c.boxes, &box{id: chunk.Server(i + 1), disk: map[chunk.ID]held{}})
 	}
+	c.hosts = c.rnd.IntN(4)
 	c.restart()
 	return c
 }
@@ -115,6 +118,10 @@ func (c *cluster) up(b *box) {
 	if err != nil {
 		return
 	}
+	if c.hosts > 0 && (b.host == "" || c.rnd.IntN(5) == 0) {
+		b.host = fmt.Sprint(c.rnd.IntN(c.hosts))
+	}
+	c.p.SetHost(b.id, b.host)
 	b.up, b.news, b.letter = true, nil, nil
 	b.told = nil
 	for _, id := range slices.Sorted(maps.Keys(b.disk)) {
@@ -553,6 +560,7 @@ func (c *cluster) converged() {
 		}
 		switch {
 		case good == want && bad == 0:
+			c.checkHosts(id, want)
 		case good == 0: // all were lost or spoilt
 			if n := c.p.Matrix()[w.Goal][0]; n == 0 {
 				c.fatalf("chunk %d is lost, but not counted as missing", id)
@@ -570,6 +578,20 @@ func (c *cluster) converged() {
 	}
 	if st := c.p.Stats(); st.Replicating+st.Deleting+st.Leased+st.Orphans+st.OverGoal > 0 {
 		c.fatalf("not at rest: %+v", st)
+	}
+}
+
+// checkHosts makes sure that so many copies of a chunk are on as many hosts as they can be.
+func (c *cluster) checkHosts(id chunk.ID, copies int) {
+	all, used := map[string]bool{}, map[string]bool{}
+	for _, b := range c.boxes {
+		all[b.host] = true
+		if _, ok := b.disk[id]; ok {
+			used[b.host] = true
+		}
+	}
+	if len(used) < min(copies, len(all)) {
+		c.fatalf("chunk %d is on %d of %d hosts: %+v", id, len(used), len(all), c.p.Copies(id))
 	}
 }
 

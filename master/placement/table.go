@@ -42,6 +42,7 @@ const (
 	slotCounted                   // goal and valid are in the matrix
 	slotRiddle                    // an orphan with a number that was never given
 	slotLive                      // the slot is in use
+	slotOneHost                   // it is counted by OnOneHost
 )
 
 const (
