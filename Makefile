@@ -67,7 +67,7 @@ scale:
 # store alone, and once the chunkserver of a cluster.
 ROUNDS  ?= 10
 migration: needs
-	VARVE_MIGRATIONS=$(ROUNDS) $(GOTEST) -count=1 -timeout 0 -run '^TestMigration$$' ./test/migrate ./test/system
+	VARVE_MIGRATIONS=$(ROUNDS) $(GOTEST) -count=1 -timeout 0 -run '^(TestMigration|TestUpgradeSpreadsCopies)$$' ./test/migrate ./test/system
 
 # Every sequence of three changes in all variants, some subsets of what is in flight at each
 # moment, in PIECES parts; more subsets of them, for as long as one likes, is "make torture".

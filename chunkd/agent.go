@@ -202,7 +202,7 @@ func (a *agent) register(ctx context.Context, c *link.Conn) (beat time.Duration,
 	s.mu.Unlock()
 	m := wire.Register{
 		Server: s.shelf.server, Addr: a.dataAddr(c), HTTP: s.cfg.HTTP, Pid: uint32(os.Getpid()), Version: s.cfg.Version,
-		Labels: s.cfg.Labels, Cluster: cluster, Epoch: s.fence.Epoch(), Disks: s.diskStates(),
+		Labels: s.cfg.Labels, Cluster: cluster, Epoch: s.fence.Epoch(), Disks: s.diskStates(), Host: s.cfg.Host,
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

@@ -2,8 +2,11 @@ package chunkd
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/VictoriaMetrics/metrics"
 )
@@ -16,6 +19,7 @@ type Config struct {
 	Advertise string   // where clients reach it; empty: as the master's connection and DataAddr say
 	Masters   []string // host:port of the masters' chunkserver port
 	HTTP      string   // its metrics address, for the master's status
+	Host      string   // the name of its machine; empty: the advertised address stands for it
 	Labels    string
 	Version   string        // of the program
 	Backend   string        // auto, uring or posix
@@ -58,8 +62,27 @@ const (
 	copyWidth     = 32      // chunks of one order that are fetched at the same time
 )
 
+// maxHost is the length of the longest domain name.
+const maxHost = 255
+
+// checkHost refuses what is no name, and could not be shown in a table or as the label of a metric.
+func checkHost(name string) error {
+	odd := func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !unicode.IsMark(r) && !unicode.IsSpace(r) &&
+			!strings.ContainsRune(".-_:/[]", r)
+	}
+	if len(name) > maxHost || strings.ContainsFunc(name, odd) {
+		return fmt.Errorf("chunkd.host %q: a name has up to %d bytes of letters, digits, spaces and . - _ : / [ ]",
+			name, maxHost)
+	}
+	return nil
+}
+
 func (c Config) withDefaults() (Config, error) {
 	if err := checkDirs(c.Dirs); err != nil {
+		return c, err
+	}
+	if err := checkHost(c.Host); err != nil {
 		return c, err
 	}
 	if len(c.Key) == 0 {

@@ -35,10 +35,11 @@ func (l *loop) measure() {
 			under: float64(p.UnderGoal), missing: float64(p.Missing), over: float64(p.OverGoal),
 			servers: float64(l.chunks.Servers.Connected()), disksAway: float64(l.chunks.Disks.Away()),
 			quotas: float64(len(l.st.Quotas())), quotasFull: float64(l.quota.Troubled()),
-			graceWaiting: float64(l.waits.Count(wait.For(wait.GraceOver))),
+			graceWaiting: float64(l.waits.Count(wait.For(wait.GraceOver))), oneHost: float64(p.OnOneHost),
 		}
 	}
 	l.met.figures.Store(f)
+	l.met.hosts.show(l.chunks.Servers.All())
 	if l.history != nil {
 		l.history.Add(l.sample(f, p.Replicating))
 	}

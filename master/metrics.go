@@ -45,6 +45,7 @@ type meters struct {
 	takeovers        *metrics.Counter   // times that this master began to lead
 	takeoverSeconds  *metrics.Histogram // from asking for votes to serving
 	trashGivenUp     *metrics.Counter   // names
+	hosts            hostGauges
 	figures          atomic.Pointer[figures]
 
 	failover *wire.FailoverStatus // how this master last came to lead; nil: alone, or never. For the loop only
@@ -65,18 +66,19 @@ type figures struct {
 type leaderFigures struct {
 	sessions, rights, locks, lockWaiters float64
 	servers, under, missing, over        float64
-	graceWaiting, disksAway              float64
+	graceWaiting, disksAway, oneHost     float64
 	quotas, quotasFull                   float64
 }
 
 func notLeaderFigures() leaderFigures {
 	n := math.NaN()
-	return leaderFigures{n, n, n, n, n, n, n, n, n, n, n, n}
+	return leaderFigures{n, n, n, n, n, n, n, n, n, n, n, n, n}
 }
 
 func newMeters(set *metrics.Set) *meters {
 	m := &meters{
 		set:              set,
+		hosts:            hostGauges{set: set},
 		seconds:          map[wire.Kind]*metrics.Histogram{},
 		recalls:          set.GetOrCreateCounter("varve_master_recalled_items_total"),
 		expelled:         set.GetOrCreateCounter("varve_master_expelled_sessions_total"),
@@ -110,6 +112,7 @@ func newMeters(set *metrics.Set) *meters {
 	gauge("chunks_under_goal", func(f *figures) float64 { return f.under })
 	gauge("chunks_over_goal", func(f *figures) float64 { return f.over })
 	gauge("chunks_missing", func(f *figures) float64 { return f.missing })
+	gauge("chunks_on_one_host", func(f *figures) float64 { return f.oneHost })
 	gauge("sessions", func(f *figures) float64 { return f.sessions })
 	gauge("rights", func(f *figures) float64 { return f.rights })
 	gauge("locks", func(f *figures) float64 { return f.locks })

@@ -229,7 +229,7 @@ type ServerStatus struct {
 	Seen    float64      `json:"seen_seconds_ago"`
 	Disks   []DiskStatus `json:"disks"`
 
-	Host        string `json:"host,omitempty"`              // its name, if it has said so
+	Host        string `json:"host,omitempty"`              // its failure domain: chunkd.host, or its IP address
 	Maintenance bool   `json:"maintenance,omitempty"`       // see MaintainArgs
 	Until       int64  `json:"maintenance_until,omitempty"` // 0: until somebody ends it
 }
@@ -299,6 +299,9 @@ type ChunkStatus struct {
 	Deleting    uint64     `json:"deleting"`
 	Saved       uint64     `json:"saved,omitempty"` // so many more there would be if files shared none
 	Matrix      [][]uint64 `json:"matrix"`
+
+	// OnOneHost have several copies, all on one host. It is 0 in a cluster that has no other host.
+	OnOneHost uint64 `json:"on_one_host"`
 }
 
 // InodeStatus counts inodes.

@@ -27,6 +27,7 @@ const (
 	Negotiation                        // the handshake carries features, and messages can grow
 	DiskStates                         // Disk says that it is being opened, and how late its scrubber is
 	BatchedRepair                      // chunkservers take ReplicateMany, and a Read can be background work
+	Hosts                              // Register names the host of a chunkserver
 
 	endOfFeatures
 )

@@ -78,6 +78,7 @@ type Register struct {
 	Cluster string // identity of the cluster its disks belong to; "" for new disks
 	Epoch   uint64 // highest it has seen
 	Disks   []Disk
+	Host    string // the setting chunkd.host, as it was typed; "": Addr tells
 }
 
 func (*Register) Kind() Kind { return KindRegister }
@@ -91,6 +92,9 @@ func (m *Register) Fields(c *codec.Codec) {
 	c.Str(&m.Cluster, maxText)
 	c.U64(&m.Epoch)
 	codec.List(c, &m.Disks, maxItems, diskSize, func(c *codec.Codec, d *Disk) { d.Fields(c) })
+	if has(c, Hosts) {
+		c.Str(&m.Host, maxText)
+	}
 }
 
 // RegisterReply: a server whose disks belong to another cluster is refused with an error.

@@ -36,7 +36,7 @@ type Problem struct {
 // Levels of problems, and of Status.Safe, from bad to good.
 const (
 	LevelLost    = "lost"    // some data has no copy that can be read
-	LevelRisk    = "risk"    // the loss of one more disk or server may lose data, or data cannot be written
+	LevelRisk    = "risk"    // the loss of one more disk, server or host may lose data, or data cannot be written
 	LevelWarning = "warning" // nothing is in danger, yet something wants attention
 	LevelNote    = "note"    // it passes by itself
 	LevelGood    = "good"    // of Status.Safe: every chunk has all its copies

@@ -87,6 +87,7 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error)) 
 		Lanes: min(runtime.GOMAXPROCS(0)/8, 4), Memory: func() int64 { return may() / readShare }, Metrics: set, Log: log,
 		IndexCache: func() int64 { return cmp.Or(int64(f.Chunkd.IndexCache), may()/indexShare) },
 		DiskKind:   f.Chunkd.DiskKind, StartWait: startWait, SegmentSize: uint32(f.Chunkd.SegmentSize) &^ (1<<20 - 1),
+		Host: f.Chunkd.Host,
 	})
 	if err != nil {
 		return err

@@ -79,7 +79,8 @@ func (p *Placement) fill(now int64, r *Request, out []chunk.Server, tests ...fun
 		for _, has := range tests {
 			for len(out) < r.Copies && p.hosts.fewest(hosts) <= most {
 				srv := p.race(r.Beside, func(s *server) bool {
-					return r.allows(now, s) && has(s) && hosts.in(p.hostOf(s)) <= most && !slices.Contains(out, s.info.ID)
+					return r.allows(now, s) && has(s) && hosts.in(p.hostOf(s)) <= most &&
+						!slices.Contains(out, s.info.ID)
 				})
 				if srv == nil {
 					break

@@ -22,6 +22,13 @@ groups:
         annotations:
           summary: "{{ $value }} chunks of {{ $labels.job }} have had too few copies for half an hour"
           description: "Repair does not come to an end. 'varve status' says whether chunkservers are away, or full."
+      - alert: VarveCopiesOnOneHost
+        expr: max by (job) (varve_master_chunks_on_one_host) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} chunks of {{ $labels.job }} would be lost with one host"
+          description: "Switch off no host. 'varve status' says whether copies are being moved, or other hosts are away or full."
       - alert: VarveCopyDamaged
         expr: increase(varve_chunkd_disk_damaged_chunks[1h]) > 0
         labels: {severity: warning}

@@ -20,7 +20,8 @@ func all() []aimed {
 	for _, m := range mutations {
 		list = append(list, aimed{m, storeTests})
 	}
-	return slices.Concat(list, indexMutations, failoverMutations, writebackMutations, dataMutations, repairMutations)
+	return slices.Concat(list, indexMutations, failoverMutations, writebackMutations, dataMutations, repairMutations,
+		hostMutations)
 }
 
 // failoverMutations break what keeps two masters from serving at once, and

@@ -10,7 +10,7 @@ const sentences = {
   good: ["All data is safe", "Every chunk has all its copies."],
   note: ["All data is safe", "What is noted below passes by itself."],
   warning: ["All data is safe", "Something wants attention."],
-  risk: ["Data is at risk", "One more loss of a disk or server may lose data, or data cannot be written."],
+  risk: ["Data is at risk", "One more loss of a disk, server or host may lose data, or data cannot be written."],
   lost: ["Some data cannot be read", "There are chunks without any usable copy."],
   down: ["No master leads", "Programs wait until one does. Nobody can tell whether data is safe."],
   unknown: ["Nobody can tell whether data is safe", "The master still counts the chunks, or waits for chunkservers."],
@@ -62,6 +62,7 @@ const listed = (list, links) => element("ul", { class: "problems", "aria-label":
 // Views that say more about a kind of problem.
 const views = {
   missing: ["chunks", "See the files"], "under-goal": ["chunks", "See the chunks"], quota: ["space", "See the quotas"], "mounts-away": ["mounts", "See the mounts"],
+  "one-host": ["chunks", "See the chunks"],
   "no-leader": ["masters", "See the masters"], "few-voters": ["masters", "See the masters"], "voter-trouble": ["masters", "See the masters"], "voter-down": ["masters", "See the masters"],
 };
 

@@ -16,6 +16,7 @@ type Census struct {
 	servers  *Servers
 	replicas *Replicas
 	disks    *Disks
+	locator  *locator
 }
 
 // Counting reports whether the chunks of the tree are still being loaded.
@@ -45,6 +46,7 @@ type Counts struct {
 	Endangered  uint64 // of UnderGoal: with one valid copy
 	Missing     uint64 // without a valid copy
 	Replicating uint64
+	OnOneHost   uint64 // with several copies, all on one host of several
 }
 
 // Counts is cheap enough for every second.
@@ -52,8 +54,34 @@ func (c *Census) Counts() Counts {
 	p := c.stats()
 	return Counts{
 		UnderGoal: p.UnderGoal, OverGoal: p.OverGoal, Endangered: p.Endangered, Missing: p.Missing,
-		Replicating: p.Replicating,
+		Replicating: p.Replicating, OnOneHost: c.onOneHost(),
 	}
+}
+
+// OpenHosts counts the hosts to which copies can be moved.
+func (c *Census) OpenHosts() int { return c.replicas.plan.OpenHosts() }
+
+// onOneHost is placement's count if the chunkservers of the changelog are on several hosts, and else 0.
+func (c *Census) onOneHost() uint64 {
+	n := c.replicas.plan.OnOneHost()
+	if n == 0 {
+		return 0
+	}
+	all := c.host.State().Servers()
+	for i := range all {
+		if c.hostOf(&all[i]) != c.hostOf(&all[0]) {
+			return n
+		}
+	}
+	return 0
+}
+
+// hostOf is the host of a chunkserver. Of one that has not registered with this leader only the address is known.
+func (c *Census) hostOf(known *state.ServerInfo) string {
+	if s := c.servers.byID[known.ID]; s != nil {
+		return s.host
+	}
+	return c.locator.hostAt(addressOf(known.Addr))
 }
 
 // allPresent reports whether no chunkserver and no disk is away that a writer may have written to. Only then is it
@@ -82,7 +110,7 @@ func (c *Census) Chunks() wire.ChunkStatus {
 	out := wire.ChunkStatus{
 		Total: p.Chunks, Copies: p.Copies, UnderGoal: p.UnderGoal, OverGoal: p.OverGoal, Missing: p.Missing,
 		Damaged: p.Damaged, Leased: p.Leased, Replicating: p.Replicating, Deleting: p.Deleting,
-		Saved: c.host.State().Aliases(),
+		Saved: c.host.State().Aliases(), OnOneHost: c.onOneHost(),
 	}
 	for _, row := range c.replicas.plan.Matrix() {
 		out.Matrix = append(out.Matrix, row[:])
@@ -105,8 +133,8 @@ func (c *Census) Servers() []wire.ServerStatus {
 		out := &list[i]
 		*out = wire.ServerStatus{
 			ID: known.ID.String(), Addr: known.Addr, Labels: known.Labels, State: "down", Chunks: copies[known.ID],
-			Disks: []wire.DiskStatus{},
-			Seen:  c.host.Now().Sub(c.begun).Seconds(), // at least, unless it has registered with this leader
+			Disks: []wire.DiskStatus{}, Host: c.hostOf(&known),
+			Seen: c.host.Now().Sub(c.begun).Seconds(), // at least, unless it has registered with this leader
 		}
 		out.Until, out.Maintenance = maintained[known.ID]
 		if s := c.servers.byID[known.ID]; s != nil {

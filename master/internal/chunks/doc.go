@@ -11,6 +11,7 @@
 //	Servers       the chunkservers: connection, address, last heartbeat, load of the disks
 //	orders        requests to chunkservers, with their time limits
 //	Replicas      where the copies of each chunk are, and in which state
+//	locator       which chunkservers share a host
 //	Disks         the inventory of disks, and those that are away
 //	Health        chunkservers and paths that are sick but not dead
 //	Placer        the choice of chunkservers for a new chunk

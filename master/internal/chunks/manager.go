@@ -22,7 +22,8 @@ type Manager struct {
 	Salvage      *Salvage
 	Census       *Census
 
-	term *term
+	term    *term
+	locator *locator
 }
 
 // New makes the Manager of a master that does not lead.
@@ -34,6 +35,7 @@ func assemble(t *term, own ownAddress) *Manager {
 	servers := newServers(t, own)
 	orders := &orders{term: t, servers: servers}
 	replicas := newReplicas(t, servers)
+	locator := &locator{servers: servers, replicas: replicas}
 	disks := newDisks(t, replicas)
 	health := newHealth(t, servers, replicas)
 	placer := &Placer{term: t, servers: servers, plan: replicas.plan, health: health}
@@ -43,7 +45,7 @@ func assemble(t *term, own ownAddress) *Manager {
 	clones := newClones(t, servers, orders, replicas)
 	registry := &Registry{
 		term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, health: health,
-		recovery: recovery, clones: clones, conflicts: conflicts{}, newer: map[chunk.Server]uint64{},
+		recovery: recovery, clones: clones, conflicts: conflicts{}, newer: map[chunk.Server]uint64{}, locator: locator,
 	}
 	return &Manager{
 		Servers: servers, Replicas: replicas, Disks: disks, Health: health, Placer: placer, Replicator: replicator,
@@ -54,8 +56,9 @@ func assemble(t *term, own ownAddress) *Manager {
 		},
 		Decommission: &Decommission{term: t, servers: servers, replicas: replicas, disks: disks, recovery: recovery},
 		Salvage:      &Salvage{term: t, servers: servers, orders: orders, replicas: replicas, disks: disks},
-		Census:       &Census{term: t, servers: servers, replicas: replicas, disks: disks},
+		Census:       &Census{term: t, servers: servers, replicas: replicas, disks: disks, locator: locator},
 		term:         t,
+		locator:      locator,
 	}
 }
 
@@ -87,6 +90,7 @@ func (m *Manager) StepDown() *Manager {
 
 // Tick does what depends on time alone. The leader calls it ten times a second.
 func (m *Manager) Tick() {
+	m.locator.tick()
 	m.Health.update()
 	m.Replicator.dispatch()
 	m.Recovery.Retry()

@@ -75,7 +75,7 @@ func (p *Placer) draw(to *Placed, session uint64, c class.Class, r placement.Req
 	r.Copies, r.Exclude = c.Copies(), slices.Concat(exclude, shunned)
 	set := p.plan.Draw(p.nanos(), r)
 	if missing := c.Shortfall(len(set)); missing > 0 && len(shunned) > 0 {
-		set = append(set, p.plan.Place(p.nanos(), missing, slices.Concat(exclude, set))...)
+		set = append(set, p.plan.Draw(p.nanos(), placement.Request{Copies: missing, Exclude: exclude, With: set})...)
 	}
 	if least := max(1, c.Quorum(p.cfg.MinCopies)); len(set) < least {
 		if p.servers.full(least) {
@@ -90,9 +90,10 @@ func (p *Placer) draw(to *Placed, session uint64, c class.Class, r placement.Req
 // refill adds chunkservers to the set of a fresh chunk until its class is met. None of them has had a copy of it, so
 // that a writer which fails everywhere comes to an end.
 func (p *Placer) refill(c *state.ChunkInfo, set []chunk.Server) []chunk.Server {
-	exclude := slices.Concat(set, p.health.shunned(c.Lease))
+	exclude := slices.Clone(p.health.shunned(c.Lease))
 	for _, k := range p.plan.Copies(c.ID) {
 		exclude = append(exclude, k.Server)
 	}
-	return append(set, p.plan.Place(p.nanos(), class.Of(c.Goal).Shortfall(len(set)), exclude)...)
+	r := placement.Request{Copies: class.Of(c.Goal).Shortfall(len(set)), Exclude: exclude, With: set}
+	return append(set, p.plan.Draw(p.nanos(), r)...)
 }

@@ -21,6 +21,7 @@ type Registry struct {
 	servers  *Servers
 	orders   *orders
 	replicas *Replicas
+	locator  *locator
 	disks    *Disks
 	health   *Health
 	recovery *Recovery
@@ -167,11 +168,14 @@ func (r *Registry) admit(q *registration) {
 	r.servers.attach(s, q.conn)
 	r.servers.learnAddress(q.conn, true)
 	s.addr = r.servers.advertised(q.conn, &s.reg)
+	r.locator.note(s)
 	r.health.connected(s)
 	if r.leads {
+		r.locator.update()
 		r.disks.observe(s)
 	}
-	r.log.Info("chunkserver connected", "server", s.id, "addr", s.addr, "disks", len(q.Disks), "to a standby", !r.leads)
+	r.log.Info("chunkserver connected", "server", s.id, "addr", s.addr, "host", s.host, "disks", len(q.Disks),
+		"to a standby", !r.leads)
 	q.done(reply, nil)
 }
 

@@ -161,7 +161,8 @@ func (r *Replicator) message(o *placement.Order) wire.Message {
 // Postpone puts off the next round of preemption by a whole period.
 func (r *Replicator) Postpone() { r.lastPreempt = r.host.Now() }
 
-// preemptWriters revokes W, once in a period, from mounts that write to chunks which could have more copies.
+// preemptWriters revokes W, once in a period, from mounts that write to chunks which could have more copies, or
+// one on a second host.
 func (r *Replicator) preemptWriters() {
 	now := r.host.Now()
 	if now.Sub(r.lastPreempt) <= preemptEvery {
@@ -171,7 +172,9 @@ func (r *Replicator) preemptWriters() {
 	maps.DeleteFunc(r.preempted, func(_ chunk.ID, p *preemption) bool { return now.Sub(p.at) > copyRetry })
 	ready, n := r.servers.count((*server).ready), 0
 	r.host.State().Leases(func(c state.ChunkInfo) bool {
-		if valid := len(r.replicas.Valid(c.ID)); valid >= ready || !class.Of(c.Goal).Need(valid).Repairable() {
+		valid := len(r.replicas.Valid(c.ID))
+		short := valid < ready && class.Of(c.Goal).Need(valid).Repairable()
+		if !short && !r.replicas.plan.Exposed(c.ID) {
 			return true
 		}
 		if r.preempted[c.ID] == nil {

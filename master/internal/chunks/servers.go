@@ -40,6 +40,11 @@ type server struct {
 	ahead    time.Duration // its clock, of the master's
 	reach    reach
 
+	// See locator.
+	named string // the host that it has named, or ""
+	at    string // its address, by addressOf
+	host  string // on a leader
+
 	load   *wire.DiskLoad // its last report; never changed
 	loadAt time.Time
 	loads  map[uint64]*diskLoad // by disk
@@ -82,6 +87,7 @@ func (s *server) space() placement.ServerInfo {
 type Server struct {
 	ID          chunk.Server
 	Addr        string // at which mounts and other chunkservers are to find it
+	Host        string // its failure domain; "" on a standby
 	Connected   bool
 	Reported    bool           // it has listed all its copies
 	Seen        time.Time      // of its last request
@@ -96,7 +102,7 @@ type Server struct {
 func (s *server) view() Server {
 	v := Server{
 		ID: s.id, Addr: s.addr, Connected: s.connected(), Reported: s.reported, Seen: s.seen, Beat: s.beat,
-		ClockAhead: s.ahead, Load: s.load, LoadAt: s.loadAt,
+		ClockAhead: s.ahead, Load: s.load, LoadAt: s.loadAt, Host: s.host,
 	}
 	if s.connected() {
 		v.Features = s.conn.Features()

@@ -133,6 +133,7 @@ func (f *findings) chunks() {
 			f.add(p)
 		}
 	}
+	f.oneHost()
 	f.fewServers()
 	if n := s.Chunks.Damaged; n > 0 {
 		f.add(wire.Problem{

@@ -67,6 +67,7 @@ type Leader struct {
 	Counting   bool    // the chunks of the tree are still being counted
 	Complete   bool    // chunkservers have reported their chunks, or had time to: what seems missing is missing
 	Endangered uint64  // chunks that have one copy left
+	OpenHosts  int     // hosts that have room for copies that are moved
 	CopyRate   float64 // copies that repair makes in a second
 	CopyBytes  float64 // that they have
 	Delayed    bool    // repair waits for a chunkserver that has just gone

@@ -15,7 +15,7 @@ func (l *Leader) safe() string {
 		return wire.LevelUnknown
 	case l.Chunks.Missing > 0:
 		return wire.LevelLost
-	case l.Endangered > 0 || l.serversUp() < max(1, quorum):
+	case l.Endangered > 0 || l.Chunks.OnOneHost > 0 || l.serversUp() < max(1, quorum):
 		return wire.LevelRisk
 	case l.Chunks.UnderGoal > 0:
 		return wire.LevelWarning

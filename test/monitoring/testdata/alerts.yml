@@ -28,6 +28,14 @@ tests:
         exp_samples: [{labels: 'ALERTS{alertname="VarveCopiesTooFew", alertstate="firing", severity="warning", job="varve"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'varve_master_chunks_on_one_host{job="varve",instance="m1"}', values: '0x5 7x60'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveCopiesOnOneHost", alertstate="firing"}', eval_time: 30m}
+      - expr: 'ALERTS{alertname="VarveCopiesOnOneHost", alertstate="firing"}'
+        eval_time: 40m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveCopiesOnOneHost", alertstate="firing", severity="warning", job="varve"}', value: 1}]
+  - interval: 1m
+    input_series:
       - {series: 'varve_chunkd_disk_damaged_chunks{job="varve",instance="s1",dir="/d"}', values: '1x5 2x30'}
     promql_expr_test:
       - {expr: 'ALERTS{alertname="VarveCopyDamaged", alertstate="firing"}', eval_time: 4m}

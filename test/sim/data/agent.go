@@ -52,6 +52,7 @@ func (a *agent) session() {
 	var reply wire.RegisterReply
 	if err := s.call(c, &wire.Register{
 		Server: s.h.id, Addr: s.h.addr(), Pid: uint32(s.h.n), Cluster: s.cluster, Epoch: s.Epoch(), Disks: s.disks(),
+		Host: s.h.hostSetting(),
 	}, &reply); err != nil {
 		return
 	}

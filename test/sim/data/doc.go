@@ -26,5 +26,7 @@
 //
 // Beside parts that die there are parts that are sick (sick.go); health.go is what mounts do about them.
 //
+// Chunkservers may share a machine; machines.go says where copies must lie then.
+//
 // truth.go says what must be true of every byte, size and time of writing, and when.
 package data

@@ -98,7 +98,11 @@ func (w *world) kill(h *serverHost, restart func()) {
 }
 
 func (w *world) cutServer() {
-	if h := w.servers[w.Rng.IntN(len(w.servers))]; h.power {
+	machine := w.servers[w.Rng.IntN(len(w.servers))].machine()
+	for _, h := range w.servers {
+		if !h.power || h.machine() != machine {
+			continue
+		}
 		w.stats.PowerCuts++
 		w.Notef("%s loses power", h)
 		h.cutPower()

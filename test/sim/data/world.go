@@ -45,25 +45,26 @@ type world struct {
 
 // plan is what a seed makes of a run.
 type plan struct {
-	length  seed.Nanos // of the time with faults
-	pause   seed.Nanos // between two faults, on average
-	think   seed.Nanos // of a program between two calls
-	age     seed.Nanos // of what is written, until a mount pushes it by itself
-	masters int
-	servers int
-	mounts  int
-	files   int
-	goal    uint8
-	disk    seed.Nanos // that chunkservers' disks take longer for one operation
-	hiccup  int        // of so many messages one is slow
-	moment  int        // of so many promises one is followed by a fault
-	crisis  int        // of so many steps that make up for a fault one is accompanied by another
-	pairs   int        // of so many faults one is followed by another at once
-	wrong   int        // of so many examinations one finds a healthy chunkserver slow
-	far     bool       // files reach into a second chunk
-	notes   bool       // chunkservers keep what a sync would tell the master
-	copy    int        // of so many calls one copies a file
-	trash   bool       // removed files are kept
+	length   seed.Nanos // of the time with faults
+	pause    seed.Nanos // between two faults, on average
+	think    seed.Nanos // of a program between two calls
+	age      seed.Nanos // of what is written, until a mount pushes it by itself
+	masters  int
+	servers  int
+	machines int // that the servers are on; 0: each has its own
+	mounts   int
+	files    int
+	goal     uint8
+	disk     seed.Nanos // that chunkservers' disks take longer for one operation
+	hiccup   int        // of so many messages one is slow
+	moment   int        // of so many promises one is followed by a fault
+	crisis   int        // of so many steps that make up for a fault one is accompanied by another
+	pairs    int        // of so many faults one is followed by another at once
+	wrong    int        // of so many examinations one finds a healthy chunkserver slow
+	far      bool       // files reach into a second chunk
+	notes    bool       // chunkservers keep what a sync would tell the master
+	copy     int        // of so many calls one copies a file
+	trash    bool       // removed files are kept
 }
 
 // Stats are what a run went through.
@@ -82,7 +83,7 @@ func Run(n uint64, trace io.Writer) (Stats, error) {
 	r, err := seed.Play(n, trace, func(r *seed.Run) {
 		w.Run = r
 		defer w.end()
-		w.build()
+		w.build(n)
 		w.Pass(w.plan.length, nil)
 		w.finish()
 	})
@@ -103,7 +104,7 @@ func (w *world) end() {
 func (w *world) wall() time.Time { return time.Unix(1_700_000_000, int64(w.Now)) }
 
 // build makes the cluster that the seed asks for.
-func (w *world) build() {
+func (w *world) build(n uint64) {
 	r := w.Rng
 	w.plan = plan{
 		length: w.Between(3000*seed.Ms, 8000*seed.Ms), pause: w.Between(100*seed.Ms, 1500*seed.Ms), think: w.Between(2*seed.Ms, 40*seed.Ms),
@@ -114,6 +115,9 @@ func (w *world) build() {
 	w.plan.goal, w.plan.notes = uint8(1+r.IntN(min(3, w.plan.servers))), !w.One(4)
 	w.plan.wrong = []int{5, 100_000}[r.IntN(2)]
 	w.plan.copy, w.plan.trash = []int{40, 150, 100_000}[r.IntN(3)], w.One(2)
+	if w.plan.servers > 2 && w.plan.goal > 1 && n%2 == 0 {
+		w.plan.machines = 2
+	}
 	w.start()
 	w.After(1500*seed.Ms, w.fault)
 }
@@ -197,6 +201,7 @@ func (w *world) finish() {
 			w.Failf("the mounts do not come to rest within a minute of peace%s", w.waiting())
 		}
 	}
+	w.awaitSpread()
 	w.compare()
 }
 

@@ -19,6 +19,7 @@ export const draw = () => answered(ask("status"), (s) => {
     facts([
       ["chunks", count(c.total)], ["copies", count(c.copies)], ["with too few copies", count(c.under_goal)], ["with too many copies", count(c.over_goal)],
       ["without a usable copy", count(c.missing)], ["being copied", count(c.replicating)], ["being removed", count(c.deleting)], ["open for writing", count(c.leased)],
+      ["with all copies on one host of several", c.on_one_host > 0 && count(c.on_one_host)],
       ["damaged copies, since the master started", count(c.damaged)],
     ]),
     section("Repair", r ? element("p", null, element("strong", null, r.what), `. ${r.until}`) : element("p", { class: "empty" }, "There is nothing to copy.")),

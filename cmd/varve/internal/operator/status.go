@@ -219,12 +219,14 @@ func printMasters(out io.Writer, st *wire.Status) {
 // printServers shows the chunkservers, and then all disks.
 func printServers(out io.Writer, st *wire.Status) {
 	w := output.Table(out)
-	fmt.Fprintln(w, "\nSERVER\tADDRESS\tSTATE\tPID\tCHUNKS\tUSED\tFREE\tREAD/s\tWRITE/s\tERRORS\tVERSION")
+	fmt.Fprintln(w, "\nSERVER\tADDRESS\tSTATE\tPID\tCHUNKS\tUSED\tFREE\tREAD/s\tWRITE/s\tERRORS\tVERSION\tHOST")
 	for _, s := range st.Servers {
 		if s.Maintenance {
 			s.State += " (maintenance)"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\t%d\t%s\n", s.ID, s.Addr, s.State, s.Pid, s.Chunks, units.Bytes(s.Used), units.Bytes(s.Free), units.Bytes(s.Read), units.Bytes(s.Written), s.Errors, output.Printable(cmp.Or(s.Version, "-")))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\t%d\t%s\t%s\n", s.ID, s.Addr, s.State, s.Pid, s.Chunks,
+			units.Bytes(s.Used), units.Bytes(s.Free), units.Bytes(s.Read), units.Bytes(s.Written), s.Errors,
+			output.Printable(cmp.Or(s.Version, "-")), output.Printable(cmp.Or(s.Host, "-")))
 	}
 	_ = w.Flush()
 	fmt.Fprintln(out)

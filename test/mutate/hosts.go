@@ -1,0 +1,31 @@
+package main
+
+// spread are the tests of placement about hosts, and located those of the master's knowledge of them.
+var (
+	spread  = [][]string{quick("./master/placement", "Golden|Host")}
+	located = [][]string{quick("./master/internal/chunks", "Host")}
+)
+
+// hostMutations break what keeps the copies of a chunk on different hosts.
+var hostMutations = []aimed{
+	{mutation{"place-host-new", "a new chunk is placed without regard to hosts", "master/placement/draw.go",
+		"hosts.in(p.hostOf(s)) <= most &&", "true &&"},
+		[][]string{{"./test/sim/data", "-run", "^TestMachines$"}}},
+	{mutation{"place-host-repair", "a repair ignores hosts", "master/placement/target.go",
+		"<= reserve || !q.apart(srv) ||", "<= reserve ||"}, spread},
+	{mutation{"place-host-excess", "the excess copy is that of the fullest server, on any host",
+		"master/placement/target.go",
+		"hosts.in(hosts[k]) == most &&", "most > 0 &&"}, spread},
+	{mutation{"place-host-late-delete", "a copy is deleted that has become the only one on a second host",
+		"master/placement/hosts.go", "return c.state() == Valid && sp.width()", "return false && sp.width()"}, spread},
+	{mutation{"place-host-hurry", "a host that has just gone is replaced at once by the one that is left",
+		"master/placement/hosts.go", "return p.hosts.up == 1 &&", "return false &&"}, spread},
+	{mutation{"place-host-no-move", "copies that share a host stay there", "master/placement/chunks.go",
+		"p.awaitMove(ref, s, misplaced)", "p.awaitMove(ref, s, false)"},
+		[][]string{{"./test/sim/data", "-run", "^TestMachines$"}}},
+	{mutation{"place-host-refill", "a lease is refilled without regard to its other copies",
+		"master/internal/chunks/placer.go",
+		"Exclude: exclude, With: set}\n", "Exclude: exclude}\n"}, located},
+	{mutation{"place-host-takeover", "a new leader does not know the hosts", "master/internal/chunks/takeover.go",
+		"\tr.locator.update()\n", ""}, located},
+}
