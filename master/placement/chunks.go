@@ -103,13 +103,15 @@ func (p *Placement) recount(ref uint32) {
 		return
 	}
 	var valid uint8
-	unsure, bad, shared := false, false, false
+	var hosts, shared uint64 // marks; most chunks need no closer look
+	unsure, bad := false, false
 	for i := range int(s.n) {
 		c := *p.table.copyAt(s, i)
 		switch {
 		case p.counts(s, c):
 			valid++
-			shared = shared || p.hosts.of[c.server()].servers > 1
+			mark := p.hosts.marks[c.server()]
+			hosts, shared = hosts|mark, shared|hosts&mark
 		case c.has(refGoing) || !p.here(c):
 		case c.state() == Unsure:
 			unsure = true
@@ -120,25 +122,24 @@ func (p *Placement) recount(ref uint32) {
 	if valid != s.valid() {
 		p.count(s, s.goal(), valid)
 	}
-	oneHost, misplaced := false, false
-	if shared && valid > 1 && s.goal() > 1 {
-		var room [maxCopies]*domain
-		hosts := p.validHosts(s, room[:0])
-		oneHost, misplaced = hosts.width() == 1, p.misplaced(hosts)
+	misplaced := false
+	if shared != 0 || s.flags&slotOneHost != 0 {
+		misplaced = p.recountHosts(s)
 	}
-	p.markOneHost(s, oneHost)
 	if p.hold != 0 || s.flags&(slotLeased|slotBusy) != 0 {
 		return // there will be a sweep, LeaseEnd or Done
 	}
 	switch need := s.need(); {
+	case !unsure && !bad && need == class.Met && !misplaced:
+		s.place = placeNone // what it waited for has come; its entry is passed over
 	case !unsure && !bad && need == class.Met:
-		p.awaitMove(ref, s, misplaced)
+		p.awaitMove(ref, s)
 	case unsure:
 		p.enqueue(ref, placeVerify)
 	case need == class.Missing:
 	case need == class.Endangered:
 		p.enqueue(ref, placeHot)
-	case need == class.Degraded && oneHost && misplaced:
+	case need == class.Degraded && misplaced && s.flags&slotOneHost != 0:
 		p.enqueue(ref, placeExposed)
 	case need == class.Degraded:
 		p.enqueue(ref, placeUnder)

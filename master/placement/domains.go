@@ -5,6 +5,7 @@ import "slices"
 // domain is a failure domain: servers that can fail together.
 type domain struct {
 	name    string // empty: one server of which nobody has said where it is
+	mark    uint64 // see domains.marks
 	servers int
 	up      int // of them
 	open    int // of those that are up
@@ -26,6 +27,7 @@ type domains struct {
 	byName   map[string]*domain
 	of       []*domain  // by the index of the server
 	standing []standing // likewise
+	marks    []uint64   // likewise: one bit, the same for the servers of a domain and seldom for others
 	up, open int        // domains with such a server
 	changes  uint64     // of all that
 }
@@ -35,6 +37,7 @@ type domains struct {
 func (ds *domains) assign(server int, name string) bool {
 	if server == len(ds.of) {
 		ds.of, ds.standing = append(ds.of, &domain{servers: 1}), append(ds.standing, standingDown)
+		ds.marks = append(ds.marks, 0) // it shares its domain with none
 	}
 	old, was := ds.of[server], ds.standing[server]
 	if old.name == name {
@@ -47,11 +50,12 @@ func (ds *domains) assign(server int, name string) bool {
 	d := ds.byName[name]
 	if d == nil {
 		if d = (&domain{name: name}); name != "" {
+			d.mark = 1 << (len(ds.byName) % 64)
 			ds.byName[name] = d
 		}
 	}
 	d.servers++
-	ds.of[server] = d
+	ds.of[server], ds.marks[server] = d, d.mark
 	ds.set(server, was)
 	return true
 }

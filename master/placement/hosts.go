@@ -90,16 +90,22 @@ func (p *Placement) markOneHost(s *slot, is bool) {
 // misplaced reports whether two of some copies share a host while another host could take one.
 func (p *Placement) misplaced(sp spread) bool { return sp.width() < len(sp) && p.hosts.openBeside(sp) }
 
-// awaitMove has a slot that has all its copies wait for a move if it needs one, and for nothing else.
-func (p *Placement) awaitMove(ref uint32, s *slot, needed bool) {
+// recountHosts is the part of recount about hosts. It reports whether the slot is misplaced.
+func (p *Placement) recountHosts(s *slot) bool {
+	var room [maxCopies]*domain
+	hosts := p.validHosts(s, room[:0])
+	several := s.goal() > 1 && len(hosts) > 1
+	p.markOneHost(s, several && hosts.width() == 1)
+	return several && p.misplaced(hosts)
+}
+
+// awaitMove has a slot that has all its copies, but is misplaced, wait for a move and for nothing else.
+func (p *Placement) awaitMove(ref uint32, s *slot) {
 	place := placeCrowded
 	if s.flags&slotOneHost != 0 {
 		place = placeOneHost
 	}
-	switch {
-	case !needed:
-		s.place = placeNone // what it waited for has come; its entry is passed over
-	case s.place != place && s.place != placeLate:
+	if s.place != place && s.place != placeLate {
 		s.place = placeNone
 		p.enqueue(ref, place)
 	}

@@ -21,7 +21,7 @@ var hostMutations = []aimed{
 	{mutation{"place-host-hurry", "a host that has just gone is replaced at once by the one that is left",
 		"master/placement/hosts.go", "return p.hosts.up == 1 &&", "return false &&"}, spread},
 	{mutation{"place-host-no-move", "copies that share a host stay there", "master/placement/chunks.go",
-		"p.awaitMove(ref, s, misplaced)", "p.awaitMove(ref, s, false)"},
+		"p.awaitMove(ref, s)", "s.place = placeNone"},
 		[][]string{{"./test/sim/data", "-run", "^TestMachines$"}}},
 	{mutation{"place-host-refill", "a lease is refilled without regard to its other copies",
 		"master/internal/chunks/placer.go",
