@@ -392,7 +392,7 @@ func (p *Placement) usable(s *slot, ok func(copyRef) bool) []chunk.Server {
 		return nil
 	}
 	var out []chunk.Server
-	first := int(p.random(uint64(s.n)))
+	first := int(p.lottery.random(uint64(s.n)))
 	for k := range int(s.n) {
 		if c := *p.table.copyAt(s, (first+k)%int(s.n)); ok(c) {
 			out = append(out, p.serverOf(c).info.ID)

@@ -88,6 +88,9 @@ func (ds *domains) openBeside(sp spread) bool {
 	return ds.open > sp.distinct(func(d *domain) bool { return d.open > 0 })
 }
 
+// misplaced reports whether two of some copies share a domain while another domain could take one.
+func (ds *domains) misplaced(sp spread) bool { return sp.width() < len(sp) && ds.openBeside(sp) }
+
 // fewest is the least number of some copies that any domain with a server that is up has.
 func (ds *domains) fewest(sp spread) int {
 	if ds.up > sp.distinct(func(d *domain) bool { return d.up > 0 }) {

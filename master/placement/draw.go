@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"math"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
@@ -22,10 +21,6 @@ const (
 	runFiles = 2048
 	runPause = 2 * second
 )
-
-// In a cluster of more than twice so many servers a draw is among sampleSize of them, taken at random. It looks at all
-// only if none of those will do.
-const sampleSize = 32
 
 // Request is what servers are wanted for.
 type Request struct {
@@ -78,8 +73,8 @@ func (p *Placement) fill(now int64, r *Request, out []chunk.Server, tests ...fun
 	for most := 0; len(out) < r.Copies && most <= hosts.most(); most++ {
 		for _, has := range tests {
 			for len(out) < r.Copies && p.hosts.fewest(hosts) <= most {
-				srv := p.race(r.Beside, func(s *server) bool {
-					return r.allows(now, s) && has(s) && hosts.in(p.hostOf(s)) <= most &&
+				srv := p.lottery.race(p.servers, r.Beside, func(s *server) bool {
+					return r.allows(now, s) && has(s) && hosts.in(p.hosts.of[s.index()]) <= most &&
 						!slices.Contains(out, s.info.ID)
 				})
 				if srv == nil {
@@ -87,7 +82,7 @@ func (p *Placement) fill(now int64, r *Request, out []chunk.Server, tests ...fun
 				}
 				srv.promised += promise
 				srv.given++
-				out, hosts = append(out, srv.info.ID), append(hosts, p.hostOf(srv))
+				out, hosts = append(out, srv.info.ID), append(hosts, p.hosts.of[srv.index()])
 			}
 		}
 	}
@@ -106,7 +101,7 @@ func (p *Placement) continues(now int64, r *Request) bool {
 	if len(run.servers) != r.Copies || run.files >= runFiles || now-run.last > runPause {
 		return false
 	}
-	if run.changes != p.hosts.changes && p.misplaced(p.hostsOf(run.servers, nil)) {
+	if run.changes != p.hosts.changes && p.hosts.misplaced(p.hostsOf(run.servers, nil)) {
 		return false
 	}
 	for _, id := range run.servers {
@@ -119,69 +114,6 @@ func (p *Placement) continues(now int64, r *Request) bool {
 	}
 	run.files, run.last = run.files+1, now
 	return true
-}
-
-// sample fills room with servers taken at random, and returns them; none in a small cluster.
-func (p *Placement) sample(room *[sampleSize]*server) []*server {
-	if len(p.servers) <= 2*sampleSize {
-		return nil
-	}
-	for i := range room {
-		room[i] = p.servers[p.random(uint64(len(p.servers)))]
-	}
-	return room[:]
-}
-
-// pick draws one of the servers that are up and that ok allows; free space is their chance. nil: there is none.
-func (p *Placement) pick(ok func(*server) bool) *server {
-	var room [sampleSize]*server
-	if srv := p.pickAmong(p.sample(&room), ok); srv != nil {
-		return srv
-	}
-	return p.pickAmong(p.servers, ok)
-}
-
-func (p *Placement) pickAmong(servers []*server, ok func(*server) bool) (found *server) {
-	var sum uint64
-	for _, s := range servers {
-		if !s.up || !ok(s) {
-			continue
-		}
-		w := s.room()>>20 + 1
-		sum += w
-		if p.random(sum) < w {
-			found = s
-		}
-	}
-	return found
-}
-
-// race draws one of the servers that ok allows; nil: there is none.
-func (p *Placement) race(beside []chunk.Server, ok func(*server) bool) *server {
-	var room [sampleSize]*server
-	if srv := p.raceAmong(p.sample(&room), beside, ok); srv != nil {
-		return srv
-	}
-	return p.raceAmong(p.servers, beside, ok)
-}
-
-func (p *Placement) raceAmong(servers []*server, beside []chunk.Server, ok func(*server) bool) (first *server) {
-	least := math.Inf(1)
-	for _, s := range servers {
-		load, room := s.given+float64(s.queued)/queuedChunk, float64(s.room()>>20+1)
-		if slices.Contains(beside, s.info.ID) {
-			load++
-		}
-		if loadWeight*load/room >= least || !ok(s) {
-			continue
-		}
-		const steps = 1 << 52
-		x := -math.Log(float64(p.random(steps)+1) / steps)
-		if took := (x + loadWeight*load) / room; took < least {
-			first, least = s, took
-		}
-	}
-	return first
 }
 
 // SetQueued says how many requests wait at a server, as its last beat has told.

@@ -44,7 +44,7 @@ func (p *Placement) stand(srv *server) {
 	case srv.up:
 		st = standingUp
 	}
-	if st == standingOpen && p.hostOf(srv).open == 0 {
+	if st == standingOpen && p.hosts.of[srv.index()].open == 0 {
 		p.startSweep() // it can take moves that nobody else could
 	}
 	p.hosts.set(srv.index(), st)
@@ -52,8 +52,6 @@ func (p *Placement) stand(srv *server) {
 
 // reserveOf is the free space at which a server is too full to be used for the sake of its host.
 func (p *Placement) reserveOf(srv *server) uint64 { return min(p.cfg.Reserve, srv.info.Total/4) }
-
-func (p *Placement) hostOf(srv *server) *domain { return p.hosts.of[srv.index()] }
 
 // validHosts appends the hosts of a slot's valid copies.
 func (p *Placement) validHosts(s *slot, sp spread) spread {
@@ -87,16 +85,13 @@ func (p *Placement) markOneHost(s *slot, is bool) {
 	}
 }
 
-// misplaced reports whether two of some copies share a host while another host could take one.
-func (p *Placement) misplaced(sp spread) bool { return sp.width() < len(sp) && p.hosts.openBeside(sp) }
-
 // recountHosts is the part of recount about hosts. It reports whether the slot is misplaced.
 func (p *Placement) recountHosts(s *slot) bool {
 	var room [maxCopies]*domain
 	hosts := p.validHosts(s, room[:0])
 	several := s.goal() > 1 && len(hosts) > 1
 	p.markOneHost(s, several && hosts.width() == 1)
-	return several && p.misplaced(hosts)
+	return several && p.hosts.misplaced(hosts)
 }
 
 // awaitMove has a slot that has all its copies, but is misplaced, wait for a move and for nothing else.

@@ -171,9 +171,9 @@ type ServerStats struct {
 
 // Placement is the registry and the planner. It belongs to one goroutine.
 type Placement struct {
-	cfg  Config
-	view View
-	seed uint64
+	cfg     Config
+	view    View
+	lottery lottery
 
 	table   table
 	servers []*server
@@ -226,7 +226,7 @@ func New(cfg Config, view View) *Placement {
 		cfg.Size = func(chunk.ID) uint32 { return chunk.Size }
 	}
 	return &Placement{
-		cfg: cfg, view: view, seed: cfg.Seed,
+		cfg: cfg, view: view, lottery: lottery{seed: cfg.Seed},
 		byID:    map[chunk.Server]int{},
 		hosts:   domains{byName: map[string]*domain{}},
 		awaited: map[chunk.Server]struct{}{},

@@ -200,7 +200,7 @@ func (p *Placement) consider(now int64, ref uint32, out *[]Order) verdict {
 func (p *Placement) move(now int64, ref uint32, v *survey, w *Want, out *[]Order) verdict {
 	var room [maxCopies]*domain
 	switch {
-	case !p.misplaced(p.validHosts(p.table.at(ref), room[:0])):
+	case !p.hosts.misplaced(p.validHosts(p.table.at(ref), room[:0])):
 		return settled
 	case v.coming > 0:
 		p.postpone(ref, min(v.until, now+p.patience()), false)

@@ -225,12 +225,6 @@ func (s *server) room() uint64 {
 	return s.info.Free - s.promised
 }
 
-// random returns a number below n (splitmix64; its bias does not matter here).
-func (p *Placement) random(n uint64) uint64 {
-	p.seed += 0x9e3779b97f4a7c15
-	return mix(p.seed) % n
-}
-
 // Servers lists all servers in the order of their identities.
 func (p *Placement) Servers() []ServerStats {
 	var out []ServerStats

@@ -9,13 +9,13 @@ func (p *Placement) target(now int64, s *slot, v *survey, ok func(srv *server, i
 	var room [maxCopies]*domain
 	q := search{p: p, now: now, slot: s, ok: ok, hosts: p.validHosts(s, room[:0])}
 	if v.moving {
-		return q.result(p.pick(q.takesMove))
+		return q.result(p.lottery.pick(p.servers, q.takesMove))
 	}
 	for _, q.reserve = range [...]uint64{p.cfg.Reserve, 0} {
 		for q.most = p.hosts.fewest(q.hosts); q.most <= q.hosts.most(); q.most++ {
 			srv := q.inPlace(v.bad)
 			if srv == nil {
-				srv = p.pick(q.takesCopy)
+				srv = p.lottery.pick(p.servers, q.takesCopy)
 			}
 			if srv != nil || q.why == busy {
 				return q.result(srv)
@@ -46,7 +46,7 @@ func (q *search) result(srv *server) (int, verdict) {
 }
 
 // apart reports whether a server's host has few enough copies.
-func (q *search) apart(srv *server) bool { return q.hosts.in(q.p.hostOf(srv)) <= q.most }
+func (q *search) apart(srv *server) bool { return q.hosts.in(q.p.hosts.of[srv.index()]) <= q.most }
 
 // can reports whether a server can take an order now.
 func (q *search) can(srv *server) bool {

@@ -9,7 +9,7 @@ var (
 // hostMutations break what keeps the copies of a chunk on different hosts.
 var hostMutations = []aimed{
 	{mutation{"place-host-new", "a new chunk is placed without regard to hosts", "master/placement/draw.go",
-		"hosts.in(p.hostOf(s)) <= most &&", "true &&"},
+		"hosts.in(p.hosts.of[s.index()]) <= most &&", "true &&"},
 		[][]string{{"./test/sim/data", "-run", "^TestMachines$"}}},
 	{mutation{"place-host-repair", "a repair ignores hosts", "master/placement/target.go",
 		"<= reserve || !q.apart(srv) ||", "<= reserve ||"}, spread},
