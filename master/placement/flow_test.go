@@ -132,6 +132,7 @@ func TestChunksOfBatchChange(t *testing.T) {
 // Chunks with two copies do not take the capacity that those with one are waiting for, however far back in their queue.
 func TestEndangeredChunksGoFirst(t *testing.T) {
 	c := newRepairCase(4, 4, chunk.Size)
+	c.Start(0, []chunk.Server{1, 2, 3, 4}) // else each chunk is queued when it has its first copy
 	c.add(10*refusalLimit, 2, 1)
 	c.add(10, 2, 2)
 	c.add(100, 3, 2, 3)
