@@ -2,10 +2,12 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"log/slog"
 	"os"
 	"os/signal"
 	"runtime"
+	"slices"
 	"syscall"
 	"time"
 
@@ -124,6 +126,12 @@ func reloadChunkd(server *chunkd.Server, old *conf.File, load func() (*conf.File
 	f, err := load()
 	if err != nil {
 		return err
+	}
+	// A file that is just being rewritten names no disks. The default would replace them all by the system's disk.
+	preset := conf.Default().Chunkd.Dirs
+	if slices.Equal(f.Chunkd.Dirs, preset) && !slices.Contains(old.Chunkd.Dirs, preset[0]) {
+		return fmt.Errorf("the settings name no disk but the default, %s; set chunkd.dirs, or restart if that is meant",
+			preset[0])
 	}
 	before := old.Settings("chunkd")
 	for i, set := range f.Settings("chunkd") {
