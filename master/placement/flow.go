@@ -103,7 +103,7 @@ func (p *Placement) join(ref uint32, w *Want, out *[]Order) bool {
 	if b == nil {
 		return false
 	}
-	size := p.cfg.Size(p.table.id(ref))
+	size := p.cfg.Size.Size(p.table.id(ref))
 	if size > smallChunk || p.servers[b.target].room() <= uint64(size) {
 		return false
 	}
@@ -122,7 +122,7 @@ func (p *Placement) launch(ref uint32, w *Want, target int, sources []int, out *
 	}
 	p.servers[b.target].in.batches++
 	p.servers[b.source].out.batches++
-	size := p.cfg.Size(p.table.id(ref))
+	size := p.cfg.Size.Size(p.table.id(ref))
 	p.load(b, ref, w, size, out)
 	if size <= smallChunk && p.servers[target].info.Batches {
 		p.flow.open[p.likenessOf(p.table.at(ref))] = b

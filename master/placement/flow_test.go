@@ -18,7 +18,7 @@ type repairCase struct {
 // newRepairCase has servers with so many disks, and chunks of one size.
 func newRepairCase(servers, disks int, size uint32) *repairCase {
 	f := &files{chunks: map[chunk.ID]Want{}, next: 1}
-	c := &repairCase{New(Config{Size: func(chunk.ID) uint32 { return size }}, f), f}
+	c := &repairCase{New(Config{Size: SizeFunc(func(chunk.ID) uint32 { return size })}, f), f}
 	for id := range chunk.Server(servers) {
 		_ = c.ServerUp(0, ServerInfo{ID: id + 1, Total: 1 << 40, Free: 1 << 39, Disks: disks, Batches: true})
 	}

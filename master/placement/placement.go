@@ -53,8 +53,17 @@ type Config struct {
 	Sweep           int    // slots that one Next looks at after a server came or went; default 200,000
 
 	// Size estimates the bytes of a chunk that is to be copied. By default all chunks are full.
-	Size func(chunk.ID) uint32
+	Size Sizer
 }
+
+// Sizer estimates the bytes of chunks. It is an interface so that Config stays comparable.
+type Sizer interface{ Size(chunk.ID) uint32 }
+
+// SizeFunc is a function as a Sizer.
+type SizeFunc func(chunk.ID) uint32
+
+// Size calls f.
+func (f SizeFunc) Size(id chunk.ID) uint32 { return f(id) }
 
 // Want is what the changelog says about a chunk.
 type Want struct {
@@ -223,7 +232,7 @@ func New(cfg Config, view View) *Placement {
 	def(&cfg.Reserve, 256<<20)
 	def(&cfg.Sweep, 200_000)
 	if cfg.Size == nil {
-		cfg.Size = func(chunk.ID) uint32 { return chunk.Size }
+		cfg.Size = SizeFunc(func(chunk.ID) uint32 { return chunk.Size })
 	}
 	return &Placement{
 		cfg: cfg, view: view, lottery: lottery{seed: cfg.Seed},
