@@ -10,8 +10,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// tokens checks access tokens. With a Signer that has its key set up, a check costs less than a lookup among the tokens
-// of many small files would.
+// tokens checks access tokens. It keeps Signers, so that a check does not set up the key again.
 type tokens struct {
 	key     []byte
 	now     func() time.Time // by the masters' clocks: they date tokens
