@@ -29,6 +29,7 @@ type Facts struct {
 	Mtime   int64          // the same
 	Up      []chunk.Server // with a copy, and connected, in order
 	Set     []chunk.Server // that the writer wrote to; none: it is not known
+	Tried   chunk.Version  // that copies may have got for the writer, though the changelog has not; 0: none
 	Missing bool           // a chunkserver is away, or has not told all its copies, or there is none at all
 	Away    int            // so many are
 	Epoch   uint64         // of this master
@@ -176,7 +177,7 @@ func (r *Lost) Compared(f *Facts) Step {
 	step := Choose(Chunk{
 		Version: f.Chunk.Version, Min: f.Chunk.Min, Leased: f.Chunk.Lease != 0, Fresh: f.Chunk.Fresh,
 		Behind: uint64(f.Chunk.Index)*chunk.Size >= f.Size, Away: r.copiesAway(f), Late: r.late(f),
-		Tried: r.tried, Skip: skipped(len(f.Set) > 0, f.Epoch),
+		Tried: max(r.tried, f.Tried), Skip: skipped(len(f.Set) > 0, f.Epoch),
 	}, r.Digests)
 	switch step.Action {
 	case Rest:

@@ -8,6 +8,9 @@ var data = [][]string{{"./test/sim/data", "-run", "^TestSeeds$"}}
 // choice are the tests of what becomes of a dead writer's copies: few of those clusters come to need it.
 var choice = [][]string{{"./master/reconcile"}}
 
+// recoveries are the tests of a master that carries that out.
+var recoveries = [][]string{{"./master/internal/chunks", "-run", "Recovery"}}
+
 // rules are the tests of the chunkserver's rules by themselves.
 var rules = [][]string{{"./internal/replica"}}
 
@@ -81,6 +84,12 @@ var dataMutations = []aimed{
 		[][]string{{"./master", "-run", "CopiesMadeAfter"}}},
 	{mutation{"data-raised-in-haste", "copies are raised while the writer's last Commit ends the lease", "master/reconcile/steps.go",
 		"	if !r.settled {\n", "	if false {\n"}, choice},
+	{mutation{"data-compared-while-raised", "a dead writer's copies are compared while they get a new version",
+		"master/internal/chunks/recovery.go", " && !r.versions.raising[lost.ID] {", " {"}, recoveries},
+	{mutation{"data-version-of-failed-raise", "recovery gives a version that a silent copy may have",
+		"master/reconcile/steps.go", "max(r.tried, f.Tried)", "r.tried"}, recoveries},
+	{mutation{"data-freed-chunk-not-missed", "a mount goes on although a chunk that it has written was freed",
+		"client/writeback/chunk.go", "	w.leaveBehind()\n", ""}, lives},
 	{mutation{"data-silent-copy-equal", "a copy whose raise was not confirmed has the version of those that go on", "master/reconcile/raise.go",
 		"	case len(good) > 0 && len(unsure) > 0:\n", "	case false:\n"}, choice},
 	{mutation{"data-acquired-first", "a mount that comes back asks for capabilities before it tells what it did under lost ones", "client/session/session.go",

@@ -250,6 +250,8 @@ type fakeServer struct {
 	copies map[chunk.ID]*fakeCopy
 	orders map[wire.Kind]int
 	silent bool          // it answers nothing
+	late   wire.Kind     // orders of this kind are carried out at once, and answered by answerLate
+	held   []func()      // their answers
 	more   wire.Features // than those of a release
 }
 
@@ -291,6 +293,16 @@ func (s *fakeServer) join() {
 	_, err := s.register()
 	s.c.must(err)
 	s.c.must(s.report())
+}
+
+// answerLate sends the answers that were held back.
+func (s *fakeServer) answerLate() {
+	held := s.held
+	s.held = nil
+	for _, answer := range held {
+		answer()
+	}
+	s.c.host.Run()
 }
 
 func (s *fakeServer) die() {
@@ -368,6 +380,9 @@ func (c *fakeConn) Start(m, reply wire.Message, done func(error)) {
 	switch c.server.orders[m.Kind()]++; {
 	case c.err != nil:
 		done(c.err)
+	case m.Kind() == c.server.late:
+		err := c.server.serve(m, reply)
+		c.server.held = append(c.server.held, func() { done(err) })
 	case !c.server.silent:
 		done(c.server.serve(m, reply))
 	}

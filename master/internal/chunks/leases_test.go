@@ -170,6 +170,54 @@ func TestRecovery(t *testing.T) {
 	}
 }
 
+// The writer dies while the copies are being raised for it. What they said before the new version was logged would look
+// stale afterwards: the chunk would be freed as one that was never written, with all that was synced.
+func TestRecoveryWaitsForRaise(t *testing.T) {
+	c := newCluster(t, 1)
+	ino, loc := c.create()
+	s := c.server(1)
+	s.copies[loc.Chunk] = &fakeCopy{version: loc.Version, writes: 1, note: wire.Note{Size: 5}}
+	s.late = wire.KindSetVersion
+	c.Leases.Fail(session, nil, &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version},
+		func([]wire.ChunkLoc, error) {})
+	c.host.Run()
+	c.Recovery.StartFile(session, ino, false)
+	if c.pass(time.Second); c.ordered(wire.KindReadNote)+c.ordered(wire.KindDigest) > 0 {
+		t.Error("the copies are asked what they have while their version is changing")
+	}
+	s.late = 0
+	s.answerLate()
+	c.pass(tick)
+	info, size := c.chunk(loc.Chunk), c.term.attr(ino).Size
+	if info.ID != loc.Chunk || info.Lease != 0 || info.Version != s.copies[loc.Chunk].version || size != 5 {
+		t.Errorf("recovered as %+v, with size %d", info, size)
+	}
+}
+
+// A copy was raised for a writer, but its answer never came. It may differ from the one with which recovery goes on.
+func TestRecoverySkipsVersionOfFailedRaise(t *testing.T) {
+	c := newCluster(t, 2)
+	ino, loc := c.create()
+	c.write(loc)
+	c.host.Apply(&state.Commit{Files: []state.CommitFile{{Ino: ino, Size: 5}}})
+	away := c.server(2)
+	away.late, away.copies[loc.Chunk].writes = wire.KindSetVersion, 2
+	m := &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version, Failed: []chunk.Server{1}}
+	var err error
+	c.Leases.Fail(session, nil, m, func(_ []wire.ChunkLoc, e error) { err = e })
+	c.pass(raiseLimit + tick)
+	wantCode(t, "a raise without an answer", err, status.NoServers)
+	away.die()
+	c.Recovery.StartFile(session, ino, false)
+	c.pass(time.Second)
+	if info, other := c.chunk(loc.Chunk), away.copies[loc.Chunk].version; info.Lease != 0 || info.Version <= other {
+		t.Errorf("recovered as %+v, while another copy has version %d", info, other)
+	}
+	if n := len(c.Leases.versions.tried); n > 0 {
+		t.Errorf("versions of %d chunks are remembered after their leases", n)
+	}
+}
+
 // A lease whose session was closed under the last leader is recovered by the next, once a copy is back.
 func TestRecoveryAfterTakeover(t *testing.T) {
 	c := newCluster(t, 1)

@@ -40,7 +40,8 @@ func assemble(t *term, own ownAddress) *Manager {
 	health := newHealth(t, servers, replicas)
 	placer := &Placer{term: t, servers: servers, plan: replicas.plan, health: health}
 	replicator := newReplicator(t, servers, orders, replicas)
-	recovery := newRecovery(t, servers, orders, replicas, disks)
+	versions := newVersions(t, servers, orders, replicas, disks, placer)
+	recovery := newRecovery(t, servers, orders, replicas, disks, versions)
 	maintenance := newMaintenance(t, servers, replicas)
 	clones := newClones(t, servers, orders, replicas)
 	registry := &Registry{
@@ -52,7 +53,7 @@ func assemble(t *term, own ownAddress) *Manager {
 		Recovery: recovery, Maintenance: maintenance, Registry: registry,
 		Leases: &Leases{
 			term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, replicator: replicator,
-			recovery: recovery, clones: clones, versions: newVersions(t, servers, orders, replicas, disks, placer),
+			recovery: recovery, clones: clones, versions: versions,
 		},
 		Decommission: &Decommission{term: t, servers: servers, replicas: replicas, disks: disks, recovery: recovery},
 		Salvage:      &Salvage{term: t, servers: servers, orders: orders, replicas: replicas, disks: disks},

@@ -21,11 +21,14 @@ type Recovery struct {
 	orders   *orders
 	replicas *Replicas
 	disks    *Disks
+	versions *versions
 	table    *reconcile.Table
 }
 
-func newRecovery(t *term, servers *Servers, orders *orders, replicas *Replicas, disks *Disks) *Recovery {
-	return &Recovery{term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, table: reconcile.New()}
+func newRecovery(t *term, servers *Servers, orders *orders, replicas *Replicas, d *Disks, v *versions) *Recovery {
+	return &Recovery{
+		term: t, servers: servers, orders: orders, replicas: replicas, disks: d, versions: v, table: reconcile.New(),
+	}
 }
 
 // Len counts the chunks in recovery.
@@ -79,6 +82,7 @@ func (r *Recovery) startOrphans() {
 
 // freed ends the recovery of a chunk that no file has any more.
 func (r *Recovery) freed(id chunk.ID) {
+	r.versions.forget(id)
 	if lost := r.table.Get(id); lost != nil {
 		lost.End()
 	}
@@ -95,8 +99,9 @@ func (r *Recovery) Retry() {
 func (r *Recovery) hurry() { r.table.Hurry() }
 
 // attempt begins an attempt, but not in the grace time: a mount that is missing could not learn of the file's size.
+// Nor while the copies are being raised for the writer: their answers would be judged by a version that came later.
 func (r *Recovery) attempt(lost *reconcile.Lost) {
-	if !lost.Busy() && !r.host.InGrace() {
+	if !lost.Busy() && !r.host.InGrace() && !r.versions.raising[lost.ID] {
 		r.step(lost, lost.Begin)
 	}
 }
@@ -131,7 +136,7 @@ func (r *Recovery) facts(id chunk.ID) (*reconcile.Facts, bool) {
 	file, lacking := r.attr(info.Ino), r.disks.unsettled() // chunkservers that lack a disk count as away
 	f := &reconcile.Facts{
 		Now: r.nanos(), Epoch: r.host.Epoch(), Chunk: info, Size: file.Size, Mtime: file.Mtime,
-		Set: r.replicas.plan.LeaseSet(id), Up: r.replicas.holders(id),
+		Set: r.replicas.plan.LeaseSet(id), Up: r.replicas.holders(id), Tried: r.versions.tried[id],
 		Missing: r.servers.Missing() || lacking > 0, Away: r.servers.away() + lacking,
 	}
 	slices.Sort(f.Up)
@@ -223,6 +228,7 @@ func (r *Recovery) endLease(lost *reconcile.Lost, version chunk.Version, good []
 					"chunk", lost.ID, "inode", res.Ino, "version", version, "copies", len(good))
 			}
 			r.cfg.Recoveries.Inc()
+			r.versions.forget(lost.ID)
 			r.replicas.plan.Settle(lost.ID, good)
 		}
 		lost.End()

@@ -38,6 +38,9 @@ func (v *versions) busy(id chunk.ID) error {
 	return nil
 }
 
+// forget is told that a chunk is gone, or that its version in the changelog is above all that were tried.
+func (v *versions) forget(id chunk.ID) { delete(v.tried, id) }
+
 // raise raises the copies of a leased chunk, except those on failed, and calls done. For refill see wire.LeaseFail.
 func (v *versions) raise(id chunk.ID, failed []chunk.Server, refill bool, done func(error)) {
 	if err := v.busy(id); err != nil {
@@ -57,7 +60,7 @@ func (v *versions) raise(id chunk.ID, failed []chunk.Server, refill bool, done f
 			if err != nil {
 				v.tried[id] = r.Next
 			} else {
-				delete(v.tried, id)
+				v.forget(id)
 			}
 			delete(v.raising, id)
 			done(err)
