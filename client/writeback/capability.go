@@ -23,12 +23,6 @@ func (f *File) LostW() {
 	for _, w := range f.chunks {
 		f.found = append(f.found, w.notes.sent...)
 		w.notes = notes{}
-		if w.Holds() && w.use == solid {
-			if f.left == nil {
-				f.left = make(map[uint32]chunk.ID)
-			}
-			f.left[w.index] = w.loc.Chunk
-		}
 		w.lose()
 		if w.Idle() {
 			f.forgetChunk(w.index)
@@ -39,6 +33,17 @@ func (f *File) LostW() {
 		f.say(Queue)
 	}
 	f.say(Wake)
+}
+
+// leaveBehind remembers a chunk whose lease goes without the master's word that it was written: see Left.
+func (w *Chunk) leaveBehind() {
+	if !w.Holds() || w.use != solid {
+		return
+	}
+	if w.f.left == nil {
+		w.f.left = make(map[uint32]chunk.ID)
+	}
+	w.f.left[w.index] = w.loc.Chunk
 }
 
 // LostLock notes, behind LostW, that an advisory lock on the file was lost. Stranded data is given up: the next holder

@@ -155,6 +155,7 @@ func (w *Chunk) relocate() {
 // lose notes that the lease is gone without the master's word that it has all
 // that was written under it: what is kept goes out again under the next one.
 func (w *Chunk) lose() {
+	w.leaveBehind()
 	w.abandon()
 	w.relocate()
 	w.again = len(w.sent) > 0

@@ -170,6 +170,9 @@ func (f *File) ended(e wire.LeaseEnd, ok bool) {
 	if w == nil || !w.ending() || w.loc.Chunk != e.Chunk {
 		return
 	}
+	if !ok {
+		w.leaveBehind()
+	}
 	w.lease = noLease
 	w.relocate() // a replica that has failed since does not matter any more
 	if ok && e.Written && w.loc.Version == e.Version {

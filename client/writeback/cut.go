@@ -1,6 +1,10 @@
 package writeback
 
-import "github.com/varvefs/varve/chunk"
+import (
+	"maps"
+
+	"github.com/varvefs/varve/chunk"
+)
 
 // CutTo drops what is dirty behind a size to which the file, which is claimed, is going to be truncated.
 // What is in flight follows: BeginCut.
@@ -44,6 +48,7 @@ func (f *File) WasCut(now int64, size, known uint64, mtime int64) {
 	f.news = none
 	f.baseSize, f.baseTime, f.blind = known, mtime, f.stranded
 	f.locations().Truncate(size)
+	maps.DeleteFunc(f.left, func(index uint32, _ chunk.ID) bool { return uint64(index)*chunk.Size >= size })
 	for _, w := range f.chunks {
 		base := uint64(w.index) * chunk.Size
 		switch {

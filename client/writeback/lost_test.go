@@ -191,3 +191,38 @@ func TestLateWrites(t *testing.T) {
 		}
 	}
 }
+
+// TestLeaseGoesBeforeW: a mount that was taken for dead may lose a lease before it hears that W is lost. The master may
+// have freed the chunk as one that was never written, and what is durable is no longer kept here.
+func TestLeaseGoesBeforeW(t *testing.T) {
+	for name, lose := range map[string]func(*File, *Chunk){
+		"the master refuses to drop a replica": func(f *File, w *Chunk) {
+			w.Dropped(2, &Step{Round: w.round}, nil, status.NoLease)
+			f.LostW()
+		},
+		"the master refuses to end the lease": func(f *File, _ *Chunk) {
+			f.Claim()
+			m := &wire.CommitFile{Size: 100, Mtime: 5}
+			f.Compose(2, CommitAll, false, m)
+			f.Committed(3, m, status.NoLease)
+		},
+	} {
+		f, w := leased(100)
+		syncNoted(t, f, w, wire.Note{Size: 100, Mtime: 5})
+		id := w.Loc().Chunk
+		if lose(f, w); f.Left()[0] != id {
+			t.Errorf("%s: nobody looks whether chunk %v is still there: %v", name, id, f.Left())
+		}
+	}
+}
+
+// TestCutChunkIsNotMissed: a chunk that this mount has cut off need not be there when W comes back.
+func TestCutChunkIsNotMissed(t *testing.T) {
+	f, w := leased(100)
+	syncNoted(t, f, w, wire.Note{Size: 100, Mtime: 5})
+	w.askAnew()
+	f.WasCut(2, 0, 0, 6)
+	if f.LostW(); len(f.Left()) > 0 {
+		t.Errorf("chunks %v are looked for", f.Left())
+	}
+}
