@@ -25,6 +25,7 @@ type Raise struct {
 	known  bool           // the set was known
 	older  bool           // else: copies from before the lease will do
 	ahead  int            // how often copies were taken for being above Next
+	purged bool           // stale copies were deleted
 }
 
 // mostAhead is how far copies may be above the changelog, after orders that have led to nothing.
@@ -65,6 +66,7 @@ const (
 	Raised Outcome = iota // the servers are the set from now on
 	Again                 // ask again, with what is set now
 	Anew                  // nobody has a copy, and nothing was ever acknowledged: any servers will do; these are there
+	Purge                 // have these delete their copies if they are older than the chunk's Min, and ask again
 )
 
 // Judge looks at the answers of all that were asked. missing: a chunkserver is away that may have a copy.
@@ -72,7 +74,7 @@ func (r *Raise) Judge(c *state.ChunkInfo, missing bool, answers []Answer[wire.Em
 	missing = missing || r.Blind // it may have come since, but nobody has asked it
 	good := Good(answers)
 	var empty, unsure []chunk.Server
-	other := false // a copy has another version than any that was to be raised
+	var others []chunk.Server // their copies have another version than any that was to be raised
 	for i := range answers {
 		switch a := &answers[i]; {
 		case status.CodeOf(a.Err) == status.NoChunk:
@@ -80,7 +82,7 @@ func (r *Raise) Judge(c *state.ChunkInfo, missing bool, answers []Answer[wire.Em
 		case a.unsure():
 			unsure = append(unsure, a.Server) // it may have what nobody else has
 		case status.CodeOf(a.Err) == status.StaleVersion:
-			other = true
+			others = append(others, a.Server)
 		}
 	}
 	switch {
@@ -90,7 +92,11 @@ func (r *Raise) Judge(c *state.ChunkInfo, missing bool, answers []Answer[wire.Em
 		r.Ask = without(r.Ask, unsure)
 		r.Next++
 		return Again, nil, nil
-	case other && r.ahead < mostAhead && (len(good) > 0 || r.Low == c.Min):
+	case len(good) == 0 && len(others) > 0 && r.Refills(c) && c.Min > 1 && !r.purged:
+		// A server that has joined the set may have a copy from an earlier one, of which no master has heard.
+		r.purged = true
+		return Purge, others, nil
+	case len(others) > 0 && r.ahead < mostAhead && (len(good) > 0 || r.Low == c.Min):
 		r.ahead++
 		r.Next++
 		return Again, nil, nil

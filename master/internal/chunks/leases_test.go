@@ -95,6 +95,22 @@ func TestLeaseFailRaisesVersion(t *testing.T) {
 	}
 }
 
+// A writer that has all bytes of a fresh chunk goes on, though the only server left to it has a copy of an earlier set.
+func TestRefillOverStaleCopy(t *testing.T) {
+	c := newCluster(t, 2)
+	ino, loc := c.create()
+	c.write(loc)
+	locs, err := c.fail(ino, loc)
+	c.must(err)
+	c.server(1).copies[loc.Chunk].version = loc.Version
+	m := &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: locs[0].Version, Failed: []chunk.Server{2}, Refill: true}
+	locs, err = await(c, func(done func([]wire.ChunkLoc, error)) { c.Leases.Fail(session, nil, m, done) })
+	c.must(err)
+	if stale := c.server(1).copies[loc.Chunk]; stale != nil || !slices.Equal(serversOf(locs[0]), []chunk.Server{1}) {
+		t.Errorf("the lease goes on as %+v, and the stale copy is %+v", locs[0], stale)
+	}
+}
+
 // A new leader does not know the set of an open lease, and raises the version before it renews the lease.
 func TestRenewalAfterTakeover(t *testing.T) {
 	c := newCluster(t, 2)

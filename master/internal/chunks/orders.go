@@ -88,6 +88,11 @@ func (o *orders) raise(id chunk.ID, on []chunk.Server, low, high, next chunk.Ver
 	})
 }
 
+// purge deletes the copies of a chunk that have at most a version.
+func (o *orders) purge(id chunk.ID, on []chunk.Server, most chunk.Version, done func(acks)) {
+	broadcast(o, on, raiseLimit, &wire.Delete{Epoch: o.host.Epoch(), Copies: []wire.Copy{{Chunk: id, Version: most}}}, done)
+}
+
 // digest asks for the versions, lengths and checksums of a chunk's copies.
 func (o *orders) digest(id chunk.ID, on []chunk.Server, done func(digests)) {
 	broadcast(o, on, digestLimit, &wire.Digest{Epoch: o.host.Epoch(), Chunk: id}, done)

@@ -103,6 +103,9 @@ func (v *versions) conclude(r *reconcile.Raise, answers acks, done func(error)) 
 	case outcome == reconcile.Again:
 		v.attempt(r, done)
 		return
+	case outcome == reconcile.Purge:
+		v.orders.purge(r.Chunk, set, info.Min-1, func(acks) { v.attempt(r, done) })
+		return
 	case outcome == reconcile.Anew:
 		record = v.replicas.plan.Created
 		if others, err := v.placer.replace(&info, r.Failed); err == nil {
