@@ -9,6 +9,13 @@ import (
 
 // Ask puts a tool's question about an inode to the master; args and the answer are JSON (see wire.Admin).
 func (c *Client) Ask(ctx context.Context, ino inode.Ino, what string, args []byte) (answer []byte, err error) {
+	return c.AskRequiring(ctx, 0, nil, ino, what, args)
+}
+
+// AskRequiring is Ask for a question that only a master with some features may get. With another it returns refusal.
+func (c *Client) AskRequiring(
+	ctx context.Context, needs wire.Features, refusal error, ino inode.Ino, what string, args []byte,
+) (answer []byte, err error) {
 	if n := c.table.find(ino); n != nil {
 		err := n.tell(ctx) // whose it is, for example
 		n.unpin()
@@ -21,14 +28,8 @@ func (c *Client) Ask(ctx context.Context, ino inode.Ino, what string, args []byt
 		c.tellRemovals(ctx)
 	}
 	var reply wire.AdminReply
-	err = c.ses.Do(ctx, &wire.Admin{What: what, Args: args}, &reply, nil)
+	err = c.ses.Do(c.ses.Requiring(ctx, needs, refusal), &wire.Admin{What: what, Args: args}, &reply, nil)
 	return reply.JSON, err
-}
-
-// MasterFeatures waits until the leading master answers, and gives the features that it shares with this client.
-func (c *Client) MasterFeatures(ctx context.Context) (wire.Features, error) {
-	err := c.ses.Do(ctx, &wire.Ping{}, &wire.PingReply{}, nil)
-	return c.ses.Features(), err
 }
 
 // Cluster is the identity of the cluster, as its status shows it.

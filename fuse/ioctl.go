@@ -197,7 +197,7 @@ func (q *toolQuestion) ask(args any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return q.f.client.Ask(q.ctx, q.ino, q.What, text)
+	return q.f.client.AskRequiring(q.ctx, q.sees.needs, errUnconfinable, q.ino, q.What, text)
 }
 
 // aboutInode passes on a question whose answer says what an inode has.

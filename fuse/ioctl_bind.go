@@ -23,6 +23,7 @@ type confinement struct {
 	root inode.Ino
 	// assumed: the root could not be found out, and is the open inode. Ordinary calls reach what is below that for sure.
 	assumed bool
+	needs   wire.Features // of the master that is to hold the question to root
 }
 
 // confine finds out what the process sees of the mount, and refuses what it cannot be held to.
@@ -56,10 +57,10 @@ func (q *toolQuestion) confine(row toolRow) error {
 	if q.sees.assumed || q.sees.root != 0 && !q.isBelow(q.sees.root) {
 		q.sees = confinement{root: q.ino, assumed: true}
 	}
-	if q.sees.root == 0 || q.sees.root == q.f.client.Root() || row.reach != wholeMount {
-		return nil
+	if q.sees.root != 0 && q.sees.root != q.f.client.Root() && row.reach == wholeMount {
+		q.sees.needs = wire.BindRoots
 	}
-	return q.checkConfinable()
+	return nil
 }
 
 // privileged says whether the process could mount the whole file system itself.

@@ -11,14 +11,9 @@ import (
 
 // A master without wire.BindRoots does not check for whom a tool asks. During a rolling upgrade the mount stands in.
 
-// checkConfinable refuses a question from a bind mount that such a master would answer for the whole mount.
-func (q *toolQuestion) checkConfinable() error {
-	if features, err := q.f.client.MasterFeatures(q.ctx); err != nil || features.Has(wire.BindRoots) {
-		return err
-	}
-	return status.Errorf(status.Perm, "the master is of an earlier version, which cannot confine tools to a bind mount: "+
-		"ask on the mount itself, or upgrade the masters")
-}
+// errUnconfinable refuses a question from a bind mount that such a master would answer for the whole mount.
+var errUnconfinable = status.Errorf(status.Perm, "the master is of an earlier version, which cannot confine tools to a "+
+	"bind mount: ask on the mount itself, or upgrade the masters")
 
 // checkQuota keeps users from setting quotas and from seeing those of others. It does so whichever master leads now: a
 // failover may take the question to an older one.

@@ -261,6 +261,29 @@ func TestRemovalForAnEarlierMaster(t *testing.T) {
 	}
 }
 
+// A failover does not take a call to a master that lacks what it requires.
+func TestRequiredFeatureAfterFailover(t *testing.T) {
+	addr := ports.Free(t)
+	m := startMaster(t, addr, 7)
+	s, _ := connect(t, addr)
+	ask := func() error {
+		return s.Do(s.Requiring(t.Context(), wire.BindRoots, status.Perm), &wire.Admin{What: "confined"}, nil, nil)
+	}
+	done := make(chan error, 1)
+	go func() { done <- ask() }()
+	m.next(t, &wire.Admin{})
+	m.stop()
+	m = startMasterWithout(t, addr, 7, wire.Supported&^wire.Legacy)
+	select {
+	case r := <-m.asked:
+		t.Fatalf("the earlier master gets a request of kind %v", r.Kind)
+	case err := <-done:
+		if later := ask(); !errors.Is(err, status.Perm) || !errors.Is(later, status.Perm) {
+			t.Errorf("the call that was under way: %v; a later one: %v", err, later)
+		}
+	}
+}
+
 // A master of ff58a91 is asked whether all masters have notes; a newer one reports it with each ping.
 func TestNotesOfAllMasters(t *testing.T) {
 	for _, has := range []wire.Features{wire.Legacy, wire.Supported} {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"maps"
 	"slices"
+
+	"github.com/varvefs/varve/wire"
 )
 
 type fenceKey struct{}
@@ -12,6 +14,17 @@ type fenceKey struct{}
 // of them is sent, or sent again on a new connection: they fail with that error. lost must take no lock.
 func Fenced(ctx context.Context, lost func() error) context.Context {
 	return context.WithValue(ctx, fenceKey{}, lost)
+}
+
+// Requiring returns a context for calls that only a master with some features may get. They fail with refusal when
+// another one leads, also after a failover.
+func (s *Session) Requiring(ctx context.Context, needs wire.Features, refusal error) context.Context {
+	return Fenced(ctx, func() error {
+		if s.Features().Has(needs) {
+			return nil
+		}
+		return refusal
+	})
 }
 
 func fenceOf(ctx context.Context) func() error {
@@ -39,6 +52,11 @@ func (s *Session) reportLostLocks() {
 	if s.cfg.LocksLost != nil {
 		s.cfg.LocksLost(lost)
 	}
+	s.failFenced()
+}
+
+// failFenced fails the calls that must not be sent any more. It runs while there is no connection for calls.
+func (s *Session) failFenced() {
 	var failed []*Call
 	s.mu.Lock()
 	for _, num := range slices.Sorted(maps.Keys(s.pending)) {

@@ -419,6 +419,7 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
 		conn.Close() // the next SessionOpen claims no locks, and the master frees what it has kept of them
 	} else if err == nil {
 		conn.ExchangeFeatures()
+		s.failFenced()
 		s.resend(conn)
 		if s.reopens.Load() != reopens {
 			conn.Close() // see Reopen
