@@ -156,6 +156,8 @@ type Status struct {
 	Advice  []Problem     `json:"advice"`            // the problems again, the worst first, and notes about what is as somebody has ordered it
 	Repair  *RepairStatus `json:"repair,omitempty"`  // none: there is nothing to copy
 	Classes []ClassStatus `json:"classes,omitempty"` // those in use
+
+	Drains []DrainStatus `json:"drains,omitempty"` // also those that have ended
 }
 
 // SourceStatus says whose word a master that does not lead passes on about chunkservers, chunks
@@ -232,6 +234,8 @@ type ServerStatus struct {
 	Host        string `json:"host,omitempty"`              // its failure domain: chunkd.host, or its IP address
 	Maintenance bool   `json:"maintenance,omitempty"`       // see MaintainArgs
 	Until       int64  `json:"maintenance_until,omitempty"` // 0: until somebody ends it
+
+	Drain string `json:"drain,omitempty"` // the state of its drain; DrainRemoved too if all its disks were drained
 }
 
 // DiskStatus is one disk of a chunkserver. State is ok, failed, slow, full, DiskOpening, DiskMissing or DiskOffline.
@@ -254,6 +258,8 @@ type DiskStatus struct {
 
 	ID        string `json:"id,omitempty"`        // the identity in its store; none: it could never be read
 	Forgotten bool   `json:"forgotten,omitempty"` // it has failed, and the operator has given it up
+
+	Drain string `json:"drain,omitempty"` // the state of its drain, or of its chunkserver's
 
 	LastError int64       `json:"last_error,omitempty"` // when it had one, as far as its chunkserver knows; 0: none
 	Load      *LoadStatus `json:"load,omitempty"`       // none: its chunkserver does not tell

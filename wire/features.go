@@ -28,6 +28,7 @@ const (
 	DiskStates                         // Disk says that it is being opened, and how late its scrubber is
 	BatchedRepair                      // chunkservers take ReplicateMany, and a Read can be background work
 	Hosts                              // Register names the host of a chunkserver
+	Drains                             // the changelog has the disks and chunkservers that are drained
 
 	endOfFeatures
 )

@@ -30,6 +30,10 @@ func Dump(w io.Writer, r io.Reader) error {
 	for _, d := range s.Disks() {
 		fmt.Fprintf(out, "disk %016x server=%s path=%q state=%s\n", d.ID, d.Server, d.Path, d.State)
 	}
+	for _, d := range state.Drains(s) {
+		fmt.Fprintf(out, "drain server=%s disk=%016x by=%q marked=%v bytes=%d since=%s removable=%v\n",
+			d.Server, d.Disk, d.By, d.Marked, d.Bytes, stamp(d.Since), d.Ended != 0)
+	}
 	for _, i := range s.Sessions() {
 		fmt.Fprintf(out, "session %d host=%q mount=%q path=%q readonly=%v opened=%s\n",
 			i.ID, i.Host, i.Mount, i.Path, i.ReadOnly, stamp(i.Opened))

@@ -92,6 +92,7 @@ func (o *ServerForget) apply(s *State, _ *Entry, r *Result) {
 	s.servers = slices.Delete(s.servers, i, i+1)
 	s.disks = slices.DeleteFunc(s.disks, func(d Disk) bool { return d.Server == o.ID })
 	s.maintained.drop(o.ID)
+	s.drains.forgetServer(o.ID)
 }
 
 func (o *SetCluster) apply(s *State, e *Entry, r *Result) {

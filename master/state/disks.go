@@ -74,6 +74,9 @@ func (o *SetDisk) apply(s *State, _ *Entry, r *Result) {
 	} else {
 		s.disks = slices.Insert(s.disks, i, o.Disk)
 	}
+	if o.Disk.State == DiskForgotten {
+		s.drains.forgetDisk(&o.Disk)
+	}
 }
 
 // Disks lists the disks by chunkserver and identity.

@@ -148,8 +148,17 @@ func newOp(code OpCode) Op {
 		return &SetExtra{}
 	case OpPunch:
 		return &Punch{}
+	}
+	return newClusterOp(code)
+}
+
+// newClusterOp is newOp for the ops about the cluster, and for those that have files of their own.
+func newClusterOp(code OpCode) Op {
+	switch code {
 	case OpSetDisk:
 		return &SetDisk{}
+	case OpSetDrain:
+		return &SetDrain{}
 	case OpMaintain:
 		return &Maintain{}
 	}

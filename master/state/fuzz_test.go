@@ -37,6 +37,7 @@ func someOps() []Op {
 		&QuotaPassed{[]PassedLimits{{QuotaOf{UserQuota, 1}, 3}}},
 		&Punch{1},
 		&Maintain{1, true, 2},
+		&SetDrain{Drain{1, 2, "me", true, 3, 4, 5}, false},
 		&SetDisk{Disk{1, 2, "/disk", DiskAbsent}},
 		&Discard{Remove{1, "name", true, []uint64{1, 2}, 3}},
 		&Replace{Rename{1, "a", 2, "b", 3, []uint64{4}, 5}},

@@ -65,6 +65,8 @@ func (l *Loader) Block(section string, block []byte) error {
 		return nil
 	case sectionDisks:
 		return l.disk(block)
+	case sectionDrains:
+		return l.drain(block)
 	case sectionOrphans:
 		return l.holds(block)
 	}
@@ -77,7 +79,7 @@ func (l *Loader) outline(block []byte) error {
 		return err
 	}
 	for _, t := range out.tables {
-		if l.tables[t.name] == nil && t.name != sectionDisks {
+		if l.tables[t.name] == nil && t.name != sectionDisks && t.name != sectionDrains {
 			return fmt.Errorf("table %q is unknown; it was written by a newer version of varve", t.name)
 		}
 		l.want[t.name] = t.n

@@ -40,6 +40,7 @@ type State struct {
 	sessions   []*session   // by number
 	servers    []ServerInfo // by number
 	disks      []Disk       // by server and identity
+	drains     drainList
 	maintained maintained
 	orphans    map[uint32][]uint64 // inode slot -> sessions that hold it, ascending
 	scratch    Result              // of the entry being applied

@@ -29,6 +29,7 @@ func (s *State) Freeze() *View {
 		t.freeze()
 	}
 	v.servers, v.disks = slices.Clone(s.servers), slices.Clone(s.disks)
+	v.drains = slices.Clone(s.drains)
 	v.sessions = make([]*session, len(s.sessions))
 	for i, ses := range s.sessions {
 		c := *ses
@@ -199,6 +200,9 @@ func (v *View) Save(emit func(section string, block []byte) error) error {
 	if len(s.disks) > 0 {
 		o.tables = append(o.tables, tableLen{sectionDisks, uint32(len(s.disks))})
 	}
+	if len(s.drains) > 0 {
+		o.tables = append(o.tables, tableLen{sectionDrains, uint32(len(s.drains))})
+	}
 	if err := emit(sectionState, codec.Append(nil, o)); err != nil {
 		return err
 	}
@@ -235,6 +239,11 @@ func (v *View) saveSmall(emit func(section string, block []byte) error) error {
 	}
 	for _, d := range s.disks {
 		if err := emit(sectionDisks, codec.Append(nil, &d)); err != nil {
+			return err
+		}
+	}
+	for _, d := range s.drains {
+		if err := emit(sectionDrains, codec.Append(nil, &d)); err != nil {
 			return err
 		}
 	}
