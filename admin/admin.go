@@ -123,7 +123,7 @@ func (c *Client) put(ctx context.Context, what string, args []byte) ([]byte, err
 		defer c.Waiting()()
 	}
 	var reply wire.AdminReply
-	err := c.conn.Call(ctx, &wire.Admin{What: what, Args: args}, nil, &reply)
+	err := c.conn.Call(ctx, &wire.Admin{What: what, Args: args, By: caller()}, nil, &reply)
 	return reply.JSON, err
 }
 

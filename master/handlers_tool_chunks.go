@@ -1,6 +1,8 @@
 package master
 
 import (
+	"time"
+
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -8,17 +10,29 @@ import (
 
 // askForget answers wire.AskForget.
 func (l *loop) askForget(q *request, args *wire.ForgetArgs) {
-	l.chunks.Decommission.ForgetServer(args, answerer[wire.ForgetReply](l, q))
+	l.chunks.Decommission.ForgetServer(args, recordingAnswerer(l, q, func(r *wire.ForgetReply) wire.Event {
+		return wire.Event{Kind: wire.EventServerForgotten, Subject: r.Addr, ID: r.ID, Text: givenUp(r.Lost)}
+	}))
 }
 
 // askForgetDisk answers wire.AskForgetDisk.
 func (l *loop) askForgetDisk(q *request, args *wire.ForgetDiskArgs) {
-	l.chunks.Decommission.ForgetDisk(args, answerer[wire.ForgetDiskReply](l, q))
+	l.chunks.Decommission.ForgetDisk(args, recordingAnswerer(l, q, func(r *wire.ForgetDiskReply) wire.Event {
+		return wire.Event{Kind: wire.EventDiskForgotten, Subject: r.Addr + ":" + r.Path, ID: r.Disk, Text: givenUp(r.Lost)}
+	}))
 }
 
 // askMaintain answers wire.AskMaintain.
 func (l *loop) askMaintain(q *request, args *wire.MaintainArgs) {
-	l.chunks.Maintenance.Set(args, answerer[wire.ForgetReply](l, q))
+	l.chunks.Maintenance.Set(args, recordingAnswerer(l, q, func(r *wire.ForgetReply) wire.Event {
+		e := wire.Event{Kind: wire.EventMaintenanceBegun, Subject: r.Addr, ID: r.ID}
+		if !args.On {
+			e.Kind = wire.EventMaintenanceEnded
+		} else if args.Seconds > 0 {
+			e.Text = "for " + time.Duration(args.Seconds*float64(time.Second)).String()
+		}
+		return e
+	}))
 }
 
 // askRepair answers wire.AskRepair.

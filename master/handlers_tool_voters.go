@@ -1,9 +1,11 @@
 package master
 
 import (
+	"sync"
 	"time"
 
 	"github.com/varvefs/varve/master/journal"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/master/voters"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -31,10 +33,13 @@ func (l *loop) askAdd(q *request, text []byte) {
 	}
 	net, log, in := l.net, l.log, l.in
 	net.Invite(args.ID, args.Addr)
+	answer := recordingAnswerer(l, q, func(*wire.VoterArgs) wire.Event {
+		return wire.Event{Kind: wire.EventMasterAdded, Subject: voterName(args.ID), Text: "at " + args.Addr}
+	})
 	l.exit.background.Go(func() {
 		defer net.Dismiss(args.ID)
 		err := addMember(net, log, args)
-		in.post(func(l *loop) { l.answer(q, &wire.VoterArgs{ID: args.ID, Addr: args.Addr}, err) })
+		in.post(func(*loop) { answer(&wire.VoterArgs{ID: args.ID, Addr: args.Addr}, err) })
 	})
 }
 
@@ -101,9 +106,12 @@ func (l *loop) askRemove(q *request, text []byte) {
 		return
 	}
 	log, in := l.log, l.in
+	answer := recordingAnswerer(l, q, func(*wire.VoterArgs) wire.Event {
+		return wire.Event{Kind: wire.EventMasterRemoved, Subject: voterName(args.ID)}
+	})
 	l.exit.background.Go(func() {
 		err := changeMember(log, journal.Member{ID: args.ID}, true)
-		in.post(func(l *loop) { l.answer(q, &args, err) })
+		in.post(func(*loop) { answer(&args, err) })
 	})
 }
 
@@ -148,10 +156,22 @@ func (l *loop) askHandover(q *request, text []byte) {
 		return
 	}
 	l.slog.Info("handing over", "to", next.ID, "name", next.Name, "epoch", l.epoch)
+	l.events.Record(wire.Event{Kind: wire.EventMasterHandover, Subject: l.cfg.Name, Text: "to " + next.Name, By: q.by()})
 	l.answer(q, &wire.HandoverReply{ID: next.ID, Name: next.Name, Addr: next.Clients, Epoch: l.epoch}, nil)
-	if e := l.published.elections.Load(); e != nil {
-		(*e).Handover(next.ID)
-		return
-	}
-	l.log.Handover(next.ID, "an operator's order")
+	life := l.helm.Life()
+	handOver := sync.OnceFunc(func() {
+		switch e := l.published.elections.Load(); {
+		case l.helm.Life() != life:
+		case e != nil:
+			(*e).Handover(next.ID)
+		default:
+			l.log.Handover(next.ID, "an operator's order")
+		}
+	})
+	l.log1(&state.Nop{}, func(state.Result, error) { handOver() })
+	host{l}.After(handoverPatience, handOver)
 }
+
+// handoverPatience is how long a handover waits for its event, which the changelog would refuse once it has begun. A
+// slow changelog may be the very reason for it.
+const handoverPatience = 100 * time.Millisecond

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/events"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/quota"
 	"github.com/varvefs/varve/master/internal/snapshot"
@@ -20,6 +21,7 @@ func (l *loop) resetParts() {
 		l.trash.Close()
 	}
 	h := host{l}
+	l.events = events.New(h, l.st)
 	l.quota = quota.New(quotaHost{h}, l.st)
 	l.snapshots = snapshot.New(snapshotHost{h}, l.st, l.quota, l.slog)
 	l.trash = trashkeeper.New(trashHost{h}, l.st, l.quota, trashkeeper.Config{
@@ -42,6 +44,12 @@ func (h host) Forget(ino inode.Ino) { h.l.goneInode(ino) }
 func (h host) After(d time.Duration, f func()) { h.l.after(d, func() { h.Post(f) }) }
 
 func (h host) MastersHave(f wire.Features) bool { return h.l.mastersHave(f) }
+
+func (h host) Record(e wire.Event) {
+	if h.l.helm.Leading() {
+		h.l.events.Record(e)
+	}
+}
 
 func (h host) Log(op state.Op, done func(state.Result, error)) { h.l.log1(op, done) }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/varvefs/varve/master/internal/activity"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/conflict"
+	"github.com/varvefs/varve/master/internal/events"
 	"github.com/varvefs/varve/master/internal/history"
 	"github.com/varvefs/varve/master/internal/quota"
 	"github.com/varvefs/varve/master/internal/relay"
@@ -69,6 +70,7 @@ type loop struct {
 	quota     *quota.Manager
 	snapshots *snapshot.Manager
 	trash     *trashkeeper.Keeper
+	events    *events.Recorder
 	chunks    *chunks.Manager // replaced whenever this master begins or ceases to lead
 
 	relay   *relay.Relay      // has the status of the last leader
@@ -191,6 +193,7 @@ func (l *loop) tick() {
 		l.runSoon()
 		l.chunks.Tick()
 		l.trash.Tick()
+		l.events.Tick()
 	}
 	l.imageTick()
 	l.followed()
@@ -224,6 +227,7 @@ func (l *loop) lead() {
 	}
 	l.grace = grace{returning: len(l.sessions), lastEntry: time.Unix(0, l.st.Time())}
 	l.caughtUp()
+	l.events = events.New(host{l}, l.st)
 	begun := time.Now()
 	l.chunks = l.chunks.Lead(func() { l.met.started("chunks", time.Since(begun)) })
 	l.open()
@@ -260,6 +264,8 @@ func (l *loop) becomeReady() {
 	l.snapshots.Resume()
 	l.waits.Wake(wait.For(wait.Leader))
 	l.tookOver()
+	l.events.Record(leadEvent(&l.cfg, l.epoch, l.met.failover))
+	l.events.Tick()
 	l.describeSelf()
 }
 

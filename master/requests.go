@@ -131,6 +131,7 @@ var questions = map[string]*row{
 	// The state of the cluster.
 	wire.AskStatus:     {handler: question((*loop).askStatus), allow: operates | anyMaster},
 	wire.AskPast:       {handler: question((*loop).askPast), allow: operates | anyMaster},
+	wire.AskEvents:     {handler: askLater(askEvents), allow: operates | anyMaster},
 	wire.AskHistory:    {handler: question((*loop).askHistory), allow: operates | forward},
 	wire.AskMissing:    {handler: askInSteps((*loop).listMissing), allow: operates | forward},
 	wire.AskOperations: {handler: question((*loop).askOperations), allow: operates | forward},

@@ -488,7 +488,10 @@ func (l *loop) askEndSession(q *request, text []byte) {
 		l.refuse(q, err)
 		return
 	}
-	l.closeSession(s, "an operator says that it is gone", func(err error) { l.answer(q, &args, err) })
+	answer := recordingAnswerer(l, q, func(*wire.SessionArgs) wire.Event {
+		return wire.Event{Kind: wire.EventSessionEnded, Subject: s.host + ":" + s.mount, Text: "session " + args.Session}
+	})
+	l.closeSession(s, "an operator says that it is gone", func(err error) { answer(&args, err) })
 }
 
 // sessionNamed finds a session by its number.

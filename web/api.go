@@ -50,6 +50,9 @@ var questions = map[string]question{
 	"top":        {what: wire.AskTop},
 	"history":    {wire.AskHistory, []argument{{"of", false}, {"span", false}}},
 	"quotas":     {wire.AskListQuotas, []argument{from}},
+	"events": {wire.AskEvents, []argument{
+		{"after", true}, {"since", true}, {"kind", false}, {"subject", false}, {"count", true},
+	}},
 }
 
 // api answers them.

@@ -8,12 +8,16 @@ import "github.com/varvefs/varve/codec"
 type Admin struct {
 	What string
 	Args []byte
+	By   string // user and host of a tool, for the log of events
 }
 
 func (*Admin) Kind() Kind { return KindAdmin }
 func (m *Admin) Fields(c *codec.Codec) {
 	c.Str(&m.What, maxText)
 	c.Bytes(&m.Args, MaxJSON)
+	if has(c, Events) {
+		c.Str(&m.By, maxText)
+	}
 }
 
 // AdminReply is the answer in JSON.

@@ -29,6 +29,7 @@ const (
 	BatchedRepair                      // chunkservers take ReplicateMany, and a Read can be background work
 	Hosts                              // Register names the host of a chunkserver
 	Drains                             // the changelog has the disks and chunkservers that are drained
+	Events                             // the changelog has a log of events, and Admin names who asks
 
 	endOfFeatures
 )

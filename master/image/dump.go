@@ -38,6 +38,10 @@ func Dump(w io.Writer, r io.Reader) error {
 		fmt.Fprintf(out, "session %d host=%q mount=%q path=%q readonly=%v opened=%s\n",
 			i.ID, i.Host, i.Mount, i.Path, i.ReadOnly, stamp(i.Opened))
 	}
+	for _, e := range state.Events(s) {
+		fmt.Fprintf(out, "event %d time=%s kind=%q subject=%q id=%q text=%q by=%q omitted=%d\n",
+			e.Seq, stamp(e.Time), e.Kind, e.Subject, e.ID, e.Text, e.By, e.Omitted)
+	}
 	s.Inodes(func(a inode.Attr) bool {
 		dumpInode(out, s, &a)
 		return true

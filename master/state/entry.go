@@ -159,6 +159,8 @@ func newClusterOp(code OpCode) Op {
 		return &SetDisk{}
 	case OpSetDrain:
 		return &SetDrain{}
+	case OpLogEvents:
+		return &LogEvents{}
 	case OpMaintain:
 		return &Maintain{}
 	}

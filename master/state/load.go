@@ -69,6 +69,8 @@ func (l *Loader) Block(section string, block []byte) error {
 		return l.drain(block)
 	case sectionOrphans:
 		return l.holds(block)
+	case sectionEvents:
+		return l.event(block)
 	}
 	return l.records(section, block)
 }
@@ -79,7 +81,7 @@ func (l *Loader) outline(block []byte) error {
 		return err
 	}
 	for _, t := range out.tables {
-		if l.tables[t.name] == nil && t.name != sectionDisks && t.name != sectionDrains {
+		if l.tables[t.name] == nil && t.name != sectionDisks && t.name != sectionDrains && t.name != sectionEvents {
 			return fmt.Errorf("table %q is unknown; it was written by a newer version of varve", t.name)
 		}
 		l.want[t.name] = t.n

@@ -42,6 +42,7 @@ type State struct {
 	disks      []Disk       // by server and identity
 	drains     drainList
 	maintained maintained
+	events     EventLog
 	orphans    map[uint32][]uint64 // inode slot -> sessions that hold it, ascending
 	scratch    Result              // of the entry being applied
 	missing    map[uint32]uint64   // inode slot -> pages that are not filled in its chunks, summed up from filled

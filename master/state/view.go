@@ -51,7 +51,7 @@ func (v *View) Release() {
 }
 
 // An image is the state's sections, in this order: one block "state", the
-// tables, a block for each session, server and disk, blocks of orphans.
+// tables, a block for each session, server and disk, blocks of orphans, a block for each event.
 const (
 	sectionState    = "state"
 	sectionSessions = "sessions"
@@ -203,6 +203,9 @@ func (v *View) Save(emit func(section string, block []byte) error) error {
 	if len(s.drains) > 0 {
 		o.tables = append(o.tables, tableLen{sectionDrains, uint32(len(s.drains))})
 	}
+	if len(s.events) > 0 {
+		o.tables = append(o.tables, tableLen{sectionEvents, uint32(len(s.events))})
+	}
 	if err := emit(sectionState, codec.Append(nil, o)); err != nil {
 		return err
 	}
@@ -257,5 +260,5 @@ func (v *View) saveSmall(emit func(section string, block []byte) error) error {
 			return err
 		}
 	}
-	return nil
+	return s.events.save(emit)
 }

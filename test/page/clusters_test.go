@@ -29,7 +29,7 @@ func empty() answers {
 			Masters: []wire.MasterStatus{{ID: 1, Name: "node1", Role: "leader", Addr: "10.0.0.11:9421", Version: "1.0", Lease: "alone", Lag: new(uint64)}},
 		},
 		"missing": wire.MissingList{}, "openfiles": wire.OpenFileList{}, "locks": wire.LockList{}, "operations": wire.OperationList{},
-		"quotas": wire.QuotaList{}, "top": wire.Top{Seconds: 10}, "history": wire.History{},
+		"quotas": wire.QuotaList{}, "top": wire.Top{Seconds: 10}, "history": wire.History{}, "events": wire.EventList{},
 	}
 }
 
@@ -59,7 +59,7 @@ func busy(servers, disks int) answers {
 		s.Chunks.Matrix[i] = make([]uint64, 11)
 	}
 	s.Chunks.Matrix[2][2], s.Chunks.Matrix[2][3], s.Chunks.Matrix[3][3] = 8_199_988, 12, 130_000
-	a := answers{"status": s, "missing": wire.MissingList{}, "history": history}
+	a := answers{"status": s, "missing": wire.MissingList{}, "history": history, "events": wire.EventList{}}
 	use(a)
 	return a
 }
@@ -219,6 +219,16 @@ func troubled() answers {
 		{ID: "00000000000a11f2", Ino: 901, Index: 3, Paths: []string{"/projects/p1/data.bin", "/projects/links/same.bin"}, Why: "no-copy", Server: down.ID},
 		{ID: "00000000000a11f9", Ino: 907, Paths: nil, Why: "wrong-version"},
 	}}
+	ago := func(d time.Duration) int64 { return s.Time - int64(d) }
+	a["events"] = wire.EventList{Earlier: 7, Events: []wire.Event{
+		{Time: ago(30 * time.Hour), Kind: wire.EventDiskFailed, Subject: s.Servers[2].Addr + ":" + full.Path,
+			Text: "write /data/disk1/segments/00000012: input/output error"},
+		{Time: ago(20 * time.Minute), Kind: wire.EventMasterFailover, Subject: "node1",
+			Text: "leads after node2, in epoch 7: voter 2 handed over: an operator's order"},
+		{Time: ago(14 * time.Minute), Kind: wire.EventServerLost, Subject: down.Addr, Text: "connection reset", Omitted: 14},
+		{Time: ago(time.Minute), Kind: wire.EventMaintenanceBegun, Subject: s.Servers[5].Addr, Text: "for 1h0m0s",
+			By: "anna@ws1.example.org (10.0.0.7)"},
+	}}
 	return a
 }
 
@@ -307,6 +317,7 @@ func hostile() answers {
 	}
 	chunks := a["missing"].(wire.MissingList).Chunks
 	chunks[0].ID, chunks[0].Paths, chunks[0].Why, chunks[0].Server = evil, []string{evil}, evil, s.Servers[1].ID
+	a["events"].(wire.EventList).Events[0] = wire.Event{Kind: evil, Subject: evil, ID: evil, Text: evil, By: evil}
 	top := a["top"].(wire.Top)
 	for _, list := range [][]wire.TopEntry{top.Mounts, top.Users, top.Files, top.Servers} {
 		for i := range list {

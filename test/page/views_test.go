@@ -8,11 +8,15 @@ import (
 )
 
 // views are all in the navigation, by what is written there.
-var views = []string{"overview", "now", "charts", "servers", "disks", "chunks", "space", "mounts", "operations", "files", "masters"}
+var views = []string{
+	"overview", "now", "charts", "servers", "disks", "chunks", "space", "mounts", "operations", "files", "masters",
+	"events",
+}
 
 var titles = map[string]string{
 	"overview": "Overview", "now": "Who uses it now", "charts": "Charts", "servers": "Chunkservers", "disks": "Disks", "chunks": "Chunks", "space": "Space and quotas",
 	"mounts": "Mounts", "operations": "Operations", "files": "Open files and locks", "masters": "Masters",
+	"events": "Events",
 }
 
 // walk clicks through all views, and looks in each for what wants says.
@@ -58,13 +62,17 @@ func TestClusterInTrouble(t *testing.T) {
 		"disks":    {"/data/disk3 10.0.1.25:9422 slow", "full"},
 		"chunks":   {"/projects/p1/data.bin", "/projects/links/same.bin", "60,998"},
 		"mounts":   {"lost"},
+		"events": {
+			"server-lost 10.0.1.22:9422 connection reset; flapping, events left out: 14", "Show 7 earlier events",
+			"maintenance-begun 10.0.1.26:9422 for 1h0m0s anna@ws1.example.org (10.0.0.7)",
+		},
 	})
 	p.click("Overview")
 	p.click("See the files")
 	p.see("/projects/p1/data.bin /projects/links/same.bin")
 	p.click("Chunkservers")
 	p.click("10.0.1.22:9422") // the one that is lost: which files wait for it?
-	p.see("Files that wait for it", "/projects/p1/data.bin", "14 min ago")
+	p.see("Files that wait for it", "/projects/p1/data.bin", "14 min ago", "server-lost")
 	p.click("/data/disk1")
 	p.see("Disk /data/disk1 of 10.0.1.22:9422 down", "of pass 10")
 	p.click("Mounts")
@@ -105,6 +113,7 @@ func TestOlderMaster(t *testing.T) {
 	walk(t, older(), map[string][]string{
 		"overview": append(not, "Some data cannot be read", "Chunkserver 10.0.1.22:9422 is not connected", "backup:/mnt/varve"),
 		"now":      not, "charts": not, "chunks": append(not, "60,998"), "space": append(not, "/home/anna"), "operations": not, "files": not, "masters": {"node1 leads"},
+		"events": not,
 	})
 }
 

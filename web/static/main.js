@@ -10,6 +10,7 @@ import * as charts from "./views/charts.js";
 import * as chunks from "./views/chunks.js";
 import * as disk from "./views/disk.js";
 import * as disksView from "./views/disks.js";
+import * as events from "./views/events.js";
 import * as files from "./views/files.js";
 import * as masters from "./views/masters.js";
 import * as mount from "./views/mount.js";
@@ -22,7 +23,7 @@ import * as servers from "./views/servers.js";
 import * as space from "./views/space.js";
 
 // Each view has a title and draw(args), which gives its contents. One that is about a single thing belongs to a list.
-const views = { overview, now, charts, servers, disks: disksView, chunks, space, mounts, operations, files, masters, server, disk, mount };
+const views = { overview, now, charts, servers, disks: disksView, chunks, space, mounts, operations, files, masters, events, server, disk, mount };
 
 // troubles counts what wants attention in a view, for its place in the navigation.
 const troubles = {

@@ -57,6 +57,7 @@ func (t *Disks) observe(s *server) bool {
 		t.log.Warn("a disk has failed or is missing", "server", s.id, "addr", s.addr, "dir", d.Path, "disk", DiskID(d.ID))
 		t.plan.Lost(s.id, nil) // copies that are missing need not be with a chunkserver in maintenance
 	}
+	t.recordDisks(s, left, arrived)
 	t.flush()
 	return len(arrived) > 0
 }

@@ -90,6 +90,11 @@ func (m *Maintenance) expire() {
 		m.commit(&state.Maintain{ID: s.ID}, func(err error) {
 			delete(m.ending, s.ID)
 			m.log.Info("the maintenance of a chunkserver is over", "server", s.ID, "err", err)
+			if info, unknown := m.servers.named(s.ID.String()); err == nil && unknown == nil {
+				m.host.Record(wire.Event{
+					Kind: wire.EventMaintenanceEnded, Subject: info.Addr, ID: s.ID.String(), Text: "its time is over",
+				})
+			}
 		})
 	}
 }

@@ -24,6 +24,7 @@ type Manager struct {
 
 	term    *term
 	locator *locator
+	absent  rollCall
 }
 
 // New makes the Manager of a master that does not lead.
@@ -60,6 +61,7 @@ func assemble(t *term, own ownAddress) *Manager {
 		Census:       &Census{term: t, servers: servers, replicas: replicas, disks: disks, locator: locator},
 		term:         t,
 		locator:      locator,
+		absent:       rollCall{term: t, servers: servers},
 	}
 }
 
@@ -92,6 +94,7 @@ func (m *Manager) StepDown() *Manager {
 // Tick does what depends on time alone. The leader calls it ten times a second.
 func (m *Manager) Tick() {
 	m.locator.tick()
+	m.absent.tick()
 	m.Health.update()
 	m.Replicator.dispatch()
 	m.Recovery.Retry()

@@ -172,6 +172,7 @@ func (r *Registry) admit(q *registration) {
 	r.health.connected(s)
 	if r.leads {
 		r.locator.update()
+		r.recordBack(s)
 		r.disks.observe(s)
 	}
 	r.log.Info("chunkserver connected", "server", s.id, "addr", s.addr, "host", s.host, "disks", len(q.Disks),
@@ -186,6 +187,7 @@ func (r *Registry) Disconnected(c Conn) {
 		return
 	}
 	r.log.Warn("chunkserver lost", "server", s.id, "addr", s.addr, "err", c.Err())
+	r.recordLost(s, c.Err())
 	r.replicas.plan.ServerDown(r.nanos(), s.id)
 	r.health.disconnected(s.id)
 }

@@ -55,6 +55,7 @@ func (r *Registry) takeOverConnected(s *server) {
 	plan.Warm(r.nanos(), s.id, listed)
 	complete := s.reported
 	s.reported = false
+	r.recordBack(s)
 	r.disks.observe(s)
 	r.catchUp(s, func() {
 		if !complete {

@@ -42,6 +42,8 @@ type Host interface {
 
 	// MastersHave reports whether every master that may come to lead has the features.
 	MastersHave(f wire.Features) bool
+	// Record adds an event to the log of events, which sets its number and time. Only the leader records.
+	Record(e wire.Event)
 }
 
 // Name is a name in a directory.

@@ -9,6 +9,7 @@ import { table } from "../parts/table.js";
 import { bytes, count, duration, name, percent, time, visible } from "../parts/text.js";
 import { advice, problems } from "../safety.js";
 import { serverLink } from "./columns.js";
+import { eventsOf } from "./events.js";
 import { charts, spanChoice } from "./history.js";
 
 export const title = "Disk";
@@ -34,6 +35,7 @@ export const draw = ({ server, path, id }) => answered(ask("status"), (s) => {
       ["identity", d.id && name(d.id)],
     ]),
     section("Its work", d.load ? work(d.load) : element("p", { class: "empty" }, d.total_bytes ? "Its chunkserver is of an older version, which does not tell this." : "It does none.")),
+    section("Events", eventsOf(`${of.addr}:${d.path}`)),
     section("What it did", spanChoice(), charts(`${server}/${path}`)),
   ];
 });

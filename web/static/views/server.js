@@ -10,6 +10,7 @@ import { bytes, bytesRate, count, duration, name, time } from "../parts/text.js"
 import { advice, problems } from "../safety.js";
 import { missingColumns } from "./chunks.js";
 import * as columns from "./columns.js";
+import { eventsOf } from "./events.js";
 import { charts, spanChoice } from "./history.js";
 
 export const title = "Chunkserver";
@@ -24,6 +25,7 @@ export const draw = ({ id }) => answered(ask("status"), (s) => {
     facts(about(server)),
     section("Disks", table({ name: "disks", label: "disks", columns: columns.disks("minute"), rows: (server.disks ?? []).map((d) => ({ ...d, of: server })), sort: "disk" })),
     server.state !== "up" && section("Files that wait for it", waiting(server.id)),
+    section("Events", eventsOf(server.addr)),
     section("What it did", spanChoice(), charts(id)),
   ];
 });

@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/varvefs/varve/admin"
 	"github.com/varvefs/varve/cmd/varve/internal/accounts"
+	"github.com/varvefs/varve/cmd/varve/internal/moment"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/cmd/varve/internal/target"
@@ -132,7 +133,7 @@ func (f *Filter) Args(now time.Time) (wire.TrashListArgs, error) {
 		if m.text == "" {
 			continue
 		}
-		t, err := parseMoment(m.text, now, m.end)
+		t, err := moment.Parse(m.text, now, m.end)
 		if err != nil {
 			return args, err
 		}

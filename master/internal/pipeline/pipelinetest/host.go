@@ -30,6 +30,7 @@ type Host struct {
 	Lacks  wire.Features // what some master does not have
 	LogErr error         // if set, entries fail with it instead of being applied
 	Logged []state.Op    // the operations that were applied for the part
+	Events []wire.Event  // that the part has recorded
 
 	// Caps has the capabilities of the one mount. It answers revocations in Run, unless Stalled is set.
 	Caps    map[inode.Ino]inode.Rights
@@ -76,6 +77,9 @@ func (h *Host) Waits() *wait.Table { return h.waits }
 
 // MastersHave implements pipeline.Host.
 func (h *Host) MastersHave(f wire.Features) bool { return h.Lacks&f == 0 }
+
+// Record implements pipeline.Host.
+func (h *Host) Record(e wire.Event) { h.Events = append(h.Events, e) }
 
 // Log implements pipeline.Host.
 func (h *Host) Log(op state.Op, done func(state.Result, error)) {

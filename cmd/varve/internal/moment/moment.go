@@ -1,4 +1,5 @@
-package trash
+// Package moment reads points in time as people type them in the flags of commands. It has no state.
+package moment
 
 import (
 	"fmt"
@@ -21,9 +22,9 @@ var moments = []struct {
 	{"01/02-15:04", time.Minute}, {"01/02", 24 * time.Hour}, {"15:04", time.Minute},
 }
 
-// parseMoment reads a point in time: a date, a time of today, how long ago it was, or seconds since 1970. end: it is
+// Parse reads a point in time: a date, a time of today, how long ago it was, or seconds since 1970. end: it is
 // the end of something, of that day or minute, too.
-func parseMoment(text string, now time.Time, end bool) (time.Time, error) {
+func Parse(text string, now time.Time, end bool) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil && n >= 1e8 {
 		return time.Unix(n, 0), nil

@@ -1,11 +1,11 @@
-package trash
+package moment
 
 import (
 	"testing"
 	"time"
 )
 
-func TestParseMoment(t *testing.T) {
+func TestParse(t *testing.T) {
 	zone := time.FixedZone("here", 3600)
 	now := time.Date(2026, 12, 23, 16, 30, 0, 0, zone)
 	at := func(month time.Month, day, hour, minute int) time.Time {
@@ -25,14 +25,14 @@ func TestParseMoment(t *testing.T) {
 		{"1d2h", at(12, 22, 14, 30), at(12, 22, 14, 30)},
 		{"1797777000", time.Unix(1797777000, 0), time.Unix(1797777000, 0)},
 	} {
-		begin, err1 := parseMoment(c.text, now, false)
-		end, err2 := parseMoment(c.text, now, true)
+		begin, err1 := Parse(c.text, now, false)
+		end, err2 := Parse(c.text, now, true)
 		if err1 != nil || err2 != nil || !begin.Equal(c.begin) || !end.Equal(c.end) {
 			t.Errorf("%q: %v to %v, want %v to %v (%v, %v)", c.text, begin, end, c.begin, c.end, err1, err2)
 		}
 	}
 	for _, text := range []string{"", "yesterday", "2026-13-01", "25:00"} {
-		if got, err := parseMoment(text, now, false); err == nil {
+		if got, err := Parse(text, now, false); err == nil {
 			t.Errorf("%q is taken for %v", text, got)
 		}
 	}

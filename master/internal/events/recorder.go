@@ -1,0 +1,124 @@
+// Package events writes the log of events, and selects from it. The log itself is part of the state, so every master
+// has it; this package decides what gets there, and when.
+//
+// The loop of the leading master owns a Recorder for one term, and the parts of the master reach it through
+// pipeline.Host.Record. All methods run on the loop's goroutine.
+package events
+
+import (
+	"cmp"
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
+)
+
+const (
+	// gather is the least time between two entries of the changelog with events that no operator has ordered.
+	gather = time.Second
+	// maxQueue bounds the events that wait for the changelog. Beyond it the oldest are dropped.
+	maxQueue = 4096
+)
+
+// Host is the master's loop; pipeline.Host describes the methods.
+type Host interface {
+	Now() time.Time
+	Log(op state.Op, done func(state.Result, error))
+	MastersHave(f wire.Features) bool
+}
+
+// Recorder takes events, leaves out those that say nothing new or come too often, and logs the others.
+type Recorder struct {
+	host    Host
+	st      *state.State
+	outages outages
+	limiter limiter
+	queue   []state.Event
+	flushed time.Time
+}
+
+// New makes the Recorder of a master that has applied all entries of earlier leaders.
+func New(host Host, st *state.State) *Recorder {
+	r := &Recorder{host: host, st: st, outages: outages{}, limiter: limiter{}}
+	for _, e := range state.Events(st) {
+		r.outages.follow(&e)
+	}
+	return r
+}
+
+// Record notes that something has happened now; e.Seq, e.Time and e.Omitted are not read. A part may report that a
+// chunkserver or a disk is away, or back, whenever it sees that: only changes are logged.
+func (r *Recorder) Record(e wire.Event) {
+	now := r.host.Now()
+	event := state.Event{
+		Time: now.UnixNano(), Kind: string(e.Kind),
+		Subject: cut(e.Subject), ID: cut(e.ID), Text: cut(e.Text), By: cut(e.By),
+	}
+	switch news := r.outages.follow(&event); {
+	case !news:
+	case e.By == "":
+		r.enqueue(r.limiter.admit(now, event)...)
+	default:
+		r.enqueue(append(r.limiter.release(&event), event)...)
+		r.flush()
+	}
+}
+
+// Tick logs what has gathered. The leader calls it ten times a second.
+func (r *Recorder) Tick() {
+	if now := r.host.Now(); now.Sub(r.flushed) >= gather {
+		r.enqueue(r.limiter.due(now)...)
+		r.flush()
+	}
+}
+
+// Waiting counts the events that are not logged because a master of an earlier version could not follow.
+func (r *Recorder) Waiting() int {
+	if r.loggable() {
+		return 0
+	}
+	return len(r.queue)
+}
+
+func (r *Recorder) loggable() bool {
+	return len(state.Events(r.st)) > 0 || r.host.MastersHave(wire.Events)
+}
+
+func (r *Recorder) enqueue(list ...state.Event) {
+	r.queue = append(r.queue, list...)
+	r.queue = r.queue[max(0, len(r.queue)-maxQueue):]
+}
+
+// flush logs the queue. An entry that fails is not repeated: this master leads no longer, and the next one sees for
+// itself what is away.
+func (r *Recorder) flush() {
+	r.flushed = r.host.Now()
+	if len(r.queue) == 0 || !r.loggable() {
+		return
+	}
+	queue := r.queue
+	r.queue = nil
+	for part := range slices.Chunk(queue, state.MaxEventsAtOnce) {
+		r.host.Log(&state.LogEvents{Events: part}, nil)
+	}
+}
+
+// cut shortens a text to what an event can hold, and splits no character.
+func cut(text string) string {
+	const mark = "..."
+	if len(text) <= state.MaxEventText {
+		return text
+	}
+	n := state.MaxEventText - len(mark)
+	for least := n - utf8.UTFMax; n > least && !utf8.RuneStart(text[n]); {
+		n--
+	}
+	return text[:n] + mark
+}
+
+// key stands for the events of one topic about one thing.
+type key struct{ topic, about string }
+
+func keyOf(e *state.Event) key { return key{wire.EventKind(e.Kind).Topic(), cmp.Or(e.ID, e.Subject)} }

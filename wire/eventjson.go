@@ -1,0 +1,95 @@
+package wire
+
+import "strings"
+
+// AskEvents lists the log of events: EventsArgs; EventList. Every master answers from its own copy of the log.
+const AskEvents = "events"
+
+// EventKind says what has happened. Its first word is its topic, as "disk" in "disk-failed". Later versions may have
+// further kinds.
+type EventKind string
+
+// The kinds of events. They are stored.
+const (
+	EventServerLost      EventKind = "server-lost"
+	EventServerBack      EventKind = "server-back"
+	EventServerForgotten EventKind = "server-forgotten"
+
+	EventDiskFailed    EventKind = "disk-failed"
+	EventDiskMissing   EventKind = "disk-missing"
+	EventDiskBack      EventKind = "disk-back"
+	EventDiskForgotten EventKind = "disk-forgotten"
+
+	EventMasterStarted  EventKind = "master-started"  // a master leads, and knows of no leader before it
+	EventMasterFailover EventKind = "master-failover" // a master leads in place of another one
+	EventMasterHandover EventKind = "master-handover" // an operator has asked for that
+	EventMasterAdded    EventKind = "master-added"
+	EventMasterRemoved  EventKind = "master-removed"
+
+	EventMaintenanceBegun EventKind = "maintenance-begun"
+	EventMaintenanceEnded EventKind = "maintenance-ended"
+
+	EventDrainBegun     EventKind = "drain-begun"
+	EventDrainEnded     EventKind = "drain-ended"
+	EventDrainCancelled EventKind = "drain-cancelled"
+
+	EventClassCreated EventKind = "class-created"
+	EventClassChanged EventKind = "class-changed"
+	EventClassRemoved EventKind = "class-removed"
+
+	EventLimitsChanged EventKind = "limits-changed"
+	EventLabelsChanged EventKind = "labels-changed"
+	EventSessionEnded  EventKind = "session-ended"
+)
+
+// EventKinds lists the kinds of this version, those of a topic together.
+func EventKinds() []EventKind {
+	return []EventKind{
+		EventServerLost, EventServerBack, EventServerForgotten,
+		EventDiskFailed, EventDiskMissing, EventDiskBack, EventDiskForgotten,
+		EventMasterStarted, EventMasterFailover, EventMasterHandover, EventMasterAdded, EventMasterRemoved,
+		EventMaintenanceBegun, EventMaintenanceEnded, EventDrainBegun, EventDrainEnded, EventDrainCancelled,
+		EventClassCreated, EventClassChanged, EventClassRemoved,
+		EventLimitsChanged, EventLabelsChanged, EventSessionEnded,
+	}
+}
+
+// Topic is the first word of the kind.
+func (k EventKind) Topic() string {
+	topic, _, _ := strings.Cut(string(k), "-")
+	return topic
+}
+
+// Event is one entry of the log of events.
+type Event struct {
+	Seq  uint64    `json:"seq"`  // its number in the log, from 1
+	Time int64     `json:"time"` // nanoseconds since 1970, by the leader's clock
+	Kind EventKind `json:"kind"`
+	// Subject is what it is about, as operators name it: ADDRESS of a chunkserver, ADDRESS:PATH of a disk, the name of a
+	// master or a class, HOST:MOUNTPOINT.
+	Subject string `json:"subject"`
+	ID      string `json:"id,omitempty"`   // the identity of that chunkserver or disk, if it is known
+	Text    string `json:"text,omitempty"` // details, for people
+	// By is who has ordered it: user and host as the tool names them, and the address from which it has asked. It is empty
+	// for what has happened by itself.
+	By      string `json:"by,omitempty"`
+	Omitted uint32 `json:"omitted,omitempty"` // so many events of this topic and subject before it were left out
+}
+
+// EventsArgs selects events. What is zero selects all.
+type EventsArgs struct {
+	After   uint64 `json:"after,omitempty"`   // only those with a greater Seq
+	Since   int64  `json:"since,omitempty"`   // only those of this Time or later
+	Kind    string `json:"kind,omitempty"`    // kinds or topics, with commas between them
+	Subject string `json:"subject,omitempty"` // an ID, a Subject, or the part of one before a colon
+	Count   int    `json:"count,omitempty"`   // only so many of the newest
+}
+
+// EventList has events in the order of the log.
+type EventList struct {
+	Events  []Event `json:"events"`
+	Earlier int     `json:"earlier"` // that match, too, and are left out for Count
+	Last    uint64  `json:"last"`    // the Seq of the log's newest event
+	// Waiting counts the events that the leader cannot log until all masters are of a version that has the log.
+	Waiting int `json:"waiting,omitempty"`
+}
