@@ -166,7 +166,7 @@ func (a *agent) session(ctx context.Context) error {
 			err = a.pass(ctx, c)
 		case <-t.C:
 			if err = a.pass(ctx, c); err == nil {
-				err = a.call(ctx, c, rates.beat())
+				err = a.call(ctx, c, a.s.site.Load().addTo(rates.beat()))
 			}
 			if err == nil {
 				err = load.tell(ctx, a, c)
@@ -200,9 +200,11 @@ func (a *agent) register(ctx context.Context, c *link.Conn) (beat time.Duration,
 	s.mu.Lock()
 	cluster := s.shelf.cluster
 	s.mu.Unlock()
+	at := s.site.Load()
 	m := wire.Register{
 		Server: s.shelf.server, Addr: a.dataAddr(c), HTTP: s.cfg.HTTP, Pid: uint32(os.Getpid()), Version: s.cfg.Version,
-		Labels: s.cfg.Labels, Cluster: cluster, Epoch: s.fence.Epoch(), Disks: s.diskStates(), Host: s.cfg.Host,
+		Labels: at.labels, Cluster: cluster, Epoch: s.fence.Epoch(), Disks: s.diskStates(), Host: s.cfg.Host,
+		Name: s.cfg.Name, Rack: at.rack,
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

@@ -20,6 +20,8 @@ type Config struct {
 	Masters   []string // host:port of the masters' chunkserver port
 	HTTP      string   // its metrics address, for the master's status
 	Host      string   // the name of its machine; empty: the advertised address stands for it
+	Name      string   // what its machine calls itself, for people
+	Rack      string   // of its machine; empty: as the master's map says
 	Labels    string
 	Version   string        // of the program
 	Backend   string        // auto, uring or posix
@@ -83,6 +85,9 @@ func (c Config) withDefaults() (Config, error) {
 		return c, err
 	}
 	if err := checkHost(c.Host); err != nil {
+		return c, err
+	}
+	if err := checkRack(c.Rack); err != nil {
 		return c, err
 	}
 	if len(c.Key) == 0 {

@@ -37,6 +37,7 @@ type Server struct {
 	lending  lending
 	ln       *link.Server
 	agents   []*agent
+	site     atomic.Pointer[site]
 	orders   lane
 	copies   lane
 	digests  lane
@@ -63,6 +64,7 @@ func Start(cfg Config) (*Server, error) {
 		return nil, fmt.Errorf("chunkserver: %w", err)
 	}
 	s := &Server{cfg: cfg, log: cfg.Log, met: newMeters(cfg.Metrics), memory: buffer.NewGate(cfg.Memory), broken: make(map[chunk.ID]struct{})}
+	s.site.Store(&site{cfg.Rack, cfg.Labels})
 	s.tokens, s.backlog = newTokens(cfg.Key, s.masterTime), newBacklog(s.backlogLimit)
 	s.fetched = buffer.NewGate(cfg.Memory)
 	s.orders.limit, s.copies.limit, s.digests.limit = orderLane, replicateLane, digestLane

@@ -39,6 +39,7 @@ type Master struct {
 	RepairDelay   Duration `toml:"repair-delay" default:"10s" check:"0,1ms.." help:"how long a lost chunkserver may come back before its chunks are copied anew; chunks with one copy left wait 1s; 0: 10s"`
 	RepairPerHost int      `toml:"repair-per-server" default:"4" check:"1..1000" help:"repair orders in flight to a chunkserver, and from it, for each of its disks"`
 	MinCopies     int      `toml:"min-copies" default:"1" check:"1..9" help:"fewest copies with which a chunk is made or opened for writing; one that is being written goes on with those that are left"`
+	Topology      string   `toml:"topology" default:"" help:"an mfstopology.cfg: it is loaded if the cluster has never had a map of racks; later 'varve status' reports a difference"`
 	TrashTime     Duration `toml:"trash-time" default:"24h" check:"0,1s..1000000h" help:"how long removed files are kept in a cluster that is made now; 0: not at all. Later it is set for each directory"`
 	TrashTimeMax  Duration `toml:"trash-time-max" default:"720h" check:"1s..1000000h" help:"longest trash time that users other than root may set"`
 	TrashYields   bool     `toml:"trash-yields" default:"true" help:"when writes fill the disks, removed files are given up before their time"`
@@ -73,7 +74,8 @@ type Chunkd struct {
 	Scrub       Duration `toml:"scrub" default:"168h" check:"0,1s.." help:"time in which everything stored is read and checked, again and again; 0s: never"`
 	Lend        bool     `toml:"lend" default:"true" help:"let mounts on this host read the disks themselves: they get descriptors for reading"`
 	Host        string   `toml:"host" default:"" help:"name of this machine: copies of a chunk go to different hosts; empty: the advertised IP address"`
-	Labels      string   `toml:"labels" default:"" help:"labels of this server, letters A to Z"`
+	Rack        string   `toml:"rack" default:"" help:"rack of this machine, as in r7 or dc1|row2|r7; empty: as 'varve topology' says"`
+	Labels      string   `toml:"labels" default:"" help:"labels of this server for storage classes: words or letters A to Z, separated by commas"`
 }
 
 // Mount is the section of 'varve mount'.

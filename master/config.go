@@ -45,6 +45,11 @@ type Config struct {
 	OrderLimit      time.Duration // a chunkserver that has not carried out an order by then has failed it; default 2 min
 	RepairChunkSize uint32        // for simulations: bytes that repair assumes of each chunk; default: by its file
 
+	// TopologyFile names an mfstopology.cfg, or is empty. The leader loads it into a cluster that has never had a map of
+	// racks, and later reports a difference. ReadText reads it, and must be set with it.
+	TopologyFile string
+	ReadText     func(name string) (string, error)
+
 	TrashTime    time.Duration // how long removed files are kept in a cluster that is made now; default: not at all
 	TrashTimeMax time.Duration // the longest that users other than root may set; default: no limit
 	KeepTrash    bool          // also when disks run full: else the oldest are given up early
@@ -91,6 +96,9 @@ func (c Config) withDefaults() (Config, error) {
 	def(&c.HistoryBytes, 16<<20)
 	if len(c.Peers) > 0 && (c.Peers[c.ID] == "" || c.RaftAddr == "") {
 		return c, fmt.Errorf("master: voter %d must be among its peers %v and have an address for them", c.ID, c.Peers)
+	}
+	if c.TopologyFile != "" && c.ReadText == nil {
+		return c, fmt.Errorf("master: ReadText must be set with TopologyFile")
 	}
 	if c.Sync != "fsync" && c.Sync != "quorum" {
 		return c, fmt.Errorf("master: sync is %q, not fsync or quorum", c.Sync)

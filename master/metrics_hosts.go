@@ -16,13 +16,14 @@ type hostGauges struct {
 	shown map[serverLabels]bool
 }
 
-type serverLabels struct{ server, addr, host string }
+type serverLabels struct{ server, addr, host, name, rack, labels string }
 
 var labelEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 
 func (l serverLabels) series() string {
-	return fmt.Sprintf(`varve_master_chunkserver_info{server="%s",addr="%s",host="%s"}`, l.server,
-		labelEscaper.Replace(l.addr), labelEscaper.Replace(l.host))
+	q := labelEscaper.Replace
+	return fmt.Sprintf(`varve_master_chunkserver_info{server="%s",addr="%s",name="%s",rack="%s",labels="%s",host="%s"}`,
+		l.server, q(l.addr), q(l.name), q(l.rack), q(l.labels), q(l.host))
 }
 
 // show replaces the series. Only a leader knows hosts.
@@ -30,7 +31,7 @@ func (g *hostGauges) show(servers iter.Seq[chunks.Server]) {
 	now := make(map[serverLabels]bool, len(g.shown))
 	for s := range servers {
 		if s.Connected && s.Host != "" {
-			now[serverLabels{s.ID.String(), s.Addr, s.Host}] = true
+			now[serverLabels{s.ID.String(), s.Addr, s.Host, s.Name, s.Rack, s.Labels.String()}] = true
 		}
 	}
 	for l := range g.shown {

@@ -141,6 +141,12 @@ var questions = map[string]*row{
 	wire.AskPath:       {handler: question((*loop).askPath), allow: operates},
 	wire.AskCutOff:     {handler: ask((*loop).askCutOff), allow: operates},
 
+	// Racks and labels.
+	wire.AskTopology:     {handler: ask(askTopology), allow: operates},
+	wire.AskLoadTopology: {handler: askLater(askLoadTopology), allow: operates},
+	wire.AskSetRack:      {handler: askLater(askSetRack), allow: operates},
+	wire.AskSetLabels:    {handler: askLater(askSetLabels), allow: operates},
+
 	// Changes of the cluster.
 	wire.AskForget:     {handler: askLater((*loop).askForget), allow: operates},
 	wire.AskForgetDisk: {handler: askLater((*loop).askForgetDisk), allow: operates},

@@ -99,13 +99,16 @@ func (l *loop) observeCluster() *report.Leader {
 		Returning: l.grace.returning, SessionLease: int64(l.cfg.SessionLease),
 		Suspects: m.Health.Verdict(), OutOfReach: m.Health.Unreachable(), Conflicts: m.Registry.Conflicts(),
 	}
+	c.MapFile.Name = l.cfg.TopologyFile
+	c.MapFile.Differs, c.MapFile.Err = m.Topology.FileDiffers()
 	c.Root, _ = l.st.Counters(inode.Root)
 	if l.cfg.Concerns != nil {
 		c.Concerns = l.cfg.Concerns()
 	}
 	for _, s := range m.Servers.Sorted() {
 		c.Peers = append(c.Peers, report.Peer{
-			ID: s.ID, Addr: s.Addr, Connected: s.Connected, ClockAhead: int64(s.ClockAhead), Unreachable: s.Unreachable,
+			ID: s.ID, Addr: s.Addr, Name: s.Name, Connected: s.Connected, ClockAhead: int64(s.ClockAhead),
+			Unreachable: s.Unreachable,
 		})
 		c.Delayed = c.Delayed || !s.Connected && l.now.Sub(s.Seen) < l.cfg.RepairDelay
 	}

@@ -231,6 +231,13 @@ type ServerStatus struct {
 	Seen    float64      `json:"seen_seconds_ago"`
 	Disks   []DiskStatus `json:"disks"`
 
+	Name          string `json:"name,omitempty"`           // of its host; none: Host is all that is known
+	Rack          string `json:"rack,omitempty"`           // of its host
+	RackFrom      string `json:"rack_from,omitempty"`      // FromCommand, FromSetting or FromMap
+	RackSetting   string `json:"rack_setting,omitempty"`   // chunkd.rack, in force or not
+	LabelsFrom    string `json:"labels_from,omitempty"`    // FromCommand or FromSetting
+	LabelsSetting string `json:"labels_setting,omitempty"` // chunkd.labels as it was typed, in force or not
+
 	Host        string `json:"host,omitempty"`              // its failure domain: chunkd.host, or its IP address
 	Maintenance bool   `json:"maintenance,omitempty"`       // see MaintainArgs
 	Until       int64  `json:"maintenance_until,omitempty"` // 0: until somebody ends it
@@ -308,6 +315,8 @@ type ChunkStatus struct {
 
 	// OnOneHost have several copies, all on one host. It is 0 in a cluster that has no other host.
 	OnOneHost uint64 `json:"on_one_host"`
+
+	Misplaced MisplacedStatus `json:"misplaced"`
 }
 
 // InodeStatus counts inodes.

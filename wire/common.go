@@ -91,6 +91,10 @@ type ChunkLoc struct {
 	Gone     bool   // no copy is left, and no chunkserver is away that could have one
 	Replicas []Replica
 	Token    []byte // for the data port, see Token
+
+	// Distances has for each replica how far it is from the mount: 0 on its host, 1 in its rack, more in others. It is
+	// empty if all are equally far.
+	Distances []uint8
 }
 
 func (l *ChunkLoc) Fields(c *codec.Codec) {
@@ -103,6 +107,9 @@ func (l *ChunkLoc) Fields(c *codec.Codec) {
 	c.Bool(&l.Gone)
 	codec.List(c, &l.Replicas, maxReplicas, 12, func(c *codec.Codec, r *Replica) { r.Fields(c) })
 	c.Bytes(&l.Token, maxToken)
+	if has(c, Topology) {
+		c.Bytes(&l.Distances, maxReplicas)
+	}
 }
 
 const chunkLocSize = 4 + 8 + 4*3 + 2 + 4 + 4

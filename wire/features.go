@@ -30,6 +30,7 @@ const (
 	Hosts                              // Register names the host of a chunkserver
 	Drains                             // the changelog has the disks and chunkservers that are drained
 	Events                             // the changelog has a log of events, and Admin names who asks
+	Topology                           // racks and labels by command; Register and Beat name the rack; ChunkLoc has distances
 
 	endOfFeatures
 )

@@ -79,6 +79,8 @@ type Register struct {
 	Epoch   uint64 // highest it has seen
 	Disks   []Disk
 	Host    string // the setting chunkd.host, as it was typed; "": Addr tells
+	Name    string // what its machine calls itself
+	Rack    string // the setting chunkd.rack
 }
 
 func (*Register) Kind() Kind { return KindRegister }
@@ -94,6 +96,10 @@ func (m *Register) Fields(c *codec.Codec) {
 	codec.List(c, &m.Disks, maxItems, diskSize, func(c *codec.Codec, d *Disk) { d.Fields(c) })
 	if has(c, Hosts) {
 		c.Str(&m.Host, maxText)
+	}
+	if has(c, Topology) {
+		c.Str(&m.Name, maxText)
+		c.Str(&m.Rack, maxText)
 	}
 }
 
@@ -152,6 +158,9 @@ type Beat struct {
 	WriteOps   uint64
 	Errors     uint64 // since start
 	Queue      uint32 // requests in work
+
+	Relabel      bool // Rack and Labels replace those of Register
+	Rack, Labels string
 }
 
 func (*Beat) Kind() Kind { return KindBeat }
@@ -163,6 +172,11 @@ func (m *Beat) Fields(c *codec.Codec) {
 	c.U64(&m.WriteOps)
 	c.U64(&m.Errors)
 	c.U32(&m.Queue)
+	if has(c, Topology) {
+		c.Bool(&m.Relabel)
+		c.Str(&m.Rack, maxText)
+		c.Str(&m.Labels, maxText)
+	}
 }
 
 // Trouble tells the master of copies that are gone (their disk failed) or

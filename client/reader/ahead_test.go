@@ -69,7 +69,7 @@ func TestQueuedRunsEnd(t *testing.T) {
 		} else {
 			s.Close()
 		}
-		r.disks.surveyed(v, 1, []diskID{{at: f.loc.Replicas[0]}})
+		r.disks.surveyed(v, 1, []diskID{{at: f.loc.Replicas[0]}}, 0)
 		eventually(t, "the file is unpinned", func() bool { return f.pins.Load() == 0 })
 		if n := r.met.requests.Get(); n != 0 || r.cache.size() != 0 || r.cache.streams != 0 {
 			t.Errorf("revoked: %v: %d requests, %d bytes, %d streams", revoke, n, r.cache.size(), r.cache.streams)
@@ -119,8 +119,8 @@ func TestScheduler(t *testing.T) {
 	}
 	s.add(runs)
 	expect("before the surveys")
-	s.surveyed(first, 1, []diskID{{id: 1}, {id: 2}})
-	s.surveyed(second, 2, []diskID{{id: 2}, {id: 3}})
+	s.surveyed(first, 1, []diskID{{id: 1}, {id: 2}}, 0)
+	s.surveyed(second, 2, []diskID{{id: 2}, {id: 3}}, 0)
 	expect("at first", 0, 1, 1, 2, 8, 3)
 	finish(3, 8-refillAt-1)
 	expect("within a run")

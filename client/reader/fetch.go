@@ -77,7 +77,7 @@ type answer struct {
 	err   error
 }
 
-// readAny reads from the replica with the least to do, and from the next when
+// readAny reads from the replica that rank puts first, and from the next when
 // that fails or takes too long. The error is that of the first.
 func (r *Reader) readAny(ctx context.Context, loc wire.ChunkLoc, s *Stream, off, m uint32) (*link.Reply, error) {
 	if len(loc.Replicas) == 0 {
@@ -192,57 +192,6 @@ func (r *Reader) dropAnswers(answers <-chan answer, n int) {
 			}
 		}
 	})
-}
-
-// neighbours is how many chunks that were made one after the other are read from the same replicas.
-const neighbours = 4096
-
-// affinity orders the chunkservers for the beginning of a chunk (rendezvous hashing). The order is the same for files that were
-// written together, whichever of the servers each of them is on: they lie together in the log, and a store that is asked for
-// one reads its neighbours along.
-func affinity(id chunk.ID, server chunk.Server) uint64 {
-	h := (uint64(id)/neighbours*0x9e3779b97f4a7c15 ^ uint64(server)) * 0xbf58476d1ce4e5b9
-	return (h ^ h>>29) * 0x94d049bb133111eb
-}
-
-// rank orders the replicas for a part of a chunk: the parts are spread over them, but a
-// server with much less to do comes first, and suspects last.
-func (r *Reader) rank(loc *wire.ChunkLoc, part uint32) []*servers.Server {
-	return r.rankBy(loc, part, 4*blockSize)
-}
-
-// rankRun is rank for a stream. It stays on a replica for a run, and its own blocks are no reason to change.
-func (r *Reader) rankRun(loc *wire.ChunkLoc, off uint32) []*servers.Server {
-	return r.rankBy(loc, off/runShort, 4*runShort)
-}
-
-// rankBy is rank where much is so many bytes.
-func (r *Reader) rankBy(loc *wire.ChunkLoc, part uint32, much int64) []*servers.Server {
-	k := len(loc.Replicas)
-	order := make([]*servers.Server, k)
-	start := 0
-	for i, at := range loc.Replicas {
-		if affinity(loc.Chunk, at.Server) > affinity(loc.Chunk, loc.Replicas[start].Server) {
-			start = i
-		}
-	}
-	for i := range order {
-		order[i] = r.cfg.Servers.Get(loc.Replicas[(start+int(part)+i)%k])
-	}
-	best := 0
-	for i, v := range order {
-		if v.Load()+much < order[best].Load() {
-			best = i
-		}
-	}
-	order[0], order[best] = order[best], order[0]
-	for i, well := 0, 0; i < k; i++ {
-		if !order[i].Suspect() {
-			order[well], order[i] = order[i], order[well]
-			well++
-		}
-	}
-	return order
 }
 
 // hedgeAfter is how long to wait for a read before another replica is asked.

@@ -2,6 +2,7 @@ package reader
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -63,6 +64,7 @@ type survey struct {
 	done  bool
 	chunk chunk.ID
 	disks []*diskQueue // none: any replica will do, at any time
+	far   int          // the last so many of them do not stand in for the others, see standsIn
 }
 
 // add queues runs.
@@ -72,10 +74,10 @@ func (s *scheduler) add(runs []*run) {
 	s.dispatch()
 }
 
-// surveyed takes the result of a survey.
-func (s *scheduler) surveyed(v *survey, id chunk.ID, disks []diskID) {
+// surveyed takes the result of a survey: the disks, the nearest first, and how many of them are far.
+func (s *scheduler) surveyed(v *survey, id chunk.ID, disks []diskID, far int) {
 	s.mu.Lock()
-	v.done, v.chunk = true, id
+	v.done, v.chunk, v.far = true, id, far
 	for _, name := range disks {
 		if s.disks[name] == nil {
 			s.disks[name] = &diskQueue{diskID: name}
@@ -140,20 +142,28 @@ func (s *scheduler) dispatch() {
 	}
 }
 
-// best is the disk that would be through with the run first; nil: the survey has found none. scheduler.mu is held.
+// What a disk counts for beside the blocks that it has to read.
+const (
+	costFar       = 1 << 16
+	costOvertaken = 1 << 20
+)
+
+// best is the disk that would be through with the run first, of the near ones unless those have been too slow; nil: the
+// survey has found none. scheduler.mu is held.
 func (u *run) best(now int64) (best *diskQueue) {
-	cost := func(d *diskQueue) int {
+	least := 0
+	for i, d := range u.survey.disks {
+		cost := d.blocks
 		if at := d.overtaken.Load(); at != 0 && now-at < int64(avoidFor) {
-			return 1<<20 + d.blocks
+			cost += costOvertaken
+		} else if d.end == (runEnd{u.survey.chunk, u.blocks[0].index}) && d.blocks <= refillAt {
+			cost = -1
 		}
-		if d.end == (runEnd{u.survey.chunk, u.blocks[0].index}) && d.blocks <= refillAt {
-			return -1
+		if i >= len(u.survey.disks)-u.survey.far {
+			cost += costFar
 		}
-		return d.blocks
-	}
-	for _, d := range u.survey.disks {
-		if best == nil || cost(d) < cost(best) {
-			best = d
+		if best == nil || cost < least {
+			best, least = d, cost
 		}
 	}
 	return best
@@ -166,24 +176,24 @@ func (r *Reader) startSurvey(f File, s *Stream, v *survey) {
 		defer f.Unpin()
 		loc, ok, err := f.Locate(r.ctx, v.index)
 		if err != nil || !ok {
-			r.disks.surveyed(v, 0, nil)
+			r.disks.surveyed(v, 0, nil, 0)
 			return
 		}
-		disks, hdd := r.disksOf(&loc, s)
+		disks, far, hdd := r.disksOf(&loc, s)
 		if len(disks) > 0 {
 			s.hdd.Store(hdd)
 		}
-		r.disks.surveyed(v, loc.Chunk, disks)
+		r.disks.surveyed(v, loc.Chunk, disks, far)
 	})
 	if !ok {
-		r.disks.surveyed(v, 0, nil)
+		r.disks.surveyed(v, 0, nil, 0)
 		f.Unpin()
 	}
 }
 
-// disksOf lists the disks of a chunk, as far as their chunkservers answer, and says whether a hard disk is among them.
-// The stream learns of a hard disk at once.
-func (r *Reader) disksOf(loc *wire.ChunkLoc, s *Stream) (disks []diskID, hdd bool) {
+// disksOf lists the disks of a chunk, as far as their chunkservers answer, as surveyed takes them, and says whether a
+// hard disk is among them. The stream learns of a hard disk at once.
+func (r *Reader) disksOf(loc *wire.ChunkLoc, s *Stream) (disks []diskID, far int, hdd bool) {
 	ctx, cancel := context.WithTimeout(r.ctx, surveyPatience)
 	defer cancel()
 	replies := make([]*wire.DiskOfReply, len(loc.Replicas))
@@ -201,10 +211,17 @@ func (r *Reader) disksOf(loc *wire.ChunkLoc, s *Stream) (disks []diskID, hdd boo
 		}
 	}
 	all.Wait()
-	for i, reply := range replies {
-		if reply != nil {
+	nearest := math.MaxInt
+	for d := nextDistance(loc, -1); d < math.MaxInt; d = nextDistance(loc, d) {
+		for i, reply := range replies {
+			if reply == nil || distance(loc, i) != d {
+				continue
+			}
 			disks, hdd = append(disks, diskID{loc.Replicas[i], reply.Disk}), hdd || reply.Rotational
+			if nearest = min(nearest, d); !standsIn(d, nearest) {
+				far++
+			}
 		}
 	}
-	return disks, hdd
+	return disks, far, hdd
 }

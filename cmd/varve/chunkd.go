@@ -28,7 +28,7 @@ func chunkdCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "chunkd",
 		Short: "run a chunkserver: stores chunks",
-		Long:  "Run a chunkserver, which stores chunks.\nOn SIGHUP it reads chunkd.dirs again: it opens the disks that were added, closes those that were taken out, and tries those that have failed.",
+		Long:  "Run a chunkserver, which stores chunks.\nOn SIGHUP it reads chunkd.dirs again: it opens the disks that were added, closes those that were taken out, and tries those that have failed.\nIt reads chunkd.rack and chunkd.labels again, too.",
 		Args:  cobra.NoArgs,
 	}
 	s := settings.Add(c, "chunkd")
@@ -81,6 +81,7 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error)) 
 		return err
 	}
 	defer mon.Close()
+	machine, _ := os.Hostname() // without it the server is shown by its address
 	may := daemon.KeepMemory(c.Context(), nil)
 	server, err = chunkd.Start(chunkd.Config{
 		Dirs: f.Chunkd.Dirs, Key: key, DataAddr: string(f.Chunkd.Listen), Advertise: string(f.Chunkd.Advertise),
@@ -89,7 +90,7 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error)) 
 		Lanes: min(runtime.GOMAXPROCS(0)/8, 4), Memory: func() int64 { return may() / readShare }, Metrics: set, Log: log,
 		IndexCache: func() int64 { return cmp.Or(int64(f.Chunkd.IndexCache), may()/indexShare) },
 		DiskKind:   f.Chunkd.DiskKind, StartWait: startWait, SegmentSize: uint32(f.Chunkd.SegmentSize) &^ (1<<20 - 1),
-		Host: f.Chunkd.Host,
+		Host: f.Chunkd.Host, Name: machine, Rack: f.Chunkd.Rack,
 	})
 	if err != nil {
 		return err
@@ -121,7 +122,8 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error)) 
 	return err
 }
 
-// reloadChunkd gives a chunkserver that runs with the configuration old the disks of the present one.
+// reloadChunkd gives a chunkserver that runs with the configuration old the disks, the rack and the labels of the
+// present one.
 func reloadChunkd(server *chunkd.Server, old *conf.File, load func() (*conf.File, error), log *slog.Logger) error {
 	f, err := load()
 	if err != nil {
@@ -135,10 +137,13 @@ func reloadChunkd(server *chunkd.Server, old *conf.File, load func() (*conf.File
 	}
 	before := old.Settings("chunkd")
 	for i, set := range f.Settings("chunkd") {
-		if set.Key != "dirs" && set.String() != before[i].String() {
+		if !slices.Contains([]string{"dirs", "rack", "labels"}, set.Key) && set.String() != before[i].String() {
 			log.Warn("a changed setting takes effect at the next restart", "setting", "chunkd."+set.Key)
 		}
 	}
-	log.Info("reload", "dirs", f.Chunkd.Dirs)
+	if err := server.Relabel(f.Chunkd.Rack, f.Chunkd.Labels); err != nil {
+		return err
+	}
+	log.Info("reload", "dirs", f.Chunkd.Dirs, "rack", f.Chunkd.Rack, "labels", f.Chunkd.Labels)
 	return server.Reload(f.Chunkd.Dirs)
 }

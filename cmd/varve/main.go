@@ -107,7 +107,7 @@ func root() *cobra.Command {
 	group(c, "run", up.Command(), initCommand(), masterCommand(), metaloggerCommand(), chunkdCommand(), mount.Command())
 	group(c, "ask",
 		operator.StatusCommand(), operator.TopCommand(), history.Command(), operator.MissingCommand(),
-		operator.EventsCommand(),
+		operator.EventsCommand(), operator.TopologyCommand(),
 		operator.ServerCommand(), operator.DiskCommand(), operator.EndSessionCommand(),
 		attrs.GoalCommand(), trash.Command(), attrs.TrashTimeCommand(), attrs.FlagsCommand(), quota.Command(),
 		fileinfo.Command(), fileinfo.DirCommand(), fileinfo.CheckCommand(), fileinfo.PathsCommand(),

@@ -97,6 +97,7 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 		SessionLease: time.Duration(f.Master.SessionLease), RepairDelay: time.Duration(f.Master.RepairDelay),
 		RepairPerServer: f.Master.RepairPerHost, MinCopies: f.Master.MinCopies,
 		TrashTime: time.Duration(f.Master.TrashTime), TrashTimeMax: time.Duration(f.Master.TrashTimeMax), KeepTrash: !f.Master.TrashYields,
+		TopologyFile: f.Master.Topology, ReadText: conf.ReadText,
 		HistoryBytes: historyBytes(memory.Available()),
 		UserName:     account.NewCache(account.Users).Name, GroupName: account.NewCache(account.Groups).Name,
 		Concerns: line.Concerns, Metrics: set, Log: log,

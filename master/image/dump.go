@@ -27,6 +27,9 @@ func Dump(w io.Writer, r io.Reader) error {
 	for _, i := range s.Servers() {
 		fmt.Fprintf(out, "server %s addr=%s labels=%q seen=%s\n", i.ID, i.Addr, i.Labels, stamp(i.Seen))
 	}
+	for _, r := range state.TopologyOf(s).Records() {
+		fmt.Fprintf(out, "topology server=%s disk=%016x %s=%q\n", r.Server, r.Disk, r.Kind, r.Text)
+	}
 	for _, d := range s.Disks() {
 		fmt.Fprintf(out, "disk %016x server=%s path=%q state=%s\n", d.ID, d.Server, d.Path, d.State)
 	}

@@ -90,6 +90,7 @@ func (o *ServerForget) apply(s *State, _ *Entry, r *Result) {
 		return
 	}
 	s.servers = slices.Delete(s.servers, i, i+1)
+	s.topology = s.topology.without(o.ID)
 	s.disks = slices.DeleteFunc(s.disks, func(d Disk) bool { return d.Server == o.ID })
 	s.maintained.drop(o.ID)
 	s.drains.forgetServer(o.ID)

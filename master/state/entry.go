@@ -155,6 +155,8 @@ func newOp(code OpCode) Op {
 // newClusterOp is newOp for the ops about the cluster, and for those that have files of their own.
 func newClusterOp(code OpCode) Op {
 	switch code {
+	case OpSetTopology:
+		return &SetTopology{}
 	case OpSetDisk:
 		return &SetDisk{}
 	case OpSetDrain:

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/varvefs/varve/codec"
 )
@@ -63,6 +64,8 @@ func (l *Loader) Block(section string, block []byte) error {
 		}
 		l.s.servers = append(l.s.servers, info)
 		return nil
+	case sectionTopology:
+		return l.topologyRecord(block)
 	case sectionDisks:
 		return l.disk(block)
 	case sectionDrains:
@@ -75,13 +78,16 @@ func (l *Loader) Block(section string, block []byte) error {
 	return l.records(section, block)
 }
 
+// countedSections are no tables, but the outline counts their records among those.
+var countedSections = []string{sectionDisks, sectionDrains, sectionEvents, sectionTopology}
+
 func (l *Loader) outline(block []byte) error {
 	out := &outline{}
 	if err := codec.Decode(block, out); err != nil {
 		return err
 	}
 	for _, t := range out.tables {
-		if l.tables[t.name] == nil && t.name != sectionDisks && t.name != sectionDrains && t.name != sectionEvents {
+		if l.tables[t.name] == nil && !slices.Contains(countedSections, t.name) {
 			return fmt.Errorf("table %q is unknown; it was written by a newer version of varve", t.name)
 		}
 		l.want[t.name] = t.n

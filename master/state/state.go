@@ -43,6 +43,7 @@ type State struct {
 	drains     drainList
 	maintained maintained
 	events     EventLog
+	topology   Topology
 	orphans    map[uint32][]uint64 // inode slot -> sessions that hold it, ascending
 	scratch    Result              // of the entry being applied
 	missing    map[uint32]uint64   // inode slot -> pages that are not filled in its chunks, summed up from filled

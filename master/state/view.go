@@ -197,6 +197,9 @@ func (v *View) Save(emit func(section string, block []byte) error) error {
 			o.tables = append(o.tables, tableLen{t.name, t.len()})
 		}
 	}
+	if n := s.topology.Len(); n > 0 {
+		o.tables = append(o.tables, tableLen{sectionTopology, uint32(n)})
+	}
 	if len(s.disks) > 0 {
 		o.tables = append(o.tables, tableLen{sectionDisks, uint32(len(s.disks))})
 	}
@@ -239,6 +242,9 @@ func (v *View) saveSmall(emit func(section string, block []byte) error) error {
 		if err := emit(sectionServers, codec.Append(nil, &info)); err != nil {
 			return err
 		}
+	}
+	if err := s.topology.save(emit); err != nil {
+		return err
 	}
 	for _, d := range s.disks {
 		if err := emit(sectionDisks, codec.Append(nil, &d)); err != nil {

@@ -177,7 +177,7 @@ func slowServer(t *testing.T) {
 		t.Skip(err)
 	}
 	s.check()
-	s.named("path", "a probe from mount c:/mnt/varve (10.77.3.5) to 10.77.3.2:9422 took")
+	s.named("path", "a probe from mount c:/mnt/varve (10.77.3.5) to 10.77.3.2:9422 on s1 took")
 	if err := s.net.Throttle(s.servers[0].Host, ""); err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,6 @@ type Census struct {
 	servers  *Servers
 	replicas *Replicas
 	disks    *Disks
-	locator  *locator
 }
 
 // Counting reports whether the chunks of the tree are still being loaded.
@@ -69,19 +68,11 @@ func (c *Census) onOneHost() uint64 {
 	}
 	all := c.host.State().Servers()
 	for i := range all {
-		if c.hostOf(&all[i]) != c.hostOf(&all[0]) {
+		if l := c.replicas.locator; l.siteOf(all[i].ID).host != l.siteOf(all[0].ID).host {
 			return n
 		}
 	}
 	return 0
-}
-
-// hostOf is the host of a chunkserver. Of one that has not registered with this leader only the address is known.
-func (c *Census) hostOf(known *state.ServerInfo) string {
-	if s := c.servers.byID[known.ID]; s != nil {
-		return s.host
-	}
-	return c.locator.hostAt(addressOf(known.Addr))
 }
 
 // allPresent reports whether no chunkserver and no disk is away that a writer may have written to. Only then is it
@@ -132,10 +123,11 @@ func (c *Census) Servers() []wire.ServerStatus {
 	for i, known := range all {
 		out := &list[i]
 		*out = wire.ServerStatus{
-			ID: known.ID.String(), Addr: known.Addr, Labels: known.Labels, State: "down", Chunks: copies[known.ID],
-			Disks: []wire.DiskStatus{}, Host: c.hostOf(&known),
-			Seen: c.host.Now().Sub(c.begun).Seconds(), // at least, unless it has registered with this leader
+			ID: known.ID.String(), Addr: known.Addr, State: "down", Chunks: copies[known.ID],
+			Disks: []wire.DiskStatus{},
+			Seen:  c.host.Now().Sub(c.begun).Seconds(), // at least, unless it has registered with this leader
 		}
+		c.replicas.locator.siteOf(known.ID).describe(out)
 		out.Until, out.Maintenance = maintained[known.ID]
 		if s := c.servers.byID[known.ID]; s != nil {
 			c.describe(out, s)
@@ -151,7 +143,7 @@ func (c *Census) describe(out *wire.ServerStatus, s *server) {
 		out.State = "up"
 	}
 	reg, beat := &s.reg, &s.beat
-	out.Addr, out.HTTP, out.Pid, out.Version, out.Labels = s.addr, reg.HTTP, int(reg.Pid), reg.Version, reg.Labels
+	out.Addr, out.HTTP, out.Pid, out.Version = s.addr, reg.HTTP, int(reg.Pid), reg.Version
 	out.Read, out.Written, out.Reads, out.Writes = beat.ReadBytes, beat.WriteBytes, beat.ReadOps, beat.WriteOps
 	out.Errors, out.Queue, out.Seen = beat.Errors, beat.Queue, c.host.Now().Sub(s.seen).Seconds()
 	out.Disks = make([]wire.DiskStatus, len(beat.Disks))

@@ -89,6 +89,7 @@ func (d *Decommission) serverForgotten(s state.ServerInfo) {
 	d.log.Warn("chunkserver forgotten", "server", s.ID, "addr", s.Addr)
 	delete(d.servers.byID, s.ID)
 	d.replicas.plan.Forget(s.ID)
+	d.replicas.locator.update()
 	d.disks.table.ForgetServer(s.ID)
 	d.host.Waits().Wake(wait.For(wait.ServerBack))
 	d.recovery.Retry()

@@ -11,8 +11,9 @@
 //	Servers       the chunkservers: connection, address, last heartbeat, load of the disks
 //	orders        requests to chunkservers, with their time limits
 //	Replicas      where the copies of each chunk are, and in which state
-//	locator       which chunkservers share a host
+//	locator       the host, rack and labels of each chunkserver, and how far it is from a mount
 //	Disks         the inventory of disks, and those that are away
+//	Topology      racks, labels and names of hosts in the changelog, and the commands that set them
 //	Health        chunkservers and paths that are sick but not dead
 //	Placer        the choice of chunkservers for a new chunk
 //	Replicator    copies that are made, verified and deleted in the background

@@ -80,6 +80,8 @@ type Config struct {
 	ServerWait      time.Duration
 	Beat            time.Duration
 	OrderLimit      time.Duration
+	TopologyFile    string
+	ReadText        func(name string) (string, error)
 	Log             *slog.Logger
 
 	Start  time.Time    // of the master: the origin of the times in Host.Waits

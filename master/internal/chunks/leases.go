@@ -124,7 +124,7 @@ func (l *Leases) Granted(
 		case !k.Fresh:
 			set = plan.Lease(k.ID)
 		}
-		if loc := l.replicas.location(&k, l.servers.members(mount, set), true); len(loc.Replicas) > 0 {
+		if loc := l.replicas.location(mount, &k, l.servers.members(mount, set), true); len(loc.Replicas) > 0 {
 			locs = append(locs, loc)
 		}
 		return true
@@ -157,7 +157,7 @@ func (l *Leases) Fail(session uint64, mount Conn, m *wire.LeaseFail, done func([
 			return
 		}
 		set := l.servers.members(mount, l.replicas.plan.LeaseSet(m.Chunk))
-		done([]wire.ChunkLoc{l.replicas.location(&k.ChunkSlot, set, true)}, nil)
+		done([]wire.ChunkLoc{l.replicas.location(mount, &k.ChunkSlot, set, true)}, nil)
 	})
 }
 

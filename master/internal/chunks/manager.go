@@ -21,10 +21,10 @@ type Manager struct {
 	Decommission *Decommission
 	Salvage      *Salvage
 	Census       *Census
+	Topology     *Topology
 
-	term    *term
-	locator *locator
-	absent  rollCall
+	term   *term
+	absent rollCall
 }
 
 // New makes the Manager of a master that does not lead.
@@ -36,8 +36,8 @@ func assemble(t *term, own ownAddress) *Manager {
 	servers := newServers(t, own)
 	orders := &orders{term: t, servers: servers}
 	replicas := newReplicas(t, servers)
-	locator := &locator{servers: servers, replicas: replicas}
 	disks := newDisks(t, replicas)
+	topology := newTopology(t, servers, replicas.locator, disks)
 	health := newHealth(t, servers, replicas)
 	placer := &Placer{term: t, servers: servers, plan: replicas.plan, health: health}
 	replicator := newReplicator(t, servers, orders, replicas)
@@ -47,7 +47,7 @@ func assemble(t *term, own ownAddress) *Manager {
 	clones := newClones(t, servers, orders, replicas)
 	registry := &Registry{
 		term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, health: health,
-		recovery: recovery, clones: clones, conflicts: conflicts{}, newer: map[chunk.Server]uint64{}, locator: locator,
+		recovery: recovery, clones: clones, conflicts: conflicts{}, newer: map[chunk.Server]uint64{}, topology: topology,
 	}
 	return &Manager{
 		Servers: servers, Replicas: replicas, Disks: disks, Health: health, Placer: placer, Replicator: replicator,
@@ -58,9 +58,9 @@ func assemble(t *term, own ownAddress) *Manager {
 		},
 		Decommission: &Decommission{term: t, servers: servers, replicas: replicas, disks: disks, recovery: recovery},
 		Salvage:      &Salvage{term: t, servers: servers, orders: orders, replicas: replicas, disks: disks},
-		Census:       &Census{term: t, servers: servers, replicas: replicas, disks: disks, locator: locator},
+		Census:       &Census{term: t, servers: servers, replicas: replicas, disks: disks},
+		Topology:     topology,
 		term:         t,
-		locator:      locator,
 		absent:       rollCall{term: t, servers: servers},
 	}
 }
@@ -93,7 +93,7 @@ func (m *Manager) StepDown() *Manager {
 
 // Tick does what depends on time alone. The leader calls it ten times a second.
 func (m *Manager) Tick() {
-	m.locator.tick()
+	m.Topology.tick()
 	m.absent.tick()
 	m.Health.update()
 	m.Replicator.dispatch()

@@ -21,7 +21,7 @@ type Registry struct {
 	servers  *Servers
 	orders   *orders
 	replicas *Replicas
-	locator  *locator
+	topology *Topology
 	disks    *Disks
 	health   *Health
 	recovery *Recovery
@@ -168,14 +168,14 @@ func (r *Registry) admit(q *registration) {
 	r.servers.attach(s, q.conn)
 	r.servers.learnAddress(q.conn, true)
 	s.addr = r.servers.advertised(q.conn, &s.reg)
-	r.locator.note(s)
+	r.topology.note(s)
 	r.health.connected(s)
 	if r.leads {
-		r.locator.update()
+		r.replicas.locator.update()
 		r.recordBack(s)
 		r.disks.observe(s)
 	}
-	r.log.Info("chunkserver connected", "server", s.id, "addr", s.addr, "host", s.host, "disks", len(q.Disks),
+	r.log.Info("chunkserver connected", "server", s.id, "addr", s.addr, "host", s.view().Host, "disks", len(q.Disks),
 		"to a standby", !r.leads)
 	q.done(reply, nil)
 }
@@ -255,6 +255,7 @@ func (r *Registry) Beat(c Conn, m *wire.Beat) error {
 	if err != nil {
 		return err
 	}
+	r.topology.relabel(s, m)
 	if s.beat = *m; !r.leads {
 		return nil
 	}

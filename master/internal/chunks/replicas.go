@@ -17,6 +17,7 @@ import (
 type Replicas struct {
 	*term
 	servers  *Servers
+	locator  *locator
 	plan     *placement.Placement // nil on a standby
 	counting bool                 // plan does not have all chunks of the tree yet
 	warm     bool                 // plan has all that chunkservers reported to this master as a standby
@@ -24,6 +25,7 @@ type Replicas struct {
 
 func newReplicas(t *term, servers *Servers) *Replicas {
 	r := &Replicas{term: t, servers: servers}
+	r.locator = &locator{term: t, servers: servers, replicas: r, mounts: mountSites{byConn: map[Conn]mountSite{}}}
 	if cfg := t.cfg; t.leads {
 		r.plan = placement.New(placement.Config{
 			Seed:  uint64(cfg.Start.UnixNano()),
@@ -164,7 +166,8 @@ func (r *Replicas) lostForGood(id chunk.ID) bool {
 func (r *Replicas) Locate(mount Conn, ino inode.Ino, first, count uint32) []wire.ChunkLoc {
 	var locs []wire.ChunkLoc
 	r.host.State().FileChunks(ino, first, count, func(k state.ChunkSlot) bool {
-		loc := r.location(&k, r.servers.sources(mount, r.plan.Usable(k.ID)), false)
+		loc := r.location(mount, &k, r.servers.sources(mount, r.plan.Usable(k.ID)), false)
+		nearestFirst(&loc)
 		loc.Gone = len(loc.Replicas) == 0 && r.lostForGood(k.ID)
 		locs = append(locs, loc)
 		return true
@@ -172,11 +175,11 @@ func (r *Replicas) Locate(mount Conn, ino inode.Ino, first, count uint32) []wire
 	return locs
 }
 
-// location describes a chunk, with a token to read or to write it.
-func (r *Replicas) location(k *state.ChunkSlot, where []wire.Replica, write bool) wire.ChunkLoc {
+// location describes a chunk to a mount, with a token to read or to write it.
+func (r *Replicas) location(mount Conn, k *state.ChunkSlot, where []wire.Replica, write bool) wire.ChunkLoc {
 	return wire.ChunkLoc{
 		Index: k.Index, Chunk: k.ID, Version: k.Version, Min: k.Min, Valid: k.Valid, Fresh: k.Fresh,
-		Replicas: where, Token: r.token(k.ID, k.Min, k.Version, write),
+		Replicas: where, Token: r.token(k.ID, k.Min, k.Version, write), Distances: r.locator.distances(mount, where),
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
@@ -41,9 +42,8 @@ type server struct {
 	reach    reach
 
 	// See locator.
-	named string // the host that it has named, or ""
-	at    string // its address, by addressOf
-	host  string // on a leader
+	claim claim
+	site  *site // nil on a standby
 
 	load   *wire.DiskLoad // its last report; never changed
 	loadAt time.Time
@@ -88,6 +88,8 @@ type Server struct {
 	ID          chunk.Server
 	Addr        string // at which mounts and other chunkservers are to find it
 	Host        string // its failure domain; "" on a standby
+	Name, Rack  string // of its host, or ""
+	Labels      class.Labels
 	Connected   bool
 	Reported    bool           // it has listed all its copies
 	Seen        time.Time      // of its last request
@@ -102,7 +104,10 @@ type Server struct {
 func (s *server) view() Server {
 	v := Server{
 		ID: s.id, Addr: s.addr, Connected: s.connected(), Reported: s.reported, Seen: s.seen, Beat: s.beat,
-		ClockAhead: s.ahead, Load: s.load, LoadAt: s.loadAt, Host: s.host,
+		ClockAhead: s.ahead, Load: s.load, LoadAt: s.loadAt,
+	}
+	if at := s.site; at != nil {
+		v.Host, v.Name, v.Rack, v.Labels = at.host, at.name, at.rack.name, at.labels
 	}
 	if s.connected() {
 		v.Features = s.conn.Features()

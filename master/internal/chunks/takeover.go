@@ -36,7 +36,7 @@ func (r *Registry) takeOver(standby *Servers) {
 			r.takeOverAway(s)
 		}
 	}
-	r.locator.update()
+	r.replicas.locator.update()
 	r.replicas.warmUp()
 }
 
@@ -46,7 +46,7 @@ func (r *Registry) takeOverConnected(s *server) {
 	plan, conn, listed := r.replicas.plan, s.conn, s.listed
 	s.listed = nil
 	s.addr = r.servers.advertised(conn, &s.reg) // the other voters may have been away when it registered
-	r.locator.note(s)
+	r.topology.note(s)
 	if err := plan.ServerUp(r.nanos(), s.space()); err != nil {
 		r.log.Warn("chunkserver cannot be taken over; it has to register again", "server", s.id, "addr", s.addr, "err", err)
 		conn.Close()

@@ -15,7 +15,7 @@ const maxSkew = 5 * second
 func (f *findings) clocks() {
 	for _, p := range f.Leader.Peers {
 		if p.Connected {
-			f.clock("chunkserver "+p.Addr, p.ClockAhead)
+			f.clock("chunkserver "+onHost(p.Addr, p.Name), p.ClockAhead)
 		}
 	}
 	for i := range f.Leader.Mounts {

@@ -73,6 +73,7 @@ func (f *findings) leader() {
 		f.server(&s.Servers[i], s.Servers)
 	}
 	f.addresses()
+	f.sites()
 	f.suspects()
 	f.clocks()
 	f.chunks()

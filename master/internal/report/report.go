@@ -80,12 +80,14 @@ type Leader struct {
 	OutOfReach []chunk.Server // avoided, because they are not found at their addresses
 	Conflicts  []string       // between chunkservers with the same identity or address
 	Concerns   []string       // about the virtual addresses
+	MapFile    MapFile
 }
 
 // Peer is the connection of a chunkserver.
 type Peer struct {
 	ID          chunk.Server
 	Addr        string
+	Name        string // of its host, or ""
 	Connected   bool
 	ClockAhead  int64
 	Unreachable error // why it is not reached at Addr; nil: it is

@@ -16,7 +16,7 @@ const forgetAfter = 3600 * second
 func serverDown(s *wire.ServerStatus, all []wire.ServerStatus) wire.Problem {
 	p := wire.Problem{
 		Kind: "server-down", Level: wire.LevelWarning, Server: s.ID,
-		Text: fmt.Sprintf("Chunkserver %s (%s) is not connected.", s.ID, s.Addr),
+		Text: fmt.Sprintf("Chunkserver %s (%s) is not connected.", s.ID, at(s)),
 		Remedy: "Start it again on its host (systemctl restart varve-chunkd). If it runs, its log says why it does " +
 			"not reach the master.",
 	}
@@ -49,7 +49,7 @@ func (f *findings) server(s *wire.ServerStatus, all []wire.ServerStatus) {
 		p := wire.Problem{Kind: "disk-" + d.State, Level: wire.LevelWarning, Server: s.ID, Disk: d.Path}
 		switch {
 		case d.State == "failed":
-			p.Text = fmt.Sprintf("Disk %s of chunkserver %s has failed: %s.", d.Path, s.Addr, d.Error)
+			p.Text = fmt.Sprintf("Disk %s of chunkserver %s has failed: %s.", d.Path, at(s), d.Error)
 			p.Remedy = fmt.Sprintf("Its chunks are copied from other disks. If it was only not mounted, mount it on "+
 				"that host: it is taken back within seconds. After an error that will not come again, reload the "+
 				"chunkserver (systemctl reload varve-chunkd). Else put a new disk in its place and say so there: "+
@@ -62,20 +62,20 @@ func (f *findings) server(s *wire.ServerStatus, all []wire.ServerStatus) {
 			p.Command = "varve disk forget " + d.ID
 		case d.State == "slow":
 			p.Text = fmt.Sprintf("Disk %s of chunkserver %s is slow: %s. Nothing new is placed on it.", d.Path,
-				s.Addr, d.Error)
+				at(s), d.Error)
 			p.Remedy = "Look at the disk on its host (smartctl, the kernel's log). It is used as before when it has " +
 				"been quick for half a minute; if this comes again, replace it."
 		case d.State == "ok" && d.ScrubBehind > 0:
 			p.Kind = "disk-scrub-late"
 			p.Text = fmt.Sprintf("Disk %s of chunkserver %s is not checked as often as it should be: its scrubber is "+
-				"%.1f hours late.", d.Path, s.Addr, d.ScrubBehind/3600)
+				"%.1f hours late.", d.Path, at(s), d.ScrubBehind/3600)
 			p.Remedy = "If the chunkserver was down for long, it catches up by itself. Else set a longer " +
 				"chunkd.scrub there, or take load off the disk."
 		case d.State == "full" && d.Error != "":
-			p.Text = fmt.Sprintf("Disk %s of chunkserver %s is full: %s.", d.Path, s.Addr, d.Error)
+			p.Text = fmt.Sprintf("Disk %s of chunkserver %s is full: %s.", d.Path, at(s), d.Error)
 			p.Remedy = "Free space on the file system that has the directory, or add a disk."
 		case d.State == "full":
-			p.Text = fmt.Sprintf("Disk %s of chunkserver %s is full.", d.Path, s.Addr)
+			p.Text = fmt.Sprintf("Disk %s of chunkserver %s is full.", d.Path, at(s))
 			p.Remedy = "Add a disk or a chunkserver, or remove files. What was removed before may be in the trash: " +
 				"the command lists that, and 'varve trash purge' gives it up."
 			p.Command = "varve trash list varve:/"
@@ -92,7 +92,7 @@ func (f *findings) maintenance(s *wire.ServerStatus) {
 	if s.Until != 0 {
 		until = "until " + f.Format.Time(s.Until)
 	}
-	text := fmt.Sprintf("Chunkserver %s (%s) is in maintenance %s.", s.ID, s.Addr, until)
+	text := fmt.Sprintf("Chunkserver %s (%s) is in maintenance %s.", s.ID, at(s), until)
 	if s.State == "down" {
 		text += " It is away; what it has is not copied as long as there is another copy."
 	}
@@ -105,7 +105,7 @@ func (f *findings) maintenance(s *wire.ServerStatus) {
 
 // missingDisk names a disk that its chunkserver no longer reports.
 func missingDisk(s *wire.ServerStatus, d *wire.DiskStatus) (text, remedy string) {
-	text = fmt.Sprintf("Disk %s (%s) of chunkserver %s is missing: ", d.Path, d.ID, s.Addr)
+	text = fmt.Sprintf("Disk %s (%s) of chunkserver %s is missing: ", d.Path, d.ID, at(s))
 	const forget = " If it is gone for good, forget it; that is refused while it may have the only copy of a chunk."
 	replaced := func(o wire.DiskStatus) bool { return o.Path == d.Path && o.State != wire.DiskMissing }
 	if slices.ContainsFunc(s.Disks, replaced) {
@@ -123,9 +123,9 @@ func (f *findings) addresses() {
 	for _, c := range l.Peers {
 		named := slices.ContainsFunc(l.Suspects.Starved, func(f wire.Fault) bool { return f.Server == c.ID })
 		if c.Connected && c.Unreachable != nil && !named {
-			text := fmt.Sprintf("Chunkserver %v is connected, but others do not reach it at %s: %v. Let it listen "+
+			text := fmt.Sprintf("Chunkserver %s is connected, but others do not reach it at %s: %v. Let it listen "+
 				"there (chunkd.listen) and open the port in the firewall, or set chunkd.advertise to an address at "+
-				"which all hosts reach it.", c.ID, c.Addr, c.Unreachable)
+				"which all hosts reach it.", onHost(c.ID.String(), c.Name), c.Addr, c.Unreachable)
 			f.add(wire.Problem{
 				Kind: "server-unreachable", Level: wire.LevelWarning, Server: c.ID.String(), Text: text,
 				Remedy: "Mounts read what only it has in vain. Change chunkd.listen or chunkd.advertise in its " +

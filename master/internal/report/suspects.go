@@ -75,7 +75,7 @@ func (l *Leader) peer(id chunk.Server) *Peer {
 
 func (n partyNames) addr(id chunk.Server) string {
 	if s := n.peer(id); s != nil {
-		return s.Addr
+		return onHost(s.Addr, s.Name)
 	} else if id == 0 {
 		return "the master"
 	}

@@ -25,7 +25,7 @@ func Command() *cobra.Command {
 	c := &cobra.Command{
 		Use: "history [SERVER[/DISK]]", Short: "show figures of the past: of the cluster, a chunkserver or a disk", Args: cobra.MaximumNArgs(1),
 		Long: "Show figures of the past: of the cluster, of a chunkserver, or of one of its disks. The masters keep them: an hour by the second, a day by the\n" +
-			"minute, a month by the half hour and two years by the day. SERVER is an identity or address, and DISK a path, as 'varve status' lists them.\n" +
+			"minute, a month by the half hour and two years by the day. SERVER is a host name, an address or an identity, and DISK a path, as 'varve status' lists them.\n" +
 			"The table shows the newest, smallest, mean and greatest value of each figure, and its course.",
 		Example: "  varve history --span day\n  varve history 192.0.2.7:9422/srv/disk1 --span month --csv > disk1.csv",
 	}

@@ -174,7 +174,7 @@ func (v *view) serversJSON(_ *options, out jsonObject) error {
 		s := &v.st.Servers[i]
 		host, port := addressParts(s.Addr)
 		o := jsonObject{
-			"connected": s.State == "up", "hostname": hostname(s.Host, s.Addr), "ip": host, "port": whole(port), "csid": s.ID, "errors": s.Errors, "gracetime": 0, "load": s.Queue, "queue": s.Queue,
+			"connected": s.State == "up", "hostname": hostname(cmp.Or(s.Name, s.Host), s.Addr), "ip": host, "port": whole(port), "csid": s.ID, "errors": s.Errors, "gracetime": 0, "load": s.Queue, "queue": s.Queue,
 			"labels": strings.FieldsFunc(s.Labels, func(r rune) bool { return r == ',' || r == ' ' }), "labels_str": s.Labels, "maintenance_mode": maintenanceText(s.Maintenance).shown,
 			"maintenance_mode_timeout": nil, "hdd_regular_chunks": s.Chunks, "hdd_removal_chunks": 0, "hdd_removal_used_percent": 0.0, "hdd_removal_stat": "-",
 		}
@@ -218,8 +218,8 @@ func (v *view) disksJSON(_ *options, out jsonObject) error {
 			d := &s.Disks[k]
 			state := cmp.Or(diskStates[d.State], "ok")
 			o := jsonObject{
-				"hostname": hostname(s.Host, s.Addr), "ip": host, "port": whole(port), "path": d.Path, "ip_path": net.JoinHostPort(host, port) + ":" + d.Path,
-				"hostname_path": hostname(s.Host, s.Addr) + ":" + port + ":" + d.Path, "chunks": d.Chunks, "status": []string{state}, "status_str": state,
+				"hostname": hostname(cmp.Or(s.Name, s.Host), s.Addr), "ip": host, "port": whole(port), "path": d.Path, "ip_path": net.JoinHostPort(host, port) + ":" + d.Path,
+				"hostname_path": hostname(cmp.Or(s.Name, s.Host), s.Addr) + ":" + port + ":" + d.Path, "chunks": d.Chunks, "status": []string{state}, "status_str": state,
 				"last_error_time": d.LastError / 1e9, "last_error_time_str": "no errors", "used_percent": 100 * float64(d.Used) / float64(max(d.Total, 1)),
 			}
 			if d.LastError > 0 {

@@ -40,6 +40,7 @@ type invocation struct {
 	orders     []string // of -C
 	plain      bool
 	json       bool
+	numeric    bool
 	separator  string
 	frame      int
 	charts     chartOptions
@@ -136,7 +137,7 @@ func (c *invocation) flags(cmd *cobra.Command) {
 	f.BoolVarP(&c.plain, "plain", "p", false, "plain text on a terminal, too")
 	value("separator", "s", "between fields of plain text", func(s string) error { c.plain, c.separator = true, s; return nil })
 	f.BoolVarP(&c.json, "json", "j", false, "print JSON, with the keys of MooseFS 4")
-	f.BoolP("numeric", "n", false, "addresses as numbers, which they always are")
+	f.BoolVarP(&c.numeric, "numeric", "n", false, "chunkservers by address on a terminal, too")
 	f.IntVarP(&c.frame, "frame", "f", 0, "frames on a terminal: 0 plain, 1 thick, 2 thin, 3 double")
 	f.BoolP("colors-256", "2", false, "without effect")
 	f.BoolP("colors-8", "8", false, "without effect")
@@ -225,6 +226,8 @@ type view struct {
 	from   source
 	st     *wire.Status
 	charts *chartOptions
+
+	numeric bool // no names of hosts
 }
 
 // run carries out orders and prints what was asked for.
@@ -245,7 +248,7 @@ func (c *invocation) run(ctx context.Context, out io.Writer, from source) error 
 	if !slices.ContainsFunc(st.Masters, func(m wire.MasterStatus) bool { return m.Role == "leader" && !m.Down }) {
 		errs = append(errs, errors.New("no master leads; what is shown may be old"))
 	}
-	v := &view{ctx: ctx, from: from, st: st, charts: &c.charts}
+	v := &view{ctx: ctx, from: from, st: st, charts: &c.charts, numeric: c.numeric}
 	if c.json {
 		errs = append(errs, c.printJSON(out, v))
 		return errors.Join(errs...)

@@ -16,6 +16,15 @@ func maintenanceText(on bool) cell {
 	return cell{"maintenance_off", "off"}
 }
 
+// hostCell begins with the IP address of a chunkserver, which a terminal shows as the name of its host.
+func (v *view) hostCell(s *wire.ServerStatus, ip, rest string) cell {
+	c := cells(ip + rest)[0]
+	if s.Name != "" && !v.numeric {
+		c.shown = s.Name + rest
+	}
+	return c
+}
+
 func (v *view) servers(*options) ([]table, error) {
 	up := table{
 		title: "chunk servers",
@@ -30,10 +39,10 @@ func (v *view) servers(*options) ([]table, error) {
 		s := &v.st.Servers[i]
 		host, port := addressParts(s.Addr)
 		if s.State != "up" {
-			down.add(host, port, s.ID, maintenanceText(s.Maintenance))
+			down.add(v.hostCell(s, host, ""), port, s.ID, maintenanceText(s.Maintenance))
 			continue
 		}
-		up.add(host, port, s.ID, cmp.Or(s.Labels, "-"), cmp.Or(s.Version, "-"), s.Queue, maintenanceText(s.Maintenance),
+		up.add(v.hostCell(s, host, ""), port, s.ID, cmp.Or(s.Labels, "-"), cmp.Or(s.Version, "-"), s.Queue, maintenanceText(s.Maintenance),
 			s.Chunks, sizeCell(s.Used), sizeCell(s.Total), "-", 0, 0, 0)
 	}
 	if len(down.rows) == 0 {
@@ -115,7 +124,7 @@ func (v *view) disks(o *options) ([]table, error) {
 			if d.LastError > 0 {
 				failed = time.Unix(0, d.LastError).Format("2006-01-02 15:04")
 			}
-			t.add(host+":"+port+":"+d.Path, d.Chunks, failed, cmp.Or(diskStates[d.State], "ok"),
+			t.add(v.hostCell(s, host, ":"+port+":"+d.Path), d.Chunks, failed, cmp.Or(diskStates[d.State], "ok"),
 				sizeCell(f.readRate), sizeCell(f.writeRate), micros(read), micros(write), micros(sync), w.Reads, w.Writes, w.Syncs, sizeCell(d.Used), sizeCell(d.Total))
 		}
 	}

@@ -11,20 +11,20 @@ import (
 
 // ServerCommand is 'varve server'.
 func ServerCommand() *cobra.Command {
-	c := &cobra.Command{Use: "server", Short: "orders about chunkservers"}
-	c.AddCommand(forgetCommand(), maintenanceCommand())
+	c := &cobra.Command{Use: "server", Short: "list chunkservers, and give orders about them"}
+	c.AddCommand(forgetCommand(), maintenanceCommand(), serverListCommand(), serverRackCommand(), serverLabelCommand())
 	return c
 }
 
 func forgetCommand() *cobra.Command {
 	var force bool
 	c := &cobra.Command{
-		Use:   "forget ID|HOST:PORT",
+		Use:   "forget SERVER",
 		Short: "forget a chunkserver that will not come back",
 		Long: "Forget a chunkserver that will not come back: it is no longer reported as missing, and nobody waits for it.\n" +
 			"It must not be connected. It is refused while the server may have the only copies of chunks. A forgotten server\n" +
-			"that is started again is taken in, with what it has.",
-		Example: "  varve server forget 192.0.2.7:9422",
+			"that is started again is taken in, with what it has.\n" + serverNames,
+		Example: "  varve server forget store7",
 		Args:    cobra.ExactArgs(1),
 	}
 	c.Flags().BoolVar(&force, "force", false, "forget it even when it may have the only copies of chunks")
@@ -50,11 +50,12 @@ func forgetCommand() *cobra.Command {
 
 func maintenanceCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "maintenance on|off ID|HOST:PORT",
+		Use:   "maintenance on|off SERVER",
 		Short: "say that a chunkserver will be away for a while and come back",
 		Long: "Say that a chunkserver will be away for a while and come back. What it has is not copied meanwhile, as long as there is another copy,\n" +
-			"and 'varve status' does not count it as a problem. What is written while it is away has fewer copies until it is back.",
-		Example:   "  varve server maintenance on 192.0.2.7:9422 --for 2h",
+			"and 'varve status' does not count it as a problem. What is written while it is away has fewer copies until it is back.\n" +
+			serverNames,
+		Example:   "  varve server maintenance on store7 --for 2h",
 		Args:      cobra.ExactArgs(2),
 		ValidArgs: []string{"on", "off"},
 	}

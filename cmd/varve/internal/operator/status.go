@@ -1,5 +1,6 @@
 // Package operator implements the commands with which an operator watches and steers a running cluster: 'varve status',
-// 'top', 'missing', 'server', 'disk', 'endsession', and the changes of leader and voters below 'varve master'.
+// 'top', 'missing', 'server', 'disk', 'topology', 'endsession', and the changes of leader and voters below
+// 'varve master'.
 package operator
 
 import (
@@ -219,18 +220,34 @@ func printMasters(out io.Writer, st *wire.Status) {
 // printServers shows the chunkservers, and then all disks.
 func printServers(out io.Writer, st *wire.Status) {
 	w := output.Table(out)
-	fmt.Fprintln(w, "\nSERVER\tADDRESS\tSTATE\tPID\tCHUNKS\tUSED\tFREE\tREAD/s\tWRITE/s\tERRORS\tVERSION\tHOST")
-	for _, s := range st.Servers {
-		if s.Maintenance {
-			s.State += " (maintenance)"
-		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\t%d\t%s\t%s\n", s.ID, s.Addr, s.State, s.Pid, s.Chunks,
+	head := "\nSERVER\tADDRESS\tSTATE\tPID\tCHUNKS\tUSED\tFREE\tREAD/s\tWRITE/s\tERRORS\tVERSION\tHOST"
+	placed := slices.ContainsFunc(st.Servers, func(s wire.ServerStatus) bool { return s.Rack+s.Labels != "" })
+	if placed {
+		head += "\tRACK\tLABELS"
+	}
+	fmt.Fprintln(w, head)
+	for i := range st.Servers {
+		s := &st.Servers[i]
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\t%d\t%s\t%s", s.ID, s.Addr, serverState(s), s.Pid, s.Chunks,
 			units.Bytes(s.Used), units.Bytes(s.Free), units.Bytes(s.Read), units.Bytes(s.Written), s.Errors,
-			output.Printable(cmp.Or(s.Version, "-")), output.Printable(cmp.Or(s.Host, "-")))
+			orNone(s.Version), orNone(hostOf(s)))
+		if placed {
+			fmt.Fprintf(w, "\t%s\t%s", orNone(s.Rack), orNone(s.Labels))
+		}
+		fmt.Fprintln(w)
 	}
 	_ = w.Flush()
 	fmt.Fprintln(out)
 	_ = printDisks(out, st) // as for the other tables: a reader that has gone needs no word
+}
+
+// serverState is the state of a chunkserver, with what an operator has ordered.
+func serverState(s *wire.ServerStatus) string {
+	state := s.State
+	if s.Maintenance {
+		state += " (maintenance)"
+	}
+	return state
 }
 
 // scrubText says how far a disk has been checked.

@@ -238,7 +238,23 @@ func (s *topScreen) draw(p picture) string {
 	if s.view.told && p.top.Seconds == 0 {
 		return b.String() + "The mounts are asked; those that are used answer within seconds.\n"
 	}
-	return b.String() + s.table(p.top)
+	return b.String() + s.table(byHostName(*p.top, st))
+}
+
+// byHostName calls the chunkservers of a ranking by the names of their hosts.
+func byHostName(top wire.Top, st *wire.Status) *wire.Top {
+	names := map[string]string{}
+	for i := range st.Servers {
+		if s := &st.Servers[i]; s.State == "up" {
+			names[s.Addr] = s.Where()
+		}
+	}
+	top.Servers = slices.Clone(top.Servers)
+	for i := range top.Servers {
+		e := &top.Servers[i]
+		e.Name = cmp.Or(names[e.Name], e.Name)
+	}
+	return &top
 }
 
 // menu names the keys; what was chosen is in capitals.

@@ -1,0 +1,89 @@
+package reader
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/client/servers"
+	"github.com/varvefs/varve/wire"
+)
+
+// atDistances is a reader and a file with a replica on a hard disk at each of some distances.
+func atDistances(t *testing.T, distances ...uint8) (*Reader, *testFile, []*testServer) {
+	data := random(3 * blockSize)
+	var at []*testServer
+	for range distances {
+		s := startServer(t, data)
+		s.hdd.Store(true)
+		at = append(at, s)
+	}
+	r, f := newTestReader(t, func(c *Config) { c.NoShort = true }, at...)
+	f.loc.Distances = distances
+	return r, f, at
+}
+
+func TestRankByDistance(t *testing.T) {
+	r, f, _ := atDistances(t, 3, 1, 2, 1)
+	server := func(i int) *servers.Server { return r.cfg.Servers.Get(f.loc.Replicas[i]) }
+	want := func(what string, orders ...[]int) {
+		t.Helper()
+		var got [][]int
+		for part := range uint32(8) {
+			var order []int
+			for _, v := range r.rank(&f.loc, part) {
+				order = append(order, slices.IndexFunc(f.loc.Replicas, func(at wire.Replica) bool { return at.Addr == v.Addr() }))
+			}
+			got = append(got, order)
+		}
+		slices.SortFunc(got, slices.Compare)
+		if got = slices.CompactFunc(got, slices.Equal); !slices.EqualFunc(got, orders, slices.Equal) {
+			t.Errorf("%s: orders %v, want %v", what, got, orders)
+		}
+	}
+	want("two in the rack share the parts", []int{1, 3, 2, 0}, []int{3, 1, 2, 0})
+	f.loc.Distances[3] = 0
+	want("one on this host", []int{3, 1, 2, 0})
+	server(3).Begin(100 * blockSize)
+	want("that one is busy", []int{1, 3, 2, 0})
+	server(1).Begin(100 * blockSize)
+	want("the whole rack is busy", []int{3, 1, 2, 0})
+}
+
+func TestFarReplicaOnlyInNeed(t *testing.T) {
+	for id := range chunk.ID(4) {
+		r, f, at := atDistances(t, 2, 1)
+		f.loc.Chunk = id * neighbours
+		for part := range uint32(3) {
+			if first := r.rankRun(&f.loc, part*runShort)[0]; first.Addr() != f.loc.Replicas[1].Addr {
+				t.Fatalf("run %d of chunk %v is read from the far replica", part, f.loc.Chunk)
+			}
+		}
+		at[1].damaged.Store(true)
+		same(t, r.read(t, f, 100, 1000), at[0].data[100:1100])
+	}
+}
+
+// TestFarDiskOnlyInNeed: a stream uses all disks in its rack, and one in another rack when those are too slow.
+func TestFarDiskOnlyInNeed(t *testing.T) {
+	r, f, _ := atDistances(t, 2, 1, 0)
+	disks, far, _ := r.disksOf(&f.loc, new(Stream))
+	var started []chunk.Server
+	s := scheduler{now: func() int64 { return 1 }, disks: map[diskID]*diskQueue{}}
+	s.start = func(u *run) { started = append(started, u.disk.at.Server) }
+	v := &survey{}
+	s.surveyed(v, 1, disks, far)
+	add := func(want ...chunk.Server) {
+		t.Helper()
+		s.add([]*run{{survey: v, blocks: slices.Repeat([]*block{{}}, 8)}})
+		if !slices.Equal(started, want) {
+			t.Fatalf("runs on the chunkservers %v, want %v", started, want)
+		}
+	}
+	add(3)
+	add(3, 2)
+	add(3, 2)
+	v.disks[0].overtaken.Store(1)
+	v.disks[1].overtaken.Store(1)
+	add(3, 2, 1)
+}
