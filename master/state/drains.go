@@ -38,7 +38,7 @@ func compareDrains(a, b Drain) int {
 }
 
 // OpSetDrain is the code of SetDrain.
-const OpSetDrain OpCode = 140
+const OpSetDrain OpCode = 160
 
 // SetDrain adds the record of a drain, replaces it, or with Cancel removes it. That of an unknown chunkserver is
 // NotFound, and so is the cancellation of a drain that has no record.

@@ -52,7 +52,7 @@ func TestDrainFormat(t *testing.T) {
 	op := &SetDrain{Drain{1, 0xab, "me", true, 2, 3, 4}, false}
 	const want = "0100000000000000" + "ab00000000000000" + "020000006d65" + "01" + "0200000000000000" +
 		"0300000000000000" + "0400000000000000" + "00"
-	if got := hex.EncodeToString(codec.Append(nil, op)); op.Code() != 140 || got != want {
+	if got := hex.EncodeToString(codec.Append(nil, op)); op.Code() != 160 || got != want {
 		t.Errorf("code %d, bytes %s", op.Code(), got)
 	}
 	if got := op.String(); got != "DRAIN(0000000000000001,00000000000000ab,m,me,2,3,4)" {
