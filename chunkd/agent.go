@@ -48,6 +48,7 @@ type news struct {
 	changes  replica.Changes
 	lost     []chunk.ID // copies that went with their disk
 	replaced []chunk.ID // copies that were removed for a better one on another disk
+	moved    []chunk.ID // copies that go, or have gone, to another disk
 	arrived  []*disk    // disks whose copies are to be listed
 	damaged  []chunk.ID
 }
@@ -74,6 +75,14 @@ func (a *agent) take() news {
 	n := a.news
 	a.news = news{}
 	return n
+}
+
+// takeMoved takes only the copies that have moved out of the news.
+func (a *agent) takeMoved() (ids []chunk.ID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	ids, a.news.moved = a.news.moved, nil
+	return ids
 }
 
 func (a *agent) set(listen, live bool) {

@@ -31,7 +31,7 @@ func TestCloneOrder(t *testing.T) {
 	must(t, m.order(s, order, nil))
 	eventually(t, "the clone is reported", func() bool {
 		k, ok := m.reported(s, 6)
-		return ok && k == wire.Copy{Chunk: 6, Version: 1, Length: 300000}
+		return ok && k == wire.Copy{Chunk: 6, Version: 1, Length: 300000, Disk: diskIDs(s)[0]}
 	})
 	u.want(6, 1, 0, model)
 	u.lies(6, model, 1)

@@ -13,7 +13,7 @@ import (
 
 // Config is what a chunkserver is told at start.
 type Config struct {
-	Dirs      []string // directories, made if missing, or block devices: one for each disk
+	Dirs      []string // directories, made if missing, or block devices: one for each disk; with marks and labels
 	Key       []byte   // of the cluster
 	DataAddr  string   // listen here for data, host:port
 	Advertise string   // where clients reach it; empty: as the master's connection and DataAddr say
@@ -39,6 +39,9 @@ type Config struct {
 	// IndexCache is the bytes that all stores together may cache of their indexes at a time, see segment.Config; nil:
 	// each has its default.
 	IndexCache func() int64
+
+	// Rebalance is the percentage of their time for which disks move chunks to even out; 0: they do not.
+	Rebalance int
 
 	// For tests and for small machines; 0 means the default.
 	SegmentSize       uint32        // bytes, see segment.Config
@@ -81,9 +84,6 @@ func checkHost(name string) error {
 }
 
 func (c Config) withDefaults() (Config, error) {
-	if err := checkDirs(c.Dirs); err != nil {
-		return c, err
-	}
 	if err := checkHost(c.Host); err != nil {
 		return c, err
 	}
@@ -99,7 +99,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Metrics == nil {
 		c.Metrics = metrics.NewSet()
 	}
-	c.Lanes = max(c.Lanes, 1)
+	c.Lanes, c.Rebalance = max(c.Lanes, 1), min(c.Rebalance, 100)
 	if c.Backend == "" {
 		c.Backend = "auto"
 	}
@@ -113,14 +113,6 @@ func (c Config) withDefaults() (Config, error) {
 	def(&c.DialTimeout, 2*time.Second)
 	def(&c.StopTimeout, 3*time.Second)
 	return c, nil
-}
-
-// checkDirs refuses what is no list of disks.
-func checkDirs(dirs []string) error {
-	if len(dirs) == 0 {
-		return errors.New("no directory to store chunks in")
-	}
-	return nil
 }
 
 // diskBuffers is the memory for each of so many hard disks, see segment.Config.Buffers. All of them together get twice

@@ -35,6 +35,7 @@ type disk struct {
 	syncs     lane
 	notes     notes
 	timing    diskProbe
+	admission admission
 
 	owner owner
 
@@ -118,7 +119,7 @@ func (d *disk) copies(yield func(wire.Copy) bool) {
 			d.notes.met(id &^ replica.NoteBit)
 			return true
 		}
-		return yield(replica.Info(info).Copy(id))
+		return yield(replica.Info(info).Copy(id, d.id))
 	})
 }
 
@@ -164,6 +165,8 @@ func (d *disk) probe() {
 // state is what the master and the status page are told.
 func (d *disk) state() wire.Disk {
 	w := wire.Disk{Path: d.path, ID: d.id, Backend: d.backend, Damaged: d.bad.Load()}
+	r := d.admission.get()
+	w.Labels, w.Marked, w.Pinned, w.Draining = r.labels.String(), r.drain, r.pinned, d.admission.closed()
 	if why := d.failure.Load(); why != nil {
 		text := *why
 		if refused := d.refused.Load(); refused != nil && *refused != text {

@@ -11,6 +11,8 @@
 //
 //   - shelf: the disks; which one has a chunk, what happens when one fails, is slow, or comes back.
 //     Its placer draws the disk for a new chunk.
+//     Its roles say which disks drain, and what labels each has.
+//   - transfer: copies chunks from one disk to another, for a master's order or for the rebalancer.
 //   - intake: disks on their way to serving, at the start, after a reload, or when they are put back.
 //   - fence: the locks around the fencing of package replica, and the persisted epoch.
 //   - Server.serve: requests of mounts and of other chunkservers. A write is handed to

@@ -1,19 +1,19 @@
 package chunkd
 
 import (
+	"context"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/internal/replica"
 )
 
 // A disk that was away, or was another server's, may have chunks that the other disks have, too. The masters know of one
 // copy for each server, so only one stays: that of the highest version, else the one that has served so far, unless
-// reading it finds damage. Whether it is recent enough is for the masters to say.
+// reading it finds damage, or that it lacks writes of the other (replica.Supersedes). Whether it is recent enough is
+// for the masters to say. A crash in the middle of a move between two disks leaves duplicates, too.
 
 const (
 	duplicateBatch = 1024                  // chunks that are removed together
@@ -50,7 +50,7 @@ func (s *Server) removeDuplicatesOf(d *disk) {
 		if s.ctx.Err() != nil {
 			return
 		}
-		if seen != nil && !seen.add(k.Chunk) || len(s.duplicates(k.Chunk)) == 0 {
+		if seen != nil && !seen.add(k.Chunk) || len(s.duplicates(k.Chunk, nil)) == 0 {
 			continue
 		}
 		if batch = append(batch, k.Chunk); len(batch) == duplicateBatch {
@@ -75,25 +75,31 @@ type duplicate struct {
 	disk   *disk
 	served bool // it is the one that was found so far
 	equal  bool // it has the version of that one
+	ahead  bool // and it supersedes that one, if their bytes differ
 }
 
-// duplicates lists the copies of a chunk but for the one that stays.
-func (s *Server) duplicates(id chunk.ID) (list []duplicate) {
+// duplicates lists the copies of a chunk but for the one that stays. differs is a disk whose copy has other bytes
+// than the one that has served so far, or nil.
+func (s *Server) duplicates(id chunk.ID, differs *disk) (list []duplicate) {
 	var best duplicate
-	var version chunk.Version
+	var kept replica.Info
 	for _, d := range s.shelf.lookup.Load().disks {
 		if !d.ok() {
 			continue
 		}
-		switch info, ok := d.store.Stat(id); {
+		stat, ok := d.store.Stat(id)
+		info := replica.Info(stat)
+		equal := best.served && info.Version == kept.Version
+		ahead := equal && replica.Supersedes(info, kept)
+		switch {
 		case !ok:
 		case best.disk == nil:
-			best, version = duplicate{disk: d, served: true}, info.Version
-		case info.Version > version || info.Version == version && best.served && s.isBroken(id):
+			best, kept = duplicate{disk: d, served: true}, info
+		case info.Version > kept.Version || equal && s.isBroken(id) || ahead && d == differs:
 			list = append(list, best)
-			best, version = duplicate{disk: d}, info.Version
+			best, kept = duplicate{disk: d}, info
 		default:
-			list = append(list, duplicate{disk: d, equal: best.served && info.Version == version})
+			list = append(list, duplicate{disk: d, equal: equal, ahead: ahead})
 		}
 	}
 	return list
@@ -107,41 +113,58 @@ func (s *Server) isBroken(id chunk.ID) bool {
 }
 
 // verifyServed reads the copies that would stay in the place of an equal one. Those that are damaged are known as such
-// afterwards: the other may be the last good one of the cluster.
-func (s *Server) verifyServed(ids []chunk.ID) {
-	var next atomic.Int64
-	var readers sync.WaitGroup
-	for range min(duplicateReads, len(ids)) {
-		readers.Go(func() {
-			for i := next.Add(1) - 1; i < int64(len(ids)); i = next.Add(1) - 1 {
-				if slices.ContainsFunc(s.duplicates(ids[i]), func(k duplicate) bool { return k.equal }) {
-					s.verify(ids[i])
-				}
-			}
-		})
-	}
-	readers.Wait()
-}
-
-// verify reads the copy of a chunk. One that gets another version meanwhile stays for that reason.
-func (s *Server) verify(id chunk.ID) {
-	d, info, err := s.shelf.find(id)
-	if err != nil {
-		return
-	}
-	buf := engine.Alloc(int(min(copyBlock, info.Length)))
-	defer engine.Free(buf)
-	for off := uint32(0); off < info.Length && s.ctx.Err() == nil; off += copyBlock {
-		if _, err := d.store.Read(id, info.Version, info.Version, off, buf[:min(copyBlock, info.Length-off)], nil); err != nil {
-			s.readFailed(d, id, err)
-			return
+// afterwards: the other may be the last good one of the cluster. It returns the disks of the others that have taken
+// more writes and have other bytes.
+func (s *Server) verifyServed(ids []chunk.ID) map[chunk.ID]*disk {
+	found := make([]*disk, len(ids))
+	concurrently(len(ids), duplicateReads, func(i int) { found[i] = s.verify(ids[i]) })
+	differs := map[chunk.ID]*disk{}
+	for i, d := range found {
+		if d != nil {
+			differs[ids[i]] = d
 		}
 	}
+	return differs
+}
+
+// verify is verifyServed for one chunk. A copy that gets another version meanwhile stays for that reason.
+func (s *Server) verify(id chunk.ID) (differs *disk) {
+	list := s.duplicates(id, nil)
+	d, _, err := s.shelf.find(id)
+	if err != nil || !slices.ContainsFunc(list, func(k duplicate) bool { return k.equal }) {
+		return nil
+	}
+	served, err := d.checksums(s.ctx, id)
+	if err != nil {
+		s.readFailed(d, id, err)
+		return nil
+	}
+	for _, k := range list {
+		if !k.ahead {
+			continue
+		}
+		if sums, err := k.disk.checksums(s.ctx, id); k.disk.check(err) == nil && !slices.Equal(sums, served) {
+			return k.disk
+		}
+	}
+	return nil
+}
+
+// checksums reads a chunk whole.
+func (d *disk) checksums(ctx context.Context, id chunk.ID) ([]uint32, error) {
+	info, _ := d.store.Stat(id)
+	return checksums(ctx, info.Length, func(off uint32, p []byte) error {
+		_, err := d.store.Read(id, info.Version, info.Version, off, p, nil)
+		return err
+	})
 }
 
 // removeDuplicates leaves one copy of each chunk, and returns how many it has removed.
 func (s *Server) removeDuplicates(ids []chunk.ID) (removed int) {
-	s.verifyServed(ids)
+	if len(ids) == 0 {
+		return 0
+	}
+	differs := s.verifyServed(ids)
 	for len(ids) > 0 && s.ctx.Err() == nil {
 		var begun, busy, replaced []chunk.ID
 		byDisk := make(map[*disk][]chunk.ID)
@@ -151,7 +174,7 @@ func (s *Server) removeDuplicates(ids []chunk.ID) (removed int) {
 				continue
 			}
 			begun = append(begun, id)
-			list := s.duplicates(id)
+			list := s.duplicates(id, differs[id])
 			for _, k := range list {
 				byDisk[k.disk] = append(byDisk[k.disk], id, replica.NoteOf(id))
 				k.disk.notes.forget(id)

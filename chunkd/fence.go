@@ -23,7 +23,7 @@ type fence struct {
 // the store has it, and not mu: the store may wait for a disk that hangs.
 type shard struct {
 	mu    sync.Mutex
-	held  []chunk.ID // by writes
+	held  []chunk.ID // by writes, and by moves between disks
 	freed sync.Cond  // one of them is no longer
 	rules replica.Fence
 }
@@ -93,9 +93,14 @@ func (s *shard) lock(id chunk.ID) {
 
 // hold keeps orders and other writes from a chunk until release, if a write at version v may go on.
 func (s *shard) hold(id chunk.ID, v chunk.Version) error {
+	return s.holdIf(id, func(f *replica.Fence) error { return f.Writable(id, v) })
+}
+
+// holdIf keeps orders and writes from a chunk until release, if check agrees.
+func (s *shard) holdIf(id chunk.ID, check func(*replica.Fence) error) error {
 	s.lock(id)
 	defer s.mu.Unlock()
-	err := s.rules.Writable(id, v)
+	err := check(&s.rules)
 	if err == nil {
 		s.held = append(s.held, id)
 	}

@@ -69,15 +69,20 @@ func (f *fetcher) failed(id chunk.ID, r wire.Replica, err error) error {
 		f.logged = true
 		f.s.log.Warn("copying from a server failed", "chunk", id, "server", r.Server, "addr", r.Addr, "err", err)
 	}
-	if status.CodeOf(err) == status.DiskFailed { // it is not the disk here that is to be taken out of service
-		err = status.Errorf(status.NoChunk, "%v", err)
-	}
-	err = fmt.Errorf("from %s: %w", r.Addr, err)
+	err = fmt.Errorf("from %s: %w", r.Addr, ofSource(err))
 	if status.CodeOf(err) == status.Timeout {
 		if f.silent == nil {
 			f.silent = map[chunk.Server]error{}
 		}
 		f.silent[r.Server] = err
+	}
+	return err
+}
+
+// ofSource keeps the failure of a copy's source from taking its target out of service.
+func ofSource(err error) error {
+	if status.CodeOf(err) == status.DiskFailed {
+		return status.Errorf(status.NoChunk, "%v", err)
 	}
 	return err
 }
@@ -125,19 +130,24 @@ type block struct {
 // copyRun copies blocks that follow each other. It asks one server for all of them at once, so that a hard disk reads
 // them with one seek, and writes them in order, so that they lie as a stream's do.
 func (c *source) copyRun(ctx context.Context, run []wire.Range, imp *segment.Import) error {
+	first := int(run[0].Off / (copyDepth * copyBlock))
+	return c.s.importRun(run, imp, func(b *block) error { return c.read(ctx, first, b) })
+}
+
+// importRun has read fill the blocks of a run, all at once, and writes them in order.
+func (s *Server) importRun(run []wire.Range, imp *segment.Import, read func(*block) error) error {
 	var bytes int64
 	for _, g := range run {
 		bytes += int64(g.Len)
 	}
-	c.s.fetched.Enter(bytes)
-	defer c.s.fetched.Leave(bytes)
+	s.fetched.Enter(bytes)
+	defer s.fetched.Leave(bytes)
 	blocks := make([]block, len(run))
 	for i, g := range run {
 		blocks[i] = block{Range: g, data: engine.Alloc(int(g.Len))[:g.Len]}
 		defer engine.Free(blocks[i].data)
 	}
-	first := int(run[0].Off / (copyDepth * copyBlock))
-	concurrently(len(blocks), copyDepth, func(i int) { blocks[i].err = c.read(ctx, first, &blocks[i]) })
+	concurrently(len(blocks), copyDepth, func(i int) { blocks[i].err = read(&blocks[i]) })
 	for i := range blocks {
 		b := &blocks[i]
 		if b.err != nil {

@@ -3,6 +3,7 @@ package chunkd
 import (
 	"context"
 	"slices"
+	"sync"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
@@ -19,6 +20,9 @@ type orderHost struct {
 	conn  *link.Conn
 	ctx   context.Context // ends with conn
 	disks *lookup         // when the order began
+
+	mu      sync.Mutex
+	entered []*disk // that were chosen for new chunks; see admission
 }
 
 func (h *orderHost) Find(id chunk.ID) (replica.Disk, replica.Info, error) {
@@ -26,10 +30,24 @@ func (h *orderHost) Find(id chunk.ID) (replica.Disk, replica.Info, error) {
 	return orderDisk{h, d}, replica.Info(info), err
 }
 
-func (h *orderHost) ChooseDisk() (replica.Disk, error) {
-	d, err := h.s.shelf.draw()
+func (h *orderHost) ChooseDisk(among []uint64) (replica.Disk, error) {
+	d, err := h.s.shelf.admit(choice{among: among, strict: true}, nil)
+	if err == nil {
+		h.mu.Lock()
+		h.entered = append(h.entered, d)
+		h.mu.Unlock()
+	}
 	return orderDisk{h, d}, err
 }
+
+// end is called when the order has been carried out.
+func (h *orderHost) end() {
+	for _, d := range h.entered {
+		d.admission.leave()
+	}
+}
+
+func (h *orderHost) Drain(m *wire.DrainDisks) { h.s.shelf.setOrders(m.Disks, m.Pinned) }
 
 func (h *orderHost) EachDisk(chunks map[replica.Disk][]chunk.ID, do func(replica.Disk, []chunk.ID) error) error {
 	return eachDisk(chunks, do)
@@ -50,6 +68,8 @@ type orderDisk struct {
 	h *orderHost
 	*disk
 }
+
+func (d orderDisk) ID() uint64 { return d.id }
 
 func (d orderDisk) Stat(id chunk.ID) (replica.Info, bool) {
 	info, ok := d.store.Stat(id)
@@ -88,19 +108,24 @@ func (d orderDisk) readAt(id chunk.ID, v chunk.Version, off uint32, p []byte) er
 	return err
 }
 
-func (d orderDisk) Checksums(id chunk.ID, info replica.Info) (sums []uint32, err error) {
+func (d orderDisk) Checksums(id chunk.ID, info replica.Info) ([]uint32, error) {
+	return checksums(d.h.ctx, info.Length, func(off uint32, p []byte) error { return d.readAt(id, info.Version, off, p) })
+}
+
+// checksums returns that of each replica.DigestBlock of a chunk.
+func checksums(ctx context.Context, length uint32, read func(off uint32, p []byte) error) (sums []uint32, err error) {
 	buf := engine.Alloc(copyBlock)
 	defer engine.Free(buf)
-	for off := uint32(0); off < info.Length && d.h.ctx.Err() == nil; off += copyBlock {
-		b := buf[:min(copyBlock, info.Length-off)]
-		if err := d.readAt(id, info.Version, off, b); err != nil {
+	for off := uint32(0); off < length && ctx.Err() == nil; off += copyBlock {
+		b := buf[:min(copyBlock, length-off)]
+		if err := read(off, b); err != nil {
 			return nil, err
 		}
 		for block := range slices.Chunk(b, replica.DigestBlock) {
 			sums = append(sums, chunk.Sum(block))
 		}
 	}
-	return sums, d.h.ctx.Err()
+	return sums, ctx.Err()
 }
 
 func (d orderDisk) Import(m *wire.Replicate) error { return d.h.s.importChunk(d.h.ctx, d.disk, m) }

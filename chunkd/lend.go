@@ -125,6 +125,9 @@ func (s *Server) find(m *wire.Places, reply *placesReply) error {
 		return err
 	}
 	reply.list, reply.wire.Sums, err = d.store.Places(m.Chunk, m.Min, m.Version, m.Off, m.Len, wire.MaxPlaces, reply.list[:0], reply.wire.Sums[:0])
+	if s.shelf.follow(d, m.Chunk, err) != nil {
+		return s.find(m, reply)
+	}
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,8 @@ type meters struct {
 	readBytes, writeBytes           *metrics.Counter
 	copyBytes, hopFailures          *metrics.Counter
 	places, lent                    *metrics.Counter
+	moved, movedBytes               *metrics.Counter // between disks
+	rebalancing                     atomic.Int64     // disks
 	reads, writes, errors           atomic.Uint64
 	queue                           atomic.Int64 // requests under way
 	byCode                          sync.Map     // status.Code -> *metrics.Counter
@@ -33,6 +35,9 @@ func newMeters(set *metrics.Set) *meters {
 		copyBytes: set.GetOrCreateCounter("varve_chunkd_replicated_bytes_total"), hopFailures: set.GetOrCreateCounter("varve_chunkd_hop_failures_total"),
 	}
 	m.places, m.lent = set.GetOrCreateCounter("varve_chunkd_places_total"), set.GetOrCreateCounter("varve_chunkd_lent_files_total")
+	m.moved = set.GetOrCreateCounter("varve_chunkd_moved_chunks_total")
+	m.movedBytes = set.GetOrCreateCounter("varve_chunkd_moved_bytes_total")
+	set.GetOrCreateGauge("varve_chunkd_rebalancing_disks", func() float64 { return float64(m.rebalancing.Load()) })
 	set.GetOrCreateGauge("varve_chunkd_queue_requests", func() float64 { return float64(m.queue.Load()) })
 	return m
 }
@@ -44,6 +49,7 @@ var diskGauges = map[string]func(*disk) float64{
 	"free_bytes":        func(d *disk) float64 { return float64(d.state().Free) },
 	"chunks":            func(d *disk) float64 { return float64(d.state().Chunks) },
 	"damaged_chunks":    func(d *disk) float64 { return float64(d.bad.Load()) },
+	"draining":          func(d *disk) float64 { return oneIf(d.admission.get().draining()) },
 	"failed":            func(d *disk) float64 { return oneIf(!d.ok() && !d.opening()) },
 	"slow":              func(d *disk) float64 { return oneIf(d.state().Slow) },
 	"scrub_passes":      func(d *disk) float64 { return float64(d.state().Scrub.Passes) },

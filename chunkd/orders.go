@@ -75,7 +75,9 @@ func (s *Server) serveOrder(a *agent, b *orderBook, c *link.Conn, r *link.Reques
 		err := b.ctx.Err()
 		var reply wire.Message
 		if err == nil {
-			reply, err = replica.Execute(&orderHost{s.fence, s, a, c, b.ctx, s.shelf.lookup.Load()}, o)
+			h := &orderHost{fence: s.fence, s: s, agent: a, conn: c, ctx: b.ctx, disks: s.shelf.lookup.Load()}
+			reply, err = replica.Execute(h, o)
+			h.end()
 		}
 		if err != nil {
 			// The master asks every server of a lease, also about a chunk that its writer has never written.

@@ -2,11 +2,13 @@ package chunkd
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -36,15 +38,30 @@ const (
 	growRoom = 2 * chunk.Size
 
 	slowShare = 1 << 20 // how many times as much room a slow disk must have to be the roomiest
+
+	maxParts = 64 // sets of disks whose turns are kept
 )
 
 // placer draws disks for new chunks. Its lock is taken before those of the stores.
 type placer struct {
 	last atomic.Pointer[disk] // that has got a new chunk
 
-	mu   sync.Mutex
+	mu    sync.Mutex
+	turns                   // among all disks
+	parts map[uint64]*turns // among some of them, by the sum of their identities
+}
+
+// turns is where the next chunks go among one set of disks.
+type turns struct {
 	turn roundRobin[*disk]
 	run  run
+}
+
+// choice is what a disk is wanted for.
+type choice struct {
+	among  []uint64 // the identities of the disks that the master has named, maybe with those of other servers
+	strict bool     // no other disk will do; else any does if none of them is here with room
+	small  bool     // the chunk looks like a small file
 }
 
 // run is small files that go to one disk.
@@ -93,9 +110,9 @@ func (r *roundRobin[D]) draw(list []candidate[D]) D {
 	return best
 }
 
-// offer describes a disk, unless it has failed, is slow or is nearly full.
+// offer describes a disk, unless it has failed, is slow, nearly full or to be emptied.
 func (d *disk) offer() (c candidate[*disk], used uint64, ok bool) {
-	if !d.ok() {
+	if r := d.admission.get(); !d.ok() || r.draining() || r.empty {
 		return c, 0, false
 	}
 	space := d.store.Space()
@@ -105,15 +122,60 @@ func (d *disk) offer() (c candidate[*disk], used uint64, ok bool) {
 	return candidate[*disk]{d, space.Total, space.Free, d.store.Load()}, space.Used, true
 }
 
-// draw picks the disk for a new chunk.
-func (s *shelf) draw() (*disk, error) {
-	s.placer.mu.Lock()
-	defer s.placer.mu.Unlock()
-	return s.drawLocked()
+// admit returns the disk for a new chunk: reserved, unless that is nil or drains. The caller calls its admission.leave
+// when the chunk is in the news, or will not be made.
+func (s *shelf) admit(c choice, reserved *disk) (d *disk, err error) {
+	for d = reserved; d == nil || !d.admission.enter(); {
+		if d, err = s.draw(c); err != nil {
+			return nil, err
+		}
+	}
+	return d, nil
 }
 
-func (s *shelf) drawLocked() (d *disk, err error) {
-	disks := s.lookup.Load().disks
+// draw picks the disk for a new chunk.
+func (s *shelf) draw(c choice) (d *disk, err error) {
+	p := &s.placer
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	disks, t := s.lookup.Load().disks, &p.turns
+	if len(c.among) > 0 {
+		named := slices.DeleteFunc(slices.Clone(disks), func(d *disk) bool { return !slices.Contains(c.among, d.id) })
+		best, _ := roomiest(named)
+		switch {
+		case best != nil && (c.strict || !nearlyFull(best.store.Space())):
+			disks, t = named, p.part(named)
+		case c.strict:
+			return nil, status.Errorf(status.NoSpace, "none of the disks that the master has named takes new chunks")
+		}
+	}
+	if c.small {
+		d, err = t.drawSmall(disks)
+	} else {
+		d, err = t.draw(disks)
+	}
+	p.last.Store(d)
+	return d, err
+}
+
+func nearlyFull(s segment.Space) bool { return s.Free <= s.Total/wire.NearlyFull }
+
+// part returns the turns among some disks.
+func (p *placer) part(disks []*disk) *turns {
+	var key uint64
+	for _, d := range disks {
+		key += d.id
+	}
+	if p.parts[key] == nil {
+		if p.parts == nil || len(p.parts) >= maxParts {
+			p.parts = map[uint64]*turns{}
+		}
+		p.parts[key] = new(turns)
+	}
+	return p.parts[key]
+}
+
+func (t *turns) draw(disks []*disk) (*disk, error) {
 	list := make([]candidate[*disk], 0, len(disks))
 	for _, d := range disks {
 		if c, _, ok := d.offer(); ok {
@@ -121,31 +183,24 @@ func (s *shelf) drawLocked() (d *disk, err error) {
 		}
 	}
 	if len(list) == 0 {
-		d, err = s.roomiest()
-	} else {
-		d = s.placer.turn.draw(list)
+		return roomiest(disks)
 	}
-	s.placer.last.Store(d)
-	return d, err
+	return t.turn.draw(list), nil
 }
 
-// drawSmall picks the disk for a new chunk that looks like a small file.
-func (s *shelf) drawSmall() (*disk, error) {
-	p := &s.placer
-	p.mu.Lock()
-	defer p.mu.Unlock()
+// drawSmall is draw for a chunk that looks like a small file.
+func (t *turns) drawSmall(disks []*disk) (*disk, error) {
 	now := time.Now()
-	if !p.run.goesOn(now) {
-		d, err := s.drawLocked()
+	if !t.run.goesOn(now) || !slices.Contains(disks, t.run.disk) {
+		d, err := t.draw(disks)
 		if err != nil {
 			return nil, err
 		}
-		p.run = run{disk: d, used: d.store.Space().Used}
+		t.run = run{disk: d, used: d.store.Space().Used}
 	}
-	p.run.chunks++
-	p.run.last = now
-	p.last.Store(p.run.disk)
-	return p.run.disk, nil
+	t.run.chunks++
+	t.run.last = now
+	return t.run.disk, nil
 }
 
 // goesOn tells whether the next small file belongs to the run.
@@ -157,13 +212,20 @@ func (r *run) goesOn(now time.Time) bool {
 	return ok && used < r.used+min(runBytes, c.free/16) && c.load < runLoad
 }
 
-// roomiest is the disk with the most free space, a slow one only if there is no other with room.
-func (s *shelf) roomiest() (*disk, error) {
+func (s *shelf) roomiest() (*disk, error) { return roomiest(s.all()) }
+
+// roomiest is the disk with the most free space among those that take new chunks. It is one that is slow, or to be
+// emptied, only if there is no other with room.
+func roomiest(disks []*disk) (*disk, error) {
 	var best *disk
 	var most uint64
-	for _, d := range s.alive() {
+	for _, d := range disks {
+		r := d.admission.get()
+		if !d.ok() || r.draining() {
+			continue
+		}
 		free := d.store.Space().Free
-		if _, slow := d.slow(); slow {
+		if _, slow := d.slow(); slow || r.empty {
 			free /= slowShare
 		}
 		if best == nil || free > most {
@@ -171,7 +233,7 @@ func (s *shelf) roomiest() (*disk, error) {
 		}
 	}
 	if best == nil {
-		return nil, status.Errorf(status.DiskFailed, "all disks of this server")
+		return nil, status.Errorf(status.DiskFailed, "all disks of this server have failed or drain")
 	}
 	return best, nil
 }

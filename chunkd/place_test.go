@@ -47,7 +47,7 @@ func TestDraw(t *testing.T) {
 // TestSmallFilesLieTogether, until their disk has taken a run's worth.
 func TestSmallFilesLieTogether(t *testing.T) {
 	s := start(t, newMaster(t), t.TempDir(), t.TempDir(), t.TempDir())
-	first, err := s.shelf.drawSmall()
+	first, err := s.shelf.draw(choice{small: true})
 	must(t, err)
 	r, u := s.shelf.placer.run, use(t, s)
 	if !r.goesOn(r.last) || r.goesOn(r.last.Add(2*runPause)) {

@@ -53,7 +53,11 @@ func (s *Server) read(r *link.Request) {
 		g.recycle()
 		return
 	}
-	if m.Background { // in a lane of its own: it may have to wait
+	g.queue()
+}
+
+func (g *reading) queue() {
+	if g.m.Background { // in a lane of its own: it may have to wait
 		g.disk.copyReads.run(g.now)
 		return
 	}
@@ -76,6 +80,13 @@ func (g *reading) readNow() {
 		g.reply.Sums, err = g.disk.store.Read(m.Chunk, m.Min, m.Version, m.Off, g.buf, g.reply.Sums[:0])
 	}
 	if err != nil {
+		if moved := s.shelf.follow(g.disk, m.Chunk, err); moved != nil {
+			s.memory.Leave(int64(len(g.buf)))
+			engine.Free(g.buf)
+			g.disk = moved
+			g.queue()
+			return
+		}
 		s.readFailed(g.disk, m.Chunk, err)
 		s.refuse(g.r, err)
 		g.leftUs()
@@ -147,6 +158,10 @@ func (s *Server) mapRanges(r *link.Request) {
 	}
 	d.reads.run(func() {
 		ranges, err := d.store.Map(m.Chunk)
+		for moved := s.shelf.follow(d, m.Chunk, err); moved != nil; moved = s.shelf.follow(d, m.Chunk, err) {
+			d = moved
+			ranges, err = d.store.Map(m.Chunk)
+		}
 		if err != nil {
 			s.readFailed(d, m.Chunk, err)
 			s.refuse(r, err)

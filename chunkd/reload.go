@@ -20,12 +20,14 @@ var errTakenOut = errors.New("it was taken out of the configuration")
 // that are no longer named are closed, and the masters are told that their copies are lost; disks that have failed are
 // tried again. It does not wait for any disk: Stats says what has become of each.
 func (s *Server) Reload(dirs []string) error {
-	if err := checkDirs(dirs); err != nil {
+	list, err := parseDirs(dirs)
+	if err != nil {
 		return err
 	}
+	dirs = list.paths()
 	s.intake.reload.Lock()
 	defer s.intake.reload.Unlock()
-	added, dropped, err := s.rearrange(distinct(dirs))
+	added, dropped, err := s.rearrange(list)
 	if err != nil {
 		return err
 	}
@@ -62,7 +64,7 @@ func (s *Server) Reload(dirs []string) error {
 
 // rearrange makes the places those of dirs. It returns the stand-ins for the disks that are to be opened, and the disks
 // that have lost their place.
-func (s *Server) rearrange(dirs []string) (added, dropped []*disk, err error) {
+func (s *Server) rearrange(dirs dirList) (added, dropped []*disk, err error) {
 	sh := s.shelf
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -70,7 +72,8 @@ func (s *Server) rearrange(dirs []string) (added, dropped []*disk, err error) {
 		return nil, nil, status.Errorf(status.Closed, "the chunkserver is stopping")
 	}
 	all := make([]*disk, len(dirs))
-	for i, dir := range dirs {
+	sh.roles.dirs = dirs
+	for i, dir := range dirs.paths() {
 		var id uint64
 		if d := sh.at(dir); d != nil {
 			if all[i], id = d, d.id; d.ok() || d.retry.running.Swap(true) {

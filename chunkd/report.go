@@ -56,6 +56,10 @@ func (a *agent) pass(ctx context.Context, c *link.Conn) error {
 			return err
 		}
 	}
+	// The lists lack a copy that has moved meanwhile to a disk that was listed before.
+	moved := append(n.moved, a.takeMoved()...)
+	slices.Sort(moved)
+	n.changes.Add(replica.Created, slices.Compact(moved)...)
 	if err := a.reportChanges(ctx, c, &n); err != nil {
 		return err
 	}
@@ -106,9 +110,12 @@ func (a *agent) list(ctx context.Context, c *link.Conn, d *disk) error {
 
 // reportChanges reports the copies that were made, raised and removed.
 func (a *agent) reportChanges(ctx context.Context, c *link.Conn, n *news) error {
-	stat := func(id chunk.ID) (replica.Info, bool) {
-		_, info, err := a.s.shelf.find(id)
-		return replica.Info(info), err == nil
+	stat := func(id chunk.ID) (wire.Copy, bool) {
+		d, info, err := a.s.shelf.find(id)
+		if err != nil {
+			return wire.Copy{}, false
+		}
+		return replica.Info(info).Copy(id, d.id), true
 	}
 	for r := range n.changes.Reports(reportBatch, stat) {
 		if err := a.call(ctx, c, r); err != nil {

@@ -61,7 +61,7 @@ func (s *Server) reserve(r *link.Request) {
 		return
 	}
 	set := func() {
-		if err := s.reserved.set(m.Chunk, m.Bytes, s.shelf); err != nil {
+		if err := s.reserved.set(m.Chunk, m.Bytes, s.shelf, m.Disks...); err != nil {
 			s.refuse(r, err)
 			return
 		}
@@ -74,15 +74,15 @@ func (s *Server) reserve(r *link.Request) {
 }
 
 // set replaces the reservation of a chunk, unless its disk has too little space beside
-// those of others.
-func (v *reservations) set(id chunk.ID, bytes uint64, sh *shelf) error {
+// those of others. A new chunk is meant for one of the disks among.
+func (v *reservations) set(id chunk.ID, bytes uint64, sh *shelf, among ...uint64) error {
 	if d, _, err := sh.find(id); err == nil || bytes == 0 {
 		return v.setOn(d, id, bytes)
 	}
-	if d := v.reservedOn(id); d != nil {
+	if d := v.reservedOn(id); d != nil && !d.admission.get().draining() {
 		return v.setOn(d, id, bytes)
 	}
-	d, err := sh.draw()
+	d, err := sh.draw(choice{among: among})
 	if err == nil && v.setOn(d, id, bytes) != nil {
 		if d, err = sh.roomiest(); err == nil {
 			err = v.setOn(d, id, bytes)
@@ -181,15 +181,4 @@ func (v *reservations) reservedOn(id chunk.ID) *disk {
 		return o.disk
 	}
 	return nil
-}
-
-// diskFor picks the disk for a new chunk, which looks like a small file or not: first where space is reserved for it.
-func (v *reservations) diskFor(id chunk.ID, sh *shelf, small bool) (*disk, error) {
-	if d := v.reservedOn(id); d != nil {
-		return d, nil
-	}
-	if small {
-		return sh.drawSmall()
-	}
-	return sh.draw()
 }

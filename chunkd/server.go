@@ -59,7 +59,11 @@ type Server struct {
 // returns when data can be served (see Config.StartWait); whether a master has taken the server up is
 // what Ready tells.
 func Start(cfg Config) (*Server, error) {
-	cfg, err := cfg.withDefaults()
+	dirs, err := parseDirs(cfg.Dirs)
+	if err == nil {
+		cfg.Dirs = dirs.paths()
+		cfg, err = cfg.withDefaults()
+	}
 	if err != nil {
 		return nil, fmt.Errorf("chunkserver: %w", err)
 	}
@@ -73,7 +77,7 @@ func Start(cfg Config) (*Server, error) {
 	for _, addr := range cfg.Masters { // before the disks, which may have news for them
 		s.agents = append(s.agents, &agent{s: s, addr: addr, link: lc, wake: make(chan struct{}, 1)})
 	}
-	if err := s.openDisks(); err != nil {
+	if err := s.openDisks(dirs); err != nil {
 		return nil, errors.Join(fmt.Errorf("chunkserver: %w", err), s.closeDisks())
 	}
 	cfg.Metrics.GetOrCreateGauge("varve_chunkd_write_backlog_bytes", func() float64 { return float64(s.backlog.held()) })
@@ -93,6 +97,9 @@ func Start(cfg Config) (*Server, error) {
 	s.wg.Add(1)
 	go s.probe()
 	s.wg.Go(s.watchHealth)
+	if cfg.Rebalance > 0 {
+		s.wg.Go(s.rebalance)
+	}
 	s.wg.Go(func() { s.health.Run(s.ctx) })
 	return s, nil
 }

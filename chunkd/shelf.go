@@ -28,6 +28,9 @@ type shelf struct {
 
 	mu     sync.Mutex
 	closed bool
+	roles  roles
+
+	moves atomic.Uint64 // counts the batches of chunks that were about to leave a disk for another
 
 	known  diskList
 	placer placer
@@ -68,6 +71,7 @@ func (s *shelf) at(dir string) *disk {
 
 // arrange makes all the places. mu is held, or the shelf is not shared yet.
 func (s *shelf) arrange(all []*disk) {
+	s.roles.assign(all)
 	old := s.lookup.Load()
 	next := &lookup{departed: slices.Clone(old.departed)}
 	for _, d := range slices.Concat(old.disks, all) {
@@ -124,6 +128,16 @@ func (s *shelf) alive() []*disk {
 
 // find returns the disk that has a copy, and what it says of it.
 func (s *shelf) find(id chunk.ID) (*disk, segment.Info, error) {
+	for {
+		moves := s.moves.Load()
+		if d, info, err := s.search(id); err == nil || s.moves.Load() == moves {
+			return d, info, err
+		}
+	}
+}
+
+// search is find, but it misses a copy that moves meanwhile to a disk at which it has looked already.
+func (s *shelf) search(id chunk.ID) (*disk, segment.Info, error) {
 	opening := s.awaited.Load() > 0 // before the disks are looked at: the last one may arrive meanwhile
 	l := s.lookup.Load()
 	hint := &l.hints[uint64(id)%uint64(len(l.hints))]

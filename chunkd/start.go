@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -47,7 +46,7 @@ func (e *examination) used() *label {
 // examineAll examines all disks. One that hangs keeps it for labelWait, if another has a store.
 func (s *Server) examineAll() (all []*examination) {
 	ended := make(chan *examination, len(s.cfg.Dirs))
-	for _, dir := range distinct(s.cfg.Dirs) {
+	for _, dir := range s.cfg.Dirs {
 		e := &examination{dir: dir, done: make(chan struct{})}
 		all = append(all, e)
 		go func() {
@@ -68,16 +67,6 @@ func (s *Server) examineAll() (all []*examination) {
 		}
 	}
 	return all
-}
-
-// distinct leaves out directories that were named before, with a slash at the end or without.
-func distinct(dirs []string) (list []string) {
-	for _, dir := range dirs {
-		if !slices.ContainsFunc(list, func(o string) bool { return filepath.Clean(o) == filepath.Clean(dir) }) {
-			list = append(list, dir)
-		}
-	}
-	return list
 }
 
 // claimant is a server that some of the disks say they belong to.
@@ -151,8 +140,9 @@ func (s *Server) identify(found []*examination) error {
 }
 
 // openDisks opens the disks at the start. It fails only if none can be used; others that cannot count as failed.
-func (s *Server) openDisks() error {
+func (s *Server) openDisks(dirs dirList) error {
 	s.shelf = newShelf()
+	s.shelf.roles.dirs = dirs
 	found := s.examineAll()
 	if err := s.identify(found); err != nil {
 		for _, e := range found { // all have ended

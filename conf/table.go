@@ -59,7 +59,8 @@ type Metalog struct {
 
 // Chunkd is the section of 'varve chunkd'.
 type Chunkd struct {
-	Dirs        []string `toml:"dirs" default:"/var/lib/varve/chunks" help:"directories or block devices (/dev/...), one for each disk, to store chunks in; a device is used whole, without a file system"`
+	Dirs        []string `toml:"dirs" default:"/var/lib/varve/chunks" help:"directories or block devices (/dev/...), one for each disk, to store chunks in; a device is used whole, without a file system; labels follow in brackets, as in '/srv/a [fast]'; * before one drains it"`
+	DirsFile    string   `toml:"dirs-file" default:"" help:"file with more entries of dirs, one a line, such as mfshdd.cfg; they replace its default"`
 	Listen      Addr     `toml:"listen" default:"0.0.0.0:9422" help:"listen for data here"`
 	Advertise   Addr     `toml:"advertise" default:"" help:"address at which mounts and other chunkservers reach this one; empty: that of its connection to the master, or the host's own if that is a loopback address"`
 	Masters     []string `toml:"masters" default:"127.0.0.1:9420" check:"addrs 9420" help:"addresses of the masters' chunkserver port, HOST:PORT"`
@@ -72,6 +73,7 @@ type Chunkd struct {
 	IndexCache  Size     `toml:"index-cache" default:"0" check:"0,4KiB.." help:"memory for the extent maps and checksums of all disks, of which a TiB of large files has a GiB; the others are read when needed; 0: an eighth of the host's or the cgroup's memory"`
 	SegmentSize Size     `toml:"segment-size" default:"0" check:"0,4MiB..64MiB" help:"size of the segments of new stores, from 4MiB to 64MiB and rounded down to MiB; a store needs room for 16 of them; 0: 64MiB, less under a limit below 4GiB"`
 	Scrub       Duration `toml:"scrub" default:"168h" check:"0,1s.." help:"time in which everything stored is read and checked, again and again; 0s: never"`
+	Rebalance   int      `toml:"rebalance" default:"20" check:"0..100" help:"percent of their time for which disks with equal labels move chunks to even out; 0: never"`
 	Lend        bool     `toml:"lend" default:"true" help:"let mounts on this host read the disks themselves: they get descriptors for reading"`
 	Host        string   `toml:"host" default:"" help:"name of this machine: copies of a chunk go to different hosts; empty: the advertised IP address"`
 	Rack        string   `toml:"rack" default:"" help:"rack of this machine, as in r7 or dc1|row2|r7; empty: as 'varve topology' says"`

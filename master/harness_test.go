@@ -588,6 +588,9 @@ func (s *fakeChunkd) obey(m wire.Message) (wire.Message, error) {
 		c.version = m.Version
 	case *wire.Replicate:
 		s.copies[m.Loc.Chunk] = &fakeCopy{version: m.Version}
+		if m.NameDisk {
+			return &wire.DiskOfReply{}, nil
+		}
 	case *wire.Clone:
 		from, to := s.copies[m.From], s.copies[m.To]
 		switch {

@@ -16,6 +16,7 @@ type Import struct {
 	id      chunk.ID
 	version chunk.Version
 	number  uint64 // LSN drawn at Begin: its name in the log
+	writes  uint32 // at version
 	fresh   bool   // the chunk must not exist
 	shared  bool   // its frames wait for those of other copies
 
@@ -124,6 +125,7 @@ func (imp *Import) logCommit() (*frame, error) {
 		}
 		r = s.index.make(imp.id)
 		e.version, e.hide, e.base = imp.version, s.nextLSN(), imp.number
+		e.writes = imp.writes
 		s.index.dropMap(r)
 		r.body, imp.body, imp.ended = imp.body, body{}, true
 		r.length, r.flags = s.index.length(&r.body), r.flags&^recDamaged|recSwitch

@@ -34,6 +34,32 @@ func (r Repair) Begin(id chunk.ID, version chunk.Version) (*Import, error) {
 	return imp, err
 }
 
+// BeginMove is Begin for a chunk that comes from another store of the chunkserver, where Stat has described it. It
+// keeps its count of writes.
+func (r Repair) BeginMove(id chunk.ID, info Info) (*Import, error) {
+	imp, err := r.Store.Begin(id, info.Version)
+	if err == nil {
+		imp.shared, imp.writes = info.Length <= sharedLength, uint32(info.Writes)
+	}
+	return imp, err
+}
+
+// sharedLength is up to how many bytes a chunk that is moved shares frames with others.
+const sharedLength = 4 << 20
+
+// Shares reports whether a chunk has bytes in common with a clone.
+func (r Repair) Shares(id chunk.ID) bool {
+	s := r.Store
+	s.mu.Lock()
+	defer s.unlock()
+	if len(s.index.shares) == 0 || s.load(id) != nil {
+		return false
+	}
+	rec := s.index.find(id)
+	return rec != nil && rec.alive() &&
+		slices.ContainsFunc(s.index.unpacked(rec.extents()), func(e extent) bool { return s.index.several(&e) })
+}
+
 // CommitAll is Commit for several copies of this store, with as few flushes as may be. It returns the result of each.
 // After a crash each of them is there whole, or not at all.
 func (r Repair) CommitAll(imports []*Import) []error {

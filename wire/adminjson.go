@@ -265,6 +265,7 @@ type DiskStatus struct {
 
 	ID        string `json:"id,omitempty"`        // the identity in its store; none: it could never be read
 	Forgotten bool   `json:"forgotten,omitempty"` // it has failed, and the operator has given it up
+	Labels    string `json:"labels,omitempty"`    // its own, with hdd or ssd; a copy has those of its server, too
 
 	Drain string `json:"drain,omitempty"` // the state of its drain, or of its chunkserver's
 

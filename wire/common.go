@@ -95,6 +95,9 @@ type ChunkLoc struct {
 	// Distances has for each replica how far it is from the mount: 0 on its host, 1 in its rack, more in others. It is
 	// empty if all are equally far.
 	Distances []uint8
+
+	// Disks are those on which the copies of a Fresh chunk should be made. A chunkserver that has none of them takes any.
+	Disks []uint64
 }
 
 func (l *ChunkLoc) Fields(c *codec.Codec) {
@@ -110,6 +113,7 @@ func (l *ChunkLoc) Fields(c *codec.Codec) {
 	if has(c, Topology) {
 		c.Bytes(&l.Distances, maxReplicas)
 	}
+	diskList(c, &l.Disks)
 }
 
 const chunkLocSize = 4 + 8 + 4*3 + 2 + 4 + 4

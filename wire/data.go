@@ -34,6 +34,8 @@ type Write struct {
 	// Note, of a write of data with Sync, becomes durable with its last byte, in place of the chunk's earlier one. All
 	// replicas and all masters must have the feature Notes.
 	Note *Note
+	// Disks are ChunkLoc.Disks, with Create.
+	Disks []uint64
 }
 
 func (*Write) Kind() Kind { return KindWrite }
@@ -53,6 +55,7 @@ func (m *Write) Fields(c *codec.Codec) {
 	if has(c, Negotiation) {
 		codec.Optional(c, &m.Note)
 	}
+	diskList(c, &m.Disks)
 }
 
 // WriteReply of a failed write names the hop that failed (0: this server). It

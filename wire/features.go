@@ -31,6 +31,7 @@ const (
 	Drains                             // the changelog has the disks and chunkservers that are drained
 	Events                             // the changelog has a log of events, and Admin names who asks
 	Topology                           // racks and labels by command; Register and Beat name the rack; ChunkLoc has distances
+	DiskPlacement                      // copies name their disks, and the master chooses, drains and moves between disks
 
 	endOfFeatures
 )

@@ -102,6 +102,8 @@ const (
 	KindDiskLoad // of the chunkserver
 	KindReplicateMany
 	KindReplicateManyReply
+	KindMoveCopies
+	KindDrainDisks
 )
 
 // A mount or chunkserver to a chunkserver.

@@ -23,6 +23,11 @@ type Disk struct {
 	// Opening: it is Failed only in that it does not serve yet. A master without DiskStates sees a failed disk, and
 	// keeps its chunks for possibly there, too.
 	Opening bool
+
+	Labels   string // its own, with hdd or ssd, as class.Labels prints them
+	Marked   bool   // its chunkserver's settings have * before it: it is to be drained
+	Draining bool   // it takes no new copies, as it is Marked or by DrainDisks, and none is on its way there
+	Pinned   bool   // by DrainDisks
 }
 
 // Scrub is how far a disk has been read and checked.
@@ -61,6 +66,12 @@ func (d *Disk) Fields(c *codec.Codec) {
 	d.Scrub.Fields(c)
 	if has(c, DiskStates) {
 		c.Bool(&d.Opening)
+	}
+	if has(c, DiskPlacement) {
+		c.Str(&d.Labels, maxText)
+		c.Bool(&d.Marked)
+		c.Bool(&d.Draining)
+		c.Bool(&d.Pinned)
 	}
 }
 
@@ -122,15 +133,19 @@ type Copy struct {
 	Chunk   chunk.ID
 	Version chunk.Version
 	Length  uint32 // bytes up to the end of the last data
+	Disk    uint64 // in a Report: the identity of the disk that has it; 0: not known
 }
 
 func (k *Copy) Fields(c *codec.Codec) {
 	codec.Uint(c, &k.Chunk)
 	c.U32((*uint32)(&k.Version))
 	c.U32(&k.Length)
+	if has(c, DiskPlacement) {
+		c.U64(&k.Disk)
+	}
 }
 
-// Report lists copies, after Register and whenever copies appear. Reply: Empty.
+// Report lists copies, after Register and whenever copies appear or move to another disk. Reply: Empty.
 type Report struct {
 	Copies []Copy
 	Last   bool
@@ -232,8 +247,10 @@ func (m *SetVersion) Fields(c *codec.Codec) {
 // and durable. Reply: Empty.
 type Replicate struct {
 	Epoch   uint64
-	Loc     ChunkLoc // what to read, from any of Loc.Replicas
+	Loc     ChunkLoc // what to read, from any of Loc.Replicas; a new copy goes to one of Loc.Disks
 	Version chunk.Version
+
+	NameDisk bool // the reply is a DiskOfReply with the disk of the copy. With the feature DiskPlacement.
 }
 
 func (*Replicate) Kind() Kind { return KindReplicate }
@@ -241,6 +258,9 @@ func (m *Replicate) Fields(c *codec.Codec) {
 	c.U64(&m.Epoch)
 	m.Loc.Fields(c)
 	c.U32((*uint32)(&m.Version))
+	if has(c, DiskPlacement) {
+		c.Bool(&m.NameDisk)
+	}
 }
 
 // ReplicateMany is Replicate for several small chunks that the same servers have. It needs the feature BatchedRepair.
@@ -249,6 +269,7 @@ type ReplicateMany struct {
 	Epoch  uint64
 	From   []Replica // best first
 	Copies []Copy    // each is read at its Version, and gets it; Length is not used
+	Disks  []uint64  // new copies go to one of them; none: to any
 }
 
 func (*ReplicateMany) Kind() Kind { return KindReplicateMany }
@@ -256,14 +277,19 @@ func (m *ReplicateMany) Fields(c *codec.Codec) {
 	c.U64(&m.Epoch)
 	codec.List(c, &m.From, maxReplicas, 12, func(c *codec.Codec, r *Replica) { r.Fields(c) })
 	codec.List(c, &m.Copies, maxItems, 16, func(c *codec.Codec, k *Copy) { k.Fields(c) })
+	diskList(c, &m.Disks)
 }
 
-// ReplicateManyReply has the result for each of ReplicateMany.Copies.
-type ReplicateManyReply struct{ Codes []status.Code }
+// ReplicateManyReply has the result for each of ReplicateMany.Copies, or of MoveCopies.Copies.
+type ReplicateManyReply struct {
+	Codes []status.Code
+	Disks []uint64 // where each is that has succeeded. With the feature DiskPlacement.
+}
 
 func (*ReplicateManyReply) Kind() Kind { return KindReplicateManyReply }
 func (m *ReplicateManyReply) Fields(c *codec.Codec) {
 	codec.List(c, &m.Codes, maxItems, 2, codec.Uint[status.Code])
+	diskList(c, &m.Disks)
 }
 
 // Clone orders that a chunk To is made, at ToVersion, with the bytes that From has here at Version,

@@ -10,10 +10,10 @@ import (
 const NearlyFull = 16
 
 // Unreserved is how many bytes all mounts together may have accepted for the disk without a reservation; 0: it is
-// nearly full, or has failed. The master shares them out, and the chunkserver keeps reservations off them.
+// nearly full, draining, or has failed. The master shares them out, and the chunkserver keeps reservations off them.
 func (d *Disk) Unreserved() uint64 {
 	margin := d.Total / NearlyFull
-	if d.Failed || d.Free < margin {
+	if d.Failed || d.Draining || d.Free < margin {
 		return 0
 	}
 	return margin/8 + (d.Free-margin)/4
@@ -43,8 +43,9 @@ func (m *PingReply) Fields(c *codec.Codec) {
 // may still have bytes that they accepted without a reservation.
 type ReserveSpace struct {
 	Chunk chunk.ID
-	Token []byte // a writer's
-	Bytes uint64 // all that the sender has accepted and this server has not
+	Token []byte   // a writer's
+	Bytes uint64   // all that the sender has accepted and this server has not
+	Disks []uint64 // ChunkLoc.Disks
 }
 
 func (*ReserveSpace) Kind() Kind { return KindReserveSpace }
@@ -52,6 +53,7 @@ func (m *ReserveSpace) Fields(c *codec.Codec) {
 	codec.Uint(c, &m.Chunk)
 	c.Bytes(&m.Token, maxToken)
 	c.U64(&m.Bytes)
+	diskList(c, &m.Disks)
 }
 
 // MakeRoom tells the master that a write finds no space: it gives up some of the trash. Reply: Empty when that

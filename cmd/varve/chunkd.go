@@ -39,14 +39,21 @@ func chunkdCommand() *cobra.Command {
 		if *check != "" {
 			return offline.CheckStore(c.OutOrStdout(), *check, *asJSON)
 		}
-		f, err := s.Load(c)
+		load := func() (*conf.File, error) {
+			f, err := s.Load(c)
+			if err != nil {
+				return nil, err
+			}
+			return f, f.Chunkd.ReadDirsFile()
+		}
+		f, err := load()
 		if err != nil {
 			return err
 		}
 		if *keyFile != "" {
 			f.Cluster.KeyFile = *keyFile
 		}
-		return runChunkd(c, f, func() (*conf.File, error) { return s.Load(c) })
+		return runChunkd(c, f, load)
 	})
 	return c
 }
@@ -90,7 +97,7 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error)) 
 		Lanes: min(runtime.GOMAXPROCS(0)/8, 4), Memory: func() int64 { return may() / readShare }, Metrics: set, Log: log,
 		IndexCache: func() int64 { return cmp.Or(int64(f.Chunkd.IndexCache), may()/indexShare) },
 		DiskKind:   f.Chunkd.DiskKind, StartWait: startWait, SegmentSize: uint32(f.Chunkd.SegmentSize) &^ (1<<20 - 1),
-		Host: f.Chunkd.Host, Name: machine, Rack: f.Chunkd.Rack,
+		Host: f.Chunkd.Host, Name: machine, Rack: f.Chunkd.Rack, Rebalance: f.Chunkd.Rebalance,
 	})
 	if err != nil {
 		return err

@@ -26,7 +26,7 @@ func (c *Changes) Add(change Change, ids ...chunk.ID) {
 
 // Reports consumes the changes as reports with at most batch replicas of each kind of change. A replica is described
 // as stat finds it when its report is due, and is left out if it has gone by then.
-func (c *Changes) Reports(batch int, stat func(chunk.ID) (Info, bool)) iter.Seq[*wire.Report] {
+func (c *Changes) Reports(batch int, stat func(chunk.ID) (wire.Copy, bool)) iter.Seq[*wire.Report] {
 	take := func(list *[]chunk.ID) (ids []chunk.ID) {
 		n := min(len(*list), batch)
 		ids, *list = (*list)[:n], (*list)[n:]
@@ -34,8 +34,8 @@ func (c *Changes) Reports(batch int, stat func(chunk.ID) (Info, bool)) iter.Seq[
 	}
 	describe := func(ids []chunk.ID) (copies []wire.Copy) {
 		for _, id := range ids {
-			if info, ok := stat(id); ok {
-				copies = append(copies, info.Copy(id))
+			if k, ok := stat(id); ok {
+				copies = append(copies, k)
 			}
 		}
 		return copies
@@ -50,7 +50,7 @@ func (c *Changes) Reports(batch int, stat func(chunk.ID) (Info, bool)) iter.Seq[
 	}
 }
 
-// Copy is the replica as a report lists it.
-func (i Info) Copy(id chunk.ID) wire.Copy {
-	return wire.Copy{Chunk: id, Version: i.Version, Length: i.Length}
+// Copy is the replica as a report lists it, on the disk with an identity.
+func (i Info) Copy(id chunk.ID, disk uint64) wire.Copy {
+	return wire.Copy{Chunk: id, Version: i.Version, Length: i.Length, Disk: disk}
 }

@@ -18,6 +18,10 @@
 //
 // [Execute] carries out one order from the epoch check to the reply. [Changes] collects the results for the masters.
 //
+// # Moves
+//
+// [Move] takes replicas to another disk of the chunkserver, on a master's order or as a [Rebalancer] plans.
+//
 // # Fencing
 //
 // An order of an epoch below the highest one seen is refused. A write of such an epoch is refused if it would create a

@@ -44,6 +44,8 @@ func checkEpoch(e Epochs, epoch uint64) error {
 type Fence struct {
 	busy   map[chunk.ID]struct{}      // an order is changing the replica
 	closed map[chunk.ID]chunk.Version // writes at this version and below are refused
+	moving map[chunk.ID]bool          // the replica is being moved to another disk; true: it was used meanwhile
+	pinned map[chunk.ID]int           // orders that read the replica on its disk
 }
 
 // Begin reserves a replica for an order until End, if no other order has it and check, which may be nil, agrees.
@@ -60,6 +62,7 @@ func (f *Fence) Begin(id chunk.ID, check func() error) error {
 		f.busy = make(map[chunk.ID]struct{})
 	}
 	f.busy[id] = struct{}{}
+	f.disturb(id)
 	return nil
 }
 
@@ -87,6 +90,52 @@ func (f *Fence) Writable(id chunk.ID, v chunk.Version) error {
 			return status.Errorf(status.NoLease, "chunk %v: the lease on version %v has ended", id, v)
 		}
 		delete(f.closed, id)
+	}
+	f.disturb(id)
+	return nil
+}
+
+// pin keeps a replica on its disk until unpin.
+func (f *Fence) pin(id chunk.ID) {
+	if f.pinned == nil {
+		f.pinned = make(map[chunk.ID]int)
+	}
+	f.pinned[id]++
+	f.disturb(id)
+}
+
+func (f *Fence) unpin(id chunk.ID) {
+	if f.pinned[id]--; f.pinned[id] == 0 {
+		delete(f.pinned, id)
+	}
+}
+
+// beginMove watches a replica until endMove, unless an order or another move has it.
+func (f *Fence) beginMove(id chunk.ID) error {
+	_, busy := f.busy[id]
+	if _, moving := f.moving[id]; busy || moving || f.pinned[id] > 0 {
+		return status.Errorf(status.Busy, "chunk %v: an order or another move is under way", id)
+	}
+	if f.moving == nil {
+		f.moving = make(map[chunk.ID]bool)
+	}
+	f.moving[id] = false
+	return nil
+}
+
+func (f *Fence) endMove(id chunk.ID) { delete(f.moving, id) }
+
+// disturb cancels the move of a replica, if there is one.
+func (f *Fence) disturb(id chunk.ID) {
+	if _, moving := f.moving[id]; moving {
+		f.moving[id] = true
+	}
+}
+
+// undisturbed checks that no write and no order has come for a replica since beginMove.
+func (f *Fence) undisturbed(id chunk.ID) error {
+	if f.moving[id] {
+		return status.Errorf(status.Busy, "chunk %v was used while it was moved", id)
 	}
 	return nil
 }

@@ -8,19 +8,26 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Host is the chunkserver as one order sees it. Orders run concurrently with each other and with writes.
-type Host interface {
-	Epochs
-
+// Replicas is the replicas of a chunkserver, on all its disks.
+type Replicas interface {
 	// Lock returns the Fence of a chunk at a moment when no write is between Fence.Writable and the disk. Until Unlock
-	// only Find and ChooseDisk are called.
+	// nothing is called that waits for a disk.
 	Lock(id chunk.ID) *Fence
 	Unlock(id chunk.ID)
 
 	// Find returns the disk that has a replica. The error is status.NoChunk or ErrOpening if none has.
 	Find(id chunk.ID) (Disk, Info, error)
-	// ChooseDisk returns the disk for a new replica.
-	ChooseDisk() (Disk, error)
+}
+
+// Host is the chunkserver as one order sees it. Orders run concurrently with each other and with writes.
+type Host interface {
+	Epochs
+	Replicas
+
+	// ChooseDisk returns the disk for a new replica: one of among, if there are any, and none that drains.
+	ChooseDisk(among []uint64) (Disk, error)
+	// Drain takes in which disks drain.
+	Drain(m *wire.DrainDisks)
 	// EachDisk calls do for all disks of the map, in parallel if it can, and returns one of the errors.
 	EachDisk(chunks map[Disk][]chunk.ID, do func(Disk, []chunk.ID) error) error
 
@@ -32,6 +39,7 @@ type Host interface {
 
 // Disk is the chunk store of one disk. Its changes are durable when they return. Values must be comparable.
 type Disk interface {
+	ID() uint64 // its identity
 	Stat(id chunk.ID) (Info, bool)
 	Sync(ids []chunk.ID) error
 	SetVersion(id chunk.ID, v chunk.Version) error

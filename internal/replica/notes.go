@@ -36,6 +36,7 @@ func EncodeNote(n *wire.Note) (b [NoteSize]byte) {
 
 // readNote returns the note of a replica, and closes its lease.
 func readNote(h Host, id chunk.ID) (wire.Message, error) {
+	defer pin(h, id)()
 	d, info, err := closeLease(h, id, NoteOf(id))
 	if err != nil {
 		return nil, err

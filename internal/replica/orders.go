@@ -37,10 +37,16 @@ func NewOrder(k wire.Kind) (Order, error) {
 		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { return nil, clone(h, m) }}, nil
 	case wire.KindReplicate:
 		m := new(wire.Replicate)
-		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return nil, replicate(h, m) }}, nil
+		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return replicate(h, m) }}, nil
 	case wire.KindReplicateMany:
 		m := new(wire.ReplicateMany)
 		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return replicateMany(h, m), nil }}, nil
+	case wire.KindMoveCopies:
+		m := new(wire.MoveCopies)
+		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return moveCopies(h, m) }}, nil
+	case wire.KindDrainDisks:
+		m := new(wire.DrainDisks)
+		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { h.Drain(m); return nil, nil }}, nil
 	case wire.KindDigest:
 		m := new(wire.Digest)
 		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return digest(h, m.Chunk) }}, nil
@@ -74,6 +80,16 @@ func end(h Host, id chunk.ID) {
 func reopen(h Host, id chunk.ID) {
 	h.Lock(id).Reopen(id)
 	h.Unlock(id)
+}
+
+// pin keeps a replica from moving to another disk until the result is called.
+func pin(h Host, id chunk.ID) (unpin func()) {
+	h.Lock(id).pin(id)
+	h.Unlock(id)
+	return func() {
+		h.Lock(id).unpin(id)
+		h.Unlock(id)
+	}
 }
 
 // findAt is Host.Find for a replica of exactly one version.
@@ -168,6 +184,7 @@ func beginRaise(h Host, m *wire.SetVersion) (d Disk, info Info, err error) {
 // clone creates a replica, without a note, that shares the bytes of another one. A target that has the version already
 // means a repeated order, and may have been written since.
 func clone(h Host, m *wire.Clone) error {
+	defer pin(h, m.From)()
 	var d Disk
 	exists := false
 	err := begin(h, m.To, func() (err error) {
@@ -200,6 +217,7 @@ func clone(h Host, m *wire.Clone) error {
 
 // digest describes what a replica has on disk, and closes its lease.
 func digest(h Host, id chunk.ID) (wire.Message, error) {
+	defer pin(h, id)()
 	d, info, err := closeLease(h, id)
 	if err != nil {
 		return nil, err

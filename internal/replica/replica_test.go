@@ -29,7 +29,9 @@ func newFake(chunks map[chunk.ID]chunk.Version) *fake { return &fake{epoch: 5, c
 func (f *fake) Epoch() uint64                     { return f.epoch }
 func (f *fake) Lock(chunk.ID) *Fence              { return &f.fence }
 func (f *fake) Unlock(chunk.ID)                   {}
-func (f *fake) ChooseDisk() (Disk, error)         { return f, nil }
+func (f *fake) ID() uint64                        { return 1 }
+func (f *fake) Drain(*wire.DrainDisks)            {}
+func (f *fake) ChooseDisk([]uint64) (Disk, error) { return f, nil }
 func (f *fake) Changed(c Change, ids ...chunk.ID) { f.changes.Add(c, ids...) }
 func (f *fake) Report() error                     { return f.did("report") }
 func (f *fake) Sync(ids []chunk.ID) error         { return f.did("sync") }
@@ -284,7 +286,10 @@ func TestReportsAreBatched(t *testing.T) {
 	f.changes.Add(Created, 1, 2, 3)
 	f.changes.Add(Raised, 4)
 	f.changes.Add(Deleted, 2)
-	got := slices.Collect(f.changes.Reports(2, f.Stat))
+	got := slices.Collect(f.changes.Reports(2, func(id chunk.ID) (wire.Copy, bool) {
+		info, ok := f.Stat(id)
+		return info.Copy(id, 0), ok
+	}))
 	want := []*wire.Report{
 		{Copies: []wire.Copy{{Chunk: 1, Version: 1}}, Raised: []wire.Copy{{Chunk: 4, Version: 2}}, Gone: []chunk.ID{2}},
 		{Copies: []wire.Copy{{Chunk: 3, Version: 1}}, Gone: []chunk.ID{}},

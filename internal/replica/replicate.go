@@ -7,19 +7,22 @@ import (
 )
 
 // replicate copies a chunk from other servers, unless the replica here is newer.
-func replicate(h Host, m *wire.Replicate) error {
+func replicate(h Host, m *wire.Replicate) (wire.Message, error) {
 	id := m.Loc.Chunk
-	d, err := beginCopy(h, m, h.ChooseDisk)
+	d, err := beginCopy(h, m, func() (Disk, error) { return h.ChooseDisk(m.Loc.Disks) })
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer end(h, id)
 	if err := d.Import(m); err != nil {
-		return err
+		return nil, err
 	}
 	reopen(h, id)
 	h.Changed(Created, id)
-	return nil
+	if m.NameDisk {
+		return &wire.DiskOfReply{Disk: d.ID()}, nil
+	}
+	return nil, nil
 }
 
 // beginCopy reserves a replica until end, and returns the disk for its copy. A disk that has an old replica replaces it
@@ -44,7 +47,7 @@ func replicateMany(h Host, m *wire.ReplicateMany) *wire.ReplicateManyReply {
 	var chosen Disk
 	choose := func() (Disk, error) {
 		if chosen == nil {
-			d, err := h.ChooseDisk()
+			d, err := h.ChooseDisk(m.Disks)
 			if err != nil {
 				return nil, err
 			}
@@ -56,7 +59,7 @@ func replicateMany(h Host, m *wire.ReplicateMany) *wire.ReplicateManyReply {
 		order *wire.Replicate
 		code  *status.Code
 	}
-	reply := &wire.ReplicateManyReply{Codes: make([]status.Code, len(m.Copies))}
+	reply := &wire.ReplicateManyReply{Codes: make([]status.Code, len(m.Copies)), Disks: make([]uint64, len(m.Copies))}
 	jobs, byDisk := make(map[chunk.ID]job, len(m.Copies)), map[Disk][]chunk.ID{}
 	for i, k := range m.Copies {
 		one := &wire.Replicate{Epoch: m.Epoch, Version: k.Version, Loc: wire.ChunkLoc{
@@ -65,6 +68,7 @@ func replicateMany(h Host, m *wire.ReplicateMany) *wire.ReplicateManyReply {
 		d, err := beginCopy(h, one, choose)
 		if reply.Codes[i] = status.CodeOf(err); err == nil {
 			jobs[k.Chunk], byDisk[d] = job{one, &reply.Codes[i]}, append(byDisk[d], k.Chunk)
+			reply.Disks[i] = d.ID()
 		}
 	}
 	_ = h.EachDisk(byDisk, func(d Disk, ids []chunk.ID) error { // each chunk has its own result

@@ -195,8 +195,11 @@ func (p *Placement) putCopy(s *slot, server int, st CopyState, lease bool) {
 	if i := p.seatOf(s, server); i >= 0 {
 		c := p.table.copyAt(s, i)
 		n := newRef(seat, st)
-		p.tally(*c, -1)
-		p.tally(n, 1)
+		if c.seat() == seat {
+			n = n.on(c.disk())
+		}
+		p.servers[server].tally(*c, -1)
+		p.servers[server].tally(n, 1)
 		n.set(refLease, lease || c.has(refLease))
 		n.set(refGoing, c.has(refGoing) && c.seat() == seat) // the order still stands
 		*c = n
@@ -210,11 +213,8 @@ func (p *Placement) putCopy(s *slot, server int, st CopyState, lease bool) {
 		}
 		p.table.push(s, n)
 	}
-	p.tally(n, 1)
+	p.servers[server].tally(n, 1)
 }
-
-// tally counts a copy that has come to its seat, or with -1 one that has left.
-func (p *Placement) tally(c copyRef, by int) { p.serverOf(c).copies[c.seat()&1] += uint64(by) }
 
 // dropAway makes room in a slot by forgetting a copy whose server is away.
 func (p *Placement) dropAway(s *slot) bool {
@@ -229,7 +229,8 @@ func (p *Placement) dropAway(s *slot) bool {
 
 // dropCopy forgets copy i of a slot.
 func (p *Placement) dropCopy(s *slot, i int) {
-	p.tally(*p.table.copyAt(s, i), -1)
+	c := *p.table.copyAt(s, i)
+	p.serverOf(c).tally(c, -1)
 	p.table.drop(s, i)
 }
 
@@ -434,7 +435,7 @@ func (p *Placement) Copies(id chunk.ID) []CopyInfo {
 		}
 		out = append(out, CopyInfo{
 			Server: p.serverOf(c).info.ID, State: c.state(), Up: p.here(c),
-			InLease: c.has(refLease), Deleting: c.has(refGoing),
+			InLease: c.has(refLease), Deleting: c.has(refGoing), Disk: p.serverOf(c).disks.identity(c),
 		})
 	}
 	return out

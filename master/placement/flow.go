@@ -23,7 +23,8 @@ type batch struct {
 	id             uint64 // of its first order
 	target, source int
 	from           []chunk.Server
-	chunks         int // in flight
+	disks          []uint64 // of the target that will do; nil: any
+	chunks         int      // in flight
 	bytes          uint64
 }
 
@@ -56,9 +57,9 @@ func (f *flow) endRound() {
 func (p *Placement) likenessOf(s *slot) likeness {
 	l := likeness{n: s.n, goal: s.goal()}
 	for i := range int(s.n) {
-		l.copies[i] = *p.table.copyAt(s, i)
+		l.copies[i] = p.table.copyAt(s, i).anyDisk()
 	}
-	slices.Sort(l.copies[:s.n])
+	slices.SortFunc(l.copies[:s.n], copyRef.compare)
 	return l
 }
 

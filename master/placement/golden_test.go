@@ -261,6 +261,7 @@ func check(t testing.TB, p *Placement) {
 	var leased, orphans, riddles, oneHost uint64
 	live := 0
 	copies := make([]uint64, 2*len(p.servers))
+	onDisks := map[[2]int]uint64{}
 	refs := slices.Collect(maps.Values(p.table.where))
 	for ref := range p.table.used {
 		refs = append(refs, ref)
@@ -278,6 +279,7 @@ func check(t testing.TB, p *Placement) {
 		for i := range int(s.n) {
 			c := *p.table.copyAt(s, i)
 			copies[c.seat()]++
+			onDisks[[2]int{c.server(), int(c.disk())}]++
 			if p.counts(s, c) {
 				valid++
 			}
@@ -311,6 +313,7 @@ func check(t testing.TB, p *Placement) {
 	if oneHost != p.oneHost {
 		t.Fatalf("%d chunks are on one host, counted as %d", oneHost, p.oneHost)
 	}
+	checkDisks(t, p, onDisks)
 	for n, had := range copies {
 		if counted := p.servers[n/2].copies[n&1]; had != counted {
 			t.Fatalf("seat %d has %d copies, counted as %d", n, had, counted)

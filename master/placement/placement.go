@@ -9,6 +9,7 @@
 //	ServerUp, Report, Beat, ServerDown       as chunkservers come, tell and go
 //	Warm, Warming                            what they told this master as a standby
 //	Lost, Damaged                            as they have trouble
+//	Disks                                    as they describe their disks
 //	SetHost                                  as it becomes known which of them share a host
 //	SetHealth                                as they fall sick and recover
 //	Keep                                     as an operator says that one will be back
@@ -18,7 +19,7 @@
 //	Next, Refill, Hasten, Done               orders out, results in
 //	Copies, Usable, Matrix, Stats, Servers   questions
 //
-// Every known chunk has a slot of 16 bytes without pointers. No call walks all
+// Every known chunk has a slot of 24 bytes without pointers. No call walks all
 // slots: what concerns all of them (a server went) is noted by a sweep that
 // Next carries on, Config.Sweep slots at a time. A server that comes back while
 // the sweep still works on its last visits is asked to try again: that bounds what
@@ -96,6 +97,7 @@ type ServerInfo struct {
 type Copy struct {
 	Chunk   chunk.ID
 	Version chunk.Version
+	Disk    uint64 // the identity of its disk; 0: the chunkserver does not say
 }
 
 // CopyState says what a copy is good for.
@@ -121,6 +123,7 @@ type CopyInfo struct {
 	Up       bool // the server is connected
 	InLease  bool // part of the set that the writer writes to
 	Deleting bool
+	Disk     uint64 // the identity of its disk; 0: not known
 }
 
 // OrderKind says what a server is to do.
@@ -131,10 +134,11 @@ const (
 	Replicate OrderKind = iota + 1 // make a copy of Chunk at Version from From
 	Delete                         // remove the copies in Deletes
 	Verify                         // say whether the copy of Chunk has Version (wire.SetVersion from Version to Version)
+	Move                           // move the copy of Chunk to one of Disks
 )
 
 func (k OrderKind) String() string {
-	return [...]string{Replicate: "replicate", Delete: "delete", Verify: "verify"}[k]
+	return [...]string{Replicate: "replicate", Delete: "delete", Verify: "verify", Move: "move"}[k]
 }
 
 // Order is for one server. Its end is told to Done.
@@ -148,6 +152,7 @@ type Order struct {
 	Size    uint32         // Replicate: see Config.Size
 	Batch   uint64         // Replicate: the orders of one call that agree in it are sent as one; they agree in From too
 	Deletes []Copy         // Delete: each is to be removed if its version is at most this
+	Disks   []uint64       // Replicate, Move: the disks of Server that will do, the same for a batch; nil: any
 }
 
 // Stats counts chunks and orders.
@@ -207,7 +212,7 @@ type Placement struct {
 	delayed heap
 	retries map[chunk.ID]retry
 	sweeps  [2]round // of the changelog's chunks and of strays
-	warm    []warmList
+	warm    warmLists
 
 	orders    map[uint64]*order
 	lastOrder uint64
@@ -260,7 +265,7 @@ func (p *Placement) Matrix() Matrix { return p.matrix }
 func (p *Placement) Memory() uint64 {
 	t := &p.table
 	slots := uint64(len(t.pages)*pageSlots + cap(t.strays))
-	return slots*uint64(unsafe.Sizeof(slot{})) + uint64(cap(t.blocks))*2*maxCopies
+	return slots*uint64(unsafe.Sizeof(slot{})) + uint64(cap(t.blocks))*maxCopies*uint64(unsafe.Sizeof(copyRef{}))
 }
 
 // Stats sums up. It is cheap enough for every tick.

@@ -21,10 +21,12 @@ type order struct {
 	kind    OrderKind
 	server  int
 	batch   *batch // Replicate
+	shift   *shift // Move
 	size    uint32 // Replicate
 	chunk   chunk.ID
 	version chunk.Version
 	deletes []Copy
+	disk    uint64 // Replicate, Move: where the answer says that the copy is
 }
 
 // retry is the back-off of a chunk whose order has failed.
@@ -219,7 +221,9 @@ func (p *Placement) issue(o *order, out *[]Order) {
 		Chunk: o.chunk, Version: o.version, Size: o.size, Deletes: o.deletes,
 	}
 	if b := o.batch; b != nil {
-		sent.Batch, sent.From = b.id, b.from
+		sent.Batch, sent.From, sent.Disks = b.id, b.from, b.disks
+	} else if b := o.shift; b != nil {
+		sent.Batch, sent.Disks = b.id, b.to
 	}
 	*out = append(*out, sent)
 }
@@ -349,6 +353,8 @@ func (p *Placement) finish(id uint64, o *order) {
 	switch o.kind {
 	case Replicate:
 		p.unload(o)
+	case Move:
+		o.shift.unload()
 	case Verify:
 		srv.verifies--
 	case Delete:
@@ -374,6 +380,8 @@ func (p *Placement) Done(now int64, id uint64, code status.Code) {
 		p.doneReplicate(now, o, code)
 	case Verify:
 		p.doneVerify(now, o, code)
+	case Move:
+		doneMove(p, now, o, code)
 	case Delete:
 		p.doneDelete(now, o, code)
 	}
@@ -414,6 +422,7 @@ func (p *Placement) doneReplicate(now int64, o *order, code status.Code) {
 	// Under a lease that was granted meanwhile, the copy is not in the set.
 	st, _ := judge(o.version, w)
 	p.putCopy(p.table.at(ref), o.server, st, false)
+	p.Disks().locate(p.table.at(ref), o.server, o.disk)
 }
 
 func (p *Placement) doneVerify(now int64, o *order, code status.Code) {

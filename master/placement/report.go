@@ -30,7 +30,7 @@ func (p *Placement) reported(now int64, server int, c Copy) {
 	p.thaw(c.Chunk)
 	w, ok := p.view.Chunk(c.Chunk)
 	if !ok {
-		p.orphan(now, server, c.Chunk)
+		p.orphan(now, server, c)
 		return
 	}
 	ref, s := p.ensure(c.Chunk)
@@ -51,6 +51,7 @@ func (p *Placement) reported(now int64, server int, c Copy) {
 		st = Unsure
 	}
 	p.putCopy(s, server, st, member && s.flags&slotSet == 0)
+	p.Disks().locate(s, server, c.Disk)
 	p.recount(ref)
 }
 
@@ -68,7 +69,8 @@ func judge(v chunk.Version, w Want) (st CopyState, member bool) {
 
 // orphan notes a copy of a chunk that no file has. It is removed later: the
 // server may have been told so already.
-func (p *Placement) orphan(now int64, server int, id chunk.ID) {
+func (p *Placement) orphan(now int64, server int, c Copy) {
+	id := c.Chunk
 	ref, ok := p.table.find(id)
 	if !ok {
 		ref = p.table.addStray(id)
@@ -83,6 +85,7 @@ func (p *Placement) orphan(now int64, server int, id chunk.ID) {
 		}
 	}
 	p.putCopy(p.table.at(ref), server, Stale, false)
+	p.Disks().locate(p.table.at(ref), server, c.Disk)
 }
 
 // dropOrphan takes the mark off a slot.
@@ -155,9 +158,9 @@ func (p *Placement) clean(s *slot) {
 	for k := int(s.n) - 1; k >= 0; k-- {
 		c := p.table.copyAt(s, k)
 		if srv := p.serverOf(*c); srv.rejoining && c.seat() == srv.seat {
-			p.tally(*c, -1)
+			srv.tally(*c, -1)
 			*c = c.move(srv.noteSeat())
-			p.tally(*c, 1)
+			srv.tally(*c, 1)
 		}
 		if !p.void(*c) {
 			continue

@@ -12,7 +12,7 @@ import (
 )
 
 // Slots are what ten million chunks are made of.
-const _ uint = 16 - uint(unsafe.Sizeof(slot{}))
+const _ uint = 24 - uint(unsafe.Sizeof(slot{}))
 
 // alike says the same of all chunks below a number.
 type alike chunk.ID

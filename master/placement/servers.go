@@ -33,6 +33,8 @@ type server struct {
 	rejoining bool      // it went before it had told all: what it did tell moves to the other seat
 	forgotten bool      // it will not come back: what is at either seat is no more
 
+	disks diskTable
+
 	in, out  traffic
 	verifies int
 	deletes  int    // Delete orders in flight
@@ -104,7 +106,7 @@ func (p *Placement) enroll(id chunk.Server) (int, bool) {
 	} else if old := p.servers[i].info.ID; p.byID[old] == i {
 		delete(p.byID, old)
 	}
-	p.dropWarm(i)
+	p.warm.drop(i)
 	p.servers[i] = &server{info: ServerInfo{ID: id}, seat: uint16(2 * i)}
 	p.byID[id] = i
 	p.hosts.assign(i, "")
@@ -154,7 +156,7 @@ func (p *Placement) ServerUp(now int64, info ServerInfo) error {
 		return status.Errorf(status.Again, "chunkserver %v has restarted several times in a short while, "+
 			"and what it had before is still being compared; this takes seconds", info.ID)
 	}
-	p.dropWarm(i)
+	p.warm.drop(i)
 	srv.info, srv.up, srv.ready, srv.at = info, true, false, now
 	srv.promised, srv.queued, srv.rest, srv.restDel = 0, 0, 0, 0
 	p.stand(srv)
@@ -210,7 +212,7 @@ func (p *Placement) Forget(id chunk.Server) {
 		return
 	}
 	p.servers[i].forgotten = true
-	p.dropWarm(i)
+	p.warm.drop(i)
 	delete(p.byID, id)
 	delete(p.awaited, id)
 	delete(p.kept, id)

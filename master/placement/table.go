@@ -1,48 +1,83 @@
 package placement
 
 import (
+	"cmp"
+
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/offheap"
 )
 
-// copyRef is one copy in a slot: a seat of its server (bits 5..15; see server),
-// two flags and the state (bits 0..2). 0 is a valid value; a slot knows how many it has.
-type copyRef uint16
+// copyRef is one copy in a slot, in three bytes. The zero value is valid; a slot knows how many it has.
+type copyRef struct {
+	low, high uint8 // a seat of its server (bits 5..15; see server), two flags and the state (bits 0..2)
+	number    uint8 // of its disk at that server; 0: not known
+}
+
+// refFlag is a flag of a copy.
+type refFlag uint8
 
 const (
-	refState  copyRef = 7
-	refLease  copyRef = 1 << 3 // in the set of the open lease
-	refGoing  copyRef = 1 << 4 // a delete is waiting or in flight
-	seatShift         = 5
-	maxSeats          = 1 << (16 - seatShift)
+	refLease refFlag = 1 << 3 // in the set of the open lease
+	refGoing refFlag = 1 << 4 // a delete is waiting or in flight
 )
 
-func newRef(seat uint16, st CopyState) copyRef { return copyRef(seat)<<seatShift | copyRef(st) }
+const (
+	stateMask = 7
+	seatShift = 5
+	maxSeats  = 1 << (16 - seatShift)
+)
 
-func (c copyRef) seat() uint16             { return uint16(c >> seatShift) }
-func (c copyRef) server() int              { return int(c.seat() / 2) }
-func (c copyRef) state() CopyState         { return CopyState(c & refState) }
-func (c copyRef) has(f copyRef) bool       { return c&f != 0 }
-func (c copyRef) with(s CopyState) copyRef { return c&^refState | copyRef(s) }
-func (c copyRef) move(seat uint16) copyRef { return c&(1<<seatShift-1) | copyRef(seat)<<seatShift }
-func (c *copyRef) set(f copyRef, on bool) {
-	*c &^= f
+func newRef(seat uint16, st CopyState) copyRef { return copyRef{}.move(seat).with(st) }
+
+func (c copyRef) bits() uint16       { return uint16(c.low) | uint16(c.high)<<8 }
+func (c copyRef) seat() uint16       { return c.bits() >> seatShift }
+func (c copyRef) server() int        { return int(c.seat() / 2) }
+func (c copyRef) disk() uint8        { return c.number }
+func (c copyRef) state() CopyState   { return CopyState(c.low & stateMask) }
+func (c copyRef) has(f refFlag) bool { return c.low&uint8(f) != 0 }
+
+func (c copyRef) with(s CopyState) copyRef {
+	c.low = c.low&^stateMask | uint8(s)
+	return c
+}
+
+func (c copyRef) move(seat uint16) copyRef {
+	c.low, c.high = c.low&(1<<seatShift-1)|uint8(seat<<seatShift), uint8(seat>>(8-seatShift))
+	return c
+}
+
+// on returns the copy as it is on the disk with a number.
+func (c copyRef) on(disk uint8) copyRef {
+	c.number = disk
+	return c
+}
+
+// anyDisk returns the copy without its disk.
+func (c copyRef) anyDisk() copyRef { return c.on(0) }
+
+// compare orders copies by their servers.
+func (c copyRef) compare(d copyRef) int {
+	return cmp.Or(cmp.Compare(c.bits(), d.bits()), cmp.Compare(c.number, d.number))
+}
+
+func (c *copyRef) set(f refFlag, on bool) {
+	c.low &^= uint8(f)
 	if on {
-		*c |= f
+		c.low |= uint8(f)
 	}
 }
 
 // Flags of a slot.
 const (
-	slotLeased  uint8 = 1 << iota // a lease is open
-	slotSet                       // the refLease flags of its copies say who is in its set
-	slotBusy                      // a Replicate or Verify order is in flight
-	slotOrphan                    // no file has it; goal is 0
-	slotCounted                   // goal and valid are in the matrix
-	slotRiddle                    // an orphan with a number that was never given
-	slotLive                      // the slot is in use
-	slotOneHost                   // it is counted by OnOneHost
+	slotLeased  uint16 = 1 << iota // a lease is open
+	slotSet                        // the refLease flags of its copies say who is in its set
+	slotBusy                       // a Replicate or Verify order is in flight
+	slotOrphan                     // no file has it; goal is 0
+	slotCounted                    // goal and valid are in the matrix
+	slotRiddle                     // an orphan with a number that was never given
+	slotLive                       // the slot is in use
+	slotOneHost                    // it is counted by OnOneHost
 )
 
 const (
@@ -52,12 +87,12 @@ const (
 	maxCopies = 16
 )
 
-// slot is one chunk. 16 bytes, no pointers.
+// slot is one chunk. 24 bytes, no pointers.
 type slot struct {
 	uses   uint32                // high half of the chunk's number; a stray's is in strayIDs
 	copies [inlineCopies]copyRef // with more copies: the number of their block, in the first two
-	n      uint8                 // copies in all
-	flags  uint8
+	flags  uint16
+	n      uint8 // copies in all
 	packed uint8 // goal (high four bits) and valid copies (low four), as in the matrix
 	place  uint8 // the queue it waits in
 }
@@ -69,11 +104,15 @@ func (s *slot) valid() uint8 { return s.packed & 15 }
 func (s *slot) need() class.Need { return class.Of(s.goal()).Need(int(s.valid())) }
 func (s *slot) live() bool       { return s.flags&slotLive != 0 }
 
-func (s *slot) block() uint32 { return uint32(s.copies[0]) | uint32(s.copies[1])<<16 }
+func (s *slot) block() uint32 { return uint32(s.copies[0].bits()) | uint32(s.copies[1].bits())<<16 }
+
+func (s *slot) setBlock(b uint32) {
+	s.copies = [inlineCopies]copyRef{{low: uint8(b), high: uint8(b >> 8)}, {low: uint8(b >> 16), high: uint8(b >> 24)}}
+}
 
 // Slots live in pages, so that growth copies nothing and references stay good.
 const (
-	pageBits  = 14
+	pageBits  = 12 // 21 pages fill a block of offheap to 98 %
 	pageSlots = 1 << pageBits
 )
 
@@ -225,7 +264,7 @@ func (t *table) push(s *slot, c copyRef) bool {
 			t.blocks = append(t.blocks, [maxCopies]copyRef{})
 		}
 		copy(t.blocks[b][:], s.copies[:])
-		s.copies = [inlineCopies]copyRef{copyRef(b), copyRef(b >> 16)}
+		s.setBlock(b)
 	}
 	s.n++
 	*t.copyAt(s, int(s.n)-1) = c

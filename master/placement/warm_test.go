@@ -31,7 +31,7 @@ func TestWarm(t *testing.T) {
 	atOnce, warm := make(), make()
 	for s := chunk.Server(1); s <= 3; s++ {
 		for id, v := range lists[s] {
-			atOnce.Report(0, s, []Copy{{id, v}}, false)
+			atOnce.Report(0, s, []Copy{{Chunk: id, Version: v}}, false)
 		}
 		warm.Warm(0, s, maps.Clone(lists[s]))
 	}
@@ -58,8 +58,8 @@ func TestWarm(t *testing.T) {
 			id := chunk.ID(1 + rnd.IntN(n))
 			atOnce.Lost(2, []chunk.ID{id})
 			warm.Lost(2, []chunk.ID{id})
-			atOnce.Report(0, 3, []Copy{{id, 1}}, false)
-			warm.Report(0, 3, []Copy{{id, 1}}, false)
+			atOnce.Report(0, 3, []Copy{{Chunk: id, Version: 1}}, false)
+			warm.Report(0, 3, []Copy{{Chunk: id, Version: 1}}, false)
 		}
 	}
 	for id := chunk.ID(1); id <= n+10; id++ {

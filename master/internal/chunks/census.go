@@ -152,7 +152,7 @@ func (c *Census) describe(out *wire.ServerStatus, s *server) {
 		d := &beat.Disks[i]
 		out.Disks[i] = wire.DiskStatus{
 			ID: DiskID(d.ID), Path: d.Path, State: diskState(d, s.connected()), Error: d.Error, Backend: d.Backend,
-			Total: d.Total, Used: d.Used, Free: d.Free, Chunks: d.Chunks, Damaged: d.Damaged,
+			Total: d.Total, Used: d.Used, Free: d.Free, Chunks: d.Chunks, Damaged: d.Damaged, Labels: d.Labels,
 			ScrubPasses: d.Scrub.Passes, ScrubProgress: float64(d.Scrub.Done) / max(1, float64(d.Scrub.All)),
 			ScrubFinished: d.Scrub.Finished, ScrubFound: d.Scrub.Found,
 			ScrubBehind: time.Duration(d.Scrub.Behind).Seconds(),

@@ -26,10 +26,13 @@ type Disks struct {
 	plan    *placement.Placement
 	table   *inventory.Table // nil on a standby
 	checked time.Time        // when the leases were last checked
+
+	orders   *orders
+	draining map[chunk.Server][]uint64 // see SetDraining
 }
 
-func newDisks(t *term, replicas *Replicas) *Disks {
-	d := &Disks{term: t, plan: replicas.plan}
+func newDisks(t *term, orders *orders, replicas *Replicas) *Disks {
+	d := &Disks{term: t, plan: replicas.plan, orders: orders, draining: map[chunk.Server][]uint64{}}
 	if t.leads {
 		d.table = inventory.New(t.host.State().Disks())
 	}
@@ -58,6 +61,7 @@ func (t *Disks) observe(s *server) bool {
 		t.plan.Lost(s.id, nil) // copies that are missing need not be with a chunkserver in maintenance
 	}
 	t.recordDisks(s, left, arrived)
+	t.inform(s)
 	t.flush()
 	return len(arrived) > 0
 }

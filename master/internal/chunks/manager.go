@@ -36,7 +36,7 @@ func assemble(t *term, own ownAddress) *Manager {
 	servers := newServers(t, own)
 	orders := &orders{term: t, servers: servers}
 	replicas := newReplicas(t, servers)
-	disks := newDisks(t, replicas)
+	disks := newDisks(t, orders, replicas)
 	topology := newTopology(t, servers, replicas.locator, disks)
 	health := newHealth(t, servers, replicas)
 	placer := &Placer{term: t, servers: servers, plan: replicas.plan, health: health}

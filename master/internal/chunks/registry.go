@@ -163,7 +163,7 @@ func (r *Registry) admit(q *registration) {
 			return
 		}
 	} else {
-		s.listed = map[chunk.ID]chunk.Version{}
+		s.listed = placement.List{}
 	}
 	r.servers.attach(s, q.conn)
 	r.servers.learnAddress(q.conn, true)
@@ -178,6 +178,9 @@ func (r *Registry) admit(q *registration) {
 	r.log.Info("chunkserver connected", "server", s.id, "addr", s.addr, "host", s.view().Host, "disks", len(q.Disks),
 		"to a standby", !r.leads)
 	q.done(reply, nil)
+	if r.leads {
+		r.disks.checkDrains(s)
+	}
 }
 
 // Disconnected notes that a connection has ended, whether it has registered or not.
@@ -211,7 +214,7 @@ func (r *Registry) Report(c Conn, m *wire.Report, done func(error)) {
 	copies := make([]placement.Copy, 0, len(m.Copies))
 	for _, k := range m.Copies {
 		if !r.clones.inProgress(k.Chunk) { // else it is entered with the other copies of the clone
-			copies = append(copies, placement.Copy{Chunk: k.Chunk, Version: k.Version})
+			copies = append(copies, placement.Copy{Chunk: k.Chunk, Version: k.Version, Disk: k.Disk})
 		}
 	}
 	r.replicas.plan.Report(r.nanos(), s.id, copies, m.Last)
@@ -265,6 +268,7 @@ func (r *Registry) Beat(c Conn, m *wire.Beat) error {
 		s.reported = false
 		r.catchUp(s, func() { r.reportComplete(s) })
 	}
+	r.disks.checkDrains(s)
 	return nil
 }
 

@@ -103,7 +103,7 @@ func (r *Replicas) scan(visit func(state.ChunkInfo), done func(error)) {
 // warmStep is how many copies of a standby's lists one turn of the loop takes in.
 const warmStep = 4096
 
-// warmUp takes in the lists that were given to Placement.Warm, some in each turn of the loop.
+// warmUp takes in the lists that were handed over to placement, some in each turn of the loop.
 func (r *Replicas) warmUp() {
 	switch {
 	case r.ended:

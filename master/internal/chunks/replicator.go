@@ -71,13 +71,13 @@ func (r *Replicator) refillSoon() {
 func (r *Replicator) sendAll(orders []placement.Order) {
 	batches := map[uint64][]placement.Order{}
 	for _, o := range orders {
-		if o.Kind == placement.Replicate {
+		if o.Batch != 0 {
 			batches[o.Batch] = append(batches[o.Batch], o)
 		}
 	}
 	for _, o := range orders {
 		switch batch := batches[o.Batch]; {
-		case len(batch) <= 1:
+		case len(batch) <= 1 && o.Kind != placement.Move:
 			r.send(o)
 		case o.ID == o.Batch:
 			r.sendBatch(batch)
@@ -87,23 +87,25 @@ func (r *Replicator) sendAll(orders []placement.Order) {
 
 // send sends an order, and returns its result to placement.
 func (r *Replicator) send(o placement.Order) {
-	r.orders.send(o.Server, r.cfg.OrderLimit, r.message(&o), nil, func(err error) {
+	m := r.message(&o)
+	var where wire.DiskOfReply
+	var reply wire.Message
+	if copying, ok := m.(*wire.Replicate); ok && r.servers.byID[o.Server].knowsDisks() {
+		copying.NameDisk, reply = true, &where
+	}
+	r.orders.send(o.Server, r.cfg.OrderLimit, m, reply, func(err error) {
 		if err != nil {
 			r.log.Warn("order failed", "order", o.Kind, "server", o.Server, "chunk", o.Chunk, "err", err)
 		}
-		r.done(&o, status.CodeOf(err))
+		r.done(&o, status.CodeOf(err), where.Disk)
 	})
 }
 
 // sendBatch is send for copies that have the same sources and the same target.
 func (r *Replicator) sendBatch(batch []placement.Order) {
 	slices.SortFunc(batch, func(a, b placement.Order) int { return cmp.Compare(a.Chunk, b.Chunk) })
-	m := &wire.ReplicateMany{Epoch: r.host.Epoch(), From: r.servers.sources(nil, batch[0].From)}
-	for _, o := range batch {
-		m.Copies = append(m.Copies, wire.Copy{Chunk: o.Chunk, Version: o.Version})
-	}
 	var reply wire.ReplicateManyReply
-	r.orders.send(batch[0].Server, r.cfg.OrderLimit, m, &reply, func(err error) {
+	r.orders.send(batch[0].Server, r.cfg.OrderLimit, r.batchMessage(batch), &reply, func(err error) {
 		if err == nil && len(reply.Codes) != len(batch) {
 			err = status.Errorf(status.BadMessage, "%d results for %d chunks", len(reply.Codes), len(batch))
 		}
@@ -113,7 +115,11 @@ func (r *Replicator) sendBatch(batch []placement.Order) {
 			if err == nil {
 				code = reply.Codes[i]
 			}
-			if r.done(&batch[i], code); code != status.OK {
+			var disk uint64
+			if i < len(reply.Disks) {
+				disk = reply.Disks[i]
+			}
+			if r.done(&batch[i], code, disk); code != status.OK {
 				failed = append(failed, batch[i])
 			}
 		}
@@ -121,18 +127,30 @@ func (r *Replicator) sendBatch(batch []placement.Order) {
 			if err == nil {
 				err = reply.Codes[slices.IndexFunc(reply.Codes, func(c status.Code) bool { return c != status.OK })]
 			}
-			r.log.Warn("order failed", "order", placement.Replicate, "server", failed[0].Server,
+			r.log.Warn("order failed", "order", failed[0].Kind, "server", failed[0].Server,
 				"chunks", len(failed), "of", len(batch), "first", failed[0].Chunk, "err", err)
 		}
 	})
 }
 
-// done returns the result of an order to placement.
-func (r *Replicator) done(o *placement.Order, code status.Code) {
-	if code == status.OK && o.Kind == placement.Replicate {
+func (r *Replicator) batchMessage(batch []placement.Order) wire.Message {
+	copies := make([]wire.Copy, len(batch))
+	for i, o := range batch {
+		copies[i] = wire.Copy{Chunk: o.Chunk, Version: o.Version}
+	}
+	o := &batch[0]
+	if o.Kind == placement.Move {
+		return &wire.MoveCopies{Epoch: r.host.Epoch(), Copies: copies, Disks: o.Disks}
+	}
+	return &wire.ReplicateMany{Epoch: r.host.Epoch(), From: r.servers.sources(nil, o.From), Copies: copies, Disks: o.Disks}
+}
+
+// done returns the result of an order to placement, with the disk of the copy if the answer names it.
+func (r *Replicator) done(o *placement.Order, code status.Code, disk uint64) {
+	if code == status.OK && (o.Kind == placement.Replicate || o.Kind == placement.Move) {
 		r.progress.copied(o.Size)
 	}
-	r.replicas.plan.Done(r.nanos(), o.ID, code)
+	r.replicas.plan.Disks().Done(r.nanos(), o.ID, code, disk)
 	if o.Kind != placement.Delete {
 		r.refillSoon()
 	}
@@ -151,7 +169,7 @@ func (r *Replicator) message(o *placement.Order) wire.Message {
 		return &wire.SetVersion{Epoch: epoch, Chunk: o.Chunk, Min: o.Version, Max: o.Version, Version: o.Version}
 	case placement.Replicate:
 		return &wire.Replicate{Epoch: epoch, Version: o.Version, Loc: wire.ChunkLoc{
-			Chunk: o.Chunk, Version: o.Version, Min: o.Version, Valid: chunk.Size,
+			Chunk: o.Chunk, Version: o.Version, Min: o.Version, Valid: chunk.Size, Disks: o.Disks,
 			Replicas: r.servers.sources(nil, o.From), Token: r.token(o.Chunk, o.Version, o.Version, false),
 		}}
 	}

@@ -49,8 +49,10 @@ type server struct {
 	loadAt time.Time
 	loads  map[uint64]*diskLoad // by disk
 
-	// listed has the copies that it has reported to a standby; nil on a leader.
-	listed map[chunk.ID]chunk.Version
+	draining []uint64 // the disks that the leader wants it to drain
+
+	// listed has the copies that it has reported to a standby; none on a leader.
+	listed placement.List
 }
 
 // connected reports whether s, which may be nil, has a connection.
@@ -73,10 +75,8 @@ func (s *server) space() placement.ServerInfo {
 		if d := &s.beat.Disks[i]; !d.Failed {
 			info.Disks++
 			info.Total += d.Total
-			if d.Slow {
-				info.Free += d.Free / slowShare
-			} else {
-				info.Free += d.Free
+			if !s.drains(d) {
+				info.Free += usableSpace(d)
 			}
 		}
 	}

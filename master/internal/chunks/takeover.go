@@ -2,6 +2,7 @@ package chunks
 
 import (
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -9,14 +10,14 @@ import (
 func (s *server) list(m *wire.Report) {
 	s.unlist(m.Gone)
 	for _, c := range append(m.Copies, m.Raised...) {
-		s.listed[c.Chunk] = c.Version
+		s.listed.Add(placement.Copy{Chunk: c.Chunk, Version: c.Version, Disk: c.Disk})
 	}
 	s.reported = s.reported || m.Last
 }
 
 func (s *server) unlist(gone []chunk.ID) {
 	for _, id := range gone {
-		delete(s.listed, id)
+		s.listed.Remove(id)
 	}
 }
 
@@ -44,7 +45,7 @@ func (r *Registry) takeOver(standby *Servers) {
 // its list is not relied on.
 func (r *Registry) takeOverConnected(s *server) {
 	plan, conn, listed := r.replicas.plan, s.conn, s.listed
-	s.listed = nil
+	s.listed = placement.List{}
 	s.addr = r.servers.advertised(conn, &s.reg) // the other voters may have been away when it registered
 	r.topology.note(s)
 	if err := plan.ServerUp(r.nanos(), s.space()); err != nil {
@@ -52,7 +53,7 @@ func (r *Registry) takeOverConnected(s *server) {
 		conn.Close()
 		return
 	}
-	plan.Warm(r.nanos(), s.id, listed)
+	listed.HandOver(plan, r.nanos(), s.id)
 	complete := s.reported
 	s.reported = false
 	r.recordBack(s)
@@ -76,8 +77,7 @@ func (r *Registry) takeOverAway(s *server) {
 	if err := plan.ServerUp(r.nanos(), s.space()); err != nil {
 		return // what it has is copied, as if nothing were known of it
 	}
-	plan.Warm(r.nanos(), s.id, s.listed)
+	s.listed.HandOver(plan, r.nanos(), s.id)
 	plan.ServerDown(r.nanos(), s.id)
-	s.listed = nil
 	r.servers.byID[s.id] = s
 }

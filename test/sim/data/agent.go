@@ -69,7 +69,7 @@ func (a *agent) session() {
 	report := wire.Report{Last: true}
 	s.store.Chunks(func(id chunk.ID, info segment.Info) bool {
 		if !replica.IsNote(id) {
-			report.Copies = append(report.Copies, replica.Info(info).Copy(id))
+			report.Copies = append(report.Copies, replica.Info(info).Copy(id, uint64(s.h.id)))
 		}
 		return true
 	})
@@ -85,7 +85,10 @@ func (a *agent) session() {
 
 func (s *server) disks() []wire.Disk {
 	sp := s.store.Space()
-	return []wire.Disk{{Path: "/disk", ID: uint64(s.h.id), Backend: "sim", Total: sp.Total, Used: sp.Used, Free: sp.Free, Chunks: sp.Chunks}}
+	return []wire.Disk{{
+		Path: "/disk", ID: uint64(s.h.id), Backend: "sim", Total: sp.Total, Used: sp.Used, Free: sp.Free, Chunks: sp.Chunks,
+		Labels: "ssd", Draining: s.draining,
+	}}
 }
 
 // pass tells the master the news. When it returns, the master has all that was
@@ -101,7 +104,7 @@ func (a *agent) pass(c *link.Conn) error {
 	}()
 	changes := a.changes
 	a.changes = replica.Changes{}
-	for r := range changes.Reports(reportBatch, orderDisk{a.s}.Stat) {
+	for r := range changes.Reports(reportBatch, orderDisk{a.s}.listed) {
 		if err := a.s.call(c, r, nil); err != nil {
 			return err
 		}

@@ -35,6 +35,8 @@ type server struct {
 	agents  []*agent
 	cluster string
 	held    []func() // what waits for a disk that stalls
+
+	draining bool // its disk
 }
 
 const hopTimeout = 300 * seed.Ms

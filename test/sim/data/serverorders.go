@@ -68,10 +68,13 @@ type orderHost struct {
 	conn  *link.Conn
 }
 
-func (h orderHost) Lock(chunk.ID) *replica.Fence      { return &h.fence }
-func (h orderHost) Unlock(chunk.ID)                   {}
-func (h orderHost) ChooseDisk() (replica.Disk, error) { return orderDisk{h.server}, nil }
-func (h orderHost) Report() error                     { return h.agent.pass(h.conn) }
+func (h orderHost) Lock(chunk.ID) *replica.Fence              { return &h.fence }
+func (h orderHost) Unlock(chunk.ID)                           {}
+func (h orderHost) ChooseDisk([]uint64) (replica.Disk, error) { return orderDisk{h.server}, nil }
+func (h orderHost) Report() error                             { return h.agent.pass(h.conn) }
+
+// Drain only notes the order: the one disk takes what a master sends it in spite of that.
+func (h orderHost) Drain(m *wire.DrainDisks) { h.draining = len(m.Disks) > 0 }
 
 func (h orderHost) EachDisk(chunks map[replica.Disk][]chunk.ID, do func(replica.Disk, []chunk.ID) error) error {
 	d := orderDisk{h.server}
@@ -90,6 +93,14 @@ func (s *server) Find(id chunk.ID) (replica.Disk, replica.Info, error) {
 
 // orderDisk is the server's store as a replica.Disk.
 type orderDisk struct{ *server }
+
+func (d orderDisk) ID() uint64 { return uint64(d.h.id) }
+
+// listed describes a replica for a report.
+func (d orderDisk) listed(id chunk.ID) (wire.Copy, bool) {
+	info, ok := d.Stat(id)
+	return info.Copy(id, d.ID()), ok
+}
 
 func (d orderDisk) Stat(id chunk.ID) (replica.Info, bool) {
 	info, ok := d.store.Stat(id)

@@ -1,0 +1,241 @@
+package replica
+
+import (
+	"slices"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// A replica moves to another disk of its chunkserver in three steps:
+//
+//  1. It is made durable and copied, with its note. The copy is not visible. Writes and orders go on, and cancel the
+//     move: it has time.
+//  2. Writes and orders wait. The copy is committed, the note first.
+//  3. When that is durable the old replica is deleted, the note last. Then writes and orders go on.
+//
+// So after a crash every replica is on one of the two disks with its note, or on both with the same bytes and the same
+// count of writes. [Supersedes] decides between those.
+
+// MoveHost is a chunkserver that has several disks.
+type MoveHost interface {
+	Replicas
+
+	// Hold is Lock that lasts until Release, and makes writes and orders for the chunk wait meanwhile. It holds the
+	// chunk only if check agrees.
+	Hold(id chunk.ID, check func(*Fence) error) error
+	Release(id chunk.ID)
+
+	// Movable says why a replica must stay where it is.
+	Movable(id chunk.ID) error
+	// Serves reports whether Find looks at a disk.
+	Serves(Disk) bool
+	// Transfer begins to copy from one disk to another.
+	Transfer(from, to Disk) Transfer
+	// Moving says that replicas are on both disks, and will leave the old one; Moved that this has ended.
+	Moving(ids []chunk.ID)
+	Moved(ids []chunk.ID)
+}
+
+// Transfer copies chunks, or notes, from one disk to another. Its methods return the result for each.
+type Transfer interface {
+	// Stage makes copies that are not visible, and that a crash leaves nothing of.
+	Stage(ids []chunk.ID) []error
+	// Commit puts staged copies in place durably, with the version and the count of writes of the originals.
+	Commit(ids []chunk.ID) []error
+	// Close drops what was not committed.
+	Close()
+}
+
+// move is one batch on its way.
+type move struct {
+	h        MoveHost
+	from, to Disk
+	left     []chunk.ID // that have not failed
+	failed   map[chunk.ID]error
+}
+
+// Move moves replicas from one disk to another, and returns the error of each that has stayed.
+func Move(h MoveHost, from, to Disk, ids []chunk.ID) map[chunk.ID]error {
+	m := &move{h: h, from: from, to: to, left: slices.Clone(ids), failed: map[chunk.ID]error{}}
+	m.each(m.begin)
+	defer m.end(slices.Clone(m.left))
+	t := h.Transfer(from, to)
+	defer t.Close()
+
+	m.all(func() error { return from.Sync(slices.Concat(m.left, notesOn(from, m.left))) })
+	m.all(func() error { return deleteAll(to, notesOn(to, m.left)) }) // of a move that a crash has ended
+	noted := notesOn(from, m.left)
+	m.batch(slices.Concat(m.left, noted), t.Stage)
+
+	m.each(m.hold)
+	defer m.release(slices.Clone(m.left))
+	m.batch(slices.DeleteFunc(noted, func(note chunk.ID) bool { return m.failed[note&^NoteBit] != nil }), t.Commit)
+	m.batch(slices.Clone(m.left), t.Commit)
+	m.all(m.leave)
+	return m.failed
+}
+
+// each does a step for each replica that is left.
+func (m *move) each(step func(chunk.ID) error) {
+	m.left = slices.DeleteFunc(m.left, func(id chunk.ID) bool {
+		err := step(id)
+		if err != nil {
+			m.failed[id] = err
+		}
+		return err != nil
+	})
+}
+
+// all does a step that fails for all replicas that are left, or for none.
+func (m *move) all(step func() error) {
+	if len(m.left) > 0 {
+		err := step()
+		m.each(func(chunk.ID) error { return err })
+	}
+}
+
+// batch does a step for replicas or their notes. A replica fails with its note.
+func (m *move) batch(ids []chunk.ID, step func([]chunk.ID) []error) {
+	if len(ids) == 0 {
+		return
+	}
+	for i, err := range step(ids) {
+		if err != nil {
+			m.failed[ids[i]&^NoteBit] = err
+		}
+	}
+	m.each(func(id chunk.ID) error { return m.failed[id] })
+}
+
+func (m *move) begin(id chunk.ID) error {
+	f := m.h.Lock(id)
+	defer m.h.Unlock(id)
+	d, _, err := m.h.Find(id)
+	if err != nil {
+		return err
+	}
+	if _, both := m.to.Stat(id); both || d != m.from {
+		return status.Errorf(status.Busy, "chunk %v is on another disk, too", id)
+	}
+	if err := m.h.Movable(id); err != nil {
+		return err
+	}
+	return f.beginMove(id)
+}
+
+func (m *move) end(ids []chunk.ID) {
+	for _, id := range ids {
+		m.h.Lock(id).endMove(id)
+		m.h.Unlock(id)
+	}
+}
+
+func (m *move) hold(id chunk.ID) error {
+	return m.h.Hold(id, func(f *Fence) error {
+		if err := f.undisturbed(id); err != nil {
+			return err
+		}
+		return m.h.Movable(id)
+	})
+}
+
+func (m *move) release(ids []chunk.ID) {
+	for _, id := range ids {
+		m.h.Release(id)
+	}
+}
+
+// leave deletes the old replicas, whose copies are durable. Where that fails on a disk that goes on serving, the copies
+// are deleted instead: writes must not find two.
+func (m *move) leave() error {
+	if !m.h.Serves(m.to) {
+		return status.Errorf(status.DiskFailed, "disk %016x has left during a move", m.to.ID())
+	}
+	ids := slices.Clone(m.left)
+	m.h.Moving(ids)
+	defer m.h.Moved(ids)
+	if err := m.from.Delete(ids); err != nil && m.h.Serves(m.from) {
+		stayed := slices.DeleteFunc(slices.Clone(ids), func(id chunk.ID) bool {
+			_, ok := m.from.Stat(id)
+			return !ok
+		})
+		for _, id := range stayed {
+			m.failed[id] = err
+		}
+		m.each(func(id chunk.ID) error { return m.failed[id] })
+		return deleteAll(m.to, stayed)
+	}
+	_ = deleteAll(m.from, notesOn(m.from, ids)) // a note without its replica counts for nothing, and expires
+	return nil
+}
+
+// notesOn lists the notes that a disk has of some chunks.
+func notesOn(d Disk, ids []chunk.ID) (notes []chunk.ID) {
+	for _, id := range ids {
+		if _, ok := d.Stat(NoteOf(id)); ok {
+			notes = append(notes, NoteOf(id))
+		}
+	}
+	return notes
+}
+
+func deleteAll(d Disk, ids []chunk.ID) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	return d.Delete(ids)
+}
+
+// Supersedes reports whether a second replica of a chunk may have writes that the one which has served so far lacks:
+// it has the same version, and has taken more. That is so if a move was cut short, and a writer went on while one of
+// the two disks was away. If their bytes differ, the second one stays.
+func Supersedes(second, served Info) bool {
+	return second.Version == served.Version && second.Writes > served.Writes
+}
+
+// moveCopies carries out the order. The replicas of one disk go to one other, where they lie together.
+func moveCopies(h Host, m *wire.MoveCopies) (wire.Message, error) {
+	mover, ok := h.(MoveHost)
+	if !ok {
+		return nil, status.Errorf(status.Unsupported, "this chunkserver has one disk")
+	}
+	if len(m.Disks) == 0 {
+		return nil, status.Errorf(status.BadMessage, "a move to no disk")
+	}
+	n := len(m.Copies)
+	reply := &wire.ReplicateManyReply{Codes: make([]status.Code, n), Disks: make([]uint64, n)}
+	places, byDisk := make(map[chunk.ID]int, n), map[Disk][]chunk.ID{}
+	for i, k := range m.Copies {
+		d, _, err := h.Find(k.Chunk)
+		_, twice := places[k.Chunk]
+		switch {
+		case err != nil:
+			reply.Codes[i] = status.CodeOf(err)
+		case twice || IsNote(k.Chunk):
+			reply.Codes[i] = status.BadMessage
+		case slices.Contains(m.Disks, d.ID()):
+			reply.Disks[i] = d.ID()
+		default:
+			places[k.Chunk], byDisk[d] = i, append(byDisk[d], k.Chunk)
+		}
+	}
+	_ = h.EachDisk(byDisk, func(from Disk, ids []chunk.ID) error { // each chunk has its own result
+		to, err := h.ChooseDisk(m.Disks)
+		if err != nil {
+			for _, id := range ids {
+				reply.Codes[places[id]] = status.CodeOf(err)
+			}
+			return nil
+		}
+		failed := Move(mover, from, to, ids)
+		for _, id := range ids {
+			if reply.Codes[places[id]] = status.CodeOf(failed[id]); failed[id] == nil {
+				reply.Disks[places[id]] = to.ID()
+			}
+		}
+		return nil
+	})
+	return reply, nil
+}

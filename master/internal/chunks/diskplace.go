@@ -1,0 +1,75 @@
+package chunks
+
+import (
+	"slices"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/placement"
+	"github.com/varvefs/varve/wire"
+)
+
+// knowsDisks reports whether s, which may be nil, is connected, names the disk of each copy and obeys orders for disks.
+func (s *server) knowsDisks() bool { return s.connected() && s.conn.Features().Has(wire.DiskPlacement) }
+
+// drains reports whether a disk of s takes no new copies, or is about to hear that it must not.
+func (s *server) drains(d *wire.Disk) bool { return d.Marked || slices.Contains(s.draining, d.ID) }
+
+// SetDraining names all disks of a chunkserver that are to take no new copies. It holds for the term, also if the
+// chunkserver comes later or restarts.
+func (t *Disks) SetDraining(id chunk.Server, disks []uint64) {
+	if slices.Equal(t.draining[id], disks) {
+		return
+	}
+	if t.draining[id] = slices.Clone(disks); len(disks) == 0 {
+		delete(t.draining, id)
+	}
+	if s := t.orders.servers.byID[id]; s.connected() {
+		t.inform(s)
+		t.orderDrains(s)
+	}
+}
+
+// inform describes the disks of a chunkserver to placement.
+func (t *Disks) inform(s *server) {
+	s.draining = t.draining[s.id]
+	if !s.knowsDisks() {
+		t.plan.Disks().Set(s.id, nil)
+		return
+	}
+	infos := make([]placement.DiskInfo, 0, len(s.beat.Disks))
+	for i := range s.beat.Disks {
+		if d := &s.beat.Disks[i]; !d.Failed {
+			infos = append(infos, placement.DiskInfo{
+				ID: d.ID, Total: d.Total, Free: usableSpace(d), Labels: d.Labels, Draining: s.drains(d),
+			})
+		}
+	}
+	t.plan.Disks().Set(s.id, infos)
+}
+
+// usableSpace is the free space of a disk as far as it counts for new copies.
+func usableSpace(d *wire.Disk) uint64 {
+	if d.Slow {
+		return d.Free / slowShare
+	}
+	return d.Free
+}
+
+// checkDrains repeats the order for a chunkserver whose last heartbeat shows other disks draining than should be. So an
+// order may get lost or be overtaken, and a chunkserver need not store it.
+func (t *Disks) checkDrains(s *server) {
+	if slices.ContainsFunc(s.beat.Disks, func(d wire.Disk) bool { return !d.Failed && d.Draining != s.drains(&d) }) {
+		t.orderDrains(s)
+	}
+}
+
+func (t *Disks) orderDrains(s *server) {
+	if !s.knowsDisks() {
+		return
+	}
+	t.orders.send(s.id, t.cfg.OrderLimit, &wire.DrainDisks{Epoch: t.host.Epoch(), Disks: s.draining}, nil, func(err error) {
+		if err != nil {
+			t.log.Warn("order failed", "order", "drain", "server", s.id, "err", err)
+		}
+	})
+}

@@ -1,0 +1,72 @@
+package placement
+
+import (
+	"slices"
+
+	"github.com/varvefs/varve/status"
+)
+
+// A Move order has a chunkserver move a copy to another of its disks. The copy stays valid all the while, and the
+// chunkserver deletes the old one itself. Small chunks that go from the same disk to the same ones travel as a batch.
+
+// shiftsPerDisk is how many batches leave one disk at a time: one is read while the other is flushed.
+const shiftsPerDisk = 2
+
+// shift is Move orders that are sent as one.
+type shift struct {
+	id     uint64 // of its first order
+	at     int    // where that is among the orders of its round
+	from   *disk
+	to     []uint64
+	chunks int // in flight
+	bytes  uint64
+}
+
+// shifts are the batches in flight from one disk.
+type shifts []*shift
+
+// takes reports whether a small chunk can join the batch, in the round that has made the orders out so far.
+func (b *shift) takes(to []uint64, out []Order) bool {
+	unsent := b.at < len(out) && out[b.at].ID == b.id
+	return unsent && out[b.at].Size <= smallChunk && b.chunks < batchChunks && b.bytes < batchBytes &&
+		slices.Equal(b.to, to)
+}
+
+// unload takes a chunk whose order has ended out of the batch.
+func (b *shift) unload() {
+	if b.chunks--; b.chunks == 0 {
+		b.from.shifts = slices.DeleteFunc(b.from.shifts, func(o *shift) bool { return o == b })
+	}
+}
+
+// shift orders that copy c of a slot, whose disk is known, moves to one of the disks to of its server.
+func (p *Placement) shift(_ int64, ref uint32, c copyRef, to []uint64, w *Want, out *[]Order) verdict {
+	from, id := p.diskOf(c), p.table.id(ref)
+	size := p.cfg.Size.Size(id)
+	i := slices.IndexFunc(from.shifts, func(b *shift) bool { return size <= smallChunk && b.takes(to, *out) })
+	if i < 0 {
+		if i = len(from.shifts); i >= shiftsPerDisk {
+			return busy
+		}
+		from.shifts = append(from.shifts, &shift{id: p.lastOrder + 1, at: len(*out), from: from, to: slices.Clone(to)})
+	}
+	b := from.shifts[i]
+	b.chunks++
+	b.bytes += uint64(size)
+	p.table.at(ref).flags |= slotBusy
+	p.issue(&order{kind: Move, server: c.server(), shift: b, size: size, chunk: id, version: w.Version}, out)
+	return settled
+}
+
+// doneMove takes in the result of a Move order. After a failure the copy is where it was.
+func doneMove(p *Placement, now int64, o *order, code status.Code) {
+	ref, ok := p.table.find(o.chunk)
+	switch {
+	case !ok: // freed meanwhile
+	case code != status.OK || o.disk == 0:
+		p.again(now, o.chunk)
+	default:
+		delete(p.retries, o.chunk)
+		p.Disks().locate(p.table.at(ref), o.server, o.disk)
+	}
+}
