@@ -19,7 +19,7 @@ TIME    ?= 30s
 # How long test-ha torments the six-machine plan.
 HA      ?= 30m
 
-.PHONY: build package up needs test test-ha test-vm test-race torture torture-all torment twins sim scale migration mutate fuzz lint bench bench-hdd clean
+.PHONY: build package up needs test test-ha test-vm test-race torture torture-all torment twins sim scale scale-placement migration mutate fuzz lint bench bench-hdd clean
 
 build:
 	CGO_ENABLED=0 go build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/varve
@@ -62,6 +62,12 @@ SIZE    ?= 100GiB
 CHUNKS  ?= 1000000
 scale:
 	VARVE_SCALE_SIZE=$(SIZE) VARVE_SCALE_CHUNKS=$(CHUNKS) $(GOTEST) -count=1 -timeout 0 -v ./test/scale
+
+# Placement alone, with 1,000 chunkservers of 12 disks in 25 racks and PLACED chunks: they register, and a rack is lost
+# and repaired. Prints decisions a second, the longest call and memory. 100 million chunks need 3 GiB.
+PLACED  ?= 100000000
+scale-placement:
+	VARVE_PLACEMENT_CHUNKS=$(PLACED) $(GOTEST) -count=1 -timeout 0 -v -run '^TestLossOfRack$$' ./master/placement
 
 # Hands stores of each release to this version, which is killed again and again, and back to ff58a91: ROUNDS times a
 # store alone, and once the chunkserver of a cluster.

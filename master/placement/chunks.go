@@ -66,6 +66,7 @@ func (p *Placement) note(s *slot, w Want) {
 			p.leased--
 		}
 	}
+	p.layout.setRule(s, w.Rule)
 	if s.flags&slotCounted == 0 {
 		s.flags |= slotCounted
 		s.packed = w.Goal << 4
@@ -93,7 +94,10 @@ func (p *Placement) counts(s *slot, c copyRef) bool {
 // recount brings a slot up to date after anything about it has changed, and puts
 // it into the queue where it belongs. It needs no time: what must wait is sent to
 // wait when its turn comes.
-func (p *Placement) recount(ref uint32) {
+func (p *Placement) recount(ref uint32) { p.revisit(ref, true) }
+
+// revisit is recount. Without judge, a chunk that was well placed and has as many valid copies as before still is.
+func (p *Placement) revisit(ref uint32, judge bool) {
 	s := p.table.at(ref)
 	if s.flags&slotOrphan != 0 {
 		if s.n == 0 {
@@ -104,7 +108,7 @@ func (p *Placement) recount(ref uint32) {
 	}
 	var valid uint8
 	var hosts, shared uint64 // marks; most chunks need no closer look
-	unsure, bad := false, false
+	unsure, bad, leaving := false, false, false
 	for i := range int(s.n) {
 		c := *p.table.copyAt(s, i)
 		switch {
@@ -112,6 +116,7 @@ func (p *Placement) recount(ref uint32) {
 			valid++
 			mark := p.hosts.marks[c.server()]
 			hosts, shared = hosts|mark, shared|hosts&mark
+			leaving = leaving || p.serverOf(c).loc.leaving
 		case c.has(refGoing) || !p.here(c):
 		case c.state() == Unsure:
 			unsure = true
@@ -121,10 +126,11 @@ func (p *Placement) recount(ref uint32) {
 	}
 	if valid != s.valid() {
 		p.count(s, s.goal(), valid)
+		judge = true
 	}
 	misplaced := false
-	if shared != 0 || s.flags&slotOneHost != 0 {
-		misplaced = p.recountHosts(s)
+	if shared != 0 || judge && (leaving || s.rule != 0) || s.flags&(flawAny|slotOneHost) != 0 {
+		misplaced = p.layout.review(s)
 	}
 	if p.hold != 0 || s.flags&(slotLeased|slotBusy) != 0 {
 		return // there will be a sweep, LeaseEnd or Done
@@ -139,7 +145,7 @@ func (p *Placement) recount(ref uint32) {
 	case need == class.Missing:
 	case need == class.Endangered:
 		p.enqueue(ref, placeHot)
-	case need == class.Degraded && misplaced && s.flags&slotOneHost != 0:
+	case need == class.Degraded && s.flags&flawHost != 0 && s.flags&slotOneHost != 0:
 		p.enqueue(ref, placeExposed)
 	case need == class.Degraded:
 		p.enqueue(ref, placeUnder)
@@ -269,12 +275,14 @@ func (p *Placement) setLease(s *slot, servers []chunk.Server) {
 }
 
 // Lease says that a lease was granted on a chunk that has copies, and returns
-// the servers that are its set: those with a valid copy that are up. With none
+// the servers that are its set: those with a valid copy that are up, unless it drains and is not needed. With none
 // the chunk cannot be written now.
 func (p *Placement) Lease(id chunk.ID) (set []chunk.Server) {
 	p.update(id, func(s *slot, w Want) {
-		set = p.usable(s, func(c copyRef) bool { return p.counts(s, c) })
 		p.note(s, w)
+		set = p.usable(s, func(c copyRef) bool {
+			return p.counts(s, c) && (!p.layout.drains(c) || p.layout.needs(s, c))
+		})
 		if len(set) > 0 {
 			p.setLease(s, set)
 		}
@@ -348,7 +356,7 @@ func (p *Placement) Settle(id chunk.ID, servers []chunk.Server) {
 	})
 }
 
-// Changed says that a chunk's goal has changed.
+// Changed says that a chunk's goal or rule has changed.
 func (p *Placement) Changed(id chunk.ID) { p.update(id, p.note) }
 
 // Freed says that a chunk is no longer part of any file. Its copies up to version
@@ -383,7 +391,8 @@ func (p *Placement) erase(ref uint32) {
 	if s.flags&slotLeased != 0 {
 		p.leased--
 	}
-	p.markOneHost(s, false)
+	p.layout.setRule(s, nil)
+	p.layout.mark(s, 0)
 	p.table.remove(ref)
 }
 

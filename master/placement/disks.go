@@ -123,8 +123,13 @@ func (p *Placement) Disks() Disks { return Disks{p} }
 
 // Set describes the disks that serve at a server that ServerUp has entered. It is cheap enough for every heartbeat.
 func (t Disks) Set(id chunk.Server, disks []DiskInfo) {
-	if i, ok := t.p.lookup(id); ok && t.p.servers[i].disks.describe(disks) {
-		t.p.startSweep()
+	switch l, srv := t.p.layout, t.p.layout.server(id); {
+	case srv == nil:
+	case srv.disks.describe(disks):
+		l.regroup(srv)
+		l.changed()
+	default:
+		l.refresh(srv)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/class"
 )
 
 // Servers for a new chunk are drawn by a race: each has the time (x + loadWeight * load) / room, where x is random with
@@ -25,6 +26,7 @@ const (
 // Request is what servers are wanted for.
 type Request struct {
 	Copies  int
+	Rule    *class.Rule    // of the chunk as a whole; nil: any servers
 	Exclude []chunk.Server // are not chosen
 	With    []chunk.Server // have copies of the chunk already: they are not chosen, and other hosts are preferred
 	Beside  []chunk.Server // have the chunk before it in its file: others are preferred
@@ -37,7 +39,8 @@ type Run struct {
 	servers []chunk.Server
 	files   int
 	last    int64
-	changes uint64 // of the hosts, when it began
+	policy  *policy
+	changes uint64 // of the Layout, when it began
 }
 
 // Place is Draw for n servers that are not among exclude.
@@ -45,75 +48,145 @@ func (p *Placement) Place(now int64, n int, exclude []chunk.Server) []chunk.Serv
 	return p.Draw(now, Request{Copies: n, Exclude: exclude})
 }
 
-// Draw chooses servers for a new chunk, or for a copy: on as many hosts as can be had, and then by free space and load.
-// Fewer than wanted come back when there are not enough. A host that is down to its reserve comes after a second server
-// of another host. Near the end of space promises do not count: most chunks take less, and what does not fit the server
-// refuses. One that would refuse nearly all is chosen only where all are like that.
+// Draw chooses servers for a new chunk, or for a copy: where the chunk gets the best rank, and then by free space and
+// load. Fewer than wanted come back when there are not enough; those that drain, or would break a strict rule, do not
+// count. A server that is down to its reserve comes after all others, whatever their hosts and labels. Near the end of
+// space promises do not count: most chunks take less, and what does not fit the server refuses. One that would refuse
+// nearly all is chosen only where all are like that.
 func (p *Placement) Draw(now int64, r Request) []chunk.Server {
-	if r.Run != nil && p.continues(now, &r) {
+	d := draw{p: p, now: now, Request: r, pol: p.layout.policyOf(r.Rule)}
+	if r.Run != nil && d.continues() {
 		return slices.Clone(r.Run.servers)
 	}
-	out := p.fill(now, &r, nil, p.roomy, func(s *server) bool { return s.info.Free > max(p.reserveOf(s), promise) })
-	out = p.fill(now, &r, out,
-		func(s *server) bool { return s.room() > 0 }, func(s *server) bool { return s.info.Free > promise })
-	if len(out) == 0 {
-		out = p.fill(now, &r, out, func(s *server) bool { return s.info.Free > 0 })
+	d.held = p.layout.held[:0]
+	for _, id := range r.With {
+		if srv := p.layout.server(id); srv != nil && len(d.held) < maxCopies {
+			d.held = append(d.held, d.pol.offer(srv, false))
+		}
+	}
+	takesSome := func(sp *spot) bool { return sp.free() > promise }
+	d.fill(true, func(sp *spot) bool { return sp.room() > p.cfg.Reserve }, takesSome)
+	d.fill(false, func(sp *spot) bool { return sp.room() > 0 }, takesSome)
+	if len(d.chosen) == 0 {
+		d.fill(false, func(sp *spot) bool { return sp.free() > 0 })
 	}
 	if r.Run != nil {
-		*r.Run = Run{servers: slices.Clone(out), files: 1, last: now, changes: p.hosts.changes}
+		*r.Run = Run{servers: slices.Clone(d.chosen), files: 1, last: now, policy: d.pol, changes: p.layout.changes}
 	}
-	return out
+	return d.chosen
 }
 
-// fill adds servers to those that are chosen for a request. Each is on a host with as few copies as can be, and there
-// passes the first of the tests of space that any passes.
-func (p *Placement) fill(now int64, r *Request, out []chunk.Server, tests ...func(*server) bool) []chunk.Server {
-	var room [maxCopies]*domain
-	hosts := p.hostsOf(out, p.hostsOf(r.With, room[:0]))
-	for most := 0; len(out) < r.Copies && most <= hosts.most(); most++ {
+// draw is the state of one call of Draw.
+type draw struct {
+	Request
+	p      *Placement
+	now    int64
+	pol    *policy
+	held   []site // of With and of those chosen
+	chosen []chunk.Server
+}
+
+// fill adds servers to those that are chosen: with roomy, only such that have more than their reserve.
+func (d *draw) fill(roomy bool, tests ...func(*spot) bool) {
+	for len(d.chosen) < d.Copies && len(d.held) < maxCopies {
+		sp := d.next(roomy, tests)
+		if sp == nil {
+			return
+		}
+		sp.srv.promised += promise
+		sp.srv.given++
+		d.chosen, d.held = append(d.chosen, sp.srv.info.ID), append(d.held, sp.site)
+	}
+}
+
+// next draws a spot from the best tiers that have one. There it passes the first of the tests of space that any passes.
+func (d *draw) next(roomy bool, tests []func(*spot) bool) *spot {
+	var room tierRoom
+	var best []tier
+	lottery := &d.p.lottery
+	for rest := d.pol.additions(d.held, len(d.held)+1, roomy, &room); len(rest) > 0; {
+		best, rest = equals(rest)
 		for _, has := range tests {
-			for len(out) < r.Copies && p.hosts.fewest(hosts) <= most {
-				srv := p.lottery.race(p.servers, r.Beside, func(s *server) bool {
-					return r.allows(now, s) && has(s) && hosts.in(p.hosts.of[s.index()]) <= most &&
-						!slices.Contains(out, s.info.ID)
-				})
-				if srv == nil {
-					break
+			ok := func(sp *spot) bool { return has(sp) && d.allows(sp.srv) && find(d.held, sp.srv) < 0 }
+			for _, sample := range [...]bool{true, false} {
+				if sp := lottery.race(lottery.entrants(best, d.held, sample), d.Beside, ok); sp != nil {
+					return sp
 				}
-				srv.promised += promise
-				srv.given++
-				out, hosts = append(out, srv.info.ID), append(hosts, p.hosts.of[srv.index()])
 			}
 		}
 	}
-	return out
+	return nil
 }
 
-func (p *Placement) roomy(s *server) bool { return s.room() > p.cfg.Reserve }
-
-func (r *Request) allows(now int64, s *server) bool {
-	return s.up && s.rest <= now && !slices.Contains(r.Exclude, s.info.ID) && !slices.Contains(r.With, s.info.ID)
+func (d *draw) allows(s *server) bool {
+	return s.up && s.rest <= d.now && !slices.Contains(d.Exclude, s.info.ID) && !slices.Contains(d.With, s.info.ID)
 }
 
-// continues adds a file to the run of a request, if all its servers will still do.
-func (p *Placement) continues(now int64, r *Request) bool {
-	run := r.Run
-	if len(run.servers) != r.Copies || run.files >= runFiles || now-run.last > runPause {
+// continues adds a file to the run of the request, if all its servers will still do and no better ones may have come.
+func (d *draw) continues() bool {
+	p, run := d.p, d.Run
+	if len(run.servers) != d.Copies || run.files >= runFiles || d.now-run.last > runPause {
 		return false
 	}
-	if run.changes != p.hosts.changes && p.hosts.misplaced(p.hostsOf(run.servers, nil)) {
+	if run.policy != d.pol || run.changes != p.layout.changes {
 		return false
 	}
 	for _, id := range run.servers {
-		if i, ok := p.lookup(id); !ok || !r.allows(now, p.servers[i]) || !p.roomy(p.servers[i]) || p.health.sick(p.servers[i]) {
+		if s := p.layout.server(id); s == nil || !d.allows(s) || s.room() <= p.cfg.Reserve || p.health.sick(s) {
 			return false
 		}
 	}
 	for _, id := range run.servers {
-		p.servers[p.byID[id]].promised += promise
+		p.layout.server(id).promised += promise
 	}
-	run.files, run.last = run.files+1, now
+	run.files, run.last = run.files+1, d.now
 	return true
+}
+
+// DisksFor returns the disks on which a server of a new chunk's lease should put its copy; nil: any will do, or it has
+// the copy already.
+func (p *Placement) DisksFor(id chunk.ID, server chunk.Server) []uint64 {
+	ref, ok := p.table.find(id)
+	srv := p.layout.server(server)
+	if !ok || srv == nil || len(srv.loc.groups) == 1 {
+		return nil
+	}
+	s := p.table.at(ref)
+	pol, k := p.layout.policyIn(s), p.seatOf(s, srv.index())
+	if !pol.rule.Labelled() || k < 0 || p.diskOf(*p.table.copyAt(s, k)) != nil {
+		return nil
+	}
+	roomy := true
+	term, full := pol.termOf(s, srv, roomy)
+	if !full && pol.strict() {
+		roomy = false
+		term, _ = pol.termOf(s, srv, roomy)
+	}
+	groups := slices.DeleteFunc(slices.Clone(srv.loc.groups), func(g *diskGroup) bool {
+		return g.draining || roomy && !g.roomy || pol.siteAt(srv.index(), g.diskKind).terms&term == 0
+	})
+	if len(groups) == len(srv.loc.groups) {
+		return nil
+	}
+	return identities(groups)
+}
+
+// termOf returns the term that falls to a server's copy of a new chunk, if any, and whether all copies have one.
+func (pol *policy) termOf(s *slot, srv *server, roomy bool) (term class.Terms, all bool) {
+	var room sites
+	held := pol.held(s, &room)
+	for i, at := range held {
+		if at.vague {
+			held[i] = pol.offer(pol.l.p.servers[at.server], roomy)
+		}
+	}
+	m, own := pol.matching(held), find(held, srv)
+	for i := range pol.rule.Copies() {
+		if own >= 0 && m.Holder(i) == own {
+			term = 1 << i
+		}
+	}
+	return term, m.Size() == len(held)
 }
 
 // SetQueued says how many requests wait at a server, as its last beat has told.

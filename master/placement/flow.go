@@ -38,6 +38,7 @@ type traffic struct {
 type likeness struct {
 	copies  [maxCopies]copyRef // sorted
 	n, goal uint8
+	rule    uint16
 }
 
 // flow is the copies in flight.
@@ -55,9 +56,9 @@ func (f *flow) endRound() {
 }
 
 func (p *Placement) likenessOf(s *slot) likeness {
-	l := likeness{n: s.n, goal: s.goal()}
+	l := likeness{n: s.n, goal: s.goal(), rule: s.rule}
 	for i := range int(s.n) {
-		l.copies[i] = p.table.copyAt(s, i).anyDisk()
+		l.copies[i] = p.layout.alike(*p.table.copyAt(s, i))
 	}
 	slices.SortFunc(l.copies[:s.n], copyRef.compare)
 	return l
@@ -116,13 +117,15 @@ func (p *Placement) join(ref uint32, w *Want, out *[]Order) bool {
 }
 
 // launch orders the copy of a chunk in a new batch. sources has the best first.
-func (p *Placement) launch(ref uint32, w *Want, target int, sources []int, out *[]Order) {
+func (p *Placement) launch(ref uint32, w *Want, to *spot, sources []int, out *[]Order) {
+	target := to.srv.index()
 	b := &batch{id: p.lastOrder + 1, target: target, source: sources[0], from: make([]chunk.Server, len(sources))}
 	for k, i := range sources {
 		b.from[k] = p.servers[i].info.ID
 	}
 	p.servers[b.target].in.batches++
 	p.servers[b.source].out.batches++
+	b.disks = to.disks
 	size := p.cfg.Size.Size(p.table.id(ref))
 	p.load(b, ref, w, size, out)
 	if size <= smallChunk && p.servers[target].info.Batches {

@@ -275,13 +275,14 @@ func check(t testing.TB, p *Placement) {
 		if got, ok := p.table.find(p.table.id(ref)); !ok || got != ref {
 			t.Fatalf("chunk %d is not found where it is", p.table.id(ref))
 		}
-		valid := 0
+		valid, hosts := 0, map[*domain]bool{}
 		for i := range int(s.n) {
 			c := *p.table.copyAt(s, i)
 			copies[c.seat()]++
 			onDisks[[2]int{c.server(), int(c.disk())}]++
 			if p.counts(s, c) {
 				valid++
+				hosts[p.hosts.of[c.server()]] = true
 			}
 		}
 		if !p.sweeping() && s.flags&slotOrphan == 0 && valid != int(s.valid()) {
@@ -290,7 +291,7 @@ func check(t testing.TB, p *Placement) {
 		if s.flags&slotOneHost != 0 {
 			oneHost++
 		}
-		is := s.goal() > 1 && valid > 1 && p.validHosts(s, nil).width() == 1
+		is := s.goal() > 1 && valid > 1 && len(hosts) == 1
 		if !p.sweeping() && is != (s.flags&slotOneHost != 0) {
 			t.Fatalf("chunk %d is on one host: %v, but not counted so", p.table.id(ref), is)
 		}
@@ -310,6 +311,7 @@ func check(t testing.TB, p *Placement) {
 		t.Fatalf("counts are wrong:\nmatrix %v\n is in fact %v\nleased %d/%d orphans %d/%d riddles %d/%d live %d/%d",
 			p.matrix, m, p.leased, leased, p.orphans, orphans, p.riddles, riddles, p.table.live, live)
 	}
+	checkMisplaced(t, p, refs)
 	if oneHost != p.oneHost {
 		t.Fatalf("%d chunks are on one host, counted as %d", oneHost, p.oneHost)
 	}

@@ -31,6 +31,9 @@ func set[T comparable](list []T) map[T]bool {
 	return m
 }
 
+// troubled reports whether there is a sick server or path.
+func (h *health) troubled() bool { return len(h.avoid)+len(h.ailing)+len(h.apart) > 0 }
+
 func (h *health) sick(s *server) bool { return h.avoid[s.info.ID] || h.ailing[s.info.ID] }
 
 func (h *health) reach(a, b *server) bool {
@@ -51,7 +54,7 @@ func prefer(sources []int, good func(int) bool) []int {
 }
 
 // Hasten considers a chunk out of its turn, and returns the orders that may go out for it. copying: a server that is
-// well is making a copy of it.
+// well is making a copy of it, or one is moving it off a disk that drains.
 func (p *Placement) Hasten(now int64, id chunk.ID) (out []Order, copying bool) {
 	ref, ok := p.table.find(id)
 	if !ok || p.hold != 0 {
@@ -61,7 +64,8 @@ func (p *Placement) Hasten(now int64, id chunk.ID) (out []Order, copying bool) {
 	p.flow.endRound()
 	o := p.flow.copying[id]
 	if o == nil {
-		return out, false
+		const leavingDisk = slotBusy | flawDraining
+		return out, p.table.at(ref).flags&leavingDisk == leavingDisk
 	}
 	target := p.servers[o.server]
 	return out, !p.health.sick(target) && p.suits(target, []int{o.batch.source})

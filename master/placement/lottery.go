@@ -8,70 +8,81 @@ import (
 )
 
 // lottery is all chance in placement. The same seed gives the same draws.
-type lottery struct{ seed uint64 }
+type lottery struct {
+	seed  uint64
+	spots []*spot // of the last call of entrants
+}
 
-// In a cluster of more than twice so many servers a draw is among sampleSize of them, taken at random. It looks at all
+// Where tiers have more than sampleAbove spots a draw is among sampleSize of them, taken at random. It looks at all
 // only if none of those will do.
-const sampleSize = 32
+const (
+	sampleAbove = 64
+	sampleSize  = 12
+)
 
-// sample fills room with servers taken at random, and returns them; none in a small cluster.
-func (l *lottery) sample(all []*server, room *[sampleSize]*server) []*server {
-	if len(all) <= 2*sampleSize {
-		return nil
+// entrants returns the spots of some tiers, or with sample a few at random: none if there are not many. The result is
+// good until the next call.
+func (l *lottery) entrants(tiers []tier, held []site, sample bool) []*spot {
+	l.spots = l.spots[:0]
+	enter := func(t *tier, sp *spot) {
+		if sp.site.beside(held) == t.site {
+			l.spots = append(l.spots, sp)
+		}
 	}
-	for i := range room {
-		room[i] = all[l.random(uint64(len(all)))]
+	total := 0
+	for i := range tiers {
+		total += len(tiers[i].among)
 	}
-	return room[:]
+	switch {
+	case !sample:
+		for i := range tiers {
+			for _, sp := range tiers[i].among {
+				enter(&tiers[i], sp)
+			}
+		}
+	case total > sampleAbove:
+		for range sampleSize {
+			i, n := 0, int(l.random(uint64(total)))
+			for ; n >= len(tiers[i].among); i++ {
+				n -= len(tiers[i].among)
+			}
+			enter(&tiers[i], tiers[i].among[n])
+		}
+	}
+	return l.spots
 }
 
-// pick draws one of the servers that are up and that ok allows; free space is their chance. nil: there is none.
-func (l *lottery) pick(all []*server, ok func(*server) bool) *server {
-	var room [sampleSize]*server
-	if srv := l.pickAmong(l.sample(all, &room), ok); srv != nil {
-		return srv
-	}
-	return l.pickAmong(all, ok)
-}
-
-func (l *lottery) pickAmong(servers []*server, ok func(*server) bool) (found *server) {
+// pick draws one of the spots that ok allows; free space is their chance. nil: there is none.
+func (l *lottery) pick(spots []*spot, ok func(*spot) bool) (found *spot) {
 	var sum uint64
-	for _, s := range servers {
-		if !s.up || !ok(s) {
+	for _, sp := range spots {
+		if !ok(sp) {
 			continue
 		}
-		w := s.room()>>20 + 1
+		w := sp.room()>>20 + 1
 		sum += w
 		if l.random(sum) < w {
-			found = s
+			found = sp
 		}
 	}
 	return found
 }
 
-// race draws one of the servers that ok allows; nil: there is none.
-func (l *lottery) race(all []*server, beside []chunk.Server, ok func(*server) bool) *server {
-	var room [sampleSize]*server
-	if srv := l.raceAmong(l.sample(all, &room), beside, ok); srv != nil {
-		return srv
-	}
-	return l.raceAmong(all, beside, ok)
-}
-
-func (l *lottery) raceAmong(servers []*server, beside []chunk.Server, ok func(*server) bool) (first *server) {
+// race draws one of the spots that ok allows, by free space and load; nil: there is none.
+func (l *lottery) race(spots []*spot, beside []chunk.Server, ok func(*spot) bool) (first *spot) {
 	least := math.Inf(1)
-	for _, s := range servers {
-		load, room := s.given+float64(s.queued)/queuedChunk, float64(s.room()>>20+1)
-		if slices.Contains(beside, s.info.ID) {
+	for _, sp := range spots {
+		load, room := sp.srv.given+float64(sp.srv.queued)/queuedChunk, float64(sp.room()>>20+1)
+		if slices.Contains(beside, sp.srv.info.ID) {
 			load++
 		}
-		if loadWeight*load/room >= least || !ok(s) {
+		if loadWeight*load/room >= least || !ok(sp) {
 			continue
 		}
 		const steps = 1 << 52
 		x := -math.Log(float64(l.random(steps)+1) / steps)
 		if took := (x + loadWeight*load) / room; took < least {
-			first, least = s, took
+			first, least = sp, took
 		}
 	}
 	return first

@@ -11,11 +11,13 @@
 //	Lost, Damaged                            as they have trouble
 //	Disks                                    as they describe their disks
 //	SetHost                                  as it becomes known which of them share a host
+//	Layout                                   racks, labels and drains; whether a rule can be met
 //	SetHealth                                as they fall sick and recover
 //	Keep                                     as an operator says that one will be back
 //	SetQueued                                as they say what waits for them
 //	Draw, Created, Lease, LeaseFail,
 //	LeaseEnd, Settle, Freed, Changed         after the change was applied to the state
+//	Reclassify                               after a class was changed
 //	Next, Refill, Hasten, Done               orders out, results in
 //	Copies, Usable, Matrix, Stats, Servers   questions
 //
@@ -71,6 +73,7 @@ type Want struct {
 	Version chunk.Version
 	Min     chunk.Version // lower than Version only while Leased
 	Goal    uint8
+	Rule    *class.Rule // where its copies belong; nil: on any servers
 	Leased  bool
 }
 
@@ -200,6 +203,7 @@ type Placement struct {
 
 	health health
 	hosts  domains
+	layout *Layout
 
 	matrix  Matrix
 	leased  uint64
@@ -213,6 +217,8 @@ type Placement struct {
 	retries map[chunk.ID]retry
 	sweeps  [2]round // of the changelog's chunks and of strays
 	warm    warmLists
+
+	reclassifying bool // the sweep asks the View about each chunk
 
 	orders    map[uint64]*order
 	lastOrder uint64
@@ -239,7 +245,7 @@ func New(cfg Config, view View) *Placement {
 	if cfg.Size == nil {
 		cfg.Size = SizeFunc(func(chunk.ID) uint32 { return chunk.Size })
 	}
-	return &Placement{
+	p := &Placement{
 		cfg: cfg, view: view, lottery: lottery{seed: cfg.Seed},
 		byID:    map[chunk.Server]int{},
 		hosts:   domains{byName: map[string]*domain{}},
@@ -248,6 +254,8 @@ func New(cfg Config, view View) *Placement {
 		orders:  map[uint64]*order{},
 		flow:    flow{copying: map[chunk.ID]*order{}, open: map[likeness]*batch{}},
 	}
+	p.layout = newLayout(p)
+	return p
 }
 
 // def sets *v to d when it is zero.

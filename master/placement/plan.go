@@ -8,11 +8,13 @@ import (
 
 // How much one Next looks at.
 const (
-	wakeLimit    = 20_000 // slots whose waiting time is over, or that wait no more
-	lookLimit    = 5_000  // slots that are waiting for an order
-	refusalLimit = 256    // slots in a row that no server has capacity for
-	fillLimit    = 1024   // the same while a batch has room
-	verifyLimit  = 16     // Verify orders of a server at once
+	wakeLimit    = 20_000  // slots whose waiting time is over, or that wait no more
+	refusalLimit = 256     // slots in a row that no server has capacity for
+	fillLimit    = 1024    // the same while a batch has room
+	effortLimit  = 120_000 // of the sweep, and again of a round of planning; see Layout.effort
+	lookEffort   = 24      // of a chunk whose turn it is, beside the search for a target
+	viewEffort   = 8       // of a question to the View, or of waking a slot
+	verifyLimit  = 16      // Verify orders of a server at once
 	crowded      = 10 * second
 )
 
@@ -41,6 +43,7 @@ type verdict uint8
 const (
 	settled verdict = iota // an order was made, it waits elsewhere, or nothing is to be done
 	busy                   // the servers in question have no capacity now
+	stuck                  // there is no server or disk in question
 )
 
 // Next carries on with what has to be done and returns the orders that may go
@@ -51,9 +54,12 @@ func (p *Placement) Next(now int64) []Order {
 		p.startSweep()
 	}
 	p.countAbsent(now)
+	stop := p.layout.effort + effortLimit
 	p.sweep()
-	for n := 0; n < wakeLimit && len(p.delayed) > 0 && p.delayed[0].due <= now; n++ {
+	stop = max(stop, p.layout.effort+effortLimit/4)
+	for n := 0; n < wakeLimit && p.layout.effort < stop && len(p.delayed) > 0 && p.delayed[0].due <= now; n++ {
 		ref := p.delayed.pop().ref
+		p.layout.effort += viewEffort
 		s := p.table.at(ref)
 		if !s.live() || s.place != placeLate && s.place != placeHotLate {
 			continue
@@ -72,18 +78,18 @@ func (p *Placement) Next(now int64) []Order {
 // for a server with capacity, the most endangered first.
 func (p *Placement) Refill(now int64) (out []Order) {
 	defer p.flow.endRound()
-	looked, passed := 0, 0
+	passed, stop := 0, p.layout.effort+effortLimit
 	for _, place := range turns {
 		q := &p.queues[place]
 		n, refused := q.len(), 0
-		for ; n > 0 && refused < p.refusals() && looked < lookLimit && passed < wakeLimit; n-- {
+		for ; n > 0 && refused < p.refusals() && passed < wakeLimit && p.layout.effort < stop; n-- {
 			ref := q.pop()
 			s := p.table.at(ref)
 			if !s.live() || s.place != place {
 				passed++
 				continue
 			}
-			looked++
+			p.layout.effort += lookEffort
 			s.place = placeNone
 			if p.consider(now, ref, &out) == busy {
 				refused++
@@ -114,7 +120,8 @@ type survey struct {
 	coming int       // copies that are away and may come back
 	known  int       // copies that are here or away, given up or not
 	until  int64     // when the next of them is given up
-	moving bool      // it has all its copies, and one more is wanted on a host that has none
+	held   []site    // of the valid copies
+	moves  []tier    // not nil: it has all its copies, and one more is wanted in one of these
 }
 
 func (p *Placement) survey(now int64, s *slot) survey {
@@ -140,7 +147,7 @@ func (p *Placement) survey(now int64, s *slot) survey {
 	for _, c := range away {
 		srv := p.serverOf(c)
 		until := srv.at + p.cfg.Delay
-		if len(v.valid) == 0 || len(v.valid) == 1 && !p.onlyBeside(v.valid[0], c) {
+		if len(v.valid) == 0 || len(v.valid) == 1 && !p.hosts.onlyBeside(v.valid[0], c) {
 			until = srv.at + p.cfg.EndangeredDelay
 		}
 		if srv.up { // it is telling what it has
@@ -167,12 +174,16 @@ func (p *Placement) consider(now int64, ref uint32, out *[]Order) verdict {
 	if !ok || s.flags&(slotLeased|slotBusy|slotOrphan) != 0 || w.Leased {
 		return settled // LeaseEnd or Done will come back to it
 	}
+	if p.layout.setRule(s, w.Rule) || s.goal() != w.Goal { // the sweep of Reclassify has not come by yet
+		p.Changed(id)
+	}
 	hot := s.need() == class.Endangered
 	if r, ok := p.retries[id]; ok && r.until > now {
 		p.postpone(ref, r.until, hot)
 		return settled
 	}
 	v := p.survey(now, s)
+	v.held = p.layout.policyIn(s).held(s, &p.layout.held)
 	goal := class.Of(w.Goal).Copies()
 	if p.absent > 0 && !p.doubt && v.known < goal {
 		if v.coming == 0 {
@@ -186,30 +197,62 @@ func (p *Placement) consider(now int64, ref uint32, out *[]Order) verdict {
 	case len(v.valid) == 0:
 		return settled // recount will come back to it when a copy appears
 	case len(v.valid)+v.coming < goal:
-		return p.replicate(now, ref, &v, &w, out)
+		if verdict := p.replicate(now, ref, &v, &w, out); verdict != stuck {
+			return verdict
+		}
+		return p.move(now, ref, &v, &w, out)
 	case len(v.valid) < goal:
 		p.postpone(ref, min(v.until, now+p.patience()), hot)
 		return settled
-	case len(v.valid) == goal && len(v.bad) == 0:
-		return p.move(now, ref, &v, &w, out)
 	}
-	p.doomExcess(ref, &v, goal)
+	return p.arrange(now, ref, &v, &w, out)
+}
+
+// arrange is consider for a chunk with enough valid copies. One that drains is deleted only when the others meet the
+// class as well without it, or no move can help them to.
+func (p *Placement) arrange(now int64, ref uint32, v *survey, w *Want, out *[]Order) verdict {
+	s, goal := p.table.at(ref), int(w.Goal)
+	for _, k := range v.bad {
+		p.doom(ref, p.table.copyAt(s, k))
+	}
+	excess := len(v.valid) > goal && !vague(v.held)
+	if !excess || p.layout.policyIn(s).relies(v.held, goal) {
+		if len(v.bad) > 0 {
+			return settled // Done will come back to it
+		}
+		if verdict := p.move(now, ref, v, w, out); verdict != stuck || !excess {
+			return verdict
+		}
+	}
+	p.doomExcess(ref, v)
 	return settled
 }
 
-// move orders a copy on another host for a chunk that is misplaced. A copy that is away may be just that, and is
-// waited for.
+// move orders the move that takes most faults from a chunk: to another disk of the same server if that is as good, or
+// else to another server. A copy that is away may be just what is lacking, and is waited for.
 func (p *Placement) move(now int64, ref uint32, v *survey, w *Want, out *[]Order) verdict {
-	var room [maxCopies]*domain
-	switch {
-	case !p.hosts.misplaced(p.validHosts(p.table.at(ref), room[:0])):
-		return settled
-	case v.coming > 0:
+	s, goal := p.table.at(ref), int(w.Goal)
+	if vague(v.held) || !p.layout.review(s) && len(v.valid) <= goal {
+		return stuck
+	}
+	if v.coming > 0 {
 		p.postpone(ref, min(v.until, now+p.patience()), false)
 		return settled
 	}
-	v.moving = true
-	return p.replicate(now, ref, v, w, out)
+	pol := p.layout.policyIn(s)
+	if len(v.valid) >= goal {
+		v.moves = pol.moves(v.held, goal, &p.layout.moves)
+	}
+	which, to, local := pol.localMove(v.held, goal)
+	if len(v.moves) > 0 && (to == nil || v.moves[0].rank.faults() < local.faults()) {
+		if verdict := p.replicate(now, ref, v, w, out); verdict != stuck {
+			return verdict
+		}
+	}
+	if to == nil || p.diskOf(v.valid[which]) == nil {
+		return stuck
+	}
+	return p.shift(now, ref, v.valid[which], identities(to.groups), w, out)
 }
 
 // issue sends an order on its way.
@@ -255,33 +298,24 @@ func (p *Placement) replicate(now int64, ref uint32, v *survey, w *Want, out *[]
 	if !p.canSend(p.servers[sources[0]]) {
 		return busy
 	}
-	target, verdict := p.target(now, s, v, func(srv *server, inPlace bool) bool {
-		return p.suits(srv, sources) && (!inPlace || !p.health.sick(srv))
-	})
-	if target < 0 && verdict == settled {
-		target, verdict = p.target(now, s, v, func(*server, bool) bool { return true })
+	q := search{p: p, now: now, slot: s, survey: v, pol: p.layout.policyIn(s), held: v.held, sources: sources}
+	var to *spot
+	if v.moves != nil {
+		to = q.moveTarget(v.moves)
+	} else if to = q.target(); to == nil && !q.busy && p.health.troubled() {
+		q.sources = nil
+		to = q.target()
 	}
-	if target < 0 {
-		if verdict == settled { // nowhere to go: a sweep comes back when a server does
-			if p.resting(now) {
-				p.postpone(ref, now+crowded, len(v.valid) == 1)
-			}
-		}
-		return verdict
+	switch {
+	case to != nil:
+		p.launch(ref, w, to, prefer(sources, func(i int) bool { return p.health.reach(to.srv, p.servers[i]) }), out)
+		return settled
+	case q.busy:
+		return busy
+	case q.resting:
+		p.postpone(ref, now+crowded, len(v.valid) == 1)
 	}
-	sources = prefer(sources, func(i int) bool { return p.health.reach(p.servers[target], p.servers[i]) })
-	p.launch(ref, w, target, sources, out)
-	return settled
-}
-
-// resting reports whether any server is passed over only because it failed.
-func (p *Placement) resting(now int64) bool {
-	for _, s := range p.servers {
-		if s.up && s.rest > now {
-			return true
-		}
-	}
-	return false
+	return stuck // a sweep comes back to it when a server does
 }
 
 func (p *Placement) doom(ref uint32, c *copyRef) {
@@ -337,7 +371,7 @@ func (p *Placement) justified(server int, d *Copy) bool {
 			valid++
 		}
 	}
-	if w.Leased || class.Of(w.Goal).Shortfall(valid) > 0 || p.widens(s, *p.table.copyAt(s, k), class.Of(w.Goal)) {
+	if w.Leased || class.Of(w.Goal).Shortfall(valid) > 0 || p.layout.betters(s, *p.table.copyAt(s, k), &w) {
 		p.table.copyAt(s, k).set(refGoing, false)
 		p.recount(ref)
 		return false

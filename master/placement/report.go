@@ -21,7 +21,7 @@ func (p *Placement) Report(now int64, id chunk.Server, copies []Copy, last bool)
 		return
 	}
 	srv.ready, srv.gone = true, true
-	p.stand(srv)
+	p.layout.refresh(srv)
 	delete(p.awaited, id)
 	p.startSweep()
 }
@@ -226,15 +226,25 @@ func (p *Placement) sweep() {
 	if !p.sweeping() {
 		return
 	}
-	limit := uint32(p.cfg.Sweep)
+	limit, stop := uint32(p.cfg.Sweep), p.layout.effort+effortLimit
 	for i, base := range [...]uint32{0, strayBase} {
 		r := &p.sweeps[i]
-		for ; r.left > 0 && limit > 0; limit-- {
+		for ; r.left > 0 && limit > 0 && p.layout.effort < stop; limit-- {
 			ref := base + r.next()
 			if s := p.table.at(ref); s.live() {
 				p.clean(s)
-				p.recount(ref)
+				if p.reclassifying && s.flags&slotCounted != 0 {
+					p.layout.effort += viewEffort
+					if w, ok := p.view.Chunk(p.table.id(ref)); ok {
+						p.note(s, w)
+					}
+				}
+				p.layout.effort++
+				p.revisit(ref, p.layout.rejudging)
 			}
 		}
+	}
+	if !p.sweeping() {
+		p.reclassifying, p.layout.rejudging = false, false
 	}
 }

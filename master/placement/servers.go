@@ -34,6 +34,7 @@ type server struct {
 	forgotten bool      // it will not come back: what is at either seat is no more
 
 	disks diskTable
+	loc   location
 
 	in, out  traffic
 	verifies int
@@ -109,7 +110,7 @@ func (p *Placement) enroll(id chunk.Server) (int, bool) {
 	p.warm.drop(i)
 	p.servers[i] = &server{info: ServerInfo{ID: id}, seat: uint16(2 * i)}
 	p.byID[id] = i
-	p.hosts.assign(i, "")
+	p.layout.enroll(p.servers[i])
 	return i, true
 }
 
@@ -159,7 +160,7 @@ func (p *Placement) ServerUp(now int64, info ServerInfo) error {
 	p.warm.drop(i)
 	srv.info, srv.up, srv.ready, srv.at = info, true, false, now
 	srv.promised, srv.queued, srv.rest, srv.restDel = 0, 0, 0, 0
-	p.stand(srv)
+	p.layout.refresh(srv)
 	return nil
 }
 
@@ -172,7 +173,7 @@ func (p *Placement) Beat(now int64, info ServerInfo) {
 	srv := p.servers[i]
 	poor := srv.info.Free < p.cfg.Reserve
 	srv.info, srv.promised, srv.given = info, 0, srv.given*loadKept
-	p.stand(srv)
+	p.layout.refresh(srv)
 	if poor && info.Free >= p.cfg.Reserve {
 		p.startSweep() // it can take what nobody else could
 	}
@@ -188,7 +189,7 @@ func (p *Placement) ServerDown(now int64, id chunk.Server) {
 	srv := p.servers[i]
 	srv.rejoining = !srv.ready && !srv.gone && srv.copies[srv.seat&1^1] > 0
 	srv.up, srv.ready, srv.at = false, false, now
-	p.stand(srv)
+	p.layout.refresh(srv)
 	var void []uint64
 	for oid, o := range p.orders {
 		if o.server == i {

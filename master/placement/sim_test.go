@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -10,10 +11,13 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/status"
 )
 
 var simTrace = flag.Int("sim.trace", 40, "lines of a failed simulation to print")
+var simSeeds = flag.Int("sim.seeds", 300, "how many simulations to run")
+var simFrom = flag.Uint64("sim.from", 0, "the first seed; 0: by the clock")
 
 // held is one copy on a simulated chunkserver's disk. Its content is told by the
 // number of the last write that it took.
@@ -21,6 +25,7 @@ type held struct {
 	version chunk.Version
 	gen     int
 	rotten  bool
+	drive   uint64 // 0: its server does not describe its disks
 }
 
 // box is a simulated chunkserver.
@@ -33,6 +38,10 @@ type box struct {
 	news   []chunk.ID // copies that appeared
 	letter []Copy     // news on their way
 	orders []Order
+
+	labels   class.Labels
+	drives   []DiskInfo
+	draining bool
 }
 
 // writer is an open lease.
@@ -51,6 +60,8 @@ type cluster struct {
 	writers map[chunk.ID]*writer
 	hosts   int  // that servers are on; 0: each has its own
 	calm    bool // no more faults
+	ruled   bool // it has rules, racks, disks and drains
+	exact   bool // the master knows all, and each order is judged
 	trace   []string
 }
 
@@ -66,6 +77,12 @@ func newCluster(t *testing.T, seed uint64) *cluster {
 		c.boxes = append(c.boxes, &box{id: chunk.Server(i + 1), disk: map[chunk.ID]held{}})
 	}
 	c.hosts = c.rnd.IntN(4)
+	if c.ruled = seed%2 == 1; c.ruled {
+		c.hosts *= 2
+		for _, b := range c.boxes {
+			c.equip(b)
+		}
+	}
 	c.restart()
 	return c
 }
@@ -122,6 +139,7 @@ func (c *cluster) up(b *box) {
 		b.host = fmt.Sprint(c.rnd.IntN(c.hosts))
 	}
 	c.p.SetHost(b.id, b.host)
+	c.locate(b)
 	b.up, b.news, b.letter = true, nil, nil
 	b.told = nil
 	for _, id := range slices.Sorted(maps.Keys(b.disk)) {
@@ -142,7 +160,7 @@ func (c *cluster) tell(b *box, n int) {
 		if k.Chunk == 0 {
 			last = true
 		} else if h, ok := b.disk[k.Chunk]; ok {
-			list = append(list, Copy{Chunk: k.Chunk, Version: h.version})
+			list = append(list, Copy{Chunk: k.Chunk, Version: h.version, Disk: h.drive})
 			if h.rotten {
 				rotten = append(rotten, k.Chunk)
 			}
@@ -173,7 +191,14 @@ func (c *cluster) good(id chunk.ID) int {
 
 // execute carries out an order on a server.
 func (c *cluster) execute(b *box, o Order) status.Code {
+	if c.exact {
+		for _, d := range append([]Copy{{Chunk: o.Chunk}}, o.Deletes...) {
+			defer c.checkStep(d.Chunk, c.places(d.Chunk))
+		}
+	}
 	switch o.Kind {
+	case Move:
+		return c.shift(b, o)
 	case Delete:
 		for _, d := range o.Deletes {
 			if h, ok := b.disk[d.Chunk]; ok && h.version <= d.Version {
@@ -199,6 +224,7 @@ func (c *cluster) execute(b *box, o Order) status.Code {
 			if !src.up || !ok || h.version != o.Version || h.rotten {
 				continue
 			}
+			h.drive = c.drive(b, o.Disks)
 			b.disk[o.Chunk] = h
 			b.news = append(b.news, o.Chunk)
 			return status.OK
@@ -218,6 +244,9 @@ func (c *cluster) next() {
 		}
 		if slices.Contains(o.From, o.Server) || o.Kind == Replicate && len(o.From) == 0 || len(o.Deletes) > simConfig.DeleteBatch {
 			c.fatalf("a bad order: %+v", o)
+		}
+		if o.Kind == Replicate || o.Kind == Move {
+			c.checkTarget(o.Server, o.Disks)
 		}
 		b.orders = append(b.orders, o)
 	}
@@ -250,13 +279,16 @@ func (c *cluster) finish(b *box) {
 		code = c.execute(b, o)
 	}
 	c.log("order %d done: %v", o.ID, code)
-	c.p.Done(c.now, o.ID, code)
+	c.p.Disks().Done(c.now, o.ID, code, b.disk[o.Chunk].drive)
 }
 
 // mail writes down what copies have appeared on a server, or hands it over. In
 // between, they may be gone again.
 func (c *cluster) mail(b *box) {
 	if len(b.letter) > 0 {
+		for i, k := range b.letter {
+			b.letter[i].Disk = b.disk[k.Chunk].drive
+		}
 		c.p.Report(c.now, b.id, b.letter, false)
 		b.letter = nil
 		return
@@ -278,8 +310,8 @@ func (c *cluster) anyChunk() (chunk.ID, bool) {
 }
 
 func (c *cluster) create() {
-	goal := uint8(1 + c.rnd.IntN(4))
-	set := c.p.Place(c.now, int(goal), nil)
+	goal, rule := c.anyClass()
+	set := c.p.Draw(c.now, Request{Copies: int(goal), Rule: rule})
 	if len(set) == 0 {
 		return
 	}
@@ -290,8 +322,11 @@ func (c *cluster) create() {
 	}
 	id := c.f.next
 	c.f.next++
-	c.f.chunks[id] = Want{Version: 1, Min: 1, Goal: goal, Leased: true}
+	c.f.chunks[id] = Want{Version: 1, Min: 1, Goal: goal, Rule: rule, Leased: true}
 	c.p.Created(id, set)
+	for _, s := range set {
+		c.checkTarget(s, c.p.DisksFor(id, s))
+	}
 	c.writers[id] = &writer{set: set}
 	c.log("chunk %d created on %v, goal %d", id, set, goal)
 	if c.rnd.IntN(3) > 0 {
@@ -341,10 +376,12 @@ func (c *cluster) write(id chunk.ID) {
 	c.gens[id]++
 	for _, s := range alive {
 		b := c.box(s)
-		if _, has := b.disk[id]; !has {
-			b.news = append(b.news, id)
+		h, has := b.disk[id]
+		if !has {
+			b.news, h.drive = append(b.news, id), c.drive(b, c.p.DisksFor(id, s))
 		}
-		b.disk[id] = held{version: w.Version, gen: c.gens[id], rotten: b.disk[id].rotten}
+		h.version, h.gen = w.Version, c.gens[id]
+		b.disk[id] = h
 	}
 	w.Min, w.Leased = w.Version, false
 	c.f.chunks[id] = w
@@ -416,7 +453,7 @@ func (c *cluster) free() {
 func (c *cluster) regoal() {
 	if id, ok := c.anyChunk(); ok {
 		w := c.f.chunks[id]
-		w.Goal = uint8(1 + c.rnd.IntN(4))
+		w.Goal, w.Rule = c.anyClass()
 		c.f.chunks[id] = w
 		c.log("chunk %d has goal %d now", id, w.Goal)
 		c.p.Changed(id)
@@ -455,6 +492,9 @@ func (c *cluster) spoil() {
 // step does something at random.
 func (c *cluster) step() {
 	c.now += c.rnd.Int64N(second / 5)
+	if c.ruled && c.rnd.IntN(100) == 0 {
+		c.operate()
+	}
 	b := c.boxes[c.rnd.IntN(len(c.boxes))]
 	switch n := c.rnd.IntN(100); {
 	case n < 25:
@@ -559,6 +599,7 @@ func (c *cluster) converged() {
 			}
 		}
 		switch {
+		case c.ruled && good > 0 && (bad == 0 || good < int(w.Goal)): // see checkPlaces
 		case good == want && bad == 0:
 			c.checkHosts(id, want)
 		case good == 0: // all were lost or spoilt
@@ -596,8 +637,8 @@ func (c *cluster) checkHosts(id chunk.ID, copies int) {
 }
 
 func TestSimulation(t *testing.T) {
-	base := uint64(time.Now().UnixNano())
-	rounds := 150
+	base := cmp.Or(*simFrom, uint64(time.Now().UnixNano()))
+	rounds := *simSeeds
 	if testing.Short() {
 		rounds = 20
 	}
@@ -621,4 +662,16 @@ func simulate(t *testing.T, seed uint64) {
 	c.converge()
 	check(t, c.p)
 	c.converged()
+	if !c.ruled {
+		return
+	}
+	c.checkPlaces()
+	for c.exact = true; c.rnd.IntN(3) > 0; {
+		c.operate()
+		c.converge()
+		check(t, c.p)
+		c.converged()
+		c.checkPlaces()
+		c.checkAnswers()
+	}
 }

@@ -92,9 +92,10 @@ type slot struct {
 	uses   uint32                // high half of the chunk's number; a stray's is in strayIDs
 	copies [inlineCopies]copyRef // with more copies: the number of their block, in the first two
 	flags  uint16
-	n      uint8 // copies in all
-	packed uint8 // goal (high four bits) and valid copies (low four), as in the matrix
-	place  uint8 // the queue it waits in
+	rule   uint16 // in Layout.policies
+	n      uint8  // copies in all
+	packed uint8  // goal (high four bits) and valid copies (low four), as in the matrix
+	place  uint8  // the queue it waits in
 }
 
 func (s *slot) goal() uint8  { return s.packed >> 4 }

@@ -1,130 +1,179 @@
 package placement
 
-import "slices"
+import (
+	"slices"
 
-// target chooses the server of a new copy among those that ok allows, on a host that has as few copies as can be: one
-// that has a bad copy, which is replaced in place, or else any by free space. -1 with busy: those in question have no
-// capacity now, and are waited for; with settled: there is none.
-func (p *Placement) target(now int64, s *slot, v *survey, ok func(srv *server, inPlace bool) bool) (int, verdict) {
-	var room [maxCopies]*domain
-	q := search{p: p, now: now, slot: s, ok: ok, hosts: p.validHosts(s, room[:0])}
-	if v.moving {
-		return q.result(p.lottery.pick(p.servers, q.takesMove))
-	}
-	for _, q.reserve = range [...]uint64{p.cfg.Reserve, 0} {
-		for q.most = p.hosts.fewest(q.hosts); q.most <= q.hosts.most(); q.most++ {
-			srv := q.inPlace(v.bad)
-			if srv == nil {
-				srv = p.lottery.pick(p.servers, q.takesCopy)
+	"github.com/varvefs/varve/internal/class"
+)
+
+// search looks for the target of one more copy of a chunk.
+type search struct {
+	p       *Placement
+	now     int64
+	slot    *slot
+	survey  *survey
+	pol     *policy
+	held    []site
+	sources []int // nil: the health of a target does not matter
+
+	reserve uint64 // bytes that the target must have free, unless it is small
+	busy    bool   // a server in question has no capacity now
+	resting bool   // one is passed over only because it has just failed
+}
+
+// target chooses the spot of a new copy among those that give the chunk the best rank: one whose server has a bad copy,
+// which is replaced in place, or else any by free space. If there is none, busy says that those in question are waited
+// for. A loose rule waits for a host or a rack, but not for labels.
+func (q *search) target() *spot {
+	var room tierRoom
+	var best []tier
+	for _, q.reserve = range [...]uint64{q.p.cfg.Reserve, 0} {
+		for rest := q.pol.additions(q.held, int(q.slot.goal()), q.reserve > 0, &room); len(rest) > 0; {
+			best, rest = equals(rest)
+			sp := q.inPlace(best[0].rank)
+			if sp == nil {
+				sp = q.pick(best, q.takesCopy)
 			}
-			if srv != nil || q.why == busy {
-				return q.result(srv)
+			if sp != nil {
+				return sp
+			}
+			if q.busy && !(q.pol.rule.Mode() == class.Loose && len(rest) > 0 &&
+				rest[0].rank.ignoringLabels() == best[0].rank.ignoringLabels()) {
+				return nil
 			}
 		}
-	}
-	return -1, settled
-}
-
-// search is the state of one call of target.
-type search struct {
-	p     *Placement
-	now   int64
-	slot  *slot
-	ok    func(srv *server, inPlace bool) bool
-	hosts spread // of the valid copies
-
-	most    int    // copies that the target's host may have
-	reserve uint64 // bytes that the target must have free, unless it is small
-	why     verdict
-}
-
-func (q *search) result(srv *server) (int, verdict) {
-	if srv == nil {
-		return -1, q.why
-	}
-	return srv.index(), settled
-}
-
-// apart reports whether a server's host has few enough copies.
-func (q *search) apart(srv *server) bool { return q.hosts.in(q.p.hosts.of[srv.index()]) <= q.most }
-
-// can reports whether a server can take an order now.
-func (q *search) can(srv *server) bool {
-	if !srv.up || !srv.ready || srv.rest > q.now {
-		return false
-	}
-	if !q.p.canTake(srv) {
-		q.why = busy
-		return false
-	}
-	return true
-}
-
-// inPlace returns a server whose bad copy can be replaced, or nil.
-func (q *search) inPlace(bad []int) *server {
-	for _, k := range bad {
-		srv := q.p.serverOf(*q.p.table.copyAt(q.slot, k))
-		if q.apart(srv) && q.ok(srv, true) && q.can(srv) && srv.room() > 0 {
-			return srv
+		if q.busy {
+			break
 		}
 	}
 	return nil
 }
 
-// takesCopy reports whether a server will do for a copy that is missing. Promises alone do not make a host full: they
-// are void at the next beat, which is worth waiting for where the copy would share a host otherwise.
-func (q *search) takesCopy(srv *server) bool {
-	reserve := min(q.reserve, q.p.reserveOf(srv))
-	if srv.info.Free <= reserve || !q.apart(srv) || q.p.seatOf(q.slot, srv.index()) >= 0 || !q.ok(srv, false) {
-		return false
+// moveTarget is target for a move. A move has time: it uses no reserve, and waits for the best servers even while they
+// are sick or have just failed, so that the copy is not moved again.
+func (q *search) moveTarget(tiers []tier) (sp *spot) {
+	for len(tiers) > 0 && sp == nil && !q.busy {
+		var best []tier
+		best, tiers = equals(tiers)
+		sp = q.pick(best, q.takesMove)
 	}
-	if !q.can(srv) {
-		return false
-	}
-	if srv.room() <= reserve && reserve > 0 && slices.ContainsFunc(q.hosts, func(d *domain) bool { return d.up > 1 }) {
-		q.why = busy
-	}
-	return srv.room() > reserve
+	return sp
 }
 
-// takesMove reports whether a server will do for a copy that is moved. A move has time: it uses no reserve, and waits
-// for a server that is sick or has just failed.
-func (q *search) takesMove(srv *server) bool {
-	p, i := q.p, srv.index()
-	if p.hosts.standing[i] != standingOpen || !q.apart(srv) || p.seatOf(q.slot, i) >= 0 {
-		return false
+// pick draws a spot of some tiers. If those of a sample are busy, so will most others be.
+func (q *search) pick(tiers []tier, ok func(*spot) bool) *spot {
+	lottery := &q.p.lottery
+	for _, sample := range [...]bool{true, false} {
+		spots := lottery.entrants(tiers, q.held, sample)
+		q.p.layout.effort += 4 * len(spots)
+		was := q.busy
+		if sp := lottery.pick(spots, ok); sp != nil || q.busy && !was {
+			return sp
+		}
 	}
-	q.why = busy
-	return srv.room() > p.reserveOf(srv) && q.ok(srv, false) && q.can(srv)
+	return nil
 }
 
-// doomExcess has copies deleted that are bad or too many: there are enough valid ones. Of the valid ones those go whose
-// host has the most, and among them those on the fullest servers.
-func (p *Placement) doomExcess(ref uint32, v *survey, goal int) {
+// suits reports whether a server is well enough.
+func (q *search) suits(srv *server) bool { return q.sources == nil || q.p.suits(srv, q.sources) }
+
+// can reports whether a server can take an order now.
+func (q *search) can(srv *server) bool {
+	switch {
+	case !srv.ready:
+	case srv.rest > q.now:
+		q.resting = true
+	case !q.p.canTake(srv):
+		q.busy = true
+	default:
+		return true
+	}
+	return false
+}
+
+// inPlace returns a spot with a rank or a better one, on a server whose bad copy can be replaced; or nil.
+func (q *search) inPlace(least rank) *spot {
+	for _, k := range q.survey.bad {
+		srv := q.p.serverOf(*q.p.table.copyAt(q.slot, k))
+		if !q.suits(srv) || q.sources != nil && q.p.health.sick(srv) {
+			continue
+		}
+		for _, sp := range q.pol.indexed().byServer[srv.index()] {
+			r := q.pol.rank(q.pol.faults(append(q.held, sp.site), int(q.slot.goal())))
+			if r <= least && q.can(srv) && sp.room() > 0 {
+				return sp
+			}
+		}
+	}
+	return nil
+}
+
+// takesCopy reports whether a spot will do for a copy that is missing. Promises alone do not make it full: they are
+// void at the next beat, which is worth waiting for where the copy might be misplaced otherwise.
+func (q *search) takesCopy(sp *spot) bool {
+	reserve := min(q.reserve, q.p.reserveOf(sp.srv))
+	if sp.free() <= reserve || q.p.seatOf(q.slot, sp.srv.index()) >= 0 || !q.suits(sp.srv) || !q.can(sp.srv) {
+		return false
+	}
+	if sp.room() > reserve {
+		return true
+	}
+	shares := func(s site) bool { return q.p.hosts.of[s.server].up > 1 }
+	q.busy = q.busy || reserve > 0 && (q.pol.rule != nil || slices.ContainsFunc(q.held, shares))
+	return false
+}
+
+// takesMove reports whether a spot will do for a copy that is moved. A copy that is on its way out there is waited for.
+func (q *search) takesMove(sp *spot) bool {
+	if k := q.p.seatOf(q.slot, sp.srv.index()); k >= 0 {
+		q.busy = q.busy || q.p.table.copyAt(q.slot, k).has(refGoing)
+		return false
+	}
+	q.busy = true
+	return sp.room() > q.p.reserveOf(sp.srv) && q.suits(sp.srv) && q.can(sp.srv)
+}
+
+// localMove returns the best move between the disks of one server that gives a chunk fewer faults: which of its copies,
+// where to, and the chunk's rank then. nil: there is none.
+func (pol *policy) localMove(held []site, goal int) (which int, to *spot, least rank) {
+	before := pol.rank(pol.faults(held, goal))
+	for i, s := range held {
+		srv := pol.l.p.servers[s.server]
+		if len(srv.loc.groups) == 1 {
+			continue
+		}
+		sp, r := pol.replace(held, i, srv, goal)
+		if sp != nil && r.faults() < before.faults() && (to == nil || r < least) {
+			which, to, least = i, sp, r
+		}
+	}
+	return which, to, least
+}
+
+// doomExcess has the valid copies deleted that are too many. Those stay that have the best rank together; among equals
+// those on the fullest servers go.
+func (p *Placement) doomExcess(ref uint32, v *survey) {
 	s := p.table.at(ref)
-	for _, k := range v.bad {
-		p.doom(ref, p.table.copyAt(s, k))
+	var fullness [maxCopies]uint64
+	for k, c := range v.valid {
+		fullness[k] = p.fullness(c)
 	}
-	var room [maxCopies]*domain
-	for len(v.valid) > goal {
-		hosts := p.validHosts(s, room[:0]) // in the order of v.valid
-		most, worst := hosts.most(), -1
-		for k, c := range v.valid {
-			if hosts.in(hosts[k]) == most && (worst < 0 || p.fullness(c) > p.fullness(v.valid[worst])) {
-				worst = k
-			}
+	_, excess := p.layout.policyIn(s).best(v.held, int(s.goal()), fullness[:])
+	for k, c := range v.valid {
+		if excess>>k&1 != 0 {
+			p.doom(ref, p.table.copyAt(s, p.seatOf(s, c.server())))
 		}
-		for k := range int(s.n) {
-			if c := p.table.copyAt(s, k); *c == v.valid[worst] {
-				p.doom(ref, c)
-				break
-			}
-		}
-		v.valid = slices.Delete(v.valid, worst, worst+1)
 	}
-	if n := uint8(len(v.valid)); n != s.valid() {
-		p.count(s, s.goal(), n)
-	}
+	p.count(s, s.goal(), s.goal())
+	p.layout.review(s)
+}
+
+// betters reports whether a valid copy that is about to be deleted is better than one of those that stay, or may be.
+func (l *Layout) betters(s *slot, c copyRef, w *Want) bool {
+	var room sites
+	pol := l.policyOf(w.Rule)
+	held := pol.held(s, &room)
+	return c.state() == Valid && (vague(held) || pol.improves(held, pol.siteOf(c), int(w.Goal)))
 }
 
 // fullness is the used share of a copy's server, in millionths.

@@ -40,8 +40,10 @@ func BenchmarkThousandTarget(b *testing.B) {
 	p := thousand(b)
 	s := p.table.at(1)
 	v := p.survey(second, s)
+	q := search{p: p, now: second, slot: s, survey: &v, pol: p.layout.policyIn(s)}
+	q.held = q.pol.held(s, new(sites))
 	for b.Loop() {
-		p.target(second, s, &v, func(*server, bool) bool { return true })
+		q.target()
 	}
 }
 

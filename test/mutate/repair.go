@@ -9,7 +9,7 @@ var (
 // repairMutations break the batches of repair.
 var repairMutations = []aimed{
 	{mutation{"place-batch-unlike", "a chunk joins the batch of chunks that other servers have",
-		"master/placement/flow.go", "p.table.copyAt(s, i).anyDisk()", "copyRef{}"}, repairPlan},
+		"master/placement/flow.go", "p.layout.alike(*p.table.copyAt(s, i))", "copyRef{}"}, repairPlan},
 	{mutation{"place-batch-urgent", "chunks with two copies take the capacity of those with one",
 		"master/placement/flow.go", "case p.flow.urgent:", "case false:"}, repairPlan},
 	{mutation{"place-batch-result", "a chunk counts as copied if the first of its batch is",

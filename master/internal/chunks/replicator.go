@@ -180,7 +180,7 @@ func (r *Replicator) message(o *placement.Order) wire.Message {
 func (r *Replicator) Postpone() { r.lastPreempt = r.host.Now() }
 
 // preemptWriters revokes W, once in a period, from mounts that write to chunks which could have more copies, or
-// one on a second host.
+// one on a second host, or must leave a server or disk that drains.
 func (r *Replicator) preemptWriters() {
 	now := r.host.Now()
 	if now.Sub(r.lastPreempt) <= preemptEvery {
@@ -192,7 +192,7 @@ func (r *Replicator) preemptWriters() {
 	r.host.State().Leases(func(c state.ChunkInfo) bool {
 		valid := len(r.replicas.Valid(c.ID))
 		short := valid < ready && class.Of(c.Goal).Need(valid).Repairable()
-		if !short && !r.replicas.plan.Exposed(c.ID) {
+		if !short && !r.replicas.plan.MustMove(c.ID) {
 			return true
 		}
 		if r.preempted[c.ID] == nil {
