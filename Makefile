@@ -19,7 +19,7 @@ TIME    ?= 30s
 # How long test-ha torments the six-machine plan.
 HA      ?= 30m
 
-.PHONY: build package up needs test test-ha test-vm test-race torture torture-all torment twins sim scale scale-placement migration mutate fuzz lint bench bench-hdd clean
+.PHONY: build package up needs test test-ha test-vm test-race torture torture-all torment drains twins sim scale scale-placement migration mutate fuzz lint bench bench-hdd clean
 
 build:
 	CGO_ENABLED=0 go build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/varve
@@ -106,6 +106,10 @@ TORMENT ?= 2h
 ON      ?=
 torment: needs build
 	go run ./test/torment -for $(TORMENT) -log $(DIR)-torment.log $(ON)
+
+# Drains a disk and a chunkserver under torment's load, with a failover and a restart, with goals 2 and 1.
+drains: needs
+	VARVE_DRAINS=1 $(GOTEST) -count=1 -v -run '^TestDrainsUnderTorment$$' ./test/system
 
 # Runs the tools as random users on random trees, against the ordinary commands on twins of them. A failure prints
 # how to replay it. VARVE_PROGRAM names another binary to test.

@@ -89,7 +89,7 @@ var rooms = map[string][]string{
 	"master/internal/chunks": {
 		"chunk", "inode", "status", "wire", "internal/class", "master/state", "master/placement", "master/reconcile",
 		"master/internal/pipeline", "master/internal/wait", "master/internal/inventory", "master/internal/suspects",
-		"internal/topology",
+		"internal/topology", "internal/units",
 	},
 	"master/internal/suspects":  {"chunk", "wire"},
 	"master/internal/inventory": {"chunk", "wire", "master/state"},
@@ -98,7 +98,7 @@ var rooms = map[string][]string{
 	"master/internal/history":   {"chunk", "status", "wire", "owner", "master/past"},
 	"master/internal/inspect":   {"chunk", "inode", "status", "wire", "master/state", "master/internal/rights"},
 	"master/internal/listing":   {"chunk", "inode", "wire", "master/state", "master/locks"},
-	"master/internal/report":    {"chunk", "wire", "internal/class", "master/state", "master/internal/suspects"},
+	"master/internal/report":    {"chunk", "wire", "internal/class", "internal/units", "master/state", "master/internal/suspects"},
 	"master/internal/events":    {"status", "wire", "master/state"},
 	"master/internal/relay":     {"status", "wire"},
 	"master/internal/conflict":  {"inode", "master/internal/pipeline", "master/internal/wait"},

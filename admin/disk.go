@@ -31,37 +31,49 @@ func Disks(st *wire.Status) []Disk {
 }
 
 // ForgetDisk gives up a disk that has failed or is missing: the master no longer expects copies on it. name is its
-// identity, or its directory, alone or behind the address of its chunkserver. Without force the master refuses while
-// the disk may have the only copy of a chunk.
+// identity, or its directory, alone or behind a name of its chunkserver; where a new disk has the directory of one that
+// is missing, the missing one is meant. Without force the master refuses while the disk may have the only copy of a
+// chunk.
 func (c *Client) ForgetDisk(ctx context.Context, name string, force bool) (*wire.ForgetDiskReply, error) {
-	st, err := c.Status(ctx)
+	d, err := c.diskNamed(ctx, name, isAway)
 	if err != nil {
 		return nil, err
 	}
-	id, server, dir := strings.ToLower(name), "", ""
-	if i := strings.IndexByte(name, '/'); i >= 0 {
-		dir = path.Clean(name[i:])
-		if server, err = c.serverAt(ctx, strings.TrimSuffix(name[:i], ":")); err != nil {
-			return nil, err
-		}
-	}
-	found := slices.DeleteFunc(Disks(st), func(d Disk) bool {
-		here := path.Clean(d.Path) == dir && (server == "" || server == d.Addr || server == d.Server)
-		return !here && (d.ID != id || id == "")
-	})
-	d, err := oneDisk(name, found)
-	if err != nil {
-		return nil, err
-	}
-	return ask[wire.ForgetDiskReply](ctx, c.put, wire.AskForgetDisk, wire.ForgetDiskArgs{Server: d.Server, Disk: d.ID, Force: force})
+	args := wire.ForgetDiskArgs{Server: d.Server, Disk: d.ID, Force: force}
+	return ask[wire.ForgetDiskReply](ctx, c.put, wire.AskForgetDisk, args)
 }
 
-// oneDisk picks the disk that is meant, of those that fit a name: where a new disk has the directory of one that is
-// missing, it is the missing one.
-func oneDisk(name string, found []Disk) (Disk, error) {
-	away := slices.DeleteFunc(slices.Clone(found), func(d Disk) bool { return d.State != wire.DiskMissing && d.State != "failed" })
-	if len(away) > 0 {
-		found = away
+func isAway(d Disk) bool { return d.State == wire.DiskMissing || d.State == "failed" }
+
+// diskNamed finds the disk that an operator has named. Of several that fit it picks the preferred one.
+func (c *Client) diskNamed(ctx context.Context, name string, preferred func(Disk) bool) (Disk, error) {
+	st, err := c.Status(ctx)
+	if err != nil {
+		return Disk{}, err
+	}
+	found := Disks(st)
+	i := strings.IndexByte(name, '/')
+	if i < 0 {
+		id := strings.ToLower(strings.TrimSpace(name))
+		return oneDisk(name, slices.DeleteFunc(found, func(d Disk) bool { return d.ID != id || id == "" }), preferred)
+	}
+	found = slices.DeleteFunc(found, func(d Disk) bool { return path.Clean(d.Path) != path.Clean(name[i:]) })
+	if host := strings.TrimSuffix(name[:i], ":"); host != "" {
+		servers, err := FindServers(ctx, st, host)
+		if err != nil {
+			return Disk{}, err
+		}
+		found = slices.DeleteFunc(found, func(d Disk) bool {
+			return !slices.ContainsFunc(servers, func(s *wire.ServerStatus) bool { return s.ID == d.Server })
+		})
+	}
+	return oneDisk(name, found, preferred)
+}
+
+// oneDisk picks the disk that is meant, of those that fit a name.
+func oneDisk(name string, found []Disk, preferred func(Disk) bool) (Disk, error) {
+	if rest := slices.DeleteFunc(slices.Clone(found), func(d Disk) bool { return !preferred(d) }); len(rest) > 0 {
+		found = rest
 	}
 	switch {
 	case len(found) == 0:

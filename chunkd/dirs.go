@@ -56,7 +56,7 @@ type dirList []dirEntry
 // parseDirs reads all entries. It leaves out those that repeat an earlier one, with a slash at the end or without.
 func parseDirs(texts []string) (list dirList, err error) {
 	if len(texts) == 0 {
-		return nil, errors.New("no directory to store chunks in")
+		return nil, fmt.Errorf("%w: there is no directory to store chunks in", ErrNoDisk)
 	}
 	for _, text := range texts {
 		e, err := parseDir(text)

@@ -123,7 +123,7 @@ func (s *Server) identify(found []*examination) error {
 	if c == nil {
 		for _, e := range found {
 			if e.err != nil && hasSuperblock(e.dir) { // the empty directories may be mount points that only it knows
-				return fmt.Errorf("disk %s: %w", e.dir, e.err)
+				return fmt.Errorf("%w: disk %s: %w", ErrNoDisk, e.dir, e.err)
 			}
 		}
 		c = &claimant{server: chunk.Server(random())}
@@ -138,6 +138,9 @@ func (s *Server) identify(found []*examination) error {
 	s.fence = newFence(epoch, s.shelf.setEpoch)
 	return nil
 }
+
+// ErrNoDisk is in the error of a Start that has found no disk to serve.
+var ErrNoDisk = errors.New("no disk can be used")
 
 // openDisks opens the disks at the start. It fails only if none can be used; others that cannot count as failed.
 func (s *Server) openDisks(dirs dirList) error {
@@ -210,7 +213,7 @@ func (s *Server) awaitDisks(results <-chan error, n int) error {
 		}
 	}
 	if len(errs) == n {
-		return errors.Join(errs...)
+		return fmt.Errorf("%w: %w", ErrNoDisk, errors.Join(errs...))
 	}
 	s.shelf.remember()
 	return nil

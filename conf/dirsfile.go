@@ -1,10 +1,14 @@
 package conf
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 )
+
+// ErrNoDirs is in the error of ReadDirsFile for a file without an entry.
+var ErrNoDirs = errors.New("names no disk")
 
 // ReadDirsFile adds the disks of chunkd.dirs-file, if that is set, to Dirs. They replace the default.
 func (c *Chunkd) ReadDirsFile() error {
@@ -37,7 +41,7 @@ func (c *Chunkd) ReadDirsFile() error {
 		dirs = append(dirs, marks+rest)
 	}
 	if len(dirs) == 0 {
-		return fmt.Errorf("chunkd.dirs-file: %s names no disk", c.DirsFile)
+		return fmt.Errorf("chunkd.dirs-file: %s %w", c.DirsFile, ErrNoDirs)
 	}
 	if !slices.Equal(c.Dirs, Default().Chunkd.Dirs) {
 		dirs = slices.Concat(c.Dirs, dirs)

@@ -40,6 +40,7 @@ func (l *loop) measure() {
 	}
 	l.met.figures.Store(f)
 	l.met.hosts.show(l.chunks.Servers.All())
+	l.met.drains.measure(l)
 	if l.history != nil {
 		l.history.Add(l.sample(f, p.Replicating))
 	}

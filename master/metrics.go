@@ -45,6 +45,7 @@ type meters struct {
 	takeovers        *metrics.Counter   // times that this master began to lead
 	takeoverSeconds  *metrics.Histogram // from asking for votes to serving
 	trashGivenUp     *metrics.Counter   // names
+	drains           drainGauges
 	hosts            hostGauges
 	figures          atomic.Pointer[figures]
 
@@ -94,6 +95,7 @@ func newMeters(set *metrics.Set) *meters {
 		imageSeconds:     set.GetOrCreateHistogram("varve_master_image_seconds"),
 		trashGivenUp:     set.GetOrCreateCounter("varve_master_trash_given_up_total"),
 	}
+	m.drains.register(set)
 	for kind, name := range kindNames {
 		m.seconds[kind] = set.GetOrCreateHistogram(fmt.Sprintf("varve_master_op_seconds{op=%q}", name))
 	}

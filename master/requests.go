@@ -134,6 +134,8 @@ var questions = map[string]*row{
 	wire.AskEvents:     {handler: askLater(askEvents), allow: operates | anyMaster},
 	wire.AskHistory:    {handler: question((*loop).askHistory), allow: operates | forward},
 	wire.AskMissing:    {handler: askInSteps((*loop).listMissing), allow: operates | forward},
+	wire.AskDrains:     {handler: ask(askDrains), allow: operates | forward},
+	wire.AskDiskFiles:  {handler: askInSteps(listDiskFiles), allow: operates | forward},
 	wire.AskOperations: {handler: question((*loop).askOperations), allow: operates | forward},
 	wire.AskTop:        {handler: question((*loop).askTop), allow: operates | forward},
 	wire.AskOpenFiles:  {handler: askInSteps((*loop).listOpenFiles), allow: operates | forward},
@@ -150,6 +152,7 @@ var questions = map[string]*row{
 	// Changes of the cluster.
 	wire.AskForget:     {handler: askLater((*loop).askForget), allow: operates},
 	wire.AskForgetDisk: {handler: askLater((*loop).askForgetDisk), allow: operates},
+	wire.AskDrain:      {handler: askLater(askDrain), allow: operates, needs: wire.Drains},
 	wire.AskMaintain:   {handler: askLater((*loop).askMaintain), allow: operates},
 	wire.AskEndSession: {handler: question((*loop).askEndSession), allow: operates},
 	wire.AskSnapshot:   {handler: question((*loop).askSaveImage), allow: operates},

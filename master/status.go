@@ -95,7 +95,7 @@ func (l *loop) observeCluster() *report.Leader {
 		RootGoal: l.attr(inode.Root).Goal, MinCopies: l.cfg.MinCopies,
 		Counting: m.Census.Counting(), Complete: m.Census.Complete(), Endangered: m.Census.Counts().Endangered,
 		CopyRate: m.Replicator.Speed().Copies, CopyBytes: m.Replicator.Speed().Bytes, Recovering: m.Recovery.Len(),
-		OpenHosts: m.Census.OpenHosts(),
+		OpenHosts: m.Census.OpenHosts(), Drains: m.Drains.List(),
 		Returning: l.grace.returning, SessionLease: int64(l.cfg.SessionLease),
 		Suspects: m.Health.Verdict(), OutOfReach: m.Health.Unreachable(), Conflicts: m.Registry.Conflicts(),
 	}

@@ -44,16 +44,13 @@ func chunkdCommand() *cobra.Command {
 			if err != nil {
 				return nil, err
 			}
+			f.Cluster.KeyFile = cmp.Or(*keyFile, f.Cluster.KeyFile)
 			return f, f.Chunkd.ReadDirsFile()
 		}
-		f, err := load()
-		if err != nil {
-			return err
-		}
-		if *keyFile != "" {
-			f.Cluster.KeyFile = *keyFile
-		}
-		return runChunkd(c, f, load)
+		hangups := make(chan os.Signal, 1)
+		signal.Notify(hangups, syscall.SIGHUP)
+		defer signal.Stop(hangups)
+		return awaitDisks(c.Context(), load, hangups, func(f *conf.File) error { return runChunkd(c, f, load, hangups) })
 	})
 	return c
 }
@@ -68,10 +65,7 @@ const indexShare = 4
 const startWait = 500 * time.Millisecond
 
 // runChunkd runs a chunkserver. load reads its configuration again.
-func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error)) error {
-	hangups := make(chan os.Signal, 1)
-	signal.Notify(hangups, syscall.SIGHUP)
-	defer signal.Stop(hangups)
+func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), hangups <-chan os.Signal) error {
 	key, err := settings.ReadKey(f.Cluster.KeyFile)
 	if err != nil {
 		return err
@@ -136,11 +130,8 @@ func reloadChunkd(server *chunkd.Server, old *conf.File, load func() (*conf.File
 	if err != nil {
 		return err
 	}
-	// A file that is just being rewritten names no disks. The default would replace them all by the system's disk.
-	preset := conf.Default().Chunkd.Dirs
-	if slices.Equal(f.Chunkd.Dirs, preset) && !slices.Contains(old.Chunkd.Dirs, preset[0]) {
-		return fmt.Errorf("the settings name no disk but the default, %s; set chunkd.dirs, or restart if that is meant",
-			preset[0])
+	if err := keepsDisks(old, f); err != nil {
+		return err
 	}
 	before := old.Settings("chunkd")
 	for i, set := range f.Settings("chunkd") {
@@ -153,4 +144,15 @@ func reloadChunkd(server *chunkd.Server, old *conf.File, load func() (*conf.File
 	}
 	log.Info("reload", "dirs", f.Chunkd.Dirs, "rack", f.Chunkd.Rack, "labels", f.Chunkd.Labels)
 	return server.Reload(f.Chunkd.Dirs)
+}
+
+// keepsDisks refuses settings that name no disks any more, as a file does that is just being rewritten. The default
+// would replace them all by the system's disk.
+func keepsDisks(old, f *conf.File) error {
+	preset := conf.Default().Chunkd.Dirs
+	if slices.Equal(f.Chunkd.Dirs, preset) && !slices.Contains(old.Chunkd.Dirs, preset[0]) {
+		return fmt.Errorf("the settings name no disk but the default, %s; set chunkd.dirs, or restart if that is meant",
+			preset[0])
+	}
+	return nil
 }

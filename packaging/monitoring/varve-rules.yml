@@ -101,6 +101,13 @@ groups:
         annotations:
           summary: "{{ $value }} disks of {{ $labels.job }} have failed or are missing"
           description: "'varve status' names them. Bring them back, or give them up with 'varve disk forget'."
+      - alert: VarveDrainBlocked
+        expr: max by (job) (varve_master_drains{state="blocked"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} drains of {{ $labels.job }} cannot go on"
+          description: "Do not remove what is being drained. 'varve status' says what is lacking: mostly room, or a chunkserver for a class."
       - alert: VarveDiskSlow
         expr: varve_chunkd_disk_slow == 1
         for: 5m

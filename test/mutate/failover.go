@@ -21,7 +21,7 @@ func all() []aimed {
 		list = append(list, aimed{m, storeTests})
 	}
 	return slices.Concat(list, indexMutations, failoverMutations, writebackMutations, dataMutations, repairMutations,
-		hostMutations, diskMutations)
+		hostMutations, diskMutations, drainMutations)
 }
 
 // failoverMutations break what keeps two masters from serving at once, and

@@ -28,7 +28,7 @@ func (c *Census) Complete() bool {
 		return false
 	}
 	away := false
-	for _, known := range c.host.State().Servers() {
+	for _, known := range c.servers.expected() {
 		s := c.servers.byID[known.ID]
 		if s.connected() && !s.reported {
 			return false
@@ -66,7 +66,7 @@ func (c *Census) onOneHost() uint64 {
 	if n == 0 {
 		return 0
 	}
-	all := c.host.State().Servers()
+	all := c.servers.expected()
 	for i := range all {
 		if l := c.replicas.locator; l.siteOf(all[i].ID).host != l.siteOf(all[0].ID).host {
 			return n
@@ -215,7 +215,7 @@ func (c *Census) missingChunk(info *state.ChunkInfo, away []inventory.Disk) wire
 	if out.Server != "" {
 		return out
 	}
-	for _, s := range c.host.State().Servers() { // one that has not registered with this leader may have anything
+	for _, s := range c.servers.expected() { // one that has not registered with this leader may have anything
 		if c.servers.byID[s.ID] == nil {
 			out.Server = s.ID.String()
 			return out

@@ -1,6 +1,8 @@
 package chunks
 
 import (
+	"slices"
+
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/pipeline"
@@ -32,6 +34,7 @@ type position struct {
 type cloning struct {
 	state.Clone
 	at      position
+	asked   []chunk.Server
 	pending int // orders
 	good    []chunk.Server
 	err     error // of the last order that failed
@@ -57,6 +60,16 @@ func (c *clones) needed(at position) (state.Clone, bool) {
 // inProgress reports whether a chunk is a clone that the changelog does not have yet.
 func (c *clones) inProgress(id chunk.ID) bool { return c.making[id] != nil }
 
+// involve reports whether a chunkserver makes a clone that the changelog does not have yet.
+func (c *clones) involve(server chunk.Server) bool {
+	for _, k := range c.making {
+		if slices.Contains(k.asked, server) {
+			return true
+		}
+	}
+	return false
+}
+
 // capable lists the chunkservers that have a valid copy of a chunk and can clone it.
 func (c *clones) capable(id chunk.ID) (list []chunk.Server) {
 	for _, server := range c.replicas.Valid(id) {
@@ -75,7 +88,7 @@ func (c *clones) start(want state.Clone, at position, done func(error)) {
 		return
 	}
 	servers := c.capable(want.From)
-	k := &cloning{Clone: want, at: at, pending: len(servers), waiters: []func(error){done}}
+	k := &cloning{Clone: want, at: at, asked: servers, pending: len(servers), waiters: []func(error){done}}
 	c.making[want.To] = k
 	m := &wire.Clone{Epoch: c.host.Epoch(), From: k.From, Version: k.At, To: k.To, ToVersion: 1}
 	for _, server := range servers {

@@ -3,7 +3,6 @@ package chunks
 import (
 	"slices"
 
-	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/master/internal/inventory"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/wait"
@@ -20,6 +19,7 @@ type Decommission struct {
 	replicas *Replicas
 	disks    *Disks
 	recovery *Recovery
+	drains   *Drains
 }
 
 // ForgetServer removes a chunkserver from the changelog. It refuses while the chunkserver is connected and, unless
@@ -33,7 +33,7 @@ func (d *Decommission) ForgetServer(args *wire.ForgetArgs, done func(*wire.Forge
 		done(nil, err)
 		return
 	}
-	d.countAtStake(s.ID, func(atStake uint64, err error) {
+	d.countAtStake(placement.Part{Server: s.ID}, func(atStake uint64, err error) {
 		if err == nil {
 			err = d.stopped(s) // it may have come back meanwhile
 		}
@@ -51,6 +51,7 @@ func (d *Decommission) ForgetServer(args *wire.ForgetArgs, done func(*wire.Forge
 				done(nil, err)
 				return
 			}
+			d.drains.prune()
 			d.serverForgotten(s)
 			done(&wire.ForgetReply{ID: s.ID.String(), Addr: s.Addr, Lost: atStake}, nil)
 		})
@@ -67,7 +68,13 @@ func (d *Decommission) stopped(s state.ServerInfo) error {
 
 // countAtStake counts the chunks that cannot be read now and that no other chunkserver is known to have. It scans all
 // chunks, since placement's own count of missing ones lags behind the loss of a chunkserver.
-func (d *Decommission) countAtStake(id chunk.Server, done func(n uint64, err error)) {
+// What was drained has none of them.
+func (d *Decommission) countAtStake(part placement.Part, done func(n uint64, err error)) {
+	id := part.Server
+	if d.servers.drained[id] || d.drains.record(part).Drained {
+		done(0, nil)
+		return
+	}
 	plan, n := d.replicas.plan, uint64(0)
 	d.replicas.scan(func(c state.ChunkInfo) {
 		elsewhere := slices.ContainsFunc(plan.Copies(c.ID), func(k placement.CopyInfo) bool {
@@ -99,15 +106,15 @@ func (d *Decommission) serverForgotten(s state.ServerInfo) {
 // the only copy of a chunk.
 func (d *Decommission) ForgetDisk(args *wire.ForgetDiskArgs, done func(*wire.ForgetDiskReply, error)) {
 	s, err := d.servers.named(args.Server)
+	var disk inventory.Disk
 	if err == nil {
-		_, err = d.unserved(s, args.Disk)
+		disk, err = d.unserved(s, args.Disk)
 	}
 	if err != nil {
 		done(nil, err)
 		return
 	}
-	d.countAtStake(s.ID, func(atStake uint64, err error) {
-		var disk inventory.Disk
+	d.countAtStake(placement.Part{Server: s.ID, Disk: disk.ID}, func(atStake uint64, err error) {
 		if err == nil {
 			disk, err = d.unserved(s, args.Disk) // it may have come back meanwhile
 		}
@@ -125,6 +132,7 @@ func (d *Decommission) ForgetDisk(args *wire.ForgetDiskArgs, done func(*wire.For
 				done(nil, err)
 				return
 			}
+			d.drains.prune()
 			d.recovery.hurry()
 			done(&wire.ForgetDiskReply{Disk: args.Disk, Path: disk.Path, Addr: s.Addr, Lost: atStake}, nil)
 		})

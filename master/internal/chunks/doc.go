@@ -23,9 +23,10 @@
 //	Leases        grants, renews and ends leases
 //	Maintenance   chunkservers whose absence starts no repair
 //	Registry      registration, reports and heartbeats, and their takeover by a new leader
+//	Census        counts and descriptions for the status
+//	Drains        chunkservers and disks that are emptied, and when they can be removed
 //	Decommission  chunkservers and disks that leave for good
 //	Salvage       files with chunks that have no valid copy
-//	Census        counts and descriptions for the status
 //
 // What a chunk should have is decided by package class, where it goes by Placer, and when it is copied by Replicator.
 //

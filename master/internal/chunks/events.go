@@ -56,7 +56,7 @@ func (c *rollCall) tick() {
 		return
 	}
 	c.done = true
-	for _, s := range c.host.State().Servers() {
+	for _, s := range c.servers.expected() {
 		if !c.servers.byID[s.ID].connected() {
 			c.host.Record(wire.Event{
 				Kind: wire.EventServerLost, Subject: s.Addr, ID: s.ID.String(), Text: "it has not come to the new leader",

@@ -259,6 +259,7 @@ type fakeCopy struct {
 	version chunk.Version
 	writes  uint64 // stands for the bytes, too
 	note    wire.Note
+	disk    uint64 // 0: it is not reported
 }
 
 func (c *cluster) addServer() *fakeServer {
@@ -281,7 +282,7 @@ func (s *fakeServer) register() (*wire.RegisterReply, error) {
 func (s *fakeServer) report() (err error) {
 	m := &wire.Report{Last: true}
 	for id, k := range s.copies {
-		m.Copies = append(m.Copies, wire.Copy{Chunk: id, Version: k.version})
+		m.Copies = append(m.Copies, wire.Copy{Chunk: id, Version: k.version, Disk: k.disk})
 	}
 	s.c.Registry.Report(s.conn, m, func(e error) { err = e })
 	s.c.host.Run()
@@ -324,6 +325,8 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 			})
 			results.Codes = append(results.Codes, status.CodeOf(err))
 		}
+	case *wire.MoveCopies:
+		s.move(m, reply.(*wire.ReplicateManyReply))
 	case *wire.Delete:
 		for _, k := range m.Copies {
 			delete(s.copies, k.Chunk)

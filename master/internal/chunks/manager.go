@@ -19,6 +19,7 @@ type Manager struct {
 	Maintenance  *Maintenance
 	Registry     *Registry
 	Decommission *Decommission
+	Drains       *Drains
 	Salvage      *Salvage
 	Census       *Census
 	Topology     *Topology
@@ -49,19 +50,23 @@ func assemble(t *term, own ownAddress) *Manager {
 		term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, health: health,
 		recovery: recovery, clones: clones, conflicts: conflicts{}, newer: map[chunk.Server]uint64{}, topology: topology,
 	}
+	census := &Census{term: t, servers: servers, replicas: replicas, disks: disks}
+	drains := &Drains{term: t, servers: servers, replicas: replicas, disks: disks, replicator: replicator, census: census}
+	drains.init(orders, clones)
 	return &Manager{
 		Servers: servers, Replicas: replicas, Disks: disks, Health: health, Placer: placer, Replicator: replicator,
-		Recovery: recovery, Maintenance: maintenance, Registry: registry,
+		Recovery: recovery, Maintenance: maintenance, Registry: registry, Drains: drains, Census: census,
 		Leases: &Leases{
 			term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, replicator: replicator,
 			recovery: recovery, clones: clones, versions: versions,
 		},
-		Decommission: &Decommission{term: t, servers: servers, replicas: replicas, disks: disks, recovery: recovery},
-		Salvage:      &Salvage{term: t, servers: servers, orders: orders, replicas: replicas, disks: disks},
-		Census:       &Census{term: t, servers: servers, replicas: replicas, disks: disks},
-		Topology:     topology,
-		term:         t,
-		absent:       rollCall{term: t, servers: servers},
+		Decommission: &Decommission{
+			term: t, servers: servers, replicas: replicas, disks: disks, recovery: recovery, drains: drains,
+		},
+		Salvage:  &Salvage{term: t, servers: servers, orders: orders, replicas: replicas, disks: disks},
+		Topology: topology,
+		term:     t,
+		absent:   rollCall{term: t, servers: servers},
 	}
 }
 
@@ -77,6 +82,7 @@ func (m *Manager) successor(leads bool) *Manager {
 // when all chunks of the tree are loaded, which takes many turns of the loop if there are many.
 func (m *Manager) Lead(counted func()) *Manager {
 	next := m.successor(true)
+	next.Drains.load()
 	next.Replicas.start()
 	next.Maintenance.apply()
 	next.Replicas.load(counted)
@@ -100,6 +106,7 @@ func (m *Manager) Tick() {
 	m.Recovery.Retry()
 	m.Maintenance.expire()
 	m.Disks.tick()
+	m.Drains.tick()
 	m.Health.probe()
 	m.Replicator.preemptWriters()
 }

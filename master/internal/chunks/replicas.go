@@ -59,7 +59,7 @@ func (v stateView) Allocated(id chunk.ID) bool { return v.st.Allocated(id) }
 // start makes placement wait for the chunkservers of the changelog before it repairs anything.
 func (r *Replicas) start() {
 	var known []chunk.Server
-	for _, s := range r.host.State().Servers() {
+	for _, s := range r.servers.expected() {
 		known = append(known, s.ID)
 	}
 	r.plan.Start(r.nanos(), known)

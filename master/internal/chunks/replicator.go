@@ -195,13 +195,18 @@ func (r *Replicator) preemptWriters() {
 		if !short && !r.replicas.plan.MustMove(c.ID) {
 			return true
 		}
-		if r.preempted[c.ID] == nil {
-			r.preempted[c.ID] = &preemption{at: now}
-		}
-		r.host.RevokeWrite(c.Ino)
+		r.preempt(&c)
 		n++
 		return n < maxPreempts
 	})
+}
+
+// preempt has the writer of a chunk end its lease.
+func (r *Replicator) preempt(c *state.ChunkInfo) {
+	if r.preempted[c.ID] == nil {
+		r.preempted[c.ID] = &preemption{at: r.host.Now()}
+	}
+	r.host.RevokeWrite(c.Ino)
 }
 
 // awaitCopy makes a request for the lease of a preempted chunk wait while the missing copy is being made, and reports

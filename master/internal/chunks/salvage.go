@@ -57,7 +57,7 @@ func (s *Salvage) readable(id chunk.ID) (yes bool, err error) {
 func (s *Salvage) noneAway(k *state.ChunkSlot) error {
 	copies := s.replicas.plan.Copies(k.ID)
 	var had, away, disks []string
-	for _, known := range s.host.State().Servers() {
+	for _, known := range s.servers.expected() {
 		name := fmt.Sprintf("%s (%v)", known.Addr, known.ID)
 		current := func(c placement.CopyInfo) bool { return c.Server == known.ID && c.State != placement.Stale }
 		switch server := s.servers.byID[known.ID]; {

@@ -23,10 +23,16 @@ type Servers struct {
 	byID   map[chunk.Server]*server
 	byConn map[Conn]*server // those that are connected
 	own    ownAddress
+
+	draining map[chunk.Server]bool // take no new chunks
+	drained  map[chunk.Server]bool // of those: no chunk needs them
 }
 
 func newServers(t *term, own ownAddress) *Servers {
-	return &Servers{term: t, byID: map[chunk.Server]*server{}, byConn: map[Conn]*server{}, own: own}
+	return &Servers{
+		term: t, byID: map[chunk.Server]*server{}, byConn: map[Conn]*server{}, own: own,
+		draining: map[chunk.Server]bool{}, drained: map[chunk.Server]bool{},
+	}
 }
 
 // server is one chunkserver.
@@ -199,13 +205,25 @@ func (t *Servers) SetClock(c Conn, ahead time.Duration) {
 	}
 }
 
-// Missing reports whether a chunkserver of the changelog is not connected or has not reported all its copies, or there
+// Missing reports whether an expected chunkserver is not connected or has not reported all its copies, or there
 // is none at all.
 func (t *Servers) Missing() bool { return len(t.host.State().Servers()) == 0 || t.away() > 0 }
 
-// away counts the chunkservers of the changelog that are not ready.
+// expected lists the chunkservers of the changelog, but for those that were drained and are not connected: they have
+// nothing that the master could wait for.
+func (t *Servers) expected() []state.ServerInfo {
+	return slices.DeleteFunc(t.host.State().Servers(), func(s state.ServerInfo) bool {
+		return t.drained[s.ID] && !t.byID[s.ID].connected()
+	})
+}
+
+func (t *Servers) setDrain(id chunk.Server, draining, drained bool) {
+	t.draining[id], t.drained[id] = draining, drained
+}
+
+// away counts the expected chunkservers that are not ready.
 func (t *Servers) away() (n int) {
-	for _, s := range t.host.State().Servers() {
+	for _, s := range t.expected() {
 		if !t.byID[s.ID].ready() {
 			n++
 		}
@@ -260,7 +278,7 @@ func (t *Servers) Space() (total, free uint64) {
 
 // full reports whether enough chunkservers for so many copies are connected, but too few of them have free space.
 func (t *Servers) full(copies int) bool {
-	roomy := t.count(func(s *server) bool { return s.connected() && s.space().Free > 0 })
+	roomy := t.count(func(s *server) bool { return s.connected() && !t.draining[s.id] && s.space().Free > 0 })
 	return t.Connected() >= copies && roomy < copies
 }
 

@@ -31,13 +31,16 @@ const (
 type Disk struct {
 	state.Disk
 	Condition Condition
+	Drained   bool // no chunk needs it
 
 	since  int64 // when it was first seen not to serve
 	logged bool  // the record is in the changelog, or on its way there
 }
 
 // Away reports whether the disk may have copies that its chunkserver cannot list.
-func (d *Disk) Away() bool { return d.Condition >= Opening && d.State != state.DiskForgotten }
+func (d *Disk) Away() bool {
+	return d.Condition >= Opening && d.State != state.DiskForgotten && !d.Drained
+}
 
 // unsettled reports whether the disk is away and may have the last writes of an open lease.
 func (d *Disk) unsettled() bool { return d.Away() && d.State == state.DiskActive }
@@ -186,6 +189,15 @@ func (t *Table) Forget(server chunk.Server, id uint64) {
 				d.State = state.DiskForgotten
 			}
 		}
+	}
+	t.index(server)
+}
+
+// SetDrained notes which disks of a chunkserver no chunk needs. They are not away when they do not serve.
+func (t *Table) SetDrained(server chunk.Server, drained func(id uint64) bool) {
+	for i := range t.disks[server] {
+		d := &t.disks[server][i]
+		d.Drained = drained(d.ID)
 	}
 	t.index(server)
 }

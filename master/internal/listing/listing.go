@@ -1,4 +1,5 @@
-// Package listing computes the long lists that an operator asks for: open files, locks and missing chunks.
+// Package listing computes the long lists that an operator asks for: open files, locks, missing chunks, and
+// the chunks on a disk.
 //
 // A list needs a look at millions of things, so it is a Job that does a bounded share of the work in each turn of the
 // master's loop, and one reply is a page of it. The loop owns a job and all that the job reads, which may change
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/state"
 )
@@ -29,6 +31,16 @@ func appendPaths(paths []string, st *state.State, ino inode.Ino) []string {
 		if path := st.PathOf(parent); path != "" && len(paths) < maxPaths {
 			paths = append(paths, strings.TrimSuffix(path, "/")+"/"+name)
 		}
+	})
+	return paths
+}
+
+// chunkPaths lists the paths of a chunk's file, and of all that share it. The result is not nil.
+func chunkPaths(st *state.State, id chunk.ID, ino inode.Ino) []string {
+	paths := appendPaths([]string{}, st, ino)
+	st.Sharers(id, func(sharer inode.Ino, _ uint32) bool {
+		paths = appendPaths(paths, st, sharer)
+		return len(paths) < maxPaths
 	})
 	return paths
 }

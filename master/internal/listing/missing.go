@@ -17,11 +17,7 @@ func Missing(st *state.State, scan MissingScan, from uint64) Job[wire.MissingLis
 	return func() *wire.MissingList {
 		limit := min(len(reply.Chunks)+pathsPerStep, pageSize)
 		reply.Next = scan(reply.Next, func(id chunk.ID, c wire.MissingChunk) bool {
-			c.Paths = appendPaths([]string{}, st, inode.Ino(c.Ino))
-			st.Sharers(id, func(ino inode.Ino, _ uint32) bool {
-				c.Paths = appendPaths(c.Paths, st, ino)
-				return len(c.Paths) < maxPaths
-			})
+			c.Paths = chunkPaths(st, id, inode.Ino(c.Ino))
 			reply.Chunks = append(reply.Chunks, c)
 			return len(reply.Chunks) < limit
 		})

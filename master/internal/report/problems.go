@@ -72,6 +72,7 @@ func (f *findings) leader() {
 	for i := range s.Servers {
 		f.server(&s.Servers[i], s.Servers)
 	}
+	f.drains()
 	f.addresses()
 	f.sites()
 	f.suspects()

@@ -59,6 +59,7 @@ type Leader struct {
 	Servers  []wire.ServerStatus // all that the changelog has
 	Peers    []Peer              // those that have connected to this leader, by ID
 	Mounts   []Mount             // by session
+	Drains   []wire.DrainStatus
 	Chunks   wire.ChunkStatus
 	Root     state.Counters
 	RootGoal uint8
@@ -120,6 +121,7 @@ func Status(in *Input) *wire.Status {
 		if last := in.Last; last != nil {
 			s.Servers, s.Mounts, s.Space, s.Chunks = last.Servers, last.Mounts, last.Space, last.Chunks
 			s.Failover, s.Classes = last.Failover, last.Classes
+			s.Drains = last.Drains
 		}
 		f.standby()
 	}
@@ -136,6 +138,8 @@ func (l *Leader) describe(s *wire.Status) {
 	if l.Servers != nil {
 		s.Servers = l.Servers
 	}
+	s.Drains = l.Drains
+	markDrains(s.Servers, s.Drains)
 	for i := range l.Servers {
 		if c := &l.Servers[i]; c.State == "up" {
 			s.Space.Total += c.Total

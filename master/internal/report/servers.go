@@ -38,7 +38,7 @@ func (f *findings) server(s *wire.ServerStatus, all []wire.ServerStatus) {
 		f.maintenance(s)
 	}
 	if s.State == "down" {
-		if s.Maintenance {
+		if s.Maintenance || s.Drain == wire.DrainRemoved {
 			return
 		}
 		f.add(serverDown(s, all))
@@ -48,6 +48,8 @@ func (f *findings) server(s *wire.ServerStatus, all []wire.ServerStatus) {
 		d := &s.Disks[i]
 		p := wire.Problem{Kind: "disk-" + d.State, Level: wire.LevelWarning, Server: s.ID, Disk: d.Path}
 		switch {
+		case d.Drain == wire.DrainRemovable, d.Drain == wire.DrainRemoved:
+			continue
 		case d.State == "failed":
 			p.Text = fmt.Sprintf("Disk %s of chunkserver %s has failed: %s.", d.Path, at(s), d.Error)
 			p.Remedy = fmt.Sprintf("Its chunks are copied from other disks. If it was only not mounted, mount it on "+

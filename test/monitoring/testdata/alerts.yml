@@ -159,3 +159,12 @@ tests:
       - expr: 'ALERTS{alertname="VarveDiskAway", alertstate="firing"}'
         eval_time: 25m
         exp_samples: [{labels: 'ALERTS{alertname="VarveDiskAway", alertstate="firing", severity="warning", job="varve"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'varve_master_drains{job="varve",instance="m1",state="draining"}', values: '1x35'}
+      - {series: 'varve_master_drains{job="varve",instance="m1",state="blocked"}', values: '0x5 1x30'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveDrainBlocked", alertstate="firing"}', eval_time: 18m}
+      - expr: 'ALERTS{alertname="VarveDrainBlocked", alertstate="firing"}'
+        eval_time: 25m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveDrainBlocked", alertstate="firing", severity="warning", job="varve"}', value: 1}]

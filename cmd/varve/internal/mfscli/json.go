@@ -176,19 +176,16 @@ func (v *view) serversJSON(_ *options, out jsonObject) error {
 		o := jsonObject{
 			"connected": s.State == "up", "hostname": hostname(cmp.Or(s.Name, s.Host), s.Addr), "ip": host, "port": whole(port), "csid": s.ID, "errors": s.Errors, "gracetime": 0, "load": s.Queue, "queue": s.Queue,
 			"labels": strings.FieldsFunc(s.Labels, func(r rune) bool { return r == ',' || r == ' ' }), "labels_str": s.Labels, "maintenance_mode": maintenanceText(s.Maintenance).shown,
-			"maintenance_mode_timeout": nil, "hdd_regular_chunks": s.Chunks, "hdd_removal_chunks": 0, "hdd_removal_used_percent": 0.0, "hdd_removal_stat": "-",
+			"maintenance_mode_timeout": nil,
 		}
 		if s.Until > 0 {
 			o["maintenance_mode_timeout"] = max(0, (s.Until-v.st.Time)/1e9)
 		}
 		o.version(s.Version)
-		o.size("hdd_regular_used", s.Used)
-		o.size("hdd_regular_total", s.Total)
-		o.size("hdd_regular_free", s.Total-min(s.Used, s.Total))
-		o["hdd_regular_used_percent"] = 100 * float64(s.Used) / float64(max(s.Total, 1))
-		for _, key := range []string{"used", "total", "free"} {
-			o.size("hdd_removal_"+key, 0)
-		}
+		r := removalOf(s)
+		o["hdd_removal_stat"] = r.state
+		r.regular.put(o, "hdd_regular_")
+		r.marked.put(o, "hdd_removal_")
 		list = append(list, o)
 	}
 	out["chunkservers"] = list
@@ -216,7 +213,7 @@ func (v *view) disksJSON(_ *options, out jsonObject) error {
 		host, port := addressParts(s.Addr)
 		for k := range s.Disks {
 			d := &s.Disks[k]
-			state := cmp.Or(diskStates[d.State], "ok")
+			state := diskStatus(d, removalWordsJSON)
 			o := jsonObject{
 				"hostname": hostname(cmp.Or(s.Name, s.Host), s.Addr), "ip": host, "port": whole(port), "path": d.Path, "ip_path": net.JoinHostPort(host, port) + ":" + d.Path,
 				"hostname_path": hostname(cmp.Or(s.Name, s.Host), s.Addr) + ":" + port + ":" + d.Path, "chunks": d.Chunks, "status": []string{state}, "status_str": state,

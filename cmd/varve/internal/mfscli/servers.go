@@ -42,8 +42,10 @@ func (v *view) servers(*options) ([]table, error) {
 			down.add(v.hostCell(s, host, ""), port, s.ID, maintenanceText(s.Maintenance))
 			continue
 		}
+		r := removalOf(s)
 		up.add(v.hostCell(s, host, ""), port, s.ID, cmp.Or(s.Labels, "-"), cmp.Or(s.Version, "-"), s.Queue, maintenanceText(s.Maintenance),
-			s.Chunks, sizeCell(s.Used), sizeCell(s.Total), "-", 0, 0, 0)
+			r.regular.chunks, sizeCell(r.regular.used), sizeCell(r.regular.total),
+			r.state, r.marked.chunks, sizeCell(r.marked.used), sizeCell(r.marked.total))
 	}
 	if len(down.rows) == 0 {
 		return []table{up}, nil
@@ -124,7 +126,7 @@ func (v *view) disks(o *options) ([]table, error) {
 			if d.LastError > 0 {
 				failed = time.Unix(0, d.LastError).Format("2006-01-02 15:04")
 			}
-			t.add(v.hostCell(s, host, ":"+port+":"+d.Path), d.Chunks, failed, cmp.Or(diskStates[d.State], "ok"),
+			t.add(v.hostCell(s, host, ":"+port+":"+d.Path), d.Chunks, failed, diskStatus(d, removalWords),
 				sizeCell(f.readRate), sizeCell(f.writeRate), micros(read), micros(write), micros(sync), w.Reads, w.Writes, w.Syncs, sizeCell(d.Used), sizeCell(d.Total))
 		}
 	}

@@ -2,6 +2,7 @@ package operator
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 
@@ -16,22 +17,39 @@ import (
 
 // DiskCommand is 'varve disk'.
 func DiskCommand() *cobra.Command {
-	c := &cobra.Command{Use: "disk", Short: "list the disks of all chunkservers, or forget one"}
-	c.AddCommand(diskListCommand(), diskForgetCommand())
+	c := &cobra.Command{Use: "disk", Short: "list the disks of all chunkservers; drain or forget one"}
+	c.AddCommand(diskListCommand(), drainableDisk.drainCommand(), drainableDisk.undrainCommand(), diskForgetCommand())
 	return c
 }
 
 func diskListCommand() *cobra.Command {
-	var asJSON bool
-	c := &cobra.Command{Use: "list", Short: "list the disks, also those that are missing", Args: cobra.NoArgs}
-	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	var asJSON, files, only bool
+	c := &cobra.Command{
+		Use:   "list [--files " + drainableDisk.names + "]",
+		Short: "list the disks, also those that are missing, or the files on one",
+		Long: "List the disks, also those that are missing. With --files, list what would go with one disk: each chunk that\n" +
+			"has a copy there, with its file and the number of valid copies that it has elsewhere.",
+		Example: "  varve disk list --files --only-copy " + drainableDisk.example,
+		Args: func(c *cobra.Command, args []string) error {
+			if files && len(args) == 1 || !files && !only && len(args) == 0 {
+				return nil
+			}
+			return errors.New("--files takes one disk, and neither a disk nor --only-copy goes without it")
+		},
+	}
+	c.Flags().BoolVar(&asJSON, "json", false, "print JSON; with --files a line for each chunk")
+	c.Flags().BoolVar(&files, "files", false, "list the files that have a chunk on the disk")
+	c.Flags().BoolVar(&only, "only-copy", false, "with --files: only chunks that have no other valid copy")
 	s := settings.Add(c, "cluster")
-	c.RunE = func(c *cobra.Command, _ []string) error {
+	c.RunE = func(c *cobra.Command, args []string) error {
 		cl, err := settings.Dial(c, s)
 		if err != nil {
 			return err
 		}
 		defer cl.Close()
+		if files {
+			return printDiskFiles(c.OutOrStdout(), c.ErrOrStderr(), cl.DiskFiles(c.Context(), args[0], only), asJSON)
+		}
 		st, err := cl.Status(c.Context())
 		if err != nil {
 			return err
@@ -54,6 +72,9 @@ func printDisks(out io.Writer, st *wire.Status) error {
 		state := d.State
 		if d.Forgotten {
 			state += " (forgotten)"
+		}
+		if d.Drain != "" {
+			state += " (" + d.Drain + ")"
 		}
 		if d.Error != "" && d.State != wire.DiskOpening {
 			state += ": " + output.Escape(d.Error)

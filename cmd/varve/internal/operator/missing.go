@@ -3,7 +3,6 @@ package operator
 import (
 	"cmp"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
@@ -52,11 +51,7 @@ func MissingCommand() *cobra.Command {
 		w := output.Table(out)
 		fmt.Fprintln(w, "CHUNK\tWHY\tMAY BE ON\tFILE")
 		for _, k := range list {
-			names := make([]string, len(k.Paths))
-			for i, path := range k.Paths {
-				names[i] = output.Printable(path)
-			}
-			file := cmp.Or(strings.Join(names, ", "), fmt.Sprintf("inode %d, which was removed", k.Ino))
+			file := fileNames(k.Paths, k.Ino)
 			fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", k.Index, cmp.Or(missingWhy[k.Why], k.Why), cmp.Or(k.Server, "-")+output.Printable(k.Disk), file)
 		}
 		return w.Flush()

@@ -13,6 +13,7 @@ import (
 func ServerCommand() *cobra.Command {
 	c := &cobra.Command{Use: "server", Short: "list chunkservers, and give orders about them"}
 	c.AddCommand(forgetCommand(), maintenanceCommand(), serverListCommand(), serverRackCommand(), serverLabelCommand())
+	c.AddCommand(drainableServer.drainCommand(), drainableServer.undrainCommand())
 	return c
 }
 

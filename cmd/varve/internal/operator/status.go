@@ -247,6 +247,9 @@ func serverState(s *wire.ServerStatus) string {
 	if s.Maintenance {
 		state += " (maintenance)"
 	}
+	if s.Drain != "" {
+		state += " (" + s.Drain + ")"
+	}
 	return state
 }
 

@@ -1,0 +1,65 @@
+package master
+
+import (
+	"fmt"
+	"math"
+	"sync/atomic"
+
+	"github.com/VictoriaMetrics/metrics"
+
+	"github.com/varvefs/varve/master/internal/listing"
+	"github.com/varvefs/varve/wire"
+)
+
+// askDrain answers wire.AskDrain.
+func askDrain(l *loop, q *request, args *wire.DrainArgs) {
+	l.chunks.Drains.Set(args, q.by(), answerer[wire.DrainStatus](l, q))
+}
+
+// askDrains answers wire.AskDrains.
+func askDrains(l *loop, _ struct{}) (*wire.DrainsReply, error) {
+	return &wire.DrainsReply{Drains: l.chunks.Drains.List()}, nil
+}
+
+// listDiskFiles answers wire.AskDiskFiles.
+func listDiskFiles(l *loop, args wire.DiskFilesArgs) (listing.Job[wire.DiskFileList], error) {
+	scan, err := l.chunks.Drains.DiskScan(&args)
+	if err != nil {
+		return nil, err
+	}
+	return listing.OnDisk(l.st, scan, args.From), nil
+}
+
+// drainBlocked is the state, in metrics, of a drain that waits for the operator.
+const drainBlocked = "blocked"
+
+// drainGauges counts the drains by state. Only a leader has numbers.
+type drainGauges struct {
+	counts atomic.Pointer[map[string]float64]
+}
+
+func (g *drainGauges) register(set *metrics.Set) {
+	for _, state := range []string{wire.DrainRunning, drainBlocked, wire.DrainRemovable, wire.DrainRemoved} {
+		set.GetOrCreateGauge(fmt.Sprintf("varve_master_drains{state=%q}", state), func() float64 {
+			if counts := g.counts.Load(); counts != nil {
+				return (*counts)[state]
+			}
+			return math.NaN()
+		})
+	}
+}
+
+func (g *drainGauges) measure(l *loop) {
+	if !l.helm.Ready() {
+		g.counts.Store(nil)
+		return
+	}
+	counts := map[string]float64{}
+	for _, d := range l.chunks.Drains.List() {
+		if d.Blocked {
+			d.State = drainBlocked
+		}
+		counts[d.State]++
+	}
+	g.counts.Store(&counts)
+}
