@@ -25,7 +25,8 @@ type dirEntry struct {
 func parseDir(text string) (e dirEntry, err error) {
 	e.path = strings.TrimLeft(text, "*<>")
 	if marks := text[:len(text)-len(e.path)]; marks != "" {
-		e.drain, e.empty, e.fill = strings.Contains(marks, "*"), strings.Contains(marks, "<"), strings.Contains(marks, ">")
+		e.drain = strings.Contains(marks, "*")
+		e.empty, e.fill = strings.Contains(marks, "<"), strings.Contains(marks, ">")
 		e.path = strings.TrimSpace(e.path)
 	}
 	if i := strings.LastIndex(e.path, "["); i > 0 && strings.ContainsAny(e.path[i-1:i], " \t") &&
@@ -67,7 +68,7 @@ func parseDirs(texts []string) (list dirList, err error) {
 		if !twice {
 			list = append(list, e)
 		} else if first.path = e.path; first != e {
-			return nil, fmt.Errorf("chunkd.dirs %q: the directory is named twice, with other marks or labels; keep one", text)
+			return nil, fmt.Errorf("chunkd.dirs %q: it is named twice, with other marks or labels; keep one", text)
 		}
 	}
 	return list, nil

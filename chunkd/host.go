@@ -109,7 +109,8 @@ func (d orderDisk) readAt(id chunk.ID, v chunk.Version, off uint32, p []byte) er
 }
 
 func (d orderDisk) Checksums(id chunk.ID, info replica.Info) ([]uint32, error) {
-	return checksums(d.h.ctx, info.Length, func(off uint32, p []byte) error { return d.readAt(id, info.Version, off, p) })
+	read := func(off uint32, p []byte) error { return d.readAt(id, info.Version, off, p) }
+	return checksums(d.h.ctx, info.Length, read)
 }
 
 // checksums returns that of each replica.DigestBlock of a chunk.

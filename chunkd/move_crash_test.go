@@ -42,7 +42,8 @@ func simServer(t *testing.T, medium engine.Medium, disks ...*sim.Disk) *Server {
 
 func simWrite(t *testing.T, d *disk, id chunk.ID, p, note []byte) {
 	t.Helper()
-	w := segment.Write{Chunk: id, Version: 3, Create: true, Len: uint32(len(p)), Data: p, Sums: chunk.AppendSums(nil, 0, p)}
+	w := segment.Write{Chunk: id, Version: 3, Create: true, Len: uint32(len(p)), Data: p}
+	w.Sums = chunk.AppendSums(nil, 0, p)
 	if note != nil {
 		w.Beside = segment.Beside{Chunk: replica.NoteOf(id), Data: note}
 	}

@@ -9,7 +9,8 @@ import (
 
 func TestDirsFile(t *testing.T) {
 	for _, k := range []struct{ dirs, text, want string }{
-		{"", "\uFEFF# disks\r\n\r\n/mnt/a\r\n *~ /mnt/my disk [fast] \r\n</mnt/c", "/mnt/a|*/mnt/my disk [fast]|</mnt/c"},
+		{"", "\uFEFF# disks\r\n\r\n/mnt/a\r\n *~ /mnt/my disk [fast] \r\n</mnt/c",
+			"/mnt/a|*/mnt/my disk [fast]|</mnt/c"},
 		{"/own", "/mnt/a\n", "/own|/mnt/a"},
 		{"", "# none\n", "names no disk"},
 		{"", "/mnt/a\n/mnt/b -5GiB\n", `:2: a disk cannot have a limit of its own; remove "-5GiB"`},

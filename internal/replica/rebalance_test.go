@@ -35,30 +35,36 @@ func settle(t *testing.T, r *Rebalancer, disks []DiskUse) (used []float64) {
 }
 
 func TestRebalancer(t *testing.T) {
+	type uses = []DiskUse
+	type use = []float64
 	disk := func(labels string, size, percent uint64) DiskUse {
 		mark := labels[0]
-		return DiskUse{Labels: labels[1:], Total: size * gb, Used: size * gb * percent / 100, Empty: mark == '<', Fill: mark == '>'}
+		return DiskUse{
+			Labels: labels[1:], Total: size * gb, Used: size * gb * percent / 100,
+			Empty: mark == '<', Fill: mark == '>',
+		}
 	}
 	for name, k := range map[string]struct {
 		disks []DiskUse
 		want  []float64
 	}{
-		"new disk":        {[]DiskUse{disk(" a", 1000, 80), disk(" a", 1000, 80), disk(" a", 2000, 0)}, []float64{40, 40, 40}},
-		"nearly even":     {[]DiskUse{disk(" a", 1000, 54), disk(" a", 1000, 50)}, []float64{54, 50}},
-		"just uneven":     {[]DiskUse{disk(" a", 1000, 56), disk(" a", 1000, 50)}, []float64{53, 53}},
-		"other labels":    {[]DiskUse{disk(" a", 1000, 80), disk(" b", 1000, 0), disk(" b", 1000, 20)}, []float64{80, 10, 10}},
-		"all nearly full": {[]DiskUse{disk(" a", 1000, 100), disk(" a", 1000, 86)}, []float64{98, 88}},
-		"empty one":       {[]DiskUse{disk("<a", 1000, 40), disk(" a", 1000, 10), disk(" a", 1000, 30)}, []float64{0, 40, 40}},
-		"empty the only":  {[]DiskUse{disk("<a", 1000, 40), disk(" b", 1000, 0)}, []float64{40, 0}},
-		"fill one":        {[]DiskUse{disk(">a", 1000, 8), disk(" a", 1000, 60), disk(" a", 1000, 60)}, []float64{88, 20, 20}},
-		"one to another":  {[]DiskUse{disk("<a", 1000, 40), disk(">a", 1000, 0), disk(" a", 1000, 30)}, []float64{0, 40, 30}},
+		"new disk":        {uses{disk(" a", 1000, 80), disk(" a", 1000, 80), disk(" a", 2000, 0)}, use{40, 40, 40}},
+		"nearly even":     {uses{disk(" a", 1000, 54), disk(" a", 1000, 50)}, use{54, 50}},
+		"just uneven":     {uses{disk(" a", 1000, 56), disk(" a", 1000, 50)}, use{53, 53}},
+		"other labels":    {uses{disk(" a", 1000, 80), disk(" b", 1000, 0), disk(" b", 1000, 20)}, use{80, 10, 10}},
+		"all nearly full": {uses{disk(" a", 1000, 100), disk(" a", 1000, 86)}, use{98, 88}},
+		"empty one":       {uses{disk("<a", 1000, 40), disk(" a", 1000, 10), disk(" a", 1000, 30)}, use{0, 40, 40}},
+		"empty the only":  {uses{disk("<a", 1000, 40), disk(" b", 1000, 0)}, use{40, 0}},
+		"fill one":        {uses{disk(">a", 1000, 8), disk(" a", 1000, 60), disk(" a", 1000, 60)}, use{88, 20, 20}},
+		"one to another":  {uses{disk("<a", 1000, 40), disk(">a", 1000, 0), disk(" a", 1000, 30)}, use{0, 40, 30}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for i := range k.disks {
 				k.disks[i].ID = uint64(i)
 			}
 			got := settle(t, new(Rebalancer), k.disks)
-			if !slices.EqualFunc(got, k.want, func(a, b float64) bool { return math.Abs(a-b) <= 1 && (b > 0 || a == 0) }) {
+			near := func(a, b float64) bool { return math.Abs(a-b) <= 1 && (b > 0 || a == 0) }
+			if !slices.EqualFunc(got, k.want, near) {
 				t.Errorf("the disks end at %.1f percent, want %v", got, k.want)
 			}
 		})

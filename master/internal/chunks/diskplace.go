@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/master/placement"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -72,4 +73,16 @@ func (t *Disks) orderDrains(s *server) {
 			t.log.Warn("order failed", "order", "drain", "server", s.id, "err", err)
 		}
 	})
+}
+
+// disksFor lists the disks on which the writer of a fresh chunk is to have its copies made, for all its chunkservers
+// together. One at which any disk will do has none in the list.
+func (r *Replicas) disksFor(k *state.ChunkSlot, set []wire.Replica, write bool) (disks []uint64) {
+	if !write || !k.Fresh {
+		return nil
+	}
+	for _, to := range set {
+		disks = append(disks, r.plan.DisksFor(k.ID, to.Server)...)
+	}
+	return disks
 }

@@ -180,6 +180,7 @@ func (r *Replicas) location(mount Conn, k *state.ChunkSlot, where []wire.Replica
 	return wire.ChunkLoc{
 		Index: k.Index, Chunk: k.ID, Version: k.Version, Min: k.Min, Valid: k.Valid, Fresh: k.Fresh,
 		Replicas: where, Token: r.token(k.ID, k.Min, k.Version, write), Distances: r.locator.distances(mount, where),
+		Disks: r.disksFor(k, where, write),
 	}
 }
 

@@ -67,7 +67,7 @@ func diskListCommand() *cobra.Command {
 // printDisks shows the disks of all chunkservers.
 func printDisks(out io.Writer, st *wire.Status) error {
 	w := output.Table(out)
-	fmt.Fprintln(w, "DISK\tOF\tSTATE\tENGINE\tCHUNKS\tUSED\tFREE\tDAMAGED\tID\tSCRUB")
+	fmt.Fprintln(w, "DISK\tOF\tSTATE\tENGINE\tCHUNKS\tUSED\tFREE\tDAMAGED\tID\tSCRUB\tLABELS")
 	for _, d := range admin.Disks(st) {
 		state := d.State
 		if d.Forgotten {
@@ -84,7 +84,8 @@ func printDisks(out io.Writer, st *wire.Status) error {
 			figures = fmt.Sprintf("%d\t%s\t%s\t%d", d.Chunks, units.Bytes(d.Used), units.Bytes(d.Free), d.Damaged)
 			scrub = scrubText(&d.DiskStatus)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", output.Printable(d.Path), d.Addr, state, cmp.Or(d.Backend, "-"), figures, cmp.Or(d.ID, "-"), scrub)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", output.Printable(d.Path), d.Addr, state,
+			cmp.Or(d.Backend, "-"), figures, cmp.Or(d.ID, "-"), scrub, output.Printable(cmp.Or(d.Labels, "-")))
 	}
 	return w.Flush()
 }
