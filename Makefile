@@ -19,7 +19,7 @@ TIME    ?= 30s
 # How long test-ha torments the six-machine plan.
 HA      ?= 30m
 
-.PHONY: build package up needs test test-ha test-vm test-race torture torture-all torment drains twins sim scale scale-placement migration mutate fuzz lint bench bench-hdd clean
+.PHONY: build package up needs test test-ha test-balance test-vm test-race torture torture-all torment drains twins sim scale scale-placement migration mutate fuzz lint bench bench-hdd clean
 
 build:
 	CGO_ENABLED=0 go build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/varve
@@ -74,6 +74,10 @@ scale-placement:
 ROUNDS  ?= 10
 migration: needs
 	VARVE_MIGRATIONS=$(ROUNDS) $(GOTEST) -count=1 -timeout 0 -run '^(TestMigration|TestUpgradeSpreadsCopies)$$' ./test/migrate ./test/system
+
+# Fills small clusters, adds a chunkserver, and measures what rebalancing moves.
+test-balance: needs
+	VARVE_BALANCE=1 $(GOTEST) -count=1 -v -run '^TestRebalancing$$' ./test/system
 
 # Every sequence of three changes in all variants, some subsets of what is in flight at each
 # moment, in PIECES parts; more subsets of them, for as long as one likes, is "make torture".

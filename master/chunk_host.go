@@ -18,8 +18,8 @@ func newChunkManager(l *loop) *chunks.Manager {
 	c := &l.cfg
 	cfg := chunks.Config{
 		Dir: c.Dir, RepairDelay: c.RepairDelay, RepairPerServer: c.RepairPerServer, MinCopies: c.MinCopies,
-		RepairChunkSize: c.RepairChunkSize,
-		ServerWait:      c.ServerWait, Beat: c.Beat, OrderLimit: c.OrderLimit, Log: l.slog, Start: l.begun,
+		RepairChunkSize: c.RepairChunkSize, BalanceSettle: c.BalanceSettle,
+		ServerWait: c.ServerWait, Beat: c.Beat, OrderLimit: c.OrderLimit, Log: l.slog, Start: l.begun,
 		Signer: wire.NewSigner(c.Key), TopologyFile: c.TopologyFile, ReadText: c.ReadText,
 		Clones: l.met.clones, Recoveries: l.met.reconciledChunks, LeaseFailures: l.met.leaseFails,
 	}

@@ -44,6 +44,7 @@ type Config struct {
 	Beat            time.Duration // between two beats of a chunkserver; default 1 s
 	OrderLimit      time.Duration // a chunkserver that has not carried out an order by then has failed it; default 2 min
 	RepairChunkSize uint32        // for simulations: bytes that repair assumes of each chunk; default: by its file
+	BalanceSettle   time.Duration // for simulations: how long rebalancing waits for reports of space; default 10 s
 
 	// TopologyFile names an mfstopology.cfg, or is empty. The leader loads it into a cluster that has never had a map of
 	// racks, and later reports a difference. ReadText reads it, and must be set with it.

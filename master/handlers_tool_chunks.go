@@ -35,6 +35,11 @@ func (l *loop) askMaintain(q *request, args *wire.MaintainArgs) {
 	}))
 }
 
+// askLimits answers wire.AskLimits.
+func askLimits(l *loop, q *request, args *wire.LimitsArgs) {
+	l.chunks.Limits.Change(args, q.by(), answerer[wire.Limits](l, q))
+}
+
 // askRepair answers wire.AskRepair.
 func (l *loop) askRepair(q *request, args *wire.RepairArgs) {
 	if args.Owner != nil && !l.settled(q, inode.Ino(args.Ino)) {

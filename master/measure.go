@@ -25,9 +25,11 @@ func (l *loop) measure() {
 		f.trashInodes, f.trashBytes = float64(trash.Inodes), float64(trash.Real)
 	}
 	var p chunks.Counts
+	var moves *moveFigures
 	if l.helm.Ready() {
 		l.chunks.Replicator.Measure(seconds)
-		p = l.chunks.Census.Counts()
+		all := l.chunks.Moves()
+		p, moves = l.chunks.Census.Counts(), &all
 		held, waiting := l.locks.Len()
 		f.leaderFigures = leaderFigures{
 			sessions: float64(len(l.sessions)), rights: float64(l.caps.Len()),
@@ -39,6 +41,7 @@ func (l *loop) measure() {
 		}
 	}
 	l.met.figures.Store(f)
+	l.met.moves.Store(moves)
 	l.met.hosts.show(l.chunks.Servers.All())
 	l.met.drains.measure(l)
 	if l.history != nil {

@@ -48,6 +48,7 @@ type meters struct {
 	drains           drainGauges
 	hosts            hostGauges
 	figures          atomic.Pointer[figures]
+	moves            atomic.Pointer[moveFigures]
 
 	failover *wire.FailoverStatus // how this master last came to lead; nil: alone, or never. For the loop only
 }
@@ -100,6 +101,7 @@ func newMeters(set *metrics.Set) *meters {
 		m.seconds[kind] = set.GetOrCreateHistogram(fmt.Sprintf("varve_master_op_seconds{op=%q}", name))
 	}
 	m.figures.Store(&figures{leaderFigures: notLeaderFigures()})
+	registerMoveGauges(set, &m.moves)
 	gauge := func(name string, read func(*figures) float64) {
 		set.GetOrCreateGauge("varve_master_"+name, func() float64 { return read(m.figures.Load()) })
 	}

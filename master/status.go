@@ -90,11 +90,12 @@ func observeQuorum(log *journal.Status, members journal.Members, net *voters.Net
 // observeCluster collects what only the leader knows.
 func (l *loop) observeCluster() *report.Leader {
 	m := l.chunks
+	moves := m.Moves()
 	c := &report.Leader{
 		Failover: l.met.failover, Servers: m.Census.Servers(), Chunks: m.Census.Chunks(),
 		RootGoal: l.attr(inode.Root).Goal, MinCopies: l.cfg.MinCopies,
 		Counting: m.Census.Counting(), Complete: m.Census.Complete(), Endangered: m.Census.Counts().Endangered,
-		CopyRate: m.Replicator.Speed().Copies, CopyBytes: m.Replicator.Speed().Bytes, Recovering: m.Recovery.Len(),
+		Moves: moves[:], Limits: m.Limits.Current(), Recovering: m.Recovery.Len(),
 		OpenHosts: m.Census.OpenHosts(), Drains: m.Drains.List(),
 		Returning: l.grace.returning, SessionLease: int64(l.cfg.SessionLease),
 		Suspects: m.Health.Verdict(), OutOfReach: m.Health.Unreachable(), Conflicts: m.Registry.Conflicts(),

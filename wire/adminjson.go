@@ -158,6 +158,9 @@ type Status struct {
 	Classes []ClassStatus `json:"classes,omitempty"` // those in use
 
 	Drains []DrainStatus `json:"drains,omitempty"` // also those that have ended
+
+	Moves  []MoveStatus `json:"moves,omitempty"`  // for each reason that leaves something to copy, repair included
+	Limits *Limits      `json:"limits,omitempty"` // none: no leader is known, or one of an earlier version
 }
 
 // SourceStatus says whose word a master that does not lead passes on about chunkservers, chunks

@@ -32,6 +32,7 @@ const (
 	Events                             // the changelog has a log of events, and Admin names who asks
 	Topology                           // racks and labels by command; Register and Beat name the rack; ChunkLoc has distances
 	DiskPlacement                      // copies name their disks, and the master chooses, drains and moves between disks
+	CopyLimits                         // the changelog has limits for repair and moves
 
 	endOfFeatures
 )

@@ -109,6 +109,7 @@ func root() *cobra.Command {
 		operator.StatusCommand(), operator.TopCommand(), history.Command(), operator.MissingCommand(),
 		operator.EventsCommand(), operator.TopologyCommand(),
 		operator.ServerCommand(), operator.DiskCommand(), operator.EndSessionCommand(),
+		operator.LimitsCommand(),
 		attrs.GoalCommand(), trash.Command(), attrs.TrashTimeCommand(), attrs.FlagsCommand(), quota.Command(),
 		fileinfo.Command(), fileinfo.DirCommand(), fileinfo.CheckCommand(), fileinfo.PathsCommand(),
 		fileinfo.RepairCommand(), snapshot.Command(), snapshot.RemoveCommand())

@@ -24,9 +24,10 @@ type DiskInfo struct {
 type disk struct {
 	info   DiskInfo // only the identity, if it has never been described
 	number uint8
-	serves bool   // it was in the last description of its server
-	copies uint64 // of all states, at both seats
-	shifts shifts // away from it
+	serves bool    // it was in the last description of its server
+	copies uint64  // of all states, at both seats
+	out    traffic // that other servers read from it, by the first chunk of each batch
+	shifts shifts  // away from it
 }
 
 // diskTable is the disks of a server. A disk keeps its number while it serves or has copies.

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
@@ -23,15 +24,23 @@ type batch struct {
 	id             uint64 // of its first order
 	target, source int
 	from           []chunk.Server
+	disk           *disk    // of the source; nil: not known
 	disks          []uint64 // of the target that will do; nil: any
 	chunks         int      // in flight
 	bytes          uint64
+	reason         Reason
+	begun          int64
 }
 
 // traffic is what is being copied to a server, or from it.
 type traffic struct {
 	batches int
 	bytes   uint64
+}
+
+// reaches reports whether there are so many batches, or the bytes that they stand for.
+func (t traffic) reaches(batches int) bool {
+	return t.batches >= batches || t.bytes >= uint64(batches)*flightBytes
 }
 
 // likeness is all that the choice of a chunk's sources and target depends on.
@@ -43,10 +52,22 @@ type likeness struct {
 
 // flow is the copies in flight.
 type flow struct {
+	p       *Placement
 	copying map[chunk.ID]*order
 	open    map[likeness]*batch // those of this round of planning that have room
 	// urgent says that this round has left chunks at a higher risk unseen. Others get idle servers only.
 	urgent bool
+	reason Reason // of the copy that is being planned
+	now    int64  // of the call
+
+	limits       Limits
+	chunks       [Reasons]int   // in flight
+	limitedUntil [Reasons]int64 // see Work.Limited
+}
+
+// urgentWork reports whether repair or a drain is under way.
+func (f *flow) urgentWork() bool {
+	return f.chunks[ForRepair]+f.chunks[ForDrain] > 0 || max(f.limitedUntil[ForRepair], f.limitedUntil[ForDrain]) > f.now
 }
 
 // endRound closes all batches: their orders are about to be sent.
@@ -66,31 +87,60 @@ func (p *Placement) likenessOf(s *slot) likeness {
 
 // saturated reports whether a server, which has the traffic t in one direction, takes no further batch there. limit is
 // Config.Incoming or Config.Outgoing.
-func (p *Placement) saturated(srv *server, t traffic, limit int) bool {
+func (f *flow) saturated(srv *server, t traffic, limit int) bool {
 	switch {
-	case p.flow.urgent:
+	case f.limited(srv):
+		return true
+	case f.urgent:
 		return t.batches > 0
 	case !srv.info.Batches:
 		return t.batches >= limit
 	}
-	limit *= max(srv.info.Disks, 1)
-	return t.batches >= limit || t.bytes >= uint64(limit)*flightBytes
+	return t.reaches(limit * max(srv.info.Disks, 1))
 }
 
-// canSend and canTake report whether a server has the capacity to be the source, or the target, of one more batch.
-func (p *Placement) canSend(srv *server) bool {
-	return len(p.flow.copying) < flightMost && !p.saturated(srv, srv.out, p.cfg.Outgoing)
+// sourceDisk returns the disk with a server's copy of a chunk; nil: it is not known.
+func (f *flow) sourceDisk(s *slot, server int) *disk {
+	return f.p.diskOf(*f.p.table.copyAt(s, f.p.seatOf(s, server)))
 }
 
-func (p *Placement) canTake(srv *server) bool { return !p.saturated(srv, srv.in, p.cfg.Incoming) }
+// canSend reports whether a server, and its disk with the copy of a chunk, have the capacity to be the source of one
+// more batch. A disk gets no more than its share, so that the others get the rest.
+func (f *flow) canSend(s *slot, server int) bool {
+	srv, limit := f.p.servers[server], f.perDisk(f.p.cfg.Outgoing)
+	if len(f.copying) >= flightMost || f.saturated(srv, srv.out, limit) {
+		return false
+	}
+	d := f.sourceDisk(s, server)
+	return d == nil || !d.out.reaches(limit)
+}
 
-// leastLoadedFirst sorts sources: those with capacity first, and then by the batches that they are sending.
-func (p *Placement) leastLoadedFirst(sources []int) {
-	load := func(i int) int {
-		if srv := p.servers[i]; p.canSend(srv) {
-			return srv.out.batches
+// canTake reports whether a server has the capacity to be the target of one more batch.
+func (p *Placement) canTake(srv *server) bool {
+	return !p.flow.saturated(srv, srv.in, p.flow.perDisk(p.cfg.Incoming))
+}
+
+// perDisk is the batches that a disk may have for the work that is being planned. Rebalancing gets only idle disks.
+func (f *flow) perDisk(limit int) int {
+	if f.reason == ForBalance {
+		return 1
+	}
+	return limit
+}
+
+// leastLoadedFirst sorts the sources of a chunk: those with capacity first, then by the batches that the disk with the
+// copy is sending, and then by those of the server.
+func (f *flow) leastLoadedFirst(s *slot, sources []int) {
+	load := func(i int) int64 {
+		if !f.canSend(s, i) {
+			return math.MaxInt64
 		}
-		return flightMost
+		srv := f.p.servers[i]
+		onDisk := srv.out.batches / max(srv.info.Disks, 1)
+		if d := f.sourceDisk(s, i); d != nil {
+			onDisk = d.out.batches
+		}
+		return int64(onDisk)*flightMost + int64(srv.out.batches)
 	}
 	slices.SortStableFunc(sources, func(a, b int) int { return cmp.Compare(load(a), load(b)) })
 }
@@ -102,7 +152,7 @@ func (p *Placement) join(ref uint32, w *Want, out *[]Order) bool {
 	}
 	like := p.likenessOf(p.table.at(ref))
 	b := p.flow.open[like]
-	if b == nil {
+	if b == nil || b.reason != p.flow.reason {
 		return false
 	}
 	size := p.cfg.Size.Size(p.table.id(ref))
@@ -110,27 +160,52 @@ func (p *Placement) join(ref uint32, w *Want, out *[]Order) bool {
 		return false
 	}
 	p.load(b, ref, w, size, out)
-	if b.chunks >= batchChunks || b.bytes >= batchBytes {
+	if !p.flow.hasRoom(b) {
 		delete(p.flow.open, like)
 	}
 	return true
 }
 
+// hasRoom reports whether a batch of small chunks takes another.
+func (f *flow) hasRoom(b *batch) bool {
+	target, source := f.p.servers[b.target], f.p.servers[b.source]
+	return b.chunks < batchChunks && b.bytes < batchBytes && target.info.Batches &&
+		!f.limited(target) && !f.limited(source)
+}
+
 // launch orders the copy of a chunk in a new batch. sources has the best first.
 func (p *Placement) launch(ref uint32, w *Want, to *spot, sources []int, out *[]Order) {
-	target := to.srv.index()
-	b := &batch{id: p.lastOrder + 1, target: target, source: sources[0], from: make([]chunk.Server, len(sources))}
-	for k, i := range sources {
-		b.from[k] = p.servers[i].info.ID
-	}
-	p.servers[b.target].in.batches++
-	p.servers[b.source].out.batches++
-	b.disks = to.disks
+	b := p.flow.newBatch(p.table.at(ref), to.srv, to.disks, sources)
 	size := p.cfg.Size.Size(p.table.id(ref))
 	p.load(b, ref, w, size, out)
-	if size <= smallChunk && p.servers[target].info.Batches {
+	if size <= smallChunk && p.flow.hasRoom(b) {
 		p.flow.open[p.likenessOf(p.table.at(ref))] = b
 	}
+}
+
+// newBatch begins a batch, whose first chunk is loaded next.
+func (f *flow) newBatch(first *slot, target *server, disks []uint64, sources []int) *batch {
+	b := &batch{
+		id: f.p.lastOrder + 1, target: target.index(), disks: disks, source: sources[0],
+		disk: f.sourceDisk(first, sources[0]), reason: f.reason, begun: f.now,
+	}
+	for _, i := range sources {
+		b.from = append(b.from, f.p.servers[i].info.ID)
+	}
+	f.tally(b, 1)
+	return b
+}
+
+// tally counts a batch that begins, or with -1 one that has ended.
+func (f *flow) tally(b *batch, by int) {
+	target, source := f.p.servers[b.target], f.p.servers[b.source]
+	target.in.batches += by
+	source.out.batches += by
+	if b.disk != nil {
+		b.disk.out.batches += by
+	}
+	f.charge(target, b.reason, by, 0)
+	f.charge(source, b.reason, by, 0)
 }
 
 // load adds a chunk to a batch.
@@ -140,7 +215,13 @@ func (p *Placement) load(b *batch, ref uint32, w *Want, size uint32, out *[]Orde
 	b.bytes += uint64(size)
 	p.servers[b.source].out.bytes += uint64(size)
 	p.servers[b.target].in.bytes += uint64(size)
+	if b.disk != nil {
+		b.disk.out.bytes += uint64(size)
+	}
 	p.servers[b.target].promised += min(uint64(size)+chunkExtra, promise)
+	p.flow.charge(p.servers[b.source], b.reason, 0, size)
+	p.flow.charge(p.servers[b.target], b.reason, 0, size)
+	p.flow.chunks[b.reason]++
 	p.table.at(ref).flags |= slotBusy
 	p.flow.copying[o.chunk] = o
 	p.issue(o, out)
@@ -152,10 +233,13 @@ func (p *Placement) unload(o *order) {
 	in, out := &p.servers[b.target].in, &p.servers[b.source].out
 	in.bytes -= uint64(o.size)
 	out.bytes -= uint64(o.size)
-	if b.chunks--; b.chunks == 0 {
-		in.batches--
-		out.batches--
+	if b.disk != nil {
+		b.disk.out.bytes -= uint64(o.size)
 	}
+	if b.chunks--; b.chunks == 0 {
+		p.flow.tally(b, -1)
+	}
+	p.flow.chunks[b.reason]--
 	delete(p.flow.copying, o.chunk)
 }
 

@@ -88,6 +88,35 @@ func TestLimitsOfRepair(t *testing.T) {
 	}
 }
 
+// All disks of a source work at once, though the chunks of one of them come first in the queue.
+func TestSourcesAreSpreadOverDisks(t *testing.T) {
+	const disks = 4
+	c := newRepairCase(2, disks, chunk.Size)
+	var infos []DiskInfo
+	for disk := range uint64(disks) {
+		infos = append(infos, DiskInfo{ID: disk + 1, Total: 1 << 38, Free: 1 << 37})
+	}
+	c.Disks().Set(1, infos)
+	diskOf := func(id chunk.ID) uint64 { return 1 + uint64(id-1)/20 }
+	c.add(20*disks, 2)
+	for id := range chunk.ID(20 * disks) {
+		c.Report(0, 1, []Copy{{Chunk: id + 1, Version: 1, Disk: diskOf(id + 1)}}, false)
+	}
+	orders, read := c.start(), map[uint64]int{}
+	for _, o := range orders {
+		read[diskOf(o.Chunk)]++
+		c.Done(second, o.ID, status.OK)
+	}
+	if len(read) != disks || len(orders) != 2*disks {
+		t.Errorf("orders by disk: %v", read)
+	}
+	for _, d := range c.servers[0].disks.list {
+		if d.out != (traffic{}) {
+			t.Errorf("disk %d is left with %+v", d.info.ID, d.out)
+		}
+	}
+}
+
 // A batch has chunks that the same servers have, and so never one that its target has.
 func TestBatchesHaveChunksAlike(t *testing.T) {
 	c := newRepairCase(3, 1, 100)

@@ -14,6 +14,7 @@
 //	Layout                                   racks, labels and drains; whether a rule can be met
 //	SetHealth                                as they fall sick and recover
 //	Keep                                     as an operator says that one will be back
+//	Background                               as an operator limits copying, or pauses rebalancing
 //	SetQueued                                as they say what waits for them
 //	Draw, Created, Lease, LeaseFail,
 //	LeaseEnd, Settle, Freed, Changed         after the change was applied to the state
@@ -48,6 +49,7 @@ type Config struct {
 	OrphanDelay     int64  // ns until a copy of a chunk that was freed is removed; default 60 s
 	RetryMin        int64  // ns until a failed order is tried again; doubles up to RetryMax; default 1 s
 	RetryMax        int64  // default 60 s
+	Settle          int64  // ns after which reports of space show all changes, for rebalancing; default 10 s
 	Incoming        int    // batches being copied to a server at once, for each disk; default 4
 	Outgoing        int    // the same for those read from it; default 4
 	Deletes         int    // delete orders of a server at once; default 2
@@ -91,6 +93,7 @@ type ServerInfo struct {
 	ID    chunk.Server
 	Total uint64 // bytes
 	Free  uint64
+	Used  uint64 // by live data, on the disks that do not drain
 
 	Disks   int  // that serve
 	Batches bool // it takes batches; else it gets one chunk at a time, and counts as one disk
@@ -154,6 +157,7 @@ type Order struct {
 	From    []chunk.Server // Replicate: best first
 	Size    uint32         // Replicate: see Config.Size
 	Batch   uint64         // Replicate: the orders of one call that agree in it are sent as one; they agree in From too
+	Reason  Reason         // Replicate, Move
 	Deletes []Copy         // Delete: each is to be removed if its version is at most this
 	Disks   []uint64       // Replicate, Move: the disks of Server that will do, the same for a batch; nil: any
 }
@@ -223,6 +227,7 @@ type Placement struct {
 	orders    map[uint64]*order
 	lastOrder uint64
 	flow      flow
+	balance   balancer
 }
 
 // Matrix counts chunks by goal (first index) and valid copies (second; 10 stands
@@ -236,6 +241,7 @@ func New(cfg Config, view View) *Placement {
 	def(&cfg.OrphanDelay, 60*second)
 	def(&cfg.RetryMin, second)
 	def(&cfg.RetryMax, 60*second)
+	def(&cfg.Settle, 10*second)
 	def(&cfg.Incoming, 4)
 	def(&cfg.Outgoing, 4)
 	def(&cfg.Deletes, 2)
@@ -252,9 +258,9 @@ func New(cfg Config, view View) *Placement {
 		awaited: map[chunk.Server]struct{}{},
 		retries: map[chunk.ID]retry{},
 		orders:  map[uint64]*order{},
-		flow:    flow{copying: map[chunk.ID]*order{}, open: map[likeness]*batch{}},
 	}
 	p.layout = newLayout(p)
+	p.flow, p.balance.p = flow{p: p, copying: map[chunk.ID]*order{}, open: map[likeness]*batch{}}, p
 	return p
 }
 

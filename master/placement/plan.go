@@ -71,12 +71,15 @@ func (p *Placement) Next(now int64) []Order {
 			p.recount(ref)
 		}
 	}
+	p.flow.now = now
+	p.balance.tick(now)
 	return p.deletes(now, p.Refill(now))
 }
 
 // Refill is the part of Next that is worth doing whenever orders have ended: it returns orders for the chunks that wait
 // for a server with capacity, the most endangered first.
 func (p *Placement) Refill(now int64) (out []Order) {
+	p.flow.now = now
 	defer p.flow.endRound()
 	passed, stop := 0, p.layout.effort+effortLimit
 	for _, place := range turns {
@@ -101,6 +104,7 @@ func (p *Placement) Refill(now int64) (out []Order) {
 			p.flow.urgent = p.flow.urgent || n > 0
 		}
 	}
+	p.balance.plan(&out)
 	return out
 }
 
@@ -197,6 +201,7 @@ func (p *Placement) consider(now int64, ref uint32, out *[]Order) verdict {
 	case len(v.valid) == 0:
 		return settled // recount will come back to it when a copy appears
 	case len(v.valid)+v.coming < goal:
+		p.flow.reason = ForRepair
 		if verdict := p.replicate(now, ref, &v, &w, out); verdict != stuck {
 			return verdict
 		}
@@ -239,6 +244,9 @@ func (p *Placement) move(now int64, ref uint32, v *survey, w *Want, out *[]Order
 		p.postpone(ref, min(v.until, now+p.patience()), false)
 		return settled
 	}
+	if p.flow.reason = ForMisplaced; s.flaws()&flawDraining != 0 {
+		p.flow.reason = ForDrain
+	}
 	pol := p.layout.policyIn(s)
 	if len(v.valid) >= goal {
 		v.moves = pol.moves(v.held, goal, &p.layout.moves)
@@ -264,9 +272,9 @@ func (p *Placement) issue(o *order, out *[]Order) {
 		Chunk: o.chunk, Version: o.version, Size: o.size, Deletes: o.deletes,
 	}
 	if b := o.batch; b != nil {
-		sent.Batch, sent.From, sent.Disks = b.id, b.from, b.disks
+		sent.Batch, sent.From, sent.Disks, sent.Reason = b.id, b.from, b.disks, b.reason
 	} else if b := o.shift; b != nil {
-		sent.Batch, sent.Disks = b.id, b.to
+		sent.Batch, sent.Disks, sent.Reason = b.id, b.to, b.reason
 	}
 	*out = append(*out, sent)
 }
@@ -294,8 +302,8 @@ func (p *Placement) replicate(now int64, ref uint32, v *survey, w *Want, out *[]
 		sources = append(sources, c.server())
 	}
 	sources = prefer(sources, func(i int) bool { return !p.health.sick(p.servers[i]) })
-	p.leastLoadedFirst(sources)
-	if !p.canSend(p.servers[sources[0]]) {
+	p.flow.leastLoadedFirst(s, sources)
+	if !p.flow.canSend(s, sources[0]) {
 		return busy
 	}
 	q := search{p: p, now: now, slot: s, survey: v, pol: p.layout.policyIn(s), held: v.held, sources: sources}
@@ -388,7 +396,7 @@ func (p *Placement) finish(id uint64, o *order) {
 	case Replicate:
 		p.unload(o)
 	case Move:
-		o.shift.unload()
+		o.shift.unload(&p.flow, srv)
 	case Verify:
 		srv.verifies--
 	case Delete:
@@ -408,10 +416,14 @@ func (p *Placement) Done(now int64, id uint64, code status.Code) {
 	if !ok {
 		return
 	}
+	p.flow.now = now
 	p.finish(id, o)
 	switch o.kind {
 	case Replicate:
 		p.doneReplicate(now, o, code)
+		if o.batch.reason == ForBalance {
+			p.balance.done(o, code == status.OK)
+		}
 	case Verify:
 		p.doneVerify(now, o, code)
 	case Move:

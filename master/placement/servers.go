@@ -33,8 +33,12 @@ type server struct {
 	rejoining bool      // it went before it had told all: what it did tell moves to the other seat
 	forgotten bool      // it will not come back: what is at either seat is no more
 
-	disks diskTable
-	loc   location
+	disks     diskTable
+	loc       location
+	heard     int64  // when its last beat came
+	leastFree uint64 // see noteRoom
+
+	repairs, moves throttle
 
 	in, out  traffic
 	verifies int
@@ -174,6 +178,7 @@ func (p *Placement) Beat(now int64, info ServerInfo) {
 	poor := srv.info.Free < p.cfg.Reserve
 	srv.info, srv.promised, srv.given = info, 0, srv.given*loadKept
 	p.layout.refresh(srv)
+	p.balance.noteRoom(now, srv)
 	if poor && info.Free >= p.cfg.Reserve {
 		p.startSweep() // it can take what nobody else could
 	}

@@ -12,6 +12,9 @@ import (
 // shiftsPerDisk is how many batches leave one disk at a time: one is read while the other is flushed.
 const shiftsPerDisk = 2
 
+// shiftDisks is how many disks of its server a batch keeps busy.
+const shiftDisks = 2
+
 // shift is Move orders that are sent as one.
 type shift struct {
 	id     uint64 // of its first order
@@ -20,6 +23,7 @@ type shift struct {
 	to     []uint64
 	chunks int // in flight
 	bytes  uint64
+	reason Reason
 }
 
 // shifts are the batches in flight from one disk.
@@ -33,8 +37,10 @@ func (b *shift) takes(to []uint64, out []Order) bool {
 }
 
 // unload takes a chunk whose order has ended out of the batch.
-func (b *shift) unload() {
+func (b *shift) unload(f *flow, srv *server) {
+	f.chunks[b.reason]--
 	if b.chunks--; b.chunks == 0 {
+		f.charge(srv, b.reason, -shiftDisks, 0)
 		b.from.shifts = slices.DeleteFunc(b.from.shifts, func(o *shift) bool { return o == b })
 	}
 }
@@ -42,17 +48,24 @@ func (b *shift) unload() {
 // shift orders that copy c of a slot, whose disk is known, moves to one of the disks to of its server.
 func (p *Placement) shift(_ int64, ref uint32, c copyRef, to []uint64, w *Want, out *[]Order) verdict {
 	from, id := p.diskOf(c), p.table.id(ref)
-	size := p.cfg.Size.Size(id)
+	size, srv := p.cfg.Size.Size(id), p.serverOf(c)
+	if p.flow.limited(srv) {
+		return busy
+	}
 	i := slices.IndexFunc(from.shifts, func(b *shift) bool { return size <= smallChunk && b.takes(to, *out) })
 	if i < 0 {
 		if i = len(from.shifts); i >= shiftsPerDisk {
 			return busy
 		}
 		from.shifts = append(from.shifts, &shift{id: p.lastOrder + 1, at: len(*out), from: from, to: slices.Clone(to)})
+		from.shifts[i].reason = p.flow.reason
+		p.flow.charge(srv, p.flow.reason, shiftDisks, 0)
 	}
 	b := from.shifts[i]
 	b.chunks++
 	b.bytes += uint64(size)
+	p.flow.chunks[b.reason]++
+	p.flow.charge(srv, b.reason, 0, size)
 	p.table.at(ref).flags |= slotBusy
 	p.issue(&order{kind: Move, server: c.server(), shift: b, size: size, chunk: id, version: w.Version}, out)
 	return settled

@@ -40,6 +40,7 @@ func someOps() []Op {
 		&Maintain{1, true, 2},
 		&SetDrain{Drain{1, 2, "me", true, 3, 4, 5}, false},
 		&SetTopology{[]TopologyRecord{{TopologyKey{1, 2, LabelsByCommand}, "fast"}}},
+		&SetLimits{AllLimits, Limits{1, 2, 3, 4, true}},
 		&SetDisk{Disk{1, 2, "/disk", DiskAbsent}},
 		&Discard{Remove{1, "name", true, []uint64{1, 2}, 3}},
 		&Replace{Rename{1, "a", 2, "b", 3, []uint64{4}, 5}},

@@ -44,6 +44,7 @@ type State struct {
 	maintained maintained
 	events     EventLog
 	topology   Topology
+	limits     Limits
 	orphans    map[uint32][]uint64 // inode slot -> sessions that hold it, ascending
 	scratch    Result              // of the entry being applied
 	missing    map[uint32]uint64   // inode slot -> pages that are not filled in its chunks, summed up from filled

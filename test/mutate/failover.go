@@ -21,7 +21,8 @@ func all() []aimed {
 		list = append(list, aimed{m, storeTests})
 	}
 	return slices.Concat(list, indexMutations, failoverMutations, writebackMutations, dataMutations, repairMutations,
-		hostMutations, diskMutations, drainMutations)
+		hostMutations, diskMutations, drainMutations,
+		balanceMutations)
 }
 
 // failoverMutations break what keeps two masters from serving at once, and

@@ -21,6 +21,7 @@
 //	clones        copy-on-write of chunks that files share
 //	versions      replica recovery: a new version for the copies of a lease, after one has failed
 //	Leases        grants, renews and ends leases
+//	Limits        how fast chunks are repaired and moved
 //	Maintenance   chunkservers whose absence starts no repair
 //	Registry      registration, reports and heartbeats, and their takeover by a new leader
 //	Census        counts and descriptions for the status

@@ -67,9 +67,7 @@ func (t *Drains) describe(d *drain) wire.DrainStatus {
 	out.Chunks, out.Bytes = t.left(d)
 	out.Total, out.Left = max(out.Total, out.Bytes), -1
 	if out.Waits, out.Blocked = t.waits(d); out.Waits == "" && out.Chunks > 0 {
-		if all, _ := t.Left(); t.replicator.Speed().Copies > 0 { // the drains share that speed
-			out.Left = float64(all) / t.replicator.Speed().Copies
-		}
+		out.Left = t.replicator.Speed(placement.ForDrain).Left(t.Left()) // the drains share that speed
 	}
 	return out
 }

@@ -76,6 +76,7 @@ type Config struct {
 	RepairDelay     time.Duration
 	RepairPerServer int
 	RepairChunkSize uint32
+	BalanceSettle   time.Duration
 	MinCopies       int
 	ServerWait      time.Duration
 	Beat            time.Duration

@@ -23,6 +23,7 @@ type Manager struct {
 	Salvage      *Salvage
 	Census       *Census
 	Topology     *Topology
+	Limits       *Limits
 
 	term   *term
 	absent rollCall
@@ -65,6 +66,7 @@ func assemble(t *term, own ownAddress) *Manager {
 		},
 		Salvage:  &Salvage{term: t, servers: servers, orders: orders, replicas: replicas, disks: disks},
 		Topology: topology,
+		Limits:   &Limits{term: t, plan: replicas.plan},
 		term:     t,
 		absent:   rollCall{term: t, servers: servers},
 	}
@@ -85,6 +87,7 @@ func (m *Manager) Lead(counted func()) *Manager {
 	next.Drains.load()
 	next.Replicas.start()
 	next.Maintenance.apply()
+	next.Limits.apply()
 	next.Replicas.load(counted)
 	next.Registry.takeOver(m.Servers)
 	next.Recovery.startOrphans()

@@ -10,6 +10,18 @@ type Speed struct {
 	Copies, Bytes float64 // in a second
 }
 
+// Left is the seconds that some chunks take at this speed, or without a number of chunks some bytes; -1: it is not
+// known. Chunks are counted, while the bytes of a copy are estimated.
+func (s Speed) Left(chunks, bytes uint64) float64 {
+	switch {
+	case chunks > 0 && s.Copies > 0:
+		return float64(chunks) / s.Copies
+	case chunks == 0 && s.Bytes > 0:
+		return float64(bytes) / s.Bytes
+	}
+	return -1
+}
+
 // work is copies that were made within some time.
 type work struct {
 	copies, bytes, seconds float64
@@ -27,7 +39,7 @@ const (
 	pauseMost = 3   // seconds without a copy in flight after which a repair counts as over
 )
 
-// progress measures the copies that are made, and sums them up for the log.
+// progress measures the copies that are made for one reason, and sums them up for the log.
 type progress struct {
 	interval work // since the last call of measure
 	recent   work // since the repair began, the later the weightier
@@ -40,7 +52,7 @@ func (p *progress) copied(bytes uint32) {
 	p.interval.bytes += float64(bytes)
 }
 
-// measure ends an interval. copying: orders are in flight.
+// measure ends an interval. copying: orders are in flight, or a limit holds them back.
 func (p *progress) measure(log *slog.Logger, seconds float64, copying bool) {
 	last := p.interval
 	p.interval, last.seconds = work{}, seconds

@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -25,7 +26,7 @@ func TestLostServerIsRepaired(t *testing.T) {
 		t.Errorf("%d orders for the target, %+v", n, c.Census.Counts())
 	}
 	c.wantValid(loc.Chunk, set[1], target)
-	if c.Replicator.Measure(1); c.Replicator.Speed().Copies == 0 {
+	if c.Replicator.Measure(1); c.Replicator.Speed(placement.ForRepair).Copies == 0 {
 		t.Error("the copy was not measured")
 	}
 

@@ -30,6 +30,7 @@ func newReplicas(t *term, servers *Servers) *Replicas {
 		r.plan = placement.New(placement.Config{
 			Seed:  uint64(cfg.Start.UnixNano()),
 			Delay: int64(cfg.RepairDelay), EndangeredDelay: int64(min(time.Second, cfg.RepairDelay)),
+			Settle:   int64(cfg.BalanceSettle),
 			Incoming: cfg.RepairPerServer, Outgoing: cfg.RepairPerServer, Size: placement.SizeFunc(r.size),
 		}, stateView{t.host.State()})
 	}

@@ -29,7 +29,7 @@ type Replicator struct {
 	lastPreempt time.Time
 
 	refilling bool // a call of refill is on its way
-	progress  progress
+	progress  [placement.Reasons]progress
 }
 
 const (
@@ -148,7 +148,7 @@ func (r *Replicator) batchMessage(batch []placement.Order) wire.Message {
 // done returns the result of an order to placement, with the disk of the copy if the answer names it.
 func (r *Replicator) done(o *placement.Order, code status.Code, disk uint64) {
 	if code == status.OK && (o.Kind == placement.Replicate || o.Kind == placement.Move) {
-		r.progress.copied(o.Size)
+		r.progress[o.Reason].copied(o.Size)
 	}
 	r.replicas.plan.Disks().Done(r.nanos(), o.ID, code, disk)
 	if o.Kind != placement.Delete {
@@ -234,8 +234,11 @@ func (r *Replicator) awaitCopy(w Waiter, id chunk.ID) bool {
 
 // Measure ends an interval of about a second for Speed and for the log.
 func (r *Replicator) Measure(seconds float64) {
-	r.progress.measure(r.log, seconds, r.replicas.plan.Copying() > 0)
+	for reason := range placement.Reasons {
+		active := r.replicas.plan.Background().Work(reason) != placement.Work{}
+		r.progress[reason].measure(r.log.With("reason", wire.MoveReasons[reason]), seconds, active)
+	}
 }
 
-// Speed is how fast copies have been made lately.
-func (r *Replicator) Speed() Speed { return r.progress.speed() }
+// Speed is how fast copies have been made lately for a reason.
+func (r *Replicator) Speed(reason placement.Reason) Speed { return r.progress[reason].speed() }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -37,8 +38,8 @@ func TestRepairDoesNotWaitForTicks(t *testing.T) {
 		if counts := c.Census.Counts(); single != k.single || batches != k.batches || counts != (Counts{}) {
 			t.Errorf("features %#x: %d single orders, %d batches, %+v", k.more, single, batches, counts)
 		}
-		if c.Replicator.Measure(1); c.Replicator.Speed() != (Speed{Copies: 3000, Bytes: 3000 * 5}) {
-			t.Errorf("speed %+v", c.Replicator.Speed())
+		if c.Replicator.Measure(1); c.Replicator.Speed(placement.ForRepair) != (Speed{Copies: 3000, Bytes: 3000 * 5}) {
+			t.Errorf("speed %+v", c.Replicator.Speed(placement.ForRepair))
 		}
 	}
 }

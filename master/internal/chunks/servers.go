@@ -83,6 +83,7 @@ func (s *server) space() placement.ServerInfo {
 			info.Total += d.Total
 			if !s.drains(d) {
 				info.Free += usableSpace(d)
+				info.Used += d.Used
 			}
 		}
 	}

@@ -64,15 +64,16 @@ type Leader struct {
 	Root     state.Counters
 	RootGoal uint8
 
-	MinCopies  int     // the setting master.min-copies
-	Counting   bool    // the chunks of the tree are still being counted
-	Complete   bool    // chunkservers have reported their chunks, or had time to: what seems missing is missing
-	Endangered uint64  // chunks that have one copy left
-	OpenHosts  int     // hosts that have room for copies that are moved
-	CopyRate   float64 // copies that repair makes in a second
-	CopyBytes  float64 // that they have
-	Delayed    bool    // repair waits for a chunkserver that has just gone
-	Recovering int     // chunks of dead writers that are being reconciled
+	MinCopies  int    // the setting master.min-copies
+	Counting   bool   // the chunks of the tree are still being counted
+	Complete   bool   // chunkservers have reported their chunks, or had time to: what seems missing is missing
+	Endangered uint64 // chunks that have one copy left
+	OpenHosts  int    // hosts that have room for copies that are moved
+	Delayed    bool   // repair waits for a chunkserver that has just gone
+	Recovering int    // chunks of dead writers that are being reconciled
+
+	Moves  []wire.MoveStatus // for each reason, also without work; what repair waits for is found out here
+	Limits *wire.Limits
 
 	Returning    int   // mounts for which changes wait
 	SessionLease int64 // for how long at most
@@ -121,7 +122,7 @@ func Status(in *Input) *wire.Status {
 		if last := in.Last; last != nil {
 			s.Servers, s.Mounts, s.Space, s.Chunks = last.Servers, last.Mounts, last.Space, last.Chunks
 			s.Failover, s.Classes = last.Failover, last.Classes
-			s.Drains = last.Drains
+			s.Drains, s.Limits = last.Drains, last.Limits
 		}
 		f.standby()
 	}
@@ -150,5 +151,6 @@ func (l *Leader) describe(s *wire.Status) {
 	for i := range l.Mounts {
 		s.Mounts = append(s.Mounts, l.Mounts[i].MountStatus)
 	}
-	s.Safe, s.Repair, s.Classes = l.safe(), l.repair(), l.classes()
+	s.Safe, s.Classes, s.Limits = l.safe(), l.classes(), l.Limits
+	s.Moves, s.Repair = l.moves()
 }

@@ -49,6 +49,9 @@ func loseServer(in *Input) {
 	l := in.Leader
 	l.Servers[0].State, l.Peers[0].Connected = "down", false
 	l.Chunks.UnderGoal, l.Endangered, l.Chunks.Matrix[2] = 10, 10, []uint64{0, 10, 0}
+	l.Moves = []wire.MoveStatus{
+		{Reason: wire.MoveRepair, RepairStatus: wire.RepairStatus{Chunks: 10, Bytes: 1000, Left: -1}},
+	}
 }
 
 func depose(in *Input) {
@@ -166,7 +169,8 @@ func TestRepair(t *testing.T) {
 	if s := Status(in); len(s.Problems) != 0 || len(s.Advice) != 2 {
 		t.Errorf("in maintenance: problems %q, advice %+v", s.Problems, s.Advice)
 	}
-	l.Chunks.Replicating, l.CopyRate, l.CopyBytes = 1, 2, 200
+	m := &l.Moves[0]
+	m.Copying, m.ChunkRate, m.Rate, m.Left = 1, 2, 200, 5
 	if r := Status(in).Repair; *r != (wire.RepairStatus{Chunks: 10, Bytes: 1000, Rate: 200, ChunkRate: 2, Left: 5}) {
 		t.Errorf("while it copies: %+v", r)
 	}

@@ -23,31 +23,6 @@ func (l *Leader) safe() string {
 	return wire.LevelGood
 }
 
-// repair says how much is still to be copied; nil: nothing.
-func (l *Leader) repair() *wire.RepairStatus {
-	if l.Chunks.UnderGoal == 0 {
-		return nil
-	}
-	var copies uint64
-	for goal, row := range l.Chunks.Matrix {
-		for valid := 1; valid < len(row); valid++ {
-			copies += row[valid] * uint64(class.Of(uint8(goal)).Shortfall(valid))
-		}
-	}
-	mean := float64(l.Root.Size) / float64(max(l.Root.Chunks, 1))
-	r := &wire.RepairStatus{
-		Chunks: l.Chunks.UnderGoal, Bytes: uint64(float64(copies) * mean), Left: -1,
-		Rate: uint64(l.CopyBytes), ChunkRate: l.CopyRate,
-	}
-	if rate := l.CopyRate; rate > 0 {
-		r.Left = float64(copies) / rate
-	}
-	if l.Chunks.Replicating == 0 {
-		r.Waits = l.whyNoCopies()
-	}
-	return r
-}
-
 // inMaintenance is one answer of whyNoCopies.
 const inMaintenance = "a chunkserver is in maintenance"
 
@@ -65,10 +40,10 @@ func (l *Leader) whyNoCopies() string {
 			return inMaintenance
 		}
 	}
-	room := uint64(0)
+	room, full := uint64(0), false
 	for i := range l.Servers {
 		if l.Servers[i].State == "up" {
-			room = max(room, l.Servers[i].Free)
+			room, full = max(room, l.Servers[i].Free), full || refusesCopies(&l.Servers[i])
 		}
 	}
 	switch {
@@ -78,6 +53,8 @@ func (l *Leader) whyNoCopies() string {
 		return "a chunkserver that has just gone may come back at once"
 	case room == 0:
 		return "all disks are full"
+	case full && l.makingRoom() != "":
+		return "chunkservers are full; " + l.makingRoom()
 	case l.Chunks.Leased >= l.Chunks.UnderGoal:
 		return "the chunks are open for writing"
 	}

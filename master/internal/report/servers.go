@@ -78,9 +78,7 @@ func (f *findings) server(s *wire.ServerStatus, all []wire.ServerStatus) {
 			p.Remedy = "Free space on the file system that has the directory, or add a disk."
 		case d.State == "full":
 			p.Text = fmt.Sprintf("Disk %s of chunkserver %s is full.", d.Path, at(s))
-			p.Remedy = "Add a disk or a chunkserver, or remove files. What was removed before may be in the trash: " +
-				"the command lists that, and 'varve trash purge' gives it up."
-			p.Command = "varve trash list varve:/"
+			f.Leader.fullDisk(&p)
 		default:
 			continue
 		}

@@ -144,7 +144,7 @@ func adviceText(p *wire.Problem) string {
 	return output.Escape(text)
 }
 
-// printAdvice shows the problems, the worst first, what is as an operator has ordered it, and how far repair is.
+// printAdvice shows the problems, the worst first, what is as an operator has ordered it, and what is being copied.
 func printAdvice(out io.Writer, st *wire.Status) {
 	open := map[string]bool{}
 	for _, text := range st.Problems {
@@ -166,21 +166,7 @@ func printAdvice(out io.Writer, st *wire.Status) {
 	for _, text := range notes {
 		fmt.Fprintf(out, "note: %s\n", text)
 	}
-	if r := st.Repair; r != nil {
-		left := "nobody can tell for how long"
-		switch {
-		case r.Waits != "":
-			left = "it waits: " + r.Waits
-		case r.Left >= 0:
-			left = "about " + time.Duration(r.Left*float64(time.Second)).Round(time.Second).String()
-		}
-		rate := units.Bytes(r.Rate) + "/s"
-		if r.ChunkRate >= 1 {
-			rate += fmt.Sprintf(", %.0f chunks/s", r.ChunkRate)
-		}
-		fmt.Fprintf(out, "repair: %d chunks, about %s, %s, %s\n",
-			r.Chunks, units.Bytes(r.Bytes), rate, output.Escape(left))
-	}
+	printMoves(out, st)
 }
 
 // printMasters shows the voters, and how the leader came to lead.

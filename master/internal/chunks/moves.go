@@ -1,0 +1,67 @@
+package chunks
+
+import (
+	"slices"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/master/placement"
+	"github.com/varvefs/varve/wire"
+)
+
+// obstacles has the words for what rebalancing waits for.
+var obstacles = map[placement.Obstacle]string{
+	placement.BalancePaused:   "rebalancing is paused ('varve limits --balance on' resumes it)",
+	placement.ServerAway:      "a chunkserver is away",
+	placement.ServerReporting: "a chunkserver is still listing its chunks",
+	placement.UrgentWork:      "repair and drains go first",
+	placement.Settling:        "the chunkservers have yet to report their space",
+}
+
+// Moves says how far the copying for each reason is, in the order of wire.MoveReasons. Package report finds out what
+// repair waits for. It is cheap enough for every second.
+func (m *Manager) Moves() (all [placement.Reasons]wire.MoveStatus) {
+	plan := m.Replicas.plan
+	root, _ := m.term.host.State().Counters(inode.Root)
+	mean := float64(root.Size) / float64(max(root.Chunks, 1))
+	for reason := range placement.Reasons {
+		s, speed := &all[reason], m.Replicator.Speed(reason)
+		s.Reason, s.Rate, s.ChunkRate = wire.MoveReasons[reason], uint64(speed.Bytes), speed.Copies
+		s.Copying = uint64(plan.Background().Work(reason).Copying)
+		switch reason {
+		case placement.ForRepair:
+			var copies uint64
+			s.Chunks, copies = shortfall(plan.Matrix())
+			s.Bytes, s.Left = uint64(float64(copies)*mean), speed.Left(copies, 0)
+		case placement.ForDrain:
+			s.Chunks, s.Bytes = m.Drains.Left()
+			s.Left = speed.Left(s.Chunks, s.Bytes)
+		case placement.ForMisplaced:
+			misplaced := plan.Layout().Misplaced()
+			s.Chunks = misplaced.Chunks - misplaced.Draining
+			s.Bytes, s.Left = uint64(float64(s.Chunks)*mean), speed.Left(s.Chunks, 0)
+			if s.Copying == 0 && s.Left < 0 && slices.ContainsFunc(all[:reason], underWay) {
+				s.Waits = "more urgent copies go first"
+			}
+		case placement.ForBalance:
+			left := plan.Background().Imbalance()
+			s.Chunks, s.Bytes, s.Waits = left.Chunks, left.Bytes, obstacles[left.Waits]
+			s.Left = speed.Left(0, left.Bytes)
+		}
+	}
+	return all
+}
+
+func underWay(m wire.MoveStatus) bool { return m.Copying > 0 }
+
+// shortfall counts the chunks that repair can give further copies, and those copies.
+func shortfall(matrix placement.Matrix) (chunks, copies uint64) {
+	for goal := range matrix {
+		for valid, n := range matrix[goal] {
+			if of := class.Of(uint8(goal)); of.Need(valid).Repairable() {
+				chunks, copies = chunks+n, copies+n*uint64(of.Shortfall(valid))
+			}
+		}
+	}
+	return chunks, copies
+}

@@ -1,0 +1,113 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/varvefs/varve/codec"
+)
+
+// OpSetLimits is on disk, as all op codes.
+const OpSetLimits OpCode = 130
+
+// Limits are what an operator has set for copying in the background. Zero stands for the default.
+type Limits struct {
+	RepairRate, MoveRate         uint64 // bytes in a second
+	RepairDiskTime, MoveDiskTime uint8  // percent
+	BalancePaused                bool
+}
+
+// Fields encodes and decodes.
+func (l *Limits) Fields(c *codec.Codec) {
+	c.U64(&l.RepairRate)
+	c.U64(&l.MoveRate)
+	c.U8(&l.RepairDiskTime)
+	c.U8(&l.MoveDiskTime)
+	c.Bool(&l.BalancePaused)
+}
+
+// LimitsOf returns the limits that a state has.
+func LimitsOf(s *State) Limits { return s.limits }
+
+// LimitSet names fields of Limits.
+type LimitSet uint8
+
+// The fields. They are on disk: append only.
+const (
+	LimitRepairRate LimitSet = 1 << iota
+	LimitMoveRate
+	LimitRepairDiskTime
+	LimitMoveDiskTime
+	LimitBalance
+
+	AllLimits = LimitBalance<<1 - 1
+)
+
+// SetLimits changes some of the limits, so that two operators do not undo each other's changes.
+type SetLimits struct {
+	Which LimitSet
+	To    Limits
+}
+
+// Code is OpSetLimits.
+func (*SetLimits) Code() OpCode { return OpSetLimits }
+
+// Fields encodes and decodes.
+func (o *SetLimits) Fields(c *codec.Codec) {
+	c.U8((*uint8)(&o.Which))
+	o.To.Fields(c)
+}
+
+func (o *SetLimits) String() string {
+	return fmt.Sprintf("LIMITS(%#x,%d,%d,%d,%d,%s)", uint8(o.Which), o.To.RepairRate, o.To.MoveRate, o.To.RepairDiskTime,
+		o.To.MoveDiskTime, flags("p", o.To.BalancePaused))
+}
+
+func (o *SetLimits) apply(s *State, _ *Entry, _ *Result) {
+	l := &s.limits
+	if o.Which&LimitRepairRate != 0 {
+		l.RepairRate = o.To.RepairRate
+	}
+	if o.Which&LimitMoveRate != 0 {
+		l.MoveRate = o.To.MoveRate
+	}
+	if o.Which&LimitRepairDiskTime != 0 {
+		l.RepairDiskTime = o.To.RepairDiskTime
+	}
+	if o.Which&LimitMoveDiskTime != 0 {
+		l.MoveDiskTime = o.To.MoveDiskTime
+	}
+	if o.Which&LimitBalance != 0 {
+		l.BalancePaused = o.To.BalancePaused
+	}
+}
+
+// tableLimits is there only while a limit is set: else older versions of varve can read the image.
+const tableLimits = "limits"
+
+// limitsTable is the limits as a table of an image, with one record or none.
+type limitsTable struct{ *Limits }
+
+func (t *limitsTable) freeze()         {} // a view has a copy
+func (t *limitsTable) unread()         {}
+func (t *limitsTable) bytes() uint64   { return 0 }
+func (t *limitsTable) setClock(*clock) {}
+func (t *limitsTable) setLen(uint32)   {}
+func (t *limitsTable) width() int      { return len(codec.Append(nil, &Limits{})) }
+
+func (t *limitsTable) len() uint32 {
+	if *t.Limits == (Limits{}) {
+		return 0
+	}
+	return 1
+}
+
+func (t *limitsTable) save(dst []byte, _, _ uint32) []byte { return codec.Append(dst, t.Limits) }
+
+func (t *limitsTable) load(b []byte, first, n uint32) error {
+	if first != 0 || n != 1 {
+		return errors.New("there is more than one record of limits")
+	}
+	_, err := codec.DecodePrefix(b, t.Limits)
+	return err
+}
