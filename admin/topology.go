@@ -24,6 +24,17 @@ func (c *Client) SetLabels(ctx context.Context, args wire.PlaceArgs) (reply *wir
 	return askTopology[wire.PlaceReply](ctx, c, wire.AskSetLabels, args)
 }
 
+// SetDiskLabels gives a disk labels in place of those of its settings. args.Disk names it as for ForgetDisk; where a
+// new disk has the directory of one that is missing, the new one is meant.
+func (c *Client) SetDiskLabels(ctx context.Context, args wire.PlaceArgs) (*wire.PlaceReply, error) {
+	d, err := c.diskNamed(ctx, args.Disk, func(d Disk) bool { return !isAway(d) })
+	if err != nil {
+		return nil, err
+	}
+	args.Server, args.Disk = d.Server, d.ID
+	return askTopology[wire.PlaceReply](ctx, c, wire.AskSetLabels, args)
+}
+
 // Topology returns the map from addresses to racks.
 func (c *Client) Topology(ctx context.Context) (*wire.TopologyMap, error) {
 	return askTopology[wire.TopologyMap](ctx, c, wire.AskTopology, struct{}{})

@@ -38,6 +38,8 @@ func (l *loop) measure() {
 			servers: float64(l.chunks.Servers.Connected()), disksAway: float64(l.chunks.Disks.Away()),
 			quotas: float64(len(l.st.Quotas())), quotasFull: float64(l.quota.Troubled()),
 			graceWaiting: float64(l.waits.Count(wait.For(wait.GraceOver))), oneHost: float64(p.OnOneHost),
+			misplacedHost: float64(p.Misplaced.Host), misplacedApart: float64(p.Misplaced.Apart),
+			misplacedLabels: float64(p.Misplaced.Labels),
 		}
 	}
 	l.met.figures.Store(f)

@@ -66,15 +66,16 @@ type figures struct {
 // leaderFigures are what only the leader knows. They are no numbers in the other masters, so that
 // none of these exports zeros, which would look like a cluster without chunkservers.
 type leaderFigures struct {
-	sessions, rights, locks, lockWaiters float64
-	servers, under, missing, over        float64
-	graceWaiting, disksAway, oneHost     float64
-	quotas, quotasFull                   float64
+	sessions, rights, locks, lockWaiters           float64
+	servers, under, missing, over                  float64
+	graceWaiting, disksAway, oneHost               float64
+	misplacedHost, misplacedApart, misplacedLabels float64
+	quotas, quotasFull                             float64
 }
 
 func notLeaderFigures() leaderFigures {
 	n := math.NaN()
-	return leaderFigures{n, n, n, n, n, n, n, n, n, n, n, n, n}
+	return leaderFigures{n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n}
 }
 
 func newMeters(set *metrics.Set) *meters {
@@ -117,6 +118,9 @@ func newMeters(set *metrics.Set) *meters {
 	gauge("chunks_over_goal", func(f *figures) float64 { return f.over })
 	gauge("chunks_missing", func(f *figures) float64 { return f.missing })
 	gauge("chunks_on_one_host", func(f *figures) float64 { return f.oneHost })
+	gauge(`chunks_misplaced{cause="host"}`, func(f *figures) float64 { return f.misplacedHost })
+	gauge(`chunks_misplaced{cause="apart"}`, func(f *figures) float64 { return f.misplacedApart })
+	gauge(`chunks_misplaced{cause="labels"}`, func(f *figures) float64 { return f.misplacedLabels })
 	gauge("sessions", func(f *figures) float64 { return f.sessions })
 	gauge("rights", func(f *figures) float64 { return f.rights })
 	gauge("locks", func(f *figures) float64 { return f.locks })

@@ -29,6 +29,17 @@ groups:
         annotations:
           summary: "{{ $value }} chunks of {{ $labels.job }} would be lost with one host"
           description: "Switch off no host. 'varve status' says whether copies are being moved, or other hosts are away or full."
+      - alert: VarveCopiesMisplaced
+        # Moves may take days after a change of racks or classes. This is about those that do not go on.
+        expr: >-
+          max by (job, cause) (varve_master_chunks_misplaced) > 0
+          and max by (job, cause) (varve_master_chunks_misplaced)
+          >= max by (job, cause) (varve_master_chunks_misplaced offset 30m)
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} chunks of {{ $labels.job }} stay misplaced ({{ $labels.cause }})"
+          description: "Their copies share a host or a rack, or lack the labels of their class. 'varve status' says why."
       - alert: VarveCopyDamaged
         expr: increase(varve_chunkd_disk_damaged_chunks[1h]) > 0
         labels: {severity: warning}

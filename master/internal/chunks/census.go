@@ -46,6 +46,7 @@ type Counts struct {
 	Missing     uint64 // without a valid copy
 	Replicating uint64
 	OnOneHost   uint64 // with several copies, all on one host of several
+	Misplaced   wire.MisplacedStatus
 }
 
 // Counts is cheap enough for every second.
@@ -53,8 +54,13 @@ func (c *Census) Counts() Counts {
 	p := c.stats()
 	return Counts{
 		UnderGoal: p.UnderGoal, OverGoal: p.OverGoal, Endangered: p.Endangered, Missing: p.Missing,
-		Replicating: p.Replicating, OnOneHost: c.onOneHost(),
+		Replicating: p.Replicating, OnOneHost: c.onOneHost(), Misplaced: c.misplaced(),
 	}
+}
+
+func (c *Census) misplaced() wire.MisplacedStatus {
+	m := c.replicas.plan.Layout().Misplaced()
+	return wire.MisplacedStatus{Host: m.Host, Apart: m.Apart, Labels: m.Labels}
 }
 
 // OpenHosts counts the hosts to which copies can be moved.
@@ -101,7 +107,7 @@ func (c *Census) Chunks() wire.ChunkStatus {
 	out := wire.ChunkStatus{
 		Total: p.Chunks, Copies: p.Copies, UnderGoal: p.UnderGoal, OverGoal: p.OverGoal, Missing: p.Missing,
 		Damaged: p.Damaged, Leased: p.Leased, Replicating: p.Replicating, Deleting: p.Deleting,
-		Saved: c.host.State().Aliases(), OnOneHost: c.onOneHost(),
+		Saved: c.host.State().Aliases(), OnOneHost: c.onOneHost(), Misplaced: c.misplaced(),
 	}
 	for _, row := range c.replicas.plan.Matrix() {
 		out.Matrix = append(out.Matrix, row[:])
@@ -152,11 +158,12 @@ func (c *Census) describe(out *wire.ServerStatus, s *server) {
 		d := &beat.Disks[i]
 		out.Disks[i] = wire.DiskStatus{
 			ID: DiskID(d.ID), Path: d.Path, State: diskState(d, s.connected()), Error: d.Error, Backend: d.Backend,
-			Total: d.Total, Used: d.Used, Free: d.Free, Chunks: d.Chunks, Damaged: d.Damaged, Labels: d.Labels,
+			Total: d.Total, Used: d.Used, Free: d.Free, Chunks: d.Chunks, Damaged: d.Damaged,
 			ScrubPasses: d.Scrub.Passes, ScrubProgress: float64(d.Scrub.Done) / max(1, float64(d.Scrub.All)),
 			ScrubFinished: d.Scrub.Finished, ScrubFound: d.Scrub.Found,
 			ScrubBehind: time.Duration(d.Scrub.Behind).Seconds(),
 		}
+		out.Disks[i].Labels, _ = c.diskLabels(s.id, d)
 		s.loads[d.ID].describe(&out.Disks[i], at)
 		if !d.Failed {
 			out.Total += d.Total

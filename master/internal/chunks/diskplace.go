@@ -32,7 +32,7 @@ func (t *Disks) SetDraining(id chunk.Server, disks []uint64) {
 
 // inform describes the disks of a chunkserver to placement.
 func (t *Disks) inform(s *server) {
-	s.draining = t.draining[s.id]
+	s.draining, s.pinned = t.draining[s.id], nil
 	if !s.knowsDisks() {
 		t.plan.Disks().Set(s.id, nil)
 		return
@@ -40,8 +40,12 @@ func (t *Disks) inform(s *server) {
 	infos := make([]placement.DiskInfo, 0, len(s.beat.Disks))
 	for i := range s.beat.Disks {
 		if d := &s.beat.Disks[i]; !d.Failed {
+			labels, _ := t.diskLabels(s.id, d)
+			if labels != d.Labels {
+				s.pinned = append(s.pinned, d.ID)
+			}
 			infos = append(infos, placement.DiskInfo{
-				ID: d.ID, Total: d.Total, Free: usableSpace(d), Labels: d.Labels, Draining: s.drains(d),
+				ID: d.ID, Total: d.Total, Free: usableSpace(d), Labels: labels, Draining: s.drains(d),
 			})
 		}
 	}
@@ -56,10 +60,12 @@ func usableSpace(d *wire.Disk) uint64 {
 	return d.Free
 }
 
-// checkDrains repeats the order for a chunkserver whose last heartbeat shows other disks draining than should be. So an
-// order may get lost or be overtaken, and a chunkserver need not store it.
+// checkDrains repeats the order for a chunkserver whose last heartbeat shows other disks draining or pinned than should
+// be. So an order may get lost or be overtaken, and a chunkserver need not store it.
 func (t *Disks) checkDrains(s *server) {
-	if slices.ContainsFunc(s.beat.Disks, func(d wire.Disk) bool { return !d.Failed && d.Draining != s.drains(&d) }) {
+	if slices.ContainsFunc(s.beat.Disks, func(d wire.Disk) bool {
+		return !d.Failed && (d.Draining != s.drains(&d) || d.Pinned != slices.Contains(s.pinned, d.ID))
+	}) {
 		t.orderDrains(s)
 	}
 }
@@ -68,7 +74,8 @@ func (t *Disks) orderDrains(s *server) {
 	if !s.knowsDisks() {
 		return
 	}
-	t.orders.send(s.id, t.cfg.OrderLimit, &wire.DrainDisks{Epoch: t.host.Epoch(), Disks: s.draining}, nil, func(err error) {
+	m := &wire.DrainDisks{Epoch: t.host.Epoch(), Disks: s.draining, Pinned: s.pinned}
+	t.orders.send(s.id, t.cfg.OrderLimit, m, nil, func(err error) {
 		if err != nil {
 			t.log.Warn("order failed", "order", "drain", "server", s.id, "err", err)
 		}

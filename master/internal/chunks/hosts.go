@@ -158,6 +158,8 @@ func (l *locator) update() {
 		if s := l.servers.byID[id]; s != nil {
 			s.site = at
 			l.replicas.plan.SetHost(id, at.host)
+			l.replicas.plan.Layout().SetRack(id, at.rack.name)
+			l.replicas.plan.Layout().SetLabels(id, at.labels)
 		}
 	}
 	clear(l.mounts.byConn)

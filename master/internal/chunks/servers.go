@@ -56,6 +56,7 @@ type server struct {
 	loads  map[uint64]*diskLoad // by disk
 
 	draining []uint64 // the disks that the leader wants it to drain
+	pinned   []uint64 // those that a command has given other labels than it reports
 
 	// listed has the copies that it has reported to a standby; none on a leader.
 	listed placement.List

@@ -9,6 +9,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/internal/topology"
+	"github.com/varvefs/varve/master/internal/inventory"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -181,14 +182,24 @@ func (t *Topology) SetLabels(args *wire.PlaceArgs, by string, done func(*wire.Pl
 	case args.Reset:
 		r.Text = ""
 	}
+	subject := s.Addr
+	if err == nil && args.Disk != "" {
+		var d inventory.Disk
+		d, err = t.labelledDisk(s, args.Disk, labels)
+		r.Disk, subject = d.ID, s.Addr+":"+d.Path
+	}
 	if err != nil {
 		done(nil, err)
 		return
 	}
 	t.commit([]state.TopologyRecord{r}, func(reply *wire.PlaceReply, err error) {
 		if at := t.locator.siteOf(s.ID); err == nil && at != nil {
-			reply.Value, reply.From = at.labels.String(), at.labelsFrom.String()
-			t.announce(s.Addr, "labels: "+cmp.Or(reply.Value, "none"), by)
+			now, from := at.labels.String(), at.labelsFrom
+			if r.Disk != 0 {
+				now, from = t.diskRelabelled(s.ID, r.Disk)
+			}
+			reply.Value, reply.From = now, from.String()
+			t.announce(subject, "labels: "+cmp.Or(reply.Value, "none"), by)
 		}
 		done(reply, err)
 	})

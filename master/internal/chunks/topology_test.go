@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/internal/topology"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -226,4 +227,61 @@ func TestNearestReplica(t *testing.T) {
 	want(elsewhere, 1, 3)
 	want(mountAt("192.0.2.60"), 2, 3)
 	want(mountAt("198.51.100.1"))
+}
+
+// TestLabelsOfDisk: a command replaces the labels of the settings, and keeps the disk's kind unless it names one.
+func TestLabelsOfDisk(t *testing.T) {
+	c := newCluster(t, 1)
+	s := c.addServer()
+	s.more, s.reg.Disks[0].Labels = wire.DiskPlacement, "new,ssd"
+	s.join()
+	for _, k := range []struct {
+		args wire.PlaceArgs
+		want string
+	}{
+		{wire.PlaceArgs{Value: "Fast"}, "fast,ssd"},
+		{wire.PlaceArgs{Value: "hdd"}, "hdd"},
+		{wire.PlaceArgs{}, "ssd"},
+		{wire.PlaceArgs{Reset: true}, "new,ssd"},
+	} {
+		k.args.Server, k.args.Disk = s.reg.Addr, DiskID(2)
+		orders := s.orders[wire.KindDrainDisks]
+		r, err := c.place(c.Topology.SetLabels, k.args)
+		c.must(err)
+		c.wantEach(func(s wire.ServerStatus) string { return s.Labels + s.Disks[0].Labels }, "", k.want)
+		if pinned := s.orders[wire.KindDrainDisks] > orders; r.Value != k.want || pinned == k.args.Reset {
+			t.Errorf("%+v: %+v; the disk is pinned: %v", k.args, r, pinned)
+		}
+		c.must(c.Replicas.plan.Layout().Check(class.MustParse("1"+strings.Split(k.want, ",")[0]), 1))
+	}
+	for want, args := range map[status.Code]wire.PlaceArgs{
+		status.NotKnown:    {Server: s.reg.Addr, Disk: DiskID(1)},
+		status.Invalid:     {Server: s.reg.Addr, Disk: DiskID(2), Value: "ssd,hdd"},
+		status.Unsupported: {Server: c.server(1).reg.Addr, Disk: DiskID(1)},
+	} {
+		_, err := c.place(c.Topology.SetLabels, args)
+		wantCode(t, fmt.Sprint(args), err, want)
+	}
+}
+
+// TestPlacementKnowsSites: placement has the racks and the labels, also under the next leader.
+func TestPlacementKnowsSites(t *testing.T) {
+	c := newCluster(t, 2)
+	want := func(can bool) {
+		t.Helper()
+		for _, rule := range []string{"2 apart=rack", "fast,*"} {
+			if err := c.Replicas.plan.Layout().Check(class.MustParse(rule), 2); (err == nil) != can {
+				t.Errorf("%s: %v; want that it can be met: %v", rule, err, can)
+			}
+		}
+	}
+	want(false)
+	c.server(1).relabel("r1", "fast")
+	want(true)
+	c.stepDown()
+	for _, s := range c.servers {
+		s.join()
+	}
+	c.lead()
+	want(true)
 }

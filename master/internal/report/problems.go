@@ -136,6 +136,7 @@ func (f *findings) chunks() {
 		}
 	}
 	f.oneHost()
+	f.misplaced()
 	f.fewServers()
 	if n := s.Chunks.Damaged; n > 0 {
 		f.add(wire.Problem{

@@ -40,3 +40,26 @@ func TestSites(t *testing.T) {
 		}
 	}
 }
+
+func TestMisplaced(t *testing.T) {
+	in := healthy()
+	l := in.Leader
+	l.Chunks.OnOneHost, l.Chunks.Misplaced = 1, wire.MisplacedStatus{Host: 3, Apart: 4, Labels: 5}
+	want := func(want, remedy string) {
+		t.Helper()
+		var got string
+		for _, p := range Status(in).Advice {
+			if cause, ok := strings.CutPrefix(p.Kind, "misplaced-"); ok && strings.Contains(p.Remedy+p.Command, remedy) {
+				got += cause + p.Text[:1] + " "
+			}
+		}
+		if got != want {
+			t.Errorf("with the remedy %q: %q, want %q", remedy, got, want)
+		}
+	}
+	want("apart4 host2 labels5 ", "copies are being moved")
+	l.Root.GoalFiles[3], l.Chunks.Matrix = 1, append(l.Chunks.Matrix, []uint64{0, 0, 0})
+	want("apart4 host2 labels5 ", "varve class list")
+	l.Complete = false
+	want("", "")
+}

@@ -36,6 +36,15 @@ tests:
         exp_samples: [{labels: 'ALERTS{alertname="VarveCopiesOnOneHost", alertstate="firing", severity="warning", job="varve"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'varve_master_chunks_misplaced{job="varve",instance="m1",cause="apart"}', values: '0x5 7x200'}
+      - {series: 'varve_master_chunks_misplaced{job="varve",instance="m1",cause="labels"}', values: '0x5 900-1x200'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveCopiesMisplaced", alertstate="firing"}', eval_time: 60m}
+      - expr: 'ALERTS{alertname="VarveCopiesMisplaced", alertstate="firing"}'
+        eval_time: 100m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveCopiesMisplaced", alertstate="firing", severity="warning", job="varve", cause="apart"}', value: 1}]
+  - interval: 1m
+    input_series:
       - {series: 'varve_chunkd_disk_damaged_chunks{job="varve",instance="s1",dir="/d"}', values: '1x5 2x30'}
     promql_expr_test:
       - {expr: 'ALERTS{alertname="VarveCopyDamaged", alertstate="firing"}', eval_time: 4m}

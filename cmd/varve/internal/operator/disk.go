@@ -17,8 +17,9 @@ import (
 
 // DiskCommand is 'varve disk'.
 func DiskCommand() *cobra.Command {
-	c := &cobra.Command{Use: "disk", Short: "list the disks of all chunkservers; drain or forget one"}
+	c := &cobra.Command{Use: "disk", Short: "list the disks of all chunkservers; label, drain or forget one"}
 	c.AddCommand(diskListCommand(), drainableDisk.drainCommand(), drainableDisk.undrainCommand(), diskForgetCommand())
+	c.AddCommand(diskLabelCommand())
 	return c
 }
 
@@ -68,6 +69,10 @@ func diskListCommand() *cobra.Command {
 func printDisks(out io.Writer, st *wire.Status) error {
 	w := output.Table(out)
 	fmt.Fprintln(w, "DISK\tOF\tSTATE\tENGINE\tCHUNKS\tUSED\tFREE\tDAMAGED\tID\tSCRUB\tLABELS")
+	names := map[string]string{}
+	for i := range st.Servers {
+		names[st.Servers[i].ID] = output.Printable(st.Servers[i].Where())
+	}
 	for _, d := range admin.Disks(st) {
 		state := d.State
 		if d.Forgotten {
@@ -84,7 +89,7 @@ func printDisks(out io.Writer, st *wire.Status) error {
 			figures = fmt.Sprintf("%d\t%s\t%s\t%d", d.Chunks, units.Bytes(d.Used), units.Bytes(d.Free), d.Damaged)
 			scrub = scrubText(&d.DiskStatus)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", output.Printable(d.Path), d.Addr, state,
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", output.Printable(d.Path), names[d.Server], state,
 			cmp.Or(d.Backend, "-"), figures, cmp.Or(d.ID, "-"), scrub, output.Printable(cmp.Or(d.Labels, "-")))
 	}
 	return w.Flush()

@@ -114,7 +114,22 @@ func serverLabelCommand() *cobra.Command {
 	})
 }
 
-// labelCommand completes a command that sets labels.
+func diskLabelCommand() *cobra.Command {
+	set := func(cl *admin.Client, ctx context.Context, args wire.PlaceArgs) (*wire.PlaceReply, error) {
+		args.Server, args.Disk = "", args.Server
+		return cl.SetDiskLabels(ctx, args)
+	}
+	return labelCommand(set, &cobra.Command{
+		Use:   "label DISK LABEL...|--none|--reset",
+		Short: "set the labels of a disk",
+		Long: "Set the labels of a disk, in place of those that it has and whatever chunkd.dirs says. It stays hdd or ssd\n" +
+			"unless the labels name the other. The masters keep them until --reset. Copies that no longer meet their\n" +
+			"storage class there are moved. DISK is an identity, or a directory with or without its host before it.",
+		Example: "  varve disk label store7:/srv/disk3 archive",
+	})
+}
+
+// labelCommand completes a command that sets labels. set gets what was named as the server.
 func labelCommand(set func(*admin.Client, context.Context, wire.PlaceArgs) (*wire.PlaceReply, error),
 	c *cobra.Command,
 ) *cobra.Command {
