@@ -108,7 +108,7 @@ func (d *draw) next(roomy bool, tests []func(*spot) bool) *spot {
 		best, rest = equals(rest)
 		for _, has := range tests {
 			ok := func(sp *spot) bool { return has(sp) && d.allows(sp.srv) && find(d.held, sp.srv) < 0 }
-			for _, sample := range [...]bool{true, false} {
+			for _, sample := range [...]int{largeSample, everySpot} {
 				if sp := lottery.race(lottery.entrants(best, d.held, sample), d.Beside, ok); sp != nil {
 					return sp
 				}

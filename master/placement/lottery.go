@@ -13,16 +13,18 @@ type lottery struct {
 	spots []*spot // of the last call of entrants
 }
 
-// Where tiers have more than sampleAbove spots a draw is among sampleSize of them, taken at random. It looks at all
-// only if none of those will do.
+// Where tiers have more than sampleAbove spots, a draw is among a sample of them. It takes a larger one, and at last
+// all spots, only if none will do. Each spot costs some misses of the processor's cache.
 const (
 	sampleAbove = 64
-	sampleSize  = 12
+	smallSample = 4
+	largeSample = 12
+	everySpot   = 0
 )
 
-// entrants returns the spots of some tiers, or with sample a few at random: none if there are not many. The result is
-// good until the next call.
-func (l *lottery) entrants(tiers []tier, held []site, sample bool) []*spot {
+// entrants returns a sample of the spots of some tiers, none if there are not many; or everySpot. The result is good
+// until the next call.
+func (l *lottery) entrants(tiers []tier, held []site, sample int) []*spot {
 	l.spots = l.spots[:0]
 	enter := func(t *tier, sp *spot) {
 		if sp.site.beside(held) == t.site {
@@ -34,14 +36,14 @@ func (l *lottery) entrants(tiers []tier, held []site, sample bool) []*spot {
 		total += len(tiers[i].among)
 	}
 	switch {
-	case !sample:
+	case sample == everySpot:
 		for i := range tiers {
 			for _, sp := range tiers[i].among {
 				enter(&tiers[i], sp)
 			}
 		}
 	case total > sampleAbove:
-		for range sampleSize {
+		for range sample {
 			i, n := 0, int(l.random(uint64(total)))
 			for ; n >= len(tiers[i].among); i++ {
 				n -= len(tiers[i].among)

@@ -11,8 +11,9 @@ const (
 	wakeLimit    = 20_000  // slots whose waiting time is over, or that wait no more
 	refusalLimit = 256     // slots in a row that no server has capacity for
 	fillLimit    = 1024    // the same while a batch has room
-	effortLimit  = 120_000 // of the sweep, and again of a round of planning; see Layout.effort
-	lookEffort   = 24      // of a chunk whose turn it is, beside the search for a target
+	effortLimit  = 120_000 // of a sweep; half of it for a round of planning; see Layout.effort
+	lookEffort   = 10      // of a chunk whose turn it is, beside the search for a target
+	orderEffort  = 60      // of an order that begins a batch
 	viewEffort   = 8       // of a question to the View, or of waking a slot
 	verifyLimit  = 16      // Verify orders of a server at once
 	crowded      = 10 * second
@@ -81,7 +82,7 @@ func (p *Placement) Next(now int64) []Order {
 func (p *Placement) Refill(now int64) (out []Order) {
 	p.flow.now = now
 	defer p.flow.endRound()
-	passed, stop := 0, p.layout.effort+effortLimit
+	passed, stop := 0, p.layout.effort+effortLimit/2
 	for _, place := range turns {
 		q := &p.queues[place]
 		n, refused := q.len(), 0
@@ -316,6 +317,7 @@ func (p *Placement) replicate(now int64, ref uint32, v *survey, w *Want, out *[]
 	}
 	switch {
 	case to != nil:
+		p.layout.effort += orderEffort
 		p.launch(ref, w, to, prefer(sources, func(i int) bool { return p.health.reach(to.srv, p.servers[i]) }), out)
 		return settled
 	case q.busy:

@@ -53,9 +53,6 @@ func (c copyRef) on(disk uint8) copyRef {
 	return c
 }
 
-// anyDisk returns the copy without its disk.
-func (c copyRef) anyDisk() copyRef { return c.on(0) }
-
 // compare orders copies by their servers.
 func (c copyRef) compare(d copyRef) int {
 	return cmp.Or(cmp.Compare(c.bits(), d.bits()), cmp.Compare(c.number, d.number))

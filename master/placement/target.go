@@ -62,12 +62,11 @@ func (q *search) moveTarget(tiers []tier) (sp *spot) {
 
 // pick draws a spot of some tiers. If those of a sample are busy, so will most others be.
 func (q *search) pick(tiers []tier, ok func(*spot) bool) *spot {
-	lottery := &q.p.lottery
-	for _, sample := range [...]bool{true, false} {
+	lottery, was := &q.p.lottery, q.busy
+	for _, sample := range [...]int{smallSample, largeSample, everySpot} {
 		spots := lottery.entrants(tiers, q.held, sample)
-		q.p.layout.effort += 4 * len(spots)
-		was := q.busy
-		if sp := lottery.pick(spots, ok); sp != nil || q.busy && !was {
+		q.p.layout.effort += 6 * len(spots)
+		if sp := lottery.pick(spots, ok); sp != nil || q.busy && !was && sample == largeSample {
 			return sp
 		}
 	}
