@@ -155,20 +155,33 @@ func (c *drainCheck) end() {
 		c.next = now
 	}
 	maps.DeleteFunc(c.preempted, func(_ chunk.ID, at time.Time) bool { return now.Sub(at) > preemptEvery })
-	obstacles := map[chunk.Server]error{} // one look for all disks of a chunkserver
+	var due *drain
 	for _, id := range slices.Sorted(maps.Keys(p.found)) {
 		for _, f := range p.found[id] {
 			d := f.drain
 			if c.drains.all[d.part()] != d || d.logging > 0 {
 				continue
 			}
-			if d.seen, d.obstacle = f, nil; f.chunks > 0 {
-				if _, looked := obstacles[id]; !looked {
-					obstacles[id] = c.drains.obstacle(d.part())
-				}
-				d.obstacle = obstacles[id]
+			if d.seen = f; f.chunks == 0 {
+				d.obstacle = nil
+			} else if due == nil || d.examined.Before(due.examined) {
+				due = d
 			}
 			c.judge(d)
+		}
+	}
+	if due != nil {
+		c.examine(due, p.found[due.Server])
+	}
+}
+
+// examine looks for what is in the way of a drain, and takes that for the other drains of its chunkserver, too. It goes
+// through all disks of the cluster, so the chunkservers take turns.
+func (c *drainCheck) examine(d *drain, neighbours []*finding) {
+	obstacle := c.drains.obstacle(d.part())
+	for _, f := range neighbours {
+		if f.chunks > 0 {
+			f.drain.obstacle, f.drain.examined = obstacle, c.host.Now()
 		}
 	}
 }

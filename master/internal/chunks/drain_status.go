@@ -15,12 +15,26 @@ import (
 // List describes all drains, by chunkserver and disk. The result is not nil.
 func (t *Drains) List() []wire.DrainStatus {
 	list := []wire.DrainStatus{}
+	if len(t.all) == 0 {
+		return list
+	}
+	all := t.outlook()
 	for _, d := range t.sorted() {
 		if d.logged {
-			list = append(list, t.describe(d))
+			list = append(list, t.describe(d, all))
 		}
 	}
 	return list
+}
+
+// outlook is what all drains have in common.
+type outlook struct {
+	complete bool    // see Census.Complete
+	seconds  float64 // until all have ended, as they share their speed; negative: not known
+}
+
+func (t *Drains) outlook() outlook {
+	return outlook{complete: t.census.Complete(), seconds: t.replicator.Speed(placement.ForDrain).Left(t.Left())}
 }
 
 // Left sums up what all drains have to move.
@@ -55,7 +69,7 @@ func (t *Drains) left(d *drain) (chunks, bytes uint64) {
 	return chunks, uint64(float64(t.used(d.part())) * float64(chunks) / float64(max(held, 1)))
 }
 
-func (t *Drains) describe(d *drain) wire.DrainStatus {
+func (t *Drains) describe(d *drain, all outlook) wire.DrainStatus {
 	out := wire.DrainStatus{
 		Server: d.Server.String(), Addr: t.address(d.Server), Disk: DiskID(d.Disk), Path: t.record(d.part()).Path,
 		State: t.stateOf(d), By: d.By, Marked: d.Marked, Since: d.Since, Last: d.last, Total: d.Bytes,
@@ -66,8 +80,8 @@ func (t *Drains) describe(d *drain) wire.DrainStatus {
 	}
 	out.Chunks, out.Bytes = t.left(d)
 	out.Total, out.Left = max(out.Total, out.Bytes), -1
-	if out.Waits, out.Blocked = t.waits(d); out.Waits == "" && out.Chunks > 0 {
-		out.Left = t.replicator.Speed(placement.ForDrain).Left(t.Left()) // the drains share that speed
+	if out.Waits, out.Blocked = t.waits(d, all); out.Waits == "" && out.Chunks > 0 {
+		out.Left = all.seconds
 	}
 	return out
 }
@@ -85,12 +99,12 @@ func (t *Drains) stateOf(d *drain) string {
 }
 
 // waits says what else than copying a drain waits for, and whether that takes the operator.
-func (t *Drains) waits(d *drain) (why string, blocked bool) {
+func (t *Drains) waits(d *drain, all outlook) (why string, blocked bool) {
 	s, f := t.servers.byID[d.Server], d.seen
 	switch {
 	case !s.connected():
 		return "the chunkserver is not connected", false
-	case !s.reported || !t.census.Complete():
+	case !s.reported || !all.complete:
 		return "chunkservers are still reporting their copies", false
 	}
 	switch err := t.lacking(d); {

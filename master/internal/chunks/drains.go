@@ -37,9 +37,10 @@ type drain struct {
 	logging int  // entries about it that are on their way
 	last    bool // it is that of a disk, and no disk of its chunkserver stays
 
-	seen     *finding // by the last pass of drainCheck that has ended; nil: none
-	polling  bool     // the chunkserver has been asked to report its new copies
-	obstacle error    // why it could not go on at the end of that pass
+	seen     *finding  // by the last pass of drainCheck that has ended; nil: none
+	polling  bool      // the chunkserver has been asked to report its new copies
+	obstacle error     // why it could not go on
+	examined time.Time // when that was looked at
 }
 
 func (d *drain) part() placement.Part { return placement.Part{Server: d.Server, Disk: d.Disk} }
@@ -89,7 +90,7 @@ func (t *Drains) Set(args *wire.DrainArgs, by string, done func(*wire.DrainStatu
 			done(nil, err)
 			return
 		}
-		out := t.describe(d)
+		out := t.describe(d, t.outlook())
 		if args.Cancel {
 			out.State, out.Waits, out.Blocked = wire.DrainCancelled, "", false
 		}

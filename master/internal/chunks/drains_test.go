@@ -119,6 +119,9 @@ func TestDrainServer(t *testing.T) {
 		}
 	}
 	c.wantDrain(wire.DrainRemovable, "")
+	if _, free := c.Servers.Space(); free != 3*s.reg.Disks[0].Free {
+		t.Errorf("%d bytes are free", free)
+	}
 
 	s.die()
 	for range 2 {

@@ -267,11 +267,14 @@ func (t *Servers) named(name string) (state.ServerInfo, error) {
 		"%d chunkservers have had the address %s; name one by its identity, as 'varve status' lists it", len(found), name)
 }
 
-// Space sums up the disks of the connected chunkservers, in bytes.
+// Space sums up the disks of the connected chunkservers, in bytes. Of one that drains only what is used counts.
 func (t *Servers) Space() (total, free uint64) {
 	for _, s := range t.byID {
 		if s.connected() {
 			space := s.space()
+			if t.draining[s.id] {
+				space.Total, space.Free = space.Total-min(space.Free, space.Total), 0
+			}
 			total, free = total+space.Total, free+space.Free
 		}
 	}
@@ -309,7 +312,7 @@ func (t *Servers) Headroom() Headroom {
 		if short {
 			h.Short = append(h.Short, s.id)
 		}
-		if most > 0 {
+		if most > 0 && !t.draining[s.id] {
 			roomy++
 			h.Unreserved = min(h.Unreserved, most)
 		}

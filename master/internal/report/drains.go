@@ -37,6 +37,16 @@ func markDrains(servers []wire.ServerStatus, drains []wire.DrainStatus) {
 	}
 }
 
+// closedSpace is the free space of a chunkserver that nothing is placed in, as it is drained.
+func closedSpace(s *wire.ServerStatus) (bytes uint64) {
+	for i := range s.Disks {
+		if d := &s.Disks[i]; d.Drain != "" {
+			bytes += d.Free
+		}
+	}
+	return bytes
+}
+
 // drains reports each drain: as a problem if it cannot go on, and else as a note.
 func (f *findings) drains() {
 	for i := range f.Leader.Drains {

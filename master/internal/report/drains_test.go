@@ -32,7 +32,8 @@ func TestDrains(t *testing.T) {
 		k.drain.State = k.state
 		in.Leader.Drains = []wire.DrainStatus{k.drain}
 		in.Leader.Servers = append(in.Leader.Servers, wire.ServerStatus{
-			ID: id, Addr: "c:9422", State: k.server, Disks: []wire.DiskStatus{{ID: "d1", Path: "/d", State: k.disk}},
+			ID: id, Addr: "c:9422", State: k.server, Free: 9,
+			Disks: []wire.DiskStatus{{ID: "d1", Path: "/d", State: k.disk, Free: 9}},
 		})
 		s := Status(in)
 		var kinds []string
@@ -41,7 +42,7 @@ func TestDrains(t *testing.T) {
 		}
 		if !slices.Equal(kinds, strings.Fields(k.kinds)) || len(s.Problems) != k.problems ||
 			s.Advice[len(kinds)-1].Command != k.command || s.Servers[2].Disks[0].Drain != k.state ||
-			s.Servers[0].Disks[0].Drain != "" {
+			s.Servers[0].Disks[0].Drain != "" || s.Space.Free != 140 {
 			t.Errorf("%+v: %+v\n%+v", k, s.Advice, s.Servers)
 		}
 	}

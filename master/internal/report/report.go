@@ -145,7 +145,7 @@ func (l *Leader) describe(s *wire.Status) {
 		if c := &l.Servers[i]; c.State == "up" {
 			s.Space.Total += c.Total
 			s.Space.Used += c.Used
-			s.Space.Free += c.Free
+			s.Space.Free += c.Free - min(c.Free, closedSpace(c))
 		}
 	}
 	for i := range l.Mounts {
