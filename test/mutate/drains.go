@@ -18,4 +18,6 @@ var drainMutations = []aimed{
 		"master/internal/chunks/drain_check.go", "c.drains.conclude(d, false)", "_ = d"}, drained},
 	{mutation{"drain-unawaited", "the master does not wait for a chunkserver whose drain has not ended",
 		"master/internal/chunks/servers.go", "return t.drained[s.ID] &&", "return t.draining[s.ID] &&"}, drained},
+	{mutation{"drain-no-space", "a writer gets ENOSPC while only chunkservers that drain are connected",
+		"master/internal/chunks/servers.go", ">= copies && t.away() == 0)", ">= copies)"}, drained},
 }

@@ -47,6 +47,9 @@ func TestDrainDisk(t *testing.T) {
 	disk := &s.reg.Disks[0]
 	_, err := c.setDrain(s.drainOf(2))
 	c.must(err)
+	if total, free := c.Servers.Space(); total != 3*disk.Total-disk.Free || free != 2*disk.Free {
+		t.Errorf("%d of %d bytes are free", free, total)
+	}
 	c.pass(aWhile)
 	c.wantDrain(wire.DrainRunning, "makes sure")
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -210,6 +211,22 @@ func TestDrainRefused(t *testing.T) {
 	if c.pass(aWhile); c.Drains.List()[1].State != wire.DrainRemovable {
 		t.Errorf("with a class that can be met: %+v", c.Drains.List()[1])
 	}
+}
+
+// TestDrainIsNoLackOfSpace: a writer waits while the only chunkserver that has come back to a new leader drains.
+func TestDrainIsNoLackOfSpace(t *testing.T) {
+	c := newCluster(t, 3)
+	c.drainServer(1)
+	c.server(2).die()
+	c.server(3).die()
+	c.failOver()
+	place := func() error { return c.Placer.First(new(Placed), session, class.Of(2), &SmallFiles{}) }
+	wantCode(t, "while the others are away", place(), status.NoServers)
+	for _, s := range c.servers[1:] {
+		s.reg.Disks[0].Free = 0
+		s.join()
+	}
+	wantCode(t, "when they are full", place(), status.NoSpace)
 }
 
 func TestDrainThatIsNotLogged(t *testing.T) {

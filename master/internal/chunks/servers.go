@@ -267,24 +267,35 @@ func (t *Servers) named(name string) (state.ServerInfo, error) {
 		"%d chunkservers have had the address %s; name one by its identity, as 'varve status' lists it", len(found), name)
 }
 
-// Space sums up the disks of the connected chunkservers, in bytes. Of one that drains only what is used counts.
+// Space sums up the disks of the connected chunkservers, in bytes. What is free on a disk that drains is no part of the
+// total either: else the beginning of a drain would look like writes, for which the trash is given up.
 func (t *Servers) Space() (total, free uint64) {
 	for _, s := range t.byID {
-		if s.connected() {
-			space := s.space()
-			if t.draining[s.id] {
-				space.Total, space.Free = space.Total-min(space.Free, space.Total), 0
+		if !s.connected() {
+			continue
+		}
+		for i := range s.beat.Disks {
+			switch d := &s.beat.Disks[i]; {
+			case d.Failed:
+			case t.draining[s.id] || s.drains(d):
+				total += d.Total - min(d.Free, d.Total)
+			default:
+				total, free = total+d.Total, free+usableSpace(d)
 			}
-			total, free = total+space.Total, free+space.Free
 		}
 	}
 	return total, free
 }
 
-// full reports whether enough chunkservers for so many copies are connected, but too few of them have free space.
+// full reports whether enough chunkservers for so many copies are connected, but too few of them have free space. Those
+// that drain count only if no other is to come: a writer gives up where all is full, and waits where too few are there.
 func (t *Servers) full(copies int) bool {
-	roomy := t.count(func(s *server) bool { return s.connected() && !t.draining[s.id] && s.space().Free > 0 })
-	return t.Connected() >= copies && roomy < copies
+	open := func(s *server) bool {
+		stays := func(d wire.Disk) bool { return !s.drains(&d) }
+		return s.connected() && !t.draining[s.id] && slices.ContainsFunc(s.beat.Disks, stays)
+	}
+	roomy := t.count(func(s *server) bool { return open(s) && s.space().Free > 0 })
+	return roomy < copies && (t.count(open) >= copies || t.Connected() >= copies && t.away() == 0)
 }
 
 // Headroom is what mounts need to know of free space.
