@@ -85,7 +85,7 @@ func (t *Target) GetGoal(ctx context.Context, recursive bool) (*wire.GoalReply, 
 
 // Count counts what files and directories have: of is wire.CountGoals or the like. progress is as in Set.
 func (t *Target) Count(ctx context.Context, of string, recursive bool, progress func(seen uint64)) (*wire.GoalReply, error) {
-	return t.inParts(ctx, wire.AskCount, wire.TreeArgs{Of: of, GoalArgs: wire.GoalArgs{Recursive: recursive}}, progress)
+	return t.aboutTree(ctx, wire.AskCount, wire.TreeArgs{Of: of, GoalArgs: wire.GoalArgs{Recursive: recursive}}, progress)
 }
 
 // SetGoal sets the goal (1..9 copies), recursive: also of everything below. See Set.
@@ -106,16 +106,26 @@ func (t *Target) Set(ctx context.Context, args wire.TreeArgs, progress func(seen
 	if t.readOnly {
 		return &wire.GoalReply{}, status.ReadOnly
 	}
-	return t.inParts(ctx, what, args, progress)
+	return t.aboutTree(ctx, what, args, progress)
 }
 
-// inParts asks about a tree until all of it has been walked, and adds up the answers.
-func (t *Target) inParts(ctx context.Context, what string, args wire.TreeArgs, progress func(seen uint64)) (*wire.GoalReply, error) {
+func (t *Target) aboutTree(
+	ctx context.Context, what string, args wire.TreeArgs, progress func(seen uint64),
+) (*wire.GoalReply, error) {
+	return t.inParts(&args.GoalArgs, progress, func() (*wire.GoalReply, error) {
+		return ask[wire.GoalReply](ctx, t.put, what, args)
+	})
+}
+
+// inParts asks about a tree until all of it has been walked, and adds up the answers. part asks once, with args.
+func (t *Target) inParts(
+	args *wire.GoalArgs, progress func(seen uint64), part func() (*wire.GoalReply, error),
+) (*wire.GoalReply, error) {
 	sum := &wire.GoalReply{Files: map[string]uint64{}, Dirs: map[string]uint64{}}
 	args.Ino, args.Part = uint64(t.ino), true
 	var seen uint64
 	for {
-		r, err := ask[wire.GoalReply](ctx, t.put, what, args)
+		r, err := part()
 		if err != nil {
 			return sum, err
 		}
@@ -126,6 +136,13 @@ func (t *Target) inParts(ctx context.Context, what string, args wire.TreeArgs, p
 		if r.Info != nil {
 			seen += r.Info.Inodes
 			sum.Info = addInfo(r.Info, sum.Info)
+		}
+		if r.Chunks != nil {
+			addCounts(r.Chunks, sum.Chunks)
+			sum.Chunks = r.Chunks
+		}
+		if r.Plan != nil {
+			sum.Plan = addPlan(r.Plan, sum.Plan)
 		}
 		if args.From = r.Rest; len(args.From) == 0 {
 			return sum, nil

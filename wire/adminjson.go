@@ -116,6 +116,8 @@ type GoalReply struct {
 	Unchanged uint64            `json:"unchanged"`
 	Denied    uint64            `json:"denied,omitempty"` // not the user's to change, and directories that he may not list
 	Info      *DirInfo          `json:"info,omitempty"`   // see CountInfo
+	Chunks    map[string]uint64 `json:"chunks,omitempty"` // see AskSetArchive and AskCheckArchive
+	Plan      *ClassPlan        `json:"plan,omitempty"`   // see AskPlanClass
 	Rest      []DirPlace        `json:"rest,omitempty"`   // not empty: there is more to do
 }
 
@@ -344,7 +346,9 @@ type FileInfo struct {
 	Ino    uint64      `json:"ino"`
 	Path   string      `json:"path"`
 	Size   uint64      `json:"size"`
-	Goal   uint8       `json:"goal"`
+	Goal   uint8       `json:"goal"`            // copies that its chunks should have now
+	Class  string      `json:"class,omitempty"` // if it has a named one
+	State  string      `json:"state,omitempty"` // of that class: StateKeep, StateArchive or StateTrash
 	Chunks []ChunkInfo `json:"chunks"`
 	Next   uint32      `json:"next,omitempty"` // go on with this chunk; 0: that was the last part
 }

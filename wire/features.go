@@ -33,6 +33,7 @@ const (
 	Topology                           // racks and labels by command; Register and Beat name the rack; ChunkLoc has distances
 	DiskPlacement                      // copies name their disks, and the master chooses, drains and moves between disks
 	CopyLimits                         // the changelog has limits for repair and moves
+	Classes                            // the changelog has storage classes, and StatDir goes by them
 
 	endOfFeatures
 )

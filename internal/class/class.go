@@ -1,25 +1,63 @@
-// Package class has all arithmetic with a goal: how many copies a chunk should have, what a size costs, how much fits
-// into some space, and what a chunk needs. The changelog, the wire and inode.Attr store a goal as a number; code that
-// computes with it converts it with Of.
+// Package class has labels, the rules that choose by them, and all arithmetic with a goal: how many copies a chunk
+// should have, what a size costs, how much fits into some space, and what a chunk needs. The wire and inode.Attr store
+// a goal as a number; code that computes with it converts it with Of.
 //
 // The package is pure and has no state. The master, its state and placement, and the client use it.
 package class
 
-// Class is a storage policy. So far there are only the classes that a goal names: so many full copies. The zero Class
-// has no copies and costs nothing; it is that of an inode whose attributes are not known.
-type Class struct{ copies uint8 }
+import "cmp"
+
+// State is a part of a chunk's life for which a storage class can have a rule. The numbers are on disk.
+type State uint8
+
+// The states.
+const (
+	Write   State = iota // it is being written for the first time
+	Keep                 // afterwards
+	Archive              // its file is archived
+	Trash                // its file is in the trash
+
+	States = iota
+)
+
+func (s State) String() string { return [States]string{"write", "keep", "archive", "trash"}[s] }
+
+// Class is a storage policy: so many full copies, and perhaps a rule for where they lie. The zero Class has no copies
+// and costs nothing; it is that of an inode whose attributes are not known.
+type Class struct {
+	rule   *Rule
+	copies uint8
+}
 
 // Of returns the class that a goal names.
 func Of(goal uint8) Class { return Class{copies: goal} }
 
-// Goal returns the number by which the class is stored.
+// Under returns the class that a rule describes.
+func Under(r *Rule) Class { return Class{rule: r, copies: uint8(r.Copies())} }
+
+// Rule returns where the copies lie; nil for a goal.
+func (c Class) Rule() *Rule { return c.rule }
+
+// Goal returns the number of copies as attributes have it.
 func (c Class) Goal() uint8 { return c.copies }
 
 // OrSingle returns c or, for the zero Class, the class of one copy.
 func (c Class) OrSingle() Class { return Stricter(c, Of(1)) }
 
-// Stricter returns the class that protects data better. A chunk that files of both classes share gets it.
-func Stricter(a, b Class) Class { return Class{copies: max(a.copies, b.copies)} }
+// Compare is positive if a protects data better than b, and negative if worse: more copies are better, and of as many,
+// those that are further apart.
+func Compare(a, b Class) int {
+	distance := [...]int{ApartHost: 0, ApartRack: 1, ApartLabels: 2} // labels name rooms or sites
+	return cmp.Or(cmp.Compare(a.copies, b.copies), cmp.Compare(distance[a.rule.Apart()], distance[b.rule.Apart()]))
+}
+
+// Stricter returns the class that protects data better.
+func Stricter(a, b Class) Class {
+	if Compare(a, b) < 0 {
+		return b
+	}
+	return a
+}
 
 // Copies returns how many copies each chunk should have.
 func (c Class) Copies() int { return int(c.copies) }

@@ -37,6 +37,9 @@ func Dump(w io.Writer, r io.Reader) error {
 		fmt.Fprintf(out, "drain server=%s disk=%016x by=%q marked=%v bytes=%d since=%s removable=%v\n",
 			d.Server, d.Disk, d.By, d.Marked, d.Bytes, stamp(d.Since), d.Ended != 0)
 	}
+	for _, c := range state.ClassesOf(s).Named() {
+		fmt.Fprintf(out, "class %s\n", &c.ClassDef)
+	}
 	for _, i := range s.Sessions() {
 		fmt.Fprintf(out, "session %d host=%q mount=%q path=%q readonly=%v opened=%s\n",
 			i.ID, i.Host, i.Mount, i.Path, i.ReadOnly, stamp(i.Opened))
@@ -70,6 +73,9 @@ func dumpInode(w io.Writer, s *state.State, a *inode.Attr) {
 		a.Kind, a.Ino, a.Mode, a.Nlink, a.Uid, a.Gid, a.Goal, a.Trash, a.Size, a.Atime, a.Mtime, a.Ctime, a.Btime, a.Gen)
 	if a.Kind == inode.CharDev || a.Kind == inode.BlockDev {
 		fmt.Fprintf(w, " rdev=%d", a.Rdev)
+	}
+	if classes := state.ClassesOf(s); classes.Of(a.Ino).Named() {
+		fmt.Fprintf(w, " class=%q state=%s", classes.Of(a.Ino).Name, classes.StateOf(a.Ino))
 	}
 	fmt.Fprintf(w, " path=%q", path)
 	if target, ok := s.Target(a.Ino); ok {

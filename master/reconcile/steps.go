@@ -144,9 +144,9 @@ func (r *Lost) enoughNotes(f *Facts) bool {
 }
 
 // leastNoted is how many copies have the newest note of a lease at least. Once some were dropped under
-// the lease it may be one.
+// the lease it may be one. So it may under a named class, whose copies can change without the writer's knowledge.
 func leastNoted(c *state.ChunkInfo) int {
-	if raised := c.Min == c.Version && (!c.Fresh || c.Version > 1); raised {
+	if raised := c.Min == c.Version && (!c.Fresh || c.Version > 1); raised || c.Rule != nil {
 		return 1
 	}
 	return class.Of(c.Goal).Quorum(wire.NoteReplicas)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -230,5 +231,14 @@ func TestBlindRaise(t *testing.T) {
 		if blind != (status.CodeOf(err) == status.NoServers) {
 			t.Errorf("blind %v: %v", blind, err)
 		}
+	}
+}
+
+// The copies of a named class may have been fewer when the writer synced.
+func TestOneNoteOfANamedClassCounts(t *testing.T) {
+	c := state.ChunkInfo{ChunkSlot: state.ChunkSlot{Version: 2, Min: 1}, Goal: 2}
+	ofGoal := leastNoted(&c)
+	if c.Rule = class.Plain(2); ofGoal != 2 || leastNoted(&c) != 1 {
+		t.Errorf("%d copies have the note under a goal, and %d under a class", ofGoal, leastNoted(&c))
 	}
 }

@@ -2,6 +2,7 @@ package state
 
 import (
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/status"
 )
 
@@ -67,7 +68,7 @@ func (o *SetAttr) apply(s *State, e *Entry, r *Result) {
 	s.follow(slot)
 }
 
-// setGoal changes the goal of one inode and tells which chunks it concerns.
+// setGoal changes the class of one inode and tells which chunks it concerns.
 func (s *State) setGoal(slot uint32, goal uint8, r *Result) bool {
 	n := s.inodes.mut(slot)
 	if n.goal == goal {
@@ -78,12 +79,15 @@ func (s *State) setGoal(slot uint32, goal uint8, r *Result) bool {
 		s.lift(dir, goal, &w)
 		s.sink(dir, n.goal, &w)
 		if s.owned(slot) {
-			more, less := w.use(goal), w.use(n.goal)
-			s.quotas.owners.change(s.traitsOf(n), &more, &less)
+			s.quotas.owners.change(s.traitsOf(n), goal, &w, &weightless)
+			s.quotas.owners.change(s.traitsOf(n), n.goal, &weightless, &w)
 		}
 	}
 	n.goal = goal
 	if n.kind() == inode.File {
+		if !s.classes.get(goal).Defines(class.Archive) {
+			ClassesOf(s).mark(slot, false, false)
+		}
 		t := s.chunkTree(n)
 		s.nodes.ascend(&t, 0, maxIndex, func(_ uint64, c uint32) bool {
 			r.Effects.Goal = append(r.Effects.Goal, s.goalSet(c))
@@ -95,7 +99,7 @@ func (s *State) setGoal(slot uint32, goal uint8, r *Result) bool {
 
 func (o *SetMany) apply(s *State, e *Entry, r *Result) {
 	goal := o.Valid&inode.SetGoal != 0
-	if o.Valid&^(inode.SetGoal|inode.SetTrash) != 0 || goal && (o.Goal < inode.GoalMin || o.Goal > inode.GoalMax) {
+	if o.Valid&^(inode.SetGoal|inode.SetTrash) != 0 || goal && s.classes.get(o.Goal) == nil {
 		r.Code = status.Invalid
 		return
 	}

@@ -262,6 +262,7 @@ func (f *CommitFile) end(s *State, slot uint32, session uint64, r *Result) {
 		if !end.Written {
 			s.setVersion(c, l.min)
 		} else {
+			ClassesOf(s).written(slot)
 			s.setFilled(c, chunkPages) // unless fill knows better: earlier versions of varve do not tell
 		}
 		s.unlease(c)

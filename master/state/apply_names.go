@@ -72,7 +72,7 @@ func (o *Make) apply(s *State, e *Entry, r *Result) {
 	access := a.Make(&up, acl, o.Umask, now)
 	slot := s.newInode(s.newSlot(o.Ino, e.Session), o.What, a.Mode, now)
 	n := s.inodes.mut(slot)
-	n.goal = a.Goal
+	n.goal = s.classes.inherited(s.inodes.at(dir).goal, o.What)
 	t := traits{uid: a.Uid, gid: a.Gid, nlink: a.Nlink, trash: a.Trash}
 	t.setExtra(a.Extra)
 	s.setTraits(slot, t)

@@ -26,7 +26,10 @@ func (s *State) Check() error {
 		return err
 	}
 	c := &checker{s: s, sums: map[uint32]map[uint8]weight{}, traits: map[uint32]uint32{}}
-	for _, step := range []func() error{c.inodes, c.shared, c.edges, c.chunks, c.xattrs, c.tallies, c.quotas, c.trashV1, c.trash, c.totals, c.space} {
+	for _, step := range []func() error{
+		c.inodes, c.shared, c.edges, c.chunks, c.xattrs, c.tallies, c.quotas, c.archiveMarks,
+		c.trashV1, c.trash, c.totals, c.space,
+	} {
 		if err := step(); err != nil {
 			return err
 		}

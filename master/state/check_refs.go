@@ -115,8 +115,8 @@ func (c *refs) inode(i uint32) {
 	if n.mode == 0 {
 		return
 	}
-	if n.goal < inode.GoalMin || n.goal > inode.GoalMax {
-		c.fail("inode %d has goal %d", i, n.goal)
+	if s.classes.get(n.goal) == nil {
+		c.fail("inode %d has class %d", i, n.goal)
 	}
 	if n.flags&manyNames != 0 {
 		c.in(n.name, s.links.n, true, "links", i)
@@ -148,8 +148,8 @@ func (c *refs) small() {
 	for i := uint32(1); i < s.tallies.n && c.err == nil; i++ {
 		t := s.tallies.at(i)
 		c.in(t.next, s.tallies.n, false, "next tally", i)
-		if t.goal > inode.GoalMax {
-			c.fail("tally %d is of goal %d", i, t.goal)
+		if t.goal != 0 && s.classes.get(t.goal) == nil {
+			c.fail("tally %d is of class %d", i, t.goal)
 		}
 	}
 	for i := uint32(1); i < s.details.n && c.err == nil; i++ {

@@ -32,9 +32,9 @@ type copying struct {
 	links  map[uint32]uint32 // inodes with several names -> their first copy
 	count  uint32            // inodes and chunks of this step
 
-	kept   map[filePlace]filePlace // chunks that were put aside -> where
-	spares [inode.GoalMax + 1]uint32
-	done   []uint64 // bit by inode of view: the copy has its chunks
+	kept   map[filePlace]filePlace   // chunks that were put aside -> where
+	spares [len(classTable{})]uint32 // by class
+	done   []uint64                  // bit by inode of view: the copy has its chunks
 
 	hollow  bool        // it has met a RemovedLink, whose copy would be a file of zeros
 	failed  status.Code // it was given up
@@ -310,6 +310,7 @@ func (c *copying) inode(s *State, from uint32) uint32 {
 	n.goal = src.goal
 	if o.How&CopyPlain == 0 {
 		n.atime, n.mtime, n.ctime = src.atime, src.mtime, src.ctime
+		n.flags |= src.flags & archived // or the chunks of an archived tree would move when it is copied
 	}
 	t.high, t.nlink = 0, 1
 	if src.kind() == inode.Dir {
@@ -327,7 +328,7 @@ func (c *copying) inode(s *State, from uint32) uint32 {
 	}
 	if o.How&CopyPlain != 0 {
 		up := v.inodes.at(c.parent)
-		n.goal, t.trash = up.goal, v.traitsOf(up).trash
+		n.goal, t.trash = v.classes.inherited(up.goal, src.kind()), v.traitsOf(up).trash
 		if src.kind() != inode.Symlink {
 			n.setPerm(n.perm() &^ (o.Umask & 0o777))
 		}

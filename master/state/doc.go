@@ -33,7 +33,9 @@
 //
 // Removed files are kept in a second tree, the trash (trash.go).
 //
-// Each directory carries a tally, per goal, of all that is below it. An inode
+// Storage classes are in class*.go.
+//
+// Each directory carries a tally, per class, of all that is below it. An inode
 // with several names counts once, where its first name is; when that goes,
 // another of its names becomes the first.
 package state

@@ -168,6 +168,9 @@ func newClusterOp(code OpCode) Op {
 	case OpMaintain:
 		return &Maintain{}
 	}
+	if op := newClassOp(code); op != nil {
+		return op
+	}
 	if op := newQuotaOp(code); op != nil {
 		return op
 	}

@@ -13,11 +13,13 @@ import (
 
 const (
 	extraShift = 24
-	genHigh    = 1<<extraShift - 1
+	belowExtra = 1<<extraShift - 1
+	recalled   = 1 << (extraShift - 1) // a mark of the archive (class_archive.go)
+	genHigh    = recalled - 1
 )
 
 func (t *traits) extra() inode.Extra     { return inode.Extra(t.high >> extraShift) }
-func (t *traits) setExtra(e inode.Extra) { t.high = t.high&genHigh | uint32(e)<<extraShift }
+func (t *traits) setExtra(e inode.Extra) { t.high = t.high&belowExtra | uint32(e)<<extraShift }
 
 // genAbove gives the bits of the generation above the low 32.
 func (t *traits) genAbove() uint64 { return uint64(t.high & genHigh) }
@@ -57,8 +59,9 @@ func (s *State) setExtra(slot uint32, e inode.Extra) bool {
 	return true
 }
 
-// altered notes that bytes or names are not those that a snapshot has made any more.
+// altered notes that bytes or names change: they are not those that a snapshot has made, or that were archived.
 func (s *State) altered(slot uint32) {
+	ClassesOf(s).written(slot)
 	if e := s.extra(slot); e&inode.Snapshot != 0 {
 		s.setExtra(slot, e&^inode.Snapshot)
 	}

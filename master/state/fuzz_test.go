@@ -42,6 +42,7 @@ func someOps() []Op {
 		&SetTopology{[]TopologyRecord{{TopologyKey{1, 2, LabelsByCommand}, "fast"}}},
 		&SetLimits{AllLimits, Limits{1, 2, 3, 4, true}},
 		&SetDisk{Disk{1, 2, "/disk", DiskAbsent}},
+		&SetClass{tiered}, &RemoveClass{10}, &Archive{[]inode.Ino{1, 2}, ArchiveSet},
 		&Discard{Remove{1, "name", true, []uint64{1, 2}, 3}},
 		&Replace{Rename{1, "a", 2, "b", 3, []uint64{4}, 5}},
 		&Mirror{1},

@@ -36,11 +36,13 @@ func (s *State) SnapshotGrowth(open func(inode.Ino) bool) (list []Growth) {
 		s: s, open: open, more: map[QuotaOf]inode.Usage{}, less: map[QuotaOf]inode.Usage{},
 		gone: map[uint32]uint32{}, linked: map[uint32]uint32{},
 	}
-	for id, use := range c.hidden.users {
-		g.more[QuotaOf{UserQuota, uint64(id)}] = use
+	for id := range c.hidden.users {
+		of := QuotaOf{UserQuota, uint64(id)}
+		g.more[of] = c.hidden.of(of, s.classes)
 	}
-	for id, use := range c.hidden.groups {
-		g.more[QuotaOf{GroupQuota, uint64(id)}] = use
+	for id := range c.hidden.groups {
+		of := QuotaOf{GroupQuota, uint64(id)}
+		g.more[of] = c.hidden.of(of, s.classes)
 	}
 	g.forOwners(g.more, c.top)
 	_ = (&landing{s: s, c: c, growth: g}).find() // a copy that cannot land is refused for that reason
@@ -59,7 +61,7 @@ func (s *State) SnapshotGrowth(open func(inode.Ino) bool) (list []Growth) {
 // useAlone is what an inode uses without what is below it.
 func (s *State) useAlone(slot uint32) inode.Usage {
 	w := s.weigh(slot)
-	return w.use(s.inodes.at(slot).goal)
+	return w.use(s.classes.copies(s.inodes.at(slot).goal))
 }
 
 func addUse(sums map[QuotaOf]inode.Usage, of QuotaOf, use inode.Usage) {
@@ -151,7 +153,7 @@ func (s *State) ShareGrowth(o *Share) (more inode.Usage) {
 	}
 	more[inode.UsedLength] = size - n.size
 	more[inode.UsedSize] = after - min(after, before)
-	more[inode.UsedReal] = class.Of(n.goal).Cost(more[inode.UsedSize])
+	more[inode.UsedReal] = class.Of(s.classes.copies(n.goal)).Cost(more[inode.UsedSize])
 	return more
 }
 

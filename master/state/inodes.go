@@ -128,7 +128,7 @@ func (s *State) common(slot uint32) inode.Attr {
 	}
 	return inode.Attr{
 		Ino: n.number(slot), Kind: n.kind(), Flags: n.flags & attrFlags, Extra: t.extra(), Mode: n.perm(),
-		Nlink: links, Uid: t.uid, Gid: t.gid, Goal: n.goal, Size: n.size,
+		Nlink: links, Uid: t.uid, Gid: t.gid, Goal: s.classes.copies(n.goal), Size: n.size,
 		Atime: n.atime, Mtime: n.mtime, Ctime: n.ctime, Btime: n.btime, Trash: t.trash,
 		Gen: t.genAbove()<<32 | uint64(n.change),
 	}

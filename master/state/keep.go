@@ -32,7 +32,7 @@ func (s *State) wanted(slot uint32) bool {
 	return v.nodes.get(&t, uint64(at.index)) != 0 && v.isIn(at.file, c.source)
 }
 
-// spare gives the hidden file for chunks of files with some goal: nobody is to make or remove copies meanwhile.
+// spare gives the hidden file for chunks of files of some class: nobody is to make or remove copies meanwhile.
 func (c *copying) spare(s *State, goal uint8) uint32 {
 	if c.spares[goal] == 0 {
 		slot := s.newInode(s.freshInode(), inode.File, 0, c.now)
@@ -58,6 +58,7 @@ func (s *State) putAside(slot uint32) bool {
 	}
 	s.put(slot, s.copying.aside(s, s.placeOf(slot)))
 	s.addChunk(slot)
+	ClassesOf(s).setAside(slot)
 	return true
 }
 
@@ -72,6 +73,7 @@ func (o *Keep) apply(s *State, _ *Entry, r *Result) {
 	switch {
 	case at != 0 && s.wanted(at):
 		s.addChunk(s.newAlias(s.chunkFor(at), s.copying.aside(s, s.lookAt(at))))
+		ClassesOf(s).setAside(at)
 	case at != 0 && s.spent(s.cloneOf(at)):
 		s.renew(s.cloneOf(at))
 	default:
@@ -103,7 +105,5 @@ func (c *copying) chunk(s *State, at filePlace, was, to, first uint32, r *Result
 	t := s.chunkTree(s.inodes.at(at.file))
 	of := s.chunkFor(s.nodes.get(&t, uint64(at.index)))
 	s.addChunk(s.newAlias(of, p))
-	if k := s.chunks.at(of); k.uses&mixedGoals != 0 {
-		r.Effects.Goal = append(r.Effects.Goal, k.number(of))
-	}
+	ClassesOf(s).sharersChanged(of)
 }

@@ -70,6 +70,8 @@ func (l *Loader) Block(section string, block []byte) error {
 		return l.disk(block)
 	case sectionDrains:
 		return l.drain(block)
+	case sectionClasses:
+		return l.class(block)
 	case sectionOrphans:
 		return l.holds(block)
 	case sectionEvents:
@@ -79,7 +81,7 @@ func (l *Loader) Block(section string, block []byte) error {
 }
 
 // countedSections are no tables, but the outline counts their records among those.
-var countedSections = []string{sectionDisks, sectionDrains, sectionEvents, sectionTopology}
+var countedSections = []string{sectionDisks, sectionDrains, sectionEvents, sectionTopology, sectionClasses}
 
 func (l *Loader) outline(block []byte) error {
 	out := &outline{}

@@ -1,11 +1,13 @@
 package state
 
 import (
+	"cmp"
 	"maps"
 	"strings"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/status"
 )
 
@@ -16,6 +18,7 @@ type model struct {
 	chunks   map[chunk.ID]*mChunk
 	sessions map[uint64]bool
 	quotas   map[QuotaOf]Quota
+	classes  map[uint8]mClass
 	now      int64
 	freed    map[chunk.ID]chunk.Version // by the last op
 	goals    map[chunk.ID]bool          // by the last op
@@ -30,6 +33,8 @@ type mNode struct {
 	xattrs   map[string]string
 	holds    map[uint64]bool
 	nameless bool
+	class    uint8 // a named one; 0: attr.Goal says it
+	archived bool
 	parents  map[mName]bool
 }
 
@@ -45,6 +50,7 @@ type mChunk struct {
 
 func newModel() *model {
 	m := &model{nodes: map[inode.Ino]*mNode{}, chunks: map[chunk.ID]*mChunk{}, sessions: map[uint64]bool{}, quotas: map[QuotaOf]Quota{}}
+	m.classes = map[uint8]mClass{}
 	m.nodes[inode.Root] = &mNode{
 		attr:  inode.Attr{Ino: inode.Root, Kind: inode.Dir, Mode: 0o755, Nlink: 2, Goal: 2},
 		names: map[string]inode.Ino{}, parents: map[mName]bool{},
@@ -139,6 +145,9 @@ func (m *model) mk(o *Make, session uint64, r *Result) status.Code {
 			Atime: m.now, Mtime: m.now, Ctime: m.now, Btime: m.now,
 		},
 		target: o.Target, chunks: map[uint32]*mChunk{}, xattrs: map[string]string{}, holds: map[uint64]bool{}, parents: map[mName]bool{},
+	}
+	if o.What == inode.File || o.What == inode.Dir {
+		n.class = d.class
 	}
 	n.attr.Extra = d.attr.Extra & (inode.NoOwner | inode.NoAttrCache | inode.NoDataCache)
 	if o.What == inode.Dir {
@@ -415,10 +424,14 @@ func (m *model) kill(n *mNode) {
 }
 
 func (m *model) setGoal(n *mNode, goal uint8) bool {
-	if n.attr.Goal == goal {
+	if cmp.Or(n.class, n.attr.Goal) == goal {
 		return false
 	}
-	n.attr.Goal = goal
+	n.attr.Goal, n.class = goal, 0
+	if c, named := m.classes[goal]; named {
+		n.attr.Goal, n.class = c[class.Keep], goal
+	}
+	n.archived = n.archived && m.classes[goal][class.Archive] > 0
 	for _, c := range n.chunks {
 		m.goals[c.ID] = true
 	}
@@ -457,6 +470,7 @@ func (m *model) setAttr(o *SetAttr) status.Code {
 	set(inode.SetSize, func() {
 		m.cutTo(n, o.Size)
 		a.Extra &^= inode.Snapshot
+		n.archived = false
 		a.Size, a.Mtime = o.Size, m.now
 	})
 	set(inode.SetAtime, func() { a.Atime = o.Atime })
@@ -553,6 +567,7 @@ func (m *model) lease(o *Lease, session uint64, r *Result) status.Code {
 		}
 	}
 	n.attr.Extra &^= inode.Snapshot
+	n.archived = false
 	for k, i := 0, o.First; i < o.First+o.Count; k, i = k+1, i+1 {
 		c := n.chunks[i]
 		switch {
@@ -640,6 +655,7 @@ func (m *model) commit(f *CommitFile, session uint64) status.Code {
 			continue
 		}
 		fresh := c.Fresh
+		n.archived = n.archived && !e.Written
 		if !e.Written {
 			c.Version = c.Min
 		}

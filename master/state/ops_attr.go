@@ -51,7 +51,7 @@ func (o *SetAttr) String() string {
 type SetMany struct {
 	Inos  []inode.Ino
 	Valid uint32 // inode.SetGoal, inode.SetTrash
-	Goal  uint8
+	Goal  uint8  // the number of a class
 	Trash uint32 // seconds
 }
 

@@ -86,6 +86,9 @@ func (c *checker) quotas() error {
 	if have := s.quotas.owners; !maps.Equal(sum.users, have.users) || !maps.Equal(sum.groups, have.groups) {
 		return fmt.Errorf("users have %v and groups %v, counted %v and %v", have.users, have.groups, sum.users, sum.groups)
 	}
+	if have := s.quotas.owners.named; !sum.named.equal(have) {
+		return fmt.Errorf("owners have %v in named classes, counted %v", have, sum.named)
+	}
 	b := quotas{list: s.quotas.list}
 	b.index()
 	if !maps.Equal(b.dirs, s.quotas.dirs) || b.personal != s.quotas.personal {

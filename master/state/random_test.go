@@ -22,7 +22,7 @@ type machine struct {
 	seqs    map[uint64]uint64
 	log     []Entry
 	big     bool // many names and chunks
-	goals   map[chunk.ID]uint8
+	goals   policyWatch
 }
 
 func newMachine() *machine {
@@ -160,7 +160,7 @@ func (x *machine) agree(t *rapid.T, op Op, r *Result, want any) {
 			t.Fatalf("%s: goals of %v, model %v", op, goals, x.m.goals)
 		}
 	}
-	x.goalsTold(t, op, r)
+	x.goals = x.goals.told(t, x.s, op, &r.Effects)
 	for _, f := range freed {
 		if f == 0 {
 			t.Fatalf("%s: freed version 0", op)
@@ -198,6 +198,11 @@ func (x *machine) actions() map[string]func(*rapid.T) {
 		"unshare":     x.unshare,
 		"snapshot":    x.snapshot,
 		"snapshot2":   x.snapshot,
+		"class":       x.setClass,
+		"removeclass": x.removeClass,
+		"giveclass":   x.giveClass,
+		"giveclass2":  x.giveClass,
+		"archive":     x.archive,
 	}
 }
 

@@ -157,7 +157,10 @@ func (s *State) FileChunks(ino inode.Ino, first, count uint32, fn func(ChunkSlot
 func (s *State) chunkInfo(slot uint32) ChunkInfo {
 	owner := s.chunks.at(slot).owner
 	n := s.inodes.at(owner)
-	return ChunkInfo{ChunkSlot: s.slotInfo(slot), Ino: n.number(owner), Goal: s.goalOf(slot)}
+	d := ClassesOf(s).prevailing(slot)
+	return ChunkInfo{
+		ChunkSlot: s.slotInfo(slot), Ino: n.number(owner), Goal: d.policy.Goal(), Rule: d.policy.Rule(), Class: d.number,
+	}
 }
 
 // Chunk finds a chunk.
@@ -213,7 +216,7 @@ func (s *State) Counters(dir inode.Ino) (Counters, bool) {
 	var c Counters
 	for t := s.dirs.at(s.inodes.at(slot).ext).tally; t != 0; {
 		rec := s.tallies.at(t)
-		c.add(&rec.weight, rec.goal)
+		c.add(&rec.weight, s.classes.copies(rec.goal))
 		t = rec.next
 	}
 	return c, true
@@ -227,7 +230,7 @@ func (s *State) Own(ino inode.Ino) (Counters, bool) {
 	}
 	var c Counters
 	w := s.weigh(slot)
-	c.add(&w, s.inodes.at(slot).goal)
+	c.add(&w, s.classes.copies(s.inodes.at(slot).goal))
 	return c, true
 }
 

@@ -19,7 +19,7 @@ type inodeRec struct {
 	traits uint32 // traitsRec
 	change uint32 // low bits of Attr.Gen
 	mode   uint16 // 07777 and the kind in the high 4 bits; 0: free
-	goal   uint8
+	goal   uint8  // the number of its class
 	flags  uint8
 }
 
@@ -29,6 +29,7 @@ const (
 	manyChunks = 1 << 6
 	nameless   = 1 << 5 // open and without a link: made so (it may get a name), or in the trash
 	uncounted  = 1 << 4 // its owners do not have it: it is in the trash, or was there a moment ago
+	archived   = 1 << 3 // a file in the state archive, if its class has that
 	attrFlags  = inode.HasXattr | inode.HasACL | inode.HasCaps
 )
 
@@ -156,7 +157,7 @@ type weight struct {
 	holes    uint64 // of those, what is not filled. It is not in images: loadHoles adds it up
 }
 
-// tallyRec sums up what of one goal is below a directory.
+// tallyRec sums up what of one class is below a directory.
 type tallyRec struct {
 	weight
 	next uint32

@@ -3,6 +3,7 @@ package state
 import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/status"
 )
 
@@ -28,7 +29,10 @@ type Result struct {
 // Effects is what placement and mounts must be told.
 type Effects struct {
 	Freed []ChunkRef // no longer part of any file
-	Goal  []chunk.ID // their goal has changed
+	Goal  []chunk.ID // their goal or their rule has changed
+
+	Restated []inode.Ino // files whose chunks may have another goal or rule, because the files are in another state
+	Rules    bool        // any chunk may, because a class has changed
 
 	Trashed []inode.Ino // mirrors and links whose attributes have followed those of a living inode
 }
@@ -55,8 +59,18 @@ type ChunkSlot struct {
 // ChunkInfo is one chunk and whose it is.
 type ChunkInfo struct {
 	ChunkSlot
-	Ino  inode.Ino
-	Goal uint8
+	Ino   inode.Ino
+	Goal  uint8       // copies that it should have now
+	Rule  *class.Rule // where; nil, unless its class is a named one
+	Class uint8       // the number of that class; of a shared chunk, the one that prevails
+}
+
+// Policy is Goal and Rule.
+func (c *ChunkInfo) Policy() class.Class {
+	if c.Rule != nil {
+		return class.Under(c.Rule)
+	}
+	return class.Of(c.Goal)
 }
 
 // SessionInfo is one mount that the changelog knows.
@@ -88,7 +102,7 @@ type Counters struct {
 	Length   uint64 // sum of the sizes of files, bytes
 	Size     uint64 // bytes in chunks: a chunk counts up to the end of the file
 	Real     uint64 // Size times goal
-	// By goal; index 0 is unused.
+	// By goal, which for a named class is its copies in the state keep; index 0 is unused.
 	GoalFiles [inode.GoalMax + 1]uint64
 	GoalDirs  [inode.GoalMax + 1]uint64
 }

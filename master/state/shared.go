@@ -1,9 +1,6 @@
 package state
 
-import (
-	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/internal/class"
-)
+import "github.com/varvefs/varve/chunk"
 
 // A chunk may be part of several files, or several times of one: a snapshot copies no bytes. One of these places has the
 // chunk itself; each of the others has an alias: a chunkRec like any other, with a number, an index and a size of its own,
@@ -26,7 +23,7 @@ const (
 	// it has a detailRec, of version 0, whose lease is the aliasRec.
 	onlyAlias = 1 << 31
 
-	// mixedGoals marks the chunkRec.uses of a chunk whose files may have different goals.
+	// mixedGoals marks the chunkRec.uses of a chunk whose files may have different classes.
 	mixedGoals = 1 << 31
 )
 
@@ -223,7 +220,7 @@ func (s *State) exchange(of, alias uint32) {
 	s.put(of, q)
 }
 
-// mixGoals notes that the files of a chunk may have different goals.
+// mixGoals notes that the files of a chunk may have different classes.
 func (s *State) mixGoals(slot uint32) {
 	if s.chunks.at(slot).uses&mixedGoals == 0 {
 		s.chunks.mut(slot).uses |= mixedGoals
@@ -232,19 +229,6 @@ func (s *State) mixGoals(slot uint32) {
 
 // Aliases is how many chunks of files take no space of their own.
 func (s *State) Aliases() uint64 { return uint64(s.sharers.count) }
-
-// goalOf is the highest goal of the files that have a chunk.
-func (s *State) goalOf(slot uint32) uint8 {
-	k := s.chunks.at(slot)
-	c := class.Of(s.inodes.at(k.owner).goal)
-	if k.uses&mixedGoals != 0 {
-		s.eachAlias(slot, func(a uint32) bool {
-			c = class.Stricter(c, class.Of(s.inodes.at(s.chunks.at(a).owner).goal))
-			return true
-		})
-	}
-	return c.Goal()
-}
 
 // goalSet notes a new goal of a file for one of its chunks, and gives the chunk whose copies it concerns.
 func (s *State) goalSet(slot uint32) chunk.ID {

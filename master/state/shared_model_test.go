@@ -41,7 +41,7 @@ func (m *model) slot(c *mChunk) ChunkSlot {
 func (m *model) goal(id chunk.ID) (goal uint8) {
 	for _, c := range m.places(id) {
 		if n := m.nodes[c.ino]; n != nil { // else it is in a copy that nobody sees yet
-			goal = max(goal, n.attr.Goal)
+			goal = max(goal, m.wants(n, c))
 		}
 	}
 	return goal
@@ -114,6 +114,7 @@ func (m *model) share(o *Share) status.Code {
 	to.attr.Size = max(to.attr.Size, o.Size)
 	m.kill(to)
 	to.attr.Extra &^= inode.Snapshot
+	to.archived = false
 	m.touchDir(to)
 	return 0
 }
@@ -148,17 +149,4 @@ func (x *machine) unshare(t *rapid.T) {
 	}
 	r := x.apply(t, x.session(t), o)
 	x.agree(t, o, &r, x.m.unshare(o, &r))
-}
-
-// goalsTold makes sure that placement hears of every chunk with another goal.
-func (x *machine) goalsTold(t *rapid.T, op Op, r *Result) {
-	told := map[chunk.ID]uint8{}
-	x.s.Chunks(func(c ChunkInfo) bool {
-		told[c.ID] = c.Goal
-		if was, known := x.goals[c.ID]; known && was != c.Goal && !slices.Contains(r.Effects.Goal, c.ID) {
-			t.Fatalf("%s: the goal of %s became %d from %d, and nobody is told", op, c.ID, c.Goal, was)
-		}
-		return true
-	})
-	x.goals = told
 }

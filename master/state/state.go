@@ -45,6 +45,7 @@ type State struct {
 	events     EventLog
 	topology   Topology
 	limits     Limits
+	classes    *classTable
 	orphans    map[uint32][]uint64 // inode slot -> sessions that hold it, ascending
 	scratch    Result              // of the entry being applied
 	missing    map[uint32]uint64   // inode slot -> pages that are not filled in its chunks, summed up from filled
@@ -94,6 +95,7 @@ const maxReplies = 1 << 16
 // must start with the same time.
 func New(time int64) *State {
 	s := &State{orphans: map[uint32][]uint64{}, missing: map[uint32]uint64{}, quotas: quotas{owners: newOwners()}}
+	s.trash.named = classSizes{}
 	s.head.time = time
 	s.head.seed = mix(uint64(time))
 	s.setClock(newClock())

@@ -1,6 +1,6 @@
 package state
 
-// INVARIANT: the tallies of a directory, per goal, are the sum of the weights of
+// INVARIANT: the tallies of a directory, per class, are the sum of the weights of
 // all inodes whose first name is below it; a tally of nothing does not exist.
 
 func (w *weight) add(o *weight) {
@@ -91,6 +91,7 @@ func (s *State) move(slot, from, to uint32) {
 	}
 	if away != (n.flags&uncounted != 0) {
 		s.inodes.mut(slot).flags ^= uncounted
+		ClassesOf(s).restate(slot)
 	}
 	if w.dirs == 0 {
 		return
@@ -125,8 +126,7 @@ func (s *State) reweigh(slot uint32, old weight) {
 	s.lift(dir, goal, &w)
 	s.sink(dir, goal, &old)
 	if s.owned(slot) {
-		more, less := w.use(goal), old.use(goal)
-		s.quotas.owners.change(s.traitsOf(s.inodes.at(slot)), &more, &less)
+		s.quotas.owners.change(s.traitsOf(s.inodes.at(slot)), goal, &w, &old)
 	}
 }
 

@@ -90,6 +90,7 @@ func (s *State) setTrash(slot, trash uint32) bool {
 	s.setTraits(slot, t)
 	if s.inTrash(slot) {
 		s.keptFor(slot)
+		ClassesOf(s).restate(slot)
 	}
 	return true
 }

@@ -52,7 +52,7 @@ type entryRec struct {
 	length    uint8      // of the name
 	role      Role
 	cause     inode.Cause
-	goal      uint8 // as its account counts it
+	goal      uint8 // its class, as its account counts it
 	filled    bool  // a RemovedLink shares the chunks of its file
 }
 
@@ -94,6 +94,8 @@ type trashTables struct {
 	frames   slab[frameRec]
 	heap     stack  // of entries, the one that expires first on top
 	quotas   quotas // of removed directories, under the numbers of their mirrors; only the list is used
+
+	named classSizes // of the accounts
 
 	byInode   index // inode -> entry
 	byName    index // directory and name -> newest entry
@@ -209,6 +211,7 @@ func (t Trash) dropEntry(x uint32) {
 // loaded counts what the indexes have, which an image does not say.
 func (t Trash) loaded() {
 	b := &t.s.trash
+	b.named = t.sumNamed()
 	b.byInode.count, b.byProcess.count, b.byOwner.count = b.entries.live(), b.removers.live(), b.accounts.live()
 	for x := uint32(1); x < b.entries.n; x++ {
 		e := t.at(x)

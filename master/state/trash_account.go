@@ -9,7 +9,7 @@ import (
 // accountRec sums up the files and links in the trash that belong to one user, and has them in the order of their
 // removal. It exists while there are any.
 type accountRec struct {
-	use   inode.Usage // UsedLength is 0
+	use   inode.Usage // UsedLength is 0, and UsedReal is without named classes
 	had   inode.Usage // the most that he had outside the trash before one of these removals
 	uid   uint32
 	next  uint32 // in the bucket of byOwner
@@ -45,9 +45,28 @@ func (t Trash) accountOf(uid uint32) uint32 {
 	return a
 }
 
-// use is what an entry adds to its account.
-func (x *entryRec) use() inode.Usage {
-	return inode.Usage{inode.UsedInodes: 1, inode.UsedSize: x.size, inode.UsedReal: class.Of(x.goal).Cost(x.size)}
+func (a *accountRec) owner() QuotaOf { return QuotaOf{UserQuota, uint64(a.uid)} }
+
+// use is what an entry with so many copies adds to its account.
+func (x *entryRec) use(copies uint8) inode.Usage {
+	return inode.Usage{inode.UsedInodes: 1, inode.UsedSize: x.size, inode.UsedReal: class.Of(copies).Cost(x.size)}
+}
+
+// sumNamed makes the sizes of the accounts in named classes anew.
+func (t Trash) sumNamed() classSizes {
+	sum := classSizes{}
+	for x := uint32(1); x < t.s.trash.entries.n; x++ {
+		if e := t.at(x); e.account != 0 {
+			sum.change(t.s.trash.accounts.at(e.account).owner(), e.goal, e.size, 0)
+		}
+	}
+	return sum
+}
+
+// hadOutside is what the owner of an inode has outside the trash.
+func (t Trash) hadOutside(slot uint32) inode.Usage {
+	s := t.s
+	return s.quotas.owners.of(QuotaOf{UserQuota, uint64(s.traitsOf(s.inodes.at(slot)).uid)}, s.classes)
 }
 
 // enqueue puts an entry behind all others of the owner of its inode, who has had so much until now.
@@ -76,10 +95,12 @@ func (t Trash) recharge(x uint32) {
 	if e.account == 0 || e.role == RemovedLink && e.filled { // a reader of the link costs the owner nothing
 		return
 	}
-	a, n, old := t.s.trash.accounts.mut(e.account), t.s.inodes.at(e.inode), e.use()
+	a, n, old := t.s.trash.accounts.mut(e.account), t.s.inodes.at(e.inode), e.use(fixedCopies(e.goal))
 	w := t.s.weigh(e.inode)
-	e.size, e.goal = w.use(n.goal)[inode.UsedSize], n.goal
-	use := e.use()
+	t.s.trash.named.change(a.owner(), e.goal, 0, e.size)
+	e.size, e.goal = w.filled(), n.goal
+	t.s.trash.named.change(a.owner(), e.goal, e.size, 0)
+	use := e.use(fixedCopies(e.goal))
 	a.use.Add(&use)
 	a.use.Sub(&old)
 }
@@ -90,8 +111,9 @@ func (t Trash) dequeue(x uint32) {
 	if e.account == 0 {
 		return
 	}
-	a, use := b.accounts.mut(e.account), e.use()
+	a, use := b.accounts.mut(e.account), e.use(fixedCopies(e.goal))
 	a.use.Sub(&use)
+	b.named.change(a.owner(), e.goal, 0, e.size)
 	if e.before != 0 {
 		t.mut(e.before).after = e.after
 	} else {
@@ -118,7 +140,9 @@ type TrashAccount struct {
 
 func (t Trash) account(a uint32) TrashAccount {
 	rec := t.s.trash.accounts.at(a)
-	return TrashAccount{Uid: rec.uid, Use: rec.use, Had: rec.had, Oldest: t.s.numberOf(t.at(rec.first).inode)}
+	use := rec.use
+	use[inode.UsedReal] += t.s.trash.named.real(rec.owner(), t.s.classes)
+	return TrashAccount{Uid: rec.uid, Use: use, Had: rec.had, Oldest: t.s.numberOf(t.at(rec.first).inode)}
 }
 
 // Account gives what a user has in the trash; false: nothing.

@@ -100,6 +100,9 @@ func (t Trash) checkMirror(x uint32) error {
 
 func (t Trash) checkAccounts() error {
 	b, queued := &t.s.trash, uint32(0)
+	if sum := t.sumNamed(); !sum.equal(b.named) {
+		return fmt.Errorf("accounts have %v in named classes, counted %v", b.named, sum)
+	}
 	for a := uint32(1); a < b.accounts.n; a++ {
 		rec := b.accounts.at(a)
 		var sum inode.Usage
@@ -108,7 +111,7 @@ func (t Trash) checkAccounts() error {
 			if e := t.at(x); e.account != a || e.before != last || last != 0 && t.at(last).removed > e.removed {
 				return fmt.Errorf("entry %d is out of order in account %d", x, a)
 			}
-			use := t.at(x).use()
+			use := t.at(x).use(fixedCopies(t.at(x).goal))
 			sum.Add(&use)
 			queued++
 		}

@@ -99,7 +99,7 @@ func (t Trash) keepDir(x, who uint32) {
 // keepName moves the name of anything but a directory to a directory of the trash, and gives its entry.
 func (t Trash) keepName(edge, to uint32, name string, hold []uint64, now int64, r *Result) (x uint32) {
 	s, file := t.s, t.s.edges.at(edge).child
-	had := s.quotas.owners.users[s.traitsOf(s.inodes.at(file)).uid]
+	had := t.hadOutside(file)
 	t.vacate(to, name)
 	if s.inodes.at(file).flags&manyNames != 0 {
 		s.loseName(edge, hold, now, r)
@@ -188,6 +188,7 @@ func (s *State) rewritten(slot uint32) {
 // closed is for a file in the trash that is no longer open in any of the mounts that had it open when it came.
 func (s *State) closed(slot uint32) {
 	s.inodes.mut(slot).flags &^= nameless
+	ClassesOf(s).restate(slot)
 	s.touch(slot)
 	s.rewritten(slot)
 }

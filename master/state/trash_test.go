@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -19,6 +20,7 @@ type scene struct {
 	t       failer
 	by      Remover
 	trusted bool // no check after each op
+	watch   policyWatch
 }
 
 func newScene(t failer, upgraded bool) *scene {
@@ -37,11 +39,18 @@ func (c *scene) as(pid uint32) *scene {
 
 func (c *scene) try(op Op) Result {
 	c.t.Helper()
+	return c.tryAs(0, op)
+}
+
+func (c *scene) tryAs(session uint64, op Op) Result {
+	c.t.Helper()
 	c.now += 1e6
-	r := c.keep(op)
+	r := c.keepAs(session, op)
 	if c.trusted {
+		c.watch = nil
 		return r
 	}
+	c.watch = c.watch.told(c.t, c.kept, op, &r.Effects)
 	if err := c.kept.Check(); err != nil {
 		c.t.Fatalf("%s: %v", op, err)
 	}
@@ -387,7 +396,8 @@ func TestTrashAtRandom(t *testing.T) {
 			c.try(&Make{Parent: dir(t), Name: name(t), What: rapid.SampledFrom([]inode.Kind{inode.File, inode.Dir}).Draw(t, "kind"),
 				Mode: 0o755, Uid: rapid.Uint32Range(0, 2).Draw(t, "uid")})
 		}
-		t.Repeat(map[string]func(*rapid.T){
+		actions := c.classActions(func() []inode.Ino { return slices.Concat(dirs, files) })
+		maps.Copy(actions, map[string]func(*rapid.T){
 			"": func(*rapid.T) {
 				dirs, files = nil, []inode.Ino{inode.Root}
 				c.kept.Inodes(func(a inode.Attr) bool {
@@ -447,6 +457,7 @@ func TestTrashAtRandom(t *testing.T) {
 			},
 			"reload": func(t *rapid.T) { c.kept = loaded(t, saved(t, c.kept)) },
 		})
+		t.Repeat(actions)
 		c.do(&UpgradeTrash{})
 		s := New(0)
 		for i := range c.log {

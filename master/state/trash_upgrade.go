@@ -241,12 +241,12 @@ func (u *upgrade) convertName(old oldName) (x uint32) {
 	}
 	u.record(x, u.nameBeforeStamp(old.edge), min(old.removed, s.head.time))
 	if e.mirror == 0 {
-		had := s.quotas.owners.users[s.traitsOf(s.inodes.at(slot)).uid]
+		had := u.hadOutside(slot)
 		u.enqueue(x, &had)
 		// No quota may take what was removed while none counted it.
-		a := s.trash.accounts.mut(e.account)
+		a, use := s.trash.accounts.mut(e.account), u.account(e.account).Use
 		for i := range a.had {
-			a.had[i] = max(a.had[i], a.use[i])
+			a.had[i] = max(a.had[i], use[i])
 		}
 	}
 	return x

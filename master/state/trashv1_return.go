@@ -47,6 +47,7 @@ func (s *State) returned(slot uint32) {
 		w := s.weigh(slot)
 		s.counts(slot, &w, true)
 		s.inodes.mut(slot).flags &^= uncounted
+		ClassesOf(s).restate(slot)
 	}
 	n := s.inodes.at(slot)
 	if n.kind() == inode.Dir {

@@ -55,8 +55,10 @@ func newTwins(t failer) *twins {
 	return x
 }
 
-func (x *twins) keep(op Op) Result {
-	e := Entry{Time: x.now, Op: op}
+func (x *twins) keep(op Op) Result { return x.keepAs(0, op) }
+
+func (x *twins) keepAs(session uint64, op Op) Result {
+	e := Entry{Time: x.now, Session: session, Op: op}
 	x.log = append(x.log, e)
 	return x.kept.Apply(&e)
 }

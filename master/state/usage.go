@@ -11,24 +11,31 @@ import (
 type owners struct {
 	users  map[uint32]inode.Usage
 	groups map[uint32]inode.Usage
+	named  classSizes
 }
 
 func newOwners() owners {
-	return owners{users: map[uint32]inode.Usage{}, groups: map[uint32]inode.Usage{}}
+	return owners{users: map[uint32]inode.Usage{}, groups: map[uint32]inode.Usage{}, named: classSizes{}}
 }
 
 // of is what a user or group has.
-func (o owners) of(who QuotaOf) inode.Usage {
+func (o owners) of(who QuotaOf, classes *classTable) inode.Usage {
+	sums := o.groups
 	if who.Kind == UserQuota {
-		return o.users[uint32(who.ID)]
+		sums = o.users
 	}
-	return o.groups[uint32(who.ID)]
+	use := sums[uint32(who.ID)]
+	use[inode.UsedReal] += o.named.real(who, classes)
+	return use
 }
 
-// change adds to what the owners of an inode have, and takes from it.
-func (o owners) change(t *traits, more, less *inode.Usage) {
-	change(o.users, t.uid, more, less)
-	change(o.groups, t.gid, more, less)
+// change adds to what the owners of an inode have in a class, and takes from it.
+func (o owners) change(t *traits, number uint8, more, less *weight) {
+	plus, minus := more.use(fixedCopies(number)), less.use(fixedCopies(number))
+	change(o.users, t.uid, &plus, &minus)
+	change(o.groups, t.gid, &plus, &minus)
+	o.named.change(QuotaOf{UserQuota, uint64(t.uid)}, number, more.filled(), less.filled())
+	o.named.change(QuotaOf{GroupQuota, uint64(t.gid)}, number, more.filled(), less.filled())
 }
 
 func change(sums map[uint32]inode.Usage, id uint32, more, less *inode.Usage) {
@@ -43,12 +50,15 @@ func change(sums map[uint32]inode.Usage, id uint32, more, less *inode.Usage) {
 	sums[id] = sum
 }
 
-// nothing is the other argument of change.
-var nothing inode.Usage
+// The other arguments of change.
+var (
+	nothing    inode.Usage
+	weightless weight
+)
 
-// use is what inodes with this weight and goal use.
-func (w *weight) use(goal uint8) inode.Usage {
-	return inode.Usage{w.files + w.dirs + w.symlinks + w.others, w.length, w.filled(), class.Of(goal).Cost(w.filled())}
+// use is what inodes with this weight and so many copies use.
+func (w *weight) use(copies uint8) inode.Usage {
+	return inode.Usage{w.files + w.dirs + w.symlinks + w.others, w.length, w.filled(), class.Of(copies).Cost(w.filled())}
 }
 
 // filled is what du(1) counts.
@@ -63,13 +73,13 @@ func (s *State) owned(slot uint32) bool {
 // counts notes that an inode of weight w has got the name by which it counts, or that it has lost it.
 func (s *State) counts(slot uint32, w *weight, named bool) {
 	n := s.inodes.at(slot)
-	more, less := w.use(n.goal), nothing
+	more, less := w, &weightless
 	if !named {
 		more, less = less, more
 	}
-	s.quotas.owners.change(s.traitsOf(n), &more, &less)
+	s.quotas.owners.change(s.traitsOf(n), n.goal, more, less)
 	if c := s.copying; c != nil && c.working {
-		c.hidden.change(s.traitsOf(n), &more, &less)
+		c.hidden.change(s.traitsOf(n), n.goal, more, less)
 	}
 }
 
@@ -81,9 +91,8 @@ func (s *State) handOver(slot uint32, to *traits) {
 		return
 	}
 	w := s.weigh(slot)
-	use := w.use(n.goal)
-	s.quotas.owners.change(from, &nothing, &use)
-	s.quotas.owners.change(to, &use, &nothing)
+	s.quotas.owners.change(from, n.goal, &weightless, &w)
+	s.quotas.owners.change(to, n.goal, &w, &weightless)
 }
 
 // sumOwners makes the sums of the owners anew. run runs its parts, which only read and may run side by side.
@@ -97,8 +106,7 @@ func (s *State) sumOwners(run func([]func() error) error) (owners, error) {
 			for slot := uint32(from); slot < to; slot++ {
 				if n := s.inodes.at(slot); n.mode != 0 && s.owned(slot) {
 					w := s.weigh(slot)
-					use := w.use(n.goal)
-					part.change(s.traitsOf(n), &use, &nothing)
+					part.change(s.traitsOf(n), n.goal, &w, &weightless)
 				}
 			}
 			return nil
@@ -109,6 +117,7 @@ func (s *State) sumOwners(run func([]func() error) error) (owners, error) {
 		return sum, err
 	}
 	for _, part := range parts {
+		sum.named.add(part.named)
 		for id, use := range part.users {
 			change(sum.users, id, &use, &nothing)
 		}
@@ -123,7 +132,7 @@ func (s *State) sumOwners(run func([]func() error) error) (owners, error) {
 func (s *State) usedBelow(slot uint32) (sum inode.Usage) {
 	for t := s.dirs.at(s.inodes.at(slot).ext).tally; t != 0; {
 		rec := s.tallies.at(t)
-		use := rec.use(rec.goal)
+		use := rec.use(s.classes.copies(rec.goal))
 		sum.Add(&use)
 		t = rec.next
 	}
@@ -133,9 +142,9 @@ func (s *State) usedBelow(slot uint32) (sum inode.Usage) {
 // used is what a quota counts.
 func (s *State) used(of QuotaOf) inode.Usage {
 	if of.Kind == UserQuota || of.Kind == GroupQuota {
-		use := s.quotas.owners.of(of)
+		use := s.quotas.owners.of(of, s.classes)
 		if s.copying != nil { // a snapshot counts when it gets its name
-			hidden := s.copying.hidden.of(of)
+			hidden := s.copying.hidden.of(of, s.classes)
 			use.Sub(&hidden)
 		}
 		return use

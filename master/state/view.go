@@ -24,7 +24,7 @@ func (s *State) Freeze() *View {
 	}
 	s.clk.views.Add(1)
 	v := *s
-	v.scratch, v.missing, v.quotas.owners = Result{}, nil, owners{}
+	v.scratch, v.missing, v.quotas.owners, v.trash.named = Result{}, nil, owners{}, nil
 	for _, t := range v.tables() {
 		t.freeze()
 	}
@@ -209,6 +209,9 @@ func (v *View) Save(emit func(section string, block []byte) error) error {
 	if len(s.events) > 0 {
 		o.tables = append(o.tables, tableLen{sectionEvents, uint32(len(s.events))})
 	}
+	if n := len(ClassesOf(s).Named()); n > 0 {
+		o.tables = append(o.tables, tableLen{sectionClasses, uint32(n)})
+	}
 	if err := emit(sectionState, codec.Append(nil, o)); err != nil {
 		return err
 	}
@@ -253,6 +256,12 @@ func (v *View) saveSmall(emit func(section string, block []byte) error) error {
 	}
 	for _, d := range s.drains {
 		if err := emit(sectionDrains, codec.Append(nil, &d)); err != nil {
+			return err
+		}
+	}
+	for _, c := range ClassesOf(s).Named() {
+		def := c.ClassDef // Fields may write to what it encodes
+		if err := emit(sectionClasses, codec.Append(nil, &def)); err != nil {
 			return err
 		}
 	}
