@@ -91,6 +91,10 @@ var rooms = map[string][]string{
 		"master/internal/pipeline", "master/internal/wait", "master/internal/inventory", "master/internal/suspects",
 		"internal/topology", "internal/units",
 	},
+	"master/internal/classes": {
+		"chunk", "inode", "status", "wire", "internal/class", "master/state", "master/internal/pipeline",
+		"master/internal/rights",
+	},
 	"master/internal/suspects":  {"chunk", "wire"},
 	"master/internal/inventory": {"chunk", "wire", "master/state"},
 	"master/internal/trash":     {"inode", "status", "master/state", "master/internal/rights"},

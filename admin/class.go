@@ -27,7 +27,8 @@ func (t *Target) EditClass(ctx context.Context, args wire.EditClassArgs) (*wire.
 
 // GetClass counts the Target and, recursive, all below it by the name of their class. progress is as in Set.
 func (t *Target) GetClass(ctx context.Context, recursive bool, progress func(seen uint64)) (*wire.GoalReply, error) {
-	return t.aboutClass(ctx, wire.AskGetClass, wire.ClassTreeArgs{GoalArgs: wire.GoalArgs{Recursive: recursive}}, progress)
+	args := wire.ClassTreeArgs{GoalArgs: wire.GoalArgs{Recursive: recursive}}
+	return t.aboutClass(ctx, wire.AskGetClass, args, progress)
 }
 
 // SetClass sets a class, by args.Class, Only and Recursive. See Set.
@@ -58,7 +59,8 @@ func (t *Target) SetArchive(ctx context.Context, archive bool, progress func(see
 
 // CheckArchive counts the files of a tree by wire.StateKeep and wire.StateArchive.
 func (t *Target) CheckArchive(ctx context.Context, progress func(seen uint64)) (*wire.GoalReply, error) {
-	return t.aboutClass(ctx, wire.AskCheckArchive, wire.ClassTreeArgs{GoalArgs: wire.GoalArgs{Recursive: true}}, progress)
+	args := wire.ClassTreeArgs{GoalArgs: wire.GoalArgs{Recursive: true}}
+	return t.aboutClass(ctx, wire.AskCheckArchive, args, progress)
 }
 
 func (t *Target) aboutClass(

@@ -85,7 +85,8 @@ func (t *Target) GetGoal(ctx context.Context, recursive bool) (*wire.GoalReply, 
 
 // Count counts what files and directories have: of is wire.CountGoals or the like. progress is as in Set.
 func (t *Target) Count(ctx context.Context, of string, recursive bool, progress func(seen uint64)) (*wire.GoalReply, error) {
-	return t.aboutTree(ctx, wire.AskCount, wire.TreeArgs{Of: of, GoalArgs: wire.GoalArgs{Recursive: recursive}}, progress)
+	args := wire.TreeArgs{Of: of, GoalArgs: wire.GoalArgs{Recursive: recursive}}
+	return t.aboutTree(ctx, wire.AskCount, args, progress)
 }
 
 // SetGoal sets the goal (1..9 copies), recursive: also of everything below. See Set.

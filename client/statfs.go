@@ -17,10 +17,10 @@ func (c *Client) StatFS(ctx context.Context) (wire.StatFSReply, error) {
 	return reply, nil
 }
 
-// StatDir returns the space of a directory: that of the whole file system, unless quotas allow it less.
+// StatDir returns the space of a directory: what can be stored under its class, unless quotas allow it less.
 func (c *Client) StatDir(ctx context.Context, dir inode.Ino) (wire.StatDirReply, error) {
 	n, err := c.GetAttr(ctx, dir)
-	if err == nil && n.Attr.Flags&inode.HasQuota != 0 {
+	if err == nil && (n.Attr.Flags&inode.HasQuota != 0 || c.ses.Features().Has(wire.Classes)) {
 		var reply wire.StatDirReply
 		err = c.ses.Do(ctx, &wire.StatDir{Ino: dir}, &reply, nil)
 		if status.CodeOf(err) != status.Unsupported {

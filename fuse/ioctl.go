@@ -57,6 +57,14 @@ var toolQuestions = map[string]toolRow{
 	wire.AskShare:     {answer: (*toolQuestion).share, reach: subtree},
 	wire.AskDropCopy:  {answer: (*toolQuestion).dropCopy, reach: subtree},
 
+	wire.AskClasses:      {answer: (*toolQuestion).classes, reach: inodeOnly, reads: true},
+	wire.AskGetClass:     {answer: (*toolQuestion).ofClass, reach: inodeOnly, reads: true},
+	wire.AskPlanClass:    {answer: (*toolQuestion).ofClass, reach: inodeOnly, reads: true},
+	wire.AskCheckArchive: {answer: (*toolQuestion).ofClass, reach: inodeOnly, reads: true},
+	wire.AskSetClass:     {answer: (*toolQuestion).ofClass, reach: subtree},
+	wire.AskSetArchive:   {answer: (*toolQuestion).ofClass, reach: subtree},
+	wire.AskEditClass:    {answer: (*toolQuestion).editClass},
+
 	wire.AskSustained:        {answer: (*toolQuestion).sustained, reads: true},
 	wire.AskListQuotas:       {answer: (*toolQuestion).quotas, reads: true},
 	wire.AskTrashList:        {answer: (*toolQuestion).listTrash, reads: true},
@@ -284,11 +292,32 @@ func (q *toolQuestion) repair() ([]byte, error) {
 	return q.ask(args)
 }
 
-// ofTree passes on a question about what a whole tree has. The master changes only what is the user's. What is left
-// to do below a directory stays here: it is inodes, and the tool could name others.
+func (q *toolQuestion) classes() ([]byte, error) { return q.ask(struct{}{}) }
+
+func (q *toolQuestion) editClass() ([]byte, error) {
+	var args wire.EditClassArgs
+	if err := q.read(&args); err != nil {
+		return nil, err
+	}
+	args.User = q.asker()
+	return q.ask(args)
+}
+
+func (q *toolQuestion) ofClass() ([]byte, error) {
+	var args wire.ClassTreeArgs
+	return q.walk(&args, &args.GoalArgs)
+}
+
 func (q *toolQuestion) ofTree() ([]byte, error) {
 	var args wire.TreeArgs
-	if err := q.read(&args); err != nil {
+	return q.walk(&args, &args.GoalArgs)
+}
+
+// walk passes on a question about what a whole tree has; args is part of whole, which takes the arguments. The master
+// changes only what is the user's. What is left to do below a directory stays here: it is inodes, and the tool could
+// name others.
+func (q *toolQuestion) walk(whole any, args *wire.GoalArgs) ([]byte, error) {
+	if err := q.read(whole); err != nil {
 		return nil, err
 	}
 	args.Ino, args.User = uint64(q.ino), q.asker()
@@ -302,7 +331,7 @@ func (q *toolQuestion) ofTree() ([]byte, error) {
 			return nil, status.Errorf(status.Invalid, "there is nothing left to do")
 		}
 	}
-	text, err := q.ask(args)
+	text, err := q.ask(whole)
 	if err != nil {
 		return nil, err
 	}

@@ -384,7 +384,8 @@ func (t *metaText) answer(head wire.Header, body []byte) (*wire.ToolReply, error
 	switch q.What {
 	case wire.AskCluster:
 		answer, _ = json.Marshal(wire.ClusterReply{Cluster: t.f.m.client.Cluster()})
-	case wire.AskFileInfo, wire.AskDirInfo, wire.AskCheckFile, wire.AskGetGoal, wire.AskCount, wire.AskSetGoal, wire.AskSet:
+	case wire.AskFileInfo, wire.AskDirInfo, wire.AskCheckFile, wire.AskGetGoal, wire.AskCount, wire.AskSetGoal,
+		wire.AskSet, wire.AskClasses, wire.AskGetClass, wire.AskCheckArchive:
 		args := map[string]json.RawMessage{}
 		if len(q.Args) > 0 {
 			if err := json.Unmarshal(q.Args, &args); err != nil {

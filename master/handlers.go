@@ -20,7 +20,7 @@ func (l *loop) who(q *request, m *wire.Who) {
 	l.waits.UntilDeadline(wait.For(wait.Leader), l.nanos()+int64(limit), func() { l.reply(q, l.whoReply()) })
 }
 
-// statFS answers wire.StatFS.
+// statFS answers wire.StatFS. Mounts compute the raw space from it; what df shows is the answer to wire.StatDir.
 func (l *loop) statFS(q *request, _ *wire.StatFS) {
 	l.reply(q, l.space(l.attr(inode.Root).Goal))
 }

@@ -2,7 +2,6 @@ package master
 
 import (
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/trashkeeper"
@@ -103,16 +102,13 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		if err := l.quota.ReserveMake(c, m); err != nil {
 			return nil, err
 		}
+		policy := l.classes.Making(c, m)
 		lease := m.Lease && m.Open && m.What == inode.File && !l.snapshots.MadeBehindBarrier(m)
 		if lease {
 			// Without room for its first chunk the file is made all the same:
 			// the write will say what is wrong.
-			goal := m.Goal
-			if parent, known := l.st.Attr(m.Parent); known {
-				goal = parent.Goal
-			}
 			place = place[:0]
-			lease = l.chunks.Placer.First(&place, c.s.id, class.Of(goal), &c.s.small) == nil
+			lease = l.chunks.Placer.First(&place, c.s.id, policy, &c.s.small) == nil
 		}
 		return &state.Make{
 			Parent: m.Parent, Name: m.Name, What: m.What, Mode: m.Mode, Umask: m.Umask, Uid: m.Uid, Gid: m.Gid,

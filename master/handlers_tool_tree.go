@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/classes"
 	"github.com/varvefs/varve/master/internal/inspect"
 	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/internal/wait"
@@ -18,6 +19,9 @@ import (
 // treeStep is how many inodes one entry of a recursive change has, and about how
 // many names one turn of the loop looks at for it.
 const treeStep = 512
+
+// treeChunks is about how many chunks the files of one such entry may have, unless it is one file.
+const treeChunks = 16 << 10
 
 const (
 	// treePart is how long a part of a question about a tree takes, for those who want to see it go on.
@@ -45,6 +49,7 @@ type treeWalk struct {
 	meet  func(a *inode.Attr) (change bool) // counts it in reply, unless it is to be changed
 	set   func([]inode.Ino) state.Op        // the change; nil: there is none
 	found []inode.Ino                       // to be changed by the next entry
+	span  uint64                            // chunks that those have at most
 }
 
 // newWalk makes a walk for the caller that args name.
@@ -113,13 +118,18 @@ func (l *loop) askCount(q *request, text []byte) {
 
 // countValues makes a walk that counts files and directories by a value that they have.
 func (w *treeWalk) countValues(of func(*inode.Attr) uint32) {
+	w.countNames(func(a *inode.Attr) string { return strconv.FormatUint(uint64(of(a)), 10) })
+}
+
+// countNames is countValues for a value that is a name.
+func (w *treeWalk) countNames(of func(*inode.Attr) string) {
 	w.reply.Files, w.reply.Dirs = map[string]uint64{}, map[string]uint64{}
 	w.meet = func(a *inode.Attr) bool {
 		counts := w.reply.Files
 		if a.Kind == inode.Dir {
 			counts = w.reply.Dirs
 		}
-		counts[strconv.FormatUint(uint64(of(a)), 10)]++
+		counts[of(a)]++
 		return false
 	}
 }
@@ -181,38 +191,53 @@ func (l *loop) askSet(q *request, text []byte) {
 		l.refuse(q, status.Errorf(status.Invalid, "goal %d: it must be %d to %d", args.Goal, inode.GoalMin, inode.GoalMax))
 		return
 	}
-	l.setTree(q, &args.GoalArgs,
-		func(a *inode.Attr) bool {
+	table, goal := state.ClassesOf(l.st), args.Trash == nil
+	w := l.setWalk(q, &args.GoalArgs, treeChange{
+		differs: func(a *inode.Attr) bool {
 			v := has(a)
-			return v != want && (args.Least == nil || v >= *args.Least) && (args.Most == nil || v <= *args.Most)
+			return (v != want || goal && table.Of(a.Ino).Named()) &&
+				(args.Least == nil || v >= *args.Least) && (args.Most == nil || v <= *args.Most)
 		},
-		func(found []inode.Ino) state.Op {
+		forAdmin: func(a *inode.Attr) bool { return goal && table.Of(a.Ino).AdminOnly },
+		op: func(found []inode.Ino) state.Op {
 			set := set
 			set.Inos = found
 			return &set
-		})
+		},
+	})
+	if w != nil {
+		w.begin(&args.GoalArgs)
+	}
 }
 
-// setTree logs a change of an inode, or of all in a tree, for which differs says that it would change something.
-func (l *loop) setTree(q *request, args *wire.GoalArgs, differs func(*inode.Attr) bool, set func([]inode.Ino) state.Op) {
-	ino := inode.Ino(args.Ino)
-	if args.Owner != nil && !l.settled(q, ino) {
-		return // another mount may know of another owner
+// treeChange is a change that the owners of inodes may make.
+type treeChange struct {
+	differs  func(*inode.Attr) bool // it would change the inode
+	forAdmin func(*inode.Attr) bool // only root may make it there; nil: nowhere
+	op       func([]inode.Ino) state.Op
+}
+
+// setWalk makes a walk that logs a change of an inode, or of all in a tree. It returns nil if q waits.
+func (l *loop) setWalk(q *request, args *wire.GoalArgs, c treeChange) *treeWalk {
+	if args.Owner != nil && !l.settled(q, inode.Ino(args.Ino)) {
+		return nil // another mount may know of another owner
 	}
 	w := newWalk(l, q, args)
-	w.set = set
+	w.set = c.op
 	w.meet = func(a *inode.Attr) bool {
 		switch {
 		case !w.who.Owns(a):
 			w.reply.Denied++
-		case differs(a):
-			return true
-		default:
+		case !c.differs(a):
 			w.reply.Unchanged++
+		case c.forAdmin != nil && c.forAdmin(a) && !classes.IsAdmin(w.who):
+			w.reply.Denied++
+		default:
+			return true
 		}
 		return false
 	}
-	w.begin(args)
+	return w
 }
 
 // begin meets the inode that args name, or goes on where an earlier part has ended.
@@ -242,12 +267,13 @@ func (w *treeWalk) begin(args *wire.GoalArgs) {
 func (w *treeWalk) see(a *inode.Attr) {
 	if w.meet(a) {
 		w.found = append(w.found, a.Ino)
+		w.span += a.Size / chunk.Size
 	}
 }
 
 // step reads names until there is enough to change or it has taken long enough.
 func (w *treeWalk) step() {
-	for looked := 0; len(w.dirs) > 0 && len(w.found) < treeStep && looked < treeStep; {
+	for looked := 0; len(w.dirs) > 0 && len(w.found) < treeStep && w.span < treeChunks && looked < treeStep; {
 		looked += 1 + w.read(treeStep-looked)
 	}
 	switch {
@@ -286,7 +312,7 @@ func (w *treeWalk) read(limit int) (n int) {
 		if a.Kind == inode.Dir {
 			w.dirs = append(w.dirs, wire.DirPlace{Ino: uint64(ino)})
 		}
-		return true
+		return w.span < treeChunks
 	})
 	if n == 0 {
 		w.dirs = w.dirs[:top]
@@ -320,7 +346,7 @@ func (w *treeWalk) change() {
 	met := uint64(len(w.found))
 	slices.Sort(w.found)
 	found := slices.Compact(w.found) // of several names in this step
-	w.found = nil
+	w.found, w.span = nil, 0
 	var c *change
 	c = &change{
 		q:     w.q,

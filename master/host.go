@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/classes"
 	"github.com/varvefs/varve/master/internal/events"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/quota"
@@ -23,6 +24,7 @@ func (l *loop) resetParts() {
 	h := host{l}
 	l.events = events.New(h, l.st)
 	l.quota = quota.New(quotaHost{h}, l.st)
+	l.classes = classes.New(classHost{quotaHost{h}}, l.st)
 	l.snapshots = snapshot.New(snapshotHost{h}, l.st, l.quota, l.slog)
 	l.trash = trashkeeper.New(trashHost{h}, l.st, l.quota, trashkeeper.Config{
 		NoReclaim: l.cfg.KeepTrash, MaxTime: l.cfg.TrashTimeMax, Log: l.slog,

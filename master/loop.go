@@ -12,6 +12,7 @@ import (
 	"github.com/varvefs/varve/master/helm"
 	"github.com/varvefs/varve/master/internal/activity"
 	"github.com/varvefs/varve/master/internal/chunks"
+	"github.com/varvefs/varve/master/internal/classes"
 	"github.com/varvefs/varve/master/internal/conflict"
 	"github.com/varvefs/varve/master/internal/events"
 	"github.com/varvefs/varve/master/internal/history"
@@ -68,6 +69,7 @@ type loop struct {
 
 	// Parts that see the loop through a host.
 	quota     *quota.Manager
+	classes   *classes.Manager
 	snapshots *snapshot.Manager
 	trash     *trashkeeper.Keeper
 	events    *events.Recorder
@@ -190,6 +192,7 @@ func (l *loop) tick() {
 	if l.helm.Ready() {
 		l.checkSessions()
 		l.quota.Tick()
+		l.classes.Tick()
 		l.runSoon()
 		l.chunks.Tick()
 		l.trash.Tick()

@@ -40,6 +40,7 @@ func (l *loop) measure() {
 			graceWaiting: float64(l.waits.Count(wait.For(wait.GraceOver))), oneHost: float64(p.OnOneHost),
 			misplacedHost: float64(p.Misplaced.Host), misplacedApart: float64(p.Misplaced.Apart),
 			misplacedLabels: float64(p.Misplaced.Labels),
+			classesUnmet:    float64(l.classes.Unmet()),
 		}
 	}
 	l.met.figures.Store(f)

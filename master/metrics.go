@@ -70,12 +70,12 @@ type leaderFigures struct {
 	servers, under, missing, over                  float64
 	graceWaiting, disksAway, oneHost               float64
 	misplacedHost, misplacedApart, misplacedLabels float64
-	quotas, quotasFull                             float64
+	quotas, quotasFull, classesUnmet               float64
 }
 
 func notLeaderFigures() leaderFigures {
 	n := math.NaN()
-	return leaderFigures{n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n}
+	return leaderFigures{n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n}
 }
 
 func newMeters(set *metrics.Set) *meters {
@@ -121,6 +121,7 @@ func newMeters(set *metrics.Set) *meters {
 	gauge(`chunks_misplaced{cause="host"}`, func(f *figures) float64 { return f.misplacedHost })
 	gauge(`chunks_misplaced{cause="apart"}`, func(f *figures) float64 { return f.misplacedApart })
 	gauge(`chunks_misplaced{cause="labels"}`, func(f *figures) float64 { return f.misplacedLabels })
+	gauge("classes_unmet", func(f *figures) float64 { return f.classesUnmet })
 	gauge("sessions", func(f *figures) float64 { return f.sessions })
 	gauge("rights", func(f *figures) float64 { return f.rights })
 	gauge("locks", func(f *figures) float64 { return f.locks })

@@ -53,7 +53,7 @@ func (l *loop) borrow(q *request, m *wire.Borrow) {
 
 // statDir answers wire.StatDir.
 func (l *loop) statDir(q *request, m *wire.StatDir) {
-	l.reply(q, l.quota.StatDir(m.Ino, l.space(l.attr(m.Ino).Goal)))
+	l.reply(q, l.quota.StatDir(m.Ino, spaceUnder(l, m.Ino)))
 }
 
 // askGetQuota answers wire.AskGetQuota.

@@ -115,6 +115,15 @@ var questions = map[string]*row{
 	wire.AskShare:     {handler: sharing((*loop).askShare), allow: modifies},
 	wire.AskDropCopy:  {handler: sharing((*loop).askDropCopy), allow: modifies},
 
+	// Storage classes.
+	wire.AskClasses:      {handler: ask(askClasses), allow: inspects},
+	wire.AskEditClass:    {handler: askLater(askEditClass), allow: modifies, needs: wire.Classes},
+	wire.AskGetClass:     {handler: askLater(askGetClass), allow: inspects},
+	wire.AskPlanClass:    {handler: askLater(askPlanClass), allow: inspects},
+	wire.AskSetClass:     {handler: askLater(askSetClass), allow: modifies},
+	wire.AskCheckArchive: {handler: askLater(askCheckArchive), allow: inspects},
+	wire.AskSetArchive:   {handler: askLater(askSetArchive), allow: modifies, needs: wire.Classes},
+
 	// Quotas.
 	wire.AskGetQuota:   {handler: askFor((*loop).askGetQuota), allow: inspects},
 	wire.AskListQuotas: {handler: askFor((*loop).askListQuotas), allow: inspects},

@@ -103,6 +103,7 @@ func (l *loop) observeCluster() *report.Leader {
 	c.MapFile.Name = l.cfg.TopologyFile
 	c.MapFile.Differs, c.MapFile.Err = m.Topology.FileDiffers()
 	c.Root, _ = l.st.Counters(inode.Root)
+	c.Classes = observeClasses(l)
 	if l.cfg.Concerns != nil {
 		c.Concerns = l.cfg.Concerns()
 	}
@@ -118,6 +119,15 @@ func (l *loop) observeCluster() *report.Leader {
 		c.Mounts = append(c.Mounts, s.observe(l.now, l.caps.LenOf(s.id)))
 	}
 	return c
+}
+
+// observeClasses describes the named classes and those in use; none while there are no named ones.
+func observeClasses(l *loop) (list []report.Class) {
+	for _, info := range l.classes.Shown() {
+		n := l.chunks.ClassCensus.Of(info.Number)
+		list = append(list, report.Class{ClassInfo: info, Counted: n.Chunks, Under: n.Under, Missing: n.Missing})
+	}
+	return list
 }
 
 // observe describes a session that holds so many capabilities.

@@ -48,10 +48,10 @@ type ClassSpec struct {
 	AdminOnly bool   `json:"admin_only"` // only root may give the class to a file, or take it away
 
 	ArchiveAfter   uint32 `json:"archive_after"`    // the age in seconds at which a file is archived
-	ArchiveBy      string `json:"archive_by"`       // "mtime", "ctime", "atime", or several with commas: the latest counts
+	ArchiveBy      string `json:"archive_by"`       // mtime, ctime, atime, or several with commas: the latest counts
 	ArchiveMinSize uint64 `json:"archive_min_size"` // shorter files are not archived by age
 	Reversible     bool   `json:"reversible"`       // an archived file that is not old enough returns to Keep
-	TrashMin       uint32 `json:"trash_min"`        // Trash applies to files whose trash time is at least so many seconds
+	TrashMin       uint32 `json:"trash_min"`        // Trash applies to files with at least this trash time, in seconds
 }
 
 // ClassUpdate has the fields of a ClassSpec that are to change. An empty expression undefines a state.

@@ -9,8 +9,8 @@ import (
 )
 
 // Two marks say where a file stands with the archive: the flag archived of its inodeRec, and the bit recalled of its
-// traits. A recalled file was taken out of the archive by hand, which has set its ctime: that counts for its age, too, or
-// it would be archived again at once. Only files of named classes have the marks, and none has both.
+// traits. A recalled file was taken out of the archive by hand, which has set its ctime: that counts for its age, too,
+// or it would be archived again at once. Only files of named classes have the marks, and none has both.
 
 // ArchiveAction is what an Archive does. The numbers are on disk: append only.
 type ArchiveAction uint8

@@ -10,8 +10,8 @@ import (
 // A file is in one of the states keep, archive and trash, and its chunks with it. Only a chunk under a lease differs:
 // it is in the state write under the lease that has made it, and in keep under any later one.
 //
-// INVARIANT: when an entry changes the policy of a chunk, its Effects name the chunk, or one of its files, or say Rules;
-// unless it is a lease of that chunk that begins or ends.
+// INVARIANT: when an entry changes the policy of a chunk, its Effects name the chunk, or one of its files, or say
+// Rules; unless it is a lease of that chunk that begins or ends.
 
 // StateOf returns the state of a file: one that its class defines.
 func (c Classes) StateOf(ino inode.Ino) class.State { return c.StateUnder(ino, c.Of(ino)) }
@@ -49,8 +49,8 @@ func (c Classes) demandOf(file uint32) demand {
 	return demand{k.Policy(state), state, k.Number}
 }
 
-// beats reports whether a shared chunk follows d and not other: the policy that protects better wins, then the file that
-// is more in use, then the higher class. The order is total, so it does not matter which file has the chunk's record.
+// beats reports whether a shared chunk follows d and not other: the policy that protects better wins, then the file
+// that is more in use, then the higher class. The order is total, so it does not matter which file has the record.
 func (d demand) beats(other demand) bool {
 	return cmp.Or(class.Compare(d.policy, other.policy), cmp.Compare(other.state, d.state),
 		cmp.Compare(d.number, other.number)) > 0

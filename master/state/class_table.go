@@ -49,8 +49,8 @@ func (t *classTable) copies(number uint8) uint8 {
 	return 0
 }
 
-// inherited is the class of an inode that is made in a directory of a class. Only files and directories get a named one:
-// tools pass over other inodes, which would keep it in use.
+// inherited is the class of an inode that is made in a directory of a class. Only files and directories get a named
+// one: tools pass over other inodes, which would keep it in use.
 func (t *classTable) inherited(number uint8, kind inode.Kind) uint8 {
 	if kind == inode.File || kind == inode.Dir {
 		return number

@@ -147,7 +147,8 @@ func TestLeavingTheArchive(t *testing.T) {
 }
 
 func TestSharedChunkGetsTheBestClass(t *testing.T) {
-	c := classScene(t, ClassDef{Number: 10, Name: "x", Rules: [class.States]string{"", "2B", "2C", "D"}, ArchiveBy: ByMtime})
+	rules := [class.States]string{"", "2B", "2C", "D"}
+	c := classScene(t, ClassDef{Number: 10, Name: "x", Rules: rules, ArchiveBy: ByMtime})
 	f := c.at("/d/f")
 	c.sweep(1)
 	c.do(&Snapshot{Source: f, Parent: c.at("/d"), Name: "copy", Most: 10})

@@ -40,6 +40,13 @@ groups:
         annotations:
           summary: "{{ $value }} chunks of {{ $labels.job }} stay misplaced ({{ $labels.cause }})"
           description: "Their copies share a host or a rack, or lack the labels of their class. 'varve status' says why."
+      - alert: VarveClassUnmet
+        expr: max by (job) (varve_master_classes_unmet) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} storage classes of {{ $labels.job }} cannot be met"
+          description: "Their files do not have the copies that they ask for. 'varve class list' says what is lacking."
       - alert: VarveCopyDamaged
         expr: increase(varve_chunkd_disk_damaged_chunks[1h]) > 0
         labels: {severity: warning}

@@ -22,7 +22,7 @@ func all() []aimed {
 	}
 	return slices.Concat(list, indexMutations, failoverMutations, writebackMutations, dataMutations, repairMutations,
 		hostMutations, diskMutations, drainMutations,
-		balanceMutations)
+		balanceMutations, classMutations)
 }
 
 // failoverMutations break what keeps two masters from serving at once, and

@@ -15,6 +15,8 @@
 //	Disks         the inventory of disks, and those that are away
 //	Topology      racks, labels and names of hosts in the changelog, and the commands that set them
 //	Health        chunkservers and paths that are sick but not dead
+//	Capacity      whether a class can be met, and how much fits under it
+//	reclassifier  the chunks whose goal or rule has changed, on their way to placement
 //	Placer        the choice of chunkservers for a new chunk
 //	Replicator    copies that are made, verified and deleted in the background
 //	Recovery      lease recovery: ends the leases of dead writers
@@ -28,6 +30,7 @@
 //	Drains        chunkservers and disks that are emptied, and when they can be removed
 //	Decommission  chunkservers and disks that leave for good
 //	Salvage       files with chunks that have no valid copy
+//	ClassCensus   counts of chunks by class
 //
 // What a chunk should have is decided by package class, where it goes by Placer, and when it is copied by Replicator.
 //

@@ -115,10 +115,20 @@ func (t *term) attr(ino inode.Ino) inode.Attr {
 	return a
 }
 
-func (t *term) classOf(ino inode.Ino) class.Class { return class.Of(t.attr(ino).Goal) }
+// policy is what applies to the chunks of a file in a state; the zero Class if the file does not exist.
+func (t *term) policy(ino inode.Ino, in class.State) class.Class {
+	if c := state.ClassesOf(t.host.State()).Of(ino); c != nil {
+		return c.Policy(in)
+	}
+	return class.Class{}
+}
 
-// writeQuorum is the fewest copies with which a chunk of a file is written.
-func (t *term) writeQuorum(ino inode.Ino) int { return t.classOf(ino).Quorum(t.cfg.MinCopies) }
+// writeQuorum is the fewest copies with which an existing chunk of a file is written. It may have just left the state
+// write, or be in the archive.
+func (t *term) writeQuorum(ino inode.Ino) int {
+	now := t.policy(ino, state.ClassesOf(t.host.State()).StateOf(ino))
+	return now.Quorum(t.policy(ino, class.Write).Quorum(t.cfg.MinCopies))
+}
 
 // patient reports whether w may wait any longer.
 func (t *term) patient(w Waiter) bool { return !t.host.Now().After(w.Patience()) }

@@ -24,9 +24,13 @@ type Manager struct {
 	Census       *Census
 	Topology     *Topology
 	Limits       *Limits
+	Capacity     *Capacity
+	ClassCensus  *ClassCensus
 
 	term   *term
 	absent rollCall
+
+	reclassifier *reclassifier
 }
 
 // New makes the Manager of a master that does not lead.
@@ -41,7 +45,8 @@ func assemble(t *term, own ownAddress) *Manager {
 	disks := newDisks(t, orders, replicas)
 	topology := newTopology(t, servers, replicas.locator, disks)
 	health := newHealth(t, servers, replicas)
-	placer := &Placer{term: t, servers: servers, plan: replicas.plan, health: health}
+	capacity := &Capacity{servers: servers, replicas: replicas, known: map[capacityKey]capacityOf{}}
+	placer := &Placer{term: t, servers: servers, plan: replicas.plan, health: health, capacity: capacity}
 	replicator := newReplicator(t, servers, orders, replicas)
 	versions := newVersions(t, servers, orders, replicas, disks, placer)
 	recovery := newRecovery(t, servers, orders, replicas, disks, versions)
@@ -69,6 +74,9 @@ func assemble(t *term, own ownAddress) *Manager {
 		Limits:   &Limits{term: t, plan: replicas.plan},
 		term:     t,
 		absent:   rollCall{term: t, servers: servers},
+
+		Capacity: capacity, ClassCensus: &ClassCensus{term: t, replicas: replicas},
+		reclassifier: &reclassifier{term: t, replicas: replicas},
 	}
 }
 
@@ -104,6 +112,8 @@ func (m *Manager) StepDown() *Manager {
 func (m *Manager) Tick() {
 	m.Topology.tick()
 	m.absent.tick()
+	m.Capacity.tick()
+	m.ClassCensus.tick(m.Census)
 	m.Health.update()
 	m.Replicator.dispatch()
 	m.Recovery.Retry()
@@ -120,7 +130,5 @@ func (m *Manager) Applied(e *state.Effects) {
 		m.Replicas.plan.Freed(f.ID, f.Version)
 		m.Recovery.freed(f.ID)
 	}
-	for _, id := range e.Goal {
-		m.Replicas.plan.Changed(id)
-	}
+	m.reclassifier.applied(e)
 }

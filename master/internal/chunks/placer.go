@@ -19,6 +19,8 @@ type Placer struct {
 	servers *Servers
 	plan    *placement.Placement
 	health  *Health
+
+	capacity *Capacity
 }
 
 // Placed has the chunkservers chosen for each chunk that an entry of the changelog will create, in order.
@@ -57,13 +59,13 @@ func (p *Placer) Next(to *Placed, session uint64, ino inode.Ino, index uint32) e
 			return false
 		})
 	}
-	return p.draw(to, session, p.classOf(ino), r)
+	return p.draw(to, session, p.policy(ino, class.Write), r)
 }
 
 // replace places a leased chunk anew that has no copy yet.
 func (p *Placer) replace(c *state.ChunkInfo, exclude []chunk.Server) ([]chunk.Server, error) {
 	var placed Placed
-	if err := p.draw(&placed, c.Lease, class.Of(c.Goal), placement.Request{Exclude: exclude}); err != nil {
+	if err := p.draw(&placed, c.Lease, c.Policy(), placement.Request{Exclude: exclude}); err != nil {
 		return nil, err
 	}
 	return placed[0], nil
@@ -72,10 +74,14 @@ func (p *Placer) replace(c *state.ChunkInfo, exclude []chunk.Server) ([]chunk.Se
 // draw chooses chunkservers: those that the session's mount does not reach well only where there are no others.
 func (p *Placer) draw(to *Placed, session uint64, c class.Class, r placement.Request) error {
 	shunned, exclude := p.health.shunned(session), r.Exclude
-	r.Copies, r.Exclude = c.Copies(), slices.Concat(exclude, shunned)
+	r.Copies, r.Rule, r.Exclude = c.Copies(), c.Rule(), slices.Concat(exclude, shunned)
 	set := p.plan.Draw(p.nanos(), r)
 	if missing := c.Shortfall(len(set)); missing > 0 && len(shunned) > 0 {
-		set = append(set, p.plan.Draw(p.nanos(), placement.Request{Copies: missing, Exclude: exclude, With: set})...)
+		rest := placement.Request{Copies: missing, Rule: c.Rule(), With: set, Exclude: exclude}
+		set = append(set, p.plan.Draw(p.nanos(), rest)...)
+	}
+	if c.Shortfall(len(set)) > 0 && c.Rule().Mode() == class.Strict && p.exhausted(c) {
+		return status.NoSpace
 	}
 	if least := max(1, c.Quorum(p.cfg.MinCopies)); len(set) < least {
 		if p.servers.full(least) {
@@ -87,6 +93,15 @@ func (p *Placer) draw(to *Placed, session uint64, c class.Class, r placement.Req
 	return nil
 }
 
+// exhausted reports whether a policy has no room for a chunk, other than while a chunkserver is away or sick.
+func (p *Placer) exhausted(c class.Class) bool {
+	room, unmet := p.capacity.Of(c)
+	if unmet != nil {
+		return !p.servers.Missing()
+	}
+	return room < chunk.Size
+}
+
 // refill adds chunkservers to the set of a fresh chunk until its class is met. None of them has had a copy of it, so
 // that a writer which fails everywhere comes to an end.
 func (p *Placer) refill(c *state.ChunkInfo, set []chunk.Server) []chunk.Server {
@@ -94,6 +109,6 @@ func (p *Placer) refill(c *state.ChunkInfo, set []chunk.Server) []chunk.Server {
 	for _, k := range p.plan.Copies(c.ID) {
 		exclude = append(exclude, k.Server)
 	}
-	r := placement.Request{Copies: class.Of(c.Goal).Shortfall(len(set)), Exclude: exclude, With: set}
+	r := placement.Request{Rule: c.Rule, Copies: c.Policy().Shortfall(len(set)), Exclude: exclude, With: set}
 	return append(set, p.plan.Draw(p.nanos(), r)...)
 }

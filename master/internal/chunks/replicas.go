@@ -52,7 +52,7 @@ type stateView struct{ st *state.State }
 
 func (v stateView) Chunk(id chunk.ID) (placement.Want, bool) {
 	c, ok := v.st.Chunk(id)
-	return placement.Want{Version: c.Version, Min: c.Min, Goal: c.Goal, Leased: c.Lease != 0}, ok
+	return placement.Want{Version: c.Version, Min: c.Min, Goal: c.Goal, Rule: c.Rule, Leased: c.Lease != 0}, ok
 }
 
 func (v stateView) Allocated(id chunk.ID) bool { return v.st.Allocated(id) }

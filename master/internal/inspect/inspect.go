@@ -54,6 +54,10 @@ func (t Tree) FileInfo(who *rights.Caller, args wire.InoArgs) (*wire.FileInfo, e
 	info := &wire.FileInfo{
 		Ino: args.Ino, Path: t.shownPath(who, a.Ino), Size: a.Size, Goal: a.Goal, Chunks: []wire.ChunkInfo{},
 	}
+	if classes := state.ClassesOf(t.State); classes.Of(a.Ino).Named() {
+		c, in := classes.Of(a.Ino), classes.StateOf(a.Ino)
+		info.Class, info.State, info.Goal = c.Name, in.String(), c.Policy(in).Goal()
+	}
 	t.State.FileChunks(a.Ino, args.From, ^args.From, func(k state.ChunkSlot) bool {
 		if len(info.Chunks) == maxListed {
 			info.Next = k.Index

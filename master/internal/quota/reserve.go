@@ -10,6 +10,7 @@ import (
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -194,7 +195,11 @@ func (m *Manager) ReserveGoal(c pipeline.Pending, op state.Op) error {
 	if !ok || set.Valid&inode.SetGoal == 0 || !m.st.HasQuotas() {
 		return nil
 	}
-	to := class.Of(set.Goal)
+	named := state.ClassesOf(m.st).Get(set.Goal)
+	if named == nil {
+		return status.Errorf(status.NotFound, "the class has been removed or renamed")
+	}
+	to := named.Policy(class.Keep)
 	for _, ino := range set.Inos {
 		a := m.attr(ino)
 		from := class.Of(a.Goal)

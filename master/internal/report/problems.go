@@ -138,6 +138,7 @@ func (f *findings) chunks() {
 	f.oneHost()
 	f.misplaced()
 	f.fewServers()
+	f.unmetClasses()
 	if n := s.Chunks.Damaged; n > 0 {
 		f.add(wire.Problem{
 			Kind: "damaged", Level: wire.LevelWarning,

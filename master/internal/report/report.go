@@ -63,6 +63,7 @@ type Leader struct {
 	Chunks   wire.ChunkStatus
 	Root     state.Counters
 	RootGoal uint8
+	Classes  []Class // none while there are no named classes
 
 	MinCopies  int    // the setting master.min-copies
 	Counting   bool   // the chunks of the tree are still being counted

@@ -61,8 +61,11 @@ func (l *Leader) whyNoCopies() string {
 	return ""
 }
 
-// classes lists the goals that are in use.
+// classes lists the named classes, and the goals that are in use.
 func (l *Leader) classes() (list []wire.ClassStatus) {
+	if len(l.Classes) > 0 {
+		return l.countedClasses()
+	}
 	up := l.serversUp()
 	for goal := 1; goal < len(l.Root.GoalFiles) && goal < len(l.Chunks.Matrix); goal++ {
 		of := class.Of(uint8(goal))

@@ -45,6 +45,14 @@ tests:
         exp_samples: [{labels: 'ALERTS{alertname="VarveCopiesMisplaced", alertstate="firing", severity="warning", job="varve", cause="apart"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'varve_master_classes_unmet{job="varve",instance="m1"}', values: '0x5 1x60'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveClassUnmet", alertstate="firing"}', eval_time: 30m}
+      - expr: 'ALERTS{alertname="VarveClassUnmet", alertstate="firing"}'
+        eval_time: 40m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveClassUnmet", alertstate="firing", severity="warning", job="varve"}', value: 1}]
+  - interval: 1m
+    input_series:
       - {series: 'varve_chunkd_disk_damaged_chunks{job="varve",instance="s1",dir="/d"}', values: '1x5 2x30'}
     promql_expr_test:
       - {expr: 'ALERTS{alertname="VarveCopyDamaged", alertstate="firing"}', eval_time: 4m}

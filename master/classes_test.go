@@ -1,0 +1,158 @@
+package master
+
+import (
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+func (mt *mount) createClass(name string, u wire.ClassUpdate) {
+	mt.t.Helper()
+	mt.ask(wire.AskEditClass, wire.EditClassArgs{Action: wire.ClassCreate, Name: name, Update: u}, &wire.ClassInfo{})
+}
+
+// aboutTree asks about all of a tree.
+func (mt *mount) aboutTree(what string, ino inode.Ino, args wire.ClassTreeArgs) (reply wire.GoalReply) {
+	mt.t.Helper()
+	args.Ino, args.Recursive = uint64(ino), true
+	mt.ask(what, args, &reply)
+	return reply
+}
+
+func (mt *mount) refuses(what string, args wire.ClassTreeArgs, want status.Code) {
+	mt.t.Helper()
+	text, err := json.Marshal(args)
+	if err != nil {
+		mt.t.Fatal(err)
+	}
+	mt.fails(&wire.Admin{What: what, Args: text}, want)
+}
+
+// storeFile makes a file of user 7 with 1000 bytes, and gives up all capabilities on it.
+func (mt *mount) storeFile(dir inode.Ino, name string, servers ...*fakeChunkd) inode.Ino {
+	mt.t.Helper()
+	var made wire.EntryReply
+	mt.must(&wire.Make{Parent: dir, Name: name, What: inode.File, Mode: 0o644, Uid: 7, Open: true, Lease: true}, &made)
+	loc := made.Chunks[0]
+	for _, s := range servers {
+		if slices.ContainsFunc(loc.Replicas, func(r wire.Replica) bool { return r.Server == s.id }) {
+			s.wrote(loc, "data")
+		}
+	}
+	end := wire.LeaseEnd{Chunk: loc.Chunk, Version: loc.Version, Written: true}
+	commit := wire.CommitFile{Ino: made.Attr.Ino, Size: 1000, Mtime: made.Attr.Mtime + 1, Ended: []wire.LeaseEnd{end}}
+	mt.must(&wire.Commit{Files: []wire.CommitFile{commit}}, &wire.CommitReply{})
+	return made.Attr.Ino
+}
+
+func TestSetClass(t *testing.T) {
+	m := startMaster(t, testConfig(t, t.TempDir()))
+	servers := []*fakeChunkd{newChunkd(t, m, 1), newChunkd(t, m, 2), newChunkd(t, m, 3)}
+	mt, three, one := newMount(t, m).keepAlive(), "3", "1"
+	mt.createClass("safe", wire.ClassUpdate{Keep: &three, Archive: &one})
+	d := mt.mkdir(inode.Root, "d").Ino
+	f := mt.storeFile(d, "f", servers...)
+	copies := func(want int) {
+		t.Helper()
+		eventually(t, "the chunk has the copies of its class", func() bool {
+			var info wire.FileInfo
+			mt.ask(wire.AskFileInfo, wire.InoArgs{Ino: uint64(f)}, &info)
+			return int(info.Goal) == want && len(info.Chunks[0].Copies) == want
+		})
+	}
+
+	r := mt.aboutTree(wire.AskPlanClass, d, wire.ClassTreeArgs{Class: "safe"})
+	if p := r.Plan; r.Changed != 2 || p.Size != 1000 || p.Copy != 1000 || p.Class.Unmet() != nil || p.Class.InUse() {
+		t.Fatalf("%+v, plan %+v", r, p)
+	}
+	mt.limit(d, map[string]int64{"realsize": 2999})
+	mt.refuses(wire.AskSetClass, wire.ClassTreeArgs{GoalArgs: wire.GoalArgs{Ino: uint64(f)}, Class: "safe"}, status.Quota)
+	mt.limit(d, map[string]int64{"realsize": -1})
+	if r := mt.aboutTree(wire.AskSetClass, d, wire.ClassTreeArgs{Class: "safe", Only: "1"}); r.Changed != 0 {
+		t.Fatalf("an exchange of another class: %+v", r)
+	}
+	mt.aboutTree(wire.AskSetClass, d, wire.ClassTreeArgs{Class: "safe", Only: "2"})
+	copies(3)
+	if goal := mt.mkfile(d, "new").Goal; goal != 3 {
+		t.Errorf("a new file has goal %d", goal)
+	}
+	if r := mt.aboutTree(wire.AskGetClass, inode.Root, wire.ClassTreeArgs{}); r.Files["safe"] != 2 ||
+		!maps.Equal(r.Dirs, map[string]uint64{"2": 1, "safe": 1}) {
+		t.Errorf("%+v", r)
+	}
+
+	r = mt.aboutTree(wire.AskSetArchive, d, wire.ClassTreeArgs{Archive: true})
+	check := mt.aboutTree(wire.AskCheckArchive, d, wire.ClassTreeArgs{})
+	if r.Changed != 2 || r.Chunks[wire.ChunksChanged] != 1 || check.Files[wire.StateArchive] != 2 {
+		t.Errorf("archived %+v, checked %+v", r, check)
+	}
+	copies(1)
+	if r := mt.aboutTree(wire.AskSetGoal, d, wire.ClassTreeArgs{GoalArgs: wire.GoalArgs{Goal: 3}}); r.Changed != 3 {
+		t.Errorf("a goal of as many copies does not replace the class: %+v", r)
+	}
+	copies(3)
+}
+
+func TestClassForAdminsOnly(t *testing.T) {
+	m := startMaster(t, testConfig(t, t.TempDir()))
+	server, mt, two, yes := newChunkd(t, m, 1), newMount(t, m).keepAlive(), "2", true
+	mt.createClass("guarded", wire.ClassUpdate{Keep: &two, AdminOnly: &yes})
+	mt.createClass("open", wire.ClassUpdate{Keep: &two})
+	f := mt.storeFile(inode.Root, "f", server)
+	by := func(uid uint32, name string) wire.ClassTreeArgs {
+		return wire.ClassTreeArgs{Class: name, GoalArgs: wire.GoalArgs{Ino: uint64(f), Goal: 1, User: &wire.Asker{Uid: uid}}}
+	}
+	mt.refuses(wire.AskSetClass, by(8, "open"), status.Perm)
+	mt.refuses(wire.AskSetClass, by(7, "guarded"), status.Perm)
+	mt.refuses(wire.AskSetClass, by(7, "none"), status.NotFound)
+	mt.ask(wire.AskSetClass, by(7, "open"), &wire.GoalReply{})
+	mt.ask(wire.AskSetClass, by(0, "guarded"), &wire.GoalReply{})
+	mt.refuses(wire.AskSetClass, by(7, "open"), status.Perm)
+	mt.refuses(wire.AskSetGoal, by(7, ""), status.Perm)
+}
+
+// A file that is made right behind its directory, before that is applied, gets its first chunk by the class, too.
+func TestFirstChunkInADirectoryOnItsWay(t *testing.T) {
+	m := startMaster(t, testConfig(t, t.TempDir()))
+	newChunkd(t, m, 1)
+	newChunkd(t, m, 2)
+	mt, one, two := newMount(t, m).keepAlive(), "1", "2"
+	mt.createClass("c", wire.ClassUpdate{Write: &one, Keep: &two})
+	mt.aboutTree(wire.AskSetClass, inode.Root, wire.ClassTreeArgs{Class: "c"})
+	var numbers wire.ReserveReply
+	mt.must(&wire.Reserve{Count: 1}, &numbers)
+	dir := &wire.Make{Parent: inode.Root, Name: "d", What: inode.Dir, Ino: numbers.Inos[0]}
+	onLoop(m, func(l *loop) {
+		c := &change{}
+		l.classes.Making(c, dir)
+		if got := l.classes.Making(&change{}, &wire.Make{Parent: dir.Ino, Goal: 2}); got.Copies() != 1 {
+			t.Errorf("the first chunk gets %d copies", got.Copies())
+		}
+		c.release()
+		if got := l.classes.Making(&change{}, &wire.Make{Parent: dir.Ino, Goal: 2}); got.Rule() != nil {
+			t.Error("the directory is remembered after its change has ended")
+		}
+	})
+}
+
+func TestSpaceOfADirectory(t *testing.T) {
+	m := startMaster(t, testConfig(t, t.TempDir()))
+	for _, s := range []*fakeChunkd{newFake(t, 1), newFake(t, 2), newFake(t, 3)} {
+		s.full = s.id < 3
+		s.register(m)
+	}
+	mt := newMount(t, m).keepAlive()
+	d := mt.mkdir(inode.Root, "d").Ino
+	mt.aboutTree(wire.AskSetClass, d, wire.ClassTreeArgs{Class: "1"})
+	eventually(t, "one copy has room, and two have none", func() bool {
+		var single, double wire.StatDirReply
+		mt.must(&wire.StatDir{Ino: d}, &single)
+		mt.must(&wire.StatDir{Ino: inode.Root}, &double)
+		return single.Avail > 99<<30 && single.Total-single.Free == 500<<30 && double.Avail == 0 && double.Total == 250<<30
+	})
+}

@@ -1,0 +1,172 @@
+package master
+
+import (
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/master/internal/classes"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
+)
+
+// classHost is the loop as a classes.Host.
+type classHost struct{ quotaHost }
+
+func (h classHost) Capacity(policy class.Class) (uint64, error) {
+	return h.l.chunks.Capacity.Of(policy)
+}
+
+func (h classHost) Copies(id chunk.ID, policy class.Class) (valid, staying int) {
+	return h.l.chunks.Capacity.Copies(id, policy)
+}
+
+// spaceUnder is the space of the file system as df shows it for a directory or file: free is what can be stored under
+// its class. Under a class with labels, used is what the files of that class have.
+func spaceUnder(l *loop, ino inode.Ino) *wire.StatFSReply {
+	table := state.ClassesOf(l.st)
+	c := table.Of(ino)
+	if c == nil {
+		c = table.Of(inode.Root)
+	}
+	keep := c.Policy(class.Keep)
+	space := l.space(keep.Goal())
+	used := space.Total - min(space.Total, space.Free)
+	if keep.Rule().Labelled() {
+		used = table.Below(inode.Root)[c.Number].Size
+	}
+	space.Free = min(space.Free, l.chunks.Capacity.Free(keep))
+	if write := c.Policy(class.Write); write.Rule().Mode() == class.Strict && l.chunks.Capacity.Free(write) == 0 {
+		space.Free = 0
+	}
+	space.Total = used + space.Free
+	return space
+}
+
+// askClasses answers wire.AskClasses.
+func askClasses(l *loop, _ struct{}) (*wire.ClassList, error) { return l.classes.List(), nil }
+
+// askEditClass answers wire.AskEditClass.
+func askEditClass(l *loop, q *request, args *wire.EditClassArgs) {
+	l.classes.Edit(l.caller(q, args.User), args, recordingAnswerer(l, q, func(c *wire.ClassInfo) wire.Event {
+		return classes.Event(args, c)
+	}))
+}
+
+// askGetClass answers wire.AskGetClass.
+func askGetClass(l *loop, q *request, args *wire.ClassTreeArgs) {
+	w, table := newWalk(l, q, &args.GoalArgs), state.ClassesOf(l.st)
+	w.countNames(func(a *inode.Attr) string { return table.Of(a.Ino).Name })
+	w.begin(&args.GoalArgs)
+}
+
+// askSetClass answers wire.AskSetClass.
+func askSetClass(l *loop, q *request, args *wire.ClassTreeArgs) {
+	if w, _ := classWalk(l, q, args); w != nil {
+		w.begin(&args.GoalArgs)
+	}
+}
+
+// askPlanClass answers wire.AskPlanClass.
+func askPlanClass(l *loop, q *request, args *wire.ClassTreeArgs) {
+	w, to := classWalk(l, q, args)
+	if w == nil {
+		return
+	}
+	w.reply.Plan = &wire.ClassPlan{Class: l.classes.Info(to)}
+	changes, met := w.meet, map[inode.Ino]bool{} // that have several names
+	w.meet = func(a *inode.Attr) bool {
+		if met[a.Ino] {
+			w.reply.Unchanged++
+		} else if changes(a) {
+			if a.Kind == inode.File && a.Nlink > 1 {
+				met[a.Ino] = true
+			}
+			w.reply.Changed++
+			l.classes.Estimate(w.reply.Plan, a, to)
+		}
+		return false
+	}
+	w.begin(&args.GoalArgs)
+}
+
+// classWalk makes the walk that sets a class. It returns nil if q has been refused, or waits. Classes are found by
+// their names in each step: a number may stand for another one by then.
+func classWalk(l *loop, q *request, args *wire.ClassTreeArgs) (*treeWalk, *state.StorageClass) {
+	to, err := l.classes.Find(args.Class)
+	if err == nil && args.Only != "" {
+		_, err = l.classes.Find(args.Only)
+	}
+	if err != nil {
+		l.refuse(q, err)
+		return nil, nil
+	}
+	table := state.ClassesOf(l.st)
+	return l.setWalk(q, &args.GoalArgs, treeChange{
+		differs: func(a *inode.Attr) bool {
+			has := table.Of(a.Ino).Name
+			return has != to.Name && (args.Only == "" || has == args.Only) && (a.Kind == inode.File || a.Kind == inode.Dir)
+		},
+		forAdmin: func(a *inode.Attr) bool { return to.AdminOnly || table.Of(a.Ino).AdminOnly },
+		op: func(found []inode.Ino) state.Op {
+			set := &state.SetMany{Inos: found, Valid: inode.SetGoal} // without a class the state refuses it
+			if c := table.Find(to.Name); c != nil {
+				set.Goal = c.Number
+			}
+			return set
+		},
+	}), to
+}
+
+// askSetArchive answers wire.AskSetArchive.
+func askSetArchive(l *loop, q *request, args *wire.ClassTreeArgs) {
+	table, action := state.ClassesOf(l.st), state.ArchiveClear
+	if args.Archive {
+		action = state.ArchiveSet
+	}
+	var w *treeWalk
+	w = l.setWalk(q, &args.GoalArgs, treeChange{
+		differs: func(a *inode.Attr) bool {
+			changes := table.ArchiveChanges(a.Ino, action, 0)
+			if !changes {
+				w.countChunks(wire.ChunksUnchanged, a.Ino)
+			}
+			return changes
+		},
+		op: func(found []inode.Ino) state.Op {
+			w.countChunks(wire.ChunksChanged, found...)
+			return &state.Archive{Inos: found, Action: action}
+		},
+	})
+	if w == nil {
+		return
+	}
+	changes := w.meet
+	w.anyway, w.meet = true, func(a *inode.Attr) bool { return a.Kind == inode.File && changes(a) }
+	w.begin(&args.GoalArgs)
+}
+
+// askCheckArchive answers wire.AskCheckArchive.
+func askCheckArchive(l *loop, q *request, args *wire.ClassTreeArgs) {
+	w, table := newWalk(l, q, &args.GoalArgs), state.ClassesOf(l.st)
+	w.reply.Files = map[string]uint64{}
+	w.meet = func(a *inode.Attr) bool {
+		if a.Kind == inode.File {
+			in := table.StateOf(a.Ino).String()
+			w.reply.Files[in]++
+			w.countChunks(in, a.Ino)
+		}
+		return false
+	}
+	w.begin(&args.GoalArgs)
+}
+
+// countChunks adds the chunks of files to a count of the reply.
+func (w *treeWalk) countChunks(key string, files ...inode.Ino) {
+	if w.reply.Chunks == nil {
+		w.reply.Chunks = map[string]uint64{}
+	}
+	for _, ino := range files {
+		own, _ := w.l.st.Own(ino)
+		w.reply.Chunks[key] += own.Chunks
+	}
+}
