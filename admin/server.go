@@ -51,7 +51,7 @@ func findServers(st *wire.Status, name string, resolve func(string) ([]string, e
 			}
 		}
 	}
-	return nil, fmt.Errorf("chunkserver %q: %w; 'varve server list' shows those that it has", name, status.NotKnown)
+	return nil, fmt.Errorf("chunkserver %q: %w", name, status.NotKnown)
 }
 
 // splitHost divides HOST or HOST:PORT, and writes the host as the master does.

@@ -43,7 +43,7 @@ var hostMutations = []aimed{
 	{mutation{"place-rack-split", "the chunkservers of one host are in different racks", "master/internal/chunks/hosts.go",
 		"l.racks[at.host] = l.racks[at.host].or(", "l.racks[at.host] = choice{}.or("}, located},
 	{mutation{"place-rack-unknown", "placement is not told the racks", "master/internal/chunks/hosts.go",
-		"SetRack(id, at.rack.name)", `SetRack(id, "")`}, [][]string{quick("./master/internal/chunks", "KnowsSites")}},
+		"SetRack(s.id, at.rack.name)", `SetRack(s.id, "")`}, [][]string{quick("./master/internal/chunks", "KnowsSites")}},
 	{mutation{"place-rack-file", "a new leader replaces the map of racks by its own file",
 		"master/internal/chunks/topology_file.go", `text != "" && !hasMap &&`, `text != "" && (hasMap || true) &&`},
 		[][]string{quick("./master/internal/chunks", "MapFile")}},

@@ -39,7 +39,7 @@ type locator struct {
 // claim is what a chunkserver says of where it is.
 type claim struct {
 	at      string     // its address, by addressOf
-	from    netip.Addr // of its connection, or the zero Addr
+	from    netip.Addr // of its connection, if at is a name
 	named   string     // chunkd.host, by hostName
 	machine string     // what its machine calls itself, likewise
 	rack    string     // chunkd.rack
@@ -112,7 +112,7 @@ func addressOf(addr string) string {
 // note takes in what a chunkserver's registration says of where it is.
 func (l *locator) note(s *server) {
 	local, remote := s.conn.Ends()
-	s.claim = claim{at: addressOf(s.addr), from: remote, named: hostName(s.reg.Host), labels: s.reg.Labels}
+	s.claim = claim{at: addressOf(s.addr), named: hostName(s.reg.Host), labels: s.reg.Labels}
 	s.claim.rack, _ = topology.ParseRack(s.reg.Rack) // the chunkserver has checked it
 	if name := hostName(s.reg.Name); !strings.HasPrefix(name+".", "localhost.") {
 		s.claim.machine = name
@@ -120,6 +120,28 @@ func (l *locator) note(s *server) {
 	if addressOf(s.reg.Addr) == loopback && (remote.IsLoopback() || remote == local) {
 		s.claim.at = loopback // whichever address the master gives out for it, now or later
 	}
+	if !isIP(s.claim.at) {
+		s.claim.from = remote
+	}
+}
+
+// admit is update after a registration. It looks at no other chunkserver if this one says what was known of it: after
+// a start of the master all register at once.
+func (l *locator) admit(s *server) {
+	if at := l.sites[s.id]; at != nil && at.claim == s.claim && l.servers.ownHost() == l.own {
+		l.place(s, at)
+	} else {
+		l.update()
+	}
+}
+
+// place gives a chunkserver its site, and tells placement.
+func (l *locator) place(s *server, at *site) {
+	s.site = at
+	plan := l.replicas.plan
+	plan.SetHost(s.id, at.host)
+	plan.Layout().SetRack(s.id, at.rack.name)
+	plan.Layout().SetLabels(s.id, at.labels)
 }
 
 // tick follows a change of the address by which others reach the master's host.
@@ -156,10 +178,7 @@ func (l *locator) update() {
 		at := l.sites[id]
 		at.rack = l.racks[at.host]
 		if s := l.servers.byID[id]; s != nil {
-			s.site = at
-			l.replicas.plan.SetHost(id, at.host)
-			l.replicas.plan.Layout().SetRack(id, at.rack.name)
-			l.replicas.plan.Layout().SetLabels(id, at.labels)
+			l.place(s, at)
 		}
 	}
 	clear(l.mounts.byConn)

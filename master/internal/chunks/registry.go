@@ -171,7 +171,7 @@ func (r *Registry) admit(q *registration) {
 	r.topology.note(s)
 	r.health.connected(s)
 	if r.leads {
-		r.replicas.locator.update()
+		r.replicas.locator.admit(s)
 		r.recordBack(s)
 		r.disks.observe(s)
 	}

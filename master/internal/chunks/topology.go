@@ -157,7 +157,7 @@ func (t *Topology) SetRack(args *wire.PlaceArgs, by string, done func(*wire.Plac
 		if err == nil {
 			now := t.locator.racks[host]
 			reply.Value, reply.From = now.name, now.from.String()
-			t.announce(s.Addr, "rack: "+cmp.Or(now.name, "none"), by)
+			t.announce(t.addrOf(s), "rack of its host: "+cmp.Or(now.name, "none"), by)
 		}
 		done(reply, err)
 	})
@@ -182,11 +182,11 @@ func (t *Topology) SetLabels(args *wire.PlaceArgs, by string, done func(*wire.Pl
 	case args.Reset:
 		r.Text = ""
 	}
-	subject := s.Addr
+	subject := t.addrOf(s)
 	if err == nil && args.Disk != "" {
 		var d inventory.Disk
 		d, err = t.labelledDisk(s, args.Disk, labels)
-		r.Disk, subject = d.ID, s.Addr+":"+d.Path
+		r.Disk, subject = d.ID, subject+":"+d.Path
 	}
 	if err != nil {
 		done(nil, err)
@@ -227,6 +227,14 @@ func (t *Topology) Load(args *wire.TopologyMap, by string, done func(*wire.Place
 		}
 		done(reply, err)
 	})
+}
+
+// addrOf is the address that the status has for a chunkserver. The changelog may have a loopback address.
+func (t *Topology) addrOf(s state.ServerInfo) string {
+	if registered := t.servers.byID[s.ID]; registered != nil {
+		return registered.addr
+	}
+	return s.Addr
 }
 
 // announce writes a change into the log, and records it as an event.

@@ -284,4 +284,10 @@ func TestPlacementKnowsSites(t *testing.T) {
 	}
 	c.lead()
 	want(true)
+	c.stepDown()
+	c.lead()
+	for _, s := range c.servers { // as after a restart of the only master
+		s.join()
+	}
+	want(true)
 }

@@ -87,7 +87,8 @@ func topologyLoadCommand() *cobra.Command {
 				len(r.Hosts))
 			w := output.Table(out)
 			for _, h := range r.Hosts {
-				fmt.Fprintf(w, "  %s\t%s\t-> %s\n", output.Printable(h.Host), orNone(h.Old), orNone(h.New))
+				fmt.Fprintf(w, "  %s\t%s\t-> %s\n", output.Printable(h.Host), orNone(cmp.Or(h.Old, "no rack")),
+					orNone(cmp.Or(h.New, "no rack")))
 			}
 			return w.Flush()
 		},
