@@ -20,6 +20,11 @@ func ReadText(name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	return DecodeText(name, b)
+}
+
+// DecodeText is ReadText for bytes that have been read, such as standard input. Errors begin with name.
+func DecodeText(name string, b []byte) (string, error) {
 	text, err := decodeText(b)
 	if err != nil {
 		return "", fmt.Errorf("%s%w", name, err)

@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/cmd/varve/internal/attrs"
 	"github.com/varvefs/varve/cmd/varve/internal/bench"
+	"github.com/varvefs/varve/cmd/varve/internal/classes"
 	"github.com/varvefs/varve/cmd/varve/internal/fileinfo"
 	"github.com/varvefs/varve/cmd/varve/internal/history"
 	"github.com/varvefs/varve/cmd/varve/internal/moosefs"
@@ -112,6 +113,7 @@ func root() *cobra.Command {
 		operator.LimitsCommand(),
 		attrs.GoalCommand(), trash.Command(), attrs.TrashTimeCommand(), attrs.FlagsCommand(), quota.Command(),
 		fileinfo.Command(), fileinfo.DirCommand(), fileinfo.CheckCommand(), fileinfo.PathsCommand(),
+		classes.Command(),
 		fileinfo.RepairCommand(), snapshot.Command(), snapshot.RemoveCommand())
 	group(c, "look", offline.InspectCommand(), salvage.Command(), bench.Command(), sampleCommand())
 	c.AddCommand(manCommand())

@@ -12,6 +12,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/cmd/varve/internal/target"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -49,18 +50,51 @@ func (v *Value) getCommand(short string) *cobra.Command {
 			return v.printCounts(path, r, asJSON)
 		}
 		value, err := OneValue(r)
+		if err != nil {
+			return err
+		}
+		name, err := v.className(ctx, t, value)
 		switch {
 		case err != nil:
 			return err
+		case asJSON && name != "":
+			return output.JSONLine(path, struct {
+				Goal  uint32 `json:"goal"`
+				Class string `json:"class"`
+			}{value, name})
 		case asJSON:
 			return output.JSONLine(path, map[string]uint32{v.field(): value})
+		case name != "":
+			fmt.Printf("%s: %s (class %s)\n", path, v.Text(value), output.Printable(name))
+		default:
+			fmt.Printf("%s: %s\n", path, v.Text(value))
 		}
-		fmt.Printf("%s: %s\n", path, v.Text(value))
 		return nil
 	})
 	c.Flags().BoolVarP(&recursive, "recursive", "r", false, "count everything below directories")
 	target.AddJSONFlag(c, &asJSON)
 	return c
+}
+
+// className returns the name of the storage class from which an inode has its value; "" if the value says it all.
+func (v *Value) className(ctx context.Context, t *admin.Target, value uint32) (string, error) {
+	if !v.ofClass {
+		return "", nil
+	}
+	r, err := t.GetClass(ctx, false, nil)
+	if errors.Is(err, status.Unsupported) {
+		return "", nil
+	} else if err != nil {
+		return "", err
+	}
+	for _, counts := range []map[string]uint64{r.Files, r.Dirs} {
+		for name := range counts {
+			if name != Number(value) {
+				return name, nil
+			}
+		}
+	}
+	return "", nil
 }
 
 // field is the name of the value in JSON.
@@ -99,7 +133,14 @@ func (v *Value) copyCommand(short string) *cobra.Command {
 				return err
 			}
 			value, err := OneValue(r)
+			if err != nil {
+				return err
+			}
 			args = v.Args(value)
+			name, err := v.className(p.Context(), t, value)
+			if name != "" {
+				return fmt.Errorf("it has the class %q, which is more than a goal: use 'varve class set'", name)
+			}
 			return err
 		})
 		if err != nil {
@@ -129,13 +170,14 @@ func (v *Value) changeCommand(use, short string, first func(*target.Finder, stri
 			if err != nil && r.Changed == 0 {
 				return err
 			}
-			return errors.Join(err, v.printChange(path, r, asJSON))
+			return errors.Join(err, PrintChange(path, v.Noun, r, asJSON))
 		})
 	}
 	return c
 }
 
-func (v *Value) printChange(path string, r *wire.GoalReply, asJSON bool) error {
+// PrintChange prints of how many inodes the noun was changed.
+func PrintChange(path, noun string, r *wire.GoalReply, asJSON bool) error {
 	if asJSON {
 		return output.JSONLine(path, struct {
 			Changed   uint64 `json:"changed"`
@@ -143,9 +185,9 @@ func (v *Value) printChange(path string, r *wire.GoalReply, asJSON bool) error {
 			Denied    uint64 `json:"denied"`
 		}{r.Changed, r.Unchanged, r.Denied})
 	}
-	width := len("inodes with " + v.Noun + " not changed: ")
-	fmt.Printf("%s:\n %-*s%12d\n", path, width, "inodes with "+v.Noun+" changed:", r.Changed)
-	fmt.Printf(" %-*s%12d\n", width, "inodes with "+v.Noun+" not changed:", r.Unchanged)
+	width := len("inodes with " + noun + " not changed: ")
+	fmt.Printf("%s:\n %-*s%12d\n", path, width, "inodes with "+noun+" changed:", r.Changed)
+	fmt.Printf(" %-*s%12d\n", width, "inodes with "+noun+" not changed:", r.Unchanged)
 	if r.Denied > 0 {
 		fmt.Printf(" %-*s%12d\n", width, "inodes with permission denied:", r.Denied)
 	}
@@ -154,12 +196,22 @@ func (v *Value) printChange(path string, r *wire.GoalReply, asJSON bool) error {
 
 // SetTree sets something of a file or a tree and shows how far it is.
 func SetTree(ctx context.Context, t *admin.Target, what string, args wire.TreeArgs) (*wire.GoalReply, error) {
+	return ChangeTree(ctx, t, what, args.Recursive, func(progress func(uint64)) (*wire.GoalReply, error) {
+		return t.Set(ctx, args, progress)
+	})
+}
+
+// ChangeTree shows how far a change of a file or a tree is.
+func ChangeTree(
+	ctx context.Context, t *admin.Target, what string, recursive bool,
+	change func(progress func(seen uint64)) (*wire.GoalReply, error),
+) (*wire.GoalReply, error) {
 	var seen, whole atomic.Uint64
 	defer output.Progress(what, func() (uint64, uint64) { return seen.Load(), whole.Load() })()
-	if args.Recursive {
+	if recursive {
 		if d, err := t.DirInfo(ctx); err == nil { // else the next question has the error, too
 			whole.Store(d.Inodes + 1)
 		}
 	}
-	return t.Set(ctx, args, seen.Store)
+	return change(seen.Store)
 }

@@ -27,6 +27,8 @@ type Value struct {
 	Parse func(text string) (wire.TreeArgs, error)
 	Args  func(value uint32) wire.TreeArgs
 	Get   func(ctx context.Context, t *admin.Target, recursive bool, progress func(seen uint64)) (*wire.GoalReply, error)
+
+	ofClass bool // a storage class decides the value
 }
 
 // Goal is the number of copies.
@@ -38,6 +40,7 @@ var Goal = Value{
 	Get: func(ctx context.Context, t *admin.Target, recursive bool, _ func(uint64)) (*wire.GoalReply, error) {
 		return t.GetGoal(ctx, recursive)
 	},
+	ofClass: true,
 }
 
 // TrashTime is how long removed files are kept, in seconds.
@@ -54,10 +57,17 @@ var TrashTime = Value{
 // CountListable is t.Count, and warns if the counts lack what is in directories that the user may not list.
 func CountListable(ctx context.Context, t *admin.Target, of string, recursive bool, progress func(uint64)) (*wire.GoalReply, error) {
 	r, err := t.Count(ctx, of, recursive, progress)
-	if err == nil && r.Denied > 0 {
-		fmt.Fprintf(os.Stderr, "not counted: what is in %d directories that you may not list\n", r.Denied)
+	if err == nil {
+		WarnUnlisted(r)
 	}
 	return r, err
+}
+
+// WarnUnlisted says on standard error that counts lack what is in directories that the user may not list, if they do.
+func WarnUnlisted(r *wire.GoalReply) {
+	if r.Denied > 0 {
+		fmt.Fprintf(os.Stderr, "not counted: what is in %d directories that you may not list\n", r.Denied)
+	}
 }
 
 // SetGoal is the change that sets a goal.

@@ -23,7 +23,11 @@ import (
 // Command is 'varve fileinfo'.
 func Command() *cobra.Command {
 	return target.Inquiry("fileinfo", "show where the chunks of files are", (*admin.Target).FileInfo, func(path string, info *wire.FileInfo) {
-		fmt.Printf("%s: %d bytes, goal %d\n", path, info.Size, info.Goal)
+		class := ""
+		if info.Class != "" {
+			class = fmt.Sprintf(" (class %s, state %s)", output.Printable(info.Class), info.State)
+		}
+		fmt.Printf("%s: %d bytes, goal %d%s\n", path, info.Size, info.Goal, class)
 		for _, ch := range info.Chunks {
 			leased := ""
 			if ch.Leased {

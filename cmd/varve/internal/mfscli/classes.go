@@ -1,48 +1,62 @@
 package mfscli
 
 import (
-	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/varvefs/varve/cmd/varve/internal/classes"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
 )
 
 // What mfscli shows of storage classes and quotas: -SSC, -SQU.
 
-// storageClass is one of the classes 1 to 9, or another one that is in use.
+// storageClass is a class, with the counts of its chunks.
 type storageClass struct {
-	wire.ClassStatus
-	exact uint64 // chunks that have their copies
+	wire.ClassInfo
+	under, exact uint64 // chunks that lack copies, and that have them
 }
 
-func (v *view) storageClasses() (list []storageClass) {
+func (v *view) storageClasses() ([]storageClass, error) {
 	up := 0
 	for i := range v.st.Servers {
 		if v.st.Servers[i].State == "up" {
 			up++
 		}
 	}
-	for goal := 1; goal <= 9; goal++ {
-		list = append(list, storageClass{ClassStatus: wire.ClassStatus{Name: fmt.Sprint(goal), Goal: uint8(goal), Can: up >= goal}})
-	}
-	for _, c := range v.st.Classes {
-		if n := int(c.Goal); n >= 1 && n <= 9 && c.Name == list[n-1].Name {
-			list[n-1] = storageClass{ClassStatus: c}
-			continue
+	known, err := v.from.Classes(v.ctx)
+	var list []storageClass
+	for _, c := range known {
+		shown := storageClass{ClassInfo: c, exact: c.Chunks}
+		can := up >= int(c.Number)
+		if i := slices.IndexFunc(v.st.Classes, func(s wire.ClassStatus) bool { return s.Name == c.Name }); i >= 0 {
+			s := &v.st.Classes[i]
+			shown.Files, shown.Dirs, shown.under, can = s.Files, s.Dirs, s.Under+s.Gone, s.Can
+			shown.exact = s.Chunks - min(s.Chunks, shown.under)
 		}
-		list = append(list, storageClass{ClassStatus: c})
+		if len(c.States) == 0 { // a goal of a master that has no classes
+			shown.States = []wire.ClassState{{State: wire.StateKeep, Rule: c.Keep, Copies: int(c.Number), Can: can}}
+		}
+		list = append(list, shown)
 	}
-	for i := range list {
-		c := &list[i]
-		c.exact = c.Chunks - min(c.Chunks, c.Under+c.Gone)
-	}
-	return list
+	return list, err
 }
 
-// labelsOf are the labels of so many copies anywhere.
-func labelsOf(goal uint8) []string { return strings.Fields(strings.Repeat("* ", int(goal))) }
+// in returns what applies in the first of the states that the class defines, or else in keep.
+func (c *storageClass) in(states ...string) wire.ClassState {
+	for _, state := range append(states, wire.StateKeep) {
+		if i := slices.IndexFunc(c.States, func(s wire.ClassState) bool { return s.State == state }); i >= 0 {
+			return c.States[i]
+		}
+	}
+	return wire.ClassState{}
+}
+
+// labelsOf writes the rule of a state with a term for each copy.
+func labelsOf(s wire.ClassState, comma string) string {
+	return strings.Join(classes.Rule(s.Rule).MooseFSTerms(), comma) + classes.Rule(s.Rule).MooseFSEnding()
+}
 
 func (v *view) classes(*options) ([]table, error) {
 	t := table{
@@ -57,19 +71,22 @@ func (v *view) classes(*options) ([]table, error) {
 			21: byColumn(20), 22: byColumn(21),
 		},
 	}
-	for i, c := range v.storageClasses() {
-		can := "NO"
-		if c.Can {
-			can = "YES"
+	list, err := v.storageClasses()
+	for _, c := range list {
+		row := []any{
+			int(c.Number), c.Name, classes.UpperYesOrNo(c.AdminOnly), classes.ModeOf(&c.ClassSpec).MooseFS(),
+			c.Files, c.Dirs, orZero(c.under), c.exact, "-", "-", "-", "-",
 		}
-		labels := strings.Join(labelsOf(c.Goal), " , ")
-		row := []any{i + 1, c.Name, "NO", "STD", c.Files, c.Dirs, orZero(c.Under + c.Gone), c.exact, "-", "-", "-", "-"}
-		for range 3 { // to create, keep and archive
-			row = append(row, can, c.Goal, labels)
+		for _, s := range []wire.ClassState{c.in(wire.StateWrite), c.in(), c.in(wire.StateArchive)} {
+			row = append(row, classes.UpperYesOrNo(s.Can), s.Copies, labelsOf(s, " , "))
 		}
-		t.add(append(row, "-")...)
+		delay := "-"
+		if c.Archive != "" {
+			delay = classes.Delay(c.ArchiveAfter)
+		}
+		t.add(append(row, delay)...)
 	}
-	return []table{t}, nil
+	return []table{t}, err
 }
 
 // dirQuotas are those that MooseFS has, too.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/varvefs/varve/cmd/varve/internal/classes"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/internal/units"
@@ -332,28 +333,29 @@ func (v *view) locksJSON(o *options, out jsonObject) error {
 
 func (v *view) classesJSON(_ *options, out jsonObject) error {
 	list := []jsonObject{}
-	for i, c := range v.storageClasses() {
-		can := "NO"
-		if c.Can {
-			can = "YES"
-		}
+	known, err := v.storageClasses()
+	for _, c := range known {
 		modes := jsonObject{}
-		for _, mode := range []string{"create", "keep", "arch", "trash"} {
-			under, exact := c.Under+c.Gone, c.exact
+		for mode, s := range map[string]wire.ClassState{
+			"create": c.in(wire.StateWrite), "keep": c.in(), "arch": c.in(wire.StateArchive),
+			"trash": c.in(wire.StateTrash, wire.StateArchive),
+		} {
+			under, exact := c.under, c.exact
 			if mode != "keep" {
 				under, exact = 0, 0
 			}
 			modes[mode] = jsonObject{
-				"labels_str": strings.Join(labelsOf(c.Goal), ","), "can_be_fulfilled_str": can, "full_copies": c.Goal,
+				"labels_str": labelsOf(s, ","), "can_be_fulfilled_str": classes.UpperYesOrNo(s.Can), "full_copies": s.Copies,
 				"chunks_undergoal_copy": under, "chunks_exactgoal_copy": exact, "chunks_overgoal_copy": 0, "chunks_undergoal_ec": 0, "chunks_exactgoal_ec": 0, "chunks_overgoal_ec": 0,
 			}
 		}
 		list = append(list, jsonObject{
-			"sclassid": i + 1, "sclassname": c.Name, "sclassdesc": fmt.Sprintf("%d copies", c.Goal), "admin_only": false, "files": c.Files, "dirs": c.Dirs, "storage_modes": modes,
+			"sclassid": c.Number, "sclassname": c.Name, "sclassdesc": fmt.Sprintf("%d copies", c.in().Copies),
+			"admin_only": c.AdminOnly, "files": c.Files, "dirs": c.Dirs, "storage_modes": modes,
 		})
 	}
 	out["storage_classes"] = list
-	return nil
+	return err
 }
 
 func (v *view) quotasJSON(_ *options, out jsonObject) error {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/admin"
+	"github.com/varvefs/varve/cmd/varve/internal/classes"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/inode"
@@ -206,6 +207,7 @@ type source interface {
 	Locks(ctx context.Context) ([]wire.LockInfo, error)
 	Operations(ctx context.Context) (*wire.OperationList, error)
 	Quotas(ctx context.Context) ([]wire.QuotaInfo, error)
+	Classes(ctx context.Context) ([]wire.ClassInfo, error)
 	History(ctx context.Context, of, span string) (*wire.History, error)
 	ForgetServer(ctx context.Context, server string, force bool) (*wire.ForgetReply, error)
 	MaintainServer(ctx context.Context, server string, on bool, after time.Duration) (*wire.ForgetReply, error)
@@ -218,6 +220,11 @@ type cluster struct{ *admin.Client }
 // Quotas lists all quotas.
 func (c *cluster) Quotas(ctx context.Context) ([]wire.QuotaInfo, error) {
 	return c.Target(inode.Root).Quotas(ctx)
+}
+
+// Classes lists the storage classes.
+func (c *cluster) Classes(ctx context.Context) ([]wire.ClassInfo, error) {
+	return classes.List(ctx, c.Target(inode.Root))
 }
 
 // view is what is shown of a cluster.

@@ -4,14 +4,12 @@ import (
 	"context"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/admin"
 	"github.com/varvefs/varve/cmd/varve/internal/attrs"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
-	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -23,35 +21,11 @@ type attribute struct {
 	row   func(kind string, v uint32) string // of a table of counts
 }
 
-// A tree is walked, as in MooseFS: the counters that directories have pass over files whose first name is elsewhere.
+// goalAttribute is only set here: the tools that get and copy a goal are those for a storage class.
 var goalAttribute = attribute{
-	Value: attrs.Value{Noun: "goal", Text: attrs.Number, Parse: attrs.GoalArgs, Args: attrs.SetGoal, Get: countGoals},
+	Value: attrs.Goal,
 	label: 40,
 	set:   func(v uint32) string { return "goal: " + attrs.Number(v) },
-	row:   func(kind string, v uint32) string { return fmt.Sprintf(" %-21s%11d :", kind+" with goal", v) },
-}
-
-// classAttribute is for storage classes. There are those whose names are the goals.
-var classAttribute = attribute{
-	Value: attrs.Value{Noun: "storage class", Text: attrs.Number, Parse: classArgs, Args: attrs.SetGoal, Get: countGoals},
-	label: 40,
-	set:   func(v uint32) string { return "storage class: '" + attrs.Number(v) + "'" },
-	row:   goalAttribute.row,
-}
-
-func countGoals(ctx context.Context, t *admin.Target, recursive bool, progress func(uint64)) (*wire.GoalReply, error) {
-	if !recursive {
-		return t.GetGoal(ctx, false) // which mounts and masters of earlier versions know
-	}
-	return attrs.CountListable(ctx, t, wire.CountGoals, true, progress)
-}
-
-func classArgs(text string) (wire.TreeArgs, error) {
-	goal, err := attrs.ParseGoal(strings.TrimSpace(text))
-	if err != nil {
-		return wire.TreeArgs{}, fmt.Errorf("no such storage class: %q; there are %d to %d, that many copies on any chunkservers", text, inode.GoalMin, inode.GoalMax)
-	}
-	return attrs.Goal.Args(uint32(goal)), nil
 }
 
 var trashTimeAttribute = attribute{
@@ -119,7 +93,7 @@ func (v *attribute) show(m *call, path string, r *wire.GoalReply) error {
 	return nil
 }
 
-// getter is mfsgetgoal and the like.
+// getter is mfsgettrashtime and the like.
 func (v *attribute) getter() func(string) *cobra.Command {
 	return newTool("show the "+v.Noun+" of files and directories", syntax{use: "PATH...", least: 1, numbers: true, recursive: true}, v.getTool)
 }
@@ -148,7 +122,7 @@ func (v *attribute) setTool(m *call, args []string) error {
 	return err
 }
 
-// copier is mfscopygoal and the like: the first path has the value for the others.
+// copier is mfscopytrashtime and the like: the first path has the value for the others.
 func (v *attribute) copier() func(string) *cobra.Command {
 	return newTool("give files and directories the "+v.Noun+" of the first one", syntax{use: "FROM PATH...", least: 2, numbers: true, recursive: true}, v.copyTool)
 }
@@ -174,26 +148,6 @@ func (v *attribute) copyTool(m *call, paths []string) error {
 	return nil
 }
 
-// exchanger is mfsxchgsclass: it changes only what has the first of two values.
-func (v *attribute) exchanger() func(string) *cobra.Command {
-	return newTool("set the "+v.Noun+" of what has a certain one", syntax{use: "FROM TO PATH...", least: 3, numbers: true, recursive: true}, v.exchangeTool)
-}
-
-func (v *attribute) exchangeTool(m *call, args []string) error {
-	from, err := v.Parse(args[0])
-	if err != nil {
-		return err
-	}
-	change, err := v.Parse(args[1])
-	if err != nil {
-		return err
-	}
-	old := uint32(from.Goal)
-	change.Least, change.Most = &old, &old
-	v.change(m, args[2:], change)
-	return nil
-}
-
 // change sets a value of each path.
 func (v *attribute) change(m *call, paths []string, args wire.TreeArgs) {
 	args.Recursive = m.recursive
@@ -203,53 +157,40 @@ func (v *attribute) change(m *call, paths []string, args wire.TreeArgs) {
 	}
 	m.each(paths, filesAndDirs, func(ctx context.Context, path string, t *admin.Target) error {
 		r, err := attrs.SetTree(ctx, t, "setting the "+v.Noun, args)
-		switch {
-		case err != nil && r.Changed == 0:
+		if err != nil && r.Changed == 0 {
 			return err
-		case m.recursive:
-			fmt.Printf("%s:\n", path)
-			for _, row := range []struct {
-				label string
-				count uint64
-			}{
-				{"inodes with " + v.Noun + " changed:", r.Changed},
-				{"inodes with " + v.Noun + " not changed:", r.Unchanged},
-				{"inodes with permission denied:", r.Denied},
-			} {
-				fmt.Printf(" %-*s%s\n", v.label-1, row.label, m.numbers.Column(row.count, output.InPieces))
-			}
-		case r.Changed > 0 || args.Most == nil:
-			fmt.Printf("%s: %s\n", path, v.set(value))
-		default:
-			fmt.Printf("%s: %s not changed\n", path, v.Noun)
 		}
+		done := v.set(value)
+		if r.Changed == 0 && args.Most != nil {
+			done = v.Noun + " not changed"
+		}
+		m.printChange(path, v.Noun, v.label, done, r)
 		return err
 	})
 }
 
-// listClassesCommand is mfslistsclass [-l] [PATH].
-func listClassesCommand(name string) *cobra.Command {
-	var long bool
-	c := newTool("list the storage classes", syntax{use: "[PATH]"}, func(m *call, paths []string) error {
-		if len(paths) == 0 {
-			paths = []string{"."}
-		}
-		m.each(paths[:1], allKinds, func(ctx context.Context, _ string, t *admin.Target) error {
-			if _, err := t.Cluster(ctx); err != nil {
-				return err
-			}
-			for goal := inode.GoalMin; goal <= inode.GoalMax; goal++ {
-				if !long {
-					fmt.Println(goal)
-					continue
-				}
-				labels := strings.TrimSuffix(strings.Repeat("[*] , ", goal), " , ")
-				fmt.Printf("%d : %d ; admin_only: NO ; mode: STD ; create_labels: %s ; keep_labels: %s\n", goal, goal, labels, labels)
-			}
-			return nil
-		})
-		return nil
-	})(name)
-	c.Flags().BoolVarP(&long, "long", "l", false, "say what each class means")
-	return c
+// printChange prints the counts of a tree, behind labels of that width, or else the line done.
+func (m *call) printChange(path, noun string, width int, done string, r *wire.GoalReply) {
+	if !m.recursive {
+		fmt.Printf("%s: %s\n", path, done)
+		return
+	}
+	fmt.Printf("%s:\n", path)
+	m.printRows(width-1, []countRow{
+		{"inodes with " + noun + " changed:", r.Changed},
+		{"inodes with " + noun + " not changed:", r.Unchanged},
+		{"inodes with permission denied:", r.Denied},
+	})
+}
+
+// countRow is a line of a table of counts.
+type countRow struct {
+	label string
+	count uint64
+}
+
+func (m *call) printRows(width int, rows []countRow) {
+	for _, row := range rows {
+		fmt.Printf(" %-*s%s\n", width, row.label, m.numbers.Column(row.count, output.InPieces))
+	}
 }

@@ -123,6 +123,17 @@ func (p *Finder) With(path string, do func(*admin.Target) error) error {
 	return err
 }
 
+// FileSystem returns a path for With, for a command that is about a whole file system and was given none: the first of
+// the candidates that lies on a mount, or else the cluster of the settings. That goes first if the user has named it.
+func (p *Finder) FileSystem(candidates ...string) string {
+	for _, path := range candidates {
+		if is, err := fuse.IsVarve(path); err == nil && is && !p.insists() {
+			return path
+		}
+	}
+	return "varve:/"
+}
+
 // agrees makes sure that a target is of the cluster that the user has named, if he has.
 func (p *Finder) agrees(t *admin.Target) error {
 	if !p.insists() {
