@@ -39,7 +39,7 @@ func LimitsCommand() *cobra.Command {
 		f.Func(name+"-disk-time", "`percent` of the disks' time with a copy under way, 1 to 100",
 			into(&l.DiskTime, parsePercent))
 	}
-	f.Func("balance", "`on|off`: resume or pause rebalancing between chunkservers", into(&args.Balance, parseSwitch))
+	f.Func("balance", "switch rebalancing between chunkservers `on|off`", into(&args.Balance, parseSwitch))
 	f.BoolVar(&args.Reset, "reset", false, "return to the defaults")
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 	s := settings.Add(c, "cluster")
