@@ -114,7 +114,7 @@ func (r *roles) assign(disks []*disk) {
 			now.labels = e.labels.Union(kindLabel(d.medium))
 		}
 		if old := d.admission.get(); d.store != nil && old.draining() != now.draining() {
-			d.log.Info("disk takes new chunks, or is drained", "dir", d.path, "draining", now.draining())
+			d.log.Info("drain of disk begins or ends", "dir", d.path, "draining", now.draining())
 		}
 		d.admission.role.Store(&now)
 	}
