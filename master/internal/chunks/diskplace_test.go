@@ -1,6 +1,7 @@
 package chunks
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/varvefs/varve/wire"
@@ -53,5 +54,21 @@ func TestStandbyKeepsDisksOfCopies(t *testing.T) {
 	c.lead()
 	if on, _ := c.Replicas.plan.Disks().Copies(1, 77); on != 1 {
 		t.Errorf("the new leader knows %+v", c.Replicas.plan.Copies(loc.Chunk))
+	}
+}
+
+func TestLeaseNamesTheDisksOfItsClass(t *testing.T) {
+	c := newCluster(t, 0)
+	for id := uint64(10); id <= 20; id += 10 {
+		s := c.addServer()
+		s.more, s.reg.Disks = wire.DiskPlacement, []wire.Disk{
+			{ID: id, Path: "/hdd", Labels: "hdd", Total: 1 << 40, Free: 1 << 39},
+			{ID: id + 1, Path: "/ssd", Labels: "ssd", Total: 1 << 40, Free: 1 << 39},
+		}
+		s.join()
+	}
+	c.defineRoot("2ssd", "2ssd", "2ssd", "2ssd")
+	if _, loc := c.leaseNew(); !slices.Equal(slices.Sorted(slices.Values(loc.Disks)), []uint64{11, 21}) {
+		t.Errorf("the lease names the disks %v", loc.Disks)
 	}
 }
