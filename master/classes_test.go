@@ -71,7 +71,8 @@ func TestSetClass(t *testing.T) {
 		t.Fatalf("%+v, plan %+v", r, p)
 	}
 	mt.limit(d, map[string]int64{"realsize": 2999})
-	mt.refuses(wire.AskSetClass, wire.ClassTreeArgs{GoalArgs: wire.GoalArgs{Ino: uint64(f)}, Class: "safe"}, status.Quota)
+	ofFile := wire.ClassTreeArgs{GoalArgs: wire.GoalArgs{Ino: uint64(f)}, Class: "safe"}
+	mt.refuses(wire.AskSetClass, ofFile, status.QuotaExceeded)
 	mt.limit(d, map[string]int64{"realsize": -1})
 	if r := mt.aboutTree(wire.AskSetClass, d, wire.ClassTreeArgs{Class: "safe", Only: "1"}); r.Changed != 0 {
 		t.Fatalf("an exchange of another class: %+v", r)
