@@ -47,6 +47,7 @@ var questions = map[string]question{
 	"openfiles":  {wire.AskOpenFiles, []argument{{"session", false}, from}},
 	"locks":      {wire.AskLocks, []argument{from}},
 	"operations": {what: wire.AskOperations},
+	"classes":    {what: wire.AskClasses},
 	"top":        {what: wire.AskTop},
 	"history":    {wire.AskHistory, []argument{{"of", false}, {"span", false}}},
 	"quotas":     {wire.AskListQuotas, []argument{from}},

@@ -205,6 +205,7 @@ func troubled() answers {
 	s.Chunks.Matrix[2][1], s.Chunks.Matrix[2][0] = 60_998, 2
 	s.Classes[1].Can, s.Classes[0].Under, s.Classes[0].Gone = false, 61_000, 2
 	s.Repair = &wire.RepairStatus{Chunks: 61_000, Bytes: 3 * tib, Rate: 400 << 20, Left: 7864}
+	moving(a)
 	s.Safe = wire.LevelLost
 	s.Advice = []wire.Problem{
 		{Kind: "missing", Level: wire.LevelLost, Text: "2 chunks have no usable copy.", Remedy: "Bring back the chunkservers and disks that are away: they have them.", Command: "varve missing"},
@@ -232,6 +233,30 @@ func troubled() answers {
 	return a
 }
 
+// moving adds racks, drains, the rules of classes, and moves that wait for a repair.
+func moving(a answers) {
+	s := status(a)
+	for i := range s.Servers {
+		s.Servers[i].Rack, s.Servers[i].RackFrom = fmt.Sprint("dc1|r", 1+i%2), wire.FromMap
+	}
+	whole, part := &s.Servers[3], &s.Servers[0]
+	disk := &part.Disks[1]
+	whole.Drain, disk.Drain, disk.ID, disk.Labels = wire.DrainRunning, wire.DrainRemovable, "00000000000000ab", "ssd"
+	s.Drains = []wire.DrainStatus{
+		{Server: whole.ID, Addr: whole.Addr, State: whole.Drain, Since: s.Time, Bytes: tib, Total: 4 * tib, Left: 9000,
+			By: "anna@ws1.example.org (10.0.0.7)"},
+		{Server: part.ID, Addr: part.Addr, Disk: disk.ID, Path: disk.Path, State: disk.Drain, Since: s.Time, Ended: s.Time},
+	}
+	waiting := wire.RepairStatus{Chunks: 20_000, Bytes: tib, Left: -1, Waits: "repair comes first"}
+	s.Moves = []wire.MoveStatus{
+		{Reason: wire.MoveRepair, RepairStatus: *s.Repair, Copying: 24}, {Reason: wire.MoveDrain, RepairStatus: waiting},
+	}
+	s.Limits = &wire.Limits{Repair: wire.Limit{DiskTime: 100}, Move: wire.Limit{Rate: 100 << 20, DiskTime: 20}}
+	a["classes"] = wire.ClassList{Classes: []wire.ClassInfo{
+		{Name: "3", States: []wire.ClassState{{State: wire.StateKeep, Rule: "3 apart=rack", Why: "it needs 3 racks"}}},
+	}}
+}
+
 // leaderless has a standby that passes on what the last leader said.
 func leaderless() answers {
 	a := busy(3, 2)
@@ -252,6 +277,7 @@ func leaderless() answers {
 func older() answers {
 	s := status(troubled())
 	s.Safe, s.Advice, s.Repair, s.Classes = "", nil, nil, nil
+	s.Moves, s.Drains, s.Limits = nil, nil, nil
 	for i := range s.Servers {
 		for k := range s.Servers[i].Disks {
 			s.Servers[i].Disks[k].Load = nil
@@ -296,10 +322,16 @@ func hostile() answers {
 		m.Name, m.Version, m.Addr, m.Trouble = evil, evil, evil, evil
 	}
 	s.Failover.Cause, s.Failover.FromName, s.Failover.ToName = evil, evil, evil
-	s.Repair.Waits = evil
+	s.Repair.Waits, s.Moves[0].Reason, s.Moves[0].Waits = evil, evil, evil
+	d := &s.Drains[1]
+	d.Addr, d.Path, d.By, d.Waits = evil, evil, evil, evil
+	a["classes"] = wire.ClassList{Classes: []wire.ClassInfo{
+		{Name: evil, States: []wire.ClassState{{State: evil, Rule: evil, Why: evil}}},
+	}}
 	for i := range s.Servers {
 		x := &s.Servers[i]
 		x.ID, x.Addr, x.Host, x.Labels, x.Version, x.HTTP = fmt.Sprint(i, evil), evil, evil, evil, evil, evil
+		x.Name, x.Rack = evil, evil
 		for k := range x.Disks {
 			x.Disks[k].Path, x.Disks[k].Error, x.Disks[k].Backend = fmt.Sprint(k, evil), evil, evil
 		}

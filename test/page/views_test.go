@@ -10,13 +10,13 @@ import (
 // views are all in the navigation, by what is written there.
 var views = []string{
 	"overview", "now", "charts", "servers", "disks", "chunks", "space", "mounts", "operations", "files", "masters",
-	"events",
+	"moves", "events",
 }
 
 var titles = map[string]string{
 	"overview": "Overview", "now": "Who uses it now", "charts": "Charts", "servers": "Chunkservers", "disks": "Disks", "chunks": "Chunks", "space": "Space and quotas",
 	"mounts": "Mounts", "operations": "Operations", "files": "Open files and locks", "masters": "Masters",
-	"events": "Events",
+	"moves": "Moves", "events": "Events",
 }
 
 // walk clicks through all views, and looks in each for what wants says.
@@ -58,9 +58,13 @@ func TestEmptyCluster(t *testing.T) {
 func TestClusterInTrouble(t *testing.T) {
 	p := walk(t, troubled(), map[string][]string{
 		"overview": {"Some data cannot be read", "61,000 chunks have to be copied", "Done in about 2 h 11 min", "2 chunks have no usable copy", "Start it again.", "ssh store2 systemctl restart varve-chunkd", "5 of 6 up", "1 lost"},
-		"servers":  {"down", "maintenance"},
+		"servers":  {"down", "maintenance", "draining", "Racks", "dc1|r1 3 3 of 3", "dc1|r2 3 2 of 3"},
+		"moves": {
+			"repair chunks have too few copies 61,000 3.0 TiB", "repair comes first", "10.0.1.24:9422 all draining 75 %",
+			"/data/disk2 can be removed 100 %", "100 MiB/s, 20 % of disk time",
+		},
 		"disks":    {"/data/disk3 10.0.1.25:9422 slow", "full"},
-		"chunks":   {"/projects/p1/data.bin", "/projects/links/same.bin", "60,998"},
+		"chunks":   {"/projects/p1/data.bin", "/projects/links/same.bin", "60,998", "no keep: it needs 3 racks"},
 		"mounts":   {"lost"},
 		"events": {
 			"server-lost 10.0.1.22:9422 connection reset; flapping, events left out: 14", "Show 7 earlier events",

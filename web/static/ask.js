@@ -6,13 +6,13 @@ const answers = new Map(); // by address
 let wanted = new Set(); // addresses that the last drawing looked at
 let redraw, timer;
 
-const seconds = { status: 1, top: 2, operations: 10, openfiles: 5, locks: 5, missing: 10, quotas: 10, events: 2 };
+const seconds = { status: 1, top: 2, operations: 10, openfiles: 5, locks: 5, missing: 10, quotas: 10, events: 2, classes: 10 };
 const historySeconds = { hour: 5, day: 60, month: 600, years: 3600 };
 
 // The lists in each answer. An empty one may come as null.
 const lists = {
   status: ["masters", "servers", "mounts"], missing: ["chunks"], openfiles: ["files"], locks: ["locks"], operations: ["names", "mounts"],
-  top: ["mounts", "users", "servers", "files"], history: ["series"], quotas: ["quotas"], events: ["events"],
+  top: ["mounts", "users", "servers", "files"], history: ["series"], quotas: ["quotas"], events: ["events"], classes: ["classes"],
 };
 const longest = 60;
 

@@ -25,11 +25,33 @@ export const longest = (work) => work && Math.max(work.read_longest_seconds, wor
 // perSecond is a rate over the time that a DiskWork sums up.
 export const perSecond = (work, ...keys) => work?.seconds > 0 ? keys.reduce((n, k) => n + work[k], 0) / work.seconds : undefined;
 
-// standing is the state of a chunkserver. In maintenance it may be away.
-export const standing = (s) => !s.maintenance ? s.state : s.state === "up" ? "maintenance" : "away for maintenance";
+export const drainState = (word) => word === "removable" ? "can be removed" : word;
+
+// standing is the state of a chunkserver. In maintenance it may be away, and when it has been drained.
+export function standing(s) {
+  if (s.drain && (s.state === "up" || s.drain === "removed")) return drainState(s.drain);
+  return !s.maintenance ? s.state : s.state === "up" ? "maintenance" : "away for maintenance";
+}
+
+// hostName is what people call the host of a chunkserver.
+export const hostName = (s) => s.name || s.host || "";
+
+// domains sums up chunkservers by their value of a key, such as "rack".
+export function domains(servers, key) {
+  return [...Map.groupBy(servers, (s) => s[key] ?? "")].map(([value, list]) => {
+    const up = list.filter((s) => s.state === "up"), sum = (of) => up.reduce((n, s) => n + s[of], 0);
+    return {
+      value, servers: list, up: up.length, hosts: new Set(list.map((s) => s.host)).size,
+      total_bytes: sum("total_bytes"), used_bytes: sum("used_bytes"), free_bytes: sum("free_bytes"), chunks: sum("chunks"),
+    };
+  });
+}
 
 // A disk is away with its chunkserver.
-export const diskState = (d) => d.of.state === "down" ? standing(d.of) : d.state;
+export function diskState(d) {
+  if (d.of.state === "down") return standing(d.of);
+  return d.drain && (["ok", "full"].includes(d.state) || d.drain === "removed") ? drainState(d.drain) : d.state;
+}
 
 // most sorts a list by a figure, the highest first.
 export const most = (list, by) => list.map((x) => [by(x) ?? -1, x]).sort(([a], [b]) => b - a).map(([, x]) => x);

@@ -15,6 +15,7 @@ import * as files from "./views/files.js";
 import * as masters from "./views/masters.js";
 import * as mount from "./views/mount.js";
 import * as mounts from "./views/mounts.js";
+import * as moves from "./views/moves.js";
 import * as now from "./views/now.js";
 import * as operations from "./views/operations.js";
 import * as overview from "./views/overview.js";
@@ -23,13 +24,14 @@ import * as servers from "./views/servers.js";
 import * as space from "./views/space.js";
 
 // Each view has a title and draw(args), which gives its contents. One that is about a single thing belongs to a list.
-const views = { overview, now, charts, servers, disks: disksView, chunks, space, mounts, operations, files, masters, events, server, disk, mount };
+const views = { overview, now, charts, servers, disks: disksView, chunks, moves, space, mounts, operations, files, masters, events, server, disk, mount };
 
 // troubles counts what wants attention in a view, for its place in the navigation.
 const troubles = {
-  servers: (s) => s.servers.filter((x) => x.state !== "up" && !x.maintenance).length,
-  disks: (s) => disks(s).filter((d) => d.state !== "ok" && d.of.state === "up").length,
+  servers: (s) => s.servers.filter((x) => x.state !== "up" && !x.maintenance && x.drain !== "removed").length,
+  disks: (s) => disks(s).filter((d) => d.state !== "ok" && d.of.state === "up" && d.drain !== "removed").length,
   chunks: (s) => s.chunks.missing,
+  moves: (s) => (s.drains ?? []).filter((d) => d.blocked).length,
   mounts: (s) => s.mounts.filter((m) => m.state !== "connected").length,
   masters: (s) => s.masters.filter((m) => m.down || m.trouble).length,
 };

@@ -62,7 +62,7 @@ const listed = (list, links) => element("ul", { class: "problems", "aria-label":
 // Views that say more about a kind of problem.
 const views = {
   missing: ["chunks", "See the files"], "under-goal": ["chunks", "See the chunks"], quota: ["space", "See the quotas"], "mounts-away": ["mounts", "See the mounts"],
-  "one-host": ["chunks", "See the chunks"],
+  "one-host": ["chunks", "See the chunks"], "class-unmet": ["chunks", "See the classes"], "class-full": ["chunks", "See the classes"],
   "no-leader": ["masters", "See the masters"], "few-voters": ["masters", "See the masters"], "voter-trouble": ["masters", "See the masters"], "voter-down": ["masters", "See the masters"],
 };
 

@@ -20,9 +20,9 @@ export const facts = (list) => element("dl", { class: "facts" }, list.filter(([,
   .map(([k, v]) => element("div", null, element("dt", null, k), element("dd", null, v))));
 
 const colours = {
-  good: ["up", "ok", "leader", "connected", "standby", "metalogger", "yes"],
-  warning: ["full", "slow", "opening", "maintenance", "away for maintenance", "unknown", "nearly full", "waits"],
-  bad: ["down", "failed", "missing", "lost", "no leader", "no", "exceeded"],
+  good: ["up", "ok", "leader", "connected", "standby", "metalogger", "yes", "can be removed"],
+  warning: ["full", "slow", "opening", "maintenance", "away for maintenance", "unknown", "nearly full", "waits", "draining"],
+  bad: ["down", "failed", "missing", "lost", "no leader", "no", "exceeded", "blocked"],
 };
 
 const colour = (word) => Object.keys(colours).find((c) => colours[c].includes(word)) ?? "";

@@ -20,22 +20,36 @@ export const draw = () => answered(ask("status"), (s) => {
       ["chunks", count(c.total)], ["copies", count(c.copies)], ["with too few copies", count(c.under_goal)], ["with too many copies", count(c.over_goal)],
       ["without a usable copy", count(c.missing)], ["being copied", count(c.replicating)], ["being removed", count(c.deleting)], ["open for writing", count(c.leased)],
       ["with all copies on one host of several", c.on_one_host > 0 && count(c.on_one_host)],
+      ["with two copies on one host", c.misplaced?.host > 0 && count(c.misplaced.host)],
+      ["with two copies in one rack or zone, against their class", c.misplaced?.apart > 0 && count(c.misplaced.apart)],
+      ["with a copy that lacks the labels of their class", c.misplaced?.labels > 0 && count(c.misplaced.labels)],
       ["damaged copies, since the master started", count(c.damaged)],
     ]),
     section("Repair", r ? element("p", null, element("strong", null, r.what), `. ${r.until}`) : element("p", { class: "empty" }, "There is nothing to copy.")),
     section("By goal and copies", matrix(c.matrix ?? [])),
-    s.classes && section("Storage classes", table({ name: "classes", label: "classes", columns: classColumns, rows: s.classes })),
+    s.classes && section("Storage classes", table({ name: "classes", label: "classes", columns: classColumns, rows: classes(s) })),
     c.missing === 0 && section("Missing chunks", element("p", { class: "empty" }, "None: every chunk has a usable copy.")),
   ];
 });
 
 const figure = (name, key) => ({ name, value: (x) => x[key], cell: (x) => count(x[key]), figure: true });
 
+// classes adds its states to each class of the status, if the master tells them.
+function classes(s) {
+  const states = new Map((ask("classes").value?.classes ?? []).map((c) => [c.name, c.states]));
+  return s.classes.map((c) => ({ ...c, states: states.get(c.name) ?? [] }));
+}
+
+const keep = (x) => x.states.find((st) => st.state === "keep");
+const unmet = (x) => x.states.filter((st) => !st.can_be_met).map((st) => `${st.state}: ${st.why}`).join("; ");
+
 const classColumns = [
   { name: "class", value: (x) => x.name, cell: (x) => name(x.name) },
+  { name: "rules", value: (x) => x.states.map((st) => x.states.length > 1 ? `${st.state} ${st.rule}` : st.rule).join("; ") },
   figure("copies", "goal"), figure("files", "files"), figure("directories", "dirs"), figure("chunks", "chunks"),
   figure("too few copies", "under_goal"), figure("missing", "missing"),
-  { name: "can be met", value: (x) => x.can_be_met ? "yes" : "no", cell: (x) => state(x.can_be_met ? "yes" : "no", x.can_be_met ? undefined : "there are too few chunkservers") },
+  { name: "can be met", value: (x) => x.can_be_met ? "yes" : "no", cell: (x) => x.can_be_met ? state("yes") : [state("no"), " ", name(unmet(x) || "there are too few chunkservers")] },
+  { name: "room", value: (x) => keep(x)?.room, cell: (x) => bytes(keep(x)?.room), figure: true, minor: true, about: "for further files of the class" },
 ];
 
 // matrix has a row for each goal that chunks have, and a column for each number of copies.

@@ -1,25 +1,26 @@
 // Columns that tables of several views have in common.
 
 import { link } from "../address.js";
-import { diskState, longest, mean, mountName, perSecond, share, standing } from "../figures.js";
+import { diskState, hostName, longest, mean, mountName, perSecond, share, standing } from "../figures.js";
 import { element } from "../parts/dom.js";
 import { badness, fill, state } from "../parts/panel.js";
 import { bytes, bytesRate, count, date, duration, name, rate, time } from "../parts/text.js";
 
-const figure = (name, value, text, more) => ({ name, value, cell: (r) => text(value(r)), figure: true, ...more });
+export const figure = (name, value, text, more) => ({ name, value, cell: (r) => text(value(r)), figure: true, ...more });
 const minor = { minor: true };
 
 export const serverLink = (s) => element("a", { href: link("server", { id: s.id }) }, name(s.addr || s.id));
-const diskLink = (d) => element("a", { href: link("disk", { server: d.of.id, path: d.path, id: d.id }) }, name(d.path));
+export const diskLink = (d) => element("a", { href: link("disk", { server: d.of.id, path: d.path, id: d.id }) }, name(d.path));
 export const mountLink = (session, text) => element("a", { href: link("mount", { session }) }, name(text));
 
-const used = { name: "used", value: (x) => share(x.used_bytes, x.total_bytes), cell: (x) => fill(share(x.used_bytes, x.total_bytes)), figure: true };
-const free = figure("free", (x) => x.free_bytes, bytes, minor);
+export const used = { name: "used", value: (x) => share(x.used_bytes, x.total_bytes), cell: (x) => fill(share(x.used_bytes, x.total_bytes)), figure: true };
+export const free = figure("free", (x) => x.free_bytes, bytes, minor);
 
 export const servers = [
   { name: "server", value: (s) => s.addr, cell: serverLink },
-  { name: "host", value: (s) => s.host ?? "", cell: (s) => name(s.host ?? ""), minor: true },
+  { name: "host", value: hostName, minor: true },
   { name: "state", value: standing, order: (s) => badness(standing(s)), cell: (s) => state(standing(s)) },
+  { name: "rack", value: (s) => s.rack ?? "", minor: true },
   { name: "labels", value: (s) => s.labels, cell: (s) => name(s.labels), minor: true },
   figure("disks", (s) => (s.disks ?? []).length, count, minor),
   { ...figure("bad disks", (s) => (s.disks ?? []).filter((d) => !["ok", "offline"].includes(d.state)).length, (n) => n ? element("span", { class: "state bad" }, count(n)) : "0"), about: "failed, missing, slow or full" },
@@ -41,6 +42,7 @@ export function disks(during, withServer) {
     withServer && { name: "server", value: (d) => d.of.addr, cell: (d) => serverLink(d.of) },
     { name: "state", value: diskState, order: (d) => badness(diskState(d)), cell: (d) => state(diskState(d), d.error) },
     used,
+    { name: "labels", value: (d) => d.labels ?? "", minor: true, about: "its own; a copy on it has those of the chunkserver, too" },
     figure("latency", (d) => mean(work(d), "read", "write", "sync"), duration, { about: `how long one operation took on average in the last ${during}` }),
     figure("longest", (d) => longest(work(d)), duration, { about: `the longest operation of the last ${during}` }),
     latency("read", minor), latency("write", minor), latency("sync", minor),

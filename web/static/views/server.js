@@ -11,6 +11,7 @@ import { advice, problems } from "../safety.js";
 import { missingColumns } from "./chunks.js";
 import * as columns from "./columns.js";
 import { eventsOf } from "./events.js";
+import { drainTable } from "./moves.js";
 import { charts, spanChoice } from "./history.js";
 
 export const title = "Chunkserver";
@@ -19,10 +20,12 @@ export const within = "servers";
 export const draw = ({ id }) => answered(ask("status"), (s) => {
   const server = s.servers.find((x) => isArgument(x.id, id));
   if (!server) return element("p", { class: "empty" }, "The masters know no chunkserver with this identity (any more): ", name(id));
+  const drains = (s.drains ?? []).filter((d) => d.server === server.id);
   return [
     element("p", { class: "sentence" }, element("strong", null, name(server.addr)), " ", state(standing(server))),
     problems(advice(s).filter((p) => p.server === server.id), false),
     facts(about(server)),
+    drains.length > 0 && section("Drains", drainTable(s, drains)),
     section("Disks", table({ name: "disks", label: "disks", columns: columns.disks("minute"), rows: (server.disks ?? []).map((d) => ({ ...d, of: server })), sort: "disk" })),
     server.state !== "up" && section("Files that wait for it", waiting(server.id)),
     section("Events", eventsOf(server.addr)),
@@ -30,8 +33,12 @@ export const draw = ({ id }) => answered(ask("status"), (s) => {
   ];
 });
 
+const sources = { command: ", set by command", setting: ", from its settings", map: ", from the map of racks" };
+const source = (from) => Object.hasOwn(sources, from ?? "") && sources[from];
+
 const about = (x) => [
-  ["host", x.host && name(x.host)],
+  ["host", x.host && name(x.name && x.name !== x.host ? `${x.name} (${x.host})` : x.host)],
+  ["rack", x.rack && [name(x.rack), source(x.rack_from)]],
   ["maintenance", x.maintenance && (x.maintenance_until ? `until ${time(x.maintenance_until)}` : "until somebody ends it")],
   ["used", fill(share(x.used_bytes, x.total_bytes), `${bytes(x.used_bytes)} of ${bytes(x.total_bytes)}`)],
   ["chunks", count(x.chunks)],
@@ -40,7 +47,7 @@ const about = (x) => [
   ["requests that wait", count(x.queue)],
   ["errors", count(x.errors)],
   ["heard", `${duration(Math.round(x.seen_seconds_ago))} ago`],
-  ["labels", x.labels && name(x.labels)],
+  ["labels", x.labels && [name(x.labels), source(x.labels_from)]],
   ["metrics", x.http && name(x.http)],
   ["version", name(x.version)],
   ["process", x.pid],
