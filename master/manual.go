@@ -38,8 +38,11 @@ func NewManual(cfg Config, log *journal.Manual, now func() time.Time, after func
 
 // Handler serves connections of a role.
 func (m *Manual) Handler(r wire.Role) link.Handler {
-	if r == wire.RoleChunkd {
+	switch r {
+	case wire.RoleChunkd:
 		return &gate{m.l.in, chunkservers}
+	case wire.RoleAdmin:
+		return &gate{m.l.in, tools}
 	}
 	return &gate{m.l.in, mounts}
 }

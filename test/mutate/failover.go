@@ -20,6 +20,7 @@ func all() []aimed {
 	for _, m := range mutations {
 		list = append(list, aimed{m, storeTests})
 	}
+	list = append(list, moveMutations...)
 	return slices.Concat(list, indexMutations, failoverMutations, writebackMutations, dataMutations, repairMutations,
 		hostMutations, diskMutations, drainMutations,
 		balanceMutations, classMutations)

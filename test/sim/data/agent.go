@@ -85,6 +85,9 @@ func (a *agent) session() {
 
 func (s *server) disks() []wire.Disk {
 	sp := s.store.Space()
+	if s.h.ballast {
+		sp.Used, sp.Free = sp.Used+sp.Total/2, sp.Free-sp.Total/2
+	}
 	return []wire.Disk{{
 		Path: "/disk", ID: uint64(s.h.id), Backend: "sim", Total: sp.Total, Used: sp.Used, Free: sp.Free, Chunks: sp.Chunks,
 		Labels: "ssd", Draining: s.draining,

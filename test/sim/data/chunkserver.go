@@ -20,7 +20,14 @@ type serverHost struct {
 	disk *sim.Disk
 	run  *server // nil: the process is dead
 
-	stalled bool // the disk
+	stalled bool                       // the disk
+	ballast bool                       // something else takes up half of the disk
+	left    map[chunk.ID]chunk.Version // what the store had when the last process ended
+
+	// As the operator wants it.
+	labels, rack string
+	drain        demands // since its drain began; nil: it has none
+	removed      bool    // for good
 }
 
 // server is one process of a chunkserver: the rules of package replica on the real store. It stands in for the
@@ -51,23 +58,14 @@ func (w *world) newServer(n int) *serverHost {
 // start begins the process.
 func (h *serverHost) start() {
 	w := h.w
-	if !h.power || h.run != nil {
+	if !h.power || h.run != nil || h.removed {
 		return
 	}
 	s := &server{
 		process: h.newProcess(wire.RoleChunkd), h: h,
 		peers: map[peerKey]*peer{},
 	}
-	d := h.disk
-	var err error
-	s.store, err = segment.OpenManual(segment.Config{
-		Disk: d, SegmentSize: 512 << 10, ContainerSegments: 8, Limit: 256 << 20, Metrics: set, Log: w.Log.With("host", h.name),
-		IndexCache: int64(h.id%2) * 64, // every other one keeps hardly a map in memory
-		Create:     &segment.Identity{Disk: uint64(h.id), Server: h.id},
-	}, d.Step)
-	if err != nil {
-		w.Failf("%s: open the store: %v", h, err)
-	}
+	s.store = h.openStore()
 	s.cluster = s.store.Identity().Cluster
 	s.accept = func(wire.Role) link.Handler { return link.HandlerFunc(s.serve) }
 	h.run = s
@@ -80,9 +78,23 @@ func (h *serverHost) start() {
 	s.After(w.Between(0, 300*seed.Ms), s.keep)
 }
 
+func (h *serverHost) openStore() *segment.Manual {
+	w, d := h.w, h.disk
+	store, err := segment.OpenManual(segment.Config{
+		Disk: d, SegmentSize: 512 << 10, ContainerSegments: 8, Limit: 256 << 20, Metrics: set, Log: w.Log.With("host", h.name),
+		IndexCache: int64(h.id%2) * 64, // every other one keeps hardly a map in memory
+		Create:     &segment.Identity{Disk: uint64(h.id), Server: h.id},
+	}, d.Step)
+	if err != nil {
+		w.Failf("%s: open the store: %v", h, err)
+	}
+	return store
+}
+
 // end ends the process. What was given to the disk gets there.
 func (h *serverHost) end(survives sim.Chooser) {
 	if s := h.run; s != nil {
+		h.remember(s.store)
 		h.run = nil
 		s.kill()
 	}
@@ -92,6 +104,10 @@ func (h *serverHost) end(survives sim.Chooser) {
 func (h *serverHost) cutPower() {
 	h.power = false
 	h.end(sim.Random(h.w.Rng.Uint64()))
+	if h.w.operator != nil { // only what has survived counts as a copy
+		h.remember(h.openStore())
+		h.disk = h.disk.Crash(sim.Newest)
+	}
 }
 
 func (h *serverHost) powerOn() {

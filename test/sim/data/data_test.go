@@ -22,6 +22,8 @@ func TestSeeds(t *testing.T) {
 func (s *Stats) add(o *Stats) {
 	s.Ops, s.Reads, s.Errors, s.Doubts, s.Recalls = s.Ops+o.Ops, s.Reads+o.Reads, s.Errors+o.Errors, s.Doubts+o.Doubts, s.Recalls+o.Recalls
 	s.Batched += o.Batched
+	s.Drains, s.Removed = s.Drains+o.Drains, s.Removed+o.Removed
+	s.Classes, s.Trimmed = s.Classes+o.Classes, s.Trimmed+o.Trimmed
 	s.Recoveries, s.Copies, s.Resent, s.Lost, s.Regained = s.Recoveries+o.Recoveries, s.Copies+o.Copies, s.Resent+o.Resent, s.Lost+o.Lost, s.Regained+o.Regained
 	s.Noted, s.Snapshots, s.Restored = s.Noted+o.Noted, s.Snapshots+o.Snapshots, s.Restored+o.Restored
 	s.Kills, s.PowerCuts, s.Blackouts, s.Pauses, s.Cuts = s.Kills+o.Kills, s.PowerCuts+o.PowerCuts, s.Blackouts+o.Blackouts, s.Pauses+o.Pauses, s.Cuts+o.Cuts

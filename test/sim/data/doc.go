@@ -28,5 +28,8 @@
 //
 // Chunkservers may share a machine; machines.go says where copies must lie then.
 //
+// In half of the runs an operator drains, removes and adds chunkservers, changes labels, racks and classes, and has the
+// master rebalance (operator.go). placed.go says what must be true of copies meanwhile, and where they must end up.
+//
 // truth.go says what must be true of every byte, size and time of writing, and when.
 package data

@@ -70,6 +70,7 @@ func (h *masterHost) start() {
 		SessionLease: time.Duration(sessionLease), SessionKeep: time.Duration(2 * sessionLease), RepairDelay: time.Duration(400 * seed.Ms),
 		ServerWait: 30 * time.Second, Beat: time.Duration(beat), OrderLimit: 2 * time.Second,
 		RepairChunkSize: pageSize, // the files are long, and nearly all holes
+		BalanceSettle:   time.Duration(2 * beat),
 	}, r.log, w.wall, func(d time.Duration, do func()) { r.After(seed.Nanos(d), do) }, r.hangUp)
 	if err != nil {
 		w.Failf("%s: %v", h, err)

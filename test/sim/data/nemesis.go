@@ -77,6 +77,13 @@ func (w *world) moment() {
 	w.After(w.Between(0, []seed.Nanos{100 * seed.Us, 5 * seed.Ms}[w.Rng.IntN(2)]), func() { do(w) })
 }
 
+// copied is called when a chunkserver is about to say that it has made a copy, for which the master may delete another.
+func (w *world) copied(h *serverHost) {
+	if w.operator != nil && !w.Calm && w.One(w.plan.crisis+2) {
+		w.After(w.Between(0, seed.Ms), func() { w.cutMachine(h.machine()) })
+	}
+}
+
 // later brings something back after a while.
 func (w *world) later(do func()) {
 	w.After(w.Between(20*seed.Ms, []seed.Nanos{100 * seed.Ms, 600 * seed.Ms, 2500 * seed.Ms}[w.Rng.IntN(3)]), do)
@@ -97,8 +104,9 @@ func (w *world) kill(h *serverHost, restart func()) {
 	}
 }
 
-func (w *world) cutServer() {
-	machine := w.servers[w.Rng.IntN(len(w.servers))].machine()
+func (w *world) cutServer() { w.cutMachine(w.anyServer().machine()) }
+
+func (w *world) cutMachine(machine int) {
 	for _, h := range w.servers {
 		if !h.power || h.machine() != machine {
 			continue

@@ -21,6 +21,8 @@ type process struct {
 	role   wire.Role
 	accept func(from wire.Role) link.Handler // nil: nobody can connect
 	ends   []*end
+
+	demands demands // when that was sent which has arrived last
 }
 
 // host is a machine on the network.
@@ -74,7 +76,8 @@ type end struct {
 	p        *process
 	other    *end
 	conn     *link.Manual
-	sent     []byte // on its way to the other side
+	sent     []byte  // on its way to the other side
+	demands  demands // when that was sent: see noteDemands
 	moving   bool
 	giveUp   seed.Nanos // when the other side resets the connection, while it is jammed
 	over     bool       // nothing arrives here or leaves any more
@@ -131,6 +134,7 @@ func (a address) String() string  { return string(a) }
 func (e *end) Write(b []byte) (int, error) {
 	if !e.over {
 		e.sent = append(e.sent, b...)
+		e.noteDemands()
 		e.move(e.p.w.latency() + e.p.w.delayed(e.p.host, e.other.p.host))
 	}
 	return len(b), nil
@@ -153,11 +157,16 @@ func (e *end) move(after seed.Nanos) {
 		case to.p.Stopped() > w.Now:
 			e.move(to.p.Stopped() - w.Now)
 		default:
-			b := e.sent
-			e.sent = nil
-			to.conn.Deliver(b)
+			e.deliver()
 		}
 	})
+}
+
+// deliver gives the other side what was sent.
+func (e *end) deliver() {
+	b := e.sent
+	e.other.p.demands, e.sent, e.demands = e.demands, nil, nil
+	e.other.conn.Deliver(b)
 }
 
 // Close implements net.Conn: this side hangs up.
@@ -194,9 +203,7 @@ func (e *end) tell() {
 		case len(e.sent) > 0 && to.p.Stopped() > w.Now: // it finds that in its kernel, and works through it beside what is new
 			w.After(to.p.Stopped()-w.Now+w.Between(0, 20*seed.Ms), last)
 		case len(e.sent) > 0:
-			b := e.sent
-			e.sent = nil
-			to.conn.Deliver(b)
+			e.deliver()
 			w.After(w.latency(), last)
 		default:
 			to.finish(status.Errorf(status.Closed, "%s closed the connection", e.p.host))

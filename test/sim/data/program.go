@@ -31,12 +31,14 @@ func (m *mount) program() {
 		if len(w.files) == 0 {
 			continue
 		}
+		if len(w.cold) > 0 && w.One(coldOdds) {
+			m.useCold(pick(w, w.cold), w.One(2))
+			continue
+		}
 		ino := w.files[w.Rng.IntN(len(w.files))]
 		f := opened[ino]
 		if f == nil {
-			f = &open{file: m.file(ino)}
-			f.opens++
-			_, f.seen = f.data.Failure()
+			f = m.openFile(ino)
 			opened[ino] = f
 		}
 		w.stats.Ops++
@@ -57,6 +59,13 @@ func (m *mount) program() {
 			w.Notef("%s: file %d: %v", m.host, f.ino, err)
 		}
 	}
+}
+
+func (m *mount) openFile(ino inode.Ino) *open {
+	f := &open{file: m.file(ino)}
+	f.opens++
+	_, f.seen = f.data.Failure()
+	return f
 }
 
 // close ends the use of an open file.

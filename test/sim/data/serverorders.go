@@ -28,6 +28,7 @@ func (s *server) serveOrder(a *agent, c *link.Conn, r *link.Request) {
 		r.Fail(err)
 		return
 	}
+	sent := s.demands
 	s.Go(func() {
 		s.yield()
 		for s.h.stalled && !s.w.Calm && r.Kind != wire.KindLead {
@@ -36,7 +37,7 @@ func (s *server) serveOrder(a *agent, c *link.Conn, r *link.Request) {
 		err := c.Err() // those that have not begun when the connection ends are dropped
 		var reply wire.Message
 		if err == nil {
-			reply, err = replica.Execute(orderHost{s, a, c}, o)
+			reply, err = replica.Execute(orderHost{s, a, c, sent}, o)
 		}
 		s.kick()
 		if r.Kind != wire.KindDelete && r.Kind != wire.KindLead {
@@ -46,6 +47,9 @@ func (s *server) serveOrder(a *agent, c *link.Conn, r *link.Request) {
 			s.w.Notef("%s: order %T %+v failed: %v", s.h, o.Message, o.Message, err)
 			r.Fail(err)
 			return
+		}
+		if r.Kind == wire.KindReplicate || r.Kind == wire.KindReplicateMany {
+			s.w.copied(s.h)
 		}
 		if r.Kind == wire.KindReadNote {
 			s.w.Notef("%s: order %T %+v: %+v", s.h, o.Message, o.Message, reply)
@@ -66,6 +70,7 @@ type orderHost struct {
 	*server
 	agent *agent
 	conn  *link.Conn
+	sent  demands // when the master sent the order
 }
 
 func (h orderHost) Lock(chunk.ID) *replica.Fence              { return &h.fence }
@@ -78,7 +83,7 @@ func (h orderHost) Drain(m *wire.DrainDisks) { h.draining = len(m.Disks) > 0 }
 
 func (h orderHost) EachDisk(chunks map[replica.Disk][]chunk.ID, do func(replica.Disk, []chunk.ID) error) error {
 	d := orderDisk{h.server}
-	return do(d, chunks[d])
+	return do(checkedDisk{d, h.sent}, chunks[d])
 }
 
 // Find implements replica.Host.
@@ -119,6 +124,18 @@ func (d orderDisk) SetVersion(id chunk.ID, v chunk.Version) error {
 
 func (d orderDisk) Delete(ids []chunk.ID) error {
 	d.yield()
+	return d.store.Delete(ids)
+}
+
+// checkedDisk is the disk as an order to delete copies gets it.
+type checkedDisk struct {
+	orderDisk
+	sent demands
+}
+
+func (d checkedDisk) Delete(ids []chunk.ID) error {
+	d.yield()
+	d.w.checkDelete(d.h, ids, d.sent)
 	return d.store.Delete(ids)
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
@@ -41,6 +42,9 @@ type world struct {
 	narrow  map[[2]int]bool // from one host to another large packets are lost
 	truth   truth
 	stats   Stats
+
+	operator *operator   // nil: the plan has no chores
+	cold     []inode.Ino // see cold.go
 }
 
 // plan is what a seed makes of a run.
@@ -65,6 +69,7 @@ type plan struct {
 	notes    bool       // chunkservers keep what a sync would tell the master
 	copy     int        // of so many calls one copies a file
 	trash    bool       // removed files are kept
+	chores   int        // a bit for each of the operator's chores that this run has
 }
 
 // Stats are what a run went through.
@@ -73,6 +78,8 @@ type Stats struct {
 
 	Batched                                                        int // of the Copies
 	Kills, PowerCuts, Blackouts, Pauses, Cuts, Sick, Left, Refills int
+	Drains, Removed, Classes                                       int // drains begun, chunkservers removed, changes of class
+	Trimmed                                                        int // current copies that were deleted
 	Virtual                                                        time.Duration
 	Sum                                                            uint64 // over all that happened
 }
@@ -118,6 +125,10 @@ func (w *world) build(n uint64) {
 	if w.plan.servers > 2 && w.plan.goal > 1 && n%2 == 0 {
 		w.plan.machines = 2
 	}
+	if n%4 >= 2 {
+		w.plan.chores, w.plan.servers = 1+r.IntN(1<<len(chores)-1), 3+r.IntN(2)
+		w.plan.goal, w.plan.machines = uint8(1+r.IntN(3)), []int{0, 0, 2, 3}[r.IntN(4)]
+	}
 	w.start()
 	w.After(1500*seed.Ms, w.fault)
 }
@@ -143,6 +154,9 @@ func (w *world) start() {
 		w.mounts = append(w.mounts, w.newMount(w.newHost(fmt.Sprint("mount ", i+1)), i))
 	}
 	w.mounts[0].Go(w.makeFiles)
+	if w.plan.chores != 0 {
+		w.startOperator()
+	}
 }
 
 // newMount starts a mount with its programs.
@@ -172,7 +186,13 @@ func (w *world) makeFiles() {
 		must(m.do(&wire.Make{Parent: inode.Root, Name: fmt.Sprint(i), What: inode.File, Mode: 0o644}, &reply, nil))
 		list = append(list, reply.Attr.Ino)
 	}
+	if w.operator != nil {
+		m.makeCold()
+	}
 	w.files = list
+	for _, ino := range w.cold {
+		m.useCold(ino, true)
+	}
 }
 
 // finish heals everything and looks whether all mounts see the same, and all copies are equal.
@@ -187,10 +207,13 @@ func (w *world) finish() {
 	}
 	w.Pass(3000*seed.Ms, nil)
 	w.compare()
+	if w.operator != nil {
+		w.awaitPlaced()
+	}
 	done := 0
 	for _, m := range w.mounts {
 		m.Go(func() {
-			for _, ino := range w.files {
+			for _, ino := range slices.Concat(w.files, w.cold) {
 				m.file(ino).all()
 			}
 			done++
@@ -201,7 +224,9 @@ func (w *world) finish() {
 			w.Failf("the mounts do not come to rest within a minute of peace%s", w.waiting())
 		}
 	}
-	w.awaitSpread()
+	if w.operator == nil {
+		w.awaitSpread()
+	}
 	w.compare()
 }
 
