@@ -113,7 +113,7 @@ torment: needs build
 
 # Drains a disk and a chunkserver under torment's load, with a failover and a restart, with goals 2 and 1.
 drains: needs
-	VARVE_DRAINS=1 $(GOTEST) -count=1 -v -run '^TestDrainsUnderTorment$$' ./test/system
+	VARVE_DRAINS=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestDrainsUnderTorment$$' ./test/system
 
 # Runs the tools as random users on random trees, against the ordinary commands on twins of them. A failure prints
 # how to replay it. VARVE_PROGRAM names another binary to test.

@@ -1,6 +1,7 @@
 package system
 
 import (
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
@@ -8,10 +9,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/admin"
+	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/test/ports"
 	"github.com/varvefs/varve/wire"
@@ -163,7 +167,7 @@ func TestDrainsUnderTorment(t *testing.T) {
 }
 
 // stillFiles is how many files lie still meanwhile, a chunk each.
-const stillFiles = 300
+const stillFiles = 200
 
 // job is a program in the background.
 type job struct {
@@ -222,18 +226,39 @@ func (c *cluster) drainAmidFaults(s *ownChunkd, goal int, kind, name string) {
 // not all chunkservers have reported, and else 1.
 func (c *cluster) checkStill(goal int) int {
 	c.t.Helper()
-	var before wire.Status
-	if out, err := c.try("status", "--json"); err != nil || json.Unmarshal([]byte(out), &before) != nil ||
-		before.Source != nil || before.Safe == wire.LevelUnknown {
+	ctx := c.t.Context()
+	f, err := conf.Load(filepath.Join(c.dir, "client.toml"), nil)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	text, readErr := os.ReadFile(f.Cluster.KeyFile)
+	key, err := hex.DecodeString(strings.TrimSpace(string(text)))
+	if err = errors.Join(readErr, err); err != nil {
+		c.t.Fatal(err)
+	}
+	cl, err := admin.Dial(ctx, f.Cluster.Masters, key)
+	if err != nil {
 		return 0
 	}
-	names, _ := filepath.Glob(c.mnt + "/still/*")
-	lines := strings.Split(strings.TrimSpace(c.varve(append([]string{"checkfile", "--json"}, names...)...)), "\n")
-	for _, line := range lines {
-		var k wire.CheckFile
-		if err := json.Unmarshal([]byte(line), &k); err != nil || len(lines) != stillFiles || slices.Max(k.Copies[:goal]) > 0 {
-			c.t.Fatalf("of %d files: %s: %v\n%s", len(lines), line, err, c.varve("status"))
-		}
+	defer cl.Close()
+	if st, err := cl.Status(ctx); err != nil || st.Source != nil || st.Safe == wire.LevelUnknown {
+		return 0
+	}
+	var all sync.WaitGroup
+	for i := 1; i <= stillFiles; i++ {
+		all.Go(func() {
+			var k *wire.CheckFile
+			ino, err := cl.Path(ctx, fmt.Sprint("/still/", i))
+			if err == nil {
+				k, err = cl.CheckFile(ctx, ino)
+			}
+			if err != nil || k.Chunks != 1 || slices.Max(k.Copies[:goal]) > 0 {
+				c.t.Errorf("file %d: %+v, %v", i, k, err)
+			}
+		})
+	}
+	if all.Wait(); c.t.Failed() {
+		c.t.Fatal(c.varve("status"))
 	}
 	return 1
 }

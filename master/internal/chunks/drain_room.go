@@ -2,14 +2,13 @@ package chunks
 
 import (
 	"fmt"
-	"slices"
-	"strconv"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/internal/units"
 	"github.com/varvefs/varve/master/internal/inventory"
 	"github.com/varvefs/varve/master/placement"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -43,11 +42,11 @@ func (t *Drains) admissible(part placement.Part, force bool) error {
 func (t *Drains) obstacle(part placement.Part) error {
 	layout, stays := t.replicas.plan.Layout(), false
 	for _, c := range t.classesInUse() {
-		if err := layout.Check(c.rule, c.copies, part); err != nil {
+		if err := layout.Check(c.Rule(), c.Copies(), part); err != nil {
 			return fmt.Errorf("class %s could not be met without it%s: %w; add a chunkserver, or give the files "+
 				"another class", c.name, t.others(part), err)
 		}
-		stays = stays || part.Disk != 0 && layout.Check(c.rule, c.copies, placement.Part{Server: part.Server}) != nil
+		stays = stays || part.Disk != 0 && layout.Check(c.Rule(), c.Copies(), placement.Part{Server: part.Server}) != nil
 	}
 	var need, room uint64
 	for _, s := range t.servers.byID {
@@ -78,20 +77,28 @@ func (t *Drains) obstacle(part placement.Part) error {
 		"files ('varve trash purge' frees what is in the trash)", units.Bytes(need), t.others(part), units.Bytes(room))
 }
 
-// demand is what a class asks for.
+// demand is what a class asks for in one of its states.
 type demand struct {
-	name   string
-	rule   *class.Rule
-	copies int
+	class.Class
+	name string
 }
 
-// classesInUse lists the classes that chunks have, and those that files and directories would give to new ones.
+// classesInUse lists what the classes of all files and directories ask for, or may come to.
 func (t *Drains) classesInUse() (list []demand) {
-	root, _ := t.host.State().Counters(inode.Root)
-	matrix := t.replicas.plan.Matrix()
-	for goal := inode.GoalMin; goal <= inode.GoalMax; goal++ {
-		if root.GoalFiles[goal]+root.GoalDirs[goal]+slices.Max(matrix[goal][:]) > 0 || int(t.attr(inode.Root).Goal) == goal {
-			list = append(list, demand{name: strconv.Itoa(goal), copies: goal})
+	st := t.host.State()
+	classes := state.ClassesOf(st)
+	living, trashed := classes.Below(inode.Root), classes.Below(st.TrashTop())
+	for _, c := range classes.All() {
+		lives := living[c.Number].Inodes > 0 || classes.Of(inode.Root) == c
+		for in := range class.State(class.States) {
+			if !(lives && c.Defines(in) || in == class.Trash && trashed[c.Number].Chunks > 0) {
+				continue
+			}
+			d := demand{c.Policy(in), c.Name}
+			if in != class.Keep && c.Defines(in) {
+				d.name += fmt.Sprintf(" (state %v)", in)
+			}
+			list = append(list, d)
 		}
 	}
 	return list

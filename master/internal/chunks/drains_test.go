@@ -213,6 +213,26 @@ func TestDrainRefused(t *testing.T) {
 	}
 }
 
+// TestDrainRefusedForNamedClass: each state of a class counts, but only while a file has the class.
+func TestDrainRefusedForNamedClass(t *testing.T) {
+	c := newCluster(t, 3)
+	s := c.addServer()
+	s.reg.Labels = "B"
+	s.join()
+	def := state.ClassDef{Number: state.FirstNamedClass, Name: "cold", ArchiveBy: state.ByMtime}
+	def.Rules[class.Keep], def.Rules[class.Archive] = "2", "B"
+	c.host.Apply(&state.SetClass{Def: def})
+	ino, _ := c.store()
+	c.Applied(c.setGoalOf(ino, def.Number))
+	_, err := c.setDrain(wire.DrainArgs{Server: s.reg.Addr})
+	if err == nil || !strings.Contains(err.Error(), "class cold (state archive) could not be met") {
+		t.Errorf("the last chunkserver with a label: %v", err)
+	}
+	c.drainServer(1)
+	c.Applied(c.setGoalOf(ino, 2))
+	c.drainServer(s.reg.Server)
+}
+
 // TestDrainIsNoLackOfSpace: a writer waits while the only chunkserver that has come back to a new leader drains.
 func TestDrainIsNoLackOfSpace(t *testing.T) {
 	c := newCluster(t, 3)
