@@ -81,7 +81,8 @@ func (h *serverHost) start() {
 func (h *serverHost) openStore() *segment.Manual {
 	w, d := h.w, h.disk
 	store, err := segment.OpenManual(segment.Config{
-		Disk: d, SegmentSize: 512 << 10, ContainerSegments: 8, Limit: 256 << 20, Metrics: set, Log: w.Log.With("host", h.name),
+		Disk: d, SegmentSize: 512 << 10, ContainerSegments: 8, Limit: 256 << 20, Metrics: set,
+		Log:        w.Log.With("host", h.name),
 		IndexCache: int64(h.id%2) * 64, // every other one keeps hardly a map in memory
 		Create:     &segment.Identity{Disk: uint64(h.id), Server: h.id},
 	}, d.Step)

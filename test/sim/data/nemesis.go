@@ -79,8 +79,12 @@ func (w *world) moment() {
 
 // copied is called when a chunkserver is about to say that it has made a copy, for which the master may delete another.
 func (w *world) copied(h *serverHost) {
-	if w.operator != nil && !w.Calm && w.One(w.plan.crisis+2) {
-		w.After(w.Between(0, seed.Ms), func() { w.cutMachine(h.machine()) })
+	odds := w.plan.crisis + 2
+	if w.plan.disk > 0 { // the answer would overtake a write that it has not waited for
+		odds = 3
+	}
+	if w.operator != nil && !w.Calm && w.One(odds) {
+		w.After(w.Between(0, 2*seed.Ms), func() { w.cutMachine(h.machine()) })
 	}
 }
 

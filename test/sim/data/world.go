@@ -78,7 +78,7 @@ type Stats struct {
 
 	Batched                                                        int // of the Copies
 	Kills, PowerCuts, Blackouts, Pauses, Cuts, Sick, Left, Refills int
-	Drains, Removed, Classes                                       int // drains begun, chunkservers removed, changes of class
+	Drains, Removed, Classes                                       int // Classes: changes of them
 	Trimmed                                                        int // current copies that were deleted
 	Virtual                                                        time.Duration
 	Sum                                                            uint64 // over all that happened
