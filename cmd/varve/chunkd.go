@@ -150,7 +150,7 @@ func reloadChunkd(server *chunkd.Server, old *conf.File, load func() (*conf.File
 // would replace them all by the system's disk.
 func keepsDisks(old, f *conf.File) error {
 	preset := conf.Default().Chunkd.Dirs
-	if slices.Equal(f.Chunkd.Dirs, preset) && !slices.Contains(old.Chunkd.Dirs, preset[0]) {
+	if slices.Equal(f.Chunkd.Dirs, preset) && !slices.Equal(old.Chunkd.Dirs, preset) {
 		return fmt.Errorf("the settings name no disk but the default, %s; set chunkd.dirs, or restart if that is meant",
 			preset[0])
 	}
