@@ -152,6 +152,38 @@ func TestCheckpointIsTheLog(t *testing.T) {
 	}
 }
 
+// TestCheckpointIsOfItsBeginning: chunks that change before a checkpoint has come to them are saved as they were. In a
+// small store only this test gets between the two: no I/O lies there.
+func TestCheckpointIsOfItsBeginning(t *testing.T) {
+	w := newWorld(t, "seed 1", 1, 512)
+	used := 0
+	for range 10 {
+		for range 5 {
+			w.random()
+		}
+		c := &w.s.checkpoints
+		w.must(c.exclusively(func() error {
+			file, err := c.openDirectory()
+			if err != nil {
+				return err
+			}
+			a := c.begin(file, nil)
+			for range 4 {
+				w.quick()
+			}
+			if err = c.write(a); err == nil {
+				err = c.commit(a)
+			}
+			c.finish(a, err == nil)
+			return errors.Join(err, a.pages.file.Close())
+		}))
+		used += w.compare()
+	}
+	if used == 0 {
+		t.Error("no checkpoint was used")
+	}
+}
+
 // quick changes something without waiting.
 func (w *world) quick() {
 	id := chunk.ID(1 + w.rnd.IntN(6))

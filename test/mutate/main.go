@@ -146,7 +146,7 @@ func (m *aimed) try(ctx context.Context, dir string) (by string, err error) {
 
 // storeTests are the tests of package segment, quick ones first.
 var storeTests = [][]string{
-	{"./segment", "-short", "-run", "Test(Cleaner|Clone|Cut|FrameE|First|Fr|Fo|Lost|Pins|Scrub|Se|Share|Torn|Wit|Wri)"},
+	{"./segment", "-short", "-run", "Test(CheckpointIsOf|Cleaner|Clone|Cut|FrameE|First|Fr|Fo|Lost|Pins|Scrub|Se|Share|Torn|Wit|Wri)"},
 	{"./segment", "-short"},
 	{"./segment"},
 }
