@@ -46,8 +46,8 @@ type Config struct {
 	RepairChunkSize uint32        // for simulations: bytes that repair assumes of each chunk; default: by its file
 	BalanceSettle   time.Duration // for simulations: how long rebalancing waits for reports of space; default 10 s
 
-	// TopologyFile names an mfstopology.cfg, or is empty. The leader loads it into a cluster that has never had a map of
-	// racks, and later reports a difference. ReadText reads it, and must be set with it.
+	// TopologyFile names an mfstopology.cfg, or is empty. The leader loads it into a cluster that has never had a
+	// map of racks, and later reports a difference. ReadText reads it, and must be set with it.
 	TopologyFile string
 	ReadText     func(name string) (string, error)
 

@@ -17,8 +17,8 @@ func (f *findings) misplaced() {
 	remedy, command := "Their copies are being moved, after those that are missing have been made. If the number does "+
 		"not fall, the chunkservers where they belong are full or sick.", ""
 	if slices.ContainsFunc(f.status.Classes, func(c wire.ClassStatus) bool { return !c.Can && c.Files > 0 }) {
-		remedy, command = "Those of a class that cannot be met stay where they are until it can; the command says what "+
-			"is lacking. The others are being moved.", "varve class list"
+		remedy, command = "Those of a class that cannot be met stay where they are until it can; the command "+
+			"says what is lacking. The others are being moved.", "varve class list"
 	}
 	if n := m.Host - min(m.Host, l.Chunks.OnOneHost); n > 0 { // oneHost has reported the others
 		f.add(wire.Problem{
@@ -30,15 +30,16 @@ func (f *findings) misplaced() {
 	if m.Apart > 0 {
 		f.add(wire.Problem{
 			Kind: "misplaced-apart", Level: wire.LevelWarning,
-			Text: fmt.Sprintf("%d chunks have copies in one rack or zone that their class wants apart, and may be lost "+
-				"with it.", m.Apart),
+			Text: fmt.Sprintf("%d chunks have copies in one rack or zone that their class wants apart, and may "+
+				"be lost with it.", m.Apart),
 			Remedy: remedy + " Switch off no whole rack or zone until that is done.", Command: command,
 		})
 	}
 	if m.Labels > 0 {
 		f.add(wire.Problem{
 			Kind: "misplaced-labels", Level: wire.LevelNote,
-			Text:   fmt.Sprintf("%d chunks have a copy on a disk without the labels that their class asks for.", m.Labels),
+			Text: fmt.Sprintf("%d chunks have a copy on a disk without the labels that their class asks for.",
+				m.Labels),
 			Remedy: remedy, Command: command,
 		})
 	}

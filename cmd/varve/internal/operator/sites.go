@@ -17,7 +17,8 @@ import (
 )
 
 // serverNames is the part of a help text that says what SERVER may be.
-const serverNames = "SERVER is a host name or an IP address, with :PORT if the host has several chunkservers, or an identity."
+const serverNames = "SERVER is a host name or an IP address, with :PORT if the host has several chunkservers, " +
+	"or an identity."
 
 func serverListCommand() *cobra.Command {
 	c := &cobra.Command{
@@ -53,9 +54,9 @@ func printSites(out io.Writer, list []*wire.ServerStatus) error {
 	w := output.Table(out)
 	fmt.Fprintln(w, "HOST\tADDRESS\tSTATE\tRACK\tLABELS\tDISKS\tUSED\tFREE\tID")
 	for _, s := range list {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", orNone(hostOf(s)), output.Printable(s.Addr), serverState(s),
-			withSource(s.Rack, s.RackFrom), withSource(s.Labels, s.LabelsFrom), len(s.Disks), units.Bytes(s.Used),
-			units.Bytes(s.Free), s.ID)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", orNone(hostOf(s)), output.Printable(s.Addr),
+			serverState(s), withSource(s.Rack, s.RackFrom), withSource(s.Labels, s.LabelsFrom), len(s.Disks),
+			units.Bytes(s.Used), units.Bytes(s.Free), s.ID)
 	}
 	return w.Flush()
 }
@@ -75,7 +76,7 @@ func serverRackCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "rack HOST RACK|--reset",
 		Short: "put a host with all its chunkservers into a rack",
-		Long: "Put a host with all its chunkservers into a rack, whatever chunkd.rack and the map ('varve topology') say.\n" +
+		Long: "Put a host with all its chunkservers into a rack, whatever chunkd.rack and the map say.\n" +
 			"A rack is a word, or a path such as 'dc1|row2|r7'. The masters keep it until --reset.\n" +
 			"HOST is a host name or an IP address, or names one of its chunkservers.",
 		Example: "  varve server rack store7 r2\n  varve server rack store7 --reset",
@@ -108,8 +109,9 @@ func serverLabelCommand() *cobra.Command {
 	return labelCommand((*admin.Client).SetLabels, &cobra.Command{
 		Use:   "label SERVER LABEL...|--none|--reset",
 		Short: "set the labels of a chunkserver",
-		Long: "Set the labels of a chunkserver, in place of those that it has and whatever chunkd.labels says. The masters\n" +
-			"keep them until --reset. Copies that no longer meet their storage class there are moved.\n" + serverNames,
+		Long: "Set the labels of a chunkserver, in place of those that it has and whatever chunkd.labels says.\n" +
+			"The masters keep them until --reset. Copies that no longer meet their class there are moved.\n" +
+			serverNames,
 		Example: "  varve server label store7 fast,A\n  varve server label store7 --reset",
 	})
 }
@@ -122,9 +124,10 @@ func diskLabelCommand() *cobra.Command {
 	return labelCommand(set, &cobra.Command{
 		Use:   "label DISK LABEL...|--none|--reset",
 		Short: "set the labels of a disk",
-		Long: "Set the labels of a disk, in place of those that it has and whatever chunkd.dirs says. It stays hdd or ssd\n" +
-			"unless the labels name the other. The masters keep them until --reset. Copies that no longer meet their\n" +
-			"storage class there are moved. DISK is an identity, or a directory with or without its host before it.",
+		Long: "Set the labels of a disk, in place of those that it has and whatever chunkd.dirs says. It stays\n" +
+			"hdd or ssd unless the labels name the other. The masters keep them until --reset. Copies that no\n" +
+			"longer meet their storage class there are moved.\n" +
+			"DISK is an identity, or a directory with or without its host before it.",
 		Example: "  varve disk label store7:/srv/disk3 archive",
 	})
 }

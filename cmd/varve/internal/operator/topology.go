@@ -64,9 +64,10 @@ func topologyLoadCommand() *cobra.Command {
 		Use:   "load FILE",
 		Short: "replace the map by a file in the syntax of mfstopology.cfg",
 		Long: "Replace the map from addresses to racks. The masters keep it; the file is not needed afterwards.\n\n" +
-			"Each line has addresses and a rack. Addresses are *, ADDRESS, ADDRESS/BITS, ADDRESS/MASK or FIRST-LAST,\n" +
-			"of IPv4 or IPv6; a rack is a word or a path such as dc1|row2|r7. The last line that fits counts, and #\n" +
-			"begins a comment. If a line is wrong, nothing is loaded. An empty file removes the map.",
+			"Each line has addresses and a rack. Addresses are *, ADDRESS, ADDRESS/BITS, ADDRESS/MASK or\n" +
+			"FIRST-LAST, of IPv4 or IPv6; a rack is a word or a path such as dc1|row2|r7. The last line that\n" +
+			"fits counts, and # begins a comment. If a line is wrong, nothing is loaded.\n" +
+			"An empty file removes the map.",
 		Example: "  varve topology load /etc/mfs/mfstopology.cfg",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -105,7 +106,7 @@ func topologyListCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [ADDRESS]",
 		Short: "print the map, or the rule that an address gets",
-		Long: "Print the map in the form that 'varve topology load' reads, or only the rule that counts for an address.\n" +
+		Long: "Print the map in the form that 'varve topology load' reads, or the rule that an address gets.\n" +
 			"'varve server list' shows the racks that are in force: commands and chunkd.rack override the map.",
 		Example: "  varve topology list >racks.cfg\n  varve topology list 192.0.2.7",
 		Args:    cobra.MaximumNArgs(1),
