@@ -21,8 +21,11 @@ type dirEntry struct {
 	fill   bool // >
 }
 
-// parseDir reads an entry.
+// parseDir reads an entry. One that names a store as it stands has no marks or labels: releases knew none.
 func parseDir(text string) (e dirEntry, err error) {
+	if hasSuperblock(text) {
+		return dirEntry{path: text}, nil
+	}
 	e.path = strings.TrimLeft(text, "*<>")
 	if marks := text[:len(text)-len(e.path)]; marks != "" {
 		e.drain = strings.Contains(marks, "*")

@@ -1,12 +1,16 @@
 package chunkd
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -31,6 +35,20 @@ func TestEntriesOfDirs(t *testing.T) {
 	} {
 		if _, err := parseDirs(strings.Split(text, "|")); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)
+		}
+	}
+}
+
+// A release took every entry for a path. Its stores stay where they are.
+func TestStoreWithBracketsInItsName(t *testing.T) {
+	for _, name := range []string{"chunks [old]", "disk [2]", "a [x"} {
+		dir := filepath.Join(t.TempDir(), name)
+		superblock := filepath.Join(dir, segment.SuperblockName)
+		if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(superblock, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := parseDir(dir); err != nil || got != (dirEntry{path: dir}) {
+			t.Errorf("%q: %+v, %v", name, got, err)
 		}
 	}
 }
