@@ -102,7 +102,7 @@ func TestSetClass(t *testing.T) {
 func TestClassForAdminsOnly(t *testing.T) {
 	m := startMaster(t, testConfig(t, t.TempDir()))
 	server, mt, two, yes := newChunkd(t, m, 1), newMount(t, m).keepAlive(), "2", true
-	mt.createClass("guarded", wire.ClassUpdate{Keep: &two, AdminOnly: &yes})
+	mt.createClass("guarded", wire.ClassUpdate{Keep: &two, Archive: &two, AdminOnly: &yes})
 	mt.createClass("open", wire.ClassUpdate{Keep: &two})
 	f := mt.storeFile(inode.Root, "f", server)
 	by := func(uid uint32, name string) wire.ClassTreeArgs {
@@ -115,6 +115,21 @@ func TestClassForAdminsOnly(t *testing.T) {
 	mt.ask(wire.AskSetClass, by(0, "guarded"), &wire.GoalReply{})
 	mt.refuses(wire.AskSetClass, by(7, "open"), status.Perm)
 	mt.refuses(wire.AskSetGoal, by(7, ""), status.Perm)
+	archive := by(7, "")
+	archive.Archive = true
+	mt.refuses(wire.AskSetArchive, archive, status.Perm)
+
+	// A snapshot is no way to get it.
+	mt.must(&wire.SetAttr{Ino: inode.Root, Valid: inode.SetMode, Mode: 0o777}, &wire.AttrReply{})
+	for uid, want := range map[uint32]string{0: "guarded", 7: "2"} {
+		var made wire.CopyReply
+		mt.ask(wire.AskCopyTree, wire.CopyArgs{
+			Asker: wire.Asker{Uid: uid}, Source: uint64(f), Parent: uint64(inode.Root), Name: want, Time: 1,
+		}, &made)
+		if got := mt.aboutTree(wire.AskGetClass, inode.Ino(made.Ino), wire.ClassTreeArgs{}); got.Files[want] != 1 {
+			t.Errorf("the snapshot of user %d has class %v, want %s", uid, got.Files, want)
+		}
+	}
 }
 
 // A file that is made right behind its directory, before that is applied, gets its first chunk by the class, too.

@@ -132,6 +132,7 @@ func askSetArchive(l *loop, q *request, args *wire.ClassTreeArgs) {
 			}
 			return changes
 		},
+		forAdmin: func(a *inode.Attr) bool { return table.Of(a.Ino).AdminOnly },
 		op: func(found []inode.Ino) state.Op {
 			w.countChunks(wire.ChunksChanged, found...)
 			return &state.Archive{Inos: found, Action: action}

@@ -307,10 +307,13 @@ func (c *copying) inode(s *State, from uint32) uint32 {
 	slot := s.newInode(s.freshInode(), src.kind(), src.perm(), c.now)
 	n := s.inodes.mut(slot)
 	n.btime = o.Time
-	n.goal = src.goal
+	n.goal = v.classes.inherited(v.inodes.at(c.parent).goal, src.kind())
 	if o.How&CopyPlain == 0 {
 		n.atime, n.mtime, n.ctime = src.atime, src.mtime, src.ctime
-		n.flags |= src.flags & archived // or the chunks of an archived tree would move when it is copied
+		if c.mayGiveClass(src.goal) {
+			n.goal = src.goal
+			n.flags |= src.flags & archived // or the chunks of an archived tree would move when it is copied
+		}
 	}
 	t.high, t.nlink = 0, 1
 	if src.kind() == inode.Dir {
@@ -327,8 +330,7 @@ func (c *copying) inode(s *State, from uint32) uint32 {
 		t.setExtra(0)
 	}
 	if o.How&CopyPlain != 0 {
-		up := v.inodes.at(c.parent)
-		n.goal, t.trash = v.classes.inherited(up.goal, src.kind()), v.traitsOf(up).trash
+		t.trash = v.traitsOf(v.inodes.at(c.parent)).trash
 		if src.kind() != inode.Symlink {
 			n.setPerm(n.perm() &^ (o.Umask & 0o777))
 		}

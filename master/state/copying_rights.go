@@ -83,6 +83,12 @@ func (c *copying) withheld(from uint32) bool {
 	return true
 }
 
+// mayGiveClass reports whether the user could give a class to a file of his.
+func (c *copying) mayGiveClass(number uint8) bool {
+	given := c.view.s.classes.get(number)
+	return given == nil || !given.AdminOnly || c.who == nil || c.who.Capable(rights.CapSysAdmin)
+}
+
 // attributes gives a new inode the owners, mode, flags and extended attributes of one in the view, as far as the user
 // could. t has the traits of the original, and gets those of the copy.
 func (c *copying) attributes(s *State, slot, from uint32, t *traits) {
