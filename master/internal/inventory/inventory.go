@@ -97,6 +97,7 @@ func (t *Table) Observe(now int64, server chunk.Server, reported []wire.Disk) (l
 		switch {
 		case d.Condition == Serving && was != Serving:
 			arrived = append(arrived, *d)
+		case d.ID == 0 && d.Condition == Missing: // it stood in for a disk that was being opened
 		case d.Away() && d.Condition != Opening && was < Failed:
 			d.since = now
 			left = append(left, *d)

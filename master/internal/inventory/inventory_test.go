@@ -105,3 +105,12 @@ func TestOpening(t *testing.T) {
 		t.Errorf("a disk that could not be opened: left %v", left)
 	}
 }
+
+// TestAddedDiskHasNotLeft: a disk that a reload adds is reported without its identity first.
+func TestAddedDiskHasNotLeft(t *testing.T) {
+	table := New(nil)
+	table.Observe(1, 1, []wire.Disk{{Path: "/a", Failed: true, Opening: true}})
+	if left, _ := table.Observe(2, 1, report("5:/a")); len(left) > 0 || away(table) != "" {
+		t.Errorf("left %v, away %q", left, away(table))
+	}
+}
