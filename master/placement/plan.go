@@ -507,7 +507,6 @@ func (p *Placement) doneDelete(now int64, o *order, code status.Code) {
 	if code != status.OK {
 		srv.restDel = now + p.cfg.RetryMin
 		srv.doomed = append(srv.doomed, o.deletes...)
-		return
 	}
 	for _, d := range o.deletes {
 		ref, ok := p.table.find(d.Chunk)
@@ -515,9 +514,15 @@ func (p *Placement) doneDelete(now int64, o *order, code status.Code) {
 			continue
 		}
 		s := p.table.at(ref)
-		if k := p.seatOf(s, o.server); k >= 0 && p.table.copyAt(s, k).has(refGoing) {
+		k := p.seatOf(s, o.server)
+		if k < 0 || !p.table.copyAt(s, k).has(refGoing) {
+			continue
+		}
+		if c := p.table.copyAt(s, k); code == status.OK {
 			p.dropCopy(s, k)
 			p.recount(ref)
+		} else if c.state() == Valid {
+			*c = c.with(Unsure) // it may be gone, and must not count again unasked
 		}
 	}
 }

@@ -193,6 +193,24 @@ func TestDeleteKeepsRule(t *testing.T) {
 	}
 }
 
+// TestFailedDeleteMayHaveHappened: the copy is gone, but the answer was lost. It must not take the place of a real one
+// when it comes to look better.
+func TestFailedDeleteMayHaveHappened(t *testing.T) {
+	m := labelled(t, "A", "B", "B")
+	m.fill(3, ample/2)
+	id := m.storeUnder("A,B", 1, 2, 3)
+	orders := m.p.Next(0)
+	if len(orders) != 1 || orders[0].Kind != Delete || orders[0].Server != 3 {
+		t.Fatalf("orders: %+v", orders)
+	}
+	m.has[id] = []chunk.Server{1, 2}
+	m.p.Done(0, orders[0].ID, status.Timeout)
+	m.p.Layout().SetLabels(2, class.LabelsOf("A"))
+	if m.pass(5); len(m.has[id]) != 2 || !slices.Contains(m.has[id], 3) || m.made[id] != 1 {
+		t.Errorf("the chunk is on %v after %d copies", m.has[id], m.made[id])
+	}
+}
+
 // mixed is a farm whose servers have an SSD (disk 1) and two hard disks.
 func mixed(t *testing.T) *farm {
 	m := labelled(t, "", "", "")
