@@ -46,7 +46,11 @@ func (h *orderHost) Moving(ids []chunk.ID) {
 
 func (h *orderHost) Moved(ids []chunk.ID) {
 	h.s.met.moved.Add(len(ids))
-	h.s.tellAll(func(n *news) { n.moved = append(n.moved, ids...) })
+	lost := slices.DeleteFunc(slices.Clone(ids), func(id chunk.ID) bool { // the new disk may have failed meanwhile
+		_, _, err := h.s.shelf.find(id)
+		return err == nil
+	})
+	h.s.tellAll(func(n *news) { n.moved, n.lost = append(n.moved, ids...), append(n.lost, lost...) })
 	for _, id := range ids {
 		h.s.madeBeside(h.disks, id)
 	}

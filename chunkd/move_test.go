@@ -32,14 +32,20 @@ func newMoveCase(t *testing.T) *moveCase {
 }
 
 func (c *moveCase) order(to *disk, ids ...chunk.ID) (reply wire.ReplicateManyReply) {
-	m := &wire.MoveCopies{Epoch: 7, Disks: []uint64{to.id}}
-	for _, id := range ids {
-		m.Copies = append(m.Copies, wire.Copy{Chunk: id})
-	}
+	m := &wire.MoveCopies{Epoch: 7, Disks: []uint64{to.id}, Copies: asTheyAre(c.s, ids)}
 	if err := c.m.order(c.s, m, &reply); err != nil {
 		c.t.Error(err)
 	}
 	return reply
+}
+
+// asTheyAre gives chunks the versions that a server has of them.
+func asTheyAre(s *Server, ids []chunk.ID) (copies []wire.Copy) {
+	for _, id := range ids {
+		_, info, _ := s.shelf.find(id)
+		copies = append(copies, wire.Copy{Chunk: id, Version: info.Version})
+	}
+	return copies
 }
 
 // hookedHost calls functions between the steps of a move.
@@ -64,7 +70,7 @@ func (h hookedHost) Moving(ids []chunk.ID) {
 // moveWith moves chunks without an order.
 func moveWith(s *Server, hooks hookedHost, from, to *disk, ids ...chunk.ID) map[chunk.ID]error {
 	hooks.orderHost = &orderHost{fence: s.fence, s: s, ctx: s.ctx, disks: s.shelf.lookup.Load()}
-	return replica.Move(hooks, orderDisk{hooks.orderHost, from}, orderDisk{hooks.orderHost, to}, ids)
+	return replica.Move(hooks, orderDisk{hooks.orderHost, from}, orderDisk{hooks.orderHost, to}, asTheyAre(s, ids))
 }
 
 // onlyOn checks that one disk of a server has a chunk, and no other.
@@ -139,6 +145,18 @@ func TestMoveIsCancelled(t *testing.T) {
 			onlyOn(t, c.s, 1, c.from)
 		})
 	}
+}
+
+// A lease was granted and used after the order had left. A copy that the move left behind could miss its later writes.
+func TestNoMoveAtAnotherVersion(t *testing.T) {
+	c := newMoveCase(t)
+	c.write(wire.Write{Chunk: 1, Min: 1, Version: 2}, c.bytes)
+	var reply wire.ReplicateManyReply
+	m := &wire.MoveCopies{Epoch: 7, Disks: []uint64{c.to.id}, Copies: []wire.Copy{{Chunk: 1, Version: 1}}}
+	if must(t, c.m.order(c.s, m, &reply)); reply.Codes[0] != status.Busy {
+		t.Errorf("%+v", reply)
+	}
+	onlyOn(t, c.s, 1, c.from)
 }
 
 func TestDamageDoesNotMove(t *testing.T) {
@@ -225,6 +243,7 @@ func TestMovesBesideReadsAndWrites(t *testing.T) {
 func TestNewDiskFills(t *testing.T) {
 	const chunks, size = 60, 256 << 10
 	m, a, b, other := newMaster(t), t.TempDir(), t.TempDir(), t.TempDir()
+	m.noted = map[chunk.ID]chunk.Version{2: 1} // under lease
 	cfg := testConfig(t, m, a)
 	cfg.Rebalance = 100
 	s := startWith(t, cfg)
@@ -245,7 +264,10 @@ func TestNewDiskFills(t *testing.T) {
 	onlyOn(t, s, 100, s.shelf.at(a))
 
 	must(t, s.Reload([]string{"<" + a, b}))
-	eventually(t, "the old disk is empty", func() bool { return s.Stats().Disks[0].Chunks == 0 })
+	eventually(t, "the old disk has only what is being written", func() bool {
+		return s.Stats().Disks[0].Chunks <= 1 && s.met.rebalancing.Load() == 0
+	})
+	onlyOn(t, s, 2, s.shelf.at(a))
 	for id := chunk.ID(1); id <= chunks; id++ {
 		u.want(id, 1, 0, data(size, uint64(id)))
 	}

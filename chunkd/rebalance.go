@@ -1,13 +1,14 @@
 package chunkd
 
 import (
+	"context"
 	"slices"
 	"time"
 
-	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
 )
 
 const (
@@ -34,7 +35,7 @@ type pair struct {
 	s        *Server
 	from, to *disk
 
-	batch   []chunk.ID
+	batch   []wire.Copy
 	batched uint64 // bytes
 	budget  uint64 // bytes that may go, the batch included
 	chunks  int    // that have moved
@@ -118,7 +119,7 @@ func (p *pair) run() {
 		}
 		// Bytes that a clone shares would stay, and take their space twice.
 		if uint64(k.Length) <= p.budget && (empties || !source.Shares(k.Chunk)) {
-			p.batch, p.batched = append(p.batch, k.Chunk), p.batched+uint64(k.Length)
+			p.batch, p.batched = append(p.batch, k), p.batched+uint64(k.Length)
 		}
 	}
 	if len(p.batch) > 0 && p.s.ctx.Err() == nil {
@@ -136,17 +137,35 @@ func (p *pair) plan() {
 	p.budget = replica.Budget(uses, p.from.id, p.to.id)
 }
 
+// atRest picks the copies at whose version no lease is open; false: no leader has answered. That is the same question
+// as whether a note of that version counts for nothing.
+func (s *Server) atRest(copies []wire.Copy) ([]wire.Copy, bool) {
+	for _, a := range s.agents {
+		if !a.registered() {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(s.ctx, callTimeout)
+		var reply wire.OldNotesReply
+		err := a.conn.Load().Call(ctx, &wire.OldNotes{Notes: copies}, nil, &reply)
+		if cancel(); err == nil {
+			return reply.Notes, true
+		}
+	}
+	return nil, false
+}
+
 // flush moves the batch, and rests for so long that it has taken Config.Rebalance percent of the time.
 func (p *pair) flush() {
-	ids, begin := p.batch, time.Now()
+	begin := time.Now()
+	copies, known := p.s.atRest(p.batch)
 	p.batch, p.batched, p.budget = nil, 0, 0
-	if !p.to.admission.enter() {
+	if !known || !p.to.admission.enter() {
 		return
 	}
 	h := &orderHost{fence: p.s.fence, s: p.s, ctx: p.s.ctx, disks: p.s.shelf.lookup.Load()}
-	failed := replica.Move(h, orderDisk{h, p.from}, orderDisk{h, p.to}, ids)
+	failed := replica.Move(h, orderDisk{h, p.from}, orderDisk{h, p.to}, copies)
 	p.to.admission.leave()
-	p.chunks += len(ids) - len(failed)
+	p.chunks += len(copies) - len(failed)
 	select {
 	case <-p.s.ctx.Done():
 	case <-time.After(time.Since(begin) * time.Duration(100-p.s.cfg.Rebalance) / time.Duration(p.s.cfg.Rebalance)):

@@ -11,12 +11,12 @@ func diskList(c *codec.Codec, disks *[]uint64) {
 	}
 }
 
-// MoveCopies orders a chunkserver to move copies, at whatever version they have, to one of some of its disks. A copy
+// MoveCopies orders a chunkserver to move copies of chunks without a lease to one of some of its disks. A copy
 // that is on one of them stays. Reply: ReplicateManyReply, when the new copies are durable and the old ones deleted.
 // A copy that was written meanwhile stays where it was, with status.Busy.
 type MoveCopies struct {
 	Epoch  uint64
-	Copies []Copy // only Chunk is used
+	Copies []Copy // Length is unused
 	Disks  []uint64
 }
 

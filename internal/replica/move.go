@@ -17,6 +17,9 @@ import (
 //
 // So after a crash every replica is on one of the two disks with its note, or on both with the same bytes and the same
 // count of writes. [Supersedes] decides between those.
+//
+// A replica moves only at a version under which, by the leader's word, nobody writes any more. Else one that is left
+// behind on a disk that goes away could miss writes, and come back with the version of the others.
 
 // MoveHost is a chunkserver that has several disks.
 type MoveHost interface {
@@ -57,9 +60,16 @@ type move struct {
 }
 
 // Move moves replicas from one disk to another, and returns the error of each that has stayed.
-func Move(h MoveHost, from, to Disk, ids []chunk.ID) map[chunk.ID]error {
-	m := &move{h: h, from: from, to: to, left: slices.Clone(ids), failed: map[chunk.ID]error{}}
-	m.each(m.begin)
+// One that has another version than the given one stays.
+func Move(h MoveHost, from, to Disk, copies []wire.Copy) map[chunk.ID]error {
+	m := &move{h: h, from: from, to: to, failed: map[chunk.ID]error{}}
+	for _, k := range copies {
+		if err := m.begin(k.Chunk, k.Version); err != nil {
+			m.failed[k.Chunk] = err
+		} else {
+			m.left = append(m.left, k.Chunk)
+		}
+	}
 	defer m.end(slices.Clone(m.left))
 	t := h.Transfer(from, to)
 	defer t.Close()
@@ -109,12 +119,15 @@ func (m *move) batch(ids []chunk.ID, step func([]chunk.ID) []error) {
 	m.each(func(id chunk.ID) error { return m.failed[id] })
 }
 
-func (m *move) begin(id chunk.ID) error {
+func (m *move) begin(id chunk.ID, v chunk.Version) error {
 	f := m.h.Lock(id)
 	defer m.h.Unlock(id)
-	d, _, err := m.h.Find(id)
+	d, info, err := m.h.Find(id)
 	if err != nil {
 		return err
+	}
+	if info.Version != v {
+		return status.Errorf(status.Busy, "chunk %v has been written: version %v, not %v", id, info.Version, v)
 	}
 	if _, both := m.to.Stat(id); both || d != m.from {
 		return status.Errorf(status.Busy, "chunk %v is on another disk, too", id)
@@ -229,7 +242,11 @@ func moveCopies(h Host, m *wire.MoveCopies) (wire.Message, error) {
 			}
 			return nil
 		}
-		failed := Move(mover, from, to, ids)
+		copies := make([]wire.Copy, len(ids))
+		for i, id := range ids {
+			copies[i] = m.Copies[places[id]]
+		}
+		failed := Move(mover, from, to, copies)
 		for _, id := range ids {
 			if reply.Codes[places[id]] = status.CodeOf(failed[id]); failed[id] == nil {
 				reply.Disks[places[id]] = to.ID()

@@ -20,6 +20,9 @@ var diskMutations = []aimed{
 		"	f.disturb(id)\n	return nil\n}\n\n// pin", "	return nil\n}\n\n// pin"}, moveRaces},
 	{mutation{"move-target-gone", "the old copy is deleted although the new one's disk has failed",
 		"internal/replica/move.go", "if !m.h.Serves(m.to) {", "if false {"}, moveRaces},
+	{mutation{"move-under-lease", "a chunk moves at a version under which it is written",
+		"internal/replica/move.go", "if info.Version != v {", "if info.Version != v && false {"},
+		[][]string{{"./chunkd", "-run", "NoMoveAt"}}},
 	{mutation{"move-read-fails", "a read does not follow its chunk", "chunkd/move.go",
 		"err == nil && now != d", "err == nil && now == d"}, moveRaces},
 }
