@@ -42,11 +42,15 @@ func (t *Drains) admissible(part placement.Part, force bool) error {
 func (t *Drains) obstacle(part placement.Part) error {
 	layout, stays := t.replicas.plan.Layout(), false
 	for _, c := range t.classesInUse() {
-		if err := layout.Check(c.Rule(), c.Copies(), part); err != nil {
+		rule := c.Rule()
+		if rule.Mode() != class.Strict && layout.Check(rule, c.Copies()) != nil {
+			rule = nil // it is not met as it is, and its copies go anywhere
+		}
+		if err := layout.Check(rule, c.Copies(), part); err != nil {
 			return fmt.Errorf("class %s could not be met without it%s: %w; add a chunkserver, or give the files "+
 				"another class", c.name, t.others(part), err)
 		}
-		stays = stays || part.Disk != 0 && layout.Check(c.Rule(), c.Copies(), placement.Part{Server: part.Server}) != nil
+		stays = stays || part.Disk != 0 && layout.Check(rule, c.Copies(), placement.Part{Server: part.Server}) != nil
 	}
 	var need, room uint64
 	for _, s := range t.servers.byID {

@@ -377,3 +377,17 @@ func TestDrainBeginsAgain(t *testing.T) {
 		t.Errorf("%d copies", c.stored(id))
 	}
 }
+
+// TestDrainBesideUnmetClass: a class that no chunkserver meets loses nothing by a drain.
+func TestDrainBesideUnmetClass(t *testing.T) {
+	c := newCluster(t, 3)
+	def := state.ClassDef{Number: state.FirstNamedClass, Name: "fast", ArchiveBy: state.ByMtime}
+	def.Rules[class.Keep] = "2nvme"
+	c.host.Apply(&state.SetClass{Def: def})
+	ino, _ := c.store()
+	c.Applied(c.setGoalOf(ino, def.Number))
+	c.drainServer(1)
+	if _, err := c.setDrain(wire.DrainArgs{Server: c.server(2).reg.Addr}); err == nil {
+		t.Error("one chunkserver would be left for two copies")
+	}
+}
