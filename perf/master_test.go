@@ -21,9 +21,9 @@ func (v treeView) Chunk(id chunk.ID) (placement.Want, bool) {
 }
 
 // TestBytesPerFile holds what a master needs for a file of one chunk: with a
-// name of usual length, its share of directories, and the places of two copies.
+// name of usual length, its share of directories, and the servers and disks of two copies.
 func TestBytesPerFile(t *testing.T) {
-	const files, limit = 160_000, 150
+	const files, limit = 160_000, 158
 	g := &grower{st: state.New(0), now: 1}
 	g.begin()
 	for i := range files {
