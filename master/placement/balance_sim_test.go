@@ -71,7 +71,7 @@ func newFleet(t testing.TB, seed uint64) *fleet {
 // lead starts a new Placement, as a failover does. The orders of the old one are carried out all the same.
 func (f *fleet) lead() {
 	for _, o := range f.orders {
-		f.execute(o.Order)
+		_ = f.execute(o.Order) // nobody hears the answer
 	}
 	size := SizeFunc(func(id chunk.ID) uint32 { return f.sizes[id] })
 	f.Placement, f.orders = New(Config{Seed: f.rnd.Uint64(), Size: size}, f.files), nil
