@@ -284,6 +284,24 @@ func TestRequiredFeatureAfterFailover(t *testing.T) {
 	}
 }
 
+// A call that relies on a lost lock is not sent, whatever else it requires.
+func TestRequiringKeepsTheFence(t *testing.T) {
+	addr := ports.Free(t)
+	m := startMaster(t, addr, 7)
+	s, _ := connect(t, addr)
+	ctx := s.Requiring(Fenced(t.Context(), func() error { return status.IO }), wire.BindRoots, status.Perm)
+	done := make(chan error, 1)
+	go func() { done <- s.Do(ctx, &wire.Admin{What: wire.AskShare}, nil, nil) }()
+	select {
+	case r := <-m.asked:
+		t.Fatalf("the master gets a request of kind %v", r.Kind)
+	case err := <-done:
+		if !errors.Is(err, status.IO) {
+			t.Error(err)
+		}
+	}
+}
+
 // A master of ff58a91 is asked whether all masters have notes; a newer one reports it with each ping.
 func TestNotesOfAllMasters(t *testing.T) {
 	for _, has := range []wire.Features{wire.Legacy, wire.Supported} {

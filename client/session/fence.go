@@ -17,13 +17,17 @@ func Fenced(ctx context.Context, lost func() error) context.Context {
 }
 
 // Requiring returns a context for calls that only a master with some features may get. They fail with refusal when
-// another one leads, also after a failover.
+// another one leads, also after a failover. A fence that ctx has holds as well.
 func (s *Session) Requiring(ctx context.Context, needs wire.Features, refusal error) context.Context {
+	outer := fenceOf(ctx)
 	return Fenced(ctx, func() error {
-		if s.Features().Has(needs) {
-			return nil
+		switch {
+		case !s.Features().Has(needs):
+			return refusal
+		case outer != nil:
+			return outer()
 		}
-		return refusal
+		return nil
 	})
 }
 
