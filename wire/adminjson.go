@@ -272,7 +272,8 @@ type DiskStatus struct {
 	Forgotten bool   `json:"forgotten,omitempty"` // it has failed, and the operator has given it up
 	Labels    string `json:"labels,omitempty"`    // its own, with hdd or ssd; a copy has those of its server, too
 
-	Drain string `json:"drain,omitempty"` // the state of its drain, or of its chunkserver's
+	Drain    string `json:"drain,omitempty"`     // the state of its drain, or of its chunkserver's
+	ReadOnly bool   `json:"read_only,omitempty"` // it cannot be written, and serves only to be drained
 
 	LastError int64       `json:"last_error,omitempty"` // when it had one, as far as its chunkserver knows; 0: none
 	Load      *LoadStatus `json:"load,omitempty"`       // none: its chunkserver does not tell

@@ -9,31 +9,33 @@ type Features uint64
 
 // The features. The numbers are on the wire: append only.
 const (
-	Trash         Features = 1 << iota // removed files are kept for a while
-	FileFlags                          // immutable, append-only and the like
-	Quotas                             // limits for directories, users and groups
-	Snapshots                          // chunks that several files have
-	Punches                            // lost chunks are taken from files
-	Maintenance                        // chunkservers may be away for a while
-	Disks                              // the changelog has the disks of chunkservers
-	CheckedCopies                      // snapshots follow all rules of cp -a
-	ExactQuotas                        // quotas count the filled pages of files, and open files without a name
-	TrashV2                            // the trash records which process removed a file
-	BindRoots                          // the master confines tools below Asker.Root
-	PeerNames                          // the called side gives its name in the handshake
-	Holes                              // images have the filled pages of sparse chunks
-	Notes                              // chunkservers store a Note with a write
-	CreateCaps                         // the master grants W on every new inode for which Make.Want asks
-	Negotiation                        // the handshake carries features, and messages can grow
-	DiskStates                         // Disk says that it is being opened, and how late its scrubber is
-	BatchedRepair                      // chunkservers take ReplicateMany, and a Read can be background work
-	Hosts                              // Register names the host of a chunkserver
-	Drains                             // the changelog has the disks and chunkservers that are drained
-	Events                             // the changelog has a log of events, and Admin names who asks
-	Topology                           // racks and labels by command; Register and Beat name the rack; ChunkLoc has distances
-	DiskPlacement                      // copies name their disks, and the master chooses, drains and moves between disks
-	CopyLimits                         // the changelog has limits for repair and moves
-	Classes                            // the changelog has storage classes, and StatDir goes by them
+	Trash          Features = 1 << iota // removed files are kept for a while
+	FileFlags                           // immutable, append-only and the like
+	Quotas                              // limits for directories, users and groups
+	Snapshots                           // chunks that several files have
+	Punches                             // lost chunks are taken from files
+	Maintenance                         // chunkservers may be away for a while
+	Disks                               // the changelog has the disks of chunkservers
+	CheckedCopies                       // snapshots follow all rules of cp -a
+	ExactQuotas                         // quotas count the filled pages of files, and open files without a name
+	TrashV2                             // the trash records which process removed a file
+	BindRoots                           // the master confines tools below Asker.Root
+	PeerNames                           // the called side gives its name in the handshake
+	Holes                               // images have the filled pages of sparse chunks
+	Notes                               // chunkservers store a Note with a write
+	CreateCaps                          // the master grants W on every new inode for which Make.Want asks
+	Negotiation                         // the handshake carries features, and messages can grow
+	DiskStates                          // Disk says that it is being opened, and how late its scrubber is
+	BatchedRepair                       // chunkservers take ReplicateMany, and a Read can be background work
+	Hosts                               // Register names the host of a chunkserver
+	Drains                              // the changelog has the disks and chunkservers that are drained
+	Events                              // the changelog has a log of events, and Admin names who asks
+	Topology                            // racks and labels by command; Register and Beat name the rack; ChunkLoc has distances
+	DiskPlacement                       // copies name their disks, and the master chooses, drains and moves between disks
+	CopyLimits                          // the changelog has limits for repair and moves
+	Classes                             // the changelog has storage classes, and StatDir goes by them
+	FaultAddresses                      // a Fault says at which address it was measured
+	ReadOnlyDisks                       // Disk says that it is only read
 
 	endOfFeatures
 )

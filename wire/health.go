@@ -26,7 +26,11 @@ type Fault struct {
 	Age    uint32 // milliseconds since the last measurement began
 	Have   uint32 // FaultSlow: microseconds that a probe took; FaultDescriptors: the limit of open files
 	Usual  uint32 // FaultSlow: microseconds that the same probe took at its peers
+	At     uint32 // AddrSum of the address that was probed; 0: not known
 }
+
+// AddrSum stands for an address where a message must stay small. It is never 0.
+func AddrSum(addr string) uint32 { return max(chunk.Sum([]byte(addr)), 1) }
 
 // Faults is all that a mount or chunkserver finds wrong at present; it replaces the sender's last report. It is sent
 // when that changes, and every few seconds while there is anything. It has no text, so that it passes a link that
@@ -41,6 +45,9 @@ func (m *Faults) Fields(c *codec.Codec) {
 		c.U32(&f.Age)
 		c.U32(&f.Have)
 		c.U32(&f.Usual)
+		if has(c, FaultAddresses) {
+			c.U32(&f.At)
+		}
 	})
 }
 
@@ -48,7 +55,7 @@ func (m *Faults) Fields(c *codec.Codec) {
 type FaultsReply struct {
 	Healthy   uint32         // chunkservers that have room and are not suspect, for this sender
 	MinCopies uint8          // the setting master.min-copies
-	Down      []chunk.Server // of those reported: they are not connected to the master either
+	Down      []chunk.Server // of those reported: not connected to the master either, or at another address now
 	Apart     []chunk.Server // these do not reach some other chunkserver, or are not reached by one
 }
 

@@ -28,6 +28,7 @@ type Disk struct {
 	Marked   bool   // its chunkserver's settings have * before it: it is to be drained
 	Draining bool   // it takes no new copies, as it is Marked or by DrainDisks, and none is on its way there
 	Pinned   bool   // by DrainDisks
+	ReadOnly bool   // it is Marked and cannot be written: its copies can only be read
 }
 
 // Scrub is how far a disk has been read and checked.
@@ -72,6 +73,9 @@ func (d *Disk) Fields(c *codec.Codec) {
 		c.Bool(&d.Marked)
 		c.Bool(&d.Draining)
 		c.Bool(&d.Pinned)
+	}
+	if has(c, ReadOnlyDisks) {
+		c.Bool(&d.ReadOnly)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 const ReportEvery = 2 * time.Second
 
 // fewFaults is how many faults fit into a small packet, with room for what the kernel sends along.
-const fewFaults = 16
+const fewFaults = 13
 
 // Reporter tells one master what a Monitor knows.
 type Reporter struct {
@@ -57,7 +57,8 @@ func (m *Monitor) faults() []wire.Fault {
 	list, narrow := slices.Clone(m.own), false
 	for to, p := range m.paths {
 		if p.fault != 0 {
-			list = append(list, wire.Fault{Server: to.Server, What: p.fault, Age: age(&p.schedule)})
+			at := wire.AddrSum(to.Addr)
+			list = append(list, wire.Fault{Server: to.Server, What: p.fault, Age: age(&p.schedule), At: at})
 			narrow = narrow || p.narrow()
 		}
 	}
@@ -77,7 +78,8 @@ func (m *Monitor) faults() []wire.Fault {
 	return list
 }
 
-// heard takes the master's answer. A chunkserver that is down is not sick, and is probed no longer.
+// heard takes the master's answer. A chunkserver that is down, or has left the address, is not sick, and is probed no
+// longer.
 func (m *Monitor) heard(reply *wire.FaultsReply) {
 	m.mu.Lock()
 	defer m.unlock()
