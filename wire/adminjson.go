@@ -119,6 +119,8 @@ type GoalReply struct {
 	Chunks    map[string]uint64 `json:"chunks,omitempty"` // see AskSetArchive and AskCheckArchive
 	Plan      *ClassPlan        `json:"plan,omitempty"`   // see AskPlanClass
 	Rest      []DirPlace        `json:"rest,omitempty"`   // not empty: there is more to do
+
+	AdminOnly uint64 `json:"admin_only,omitempty"` // of Denied: the user's own, but a class is for administrators only
 }
 
 // DirPlace is a place in a directory: behind the name with this cookie.
@@ -369,6 +371,7 @@ type CopyInfo struct {
 	Server string `json:"server"`
 	Addr   string `json:"addr"`
 	State  string `json:"state"`
+	Name   string `json:"name,omitempty"` // of the chunkserver's host, as in ServerStatus
 }
 
 // DirInfo is what the counters of a directory say of all that is below it, or what a file has.

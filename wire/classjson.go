@@ -2,7 +2,7 @@ package wire
 
 // Questions about storage classes. Masters and mounts of earlier versions refuse them as unknown.
 const (
-	AskClasses   = "classes"   // none; ClassList
+	AskClasses   = "classes"   // ClassesArgs; ClassList
 	AskEditClass = "editclass" // EditClassArgs; ClassInfo
 
 	AskGetClass  = "getclass"  // ClassTreeArgs; GoalReply with Files and Dirs by the name of their class
@@ -79,6 +79,11 @@ type EditClassArgs struct {
 	User   *Asker      `json:"user,omitempty"` // who asks; a mount puts it in
 }
 
+// ClassesArgs asks for the table of classes.
+type ClassesArgs struct {
+	User *Asker `json:"user,omitempty"` // who asks; a mount puts it in
+}
+
 // ClassInfo describes a storage class. Its expressions are in canonical form.
 type ClassInfo struct {
 	Number uint8  `json:"number"` // 1 to 9: that many copies, and the name is the number
@@ -89,6 +94,8 @@ type ClassInfo struct {
 	Chunks uint64       `json:"chunks"` // of those files
 	Size   uint64       `json:"size"`   // bytes in them, without copies
 	States []ClassState `json:"states"` // those that are defined, in the order write, keep, archive, trash
+	// UseHidden: Files, Dirs, Chunks and Size are 0, since the asker may not see what the whole cluster has.
+	UseHidden bool `json:"use_hidden,omitempty"`
 }
 
 // InUse reports whether a file or directory outside the trash has the class.
@@ -134,4 +141,13 @@ type ClassPlan struct {
 	Size   uint64    `json:"size"`   // bytes in the files that would change
 	Copy   uint64    `json:"copy"`   // bytes that would be copied between chunkservers
 	Delete uint64    `json:"delete"` // bytes of copies that would be deleted
+
+	Quotas []QuotaDemand `json:"quotas,omitempty"` // the limits of the real size in which more would count
+}
+
+// QuotaDemand is what a change needs of one quota. The change is refused if Need exceeds Left.
+type QuotaDemand struct {
+	Of   string `json:"of"`   // the path of a directory, "user ID" or "group ID"
+	Need uint64 `json:"need"` // bytes of real size
+	Left uint64 `json:"left"`
 }

@@ -68,6 +68,7 @@ type Event struct {
 	// Subject is what it is about, as operators name it: ADDRESS of a chunkserver, ADDRESS:PATH of a disk, the name of a
 	// master or a class, HOST:MOUNTPOINT.
 	Subject string `json:"subject"`
+	Host    string `json:"host,omitempty"` // the name that the host of that chunkserver or disk had, if any
 	ID      string `json:"id,omitempty"`   // the identity of that chunkserver or disk, if it is known
 	Text    string `json:"text,omitempty"` // details, for people
 	// By is who has ordered it: user and host as the tool names them, and the address from which it has asked. It is empty
@@ -81,7 +82,7 @@ type EventsArgs struct {
 	After   uint64 `json:"after,omitempty"`   // only those with a greater Seq
 	Since   int64  `json:"since,omitempty"`   // only those of this Time or later
 	Kind    string `json:"kind,omitempty"`    // kinds or topics, with commas between them
-	Subject string `json:"subject,omitempty"` // an ID, a Subject, or the part of one before a colon
+	Subject string `json:"subject,omitempty"` // an ID, a Subject, a part of one before a colon, or HOST[:PORT][/DIR]
 	Count   int    `json:"count,omitempty"`   // only so many of the newest
 }
 
