@@ -1,8 +1,6 @@
 package master
 
 import (
-	"slices"
-
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/chunks"
@@ -136,7 +134,7 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 		for i := range m.Files {
 			f := &m.Files[i]
 			// Where W was missing once it counts for nothing that the mount has got it since.
-			taken[i] = taken[i] && l.caps.Held(f.Ino, c.s.id)&inode.W != 0 && !l.losing(f.Ended)
+			taken[i] = taken[i] && l.caps.Held(f.Ino, c.s.id)&inode.W != 0 && l.chunks.Leases.MayEnd(f.Ended)
 			if taken[i] {
 				inos = append(inos, f.Ino)
 			}
@@ -154,7 +152,7 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 			if filled := m.Files[i].Filled; len(filled) > 0 && l.mastersHave(wire.Holes) {
 				f.Ended = appendFilled(f.Ended, filled)
 			}
-			ended = append(ended, l.chunks.Leases.Held(c.s.id, f.Ended)...)
+			ended = append(ended, l.chunks.Leases.Ending(c.s.id, f.Ended)...)
 			op.Files = append(op.Files, f)
 		}
 		if len(op.Files) == 0 {
@@ -182,12 +180,6 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 		return reply
 	})
 	l.begin(c)
-}
-
-// losing tells whether one of the ending leases is about to be taken for that of
-// a dead writer: then it is too late to end it.
-func (l *loop) losing(ended []wire.LeaseEnd) bool {
-	return slices.ContainsFunc(ended, func(e wire.LeaseEnd) bool { return l.chunks.Recovery.Has(e.Chunk) })
 }
 
 // commitCodes makes the codes of a CommitReply of which files the master took

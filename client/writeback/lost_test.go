@@ -133,7 +133,9 @@ func TestReplicaFailsBehindTheLease(t *testing.T) {
 	}
 	w.breaks(1, status.Closed)
 	w.start()
-	w.Next(2)
+	if s := w.Next(2); s.Do != Rest { // a Drop would lift the copies above the version at which the lease ends
+		t.Errorf("step %d while the lease ends", s.Do)
+	}
 	f.Committed(3, m, nil)
 	f.Told(m, 100, 5, 100)
 	f.Unclaim()
@@ -189,6 +191,27 @@ func TestLateWrites(t *testing.T) {
 		if next := w.Next(1); next.Do != want || len(next.Failed) > 0 {
 			t.Errorf("after %v comes step %d, which drops %v", code, next.Do, next.Failed)
 		}
+	}
+}
+
+// TestFailedDropIsRepeated: the master may have raised copies that did not answer it. The lease goes on, and ends, only
+// with a version above theirs, even if all replicas are back.
+func TestFailedDropIsRepeated(t *testing.T) {
+	f, w := leased(100)
+	f.Flush()
+	sent := sendNext(t, w, &conn{}, &conn{})
+	w.Answered(1, sent.Extents[0], sent.Round, 1, nil)
+	w.Answered(1, sent.Extents[0], sent.Round, 2, status.Closed)
+	s := w.Next(1)
+	w.Probed(1, &s, map[chunk.Server]error{2: status.Closed}, false)
+	s = w.Next(1)
+	w.Dropped(1, &s, nil, status.NoServers)
+	for s = w.Next(2); s.Do == Pause; {
+		s = w.Next(2)
+	}
+	w.Probed(2, &s, nil, false)
+	if s = w.Next(2); s.Do != Drop || len(s.Failed) > 0 {
+		t.Errorf("then comes step %d, which drops %v", s.Do, s.Failed)
 	}
 }
 

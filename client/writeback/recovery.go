@@ -45,6 +45,7 @@ type recovery struct {
 	hasty  bool           // others can go on without a replica that answers again and again
 	wait   int64          // before the next Probe, if nobody can be reached
 	failed []chunk.Server // those to be dropped
+	raised bool           // a Drop has failed, and may have left copies ahead of the lease
 
 	// In a row, without a success:
 	tries   int
@@ -57,7 +58,7 @@ type recovery struct {
 }
 
 // calm forgets the failures of a round.
-func (r *recovery) calm() { r.broken, r.failed, r.stage = nil, nil, watching }
+func (r *recovery) calm() { r.broken, r.failed, r.stage, r.raised = nil, nil, watching, false }
 
 func (r *recovery) succeeded() { r.tries, r.since, r.doubted = 0, 0, 0 }
 
@@ -173,7 +174,7 @@ func (w *Chunk) Probed(now int64, s *Step, unreached map[chunk.Server]error, nev
 	case renew:
 		r.doubted = s.Loc.Version
 		w.askAnew()
-	case len(failed) == 0 && s.late():
+	case len(failed) == 0 && (s.late() || r.raised):
 		// None is to be dropped, but all get a new version, which keeps out what is still on its way.
 		r.stage, r.failed = dropping, nil
 	case len(failed) == 0:
@@ -306,7 +307,7 @@ func (w *Chunk) Dropped(now int64, s *Step, chunks []wire.ChunkLoc, err error) {
 			w.fail(err)
 			return
 		}
-		// The replicas are looked at again, after a pause.
+		r.raised = true // the replicas are looked at again, after a pause
 		w.f.out = append(w.f.out, Effect{Do: Waiting, Chunk: w, Err: err})
 	}
 }

@@ -87,7 +87,7 @@ func (w *Chunk) Next(now int64) Step {
 		if w.flying > 0 {
 			return w.rest() // the last answer starts it again
 		}
-		if w.Holds() {
+		if w.lease == held { // a Commit that ends the lease names its version, which must not be raised meanwhile
 			if s := w.recover(now); s.Do != Rest {
 				return s
 			}

@@ -140,7 +140,7 @@ func (c *cluster) write(loc wire.ChunkLoc) {
 
 // finish ends a lease as its writer does.
 func (c *cluster) finish(ino inode.Ino, loc wire.ChunkLoc) {
-	ended := c.Leases.Held(session, []state.LeaseEnd{{Chunk: loc.Chunk, Version: loc.Version, Written: true}})
+	ended := c.Leases.Ending(session, []state.LeaseEnd{{Chunk: loc.Chunk, Version: loc.Version, Written: true}})
 	c.host.Apply(&state.Commit{Files: []state.CommitFile{{Ino: ino, Size: 5, Ended: ended}}})
 	c.Leases.Ended(ended)
 }

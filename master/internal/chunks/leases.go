@@ -161,19 +161,34 @@ func (l *Leases) Fail(session uint64, mount Conn, m *wire.LeaseFail, done func([
 	})
 }
 
-// Held picks those of the ending leases that a session has.
-func (l *Leases) Held(session uint64, ending []state.LeaseEnd) (list []state.LeaseEnd) {
+// MayEnd reports whether their writer may end some leases. It is too late for one that is in recovery. One whose copies
+// may be ahead of the changelog, by a raise that is under way or has failed, goes there: no reader could use them.
+func (l *Leases) MayEnd(ending []wire.LeaseEnd) bool {
+	may := true
+	for _, e := range ending {
+		if l.versions.ahead(e.Chunk) {
+			l.recovery.Start(e.Chunk)
+		}
+		may = may && !l.recovery.Has(e.Chunk)
+	}
+	return may
+}
+
+// Ending precedes an entry that ends leases, and picks those that the session has. They are not raised any more.
+func (l *Leases) Ending(session uint64, ending []state.LeaseEnd) (list []state.LeaseEnd) {
 	for _, e := range ending {
 		if k, ok := l.host.State().Chunk(e.Chunk); ok && k.Lease == session {
+			l.versions.ending[e.Chunk] = true
 			list = append(list, e)
 		}
 	}
 	return list
 }
 
-// Ended follows an entry that has ended leases, which Held picked before it was logged.
+// Ended follows an entry that has ended leases, with what Ending has picked.
 func (l *Leases) Ended(ended []state.LeaseEnd) {
 	for _, e := range ended {
+		delete(l.versions.ending, e.Chunk)
 		if k, ok := l.host.State().Chunk(e.Chunk); ok && k.Lease == 0 {
 			l.replicas.plan.LeaseEnd(e.Chunk, e.Written)
 		}

@@ -234,6 +234,50 @@ func TestRecoverySkipsVersionOfFailedRaise(t *testing.T) {
 	}
 }
 
+// The end of a lease names a version. No copy is raised while that entry is on its way.
+func TestNoRaiseWhileLeaseEnds(t *testing.T) {
+	c := newCluster(t, 2)
+	ino, loc := c.create()
+	c.write(loc)
+	c.Leases.Ending(session, []state.LeaseEnd{{Chunk: loc.Chunk, Version: loc.Version, Written: true}})
+	_, err := c.fail(ino, loc)
+	wantCode(t, "a report behind the end of the lease", err, status.Again)
+	c.finish(ino, loc)
+	if raises, marks := c.ordered(wire.KindSetVersion), len(c.Leases.versions.ending); raises+marks > 0 {
+		t.Errorf("%d copies were raised, %d leases are still ending", raises, marks)
+	}
+	c.wantValid(loc.Chunk, 1, 2)
+}
+
+// A writer cannot end a lease at a version that the copies may have left: recovery ends it at theirs.
+func TestLeaseEndsBehindRaise(t *testing.T) {
+	for name, silence := range map[string]time.Duration{"under way": 0, "failed": raiseLimit + tick} {
+		c := newCluster(t, 1)
+		ino, loc := c.create()
+		c.write(loc)
+		c.host.Apply(&state.Commit{Files: []state.CommitFile{{Ino: ino, Size: 5}}})
+		end := []wire.LeaseEnd{{Chunk: loc.Chunk, Version: loc.Version, Written: true}}
+		if !c.Leases.MayEnd(end) {
+			t.Fatal("a lease that was never raised may not end")
+		}
+		s := c.server(1)
+		s.late = wire.KindSetVersion
+		c.Leases.Fail(session, nil, &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version},
+			func([]wire.ChunkLoc, error) {})
+		c.host.Run()
+		if c.pass(silence); c.Leases.MayEnd(end) {
+			t.Errorf("the lease may end behind a raise that is %s", name)
+		}
+		s.late = 0
+		s.answerLate()
+		c.pass(time.Second)
+		if info, has := c.chunk(loc.Chunk), s.copies[loc.Chunk].version; info.Lease != 0 || info.Version != has {
+			t.Errorf("raise %s: the chunk is %+v, its copy has version %d", name, info, has)
+		}
+		c.wantValid(loc.Chunk, 1)
+	}
+}
+
 // A lease whose session was closed under the last leader is recovered by the next, once a copy is back.
 func TestRecoveryAfterTakeover(t *testing.T) {
 	c := newCluster(t, 1)

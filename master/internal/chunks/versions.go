@@ -19,6 +19,7 @@ type versions struct {
 	placer   *Placer
 
 	raising map[chunk.ID]bool
+	ending  map[chunk.ID]bool // the entry that ends the lease is not applied yet
 	// tried has versions that some copies may have got though the changelog has not. No other copy may get them.
 	tried map[chunk.ID]chunk.Version
 }
@@ -26,17 +27,23 @@ type versions struct {
 func newVersions(t *term, servers *Servers, orders *orders, replicas *Replicas, d *Disks, p *Placer) *versions {
 	return &versions{
 		term: t, servers: servers, orders: orders, replicas: replicas, disks: d, placer: p,
-		raising: map[chunk.ID]bool{}, tried: map[chunk.ID]chunk.Version{},
+		raising: map[chunk.ID]bool{}, ending: map[chunk.ID]bool{}, tried: map[chunk.ID]chunk.Version{},
 	}
 }
 
-// busy returns an error while the version and the set of a lease are about to change.
+// busy returns an error while the version and the set of a lease are about to change, or the lease to end.
 func (v *versions) busy(id chunk.ID) error {
-	if v.raising[id] {
+	switch {
+	case v.raising[id]:
 		return status.Errorf(status.Again, "chunk %v: its copies are being raised", id)
+	case v.ending[id]:
+		return status.Errorf(status.Again, "chunk %v: its lease is ending", id)
 	}
 	return nil
 }
+
+// ahead reports whether copies of a chunk may have, or come to have, a version that the changelog has not.
+func (v *versions) ahead(id chunk.ID) bool { return v.raising[id] || v.tried[id] != 0 }
 
 // forget is told that a chunk is gone, or that its version in the changelog is above all that were tried.
 func (v *versions) forget(id chunk.ID) { delete(v.tried, id) }
