@@ -293,7 +293,9 @@ func (t *truth) regained(m *mount, a *inode.Attr) {
 		if c.by == m && !c.given {
 			c.lost = false
 			f.write(c.off, c.whole)
-			copy(c.new, c.whole)
+			// What lay behind a size that was seen meanwhile is in doubt again, over zeros.
+			c.old, c.new = append(c.old, make([]byte, max(len(c.whole)-len(c.old), 0))...),
+				append(slices.Clone(c.whole), c.new[min(len(c.whole), len(c.new)):]...)
 		}
 	}
 	f.cut(a.Size)
