@@ -30,6 +30,7 @@ type Holding struct {
 	Disk   uint64 // 0: not known
 	Bond   Bond   // is meaningful where the copy's server or disk drains
 	Others int    // valid copies on other servers that are up
+	Needed bool   // it is known to be valid or being written, and the chunk would be worse off without it
 }
 
 // A step of From looks at so many slots, which takes about a millisecond. A copy that it finds counts as holdingCost.
@@ -82,6 +83,7 @@ func (h Holdings) describe(ref uint32, c copyRef) Holding {
 		}
 	}
 	current, leased := c.state() == Valid || c.state() == Unsure, s.flags&slotLeased != 0
+	out.Needed = c.has(refLease) || c.state() == Valid && p.layout.needs(s, c)
 	switch {
 	case s.flags&slotOrphan != 0:
 	case leased && (s.flags&slotSet == 0 || c.has(refLease)):

@@ -118,7 +118,7 @@ func (c *drainCheck) holding(k placement.Holding) bool {
 		case f.scope.Disk != 0 && k.Disk == 0:
 			f.unknown++
 		case f.scope.Disk != 0 && k.Disk != f.scope.Disk:
-		case k.Bond == placement.Unbound:
+		case k.Bond == placement.Unbound, f.drain.Ended != 0 && !k.Needed: // the operator may be removing it
 			f.spare++
 		default:
 			f.chunks++

@@ -103,7 +103,7 @@ func (t *Drains) waits(d *drain, all outlook) (why string, blocked bool) {
 	s, f := t.servers.byID[d.Server], d.seen
 	switch {
 	case !s.connected():
-		return "the chunkserver is not connected", false
+		return "the chunkserver is not connected (if it is gone for good: varve server forget)", false
 	case !s.reported || !all.complete:
 		return "chunkservers are still reporting their copies", false
 	}

@@ -363,18 +363,39 @@ func TestDrainBeginsAgain(t *testing.T) {
 	s.copies = maps.Clone(c.server(2).copies)
 	c.must(c.Registry.Trouble(c.server(2).conn, &wire.Trouble{Lost: []chunk.ID{id}}))
 	delete(c.server(2).copies, id)
-	s.late = wire.KindDelete
+	c.server(2).late, c.server(3).late = wire.KindReplicate, wire.KindReplicate
 	s.join()
 	c.wantDrain(wire.DrainRunning, "")
 	c.pass(2 * time.Second)
 	if logged := state.Drains(c.host.State()); logged[0].Ended != 0 {
 		t.Errorf("the changelog has %+v", logged)
 	}
-	s.late = 0
-	s.answerLate()
+	for _, other := range c.servers {
+		other.late = 0
+		other.answerLate()
+	}
 	c.pass(aWhile)
 	if c.wantDrain(wire.DrainRemovable, ""); c.stored(id) != 1 {
 		t.Errorf("%d copies", c.stored(id))
+	}
+}
+
+// TestDrainStaysEnded: a drained chunkserver comes back with a copy that nobody needs, and is then removed as the
+// operator was told. Nothing waits for it.
+func TestDrainStaysEnded(t *testing.T) {
+	c := newCluster(t, 3)
+	c.storeOn(2, 1)
+	c.drainServer(1)
+	c.pass(aWhile)
+	s := c.server(1)
+	s.die()
+	s.copies, s.late = maps.Clone(c.server(2).copies), wire.KindDelete
+	s.join()
+	c.pass(2 * time.Second)
+	s.die()
+	c.pass(time.Second)
+	if c.wantDrain(wire.DrainRemoved, ""); c.Servers.Missing() {
+		t.Error("the master waits for it")
 	}
 }
 
