@@ -122,7 +122,7 @@ func TestNewChunksGoWhereTheMasterSays(t *testing.T) {
 	use(t, source).write(wire.Write{Chunk: 100, Create: true, Sync: true}, data(100, 3))
 	order := &wire.Replicate{Epoch: 7, Version: 1, Loc: loc(100, 1, source), NameDisk: true}
 	order.Loc.Disks = disks[1:2]
-	wantCode(t, m.order(s, order, nil), status.NoSpace)
+	wantCode(t, m.order(s, order, nil), status.DiskFailed)
 	must(t, m.order(s, &wire.DrainDisks{Epoch: 7}, nil))
 	var where wire.DiskOfReply
 	if must(t, m.order(s, order, &where)); where.Disk != disks[1] || diskWith(t, s, 100) != disks[1] {

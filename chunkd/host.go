@@ -31,7 +31,7 @@ func (h *orderHost) Find(id chunk.ID) (replica.Disk, replica.Info, error) {
 }
 
 func (h *orderHost) ChooseDisk(among []uint64) (replica.Disk, error) {
-	d, err := h.s.shelf.admit(choice{among: among, strict: true}, nil)
+	d, err := h.s.shelf.admit(choice{among: among, strict: len(among) > 0}, nil)
 	if err == nil {
 		h.mu.Lock()
 		h.entered = append(h.entered, d)

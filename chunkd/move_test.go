@@ -131,7 +131,7 @@ func TestMoveIsCancelled(t *testing.T) {
 		"clone":   order(&wire.Clone{Epoch: 7, From: 1, Version: 1, To: 2, ToVersion: 1}),
 		"digest":  order(&wire.Digest{Epoch: 7, Chunk: 1}),
 		"damage":  func(c *moveCase) { c.s.damaged(c.from, 1) },
-		"reserve": func(c *moveCase) { _ = c.s.reserved.set(1, 100, c.s.shelf) },
+		"reserve": func(c *moveCase) { _ = c.s.reserved.set(1, 100, c.s.shelf, choice{}) },
 		"target":  func(c *moveCase) { c.to.fail(syscall.EIO) },
 	} {
 		t.Run(name, func(t *testing.T) {

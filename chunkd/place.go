@@ -64,6 +64,14 @@ type choice struct {
 	small  bool     // the chunk looks like a small file
 }
 
+// named returns those of some disks that the master has named.
+func (c choice) named(disks []*disk) []*disk {
+	return slices.DeleteFunc(slices.Clone(disks), func(d *disk) bool { return !slices.Contains(c.among, d.id) })
+}
+
+// allows reports whether a disk will do at worst.
+func (c choice) allows(d *disk) bool { return !c.strict || slices.Contains(c.among, d.id) }
+
 // run is small files that go to one disk.
 type run struct {
 	disk   *disk
@@ -122,10 +130,10 @@ func (d *disk) offer() (c candidate[*disk], used uint64, ok bool) {
 	return candidate[*disk]{d, space.Total, space.Free, d.store.Load()}, space.Used, true
 }
 
-// admit returns the disk for a new chunk: reserved, unless that is nil or drains. The caller calls its admission.leave
-// when the chunk is in the news, or will not be made.
+// admit returns the disk for a new chunk: reserved, unless that is nil, not allowed or drains. The caller calls its
+// admission.leave when the chunk is in the news, or will not be made.
 func (s *shelf) admit(c choice, reserved *disk) (d *disk, err error) {
-	for d = reserved; d == nil || !d.admission.enter(); {
+	for d = reserved; d == nil || !c.allows(d) || !d.admission.enter(); {
 		if d, err = s.draw(c); err != nil {
 			return nil, err
 		}
@@ -139,14 +147,14 @@ func (s *shelf) draw(c choice) (d *disk, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	disks, t := s.lookup.Load().disks, &p.turns
-	if len(c.among) > 0 {
-		named := slices.DeleteFunc(slices.Clone(disks), func(d *disk) bool { return !slices.Contains(c.among, d.id) })
+	if len(c.among) > 0 || c.strict {
+		named := c.named(disks)
 		best, _ := roomiest(named)
 		switch {
 		case best != nil && (c.strict || !nearlyFull(best.store.Space())):
 			disks, t = named, p.part(named)
 		case c.strict:
-			return nil, status.Errorf(status.NoSpace, "none of the disks that the master has named takes new chunks")
+			return nil, status.Errorf(status.DiskFailed, "the disks that the master has named have failed or drain")
 		}
 	}
 	if c.small {
@@ -213,6 +221,14 @@ func (r *run) goesOn(now time.Time) bool {
 }
 
 func (s *shelf) roomiest() (*disk, error) { return roomiest(s.all()) }
+
+// lastResort is the roomiest of the disks that a choice allows.
+func (s *shelf) lastResort(c choice) (*disk, error) {
+	if c.strict {
+		return roomiest(c.named(s.all()))
+	}
+	return s.roomiest()
+}
 
 // roomiest is the disk with the most free space among those that take new chunks. It is one that is slow, or to be
 // emptied, only if there is no other with room.

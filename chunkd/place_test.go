@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -63,4 +64,31 @@ func TestSmallFilesLieTogether(t *testing.T) {
 	if u.sync(1); r.goesOn(r.last) {
 		t.Error("a run goes on whose files have grown")
 	}
+}
+
+// TestStrictChoiceTakesNoOtherDisk: neither for a write nor for a reservation, when the right one is nearly full or
+// drains.
+func TestStrictChoiceTakesNoOtherDisk(t *testing.T) {
+	m := newMaster(t)
+	cfg := testConfig(t, m, t.TempDir(), t.TempDir())
+	cfg.Limit, cfg.SegmentSize, cfg.Beat = 60<<20, 1<<20, time.Hour
+	s := startWith(t, cfg)
+	ready(t, s)
+	right, other, u := s.shelf.all()[0], s.shelf.all()[1], use(t, s)
+	named, block := []uint64{right.id}, make([]byte, 512<<10)
+	for off := uint32(0); !nearlyFull(right.store.Space()); off += uint32(len(block)) {
+		u.write(wire.Write{Chunk: 1, Create: true, Sync: true, Off: off, Disks: named}, block)
+	}
+	u.write(wire.Write{Chunk: 2, Create: true, Sync: true, Disks: named}, data(100, 1))
+	u.write(wire.Write{Chunk: 3, Create: true, Sync: true, Disks: named, Strict: true}, data(100, 1))
+	if diskWith(t, s, 2) != other.id || diskWith(t, s, 3) != right.id {
+		t.Errorf("chunks lie on %x and, strictly, on %x; named was %x", diskWith(t, s, 2), diskWith(t, s, 3), right.id)
+	}
+
+	strict, tooMuch := choice{among: named, strict: true}, right.store.Space().Free+1
+	wantCode(t, s.reserved.set(4, tooMuch, s.shelf, strict), status.NoSpace)
+	must(t, s.reserved.set(4, tooMuch, s.shelf, choice{among: named}))
+	must(t, m.order(s, &wire.DrainDisks{Epoch: 7, Disks: named}, nil))
+	_, err := s.shelf.admit(strict, other)
+	wantCode(t, err, status.DiskFailed)
 }

@@ -45,6 +45,8 @@ type reservation struct {
 	heard time.Time
 }
 
+func (r *reservation) lapsed(now time.Time) bool { return now.Sub(r.heard) > reservationLife }
+
 // reserve answers wire.ReserveSpace.
 func (s *Server) reserve(r *link.Request) {
 	var m wire.ReserveSpace
@@ -61,7 +63,7 @@ func (s *Server) reserve(r *link.Request) {
 		return
 	}
 	set := func() {
-		if err := s.reserved.set(m.Chunk, m.Bytes, s.shelf, m.Disks...); err != nil {
+		if err := s.reserved.set(m.Chunk, m.Bytes, s.shelf, choice{among: m.Disks, strict: m.Strict}); err != nil {
 			s.refuse(r, err)
 			return
 		}
@@ -74,17 +76,17 @@ func (s *Server) reserve(r *link.Request) {
 }
 
 // set replaces the reservation of a chunk, unless its disk has too little space beside
-// those of others. A new chunk is meant for one of the disks among.
-func (v *reservations) set(id chunk.ID, bytes uint64, sh *shelf, among ...uint64) error {
+// those of others. A new chunk gets a disk by c.
+func (v *reservations) set(id chunk.ID, bytes uint64, sh *shelf, c choice) error {
 	if d, _, err := sh.find(id); err == nil || bytes == 0 {
 		return v.setOn(d, id, bytes)
 	}
-	if d := v.reservedOn(id); d != nil && !d.admission.get().draining() {
+	if d := v.reservedOn(id); d != nil && c.allows(d) && !d.admission.get().draining() {
 		return v.setOn(d, id, bytes)
 	}
-	d, err := sh.draw(choice{among: among})
+	d, err := sh.draw(c)
 	if err == nil && v.setOn(d, id, bytes) != nil {
-		if d, err = sh.roomiest(); err == nil {
+		if d, err = sh.lastResort(c); err == nil {
 			err = v.setOn(d, id, bytes)
 		}
 	}
@@ -103,7 +105,7 @@ func (v *reservations) setOn(d *disk, id chunk.ID, bytes uint64) error {
 	var others uint64
 	for other, o := range v.chunks {
 		switch {
-		case now.Sub(o.heard) > reservationLife:
+		case o.lapsed(now):
 			delete(v.chunks, other)
 		case other != id && o.disk == d:
 			others += o.bytes
@@ -177,7 +179,7 @@ func (v *reservations) reservedOn(id chunk.ID) *disk {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if o := v.chunks[id]; o != nil && o.disk.ok() {
+	if o := v.chunks[id]; o != nil && o.disk.ok() && !o.lapsed(time.Now()) {
 		return o.disk
 	}
 	return nil

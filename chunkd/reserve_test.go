@@ -17,7 +17,7 @@ func TestReservationsLeaveWhatWasAllowed(t *testing.T) {
 	s := startWith(t, cfg)
 	ready(t, s)
 	told := s.diskStates()[0]
-	reserve := func(bytes uint64) error { return s.reserved.set(chunk.ID(1), bytes, s.shelf) }
+	reserve := func(bytes uint64) error { return s.reserved.set(chunk.ID(1), bytes, s.shelf, choice{}) }
 	tooMuch := told.Free - told.Unreserved() + 1
 	wantCode(t, reserve(tooMuch), status.Busy)
 	if err := reserve(told.Free / 2); err != nil {
@@ -33,5 +33,19 @@ func TestReservationsLeaveWhatWasAllowed(t *testing.T) {
 	defer s.reserved.mu.Unlock()
 	if n := s.reserved.heldBack(s.shelf.all()[0], time.Now().Add(plentyLife)); n != 0 {
 		t.Errorf("%d bytes are held back for ever", n)
+	}
+}
+
+// TestLapsedReservationHoldsNoChunk: what is left of one would keep its chunk from being moved to another disk.
+func TestLapsedReservationHoldsNoChunk(t *testing.T) {
+	s := start(t, newMaster(t), t.TempDir())
+	must(t, s.reserved.set(1, 4096, s.shelf, choice{}))
+	h := &orderHost{s: s}
+	wantCode(t, h.Movable(1), status.Busy)
+	s.reserved.mu.Lock()
+	s.reserved.chunks[1].heard = time.Now().Add(-2 * reservationLife)
+	s.reserved.mu.Unlock()
+	if s.reserved.reservedOn(1) != nil {
+		t.Error("space is reserved for ever")
 	}
 }

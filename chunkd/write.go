@@ -149,7 +149,7 @@ func (w *writing) store(more bool) (segment.Ticket, error) {
 	change, err := replica.PlanWrite(m, info.Version, err)
 	if change == replica.Created {
 		if err = s.shelf.mayMake(m.Chunk, m.Version); err == nil {
-			c := choice{among: m.Disks, small: m.Off == 0 && m.Len < smallChunk}
+			c := choice{among: m.Disks, strict: m.Strict, small: m.Off == 0 && m.Len < smallChunk}
 			d, err = s.shelf.admit(c, s.reserved.reservedOn(m.Chunk))
 		}
 		if err == nil {

@@ -241,7 +241,7 @@ func (n *node) askSpace(ctx context.Context, w *writeback.Chunk) (err error, all
 	loc, bytes := w.Loc(), w.Needs()
 	n.mu.Unlock()
 	defer n.mu.Lock()
-	ask := &wire.ReserveSpace{Chunk: loc.Chunk, Token: loc.Token, Bytes: bytes, Disks: loc.Disks}
+	ask := &wire.ReserveSpace{Chunk: loc.Chunk, Token: loc.Token, Bytes: bytes, Disks: loc.Disks, Strict: loc.Strict}
 	answers := make(chan error, len(loc.Replicas))
 	for _, r := range loc.Replicas {
 		conn, err := n.c.servers.Get(r).Writer(n.c.ctx, loc.Chunk)

@@ -129,6 +129,7 @@ type Attr struct {
 	Gid    uint32
 	Rdev   uint32
 	Goal   uint8
+	Class  uint8  // the number of its storage class, if that has a name; else 0
 	Size   uint64 // bytes; of a directory: the number of its entries
 	Blocks uint64 // 512-byte units in use, not counting copies
 	Atime  int64

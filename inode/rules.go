@@ -86,6 +86,7 @@ func (a *Attr) Kill(ids bool) {
 // that the inode gets, nil: none. A new directory gets the default list, too.
 func (a *Attr) Make(dir *Attr, list ACL, umask uint32, now int64) ACL {
 	a.Nlink, a.Goal, a.Trash, a.Extra = 1, dir.Goal, dir.Trash, dir.Extra.inherited(a.Kind)
+	a.Class = dir.Class
 	a.Atime, a.Mtime, a.Ctime, a.Btime = now, now, now, now
 	a.Mode &= 0o7777
 	if dir.Mode&0o2000 != 0 {

@@ -50,6 +50,9 @@ func Attr(c *codec.Codec, a *inode.Attr) {
 	c.I64(&a.Btime)
 	c.U32(&a.Trash)
 	c.U64(&a.Gen)
+	if has(c, ClassSpace) {
+		c.U8(&a.Class)
+	}
 }
 
 // extraShift is where Extra begins among the bits of an encoded mode. Versions that do not know it take the low 12.
@@ -64,7 +67,7 @@ func attrMode(c *codec.Codec, a *inode.Attr) {
 	}
 }
 
-// attrSize is the number of bytes of an encoded Attr.
+// attrSize is the least number of bytes of an encoded Attr.
 const attrSize = 8 + 1 + 1 + 4*5 + 1 + 8*6 + 4 + 8
 
 // Replica is one place where a copy of a chunk is.
@@ -96,8 +99,10 @@ type ChunkLoc struct {
 	// empty if all are equally far.
 	Distances []uint8
 
-	// Disks are those on which the copies of a Fresh chunk should be made. A chunkserver that has none of them takes any.
-	Disks []uint64
+	// Disks are those on which the copies of a Fresh chunk should be made. A chunkserver that has none of them with room
+	// takes any, unless Strict is set.
+	Disks  []uint64
+	Strict bool
 }
 
 func (l *ChunkLoc) Fields(c *codec.Codec) {
@@ -114,6 +119,7 @@ func (l *ChunkLoc) Fields(c *codec.Codec) {
 		c.Bytes(&l.Distances, maxReplicas)
 	}
 	diskList(c, &l.Disks)
+	strictDisks(c, &l.Strict)
 }
 
 const chunkLocSize = 4 + 8 + 4*3 + 2 + 4 + 4

@@ -34,8 +34,9 @@ type Write struct {
 	// Note, of a write of data with Sync, becomes durable with its last byte, in place of the chunk's earlier one. All
 	// replicas and all masters must have the feature Notes.
 	Note *Note
-	// Disks are ChunkLoc.Disks, with Create.
-	Disks []uint64
+	// Disks and Strict are those of the ChunkLoc, with Create.
+	Disks  []uint64
+	Strict bool
 }
 
 func (*Write) Kind() Kind { return KindWrite }
@@ -56,6 +57,7 @@ func (m *Write) Fields(c *codec.Codec) {
 		codec.Optional(c, &m.Note)
 	}
 	diskList(c, &m.Disks)
+	strictDisks(c, &m.Strict)
 }
 
 // WriteReply of a failed write names the hop that failed (0: this server). It

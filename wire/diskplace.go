@@ -11,6 +11,13 @@ func diskList(c *codec.Codec, disks *[]uint64) {
 	}
 }
 
+// strictDisks encodes whether no other disks will do.
+func strictDisks(c *codec.Codec, strict *bool) {
+	if has(c, ClassSpace) {
+		c.Bool(strict)
+	}
+}
+
 // MoveCopies orders a chunkserver to move copies of chunks without a lease to one of some of its disks. A copy
 // that is on one of them stays. Reply: ReplicateManyReply, when the new copies are durable and the old ones deleted.
 // A copy that was written meanwhile stays where it was, with status.Busy.

@@ -36,6 +36,7 @@ const (
 	Classes                             // the changelog has storage classes, and StatDir goes by them
 	FaultAddresses                      // a Fault says at which address it was measured
 	ReadOnlyDisks                       // Disk says that it is only read
+	ClassSpace                          // Attr names its class, PingReply has room by class, and the disks of a lease can be binding
 
 	endOfFeatures
 )

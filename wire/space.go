@@ -25,6 +25,15 @@ type PingReply struct {
 	Unreserved uint64         // bytes that may be accepted without a reservation, less those that are not delivered yet
 	Short      []chunk.Server // what goes to one of these is reserved first in any case
 	Lacking    Features       // that another master, which may come to lead, does not have
+
+	// Classes has all storage classes with a name. What goes to a class that is not listed is reserved first.
+	Classes []ClassRoom
+}
+
+// ClassRoom is PingReply.Unreserved for the files of one storage class. It is less where the class has only some disks.
+type ClassRoom struct {
+	Class      uint8 // as in inode.Attr
+	Unreserved uint64
 }
 
 func (*PingReply) Kind() Kind { return KindPingReply }
@@ -33,6 +42,12 @@ func (m *PingReply) Fields(c *codec.Codec) {
 	codec.List(c, &m.Short, maxItems, 8, func(c *codec.Codec, s *chunk.Server) { codec.Uint(c, s) })
 	if has(c, Negotiation) {
 		codec.Uint(c, &m.Lacking)
+	}
+	if has(c, ClassSpace) {
+		codec.List(c, &m.Classes, maxItems, 1+8, func(c *codec.Codec, r *ClassRoom) {
+			c.U8(&r.Class)
+			c.U64(&r.Unreserved)
+		})
 	}
 }
 
@@ -43,9 +58,12 @@ func (m *PingReply) Fields(c *codec.Codec) {
 // may still have bytes that they accepted without a reservation.
 type ReserveSpace struct {
 	Chunk chunk.ID
-	Token []byte   // a writer's
-	Bytes uint64   // all that the sender has accepted and this server has not
-	Disks []uint64 // ChunkLoc.Disks
+	Token []byte // a writer's
+	Bytes uint64 // all that the sender has accepted and this server has not
+
+	// Disks and Strict are those of the ChunkLoc.
+	Disks  []uint64
+	Strict bool
 }
 
 func (*ReserveSpace) Kind() Kind { return KindReserveSpace }
@@ -54,14 +72,23 @@ func (m *ReserveSpace) Fields(c *codec.Codec) {
 	c.Bytes(&m.Token, maxToken)
 	c.U64(&m.Bytes)
 	diskList(c, &m.Disks)
+	strictDisks(c, &m.Strict)
 }
 
 // MakeRoom tells the master that a write finds no space: it gives up some of the trash. Reply: Empty when that
 // is done, from when on chunkservers free the space; NoSpace if the trash cannot help.
-type MakeRoom struct{ Bytes uint64 } // with all copies
+type MakeRoom struct {
+	Bytes uint64 // with all copies
+	Class uint8  // of the file, as in inode.Attr
+}
 
-func (*MakeRoom) Kind() Kind              { return KindMakeRoom }
-func (m *MakeRoom) Fields(c *codec.Codec) { c.U64(&m.Bytes) }
+func (*MakeRoom) Kind() Kind { return KindMakeRoom }
+func (m *MakeRoom) Fields(c *codec.Codec) {
+	c.U64(&m.Bytes)
+	if has(c, ClassSpace) {
+		c.U8(&m.Class)
+	}
+}
 
 // SpaceFor is the most that n bytes at off may take on a chunkserver's disk: whole blocks
 // with their checksums, and what is left of the blocks at both ends when they are cut.

@@ -147,6 +147,12 @@ func (t Disks) Copies(id chunk.Server, disk uint64) (on, unknown uint64) {
 	return on, table.unknown
 }
 
+// Binding reports whether the copies of a new chunk must lie on the disks of Placement.DisksFor, or not be made.
+func (t Disks) Binding(id chunk.ID) bool {
+	ref, ok := t.p.table.find(id)
+	return ok && t.p.layout.policyIn(t.p.table.at(ref)).binds()
+}
+
 // Done is Placement.Done for an answer that names the disk of the copy; 0: it does not.
 func (t Disks) Done(now int64, order uint64, code status.Code, disk uint64) {
 	if o, ok := t.p.orders[order]; ok {

@@ -144,16 +144,17 @@ func (d *draw) continues() bool {
 }
 
 // DisksFor returns the disks on which a server of a new chunk's lease should put its copy; nil: any will do, or it has
-// the copy already.
+// the copy already. Under a rule that Disks.Binding reports, it lists all that will do.
 func (p *Placement) DisksFor(id chunk.ID, server chunk.Server) []uint64 {
 	ref, ok := p.table.find(id)
 	srv := p.layout.server(server)
-	if !ok || srv == nil || len(srv.loc.groups) == 1 {
+	if !ok || srv == nil {
 		return nil
 	}
 	s := p.table.at(ref)
 	pol, k := p.layout.policyIn(s), p.seatOf(s, srv.index())
-	if !pol.rule.Labelled() || k < 0 || p.diskOf(*p.table.copyAt(s, k)) != nil {
+	chooses := len(srv.loc.groups) > 1 && k >= 0 && p.diskOf(*p.table.copyAt(s, k)) == nil
+	if !pol.binds() && !(pol.rule.Labelled() && chooses) {
 		return nil
 	}
 	roomy := true
@@ -162,10 +163,13 @@ func (p *Placement) DisksFor(id chunk.ID, server chunk.Server) []uint64 {
 		roomy = false
 		term, _ = pol.termOf(s, srv, roomy)
 	}
+	if term == 0 && pol.strict() { // its copy does not count yet
+		roomy, term = false, pol.rule.All()
+	}
 	groups := slices.DeleteFunc(slices.Clone(srv.loc.groups), func(g *diskGroup) bool {
 		return g.draining || roomy && !g.roomy || pol.siteAt(srv.index(), g.diskKind).terms&term == 0
 	})
-	if len(groups) == len(srv.loc.groups) {
+	if len(groups) == len(srv.loc.groups) && !pol.strict() {
 		return nil
 	}
 	return identities(groups)

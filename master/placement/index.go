@@ -12,7 +12,7 @@ type spot struct {
 	srv    *server
 	site   site
 	groups []*diskGroup
-	disks  []uint64 // for orders; nil: the server has no others that take copies
+	disks  []uint64 // for orders; nil: any of the server will do
 	roomy  bool     // one of the groups is
 }
 
@@ -82,13 +82,16 @@ func (pol *policy) spotsOf(srv *server) (spots []*spot) {
 			continue
 		}
 		at := pol.siteAt(srv.index(), g.diskKind)
+		if at.terms == 0 && pol.binds() {
+			continue
+		}
 		i := slices.IndexFunc(spots, func(sp *spot) bool { return sp.site == at })
 		if i < 0 {
 			i, spots = len(spots), append(spots, &spot{srv: srv, site: at})
 		}
 		spots[i].groups, spots[i].roomy = append(spots[i].groups, g), spots[i].roomy || g.roomy
 	}
-	if len(spots) > 1 || srv.loc.leaving {
+	if len(spots) > 1 || srv.loc.leaving || pol.binds() {
 		for _, sp := range spots {
 			sp.disks = identities(sp.groups)
 		}

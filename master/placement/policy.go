@@ -71,6 +71,9 @@ func (l *Layout) setRule(s *slot, rule *class.Rule) bool {
 
 func (pol *policy) strict() bool { return pol.rule.Mode() == class.Strict }
 
+// binds reports whether the rule allows no new copy on a disk with the wrong labels.
+func (pol *policy) binds() bool { return pol.strict() && pol.rule.Labelled() }
+
 // site is where a copy is, or could be, as far as a rule cares.
 type site struct {
 	host     int32 // domain.id; 0: one that no other copy has

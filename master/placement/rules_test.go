@@ -313,3 +313,33 @@ func TestPoliciesAreReused(t *testing.T) {
 		t.Errorf("%d policies; the chunk is on %v", len(m.p.layout.policies), m.has[id])
 	}
 }
+
+// TestStrictRuleNamesItsDisks: also where they are full, or all that a server has, so that no other is taken.
+func TestStrictRuleNamesItsDisks(t *testing.T) {
+	m := mixed(t)
+	m.p.Disks().Set(1, []DiskInfo{{ID: 1, Labels: "ssd"}, {ID: 2, Free: 20 << 30, Labels: "hdd"}})
+	m.p.Disks().Set(2, []DiskInfo{{ID: 1, Free: 1 << 30, Labels: "ssd"}})
+	for i, c := range [][2]string{{"2ssd:strict", "true [1] [1]"}, {"2ssd", "false [] []"}} {
+		id := chunk.ID(i + 1)
+		m.f.chunks[id] = Want{Version: 1, Min: 1, Goal: 2, Rule: class.MustParse(c[0]), Leased: true}
+		m.p.Created(id, []chunk.Server{1, 2})
+		if got := fmt.Sprint(m.p.Disks().Binding(id), m.p.DisksFor(id, 1), m.p.DisksFor(id, 2)); got != c[1] {
+			t.Errorf("%s: %s, want %s", c[0], got, c[1])
+		}
+	}
+}
+
+// TestStrictRuleMovesToNoWrongDisk: not even from one that is as wrong, and drains.
+func TestStrictRuleMovesToNoWrongDisk(t *testing.T) {
+	m := labelled(t, "hdd", "hdd", "ssd")
+	m.fill(3, 0)
+	id := m.storeUnder("ssd:strict", 1)
+	m.p.Layout().SetDraining(1, true)
+	if m.pass(3); sorted(m.has[id]) != "[1]" {
+		t.Errorf("the chunk is on %v", m.has[id])
+	}
+	m.fill(3, ample)
+	if m.pass(3); sorted(m.has[id]) != "[3]" {
+		t.Errorf("with room the chunk is on %v", m.has[id])
+	}
+}

@@ -203,6 +203,9 @@ func adds(rule *class.Rule, on []place, more place) bool {
 
 // mends reports whether a copy in a place is one that a chunk lacks, or takes a fault from it.
 func mends(rule *class.Rule, on []place, more place) bool {
+	if rule.Mode() == class.Strict && served(rule, 0, []place{more}) == 0 {
+		return false
+	}
 	after := with(on, more)
 	if len(after) > len(on) && len(on) < rule.Copies() {
 		return adds(rule, on, more)

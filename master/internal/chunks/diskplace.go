@@ -83,13 +83,13 @@ func (t *Disks) orderDrains(s *server) {
 }
 
 // disksFor lists the disks on which the writer of a fresh chunk is to have its copies made, for all its chunkservers
-// together. One at which any disk will do has none in the list.
-func (r *Replicas) disksFor(k *state.ChunkSlot, set []wire.Replica, write bool) (disks []uint64) {
+// together. One at which any disk will do has none in the list, unless it is strict: then no other disks will do.
+func (r *Replicas) disksFor(k *state.ChunkSlot, set []wire.Replica, write bool) (disks []uint64, strict bool) {
 	if !write || !k.Fresh {
-		return nil
+		return nil, false
 	}
 	for _, to := range set {
 		disks = append(disks, r.plan.DisksFor(k.ID, to.Server)...)
 	}
-	return disks
+	return disks, r.plan.Disks().Binding(k.ID)
 }

@@ -178,10 +178,11 @@ func (r *Replicas) Locate(mount Conn, ino inode.Ino, first, count uint32) []wire
 
 // location describes a chunk to a mount, with a token to read or to write it.
 func (r *Replicas) location(mount Conn, k *state.ChunkSlot, where []wire.Replica, write bool) wire.ChunkLoc {
+	disks, strict := r.disksFor(k, where, write)
 	return wire.ChunkLoc{
 		Index: k.Index, Chunk: k.ID, Version: k.Version, Min: k.Min, Valid: k.Valid, Fresh: k.Fresh,
 		Replicas: where, Token: r.token(k.ID, k.Min, k.Version, write), Distances: r.locator.distances(mount, where),
-		Disks: r.disksFor(k, where, write),
+		Disks: disks, Strict: strict,
 	}
 }
 
