@@ -32,7 +32,7 @@ type reach uint8
 
 const (
 	wholeMount reach = iota // beyond the open inode, as far as the process can
-	subtree                 // at the open inode and what is below it; its answer may have paths
+	subtree                 // at the open inode and what is below it; its answer depends on the root that the process sees
 	inodeOnly               // its answer has nothing from outside of the open inode
 )
 
@@ -57,9 +57,9 @@ var toolQuestions = map[string]toolRow{
 	wire.AskShare:     {answer: (*toolQuestion).share, reach: subtree},
 	wire.AskDropCopy:  {answer: (*toolQuestion).dropCopy, reach: subtree},
 
-	wire.AskClasses:      {answer: (*toolQuestion).classes, reach: inodeOnly, reads: true},
+	wire.AskClasses:      {answer: (*toolQuestion).classes, reach: subtree, reads: true},
 	wire.AskGetClass:     {answer: (*toolQuestion).ofClass, reach: inodeOnly, reads: true},
-	wire.AskPlanClass:    {answer: (*toolQuestion).ofClass, reach: inodeOnly, reads: true},
+	wire.AskPlanClass:    {answer: (*toolQuestion).ofClass, reach: subtree, reads: true},
 	wire.AskCheckArchive: {answer: (*toolQuestion).ofClass, reach: inodeOnly, reads: true},
 	wire.AskSetClass:     {answer: (*toolQuestion).ofClass, reach: subtree},
 	wire.AskSetArchive:   {answer: (*toolQuestion).ofClass, reach: subtree},
@@ -292,7 +292,7 @@ func (q *toolQuestion) repair() ([]byte, error) {
 	return q.ask(args)
 }
 
-func (q *toolQuestion) classes() ([]byte, error) { return q.ask(struct{}{}) }
+func (q *toolQuestion) classes() ([]byte, error) { return q.ask(wire.ClassesArgs{User: q.asker()}) }
 
 func (q *toolQuestion) editClass() ([]byte, error) {
 	var args wire.EditClassArgs

@@ -43,7 +43,9 @@ func spaceUnder(l *loop, ino inode.Ino) *wire.StatFSReply {
 }
 
 // askClasses answers wire.AskClasses.
-func askClasses(l *loop, _ struct{}) (*wire.ClassList, error) { return l.classes.List(), nil }
+func askClasses(l *loop, q *request, args wire.ClassesArgs) (*wire.ClassList, error) {
+	return l.classes.List(l.caller(q, args.User)), nil
+}
 
 // askEditClass answers wire.AskEditClass.
 func askEditClass(l *loop, q *request, args *wire.EditClassArgs) {
@@ -72,7 +74,7 @@ func askPlanClass(l *loop, q *request, args *wire.ClassTreeArgs) {
 	if w == nil {
 		return
 	}
-	w.reply.Plan = &wire.ClassPlan{Class: l.classes.Info(to)}
+	w.reply.Plan = &wire.ClassPlan{Class: l.classes.Info(w.who, to)}
 	changes, met := w.meet, map[inode.Ino]bool{} // that have several names
 	w.meet = func(a *inode.Attr) bool {
 		if met[a.Ino] {

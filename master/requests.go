@@ -116,7 +116,7 @@ var questions = map[string]*row{
 	wire.AskDropCopy:  {handler: sharing((*loop).askDropCopy), allow: modifies},
 
 	// Storage classes.
-	wire.AskClasses:      {handler: ask(askClasses), allow: inspects},
+	wire.AskClasses:      {handler: askFor(askClasses), allow: inspects},
 	wire.AskEditClass:    {handler: askLater(askEditClass), allow: modifies, needs: wire.Classes},
 	wire.AskGetClass:     {handler: askLater(askGetClass), allow: inspects},
 	wire.AskPlanClass:    {handler: askLater(askPlanClass), allow: inspects},

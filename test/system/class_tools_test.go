@@ -36,6 +36,11 @@ func TestClassCommands(t *testing.T) {
 		{"user varve class set Three d", "there are 1 to 9, three, tapes, locked", "[1]"},
 		{"user varve class set -r --json three d", `"changed":2`},
 		{"user touch d/new && varve class get -r d | tr -s ' '", "files with class three: 2\n"},
+		{"varve class list three | tr -s ' '", "three 2 1 keep"},
+		{"user varve class list | tr -s ' '", "three - - keep", "\n3 - - keep"},
+		{"user varve class set -n --json three d", `"files":0,"dirs":0,"chunks":0,"size":0`},
+		{"mkdir bound && unshare -m sh -c 'mount --bind d bound && varve class list -M bound three && " +
+			"varve class set -n --json three bound' | tr -s ' '", "three - - keep", `"use_hidden":true`},
 		{"varve goal get d/f && varve goal get --json d", "d/f: 3 (class three)\n", `"goal":3,"class":"three"`},
 		{"varve goal copy d/f roots", "use 'varve class set'", "[1]"},
 		{"until varve checkfile d/f | grep -q 'with 3 copies'; do sleep 0.1; done"},

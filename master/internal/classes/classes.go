@@ -12,6 +12,7 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -60,10 +61,10 @@ func (m *Manager) Find(name string) (*state.StorageClass, error) {
 }
 
 // List answers wire.AskClasses.
-func (m *Manager) List() *wire.ClassList {
+func (m *Manager) List(who *rights.Caller) *wire.ClassList {
 	list, use := &wire.ClassList{}, m.use()
 	for _, c := range m.table.All() {
-		list.Classes = append(list.Classes, m.info(c, use[c.Number]))
+		list.Classes = append(list.Classes, m.infoFor(who, c, use[c.Number]))
 	}
 	return list
 }
@@ -93,8 +94,20 @@ func (m *Manager) Unmet() (n int) {
 	return n
 }
 
-// Info describes one class.
-func (m *Manager) Info(c *state.StorageClass) wire.ClassInfo { return m.info(c, m.use()[c.Number]) }
+// Info describes one class to a caller.
+func (m *Manager) Info(who *rights.Caller, c *state.StorageClass) wire.ClassInfo {
+	return m.infoFor(who, c, m.use()[c.Number])
+}
+
+// infoFor leaves out the use unless the caller may see all of the file system.
+func (m *Manager) infoFor(who *rights.Caller, c *state.StorageClass, use state.Counters) wire.ClassInfo {
+	if ownsCluster(who) {
+		return m.info(c, use)
+	}
+	info := m.info(c, state.Counters{})
+	info.UseHidden = true
+	return info
+}
 
 // use gives the root and all below it, by the number of its class.
 func (m *Manager) use() map[uint8]state.Counters {

@@ -93,12 +93,25 @@ func TestEdits(t *testing.T) {
 	}
 	f.give(11, inode.Root, f.Create("f", 0, 5))
 	f.do(wire.EditClassArgs{Action: wire.ClassRemove, Name: "fast"})
-	list := f.List().Classes
+	list := f.List(&rights.Caller{}).Classes
 	if c := list[len(list)-1]; len(list) != 10 || c.Name != "slow" || c.Files != 1 || c.Dirs != 1 || c.Size != 5 {
 		t.Errorf("%+v", list)
 	}
 	if f.Unmet() != 1 {
 		t.Errorf("%d classes are unmet", f.Unmet())
+	}
+}
+
+// Who may not see all of the file system gets the definitions without the use.
+func TestUseIsHidden(t *testing.T) {
+	f := newFixture(t)
+	f.give(f.do(create("c", "2")).Number, f.Mkdir("d"), f.Create("f", 0, 5))
+	for _, who := range []rights.Caller{{Cred: inode.Cred{Uid: 5}}, {Dropped: rights.CapSysAdmin}, {Root: f.At("d")}} {
+		for _, c := range append(f.List(&who).Classes, f.Info(&who, f.table.Find("c"))) {
+			if !c.UseHidden || c.Files+c.Dirs+c.Chunks+c.Size != 0 || c.Keep == "" || len(c.States) != 1 {
+				t.Errorf("%+v sees %+v", who, c)
+			}
+		}
 	}
 }
 

@@ -16,9 +16,12 @@ import (
 // IsAdmin reports whether a caller may give and take classes that are for administrators only.
 func IsAdmin(who *rights.Caller) bool { return who.Capable(rights.CapSysAdmin) }
 
+// ownsCluster reports whether a caller has the cluster key, or is root on a mount of the whole file system.
+func ownsCluster(who *rights.Caller) bool { return IsAdmin(who) && who.Top() == inode.Root }
+
 // Edit answers wire.AskEditClass. The table is that of the whole cluster, so root on a mount of a part may not.
 func (m *Manager) Edit(who *rights.Caller, args *wire.EditClassArgs, answer func(*wire.ClassInfo, error)) {
-	if !IsAdmin(who) || who.Top() != inode.Root {
+	if !ownsCluster(who) {
 		answer(nil, status.Errorf(status.Perm,
 			"classes are changed with the cluster key, or by root on a mount of the whole file system"))
 		return
@@ -56,7 +59,7 @@ func (m *Manager) edit(args *wire.EditClassArgs, answer func(*wire.ClassInfo, er
 		if old != nil && old.Policy(class.Keep).Copies() != c.Policy(class.Keep).Copies() {
 			m.revokeWrites(c)
 		}
-		info := m.Info(c)
+		info := m.info(c, m.use()[c.Number])
 		answer(&info, nil)
 	})
 }
@@ -168,7 +171,7 @@ func (m *Manager) remove(name string, answer func(*wire.ClassInfo, error)) {
 		case err != nil:
 			answer(nil, err)
 		default:
-			info := m.Info(c)
+			info := m.info(c, state.Counters{})
 			answer(&info, nil)
 		}
 	})

@@ -27,7 +27,7 @@ func listCommand() *cobra.Command {
 	c := tableCommand("list [NAME...]", short, "", func(names []string) (func(*table) error, error) {
 		return func(t *table) error { return t.list(names, all) }, nil
 	})
-	c.Flags().BoolVarP(&all, "all", "a", false, "also those of the classes 1 to 9 that nothing has")
+	c.Flags().BoolVarP(&all, "all", "a", false, "all of the classes 1 to 9, too")
 	return c
 }
 
@@ -45,7 +45,7 @@ func (t *table) list(names []string, all bool) error {
 		shown = append(shown, *c)
 	}
 	for _, c := range known {
-		if len(names) == 0 && (all || !IsGoal(c.Name) || c.InUse()) {
+		if len(names) == 0 && (all || !IsGoal(c.Name) || c.InUse() || c.UseHidden && c.Unmet() == nil) {
 			shown = append(shown, c)
 		}
 	}
@@ -107,6 +107,9 @@ func printClasses(list []wire.ClassInfo) error {
 	for i := range list {
 		c := &list[i]
 		head := fmt.Sprintf("%s\t%d\t%d", output.Printable(c.Name), c.Files, c.Dirs)
+		if c.UseHidden {
+			head = output.Printable(c.Name) + "\t-\t-"
+		}
 		for _, s := range c.States {
 			met := "yes"
 			if !s.Can {
