@@ -76,5 +76,24 @@ func addPlan(a, b *wire.ClassPlan) *wire.ClassPlan {
 	if b == nil {
 		return a
 	}
-	return &wire.ClassPlan{Class: a.Class, Size: a.Size + b.Size, Copy: a.Copy + b.Copy, Delete: a.Delete + b.Delete}
+	return &wire.ClassPlan{
+		Class: a.Class, Size: a.Size + b.Size, Copy: a.Copy + b.Copy, Delete: a.Delete + b.Delete,
+		Quotas: addDemands(b.Quotas, a.Quotas),
+	}
+}
+
+// addDemands adds what a later part needs of each quota to a sum.
+func addDemands(sum, part []wire.QuotaDemand) []wire.QuotaDemand {
+	index := make(map[string]int, len(sum))
+	for i, d := range sum {
+		index[d.Of] = i
+	}
+	for _, d := range part {
+		if i, ok := index[d.Of]; ok {
+			sum[i].Need, sum[i].Left = sum[i].Need+d.Need, d.Left
+		} else {
+			sum = append(sum, d)
+		}
+	}
+	return sum
 }

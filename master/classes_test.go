@@ -99,6 +99,41 @@ func TestSetClass(t *testing.T) {
 	copies(3)
 }
 
+// A class counts with the copies of its archive if those are more, before a file is archived.
+func TestQuotaCountsTheArchive(t *testing.T) {
+	m := startMaster(t, testConfig(t, t.TempDir()))
+	server, mt, two, three := newChunkd(t, m, 1), newMount(t, m).keepAlive(), "2", "3"
+	mt.createClass("cold", wire.ClassUpdate{Keep: &two, Archive: &three})
+	d, other := mt.mkdir(inode.Root, "d").Ino, mt.mkdir(inode.Root, "other").Ino
+	f := mt.storeFile(d, "f", server)
+	mt.limit(d, map[string]int64{"realsize": 2999})
+	plan := mt.aboutTree(wire.AskPlanClass, d, wire.ClassTreeArgs{Class: "cold"}).Plan
+	if want := []wire.QuotaDemand{{Of: "/d", Need: 1000, Left: 999}}; !slices.Equal(plan.Quotas, want) {
+		t.Errorf("the plan has %+v, want %+v", plan.Quotas, want)
+	}
+	ofFile := wire.ClassTreeArgs{GoalArgs: wire.GoalArgs{Ino: uint64(f)}, Class: "cold"}
+	mt.refuses(wire.AskSetClass, ofFile, status.QuotaExceeded)
+	mt.limit(d, map[string]int64{"realsize": 6000})
+	mt.limit(other, map[string]int64{"realsize": 3000})
+	mt.aboutTree(wire.AskSetClass, d, wire.ClassTreeArgs{Class: "cold"})
+
+	// 3000 are left in both. Mounts ask for two copies.
+	borrow := func(dir inode.Ino, bytes uint64) *wire.Borrow {
+		return &wire.Borrow{Ino: dir, Need: inode.Usage{inode.UsedReal: 2 * bytes}}
+	}
+	mt.fails(borrow(d, 1001), status.QuotaExceeded)
+	mt.must(borrow(d, 1000), &wire.BorrowReply{})
+	mt.must(borrow(other, 1500), &wire.BorrowReply{})
+	var lent wire.BorrowReply
+	if mt.must(borrow(d, 200), &lent); lent.Need[inode.UsedReal] != 400 || lent.Room[inode.UsedReal] != 200 {
+		t.Errorf("%+v: an eighth of the rest is 100 bytes of files", lent)
+	}
+	var space wire.StatDirReply
+	if mt.must(&wire.StatDir{Ino: d}, &space); space.Total != 2000 || space.Free != 1000 {
+		t.Errorf("df shows %+v", space)
+	}
+}
+
 func TestClassForAdminsOnly(t *testing.T) {
 	m := startMaster(t, testConfig(t, t.TempDir()))
 	server, mt, two, yes := newChunkd(t, m, 1), newMount(t, m).keepAlive(), "2", true

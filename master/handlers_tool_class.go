@@ -75,6 +75,7 @@ func askPlanClass(l *loop, q *request, args *wire.ClassTreeArgs) {
 		return
 	}
 	w.reply.Plan = &wire.ClassPlan{Class: l.classes.Info(w.who, to)}
+	demands := l.quota.Demands(w.reply.Plan)
 	changes, met := w.meet, map[inode.Ino]bool{} // that have several names
 	w.meet = func(a *inode.Attr) bool {
 		if met[a.Ino] {
@@ -85,6 +86,7 @@ func askPlanClass(l *loop, q *request, args *wire.ClassTreeArgs) {
 			}
 			w.reply.Changed++
 			l.classes.Estimate(w.reply.Plan, a, to)
+			demands.Add(a, to)
 		}
 		return false
 	}

@@ -134,6 +134,12 @@ func (c *StorageClass) Policy(state class.State) class.Class {
 	return c.policies[state]
 }
 
+// Charged is the number of copies by which real sizes count: those of the state keep or archive, whichever has more.
+// It is the same for all files of the class, so that no quota can be passed when they are archived or written again.
+func (c *StorageClass) Charged() uint8 {
+	return max(c.Policy(class.Keep).Goal(), c.Policy(class.Archive).Goal())
+}
+
 // varies reports whether files of the class can differ in their state.
 func (c *StorageClass) varies() bool { return c.Defines(class.Archive) || c.Defines(class.Trash) }
 

@@ -48,7 +48,7 @@ func (z classSizes) add(other classSizes) {
 // real is the real size of what an owner has in named classes.
 func (z classSizes) real(of QuotaOf, t *classTable) (sum uint64) {
 	for number, size := range z[of] {
-		sum += class.Of(t.copies(number)).Cost(size)
+		sum += class.Of(t.charged(number)).Cost(size)
 	}
 	return sum
 }

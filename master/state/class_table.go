@@ -38,13 +38,24 @@ func (t *classTable) with(number uint8, c *StorageClass) *classTable {
 	return next
 }
 
-// copies is the goal of the inodes of a class, by which their real size counts: the copies in the state keep.
+// copies is the goal of the inodes of a class: the copies in the state keep.
 func (t *classTable) copies(number uint8) uint8 {
 	if number < FirstNamedClass {
 		return number
 	}
 	if c := t.get(number); c != nil {
 		return c.policies[class.Keep].Goal()
+	}
+	return 0
+}
+
+// charged is StorageClass.Charged by number.
+func (t *classTable) charged(number uint8) uint8 {
+	if number < FirstNamedClass {
+		return number
+	}
+	if c := t.get(number); c != nil {
+		return c.Charged()
 	}
 	return 0
 }
@@ -116,7 +127,7 @@ func (c Classes) Below(dir inode.Ino) map[uint8]Counters {
 	for t := s.dirs.at(s.inodes.at(slot).ext).tally; t != 0; t = s.tallies.at(t).next {
 		rec := s.tallies.at(t)
 		var sum Counters
-		sum.add(&rec.weight, s.classes.copies(rec.goal))
+		sum.add(&rec.weight, s.classes, rec.goal)
 		sums[rec.goal] = sum
 	}
 	return sums

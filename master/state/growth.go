@@ -61,7 +61,7 @@ func (s *State) SnapshotGrowth(open func(inode.Ino) bool) (list []Growth) {
 // useAlone is what an inode uses without what is below it.
 func (s *State) useAlone(slot uint32) inode.Usage {
 	w := s.weigh(slot)
-	return w.use(s.classes.copies(s.inodes.at(slot).goal))
+	return w.use(s.classes.charged(s.inodes.at(slot).goal))
 }
 
 func addUse(sums map[QuotaOf]inode.Usage, of QuotaOf, use inode.Usage) {
@@ -153,7 +153,7 @@ func (s *State) ShareGrowth(o *Share) (more inode.Usage) {
 	}
 	more[inode.UsedLength] = size - n.size
 	more[inode.UsedSize] = after - min(after, before)
-	more[inode.UsedReal] = class.Of(s.classes.copies(n.goal)).Cost(more[inode.UsedSize])
+	more[inode.UsedReal] = class.Of(s.classes.charged(n.goal)).Cost(more[inode.UsedSize])
 	return more
 }
 

@@ -216,7 +216,7 @@ func (s *State) Counters(dir inode.Ino) (Counters, bool) {
 	var c Counters
 	for t := s.dirs.at(s.inodes.at(slot).ext).tally; t != 0; {
 		rec := s.tallies.at(t)
-		c.add(&rec.weight, s.classes.copies(rec.goal))
+		c.add(&rec.weight, s.classes, rec.goal)
 		t = rec.next
 	}
 	return c, true
@@ -230,11 +230,12 @@ func (s *State) Own(ino inode.Ino) (Counters, bool) {
 	}
 	var c Counters
 	w := s.weigh(slot)
-	c.add(&w, s.classes.copies(s.inodes.at(slot).goal))
+	c.add(&w, s.classes, s.inodes.at(slot).goal)
 	return c, true
 }
 
-func (c *Counters) add(w *weight, goal uint8) {
+func (c *Counters) add(w *weight, classes *classTable, number uint8) {
+	goal := classes.copies(number)
 	c.Inodes += w.files + w.dirs + w.symlinks + w.others
 	c.Dirs += w.dirs
 	c.Files += w.files
@@ -243,7 +244,7 @@ func (c *Counters) add(w *weight, goal uint8) {
 	c.Chunks += w.chunks
 	c.Length += w.length
 	c.Size += w.filled()
-	c.Real += class.Of(goal).Cost(w.filled())
+	c.Real += class.Of(classes.charged(number)).Cost(w.filled())
 	c.GoalFiles[goal] += w.files
 	c.GoalDirs[goal] += w.dirs
 }

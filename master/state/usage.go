@@ -132,7 +132,7 @@ func (s *State) sumOwners(run func([]func() error) error) (owners, error) {
 func (s *State) usedBelow(slot uint32) (sum inode.Usage) {
 	for t := s.dirs.at(s.inodes.at(slot).ext).tally; t != 0; {
 		rec := s.tallies.at(t)
-		use := rec.use(s.classes.copies(rec.goal))
+		use := rec.use(s.classes.charged(rec.goal))
 		sum.Add(&use)
 		t = rec.next
 	}

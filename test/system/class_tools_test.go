@@ -48,6 +48,14 @@ func TestClassCommands(t *testing.T) {
 		{"varve fileinfo d/f", "goal 1 (class three, state archive)"},
 		{"varve class remove three", "in use", "[1]"},
 
+		{"varve class create cold 1 --archive 3 && mkdir q && head -c 4M /dev/zero >q/f && sync q/f && " +
+			"varve quota set --realsize 10MiB q"},
+		{"varve class set -r -n cold q", "quota of /q will refuse it: the class needs 4.0 MiB more", "2.0 MiB are left"},
+		{"varve class set -r cold q", "the quota is used up", "[1]"},
+		{"rm q/f && varve class set cold q && head -c 9M /dev/zero >q/g", "quota exceeded", "[1]"},
+		{"sync q/g && n=$(stat -c %s q/g) && ((3*n <= 10<<20 && n >= 3<<20)) && " +
+			"varve dirinfo q | grep -E \"realsize: +$((3*n))$\""},
+
 		{"mfscreatesclass -K '2{ssd}/[RACK]:l' -A '*' -d 36 -o CR -s 1000 -T '*' -t 2 -p 5 four", "four: ok", "priority"},
 		{"cd / && mfsmodifysclass -M $OLDPWD -T - -a 1 four", "admin_only: YES", "arch_labels: * ; arch_delay: 1d 12h"},
 		{"mfscreatesclass -K 2 -A @4+1 coded", "erasure coding", "[1]"},

@@ -48,15 +48,17 @@ func (m *Manager) Grant(session uint64, req *wire.Borrow) (*wire.BorrowReply, er
 	}
 	m.promised.release(m.grants[key])
 	delete(m.grants, key)
-	all := req.Held
-	all.Add(&reply.Need)
+	rate := m.surchargeBelow(max(reply.Dir, inode.Root))
+	held, need := rate.inTree(req.Held), rate.inTree(reply.Need)
+	all := held
+	all.Add(&need)
 	left, most := m.room(quotas...)
-	if !fits(&all, &left) && !fits(&reply.Need, &inode.Usage{}) {
-		err := m.exceeded(quotas, &reply.Need)
-		if req.Held != (inode.Usage{}) {
-			m.grants[key] = m.promised.add(quotas, &req.Held)
+	if !fits(&all, &left) && !fits(&need, &inode.Usage{}) {
+		err := m.exceeded(quotas, &need)
+		if held != (inode.Usage{}) {
+			m.grants[key] = m.promised.add(quotas, &held)
 		}
-		if fits(&reply.Need, &most) {
+		if fits(&need, &most) {
 			err = status.Busy
 		}
 		return nil, err
@@ -71,6 +73,7 @@ func (m *Manager) Grant(session uint64, req *wire.Borrow) (*wire.BorrowReply, er
 			all[what] += reply.Room[what]
 		}
 	}
+	reply.Room = rate.forMount(reply.Room)
 	if all != (inode.Usage{}) && len(quotas) > 0 {
 		m.grants[key] = m.promised.add(quotas, &all)
 	}

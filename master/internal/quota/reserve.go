@@ -199,16 +199,9 @@ func (m *Manager) ReserveGoal(c pipeline.Pending, op state.Op) error {
 	if named == nil {
 		return status.Errorf(status.NotFound, "the class has been removed or renamed")
 	}
-	to := named.Policy(class.Keep)
 	for _, ino := range set.Inos {
 		a := m.attr(ino)
-		from := class.Of(a.Goal)
-		if a.Kind != inode.File || to.Cost(chunk.Size) <= from.Cost(chunk.Size) {
-			continue
-		}
-		size := m.st.UseOf(ino)[inode.UsedSize]
-		use := inode.Usage{inode.UsedReal: to.Cost(size) - from.Cost(size)}
-		if err := m.reserve(c, m.quotasOfInode(&a), use); err != nil {
+		if err := m.reserve(c, m.quotasOfInode(&a), inode.Usage{inode.UsedReal: m.growthUnder(&a, named)}); err != nil {
 			return err
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/internal/units"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
@@ -125,7 +124,6 @@ func (m *Manager) Troubled() (n int) {
 // StatDir answers wire.StatDir, given the space of the whole file system for the directory's goal. Of several limits it
 // shows the one with the least room. A soft limit counts only where there is no hard one.
 func (m *Manager) StatDir(dir inode.Ino, all *wire.StatFSReply) *wire.StatDirReply {
-	a := m.attr(dir)
 	reply := &wire.StatDirReply{
 		Total: all.Total, Free: all.Free, Avail: all.Free, Inodes: all.Inodes, FreeInodes: wire.NoLimit,
 	}
@@ -141,7 +139,7 @@ func (m *Manager) StatDir(dir inode.Ino, all *wire.StatFSReply) *wire.StatDirRep
 			}
 			have := used[what]
 			if what == inode.UsedReal {
-				c := class.Of(a.Goal)
+				c := m.charged(dir)
 				limit, have = c.Fit(limit), c.Fit(have)
 			}
 			rest := limit - min(limit, have)

@@ -142,6 +142,12 @@ func describePlan(w io.Writer, path string, r *wire.GoalReply) {
 	if c.Archive != "" && plan.Size > 0 {
 		fmt.Fprintf(w, "%s: not counted: files then move to the archive (%s)\n", path, note(c, wire.StateArchive))
 	}
+	for _, q := range plan.Quotas {
+		if q.Need > q.Left {
+			fmt.Fprintf(w, "%s: the quota of %s will refuse it: the class needs %s more real size, and %s are left; "+
+				"raise the quota, or choose fewer files\n", path, output.Printable(q.Of), units.Bytes(q.Need), units.Bytes(q.Left))
+		}
+	}
 	// Room counts bytes of files, and Copy those of single copies.
 	if keep.Can && keep.Copies > 0 && plan.Copy/uint64(keep.Copies) > keep.Room {
 		fmt.Fprintf(w, "%s: that is more than the class has room for; the rest stays where it is until there is\n", path)
