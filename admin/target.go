@@ -133,6 +133,7 @@ func (t *Target) inParts(
 		sum.Changed += r.Changed
 		sum.Unchanged += r.Unchanged
 		sum.Denied += r.Denied
+		sum.AdminOnly += r.AdminOnly
 		seen += r.Changed + r.Unchanged + r.Denied + addCounts(sum.Files, r.Files) + addCounts(sum.Dirs, r.Dirs)
 		if r.Info != nil {
 			seen += r.Info.Inodes

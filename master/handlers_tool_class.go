@@ -110,7 +110,7 @@ func classWalk(l *loop, q *request, args *wire.ClassTreeArgs) (*treeWalk, *state
 			has := table.Of(a.Ino).Name
 			return has != to.Name && (args.Only == "" || has == args.Only) && (a.Kind == inode.File || a.Kind == inode.Dir)
 		},
-		forAdmin: func(a *inode.Attr) bool { return to.AdminOnly || table.Of(a.Ino).AdminOnly },
+		classes: func(a *inode.Attr) []*state.StorageClass { return []*state.StorageClass{to, table.Of(a.Ino)} },
 		op: func(found []inode.Ino) state.Op {
 			set := &state.SetMany{Inos: found, Valid: inode.SetGoal} // without a class the state refuses it
 			if c := table.Find(to.Name); c != nil {
@@ -136,7 +136,7 @@ func askSetArchive(l *loop, q *request, args *wire.ClassTreeArgs) {
 			}
 			return changes
 		},
-		forAdmin: func(a *inode.Attr) bool { return table.Of(a.Ino).AdminOnly },
+		classes: func(a *inode.Attr) []*state.StorageClass { return []*state.StorageClass{table.Of(a.Ino)} },
 		op: func(found []inode.Ino) state.Op {
 			w.countChunks(wire.ChunksChanged, found...)
 			return &state.Archive{Inos: found, Action: action}

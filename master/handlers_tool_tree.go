@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"time"
@@ -45,6 +46,8 @@ type treeWalk struct {
 	all        bool // symbolic links, devices and the like, too
 	// anyway: the change does no harm to a file of which it is not known yet what its dead writer has synced.
 	anyway bool
+	// refusal says why the last inode was denied, if that was for a class.
+	refusal error
 
 	meet  func(a *inode.Attr) (change bool) // counts it in reply, unless it is to be changed
 	set   func([]inode.Ino) state.Op        // the change; nil: there is none
@@ -198,7 +201,12 @@ func (l *loop) askSet(q *request, text []byte) {
 			return (v != want || goal && table.Of(a.Ino).Named()) &&
 				(args.Least == nil || v >= *args.Least) && (args.Most == nil || v <= *args.Most)
 		},
-		forAdmin: func(a *inode.Attr) bool { return goal && table.Of(a.Ino).AdminOnly },
+		classes: func(a *inode.Attr) []*state.StorageClass {
+			if !goal {
+				return nil
+			}
+			return []*state.StorageClass{table.Of(a.Ino)}
+		},
 		op: func(found []inode.Ino) state.Op {
 			set := set
 			set.Inos = found
@@ -212,9 +220,10 @@ func (l *loop) askSet(q *request, text []byte) {
 
 // treeChange is a change that the owners of inodes may make.
 type treeChange struct {
-	differs  func(*inode.Attr) bool // it would change the inode
-	forAdmin func(*inode.Attr) bool // only root may make it there; nil: nowhere
-	op       func([]inode.Ino) state.Op
+	differs func(*inode.Attr) bool // it would change the inode
+	// classes are those that it gives to the inode, takes from it or acts on; nil: none.
+	classes func(*inode.Attr) []*state.StorageClass
+	op      func([]inode.Ino) state.Op
 }
 
 // setWalk makes a walk that logs a change of an inode, or of all in a tree. It returns nil if q waits.
@@ -230,10 +239,14 @@ func (l *loop) setWalk(q *request, args *wire.GoalArgs, c treeChange) *treeWalk 
 			w.reply.Denied++
 		case !c.differs(a):
 			w.reply.Unchanged++
-		case c.forAdmin != nil && c.forAdmin(a) && !classes.IsAdmin(w.who):
-			w.reply.Denied++
-		default:
+		case c.classes == nil:
 			return true
+		default:
+			if w.refusal = classes.MayUse(w.who, c.classes(a)...); w.refusal == nil {
+				return true
+			}
+			w.reply.Denied++
+			w.reply.AdminOnly++
 		}
 		return false
 	}
@@ -256,7 +269,7 @@ func (w *treeWalk) begin(args *wire.GoalArgs) {
 		if a.Kind == inode.Dir && args.Recursive {
 			w.dirs = append(w.dirs, wire.DirPlace{Ino: args.Ino})
 		} else if w.reply.Denied > 0 {
-			w.l.refuse(w.q, status.Perm)
+			w.l.refuse(w.q, cmp.Or[error](w.refusal, status.Perm))
 			return
 		}
 	}

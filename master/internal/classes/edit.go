@@ -16,6 +16,17 @@ import (
 // IsAdmin reports whether a caller may give and take classes that are for administrators only.
 func IsAdmin(who *rights.Caller) bool { return who.Capable(rights.CapSysAdmin) }
 
+// MayUse returns an error if one of the classes is for administrators only, and the caller is none.
+func MayUse(who *rights.Caller, list ...*state.StorageClass) error {
+	for _, c := range list {
+		if c.AdminOnly && !IsAdmin(who) {
+			return status.Errorf(status.Perm, "class %q is admin-only, so only root (with CAP_SYS_ADMIN) may give it, "+
+				"take it away or archive its files; ask an administrator", c.Name)
+		}
+	}
+	return nil
+}
+
 // ownsCluster reports whether a caller has the cluster key, or is root on a mount of the whole file system.
 func ownsCluster(who *rights.Caller) bool { return IsAdmin(who) && who.Top() == inode.Root }
 

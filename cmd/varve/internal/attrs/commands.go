@@ -191,7 +191,15 @@ func PrintChange(path, noun string, r *wire.GoalReply, asJSON bool) error {
 	if r.Denied > 0 {
 		fmt.Printf(" %-*s%12d\n", width, "inodes with permission denied:", r.Denied)
 	}
+	if r.AdminOnly > 0 {
+		fmt.Println(" " + AdminOnly(r))
+	}
 	return nil
+}
+
+// AdminOnly says why some of a user's own inodes are denied.
+func AdminOnly(r *wire.GoalReply) string {
+	return fmt.Sprintf("denied because the old or the new class is admin-only: %d; ask an administrator", r.AdminOnly)
 }
 
 // SetTree sets something of a file or a tree and shows how far it is.

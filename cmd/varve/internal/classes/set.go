@@ -142,6 +142,9 @@ func describePlan(w io.Writer, path string, r *wire.GoalReply) {
 	if c.Archive != "" && plan.Size > 0 {
 		fmt.Fprintf(w, "%s: not counted: files then move to the archive (%s)\n", path, note(c, wire.StateArchive))
 	}
+	if r.AdminOnly > 0 {
+		fmt.Fprintf(w, "%s: %s\n", path, attrs.AdminOnly(r))
+	}
 	for _, q := range plan.Quotas {
 		if q.Need > q.Left {
 			fmt.Fprintf(w, "%s: the quota of %s will refuse it: the class needs %s more real size, and %s are left; "+

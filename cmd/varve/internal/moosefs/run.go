@@ -133,9 +133,8 @@ func (m *call) fail(path string, err error) {
 
 // reasonText says what went wrong as MooseFS does, with a capital letter: scripts look for "Operation not permitted".
 func reasonText(err error) string {
-	var e *status.Error
-	if errors.As(err, &e) && e.Code == status.Busy && e.Detail != "" { // which says it all
-		return output.Capital(output.Escape(e.Detail))
+	if e, ok := errors.AsType[*status.Error](err); ok && e.Code == status.Perm && e.Detail != "" {
+		return output.Capital(status.Perm.Sentence()) + ": " + output.Escape(e.Detail)
 	}
 	return output.Capital(output.Message(err))
 }

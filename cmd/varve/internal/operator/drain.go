@@ -16,6 +16,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/internal/units"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -105,8 +106,15 @@ func (k *drainable) order(a *asker, name string, args wire.DrainArgs) (*wire.Dra
 		return nil, err
 	}
 	args.Server, args.Disk = found.Server, found.Disk
-	return a.cl.Drain(a.c.Context(), args)
+	d, err := a.cl.Drain(a.c.Context(), args)
+	if e, ok := errors.AsType[*status.Error](err); ok && e.Detail != "" && slices.Contains(drainRefusals, e.Code) {
+		err = errors.New(e.Detail)
+	}
+	return d, err
 }
+
+// drainRefusals are the codes whose detail ends with the remedy.
+var drainRefusals = []status.Code{status.Busy, status.Again, status.Invalid}
 
 const (
 	drainPoll     = 500 * time.Millisecond

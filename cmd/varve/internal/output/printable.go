@@ -1,10 +1,13 @@
 package output
 
 import (
+	"errors"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/varvefs/varve/status"
 )
 
 // Names may have any byte but '/' and NUL: some would steer a terminal, begin a line of their own, or turn around
@@ -21,11 +24,29 @@ func Printable(name string) string {
 
 // Message is an error with the names in it escaped. The lines of several errors stay lines.
 func Message(err error) string {
-	lines := strings.Split(err.Error(), "\n")
+	text := err.Error()
+	for _, e := range explained(err) {
+		text = strings.Replace(text, e.Error(), e.Detail, 1)
+	}
+	lines := strings.Split(text, "\n")
 	for i, l := range lines {
 		lines[i] = Escape(l)
 	}
 	return strings.Join(lines, "\n")
+}
+
+// explained finds the refusals within err whose detail says it all. The sentence of their code, "in use", is about
+// files, and would stand behind the remedy.
+func explained(err error) (list []*status.Error) {
+	var joined interface{ Unwrap() []error }
+	if errors.As(err, &joined) {
+		for _, part := range joined.Unwrap() {
+			list = append(list, explained(part)...)
+		}
+	} else if e, ok := errors.AsType[*status.Error](err); ok && e.Code == status.Busy && e.Detail != "" {
+		list = append(list, e)
+	}
+	return list
 }
 
 // Escape writes as in Go what a terminal would not show as a character.
