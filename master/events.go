@@ -9,6 +9,9 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
+// HostName implements events.Host.
+func (h host) HostName(addr string) string { return h.l.chunks.Topology.HostName(addr) }
+
 // askEvents answers wire.AskEvents, beside the loop.
 func askEvents(l *loop, q *request, args *wire.EventsArgs) {
 	log, waiting := state.Events(l.st), l.events.Waiting()

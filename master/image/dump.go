@@ -45,8 +45,8 @@ func Dump(w io.Writer, r io.Reader) error {
 			i.ID, i.Host, i.Mount, i.Path, i.ReadOnly, stamp(i.Opened))
 	}
 	for _, e := range state.Events(s) {
-		fmt.Fprintf(out, "event %d time=%s kind=%q subject=%q id=%q text=%q by=%q omitted=%d\n",
-			e.Seq, stamp(e.Time), e.Kind, e.Subject, e.ID, e.Text, e.By, e.Omitted)
+		fmt.Fprintf(out, "event %d time=%s kind=%q subject=%q id=%q text=%q by=%q host=%q omitted=%d\n",
+			e.Seq, stamp(e.Time), e.Kind, e.Subject, e.ID, e.Text, e.By, e.Host, e.Omitted)
 	}
 	s.Inodes(func(a inode.Attr) bool {
 		dumpInode(out, s, &a)

@@ -22,10 +22,10 @@ const (
 
 // Event is an entry of the log of events; wire.Event describes its fields.
 type Event struct {
-	Seq                         uint64
-	Time                        int64
-	Kind, Subject, ID, Text, By string
-	Omitted                     uint32
+	Seq                               uint64
+	Time                              int64
+	Kind, Subject, ID, Text, By, Host string
+	Omitted                           uint32
 }
 
 // Fields encodes and decodes.
@@ -37,18 +37,18 @@ func (e *Event) Fields(c *codec.Codec) {
 // content encodes and decodes all but Seq.
 func (e *Event) content(c *codec.Codec) {
 	c.I64(&e.Time)
-	for _, s := range []*string{&e.Kind, &e.Subject, &e.ID, &e.Text, &e.By} {
+	for _, s := range []*string{&e.Kind, &e.Subject, &e.ID, &e.Text, &e.By, &e.Host} {
 		c.Str(s, MaxEventText)
 	}
 	c.U32(&e.Omitted)
 }
 
 // emptyEventBytes is the length of the content of an event without strings.
-const emptyEventBytes = 8 + 5*4 + 4
+const emptyEventBytes = 8 + 6*4 + 4
 
 // size is what the event counts towards eventLogBytes.
 func (e *Event) size() int {
-	return max(minEventBytes, len(e.Kind)+len(e.Subject)+len(e.ID)+len(e.Text)+len(e.By))
+	return max(minEventBytes, len(e.Kind)+len(e.Subject)+len(e.ID)+len(e.Text)+len(e.By)+len(e.Host))
 }
 
 // eventGroup names the events that displace each other: those of one topic that operators have ordered, or the others.
@@ -79,8 +79,8 @@ func (o *LogEvents) Fields(c *codec.Codec) {
 func (o *LogEvents) String() string {
 	list := make([]string, len(o.Events))
 	for i, e := range o.Events {
-		list[i] = fmt.Sprintf("[%d,%s,%s,%s,%s,%s,%d]",
-			e.Time/1e9, escape(e.Kind), escape(e.Subject), escape(e.ID), escape(e.Text), escape(e.By), e.Omitted)
+		list[i] = fmt.Sprintf("[%d,%s,%s,%s,%s,%s,%s,%d]", e.Time/1e9,
+			escape(e.Kind), escape(e.Subject), escape(e.ID), escape(e.Text), escape(e.By), escape(e.Host), e.Omitted)
 	}
 	return "EVENTS(" + strings.Join(list, ",") + ")"
 }

@@ -68,9 +68,9 @@ func TestEventFlood(t *testing.T) {
 
 // TestEventFormat holds the bytes of the op and of a block of the image, and the op's line.
 func TestEventFormat(t *testing.T) {
-	e := Event{9, 2e9, "k", "s", "i", "t,", "b", 3}
+	e := Event{9, 2e9, "k", "s", "i", "t,", "b", "h", 3}
 	const content = "0094357700000000" + "010000006b" + "0100000073" + "0100000069" + "02000000742c" + "0100000062" +
-		"03000000"
+		"0100000068" + "03000000"
 	op := &LogEvents{[]Event{e}}
 	if got := hex.EncodeToString(codec.Append(nil, op)); op.Code() != 150 || got != "01000000"+content {
 		t.Errorf("code %d, bytes %s", op.Code(), got)
@@ -78,7 +78,7 @@ func TestEventFormat(t *testing.T) {
 	if got := hex.EncodeToString(codec.Append(nil, &e)); got != "0900000000000000"+content {
 		t.Errorf("block %s", got)
 	}
-	if got := op.String(); got != "EVENTS([2,k,s,i,t%2C,b,3])" {
+	if got := op.String(); got != "EVENTS([2,k,s,i,t%2C,b,h,3])" {
 		t.Error(got)
 	}
 }

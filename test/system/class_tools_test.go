@@ -48,6 +48,7 @@ func TestClassCommands(t *testing.T) {
 		{"until varve checkfile d/f | grep -q 'with 3 copies'; do sleep 0.1; done"},
 		{"user varve class archive set d/f && varve class archive get d", "d: 1 archived, 1 not archived"},
 		{"varve fileinfo d/f", "goal 1 (class three, state archive)"},
+		{"varve fileinfo d/f", ") host "},
 		{"varve class remove three", "in use", "[1]"},
 
 		{"varve class create cold 1 --archive 3 && mkdir q && head -c 4M /dev/zero >q/f && sync q/f && " +

@@ -204,7 +204,8 @@ func (r *Replicas) Describe(id chunk.ID) []wire.CopyInfo {
 			info.State = "damaged"
 		}
 		if s := r.servers.byID[k.Server]; s != nil {
-			info.Addr = s.addr
+			v := s.view()
+			info.Addr, info.Name = v.Addr, v.Name
 		}
 		list = append(list, info)
 	}

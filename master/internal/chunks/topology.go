@@ -237,6 +237,21 @@ func (t *Topology) addrOf(s state.ServerInfo) string {
 	return s.Addr
 }
 
+// HostName is the name of the host of the chunkserver at an address; "": there is none.
+func (t *Topology) HostName(addr string) string {
+	var name string
+	for _, s := range t.host.State().Servers() {
+		at := t.locator.sites[s.ID]
+		if at == nil || t.addrOf(s) != addr {
+			continue
+		}
+		if name = at.name; t.servers.byID[s.ID].connected() {
+			break // others have had the address before
+		}
+	}
+	return name
+}
+
 // announce writes a change into the log, and records it as an event.
 func (t *Topology) announce(subject, text, by string) {
 	t.log.Info("the topology is changed", "of", subject, "to", text, "by", by)

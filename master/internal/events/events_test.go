@@ -17,11 +17,19 @@ import (
 type fixture struct {
 	*Recorder
 	t    *testing.T
-	host *pipelinetest.Host
+	host namingHost
 }
 
+// namingHost knows the names of hosts by the addresses of their chunkservers.
+type namingHost struct {
+	*pipelinetest.Host
+	names map[string]string
+}
+
+func (h namingHost) HostName(addr string) string { return h.names[addr] }
+
 func newFixture(t *testing.T) *fixture {
-	h := pipelinetest.New(t)
+	h := namingHost{pipelinetest.New(t), map[string]string{}}
 	return &fixture{New(h, h.State), t, h}
 }
 
@@ -161,6 +169,37 @@ func TestLongTexts(t *testing.T) {
 	}
 	if text := f.log()[0].Text; !utf8.ValidString(text) || !strings.HasSuffix(text, "é...") {
 		t.Errorf("cut to %q", text)
+	}
+}
+
+// Events keep the name of the host, also when its chunkserver is forgotten, and are found by it.
+func TestHostNames(t *testing.T) {
+	f := newFixture(t)
+	f.host.names["192.0.2.7:9422"], f.host.names["[2001:db8::1]:9422"] = "store7.example.org", "store70"
+	f.record(wire.EventDiskFailed, "192.0.2.7:9422:/srv/d1")
+	f.Record(wire.Event{Kind: wire.EventServerLost, Subject: "192.0.2.7:9422", ID: "7"})
+	f.record(wire.EventServerLost, "[2001:db8::1]:9422")
+	clear(f.host.names)
+	f.Record(wire.Event{Kind: wire.EventServerForgotten, Subject: "192.0.2.7:9422", ID: "7", By: "anna"})
+	f.pass(gather)
+	for subject, want := range map[string]string{
+		"store7": "124", "Store7.example.org.": "124", "store7:9422": "124", "store7:9423": "", "store": "",
+		"store7/srv/d1": "1", "store7:9422:/srv/d1": "1", "192.0.2.7/srv/d1/": "1", "store7/srv": "",
+		"store70": "3", "2001:db8::1": "3",
+	} {
+		list, err := Select(f.log(), &wire.EventsArgs{Subject: subject})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := ""
+		for _, e := range list.Events {
+			if got += fmt.Sprint(e.Seq); e.Host == "" {
+				t.Errorf("%+v has no host", e)
+			}
+		}
+		if got != want {
+			t.Errorf("%s: events %s, want %s", subject, got, want)
+		}
 	}
 }
 

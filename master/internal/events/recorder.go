@@ -8,6 +8,7 @@ package events
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -27,6 +28,9 @@ type Host interface {
 	Now() time.Time
 	Log(op state.Op, done func(state.Result, error))
 	MastersHave(f wire.Features) bool
+
+	// HostName is the name of the host of the chunkserver at an address; "": there is none.
+	HostName(addr string) string
 }
 
 // Recorder takes events, leaves out those that say nothing new or come too often, and logs the others.
@@ -35,34 +39,52 @@ type Recorder struct {
 	st      *state.State
 	outages outages
 	limiter limiter
+	hosts   map[string]string // by the ID of earlier events
 	queue   []state.Event
 	flushed time.Time
 }
 
 // New makes the Recorder of a master that has applied all entries of earlier leaders.
 func New(host Host, st *state.State) *Recorder {
-	r := &Recorder{host: host, st: st, outages: outages{}, limiter: limiter{}}
+	r := &Recorder{host: host, st: st, outages: outages{}, limiter: limiter{}, hosts: map[string]string{}}
 	for _, e := range state.Events(st) {
 		r.outages.follow(&e)
+		r.noteHost(&e)
 	}
 	return r
 }
 
-// Record notes that something has happened now; e.Seq, e.Time and e.Omitted are not read. A part may report that a
-// chunkserver or a disk is away, or back, whenever it sees that: only changes are logged.
+// Record notes that something has happened now; e.Seq, e.Time, e.Host and e.Omitted are not read. A part may report
+// that a chunkserver or a disk is away, or back, whenever it sees that: only changes are logged.
 func (r *Recorder) Record(e wire.Event) {
 	now := r.host.Now()
 	event := state.Event{
 		Time: now.UnixNano(), Kind: string(e.Kind),
 		Subject: cut(e.Subject), ID: cut(e.ID), Text: cut(e.Text), By: cut(e.By),
 	}
-	switch news := r.outages.follow(&event); {
-	case !news:
-	case e.By == "":
+	if !r.outages.follow(&event) {
+		return
+	}
+	event.Host = cut(r.hostOf(&event))
+	r.noteHost(&event)
+	if e.By == "" {
 		r.enqueue(r.limiter.admit(now, event)...)
-	default:
-		r.enqueue(append(r.limiter.release(&event), event)...)
-		r.flush()
+		return
+	}
+	r.enqueue(append(r.limiter.release(&event), event)...)
+	r.flush()
+}
+
+// hostOf names the host of the chunkserver or disk that an event is about. The master does not know it of one that was
+// just forgotten, nor while it takes over.
+func (r *Recorder) hostOf(e *state.Event) string {
+	addr, _, _ := strings.Cut(e.Subject, ":/")
+	return cmp.Or(r.host.HostName(addr), r.hosts[e.ID])
+}
+
+func (r *Recorder) noteHost(e *state.Event) {
+	if e.ID != "" && e.Host != "" {
+		r.hosts[e.ID] = e.Host
 	}
 }
 

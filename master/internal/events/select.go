@@ -1,6 +1,7 @@
 package events
 
 import (
+	"net"
 	"slices"
 	"strings"
 	"unicode"
@@ -25,7 +26,8 @@ func Select(log state.EventLog, args *wire.EventsArgs) (*wire.EventList, error) 
 		if e.Seq > args.After && e.Time >= args.Since && about(&e, subject) &&
 			(len(kinds) == 0 || slices.Contains(kinds, e.Kind) || slices.Contains(kinds, kind.Topic())) {
 			out.Events = append(out.Events, wire.Event{
-				Seq: e.Seq, Time: e.Time, Kind: kind, Subject: e.Subject, ID: e.ID, Text: e.Text, By: e.By, Omitted: e.Omitted,
+				Seq: e.Seq, Time: e.Time, Kind: kind, Subject: e.Subject, Host: e.Host, ID: e.ID,
+				Text: e.Text, By: e.By, Omitted: e.Omitted,
 			})
 		}
 	}
@@ -38,7 +40,23 @@ func Select(log state.EventLog, args *wire.EventsArgs) (*wire.EventList, error) 
 
 // about reports whether e is about a subject, or a part of it: a disk of a chunkserver, a chunkserver of a host.
 func about(e *state.Event, subject string) bool {
-	return subject == "" || e.ID == subject || e.Subject == subject || strings.HasPrefix(e.Subject, subject+":")
+	return subject == "" || e.ID == subject || e.Subject == subject || strings.HasPrefix(e.Subject, subject+":") ||
+		at(e, subject)
+}
+
+// at reports whether e is about a chunkserver or disk at a place that is written as in other commands:
+// HOST[:PORT][/DIR]. HOST is the address, or the name with or without its domain.
+func at(e *state.Event, place string) bool {
+	addr, path, _ := strings.Cut(e.Subject, ":/")
+	ip, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return false
+	}
+	host, dir, _ := strings.Cut(place, "/")
+	host = strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(host), ":"), ":"+port)
+	host = strings.TrimSuffix(strings.Trim(host, "[]"), ".")
+	named := e.Host != "" && strings.HasPrefix(e.Host+".", host+".")
+	return (named || host == ip) && (dir == "" || strings.TrimSuffix(dir, "/") == path)
 }
 
 // parseKinds reads a list of kinds and topics. It knows those of this version, and those that a later one has logged.

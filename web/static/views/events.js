@@ -40,6 +40,7 @@ function columns() {
   return [
     { name: "time", value: (e) => time(e.time), order: (e) => e.time },
     { name: "event", value: (e) => e.kind, cell: (e) => element("span", { class: "state " + (Object.hasOwn(colours, e.kind) ? colours[e.kind] : "") }, name(e.kind)) },
+    { name: "host", value: (e) => e.host ?? "", cell: (e) => name(e.host ?? ""), minor: true },
     { name: "subject", value: (e) => e.subject, cell: (e) => subject(e, servers) },
     { name: "details", value: details },
     { name: "by", value: (e) => e.by ?? "", about: "who has ordered it: user and host as the tool names them, and the address from which it has asked" },

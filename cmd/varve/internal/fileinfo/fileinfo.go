@@ -38,7 +38,11 @@ func Command() *cobra.Command {
 			}
 			fmt.Printf("  chunk %d: %s version %d%s\n", ch.Index, ch.ID, ch.Version, leased)
 			for i, k := range ch.Copies {
-				fmt.Printf("    copy %d: %s on %s (%s)\n", i+1, k.State, k.Addr, k.Server)
+				host := ""
+				if k.Name != "" {
+					host = " host " + output.Printable(k.Name)
+				}
+				fmt.Printf("    copy %d: %s on %s (%s)%s\n", i+1, k.State, k.Addr, k.Server, host)
 			}
 			if len(ch.Copies) == 0 {
 				fmt.Println("    no copy")

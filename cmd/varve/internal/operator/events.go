@@ -35,10 +35,11 @@ func EventsCommand() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use: "events [SUBJECT]", Short: "list what has happened in the cluster, and who has ordered it",
-		Long: "List what has happened in the cluster, and who has ordered it, the newest last. SUBJECT is a chunkserver\n" +
-			"with its disks, one disk, a master or a class, as the list names it.\n\nThe kinds of events:\n" + kindList(),
+		Long: "List what has happened in the cluster, and who has ordered it, the newest last. SUBJECT is a master or a\n" +
+			"class as the list names it, or HOST[:PORT][/DIR], by name or address: the chunkservers there with their\n" +
+			"disks, or one disk.\n\nThe kinds of events:\n" + kindList(),
 		Example: "  varve events --since 12h\n  varve events --kind disk,server-lost --follow\n" +
-			"  varve events 192.0.2.7:9422",
+			"  varve events store7",
 		Args: cobra.MaximumNArgs(1),
 	}
 	f := c.Flags()
@@ -123,9 +124,9 @@ func (s *eventSource) close() {
 
 // eventPrinter prints events to out, and what is to say about them to notes.
 type eventPrinter struct {
-	out, notes io.Writer
-	json       bool
-	width      int // of the column of subjects; it only grows
+	out, notes       io.Writer
+	json             bool
+	hostWidth, width int // of the columns of hosts and subjects; they only grow
 }
 
 // first prints the first answer.
@@ -142,7 +143,7 @@ func (p *eventPrinter) first(list *wire.EventList, more bool) error {
 	case len(list.Events) == 0 && !more:
 		fmt.Fprintln(p.out, "no events")
 	default:
-		p.row("TIME", "EVENT", "SUBJECT", "DETAILS")
+		p.row("TIME", "EVENT", "HOST", "SUBJECT", "DETAILS")
 	}
 	return p.print(list.Events)
 }
@@ -171,8 +172,9 @@ func (p *eventPrinter) follow(ctx context.Context, source *eventSource, args wir
 }
 
 func (p *eventPrinter) widen(list []wire.Event) {
-	p.width = max(p.width, len("SUBJECT"))
+	p.hostWidth, p.width = max(p.hostWidth, len("HOST")), max(p.width, len("SUBJECT"))
 	for i := range list {
+		p.hostWidth = max(p.hostWidth, len([]rune(output.Printable(list[i].Host))))
 		p.width = max(p.width, len([]rune(output.Printable(list[i].Subject))))
 	}
 }
@@ -182,7 +184,8 @@ func (p *eventPrinter) print(list []wire.Event) error {
 		e := &list[i]
 		if !p.json {
 			when := time.Unix(0, e.Time).Format(time.DateTime)
-			p.row(when, output.Escape(string(e.Kind)), cmp.Or(output.Printable(e.Subject), "-"), eventDetails(e))
+			host, subject := cmp.Or(output.Printable(e.Host), "-"), cmp.Or(output.Printable(e.Subject), "-")
+			p.row(when, output.Escape(string(e.Kind)), host, subject, eventDetails(e))
 		} else if err := json.NewEncoder(p.out).Encode(e); err != nil {
 			return err
 		}
@@ -190,9 +193,9 @@ func (p *eventPrinter) print(list []wire.Event) error {
 	return nil
 }
 
-func (p *eventPrinter) row(when, kind, subject, details string) {
-	line := fmt.Sprintf("%-*s  %-*s  %-*s  %s",
-		len(time.DateTime), when, len(wire.EventMaintenanceBegun), kind, p.width, subject, details)
+func (p *eventPrinter) row(when, kind, host, subject, details string) {
+	line := fmt.Sprintf("%-*s  %-*s  %-*s  %-*s  %s",
+		len(time.DateTime), when, len(wire.EventMaintenanceBegun), kind, p.hostWidth, host, p.width, subject, details)
 	fmt.Fprintln(p.out, strings.TrimRight(line, " "))
 }
 
