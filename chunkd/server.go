@@ -81,6 +81,7 @@ func Start(cfg Config) (*Server, error) {
 		return nil, errors.Join(fmt.Errorf("chunkserver: %w", err), s.closeDisks())
 	}
 	cfg.Metrics.GetOrCreateGauge("varve_chunkd_write_backlog_bytes", func() float64 { return float64(s.backlog.held()) })
+	cfg.Metrics.GetOrCreateGauge(fmt.Sprintf(`varve_chunkd_info{server="%v"}`, s.ID()), func() float64 { return 1 })
 	lc.Want, lc.Name = wire.RoleChunkd, s.shelf.server.String
 	s.health = health.New(lc)
 	s.health.Redial = s.redial

@@ -153,3 +153,10 @@ func (m *meters) refused(kind wire.Kind, code status.Code, start time.Time) {
 	m.served(kind, start)
 	m.set.GetOrCreateCounter(fmt.Sprintf("varve_master_op_errors_total{op=%q,code=%q}", kindNames[kind], code.String())).Inc()
 }
+
+func oneIf(is bool) float64 {
+	if is {
+		return 1
+	}
+	return 0
+}

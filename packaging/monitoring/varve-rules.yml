@@ -99,8 +99,15 @@ groups:
           description: "Two hosts with one address: look for keepalived or a static address that is left from before."
   - name: varve-servers
     rules:
+      # The targets whose drain has ended. One that is stopped stays so, also when the masters have forgotten it.
+      - record: varve:drained
+        expr: >-
+          max by (job, instance, server) (
+            last_over_time(varve_chunkd_info[1h]) and on (job, server) varve_master_chunkserver_drained == 1
+            or varve:drained and on (job, instance) up == 0
+          ) unless on (job, server) varve_master_chunkserver_drained == 0
       - alert: VarveProcessDown
-        expr: up{role=~"master|metalogger|chunkserver"} == 0
+        expr: up{role=~"master|metalogger|chunkserver"} == 0 unless on (job, instance) varve:drained
         for: 1m
         labels: {severity: warning}
         annotations:

@@ -124,9 +124,13 @@ func TestDrainServer(t *testing.T) {
 		t.Errorf("%d bytes are free", free)
 	}
 
+	c.host.Events = nil
 	s.die()
 	for range 2 {
 		c.wantDrain(wire.DrainRemoved, "")
+		if slices.ContainsFunc(c.host.Events, func(e wire.Event) bool { return e.Subject == s.reg.Addr }) {
+			t.Errorf("its stop is noticed: %+v", c.host.Events)
+		}
 		if c.Servers.Missing() || !c.Census.Complete() || c.Census.Counts() != (Counts{}) {
 			t.Errorf("missing %v, complete %v, %+v", c.Servers.Missing(), c.Census.Complete(), c.Census.Counts())
 		}

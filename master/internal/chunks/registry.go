@@ -189,9 +189,13 @@ func (r *Registry) Disconnected(c Conn) {
 	if s == nil || !r.leads {
 		return
 	}
+	r.replicas.plan.ServerDown(r.nanos(), s.id)
+	if r.servers.Drained(s.id) {
+		r.log.Info("drained chunkserver has left", "server", s.id, "addr", s.addr)
+		return
+	}
 	r.log.Warn("chunkserver lost", "server", s.id, "addr", s.addr, "err", c.Err())
 	r.recordLost(s, c.Err())
-	r.replicas.plan.ServerDown(r.nanos(), s.id)
 	r.health.disconnected(s.id)
 }
 

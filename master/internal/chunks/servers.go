@@ -219,6 +219,9 @@ func (t *Servers) expected() []state.ServerInfo {
 	})
 }
 
+// Drained reports whether the drain of a chunkserver, or of all its disks, has ended: nothing misses it when it stops.
+func (t *Servers) Drained(id chunk.Server) bool { return t.drained[id] }
+
 func (t *Servers) setDrain(id chunk.Server, draining, drained bool) {
 	t.draining[id], t.drained[id] = draining, drained
 }

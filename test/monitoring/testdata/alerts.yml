@@ -126,6 +126,20 @@ tests:
       - expr: 'ALERTS{alertname="VarveProcessDown", alertstate="firing"}'
         eval_time: 8m
         exp_samples: [{labels: 'ALERTS{alertname="VarveProcessDown", alertstate="firing", severity="warning", job="varve", role="chunkserver", instance="s1"}', value: 1}]
+  # s1 is stopped as its drain ends, and then forgotten. The drain of s2 is cancelled while it is down.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="varve",role="chunkserver",instance="s1"}', values: '1x5 0x100'}
+      - {series: 'up{job="varve",role="chunkserver",instance="s2"}', values: '1x5 0x100'}
+      - {series: 'varve_chunkd_info{job="varve",instance="s1",server="01"}', values: '1x5 stale'}
+      - {series: 'varve_chunkd_info{job="varve",instance="s2",server="02"}', values: '1x5 stale'}
+      - {series: 'varve_master_chunkserver_drained{job="varve",instance="m1",server="01"}', values: '0x5 1x3 stale'}
+      - {series: 'varve_master_chunkserver_drained{job="varve",instance="m1",server="02"}', values: '1x20 0x90'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveProcessDown"}', eval_time: 8m}
+      - expr: 'ALERTS{alertname="VarveProcessDown"}'
+        eval_time: 100m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveProcessDown", alertstate="firing", severity="warning", job="varve", role="chunkserver", instance="s2"}', value: 1}]
   - interval: 1m
     input_series:
       - {series: 'varve_chunkd_disk_failed{job="varve",instance="s1",dir="/d"}', values: '0x5 1x30'}
