@@ -30,6 +30,7 @@ func (l *loop) measure() {
 		l.chunks.Replicator.Measure(seconds)
 		all := l.chunks.Moves()
 		p, moves = l.chunks.Census.Counts(), &all
+		unmet, full := l.classes.Troubled()
 		held, waiting := l.locks.Len()
 		f.leaderFigures = leaderFigures{
 			sessions: float64(len(l.sessions)), rights: float64(l.caps.Len()),
@@ -40,7 +41,8 @@ func (l *loop) measure() {
 			graceWaiting: float64(l.waits.Count(wait.For(wait.GraceOver))), oneHost: float64(p.OnOneHost),
 			misplacedHost: float64(p.Misplaced.Host), misplacedApart: float64(p.Misplaced.Apart),
 			misplacedLabels: float64(p.Misplaced.Labels),
-			classesUnmet:    float64(l.classes.Unmet()),
+			classesUnmet:    float64(unmet), classesFull: float64(full),
+			balancePaused: oneIf(!l.chunks.Limits.Current().Balance),
 		}
 	}
 	l.met.figures.Store(f)

@@ -70,12 +70,13 @@ type leaderFigures struct {
 	servers, under, missing, over                  float64
 	graceWaiting, disksAway, oneHost               float64
 	misplacedHost, misplacedApart, misplacedLabels float64
-	quotas, quotasFull, classesUnmet               float64
+	quotas, quotasFull                             float64
+	classesUnmet, classesFull, balancePaused       float64
 }
 
 func notLeaderFigures() leaderFigures {
 	n := math.NaN()
-	return leaderFigures{n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n}
+	return leaderFigures{n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n}
 }
 
 func newMeters(set *metrics.Set) *meters {
@@ -122,6 +123,8 @@ func newMeters(set *metrics.Set) *meters {
 	gauge(`chunks_misplaced{cause="apart"}`, func(f *figures) float64 { return f.misplacedApart })
 	gauge(`chunks_misplaced{cause="labels"}`, func(f *figures) float64 { return f.misplacedLabels })
 	gauge("classes_unmet", func(f *figures) float64 { return f.classesUnmet })
+	gauge("classes_full", func(f *figures) float64 { return f.classesFull })
+	gauge("balance_paused", func(f *figures) float64 { return f.balancePaused })
 	gauge("sessions", func(f *figures) float64 { return f.sessions })
 	gauge("rights", func(f *figures) float64 { return f.rights })
 	gauge("locks", func(f *figures) float64 { return f.locks })

@@ -47,6 +47,27 @@ groups:
         annotations:
           summary: "{{ $value }} storage classes of {{ $labels.job }} cannot be met"
           description: "Their files do not have the copies that they ask for. 'varve class list' says what is lacking."
+      - alert: VarveClassFull
+        expr: max by (job) (varve_master_classes_full) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} storage classes of {{ $labels.job }} have no room"
+          description: "Their copies go to other disks, or writes fail if they are strict. 'varve class list' shows which."
+      - alert: VarveMovesStalled
+        # Repair, misplaced copies and blocked drains have alerts of their own. Waiting for more urgent copies is no stall.
+        expr: >-
+          (
+            max by (job, reason) (varve_master_copy_chunks_left{reason="drain"}) > 0
+              unless on (job) varve_master_drains{state="blocked"} > 0
+            or max by (job, reason) (varve_master_copy_chunks_left{reason="balance"}) > 0
+              unless on (job) varve_master_balance_paused == 1
+          ) unless on (job) max_over_time(varve_master_copy_chunks_per_second[5m]) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} chunks of {{ $labels.job }} are to be moved ({{ $labels.reason }}), and none has been for half an hour"
+          description: "Do not remove what is being drained. 'varve status' says what the moves wait for: mostly a chunkserver that is away."
       - alert: VarveCopyDamaged
         expr: increase(varve_chunkd_disk_damaged_chunks[1h]) > 0
         labels: {severity: warning}

@@ -38,6 +38,11 @@ func perSecond(metric, by string) string {
 	return fmt.Sprintf(`sum by (%s) (rate(%s{job="$job"}[$__rate_interval]))`, by, metric)
 }
 
+// greatest is a line for each value of a label, of a metric that only the leader has.
+func greatest(metric, by string) query {
+	return query{fmt.Sprintf(`max by (%s) (%s{job="$job"})`, by, metric), "{{" + by + "}}"}
+}
+
 func number(title, unit, expr string, alarm float64) panel {
 	return panel{title: title, unit: unit, kind: "stat", wide: 4, shows: []query{{expr, ""}}, alarm: alarm}
 }
@@ -71,6 +76,16 @@ var sections = []section{
 			query{`max(varve_master_trash_inodes{job="$job"})`, "in the trash"}),
 		chart("Mounts, locks", "none", query{`max(varve_master_sessions{job="$job"})`, "mounts"}, query{`max(varve_master_locks{job="$job"})`, "locks held"},
 			query{`max(varve_master_lock_waiters{job="$job"})`, "locks waited for"}),
+	}},
+	{"Where data lies, and what is moving", []panel{
+		chart("Left to copy", "bytes", greatest("varve_master_copy_bytes_left", "reason")),
+		chart("Speed of copying", "Bps", greatest("varve_master_copy_bytes_per_second", "reason")),
+		chart("Drains", "none", greatest("varve_master_drains", "state")),
+		chart("Misplaced chunks", "none", greatest("varve_master_chunks_misplaced", "cause")),
+		chart("Storage classes in trouble", "none", query{`max(varve_master_classes_unmet{job="$job"})`, "cannot be met"},
+			query{`max(varve_master_classes_full{job="$job"})`, "without room"}),
+		chart("Chunkservers by rack", "none",
+			query{`count by (rack) (varve_master_chunkserver_info{job="$job"})`, "{{rack}}"}),
 	}},
 	{"Chunkservers and disks", []panel{
 		chart("Space used by disk", "percentunit", query{`1 - varve_chunkd_disk_free_bytes{job="$job"} / varve_chunkd_disk_total_bytes{job="$job"}`, "{{instance}} {{dir}}"}),

@@ -6,6 +6,7 @@
 package classes
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/varvefs/varve/chunk"
@@ -84,14 +85,19 @@ func (m *Manager) Shown() (list []wire.ClassInfo) {
 	return list
 }
 
-// Unmet counts the named classes that are in use and have a state that the chunkservers cannot meet.
-func (m *Manager) Unmet() (n int) {
+// Troubled counts the named classes in use that have a state which the chunkservers cannot meet, and of the others those
+// that have one without room for a chunk.
+func (m *Manager) Troubled() (unmet, full int) {
 	for _, c := range m.Shown() {
-		if c.Number >= state.FirstNamedClass && c.InUse() && c.Unmet() != nil {
-			n++
+		switch {
+		case c.Number < state.FirstNamedClass || !c.InUse():
+		case c.Unmet() != nil:
+			unmet++
+		case slices.ContainsFunc(c.States, func(s wire.ClassState) bool { return s.Room < chunk.Size }):
+			full++
 		}
 	}
-	return n
+	return unmet, full
 }
 
 // Info describes one class to a caller.

@@ -28,7 +28,7 @@ func (fakeHost) Capacity(policy class.Class) (uint64, error) {
 	if policy.Rule().Labelled() {
 		return 0, errors.New("no labels")
 	}
-	return 1 << 30, nil
+	return 1 << 29 / uint64(policy.Copies()), nil
 }
 
 func (fakeHost) Copies(_ chunk.ID, policy class.Class) (valid, staying int) {
@@ -97,8 +97,9 @@ func TestEdits(t *testing.T) {
 	if c := list[len(list)-1]; len(list) != 10 || c.Name != "slow" || c.Files != 1 || c.Dirs != 1 || c.Size != 5 {
 		t.Errorf("%+v", list)
 	}
-	if f.Unmet() != 1 {
-		t.Errorf("%d classes are unmet", f.Unmet())
+	f.give(f.do(create("full", "9")).Number, f.Mkdir("d"))
+	if unmet, full := f.Troubled(); unmet != 1 || full != 1 {
+		t.Errorf("%d classes are unmet, %d full", unmet, full)
 	}
 }
 

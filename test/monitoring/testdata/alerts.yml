@@ -53,6 +53,26 @@ tests:
         exp_samples: [{labels: 'ALERTS{alertname="VarveClassUnmet", alertstate="firing", severity="warning", job="varve"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'varve_master_classes_full{job="varve",instance="m1"}', values: '0x5 1x60'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveClassFull", alertstate="firing"}', eval_time: 8m}
+      - expr: 'ALERTS{alertname="VarveClassFull", alertstate="firing"}'
+        eval_time: 15m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveClassFull", alertstate="firing", severity="warning", job="varve"}', value: 1}]
+  # Both wait for a repair, and go nowhere after it. Rebalancing is paused.
+  - interval: 1m
+    input_series:
+      - {series: 'varve_master_copy_chunks_left{job="varve",instance="m1",reason="drain"}', values: '7x100'}
+      - {series: 'varve_master_copy_chunks_left{job="varve",instance="m1",reason="balance"}', values: '7x100'}
+      - {series: 'varve_master_copy_chunks_per_second{job="varve",instance="m1",reason="repair"}', values: '9x40 0x60'}
+      - {series: 'varve_master_balance_paused{job="varve",instance="m1"}', values: '1x100'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveMovesStalled", alertstate="firing"}', eval_time: 65m}
+      - expr: 'ALERTS{alertname="VarveMovesStalled", alertstate="firing"}'
+        eval_time: 80m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveMovesStalled", alertstate="firing", severity="warning", job="varve", reason="drain"}', value: 1}]
+  - interval: 1m
+    input_series:
       - {series: 'varve_chunkd_disk_damaged_chunks{job="varve",instance="s1",dir="/d"}', values: '1x5 2x30'}
     promql_expr_test:
       - {expr: 'ALERTS{alertname="VarveCopyDamaged", alertstate="firing"}', eval_time: 4m}

@@ -75,6 +75,7 @@ The exit status is 0 only if all has worked.
   -SMS     mounts; -SMO their operations (-m 0, 1: last hour, this hour); -SEX exports; -SQU quotas
   -SRS     all of: -SSC storage classes, -SOF open files (-i SESSION), -SAL locks (-i INODE)
   -SMC     charts of the master (-a COUNT -b COLUMNS); -SCC of a chunkserver (-c COUNT -d IP:PORT:COLUMNS)
+  -SMV     what is being copied and why; -SRK hosts and racks of chunkservers (MooseFS has neither)
   -CRC/IP/PORT forget a chunkserver; -CM1/IP/PORT and -CM0/IP/PORT maintenance on and off; -CRS/SESSION end a session`
 
 // Command is mfscli, called by the given name.
@@ -193,6 +194,8 @@ var sections = []section{
 	{"QU", "", (*view).quotas, (*view).quotasJSON},
 	{"MC", "", (*view).masterCharts, (*view).masterChartsJSON},
 	{"CC", "", (*view).serverCharts, (*view).serverChartsJSON},
+	{"MV", "", (*view).moves, (*view).movesJSON},
+	{"RK", "", (*view).racks, (*view).racksJSON},
 }
 
 func nothingText(*view, *options) ([]table, error) { return nil, nil }
