@@ -32,7 +32,7 @@ type reach uint8
 
 const (
 	wholeMount reach = iota // beyond the open inode, as far as the process can
-	subtree                 // at the open inode and what is below it; its answer depends on the root that the process sees
+	subtree                 // at the open inode and what is below it; its answer depends on the process's root
 	inodeOnly               // its answer has nothing from outside of the open inode
 )
 

@@ -17,7 +17,9 @@ func TestEvents(t *testing.T) {
 	if names, _ := sections(t, s); slices.Contains(names, sectionEvents) {
 		t.Errorf("without events an image has %v", names)
 	}
-	want := EventLog{{1, 5, "server-lost", "a:1", "07", "why", "", 3}, {2, 4, "drain-begun", "b:1", "", "", "anna", 0}}
+	want := EventLog{
+		{1, 5, "server-lost", "a:1", "07", "why", "", "store7", 3}, {2, 4, "drain-begun", "b:1", "", "", "anna", "", 0},
+	}
 	must(t, s, 0, &LogEvents{want[:1]})
 	v := s.Freeze()
 	defer v.Release()

@@ -103,7 +103,18 @@ func TestDrain(t *testing.T) {
 	c.sh(`for f in ` + c.second() + `/f*; do seq 50000 | cmp - "$f"; done`)
 	c.varve("server", "forget", s.addr)
 	c.drainsAre()
-	if out, err := c.try("server", "drain", c.status().Servers[0].ID); err == nil || !strings.Contains(out, "class 1") {
+	stays := c.status().Servers[0]
+	_, port, _ := strings.Cut(s.addr, ":")
+	var events string
+	c.until(time.Minute, "the events are found by the name of the host", func() bool {
+		events = c.varve("events", stays.Name+":"+port)
+		return strings.Contains(events, "server-forgotten   "+stays.Name)
+	})
+	if !strings.Contains(events, "drain-ended") || strings.Contains(events, "server-lost") {
+		t.Errorf("the events of a chunkserver that was drained and stopped:\n%s", events)
+	}
+	if out, err := c.try("server", "drain", stays.ID); err == nil || !strings.Contains(out, "class 1") ||
+		!strings.HasSuffix(out, "waits for that\n") {
 		t.Errorf("drain of the only chunkserver: %v\n%s", err, out)
 	}
 	s.awaitsDisk()

@@ -85,8 +85,8 @@ func (m *Manager) Shown() (list []wire.ClassInfo) {
 	return list
 }
 
-// Troubled counts the named classes in use that have a state which the chunkservers cannot meet, and of the others those
-// that have one without room for a chunk.
+// Troubled counts the named classes in use that have a state which the chunkservers cannot meet, and of the others
+// those that have one without room for a chunk.
 func (m *Manager) Troubled() (unmet, full int) {
 	for _, c := range m.Shown() {
 		switch {

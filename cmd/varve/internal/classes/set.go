@@ -148,7 +148,8 @@ func describePlan(w io.Writer, path string, r *wire.GoalReply) {
 	for _, q := range plan.Quotas {
 		if q.Need > q.Left {
 			fmt.Fprintf(w, "%s: the quota of %s will refuse it: the class needs %s more real size, and %s are left; "+
-				"raise the quota, or choose fewer files\n", path, output.Printable(q.Of), units.Bytes(q.Need), units.Bytes(q.Left))
+				"raise the quota, or choose fewer files\n",
+				path, output.Printable(q.Of), units.Bytes(q.Need), units.Bytes(q.Left))
 		}
 	}
 	// Room counts bytes of files, and Copy those of single copies.

@@ -107,14 +107,15 @@ func (k *drainable) order(a *asker, name string, args wire.DrainArgs) (*wire.Dra
 	}
 	args.Server, args.Disk = found.Server, found.Disk
 	d, err := a.cl.Drain(a.c.Context(), args)
-	if e, ok := errors.AsType[*status.Error](err); ok && e.Detail != "" && slices.Contains(drainRefusals, e.Code) {
+	e, ok := errors.AsType[*status.Error](err)
+	if ok && e.Detail != "" && e.Error() == err.Error() && slices.Contains(drainRefusals, e.Code) {
 		err = errors.New(e.Detail)
 	}
 	return d, err
 }
 
 // drainRefusals are the codes whose detail ends with the remedy.
-var drainRefusals = []status.Code{status.Busy, status.Again, status.Invalid}
+var drainRefusals = []status.Code{status.Busy, status.Again, status.Invalid, status.Unsupported}
 
 const (
 	drainPoll     = 500 * time.Millisecond

@@ -35,9 +35,9 @@ func EventsCommand() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use: "events [SUBJECT]", Short: "list what has happened in the cluster, and who has ordered it",
-		Long: "List what has happened in the cluster, and who has ordered it, the newest last. SUBJECT is a master or a\n" +
-			"class as the list names it, or HOST[:PORT][/DIR], by name or address: the chunkservers there with their\n" +
-			"disks, or one disk.\n\nThe kinds of events:\n" + kindList(),
+		Long: "List what has happened in the cluster, and who has ordered it, the newest last. SUBJECT is a master\n" +
+			"or a class as the list names it, or HOST[:PORT][/DIR], by name or address: the chunkservers there with\n" +
+			"their disks, or one disk.\n\nThe kinds of events:\n" + kindList(),
 		Example: "  varve events --since 12h\n  varve events --kind disk,server-lost --follow\n" +
 			"  varve events store7",
 		Args: cobra.MaximumNArgs(1),
