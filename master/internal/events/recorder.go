@@ -39,7 +39,7 @@ type Recorder struct {
 	st      *state.State
 	outages outages
 	limiter limiter
-	hosts   map[string]string // by the ID of earlier events
+	hosts   map[string]string // of earlier events, by address
 	queue   []state.Event
 	flushed time.Time
 }
@@ -78,14 +78,20 @@ func (r *Recorder) Record(e wire.Event) {
 // hostOf names the host of the chunkserver or disk that an event is about. The master does not know it of one that was
 // just forgotten, nor while it takes over.
 func (r *Recorder) hostOf(e *state.Event) string {
-	addr, _, _ := strings.Cut(e.Subject, ":/")
-	return cmp.Or(r.host.HostName(addr), r.hosts[e.ID])
+	addr, _ := splitSubject(e)
+	return cmp.Or(r.host.HostName(addr), r.hosts[addr])
 }
 
 func (r *Recorder) noteHost(e *state.Event) {
-	if e.ID != "" && e.Host != "" {
-		r.hosts[e.ID] = e.Host
+	if addr, _ := splitSubject(e); e.Host != "" {
+		r.hosts[addr] = e.Host
 	}
+}
+
+// splitSubject divides ADDRESS:/DIR, the subject of a disk. The directory is without its first slash.
+func splitSubject(e *state.Event) (addr, dir string) {
+	addr, dir, _ = strings.Cut(e.Subject, ":/")
+	return addr, dir
 }
 
 // Tick logs what has gathered. The leader calls it ten times a second.

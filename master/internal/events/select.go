@@ -47,7 +47,7 @@ func about(e *state.Event, subject string) bool {
 // at reports whether e is about a chunkserver or disk at a place that is written as in other commands:
 // HOST[:PORT][/DIR]. HOST is the address, or the name with or without its domain.
 func at(e *state.Event, place string) bool {
-	addr, path, _ := strings.Cut(e.Subject, ":/")
+	addr, path := splitSubject(e)
 	ip, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return false
