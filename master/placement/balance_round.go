@@ -288,7 +288,7 @@ func (r *balanceRound) target(m *candidate) (_ *server, why verdict) {
 		case !r.evens(m, to):
 		case !p.flow.canSend(m.slot, m.from):
 			return nil, busy
-		case to.rest <= p.flow.now && p.canTake(to):
+		case to.rest <= p.flow.now && !refusing(to.loc.groups, p.flow.now) && p.canTake(to):
 			return to, settled
 		default:
 			why = busy

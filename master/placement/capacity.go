@@ -20,7 +20,8 @@ type Part struct {
 // supply is free space at a site.
 type supply struct {
 	site
-	free uint64
+	free  uint64
+	group *diskGroup
 }
 
 // supplies lists the disks that take copies, by their groups, as if some parts were gone.
@@ -37,7 +38,7 @@ func (pol *policy) supplies(without []Part) (all []supply) {
 				}
 			}
 			if !g.draining && (gone == 0 || gone < len(g.disks)) {
-				all = append(all, supply{pol.siteAt(srv.index(), g.diskKind), free})
+				all = append(all, supply{pol.siteAt(srv.index(), g.diskKind), free, g})
 			}
 		}
 	}
@@ -167,6 +168,23 @@ func (l *Layout) Fit(rule *class.Rule, copies int, without ...Part) uint64 {
 	least := fit(0, max(copies, 1))
 	for _, terms := range sets {
 		least = min(least, fit(terms, terms.Len()))
+	}
+	return least
+}
+
+// Unreserved returns how many bytes mounts may accept under a rule without a reservation, wherever a new chunk goes.
+// Under a strict rule that is 0 if the disks that are not nearly full cannot meet it.
+func (l *Layout) Unreserved(rule *class.Rule, copies int) uint64 {
+	pol, least := l.policyOf(rule), uint64(math.MaxUint64)
+	var roomy []supply
+	for _, s := range pol.supplies(nil) {
+		if bytes := s.group.unreserved(); bytes > 0 && (s.terms != 0 || !pol.rule.Labelled()) {
+			roomy, least = append(roomy, s), min(least, bytes)
+		}
+	}
+	short := func(d division) bool { return pol.shortage(d, copies) != nil }
+	if pol.strict() && slices.ContainsFunc(pol.divisions(roomy, copies), short) {
+		return 0
 	}
 	return least
 }

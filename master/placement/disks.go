@@ -18,6 +18,8 @@ type DiskInfo struct {
 	Free     uint64
 	Labels   string // its own, as class.Labels prints them
 	Draining bool   // it takes no new copies, and those that it has are to leave
+
+	Unreserved uint64 // bytes that mounts may accept for it without a reservation; 0: it is nearly full
 }
 
 // disk is one disk of a server.

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"math"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
@@ -85,8 +86,38 @@ type diskKind struct {
 type diskGroup struct {
 	diskKind
 	disks []*disk // none: the server does not describe its disks
+	total uint64
 	free  uint64
 	roomy bool // it has more than the reserve free
+
+	// refuses is until when it is not asked for copies, having had no space for one. It still gets new chunks: a disk
+	// keeps the last of its space for those.
+	refuses int64
+}
+
+// unreserved is the greatest DiskInfo.Unreserved of the disks.
+func (g *diskGroup) unreserved() (most uint64) {
+	if len(g.disks) == 0 && g.roomy {
+		return math.MaxUint64
+	}
+	for _, d := range g.disks {
+		most = max(most, d.info.Unreserved)
+	}
+	return most
+}
+
+// refuse notes that some disks, or with nil all, have no space for copies until then.
+func (loc *location) refuse(disks []uint64, until int64) {
+	for _, g := range loc.groups {
+		if disks == nil || slices.ContainsFunc(g.disks, func(d *disk) bool { return slices.Contains(disks, d.info.ID) }) {
+			g.refuses = until
+		}
+	}
+}
+
+// refusing reports whether one of some groups has just had no space for a copy.
+func refusing(groups []*diskGroup, now int64) bool {
+	return slices.ContainsFunc(groups, func(g *diskGroup) bool { return g.refuses > now })
 }
 
 // Layout returns that part.
@@ -202,10 +233,10 @@ func (l *Layout) refresh(srv *server) {
 
 // measure brings the space of a group up to date.
 func (l *Layout) measure(srv *server, g *diskGroup) {
-	if g.free = srv.info.Free; len(srv.loc.groups) > 1 {
-		g.free = 0
+	if g.total, g.free = srv.info.Total, srv.info.Free; len(srv.loc.groups) > 1 {
+		g.total, g.free = 0, 0
 		for _, d := range g.disks {
-			g.free += d.info.Free
+			g.total, g.free = g.total+d.info.Total, g.free+d.info.Free
 		}
 	}
 	if roomy := g.free > l.p.reserveOf(srv); roomy != g.roomy {

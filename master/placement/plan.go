@@ -234,8 +234,8 @@ func (p *Placement) arrange(now int64, ref uint32, v *survey, w *Want, out *[]Or
 	return settled
 }
 
-// move orders the move that takes most faults from a chunk: to another disk of the same server if that is as good, or
-// else to another server. A copy that is away may be just what is lacking, and is waited for.
+// move orders the move that takes most faults from a chunk: to another disk of the same server if that is as good and
+// not much fuller, or else to another server. A copy that is away may be just what is lacking, and is waited for.
 func (p *Placement) move(now int64, ref uint32, v *survey, w *Want, out *[]Order) verdict {
 	s, goal := p.table.at(ref), int(w.Goal)
 	if vague(v.held) || !p.layout.review(s) && len(v.valid) <= goal {
@@ -253,7 +253,7 @@ func (p *Placement) move(now int64, ref uint32, v *survey, w *Want, out *[]Order
 		v.moves = pol.moves(v.held, goal, &p.layout.moves)
 	}
 	which, to, local := pol.localMove(v.held, goal)
-	if len(v.moves) > 0 && (to == nil || v.moves[0].rank.faults() < local.faults()) {
+	if len(v.moves) > 0 && (to == nil || v.leaves(p, to, local)) {
 		if verdict := p.replicate(now, ref, v, w, out); verdict != stuck {
 			return verdict
 		}
@@ -453,7 +453,7 @@ func (p *Placement) doneReplicate(now int64, o *order, code status.Code) {
 		case status.NoChunk, status.StaleVersion, status.Corrupt: // of the source
 			p.again(now, o.chunk)
 		case status.NoSpace:
-			srv.rest = now + crowded
+			srv.loc.refuse(o.batch.disks, now+crowded)
 		default:
 			srv.rest = now + p.cfg.RetryMin
 			p.again(now, o.chunk)

@@ -343,3 +343,55 @@ func TestStrictRuleMovesToNoWrongDisk(t *testing.T) {
 		t.Errorf("with room the chunk is on %v", m.has[id])
 	}
 }
+
+func TestUnreservedUnderARule(t *testing.T) {
+	m := labelled(t, "", "", "")
+	for i, ssd := range []uint64{0, 10, 20} {
+		m.p.Disks().Set(chunk.Server(i+1), []DiskInfo{
+			{ID: 1, Labels: "ssd", Unreserved: ssd}, {ID: 2, Labels: "hdd", Unreserved: 100}, {ID: 3, Labels: "hdd"},
+		})
+	}
+	for text, want := range map[string]uint64{
+		"2hdd": 100, "2ssd": 10, "2ssd:strict": 10, "3ssd": 10, "3ssd:strict": 0, "tape:strict": 0,
+		"2 apart=rack mode=strict": 0,
+	} {
+		rule := class.MustParse(text)
+		if got := m.p.Layout().Unreserved(rule, rule.Copies()); got != want {
+			t.Errorf("%s: %d bytes, want %d", text, got, want)
+		}
+	}
+}
+
+// TestDrainSparesFullerSibling: a copy stays on its server only while the disk there is not much fuller than others.
+func TestDrainSparesFullerSibling(t *testing.T) {
+	for free, want := range map[uint64]OrderKind{70 << 30: Move, 47 << 30: Move, 40 << 30: Replicate} {
+		m := labelled(t, "", "") // half full
+		id := m.store(1, 1)
+		m.p.Disks().Set(1, []DiskInfo{{ID: 1, Total: 100 << 30, Draining: true}, {ID: 2, Total: 100 << 30, Free: free}})
+		m.p.Report(0, 1, []Copy{{Chunk: id, Version: 1, Disk: 1}}, false)
+		if orders := m.p.Next(second); len(orders) != 1 || orders[0].Kind != want {
+			t.Errorf("with %d GiB free: %+v, want %v", free>>30, orders, want)
+		}
+	}
+}
+
+// TestRefusedCopyShutsOnlyItsDisks: their server still gets new chunks, and copies for its other disks.
+func TestRefusedCopyShutsOnlyItsDisks(t *testing.T) {
+	m := mixed(t)
+	m.storeUnder("3ssd:strict", 1, 2)
+	refused := m.p.Next(second)
+	if len(refused) != 1 || refused[0].Server != 3 {
+		t.Fatalf("orders: %+v", refused)
+	}
+	m.p.Done(second, refused[0].ID, status.NoSpace)
+	if m.now = second; m.draw("3") != "[1 2 3]" {
+		t.Errorf("drawn: %s", m.draw("3"))
+	}
+	id := m.storeUnder("3hdd:strict", 1, 2)
+	if orders := m.p.Next(2 * second); len(orders) != 1 || orders[0].Chunk != id {
+		t.Errorf("orders: %+v", orders)
+	}
+	if orders := m.p.Next(3*second + crowded); len(orders) != 1 || orders[0].Chunk != refused[0].Chunk {
+		t.Errorf("later: %+v", orders)
+	}
+}

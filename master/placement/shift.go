@@ -45,6 +45,37 @@ func (b *shift) unload(f *flow, srv *server) {
 	}
 }
 
+// leaves reports whether one of a chunk's moves to another server is better than that to a spot on the same one, which
+// gives it the rank local. Between equals it is so if that spot is fuller than the others by more than rebalancing
+// tolerates.
+func (v *survey) leaves(p *Placement, to *spot, local rank) bool {
+	best, _ := equals(v.moves)
+	if remote := best[0].rank.faults(); remote != local.faults() {
+		return remote < local.faults()
+	}
+	spots := p.lottery.entrants(best, v.held, largeSample)
+	if len(spots) == 0 {
+		spots = p.lottery.entrants(best, v.held, everySpot)
+	}
+	var others []*diskGroup
+	for _, sp := range spots {
+		if find(v.held, sp.srv) < 0 && sp.srv.ready && !p.health.sick(sp.srv) {
+			others = append(others, sp.groups...)
+		}
+	}
+	p.layout.effort += 6 * len(others)
+	return len(others) > 0 && useOf(to.groups) > useOf(others)+startSpread
+}
+
+// useOf is the share of the space of some groups that is not free.
+func useOf(groups []*diskGroup) float64 {
+	var total, used uint64
+	for _, g := range groups {
+		total, used = total+g.total, used+g.total-min(g.free, g.total)
+	}
+	return float64(used) / float64(max(total, 1))
+}
+
 // shift orders that copy c of a slot, whose disk is known, moves to one of the disks to of its server.
 func (p *Placement) shift(_ int64, ref uint32, c copyRef, to []uint64, w *Want, out *[]Order) verdict {
 	from, id := p.diskOf(c), p.table.id(ref)

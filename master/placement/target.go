@@ -76,11 +76,11 @@ func (q *search) pick(tiers []tier, ok func(*spot) bool) *spot {
 // suits reports whether a server is well enough.
 func (q *search) suits(srv *server) bool { return q.sources == nil || q.p.suits(srv, q.sources) }
 
-// can reports whether a server can take an order now.
-func (q *search) can(srv *server) bool {
-	switch {
+// can reports whether a spot can take an order now.
+func (q *search) can(sp *spot) bool {
+	switch srv := sp.srv; {
 	case !srv.ready:
-	case srv.rest > q.now:
+	case srv.rest > q.now || refusing(sp.groups, q.now):
 		q.resting = true
 	case !q.p.canTake(srv):
 		q.busy = true
@@ -99,7 +99,7 @@ func (q *search) inPlace(least rank) *spot {
 		}
 		for _, sp := range q.pol.indexed().byServer[srv.index()] {
 			r := q.pol.rank(q.pol.faults(append(q.held, sp.site), int(q.slot.goal())))
-			if r <= least && q.can(srv) && sp.room() > 0 {
+			if r <= least && q.can(sp) && sp.room() > 0 {
 				return sp
 			}
 		}
@@ -111,7 +111,7 @@ func (q *search) inPlace(least rank) *spot {
 // void at the next beat, which is worth waiting for where the copy might be misplaced otherwise.
 func (q *search) takesCopy(sp *spot) bool {
 	reserve := min(q.reserve, q.p.reserveOf(sp.srv))
-	if sp.free() <= reserve || q.p.seatOf(q.slot, sp.srv.index()) >= 0 || !q.suits(sp.srv) || !q.can(sp.srv) {
+	if sp.free() <= reserve || q.p.seatOf(q.slot, sp.srv.index()) >= 0 || !q.suits(sp.srv) || !q.can(sp) {
 		return false
 	}
 	if sp.room() > reserve {
@@ -129,7 +129,7 @@ func (q *search) takesMove(sp *spot) bool {
 		return false
 	}
 	q.busy = true
-	return sp.room() > q.p.reserveOf(sp.srv) && q.suits(sp.srv) && q.can(sp.srv)
+	return sp.room() > q.p.reserveOf(sp.srv) && q.suits(sp.srv) && q.can(sp)
 }
 
 // localMove returns the best move between the disks of one server that gives a chunk fewer faults: which of its copies,
