@@ -26,6 +26,7 @@ func (c *Client) spaceFreed() { c.space.freeing.Store(c.now() + int64(freedFor))
 
 // yielding is what one call has made of the trash, for want of space.
 type yielding struct {
+	class uint8 // of the file
 	begun int64
 	bytes uint64
 }
@@ -44,10 +45,10 @@ func (y *yielding) yields(ctx context.Context, c *Client, need uint64) bool {
 		return false
 	}
 	y.bytes = max(2*y.bytes, need, 1)
-	err := c.ses.Do(ctx, &wire.MakeRoom{Bytes: y.bytes}, &wire.Empty{}, nil)
+	err := c.ses.Do(ctx, &wire.MakeRoom{Bytes: y.bytes, Class: y.class}, &wire.Empty{}, nil)
 	if status.CodeOf(err) == status.NoSpace && y.bytes > need { // less may be there
 		y.bytes = max(need, 1)
-		err = c.ses.Do(ctx, &wire.MakeRoom{Bytes: y.bytes}, &wire.Empty{}, nil)
+		err = c.ses.Do(ctx, &wire.MakeRoom{Bytes: y.bytes, Class: y.class}, &wire.Empty{}, nil)
 	}
 	if err != nil {
 		return false // masters of earlier versions do not know the question
@@ -97,6 +98,7 @@ func (f *File) enterToWrite(ctx context.Context, off int64, size int, appends bo
 			err = status.TooBig
 		}
 		if err == nil {
+			plenty = plenty && n.c.space.roomIn(n.attr.Class)
 			switch roomy := size == 0 || r.covers(off, size) || plenty && !n.nearlyFull(off, size); {
 			case roomy && n.pay(off, size):
 				return off, r, nil
@@ -138,7 +140,7 @@ func (n *node) nearlyFull(off int64, size int) (short bool) {
 // was given back a moment ago is waited for. mu is held before and after.
 func (n *node) reserve(ctx context.Context, off int64, size int) (r reservation, err error) {
 	r.first, r.last = uint32(off/chunk.Size), uint32((off+int64(size)-1)/chunk.Size)
-	var trash yielding
+	trash := yielding{class: n.attr.Class}
 	writeback.Pieces(off, int64(size), func(index uint32, in, m uint32) {
 		for wait := backoffMin; err == nil; wait = min(2*wait, backoffMax/4) {
 			var p reservedPart

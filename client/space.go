@@ -18,11 +18,22 @@ type space struct {
 	limit atomic.Int64                   // up to which taken may rise until the master is heard again
 	short atomic.Pointer[[]chunk.Server] // chunkservers with a disk that is nearly full; nil: none
 
+	classes atomic.Pointer[map[uint8]int64] // limit for the files of each storage class with a name
+
 	freeing atomic.Int64 // monotonic time until which space that was given back here may still become free
 }
 
 // take accepts n bytes; false: only with a reservation.
 func (s *space) take(n int) bool { return s.taken.Add(int64(n)) <= s.limit.Load() }
+
+// roomIn says whether what was taken may be accepted without a reservation for a file of an inode.Attr.Class, too.
+func (s *space) roomIn(class uint8) bool {
+	if class == 0 {
+		return true
+	}
+	limits := s.classes.Load()
+	return limits != nil && s.taken.Load() <= (*limits)[class]
+}
 
 // scarce says whether the file system is nearly full, as far as is known.
 func (s *space) scarce() bool { return s.none.Load() }
@@ -51,6 +62,11 @@ func (s *space) told(m *wire.PingReply, delivered int64) {
 	} else {
 		s.short.Store(&m.Short)
 	}
+	limits := make(map[uint8]int64, len(m.Classes))
+	for _, c := range m.Classes {
+		limits[c.Class] = delivered + int64(min(c.Unreserved, 1<<62))
+	}
+	s.classes.Store(&limits)
 	s.none.Store(m.Unreserved == 0)
 	s.limit.Store(delivered + int64(min(m.Unreserved, 1<<62)))
 }

@@ -3,6 +3,7 @@ package master
 import (
 	"math"
 
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -10,8 +11,16 @@ import (
 func (l *loop) ping(q *request, _ *wire.Ping) {
 	reply := &wire.PingReply{Unreserved: math.MaxInt64} // without chunkservers nothing is known
 	reply.Lacking = wire.Supported &^ l.masterFeatures()
-	if room := l.chunks.Servers.Headroom(); room.Known {
+	room := l.chunks.Servers.Headroom()
+	if room.Known {
 		reply.Short, reply.Unreserved = room.Short, l.shareUnreserved(q.s, room.Unreserved)
+	}
+	for _, c := range state.ClassesOf(l.st).Named() {
+		part := reply.Unreserved
+		if has := l.chunks.Capacity.Unreserved(c, room.Unreserved); room.Known && has < room.Unreserved {
+			part = uint64(float64(part) / float64(room.Unreserved) * float64(has))
+		}
+		reply.Classes = append(reply.Classes, wire.ClassRoom{Class: c.Number, Unreserved: part})
 	}
 	l.reply(q, reply)
 }

@@ -5,7 +5,10 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/internal/trashkeeper"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -16,8 +19,11 @@ func (h trashHost) Held(ino inode.Ino, session uint64) inode.Rights {
 	return h.l.caps.Held(ino, session)
 }
 
-func (h trashHost) Replicas(id chunk.ID) []chunk.Server { return h.l.chunks.Replicas.Valid(id) }
-func (h trashHost) CountPurged(entries int)             { h.l.met.trashGivenUp.Add(entries) }
+func (h trashHost) Replicas(id chunk.ID) iter.Seq2[chunk.Server, uint64] {
+	return h.l.chunks.Replicas.Places(id)
+}
+
+func (h trashHost) CountPurged(entries int) { h.l.met.trashGivenUp.Add(entries) }
 
 func (h trashHost) Space() (total, free uint64) { return h.l.chunks.Servers.Space() }
 
@@ -66,6 +72,10 @@ func (l *loop) lookupTrash(q *request, m *wire.Lookup) bool {
 
 // makeRoom answers wire.MakeRoom.
 func (l *loop) makeRoom(q *request, m *wire.MakeRoom) {
+	if c := state.ClassesOf(l.st).Get(m.Class); c != nil && l.chunks.Capacity.Refuses(c.Policy(class.Write)) {
+		l.refuse(q, status.NoSpace)
+		return
+	}
 	l.trash.Reclaim(m.Bytes, func(err error) { l.respond(q, &wire.Empty{}, err) })
 }
 

@@ -124,7 +124,7 @@ func (m *model) sameNode(t failer, s *State, ino inode.Ino, n *mNode) {
 	if _, ok := n.xattrs[inode.XattrCaps]; ok {
 		want.Flags |= inode.HasCaps
 	}
-	want.Blocks = (n.stored() + 511) / 512
+	want.Class, want.Blocks = n.class, (n.stored()+511)/512
 	if s.missing[s.slotOf(ino)] > 0 && got.Blocks <= want.Blocks { // TestFilled knows how many there are
 		want.Blocks = got.Blocks
 	}

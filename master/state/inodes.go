@@ -101,6 +101,9 @@ func (s *State) attr(slot uint32) inode.Attr {
 	case inode.CharDev, inode.BlockDev:
 		a.Rdev = n.ext
 	}
+	if number := s.inodes.at(slot).goal; number >= FirstNamedClass {
+		a.Class = number
+	}
 	if s.limited(slot) {
 		a.Flags |= inode.HasQuota
 	}

@@ -82,9 +82,10 @@ type capacityKey struct {
 }
 
 type capacityOf struct {
-	room  uint64
-	unmet error
-	tick  int
+	room       uint64
+	unreserved uint64
+	unmet      error
+	tick       int
 }
 
 func (c *Capacity) tick() {
@@ -96,18 +97,43 @@ func (c *Capacity) tick() {
 
 // Of returns how many bytes of files fit under a policy, and why the chunkservers cannot meet it, if so.
 func (c *Capacity) Of(policy class.Class) (room uint64, unmet error) {
+	k := c.of(policy)
+	return k.room, k.unmet
+}
+
+func (c *Capacity) of(policy class.Class) capacityOf {
 	key, lifetime := capacityKey{policy.Rule().String(), policy.Copies()}, 1
 	if len(c.known) > capacityBudget {
 		lifetime = len(c.known) // so that all get their turn
 	}
 	k, ok := c.known[key]
 	if !ok || c.ticks-k.tick >= lifetime && c.spent < capacityBudget {
-		layout := c.replicas.plan.Layout()
-		k = capacityOf{layout.Fit(policy.Rule(), key.copies), layout.Check(policy.Rule(), key.copies), c.ticks}
+		layout, rule := c.replicas.plan.Layout(), policy.Rule()
+		k = capacityOf{
+			room: layout.Fit(rule, key.copies), unreserved: layout.Unreserved(rule, key.copies),
+			unmet: layout.Check(rule, key.copies), tick: c.ticks,
+		}
 		c.known[key] = k
 		c.spent++
 	}
-	return k.room, k.unmet
+	return k
+}
+
+// Unreserved returns how much of all, the Headroom of the cluster, the disks of a class have: those for its new chunks,
+// and those on which it keeps the others.
+func (c *Capacity) Unreserved(k *state.StorageClass, all uint64) uint64 {
+	for _, in := range [...]class.State{class.Write, class.Keep} {
+		if policy := k.Policy(in); !policy.Rule().IsPlain() {
+			all = min(all, c.of(policy).unreserved)
+		}
+	}
+	return all
+}
+
+// Refuses reports whether a policy gets no new chunk however much space is freed: it is strict and cannot be met, and
+// no chunkserver is away.
+func (c *Capacity) Refuses(policy class.Class) bool {
+	return policy.Rule().Mode() == class.Strict && c.of(policy).unmet != nil && !c.servers.Missing()
 }
 
 // Free returns how many bytes of files can be stored under a policy. Unless that is strict, files are written even

@@ -46,6 +46,7 @@ func (t *Disks) inform(s *server) {
 			}
 			infos = append(infos, placement.DiskInfo{
 				ID: d.ID, Total: d.Total, Free: usableSpace(d), Labels: labels, Draining: s.drains(d),
+				Unreserved: d.Unreserved(),
 			})
 		}
 	}

@@ -96,10 +96,7 @@ func (p *Placer) draw(to *Placed, session uint64, c class.Class, r placement.Req
 // exhausted reports whether a policy has no room for a chunk, other than while a chunkserver is away or sick.
 func (p *Placer) exhausted(c class.Class) bool {
 	room, unmet := p.capacity.Of(c)
-	if unmet != nil {
-		return !p.servers.Missing()
-	}
-	return room < chunk.Size
+	return p.capacity.Refuses(c) || unmet == nil && room < chunk.Size
 }
 
 // refill adds chunkservers to the set of a fresh chunk until its class is met. None of them has had a copy of it, so

@@ -1,6 +1,7 @@
 package chunks
 
 import (
+	"iter"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
@@ -128,11 +129,24 @@ func (r *Replicas) whenWarm(f func()) {
 // Valid lists the connected chunkservers with a copy from which a writer may go on.
 func (r *Replicas) Valid(id chunk.ID) (list []chunk.Server) {
 	for _, k := range r.plan.Copies(id) {
-		if k.State == placement.Valid && k.Up && !k.Deleting {
+		if isValid(k) {
 			list = append(list, k.Server)
 		}
 	}
 	return list
+}
+
+func isValid(k placement.CopyInfo) bool { return k.State == placement.Valid && k.Up && !k.Deleting }
+
+// Places yields the chunkservers of Valid, each with the identity of the copy's disk; 0: that is not known.
+func (r *Replicas) Places(id chunk.ID) iter.Seq2[chunk.Server, uint64] {
+	return func(yield func(chunk.Server, uint64) bool) {
+		for _, k := range r.plan.Copies(id) {
+			if isValid(k) && !yield(k.Server, k.Disk) {
+				return
+			}
+		}
+	}
 }
 
 // likely is Valid with the copies that a writer may have written under the lease of an earlier master: their version

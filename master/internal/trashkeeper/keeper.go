@@ -47,8 +47,8 @@ type Host interface {
 	Space() (total, free uint64)
 	// Disks yields each connected chunkserver with its disks.
 	Disks() iter.Seq2[chunk.Server, []wire.Disk]
-	// Replicas lists the chunkservers that have a valid replica of a chunk.
-	Replicas(id chunk.ID) []chunk.Server
+	// Replicas yields the chunkserver and the disk of each valid replica of a chunk; 0: the disk is not known.
+	Replicas(id chunk.ID) iter.Seq2[chunk.Server, uint64]
 	// CountPurged adds to the metric of entries that the master has expired or reclaimed.
 	CountPurged(entries int)
 }

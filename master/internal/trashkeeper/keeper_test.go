@@ -51,8 +51,10 @@ func (f *fixture) Held(ino inode.Ino, _ uint64) inode.Rights   { return f.Caps[i
 func (f *fixture) Forget(ino inode.Ino)                        { f.forgotten = append(f.forgotten, ino) }
 func (f *fixture) Space() (total, free uint64)                 { return totalSpace, f.free }
 func (f *fixture) Disks() iter.Seq2[chunk.Server, []wire.Disk] { return maps.All(f.disks) }
-func (f *fixture) Replicas(chunk.ID) []chunk.Server            { return []chunk.Server{1} }
-func (f *fixture) CountPurged(entries int)                     { f.purged += entries }
+func (f *fixture) Replicas(chunk.ID) iter.Seq2[chunk.Server, uint64] {
+	return maps.All(map[chunk.Server]uint64{1: 7})
+}
+func (f *fixture) CountPurged(entries int) { f.purged += entries }
 
 func (f *fixture) Reserve(pipeline.Pending, state.QuotaOf, inode.Usage) error  { return f.quotaErr }
 func (f *fixture) ReserveInDir(pipeline.Pending, inode.Ino, inode.Usage) error { return f.quotaErr }
@@ -202,7 +204,9 @@ func TestReclaim(t *testing.T) {
 	}
 	f.disks = map[chunk.Server][]wire.Disk{2: {{Total: totalSpace}}}
 	reclaim(status.NoSpace, 100) // nothing of it is on the full chunkserver
-	f.disks[1] = f.disks[2]
+	f.disks[1] = []wire.Disk{{ID: 6, Total: totalSpace}, {ID: 7, Total: totalSpace, Free: totalSpace}}
+	reclaim(status.NoSpace, 100) // nor on the full disk
+	f.disks[1][1].Free = 0
 	reclaim(nil, 0)
 	reclaim(nil, 0) // the space is about to be free
 	f.Advance(freeDelay)

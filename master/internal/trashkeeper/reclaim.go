@@ -141,22 +141,31 @@ func (r *reclaimer) next() state.Op {
 	return nil
 }
 
-// helps returns a function that reports whether purging a file frees space on a chunkserver that is short of it. If no
-// chunkserver has reported that it is, any will do.
+// helps returns a function that reports whether purging a file frees space on a disk that is short of it. If no
+// chunkserver has reported one, any will do.
 func (r *reclaimer) helps() func(inode.Ino) bool {
-	short := map[chunk.Server]bool{}
+	short := map[chunk.Server][]uint64{}
 	for id, disks := range r.host.Disks() {
-		if slices.ContainsFunc(disks, func(d wire.Disk) bool { return !d.Failed && d.Free < d.Total/lowWater }) {
-			short[id] = true
+		for i := range disks {
+			if d := &disks[i]; !d.Failed && d.Free < d.Total/lowWater {
+				short[id] = append(short[id], d.ID)
+			}
 		}
 	}
-	isShort := func(id chunk.Server) bool { return short[id] }
+	onShort := func(id chunk.ID) bool {
+		for server, disk := range r.host.Replicas(id) {
+			if len(short[server]) > 0 && disk == 0 || slices.Contains(short[server], disk) {
+				return true
+			}
+		}
+		return false
+	}
 	return func(ino inode.Ino) (frees bool) {
 		if len(r.st.Holds(ino)) > 0 {
 			return false
 		}
 		r.st.FileChunks(ino, 0, math.MaxUint32, func(k state.ChunkSlot) bool {
-			frees = !k.Shared && (len(short) == 0 || slices.ContainsFunc(r.host.Replicas(k.ID), isShort))
+			frees = !k.Shared && (len(short) == 0 || onShort(k.ID))
 			return !frees
 		})
 		return frees
