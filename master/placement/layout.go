@@ -108,8 +108,9 @@ func (g *diskGroup) unreserved() (most uint64) {
 
 // refuse notes that some disks, or with nil all, have no space for copies until then.
 func (loc *location) refuse(disks []uint64, until int64) {
+	named := func(d *disk) bool { return slices.Contains(disks, d.info.ID) }
 	for _, g := range loc.groups {
-		if disks == nil || slices.ContainsFunc(g.disks, func(d *disk) bool { return slices.Contains(disks, d.info.ID) }) {
+		if disks == nil || slices.ContainsFunc(g.disks, named) {
 			g.refuses = until
 		}
 	}
