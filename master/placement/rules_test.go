@@ -395,3 +395,13 @@ func TestRefusedCopyShutsOnlyItsDisks(t *testing.T) {
 		t.Errorf("later: %+v", orders)
 	}
 }
+
+// TestStrictRuleServesNoTermTwice: a server that fits one term does not stand in for another.
+func TestStrictRuleServesNoTermTwice(t *testing.T) {
+	m := labelled(t, "ssd", "ssd", "hdd")
+	m.fill(3, 0)
+	id := m.storeUnder("ssd,hdd:strict", 1)
+	if m.pass(2); sorted(m.has[id]) != "[1]" {
+		t.Errorf("the chunk is on %v", m.has[id])
+	}
+}
