@@ -63,7 +63,7 @@ func TestClusterInTrouble(t *testing.T) {
 			"repair chunks have too few copies 61,000 3.0 TiB", "repair comes first", "10.0.1.24:9422 all draining 75 %",
 			"/data/disk2 can be removed 100 %", "100 MiB/s, 20 % of disk time",
 		},
-		"disks":  {"/data/disk3 10.0.1.25:9422 slow", "full"},
+		"disks":  {"/data/disk3 10.0.1.25:9422 store5 slow", "full"},
 		"chunks": {"/projects/p1/data.bin", "/projects/links/same.bin", "60,998", "no keep: it needs 3 racks"},
 		"mounts": {"lost"},
 		"events": {

@@ -40,6 +40,7 @@ export function disks(during, withServer) {
   return [
     { name: "disk", value: (d) => d.path, cell: diskLink },
     withServer && { name: "server", value: (d) => d.of.addr, cell: (d) => serverLink(d.of) },
+    withServer && { name: "host", value: (d) => hostName(d.of), minor: true },
     { name: "state", value: diskState, order: (d) => badness(diskState(d)), cell: (d) => state(diskState(d), d.error) },
     used,
     { name: "labels", value: (d) => d.labels ?? "", minor: true, about: "its own; a copy on it has those of the chunkserver, too" },

@@ -1,7 +1,7 @@
 // What is being copied and why, how far drains are, and the limits of all that.
 
 import { ask } from "../ask.js";
-import { drainState, share } from "../figures.js";
+import { drainState, hostName, share } from "../figures.js";
 import { element } from "../parts/dom.js";
 import { answered, facts, section, state } from "../parts/panel.js";
 import { table } from "../parts/table.js";
@@ -54,6 +54,7 @@ export function drainTable(s, rows) {
     { name: "state", value: (d) => drainState(d.state), cell: (d) => state(d.blocked ? "blocked" : drainState(d.state)) },
     { name: "done", value: done, figure: true, cell: (d) => element("span", { class: "fill" }, element("meter", { value: done(d), "aria-hidden": "true" }), percent(done(d))) },
     figure("bytes left", (d) => d.bytes, bytes), left, waits,
+    { name: "host", value: (d) => hostName(of(d)), minor: true },
     figure("since", (d) => d.since, time, { minor: true }),
     { name: "by", value: (d) => d.by ?? "", minor: true },
   ] });

@@ -107,6 +107,7 @@ func printStatus(out io.Writer, st *wire.Status) {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\n", output.Printable(m.Mount), output.Printable(m.Host), output.Printable(m.Path), m.State, m.Open, m.Ops, output.Printable(cmp.Or(m.Version, "-")))
 	}
 	_ = w.Flush()
+	printClasses(out, st.Classes)
 	if q := st.Quotas; q != nil {
 		fmt.Fprintln(out)
 		quota.Print(out, q.Worst, false)
