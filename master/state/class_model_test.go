@@ -43,6 +43,11 @@ func drawClass(t *rapid.T) (number uint8, c mClass) {
 
 func drawNamed(t *rapid.T) uint8 { return rapid.SampledFrom([]uint8{10, 10, 255}).Draw(t, "class") }
 
+// charged is the copies by which the real size of a file counts.
+func (m *model) charged(n *mNode) uint64 {
+	return uint64(max(n.attr.Goal, m.classes[n.class][class.Archive]))
+}
+
 // wants is the copies that a file asks for one of its chunks.
 func (m *model) wants(n *mNode, k *mChunk) uint8 {
 	switch c := m.classes[n.class]; {

@@ -52,7 +52,7 @@ func (m *model) counters(s *State, dir inode.Ino) (c Counters) {
 			c.Chunks += uint64(len(n.chunks))
 			c.Length += n.attr.Size
 			c.Size += n.filled(s)
-			c.Real += n.filled(s) * uint64(n.attr.Goal)
+			c.Real += n.filled(s) * m.charged(n)
 		case inode.Symlink:
 			c.Symlinks++
 		default:

@@ -96,7 +96,7 @@ func (m *model) used(s *State, of QuotaOf) (sum inode.Usage) {
 		if uint64(id) != of.ID || ino == inode.Root || len(n.parents) == 0 {
 			continue
 		}
-		sum.Add(&inode.Usage{1, 0, n.filled(s), n.filled(s) * uint64(n.attr.Goal)})
+		sum.Add(&inode.Usage{1, 0, n.filled(s), n.filled(s) * m.charged(n)})
 		if n.attr.Kind == inode.File {
 			sum[inode.UsedLength] += n.attr.Size
 		}
