@@ -40,7 +40,7 @@ func (l *loop) oldNotes(q *request, m *wire.OldNotes) {
 // faults answers wire.Faults, of a mount or a chunkserver.
 func (l *loop) faults(q *request, m *wire.Faults) {
 	if q.s != nil {
-		l.reply(q, l.chunks.Health.MountFaults(q.s.id, m))
+		l.reply(q, l.chunks.Health.MountFaults(q.s.id, peerOf(q.conn), m))
 		return
 	}
 	reply, err := l.chunks.Health.ServerFaults(peerOf(q.conn), m)

@@ -30,6 +30,9 @@ func TestSilentPaths(t *testing.T) {
 	if m.Blocked(a) == nil || m.Blocked(b) == nil || len(m.faults()) != 2 || m.Chains([]wire.Replica{a, server(3)}) {
 		t.Error("two failures are none")
 	}
+	if at := m.faults()[0].At; at != wire.AddrSum(a.Addr) {
+		t.Errorf("the fault is at address %x", at)
+	}
 	m.checked(a, time.Now(), finding{})
 	if m.Blocked(b) != nil {
 		t.Error("blocked by a check from before the network was mended")

@@ -111,6 +111,11 @@ func (t *Servers) addrFor(mount Conn, s *server) string {
 	return net.JoinHostPort(host.String(), port)
 }
 
+// outdated reports whether a fault is with an address that s has left. Its reporter would probe that for ever.
+func (t *Servers) outdated(mount Conn, s *server, f *wire.Fault) bool {
+	return f.At != 0 && f.At != wire.AddrSum(s.addr) && f.At != wire.AddrSum(t.addrFor(mount, s))
+}
+
 // sources returns the addresses, as addrFor has them, of those chunkservers that are connected.
 func (t *Servers) sources(mount Conn, ids []chunk.Server) []wire.Replica {
 	list := make([]wire.Replica, 0, len(ids))

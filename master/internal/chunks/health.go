@@ -91,8 +91,8 @@ func (h *Health) shunned(session uint64) []chunk.Server {
 }
 
 // MountFaults takes in the faults that a mount reports.
-func (h *Health) MountFaults(session uint64, m *wire.Faults) *wire.FaultsReply {
-	return h.faults(suspects.Party{Session: session}, m)
+func (h *Health) MountFaults(session uint64, mount Conn, m *wire.Faults) *wire.FaultsReply {
+	return h.faults(suspects.Party{Session: session}, mount, m)
 }
 
 // ServerFaults takes in the faults that a chunkserver reports.
@@ -101,13 +101,13 @@ func (h *Health) ServerFaults(c Conn, m *wire.Faults) (*wire.FaultsReply, error)
 	if err != nil {
 		return nil, err
 	}
-	return h.faults(suspects.Party{Server: s.id}, m), nil
+	return h.faults(suspects.Party{Server: s.id}, nil, m), nil
 }
 
 // maxApart bounds FaultsReply.Apart, so that the reply fits into a small packet.
 const maxApart = 48
 
-func (h *Health) faults(from suspects.Party, m *wire.Faults) *wire.FaultsReply {
+func (h *Health) faults(from suspects.Party, mount Conn, m *wire.Faults) *wire.FaultsReply {
 	reply := &wire.FaultsReply{MinCopies: uint8(min(h.cfg.MinCopies, 255)), Apart: h.apart[:min(len(h.apart), maxApart)]}
 	known := h.suspects.Reported(from)
 	list := slices.DeleteFunc(m.List, func(f wire.Fault) bool {
@@ -115,7 +115,7 @@ func (h *Health) faults(from suspects.Party, m *wire.Faults) *wire.FaultsReply {
 		if f.Server == 0 { // a master
 			return false
 		}
-		if !s.connected() {
+		if !s.connected() || h.servers.outdated(mount, s, &f) {
 			reply.Down = append(reply.Down, f.Server)
 			return true
 		}
