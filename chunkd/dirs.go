@@ -112,6 +112,7 @@ type roles struct {
 func (r *roles) assign(disks []*disk) {
 	for _, d := range disks {
 		e, _ := r.dirs.find(d.path)
+		e.drain = e.drain || d.readOnly // a reload may have removed the * while it was opened
 		now := role{e, slices.Contains(r.draining, d.id), slices.Contains(r.pinned, d.id)}
 		if !e.labels.Has(class.HDD) && !e.labels.Has(class.SSD) && d.store != nil {
 			now.labels = e.labels.Union(kindLabel(d.medium))
@@ -128,6 +129,14 @@ func kindLabel(m engine.Medium) class.Labels {
 		return class.LabelsOf(class.HDD)
 	}
 	return class.LabelsOf(class.SSD)
+}
+
+// marked reports whether a * stands before a directory.
+func (s *shelf) marked(dir string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e, _ := s.roles.dirs.find(dir)
+	return e.drain
 }
 
 // setOrders takes in a master's wire.DrainDisks.

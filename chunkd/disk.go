@@ -26,6 +26,8 @@ type disk struct {
 	dir       os.FileInfo // the directory or device as it was opened
 	id        uint64
 	label     label
+	marked    bool // a * stood before it when it was examined
+	readOnly  bool // see readonly.go
 	backend   string
 	eng       engine.Disk
 	medium    engine.Medium
@@ -100,6 +102,7 @@ func (d *disk) markFailed(err error) {
 // fail takes the disk out of service: from now on its chunks are not found.
 func (d *disk) fail(err error) {
 	d.once.Do(func() {
+		err = d.withRemedy(err)
 		d.markFailed(err)
 		d.log.Error("disk has failed, its chunks are lost to this server", "dir", d.path, "err", err)
 		go d.reportLost()
@@ -164,7 +167,7 @@ func (d *disk) probe() {
 
 // state is what the master and the status page are told.
 func (d *disk) state() wire.Disk {
-	w := wire.Disk{Path: d.path, ID: d.id, Backend: d.backend, Damaged: d.bad.Load()}
+	w := wire.Disk{Path: d.path, ID: d.id, Backend: d.backend, Damaged: d.bad.Load(), ReadOnly: d.readOnly}
 	r := d.admission.get()
 	w.Labels, w.Marked, w.Pinned, w.Draining = r.labels.String(), r.drain, r.pinned, d.admission.closed()
 	if why := d.failure.Load(); why != nil {

@@ -33,6 +33,7 @@ type source struct {
 	*fetcher
 	loc   *wire.ChunkLoc
 	token []byte
+	self  chunk.Server // is no source; 0: its copy is on a disk that is only read, and it may be one
 }
 
 // fetch reads all data of a chunk into imp.
@@ -41,6 +42,9 @@ func (f *fetcher) fetch(ctx context.Context, loc *wire.ChunkLoc, imp *segment.Im
 		return status.Errorf(status.NoChunk, "no server to copy from")
 	}
 	src := &source{fetcher: f, loc: loc, token: f.s.tokens.own(loc.Chunk, loc.Min, loc.Version, f.s.fence.Epoch())}
+	if d, _, err := f.s.shelf.find(loc.Chunk); err != nil || !d.readOnly {
+		src.self = f.s.shelf.server
+	}
 	ranges, err := src.mapped(ctx)
 	if err != nil {
 		return err
@@ -89,7 +93,7 @@ func ofSource(err error) error {
 
 // each asks the servers that have the chunk one after the other until ask succeeds; first is where to begin.
 func (c *source) each(ctx context.Context, first int, ask func(context.Context, *link.Conn) error) error {
-	return replica.TrySources(c.loc, c.s.shelf.server, first, func(r wire.Replica) error {
+	return replica.TrySources(c.loc, c.self, first, func(r wire.Replica) error {
 		if err := cmp.Or(ctx.Err(), c.silence(r.Server)); err != nil {
 			return err
 		}

@@ -158,7 +158,7 @@ func (s *shelf) remember(coming ...*disk) {
 	if !changed {
 		return
 	}
-	disks := append(s.alive(), coming...)
+	disks := append(s.keepers(), coming...)
 	done, _ := onMost(disks, listWait, func(d *disk) error {
 		err := list.store(d.eng)
 		if err != nil {

@@ -29,19 +29,23 @@ func (l *label) fresh() bool { return l.Disk == 0 }
 
 // examine reads the label of a directory or device, which takes a few seeks however much it holds. A directory without
 // files is left as it is, and gets no engine: it may be the mount point of a disk that is not mounted.
-func examine(cfg *Config, dir string, o owner) (*disk, error) {
-	d := &disk{path: dir, log: cfg.Log, owner: o}
+func (s *Server) examine(dir string) (*disk, error) {
+	d := &disk{path: dir, log: s.cfg.Log, owner: s, marked: s.shelf.marked(dir)}
 	d.reads.limit, d.copyReads.limit, d.syncs.limit = readLane, readLane, orderLane
 	if vacant(dir) {
 		d.label.announced = saidNew(dir)
 		return d, nil
 	}
-	return d, d.openEngine(cfg)
+	return d, d.openEngine(&s.cfg)
 }
 
 // openEngine opens the directory, which it makes if need be, or the device, and reads the label.
 func (d *disk) openEngine(cfg *Config) (err error) {
-	defer func() { err = datadir.Explain(err, d.path) }()
+	defer func() {
+		if err = datadir.Explain(err, d.path); err != nil && hasSuperblock(d.path) {
+			err = d.withRemedy(err)
+		}
+	}()
 	if err := datadir.Check(d.path); err != nil {
 		return err
 	}
@@ -54,7 +58,7 @@ func (d *disk) openEngine(cfg *Config) (err error) {
 	if d.dir.Mode().IsRegular() && d.dir.Size() < minSegment {
 		return fmt.Errorf("it is a file of %d bytes; name a directory or a block device", d.dir.Size())
 	}
-	if d.eng, err = open.Open(d.path, cfg.Backend, cfg.Log); err != nil {
+	if err = d.openDir(cfg); err != nil {
 		return err
 	}
 	d.backend = d.eng.Backend()
@@ -114,7 +118,7 @@ func (d *disk) openStore(cfg *Config, server segment.Identity, disks int) error 
 		}
 	}
 	var create *segment.Identity
-	if d.label.fresh() {
+	if d.label.fresh() && !d.readOnly {
 		server.Disk, create = random(), &server
 	}
 	medium, why, err := open.Medium(d.path, cfg.DiskKind)

@@ -18,7 +18,8 @@ var errTakenOut = errors.New("it was taken out of the configuration")
 
 // Reload makes dirs the server's disks, as a start with them in Config.Dirs would, while those that stay serve on. Disks
 // that are no longer named are closed, and the masters are told that their copies are lost; disks that have failed are
-// tried again. It does not wait for any disk: Stats says what has become of each.
+// tried again, and so are those that are only read and have lost their *. It does not wait for any disk: Stats says
+// what has become of each.
 func (s *Server) Reload(dirs []string) error {
 	list, err := parseDirs(dirs)
 	if err != nil {
@@ -55,7 +56,7 @@ func (s *Server) Reload(dirs []string) error {
 			case <-closed:
 			case <-time.After(closeWait):
 			}
-			d, err := examine(&s.cfg, place.path, s)
+			d, err := s.examine(place.path)
 			_ = s.takeIn(place, d, err, true) // the place has the error
 		})
 	}
@@ -76,7 +77,8 @@ func (s *Server) rearrange(dirs dirList) (added, dropped []*disk, err error) {
 	for i, dir := range dirs.paths() {
 		var id uint64
 		if d := sh.at(dir); d != nil {
-			if all[i], id = d, d.id; d.ok() || d.retry.running.Swap(true) {
+			stays := d.ok() && (!d.readOnly || dirs[i].drain)
+			if all[i], id = d, d.id; stays || d.retry.running.Swap(true) {
 				continue
 			}
 		}

@@ -97,7 +97,7 @@ func (v *reservations) set(id chunk.ID, bytes uint64, sh *shelf, c choice) error
 func (v *reservations) setOn(d *disk, id chunk.ID, bytes uint64) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if bytes == 0 {
+	if bytes == 0 || d.readOnly { // its chunks leave it before they are written
 		delete(v.chunks, id)
 		return nil
 	}

@@ -56,7 +56,7 @@ func (s *Server) revive() {
 		if (announced || !info.IsDir() || hasSuperblock(d.path)) && d.retry.due(info, announced) && !d.retry.running.Swap(true) {
 			s.intake.begin(s.shelf, func() {
 				d.retire() // else its lock would be ours already
-				back, err := examine(&s.cfg, d.path, s)
+				back, err := s.examine(d.path)
 				_ = s.takeIn(d, back, err, false) // the place has the error
 			})
 		}

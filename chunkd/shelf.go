@@ -177,7 +177,7 @@ func (s *shelf) findAt(id chunk.ID, lo, hi chunk.Version) (*disk, segment.Info, 
 // setEpoch makes an epoch durable. One disk would do; all are asked, so that
 // any of them may fail later. One that hangs gets it when it moves again.
 func (s *shelf) setEpoch(epoch uint64) error {
-	done, err := onMost(s.alive(), epochWait, func(d *disk) error { return d.check(d.store.SetEpoch(epoch)) })
+	done, err := onMost(s.keepers(), epochWait, func(d *disk) error { return d.check(d.store.SetEpoch(epoch)) })
 	if done > 0 {
 		return nil
 	}
@@ -215,7 +215,7 @@ func onMost(disks []*disk, patience time.Duration, f func(*disk) error) (done in
 
 // setCluster notes on all disks which cluster they belong to.
 func (s *shelf) setCluster(name string) error {
-	done, err := onMost(s.alive(), epochWait, func(d *disk) error { return d.setCluster(name) })
+	done, err := onMost(s.keepers(), epochWait, func(d *disk) error { return d.setCluster(name) })
 	if done == 0 && err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func (s *Server) examineAll() (all []*examination) {
 		e := &examination{dir: dir, done: make(chan struct{})}
 		all = append(all, e)
 		go func() {
-			e.disk, e.err = examine(&s.cfg, dir, s)
+			e.disk, e.err = s.examine(dir)
 			close(e.done)
 			ended <- e
 		}()
@@ -113,13 +113,16 @@ func claimantOf(labels []*label) *claimant {
 
 // identify takes the identity of the server and its epoch from the labels.
 func (s *Server) identify(found []*examination) error {
-	var labels []*label
+	var labels, writable []*label
 	for _, e := range found {
 		if l := e.used(); l != nil {
-			labels = append(labels, l)
+			if labels = append(labels, l); !e.disk.readOnly {
+				writable = append(writable, l)
+			}
 		}
 	}
-	c := claimantOf(labels)
+	// A disk that is only read goes on naming the server that it has come from.
+	c := cmp.Or(claimantOf(writable), claimantOf(labels))
 	if c == nil {
 		for _, e := range found {
 			if e.err != nil && hasSuperblock(e.dir) { // the empty directories may be mount points that only it knows

@@ -148,6 +148,10 @@ func (s *Store) delete(id chunk.ID, most chunk.Version) (*frame, error) {
 		}
 		return nil, nil
 	}
+	if s.readOnly {
+		s.hide(r)
+		return nil, nil
+	}
 	if err := s.pinToReplace(id); err != nil {
 		return nil, err
 	}

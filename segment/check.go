@@ -82,20 +82,15 @@ func Check(dir string, at func(n, segments uint32)) (*Report, error) {
 
 // openOffline opens the store in dir without changing anything on disk.
 func openOffline(dir string, log *slog.Logger) (*Store, func() error, error) {
-	unlock, err := lockShared(dir)
+	d, err := OpenReadOnly(dir)
 	if err != nil {
 		return nil, nil, err
 	}
-	src, err := openOrigin(dir)
-	if err != nil {
-		return nil, nil, errors.Join(err, unlock())
-	}
-	d := newOverlay(src)
 	s, err := Open(Config{Disk: d, Log: log, offline: true})
 	if err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("%s: %w", dir, err), d.Close(), unlock())
+		return nil, nil, errors.Join(fmt.Errorf("%s: %w", dir, err), d.Close())
 	}
-	return s, func() error { return errors.Join(s.abandon(), d.Close(), unlock()) }, nil
+	return s, func() error { return errors.Join(s.abandon(), d.Close()) }, nil
 }
 
 // abandon ends a store that is offline, without making anything durable.

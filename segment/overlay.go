@@ -32,15 +32,13 @@ type overlayFile struct {
 }
 
 var (
-	_ engine.Disk = (*overlay)(nil)
+	_ engine.Disk = (*readOnlyDisk)(nil)
 	_ engine.File = (*overlayFile)(nil)
 )
 
 func newOverlay(src *origin) *overlay {
 	return &overlay{src: src, files: make(map[string]*overlayFile), gone: make(map[string]bool)}
 }
-
-func (o *overlay) Backend() string { return "overlay" }
 
 func (o *overlay) Create(name string, size int64) (engine.File, error) {
 	o.mu.Lock()
@@ -159,7 +157,11 @@ func (f *overlayFile) Zero(int64, int64) error {
 
 func (f *overlayFile) Submit(ops ...*engine.Op) {
 	for _, op := range ops {
-		go op.Finish(f.name, f.carryOut(op)) // carried out here: Close need not wait for it
+		if op.Kind == engine.Read { // the disk may hang
+			go func() { op.Finish(f.name, f.carryOut(op)) }()
+		} else {
+			go op.Finish(f.name, f.carryOut(op)) // carried out here: Close need not wait for it
+		}
 	}
 }
 

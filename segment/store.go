@@ -107,7 +107,9 @@ type Store struct {
 	starved     error            // why no container can be opened, while the process has no descriptors
 	failed      error            // the disk is given up
 	closing     bool
-	warned      bool // that it is nearly full
+	readOnly    bool  // see OpenReadOnly; constant once the store is open
+	hidden      int64 // see hide
+	warned      bool  // that it is nearly full
 	pacing      pacing
 
 	sched    scheduler
@@ -189,6 +191,9 @@ func (c *Config) defaults() {
 	}
 }
 
+// inMemory reports whether all that is written to the disk stays in memory.
+func (c *Config) inMemory() bool { return c.offline || c.Disk.Backend() == readOnlyBackend }
+
 // Open opens the store of a disk, or makes one if there is none and cfg.Create is set.
 // After a crash it finds everything that was acknowledged; what is damaged is announced
 // by Events and does not keep it from opening. The disk stays the caller's and must be
@@ -220,7 +225,11 @@ func Open(cfg Config) (*Store, error) {
 		err = cmp.Or(s.containers.err(), err)
 		return nil, errors.Join(fmt.Errorf("open segment store: %w", err), s.closeFiles())
 	}
-	if s.step == nil && !cfg.offline {
+	s.readOnly = cfg.inMemory() && !cfg.offline
+	if s.readOnly {
+		s.workers.Add(1)
+		go s.watch()
+	} else if s.step == nil && !cfg.offline {
 		s.running = true
 		s.makeBallast()
 		s.workers.Add(5)
@@ -248,7 +257,7 @@ func (s *Store) open(cfg *Config) error {
 	if err := s.openContainers(); err != nil {
 		return err
 	}
-	if err := s.recover(cmp.Or(cfg.IndexCache, defaultIndexCache), cfg.offline); err != nil {
+	if err := s.recover(cmp.Or(cfg.IndexCache, defaultIndexCache), cfg.inMemory()); err != nil {
 		return err
 	}
 	if err := s.measure(); err != nil {
@@ -441,11 +450,11 @@ func (s *Store) Close() error {
 	s.unlock()
 	s.workers.Wait()
 	s.mu.Lock()
-	if s.drain() == nil {
+	if s.drain() == nil && !s.readOnly {
 		s.frames.mark()
 	}
 	err := s.drain()
-	last := err == nil && s.checkpoints.dueAtClose()
+	last := err == nil && !s.readOnly && s.checkpoints.dueAtClose()
 	s.unlock()
 	if last {
 		if err := s.checkpoints.take(false); err != nil {
@@ -490,7 +499,7 @@ var _ io.Closer = (*Store)(nil)
 func (s *Store) Space() Space {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p := Space{Used: uint64(max(0, s.index.live)), Chunks: s.index.count}
+	p := Space{Used: s.used(), Chunks: s.index.count}
 	capacity := s.capacity()
 	p.Total = uint64(max(0, capacity))
 	if s.failed == nil && !s.short.refuses() {

@@ -354,6 +354,9 @@ func (s *Store) usable() error {
 	if s.closing {
 		return status.Errorf(status.Closed, "segment store")
 	}
+	if s.readOnly && s.failed == nil {
+		return errReadOnly
+	}
 	return s.failed
 }
 

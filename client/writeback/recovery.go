@@ -184,6 +184,8 @@ func (w *Chunk) Probed(now int64, s *Step, unreached map[chunk.Server]error, nev
 		w.fail(allFull(s))
 	case len(failed) < len(s.Loc.Replicas) || late:
 		r.stage, r.failed = dropping, failed
+	case s.readOnly(): // waiting is of no use: the master has the chunk copied elsewhere
+		r.stage, r.failed = dropping, failed
 	case now-r.since > GoneFor && never:
 		w.fail(neverReached(s))
 	case r.wait == PauseMax: // they may have other addresses by now
@@ -217,6 +219,16 @@ func silent(err error) bool {
 func (s *Step) late() bool {
 	for _, err := range s.broken {
 		if status.CodeOf(err) == status.Timeout {
+			return true
+		}
+	}
+	return false
+}
+
+// readOnly says whether a replica is on a disk that is mounted read-only.
+func (s *Step) readOnly() bool {
+	for _, err := range s.broken {
+		if status.CodeOf(err) == status.ReadOnly {
 			return true
 		}
 	}

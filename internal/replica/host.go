@@ -55,6 +55,13 @@ type Disk interface {
 	ImportMany(list []*wire.Replicate) []error
 }
 
+// ReadOnlyDisk is a Disk that may take no changes. Such a one refuses them with status.ReadOnly, but for Delete, which
+// holds until the disk is opened again.
+type ReadOnlyDisk interface {
+	Disk
+	ReadOnly() bool
+}
+
 // Info describes a replica.
 type Info struct {
 	Version chunk.Version

@@ -26,7 +26,7 @@ func replicate(h Host, m *wire.Replicate) (wire.Message, error) {
 }
 
 // beginCopy reserves a replica until end, and returns the disk for its copy. A disk that has an old replica replaces it
-// in one step; else choose is asked.
+// in one step, unless it is only read; else choose is asked.
 func beginCopy(h Host, m *wire.Replicate, choose func() (Disk, error)) (d Disk, err error) {
 	id := m.Loc.Chunk
 	err = begin(h, id, func() (err error) {
@@ -36,10 +36,37 @@ func beginCopy(h Host, m *wire.Replicate, choose func() (Disk, error)) (d Disk, 
 		} else if info.Version > m.Version {
 			err = status.Errorf(status.StaleVersion,
 				"chunk %v: version %v here, the copy would be %v", id, info.Version, m.Version)
+		} else if old, ok := d.(ReadOnlyDisk); ok && old.ReadOnly() {
+			d, err = choose()
+			d = successor{d, old}
 		}
 		return err
 	})
 	return d, err
+}
+
+// successor is a disk whose new replicas replace those of another one.
+type successor struct {
+	Disk
+	old Disk
+}
+
+func (s successor) Import(m *wire.Replicate) error { return s.replace(m, s.Disk.Import(m)) }
+
+func (s successor) ImportMany(list []*wire.Replicate) []error {
+	errs := s.Disk.ImportMany(list)
+	for i, m := range list {
+		errs[i] = s.replace(m, errs[i])
+	}
+	return errs
+}
+
+// replace deletes the old replica, unless its import has ended with an error.
+func (s successor) replace(m *wire.Replicate, err error) error {
+	if err != nil {
+		return err
+	}
+	return s.old.Delete([]chunk.ID{m.Loc.Chunk, NoteOf(m.Loc.Chunk)})
 }
 
 // replicateMany is replicate for each chunk of a batch. The new replicas go to one disk, where they lie together.

@@ -161,7 +161,7 @@ func (c *Census) describe(out *wire.ServerStatus, s *server) {
 			Total: d.Total, Used: d.Used, Free: d.Free, Chunks: d.Chunks, Damaged: d.Damaged,
 			ScrubPasses: d.Scrub.Passes, ScrubProgress: float64(d.Scrub.Done) / max(1, float64(d.Scrub.All)),
 			ScrubFinished: d.Scrub.Finished, ScrubFound: d.Scrub.Found,
-			ScrubBehind: time.Duration(d.Scrub.Behind).Seconds(),
+			ScrubBehind: time.Duration(d.Scrub.Behind).Seconds(), ReadOnly: d.ReadOnly,
 		}
 		out.Disks[i].Labels, _ = c.diskLabels(s.id, d)
 		s.loads[d.ID].describe(&out.Disks[i], at)

@@ -256,10 +256,11 @@ type fakeServer struct {
 }
 
 type fakeCopy struct {
-	version chunk.Version
-	writes  uint64 // stands for the bytes, too
-	note    wire.Note
-	disk    uint64 // 0: it is not reported
+	version  chunk.Version
+	writes   uint64 // stands for the bytes, too
+	note     wire.Note
+	disk     uint64 // 0: it is not reported
+	readOnly bool   // its disk
 }
 
 func (c *cluster) addServer() *fakeServer {
@@ -315,6 +316,7 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 	switch m := m.(type) {
 	case *wire.Replicate:
 		source := *s.c.server(m.Loc.Replicas[0].Server).copies[m.Loc.Chunk]
+		source.version, source.readOnly = m.Version, false
 		s.copies[m.Loc.Chunk] = &source
 	case *wire.ReplicateMany:
 		results := reply.(*wire.ReplicateManyReply)
@@ -335,6 +337,9 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 		return s.with(m.Chunk, func(k *fakeCopy) error {
 			if k.version != m.Version && (k.version < m.Min || k.version > m.Max) {
 				return status.StaleVersion
+			}
+			if k.readOnly {
+				return status.ReadOnly
 			}
 			k.version = m.Version
 			return nil

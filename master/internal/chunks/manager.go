@@ -45,6 +45,7 @@ func assemble(t *term, own ownAddress) *Manager {
 	disks := newDisks(t, orders, replicas)
 	topology := newTopology(t, servers, replicas.locator, disks)
 	health := newHealth(t, servers, replicas)
+	orders.rescuer = &rescuer{orders: orders, plan: replicas.plan, disks: disks, health: health}
 	capacity := &Capacity{servers: servers, replicas: replicas, known: map[capacityKey]capacityOf{}}
 	placer := &Placer{term: t, servers: servers, plan: replicas.plan, health: health, capacity: capacity}
 	replicator := newReplicator(t, servers, orders, replicas)

@@ -22,6 +22,7 @@ const (
 type orders struct {
 	*term
 	servers *Servers
+	rescuer *rescuer
 }
 
 // send sends an order and calls done once: with nil when it was carried out and reply, which may be nil, is filled in,
@@ -75,16 +76,19 @@ func broadcast[R any, P interface {
 	sent()
 }
 
-// raise sets the copies of a chunk that have a version from low to high to the version next.
+// raise sets the copies of a chunk that have a version from low to high to the version next. The good answer may
+// be that of a chunkserver that was not asked: see rescuer.
 func (o *orders) raise(id chunk.ID, on []chunk.Server, low, high, next chunk.Version, done func(acks)) {
 	m := &wire.SetVersion{Epoch: o.host.Epoch(), Chunk: id, Min: low, Max: high, Version: next}
 	broadcast(o, on, raiseLimit, m, func(answers acks) {
 		for _, a := range answers {
-			if code := status.CodeOf(a.Err); code != status.OK && code != status.NoChunk && code != status.StaleVersion {
+			switch status.CodeOf(a.Err) {
+			case status.OK, status.NoChunk, status.StaleVersion, status.ReadOnly:
+			default:
 				o.log.Warn("a copy could not be raised", "chunk", id, "server", a.Server, "err", a.Err)
 			}
 		}
-		done(answers)
+		o.rescuer.rescue(m, answers, done)
 	})
 }
 

@@ -78,6 +78,9 @@ func printDisks(out io.Writer, st *wire.Status) error {
 		if d.Forgotten {
 			state += " (forgotten)"
 		}
+		if d.ReadOnly {
+			state += ", read-only"
+		}
 		if d.Drain != "" {
 			state += " (" + d.Drain + ")"
 		}

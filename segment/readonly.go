@@ -1,0 +1,55 @@
+package segment
+
+import (
+	"errors"
+
+	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/status"
+)
+
+// readOnlyBackend is the Backend of a disk that OpenReadOnly has opened.
+const readOnlyBackend = "read-only"
+
+// readOnlyDisk is an overlay that keeps writers off its directory.
+type readOnlyDisk struct {
+	*overlay
+	unlock func() error
+}
+
+// OpenReadOnly opens a directory or device without the right to write. What is written to the result stays in memory.
+//
+// A store on it recovers as always, and serves reads. It is neither cleaned nor scrubbed, and takes no checkpoint.
+// Writes, imports, clones and new versions fail with status.ReadOnly. A chunk that is deleted is gone, and a change of
+// the identity or the epoch holds, only until the store is closed.
+func OpenReadOnly(path string) (engine.Disk, error) {
+	unlock, err := lockShared(path)
+	if err != nil {
+		return nil, err
+	}
+	src, err := openOrigin(path)
+	if err != nil {
+		return nil, errors.Join(err, unlock())
+	}
+	return &readOnlyDisk{newOverlay(src), unlock}, nil
+}
+
+func (d *readOnlyDisk) Backend() string { return readOnlyBackend }
+
+func (d *readOnlyDisk) Close() error { return errors.Join(d.overlay.Close(), d.unlock()) }
+
+// errReadOnly refuses a change of a store that is only read.
+var errReadOnly = status.Errorf(status.ReadOnly, "a disk that drains")
+
+// hide deletes a chunk of a store that is only read. mu is held.
+func (s *Store) hide(r *record) {
+	s.setAlive(r, false)
+	s.hidden += int64(r.length)
+}
+
+// used is the bytes of live data, less an estimate for the chunks that hide has deleted. mu is held.
+func (s *Store) used() uint64 {
+	if s.hidden > 0 && s.index.count == 0 {
+		return 0
+	}
+	return uint64(max(0, s.index.live-s.hidden))
+}
