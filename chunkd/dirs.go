@@ -142,9 +142,13 @@ func (s *shelf) marked(dir string) bool {
 // setOrders takes in a master's wire.DrainDisks.
 func (s *shelf) setOrders(draining, pinned []uint64) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	s.roles.draining, s.roles.pinned = draining, pinned
 	s.roles.assign(s.all())
+	news := s.known.drain(draining)
+	s.mu.Unlock()
+	if news {
+		s.remember()
+	}
 }
 
 // admission keeps new chunks from a disk that drains, and knows when the last one has arrived.

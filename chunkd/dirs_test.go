@@ -137,3 +137,20 @@ func TestNewChunksGoWhereTheMasterSays(t *testing.T) {
 		t.Errorf("the batch has gone to %x, want %x", reply.Disks, disks[0])
 	}
 }
+
+// TestDrainOutlastsRestart: a disk that can be removed takes no chunk before the master has repeated its order.
+func TestDrainOutlastsRestart(t *testing.T) {
+	m, a, b := newMaster(t), t.TempDir(), t.TempDir()
+	s := start(t, m, a, b)
+	disks := diskIDs(s)
+	for id, draining := range [][]uint64{disks[:1], nil} {
+		must(t, m.order(s, &wire.DrainDisks{Epoch: 7, Disks: draining}, nil))
+		must(t, s.Close())
+		s = start(t, m, a, b)
+		k := chunk.ID(id + 1)
+		use(t, s).write(wire.Write{Chunk: k, Create: true, Disks: disks[:1]}, data(100, 1))
+		if on, want := diskWith(t, s, k), disks[len(draining)]; on != want {
+			t.Errorf("while %x drain, a chunk has gone to %x, want %x", draining, on, want)
+		}
+	}
+}

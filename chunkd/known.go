@@ -39,6 +39,9 @@ const (
 type known struct {
 	Number uint64            `json:"number"` // the highest one counts
 	Disks  map[string]uint64 `json:"disks"`  // by directory
+
+	// Draining are the disks that a master has ordered to drain. After a start they take no chunk before it can say so.
+	Draining []uint64 `json:"draining,omitempty"`
 }
 
 // has tells whether a disk is in the list, in whatever place.
@@ -128,6 +131,15 @@ func (l *diskList) met(k known) {
 	l.now.Number = max(l.now.Number, k.Number)
 }
 
+// drain notes which disks drain, and tells whether that is news.
+func (l *diskList) drain(disks []uint64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	news := !slices.Equal(l.now.Draining, disks)
+	l.now.Draining, l.stale = disks, l.stale || news
+	return news
+}
+
 // next makes the list of some disks the present one, and tells whether it has to be written.
 func (l *diskList) next(all []*disk) (known, bool) {
 	l.mu.Lock()
@@ -145,7 +157,7 @@ func (l *diskList) next(all []*disk) (known, bool) {
 	if maps.Equal(disks, l.now.Disks) && !l.stale {
 		return l.now, false
 	}
-	l.now, l.stale = known{l.now.Number + 1, disks}, false
+	l.now, l.stale = known{l.now.Number + 1, disks, l.now.Draining}, false
 	return l.now, true
 }
 

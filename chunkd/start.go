@@ -138,6 +138,7 @@ func (s *Server) identify(found []*examination) error {
 		}
 	}
 	s.shelf.server, s.shelf.cluster, s.shelf.known.now = c.server, c.cluster, c.list
+	s.shelf.roles.draining = c.list.Draining
 	s.fence = newFence(epoch, s.shelf.setEpoch)
 	return nil
 }

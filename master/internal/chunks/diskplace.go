@@ -62,7 +62,7 @@ func usableSpace(d *wire.Disk) uint64 {
 }
 
 // checkDrains repeats the order for a chunkserver whose last heartbeat shows other disks draining or pinned than should
-// be. So an order may get lost or be overtaken, and a chunkserver need not store it.
+// be. So an order may get lost or be overtaken, and a chunkserver may come back with one that it has stored.
 func (t *Disks) checkDrains(s *server) {
 	if slices.ContainsFunc(s.beat.Disks, func(d wire.Disk) bool {
 		return !d.Failed && (d.Draining != s.drains(&d) || d.Pinned != slices.Contains(s.pinned, d.ID))
