@@ -120,15 +120,15 @@ func ParseAddr(text string) (netip.Addr, error) {
 // parseIPv4 takes numbers with leading zeros for decimal, as MooseFS does. Package netip refuses them.
 func parseIPv4(text string) (netip.Addr, bool) {
 	var b [4]byte
-	parts := strings.SplitN(text, ".", len(b))
-	for i, part := range parts {
+	for i := range b {
+		part, rest, more := strings.Cut(text, ".")
 		n, err := strconv.ParseUint(part, 10, 8)
-		if err != nil {
+		if err != nil || more != (i < len(b)-1) {
 			return netip.Addr{}, false
 		}
-		b[i] = byte(n)
+		b[i], text = byte(n), rest
 	}
-	return netip.AddrFrom4(b), len(parts) == len(b)
+	return netip.AddrFrom4(b), true
 }
 
 // lastOf is the highest address of a network.

@@ -27,18 +27,20 @@ func (r Rule) String() string { return r.Addresses.String() + " " + r.Rack }
 
 // Map says in which rack an address is. The zero Map has no rules.
 type Map struct {
-	rules  []Rule
-	single map[netip.Addr]int // the last rule that has only this address
-	wide   []int              // the other rules, ascending
+	rules []Rule
+	index index
+	text  string // see String
 }
 
 // Parse reads the lines "ADDRESSES RACK" of an mfstopology.cfg, which conf.ReadText has made UTF-8. A word that begins
 // with # begins a comment. Unlike MooseFS it refuses the whole text for a wrong line, which would leave hosts in
 // another rack than was meant. Each line of the error begins with "NAME:LINE:".
 func Parse(name, text string) (Map, error) {
-	m := Map{single: map[netip.Addr]int{}}
+	rules := make([]Rule, 0, min(strings.Count(text, "\n")+1, MaxRules))
+	var printed strings.Builder
+	printed.Grow(min(len(text), MaxText))
 	var wrong []error
-	number, size := 0, 0
+	number := 0
 	for line := range strings.Lines(text) {
 		number++
 		words := strings.Fields(line)
@@ -50,11 +52,11 @@ func Parse(name, text string) (Map, error) {
 		}
 		rule, err := parseRule(words)
 		if err == nil {
-			if size += len(rule.String()) + 1; size > MaxText || len(m.rules) == MaxRules {
+			if printed.WriteString(rule.String() + "\n"); printed.Len() > MaxText || len(rules) == MaxRules {
 				return Map{}, fmt.Errorf("%s:%d: a map has at most %d rules and %d KiB; name networks or ranges in "+
 					"place of single addresses", name, number, MaxRules, MaxText>>10)
 			}
-			m.add(rule)
+			rules = append(rules, rule)
 			continue
 		}
 		if len(wrong) == mostErrors {
@@ -66,7 +68,7 @@ func Parse(name, text string) (Map, error) {
 	if len(wrong) > 0 {
 		return Map{}, errors.Join(wrong...)
 	}
-	return m, nil
+	return Map{rules, newIndex(rules), printed.String()}, nil
 }
 
 func parseRule(words []string) (Rule, error) {
@@ -84,44 +86,23 @@ func parseRule(words []string) (Rule, error) {
 	return Rule{addresses, rack}, err
 }
 
-func (m *Map) add(r Rule) {
-	if r.Addresses.First == r.Addresses.Last {
-		m.single[r.Addresses.First] = len(m.rules)
-	} else {
-		m.wide = append(m.wide, len(m.rules))
-	}
-	m.rules = append(m.rules, r)
-}
-
 // Lookup returns the last rule that has an address; false: none has.
 func (m Map) Lookup(a netip.Addr) (Rule, bool) {
-	a = a.Unmap().WithZone("")
-	last, found := m.single[a]
-	for _, i := range slices.Backward(m.wide) {
-		if i < last {
-			break
-		}
-		if m.rules[i].Addresses.Contains(a) {
-			return m.rules[i], true
-		}
-	}
-	if !found {
+	i := m.index.span(a.Unmap().WithZone(""))
+	if i < 0 || m.index.rules[i] == 0 {
 		return Rule{}, false
 	}
-	return m.rules[last], true
+	return m.rules[m.index.rules[i]-1], true
 }
+
+// Len counts the rules.
+func (m Map) Len() int { return len(m.rules) }
 
 // Rules lists the rules in their order.
 func (m Map) Rules() []Rule { return slices.Clone(m.rules) }
 
 // Equal reports whether two maps have the same rules in the same order.
-func (m Map) Equal(other Map) bool { return slices.Equal(m.rules, other.rules) }
+func (m Map) Equal(other Map) bool { return m.text == other.text }
 
 // String is a text from which Parse makes an equal Map.
-func (m Map) String() string {
-	var b strings.Builder
-	for _, r := range m.rules {
-		b.WriteString(r.String() + "\n")
-	}
-	return b.String()
-}
+func (m Map) String() string { return m.text }

@@ -130,6 +130,8 @@ func TestDistance(t *testing.T) {
 // FuzzParse: what is read is written so that it is read alike, and Lookup finds what a walk through all rules does.
 func FuzzParse(f *testing.F) {
 	f.Add(sample)
+	f.Add("* a\n10.0.0.0/8 b\n10.0.0.9-10.0.1.0 c\n10.0.0.0/24 d\n10.0.0.7 e\n" +
+		"10.0.0.0/28 f\n255.0.0.0/8 g\nff00::/8 h\n")
 	f.Add("0.0.0.0/0 a\n::/0 b\n::-::1 c\n0.0.0.0/0.0.0.0 d\n")
 	for line := range wrongLines {
 		f.Add(line)
@@ -145,8 +147,12 @@ func FuzzParse(f *testing.F) {
 		rules := m.Rules()
 		slices.Reverse(rules)
 		for _, r := range rules {
-			for _, a := range []netip.Addr{r.Addresses.First, r.Addresses.Last} {
-				want := rules[slices.IndexFunc(rules, func(r Rule) bool { return r.Addresses.Contains(a) })]
+			first, last := r.Addresses.First, r.Addresses.Last
+			for _, a := range []netip.Addr{first.Prev(), first, last, last.Next()} {
+				var want Rule
+				if i := slices.IndexFunc(rules, func(r Rule) bool { return r.Addresses.Contains(a.Unmap()) }); i >= 0 {
+					want = rules[i]
+				}
 				if got, _ := m.Lookup(a); got != want {
 					t.Fatalf("%v has the rule %v, want %v", a, got, want)
 				}

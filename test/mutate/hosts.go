@@ -45,7 +45,7 @@ var hostMutations = []aimed{
 	{mutation{"place-rack-unknown", "placement is not told the racks", "master/internal/chunks/hosts.go",
 		"SetRack(s.id, at.rack.name)", `SetRack(s.id, "")`}, [][]string{quick("./master/internal/chunks", "KnowsSites")}},
 	{mutation{"place-rack-file", "a new leader replaces the map of racks by its own file",
-		"master/internal/chunks/topology_file.go", `text != "" && !hasMap &&`, `text != "" && (hasMap || true) &&`},
+		"master/internal/chunks/topology_file.go", `> 0 && !hasMap &&`, `> 0 && (hasMap || true) &&`},
 		[][]string{quick("./master/internal/chunks", "MapFile")}},
 	{mutation{"place-rack-old-master", "racks are logged that an older master cannot read",
 		"master/internal/chunks/topology.go", "t.host.MastersHave(wire.Topology)", "true"},

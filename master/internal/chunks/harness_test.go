@@ -63,7 +63,7 @@ func (c *counter) Inc() { *c++ }
 // cluster is a Manager with a fake host and fake chunkservers.
 type cluster struct {
 	*Manager
-	t       *testing.T
+	t       testing.TB
 	host    *fakeHost
 	servers []*fakeServer // the one with identity i is at index i-1
 	files   int
@@ -72,7 +72,7 @@ type cluster struct {
 }
 
 // newCluster makes a leader with so many chunkservers that are ready.
-func newCluster(t *testing.T, servers int) *cluster {
+func newCluster(t testing.TB, servers int) *cluster {
 	c := &cluster{t: t, host: &fakeHost{Host: pipelinetest.New(t), epoch: 1}}
 	c.host.Apply(&state.SetCluster{ID: "cluster"})
 	c.Manager = New(c.host, Config{

@@ -26,8 +26,9 @@ type locator struct {
 	replicas *Replicas
 	mounts   mountSites
 
-	rules topology.Map // of the changelog
-	text  string       // that they were read from
+	rules  topology.Map // of the changelog
+	text   string       // that they were read from
+	coming topology.Map // the last that this leader has logged: it need not be read again
 
 	// As of the last update:
 	own   netip.Addr        // Servers.ownHost
@@ -190,8 +191,10 @@ func (l *locator) readMap(records state.Topology) {
 	if text == l.text {
 		return
 	}
+	if l.text, l.rules = text, l.coming; text == l.coming.String() {
+		return
+	}
 	var err error
-	l.text = text
 	if l.rules, err = topology.Parse("map", text); err != nil {
 		l.log.Error("the changelog has a map of racks that this version cannot read; load it again", "err", err)
 	}

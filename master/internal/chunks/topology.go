@@ -211,18 +211,34 @@ const maxLabelsText = 1024
 // Map is the map of racks that is in force.
 func (t *Topology) Map() *wire.TopologyMap { return &wire.TopologyMap{Text: t.locator.rules.String()} }
 
-// Load replaces the map of racks.
+// Load replaces the map of racks. The text is read on another goroutine: a large one takes too long for the loop.
 func (t *Topology) Load(args *wire.TopologyMap, by string, done func(*wire.PlaceReply, error)) {
-	rules, err := topology.Parse("map", args.Text)
+	go func() {
+		rules, err := topology.Parse("map", args.Text)
+		t.host.Post(func() {
+			if !t.ended {
+				t.parsed(rules, err, by, done)
+			}
+		})
+	}()
+}
+
+// parsed goes on with Load.
+func (t *Topology) parsed(rules topology.Map, err error, by string, done func(*wire.PlaceReply, error)) {
 	if err != nil {
 		done(nil, status.Errorf(status.Invalid, "%v", err))
 		return
 	}
+	t.load(rules, by, done)
+}
+
+func (t *Topology) load(rules topology.Map, by string, done func(*wire.PlaceReply, error)) {
 	t.loading++
+	t.locator.coming = rules
 	records := []state.TopologyRecord{record(0, state.TopologyMap, cmp.Or(rules.String(), noRules))}
 	t.commit(records, func(reply *wire.PlaceReply, err error) {
 		if t.loading--; err == nil {
-			t.announce("", fmt.Sprintf("map of racks: %d rules; hosts in another rack: %d", len(rules.Rules()),
+			t.announce("", fmt.Sprintf("map of racks: %d rules; hosts in another rack: %d", rules.Len(),
 				len(reply.Hosts)), by)
 		}
 		done(reply, err)

@@ -51,8 +51,8 @@ func readMap(cfg *Config) (topology.Map, error) {
 func (t *Topology) fileRead(rules topology.Map, err error) {
 	t.file = topologyFile{next: t.host.Now().Add(fileEvery), read: true, rules: rules, err: err}
 	hasMap := t.records().Text(state.TopologyKey{Kind: state.TopologyMap}) != ""
-	if text := rules.String(); text != "" && !hasMap && t.loading == 0 && t.loggable() {
-		t.Load(&wire.TopologyMap{Text: text}, "", func(*wire.PlaceReply, error) {}) // the next look tries again
+	if rules.Len() > 0 && !hasMap && t.loading == 0 && t.loggable() {
+		t.load(rules, "", func(*wire.PlaceReply, error) {}) // the next look tries again
 	}
 }
 

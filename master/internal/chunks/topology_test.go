@@ -3,6 +3,7 @@ package chunks
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strings"
@@ -25,7 +26,8 @@ func (c *cluster) place(set placeFunc, args wire.PlaceArgs) (*wire.PlaceReply, e
 
 func (c *cluster) loadMap(text string) (*wire.PlaceReply, error) {
 	c.t.Helper()
-	return await(c, func(done func(*wire.PlaceReply, error)) { c.Topology.Load(&wire.TopologyMap{Text: text}, "", done) })
+	rules, err := topology.Parse("map", text)
+	return await(c, func(done func(*wire.PlaceReply, error)) { c.Topology.parsed(rules, err, "", done) })
 }
 
 // relabel is a reload of the chunkserver.
@@ -290,4 +292,30 @@ func TestPlacementKnowsSites(t *testing.T) {
 		s.join()
 	}
 	want(true)
+}
+
+// BenchmarkLoadMap times what the loop of a leader with 1,000 chunkservers does to load the largest map.
+func BenchmarkLoadMap(b *testing.B) {
+	c := newCluster(b, 0)
+	for i := range 1000 {
+		s := c.addServer()
+		s.reg.Addr = fmt.Sprintf("10.%d.%d.1:9422", i/256, i%256)
+		s.join()
+	}
+	var maps [2]topology.Map
+	for m := range maps {
+		var text strings.Builder
+		for _, i := range rand.Perm(topology.MaxRules) {
+			fmt.Fprintf(&text, "10.%d.%d.0/25 dc%d|rack%d\n", i/256, i%256, m, i/20)
+		}
+		var err error
+		maps[m], err = topology.Parse("map", text.String())
+		c.must(err)
+	}
+	for n := 0; b.Loop(); n++ {
+		reply, err := await(c, func(done func(*wire.PlaceReply, error)) { c.Topology.load(maps[n%2], "", done) })
+		if c.must(err); len(reply.Hosts) != 1000 {
+			b.Fatalf("%d hosts are in another rack", len(reply.Hosts))
+		}
+	}
 }
