@@ -13,8 +13,8 @@ import (
 // A disk that was away, or was another server's, may have chunks that the other disks have, too. The masters know of one
 // copy for each server, so only one stays: that of the highest version, else the one that has served so far, unless
 // reading it finds damage, or that it lacks writes of the other (replica.Supersedes). Whether it is recent enough is
-// for the masters to say. A crash in the middle of a move between two disks leaves duplicates, too. A disk that is only read
-// has all that was moved off it again after a start, and yields to the others.
+// for the masters to say. A crash in the middle of a move between two disks leaves duplicates, too.
+// A disk that is only read has all that was moved off it again after a start, and yields to the others.
 
 const (
 	duplicateBatch = 1024                  // chunks that are removed together

@@ -42,7 +42,8 @@ func TestReadOnlyDisk(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			m, dir := newMaster(t), t.TempDir()
 			undo := readOnlyStore(t, m, dir)
-			if _, err := Start(testConfig(t, m, dir)); err == nil || !strings.Contains(err.Error(), "put a * before it") {
+			_, err := Start(testConfig(t, m, dir))
+			if err == nil || !strings.Contains(err.Error(), "put a * before it") {
 				t.Fatalf("without a *: %v", err)
 			}
 			cfg := testConfig(t, m, "*"+dir)
@@ -51,10 +52,14 @@ func TestReadOnlyDisk(t *testing.T) {
 			ready(t, s)
 			u := use(t, s)
 			u.want(1, 1, 2<<20, data(1<<20, 1))
-			_, err := u.send(wire.Write{Chunk: 1}, data(100, 9))
+			_, err = u.send(wire.Write{Chunk: 1}, data(100, 9))
 			wantCode(t, err, status.ReadOnly)
-			wantCode(t, m.order(s, &wire.SetVersion{Epoch: 7, Chunk: 1, Min: 1, Max: 1, Version: 2}, nil), status.ReadOnly)
-			wantCode(t, m.order(s, &wire.Clone{Epoch: 7, From: 1, Version: 1, To: 9, ToVersion: 1}, nil), status.ReadOnly)
+			for _, order := range []wire.Message{
+				&wire.SetVersion{Epoch: 7, Chunk: 1, Min: 1, Max: 1, Version: 2},
+				&wire.Clone{Epoch: 7, From: 1, Version: 1, To: 9, ToVersion: 1},
+			} {
+				wantCode(t, m.order(s, order, nil), status.ReadOnly)
+			}
 
 			other := start(t, m)
 			must(t, m.order(other, &wire.Replicate{Epoch: 7, Version: 1, Loc: loc(2, 1, s)}, nil))
@@ -62,7 +67,8 @@ func TestReadOnlyDisk(t *testing.T) {
 			must(t, m.order(s, &wire.Delete{Epoch: 8, Copies: []wire.Copy{{Chunk: 2, Version: 1}}}, nil))
 			_, err = u.read(2, 1, 0, 100)
 			wantCode(t, err, status.NoChunk)
-			if d := s.Stats().Disks[0]; d.Failed || !d.ReadOnly || !d.Draining || d.Chunks != 3 || d.Used >= 4*readOnlySize {
+			d := s.Stats().Disks[0]
+			if d.Failed || !d.ReadOnly || !d.Draining || d.Chunks != 3 || d.Used >= 4*readOnlySize {
 				t.Errorf("%+v", d)
 			}
 

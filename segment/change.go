@@ -148,8 +148,9 @@ func (s *Store) delete(id chunk.ID, most chunk.Version) (*frame, error) {
 		}
 		return nil, nil
 	}
-	if s.readOnly {
-		s.hide(r)
+	if s.readOnly { // in memory only
+		s.setAlive(r, false)
+		s.hidden += hidden(r.length)
 		return nil, nil
 	}
 	if err := s.pinToReplace(id); err != nil {

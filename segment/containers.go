@@ -20,7 +20,8 @@ type containers struct {
 // newContainers begins without files. size is the bytes of one.
 func newContainers(cfg *Config, size int64) containers {
 	cache := cfg.descriptors
-	if cache == nil && cfg.step == nil && slices.Contains([]string{"uring", "posix", readOnlyBackend}, cfg.Disk.Backend()) {
+	ofFiles := slices.Contains([]string{"uring", "posix", readOnlyBackend}, cfg.Disk.Backend())
+	if cache == nil && cfg.step == nil && ofFiles {
 		cache = fdcache.Process()
 	}
 	if cache == nil {

@@ -40,16 +40,13 @@ func (d *readOnlyDisk) Close() error { return errors.Join(d.overlay.Close(), d.u
 // errReadOnly refuses a change of a store that is only read.
 var errReadOnly = status.Errorf(status.ReadOnly, "a disk that drains")
 
-// hide deletes a chunk of a store that is only read. mu is held.
-func (s *Store) hide(r *record) {
-	s.setAlive(r, false)
-	s.hidden += int64(r.length)
-}
+// hidden estimates the live bytes of the chunks that were deleted in a store that is only read.
+type hidden int64
 
-// used is the bytes of live data, less an estimate for the chunks that hide has deleted. mu is held.
-func (s *Store) used() uint64 {
-	if s.hidden > 0 && s.index.count == 0 {
+// from is what is left of the live bytes of an index.
+func (h hidden) from(x *index) uint64 {
+	if h > 0 && x.count == 0 {
 		return 0
 	}
-	return uint64(max(0, s.index.live-s.hidden))
+	return uint64(max(0, x.live-int64(h)))
 }

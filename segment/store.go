@@ -107,9 +107,9 @@ type Store struct {
 	starved     error            // why no container can be opened, while the process has no descriptors
 	failed      error            // the disk is given up
 	closing     bool
-	readOnly    bool  // see OpenReadOnly; constant once the store is open
-	hidden      int64 // see hide
-	warned      bool  // that it is nearly full
+	readOnly    bool // see OpenReadOnly; constant once the store is open
+	hidden      hidden
+	warned      bool // that it is nearly full
 	pacing      pacing
 
 	sched    scheduler
@@ -499,7 +499,7 @@ var _ io.Closer = (*Store)(nil)
 func (s *Store) Space() Space {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p := Space{Used: s.used(), Chunks: s.index.count}
+	p := Space{Used: s.hidden.from(s.index), Chunks: s.index.count}
 	capacity := s.capacity()
 	p.Total = uint64(max(0, capacity))
 	if s.failed == nil && !s.short.refuses() {

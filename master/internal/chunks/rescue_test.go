@@ -26,7 +26,8 @@ func (c *cluster) strand(n int) (inode.Ino, wire.ChunkLoc) {
 
 func (c *cluster) failAt(ino inode.Ino, loc wire.ChunkLoc, failed ...chunk.Server) ([]wire.ChunkLoc, error) {
 	return await(c, func(done func([]wire.ChunkLoc, error)) {
-		c.Leases.Fail(session, nil, &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version, Failed: failed}, done)
+		m := &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version, Failed: failed}
+		c.Leases.Fail(session, nil, m, done)
 	})
 }
 
