@@ -60,7 +60,7 @@ func TestLimitsOfRepair(t *testing.T) {
 		batches, chunks int
 	}{
 		{1, 4 << 10, 4, 4 * batchChunks},
-		{2, 4 << 10, 8, 8 * batchChunks},
+		{2, 64 << 10, 8, 8 * 256},
 		{1, 1 << 20, 4, 4 * 16},
 		{1, 8 << 20, 4, 4},
 		{1, chunk.Size, 2, 2},

@@ -55,7 +55,7 @@ type Config struct {
 	Deletes         int    // delete orders of a server at once; default 2
 	DeleteBatch     int    // copies in one of them; default 256
 	Reserve         uint64 // bytes of free space below which a server is a last resort; default 256 MiB
-	Sweep           int    // slots that one Next looks at after a server came or went; default 200,000
+	Sweep           int    // slots that one Next looks at after a server came or went; default 50,000
 
 	// Size estimates the bytes of a chunk that is to be copied. By default all chunks are full.
 	Size Sizer
@@ -247,7 +247,7 @@ func New(cfg Config, view View) *Placement {
 	def(&cfg.Deletes, 2)
 	def(&cfg.DeleteBatch, 256)
 	def(&cfg.Reserve, 256<<20)
-	def(&cfg.Sweep, 200_000)
+	def(&cfg.Sweep, 50_000)
 	if cfg.Size == nil {
 		cfg.Size = SizeFunc(func(chunk.ID) uint32 { return chunk.Size })
 	}
@@ -311,6 +311,6 @@ func (p *Placement) Stats() Stats {
 	for i := range p.queues {
 		st.Queued += uint64(p.queues[i].len())
 	}
-	st.Queued += uint64(len(p.delayed))
+	st.Queued += uint64(p.delayed.len())
 	return st
 }

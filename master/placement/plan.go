@@ -8,14 +8,14 @@ import (
 
 // How much one Next looks at.
 const (
-	wakeLimit    = 20_000  // slots whose waiting time is over, or that wait no more
-	refusalLimit = 256     // slots in a row that no server has capacity for
-	fillLimit    = 1024    // the same while a batch has room
-	effortLimit  = 120_000 // of a sweep; half of it for a round of planning; see Layout.effort
-	lookEffort   = 10      // of a chunk whose turn it is, beside the search for a target
-	orderEffort  = 60      // of an order that begins a batch
-	viewEffort   = 8       // of a question to the View, or of waking a slot
-	verifyLimit  = 16      // Verify orders of a server at once
+	wakeLimit    = 5000   // slots whose waiting time is over, or that wait no more
+	refusalLimit = 256    // slots in a row that no server has capacity for
+	fillLimit    = 1024   // the same while a batch has room
+	effortLimit  = 30_000 // of a sweep, and of a round of planning; see Layout.effort
+	lookEffort   = 10     // of a chunk whose turn it is, beside the search for a target
+	orderEffort  = 60     // of an order that begins a batch
+	viewEffort   = 8      // of a question to the View, or of waking a slot
+	verifyLimit  = 16     // Verify orders of a server at once
 	crowded      = 10 * second
 )
 
@@ -58,7 +58,7 @@ func (p *Placement) Next(now int64) []Order {
 	stop := p.layout.effort + effortLimit
 	p.sweep()
 	stop = max(stop, p.layout.effort+effortLimit/4)
-	for n := 0; n < wakeLimit && p.layout.effort < stop && len(p.delayed) > 0 && p.delayed[0].due <= now; n++ {
+	for n := 0; n < wakeLimit && p.layout.effort < stop && p.delayed.due(now); n++ {
 		ref := p.delayed.pop().ref
 		p.layout.effort += viewEffort
 		s := p.table.at(ref)
@@ -77,12 +77,15 @@ func (p *Placement) Next(now int64) []Order {
 	return p.deletes(now, p.Refill(now))
 }
 
+// Behind reports whether Next has left work for which the time has come, so that the next call need not wait.
+func (b Background) Behind(now int64) bool { return b.p.sweeping() || b.p.delayed.due(now) }
+
 // Refill is the part of Next that is worth doing whenever orders have ended: it returns orders for the chunks that wait
 // for a server with capacity, the most endangered first.
 func (p *Placement) Refill(now int64) (out []Order) {
 	p.flow.now = now
 	defer p.flow.endRound()
-	passed, stop := 0, p.layout.effort+effortLimit/2
+	passed, stop := 0, p.layout.effort+effortLimit
 	for _, place := range turns {
 		q := &p.queues[place]
 		n, refused := q.len(), 0

@@ -67,38 +67,48 @@ type late struct {
 // before orders entries that are due together by their slots, which is about how small files lie on the disks.
 func (e late) before(o late) bool { return e.due < o.due || e.due == o.due && e.ref < o.ref }
 
-// heap has the earliest first.
-type heap []late
+// heapBlock is how many entries of a heap lie together, 16 KiB.
+const heapBlock = 1024
+
+// heap has the earliest first. Like a queue it grows without a copy, and gives back what it has been emptied of.
+type heap struct {
+	blocks []*[heapBlock]late
+	n      int
+}
+
+func (h *heap) len() int { return h.n }
+
+func (h *heap) at(i int) *late { return &h.blocks[uint(i)/heapBlock][uint(i)%heapBlock] }
+
+// due reports whether the time of an entry has come.
+func (h *heap) due(now int64) bool { return h.n > 0 && h.at(0).due <= now }
 
 func (h *heap) push(e late) {
-	*h = append(*h, e)
-	for i := len(*h) - 1; i > 0; {
-		up := (i - 1) / 2
-		if !(*h)[i].before((*h)[up]) {
-			return
-		}
-		(*h)[up], (*h)[i] = (*h)[i], (*h)[up]
-		i = up
+	if h.n == len(h.blocks)*heapBlock {
+		h.blocks = append(h.blocks, new([heapBlock]late))
 	}
+	i := h.n
+	for h.n++; i > 0 && e.before(*h.at((i - 1) / 2)); i = (i - 1) / 2 {
+		*h.at(i) = *h.at((i - 1) / 2)
+	}
+	*h.at(i) = e
 }
 
 func (h *heap) pop() late {
-	top := (*h)[0]
-	n := len(*h) - 1
-	(*h)[0] = (*h)[n]
-	*h = (*h)[:n]
-	for i := 0; ; {
-		c := 2*i + 1
-		if c >= n {
-			return top
-		}
-		if c+1 < n && (*h)[c+1].before((*h)[c]) {
+	h.n--
+	top, last, i := *h.at(0), *h.at(h.n), 0
+	for c := 1; c < h.n; i, c = c, 2*c+1 {
+		if c+1 < h.n && h.at(c+1).before(*h.at(c)) {
 			c++
 		}
-		if !(*h)[c].before((*h)[i]) {
-			return top
+		if !h.at(c).before(last) {
+			break
 		}
-		(*h)[i], (*h)[c] = (*h)[c], (*h)[i]
-		i = c
+		*h.at(i) = *h.at(c)
 	}
+	*h.at(i) = last
+	if spare := len(h.blocks) - 1; h.n <= (spare-1)*heapBlock {
+		h.blocks[spare], h.blocks = nil, h.blocks[:spare]
+	}
+	return top
 }

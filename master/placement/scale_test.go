@@ -136,15 +136,18 @@ func TestTableAgainstMap(t *testing.T) {
 func TestHeap(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 4))
 	var h heap
-	for range 1000 {
+	for range 5 * heapBlock {
 		h.push(late{due: rnd.Int64N(100)})
 	}
-	for last := int64(-1); len(h) > 0; {
+	for last := int64(-1); h.len() > 0; {
 		e := h.pop()
 		if e.due < last {
 			t.Fatalf("%d comes after %d", e.due, last)
 		}
 		last = e.due
+	}
+	if len(h.blocks) > 1 {
+		t.Errorf("an empty heap has %d blocks", len(h.blocks))
 	}
 }
 

@@ -116,7 +116,7 @@ func (m *Manager) Tick() {
 	m.Capacity.tick()
 	m.ClassCensus.tick(m.Census)
 	m.Health.update()
-	m.Replicator.dispatch()
+	m.Replicator.dispatch(stepsPerTick)
 	m.Recovery.Retry()
 	m.Maintenance.expire()
 	m.Disks.tick()

@@ -50,8 +50,21 @@ func newReplicator(t *term, servers *Servers, orders *orders, replicas *Replicas
 	}
 }
 
-// dispatch sends the orders that are due.
-func (r *Replicator) dispatch() { r.sendAll(r.replicas.plan.Next(r.nanos())) }
+// stepsPerTick is how often placement goes on in a tick while it is behind, as after the loss of a chunkserver. Each
+// step is a turn of the loop, of a few milliseconds.
+const stepsPerTick = 4
+
+// dispatch sends the orders that are due, in so many steps at most.
+func (r *Replicator) dispatch(steps int) {
+	plan := r.replicas.plan
+	if r.sendAll(plan.Next(r.nanos())); steps > 1 && plan.Background().Behind(r.nanos()) {
+		r.host.Post(func() {
+			if !r.ended {
+				r.dispatch(steps - 1)
+			}
+		})
+	}
+}
 
 // refillSoon has the servers whose orders have ended get new ones, in a turn of the loop of its own. All orders that
 // end until then share that turn.
