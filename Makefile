@@ -7,7 +7,10 @@ BIN     ?= bin/varve
 TAGS    := giouring
 # giouring borrows a function of package syscall; Go's linker must be told to allow it.
 LDFLAGS := -checklinkname=0
-GOTEST  := go test -tags $(TAGS) -ldflags=$(LDFLAGS)
+# Everything is compiled as the binary is, so that Go's cache has it once. Only the race detector needs cgo.
+GO      := CGO_ENABLED=0 go
+GOTEST  := $(GO) test -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS)
+GORACE  := go test -race -tags $(TAGS) -ldflags=$(LDFLAGS)
 DIR     ?= /var/tmp/varve
 MNT     ?= /mnt/varve
 # Segments of the stores that make up creates: small, since each store reserves 17 and more. 64MiB is what servers have.
@@ -22,7 +25,7 @@ HA      ?= 30m
 .PHONY: build package up needs test test-ha test-balance test-vm test-race torture torture-all torment drains twins sim scale scale-placement migration mutate fuzz lint bench bench-hdd clean
 
 build:
-	CGO_ENABLED=0 go build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/varve
+	$(GO) build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/varve
 
 # Debian and RPM packages and plain archives, in dist/. Needs Go only.
 ARCHS   ?= amd64 arm64
@@ -37,11 +40,11 @@ needs:
 	@packaging/needs.sh
 
 test: needs build lint
-	$(GOTEST) -race -short $(PURE)
-	$(GOTEST) -count=1 -timeout 20m ./... # the tests in test/ build the binary: Go cannot tell whether a cached result holds
+	$(GORACE) -vet=off -short $(PURE)
+	$(GOTEST) -vet=off -count=1 -timeout 20m ./... # the tests in test/ build the binary: Go cannot tell whether a cached result holds
 
 test-race: needs build
-	$(GOTEST) -race -timeout 25m ./...
+	$(GORACE) -timeout 25m ./...
 
 # Cuts the power, breaks disks and lets them lie: every short sequence of changes with far more
 # crash states than "make test", and random runs for TIME. A failure prints how to replay it.
@@ -101,7 +104,7 @@ test-ha: needs build
 # another one of apt's, RUN=TestIO/Mmap other tests.
 test-vm:
 	mkdir -p $(DIR)-vm
-	CGO_ENABLED=0 $(GOTEST) -trimpath -c -o $(DIR)-vm/ ./test/posix ./test/vm
+	$(GOTEST) -c -o $(DIR)-vm/ ./test/posix ./test/vm
 	test/vm/run.sh $(DIR)-vm
 
 # Looks for wrong bytes in files for the time TORMENT, on a cluster of its own whose processes it kills;
@@ -130,8 +133,8 @@ fuzz:
 
 lint:
 	@test -z "$$(gofmt -l .)" || { gofmt -l .; echo 'run gofmt -w on these files'; exit 1; }
-	go vet ./...
-	go vet -unsafeptr=false -tags $(TAGS) ./...
+	$(GO) vet -trimpath ./...
+	$(GO) vet -trimpath -unsafeptr=false -tags $(TAGS) ./...
 
 # The performance suite; BENCHMARKS.md tells what the figures mean.
 bench: needs build
@@ -145,7 +148,7 @@ bench: needs build
 # Real clusters of Varve, and of MooseFS where it is installed, on modelled hard disks; as root. ARGS=--help lists the options.
 ARGS    ?=
 bench-hdd: build
-	CGO_ENABLED=0 go build -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) -o bin/harddisks ./perf/harddisks
+	$(GO) build -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) -o bin/harddisks ./perf/harddisks
 	bin/harddisks --varve $(BIN) $(ARGS)
 
 clean:

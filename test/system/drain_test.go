@@ -145,7 +145,7 @@ func TestDrainsUnderTorment(t *testing.T) {
 		t.Skip("'make drains' runs it")
 	}
 	torment := filepath.Join(t.TempDir(), "torment")
-	if out, err := exec.Command("go", "build", "-o", torment, "../torment").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-trimpath", "-o", torment, "../torment").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	for _, goal := range []int{2, 1} {

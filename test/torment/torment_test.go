@@ -16,7 +16,7 @@ import (
 func TestMinute(t *testing.T) {
 	rig.NeedFuse(t)
 	program := filepath.Join(t.TempDir(), "varve")
-	build := exec.Command("go", "build", "-tags", "giouring", "-ldflags=-checklinkname=0", "-o", program, "../../cmd/varve")
+	build := exec.Command("go", "build", "-trimpath", "-tags", "giouring", "-ldflags=-checklinkname=0", "-o", program, "../../cmd/varve")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
