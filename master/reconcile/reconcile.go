@@ -73,11 +73,8 @@ func Choose(c Chunk, answers []digest) Step {
 		return Step{} // this copy may have missed writes that one has that is away
 	}
 	step := Step{
-		Action: Equalize, Best: best.Server, Version: best.Reply.Version, Next: max(best.Reply.Version, c.Version, c.Tried) + 1,
+		Action: Equalize, Best: best.Server, Version: best.Reply.Version, Next: c.next(best.Reply.Version, missing),
 		Doubt: best.Reply.Version < c.Version && missing,
-	}
-	if missing {
-		step.Next += c.Skip
 	}
 	for i := range answers {
 		if a := &answers[i]; same(a, best) {
@@ -85,6 +82,20 @@ func Choose(c Chunk, answers []digest) Step {
 		}
 	}
 	return step
+}
+
+// next is the version that the best copies get. Under a lease Skip counts from the changelog's version, not from what
+// failed attempts have left: else this master's attempts could overtake the next one's, and a copy that is away would
+// stay ahead of the changelog, until the chunk reached its version and took it for valid.
+func (c *Chunk) next(best chunk.Version, missing bool) chunk.Version {
+	switch highest := max(best, c.Version, c.Tried); {
+	case !missing:
+		return highest + 1
+	case !c.Leased: // the changelog has lost the versions
+		return highest + c.Skip + 1
+	default:
+		return max(highest, c.Version+c.Skip) + 1
+	}
 }
 
 // bestOf finds the copy that has seen most, of those that are at least at a

@@ -39,6 +39,7 @@ func TestChoose(t *testing.T) {
 		{"the last version, another is away", away, []digest{copyOf(1, 5, 7, 1)}, above(16, take(5, false, 1))},
 		{"the last version, another does not answer", known, []digest{copyOf(1, 5, 7, 1), mute}, above(16, take(5, false, 1))},
 		{"raised before, in vain", with(func(c *Chunk) { c.Tried = 8 }), []digest{copyOf(1, 5, 7, 1)}, above(9, take(5, false, 1))},
+		{"raised in vain, another is away", away, []digest{copyOf(1, 16, 7, 1)}, above(17, take(16, false, 1))},
 		{"an older one, all are here", known, []digest{copyOf(1, 4, 7, 1), none}, take(4, false, 1)},
 		{"an older one, another is away", away, []digest{copyOf(1, 4, 7, 1)}, wait},
 		{"an older one, another does not answer", known, []digest{copyOf(1, 4, 7, 1), mute}, wait},
