@@ -343,6 +343,9 @@ func (w *Chunk) Granted(now int64, s *Step, chunks []wire.ChunkLoc, err error) {
 			w.Lease(chunks[0])
 			return
 		}
+		// It is asked for again even if its bytes are cut off meanwhile: readers get nothing from a chunk that was made
+		// for it, until it has ended.
+		w.again = true
 		if err = status.Errorf(status.NoServers, "inode %d chunk %d: lease without a usable location", f.ino, w.index); late {
 			w.giveUp(err)
 			return

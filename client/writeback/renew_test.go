@@ -42,3 +42,24 @@ func TestReadWhileALeaseIsAskedAnew(t *testing.T) {
 		}
 	}
 }
+
+// TestLeaseWithoutLocation: a new leader repeats the grant of a lease, and does not know its chunkservers. The mount
+// has nothing to write any more, but needs the lease to read the chunk as a hole, and to end it.
+func TestLeaseWithoutLocation(t *testing.T) {
+	f := New(&Config{Memory: &pool{}, Patience: 1 << 62, MaxDirty: 1e9}, 1, 0, 0)
+	w := f.Use(1, 0)
+	w.Occupy()
+	w.Granted(1, &Step{Do: AskLease, at: 1}, nil, nil)
+	s := w.Next(1)
+	for s.Do == Pause {
+		s = w.Next(1)
+	}
+	if s.Do != AskLease {
+		t.Fatalf("the next step is %d", s.Do)
+	}
+	loc := wire.ChunkLoc{Chunk: 7, Version: 2, Min: 2, Valid: chunk.Size, Fresh: true, Replicas: []wire.Replica{{Server: 1}}}
+	w.Granted(1, &s, []wire.ChunkLoc{loc}, nil)
+	if _, known, exists := f.Where(0); w.Next(1).Do != Rest || !known || exists {
+		t.Errorf("the chunk is known: %v, and no hole: %v", known, exists)
+	}
+}
