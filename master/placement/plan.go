@@ -11,7 +11,8 @@ const (
 	wakeLimit    = 5000   // slots whose waiting time is over, or that wait no more
 	refusalLimit = 256    // slots in a row that no server has capacity for
 	fillLimit    = 1024   // the same while a batch has room
-	effortLimit  = 30_000 // of a sweep, and of a round of planning; see Layout.effort
+	effortLimit  = 30_000 // of a round of planning; see Layout.effort
+	sweepEffort  = 12_000 // of a step of a sweep, with the slots that are woken
 	lookEffort   = 10     // of a chunk whose turn it is, beside the search for a target
 	orderEffort  = 60     // of an order that begins a batch
 	viewEffort   = 8      // of a question to the View, or of waking a slot
@@ -55,9 +56,9 @@ func (p *Placement) Next(now int64) []Order {
 		p.startSweep()
 	}
 	p.countAbsent(now)
-	stop := p.layout.effort + effortLimit
+	stop := p.layout.effort + sweepEffort
 	p.sweep()
-	stop = max(stop, p.layout.effort+effortLimit/4)
+	stop = max(stop, p.layout.effort+sweepEffort/4)
 	for n := 0; n < wakeLimit && p.layout.effort < stop && p.delayed.due(now); n++ {
 		ref := p.delayed.pop().ref
 		p.layout.effort += viewEffort

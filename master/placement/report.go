@@ -226,7 +226,7 @@ func (p *Placement) sweep() {
 	if !p.sweeping() {
 		return
 	}
-	limit, stop := uint32(p.cfg.Sweep), p.layout.effort+effortLimit
+	limit, stop := uint32(p.cfg.Sweep), p.layout.effort+sweepEffort
 	for i, base := range [...]uint32{0, strayBase} {
 		r := &p.sweeps[i]
 		for ; r.left > 0 && limit > 0 && p.layout.effort < stop; limit-- {

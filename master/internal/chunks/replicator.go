@@ -52,7 +52,7 @@ func newReplicator(t *term, servers *Servers, orders *orders, replicas *Replicas
 
 // stepsPerTick is how often placement goes on in a tick while it is behind, as after the loss of a chunkserver. Each
 // step is a turn of the loop, of a few milliseconds.
-const stepsPerTick = 4
+const stepsPerTick = 10
 
 // dispatch sends the orders that are due, in so many steps at most.
 func (r *Replicator) dispatch(steps int) {
