@@ -20,7 +20,7 @@ var restarts = [][]string{{"./master", "-run", "Restart|Reconcil|Dead|Lapsed|Los
 // dataMutations break what keeps user data whole, and the same on all mounts.
 var dataMutations = []aimed{
 	{mutation{"data-durable-too-early", "what replicas have accepted counts as being on their disks", "client/writeback/file.go",
-		"!w.reached(stamp, durable)", "!w.reached(stamp, accepted)"}, data},
+		"!w.reached(stamp, durable)", "!w.reached(stamp, accepted)"}, slices.Concat(lives, data)},
 	{mutation{"data-not-sent-again", "after a replica has failed nothing is sent again", "client/writeback/recovery.go",
 		"	w.relocate()\n	for _, e := range w.sent {\n", "	w.relocate()\n	for _, e := range w.sent[len(w.sent):] {\n"}, data},
 	{mutation{"data-no-trim", "bytes behind a truncation come back with the next write there", "client/writeback/send.go",
@@ -51,7 +51,8 @@ var dataMutations = []aimed{
 	{mutation{"data-replaced-not-awaited", "a sync does not wait for what has taken the place of bytes before it", "client/writeback/extent.go",
 		"if from.stamp != 0 && (e.stamp == 0 || from.stamp < e.stamp) {", "if false {"}, slices.Concat(lives, data)},
 	{mutation{"data-commit-without-w", "a mount that has lost W may still tell size and time", "master/handlers_mount_data.go",
-		"taken[i] = taken[i] && l.caps.Held(f.Ino, c.s.id)&inode.W != 0 && l.chunks.Leases.MayEnd(f.Ended)", "taken[i] = true"}, data},
+		"taken[i] = taken[i] && l.caps.Held(f.Ino, c.s.id)&inode.W != 0 && l.chunks.Leases.MayEnd(f.Ended)", "taken[i] = true"},
+		[][]string{{"./master", "-run", "CommitWithoutRightIsRefused"}}},
 	{mutation{"data-cut-not-noted", "the master does not note what a truncation leaves of the last chunk", "master/state/apply_attr.go",
 		"		if cut {\n", "		if cut && false {\n"}, data},
 	{mutation{"data-reports-of-old", "a deposed master serves reports that were for a leader", "master/internal/chunks/manager.go",
