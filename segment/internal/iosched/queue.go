@@ -16,8 +16,8 @@ const (
 )
 
 // restFactor is how many times as long as it took background work rests while clients use the disk. Repair
-// leaves them more than half, since they have lost disks, too.
-var restFactor = [classes]float64{Repair: 1.5, Clean: 4, Scrub: 3}
+// leaves them two thirds, since they have lost disks, too.
+var restFactor = [classes]Nanos{Repair: 2, Clean: 4, Scrub: 3}
 
 const (
 	deadline   = 200 * millisecond  // after which a read is no longer passed by those nearer to the head
@@ -133,7 +133,7 @@ func (q *Queue[Job]) Interactive(now Nanos) bool { return now < q.interactive }
 
 // Charge notes disk time that a class has used.
 func (q *Queue[Job]) Charge(c Class, took, now Nanos) {
-	q.due[c] = min(max(q.due[c], now)+Nanos(restFactor[c]*float64(took)), now+restMost)
+	q.due[c] = min(max(q.due[c], now)+restFactor[c]*took, now+restMost)
 }
 
 // Rest is how long background work should wait before it asks again whether it may go on; 0: it may. It has all of an idle
