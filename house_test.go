@@ -35,6 +35,7 @@ var rooms = map[string][]string{
 	"inode":            {"status"},
 	losslessJSON:       {},
 	"internal/account": {},
+	access:             {"inode", "status", "codec"},
 	"internal/datadir": {"internal/account"},
 	"wire":             {"chunk", "inode", "status", "codec"},
 	"engine":           {"buffer"},
@@ -119,6 +120,9 @@ var rooms = map[string][]string{
 // losslessJSON stands in for encoding/json, so every room may import it.
 const losslessJSON = "internal/json"
 
+// access has the keys and rules that all layers above its own speak of, so every room may import it.
+const access = "internal/auth"
+
 // longFiles and longFuncs are the exceptions to the ratchet, each with its reason.
 var (
 	longFiles = map[string]string{}
@@ -170,7 +174,7 @@ func room(pkg string) (string, bool) {
 func allowed(from, to string) bool {
 	home, _ := room(from)
 	list := append(slices.Clone(rooms[home]), home+"/...")
-	if strings.HasSuffix(from, "_test") || to == losslessJSON {
+	if strings.HasSuffix(from, "_test") || to == losslessJSON || to == access {
 		return true
 	}
 	for _, a := range list {

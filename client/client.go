@@ -16,6 +16,7 @@ import (
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
@@ -39,6 +40,7 @@ type Client struct {
 	closing atomic.Bool
 	// readOnly is Config.ReadOnly, until ReadWrite.
 	readOnly atomic.Bool
+	rule     atomic.Pointer[auth.Rule]
 	notify   atomic.Pointer[notifierBox]
 
 	ses       *session.Session
@@ -158,6 +160,10 @@ func (c *Client) linkConfig(want wire.Role) link.Config {
 
 // Root is the inode of Config.Path.
 func (c *Client) Root() inode.Ino { return c.ses.Root() }
+
+// Rule is what the credential allows, as the master has last said; nil: the client has the cluster key. The caller must
+// not change it.
+func (c *Client) Rule() *auth.Rule { return c.rule.Load() }
 
 // ReadOnly says whether every change is refused.
 func (c *Client) ReadOnly() bool { return c.readOnly.Load() }

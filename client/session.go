@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -73,6 +74,9 @@ func (o sessionOwner) Kept(kept []wire.Held) {
 		})
 	}
 }
+
+// Rule notes what the credential allows.
+func (o sessionOwner) Rule(r *auth.Rule) { o.c.rule.Store(r) }
 
 // Lost fails what was to be sent.
 func (o sessionOwner) Lost() { o.c.early.lost() }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/internal/activity"
@@ -46,6 +47,11 @@ type session struct {
 	path     string
 	readOnly bool
 	root     inode.Ino // 0: not resolved yet
+
+	// A mount that came with a credential is confined by its rule.
+	credential string         // its name; "": the mount has the cluster key
+	rule       *auth.Rule     // nil: likewise
+	key        auth.PublicKey // that its latest connection has proven
 
 	state    sessionState
 	expiring bool       // see logExpiry
@@ -264,7 +270,7 @@ func (l *loop) attach(s *session, q *request) {
 func (l *loop) sessionReply(s *session, kept []wire.Held) *wire.SessionReply {
 	return &wire.SessionReply{
 		Session: s.id, Root: s.root, LeaseMillis: uint32(l.cfg.SessionLease.Milliseconds()),
-		Epoch: l.epoch, Cluster: l.st.Cluster(), Kept: kept,
+		Epoch: l.epoch, Cluster: l.st.Cluster(), Kept: kept, Rule: s.rule,
 	}
 }
 

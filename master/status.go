@@ -134,7 +134,7 @@ func observeClasses(l *loop) (list []report.Class) {
 func (s *session) observe(now time.Time, capabilities int) report.Mount {
 	m := report.Mount{ID: s.id, IP: hostOf(s.addr).String(), ClockAhead: int64(s.ahead), MountStatus: wire.MountStatus{
 		Session: strconv.FormatUint(s.id, 10), Host: s.host, Addr: s.addr, Version: s.version, State: "lost",
-		Mount: s.mount, Path: s.path, ReadOnly: s.readOnly,
+		Mount: s.mount, Path: s.path, ReadOnly: s.readOnly, Credential: s.credential,
 		Open: len(s.open), Rights: capabilities, Seen: now.Sub(s.seen).Seconds(), Ops: s.ops,
 	}}
 	if s.state == sessionAttached {

@@ -62,6 +62,7 @@ const (
 	Unknown
 	NotKnown  // no such chunkserver or voter
 	WrongPeer // another server than the wanted one answers
+	LockedOut // the credential is revoked, has expired or is unknown: trying again does not help
 	codes     // count
 )
 
@@ -116,6 +117,7 @@ var dictionary = [codes]entry{
 	NotWaited:       {"not-waited", syscall.EAGAIN, "the lock is held by another"},
 	Unknown:         {"unknown", syscall.EIO, "unknown error"},
 	WrongPeer:       {"wrong-peer", syscall.EIO, "another server has this address; 'varve status' says what to do"},
+	LockedOut:       {"locked-out", syscall.EACCES, "this client is locked out; ask the operator of the cluster"},
 	NotKnown:        {"not-known", syscall.ENOENT, "the cluster does not have it; 'varve status' lists what it has"},
 }
 

@@ -165,6 +165,8 @@ type Status struct {
 
 	Moves  []MoveStatus `json:"moves,omitempty"`  // for each reason that leaves something to copy, repair included
 	Limits *Limits      `json:"limits,omitempty"` // none: no leader is known, or one of an earlier version
+
+	Access *CredentialList `json:"access,omitempty"` // of the credentials those in use; none: nothing to show
 }
 
 // SourceStatus says whose word a master that does not lead passes on about chunkservers, chunks
@@ -299,6 +301,8 @@ type MountStatus struct {
 	OpsRate uint64 `json:"ops_rate"` // of the programs there, also what the mount answers alone
 	Read    uint64 `json:"read_bytes_rate"`
 	Written uint64 `json:"write_bytes_rate"`
+
+	Credential string `json:"credential,omitempty"` // its name; none: the mount has the cluster key
 }
 
 // SpaceStatus sums up the servers that are up.

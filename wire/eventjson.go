@@ -40,6 +40,13 @@ const (
 	EventLimitsChanged EventKind = "limits-changed"
 	EventLabelsChanged EventKind = "labels-changed"
 	EventSessionEnded  EventKind = "session-ended"
+
+	EventClientAdded   EventKind = "client-added" // these are about a credential
+	EventClientChanged EventKind = "client-changed"
+	EventClientRotated EventKind = "client-rotated"
+	EventClientRevoked EventKind = "client-revoked"
+	EventClientExpired EventKind = "client-expired" // while mounts used it
+	EventClientRefused EventKind = "client-refused"
 )
 
 // EventKinds lists the kinds of this version, those of a topic together.
@@ -51,6 +58,8 @@ func EventKinds() []EventKind {
 		EventMaintenanceBegun, EventMaintenanceEnded, EventDrainBegun, EventDrainEnded, EventDrainCancelled,
 		EventClassCreated, EventClassChanged, EventClassRemoved,
 		EventLimitsChanged, EventLabelsChanged, EventSessionEnded,
+		EventClientAdded, EventClientChanged, EventClientRotated, EventClientRevoked, EventClientExpired,
+		EventClientRefused,
 	}
 }
 
@@ -66,7 +75,7 @@ type Event struct {
 	Time int64     `json:"time"` // nanoseconds since 1970, by the leader's clock
 	Kind EventKind `json:"kind"`
 	// Subject is what it is about, as operators name it: ADDRESS of a chunkserver, ADDRESS:PATH of a disk, the name of a
-	// master or a class, HOST:MOUNTPOINT.
+	// master, a class or a credential, HOST:MOUNTPOINT.
 	Subject string `json:"subject"`
 	Host    string `json:"host,omitempty"` // the name that the host of that chunkserver or disk had, if any
 	ID      string `json:"id,omitempty"`   // the identity of that chunkserver or disk, if it is known

@@ -37,6 +37,8 @@ const (
 	FaultAddresses                      // a Fault says at which address it was measured
 	ReadOnlyDisks                       // Disk says that it is only read
 	ClassSpace                          // Attr names its class, PingReply has room by class, and the disks of a lease can be binding
+	Credentials                         // mounts can come with a credential in place of the cluster key, and are confined by its rule
+	TLS                                 // connections can be encrypted
 
 	endOfFeatures
 )

@@ -79,6 +79,7 @@ const (
 	_ // not used
 	KindHasRoom
 	KindSmallFiles
+	KindRuleChange // master to mount
 )
 
 // A chunkserver to the master and back.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
 )
 
 // SessionOpen begins or takes up a mount's session. After a lost connection the
@@ -23,6 +24,8 @@ type SessionOpen struct {
 	// Lapsed is how long ago the session's lease ran out; 0: it lasts. Since then the master may have granted to other
 	// mounts what this one holds.
 	Lapsed time.Duration
+	// Root is the mount's root, if it has had a session. With a credential it counts in place of Path.
+	Root inode.Ino
 }
 
 // HeldLock is an advisory lock that a process on the mount's host holds: a master
@@ -72,6 +75,9 @@ func (m *SessionOpen) Fields(c *codec.Codec) {
 	if has(c, Negotiation) {
 		c.I64((*int64)(&m.Lapsed))
 	}
+	if has(c, Credentials) {
+		codec.Uint(c, &m.Root)
+	}
 }
 
 // SessionReply grants the session. Rights last until LeaseMillis after the last
@@ -86,6 +92,8 @@ type SessionReply struct {
 	Cluster     string
 	Kept        []Held
 	LocksLost   bool // the mount has lost the locks that it claims, and opens the session again without them
+
+	Rule *auth.Rule // of the mount's credential; nil: it has the cluster key
 }
 
 func (*SessionReply) Kind() Kind { return KindSessionReply }
@@ -102,6 +110,9 @@ func (m *SessionReply) Fields(c *codec.Codec) {
 	})
 	if has(c, Negotiation) {
 		c.Bool(&m.LocksLost)
+	}
+	if has(c, Credentials) {
+		codec.Optional(c, &m.Rule)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/clock"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -59,6 +60,8 @@ type Owner interface {
 	// on the read goroutine, before any later frame is looked at.
 	Began(session uint64, cluster string)
 	Kept(held []wire.Held)
+	// Rule gives the rule of the credential, before both of them; nil: the mount has the cluster key.
+	Rule(r *auth.Rule)
 	// Lost says that the master has ended the session.
 	Lost()
 	// Serve takes a request of the master, on the read goroutine. It belongs to the
@@ -387,6 +390,7 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
 	locks, unclaimed := s.lockClaims()
 	open := &wire.SessionOpen{
 		Session: s.id.Load(), Try: s.tries.Add(1), Host: s.cfg.Host, Mount: s.cfg.Mount, Path: s.cfg.Path, Locks: locks,
+		Root: s.Root(),
 	}
 	s.owner.Describe(open)
 	if left := s.Left(); open.Session != 0 && left <= 0 {
@@ -438,6 +442,7 @@ func (s *Session) attach(reply *wire.SessionReply, sent time.Duration) {
 	s.mu.Lock()
 	s.leaseTime, s.cluster = lease, reply.Cluster
 	s.mu.Unlock()
+	s.owner.Rule(reply.Rule)
 	if fresh {
 		reply.Kept = nil
 		s.owner.Began(reply.Session, reply.Cluster)

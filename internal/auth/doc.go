@@ -1,0 +1,3 @@
+// Package auth has the nouns of access: the keys by which processes prove themselves, the rule of a credential, and the
+// file that a client is given. All layers above it use them. It owns no state, and opens no files.
+package auth

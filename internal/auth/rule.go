@@ -1,0 +1,108 @@
+package auth
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/varvefs/varve/codec"
+	"github.com/varvefs/varve/inode"
+)
+
+// MaxNetworks bounds Rule.From.
+const MaxNetworks = 64
+
+// Rule is what the holder of a credential may do. A rule that is shared is immutable: a change makes another.
+type Rule struct {
+	Root        inode.Ino // the directory outside of which nothing is to be had
+	ReadOnly    bool
+	Admin       bool      // root on the mount may set quotas and protecting flags
+	EncryptData bool      // connections to chunkservers are encrypted, too
+	MapRoot     *User     // whom root counts as; nil: root
+	MapAll      *User     // whom everybody counts as; nil: themselves
+	From        []Network // from where mounts may come; none: from anywhere
+	Expires     int64     // nanoseconds since 1970; 0: never
+	Generation  uint32    // counts the changes of the credential's rule
+}
+
+// Fields encodes and decodes. The layout is in the changelog and in images, too.
+func (r *Rule) Fields(c *codec.Codec) {
+	codec.Uint(c, &r.Root)
+	c.Bool(&r.ReadOnly)
+	c.Bool(&r.Admin)
+	c.Bool(&r.EncryptData)
+	codec.Optional(c, &r.MapRoot)
+	codec.Optional(c, &r.MapAll)
+	codec.List(c, &r.From, MaxNetworks, networkSize, func(c *codec.Codec, n *Network) { n.Fields(c) })
+	c.I64(&r.Expires)
+	c.U32(&r.Generation)
+}
+
+// Expired reports whether the rule has ended by now, in nanoseconds since 1970.
+func (r *Rule) Expired(now int64) bool { return r.Expires != 0 && now >= r.Expires }
+
+// Admits reports whether a mount may come from addr.
+func (r *Rule) Admits(addr netip.Addr) bool {
+	addr = addr.Unmap().WithZone("")
+	return len(r.From) == 0 || slices.ContainsFunc(r.From, func(n Network) bool { return n.Prefix().Contains(addr) })
+}
+
+// User is a user with one group.
+type User struct{ Uid, Gid uint32 }
+
+// Fields encodes and decodes.
+func (u *User) Fields(c *codec.Codec) {
+	c.U32(&u.Uid)
+	c.U32(&u.Gid)
+}
+
+func (u User) String() string { return fmt.Sprintf("%d:%d", u.Uid, u.Gid) }
+
+// Network is a range of addresses. One of IPv4 is kept as its mapping into IPv6.
+type Network struct {
+	Addr [16]byte
+	Bits uint8 // of Addr that count
+}
+
+const (
+	networkSize = 16 + 1
+	mappedBits  = 96 // before an address of IPv4 in its mapping
+)
+
+// ParseNetwork reads an address, alone or with the length of a prefix.
+func ParseNetwork(text string) (Network, error) {
+	p, err := netip.ParsePrefix(text)
+	if !strings.Contains(text, "/") {
+		var addr netip.Addr
+		addr, err = netip.ParseAddr(text)
+		p = netip.PrefixFrom(addr, addr.BitLen())
+	}
+	if err != nil {
+		return Network{}, fmt.Errorf("%q is no address or network, as 10.0.0.7 and 10.0.0.0/24 are", text)
+	}
+	n := Network{Addr: p.Masked().Addr().As16(), Bits: uint8(p.Bits())}
+	if p.Addr().Is4() {
+		n.Bits += mappedBits
+	}
+	return n, nil
+}
+
+// Prefix is the same range. It is invalid, and contains nothing, if n has too many bits.
+func (n Network) Prefix() netip.Prefix {
+	addr := netip.AddrFrom16(n.Addr)
+	if addr.Is4In6() && n.Bits >= mappedBits {
+		return netip.PrefixFrom(addr.Unmap(), int(n.Bits-mappedBits))
+	}
+	return netip.PrefixFrom(addr, int(n.Bits))
+}
+
+func (n Network) String() string { return n.Prefix().String() }
+
+// Fields encodes and decodes.
+func (n *Network) Fields(c *codec.Codec) {
+	for i := range n.Addr {
+		c.U8(&n.Addr[i])
+	}
+	c.U8(&n.Bits)
+}
