@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -22,7 +23,20 @@ const (
 
 // Config is what both Dial and Listen need.
 type Config struct {
-	Key  []byte    // of the cluster
+	Key []byte // of the cluster
+	// Credential takes the place of Key, and the called side must prove the key Pin (Dial only).
+	Credential *auth.PrivateKey
+	Pin        auth.PublicKey
+	// AcceptCredentials lets mounts in that prove any other key than the cluster's (Listen only). Their handler has to
+	// judge it: see Conn.Credential.
+	AcceptCredentials bool
+	// Encrypt says which connections to a chunkserver this side wants encrypted. The wish of either side is enough.
+	// Connections to masters and voters always are, and none with a peer that knows no TLS.
+	Encrypt Encryption
+	// TLSOnly says whether peers that know no TLS are refused; nil: they are not. It is asked from any goroutine:
+	// at each handshake, and about every second for a connection with such a peer, which is closed then.
+	TLSOnly func() bool
+
 	Role wire.Role // what this process is
 	Want wire.Role // what the called process must be (Dial only)
 	// Name is asked at each handshake for what tells a called process from others of

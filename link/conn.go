@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/buffer"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -29,6 +30,8 @@ type Conn struct {
 	role    wire.Role // of the peer
 	client  string    // the peer's version text
 	addr    string
+
+	credential *auth.PublicKey // that the peer has proved; nil: it has the cluster key
 
 	features wire.Features // agreed in the handshake; messages are encoded by these
 	revealed atomic.Uint64 // further ones, of a peer without wire.Negotiation
@@ -78,6 +81,17 @@ func (c *Conn) start() {
 
 // Peer tells the role and the address of the other side.
 func (c *Conn) Peer() (wire.Role, string) { return c.role, c.addr }
+
+// Credential returns the key that a confined peer has proved; false: the peer has the cluster key.
+func (c *Conn) Credential() (auth.PublicKey, bool) {
+	if c.credential == nil {
+		return auth.PublicKey{}, false
+	}
+	return *c.credential, true
+}
+
+// Encrypted reports whether the frames travel within TLS.
+func (c *Conn) Encrypted() bool { return c.out.tls != nil }
 
 // LocalAddr is this side's address of the connection.
 func (c *Conn) LocalAddr() net.Addr { return c.nc.LocalAddr() }
@@ -238,6 +252,10 @@ func (c *Conn) dispatch(h wire.Header, body []byte) error {
 // other side is dead. Time in which this side itself does not read counts as
 // alive. A process that was stopped sees one late tick, not many.
 func (c *Conn) tick() {
+	if !c.features.Has(withTLS) && c.cfg.tlsOnly() {
+		c.fail(errNoTLS(c.role, c.addr))
+		return
+	}
 	beat := c.cfg.beat()
 	p := c.rd.progress.Load()
 	if p != c.seenRead || !c.rd.waiting.Load() {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/wire"
 )
 
 // Dial connects to addr ("tcp" or "unix"), proves the key and returns a
@@ -30,11 +29,10 @@ func Dial(ctx context.Context, network, addr string, cfg Config, h Handler) (*Co
 		}
 		return nil, status.Errorf(code, "%v", err)
 	}
-	nc = bySegmentSize(nc)
 	deadline, _ := ctx.Deadline()
 	nc.SetDeadline(deadline)
 	stop := context.AfterFunc(ctx, func() { nc.SetDeadline(time.Unix(1, 0)) })
-	g := newGreeter(nc)
+	g := newGreeter(bySegmentSize(nc))
 	err = g.greetServer(&cfg)
 	if !stop() && err == nil {
 		err = ctx.Err() // the deadline may be set just now
@@ -44,9 +42,8 @@ func Dial(ctx context.Context, network, addr string, cfg Config, h Handler) (*Co
 		return nil, handshakeError(addr, err)
 	}
 	nc.SetDeadline(time.Time{})
-	g.rd.maxBody = wire.MaxBody
-	c := newConn(nc, g.rd, &cfg, newCounters(cfg.Metrics), h)
-	c.role, c.features = cfg.Want, g.features
+	c := g.conn(&cfg, newCounters(cfg.Metrics), h)
+	c.role = cfg.Want
 	c.start()
 	return c, nil
 }

@@ -1,5 +1,5 @@
 // Package link is a connection that carries wire frames between two processes
-// of a cluster that both know the cluster key.
+// of a cluster: both know the cluster key, or one is a mount with a credential.
 //
 // Master, chunkd, client and admin call it; it calls wire and status. Either
 // end may call the other: calls are pipelined, replies come in any order and
@@ -25,10 +25,17 @@
 // is not an identity. What is not a frame, has another protocol version or another key is answered with a status where
 // possible and closed, and logged at a bounded rate.
 //
+// TLS (tls.go, tunnel.go). If both ends offer wire.TLS, the calling side begins TLS 1.3 in place of its Proof. So an
+// earlier version sees nothing new, and the proof in the Challenge, which covers the offers, rules out a downgrade. A
+// credential, and a side with Config.TLSOnly, begin with TLS at once. Each end proves an Ed25519 key in a certificate
+// of which nothing else counts: that of the credential, or auth.ServerKey of the cluster key. Within TLS follow Hello,
+// Challenge and Welcome. On a connection to a chunkserver that neither end wants encrypted, both set wire.FlagPlain
+// and then leave TLS.
+//
 // Features. Hello and Challenge offer the features of their senders, and both proofs cover the offers. Conn.Has reports
 // those that both ends have, and every message is encoded and decoded by them. So callers and handlers deal with one
 // form of each message, whatever the version of the peer (wire/legacy.go).
 //
 // Lock order: Conn.calls.mu and Conn.out.mu are never held together, and no
-// callback runs under either.
+// callback runs under either. The lock of a tunnel is a leaf.
 package link

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/buffer"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -34,22 +35,45 @@ func proof(key []byte, side string, hello *wire.Hello, server *[32]byte, name st
 
 // greeter speaks the handshake's frames on a fresh socket.
 type greeter struct {
-	nc net.Conn
-	rd *reader
+	nc   net.Conn
+	sock *reader // of nc
+	// rd and out carry the frames: they are sock and nc, or within TLS the tunnel.
+	rd  *reader
+	out io.Writer
+	tls *tunnel // nil: not within TLS
+	// credential is the key that the calling side has proved; nil: the cluster key.
+	credential *auth.PublicKey
 	// features are those that this side offers, and from the peer's first frame on those that both have.
 	features wire.Features
 }
 
 func newGreeter(nc net.Conn) *greeter {
-	g := &greeter{nc: nc, rd: newReader(nc)}
-	g.rd.maxBody = maxHello
+	g := &greeter{nc: nc, sock: newReader(nc)}
+	g.use(nil)
 	return g
+}
+
+// use has the next frames travel within t, or on the socket itself if that is nil.
+func (g *greeter) use(t *tunnel) {
+	g.tls, g.rd, g.out = t, g.sock, g.nc
+	if t != nil {
+		g.rd, g.out = newReader(t), t
+	}
+	g.rd.maxBody = maxHello
+}
+
+// conn makes the connection, when the handshake has succeeded.
+func (g *greeter) conn(cfg *Config, met *counters, h Handler) *Conn {
+	c := newConn(g.nc, g.sock, cfg, met, h)
+	c.rd, c.out.tls, c.credential, c.features = g.rd, g.tls, g.credential, g.features
+	c.rd.maxBody = wire.MaxBody
+	return c
 }
 
 func (g *greeter) put(h wire.Header, m wire.Message) error {
 	b := encode(g.features, h, m, 0)
 	defer buffer.Put(b)
-	_, err := g.nc.Write(b)
+	_, err := g.out.Write(b)
 	return err
 }
 
@@ -89,62 +113,112 @@ func (g *greeter) get(m wire.Message) (wire.Header, error) {
 
 // greetServer is the calling side's handshake.
 func (g *greeter) greetServer(cfg *Config) error {
-	g.features = cfg.offer()
-	hello := wire.Hello{
-		Role: cfg.Role, Want: cfg.Want, Nonce: g.features.Nonce(), Client: cfg.Client[:min(len(cfg.Client), 256)],
+	if cfg.Credential != nil || cfg.tlsOnly() {
+		return g.greetServerInTLS(cfg)
 	}
-	if err := g.put(g.features.HelloHeader(), &hello); err != nil {
+	hello, in, err := g.hello(cfg, 0)
+	if err != nil {
 		return err
 	}
-	var in wire.Challenge
-	if _, err := g.get(&in); err != nil {
-		return err
-	}
-	want := proof(cfg.Key, "varve server", &hello, &in.Nonce, in.Name)
+	want := proof(cfg.Key, "varve server", hello, &in.Nonce, in.Name)
 	if !hmac.Equal(want[:], in.Proof[:]) {
 		return g.refuse(status.Errorf(status.BadKey, "the called side's proof is wrong"))
 	}
-	if cfg.Peer != "" && in.Name != "" && in.Name != cfg.Peer {
-		return g.refuse(status.Errorf(status.WrongPeer, "%v %s answers, %s is wanted", cfg.Want, in.Name, cfg.Peer))
+	if err := cfg.checkName(in.Name); err != nil {
+		return g.refuse(err)
 	}
-	p := wire.Proof{Proof: proof(cfg.Key, "varve client", &hello, &in.Nonce, in.Name)}
+	if g.features.Has(withTLS) {
+		return g.greetServerInTLS(cfg)
+	}
+	p := wire.Proof{Proof: proof(cfg.Key, "varve client", hello, &in.Nonce, in.Name)}
 	if err := g.put(wire.Header{Kind: wire.KindProof}, &p); err != nil {
 		return err
 	}
-	_, err := g.get(&wire.Welcome{})
+	_, err = g.get(&wire.Welcome{})
 	return err
 }
 
-// greetClient is the called side's handshake. accept is asked before Welcome.
-func (g *greeter) greetClient(cfg *Config, accept func(wire.Role) (Handler, error)) (*wire.Hello, Handler, error) {
+// hello sends a Hello with further flags, and reads the answer.
+func (g *greeter) hello(cfg *Config, flags uint8) (*wire.Hello, *wire.Challenge, error) {
 	g.features = cfg.offer()
-	var hello wire.Hello
-	if _, err := g.get(&hello); err != nil {
-		if status.CodeOf(err) == status.BadVersion {
-			err = g.refuse(err)
-		}
+	hello := &wire.Hello{
+		Role: cfg.Role, Want: cfg.Want, Nonce: g.features.Nonce(), Client: cfg.Client[:min(len(cfg.Client), 256)],
+	}
+	h := g.features.HelloHeader()
+	h.Flags |= flags
+	if err := g.put(h, hello); err != nil {
 		return nil, nil, err
 	}
-	if hello.Want != cfg.Role {
-		return nil, nil, g.refuse(status.Errorf(status.BadMessage, "this is the port of a %v, not of a %v", cfg.Role, hello.Want))
+	var in wire.Challenge
+	_, err := g.get(&in)
+	return hello, &in, err
+}
+
+// checkName compares the name of the called side with the one that is wanted.
+func (c *Config) checkName(name string) error {
+	if c.Peer != "" && name != "" && name != c.Peer {
+		return status.Errorf(status.WrongPeer, "%v %s answers, %s is wanted", c.Want, name, c.Peer)
 	}
-	in, err := g.challenge(cfg, &hello)
+	return nil
+}
+
+// port is what the called side needs for its handshakes.
+type port struct {
+	cfg    *Config
+	id     *identity
+	accept func(wire.Role) (Handler, error) // is asked before Welcome
+}
+
+// greetClient is the called side's handshake.
+func (g *greeter) greetClient(p port) (*wire.Hello, Handler, error) {
+	cfg := p.cfg
+	if cfg.offer().Has(withTLS) && g.beginsTLS() {
+		return g.greetClientInTLS(p)
+	}
+	hello, _, err := g.awaitHello(cfg)
 	if err != nil {
 		return nil, nil, err
 	}
-	var p wire.Proof
-	if _, err := g.get(&p); err != nil {
+	if cfg.tlsOnly() && !g.features.Has(withTLS) {
+		return nil, nil, g.refuse(errNoTLS(hello.Role, hello.Client))
+	}
+	in, err := g.challenge(cfg, hello)
+	if err != nil {
 		return nil, nil, err
 	}
-	want := proof(cfg.Key, "varve client", &hello, &in.Nonce, in.Name)
-	if !hmac.Equal(want[:], p.Proof[:]) {
+	if g.features.Has(withTLS) && g.beginsTLS() {
+		return g.greetClientInTLS(p)
+	}
+	var got wire.Proof
+	if _, err := g.get(&got); err != nil {
+		return nil, nil, err
+	}
+	if g.features.Has(withTLS) {
+		return nil, nil, g.refuse(status.Errorf(status.BadMessage, "the calling side offers TLS and does not begin it"))
+	}
+	want := proof(cfg.Key, "varve client", hello, &in.Nonce, in.Name)
+	if !hmac.Equal(want[:], got.Proof[:]) {
 		return nil, nil, g.refuse(status.Errorf(status.BadKey, "the calling side's proof is wrong"))
 	}
-	handler, err := accept(hello.Role)
+	handler, err := p.accept(hello.Role)
 	if err != nil {
 		return nil, nil, g.refuse(err)
 	}
-	return &hello, handler, g.put(wire.Header{Kind: wire.KindWelcome}, &wire.Welcome{})
+	return hello, handler, g.put(wire.Header{Kind: wire.KindWelcome}, &wire.Welcome{})
+}
+
+// awaitHello reads a Hello that is meant for this side, and returns it with its flags.
+func (g *greeter) awaitHello(cfg *Config) (*wire.Hello, uint8, error) {
+	g.features = cfg.offer()
+	var hello wire.Hello
+	h, err := g.get(&hello)
+	switch {
+	case status.CodeOf(err) == status.BadVersion:
+		err = g.refuse(err)
+	case err == nil && hello.Want != cfg.Role:
+		err = g.refuse(status.Errorf(status.BadMessage, "this is the port of a %v, not of a %v", cfg.Role, hello.Want))
+	}
+	return &hello, h.Flags, err
 }
 
 // challenge answers a Hello.
@@ -153,7 +227,9 @@ func (g *greeter) challenge(cfg *Config, hello *wire.Hello) (*wire.Challenge, er
 	if g.features.Has(wire.PeerNames) && cfg.Name != nil {
 		m.Name = cfg.Name()
 	}
-	m.Proof = proof(cfg.Key, "varve server", hello, &m.Nonce, m.Name)
+	if g.tls == nil {
+		m.Proof = proof(cfg.Key, "varve server", hello, &m.Nonce, m.Name)
+	}
 	return m, g.put(wire.Header{Kind: wire.KindChallenge}, m)
 }
 

@@ -172,7 +172,7 @@ func TestStrangers(t *testing.T) {
 	rand.Read(random)
 	for name, b := range map[string][]byte{
 		"http":   []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n"),
-		"tls":    {0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0},
+		"tls":    {0x16, 3, 1, 0, 28, 1, 0, 0, 24, 3, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0},
 		"random": random, "huge body": huge, "request first": early, "data in hello": withData,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -265,16 +265,18 @@ func TestPipe(t *testing.T) {
 	a, b := net.Pipe()
 	scfg, ccfg := serverConfig().withDefaults(), clientConfig().withDefaults()
 	met := newCounters(scfg.Metrics)
+	id, err := scfg.identity()
+	if err != nil {
+		t.Fatal(err)
+	}
 	ready := make(chan *Conn)
 	go func() {
 		g := newGreeter(b)
-		_, h, err := g.greetClient(&scfg, Only(echo, wire.RoleMount))
+		_, h, err := g.greetClient(port{&scfg, id, Only(echo, wire.RoleMount)})
 		if err != nil {
 			t.Error(err)
 		}
-		g.rd.maxBody = wire.MaxBody
-		c := newConn(b, g.rd, &scfg, met, h)
-		c.features = g.features
+		c := g.conn(&scfg, met, h)
 		c.start()
 		ready <- c
 	}()
@@ -282,9 +284,7 @@ func TestPipe(t *testing.T) {
 	if err := g.greetServer(&ccfg); err != nil {
 		t.Fatal(err)
 	}
-	g.rd.maxBody = wire.MaxBody
-	c := newConn(a, g.rd, &ccfg, met, nil)
-	c.features = g.features
+	c := g.conn(&ccfg, met, nil)
 	c.start()
 	peer := <-ready
 	into := make([]byte, 1<<20)

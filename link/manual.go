@@ -17,10 +17,14 @@ type Manual struct{ *Conn }
 const manualBuffer = 4 << 10
 
 // NewManual makes the side of a connection whose other one has the given role, and the same Config.Omit.
+// If that is a mount, Config.Credential is the key that it has proved.
 func NewManual(nc net.Conn, peer wire.Role, cfg Config, h Handler) *Manual {
 	cfg = cfg.withDefaults()
 	c := newConn(nc, &reader{buf: make([]byte, manualBuffer), maxBody: wire.MaxBody}, &cfg, newCounters(cfg.Metrics), h)
 	c.manual, c.role, c.features = true, peer, cfg.offer()
+	if cfg.Credential != nil && peer == wire.RoleMount {
+		c.credential = new(cfg.Credential.Public())
+	}
 	if w, watched := h.(Watcher); watched {
 		w.Opened(c)
 	}

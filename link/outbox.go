@@ -56,6 +56,9 @@ type outbox struct {
 	batch []frame   // guarded by mu for withdraw; changed by the writer only
 	iov   [][]byte
 	now   nonblocking
+
+	tls    *tunnel // nil: frames leave as they are
+	sealed []byte  // the records of a batch that its sender writes; iov has what is left of them
 }
 
 func (o *outbox) init() {
@@ -205,6 +208,8 @@ func (o *outbox) left() (more bool) {
 		}
 		buffer.Put(done[i].head)
 	}
+	buffer.Put(o.sealed)
+	o.sealed = nil
 	o.mu.Lock()
 	for i := range done {
 		o.forget(&done[i])
@@ -319,7 +324,11 @@ func (c *Conn) writeQueued() {
 	frames := len(o.batch)
 	o.mu.Unlock()
 
-	n, err := c.writeNow(o.iov, bytes)
+	var n int
+	bytes, err := o.seal(bytes)
+	if err == nil {
+		n, err = c.writeNow(o.iov, bytes)
+	}
 	if err != nil {
 		c.fail(c.lost("write to", err))
 	} else if n < bytes {
@@ -337,6 +346,16 @@ func (c *Conn) writeQueued() {
 		o.handOver()
 		o.mu.Unlock()
 	}
+}
+
+// seal replaces the bytes in iov by their TLS records, if the connection is encrypted, and returns how many it has then.
+func (o *outbox) seal(bytes int) (_ int, err error) {
+	if o.tls == nil {
+		return bytes, nil
+	}
+	o.sealed, _, err = o.tls.seal(o.iov, bytes)
+	o.iov = append(o.iov[:0], o.sealed)
+	return len(o.sealed), err
 }
 
 // handOver gives the right to write to the write goroutine. mu is held.
@@ -410,8 +429,11 @@ func (o *outbox) handedOver() bool {
 func (o *outbox) writeTo(nc net.Conn) (int64, error) {
 	if len(o.iov) == 0 {
 		o.mu.Lock()
-		o.take()
+		bytes := o.take()
 		o.mu.Unlock()
+		if o.tls != nil {
+			return o.tls.writeAll(o.iov, bytes)
+		}
 	}
 	bufs := net.Buffers(o.iov)
 	return bufs.WriteTo(nc)

@@ -80,11 +80,19 @@ func (d *reader) room(n int) []byte {
 	return d.buf[d.w:min(most, len(d.buf))]
 }
 
+// buffered returns what has arrived and is not consumed.
+func (d *reader) buffered() []byte { return d.buf[d.r:d.w] }
+
+// take moves buffered bytes to p.
+func (d *reader) take(p []byte) int {
+	n := copy(p, d.buffered())
+	d.r += n
+	return n
+}
+
 // full fills p from the buffer and then straight from the source.
 func (d *reader) full(p []byte) error {
-	n := copy(p, d.buf[d.r:d.w])
-	d.r += n
-	for n < len(p) {
+	for n := d.take(p); n < len(p); {
 		m, err := d.read(p[n:])
 		if err != nil {
 			if err == io.EOF {

@@ -12,27 +12,31 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// maxGreeting bounds the handshakes under way; more wait in the listen queue.
-const maxGreeting = 256
+const (
+	// maxGreeting bounds the handshakes under way; more wait in the listen queue.
+	maxGreeting = 256
+	// crowdedTimeout takes the place of Config.HandshakeTimeout while callers wait for that reason.
+	crowdedTimeout = time.Second
+)
 
 // Server accepts connections.
 type Server struct {
 	cfg    Config
 	met    *counters
 	ln     net.Listener
-	accept func(wire.Role) (Handler, error)
+	port   port
 	greets chan struct{} // a token for each handshake under way
 	wg     sync.WaitGroup
 	log    rateLog
 
 	mu     sync.Mutex
-	socks  map[net.Conn]struct{} // in the handshake
+	socks  map[net.Conn]time.Time // in the handshake, and since when
 	conns  map[*Conn]struct{}
 	closed bool
 }
 
 // Listen accepts connections on a TCP address. accept says who serves a caller
-// of the given role (already proved to have the key), or why nobody does. cfg.Role
+// of the given role (already proved to have the key, or to be a mount with a credential), or why nobody does. cfg.Role
 // is this side's role; callers that want another one are refused.
 func Listen(addr string, cfg Config, accept func(wire.Role) (Handler, error)) (*Server, error) {
 	return ListenOn("tcp", addr, cfg, accept)
@@ -41,15 +45,19 @@ func Listen(addr string, cfg Config, accept func(wire.Role) (Handler, error)) (*
 // ListenOn is Listen for any stream network, such as "unix".
 func ListenOn(network, addr string, cfg Config, accept func(wire.Role) (Handler, error)) (*Server, error) {
 	cfg = cfg.withDefaults()
+	id, err := cfg.identity()
+	if err != nil {
+		return nil, err
+	}
 	lc := net.ListenConfig{KeepAlive: -1}
 	ln, err := lc.Listen(context.Background(), network, addr)
 	if err != nil {
 		return nil, fmt.Errorf("listen: %w", err)
 	}
 	s := &Server{
-		cfg: cfg, met: newCounters(cfg.Metrics), ln: ln, accept: accept,
+		cfg: cfg, met: newCounters(cfg.Metrics), ln: ln, port: port{&cfg, id, accept},
 		greets: make(chan struct{}, maxGreeting),
-		socks:  make(map[net.Conn]struct{}), conns: make(map[*Conn]struct{}),
+		socks:  make(map[net.Conn]time.Time), conns: make(map[*Conn]struct{}),
 	}
 	s.wg.Add(1)
 	go s.acceptLoop()
@@ -106,17 +114,35 @@ func (s *Server) acceptLoop() {
 			time.Sleep(20 * time.Millisecond)
 			continue
 		}
-		s.greets <- struct{}{}
+		s.awaitTurn()
 		s.mu.Lock()
 		if s.closed {
 			s.mu.Unlock()
 			nc.Close()
 			return
 		}
-		s.socks[nc] = struct{}{}
+		s.socks[nc] = time.Now()
 		s.wg.Add(1)
 		s.mu.Unlock()
 		go s.serve(nc)
+	}
+}
+
+// awaitTurn waits until another handshake may begin. Meanwhile it ends those that are overdue.
+func (s *Server) awaitTurn() {
+	for {
+		select {
+		case s.greets <- struct{}{}:
+			return
+		case <-time.After(crowdedTimeout / 10):
+		}
+		s.mu.Lock()
+		for nc, since := range s.socks {
+			if time.Since(since) > crowdedTimeout {
+				_ = nc.SetDeadline(since)
+			}
+		}
+		s.mu.Unlock()
 	}
 }
 
@@ -124,8 +150,8 @@ func (s *Server) acceptLoop() {
 func (s *Server) serve(nc net.Conn) {
 	defer s.wg.Done()
 	nc.SetDeadline(time.Now().Add(s.cfg.HandshakeTimeout))
-	g := newGreeter(nc)
-	hello, h, err := g.greetClient(&s.cfg, s.accept)
+	g := newGreeter(bySegmentSize(nc))
+	hello, h, err := g.greetClient(s.port)
 	<-s.greets
 	if err != nil {
 		s.met.failures.Inc()
@@ -134,12 +160,11 @@ func (s *Server) serve(nc net.Conn) {
 		s.forget(nc)
 		return
 	}
-	nc.SetDeadline(time.Time{})
-	g.rd.maxBody = wire.MaxBody
-	c := newConn(bySegmentSize(nc), g.rd, &s.cfg, s.met, h)
-	c.role, c.client, c.features = hello.Role, hello.Client, g.features
+	c := g.conn(&s.cfg, s.met, h)
+	c.role, c.client = hello.Role, hello.Client
 	s.mu.Lock()
 	delete(s.socks, nc)
+	nc.SetDeadline(time.Time{}) // under mu: awaitTurn sets one
 	closed := s.closed
 	if !closed {
 		s.conns[c] = struct{}{}

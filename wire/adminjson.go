@@ -153,6 +153,7 @@ type Status struct {
 	Trash *TrashStatus `json:"trash,omitempty"` // none: nothing was ever removed into it
 
 	Failover *FailoverStatus `json:"failover,omitempty"` // how the leader came to lead; none: it is the only master
+	TLS      *TLSStatus      `json:"tls,omitempty"`      // none: no leader is known, or one of an earlier version
 	Source   *SourceStatus   `json:"source,omitempty"`   // none: the master that was asked leads
 	Quotas   *QuotaStatus    `json:"quotas,omitempty"`   // none: there are none
 

@@ -7,7 +7,7 @@
 //
 //	 0  u16 magic    "VV"
 //	 2  u8  version  Version; another version is refused at the handshake
-//	 3  u8  flags    FlagReply, FlagNotice, FlagWho
+//	 3  u8  flags    FlagReply, FlagNotice, FlagWho, FlagPlain
 //	 4  u16 kind     the message in the body
 //	 6  u16 status   of a reply: a status.Code; body is the detail when not 0
 //	 8  u64 id       chosen by the caller, repeated in the reply
@@ -44,6 +44,7 @@ const (
 	FlagReply  = 1 << iota // answers the call with the same id
 	FlagNotice             // no reply is expected
 	FlagWho                // of a Hello: the caller has PeerNames
+	FlagPlain              // of Hello and Welcome within TLS: the frames after the handshake are not encrypted
 )
 
 // Kind names a message. The numbers are on the wire: append only.

@@ -37,6 +37,8 @@ const (
 	EventClassChanged EventKind = "class-changed"
 	EventClassRemoved EventKind = "class-removed"
 
+	EventTLSChanged EventKind = "tls-changed"
+
 	EventLimitsChanged EventKind = "limits-changed"
 	EventLabelsChanged EventKind = "labels-changed"
 	EventSessionEnded  EventKind = "session-ended"
@@ -57,6 +59,7 @@ func EventKinds() []EventKind {
 		EventMasterStarted, EventMasterFailover, EventMasterHandover, EventMasterAdded, EventMasterRemoved,
 		EventMaintenanceBegun, EventMaintenanceEnded, EventDrainBegun, EventDrainEnded, EventDrainCancelled,
 		EventClassCreated, EventClassChanged, EventClassRemoved,
+		EventTLSChanged,
 		EventLimitsChanged, EventLabelsChanged, EventSessionEnded,
 		EventClientAdded, EventClientChanged, EventClientRotated, EventClientRevoked, EventClientExpired,
 		EventClientRefused,

@@ -74,7 +74,8 @@ func (m *Hello) Fields(c *codec.Codec) {
 }
 
 // Challenge answers Hello: the called side's nonce, which offers the features that both sides have, and its proof that
-// it has the key: HMAC-SHA256(key, "varve server" || both nonces || both roles || Name).
+// it has the key: HMAC-SHA256(key, "varve server" || both nonces || both roles || Name). Within TLS, which has proved
+// the keys, Proof is zero.
 type Challenge struct {
 	Nonce [32]byte
 	Proof [32]byte

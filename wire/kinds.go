@@ -7,6 +7,7 @@ const (
 	KindProof
 	KindWelcome
 	KindIntroduction
+	KindTLSOnly // the leader to a chunkserver, about the handshake
 )
 
 // A mount or tool to the master.

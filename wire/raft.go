@@ -57,6 +57,7 @@ type VoterBeat struct {
 	Uptime  uint64 // ns
 	Holds   bool   // its host has the virtual addresses
 	Busy    uint16 // of its loop in the last second, in thousandths
+	TLSOnly bool   // its state says that the handshake without TLS is ended
 }
 
 func (*VoterBeat) Kind() Kind { return KindVoterBeat }
@@ -85,6 +86,9 @@ func (m *VoterBeat) Fields(c *codec.Codec) {
 	c.U64(&m.Uptime)
 	c.Bool(&m.Holds)
 	c.U16(&m.Busy)
+	if has(c, TLS) {
+		c.Bool(&m.TLSOnly)
+	}
 }
 
 // VoterTrouble follows a VoterBeat while there is something that an operator should

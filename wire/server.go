@@ -96,6 +96,8 @@ type Register struct {
 	Host    string // the setting chunkd.host, as it was typed; "": Addr tells
 	Name    string // what its machine calls itself
 	Rack    string // the setting chunkd.rack
+
+	EncryptData bool // it encrypts chunk data for all peers on other hosts
 }
 
 func (*Register) Kind() Kind { return KindRegister }
@@ -115,6 +117,9 @@ func (m *Register) Fields(c *codec.Codec) {
 	if has(c, Topology) {
 		c.Str(&m.Name, maxText)
 		c.Str(&m.Rack, maxText)
+	}
+	if has(c, TLS) {
+		c.Bool(&m.EncryptData)
 	}
 }
 

@@ -28,6 +28,8 @@ type PingReply struct {
 
 	// Classes has all storage classes with a name. What goes to a class that is not listed is reserved first.
 	Classes []ClassRoom
+
+	TLSOnly bool // the operator has ended the handshake without TLS
 }
 
 // ClassRoom is PingReply.Unreserved for the files of one storage class. It is less where the class has only some disks.
@@ -48,6 +50,9 @@ func (m *PingReply) Fields(c *codec.Codec) {
 			c.U8(&r.Class)
 			c.U64(&r.Unreserved)
 		})
+	}
+	if has(c, TLS) {
+		c.Bool(&m.TLSOnly)
 	}
 }
 
