@@ -77,17 +77,14 @@ type answer struct {
 func newAPI(m Master) *api { return &api{m: m, known: map[string]*answer{}} }
 
 func (a *api) serve(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Cache-Control", "no-store")
-	w.Header().Set("X-Content-Type-Options", "nosniff")
 	q, ok := questions[path.Base(r.URL.Path)]
 	if !ok {
-		write(w, r, &answer{code: http.StatusNotFound, text: errorText(fmt.Sprintf("there is no %s", r.URL.Path))})
+		fail(w, r, http.StatusNotFound, "there is no "+r.URL.Path)
 		return
 	}
 	args, err := q.arguments(r.URL.Query())
 	if err != nil {
-		write(w, r, &answer{code: http.StatusBadRequest, text: errorText(err.Error())})
+		fail(w, r, http.StatusBadRequest, err.Error())
 		return
 	}
 	got := a.ask(q.what, args)
@@ -191,8 +188,16 @@ func httpCode(err error) int {
 	return http.StatusInternalServerError
 }
 
+// fail answers with an error.
+func fail(w http.ResponseWriter, r *http.Request, code int, sentence string) {
+	write(w, r, &answer{code: code, text: errorText(sentence)})
+}
+
 // write sends an answer, compressed if the browser can take that.
 func write(w http.ResponseWriter, r *http.Request, a *answer) {
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
 	text := a.text
 	if len(text) >= packFrom {
 		w.Header().Set("Vary", "Accept-Encoding")

@@ -1,12 +1,13 @@
 // Package web is the live status page: files that are part of the binary, and
 // addresses that give in JSON what an operator may ask to see. A master serves it. All it owns
-// are the answers of the last second, which all browsers share.
+// are the answers of the last second, which all browsers share, and a count of wrong tokens.
 package web
 
 import (
 	"context"
 	"embed"
 	"io/fs"
+	"log/slog"
 	"net/http"
 
 	"github.com/varvefs/varve/wire"
@@ -23,8 +24,21 @@ type Master interface {
 	Ask(ctx context.Context, what string, args []byte) ([]byte, error)
 }
 
-// Register adds the page and the addresses below /api/ to mux.
-func Register(mux *http.ServeMux, m Master) {
+// Register adds the page and the addresses below /api/ to mux, for everybody.
+func Register(mux *http.ServeMux, m Master) { register(mux, newAPI(m).serve) }
+
+// RegisterWithToken is Register for those who know the token. The files of the page stay open: they are the same in
+// every cluster, and have the form that asks for it.
+func RegisterWithToken(mux *http.ServeMux, m Master, token *Token, log *slog.Logger) {
+	newLogin(token, log).register(mux, m)
+}
+
+func (l *login) register(mux *http.ServeMux, m Master) {
+	register(mux, l.guard(newAPI(m).serve))
+	mux.HandleFunc("POST /api/login", l.signIn)
+}
+
+func register(mux *http.ServeMux, api http.HandlerFunc) {
 	files, err := fs.Sub(static, "static")
 	if err != nil {
 		panic("BUG: " + err.Error())
@@ -35,7 +49,6 @@ func Register(mux *http.ServeMux, m Master) {
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		pages.ServeHTTP(w, r)
 	})
-	a := newAPI(m)
-	mux.HandleFunc("GET /api/status", a.serve)
-	mux.HandleFunc("GET /api/{name}", a.serve)
+	mux.HandleFunc("GET /api/status", api)
+	mux.HandleFunc("GET /api/{name}", api)
 }

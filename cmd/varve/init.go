@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -10,6 +11,7 @@ import (
 
 func initCommand() *cobra.Command {
 	var keyFile string
+	var token bool
 	c := &cobra.Command{
 		Use:   "init",
 		Short: "make the cluster key that all hosts share",
@@ -19,7 +21,13 @@ func initCommand() *cobra.Command {
 	s := settings.Add(c)
 	c.Flags().StringVar(&keyFile, "key-file", conf.Default().Cluster.KeyFile,
 		"where to write the key; without, cluster.key-file of the configuration (VARVE_CLUSTER_KEY_FILE)")
+	c.Flags().BoolVar(&token, "http-token", false,
+		"make the token of the web page instead, in master.http-token-file or else in "+settings.TokenFile)
+	c.MarkFlagsMutuallyExclusive("key-file", "http-token")
 	c.RunE = func(c *cobra.Command, _ []string) error {
+		if token {
+			return initToken(c, s)
+		}
 		if !c.Flags().Changed("key-file") {
 			f, err := s.Load(c)
 			if err != nil {
@@ -34,6 +42,24 @@ func initCommand() *cobra.Command {
 		return nil
 	}
 	return c
+}
+
+// initToken makes the token of the web page.
+func initToken(c *cobra.Command, s *settings.Flags) error {
+	f, err := s.Load(c)
+	if err != nil {
+		return err
+	}
+	name := cmp.Or(f.Master.HTTPTokenFile, settings.TokenFile)
+	if err := settings.MakeToken(name); err != nil {
+		return err
+	}
+	next := "copy it to the other masters"
+	if f.Master.HTTPTokenFile == "" {
+		next += ", name it in master.http-token-file and restart them"
+	}
+	_, err = fmt.Fprintf(c.OutOrStdout(), "made %s; %s\n", name, next)
+	return err
 }
 
 func sampleCommand() *cobra.Command {

@@ -2,7 +2,9 @@ package main
 
 import (
 	"fmt"
+	"log/slog"
 	"net"
+	"net/netip"
 	"os"
 	"time"
 
@@ -58,8 +60,23 @@ func guarded(f *conf.File, q election.Quorum) bool {
 // on a small machine, and for hundreds of chunkservers on those that have the tree of such a cluster.
 func historyBytes(machine int64) int64 { return min(max(machine/128, 16<<20), 1<<30) }
 
+// masterQuorum gives the voters, and this master's number among them.
+func masterQuorum(f *conf.File) (election.Quorum, error) {
+	q, err := election.QuorumOf(f, "master", f.Master.ID, string(f.Master.Raft))
+	if err != nil || len(q.Voters) > 0 || f.Master.ID != 0 {
+		return q, err
+	}
+	n, err := master.Number(f.Master.Dir) // alone: one of several that has survived the others keeps its number
+	q.ID = max(n, 1)
+	return q, err
+}
+
 func runMaster(c *cobra.Command, f *conf.File) error {
 	key, err := settings.ReadKey(f.Cluster.KeyFile)
+	if err != nil {
+		return err
+	}
+	token, err := settings.ReadToken(f.Master.HTTPTokenFile)
 	if err != nil {
 		return err
 	}
@@ -67,16 +84,9 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 	if err != nil {
 		return err
 	}
-	q, err := election.QuorumOf(f, "master", f.Master.ID, string(f.Master.Raft))
+	q, err := masterQuorum(f)
 	if err != nil {
 		return err
-	}
-	if len(q.Voters) == 0 && f.Master.ID == 0 { // alone: one of several that has survived the others keeps its number
-		n, err := master.Number(f.Master.Dir)
-		if err != nil {
-			return err
-		}
-		q.ID = max(n, 1)
 	}
 	if guarded(f, q) && os.Getenv(guard.Variable) == "" {
 		return supervisor.Run(c.Context(), f, q, key)
@@ -123,7 +133,7 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 	if el != nil {
 		m.SetElections(el.Runner)
 	}
-	web.Register(mon.Mux, m)
+	servePage(mon, m, token, log)
 	log.Info("master is ready", "clients", m.ClientAddr(), "chunkservers", m.ServerAddr(), "http", mon.Addr, "dir", f.Master.Dir)
 	daemon.NotifyParent(mon.Addr, nil)
 	select {
@@ -135,6 +145,19 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 	el.Close()
 	mon.Close()
 	return m.Close()
+}
+
+// servePage adds the web page to the master's HTTP server. Without a token it is open.
+func servePage(mon *monitor.Server, m *master.Master, token *web.Token, log *slog.Logger) {
+	if token != nil {
+		web.RegisterWithToken(mon.Mux, m, token, log)
+		return
+	}
+	web.Register(mon.Mux, m)
+	if addr, err := netip.ParseAddrPort(mon.Addr); err == nil && !addr.Addr().IsLoopback() {
+		log.Warn("the web page shows the names of files, users and hosts to every host that reaches it; "+
+			"make a token with 'varve init --http-token' and set master.http-token-file", "http", mon.Addr)
+	}
 }
 
 func portOf(a net.Addr) uint16 { return gossip.PortOf(a.String()) }

@@ -69,6 +69,12 @@ type tab struct {
 // open shows a view of the page, as in "disks?sort=used". At the end of the test nothing may have gone wrong.
 func open(t *testing.T, a answers, view string) *tab {
 	t.Helper()
+	return openAt(t, func(p *tab) http.Handler { return p.serve(a) }, view)
+}
+
+// openAt is open with any server.
+func openAt(t *testing.T, server func(*tab) http.Handler, view string) *tab {
+	t.Helper()
 	if browser == nil {
 		t.Skip("no Chromium is installed")
 	}
@@ -76,7 +82,7 @@ func open(t *testing.T, a answers, view string) *tab {
 		t.Fatal(err)
 	}
 	p := &tab{t: t, asked: map[string]int{}}
-	s := httptest.NewServer(p.serve(a))
+	s := httptest.NewServer(server(p))
 	t.Cleanup(s.Close)
 	p.url = s.URL
 	ctx, end := chromedp.NewContext(browser)

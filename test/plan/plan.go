@@ -94,6 +94,7 @@ func New(o Options) (*Plan, error) {
 		if err == nil {
 			p.Hosts[name] = h
 			err = errors.Join(put(h, "/etc/hosts", "127.0.0.1 localhost\n"+string(hosts)), put(h, "/etc/varve/varve.toml", text), put(h, "/etc/varve/cluster.key", key),
+				put(h, "/etc/varve/http.token", "the-token-of-the-plan\n"),
 				os.MkdirAll(h.Root()+"/var/lib/varve", 0o755), os.Chown(h.Root()+"/var/lib/varve", nobody, nobody))
 		}
 		if err != nil {

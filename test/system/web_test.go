@@ -2,10 +2,14 @@ package system
 
 import (
 	"context"
+	"encoding/json"
 	"io"
 	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -63,6 +67,61 @@ func TestMonitors(t *testing.T) {
 				t.Errorf("chunkserver %s has no %s", s.HTTP, want)
 			}
 		}
+	}
+}
+
+// TestWebToken: without the token no port of any daemon names a file or a user, while they are in use, locked, under
+// a quota and in the trash. With it both masters do.
+func TestWebToken(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "http.token")
+	t.Setenv("VARVE_MASTER_HTTP_TOKEN_FILE", file)
+	if out, err := exec.Command(program, "init", "--http-token").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	token, _ := os.ReadFile(file)
+	c := start(t, "--ha", "--servers", "1", "--goal", "1")
+	c.tools(`mkdir hidden; seq 1000 | tee hidden/a > hidden/b; chown -R 7654321:7654321 hidden; sync hidden/*
+flock hidden/a cat hidden/a > /dev/null; rm hidden/b
+varve quota set --inodes 1 hidden; varve quota set --user 7654321 --inodes 1 .`)
+	var ports struct {
+		HTTP, HTTP2, HTTP3 string
+		Metrics            []string
+	}
+	if text, _ := os.ReadFile(filepath.Join(c.dir, "ports.json")); json.Unmarshal(text, &ports) != nil {
+		t.Fatalf("ports.json: %s", text)
+	}
+	ask := func(addr, path, header, value string) (int, string) {
+		req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+addr+path, nil)
+		req.Header.Set(header, value)
+		r, err := http.DefaultClient.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = r.Body.Close() }()
+		text, _ := io.ReadAll(r.Body)
+		return r.StatusCode, string(text)
+	}
+	bearer := "Bearer " + strings.TrimSpace(string(token))
+	for _, addr := range []string{ports.HTTP, ports.HTTP2} {
+		c.until(10*time.Second, addr+" shows the quota to a bearer", func() bool {
+			_, text := ask(addr, "/api/quotas", "Authorization", bearer)
+			return strings.Contains(text, "/hidden") && strings.Contains(text, "7654321")
+		})
+	}
+	names := regexp.MustCompile(`.*(hidden|"7654321"|[{,](user|uid|group|gid|path|file)=).*`)
+	for _, addr := range append(ports.Metrics, ports.HTTP, ports.HTTP2, ports.HTTP3) {
+		for path, want := range map[string][]int{
+			"/metrics": {200}, "/healthz": {200}, "/readyz": {200, 503}, "/debug/pprof/goroutine": {403},
+			"/debug/vars": {404}, "/api/quotas": {401, 404}, "/api/status": {401, 404},
+		} {
+			code, text := ask(addr, path, "X-Forwarded-For", "192.0.2.1")
+			if line := names.FindString(text); !slices.Contains(want, code) || line != "" {
+				t.Errorf("%s%s: %d, %s", addr, path, code, line)
+			}
+		}
+	}
+	if strings.Contains(c.logs()+c.out.String(), strings.TrimSpace(string(token))) {
+		t.Error("the token is in a log")
 	}
 }
 

@@ -16,8 +16,9 @@ const lists = {
 };
 const longest = 60;
 
-// ask gives what is known of an answer: {value, error, absent, at}. All are undefined at first. Once something was
+// ask gives what is known of an answer: {value, error, absent, locked, at}. All are undefined at first. Once something was
 // answered value stays, also when the next answer is an error. absent: the master that leads, or this one, does not know the question.
+// locked: it wants the token.
 export function ask(name, args = {}) {
   const address = "api/" + name + query(args);
   wanted.add(address);
@@ -58,6 +59,12 @@ export function drawing(draw, again) {
   }
 }
 
+// askAgain has everything asked at once, whatever its last answer was.
+export function askAgain() {
+  for (const a of answers.values()) Object.assign(a, { due: 0, fails: 0, error: undefined });
+  next();
+}
+
 function next() {
   clearTimeout(timer);
   if (document.hidden) return; // nobody looks
@@ -81,6 +88,7 @@ async function fetchOne(address, a) {
     size = text.length;
     const error = reply.ok ? undefined : errorIn(text);
     a.absent = reply.status === 501 || reply.status === 404 && error === undefined;
+    a.locked = reply.status === 401;
     if (!reply.ok) throw new Error(error ?? `${reply.status} ${reply.statusText}`);
     a.value = JSON.parse(text);
     for (const l of lists[a.name]) a.value[l] ??= [];

@@ -1,11 +1,12 @@
 // The page's frame: which view is shown, and what stands above all of them.
 
 import { link, place } from "./address.js";
-import { ask, drawing } from "./ask.js";
+import { ask, askAgain, drawing } from "./ask.js";
 import { disks } from "./figures.js";
 import { element, show } from "./parts/dom.js";
 import { count, name, plural, time, visible } from "./parts/text.js";
 import { advice, known, marks, safety } from "./safety.js";
+import { signIn } from "./signin.js";
 import * as charts from "./views/charts.js";
 import * as chunks from "./views/chunks.js";
 import * as disk from "./views/disk.js";
@@ -61,8 +62,19 @@ function header(status) {
   show(document.getElementById("safety"), element("span", { "aria-hidden": "true" }, marks[level] + " "), text, wrong > 0 && element("span", { class: "more" }, ` · ${plural(wrong, "problem")}`));
 }
 
+// lock shows the form for the token in place of everything else. It stays as it is while somebody types.
+function lock() {
+  if (document.getElementById("token")) return;
+  document.body.className = "";
+  document.title = "Sign in – Varve";
+  for (const id of ["cluster", "safety", "views"]) show(document.getElementById(id));
+  show(document.getElementById("main"), signIn(askAgain));
+  document.getElementById("token").focus();
+}
+
 function draw() {
   const { view, args } = place(), id = Object.hasOwn(views, view) ? view : "overview", status = ask("status");
+  if (status.locked) return lock();
   header(status);
   navigation(id, status.value);
   show(document.getElementById("main"), element("div", { "data-key": [id, args.id, args.server, args.path, args.session].join(" ") },

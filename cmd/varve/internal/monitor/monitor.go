@@ -55,11 +55,12 @@ func Start(addr string, set *metrics.Set, ready func() error) (*Server, error) {
 	return m, nil
 }
 
-// loopbackOnly hides a page from other hosts: profiles reveal too much.
+// loopbackOnly hides a page from other hosts: profiles reveal too much. A proxy on this host stands for them.
 func loopbackOnly(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		host, _, err := net.SplitHostPort(r.RemoteAddr)
-		if ip := net.ParseIP(host); err != nil || ip == nil || !ip.IsLoopback() {
+		proxied := r.Header.Get("Forwarded")+r.Header.Get("X-Forwarded-For")+r.Header.Get("X-Real-IP") != ""
+		if ip := net.ParseIP(host); err != nil || ip == nil || !ip.IsLoopback() || proxied {
 			http.Error(w, "profiles are served to this host only", http.StatusForbidden)
 			return
 		}

@@ -17,6 +17,15 @@ import (
 // MakeKey writes a new key durably; it never overwrites one. In a directory that gives its group to
 // what is made in it (setgid), as packages make /etc/varve, this group may read the key: the daemons' users are in it.
 func MakeKey(name string) error {
+	err := makeSecret(name)
+	if errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("%s exists already; a new key would lock out the hosts that have it", name)
+	}
+	return err
+}
+
+// makeSecret writes random hexadecimal digits into a new file.
+func makeSecret(name string) error {
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		return err
 	}
@@ -25,9 +34,6 @@ func MakeKey(name string) error {
 		return err
 	}
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%s exists already; a new key would lock out the hosts that have it", name)
-	}
 	if err != nil {
 		return err
 	}

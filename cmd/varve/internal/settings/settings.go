@@ -1,5 +1,5 @@
 // Package settings gives a command its configuration (defaults, file, environment, flags, or that of a running 'varve
-// up'), the cluster key, and a connection to the masters that it names.
+// up'), the cluster key, the token of the web page, and a connection to the masters that it names.
 package settings
 
 import (
