@@ -53,7 +53,8 @@ type Config struct {
 	SlowAfter         time.Duration // see segment.Config
 	StopTimeout       time.Duration // longest wait for requests under way at Close; default 3 s
 
-	opening func(dir string) // for tests: called before a store is opened
+	opening      func(dir string) // for tests: called before a store is opened
+	strangerTime time.Duration    // for which a connection lives whose credential shows no token; default 10 s
 }
 
 const (
@@ -112,6 +113,7 @@ func (c Config) withDefaults() (Config, error) {
 	def(&c.HopTimeout, 10*time.Second)
 	def(&c.DialTimeout, 2*time.Second)
 	def(&c.StopTimeout, 3*time.Second)
+	def(&c.strangerTime, 10*time.Second)
 	return c, nil
 }
 

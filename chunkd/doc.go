@@ -15,7 +15,8 @@
 //   - transfer: copies chunks from one disk to another, for a master's order or for the rebalancer.
 //   - intake: disks on their way to serving, at the start, after a reload, or when they are put back.
 //   - fence: the locks around the fencing of package replica, and the persisted epoch.
-//   - Server.serve: requests of mounts and of other chunkservers. A write is handed to
+//   - guests: the mounts that have come with a credential instead of the cluster key, and which of them are revoked.
+//   - gate: requests of mounts and of other chunkservers, and which of them guests may make. A write is handed to
 //     the store on the connection's read goroutine, so that writes of one
 //     connection keep their order; everything that waits for a disk runs in a
 //     lane, a bounded crew of goroutines.

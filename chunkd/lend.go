@@ -97,7 +97,7 @@ func (s *Server) places(r *link.Request) {
 	case m.Len == 0 || m.Len > wire.MaxPlacesSpan || uint64(m.Off)+uint64(m.Len) > chunk.Size:
 		err = status.Errorf(status.BadMessage, "places of %d bytes at %d of chunk %v", m.Len, m.Off, m.Chunk)
 	default:
-		if err = s.tokens.mayRead(m.Token, m.Chunk, m.Version); err == nil {
+		if err = s.tokens.mayRead(r.Conn(), m.Token, m.Chunk, m.Min, m.Version); err == nil {
 			err = s.find(&m, reply)
 		}
 	}
@@ -151,13 +151,13 @@ func (s *Server) find(m *wire.Places, reply *placesReply) error {
 }
 
 // lend answers Lend with a promise.
-func (s *Server) lend(c *link.Conn, r *link.Request) {
+func (s *Server) lend(r *link.Request) {
 	var m wire.Lend
 	err := r.Decode(&m)
 	r.Free()
 	var p handover.Promise
 	if err == nil {
-		p, err = s.lending.promise(c, m.Files)
+		p, err = s.lending.promise(r.Conn(), m.Files)
 	}
 	if err != nil {
 		s.refuse(r, err)

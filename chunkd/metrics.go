@@ -93,6 +93,7 @@ func (m *meters) failed(err error) {
 	code := status.CodeOf(err)
 	switch code {
 	case status.StaleVersion, status.NoChunk, status.OldEpoch, status.NoLease, status.Busy, status.BadToken:
+	case status.LockedOut, status.Access: // whoever reaches the port can have these
 	default:
 		m.errors.Add(1)
 	}

@@ -50,6 +50,10 @@ func (s *Server) serveOrder(a *agent, b *orderBook, c *link.Conn, r *link.Reques
 		s.leave()
 		return
 	}
+	if r.Kind == wire.KindRevocations {
+		s.revoke(r)
+		return
+	}
 	o, err := replica.NewOrder(r.Kind)
 	if err == nil {
 		err = r.Decode(o.Message)
@@ -90,6 +94,22 @@ func (s *Server) serveOrder(a *agent, b *orderBook, c *link.Conn, r *link.Reques
 		r.Reply(reply, nil, nil)
 		s.leave()
 	})
+}
+
+// revoke answers wire.Revocations. It does so on the read goroutine: lists keep their order, and wait for no disk.
+func (s *Server) revoke(r *link.Request) {
+	var m wire.Revocations
+	err := r.Decode(&m)
+	r.Free()
+	if err == nil {
+		err = s.guests.revoke(r.Conn(), &m, s.fence.Epoch())
+	}
+	if err != nil {
+		s.refuse(r, err)
+		return
+	}
+	r.Reply(nil, nil, nil)
+	s.leave()
 }
 
 func addrOf(c *link.Conn) string {

@@ -27,6 +27,7 @@ const (
 type peerKey struct {
 	wire.Replica
 	rest, lane int
+	encrypt    link.Encryption // at least, whatever the settings say
 }
 
 // peers are the connections to other chunkservers, made when needed.
@@ -67,7 +68,7 @@ func (ps *peers) get(k peerKey) *peer {
 				}
 			}
 		}
-		p = &peer{owner: ps, to: k.Replica, chain: k.rest != copyPeer}
+		p = &peer{owner: ps, to: k.Replica, chain: k.rest != copyPeer, encrypt: k.encrypt}
 		p.room.L = &p.mu
 		ps.all[k] = p
 	}
@@ -81,7 +82,7 @@ func (ps *peers) conn(ctx context.Context, to wire.Replica) (*link.Conn, error) 
 		err error
 	}
 	ch := make(chan result, 1)
-	ps.get(peerKey{to, copyPeer, 0}).do(0, func(c *link.Conn, err error) { ch <- result{c, err} })
+	ps.get(peerKey{Replica: to, rest: copyPeer}).do(0, func(c *link.Conn, err error) { ch <- result{c, err} })
 	select {
 	case r := <-ch:
 		return r.c, r.err
@@ -116,6 +117,8 @@ type peer struct {
 	to    wire.Replica
 	chain bool                      // writes go this way
 	live  atomic.Pointer[link.Conn] // conn, for those who cannot wait for mu: back-pressure holds it
+
+	encrypt link.Encryption // see peerKey
 
 	mu      sync.Mutex
 	room    sync.Cond // waiting has shrunk
@@ -160,6 +163,7 @@ func (p *peer) dial() {
 	defer cancel()
 	cfg := p.owner.cfg
 	cfg.Peer, cfg.SmallPackets = p.to.Server.String(), p.owner.health.SmallPackets(p.to)
+	cfg.Encrypt = max(cfg.Encrypt, p.encrypt)
 	var c *link.Conn
 	var err error
 	if p.chain {

@@ -19,6 +19,8 @@ const (
 	probeWait = 500 * time.Millisecond // for which the answer to a Probe waits for a timed write
 	// quickFor is how long all timed writes must have been quick before a disk that a mount found slow is trusted again.
 	quickFor = 15 * time.Second
+	// guestProbeChunks is how many chunks of a guest's Probe count.
+	guestProbeChunks = 256
 	// probeChunk is what a timed write makes and removes. As the note of no chunk it is swept up after a crash.
 	probeChunk chunk.ID = replica.NoteBit
 )
@@ -110,6 +112,17 @@ func (p *diskProbe) timed(took time.Duration, busy bool) {
 	}
 }
 
+// wasSlow reports whether the last timed write bears out a mount that calls the disk slow.
+func (p *diskProbe) wasSlow() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.last == nil {
+		return false
+	}
+	took, _ := p.last.result()
+	return took >= health.SlowAfter(0)
+}
+
 // blame takes a mount's word that the disk is slow, and says whether that is news.
 func (p *diskProbe) blame(took, usual time.Duration) (why string, news bool) {
 	p.mu.Lock()
@@ -142,6 +155,9 @@ func (s *Server) answerProbe(r *link.Request) {
 	if err != nil {
 		s.refuse(r, err)
 		return
+	}
+	if confined(r.Conn()) {
+		m.Chunks = m.Chunks[:min(len(m.Chunks), guestProbeChunks)]
 	}
 	go func() {
 		began, disks := time.Now(), s.shelf.disksOf(m.Chunks)
@@ -208,7 +224,7 @@ func (s *Server) slowDisk(r *link.Request) {
 		return
 	}
 	for _, d := range s.shelf.alive() {
-		if d.id != m.ID {
+		if d.id != m.ID || confined(r.Conn()) && !d.timing.wasSlow() {
 			continue
 		}
 		if why, news := d.timing.blame(time.Duration(m.Took), time.Duration(m.Usual)); news {

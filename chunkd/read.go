@@ -43,7 +43,7 @@ func (s *Server) read(r *link.Request) {
 		err = replica.CheckRead(m)
 	}
 	if err == nil {
-		err = s.tokens.mayRead(m.Token, m.Chunk, m.Version)
+		err = s.tokens.mayRead(r.Conn(), m.Token, m.Chunk, m.Min, m.Version)
 	}
 	if err == nil {
 		g.disk, _, err = s.shelf.findAt(m.Chunk, m.Min, m.Version)
@@ -53,6 +53,7 @@ func (s *Server) read(r *link.Request) {
 		g.recycle()
 		return
 	}
+	m.Background = m.Background && !wire.IsBound(m.Token) // a guest must not fill the lane of repairs
 	g.queue()
 }
 
@@ -125,7 +126,7 @@ func (s *Server) diskOf(r *link.Request) {
 	err := r.Decode(&m)
 	r.Free()
 	if err == nil {
-		err = s.tokens.mayRead(m.Token, m.Chunk, m.Version)
+		err = s.tokens.mayRead(r.Conn(), m.Token, m.Chunk, m.Min, m.Version)
 	}
 	var d *disk
 	if err == nil {
@@ -145,7 +146,7 @@ func (s *Server) mapRanges(r *link.Request) {
 	err := r.Decode(&m)
 	r.Free()
 	if err == nil {
-		err = s.tokens.mayRead(m.Token, m.Chunk, m.Version)
+		err = s.tokens.mayRead(r.Conn(), m.Token, m.Chunk, m.Min, m.Version)
 	}
 	var d *disk
 	var info segment.Info
@@ -176,25 +177,49 @@ func (s *Server) mapRanges(r *link.Request) {
 	})
 }
 
-// sync answers Sync: each disk that has some of the chunks is synced once, in a lane of its own: one that hangs
-// does not hold up the syncs of the others.
+// sync answers Sync.
 func (s *Server) sync(r *link.Request) {
-	begin := time.Now()
 	var m wire.Sync
 	err := r.Decode(&m)
 	r.Free()
-	byDisk := make(map[*disk][]chunk.ID, 1)
-	for _, id := range m.Chunks {
-		d, _, e := s.shelf.find(id)
-		if e != nil {
-			err = cmpErr(err, e)
-			break
+	if err != nil {
+		s.refuse(r, err)
+		return
+	}
+	s.syncChunks(r, m.Chunks)
+}
+
+// signedSync answers SignedSync.
+func (s *Server) signedSync(r *link.Request) {
+	var m wire.SignedSync
+	err := r.Decode(&m)
+	r.Free()
+	ids := make([]chunk.ID, 0, len(m.Chunks))
+	for _, k := range m.Chunks {
+		if err == nil {
+			_, err = s.tokens.mayUseLease(r.Conn(), k.Token, k.Chunk, s.ID())
 		}
-		byDisk[d] = append(byDisk[d], id)
+		ids = append(ids, k.Chunk)
 	}
 	if err != nil {
 		s.refuse(r, err)
 		return
+	}
+	s.syncChunks(r, ids)
+}
+
+// syncChunks answers r when some chunks are durable. Each disk that has some of them is synced once, in a lane of its
+// own: one that hangs does not hold up the syncs of the others.
+func (s *Server) syncChunks(r *link.Request, ids []chunk.ID) {
+	begin := time.Now()
+	byDisk := make(map[*disk][]chunk.ID, 1)
+	for _, id := range ids {
+		d, _, err := s.shelf.find(id)
+		if err != nil {
+			s.refuse(r, err)
+			return
+		}
+		byDisk[d] = append(byDisk[d], id)
 	}
 	var left atomic.Int64
 	var failure atomic.Pointer[error]

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -52,15 +53,16 @@ func (s *Server) reserve(r *link.Request) {
 	var m wire.ReserveSpace
 	err := r.Decode(&m)
 	r.Free()
+	var p pass
 	if err == nil {
-		var tok wire.Token
-		if tok, err = s.tokens.open(m.Token, m.Chunk); err == nil && !tok.Write {
-			err = status.Errorf(status.BadToken, "chunk %v: a reader's token", m.Chunk)
-		}
+		p, err = s.tokens.mayUseLease(r.Conn(), m.Token, m.Chunk, s.ID())
 	}
 	if err != nil {
 		s.refuse(r, err)
 		return
+	}
+	if p.bound {
+		replica.ConfineReservation(&p.to, &m)
 	}
 	set := func() {
 		if err := s.reserved.set(m.Chunk, m.Bytes, s.shelf, choice{among: m.Disks, strict: m.Strict}); err != nil {

@@ -30,6 +30,7 @@ type Server struct {
 	intake   intake
 	fence    *fence
 	tokens   *tokens
+	guests   *guests
 	reserved reservations
 	backlog  *backlog
 	peers    *peers
@@ -69,7 +70,8 @@ func Start(cfg Config) (*Server, error) {
 	}
 	s := &Server{cfg: cfg, log: cfg.Log, met: newMeters(cfg.Metrics), memory: buffer.NewGate(cfg.Memory), broken: make(map[chunk.ID]struct{})}
 	s.site.Store(&site{cfg.Rack, cfg.Labels})
-	s.tokens, s.backlog = newTokens(cfg.Key, s.masterTime), newBacklog(s.backlogLimit)
+	s.guests = newGuests(cfg.strangerTime, cfg.Log)
+	s.tokens, s.backlog = newTokens(cfg.Key, s.masterTime, s.guests), newBacklog(s.backlogLimit)
 	s.fetched = buffer.NewGate(cfg.Memory)
 	s.orders.limit, s.copies.limit, s.digests.limit = orderLane, replicateLane, digestLane
 	s.ctx, s.stop = context.WithCancel(context.Background())
@@ -87,7 +89,8 @@ func Start(cfg Config) (*Server, error) {
 	s.health.Redial = s.redial
 	s.peers = newPeers(lc, cfg.DialTimeout, s.health)
 	s.openLending()
-	s.ln, err = link.Listen(cfg.DataAddr, lc, link.Only(link.HandlerFunc(s.serve), wire.RoleMount, wire.RoleChunkd))
+	lc.AcceptCredentials = true
+	s.ln, err = link.Listen(cfg.DataAddr, lc, link.Only(gate{s}, wire.RoleMount, wire.RoleChunkd))
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("chunkserver: %w", err), s.lending.close(), s.closeDisks())
 	}
@@ -157,6 +160,7 @@ func (s *Server) probe() {
 			if n%shareEvery == 0 {
 				s.shareCache()
 				s.shelf.forgetDeparted(time.Now())
+				s.guests.sweep(time.Now())
 			}
 			for _, d := range s.shelf.alive() {
 				d.probe()
@@ -171,43 +175,6 @@ func (s *Server) probeEvery() time.Duration {
 		return s.cfg.Beat
 	}
 	return time.Second
-}
-
-// serve is the desk of mounts and other chunkservers.
-func (s *Server) serve(c *link.Conn, r *link.Request) {
-	if !s.enter(r) {
-		return
-	}
-	switch r.Kind {
-	case wire.KindWrite:
-		s.write(r)
-	case wire.KindRead:
-		s.read(r)
-	case wire.KindSync:
-		s.sync(r)
-	case wire.KindMap:
-		s.mapRanges(r)
-	case wire.KindDiskOf:
-		s.diskOf(r)
-	case wire.KindPlaces:
-		s.places(r)
-	case wire.KindLend:
-		s.lend(c, r)
-	case wire.KindReserveSpace:
-		s.reserve(r)
-	case wire.KindProbe:
-		s.answerProbe(r)
-	case wire.KindSlowDisk:
-		s.slowDisk(r)
-	case wire.KindPing, wire.KindKnowsNotes:
-		r.Free()
-		r.Reply(nil, nil, nil)
-		s.leave()
-	default:
-		k := r.Kind
-		r.Free()
-		s.refuse(r, status.Errorf(status.Unsupported, "request of kind %#x at a chunkserver", uint16(k)))
-	}
 }
 
 // enter counts a request in, unless the server is stopping.

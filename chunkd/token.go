@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/replica"
+	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -14,32 +15,65 @@ import (
 type tokens struct {
 	key     []byte
 	now     func() time.Time // by the masters' clocks: they date tokens
-	signers sync.Pool        // of *wire.Signer
+	guests  *guests
+	signers sync.Pool // of *wire.Signer
 }
 
-func newTokens(key []byte, now func() time.Time) *tokens { return &tokens{key: key, now: now} }
+func newTokens(key []byte, now func() time.Time, g *guests) *tokens {
+	return &tokens{key: key, now: now, guests: g}
+}
 
-// open returns a token that is genuine, in time and for this chunk.
-func (t *tokens) open(b []byte, id chunk.ID) (wire.Token, error) {
+// pass is a token that was accepted.
+type pass struct {
+	wire.Token
+	bound bool // to a credential
+	to    wire.Binding
+}
+
+// open fills in p from a token that is genuine, in time, for this chunk and for this connection.
+func (t *tokens) open(p *pass, c *link.Conn, b []byte, id chunk.ID) (err error) {
 	signer, ok := t.signers.Get().(*wire.Signer)
 	if !ok {
 		signer = wire.NewSigner(t.key)
 	}
-	tok, err := signer.Open(b)
+	if p.bound = confined(c) || wire.IsBound(b); p.bound {
+		p.Token, p.to, err = signer.OpenBound(b)
+	} else {
+		p.Token, err = signer.Open(b)
+	}
 	t.signers.Put(signer)
 	if err != nil {
-		return tok, status.Errorf(status.CodeOf(err), "chunk %v", id)
+		return status.Errorf(status.CodeOf(err), "chunk %v", id)
 	}
-	return tok, replica.CheckToken(&tok, id, t.now().Unix())
+	if err := replica.CheckToken(&p.Token, id, t.now().Unix()); err != nil || !p.bound {
+		return err
+	}
+	return t.guests.accept(c, &p.to)
 }
 
-// mayRead checks a reader's token.
-func (t *tokens) mayRead(b []byte, id chunk.ID, v chunk.Version) error {
-	tok, err := t.open(b, id)
+// mayRead checks a token for reading a replica with a version from lowest to v.
+func (t *tokens) mayRead(c *link.Conn, b []byte, id chunk.ID, lowest, v chunk.Version) error {
+	var p pass
+	err := t.open(&p, c, b, id)
+	if err == nil && p.bound {
+		err = replica.ConfineRead(&p.Token, lowest)
+	}
 	if err != nil {
 		return err
 	}
-	return replica.AdmitRead(&tok, v)
+	return replica.AdmitRead(&p.Token, v)
+}
+
+// mayUseLease checks that a token is that of a chunk's writer, for what it asks of this server beside writes.
+func (t *tokens) mayUseLease(c *link.Conn, b []byte, id chunk.ID, self chunk.Server) (p pass, err error) {
+	switch err = t.open(&p, c, b, id); {
+	case err != nil:
+	case !p.Write:
+		err = status.Errorf(status.BadToken, "chunk %v: a reader's token", id)
+	case p.bound:
+		err = replica.CheckTarget(&p.Token, &p.to, self)
+	}
+	return p, err
 }
 
 // own signs a token with which this server reads from another one.

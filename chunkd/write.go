@@ -25,6 +25,8 @@ type writing struct {
 	size  int  // bytes of data
 	here  bool // it is answered on the read goroutine
 
+	encrypt link.Encryption // of the next hop: what has come encrypted goes on so
+
 	mayDefer bool // to the backlog, rather than wait for the disk on the read goroutine
 
 	answers atomic.Int32 // of store and next server, still missing
@@ -126,11 +128,20 @@ func (w *writing) decode() error {
 	if err := replica.CheckWrite(m, len(w.r.Data)); err != nil {
 		return err
 	}
-	tok, err := w.s.tokens.open(m.Token, m.Chunk)
+	var p pass
+	err := w.s.tokens.open(&p, w.r.Conn(), m.Token, m.Chunk)
+	if err == nil && p.bound {
+		err = replica.ConfineWrite(&p.Token, &p.to, w.s.ID(), m)
+	}
 	if err != nil {
 		return err
 	}
-	return replica.AdmitWrite(w.s.fence, &tok, m)
+	if p.to.Encrypt {
+		w.encrypt = link.EncryptAll
+	} else if w.r.Conn().Encrypted() {
+		w.encrypt = link.EncryptRemote
+	}
+	return replica.AdmitWrite(w.s.fence, &p.Token, m)
 }
 
 // errUncached says that the store would have to read before it takes a write.
@@ -197,8 +208,12 @@ func (w *writing) forward() {
 	w.hopTime = time.AfterFunc(w.s.cfg.HopTimeout, func() {
 		w.answered(next.Server, wire.WriteReply{}, status.Errorf(status.Timeout, "%s has not answered for %v", next.Addr, w.s.cfg.HopTimeout))
 	})
-	p := w.s.peers.get(peerKey{next, len(fwd.Chain), int(uint64(fwd.Chunk) % uint64(w.s.cfg.Lanes))})
+	lane := int(uint64(fwd.Chunk) % uint64(w.s.cfg.Lanes))
+	p := w.s.peers.get(peerKey{Replica: next, rest: len(fwd.Chain), lane: lane, encrypt: w.encrypt})
 	p.do(len(w.r.Data), func(c *link.Conn, err error) {
+		if err == nil && wire.IsBound(fwd.Token) && !c.Has(wire.Credentials) {
+			err = status.Errorf(status.Unsupported, "%s is of a version without credentials", next.Addr)
+		}
 		if err != nil {
 			w.answered(next.Server, wire.WriteReply{}, err)
 			w.dropData()

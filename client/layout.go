@@ -68,7 +68,11 @@ func (f readFile) Misplaced(loc wire.ChunkLoc) {
 	n := f.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.data != nil {
-		n.data.layout.Invalidate(loc)
+	if n.data == nil {
+		return
+	}
+	n.data.layout.Invalidate(loc)
+	if w := n.data.Chunk(loc.Index); w != nil && w.Holds() && wire.IsBound(loc.Token) {
+		n.data.GiveUp(n.c.now()) // the lease's token may be void, and only a write would renew it
 	}
 }

@@ -76,7 +76,10 @@ func (o sessionOwner) Kept(kept []wire.Held) {
 }
 
 // Rule notes what the credential allows.
-func (o sessionOwner) Rule(r *auth.Rule) { o.c.rule.Store(r) }
+func (o sessionOwner) Rule(r *auth.Rule) {
+	o.c.rule.Store(r)
+	o.c.servers.RequireEncryption(r != nil && r.EncryptData)
+}
 
 // Lost fails what was to be sent.
 func (o sessionOwner) Lost() { o.c.early.lost() }

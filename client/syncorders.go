@@ -20,11 +20,27 @@ type syncOrders struct {
 // syncOrder is one Sync on one connection: the one on which the writes were
 // accepted, since a server that was restarted knows nothing of them.
 type syncOrder struct {
-	conn *link.Conn
-	to   wire.Replica
-	ids  []chunk.ID
-	err  error              // of the order as a whole
-	each map[chunk.ID]error // when the chunks were asked for one by one
+	conn   *link.Conn
+	to     wire.Replica
+	chunks []wire.SignedChunk
+	size   int                // bytes of their tokens
+	err    error              // of the order as a whole
+	each   map[chunk.ID]error // when the chunks were asked for one by one
+}
+
+// syncTokensMost is how many bytes of tokens make an order full. It stays far below the limit of a message.
+const syncTokensMost = 1 << 20
+
+// message is the request of the order. Only a mount with a credential has to show tokens.
+func (o *syncOrder) message() wire.Message {
+	if wire.IsBound(o.chunks[0].Token) {
+		return &wire.SignedSync{Chunks: o.chunks}
+	}
+	m := &wire.Sync{Chunks: make([]chunk.ID, len(o.chunks))}
+	for i, k := range o.chunks {
+		m.Chunks[i] = k.Chunk
+	}
+	return m
 }
 
 // result is what came of one chunk.
@@ -40,34 +56,35 @@ func newSyncOrders(c *Client) *syncOrders {
 }
 
 // add returns the index of the order in list. conn may be nil: it fails.
-func (s *syncOrders) add(conn *link.Conn, to wire.Replica, id chunk.ID) int {
+func (s *syncOrders) add(conn *link.Conn, to wire.Replica, k wire.SignedChunk) int {
 	i, ok := s.byConn[conn]
-	if !ok || conn == nil {
+	if !ok || conn == nil || s.list[i].size > syncTokensMost {
 		i = len(s.list)
 		s.list = append(s.list, &syncOrder{conn: conn, to: to})
 		s.byConn[conn] = i
 	}
-	s.list[i].ids = append(s.list[i].ids, id)
+	o := s.list[i]
+	o.chunks, o.size = append(o.chunks, k), o.size+len(k.Token)
 	return i
 }
 
-// run sends all orders and waits for the answers. A server that lacks one chunk
-// refuses the whole order: then it is asked for each alone, so that a file that
+// run sends all orders and waits for the answers. A server that lacks one chunk, or
+// refuses one token, refuses the whole order: then it is asked for each alone, so that a file that
 // was removed meanwhile throws no suspicion on the copies of others.
 func (s *syncOrders) run() {
 	s.ask(s.list)
 	for _, o := range s.list {
-		if len(o.ids) < 2 || status.CodeOf(o.err) != status.NoChunk {
+		if code := status.CodeOf(o.err); len(o.chunks) < 2 || code != status.NoChunk && code != status.BadToken {
 			continue
 		}
-		single := make([]*syncOrder, len(o.ids))
-		for i, id := range o.ids {
-			single[i] = &syncOrder{conn: o.conn, to: o.to, ids: []chunk.ID{id}}
+		single := make([]*syncOrder, len(o.chunks))
+		for i := range o.chunks {
+			single[i] = &syncOrder{conn: o.conn, to: o.to, chunks: o.chunks[i : i+1]}
 		}
 		s.ask(single)
-		o.each = make(map[chunk.ID]error, len(o.ids))
-		for i, id := range o.ids {
-			o.each[id] = single[i].err
+		o.each = make(map[chunk.ID]error, len(o.chunks))
+		for i, k := range o.chunks {
+			o.each[k.Chunk] = single[i].err
 		}
 	}
 }
@@ -83,7 +100,7 @@ func (s *syncOrders) ask(list []*syncOrder) {
 		}
 		s.c.met.syncs.Inc()
 		wait++
-		o.conn.Start(&wire.Sync{Chunks: o.ids}, nil, func(r *link.Reply) {
+		o.conn.Start(o.message(), nil, func(r *link.Reply) {
 			o.err = r.Err
 			r.Free()
 			done <- struct{}{}
@@ -155,9 +172,10 @@ func (c *Client) syncChunks(list []hardening) {
 	orders := newSyncOrders(c)
 	for i := range list {
 		h := &list[i]
+		signed := wire.SignedChunk{Chunk: h.Loc.Chunk, Token: h.Loc.Token}
 		for k, known := range h.Conns {
 			conn, _ := known.(*link.Conn)
-			h.orders = append(h.orders, orders.add(conn, h.Loc.Replicas[k], h.Loc.Chunk))
+			h.orders = append(h.orders, orders.add(conn, h.Loc.Replicas[k], signed))
 		}
 	}
 	orders.run()

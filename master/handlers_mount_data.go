@@ -53,7 +53,7 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 		return op, nil
 	}
 	c.done = c.finish(l, func(state.Result) wire.Message {
-		locs := l.chunks.Leases.Granted(c.s.id, peerOf(c.s.conn), m.Ino, m.First, m.Count, place)
+		locs := l.chunks.Leases.Granted(c.s.id, mountOf(c.s, c.s.conn), m.Ino, m.First, m.Count, place)
 		return &wire.LeaseReply{Chunks: locs, Blocks: l.attr(m.Ino).Blocks}
 	})
 	l.begin(c)
@@ -65,7 +65,7 @@ func (l *loop) leaseFail(q *request, m *wire.LeaseFail) {
 		l.refuse(q, status.Errorf(status.NoLease, "chunk %v", m.Chunk))
 		return
 	}
-	l.chunks.Leases.Fail(q.s.id, peerOf(q.conn), m, func(locs []wire.ChunkLoc, err error) {
+	l.chunks.Leases.Fail(q.s.id, mountOf(q.s, q.conn), m, func(locs []wire.ChunkLoc, err error) {
 		l.respond(q, &wire.LeaseReply{Chunks: locs, Blocks: l.attr(m.Ino).Blocks}, err)
 	})
 }
@@ -92,7 +92,7 @@ func (l *loop) layout(q *request, m *wire.Layout) {
 		l.chunks.Recovery.Then(id, q.again)
 		return
 	}
-	locs := l.chunks.Replicas.Locate(peerOf(q.conn), m.Ino, m.First, count)
+	locs := l.chunks.Replicas.Locate(mountOf(q.s, q.conn), m.Ino, m.First, count)
 	readable := len(locs) == 0
 	for i := range locs {
 		readable = readable || len(locs[i].Replicas) > 0

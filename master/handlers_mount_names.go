@@ -74,7 +74,7 @@ func (l *loop) describe(s *session, ino inode.Ino, reply *wire.EntryReply) {
 		reply.Target = []byte(target)
 	case inode.File:
 		if _, open := l.chunks.Recovery.Undecided(ino, 0, 1); reply.Attr.Size > 0 && !open {
-			reply.Chunks = l.chunks.Replicas.Locate(peerOf(s.conn), ino, 0, 1)
+			reply.Chunks = l.chunks.Replicas.Locate(mountOf(s, s.conn), ino, 0, 1)
 		}
 	}
 }
@@ -127,7 +127,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		if m.What == inode.Symlink {
 			reply.Target = []byte(m.Target)
 		}
-		reply.Chunks = l.chunks.Leases.Granted(c.s.id, peerOf(c.s.conn), res.Ino, 0, 1, &place)
+		reply.Chunks = l.chunks.Leases.Granted(c.s.id, mountOf(c.s, c.s.conn), res.Ino, 0, 1, &place)
 		reply.Lease = len(reply.Chunks) > 0
 		return reply
 	})

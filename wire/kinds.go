@@ -106,6 +106,7 @@ const (
 	KindReplicateManyReply
 	KindMoveCopies
 	KindDrainDisks
+	KindRevocations
 )
 
 // A mount or chunkserver to a chunkserver.
@@ -128,6 +129,9 @@ const (
 	KindSlowDisk
 	KindDiskOf
 	KindDiskOfReply
+	KindSignedSync
+
+	EndOfDataKinds // no kind: for the test that each of these has a row at the chunkserver
 )
 
 // A voter of the changelog to another one.

@@ -11,7 +11,6 @@ const (
 	maxEntries  = 8192    // directory entries in one reply
 	maxItems    = 65536   // elements of any other list
 	maxPieces   = MaxData/4096 + 2
-	maxToken    = 64
 )
 
 // MaxJSON is how long the arguments or the answer of an Admin may be.

@@ -24,9 +24,9 @@ func messages() []Message {
 		&NextChunk{}, &NextChunkReply{},
 		&HasRoom{}, &SmallFiles{}, &RuleChange{},
 		&Register{}, &RegisterReply{}, &Report{}, &Beat{}, &Trouble{}, &Delete{}, &SetVersion{}, &Replicate{}, &Digest{}, &DigestReply{}, &Lead{}, &ReadNote{}, &NoteReply{}, &OldNotes{}, &OldNotesReply{}, &Clone{}, &DiskLoad{},
-		&ReplicateMany{}, &ReplicateManyReply{}, &MoveCopies{}, &DrainDisks{},
+		&ReplicateMany{}, &ReplicateManyReply{}, &MoveCopies{}, &DrainDisks{}, &Revocations{},
 		&Write{}, &WriteReply{}, &Sync{}, &Read{}, &ReadReply{}, &Map{}, &MapReply{}, &Places{}, &PlacesReply{}, &Lend{}, &LendReply{}, &ReserveSpace{}, &NotedWrite{},
-		&Probe{}, &ProbeReply{}, &SlowDisk{}, &DiskOf{}, &DiskOfReply{},
+		&Probe{}, &ProbeReply{}, &SlowDisk{}, &DiskOf{}, &DiskOfReply{}, &SignedSync{},
 		&Raft{}, &VoterBeat{}, &ImageAsk{}, &ImageOffer{}, &ImageRead{}, &VoterTrouble{},
 		&Tool{}, &ToolMore{}, &ToolReply{},
 		&Detail{}, // shares KindEmpty: the body of an error

@@ -13,6 +13,7 @@ import (
 // Token is what the master signs so that a chunkserver serves a chunk to a
 // mount. Encoded: u8 version 1, u8 write, u64 chunk, u32 min, u32 version,
 // u64 epoch, i64 expiry, 16 bytes of HMAC-SHA256 over all before it.
+// For a mount with a credential it has a Binding, too.
 type Token struct {
 	Write   bool
 	Chunk   chunk.ID
@@ -40,9 +41,12 @@ type Signer struct {
 func NewSigner(key []byte) *Signer { return &Signer{mac: hmac.New(sha256.New, key)} }
 
 // Sign encodes a token and signs it.
-func (s *Signer) Sign(t *Token) []byte {
-	b := make([]byte, tokenBody, tokenSize)
-	b[0] = 1
+func (s *Signer) Sign(t *Token) []byte { return s.seal(t.encode(1, tokenBody)) }
+
+// encode returns the fields, with room for a body of size bytes and its signature.
+func (t *Token) encode(version byte, size int) []byte {
+	b := make([]byte, tokenBody, size+tokenSize-tokenBody)
+	b[0] = version
 	if t.Write {
 		b[1] = 1
 	}
@@ -51,8 +55,13 @@ func (s *Signer) Sign(t *Token) []byte {
 	binary.LittleEndian.PutUint32(b[14:], uint32(t.Version))
 	binary.LittleEndian.PutUint64(b[18:], t.Epoch)
 	binary.LittleEndian.PutUint64(b[26:], uint64(t.Expiry))
+	return b
+}
+
+// seal appends its signature to a body.
+func (s *Signer) seal(body []byte) []byte {
 	defer s.mac.Reset()
-	return append(b, s.signature(b)...)
+	return append(body, s.signature(body)...)
 }
 
 // OpenToken checks the signature of an encoded token. Whether it has expired
@@ -68,6 +77,10 @@ func (s *Signer) Open(b []byte) (Token, error) {
 	if !hmac.Equal(s.signature(b[:tokenBody]), b[tokenBody:]) {
 		return Token{}, status.BadToken
 	}
+	return decodeToken(b), nil
+}
+
+func decodeToken(b []byte) Token {
 	return Token{
 		Write:   b[1] == 1,
 		Chunk:   chunk.ID(binary.LittleEndian.Uint64(b[2:])),
@@ -75,7 +88,7 @@ func (s *Signer) Open(b []byte) (Token, error) {
 		Version: chunk.Version(binary.LittleEndian.Uint32(b[14:])),
 		Epoch:   binary.LittleEndian.Uint64(b[18:]),
 		Expiry:  int64(binary.LittleEndian.Uint64(b[26:])),
-	}, nil
+	}
 }
 
 var tokenPurpose = []byte("varve chunk token")

@@ -209,8 +209,8 @@ func TestToken(t *testing.T) {
 	key := []byte("key")
 	tok := Token{Write: true, Chunk: 7, Min: 3, Version: 4, Epoch: 5, Expiry: time.Now().Unix()}
 	b := tok.Sign(key)
-	if len(b) > maxToken {
-		t.Fatalf("a token has %d bytes, messages carry %d", len(b), maxToken)
+	if len(b) > 64 {
+		t.Fatalf("a token has %d bytes, the messages of releases carry 64", len(b))
 	}
 	got, err := OpenToken(key, b)
 	if err != nil || got != tok {

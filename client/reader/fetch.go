@@ -51,6 +51,9 @@ func (r *Reader) fetch(ctx context.Context, f File, s *Stream, index, off, m uin
 		if ctx.Err() != nil {
 			return piece{}, caller.Error(ctx)
 		}
+		if status.CodeOf(err) == status.LockedOut {
+			return piece{}, err
+		}
 		f.Misplaced(loc)
 		if r.now()-began > tellAt {
 			tellAt *= 2

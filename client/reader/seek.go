@@ -101,6 +101,9 @@ func (r *Reader) ranges(ctx context.Context, f File, index uint32) ([]wire.Range
 		if ctx.Err() != nil {
 			return nil, loc, caller.Error(ctx)
 		}
+		if status.CodeOf(err) == status.LockedOut {
+			return nil, loc, err
+		}
 		f.Misplaced(loc)
 		if r.now()-began > r.patience() || r.ctx.Err() != nil {
 			return nil, loc, status.Errorf(status.IO, "inode %d chunk %v: %v", f.Ino(), loc.Chunk, err)

@@ -17,6 +17,7 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
@@ -54,7 +55,8 @@ const Read Lane = 0
 
 // Set is the chunkservers that were ever spoken to.
 type Set struct {
-	cfg        link.Config
+	cfg        atomic.Pointer[link.Config] // for new connections; changed under mu
+	encrypt    link.Encryption             // the setting
 	most       Conns
 	dialErrors *metrics.Counter
 	health     *health.Monitor
@@ -91,10 +93,43 @@ type lane struct {
 // New makes a Set. cfg says who calls whom; its Metrics must be set.
 func New(cfg link.Config, most Conns) *Set {
 	cfg.IdleTimeout = idle
-	return &Set{
-		cfg: cfg, most: most, health: health.New(cfg), dialErrors: cfg.Metrics.GetOrCreateCounter("varve_client_chunkd_dial_errors_total"),
-		all: make(map[wire.Replica]*Server), reached: make(map[chunk.Server]struct{}),
+	s := &Set{
+		encrypt: cfg.Encrypt, most: most, health: health.New(cfg),
+		dialErrors: cfg.Metrics.GetOrCreateCounter("varve_client_chunkd_dial_errors_total"),
+		all:        make(map[wire.Replica]*Server), reached: make(map[chunk.Server]struct{}),
 	}
+	s.cfg.Store(&cfg)
+	return s
+}
+
+// SetCredential has all connections made anew with another key.
+func (s *Set) SetCredential(key *auth.PrivateKey) {
+	s.health.SetCredential(key)
+	s.reconfigure(func(cfg *link.Config) { cfg.Credential = key })
+}
+
+// RequireEncryption says whether all connections must be encrypted, whatever the setting is. When that changes they
+// are made anew.
+func (s *Set) RequireEncryption(required bool) {
+	level := s.encrypt
+	if required {
+		level = link.EncryptAll
+	}
+	if level != s.cfg.Load().Encrypt {
+		s.reconfigure(func(cfg *link.Config) { cfg.Encrypt = level })
+	}
+}
+
+// reconfigure changes how connections are made, and ends those that there are.
+func (s *Set) reconfigure(change func(*link.Config)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	cfg := *s.cfg.Load()
+	change(&cfg)
+	s.cfg.Store(&cfg)
+	s.eachConn(func(conn *link.Conn) {
+		conn.Abort(status.Errorf(status.Closed, "the credential or its rule has changed"))
+	})
 }
 
 // Redial ends all connections to a chunkserver: what waits on them fails with why.
@@ -179,11 +214,16 @@ func (s *Set) Close() {
 	s.closed.Store(true)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.eachConn((*link.Conn).Close)
+}
+
+// eachConn calls f with the last connection of each lane. mu is held.
+func (s *Set) eachConn(f func(*link.Conn)) {
 	for _, v := range s.all {
 		for _, lanes := range [][]lane{v.reads, v.writes} {
 			for i := range lanes {
 				if conn := lanes[i].conn.Load(); conn != nil {
-					conn.Close()
+					f(conn)
 				}
 			}
 		}
@@ -244,7 +284,8 @@ func (v *Server) dial(ctx context.Context, p *lane) (*link.Conn, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	cfg := v.set.cfg
+	made := v.set.cfg.Load()
+	cfg := *made
 	cfg.Peer, cfg.SmallPackets = v.id.String(), v.set.health.SmallPackets(v.replica())
 	conn, err := link.Dial(ctx, "tcp", v.addr, cfg, nil)
 	if err != nil {
@@ -259,8 +300,8 @@ func (v *Server) dial(ctx context.Context, p *lane) (*link.Conn, error) {
 	v.set.mu.Unlock()
 	p.conn.Store(conn)
 	conn.ExchangeFeatures()
-	if v.set.closed.Load() {
-		conn.Close() // Close may have missed it
+	if v.set.closed.Load() || v.set.cfg.Load() != made {
+		conn.Close() // Close or reconfigure may have missed it
 	}
 	return conn, nil
 }

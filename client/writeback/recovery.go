@@ -243,7 +243,7 @@ func (w *Chunk) verdict(s *Step, unreached map[chunk.Server]error) (failed []chu
 		switch status.CodeOf(s.broken[to.Server]) {
 		case status.StaleVersion, status.NoLease, status.NoChunk:
 			behind++
-		case status.BadToken, status.OldEpoch:
+		case status.BadToken, status.OldEpoch, status.LockedOut:
 			return nil, true
 		}
 	}

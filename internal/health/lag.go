@@ -83,7 +83,7 @@ func (m *Monitor) slow(ctx context.Context, v verdict, targets []target) {
 func (m *Monitor) tellSlowDisk(ctx context.Context, to wire.Replica, v *verdict) error {
 	ctx, cancel := context.WithTimeout(ctx, bulkLimit)
 	defer cancel()
-	c, err := dial(ctx, m.cfg, to)
+	c, err := dial(ctx, m.dialing(), to)
 	if err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (m *Monitor) tellSlowDisk(ctx context.Context, to wire.Replica, v *verdict)
 func (m *Monitor) retime(ctx context.Context, was *lag) {
 	began := time.Now()
 	e := exam{known: func(p part) bool { return p == was.part }}
-	slow, _ := e.round(0, measureAll(ctx, m.cfg, was.targets))
+	slow, _ := e.round(0, measureAll(ctx, m.dialing(), was.targets))
 	m.mu.Lock()
 	defer m.unlock()
 	switch l := m.lags[was.part]; {
@@ -141,7 +141,7 @@ func (m *Monitor) slowFor(ctx context.Context, r wire.Replica, id chunk.ID) erro
 	if v, ok := m.verdictOn(part{server: r.Server}); ok {
 		return v.err(r.Addr)
 	}
-	s, _ := measure(ctx, m.cfg, target{r, []chunk.ID{id}}, 0)
+	s, _ := measure(ctx, m.dialing(), target{r, []chunk.ID{id}}, 0)
 	for _, d := range s.disks {
 		if v, ok := m.verdictOn(part{r.Server, d.ID}); ok {
 			return v.err(r.Addr)

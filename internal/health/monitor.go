@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/wire"
 )
@@ -32,7 +34,8 @@ type Monitor struct {
 	Redial func(to wire.Replica, why error)
 
 	cfg      link.Config
-	wake     chan struct{} // for Run
+	key      atomic.Pointer[auth.PrivateKey] // takes the place of cfg.Credential
+	wake     chan struct{}                   // for Run
 	changed  chan struct{}
 	troubled atomic.Bool // else all that follows is empty
 
@@ -62,6 +65,16 @@ func New(cfg link.Config) *Monitor {
 		cfg: cfg, wake: make(chan struct{}, 1), changed: make(chan struct{}, 1),
 		paths: map[wire.Replica]*path{}, wide: map[wire.Replica]bool{}, lags: map[part]*lag{},
 	}
+}
+
+// SetCredential has later probes made with another key.
+func (m *Monitor) SetCredential(key *auth.PrivateKey) { m.key.Store(key) }
+
+// dialing is how probes connect.
+func (m *Monitor) dialing() link.Config {
+	cfg := m.cfg
+	cfg.Credential = cmp.Or(m.key.Load(), cfg.Credential)
+	return cfg
 }
 
 func ring(c chan struct{}) {

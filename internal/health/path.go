@@ -101,7 +101,7 @@ func (m *Monitor) ownLink() bool {
 
 // check probes a path.
 func (m *Monitor) check(ctx context.Context, to wire.Replica) {
-	began, cfg := time.Now(), m.cfg
+	began, cfg := time.Now(), m.dialing()
 	var f finding
 	if f.fault, f.err = CheckPath(ctx, cfg, to); f.narrow() {
 		cfg.SmallPackets = true

@@ -151,7 +151,7 @@ func (d *Watchdog) compare(ctx context.Context, targets []target) (slow []verdic
 	m := d.reporter.Monitor
 	e := exam{known: m.known}
 	for began, more := time.Now(), len(targets) > 1; more && ctx.Err() == nil; {
-		samples := measureAll(ctx, m.cfg, targets)
+		samples := measureAll(ctx, m.dialing(), targets)
 		if slow, more = e.round(time.Since(began), samples); more {
 			sleep(ctx, look)
 		}

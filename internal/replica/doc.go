@@ -9,7 +9,8 @@
 // The chunkserver drives a write, which must neither allocate nor wait here. It asks in this order:
 //
 //  1. [CheckWrite]: the message is well-formed.
-//  2. [CheckToken], [AdmitWrite]: a master has granted the lease. A newer epoch in the token is stored.
+//  2. [CheckToken], [AdmitWrite]: a master has granted the lease. A newer epoch in the token is stored. For a mount
+//     with a credential, [CheckBinding] and [ConfineWrite] come between them.
 //  3. [NextHop]: the write is forwarded down its chain; [HopFailure] names a server that does not take it.
 //  4. [Fence.Writable]: no order is changing the replica, and its lease has not been closed.
 //  5. [PlanWrite], [Change.CheckEpoch]: the replica has a version of the lease, or may be created.

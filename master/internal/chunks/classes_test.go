@@ -46,7 +46,7 @@ func (c *cluster) leaseNew() (inode.Ino, wire.ChunkLoc) {
 	ino := c.host.Apply(&state.Make{Parent: inode.Root, Name: "f", What: inode.File}).Ino
 	c.must(c.Placer.Next(&placed, session, ino, 0))
 	c.host.Apply(&state.Lease{Ino: ino, Count: 1})
-	return ino, c.Leases.Granted(session, nil, ino, 0, 1, &placed)[0]
+	return ino, c.Leases.Granted(session, Mount{}, ino, 0, 1, &placed)[0]
 }
 
 func TestChunksFollowTheStatesOfTheirClass(t *testing.T) {

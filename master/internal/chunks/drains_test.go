@@ -281,7 +281,7 @@ func TestDrainUnderConstantWriting(t *testing.T) {
 		c.pass(tick)
 	}
 	c.host.Apply(&state.Lease{Ino: ino, Count: 1})
-	loc = c.Leases.Granted(session, nil, ino, 0, 1, &Placed{})[0]
+	loc = c.Leases.Granted(session, Mount{}, ino, 0, 1, &Placed{})[0]
 	if set := serversOf(loc); len(set) != 2 || slices.Contains(set, id) {
 		t.Fatalf("the next lease is on %v", set)
 	}

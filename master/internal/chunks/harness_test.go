@@ -128,7 +128,7 @@ func (c *cluster) create() (inode.Ino, wire.ChunkLoc) {
 	c.must(c.Placer.First(&placed, session, class.Of(2), &SmallFiles{}))
 	c.files++
 	ino := c.host.Apply(&state.Make{Parent: inode.Root, Name: fmt.Sprint(c.files), What: inode.File, Lease: true}).Ino
-	return ino, c.Leases.Granted(session, nil, ino, 0, 1, &placed)[0]
+	return ino, c.Leases.Granted(session, Mount{}, ino, 0, 1, &placed)[0]
 }
 
 // write creates or changes the copies of a leased chunk.

@@ -107,7 +107,7 @@ func (l *Leases) renewable(c Change, id chunk.ID) error {
 // Chunks that the entry has created are where placed says. placed is nil if an earlier master has granted the leases,
 // so that their sets are not known. The mount asks again for what has no location.
 func (l *Leases) Granted(
-	session uint64, mount Conn, ino inode.Ino, first, count uint32, placed *Placed,
+	session uint64, mount Mount, ino inode.Ino, first, count uint32, placed *Placed,
 ) []wire.ChunkLoc {
 	var locs []wire.ChunkLoc
 	plan := l.replicas.plan
@@ -124,7 +124,7 @@ func (l *Leases) Granted(
 		case !k.Fresh:
 			set = plan.Lease(k.ID)
 		}
-		if loc := l.replicas.location(mount, &k, l.servers.members(mount, set), true); len(loc.Replicas) > 0 {
+		if loc := l.replicas.location(&mount, &k, l.servers.members(mount.Conn, set), true); len(loc.Replicas) > 0 {
 			locs = append(locs, loc)
 		}
 		return true
@@ -135,7 +135,7 @@ func (l *Leases) Granted(
 // Fail takes in a writer's report of failed copies: it raises the version on the others, and calls done with the new
 // location, or with none if the chunk is gone. A report that is sent again after it was executed finds a newer version,
 // and the mount asks for the lease anew.
-func (l *Leases) Fail(session uint64, mount Conn, m *wire.LeaseFail, done func([]wire.ChunkLoc, error)) {
+func (l *Leases) Fail(session uint64, mount Mount, m *wire.LeaseFail, done func([]wire.ChunkLoc, error)) {
 	info, ok := l.host.State().Chunk(m.Chunk)
 	switch {
 	case !ok || info.Ino != m.Ino || info.Lease != session || l.recovery.Has(m.Chunk):
@@ -156,8 +156,8 @@ func (l *Leases) Fail(session uint64, mount Conn, m *wire.LeaseFail, done func([
 			done(nil, err)
 			return
 		}
-		set := l.servers.members(mount, l.replicas.plan.LeaseSet(m.Chunk))
-		done([]wire.ChunkLoc{l.replicas.location(mount, &k.ChunkSlot, set, true)}, nil)
+		set := l.servers.members(mount.Conn, l.replicas.plan.LeaseSet(m.Chunk))
+		done([]wire.ChunkLoc{l.replicas.location(&mount, &k.ChunkSlot, set, true)}, nil)
 	})
 }
 

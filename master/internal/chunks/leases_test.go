@@ -65,7 +65,7 @@ func TestSmallFilesStayTogether(t *testing.T) {
 func (c *cluster) fail(ino inode.Ino, loc wire.ChunkLoc, failed ...chunk.Server) ([]wire.ChunkLoc, error) {
 	c.t.Helper()
 	m := &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version, Failed: failed}
-	return await(c, func(done func([]wire.ChunkLoc, error)) { c.Leases.Fail(session, nil, m, done) })
+	return await(c, func(done func([]wire.ChunkLoc, error)) { c.Leases.Fail(session, Mount{}, m, done) })
 }
 
 // The writer goes on with a new version, which the failed copy does not get.
@@ -104,7 +104,7 @@ func TestRefillOverStaleCopy(t *testing.T) {
 	c.must(err)
 	c.server(1).copies[loc.Chunk].version = loc.Version
 	m := &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: locs[0].Version, Failed: []chunk.Server{2}, Refill: true}
-	locs, err = await(c, func(done func([]wire.ChunkLoc, error)) { c.Leases.Fail(session, nil, m, done) })
+	locs, err = await(c, func(done func([]wire.ChunkLoc, error)) { c.Leases.Fail(session, Mount{}, m, done) })
 	c.must(err)
 	if stale := c.server(1).copies[loc.Chunk]; stale != nil || !slices.Equal(serversOf(locs[0]), []chunk.Server{1}) {
 		t.Errorf("the lease goes on as %+v, and the stale copy is %+v", locs[0], stale)
@@ -125,7 +125,7 @@ func TestRenewalAfterTakeover(t *testing.T) {
 	}
 	c.server(2).join()
 	c.must(r.err)
-	locs := c.Leases.Granted(session, nil, ino, 0, 1, nil)
+	locs := c.Leases.Granted(session, Mount{}, ino, 0, 1, nil)
 	if len(locs) != 1 || locs[0].Version <= loc.Version || len(locs[0].Replicas) != 2 {
 		t.Errorf("renewed as %+v", locs)
 	}
@@ -194,7 +194,7 @@ func TestRecoveryWaitsForRaise(t *testing.T) {
 	s := c.server(1)
 	s.copies[loc.Chunk] = &fakeCopy{version: loc.Version, writes: 1, note: wire.Note{Size: 5}}
 	s.late = wire.KindSetVersion
-	c.Leases.Fail(session, nil, &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version},
+	c.Leases.Fail(session, Mount{}, &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version},
 		func([]wire.ChunkLoc, error) {})
 	c.host.Run()
 	c.Recovery.StartFile(session, ino, false)
@@ -220,7 +220,7 @@ func TestRecoverySkipsVersionOfFailedRaise(t *testing.T) {
 	away.late, away.copies[loc.Chunk].writes = wire.KindSetVersion, 2
 	m := &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version, Failed: []chunk.Server{1}}
 	var err error
-	c.Leases.Fail(session, nil, m, func(_ []wire.ChunkLoc, e error) { err = e })
+	c.Leases.Fail(session, Mount{}, m, func(_ []wire.ChunkLoc, e error) { err = e })
 	c.pass(raiseLimit + tick)
 	wantCode(t, "a raise without an answer", err, status.NoServers)
 	away.die()
@@ -262,7 +262,7 @@ func TestLeaseEndsBehindRaise(t *testing.T) {
 		}
 		s := c.server(1)
 		s.late = wire.KindSetVersion
-		c.Leases.Fail(session, nil, &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version},
+		c.Leases.Fail(session, Mount{}, &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version},
 			func([]wire.ChunkLoc, error) {})
 		c.host.Run()
 		if c.pass(silence); c.Leases.MayEnd(end) {
@@ -304,7 +304,7 @@ func TestClone(t *testing.T) {
 	to := c.host.Create("copy", 0, 0)
 	c.host.Apply(&state.Share{From: from, Count: 1, To: to, Size: 5})
 	c.must(c.prepare(to).err)
-	own := c.Replicas.Locate(nil, to, 0, 1)[0].Chunk
+	own := c.Replicas.Locate(Mount{}, to, 0, 1)[0].Chunk
 	if n := c.ordered(wire.KindClone); own == loc.Chunk || n != 2 || c.clones != 1 {
 		t.Fatalf("the file has chunk %v in place of %v, after %d orders; %d counted", own, loc.Chunk, n, c.clones)
 	}

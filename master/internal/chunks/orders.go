@@ -117,20 +117,3 @@ func (o *orders) poll(done func()) {
 	}
 	broadcast(o, ready, pollLimit, &wire.Lead{Epoch: o.host.Epoch()}, func(acks) { done() })
 }
-
-// How long a chunkserver serves the holder of a token.
-const (
-	readToken  = 10 * time.Minute
-	writeToken = time.Hour
-)
-
-// token signs the permission to read or write a chunk.
-func (t *term) token(id chunk.ID, low, version chunk.Version, write bool) []byte {
-	life := readToken
-	if write {
-		life = writeToken
-	}
-	return t.cfg.Signer.Sign(&wire.Token{
-		Write: write, Chunk: id, Min: low, Version: version, Epoch: t.host.Epoch(), Expiry: t.host.Now().Add(life).Unix(),
-	})
-}

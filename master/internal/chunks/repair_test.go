@@ -125,7 +125,7 @@ func TestForgetAndSalvage(t *testing.T) {
 	if reply, err := forget(true); err != nil || reply.Lost != 1 || c.Servers.Missing() {
 		t.Fatalf("forget by force: %+v, %v", reply, err)
 	}
-	if reply, err := salvage(); err != nil || reply.Erased != 1 || len(c.Replicas.Locate(nil, ino, 0, 1)) != 0 {
+	if reply, err := salvage(); err != nil || reply.Erased != 1 || len(c.Replicas.Locate(Mount{}, ino, 0, 1)) != 0 {
 		t.Errorf("salvage: %+v, %v", reply, err)
 	}
 }

@@ -178,10 +178,10 @@ func (r *Replicas) lostForGood(id chunk.ID) bool {
 
 // Locate describes the existing chunks of a range to a mount that wants to read them. The caller has checked that none
 // is Recovery.Undecided.
-func (r *Replicas) Locate(mount Conn, ino inode.Ino, first, count uint32) []wire.ChunkLoc {
+func (r *Replicas) Locate(mount Mount, ino inode.Ino, first, count uint32) []wire.ChunkLoc {
 	var locs []wire.ChunkLoc
 	r.host.State().FileChunks(ino, first, count, func(k state.ChunkSlot) bool {
-		loc := r.location(mount, &k, r.servers.sources(mount, r.plan.Usable(k.ID)), false)
+		loc := r.location(&mount, &k, r.servers.sources(mount.Conn, r.plan.Usable(k.ID)), false)
 		nearestFirst(&loc)
 		loc.Gone = len(loc.Replicas) == 0 && r.lostForGood(k.ID)
 		locs = append(locs, loc)
@@ -191,13 +191,14 @@ func (r *Replicas) Locate(mount Conn, ino inode.Ino, first, count uint32) []wire
 }
 
 // location describes a chunk to a mount, with a token to read or to write it.
-func (r *Replicas) location(mount Conn, k *state.ChunkSlot, where []wire.Replica, write bool) wire.ChunkLoc {
+func (r *Replicas) location(mount *Mount, k *state.ChunkSlot, where []wire.Replica, write bool) wire.ChunkLoc {
 	disks, strict := r.disksFor(k, where, write)
-	return wire.ChunkLoc{
+	loc := wire.ChunkLoc{
 		Index: k.Index, Chunk: k.ID, Version: k.Version, Min: k.Min, Valid: k.Valid, Fresh: k.Fresh,
-		Replicas: where, Token: r.token(k.ID, k.Min, k.Version, write), Distances: r.locator.distances(mount, where),
-		Disks: disks, Strict: strict,
+		Replicas: where, Distances: r.locator.distances(mount.Conn, where), Disks: disks, Strict: strict,
 	}
+	loc.Token = r.tokenFor(mount, &loc, write)
+	return loc
 }
 
 // Known counts the copies of a chunk in any state, also those on chunkservers that are away.

@@ -208,7 +208,7 @@ func TestNearestReplica(t *testing.T) {
 		t.Helper()
 		for range 4 {
 			ino, _ := c.store()
-			loc := c.Replicas.Locate(mount, ino, 0, 1)[0]
+			loc := c.Replicas.Locate(Mount{Conn: mount}, ino, 0, 1)[0]
 			if len(loc.Replicas) != 2 || len(loc.Distances) != len(distances) {
 				t.Fatalf("%+v, want the distances %v", loc, distances)
 			}

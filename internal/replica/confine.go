@@ -1,0 +1,67 @@
+package replica
+
+import (
+	"slices"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// A mount with the cluster key could sign any token, so it is believed in all that a token leaves open. One with a
+// credential is not: its token has a wire.Binding, and these rules hold it to that.
+
+// CheckBinding checks that a bound token may be used on a connection. floor is that of its key's wire.Revocation, or 0.
+func CheckBinding(to *wire.Binding, floor uint32, encrypted bool) error {
+	switch {
+	case floor == wire.AllGenerations:
+		return status.LockedOut
+	case to.Generation < floor:
+		return status.Errorf(status.BadToken, "the credential's rule has changed")
+	case to.Encrypt && !encrypted:
+		return status.Errorf(status.BadToken, "the credential's rule needs an encrypted connection")
+	}
+	return nil
+}
+
+// ConfineRead refuses a read of a replica that is older than its token allows.
+func ConfineRead(tok *wire.Token, lowest chunk.Version) error {
+	if lowest < tok.Min {
+		return status.Errorf(status.BadToken, "chunk %v: version %v with a token from %v on", tok.Chunk, lowest, tok.Min)
+	}
+	return nil
+}
+
+// CheckTarget checks that a chunkserver belongs to the lease of a bound token.
+func CheckTarget(tok *wire.Token, to *wire.Binding, self chunk.Server) error {
+	if _, ok := to.Targets.Addr(self); !ok {
+		return status.Errorf(status.BadToken, "chunk %v: the token is not for writes to chunkserver %v", tok.Chunk, self)
+	}
+	return nil
+}
+
+// ConfineWrite checks that a write goes only to chunkservers of the lease, to each once and at its signed address. It
+// replaces the writer's word on epoch, creation and disks by the master's. So after a failover a write that creates or
+// raises a replica needs a new token.
+func ConfineWrite(tok *wire.Token, to *wire.Binding, self chunk.Server, m *wire.Write) error {
+	if err := CheckTarget(tok, to, self); err != nil {
+		return err
+	}
+	for i, hop := range m.Chain {
+		addr, ok := to.Targets.Addr(hop.Server)
+		if !ok || string(addr) != hop.Addr || hop.Server == self || slices.Contains(m.Chain[:i], hop) {
+			return status.Errorf(status.BadToken, "chunk %v: hop %d of the chain is not as the master has signed", m.Chunk, i+1)
+		}
+	}
+	m.Epoch, m.Create, m.Disks, m.Strict = tok.Epoch, m.Create && to.Create, nil, false
+	if m.Create {
+		m.Disks, m.Strict = to.Targets.AppendDisks(nil), to.Strict
+	}
+	return nil
+}
+
+// ConfineReservation cuts a reservation to what a chunk takes that is written block by block, on the signed disks.
+func ConfineReservation(to *wire.Binding, m *wire.ReserveSpace) {
+	m.Bytes = min(m.Bytes, uint64(chunk.Pieces(0, chunk.Size))*wire.SpaceFor(0, 1))
+	m.Disks, m.Strict = to.Targets.AppendDisks(nil), to.Strict
+}

@@ -1,0 +1,56 @@
+package chunks
+
+import (
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/wire"
+)
+
+// How long a chunkserver serves the holder of a token. The end of a lease does not void its token, so that of a mount
+// with a credential is short.
+const (
+	readToken  = 10 * time.Minute
+	writeToken = time.Hour
+	boundToken = 10 * time.Minute
+)
+
+// Mount is who gets the location of a chunk.
+type Mount struct {
+	Conn Conn // nil: it has none at present
+
+	// Of its credential.
+	Rule *auth.Rule // nil: it has the cluster key
+	Key  auth.PublicKey
+}
+
+// token signs the permission of a key holder to read or write a chunk.
+func (t *term) token(id chunk.ID, low, version chunk.Version, write bool) []byte {
+	life := readToken
+	if write {
+		life = writeToken
+	}
+	return t.cfg.Signer.Sign(&wire.Token{
+		Write: write, Chunk: id, Min: low, Version: version, Epoch: t.host.Epoch(), Expiry: t.host.Now().Add(life).Unix(),
+	})
+}
+
+// tokenFor signs the permission of a mount to read or write a chunk at a location.
+func (t *term) tokenFor(m *Mount, loc *wire.ChunkLoc, write bool) []byte {
+	if m.Rule == nil {
+		return t.token(loc.Chunk, loc.Min, loc.Version, write)
+	}
+	tok := wire.Token{
+		Write: write && !m.Rule.ReadOnly, Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Epoch: t.host.Epoch(),
+		Expiry: t.host.Now().Add(boundToken).Unix(),
+	}
+	if m.Rule.Expires != 0 {
+		tok.Expiry = min(tok.Expiry, m.Rule.Expires/int64(time.Second))
+	}
+	to := wire.Binding{Key: m.Key, Generation: m.Rule.Generation, Encrypt: m.Rule.EncryptData}
+	if tok.Write {
+		to.Create, to.Strict, to.Targets = loc.Fresh, loc.Strict, wire.TargetsOf(loc)
+	}
+	return t.cfg.Signer.SignBound(&tok, &to)
+}

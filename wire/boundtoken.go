@@ -1,0 +1,179 @@
+package wire
+
+import (
+	"crypto/hmac"
+	"encoding/binary"
+	"slices"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/codec"
+	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/status"
+)
+
+// Binding is what the token of a mount with a credential says beside its Token. Such a token has version 2, and needs
+// the feature Credentials. Between the fields of the Token and the HMAC it has: 32 bytes of the key, u32 generation,
+// u8 flags (1 encrypt, 2 create, 4 strict), the Targets.
+type Binding struct {
+	Key        auth.PublicKey // that the connection must have proven
+	Generation uint32         // of the credential's rule; see Revocation
+	Encrypt    bool           // the connection must be encrypted
+
+	// For a writer, as in its ChunkLoc.
+	Create, Strict bool
+	Targets        Targets
+}
+
+const (
+	boundVersion = 2
+	boundHead    = tokenBody + len(auth.PublicKey{}) + 4 + 1
+	// maxToken leaves room for all replicas and disks that a ChunkLoc can have. Releases take 64 bytes.
+	maxToken = boundHead + 1 + maxReplicas*(targetHead+maxText) + 8*maxItems + tokenSize - tokenBody
+)
+
+const (
+	flagEncrypt = 1 << iota
+	flagCreate
+	flagStrict
+)
+
+// IsBound reports whether an encoded token claims to have a Binding.
+func IsBound(token []byte) bool { return len(token) > 0 && token[0] == boundVersion }
+
+// SignBound encodes a token with its binding, and signs both.
+func (s *Signer) SignBound(t *Token, to *Binding) []byte {
+	b := t.encode(boundVersion, boundHead+len(to.Targets))
+	b = binary.LittleEndian.AppendUint32(append(b, to.Key[:]...), to.Generation)
+	b = append(b, flagIf(to.Encrypt, flagEncrypt)|flagIf(to.Create, flagCreate)|flagIf(to.Strict, flagStrict))
+	return s.seal(append(b, to.Targets...))
+}
+
+func flagIf(set bool, flag byte) byte {
+	if set {
+		return flag
+	}
+	return 0
+}
+
+// OpenBound is Open for a token of SignBound. The Targets refer to b.
+func (s *Signer) OpenBound(b []byte) (Token, Binding, error) {
+	end := len(b) - (tokenSize - tokenBody)
+	if end < boundHead || !IsBound(b) {
+		return Token{}, Binding{}, status.BadToken
+	}
+	defer s.mac.Reset()
+	if !hmac.Equal(s.signature(b[:end]), b[end:]) {
+		return Token{}, Binding{}, status.BadToken
+	}
+	flags := b[boundHead-1]
+	return decodeToken(b), Binding{
+		Key: auth.PublicKey(b[tokenBody:]), Generation: binary.LittleEndian.Uint32(b[boundHead-5:]),
+		Encrypt: flags&flagEncrypt != 0, Create: flags&flagCreate != 0, Strict: flags&flagStrict != 0,
+		Targets: b[boundHead:end:end],
+	}, nil
+}
+
+// Targets are the replicas and disks of a lease, in a form that is searched without decoding it: u8 count; for each
+// replica u64 server, u16 length, address; u64 for each disk. It is empty for a reader.
+type Targets []byte
+
+const targetHead = 8 + 2
+
+// TargetsOf encodes those of a location.
+func TargetsOf(loc *ChunkLoc) Targets {
+	t := Targets{byte(len(loc.Replicas))}
+	for _, r := range loc.Replicas {
+		t = binary.LittleEndian.AppendUint64(t, uint64(r.Server))
+		t = append(binary.LittleEndian.AppendUint16(t, uint16(len(r.Addr))), r.Addr...)
+	}
+	for _, disk := range loc.Disks {
+		t = binary.LittleEndian.AppendUint64(t, disk)
+	}
+	return t
+}
+
+// Addr returns the address of a chunkserver; false: it is none of the replicas.
+func (t Targets) Addr(of chunk.Server) (addr []byte, ok bool) {
+	t.scan(func(server chunk.Server, at []byte) {
+		if server == of {
+			addr, ok = at, true
+		}
+	})
+	return addr, ok
+}
+
+// AppendDisks appends the disks to a list.
+func (t Targets) AppendDisks(list []uint64) []uint64 {
+	for disk := range slices.Chunk(t.scan(func(chunk.Server, []byte) {}), 8) {
+		list = append(list, binary.LittleEndian.Uint64(disk))
+	}
+	return list
+}
+
+// scan visits the replicas and returns what follows them. A master has signed t, so it is well-formed.
+func (t Targets) scan(visit func(server chunk.Server, addr []byte)) []byte {
+	if len(t) == 0 {
+		return nil
+	}
+	rest := t[1:]
+	for range t[0] {
+		end := targetHead + int(binary.LittleEndian.Uint16(rest[8:]))
+		visit(chunk.Server(binary.LittleEndian.Uint64(rest)), rest[targetHead:end])
+		rest = rest[end:]
+	}
+	return rest
+}
+
+// SignedSync is the Sync of a mount with a credential: it shows a writer's token for each chunk. The connection's own
+// writes would not do as the proof, since those of a chain arrive on another one. It needs the feature Credentials.
+type SignedSync struct{ Chunks []SignedChunk }
+
+// SignedChunk is a chunk with a token for it.
+type SignedChunk struct {
+	Chunk chunk.ID
+	Token []byte
+}
+
+// Kind implements Message.
+func (*SignedSync) Kind() Kind { return KindSignedSync }
+
+// Fields implements Message.
+func (m *SignedSync) Fields(c *codec.Codec) {
+	codec.List(c, &m.Chunks, maxItems, 8+4, func(c *codec.Codec, k *SignedChunk) {
+		codec.Uint(c, &k.Chunk)
+		c.Bytes(&k.Token, maxToken)
+	})
+}
+
+// Revocation voids the tokens of a key that have a generation below Floor.
+type Revocation struct {
+	Key   auth.PublicKey
+	Floor uint32
+}
+
+// AllGenerations is the Floor of a key that is locked out.
+const AllGenerations = 1<<32 - 1
+
+// MaxRevocations bounds Revocations.List.
+const MaxRevocations = maxItems
+
+// Revocations is the leader's whole list, and replaces the last one. A chunkserver serves no credential before it has
+// got one. It needs the feature Credentials. Reply: Empty, when it is in force.
+type Revocations struct {
+	Epoch uint64
+	List  []Revocation
+}
+
+// Kind implements Message.
+func (*Revocations) Kind() Kind { return KindRevocations }
+
+// Fields implements Message.
+func (m *Revocations) Fields(c *codec.Codec) {
+	c.U64(&m.Epoch)
+	codec.List(c, &m.List, MaxRevocations, len(auth.PublicKey{})+4, func(c *codec.Codec, r *Revocation) {
+		for i := range r.Key {
+			c.U8(&r.Key[i])
+		}
+		c.U32(&r.Floor)
+	})
+}
