@@ -213,7 +213,7 @@ func (a *agent) register(ctx context.Context, c *link.Conn) (beat time.Duration,
 	m := wire.Register{
 		Server: s.shelf.server, Addr: a.dataAddr(c), HTTP: s.cfg.HTTP, Pid: uint32(os.Getpid()), Version: s.cfg.Version,
 		Labels: at.labels, Cluster: cluster, Epoch: s.fence.Epoch(), Disks: s.diskStates(), Host: s.cfg.Host,
-		Name: s.cfg.Name, Rack: at.rack,
+		Name: s.cfg.Name, Rack: at.rack, EncryptData: s.cfg.Encrypt != link.EncryptNone,
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

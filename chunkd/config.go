@@ -9,6 +9,8 @@ import (
 	"unicode"
 
 	"github.com/VictoriaMetrics/metrics"
+
+	"github.com/varvefs/varve/link"
 )
 
 // Config is what a chunkserver is told at start.
@@ -39,6 +41,9 @@ type Config struct {
 	// IndexCache is the bytes that all stores together may cache of their indexes at a time, see segment.Config; nil:
 	// each has its default.
 	IndexCache func() int64
+
+	// Encrypt says which connections with mounts and other chunkservers are encrypted, beside those that they ask for.
+	Encrypt link.Encryption
 
 	// Rebalance is the percentage of their time for which disks move chunks to even out; 0: they do not.
 	Rebalance int

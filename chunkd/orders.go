@@ -41,6 +41,14 @@ func (b *orderBook) close() {
 
 // serveOrder handles a master's request, on the agent's connection.
 func (s *Server) serveOrder(a *agent, b *orderBook, c *link.Conn, r *link.Request) {
+	if r.Kind == wire.KindTLSOnly {
+		var m wire.TLSOnly
+		if r.Decode(&m) == nil {
+			s.tlsOnly.Store(m.On)
+		}
+		r.Free()
+		return
+	}
 	if !s.enter(r) {
 		return
 	}

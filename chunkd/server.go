@@ -39,6 +39,7 @@ type Server struct {
 	ln       *link.Server
 	agents   []*agent
 	site     atomic.Pointer[site]
+	tlsOnly  atomic.Bool // as a leader has last said
 	orders   lane
 	copies   lane
 	digests  lane
@@ -76,6 +77,7 @@ func Start(cfg Config) (*Server, error) {
 	s.orders.limit, s.copies.limit, s.digests.limit = orderLane, replicateLane, digestLane
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	lc := link.Config{Key: cfg.Key, Role: wire.RoleChunkd, Want: wire.RoleMaster, Client: cfg.Version, Log: cfg.Log, Metrics: cfg.Metrics, IdleTimeout: cfg.IdleTimeout, HeadRoom: segment.HeadRoom}
+	lc.Encrypt, lc.TLSOnly = cfg.Encrypt, s.tlsOnly.Load
 	for _, addr := range cfg.Masters { // before the disks, which may have news for them
 		s.agents = append(s.agents, &agent{s: s, addr: addr, link: lc, wake: make(chan struct{}, 1)})
 	}

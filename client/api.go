@@ -37,6 +37,9 @@ type Config struct {
 	// their disks.
 	NoShort bool
 
+	// EncryptData encrypts all connections to chunkservers, also if they do not ask for it.
+	EncryptData bool
+
 	// Machine is what there is for this process. What follows from it is in package limits.
 	Machine Machine
 

@@ -153,9 +153,14 @@ func (cfg Config) withDefaults() Config {
 }
 
 func (c *Client) linkConfig(want wire.Role) link.Config {
-	return link.Config{
+	cfg := link.Config{
 		Key: c.cfg.Key, Role: wire.RoleMount, Want: want, Client: "varve " + c.cfg.Version, Log: c.log, Metrics: c.cfg.Metrics,
+		TLSOnly: func() bool { return c.ses.TLSOnly() }, // there is no session yet
 	}
+	if c.cfg.EncryptData {
+		cfg.Encrypt = link.EncryptAll
+	}
+	return cfg
 }
 
 // Root is the inode of Config.Path.

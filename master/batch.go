@@ -110,7 +110,7 @@ func (l *loop) fail(b *batch, err error) {
 
 // committed applies what the log has committed.
 func (l *loop) committed(list []journal.Committed) {
-	defer func() { l.published.applied.Store(l.index) }()
+	defer func() { l.published.publish(l.index, l.st) }()
 	l.hurry = len(list) > 1
 	for i := range list {
 		c := &list[i]

@@ -28,6 +28,7 @@ func newChunkManager(l *loop) *chunks.Manager {
 	}
 	if l.hand == nil { // a Manual has no network
 		asMount := link.Config{Key: c.Key, Role: wire.RoleMount, Want: wire.RoleChunkd, Client: "varve " + c.Version}
+		asMount.TLSOnly = l.published.tlsOnly.Load
 		cfg.Probe = func(to wire.Replica) (wire.FaultKind, error) {
 			return health.CheckPath(context.Background(), asMount, to)
 		}

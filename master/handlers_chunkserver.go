@@ -8,6 +8,7 @@ import (
 
 // register answers wire.Register.
 func (l *loop) register(q *request, m *wire.Register) {
+	announceTLS(l, q)
 	l.chunks.Registry.Register(peerOf(q.conn), m, func(reply *wire.RegisterReply, err error) { l.respond(q, reply, err) })
 }
 
@@ -18,6 +19,7 @@ func (l *loop) report(q *request, m *wire.Report) {
 
 // beat answers wire.Beat.
 func (l *loop) beat(q *request, m *wire.Beat) {
+	announceTLS(l, q)
 	l.respond(q, &wire.Empty{}, l.chunks.Registry.Beat(peerOf(q.conn), m))
 }
 

@@ -10,7 +10,7 @@ import (
 // ping answers wire.Ping with what the mount has to know of free space.
 func (l *loop) ping(q *request, _ *wire.Ping) {
 	reply := &wire.PingReply{Unreserved: math.MaxInt64} // without chunkservers nothing is known
-	reply.Lacking = wire.Supported &^ l.masterFeatures()
+	reply.Lacking, reply.TLSOnly = wire.Supported&^l.masterFeatures(), state.TLSRequired(l.st)
 	room := l.chunks.Servers.Headroom()
 	if room.Known {
 		reply.Short, reply.Unreserved = room.Short, l.shareUnreserved(q.s, room.Unreserved)

@@ -510,7 +510,7 @@ func (s *fakeChunkd) copyOf(id chunk.ID) (fakeCopy, bool) {
 }
 
 func (s *fakeChunkd) serve(_ *link.Conn, r *link.Request) {
-	if r.Kind == wire.KindPing {
+	if r.Kind == wire.KindPing || r.Kind == wire.KindTLSOnly {
 		r.Free()
 		r.Fail(status.Unsupported) // as a chunkserver does
 		return

@@ -87,9 +87,16 @@ type loop struct {
 type published struct {
 	ready     atomic.Bool
 	applied   atomic.Uint64 // the loop's index
+	tlsOnly   atomic.Bool   // state.TLSRequired
 	self      atomic.Pointer[wire.VoterBeat]
 	cluster   atomic.Pointer[string]    // what this master is called by those who connect
 	elections atomic.Pointer[Elections] // nil: the changelog decides alone
+}
+
+// publish shows other goroutines the state at an index.
+func (p *published) publish(index uint64, st *state.State) {
+	p.applied.Store(index)
+	p.tlsOnly.Store(state.TLSRequired(st))
 }
 
 // exit is how the loop ends.

@@ -55,7 +55,7 @@ func Start(cfg Config) (*Master, error) {
 		images: &images{dir: cfg.Dir, last: file, at: begun, index: meta.Index, hurry: make(chan struct{})},
 		index:  meta.Index, term: meta.Term,
 	}
-	l.published.applied.Store(l.index)
+	l.published.publish(l.index, l.st)
 	l.met.started("image", read.Sub(begun))
 	l.relay = relay.New(relayHost{host{l}}, cfg.Log)
 	l.clear()
@@ -89,6 +89,7 @@ func (m *Master) closeLog(cause error) error {
 // listen opens both ports.
 func (m *Master) listen() (err error) {
 	cfg := link.Config{Key: m.cfg.Key, Role: wire.RoleMaster, Client: "varve " + m.cfg.Version, Log: m.cfg.Log, Metrics: m.cfg.Metrics}
+	cfg.TLSOnly = m.loop.published.tlsOnly.Load
 	cfg.Name = func() string {
 		if cluster := m.loop.published.cluster.Load(); cluster != nil {
 			return *cluster

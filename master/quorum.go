@@ -135,7 +135,7 @@ func (l *loop) describeSelf() {
 // beat is what the other voters hear of this one; any goroutine.
 func (m *Master) beat() wire.VoterBeat {
 	b := *m.loop.published.self.Load()
-	b.Applied = m.loop.published.applied.Load()
+	b.Applied, b.TLSOnly = m.loop.published.applied.Load(), m.loop.published.tlsOnly.Load()
 	if log := m.opened.Load(); log != nil {
 		s := log.Status()
 		b.Term, b.Leader, b.Commit, b.Last = s.Term, s.Leader, s.Commit, s.Last

@@ -163,6 +163,7 @@ var questions = map[string]*row{
 	wire.AskForgetDisk: {handler: askLater((*loop).askForgetDisk), allow: operates},
 	wire.AskDrain:      {handler: askLater(askDrain), allow: operates, needs: wire.Drains},
 	wire.AskMaintain:   {handler: askLater((*loop).askMaintain), allow: operates},
+	wire.AskTLS:        {handler: askLater(askTLS), allow: operates},
 	wire.AskLimits:     {handler: askLater(askLimits), allow: operates},
 	wire.AskEndSession: {handler: question((*loop).askEndSession), allow: operates},
 	wire.AskSnapshot:   {handler: question((*loop).askSaveImage), allow: operates},

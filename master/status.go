@@ -103,7 +103,7 @@ func (l *loop) observeCluster() *report.Leader {
 	c.MapFile.Name = l.cfg.TopologyFile
 	c.MapFile.Differs, c.MapFile.Err = m.Topology.FileDiffers()
 	c.Root, _ = l.st.Counters(inode.Root)
-	c.Classes = observeClasses(l)
+	c.Classes, c.TLS = observeClasses(l), observeTLS(l, c.Servers)
 	if l.cfg.Concerns != nil {
 		c.Concerns = l.cfg.Concerns()
 	}

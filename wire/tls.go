@@ -2,8 +2,8 @@ package wire
 
 import "github.com/varvefs/varve/codec"
 
-// TLSOnly says whether the operator has ended the handshake without TLS. The leader sends it to a chunkserver after
-// Register and after each Beat, as a notice.
+// TLSOnly says whether the operator has ended the handshake without TLS. The leader sends it to a chunkserver for
+// Register and for each Beat, as a notice.
 type TLSOnly struct{ On bool }
 
 // Kind implements Message.

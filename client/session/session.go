@@ -93,6 +93,7 @@ type Session struct {
 	ending  atomic.Bool   // End was called
 	ended   atomic.Bool   // and the master no longer knows the session
 	notes   atomic.Bool   // all masters know wire.Note
+	tlsOnly atomic.Bool   // see TLSOnly
 
 	latest atomic.Pointer[link.Conn] // on which the session is, or is being opened
 
@@ -344,11 +345,16 @@ func (s *Session) renew(conn *link.Conn, lease time.Duration) {
 	}
 }
 
-// noteLacking learns from the answer to a Ping whether all masters have notes. An older master has to be asked.
+// noteLacking learns from the answer to a Ping whether all masters have notes, and whether TLS is required. An
+// older master has to be asked.
 func (s *Session) noteLacking(conn *link.Conn, r *link.Reply) {
 	if conn.Has(wire.Negotiation) {
 		var reply wire.PingReply
-		s.notes.Store(r.Decode(&reply) == nil && (conn.Features() &^ reply.Lacking).Has(wire.Notes))
+		answered := r.Decode(&reply) == nil
+		s.notes.Store(answered && (conn.Features() &^ reply.Lacking).Has(wire.Notes))
+		if answered {
+			s.tlsOnly.Store(reply.TLSOnly)
+		}
 		return
 	}
 	conn.Start(&wire.KnowsNotes{}, nil, func(r *link.Reply) {
@@ -361,6 +367,9 @@ func (s *Session) noteLacking(conn *link.Conn, r *link.Reply) {
 
 // Notes says whether the chunkservers may keep for the masters what those do not know yet (wire.Note).
 func (s *Session) Notes() bool { return s.notes.Load() }
+
+// TLSOnly reports whether the leader has last said that the cluster requires TLS.
+func (s *Session) TLSOnly() bool { return s.tlsOnly.Load() }
 
 // connect tries every master once, for the first session.
 func (s *Session) connect(ctx context.Context) (*link.Conn, string, error) {

@@ -22,6 +22,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
+	"github.com/varvefs/varve/link"
 )
 
 func chunkdCommand() *cobra.Command {
@@ -92,6 +93,7 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), 
 		IndexCache: func() int64 { return cmp.Or(int64(f.Chunkd.IndexCache), may()/indexShare) },
 		DiskKind:   f.Chunkd.DiskKind, StartWait: startWait, SegmentSize: uint32(f.Chunkd.SegmentSize) &^ (1<<20 - 1),
 		Host: f.Chunkd.Host, Name: machine, Rack: f.Chunkd.Rack, Rebalance: f.Chunkd.Rebalance,
+		Encrypt: encryption[f.Chunkd.EncryptData],
 	})
 	if err != nil {
 		return err
@@ -155,4 +157,9 @@ func keepsDisks(old, f *conf.File) error {
 			preset[0])
 	}
 	return nil
+}
+
+// encryption has the values of chunkd.encrypt-data.
+var encryption = map[string]link.Encryption{
+	"off": link.EncryptNone, "remote": link.EncryptRemote, "all": link.EncryptAll,
 }

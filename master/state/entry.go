@@ -163,6 +163,8 @@ func newClusterOp(code OpCode) Op {
 		return &SetDrain{}
 	case OpLogEvents:
 		return &LogEvents{}
+	case OpRequireTLS:
+		return &RequireTLS{}
 	case OpSetLimits:
 		return &SetLimits{}
 	case OpMaintain:

@@ -45,6 +45,7 @@ type State struct {
 	events     EventLog
 	topology   Topology
 	limits     Limits
+	tlsOnly    bool
 	classes    *classTable
 	orphans    map[uint32][]uint64 // inode slot -> sessions that hold it, ascending
 	scratch    Result              // of the entry being applied

@@ -24,6 +24,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
@@ -92,6 +93,7 @@ type Net struct {
 	wg     sync.WaitGroup
 	dropped,
 	sent *metrics.Counter
+	leaderTLSOnly atomic.Bool // in the last beat of a leader
 
 	mu     sync.Mutex
 	log    *journal.Log // nil until Attach
@@ -142,7 +144,16 @@ func (n *Net) linkConfig() link.Config {
 	return link.Config{
 		Key: n.cfg.Key, Role: wire.RoleVoter, Want: wire.RoleVoter, Client: "varve " + n.cfg.Version,
 		Log: n.cfg.Log, Metrics: n.cfg.Metrics, IdleTimeout: idle, Name: func() string { return nameOf(n.cfg.ID) },
+		TLSOnly: n.tlsOnly,
 	}
+}
+
+// tlsOnly reports whether the cluster requires TLS. A metalogger has no state, and takes the leader's word.
+func (n *Net) tlsOnly() bool {
+	if self := n.cfg.Self(); self.What != wire.VoterMetalogger {
+		return self.TLSOnly
+	}
+	return n.leaderTLSOnly.Load()
 }
 
 // nameOf is what a voter calls itself to others.
@@ -467,6 +478,9 @@ func (n *Net) noteBeat(b wire.VoterBeat, from *link.Conn) {
 	n.found()
 	if log != nil && n.admits(log, &b) {
 		n.compare(log, &b)
+		if b.ID == b.Leader {
+			n.leaderTLSOnly.Store(b.TLSOnly)
+		}
 	}
 	if n.cfg.Heard != nil {
 		n.cfg.Heard(b)

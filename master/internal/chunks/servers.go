@@ -103,6 +103,7 @@ type Server struct {
 	Seen        time.Time      // of its last request
 	Beat        wire.Beat      // its last heartbeat
 	Features    wire.Features  // none while it is not connected
+	EncryptData bool           // as in wire.Register
 	ClockAhead  time.Duration  // of the master's clock
 	Load        *wire.DiskLoad // its last report of what its disks did, or nil
 	LoadAt      time.Time
@@ -112,7 +113,7 @@ type Server struct {
 func (s *server) view() Server {
 	v := Server{
 		ID: s.id, Addr: s.addr, Connected: s.connected(), Reported: s.reported, Seen: s.seen, Beat: s.beat,
-		ClockAhead: s.ahead, Load: s.load, LoadAt: s.loadAt,
+		ClockAhead: s.ahead, Load: s.load, LoadAt: s.loadAt, EncryptData: s.reg.EncryptData,
 	}
 	if at := s.site; at != nil {
 		v.Host, v.Name, v.Rack, v.Labels = at.host, at.name, at.rack.name, at.labels

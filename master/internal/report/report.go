@@ -75,6 +75,7 @@ type Leader struct {
 
 	Moves  []wire.MoveStatus // for each reason, also without work; what repair waits for is found out here
 	Limits *wire.Limits
+	TLS    *wire.TLSStatus
 
 	Returning    int   // mounts for which changes wait
 	SessionLease int64 // for how long at most
@@ -123,7 +124,7 @@ func Status(in *Input) *wire.Status {
 		if last := in.Last; last != nil {
 			s.Servers, s.Mounts, s.Space, s.Chunks = last.Servers, last.Mounts, last.Space, last.Chunks
 			s.Failover, s.Classes = last.Failover, last.Classes
-			s.Drains, s.Limits = last.Drains, last.Limits
+			s.Drains, s.Limits, s.TLS = last.Drains, last.Limits, last.TLS
 		}
 		f.standby()
 	}
@@ -136,7 +137,7 @@ func Status(in *Input) *wire.Status {
 
 // describe adds chunkservers, mounts and chunks to a status.
 func (l *Leader) describe(s *wire.Status) {
-	s.Failover, s.Chunks = l.Failover, l.Chunks
+	s.Failover, s.Chunks, s.TLS = l.Failover, l.Chunks, l.TLS
 	if l.Servers != nil {
 		s.Servers = l.Servers
 	}

@@ -132,7 +132,7 @@ func (m *mounting) connect(ctx context.Context) error {
 			Machine:     client.Machine{Cores: runtime.GOMAXPROCS(0), Memory: m.may(), Files: daemon.FileLimit()},
 			WriteBuffer: int64(m.f.Mount.WriteBuffer), ReadAhead: int64(m.f.Mount.ReadAhead), CacheBytes: int64(m.f.Mount.Cache),
 			MaxDirty: time.Duration(m.f.Mount.MaxDirty), Timeout: time.Duration(m.f.Mount.Timeout),
-			Intents: m.intents,
+			Intents: m.intents, EncryptData: m.f.Mount.EncryptData == "all",
 		})
 		silent := try.Err() != nil
 		cancel()

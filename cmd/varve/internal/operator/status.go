@@ -117,6 +117,9 @@ func printStatus(out io.Writer, st *wire.Status) {
 	}
 	k := st.Chunks
 	fmt.Fprintln(out)
+	if st.TLS != nil {
+		fmt.Fprintf(out, "tls     %s\n", tlsText(st.TLS))
+	}
 	if known {
 		fmt.Fprintf(out, "space   %s of %s used, %s free\n", units.Bytes(st.Space.Used), units.Bytes(st.Space.Total), units.Bytes(st.Space.Free))
 	}
