@@ -21,7 +21,6 @@ func Dump(w io.Writer, r io.Reader) error {
 		return err
 	}
 	out := bufio.NewWriter(w)
-	stamp := func(ns int64) string { return time.Unix(0, ns).UTC().Format(time.RFC3339Nano) }
 	fmt.Fprintf(out, "image index=%d term=%d written=%s state=%s cluster=%s\n",
 		m.Index, m.Term, stamp(m.Time), stamp(s.Time()), s.Cluster())
 	for _, i := range s.Servers() {
@@ -40,9 +39,14 @@ func Dump(w io.Writer, r io.Reader) error {
 	for _, c := range state.ClassesOf(s).Named() {
 		fmt.Fprintf(out, "class %s\n", &c.ClassDef)
 	}
+	dumpCredentials(out, state.CredentialsOf(s))
 	for _, i := range s.Sessions() {
-		fmt.Fprintf(out, "session %d host=%q mount=%q path=%q readonly=%v opened=%s\n",
+		fmt.Fprintf(out, "session %d host=%q mount=%q path=%q readonly=%v opened=%s",
 			i.ID, i.Host, i.Mount, i.Path, i.ReadOnly, stamp(i.Opened))
+		if i.Credential != "" {
+			fmt.Fprintf(out, " credential=%q root=%s", i.Credential, i.Root)
+		}
+		fmt.Fprintln(out)
 	}
 	for _, e := range state.Events(s) {
 		fmt.Fprintf(out, "event %d time=%s kind=%q subject=%q id=%q text=%q by=%q host=%q omitted=%d\n",
@@ -62,6 +66,22 @@ func Dump(w io.Writer, r io.Reader) error {
 		return fmt.Errorf("the image contradicts itself: %w", err)
 	}
 	return nil
+}
+
+func stamp(ns int64) string { return time.Unix(0, ns).UTC().Format(time.RFC3339Nano) }
+
+func dumpCredentials(w io.Writer, t state.Credentials) {
+	for _, k := range t.All() {
+		fmt.Fprintf(w, "credential %q key=%s added=%s generation=%d rule=%s",
+			k.Name, k.Key, stamp(k.Added), k.Rule.Generation, state.RuleText(&k.Rule))
+		if k.Rotating() {
+			fmt.Fprintf(w, " oldkey=%s", k.OldKey)
+		}
+		fmt.Fprintln(w)
+	}
+	for _, r := range t.Retired() {
+		fmt.Fprintf(w, "retired %s credential=%q time=%s rotated=%v\n", r.Key, r.Name, stamp(r.Time), r.Rotated)
+	}
 }
 
 func dumpInode(w io.Writer, s *state.State, a *inode.Attr) {

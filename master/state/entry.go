@@ -173,6 +173,9 @@ func newClusterOp(code OpCode) Op {
 	if op := newClassOp(code); op != nil {
 		return op
 	}
+	if op := newCredentialOp(code); op != nil {
+		return op
+	}
 	if op := newQuotaOp(code); op != nil {
 		return op
 	}

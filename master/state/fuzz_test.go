@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
 )
 
 // someOps is one op of each kind with all fields set.
@@ -41,6 +42,9 @@ func someOps() []Op {
 		&SetDrain{Drain{1, 2, "me", true, 3, 4, 5}, false},
 		&SetTopology{[]TopologyRecord{{TopologyKey{1, 2, LabelsByCommand}, "fast"}}},
 		&RequireTLS{true},
+		&AddCredential{"render", auth.PublicKey{1}, someRule}, &SetRule{"render", someRule}, &RetireKey{"render"},
+		&AddKey{"render", auth.PublicKey{2}}, &RevokeCredential{"render"},
+		&ConfinedOpen{SessionOpen{"host", "/mnt", "/", true}, auth.PublicKey{1}, 2},
 		&SetLimits{AllLimits, Limits{1, 2, 3, 4, true}},
 		&SetDisk{Disk{1, 2, "/disk", DiskAbsent}},
 		&SetClass{tiered}, &RemoveClass{10}, &Archive{[]inode.Ino{1, 2}, ArchiveSet},

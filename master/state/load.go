@@ -76,12 +76,21 @@ func (l *Loader) Block(section string, block []byte) error {
 		return l.holds(block)
 	case sectionEvents:
 		return l.event(block)
+	case sectionCredentials:
+		return l.credential(block)
+	case sectionRetiredKeys:
+		return l.retiredKey(block)
+	case sectionConfined:
+		return l.confinement(block)
 	}
 	return l.records(section, block)
 }
 
 // countedSections are no tables, but the outline counts their records among those.
-var countedSections = []string{sectionDisks, sectionDrains, sectionEvents, sectionTopology, sectionClasses}
+var countedSections = []string{
+	sectionDisks, sectionDrains, sectionEvents, sectionTopology, sectionClasses,
+	sectionCredentials, sectionRetiredKeys, sectionConfined,
+}
 
 func (l *Loader) outline(block []byte) error {
 	out := &outline{}

@@ -81,6 +81,9 @@ type SessionInfo struct {
 	Mount    string
 	Path     string
 	ReadOnly bool
+
+	Credential string    // its name; "": the mount has the cluster key
+	Root       inode.Ino // of a mount with a credential
 }
 
 // ServerInfo is one chunkserver that the changelog knows.

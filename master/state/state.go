@@ -36,21 +36,22 @@ type State struct {
 	sharers index // chunk -> its aliases
 
 	// What does not grow with the number of files.
-	head       header
-	sessions   []*session   // by number
-	servers    []ServerInfo // by number
-	disks      []Disk       // by server and identity
-	drains     drainList
-	maintained maintained
-	events     EventLog
-	topology   Topology
-	limits     Limits
-	tlsOnly    bool
-	classes    *classTable
-	orphans    map[uint32][]uint64 // inode slot -> sessions that hold it, ascending
-	scratch    Result              // of the entry being applied
-	missing    map[uint32]uint64   // inode slot -> pages that are not filled in its chunks, summed up from filled
-	copying    *copying            // a snapshot that is being made, nil: there is none
+	head        header
+	sessions    []*session   // by number
+	servers     []ServerInfo // by number
+	disks       []Disk       // by server and identity
+	drains      drainList
+	maintained  maintained
+	events      EventLog
+	topology    Topology
+	limits      Limits
+	tlsOnly     bool
+	credentials Credentials
+	classes     *classTable
+	orphans     map[uint32][]uint64 // inode slot -> sessions that hold it, ascending
+	scratch     Result              // of the entry being applied
+	missing     map[uint32]uint64   // inode slot -> pages that are not filled in its chunks, summed up from filled
+	copying     *copying            // a snapshot that is being made, nil: there is none
 }
 
 // header is the part of a State that is a handful of numbers.

@@ -212,6 +212,7 @@ func (v *View) Save(emit func(section string, block []byte) error) error {
 	if n := len(ClassesOf(s).Named()); n > 0 {
 		o.tables = append(o.tables, tableLen{sectionClasses, uint32(n)})
 	}
+	o.tables = append(o.tables, credentialSections(s)...)
 	if err := emit(sectionState, codec.Append(nil, o)); err != nil {
 		return err
 	}
@@ -264,6 +265,9 @@ func (v *View) saveSmall(emit func(section string, block []byte) error) error {
 		if err := emit(sectionClasses, codec.Append(nil, &def)); err != nil {
 			return err
 		}
+	}
+	if err := saveCredentials(s, emit); err != nil {
+		return err
 	}
 	for slots := s.orphanSlots(); len(slots) > 0; {
 		o := &orphanList{slots: slots[:min(len(slots), blockHolds)]}

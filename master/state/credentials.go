@@ -1,0 +1,246 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/varvefs/varve/codec"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
+)
+
+// Limits of the table of credentials.
+const (
+	MaxCredentials = 10_000
+	// A retired key is remembered for keepRetired, and beyond maxRetired newer ones only for keepRetiredLeast: that is
+	// longer than any token lives that was made for it. There are never more than mostRetired.
+	mostRetired      = 32768
+	maxRetired       = 4096
+	keepRetired      = 30 * 24 * 3600e9
+	keepRetiredLeast = 2 * 3600e9
+)
+
+// Credential is a name with the public keys that prove it, and its rule. It is immutable.
+type Credential struct {
+	Name   string
+	Key    auth.PublicKey
+	OldKey auth.PublicKey // accepted, too, during a rotation; zero: there is none
+	Added  int64
+	Rule   auth.Rule
+}
+
+// Fields encodes and decodes.
+func (k *Credential) Fields(c *codec.Codec) {
+	c.Str(&k.Name, maxName)
+	keyFields(c, &k.Key)
+	keyFields(c, &k.OldKey)
+	c.I64(&k.Added)
+	k.Rule.Fields(c)
+}
+
+// Rotating reports whether it has two keys.
+func (k *Credential) Rotating() bool { return k.OldKey != auth.PublicKey{} }
+
+// Accepts reports whether key is one of its keys.
+func (k *Credential) Accepts(key auth.PublicKey) bool {
+	return key == k.Key || key == k.OldKey && k.Rotating()
+}
+
+func keyFields(c *codec.Codec, k *auth.PublicKey) {
+	for i := range k {
+		c.U8(&k[i])
+	}
+}
+
+// RetiredKey is a key that is accepted no longer.
+type RetiredKey struct {
+	Key     auth.PublicKey
+	Name    string // of its credential
+	Time    int64  // since when
+	Rotated bool   // the credential went on with another key; else it was revoked
+}
+
+// Fields encodes and decodes.
+func (r *RetiredKey) Fields(c *codec.Codec) {
+	keyFields(c, &r.Key)
+	c.Str(&r.Name, maxName)
+	c.I64(&r.Time)
+	c.Bool(&r.Rotated)
+}
+
+// Credentials is the table of credentials. It is immutable, and so is what its methods return: a change makes another.
+type Credentials struct {
+	list    []*Credential // by name
+	retired []RetiredKey  // oldest first
+}
+
+// CredentialsOf returns the credentials of a state.
+func CredentialsOf(s *State) Credentials { return s.credentials }
+
+// All lists the credentials by name.
+func (t Credentials) All() []*Credential { return t.list }
+
+// Retired lists the keys that were revoked or replaced lately, oldest first.
+func (t Credentials) Retired() []RetiredKey { return t.retired }
+
+// Named finds a credential by its name; nil: there is none.
+func (t Credentials) Named(name string) *Credential {
+	if i, ok := t.find(name); ok {
+		return t.list[i]
+	}
+	return nil
+}
+
+// WithKey finds the credential that accepts a key; nil: there is none.
+func (t Credentials) WithKey(key auth.PublicKey) *Credential {
+	if i := slices.IndexFunc(t.list, func(k *Credential) bool { return k.Accepts(key) }); i >= 0 {
+		return t.list[i]
+	}
+	return nil
+}
+
+// RetiredKey finds a key among the retired ones.
+func (t Credentials) RetiredKey(key auth.PublicKey) (RetiredKey, bool) {
+	if i := slices.IndexFunc(t.retired, func(r RetiredKey) bool { return r.Key == key }); i >= 0 {
+		return t.retired[i], true
+	}
+	return RetiredKey{}, false
+}
+
+func (t Credentials) find(name string) (int, bool) {
+	return slices.BinarySearchFunc(t.list, name, func(k *Credential, n string) int { return strings.Compare(k.Name, n) })
+}
+
+// unused reports whether a key may be given to a credential.
+func (t Credentials) unused(key auth.PublicKey) bool {
+	_, retired := t.RetiredKey(key)
+	return key != auth.PublicKey{} && !retired && t.WithKey(key) == nil
+}
+
+// put adds or replaces a credential.
+func (t *Credentials) put(k Credential) {
+	t.remove(k.Name)
+	i, _ := t.find(k.Name)
+	t.list = slices.Insert(t.list, i, &k)
+}
+
+func (t *Credentials) remove(name string) {
+	t.list = slices.DeleteFunc(slices.Clone(t.list), func(k *Credential) bool { return k.Name == name })
+}
+
+// retire remembers a key, and forgets those that are too old.
+func (t *Credentials) retire(r RetiredKey) {
+	list := t.retired
+	for len(list) > 0 {
+		age := r.Time - list[0].Time
+		if age < keepRetiredLeast && len(list) < mostRetired || age < keepRetired && len(list) < maxRetired {
+			break
+		}
+		list = list[1:]
+	}
+	t.retired = append(slices.Clip(list), r)
+}
+
+// These sections have a block for each record. The outline counts them as it does those of sectionDisks.
+const (
+	sectionCredentials = "credentials"
+	sectionRetiredKeys = "credentials.retired"
+	sectionConfined    = "credentials.sessions"
+)
+
+// confinement is what a session with a credential has beyond its block in sectionSessions.
+type confinement struct {
+	session    uint64
+	credential string
+	root       inode.Ino
+}
+
+func (r *confinement) Fields(c *codec.Codec) {
+	c.U64(&r.session)
+	c.Str(&r.credential, maxName)
+	codec.Uint(c, &r.root)
+}
+
+func confinements(s *State) (list []confinement) {
+	for _, ses := range s.sessions {
+		if i := &ses.info; i.Credential != "" {
+			list = append(list, confinement{i.ID, i.Credential, i.Root})
+		}
+	}
+	return list
+}
+
+// credentialSections are the lengths of those of the sections that are not empty.
+func credentialSections(s *State) []tableLen {
+	return slices.DeleteFunc([]tableLen{
+		{sectionCredentials, uint32(len(s.credentials.list))},
+		{sectionRetiredKeys, uint32(len(s.credentials.retired))},
+		{sectionConfined, uint32(len(confinements(s)))},
+	}, func(t tableLen) bool { return t.n == 0 })
+}
+
+func saveCredentials(s *State, emit func(section string, block []byte) error) error {
+	for _, k := range s.credentials.list {
+		if err := emit(sectionCredentials, codec.Append(nil, k)); err != nil {
+			return err
+		}
+	}
+	for _, r := range s.credentials.retired {
+		if err := emit(sectionRetiredKeys, codec.Append(nil, &r)); err != nil {
+			return err
+		}
+	}
+	for _, r := range confinements(s) {
+		if err := emit(sectionConfined, codec.Append(nil, &r)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// counted decodes one block of a section whose records the outline counts.
+func (l *Loader) counted(section string, block []byte, into codec.Fields) error {
+	if l.have[section] >= l.want[section] {
+		return fmt.Errorf("there are more than the announced %d records", l.want[section])
+	}
+	l.have[section]++
+	return codec.Decode(block, into)
+}
+
+// credential loads one block of sectionCredentials.
+func (l *Loader) credential(block []byte) error {
+	k, t := &Credential{}, &l.s.credentials
+	if err := l.counted(sectionCredentials, block, k); err != nil {
+		return err
+	}
+	if n := len(t.list); k.Name == "" || n > 0 && t.list[n-1].Name >= k.Name {
+		return fmt.Errorf("credential %q is out of order", k.Name)
+	}
+	t.list = append(t.list, k)
+	return nil
+}
+
+// retiredKey loads one block of sectionRetiredKeys.
+func (l *Loader) retiredKey(block []byte) error {
+	var r RetiredKey
+	if err := l.counted(sectionRetiredKeys, block, &r); err != nil {
+		return err
+	}
+	l.s.credentials.retired = append(l.s.credentials.retired, r)
+	return nil
+}
+
+// confinement loads one block of sectionConfined.
+func (l *Loader) confinement(block []byte) error {
+	var r confinement
+	if err := l.counted(sectionConfined, block, &r); err != nil {
+		return err
+	}
+	ses := l.s.session(r.session)
+	if ses == nil || ses.info.Credential != "" || r.credential == "" {
+		return fmt.Errorf("credential %q is of session %d, which is unknown or has another", r.credential, r.session)
+	}
+	ses.info.Credential, ses.info.Root = r.credential, r.root
+	return nil
+}
