@@ -47,8 +47,12 @@ func (g *gate) Serve(c *link.Conn, r *link.Request) {
 // Pause has the loop serve what has come.
 func (g *gate) Pause(*link.Conn) { g.in.ring() }
 
-// Opened does nothing: a mount begins with SessionOpen, a chunkserver with Register.
-func (g *gate) Opened(*link.Conn) {}
+// Opened looks only at the key of a credential: a mount begins with SessionOpen, a chunkserver with Register.
+func (g *gate) Opened(c *link.Conn) {
+	if key, confined := c.Credential(); confined {
+		g.in.post(func(l *loop) { watchStranger(l, c, key) })
+	}
+}
 
 // Closed reports the end of a connection to the loop.
 func (g *gate) Closed(c *link.Conn, _ error) {

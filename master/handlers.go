@@ -12,6 +12,10 @@ import (
 // who answers wire.Who: at once when this master leads and serves, else when it
 // does or when the time is over.
 func (l *loop) who(q *request, m *wire.Who) {
+	if err := refuseStranger(l, q); err != nil {
+		l.refuse(q, err)
+		return
+	}
 	if l.helm.Ready() || m.WaitMillis == 0 || l.waits.Count(wait.For(wait.Leader)) >= maxAsking {
 		l.reply(q, l.whoReply())
 		return

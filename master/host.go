@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/classes"
+	"github.com/varvefs/varve/master/internal/credentials"
 	"github.com/varvefs/varve/master/internal/events"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/quota"
@@ -23,6 +24,7 @@ func (l *loop) resetParts() {
 	}
 	h := host{l}
 	l.events = events.New(h, l.st)
+	l.credentials = credentials.New(credentialHost{h}, l.st)
 	l.quota = quota.New(quotaHost{h}, l.st)
 	l.classes = classes.New(classHost{quotaHost{h}}, l.st)
 	l.snapshots = snapshot.New(snapshotHost{h}, l.st, l.quota, l.slog)

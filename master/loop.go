@@ -14,6 +14,7 @@ import (
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/classes"
 	"github.com/varvefs/varve/master/internal/conflict"
+	"github.com/varvefs/varve/master/internal/credentials"
 	"github.com/varvefs/varve/master/internal/events"
 	"github.com/varvefs/varve/master/internal/history"
 	"github.com/varvefs/varve/master/internal/quota"
@@ -74,6 +75,8 @@ type loop struct {
 	trash     *trashkeeper.Keeper
 	events    *events.Recorder
 	chunks    *chunks.Manager // replaced whenever this master begins or ceases to lead
+
+	credentials *credentials.Manager
 
 	relay   *relay.Relay      // has the status of the last leader
 	history *history.Recorder // nil where the loop is driven by hand
@@ -197,6 +200,7 @@ func (l *loop) tick() {
 	}
 	l.waits.Expire(l.nanos())
 	if l.helm.Ready() {
+		l.credentials.Tick()
 		l.checkSessions()
 		l.quota.Tick()
 		l.classes.Tick()

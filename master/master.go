@@ -96,7 +96,9 @@ func (m *Master) listen() (err error) {
 		}
 		return ""
 	}
-	m.clients, err = link.Listen(m.cfg.ClientAddr, cfg, func(r wire.Role) (link.Handler, error) {
+	forClients := cfg
+	forClients.AcceptCredentials = true
+	m.clients, err = link.Listen(m.cfg.ClientAddr, forClients, func(r wire.Role) (link.Handler, error) {
 		switch r {
 		case wire.RoleMount:
 			return &gate{m.in, mounts}, nil

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"github.com/varvefs/varve/master/internal/credentials"
 	"github.com/varvefs/varve/master/internal/inspect"
 	"github.com/varvefs/varve/wire"
 )
@@ -157,6 +158,13 @@ var questions = map[string]*row{
 	wire.AskLoadTopology: {handler: askLater(askLoadTopology), allow: operates},
 	wire.AskSetRack:      {handler: askLater(askSetRack), allow: operates},
 	wire.AskSetLabels:    {handler: askLater(askSetLabels), allow: operates},
+
+	// Credentials.
+	wire.AskCredentials:      {handler: question(askCredentials), allow: operates},
+	wire.AskAddCredential:    {handler: withRoot((*credentials.Manager).Add), allow: tools, needs: wire.Credentials},
+	wire.AskChangeCredential: {handler: withRoot((*credentials.Manager).Change), allow: tools},
+	wire.AskRevokeCredential: {handler: askLater(askRevokeCredential), allow: operates},
+	wire.AskRotateCredential: {handler: askLater(askRotateCredential), allow: operates},
 
 	// Changes of the cluster.
 	wire.AskForget:     {handler: askLater((*loop).askForget), allow: operates},

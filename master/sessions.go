@@ -13,6 +13,7 @@ import (
 	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/internal/activity"
 	"github.com/varvefs/varve/master/internal/chunks"
+	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -91,6 +92,9 @@ func (l *loop) newSession(info state.SessionInfo) *session {
 		seen:    l.now,
 		pending: map[uint64]*change{}, open: map[inode.Ino]struct{}{},
 	}
+	if info.Credential != "" {
+		s.credential, s.rule, s.root = info.Credential, ruleOf(l.st, info.Credential), info.Root
+	}
 	l.caps.Join(s.id)
 	l.sessions[s.id] = s
 	return s
@@ -103,47 +107,59 @@ func (l *loop) sessionOpen(q *request, m *wire.SessionOpen) {
 		return
 	}
 	if m.Session != 0 {
-		root, err := l.walkDir(nil, m.Path)
-		l.sessionTakeUp(q, m, root, err)
+		l.sessionTakeUp(q, m)
 		return
 	}
-	root, err := l.walkDir(q, m.Path)
-	if err == wait.ErrWaiting {
-		return
-	}
-	if err != nil {
-		l.refuse(q, err)
-		return
-	}
-	op := &state.SessionOpen{Host: m.Host, Mount: m.Mount, Path: m.Path, ReadOnly: m.ReadOnly}
-	l.log1(op, func(res state.Result, err error) {
-		if err == nil && res.Code != status.OK {
-			err = res.Code
-		}
-		if err != nil {
+	var root inode.Ino
+	opened := func(res state.Result, err error) {
+		if err = pipeline.Err(&res, err); err != nil {
 			l.refuse(q, err)
 			return
 		}
 		info, _ := l.st.Session(res.Session)
 		s := l.newSession(info)
-		s.root = root
+		s.root = cmp.Or(s.root, root)
 		l.attach(s, q)
 		kept := l.confirm(s, m, false)
-		l.slog.Info("mount connected", "session", s.id, "host", s.host, "mount", s.mount, "path", s.path, "addr", s.addr)
+		l.slog.Info("mount connected", "session", s.id, "host", s.host, "mount", s.mount, "path", s.path, "addr", s.addr,
+			"credential", s.credential)
 		l.reply(q, l.sessionReply(s, kept))
-	})
+	}
+	k, err := admitMount(l, q, m)
+	if k != nil {
+		openConfined(l, q, m, k, opened)
+		return
+	}
+	if err == nil {
+		root, err = l.walkDir(q, m.Path)
+	}
+	switch {
+	case err == wait.ErrWaiting:
+	case err != nil:
+		l.refuse(q, err)
+	default:
+		l.log1(&state.SessionOpen{Host: m.Host, Mount: m.Mount, Path: m.Path, ReadOnly: m.ReadOnly}, opened)
+	}
 }
 
 // sessionTakeUp continues a session on a new connection. What the mount names in
 // Held is confirmed where nobody else has taken it meanwhile; all else is gone.
-func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen, root inode.Ino, err error) {
+func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 	s := l.sessions[m.Session]
-	if s == nil || s.state >= sessionClosing {
-		l.refuse(q, status.Errorf(status.Stale, "session %d has ended", m.Session))
+	k, err := admitMount(l, q, m)
+	switch {
+	case err != nil:
+	case s == nil || s.state >= sessionClosing:
+		err = status.Errorf(status.Stale, "session %d has ended", m.Session)
+	case k == nil && s.credential != "", k != nil && k.Name != s.credential:
+		err = status.Errorf(status.Perm, "session %d was opened with another credential", m.Session)
+	}
+	if err != nil {
+		l.refuse(q, err)
 		return
 	}
 	if s.conn != nil && s.conn.Err() == nil && !chunks.SameHost(peerOf(s.conn), peerOf(q.conn)) {
-		l.ifGone(q, s.conn, func() { l.sessionTakeUp(q, m, root, err) }, func() {
+		l.ifGone(q, s.conn, func() { l.sessionTakeUp(q, m) }, func() {
 			l.slog.Error("a mount wants the session of another one, which lives: its state directory (mount.state) is a copy", "session", s.id, "host", s.host, "addr", s.addr, "other", m.Host)
 			l.refuse(q, status.Errorf(status.Stale, "session %d is that of %s on %s, which lives; mount.state here is a copy of its", s.id, s.mount, s.host))
 		})
@@ -153,13 +169,12 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen, root inode.Ino, er
 		l.refuse(q, status.Errorf(status.Again, "session %d was taken up by a later request", m.Session))
 		return
 	}
-	s.try, s.readOnly = m.Try, m.ReadOnly
+	s.try, s.readOnly = m.Try, m.ReadOnly || k != nil && k.Rule.ReadOnly
 	if s.root == 0 {
-		if err != nil {
+		if s.root, err = l.walkDir(nil, m.Path); err != nil {
 			l.refuse(q, err)
 			return
 		}
-		s.root = root
 	}
 	if old := s.conn; old != nil {
 		l.detach(old)
@@ -261,6 +276,7 @@ func (l *loop) releaseStale(s *session, opened map[inode.Ino]struct{}) {
 func (l *loop) attach(s *session, q *request) {
 	s.conn, s.state, s.seen, s.peer = q.conn, sessionAttached, l.now, q.conn
 	_, s.addr = q.conn.Peer()
+	s.key, _ = q.conn.Credential()
 	s.version = strings.TrimPrefix(q.conn.PeerVersion(), "varve ")
 	q.conn.SetValue(s)
 	q.s = s

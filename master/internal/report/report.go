@@ -85,6 +85,8 @@ type Leader struct {
 	Conflicts  []string       // between chunkservers with the same identity or address
 	Concerns   []string       // about the virtual addresses
 	MapFile    MapFile
+
+	Access *wire.CredentialList
 }
 
 // Peer is the connection of a chunkserver.
@@ -124,7 +126,7 @@ func Status(in *Input) *wire.Status {
 		if last := in.Last; last != nil {
 			s.Servers, s.Mounts, s.Space, s.Chunks = last.Servers, last.Mounts, last.Space, last.Chunks
 			s.Failover, s.Classes = last.Failover, last.Classes
-			s.Drains, s.Limits, s.TLS = last.Drains, last.Limits, last.TLS
+			s.Drains, s.Limits, s.TLS, s.Access = last.Drains, last.Limits, last.TLS, last.Access
 		}
 		f.standby()
 	}
@@ -137,7 +139,7 @@ func Status(in *Input) *wire.Status {
 
 // describe adds chunkservers, mounts and chunks to a status.
 func (l *Leader) describe(s *wire.Status) {
-	s.Failover, s.Chunks, s.TLS = l.Failover, l.Chunks, l.TLS
+	s.Failover, s.Chunks, s.TLS, s.Access = l.Failover, l.Chunks, l.TLS, l.Access
 	if l.Servers != nil {
 		s.Servers = l.Servers
 	}

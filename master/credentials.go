@@ -1,0 +1,206 @@
+package master
+
+import (
+	"path"
+	"strings"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/master/internal/credentials"
+	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// credentialHost is the loop as a credentials.Host.
+type credentialHost struct{ host }
+
+func (h credentialHost) Mounts() (list []credentials.Mount) {
+	for _, s := range h.l.sortedSessions() {
+		if s.credential != "" && s.state < sessionClosing {
+			list = append(list, credentials.Mount{
+				Session: s.id, Credential: s.credential, Name: s.host + ":" + s.mount,
+				Key: s.key, Addr: hostOf(s.addr), Root: s.root, Rule: s.rule,
+			})
+		}
+	}
+	return list
+}
+
+func (h credentialHost) End(id uint64, why string) { endConfined(h.l, h.l.sessions[id], why) }
+
+func (h credentialHost) Reconnect(id uint64, rule *auth.Rule) {
+	s := h.l.sessions[id]
+	s.rule, s.readOnly = rule, s.readOnly || rule.ReadOnly
+	disconnect(h.l, s)
+}
+
+func (h credentialHost) Drain(_ string, _ *auth.Rule, done func()) { done() }
+
+func (h credentialHost) Changed() {}
+
+func (h credentialHost) OldServer() string {
+	for _, s := range h.l.chunks.Servers.Sorted() {
+		if s.Connected && !s.Features.Has(wire.Credentials) {
+			return s.Addr
+		}
+	}
+	return ""
+}
+
+// endConfined ends a session against the mount's will.
+func endConfined(l *loop, s *session, why string) {
+	l.closeSession(s, why, nil)
+	disconnect(l, s)
+}
+
+// disconnect closes the connection of a session, if it has one. Nothing that has come on it is served any more.
+func disconnect(l *loop, s *session) {
+	if conn := s.conn; conn != nil {
+		conn.Close()
+		l.detach(conn)
+	}
+}
+
+// ruleOf is the rule of a session's credential. If that was revoked, the session is about to end, and has a rule that
+// allows nothing.
+func ruleOf(st *state.State, credential string) *auth.Rule {
+	if k := state.CredentialsOf(st).Named(credential); k != nil {
+		return &k.Rule
+	}
+	return &auth.Rule{ReadOnly: true}
+}
+
+// admitMount finds the credential with which a SessionOpen has come; nil: the mount has the cluster key.
+func admitMount(l *loop, q *request, m *wire.SessionOpen) (*state.Credential, error) {
+	key, confined := q.conn.Credential()
+	if !confined {
+		return nil, nil
+	}
+	_, addr := q.conn.Peer()
+	return l.credentials.Admit(credentials.Mount{Key: key, Addr: hostOf(addr), Root: m.Root})
+}
+
+// strangerPatience is how long a connection lasts whose key no credential accepts: time enough to be told so, and for a
+// standby to apply the entry that has added the key.
+const strangerPatience = 3 * time.Second
+
+// watchStranger closes a new connection if no credential accepts its key after a while.
+func watchStranger(l *loop, c *link.Conn, key auth.PublicKey) {
+	host{l}.After(strangerPatience, func() {
+		if state.CredentialsOf(l.st).WithKey(key) == nil {
+			c.Close()
+		}
+	})
+}
+
+// refuseStranger is the error for a request with a key that no credential accepts; else nil. Only the leader's word is
+// final: another master may be behind.
+func refuseStranger(l *loop, q *request) error {
+	key, confined := q.conn.Credential()
+	switch {
+	case !confined || state.CredentialsOf(l.st).WithKey(key) != nil:
+		return nil
+	case !l.helm.Ready():
+		return notLeading
+	}
+	_, err := admitMount(l, q, &wire.SessionOpen{})
+	return err
+}
+
+// openConfined logs a new session of a mount with a credential.
+func openConfined(l *loop, q *request, m *wire.SessionOpen, k *state.Credential, done func(state.Result, error)) {
+	_, addr := q.conn.Peer()
+	root, err := confinedRoot(l, q, m, &k.Rule)
+	switch {
+	case err == wait.ErrWaiting:
+	case err == status.Access:
+		done(state.Result{}, l.credentials.Refuse(k.Name, hostOf(addr), status.Access, "does not cover this path"))
+	case err != nil:
+		done(state.Result{}, err)
+	default:
+		op := &state.ConfinedOpen{Root: root, SessionOpen: state.SessionOpen{
+			Host: m.Host, Mount: m.Mount, Path: shortPath(l.st.PathOf(root)), ReadOnly: m.ReadOnly || k.Rule.ReadOnly,
+		}}
+		op.Key, _ = q.conn.Credential()
+		l.credentials.Open(k, hostOf(addr), op, done)
+	}
+}
+
+// shortPath cuts a path to what a session can hold.
+func shortPath(p string) string { return p[:min(len(p), 1024)] }
+
+// confinedRoot finds the root of a mount with a credential: that of the rule, unless the mount names a directory below
+// it. Of a path outside, the mount does not learn whether it exists.
+func confinedRoot(l *loop, q *request, m *wire.SessionOpen, rule *auth.Rule) (inode.Ino, error) {
+	top, want := l.st.PathOf(rule.Root), path.Clean("/"+m.Path)
+	root := m.Root
+	switch {
+	case top == "":
+		return 0, status.Errorf(status.NotFound, "the directory of the credential")
+	case root != 0:
+	case want == "/":
+		root = rule.Root
+	case !strings.HasPrefix(want+"/", strings.TrimSuffix(top, "/")+"/"):
+		return 0, status.Access
+	default:
+		var err error
+		if root, err = l.walkDir(q, want); err != nil {
+			return 0, err
+		}
+	}
+	if !l.st.Within(root, rule.Root) || l.attr(root).Kind != inode.Dir {
+		return 0, status.Access
+	}
+	return root, nil
+}
+
+// credentialOrder makes a request an order about a credential.
+func credentialOrder(l *loop, q *request) credentials.Order {
+	return credentials.Order{By: q.by(), Done: func(info *wire.CredentialInfo, err error) {
+		if err != nil {
+			l.refuse(q, err)
+			return
+		}
+		l.answer(q, &wire.CredentialReply{
+			Credential: *info, Cluster: l.st.Cluster(), Masters: l.masters(),
+			Pin: auth.ServerKey(l.cfg.Key).Public().String(),
+		}, nil)
+	}}
+}
+
+// withRoot is the handler of an order that may name a directory.
+func withRoot(order func(*credentials.Manager, *wire.CredentialArgs, inode.Ino, credentials.Order)) handler {
+	return askLater(func(l *loop, q *request, args *wire.CredentialArgs) {
+		var root inode.Ino
+		var err error
+		if args.Path != nil {
+			root, err = l.walkDir(q, *args.Path)
+		}
+		switch {
+		case err == wait.ErrWaiting:
+		case err != nil:
+			l.refuse(q, err)
+		default:
+			order(l.credentials, args, root, credentialOrder(l, q))
+		}
+	})
+}
+
+func askRevokeCredential(l *loop, q *request, args *wire.CredentialArgs) {
+	l.credentials.Revoke(args.Name, credentialOrder(l, q))
+}
+
+func askRotateCredential(l *loop, q *request, args *wire.RotateArgs) {
+	l.credentials.Rotate(args, credentialOrder(l, q))
+}
+
+// askCredentials answers wire.AskCredentials, beside the loop.
+func askCredentials(l *loop, q *request, _ []byte) {
+	list := l.credentials.List()
+	q.packed = q.local == nil
+	l.answerLater(q, func() (any, error) { return list, nil })
+}

@@ -1,0 +1,178 @@
+// Package credentials decides which mounts with a credential come in, and which have to go, and carries out what
+// operators order about credentials. The table itself is part of the state; what an admitted mount may ask for is the
+// matter of the master's gate.
+//
+// The loop of the leading master owns a Manager for one term. All methods run on the loop's goroutine.
+package credentials
+
+import (
+	"fmt"
+	"math"
+	"net/netip"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// MaxSessions bounds the sessions of one credential. Each costs memory, reserved inodes and a share of the free space.
+const MaxSessions = 1024
+
+// Host is the master's loop.
+type Host interface {
+	pipeline.Host
+
+	// Mounts lists the sessions that have a credential and are not ending.
+	Mounts() []Mount
+	// End ends a session, and closes its connection.
+	End(session uint64, why string)
+	// Reconnect gives a session a rule, and closes its connection: the mount reads its file anew, takes the session
+	// up again, and learns the rule.
+	Reconnect(session uint64, rule *auth.Rule)
+	// Drain calls done when the mounts of a credential have no change on its way that rule would refuse.
+	Drain(name string, rule *auth.Rule, done func())
+	// Changed says that the table of credentials has.
+	Changed()
+	// OldServer names a chunkserver that knows no credentials; "": none is connected.
+	OldServer() string
+}
+
+// Mount is a session with a credential, or a mount that asks for one.
+type Mount struct {
+	Session    uint64
+	Credential string
+	Name       string         // HOST:MOUNTPOINT, as the mount says
+	Key        auth.PublicKey // of its latest connection; zero: it has had none with this master
+	Addr       netip.Addr     // likewise
+	Root       inode.Ino      // 0: it has none yet
+	Rule       *auth.Rule     // under which it is served
+}
+
+func (m *Mount) seen() bool { return m.Key != auth.PublicKey{} }
+
+// Manager applies the credentials of a state.
+type Manager struct {
+	host     Host
+	st       *state.State
+	due      int64           // when the sessions are to be looked at again
+	opening  map[string]int  // sessions on their way to the changelog, by credential
+	ordered  map[string]bool // credentials about which an order is being carried out
+	refusals refusals
+}
+
+// New makes the Manager of one term. Its first Tick ends the sessions that an earlier leader has not come to end.
+func New(host Host, st *state.State) *Manager {
+	return &Manager{host: host, st: st, opening: map[string]int{}, ordered: map[string]bool{}}
+}
+
+func (m *Manager) table() state.Credentials { return state.CredentialsOf(m.st) }
+func (m *Manager) now() int64               { return m.host.Now().UnixNano() }
+
+// Admit finds the credential of a mount by its key, or refuses it with status.LockedOut.
+func (m *Manager) Admit(who Mount) (*state.Credential, error) {
+	k := m.table().WithKey(who.Key)
+	if k != nil {
+		if why := m.objection(k, &who); why != "" {
+			return nil, m.Refuse(k.Name, who.Addr, status.LockedOut, why)
+		}
+		return k, nil
+	}
+	r, retired := m.table().RetiredKey(who.Key)
+	why := "is unknown"
+	switch {
+	case r.Rotated:
+		why = replaced
+	case retired:
+		why = revoked
+	}
+	return nil, m.Refuse(r.Name, who.Addr, status.LockedOut, why)
+}
+
+// What is said of a credential that keeps a mount out.
+const (
+	revoked  = "was revoked"
+	replaced = "has another key now"
+	expired  = "has expired"
+)
+
+// objection says what keeps a mount out that has come with credential k; "": nothing.
+func (m *Manager) objection(k *state.Credential, who *Mount) string {
+	switch {
+	case k == nil:
+		return revoked
+	case k.Rule.Expired(m.now()):
+		return expired
+	case who.seen() && !k.Accepts(who.Key):
+		return replaced
+	case who.seen() && !k.Rule.Admits(who.Addr):
+		return "is not for this address"
+	case who.Root != 0 && !m.st.Within(who.Root, k.Rule.Root):
+		return "does not cover the mount's directory any more"
+	}
+	return ""
+}
+
+// Open logs a session for a mount that Admit has let in, unless its credential has too many. Sessions that have been
+// silent for longer than their lease count, too.
+func (m *Manager) Open(k *state.Credential, addr netip.Addr, op *state.ConfinedOpen, done func(state.Result, error)) {
+	if len(m.mountsOf(k.Name))+m.opening[k.Name] >= MaxSessions {
+		done(state.Result{}, m.Refuse(k.Name, addr, status.Access, fmt.Sprintf("has %d sessions already", MaxSessions)))
+		return
+	}
+	m.opening[k.Name]++
+	m.host.Log(op, func(res state.Result, err error) {
+		if m.opening[k.Name]--; m.opening[k.Name] == 0 {
+			delete(m.opening, k.Name)
+		}
+		done(res, err)
+		if m.table().Named(k.Name) != k || k.Rule.Expired(m.now()) {
+			m.enforce() // it has changed meanwhile
+		}
+	})
+}
+
+func (m *Manager) mountsOf(name string) (list []Mount) {
+	for _, who := range m.host.Mounts() {
+		if who.Credential == name {
+			list = append(list, who)
+		}
+	}
+	return list
+}
+
+// Tick ends the sessions whose credentials have expired. The leader calls it ten times a second.
+func (m *Manager) Tick() {
+	if m.now() >= m.due {
+		m.enforce()
+	}
+}
+
+// enforce ends the sessions that the table does not allow, and gives the others their rules.
+func (m *Manager) enforce() {
+	table, ended := m.table(), map[string]bool{}
+	for _, who := range m.host.Mounts() {
+		k := table.Named(who.Credential)
+		switch why := m.objection(k, &who); {
+		case why == expired && !ended[k.Name]:
+			ended[k.Name] = true
+			m.host.Record(wire.Event{Kind: wire.EventClientExpired, Subject: k.Name, Text: "its mounts are locked out"})
+			fallthrough
+		case why != "":
+			m.host.End(who.Session, "its credential "+why)
+		case who.Rule.Generation != k.Rule.Generation:
+			m.host.Reconnect(who.Session, &k.Rule)
+		}
+	}
+	m.due = math.MaxInt64
+	for _, k := range table.All() {
+		if k.Rule.Expires > m.now() {
+			m.due = min(m.due, k.Rule.Expires)
+		}
+	}
+}
+
+func stamp(instant int64) string { return time.Unix(0, instant).UTC().Format(time.DateTime) + " UTC" }

@@ -1,0 +1,259 @@
+package credentials
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// Order is who has ordered something, and where the outcome goes: the credential, or an error.
+type Order struct {
+	By   string
+	Done func(*wire.CredentialInfo, error)
+}
+
+// Add makes a credential for the directory root.
+func (m *Manager) Add(args *wire.CredentialArgs, root inode.Ino, o Order) {
+	op, err := m.addOp(args, root)
+	if err != nil {
+		o.Done(nil, err)
+		return
+	}
+	m.log(args.Name, op, wire.EventClientAdded, "", o)
+}
+
+func (m *Manager) addOp(args *wire.CredentialArgs, root inode.Ino) (*state.AddCredential, error) {
+	if err := auth.CheckName(args.Name); err != nil {
+		return nil, status.Errorf(status.Invalid, "%v", err)
+	}
+	if addr := m.host.OldServer(); addr != "" {
+		return nil, status.Errorf(status.Unsupported, "the chunkserver %s knows no credentials; upgrade it first", addr)
+	}
+	if root == 0 {
+		return nil, status.Errorf(status.Invalid, "a credential needs a directory")
+	}
+	key, err := parseKey(args.Key)
+	if err != nil {
+		return nil, err
+	}
+	rule, err := edited(auth.Rule{}, args, root, m.now())
+	return &state.AddCredential{Name: args.Name, Key: key, Rule: rule}, err
+}
+
+// Change changes the rule of a credential, also for the mounts that use it. root is 0 if the directory stays.
+func (m *Manager) Change(args *wire.CredentialArgs, root inode.Ino, o Order) {
+	k, o := m.claim(args.Name, o)
+	if k == nil {
+		return
+	}
+	rule, err := edited(k.Rule, args, root, m.now())
+	if err != nil {
+		o.Done(nil, err)
+		return
+	}
+	m.host.Drain(k.Name, &rule, func() {
+		if m.table().Named(k.Name) != k {
+			o.Done(nil, status.Errorf(status.NotKnown, "the credential %s was revoked meanwhile", k.Name))
+			return
+		}
+		m.log(k.Name, &state.SetRule{Name: k.Name, Rule: rule}, wire.EventClientChanged, "", o)
+	})
+}
+
+// Revoke ends a credential and its sessions. It waits for no other order.
+func (m *Manager) Revoke(name string, o Order) {
+	k := m.table().Named(name)
+	if k == nil {
+		o.Done(nil, unknown(name))
+		return
+	}
+	text := fmt.Sprintf("mounts locked out: %d", len(m.mountsOf(name)))
+	m.log(name, &state.RevokeCredential{Name: name}, wire.EventClientRevoked, text, o)
+}
+
+// Rotate gives a credential a second key, or retires the first.
+func (m *Manager) Rotate(args *wire.RotateArgs, o Order) {
+	k, o := m.claim(args.Name, o)
+	if k == nil {
+		return
+	}
+	if args.Key == "" {
+		m.finishRotation(k, args.Force, o)
+		return
+	}
+	key, err := parseKey(args.Key)
+	if err == nil && k.Rotating() && !args.Force {
+		err = status.Errorf(status.Busy,
+			"the credential %s has two keys; --finish retires the older one, --force replaces the newer one", k.Name)
+	}
+	if err != nil {
+		o.Done(nil, err)
+		return
+	}
+	m.log(k.Name, &state.AddKey{Name: k.Name, Key: key}, wire.EventClientRotated, "it has a second key", o)
+}
+
+// finishRotation retires the older key. While mounts use it, it has them read their files anew, and answers Again.
+func (m *Manager) finishRotation(k *state.Credential, force bool, o Order) {
+	if !k.Rotating() {
+		o.Done(nil, status.Errorf(status.Invalid, "the credential %s has only one key", k.Name))
+		return
+	}
+	late := slices.DeleteFunc(m.mountsOf(k.Name), func(who Mount) bool { return who.Key == k.Key })
+	if len(late) == 0 || force {
+		m.log(k.Name, &state.RetireKey{Name: k.Name}, wire.EventClientRotated, "its older key is retired", o)
+		return
+	}
+	for _, who := range late {
+		m.host.Reconnect(who.Session, &k.Rule)
+	}
+	o.Done(nil, status.Errorf(status.Again, "mounts that have not shown the new key: %d", len(late)))
+}
+
+// claim finds the credential of an order, and keeps other orders off it until the returned one is done. If that is
+// impossible it ends the order, and returns nil.
+func (m *Manager) claim(name string, o Order) (*state.Credential, Order) {
+	k := m.table().Named(name)
+	switch {
+	case k == nil:
+		o.Done(nil, unknown(name))
+		return nil, o
+	case m.ordered[name]:
+		o.Done(nil, status.Errorf(status.Busy, "another command is changing the credential %s", name))
+		return nil, o
+	}
+	m.ordered[name] = true
+	return k, Order{o.By, func(info *wire.CredentialInfo, err error) {
+		delete(m.ordered, name)
+		o.Done(info, err)
+	}}
+}
+
+// log logs an order and makes it hold. Without a text, its event has the rule.
+func (m *Manager) log(name string, op state.Op, kind wire.EventKind, text string, o Order) {
+	before := m.table().Named(name)
+	m.host.Log(op, func(res state.Result, err error) {
+		if err = pipeline.Err(&res, err); err != nil {
+			o.Done(nil, explain(name, err))
+			return
+		}
+		k := m.table().Named(name)
+		if k == nil {
+			k = before
+		}
+		info := m.describe(k, m.mountsOf(name))
+		if text == "" {
+			text = ruleText(&info)
+		}
+		m.host.Record(wire.Event{Kind: kind, Subject: name, Text: text, By: o.By})
+		m.host.Changed()
+		m.enforce()
+		o.Done(&info, nil)
+	})
+}
+
+// explain says what it means that the state has refused an operation.
+func explain(name string, err error) error {
+	switch code := status.CodeOf(err); code {
+	case status.NotFound:
+		return unknown(name)
+	case status.Exists:
+		return status.Errorf(code, "credential %s ('varve client rotate' makes a new file for it)", name)
+	case status.Busy:
+		return status.Errorf(status.Again, "the sessions of the revoked credential %s are still ending", name)
+	case status.Invalid:
+		return status.Errorf(code, "this key is in use, or has been")
+	case status.NoSpace:
+		return status.Errorf(status.Invalid, "there are %d credentials, which is the limit", state.MaxCredentials)
+	default:
+		return err
+	}
+}
+
+func unknown(name string) error {
+	return status.Errorf(status.Invalid, "there is no credential %q; 'varve client list' has their names", name)
+}
+
+func parseKey(text string) (auth.PublicKey, error) {
+	key, err := auth.ParsePublicKey(text)
+	if err != nil {
+		err = status.Errorf(status.Invalid, "%v", err)
+	}
+	return key, err
+}
+
+// edited is a rule with what the arguments set.
+func edited(r auth.Rule, args *wire.CredentialArgs, root inode.Ino, now int64) (auth.Rule, error) {
+	if root != 0 {
+		r.Root = root
+	}
+	setFlag(&r.ReadOnly, args.ReadOnly)
+	setFlag(&r.Admin, args.Admin)
+	setFlag(&r.EncryptData, args.EncryptData)
+	if to := args.Mapping; to != nil {
+		r.MapRoot, r.MapAll = nil, nil
+		switch user := (&auth.User{Uid: to.Uid, Gid: to.Gid}); to.Who {
+		case wire.MapRoot:
+			r.MapRoot = user
+		case wire.MapAll:
+			r.MapAll = user
+		case "":
+		default:
+			return r, status.Errorf(status.Invalid, "a mapping of %q", to.Who)
+		}
+	}
+	switch life := args.Lifetime; {
+	case life == nil:
+	case *life < 0 || *life > math.MaxInt64-now:
+		return r, status.Errorf(status.Invalid, "the time at which it expires is past, or too far away")
+	case *life == 0:
+		r.Expires = 0
+	default:
+		r.Expires = now + *life
+	}
+	var err error
+	if args.From != nil {
+		r.From, err = networks(*args.From)
+	}
+	return r, err
+}
+
+func setFlag(flag, to *bool) {
+	if to != nil {
+		*flag = *to
+	}
+}
+
+func networks(texts []string) (list []auth.Network, err error) {
+	if len(texts) > auth.MaxNetworks {
+		return nil, status.Errorf(status.Invalid, "%d networks, where %d are allowed", len(texts), auth.MaxNetworks)
+	}
+	for _, text := range texts {
+		n, err := auth.ParseNetwork(text)
+		if err != nil {
+			return nil, status.Errorf(status.Invalid, "%v", err)
+		}
+		list = append(list, n)
+	}
+	return list, nil
+}
+
+// ruleText is a rule in an event.
+func ruleText(i *wire.CredentialInfo) string {
+	parts := append([]string{i.Path}, i.Rights()...)
+	if len(i.From) > 0 {
+		parts = append(parts, "from "+strings.Join(i.From, " "))
+	}
+	if i.Expires != 0 {
+		parts = append(parts, "until "+stamp(i.Expires))
+	}
+	return strings.Join(parts, ", ")
+}
