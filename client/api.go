@@ -11,7 +11,7 @@ import (
 )
 
 // Config says which cluster to join and how much memory to use for it.
-// Masters and Key must be set; everything else has a default.
+// Masters and Key must be set, or else Credential; everything else has a default.
 type Config struct {
 	Masters  []string // host:port of each master's client port
 	Key      []byte   // the cluster key
@@ -20,6 +20,10 @@ type Config struct {
 	Mount    string   // mount point, for status
 	Version  string   // of the program, for status
 	ReadOnly bool     // refuse every change here, before it is sent
+
+	// Credential names a file of 'varve client add', in place of Key. It is read again for each connection to a master.
+	// Masters default to those of the file, and Path, which must not lie outside it, to the credential's directory.
+	Credential string
 
 	Atime      AtimeMode // when reading moves access times; a ReadOnly client moves none
 	NoDirAtime bool      // not those of directories

@@ -203,7 +203,7 @@ func (c *Client) quiesce(ctx context.Context) error {
 	if err := c.early.drain(ctx); err != nil {
 		return err
 	}
-	for {
+	for c.ctx.Err() == nil {
 		c.taskMu.Lock()
 		var n *node
 		for n = range c.tasks {
@@ -230,4 +230,5 @@ func (c *Client) quiesce(ctx context.Context) error {
 		c.sweep(true)
 		c.sleep(ctx, 2*time.Millisecond)
 	}
+	return caller.Ended(c.ctx)
 }

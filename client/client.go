@@ -35,14 +35,15 @@ type Client struct {
 	log     *slog.Logger
 	met     *counters
 	start   time.Time
-	ctx     context.Context // over when the client is closed
-	cancel  context.CancelFunc
+	ctx     context.Context // over when the client is closed or locked out
+	cancel  context.CancelCauseFunc
 	closing atomic.Bool
 	// readOnly is Config.ReadOnly, until ReadWrite.
 	readOnly atomic.Bool
 	rule     atomic.Pointer[auth.Rule]
 	notify   atomic.Pointer[notifierBox]
 
+	identity  *identity // nil: it has the cluster key
 	ses       *session.Session
 	table     *table
 	activity  *Activity
@@ -85,17 +86,24 @@ type Client struct {
 // that cannot be reached are tried until ctx is over; a wrong key, protocol
 // version or path fails at once.
 func Connect(ctx context.Context, cfg Config) (*Client, error) {
+	cfg = cfg.withDefaults()
+	id, err := openIdentity(&cfg)
+	if err != nil {
+		return nil, err
+	}
 	if len(cfg.Masters) == 0 {
 		return nil, status.Errorf(status.Invalid, "no master is configured")
 	}
-	cfg = cfg.withDefaults()
 	most := limits.For(cfg.Machine, cfg.limits())
 	c := &Client{
 		cfg: cfg, log: cfg.Log, met: newCounters(cfg.Metrics), start: time.Now(),
 		budget: newBudget(most.WriteBuffer), batches: make(chan struct{}, most.Commits), surveys: most.Surveys, tasks: make(map[*node]int64), released: make(map[inode.Ino]struct{}),
 		atimes: atimes{m: make(map[inode.Ino]int64)}, atimeTrust: atimeTrust, spares: sparesMost,
 	}
-	c.ctx, c.cancel = context.WithCancel(context.Background())
+	if c.identity = id; id != nil {
+		id.c = c
+	}
+	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.readOnly.Store(cfg.ReadOnly)
 	c.budget.over, c.newFiles.changed = c.ctx.Done(), make(chan struct{}, 1)
 	c.writeback = writeback.Config{
@@ -160,6 +168,10 @@ func (c *Client) linkConfig(want wire.Role) link.Config {
 	if c.cfg.EncryptData {
 		cfg.Encrypt = link.EncryptAll
 	}
+	if c.identity != nil {
+		f := c.identity.accepted.Load()
+		cfg.Credential, cfg.Pin = &f.Key, f.Pin
+	}
 	return cfg
 }
 
@@ -189,6 +201,9 @@ func (c *Client) Close(ctx context.Context) error {
 		return nil
 	}
 	err := c.quiesce(ctx)
+	if c.LockedOut() != nil {
+		return c.identity.close()
+	}
 	times, stop := context.WithTimeout(ctx, deliverPatience)
 	c.sendAtimes(times)
 	stop()
@@ -208,8 +223,15 @@ func (c *Client) stop() {
 	c.runMu.Lock()
 	c.over = true
 	c.runMu.Unlock()
-	c.cancel()
+	c.cancel(nil)
 	c.ses.Close()
+	halt(c, nil)
+	c.wg.Wait()
+}
+
+// halt ends all work and wakes all who wait. why is their error; nil: that the client is closed.
+func halt(c *Client, why error) {
+	c.cancel(why)
 	c.servers.Close()
 	for _, n := range c.table.all() {
 		n.mu.Lock()
@@ -217,7 +239,6 @@ func (c *Client) stop() {
 		n.mu.Unlock()
 		n.unpin()
 	}
-	c.wg.Wait()
 }
 
 // spawn runs f in a goroutine that Close waits for; false: the client is closed.

@@ -60,7 +60,7 @@ func (c *Client) lock(ctx context.Context, l wire.Lock, lost func() error) (wire
 	l.Token = c.locks.Add(1)
 	done := make(chan error, 1)
 	if !c.spawn(func() { done <- c.ses.Do(session.Fenced(c.ctx, lost), &l, &reply, nil) }) {
-		return reply, caller.Closed()
+		return reply, caller.Ended(c.ctx)
 	}
 	Waits(ctx)
 	select {

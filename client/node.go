@@ -10,7 +10,6 @@ import (
 	"github.com/varvefs/varve/client/lru"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/status"
 )
 
 // node is what the client knows of one inode. It stays in the table while it is
@@ -74,7 +73,7 @@ func (n *node) unpin() {
 // await releases mu until something has changed or ctx is over. mu is held.
 func (n *node) await(ctx context.Context) error {
 	if err := n.c.ctx.Err(); err != nil {
-		return status.Errorf(status.Closed, "the client is closed")
+		return caller.Ended(n.c.ctx)
 	}
 	Waits(ctx)
 	if ctx.Done() == nil {

@@ -11,8 +11,9 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// errForeign: what a killed process has left is for another cluster.
-var errForeign = errors.New("it has changes of a killed process that was a mount of another cluster: mount that one here once more, or remove the file")
+// errForeign: what a killed process has left is for another cluster or credential.
+var errForeign = errors.New("it has changes of a killed process that was a mount of another cluster or credential: " +
+	"mount that one here once more, or remove the file")
 
 // resume finishes what an earlier process at this mount point has left behind
 // when it was killed: see session.Finish.

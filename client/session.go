@@ -15,10 +15,14 @@ import (
 const maxHeld = 65000 // inodes named in one SessionOpen
 
 func (c *Client) sessionConfig() session.Config {
-	return session.Config{
+	cfg := session.Config{
 		Masters: c.cfg.Masters, Host: c.cfg.Host, Mount: c.cfg.Mount, Path: c.cfg.Path, Timeout: c.cfg.Timeout,
 		Link: c.linkConfig(wire.RoleMaster), Tell: c.activity.tell, Paths: masterPaths{c.servers.Health()}, LocksLost: c.locksLost,
 	}
+	if c.identity != nil {
+		cfg.Credential = c.identity
+	}
+	return cfg
 }
 
 // sessionOwner is the client as its session sees it: see session.Owner.

@@ -105,7 +105,7 @@ func (n *node) fsync(ctx context.Context, datasync bool) error {
 		case ctx.Err() != nil:
 			return caller.Error(ctx)
 		case c.ctx.Err() != nil:
-			return caller.Closed()
+			return caller.Ended(c.ctx)
 		case pass <= routinePasses:
 			since = c.now()
 		case c.now()-since > c.patience():
@@ -149,7 +149,7 @@ func (d *fileData) syncReplicas(ctx context.Context) error {
 	case ctx.Err() != nil:
 		return caller.Error(ctx)
 	case n.c.ctx.Err() != nil:
-		return caller.Closed()
+		return caller.Ended(n.c.ctx)
 	}
 	return n.flush(ctx)
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // gate is what requests pass before they are answered, in a mount that is not as usual: one that has no
-// client yet, or whose client refuses changes since it was mounted read-only.
+// client yet, or whose client refuses changes since it was mounted read-only, or is locked out.
 type gate struct {
 	free      atomic.Bool   // there is nothing to look at
 	connected chan struct{} // closed when there is a client
@@ -48,6 +48,9 @@ func (f *fileSystem) enter(in, out []byte) (n int, done bool) {
 	case opcodeInit, opcodeInterrupt, opcodeForget, opcodeForgets, opcodeDestroy:
 		return 0, false // it needs no client
 	}
+	if f.gate.passed() && f.client.LockedOut() != nil {
+		return answerLockedOut(h, out)
+	}
 	if f.gate.passed() {
 		// The kernel refuses changes of a read-only mount itself. So it is none any more: see Remount.
 		if (changes(in) || h.Opcode == opcodeIoctl && f.writable()) && f.client.ReadOnly() {
@@ -57,13 +60,8 @@ func (f *fileSystem) enter(in, out []byte) (n int, done bool) {
 		}
 		return 0, false
 	}
-	switch {
-	case h.Opcode == opcodeGetAttr && ofMount(h.Pid):
-		var root gofuse.AttrOut
-		fillAttr(&root.Attr, &bareRoot)
-		return answerWith(out, h.Unique, &root), true
-	case h.Opcode == opcodeStatFS:
-		return answerWith(out, h.Unique, &gofuse.StatfsOut{}), true
+	if n, done = answerUmount(h, out); done {
+		return n, true
 	}
 	switch code := f.awaitClient(h); {
 	case code != gofuse.OK:
@@ -74,6 +72,30 @@ func (f *fileSystem) enter(in, out []byte) (n int, done bool) {
 		return 0, false
 	}
 	return refuse(out, h.Unique, gofuse.Status(unix.ESTALE)), true // makes the kernel begin the system call again
+}
+
+// answerUmount answers without a client what umount(8) wants to know.
+func answerUmount(h *gofuse.InHeader, out []byte) (n int, done bool) {
+	switch {
+	case h.Opcode == opcodeGetAttr && ofMount(h.Pid):
+		var root gofuse.AttrOut
+		fillAttr(&root.Attr, &bareRoot)
+		return answerWith(out, h.Unique, &root), true
+	case h.Opcode == opcodeStatFS:
+		return answerWith(out, h.Unique, &gofuse.StatfsOut{}), true
+	}
+	return 0, false
+}
+
+// answerLockedOut refuses all requests but those that close files, and those without which nobody could unmount.
+func answerLockedOut(h *gofuse.InHeader, out []byte) (n int, done bool) {
+	if h.Opcode == opcodeRelease || h.Opcode == opcodeReleaseDir {
+		return 0, false
+	}
+	if n, done = answerUmount(h, out); done && ofMount(h.Pid) {
+		return n, true
+	}
+	return refuse(out, h.Unique, gofuse.EACCES), true
 }
 
 // byNumber says whether a request may come from an NFS server, which asks for inodes by number and

@@ -42,6 +42,8 @@ type Options struct {
 	Retry   time.Duration // how long to try to reach the masters; negative: as is usual
 	Remount bool          // change the options of what is mounted
 
+	Credential string // its file; empty: as the configuration says
+
 	Meta      bool // the removed files (MountMeta), not the file system
 	FlatTrash bool // all of them in one directory there
 

@@ -66,6 +66,8 @@ func refusals(reason, names string) (list []option) {
 var effects = []option{
 	flag("ro", "read-only", func(o *Options) { o.ReadOnly = true }),
 	flag("rw", "read and write (default)", func(o *Options) { o.ReadOnly = false }),
+	text("credential", "FILE", "mount with this file of 'varve client add'",
+		func(o *Options) *string { return &o.Credential }),
 	flag("remount", "change a mount: ro, suid, dev, exec, nosymfollow and their opposites", func(o *Options) { o.Remount = true }),
 	flag("suid", "honour suid and sgid bits", func(o *Options) { o.Suid = true }),
 	flag("nosuid", "do not honour suid and sgid bits (default)", func(o *Options) { o.Suid = false }),

@@ -284,7 +284,7 @@ func (r *requests) answer(b *frame, later bool) error {
 	}
 	interrupt := b.opcode == opcodeInterrupt && b.n >= int(unsafe.Sizeof(gofuse.InterruptIn{}))
 	m, done := 0, false
-	if !r.fs.gate.free.Load() {
+	if !r.fs.gate.free.Load() || r.fs.client.LockedOut() != nil {
 		m, done = r.fs.enter(b.in[:b.n], b.out)
 	}
 	switch {
@@ -407,6 +407,7 @@ const (
 	opcodeFlush       = 25
 	opcodeInit        = 26
 	opcodeReadDir     = 28
+	opcodeReleaseDir  = 29
 	opcodeFsyncDir    = 30
 	opcodeGetLk       = 31
 	opcodeSetLk       = 32

@@ -100,8 +100,19 @@ func Error(ctx context.Context) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return status.Timeout
 	}
+	if why := context.Cause(ctx); status.CodeOf(why) == status.LockedOut {
+		return why
+	}
 	return status.Interrupted
 }
 
 // Closed is the error of a client that is closed.
 func Closed() error { return status.Errorf(status.Closed, "the client is closed") }
+
+// Ended is the error of a client whose context is over: it is closed, or locked out.
+func Ended(client context.Context) error {
+	if why := context.Cause(client); status.CodeOf(why) == status.LockedOut {
+		return why
+	}
+	return Closed()
+}

@@ -2,7 +2,6 @@ package session
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -81,7 +80,7 @@ func (s *Session) Do(ctx context.Context, req, reply wire.Message, install func(
 	if !s.begin(k) {
 		err := k.fenced()
 		if err == nil {
-			return caller.Closed()
+			return caller.Ended(s.ctx)
 		}
 		k.install(err)
 		return err
@@ -111,10 +110,7 @@ func (s *Session) Do(ctx context.Context, req, reply wire.Message, install func(
 	if !k.state.CompareAndSwap(callWaiting, callAbandoned) {
 		return <-k.done
 	}
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return status.Errorf(status.Timeout, "%T", req)
-	}
-	return status.Errorf(status.Interrupted, "%T", req)
+	return status.Errorf(status.CodeOf(caller.Error(ctx)), "%T", req)
 }
 
 // waitsFor is the counter of programs that have waited for a kind of request.

@@ -30,6 +30,11 @@
 // Every capability is good until the lease ends, which pings renew. It is measured on a clock that goes on
 // while the host sleeps.
 //
+// # Credentials
+//
+// A mount with a credential reads its file for each connection, so that it comes to a new key by itself. When the leader
+// refuses the key that the file has (status.LockedOut), the session is over for good: all calls fail with that error.
+//
 // # Advisory locks
 //
 // Masters keep them in memory only, so the session knows those that were granted and claims them on each new

@@ -21,8 +21,9 @@ type Left struct {
 }
 
 var (
-	// ErrForeign is Finish's error when the masters are those of another cluster.
-	ErrForeign = errors.New("it is a session with another cluster")
+	// ErrForeign is Finish's error when the masters are those of another cluster, or the session is that of
+	// another credential.
+	ErrForeign = errors.New("it is a session with another cluster or credential")
 	// ErrEnded is Finish's error when the master has ended the session already.
 	ErrEnded = errors.New("the session has expired")
 )
@@ -46,8 +47,9 @@ func Finish(ctx context.Context, cfg Config, left Left, refused func(wire.Messag
 }
 
 func finishAt(ctx context.Context, cfg Config, addr string, left *Left, refused func(wire.Message, error)) error {
-	cfg.Link.Peer = left.Cluster
-	conn, err := link.Dial(ctx, "tcp", addr, cfg.Link, link.HandlerFunc(ignore))
+	dial, _ := cfg.linkConfig()
+	dial.Peer = left.Cluster
+	conn, err := link.Dial(ctx, "tcp", addr, dial, link.HandlerFunc(ignore))
 	if status.CodeOf(err) == status.WrongPeer {
 		return ErrForeign
 	}
@@ -61,6 +63,8 @@ func finishAt(ctx context.Context, cfg Config, addr string, left *Left, refused 
 	switch err := conn.Call(ctx, open, nil, nil); {
 	case status.CodeOf(err) == status.Stale:
 		return fmt.Errorf("%w: %w", ErrEnded, err)
+	case status.CodeOf(err) == status.Perm:
+		return ErrForeign
 	case err != nil:
 		return err
 	}

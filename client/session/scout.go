@@ -66,13 +66,14 @@ func (sc *scout) run(conn *link.Conn) {
 			s.stir()
 			err = sc.ask(conn)
 			part(conn)
+			s.lockedOut(conn, err)
 			s.stir()
 			lived = time.Since(begun)
 		}
 		if s.ctx.Err() != nil {
 			return
 		}
-		if text := err.Error(); text != said {
+		if text := err.Error(); text != said && err != errUsedUp {
 			said = text
 			s.log.Info("master is not connected", "addr", sc.addr, "err", err, "unanswered", s.Waiting())
 		}
@@ -140,10 +141,16 @@ func (sc *scout) away(conn *link.Conn) {
 	}
 }
 
+// errUsedUp ends a connection that the session has used. It is no news: the next attempt tells what has happened.
+var errUsedUp = status.Errorf(status.Closed, "the connection was lost")
+
 // ask asks one master until the connection is dead, and offers it while it leads.
 func (sc *scout) ask(conn *link.Conn) error {
 	s := sc.s
 	for {
+		if s.outdated(conn) {
+			return errOldKey
+		}
 		var who wire.WhoReply
 		ctx, cancel := context.WithTimeout(s.ctx, 2*whoWait)
 		err := conn.Call(ctx, &wire.Who{WaitMillis: uint32(whoWait.Milliseconds())}, nil, &who)
@@ -167,7 +174,7 @@ func (sc *scout) ask(conn *link.Conn) error {
 		}
 		if <-o.taken {
 			sc.away(conn)
-			return status.Errorf(status.Closed, "the connection to %s was lost", sc.addr)
+			return errUsedUp
 		}
 		// Not wanted: the session has another connection to the same master. This one
 		// may be needed as soon as that master, deposed and hung up, leads again.
@@ -186,8 +193,8 @@ func (sc *scout) ask(conn *link.Conn) error {
 func (s *Session) dial(ctx context.Context, addr string) (*link.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTime)
 	defer cancel()
-	h := &handler{owner: s.owner, addr: addr, paths: s.cfg.Paths, ended: make(chan struct{})}
-	cfg := s.cfg.Link
+	cfg, file := s.cfg.linkConfig()
+	h := &handler{owner: s.owner, addr: addr, file: file, paths: s.cfg.Paths, ended: make(chan struct{})}
 	cfg.Peer, cfg.SmallPackets = s.Cluster(), h.paths != nil && h.paths.SmallPackets(addr)
 	conn, err := link.Dial(ctx, "tcp", addr, cfg, h)
 	if err == nil {
@@ -196,7 +203,7 @@ func (s *Session) dial(ctx context.Context, addr string) (*link.Conn, error) {
 	return conn, err
 }
 
-// next waits for a leader that takes the session; nil: the client is closed, or End has ended it.
+// next waits for a leader that takes the session; nil: the client is closed or locked out, or End has ended it.
 func (s *Session) next(first *offer) *link.Conn {
 	for {
 		var o offer
@@ -226,6 +233,10 @@ func (s *Session) next(first *offer) *link.Conn {
 		if err == nil {
 			o.taken <- true
 			return o.conn
+		}
+		if s.lockedOut(o.conn, err) {
+			o.taken <- false
+			return nil
 		}
 		s.log.Warn("the leading master does not take the session", "err", err, "unanswered", s.Waiting())
 		o.conn.Close()

@@ -39,6 +39,8 @@ type Config struct {
 	Tell    func(*link.Conn) // runs with each ping, for what else is to be told; nil: nothing
 	Paths   Paths            // nil: all carry large packets
 
+	Credential Credential // nil: Link has the cluster key
+
 	// LocksLost (may be nil) hears of advisory locks that others may have held, with one lock for each owner and
 	// file. It runs behind Owner.Kept, before the lease is renewed and before any request is sent again.
 	LocksLost func([]wire.HeldLock)
@@ -79,8 +81,8 @@ type Session struct {
 	cfg    Config
 	owner  Owner
 	log    *slog.Logger
-	ctx    context.Context // over when the session is closed
-	cancel context.CancelFunc
+	ctx    context.Context // over when the session is closed or locked out
+	cancel context.CancelCauseFunc
 	wg     sync.WaitGroup
 
 	lease   atomic.Int64 // clock.Boot at which all capabilities end: they do so while the host sleeps, too
@@ -112,8 +114,9 @@ type Session struct {
 	stirred    time.Time     // when a master was last reached or lost
 	stirs      chan struct{} // closed at the next time
 
-	offers chan offer // masters that lead
-	locks  lockBook
+	lockOut sync.Once
+	offers  chan offer // masters that lead
+	locks   lockBook
 
 	reconnects *metrics.Counter
 	calls      *metrics.Histogram
@@ -128,7 +131,7 @@ func New(cfg Config, owner Owner) *Session {
 		reconnects: cfg.Link.Metrics.GetOrCreateCounter("varve_client_master_reconnects_total"),
 		calls:      cfg.Link.Metrics.GetOrCreateHistogram("varve_client_master_call_seconds"),
 	}
-	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	return s
 }
 
@@ -207,7 +210,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 func hopeless(err error) bool {
 	switch status.CodeOf(err) {
 	case status.BadKey, status.BadVersion, status.BadMessage, status.NotFound, status.NotDir,
-		status.Access, status.Perm, status.ReadOnly, status.Invalid, status.Unsupported:
+		status.Access, status.Perm, status.ReadOnly, status.Invalid, status.Unsupported, status.LockedOut:
 		return true
 	}
 	return false
@@ -266,6 +269,7 @@ func (s *Session) Reopen() {
 type handler struct {
 	owner Owner
 	addr  string
+	file  *auth.File    // with which the connection was made; nil: with the cluster key
 	paths Paths         // may be nil
 	ended chan struct{} // closed behind the last frame
 }
@@ -417,6 +421,9 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
 			} else if reply.Epoch != s.epoch.Load() {
 				s.locks.lose(unclaimed)
 			}
+			if f := conn.Value().(*handler).file; f != nil {
+				s.cfg.Credential.Accepted(f)
+			}
 			s.attach(&reply, sent)
 		}
 		done <- err
@@ -556,6 +563,9 @@ const endPatience = 1500 * time.Millisecond
 func (s *Session) End(ctx context.Context) error {
 	s.ending.Store(true)
 	for since := time.Now(); !s.ended.Load(); {
+		if s.ctx.Err() != nil {
+			return caller.Ended(s.ctx)
+		}
 		err := status.Errorf(status.Closed, "no master is connected")
 		if conn := s.connected(); conn != nil {
 			err = conn.Call(ctx, &wire.SessionClose{}, nil, nil)
@@ -583,7 +593,13 @@ func (s *Session) Try(ctx context.Context, req, reply wire.Message) error {
 
 // Close fails all calls that still wait, and waits for the goroutines of the session.
 func (s *Session) Close() {
-	s.cancel()
+	s.cancel(nil)
+	s.shut()
+	s.wg.Wait()
+}
+
+// shut fails the calls that wait, and all later ones.
+func (s *Session) shut() {
 	s.mu.Lock()
 	s.closed = true
 	conn := s.conn
@@ -594,7 +610,6 @@ func (s *Session) Close() {
 		conn.Close()
 	}
 	for _, k := range pending {
-		k.end(caller.Closed())
+		k.end(caller.Ended(s.ctx))
 	}
-	s.wg.Wait()
 }

@@ -1,0 +1,99 @@
+package client
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/credential"
+	"github.com/varvefs/varve/status"
+)
+
+// identity is the credential of a client, as its session sees it: see session.Credential.
+type identity struct {
+	*credential.Source
+	c *Client
+
+	accepted atomic.Pointer[auth.File] // by the master; chunkservers are shown the same key
+	refusal  atomic.Pointer[error]     // nil: the client is not locked out
+}
+
+// openIdentity reads the file that cfg names, and takes the masters from it if cfg has none. It is nil for a client
+// with the cluster key.
+func openIdentity(cfg *Config) (*identity, error) {
+	if cfg.Credential == "" {
+		return nil, nil
+	}
+	if cfg.Key != nil {
+		return nil, status.Errorf(status.Invalid, "a client has either the cluster key or a credential")
+	}
+	source, err := credential.Open(cfg.Credential, cfg.Log)
+	if err != nil {
+		return nil, err
+	}
+	id := &identity{Source: source}
+	id.accepted.Store(source.Last())
+	if len(cfg.Masters) == 0 {
+		cfg.Masters = source.Last().Masters
+	}
+	return id, nil
+}
+
+// Accepted makes connections to chunkservers anew when the key has changed: tokens are bound to it.
+func (id *identity) Accepted(f *auth.File) {
+	if old := id.accepted.Swap(f); old.Key != f.Key {
+		id.c.log.Info("the credential has a new key", "name", f.Name)
+		id.c.servers.SetCredential(&f.Key)
+	}
+}
+
+// LockedOut halts the client: all that waits fails, and the kernel forgets what it has cached.
+func (id *identity) LockedOut(why error) {
+	c := id.c
+	id.refusal.Store(&why)
+	changes, files := id.unwritten()
+	c.log.Error("the mount is locked out: every access fails, and what it has not written is lost; unmount it",
+		"err", why, "unsent changes", changes, "unwritten files", files)
+	halt(c, why)
+	sessionOwner{c}.Kept(nil)
+}
+
+// LockedOut is why the masters refuse the client's credential for good; nil: they do not. From then on every call
+// fails with this error, whose code is status.LockedOut, and only Close is of use.
+func (c *Client) LockedOut() error {
+	if c.identity == nil {
+		return nil
+	}
+	if why := c.identity.refusal.Load(); why != nil {
+		return *why
+	}
+	return nil
+}
+
+// unwritten counts the async metadata operations that no master has logged, and the files with data or attributes
+// that are not durable.
+func (id *identity) unwritten() (changes uint64, files int) {
+	c := id.c
+	_, changes = c.early.progress()
+	for _, n := range c.table.all() {
+		n.mu.Lock()
+		if !n.dead && n.data != nil && n.data.Undelivered() {
+			files++
+		}
+		n.mu.Unlock()
+		n.unpin()
+	}
+	return changes, files
+}
+
+// close is Client.Close for a client that is locked out.
+func (id *identity) close() error {
+	c := id.c
+	c.stop()
+	changes, files := id.unwritten()
+	c.early.close(changes == 0 && files == 0)
+	if changes == 0 && files == 0 {
+		return nil
+	}
+	return context.Cause(c.ctx)
+}
