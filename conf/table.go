@@ -93,5 +93,6 @@ type Mount struct {
 	Timeout     Duration `toml:"timeout" default:"0s" check:"0,10ms.." help:"give up an operation after this time with an error; 0: wait as long as it takes"`
 	EncryptData string   `toml:"encrypt-data" default:"off" check:"off|all" help:"encrypt chunk data on all connections (all), or only where the chunkserver or the credential asks for it (off)"`
 	Options     string   `toml:"options" default:"" help:"mount options, as with -o"`
+	Credential  string   `toml:"credential" default:"" help:"file of 'varve client add' to mount with, in place of the cluster key and the masters; empty: client.credential in the directory of cluster.key-file, if only that is there"`
 	State       string   `toml:"state" default:"/var/lib/varve/mount" help:"directory for what must survive a killed mount process; empty: changes of names wait for the master"`
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/attrs"
 	"github.com/varvefs/varve/cmd/varve/internal/bench"
 	"github.com/varvefs/varve/cmd/varve/internal/classes"
+	"github.com/varvefs/varve/cmd/varve/internal/clients"
 	"github.com/varvefs/varve/cmd/varve/internal/fileinfo"
 	"github.com/varvefs/varve/cmd/varve/internal/history"
 	"github.com/varvefs/varve/cmd/varve/internal/moosefs"
@@ -111,7 +112,7 @@ func root() *cobra.Command {
 		operator.EventsCommand(), operator.TopologyCommand(),
 		operator.ServerCommand(), operator.DiskCommand(), operator.EndSessionCommand(),
 		operator.LimitsCommand(),
-		operator.TLSCommand(),
+		operator.TLSCommand(), clients.Command(),
 		attrs.GoalCommand(), trash.Command(), attrs.TrashTimeCommand(), attrs.FlagsCommand(), quota.Command(),
 		fileinfo.Command(), fileinfo.DirCommand(), fileinfo.CheckCommand(), fileinfo.PathsCommand(),
 		classes.Command(),

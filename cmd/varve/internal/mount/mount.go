@@ -34,22 +34,26 @@ type arguments struct {
 // Command is 'varve mount'.
 func Command() *cobra.Command {
 	var a arguments
+	var sub string
 	c := &cobra.Command{
-		Use:     "mount [HOST:PORT[:/SUBDIR]] DIR",
-		Short:   "mount the file system on a directory",
-		Long:    "Mount the file system on DIR and return when it is mounted; 'umount DIR' ends it.\nWithout HOST:PORT the masters of the configuration, or of a running 'varve up', are used.\n\nMount options:\n" + fuse.OptionsHelp(),
-		Example: "  varve mount 192.0.2.1:9421 /mnt/varve\n  varve mount 192.0.2.1:9421:/projects /mnt/projects -o ro\n  varve mount /mnt/varve -o remount,ro",
-		Args:    cobra.RangeArgs(1, 2),
+		Use:   "mount [HOST:PORT[:/SUBDIR]] DIR",
+		Short: "mount the file system on a directory",
+		Long: "Mount the file system on DIR and return when it is mounted; 'umount DIR' ends it.\nWithout HOST:PORT the masters of the configuration, or of a running 'varve up', are used;\n" +
+			"with --credential those of its file, and no cluster key is needed.\n\nMount options:\n" + fuse.OptionsHelp(),
+		Example: "  varve mount --credential render.credential /mnt/varve\n" +
+			"  varve mount 192.0.2.1:9421 /mnt/varve\n  varve mount 192.0.2.1:9421:/projects /mnt/projects -o ro\n  varve mount /mnt/varve -o remount,ro",
+		Args: cobra.RangeArgs(1, 2),
 	}
 	s := settings.Add(c, "mount")
 	c.Flags().StringVar(&a.keyFile, "key-file", "", "file with the cluster key (default: cluster.key-file of the configuration)")
+	c.Flags().StringVar(&sub, "path", "", "directory of the file system to mount (default: /, or that of the credential)")
 	c.Flags().StringVarP(&a.options, "option", "o", "", "mount options, separated by commas")
 	c.Flags().BoolVarP(&a.foreground, "foreground", "f", false, "stay in the foreground")
 	c.Flags().BoolVarP(&a.verbose, "verbose", "v", false, "say which mount options have no effect here, and why")
 	c.Flags().StringVar(&a.logFile, "log-file", "", "append messages to this file (default: standard error with -f, else none)")
 	c.RunE = daemon.Reporting(func(c *cobra.Command, args []string) error {
 		a.configured = !c.Flags().Changed("option")
-		if err := a.readArgs(args, "", "", ""); err != nil {
+		if err := a.readArgs(args, "", "", sub); err != nil {
 			return err
 		}
 		return a.mount(c, s)
@@ -89,11 +93,7 @@ func (a arguments) mount(c *cobra.Command, s *settings.Flags) error {
 	if opts.Remount {
 		return fuse.Remount(a.dir, a.options)
 	}
-	master := ""
-	if len(a.masters) > 0 {
-		master = a.masters[0]
-	}
-	f, err := s.LoadTool(c, master)
+	f, err := a.configuration(c, s, &opts)
 	if err != nil {
 		return err
 	}
@@ -105,6 +105,12 @@ func (a arguments) mount(c *cobra.Command, s *settings.Flags) error {
 		if opts, err = fuse.ParseOptions(f.Mount.Options); err != nil {
 			return fmt.Errorf("mount.options: %w", err)
 		}
+	}
+	if flag := c.Flags().Lookup("credential"); flag != nil && flag.Changed {
+		opts.Credential = f.Mount.Credential
+	}
+	if err := a.chooseCredential(f, &opts); err != nil {
+		return err
 	}
 	a.version = c.Root().Version
 	return mountNow(c.Context(), f, a, opts)
@@ -123,9 +129,12 @@ func mountNow(ctx context.Context, f *conf.File, a arguments, opts fuse.Options)
 	if err := fuse.CheckMountpoint(a.dir, opts); err != nil {
 		return err
 	}
-	key, err := settings.ReadToolKey(f.Cluster.KeyFile)
-	if err != nil {
-		return err
+	var key []byte
+	if f.Mount.Credential == "" {
+		var err error
+		if key, err = settings.ReadToolKey(f.Cluster.KeyFile); err != nil {
+			return fmt.Errorf("%w; a client needs only a file of 'varve client add': --credential FILE", err)
+		}
 	}
 	if !a.foreground {
 		return daemon.Background("--foreground")

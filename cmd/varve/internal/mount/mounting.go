@@ -34,7 +34,7 @@ type mounting struct {
 	f       *conf.File
 	a       arguments
 	opts    fuse.Options
-	key     []byte
+	key     []byte // nil: the mount has a credential
 	dir     string // absolute
 	intents string // file for the intent log; empty: none
 	log     *slog.Logger
@@ -123,7 +123,10 @@ func (m *mounting) connect(ctx context.Context) error {
 	}
 	host, _ := os.Hostname()
 	for begin := time.Now(); ; {
-		masters := discovery.Masters(ctx, m.f, m.key, m.f.Cluster.Masters, func(m gossip.Meta) uint16 { return m.Clients }, m.log)
+		masters := m.f.Cluster.Masters
+		if m.key != nil {
+			masters = discovery.Masters(ctx, m.f, m.key, masters, func(m gossip.Meta) uint16 { return m.Clients }, m.log)
+		}
 		try, cancel := context.WithTimeout(ctx, max(min(patience-time.Since(begin), connectPatience), time.Second))
 		cl, err := client.Connect(try, client.Config{
 			Masters: masters, Key: m.key, Path: m.a.path, Host: host, Mount: m.dir, Version: m.a.version, ReadOnly: m.opts.ReadOnly, NoShort: m.opts.NoShort,
@@ -132,7 +135,7 @@ func (m *mounting) connect(ctx context.Context) error {
 			Machine:     client.Machine{Cores: runtime.GOMAXPROCS(0), Memory: m.may(), Files: daemon.FileLimit()},
 			WriteBuffer: int64(m.f.Mount.WriteBuffer), ReadAhead: int64(m.f.Mount.ReadAhead), CacheBytes: int64(m.f.Mount.Cache),
 			MaxDirty: time.Duration(m.f.Mount.MaxDirty), Timeout: time.Duration(m.f.Mount.Timeout),
-			Intents: m.intents, EncryptData: m.f.Mount.EncryptData == "all",
+			Intents: m.intents, EncryptData: m.f.Mount.EncryptData == "all", Credential: m.f.Mount.Credential,
 		})
 		silent := try.Err() != nil
 		cancel()

@@ -101,12 +101,7 @@ func printStatus(out io.Writer, st *wire.Status) {
 	printAdvice(out, st)
 	printMasters(out, st)
 	printServers(out, st)
-	w := output.Table(out)
-	fmt.Fprintln(w, "\nMOUNT\tHOST\tPATH\tSTATE\tOPEN\tOPS\tVERSION")
-	for _, m := range st.Mounts {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\n", output.Printable(m.Mount), output.Printable(m.Host), output.Printable(m.Path), m.State, m.Open, m.Ops, output.Printable(cmp.Or(m.Version, "-")))
-	}
-	_ = w.Flush()
+	printMounts(out, st)
 	printClasses(out, st.Classes)
 	if q := st.Quotas; q != nil {
 		fmt.Fprintln(out)

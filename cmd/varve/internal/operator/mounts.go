@@ -1,0 +1,35 @@
+package operator
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net"
+
+	"github.com/varvefs/varve/cmd/varve/internal/clients"
+	"github.com/varvefs/varve/cmd/varve/internal/output"
+	"github.com/varvefs/varve/wire"
+)
+
+// printMounts prints the mounts of a status. Where credentials are used it adds the two things that are not a mount's
+// own word, its credential and its address, and who was locked out.
+func printMounts(out io.Writer, st *wire.Status) {
+	w := output.Table(out)
+	fmt.Fprint(w, "\nMOUNT\tHOST\tPATH\tSTATE\tOPEN\tOPS\tVERSION")
+	if st.Access != nil {
+		fmt.Fprint(w, "\tCREDENTIAL\tADDRESS")
+	}
+	for _, m := range st.Mounts {
+		fmt.Fprintf(w, "\n%s\t%s\t%s\t%s\t%d\t%d\t%s", output.Printable(m.Mount), output.Printable(m.Host),
+			output.Printable(m.Path), m.State, m.Open, m.Ops, output.Printable(cmp.Or(m.Version, "-")))
+		if st.Access != nil {
+			ip, _, _ := net.SplitHostPort(m.Addr)
+			fmt.Fprintf(w, "\t%s\t%s", cmp.Or(m.Credential, "(cluster key)"), cmp.Or(ip, "-"))
+		}
+	}
+	fmt.Fprintln(w)
+	_ = w.Flush()
+	if st.Access != nil {
+		_ = clients.PrintLockedOut(out, st.Access)
+	}
+}
