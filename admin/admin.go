@@ -215,6 +215,13 @@ func (c *Client) EndSession(ctx context.Context, session string) error {
 	return err
 }
 
+// Evict ends the session of a mount even if it is connected. The mount loses its locks and what it has not written out,
+// and opens a new session.
+func (c *Client) Evict(ctx context.Context, session string) error {
+	_, err := ask[wire.SessionArgs](ctx, c.put, wire.AskEndSession, wire.SessionArgs{Session: session, Force: true})
+	return err
+}
+
 // CutOff lists parts of files that read as zeros since a truncation, and where to go on; 0: that was the end.
 func (c *Client) CutOff(ctx context.Context, from uint32) (parts []wire.CutOff, next uint32, err error) {
 	r, err := ask[wire.CutOffReply](ctx, c.put, wire.AskCutOff, wire.CutOffArgs{From: from})

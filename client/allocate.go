@@ -73,7 +73,11 @@ func (f *File) findSpace(ctx context.Context, off, size uint64) error {
 	full := blocksFor(max(file.Attr.Size, off+size))
 	need := min(size, unit*(full-min(full, file.Attr.Blocks)))
 	for wait := backoffMin; need > 0; wait = min(2*wait, backoffMax/4) {
-		root, err := c.GetAttr(ctx, inode.Root) // whose number of copies StatFS goes by
+		top := inode.Root // whose number of copies StatFS goes by
+		if rule := c.Rule(); rule != nil {
+			top = rule.Root
+		}
+		root, err := c.GetAttr(ctx, top)
 		if err != nil {
 			return err
 		}

@@ -99,7 +99,7 @@ func (m *metaMount) ask(what string, args, reply any) error {
 	if err != nil {
 		return err
 	}
-	if text, err = m.client.Ask(ctx, inode.Root, what, text); err != nil {
+	if text, err = m.client.Ask(ctx, m.client.Root(), what, text); err != nil {
 		return err
 	}
 	return json.Unmarshal(text, reply)
@@ -223,7 +223,7 @@ func (m *metaMount) work(what string, ino uint64) error {
 	var r wire.TrashWorkReply
 	for more := true; more; more = r.More {
 		r = wire.TrashWorkReply{}
-		if err := m.ask(what, wire.TrashWorkArgs{Ino: uint64(inode.Root), Inos: []uint64{ino}}, &r); err != nil {
+		if err := m.ask(what, wire.TrashWorkArgs{Ino: uint64(m.client.Root()), Inos: []uint64{ino}}, &r); err != nil {
 			return err
 		}
 		for _, item := range r.Items {

@@ -44,6 +44,11 @@ type change struct {
 	// fail is told when the change will not happen.
 	fail func(error)
 
+	// confined is the request of a confined session that the change began with; nil: there is none.
+	confined *request
+	draining time.Time // when it first had to drain confined writers
+	logged   bool      // its operation is in the pipeline
+
 	heard bool // chunkservers were asked for news of copies
 
 	// For pipeline.Pending.
@@ -57,6 +62,9 @@ type change struct {
 // begin sets a change going.
 func (l *loop) begin(c *change) {
 	c.loop, c.claim.Session = l, sessionID(c.s)
+	if c.q != nil && c.q.s.confined() {
+		c.confined = c.q
+	}
 	if c.s != nil && c.once.Seq != 0 && l.repeated(c) {
 		return
 	}
@@ -69,7 +77,7 @@ func (l *loop) begin(c *change) {
 func (l *loop) repeated(c *change) bool {
 	if res, ok := l.st.Replied(c.s.id, c.once.Seq); ok {
 		res.Repeat = true
-		c.done(res)
+		c.repeat(l, &res)
 		return true
 	}
 	if old := c.s.pending[c.once.Seq]; old != nil {
@@ -115,7 +123,7 @@ func (l *loop) step(c *change) {
 		return
 	}
 	c.release()
-	op, err := c.op()
+	op, err := c.checkedOp()
 	if err == wait.ErrWaiting {
 		return
 	}
@@ -127,7 +135,18 @@ func (l *loop) step(c *change) {
 		l.applied(c, state.Result{})
 		return
 	}
+	c.logged = true
 	l.append(c, op)
+}
+
+// checkedOp is op for a change that its session may still make.
+func (c *change) checkedOp() (state.Op, error) {
+	if c.confined != nil {
+		if err := c.confined.checkChange(c.loop, c); err != nil {
+			return nil, err
+		}
+	}
+	return c.op()
 }
 
 // applied ends a change whose entry was applied.

@@ -34,8 +34,12 @@ func (h credentialHost) End(id uint64, why string) { endConfined(h.l, h.l.sessio
 
 func (h credentialHost) Reconnect(id uint64, rule *auth.Rule) {
 	s := h.l.sessions[id]
+	moved := s.rule.Root != rule.Root
 	s.rule, s.readOnly = rule, s.readOnly || rule.ReadOnly
 	disconnect(h.l, s)
+	if moved {
+		s.dropOutside(h.l, everywhere)
+	}
 }
 
 func (h credentialHost) Drain(_ string, _ *auth.Rule, done func()) { done() }

@@ -12,8 +12,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// order gives an order about a credential.
-func order[Args wire.CredentialArgs | wire.RotateArgs](t *testing.T, m *Master, what string, args Args) {
+// order gives an order as a tool with the cluster key.
+func order[Args any](t *testing.T, m *Master, what string, args Args) {
 	t.Helper()
 	text, err := json.Marshal(args)
 	if err == nil {

@@ -23,6 +23,7 @@ func (g *gate) Serve(c *link.Conn, r *link.Request) {
 	case r.Kind == wire.KindAdmin && g.role != chunkservers:
 		q.m = &wire.Admin{}
 	case q.row == nil || q.row.allow&g.role == 0:
+	case q.credentialed() && !q.row.confined.open():
 	case q.row.handler.direct != nil:
 		q.row.handler.direct(r)
 		return
@@ -70,13 +71,18 @@ var noRow = &row{}
 // enter checks a request against its row, on the loop, and then serves it, refuses it or lets it wait.
 func (q *request) enter(l *loop) {
 	if m, ok := q.m.(*wire.Admin); ok {
-		if q.row = questions[m.What]; q.row == nil || q.row.allow&q.role == 0 {
+		if q.row = questions[m.What]; q.row == nil || q.row.allow&q.role == 0 ||
+			q.credentialed() && !q.row.confined.open() {
 			q.row = noRow
 		}
 	}
 	q.again = func() {
 		if q.s != nil && q.s.state >= sessionClosing {
 			l.refuse(q, status.Errorf(status.Stale, "session %d has ended", q.s.id))
+			return
+		}
+		if err := q.check(l); err != nil {
+			l.refuse(q, err)
 			return
 		}
 		q.row.handler.serve(l, q)
@@ -89,45 +95,58 @@ func (q *request) enter(l *loop) {
 		l.waits.Until(wait.For(wait.Ready), func() { q.enter(l) })
 		return
 	}
-	switch allowed, err := q.admit(l); {
+	switch err := q.admit(l); {
 	case err != nil:
 		l.refuse(q, err)
-	case l.inGrace() && allowed&inGrace == 0 && (q.row.also != nil || !repeats(l, q)):
+	case l.inGrace() && q.allowed&inGrace == 0 && (q.row.also != nil || !repeats(l, q)):
 		l.waits.Until(wait.For(wait.GraceOver), q.again)
 	default:
 		q.again()
 	}
 }
 
-// admit finds the session of a mount's request and returns the request's permissions, or why it is refused.
-func (q *request) admit(l *loop) (allow, error) {
-	allowed := q.row.allow
-	if q.role == mounts && allowed&noSession == 0 {
+// credentialed reports whether the request came on a connection that has proved a credential, not the cluster key.
+func (q *request) credentialed() bool {
+	if q.conn == nil {
+		return false
+	}
+	_, ok := q.conn.Credential()
+	return ok
+}
+
+// admit finds the session of a mount's request and the request's permissions, or returns why it is refused.
+func (q *request) admit(l *loop) error {
+	q.allowed = q.row.allow
+	if q.role == mounts && q.allowed&noSession == 0 {
 		s, _ := q.conn.Value().(*session)
 		if s == nil || s.conn != q.conn || s.state != sessionAttached {
-			return 0, status.Errorf(status.Stale, "there is no session on this connection")
+			return status.Errorf(status.Stale, "there is no session on this connection")
 		}
 		q.s, s.seen = s, l.now
 		s.ops++
 	}
 	if q.row.also != nil {
-		allowed |= q.row.also(l, q)
+		q.allowed |= q.row.also(l, q)
 	}
 	switch {
 	case q.row == noRow:
-		return 0, status.Errorf(status.Unsupported, "question %q", q.m.(*wire.Admin).What)
-	case q.s != nil && q.s.readOnly && allowed&readOnly == 0:
-		return 0, status.ReadOnly
+		return status.Errorf(status.Unsupported, "question %q", q.m.(*wire.Admin).What)
+	case q.s != nil && q.s.readOnly && q.allowed&readOnly == 0:
+		return status.ReadOnly
 	case q.row.needs != 0 && !l.mastersHave(q.row.needs):
-		return 0, status.Errorf(status.Unsupported,
+		return status.Errorf(status.Unsupported,
 			"a master of an earlier version does not know this; 'varve status' says which: upgrade it first")
+	case q.credentialed():
+		return q.confine()
 	}
-	return allowed, nil
+	return nil
 }
 
 // enterStandby is enter while another master leads, or none. The leader answers all questions of this process.
 func (q *request) enterStandby(l *loop) {
 	switch {
+	case q.credentialed() && q.row.allow&noSession == 0: // only the leader knows whether it may have a session
+		l.refuse(q, notLeading)
 	case q.row.allow&anyMaster != 0:
 		q.again()
 	case q.row.allow&forward != 0 || q.local != nil:

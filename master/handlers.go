@@ -26,7 +26,13 @@ func (l *loop) who(q *request, m *wire.Who) {
 
 // statFS answers wire.StatFS. Mounts compute the raw space from it; what df shows is the answer to wire.StatDir.
 func (l *loop) statFS(q *request, _ *wire.StatFS) {
-	l.reply(q, l.space(l.attr(inode.Root).Goal))
+	if !q.s.fenced() {
+		l.reply(q, l.space(l.attr(inode.Root).Goal))
+		return
+	}
+	root := q.s.rule.Root
+	own := l.quota.StatDir(root, q.s.ownSpace(l, l.space(l.attr(root).Goal)))
+	l.reply(q, &wire.StatFSReply{Total: own.Total, Free: own.Avail, Inodes: own.Inodes})
 }
 
 // space is that of the whole file system, for files with a goal.

@@ -41,6 +41,10 @@ func (l *loop) oldNotes(q *request, m *wire.OldNotes) {
 
 // faults answers wire.Faults, of a mount or a chunkserver.
 func (l *loop) faults(q *request, m *wire.Faults) {
+	if q.s.confined() {
+		l.reply(q, l.chunks.Health.ConfinedFaults(q.s.id, peerOf(q.conn), m))
+		return
+	}
 	if q.s != nil {
 		l.reply(q, l.chunks.Health.MountFaults(q.s.id, peerOf(q.conn), m))
 		return

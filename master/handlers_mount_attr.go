@@ -90,7 +90,10 @@ func (l *loop) wasRead(q *request, m *wire.WasRead) {
 	for _, r := range m.Inodes {
 		a, ok := l.st.Attr(r.Ino)
 		at := min(r.Time, l.now.UnixNano())
-		if !ok || l.conflicts.Marked(r.Ino) || at <= a.Atime || at <= a.Ctime || !m.Strict && !a.AtimeDue(at) {
+		if !ok || !q.s.reaches(l, r.Ino) {
+			continue
+		}
+		if l.conflicts.Marked(r.Ino) || at <= a.Atime || at <= a.Ctime || !m.Strict && !a.AtimeDue(at) {
 			continue
 		}
 		// Of all ops it is this one that leaves the ctime alone and that every version knows.
@@ -162,6 +165,10 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 		l.waits.Until(wait.For(wait.SnapshotTaken), q.again)
 		return
 	}
+	if q.s.barred(l, m.Ino) {
+		l.waits.UntilDeadline(wait.For(wait.BarrierLifted), l.nanos()+int64(barrierPoll), q.again)
+		return
+	}
 	if l.conflicts.MarkedByOthers(m.Ino, q.s.id) {
 		l.waits.Until(conflict.Unmarked(m.Ino), q.again)
 		return
@@ -181,7 +188,7 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 		return nil, nil
 	}
 	c.done = c.finish(l, func(state.Result) wire.Message {
-		if l.snapshots.BehindBarrier(m.Ino) { // since it began to wait for others: it will ask again
+		if l.snapshots.BehindBarrier(m.Ino) || c.s.barred(l, m.Ino) { // since it began to wait: it will ask again
 			l.grant(c.s, m.Ino, inode.R)
 		} else {
 			l.grant(c.s, m.Ino, inode.R|inode.W)

@@ -37,6 +37,11 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 			if err := l.quota.CheckNewChunk(c.s.peer.Features(), m.Ino); err != nil {
 				return nil, err
 			}
+			if c.s.heldToQuotas(l) {
+				if err := l.quota.StopChunk(m.Ino); err != nil {
+					return nil, err
+				}
+			}
 		}
 		for n := have.All; n < m.Count; n++ {
 			if err := l.chunks.Placer.Next(place, c.s.id, m.Ino, m.First); err != nil {
@@ -64,6 +69,13 @@ func (l *loop) leaseFail(q *request, m *wire.LeaseFail) {
 	if l.caps.Held(m.Ino, q.s.id)&inode.W == 0 {
 		l.refuse(q, status.Errorf(status.NoLease, "chunk %v", m.Chunk))
 		return
+	}
+	if q.s.confined() && !q.paced {
+		q.paced = true
+		if pause := q.s.leaseFails.take(l.now); pause > 0 {
+			l.waits.UntilDeadline(wait.For(wait.Never), l.nanos()+int64(pause), q.again)
+			return
+		}
 	}
 	l.chunks.Leases.Fail(q.s.id, mountOf(q.s, q.conn), m, func(locs []wire.ChunkLoc, err error) {
 		l.respond(q, &wire.LeaseReply{Chunks: locs, Blocks: l.attr(m.Ino).Blocks}, err)
@@ -171,7 +183,9 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 		}
 		for i := range m.Files {
 			f := &m.Files[i]
-			reply.Attrs[i] = l.attr(f.Ino)
+			if reply.Attrs[i].Ino = f.Ino; c.s.reaches(l, f.Ino) {
+				reply.Attrs[i] = l.attr(f.Ino)
+			}
 			if f.DropW && status.Code(reply.Codes[i]) != status.NoLease {
 				l.caps.Keep(f.Ino, c.s.id, inode.R|inode.D)
 				l.chunks.Recovery.StartFile(c.s.id, f.Ino, true) // leases that the mount has not ended

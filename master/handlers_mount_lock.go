@@ -72,16 +72,21 @@ func (l *loop) wakeLocks(woken []locks.Woken) {
 
 // takeUpLocks takes over the locks that a mount claims on a new connection, and says whether it still has them.
 func (l *loop) takeUpLocks(s *session, m *wire.SessionOpen) (kept bool) {
-	claims := make([]locks.Request, len(m.Locks))
-	for i, h := range m.Locks {
-		claims[i] = locks.Request{
+	claims := make([]locks.Request, 0, len(m.Locks))
+	for _, h := range m.Locks {
+		if !s.reaches(l, h.Ino) || !s.mayLock(h.Type) {
+			continue
+		}
+		claims = append(claims, locks.Request{
 			Ino: h.Ino, Flock: h.Flock,
 			Lock: locks.Lock{
 				Owner: locks.Owner{Session: s.id, Number: h.Owner}, Pid: h.Pid, Type: locks.Type(h.Type), Start: h.Start, End: h.End,
 			},
-		}
+		})
 	}
-	kept, woken := l.locks.Reclaim(s.id, claims, l.mayBeSeized(m.Lapsed))
+	refused := len(claims) < len(m.Locks) && l.locks.Expects(s.id) // by its rule; it loses all, as if it were late
+	kept, woken := l.locks.Reclaim(s.id, claims, l.mayBeSeized(m.Lapsed) || refused)
+	kept = kept && !refused
 	l.wakeLocks(woken)
 	if !kept {
 		l.slog.Error("a mount has lost its locks: it came back after the grace period, and others may have held them",

@@ -36,7 +36,7 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 	}
 	ino, found := l.st.Lookup(m.Parent, m.Name)
 	if parent.Flags&inode.Trashed != 0 {
-		ino = l.st.Trash().Shown(ino)
+		ino = q.s.shown(l, ino)
 	}
 	if found && !l.settled(q, ino) {
 		return
@@ -102,8 +102,14 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		if err := l.quota.ReserveMake(c, m); err != nil {
 			return nil, err
 		}
+		lease := m.Lease && m.Open && m.What == inode.File && !l.snapshots.MadeBehindBarrier(m) && !c.s.madeBarred(l, m)
+		if c.s.heldToQuotas(l) {
+			if err := l.quota.StopMake(m); err != nil {
+				return nil, err
+			}
+			lease = lease && l.quota.StopFirstChunk(m) == nil
+		}
 		policy := l.classes.Making(c, m)
-		lease := m.Lease && m.Open && m.What == inode.File && !l.snapshots.MadeBehindBarrier(m)
 		if lease {
 			// Without room for its first chunk the file is made all the same:
 			// the write will say what is wrong.
@@ -120,7 +126,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		reply.DirRights = l.grantAlone(c.s, m.Parent, m.Want)
 		reply.Attr = l.attr(res.Ino)
 		rights := rightsOfMade(m) &^ l.quota.Ungrantable(c.s.peer.Features(), res.Ino)
-		if l.snapshots.MadeBehindBarrier(m) {
+		if l.snapshots.MadeBehindBarrier(m) || c.s.madeBarred(l, m) {
 			rights &^= inode.W
 		}
 		reply.Rights = l.grant(c.s, res.Ino, rights)
@@ -259,6 +265,7 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 		return present(moved, replaced(), l.trash.LinkTarget(moved))
 	}
 	var out trashkeeper.MoveOut
+	leaving := departuresOf(m)
 	c.op = func() (state.Op, error) {
 		op := &state.Rename{Parent: m.Parent, Name: m.Name, NewParent: m.NewParent, NewName: m.NewName, Flags: m.Flags, Time: m.Time}
 		op.Hold = l.openIn(replaced(), c.s, m.Ino, m.Open)
@@ -266,12 +273,19 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 			return nil, status.Errorf(status.ReadOnly, "it would hide the trash")
 		}
 		moved, _ := l.st.Lookup(m.Parent, m.Name)
+		var err error
 		if e, restores := l.st.Trash().Entry(moved); restores {
-			return l.trash.RenameOp(op, m.By), l.trash.AdmitMove(c, &out, &e, m.NewParent)
+			err = l.trash.AdmitMove(c, l.caller(c.q, nil), &out, &e, m.NewParent)
+		} else {
+			err = l.quota.ReserveRename(c, m)
 		}
-		return l.trash.RenameOp(op, m.By), l.quota.ReserveRename(c, m)
+		if err != nil {
+			return nil, err
+		}
+		return l.trash.RenameOp(op, m.By), leaving.drain(c)
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
+		leaving.drop(l, c.s, &res)
 		l.quota.Renamed(res.Ino, m)
 		l.trash.Changed(&res)
 		reply := &wire.RenameReply{Moved: l.attr(res.Ino), Parent: l.attr(m.Parent), NewParent: l.attr(m.NewParent)}
@@ -339,13 +353,16 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 	if q.s != nil && l.st.Mirrors(m.Ino) == q.s.root {
 		reply.Parent = q.s.root
 	}
+	if q.s.fenced() && (m.Ino == q.s.rule.Root || l.st.Mirrors(m.Ino) == q.s.rule.Root) {
+		reply.Parent = q.s.rule.Root
+	}
 	w := l.waits.Group(q.again)
 	ok := l.st.ReadDir(m.Ino, m.Cookie, limit+1, func(name string, cookie uint64, ino inode.Ino) bool {
 		if len(reply.Entries) == limit {
 			reply.End = false
 			return false
 		}
-		reply.Entries = append(reply.Entries, wire.DirEntry{Name: name, Cookie: cookie, Attr: inode.Attr{Ino: l.st.Trash().Shown(ino)}})
+		reply.Entries = append(reply.Entries, wire.DirEntry{Name: name, Cookie: cookie, Attr: inode.Attr{Ino: q.s.shown(l, ino)}})
 		return true
 	})
 	if !ok {

@@ -44,7 +44,22 @@ func spaceUnder(l *loop, ino inode.Ino) *wire.StatFSReply {
 
 // askClasses answers wire.AskClasses.
 func askClasses(l *loop, q *request, args wire.ClassesArgs) (*wire.ClassList, error) {
-	return l.classes.List(l.caller(q, args.User)), nil
+	list := l.classes.List(l.caller(q, args.User))
+	for i := range list.Classes {
+		q.s.limitRoom(l, &list.Classes[i])
+	}
+	return list, nil
+}
+
+// limitRoom cuts the room of a class to what the quotas of a session's root have left.
+func (s *session) limitRoom(l *loop, c *wire.ClassInfo) {
+	if !s.fenced() {
+		return
+	}
+	left := l.quota.StatDir(s.rule.Root, &wire.StatFSReply{Free: wire.NoLimit}).Avail
+	for i := range c.States {
+		c.States[i].Room = min(c.States[i].Room, left)
+	}
 }
 
 // askEditClass answers wire.AskEditClass.
@@ -75,7 +90,8 @@ func askPlanClass(l *loop, q *request, args *wire.ClassTreeArgs) {
 		return
 	}
 	w.reply.Plan = &wire.ClassPlan{Class: l.classes.Info(w.who, to)}
-	demands := l.quota.Demands(w.reply.Plan)
+	q.s.limitRoom(l, &w.reply.Plan.Class)
+	demands := l.quota.Demands(w.who, w.reply.Plan)
 	changes, met := w.meet, map[inode.Ino]bool{} // that have several names
 	w.meet = func(a *inode.Attr) bool {
 		if met[a.Ino] {

@@ -36,6 +36,9 @@ const maxSustained = 10000
 // askSustained lists what was removed and is open. A mount of a subdirectory learns only of mounts at or below its root.
 func (l *loop) askSustained(q *request, args wire.SustainedArgs) (*wire.SustainedReply, error) {
 	who := l.caller(q, &wire.Asker{Root: args.Root})
+	if user := q.asker(askerOf(args.Owner, nil)); user != nil && user.Uid != 0 {
+		args.Owner = &user.Uid
+	}
 	seen := func(id uint64) bool {
 		s := l.sessions[id]
 		return who.Top() == inode.Root || s != nil && who.Inside(s.root)

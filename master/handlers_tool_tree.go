@@ -184,7 +184,7 @@ func (l *loop) askSet(q *request, text []byte) {
 	want, has := uint32(args.Goal), func(a *inode.Attr) uint32 { return uint32(a.Goal) }
 	set := state.SetMany{Valid: inode.SetGoal, Goal: args.Goal}
 	if args.Trash != nil {
-		if err := l.trash.CheckTrashTime(args.Owner, *args.Trash); err != nil {
+		if err := l.trash.CheckTrashTime(q.limited(args.Owner), *args.Trash); err != nil {
 			l.refuse(q, err)
 			return
 		}
@@ -310,6 +310,10 @@ func (w *treeWalk) answer() {
 func (w *treeWalk) read(limit int) (n int) {
 	top := len(w.dirs) - 1
 	dir := w.dirs[top]
+	if !w.q.s.reaches(w.l, inode.Ino(dir.Ino)) { // it has been moved, or the tool has named it
+		w.dirs = w.dirs[:top]
+		return 0
+	}
 	if w.restricted && w.who.List(inode.Ino(dir.Ino)) == status.Access {
 		w.dirs = w.dirs[:top]
 		w.reply.Denied++
@@ -375,7 +379,7 @@ func (w *treeWalk) change() {
 				before := len(found)
 				found = slices.DeleteFunc(found, func(ino inode.Ino) bool {
 					a, exists := w.l.st.Attr(ino)
-					return exists && !w.meet(&a)
+					return exists && (!w.q.s.reaches(w.l, ino) || !w.meet(&a))
 				})
 				met -= uint64(before - len(found))
 			}

@@ -47,13 +47,39 @@ func featuresOf(s *session) wire.Features {
 
 // borrow answers wire.Borrow.
 func (l *loop) borrow(q *request, m *wire.Borrow) {
+	if q.s.fenced() {
+		// A file with several names may count in a quota that the mount could not name.
+		at, err := l.quota.Grant(q.s.id, &wire.Borrow{Look: true, Ino: m.Ino})
+		if err == nil && at.Dir != 0 && !q.s.mayBorrow(l, at.Dir) {
+			m.Ino, m.End = q.s.rule.Root, 0
+		}
+	}
 	reply, err := l.quota.Grant(q.s.id, m)
 	l.respond(q, reply, err)
 }
 
 // statDir answers wire.StatDir.
 func (l *loop) statDir(q *request, m *wire.StatDir) {
-	l.reply(q, l.quota.StatDir(m.Ino, spaceUnder(l, m.Ino)))
+	l.reply(q, l.quota.StatDir(m.Ino, q.s.ownSpace(l, spaceUnder(l, m.Ino))))
+}
+
+// ownSpace is the space of the file system as a session may see it: used is only what is below its root.
+func (s *session) ownSpace(l *loop, all *wire.StatFSReply) *wire.StatFSReply {
+	if !s.fenced() {
+		return all
+	}
+	below, _ := l.st.Counters(s.rule.Root)
+	own := &wire.StatFSReply{Total: below.Size + all.Free, Free: all.Free, Inodes: below.Inodes + 1}
+	if all.Total == 0 { // there are no chunkservers
+		own.Total = 0
+	}
+	return own
+}
+
+// heldToQuotas reports whether the hard stop of quotas applies to a session. It does not while the mount answers a
+// revocation: what it writes out may have been accepted before it came under a quota.
+func (s *session) heldToQuotas(l *loop) bool {
+	return s.confined() && l.st.HasQuotas() && !l.caps.RevokingAny(s.id)
 }
 
 // askGetQuota answers wire.AskGetQuota.
@@ -68,5 +94,11 @@ func (l *loop) askSetQuota(q *request, args *wire.QuotaArgs) {
 
 // askListQuotas answers wire.AskListQuotas.
 func (l *loop) askListQuotas(q *request, args wire.QuotaListArgs) (*wire.QuotaList, error) {
-	return l.quota.List(l.caller(q, &wire.Asker{Root: args.Root}), &args), nil
+	who := l.caller(q, &wire.Asker{Root: args.Root})
+	if q.s.confined() {
+		if user := q.asker(askerOf(args.User, args.Groups)); user.Uid != 0 {
+			args.User, args.Groups = &user.Uid, append([]uint32{user.Gid}, user.Groups...)
+		}
+	}
+	return l.quota.List(who, &args), nil
 }

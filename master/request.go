@@ -3,6 +3,7 @@ package master
 import (
 	"time"
 
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -18,6 +19,12 @@ type request struct {
 	s     *session // nil before SessionOpen, and for tools
 	start time.Time
 	over  bool
+	// allowed is what its row allows this request.
+	allowed allow
+	// inodes are those that the request of a confined session names.
+	inodes []inode.Ino
+	// paced: it has had its turn under a limit of the rate.
+	paced bool
 	// patience is when to give up waiting for chunkservers; zero: it has not waited.
 	patience time.Time
 	// again serves the request from the start, when what it waited for has come.
@@ -50,7 +57,7 @@ func (l *loop) refuse(q *request, err error) {
 	if q.over {
 		return // the request was sent again and this one given up
 	}
-	q.over = true
+	q.over, err = true, q.s.censor(err)
 	l.send(func() {
 		if q.local != nil {
 			q.local(nil, err)

@@ -6,11 +6,14 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// A row of the table of requests has a handler and says who may ask, and when. The gate (gate.go) checks it once, when
-// the request comes in. What a row does not allow is refused, or waits.
+// A row of the table of requests has a handler and says who may ask, and when. The gate (gate.go) checks it when the
+// request comes in. What a row does not allow is refused, or waits.
 type row struct {
 	handler handler
 	allow   allow
+	// confined says whether sessions with a credential may ask, and which inodes the request names (scopes.go). Every
+	// row that mounts may use has it. It is checked again when the request has waited.
+	confined *scope
 	// also is what some requests of this kind are allowed beyond that.
 	also func(*loop, *request) allow
 	// needs are the features that every master must have, since each must be able to apply what is logged.
@@ -34,53 +37,86 @@ const (
 
 // requests has the row of each kind of message, but for wire.Admin, whose rows are in questions.
 var requests = map[wire.Kind]*row{
-	wire.KindWho:    {handler: message((*loop).who), allow: mounts | tools | readOnly | noSession | inGrace | anyMaster},
-	wire.KindClock:  {handler: message((*loop).compareClocks), allow: mounts | chunkservers | readOnly | inGrace | anyMaster},
-	wire.KindProbe:  {handler: direct(answerProbe), allow: mounts | chunkservers},
-	wire.KindFaults: {handler: message((*loop).faults), allow: mounts | chunkservers | readOnly | inGrace},
+	wire.KindWho: {
+		handler: message((*loop).who),
+		allow:   mounts | tools | readOnly | noSession | inGrace | anyMaster, confined: noInodes,
+	},
+	wire.KindClock: {
+		handler: message((*loop).compareClocks),
+		allow:   mounts | chunkservers | readOnly | inGrace | anyMaster, confined: noInodes,
+	},
+	wire.KindProbe: {handler: direct(answerProbe), allow: mounts | chunkservers, confined: keyHoldersOnly},
+	wire.KindFaults: {
+		handler: message((*loop).faults), allow: mounts | chunkservers | readOnly | inGrace, confined: noInodes,
+	},
 
 	// Sessions and capabilities.
-	wire.KindSessionOpen:  {handler: message((*loop).sessionOpen), allow: mounts | readOnly | noSession | inGrace},
-	wire.KindSessionClose: {handler: message((*loop).sessionClose), allow: mounts | readOnly | inGrace},
-	wire.KindPing:         {handler: message((*loop).ping), allow: mounts | readOnly | inGrace},
-	wire.KindKnowsNotes:   {handler: message((*loop).knowsNotes), allow: mounts | readOnly | inGrace},
-	wire.KindActivity:     {handler: message((*loop).activity), allow: mounts | readOnly | inGrace},
-	wire.KindAcquire:      {handler: message((*loop).acquire), allow: mounts, also: when(acquiresNoWrite, readOnly)},
-	wire.KindRelease:      {handler: message((*loop).release), allow: mounts | readOnly | inGrace},
-	wire.KindLock:         {handler: message((*loop).lock), allow: mounts | readOnly, also: when(unlocks, inGrace)},
-	wire.KindLockCancel:   {handler: message((*loop).lockCancel), allow: mounts | readOnly | inGrace},
+	wire.KindSessionOpen: {
+		handler: message((*loop).sessionOpen), allow: mounts | readOnly | noSession | inGrace, confined: filtered,
+	},
+	wire.KindSessionClose: {
+		handler: message((*loop).sessionClose), allow: mounts | readOnly | inGrace, confined: noInodes,
+	},
+	wire.KindPing: {handler: message((*loop).ping), allow: mounts | readOnly | inGrace, confined: noInodes},
+	wire.KindKnowsNotes: {
+		handler: message((*loop).knowsNotes), allow: mounts | readOnly | inGrace, confined: noInodes,
+	},
+	wire.KindActivity: {handler: message((*loop).activity), allow: mounts | readOnly | inGrace, confined: noInodes},
+	wire.KindAcquire: {
+		handler: message((*loop).acquire), allow: mounts, also: when(acquiresNoWrite, readOnly), confined: ofAcquire,
+	},
+	wire.KindRelease: {handler: message((*loop).release), allow: mounts | readOnly | inGrace, confined: noInodes},
+	wire.KindLock: {
+		handler: message((*loop).lock), allow: mounts | readOnly, also: when(unlocks, inGrace), confined: ofLock,
+	},
+	wire.KindLockCancel: {
+		handler: message((*loop).lockCancel), allow: mounts | readOnly | inGrace, confined: noInodes,
+	},
 
 	// Names and attributes.
-	wire.KindLookup:      {handler: message((*loop).lookup), allow: mounts | readOnly},
-	wire.KindReadDir:     {handler: message((*loop).readDir), allow: mounts | readOnly},
-	wire.KindReadlink:    {handler: message((*loop).readlink), allow: mounts | readOnly},
-	wire.KindGetAttr:     {handler: message((*loop).getAttr), allow: mounts | readOnly, also: when(holdsAttr, inGrace)},
-	wire.KindGetXattr:    {handler: message((*loop).getXattr), allow: mounts | readOnly},
-	wire.KindListXattr:   {handler: message((*loop).listXattr), allow: mounts | readOnly},
-	wire.KindReserve:     {handler: message((*loop).reserve), allow: mounts},
-	wire.KindMake:        {handler: message((*loop).makeInode), allow: mounts},
-	wire.KindLink:        {handler: message((*loop).link), allow: mounts},
-	wire.KindSetAttr:     {handler: message((*loop).setAttr), allow: mounts},
-	wire.KindWasRead:     {handler: message((*loop).wasRead), allow: mounts},
-	wire.KindSetXattr:    {handler: message((*loop).setXattr), allow: mounts},
-	wire.KindRemoveXattr: {handler: message((*loop).removeXattr), allow: mounts},
-	wire.KindRemove:      {handler: message((*loop).remove), allow: mounts},
-	wire.KindRename:      {handler: message((*loop).rename), allow: mounts},
+	wire.KindLookup:   {handler: message((*loop).lookup), allow: mounts | readOnly, confined: ofLookup},
+	wire.KindReadDir:  {handler: message((*loop).readDir), allow: mounts | readOnly, confined: ofReadDir},
+	wire.KindReadlink: {handler: message((*loop).readlink), allow: mounts | readOnly, confined: ofReadlink},
+	wire.KindGetAttr: {
+		handler: message((*loop).getAttr),
+		allow:   mounts | readOnly, also: when(holdsAttr, inGrace), confined: ofGetAttr,
+	},
+	wire.KindGetXattr:    {handler: message((*loop).getXattr), allow: mounts | readOnly, confined: ofGetXattr},
+	wire.KindListXattr:   {handler: message((*loop).listXattr), allow: mounts | readOnly, confined: ofListXattr},
+	wire.KindReserve:     {handler: message((*loop).reserve), allow: mounts, confined: noInodes},
+	wire.KindMake:        {handler: message((*loop).makeInode), allow: mounts, confined: ofMake},
+	wire.KindLink:        {handler: message((*loop).link), allow: mounts, confined: ofLink},
+	wire.KindSetAttr:     {handler: message((*loop).setAttr), allow: mounts, confined: ofSetAttr},
+	wire.KindWasRead:     {handler: message((*loop).wasRead), allow: mounts, confined: filtered},
+	wire.KindSetXattr:    {handler: message((*loop).setXattr), allow: mounts, confined: ofSetXattr},
+	wire.KindRemoveXattr: {handler: message((*loop).removeXattr), allow: mounts, confined: ofRemoveXattr},
+	wire.KindRemove:      {handler: message((*loop).remove), allow: mounts, confined: ofRemove},
+	wire.KindRename:      {handler: message((*loop).rename), allow: mounts, confined: ofRename},
 
 	// Data.
-	wire.KindLayout:     {handler: message((*loop).layout), allow: mounts | readOnly | inGrace},
-	wire.KindNextChunk:  {handler: message((*loop).nextChunk), allow: mounts | readOnly | inGrace},
-	wire.KindSmallFiles: {handler: message((*loop).expectSmall), allow: mounts | readOnly},
-	wire.KindLease:      {handler: message((*loop).lease), allow: mounts, also: when(holdsFiles, inGrace)},
-	wire.KindLeaseFail:  {handler: message((*loop).leaseFail), allow: mounts, also: when(holdsFiles, inGrace)},
-	wire.KindCommit:     {handler: message((*loop).commit), allow: mounts, also: when(holdsFiles, inGrace)},
+	wire.KindLayout: {handler: message((*loop).layout), allow: mounts | readOnly | inGrace, confined: ofLayout},
+	wire.KindNextChunk: {
+		handler: message((*loop).nextChunk), allow: mounts | readOnly | inGrace, confined: ofNextChunk,
+	},
+	wire.KindSmallFiles: {handler: message((*loop).expectSmall), allow: mounts | readOnly, confined: noInodes},
+	wire.KindLease: {
+		handler: message((*loop).lease), allow: mounts, also: when(holdsFiles, inGrace), confined: ofLease,
+	},
+	wire.KindLeaseFail: {
+		handler: message((*loop).leaseFail), allow: mounts, also: when(holdsFiles, inGrace), confined: ofLeaseFail,
+	},
+	wire.KindCommit: {
+		handler: message((*loop).commit), allow: mounts, also: when(holdsFiles, inGrace), confined: filtered,
+	},
 
 	// Space.
-	wire.KindStatFS:   {handler: message((*loop).statFS), allow: mounts | tools | readOnly | inGrace},
-	wire.KindStatDir:  {handler: message((*loop).statDir), allow: mounts | readOnly | inGrace},
-	wire.KindBorrow:   {handler: message((*loop).borrow), allow: mounts | readOnly},
-	wire.KindHasRoom:  {handler: message((*loop).hasRoom), allow: mounts | readOnly},
-	wire.KindMakeRoom: {handler: message((*loop).makeRoom), allow: mounts},
+	wire.KindStatFS: {
+		handler: message((*loop).statFS), allow: mounts | tools | readOnly | inGrace, confined: noInodes,
+	},
+	wire.KindStatDir:  {handler: message((*loop).statDir), allow: mounts | readOnly | inGrace, confined: ofStatDir},
+	wire.KindBorrow:   {handler: message((*loop).borrow), allow: mounts | readOnly, confined: ofBorrow},
+	wire.KindHasRoom:  {handler: message((*loop).hasRoom), allow: mounts | readOnly, confined: noInodes},
+	wire.KindMakeRoom: {handler: message((*loop).makeRoom), allow: mounts, confined: noInodes},
 
 	// Chunkservers.
 	wire.KindRegister: {handler: message((*loop).register), allow: chunkservers | inGrace | anyMaster},
@@ -101,42 +137,49 @@ const (
 // questions has the row of each question of wire.Admin.
 var questions = map[string]*row{
 	// Files and trees.
-	wire.AskFileInfo:  {handler: aboutInode(inspect.Tree.FileInfo), allow: inspects},
-	wire.AskDirInfo:   {handler: aboutInode(inspect.Tree.DirInfo), allow: inspects},
-	wire.AskCheckFile: {handler: aboutInode(inspect.Tree.CheckFile), allow: inspects},
-	wire.AskGetGoal:   {handler: askFor((*loop).askGetGoal), allow: inspects},
-	wire.AskCount:     {handler: question((*loop).askCount), allow: inspects},
-	wire.AskPaths:     {handler: askFor((*loop).askPaths), allow: inspects},
-	wire.AskSustained: {handler: askFor((*loop).askSustained), allow: inspects},
-	wire.AskSetGoal:   {handler: question((*loop).askSet), allow: modifies},
-	wire.AskSet:       {handler: question((*loop).askSet), allow: modifies},
-	wire.AskSetFlags:  {handler: question((*loop).askSetFlags), allow: modifies, needs: wire.FileFlags},
-	wire.AskRepair:    {handler: askLater((*loop).askRepair), allow: modifies},
-	wire.AskCopyTree:  {handler: sharing((*loop).askCopyTree), allow: modifies},
-	wire.AskShare:     {handler: sharing((*loop).askShare), allow: modifies},
-	wire.AskDropCopy:  {handler: sharing((*loop).askDropCopy), allow: modifies},
+	wire.AskFileInfo:  {handler: aboutInode(inspect.Tree.FileInfo), allow: inspects, confined: ofInode},
+	wire.AskDirInfo:   {handler: aboutInode(inspect.Tree.DirInfo), allow: inspects, confined: ofInode},
+	wire.AskCheckFile: {handler: aboutInode(inspect.Tree.CheckFile), allow: inspects, confined: ofInode},
+	wire.AskGetGoal:   {handler: askFor((*loop).askGetGoal), allow: inspects, confined: ofTree},
+	wire.AskCount:     {handler: question((*loop).askCount), allow: inspects, confined: ofTree},
+	wire.AskPaths:     {handler: askFor((*loop).askPaths), allow: inspects, confined: ofPaths},
+	wire.AskSustained: {handler: askFor((*loop).askSustained), allow: inspects, confined: ofMount},
+	wire.AskSetGoal:   {handler: question((*loop).askSet), allow: modifies, confined: ofTree},
+	wire.AskSet:       {handler: question((*loop).askSet), allow: modifies, confined: ofTree},
+	wire.AskSetFlags: {
+		handler: question((*loop).askSetFlags), allow: modifies, needs: wire.FileFlags, confined: ofTree,
+	},
+	wire.AskRepair:   {handler: askLater((*loop).askRepair), allow: modifies, confined: ofRepair},
+	wire.AskCopyTree: {handler: sharing((*loop).askCopyTree), allow: modifies, confined: ofCopy},
+	wire.AskShare:    {handler: sharing((*loop).askShare), allow: modifies, confined: ofShare},
+	wire.AskDropCopy: {handler: sharing((*loop).askDropCopy), allow: modifies, confined: ofDrop},
 
 	// Storage classes.
-	wire.AskClasses:      {handler: askFor(askClasses), allow: inspects},
-	wire.AskEditClass:    {handler: askLater(askEditClass), allow: modifies, needs: wire.Classes},
-	wire.AskGetClass:     {handler: askLater(askGetClass), allow: inspects},
-	wire.AskPlanClass:    {handler: askLater(askPlanClass), allow: inspects},
-	wire.AskSetClass:     {handler: askLater(askSetClass), allow: modifies},
-	wire.AskCheckArchive: {handler: askLater(askCheckArchive), allow: inspects},
-	wire.AskSetArchive:   {handler: askLater(askSetArchive), allow: modifies, needs: wire.Classes},
+	wire.AskClasses: {handler: askFor(askClasses), allow: inspects, confined: ofMount},
+	wire.AskEditClass: {
+		handler: askLater(askEditClass), allow: modifies, needs: wire.Classes, confined: ofMount.forAdmins(),
+	},
+	wire.AskGetClass:     {handler: askLater(askGetClass), allow: inspects, confined: ofTree},
+	wire.AskPlanClass:    {handler: askLater(askPlanClass), allow: inspects, confined: ofTree},
+	wire.AskSetClass:     {handler: askLater(askSetClass), allow: modifies, confined: ofTree},
+	wire.AskCheckArchive: {handler: askLater(askCheckArchive), allow: inspects, confined: ofTree},
+	wire.AskSetArchive:   {handler: askLater(askSetArchive), allow: modifies, needs: wire.Classes, confined: ofTree},
 
 	// Quotas.
-	wire.AskGetQuota:   {handler: askFor((*loop).askGetQuota), allow: inspects},
-	wire.AskListQuotas: {handler: askFor((*loop).askListQuotas), allow: inspects},
-	wire.AskSetQuota:   {handler: askLater((*loop).askSetQuota), allow: modifies | inGrace, needs: wire.Quotas},
+	wire.AskGetQuota:   {handler: askFor((*loop).askGetQuota), allow: inspects, confined: ofQuota},
+	wire.AskListQuotas: {handler: askFor((*loop).askListQuotas), allow: inspects, confined: ofMount},
+	wire.AskSetQuota: {
+		handler: askLater((*loop).askSetQuota),
+		allow:   modifies | inGrace, needs: wire.Quotas, confined: ofQuota.forAdmins(),
+	},
 
 	// The trash.
-	wire.AskTrashList:        {handler: withTrash(askFor(askTrashList)), allow: inspects},
-	wire.AskTrashFiles:       {handler: askFor(askTrashFiles), allow: inspects},
-	wire.AskTrashRestore:     {handler: withTrash(askLater(askTrashRestore)), allow: modifies},
-	wire.AskTrashRestoreSome: {handler: withTrash(askLater(askTrashRestore)), allow: modifies},
-	wire.AskTrashPurge:       {handler: withTrash(askLater(askTrashPurge)), allow: modifies},
-	wire.AskTrashPurgeSome:   {handler: withTrash(askLater(askTrashPurge)), allow: modifies},
+	wire.AskTrashList:        {handler: withTrash(askFor(askTrashList)), allow: inspects, confined: ofTrashList},
+	wire.AskTrashFiles:       {handler: askFor(askTrashFiles), allow: inspects, confined: ofMount},
+	wire.AskTrashRestore:     {handler: withTrash(askLater(askTrashRestore)), allow: modifies, confined: ofTrashWork},
+	wire.AskTrashRestoreSome: {handler: withTrash(askLater(askTrashRestore)), allow: modifies, confined: ofTrashWork},
+	wire.AskTrashPurge:       {handler: withTrash(askLater(askTrashPurge)), allow: modifies, confined: ofTrashWork},
+	wire.AskTrashPurgeSome:   {handler: withTrash(askLater(askTrashPurge)), allow: modifies, confined: ofTrashWork},
 
 	// The state of the cluster.
 	wire.AskStatus:     {handler: question((*loop).askStatus), allow: operates | anyMaster},
@@ -173,7 +216,7 @@ var questions = map[string]*row{
 	wire.AskMaintain:   {handler: askLater((*loop).askMaintain), allow: operates},
 	wire.AskTLS:        {handler: askLater(askTLS), allow: operates},
 	wire.AskLimits:     {handler: askLater(askLimits), allow: operates},
-	wire.AskEndSession: {handler: question((*loop).askEndSession), allow: operates},
+	wire.AskEndSession: {handler: askLater((*loop).askEndSession), allow: operates},
 	wire.AskSnapshot:   {handler: question((*loop).askSaveImage), allow: operates},
 	wire.AskHandover:   {handler: question((*loop).askHandover), allow: operates},
 	wire.AskAddVoter:   {handler: question((*loop).askAdd), allow: operates},

@@ -1,6 +1,8 @@
 package master
 
 import (
+	"slices"
+
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/caps"
@@ -92,7 +94,11 @@ func (l *loop) revoked(s *session, conn *link.Conn, list []*caps.Revocation, ope
 		return
 	}
 	s.seen = l.now
+	if s.fenced() { // while the capabilities still say what it reaches
+		open = slices.DeleteFunc(open, func(ino inode.Ino) bool { return !s.reaches(l, ino) })
+	}
 	for _, r := range list {
+		s.overdue.answered(r.Ino)
 		if l.caps.Held(r.Ino, s.id)&^r.Keep&inode.W != 0 {
 			l.chunks.Recovery.StartFile(s.id, r.Ino, true) // leases that it has not given back
 		}
@@ -155,7 +161,7 @@ const aloneAfter = 4
 // interested. It tells what s holds on the directory.
 func (l *loop) grantAlone(s *session, dir inode.Ino, want bool) inode.Rights {
 	if !want || l.quota.Ungrantable(s.peer.Features(), dir) != 0 || l.snapshots.BehindBarrier(dir) ||
-		l.contended.Is(dir, l.nanos()) || l.caps.Held(dir, s.id)&inode.W != 0 {
+		s.barred(l, dir) || l.contended.Is(dir, l.nanos()) || l.caps.Held(dir, s.id)&inode.W != 0 {
 		return l.caps.Holds(dir, s.id)
 	}
 	const all = inode.R | inode.D | inode.W

@@ -11,16 +11,55 @@ import (
 // superuser; without a mount it has the cluster key, and the whole file system. It is good until the state is replaced.
 func (l *loop) caller(q *request, user *wire.Asker) *rights.Caller {
 	c := &rights.Caller{Tree: l.st}
-	if user != nil {
+	if user = q.asker(user); user != nil {
 		c.Cred, c.Dropped = *user.Cred(), rights.Capabilities(user.Dropped)
 	}
 	if q != nil && q.s != nil {
 		c.Root, c.ReadOnly = q.s.root, q.s.readOnly
 	}
+	if q != nil && q.s.fenced() {
+		c.Fence = q.s.rule.Root
+	}
+	if q != nil && q.s.confined() && !q.s.rule.Admin {
+		c.Dropped |= rights.CapSysAdmin
+	}
 	if user != nil && user.Root != 0 {
 		confine(l.st, c, inode.Ino(user.Root))
 	}
 	return c
+}
+
+// asker is the user that the arguments of a question name, as the rule of the session has it. It is nil, the superuser,
+// only for holders of the cluster key.
+func (q *request) asker(user *wire.Asker) *wire.Asker {
+	if q == nil || !q.s.confined() {
+		return user
+	}
+	var own wire.Asker
+	if user != nil {
+		own = *user
+	}
+	if !q.s.rule.Admin {
+		own.Dropped |= uint64(rights.CapImmutable)
+	}
+	return &own
+}
+
+// askerOf makes an asker of arguments that name only a user; nil: the superuser.
+func askerOf(uid *uint32, groups []uint32) *wire.Asker {
+	if uid == nil {
+		return nil
+	}
+	return &wire.Asker{Uid: *uid, Gid: rights.NoOwner, Groups: groups}
+}
+
+// limited is the user whom the limits for ordinary users apply to, given the one that a question names; nil: nobody.
+// Without the admin right they apply to the superuser of a confined mount, too.
+func (q *request) limited(uid *uint32) *uint32 {
+	if q.s.confined() && (!q.s.rule.Admin || q.asker(askerOf(uid, nil)).Uid != 0) {
+		return new(uint32(rights.NoOwner))
+	}
+	return uid
 }
 
 // confine gives the caller the root of a bind mount for his own. If that is not on his mount he reaches nothing.
@@ -36,7 +75,7 @@ func confine(st *state.State, c *rights.Caller, root inode.Ino) {
 // known, restricted is false for those: what depends on modes cannot be checked.
 func (l *loop) owner(q *request, user *wire.Asker, uid *uint32) (c *rights.Caller, restricted bool) {
 	if user == nil && uid != nil {
-		return l.caller(q, &wire.Asker{Uid: *uid, Gid: rights.NoOwner}), false
+		return l.caller(q, askerOf(uid, nil)), q.s.confined()
 	}
-	return l.caller(q, user), user != nil
+	return l.caller(q, user), user != nil || q.s.confined()
 }

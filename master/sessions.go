@@ -53,6 +53,7 @@ type session struct {
 	credential string         // its name; "": the mount has the cluster key
 	rule       *auth.Rule     // nil: likewise
 	key        auth.PublicKey // that its latest connection has proven
+	confinement
 
 	state    sessionState
 	expiring bool       // see logExpiry
@@ -200,9 +201,10 @@ func (l *loop) confirm(s *session, m *wire.SessionOpen, returning bool) (kept []
 	late := l.mayBeSeized(m.Lapsed)
 	for _, h := range claims {
 		a, ok := l.st.Attr(h.Ino)
-		if !ok {
+		if !ok || !s.reaches(l, h.Ino) {
 			continue
 		}
+		h.Rights = s.claimable(h.Rights)
 		have := l.caps.Held(h.Ino, s.id)
 		switch {
 		case returning && late:
@@ -392,11 +394,11 @@ func (l *loop) wasDeaf(pause time.Duration) {
 	}
 }
 
-// checkSessions expires and closes sessions that have been silent. A mount that
-// pings is never expelled: it may be waiting for chunkservers to take what it
-// has written, and would lose it.
+// checkSessions expires and closes sessions that have been silent. A holder of the cluster key that pings is
+// never expelled: it may be waiting for chunkservers to take what it has written, and would lose it.
 func (l *loop) checkSessions() {
 	for _, s := range l.sortedSessions() {
+		s.checkOverdue(l)
 		silent := l.now.Sub(s.seen)
 		switch s.state {
 		case sessionAttached:
@@ -489,31 +491,6 @@ func (l *loop) ifGone(q *request, c *link.Conn, gone, alive func()) {
 			}
 		})
 	})
-}
-
-// askEndSession ends the session of a mount that is gone, without waiting for its lease.
-func (l *loop) askEndSession(q *request, text []byte) {
-	var args wire.SessionArgs
-	err := decodeArgs(text, &args)
-	var s *session
-	if err == nil {
-		s, err = l.sessionNamed(args.Session)
-	}
-	switch {
-	case err != nil:
-	case s.state == sessionAttached:
-		err = status.Errorf(status.Busy, "%s on %s (session %d) is connected; unmount it there, or end its process", s.mount, s.host, s.id)
-	case s.state >= sessionClosing:
-		err = status.Errorf(status.Stale, "session %d is ending", s.id)
-	}
-	if err != nil {
-		l.refuse(q, err)
-		return
-	}
-	answer := recordingAnswerer(l, q, func(*wire.SessionArgs) wire.Event {
-		return wire.Event{Kind: wire.EventSessionEnded, Subject: s.host + ":" + s.mount, Text: "session " + args.Session}
-	})
-	l.closeSession(s, "an operator says that it is gone", func(err error) { answer(&args, err) })
 }
 
 // sessionNamed finds a session by its number.

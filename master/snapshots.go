@@ -70,7 +70,7 @@ func sharing[Args any](f func(*loop, *request, *Args)) handler {
 		case l.now.Sub(q.start) < featuresWait:
 			host{l}.After(featuresRetry, func() {
 				if l.helm.Ready() {
-					q.row.handler.serve(l, q)
+					q.again()
 				} else {
 					l.refuse(q, notLeading)
 				}
@@ -96,7 +96,8 @@ func (l *loop) canShareChunks() error {
 
 // askCopyTree answers wire.AskCopyTree.
 func (l *loop) askCopyTree(q *request, args *wire.CopyArgs) {
-	l.snapshots.Take(args, answerer[wire.CopyReply](l, q))
+	args.Asker = *q.asker(&args.Asker)
+	l.snapshots.Take(args, func() error { return q.check(l) }, answerer[wire.CopyReply](l, q))
 }
 
 // askDropCopy answers wire.AskDropCopy.
@@ -109,6 +110,7 @@ func (l *loop) askShare(q *request, args *wire.ShareArgs) {
 	l.snapshots.Share(&snapshot.ShareRequest{
 		Args:   args,
 		Answer: answerer[wire.ShareReply](l, q),
+		Check:  func() error { return q.check(l) },
 		Caller: func() *rights.Caller { return l.caller(q, &args.Asker) },
 		AwaitRecovery: func(c pipeline.Pending, ino inode.Ino) error {
 			w := waitingShare{waitingRequest{l, q}, c}

@@ -76,7 +76,11 @@ func (l *loop) makeRoom(q *request, m *wire.MakeRoom) {
 		l.refuse(q, status.NoSpace)
 		return
 	}
-	l.trash.Reclaim(m.Bytes, func(err error) { l.respond(q, &wire.Empty{}, err) })
+	reclaim := l.trash.Reclaim
+	if q.s.confined() {
+		reclaim = l.trash.ReclaimMissing
+	}
+	reclaim(m.Bytes, func(err error) { l.respond(q, &wire.Empty{}, err) })
 }
 
 // hasRoom answers wire.HasRoom.
@@ -105,11 +109,24 @@ func askTrashList(l *loop, q *request, args wire.TrashListArgs) (*wire.TrashList
 }
 
 func askTrashFiles(l *loop, q *request, args wire.TrashFilesArgs) (*wire.TrashFilesReply, error) {
-	return l.trash.Files(l.caller(q, nil).Top(), &args)
+	who := l.caller(q, nil)
+	if who.Uid != 0 {
+		return nil, status.Errorf(status.Perm, "only the superuser lists the files of all users, and this credential maps it")
+	}
+	return l.trash.Files(who.Top(), &args)
 }
 
 func askTrashRestore(l *loop, q *request, args *wire.TrashWorkArgs) {
-	l.trash.Restore(trashTool(l, q, args.User), args, answerer[wire.TrashWorkReply](l, q))
+	l.trash.Restore(trashTool(l, q, args.User), args, func(reply *wire.TrashWorkReply, err error) {
+		if into := inode.Ino(args.Ino); args.Into && into != everywhere { // entries may have left the trash of a root
+			for _, s := range l.sortedSessions() {
+				if s.fenced() && !s.contains(l, into) {
+					s.dropOutside(l, into)
+				}
+			}
+		}
+		l.answer(q, reply, err)
+	})
 }
 
 func askTrashPurge(l *loop, q *request, args *wire.TrashWorkArgs) {

@@ -218,4 +218,5 @@ type MaintainArgs struct {
 // SessionArgs names a mount's session.
 type SessionArgs struct {
 	Session string `json:"session"`
+	Force   bool   `json:"force,omitempty"` // even if its mount is connected
 }

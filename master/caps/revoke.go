@@ -149,6 +149,12 @@ func (t *Table) Revoking(ino inode.Ino, id uint64) bool {
 	return s != nil && len(s.revoked[ino]) > 0
 }
 
+// RevokingAny tells whether a session is being asked for anything.
+func (t *Table) RevokingAny(id uint64) bool {
+	s := t.sessions[id]
+	return s != nil && len(s.revoked) > 0
+}
+
 // Holds is what a session may be told that it holds on ino: less than Held while a revocation is on its way.
 func (t *Table) Holds(ino inode.Ino, id uint64) inode.Rights {
 	s := t.sessions[id]

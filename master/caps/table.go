@@ -16,6 +16,7 @@
 package caps
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/varvefs/varve/inode"
@@ -247,6 +248,21 @@ func (t *Table) KeepOnly(id uint64, mask func(inode.Ino, inode.Rights) inode.Rig
 		newer := r.newer
 		t.keep(r.ino, s, mask(r.ino, r.held))
 		slot = newer
+	}
+}
+
+// Of yields what a session holds. The table must not change meanwhile.
+func (t *Table) Of(id uint64) iter.Seq2[inode.Ino, inode.Rights] {
+	return func(yield func(inode.Ino, inode.Rights) bool) {
+		s := t.sessions[id]
+		if s == nil {
+			return
+		}
+		for slot := s.oldest; slot != 0; slot = t.at(slot).newer {
+			if r := t.at(slot); !yield(r.ino, r.held) {
+				return
+			}
+		}
 	}
 }
 

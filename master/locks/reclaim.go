@@ -21,6 +21,12 @@ func (t *Table) Expect(session uint64) {
 	t.recovery.missing[session] = struct{}{}
 }
 
+// Expects reports whether a session has yet to reclaim its locks.
+func (t *Table) Expects(session uint64) bool {
+	_, missing := t.recovery.missing[session]
+	return missing
+}
+
 // Reclaim takes the locks that a session claims on a new connection, and says whether it has held them without
 // interruption. It has not if another session has locked one of its files since the grace period ended, or if it is
 // late: a former master may have granted them to others.

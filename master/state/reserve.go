@@ -28,6 +28,9 @@ func (o *Reserve) apply(s *State, e *Entry, r *Result) {
 	r.Inos = slices.Clone(ses.numbers[len(ses.numbers)-int(o.Count):])
 }
 
+// ReservedBy reports whether a session has reserved the number of an inode that it has not made yet.
+func ReservedBy(s *State, ino inode.Ino, session uint64) bool { return s.reserved(ino, session) }
+
 // reserved tells whether a session may make an inode with this number.
 func (s *State) reserved(ino inode.Ino, session uint64) bool {
 	ses := s.session(session)

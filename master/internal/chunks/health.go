@@ -87,12 +87,19 @@ func (s *server) slowDisks() (some, all bool) {
 
 // shunned lists the chunkservers that get no new chunk of a session while others have space.
 func (h *Health) shunned(session uint64) []chunk.Server {
-	return slices.Concat(h.unreachable, h.avoid, h.suspects.Unusable(suspects.Party{Session: session}))
+	return slices.Concat(h.unreachable, h.avoid, h.suspects.Unusable(suspects.Party{Session: session}),
+		h.suspects.Unusable(suspects.Party{Session: session, Confined: true}))
 }
 
 // MountFaults takes in the faults that a mount reports.
 func (h *Health) MountFaults(session uint64, mount Conn, m *wire.Faults) *wire.FaultsReply {
 	return h.faults(suspects.Party{Session: session}, mount, m)
+}
+
+// ConfinedFaults is MountFaults for a mount with a credential. What it reports changes only where its own chunks go,
+// and has the master probe.
+func (h *Health) ConfinedFaults(session uint64, mount Conn, m *wire.Faults) *wire.FaultsReply {
+	return h.faults(suspects.Party{Session: session, Confined: true}, mount, m)
 }
 
 // ServerFaults takes in the faults that a chunkserver reports.

@@ -180,10 +180,10 @@ func (t Tree) Paths(who *rights.Caller, args wire.PathsArgs) (*wire.PathsReply, 
 // that the caller could not find.
 func (t Tree) shownPath(who *rights.Caller, ino inode.Ino) string {
 	if a, _ := t.State.Attr(ino); (a.Kind == inode.Dir || a.Nlink == 1) && who.Inside(ino) {
-		return t.State.PathOf(ino)
+		return who.Show(t.State, t.State.PathOf(ino))
 	}
 	if paths := who.Paths(t.State, ino, 1); len(paths) > 0 {
-		return paths[0]
+		return who.Show(t.State, paths[0])
 	}
 	return ""
 }

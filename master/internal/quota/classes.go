@@ -1,8 +1,11 @@
 package quota
 
 import (
+	"cmp"
+
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -28,13 +31,22 @@ func (m *Manager) growthUnder(a *inode.Attr, to *state.StorageClass) uint64 {
 // Demands sums up in a plan what ReserveGoal would ask of each quota.
 type Demands struct {
 	m     *Manager
+	who   *rights.Caller
 	plan  *wire.ClassPlan
 	index map[state.QuotaOf]int // into plan.Quotas; -1: the quota does not limit the real size
 }
 
 // Demands begins to fill in the quotas of a plan.
-func (m *Manager) Demands(plan *wire.ClassPlan) *Demands {
-	return &Demands{m: m, plan: plan, index: map[state.QuotaOf]int{}}
+func (m *Manager) Demands(who *rights.Caller, plan *wire.ClassPlan) *Demands {
+	return &Demands{m: m, who: who, plan: plan, index: map[state.QuotaOf]int{}}
+}
+
+// name is that of a quota, as the caller may see it.
+func (d *Demands) name(of state.QuotaOf) string {
+	if of.Kind != state.DirQuota {
+		return d.m.name(of)
+	}
+	return cmp.Or(d.who.Show(d.m.st, d.m.name(of)), "a directory outside this mount")
 }
 
 // Add counts an inode that would get a class.
@@ -49,7 +61,7 @@ func (d *Demands) Add(a *inode.Attr, to *state.StorageClass) {
 			i = -1
 			if _, most := d.m.room(q); most[inode.UsedReal] != wire.NoLimit {
 				i = len(d.plan.Quotas)
-				d.plan.Quotas = append(d.plan.Quotas, wire.QuotaDemand{Of: d.m.name(q.Of), Left: most[inode.UsedReal]})
+				d.plan.Quotas = append(d.plan.Quotas, wire.QuotaDemand{Of: d.name(q.Of), Left: most[inode.UsedReal]})
 			}
 			d.index[q.Of] = i
 		}

@@ -45,6 +45,7 @@ type Manager struct {
 	promised ledger // reservations and grants
 	grants   map[grantKey]*charge
 	orphans  orphans
+	former   map[state.QuotaOf]formerLimits
 
 	scratch   []state.Quota
 	softNext  int  // where Tick continues
@@ -53,7 +54,10 @@ type Manager struct {
 
 // New makes a Manager without reservations or grants.
 func New(host Host, st *state.State) *Manager {
-	return &Manager{host: host, st: st, promised: ledger{}, grants: map[grantKey]*charge{}, orphans: newOrphans(st)}
+	return &Manager{
+		host: host, st: st, promised: ledger{}, grants: map[grantKey]*charge{}, orphans: newOrphans(st),
+		former: map[state.QuotaOf]formerLimits{},
+	}
 }
 
 // Tick retries the changes that wait for grants to be returned, and logs which soft limits are exceeded.

@@ -42,7 +42,8 @@ func (m *Manager) Get(who *rights.Caller, args *wire.QuotaArgs) (*wire.QuotaInfo
 	case err != nil:
 	case of.Kind == state.DirQuota:
 		err = who.Inspect(inode.Ino(of.ID))
-	case who.Uid == 0, of.Kind == state.UserQuota && args.ID == who.Uid, of.Kind == state.GroupQuota && who.In(args.ID):
+	case who.Uid == 0 && !hidesOwners(who):
+	case of.Kind == state.UserQuota && args.ID == who.Uid, of.Kind == state.GroupQuota && who.In(args.ID):
 	default:
 		err = status.Errorf(status.Perm, "only root may see the quota of others")
 	}
@@ -50,7 +51,17 @@ func (m *Manager) Get(who *rights.Caller, args *wire.QuotaArgs) (*wire.QuotaInfo
 		return nil, err
 	}
 	quota, _ := m.st.Quota(of)
-	return m.info(&quota), nil
+	return m.infoFor(who, &quota), nil
+}
+
+// hidesOwners reports whether the superuser of a mount must not see what other owners have in the whole cluster.
+func hidesOwners(who *rights.Caller) bool { return who.Fence != 0 && !who.Capable(rights.CapSysAdmin) }
+
+// infoFor describes a quota to a caller.
+func (m *Manager) infoFor(who *rights.Caller, quota *state.Quota) *wire.QuotaInfo {
+	info := m.info(quota)
+	info.Path = who.Show(m.st, info.Path)
+	return info
 }
 
 // info describes a quota.
@@ -91,14 +102,17 @@ func (m *Manager) Set(who *rights.Caller, args *wire.QuotaArgs, answer func(*wir
 		answer(nil, err)
 		return
 	}
-	_, existed := m.st.Quota(op.Of)
+	before, existed := m.st.Quota(op.Of)
+	if existed {
+		m.remember(&before)
+	}
 	m.host.Log(op, func(res state.Result, err error) {
 		if err := pipeline.Err(&res, err); err != nil {
 			answer(nil, err)
 			return
 		}
 		quota, exists := m.st.Quota(op.Of)
-		done := func() { answer(m.info(&quota), nil) }
+		done := func() { answer(m.infoFor(who, &quota), nil) }
 		w := m.host.Waits().Group(done)
 		if exists && !existed {
 			m.revokeWrites(w, func(ino inode.Ino) bool { return m.countsIn(ino, op.Of) })
@@ -120,6 +134,8 @@ func (m *Manager) setOp(who *rights.Caller, args *wire.QuotaArgs) (*state.SetQuo
 		return nil, err
 	case !who.Capable(rights.CapSysAdmin): // as for quotactl(2)
 		return nil, status.Errorf(status.Perm, "only root may set quotas, and in a container only with CAP_SYS_ADMIN")
+	case who.Fence != 0 && of.Kind != state.DirQuota:
+		return nil, status.Errorf(status.Perm, "quotas of users and groups need a credential for the whole file system")
 	}
 	quota, _ := m.st.Quota(of)
 	op := &state.SetQuota{Of: of, Limits: quota.Limits, Soft: quota.Soft, Hard: quota.Hard, Grace: quota.Grace}
@@ -183,8 +199,11 @@ func (m *Manager) List(mount *rights.Caller, args *wire.QuotaListArgs) *wire.Quo
 		if of := all[i].Of; of.Kind == state.DirQuota && !everywhere && who.Reach(inode.Ino(of.ID)) != nil {
 			continue
 		}
+		if all[i].Of.Kind != state.DirQuota && args.User == nil && hidesOwners(mount) {
+			continue
+		}
 		if args.User == nil || m.concerns(all[i].Of, *args.User, args.Groups) {
-			reply.Quotas = append(reply.Quotas, *m.info(&all[i]))
+			reply.Quotas = append(reply.Quotas, *m.infoFor(mount, &all[i]))
 		}
 	}
 	return reply

@@ -40,3 +40,15 @@ func (c *Caller) Paths(names Namer, ino inode.Ino, limit int) (paths []string) {
 	})
 	return paths
 }
+
+// Show turns an absolute path into the one that the caller is given: it begins at the fence, and is "" outside.
+func (c *Caller) Show(names Namer, path string) string {
+	if c.Fence == 0 {
+		return path
+	}
+	fence := names.PathOf(c.Fence)
+	if rest, ok := strings.CutPrefix(path+"/", fence+"/"); ok && fence != "" && path != "" {
+		return "/" + strings.TrimSuffix(rest, "/")
+	}
+	return ""
+}

@@ -51,6 +51,8 @@ type Caller struct {
 	Dropped  Capabilities // what a process of user 0 lacks, as in a container; other users have none
 	Root     inode.Ino    // of the mount, or of the bind mount or chroot that shows a part of it; 0: that of the file system
 	ReadOnly bool         // the mount is
+	// Fence is the root of the mount's credential, outside of which it must learn nothing; 0: it may see everything.
+	Fence inode.Ino
 }
 
 // Capable says whether the caller has all these capabilities.

@@ -77,6 +77,10 @@ func (r *request) flushed() {
 	case r.revoked:
 		r.round()
 	default:
+		if err := r.check(); err != nil {
+			r.finish(0, err)
+			return
+		}
 		m.host.Log(r.startOp(), r.started)
 	}
 }

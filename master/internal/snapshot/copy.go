@@ -136,6 +136,11 @@ func (k *linker) op(c pipeline.Pending) (state.Op, error) {
 // endOp makes the operation that links the copy, if its names are still those that were locked and quotas have room.
 func (k *linker) endOp(c pipeline.Pending) (state.Op, error) {
 	m := k.m
+	if m.current != nil {
+		if err := m.current.check(); err != nil {
+			return nil, err
+		}
+	}
 	now, code := m.st.Landing()
 	switch {
 	case code != status.OK:

@@ -138,6 +138,9 @@ func (r *removal) remove(at pipeline.Name, ino inode.Ino) {
 			if now, _ := m.st.Lookup(at.Dir, at.Name); now != ino || r.who.Remove(at.Dir, ino) != nil {
 				return nil, status.Perm
 			}
+			if r.who.Fence != 0 && !m.st.Within(at.Dir, r.who.Fence) {
+				return nil, status.Stale // the directory has been moved meanwhile
+			}
 			op := state.Remove{Parent: at.Dir, Name: at.Name, Dir: a.Kind == inode.Dir, Hold: m.host.OpenIn(ino)}
 			return &state.DropCopied{Remove: op}, nil
 		},

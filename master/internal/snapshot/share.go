@@ -14,6 +14,8 @@ import (
 // ShareRequest is one wire.AskShare: a file gets chunks of another one.
 type ShareRequest struct {
 	Args *wire.ShareArgs
+	// Check returns why the request is no longer allowed, if so.
+	Check func() error
 	// Caller returns the process that asks, as the tree confines it at that moment.
 	Caller func() *rights.Caller
 	// AwaitRecovery returns wait.ErrWaiting, and retries c later, while it is not known what a writer that is gone has
@@ -41,6 +43,9 @@ func (m *Manager) Share(req *ShareRequest) {
 }
 
 func (s *share) op(c pipeline.Pending) (state.Op, error) {
+	if err := s.Check(); err != nil {
+		return nil, err
+	}
 	m, who := s.m, s.Caller()
 	for _, ino := range []inode.Ino{s.from, s.to} {
 		if err := s.check(who, ino); err != nil {

@@ -75,6 +75,7 @@ type Manager struct {
 type request struct {
 	m       *Manager
 	args    *wire.CopyArgs
+	check   func() error
 	answer  func(*wire.CopyReply, error)
 	source  inode.Ino
 	since   time.Time
@@ -91,9 +92,10 @@ func New(host Host, st *state.State, quotas Quotas, log *slog.Logger) *Manager {
 // Close abandons all snapshots when the master is deposed. Their tools ask the next leader.
 func (m *Manager) Close() { m.closed, m.current = true, nil }
 
-// Take answers wire.AskCopyTree: it takes a snapshot, after those that were requested earlier.
-func (m *Manager) Take(args *wire.CopyArgs, answer func(*wire.CopyReply, error)) {
-	r := &request{m: m, args: args, answer: answer, source: inode.Ino(args.Source), since: m.host.Now()}
+// Take answers wire.AskCopyTree: it takes a snapshot, after those that were requested earlier. check returns why the
+// request is no longer allowed, if so; it is asked before the copy begins, and before it is linked.
+func (m *Manager) Take(args *wire.CopyArgs, check func() error, answer func(*wire.CopyReply, error)) {
+	r := &request{m: m, args: args, check: check, answer: answer, source: inode.Ino(args.Source), since: m.host.Now()}
 	if r.repeated() {
 		return
 	}

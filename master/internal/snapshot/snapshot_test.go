@@ -89,7 +89,7 @@ func (o *outcome[Reply]) want(err error) *Reply {
 
 func (f *fixture) take(name string) *outcome[wire.CopyReply] {
 	o := expect[wire.CopyReply](f)
-	f.m.Take(&wire.CopyArgs{Source: uint64(f.At("src")), Parent: uint64(inode.Root), Name: name, Time: 42}, o.answer)
+	f.m.Take(&wire.CopyArgs{Source: uint64(f.At("src")), Parent: uint64(inode.Root), Name: name, Time: 42}, allowed, o.answer)
 	return o
 }
 
@@ -248,7 +248,8 @@ func TestShare(t *testing.T) {
 		args.From, args.To = uint64(f.file), uint64(f.outside)
 		who := &rights.Caller{Tree: f.State, Cred: inode.Cred{Uid: uid, Gid: uid}}
 		f.m.Share(&ShareRequest{
-			Args: &args, Answer: o.answer,
+			Check: allowed,
+			Args:  &args, Answer: o.answer,
 			Caller:        func() *rights.Caller { return who },
 			AwaitRecovery: func(pipeline.Pending, inode.Ino) error { return nil },
 		})
@@ -264,3 +265,5 @@ func TestShare(t *testing.T) {
 	f.quotaErr = status.QuotaExceeded
 	share(0, wire.ShareArgs{}).want(status.QuotaExceeded)
 }
+
+func allowed() error { return nil }

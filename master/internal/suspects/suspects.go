@@ -29,6 +29,8 @@ const (
 type Party struct {
 	Server  chunk.Server
 	Session uint64
+	// Confined: it is a mount that is not trusted. Its reports count for itself, and for no verdict.
+	Confined bool
 }
 
 func (p Party) compare(o Party) int {
@@ -156,6 +158,9 @@ func (t *Table) Verdict() Verdict { return t.verdict }
 
 func (t *Table) paths() (list []Path) {
 	for _, from := range slices.SortedFunc(maps.Keys(t.reports), Party.compare) {
+		if from.Confined {
+			continue
+		}
 		for _, f := range t.reports[from].faults {
 			list = append(list, Path{from, f})
 		}

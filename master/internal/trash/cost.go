@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/state"
 )
 
@@ -11,12 +12,14 @@ import (
 type Cost struct {
 	Total  inode.Usage
 	Owners map[state.QuotaOf]inode.Usage // of users and groups
+	// Foreign: one of the names is that of a file outside the caller's fence.
+	Foreign bool
 }
 
-// Measure is a plan whose last step has the cost of moving an entry out of the trash.
-func Measure(st *state.State, e state.TrashEntry) iter.Seq[Step] {
+// Measure is a plan whose last step has the cost of moving an entry out of the trash. who may be nil.
+func Measure(st *state.State, who *rights.Caller, e state.TrashEntry) iter.Seq[Step] {
 	return func(yield func(Step) bool) {
-		w := Query{State: st}.walk(yield)
+		w := Query{State: st, Caller: who}.walk(yield)
 		w.emit(Step{Cost: w.measure(&e)})
 	}
 }
@@ -28,6 +31,7 @@ func (w *walk) measure(top *state.TrashEntry) *Cost {
 		ino, use := e.Ino, inode.Usage{inode.UsedInodes: 1}
 		if e.Role == state.RemovedLink {
 			ino = e.Target
+			cost.Foreign = cost.Foreign || w.outside(ino)
 		}
 		if counted[ino] || !w.State.InTrash(ino) { // a file that lives counts already
 			return

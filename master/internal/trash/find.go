@@ -174,5 +174,5 @@ func (w *walk) open(f *found) (state.TrashEntry, bool) {
 	if w.path = append(w.path[:0], dir...); f.contents {
 		e.Name = name
 	}
-	return e, ok && !w.ended
+	return e, ok && !w.ended && !w.outside(e.Ino)
 }

@@ -79,7 +79,7 @@ func (w *walk) isCurrent(e *state.TrashEntry, named bool) bool {
 func (w *walk) restore(e *state.TrashEntry) {
 	_, missing := w.Home(e)
 	s := Step{Path: w.pathOf(e), Alone: e.IsDir() || len(missing) > 0}
-	if w.State.HasQuotas() {
+	if w.State.HasQuotas() || w.Caller.Fence != 0 {
 		s.Cost = w.measure(e)
 		for _, dir := range missing {
 			a, _ := w.State.Attr(dir)
@@ -90,7 +90,9 @@ func (w *walk) restore(e *state.TrashEntry) {
 	if !there {
 		return
 	}
-	if s.Err = w.mayRestore(&now); s.Err == nil {
+	if s.Cost != nil && s.Cost.Foreign {
+		s.Err = ErrForeignLink
+	} else if s.Err = w.mayRestore(&now); s.Err == nil {
 		s.Entry = now
 	}
 	w.emit(s)

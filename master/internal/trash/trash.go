@@ -19,6 +19,10 @@ import (
 var ErrRemovedLink = status.Errorf(status.Access,
 	"it is a removed name of a file that has others; restore it to read it")
 
+// ErrForeignLink refuses to restore what has Cost.Foreign: the caller would get that file.
+var ErrForeignLink = status.Errorf(status.Perm,
+	"it is or has a name of a file outside the root of this credential; restore it on another mount")
+
 // Filter chooses entries. The zero value chooses all.
 type Filter struct {
 	Name   string // pattern, as in path.Match
@@ -106,6 +110,14 @@ func (w *walk) emit(s Step) bool {
 	return !w.ended
 }
 
+// outside reports whether an inode is neither below the caller's fence nor in its trash.
+func (w *walk) outside(ino inode.Ino) bool {
+	if w.Caller == nil || w.Caller.Fence == 0 {
+		return false
+	}
+	return !w.State.Within(ino, w.Caller.Fence) && !w.State.Within(ino, w.State.TrashOf(w.Caller.Fence))
+}
+
 func (w *walk) pathOf(e *state.TrashEntry) string { return string(w.path) + e.Name }
 
 // each calls fn for the entries in a directory of the trash from the oldest to the newest, but not for MovedDirs, nor
@@ -113,7 +125,7 @@ func (w *walk) pathOf(e *state.TrashEntry) string { return string(w.path) + e.Na
 func (w *walk) each(dir inode.Ino, before int64, fn func(e *state.TrashEntry)) {
 	for at := (state.TrashPlace{Dir: dir}); w.emit(Step{}); {
 		e, ok := w.trash.Next(at)
-		if !ok {
+		if !ok || w.outside(dir) { // it may have been moved since the last step
 			return
 		}
 		at.Place = e.Place + 1

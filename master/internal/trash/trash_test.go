@@ -217,7 +217,7 @@ func TestCost(t *testing.T) {
 	x.rm("/x", "/y")
 	e, _ := x.st.Trash().Newest(x.st.TrashTop(), "x")
 	var cost *Cost
-	for s := range Measure(x.st, e) {
+	for s := range Measure(x.st, nil, e) {
 		cost = s.Cost
 	}
 	own := cost.Owners[state.QuotaOf{Kind: state.UserQuota, ID: 7}]

@@ -162,6 +162,9 @@ func (j *job) item(path string) wire.TrashItem {
 
 func (j *job) failed(path string, err error) {
 	if j.errors++; j.errors <= maxErrors {
+		if j.query.Caller.Fence != 0 && status.CodeOf(err) == status.QuotaExceeded {
+			err = status.QuotaExceeded // the text has the path of the quota
+		}
 		item := j.item(path)
 		item.Error, item.Code = err.Error(), uint32(status.CodeOf(err))
 		j.reply.Items = append(j.reply.Items, item)

@@ -73,6 +73,26 @@ func (k *Keeper) Reclaim(bytes uint64, answer func(error)) {
 	}
 }
 
+// ReclaimMissing is Reclaim for a mount that is not trusted to say how much is needed: it purges no more than the
+// chunkservers report as missing, and nothing until they may have reported what was purged last.
+func (k *Keeper) ReclaimMissing(bytes uint64, answer func(error)) {
+	r := &k.reclaim
+	var onDisks uint64
+	for _, disks := range k.host.Disks() {
+		for i := range disks {
+			if d := &disks[i]; !d.Failed {
+				onDisks += d.Total/lowWater - min(d.Total/lowWater, d.Free)
+			}
+		}
+	}
+	missing := max(onDisks, r.shortfall())
+	if missing == 0 || !r.freed.IsZero() && k.host.Now().Sub(r.freed) < checkInterval {
+		answer(r.outcome())
+		return
+	}
+	k.Reclaim(min(bytes, missing), answer)
+}
+
 // CheckReclaimable answers wire.HasRoom: status.NoSpace unless Reclaim could free so many bytes.
 func (k *Keeper) CheckReclaimable(bytes uint64) error {
 	if k.cfg.NoReclaim || bytes > size(k.st) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/internal/trash"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
@@ -51,10 +52,10 @@ type MoveOut struct {
 
 // AdmitMove lets a change rename an entry of the trash into a directory, if quotas have room. It returns
 // wait.ErrWaiting while it measures a large directory, and while another directory is being restored.
-func (k *Keeper) AdmitMove(c pipeline.Pending, m *MoveOut, e *state.TrashEntry, to inode.Ino) error {
-	if k.st.HasQuotas() && m.of != e.Ino {
+func (k *Keeper) AdmitMove(c pipeline.Pending, who *rights.Caller, m *MoveOut, e *state.TrashEntry, to inode.Ino) error {
+	if (k.st.HasQuotas() || who.Fence != 0) && m.of != e.Ino {
 		k.plans.end(m.plan)
-		*m = MoveOut{of: e.Ino, plan: k.plans.begin(trash.Measure(k.st, *e))}
+		*m = MoveOut{of: e.Ino, plan: k.plans.begin(trash.Measure(k.st, who, *e))}
 	}
 	for steps := 0; m.plan != nil; steps++ {
 		if steps == StepsPerTurn {
@@ -68,6 +69,9 @@ func (k *Keeper) AdmitMove(c pipeline.Pending, m *MoveOut, e *state.TrashEntry, 
 			k.plans.end(m.plan)
 			m.plan = nil
 		}
+	}
+	if m.cost != nil && m.cost.Foreign {
+		return trash.ErrForeignLink
 	}
 	if e.IsDir() {
 		if err := k.admitDir(c); err != nil {
@@ -103,6 +107,9 @@ func (r *restore) touch() []inode.Ino {
 
 func (r *restore) op(c pipeline.Pending) (state.Op, error) {
 	j := r.job
+	if fence := j.query.Caller.Fence; fence != 0 && !j.k.st.Within(r.home, fence) { // it has been moved meanwhile
+		return nil, status.Errorf(status.Stale, "inode %d", r.home)
+	}
 	if r.batch[0].Entry.IsDir() {
 		if err := j.k.admitDir(c); err != nil {
 			return nil, err

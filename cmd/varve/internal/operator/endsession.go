@@ -16,10 +16,12 @@ func EndSessionCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "endsession HOST:MOUNTPOINT|NUMBER", Short: "end the session of a mount that is gone for good", Args: cobra.ExactArgs(1),
 		Long: "End the session of a mount that is gone for good: nobody waits any longer for its locks and for what it had in use. It is refused while the mount\n" +
-			"is connected. If it lives after all, behind a broken network, it loses its locks and what it has not written out.",
+			"is connected. If it lives after all, behind a broken network, it loses its locks and what it has not written out.\n" +
+			"With --force a connected mount that holds others up is evicted: it loses the same, and opens a new session.",
 		Example: "  varve endsession client7:/mnt/varve",
 	}
 	s := settings.Add(c, "cluster")
+	force := c.Flags().Bool("force", false, "evict the mount even if it is connected")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cl, err := settings.Dial(c, s)
 		if err != nil {
@@ -34,7 +36,11 @@ func EndSessionCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := cl.EndSession(c.Context(), m.Session); err != nil {
+		end := cl.EndSession
+		if *force {
+			end = cl.Evict
+		}
+		if err := end(c.Context(), m.Session); err != nil {
 			return err
 		}
 		fmt.Fprintf(c.OutOrStdout(), "the session of %s on %s has ended\n", output.Printable(m.Mount), output.Printable(m.Host))
