@@ -76,7 +76,8 @@ func TestTrashOfOthers(t *testing.T) {
 	for _, what := range []string{wire.AskTrashPurge, wire.AskTrashRestore} {
 		for _, user := range []*wire.Asker{nil, {Root: uint64(top)}} {
 			var r wire.TrashWorkReply
-			if guest.ask(what, wire.TrashWorkArgs{Ino: uint64(x.own.dir), Inos: both[:1], User: user}, &r); r.Inodes != 0 {
+			guest.ask(what, wire.TrashWorkArgs{Ino: uint64(x.own.dir), Inos: both[:1], User: user}, &r)
+			if r.Inodes != 0 {
 				t.Errorf("%s: %+v", what, r)
 			}
 		}
@@ -126,7 +127,8 @@ func TestMoveOutDrainsWriters(t *testing.T) {
 		},
 		"exchange": func(x *twoSides) *wire.Rename {
 			return &wire.Rename{
-				Parent: x.secret.dir, Name: "secret-file", NewParent: x.own.dir, NewName: "d", Flags: wire.RenameExchange,
+				Parent: x.secret.dir, Name: "secret-file", NewParent: x.own.dir, NewName: "d",
+				Flags: wire.RenameExchange,
 			}
 		},
 	} {
@@ -134,7 +136,8 @@ func TestMoveOutDrainsWriters(t *testing.T) {
 			x := newTwoSides(t, nil)
 			guest := x.guest(t, wire.CredentialArgs{})
 			d := guest.mkdir(x.own.dir, "d").Ino
-			deep, read, removed := guest.mkdir(d, "deep").Ino, guest.mkfile(d, "read").Ino, guest.mkfile(d, "removed").Ino
+			deep := guest.mkdir(d, "deep").Ino
+			read, removed := guest.mkfile(d, "read").Ino, guest.mkfile(d, "removed").Ino
 			guest.unlink(d, "removed", removed)
 			guest.getattr(removed)
 			guest.acquire(deep, inode.R|inode.D|inode.W)
@@ -216,7 +219,8 @@ func TestRootMovedOrNarrowed(t *testing.T) {
 	guest.cutOff(x.secret.dir)
 
 	order(t, x.m, wire.AskChangeCredential, wire.CredentialArgs{Name: h.name, Path: new("/secret/own/sub")})
-	guest = h.again(x.m, guest, wire.SessionOpen{Try: 1, Held: []wire.Held{{Ino: x.own.file, Rights: inode.R, Open: true}}})
+	held := []wire.Held{{Ino: x.own.file, Rights: inode.R, Open: true}}
+	guest = h.again(x.m, guest, wire.SessionOpen{Try: 1, Held: held})
 	guest.cutOff(x.own.file)
 	guest.getattr(sub)
 }
@@ -226,7 +230,9 @@ func TestHardStopOfQuotas(t *testing.T) {
 	guest := x.guest(t, wire.CredentialArgs{})
 	x.keyed.limit(x.own.dir, map[string]int64{"inodes": 3, "length": 10})
 	create := func(name string) *wire.Make {
-		return &wire.Make{Parent: x.own.dir, Name: name, What: inode.File, Open: true, Lease: true, Early: wire.Early{Time: 1}}
+		return &wire.Make{
+			Parent: x.own.dir, Name: name, What: inode.File, Open: true, Lease: true, Early: wire.Early{Time: 1},
+		}
 	}
 	var file, next wire.EntryReply
 	guest.must(create("a"), &file)
@@ -308,7 +314,7 @@ func TestEvictionByCommand(t *testing.T) {
 	}
 }
 
-// TestEvictionAfterTheLimit: a confined mount that answers no revocation is evicted, though it connects again and again.
+// TestEvictionAfterTheLimit: a confined mount that answers no revocation is evicted, however often it connects.
 func TestEvictionAfterTheLimit(t *testing.T) {
 	x := newTwoSides(t, func(cfg *Config) { cfg.RecallLimit = 500 * time.Millisecond })
 	h := newHolder(t, x.m, "/own", wire.CredentialArgs{})

@@ -362,7 +362,8 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 			reply.End = false
 			return false
 		}
-		reply.Entries = append(reply.Entries, wire.DirEntry{Name: name, Cookie: cookie, Attr: inode.Attr{Ino: q.s.shown(l, ino)}})
+		shown := inode.Attr{Ino: q.s.shown(l, ino)}
+		reply.Entries = append(reply.Entries, wire.DirEntry{Name: name, Cookie: cookie, Attr: shown})
 		return true
 	})
 	if !ok {

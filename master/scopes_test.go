@@ -197,7 +197,8 @@ func hasInode(t reflect.Type) bool {
 	case reflect.Pointer, reflect.Slice, reflect.Array:
 		return hasInode(t.Elem())
 	case reflect.Struct:
-		return slices.ContainsFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool { return hasInode(f.Type) })
+		fields := reflect.VisibleFields(t)
+		return slices.ContainsFunc(fields, func(f reflect.StructField) bool { return hasInode(f.Type) })
 	}
 	return t == reflect.TypeFor[inode.Ino]()
 }
@@ -423,7 +424,8 @@ func TestNumbersOfOthers(t *testing.T) {
 	var mine, theirs wire.ReserveReply
 	guest.must(&wire.Reserve{Count: 1}, &mine)
 	x.keyed.must(&wire.Reserve{Count: 1}, &theirs)
-	dir := guest.start(&wire.Make{Parent: x.own.dir, Name: "d", What: inode.Dir, Ino: mine.Inos[0]}, &wire.EntryReply{})
+	alone := guest.mkdir(x.own.dir, "alone").Ino // so that nothing waits for a revocation
+	dir := guest.start(&wire.Make{Parent: alone, Name: "d", What: inode.Dir, Ino: mine.Inos[0]}, &wire.EntryReply{})
 	file := guest.start(&wire.Make{Parent: mine.Inos[0], Name: "f", What: inode.File}, &wire.EntryReply{})
 	comes(t, "the directory", dir)
 	comes(t, "the file in it", file)
@@ -460,7 +462,8 @@ func TestListsEndAtTheRoot(t *testing.T) {
 	x.keyed.must(&wire.Make{Parent: x.secret.dir, What: inode.File, Open: true}, nil)
 
 	var quotas wire.QuotaList
-	if guest.ask(wire.AskListQuotas, wire.QuotaListArgs{}, &quotas); len(quotas.Quotas) != 1 || quotas.Quotas[0].Path != "/" {
+	guest.ask(wire.AskListQuotas, wire.QuotaListArgs{}, &quotas)
+	if len(quotas.Quotas) != 1 || quotas.Quotas[0].Path != "/" {
 		t.Errorf("quotas: %+v", quotas)
 	}
 	guest.fails(asking(wire.AskGetQuota, wire.QuotaArgs{Of: wire.QuotaOfUser, ID: 7}), status.Perm)
@@ -523,7 +526,8 @@ func TestAdminRight(t *testing.T) {
 			asking(wire.AskSet, wire.TreeArgs{GoalArgs: own, Trash: new(uint32(1 << 20))}):              c.ofDir,
 			&wire.SetAttr{Ino: x.own.dir, Valid: inode.SetTrash, Trash: 1 << 20}:                        c.ofDir,
 		}
-		flags := wire.TreeArgs{GoalArgs: wire.GoalArgs{Ino: uint64(mt.mkfile(x.own.dir, fmt.Sprint(len(c.path), c.admin)).Ino)}}
+		file := mt.mkfile(x.own.dir, fmt.Sprint(len(c.path), c.admin)).Ino
+		flags := wire.TreeArgs{GoalArgs: wire.GoalArgs{Ino: uint64(file)}}
 		flags.Flags = &wire.FlagChange{Set: inode.Immutable}
 		want[asking(wire.AskSetFlags, flags)] = c.ofDir
 		for req := range want {

@@ -111,7 +111,7 @@ func askTrashList(l *loop, q *request, args wire.TrashListArgs) (*wire.TrashList
 func askTrashFiles(l *loop, q *request, args wire.TrashFilesArgs) (*wire.TrashFilesReply, error) {
 	who := l.caller(q, nil)
 	if who.Uid != 0 {
-		return nil, status.Errorf(status.Perm, "only the superuser lists the files of all users, and this credential maps it")
+		return nil, status.Errorf(status.Perm, "only root lists the files of all users, and this credential maps it")
 	}
 	return l.trash.Files(who.Top(), &args)
 }

@@ -11,7 +11,7 @@ import (
 // A mount keeps to its grants by itself. For one that is not trusted to, there is a hard stop: it gets no new inodes or
 // chunks where the tree counts more than a hard limit. A mount that does keep to them never gets there.
 
-// loweredFor is how long the hard stop goes by the limits from before a change: mounts have accepted writes under those.
+// loweredFor is how long the hard stop goes by the limits from before a change: mounts have accepted writes by them.
 const loweredFor = time.Minute
 
 // formerLimits are those that a quota had before it was changed.
@@ -53,7 +53,9 @@ func (m *Manager) stop(quotas []state.Quota, measures ...int) error {
 	for i, q := range quotas {
 		used, former := m.orphans.used(q.Of), m.former[q.Of]
 		for _, what := range measures {
-			above := func(q *state.Quota) bool { return q.Limits&state.HardLimit(what) != 0 && used[what] > q.Hard[what] }
+			above := func(q *state.Quota) bool {
+				return q.Limits&state.HardLimit(what) != 0 && used[what] > q.Hard[what]
+			}
 			if above(&q) && (m.host.Now().After(former.until) || above(&former.quota)) {
 				var use inode.Usage
 				use[what] = 1

@@ -89,7 +89,8 @@ func (o *outcome[Reply]) want(err error) *Reply {
 
 func (f *fixture) take(name string) *outcome[wire.CopyReply] {
 	o := expect[wire.CopyReply](f)
-	f.m.Take(&wire.CopyArgs{Source: uint64(f.At("src")), Parent: uint64(inode.Root), Name: name, Time: 42}, allowed, o.answer)
+	args := &wire.CopyArgs{Source: uint64(f.At("src")), Parent: uint64(inode.Root), Name: name, Time: 42}
+	f.m.Take(args, allowed, o.answer)
 	return o
 }
 

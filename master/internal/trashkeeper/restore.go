@@ -52,7 +52,9 @@ type MoveOut struct {
 
 // AdmitMove lets a change rename an entry of the trash into a directory, if quotas have room. It returns
 // wait.ErrWaiting while it measures a large directory, and while another directory is being restored.
-func (k *Keeper) AdmitMove(c pipeline.Pending, who *rights.Caller, m *MoveOut, e *state.TrashEntry, to inode.Ino) error {
+func (k *Keeper) AdmitMove(
+	c pipeline.Pending, who *rights.Caller, m *MoveOut, e *state.TrashEntry, to inode.Ino,
+) error {
 	if (k.st.HasQuotas() || who.Fence != 0) && m.of != e.Ino {
 		k.plans.end(m.plan)
 		*m = MoveOut{of: e.Ino, plan: k.plans.begin(trash.Measure(k.st, who, *e))}

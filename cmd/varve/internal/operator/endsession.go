@@ -15,9 +15,10 @@ import (
 func EndSessionCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "endsession HOST:MOUNTPOINT|NUMBER", Short: "end the session of a mount that is gone for good", Args: cobra.ExactArgs(1),
-		Long: "End the session of a mount that is gone for good: nobody waits any longer for its locks and for what it had in use. It is refused while the mount\n" +
-			"is connected. If it lives after all, behind a broken network, it loses its locks and what it has not written out.\n" +
-			"With --force a connected mount that holds others up is evicted: it loses the same, and opens a new session.",
+		Long: "End the session of a mount that is gone for good: nobody waits any longer for its locks and for what\n" +
+			"it had in use. If it lives after all, behind a broken network, it loses its locks and what it has not\n" +
+			"written out. It is refused while the mount is connected, unless --force evicts it: then it loses the\n" +
+			"same, and opens a new session.",
 		Example: "  varve endsession client7:/mnt/varve",
 	}
 	s := settings.Add(c, "cluster")
