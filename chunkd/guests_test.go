@@ -17,8 +17,8 @@ import (
 func visit(t testing.TB, s *Server, key auth.PrivateKey, level link.Encryption) *user {
 	t.Helper()
 	cfg := link.Config{
-		Credential: &key, Pin: auth.ServerKey(testKey).Public(), Role: wire.RoleMount, Want: wire.RoleChunkd, Log: testLog,
-		Encrypt: level,
+		Credential: &key, Pin: auth.ServerKey(testKey).Public(), Role: wire.RoleMount, Want: wire.RoleChunkd,
+		Log: testLog, Encrypt: level,
 	}
 	c, err := link.Dial(bg, "tcp", s.Addr().String(), cfg, nil)
 	if err != nil {
@@ -80,9 +80,13 @@ var tokenRequests = map[wire.Kind]struct {
 	wire.KindSignedSync: {true, func(b []byte) wire.Message {
 		return &wire.SignedSync{Chunks: []wire.SignedChunk{{Chunk: 1, Token: b}}}
 	}},
-	wire.KindRead:   {false, func(b []byte) wire.Message { return &wire.Read{Chunk: 1, Min: 1, Version: 1, Len: 9, Token: b} }},
-	wire.KindMap:    {false, func(b []byte) wire.Message { return &wire.Map{Chunk: 1, Min: 1, Version: 1, Token: b} }},
-	wire.KindDiskOf: {false, func(b []byte) wire.Message { return &wire.DiskOf{Chunk: 1, Min: 1, Version: 1, Token: b} }},
+	wire.KindRead: {false, func(b []byte) wire.Message {
+		return &wire.Read{Chunk: 1, Min: 1, Version: 1, Len: 9, Token: b}
+	}},
+	wire.KindMap: {false, func(b []byte) wire.Message { return &wire.Map{Chunk: 1, Min: 1, Version: 1, Token: b} }},
+	wire.KindDiskOf: {false, func(b []byte) wire.Message {
+		return &wire.DiskOf{Chunk: 1, Min: 1, Version: 1, Token: b}
+	}},
 }
 
 // ask sends a request and returns the status of the answer.
@@ -159,8 +163,9 @@ func TestGuestsNeedTheirOwnToken(t *testing.T) {
 		&wire.SignedSync{Chunks: []wire.SignedChunk{{Chunk: 2}, {Chunk: 1, Token: good.sign()}}}, status.BadToken)
 	for _, m := range []wire.Message{
 		&wire.Sync{Chunks: []chunk.ID{1}}, &wire.Places{Chunk: 1, Min: 1, Version: 1, Len: 9, Token: good.sign()},
-		&wire.Lend{Files: []uint32{0}}, &wire.Ping{}, &wire.KnowsNotes{}, &wire.Revocations{Epoch: 7}, &wire.Lead{Epoch: 9},
-		&wire.Delete{Epoch: 7, Copies: []wire.Copy{{Chunk: 1, Version: 1}}}, &wire.Digest{Epoch: 7, Chunk: 1},
+		&wire.Lend{Files: []uint32{0}}, &wire.Ping{}, &wire.KnowsNotes{}, &wire.Revocations{Epoch: 7},
+		&wire.Lead{Epoch: 9}, &wire.Delete{Epoch: 7, Copies: []wire.Copy{{Chunk: 1, Version: 1}}},
+		&wire.Digest{Epoch: 7, Chunk: 1},
 	} {
 		u.expect("only for key holders", m, status.Access)
 	}

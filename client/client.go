@@ -116,7 +116,8 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	c.reporter = &health.Reporter{Monitor: c.servers.Health()}
 	c.watchdog = health.NewWatchdog(c.reporter, c.servers.Abort)
 	c.reader = reader.New(c.ctx, reader.Config{
-		Servers: c.servers, Log: c.log, Metrics: cfg.Metrics, Timeout: cfg.Timeout, NoShort: cfg.NoShort, Go: c.spawn, Watchdog: c.watchdog,
+		Servers: c.servers, Log: c.log, Metrics: cfg.Metrics, Timeout: cfg.Timeout, Go: c.spawn, Watchdog: c.watchdog,
+		NoShort: cfg.NoShort || cfg.Credential != "", // chunkservers lend their files to key holders only
 	})
 	c.reader.Limit(readerLimits(&most))
 	if cfg.Notify != nil {

@@ -15,8 +15,9 @@ import (
 
 func boundExample() (*Signer, Token, Binding) {
 	loc := ChunkLoc{Replicas: []Replica{{1, "a:1"}, {2, "b:22"}}, Disks: []uint64{8, 9}}
+	key := auth.PublicKey{0: 0xaa, 31: 0xbb}
 	return NewSigner([]byte("key")), Token{Write: true, Chunk: 7, Min: 3, Version: 4, Epoch: 5, Expiry: 6},
-		Binding{Key: auth.PublicKey{0: 0xaa, 31: 0xbb}, Generation: 2, Encrypt: true, Strict: true, Targets: TargetsOf(&loc)}
+		Binding{Key: key, Generation: 2, Encrypt: true, Strict: true, Targets: TargetsOf(&loc)}
 }
 
 func TestBoundToken(t *testing.T) {
@@ -60,7 +61,8 @@ func TestBoundToken(t *testing.T) {
 func TestLargestBoundTokenTravels(t *testing.T) {
 	s, tok, to := boundExample()
 	far := Replica{1, strings.Repeat("a", maxText)}
-	to.Targets = TargetsOf(&ChunkLoc{Replicas: slices.Repeat([]Replica{far}, maxReplicas), Disks: make([]uint64, maxItems)})
+	loc := ChunkLoc{Replicas: slices.Repeat([]Replica{far}, maxReplicas), Disks: make([]uint64, maxItems)}
+	to.Targets = TargetsOf(&loc)
 	sent, got := &Write{Token: s.SignBound(&tok, &to)}, &Write{}
 	if err := Supported.decode(Supported.encode(sent), got); err != nil || !bytes.Equal(got.Token, sent.Token) {
 		t.Fatalf("a token of %d bytes: %v", len(sent.Token), err)

@@ -50,7 +50,7 @@ func ConfineWrite(tok *wire.Token, to *wire.Binding, self chunk.Server, m *wire.
 	for i, hop := range m.Chain {
 		addr, ok := to.Targets.Addr(hop.Server)
 		if !ok || string(addr) != hop.Addr || hop.Server == self || slices.Contains(m.Chain[:i], hop) {
-			return status.Errorf(status.BadToken, "chunk %v: hop %d of the chain is not as the master has signed", m.Chunk, i+1)
+			return status.Errorf(status.BadToken, "chunk %v: hop %d of the chain is not signed", m.Chunk, i+1)
 		}
 	}
 	m.Epoch, m.Create, m.Disks, m.Strict = tok.Epoch, m.Create && to.Create, nil, false

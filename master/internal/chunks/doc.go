@@ -25,6 +25,7 @@
 //	Leases        grants, renews and ends leases
 //	Limits        how fast chunks are repaired and moved
 //	Maintenance   chunkservers whose absence starts no repair
+//	Revocations   tells chunkservers which tokens of credentials are void
 //	Registry      registration, reports and heartbeats, and their takeover by a new leader
 //	Census        counts and descriptions for the status
 //	Drains        chunkservers and disks that are emptied, and when they can be removed

@@ -253,6 +253,8 @@ type fakeServer struct {
 	late   wire.Kind     // orders of this kind are carried out at once, and answered by answerLate
 	held   []func()      // their answers
 	more   wire.Features // than those of a release
+
+	revoked *wire.Revocations // the last list
 }
 
 type fakeCopy struct {
@@ -327,6 +329,8 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 			})
 			results.Codes = append(results.Codes, status.CodeOf(err))
 		}
+	case *wire.Revocations:
+		s.revoked = m
 	case *wire.MoveCopies:
 		s.move(m, reply.(*wire.ReplicateManyReply))
 	case *wire.Delete:

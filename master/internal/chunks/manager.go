@@ -26,6 +26,7 @@ type Manager struct {
 	Limits       *Limits
 	Capacity     *Capacity
 	ClassCensus  *ClassCensus
+	Revocations  *Revocations
 
 	term   *term
 	absent rollCall
@@ -53,9 +54,11 @@ func assemble(t *term, own ownAddress) *Manager {
 	recovery := newRecovery(t, servers, orders, replicas, disks, versions)
 	maintenance := newMaintenance(t, servers, replicas)
 	clones := newClones(t, servers, orders, replicas)
+	revocations := &Revocations{term: t, servers: servers, orders: orders}
 	registry := &Registry{
 		term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, health: health,
 		recovery: recovery, clones: clones, conflicts: conflicts{}, newer: map[chunk.Server]uint64{}, topology: topology,
+		revocations: revocations,
 	}
 	census := &Census{term: t, servers: servers, replicas: replicas, disks: disks}
 	drains := &Drains{term: t, servers: servers, replicas: replicas, disks: disks, replicator: replicator, census: census}
@@ -76,7 +79,7 @@ func assemble(t *term, own ownAddress) *Manager {
 		term:     t,
 		absent:   rollCall{term: t, servers: servers},
 
-		Capacity: capacity, ClassCensus: &ClassCensus{term: t, replicas: replicas},
+		Capacity: capacity, ClassCensus: &ClassCensus{term: t, replicas: replicas}, Revocations: revocations,
 		reclassifier: &reclassifier{term: t, replicas: replicas},
 	}
 }
@@ -99,6 +102,7 @@ func (m *Manager) Lead(counted func()) *Manager {
 	next.Limits.apply()
 	next.Replicas.load(counted)
 	next.Registry.takeOver(m.Servers)
+	next.Revocations.Update()
 	next.Recovery.startOrphans()
 	return next
 }

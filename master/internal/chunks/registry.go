@@ -27,6 +27,8 @@ type Registry struct {
 	recovery *Recovery
 	clones   *clones
 
+	revocations *Revocations
+
 	conflicts conflicts
 	newer     map[chunk.Server]uint64 // chunkservers refused for having obeyed a later epoch, with that epoch
 }
@@ -179,6 +181,7 @@ func (r *Registry) admit(q *registration) {
 		"to a standby", !r.leads)
 	q.done(reply, nil)
 	if r.leads {
+		r.revocations.inform(s)
 		r.disks.checkDrains(s)
 	}
 }

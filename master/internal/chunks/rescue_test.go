@@ -27,7 +27,7 @@ func (c *cluster) strand(n int) (inode.Ino, wire.ChunkLoc) {
 func (c *cluster) failAt(ino inode.Ino, loc wire.ChunkLoc, failed ...chunk.Server) ([]wire.ChunkLoc, error) {
 	return await(c, func(done func([]wire.ChunkLoc, error)) {
 		m := &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version, Failed: failed}
-		c.Leases.Fail(session, nil, m, done)
+		c.Leases.Fail(session, Mount{}, m, done)
 	})
 }
 

@@ -32,7 +32,8 @@ func (t *term) token(id chunk.ID, low, version chunk.Version, write bool) []byte
 		life = writeToken
 	}
 	return t.cfg.Signer.Sign(&wire.Token{
-		Write: write, Chunk: id, Min: low, Version: version, Epoch: t.host.Epoch(), Expiry: t.host.Now().Add(life).Unix(),
+		Write: write, Chunk: id, Min: low, Version: version, Epoch: t.host.Epoch(),
+		Expiry: t.host.Now().Add(life).Unix(),
 	})
 }
 
