@@ -47,7 +47,7 @@ func TestMovedOutOfTheRoot(t *testing.T) {
 		n, f, err = guest.Create(bg, wire.Make{Parent: dir, Name: fmt.Sprint(i), Mode: 0o644}, uint32(os.O_RDWR))
 		if err == nil {
 			var wrote int
-			wrote, err = f.WriteAt(bg, []byte("bytes"), 0, 0)
+			wrote, err = f.WriteAt(bg, []byte("bytes"), 0, WriteFlags{})
 			sizes[n.Attr.Ino] = uint64(wrote)
 			if closed := f.Close(); closed != nil {
 				t.Errorf("file %d: %v", i, closed)
