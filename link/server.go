@@ -17,6 +17,8 @@ const (
 	maxGreeting = 256
 	// crowdedTimeout takes the place of Config.HandshakeTimeout while callers wait for that reason.
 	crowdedTimeout = time.Second
+	// throttlePause is the time between two connections under Config.Throttled.
+	throttlePause = 5 * time.Millisecond
 )
 
 // Server accepts connections.
@@ -113,6 +115,9 @@ func (s *Server) acceptLoop() {
 			s.log.warn(s.cfg.Log, "accept", "addr", s.ln.Addr().String(), "err", err)
 			time.Sleep(20 * time.Millisecond)
 			continue
+		}
+		if s.cfg.Throttled != nil && s.cfg.Throttled() {
+			time.Sleep(throttlePause)
 		}
 		s.awaitTurn()
 		s.mu.Lock()
