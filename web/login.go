@@ -93,7 +93,7 @@ func (l *login) guard(next http.HandlerFunc) http.HandlerFunc {
 		case l.signedIn(w, r):
 			next(w, r)
 		default:
-			unauthorized(w, r, "this needs the token of master.http-token-file, in the header 'Authorization: Bearer TOKEN'")
+			unauthorized(w, r, "this needs the token of master.http-token-file, as 'Authorization: Bearer TOKEN'")
 		}
 	}
 }

@@ -76,7 +76,8 @@ func TestBearer(t *testing.T) {
 				t.Errorf("%s with %q: %d, %.80s", path, header, w.Code, w.Body)
 			}
 		}
-		if w := g.get(path+"?token="+secret, "Accept", "*/*"); w.Code != 401 || w.Header().Get("WWW-Authenticate") == "" {
+		w := g.get(path+"?token="+secret, "Accept", "*/*")
+		if w.Code != 401 || w.Header().Get("WWW-Authenticate") == "" {
 			t.Errorf("%s with the token in the address: %d, %v", path, w.Code, w.Header())
 		}
 	}
@@ -122,7 +123,8 @@ func TestWrongTokensAreBounded(t *testing.T) {
 		}
 	}
 	for from, want := range map[string]int{"192.0.2.1:99": 429, "[2001:db8::99]:1": 429, "192.0.2.2:1": 204} {
-		if w := g.signIn(from, "", "token="+secret); w.Code != want || want == 429 && w.Header().Get("Retry-After") != "60" {
+		w := g.signIn(from, "", "token="+secret)
+		if w.Code != want || want == 429 && w.Header().Get("Retry-After") != "60" {
 			t.Errorf("the token from %s: %d, %v", from, w.Code, w.Header())
 		}
 	}

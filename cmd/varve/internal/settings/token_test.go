@@ -39,7 +39,8 @@ func TestSavedToken(t *testing.T) {
 		switch got, err := ReadToken(name); {
 		case wrong == "" && (err != nil || !reflect.DeepEqual(got, want)):
 			t.Errorf("%q is another token: %v", saved, err)
-		case wrong != "" && (err == nil || !strings.Contains(err.Error(), wrong) || strings.Contains(err.Error(), text[:15])):
+		case wrong == "":
+		case err == nil || !strings.Contains(err.Error(), wrong) || strings.Contains(err.Error(), text[:15]):
 			t.Errorf("%q: %v", saved, err)
 		}
 	}
