@@ -61,11 +61,11 @@ var rooms = map[string][]string{
 	"master/voters":       {"status", "wire", "link", "master/journal"},
 	"master/metalog":      {"wire", "master/image", "master/journal", "master/voters"},
 	"chunkd":              {"buffer", "chunk", "inode", "status", "wire", "link", "engine/...", "segment", "handover", "clock", "internal/datadir", "internal/health", "internal/replica", "internal/class", "internal/topology"},
-	"master":              {"chunk", "inode", "status", "codec", "wire", "link", "owner", "master/...", "internal/units", "internal/health", "internal/class"},
+	"master":              {"chunk", "inode", "status", "codec", "wire", "link", "owner", "master/...", "internal/units", "internal/health", "internal/class", "internal/permit"},
 	"client/caller":       {"status"},
 	"client/caps":         {"inode"},
 	"client/session":      {"inode", "status", "wire", "link", "clock", "client/caller"},
-	"client":              {"chunk", "inode", "status", "codec", "wire", "link", "buffer", "engine", "handover", "clock", "internal/health", "internal/class", "internal/layout", "internal/credential"},
+	"client":              {"chunk", "inode", "status", "codec", "wire", "link", "buffer", "engine", "handover", "clock", "internal/health", "internal/class", "internal/layout", "internal/credential", "internal/permit"},
 	"client/writeback":    {"chunk", "inode", "status", "wire", "internal/layout"},
 	"client/lru":          {},
 	"client/limits":       {},
@@ -73,7 +73,7 @@ var rooms = map[string][]string{
 	"client/reader":       {"chunk", "inode", "status", "wire", "link", "engine", "handover", "client/caller", "client/lru", "client/servers", "internal/health", "internal/layout", "internal/topology"},
 	"client/meta":         {"inode", "codec", "wire"},
 	"admin":               {"chunk", "inode", "status", "wire", "link", "internal/account"},
-	"fuse":                {"buffer", "chunk", "inode", "status", "wire", "client"},
+	"fuse":                {"buffer", "chunk", "inode", "status", "wire", "client", "internal/permit"},
 	"web":                 {"status", "wire", "admin"},
 	"cmd/varve":           {"..."},
 	"perf":                {"..."},
@@ -82,6 +82,7 @@ var rooms = map[string][]string{
 	"internal/hdd":      {},
 	"engine/sim":        {"engine", "internal/hdd"},
 	"internal/class":    {},
+	"internal/permit":   {"inode", "wire"},
 	"internal/units":    {},
 	"internal/topology": {},
 	"internal/layout":   {"chunk", "wire"},
@@ -140,6 +141,7 @@ var largeTypes = map[string]int{
 
 // pure are the packages without clock, disk, network or goroutines.
 var pure = []string{
+	"internal/permit",
 	"elect", "master/state", "master/placement", "master/helm", "master/caps", "master/reconcile", "master/past",
 	"client/caps", "client/writeback", "client/meta", "client/limits", "internal/layout", "internal/replica",
 	"master/internal/suspects",

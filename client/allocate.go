@@ -14,9 +14,12 @@ import (
 // for is not set aside, since a log has no place for a block before it is written: others
 // may use it, and then the write that lacks it fails. What remains is the new size, holes and zeros.
 func (f *File) Allocate(ctx context.Context, mode uint32, off, size int64) error {
+	admitted, err := f.c.policy.admit(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer admitted.end()
 	switch {
-	case f.c.readOnly.Load():
-		return status.ReadOnly
 	case off < 0 || size <= 0:
 		return status.Invalid
 	case uint64(off)+uint64(size) > inode.SizeMax:

@@ -65,10 +65,12 @@ func (c *Client) installAttr(k *session.Call, ino inode.Ino, reply *wire.AttrRep
 
 // SetAttr changes attributes; set.Ino and set.Once are filled in here.
 func (c *Client) SetAttr(ctx context.Context, ino inode.Ino, set wire.SetAttr) (Node, error) {
-	if c.readOnly.Load() {
-		return Node{}, status.ReadOnly
-	}
 	set.Ino = ino
+	admitted, err := c.policy.admit(ctx, func() wire.Message { return &set })
+	if err != nil {
+		return Node{}, err
+	}
+	defer admitted.end()
 	if set.Valid&wire.SetSize != 0 && set.Size > inode.SizeMax {
 		return Node{}, status.TooBig
 	}
@@ -102,7 +104,7 @@ func (c *Client) SetAttr(ctx context.Context, ino inode.Ino, set wire.SetAttr) (
 		c.spaceFreed()
 		return out, nil
 	}
-	err := c.early.ask(ctx, n.attrChange(&set, &out))
+	err = c.early.ask(ctx, n.attrChange(&set, &out))
 	n.missing(err)
 	if err != nil {
 		return Node{}, err

@@ -44,6 +44,7 @@ type Client struct {
 	notify   atomic.Pointer[notifierBox]
 
 	identity  *identity // nil: it has the cluster key
+	policy    policy
 	ses       *session.Session
 	table     *table
 	activity  *Activity
@@ -105,6 +106,7 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.readOnly.Store(cfg.ReadOnly)
+	c.policy.init(c)
 	c.budget.over, c.newFiles.changed = c.ctx.Done(), make(chan struct{}, 1)
 	c.writeback = writeback.Config{
 		Runs: c.budget, Patience: c.patience(), MaxDirty: int64(cfg.MaxDirty), Flying: int(most.Flying), FlyingBytes: most.FlyingBytes,
@@ -183,10 +185,13 @@ func (c *Client) Root() inode.Ino { return c.ses.Root() }
 // not change it.
 func (c *Client) Rule() *auth.Rule { return c.rule.Load() }
 
-// ReadOnly says whether every change is refused.
-func (c *Client) ReadOnly() bool { return c.readOnly.Load() }
+// ReadOnly says whether every change is refused, because of Config.ReadOnly or of the credential's rule.
+func (c *Client) ReadOnly() bool {
+	rule, _ := c.policy.rule()
+	return c.readOnly.Load() || rule != nil && rule.ReadOnly
+}
 
-// ReadWrite ends ReadOnly: from now on changes are made. The master learns of it with the session's next
+// ReadWrite ends Config.ReadOnly: from now on changes are made. The master learns of it with the session's next
 // connection, which is made at once; a master of an earlier version goes on refusing.
 func (c *Client) ReadWrite() {
 	if c.readOnly.Swap(false) {

@@ -20,6 +20,8 @@
 // answered first that waits for a capability, and so for another mount, which may wait for our
 // answer to its revocation: so a Notifier waits for the kernel only for a limited time.
 //
+// A client with a credential refuses what its rule forbids before it answers anything (rule.go).
+//
 // # Written data
 //
 // A write is copied into dirty extents. They are sent when they are full, when they are Config.MaxDirty

@@ -95,6 +95,9 @@ func (e *early) close(clean bool) {
 
 // ready says whether another change can be made early.
 func (e *early) ready() bool {
+	if _, changing := e.c.policy.rule(); changing {
+		return false
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.queue.Ready()

@@ -16,7 +16,7 @@ import (
 
 // SetExtra sets some flags of an inode, and clears others. Who may is for the caller to say.
 func (c *Client) SetExtra(ctx context.Context, ino inode.Ino, set, reset inode.Extra) error {
-	if c.readOnly.Load() {
+	if c.ReadOnly() {
 		return status.ReadOnly
 	}
 	args, err := json.Marshal(wire.TreeArgs{GoalArgs: wire.GoalArgs{Ino: uint64(ino)}, Flags: &wire.FlagChange{Set: set, Clear: reset}})

@@ -37,8 +37,12 @@ type File struct {
 // the access mode tells whether a write lease may be of use; permissions are
 // for the caller to check.
 func (c *Client) OpenFile(ctx context.Context, ino inode.Ino, flags uint32) (*File, error) {
-	if c.readOnly.Load() && (flags&syscall.O_ACCMODE != syscall.O_RDONLY || flags&syscall.O_TRUNC != 0) {
-		return nil, status.ReadOnly
+	if flags&syscall.O_ACCMODE != syscall.O_RDONLY || flags&syscall.O_TRUNC != 0 {
+		admitted, err := c.policy.admitOpen(ctx, ino)
+		if err != nil {
+			return nil, err
+		}
+		defer admitted.end()
 	}
 	n := c.table.get(ino)
 	if err := n.enterToOpen(ctx); err != nil {
@@ -173,9 +177,11 @@ func (f *File) Close() error {
 // chunkservers within Config.MaxDirty, by Flush or by Sync. A failure of an
 // earlier write may be reported here.
 func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlags) (int, error) {
-	if f.c.readOnly.Load() {
-		return 0, status.ReadOnly
+	admitted, err := f.c.policy.admit(ctx, nil)
+	if err != nil {
+		return 0, err
 	}
+	defer admitted.end()
 	if off < 0 || !flags.Append && uint64(off)+uint64(len(p)) > inode.SizeMax {
 		return 0, status.TooBig
 	}

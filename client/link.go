@@ -18,6 +18,11 @@ func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (
 		return Node{}, err
 	}
 	defer p.unpin()
+	admitted, err := c.policy.admit(ctx, func() wire.Message { return &wire.Link{Ino: ino, Parent: parent} })
+	if err != nil {
+		return Node{}, err
+	}
+	defer admitted.end()
 	c.claim(ctx, p, name)
 	n := c.table.get(ino)
 	defer n.unpin()

@@ -110,6 +110,11 @@ func (c *Client) openNamed(ctx context.Context, p *node, name string, flags uint
 
 // make makes an inode, and opens it when m.Open is set.
 func (c *Client) make(ctx context.Context, p *node, m wire.Make, flags uint32) (Node, *File, error) {
+	admitted, err := c.policy.admitMake(ctx, &m)
+	if err != nil {
+		return Node{}, nil, err
+	}
+	defer admitted.end()
 	c.claim(ctx, p, m.Name)
 	c.learnACL(ctx, p)
 	m.Want = c.early.wanted()

@@ -140,7 +140,7 @@ func (c *Client) installNode(k *session.Call, r *wire.EntryReply) Node {
 
 // beginChange begins an operation that changes a directory.
 func (c *Client) beginChange(dir inode.Ino, name string) (*node, error) {
-	if c.readOnly.Load() {
+	if c.ReadOnly() {
 		return nil, status.ReadOnly
 	}
 	if len(name) > inode.NameMax {

@@ -22,6 +22,11 @@ func (c *Client) RemoveBy(ctx context.Context, parent inode.Ino, name string, di
 		return err
 	}
 	defer p.unpin()
+	admitted, err := c.policy.admit(ctx, func() wire.Message { return &wire.Remove{Parent: parent, Name: name} })
+	if err != nil {
+		return err
+	}
+	defer admitted.end()
 	c.claim(ctx, p, name)
 	if !dir {
 		c.claimLinked(ctx, p, name)

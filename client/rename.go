@@ -40,6 +40,13 @@ func (c *Client) RenameBy(ctx context.Context, parent inode.Ino, name string, ne
 		return err
 	}
 	defer q.unpin()
+	admitted, err := c.policy.admit(ctx, func() wire.Message {
+		return &wire.Rename{Parent: parent, Name: name, NewParent: newParent, NewName: newName, Flags: flags}
+	})
+	if err != nil {
+		return err
+	}
+	defer admitted.end()
 	c.claim(ctx, p, name)
 	c.claim(ctx, q, newName)
 	r := &renaming{

@@ -130,13 +130,17 @@ func (c *Client) forgetAll(t Notifier, pages bool) {
 	}
 }
 
-// Serve takes a revocation. A revoked capability is unusable from here on; what must be done before the
-// answer is done elsewhere.
+// Serve takes a revocation, or a change of the rule. A revoked capability is unusable from here on; what must be done
+// before the answer is done elsewhere.
 func (o sessionOwner) Serve(r *link.Request) {
 	c := o.c
+	if r.Kind == wire.KindRuleChange {
+		c.policy.serve(r)
+		return
+	}
 	var m wire.Recall
 	if r.Kind != wire.KindRecall {
-		r.Fail(status.Errorf(status.Unsupported, "a mount serves recalls only, not kind %#x", uint16(r.Kind)))
+		r.Fail(status.Errorf(status.Unsupported, "a mount does not serve kind %#x", uint16(r.Kind)))
 		r.Free()
 		return
 	}

@@ -291,7 +291,7 @@ func (d *fileData) regain() {
 	switch {
 	case gone(err):
 		n.bury()
-	case status.CodeOf(err) == status.Perm: // it was made immutable meanwhile
+	case forbidden(err): // it was made immutable meanwhile, or the rule of the credential has changed
 		d.RegainedW(reply.Attr.Size, reply.Attr.Mtime, false)
 	case err != nil:
 		c.log.Info("waiting for the capability to write", "inode", uint64(n.ino), "err", err)

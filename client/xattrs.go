@@ -54,7 +54,7 @@ func (c *Client) GetXattr(ctx context.Context, ino inode.Ino, name string) ([]by
 // clears sgid, as the kernel asks for with an access ACL.
 func (c *Client) SetXattr(ctx context.Context, ino inode.Ino, name string, value []byte, flags uint32, kill bool) error {
 	switch {
-	case c.readOnly.Load():
+	case c.ReadOnly():
 		return status.ReadOnly
 	case len(name) > inode.NameMax:
 		return status.NameTooLong
@@ -68,7 +68,7 @@ func (c *Client) SetXattr(ctx context.Context, ino inode.Ino, name string, value
 // RemoveXattr removes an extended attribute.
 func (c *Client) RemoveXattr(ctx context.Context, ino inode.Ino, name string) error {
 	switch {
-	case c.readOnly.Load():
+	case c.ReadOnly():
 		return status.ReadOnly
 	case len(name) > inode.NameMax:
 		return status.NameTooLong
@@ -77,6 +77,11 @@ func (c *Client) RemoveXattr(ctx context.Context, ino inode.Ino, name string) er
 }
 
 func (c *Client) changeXattr(ctx context.Context, ino inode.Ino, name string, req wire.Message) error {
+	admitted, err := c.policy.admit(ctx, func() wire.Message { return req })
+	if err != nil {
+		return err
+	}
+	defer admitted.end()
 	n := c.table.get(ino)
 	defer n.unpin()
 	if n.frozen() {
@@ -96,7 +101,7 @@ func (c *Client) changeXattr(ctx context.Context, ino inode.Ino, name string, re
 		n.mu.Unlock()
 		take(k, err)
 	}
-	err := c.early.ask(ctx, a)
+	err = c.early.ask(ctx, a)
 	n.missing(err)
 	return err
 }

@@ -15,7 +15,10 @@ import (
 
 // asker is whose process asks.
 func (q *toolQuestion) asker() *wire.Asker {
-	return &wire.Asker{Uid: q.who.Uid, Gid: q.who.Gid, Groups: groupsOf(&q.who), Dropped: droppedBy(&q.who), Root: uint64(q.sees.root)}
+	return &wire.Asker{
+		Uid: q.who.Uid, Gid: q.who.Gid,
+		Groups: groupsOf(q.ctx, &q.who), Dropped: droppedBy(&q.who), Root: uint64(q.sees.root),
+	}
 }
 
 // droppedBy gives the capabilities that a process of user 0 lacks, as far as its host's kernel tells them.
@@ -48,9 +51,13 @@ func (q *toolQuestion) may(a *inode.Attr, need uint32) bool {
 	return a.May(q.asker().Cred(), need, list)
 }
 
-// groupsOf lists the groups of a process that waits for us, as far as its host's kernel tells them.
-func groupsOf(who *gofuse.Caller) []uint32 {
+// groupsOf lists the groups of a process that waits for us, as far as its host's kernel tells them. One that is mapped
+// has one group.
+func groupsOf(ctx *request, who *gofuse.Caller) []uint32 {
 	groups := []uint32{who.Gid}
+	if ctx.as.Uid != 0 {
+		return groups
+	}
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", who.Pid))
 	if err != nil {
 		return groups

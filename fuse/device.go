@@ -18,8 +18,11 @@ func mountDevice(dir string, o *Options, maxRead int) (int, error) {
 	if err != nil {
 		return -1, deviceError(err)
 	}
-	data := fmt.Sprintf("fd=%d,rootmode=%o,user_id=%d,group_id=%d,default_permissions,max_read=%d",
+	data := fmt.Sprintf("fd=%d,rootmode=%o,user_id=%d,group_id=%d,max_read=%d",
 		fd, unix.S_IFDIR, os.Geteuid(), os.Getegid(), maxRead)
+	if !o.unchecked {
+		data += ",default_permissions"
+	}
 	if o.AllowOther {
 		data += ",allow_other"
 	}
@@ -63,8 +66,11 @@ func helperMount(dir string, o *Options, maxRead int) (int, error) {
 	defer ours.Close()
 	defer theirs.Close()
 
-	words := append(o.helperWords(), "fsname="+EscapeOption(o.FSName), "subtype=varve", "default_permissions",
+	words := append(o.helperWords(), "fsname="+EscapeOption(o.FSName), "subtype=varve",
 		fmt.Sprintf("max_read=%d", maxRead))
+	if !o.unchecked {
+		words = append(words, "default_permissions")
+	}
 	if o.AllowOther {
 		words = append(words, "allow_other")
 	}

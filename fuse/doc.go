@@ -23,6 +23,8 @@
 //
 // What the kernel announces decides what it is given to keep (kernel.go).
 //
+// The rule of a credential may map callers to another user, whom the mount then checks itself (mapping.go).
+//
 // Tools ask a mount by an ioctl (ioctl.go).
 //
 // The mount of removed files is a file system of its own (meta.go), to which none of this applies.

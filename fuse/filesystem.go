@@ -28,6 +28,7 @@ type fileSystem struct {
 	client  *client.Client // behind the gate
 	nodes   nodes          // behind the gate
 	gate    gate
+	mapping mapping
 	dir     string                            // the mount point
 	minor   uint32                            // of its device; 0: not known
 	size    atomic.Pointer[wire.StatDirReply] // of the root, as it was told last
@@ -61,9 +62,6 @@ func (f *fileSystem) Forget(nodeid, nlookup uint64) {
 	}
 }
 
-// Access is never asked for: the kernel checks permissions itself.
-func (f *fileSystem) Access(<-chan struct{}, *gofuse.AccessIn) gofuse.Status { return gofuse.ENOSYS }
-
 // Lookup answers with the inode of a name. That there is none may be cached,
 // too: then it is an answer with node 0.
 func (f *fileSystem) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name string, out *gofuse.EntryOut) (code gofuse.Status) {
@@ -79,8 +77,11 @@ func (f *fileSystem) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name str
 		out.SetEntryTimeout(maxTTL)
 		return gofuse.OK
 	}
-	f.dirs.beginLook(parent)
 	ctx := f.context(cancel, h)
+	if code = f.permits(ctx, func() wire.Message { return &wire.Lookup{Parent: parent} }); code != gofuse.OK {
+		return code
+	}
+	f.dirs.beginLook(parent)
 	n, err := f.client.Lookup(ctx, parent, name)
 	substitute := err == nil && n.Attr.Kind == inode.Dir && f.foundDir(ctx, &n, entryName{parent, name})
 	cacheable := f.dirs.endLook(parent) && !isStandIn(h)

@@ -19,15 +19,17 @@ import (
 )
 
 // gate is what requests pass before they are answered, in a mount that is not as usual: one that has no
-// client yet, or whose client refuses changes since it was mounted read-only, or is locked out.
+// client yet, or whose client refuses changes since it was mounted read-only, or has a credential.
 type gate struct {
 	free      atomic.Bool   // there is nothing to look at
+	readOnly  atomic.Bool   // the client refused changes when it came, and the kernel has sent none since
 	connected chan struct{} // closed when there is a client
 }
 
 // open lets through who waits for the client.
-func (g *gate) open(readOnly bool) {
-	g.free.Store(!readOnly)
+func (g *gate) open(readOnly, confined bool) {
+	g.readOnly.Store(readOnly)
+	g.free.Store(!readOnly && !confined)
 	close(g.connected)
 }
 
@@ -53,11 +55,14 @@ func (f *fileSystem) enter(in, out []byte) (n int, done bool) {
 	}
 	if f.gate.passed() {
 		// The kernel refuses changes of a read-only mount itself. So it is none any more: see Remount.
-		if (changes(in) || h.Opcode == opcodeIoctl && f.writable()) && f.client.ReadOnly() {
-			f.log.Info("the mount was made writable")
-			f.client.ReadWrite()
-			f.gate.free.Store(true)
+		if f.gate.readOnly.Load() && (changes(in) || h.Opcode == opcodeIoctl && f.writable()) {
+			if f.client.ReadWrite(); !f.client.ReadOnly() { // the rule of a credential stays
+				f.log.Info("the mount was made writable")
+			}
+			f.gate.readOnly.Store(false)
+			f.gate.free.Store(f.client.Rule() == nil)
 		}
+		f.mapCaller(in)
 		return 0, false
 	}
 	if n, done = answerUmount(h, out); done {

@@ -37,7 +37,7 @@ func TestBeforeConnect(t *testing.T) {
 			waits = f.waits.m[2] != nil
 			f.waits.mu.Unlock()
 		}
-		f.gate.open(false)
+		f.gate.open(false, false)
 		r := <-entered
 		if r.done != c.stale {
 			t.Errorf("%d %q: %+v", c.opcode, c.name, r)

@@ -23,7 +23,7 @@ func (q *toolQuestion) checkQuota(args *wire.QuotaArgs) error {
 	case q.What == wire.AskSetQuota:
 		return status.Errorf(status.Perm, "only root may set quotas")
 	case args.Of == wire.QuotaOfUser && args.ID != q.who.Uid,
-		args.Of == wire.QuotaOfGroup && !slices.Contains(groupsOf(&q.who), args.ID):
+		args.Of == wire.QuotaOfGroup && !slices.Contains(groupsOf(q.ctx, &q.who), args.ID):
 		return status.Errorf(status.Perm, "only root may see the quota of others")
 	}
 	return nil

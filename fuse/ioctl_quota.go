@@ -25,7 +25,7 @@ func (q *toolQuestion) quotas() ([]byte, error) {
 		return nil, err
 	}
 	if args.User, args.Groups = nil, nil; q.who.Uid != 0 {
-		args.User, args.Groups = &q.who.Uid, groupsOf(&q.who)
+		args.User, args.Groups = &q.who.Uid, groupsOf(q.ctx, &q.who)
 	}
 	args.Root = uint64(q.sees.root)
 	return q.ask(args)

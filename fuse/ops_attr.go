@@ -61,6 +61,9 @@ func (f *fileSystem) Statx(cancel <-chan struct{}, in *gofuse.StatxIn, out *gofu
 func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *gofuse.AttrOut) (code gofuse.Status) {
 	defer f.meters.observe(opSetAttr, time.Now(), &code)
 	ctx, ino := f.context(cancel, &in.InHeader), f.nodes.ino(in.NodeId)
+	if code = f.permitsSet(ctx, in); code != gofuse.OK {
+		return code
+	}
 	switch {
 	case in.Valid&gofuse.FATTR_SIZE != 0: // ftruncate(2) sets the time, too, to now
 		f.client.Activity().Also(wire.CallTruncate)

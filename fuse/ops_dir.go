@@ -24,6 +24,9 @@ func (f *fileSystem) OpenDir(cancel <-chan struct{}, in *gofuse.OpenIn, out *gof
 	defer f.meters.observe(opOpen, time.Now(), &code)
 	ino := f.nodes.ino(in.NodeId)
 	ctx := f.context(cancel, &in.InHeader)
+	if code = f.permitsOpen(ctx, in); code != gofuse.OK {
+		return code
+	}
 	d, err := f.client.OpenDir(ctx, ino)
 	if err != nil {
 		return statusOfInode(err)

@@ -18,8 +18,11 @@ func (f *fileSystem) make(cancel <-chan struct{}, h *gofuse.InHeader, m wire.Mak
 	}
 	m.Parent = f.nodes.ino(h.NodeId)
 	m.Uid, m.Gid = h.Uid, h.Gid
-	f.dirs.beginChange(m.Parent)
 	ctx := f.context(cancel, h)
+	if code = f.permitsMake(ctx, &m); code != gofuse.OK {
+		return code
+	}
+	f.dirs.beginChange(m.Parent)
 	n, err := f.client.Make(ctx, m)
 	cacheable := f.dirs.endChange(m.Parent)
 	if ctx.killed() {
@@ -72,8 +75,12 @@ func (f *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string
 		return nameTooLong
 	}
 	parent := f.nodes.ino(in.NodeId)
-	f.dirs.beginChange(parent)
 	ctx, ino := f.context(cancel, &in.InHeader), f.nodes.ino(in.Oldnodeid)
+	code = f.permitsChange(ctx, func() wire.Message { return &wire.Link{Ino: ino, Parent: parent} })
+	if code != gofuse.OK {
+		return code
+	}
+	f.dirs.beginChange(parent)
 	n, err := f.client.Link(ctx, ino, parent, name)
 	cacheable := f.dirs.endChange(parent)
 	if ctx.killed() {
@@ -102,9 +109,13 @@ func (f *fileSystem) remove(cancel <-chan struct{}, h *gofuse.InHeader, name str
 		return nameTooLong
 	}
 	parent := f.nodes.ino(h.NodeId)
+	ctx := f.context(cancel, h)
+	code = f.permitsChange(ctx, func() wire.Message { return &wire.Remove{Parent: parent, Name: name} })
+	if code != gofuse.OK {
+		return code
+	}
 	f.dirs.beginChange(parent)
 	defer f.dirs.endChange(parent)
-	ctx := f.context(cancel, h)
 	by := f.removers.Removing(h.Pid, h.Uid, parent, name)
 	code = statusOf(f.client.RemoveBy(ctx, parent, name, dir, &by))
 	if ctx.killed() {
@@ -123,10 +134,16 @@ func (f *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, name, n
 		return gofuse.Status(unix.EINVAL)
 	}
 	from, to := entryName{f.nodes.ino(in.NodeId), name}, entryName{f.nodes.ino(in.Newdir), newName}
+	ctx := f.context(cancel, &in.InHeader)
+	code = f.permitsChange(ctx, func() wire.Message {
+		return &wire.Rename{Parent: from.dir, Name: name, NewParent: to.dir, NewName: newName, Flags: in.Flags}
+	})
+	if code != gofuse.OK {
+		return code
+	}
 	exchange := in.Flags&wire.RenameExchange != 0
 	r := f.notify.beginRename(f.client, from, to, exchange)
 	f.aliases.beginRename(from, to)
-	ctx := f.context(cancel, &in.InHeader)
 	by := f.removers.Renaming(in.Pid, in.Uid)
 	if code = statusOf(f.client.RenameBy(ctx, from.dir, name, to.dir, newName, in.Flags, &by)); code == gofuse.OK {
 		f.removers.Named(in.Pid, to.dir)

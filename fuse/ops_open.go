@@ -22,6 +22,9 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 	defer f.meters.observe(opOpen, time.Now(), &code)
 	ino, flags := f.nodes.ino(in.NodeId), in.Flags
 	ctx := f.context(cancel, &in.InHeader)
+	if code = f.permitsOpen(ctx, in); code != gofuse.OK {
+		return code
+	}
 	if flags&unix.O_TRUNC != 0 {
 		f.inodes.settled(ctx, ino)
 	}
@@ -112,8 +115,11 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name st
 		return nameTooLong
 	}
 	m := f.makeFile(in, name)
-	f.dirs.beginChange(m.Parent)
 	ctx := f.context(cancel, &in.InHeader)
+	if code = f.permitsMake(ctx, &m); code != gofuse.OK {
+		return code
+	}
+	f.dirs.beginChange(m.Parent)
 	n, file, err := f.client.Create(ctx, m, in.Flags|unix.O_EXCL)
 	if errors.Is(err, status.Exists) && in.Flags&unix.O_EXCL == 0 {
 		n, file, err = f.openExisting(ctx, in, m.Parent, name)
@@ -138,8 +144,11 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name st
 // Tmpfile makes and opens a file without a name.
 func (f *fileSystem) Tmpfile(cancel <-chan struct{}, in *gofuse.CreateIn, out *gofuse.CreateOut) (code gofuse.Status) {
 	defer f.meters.observe(opMake, time.Now(), &code)
-	ctx := f.context(cancel, &in.InHeader)
-	n, file, err := f.client.Create(ctx, f.makeFile(in, ""), in.Flags)
+	ctx, m := f.context(cancel, &in.InHeader), f.makeFile(in, "")
+	if code = f.permitsMake(ctx, &m); code != gofuse.OK {
+		return code
+	}
+	n, file, err := f.client.Create(ctx, m, in.Flags)
 	if err != nil {
 		return statusOf(err)
 	}
@@ -180,19 +189,7 @@ func mayOpen(a *inode.Attr, uid, flags uint32) bool {
 	if a.Kind != inode.File {
 		return false
 	}
-	var need uint32
-	switch flags & unix.O_ACCMODE {
-	case unix.O_RDONLY:
-		need = 4
-	case unix.O_WRONLY:
-		need = 2
-	default:
-		need = 6
-	}
-	if flags&unix.O_TRUNC != 0 {
-		need |= 2
-	}
-	return allows(a, uid, need)
+	return allows(a, uid, needToOpen(flags))
 }
 
 // allows says whether uid surely has the rights need, which are those of one digit of a

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
 )
 
 const notSupported = gofuse.Status(unix.EOPNOTSUPP)
@@ -43,6 +44,10 @@ func (f *fileSystem) GetXAttr(cancel <-chan struct{}, h *gofuse.InHeader, name s
 		f.inodes.get(ino).lendACL()
 	}
 	ctx := f.context(cancel, h)
+	code = f.permits(ctx, func() wire.Message { return &wire.GetXattr{Ino: ino, Name: name} })
+	if code != gofuse.OK {
+		return 0, code
+	}
 	node, err := f.client.GetAttr(ctx, ino)
 	if err != nil {
 		return 0, statusOfInode(err)
@@ -100,8 +105,11 @@ func (f *fileSystem) SetXAttr(cancel <-chan struct{}, in *gofuse.SetXAttrIn, nam
 		return gofuse.Status(unix.E2BIG)
 	}
 	value := append([]byte(nil), data...) // data is go-fuse's again when this returns
-	kill := in.SetXAttrFlags&gofuse.SETXATTR_ACL_KILL_SGID != 0
 	ctx, ino := f.context(cancel, &in.InHeader), f.nodes.ino(in.NodeId)
+	if code = f.permitsXattr(ctx, in, name); code != gofuse.OK {
+		return code
+	}
+	kill := in.SetXAttrFlags&gofuse.SETXATTR_ACL_KILL_SGID != 0
 	code = statusOfInode(f.client.SetXattr(ctx, ino, name, value, in.Flags, kill))
 	if ctx.killed() {
 		f.forget(ino)
@@ -116,6 +124,10 @@ func (f *fileSystem) RemoveXAttr(cancel <-chan struct{}, h *gofuse.InHeader, nam
 		return code
 	}
 	ctx, ino := f.context(cancel, h), f.nodes.ino(h.NodeId)
+	code = f.permitsChange(ctx, func() wire.Message { return &wire.RemoveXattr{Ino: ino, Name: name} })
+	if code != gofuse.OK {
+		return code
+	}
 	code = statusOfInode(f.client.RemoveXattr(ctx, ino, name))
 	if ctx.killed() {
 		f.forget(ino)

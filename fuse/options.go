@@ -44,6 +44,8 @@ type Options struct {
 
 	Credential string // its file; empty: as the configuration says
 
+	unchecked bool // the kernel checks no permissions: see mapping.go
+
 	Meta      bool // the removed files (MountMeta), not the file system
 	FlatTrash bool // all of them in one directory there
 

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/internal/auth"
 )
 
 // maxRequest is the most data in one READ or WRITE, bytes. The kernel's limit
@@ -78,6 +79,11 @@ func Mount(cfg Config) (*Server, error) {
 	if cfg.Memory != nil {
 		o.within(cfg.Memory())
 	}
+	var all *auth.User
+	if cfg.Client != nil && cfg.Client.Rule() != nil {
+		all = cfg.Client.Rule().MapAll
+	}
+	o.unchecked = all != nil
 	fd, err := mountDevice(dir, &o, maxRequest)
 	if err != nil {
 		return nil, err
@@ -86,6 +92,7 @@ func Mount(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, errors.Join(err, detach(dir))
 	}
+	s.fs.mapping.all = all
 	s.start(&o)
 	if cfg.Client != nil {
 		s.Connect(cfg.Client)
@@ -98,7 +105,7 @@ func Mount(cfg Config) (*Server, error) {
 func (s *Server) Connect(c *client.Client) {
 	s.fs.client, s.fs.nodes = c, nodes{root: c.Root()}
 	s.fs.notify.attach(s.channel, c.Root(), s.log)
-	s.fs.gate.open(c.ReadOnly())
+	s.fs.gate.open(c.ReadOnly(), c.Rule() != nil)
 	s.refusePoll()
 	s.probeAbsent()
 }
@@ -159,7 +166,7 @@ func protocol(o *Options, log *slog.Logger) *gofuse.MountOptions {
 		PanicHandler:         func(reason any) gofuse.Status { return panicked(log, reason) },
 		EnableLocks:          true,
 		DisabledCapabilities: o.localLocks(),
-		EnableAcl:            true,
+		EnableAcl:            !o.unchecked, // it has the kernel check permissions
 		EnableSymlinkCaching: true,
 		// Pages stay until the Notifier drops them, whatever mtime says.
 		ExplicitDataCacheControl: true,

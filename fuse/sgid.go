@@ -1,7 +1,6 @@
 package fuse
 
 import (
-	"context"
 	"errors"
 	"slices"
 
@@ -15,7 +14,7 @@ import (
 
 // killIDs takes suid and sgid from a file that is about to be changed by a request which, unlike
 // WRITE and SETATTR, has no flag for it. The kernel has taken the file capabilities.
-func (f *fileSystem) killIDs(ctx context.Context, ino inode.Ino, h *gofuse.InHeader) error {
+func (f *fileSystem) killIDs(ctx *request, ino inode.Ino, h *gofuse.InHeader) error {
 	n, err := f.client.GetAttr(ctx, ino)
 	if err != nil || n.Attr.Mode&(unix.S_ISUID|unix.S_ISGID) == 0 || capable(h, unix.CAP_FSETID) {
 		return err
@@ -30,14 +29,14 @@ func (f *fileSystem) killIDs(ctx context.Context, ino inode.Ino, h *gofuse.InHea
 
 // killSgid completes wire.SetKill, which leaves sgid on a file without group-execute. Linux takes that, too, unless the
 // caller is in the file's group, and only the mount knows the caller's groups.
-func (f *fileSystem) killSgid(ctx context.Context, ino inode.Ino, h *gofuse.InHeader) error {
+func (f *fileSystem) killSgid(ctx *request, ino inode.Ino, h *gofuse.InHeader) error {
 	if capable(h, unix.CAP_FSETID) {
 		return nil
 	}
 	n, err := f.client.GetAttr(ctx, ino)
 	a := &n.Attr
 	if err != nil || a.Kind != inode.File || a.Mode&(unix.S_ISGID|unix.S_IXGRP) != unix.S_ISGID ||
-		slices.Contains(groupsOf(&h.Caller), a.Gid) {
+		slices.Contains(groupsOf(ctx, &h.Caller), a.Gid) {
 		return err
 	}
 	_, err = f.client.SetAttr(ctx, ino, wire.SetAttr{Valid: wire.SetMode, Mode: a.Mode &^ (unix.S_ISUID | unix.S_ISGID)})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
 )
 
 // A program that waits in a system call for us cannot be killed: the kernel lets it go when we
@@ -54,6 +55,7 @@ type request struct {
 	unique, node    uint64
 	thread          uint32 // that waits; 0: not of our namespace of processes, or none
 	flush           bool
+	as              auth.User       // whom the caller is mapped to; user 0: nobody who needs a check
 	cancel          <-chan struct{} // go-fuse's; closed by an INTERRUPT; nil: it is not with go-fuse
 
 	verdict atomic.Int32 // given once: last, or the look that finds the program killed
@@ -79,7 +81,9 @@ func (f *fileSystem) context(cancel <-chan struct{}, h *gofuse.InHeader) *reques
 }
 
 func (f *fileSystem) request(cancel <-chan struct{}, h *gofuse.InHeader) *request {
-	return &request{Context: f.ctx, f: f, unique: h.Unique, node: h.NodeId, thread: h.Pid, cancel: cancel}
+	return &request{
+		Context: f.ctx, f: f, unique: h.Unique, node: h.NodeId, thread: h.Pid, cancel: cancel, as: mappedTo(h),
+	}
 }
 
 // begin makes known that the request waits.

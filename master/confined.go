@@ -2,6 +2,7 @@ package master
 
 import (
 	"slices"
+	"time"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/wait"
@@ -24,6 +25,8 @@ type confinement struct {
 	barriers   []*barrier
 	overdue    overdue
 	leaseFails bucket
+	announced  *announcement // of a change of the rule; nil: there was none
+	lateLogged time.Time     // see refusedLate
 }
 
 // confined reports whether s, which may be nil, came with a credential.
@@ -98,9 +101,11 @@ func (q *request) check(l *loop) error {
 		return status.ReadOnly
 	}
 	if also := q.row.confined.also; also != nil {
-		return also(l, q)
+		if err := also(l, q); err != nil {
+			return err
+		}
 	}
-	return nil
+	return checkOwners(l, q)
 }
 
 // checkChange is check for a change of q that is about to be logged, and so will meet the tree as the entries before it
@@ -142,11 +147,11 @@ func (c *change) repeat(l *loop, res *state.Result) {
 }
 
 // claimable returns those of the claimed capabilities that the rule of a session allows.
-func (s *session) claimable(claimed inode.Rights) inode.Rights {
+func (s *session) claimable(l *loop, ino inode.Ino, claimed inode.Rights) inode.Rights {
 	if s.confined() && s.rule.ReadOnly {
-		return claimed &^ inode.W
+		claimed &^= inode.W
 	}
-	return claimed
+	return s.mayClaim(l, ino, claimed)
 }
 
 // mayLock reports whether the rule of a session allows a lock of this type.

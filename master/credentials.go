@@ -42,8 +42,6 @@ func (h credentialHost) Reconnect(id uint64, rule *auth.Rule) {
 	}
 }
 
-func (h credentialHost) Drain(_ string, _ *auth.Rule, done func()) { done() }
-
 func (h credentialHost) Changed() { h.l.chunks.Revocations.Update() }
 
 func (h credentialHost) OldServer() string {

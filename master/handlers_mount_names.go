@@ -73,7 +73,8 @@ func (l *loop) describe(s *session, ino inode.Ino, reply *wire.EntryReply) {
 		target, _ := l.st.Target(ino)
 		reply.Target = []byte(target)
 	case inode.File:
-		if _, open := l.chunks.Recovery.Undecided(ino, 0, 1); reply.Attr.Size > 0 && !open {
+		_, open := l.chunks.Recovery.Undecided(ino, 0, 1)
+		if reply.Attr.Size > 0 && !open && s.mayFetch(l, ino) == nil {
 			reply.Chunks = l.chunks.Replicas.Locate(mountOf(s, s.conn), ino, 0, 1)
 		}
 	}

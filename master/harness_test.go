@@ -175,6 +175,11 @@ func (mt *mount) keepAlive() *mount {
 }
 
 func (mt *mount) serve(_ *link.Conn, r *link.Request) {
+	if r.Kind == wire.KindRuleChange { // it has nothing on its way
+		r.Free()
+		r.Reply(&wire.Empty{}, nil, nil)
+		return
+	}
 	var m wire.Recall
 	if err := r.Decode(&m); err != nil {
 		mt.t.Errorf("the master calls a mount: %v", err)

@@ -39,6 +39,10 @@ func (q *request) asker(user *wire.Asker) *wire.Asker {
 	if user != nil {
 		own = *user
 	}
+	as, mapped := q.s.rule.Map(own.Uid, own.Gid)
+	if own.Uid, own.Gid = as.Uid, as.Gid; mapped {
+		own.Groups = nil
+	}
 	if !q.s.rule.Admin {
 		own.Dropped |= uint64(rights.CapImmutable)
 	}

@@ -204,7 +204,7 @@ func (l *loop) confirm(s *session, m *wire.SessionOpen, returning bool) (kept []
 		if !ok || !s.reaches(l, h.Ino) {
 			continue
 		}
-		h.Rights = s.claimable(h.Rights)
+		h.Rights = s.claimable(l, h.Ino, h.Rights)
 		have := l.caps.Held(h.Ino, s.id)
 		switch {
 		case returning && late:

@@ -211,6 +211,8 @@ type MountOptions struct {
 	Path    string        // directory of the file system
 	Options string        // as behind -o
 	Timeout time.Duration // of a request; 0 waits for ever
+
+	Credential string // a file of AddCredential, in place of the cluster key
 }
 
 // MountWith mounts.
@@ -228,6 +230,7 @@ func (c *Cluster) MountWith(t testing.TB, o MountOptions) *Mount {
 	}
 	m := &Mount{Dir: dir, c: c, role: mountRole{
 		Dir: dir, Master: c.clients, Path: o.Path, Options: o.Options, Name: name, Timeout: o.Timeout,
+		Credential: o.Credential,
 	}}
 	c.mounts = append(c.mounts, m)
 	m.Start()

@@ -44,7 +44,7 @@ type serverRole struct {
 
 type mountRole struct {
 	Dir, Master, Path, Options string
-	Name                       string
+	Name, Credential           string
 	Timeout                    time.Duration
 }
 
@@ -139,8 +139,12 @@ func (r *mountRole) run(log *slog.Logger) error {
 	ctx, cancel := context.WithTimeout(context.Background(), stepPatience)
 	defer cancel()
 	notify := fuse.NewNotifier()
+	key := key
+	if r.Credential != "" {
+		key = nil
+	}
 	c, err := client.Connect(ctx, client.Config{
-		Masters: []string{r.Master}, Key: key, Path: r.Path, Host: r.Name, Mount: r.Dir,
+		Masters: []string{r.Master}, Key: key, Credential: r.Credential, Path: r.Path, Host: r.Name, Mount: r.Dir,
 		ReadOnly: opts.ReadOnly, NoShort: opts.NoShort, Atime: opts.Atime, NoDirAtime: opts.NoDirAtime, Notify: notify, Log: log, Timeout: r.Timeout, Intents: r.Dir + ".intents",
 	})
 	if err != nil {

@@ -1,0 +1,147 @@
+package master
+
+import (
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/permit"
+	"github.com/varvefs/varve/master/internal/rights"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// Requests name no caller. So where a rule maps users the master refuses what none of them could do (auth.Rule.Bound).
+// The client has checked the same before it answered, and what it may do under W is checked when W is granted: no mode
+// changes while W is held, but by the holder.
+
+// judge judges for the bound of a session's rule; nil: there is none.
+func (s *session) judge(l *loop) *permit.Judge {
+	if !s.confined() {
+		return nil
+	}
+	bound, limited := s.enforced().Bound()
+	if !limited {
+		return nil
+	}
+	return &permit.Judge{Actor: bound, Tree: l.st}
+}
+
+// checkOwners refuses a request of a confined session that no user of its rule could make.
+func checkOwners(l *loop, q *request) error {
+	s, j := q.s, q.s.judge(l)
+	if m, ok := q.m.(*wire.SetAttr); ok && m.Valid&wire.SetCtime != 0 {
+		return status.Errorf(status.Perm, "the ctime cannot be set") // and flags would not hold that change back
+	}
+	if j == nil {
+		return nil
+	}
+	switch m := q.m.(type) {
+	case *wire.Lease, *wire.LeaseFail, *wire.WasRead: // under W, or of no harm
+		return nil
+	case *wire.Commit:
+		dropForbiddenSets(l, s, j, m)
+		return nil
+	case *wire.Layout:
+		if l.caps.Held(m.Ino, s.id)&inode.W != 0 {
+			return nil
+		}
+		return s.mayFetch(l, m.Ino)
+	case *wire.Acquire:
+		if !acquiresNoWrite(l, q) && !s.mayWrite(l, m.Ino) {
+			return status.Access
+		}
+	}
+	for _, ino := range q.inodes {
+		if l.caps.Held(ino, s.id) == 0 && !s.finds(l, j, ino) {
+			return status.Access
+		}
+	}
+	err := j.Check(q.m)
+	if m, ok := q.m.(interface{ EarlyOf() *wire.Early }); ok && err != nil && m.EarlyOf().Time != 0 {
+		refusedLate(l, s, q.m.Kind(), err)
+	}
+	return err
+}
+
+// dropForbiddenSets takes from a Commit the modes and owners that the rule forbids. The rest of it counts.
+func dropForbiddenSets(l *loop, s *session, j *permit.Judge, m *wire.Commit) {
+	for i := range m.Files {
+		f := &m.Files[i]
+		if f.Sets == 0 || l.caps.Held(f.Ino, s.id)&inode.W == 0 {
+			continue
+		}
+		if err := j.MaySet(j.Inode(f.Ino), f.Sets, &inode.Attr{Mode: f.Mode, Uid: f.Uid, Gid: f.Gid}); err != nil {
+			f.Sets = 0
+			refusedLate(l, s, m.Kind(), err)
+		}
+	}
+}
+
+// refusedLate logs that an async operation is lost, once a minute for each session.
+func refusedLate(l *loop, s *session, kind wire.Kind, err error) {
+	if l.now.Sub(s.lateLogged) >= time.Minute {
+		s.lateLogged = l.now
+		l.slog.Error("the rule of a credential forbids a change that its mount has already answered; the change is lost",
+			"credential", s.credential, "session", s.id, "addr", s.addr, "request", kindNames[kind], "err", err)
+	}
+}
+
+// mayWrite reports whether the mapping of a session allows W on an inode.
+func (s *session) mayWrite(l *loop, ino inode.Ino) bool {
+	j := s.judge(l)
+	return j == nil || j.Permits(j.Inode(ino), inode.MayWrite)
+}
+
+// mayFetch checks that the mapping of a session allows tokens for the chunks of a file.
+func (s *session) mayFetch(l *loop, ino inode.Ino) error {
+	switch j := s.judge(l); {
+	case j == nil:
+		return nil
+	case !s.finds(l, j, ino):
+		return status.Access
+	default:
+		return j.MayFetch(j.Inode(ino))
+	}
+}
+
+// mayClaim returns those of some capabilities that the mapping of a session allows it to claim when it connects.
+func (s *session) mayClaim(l *loop, ino inode.Ino, claimed inode.Rights) inode.Rights {
+	switch j := s.judge(l); {
+	case j == nil:
+	case l.caps.Held(ino, s.id) == 0 && !s.finds(l, j, ino):
+		return 0
+	case !s.mayWrite(l, ino):
+		return claimed &^ inode.W
+	}
+	return claimed
+}
+
+// finds reports whether no directory that j cannot search lies between the root of a session's rule, or its trash, and
+// an inode. Numbers are easy to guess, and would otherwise open every readable file in a private directory.
+func (s *session) finds(l *loop, j *permit.Judge, ino inode.Ino) bool {
+	c := rights.Caller{Tree: searchedBy{l.st, j}, Cred: inode.Cred{Uid: 1}, Root: s.rule.Root}
+	err := c.Reach(ino)
+	if err == status.NotFound {
+		if c.Root = l.st.TrashOf(c.Root); c.Root != 0 {
+			err = c.Reach(ino)
+		}
+	}
+	return err != status.Access || l.holdsOrphan(s, ino)
+}
+
+// searchedBy is a tree in which everybody may search just the directories that a judge's actor may.
+type searchedBy struct {
+	*state.State
+	j *permit.Judge
+}
+
+// Permissions is rights.Tree's.
+func (t searchedBy) Permissions(ino inode.Ino) (inode.Attr, inode.ACL, bool) {
+	n := t.j.Inode(ino)
+	a := inode.Attr{Kind: n.Kind}
+	if t.j.Permits(n, inode.MayExec) {
+		a.Mode = 0o111
+	}
+	return a, nil, true
+}

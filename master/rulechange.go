@@ -1,0 +1,129 @@
+package master
+
+import (
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/wire"
+)
+
+// A mount answers changes before the master sees them. So a new rule is logged only when each mount of the credential
+//
+//  1. has been told what holds meanwhile (auth.Rule.Towards), and has answered that its async operations have arrived;
+//  2. has given back each W that it had then, and with it its dirty data.
+//
+// Nothing of this is in the changelog: a mount goes by the announcement until its connection ends, and its next
+// SessionReply has the rule that holds then, whichever master sends it.
+
+const (
+	ruleChangeLimit = 30 * time.Second      // that a new rule waits for the mounts, or Config.RecallLimit
+	ruleChangePoll  = 10 * time.Millisecond // between two looks at them
+)
+
+// announcement is what a mount was told on one connection.
+type announcement struct {
+	conn     *link.Conn
+	rule     *auth.Rule
+	answered bool // step 1 is done
+	drained  bool // and step 2
+}
+
+// enforced is the rule by which the users of a confined session are mapped now.
+func (s *session) enforced() *auth.Rule {
+	if a := s.announced; a != nil && a.answered && a.conn == s.conn {
+		return a.rule
+	}
+	return s.rule
+}
+
+// ruleChange is a new rule on its way to the mounts.
+type ruleChange struct {
+	l          *loop
+	credential string
+	next       *auth.Rule
+	told       map[*session]*announcement
+}
+
+// Drain is credentials.Host's.
+func (h credentialHost) Drain(name string, next *auth.Rule, done func()) {
+	c := &ruleChange{l: h.l, credential: name, next: next, told: map[*session]*announcement{}}
+	deadline := h.l.now.Add(min(ruleChangeLimit, h.l.cfg.RecallLimit))
+	var look func()
+	look = func() {
+		late := c.step()
+		if len(late) > 0 && h.l.now.Before(deadline) {
+			h.After(ruleChangePoll, look)
+			return
+		}
+		for _, s := range late {
+			h.l.slog.Warn("a mount was not ready for a new rule; what it has not written may be lost",
+				"credential", name, "session", s.id, "addr", s.addr)
+		}
+		done()
+		h.After(ruleChangeLimit, c.withdraw)
+	}
+	look()
+}
+
+// step tells the mounts that have not been told on their present connection, and returns those that are not ready.
+func (c *ruleChange) step() (late []*session) {
+	for _, s := range c.l.sortedSessions() {
+		if s.credential != c.credential || s.state >= sessionClosing {
+			continue
+		}
+		if a := c.told[s]; s.conn != nil && (a == nil || a.conn != s.conn) {
+			c.announce(s)
+		}
+		if a := c.told[s]; a == nil || a.conn != s.conn || !a.drained {
+			late = append(late, s)
+		}
+	}
+	return late
+}
+
+func (c *ruleChange) announce(s *session) {
+	a := &announcement{conn: s.conn, rule: s.rule.Towards(c.next)}
+	if !c.l.st.Within(s.root, c.next.Root) { // the session will end
+		a.rule.ReadOnly = true
+	}
+	c.told[s], s.announced = a, a
+	in := c.l.in
+	a.conn.Start(&wire.RuleChange{Rule: *a.rule, Pending: true}, nil, func(reply *link.Reply) {
+		err := reply.Decode(&wire.Empty{})
+		reply.Free()
+		if err == nil {
+			in.post(func(l *loop) { a.drain(l, s) })
+		}
+	})
+}
+
+// drain takes the answer of a mount, and revokes W. What the mount does under a W that it gets later, both rules allow.
+func (a *announcement) drain(l *loop, s *session) {
+	if s.conn != a.conn {
+		return
+	}
+	a.answered = true
+	var written []inode.Ino
+	for ino, held := range l.caps.Of(s.id) {
+		if held&inode.W != 0 {
+			written = append(written, ino)
+		}
+	}
+	w := l.waits.Group(func() { a.drained = true })
+	for _, ino := range written {
+		l.revoke(w, s, ino, l.caps.Held(ino, s.id)&^inode.W)
+	}
+	a.drained = !w.Waiting()
+}
+
+// withdraw ends the announcements that no new connection has ended: the rule was not logged.
+func (c *ruleChange) withdraw() {
+	for _, s := range c.l.sortedSessions() {
+		if a := c.told[s]; a != nil && s.announced == a && s.conn == a.conn {
+			s.announced = nil
+			a.conn.Start(&wire.RuleChange{Rule: *s.rule}, nil, (*link.Reply).Free)
+		}
+	}
+}

@@ -1,0 +1,173 @@
+package posix_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/test/rig"
+	"github.com/varvefs/varve/wire"
+)
+
+// The user whom others are mapped to.
+const mappedUID, mappedGID = 500, 50
+
+func mappingOf(who string) *wire.Mapping {
+	return &wire.Mapping{Who: who, Uid: mappedUID, Gid: mappedGID}
+}
+
+// TestConfinedUsers has mounts with credentials, each at a of a pair whose b is the same directory for the cluster key.
+func TestConfinedUsers(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1})
+	whole := c.Mount(t)
+	confined := func(t *testing.T, name string, mapping *wire.Mapping) pair {
+		dir := filepath.Join(whole, name)
+		must(t, errors.Join(os.Mkdir(dir, 0), os.Chmod(dir, 0o777|os.ModeSticky)))
+		file := c.AddCredential(t, wire.CredentialArgs{Name: name, Path: new("/" + name), Mapping: mapping})
+		return pair{c.MountWith(t, rig.MountOptions{Credential: file, Options: "suid"}).Dir, dir}
+	}
+	t.Run("MapRoot", func(t *testing.T) {
+		p := confined(t, "root", mappingOf(wire.MapRoot))
+		checkMapped(t, p, 0)
+		must(t, as(1001, 1001, func() error { return os.WriteFile(p.a+"/own", []byte("text"), 0o600) }))
+		want(t, "the owner of a user's file", stat(t, p.b+"/own").Uid, 1001)
+		for _, uid := range []int{0, 1002} {
+			if err := as(uid, uid, func() error { return readable(p.a + "/own") }); !errors.Is(err, unix.EACCES) {
+				t.Errorf("user %d reads the file of 1001: %v", uid, err)
+			}
+		}
+	})
+	t.Run("MapAll", func(t *testing.T) {
+		p := confined(t, "all", mappingOf(wire.MapAll))
+		checkMapped(t, p, 0, 1001, 1002)
+		must(t, as(1002, 1002, func() error { return appendText(p.a+"/by1001/file", "more", 0) }))
+		if err := as(1001, 1001, func() error { return unix.Access(p.a+"/public", unix.W_OK) }); err != unix.EACCES {
+			t.Errorf("access: %v", err)
+		}
+		f := open(t, p.a+"/suid", os.O_RDWR)
+		must(t, os.Chmod(p.b+"/suid", 0o600))
+		_, read := f.ReadAt(make([]byte, 1), 0)
+		if _, write := f.WriteString("x"); !errors.Is(read, unix.EACCES) || !errors.Is(write, unix.EACCES) {
+			t.Errorf("an open file that root has made private: read: %v, write: %v", read, write)
+		}
+	})
+	for name, args := range map[string]wire.CredentialArgs{
+		"ReadOnly": {ReadOnly: new(true)}, "Mapped": {Mapping: mappingOf(wire.MapRoot)},
+		"Deeper": {Path: new("/Deeper/sub")},
+	} {
+		t.Run("Narrowed"+name, func(t *testing.T) {
+			p := confined(t, name, nil)
+			args.Name = name
+			checkNarrowed(t, p, func() { c.ChangeCredential(t, args) })
+		})
+	}
+}
+
+func readable(path string) error {
+	_, err := os.ReadFile(path)
+	return err
+}
+
+// checkMapped has these users act on a mount that maps them.
+func checkMapped(t *testing.T, p pair, users ...int) {
+	const list = "system.posix_acl_access"
+	modes := map[string]uint32{"public": 0o644, "secret": 0o600, "listed": 0o600, "group": 0o640, "suid": 0o4666}
+	for name, mode := range modes {
+		write(t, p.b+"/"+name, "text")
+		must(t, errors.Join(os.Chown(p.b+"/"+name, 0, mappedGID), unix.Chmod(p.b+"/"+name, mode)))
+	}
+	must(t, unix.Setxattr(p.b+"/listed", list, acl([3]uint32{aclUserObj, 6, aclNone}, [3]uint32{aclUser, 6, mappedUID},
+		[3]uint32{aclGroupObj, 0, aclNone}, [3]uint32{aclMask, 6, aclNone}, [3]uint32{aclOther, 0, aclNone}), 0))
+	must(t, errors.Join(os.Mkdir(p.b+"/roots", 0o755), os.Mkdir(p.b+"/users", 0o700)))
+	must(t, os.Chown(p.b+"/users", 1001, 1001))
+	write(t, p.b+"/users/file", "text")
+	for _, uid := range users {
+		dir := fmt.Sprintf("/by%d", uid)
+		mine, public := p.a+dir+"/file", p.a+"/public"
+		must(t, as(uid, uid, func() error {
+			wantErr := func(what string, got, want error) {
+				if !errors.Is(got, want) {
+					t.Errorf("user %d: %s: %v, want %v", uid, what, got, want)
+				}
+			}
+			wantErr("mkdir", os.Mkdir(p.a+dir, 0o700), nil)
+			wantErr("create 0444", os.WriteFile(mine, []byte("mine"), 0o444), nil)
+			wantErr("open it to write", appendText(mine, "x", 0), unix.EACCES)
+			wantErr("chmod", os.Chmod(mine, 0o600), nil)
+			wantErr("utimes", unix.Utimes(mine, make([]unix.Timeval, 2)), nil)
+			wantErr("link, rename, remove",
+				errors.Join(os.Link(mine, mine+"2"), os.Rename(mine+"2", p.a+"/moved"), os.Remove(p.a+"/moved")), nil)
+			wantErr("user attribute", unix.Setxattr(mine, "user.a", nil, 0), nil)
+			wantErr("trusted attribute", unix.Setxattr(mine, "trusted.a", nil, 0), unix.EPERM)
+			wantErr("chown", os.Chown(mine, 0, -1), unix.EPERM)
+			wantErr("chgrp", os.Chown(mine, -1, 1001), unix.EPERM)
+			wantErr("mknod", unix.Mknod(mine+"3", unix.S_IFCHR, 0x103), unix.EPERM)
+			wantErr("read by mode, group and list",
+				errors.Join(readable(public), readable(p.a+"/group"), readable(p.a+"/listed")), nil)
+			wantErr("write by list", appendText(p.a+"/listed", "x", 0), nil)
+			wantErr("write suid", appendText(p.a+"/suid", "x", 0), nil)
+			wantErr("read root's", readable(p.a+"/secret"), unix.EACCES)
+			wantErr("write root's", appendText(public, "x", 0), unix.EACCES)
+			wantErr("truncate root's", os.Truncate(public, 0), unix.EACCES)
+			wantErr("chmod root's", os.Chmod(public, 0o666), unix.EPERM)
+			wantErr("remove root's", os.Remove(public), unix.EPERM)
+			wantErr("create in root's", os.Mkdir(p.a+"/roots/d", 0o700), unix.EACCES)
+			wantErr("list another's", readable(p.a+"/users"), unix.EACCES)
+			wantErr("look into another's", readable(p.a+"/users/file"), unix.EACCES)
+			return nil
+		}))
+		st := stat(t, p.b+dir+"/file")
+		want(t, "owners, mode", [3]uint32{st.Uid, st.Gid, st.Mode & 0o7777}, [3]uint32{mappedUID, mappedGID, 0o600})
+		wantText(t, p.b+dir+"/file", "mine")
+	}
+	want(t, "the mode after a write", stat(t, p.b+"/suid").Mode&0o7777, 0o666)
+	for name, allowed := range map[string]bool{"/public": false, "/by0/file": true} {
+		_, _ = target(t, p.a+name).SetGoal(t.Context(), 3, false, nil)
+		want(t, "a tool has set the goal of "+name, goal(t, p.b+name) == "3", allowed)
+	}
+}
+
+// checkNarrowed has root write files into a directory of his, and append to a log, until a narrower rule stops him.
+// Nothing that was answered may be missing.
+func checkNarrowed(t *testing.T, p pair, narrow func()) {
+	must(t, os.Mkdir(p.b+"/sub", 0o755))
+	log := open(t, p.a+"/log", os.O_CREATE|os.O_WRONLY)
+	const text = "one line\n"
+	var files, lines atomic.Int64
+	ended := make(chan error, 2)
+	repeat := func(count *atomic.Int64, do func() error) {
+		err := do()
+		for ; err == nil; err = do() {
+			count.Add(1)
+		}
+		ended <- err
+	}
+	name := func(i int64) string { return fmt.Sprintf("/sub/%d", i) }
+	go repeat(&files, func() error { return os.WriteFile(p.a+name(files.Load()), []byte(text), 0o644) })
+	go repeat(&lines, func() error {
+		_, err := log.WriteString(text)
+		return err
+	})
+	rig.Eventually(t, "both write", func() bool { return files.Load() > 50 && lines.Load() > 50 })
+	narrow()
+	finishes(t, func() {
+		for range 2 {
+			if err := <-ended; !errors.Is(err, unix.EROFS) && !errors.Is(err, unix.EACCES) {
+				t.Errorf("a writer has ended with %v", err)
+			}
+		}
+	})
+	want(t, "the length of the log", stat(t, p.b+"/log").Size, lines.Load()*int64(len(text)))
+	b, err := os.ReadFile(p.b + "/log")
+	must(t, err)
+	want(t, "its lines", int64(bytes.Count(b, []byte(text))), lines.Load())
+	for i := range files.Load() {
+		wantText(t, p.b+name(i), text)
+	}
+}
