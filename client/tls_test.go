@@ -34,9 +34,9 @@ func (c *capture) has(known []byte) bool {
 	return bytes.Contains(c.seen, known)
 }
 
-// relay returns an address that leads to another one.
+// relay returns an address that leads to another one. Its callers come from 127.0.0.1, and take it for another host.
 func (c *capture) relay(t *testing.T, to string) string {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", "127.0.0.2:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +68,7 @@ func TestCapture(t *testing.T) {
 	for name, c := range map[string]struct {
 		servers link.Encryption
 		mount   bool
-	}{"off": {}, "chunkservers": {servers: link.EncryptAll}} {
+	}{"off": {}, "chunkservers": {servers: link.EncryptAll}, "mount": {mount: true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var all capture
