@@ -10,7 +10,7 @@ import (
 type Credential interface {
 	// Reload returns what its file says now. It runs before each connection is made, and while one stands by.
 	Reload() *auth.File
-	// Accepted says with which key the session is open. It runs on the read goroutine, before Owner.Rule.
+	// Accepted says with which key the session is open. It runs on the read goroutine, before Config.Rule.
 	Accepted(f *auth.File)
 	// LockedOut says that the masters refuse it for good. It runs once, when the lease has ended and before waiting
 	// calls fail with why. It must not wait.

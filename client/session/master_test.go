@@ -9,7 +9,6 @@ import (
 
 	"github.com/VictoriaMetrics/metrics"
 
-	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -142,7 +141,6 @@ func (o *testOwner) all() []string {
 func (o *testOwner) Describe(*wire.SessionOpen) { o.hear("describe") }
 func (o *testOwner) Began(uint64, string)       { o.hear("began") }
 func (o *testOwner) Kept([]wire.Held)           { o.hear("kept") }
-func (o *testOwner) Rule(*auth.Rule)            {}
 func (o *testOwner) Lost()                      { o.hear("lost") }
 func (o *testOwner) Serve(r *link.Request)      { o.hear("revoked"); r.Reply(nil, nil, nil); r.Free() }
 func (o *testOwner) Ping() func(*link.Reply)    { return func(*link.Reply) {} }

@@ -40,6 +40,8 @@ type Config struct {
 	Paths   Paths            // nil: all carry large packets
 
 	Credential Credential // nil: Link has the cluster key
+	// Rule (may be nil) hears the rule of each SessionReply, before Owner.Began and Owner.Kept.
+	Rule func(*auth.Rule)
 
 	// LocksLost (may be nil) hears of advisory locks that others may have held, with one lock for each owner and
 	// file. It runs behind Owner.Kept, before the lease is renewed and before any request is sent again.
@@ -62,8 +64,6 @@ type Owner interface {
 	// on the read goroutine, before any later frame is looked at.
 	Began(session uint64, cluster string)
 	Kept(held []wire.Held)
-	// Rule gives the rule of the credential, before both of them; nil: the mount has the cluster key.
-	Rule(r *auth.Rule)
 	// Lost says that the master has ended the session.
 	Lost()
 	// Serve takes a request of the master, on the read goroutine. It belongs to the
@@ -458,7 +458,9 @@ func (s *Session) attach(reply *wire.SessionReply, sent time.Duration) {
 	s.mu.Lock()
 	s.leaseTime, s.cluster = lease, reply.Cluster
 	s.mu.Unlock()
-	s.owner.Rule(reply.Rule)
+	if s.cfg.Rule != nil {
+		s.cfg.Rule(reply.Rule)
+	}
 	if fresh {
 		reply.Kept = nil
 		s.owner.Began(reply.Session, reply.Cluster)
