@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
+
+	"github.com/varvefs/varve/wire"
 )
 
 // views are all in the navigation, by what is written there.
@@ -45,6 +47,21 @@ func TestBusyCluster(t *testing.T) {
 		"files":      {"/projects/p0/data.bin", "waits", "4,096 to 8,191"},
 		"masters":    {"node1 leads, in epoch 7", "standby", "the leader's process has died"},
 	})
+}
+
+func TestCredentials(t *testing.T) {
+	a := busy(2, 1)
+	s := status(a)
+	s.Mounts[0].Credential = "render"
+	s.Access = &wire.CredentialList{
+		Credentials: []wire.CredentialInfo{
+			{Name: "render", Path: "/film", Mounts: 1, Mapping: &wire.Mapping{Who: wire.MapRoot, Uid: 7, Gid: 8}},
+		},
+		Refusals: []wire.Refusal{{Name: "guest", IP: "10.9.9.9", Reason: "has expired", Count: 3, Time: s.Time}},
+		Revoked:  []wire.RevokedKey{{Name: "intern", Time: s.Time}},
+	}
+	open(t, a, "mounts").see("render 10.0.9.1", "(cluster key) 10.0.9.2", "render /film rw, map-root 7:8 anywhere never 1",
+		"10.9.9.9 the credential guest has expired 3", "intern the credential")
 }
 
 func TestEmptyCluster(t *testing.T) {

@@ -1,11 +1,60 @@
-// All mounts: those that are lost first, then those that write most.
+// All mounts: those that are lost first, then those that write most. Where credentials are used, also those, and who
+// was locked out.
 
 import { ask } from "../ask.js";
 import { most } from "../figures.js";
-import { answered } from "../parts/panel.js";
+import { answered, section } from "../parts/panel.js";
 import { table } from "../parts/table.js";
-import { mounts } from "./columns.js";
+import { count, name, time } from "../parts/text.js";
+import { figure, mounts } from "./columns.js";
 
 export const title = "Mounts";
 
-export const draw = () => answered(ask("status"), (s) => table({ label: "mounts", columns: mounts, rows: most(s.mounts, (m) => m.write_bytes_rate), sort: "state" }));
+export const draw = () => answered(ask("status"), (s) => [
+  table({
+    label: "mounts", columns: s.access ? [...mounts, ...proven] : mounts, sort: "state",
+    rows: most(s.mounts, (m) => m.write_bytes_rate),
+  }),
+  s.access && [
+    part("Credentials in use", "credentials", s.access.credentials, credentials),
+    part("Refused", "refusals", s.access.refusals, refusals),
+    part("Revoked", "revocations", s.access.revoked, revocations),
+  ],
+].flat());
+
+const part = (heading, label, rows, columns) => rows?.length > 0 && section(heading, table({ name: label, label, rows, columns }));
+
+const text = (heading, value, more) => ({ name: heading, value, cell: (r) => name(value(r)), ...more });
+
+// proven is what the master knows of a mount by itself.
+const proven = [
+  text("credential", (m) => m.credential ?? "(cluster key)"),
+  text("address", (m) => m.addr.replace(/:\d+$/, ""), { minor: true }),
+];
+
+const rights = (k) => [
+  k.read_only ? "ro" : "rw", k.mapping && `map-${k.mapping.who} ${k.mapping.uid}:${k.mapping.gid}`,
+  k.admin && "admin", k.encrypt_data && "encrypt-data",
+].filter(Boolean).join(", ");
+
+const credentials = [
+  text("credential", (k) => k.name),
+  text("directory", (k) => k.path || "(removed)"),
+  text("rights", rights),
+  text("from", (k) => k.from?.join(" ") ?? "anywhere", { minor: true }),
+  figure("expires", (k) => k.expires ?? Infinity, (t) => Number.isFinite(t) ? time(t) : "never", { minor: true }),
+  figure("mounts", (k) => k.mounts, count),
+];
+
+const refusals = [
+  text("address", (r) => r.ip),
+  text("because", (r) => `the credential ${r.name ? r.name + " " : ""}${r.reason}`),
+  figure("times", (r) => r.count, count),
+  figure("last", (r) => r.time, time),
+];
+
+const revocations = [
+  text("credential", (r) => r.name),
+  text("what", (r) => r.rotated ? "a key that was replaced" : "the credential"),
+  figure("when", (r) => r.time, time),
+];
