@@ -1,0 +1,251 @@
+package credentials
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/master/internal/pipeline/pipelinetest"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// fixture is a Manager with the credential "a" for /a, whose key is key(1).
+type fixture struct {
+	*pipelinetest.Host
+	m       *Manager
+	mounts  []Mount
+	did     []string // to sessions
+	drained func()
+	old     string
+}
+
+func (f *fixture) Mounts() []Mount                           { return slices.Clone(f.mounts) }
+func (f *fixture) Changed()                                  {}
+func (f *fixture) OldServer() string                         { return f.old }
+func (f *fixture) Drain(_ string, _ *auth.Rule, done func()) { f.drained = done }
+
+func (f *fixture) End(session uint64, why string) {
+	f.did = append(f.did, fmt.Sprint("end ", session, ": ", why))
+	f.mounts = slices.DeleteFunc(f.mounts, func(m Mount) bool { return m.Session == session })
+	f.Log(&state.SessionClose{ID: session}, nil)
+}
+
+func (f *fixture) Reconnect(session uint64, rule *auth.Rule) {
+	f.did = append(f.did, fmt.Sprint("reconnect ", session))
+	f.mounts[slices.IndexFunc(f.mounts, func(m Mount) bool { return m.Session == session })].Rule = rule
+}
+
+func key(n byte) auth.PublicKey { return auth.PublicKey{n} }
+
+var here, there = netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.9.0.1")
+
+func newFixture(t *testing.T) *fixture {
+	f := &fixture{Host: pipelinetest.New(t)}
+	f.m = New(f, f.State)
+	f.Mkdir("/a")
+	f.Mkdir("/a/b")
+	f.expect(f.add("a", key(1)), nil)
+	return f
+}
+
+var errPending = errors.New("the order is not done")
+
+// order makes an Order, and the function that lets everything run and returns its error.
+func (f *fixture) order() (Order, func() error) {
+	err := errPending
+	return Order{By: "me", Done: func(_ *wire.CredentialInfo, e error) { err = e }}, func() error {
+		f.Run()
+		return err
+	}
+}
+
+func (f *fixture) add(name string, k auth.PublicKey) error {
+	o, outcome := f.order()
+	f.m.Add(&wire.CredentialArgs{Name: name, Key: k.String()}, f.At("/a"), o)
+	return outcome()
+}
+
+func (f *fixture) change(args wire.CredentialArgs, root inode.Ino) error {
+	o, outcome := f.order()
+	args.Name, f.drained = "a", func() {}
+	f.m.Change(&args, root, o)
+	f.drained()
+	return outcome()
+}
+
+func (f *fixture) rotate(args wire.RotateArgs) error {
+	o, outcome := f.order()
+	args.Name = "a"
+	f.m.Rotate(&args, o)
+	return outcome()
+}
+
+func (f *fixture) revoke() error {
+	o, outcome := f.order()
+	f.m.Revoke("a", o)
+	return outcome()
+}
+
+// begin asks for a session; they are numbered from 2 on. *err is set when the answer is there.
+func (f *fixture) begin(k auth.PublicKey, addr netip.Addr, root string, err *error) {
+	who := Mount{Key: k, Addr: addr, Root: f.At(root)}
+	var c *state.Credential
+	if c, *err = f.m.Admit(who); *err != nil {
+		return
+	}
+	f.m.Open(c, addr, &state.ConfinedOpen{Key: k, Root: who.Root}, func(res state.Result, e error) {
+		if *err = e; e == nil && res.Code != status.OK {
+			*err = res.Code
+		} else if e == nil {
+			who.Session, who.Credential, who.Rule = res.Session, c.Name, &c.Rule
+			f.mounts = append(f.mounts, who)
+		}
+	})
+}
+
+func (f *fixture) mount(k auth.PublicKey, addr netip.Addr, root string) (err error) {
+	f.begin(k, addr, root, &err)
+	f.Run()
+	return err
+}
+
+// expect checks an error, and what was done to sessions since the last call.
+func (f *fixture) expect(err, want error, did ...string) {
+	f.T.Helper()
+	if !errors.Is(err, want) || !slices.Equal(f.did, did) {
+		f.T.Fatalf("%v, not %v; did %q, not %q", err, want, f.did, did)
+	}
+	f.did = nil
+}
+
+func TestAdd(t *testing.T) {
+	f := newFixture(t)
+	f.expect(f.add("a", key(2)), status.Exists)
+	f.expect(f.add("b", key(1)), status.Invalid)
+	for _, name := range []string{"", "-b", "a b", "ü", strings.Repeat("b", 300)} {
+		f.expect(f.add(name, key(2)), status.Invalid)
+	}
+	f.old = "10.0.0.2:9422"
+	f.expect(f.add("b", key(2)), status.Unsupported)
+	if want := (wire.Event{Kind: wire.EventClientAdded, Subject: "a", Text: "/a, rw", By: "me"}); !slices.Equal(f.Events, []wire.Event{want}) {
+		t.Errorf("events: %+v", f.Events)
+	}
+}
+
+// A new rule ends the sessions that it does not cover, and reaches the others.
+func TestChange(t *testing.T) {
+	f := newFixture(t)
+	f.expect(errors.Join(f.mount(key(1), here, "/a"), f.mount(key(1), here, "/a/b"), f.mount(key(1), there, "/a/b")), nil)
+	f.expect(f.change(wire.CredentialArgs{From: &[]string{"10.0.0.0/16"}, ReadOnly: new(true)}, 0), nil,
+		"reconnect 2", "reconnect 3", "end 4: its credential is not for this address")
+	f.expect(f.change(wire.CredentialArgs{}, f.At("/a/b")), nil,
+		"end 2: its credential does not cover the mount's directory any more", "reconnect 3")
+	if r := f.mounts[0].Rule; !r.ReadOnly || r.Root != f.At("/a/b") || r.Generation != 2 {
+		t.Errorf("the rule is %+v", r)
+	}
+	f.expect(f.mount(key(1), there, "/a/b"), status.LockedOut)
+	f.expect(f.mount(key(1), here, "/a"), status.LockedOut)
+	for _, bad := range []wire.CredentialArgs{
+		{From: &[]string{"host"}}, {From: new(slices.Repeat([]string{"::1"}, auth.MaxNetworks+1))},
+		{Lifetime: new(int64(-1))}, {Lifetime: new(int64(1<<63 - 1))}, {Mapping: &wire.Mapping{Who: "some"}},
+	} {
+		f.expect(f.change(bad, 0), status.Invalid)
+	}
+}
+
+// A revocation does not wait for a change that drains, and that change does not reach a successor of the same name.
+func TestRevoke(t *testing.T) {
+	f := newFixture(t)
+	f.expect(f.mount(key(1), here, "/a"), nil)
+	o, changed := f.order()
+	f.m.Change(&wire.CredentialArgs{Name: "a", Admin: new(true)}, 0, o)
+	f.expect(f.rotate(wire.RotateArgs{Key: key(2).String()}), status.Busy)
+	o, revoked := f.order()
+	var overtaken error
+	f.m.Revoke("a", o)
+	f.begin(key(1), here, "/a", &overtaken)
+	f.expect(revoked(), nil, "end 2: its credential was revoked")
+	f.expect(overtaken, status.LockedOut)
+	f.expect(f.add("a", key(2)), nil)
+	f.drained()
+	f.expect(changed(), status.NotKnown)
+	f.expect(f.mount(key(1), here, "/a"), status.LockedOut)
+	if list := f.m.List(); list.Credentials[0].Admin || len(list.Revoked) != 1 || list.Refusals[0].Reason != "was revoked" {
+		t.Errorf("%+v", list)
+	}
+}
+
+// A leader ends the sessions that the last one has left behind a revocation.
+func TestRevokedBeforeFailover(t *testing.T) {
+	f := newFixture(t)
+	f.expect(f.mount(key(1), here, "/a"), nil)
+	f.Apply(&state.RevokeCredential{Name: "a"})
+	New(f, f.State).Tick()
+	f.expect(nil, nil, "end 2: its credential was revoked")
+}
+
+func TestExpiry(t *testing.T) {
+	f := newFixture(t)
+	f.expect(f.change(wire.CredentialArgs{Lifetime: new(int64(time.Hour))}, 0), nil)
+	f.expect(f.mount(key(1), here, "/a"), nil)
+	f.Advance(time.Hour - 1)
+	f.m.Tick()
+	f.expect(nil, nil)
+	f.Advance(1)
+	f.m.Tick()
+	if e := f.Events[len(f.Events)-1]; e.Kind != wire.EventClientExpired {
+		t.Errorf("the last event is %+v", e)
+	}
+	f.expect(f.mount(key(1), here, "/a"), status.LockedOut, "end 2: its credential has expired")
+	f.expect(f.change(wire.CredentialArgs{Lifetime: new(int64(0))}, 0), nil)
+	f.expect(f.mount(key(1), here, "/a"), nil)
+}
+
+func TestRotate(t *testing.T) {
+	f := newFixture(t)
+	f.expect(f.rotate(wire.RotateArgs{}), status.Invalid)
+	f.expect(f.rotate(wire.RotateArgs{Key: key(2).String()}), nil)
+	f.expect(f.rotate(wire.RotateArgs{Key: key(3).String()}), status.Busy)
+	f.expect(errors.Join(f.mount(key(1), here, "/a"), f.mount(key(2), here, "/a")), nil)
+	f.expect(f.rotate(wire.RotateArgs{}), status.Again, "reconnect 2")
+	f.expect(f.rotate(wire.RotateArgs{Force: true}), nil, "end 2: its credential has another key now")
+	f.expect(f.mount(key(1), here, "/a"), status.LockedOut)
+	f.expect(f.revoke(), nil, "end 3: its credential was revoked")
+}
+
+// Sessions count against the limit from the moment when they are asked for.
+func TestSessionLimit(t *testing.T) {
+	f := newFixture(t)
+	errs := make([]error, MaxSessions+1)
+	for i := range errs {
+		f.begin(key(1), here, "/a", &errs[i])
+	}
+	f.Run()
+	f.expect(errors.Join(errs[:MaxSessions]...), nil)
+	f.expect(errs[MaxSessions], status.Access)
+	f.mounts = f.mounts[1:]
+	f.expect(f.mount(key(1), here, "/a"), nil)
+}
+
+func TestRefusalsAreBounded(t *testing.T) {
+	f := newFixture(t)
+	if list := f.m.Status(); list != nil {
+		t.Errorf("the status has %+v", list)
+	}
+	for i := range byte(100) {
+		for n := range byte(2) {
+			f.expect(f.mount(key(7+n), netip.AddrFrom4([4]byte{10, 0, 0, i}), "/a"), status.LockedOut)
+		}
+	}
+	if list := f.m.Status().Refusals; len(list) != maxRefusals || list[0].IP != "10.0.0.99" || list[0].Count != 2 {
+		t.Errorf("%+v", list)
+	}
+}
