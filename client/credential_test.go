@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/admin"
+	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/status"
@@ -135,12 +136,30 @@ func TestLockedOut(t *testing.T) {
 	}
 }
 
+// What a killed process has left is finished only under its own credential.
+func TestIntentsNeedTheirCredential(t *testing.T) {
+	c := startCluster(t, 1, false)
+	own, other := c.confined(c.credentialFor("a"), nil), c.confined(c.credentialFor("b"), nil)
+	left := session.Left{Cluster: own.Cluster(), Session: own.ses.ID()}
+	for _, cl := range []*Client{other, c.connect(nil)} {
+		if err := session.Finish(bg, cl.sessionConfig(), left, nil); !errors.Is(err, session.ErrForeign) {
+			t.Errorf("with the credential %q: %v", cl.cfg.Credential, err)
+		}
+	}
+	own.stop()
+	own.closing.Store(true)
+	own.early.close(false)
+	if err := session.Finish(bg, own.sessionConfig(), left, nil); err != nil {
+		t.Error(err)
+	}
+}
+
 // A client goes on with the new key in its file, and reads and writes with it.
 func TestRotation(t *testing.T) {
 	c := startCluster(t, 1, false)
 	file, tool := c.credentialFor("a"), c.admin()
 	cl := c.confined(file, nil)
-	session, f := cl.ses.ID(), create(t, cl, "f")
+	id, f := cl.ses.ID(), create(t, cl, "f")
 	write(t, f, []byte("old "), 0)
 	if err := f.Sync(bg, false); err != nil {
 		t.Fatal(err)
@@ -158,8 +177,8 @@ func TestRotation(t *testing.T) {
 	ctx, cancel := context.WithTimeout(bg, 10*time.Second)
 	defer cancel()
 	write(t, f, []byte("new"), 4)
-	if err := f.Sync(ctx, false); err != nil || cl.ses.ID() != session {
-		t.Fatalf("session %d after %d: %v", cl.ses.ID(), session, err)
+	if err := f.Sync(ctx, false); err != nil || cl.ses.ID() != id {
+		t.Fatalf("session %d after %d: %v", cl.ses.ID(), id, err)
 	}
 	if got := read(t, open(t, c.confined(file, nil), "f"), 0, 9); !bytes.Equal(got, []byte("old new")) {
 		t.Errorf("the file has %q", got)

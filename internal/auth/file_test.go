@@ -14,7 +14,8 @@ var someFile = &File{
 
 const (
 	zeros    = "00000000000000000000000000000000000000000000000000000000000000"
-	someText = "name = render\ncluster = c1\nmasters = m1:9421, [fd06::1]:9421\npin = 01" + zeros + "\nkey = ab" + zeros + "\n"
+	someText = "name = render\ncluster = c1\nmasters = m1:9421, [fd06::1]:9421\n" +
+		"pin = 01" + zeros + "\nkey = ab" + zeros + "\n"
 )
 
 func TestFile(t *testing.T) {
@@ -38,7 +39,8 @@ func TestFile(t *testing.T) {
 		someText + someText:        "line 6 repeats",
 		strings.Replace(someText, "pin = 01", "pin = ", 1): "its pin is not",
 	} {
-		if _, err := ParseFile(text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "000") {
+		_, err := ParseFile(text)
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "000") {
 			t.Errorf("%q: %v", text, err)
 		}
 	}

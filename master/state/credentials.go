@@ -109,7 +109,9 @@ func (t Credentials) RetiredKey(key auth.PublicKey) (RetiredKey, bool) {
 }
 
 func (t Credentials) find(name string) (int, bool) {
-	return slices.BinarySearchFunc(t.list, name, func(k *Credential, n string) int { return strings.Compare(k.Name, n) })
+	return slices.BinarySearchFunc(t.list, name, func(k *Credential, n string) int {
+		return strings.Compare(k.Name, n)
+	})
 }
 
 // unused reports whether a key may be given to a credential.

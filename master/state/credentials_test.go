@@ -112,7 +112,8 @@ func TestGoldenCredentials(t *testing.T) {
 	} {
 		e := &Entry{Time: 6, Op: c.op}
 		b := AppendEntry(nil, e)
-		got, line := hex.EncodeToString(b[:2])+hex.EncodeToString(b[34:]), strings.ReplaceAll(c.line, "KEY,", one.String()+",")
+		got := hex.EncodeToString(b[:2]) + hex.EncodeToString(b[34:])
+		line := strings.ReplaceAll(c.line, "KEY,", one.String()+",")
 		if got != c.bytes || c.op.String() != line {
 			t.Errorf("%s is %s", c.op, got)
 		}

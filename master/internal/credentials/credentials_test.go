@@ -135,7 +135,8 @@ func TestAdd(t *testing.T) {
 	}
 	f.old = "10.0.0.2:9422"
 	f.expect(f.add("b", key(2)), status.Unsupported)
-	if want := (wire.Event{Kind: wire.EventClientAdded, Subject: "a", Text: "/a, rw", By: "me"}); !slices.Equal(f.Events, []wire.Event{want}) {
+	want := wire.Event{Kind: wire.EventClientAdded, Subject: "a", Text: "/a, rw", By: "me"}
+	if !slices.Equal(f.Events, []wire.Event{want}) {
 		t.Errorf("events: %+v", f.Events)
 	}
 }
@@ -143,7 +144,8 @@ func TestAdd(t *testing.T) {
 // A new rule ends the sessions that it does not cover, and reaches the others.
 func TestChange(t *testing.T) {
 	f := newFixture(t)
-	f.expect(errors.Join(f.mount(key(1), here, "/a"), f.mount(key(1), here, "/a/b"), f.mount(key(1), there, "/a/b")), nil)
+	f.expect(errors.Join(f.mount(key(1), here, "/a"), f.mount(key(1), here, "/a/b")), nil)
+	f.expect(f.mount(key(1), there, "/a/b"), nil)
 	f.expect(f.change(wire.CredentialArgs{From: &[]string{"10.0.0.0/16"}, ReadOnly: new(true)}, 0), nil,
 		"reconnect 2", "reconnect 3", "end 4: its credential is not for this address")
 	f.expect(f.change(wire.CredentialArgs{}, f.At("/a/b")), nil,
@@ -178,7 +180,8 @@ func TestRevoke(t *testing.T) {
 	f.drained()
 	f.expect(changed(), status.NotKnown)
 	f.expect(f.mount(key(1), here, "/a"), status.LockedOut)
-	if list := f.m.List(); list.Credentials[0].Admin || len(list.Revoked) != 1 || list.Refusals[0].Reason != "was revoked" {
+	list := f.m.List()
+	if list.Credentials[0].Admin || len(list.Revoked) != 1 || list.Refusals[0].Reason != "was revoked" {
 		t.Errorf("%+v", list)
 	}
 }

@@ -45,7 +45,8 @@ func (m *Manager) describe(k *state.Credential, mounts []Mount) wire.CredentialI
 	r := &k.Rule
 	info := wire.CredentialInfo{
 		Name: k.Name, Key: k.Key.String(), Added: k.Added, Path: m.st.PathOf(r.Root), Mounts: len(mounts),
-		ReadOnly: r.ReadOnly, Admin: r.Admin, EncryptData: r.EncryptData, Expires: r.Expires, Expired: r.Expired(m.now()),
+		ReadOnly: r.ReadOnly, Admin: r.Admin, EncryptData: r.EncryptData,
+		Expires: r.Expires, Expired: r.Expired(m.now()),
 	}
 	switch {
 	case r.MapAll != nil:

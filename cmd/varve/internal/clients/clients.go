@@ -133,7 +133,7 @@ func revokeCommand() *cobra.Command {
 	return withCluster(c, func(ctx context.Context, cl cluster, args []string) error {
 		r, err := cl.RevokeCredential(ctx, args[0])
 		if err == nil {
-			fmt.Fprintf(c.OutOrStdout(), "%s is revoked; mounts locked out: %d\n", r.Credential.Name, r.Credential.Mounts)
+			fmt.Fprintf(c.OutOrStdout(), "%s is revoked; mounts locked out: %d\n", args[0], r.Credential.Mounts)
 		}
 		return err
 	})
@@ -142,8 +142,8 @@ func revokeCommand() *cobra.Command {
 func rotateCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "rotate NAME --out FILE | --finish", Short: "replace the key of a credential", Args: cobra.ExactArgs(1),
-		Long: "Replace the key of a credential while its mounts go on. --out writes a file with a second key; put it\n" +
-			"in the place of the old one on every client. --finish then has the mounts read their files again, and\n" +
+		Long: "Replace the key of a credential while its mounts go on. --out writes a file with a second key; put\n" +
+			"it in the place of the old one on every client. --finish then has the mounts read their files again, and\n" +
 			"retires the old key if none of them still uses it.",
 		Example: "  varve client rotate render --out render.new\n  varve client rotate render --finish",
 	}

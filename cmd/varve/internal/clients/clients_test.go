@@ -20,21 +20,23 @@ import (
 
 func TestRuleFlags(t *testing.T) {
 	for line, want := range map[string]string{
-		"--path varve:/a//b/ --ro --no-admin":      `"path":"/a/b","read_only":true,"admin":false`,
-		"--rw --no-map --from ANY --expires never": `"read_only":false,"mapping":{"uid":0,"gid":0},"from":[],"lifetime":0`,
-		"--map-all root --expires 30d":             `"mapping":{"who":"all","uid":0,"gid":0},"lifetime":2592000000000000`,
-		"--map-root 7:root":                        `"mapping":{"who":"root","uid":7,"gid":0}`,
-		"--from 10.1.2.3/8,::1 --from 192.0.2.1":   `"from":["10.0.0.0/8","::1/128","192.0.2.1/32"]`,
-		"--path projects":                          "from the root",
-		"--map-root no-such-user:1":                "unknown on this host",
-		"--map-root :1":                            "write USER:GROUP",
-		"--map-all 4294967295:1":                   "stands for no user",
-		"--from=":                                  "write addresses",
-		"--from host":                              "no address or network",
-		"--expires 30":                             "needs a unit",
-		"--expires 0d":                             "not in the future",
-		"--expires 2001-01-01":                     "not in the future",
-		"--expires soon":                           "write a time",
+		"--path varve:/a//b/ --ro --no-admin":    `"path":"/a/b","read_only":true,"admin":false`,
+		"--rw --no-map":                          `"read_only":false,"mapping":{"uid":0,"gid":0}`,
+		"--from ANY --expires never":             `"from":[],"lifetime":0`,
+		"--map-all root":                         `"mapping":{"who":"all","uid":0,"gid":0}`,
+		"--expires 30d":                          `"lifetime":2592000000000000`,
+		"--map-root 7:root":                      `"mapping":{"who":"root","uid":7,"gid":0}`,
+		"--from 10.1.2.3/8,::1 --from 192.0.2.1": `"from":["10.0.0.0/8","::1/128","192.0.2.1/32"]`,
+		"--path projects":                        "from the root",
+		"--map-root no-such-user:1":              "unknown on this host",
+		"--map-root :1":                          "write USER:GROUP",
+		"--map-all 4294967295:1":                 "stands for no user",
+		"--from=":                                "write addresses",
+		"--from host":                            "no address or network",
+		"--expires 30":                           "needs a unit",
+		"--expires 0d":                           "not in the future",
+		"--expires 2001-01-01":                   "not in the future",
+		"--expires soon":                         "write a time",
 	} {
 		c := &cobra.Command{}
 		r := addRuleFlags(c)
@@ -62,7 +64,8 @@ func TestWrite(t *testing.T) {
 		_, err := o.write(c, []string{"127.0.0.1:1", "m1:1"}, func(k auth.PublicKey) (*wire.CredentialReply, error) {
 			enrolled = append(enrolled, k)
 			return &wire.CredentialReply{
-				Credential: wire.CredentialInfo{Name: "a"}, Cluster: "c", Masters: []string{"m2:1", "m1:1"}, Pin: k.String(),
+				Credential: wire.CredentialInfo{Name: "a"}, Cluster: "c",
+				Masters: []string{"m2:1", "m1:1"}, Pin: k.String(),
 			}, refusal
 		})
 		return err

@@ -68,8 +68,8 @@ func (o *outFlags) write(c *cobra.Command, configured []string, enrol enrol) (*w
 		err = o.publish(draft, f.Text())
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s has a key whose file was not written; 'varve client rotate %[1]s --force --out FILE' "+
-			"makes another: %w", f.Name, err)
+		return nil, fmt.Errorf("%s has a key whose file was not written; "+
+			"'varve client rotate %[1]s --force --out FILE' makes another: %w", f.Name, err)
 	}
 	if onlyHere(f.Masters[0]) {
 		fmt.Fprintf(c.ErrOrStderr(), "varve: other hosts do not reach the master at %s; "+
