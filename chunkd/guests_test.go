@@ -254,6 +254,9 @@ func TestRevocation(t *testing.T) {
 	if err != nil || reply.Failed != s.ID() || status.Code(reply.Code) != status.LockedOut {
 		t.Errorf("through a chunkserver that has not heard of it: %+v, %v", reply, err)
 	}
+	if n := head.met.hopFailures.Get(); n > 0 {
+		t.Errorf("a refused token counts as %d failed hops", n)
+	}
 	if got, err := use(t, s).read(1, 1, 0, 100); err != nil || !bytes.Equal(got, b) {
 		t.Errorf("the replica has changed: %v", err)
 	}

@@ -241,10 +241,15 @@ func (w *writing) answered(next chunk.Server, m wire.WriteReply, err error) {
 	}
 	w.hop = m
 	if err != nil {
+		w.hop = replica.HopFailure(next, err)
+	}
+	switch status.CodeOf(err) {
+	case status.OK:
+	case status.OldEpoch, status.BadToken, status.LockedOut: // the writer needs another token: no server has failed
+	default:
 		w.s.met.hopFailures.Inc()
 		w.s.doubt(w.m.Chain[0], err)
 		w.s.log.Warn("next server of a chain failed", "server", next, "chunk", w.m.Chunk, "err", err)
-		w.hop = replica.HopFailure(next, err)
 	}
 	w.step()
 }
