@@ -284,7 +284,7 @@ func (r *requests) answer(b *frame, later bool) error {
 	}
 	interrupt := b.opcode == opcodeInterrupt && b.n >= int(unsafe.Sizeof(gofuse.InterruptIn{}))
 	m, done := 0, false
-	if !r.fs.gate.free.Load() || r.fs.client.LockedOut() != nil {
+	if !r.fs.gate.free.Load() {
 		m, done = r.fs.enter(b.in[:b.n], b.out)
 	}
 	switch {
