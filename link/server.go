@@ -169,7 +169,7 @@ func (s *Server) serve(nc net.Conn) {
 	c.role, c.client = hello.Role, hello.Client
 	s.mu.Lock()
 	delete(s.socks, nc)
-	nc.SetDeadline(time.Time{}) // under mu: awaitTurn sets one
+	_ = nc.SetDeadline(time.Time{}) // under mu: awaitTurn sets one
 	closed := s.closed
 	if !closed {
 		s.conns[c] = struct{}{}

@@ -113,7 +113,7 @@ func TestConfinedTakeUp(t *testing.T) {
 	key := addCredential(t, m, wire.CredentialArgs{Name: "a", Path: new("/a"), ReadOnly: new(true)})
 	other := addCredential(t, m, wire.CredentialArgs{Name: "other", Path: new("/")})
 	own := newConfined(t, m, key).session.Session
-	m.Close()
+	_ = m.Close()
 	m = startMaster(t, cfg)
 	for who, c := range map[string]struct {
 		mt      *mount
