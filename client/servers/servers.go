@@ -128,7 +128,8 @@ func (s *Set) reconfigure(change func(*link.Config)) {
 	change(&cfg)
 	s.cfg.Store(&cfg)
 	s.eachConn(func(conn *link.Conn) {
-		conn.Abort(status.Errorf(status.Closed, "the credential or its rule has changed"))
+		// Writes may still be on their way. After a timeout their writer has the version raised, which keeps them out.
+		conn.Abort(status.Errorf(status.Timeout, "the credential or its rule has changed"))
 	})
 }
 
