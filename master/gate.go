@@ -9,14 +9,39 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// gate is where the requests of one role come in. Its methods run on the read goroutines of the connections.
+// gate is where the requests of one role come in. Its methods run on the read goroutines of the connections; each
+// connection of a mount has a gate of its own.
 type gate struct {
 	in   *inbox
 	role allow // mounts, tools or chunkservers
+
+	vetted bool // a credential has the key of the connection
+}
+
+// vet has the loop look at the key of a credential until that is known. So nothing of a stranger's is decoded or queued.
+func (g *gate) vet(c *link.Conn) error {
+	if _, confined := c.Credential(); !confined || g.vetted {
+		return nil
+	}
+	verdict := make(chan error, 1)
+	if g.in.post(func(l *loop) { verdict <- refuseStranger(l, &request{conn: c}) }) {
+		select {
+		case err := <-verdict:
+			g.vetted = err == nil
+			return err
+		case <-c.Done():
+		}
+	}
+	return status.Closed
 }
 
 // Serve decodes a request and hands it to the loop, which sees it when the inbox is rung: by Pause.
 func (g *gate) Serve(c *link.Conn, r *link.Request) {
+	if err := g.vet(c); err != nil {
+		r.Free()
+		r.Fail(err)
+		return
+	}
 	q := &request{r: r, conn: c, role: g.role, start: time.Now(), row: requests[r.Kind]}
 	switch {
 	case r.Notice:

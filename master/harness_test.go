@@ -520,6 +520,11 @@ func (s *fakeChunkd) serve(_ *link.Conn, r *link.Request) {
 		r.Fail(status.Unsupported) // as a chunkserver does
 		return
 	}
+	if r.Kind == wire.KindRevocations {
+		r.Free()
+		r.Reply(nil, nil, nil)
+		return
+	}
 	m := map[wire.Kind]wire.Message{
 		wire.KindDelete: &wire.Delete{}, wire.KindSetVersion: &wire.SetVersion{},
 		wire.KindReplicate: &wire.Replicate{}, wire.KindDigest: &wire.Digest{}, wire.KindLead: &wire.Lead{}, wire.KindReadNote: &wire.ReadNote{},

@@ -4,7 +4,7 @@ import "sync"
 
 // inbox is how everybody else reaches the loop: functions that the loop runs in
 // the order in which they came. It is not bounded by itself; link holds a peer
-// that asks and does not listen, and every peer has shown the cluster key.
+// that asks and does not listen, and every peer has shown the cluster key or a credential.
 type inbox struct {
 	mu     sync.Mutex
 	queue  []func(*loop)

@@ -40,11 +40,11 @@ func NewManual(cfg Config, log *journal.Manual, now func() time.Time, after func
 func (m *Manual) Handler(r wire.Role) link.Handler {
 	switch r {
 	case wire.RoleChunkd:
-		return &gate{m.l.in, chunkservers}
+		return &gate{in: m.l.in, role: chunkservers}
 	case wire.RoleAdmin:
-		return &gate{m.l.in, tools}
+		return &gate{in: m.l.in, role: tools}
 	}
-	return &gate{m.l.in, mounts}
+	return &gate{in: m.l.in, role: mounts}
 }
 
 func (m *Manual) turn(do func()) error {

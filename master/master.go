@@ -108,16 +108,16 @@ func (m *Master) listen() (err error) {
 	m.clients, err = link.Listen(m.cfg.ClientAddr, forClients, func(r wire.Role) (link.Handler, error) {
 		switch r {
 		case wire.RoleMount:
-			return &gate{m.in, mounts}, nil
+			return &gate{in: m.in, role: mounts}, nil
 		case wire.RoleAdmin:
-			return &gate{m.in, tools}, nil
+			return &gate{in: m.in, role: tools}, nil
 		}
 		return nil, status.Errorf(status.Unsupported, "mounts and tools only on this port")
 	})
 	if err != nil {
 		return fmt.Errorf("port for mounts: %w", err)
 	}
-	m.servers, err = link.Listen(m.cfg.ServerAddr, cfg, link.Only(&gate{m.in, chunkservers}, wire.RoleChunkd))
+	m.servers, err = link.Listen(m.cfg.ServerAddr, cfg, link.Only(&gate{in: m.in, role: chunkservers}, wire.RoleChunkd))
 	if err != nil {
 		m.clients.Close()
 		return fmt.Errorf("port for chunkservers: %w", err)

@@ -45,7 +45,7 @@ var requests = map[wire.Kind]*row{
 		handler: message((*loop).compareClocks),
 		allow:   mounts | chunkservers | readOnly | inGrace | anyMaster, confined: noInodes,
 	},
-	wire.KindProbe: {handler: direct(answerProbe), allow: mounts | chunkservers, confined: keyHoldersOnly},
+	wire.KindProbe: {handler: direct(answerProbe), allow: mounts | chunkservers, confined: noInodes},
 	wire.KindFaults: {
 		handler: message((*loop).faults), allow: mounts | chunkservers | readOnly | inGrace, confined: noInodes,
 	},

@@ -282,8 +282,7 @@ func TestEveryRowRefusesAReadOnlyCredential(t *testing.T) {
 // servesOnly sends a request of every row, and fails the test for each that succeeds but the ones named.
 func servesOnly(mt *mount, own side, kinds ...wire.Kind) {
 	mt.t.Helper()
-	all := append(everyRequest(func(*row) bool { return true }), &wire.Probe{})
-	for _, req := range append(all, aimedAt(own, own)...) {
+	for _, req := range append(everyRequest(func(*row) bool { return true }), aimedAt(own, own)...) {
 		if req.Kind() == wire.KindSessionOpen && slices.Contains(kinds, req.Kind()) {
 			continue // the others would be served after it
 		}
@@ -299,13 +298,15 @@ func TestEveryRowNeedsASessionAndACredential(t *testing.T) {
 	servesOnly(h.dial(x.m), x.own, wire.KindWho, wire.KindSessionOpen)
 
 	guest, idle := h.mount(x.m), h.dial(x.m)
-	for _, req := range append(everyRequest(func(r *row) bool { return !r.confined.open() }), &wire.Probe{}) {
+	for _, req := range everyRequest(func(r *row) bool { return !r.confined.open() }) {
 		guest.fails(req, status.Unsupported)
 	}
+	guest.must(&wire.Probe{}, &wire.ProbeReply{})
 	order(t, x.m, wire.AskRevokeCredential, wire.CredentialArgs{Name: h.name})
 	for _, mt := range []*mount{guest, idle, h.dial(x.m)} {
 		servesOnly(mt, x.own)
 	}
+	h.dial(x.m).fails(&wire.Probe{}, status.LockedOut)
 }
 
 func TestStandbyTellsACredentialOnlyWhoLeads(t *testing.T) {

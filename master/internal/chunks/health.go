@@ -99,6 +99,7 @@ func (h *Health) MountFaults(session uint64, mount Conn, m *wire.Faults) *wire.F
 // ConfinedFaults is MountFaults for a mount with a credential. What it reports changes only where its own chunks go,
 // and has the master probe.
 func (h *Health) ConfinedFaults(session uint64, mount Conn, m *wire.Faults) *wire.FaultsReply {
+	m.List = m.List[:min(len(m.List), 2*len(h.servers.byID)+maxApart)] // the work grows with its square
 	return h.faults(suspects.Party{Session: session, Confined: true}, mount, m)
 }
 
