@@ -57,6 +57,7 @@ type change struct {
 	deadline time.Time
 
 	namesRevoked bool
+	root         inode.Ino // of the rule under which a confined change was checked
 }
 
 // begin sets a change going.
@@ -145,6 +146,7 @@ func (c *change) checkedOp() (state.Op, error) {
 		if err := c.confined.checkChange(c.loop, c); err != nil {
 			return nil, err
 		}
+		c.root = c.confined.s.rule.Root
 	}
 	return c.op()
 }
@@ -153,6 +155,9 @@ func (c *change) checkedOp() (state.Op, error) {
 func (l *loop) applied(c *change, res state.Result) {
 	l.over(c)
 	c.done(res)
+	if c.root != 0 && c.root != c.confined.s.rule.Root { // done may have granted what the new rule leaves out
+		c.confined.s.dropOutside(l, everywhere)
+	}
 	l.conflicts.Unlock(&c.claim)
 }
 

@@ -134,9 +134,16 @@ func (c *change) repeat(l *loop, res *state.Result) {
 		c.done(*res)
 		return
 	}
-	if q.m.Kind() != wire.KindRemove && !s.reaches(l, res.Ino) && exists(l.st, res.Ino) { // a removal grants nothing
-		c.fail(errOutside(res.Ino))
-		return
+	outside := func(ino inode.Ino) bool { return !s.reaches(l, ino) && exists(l.st, ino) }
+	if outside(res.Gone) {
+		res.Gone = 0
+	}
+	if outside(res.Ino) {
+		if q.m.Kind() != wire.KindRemove {
+			c.fail(errOutside(res.Ino))
+			return
+		}
+		res.Ino = 0 // it has removed the last name inside, and learns nothing of the file
 	}
 	c.done(*res)
 	for _, ino := range q.inodes {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -338,5 +340,57 @@ func TestEvictionAfterTheLimit(t *testing.T) {
 	eventually(t, "it is an event", func() bool {
 		text, err := x.m.Ask(t.Context(), wire.AskEvents, nil)
 		return err == nil && bytes.Contains(text, []byte("evicted"))
+	})
+}
+
+// TestNumberOfAnotherRequest: a request that comes under the number of an earlier one gets that one's result. It learns
+// nothing of what has left the root since, and the master survives it.
+func TestNumberOfAnotherRequest(t *testing.T) {
+	x := newTwoSides(t, nil)
+	guest := x.guest(t, wire.CredentialArgs{})
+	numbered := func(req, reply wire.Message) {
+		t.Helper()
+		if err := guest.conn.Call(t.Context(), req, nil, reply); err != nil {
+			t.Fatalf("%T: %v", req, err)
+		}
+	}
+	var made wire.EntryReply
+	first, second := wire.Once{Seq: 1}, wire.Once{Seq: 2}
+	numbered(&wire.Make{Once: first, Parent: x.own.dir, Name: "f", What: inode.File, Open: true}, &made)
+	files := []wire.CommitFile{{Ino: made.Attr.Ino}, {Ino: x.own.file}, {Ino: x.own.file, DropW: true}}
+	numbered(&wire.Commit{Once: second, Files: files[:2]}, &wire.CommitReply{})
+	numbered(&wire.Commit{Once: second, Files: files}, &wire.CommitReply{})
+
+	x.keyed.must(&wire.Rename{Parent: x.own.dir, Name: "f", NewParent: x.secret.dir, NewName: "f"}, nil)
+	var removed wire.RemoveReply
+	if numbered(&wire.Remove{Once: first, Parent: x.own.dir, Name: "f"}, &removed); removed.Attr != (inode.Attr{}) {
+		t.Errorf("the answer has %+v", removed.Attr)
+	}
+}
+
+// TestChangeBehindANarrowedRoot: a change that was checked under the old root is applied under the new one.
+func TestChangeBehindANarrowedRoot(t *testing.T) {
+	x := newTwoSides(t, nil)
+	guest := x.guest(t, wire.CredentialArgs{})
+	onLoop(x.m, func(l *loop) {
+		s := l.sessions[guest.session.Session]
+		grant := func(state.Result) { l.grant(s, x.secret.dir, inode.R) }
+		l.applied(&change{s: s, confined: &request{s: s}, root: inode.Root, done: grant}, state.Result{})
+	})
+	guest.cutOff(x.secret.dir)
+}
+
+// TestAddressFallsOutside: a mount that a new rule will lock out accepts nothing more meanwhile.
+func TestAddressFallsOutside(t *testing.T) {
+	x := newTwoSides(t, nil)
+	guest := x.guest(t, wire.CredentialArgs{})
+	onLoop(x.m, func(l *loop) {
+		s := l.sessions[guest.session.Session]
+		next := *s.rule
+		next.From = []auth.Network{{Bits: 128}} // the address ::
+		c := &ruleChange{l: l, next: &next, told: map[*session]*announcement{}}
+		if c.announce(s); !s.announced.rule.ReadOnly {
+			t.Errorf("it is told %+v", s.announced.rule)
+		}
 	})
 }

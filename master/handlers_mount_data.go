@@ -178,7 +178,7 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 			c.s.keepCodes(m.Once, commitCodes(taken, res.Codes))
 		}
 		reply := &wire.CommitReply{Codes: c.s.codes[m.Once.Seq], Attrs: make([]inode.Attr, len(m.Files))}
-		if reply.Codes == nil {
+		if len(reply.Codes) != len(m.Files) { // none has failed, or the request is not the one that had this number
 			reply.Codes = make([]uint32, len(m.Files))
 		}
 		for i := range m.Files {

@@ -85,7 +85,7 @@ func (c *ruleChange) step() (late []*session) {
 
 func (c *ruleChange) announce(s *session) {
 	a := &announcement{conn: s.conn, rule: s.rule.Towards(c.next)}
-	if !c.l.st.Within(s.root, c.next.Root) { // the session will end
+	if !c.l.st.Within(s.root, c.next.Root) || !c.next.Admits(hostOf(s.addr)) { // the session will end
 		a.rule.ReadOnly = true
 	}
 	c.told[s], s.announced = a, a

@@ -35,8 +35,12 @@ func (r *Rule) Towards(next *Rule) *Rule {
 	between := *r
 	between.ReadOnly = r.ReadOnly || next.ReadOnly
 	was, limited := r.Bound()
-	if will, limits := next.Bound(); limits && (!limited || was.anybody && will.Gid != 0) {
+	switch will, limits := next.Bound(); {
+	case !limits:
+	case !limited || was.anybody && will.Gid != 0:
 		between.MapRoot, between.MapAll = next.MapRoot, next.MapAll
+	case will.User != was.User && !(will.anybody && was.Gid != 0): // neither allows all that the other does
+		between.ReadOnly = true
 	}
 	return &between
 }

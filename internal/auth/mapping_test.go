@@ -41,7 +41,7 @@ func TestTowards(t *testing.T) {
 		{Rule{MapRoot: a}, Rule{MapAll: b}, Rule{MapAll: b}},
 		{Rule{MapRoot: a}, Rule{MapRoot: &User{600, 0}}, Rule{MapRoot: a}},
 		{Rule{MapRoot: a}, Rule{}, Rule{MapRoot: a}},
-		{Rule{MapAll: a}, Rule{MapAll: b}, Rule{MapAll: a}},
+		{Rule{MapAll: a}, Rule{MapAll: b}, Rule{MapAll: a, ReadOnly: true}},
 		{Rule{MapAll: a}, Rule{MapRoot: a}, Rule{MapAll: a}},
 	} {
 		if got := c.old.Towards(&c.next); !reflect.DeepEqual(*got, c.want) {
