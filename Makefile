@@ -39,9 +39,11 @@ up: build
 needs:
 	@packaging/needs.sh
 
+# test/system takes longest, and mostly waits: it begins first. No result is cached: the tests in test/ build the
+# binary, so Go cannot tell whether one still holds.
 test: needs build lint
 	$(GORACE) -vet=off -short $(PURE)
-	$(GOTEST) -vet=off -count=1 -timeout 20m ./... # the tests in test/ build the binary: Go cannot tell whether a cached result holds
+	$(GOTEST) -vet=off -count=1 -timeout 20m ./test/system ./...
 
 test-race: needs build
 	$(GORACE) -timeout 25m ./...
