@@ -10,8 +10,7 @@ import (
 
 // A scope is the part of a row that concerns confined sessions. A row without one is closed to them.
 type scope struct {
-	closed bool
-	admin  bool // the rule must have the admin right
+	admin bool // the rule must have the admin right
 	// inodes lists those that a request names. Each must be inside the root.
 	inodes func(wire.Message) ([]inode.Ino, error)
 	// also refuses what else the rule does not allow.
@@ -19,11 +18,9 @@ type scope struct {
 }
 
 // open reports whether confined connections may ask at all.
-func (s *scope) open() bool { return s != nil && !s.closed }
+func (s *scope) open() bool { return s != nil }
 
 var (
-	// keyHoldersOnly says that the row is closed on purpose.
-	keyHoldersOnly = &scope{closed: true}
 	// noInodes is for requests that are about nothing but the session and what it holds.
 	noInodes = &scope{}
 	// filtered is for requests whose handler passes over each inode that the session does not reach.
