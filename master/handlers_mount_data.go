@@ -146,7 +146,7 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 		for i := range m.Files {
 			f := &m.Files[i]
 			// Where W was missing once it counts for nothing that the mount has got it since.
-			taken[i] = taken[i] && l.caps.Held(f.Ino, c.s.id)&inode.W != 0 && l.chunks.Leases.MayEnd(f.Ended)
+			taken[i] = taken[i] && l.caps.Held(f.Ino, c.s.id)&inode.W != 0 && l.chunks.Leases.MayEnd(c.s.id, f.Ended)
 			if taken[i] {
 				inos = append(inos, f.Ino)
 			}

@@ -163,11 +163,13 @@ func (l *Leases) Fail(session uint64, mount Mount, m *wire.LeaseFail, done func(
 
 // MayEnd reports whether their writer may end some leases. It is too late for one that is in recovery. One whose copies
 // may be ahead of the changelog, by a raise that is under way or has failed, goes there: no reader could use them.
-func (l *Leases) MayEnd(ending []wire.LeaseEnd) bool {
+func (l *Leases) MayEnd(session uint64, ending []wire.LeaseEnd) bool {
 	may := true
 	for _, e := range ending {
 		if l.versions.ahead(e.Chunk) {
-			l.recovery.Start(e.Chunk)
+			if k, _ := l.host.State().Chunk(e.Chunk); k.Lease == session { // a mount may name any chunk
+				l.recovery.Start(e.Chunk)
+			}
 		}
 		may = may && !l.recovery.Has(e.Chunk)
 	}

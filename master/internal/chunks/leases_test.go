@@ -257,7 +257,7 @@ func TestLeaseEndsBehindRaise(t *testing.T) {
 		c.write(loc)
 		c.host.Apply(&state.Commit{Files: []state.CommitFile{{Ino: ino, Size: 5}}})
 		end := []wire.LeaseEnd{{Chunk: loc.Chunk, Version: loc.Version, Written: true}}
-		if !c.Leases.MayEnd(end) {
+		if !c.Leases.MayEnd(session, end) {
 			t.Fatal("a lease that was never raised may not end")
 		}
 		s := c.server(1)
@@ -265,7 +265,11 @@ func TestLeaseEndsBehindRaise(t *testing.T) {
 		c.Leases.Fail(session, Mount{}, &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version},
 			func([]wire.ChunkLoc, error) {})
 		c.host.Run()
-		if c.pass(silence); c.Leases.MayEnd(end) {
+		c.pass(silence)
+		if c.Leases.MayEnd(session+1, end); c.Recovery.Has(loc.Chunk) {
+			t.Errorf("raise %s: another session has the lease taken from its writer", name)
+		}
+		if c.Leases.MayEnd(session, end) {
 			t.Errorf("the lease may end behind a raise that is %s", name)
 		}
 		s.late = 0
