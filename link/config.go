@@ -27,6 +27,9 @@ type Config struct {
 	// Credential takes the place of Key, and the called side must prove the key Pin (Dial only).
 	Credential *auth.PrivateKey
 	Pin        auth.PublicKey
+	// Keys takes the place of Key and of Pin, and follows a change of the cluster key. All connections of a process
+	// share it.
+	Keys *auth.Keyring
 	// AcceptCredentials lets mounts in that prove any other key than the cluster's (Listen only). Their handler has to
 	// judge it: see Conn.Credential.
 	AcceptCredentials bool
@@ -65,6 +68,18 @@ type Config struct {
 	Omit wire.Features
 	// HandshakeTimeout bounds the exchange of the keys' proofs; 0 is 5 s.
 	HandshakeTimeout time.Duration
+}
+
+// keyed returns c with Keys.
+func (c Config) keyed() Config {
+	switch {
+	case c.Keys != nil:
+	case c.Credential != nil:
+		c.Keys = auth.NewPinKeyring(c.Pin)
+	default:
+		c.Keys = auth.NewKeyring(c.Key)
+	}
+	return c
 }
 
 func (c Config) withDefaults() Config {

@@ -32,6 +32,7 @@ type Conn struct {
 	addr    string
 
 	credential *auth.PublicKey // that the peer has proved; nil: it has the cluster key
+	keying     keying
 
 	features wire.Features // agreed in the handshake; messages are encoded by these
 	revealed atomic.Uint64 // further ones, of a peer without wire.Negotiation
@@ -74,6 +75,7 @@ func newConn(nc net.Conn, rd *reader, cfg *Config, met *counters, h Handler) *Co
 func (c *Conn) start() {
 	c.met.conns.Inc()
 	c.timer = time.AfterFunc(time.Hour, c.tick)
+	c.tellKeys()
 	c.timer.Reset(c.cfg.beat())
 	go c.writeLoop()
 	go c.readLoop()
@@ -239,6 +241,9 @@ func (c *Conn) dispatch(h wire.Header, body []byte) error {
 		r.Reply(nil, nil, nil)
 		return nil
 	}
+	if h.Kind == wire.KindKeyNews {
+		return c.hearKeys(r)
+	}
 	if c.handler == nil {
 		r.Fail(status.Errorf(status.Unsupported, "request of kind %#x: nobody serves requests here", uint16(h.Kind)))
 		r.Free()
@@ -256,6 +261,11 @@ func (c *Conn) tick() {
 		c.fail(errNoTLS(c.role, c.addr))
 		return
 	}
+	if err := c.checkKeys(); err != nil {
+		c.abandon(err)
+		return
+	}
+	c.tellKeys()
 	beat := c.cfg.beat()
 	p := c.rd.progress.Load()
 	if p != c.seenRead || !c.rd.waiting.Load() {

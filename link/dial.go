@@ -14,7 +14,7 @@ import (
 // connection at work. h serves the other side's calls and may be nil. ctx
 // bounds connecting and handshake only.
 func Dial(ctx context.Context, network, addr string, cfg Config, h Handler) (*Conn, error) {
-	cfg = cfg.withDefaults()
+	cfg = cfg.withDefaults().keyed()
 	ctx, cancel := context.WithTimeout(ctx, cfg.HandshakeTimeout)
 	defer cancel()
 	d := net.Dialer{KeepAlive: -1} // the connection beats itself

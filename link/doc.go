@@ -26,11 +26,19 @@
 // possible and closed, and logged at a bounded rate.
 //
 // TLS (tls.go, tunnel.go). If both ends offer wire.TLS, the calling side begins TLS 1.3 in place of its Proof. So an
-// earlier version sees nothing new, and the proof in the Challenge, which covers the offers, rules out a downgrade. A
+// earlier version sees nothing new, and the proof in a Challenge without TLS, which covers the offers, rules out a
+// downgrade. A
 // credential, and a side with Config.TLSOnly, begin with TLS at once. Each end proves an Ed25519 key in a certificate
 // of which nothing else counts: that of the credential, or auth.ServerKey of the cluster key. Within TLS follow Hello,
 // Challenge and Welcome. On a connection to a chunkserver that neither end wants encrypted, both set wire.FlagPlain
 // and then leave TLS.
+//
+// Keys (rekey.go). While the cluster key is changed, Config.Keys has two. The calling side names those that it accepts
+// in the list of ALPN, the called side chooses one, and both prove that. To a credential whose pin is none of its
+// keys a master shows the chain as well. On an open connection each side proves the keys that it gets later
+// (wire.KeyNews), so that it outlasts a change. It is closed within a second when no key is left that the peer has
+// proved. The same notice takes the leader's choice from masters and voters to all that call them, and their
+// reports back.
 //
 // Features. Hello and Challenge offer the features of their senders, and both proofs cover the offers. Conn.Has reports
 // those that both ends have, and every message is encoded and decoded by them. So callers and handlers deal with one

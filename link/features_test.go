@@ -109,17 +109,23 @@ func (c *changed) Write(frame []byte) (int, error) {
 	return c.Conn.Write(wire.AppendFrame(nil, h, &hello, 0))
 }
 
-// TestOfferIsProved: an offer that has lost a feature on its way, or its mark, fails the handshake.
+// TestOfferIsProved: an offer that has lost a feature on its way, or its mark, fails the handshake, unless it is made
+// again within TLS.
 func TestOfferIsProved(t *testing.T) {
 	s, _ := loggedServer(t)
-	for _, at := range []int{16, 24} {
+	for _, c := range []struct {
+		at   int
+		omit wire.Features
+		want status.Code
+	}{{16, wire.TLS, status.BadKey}, {24, 0, status.BadKey}, {16, 0, status.OK}} {
 		nc, err := net.Dial("tcp", s.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
-		cfg := clientConfig()
-		if err := newGreeter(&changed{Conn: nc, at: at}).greetServer(&cfg); !errors.Is(err, status.BadKey) {
-			t.Errorf("byte %d of the nonce was changed: %v", at, err)
+		cfg, g := clientConfig().keyed(), newGreeter(&changed{Conn: nc, at: c.at})
+		cfg.Omit = c.omit
+		if err := g.greetServer(&cfg); status.CodeOf(err) != c.want || err == nil && g.features != wire.Supported {
+			t.Errorf("byte %d of the nonce was changed: %v, features %x", c.at, err, g.features)
 		}
 		_ = nc.Close()
 	}

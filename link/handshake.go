@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/varvefs/varve/buffer"
@@ -43,6 +44,10 @@ type greeter struct {
 	tls *tunnel // nil: not within TLS
 	// credential is the key that the calling side has proved; nil: the cluster key.
 	credential *auth.PublicKey
+	// key is the cluster key of the handshake; with a credential, that of the called side.
+	key     auth.PublicKey
+	binding []byte // see keying
+	calling bool
 	// features are those that this side offers, and from the peer's first frame on those that both have.
 	features wire.Features
 }
@@ -66,6 +71,7 @@ func (g *greeter) use(t *tunnel) {
 func (g *greeter) conn(cfg *Config, met *counters, h Handler) *Conn {
 	c := newConn(g.nc, g.sock, cfg, met, h)
 	c.rd, c.out.tls, c.credential, c.features = g.rd, g.tls, g.credential, g.features
+	c.keying.calling, c.keying.first, c.keying.binding = g.calling, g.key, g.binding
 	c.rd.maxBody = wire.MaxBody
 	return c
 }
@@ -113,6 +119,7 @@ func (g *greeter) get(m wire.Message) (wire.Header, error) {
 
 // greetServer is the calling side's handshake.
 func (g *greeter) greetServer(cfg *Config) error {
+	g.calling = true
 	if cfg.Credential != nil || cfg.tlsOnly() {
 		return g.greetServerInTLS(cfg)
 	}
@@ -120,17 +127,22 @@ func (g *greeter) greetServer(cfg *Config) error {
 	if err != nil {
 		return err
 	}
-	want := proof(cfg.Key, "varve server", hello, &in.Nonce, in.Name)
-	if !hmac.Equal(want[:], in.Proof[:]) {
+	if g.features.Has(withTLS) { // which settles the key, the name and the features anew
+		return g.greetServerInTLS(cfg)
+	}
+	held := cfg.Keys.Now().Held
+	i := slices.IndexFunc(held, func(key *auth.ClusterKey) bool {
+		want := proof(key.Secret(), "varve server", hello, &in.Nonce, in.Name)
+		return hmac.Equal(want[:], in.Proof[:])
+	})
+	if i < 0 {
 		return g.refuse(status.Errorf(status.BadKey, "the called side's proof is wrong"))
 	}
 	if err := cfg.checkName(in.Name); err != nil {
 		return g.refuse(err)
 	}
-	if g.features.Has(withTLS) {
-		return g.greetServerInTLS(cfg)
-	}
-	p := wire.Proof{Proof: proof(cfg.Key, "varve client", hello, &in.Nonce, in.Name)}
+	g.key = held[i].Pin
+	p := wire.Proof{Proof: proof(held[i].Secret(), "varve client", hello, &in.Nonce, in.Name)}
 	if err := g.put(wire.Header{Kind: wire.KindProof}, &p); err != nil {
 		return err
 	}
@@ -165,7 +177,6 @@ func (c *Config) checkName(name string) error {
 // port is what the called side needs for its handshakes.
 type port struct {
 	cfg    *Config
-	id     *identity
 	accept func(wire.Role) (Handler, error) // is asked before Welcome
 }
 
@@ -182,7 +193,8 @@ func (g *greeter) greetClient(p port) (*wire.Hello, Handler, error) {
 	if cfg.tlsOnly() && !g.features.Has(withTLS) {
 		return nil, nil, g.refuse(errNoTLS(hello.Role, hello.Client))
 	}
-	in, err := g.challenge(cfg, hello)
+	key := cfg.Keys.Now().InUse()
+	in, err := g.challenge(cfg, hello, key)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -196,7 +208,8 @@ func (g *greeter) greetClient(p port) (*wire.Hello, Handler, error) {
 	if g.features.Has(withTLS) {
 		return nil, nil, g.refuse(status.Errorf(status.BadMessage, "the calling side offers TLS and does not begin it"))
 	}
-	want := proof(cfg.Key, "varve client", hello, &in.Nonce, in.Name)
+	g.key = key.Pin
+	want := proof(key.Secret(), "varve client", hello, &in.Nonce, in.Name)
 	if !hmac.Equal(want[:], got.Proof[:]) {
 		return nil, nil, g.refuse(status.Errorf(status.BadKey, "the calling side's proof is wrong"))
 	}
@@ -221,14 +234,14 @@ func (g *greeter) awaitHello(cfg *Config) (*wire.Hello, uint8, error) {
 	return &hello, h.Flags, err
 }
 
-// challenge answers a Hello.
-func (g *greeter) challenge(cfg *Config, hello *wire.Hello) (*wire.Challenge, error) {
+// challenge answers a Hello, and proves a key unless TLS has done so.
+func (g *greeter) challenge(cfg *Config, hello *wire.Hello, key *auth.ClusterKey) (*wire.Challenge, error) {
 	m := &wire.Challenge{Nonce: g.features.Nonce()}
 	if g.features.Has(wire.PeerNames) && cfg.Name != nil {
 		m.Name = cfg.Name()
 	}
 	if g.tls == nil {
-		m.Proof = proof(cfg.Key, "varve server", hello, &m.Nonce, m.Name)
+		m.Proof = proof(key.Secret(), "varve server", hello, &m.Nonce, m.Name)
 	}
 	return m, g.put(wire.Header{Kind: wire.KindChallenge}, m)
 }

@@ -263,16 +263,12 @@ func TestCloseDuringHandshake(t *testing.T) {
 // TestPipe: a connection without a descriptor works, through the write goroutine.
 func TestPipe(t *testing.T) {
 	a, b := net.Pipe()
-	scfg, ccfg := serverConfig().withDefaults(), clientConfig().withDefaults()
+	scfg, ccfg := serverConfig().withDefaults().keyed(), clientConfig().withDefaults().keyed()
 	met := newCounters(scfg.Metrics)
-	id, err := scfg.identity()
-	if err != nil {
-		t.Fatal(err)
-	}
 	ready := make(chan *Conn)
 	go func() {
 		g := newGreeter(b)
-		_, h, err := g.greetClient(port{&scfg, id, Only(echo, wire.RoleMount)})
+		_, h, err := g.greetClient(port{&scfg, Only(echo, wire.RoleMount)})
 		if err != nil {
 			t.Error(err)
 		}

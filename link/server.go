@@ -46,18 +46,14 @@ func Listen(addr string, cfg Config, accept func(wire.Role) (Handler, error)) (*
 
 // ListenOn is Listen for any stream network, such as "unix".
 func ListenOn(network, addr string, cfg Config, accept func(wire.Role) (Handler, error)) (*Server, error) {
-	cfg = cfg.withDefaults()
-	id, err := cfg.identity()
-	if err != nil {
-		return nil, err
-	}
+	cfg = cfg.withDefaults().keyed()
 	lc := net.ListenConfig{KeepAlive: -1}
 	ln, err := lc.Listen(context.Background(), network, addr)
 	if err != nil {
 		return nil, fmt.Errorf("listen: %w", err)
 	}
 	s := &Server{
-		cfg: cfg, met: newCounters(cfg.Metrics), ln: ln, port: port{&cfg, id, accept},
+		cfg: cfg, met: newCounters(cfg.Metrics), ln: ln, port: port{&cfg, accept},
 		greets: make(chan struct{}, maxGreeting),
 		socks:  make(map[net.Conn]time.Time), conns: make(map[*Conn]struct{}),
 	}

@@ -1,15 +1,12 @@
 package link
 
 import (
-	"crypto/ed25519"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
-	"math/big"
 	"net"
+	"slices"
 	"syscall"
 
 	"github.com/varvefs/varve/internal/auth"
@@ -22,65 +19,110 @@ const (
 	alertBadCertificate = tls.AlertError(42)
 )
 
-// identity is the key that one side proves in TLS, and the key that the servers have.
-type identity struct {
-	tls *tls.Config
-	pin auth.PublicKey
-}
-
-// identity puts this side's key into a certificate, since TLS has no other place for it.
-func (c *Config) identity() (*identity, error) {
-	key, pin := c.Credential, c.Pin
-	if key == nil {
-		key = new(auth.ServerKey(c.Key))
-		pin = key.Public()
-	}
-	signer, blank := key.Signer(), &x509.Certificate{SerialNumber: big.NewInt(1)}
-	blank.Subject.CommonName = "varve"
-	der, err := x509.CreateCertificate(rand.Reader, blank, blank, signer.Public(), signer)
-	if err != nil {
-		return nil, fmt.Errorf("certificate for TLS: %w", err)
-	}
-	return &identity{pin: pin, tls: &tls.Config{
-		Certificates:       []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: signer}},
+// tlsConfig is what both sides have in common.
+func tlsConfig() *tls.Config {
+	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		ClientAuth:         tls.RequireAnyClientCert,
-		InsecureSkipVerify: true, // there is no authority: both sides compare the key with the pin
+		InsecureSkipVerify: true, // there is no authority: both sides compare the key with their pins
 		// With ML-KEM the first packets would be of full size, and a path that loses those could not be told from a
 		// dead peer.
 		CurvePreferences:            []tls.CurveID{tls.X25519},
 		SessionTicketsDisabled:      true, // nothing may follow the handshake of a connection that leaves TLS
 		DynamicRecordSizingDisabled: true,
-	}}, nil
+	}
+}
+
+// certificate is that by which this side proves its credential, or else a cluster key.
+func (c *Config) certificate(key *auth.ClusterKey) *tls.Certificate {
+	if own := c.Credential; own != nil {
+		return &tls.Certificate{Certificate: [][]byte{own.Certify(own.Public())}, PrivateKey: own.Signer()}
+	}
+	return &tls.Certificate{Certificate: [][]byte{key.Certificate()}, PrivateKey: key.Identity().Signer()}
+}
+
+// protocolOf is how the calling side names a key that it accepts, in the list of ALPN.
+func protocolOf(key *auth.ClusterKey) string { return "varve/" + key.Pin.Fingerprint() }
+
+// callingTLS accepts any of the keys, and answers with the one that the called side has chosen.
+func (g *greeter) callingTLS(cfg *Config) *tls.Config {
+	t, keys := tlsConfig(), cfg.Keys.Now()
+	for _, key := range keys.Held {
+		t.NextProtos = append(t.NextProtos, protocolOf(key))
+	}
+	t.VerifyConnection = func(s tls.ConnectionState) (err error) {
+		if g.key, err = keyOf(s); err != nil || keys.Find(g.key) != nil {
+			return err
+		}
+		if cfg.Credential != nil && g.key.Succeeds(keys.Pins(), s.PeerCertificates[1:]) {
+			return nil
+		}
+		return cfg.wrongKey(g.key, keys)
+	}
+	t.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		return cfg.certificate(keys.Find(g.key)), nil
+	}
+	return t
+}
+
+// calledTLS chooses a key that the calling side accepts. If there is none it shows the chain, too.
+func (g *greeter) calledTLS(cfg *Config, keys *auth.Keys) *tls.Config {
+	t := tlsConfig()
+	t.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+		i := slices.IndexFunc(keys.Held, func(key *auth.ClusterKey) bool {
+			return slices.Contains(hello.SupportedProtos, protocolOf(key))
+		})
+		key := keys.Held[max(i, 0)]
+		g.key = key.Pin
+		cert := cfg.certificate(key)
+		if i < 0 && cfg.AcceptCredentials {
+			cert.Certificate = append(cert.Certificate, keys.Chain...)
+		}
+		return cert, nil
+	}
+	return t
+}
+
+// beginTLS makes the handshake of one side of TLS.
+func (g *greeter) beginTLS(side func(net.Conn, *tls.Config) *tls.Conn, cfg *tls.Config) error {
+	g.use(newTunnel(g.nc, g.sock, side, cfg))
+	err := g.tls.handshake()
+	if err == nil {
+		s := g.tls.conn.ConnectionState()
+		g.binding, err = s.ExportKeyingMaterial("EXPORTER-varve-key-proof", nil, 32)
+	}
+	return err
 }
 
 // keyOf returns the key in the peer's certificate.
 func keyOf(s tls.ConnectionState) (auth.PublicKey, error) {
 	if len(s.PeerCertificates) > 0 {
-		if key, ok := s.PeerCertificates[0].PublicKey.(ed25519.PublicKey); ok {
-			return auth.PublicKey(key), nil
+		if key, ok := auth.KeyIn(s.PeerCertificates[0]); ok {
+			return key, nil
 		}
 	}
 	return auth.PublicKey{}, keyError("its certificate has no Ed25519 key")
 }
 
-// keyError is status.BadKey without the advice to copy the cluster key, which a confined host must not get.
+// keyError is status.BadKey with an advice of its own: a confined host must not be told to get the cluster key.
 type keyError string
 
 func (e keyError) Error() string { return string(e) }
 func (keyError) Unwrap() error   { return status.BadKey }
 
-// checkPin compares the key of the called side with the pin.
-func (c *Config) checkPin(s tls.ConnectionState, pin auth.PublicKey) error {
-	key, err := keyOf(s)
+// wrongKey is the error when the called side has none of the keys.
+func (c *Config) wrongKey(key auth.PublicKey, keys *auth.Keys) error {
+	own := keys.InUse().Pin
 	switch {
-	case err != nil || key == pin:
-		return err
-	case c.Credential == nil:
-		return status.Errorf(status.BadKey, "the called side's key is wrong")
+	case c.Credential != nil:
+		return keyError(fmt.Sprintf("the %v has the key %v, not the credential's pin %v: the credential is of another "+
+			"cluster, another server has this address, or the cluster key was changed after a leak; "+
+			"then set the file's line 'pin' to what 'varve key' shows", c.Want, key, own))
+	case keys.Files.Name == "":
+		return status.Errorf(status.BadKey, "the called side's key is %s, not %s", key.Fingerprint(), own.Fingerprint())
 	}
-	return keyError(fmt.Sprintf("the %v has the key %v, not the credential's pin %v: "+
-		"the credential is of another cluster, or another server has this address", c.Want, key, pin))
+	return keyError(fmt.Sprintf("the %v has a different cluster key (%s, not %s): copy cluster.key from the leading "+
+		"master, or cluster.key.new if it has that, to %s", c.Want, key.Fingerprint(), own.Fingerprint(), keys.Files.Name))
 }
 
 // beginsTLS waits for the next byte of the calling side. The next read meets an error again.
@@ -91,17 +133,14 @@ func (g *greeter) beginsTLS() bool {
 
 // greetServerInTLS is the calling side's handshake from the beginning of TLS on.
 func (g *greeter) greetServerInTLS(cfg *Config) error {
-	id, err := cfg.identity()
-	if err != nil {
-		return err
-	}
-	id.tls.VerifyConnection = func(s tls.ConnectionState) error { return cfg.checkPin(s, id.pin) }
-	g.use(newTunnel(g.nc, g.sock, tls.Client, id.tls))
-	err = g.tls.handshake()
+	err := g.beginTLS(tls.Client, g.callingTLS(cfg))
 	if hungUp := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET); hungUp && !g.features.Has(withTLS) {
 		return status.Errorf(status.Closed, "it hung up, as a version of varve does that knows no TLS")
 	} else if err != nil {
 		return err
+	}
+	if cfg.Credential != nil {
+		cfg.Keys.Succeed(g.key)
 	}
 	var flags uint8
 	if !cfg.wantsEncrypted(cfg.Want, g.nc) {
@@ -123,8 +162,7 @@ func (g *greeter) greetServerInTLS(cfg *Config) error {
 
 // greetClientInTLS is the called side's handshake from the beginning of TLS on.
 func (g *greeter) greetClientInTLS(p port) (*wire.Hello, Handler, error) {
-	g.use(newTunnel(g.nc, g.sock, tls.Server, p.id.tls))
-	err := g.tls.handshake()
+	err := g.beginTLS(tls.Server, g.calledTLS(p.cfg, p.cfg.Keys.Now()))
 	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Err.Error() == alertBadCertificate.Error() {
 		err = keyError("it does not accept the key of this server: " +
 			"it has a different cluster key, or a credential of another cluster")
@@ -140,7 +178,7 @@ func (g *greeter) greetClientInTLS(p port) (*wire.Hello, Handler, error) {
 	if err != nil {
 		return nil, nil, g.refuse(err)
 	}
-	if _, err := g.challenge(p.cfg, hello); err != nil {
+	if _, err := g.challenge(p.cfg, hello, nil); err != nil {
 		return nil, nil, err
 	}
 	welcome := wire.Header{Kind: wire.KindWelcome}
@@ -162,7 +200,7 @@ func (g *greeter) admit(p port, role wire.Role) (Handler, error) {
 		return nil, err
 	case !g.features.Has(withTLS):
 		return nil, status.Errorf(status.BadMessage, "the calling side does not offer TLS within TLS")
-	case key == p.id.pin:
+	case key == g.key:
 	case !p.cfg.AcceptCredentials:
 		return nil, status.Errorf(status.Access, "this port of the %v takes no credential, only the cluster key", p.cfg.Role)
 	case role != wire.RoleMount:

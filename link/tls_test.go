@@ -397,15 +397,11 @@ func TestOpenSSL(t *testing.T) {
 
 // writePEM writes a file with the certificate and the key of a credential.
 func writePEM(t *testing.T, cfg *Config) string {
-	id, err := cfg.identity()
-	if err != nil {
-		t.Fatal(err)
-	}
 	key, err := x509.MarshalPKCS8PrivateKey(cfg.Credential.Signer())
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: id.tls.Certificates[0].Certificate[0]})
+	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cfg.certificate(nil).Certificate[0]})
 	text = append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...)
 	file := filepath.Join(t.TempDir(), "credential.pem")
 	if err := os.WriteFile(file, text, 0o600); err != nil {

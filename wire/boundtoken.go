@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"crypto/hmac"
 	"encoding/binary"
 	"slices"
 
@@ -61,8 +60,7 @@ func (s *Signer) OpenBound(b []byte) (Token, Binding, error) {
 	if end < boundHead || !IsBound(b) {
 		return Token{}, Binding{}, status.BadToken
 	}
-	defer s.mac.Reset()
-	if !hmac.Equal(s.signature(b[:end]), b[end:]) {
+	if !s.verify(b[:end], b[end:]) {
 		return Token{}, Binding{}, status.BadToken
 	}
 	flags := b[boundHead-1]

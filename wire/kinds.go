@@ -8,6 +8,7 @@ const (
 	KindWelcome
 	KindIntroduction
 	KindTLSOnly // the leader to a chunkserver, about the handshake
+	KindKeyNews // either side of a connection, about its cluster keys
 )
 
 // A mount or tool to the master.

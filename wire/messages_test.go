@@ -13,7 +13,7 @@ import (
 // kind without an entry here fails TestEveryKind.
 func messages() []Message {
 	return []Message{
-		&Hello{}, &Challenge{}, &Proof{}, &Welcome{}, &Introduction{}, &TLSOnly{},
+		&Hello{}, &Challenge{}, &Proof{}, &Welcome{}, &Introduction{}, &TLSOnly{}, &KeyNews{},
 		&SessionOpen{}, &SessionReply{}, &SessionClose{}, &Ping{}, &Lookup{}, &EntryReply{}, &GetAttr{}, &AttrReply{},
 		&SetAttr{}, &Make{}, &Remove{}, &RemoveReply{}, &Rename{}, &RenameReply{}, &Link{}, &Readlink{}, &BytesReply{},
 		&ReadDir{}, &ReadDirReply{}, &GetXattr{}, &SetXattr{}, &RemoveXattr{}, &ListXattr{}, &Acquire{}, &Release{},

@@ -7,6 +7,7 @@ import (
 	"hash"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/status"
 )
 
@@ -31,14 +32,33 @@ const (
 // Sign encodes the token and signs it with the cluster key.
 func (t *Token) Sign(key []byte) []byte { return NewSigner(key).Sign(t) }
 
-// Signer signs many tokens with one key, for one goroutine: to prepare the key costs more than a signature.
+// Signer signs many tokens, for one goroutine: to prepare a key costs more than a signature.
 type Signer struct {
-	mac hash.Hash
-	sum [sha256.Size]byte
+	ring *auth.Keyring // nil: there is one key
+	keys *auth.Keys    // of ring, that macs were made of
+	macs []hash.Hash   // the first one signs
+	sum  [sha256.Size]byte
 }
 
 // NewSigner returns a Signer with the cluster key.
-func NewSigner(key []byte) *Signer { return &Signer{mac: hmac.New(sha256.New, key)} }
+func NewSigner(key []byte) *Signer { return &Signer{macs: []hash.Hash{hmac.New(sha256.New, key)}} }
+
+// NewRingSigner returns a Signer that signs with the key in use, and accepts the tokens of all keys of a ring.
+func NewRingSigner(ring *auth.Keyring) *Signer { return &Signer{ring: ring} }
+
+// prepared returns macs for the keys as they are now.
+func (s *Signer) prepared() []hash.Hash {
+	if s.ring == nil {
+		return s.macs
+	}
+	if keys := s.ring.Now(); keys != s.keys {
+		s.keys, s.macs = keys, nil
+		for _, key := range keys.Held {
+			s.macs = append(s.macs, hmac.New(sha256.New, key.Secret()))
+		}
+	}
+	return s.macs
+}
 
 // Sign encodes a token and signs it.
 func (s *Signer) Sign(t *Token) []byte { return s.seal(t.encode(1, tokenBody)) }
@@ -60,8 +80,17 @@ func (t *Token) encode(version byte, size int) []byte {
 
 // seal appends its signature to a body.
 func (s *Signer) seal(body []byte) []byte {
-	defer s.mac.Reset()
-	return append(body, s.signature(body)...)
+	return append(body, s.signature(s.prepared()[0], body)...)
+}
+
+// verify reports whether a signature of a body is that of one of the keys.
+func (s *Signer) verify(body, signature []byte) bool {
+	for _, mac := range s.prepared() {
+		if hmac.Equal(s.signature(mac, body), signature) {
+			return true
+		}
+	}
+	return false
 }
 
 // OpenToken checks the signature of an encoded token. Whether it has expired
@@ -73,8 +102,7 @@ func (s *Signer) Open(b []byte) (Token, error) {
 	if len(b) != tokenSize || b[0] != 1 {
 		return Token{}, status.BadToken
 	}
-	defer s.mac.Reset()
-	if !hmac.Equal(s.signature(b[:tokenBody]), b[tokenBody:]) {
+	if !s.verify(b[:tokenBody], b[tokenBody:]) {
 		return Token{}, status.BadToken
 	}
 	return decodeToken(b), nil
@@ -93,9 +121,10 @@ func decodeToken(b []byte) Token {
 
 var tokenPurpose = []byte("varve chunk token")
 
-// signature is that of a token's body. Before the next one mac must be reset.
-func (s *Signer) signature(body []byte) []byte {
-	s.mac.Write(tokenPurpose)
-	s.mac.Write(body)
-	return s.mac.Sum(s.sum[:0])[:tokenSize-tokenBody]
+// signature is that of a token's body. It is good until the next one.
+func (s *Signer) signature(mac hash.Hash, body []byte) []byte {
+	mac.Reset()
+	mac.Write(tokenPurpose)
+	mac.Write(body)
+	return mac.Sum(s.sum[:0])[:tokenSize-tokenBody]
 }

@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 
+	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/status"
 )
 
@@ -16,6 +17,24 @@ type PublicKey [ed25519.PublicKeySize]byte
 
 // String returns 64 hex digits.
 func (k PublicKey) String() string { return hex.EncodeToString(k[:]) }
+
+// Fingerprint names a key to people: the first digits of String. That of a cluster key is its pin's.
+func (k PublicKey) Fingerprint() string { return hex.EncodeToString(k[:6]) }
+
+// IsZero reports whether k stands for no key.
+func (k PublicKey) IsZero() bool { return k == PublicKey{} }
+
+// Fields encodes and decodes.
+func (k *PublicKey) Fields(c *codec.Codec) {
+	for i := range k {
+		c.U8(&k[i])
+	}
+}
+
+// PinsFields encodes and decodes a list of at most limit keys.
+func PinsFields(c *codec.Codec, list *[]PublicKey, limit int) {
+	codec.List(c, list, limit, len(PublicKey{}), func(c *codec.Codec, k *PublicKey) { k.Fields(c) })
+}
 
 // ParsePublicKey reads what String returns.
 func ParsePublicKey(text string) (PublicKey, error) {
