@@ -127,19 +127,19 @@ func (g *greeter) greetServer(cfg *Config) error {
 	if err != nil {
 		return err
 	}
-	if g.features.Has(withTLS) { // which settles the key, the name and the features anew
-		return g.greetServerInTLS(cfg)
-	}
 	held := cfg.Keys.Now().Held
 	i := slices.IndexFunc(held, func(key *auth.ClusterKey) bool {
 		want := proof(key.Secret(), "varve server", hello, &in.Nonce, in.Name)
 		return hmac.Equal(want[:], in.Proof[:])
 	})
+	if err := cfg.checkName(in.Name); err != nil && i >= 0 {
+		return g.refuse(err)
+	}
+	if g.features.Has(withTLS) { // which settles key, name and features anew: the called side may have a second key
+		return g.greetServerInTLS(cfg)
+	}
 	if i < 0 {
 		return g.refuse(status.Errorf(status.BadKey, "the called side's proof is wrong"))
-	}
-	if err := cfg.checkName(in.Name); err != nil {
-		return g.refuse(err)
 	}
 	g.key = held[i].Pin
 	p := wire.Proof{Proof: proof(held[i].Secret(), "varve client", hello, &in.Nonce, in.Name)}
