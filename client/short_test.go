@@ -297,6 +297,9 @@ func TestShortDamage(t *testing.T) {
 	b.readsShort(t, g, data, rng)
 	spoil(t, cl.chunkds[0].dir, data)
 	eventually(t, "the damage is met", func() bool {
+		g.n.mu.Lock()
+		b.reader.Forget(readFile{g.n}) // the first places may all be those of the server that was connected first
+		g.n.mu.Unlock()
 		scattered(t, g, data, 20, rng)
 		return b.fallbacks("mismatch") > 0
 	})
