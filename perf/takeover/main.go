@@ -30,22 +30,27 @@ import (
 )
 
 var (
-	what    = flag.String("what", "kill", "kind of failover: "+strings.Join(kindNames(), ", "))
-	rounds  = flag.Int("rounds", 50, "how often")
-	limit   = flag.Duration("limit", 150*time.Second, "begin no round after this time")
-	binary  = flag.String("binary", "bin/varve", "the varve binary")
-	dir     = flag.String("dir", "/var/tmp", "where the machines' files are kept meanwhile")
-	out     = flag.String("out", "", "file to append a line of JSON a round to; empty: standard output")
-	show    = flag.String("table", "", "show the figures of this file instead")
-	slow    = flag.Float64("slow", 0, "with --table: show the traces of stalls from so many ms on")
-	workers = flag.Int("workers", 2, "callers that change names")
-	verbose = flag.Bool("verbose", false, "trace what raft does, too")
-	calm    = flag.Duration("calm", window+200*time.Millisecond, "pause after all is well again, before the next round")
+	what     = flag.String("what", "kill", "kind of failover: "+strings.Join(kindNames(), ", "))
+	rounds   = flag.Int("rounds", 50, "how often")
+	limit    = flag.Duration("limit", 150*time.Second, "begin no round after this time")
+	binary   = flag.String("binary", "bin/varve", "the varve binary")
+	dir      = flag.String("dir", "/var/tmp", "where the machines' files are kept meanwhile")
+	out      = flag.String("out", "", "file to append a line of JSON a round to; empty: standard output")
+	show     = flag.String("table", "", "show the figures of this file instead")
+	slow     = flag.Float64("slow", 0, "with --table: show the traces of stalls from so many ms on")
+	workers  = flag.Int("workers", 2, "callers that change names")
+	sessions = flag.Int("sessions", 0, "further sessions, which do nothing")
+	keyed    = flag.Bool("key", false, "mount with the cluster key, not with a credential")
+	verbose  = flag.Bool("verbose", false, "trace what raft does, too")
+	calm     = flag.Duration("calm", window+200*time.Millisecond, "pause after all is well again, before the next round")
 )
 
 func main() {
 	flag.Parse()
 	err := func() error {
+		if key := os.Getenv(idleVariable); key != "" {
+			return idle(key)
+		}
 		if *show != "" {
 			return table(*show)
 		}
@@ -101,7 +106,8 @@ func run() error {
 	if said, err := exec.Command("cp", *binary, b.bin).CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, said)
 	}
-	if b.Plan, err = plan.New(plan.Options{Packaging: "packaging", Binary: b.bin, Dir: home, Replace: replace()}); err != nil {
+	options := plan.Options{Packaging: "packaging", Binary: b.bin, Dir: home, Replace: replace(), KeyOnClient: *keyed}
+	if b.Plan, err = plan.New(options); err != nil {
 		return err
 	}
 	defer b.Close()
@@ -126,6 +132,9 @@ func replace() map[string]string {
 // measure runs the load, and strikes again and again.
 func (b *bench) measure(k kind) ([]result, error) {
 	if _, err := b.Mount("load", "-o", "dirsync"); err != nil {
+		return nil, err
+	}
+	if err := b.startIdle(); err != nil {
 		return nil, err
 	}
 	record := filepath.Join(b.dir, "record.json")
@@ -226,7 +235,7 @@ func after(gaps []perf.FailoverGap, at time.Time) (list []perf.FailoverGap) {
 // to date, and names the machines of leader and standby.
 func (b *bench) healthy() (active, standby string, err error) {
 	err = b.Await(time.Minute, "a leader with the virtual address, and all voters up to date", func() bool {
-		said, err := b.Varve("client", "status", "--json")
+		said, err := b.Varve(plan.Operator, "status", "--json")
 		var st struct {
 			Masters []struct {
 				Name, Role string

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/test/lan"
+	"github.com/varvefs/varve/test/plan"
 )
 
 // kind does one kind of harm, and undoes it when the failover is over.
@@ -18,7 +19,7 @@ const away = 1800 * time.Millisecond
 
 var kinds = map[string]kind{
 	"handover": func(b *bench, _, _ string) error {
-		_, err := b.Varve("client", "master", "handover")
+		_, err := b.Varve(plan.Operator, "master", "handover")
 		return err
 	},
 	"kill":    func(b *bench, active, _ string) error { return b.kill(active) },

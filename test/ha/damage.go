@@ -131,7 +131,7 @@ func (n *nemesis) wipe(active, host string) error {
 	if err := n.Rewrite(fmt.Sprintf("%d=%s", old, addr), fmt.Sprintf("%d=%s", n.newest, addr)); err != nil {
 		return err
 	}
-	if _, err := n.Varve("client", "master", "remove", fmt.Sprint(old)); err != nil {
+	if _, err := n.Varve(plan.Operator, "master", "remove", fmt.Sprint(old)); err != nil {
 		return err
 	}
 	if _, err := n.Hosts[host].Run("sh", "-c", "rm -rf "+masterDir+"/*"); err != nil {
@@ -141,7 +141,7 @@ func (n *nemesis) wipe(active, host string) error {
 		return err
 	}
 	if err := n.Await(patience, "the voter is added", func() bool {
-		_, err = n.Varve("client", "master", "add", fmt.Sprint(n.newest), addr)
+		_, err = n.Varve(plan.Operator, "master", "add", fmt.Sprint(n.newest), addr)
 		return err == nil || strings.Contains(err.Error(), "exists")
 	}); err != nil {
 		return err
@@ -149,7 +149,7 @@ func (n *nemesis) wipe(active, host string) error {
 	// A leader that has seen all this hands over to the new one like to any other.
 	var errs error
 	for range 3 { // on a starved machine the new one may give it back
-		_, order := n.Varve("client", "master", "handover")
+		_, order := n.Varve(plan.Operator, "master", "handover")
 		err := n.Await(patience/4, "the new voter leads", func() bool { return n.elsewhere(active) })
 		if err == nil {
 			return nil
@@ -170,7 +170,7 @@ type voterStatus struct {
 }
 
 func (n *nemesis) voters() ([]voterStatus, error) {
-	out, err := n.Varve("client", "status", "--json")
+	out, err := n.Varve(plan.Operator, "status", "--json")
 	if err != nil {
 		return nil, err
 	}

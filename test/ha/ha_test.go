@@ -69,7 +69,9 @@ func launch(t *testing.T, src string, disk int64) (p *plan.Plan, dir, bin string
 	}
 	bin = filepath.Join(dir, "varve")
 	build(t, src, bin, "./cmd/varve")
-	p, err = plan.New(plan.Options{Packaging: filepath.Join(src, "packaging"), Binary: bin, Dir: dir, Disk: disk})
+	p, err = plan.New(plan.Options{
+		Packaging: filepath.Join(src, "packaging"), Binary: bin, Dir: dir, Disk: disk, KeyOnClient: src != here,
+	})
 	if err != nil {
 		t.Skip("no namespaces here: ", err)
 	}

@@ -149,7 +149,7 @@ func (n *nemesis) byHand(host string) error {
 		return err
 	}
 	err := n.Await(time.Minute, "status names the host that has the virtual address too", func() bool {
-		out, err := n.Varve("client", "status")
+		out, err := n.Varve(plan.Operator, "status")
 		return err == nil && strings.Contains(out, "answers for the virtual address "+n.VIP.String())
 	})
 	return errors.Join(err, n.Hosts[host].Do(func() error {
@@ -161,7 +161,7 @@ func (n *nemesis) byHand(host string) error {
 var faults = []fault{
 	{name: "kill the leader", short: true, strike: func(n *nemesis, active, _ string) error { return n.kill(active) }},
 	{name: "hand over", short: true, strike: func(n *nemesis, _, _ string) error {
-		_, err := n.Varve("client", "master", "handover")
+		_, err := n.Varve(plan.Operator, "master", "handover")
 		return err
 	}},
 	{name: "isolate the leader", short: true, overlap: true, strike: func(n *nemesis, active, _ string) error {

@@ -98,7 +98,7 @@ func (c *clinic) status(what string, ok func(*wire.Status) bool) {
 	err := c.Await(2*time.Minute, what, func() bool {
 		var s wire.Status
 		var err error
-		out, err = c.Varve("client", "status", "--json")
+		out, err = c.Varve(plan.Operator, "status", "--json")
 		return err == nil && json.Unmarshal([]byte(out), &s) == nil && ok(&s)
 	})
 	if err != nil {
@@ -173,10 +173,10 @@ func TestOneVoterIsLeft(t *testing.T) {
 	}
 	c.kill("metalogger")
 	c.configure(`"1=master1:9419", "2=master2:9419", "4=metalogger:9419"`, "metalogger")
-	c.sh("client", "varve master remove 3")
+	c.sh(plan.Operator, "varve master remove 3")
 	c.sh("metalogger", "rm -r "+loggerDir)
 	c.run("metalogger")
-	c.sh("client", "varve master add 4 metalogger:9419")
+	c.sh(plan.Operator, "varve master add 4 metalogger:9419")
 	c.status("voter 4 is there", whole(1, 2, 4))
 	c.write("second")
 
@@ -259,8 +259,8 @@ func (c *clinic) three(one, two, three uint64) {
 		}
 		return false
 	})
-	c.sh("client", fmt.Sprintf("varve master add %d master2:9419", two))
-	c.sh("client", fmt.Sprintf("varve master add %d metalogger:9419", three))
+	c.sh(plan.Operator, fmt.Sprintf("varve master add %d master2:9419", two))
+	c.sh(plan.Operator, fmt.Sprintf("varve master add %d metalogger:9419", three))
 	c.status("three are there, and vote", func(s *wire.Status) bool {
 		return whole(one, two, three)(s) && !strings.Contains(strings.Join(s.Problems, " "), "does not vote yet")
 	})

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/test/plan"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -117,7 +118,7 @@ func (a *arena) upgrade(next, active, standby string) error {
 
 // whole tells whether both chunkservers are there and every chunk has its copies.
 func (a *arena) whole() bool {
-	out, err := a.Varve("client", "status", "--json")
+	out, err := a.Varve(plan.Operator, "status", "--json")
 	var s wire.Status
 	if err != nil || json.Unmarshal([]byte(out), &s) != nil {
 		return false

@@ -1,8 +1,8 @@
 // Package plan runs the six-machine plan of docs/operating/deployment.md on one machine:
 // two masters, a metalogger, two chunkservers and a client, each a host of
 // test/lan, started from the files of packaging: the configuration, /etc/hosts, and the
-// command lines of the systemd units. test/ha torments it; perf/oldway measures
-// it. A Plan belongs to one goroutine.
+// command lines of the systemd units. The client has nothing but a credential; tools run on a seventh host, Operator.
+// test/ha torments it; perf/oldway measures it. A Plan belongs to one goroutine.
 package plan
 
 import (
@@ -20,6 +20,9 @@ import (
 
 	"github.com/varvefs/varve/test/lan"
 )
+
+// Operator is a host with the cluster key that runs no daemon, so that tools work whichever server fails.
+const Operator = "operator"
 
 // Plan is the running plan.
 type Plan struct {
@@ -39,6 +42,8 @@ type Options struct {
 	Dir       string            // for the machines' files
 	Disk      int64             // bytes of a disk of its own for each voter (a file system in a sparse file); 0: none
 	Replace   map[string]string // in varve.toml: what to write instead, for tests
+
+	KeyOnClient bool // the client has the cluster key, as it must with a version that knows no credentials
 }
 
 // Unit is one daemon on one host.
@@ -81,7 +86,7 @@ func New(o Options) (*Plan, error) {
 	}
 	key := strings.Repeat("0123456789abcdef", 4) + "\n"
 	p.Key, _ = hex.DecodeString(strings.TrimSpace(key))
-	for _, line := range strings.Split(string(hosts), "\n") {
+	for _, line := range strings.Split(string(hosts)+"10.77.0.99 "+Operator, "\n") {
 		addr, name, ok := strings.Cut(line, " ")
 		if !ok || strings.HasPrefix(line, "#") {
 			continue
@@ -93,7 +98,10 @@ func New(o Options) (*Plan, error) {
 		h, err := p.LAN.Host(name, addr, filepath.Join(o.Dir, name))
 		if err == nil {
 			p.Hosts[name] = h
-			err = errors.Join(put(h, "/etc/hosts", "127.0.0.1 localhost\n"+string(hosts)), put(h, "/etc/varve/varve.toml", text), put(h, "/etc/varve/cluster.key", key),
+			err = put(h, "/etc/hosts", "127.0.0.1 localhost\n"+string(hosts))
+		}
+		if err == nil && (name != "client" || o.KeyOnClient) {
+			err = errors.Join(put(h, "/etc/varve/varve.toml", text), put(h, "/etc/varve/cluster.key", key),
 				put(h, "/etc/varve/http.token", "the-token-of-the-plan\n"),
 				os.MkdirAll(h.Root()+"/var/lib/varve", 0o755), os.Chown(h.Root()+"/var/lib/varve", nobody, nobody))
 		}
@@ -113,17 +121,32 @@ func put(h *lan.Host, name, text string) error {
 	return os.WriteFile(path, []byte(text), 0o644)
 }
 
-// Start starts all daemons and waits until a master leads and both chunkservers are there.
+// Start starts all daemons, waits until a master leads and both chunkservers are there, and lets the client in.
 func (p *Plan) Start() error {
 	for _, r := range roles {
 		if err := p.StartUnit(r.host, r.unit); err != nil {
 			return err
 		}
 	}
-	return p.Await(time.Minute, "a leader with two chunkservers", func() bool {
-		out, err := p.Varve("client", "status", "--json")
+	err := p.Await(time.Minute, "a leader with two chunkservers", func() bool {
+		out, err := p.Varve(Operator, "status", "--json")
 		return err == nil && strings.Count(out, `"state": "up"`) >= 2 && strings.Contains(out, `"leader"`)
 	})
+	if err != nil || p.o.KeyOnClient {
+		return err
+	}
+	return p.giveCredential()
+}
+
+// giveCredential gives the client the whole file system.
+func (p *Plan) giveCredential() error {
+	const name = "/etc/varve/client.credential"
+	if _, err := p.Varve(Operator, "client", "add", "client", "--path", "/", "--admin", "--out", name); err != nil {
+		return err
+	}
+	to := p.Hosts["client"].Root() + name
+	text, err := os.ReadFile(p.Hosts[Operator].Root() + name)
+	return errors.Join(err, os.MkdirAll(filepath.Dir(to), 0o755), os.WriteFile(to, text, 0o600))
 }
 
 // Await polls until cond holds.
