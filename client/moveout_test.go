@@ -76,3 +76,74 @@ func TestMovedOutOfTheRoot(t *testing.T) {
 		t.Errorf("the directory by its number: %v", err)
 	}
 }
+
+// A program whose lock has ended with the rule gets errors, also for what the rule still allows. Its other locks stay.
+func TestLockEndsWithTheRule(t *testing.T) {
+	c := startCluster(t, 1, false)
+	guest := c.confined(c.credentialFor("a"), nil)
+	exclusive, shared := create(t, guest, "exclusive"), create(t, guest, "shared")
+	for f, kind := range map[*File]uint8{exclusive: wire.LockWrite, shared: wire.LockRead} {
+		if _, err := f.Lock(bg, wire.Lock{Owner: 1, Flock: true, Type: kind}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := c.admin().ChangeCredential(bg, wire.CredentialArgs{Name: "a", ReadOnly: new(true)}); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the lock is lost", func() bool {
+		_, err := exclusive.ReadAt(bg, make([]byte, 1), 0)
+		return errors.Is(err, ErrLockLost)
+	})
+	if err := shared.Sync(bg, false); err != nil {
+		t.Errorf("under the shared lock: %v", err)
+	}
+}
+
+// What was written under the last name inside arrives in the file that lives on outside.
+func TestUnlinkedInsideTheRoot(t *testing.T) {
+	c := startCluster(t, 1, false)
+	guest := c.confined(c.credentialFor("a"), func(cfg *Config) { cfg.MaxDirty = time.Hour })
+	keyed := c.connect(nil)
+	outside := create(t, keyed, "f")
+	if _, err := keyed.Link(bg, outside.Ino(), guest.Root(), "f"); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 8 { // until it has W on the directory
+		create(t, guest, fmt.Sprint(i))
+	}
+	f := open(t, guest, "f")
+	write(t, f, []byte("kept"), 0)
+	if err := guest.Remove(bg, guest.Root(), "f", false); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the open file is stale", func() bool {
+		_, err := f.ReadAt(bg, make([]byte, 4), 0)
+		return errors.Is(err, status.Stale)
+	})
+	if got := read(t, outside, 0, 9); string(got) != "kept" {
+		t.Errorf("the file has %q", got)
+	}
+}
+
+// A mount is evicted with unwritten data, and finds its file moved out when it is back: fsync says so.
+func TestMovedOutAfterAnEviction(t *testing.T) {
+	c := startCluster(t, 1, false)
+	guest := c.confined(c.credentialFor("a"), func(cfg *Config) { cfg.MaxDirty = time.Hour })
+	keyed, f := c.connect(nil), create(t, guest, "f")
+	if err := f.Sync(bg, false); err != nil {
+		t.Fatal(err)
+	}
+	write(t, f, []byte("lost"), 0)
+	f.n.mu.Lock() // the mount cannot open its next session
+	err := c.admin().Evict(bg, fmt.Sprint(guest.ses.ID()))
+	if err == nil {
+		err = keyed.Rename(bg, guest.Root(), "f", inode.Root, "f", 0)
+	}
+	f.n.mu.Unlock()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := f.Sync(bg, false); !errors.Is(err, status.Stale) {
+		t.Errorf("fsync: %v", err)
+	}
+}

@@ -159,6 +159,9 @@ func (v victim) claimLinked() bool {
 	if !v.n.removable(false) || !v.n.queueable() {
 		return false
 	}
+	if v.n.c.Rule() != nil && (v.open || v.n.data != nil && v.n.data.Undelivered()) {
+		return false // the other names may be outside the root: then the master has to get what was written first
+	}
 	v.n.setting++
 	v.n.begun(1)
 	return true

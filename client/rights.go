@@ -161,12 +161,24 @@ func (n *node) bury() {
 		n.dir.void(n)
 	}
 	if n.data != nil {
+		n.reportLeft()
 		n.data.Discard()
 		n.data.bill.forgetPages()
 		n.forgetCached()
 		n.settle()
 	}
 	n.cond.Broadcast()
+}
+
+// reportLeft fails the writes that a buried file has not delivered, if it may exist outside the root of a credential.
+// mu is held.
+func (n *node) reportLeft() {
+	if n.c.Rule() == nil || n.orphan || n.inTrash() || !n.data.Undelivered() && !n.data.Stranded() {
+		return
+	}
+	err := status.Errorf(status.Stale, "inode %d was removed, or moved out of the credential's directory", n.ino)
+	n.data.Fail(err)
+	n.c.log.Error("what was written is lost", "inode", uint64(n.ino), "err", err)
 }
 
 // confirm keeps of the capabilities only those in r, after a new connection was made.

@@ -57,7 +57,6 @@ type change struct {
 	deadline time.Time
 
 	namesRevoked bool
-	root         inode.Ino // of the rule under which a confined change was checked
 }
 
 // begin sets a change going.
@@ -146,7 +145,6 @@ func (c *change) checkedOp() (state.Op, error) {
 		if err := c.confined.checkChange(c.loop, c); err != nil {
 			return nil, err
 		}
-		c.root = c.confined.s.rule.Root
 	}
 	return c.op()
 }
@@ -155,8 +153,11 @@ func (c *change) checkedOp() (state.Op, error) {
 func (l *loop) applied(c *change, res state.Result) {
 	l.over(c)
 	c.done(res)
-	if c.root != 0 && c.root != c.confined.s.rule.Root { // done may have granted what the new rule leaves out
-		c.confined.s.dropOutside(l, everywhere)
+	if q := c.confined; q != nil && q.s.fenced() { // done may have granted what an earlier entry has taken from the root
+		for _, ino := range q.inodes {
+			q.s.dropInode(l, ino)
+		}
+		q.s.dropInode(l, res.Ino)
 	}
 	l.conflicts.Unlock(&c.claim)
 }

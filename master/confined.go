@@ -15,7 +15,7 @@ import (
 //
 //   - the root, and what has a name below it, whatever other names that has;
 //   - the trash of the root;
-//   - files that have lost their name there while the session had them in use.
+//   - files that have lost their last name there while the session had them open.
 //
 // All else is status.Stale, like an inode that does not exist. A session gets capabilities only on what it reaches, and
 // loses them when that leaves the root (moveout.go). So a capability stands for the walk up the tree.
@@ -23,6 +23,7 @@ import (
 // confinement is what the loop keeps for a confined session beside its rule.
 type confinement struct {
 	barriers   []*barrier
+	sweep      sweepState
 	overdue    overdue
 	leaseFails bucket
 	announced  *announcement // of a change of the rule; nil: there was none
@@ -37,11 +38,7 @@ func (s *session) fenced() bool { return s.confined() && s.rule.Root != inode.Ro
 
 // reaches reports whether s may use an inode that exists.
 func (s *session) reaches(l *loop, ino inode.Ino) bool {
-	if !s.fenced() || l.caps.Held(ino, s.id) != 0 {
-		return true
-	}
-	_, open := s.open[ino]
-	return open || s.contains(l, ino)
+	return !s.fenced() || s.sweep == swept && l.caps.Holds(ino, s.id) != 0 || s.contains(l, ino)
 }
 
 // contains is reaches by the changelog alone, for a fenced session.

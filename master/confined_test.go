@@ -42,16 +42,6 @@ func TestFilesWithoutANameInside(t *testing.T) {
 	guest.must(&wire.Make{Parent: x.own.dir, What: inode.File, Open: true}, &mine)
 	guest.must(&wire.Release{Rights: []wire.Held{{Ino: mine.Attr.Ino, Rights: inode.R | inode.W}}}, nil)
 	guest.must(&wire.Link{Ino: mine.Attr.Ino, Parent: x.own.dir, Name: "named"}, nil)
-
-	// A file with a name outside is its own until it has lost the name inside, and is closed.
-	file := x.secret.file
-	x.keyed.must(&wire.Link{Ino: file, Parent: x.own.dir, Name: "both"}, nil)
-	guest.getattr(file)
-	guest.set(func() { guest.open[file] = true })
-	x.keyed.unlink(x.own.dir, "both", file)
-	guest.must(&wire.Layout{Ino: file, Count: 1}, nil)
-	guest.must(&wire.Release{Rights: []wire.Held{{Ino: file, Open: true}}}, nil)
-	guest.cutOff(file)
 }
 
 func TestTrashOfOthers(t *testing.T) {
@@ -375,7 +365,7 @@ func TestChangeBehindANarrowedRoot(t *testing.T) {
 	onLoop(x.m, func(l *loop) {
 		s := l.sessions[guest.session.Session]
 		grant := func(state.Result) { l.grant(s, x.secret.dir, inode.R) }
-		l.applied(&change{s: s, confined: &request{s: s}, root: inode.Root, done: grant}, state.Result{})
+		l.applied(&change{s: s, confined: &request{s: s}, done: grant}, state.Result{Ino: x.secret.dir})
 	})
 	guest.cutOff(x.secret.dir)
 }

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/locks"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -70,27 +71,47 @@ func (l *loop) wakeLocks(woken []locks.Woken) {
 	}
 }
 
-// takeUpLocks takes over the locks that a mount claims on a new connection, and says whether it still has them.
-func (l *loop) takeUpLocks(s *session, m *wire.SessionOpen) (kept bool) {
+// takeUpLocks takes over the locks that a mount claims on a new connection, and says whether it still has them. Those
+// in unlocked it has lost in any case, by its rule.
+func (l *loop) takeUpLocks(s *session, m *wire.SessionOpen) (kept bool, unlocked []wire.HeldLock) {
+	type holder struct {
+		ino   inode.Ino
+		owner uint64
+		flock bool
+	}
+	lost := map[holder]bool{} // an owner loses all its locks on a file
+	for _, h := range m.Locks {
+		if k := (holder{h.Ino, h.Owner, h.Flock}); s.confined() && !lost[k] && s.lostLock(l, &h) {
+			lost[k], unlocked = true, append(unlocked, h)
+			endLocks(l, h.Ino) // if the sweeper has not come to it
+		}
+	}
 	claims := make([]locks.Request, 0, len(m.Locks))
 	for _, h := range m.Locks {
-		if !s.reaches(l, h.Ino) || !s.mayLock(h.Type) {
-			continue
+		if !lost[holder{h.Ino, h.Owner, h.Flock}] {
+			claims = append(claims, s.lockClaim(&h))
 		}
-		claims = append(claims, locks.Request{
-			Ino: h.Ino, Flock: h.Flock,
-			Lock: locks.Lock{
-				Owner: locks.Owner{Session: s.id, Number: h.Owner}, Pid: h.Pid, Type: locks.Type(h.Type), Start: h.Start, End: h.End,
-			},
-		})
 	}
-	refused := len(claims) < len(m.Locks) && l.locks.Expects(s.id) // by its rule; it loses all, as if it were late
-	kept, woken := l.locks.Reclaim(s.id, claims, l.mayBeSeized(m.Lapsed) || refused)
-	kept = kept && !refused
+	kept, woken := l.locks.Reclaim(s.id, claims, l.mayBeSeized(m.Lapsed))
 	l.wakeLocks(woken)
 	if !kept {
 		l.slog.Error("a mount has lost its locks: it came back after the grace period, and others may have held them",
 			"session", s.id, "host", s.host, "mount", s.mount, "locks", len(claims))
 	}
-	return kept
+	return kept, unlocked
+}
+
+// lostLock reports whether the rule of a confined session forbids a lock that it claims, or has ended that meanwhile.
+func (s *session) lostLock(l *loop, h *wire.HeldLock) bool {
+	if !s.mayHoldLock(l, h.Ino, h.Type) {
+		return true
+	}
+	return !l.locks.Expects(s.id) && !l.locks.Holds(new(s.lockClaim(h)))
+}
+
+func (s *session) lockClaim(h *wire.HeldLock) locks.Request {
+	return locks.Request{Ino: h.Ino, Flock: h.Flock, Lock: locks.Lock{
+		Owner: locks.Owner{Session: s.id, Number: h.Owner}, Pid: h.Pid, Type: locks.Type(h.Type),
+		Start: h.Start, End: h.End,
+	}}
 }

@@ -173,12 +173,16 @@ func (l *loop) remove(q *request, m *wire.Remove) {
 	target := func() inode.Ino { ino, _ := l.st.Lookup(m.Parent, m.Name); return ino }
 	c.touch = func() []inode.Ino { return present(target()) }
 	c.op = func() (state.Op, error) {
+		if err := drainUnlinker(c, target(), m.Time != 0); err != nil {
+			return nil, err
+		}
 		hold := l.openIn(target(), c.s, m.Ino, m.Open)
 		return l.trash.RemoveOp(&state.Remove{Parent: m.Parent, Name: m.Name, Dir: m.Dir, Hold: hold, Time: m.Time}, m.By), nil
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
 		l.trash.Changed(&res)
 		reply := &wire.RemoveReply{Attr: l.last(&res, res.Ino), Orphan: res.Orphan && l.holdsOrphan(c.s, res.Ino), Parent: l.attr(m.Parent)}
+		dropUnlinked(l, c.s, res.Ino)
 		reply.Rights = l.lostName(c.s, res.Ino)
 		reply.DirRights = l.grantAlone(c.s, m.Parent, m.Want)
 		return reply
@@ -205,7 +209,7 @@ func (l *loop) openIn(ino inode.Ino, asks *session, believed inode.Ino, open boo
 	}
 	for _, s := range l.sortedSessions() {
 		_, opened := s.open[ino]
-		if opened || s == asks && (open || believed != ino) {
+		if opened && s.reaches(l, ino) || s == asks && (open || believed != ino) {
 			hold = append(hold, s.id)
 		}
 	}
@@ -280,6 +284,9 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 		} else {
 			err = l.quota.ReserveRename(c, m)
 		}
+		if err == nil {
+			err = drainUnlinker(c, replaced(), m.Time != 0)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -295,6 +302,7 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 			reply.Replaced = true
 			reply.Gone = l.last(&res, res.Gone)
 			reply.Orphan = res.Orphan && l.holdsOrphan(c.s, res.Gone)
+			dropUnlinked(l, c.s, res.Gone)
 			l.lostName(c.s, res.Gone)
 		}
 		reply.DirRights = l.grantAlone(c.s, m.Parent, m.Want)

@@ -65,6 +65,8 @@ type loop struct {
 	conflicts *conflict.Table
 	contended *caps.Contended
 	grace     grace
+	moves     moves
+	sweeper   sweeper
 	locks     *locks.Table
 	hangUp    func() // closes all connections of mounts, tools and chunkservers
 
@@ -307,7 +309,7 @@ func (l *loop) clear() {
 	l.caps, l.contended = caps.New(), caps.NewContended()
 	l.waits = wait.New(l.later)
 	l.conflicts = conflict.New(l.waits, func(session uint64, dir inode.Ino) bool { return l.caps.Held(dir, session)&inode.W != 0 })
-	l.grace = grace{}
+	l.grace, l.moves, l.sweeper = grace{}, moves{}, sweeper{}
 	l.locks = locks.New()
 	l.resetParts()
 }

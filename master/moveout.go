@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
@@ -18,7 +17,9 @@ import (
 //  1. drainWriters raises a barrier, behind which they are granted no W, and revokes what they hold. A mount answers
 //     when its queue is logged. That may have made directories with W, so there are rounds until one finds none.
 //  2. The change is logged. Their own changes behind the barrier wait for it (checkChange).
-//  3. dropOutside takes all that they still hold or have open there.
+//  3. dropOutside takes the capabilities and locks that they still have there (sweep.go).
+//
+// The removal of a file's last name inside a root is such a change, too, if the file has another name outside.
 
 // everywhere stands for all inodes in place of the top of a tree.
 const everywhere inode.Ino = 0
@@ -39,7 +40,69 @@ func (b *barrier) covers(l *loop, ino inode.Ino) bool {
 
 // barred reports whether s must not be granted W on ino.
 func (s *session) barred(l *loop, ino inode.Ino) bool {
+	if root := s.nextRoot(); root != 0 && !inTree(l.st, ino, root) && !l.holdsOrphan(s, ino) {
+		return true
+	}
 	return slices.ContainsFunc(s.barriers, func(b *barrier) bool { return b.covers(l, ino) })
+}
+
+// raise puts sessions behind a barrier for the present attempt of its change.
+func (b *barrier) raise(sessions ...*session) {
+	for _, s := range sessions {
+		s.barriers = append(s.barriers, b)
+	}
+	b.of.Defer(func() {
+		for _, s := range sessions {
+			s.barriers = slices.DeleteFunc(s.barriers, func(other *barrier) bool { return other == b })
+		}
+		b.of.loop.waits.Wake(wait.For(wait.BarrierLifted))
+	})
+}
+
+// moves are the renames between directories that are logged and not yet applied. The tree does not show them.
+type moves struct {
+	into map[inode.Ino]int // their number, by the directory that they move to
+	last *change           // nil: there are none
+}
+
+// add notes a rename that is about to be logged.
+func (m *moves) add(c *change, ds departures) {
+	if m.into == nil {
+		m.into = map[inode.Ino]int{}
+	}
+	into := m.into
+	for _, d := range ds {
+		into[d.to]++
+	}
+	m.last = c
+	c.Defer(func() {
+		for _, d := range ds {
+			if into[d.to]--; into[d.to] == 0 {
+				delete(into, d.to)
+			}
+		}
+		if m.last == c {
+			m.last = nil
+		}
+		c.loop.waits.Wake(wait.For(wait.MoveApplied))
+	})
+}
+
+// bar keeps a session from W and from changes until the moves are applied: they were logged without regard to its root.
+func (m *moves) bar(s *session) {
+	if m.last != nil {
+		(&barrier{top: everywhere, of: m.last}).raise(s)
+	}
+}
+
+// behind reports whether one of the moves takes something behind a barrier.
+func (m *moves) behind(l *loop, b *barrier) bool {
+	for dir := range m.into {
+		if b.covers(l, dir) {
+			return true
+		}
+	}
+	return false
 }
 
 // madeBarred is barred for a new inode. An async create is exempt: its mount has written already.
@@ -54,78 +117,51 @@ func drainWriters(c *change, sessions []*session, top inode.Ino) error {
 		return nil
 	}
 	l, b := c.loop, &barrier{top: top, of: c}
-	c.Defer(func() {
-		for _, s := range sessions {
-			s.barriers = slices.DeleteFunc(s.barriers, func(other *barrier) bool { return other == b })
-		}
-		l.waits.Wake(wait.For(wait.BarrierLifted))
-	})
+	b.raise(sessions...)
 	if c.draining.IsZero() {
 		c.draining = l.now
 	}
-	w := l.waits.Group(c.Retry)
+	late := l.now.Sub(c.draining) > l.cfg.RecallLimit
+	if !late && l.moves.behind(l, b) {
+		l.waits.Until(wait.For(wait.MoveApplied), c.Retry)
+		return wait.ErrWaiting
+	}
+	w, left := l.waits.Group(c.Retry), maxRevoked
 	for _, s := range sessions {
-		s.barriers = append(s.barriers, b)
-		written := s.heldBelow(l, b, inode.W)
-		if len(written) > 0 && l.now.Sub(c.draining) > l.cfg.RecallLimit {
+		written := s.writtenBehind(l, b, max(left, 1))
+		if left -= len(written); len(written) > 0 && late {
 			evictOverdue(l, s, written[0])
 		}
 		for _, ino := range written {
 			l.revoke(w, s, ino, l.caps.Held(ino, s.id)&^inode.W)
 		}
 	}
-	if w.Waiting() {
-		return wait.ErrWaiting
+	switch {
+	case w.Waiting():
+	case left <= 0: // they were taken from sessions that are gone, which may hold more
+		l.waits.UntilDeadline(wait.For(wait.Never), l.nanos(), c.Retry)
+	default:
+		return nil
 	}
-	return nil
+	return wait.ErrWaiting
 }
 
-// heldBelow lists the inodes behind a barrier on which s holds some of mask.
-func (s *session) heldBelow(l *loop, b *barrier, mask inode.Rights) (list []inode.Ino) {
+// writtenBehind lists inodes behind a barrier on which s holds W, at most n.
+func (s *session) writtenBehind(l *loop, b *barrier, n int) (list []inode.Ino) {
 	if a, ok := l.st.Attr(b.top); ok && a.Kind != inode.Dir {
-		if l.caps.Held(b.top, s.id)&mask != 0 {
+		if l.caps.Held(b.top, s.id)&inode.W != 0 {
 			list = append(list, b.top)
 		}
 		return list
 	}
-	for ino, held := range l.caps.Of(s.id) {
-		if held&mask != 0 && b.covers(l, ino) {
-			list = append(list, ino)
+	for ino := range l.caps.Written(s.id) {
+		if b.covers(l, ino) {
+			if list = append(list, ino); len(list) == n {
+				break
+			}
 		}
 	}
 	return list
-}
-
-// dropOutside takes from s all that it holds or has open at or below top, unless that is inside its root. The mount is
-// told, but nobody waits for it: what it has cached was its own to read.
-func (s *session) dropOutside(l *loop, top inode.Ino) {
-	if !s.fenced() {
-		return
-	}
-	b := &barrier{top: top}
-	var items []wire.RecallItem
-	for _, ino := range s.heldBelow(l, b, inode.R|inode.W|inode.D) {
-		if !s.contains(l, ino) {
-			l.seize(s, ino, 0)
-			items = append(items, wire.RecallItem{Ino: ino})
-		}
-	}
-	for ino := range s.open {
-		if b.covers(l, ino) && !s.contains(l, ino) {
-			delete(s.open, ino)
-		}
-	}
-	conn := s.conn
-	if conn == nil || len(items) == 0 { // it learns what it has kept when it connects
-		return
-	}
-	l.later(func() { // behind the replies that have granted them
-		l.send(func() {
-			for part := range slices.Chunk(items, maxRevoked) {
-				conn.Start(&wire.Recall{Items: part}, nil, (*link.Reply).Free)
-			}
-		})
-	})
 }
 
 // departure is an inode that a rename takes to another directory, and the sessions whose root it leaves by that.
@@ -154,7 +190,7 @@ func departuresOf(m *wire.Rename) departures {
 func (d *departure) find(l *loop, mover *session) {
 	var from, to []inode.Ino
 	for _, s := range l.sessions {
-		if !s.fenced() || s == mover {
+		if !s.confined() || s == mover {
 			continue
 		}
 		if from == nil {
@@ -163,8 +199,10 @@ func (d *departure) find(l *loop, mover *session) {
 				to = append(to, ancestors(l.st, mover.rule.Root)...)
 			}
 		}
-		stays := slices.Contains(to, s.rule.Root) && !s.barred(l, d.to)
-		if slices.Contains(from, s.rule.Root) && !stays && !slices.Contains(d.sessions, s) {
+		leaves := func(root inode.Ino) bool {
+			return slices.Contains(from, root) && (!slices.Contains(to, root) || s.barred(l, d.to))
+		}
+		if (leaves(s.rule.Root) || leaves(s.nextRoot())) && !slices.Contains(d.sessions, s) {
 			d.sessions = append(d.sessions, s)
 		}
 	}
@@ -193,6 +231,9 @@ func (ds departures) drain(c *change) error {
 			}
 		}
 	}
+	if len(ds) > 0 {
+		c.loop.moves.add(c, ds)
+	}
 	return nil
 }
 
@@ -214,4 +255,31 @@ func dropOutsideAll(l *loop, sessions []*session, top inode.Ino) {
 		s.dropOutside(l, top)
 	}
 	l.trash.AwaitRestore(l.waits.Group(func() { dropOutsideAll(l, sessions, top) }), top)
+}
+
+// drainUnlinker is drainWriters for a change by which a session takes a name from a file that also has one outside its
+// root. Other sessions have given W back like any capability. An async change is exempt, since the answer to a
+// revocation would wait for it: a mount makes it only if it has nothing to write.
+func drainUnlinker(c *change, ino inode.Ino, async bool) error {
+	l, s := c.loop, c.s
+	if async || !s.fenced() || l.attr(ino).Kind == inode.Dir {
+		return nil
+	}
+	outside := false
+	l.st.Names(ino, func(dir inode.Ino, _ string) { outside = outside || !inTree(l.st, dir, s.rule.Root) })
+	if !outside {
+		return nil
+	}
+	return drainWriters(c, []*session{s}, ino)
+}
+
+// dropUnlinked takes a file that has lost a name, and has others, from the sessions in whose roots it has none. Only
+// the session that has asked can still have capabilities.
+func dropUnlinked(l *loop, asker *session, ino inode.Ino) {
+	if a, ok := l.st.Attr(ino); ok && a.Nlink > 0 && a.Kind != inode.Dir {
+		if asker.fenced() {
+			asker.dropInode(l, ino)
+		}
+		endLocks(l, ino)
+	}
 }

@@ -94,7 +94,7 @@ func (l *loop) revoked(s *session, conn *link.Conn, list []*caps.Revocation, ope
 		return
 	}
 	s.seen = l.now
-	if s.fenced() { // while the capabilities still say what it reaches
+	if s.fenced() {
 		open = slices.DeleteFunc(open, func(ino inode.Ino) bool { return !s.reaches(l, ino) })
 	}
 	for _, r := range list {

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"slices"
 	"time"
 
 	"github.com/varvefs/varve/inode"
@@ -26,8 +27,9 @@ const (
 type announcement struct {
 	conn     *link.Conn
 	rule     *auth.Rule
-	answered bool // step 1 is done
-	drained  bool // and step 2
+	root     inode.Ino // of the new rule
+	answered bool      // step 1 is done
+	drained  bool      // and step 2
 }
 
 // enforced is the rule by which the users of a confined session are mapped now.
@@ -36,6 +38,15 @@ func (s *session) enforced() *auth.Rule {
 		return a.rule
 	}
 	return s.rule
+}
+
+// nextRoot is the root that an announced rule has in place of the present one; 0: none. A mount knows nothing of roots,
+// so the master grants it no W outside.
+func (s *session) nextRoot() inode.Ino {
+	if a := s.announced; a != nil && a.conn == s.conn && a.root != s.rule.Root {
+		return a.root
+	}
+	return 0
 }
 
 // ruleChange is a new rule on its way to the mounts.
@@ -84,11 +95,12 @@ func (c *ruleChange) step() (late []*session) {
 }
 
 func (c *ruleChange) announce(s *session) {
-	a := &announcement{conn: s.conn, rule: s.rule.Towards(c.next)}
+	a := &announcement{conn: s.conn, rule: s.rule.Towards(c.next), root: c.next.Root}
 	if !c.l.st.Within(s.root, c.next.Root) || !c.next.Admits(hostOf(s.addr)) { // the session will end
 		a.rule.ReadOnly = true
 	}
 	c.told[s], s.announced = a, a
+	c.l.moves.bar(s)
 	in := c.l.in
 	a.conn.Start(&wire.RuleChange{Rule: *a.rule, Pending: true}, nil, func(reply *link.Reply) {
 		err := reply.Decode(&wire.Empty{})
@@ -105,14 +117,8 @@ func (a *announcement) drain(l *loop, s *session) {
 		return
 	}
 	a.answered = true
-	var written []inode.Ino
-	for ino, held := range l.caps.Of(s.id) {
-		if held&inode.W != 0 {
-			written = append(written, ino)
-		}
-	}
 	w := l.waits.Group(func() { a.drained = true })
-	for _, ino := range written {
+	for _, ino := range slices.Collect(l.caps.Written(s.id)) {
 		l.revoke(w, s, ino, l.caps.Held(ino, s.id)&^inode.W)
 	}
 	a.drained = !w.Waiting()

@@ -348,8 +348,8 @@ func TestClaimsOutsideTheRoot(t *testing.T) {
 	for mt, want := range map[*mount]wire.Held{
 		writer: {Ino: x.own.file, Rights: inode.R | inode.W}, reader: {Ino: x.own.link, Rights: inode.R},
 	} {
-		if got := mt.session; !slices.Equal(got.Kept, []wire.Held{want}) || !got.LocksLost {
-			t.Errorf("kept %+v, locks lost: %v; want %+v", got.Kept, got.LocksLost, want)
+		if got := mt.session; !slices.Equal(got.Kept, []wire.Held{want}) || len(got.Unlocked) != 1 {
+			t.Errorf("kept %+v, locks lost: %v; want %+v", got.Kept, got.Unlocked, want)
 		}
 	}
 	fresh := rw.dial(m)

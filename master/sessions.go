@@ -95,6 +95,7 @@ func (l *loop) newSession(info state.SessionInfo) *session {
 	}
 	if info.Credential != "" {
 		s.credential, s.rule, s.root = info.Credential, ruleOf(l.st, info.Credential), info.Root
+		l.moves.bar(s)
 	}
 	l.caps.Join(s.id)
 	l.sessions[s.id] = s
@@ -182,12 +183,12 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 		old.Close()
 	}
 	returning := s.state == sessionReturning
+	locked, unlocked := l.takeUpLocks(s, m) // which may disconnect
 	l.attach(s, q)
-	locked := l.takeUpLocks(s, m)
 	kept := l.confirm(s, m, returning)
 	l.slog.Info("mount is back", "session", s.id, "host", s.host, "mount", s.mount, "addr", s.addr, "held", len(m.Held), "kept", len(kept))
 	reply := l.sessionReply(s, kept)
-	reply.LocksLost = !locked
+	reply.LocksLost, reply.Unlocked = !locked, unlocked
 	l.reply(q, reply)
 	l.caps.EndAll(s.id, nil) // those who waited ask again if need be
 	l.checkGrace()

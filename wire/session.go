@@ -94,6 +94,8 @@ type SessionReply struct {
 	LocksLost   bool // the mount has lost the locks that it claims, and opens the session again without them
 
 	Rule *auth.Rule // of the mount's credential; nil: it has the cluster key
+	// Unlocked are claimed locks that the rule has ended, and with them all others of the same owner on the same file.
+	Unlocked []HeldLock
 }
 
 func (*SessionReply) Kind() Kind { return KindSessionReply }
@@ -113,6 +115,7 @@ func (m *SessionReply) Fields(c *codec.Codec) {
 	}
 	if has(c, Credentials) {
 		codec.Optional(c, &m.Rule)
+		codec.List(c, &m.Unlocked, maxItems, 38, func(c *codec.Codec, l *HeldLock) { l.Fields(c) })
 	}
 }
 

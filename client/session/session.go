@@ -421,6 +421,7 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
 			} else if reply.Epoch != s.epoch.Load() {
 				s.locks.lose(unclaimed)
 			}
+			s.locks.lose(reply.Unlocked)
 			if f := conn.Value().(*handler).file; f != nil {
 				s.cfg.Credential.Accepted(f)
 			}

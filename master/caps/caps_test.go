@@ -38,6 +38,9 @@ func (s *modelSession) add(ino inode.Ino, more inode.Rights) {
 }
 
 func (s *modelSession) keep(ino inode.Ino, mask inode.Rights) {
+	if s.held[ino]&^mask&w != 0 {
+		s.add(ino, 0) // what is left of W counts as granted now
+	}
 	if s.held[ino] &= mask; s.held[ino] == 0 {
 		delete(s.held, ino)
 		s.order = slices.DeleteFunc(s.order, func(o inode.Ino) bool { return o == ino })
@@ -56,6 +59,10 @@ func compare(t *testing.T, table *Table, m model, inos inode.Ino) {
 		n += len(s.held)
 		if got := table.LenOf(id); got != len(s.held) {
 			t.Fatalf("session %d holds %d, want %d", id, got, len(s.held))
+		}
+		written := slices.DeleteFunc(slices.Clone(s.order), func(ino inode.Ino) bool { return s.held[ino]&w == 0 })
+		if got := slices.Collect(table.Written(id)); !slices.Equal(got, written) {
+			t.Fatalf("session %d writes %v, want %v", id, got, written)
 		}
 		if m[id] != nil {
 			want := slices.DeleteFunc(slices.Clone(s.order), func(ino inode.Ino) bool { return s.held[ino]&w != 0 })
@@ -126,8 +133,8 @@ func TestTableIsLikeItsModel(t *testing.T) {
 			}
 		case 2:
 			table.KeepOnly(id, func(ino inode.Ino, held inode.Rights) inode.Rights { return held & some * inode.Rights(ino%2) })
-			for ino, held := range maps.Clone(s.held) {
-				s.keep(ino, held&some*inode.Rights(ino%2))
+			for _, ino := range slices.Clone(s.order) {
+				s.keep(ino, s.held[ino]&some*inode.Rights(ino%2))
 			}
 		case 3, 4, 5, 6, 7:
 			table.Keep(ino, id, some)
@@ -279,6 +286,22 @@ func TestSurplus(t *testing.T) {
 	}
 	if got := table.Surplus(1, 6, 2); !slices.Equal(got, []inode.Ino{4}) {
 		t.Errorf("at most 2 are looked at: %v", got)
+	}
+}
+
+func TestScanOutlastsChanges(t *testing.T) {
+	table := New()
+	table.Join(1)
+	for ino := inode.Ino(1); ino <= 7; ino++ {
+		table.Add(ino, 1, r)
+	}
+	table.StartScan(1)
+	got := table.Scan(1, 2)
+	table.Keep(3, 1, 0) // the next one
+	table.Add(4, 1, w)
+	table.Add(5, 1, r)
+	if got = append(got, table.Scan(1, 9)...); !slices.Equal(got, []inode.Ino{1, 2, 6, 7, 5}) {
+		t.Errorf("it meets %v", got)
 	}
 }
 

@@ -12,6 +12,7 @@ type Revocation struct {
 	Keep  inode.Rights
 	Names []string // not empty: only these names of the directory, and Keep is everything
 	since int64    // when it left; before, when it was made
+	sent  bool
 	after []func()
 }
 
@@ -28,8 +29,8 @@ func (t *Table) Revoke(ino inode.Ino, id uint64, keep inode.Rights, now int64, a
 			return false
 		}
 	}
-	for _, r := range s.unsent {
-		if r.Ino == ino && r.Names == nil {
+	for _, r := range s.revoked[ino] {
+		if !r.sent && r.Names == nil {
 			r.Keep &= keep
 			r.wait(after)
 			return false
@@ -48,8 +49,8 @@ func (t *Table) RevokeName(dir inode.Ino, name string, id uint64, now int64, aft
 			return false
 		}
 	}
-	for _, r := range s.unsent {
-		if r.Ino == dir && r.Names != nil {
+	for _, r := range s.revoked[dir] {
+		if !r.sent && r.Names != nil {
 			r.Names = append(r.Names, name)
 			r.wait(after)
 			return false
@@ -85,7 +86,7 @@ func (t *Table) Send(most int, now int64, send func(id uint64, list []*Revocatio
 				break
 			}
 			for _, r := range list {
-				r.since = now
+				r.since, r.sent = now, true
 			}
 			s.unsent = s.unsent[len(list):]
 		}
@@ -192,8 +193,8 @@ func (t *Table) Surplus(id uint64, limit, most int) (list []inode.Ino) {
 		return nil
 	}
 	n := min(over+limit/100+1, most)
-	for slot := s.oldest; slot != 0 && n > 0; slot = t.at(slot).newer {
-		if r := t.at(slot); r.held&inode.W == 0 && len(s.revoked[r.ino]) == 0 {
+	for slot := s.cached.oldest; slot != 0 && n > 0; slot = t.at(slot).newer {
+		if r := t.at(slot); len(s.revoked[r.ino]) == 0 {
 			list = append(list, r.ino)
 		}
 		n--

@@ -28,7 +28,7 @@ type record struct {
 	ino   inode.Ino
 	sess  uint32 // session.slot
 	next  uint32 // next holder of the same inode, or of the free list
-	older uint32 // the session's list by last grant
+	older uint32 // in a list of the session
 	newer uint32
 	held  inode.Rights
 }
@@ -53,12 +53,24 @@ type Table struct {
 
 // session is a session's part of the table.
 type session struct {
-	id             uint64
-	slot           uint32 // in Table.slots
-	oldest, newest uint32 // the ends of its list
-	count          int
-	revoked        map[inode.Ino][]*Revocation // not answered yet
-	unsent         []*Revocation               // those of them that have not left
+	id      uint64
+	slot    uint32 // in Table.slots
+	cached  list   // its records without W
+	written list   // and those with W
+	cursor  uint32 // the record of cached that Scan gives next; 0: none
+	count   int
+	revoked map[inode.Ino][]*Revocation // not answered yet
+	unsent  []*Revocation               // those of them that have not left
+}
+
+// list has records in the order of their last grants.
+type list struct{ oldest, newest uint32 }
+
+func (s *session) listFor(held inode.Rights) *list {
+	if held&inode.W != 0 {
+		return &s.written
+	}
+	return &s.cached
 }
 
 // New makes an empty table.
@@ -193,21 +205,10 @@ func (t *Table) Add(ino inode.Ino, id uint64, more inode.Rights) {
 		s.count++
 		t.count++
 	} else {
-		if slot == s.newest {
-			t.at(slot).held |= more
-			return
-		}
 		t.unlink(s, slot)
 	}
-	r := t.at(slot)
-	r.held |= more
-	r.older, r.newer = s.newest, 0
-	if r.older != 0 {
-		t.at(r.older).newer = slot
-	} else {
-		s.oldest = slot
-	}
-	s.newest = slot
+	t.at(slot).held |= more
+	t.link(s, slot)
 }
 
 // Keep takes from a session all that it holds on ino but mask.
@@ -219,10 +220,15 @@ func (t *Table) keep(ino inode.Ino, s *session, mask inode.Rights) {
 		return
 	}
 	r := t.at(slot)
-	if r.held &= mask; r.held != 0 {
+	if left := r.held & mask; left != 0 && s.listFor(left) == s.listFor(r.held) {
+		r.held = left
 		return
 	}
 	t.unlink(s, slot)
+	if r.held &= mask; r.held != 0 {
+		t.link(s, slot)
+		return
+	}
 	switch {
 	case before != 0:
 		t.at(before).next = r.next
@@ -243,27 +249,41 @@ func (t *Table) KeepOnly(id uint64, mask func(inode.Ino, inode.Rights) inode.Rig
 	if s == nil {
 		return
 	}
-	for slot := s.oldest; slot != 0; {
-		r := t.at(slot)
-		newer := r.newer
-		t.keep(r.ino, s, mask(r.ino, r.held))
-		slot = newer
+	for _, l := range []*list{&s.cached, &s.written} { // in this order: a record that loses W joins cached
+		for slot := l.oldest; slot != 0; {
+			r := t.at(slot)
+			newer := r.newer
+			t.keep(r.ino, s, mask(r.ino, r.held))
+			slot = newer
+		}
 	}
 }
 
-// Of yields what a session holds. The table must not change meanwhile.
-func (t *Table) Of(id uint64) iter.Seq2[inode.Ino, inode.Rights] {
-	return func(yield func(inode.Ino, inode.Rights) bool) {
-		s := t.sessions[id]
-		if s == nil {
-			return
-		}
-		for slot := s.oldest; slot != 0; slot = t.at(slot).newer {
-			if r := t.at(slot); !yield(r.ino, r.held) {
-				return
+// Written yields the inodes on which a session holds W. The table must not change meanwhile.
+func (t *Table) Written(id uint64) iter.Seq[inode.Ino] {
+	return func(yield func(inode.Ino) bool) {
+		if s := t.sessions[id]; s != nil {
+			for slot := s.written.oldest; slot != 0 && yield(t.at(slot).ino); {
+				slot = t.at(slot).newer
 			}
 		}
 	}
+}
+
+// StartScan begins a scan of what a session holds without W, in place of one that is under way.
+func (t *Table) StartScan(id uint64) {
+	if s := t.sessions[id]; s != nil {
+		s.cursor = s.cached.oldest
+	}
+}
+
+// Scan returns the next n inodes of a session's scan; fewer: that was the end. The table may change between two calls:
+// what the session holds all the time is met at least once, unless it is granted again.
+func (t *Table) Scan(id uint64, n int) (inos []inode.Ino) {
+	for s := t.sessions[id]; s != nil && s.cursor != 0 && len(inos) < n; s.cursor = t.at(s.cursor).newer {
+		inos = append(inos, t.at(s.cursor).ino)
+	}
+	return inos
 }
 
 // Forget drops all records of an inode that is gone.
@@ -284,18 +304,35 @@ func (t *Table) LenOf(id uint64) int {
 	return 0
 }
 
-// unlink takes a record out of its session's list.
+// link makes a record the newest of its list.
+func (t *Table) link(s *session, slot uint32) {
+	r := t.at(slot)
+	l := s.listFor(r.held)
+	r.older, r.newer = l.newest, 0
+	if r.older != 0 {
+		t.at(r.older).newer = slot
+	} else {
+		l.oldest = slot
+	}
+	l.newest = slot
+}
+
+// unlink takes a record out of its list.
 func (t *Table) unlink(s *session, slot uint32) {
 	r := t.at(slot)
+	l := s.listFor(r.held)
+	if s.cursor == slot {
+		s.cursor = r.newer
+	}
 	if r.older != 0 {
 		t.at(r.older).newer = r.newer
 	} else {
-		s.oldest = r.newer
+		l.oldest = r.newer
 	}
 	if r.newer != 0 {
 		t.at(r.newer).older = r.older
 	} else {
-		s.newest = r.older
+		l.newest = r.older
 	}
 }
 

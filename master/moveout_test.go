@@ -1,0 +1,211 @@
+package master
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// lock takes a lock on the first byte, and returns the claim of it.
+func (mt *mount) lock(ino inode.Ino, owner uint64, kind uint8) wire.HeldLock {
+	mt.t.Helper()
+	mt.must(&wire.Lock{Ino: ino, Owner: owner, Type: kind}, nil)
+	return wire.HeldLock{Ino: ino, Owner: owner, Type: kind}
+}
+
+// TestLocksEndWithTheirRule: a lock ends when its file leaves the root, or the rule forbids it. The mount learns which
+// one, also if all is as before when it connects again, and keeps the others.
+func TestLocksEndWithTheirRule(t *testing.T) {
+	type scene struct {
+		*twoSides
+		h       *holder
+		d, file inode.Ino
+	}
+	move := func(x *scene, dir inode.Ino, name string) func() {
+		x.keyed.must(&wire.Rename{Parent: dir, Name: name, NewParent: x.secret.dir, NewName: name}, nil)
+		return func() {
+			x.keyed.must(&wire.Rename{Parent: x.secret.dir, Name: name, NewParent: dir, NewName: name}, nil)
+		}
+	}
+	for name, end := range map[string]func(*scene) (undo func()){
+		"its directory is moved": func(x *scene) func() { return move(x, x.own.dir, "d") },
+		"it is moved":            func(x *scene) func() { return move(x, x.d, "f") },
+		"its name is removed": func(x *scene) func() {
+			x.keyed.must(&wire.Link{Ino: x.file, Parent: x.secret.dir, Name: "f"}, nil)
+			x.keyed.unlink(x.d, "f", x.file)
+			return func() {}
+		},
+		"read-only": func(x *scene) func() {
+			order(x.h.t, x.m, wire.AskChangeCredential, wire.CredentialArgs{Name: x.h.name, ReadOnly: new(true)})
+			return func() {}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := &scene{twoSides: newTwoSides(t, nil)}
+			x.h, x.d = newHolder(t, x.m, "/own", wire.CredentialArgs{}), x.keyed.mkdir(x.own.dir, "d").Ino
+			x.file = x.keyed.mkfile(x.d, "f").Ino
+			guest := x.h.mount(x.m)
+			claims := []wire.HeldLock{guest.lock(x.file, 1, wire.LockWrite), guest.lock(x.own.file, 1, wire.LockRead)}
+			waiting := x.keyed.start(&wire.Lock{Ino: x.file, Type: wire.LockWrite, Wait: true}, &wire.LockReply{})
+			undo := end(x)
+			comes(t, "the lock of another mount", waiting)
+			eventually(t, "it has to connect again", func() bool { return guest.conn.Err() != nil })
+			undo()
+			got := x.h.again(x.m, guest, wire.SessionOpen{Locks: claims}).session
+			if got.LocksLost || !slices.Equal(got.Unlocked, claims[:1]) {
+				t.Errorf("it has lost all: %v, or %+v", got.LocksLost, got.Unlocked)
+			}
+			x.keyed.fails(&wire.Lock{Ino: x.own.file, Type: wire.LockWrite}, status.NotWaited)
+		})
+	}
+}
+
+func TestWaitForALockEndsWithAMoveOut(t *testing.T) {
+	x := newTwoSides(t, nil)
+	guest := x.guest(t, wire.CredentialArgs{})
+	x.keyed.lock(x.own.file, 1, wire.LockWrite)
+	waiting := guest.start(&wire.Lock{Ino: x.own.file, Type: wire.LockWrite, Wait: true}, &wire.LockReply{})
+	guest.must(&wire.Ping{}, nil)
+	x.keyed.must(&wire.Rename{Parent: x.own.dir, Name: "own-file", NewParent: x.secret.dir, NewName: "f"}, nil)
+	if err := result(t, "the lock", waiting); status.CodeOf(err) != status.Stale {
+		t.Error(err)
+	}
+}
+
+// TestLastNameInside: a file that lives on outside is gone with its last name inside, whoever removes that, and however
+// open it is. What the mount has written arrives first.
+func TestLastNameInside(t *testing.T) {
+	for _, name := range []string{"another removes", "it removes", "it replaces"} {
+		t.Run(name, func(t *testing.T) {
+			x := newTwoSides(t, nil)
+			h, file := newHolder(t, x.m, "/own", wire.CredentialArgs{}), x.secret.file
+			guest := h.mount(x.m)
+			for _, name := range []string{"first", "last"} {
+				x.keyed.must(&wire.Link{Ino: file, Parent: x.own.dir, Name: name}, nil)
+			}
+			guest.set(func() { guest.open[file] = true })
+			guest.getattr(file)
+			x.keyed.unlink(x.own.dir, "first", file)
+			guest.acquire(file, inode.R|inode.W)
+			guest.set(func() {
+				guest.before = func(wire.RecallItem) {
+					_ = guest.call(&wire.Commit{Files: []wire.CommitFile{{Ino: file, Size: 5}}}, nil) // the size tells
+				}
+			})
+			switch name {
+			case "another removes":
+				x.keyed.unlink(x.own.dir, "last", file)
+			case "it removes":
+				guest.must(&wire.Remove{Parent: x.own.dir, Name: "last", Ino: file, Open: true}, nil)
+			default:
+				guest.must(&wire.Rename{
+					Parent: x.own.dir, Name: "own-file", NewParent: x.own.dir, NewName: "last", Ino: file, Open: true,
+				}, nil)
+			}
+			guest.cutOff(file)
+			if size := x.keyed.getattr(file).Attr.Size; size != 5 {
+				t.Errorf("it has %d bytes", size)
+			}
+			x.keyed.unlink(x.secret.dir, "secret-file", file)
+			guest.cutOff(file)
+
+			kill(x.m)
+			held := []wire.Held{{Ino: file, Rights: inode.R, Open: true}}
+			guest = h.again(startMaster(t, x.m.cfg), guest, wire.SessionOpen{Held: held})
+			guest.fails(&wire.Layout{Ino: file, Count: 1}, status.Stale)
+		})
+	}
+}
+
+// TestSessionOpenedDuringAMoveOut: the rename is logged behind the session's beginning, and has not seen it.
+func TestSessionOpenedDuringAMoveOut(t *testing.T) {
+	x := newTwoSides(t, nil)
+	h, d := newHolder(t, x.m, "/own", wire.CredentialArgs{}), x.keyed.mkdir(x.own.dir, "d").Ino
+	file := x.keyed.mkfile(d, "f").Ino
+	await := func(what string, holds func(*loop) bool) {
+		eventually(t, what, func() (ok bool) {
+			onLoop(x.m, func(l *loop) { ok = holds(l) })
+			return ok
+		})
+	}
+	onLoop(x.m, func(l *loop) { l.batches.inFlight += maxInFlight }) // the changelog takes nothing
+	guest := h.dial(x.m)
+	opened := guest.start(&wire.SessionOpen{}, &guest.session)
+	await("the session is logged", func(l *loop) bool {
+		opens := func(e state.Entry) bool { return e.Op.Code() == new(state.ConfinedOpen).Code() }
+		return l.batches.open != nil && slices.ContainsFunc(l.batches.open.entries, opens)
+	})
+	var first *batch
+	onLoop(x.m, func(l *loop) { first = l.batches.take() })
+	moved := x.keyed.start(&wire.Rename{Parent: x.own.dir, Name: "d", NewParent: x.secret.dir, NewName: "d"},
+		&wire.RenameReply{})
+	await("the rename is logged", func(l *loop) bool { return l.moves.last != nil })
+	onLoop(x.m, func(l *loop) {
+		l.batches.open, first = first, l.batches.open
+		l.propose()
+		l.batches.open = first
+	})
+	comes(t, "the session", opened)
+
+	written := guest.start(&wire.Acquire{Ino: file, Rights: inode.R | inode.W}, &wire.AttrReply{})
+	made := guest.start(&wire.Make{Parent: d, Name: "new", What: inode.File, Open: true}, &wire.EntryReply{})
+	guest.getattr(file)
+	onLoop(x.m, func(l *loop) { l.batches.inFlight -= maxInFlight })
+	comes(t, "the rename", moved)
+	for what, done := range map[string]<-chan error{"W": written, "a new file": made} {
+		if err := result(t, what, done); status.CodeOf(err) != status.Stale {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	guest.cutOff(d, file)
+}
+
+// TestMoveOutWorksInSteps: a mount with many capabilities reaches nothing outside while it loses them. With
+// VARVE_CAPABILITIES=1000000 it is a measurement of the longest turn of the loop.
+func TestMoveOutWorksInSteps(t *testing.T) {
+	x := newTwoSides(t, nil)
+	files := 3 * sweepStep
+	_, _ = fmt.Sscan(os.Getenv("VARVE_CAPABILITIES"), &files) // mostly it is not set
+	guest := x.guest(t, wire.CredentialArgs{})
+	d := x.keyed.mkdir(x.own.dir, "d").Ino
+	dir := d
+	for range 6 {
+		dir = x.keyed.mkdir(dir, "deep").Ino
+	}
+	onLoop(x.m, func(l *loop) { // behind the back of the changelog, which is never read
+		apply := func(op state.Op) inode.Ino { return l.st.Apply(&state.Entry{Time: l.st.Time(), Op: op}).Ino }
+		s, last := l.sessions[guest.session.Session], inode.Ino(0)
+		for i := range files {
+			last = apply(&state.Make{Parent: dir, Name: fmt.Sprint(i), What: inode.File})
+			l.caps.Add(last, s.id, inode.R)
+		}
+		apply(&state.Rename{Parent: x.own.dir, Name: "d", NewParent: x.secret.dir, NewName: "d"})
+		began := time.Now()
+		s.dropOutside(l, d)
+		longest, steps := time.Since(began), 0
+		for ; s.sweep != swept; steps++ {
+			if s.reaches(l, last) {
+				t.Errorf("it reaches a file after %d steps", steps)
+			}
+			turn := time.Now()
+			l.sweeper.step(l)
+			l.sendRevocations()
+			longest = max(longest, time.Since(turn))
+		}
+		if steps < files/sweepStep {
+			t.Errorf("%d steps", steps)
+		}
+		t.Logf("%d steps in %v, the longest %v", steps, time.Since(began), longest)
+	})
+	eventually(t, "it holds nothing", func() (ok bool) {
+		onLoop(x.m, func(l *loop) { ok = l.caps.LenOf(guest.session.Session) == 0 })
+		return ok
+	})
+}
