@@ -86,7 +86,7 @@ var rooms = map[string][]string{
 	"internal/units":    {},
 	"internal/topology": {},
 	"internal/layout":   {"chunk", "wire"},
-	"internal/replica":  {"chunk", "status", "wire"},
+	"internal/replica":  {"chunk", "inode", "status", "wire"},
 	"internal/fdcache":  {"engine"},
 	"internal/health":   {"chunk", "status", "wire", "link"},
 	"master/internal/chunks": {

@@ -123,6 +123,17 @@ func (t *guests) dropStrangers(which func(*link.Conn) bool) {
 // errUninformed makes a mount try again, as after a lost connection.
 var errUninformed = status.Errorf(status.Closed, "the chunkserver has not yet heard from a leader who is revoked")
 
+// provoked reports whether a guest can have an error at will, so that it says nothing about this server: any error of a
+// stranger, and the refusal of a malformed or early request.
+func provoked(c *link.Conn, err error) bool {
+	g := guestOf(c)
+	if g == nil {
+		return err == errUninformed // of a guest's write that a chunkserver has passed on
+	}
+	code := status.CodeOf(err)
+	return !g.known.Load() || code == status.BadMessage || code == status.Invalid || code == status.Unsupported
+}
+
 // accept checks that a genuine bound token may be used on a connection: that of its key, or that of a chunkserver,
 // which forwards it down a chain.
 func (t *guests) accept(c *link.Conn, to *wire.Binding) error {

@@ -164,6 +164,7 @@ func TestGuestsNeedTheirOwnToken(t *testing.T) {
 	for _, m := range []wire.Message{
 		&wire.Sync{Chunks: []chunk.ID{1}}, &wire.Places{Chunk: 1, Min: 1, Version: 1, Len: 9, Token: good.sign()},
 		&wire.Lend{Files: []uint32{0}}, &wire.Ping{}, &wire.KnowsNotes{}, &wire.Revocations{Epoch: 7},
+		&wire.VoidTokens{Epoch: 7, All: true},
 		&wire.Lead{Epoch: 9}, &wire.Delete{Epoch: 7, Copies: []wire.Copy{{Chunk: 1, Version: 1}}},
 		&wire.Digest{Epoch: 7, Chunk: 1},
 	} {
@@ -248,6 +249,10 @@ func TestRevocation(t *testing.T) {
 		stays.expect("another key", q.with(lease(other, 1, s).sign()), status.OK)
 	}
 	u.expect("revoked", &wire.Probe{}, status.BadToken)
+	u.expect("revoked", &wire.SlowDisk{}, status.BadToken)
+	for _, m := range []wire.Message{&wire.Sync{}, &wire.Places{Chunk: 1, Token: token}, &wire.Lend{Files: []uint32{0}}} {
+		u.expect("revoked", m, status.Access)
+	}
 
 	w := wire.Write{Chunk: 1, Create: true, Token: token, Chain: []wire.Replica{replicaOf(s)}}
 	reply, err := visit(t, head, key, 0).send(w, data(100, 2))
@@ -259,6 +264,46 @@ func TestRevocation(t *testing.T) {
 	}
 	if got, err := use(t, s).read(1, 1, 0, 100); err != nil || !bytes.Equal(got, b) {
 		t.Errorf("the replica has changed: %v", err)
+	}
+}
+
+func TestVoidTokens(t *testing.T) {
+	m, key := newMaster(t), auth.NewKey()
+	head, s := startInformed(t, m), startInformed(t, m)
+	u, g, b := visit(t, s, key, 0), lease(key, 1, head, s), data(100, 1)
+	u.write(wire.Write{Chunk: 1, Create: true, Token: g.sign()}, b)
+	if err := m.order(s, &wire.VoidTokens{Epoch: 7, Leases: []wire.VoidLease{{Chunk: 1, Reads: true}}}, nil); err != nil {
+		t.Fatal(err)
+	}
+	w := wire.Write{Chunk: 1, Create: true, Token: g.sign(), Chain: []wire.Replica{replicaOf(s)}}
+	reply, err := visit(t, head, key, 0).send(w, data(100, 2))
+	if err != nil || status.Code(reply.Code) != status.BadToken {
+		t.Errorf("through a chunkserver that has not heard of it: %+v, %v", reply, err)
+	}
+	for _, kind := range []wire.Kind{wire.KindWrite, wire.KindRead, wire.KindMap, wire.KindDiskOf} {
+		u.expect("void", tokenRequests[kind].with(g.sign()), status.BadToken)
+		u.expect("the next", tokenRequests[kind].with(g.with(func(g *grant) { g.Serial++ }).sign()), status.OK)
+	}
+	use(t, s).want(1, 1, 0, b)
+}
+
+func TestRefusalsOfGuestsAreNoErrorsOfTheServer(t *testing.T) {
+	m, key := newMaster(t), auth.NewKey()
+	s := start(t, m)
+	u, token := visit(t, s, key, 0), lease(key, 1, s).sign()
+	malformed := func(u *user) {
+		u.expect("malformed", &wire.Read{Chunk: 1, Token: token}, status.BadMessage)
+		u.expect("malformed", &wire.Write{Token: token}, status.BadMessage)
+	}
+	malformed(u)
+	u.expect("too early", tokenRequests[wire.KindRead].with(token), status.Closed)
+	m.revoke(s)
+	u.write(wire.Write{Chunk: 1, Create: true, Token: token}, data(100, 1))
+	if malformed(u); s.Stats().Errors != 0 {
+		t.Errorf("%d errors", s.Stats().Errors)
+	}
+	if malformed(use(t, s)); s.Stats().Errors != 2 {
+		t.Errorf("%d errors after two of a key holder", s.Stats().Errors)
 	}
 }
 

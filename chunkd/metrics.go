@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
+	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 )
 
@@ -89,13 +90,15 @@ func (m *meters) removeDisk(dir string) {
 
 // failed counts a request that was answered with an error. Refusals that belong
 // to daily life, such as another version after a lease, are no errors of ours.
-func (m *meters) failed(err error) {
+func (m *meters) failed(from *link.Conn, err error) {
 	code := status.CodeOf(err)
 	switch code {
 	case status.StaleVersion, status.NoChunk, status.OldEpoch, status.NoLease, status.Busy, status.BadToken:
 	case status.LockedOut, status.Access: // whoever reaches the port can have these
 	default:
-		m.errors.Add(1)
+		if !provoked(from, err) {
+			m.errors.Add(1)
+		}
 	}
 	c, ok := m.byCode.Load(code)
 	if !ok {

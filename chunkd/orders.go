@@ -62,6 +62,10 @@ func (s *Server) serveOrder(a *agent, b *orderBook, c *link.Conn, r *link.Reques
 		s.revoke(r)
 		return
 	}
+	if r.Kind == wire.KindVoidTokens {
+		s.voidTokens(r)
+		return
+	}
 	o, err := replica.NewOrder(r.Kind)
 	if err == nil {
 		err = r.Decode(o.Message)
@@ -118,6 +122,18 @@ func (s *Server) revoke(r *link.Request) {
 	}
 	r.Reply(nil, nil, nil)
 	s.leave()
+}
+
+// voidTokens answers wire.VoidTokens, on the read goroutine: the first one is in force before the first list is.
+func (s *Server) voidTokens(r *link.Request) {
+	var m wire.VoidTokens
+	if err := r.Decode(&m); err != nil {
+		r.Free()
+		s.refuse(r, err)
+		return
+	}
+	s.tokens.void(&m)
+	s.acknowledge(r)
 }
 
 func addrOf(c *link.Conn) string {

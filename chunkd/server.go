@@ -195,7 +195,7 @@ func (s *Server) leave() { s.met.queue.Add(-1) }
 
 // refuse answers with an error and counts the request out.
 func (s *Server) refuse(r *link.Request, err error) {
-	s.met.failed(err)
+	s.met.failed(r.Conn(), err)
 	r.Fail(err)
 	s.leave()
 }

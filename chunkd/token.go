@@ -1,6 +1,7 @@
 package chunkd
 
 import (
+	"cmp"
 	"sync"
 	"time"
 
@@ -17,6 +18,9 @@ type tokens struct {
 	now     func() time.Time // by the masters' clocks: they date tokens
 	guests  *guests
 	signers sync.Pool // of *wire.Signer
+
+	mu     sync.RWMutex // no other lock is taken under it
+	voided replica.Voided
 }
 
 func newTokens(key []byte, now func() time.Time, g *guests) *tokens {
@@ -51,17 +55,36 @@ func (t *tokens) open(p *pass, c *link.Conn, b []byte, id chunk.ID) (err error) 
 	return t.guests.accept(c, &p.to)
 }
 
-// mayRead checks a token for reading a replica with a version from lowest to v.
-func (t *tokens) mayRead(c *link.Conn, b []byte, id chunk.ID, lowest, v chunk.Version) error {
+// mayRead checks the token of a read on the chunkserver self. One without a length stands for a question about the chunk.
+func (t *tokens) mayRead(c *link.Conn, m *wire.Read, self chunk.Server) error {
 	var p pass
-	err := t.open(&p, c, b, id)
+	err := t.open(&p, c, m.Token, m.Chunk)
 	if err == nil && p.bound {
-		err = replica.ConfineRead(&p.Token, lowest)
+		t.mu.RLock()
+		err = cmp.Or(replica.ConfineRead(&p.Token, &p.to, m.Min, m.Off+m.Len), t.voided.CheckRead(&p.Token, &p.to, self))
+		t.mu.RUnlock()
 	}
 	if err != nil {
 		return err
 	}
-	return replica.AdmitRead(&p.Token, v)
+	return replica.AdmitRead(&p.Token, m.Version)
+}
+
+// stillWrites refuses an accepted token whose lease has ended.
+func (t *tokens) stillWrites(p *pass) error {
+	if !p.bound {
+		return nil
+	}
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.voided.CheckWrite(&p.Token, &p.to)
+}
+
+// void puts an order of a master in force.
+func (t *tokens) void(m *wire.VoidTokens) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.voided.Add(m)
 }
 
 // mayUseLease checks that a token is that of a chunk's writer, for what it asks of this server beside writes.

@@ -1,6 +1,7 @@
 package chunkd
 
 import (
+	"cmp"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -19,6 +20,7 @@ type writing struct {
 	s     *Server
 	r     *link.Request
 	m     wire.Write
+	pass  pass
 	note  [replica.NoteSize]byte
 	begin time.Time
 	disk  *disk
@@ -65,7 +67,7 @@ func (s *Server) write(r *link.Request) {
 	}
 	w.s, w.r, w.begin, w.size = s, r, time.Now(), len(r.Data)
 	if err := w.decode(); err != nil {
-		s.met.failed(err)
+		s.met.failed(r.Conn(), err)
 		r.Fail(err)
 		r.Free()
 		s.leave()
@@ -128,10 +130,10 @@ func (w *writing) decode() error {
 	if err := replica.CheckWrite(m, len(w.r.Data)); err != nil {
 		return err
 	}
-	var p pass
-	err := w.s.tokens.open(&p, w.r.Conn(), m.Token, m.Chunk)
+	p := &w.pass
+	err := w.s.tokens.open(p, w.r.Conn(), m.Token, m.Chunk)
 	if err == nil && p.bound {
-		err = replica.ConfineWrite(&p.Token, &p.to, w.s.ID(), m)
+		err = cmp.Or(replica.ConfineWrite(&p.Token, &p.to, w.s.ID(), m), w.s.tokens.stillWrites(p))
 	}
 	if err != nil {
 		return err
@@ -155,6 +157,9 @@ func (w *writing) store(more bool) (segment.Ticket, error) {
 		return segment.Ticket{}, err
 	}
 	defer sh.release(m.Chunk)
+	if err := s.tokens.stillWrites(&w.pass); err != nil { // it may have waited in the backlog
+		return segment.Ticket{}, err
+	}
 	disks := s.shelf.lookup.Load()
 	d, info, err := s.shelf.find(m.Chunk)
 	change, err := replica.PlanWrite(m, info.Version, err)
@@ -267,7 +272,7 @@ func (w *writing) step() {
 	}
 	met := w.s.met
 	if w.err != nil {
-		met.failed(w.err)
+		met.failed(w.r.Conn(), w.err)
 		w.r.Fail(w.err)
 	} else {
 		met.writes.Add(1)

@@ -119,6 +119,7 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	c.watchdog = health.NewWatchdog(c.reporter, c.servers.Abort)
 	c.reader = reader.New(c.ctx, reader.Config{
 		Servers: c.servers, Log: c.log, Metrics: cfg.Metrics, Timeout: cfg.Timeout, Go: c.spawn, Watchdog: c.watchdog,
+		Refused: func(token []byte, err error) { c.identity.refused(token, err) },
 		NoShort: cfg.NoShort || cfg.Credential != "", // chunkservers lend their files to key holders only
 	})
 	c.reader.Limit(readerLimits(&most))

@@ -7,6 +7,7 @@ import (
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/credential"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
 )
 
 // identity is the credential of a client, as its session sees it: see session.Credential.
@@ -44,6 +45,14 @@ func (id *identity) Accepted(f *auth.File) {
 	if old := id.accepted.Swap(f); old.Key != f.Key {
 		id.c.log.Info("the credential has a new key", "name", f.Name)
 		id.c.servers.SetCredential(&f.Key)
+	}
+}
+
+// refused takes in what a chunkserver has answered to a token. If the key that the file has now is locked out there, the
+// leader has said so, and the client does not wait until it reaches a master. id may be nil.
+func (id *identity) refused(token []byte, err error) {
+	if id != nil && status.CodeOf(err) == status.LockedOut && wire.IsBoundTo(token, id.Reload().Key.Public()) {
+		id.c.spawn(func() { id.c.ses.LockOut(err) })
 	}
 }
 

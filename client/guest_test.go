@@ -109,14 +109,15 @@ func TestChunkserversLockOut(t *testing.T) {
 	c := startCluster(t, 1, false)
 	file, p, d := c.credentialFor("a"), startProxy(t, c.client), c.chunkds[0]
 	writeSynced(t, create(t, c.confined(file, nil), "f"), pattern(100, 1), 0)
-	a := c.confined(file, func(cfg *Config) { cfg.Masters = []string{p.ln.Addr().String()} })
+	viaProxy := func(cfg *Config) { cfg.Masters = []string{p.ln.Addr().String()} }
+	a, idle := c.confined(file, viaProxy), c.confined(file, viaProxy)
 	f := open(t, a, "f")
 	loc, conn := firstChunk(t, f)
 	if code := useToken(conn, loc); code != status.OK {
 		t.Fatal(code)
 	}
 	p.part(true)
-	defer eventually(t, "the mount hears of it", func() bool { return a.LockedOut() != nil })
+	defer eventually(t, "the mount hears of it", func() bool { return idle.LockedOut() != nil })
 	defer p.heal()
 
 	began := time.Now()
@@ -130,13 +131,14 @@ func TestChunkserversLockOut(t *testing.T) {
 	if _, err := f.ReadAt(ctx, make([]byte, 100), 0); status.CodeOf(err) != status.LockedOut {
 		t.Errorf("read: %v", err)
 	}
+	eventually(t, "the mount knows without a master", func() bool { return a.LockedOut() != nil })
 
 	if err := d.srv.Close(); err != nil {
 		t.Fatal(err)
 	}
 	c.startChunkd(d, false)
 	eventually(t, "the chunkserver has the list again", func() bool {
-		conn, err := a.servers.Get(loc.Replicas[0]).Dial(bg, servers.Read)
+		conn, err := idle.servers.Get(loc.Replicas[0]).Dial(bg, servers.Read)
 		if err != nil {
 			return false
 		}

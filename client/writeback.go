@@ -202,6 +202,7 @@ func (d *fileData) step(w *writeback.Chunk, flush func(*link.Conn)) bool {
 		d.send(w, &s, flush)
 	case writeback.Probe:
 		n.mu.Unlock()
+		c.identity.refused(s.Loc.Token, s.LockedOut())
 		unreached := c.probe(&s.Loc, s.Replicas)
 		n.mu.Lock()
 		w.Probed(c.now(), &s, unreached, c.servers.Never(s.Loc.Replicas))
@@ -240,7 +241,8 @@ func (d *fileData) askLease(w *writeback.Chunk, s *writeback.Step) {
 	}
 	n.mu.Unlock()
 	var reply wire.LeaseReply
-	err := n.c.ses.Do(n.c.ctx, &wire.Lease{Ino: n.ino, First: w.Index(), Count: 1}, &reply, nil)
+	req := &wire.Lease{Ino: n.ino, First: w.Index(), Count: 1, Refused: string(s.Loc.Token)}
+	err := n.c.ses.Do(n.c.ctx, req, &reply, nil)
 	n.mu.Lock()
 	if !n.dead && n.c.ctx.Err() == nil {
 		w.Granted(n.c.now(), s, reply.Chunks, err)

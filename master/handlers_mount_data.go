@@ -19,6 +19,12 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 		l.refuse(q, status.Errorf(status.Invalid, "leases on %d chunks", m.Count))
 		return
 	}
+	if m.Refused != "" && l.caps.Held(m.Ino, q.s.id)&inode.W != 0 {
+		if locs := l.chunks.Leases.Renew(q.s.id, mountOf(q.s, q.conn), m); locs != nil {
+			l.reply(q, &wire.LeaseReply{Chunks: locs, Blocks: l.attr(m.Ino).Blocks})
+			return
+		}
+	}
 	var place *chunks.Placed // nil until op is called: the request was executed before
 	c := l.change(q, m.Once)
 	c.op = func() (state.Op, error) {
@@ -58,7 +64,7 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 		return op, nil
 	}
 	c.done = c.finish(l, func(state.Result) wire.Message {
-		locs := l.chunks.Leases.Granted(c.s.id, mountOf(c.s, c.s.conn), m.Ino, m.First, m.Count, place)
+		locs := leasesFor(l, c.s, m.Ino, m.First, m.Count, place)
 		return &wire.LeaseReply{Chunks: locs, Blocks: l.attr(m.Ino).Blocks}
 	})
 	l.begin(c)
@@ -88,8 +94,8 @@ func (l *loop) expectSmall(q *request, m *wire.SmallFiles) {
 	l.reply(q, &wire.Empty{})
 }
 
-// layout answers wire.Layout. It waits for nobody's rights; only when no chunk
-// can be read now, but perhaps soon, is the answer put off.
+// layout answers wire.Layout. It waits for nobody's rights, but for a fenced session that asks without R (tokens.go).
+// When no chunk can be read now, but perhaps soon, the answer is put off.
 func (l *loop) layout(q *request, m *wire.Layout) {
 	l.load.CountRead()
 	if _, ok := l.st.Attr(m.Ino); !ok {
@@ -97,6 +103,9 @@ func (l *loop) layout(q *request, m *wire.Layout) {
 		return
 	}
 	if !l.hasChunks(q, m.Ino) {
+		return
+	}
+	if q.s.fenced() && l.caps.Others(m.Ino, q.s.id)&inode.W != 0 && !l.settled(q, m.Ino) {
 		return
 	}
 	count := min(m.Count, maxChunks)

@@ -134,7 +134,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		if m.What == inode.Symlink {
 			reply.Target = []byte(m.Target)
 		}
-		reply.Chunks = l.chunks.Leases.Granted(c.s.id, mountOf(c.s, c.s.conn), res.Ino, 0, 1, &place)
+		reply.Chunks = leasesFor(l, c.s, res.Ino, 0, 1, &place)
 		reply.Lease = len(reply.Chunks) > 0
 		return reply
 	})
@@ -181,6 +181,7 @@ func (l *loop) remove(q *request, m *wire.Remove) {
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
 		l.trash.Changed(&res)
+		voidReaders(l, res.Ino, m.Parent)
 		reply := &wire.RemoveReply{Attr: l.last(&res, res.Ino), Orphan: res.Orphan && l.holdsOrphan(c.s, res.Ino), Parent: l.attr(m.Parent)}
 		dropUnlinked(l, c.s, res.Ino)
 		reply.Rights = l.lostName(c.s, res.Ino)
@@ -294,6 +295,8 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
 		leaving.drop(l, c.s, &res)
+		voidReaders(l, res.Ino, m.Parent)
+		voidReaders(l, res.Gone, m.NewParent)
 		l.quota.Renamed(res.Ino, m)
 		l.trash.Changed(&res)
 		reply := &wire.RenameReply{Moved: l.attr(res.Ino), Parent: l.attr(m.Parent), NewParent: l.attr(m.NewParent)}

@@ -373,6 +373,8 @@ type fakeCopy struct {
 
 // fakeChunkd plays a chunkserver: it has the protocol, and no bytes.
 type fakeChunkd struct {
+	deaf sync.Mutex // while a test holds it, orders about tokens wait
+
 	t    *testing.T
 	id   chunk.Server
 	conn *link.Conn
@@ -520,7 +522,9 @@ func (s *fakeChunkd) serve(_ *link.Conn, r *link.Request) {
 		r.Fail(status.Unsupported) // as a chunkserver does
 		return
 	}
-	if r.Kind == wire.KindRevocations {
+	if r.Kind == wire.KindRevocations || r.Kind == wire.KindVoidTokens {
+		s.deaf.Lock()
+		defer s.deaf.Unlock()
 		r.Free()
 		r.Reply(nil, nil, nil)
 		return

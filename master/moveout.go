@@ -229,6 +229,9 @@ func (ds departures) drain(c *change) error {
 			if err := drainWriters(c, d.sessions, ino); err != nil {
 				return err
 			}
+			if err := awaitVoided(l, ino, c.Retry); err != nil {
+				return err
+			}
 		}
 	}
 	if len(ds) > 0 {

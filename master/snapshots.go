@@ -39,6 +39,9 @@ func (h snapshotHost) RevokeWrites(w *wait.Group, cursor uint32, match func(inod
 	for _, x := range writers {
 		h.l.revoke(w, h.l.sessions[x.session], x.ino, x.keep)
 	}
+	if next == 0 {
+		h.l.chunks.Tokens.Await(w, match)
+	}
 	return next, len(writers) > 0
 }
 
@@ -120,7 +123,7 @@ func (l *loop) askShare(q *request, args *wire.ShareArgs) {
 			if l.chunks.Recovery.AwaitFile(w, ino) {
 				return wait.ErrWaiting
 			}
-			return nil
+			return awaitVoided(l, ino, c.Retry)
 		},
 	})
 }

@@ -124,6 +124,8 @@ func askTrashRestore(l *loop, q *request, args *wire.TrashWorkArgs) {
 					s.dropOutside(l, into)
 				}
 			}
+			voidAfterRestore(l, into, func() { l.answer(q, reply, err) })
+			return
 		}
 		l.answer(q, reply, err)
 	})

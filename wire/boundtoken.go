@@ -6,16 +6,20 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/codec"
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/status"
 )
 
 // Binding is what the token of a mount with a credential says beside its Token. Such a token has version 2, and needs
 // the feature Credentials. Between the fields of the Token and the HMAC it has: 32 bytes of the key, u32 generation,
-// u8 flags (1 encrypt, 2 create, 4 strict), the Targets.
+// u64 root, u64 serial, u32 cut, u8 flags (1 encrypt, 2 create, 4 strict), the Targets.
 type Binding struct {
 	Key        auth.PublicKey // that the connection must have proven
 	Generation uint32         // of the credential's rule; see Revocation
+	Root       inode.Ino      // of that rule; see VoidTokens
+	Serial     uint64         // counts the bound tokens of an epoch
+	Cut        uint32         // bytes at the end of the chunk that it does not read
 	Encrypt    bool           // the connection must be encrypted
 
 	// For a writer, as in its ChunkLoc.
@@ -25,7 +29,8 @@ type Binding struct {
 
 const (
 	boundVersion = 2
-	boundHead    = tokenBody + len(auth.PublicKey{}) + 4 + 1
+	boundKeyEnd  = tokenBody + len(auth.PublicKey{})
+	boundHead    = boundKeyEnd + 4 + 8 + 8 + 4 + 1
 	// maxToken leaves room for all replicas and disks that a ChunkLoc can have. Releases take 64 bytes.
 	maxToken = boundHead + 1 + maxReplicas*(targetHead+maxText) + 8*maxItems + tokenSize - tokenBody
 )
@@ -39,10 +44,18 @@ const (
 // IsBound reports whether an encoded token claims to have a Binding.
 func IsBound(token []byte) bool { return len(token) > 0 && token[0] == boundVersion }
 
+// IsBoundTo reports whether an encoded token claims to be for a key.
+func IsBoundTo(token []byte, key auth.PublicKey) bool {
+	return IsBound(token) && len(token) >= boundHead && auth.PublicKey(token[tokenBody:]) == key
+}
+
 // SignBound encodes a token with its binding, and signs both.
 func (s *Signer) SignBound(t *Token, to *Binding) []byte {
 	b := t.encode(boundVersion, boundHead+len(to.Targets))
 	b = binary.LittleEndian.AppendUint32(append(b, to.Key[:]...), to.Generation)
+	b = binary.LittleEndian.AppendUint64(b, uint64(to.Root))
+	b = binary.LittleEndian.AppendUint64(b, to.Serial)
+	b = binary.LittleEndian.AppendUint32(b, to.Cut)
 	b = append(b, flagIf(to.Encrypt, flagEncrypt)|flagIf(to.Create, flagCreate)|flagIf(to.Strict, flagStrict))
 	return s.seal(append(b, to.Targets...))
 }
@@ -63,9 +76,11 @@ func (s *Signer) OpenBound(b []byte) (Token, Binding, error) {
 	if !s.verify(b[:end], b[end:]) {
 		return Token{}, Binding{}, status.BadToken
 	}
-	flags := b[boundHead-1]
+	flags, fields := b[boundHead-1], b[boundKeyEnd:]
 	return decodeToken(b), Binding{
-		Key: auth.PublicKey(b[tokenBody:]), Generation: binary.LittleEndian.Uint32(b[boundHead-5:]),
+		Key: auth.PublicKey(b[tokenBody:]), Generation: binary.LittleEndian.Uint32(fields),
+		Root: inode.Ino(binary.LittleEndian.Uint64(fields[4:])), Serial: binary.LittleEndian.Uint64(fields[12:]),
+		Cut:     binary.LittleEndian.Uint32(fields[20:]),
 		Encrypt: flags&flagEncrypt != 0, Create: flags&flagCreate != 0, Strict: flags&flagStrict != 0,
 		Targets: b[boundHead:end:end],
 	}, nil
@@ -98,6 +113,14 @@ func (t Targets) Addr(of chunk.Server) (addr []byte, ok bool) {
 		}
 	})
 	return addr, ok
+}
+
+// Replicas decodes the replicas.
+func (t Targets) Replicas() (list []Replica) {
+	t.scan(func(server chunk.Server, addr []byte) {
+		list = append(list, Replica{Server: server, Addr: string(addr)})
+	})
+	return list
 }
 
 // AppendDisks appends the disks to a list.

@@ -17,15 +17,16 @@ func boundExample() (*Signer, Token, Binding) {
 	loc := ChunkLoc{Replicas: []Replica{{1, "a:1"}, {2, "b:22"}}, Disks: []uint64{8, 9}}
 	key := auth.PublicKey{0: 0xaa, 31: 0xbb}
 	return NewSigner([]byte("key")), Token{Write: true, Chunk: 7, Min: 3, Version: 4, Epoch: 5, Expiry: 6},
-		Binding{Key: key, Generation: 2, Encrypt: true, Strict: true, Targets: TargetsOf(&loc)}
+		Binding{Key: key, Generation: 2, Root: 10, Serial: 11, Cut: 12, Encrypt: true, Strict: true, Targets: TargetsOf(&loc)}
 }
 
 func TestBoundToken(t *testing.T) {
 	s, tok, to := boundExample()
 	b := s.SignBound(&tok, &to)
 	const golden = "02010700000000000000030000000400000005000000000000000600000000000000aa00000000000000000000" +
-		"0000000000000000000000000000000000000000bb02000000050201000000000000000300613a310200000000" +
-		"0000000400623a323208000000000000000900000000000000faadcf0c3b714da793199f206f79365f"
+		"0000000000000000000000000000000000000000bb020000000a000000000000000b000000000000000c000000" +
+		"050201000000000000000300613a3102000000000000000400623a323208000000000000000900000000000000" +
+		"d76bd818995530ceb24ba9699c6edd19"
 	if got := hex.EncodeToString(b); got != golden {
 		t.Errorf("token %s, want %s", got, golden)
 	}

@@ -173,6 +173,10 @@ type Lease struct {
 	Ino   inode.Ino
 	First uint32
 	Count uint32
+
+	// Refused is a bound token for the lease on chunk First that a chunkserver has not taken, or empty. A new leader
+	// learns from it where the mount writes.
+	Refused string
 }
 
 func (*Lease) Kind() Kind { return KindLease }
@@ -181,6 +185,9 @@ func (m *Lease) Fields(c *codec.Codec) {
 	codec.Uint(c, &m.Ino)
 	c.U32(&m.First)
 	c.U32(&m.Count)
+	if has(c, Credentials) {
+		c.Str(&m.Refused, maxToken)
+	}
 }
 
 // LeaseReply: one location a chunk, at the new version. When Valid is less than

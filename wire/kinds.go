@@ -108,6 +108,7 @@ const (
 	KindMoveCopies
 	KindDrainDisks
 	KindRevocations
+	KindVoidTokens
 )
 
 // A mount or chunkserver to a chunkserver.

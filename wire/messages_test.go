@@ -24,7 +24,7 @@ func messages() []Message {
 		&NextChunk{}, &NextChunkReply{},
 		&HasRoom{}, &SmallFiles{}, &RuleChange{},
 		&Register{}, &RegisterReply{}, &Report{}, &Beat{}, &Trouble{}, &Delete{}, &SetVersion{}, &Replicate{}, &Digest{}, &DigestReply{}, &Lead{}, &ReadNote{}, &NoteReply{}, &OldNotes{}, &OldNotesReply{}, &Clone{}, &DiskLoad{},
-		&ReplicateMany{}, &ReplicateManyReply{}, &MoveCopies{}, &DrainDisks{}, &Revocations{},
+		&ReplicateMany{}, &ReplicateManyReply{}, &MoveCopies{}, &DrainDisks{}, &Revocations{}, &VoidTokens{},
 		&Write{}, &WriteReply{}, &Sync{}, &Read{}, &ReadReply{}, &Map{}, &MapReply{}, &Places{}, &PlacesReply{}, &Lend{}, &LendReply{}, &ReserveSpace{}, &NotedWrite{},
 		&Probe{}, &ProbeReply{}, &SlowDisk{}, &DiskOf{}, &DiskOfReply{}, &SignedSync{},
 		&Raft{}, &VoterBeat{}, &ImageAsk{}, &ImageOffer{}, &ImageRead{}, &VoterTrouble{},

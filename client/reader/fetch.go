@@ -29,8 +29,8 @@ const tellAfter = 5 * time.Second
 // goes on while there is hope. s is the stream that they are part of, or nil.
 func (r *Reader) fetch(ctx context.Context, f File, s *Stream, index, off, m uint32) (piece, error) {
 	began, tellAt := r.now(), int64(tellAfter)
-	for wait := time.Duration(0); ; wait = min(max(2*wait, backoffMin), backoffMax) {
-		if wait > 0 && !r.sleep(ctx, wait) {
+	for next := (retry{}); ; {
+		if next.wait > 0 && !r.sleep(ctx, next.wait) {
 			if r.ctx.Err() != nil {
 				return piece{}, caller.Closed()
 			}
@@ -51,9 +51,10 @@ func (r *Reader) fetch(ctx context.Context, f File, s *Stream, index, off, m uin
 		if ctx.Err() != nil {
 			return piece{}, caller.Error(ctx)
 		}
-		if status.CodeOf(err) == status.LockedOut {
+		if r.lockedOut(&loc, err) {
 			return piece{}, err
 		}
+		next.after(err)
 		f.Misplaced(loc)
 		if r.now()-began > tellAt {
 			tellAt *= 2
@@ -71,6 +72,30 @@ func (r *Reader) fetch(ctx context.Context, f File, s *Stream, index, off, m uin
 			return piece{}, status.Errorf(status.IO, "inode %d chunk %v: %v", f.Ino(), loc.Chunk, err)
 		}
 	}
+}
+
+// retry paces the attempts at a read.
+type retry struct {
+	wait    time.Duration // before the next one
+	renewed bool          // a token
+}
+
+// after notes a failure. The first refusal of a token is no reason to wait: the master voids tokens in daily life.
+func (t *retry) after(err error) {
+	if status.CodeOf(err) == status.BadToken && !t.renewed {
+		t.renewed = true
+		return
+	}
+	t.wait = min(max(2*t.wait, backoffMin), backoffMax)
+}
+
+// lockedOut says whether a chunkserver has refused the key of a location's token for good, and tells the owner.
+func (r *Reader) lockedOut(loc *wire.ChunkLoc, err error) bool {
+	locked := status.CodeOf(err) == status.LockedOut
+	if locked && r.cfg.Refused != nil {
+		r.cfg.Refused(loc.Token, err)
+	}
+	return locked
 }
 
 // answer is what came of one read request.

@@ -3,7 +3,6 @@ package reader
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caller"
@@ -77,8 +76,8 @@ func (r *Reader) CutOff(ctx context.Context, f File, index, end uint32, each fun
 // ranges asks a replica where a chunk has bytes, whether or not they count.
 func (r *Reader) ranges(ctx context.Context, f File, index uint32) ([]wire.Range, wire.ChunkLoc, error) {
 	began := r.now()
-	for wait := time.Duration(0); ; wait = min(max(2*wait, backoffMin), backoffMax) {
-		if wait > 0 && !r.sleep(ctx, wait) {
+	for next := (retry{}); ; {
+		if next.wait > 0 && !r.sleep(ctx, next.wait) {
 			return nil, wire.ChunkLoc{}, caller.Error(ctx)
 		}
 		caller.Waits(ctx)
@@ -101,9 +100,10 @@ func (r *Reader) ranges(ctx context.Context, f File, index uint32) ([]wire.Range
 		if ctx.Err() != nil {
 			return nil, loc, caller.Error(ctx)
 		}
-		if status.CodeOf(err) == status.LockedOut {
+		if r.lockedOut(&loc, err) {
 			return nil, loc, err
 		}
+		next.after(err)
 		f.Misplaced(loc)
 		if r.now()-began > r.patience() || r.ctx.Err() != nil {
 			return nil, loc, status.Errorf(status.IO, "inode %d chunk %v: %v", f.Ino(), loc.Chunk, err)

@@ -7,7 +7,9 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -89,5 +91,35 @@ func TestWriter(t *testing.T) {
 	}
 	if len(conns) != 3 {
 		t.Errorf("%d connections for writes", len(conns))
+	}
+}
+
+// TestWritesTimeOutWhenTheCredentialChanges: they may still arrive, and only after a timeout does their writer have the
+// version raised.
+func TestWritesTimeOutWhenTheCredentialChanges(t *testing.T) {
+	srv, err := link.Listen("127.0.0.1:0", link.Config{Key: make([]byte, 32), Role: wire.RoleChunkd},
+		link.Only(link.HandlerFunc(func(_ *link.Conn, r *link.Request) { r.Free() }), wire.RoleMount))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer srv.Close()
+	for what, change := range map[string]func(*Set){
+		"another key": func(s *Set) { s.SetCredential(new(auth.NewKey())) },
+		"encryption":  func(s *Set) { s.RequireEncryption(true) },
+	} {
+		s := newSet(t, Conns{Reads: 1, Writes: 1})
+		conn, err := s.Get(wire.Replica{Server: 1, Addr: srv.Addr().String()}).Writer(context.Background(), 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		answer := make(chan error, 1)
+		conn.Start(&wire.Write{Chunk: 1}, nil, func(r *link.Reply) {
+			answer <- r.Err
+			r.Free()
+		})
+		change(s)
+		if err := <-answer; status.CodeOf(err) != status.Timeout {
+			t.Errorf("%s: %v", what, err)
+		}
 	}
 }

@@ -42,6 +42,12 @@ func (s *Session) lockedOut(conn *link.Conn, err error) bool {
 	if status.CodeOf(err) != status.LockedOut || s.cfg.Credential == nil || s.outdated(conn) {
 		return false
 	}
+	s.LockOut(err)
+	return true
+}
+
+// LockOut ends the work of a session whose credential is refused for good, as err says.
+func (s *Session) LockOut(err error) {
 	s.lockOut.Do(func() {
 		s.cancel(err)
 		if conn := s.latest.Load(); conn != nil {
@@ -51,5 +57,4 @@ func (s *Session) lockedOut(conn *link.Conn, err error) bool {
 		s.cfg.Credential.LockedOut(err)
 		s.shut()
 	})
-	return true
 }

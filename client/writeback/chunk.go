@@ -115,6 +115,7 @@ func (w *Chunk) Lease(loc wire.ChunkLoc) {
 		w.lease = returning
 	}
 	w.relocate()
+	w.recovery.refused = nil
 	w.asking = asking{}
 	w.again = len(w.sent) > 0
 	w.f.locations().Drop(w.index)

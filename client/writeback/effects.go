@@ -73,13 +73,13 @@ const (
 // Step is one thing to do for a chunk, without the lock.
 type Step struct {
 	Do       Action
-	For      int64  // Pause
-	Why      string // of a Pause, for the log; empty when there is nothing to say
-	Err      error  // that made it necessary
-	Loc      wire.ChunkLoc
-	Create   bool // a replica may have to make its copy
-	Again    bool // the extents are sent once more
-	Whole    bool // Drop: all that was ever written to the chunk is sent again, see wire.LeaseFail.Refill
+	For      int64         // Pause
+	Why      string        // of a Pause, for the log; empty when there is nothing to say
+	Err      error         // that made it necessary
+	Loc      wire.ChunkLoc // of AskLease only the Token, for wire.Lease.Refused
+	Create   bool          // a replica may have to make its copy
+	Again    bool          // the extents are sent once more
+	Whole    bool          // Drop: all that was ever written to the chunk is sent again, see wire.LeaseFail.Refill
 	Extents  []*Extent
 	Replicas []wire.Replica
 	Failed   []chunk.Server

@@ -52,6 +52,8 @@ type recovery struct {
 	since   int64         // 0: all is well
 	doubted chunk.Version // the lease was asked for anew because no replica took this version
 
+	refused []byte // a bound token for which another one is to be asked; see wire.Lease.Refused
+
 	pause int64 // to be made before the next step
 	why   string
 	err   error
@@ -161,6 +163,9 @@ func (w *Chunk) Probed(now int64, s *Step, unreached map[chunk.Server]error, nev
 	failed, renew := w.verdict(s, unreached)
 	late := now-r.since > w.f.cfg.Patience
 	switch {
+	case renew && !late && s.tokenRefused() && !s.late() && !r.raised: // nothing speaks against the lease
+		w.askAnew()
+		r.refused = s.Loc.Token
 	case renew && r.doubted == s.Loc.Version:
 		// The lease that was asked for anew is refused, too: the copies are ahead
 		// of it, because the answer to an order of the master was lost.
@@ -216,24 +221,28 @@ func silent(err error) bool {
 
 // late says whether writes may still reach a replica that were given up: it was stopped or cut off, and has not ended the
 // connection itself. It may find them in its kernel, or another replica may pass them on.
-func (s *Step) late() bool {
+func (s *Step) late() bool { return s.refusal(status.Timeout) != nil }
+
+// tokenRefused says whether a replica wants a newer token of a mount with a credential.
+func (s *Step) tokenRefused() bool {
+	return wire.IsBound(s.Loc.Token) && (s.refusal(status.BadToken) != nil || s.refusal(status.OldEpoch) != nil)
+}
+
+// LockedOut is the error with which a replica of a Probe has refused the key of Loc.Token for good, or nil.
+func (s *Step) LockedOut() error { return s.refusal(status.LockedOut) }
+
+// refusal is an error with this code that a replica has answered, or nil.
+func (s *Step) refusal(code status.Code) error {
 	for _, err := range s.broken {
-		if status.CodeOf(err) == status.Timeout {
-			return true
+		if status.CodeOf(err) == code {
+			return err
 		}
 	}
-	return false
+	return nil
 }
 
 // readOnly says whether a replica is on a disk that is mounted read-only.
-func (s *Step) readOnly() bool {
-	for _, err := range s.broken {
-		if status.CodeOf(err) == status.ReadOnly {
-			return true
-		}
-	}
-	return false
-}
+func (s *Step) readOnly() bool { return s.refusal(status.ReadOnly) != nil }
 
 // verdict tells which of the broken replicas are to be dropped. renew: the
 // lease itself is no longer good.

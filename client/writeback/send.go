@@ -100,7 +100,7 @@ func (w *Chunk) Next(now int64) Step {
 		if w.f.stranded {
 			return Step{Do: Regain}
 		}
-		return Step{Do: AskLease, losses: w.f.losses, at: now}
+		return Step{Do: AskLease, Loc: wire.ChunkLoc{Token: w.recovery.refused}, losses: w.f.losses, at: now}
 	}
 	if w.loc.Valid < chunk.Size && !w.trimming() {
 		// The bytes behind Valid become zeros before anything is written there.

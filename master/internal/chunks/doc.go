@@ -10,6 +10,7 @@
 //
 //	Servers       the chunkservers: connection, address, last heartbeat, load of the disks
 //	orders        requests to chunkservers, with their time limits
+//	Tokens        signs chunk tokens, and voids those of credentials when a lease ends or a file leaves their root
 //	Replicas      where the copies of each chunk are, and in which state
 //	locator       the host, rack and labels of each chunkserver, and how far it is from a mount
 //	Disks         the inventory of disks, and those that are away
@@ -25,7 +26,7 @@
 //	Leases        grants, renews and ends leases
 //	Limits        how fast chunks are repaired and moved
 //	Maintenance   chunkservers whose absence starts no repair
-//	Revocations   tells chunkservers which tokens of credentials are void
+//	Revocations   tells chunkservers which credentials are revoked or changed
 //	Registry      registration, reports and heartbeats, and their takeover by a new leader
 //	Census        counts and descriptions for the status
 //	Drains        chunkservers and disks that are emptied, and when they can be removed

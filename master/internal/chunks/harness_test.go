@@ -255,6 +255,7 @@ type fakeServer struct {
 	more   wire.Features // than those of a release
 
 	revoked *wire.Revocations // the last list
+	voided  []wire.VoidTokens
 }
 
 type fakeCopy struct {
@@ -331,6 +332,8 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 		}
 	case *wire.Revocations:
 		s.revoked = m
+	case *wire.VoidTokens:
+		s.voided = append(s.voided, *m)
 	case *wire.MoveCopies:
 		s.move(m, reply.(*wire.ReplicateManyReply))
 	case *wire.Delete:

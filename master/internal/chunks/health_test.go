@@ -50,3 +50,17 @@ func TestFaultsOfAnOldAddress(t *testing.T) {
 		})
 	}
 }
+
+// The work on a report grows with the square of its length, and a mount with a credential is not trusted with that.
+func TestFaultsOfACredentialAreBounded(t *testing.T) {
+	c := newCluster(t, 3)
+	report := func() *wire.Faults {
+		return &wire.Faults{List: slices.Repeat([]wire.Fault{{Server: 99, What: wire.FaultSlow}}, 1000)}
+	}
+	if n := len(c.Health.MountFaults(session, nil, report()).Down); n != 1000 {
+		t.Errorf("%d faults of a key holder were looked at", n)
+	}
+	if n := len(c.Health.ConfinedFaults(session, nil, report()).Down); n != 2*3+maxApart {
+		t.Errorf("%d faults of a credential were looked at", n)
+	}
+}

@@ -103,6 +103,24 @@ func (l *Leases) renewable(c Change, id chunk.ID) error {
 	return wait.ErrWaiting
 }
 
+// Renew replaces a bound token of an earlier leader for a lease that is still open, and returns nil for anything else.
+// The token has the set of the lease, so the mount need not wait until that is found out (renewable).
+func (l *Leases) Renew(session uint64, mount Mount, m *wire.Lease) []wire.ChunkLoc {
+	tok, to, err := l.cfg.Signer.OpenBound([]byte(m.Refused))
+	if err != nil || mount.Rule == nil || m.Count != 1 || !tok.Write || to.Key != mount.Key {
+		return nil
+	}
+	id := tok.Chunk
+	k, ok := l.host.State().Chunk(id)
+	if !ok || k.Ino != m.Ino || k.Index != m.First || k.Lease != session || k.Version != tok.Version {
+		return nil
+	}
+	if len(l.replicas.plan.LeaseSet(id)) > 0 || l.recovery.Has(id) || l.versions.busy(id) != nil || l.versions.ahead(id) {
+		return nil
+	}
+	return []wire.ChunkLoc{l.replicas.location(&mount, &k.ChunkSlot, to.Targets.Replicas(), true)}
+}
+
 // Granted records the sets of the leases that a session has got in a range, and returns their locations for its mount.
 // Chunks that the entry has created are where placed says. placed is nil if an earlier master has granted the leases,
 // so that their sets are not known. The mount asks again for what has no location.
@@ -152,6 +170,9 @@ func (l *Leases) Fail(session uint64, mount Mount, m *wire.LeaseFail, done func(
 	}
 	l.versions.raise(m.Chunk, m.Failed, m.Refill, func(err error) {
 		k, ok := l.host.State().Chunk(m.Chunk)
+		if err == nil && ok && mount.Rule != nil && (k.Lease != session || l.recovery.Has(m.Chunk)) {
+			err = status.Errorf(status.NoLease, "chunk %v", m.Chunk) // its tokens were voided meanwhile
+		}
 		if err != nil || !ok {
 			done(nil, err)
 			return
@@ -193,6 +214,7 @@ func (l *Leases) Ended(ended []state.LeaseEnd) {
 		delete(l.versions.ending, e.Chunk)
 		if k, ok := l.host.State().Chunk(e.Chunk); ok && k.Lease == 0 {
 			l.replicas.plan.LeaseEnd(e.Chunk, e.Written)
+			l.replicas.tokens.endLease(e.Chunk, !e.Written)
 		}
 	}
 }

@@ -27,6 +27,7 @@ type Manager struct {
 	Capacity     *Capacity
 	ClassCensus  *ClassCensus
 	Revocations  *Revocations
+	Tokens       *Tokens
 
 	term   *term
 	absent rollCall
@@ -42,7 +43,8 @@ func New(host Host, cfg Config) *Manager {
 func assemble(t *term, own ownAddress) *Manager {
 	servers := newServers(t, own)
 	orders := &orders{term: t, servers: servers}
-	replicas := newReplicas(t, servers)
+	tokens := newTokens(t, servers, orders)
+	replicas := newReplicas(t, servers, tokens)
 	disks := newDisks(t, orders, replicas)
 	topology := newTopology(t, servers, replicas.locator, disks)
 	health := newHealth(t, servers, replicas)
@@ -54,7 +56,7 @@ func assemble(t *term, own ownAddress) *Manager {
 	recovery := newRecovery(t, servers, orders, replicas, disks, versions)
 	maintenance := newMaintenance(t, servers, replicas)
 	clones := newClones(t, servers, orders, replicas)
-	revocations := &Revocations{term: t, servers: servers, orders: orders}
+	revocations := &Revocations{term: t, servers: servers, orders: orders, tokens: tokens}
 	registry := &Registry{
 		term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, health: health,
 		recovery: recovery, clones: clones, conflicts: conflicts{}, newer: map[chunk.Server]uint64{}, topology: topology,
@@ -80,7 +82,7 @@ func assemble(t *term, own ownAddress) *Manager {
 		absent:   rollCall{term: t, servers: servers},
 
 		Capacity: capacity, ClassCensus: &ClassCensus{term: t, replicas: replicas}, Revocations: revocations,
-		reclassifier: &reclassifier{term: t, replicas: replicas},
+		reclassifier: &reclassifier{term: t, replicas: replicas}, Tokens: tokens,
 	}
 }
 
@@ -115,6 +117,7 @@ func (m *Manager) StepDown() *Manager {
 
 // Tick does what depends on time alone. The leader calls it ten times a second.
 func (m *Manager) Tick() {
+	m.Tokens.tick()
 	m.Topology.tick()
 	m.absent.tick()
 	m.Capacity.tick()
@@ -134,6 +137,7 @@ func (m *Manager) Applied(e *state.Effects) {
 	for _, f := range e.Freed {
 		m.Replicas.plan.Freed(f.ID, f.Version)
 		m.Recovery.freed(f.ID)
+		m.Tokens.endLease(f.ID, false)
 	}
 	m.reclassifier.applied(e)
 }

@@ -47,6 +47,7 @@ func (r *Recovery) start(id chunk.ID) *reconcile.Lost {
 		if info, ok := r.host.State().Chunk(id); ok && info.Lease != 0 {
 			written = info.Ino
 		}
+		r.replicas.tokens.endLease(id, true)
 		lost = r.table.Add(id, written, r.nanos())
 		r.host.Later(func() { r.attempt(lost) })
 	}

@@ -18,14 +18,15 @@ import (
 type Replicas struct {
 	*term
 	servers  *Servers
+	tokens   *Tokens
 	locator  *locator
 	plan     *placement.Placement // nil on a standby
 	counting bool                 // plan does not have all chunks of the tree yet
 	warm     bool                 // plan has all that chunkservers reported to this master as a standby
 }
 
-func newReplicas(t *term, servers *Servers) *Replicas {
-	r := &Replicas{term: t, servers: servers}
+func newReplicas(t *term, servers *Servers, tokens *Tokens) *Replicas {
+	r := &Replicas{term: t, servers: servers, tokens: tokens}
 	r.locator = &locator{term: t, servers: servers, replicas: r, mounts: mountSites{byConn: map[Conn]mountSite{}}}
 	if cfg := t.cfg; t.leads {
 		r.plan = placement.New(placement.Config{
@@ -197,7 +198,7 @@ func (r *Replicas) location(mount *Mount, k *state.ChunkSlot, where []wire.Repli
 		Index: k.Index, Chunk: k.ID, Version: k.Version, Min: k.Min, Valid: k.Valid, Fresh: k.Fresh,
 		Replicas: where, Distances: r.locator.distances(mount.Conn, where), Disks: disks, Strict: strict,
 	}
-	loc.Token = r.tokenFor(mount, &loc, write)
+	loc.Token = r.tokens.tokenFor(mount, &loc, write)
 	return loc
 }
 

@@ -21,6 +21,7 @@ type Revocations struct {
 	*term
 	servers *Servers
 	orders  *orders
+	tokens  *Tokens
 	last    *wire.Revocations // as all connected chunkservers have got it; nil: there is nothing to tell
 }
 
@@ -65,6 +66,7 @@ func (r *Revocations) inform(s *server) {
 	if r.last == nil || !s.connected() || !conn.Features().Has(wire.Credentials) {
 		return
 	}
+	r.tokens.greet(s) // first: a chunkserver that has restarted serves credentials once it has a list
 	r.orders.send(s.id, revokeLimit, r.last, nil, func(err error) {
 		if err != nil && conn.Err() == nil {
 			r.log.Warn("chunkserver does not take the list of revoked credentials; it has to register again",

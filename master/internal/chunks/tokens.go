@@ -8,8 +8,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// How long a chunkserver serves the holder of a token. The end of a lease does not void its token, so that of a mount
-// with a credential is short.
+// How long a chunkserver serves the holder of a token. That of a mount with a credential is short, since a chunkserver
+// that is cut off does not hear that it is void.
 const (
 	readToken  = 10 * time.Minute
 	writeToken = time.Hour
@@ -38,7 +38,7 @@ func (t *term) token(id chunk.ID, low, version chunk.Version, write bool) []byte
 }
 
 // tokenFor signs the permission of a mount to read or write a chunk at a location.
-func (t *term) tokenFor(m *Mount, loc *wire.ChunkLoc, write bool) []byte {
+func (t *Tokens) tokenFor(m *Mount, loc *wire.ChunkLoc, write bool) []byte {
 	if m.Rule == nil {
 		return t.token(loc.Chunk, loc.Min, loc.Version, write)
 	}
@@ -49,7 +49,13 @@ func (t *term) tokenFor(m *Mount, loc *wire.ChunkLoc, write bool) []byte {
 	if m.Rule.Expires != 0 {
 		tok.Expiry = min(tok.Expiry, m.Rule.Expires/int64(time.Second))
 	}
-	to := wire.Binding{Key: m.Key, Generation: m.Rule.Generation, Encrypt: m.Rule.EncryptData}
+	to := wire.Binding{
+		Key: m.Key, Generation: m.Rule.Generation, Encrypt: m.Rule.EncryptData,
+		Root: m.Rule.Root, Serial: t.issue(m.Rule.Root, loc, tok.Write),
+	}
+	if m.Rule.ReadOnly { // a writer could claim to have trimmed the chunk
+		to.Cut = chunk.Size - loc.Valid
+	}
 	if tok.Write {
 		to.Create, to.Strict, to.Targets = loc.Fresh, loc.Strict, wire.TargetsOf(loc)
 	}

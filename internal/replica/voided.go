@@ -1,0 +1,110 @@
+package replica
+
+import (
+	"cmp"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// leasesKept is how many ended leases Voided remembers at least, and half of the most.
+const leasesKept = 1 << 16
+
+// issued is the place of a bound token in the order in which all were signed.
+type issued struct{ epoch, serial uint64 }
+
+func (a issued) before(b issued) bool {
+	return cmp.Or(cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.serial, b.serial)) < 0
+}
+
+// raise makes a floor of which the token with this epoch and serial, and all before it, fall short.
+func (a *issued) raise(epoch, serial uint64) {
+	if floor := (issued{epoch, serial + 1}); a.before(floor) {
+		*a = floor
+	}
+}
+
+// floors are those for the tokens of one chunk.
+type floors struct{ write, read issued }
+
+// Voided is the sum of the wire.VoidTokens that a chunkserver has had, in whatever order. The zero Voided voids nothing.
+// The caller serializes Add with all other use.
+//
+// Its size is bounded: when it forgets leases it voids all tokens that are as old. Their holders ask for new ones.
+type Voided struct {
+	all   issued
+	roots map[inode.Ino]issued
+
+	leases, older       map[chunk.ID]floors
+	newest, newestOlder issued // of each map
+}
+
+// Add puts an order in force.
+func (v *Voided) Add(m *wire.VoidTokens) {
+	if v.roots == nil {
+		v.roots, v.leases = map[inode.Ino]issued{}, map[chunk.ID]floors{}
+	}
+	if m.All {
+		v.all.raise(m.Epoch, m.Serial)
+	}
+	for _, r := range m.Roots {
+		floor := v.roots[r.Root]
+		floor.raise(m.Epoch, r.Serial)
+		v.roots[r.Root] = floor
+	}
+	for _, l := range m.Leases {
+		if len(v.leases) == leasesKept {
+			v.forgetOlder()
+		}
+		f := v.of(l.Chunk)
+		if f.write.raise(m.Epoch, l.Serial); l.Reads {
+			f.read.raise(m.Epoch, l.Serial)
+		}
+		v.leases[l.Chunk] = f
+		v.newest.raise(m.Epoch, l.Serial)
+	}
+}
+
+func (v *Voided) forgetOlder() {
+	if v.all.before(v.newestOlder) {
+		v.all = v.newestOlder
+	}
+	v.older, v.newestOlder, v.leases = v.leases, v.newest, map[chunk.ID]floors{}
+}
+
+func (v *Voided) of(id chunk.ID) floors {
+	if f, ok := v.leases[id]; ok {
+		return f
+	}
+	return v.older[id]
+}
+
+// CheckWrite refuses a bound token that writes no more.
+func (v *Voided) CheckWrite(tok *wire.Token, to *wire.Binding) error {
+	if at := (issued{tok.Epoch, to.Serial}); at.before(v.all) || at.before(v.of(tok.Chunk).write) {
+		return errVoid(tok.Chunk)
+	}
+	return nil
+}
+
+// CheckRead refuses a bound token that reads no more on the chunkserver self. The file of an open lease has not left
+// its root, but only the chunkservers of a lease hear of its end.
+func (v *Voided) CheckRead(tok *wire.Token, to *wire.Binding, self chunk.Server) error {
+	at, f := issued{tok.Epoch, to.Serial}, v.of(tok.Chunk)
+	if at.before(v.all) || at.before(f.read) {
+		return errVoid(tok.Chunk)
+	}
+	if !at.before(v.roots[to.Root]) {
+		return nil
+	}
+	if _, target := to.Targets.Addr(self); !target || at.before(f.write) {
+		return errVoid(tok.Chunk)
+	}
+	return nil
+}
+
+func errVoid(id chunk.ID) error {
+	return status.Errorf(status.BadToken, "chunk %v: the token is void", id)
+}

@@ -1,0 +1,61 @@
+package master
+
+import (
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/chunks"
+	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/wire"
+)
+
+// The tokens of a confined session must not outlast its rights. chunks.Tokens voids them; here it is told when.
+//
+//   - A token for writing is given only to the holder of W, and is voided when its lease ends, which the loss of W
+//     brings about. A move out of the root, and a snapshot, wait until the chunkservers have confirmed that.
+//   - A token for reading is given only while nobody else has W. So what others write later has a higher version than
+//     the token allows. For the bytes that were there it is voided soon after the file has left the root.
+
+// leasesFor is chunks.Leases.Granted for a session. A confined one that has lost W while its leases were logged gets no
+// location.
+func leasesFor(l *loop, s *session, ino inode.Ino, first, count uint32, placed *chunks.Placed) []wire.ChunkLoc {
+	locs := l.chunks.Leases.Granted(s.id, mountOf(s, s.conn), ino, first, count, placed)
+	if s.confined() && len(locs) > 0 && l.caps.Held(ino, s.id)&inode.W == 0 {
+		l.chunks.Recovery.StartFile(s.id, ino, true)
+		return nil
+	}
+	return locs
+}
+
+// awaitVoided calls retry, and returns wait.ErrWaiting, if tokens of ended leases may still write at or below top.
+func awaitVoided(l *loop, top inode.Ino, retry func()) error {
+	w, b := l.waits.Group(retry), barrier{top: top}
+	if l.chunks.Tokens.Await(w, func(ino inode.Ino) bool { return b.covers(l, ino) }); w.Waiting() {
+		return wait.ErrWaiting
+	}
+	return nil
+}
+
+// voidReaders follows a change that has taken a name of ino from a directory. If ino lives on under another name, the
+// tokens for reading of each root that it has left are voided.
+func voidReaders(l *loop, ino, dir inode.Ino) {
+	tokens := l.chunks.Tokens
+	if tokens.Idle() || l.attr(ino).Nlink == 0 {
+		return
+	}
+	for _, root := range ancestors(l.st, dir) {
+		if tokens.Has(root) && !inTree(l.st, ino, root) {
+			tokens.Leave(root)
+		}
+	}
+}
+
+// voidAfterRestore is voidReaders and awaitVoided for what was restored into a directory, from whichever trash.
+func voidAfterRestore(l *loop, into inode.Ino, done func()) {
+	for root := range l.chunks.Tokens.Roots() {
+		if !inTree(l.st, into, root) {
+			l.chunks.Tokens.Leave(root)
+		}
+	}
+	if awaitVoided(l, into, done) == nil {
+		done()
+	}
+}
