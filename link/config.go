@@ -39,9 +39,6 @@ type Config struct {
 	// TLSOnly says whether peers that know no TLS are refused; nil: they are not. It is asked from any goroutine:
 	// at each handshake, and about every second for a connection with such a peer, which is closed then.
 	TLSOnly func() bool
-	// Throttled is asked before each handshake (Listen only). While it says so, at most 200 begin in a second, which
-	// leaves the processors to more urgent work. nil: never.
-	Throttled func() bool
 
 	Role wire.Role // what this process is
 	Want wire.Role // what the called process must be (Dial only)

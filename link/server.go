@@ -17,8 +17,6 @@ const (
 	maxGreeting = 256
 	// crowdedTimeout takes the place of Config.HandshakeTimeout while callers wait for that reason.
 	crowdedTimeout = time.Second
-	// throttlePause is the time between two connections under Config.Throttled.
-	throttlePause = 5 * time.Millisecond
 )
 
 // Server accepts connections.
@@ -111,9 +109,6 @@ func (s *Server) acceptLoop() {
 			s.log.warn(s.cfg.Log, "accept", "addr", s.ln.Addr().String(), "err", err)
 			time.Sleep(20 * time.Millisecond)
 			continue
-		}
-		if s.cfg.Throttled != nil && s.cfg.Throttled() {
-			time.Sleep(throttlePause)
 		}
 		s.awaitTurn()
 		s.mu.Lock()

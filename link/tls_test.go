@@ -409,23 +409,3 @@ func writePEM(t *testing.T, cfg *Config) string {
 	}
 	return file
 }
-
-func TestThrottled(t *testing.T) {
-	const callers = 10
-	cfg := serverConfig()
-	cfg.Throttled = always
-	s, begun := listenWith(t, cfg, echo), time.Now()
-	var wg sync.WaitGroup
-	for range callers {
-		wg.Go(func() {
-			if c, err := Dial(bg, "tcp", s.Addr().String(), clientConfig(), nil); err != nil {
-				t.Error(err)
-			} else {
-				c.Close()
-			}
-		})
-	}
-	if wg.Wait(); time.Since(begun) < callers*throttlePause {
-		t.Errorf("all were let in after %v", time.Since(begun))
-	}
-}

@@ -90,13 +90,6 @@ func (m *Master) closeLog(cause error) error {
 func (m *Master) listen() (err error) {
 	cfg := link.Config{Key: m.cfg.Key, Role: wire.RoleMaster, Client: "varve " + m.cfg.Version, Log: m.cfg.Log, Metrics: m.cfg.Metrics}
 	cfg.TLSOnly = m.loop.published.tlsOnly.Load
-	// All whom a deposed master has hung up on come back at once. Their sessions do not wait for that, but for the new
-	// leader, which may share processors with them or with this master.
-	var deposed atomic.Pointer[time.Time]
-	cfg.Throttled = func() bool {
-		at := deposed.Load()
-		return at != nil && time.Since(*at) < time.Second && !m.loop.published.ready.Load()
-	}
 	cfg.Name = func() string {
 		if cluster := m.loop.published.cluster.Load(); cluster != nil {
 			return *cluster
@@ -123,7 +116,6 @@ func (m *Master) listen() (err error) {
 		return fmt.Errorf("port for chunkservers: %w", err)
 	}
 	m.loop.hangUp = func() {
-		deposed.Store(new(time.Now()))
 		for _, s := range []*link.Server{m.clients, m.servers} {
 			for _, c := range s.Conns() {
 				c.Close()

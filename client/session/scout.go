@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -16,6 +17,10 @@ const (
 	scoutWeary   = time.Minute            // without news of any master, after which the pauses grow
 	scoutSlow    = time.Second            // how long
 	scoutPause   = time.Second            // before a leader that was not wanted is asked again
+
+	electionTime = 250 * time.Millisecond // in which a leader that has hung up is replaced
+	takeUpTime   = 400 * time.Millisecond // in which a new leader takes up all sessions
+	returnSpread = time.Second            // over which mounts then make their other connections again
 )
 
 // scout keeps a connection to one master open and asks it all the time who
@@ -46,6 +51,9 @@ func (s *Session) scoutFor(addr string, used *link.Conn) {
 	if known {
 		return
 	}
+	if used != nil {
+		s.stir(+1)
+	}
 	sc := &scout{s, addr}
 	s.wg.Go(func() { sc.run(used) })
 }
@@ -53,22 +61,25 @@ func (s *Session) scoutFor(addr string, used *link.Conn) {
 // run works until the client is closed.
 func (sc *scout) run(conn *link.Conn) {
 	s := sc.s
+	var lost time.Time // the last connection
 	if conn != nil {
 		sc.away(conn)
-		s.stir()
+		s.stir(-1)
+		lost = time.Now()
 	}
 	var p pace
 	said := ""
 	for s.ctx.Err() == nil {
+		sc.giveWay(lost)
 		begun, lived := time.Now(), time.Duration(0)
 		conn, err := s.dial(s.ctx, sc.addr)
 		if err == nil {
-			s.stir()
+			s.stir(+1)
 			err = sc.ask(conn)
 			part(conn)
 			s.lockedOut(conn, err)
-			s.stir()
-			lived = time.Since(begun)
+			s.stir(-1)
+			lived, lost = time.Since(begun), time.Now()
 		}
 		if s.ctx.Err() != nil {
 			return
@@ -86,6 +97,28 @@ func (sc *scout) run(conn *link.Conn) {
 		case <-time.After(wait):
 		case <-stirs:
 			p = pace{}
+		case <-s.ctx.Done():
+			return
+		}
+	}
+}
+
+// giveWay keeps the scout's handshake out of a failover. That runs on connections which were made before, while all
+// mounts have lost others, and a handshake with TLS costs the processors many times what taking up a session does.
+// Nothing is put off when no master is connected.
+func (sc *scout) giveWay(lost time.Time) {
+	s, spread := sc.s, rand.N(returnSpread)
+	for {
+		s.mu.Lock()
+		wait := max(time.Until(lost.Add(electionTime)), time.Until(s.failedOver.Add(takeUpTime+spread)))
+		reached, stirs := s.reached, s.stirs
+		s.mu.Unlock()
+		if wait <= 0 || reached == 0 {
+			return
+		}
+		select {
+		case <-time.After(wait):
+		case <-stirs:
 		case <-s.ctx.Done():
 			return
 		}
@@ -116,11 +149,12 @@ func (p *pace) next(lived, quiet time.Duration) time.Duration {
 // slow tells whether the pause is one of those after a long time.
 func (p *pace) slow() bool { return p.wait > scoutLongest }
 
-// stir tells all scouts that a master was reached or lost: the others are likely to
+// stir tells all scouts that a master was reached (+1) or lost (-1): the others are likely to
 // follow, so that nobody shall rest for long.
-func (s *Session) stir() {
+func (s *Session) stir(change int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.reached += change
 	s.stirred = time.Now()
 	close(s.stirs)
 	s.stirs = make(chan struct{})
@@ -219,6 +253,11 @@ func (s *Session) next(first *offer) *link.Conn {
 		if o.epoch < s.epoch.Load() {
 			o.taken <- false // it was deposed and does not know yet
 			continue
+		}
+		if o.epoch > s.epoch.Load() {
+			s.mu.Lock()
+			s.failedOver = time.Now()
+			s.mu.Unlock()
 		}
 		err := s.openOn(s.ctx, o.conn)
 		if status.CodeOf(err) == status.Stale && o.conn.Err() == nil {

@@ -72,7 +72,7 @@ func TestStir(t *testing.T) {
 		last = at
 	}
 	_, before := s.quiet()
-	s.stir()
+	s.stir(0)
 	select {
 	case <-before:
 	default:
@@ -81,5 +81,32 @@ func TestStir(t *testing.T) {
 	<-tries
 	if quiet, _ := s.quiet(); quiet > scoutWeary {
 		t.Errorf("no news for %v", quiet)
+	}
+}
+
+// A scout makes no handshake during a failover, unless the last connection to a master is lost.
+func TestGiveWay(t *testing.T) {
+	later := time.Now().Add(time.Hour)
+	for name, at := range map[string]struct{ lost, failedOver time.Time }{
+		"election": {lost: later}, "take-up": {failedOver: later},
+	} {
+		s := New(testConfig(""), &testOwner{})
+		t.Cleanup(s.Close)
+		s.failedOver = at.failedOver
+		s.stir(+2)
+		went := make(chan struct{})
+		go func() { (&scout{s: s}).giveWay(at.lost); close(went) }()
+		s.stir(-1)
+		select {
+		case <-went:
+			t.Errorf("%s: it does not wait", name)
+		case <-time.After(20 * time.Millisecond):
+		}
+		s.stir(-1)
+		select {
+		case <-went:
+		case <-time.After(20 * time.Second):
+			t.Errorf("%s: it waits without any connection", name)
+		}
 	}
 }

@@ -111,6 +111,8 @@ type Session struct {
 	unanswered map[uint64]struct{}
 	waits      map[wire.Kind]*metrics.Counter
 	scouts     []string      // addresses of masters that are asked who leads
+	reached    int           // connections that they have
+	failedOver time.Time     // when a new leader was last heard of
 	stirred    time.Time     // when a master was last reached or lost
 	stirs      chan struct{} // closed at the next time
 
