@@ -52,7 +52,7 @@ type Config struct {
 type Paths interface {
 	// SmallPackets says whether a new connection is to have link.Config.SmallPackets.
 	SmallPackets(addr string) bool
-	// Doubt says that a connection has ended, or does not answer.
+	// Doubt says that a connection does not answer.
 	Doubt(addr string)
 }
 
@@ -279,9 +279,12 @@ type handler struct {
 // Opened does nothing: the session begins with SessionOpen.
 func (h *handler) Opened(*link.Conn) {}
 
-// Closed notes that nothing comes any more.
-func (h *handler) Closed(*link.Conn, error) {
-	h.doubt()
+// Closed notes that nothing comes any more. Only silence casts doubt on the path: a master that hangs up on all mounts
+// must not be probed by all of them.
+func (h *handler) Closed(_ *link.Conn, err error) {
+	if status.CodeOf(err) == status.Timeout {
+		h.doubt()
+	}
 	close(h.ended)
 }
 
@@ -435,6 +438,7 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
 	select {
 	case err = <-done:
 	case <-ctx.Done():
+		conn.Value().(*handler).doubt()
 		conn.Close()
 		err = <-done
 	}
