@@ -22,7 +22,7 @@ TIME    ?= 30s
 # How long test-ha torments the six-machine plan.
 HA      ?= 30m
 
-.PHONY: build package up needs test test-ha test-balance test-vm test-race torture torture-all torment drains twins sim scale scale-placement migration mutate fuzz lint bench bench-hdd clean
+.PHONY: build package up needs test test-ha test-balance test-exports test-vm test-race torture torture-all torment drains twins sim scale scale-placement migration mutate fuzz lint bench bench-hdd clean
 
 build:
 	$(GO) build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/varve
@@ -83,6 +83,10 @@ migration: needs
 # Fills small clusters, adds a chunkserver, and measures what rebalancing moves.
 test-balance: needs
 	VARVE_BALANCE=1 $(GOTEST) -count=1 -v -run '^TestRebalancing$$' ./test/system
+
+# Compares the exports with those of a real MooseFS 3, whose packages must be installed. REWRITE=1 records its answers.
+test-exports: needs
+	VARVE_MOOSEFS=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestExportsAsMooseFS$$' ./test/system
 
 # Every sequence of three changes in all variants, some subsets of what is in flight at each
 # moment, in PIECES parts; more subsets of them, for as long as one likes, is "make torture".

@@ -36,6 +36,7 @@ var rooms = map[string][]string{
 	losslessJSON:          {},
 	"internal/account":    {},
 	"internal/credential": {"conf"},
+	exportLines:           {"inode", "codec"},
 	access:                {"inode", "status", "codec"},
 	"internal/datadir":    {"internal/account"},
 	"wire":                {"chunk", "inode", "status", "codec"},
@@ -82,7 +83,7 @@ var rooms = map[string][]string{
 	"internal/hdd":      {},
 	"engine/sim":        {"engine", "internal/hdd"},
 	"internal/class":    {},
-	"internal/permit":   {"inode", "wire"},
+	"internal/permit":   {"inode", "status", "wire"},
 	"internal/units":    {},
 	"internal/topology": {},
 	"internal/layout":   {"chunk", "wire"},
@@ -126,6 +127,9 @@ const losslessJSON = "internal/json"
 // access has the keys and rules that all layers above its own speak of, so every room may import it.
 const access = "internal/auth"
 
+// exportLines is likewise what all layers above its own speak of.
+const exportLines = "internal/exports"
+
 // longFiles and longFuncs are the exceptions to the ratchet, each with its reason.
 var (
 	longFiles = map[string]string{}
@@ -141,7 +145,7 @@ var largeTypes = map[string]int{
 
 // pure are the packages without clock, disk, network or goroutines.
 var pure = []string{
-	"internal/permit",
+	"internal/permit", exportLines,
 	"elect", "master/state", "master/placement", "master/helm", "master/caps", "master/reconcile", "master/past",
 	"client/caps", "client/writeback", "client/meta", "client/limits", "internal/layout", "internal/replica",
 	"master/internal/suspects",
@@ -178,7 +182,7 @@ func room(pkg string) (string, bool) {
 func allowed(from, to string) bool {
 	home, _ := room(from)
 	list := append(slices.Clone(rooms[home]), home+"/...")
-	if strings.HasSuffix(from, "_test") || to == losslessJSON || to == access {
+	if strings.HasSuffix(from, "_test") || to == losslessJSON || to == access || to == exportLines {
 		return true
 	}
 	for _, a := range list {

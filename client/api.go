@@ -11,7 +11,8 @@ import (
 )
 
 // Config says which cluster to join and how much memory to use for it.
-// Masters and Key must be set, or else Credential; everything else has a default.
+// Masters or Credential must be set; everything else has a default. A client with neither Key nor Credential comes in
+// under the exports of the cluster, and believes the first master that it reaches.
 type Config struct {
 	Masters  []string // host:port of each master's client port
 	Key      []byte   // the cluster key
@@ -24,6 +25,10 @@ type Config struct {
 	// Credential names a file of 'varve client add', in place of Key. It is read again for each connection to a master.
 	// Masters default to those of the file, and Path, which must not lie outside it, to the credential's directory.
 	Credential string
+
+	// For the exports: a password or its MD5 in hexadecimal, and whether the client wants only the removed files.
+	Password, PasswordMD5 string
+	Meta                  bool
 
 	Atime      AtimeMode // when reading moves access times; a ReadOnly client moves none
 	NoDirAtime bool      // not those of directories

@@ -88,7 +88,7 @@ type Client struct {
 // version or path fails at once.
 func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	cfg = cfg.withDefaults()
-	id, err := openIdentity(&cfg)
+	id, err := openIdentity(ctx, &cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	c.reader = reader.New(c.ctx, reader.Config{
 		Servers: c.servers, Log: c.log, Metrics: cfg.Metrics, Timeout: cfg.Timeout, Go: c.spawn, Watchdog: c.watchdog,
 		Refused: func(token []byte, err error) { c.identity.refused(token, err) },
-		NoShort: cfg.NoShort || cfg.Credential != "", // chunkservers lend their files to key holders only
+		NoShort: cfg.NoShort || id != nil, // chunkservers lend their files to key holders only
 	})
 	c.reader.Limit(readerLimits(&most))
 	if cfg.Notify != nil {

@@ -12,27 +12,42 @@ import (
 
 // identity is the credential of a client, as its session sees it: see session.Credential.
 type identity struct {
-	*credential.Source
-	c *Client
+	source
+	enrolled *enrolled // the source, if the client came without a credential; else nil
+	c        *Client
 
 	accepted atomic.Pointer[auth.File] // by the master; chunkservers are shown the same key
 	refusal  atomic.Pointer[error]     // nil: the client is not locked out
 }
 
-// openIdentity reads the file that cfg names, and takes the masters from it if cfg has none. It is nil for a client
-// with the cluster key.
-func openIdentity(cfg *Config) (*identity, error) {
-	if cfg.Credential == "" {
-		return nil, nil
-	}
-	if cfg.Key != nil {
+// source is where a credential comes from.
+type source interface{ Reload() *auth.File }
+
+// openIdentity reads the file that cfg names, and takes the masters from it if cfg has none; or it has a key enrolled.
+// It is nil for a client with the cluster key.
+func openIdentity(ctx context.Context, cfg *Config) (*identity, error) {
+	switch {
+	case cfg.Key != nil && cfg.Credential != "":
 		return nil, status.Errorf(status.Invalid, "a client has either the cluster key or a credential")
+	case cfg.Password+cfg.PasswordMD5 != "" && (cfg.Key != nil || cfg.Credential != ""):
+		return nil, status.Errorf(status.Invalid, "a password is for a client without a key and without a credential")
+	case cfg.Key != nil, cfg.Credential == "" && len(cfg.Masters) == 0:
+		return nil, nil
+	case cfg.Credential == "":
+		e, err := enrol(ctx, cfg)
+		if err != nil {
+			return nil, err
+		}
+		id := &identity{source: e, enrolled: e}
+		id.accepted.Store(e.file)
+		cfg.Masters = e.file.Masters
+		return id, nil
 	}
 	source, err := credential.Open(cfg.Credential, cfg.Log)
 	if err != nil {
 		return nil, err
 	}
-	id := &identity{Source: source}
+	id := &identity{source: source}
 	id.accepted.Store(source.Last())
 	if len(cfg.Masters) == 0 {
 		cfg.Masters = source.Last().Masters

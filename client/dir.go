@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -47,7 +48,7 @@ func (c *Client) OpenDir(ctx context.Context, ino inode.Ino) (*Dir, error) {
 	parent := n.directory().parent
 	n.mu.Unlock()
 	d.parent = parent
-	if parent == 0 {
+	if parent == 0 && c.policy.enabled(auth.Readdir) == nil { // tools open directories that they do not read
 		if err := d.fetch(ctx, 0); err != nil {
 			d.Close()
 			return nil, err
@@ -95,6 +96,9 @@ func (d *Dir) Close() error {
 // Read calls each with the entries behind cookie (0: from the start) until it
 // returns false or none is left. "." and ".." are not among them.
 func (d *Dir) Read(ctx context.Context, cookie uint64, each func(DirEntry) bool) error {
+	if err := d.c.policy.enabled(auth.Readdir); err != nil {
+		return err
+	}
 	n := d.c.begin(d.n.ino)
 	defer n.unpin()
 	for {

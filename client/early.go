@@ -75,6 +75,11 @@ func (c *Client) openEarly(ctx context.Context) error {
 		log.close()
 		return err
 	}
+	if err := c.identity.keepKey(); err != nil {
+		log.close()
+		c.log.Warn("changes of names will wait for the master", "err", err)
+		return nil
+	}
 	c.early.file, c.early.queue.Log = log, log.Intents
 	return nil
 }
@@ -88,6 +93,7 @@ func (e *early) close(clean bool) {
 	}
 	if clean {
 		e.file.Begin(0, "")
+		e.c.identity.dropKey()
 	}
 	e.file.close()
 	e.file, e.queue.Log = nil, nil

@@ -38,7 +38,7 @@ type File struct {
 // for the caller to check.
 func (c *Client) OpenFile(ctx context.Context, ino inode.Ino, flags uint32) (*File, error) {
 	if flags&syscall.O_ACCMODE != syscall.O_RDONLY || flags&syscall.O_TRUNC != 0 {
-		admitted, err := c.policy.admitOpen(ctx, ino)
+		admitted, err := c.policy.admitOpen(ctx, ino, flags&syscall.O_TRUNC != 0)
 		if err != nil {
 			return nil, err
 		}

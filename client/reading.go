@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/reader"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -37,6 +38,9 @@ type DiskRead = reader.Disk
 // BeginRead begins a ReadAt.
 func (f *File) BeginRead(ctx context.Context, p []byte, off int64) (Reading, error) {
 	n := f.n
+	if err := f.c.policy.enabled(auth.Read); err != nil {
+		return Reading{}, err
+	}
 	if err := f.enter(ctx, inode.R); err != nil {
 		return Reading{}, err
 	}

@@ -22,7 +22,7 @@ func (c *Client) RemoveBy(ctx context.Context, parent inode.Ino, name string, di
 		return err
 	}
 	defer p.unpin()
-	admitted, err := c.policy.admit(ctx, func() wire.Message { return &wire.Remove{Parent: parent, Name: name} })
+	admitted, err := c.policy.admit(ctx, func() wire.Message { return &wire.Remove{Parent: parent, Name: name, Dir: dir} })
 	if err != nil {
 		return err
 	}

@@ -26,7 +26,11 @@ func (c *Client) resume(ctx context.Context, log *intentFile) error {
 		return nil
 	}
 	left := session.Left{Cluster: log.Cluster(), Session: id, Held: heldBy(list), Changes: list}
-	err = session.Finish(ctx, c.sessionConfig(), left, func(m wire.Message, err error) {
+	cfg := c.sessionConfig()
+	if c.identity != nil {
+		cfg.Credential, left.OwnKey = c.identity.predecessor(), c.identity.enrolled != nil
+	}
+	err = session.Finish(ctx, cfg, left, func(m wire.Message, err error) {
 		if status.CodeOf(err) == status.Stale || meta.Kinds[m.Kind()].Attrs && gone(err) {
 			return // Its answer had come before the end, or the file is gone since.
 		}

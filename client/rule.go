@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -88,11 +89,22 @@ func (p *policy) check(ctx context.Context, req func() wire.Message) error {
 	if rule.ReadOnly {
 		return status.ReadOnly
 	}
+	if req == nil {
+		return permit.Enabled(rule, auth.Write)
+	}
 	bound, limited := rule.Bound()
-	if !limited || req == nil {
+	if !limited && rule.Limits == nil {
 		return nil
 	}
 	m := req()
+	if open, ok := m.(opening); ok {
+		m = open.SetAttr
+	} else if err := p.limit(ctx, rule, m); err != nil {
+		return err
+	}
+	if !limited {
+		return nil
+	}
 	if err := Judge(ctx, p.c, bound, func(j *permit.Judge) error { return j.Check(m) }); err != nil {
 		return err
 	}
@@ -102,20 +114,45 @@ func (p *policy) check(ctx context.Context, req func() wire.Message) error {
 	return nil
 }
 
-// admitMake is admit for a new inode, which gets the mapped owners.
+// limit refuses what the limits of an export forbid.
+func (p *policy) limit(ctx context.Context, rule *auth.Rule, m wire.Message) error {
+	if rule.Limits == nil {
+		return nil
+	}
+	t := &seenTree{c: p.c, ctx: ctx}
+	return cmp.Or(permit.Request(rule, m), permit.Enabled(rule, permit.Effects(rule, t, m)), t.err)
+}
+
+// enabled refuses operations that change nothing, if the rule disables them.
+func (p *policy) enabled(ops auth.Operations) error {
+	rule, _ := p.rule()
+	return permit.Enabled(rule, ops)
+}
+
+// admitMake is admit for a new inode, which gets the mapped owners and the umask of the rule.
 func (p *policy) admitMake(ctx context.Context, m *wire.Make) (*admission, error) {
 	return p.admit(ctx, func() wire.Message {
 		rule, _ := p.rule()
-		as, _ := rule.Map(m.Uid, m.Gid)
-		m.Uid, m.Gid = as.Uid, as.Gid
+		as, _ := rule.Remap(m.Uid, m.Gid)
+		m.Uid, m.Gid, m.Umask = as.Uid, as.Gid, m.Umask|rule.Umask()
+		m.Lease = m.Lease && !rule.Disables(auth.Write)
 		mapped := *m
 		return &mapped
 	})
 }
 
-// admitOpen is admit for opening a file to write it.
-func (p *policy) admitOpen(ctx context.Context, ino inode.Ino) (*admission, error) {
-	return p.admit(ctx, func() wire.Message { return &wire.SetAttr{Ino: ino, Valid: wire.SetSize} })
+// opening needs the permission to set the size of a file, and sets none.
+type opening struct{ *wire.SetAttr }
+
+// admitOpen is admit for opening a file to write it, or to truncate it.
+func (p *policy) admitOpen(ctx context.Context, ino inode.Ino, truncates bool) (*admission, error) {
+	return p.admit(ctx, func() wire.Message {
+		set := &wire.SetAttr{Ino: ino, Valid: wire.SetSize}
+		if truncates {
+			return set
+		}
+		return opening{set}
+	})
 }
 
 // serve takes a wire.RuleChange.

@@ -44,6 +44,10 @@ type Options struct {
 
 	Credential string // its file; empty: as the configuration says
 
+	// The password of an export, in one of these ways.
+	Password, PasswordMD5, PasswordFile string
+	AskPassword                         bool
+
 	unchecked bool // the kernel checks no permissions: see mapping.go
 
 	Meta      bool // the removed files (MountMeta), not the file system

@@ -62,7 +62,7 @@ func TestParseOptionsErrors(t *testing.T) {
 	f("max_background=0", "from 1 to 65535")
 	f("max_background=many", "from 1 to 65535")
 	f("mfsbogus", "known ones are")
-	f("mfspassword=secret", "cluster key", "copy the key file")
+	f("mfspassword", "needs a value")
 }
 
 // TestForeignOptions: whatever the manuals of mount(8) and mfsmount(8) list is understood. What is not a refusal
@@ -77,17 +77,16 @@ func TestForeignOptions(t *testing.T) {
 		mfscachefiles mfsattrcacheto=1.0 mfsxattrcacheto=30.0 mfsentrycacheto=0 mfsdirentrycacheto=1 mfsnegentrycacheto=0
 		mfssymlinkcacheto=300 mfsgroupscacheto=300 mfsrlimitnofile=100000 mfsnice=-19 mfswritecachesize=256 mfsreadaheadsize=256
 		mfsreadaheadleng=1048576 mfsreadaheadtrigger=1 mfserroronlostchunk mfserroronnospace mfsioretries=30 mfstimeout=0 mfslogretry=5
-		mfsfsyncmintime=0.0 mfspreflabels=A+B;C mfsnoxattrs mfsnoposixlocks mfsnobsdlocks`
+		mfsfsyncmintime=0.0 mfspreflabels=A+B;C mfsnoxattrs mfsnoposixlocks mfsnobsdlocks
+		mfspassword=x mfspassfile=/x mfsmd5pass=0 askpassword`
 	for _, word := range strings.Fields(mount8 + " " + mfsmount8) {
 		_, rest := SplitMooseOptions(word)
 		if _, err := ParseOptions(rest); err != nil {
 			t.Error(err)
 		}
 	}
-	for _, word := range strings.Fields("mfscfgfile=/etc/mfs/mfsmount.cfg mfspassword=x mfspassfile=/x mfsmd5pass=0") {
-		if _, err := ParseOptions(word); err == nil || !strings.Contains(err.Error(), "is not for Varve") {
-			t.Errorf("%s: %v", word, err)
-		}
+	if _, err := ParseOptions("mfscfgfile=/x"); err == nil || !strings.Contains(err.Error(), "is not for Varve") {
+		t.Errorf("mfscfgfile: %v", err)
 	}
 	if o, err := ParseOptions("sloppy,bogus=1"); err != nil || len(o.Ignored) != 1 {
 		t.Errorf("sloppy: %v, %q", err, o.Ignored)

@@ -30,6 +30,8 @@ type Config struct {
 	// Keys takes the place of Key and of Pin, and follows a change of the cluster key. All connections of a process
 	// share it.
 	Keys *auth.Keyring
+	// TrustFirst takes whatever key the called side proves, in place of Pin: see Conn.PeerKey.
+	TrustFirst bool
 	// AcceptCredentials lets mounts in that prove any other key than the cluster's (Listen only). Their handler has to
 	// judge it: see Conn.Credential.
 	AcceptCredentials bool

@@ -33,6 +33,7 @@ type Conn struct {
 
 	credential *auth.PublicKey // that the peer has proved; nil: it has the cluster key
 	keying     keying
+	peerName   string
 
 	features wire.Features // agreed in the handshake; messages are encoded by these
 	revealed atomic.Uint64 // further ones, of a peer without wire.Negotiation

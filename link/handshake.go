@@ -50,6 +50,7 @@ type greeter struct {
 	calling bool
 	// features are those that this side offers, and from the peer's first frame on those that both have.
 	features wire.Features
+	peerName string // see Conn.PeerName
 }
 
 func newGreeter(nc net.Conn) *greeter {
@@ -73,6 +74,7 @@ func (g *greeter) conn(cfg *Config, met *counters, h Handler) *Conn {
 	c.rd, c.out.tls, c.credential, c.features = g.rd, g.tls, g.credential, g.features
 	c.keying.calling, c.keying.first, c.keying.binding = g.calling, g.key, g.binding
 	c.rd.maxBody = wire.MaxBody
+	c.peerName = g.peerName
 	return c
 }
 

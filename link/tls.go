@@ -54,7 +54,7 @@ func (g *greeter) callingTLS(cfg *Config) *tls.Config {
 		if g.key, err = keyOf(s); err != nil || keys.Find(g.key) != nil {
 			return err
 		}
-		if cfg.Credential != nil && g.key.Succeeds(keys.Pins(), s.PeerCertificates[1:]) {
+		if cfg.Credential != nil && (cfg.TrustFirst || g.key.Succeeds(keys.Pins(), s.PeerCertificates[1:])) {
 			return nil
 		}
 		return cfg.wrongKey(g.key, keys)
@@ -157,6 +157,7 @@ func (g *greeter) greetServerInTLS(cfg *Config) error {
 	if h.Flags&flags&wire.FlagPlain != 0 {
 		g.use(nil)
 	}
+	g.peerName = in.Name
 	return cfg.checkName(in.Name)
 }
 

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -97,6 +98,9 @@ func (q *request) check(l *loop) error {
 	if s.rule.ReadOnly && q.allowed&readOnly == 0 { // the rule may have changed while q waited
 		return status.ReadOnly
 	}
+	if err := checkLimits(l, q); err != nil {
+		return err
+	}
 	if also := q.row.confined.also; also != nil {
 		if err := also(l, q); err != nil {
 			return err
@@ -109,7 +113,7 @@ func (q *request) check(l *loop) error {
 // leave it. It returns wait.ErrWaiting while one of those takes an inode of q out of the root.
 func (q *request) checkChange(l *loop, c *change) error {
 	s := q.s
-	if err := q.check(l); err != nil || !s.fenced() {
+	if err := cmp.Or(q.check(l), checkEffects(l, q)); err != nil || !s.fenced() {
 		return err
 	}
 	for _, ino := range q.inodes {

@@ -378,8 +378,8 @@ func TestAddressFallsOutside(t *testing.T) {
 		s := l.sessions[guest.session.Session]
 		next := *s.rule
 		next.From = []auth.Network{{Bits: 128}} // the address ::
-		c := &ruleChange{l: l, next: &next, told: map[*session]*announcement{}}
-		if c.announce(s); !s.announced.rule.ReadOnly {
+		c := &ruleChange{l: l, told: map[*session]*announcement{}}
+		if c.announce(s, &next); !s.announced.rule.ReadOnly {
 			t.Errorf("it is told %+v", s.announced.rule)
 		}
 	})

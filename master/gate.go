@@ -15,12 +15,20 @@ type gate struct {
 	in   *inbox
 	role allow // mounts, tools or chunkservers
 
-	vetted bool // a credential has the key of the connection
+	vetted  bool // a credential has the key of the connection
+	applied bool // a wire.Enrol has come
 }
 
-// vet has the loop look at the key of a credential until that is known. So nothing of a stranger's is decoded or queued.
-func (g *gate) vet(c *link.Conn) error {
-	if _, confined := c.Credential(); !confined || g.vetted {
+// vet has the loop look at the key of a credential until that is known. So nothing of a stranger's is decoded or queued,
+// but for one wire.Enrol.
+func (g *gate) vet(c *link.Conn, kind wire.Kind) error {
+	switch _, confined := c.Credential(); {
+	case kind == wire.KindEnrol && g.applied:
+		return status.Errorf(status.Invalid, "a connection asks to be enrolled only once")
+	case kind == wire.KindEnrol:
+		g.applied = true
+		return nil
+	case !confined || g.vetted:
 		return nil
 	}
 	verdict := make(chan error, 1)
@@ -37,7 +45,7 @@ func (g *gate) vet(c *link.Conn) error {
 
 // Serve decodes a request and hands it to the loop, which sees it when the inbox is rung: by Pause.
 func (g *gate) Serve(c *link.Conn, r *link.Request) {
-	if err := g.vet(c); err != nil {
+	if err := g.vet(c, r.Kind); err != nil {
 		r.Free()
 		r.Fail(err)
 		return

@@ -116,6 +116,9 @@ func classWalk(l *loop, q *request, args *wire.ClassTreeArgs) (*treeWalk, *state
 	if err == nil && args.Only != "" {
 		_, err = l.classes.Find(args.Only)
 	}
+	if err == nil {
+		err = q.s.checkClassLimits(to.Number)
+	}
 	if err != nil {
 		l.refuse(q, err)
 		return nil, nil

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/permit"
 	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/state"
@@ -93,9 +94,11 @@ func (s *session) mayWrite(l *loop, ino inode.Ino) bool {
 	return j == nil || j.Permits(j.Inode(ino), inode.MayWrite)
 }
 
-// mayFetch checks that the mapping of a session allows tokens for the chunks of a file.
+// mayFetch checks that the rule of a session allows tokens for the chunks of a file.
 func (s *session) mayFetch(l *loop, ino inode.Ino) error {
 	switch j := s.judge(l); {
+	case s.rule.Disables(auth.Read):
+		return status.Perm
 	case j == nil:
 		return nil
 	case !s.finds(l, j, ino):

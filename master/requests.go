@@ -51,6 +51,9 @@ var requests = map[wire.Kind]*row{
 	},
 
 	// Sessions and capabilities.
+	wire.KindEnrol: {
+		handler: message(enrol), allow: mounts | readOnly | noSession | inGrace | anyMaster, confined: noInodes,
+	},
 	wire.KindSessionOpen: {
 		handler: message((*loop).sessionOpen), allow: mounts | readOnly | noSession | inGrace, confined: filtered,
 	},
@@ -202,12 +205,15 @@ var questions = map[string]*row{
 	wire.AskSetRack:      {handler: askLater(askSetRack), allow: operates},
 	wire.AskSetLabels:    {handler: askLater(askSetLabels), allow: operates},
 
-	// Credentials.
+	// Credentials and exports.
 	wire.AskCredentials:      {handler: question(askCredentials), allow: operates},
 	wire.AskAddCredential:    {handler: withRoot((*credentials.Manager).Add), allow: tools, needs: wire.Credentials},
 	wire.AskChangeCredential: {handler: withRoot((*credentials.Manager).Change), allow: tools},
 	wire.AskRevokeCredential: {handler: askLater(askRevokeCredential), allow: operates},
 	wire.AskRotateCredential: {handler: askLater(askRotateCredential), allow: operates},
+	wire.AskExports:          {handler: question(askExports), allow: operates},
+	wire.AskLoadExports:      {handler: askLater(askLoadExports), allow: tools, needs: wire.Credentials},
+	wire.AskCheckExports:     {handler: askLater(askCheckExports), allow: tools},
 
 	// Changes of the cluster.
 	wire.AskForget:     {handler: askLater((*loop).askForget), allow: operates},

@@ -39,7 +39,7 @@ func (q *request) asker(user *wire.Asker) *wire.Asker {
 	if user != nil {
 		own = *user
 	}
-	as, mapped := q.s.rule.Map(own.Uid, own.Gid)
+	as, mapped := q.s.rule.Remap(own.Uid, own.Gid)
 	if own.Uid, own.Gid = as.Uid, as.Gid; mapped {
 		own.Groups = nil
 	}

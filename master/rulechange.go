@@ -51,15 +51,14 @@ func (s *session) nextRoot() inode.Ino {
 
 // ruleChange is a new rule on its way to the mounts.
 type ruleChange struct {
-	l          *loop
-	credential string
-	next       *auth.Rule
-	told       map[*session]*announcement
+	l    *loop
+	next func(credential string) *auth.Rule // nil: it keeps its rule
+	told map[*session]*announcement
 }
 
 // Drain is credentials.Host's.
-func (h credentialHost) Drain(name string, next *auth.Rule, done func()) {
-	c := &ruleChange{l: h.l, credential: name, next: next, told: map[*session]*announcement{}}
+func (h credentialHost) Drain(next func(credential string) *auth.Rule, done func()) {
+	c := &ruleChange{l: h.l, next: next, told: map[*session]*announcement{}}
 	deadline := h.l.now.Add(min(ruleChangeLimit, h.l.cfg.RecallLimit))
 	var look func()
 	look = func() {
@@ -70,7 +69,7 @@ func (h credentialHost) Drain(name string, next *auth.Rule, done func()) {
 		}
 		for _, s := range late {
 			h.l.slog.Warn("a mount was not ready for a new rule; what it has not written may be lost",
-				"credential", name, "session", s.id, "addr", s.addr)
+				"credential", s.credential, "session", s.id, "addr", s.addr)
 		}
 		done()
 		h.After(ruleChangeLimit, c.withdraw)
@@ -81,11 +80,12 @@ func (h credentialHost) Drain(name string, next *auth.Rule, done func()) {
 // step tells the mounts that have not been told on their present connection, and returns those that are not ready.
 func (c *ruleChange) step() (late []*session) {
 	for _, s := range c.l.sortedSessions() {
-		if s.credential != c.credential || s.state >= sessionClosing {
+		next := c.next(s.credential)
+		if next == nil || s.state >= sessionClosing {
 			continue
 		}
 		if a := c.told[s]; s.conn != nil && (a == nil || a.conn != s.conn) {
-			c.announce(s)
+			c.announce(s, next)
 		}
 		if a := c.told[s]; a == nil || a.conn != s.conn || !a.drained {
 			late = append(late, s)
@@ -94,9 +94,9 @@ func (c *ruleChange) step() (late []*session) {
 	return late
 }
 
-func (c *ruleChange) announce(s *session) {
-	a := &announcement{conn: s.conn, rule: s.rule.Towards(c.next), root: c.next.Root}
-	if !c.l.st.Within(s.root, c.next.Root) || !c.next.Admits(hostOf(s.addr)) { // the session will end
+func (c *ruleChange) announce(s *session, next *auth.Rule) {
+	a := &announcement{conn: s.conn, rule: s.rule.Towards(next), root: next.Root}
+	if !c.l.st.Within(s.root, next.Root) || !next.Admits(hostOf(s.addr)) { // the session will end
 		a.rule.ReadOnly = true
 	}
 	c.told[s], s.announced = a, a

@@ -100,6 +100,9 @@ func (l *loop) canShareChunks() error {
 // askCopyTree answers wire.AskCopyTree.
 func (l *loop) askCopyTree(q *request, args *wire.CopyArgs) {
 	args.Asker = *q.asker(&args.Asker)
+	if q.s.confined() {
+		args.Umask |= q.s.rule.Umask()
+	}
 	l.snapshots.Take(args, func() error { return q.check(l) }, answerer[wire.CopyReply](l, q))
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/report"
 	"github.com/varvefs/varve/master/journal"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/master/voters"
 	"github.com/varvefs/varve/wire"
 )
@@ -117,7 +118,7 @@ func (l *loop) observeCluster() *report.Leader {
 	}
 	c.Mounts = make([]report.Mount, 0, len(l.sessions))
 	for _, s := range l.sortedSessions() {
-		c.Mounts = append(c.Mounts, s.observe(l.now, l.caps.LenOf(s.id)))
+		c.Mounts = append(c.Mounts, s.observe(l.now, l.caps.LenOf(s.id), state.CredentialsOf(l.st)))
 	}
 	return c
 }
@@ -132,12 +133,15 @@ func observeClasses(l *loop) (list []report.Class) {
 }
 
 // observe describes a session that holds so many capabilities.
-func (s *session) observe(now time.Time, capabilities int) report.Mount {
+func (s *session) observe(now time.Time, capabilities int, table state.Credentials) report.Mount {
 	m := report.Mount{ID: s.id, IP: hostOf(s.addr).String(), ClockAhead: int64(s.ahead), MountStatus: wire.MountStatus{
 		Session: strconv.FormatUint(s.id, 10), Host: s.host, Addr: s.addr, Version: s.version, State: "lost",
 		Mount: s.mount, Path: s.path, ReadOnly: s.readOnly, Credential: s.credential,
 		Open: len(s.open), Rights: capabilities, Seen: now.Sub(s.seen).Seconds(), Ops: s.ops,
 	}}
+	if k := table.Named(s.credential); k != nil && k.Export != nil {
+		m.Credential, m.Export = wire.ByExports, k.Export.Line
+	}
 	if s.state == sessionAttached {
 		m.State = "connected"
 		m.OpsRate, m.Read, m.Written = s.activity.Rates(now)

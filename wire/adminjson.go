@@ -303,7 +303,8 @@ type MountStatus struct {
 	Read    uint64 `json:"read_bytes_rate"`
 	Written uint64 `json:"write_bytes_rate"`
 
-	Credential string `json:"credential,omitempty"` // its name; none: the mount has the cluster key
+	Credential string `json:"credential,omitempty"` // its name, or ByExports; none: the mount has the cluster key
+	Export     uint32 `json:"export,omitempty"`     // with ByExports: the number of its line
 }
 
 // SpaceStatus sums up the servers that are up.

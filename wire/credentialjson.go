@@ -93,7 +93,8 @@ type CredentialReply struct {
 type CredentialList struct {
 	Credentials []CredentialInfo `json:"credentials"`
 	Revoked     []RevokedKey     `json:"revoked,omitempty"`
-	Refusals    []Refusal        `json:"refusals,omitempty"` // since this master leads
+	Refusals    []Refusal        `json:"refusals,omitempty"`       // since this master leads
+	Enrolled    int              `json:"exports_mounts,omitempty"` // sessions under the exports
 }
 
 // RevokedKey is a key that is accepted no longer.
@@ -104,11 +105,14 @@ type RevokedKey struct {
 	Rotated bool   `json:"rotated,omitempty"` // the credential went on with another key
 }
 
+// ByExports is in the place of a credential's name for mounts that have none.
+const ByExports = "(exports)"
+
 // Refusal counts the mounts that were refused for one reason from one address.
 type Refusal struct {
-	Name   string `json:"name,omitempty"` // of the credential; "": the key is unknown
+	Name   string `json:"name,omitempty"` // of the credential; "": the key is unknown; or ByExports
 	IP     string `json:"ip"`
-	Reason string `json:"reason"`
+	Reason string `json:"reason"` // what is said of the credential; with ByExports a whole sentence
 	Count  uint64 `json:"count"`
 	Time   int64  `json:"time"` // of the last one
 }

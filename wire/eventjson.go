@@ -49,6 +49,7 @@ const (
 	EventClientRevoked EventKind = "client-revoked"
 	EventClientExpired EventKind = "client-expired" // while mounts used it
 	EventClientRefused EventKind = "client-refused"
+	EventClientExports EventKind = "client-exports" // they were loaded
 )
 
 // EventKinds lists the kinds of this version, those of a topic together.
@@ -62,7 +63,7 @@ func EventKinds() []EventKind {
 		EventTLSChanged,
 		EventLimitsChanged, EventLabelsChanged, EventSessionEnded,
 		EventClientAdded, EventClientChanged, EventClientRotated, EventClientRevoked, EventClientExpired,
-		EventClientRefused,
+		EventClientRefused, EventClientExports,
 	}
 }
 

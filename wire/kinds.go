@@ -82,6 +82,7 @@ const (
 	KindHasRoom
 	KindSmallFiles
 	KindRuleChange // master to mount
+	KindEnrol
 )
 
 // A chunkserver to the master and back.

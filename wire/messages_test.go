@@ -22,7 +22,7 @@ func messages() []Message {
 		&LockCancel{}, &StatFS{}, &StatFSReply{}, &Admin{}, &AdminReply{}, &Empty{}, &Recall{}, &RecallReply{}, &Who{}, &WhoReply{}, &PingReply{}, &Clock{}, &WasRead{}, &KnowsNotes{}, &Knows{}, &Borrow{}, &BorrowReply{}, &StatDir{}, &StatDirReply{}, &Activity{}, &ActivityReply{}, &MakeRoom{},
 		&Faults{}, &FaultsReply{},
 		&NextChunk{}, &NextChunkReply{},
-		&HasRoom{}, &SmallFiles{}, &RuleChange{},
+		&HasRoom{}, &SmallFiles{}, &RuleChange{}, &Enrol{},
 		&Register{}, &RegisterReply{}, &Report{}, &Beat{}, &Trouble{}, &Delete{}, &SetVersion{}, &Replicate{}, &Digest{}, &DigestReply{}, &Lead{}, &ReadNote{}, &NoteReply{}, &OldNotes{}, &OldNotesReply{}, &Clone{}, &DiskLoad{},
 		&ReplicateMany{}, &ReplicateManyReply{}, &MoveCopies{}, &DrainDisks{}, &Revocations{}, &VoidTokens{},
 		&Write{}, &WriteReply{}, &Sync{}, &Read{}, &ReadReply{}, &Map{}, &MapReply{}, &Places{}, &PlacesReply{}, &Lend{}, &LendReply{}, &ReserveSpace{}, &NotedWrite{},

@@ -1,6 +1,8 @@
 package session
 
 import (
+	"context"
+
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
@@ -12,6 +14,9 @@ type Credential interface {
 	Reload() *auth.File
 	// Accepted says with which key the session is open. It runs on the read goroutine, before Config.Rule.
 	Accepted(f *auth.File)
+	// Readmit runs when the master at addr has refused it, with what a connection to that master needs. It returns why,
+	// or another error of status.LockedOut, if that is for good.
+	Readmit(ctx context.Context, addr string, cfg link.Config, why error) error
 	// LockedOut says that the masters refuse it for good. It runs once, when the lease has ended and before waiting
 	// calls fail with why. It must not wait.
 	LockedOut(why error)
@@ -40,6 +45,9 @@ func (s *Session) outdated(conn *link.Conn) bool {
 // lockedOut ends the session's work if err, the answer on conn, says that its credential is refused for good.
 func (s *Session) lockedOut(conn *link.Conn, err error) bool {
 	if status.CodeOf(err) != status.LockedOut || s.cfg.Credential == nil || s.outdated(conn) {
+		return false
+	}
+	if err = s.readmit(conn, err); status.CodeOf(err) != status.LockedOut {
 		return false
 	}
 	s.LockOut(err)

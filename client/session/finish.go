@@ -18,6 +18,7 @@ type Left struct {
 	Session uint64
 	Held    []wire.Held // under which the changes were made: nobody else can be in their way
 	Changes []wire.Message
+	OwnKey  bool // its key is not that of this process, and may have ended with the session
 }
 
 var (
@@ -61,7 +62,7 @@ func finishAt(ctx context.Context, cfg Config, addr string, left *Left, refused 
 		Session: left.Session, Try: uint64(time.Now().UnixNano()), Host: cfg.Host, Mount: cfg.Mount, Path: cfg.Path, Held: left.Held,
 	}
 	switch err := conn.Call(ctx, open, nil, nil); {
-	case status.CodeOf(err) == status.Stale:
+	case status.CodeOf(err) == status.Stale, status.CodeOf(err) == status.LockedOut && left.OwnKey:
 		return fmt.Errorf("%w: %w", ErrEnded, err)
 	case status.CodeOf(err) == status.Perm:
 		return ErrForeign

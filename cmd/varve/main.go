@@ -112,7 +112,7 @@ func root() *cobra.Command {
 		operator.EventsCommand(), operator.TopologyCommand(),
 		operator.ServerCommand(), operator.DiskCommand(), operator.EndSessionCommand(),
 		operator.LimitsCommand(),
-		operator.TLSCommand(), clients.Command(),
+		operator.TLSCommand(), clients.Command(), clients.ExportsCommand(),
 		attrs.GoalCommand(), trash.Command(), attrs.TrashTimeCommand(), attrs.FlagsCommand(), quota.Command(),
 		fileinfo.Command(), fileinfo.DirCommand(), fileinfo.CheckCommand(), fileinfo.PathsCommand(),
 		classes.Command(),

@@ -12,28 +12,47 @@ import (
 func (r *Rule) Map(uid, gid uint32) (as User, mapped bool) {
 	switch {
 	case r == nil:
-	case r.MapAll != nil:
-		return *r.MapAll, true
 	case r.MapRoot != nil && uid == 0:
 		return *r.MapRoot, true
+	case r.MapAll != nil:
+		return *r.MapAll, true
 	case r.MapRoot != nil && gid == 0:
 		gid = r.MapRoot.Gid
 	}
 	return User{uid, gid}, false
 }
 
+// Remap is Map for a user who may have been mapped already: where root and the others count as two users, each stays.
+func (r *Rule) Remap(uid, gid uint32) (as User, mapped bool) {
+	if r != nil && r.MapRoot != nil && r.MapAll != nil {
+		for _, u := range []User{*r.MapRoot, *r.MapAll} {
+			if u == (User{uid, gid}) {
+				return u, true
+			}
+		}
+	}
+	return r.Map(uid, gid)
+}
+
 // Bound is the most that processes can do under the rule, for those who do not know the caller. False: all that root
 // can, or the rule is nil.
 func (r *Rule) Bound() (Actor, bool) {
 	root, mapped := r.Map(0, 0)
-	return Actor{User: root, bound: true, anybody: mapped && r.MapAll == nil}, root.Uid != 0
+	a := Actor{User: root, bound: true, anybody: mapped && (r.MapAll == nil || *r.MapAll != root)}
+	if mapped && r.MapAll != nil { // there may be two users, for whom "anybody" stands
+		if r.MapAll.Gid == 0 {
+			a.Gid = 0
+		}
+		return a, root.Uid != 0 && r.MapAll.Uid != 0
+	}
+	return a, root.Uid != 0
 }
 
 // Towards is the rule by which a mount goes while next is about to take r's place: what it does by that, the master
 // takes under r.
 func (r *Rule) Towards(next *Rule) *Rule {
 	between := *r
-	between.ReadOnly = r.ReadOnly || next.ReadOnly
+	between.ReadOnly, between.Limits = r.ReadOnly || next.ReadOnly, r.Limits.and(next.Limits)
 	was, limited := r.Bound()
 	switch will, limits := next.Bound(); {
 	case !limits:

@@ -20,7 +20,8 @@ type Rule struct {
 	Admin       bool      // root on the mount may set quotas and protecting flags
 	EncryptData bool      // connections to chunkservers are encrypted, too
 	MapRoot     *User     // whom root counts as; nil: root
-	MapAll      *User     // whom everybody counts as; nil: themselves
+	MapAll      *User     // whom everybody counts as, but root if there is MapRoot; nil: themselves
+	Limits      *Limits   // nil: none
 	From        []Network // from where mounts may come; none: from anywhere
 	Expires     int64     // nanoseconds since 1970; 0: never
 	Generation  uint32    // counts the changes of the credential's rule
@@ -34,6 +35,7 @@ func (r *Rule) Fields(c *codec.Codec) {
 	c.Bool(&r.EncryptData)
 	codec.Optional(c, &r.MapRoot)
 	codec.Optional(c, &r.MapAll)
+	codec.Optional(c, &r.Limits)
 	codec.List(c, &r.From, MaxNetworks, networkSize, func(c *codec.Codec, n *Network) { n.Fields(c) })
 	c.I64(&r.Expires)
 	c.U32(&r.Generation)
@@ -49,7 +51,10 @@ func (r *Rule) Admits(addr netip.Addr) bool {
 }
 
 // User is a user with one group.
-type User struct{ Uid, Gid uint32 }
+type User struct {
+	Uid uint32 `json:"uid"`
+	Gid uint32 `json:"gid"`
+}
 
 // Fields encodes and decodes.
 func (u *User) Fields(c *codec.Codec) {

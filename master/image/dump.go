@@ -74,10 +74,16 @@ func dumpCredentials(w io.Writer, t state.Credentials) {
 	for _, k := range t.All() {
 		fmt.Fprintf(w, "credential %q key=%s added=%s generation=%d rule=%s",
 			k.Name, k.Key, stamp(k.Added), k.Rule.Generation, state.RuleText(&k.Rule))
+		if e := k.Export; e != nil {
+			fmt.Fprintf(w, " enrolled=%s line=%d from=%s", e.Origin, e.Line, e.From)
+		}
 		if k.Rotating() {
 			fmt.Fprintf(w, " oldkey=%s", k.OldKey)
 		}
 		fmt.Fprintln(w)
+	}
+	for _, l := range t.Exports() {
+		fmt.Fprintf(w, "export %d %s %q %s\n", l.Number, l.From, l.Path, l.Options())
 	}
 	for _, r := range t.Retired() {
 		fmt.Fprintf(w, "retired %s credential=%q time=%s rotated=%v\n", r.Key, r.Name, stamp(r.Time), r.Rotated)

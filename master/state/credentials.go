@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/exports"
 )
 
 // Limits of the table of credentials.
@@ -28,6 +29,7 @@ type Credential struct {
 	OldKey auth.PublicKey // accepted, too, during a rotation; zero: there is none
 	Added  int64
 	Rule   auth.Rule
+	Export *Enrolment // nil: an operator has added it
 }
 
 // Fields encodes and decodes.
@@ -37,6 +39,7 @@ func (k *Credential) Fields(c *codec.Codec) {
 	keyFields(c, &k.OldKey)
 	c.I64(&k.Added)
 	k.Rule.Fields(c)
+	codec.Optional(c, &k.Export)
 }
 
 // Rotating reports whether it has two keys.
@@ -73,6 +76,7 @@ func (r *RetiredKey) Fields(c *codec.Codec) {
 type Credentials struct {
 	list    []*Credential // by name
 	retired []RetiredKey  // oldest first
+	exports exports.Table
 }
 
 // CredentialsOf returns the credentials of a state.
@@ -80,6 +84,9 @@ func CredentialsOf(s *State) Credentials { return s.credentials }
 
 // All lists the credentials by name.
 func (t Credentials) All() []*Credential { return t.list }
+
+// Exports are the lines under which keys are enrolled.
+func (t Credentials) Exports() exports.Table { return t.exports }
 
 // Retired lists the keys that were revoked or replaced lately, oldest first.
 func (t Credentials) Retired() []RetiredKey { return t.retired }
@@ -94,6 +101,9 @@ func (t Credentials) Named(name string) *Credential {
 
 // WithKey finds the credential that accepts a key; nil: there is none.
 func (t Credentials) WithKey(key auth.PublicKey) *Credential {
+	if k := t.Named(enrolledName(key)); k != nil && k.Key == key {
+		return k
+	}
 	if i := slices.IndexFunc(t.list, func(k *Credential) bool { return k.Accepts(key) }); i >= 0 {
 		return t.list[i]
 	}
@@ -149,6 +159,7 @@ const (
 	sectionCredentials = "credentials"
 	sectionRetiredKeys = "credentials.retired"
 	sectionConfined    = "credentials.sessions"
+	sectionExports     = "exports"
 )
 
 // confinement is what a session with a credential has beyond its block in sectionSessions.
@@ -179,6 +190,7 @@ func credentialSections(s *State) []tableLen {
 		{sectionCredentials, uint32(len(s.credentials.list))},
 		{sectionRetiredKeys, uint32(len(s.credentials.retired))},
 		{sectionConfined, uint32(len(confinements(s)))},
+		{sectionExports, uint32(len(s.credentials.exports))},
 	}, func(t tableLen) bool { return t.n == 0 })
 }
 
@@ -195,6 +207,11 @@ func saveCredentials(s *State, emit func(section string, block []byte) error) er
 	}
 	for _, r := range confinements(s) {
 		if err := emit(sectionConfined, codec.Append(nil, &r)); err != nil {
+			return err
+		}
+	}
+	for _, line := range s.credentials.exports {
+		if err := emit(sectionExports, codec.Append(nil, &line)); err != nil {
 			return err
 		}
 	}

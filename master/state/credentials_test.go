@@ -91,7 +91,7 @@ func TestRetiredKeysAreForgotten(t *testing.T) {
 
 func TestGoldenCredentials(t *testing.T) {
 	const name = "01000000" + "61"
-	const rule = "0200000000000000" + "010001" + "00" + "01" + "03000000" + "04000000" +
+	const rule = "0200000000000000" + "010001" + "00" + "01" + "03000000" + "04000000" + "00" +
 		"01000000" + "00000000000000000000ffff0a000000" + "68" + "0500000000000000" + "00000000"
 	const ruleText = "2,re,-,3:4,[10.0.0.0/8],5"
 	one, two := auth.PublicKey{1}, auth.PublicKey{2}
@@ -121,7 +121,8 @@ func TestGoldenCredentials(t *testing.T) {
 	}
 	const when = "0600000000000000"
 	want := []string{
-		"credentials " + name + two.String() + auth.PublicKey{}.String() + when + rule[:len(rule)-8] + "01000000",
+		"credentials " + name + two.String() + auth.PublicKey{}.String() + when + rule[:len(rule)-8] + "01000000" +
+			"00",
 		"credentials.retired " + one.String() + name + when + "01",
 		"credentials.sessions " + "0100000000000000" + name + "0200000000000000",
 	}

@@ -45,6 +45,7 @@ func someOps() []Op {
 		&AddCredential{"render", auth.PublicKey{1}, someRule}, &SetRule{"render", someRule}, &RetireKey{"render"},
 		&AddKey{"render", auth.PublicKey{2}}, &RevokeCredential{"render"},
 		&ConfinedOpen{SessionOpen{"host", "/mnt", "/", true}, auth.PublicKey{1}, 2},
+		&LoadExports{someExports}, &someEnrol, &ForgetEnrolled{[]string{"exports:01"}},
 		&SetLimits{AllLimits, Limits{1, 2, 3, 4, true}},
 		&SetDisk{Disk{1, 2, "/disk", DiskAbsent}},
 		&SetClass{tiered}, &RemoveClass{10}, &Archive{[]inode.Ino{1, 2}, ArchiveSet},

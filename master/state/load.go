@@ -82,6 +82,8 @@ func (l *Loader) Block(section string, block []byte) error {
 		return l.retiredKey(block)
 	case sectionConfined:
 		return l.confinement(block)
+	case sectionExports:
+		return l.exportLine(block)
 	}
 	return l.records(section, block)
 }
@@ -89,7 +91,7 @@ func (l *Loader) Block(section string, block []byte) error {
 // countedSections are no tables, but the outline counts their records among those.
 var countedSections = []string{
 	sectionDisks, sectionDrains, sectionEvents, sectionTopology, sectionClasses,
-	sectionCredentials, sectionRetiredKeys, sectionConfined,
+	sectionCredentials, sectionRetiredKeys, sectionConfined, sectionExports,
 }
 
 func (l *Loader) outline(block []byte) error {

@@ -7,6 +7,7 @@ import (
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/exports"
 	"github.com/varvefs/varve/status"
 )
 
@@ -35,7 +36,7 @@ func newCredentialOp(code OpCode) Op {
 	case OpConfinedOpen:
 		return &ConfinedOpen{}
 	}
-	return nil
+	return newExportsOp(code)
 }
 
 // RuleText is a rule as in a changelog line.
@@ -46,8 +47,12 @@ func RuleText(r *auth.Rule) string {
 		}
 		return u.String()
 	}
-	return fmt.Sprintf("%d,%s,%s,%s,%v,%d", r.Root, flags("rae", r.ReadOnly, r.Admin, r.EncryptData), user(r.MapRoot),
+	text := fmt.Sprintf("%d,%s,%s,%s,%v,%d", r.Root, flags("rae", r.ReadOnly, r.Admin, r.EncryptData), user(r.MapRoot),
 		user(r.MapAll), r.From, r.Expires)
+	if r.Limits != nil {
+		text += fmt.Sprintf(",%+v", *r.Limits)
+	}
+	return text
 }
 
 // AddCredential makes a credential. A name that is in use is Exists, and Busy while sessions of a revoked credential
@@ -73,12 +78,13 @@ func (o *AddCredential) String() string {
 }
 
 func (o *AddCredential) apply(s *State, e *Entry, r *Result) {
-	switch t := &s.credentials; {
+	t := &s.credentials
+	switch enrolled, _ := t.enrolled(exports.Address{}); {
 	case t.Named(o.Name) != nil:
 		r.Code = status.Exists
 	case o.Name == "" || !t.unused(o.Key):
 		r.Code = status.Invalid
-	case len(t.list) >= MaxCredentials:
+	case len(t.list)-enrolled >= MaxCredentials:
 		r.Code = status.NoSpace
 	case slices.ContainsFunc(s.sessions, func(ses *session) bool { return ses.info.Credential == o.Name }):
 		r.Code = status.Busy
@@ -87,10 +93,10 @@ func (o *AddCredential) apply(s *State, e *Entry, r *Result) {
 	}
 }
 
-// credentialNamed is a copy of a credential. If there is none, the result is NotFound.
+// credentialNamed is a copy of a credential that an operator has added. If there is none, the result is NotFound.
 func credentialNamed(s *State, name string, r *Result) (Credential, bool) {
 	k := s.credentials.Named(name)
-	if k == nil {
+	if k == nil || k.Export != nil {
 		r.Code = status.NotFound
 		return Credential{}, false
 	}
@@ -228,7 +234,7 @@ func (o *ConfinedOpen) String() string {
 
 func (o *ConfinedOpen) apply(s *State, e *Entry, r *Result) {
 	k := s.credentials.WithKey(o.Key)
-	if k == nil {
+	if k == nil || k.LockedOut() {
 		r.Code = status.LockedOut
 		return
 	}

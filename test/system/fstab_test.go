@@ -69,7 +69,7 @@ func TestFstab(t *testing.T) {
 		t.Error("mounted twice: ", out)
 	}
 	b.sh("umount /mnt/sub; mount -t tmpfs empty /mnt/sub; mount -t varve 10.77.2.1:/d /mnt/sub; grep more /mnt/sub/g; umount /mnt/sub; umount /mnt/sub")
-	if out := b.fails("mount -t varve 10.77.2.1:/ /mnt/sub -o mfspassword=x"); !strings.Contains(out, "cluster key") {
+	if out := b.fails("mount -t varve 10.77.2.1:/ /mnt/sub -o mfspassword=x"); !strings.Contains(out, "no exports are loaded") {
 		t.Error("with a password: ", out)
 	}
 	if out := b.sh("mount -v -t varve 10.77.2.1:/ /mnt/sub -o mfspreflabels=A 2>&1; umount /mnt/sub"); !strings.Contains(out, "no effect of mount option mfspreflabels=A: ") {

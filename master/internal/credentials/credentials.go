@@ -1,6 +1,6 @@
 // Package credentials decides which mounts with a credential come in, and which have to go, and carries out what
-// operators order about credentials. The table itself is part of the state; what an admitted mount may ask for is the
-// matter of the master's gate.
+// operators order about credentials and exports. The table itself is part of the state; what an admitted mount may
+// ask for is the matter of the master's gate.
 //
 // The loop of the leading master owns a Manager for one term. All methods run on the loop's goroutine.
 package credentials
@@ -13,13 +13,15 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/exports"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
-// MaxSessions bounds the sessions of one credential. Each costs memory, reserved inodes and a share of the free space.
+// MaxSessions bounds the sessions of one credential, and those of one address under the exports. Each costs memory,
+// reserved inodes and a share of the free space.
 const MaxSessions = 1024
 
 // Host is the master's loop.
@@ -33,8 +35,9 @@ type Host interface {
 	// Reconnect gives a session a rule, and closes its connection: the mount reads its file anew, takes the session
 	// up again, and learns the rule.
 	Reconnect(session uint64, rule *auth.Rule)
-	// Drain calls done when the mounts of a credential have no change on its way that rule would refuse.
-	Drain(name string, rule *auth.Rule, done func())
+	// Drain calls done when no mount has a change on its way that the next rule of its credential would refuse. next
+	// returns nil for a credential that keeps its rule.
+	Drain(next func(credential string) *auth.Rule, done func())
 	// Changed says that the table of credentials has.
 	Changed()
 	// OldServer names a chunkserver that knows no credentials; "": none is connected.
@@ -59,14 +62,19 @@ type Manager struct {
 	host     Host
 	st       *state.State
 	due      int64           // when the sessions are to be looked at again
-	opening  map[string]int  // sessions on their way to the changelog, by credential
+	opening  map[holder]int  // sessions on their way to the changelog, by holder
 	ordered  map[string]bool // credentials about which an order is being carried out
 	refusals refusals
+
+	loading bool // exports
+	guesses guesses
+	swept   int64            // when enrolled keys were last looked at
+	unused  map[string]int64 // since when those had no session then
 }
 
 // New makes the Manager of one term. Its first Tick ends the sessions that an earlier leader has not come to end.
 func New(host Host, st *state.State) *Manager {
-	return &Manager{host: host, st: st, opening: map[string]int{}, ordered: map[string]bool{}}
+	return &Manager{host: host, st: st, opening: map[holder]int{}, ordered: map[string]bool{}}
 }
 
 func (m *Manager) table() state.Credentials { return state.CredentialsOf(m.st) }
@@ -76,10 +84,14 @@ func (m *Manager) now() int64               { return m.host.Now().UnixNano() }
 func (m *Manager) Admit(who Mount) (*state.Credential, error) {
 	k := m.table().WithKey(who.Key)
 	if k != nil {
-		if why := m.objection(k, &who); why != "" {
+		switch why := m.objection(k, &who); {
+		case why == "":
+			return k, nil
+		case k.Export != nil: // the mount asks to be enrolled again, and that is what counts as its refusal
+			return nil, status.Errorf(status.LockedOut, "the mount's key %s", why)
+		default:
 			return nil, m.Refuse(k.Name, who.Addr, status.LockedOut, why)
 		}
-		return k, nil
 	}
 	r, retired := m.table().RetiredKey(who.Key)
 	why := "is unknown"
@@ -104,11 +116,14 @@ func (m *Manager) objection(k *state.Credential, who *Mount) string {
 	switch {
 	case k == nil:
 		return revoked
+	case k.LockedOut():
+		return "is under no export any more"
 	case k.Rule.Expired(m.now()):
 		return expired
 	case who.seen() && !k.Accepts(who.Key):
 		return replaced
-	case who.seen() && !k.Rule.Admits(who.Addr):
+	case who.seen() && !k.Rule.Admits(who.Addr),
+		who.seen() && k.Export != nil && !k.Export.From.Contains(exports.AddressOf(who.Addr)):
 		return "is not for this address"
 	case who.Root != 0 && !m.st.Within(who.Root, k.Rule.Root):
 		return "does not cover the mount's directory any more"
@@ -119,20 +134,51 @@ func (m *Manager) objection(k *state.Credential, who *Mount) string {
 // Open logs a session for a mount that Admit has let in, unless its credential has too many. Sessions that have been
 // silent for longer than their lease count, too.
 func (m *Manager) Open(k *state.Credential, addr netip.Addr, op *state.ConfinedOpen, done func(state.Result, error)) {
-	if len(m.mountsOf(k.Name))+m.opening[k.Name] >= MaxSessions {
-		done(state.Result{}, m.Refuse(k.Name, addr, status.Access, fmt.Sprintf("has %d sessions already", MaxSessions)))
+	holder := holderOf(k)
+	if m.sessionsOf(holder) >= MaxSessions {
+		why := fmt.Sprintf("has %d sessions already", MaxSessions)
+		if k.Export == nil {
+			done(state.Result{}, m.Refuse(k.Name, addr, status.Access, why))
+		} else {
+			a := &Applicant{Origin: k.Export.Origin}
+			done(state.Result{}, m.refuseApplicant(a, status.Access, "this address "+why, "use a credential"))
+		}
 		return
 	}
-	m.opening[k.Name]++
+	m.opening[holder]++
+	delete(m.unused, k.Name)
 	m.host.Log(op, func(res state.Result, err error) {
-		if m.opening[k.Name]--; m.opening[k.Name] == 0 {
-			delete(m.opening, k.Name)
+		if m.opening[holder]--; m.opening[holder] == 0 {
+			delete(m.opening, holder)
 		}
 		done(res, err)
 		if m.table().Named(k.Name) != k || k.Rule.Expired(m.now()) {
 			m.enforce() // it has changed meanwhile
 		}
 	})
+}
+
+// holder is whose sessions count together: those of a credential, or of the enrolled keys of an address.
+type holder struct {
+	name string
+	addr exports.Address
+}
+
+func holderOf(k *state.Credential) holder {
+	if k.Export != nil {
+		return holder{addr: k.Export.Addr}
+	}
+	return holder{name: k.Name}
+}
+
+func (m *Manager) sessionsOf(h holder) int {
+	n, table := m.opening[h], m.table()
+	for _, who := range m.host.Mounts() {
+		if k := table.Named(who.Credential); k != nil && holderOf(k) == h {
+			n++
+		}
+	}
+	return n
 }
 
 func (m *Manager) mountsOf(name string) (list []Mount) {
@@ -148,6 +194,9 @@ func (m *Manager) mountsOf(name string) (list []Mount) {
 func (m *Manager) Tick() {
 	if m.now() >= m.due {
 		m.enforce()
+	}
+	if m.now()-m.swept >= int64(sweepEvery) {
+		m.sweep()
 	}
 }
 

@@ -23,14 +23,15 @@ type fixture struct {
 	m       *Manager
 	mounts  []Mount
 	did     []string // to sessions
+	next    func(string) *auth.Rule
 	drained func()
 	old     string
 }
 
-func (f *fixture) Mounts() []Mount                           { return slices.Clone(f.mounts) }
-func (f *fixture) Changed()                                  {}
-func (f *fixture) OldServer() string                         { return f.old }
-func (f *fixture) Drain(_ string, _ *auth.Rule, done func()) { f.drained = done }
+func (f *fixture) Mounts() []Mount                                 { return slices.Clone(f.mounts) }
+func (f *fixture) Changed()                                        {}
+func (f *fixture) OldServer() string                               { return f.old }
+func (f *fixture) Drain(next func(string) *auth.Rule, done func()) { f.next, f.drained = next, done }
 
 func (f *fixture) End(session uint64, why string) {
 	f.did = append(f.did, fmt.Sprint("end ", session, ": ", why))

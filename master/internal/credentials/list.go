@@ -16,7 +16,7 @@ func (m *Manager) List() *wire.CredentialList { return m.list(true, len(m.table(
 // Status is List with only the credentials that are in use and the latest revocations; nil if that is empty.
 func (m *Manager) Status() *wire.CredentialList {
 	list := m.list(false, revokedInStatus)
-	if len(list.Credentials)+len(list.Revoked)+len(list.Refusals) == 0 {
+	if len(list.Credentials)+len(list.Revoked)+len(list.Refusals)+list.Enrolled == 0 {
 		return nil
 	}
 	return list
@@ -29,7 +29,9 @@ func (m *Manager) list(unused bool, retired int) *wire.CredentialList {
 	}
 	list := &wire.CredentialList{Credentials: []wire.CredentialInfo{}, Refusals: slices.Clone(m.refusals)}
 	for _, k := range m.table().All() {
-		if unused || len(mounts[k.Name]) > 0 {
+		if k.Export != nil {
+			list.Enrolled += len(mounts[k.Name])
+		} else if unused || len(mounts[k.Name]) > 0 {
 			list.Credentials = append(list.Credentials, m.describe(k, mounts[k.Name]))
 		}
 	}

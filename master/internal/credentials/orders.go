@@ -35,7 +35,7 @@ func (m *Manager) addOp(args *wire.CredentialArgs, root inode.Ino) (*state.AddCr
 		return nil, status.Errorf(status.Invalid, "%v", err)
 	}
 	if addr := m.host.OldServer(); addr != "" {
-		return nil, status.Errorf(status.Unsupported, "the chunkserver %s knows no credentials; upgrade it first", addr)
+		return nil, oldServer(addr)
 	}
 	if root == 0 {
 		return nil, status.Errorf(status.Invalid, "a credential needs a directory")
@@ -59,7 +59,8 @@ func (m *Manager) Change(args *wire.CredentialArgs, root inode.Ino, o Order) {
 		o.Done(nil, err)
 		return
 	}
-	m.host.Drain(k.Name, &rule, func() {
+	next := map[string]*auth.Rule{k.Name: &rule}
+	m.host.Drain(func(name string) *auth.Rule { return next[name] }, func() {
 		if m.table().Named(k.Name) != k {
 			o.Done(nil, status.Errorf(status.NotKnown, "the credential %s was revoked meanwhile", k.Name))
 			return
@@ -71,7 +72,7 @@ func (m *Manager) Change(args *wire.CredentialArgs, root inode.Ino, o Order) {
 // Revoke ends a credential and its sessions. It waits for no other order.
 func (m *Manager) Revoke(name string, o Order) {
 	k := m.table().Named(name)
-	if k == nil {
+	if k == nil || k.Export != nil {
 		o.Done(nil, unknown(name))
 		return
 	}
@@ -123,7 +124,7 @@ func (m *Manager) finishRotation(k *state.Credential, force bool, o Order) {
 func (m *Manager) claim(name string, o Order) (*state.Credential, Order) {
 	k := m.table().Named(name)
 	switch {
-	case k == nil:
+	case k == nil || k.Export != nil:
 		o.Done(nil, unknown(name))
 		return nil, o
 	case m.ordered[name]:
@@ -176,6 +177,10 @@ func explain(name string, err error) error {
 	default:
 		return err
 	}
+}
+
+func oldServer(addr string) error {
+	return status.Errorf(status.Unsupported, "the chunkserver %s knows no credentials; upgrade it first", addr)
 }
 
 func unknown(name string) error {

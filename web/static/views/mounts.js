@@ -28,7 +28,7 @@ const text = (heading, value, more) => ({ name: heading, value, cell: (r) => nam
 
 // proven is what the master knows of a mount by itself.
 const proven = [
-  text("credential", (m) => m.credential ?? "(cluster key)"),
+  text("credential", (m) => m.export ? `(exports, line ${m.export})` : m.credential ?? "(cluster key)"),
   text("address", (m) => m.addr.replace(/:\d+$/, ""), { minor: true }),
 ];
 
@@ -48,7 +48,7 @@ const credentials = [
 
 const refusals = [
   text("address", (r) => r.ip),
-  text("because", (r) => `the credential ${r.name ? r.name + " " : ""}${r.reason}`),
+  text("because", (r) => r.name === "(exports)" ? r.reason : `the credential ${r.name ? r.name + " " : ""}${r.reason}`),
   figure("times", (r) => r.count, count),
   figure("last", (r) => r.time, time),
 ];

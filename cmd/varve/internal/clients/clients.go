@@ -1,5 +1,6 @@
 // Package clients implements 'varve client': it makes, lists, changes, rotates and revokes credentials. Private keys
-// are made here and go into a file; the masters learn only their public halves.
+// are made here and go into a file; the masters learn only their public halves. It also implements 'varve exports',
+// whose passwords likewise reach the masters only as public keys.
 package clients
 
 import (
@@ -55,7 +56,7 @@ func withCluster(c *cobra.Command, run func(ctx context.Context, cl cluster, arg
 		defer cl.Close()
 		err = run(c.Context(), cluster{cl, f.Cluster.Masters}, args)
 		if status.CodeOf(err) == status.Unsupported {
-			return fmt.Errorf("credentials need this version on all masters and chunkservers: %w", err)
+			return fmt.Errorf("credentials and exports need this version on all masters and chunkservers: %w", err)
 		}
 		return err
 	}

@@ -53,10 +53,11 @@ func PrintLockedOut(out io.Writer, list *wire.CredentialList) error {
 		fmt.Fprintf(w, "%s\t%s\t%s\n", r.Name, stamp(r.Time), what)
 	}
 	if len(list.Refusals) > 0 {
-		fmt.Fprintln(w, "\nREFUSED\tLAST\tADDRESS\tTIMES\tTHE CREDENTIAL")
+		fmt.Fprintln(w, "\nREFUSED\tLAST\tADDRESS\tTIMES\tREASON")
 	}
 	for _, r := range list.Refusals {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", cmp.Or(r.Name, "-"), stamp(r.Time), r.IP, r.Count, r.Reason)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", cmp.Or(r.Name, "-"), stamp(r.Time), r.IP, r.Count,
+			output.Printable(r.Reason))
 	}
 	return w.Flush()
 }

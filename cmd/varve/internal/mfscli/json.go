@@ -240,23 +240,11 @@ func (v *view) disksJSON(_ *options, out jsonObject) error {
 	return nil
 }
 
-// rules puts what a mount may do, as exportRules have it.
-func (o jsonObject) rules(path string, readOnly bool) {
-	o["path"], o["access_rw"], o["meta"], o["restricted"], o["ignore_gid"], o["admin"] = path, !readOnly, false, true, false, true
-	o["map_root_uid"], o["map_root_gid"], o["global_umask"], o["disables"], o["disables_mask"], o["disables_str"] = 0, 0, nil, []string{}, "00000000", ""
-	for _, key := range []string{"map_user_uid", "map_user_gid", "trash_retention_min", "trash_retention_max"} {
-		o[key] = nil
-	}
-}
-
-func (v *view) exportsJSON(_ *options, out jsonObject) error {
-	o := jsonObject{"ip_range_from": "0.0.0.0", "ip_range_to": "255.255.255.255", "minver": "0.0.0", "alldirs": true, "password": true}
-	o.rules("/", false)
-	out["exports"] = []jsonObject{o}
-	return nil
-}
-
 func (v *view) mountsJSON(_ *options, out jsonObject) error {
+	lines, err := v.exportLines()
+	if err != nil {
+		return err
+	}
 	list := []jsonObject{}
 	for i := range v.st.Mounts {
 		m := &v.st.Mounts[i]
@@ -270,7 +258,7 @@ func (v *view) mountsJSON(_ *options, out jsonObject) error {
 			o["number_of_sockets"] = 1
 		}
 		o.version(m.Version)
-		o.rules(cmp.Or(m.Path, "/"), m.ReadOnly)
+		o.rules(cmp.Or(m.Path, "/"), m.ReadOnly, lineOf(lines, m))
 		list = append(list, o)
 	}
 	out["mounts"] = list

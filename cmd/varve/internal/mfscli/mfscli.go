@@ -211,6 +211,7 @@ type source interface {
 	Operations(ctx context.Context) (*wire.OperationList, error)
 	Quotas(ctx context.Context) ([]wire.QuotaInfo, error)
 	Classes(ctx context.Context) ([]wire.ClassInfo, error)
+	Exports(ctx context.Context) (*wire.ExportList, error)
 	History(ctx context.Context, of, span string) (*wire.History, error)
 	ForgetServer(ctx context.Context, server string, force bool) (*wire.ForgetReply, error)
 	MaintainServer(ctx context.Context, server string, on bool, after time.Duration) (*wire.ForgetReply, error)

@@ -73,6 +73,10 @@ func (c *sameCluster) OpenFiles(context.Context, string) (list []wire.OpenFile, 
 	return list, nil
 }
 
+func (c *sameCluster) Exports(context.Context) (*wire.ExportList, error) {
+	return nil, status.Unsupported
+}
+
 func (c *sameCluster) Locks(context.Context) ([]wire.LockInfo, error) {
 	return []wire.LockInfo{
 		{Session: "1", Ino: 3, Kind: "posix", Type: "exclusive", Owner: 7291286788243700654, Pid: 30618, Start: 5, End: 14},

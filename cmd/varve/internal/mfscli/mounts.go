@@ -9,17 +9,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// What mfscli shows of mounts and of what they use: -SEX, -SMS, -SMO, -SOF, -SAL.
-
-// exportRules are the fields that MooseFS has for what a mount may do, from "restrict ip" on. In Varve any host that
-// has the key of the cluster may mount, and permissions decide.
-var exportRules = []any{"yes", "no", "yes", 0, 0, "-", "-", "-", "-", "-", "-", "000", "00000000"}
-
-func (v *view) exports(*options) ([]table, error) {
-	t := table{title: "exports", heads: append([]string{"from", "to", "path", "minversion", "alldirs", "password", "ro/rw"}, ruleHeads...)}
-	t.add(append([]any{"0.0.0.0", "255.255.255.255", "/", "0.0.0", "yes", "yes", "rw"}, exportRules...)...)
-	return []table{t}, nil
-}
+// What mfscli shows of mounts and of what they use: -SMS, -SMO, -SOF, -SAL.
 
 var ruleHeads = []string{
 	"restrict ip", "ignore gid", "admin", "root uid", "root gid", "users uid", "users gid", "min goal", "max goal", "min trashtime", "max trashtime", "umask", "disables",
@@ -39,6 +29,10 @@ func (v *view) mounts(*options) ([]table, error) {
 		title: "inactive mounts, parameters", heads: []string{"session id", "ip", "mount point", "open files", "expires"},
 		usual: byColumn(1), keys: map[int]sortKey{1: byColumn(0), 4: byColumn(2), 5: byColumn(3), 6: byColumn(4)},
 	}
+	lines, err := v.exportLines()
+	if err != nil {
+		return nil, err
+	}
 	for i := range v.st.Mounts {
 		m := &v.st.Mounts[i]
 		host, _ := addressParts(m.Addr)
@@ -50,7 +44,8 @@ func (v *view) mounts(*options) ([]table, error) {
 		if m.ReadOnly {
 			access = "ro"
 		}
-		up.add(append([]any{m.Session, host, m.Mount, m.Open, 1, cmp.Or(m.Version, "-"), cmp.Or(m.Path, "/"), access}, exportRules...)...)
+		up.add(append([]any{m.Session, host, m.Mount, m.Open, 1, cmp.Or(m.Version, "-"), cmp.Or(m.Path, "/"), access},
+			ruleFields(lineOf(lines, m))...)...)
 	}
 	if len(down.rows) == 0 {
 		return []table{up}, nil

@@ -15,13 +15,13 @@ import (
 // mooseFlags are the flags of mfsmount(8) that say the same as an option.
 var mooseFlags = []struct{ letter, option, value string }{
 	{"B", "mfsbind", "IP"}, {"L", "mfsproxy", "IP"}, {"c", "mfscfgfile", "FILE"},
-	{"m", "mfsmeta", ""}, {"n", "mfsnostdmountoptions", ""}, {"p", "mfspassword", ""}, {"d", "debug", ""},
+	{"m", "mfsmeta", ""}, {"n", "mfsnostdmountoptions", ""}, {"d", "debug", ""},
 }
 
 // MfsmountCommand is mfsmount(8): [HOST[:PORT]:[PATH]] [options] MOUNTPOINT,
 // also in the order in which mount.fuse(8) calls it for a line of fstab.
 func MfsmountCommand() *cobra.Command {
-	var a arguments
+	a := arguments{moose: true}
 	var host, port, sub string
 	c := &cobra.Command{
 		Use:   "mfsmount [HOST[:PORT]:[PATH]] MOUNTPOINT",
@@ -38,6 +38,8 @@ func MfsmountCommand() *cobra.Command {
 	c.Flags().BoolVarP(&a.foreground, "foreground", "f", false, "stay in the foreground")
 	c.Flags().StringVar(&a.logFile, "log-file", "", "append messages to this file")
 	c.Flags().BoolP("version", "V", false, "show the version")
+	ask := c.Flags().BoolP("password", "p", false, "ask for the password of the export")
+	c.Flags().BoolVar(ask, "mfspassword", false, "same as --password")
 	c.Flags().BoolP("single", "s", false, "no effect")
 	for _, f := range mooseFlags {
 		if f.value == "" {
@@ -51,6 +53,9 @@ func MfsmountCommand() *cobra.Command {
 			if c.Flags().Changed(f.option) {
 				a.options = f.option + "," + a.options
 			}
+		}
+		if *ask {
+			a.options = "askpassword," + a.options
 		}
 		a.configured = a.options == ""
 		a.foreground = a.foreground || c.Flags().Changed("debug")

@@ -29,6 +29,10 @@ type arguments struct {
 	verbose    bool // say which options have no effect, and why
 	logFile    string
 	version    string // of the program
+
+	moose       bool // the command is mfsmount(8)
+	keyless     bool // the mount comes in under the exports
+	passwordMD5 string
 }
 
 // Command is 'varve mount'.
@@ -39,7 +43,9 @@ func Command() *cobra.Command {
 		Use:   "mount [HOST:PORT[:/SUBDIR]] DIR",
 		Short: "mount the file system on a directory",
 		Long: "Mount the file system on DIR and return when it is mounted; 'umount DIR' ends it.\nWithout HOST:PORT the masters of the configuration, or of a running 'varve up', are used;\n" +
-			"with --credential those of its file, and no cluster key is needed.\n\nMount options:\n" + fuse.OptionsHelp(),
+			"with --credential those of its file, and no cluster key is needed.\n" +
+			"A host with neither comes in under the exports ('varve exports'), as does a mount with a password.\n\n" +
+			"Mount options:\n" + fuse.OptionsHelp(),
 		Example: "  varve mount --credential render.credential /mnt/varve\n" +
 			"  varve mount 192.0.2.1:9421 /mnt/varve\n  varve mount 192.0.2.1:9421:/projects /mnt/projects -o ro\n  varve mount /mnt/varve -o remount,ro",
 		Args: cobra.RangeArgs(1, 2),
@@ -109,7 +115,15 @@ func (a arguments) mount(c *cobra.Command, s *settings.Flags) error {
 	if flag := c.Flags().Lookup("credential"); flag != nil && flag.Changed {
 		opts.Credential = f.Mount.Credential
 	}
-	if err := a.chooseCredential(f, &opts); err != nil {
+	if err := a.chooseExports(f, &opts); err != nil {
+		return err
+	}
+	if a.keyless {
+		err = a.getPassword(c.Context(), &opts)
+	} else {
+		err = a.chooseCredential(f, &opts)
+	}
+	if err != nil {
 		return err
 	}
 	a.version = c.Root().Version
@@ -130,10 +144,11 @@ func mountNow(ctx context.Context, f *conf.File, a arguments, opts fuse.Options)
 		return err
 	}
 	var key []byte
-	if f.Mount.Credential == "" {
+	if f.Mount.Credential == "" && !a.keyless {
 		var err error
 		if key, err = settings.ReadToolKey(f.Cluster.KeyFile); err != nil {
-			return fmt.Errorf("%w; a client needs only a file of 'varve client add': --credential FILE", err)
+			return fmt.Errorf("%w; a client needs only a file of 'varve client add': --credential FILE; or for the "+
+				"exports, only the address of a master: HOST:PORT", err)
 		}
 	}
 	if !a.foreground {

@@ -34,7 +34,7 @@ type mounting struct {
 	f       *conf.File
 	a       arguments
 	opts    fuse.Options
-	key     []byte // nil: the mount has a credential
+	key     []byte // nil: the mount has a credential, or comes in under the exports
 	dir     string // absolute
 	intents string // file for the intent log; empty: none
 	log     *slog.Logger
@@ -136,6 +136,7 @@ func (m *mounting) connect(ctx context.Context) error {
 			WriteBuffer: int64(m.f.Mount.WriteBuffer), ReadAhead: int64(m.f.Mount.ReadAhead), CacheBytes: int64(m.f.Mount.Cache),
 			MaxDirty: time.Duration(m.f.Mount.MaxDirty), Timeout: time.Duration(m.f.Mount.Timeout),
 			Intents: m.intents, EncryptData: m.f.Mount.EncryptData == "all", Credential: m.f.Mount.Credential,
+			PasswordMD5: m.a.passwordMD5, Meta: m.opts.Meta,
 		})
 		silent := try.Err() != nil
 		cancel()
@@ -146,9 +147,17 @@ func (m *mounting) connect(ctx context.Context) error {
 			return nil
 		}
 		if !silent || ctx.Err() != nil || time.Since(begin) >= patience {
-			return fmt.Errorf("connect to %s: %w", strings.Join(masters, ", "), settings.Unreachable(err))
+			return fmt.Errorf("connect to %s%s: %w", strings.Join(masters, ", "), m.without(), settings.Unreachable(err))
 		}
 	}
+}
+
+// without says in an error what the mount lacks, if it has not chosen the exports itself.
+func (m *mounting) without() string {
+	if !m.a.keyless || m.a.passwordMD5 != "" {
+		return ""
+	}
+	return " without the cluster key " + m.f.Cluster.KeyFile
 }
 
 // connectLater gives a mount its client when a master was reached. If none will have it, the mount ends, and

@@ -11,6 +11,14 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
+// comesWith names what has let a mount in.
+func comesWith(m *wire.MountStatus) string {
+	if m.Export != 0 {
+		return fmt.Sprintf("(exports, line %d)", m.Export)
+	}
+	return cmp.Or(m.Credential, "(cluster key)")
+}
+
 // printMounts prints the mounts of a status. Where credentials are used it adds the two things that are not a mount's
 // own word, its credential and its address, and who was locked out.
 func printMounts(out io.Writer, st *wire.Status) {
@@ -24,7 +32,7 @@ func printMounts(out io.Writer, st *wire.Status) {
 			output.Printable(m.Path), m.State, m.Open, m.Ops, output.Printable(cmp.Or(m.Version, "-")))
 		if st.Access != nil {
 			ip, _, _ := net.SplitHostPort(m.Addr)
-			fmt.Fprintf(w, "\t%s\t%s", cmp.Or(m.Credential, "(cluster key)"), cmp.Or(ip, "-"))
+			fmt.Fprintf(w, "\t%s\t%s", comesWith(&m), cmp.Or(ip, "-"))
 		}
 	}
 	fmt.Fprintln(w)

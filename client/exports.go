@@ -1,0 +1,101 @@
+package client
+
+import (
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"os"
+
+	"github.com/varvefs/varve/client/session"
+	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/exports"
+	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// enrolled is the credential of a client that came without one: the masters have enrolled a key that it has made up.
+type enrolled struct {
+	file      *auth.File
+	applicant session.Applicant
+}
+
+// Reload returns the credential, which is in no file.
+func (e *enrolled) Reload() *auth.File { return e.file }
+
+// enrol makes up a key, and has it accepted under the exports.
+func enrol(ctx context.Context, cfg *Config) (*enrolled, error) {
+	e := &enrolled{applicant: session.Applicant{Request: wire.Enrol{Path: cfg.Path, Meta: cfg.Meta}}}
+	switch {
+	case cfg.Password != "" && cfg.PasswordMD5 != "":
+		return nil, status.Errorf(status.Invalid, "a client has either a password or its MD5")
+	case cfg.Password != "":
+		e.applicant.Password = new(exports.PasswordOf(cfg.Password))
+	case cfg.PasswordMD5 != "":
+		password, err := exports.ParseMD5(cfg.PasswordMD5)
+		if err != nil {
+			return nil, status.Errorf(status.Invalid, "%v", err)
+		}
+		e.applicant.Password = &password
+	}
+	var err error
+	e.file, err = e.applicant.Enrol(ctx, cfg.Masters, link.Config{
+		Credential: new(auth.NewKey()), Role: wire.RoleMount, Want: wire.RoleMaster, Client: "varve " + cfg.Version,
+		Log: cfg.Log,
+	})
+	return e, err
+}
+
+// Readmit has an enrolled key enrolled again: the masters forget it when the client has been away for long, and the
+// client may have another address now. Another credential stays refused.
+func (id *identity) Readmit(ctx context.Context, addr string, cfg link.Config, why error) error {
+	if id.enrolled == nil {
+		return why
+	}
+	a := id.enrolled.applicant
+	a.Request.Root = id.c.Root()
+	_, _, err := a.EnrolAt(ctx, addr, cfg)
+	return session.Final(err)
+}
+
+// The session of a killed process can be taken up only with its key. So an enrolled key is kept beside the intent log.
+const keySuffix = ".key"
+
+// leftBehind is the credential of a killed process.
+type leftBehind struct {
+	session.Credential
+	file *auth.File
+}
+
+// Reload returns it.
+func (l leftBehind) Reload() *auth.File { return l.file }
+
+// predecessor is the credential with which to finish the session in the intent log.
+func (id *identity) predecessor() session.Credential {
+	seed, err := os.ReadFile(id.c.cfg.Intents + keySuffix)
+	if id.enrolled == nil || err != nil || len(seed) != ed25519.SeedSize {
+		return id
+	}
+	f := *id.enrolled.file
+	f.Key = auth.KeyFromSeed([ed25519.SeedSize]byte(seed))
+	return leftBehind{id, &f}
+}
+
+// keepKey leaves an enrolled key to the next process, when the intent log has nothing of the last one. id may be nil.
+func (id *identity) keepKey() error {
+	if id == nil || id.enrolled == nil {
+		return nil
+	}
+	seed := id.enrolled.file.Key.Seed()
+	return os.WriteFile(id.c.cfg.Intents+keySuffix, seed[:], 0o600)
+}
+
+// dropKey removes what keepKey has left. id may be nil.
+func (id *identity) dropKey() {
+	if id == nil || id.enrolled == nil {
+		return
+	}
+	if err := os.Remove(id.c.cfg.Intents + keySuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
+		id.c.log.Warn("the key of the mount stays on the disk", "err", err)
+	}
+}

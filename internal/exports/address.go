@@ -1,0 +1,152 @@
+package exports
+
+import (
+	"bytes"
+	"errors"
+	"net/netip"
+	"strconv"
+	"strings"
+
+	"github.com/varvefs/varve/codec"
+)
+
+// Address is one of IPv6, or of IPv4 in its mapping into that.
+type Address [16]byte
+
+// AddressOf converts an address.
+func AddressOf(a netip.Addr) Address { return a.As16() }
+
+// Addr converts it back.
+func (a Address) Addr() netip.Addr { return netip.AddrFrom16(a).Unmap() }
+
+func (a Address) String() string { return a.Addr().String() }
+
+// Fields encodes and decodes.
+func (a *Address) Fields(c *codec.Codec) {
+	for i := range a {
+		c.U8(&a[i])
+	}
+}
+
+// mappedBits come before an address of IPv4 in its mapping.
+const mappedBits = 96
+
+// Range has the addresses from First to Last.
+type Range struct{ First, Last Address }
+
+// Everywhere has all addresses.
+var Everywhere = masked(Address{}, Address{})
+
+// allIPv4 has those of IPv4.
+var allIPv4 = masked(AddressOf(netip.IPv4Unspecified()), maskOf(mappedBits))
+
+func maskOf(bits int) (mask Address) {
+	for i := range bits {
+		mask[i/8] |= 0x80 >> (i % 8)
+	}
+	return mask
+}
+
+func masked(a, mask Address) (r Range) {
+	for i := range a {
+		r.First[i], r.Last[i] = a[i]&mask[i], a[i]|^mask[i]
+	}
+	return r
+}
+
+// Contains reports whether an address is in the range.
+func (r Range) Contains(a Address) bool {
+	return bytes.Compare(r.First[:], a[:]) <= 0 && bytes.Compare(a[:], r.Last[:]) <= 0
+}
+
+// Fields encodes and decodes.
+func (r *Range) Fields(c *codec.Codec) {
+	r.First.Fields(c)
+	r.Last.Fields(c)
+}
+
+// String is the shortest form that a file can have.
+func (r Range) String() string {
+	switch {
+	case r == Everywhere:
+		return "*"
+	case r.First == r.Last:
+		return r.First.String()
+	}
+	size := r.First.Addr().BitLen()
+	for bits := range size {
+		if masked(r.First, maskOf(128-size+bits)) == r {
+			return r.First.String() + "/" + strconv.Itoa(bits)
+		}
+	}
+	return r.First.String() + "-" + r.Last.String()
+}
+
+// MarshalText is String.
+func (r Range) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
+
+// UnmarshalText reads what a file has.
+func (r *Range) UnmarshalText(text []byte) (err error) {
+	*r, err = parseRange(string(text))
+	return err
+}
+
+var errAddress = errors.New("write *, 10.0.0.7, 10.0.0.0/24, 10.0.0.0/255.255.255.0, 10.0.0.4-10.0.0.9 or fd06::/64, " +
+	"and no names of hosts")
+
+func parseRange(text string) (Range, error) {
+	if text == "*" {
+		return Everywhere, nil
+	}
+	if from, to, ok := strings.Cut(text, "-"); ok {
+		first, err1 := ParseAddress(from)
+		last, err2 := ParseAddress(to)
+		switch {
+		case err1 != nil || err2 != nil || first.Addr().Is4() != last.Addr().Is4():
+			return Range{}, errAddress
+		case last.Addr().Less(first.Addr()):
+			return Range{}, errors.New("it ends before it begins")
+		}
+		return Range{first, last}, nil
+	}
+	base, size, isNetwork := strings.Cut(text, "/")
+	a, err := ParseAddress(base)
+	if err != nil || !isNetwork {
+		return Range{a, a}, err
+	}
+	width := a.Addr().BitLen()
+	if bits, err := strconv.ParseUint(size, 10, 8); err == nil && int(bits) <= width {
+		return masked(a, maskOf(128-width+int(bits))), nil
+	}
+	mask, err := ParseAddress(size)
+	if err != nil || !a.Addr().Is4() || !mask.Addr().Is4() {
+		return Range{}, errAddress
+	}
+	all := maskOf(mappedBits)
+	copy(mask[:mappedBits/8], all[:])
+	return masked(a, mask), nil // with a mask that has gaps, MooseFS admits all between, too
+}
+
+// ParseAddress reads one address. Zeros before the numbers of IPv4 mean nothing.
+func ParseAddress(text string) (Address, error) {
+	if strings.Contains(text, ":") {
+		a, err := netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(text, "["), "]"))
+		if err != nil || a.Zone() != "" {
+			return Address{}, errAddress
+		}
+		return AddressOf(a), nil
+	}
+	var a [4]byte
+	parts := strings.Split(text, ".")
+	if len(parts) != len(a) {
+		return Address{}, errAddress
+	}
+	for i, part := range parts {
+		n, err := strconv.ParseUint(part, 10, 8)
+		if err != nil {
+			return Address{}, errAddress
+		}
+		a[i] = byte(n)
+	}
+	return AddressOf(netip.AddrFrom4(a)), nil
+}

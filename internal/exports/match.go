@@ -1,0 +1,142 @@
+package exports
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Request is a mount that wants to come in.
+type Request struct {
+	Addr     Address
+	Path     string   // absolute and clean, or MetaPath
+	Password Verifier // that it has proven
+}
+
+// Fit says how far a line is from admitting a request. Each value is nearer than the one before.
+type Fit uint8
+
+// What keeps a line from admitting a request.
+const (
+	OtherAddress Fit = iota
+	OtherPath
+	NoAllDirs
+	NoPassword
+	WrongPassword
+	Admits
+)
+
+var fitTexts = [...]string{
+	"is for other addresses", "is for another path", "has no alldirs", "needs a password", "has another password",
+	"admits it",
+}
+
+func (f Fit) String() string { return fitTexts[f] }
+
+func (l *Line) fit(r *Request) Fit {
+	switch {
+	case !l.From.Contains(r.Addr):
+		return OtherAddress
+	case l.Path != r.Path && !below(r.Path, l.Path):
+		return OtherPath
+	case l.Path != r.Path && !l.AllDirs:
+		return NoAllDirs
+	case !l.Password.Set() || l.Password == r.Password:
+		return Admits
+	case r.Password.Set():
+		return WrongPassword
+	}
+	return NoPassword
+}
+
+func below(path, top string) bool {
+	rest, ok := strings.CutPrefix(path, top)
+	return ok && (top == "/" || strings.HasPrefix(rest, "/"))
+}
+
+// advantage says why a later line takes the place of one that is held; "": it does not. One advantage is enough,
+// whatever else is worse.
+func (l *Line) advantage(held *Line) string {
+	switch {
+	case held.ReadOnly && !l.ReadOnly:
+		return "allows writing"
+	case held.Root.Uid != 0 && l.Root.Uid == 0:
+		return "does not map root"
+	case !held.Admin && l.Admin:
+		return "has admin"
+	case !held.Password.Set() && l.Password.Set():
+		return "has a password"
+	case len(l.Path) > len(held.Path):
+		return "has a longer path"
+	}
+	return ""
+}
+
+// Choice is the outcome of a request.
+type Choice struct {
+	Line    *Line // nil: it is refused
+	Nearest Fit   // of all lines
+	// Guessed: the request's password was compared with that of a line, and was that of none.
+	Guessed bool
+}
+
+// Choose finds the line under which a mount comes in.
+func (t Table) Choose(r Request) Choice { return t.choose(&r, func(*Line, Fit, *Line) {}) }
+
+// choose shows each line to see, with the one that is held before it.
+func (t Table) choose(r *Request, see func(l *Line, fit Fit, held *Line)) (c Choice) {
+	known := false
+	for i := range t {
+		l := &t[i]
+		fit := l.fit(r)
+		see(l, fit, c.Line)
+		c.Nearest, c.Guessed = max(c.Nearest, fit), c.Guessed || fit == WrongPassword
+		known = known || fit == Admits && l.Password.Set()
+		if fit == Admits && (c.Line == nil || l.advantage(c.Line) != "") {
+			c.Line = l
+		}
+	}
+	c.Guessed = c.Guessed && !known
+	return c
+}
+
+// Explain says in a sentence for each line that is for the request's address what it does to the choice.
+func (t Table) Explain(r Request) []string {
+	steps := []string{}
+	t.choose(&r, func(l *Line, fit Fit, held *Line) {
+		text := fmt.Sprintf("line %d %s", l.Number, fit)
+		switch {
+		case fit == OtherAddress:
+			return
+		case fit != Admits || held == nil:
+		case l.advantage(held) == "":
+			text += fmt.Sprintf(", but is better than line %d in nothing", held.Number)
+		default:
+			text += fmt.Sprintf(", and replaces line %d: it %s", held.Number, l.advantage(held))
+		}
+		steps = append(steps, text)
+	})
+	return steps
+}
+
+// Refusal says why no line of the table admits a request, and what its user can do.
+func (t Table) Refusal(r Request) (cause, remedy string) {
+	what := fmt.Sprintf("%.200q", r.Path)
+	if r.Path == MetaPath {
+		what = "the removed files"
+	}
+	const operator = "the operator sees why with 'varve exports check'"
+	switch nearest := t.Choose(r).Nearest; {
+	case len(t) == 0:
+		return "no exports are loaded", "mount with the cluster key or with a credential (--credential FILE), " +
+			"or have the operator run 'varve exports load'"
+	case nearest == OtherAddress:
+		return "no export is for the address " + r.Addr.String(), "have the operator add a line for it"
+	case nearest == NoAllDirs:
+		return "the export above " + what + " has no alldirs", "mount the exported directory itself"
+	case nearest == NoPassword:
+		return "the export of " + what + " needs a password", "give it with -p, or with -o mfspassfile=FILE"
+	case nearest == WrongPassword:
+		return "the password for " + what + " is wrong", operator
+	}
+	return "there is no export of " + what + " for the address " + r.Addr.String(), operator
+}

@@ -1,0 +1,53 @@
+package master
+
+import (
+	"testing"
+
+	"github.com/varvefs/varve/codec"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/exports"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+func loadExport(t *testing.T, m *Master, line exports.Line) {
+	t.Helper()
+	line.Number, line.From, line.Path = 1, exports.Everywhere, "/"
+	order(t, m, wire.AskLoadExports, wire.LoadExportsArgs{Table: codec.Append(nil, &exports.Table{line})})
+}
+
+// The proof of a password is good on one connection, which asks only once.
+func TestProofOfAPassword(t *testing.T) {
+	x, secret := newTwoSides(t, nil), auth.NewKey()
+	loadExport(t, x.m, exports.Line{Password: exports.Verifier(secret.Public()), Limits: auth.NoLimits})
+	own, other := dialConfined(t, x.m, new(auth.NewKey())), dialConfined(t, x.m, new(auth.NewKey()))
+	req := &wire.Enrol{Path: "/"}
+	req.Password, req.Proof = exports.Prove(secret, own.conn.Binding())
+	other.fails(req, status.Invalid)
+	other.fails(&wire.SessionOpen{}, status.LockedOut)
+	own.must(req, &wire.WhoReply{})
+	own.fails(req, status.Invalid)
+	own.must(&wire.SessionOpen{}, &own.session)
+}
+
+// What only a changed client would commit under an export that disables it is dropped.
+func TestCommitUnderLimits(t *testing.T) {
+	x, limits := newTwoSides(t, nil), auth.NoLimits
+	limits.Disabled = auth.Chmod | auth.Truncate
+	loadExport(t, x.m, exports.Line{Limits: limits})
+	mt := dialConfined(t, x.m, new(auth.NewKey()))
+	mt.must(&wire.Enrol{}, &wire.WhoReply{})
+	mt.must(&wire.SessionOpen{}, &mt.session)
+	var made wire.EntryReply
+	mt.must(&wire.Make{Parent: inode.Root, Name: "f", What: inode.File, Mode: 0o600, Open: true}, &made)
+	ino := made.Attr.Ino
+	mt.must(&wire.Acquire{Ino: ino, Rights: inode.R | inode.W}, nil)
+	mt.must(&wire.Commit{Files: []wire.CommitFile{{Ino: ino, Size: 9}}}, nil)
+	mt.must(&wire.Commit{Files: []wire.CommitFile{{Ino: ino, Size: 1, Sets: inode.SetMode, Mode: 0o666}}}, nil)
+	onLoop(x.m, func(l *loop) {
+		if a := l.attr(ino); a.Size != 9 || a.Mode != 0o600 {
+			t.Errorf("size %d, mode %o", a.Size, a.Mode)
+		}
+	})
+}
