@@ -51,3 +51,15 @@ func TestCommitUnderLimits(t *testing.T) {
 		}
 	})
 }
+
+// The root in an Enrol only confirms what the path leads to, also for a key that is enrolled already.
+func TestEnrolNamesNoOtherInode(t *testing.T) {
+	x, key := newTwoSides(t, nil), new(auth.NewKey())
+	loadExport(t, x.m, exports.Line{AllDirs: true, Limits: auth.NoLimits})
+	dialConfined(t, x.m, key).fails(&wire.Enrol{Path: "/own", Root: x.secret.dir}, status.Access)
+	dialConfined(t, x.m, key).must(&wire.Enrol{Path: "/own", Root: x.own.dir}, &wire.WhoReply{})
+	mt := dialConfined(t, x.m, key)
+	mt.must(&wire.Enrol{Path: "/secret"}, &wire.WhoReply{})
+	mt.must(&wire.SessionOpen{}, &mt.session)
+	mt.fails(&wire.GetAttr{Ino: x.secret.dir}, status.Stale)
+}

@@ -166,6 +166,7 @@ func aimedAt(at, own side) []wire.Message {
 
 // testedElsewhere are the rows that aimedAt leaves out though they have inodes, or could show some, with their tests.
 var testedElsewhere = map[string]func(*testing.T){
+	"*wire.Enrol":       TestEnrolNamesNoOtherInode,
 	"*wire.SessionOpen": TestClaimsOutsideTheRoot,
 	"*wire.Commit":      TestOutsideInodesArePassedOver,
 	"*wire.WasRead":     TestOutsideInodesArePassedOver,
