@@ -336,6 +336,7 @@ type proxy struct {
 	mu    sync.Mutex
 	cut   bool
 	mute  atomic.Bool // the master hears nothing
+	alias atomic.Bool // it sees the address 127.0.0.2
 	conns map[net.Conn]struct{}
 }
 
@@ -360,7 +361,11 @@ func startProxy(t testing.TB, to string) *proxy {
 }
 
 func (p *proxy) serve(in net.Conn) {
-	out, err := net.Dial("tcp", p.to)
+	var d net.Dialer
+	if p.alias.Load() {
+		d.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}
+	}
+	out, err := d.Dial("tcp", p.to)
 	if err != nil {
 		in.Close()
 		return

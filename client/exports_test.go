@@ -103,6 +103,27 @@ func TestUnderExports(t *testing.T) {
 	}
 }
 
+// A client that comes back from another address goes on under the line for that one.
+func TestEnrolledAgain(t *testing.T) {
+	c := startCluster(t, 1, false)
+	c.load("127.0.0.2 / ro,maproot=0\n127.0.0.1 / rw,maproot=0")
+	p := startProxy(t, c.client)
+	p.alias.Store(true)
+	cl := c.keyless(func(cfg *Config) { cfg.Masters = []string{p.ln.Addr().String()} })
+	id := cl.ses.ID()
+	if !cl.ReadOnly() {
+		t.Fatal("it is under the line of another address")
+	}
+	p.alias.Store(false)
+	p.part(false)
+	eventually(t, "it may write", func() bool { return !cl.ReadOnly() })
+	f := create(t, cl, "f")
+	write(t, f, []byte("text"), 0)
+	if err := f.Sync(bg, false); err != nil || cl.ses.ID() != id {
+		t.Errorf("session %d after %d: %v", cl.ses.ID(), id, err)
+	}
+}
+
 // The next process finishes the session of a killed one, though it has made up another key.
 func TestIntentsUnderExports(t *testing.T) {
 	c := startCluster(t, 1, false)

@@ -56,7 +56,8 @@ func (m *Manager) Enrol(a *Applicant, root inode.Ino, done func(error)) {
 		return
 	}
 	who := &Mount{Key: a.Key, Addr: a.Origin.Addr.Addr()}
-	if k := m.table().WithKey(a.Key); k != nil && k.Export != nil && m.objection(k, who) == "" {
+	known := m.table().WithKey(a.Key)
+	if known != nil && known.Export != nil && m.objection(known, who) == "" {
 		done(nil)
 		return
 	}
@@ -64,8 +65,8 @@ func (m *Manager) Enrol(a *Applicant, root inode.Ino, done func(error)) {
 		switch err = pipeline.Err(&res, err); status.CodeOf(err) {
 		case status.OK:
 			m.host.Changed()
-			if k := m.table().WithKey(a.Key); k != nil && k.Rule.Generation > 0 { // its session gets another rule
-				m.enforce()
+			if known != nil {
+				m.moved(m.table().Named(known.Name))
 			}
 		case status.LockedOut:
 			err = m.refuseApplicant(a, status.Access, "no export admits the mount any more", "they have just changed")
@@ -76,6 +77,14 @@ func (m *Manager) Enrol(a *Applicant, root inode.Ino, done func(error)) {
 		}
 		done(err)
 	})
+}
+
+// moved has the session of a key that was enrolled again taken up from its new address. enforce would end it for the
+// old one, with all that it has not written.
+func (m *Manager) moved(k *state.Credential) {
+	for _, who := range m.mountsOf(k.Name) {
+		m.host.Reconnect(who.Session, &k.Rule)
+	}
 }
 
 // A wrong password uses up one of guessBurst tries, which come back one in guessEvery.
