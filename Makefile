@@ -22,7 +22,7 @@ TIME    ?= 30s
 # How long test-ha torments the six-machine plan.
 HA      ?= 30m
 
-.PHONY: build package up needs test test-ha test-balance test-exports test-vm test-race torture torture-all torment drains twins sim scale scale-placement migration mutate fuzz lint bench bench-hdd clean
+.PHONY: build package up needs test test-ha test-balance test-exports test-vm test-race torture torture-all torment drains rekey twins sim scale scale-placement migration mutate fuzz lint bench bench-hdd clean
 
 build:
 	$(GO) build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/varve
@@ -123,6 +123,10 @@ torment: needs build
 # Drains a disk and a chunkserver under torment's load, with a failover and a restart, with goals 2 and 1.
 drains: needs
 	VARVE_DRAINS=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestDrainsUnderTorment$$' ./test/system
+
+# Changes the cluster key three times under load, on hosts with files of their own that fail meanwhile.
+rekey: needs
+	VARVE_REKEY=1 $(GOTEST) -count=1 -timeout 15m -v -run '^TestKeyChangeOnManyHosts$$' ./test/system
 
 # Runs the tools as random users on random trees, against the ordinary commands on twins of them. A failure prints
 # how to replay it. VARVE_PROGRAM names another binary to test.

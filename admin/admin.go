@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
@@ -33,6 +34,7 @@ type Client struct {
 	Waiting func() (answered func())
 
 	conn *link.Conn
+	keys *auth.Keyring
 	addr string
 	who  wire.WhoReply // what the master said of itself and the others
 }
@@ -41,12 +43,17 @@ type Client struct {
 // that one address is enough. When none leads within a few seconds, it is one
 // that answers: it can tell the status, and nothing else.
 func Dial(ctx context.Context, masters []string, key []byte) (*Client, error) {
+	return DialWith(ctx, masters, auth.NewKeyring(key))
+}
+
+// DialWith is Dial with all keys of a host, of which there are two while the cluster key is being changed.
+func DialWith(ctx context.Context, masters []string, keys *auth.Keyring) (*Client, error) {
 	if len(masters) == 0 {
 		return nil, status.Errorf(status.Invalid, "no master is configured")
 	}
 	masters = slices.Clone(masters)
 	for deadline := time.Now().Add(leaderWait); ; {
-		c, leads, err := dialRound(ctx, &masters, key)
+		c, leads, err := dialRound(ctx, &masters, keys)
 		if leads || c == nil || time.Now().After(deadline) {
 			return c, err
 		}
@@ -61,10 +68,10 @@ func Dial(ctx context.Context, masters []string, key []byte) (*Client, error) {
 
 // dialRound tries all masters once, also those it hears of on the way. It
 // returns the leader, or else the first one that answers.
-func dialRound(ctx context.Context, masters *[]string, key []byte) (first *Client, leads bool, err error) {
+func dialRound(ctx context.Context, masters *[]string, keys *auth.Keyring) (first *Client, leads bool, err error) {
 	var errs []error
 	for i := 0; i < len(*masters); i++ {
-		c, err := dialOne(ctx, (*masters)[i], key)
+		c, err := dialOne(ctx, (*masters)[i], keys)
 		if err != nil {
 			errs = append(errs, err)
 			continue
@@ -92,16 +99,16 @@ func dialRound(ctx context.Context, masters *[]string, key []byte) (first *Clien
 	return nil, false, errors.Join(errs...)
 }
 
-func dialOne(ctx context.Context, addr string, key []byte) (*Client, error) {
+func dialOne(ctx context.Context, addr string, keys *auth.Keyring) (*Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := link.Dial(ctx, "tcp", addr, link.Config{
-		Key: key, Role: wire.RoleAdmin, Want: wire.RoleMaster, Client: "varve admin",
+		Keys: keys, Role: wire.RoleAdmin, Want: wire.RoleMaster, Client: "varve admin",
 	}, nil)
 	if err != nil {
 		return nil, fmt.Errorf("master %s: %w", addr, err)
 	}
-	c := &Client{conn: conn, addr: addr}
+	c := &Client{conn: conn, addr: addr, keys: keys}
 	if err := conn.Call(ctx, &wire.Who{}, nil, &c.who); err != nil {
 		conn.Close()
 		return nil, fmt.Errorf("master %s: %w", addr, err)
@@ -237,9 +244,13 @@ func (c *Client) SaveImage(ctx context.Context) (*wire.SaveReply, error) {
 }
 
 // Handover makes the leading master hand over to another one: id, or 0 for the
-// best standby. It returns when the other one leads and serves.
+// best standby. It returns when the other one leads and serves. key may be nil: that of c.
 func (c *Client) Handover(ctx context.Context, id uint64, key []byte) (*wire.HandoverReply, time.Duration, error) {
-	c, done := c.fixed(ctx, key)
+	keys := c.keys
+	if key != nil {
+		keys = auth.NewKeyring(key)
+	}
+	c, done := c.fixed(ctx, keys)
 	defer done()
 	begun := time.Now()
 	r, err := ask[wire.HandoverReply](ctx, c.put, wire.AskHandover, wire.VoterArgs{ID: id})
@@ -247,7 +258,7 @@ func (c *Client) Handover(ctx context.Context, id uint64, key []byte) (*wire.Han
 		return nil, 0, err
 	}
 	for {
-		next, err := dialOne(ctx, r.Addr, key)
+		next, err := dialOne(ctx, r.Addr, keys)
 		if err == nil {
 			next.Close()
 			if next.who.Leads && next.who.Epoch > r.Epoch {
@@ -264,12 +275,12 @@ func (c *Client) Handover(ctx context.Context, id uint64, key []byte) (*wire.Han
 
 // fixed is a client of the same master by an address that stays with it, if it can
 // be had: a virtual one moves in the middle of a handover, and the answer is lost.
-func (c *Client) fixed(ctx context.Context, key []byte) (own *Client, done func()) {
+func (c *Client) fixed(ctx context.Context, keys *auth.Keyring) (own *Client, done func()) {
 	if !slices.Contains(c.who.Masters, c.addr) {
 		ctx, cancel := context.WithTimeout(ctx, fixedWait)
 		defer cancel()
 		for _, addr := range c.who.Masters {
-			own, err := dialOne(ctx, addr, key)
+			own, err := dialOne(ctx, addr, keys)
 			if err != nil {
 				continue
 			}

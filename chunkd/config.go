@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/VictoriaMetrics/metrics"
+	"github.com/varvefs/varve/internal/auth"
 
 	"github.com/varvefs/varve/link"
 )
@@ -60,6 +61,9 @@ type Config struct {
 
 	opening      func(dir string) // for tests: called before a store is opened
 	strangerTime time.Duration    // for which a connection lives whose credential shows no token; default 10 s
+
+	// Keys takes the place of Key, and follows a change of the cluster key.
+	Keys *auth.Keyring
 }
 
 const (
@@ -96,9 +100,10 @@ func (c Config) withDefaults() (Config, error) {
 	if err := checkRack(c.Rack); err != nil {
 		return c, err
 	}
-	if len(c.Key) == 0 {
+	if len(c.Key) == 0 && c.Keys == nil {
 		return c, errors.New("no cluster key")
 	}
+	c.Keys = auth.KeyringOf(c.Keys, c.Key)
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}

@@ -72,11 +72,14 @@ func Start(cfg Config) (*Server, error) {
 	s := &Server{cfg: cfg, log: cfg.Log, met: newMeters(cfg.Metrics), memory: buffer.NewGate(cfg.Memory), broken: make(map[chunk.ID]struct{})}
 	s.site.Store(&site{cfg.Rack, cfg.Labels})
 	s.guests = newGuests(cfg.strangerTime, cfg.Log)
-	s.tokens, s.backlog = newTokens(cfg.Key, s.masterTime, s.guests), newBacklog(s.backlogLimit)
+	s.tokens, s.backlog = newTokens(cfg.Keys, s.masterTime, s.guests), newBacklog(s.backlogLimit)
 	s.fetched = buffer.NewGate(cfg.Memory)
 	s.orders.limit, s.copies.limit, s.digests.limit = orderLane, replicateLane, digestLane
 	s.ctx, s.stop = context.WithCancel(context.Background())
-	lc := link.Config{Key: cfg.Key, Role: wire.RoleChunkd, Want: wire.RoleMaster, Client: cfg.Version, Log: cfg.Log, Metrics: cfg.Metrics, IdleTimeout: cfg.IdleTimeout, HeadRoom: segment.HeadRoom}
+	lc := link.Config{
+		Keys: cfg.Keys, Role: wire.RoleChunkd, Want: wire.RoleMaster, Client: cfg.Version, Log: cfg.Log,
+		Metrics: cfg.Metrics, IdleTimeout: cfg.IdleTimeout, HeadRoom: segment.HeadRoom,
+	}
 	lc.Encrypt, lc.TLSOnly = cfg.Encrypt, s.tlsOnly.Load
 	for _, addr := range cfg.Masters { // before the disks, which may have news for them
 		s.agents = append(s.agents, &agent{s: s, addr: addr, link: lc, wake: make(chan struct{}, 1)})

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
@@ -14,7 +15,7 @@ import (
 
 // tokens checks access tokens. It keeps Signers, so that a check does not set up the key again.
 type tokens struct {
-	key     []byte
+	keys    *auth.Keyring
 	now     func() time.Time // by the masters' clocks: they date tokens
 	guests  *guests
 	signers sync.Pool // of *wire.Signer
@@ -23,8 +24,8 @@ type tokens struct {
 	voided replica.Voided
 }
 
-func newTokens(key []byte, now func() time.Time, g *guests) *tokens {
-	return &tokens{key: key, now: now, guests: g}
+func newTokens(keys *auth.Keyring, now func() time.Time, g *guests) *tokens {
+	return &tokens{keys: keys, now: now, guests: g}
 }
 
 // pass is a token that was accepted.
@@ -38,7 +39,7 @@ type pass struct {
 func (t *tokens) open(p *pass, c *link.Conn, b []byte, id chunk.ID) (err error) {
 	signer, ok := t.signers.Get().(*wire.Signer)
 	if !ok {
-		signer = wire.NewSigner(t.key)
+		signer = wire.NewRingSigner(t.keys)
 	}
 	if p.bound = confined(c) || wire.IsBound(b); p.bound {
 		p.Token, p.to, err = signer.OpenBound(b)
@@ -102,5 +103,5 @@ func (t *tokens) mayUseLease(c *link.Conn, b []byte, id chunk.ID, self chunk.Ser
 // own signs a token with which this server reads from another one.
 func (t *tokens) own(id chunk.ID, min, v chunk.Version, epoch uint64) []byte {
 	tok := replica.CopyToken(id, min, v, epoch, t.now().Unix())
-	return tok.Sign(t.key)
+	return tok.Sign(t.keys.Now().InUse().Secret())
 }

@@ -11,8 +11,8 @@ import (
 )
 
 // Config says which cluster to join and how much memory to use for it.
-// Masters or Credential must be set; everything else has a default. A client with neither Key nor Credential comes in
-// under the exports of the cluster, and believes the first master that it reaches.
+// Masters or Credential must be set; everything else has a default. A client without Key, KeyFile and Credential
+// comes in under the exports of the cluster, and believes the first master that it reaches.
 type Config struct {
 	Masters  []string // host:port of each master's client port
 	Key      []byte   // the cluster key
@@ -21,6 +21,9 @@ type Config struct {
 	Mount    string   // mount point, for status
 	Version  string   // of the program, for status
 	ReadOnly bool     // refuse every change here, before it is sent
+
+	// KeyFile names the file of the cluster key, in place of Key. With it the client follows a change of the key.
+	KeyFile string
 
 	// Credential names a file of 'varve client add', in place of Key. It is read again for each connection to a master.
 	// Masters default to those of the file, and Path, which must not lie outside it, to the credential's directory.

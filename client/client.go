@@ -44,6 +44,7 @@ type Client struct {
 	notify   atomic.Pointer[notifierBox]
 
 	identity  *identity // nil: it has the cluster key
+	keys      *auth.Keyring
 	policy    policy
 	ses       *session.Session
 	table     *table
@@ -95,12 +96,17 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	if len(cfg.Masters) == 0 {
 		return nil, status.Errorf(status.Invalid, "no master is configured")
 	}
+	keys, err := openKeys(&cfg, id)
+	if err != nil {
+		return nil, err
+	}
 	most := limits.For(cfg.Machine, cfg.limits())
 	c := &Client{
 		cfg: cfg, log: cfg.Log, met: newCounters(cfg.Metrics), start: time.Now(),
 		budget: newBudget(most.WriteBuffer), batches: make(chan struct{}, most.Commits), surveys: most.Surveys, tasks: make(map[*node]int64), released: make(map[inode.Ino]struct{}),
 		atimes: atimes{m: make(map[inode.Ino]int64)}, atimeTrust: atimeTrust, spares: sparesMost,
 	}
+	c.keys = keys
 	if c.identity = id; id != nil {
 		id.c = c
 	}
@@ -139,6 +145,7 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	}
 	c.gauges(cfg.Metrics)
 	c.spawn(c.background)
+	c.spawn(func() { watchKeys(c.ctx, c) })
 	c.watchServers()
 	c.spawn(c.releaser)
 	c.spawn(c.tellAtimes)
@@ -166,8 +173,8 @@ func (cfg Config) withDefaults() Config {
 
 func (c *Client) linkConfig(want wire.Role) link.Config {
 	cfg := link.Config{
-		Key: c.cfg.Key, Role: wire.RoleMount, Want: want, Client: "varve " + c.cfg.Version, Log: c.log, Metrics: c.cfg.Metrics,
-		TLSOnly: func() bool { return c.ses.TLSOnly() }, // there is no session yet
+		Keys: c.keys, Role: wire.RoleMount, Want: want, Client: "varve " + c.cfg.Version, Log: c.log,
+		Metrics: c.cfg.Metrics, TLSOnly: func() bool { return c.ses.TLSOnly() }, // there is no session yet
 	}
 	if c.cfg.EncryptData {
 		cfg.Encrypt = link.EncryptAll

@@ -26,12 +26,12 @@ type source interface{ Reload() *auth.File }
 // openIdentity reads the file that cfg names, and takes the masters from it if cfg has none; or it has a key enrolled.
 // It is nil for a client with the cluster key.
 func openIdentity(ctx context.Context, cfg *Config) (*identity, error) {
-	switch {
-	case cfg.Key != nil && cfg.Credential != "":
+	switch keyed := cfg.Key != nil || cfg.KeyFile != ""; {
+	case keyed && cfg.Credential != "":
 		return nil, status.Errorf(status.Invalid, "a client has either the cluster key or a credential")
-	case cfg.Password+cfg.PasswordMD5 != "" && (cfg.Key != nil || cfg.Credential != ""):
+	case cfg.Password+cfg.PasswordMD5 != "" && (keyed || cfg.Credential != ""):
 		return nil, status.Errorf(status.Invalid, "a password is for a client without a key and without a credential")
-	case cfg.Key != nil, cfg.Credential == "" && len(cfg.Masters) == 0:
+	case keyed, cfg.Credential == "" && len(cfg.Masters) == 0:
 		return nil, nil
 	case cfg.Credential == "":
 		e, err := enrol(ctx, cfg)

@@ -4,11 +4,14 @@ import (
 	"context"
 	"crypto/aes"
 	"crypto/cipher"
+	"crypto/hmac"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -16,13 +19,14 @@ import (
 	"github.com/varvefs/varve/internal/json"
 )
 
-// A question is a random nonce of nonceSize bytes; the answer is the members as
+// A question is random bytes and a tag, by which a node with two keys knows the asker's; the answer is the members as
 // JSON, sealed by AES-GCM with the pools' key, the question as additional data
 // and a nonce of its own in front. So an answer can neither be read nor made
 // without the key, nor be an old one. The asker proves nothing: what it gets, it
 // cannot read without the key.
 const (
 	questionSize = 32
+	tagAt        = 24
 	maxAnswer    = 1 << 20
 )
 
@@ -49,7 +53,16 @@ func (n *Node) answer(c net.Conn) {
 	if err != nil {
 		panic("BUG: " + err.Error())
 	}
-	c.Write(sealer(n.key).Seal(nil, nil, text, question))
+	keys := n.poolKeys.GetKeys()
+	i := slices.IndexFunc(keys, func(key []byte) bool { return hmac.Equal(tag(key, question), question[tagAt:]) })
+	_, _ = c.Write(sealer(keys[max(i, 0)]).Seal(nil, nil, text, question)) // the asker tells what has gone wrong
+}
+
+// tag is the end of a question. Earlier versions have random bytes there.
+func tag(key, question []byte) []byte {
+	mac := hmac.New(sha256.New, key)
+	mac.Write(question[:tagAt])
+	return mac.Sum(nil)[:questionSize-tagAt]
 }
 
 // Ask asks one node for all members of the cluster, without joining it.
@@ -77,6 +90,7 @@ func ask(ctx context.Context, addr, cluster string, key []byte) ([]Member, error
 	defer stop()
 	question := make([]byte, questionSize)
 	rand.Read(question)
+	copy(question[tagAt:], tag(key, question))
 	if err := memberlist.AddLabelHeaderToStream(c, askLabel(cluster)); err != nil {
 		return nil, err
 	}

@@ -1,8 +1,6 @@
 package gossip
 
 import (
-	"crypto/hkdf"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,6 +12,8 @@ import (
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
+	"github.com/hashicorp/memberlist"
+	"github.com/varvefs/varve/internal/auth"
 )
 
 // Config says who this node is and whom to look for.
@@ -34,6 +34,9 @@ type Config struct {
 	Rejoin  time.Duration // how often missing seeds are looked for; default 5 s
 	Log     *slog.Logger  // nil: slog.Default()
 	Metrics *metrics.Set  // nil: a set of its own
+
+	// Keys takes the place of Key, and follows a change of the cluster key.
+	Keys *auth.Keyring
 }
 
 // Kind is what an event is about.
@@ -64,7 +67,6 @@ const eventQueue = 1024
 // Node is this node's part in the gossip.
 type Node struct {
 	cfg    Config
-	key    []byte
 	mux    *mux
 	all    *pool
 	voters *pool // nil if this is none
@@ -73,20 +75,12 @@ type Node struct {
 	done   sync.WaitGroup
 	once   sync.Once
 
+	poolKeys memberlist.Keyring // follows Config.Keys
+
 	lost, conflicts, joins *metrics.Counter
 
 	mu   sync.Mutex
 	meta Meta
-}
-
-// poolKey derives the key of the gossip from the cluster's, so that neither
-// tells anything about the other.
-func poolKey(clusterKey []byte) []byte {
-	key, err := hkdf.Key(sha256.New, clusterKey, nil, "varve gossip", 32)
-	if err != nil {
-		panic("BUG: " + err.Error())
-	}
-	return key
 }
 
 func allLabel(cluster string) string    { return "varve " + cluster }
@@ -104,8 +98,9 @@ func Start(cfg Config) (*Node, error) {
 	if cfg.Rejoin <= 0 {
 		cfg.Rejoin = 5 * time.Second
 	}
+	cfg.Keys = auth.KeyringOf(cfg.Keys, cfg.Key)
 	n := &Node{
-		cfg: cfg, key: poolKey(cfg.Key), meta: cfg.Meta,
+		cfg: cfg, meta: cfg.Meta,
 		events: make(chan Event, eventQueue), stop: make(chan struct{}),
 		lost:      cfg.Metrics.GetOrCreateCounter("varve_gossip_lost_events_total"),
 		conflicts: cfg.Metrics.GetOrCreateCounter("varve_gossip_name_conflicts_total"),
@@ -122,6 +117,8 @@ func (n *Node) start() error {
 	if err != nil {
 		return err
 	}
+	keys := n.cfg.Keys.Now()
+	n.adopt(keys)
 	logger := memberLog(n.cfg.Log)
 	all, voters := allLabel(n.cfg.Cluster), votersLabel(n.cfg.Cluster)
 	labels := []string{all}
@@ -141,6 +138,7 @@ func (n *Node) start() error {
 	n.cfg.Metrics.GetOrCreateGauge("varve_gossip_members", func() float64 { return float64(n.all.list.NumMembers()) })
 	n.done.Add(1)
 	go n.seek()
+	n.done.Go(func() { n.followKeys(keys) })
 	return nil
 }
 

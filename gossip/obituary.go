@@ -69,7 +69,13 @@ func (n *Node) mourn(c net.Conn) {
 	if _, err := io.ReadFull(c, b); err != nil {
 		return
 	}
-	voter, term, err := openObituary(b, n.cfg.Cluster, n.cfg.Key)
+	var voter, term uint64
+	var err error
+	for _, key := range n.cfg.Keys.Now().Held {
+		if voter, term, err = openObituary(b, n.cfg.Cluster, key.Secret()); err == nil {
+			break
+		}
+	}
 	if err != nil {
 		n.cfg.Log.Warn("gossip: not a notice that a master has died", "from", c.RemoteAddr().String(), "err", err)
 		return

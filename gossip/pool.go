@@ -58,7 +58,7 @@ func hasty() *memberlist.Config {
 
 func newPool(n *Node, label string, own netip.Addr, c *memberlist.Config, l *log.Logger) (*pool, error) {
 	p := &pool{n: n, own: own, known: map[string]Member{}, met: map[string]string{}, voters: label == votersLabel(n.cfg.Cluster)}
-	c.Name, c.Label, c.SecretKey, c.Logger = n.cfg.ID, label, n.key, l
+	c.Name, c.Label, c.Keyring, c.Logger = n.cfg.ID, label, &n.poolKeys, l
 	c.Transport, c.SkipInboundLabelCheck = n.mux.pools[label], true // the mux has checked and removed it
 	c.AdvertiseAddr, c.AdvertisePort = own.String(), n.mux.net.GetAutoBindPort()
 	c.BindPort = c.AdvertisePort

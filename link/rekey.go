@@ -20,12 +20,13 @@ type keying struct {
 	report atomic.Pointer[auth.KeyReport]
 }
 
-// PeerKeys is what the calling side has last told a master or voter about its keys. The caller must not change it.
+// PeerKeys is what the calling side has last told a master or voter about its keys; until then the key of the
+// handshake, and no Files. The caller must not change it.
 func (c *Conn) PeerKeys() auth.KeyReport {
 	if r := c.keying.report.Load(); r != nil {
 		return *r
 	}
-	return auth.KeyReport{Held: []auth.PublicKey{c.keying.first}, Files: auth.KeyFiles{Key: c.keying.first}}
+	return auth.KeyReport{Held: []auth.PublicKey{c.keying.first}}
 }
 
 // decides reports whether processes of a role pass on the leader's auth.KeyChoice.

@@ -132,7 +132,7 @@ func toLeader(addr string, cfg Config, patience time.Duration, what string, args
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	conn, err := link.Dial(ctx, "tcp", addr, link.Config{
-		Key: cfg.Key, Role: wire.RoleAdmin, Want: wire.RoleMaster, Client: "varve " + cfg.Version, Log: cfg.Log,
+		Keys: cfg.Keys, Role: wire.RoleAdmin, Want: wire.RoleMaster, Client: "varve " + cfg.Version, Log: cfg.Log,
 	}, nil)
 	if err != nil {
 		return nil, fmt.Errorf("the leading master: %w", err)

@@ -20,14 +20,14 @@ func newChunkManager(l *loop) *chunks.Manager {
 		Dir: c.Dir, RepairDelay: c.RepairDelay, RepairPerServer: c.RepairPerServer, MinCopies: c.MinCopies,
 		RepairChunkSize: c.RepairChunkSize, BalanceSettle: c.BalanceSettle,
 		ServerWait: c.ServerWait, Beat: c.Beat, OrderLimit: c.OrderLimit, Log: l.slog, Start: l.begun,
-		Signer: wire.NewSigner(c.Key), TopologyFile: c.TopologyFile, ReadText: c.ReadText,
+		Signer: wire.NewRingSigner(c.Keys), TopologyFile: c.TopologyFile, ReadText: c.ReadText,
 		Clones: l.met.clones, Recoveries: l.met.reconciledChunks, LeaseFailures: l.met.leaseFails,
 	}
 	if l.net != nil {
 		cfg.VoterHost = l.net.Host
 	}
 	if l.hand == nil { // a Manual has no network
-		asMount := link.Config{Key: c.Key, Role: wire.RoleMount, Want: wire.RoleChunkd, Client: "varve " + c.Version}
+		asMount := link.Config{Keys: c.Keys, Role: wire.RoleMount, Want: wire.RoleChunkd, Client: "varve " + c.Version}
 		asMount.TLSOnly = l.published.tlsOnly.Load
 		cfg.Probe = func(to wire.Replica) (wire.FaultKind, error) {
 			return health.CheckPath(context.Background(), asMount, to)

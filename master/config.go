@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
+	"github.com/varvefs/varve/internal/auth"
 )
 
 // Config says how a master runs. Dir, Key, ClientAddr and ServerAddr must be
@@ -64,13 +65,17 @@ type Config struct {
 	Concerns func() []string // sentences of others on this host for status, while this master leads; nil: none
 	Metrics  *metrics.Set
 	Log      *slog.Logger
+
+	// Keys takes the place of Key, and follows a change of the cluster key.
+	Keys *auth.Keyring
 }
 
 // withDefaults fills in what is not set and checks the rest.
 func (c Config) withDefaults() (Config, error) {
-	if c.Dir == "" || len(c.Key) == 0 || c.ClientAddr == "" || c.ServerAddr == "" {
+	if c.Dir == "" || len(c.Key) == 0 && c.Keys == nil || c.ClientAddr == "" || c.ServerAddr == "" {
 		return c, fmt.Errorf("master: directory, key and both addresses must be set")
 	}
+	c.Keys = auth.KeyringOf(c.Keys, c.Key)
 	if c.Log == nil {
 		c.Log = slog.Default()
 	}

@@ -173,7 +173,7 @@ func credentialOrder(l *loop, q *request) credentials.Order {
 		}
 		l.answer(q, &wire.CredentialReply{
 			Credential: *info, Cluster: l.st.Cluster(), Masters: l.masters(),
-			Pin: auth.ServerKey(l.cfg.Key).Public().String(),
+			Pin: l.cfg.Keys.Now().InUse().Pin.String(),
 		}, nil)
 	}}
 }

@@ -211,6 +211,7 @@ func (l *loop) tick() {
 		l.trash.Tick()
 		l.events.Tick()
 	}
+	chooseKeys(l)
 	l.imageTick()
 	l.followed()
 	if l.load.Elapsed(l.now) >= time.Second {

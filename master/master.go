@@ -64,6 +64,7 @@ func Start(cfg Config) (*Master, error) {
 		return nil, fmt.Errorf("master: %w", err)
 	}
 	l.chunks = newChunkManager(l)
+	chooseKeys(l)
 	if err := m.listen(); err != nil {
 		return nil, fmt.Errorf("master: %w", m.closeLog(err))
 	}
@@ -88,7 +89,10 @@ func (m *Master) closeLog(cause error) error {
 
 // listen opens both ports.
 func (m *Master) listen() (err error) {
-	cfg := link.Config{Key: m.cfg.Key, Role: wire.RoleMaster, Client: "varve " + m.cfg.Version, Log: m.cfg.Log, Metrics: m.cfg.Metrics}
+	cfg := link.Config{
+		Keys: m.cfg.Keys, Role: wire.RoleMaster, Client: "varve " + m.cfg.Version, Log: m.cfg.Log,
+		Metrics: m.cfg.Metrics,
+	}
 	cfg.TLSOnly = m.loop.published.tlsOnly.Load
 	cfg.Name = func() string {
 		if cluster := m.loop.published.cluster.Load(); cluster != nil {

@@ -29,8 +29,8 @@ func (m *Master) join(meta image.Meta) (err error) {
 		slices.Sort(jc.Peers)
 		l.describeSelf()
 		m.net, err = voters.Start(voters.Config{
-			ID: cfg.ID, Own: cfg.Peers[cfg.ID], Listen: cfg.RaftAddr, Peers: cfg.Peers, Key: cfg.Key, Version: cfg.Version,
-			Self: m.beat, Images: &imageShelf{cfg.Dir}, Log: cfg.Log, Metrics: cfg.Metrics,
+			ID: cfg.ID, Own: cfg.Peers[cfg.ID], Listen: cfg.RaftAddr, Peers: cfg.Peers, Keys: cfg.Keys,
+			Version: cfg.Version, Self: m.beat, Images: &imageShelf{cfg.Dir}, Log: cfg.Log, Metrics: cfg.Metrics,
 		})
 		if err != nil {
 			return err

@@ -221,6 +221,7 @@ var questions = map[string]*row{
 	wire.AskDrain:      {handler: askLater(askDrain), allow: operates, needs: wire.Drains},
 	wire.AskMaintain:   {handler: askLater((*loop).askMaintain), allow: operates},
 	wire.AskTLS:        {handler: askLater(askTLS), allow: operates},
+	wire.AskKey:        {handler: askLater(askKey), allow: tools}, // after the grace time: else mounts seem away
 	wire.AskLimits:     {handler: askLater(askLimits), allow: operates},
 	wire.AskEndSession: {handler: askLater((*loop).askEndSession), allow: operates},
 	wire.AskSnapshot:   {handler: question((*loop).askSaveImage), allow: operates},

@@ -105,6 +105,7 @@ func (l *loop) observeCluster() *report.Leader {
 	c.MapFile.Differs, c.MapFile.Err = m.Topology.FileDiffers()
 	c.Root, _ = l.st.Counters(inode.Root)
 	c.Classes, c.TLS = observeClasses(l), observeTLS(l, c.Servers)
+	c.Key = observeKey(l, c.Servers)
 	c.Access = l.credentials.Status()
 	if l.cfg.Concerns != nil {
 		c.Concerns = l.cfg.Concerns()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/master/voters"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -59,6 +60,14 @@ const (
 	roleMetalogger = "metalogger"
 )
 
+func voterPeer(b *voters.Beat) wire.PlainPeer {
+	p := wire.PlainPeer{Role: roleMaster, Name: cmp.Or(b.Name, b.Raft), Version: b.Version}
+	if b.What == wire.VoterMetalogger {
+		p.Role = roleMetalogger
+	}
+	return p
+}
+
 // observeTLS finds the peers whose connections are not encrypted. servers are all chunkservers.
 func observeTLS(l *loop, servers []wire.ServerStatus) *wire.TLSStatus {
 	s := &wire.TLSStatus{Required: state.TLSRequired(l.st)}
@@ -71,11 +80,7 @@ func observeTLS(l *loop, servers []wire.ServerStatus) *wire.TLSStatus {
 	}
 	if l.net != nil {
 		for _, b := range l.net.Beats() {
-			p := wire.PlainPeer{Role: roleMaster, Name: cmp.Or(b.Name, b.Raft), Version: b.Version}
-			if b.What == wire.VoterMetalogger {
-				p.Role = roleMetalogger
-			}
-			add(p, !b.At.IsZero(), b.Features)
+			add(voterPeer(&b), !b.At.IsZero(), b.Features)
 		}
 	}
 	connected := map[string]wire.Features{}

@@ -154,6 +154,7 @@ type Status struct {
 
 	Failover *FailoverStatus `json:"failover,omitempty"` // how the leader came to lead; none: it is the only master
 	TLS      *TLSStatus      `json:"tls,omitempty"`      // none: no leader is known, or one of an earlier version
+	Key      *KeyStatus      `json:"key,omitempty"`      // while the cluster key is being changed; without Peers
 	Source   *SourceStatus   `json:"source,omitempty"`   // none: the master that was asked leads
 	Quotas   *QuotaStatus    `json:"quotas,omitempty"`   // none: there are none
 

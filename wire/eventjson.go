@@ -38,6 +38,7 @@ const (
 	EventClassRemoved EventKind = "class-removed"
 
 	EventTLSChanged EventKind = "tls-changed"
+	EventKeyChanged EventKind = "key-changed" // a step of a change of the cluster key
 
 	EventLimitsChanged EventKind = "limits-changed"
 	EventLabelsChanged EventKind = "labels-changed"
@@ -60,7 +61,7 @@ func EventKinds() []EventKind {
 		EventMasterStarted, EventMasterFailover, EventMasterHandover, EventMasterAdded, EventMasterRemoved,
 		EventMaintenanceBegun, EventMaintenanceEnded, EventDrainBegun, EventDrainEnded, EventDrainCancelled,
 		EventClassCreated, EventClassChanged, EventClassRemoved,
-		EventTLSChanged,
+		EventTLSChanged, EventKeyChanged,
 		EventLimitsChanged, EventLabelsChanged, EventSessionEnded,
 		EventClientAdded, EventClientChanged, EventClientRotated, EventClientRevoked, EventClientExpired,
 		EventClientRefused, EventClientExports,

@@ -22,6 +22,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
+	"github.com/varvefs/varve/internal/keyfile"
 	"github.com/varvefs/varve/link"
 )
 
@@ -67,12 +68,13 @@ const startWait = 500 * time.Millisecond
 
 // runChunkd runs a chunkserver. load reads its configuration again.
 func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), hangups <-chan os.Signal) error {
-	key, err := settings.ReadKey(f.Cluster.KeyFile)
+	keys, err := keyfile.Open(f.Cluster.KeyFile)
 	if err != nil {
 		return err
 	}
 	set := metrics.NewSet()
 	log := output.Logger(f.Cluster.Log)
+	go keyfile.Watch(c.Context(), keys, log)
 	var server *chunkd.Server
 	started := make(chan struct{})
 	mon, err := monitor.Start(string(f.Chunkd.HTTP), set, func() error {
@@ -85,9 +87,11 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), 
 	defer mon.Close()
 	machine, _ := os.Hostname() // without it the server is shown by its address
 	may := daemon.KeepMemory(c.Context(), nil)
+	port := func(m gossip.Meta) uint16 { return m.Servers }
+	masters := discovery.Masters(c.Context(), f, keys, f.Chunkd.Masters, port, log)
 	server, err = chunkd.Start(chunkd.Config{
-		Dirs: f.Chunkd.Dirs, Key: key, DataAddr: string(f.Chunkd.Listen), Advertise: string(f.Chunkd.Advertise),
-		Masters: discovery.Masters(c.Context(), f, key, f.Chunkd.Masters, func(m gossip.Meta) uint16 { return m.Servers }, log), HTTP: mon.Addr, Labels: f.Chunkd.Labels, Version: version,
+		Dirs: f.Chunkd.Dirs, Keys: keys, DataAddr: string(f.Chunkd.Listen), Advertise: string(f.Chunkd.Advertise),
+		Masters: masters, HTTP: mon.Addr, Labels: f.Chunkd.Labels, Version: version,
 		Backend: f.Chunkd.Backend, Limit: uint64(f.Chunkd.Limit), Share: f.Chunkd.Share, Scrub: time.Duration(f.Chunkd.Scrub), NoLending: !f.Chunkd.Lend,
 		Lanes: min(runtime.GOMAXPROCS(0)/8, 4), Memory: func() int64 { return may() / readShare }, Metrics: set, Log: log,
 		IndexCache: func() int64 { return cmp.Or(int64(f.Chunkd.IndexCache), may()/indexShare) },
@@ -99,7 +103,7 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), 
 		return err
 	}
 	close(started)
-	node, err := discovery.AnnounceChunkd(f, key, server.Addr().String(), version, log, set)
+	node, err := discovery.AnnounceChunkd(f, keys, server.Addr().String(), version, log, set)
 	if err != nil {
 		server.Close()
 		return err

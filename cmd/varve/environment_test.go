@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/varvefs/varve/cmd/varve/internal/settings"
+	"github.com/varvefs/varve/internal/keyfile"
 )
 
 // TestInitHonoursSettings: the flag overrides the variable, and the variable the file.
@@ -20,7 +20,7 @@ func TestInitHonoursSettings(t *testing.T) {
 		if err := run(t.Context(), root(), append([]string{"init", "--config", config}, args...)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := settings.ReadKey(filepath.Join(dir, name)); err != nil {
+		if _, err := keyfile.Read(filepath.Join(dir, name)); err != nil {
 			t.Error(err)
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/bench"
 	"github.com/varvefs/varve/cmd/varve/internal/classes"
 	"github.com/varvefs/varve/cmd/varve/internal/clients"
+	"github.com/varvefs/varve/cmd/varve/internal/clusterkey"
 	"github.com/varvefs/varve/cmd/varve/internal/fileinfo"
 	"github.com/varvefs/varve/cmd/varve/internal/history"
 	"github.com/varvefs/varve/cmd/varve/internal/moosefs"
@@ -112,7 +113,7 @@ func root() *cobra.Command {
 		operator.EventsCommand(), operator.TopologyCommand(),
 		operator.ServerCommand(), operator.DiskCommand(), operator.EndSessionCommand(),
 		operator.LimitsCommand(),
-		operator.TLSCommand(), clients.Command(), clients.ExportsCommand(),
+		operator.TLSCommand(), clusterkey.Command(), clients.Command(), clients.ExportsCommand(),
 		attrs.GoalCommand(), trash.Command(), attrs.TrashTimeCommand(), attrs.FlagsCommand(), quota.Command(),
 		fileinfo.Command(), fileinfo.DirCommand(), fileinfo.CheckCommand(), fileinfo.PathsCommand(),
 		classes.Command(),

@@ -23,6 +23,7 @@ import (
 	"github.com/varvefs/varve/guard"
 	"github.com/varvefs/varve/internal/account"
 	"github.com/varvefs/varve/internal/datadir"
+	"github.com/varvefs/varve/internal/keyfile"
 	"github.com/varvefs/varve/master"
 	"github.com/varvefs/varve/master/offheap"
 	"github.com/varvefs/varve/memory"
@@ -72,7 +73,7 @@ func masterQuorum(f *conf.File) (election.Quorum, error) {
 }
 
 func runMaster(c *cobra.Command, f *conf.File) error {
-	key, err := settings.ReadKey(f.Cluster.KeyFile)
+	keys, err := keyfile.Open(f.Cluster.KeyFile)
 	if err != nil {
 		return err
 	}
@@ -89,7 +90,7 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 		return err
 	}
 	if guarded(f, q) && os.Getenv(guard.Variable) == "" {
-		return supervisor.Run(c.Context(), f, q, key)
+		return supervisor.Run(c.Context(), f, q, keys)
 	}
 	line, err := guard.Attach()
 	if err != nil {
@@ -99,8 +100,9 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 	set := metrics.NewSet()
 	set.RegisterMetricsWriter(line.WriteMetrics)
 	log := output.Logger(f.Cluster.Log)
+	go keyfile.Watch(c.Context(), keys, log)
 	m, err := master.Start(master.Config{
-		Dir: f.Master.Dir, Key: key, Name: name, Version: version,
+		Dir: f.Master.Dir, Keys: keys, Name: name, Version: version,
 		ClientAddr: string(f.Master.Clients), ServerAddr: string(f.Master.Chunkservers),
 		ID: q.ID, Peers: q.Voters, RaftAddr: q.Listen, HTTPAddr: string(f.Master.HTTP),
 		Sync: f.Master.Sync, ImageEvery: time.Duration(f.Master.ImageEvery), ImagesKept: f.Master.ImagesKept,
@@ -121,7 +123,8 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 		return err
 	}
 	el, err := election.Start(election.Config{
-		Settings: f, Quorum: q, Key: key, Dir: f.Master.Dir, Bind: string(f.Master.Gossip), Line: line, Log: log, Metrics: set,
+		Settings: f, Quorum: q, Keys: keys, Dir: f.Master.Dir, Bind: string(f.Master.Gossip),
+		Line: line, Log: log, Metrics: set,
 		Meta:    gossip.Meta{Role: gossip.Master, Host: name, Version: version, Clients: portOf(m.ClientAddr()), Servers: portOf(m.ServerAddr()), HTTP: gossip.PortOf(mon.Addr)},
 		Journal: m.Log(), Ready: m.Ready,
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
 	"github.com/varvefs/varve/internal/datadir"
+	"github.com/varvefs/varve/internal/keyfile"
 	"github.com/varvefs/varve/master/metalog"
 )
 
@@ -40,7 +41,7 @@ func metaloggerCommand() *cobra.Command {
 }
 
 func runMetalogger(c *cobra.Command, f *conf.File) error {
-	key, err := settings.ReadKey(f.Cluster.KeyFile)
+	keys, err := keyfile.Open(f.Cluster.KeyFile)
 	if err != nil {
 		return err
 	}
@@ -55,8 +56,9 @@ func runMetalogger(c *cobra.Command, f *conf.File) error {
 	daemon.KeepMemory(c.Context(), nil)
 	set := metrics.NewSet()
 	log := output.Logger(f.Cluster.Log)
+	go keyfile.Watch(c.Context(), keys, log)
 	m, err := metalog.Start(metalog.Config{
-		Dir: f.Metalog.Dir, Key: key, ID: q.ID, Peers: q.Voters, RaftAddr: q.Listen, Name: name, Version: version,
+		Dir: f.Metalog.Dir, Keys: keys, ID: q.ID, Peers: q.Voters, RaftAddr: q.Listen, Name: name, Version: version,
 		HTTP: string(f.Metalog.HTTP), Keep: time.Duration(f.Metalog.Keep), Sync: f.Metalog.Sync, Metrics: set, Log: log,
 	})
 	if err != nil {
@@ -68,7 +70,8 @@ func runMetalogger(c *cobra.Command, f *conf.File) error {
 		return err
 	}
 	el, err := election.Start(election.Config{
-		Settings: f, Quorum: q, Key: key, Dir: f.Metalog.Dir, Bind: string(f.Metalog.Gossip), Log: log, Metrics: set,
+		Settings: f, Quorum: q, Keys: keys, Dir: f.Metalog.Dir, Bind: string(f.Metalog.Gossip),
+		Log: log, Metrics: set,
 		Meta: gossip.Meta{Role: gossip.Metalogger, Host: name, Version: version, HTTP: gossip.PortOf(mon.Addr)}, Journal: m.Log(),
 	})
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 const (
 	MaxRetired = 16
 	MaxHeld    = 16 // a Keyring has up to four
-	maxText    = 1024
+	maxText    = 4096
 )
 
 // KeyChoice is what a leader has decided about cluster keys, which it names by their pins. It is zero in a cluster

@@ -92,6 +92,14 @@ func NewKeyring(secret []byte) *Keyring {
 	return LoadedKeyring(KeyFiles{Key: key.Pin}, key)
 }
 
+// KeyringOf is for configurations that have a ring or else one key.
+func KeyringOf(ring *Keyring, secret []byte) *Keyring {
+	if ring != nil {
+		return ring
+	}
+	return NewKeyring(secret)
+}
+
 // NewPinKeyring makes the Keyring of a client without the cluster key. It follows the pin through changes of the key.
 func NewPinKeyring(pin PublicKey) *Keyring {
 	return LoadedKeyring(KeyFiles{Key: pin}, &ClusterKey{Pin: pin})

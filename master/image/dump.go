@@ -39,6 +39,10 @@ func Dump(w io.Writer, r io.Reader) error {
 	for _, c := range state.ClassesOf(s).Named() {
 		fmt.Fprintf(out, "class %s\n", &c.ClassDef)
 	}
+	if k := state.ClusterKeysOf(s); k != nil {
+		fmt.Fprintf(out, "key step=%s old=%s new=%s leaked=%v since=%s retired=%d chain=%d\n",
+			k.Step, k.Old, k.New, k.Leaked, stamp(k.Since), len(k.Retired), len(k.Chain))
+	}
 	dumpCredentials(out, state.CredentialsOf(s))
 	for _, i := range s.Sessions() {
 		fmt.Fprintf(out, "session %d host=%q mount=%q path=%q readonly=%v opened=%s",

@@ -26,6 +26,7 @@ import (
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/master/image"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/voters"
@@ -46,6 +47,9 @@ type Config struct {
 	Sync     string        // durability: fsync (default) or quorum
 	Metrics  *metrics.Set
 	Log      *slog.Logger
+
+	// Keys takes the place of Key, and follows a change of the cluster key.
+	Keys *auth.Keyring
 }
 
 const (
@@ -125,7 +129,7 @@ func (m *Metalogger) open() error {
 	slices.Sort(jc.Peers)
 	m.net, err = voters.Start(voters.Config{
 		ID: cfg.ID, Own: cfg.Peers[cfg.ID], Listen: cfg.RaftAddr, Peers: cfg.Peers, Key: cfg.Key, Version: cfg.Version,
-		Self: m.beat, Images: m, Log: cfg.Log, Metrics: cfg.Metrics,
+		Keys: cfg.Keys, Self: m.beat, Images: m, Log: cfg.Log, Metrics: cfg.Metrics,
 	})
 	if err != nil {
 		return err

@@ -165,6 +165,8 @@ func newClusterOp(code OpCode) Op {
 		return &LogEvents{}
 	case OpRequireTLS:
 		return &RequireTLS{}
+	case OpChangeKey:
+		return &ChangeKey{}
 	case OpSetLimits:
 		return &SetLimits{}
 	case OpMaintain:

@@ -76,6 +76,8 @@ func (l *Loader) Block(section string, block []byte) error {
 		return l.holds(block)
 	case sectionEvents:
 		return l.event(block)
+	case sectionKeys:
+		return l.clusterKeys(block)
 	case sectionCredentials:
 		return l.credential(block)
 	case sectionRetiredKeys:
@@ -90,7 +92,7 @@ func (l *Loader) Block(section string, block []byte) error {
 
 // countedSections are no tables, but the outline counts their records among those.
 var countedSections = []string{
-	sectionDisks, sectionDrains, sectionEvents, sectionTopology, sectionClasses,
+	sectionDisks, sectionDrains, sectionEvents, sectionTopology, sectionClasses, sectionKeys,
 	sectionCredentials, sectionRetiredKeys, sectionConfined, sectionExports,
 }
 

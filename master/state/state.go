@@ -47,6 +47,7 @@ type State struct {
 	limits      Limits
 	tlsOnly     bool
 	credentials Credentials
+	keys        *ClusterKeys // nil: the cluster key was never changed
 	classes     *classTable
 	orphans     map[uint32][]uint64 // inode slot -> sessions that hold it, ascending
 	scratch     Result              // of the entry being applied

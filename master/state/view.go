@@ -212,6 +212,9 @@ func (v *View) Save(emit func(section string, block []byte) error) error {
 	if n := len(ClassesOf(s).Named()); n > 0 {
 		o.tables = append(o.tables, tableLen{sectionClasses, uint32(n)})
 	}
+	if s.keys != nil {
+		o.tables = append(o.tables, tableLen{sectionKeys, 1})
+	}
 	o.tables = append(o.tables, credentialSections(s)...)
 	if err := emit(sectionState, codec.Append(nil, o)); err != nil {
 		return err
@@ -265,6 +268,9 @@ func (v *View) saveSmall(emit func(section string, block []byte) error) error {
 		if err := emit(sectionClasses, codec.Append(nil, &def)); err != nil {
 			return err
 		}
+	}
+	if err := saveKeys(s, emit); err != nil {
+		return err
 	}
 	if err := saveCredentials(s, emit); err != nil {
 		return err

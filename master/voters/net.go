@@ -28,6 +28,7 @@ import (
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/status"
@@ -62,6 +63,9 @@ type Config struct {
 	Version string
 	Log     *slog.Logger
 	Metrics *metrics.Set
+
+	// Keys takes the place of Key, and follows a change of the cluster key.
+	Keys *auth.Keyring
 }
 
 // Beat is what another voter last said, and when.
@@ -74,6 +78,8 @@ type Beat struct {
 	Ahead     time.Duration // its clock, of this one
 	Features  wire.Features // that it shares with this voter
 	Due       uint64        // what this log knew to be committed a beat before: who keeps up has applied it. 0: not known
+
+	Keys *auth.KeyReport // nil: it has no connection to this one
 
 	// Deprecated: use Features.Has(wire.Holes) and Features.Has(wire.Notes).
 	Holes, Notes bool
@@ -123,6 +129,7 @@ func Start(cfg Config) (*Net, error) {
 	if cfg.Metrics == nil {
 		cfg.Metrics = metrics.NewSet()
 	}
+	cfg.Keys = auth.KeyringOf(cfg.Keys, cfg.Key)
 	n := &Net{cfg: cfg, peers: map[uint64]*peer{}, beats: map[uint64]Beat{}, said: map[uint64]string{}, guests: map[uint64]int{}}
 	n.dropped = cfg.Metrics.GetOrCreateCounter("varve_voters_dropped_messages_total")
 	n.sent = cfg.Metrics.GetOrCreateCounter("varve_voters_sent_messages_total")
@@ -142,7 +149,7 @@ func Start(cfg Config) (*Net, error) {
 
 func (n *Net) linkConfig() link.Config {
 	return link.Config{
-		Key: n.cfg.Key, Role: wire.RoleVoter, Want: wire.RoleVoter, Client: "varve " + n.cfg.Version,
+		Keys: n.cfg.Keys, Role: wire.RoleVoter, Want: wire.RoleVoter, Client: "varve " + n.cfg.Version,
 		Log: n.cfg.Log, Metrics: n.cfg.Metrics, IdleTimeout: idle, Name: func() string { return nameOf(n.cfg.ID) },
 		TLSOnly: n.tlsOnly,
 	}
@@ -296,6 +303,9 @@ func (n *Net) Beats() []Beat {
 		b := n.beats[p.id]
 		b.ID, b.Features = p.id, b.Features|b.from.Features()
 		b.Holes, b.Notes = b.Features.Has(wire.Holes), b.Features.Has(wire.Notes)
+		if b.from != nil && b.from.Err() == nil {
+			b.Keys = new(b.from.PeerKeys())
+		}
 		list = append(list, b)
 	}
 	n.mu.Unlock()

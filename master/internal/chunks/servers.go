@@ -99,6 +99,7 @@ type Server struct {
 	Name, Rack  string // of its host, or ""
 	Labels      class.Labels
 	Connected   bool
+	Conn        Conn           // nil while it is not connected
 	Reported    bool           // it has listed all its copies
 	Seen        time.Time      // of its last request
 	Beat        wire.Beat      // its last heartbeat
@@ -119,7 +120,7 @@ func (s *server) view() Server {
 		v.Host, v.Name, v.Rack, v.Labels = at.host, at.name, at.rack.name, at.labels
 	}
 	if s.connected() {
-		v.Features = s.conn.Features()
+		v.Conn, v.Features = s.conn, s.conn.Features()
 	}
 	if s.reach.lost() {
 		v.Unreachable = s.reach.err

@@ -76,6 +76,7 @@ type Leader struct {
 	Moves  []wire.MoveStatus // for each reason, also without work; what repair waits for is found out here
 	Limits *wire.Limits
 	TLS    *wire.TLSStatus
+	Key    *wire.KeyStatus
 
 	Returning    int   // mounts for which changes wait
 	SessionLease int64 // for how long at most
@@ -127,6 +128,7 @@ func Status(in *Input) *wire.Status {
 			s.Servers, s.Mounts, s.Space, s.Chunks = last.Servers, last.Mounts, last.Space, last.Chunks
 			s.Failover, s.Classes = last.Failover, last.Classes
 			s.Drains, s.Limits, s.TLS, s.Access = last.Drains, last.Limits, last.TLS, last.Access
+			s.Key = last.Key
 		}
 		f.standby()
 	}
@@ -139,7 +141,7 @@ func Status(in *Input) *wire.Status {
 
 // describe adds chunkservers, mounts and chunks to a status.
 func (l *Leader) describe(s *wire.Status) {
-	s.Failover, s.Chunks, s.TLS, s.Access = l.Failover, l.Chunks, l.TLS, l.Access
+	s.Failover, s.Chunks, s.TLS, s.Access, s.Key = l.Failover, l.Chunks, l.TLS, l.Access, l.Key
 	if l.Servers != nil {
 		s.Servers = l.Servers
 	}

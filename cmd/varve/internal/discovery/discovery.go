@@ -14,6 +14,7 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
+	"github.com/varvefs/varve/internal/auth"
 )
 
 // discoverPatience is how long the seeds may take to answer. They only add to
@@ -23,7 +24,9 @@ const discoverPatience = 2 * time.Second
 // Masters adds to known the addresses of all masters that the seeds know of, at
 // the port that port chooses. All seeds are asked at once, since the host of one may be
 // off, and the first that answers is enough.
-func Masters(ctx context.Context, f *conf.File, key []byte, known []string, port func(gossip.Meta) uint16, log *slog.Logger) []string {
+func Masters(ctx context.Context, f *conf.File, keys *auth.Keyring, known []string, port func(gossip.Meta) uint16,
+	log *slog.Logger,
+) []string {
 	list := slices.Clone(known)
 	ctx, cancel := context.WithTimeout(ctx, discoverPatience)
 	defer cancel()
@@ -35,8 +38,13 @@ func Masters(ctx context.Context, f *conf.File, key []byte, known []string, port
 	answers := make(chan answer, len(f.Cluster.Seeds))
 	for _, seed := range f.Cluster.Seeds {
 		go func() {
-			members, err := gossip.Ask(ctx, seed, f.Cluster.Name, key)
-			answers <- answer{seed, members, err}
+			a := answer{seed: seed}
+			for _, key := range keys.Now().Held {
+				if a.members, a.err = gossip.Ask(ctx, seed, f.Cluster.Name, key.Secret()); a.err == nil {
+					break
+				}
+			}
+			answers <- a
 		}()
 	}
 	for range f.Cluster.Seeds {
@@ -58,7 +66,7 @@ func Masters(ctx context.Context, f *conf.File, key []byte, known []string, port
 
 // AnnounceChunkd makes a chunkserver known to the other nodes; nil if it is
 // not configured.
-func AnnounceChunkd(f *conf.File, key []byte, data, version string, log *slog.Logger,
+func AnnounceChunkd(f *conf.File, keys *auth.Keyring, data, version string, log *slog.Logger,
 	set *metrics.Set,
 ) (*gossip.Node, error) {
 	if f.Chunkd.Gossip == "" {
@@ -71,8 +79,10 @@ func AnnounceChunkd(f *conf.File, key []byte, data, version string, log *slog.Lo
 	// Its disks may be moved and replaced: what stays is the host and the port.
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d", host, gossip.PortOf(data)))
 	n, err := gossip.Start(gossip.Config{
-		ID: "chunkd-" + hex.EncodeToString(sum[:8]), Cluster: f.Cluster.Name, Key: key, Bind: string(f.Chunkd.Gossip), Seeds: f.Cluster.Seeds,
-		Meta: gossip.Meta{Role: gossip.Chunkd, Host: host, Version: version, Data: gossip.PortOf(data)}, Log: log, Metrics: set,
+		ID: "chunkd-" + hex.EncodeToString(sum[:8]), Cluster: f.Cluster.Name, Keys: keys, Bind: string(f.Chunkd.Gossip),
+		Seeds: f.Cluster.Seeds,
+		Meta:  gossip.Meta{Role: gossip.Chunkd, Host: host, Version: version, Data: gossip.PortOf(data)},
+		Log:   log, Metrics: set,
 	})
 	if err != nil {
 		return nil, err

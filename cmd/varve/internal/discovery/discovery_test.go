@@ -9,6 +9,7 @@ import (
 
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
+	"github.com/varvefs/varve/internal/auth"
 )
 
 // A seed that says nothing does not keep the others from being asked.
@@ -30,7 +31,9 @@ func TestDiscoverPastSilentSeed(t *testing.T) {
 	f := &conf.File{}
 	f.Cluster.Name, f.Cluster.Seeds = "test", []string{silent.Addr().String(), n.Addr()}
 	begin := time.Now()
-	got := Masters(t.Context(), f, key, []string{"192.0.2.1:9421"}, func(m gossip.Meta) uint16 { return m.Clients }, log)
+	keys := auth.LoadedKeyring(auth.KeyFiles{}, auth.NewClusterKey([]byte("a retired key")), auth.NewClusterKey(key))
+	port := func(m gossip.Meta) uint16 { return m.Clients }
+	got := Masters(t.Context(), f, keys, []string{"192.0.2.1:9421"}, port, log)
 	if want := []string{"192.0.2.1:9421", "127.0.0.1:9421"}; !slices.Equal(got, want) {
 		t.Errorf("found %q after %v, want %q", got, time.Since(begin), want)
 	}

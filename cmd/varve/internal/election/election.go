@@ -17,6 +17,7 @@ import (
 	"github.com/varvefs/varve/elect/runner"
 	"github.com/varvefs/varve/gossip"
 	"github.com/varvefs/varve/guard"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/master/journal"
 )
 
@@ -24,7 +25,7 @@ import (
 type Config struct {
 	Settings *conf.File
 	Quorum   Quorum
-	Key      []byte
+	Keys     *auth.Keyring
 	Dir      string      // the role's, for the node's identity
 	Bind     string      // of gossip
 	Meta     gossip.Meta // Voter and Raft are filled in
@@ -88,7 +89,8 @@ func (e *Voter) startGossip() error {
 	}
 	e.cfg.Meta.Voter, e.cfg.Meta.Raft = e.cfg.Quorum.ID, gossip.PortOf(e.cfg.Quorum.Voters[e.cfg.Quorum.ID])
 	e.node, err = gossip.Start(gossip.Config{
-		ID: id, Cluster: e.cfg.Settings.Cluster.Name, Key: e.cfg.Key, Bind: e.cfg.Bind, Addr: ownHost(e.cfg.Quorum), Seeds: Seeds(e.cfg.Settings, e.cfg.Quorum),
+		ID: id, Cluster: e.cfg.Settings.Cluster.Name, Keys: e.cfg.Keys, Bind: e.cfg.Bind, Addr: ownHost(e.cfg.Quorum),
+		Seeds: Seeds(e.cfg.Settings, e.cfg.Quorum),
 		Voter: true, Meta: e.cfg.Meta, Obituary: e.Runner.Died, Log: e.cfg.Log, Metrics: e.cfg.Metrics,
 	})
 	return err

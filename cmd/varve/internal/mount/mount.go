@@ -14,6 +14,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/fuse"
+	"github.com/varvefs/varve/internal/auth"
 )
 
 // arguments are what the mount commands share.
@@ -143,10 +144,10 @@ func mountNow(ctx context.Context, f *conf.File, a arguments, opts fuse.Options)
 	if err := fuse.CheckMountpoint(a.dir, opts); err != nil {
 		return err
 	}
-	var key []byte
+	var keys *auth.Keyring
 	if f.Mount.Credential == "" && !a.keyless {
 		var err error
-		if key, err = settings.ReadToolKey(f.Cluster.KeyFile); err != nil {
+		if keys, err = settings.ToolKeys(f.Cluster.KeyFile); err != nil {
 			return fmt.Errorf("%w; a client needs only a file of 'varve client add': --credential FILE; or for the "+
 				"exports, only the address of a master: HOST:PORT", err)
 		}
@@ -154,5 +155,5 @@ func mountNow(ctx context.Context, f *conf.File, a arguments, opts fuse.Options)
 	if !a.foreground {
 		return daemon.Background("--foreground")
 	}
-	return serveMount(ctx, f, a, opts, key)
+	return serveMount(ctx, f, a, opts, keys)
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/fuse"
 	"github.com/varvefs/varve/gossip"
+	"github.com/varvefs/varve/internal/auth"
 )
 
 // mounting is the process of one mount.
@@ -34,9 +35,9 @@ type mounting struct {
 	f       *conf.File
 	a       arguments
 	opts    fuse.Options
-	key     []byte // nil: the mount has a credential, or comes in under the exports
-	dir     string // absolute
-	intents string // file for the intent log; empty: none
+	keys    *auth.Keyring // nil: the mount has a credential, or comes in under the exports
+	dir     string        // absolute
+	intents string        // file for the intent log; empty: none
 	log     *slog.Logger
 	set     *metrics.Set
 	notify  *fuse.Notifier
@@ -45,7 +46,7 @@ type mounting struct {
 }
 
 // serveMount mounts, and returns when it is unmounted and all is written.
-func serveMount(ctx context.Context, f *conf.File, a arguments, opts fuse.Options, key []byte) error {
+func serveMount(ctx context.Context, f *conf.File, a arguments, opts fuse.Options, keys *auth.Keyring) error {
 	if err := logTo(a.logFile); err != nil {
 		return err
 	}
@@ -53,7 +54,10 @@ func serveMount(ctx context.Context, f *conf.File, a arguments, opts fuse.Option
 	if err != nil {
 		return err
 	}
-	m := &mounting{f: f, a: a, opts: opts, key: key, dir: dir, log: output.Logger(f.Cluster.Log), set: metrics.NewSet(), notify: fuse.NewNotifier()}
+	m := &mounting{
+		f: f, a: a, opts: opts, keys: keys, dir: dir, log: output.Logger(f.Cluster.Log), set: metrics.NewSet(),
+		notify: fuse.NewNotifier(),
+	}
 	m.intents = intentLog(f.Mount.State, dir, opts, m.log)
 	m.may = daemon.KeepMemory(ctx, func(bytes int64) {
 		if cl := m.client.Load(); cl != nil {
@@ -122,14 +126,17 @@ func (m *mounting) connect(ctx context.Context) error {
 		patience = connectPatience
 	}
 	host, _ := os.Hostname()
+	key, keyFile := settings.ClientKey(m.keys)
 	for begin := time.Now(); ; {
 		masters := m.f.Cluster.Masters
-		if m.key != nil {
-			masters = discovery.Masters(ctx, m.f, m.key, masters, func(m gossip.Meta) uint16 { return m.Clients }, m.log)
+		if m.keys != nil {
+			port := func(m gossip.Meta) uint16 { return m.Clients }
+			masters = discovery.Masters(ctx, m.f, m.keys, masters, port, m.log)
 		}
 		try, cancel := context.WithTimeout(ctx, max(min(patience-time.Since(begin), connectPatience), time.Second))
 		cl, err := client.Connect(try, client.Config{
-			Masters: masters, Key: m.key, Path: m.a.path, Host: host, Mount: m.dir, Version: m.a.version, ReadOnly: m.opts.ReadOnly, NoShort: m.opts.NoShort,
+			Masters: masters, Key: key, KeyFile: keyFile, Path: m.a.path, Host: host, Mount: m.dir,
+			Version: m.a.version, ReadOnly: m.opts.ReadOnly, NoShort: m.opts.NoShort,
 			Atime: m.opts.Atime, NoDirAtime: m.opts.NoDirAtime,
 			Notify: m.notify, Log: m.log, Metrics: m.set,
 			Machine:     client.Machine{Cores: runtime.GOMAXPROCS(0), Memory: m.may(), Files: daemon.FileLimit()},

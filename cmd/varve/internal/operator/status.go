@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/varvefs/varve/cmd/varve/internal/clusterkey"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/quota"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
@@ -114,6 +115,9 @@ func printStatus(out io.Writer, st *wire.Status) {
 	fmt.Fprintln(out)
 	if st.TLS != nil {
 		fmt.Fprintf(out, "tls     %s\n", tlsText(st.TLS))
+	}
+	if st.Key != nil {
+		fmt.Fprintf(out, "key     %s; see 'varve key'\n", clusterkey.Summary(st.Key))
 	}
 	if known {
 		fmt.Fprintf(out, "space   %s of %s used, %s free\n", units.Bytes(st.Space.Used), units.Bytes(st.Space.Total), units.Bytes(st.Space.Free))

@@ -24,14 +24,6 @@ func HandoverCommand() *cobra.Command {
 	c.Flags().Uint64Var(&to, "to", 0, "number of the voter that should lead, as in 'varve status' (0: the standby that has most of the changelog)")
 	s := settings.Add(c, "cluster")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		f, err := s.LoadTool(c, "")
-		if err != nil {
-			return err
-		}
-		key, err := settings.ReadToolKey(f.Cluster.KeyFile)
-		if err != nil {
-			return err
-		}
 		cl, err := settings.Dial(c, s)
 		if err != nil {
 			return err
@@ -39,7 +31,7 @@ func HandoverCommand() *cobra.Command {
 		defer cl.Close()
 		ctx, cancel := context.WithTimeout(c.Context(), 10*time.Second)
 		defer cancel()
-		r, took, err := cl.Handover(ctx, to, key)
+		r, took, err := cl.Handover(ctx, to, nil)
 		if err != nil {
 			return err
 		}

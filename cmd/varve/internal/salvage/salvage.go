@@ -74,15 +74,12 @@ func Command() *cobra.Command {
 
 // reader opens a session that reads files without a mount.
 func reader(ctx context.Context, f *conf.File, version string) (*client.Client, error) {
-	key, err := settings.ReadKey(f.Cluster.KeyFile)
-	if err != nil {
-		return nil, err
-	}
 	host, _ := os.Hostname()
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	return client.Connect(ctx, client.Config{
-		Masters: f.Cluster.Masters, Key: key, Host: host, Mount: "varve salvage", Version: version, ReadOnly: true, Log: output.Logger("error"),
+		Masters: f.Cluster.Masters, KeyFile: f.Cluster.KeyFile, Host: host, Mount: "varve salvage", Version: version,
+		ReadOnly: true, Log: output.Logger("error"),
 	})
 }
 

@@ -21,11 +21,11 @@ func Dial(c *cobra.Command, s *Flags) (*admin.Client, error) {
 
 // DialMasters connects a tool to these masters, with the key of a configuration.
 func DialMasters(c *cobra.Command, f *conf.File, masters []string) (*admin.Client, error) {
-	key, err := ReadToolKey(f.Cluster.KeyFile)
+	keys, err := ToolKeys(f.Cluster.KeyFile)
 	if err != nil {
 		return nil, err
 	}
-	cl, err := admin.Dial(c.Context(), masters, key)
+	cl, err := admin.DialWith(c.Context(), masters, keys)
 	if err != nil {
 		return nil, Unreachable(err)
 	}

@@ -8,10 +8,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
-	"unicode/utf8"
 
-	"github.com/varvefs/varve/conf"
+	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/keyfile"
 )
 
 // MakeKey writes a new key durably; it never overwrites one. In a directory that gives its group to
@@ -29,7 +28,7 @@ func makeSecret(name string) error {
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		return err
 	}
-	key := make([]byte, keySize)
+	key := make([]byte, keyfile.Size)
 	if _, err := rand.Read(key); err != nil {
 		return err
 	}
@@ -46,46 +45,25 @@ func makeSecret(name string) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// ReadToolKey is ReadKey for tools. Without a key they have no cluster at all: perhaps a 'varve up' was meant that has
-// ended.
-func ReadToolKey(name string) ([]byte, error) {
-	if _, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("there is no cluster key file %s: copy it from a host of the cluster, or start 'varve up' if you are trying Varve on this host", name)
-	}
-	return ReadKey(name)
-}
-
-// keySize is the length of a cluster key in bytes; its file holds it in hexadecimal.
-const keySize = 32
-
-// ReadKey reads a cluster key file.
-func ReadKey(name string) ([]byte, error) {
-	text, err := conf.ReadText(name)
+// ToolKeys reads the cluster keys for a tool. Without any it has no cluster at all: perhaps a 'varve up' was meant that
+// has ended.
+func ToolKeys(name string) (*auth.Keyring, error) {
+	keys, err := keyfile.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("there is no cluster key file %s; make one with 'varve init --key-file %s' on the first host and copy it to the others", name, name)
+		return nil, fmt.Errorf("there is no cluster key file %s: copy it from a host of the cluster, "+
+			"or start 'varve up' if you are trying Varve on this host", name)
 	}
-	if errors.Is(err, fs.ErrPermission) {
-		return nil, fmt.Errorf("read the cluster key: %w: run a tool as root; for a daemon, give the file to its group: "+
-			"chgrp varve %s && chmod g+r %s", err, name, name)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read the cluster key: %w", err)
-	}
-	text = strings.Trim(strings.Join(strings.Fields(text), ""), `"'`) // it may have been wrapped, or copied with its quotation marks
-	key, err := hex.DecodeString(text)
-	if err != nil || len(key) != keySize {
-		return nil, fmt.Errorf("%s is not a cluster key: want %d hexadecimal digits, it has %d characters%s; copy the file from a host that works",
-			name, 2*keySize, utf8.RuneCountInString(text), oddOne(text))
-	}
-	return key, nil
+	return keys, err
 }
 
-// oddOne names the first character that is no hexadecimal digit.
-func oddOne(text string) string {
-	row := strings.IndexFunc(text, func(r rune) bool { return !strings.ContainsRune("0123456789abcdefABCDEF", r) })
-	if row < 0 {
-		return ""
+// ClientKey returns Key and KeyFile of a client.Config that has these keys, which may be nil.
+func ClientKey(ring *auth.Keyring) (key []byte, file string) {
+	if ring == nil {
+		return nil, ""
 	}
-	r, _ := utf8.DecodeRuneInString(text[row:])
-	return fmt.Sprintf(", and %q is none", r)
+	keys := ring.Now()
+	if keys.Files.Name == "" { // they came through a pipe
+		return keys.InUse().Secret(), ""
+	}
+	return nil, keys.Files.Name
 }

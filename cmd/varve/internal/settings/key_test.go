@@ -8,12 +8,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/varvefs/varve/internal/keyfile"
 )
 
 // TestCopiedKey: a key that was copied, wrapped or saved by whatever program is the same key, or the message says what
 // is wrong.
 func TestCopiedKey(t *testing.T) {
-	key := bytes.Repeat([]byte{0x0A, 0xBC}, keySize/2)
+	key := bytes.Repeat([]byte{0x0A, 0xBC}, keyfile.Size/2)
 	text := hex.EncodeToString(key)
 	name := filepath.Join(t.TempDir(), "cluster.key")
 	for form, saved := range map[string]string{
@@ -24,7 +26,7 @@ func TestCopiedKey(t *testing.T) {
 		if err := os.WriteFile(name, []byte(saved), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := ReadKey(name); err != nil || !bytes.Equal(got, key) {
+		if got, err := keyfile.Read(name); err != nil || !bytes.Equal(got, key) {
 			t.Errorf("%s: %x, %v", form, got, err)
 		}
 	}
@@ -36,7 +38,8 @@ func TestCopiedKey(t *testing.T) {
 		if err := os.WriteFile(name, []byte(saved), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := ReadKey(name); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "copy the file from a host that works") {
+		if _, err := keyfile.Read(name); err == nil || !strings.Contains(err.Error(), want) ||
+			!strings.Contains(err.Error(), "copy the file from a host that works") {
 			t.Errorf("%q: got %v, want ...%s...", saved, err, want)
 		}
 	}

@@ -22,11 +22,13 @@ import (
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/gossip"
 	"github.com/varvefs/varve/guard"
+	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/keyfile"
 	"github.com/varvefs/varve/vip"
 )
 
 // Run runs this very command again as a child and watches over it.
-func Run(ctx context.Context, f *conf.File, q election.Quorum, key []byte) error {
+func Run(ctx context.Context, f *conf.File, q election.Quorum, keys *auth.Keyring) error {
 	log := output.Logger(f.Cluster.Log).With("process", "supervisor")
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -42,9 +44,10 @@ func Run(ctx context.Context, f *conf.File, q election.Quorum, key []byte) error
 		cfg.Addresses, cfg.Concerns, cfg.Metrics = agent, vipConcerns(ctx, agent), set.WritePrometheus
 	}
 	if len(q.Voters) > 1 && f.Master.Gossip != "" {
+		go keyfile.Watch(ctx, keys, slog.New(slog.DiscardHandler)) // the master logs the same
 		cfg.Obituary = func(term uint64, others []string) {
 			all := slices.Sorted(slices.Values(slices.Concat(election.Seeds(f, q), others)))
-			sendObituaries(f, q, key, term, slices.Compact(all), log)
+			sendObituaries(f, q, keys.Now(), term, slices.Compact(all), log)
 		}
 	}
 	var failed error
@@ -173,19 +176,30 @@ func vipConcerns(ctx context.Context, agent *vip.Agent) <-chan string {
 // not answer; after that they have waited out the lease.
 const obituaryPatience = 2 * time.Second
 
+// noticeKeys are the keys with which a failure notice is tried. No leader tells the supervisor which one is in use:
+// a key that is gone from the files comes last.
+func noticeKeys(keys *auth.Keys) []*auth.ClusterKey {
+	if first := keys.InUse(); !keys.Files.Has(first.Pin) {
+		return append(slices.Clone(keys.Held[1:]), first)
+	}
+	return keys.Held
+}
+
 // sendObituaries notifies all others at once that the master which led term is dead.
-func sendObituaries(f *conf.File, q election.Quorum, key []byte, term uint64, others []string, log *slog.Logger) {
+func sendObituaries(f *conf.File, q election.Quorum, keys *auth.Keys, term uint64, others []string, log *slog.Logger) {
 	ctx, cancel := context.WithTimeout(context.Background(), obituaryPatience)
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, addr := range others {
 		wg.Go(func() {
 			for ctx.Err() == nil {
-				err := gossip.SendObituary(ctx, addr, f.Cluster.Name, key, q.ID, term)
-				if err == nil {
-					return
+				for _, key := range noticeKeys(keys) {
+					err := gossip.SendObituary(ctx, addr, f.Cluster.Name, key.Secret(), q.ID, term)
+					if err == nil {
+						return
+					}
+					log.Debug("the notice that a master has died was not taken", "by", addr, "err", err)
 				}
-				log.Debug("the notice that a master has died was not taken", "by", addr, "err", err)
 				select {
 				case <-ctx.Done():
 				case <-time.After(50 * time.Millisecond):

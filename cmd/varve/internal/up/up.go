@@ -17,6 +17,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/fuse"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/keyfile"
 	"github.com/varvefs/varve/status"
 )
 
@@ -205,11 +206,11 @@ func lockDir(dir string) (func(), error) {
 func waitCluster(ctx context.Context, a arguments, p addresses, fresh bool) error {
 	ctx, cancel := context.WithTimeout(ctx, 60*time.Second)
 	defer cancel()
-	key, err := settings.ReadKey(filepath.Join(a.dir, "cluster.key"))
+	keys, err := keyfile.Open(filepath.Join(a.dir, "cluster.key"))
 	if err != nil {
 		return err
 	}
-	cl, err := admin.Dial(ctx, p.masters(a.ha), key)
+	cl, err := admin.DialWith(ctx, p.masters(a.ha), keys)
 	if err != nil {
 		return err
 	}
@@ -219,7 +220,7 @@ func waitCluster(ctx context.Context, a arguments, p addresses, fresh bool) erro
 		other := err == nil && st.Source != nil // it passes on what the leader says, and takes no orders
 		if (other || status.CodeOf(err) == status.Closed) && ctx.Err() == nil {
 			cl.Close()
-			if cl, err = admin.Dial(ctx, p.masters(a.ha), key); err != nil {
+			if cl, err = admin.DialWith(ctx, p.masters(a.ha), keys); err != nil {
 				return err
 			}
 			continue
