@@ -250,7 +250,7 @@ func TestRevocation(t *testing.T) {
 	}
 	u.expect("revoked", &wire.Probe{}, status.BadToken)
 	u.expect("revoked", &wire.SlowDisk{}, status.BadToken)
-	for _, m := range []wire.Message{&wire.Sync{}, &wire.Places{Chunk: 1, Token: token}, &wire.Lend{Files: []uint32{0}}} {
+	for _, m := range []wire.Message{&wire.Sync{}, &wire.Places{Chunk: 1, Token: token}, &wire.Lend{}} {
 		u.expect("revoked", m, status.Access)
 	}
 
@@ -272,7 +272,8 @@ func TestVoidTokens(t *testing.T) {
 	head, s := startInformed(t, m), startInformed(t, m)
 	u, g, b := visit(t, s, key, 0), lease(key, 1, head, s), data(100, 1)
 	u.write(wire.Write{Chunk: 1, Create: true, Token: g.sign()}, b)
-	if err := m.order(s, &wire.VoidTokens{Epoch: 7, Leases: []wire.VoidLease{{Chunk: 1, Reads: true}}}, nil); err != nil {
+	order := &wire.VoidTokens{Epoch: 7, Leases: []wire.VoidLease{{Chunk: 1, Reads: true}}}
+	if err := m.order(s, order, nil); err != nil {
 		t.Fatal(err)
 	}
 	w := wire.Write{Chunk: 1, Create: true, Token: g.sign(), Chain: []wire.Replica{replicaOf(s)}}

@@ -97,7 +97,7 @@ func (s *Server) places(r *link.Request) {
 	case m.Len == 0 || m.Len > wire.MaxPlacesSpan || uint64(m.Off)+uint64(m.Len) > chunk.Size:
 		err = status.Errorf(status.BadMessage, "places of %d bytes at %d of chunk %v", m.Len, m.Off, m.Chunk)
 	default:
-		if err = s.tokens.mayRead(r.Conn(), &wire.Read{Chunk: m.Chunk, Min: m.Min, Version: m.Version, Token: m.Token}, s.ID()); err == nil {
+		if err = s.tokens.mayAsk(r.Conn(), m.Token, m.Chunk, m.Min, m.Version, s.ID()); err == nil {
 			err = s.find(&m, reply)
 		}
 	}

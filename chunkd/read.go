@@ -126,7 +126,7 @@ func (s *Server) diskOf(r *link.Request) {
 	err := r.Decode(&m)
 	r.Free()
 	if err == nil {
-		err = s.tokens.mayRead(r.Conn(), &wire.Read{Chunk: m.Chunk, Min: m.Min, Version: m.Version, Token: m.Token}, s.ID())
+		err = s.tokens.mayAsk(r.Conn(), m.Token, m.Chunk, m.Min, m.Version, s.ID())
 	}
 	var d *disk
 	if err == nil {
@@ -146,7 +146,7 @@ func (s *Server) mapRanges(r *link.Request) {
 	err := r.Decode(&m)
 	r.Free()
 	if err == nil {
-		err = s.tokens.mayRead(r.Conn(), &wire.Read{Chunk: m.Chunk, Min: m.Min, Version: m.Version, Token: m.Token}, s.ID())
+		err = s.tokens.mayAsk(r.Conn(), m.Token, m.Chunk, m.Min, m.Version, s.ID())
 	}
 	var d *disk
 	var info segment.Info

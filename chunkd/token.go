@@ -56,19 +56,25 @@ func (t *tokens) open(p *pass, c *link.Conn, b []byte, id chunk.ID) (err error) 
 	return t.guests.accept(c, &p.to)
 }
 
-// mayRead checks the token of a read on the chunkserver self. One without a length stands for a question about the chunk.
+// mayRead checks the token of a read on the chunkserver self.
 func (t *tokens) mayRead(c *link.Conn, m *wire.Read, self chunk.Server) error {
 	var p pass
 	err := t.open(&p, c, m.Token, m.Chunk)
 	if err == nil && p.bound {
 		t.mu.RLock()
-		err = cmp.Or(replica.ConfineRead(&p.Token, &p.to, m.Min, m.Off+m.Len), t.voided.CheckRead(&p.Token, &p.to, self))
+		err = t.voided.CheckRead(&p.Token, &p.to, self)
 		t.mu.RUnlock()
+		err = cmp.Or(err, replica.ConfineRead(&p.Token, &p.to, m.Min, m.Off+m.Len))
 	}
 	if err != nil {
 		return err
 	}
 	return replica.AdmitRead(&p.Token, m.Version)
+}
+
+// mayAsk is mayRead for a question about a replica with a version from lowest to v.
+func (t *tokens) mayAsk(c *link.Conn, b []byte, id chunk.ID, lowest, v chunk.Version, self chunk.Server) error {
+	return t.mayRead(c, &wire.Read{Chunk: id, Min: lowest, Version: v, Token: b}, self)
 }
 
 // stillWrites refuses an accepted token whose lease has ended.

@@ -63,8 +63,8 @@ func (id *identity) Accepted(f *auth.File) {
 	}
 }
 
-// refused takes in what a chunkserver has answered to a token. If the key that the file has now is locked out there, the
-// leader has said so, and the client does not wait until it reaches a master. id may be nil.
+// refused takes in what a chunkserver has answered to a token. If the key that the file has now is locked out there,
+// the leader has said so, and the client does not wait until it reaches a master. id may be nil.
 func (id *identity) refused(token []byte, err error) {
 	if id != nil && status.CodeOf(err) == status.LockedOut && wire.IsBoundTo(token, id.Reload().Key.Public()) {
 		id.c.spawn(func() { id.c.ses.LockOut(err) })

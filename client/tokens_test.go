@@ -54,7 +54,8 @@ func (k kept) read(n uint32) status.Code {
 		return status.CodeOf(err)
 	}
 	code := make(chan status.Code, 1)
-	conn.Start(&wire.Read{Chunk: k.Chunk, Min: k.Min, Version: k.Version, Len: n, Token: k.Token}, nil, func(r *link.Reply) {
+	m := &wire.Read{Chunk: k.Chunk, Min: k.Min, Version: k.Version, Len: n, Token: k.Token}
+	conn.Start(m, nil, func(r *link.Reply) {
 		code <- status.CodeOf(r.Err)
 		r.Free()
 	})
@@ -112,7 +113,7 @@ func TestWriteTokenEndsWithItsLease(t *testing.T) {
 	c.startChunkd(c.chunkds[0], false)
 	c.startMaster()
 	for name, k := range all {
-		eventually(t, "the token is refused after restarts", func() bool { return k.answers(k.zeros(), status.BadToken) })
+		eventually(t, "it is void after restarts", func() bool { return k.answers(k.zeros(), status.BadToken) })
 		if !bytes.Equal(read(t, open(t, keyed, name), 0, len(data)), data) {
 			t.Errorf("%s has changed", name)
 		}
@@ -232,7 +233,9 @@ func TestLeaseOfACredentialOutlastsTheLeader(t *testing.T) {
 	c.stopMaster()
 	for _, d := range c.chunkds {
 		if !slices.ContainsFunc(k.Replicas, func(r wire.Replica) bool { return r.Addr == d.addr }) {
-			d.srv.Close()
+			if err := d.srv.Close(); err != nil {
+				t.Fatal(err)
+			}
 			d.srv = nil
 		}
 	}
@@ -291,10 +294,8 @@ func TestChunkserversLockOutAWriter(t *testing.T) {
 }
 
 // A mount fills a drop box, and writes and reads a file there, while another one empties it and takes snapshots.
-// VARVE_DROPS sets the number of files.
 func TestDropBox(t *testing.T) {
-	files := 200
-	_, _ = fmt.Sscan(os.Getenv("VARVE_DROPS"), &files)
+	const files = 100
 	c := startCluster(t, 2, false)
 	guest, keyed := c.confined(c.credentialFor("a"), nil), c.connect(synchronous)
 	busy, dropped := create(t, guest, "busy"), make(chan int, files)

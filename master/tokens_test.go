@@ -26,7 +26,7 @@ func TestVoidTokensAreAwaited(t *testing.T) {
 			guest := x.guest(t, wire.CredentialArgs{})
 			dir := guest.mkdir(x.own.dir, "d").Ino
 			var made wire.EntryReply
-			guest.must(&wire.Make{Parent: dir, Name: "f", What: inode.File, Mode: 0o644, Open: true, Lease: true}, &made)
+			guest.must(&wire.Make{Parent: dir, Name: "f", What: inode.File, Open: true, Lease: true}, &made)
 			file, loc := made.Attr.Ino, made.Chunks[0]
 			s.wrote(loc, "bytes")
 			x.servers[1].wrote(loc, "bytes")

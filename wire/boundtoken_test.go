@@ -17,7 +17,10 @@ func boundExample() (*Signer, Token, Binding) {
 	loc := ChunkLoc{Replicas: []Replica{{1, "a:1"}, {2, "b:22"}}, Disks: []uint64{8, 9}}
 	key := auth.PublicKey{0: 0xaa, 31: 0xbb}
 	return NewSigner([]byte("key")), Token{Write: true, Chunk: 7, Min: 3, Version: 4, Epoch: 5, Expiry: 6},
-		Binding{Key: key, Generation: 2, Root: 10, Serial: 11, Cut: 12, Encrypt: true, Strict: true, Targets: TargetsOf(&loc)}
+		Binding{
+			Key: key, Generation: 2, Root: 10, Serial: 11, Cut: 12,
+			Encrypt: true, Strict: true, Targets: TargetsOf(&loc),
+		}
 }
 
 func TestBoundToken(t *testing.T) {

@@ -27,7 +27,7 @@ func CheckBinding(to *wire.Binding, floor uint32, encrypted bool) error {
 // ConfineRead refuses a read of a replica that is older than its token allows, or up to an end behind what it covers.
 func ConfineRead(tok *wire.Token, to *wire.Binding, lowest chunk.Version, end uint32) error {
 	if end > chunk.Size-to.Cut {
-		return status.Errorf(status.BadToken, "chunk %v: the token is for its first %d bytes", tok.Chunk, chunk.Size-to.Cut)
+		return status.Errorf(status.BadToken, "chunk %v: the token ends at %d", tok.Chunk, chunk.Size-to.Cut)
 	}
 	if lowest < tok.Min {
 		return status.Errorf(status.BadToken, "chunk %v: version %v with a token from %v on", tok.Chunk, lowest, tok.Min)

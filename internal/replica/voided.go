@@ -29,8 +29,8 @@ func (a *issued) raise(epoch, serial uint64) {
 // floors are those for the tokens of one chunk.
 type floors struct{ write, read issued }
 
-// Voided is the sum of the wire.VoidTokens that a chunkserver has had, in whatever order. The zero Voided voids nothing.
-// The caller serializes Add with all other use.
+// Voided is the sum of the wire.VoidTokens that a chunkserver has had, in whatever order. The zero Voided voids
+// nothing. The caller serializes Add with all other use.
 //
 // Its size is bounded: when it forgets leases it voids all tokens that are as old. Their holders ask for new ones.
 type Voided struct {

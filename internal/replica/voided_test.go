@@ -24,7 +24,8 @@ func TestVoided(t *testing.T) {
 	check("before the greeting", 1, 2, 10, here, false, false)
 	check("after it", 1, 2, 11, here, true, true)
 
-	v.Add(&wire.VoidTokens{Epoch: 2, Leases: []wire.VoidLease{{Chunk: 1, Serial: 20}, {Chunk: 2, Serial: 20, Reads: true}}})
+	ended := []wire.VoidLease{{Chunk: 1, Serial: 20}, {Chunk: 2, Serial: 20, Reads: true}}
+	v.Add(&wire.VoidTokens{Epoch: 2, Leases: ended})
 	check("an ended lease", 1, 2, 20, here, false, true)
 	check("an unwritten lease", 2, 2, 20, here, false, false)
 	check("the next lease", 2, 2, 21, here, true, true)

@@ -115,7 +115,8 @@ func (l *Leases) Renew(session uint64, mount Mount, m *wire.Lease) []wire.ChunkL
 	if !ok || k.Ino != m.Ino || k.Index != m.First || k.Lease != session || k.Version != tok.Version {
 		return nil
 	}
-	if len(l.replicas.plan.LeaseSet(id)) > 0 || l.recovery.Has(id) || l.versions.busy(id) != nil || l.versions.ahead(id) {
+	known := len(l.replicas.plan.LeaseSet(id)) > 0
+	if known || l.recovery.Has(id) || l.versions.busy(id) != nil || l.versions.ahead(id) {
 		return nil
 	}
 	return []wire.ChunkLoc{l.replicas.location(&mount, &k.ChunkSlot, to.Targets.Replicas(), true)}

@@ -200,7 +200,8 @@ func TestTokenOfAnEarlierLeaderIsRenewed(t *testing.T) {
 	if len(locs) != 1 || !slices.Equal(locs[0].Replicas, old.Replicas) {
 		t.Fatalf("renewed as %+v", locs)
 	}
-	if tok, _, err := c.term.cfg.Signer.OpenBound(locs[0].Token); err != nil || tok.Epoch != c.host.epoch || !tok.Write {
+	tok, _, err := c.term.cfg.Signer.OpenBound(locs[0].Token)
+	if err != nil || tok.Epoch != c.host.epoch || !tok.Write {
 		t.Errorf("%+v, %v", tok, err)
 	}
 	if c.finish(ino, old); c.Leases.Renew(session, m, ask) != nil {
