@@ -69,6 +69,9 @@ func (s *Setting) setTOML(value any) error {
 		case []any:
 			return s.setList(v)
 		}
+		if strings.Contains(s.Check, "|") {
+			return fmt.Errorf(`%v is not one of "%s"`, value, strings.ReplaceAll(s.Check, "|", `", "`))
+		}
 		return fmt.Errorf("%v is not text; write it in quotes", value)
 	}
 	switch v := value.(type) {

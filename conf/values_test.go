@@ -158,6 +158,7 @@ func TestForms(t *testing.T) {
 		"\nmount.timeout = \"x\"\n":                        ":2: mount.timeout: ",
 		"\n\nmount = {timeout = \"x\"}\n":                  ":3: mount.timeout: ",
 		"[master]\nname = 5\n":                             ":2: master.name: 5 is not text; write it in quotes",
+		"[chunkd]\nencrypt-data = true\n":                  `:2: chunkd.encrypt-data: true is not one of "off", "remote", "all"`,
 		"[chunkd]\ndirs = [5]\n":                           ":2: chunkd.dirs: 5 is not text",
 		"[mount]\ntimeout = 2020-01-01\n":                  ":2: mount.timeout: 2020-01-01 is not a duration",
 		"[mount]\ntimeout = [5]\n":                         ":2: mount.timeout: ",
