@@ -2,6 +2,7 @@ package master
 
 import (
 	"bytes"
+	"fmt"
 	"strconv"
 	"testing"
 	"time"
@@ -108,6 +109,47 @@ func TestRemovedNameLeadsNotOutside(t *testing.T) {
 		t.Error("the name leads into the trash of others")
 	}
 	guest.cutOff(x.secret.file)
+}
+
+// TestTrashAdoptsNothingFromOutside: a file that loses its last name for good takes the place of a removed hard link,
+// but not with what was written to it outside the root.
+func TestTrashAdoptsNothingFromOutside(t *testing.T) {
+	x := newTwoSides(t, nil)
+	guest, keyed, root := x.guest(t, wire.CredentialArgs{}), x.keyed, x.own.dir
+	sub := keyed.mkdir(root, "sub").Ino
+	for _, c := range []struct {
+		name          string
+		dir           inode.Ino
+		changed, kept bool
+	}{
+		{"changed outside", x.secret.dir, true, false},
+		{"unchanged", x.secret.dir, false, true},
+		{"changed inside", sub, true, true},
+	} {
+		for _, purged := range []bool{false, true} { // else it has no trash time
+			name := fmt.Sprint(c.name, purged)
+			file := keyed.mkfile(c.dir, "f").Ino
+			keyed.must(&wire.Link{Ino: file, Parent: root, Name: name}, nil)
+			keyed.unlink(root, name, file)
+			if c.changed {
+				keyed.must(&wire.SetAttr{Ino: file, Valid: inode.SetSize, Size: 7}, nil)
+			}
+			if !purged {
+				keyed.must(&wire.SetAttr{Ino: file, Valid: inode.SetTrash}, nil)
+			}
+			if keyed.unlink(c.dir, "f", file); purged {
+				order(t, x.m, wire.AskTrashPurge, wire.TrashWorkArgs{Ino: uint64(c.dir), All: true})
+			}
+			if e := guest.lookup(guest.trash(root), name); e.Found != c.kept || e.Found && e.Attr.Ino != file {
+				t.Errorf("%s: %+v", name, e)
+			}
+		}
+	}
+	onLoop(x.m, func(l *loop) {
+		if err := l.st.Check(); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // TestMoveOutDrainsWriters: all that a mount has answered under W is logged before a directory leaves its root, also

@@ -194,9 +194,9 @@ func (d *departure) find(l *loop, mover *session) {
 			continue
 		}
 		if from == nil {
-			from, to = ancestors(l.st, d.from), ancestors(l.st, d.to)
+			from, to = state.Ancestors(l.st, d.from), state.Ancestors(l.st, d.to)
 			if mover.confined() { // d.to may be on its way to the changelog
-				to = append(to, ancestors(l.st, mover.rule.Root)...)
+				to = append(to, state.Ancestors(l.st, mover.rule.Root)...)
 			}
 		}
 		leaves := func(root inode.Ino) bool {
@@ -207,14 +207,6 @@ func (d *departure) find(l *loop, mover *session) {
 		}
 	}
 	slices.SortFunc(d.sessions, func(a, b *session) int { return cmp.Compare(a.id, b.id) })
-}
-
-// ancestors lists a directory and those above it; for one in the trash, the directories whose trash it is in.
-func ancestors(st *state.State, dir inode.Ino) (list []inode.Ino) {
-	for ; dir != 0 && dir != inode.Root; dir = st.ParentOf(dir) {
-		list = append(list, cmp.Or(st.Mirrors(dir), dir))
-	}
-	return list
 }
 
 // drain is drainWriters for the change of a rename.

@@ -4,6 +4,7 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -41,7 +42,7 @@ func voidReaders(l *loop, ino, dir inode.Ino) {
 	if tokens.Idle() || l.attr(ino).Nlink == 0 {
 		return
 	}
-	for _, root := range ancestors(l.st, dir) {
+	for _, root := range state.Ancestors(l.st, dir) {
 		if tokens.Has(root) && !inTree(l.st, ino, root) {
 			tokens.Leave(root)
 		}

@@ -164,7 +164,7 @@ func (s *State) loseName(edge uint32, hold []uint64, now int64, r *Result) {
 		s.buried(ref.child, hold, r)
 		return
 	}
-	if s.Trash().adopt(ref.child, hold, r) {
+	if s.Trash().adopt(ref.child, ref.parent, hold, r) {
 		return
 	}
 	if holds := s.holding(ref.child, hold); len(holds) > 0 {

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -262,4 +263,23 @@ func (l *Loader) confinement(block []byte) error {
 	}
 	ses.info.Credential, ses.info.Root = r.credential, r.root
 	return nil
+}
+
+// Ancestors lists a directory and those above it, without the root; for one in the trash, the directories whose trash
+// it is in.
+func Ancestors(s *State, dir inode.Ino) (list []inode.Ino) {
+	for ; dir != 0 && dir != inode.Root; dir = s.ParentOf(dir) {
+		list = append(list, cmp.Or(s.Mirrors(dir), dir))
+	}
+	return list
+}
+
+// entersRoot reports whether the root of some credential contains the directory to, and not from.
+func entersRoot(s *State, from, to uint32) bool {
+	left := Ancestors(s, s.numberOf(from))
+	entered := Ancestors(s, s.numberOf(to))
+	entered = slices.DeleteFunc(entered, func(dir inode.Ino) bool { return slices.Contains(left, dir) })
+	return len(entered) > 0 && slices.ContainsFunc(s.credentials.list, func(k *Credential) bool {
+		return slices.Contains(entered, k.Rule.Root)
+	})
 }
