@@ -38,7 +38,7 @@ func (h credentialHost) Reconnect(id uint64, rule *auth.Rule) {
 	s.rule, s.readOnly = rule, s.readOnly || rule.ReadOnly
 	disconnect(h.l, s)
 	if moved {
-		h.l.moves.bar(s)
+		s.barUntil(h.l.moves.last)
 		s.dropOutside(h.l, everywhere)
 	}
 	if rule.ReadOnly {

@@ -151,11 +151,13 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 	case l.caps.Revoking(m.Ino, q.s.id):
 		l.reply(q, l.attrReply(q.s, m.Ino))
 		return
-	case m.Rights&inode.D != 0 && !l.contended.Is(m.Ino, l.nanos()):
-		l.grantNames(q.s, m.Ino)
 	}
 	if acquiresNoWrite(l, q) {
 		if l.settled(q, m.Ino) {
+			// Not before: the async operations of the mount that had W would wait for this D, and overtake each other.
+			if m.Rights&inode.D != 0 && !l.contended.Is(m.Ino, l.nanos()) {
+				l.grantNames(q.s, m.Ino)
+			}
 			l.grantAlone(q.s, m.Ino, m.Rights&inode.W != 0)
 			l.reply(q, l.attrReply(q.s, m.Ino))
 		}

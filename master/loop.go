@@ -66,6 +66,7 @@ type loop struct {
 	contended *caps.Contended
 	grace     grace
 	moves     moves
+	newRule   *change // behind the last new rule in the pipeline; nil: there is none
 	sweeper   sweeper
 	locks     *locks.Table
 	hangUp    func() // closes all connections of mounts, tools and chunkservers
@@ -310,7 +311,7 @@ func (l *loop) clear() {
 	l.caps, l.contended = caps.New(), caps.NewContended()
 	l.waits = wait.New(l.later)
 	l.conflicts = conflict.New(l.waits, func(session uint64, dir inode.Ino) bool { return l.caps.Held(dir, session)&inode.W != 0 })
-	l.grace, l.moves, l.sweeper = grace{}, moves{}, sweeper{}
+	l.grace, l.moves, l.newRule, l.sweeper = grace{}, moves{}, nil, sweeper{}
 	l.locks = locks.New()
 	l.resetParts()
 }

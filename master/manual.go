@@ -1,12 +1,15 @@
 package master
 
 import (
+	"math"
 	"time"
 
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/helm"
 	"github.com/varvefs/varve/master/internal/relay"
 	"github.com/varvefs/varve/master/journal"
+	"github.com/varvefs/varve/master/locks"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -44,7 +47,7 @@ func (m *Manual) Handler(r wire.Role) link.Handler {
 	case wire.RoleAdmin:
 		return &gate{in: m.l.in, role: tools}
 	}
-	return &gate{in: m.l.in, role: mounts}
+	return &gate{in: m.l.in, role: mounts, vetted: true} // to vet would be to wait for the loop
 }
 
 func (m *Manual) turn(do func()) error {
@@ -84,3 +87,29 @@ func (m *Manual) Ready() bool { return m.l.helm.Ready() }
 
 // State is the tree. It is only to be read, between two turns.
 func (m *Manual) State() *state.State { return m.l.st }
+
+// Holding is a capability or a lock of a session.
+type Holding struct {
+	Ino           inode.Ino
+	Rights        inode.Rights // 0: it is a lock
+	ExclusiveLock bool
+}
+
+// Holdings lists the locks of a session, and the capabilities that are not being revoked.
+func (m *Manual) Holdings(session uint64) (list []Holding) {
+	l := m.l
+	l.caps.Each(0, math.MaxUint32, func(ino inode.Ino, id uint64, _ inode.Rights) {
+		if id == session && l.caps.Holds(ino, id) != 0 {
+			list = append(list, Holding{Ino: ino, Rights: l.caps.Holds(ino, id)})
+		}
+	})
+	l.locks.Each(0, math.MaxInt, func(ino inode.Ino, flock bool) {
+		held, _, _ := l.locks.Of(ino, flock, math.MaxInt)
+		for _, k := range held {
+			if k.Owner.Session == session {
+				list = append(list, Holding{Ino: ino, ExclusiveLock: k.Type == locks.Write})
+			}
+		}
+	})
+	return list
+}

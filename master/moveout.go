@@ -88,10 +88,10 @@ func (m *moves) add(c *change, ds departures) {
 	})
 }
 
-// bar keeps a session from W and from changes until the moves are applied: they were logged without regard to its root.
-func (m *moves) bar(s *session) {
-	if m.last != nil {
-		(&barrier{top: everywhere, of: m.last}).raise(s)
+// barUntil keeps s from W and from changes until a change is applied that was logged without regard to it. c may be nil.
+func (s *session) barUntil(c *change) {
+	if c != nil {
+		(&barrier{top: everywhere, of: c}).raise(s)
 	}
 }
 
@@ -186,11 +186,12 @@ func departuresOf(m *wire.Rename) departures {
 	return ds
 }
 
-// find adds the sessions whose root contains d.from and not d.to, as the tree is now. mover is never one of them.
+// find adds the sessions whose root contains d.from and not d.to, as the tree is now. For mover only an
+// announced root counts.
 func (d *departure) find(l *loop, mover *session) {
 	var from, to []inode.Ino
 	for _, s := range l.sessions {
-		if !s.confined() || s == mover {
+		if !s.confined() || s == mover && s.nextRoot() == 0 {
 			continue
 		}
 		if from == nil {
@@ -202,7 +203,7 @@ func (d *departure) find(l *loop, mover *session) {
 		leaves := func(root inode.Ino) bool {
 			return slices.Contains(from, root) && (!slices.Contains(to, root) || s.barred(l, d.to))
 		}
-		if (leaves(s.rule.Root) || leaves(s.nextRoot())) && !slices.Contains(d.sessions, s) {
+		if (s != mover && leaves(s.rule.Root) || leaves(s.nextRoot())) && !slices.Contains(d.sessions, s) {
 			d.sessions = append(d.sessions, s)
 		}
 	}

@@ -331,3 +331,25 @@ func TestPauseIsNotSilence(t *testing.T) {
 	}
 	a.getattr(f.Ino)
 }
+
+// TestAsyncOperationsWaitForNoClaim: another mount asks for a directory while the async operations there are on their
+// way. None of them may wait for that mount, or the next one would find no parent.
+func TestAsyncOperationsWaitForNoClaim(t *testing.T) {
+	m := startMaster(t, testConfig(t, t.TempDir()))
+	owner, rival := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
+	const all = inode.R | inode.D | inode.W
+	dir := owner.mkdir(inode.Root, "d").Ino
+	owner.acquire(dir, all)
+	var numbers wire.ReserveReply
+	owner.must(&wire.Reserve{Count: 1}, &numbers)
+	owner.set(func() { owner.hold = true })
+	rival.set(func() { rival.hold = true })
+	claimed := rival.start(&wire.Acquire{Ino: dir, Rights: all}, &wire.AttrReply{})
+	eventually(t, "W is revoked", func() bool { return owner.recalled(dir) > 0 })
+	sub, early := numbers.Inos[0], wire.Early{Time: 1}
+	made := owner.start(&wire.Make{Parent: dir, Name: "sub", What: inode.Dir, Ino: sub, Early: early}, &wire.EntryReply{})
+	owner.must(&wire.Make{Parent: sub, Name: "f", What: inode.File, Early: early}, nil)
+	comes(t, "the directory", made)
+	owner.letGo()
+	comes(t, "the claim", claimed)
+}

@@ -7,6 +7,8 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -43,7 +45,7 @@ func (s *session) enforced() *auth.Rule {
 // nextRoot is the root that an announced rule has in place of the present one; 0: none. A mount knows nothing of roots,
 // so the master grants it no W outside.
 func (s *session) nextRoot() inode.Ino {
-	if a := s.announced; a != nil && a.conn == s.conn && a.root != s.rule.Root {
+	if a := s.announced; a != nil && a.answered && a.conn == s.conn && a.root != s.rule.Root {
 		return a.root
 	}
 	return 0
@@ -72,9 +74,24 @@ func (h credentialHost) Drain(next func(credential string) *auth.Rule, done func
 				"credential", s.credential, "session", s.id, "addr", s.addr)
 		}
 		done()
+		awaitRule(h.l)
 		h.After(ruleChangeLimit, c.withdraw)
 	}
 	look()
+}
+
+// awaitRule follows a new rule through the pipeline. Meanwhile a mount would be told the old one, and hear of no
+// announcement: so no confined session is taken up, and one that begins is behind a barrier.
+func awaitRule(l *loop) {
+	c := &change{loop: l, logged: true, done: func(state.Result) {}, fail: func(error) {}}
+	c.Defer(func() {
+		if l.newRule == c {
+			l.newRule = nil
+			l.waits.Wake(wait.For(wait.RuleApplied))
+		}
+	})
+	l.newRule = c
+	l.append(c, &state.Commit{})
 }
 
 // step tells the mounts that have not been told on their present connection, and returns those that are not ready.
@@ -100,7 +117,6 @@ func (c *ruleChange) announce(s *session, next *auth.Rule) {
 		a.rule.ReadOnly = true
 	}
 	c.told[s], s.announced = a, a
-	c.l.moves.bar(s)
 	in := c.l.in
 	a.conn.Start(&wire.RuleChange{Rule: *a.rule, Pending: true}, nil, func(reply *link.Reply) {
 		err := reply.Decode(&wire.Empty{})
@@ -117,6 +133,7 @@ func (a *announcement) drain(l *loop, s *session) {
 		return
 	}
 	a.answered = true
+	s.barUntil(l.moves.last)
 	w := l.waits.Group(func() { a.drained = true })
 	for _, ino := range slices.Collect(l.caps.Written(s.id)) {
 		l.revoke(w, s, ino, l.caps.Held(ino, s.id)&^inode.W)

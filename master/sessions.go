@@ -95,7 +95,8 @@ func (l *loop) newSession(info state.SessionInfo) *session {
 	}
 	if info.Credential != "" {
 		s.credential, s.rule, s.root = info.Credential, ruleOf(l.st, info.Credential), info.Root
-		l.moves.bar(s)
+		s.barUntil(l.moves.last)
+		s.barUntil(l.newRule)
 	}
 	l.caps.Join(s.id)
 	l.sessions[s.id] = s
@@ -147,6 +148,10 @@ func (l *loop) sessionOpen(q *request, m *wire.SessionOpen) {
 // sessionTakeUp continues a session on a new connection. What the mount names in
 // Held is confirmed where nobody else has taken it meanwhile; all else is gone.
 func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
+	if l.newRule != nil && q.credentialed() {
+		l.waits.Until(wait.For(wait.RuleApplied), q.again)
+		return
+	}
 	s := l.sessions[m.Session]
 	k, err := admitMount(l, q, m)
 	switch {

@@ -8,7 +8,7 @@ import (
 )
 
 // sweepStep is how many capabilities, or files with locks, one turn of the loop looks at.
-const sweepStep = 4096
+const sweepStep = 1024
 
 // sweeper takes from confined sessions what has left their roots: a mount may hold a million capabilities, so it works
 // in steps. Until it is through with a session, that one's capabilities do not stand for the walk up the tree.

@@ -3,7 +3,7 @@ package main
 import "slices"
 
 // data is the simulation of whole clusters with user data, with seeds that are always the same.
-var data = [][]string{{"./test/sim/data", "-run", "^TestSeeds$"}}
+var data = [][]string{{"./test/sim/data", "-run", "^TestSeeds$/keys"}}
 
 // choice are the tests of what becomes of a dead writer's copies: few of those clusters come to need it.
 var choice = [][]string{{"./master/reconcile"}}

@@ -28,6 +28,7 @@ const (
 	TrashIdle                  // no directory is being restored, and the trash is not being upgraded
 	ServerBack                 // a chunkserver or a disk has reported its chunks
 	ReportsLoaded              // a new leader has loaded what chunkservers reported to it as a standby
+	RuleApplied                // new rules of credentials have been applied
 	MoveApplied                // a rename between two directories has been applied
 	BarrierLifted              // a change that takes something from confined sessions has ended, or tries again
 	Never                      // nothing: only its deadline resumes what waits

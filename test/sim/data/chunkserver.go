@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine/sim"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
@@ -43,7 +44,9 @@ type server struct {
 	cluster string
 	held    []func() // what waits for a disk that stalls
 
-	draining bool // its disk
+	draining bool                      // its disk
+	floors   map[auth.PublicKey]uint32 // of wire.Revocations; nil: none has come
+	voided   replica.Voided
 }
 
 const hopTimeout = 300 * seed.Ms
@@ -158,7 +161,7 @@ func (s *server) dispatch(r *link.Request) {
 		s.write(r)
 	case wire.KindRead:
 		s.read(r)
-	case wire.KindSync:
+	case wire.KindSync, wire.KindSignedSync:
 		s.sync(r)
 	case wire.KindMap:
 		s.mapRanges(r)
@@ -166,23 +169,6 @@ func (s *server) dispatch(r *link.Request) {
 		r.Fail(status.Errorf(status.Unsupported, "request of kind %#x at a chunkserver", uint16(r.Kind)))
 	}
 	s.kick()
-}
-
-// mayRead checks a reader's token.
-func (s *server) mayRead(b []byte, id chunk.ID, v chunk.Version) error {
-	tok, err := s.open(b, id)
-	if err != nil {
-		return err
-	}
-	return replica.AdmitRead(&tok, v)
-}
-
-func (s *server) open(b []byte, id chunk.ID) (wire.Token, error) {
-	tok, err := wire.OpenToken(key, b)
-	if err != nil {
-		return tok, err
-	}
-	return tok, replica.CheckToken(&tok, id, s.w.wall().Unix())
 }
 
 // findAt describes a replica whose version must be in lo..hi.
@@ -203,7 +189,7 @@ func (s *server) read(r *link.Request) {
 		err = replica.CheckRead(&m)
 	}
 	if err == nil {
-		err = s.mayRead(m.Token, m.Chunk, m.Version)
+		err = s.mayRead(r.Conn(), &m)
 	}
 	if err == nil {
 		_, err = s.findAt(m.Chunk, m.Min, m.Version)
@@ -228,7 +214,7 @@ func (s *server) mapRanges(r *link.Request) {
 	err := r.Decode(&m)
 	r.Free()
 	if err == nil {
-		err = s.mayRead(m.Token, m.Chunk, m.Version)
+		err = s.mayRead(r.Conn(), &wire.Read{Chunk: m.Chunk, Min: m.Min, Version: m.Version, Token: m.Token})
 	}
 	var info replica.Info
 	if err == nil {
@@ -251,10 +237,8 @@ func (s *server) mapRanges(r *link.Request) {
 
 // sync answers when what was accepted of the chunks so far is on disk.
 func (s *server) sync(r *link.Request) {
-	var m wire.Sync
-	err := r.Decode(&m)
-	r.Free()
-	for _, id := range m.Chunks {
+	ids, err := s.syncedChunks(r)
+	for _, id := range ids {
 		if err == nil {
 			_, _, err = s.Find(id)
 		}
@@ -264,7 +248,7 @@ func (s *server) sync(r *link.Request) {
 		return
 	}
 	s.After(s.w.Rare(50*seed.Us), func() { // it waits in a lane
-		if err := s.store.Sync(m.Chunks); err != nil {
+		if err := s.store.Sync(ids); err != nil {
 			r.Fail(err)
 			return
 		}

@@ -18,7 +18,7 @@ func (f *file) commit(how writeback.How) error {
 	f.survey(how)
 	a := &f.attr
 	file := wire.CommitFile{Ino: f.ino, Size: a.Size, Mtime: a.Mtime, DropW: how == writeback.CommitIdle && f.closed() && !f.caps.Revoking(inode.W)}
-	if !f.caps.Holds(inode.W) || !f.data.Compose(f.m.now(), how, f.closed(), &file) {
+	if f.making || !f.caps.Holds(inode.W) || !f.data.Compose(f.m.now(), how, f.closed(), &file) {
 		f.data.Unclaim()
 		f.begin()
 		if f.data.Stranded() {
@@ -71,6 +71,13 @@ func (f *file) committed(file *wire.CommitFile, reply *wire.CommitReply, err err
 	switch {
 	case status.CodeOf(err) == status.NoLease:
 		return err
+	case f.dead:
+		return nil
+	case forbidden(err) && f.m.guest != nil:
+		f.m.loses(f.writes(), err)
+		f.m.w.truth.forfeited(f.m, f.ino)
+		f.data.Fail(err)
+		return err
 	case err != nil:
 		f.m.w.Failf("%s: the master refuses a commit of file %d: %v", f.m.host, f.ino, err)
 	}
@@ -84,7 +91,7 @@ func (f *file) committed(file *wire.CommitFile, reply *wire.CommitReply, err err
 // flush sends everything that was written so far and waits until all replicas have accepted it.
 func (f *file) flush() {
 	stamp := f.data.Stamp()
-	for f.data.Push(); !f.data.Settled(stamp); {
+	for f.data.Push(); !f.dead && !f.data.Settled(stamp); {
 		f.wait()
 	}
 }
@@ -98,7 +105,7 @@ func (f *file) syncReplicas() {
 // flushDurable is flush until all replicas have it on disk.
 func (f *file) flushDurable() {
 	stamp := f.data.Stamp()
-	for f.flush(); !f.data.Durable(stamp); {
+	for f.flush(); !f.dead && !f.data.Durable(stamp); {
 		f.syncReplicas()
 	}
 }
@@ -109,18 +116,21 @@ var errRetry = errors.New("fsync has to be repeated")
 // sync is fsync(2), or fdatasync(2).
 func (f *file) sync(datasync bool) error {
 	for {
-		if err := f.fsyncOnce(datasync); !errors.Is(err, errRetry) && status.CodeOf(err) != status.NoLease {
+		if err := f.fsyncOnce(datasync); f.dead || !errors.Is(err, errRetry) && status.CodeOf(err) != status.NoLease {
 			return err
 		}
 	}
 }
 
-// fsyncOnce has the steps of its namesake in package client, but for async metadata operations.
+// fsyncOnce has the steps of its namesake in package client.
 func (f *file) fsyncOnce(datasync bool) error {
 	for f.data.Stranded() {
 		f.wait()
 	}
 	losses := f.data.Losses()
+	for f.early > 0 {
+		f.wait()
+	}
 	f.data.Synced()
 
 	current, stamp := f.is(), f.data.Stamp()
@@ -173,14 +183,16 @@ func (f *file) fsyncOnce(datasync bool) error {
 // giveBack tells the master everything that was done under W, which was recalled: nothing
 // new can be written meanwhile.
 func (f *file) giveBack() {
-	for !f.data.Stranded() && f.data.Pending() {
+	for !f.dead && !f.data.Stranded() && f.data.Pending() {
 		f.data.Push()
 		stamp := f.data.Stamp()
 		f.awaitWithW(func() bool { return f.data.Settled(stamp) })
 		f.harden()
 		if f.awaitWithW(func() bool { return !f.data.Claimed() }) && f.data.AtRest() {
 			f.data.Claim()
-			_ = f.commit(writeback.CommitAll) // it is looked at again
+			if _ = f.commit(writeback.CommitAll); f.making { // it is looked at again
+				f.wait()
+			}
 		} else {
 			f.begin()
 			f.m.w.Sleep(1 * seed.Ms)
@@ -190,7 +202,7 @@ func (f *file) giveBack() {
 
 // awaitWithW waits for ok; false: W was lost meanwhile.
 func (f *file) awaitWithW(ok func() bool) bool {
-	for !f.data.Stranded() {
+	for !f.dead && !f.data.Stranded() {
 		if ok() {
 			return true
 		}
@@ -202,6 +214,10 @@ func (f *file) awaitWithW(ok func() bool) bool {
 // set is ftruncate(2) or utimensat(2). What lies behind a new size is dropped, and nothing is
 // in flight while the master cuts.
 func (f *file) set(m wire.SetAttr) error {
+	if m.Ino = f.ino; f.dead || !f.m.admit(&m) {
+		return status.Access
+	}
+	defer f.m.endChange()
 	for f.caps.Barred() || f.data.Stranded() || !f.data.Claim() {
 		f.wait()
 	}
@@ -231,7 +247,6 @@ func (f *file) set(m wire.SetAttr) error {
 			f.wait()
 		}
 	}
-	m.Ino = f.ino
 	var reply wire.AttrReply
 	f.timing++
 	return f.m.do(&m, &reply, func(k *request, err error) {
@@ -273,7 +288,11 @@ func (f *file) wasSet(k *request, m *wire.SetAttr, reply *wire.AttrReply) {
 func (m *mount) background() {
 	for {
 		m.w.Sleep(100 * seed.Ms)
+		m.recovered()
 		for _, f := range m.sorted() {
+			if f.dir || f.dead || f.making {
+				continue
+			}
 			need := f.data.Look(m.now(), writeback.View{
 				W: f.caps.Holds(inode.W), Frozen: f.caps.Barred(), Closed: f.closed() && f.caps.Revocations() == 0,
 			})

@@ -8,15 +8,26 @@ import (
 	"github.com/varvefs/varve/test/sim/seed"
 )
 
+// worlds are the kinds of runs, with the seconds that each gets in an ordinary test.
+var worlds = []struct {
+	name    string
+	seconds uint64
+	run     func(uint64, io.Writer) (Stats, error)
+}{{"keys", 8, Run}, {"credentials", 4, RunWithCredentials}}
+
 // TestSeeds runs clusters; see seed.Try.
 func TestSeeds(t *testing.T) {
-	var sum Stats
-	seed.Try(t, 1, func(seed uint64, trace io.Writer) error {
-		s, err := Run(seed, trace)
-		sum.add(&s)
-		return err
-	})
-	t.Logf("%+v", sum)
+	for _, kind := range worlds {
+		t.Run(kind.name, func(t *testing.T) {
+			var sum Stats
+			seed.TryFor(t, 1, kind.seconds, func(seed uint64, trace io.Writer) error {
+				s, err := kind.run(seed, trace)
+				sum.add(&s)
+				return err
+			})
+			t.Logf("%+v", sum)
+		})
+	}
 }
 
 func (s *Stats) add(o *Stats) {
@@ -28,6 +39,8 @@ func (s *Stats) add(o *Stats) {
 	s.Noted, s.Snapshots, s.Restored = s.Noted+o.Noted, s.Snapshots+o.Snapshots, s.Restored+o.Restored
 	s.Kills, s.PowerCuts, s.Blackouts, s.Pauses, s.Cuts = s.Kills+o.Kills, s.PowerCuts+o.PowerCuts, s.Blackouts+o.Blackouts, s.Pauses+o.Pauses, s.Cuts+o.Cuts
 	s.Sick, s.Left, s.Refills = s.Sick+o.Sick, s.Left+o.Left, s.Refills+o.Refills
+	s.Async, s.MovedOut, s.Narrowed = s.Async+o.Async, s.MovedOut+o.MovedOut, s.Narrowed+o.Narrowed
+	s.Revoked, s.Failovers, s.Unlocked = s.Revoked+o.Revoked, s.Failovers+o.Failovers, s.Unlocked+o.Unlocked
 	s.Virtual += o.Virtual
 }
 
@@ -35,11 +48,15 @@ func (s *Stats) add(o *Stats) {
 // would be no use.
 func TestRepeats(t *testing.T) {
 	for seed := uint64(1); seed <= 10; seed++ {
-		one, err := Run(seed, nil)
+		run := Run
+		if seed > 8 {
+			run = RunWithCredentials
+		}
+		one, err := run(seed, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		two, err := Run(seed, new(bytes.Buffer))
+		two, err := run(seed, new(bytes.Buffer))
 		if err != nil {
 			t.Fatal(err)
 		}

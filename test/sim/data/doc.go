@@ -31,5 +31,12 @@
 // In half of the runs an operator drains, removes and adds chunkservers, changes labels, racks and classes, and has the
 // master rebalance (operator.go). placed.go says what must be true of copies meanwhile, and where they must end up.
 //
+// TestSeeds/credentials has worlds of a second kind (access.go). All mounts but one have credentials, which an operator
+// narrows and revokes while directories and files are moved out of their roots, often together with a failover or a new
+// connection or session. These mounts also take locks, and make async metadata operations in the real queue of
+// client/meta. The master's gate and the rules of tokens and mappings are real. Modelled are what package client does
+// around them (guest.go, async.go, locks.go) and the chunkserver's table of revocations; a key is believed without a
+// handshake, and no process finishes the intent log of a killed one. confined.go says what must be true.
+//
 // truth.go says what must be true of every byte, size and time of writing, and when.
 package data

@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/layout"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
 )
@@ -28,7 +29,17 @@ type file struct {
 	half    bool // a truncation was begun that nobody has answered
 	forfeit error
 	weak    bool // what is not secured may be lost with W
+
+	// With a credential.
+	dir         bool
+	undelivered bool // the master lacked something when W was last asked for again
+	dead        bool // the master has called it stale
+	making      bool // the master does not know it yet
+	early       int  // async operations about it that have no answer
 }
+
+// writes names its unwritten data in a failure.
+func (f *file) writes() string { return fmt.Sprint("what was written to file ", f.ino) }
 
 func (m *mount) file(ino inode.Ino) *file {
 	f := m.files[ino]
@@ -55,7 +66,7 @@ func (f *file) shown() inode.Attr {
 
 // learn takes over the master's attributes, but for what is changed here.
 func (f *file) learn(a *inode.Attr) {
-	if !f.can(inode.R) || f.known && a.Gen < f.attr.Gen {
+	if !f.can(inode.R) || f.known && (a.Gen < f.attr.Gen || f.early > 0) {
 		return
 	}
 	local, shown := f.attr, f.known
@@ -77,6 +88,9 @@ func (f *file) phase(r inode.Rights) caps.Phase {
 // enter waits until a capability is held and counts one use of it, for which a revocation waits.
 func (f *file) enter(r inode.Rights) error {
 	for {
+		if f.dead {
+			return status.Errorf(status.Stale, "file %d", f.ino)
+		}
 		switch f.phase(r) {
 		case caps.Lent:
 			f.caps.Use(r)
@@ -99,6 +113,7 @@ func (f *file) leave(r inode.Rights) {
 // acquire asks the master. What is granted is in use before a revocation can take it away.
 func (f *file) acquire(r inode.Rights) (got bool, err error) {
 	f.caps.Ask(r)
+	f.awaitMade()
 	var reply wire.AttrReply
 	err = f.m.do(&wire.Acquire{Ino: f.ino, Rights: r}, &reply, func(k *request, err error) {
 		if err != nil {
@@ -106,7 +121,7 @@ func (f *file) acquire(r inode.Rights) (got bool, err error) {
 		}
 		f.caps.Grant(k.num, reply.Rights, r)
 		f.learn(&reply.Attr)
-		if f.phase(r) == caps.Lent {
+		if !f.dead && f.phase(r) == caps.Lent {
 			f.caps.Use(r)
 			got = true
 		}
@@ -114,7 +129,10 @@ func (f *file) acquire(r inode.Rights) (got bool, err error) {
 	if err == nil && !got {
 		f.m.w.Sleep(2 * seed.Ms)
 	}
-	f.caps.Told(r)
+	if f.caps.Told(r); gone(err) && f.m.guest != nil {
+		f.bury(err)
+		f.begin()
+	}
 	f.cond.Broadcast()
 	return got, err
 }
@@ -122,7 +140,7 @@ func (f *file) acquire(r inode.Rights) (got bool, err error) {
 // lookUp finds the file by its name, if it is one of the first ones. The answer brings R and the place of the first chunk.
 func (f *file) lookUp() {
 	i := slices.Index(f.m.w.files, f.ino)
-	if i >= f.m.w.plan.files {
+	if i >= f.m.w.plan.files || f.m.w.access != nil {
 		return
 	}
 	var reply wire.EntryReply
@@ -142,7 +160,7 @@ func (f *file) lookUp() {
 
 // surrender waits for the uses of what is revoked, and tells the master what was done under it.
 func (f *file) surrender(r caps.Revocation) {
-	for f.caps.Used(r.Gone) {
+	for f.caps.Used(r.Gone) || r.Gone&inode.W != 0 && f.dir && f.early > 0 {
 		f.wait()
 	}
 	if r.Wrote && r.Gone&inode.W != 0 {
@@ -161,6 +179,9 @@ func (f *file) forget() {
 
 // confirm keeps of the capabilities only those that a master has confirmed.
 func (f *file) confirm(r inode.Rights) {
+	if f.making {
+		return // the answer to its Make will say
+	}
 	gone := f.caps.Confirm(r)
 	if gone&inode.W != 0 {
 		if f.data.Claimed() { // what a Commit in flight tells may come too late

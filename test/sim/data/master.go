@@ -170,7 +170,7 @@ func (r *masterRun) drive(step func() error) {
 	}
 	if r.log.Writing() && !r.writing {
 		r.writing = true
-		r.After(r.w.Rare(100*seed.Us), func() {
+		r.After(r.w.Rare(100*seed.Us)+r.w.plan.log, func() {
 			r.writing = false
 			r.fail(r.log.Write())
 			r.drive(r.log.Turn)
@@ -231,6 +231,8 @@ func (r *masterRun) turn() {
 	r.wakeDriver()
 	if len(r.taken) > 0 || len(r.log.Leading()) > 0 || r.m.Waiting() {
 		r.wake()
+	} else if r.w.access != nil && r.m.Ready() {
+		r.checkHoldings()
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
@@ -21,6 +22,7 @@ type process struct {
 	role   wire.Role
 	accept func(from wire.Role) link.Handler // nil: nobody can connect
 	ends   []*end
+	key    *auth.PrivateKey // of its credential; nil: it has the cluster key
 
 	demands demands // when that was sent which has arrived last
 }
@@ -104,12 +106,12 @@ func (p *process) dial(addr string, h link.Handler) (*link.Conn, error) {
 	a.other, b.other = b, a
 	p.join(a)
 	q.join(b)
-	cfg := link.Config{Log: w.Log, Metrics: set}
+	cfg := link.Config{Log: w.Log, Metrics: set, Credential: p.key}
 	if q.role == wire.RoleChunkd {
 		cfg.HeadRoom = segment.HeadRoom
 	}
 	b.conn = link.NewManual(b, p.role, cfg, q.accept(p.role))
-	cfg.HeadRoom = 0
+	cfg.HeadRoom, cfg.Credential = 0, nil
 	a.conn = link.NewManual(a, q.role, cfg, h)
 	return a.conn.Conn, nil
 }

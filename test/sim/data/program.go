@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
 )
@@ -19,7 +20,9 @@ type open struct {
 func (m *mount) program() {
 	w := m.w
 	opened := map[inode.Ino]*open{}
+	m.busy++
 	defer func() {
+		m.busy--
 		for _, ino := range w.files {
 			if f := opened[ino]; f != nil {
 				f.close()
@@ -50,7 +53,7 @@ func (m *mount) program() {
 		}
 		what := w.Rng.IntN(100)
 		err := f.work(what)
-		if what >= 87 && what < 92 {
+		if what >= 87 && what < 92 || f.dead {
 			f.close()
 			delete(opened, ino)
 		}
@@ -63,6 +66,7 @@ func (m *mount) program() {
 
 func (m *mount) openFile(ino inode.Ino) *open {
 	f := &open{file: m.file(ino)}
+	f.dead = f.dead && f.opens > 0 // it may have come back
 	f.opens++
 	_, f.seen = f.data.Failure()
 	return f
@@ -159,10 +163,10 @@ func (w *world) bytes(n int) []byte {
 
 // write is write(2); with end, to a file that is open for appending.
 func (f *open) write(off uint64, n int, end bool) error {
-	if err := f.enter(inode.W); err != nil {
+	if err := f.enterToWrite(); err != nil {
 		return err
 	}
-	defer f.leave(inode.W)
+	defer f.leaveWritten()
 	f.check()
 	if end {
 		if off = f.attr.Size; off > chunk.Size+window {
@@ -171,6 +175,23 @@ func (f *open) write(off uint64, n int, end bool) error {
 	}
 	f.write1(off, f.m.w.bytes(n))
 	return f.complaint()
+}
+
+// enterToWrite is enter for a change that the rule of the mount has to allow; leaveWritten ends it.
+func (f *file) enterToWrite() error {
+	if !f.m.admit(nil) {
+		return status.ReadOnly
+	}
+	err := f.enter(inode.W)
+	if err != nil {
+		f.m.endChange()
+	}
+	return err
+}
+
+func (f *file) leaveWritten() {
+	f.leave(inode.W)
+	f.m.endChange()
 }
 
 // check compares size and mtime, which every write goes by.
@@ -191,10 +212,10 @@ func (f *file) write1(off uint64, p []byte) {
 // writePages is what the kernel does with pages that a mapping has changed: whole pages,
 // and never behind the end.
 func (f *open) writePages() error {
-	if err := f.enter(inode.W); err != nil {
+	if err := f.enterToWrite(); err != nil {
 		return err
 	}
-	defer f.leave(inode.W)
+	defer f.leaveWritten()
 	f.check()
 	off := f.place() &^ (pageSize - 1)
 	if off >= f.attr.Size {
@@ -206,10 +227,10 @@ func (f *open) writePages() error {
 
 // punch is fallocate(2) that makes a hole.
 func (f *open) punch(off uint64, n int) error {
-	if err := f.enter(inode.W); err != nil {
+	if err := f.enterToWrite(); err != nil {
 		return err
 	}
-	defer f.leave(inode.W)
+	defer f.leaveWritten()
 	f.check()
 	if off >= f.attr.Size {
 		return nil
@@ -240,6 +261,9 @@ func (f *open) fsync(datasync bool) error {
 	}
 	if err := f.complaint(); err != nil {
 		return err
+	}
+	if f.dead {
+		return status.Stale
 	}
 	w.Notef("%s: file %d is synced", f.m.host, f.ino)
 	w.truth.synced(f.m, f.ino, changes, datasync)

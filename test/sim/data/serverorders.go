@@ -19,6 +19,14 @@ func (s *server) serveOrder(a *agent, c *link.Conn, r *link.Request) {
 		r.Reply(nil, nil, nil)
 		return
 	}
+	if r.Kind == wire.KindRevocations {
+		s.revoke(r)
+		return
+	}
+	if r.Kind == wire.KindVoidTokens {
+		s.void(r)
+		return
+	}
 	o, err := replica.NewOrder(r.Kind)
 	if err == nil {
 		err = r.Decode(o.Message)

@@ -50,11 +50,7 @@ func (w *writing) decode() error {
 	if err := replica.CheckWrite(m, len(w.r.Data)); err != nil {
 		return err
 	}
-	tok, err := s.open(m.Token, m.Chunk)
-	if err != nil {
-		return err
-	}
-	return replica.AdmitWrite(s, &tok, m)
+	return s.mayWrite(w.r.Conn(), m)
 }
 
 func (w *writing) store() (segment.Ticket, error) {

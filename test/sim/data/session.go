@@ -25,6 +25,7 @@ type mount struct {
 	try     uint64
 	epoch   uint64
 	conn    *link.Conn // to the master that leads; nil: it is being looked for
+	closed  seed.Cond  // a connection to a master has ended
 	at      int        // master that is tried next
 	lease   seed.Nanos // until then capabilities are good
 	nextNum uint64
@@ -35,6 +36,8 @@ type mount struct {
 	writes  map[string]*lane // to chunkservers, by address
 	reads   map[string]*lane
 	health  *health
+	guest   *guest // nil: it has the cluster key
+	busy    int    // programs that have not ended
 }
 
 // request is one call to the master, which is sent again after each reconnect.
@@ -45,6 +48,7 @@ type request struct {
 	install func(*request, error) // before anything else that the master has sent is looked at
 	conn    *link.Conn            // on which it was last sent
 	sent    bool
+	queued  bool // it is an async operation
 	over    bool
 	err     error
 	done    seed.Cond
@@ -62,6 +66,9 @@ func (h *host) startMount(n int) *mount {
 	m.cfg.Runs = writeback.FixedRun(64 << 10)           // as short as the writes are here
 	if old := h.w.mounts; n < len(old) && !h.w.One(4) { // else the host has forgotten it
 		m.session, m.try = old[n].session, old[n].try
+	}
+	if h.w.access != nil && n > 0 {
+		m.guest = &guest{async: newAsync(h.w, n)}
 	}
 	h.w.Notef("%s starts; left is session %d", h, m.session)
 	m.Go(m.run)
@@ -81,6 +88,9 @@ func (m *mount) succeed() {
 			}
 			c.Close()
 		}
+		if m.guest != nil && m.session == 0 {
+			break // at once, to meet what is under way
+		}
 		m.at = (m.at + 1) % len(w.masters)
 		w.Sleep(w.Between(5*seed.Ms, 50*seed.Ms))
 	}
@@ -90,6 +100,7 @@ func (m *mount) succeed() {
 // run keeps a connection to the master that leads.
 func (m *mount) run() {
 	w := m.w
+	m.awaitKey()
 	m.succeed()
 	for {
 		c, err := m.open(w.masters[m.at].addr())
@@ -101,9 +112,25 @@ func (m *mount) run() {
 		m.resend(c)
 		for c.Err() == nil {
 			m.ping(c)
-			w.Sleep(sessionLease / 5)
+			m.rest(c)
 		}
 		m.conn = nil
+	}
+}
+
+// rest waits until the next ping is due. A mount with a credential notices the end of its connection at once.
+func (m *mount) rest(c *link.Conn) {
+	if m.guest == nil {
+		m.w.Sleep(sessionLease / 5)
+		return
+	}
+	due := false
+	m.After(sessionLease/5, func() {
+		due = true
+		m.closed.Broadcast()
+	})
+	for !due && c.Err() == nil {
+		m.closed.Wait(m.w.Run)
 	}
 }
 
@@ -116,11 +143,16 @@ func (m *mount) open(addr string) (*link.Conn, error) {
 	}
 	var who wire.WhoReply
 	if err := m.call(c, &wire.Who{WaitMillis: 100}, &who); err != nil || !who.Leads {
-		c.Close()
+		if c.Close(); status.CodeOf(err) == status.LockedOut {
+			m.lockedOut(err)
+		}
 		return nil, status.Errorf(status.NotLeader, "%s", addr)
 	}
 	m.try++
 	open := &wire.SessionOpen{Session: m.session, Try: m.try, Host: m.host.name, Mount: "/mnt", Held: m.held()}
+	if g := m.guest; g != nil {
+		open.Path, open.Root, open.Locks = mountPath, g.root, g.locks.claims()
+	}
 	if m.session != 0 && !m.alive() {
 		open.Lapsed = max(time.Duration(w.Now-m.lease), 1)
 	}
@@ -132,6 +164,9 @@ func (m *mount) open(addr string) (*link.Conn, error) {
 		r.Free()
 		if err == nil {
 			m.attach(&reply, sent)
+		}
+		if reply.LocksLost {
+			err = status.Errorf(status.Again, "the next SessionOpen claims no locks")
 		}
 		answered = true
 		cond.Broadcast()
@@ -150,6 +185,9 @@ func (m *mount) open(addr string) (*link.Conn, error) {
 	if status.CodeOf(err) == status.Stale && m.session != 0 {
 		m.lost()
 	}
+	if status.CodeOf(err) == status.LockedOut {
+		m.lockedOut(err)
+	}
 	return c, err
 }
 
@@ -158,9 +196,16 @@ func (m *mount) attach(reply *wire.SessionReply, sent seed.Nanos) {
 	if m.session != reply.Session {
 		reply.Kept = nil
 	}
+	if m.guest != nil {
+		m.ruled(reply)
+	}
 	lapsed := !m.alive()
 	m.session, m.epoch = reply.Session, reply.Epoch
 	m.lease = sent + seed.Nanos(reply.LeaseMillis)*seed.Ms
+	if m.guest != nil {
+		m.guest.ousted = false
+		defer m.w.access.oust() // the reply may be older than the rule
+	}
 	kept := map[inode.Ino]inode.Rights{}
 	for _, k := range reply.Kept {
 		kept[k.Ino] = k.Rights
@@ -169,7 +214,8 @@ func (m *mount) attach(reply *wire.SessionReply, sent seed.Nanos) {
 		f.confirm(kept[f.ino])
 		// Others may have seen the file without what the mount goes on with. What the answer to a change of
 		// size or time says comes later.
-		if lapsed && f.caps.Holds(inode.W) && !f.data.Stranded() && f.known && !f.half && f.timing == 0 {
+		writes := !f.dir && !f.making && f.caps.Holds(inode.W)
+		if lapsed && writes && !f.data.Stranded() && f.known && !f.half && f.timing == 0 {
 			m.w.truth.regained(m, &f.attr)
 		}
 	}
@@ -180,11 +226,15 @@ func (m *mount) attach(reply *wire.SessionReply, sent seed.Nanos) {
 func (m *mount) lost() {
 	m.w.Notef("%s: the master has ended session %d", m.host, m.session)
 	m.session, m.lastSeq = 0, 0
+	if g := m.guest; g != nil {
+		g.evicted, g.locks.held = true, nil
+		m.dropAsync()
+	}
 	for _, k := range slices.Clone(m.pending) {
 		once, ok := k.req.(changing)
 		switch {
 		case !ok:
-		case k.sent:
+		case k.sent, k.queued:
 			err := status.Errorf(status.NoLease, "%T: its session was ended before the reply came", k.req)
 			if k.install != nil {
 				k.install(k, err)
@@ -203,7 +253,9 @@ func (m *mount) ping(c *link.Conn) {
 	c.Start(&wire.Ping{}, nil, func(r *link.Reply) {
 		answered = true
 		if r.Err == nil {
-			m.lease = sent + sessionLease
+			if m.lease = sent + sessionLease; m.guest != nil {
+				m.guest.locks.check(m, sent)
+			}
 		} else if c.Err() == nil {
 			c.Close()
 		}
@@ -217,7 +269,9 @@ func (m *mount) ping(c *link.Conn) {
 }
 
 // alive tells whether capabilities are good now.
-func (m *mount) alive() bool { return !m.Dead() && m.w.Now < m.lease }
+func (m *mount) alive() bool {
+	return !m.Dead() && m.w.Now < m.lease && (m.guest == nil || !m.guest.ousted)
+}
 
 // held lists what must outlive the connection.
 func (m *mount) held() (list []wire.Held) {
@@ -239,6 +293,15 @@ func (m *mount) sorted() []*file {
 // do sends a request to the master and waits for the answer, across reconnects. install
 // may be nil.
 func (m *mount) do(req, reply wire.Message, install func(*request, error)) error {
+	k := m.start(req, reply, install)
+	for !k.over {
+		k.done.Wait(m.w.Run)
+	}
+	return k.err
+}
+
+// start is do that does not wait.
+func (m *mount) start(req, reply wire.Message, install func(*request, error)) *request {
 	if reply == nil {
 		reply = &wire.Empty{}
 	}
@@ -258,10 +321,7 @@ func (m *mount) do(req, reply wire.Message, install func(*request, error)) error
 	if m.conn != nil {
 		m.send(m.conn, k)
 	}
-	for !k.over {
-		k.done.Wait(m.w.Run)
-	}
-	return k.err
+	return k
 }
 
 func (m *mount) send(c *link.Conn, k *request) {
@@ -313,8 +373,18 @@ func (m *mount) resend(c *link.Conn) {
 // recallDesk takes the calls of a master on one connection.
 type recallDesk struct{ m *mount }
 
+// Opened implements link.Watcher.
+func (d *recallDesk) Opened(*link.Conn) {}
+
+// Closed implements link.Watcher.
+func (d *recallDesk) Closed(*link.Conn, error) { d.m.closed.Broadcast() }
+
 // Serve marks what is recalled at once; the answer follows when all was told that was done under it.
 func (d *recallDesk) Serve(_ *link.Conn, r *link.Request) {
+	if r.Kind == wire.KindRuleChange {
+		d.m.changeRule(r)
+		return
+	}
 	var msg wire.Recall
 	err := r.Decode(&msg)
 	r.Free()

@@ -94,8 +94,8 @@ func (t *truth) apply(e *state.Entry) {
 	}
 	switch op := e.Op.(type) {
 	case *state.Make:
-		if op.What == inode.File {
-			t.files[res.Ino] = &content{ino: res.Ino, pages: map[uint64]*page{}, mtime: t.attr(res.Ino).Mtime, times: []int64{t.attr(res.Ino).Mtime}}
+		if op.What == inode.File && op.Ino == 0 { // else its mount has answered before
+			t.made(res.Ino, t.attr(res.Ino).Mtime)
 		}
 	case *state.SetAttr:
 		if f := t.files[op.Ino]; f != nil && op.Valid&(inode.SetSize|inode.SetMtime) != 0 {
@@ -105,6 +105,8 @@ func (t *truth) apply(e *state.Entry) {
 			f.mtime = t.attr(op.Ino).Mtime
 			f.times, f.last, f.shaky, f.given = []int64{f.mtime}, nil, false, false
 		}
+	case *state.RevokeCredential, *state.SetRule:
+		t.w.access.oust()
 	case *state.Share:
 		f := t.files[op.To]
 		f.take(t.files[op.From], uint64(op.First), uint64(op.Count), uint64(op.At))
@@ -121,6 +123,11 @@ func (t *truth) apply(e *state.Entry) {
 			t.files[res.Ino] = t.taken
 		}
 	}
+}
+
+// made is told of a new file.
+func (t *truth) made(ino inode.Ino, mtime int64) {
+	t.files[ino] = &content{ino: ino, pages: map[uint64]*page{}, mtime: mtime, times: []int64{mtime}}
 }
 
 func (t *truth) attr(ino inode.Ino) inode.Attr {

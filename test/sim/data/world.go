@@ -45,6 +45,7 @@ type world struct {
 
 	operator *operator   // nil: the plan has no chores
 	cold     []inode.Ino // see cold.go
+	access   *access     // nil: all mounts have the cluster key
 }
 
 // plan is what a seed makes of a run.
@@ -70,6 +71,9 @@ type plan struct {
 	copy     int        // of so many calls one copies a file
 	trash    bool       // removed files are kept
 	chores   int        // a bit for each of the operator's chores that this run has
+
+	credentials int        // that the mounts but the first share; 0: they have the cluster key
+	log         seed.Nanos // that a write of the changelog takes longer
 }
 
 // Stats are what a run went through.
@@ -80,17 +84,27 @@ type Stats struct {
 	Kills, PowerCuts, Blackouts, Pauses, Cuts, Sick, Left, Refills int
 	Drains, Removed, Classes                                       int // Classes: changes of them
 	Trimmed                                                        int // current copies that were deleted
+	Async, MovedOut, Narrowed, Revoked, Failovers, Unlocked        int // with credentials
 	Virtual                                                        time.Duration
 	Sum                                                            uint64 // over all that happened
 }
 
 // Run runs a seed. The error is a *seed.Failure. trace may be nil.
 func Run(n uint64, trace io.Writer) (Stats, error) {
+	return play(n, trace, func(w *world) {
+		w.draw(n)
+		w.start()
+	})
+}
+
+// play runs the cluster that build starts.
+func play(n uint64, trace io.Writer, build func(*world)) (Stats, error) {
 	w := &world{}
 	r, err := seed.Play(n, trace, func(r *seed.Run) {
 		w.Run = r
 		defer w.end()
-		w.build(n)
+		build(w)
+		w.After(1500*seed.Ms, w.fault)
 		w.Pass(w.plan.length, nil)
 		w.finish()
 	})
@@ -110,8 +124,8 @@ func (w *world) end() {
 // wall is the time of all clocks.
 func (w *world) wall() time.Time { return time.Unix(1_700_000_000, int64(w.Now)) }
 
-// build makes the cluster that the seed asks for.
-func (w *world) build(n uint64) {
+// draw makes the plan that the seed asks for.
+func (w *world) draw(n uint64) {
 	r := w.Rng
 	w.plan = plan{
 		length: w.Between(3000*seed.Ms, 8000*seed.Ms), pause: w.Between(100*seed.Ms, 1500*seed.Ms), think: w.Between(2*seed.Ms, 40*seed.Ms),
@@ -129,8 +143,6 @@ func (w *world) build(n uint64) {
 		w.plan.chores, w.plan.servers = 1+r.IntN(1<<len(chores)-1), 3+r.IntN(2)
 		w.plan.goal, w.plan.machines = uint8(1+r.IntN(3)), []int{0, 0, 2, 3}[r.IntN(4)]
 	}
-	w.start()
-	w.After(1500*seed.Ms, w.fault)
 }
 
 // start starts the cluster of the plan.
@@ -165,6 +177,13 @@ func (w *world) newMount(h *host, n int) *mount {
 	for range 1 + w.Rng.IntN(2) {
 		m.Go(m.program)
 	}
+	if w.access != nil {
+		m.Go(m.mover)
+	}
+	if m.guest != nil {
+		m.Go(m.maker)
+		m.Go(m.locker)
+	}
 	return m
 }
 
@@ -179,6 +198,10 @@ func (w *world) makeFiles() {
 	must(m.do(&wire.SetAttr{Ino: inode.Root, Valid: wire.SetGoal, Goal: w.plan.goal}, &wire.AttrReply{}, nil))
 	if w.plan.trash {
 		must(m.do(&wire.SetAttr{Ino: inode.Root, Valid: wire.SetTrash, Trash: 3600}, &wire.AttrReply{}, nil))
+	}
+	if w.access != nil {
+		w.access.makeTree(m)
+		return
 	}
 	var list []inode.Ino
 	for i := range w.plan.files {
@@ -210,12 +233,13 @@ func (w *world) finish() {
 	if w.operator != nil {
 		w.awaitPlaced()
 	}
+	if w.access != nil {
+		w.access.awaitRest()
+	}
 	done := 0
 	for _, m := range w.mounts {
 		m.Go(func() {
-			for _, ino := range slices.Concat(w.files, w.cold) {
-				m.file(ino).all()
-			}
+			m.readAll()
 			done++
 		})
 	}
@@ -228,6 +252,20 @@ func (w *world) finish() {
 		w.awaitSpread()
 	}
 	w.compare()
+	if w.access != nil {
+		w.access.checkLeases()
+	}
+}
+
+// readAll reads all files.
+func (m *mount) readAll() {
+	if m.w.access != nil {
+		m.w.access.readAll(m)
+		return
+	}
+	for _, ino := range slices.Concat(m.w.files, m.w.cold) {
+		m.file(ino).all()
+	}
 }
 
 // waiting says what mounts wait for.

@@ -2,7 +2,6 @@ package data
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
@@ -76,6 +75,9 @@ func (f *file) effect(e *writeback.Effect) {
 		e.Buf.Release()
 	case writeback.Forfeit:
 		w.Notef("%s: file %d: what was written is lost: %v", f.m.host, f.ino, e.Err)
+		if f.undelivered {
+			f.m.loses(f.writes(), e.Err)
+		}
 		w.truth.forfeited(f.m, f.ino)
 		w.stats.Lost++
 		f.forfeit = e.Err
@@ -84,14 +86,17 @@ func (f *file) effect(e *writeback.Effect) {
 			w.Failf("%s: file %d: what was written is given up: %v", f.m.host, f.ino, e.Err)
 		}
 	case writeback.Bury:
-		w.Failf("%s: file %d is taken for gone", f.m.host, f.ino)
+		f.bury(status.Stale)
 	}
 }
 
 // carryOut does the steps of a chunk until there is none for now.
 func (f *file) carryOut(c *writeback.Chunk) {
 	for {
-		f.begin()
+		if f.begin(); f.dead {
+			c.Stop()
+			return
+		}
 		s := c.Next(f.m.now())
 		f.begin()
 		switch s.Do {
@@ -100,9 +105,16 @@ func (f *file) carryOut(c *writeback.Chunk) {
 		case writeback.Pause:
 			f.m.w.Sleep(seed.Nanos(s.For))
 		case writeback.AskLease:
+			if f.making {
+				f.wait() // the answer brings the lease
+				continue
+			}
 			var reply wire.LeaseReply
-			err := f.m.do(&wire.Lease{Ino: f.ino, First: c.Index(), Count: 1}, &reply, nil)
-			c.Granted(f.m.now(), &s, reply.Chunks, err)
+			req := &wire.Lease{Ino: f.ino, First: c.Index(), Count: 1, Refused: string(s.Loc.Token)}
+			err := f.m.do(req, &reply, nil)
+			if !f.dead {
+				c.Granted(f.m.now(), &s, reply.Chunks, err)
+			}
 		case writeback.Regain:
 			f.regain()
 		case writeback.Send:
@@ -120,7 +132,9 @@ func (f *file) carryOut(c *writeback.Chunk) {
 			}
 			f.m.w.Notef("%s: LeaseFail %+v", f.m.host, fail)
 			err := f.m.do(&fail, &reply, nil)
-			c.Dropped(f.m.now(), &s, reply.Chunks, err)
+			if !f.dead {
+				c.Dropped(f.m.now(), &s, reply.Chunks, err)
+			}
 		}
 	}
 }
@@ -199,10 +213,13 @@ func (f *file) regain() {
 		}
 	}
 	w := f.m.w
+	f.undelivered = f.data.Undelivered()
 	switch {
 	case !f.data.Stranded():
-	case errors.Is(err, status.Stale), errors.Is(err, status.NotFound):
-		w.Failf("%s: file %d is taken for gone: %v", f.m.host, f.ino, err)
+	case gone(err):
+		f.bury(err)
+	case forbidden(err):
+		f.data.RegainedW(0, 0, false)
 	case err != nil:
 		w.Sleep(500 * seed.Ms)
 	case !f.caps.May(inode.W): // whoever answers the recall does not wait for a file without W
@@ -232,6 +249,10 @@ func (f *file) harden() {
 
 func (f *file) hardenChunk(h writeback.Hardening) {
 	errs, open, cond := make([]error, len(h.Conns)), 0, seed.Cond{}
+	var req wire.Message = &wire.Sync{Chunks: []chunk.ID{h.Loc.Chunk}}
+	if wire.IsBound(h.Loc.Token) {
+		req = &wire.SignedSync{Chunks: []wire.SignedChunk{{Chunk: h.Loc.Chunk, Token: h.Loc.Token}}}
+	}
 	for i, known := range h.Conns {
 		conn, _ := known.(*link.Conn)
 		if conn == nil {
@@ -239,7 +260,7 @@ func (f *file) hardenChunk(h writeback.Hardening) {
 			continue
 		}
 		open++
-		f.m.health.watched(conn, h.Loc.Replicas, &wire.Sync{Chunks: []chunk.ID{h.Loc.Chunk}}, nil, func(r *link.Reply) {
+		f.m.health.watched(conn, h.Loc.Replicas, req, nil, func(r *link.Reply) {
 			errs[i] = r.Err
 			r.Free()
 			open--

@@ -28,12 +28,17 @@ func Any() uint64 { return uint64(time.Now().UnixNano()) }
 // first on, as many as there is time for. The first that fails is run again for
 // its trace.
 func Try(t *testing.T, first uint64, run func(seed uint64, trace io.Writer) error) {
+	TryFor(t, first, 12, run)
+}
+
+// TryFor is Try that has time for so many seconds.
+func TryFor(t *testing.T, first, seconds uint64, run func(seed uint64, trace io.Writer) error) {
 	from := number("VARVE_SIM_FROM", first)
 	to := number("VARVE_SIM_TO", from+199)
 	if testing.Short() {
 		to = min(to, from+49)
 	}
-	limit := time.Duration(number("VARVE_SIM_SECONDS", 12)) * time.Second
+	limit := time.Duration(number("VARVE_SIM_SECONDS", seconds)) * time.Second
 	begun, ran := time.Now(), 0
 	for seed := from; seed <= to; seed++ {
 		if ran > 0 && os.Getenv("VARVE_SIM_TO") == "" && time.Since(begun) > limit {
