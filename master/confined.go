@@ -140,11 +140,11 @@ func (c *change) repeat(l *loop, res *state.Result) {
 		res.Gone = 0
 	}
 	if outside(res.Ino) {
-		if q.m.Kind() != wire.KindRemove {
+		if kind := q.m.Kind(); kind != wire.KindRemove && kind != wire.KindCommit {
 			c.fail(errOutside(res.Ino))
 			return
 		}
-		res.Ino = 0 // it has removed the last name inside, and learns nothing of the file
+		res.Ino = 0 // it has removed the last name inside or written the file, and learns nothing more of it
 	}
 	c.done(*res)
 	for _, ino := range q.inodes {

@@ -131,6 +131,9 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 			rights &^= inode.W
 		}
 		reply.Rights = l.grant(c.s, res.Ino, rights)
+		if res.Repeat && m.Time != 0 { // also what is being revoked: the mount has to write what it did under that
+			reply.Rights |= l.caps.Held(res.Ino, c.s.id)
+		}
 		if m.What == inode.Symlink {
 			reply.Target = []byte(m.Target)
 		}

@@ -209,3 +209,25 @@ func TestMoveOutWorksInSteps(t *testing.T) {
 		return ok
 	})
 }
+
+// TestRequestsRepeatedAroundAMoveOut: their first answers went with a connection. The mount must not conclude from the
+// second ones that it cannot write its new file, or that what it has written is lost.
+func TestRequestsRepeatedAroundAMoveOut(t *testing.T) {
+	x := newTwoSides(t, nil)
+	guest := x.guest(t, wire.CredentialArgs{})
+	create := &wire.Make{Parent: x.own.dir, Name: "f", What: inode.File, Open: true, Early: wire.Early{Time: 1}}
+	var made wire.EntryReply
+	guest.must(create, &made)
+	guest.set(func() { guest.hold = true })
+	moved := x.keyed.start(&wire.Rename{Parent: x.own.dir, Name: "f", NewParent: x.secret.dir, NewName: "f"},
+		&wire.RenameReply{})
+	eventually(t, "W is revoked", func() bool { return guest.recalled(made.Attr.Ino) > 0 })
+	if guest.must(create, &made); made.Rights&inode.W == 0 {
+		t.Errorf("it is told that it has %v", made.Rights)
+	}
+	commit := &wire.Commit{Files: []wire.CommitFile{{Ino: made.Attr.Ino, Size: 5}}}
+	guest.must(commit, nil)
+	guest.letGo()
+	comes(t, "the rename", moved)
+	guest.must(commit, nil)
+}

@@ -453,12 +453,17 @@ func (p *Placement) Copies(id chunk.ID) []CopyInfo {
 // LeaseSet lists the servers that the writer of a chunk writes to; none: it is not known, because another
 // master has granted the lease, or there is none.
 func (p *Placement) LeaseSet(id chunk.ID) (set []chunk.Server) {
-	if ref, ok := p.table.find(id); !ok || p.table.at(ref).flags&slotSet == 0 {
+	ref, ok := p.table.find(id)
+	if !ok || p.table.at(ref).flags&slotSet == 0 {
 		return nil
 	}
-	for _, c := range p.Copies(id) {
-		if c.InLease {
-			set = append(set, c.Server)
+	p.thaw(id)
+	s := p.table.at(ref)
+	for i := range int(s.n) {
+		// A member that has come back without its copy stays one, also before the sweep has come here (forgo).
+		c := *p.table.copyAt(s, i)
+		if srv := p.serverOf(c); c.has(refLease) && !srv.forgotten && !slices.Contains(set, srv.info.ID) {
+			set = append(set, srv.info.ID)
 		}
 	}
 	return set
