@@ -99,6 +99,26 @@ func TestOpenConnectionsAndAChange(t *testing.T) {
 	}
 }
 
+// TestOpenConnectionsOfSilentPeers: one that says nothing of its keys is out, too, with TLS and without.
+func TestOpenConnectionsOfSilentPeers(t *testing.T) {
+	scfg := serverConfig()
+	scfg.Keys = ringOf(keyA, keyB)
+	s := listenWith(t, scfg, echo)
+	var conns []*Conn
+	for _, omit := range []wire.Features{0, wire.TLS} {
+		cfg := clientConfig()
+		cfg.Keys, cfg.Omit = ringOf(keyA), omit
+		c, err := Dial(bg, "tcp", s.Addr().String(), cfg, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		conns = append(conns, c)
+	}
+	scfg.Keys.Follow(auth.KeyChoice{Use: keyB.Pin, Retired: []auth.PublicKey{keyA.Pin}})
+	eventually(t, "both are closed", func() bool { return conns[0].Err() != nil && conns[1].Err() != nil })
+}
+
 // TestProofIsForOneConnection: a proof of another connection, or of the other side, ends this one.
 func TestProofIsForOneConnection(t *testing.T) {
 	s := masterWith(t, ringOf(keyA, keyB))

@@ -90,7 +90,7 @@ func TestKeyChange(t *testing.T) {
 	if _, err := early.ReadAt(got, 9000*512); err != nil || string(got) != "late\n" {
 		t.Errorf("a read with a token of the old key: %q, %v", got, err)
 	}
-	early.Close()
+	_ = early.Close()
 	out, _ := c.try("status", "--key-file", filepath.Join(dir, "old"))
 	if !strings.Contains(out, "different cluster key") {
 		t.Errorf("with the old key: %s", out)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+	"github.com/varvefs/varve/cmd/varve/internal/output"
 
 	"github.com/varvefs/varve/admin"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
@@ -54,6 +55,14 @@ func look(c *cobra.Command, cl *admin.Client) (*wire.KeyStatus, error) {
 	return now, err
 }
 
+// refusal leaves the meaning of the code out of a refusal that is a whole sentence.
+func refusal(err error) error {
+	if code := status.CodeOf(err); code == status.Unsupported || code == status.Invalid || code == status.NotFound {
+		return errors.New(output.Printable(status.DetailOf(err)))
+	}
+	return err
+}
+
 func changeCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "change",
@@ -79,7 +88,7 @@ func changeCommand() *cobra.Command {
 		if err != nil && c.Context().Err() != nil {
 			return errors.New("interrupted; the cluster runs as it is, and 'varve key change' goes on from here")
 		}
-		return err
+		return refusal(err)
 	}
 	return c
 }
@@ -106,7 +115,7 @@ func abandonCommand() *cobra.Command {
 			return err
 		}
 		if _, err := cl.Key(c.Context(), wire.KeyArgs{Abandon: true, New: now.New}); err != nil {
-			return err
+			return refusal(err)
 		}
 		files := keyFiles(f.Cluster.KeyFile)
 		fmt.Fprintf(c.OutOrStdout(), "The key stays %s, and %s opens nothing. Delete %s where you have copied it.\n",

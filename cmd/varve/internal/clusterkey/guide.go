@@ -1,6 +1,7 @@
 package clusterkey
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -139,7 +140,7 @@ func (g *guide) begin(cl *admin.Client, now *wire.KeyStatus) error {
 	case err == nil:
 		g.say("The new key is the one that was in %s already.", g.files().second())
 	case made && (code == status.Unsupported || code == status.Busy):
-		return errors.Join(err, g.files().discard(pin))
+		return cmp.Or(g.files().discard(pin), err)
 	}
 	return err
 }
