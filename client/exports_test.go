@@ -175,9 +175,11 @@ func TestLimitsOfAnExport(t *testing.T) {
 	}
 	set := func(m wire.SetAttr) error { _, err := cl.SetAttr(bg, ino, m); return err }
 	errs := map[string]error{
-		"chown": set(wire.SetAttr{Valid: wire.SetUid, Uid: 7}), "truncate": set(wire.SetAttr{Valid: wire.SetSize, Size: 1}),
-		"goal": set(wire.SetAttr{Valid: inode.SetGoal, Goal: 3}), "trash time": set(wire.SetAttr{Valid: inode.SetTrash}),
-		"unlink": cl.Remove(bg, root, "c", false), "replace": cl.Rename(bg, root, "a", root, "c", 0),
+		"chown":      set(wire.SetAttr{Valid: wire.SetUid, Uid: 7}),
+		"truncate":   set(wire.SetAttr{Valid: wire.SetSize, Size: 1}),
+		"goal":       set(wire.SetAttr{Valid: inode.SetGoal, Goal: 3}),
+		"trash time": set(wire.SetAttr{Valid: inode.SetTrash}),
+		"unlink":     cl.Remove(bg, root, "c", false), "replace": cl.Rename(bg, root, "a", root, "c", 0),
 		"setxattr": cl.SetXattr(bg, ino, "user.a", nil, 0, false),
 	}
 	_, errs["symlink"] = cl.Make(bg, wire.Make{Parent: root, Name: "s", What: inode.Symlink, Target: "x"})
@@ -189,7 +191,8 @@ func TestLimitsOfAnExport(t *testing.T) {
 	}
 	for what, m := range map[string]wire.Message{
 		"chown": &wire.SetAttr{Ino: ino, Valid: wire.SetUid}, "truncate": &wire.SetAttr{Ino: ino, Valid: wire.SetSize},
-		"goal": &wire.SetAttr{Ino: ino, Valid: inode.SetGoal, Goal: 3}, "unlink": &wire.Remove{Parent: root, Name: "old"},
+		"goal":    &wire.SetAttr{Ino: ino, Valid: inode.SetGoal, Goal: 3},
+		"unlink":  &wire.Remove{Parent: root, Name: "old"},
 		"replace": &wire.Rename{Parent: root, Name: "a", NewParent: root, NewName: "old"},
 		"read":    &wire.Layout{Ino: ino}, "readdir": &wire.ReadDir{Ino: root},
 		"a tool's goal": &wire.Admin{What: wire.AskSet, Args: []byte(`{"ino":1,"goal":3,"most":3}`)},

@@ -18,7 +18,7 @@ import (
 func enrol(l *loop, q *request, m *wire.Enrol) {
 	key, confined := q.conn.Credential()
 	if !confined || m.Password.Set() && !m.Password.Proven(q.conn.Binding(), m.Proof) {
-		l.refuse(q, status.Errorf(status.Invalid, "this is no mount with a key of its own, and the proof of its password"))
+		l.refuse(q, status.Errorf(status.Invalid, "enrolment needs a mount's own key, and proof of its password"))
 		return
 	}
 	_, addr := q.conn.Peer()

@@ -157,7 +157,8 @@ func TestWarnings(t *testing.T) {
 func TestExplain(t *testing.T) {
 	table := parse(t, "* / rw,alldirs\n10.0.0.2 /\n* /a\n* /a password=x\n* /\n* / alldirs\n* /ab")
 	want := []string{
-		"line 1 admits it", "line 3 admits it, and replaces line 1: it has a longer path", "line 4 has another password",
+		"line 1 admits it", "line 3 admits it, and replaces line 1: it has a longer path",
+		"line 4 has another password",
 		"line 5 has no alldirs", "line 6 admits it, but is better than line 3 in nothing", "line 7 is for another path",
 	}
 	r := request(t, "10.0.0.1 /a y")

@@ -167,7 +167,7 @@ func (f *file) add(d *draft) {
 	open := !d.Password.Set() && d.From.Contains(allIPv4.First) && d.From.Contains(allIPv4.Last)
 	switch {
 	case open && d.Path == MetaPath:
-		f.warn("every host that reaches a master gets the removed files of all users; name addresses, or set a password")
+		f.warn("every host that reaches a master gets everybody's removed files; name addresses, or set a password")
 	case open && (d.Root.Uid == 0 || d.Others != nil && d.Others.Uid == 0):
 		f.warn("every host that reaches a master comes in as root; name addresses, or set a password")
 	}

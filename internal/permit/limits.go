@@ -39,7 +39,8 @@ func Operations(req wire.Message) auth.Operations {
 	case *wire.Rename:
 		return opIf(m.Name != m.NewName, auth.Rename) | opIf(m.Parent != m.NewParent, auth.Move)
 	case *wire.SetAttr:
-		return opIf(m.Valid&inode.SetMode != 0, auth.Chmod) | opIf(m.Valid&(inode.SetUid|inode.SetGid) != 0, auth.Chown) |
+		return opIf(m.Valid&inode.SetMode != 0, auth.Chmod) |
+			opIf(m.Valid&(inode.SetUid|inode.SetGid) != 0, auth.Chown) |
 			opIf(m.Valid&inode.SetGoal != 0, auth.Setsclass) | opIf(m.Valid&inode.SetTrash != 0, auth.Settrash)
 	case *wire.SetXattr:
 		return xattrChange(m.Name)

@@ -213,7 +213,9 @@ func (o *ForgetEnrolled) apply(s *State, _ *Entry, _ *Result) {
 		delete(goes, ses.info.Credential)
 	}
 	t := &s.credentials
-	t.list = slices.DeleteFunc(slices.Clone(t.list), func(k *Credential) bool { return k.Export != nil && goes[k.Name] })
+	t.list = slices.DeleteFunc(slices.Clone(t.list), func(k *Credential) bool {
+		return k.Export != nil && goes[k.Name]
+	})
 }
 
 // exportLine loads one block of sectionExports.

@@ -15,8 +15,9 @@ import (
 
 var (
 	someExports = exports.Table{{
-		Number: 1, From: exports.Range{Last: exports.Address{2}}, Path: "/", AllDirs: true, Password: exports.Verifier{3},
-		Admin: true, Root: auth.User{Uid: 4, Gid: 5}, Others: &auth.User{Uid: 6, Gid: 7},
+		Number: 1, From: exports.Range{Last: exports.Address{2}}, Path: "/", AllDirs: true,
+		Password: exports.Verifier{3},
+		Admin:    true, Root: auth.User{Uid: 4, Gid: 5}, Others: &auth.User{Uid: 6, Gid: 7},
 		Limits: auth.Limits{Disabled: auth.Read, Umask: 8, MinGoal: 2, MaxGoal: 3, MinTrash: 9, MaxTrash: 10},
 	}}
 	someEnrol = Enrol{auth.PublicKey{1}, inode.Root, Origin{Addr: exports.Address{1}, Password: exports.Verifier{3}}}

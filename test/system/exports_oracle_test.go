@@ -89,7 +89,8 @@ func newOracle(t *testing.T) *oracle {
 	o := &oracle{t: t, server: a, clients: map[string]machine{"10.77.2.2": b, "10.77.2.3": c}, links: "/mnt/links"}
 	for _, m := range []machine{a, b, c} {
 		m.sh(fmt.Sprintf(`mkdir -p /mnt/x %s; cd %[1]s; cp %s varve
-			for tool in mount setgoal settrashtime seteattr makesnapshot appendchunks setquota; do ln varve mfs$tool; done`,
+			for tool in mount setgoal settrashtime seteattr makesnapshot appendchunks setquota
+			do ln varve mfs$tool; done`,
 			o.links, program))
 		t.Cleanup(func() { _, _ = m.Run("timeout", "10", "umount", "-f", "-l", "/mnt/x") })
 	}
@@ -200,7 +201,8 @@ func refusalIn(said string) string {
 func (o *oracle) rightsIn(said, path string) string {
 	options := "ro"
 	for _, r := range [][2]string{
-		{"read-write", "rw"}, {"not_restricted_ip", "dynamicip"}, {",admin", "admin"}, {`umask set to (\d+)`, "umask=$1"},
+		{"read-write", "rw"}, {"not_restricted_ip", "dynamicip"}, {",admin", "admin"},
+		{`umask set to (\d+)`, "umask=$1"},
 		{`root mapped to (\S+)`, "maproot=$1"}, {`users mapped to (\S+)`, "mapall=$1"},
 		{`setgoal limited to \((\d):(\d)\)`, "mingoal=$1,maxgoal=$2"}, {`commands: (\S+)`, "disable=$1"},
 		{`settrashtime limited to \((\w+):(\w+)\)`, "mintrashtime=$1,maxtrashtime=$2"},

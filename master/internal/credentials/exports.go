@@ -31,7 +31,7 @@ func (m *Manager) Consider(a *Applicant) (string, error) {
 	}
 	r, table := a.Origin.Request(dir), m.table().Exports()
 	if r.Password.Set() && m.guesses.spent(r.Addr, m.now()) {
-		return "", m.refuseApplicant(a, status.Busy, "too many wrong passwords have come from this address", "try later")
+		return "", m.refuseApplicant(a, status.Busy, "too many wrong passwords came from this address", "try later")
 	}
 	choice := table.Choose(r)
 	if choice.Guessed {
@@ -169,7 +169,8 @@ func (m *Manager) Load(table exports.Table, by string, done func(*wire.LoadExpor
 			reply := m.loaded(before)
 			m.host.Record(wire.Event{
 				Kind: wire.EventClientExports, Subject: wire.ByExports, By: by, Text: fmt.Sprintf(
-					"lines: %d; mounts with other rights: %d, locked out: %d", reply.Lines, reply.Changed, reply.LockedOut),
+					"lines: %d; mounts with other rights: %d, locked out: %d",
+					reply.Lines, reply.Changed, reply.LockedOut),
 			})
 			m.host.Changed()
 			m.enforce()

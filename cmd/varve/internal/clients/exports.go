@@ -35,7 +35,7 @@ func ExportsCommand() *cobra.Command {
 func loadExportsCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "load FILE", Short: "replace the exports by those of an mfsexports.cfg", Args: cobra.ExactArgs(1),
-		Long: "Replace the exports by those of FILE, or with - of standard input. If a line is wrong, nothing changes.\n" +
+		Long: "Replace the exports by those of FILE, or with - of standard input. A wrong line changes nothing.\n" +
 			"Mounts that are there first write what they have accepted, and then go on under their new line. Those\n" +
 			"that no line admits are locked out. Names of users and groups are those of this host.",
 		Example: "  varve exports load /etc/mfs/mfsexports.cfg",
@@ -94,7 +94,7 @@ func readExports(in io.Reader, name, cluster string) (exports.Table, []string, e
 	case err != nil:
 		return nil, nil, fmt.Errorf("%s was not loaded:\n%w", name, err)
 	case len(table) == 0:
-		return nil, nil, fmt.Errorf("%s has no export; 'varve exports clear' locks out all mounts that have no key", name)
+		return nil, nil, fmt.Errorf("%s has no export; 'varve exports clear' removes those that are loaded", name)
 	}
 	return table, warnings, nil
 }
@@ -138,8 +138,8 @@ func warn(c *cobra.Command, warnings []string) {
 func clearExportsCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "clear", Short: "remove all exports, and lock their mounts out", Args: cobra.NoArgs,
-		Long: "Remove all exports. Their mounts first write what they have accepted, and are then locked out. Mounts\n" +
-			"with the cluster key or a credential go on.",
+		Long: "Remove all exports. Their mounts first write what they have accepted, and are then locked out.\n" +
+			"Mounts with the cluster key or a credential go on.",
 		Example: "  varve exports clear",
 	}
 	asJSON := c.Flags().Bool("json", false, "print JSON")
@@ -182,8 +182,8 @@ func printExports(out io.Writer, list *wire.ExportList, asJSON bool) error {
 func checkExportsCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "check ADDRESS [PATH]", Short: "say whether a mount would come in, and why", Args: cobra.RangeArgs(1, 2),
-		Long: "Say under which line a mount of PATH (default /; . for mfsmount -m) would come in from ADDRESS, and what\n" +
-			"each line for that address has to do with it. The exit status is 1 if the mount would be refused.",
+		Long: "Say under which line a mount of PATH (default /; . for mfsmount -m) would come in from ADDRESS, and\n" +
+			"what each line for that address has to do with it. The exit status is 1 if it would be refused.",
 		Example: "  varve exports check 10.1.0.7 /projects/film\n  varve exports check 10.1.0.7 / -p",
 	}
 	var secret password.Source

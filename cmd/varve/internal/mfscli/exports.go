@@ -17,7 +17,8 @@ import (
 
 // keyHolders is the line that stands for the cluster key, which is a kind of password.
 var keyHolders = exports.Line{
-	From: exports.Everywhere, Path: "/", AllDirs: true, Password: exports.Verifier{1}, Admin: true, Limits: auth.NoLimits,
+	From: exports.Everywhere, Path: "/", AllDirs: true, Password: exports.Verifier{1}, Admin: true,
+	Limits: auth.NoLimits,
 }
 
 // exportLines are the exports, or keyHolders if there are none.
@@ -90,7 +91,8 @@ func ruleFields(l *exports.Line) []any {
 		}
 	}
 	pair(has.MinGoal != none.MinGoal || has.MaxGoal != none.MaxGoal, fmt.Sprint(has.MinGoal), fmt.Sprint(has.MaxGoal))
-	pair(has.MinTrash != none.MinTrash || has.MaxTrash != none.MaxTrash, shortTime(has.MinTrash), shortTime(has.MaxTrash))
+	pair(has.MinTrash != none.MinTrash || has.MaxTrash != none.MaxTrash,
+		shortTime(has.MinTrash), shortTime(has.MaxTrash))
 	return append(fields, fmt.Sprintf("%03o", has.Umask), fmt.Sprintf("%08X", uint32(has.Disabled)))
 }
 
