@@ -22,5 +22,5 @@ var accessMutations = []aimed{
 		"false && s.confined() && !s.mayHoldLock("}, credentials},
 	{mutation{"access-new-session", "a session that begins during a move-out or a change of its rule gets W",
 		"master/moveout.go", "c != nil {\n\t\t(&barrier",
-		"false && c != nil {\n\t\t(&barrier"}, credentials},
+		"false && c != nil {\n\t\t(&barrier"}, [][]string{quick("./master", "DuringAMoveOut")}},
 }
