@@ -35,6 +35,9 @@ type Config struct {
 	// AcceptCredentials lets mounts in that prove any other key than the cluster's (Listen only). Their handler has to
 	// judge it: see Conn.Credential.
 	AcceptCredentials bool
+	// Starting says whether the chain of Keys may still lack its end (Listen only); nil: it does not. Meanwhile a
+	// caller that accepts none of the keys is to try again, and not to take this for another cluster.
+	Starting func() bool
 	// Encrypt says which connections to a chunkserver this side wants encrypted. The wish of either side is enough.
 	// Connections to masters and voters always are, and none with a peer that knows no TLS.
 	Encrypt Encryption

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -165,5 +166,25 @@ func TestCredentialFollowsTheChain(t *testing.T) {
 		if (err == nil) != c.follows || !slices.Equal(pinned.Now().Pins(), []auth.PublicKey{want}) {
 			t.Errorf("%s: %v, with %v", what, err, pinned.Now().Held)
 		}
+	}
+}
+
+// A master that may not have the whole chain yet gives no reason to give up.
+func TestStartingMasterRefusesNobodyForGood(t *testing.T) {
+	var starting atomic.Bool
+	starting.Store(true)
+	cfg := serverConfig()
+	cfg.Role, cfg.Keys, cfg.AcceptCredentials, cfg.Starting = wire.RoleMaster, ringOf(keyB), true, starting.Load
+	s := listenWith(t, cfg, echo)
+	if _, err := callWith(t, s, auth.NewPinKeyring(keyB.Pin)); err != nil {
+		t.Error(err)
+	}
+	_, err := callWith(t, s, auth.NewPinKeyring(keyA.Pin))
+	if status.CodeOf(err) != status.Closed || !strings.Contains(err.Error(), "still starting") {
+		t.Error(err)
+	}
+	starting.Store(false)
+	if _, err := callWith(t, s, auth.NewPinKeyring(keyA.Pin)); status.CodeOf(err) != status.BadKey {
+		t.Error(err)
 	}
 }

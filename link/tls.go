@@ -17,6 +17,7 @@ import (
 const (
 	recordHandshake     = 0x16 // the first byte of TLS; that of a frame is 0x56
 	alertBadCertificate = tls.AlertError(42)
+	alertInternalError  = tls.AlertError(80)
 )
 
 // tlsConfig is what both sides have in common.
@@ -65,13 +66,20 @@ func (g *greeter) callingTLS(cfg *Config) *tls.Config {
 	return t
 }
 
+// errStarting reaches the calling side as alertInternalError.
+var errStarting = status.Errorf(status.Closed, "the master is still starting, and the two sides have no key in common")
+
 // calledTLS chooses a key that the calling side accepts. If there is none it shows the chain, too.
-func (g *greeter) calledTLS(cfg *Config, keys *auth.Keys) *tls.Config {
-	t := tlsConfig()
+func (g *greeter) calledTLS(cfg *Config) *tls.Config {
+	starting := cfg.Starting != nil && cfg.Starting() // first: the chain is complete before that ends
+	t, keys := tlsConfig(), cfg.Keys.Now()
 	t.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 		i := slices.IndexFunc(keys.Held, func(key *auth.ClusterKey) bool {
 			return slices.Contains(hello.SupportedProtos, protocolOf(key))
 		})
+		if i < 0 && len(hello.SupportedProtos) > 0 && starting {
+			return nil, errStarting
+		}
 		key := keys.Held[max(i, 0)]
 		g.key = key.Pin
 		cert := cfg.certificate(key)
@@ -92,6 +100,12 @@ func (g *greeter) beginTLS(side func(net.Conn, *tls.Config) *tls.Conn, cfg *tls.
 		g.binding, err = s.ExportKeyingMaterial("EXPORTER-varve-key-proof", nil, 32)
 	}
 	return err
+}
+
+// isAlert reports whether the peer has ended a handshake with this alert.
+func isAlert(err error, alert tls.AlertError) bool {
+	remote, ok := errors.AsType[*net.OpError](err)
+	return ok && remote.Err.Error() == alert.Error()
 }
 
 // keyOf returns the key in the peer's certificate.
@@ -136,6 +150,8 @@ func (g *greeter) greetServerInTLS(cfg *Config) error {
 	err := g.beginTLS(tls.Client, g.callingTLS(cfg))
 	if hungUp := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET); hungUp && !g.features.Has(withTLS) {
 		return status.Errorf(status.Closed, "it hung up, as a version of varve does that knows no TLS")
+	} else if isAlert(err, alertInternalError) {
+		return errStarting
 	} else if err != nil {
 		return err
 	}
@@ -163,8 +179,8 @@ func (g *greeter) greetServerInTLS(cfg *Config) error {
 
 // greetClientInTLS is the called side's handshake from the beginning of TLS on.
 func (g *greeter) greetClientInTLS(p port) (*wire.Hello, Handler, error) {
-	err := g.beginTLS(tls.Server, g.calledTLS(p.cfg, p.cfg.Keys.Now()))
-	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Err.Error() == alertBadCertificate.Error() {
+	err := g.beginTLS(tls.Server, g.calledTLS(p.cfg))
+	if isAlert(err, alertBadCertificate) {
 		err = keyError("it does not accept the key of this server: " +
 			"it has a different cluster key, or a credential of another cluster")
 	}

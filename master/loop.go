@@ -92,6 +92,7 @@ type loop struct {
 // published is what other goroutines know of the loop.
 type published struct {
 	ready     atomic.Bool
+	started   atomic.Bool   // it has applied the changelog that there was at its start
 	applied   atomic.Uint64 // the loop's index
 	tlsOnly   atomic.Bool   // state.TLSRequired
 	self      atomic.Pointer[wire.VoterBeat]

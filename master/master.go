@@ -102,6 +102,7 @@ func (m *Master) listen() (err error) {
 	}
 	forClients := cfg
 	forClients.AcceptCredentials = true
+	forClients.Starting = func() bool { return !m.loop.published.started.Load() }
 	m.clients, err = link.Listen(m.cfg.ClientAddr, forClients, func(r wire.Role) (link.Handler, error) {
 		switch r {
 		case wire.RoleMount:

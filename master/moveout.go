@@ -222,7 +222,7 @@ func (ds departures) drain(c *change) error {
 			if err := drainWriters(c, d.sessions, ino); err != nil {
 				return err
 			}
-			if err := awaitVoided(l, ino, c.Retry); err != nil {
+			if err := awaitVoided(l, ino, d.to, c.Retry); err != nil {
 				return err
 			}
 		}

@@ -40,7 +40,7 @@ func (h snapshotHost) RevokeWrites(w *wait.Group, cursor uint32, match func(inod
 		h.l.revoke(w, h.l.sessions[x.session], x.ino, x.keep)
 	}
 	if next == 0 {
-		h.l.chunks.Tokens.Await(w, match)
+		h.l.chunks.Tokens.Await(w, func(file, _ inode.Ino) bool { return match(file) })
 	}
 	return next, len(writers) > 0
 }
@@ -126,7 +126,7 @@ func (l *loop) askShare(q *request, args *wire.ShareArgs) {
 			if l.chunks.Recovery.AwaitFile(w, ino) {
 				return wait.ErrWaiting
 			}
-			return awaitVoided(l, ino, c.Retry)
+			return awaitVoided(l, ino, 0, c.Retry)
 		},
 	})
 }

@@ -27,9 +27,11 @@ func leasesFor(l *loop, s *session, ino inode.Ino, first, count uint32, placed *
 }
 
 // awaitVoided calls retry, and returns wait.ErrWaiting, if tokens of ended leases may still write at or below top.
-func awaitVoided(l *loop, top inode.Ino, retry func()) error {
+// If top goes to a directory, those of the roots that contain it are left out: their mounts may go on for ever.
+func awaitVoided(l *loop, top, to inode.Ino, retry func()) error {
 	w, b := l.waits.Group(retry), barrier{top: top}
-	if l.chunks.Tokens.Await(w, func(ino inode.Ino) bool { return b.covers(l, ino) }); w.Waiting() {
+	l.chunks.Tokens.Await(w, func(file, root inode.Ino) bool { return b.covers(l, file) && !inTree(l.st, to, root) })
+	if w.Waiting() {
 		return wait.ErrWaiting
 	}
 	return nil
@@ -56,7 +58,7 @@ func voidAfterRestore(l *loop, into inode.Ino, done func()) {
 			l.chunks.Tokens.Leave(root)
 		}
 	}
-	if awaitVoided(l, into, done) == nil {
+	if awaitVoided(l, into, into, done) == nil {
 		done()
 	}
 }

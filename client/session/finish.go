@@ -34,30 +34,26 @@ var (
 // expires. refused hears of each change that the master does not make.
 func Finish(ctx context.Context, cfg Config, left Left, refused func(wire.Message, error)) error {
 	for wait := backoffMin; ; wait = min(2*wait, backoffMax) {
-		var err error
-		for _, addr := range cfg.Masters {
-			err = finishAt(ctx, cfg, addr, &left, refused)
-			if err == nil || hopeless(err) || errors.Is(err, ErrForeign) || errors.Is(err, ErrEnded) {
-				return err
+		err := tryEach(cfg.Masters, func(addr string) (bool, error) {
+			dial, _ := cfg.linkConfig()
+			dial.Peer = left.Cluster
+			conn, err := link.Dial(ctx, "tcp", addr, dial, link.HandlerFunc(ignore))
+			if status.CodeOf(err) == status.WrongPeer {
+				return false, ErrForeign
 			}
-		}
-		if !sleep(ctx, wait) {
+			if err != nil {
+				return false, err
+			}
+			defer conn.Close()
+			return true, finishOn(ctx, cfg, conn, &left, refused)
+		})
+		if err == nil || hopeless(err) || !sleep(ctx, wait) {
 			return err
 		}
 	}
 }
 
-func finishAt(ctx context.Context, cfg Config, addr string, left *Left, refused func(wire.Message, error)) error {
-	dial, _ := cfg.linkConfig()
-	dial.Peer = left.Cluster
-	conn, err := link.Dial(ctx, "tcp", addr, dial, link.HandlerFunc(ignore))
-	if status.CodeOf(err) == status.WrongPeer {
-		return ErrForeign
-	}
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
+func finishOn(ctx context.Context, cfg Config, conn *link.Conn, left *Left, refused func(wire.Message, error)) error {
 	open := &wire.SessionOpen{
 		Session: left.Session, Try: uint64(time.Now().UnixNano()), Host: cfg.Host, Mount: cfg.Mount, Path: cfg.Path, Held: left.Held,
 	}

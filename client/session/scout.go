@@ -110,7 +110,10 @@ func (sc *scout) giveWay(lost time.Time) {
 	s, spread := sc.s, rand.N(returnSpread)
 	for {
 		s.mu.Lock()
-		wait := max(time.Until(lost.Add(electionTime)), time.Until(s.failedOver.Add(takeUpTime+spread)))
+		wait := time.Until(lost.Add(electionTime))
+		if sc.addr != s.newLeader { // the session needs that one
+			wait = max(wait, time.Until(s.failedOver.Add(takeUpTime+spread)))
+		}
 		reached, stirs := s.reached, s.stirs
 		s.mu.Unlock()
 		if wait <= 0 || reached == 0 {
@@ -256,7 +259,7 @@ func (s *Session) next(first *offer) *link.Conn {
 		}
 		if o.epoch > s.epoch.Load() {
 			s.mu.Lock()
-			s.failedOver = time.Now()
+			s.failedOver, s.newLeader = time.Now(), o.conn.Value().(*handler).addr
 			s.mu.Unlock()
 		}
 		err := s.openOn(s.ctx, o.conn)

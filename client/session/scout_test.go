@@ -93,9 +93,11 @@ func TestGiveWay(t *testing.T) {
 		s := New(testConfig(""), &testOwner{})
 		t.Cleanup(s.Close)
 		s.failedOver = at.failedOver
+		s.newLeader = "leader"
 		s.stir(+2)
+		(&scout{s, "leader"}).giveWay(time.Time{}) // does not wait
 		went := make(chan struct{})
-		go func() { (&scout{s: s}).giveWay(at.lost); close(went) }()
+		go func() { (&scout{s, "standby"}).giveWay(at.lost); close(went) }()
 		s.stir(-1)
 		select {
 		case <-went:

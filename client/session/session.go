@@ -113,6 +113,7 @@ type Session struct {
 	scouts     []string      // addresses of masters that are asked who leads
 	reached    int           // connections that they have
 	failedOver time.Time     // when a new leader was last heard of
+	newLeader  string        // at which address
 	stirred    time.Time     // when a master was last reached or lost
 	stirs      chan struct{} // closed at the next time
 
@@ -215,7 +216,7 @@ func hopeless(err error) bool {
 		status.Access, status.Perm, status.ReadOnly, status.Invalid, status.Unsupported, status.LockedOut:
 		return true
 	}
-	return false
+	return errors.Is(err, ErrForeign) || errors.Is(err, ErrEnded)
 }
 
 // run keeps a connection until the session is closed.
@@ -381,22 +382,40 @@ func (s *Session) Notes() bool { return s.notes.Load() }
 func (s *Session) TLSOnly() bool { return s.tlsOnly.Load() }
 
 // connect tries every master once, for the first session.
-func (s *Session) connect(ctx context.Context) (*link.Conn, string, error) {
-	var errs []error
-	for _, addr := range s.cfg.Masters {
-		conn, err := s.dial(ctx, addr)
-		if err == nil {
-			if err = s.openOn(ctx, conn); err == nil {
-				return conn, addr, nil
-			}
+func (s *Session) connect(ctx context.Context) (conn *link.Conn, addr string, err error) {
+	err = tryEach(s.cfg.Masters, func(at string) (reached bool, err error) {
+		if conn, err = s.dial(ctx, at); err != nil {
+			return false, err
+		}
+		if addr, err = at, s.openOn(ctx, conn); err != nil {
 			part(conn)
 		}
-		if hopeless(err) {
-			return nil, "", err
+		return true, err
+	})
+	return conn, addr, err
+}
+
+// tryEach tries one master after the other, until one agrees or refuses for good. A wrong key counts only if no master
+// was reached with it: one of them may have been left behind by a change of the cluster key.
+func tryEach(masters []string, try func(addr string) (reached bool, err error)) error {
+	var errs []error
+	var wrongKey error
+	rightKey := false
+	for _, addr := range masters {
+		reached, err := try(addr)
+		switch rightKey = rightKey || reached; {
+		case status.CodeOf(err) == status.BadKey:
+			wrongKey = err
+		case err == nil || hopeless(err):
+			return err
+		default:
+			errs = append(errs, err)
 		}
-		errs = append(errs, err)
 	}
-	return nil, "", errors.Join(errs...)
+	if wrongKey != nil && !rightKey {
+		return wrongKey
+	}
+	return errors.Join(errs...)
 }
 
 // openOn opens the session, or takes it up, on a connection to the master that leads.

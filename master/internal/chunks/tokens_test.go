@@ -128,10 +128,10 @@ func TestTokensAreVoidedWithTheirLease(t *testing.T) {
 	s.late = wire.KindVoidTokens
 	c.finish(ino, loc)
 	g := c.host.Waits().Group(func() { awaited = true })
-	if c.Tokens.Await(g, func(of inode.Ino) bool { return of != ino }); g.Waiting() {
+	if c.Tokens.Await(g, func(of, _ inode.Ino) bool { return of != ino }); g.Waiting() {
 		t.Error("other files wait")
 	}
-	c.Tokens.Await(g, func(of inode.Ino) bool { return of == ino })
+	c.Tokens.Await(g, func(of, _ inode.Ino) bool { return of == ino })
 	s.wantVoided("an end", wire.VoidTokens{Leases: []wire.VoidLease{{Chunk: loc.Chunk, Serial: 1}}})
 	if c.ordered(wire.KindVoidTokens) != 3+2 || awaited {
 		t.Errorf("%d orders; the wait is over: %t", c.ordered(wire.KindVoidTokens), awaited)

@@ -38,16 +38,19 @@ type Tokens struct {
 	pending []*voiding // unsent or unanswered, oldest first
 }
 
+// written is the file of a lease, and the root of the credential that has it.
+type written struct{ ino, root inode.Ino }
+
 // writer is what the bound tokens for one lease have named.
 type writer struct {
-	ino     inode.Ino
+	written
 	servers []chunk.Server
 }
 
 // voiding is an order for which others may wait.
 type voiding struct {
 	wire.VoidTokens
-	files   []inode.Ino // of its leases
+	files   []written // of its leases
 	waiters []func()
 }
 
@@ -69,7 +72,7 @@ func (t *Tokens) issue(root inode.Ino, loc *wire.ChunkLoc, write bool) uint64 {
 	w := t.writers[loc.Chunk]
 	if w == nil {
 		info, _ := t.host.State().Chunk(loc.Chunk)
-		w = &writer{ino: info.Ino}
+		w = &writer{written: written{info.Ino, root}}
 		t.writers[loc.Chunk] = w
 	}
 	for _, r := range loc.Replicas {
@@ -110,7 +113,7 @@ func (t *Tokens) endLease(id chunk.ID, reads bool) {
 			})
 		}
 		v.Leases = append(v.Leases, wire.VoidLease{Chunk: id, Serial: t.serial, Reads: reads})
-		v.files = append(v.files, w.ino)
+		v.files = append(v.files, w.written)
 	}
 }
 
@@ -146,9 +149,9 @@ func (t *Tokens) order(to chunk.Server, m *wire.VoidTokens, done func()) {
 }
 
 // Await makes g wait until no connected chunkserver takes a write to a matching file under a lease that has ended.
-func (t *Tokens) Await(g *wait.Group, match func(inode.Ino) bool) {
+func (t *Tokens) Await(g *wait.Group, match func(file, root inode.Ino) bool) {
 	for _, v := range t.pending {
-		if v.All || slices.ContainsFunc(v.files, match) {
+		if v.All || slices.ContainsFunc(v.files, func(w written) bool { return match(w.ino, w.root) }) {
 			v.waiters = append(v.waiters, g.Add())
 		}
 	}

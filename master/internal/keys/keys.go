@@ -159,7 +159,13 @@ func (c *Change) Order(args *wire.KeyArgs, peers []Peer) (*state.ChangeKey, stri
 	}
 	switch op.Step = next; next {
 	case state.KeyUse:
-		if key := c.own.Find(c.Old); key != nil && !c.Leaked && !args.Leaked {
+		if !c.Leaked && !args.Leaked {
+			key := c.own.Find(c.Old)
+			if key == nil {
+				return nil, "", status.Errorf(status.Invalid, "the leader no longer has the old key %s, which has to "+
+					"sign the new pin for credentials: give it cluster.key and cluster.key.new as the other hosts "+
+					"have them, or run 'varve master handover'", old)
+			}
 			op.Certificate = key.Identity().Certify(c.New)
 		}
 		return op, "use: it takes the place of " + old, nil

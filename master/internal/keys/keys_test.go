@@ -98,3 +98,15 @@ func TestChoice(t *testing.T) {
 		t.Errorf("with only the old key: %v, %+v", back.Step, got)
 	}
 }
+
+// Without the old key's signature no credential would follow.
+func TestLeaderWithoutTheOldKey(t *testing.T) {
+	logged := &state.ClusterKeys{Step: state.KeyInstall, Old: old.Pin, New: next.Pin, Since: 1}
+	change, peers := Of(logged, auth.NewKeyring(next.Secret()).Now()), []Peer{peer(Voter, "moved")}
+	for _, leaked := range []bool{false, true} {
+		_, _, err := change.Order(&wire.KeyArgs{Step: wire.KeyUse, New: next.Pin, Leaked: leaked}, peers)
+		if (err == nil) != leaked {
+			t.Errorf("leaked %v: %v", leaked, err)
+		}
+	}
+}
