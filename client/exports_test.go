@@ -242,3 +242,28 @@ func TestMetaExport(t *testing.T) {
 		}
 	}
 }
+
+// Under alldirs it is the exported directory that confines a mount, not the one that it has chosen.
+func TestMountedDirectoryLeavesTheExport(t *testing.T) {
+	c := startCluster(t, 1, false)
+	holder, dirs := c.connect(nil), []inode.Ino{inode.Root}
+	for _, name := range []string{"e", "a", "b"} {
+		n, err := holder.Make(bg, wire.Make{Parent: dirs[len(dirs)-1], Name: name, What: inode.Dir, Mode: 0o777})
+		if err != nil {
+			t.Fatal(err)
+		}
+		dirs = append(dirs, n.Attr.Ino)
+	}
+	c.load("* /e rw,alldirs,maproot=0")
+	cl := c.keyless(func(cfg *Config) { cfg.Path = "/e/a/b" })
+	if cl.Root() != dirs[3] || cl.Rule().Root != dirs[1] {
+		t.Fatalf("root %d, and %d of the rule; the directories are %v", cl.Root(), cl.Rule().Root, dirs)
+	}
+	if err := holder.Rename(bg, dirs[1], "a", inode.Root, "a", 0); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the directory is gone for the mount", func() bool {
+		_, err := cl.GetAttr(bg, cl.Root())
+		return errors.Is(err, status.Stale)
+	})
+}

@@ -101,11 +101,16 @@ func (c *Conn) hearKeys(r *Request) error {
 	return nil
 }
 
-// checkKeys fails if the peer has proved no key that is still accepted. A credential is for the handler to judge.
+// checkKeys fails if the peer has proved no key that is still accepted. A credential is for the handler to judge,
+// but a master hangs up on one that trusts only a key which has leaked: no chunkserver serves that any more.
 func (c *Conn) checkKeys() error {
 	k, keys := &c.keying, c.cfg.Keys.Now()
 	accepted := func(pin auth.PublicKey) bool { return keys.Find(pin) != nil }
-	if c.credential != nil || accepted(k.first) {
+	if accepted(k.first) {
+		return nil
+	}
+	if c.credential != nil &&
+		(!keys.Choice.Leaked || !decides(c.cfg.Role) || slices.ContainsFunc(c.PeerKeys().Held, accepted)) {
 		return nil
 	}
 	if proved := k.proved.Load(); proved != nil && slices.ContainsFunc(*proved, accepted) {

@@ -188,3 +188,23 @@ func TestStartingMasterRefusesNobodyForGood(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// After a leak a master keeps only the credentials that have been given the new pin.
+func TestCredentialLeftBehind(t *testing.T) {
+	master, told, behind := ringOf(keyA, keyB), auth.NewPinKeyring(keyA.Pin), auth.NewPinKeyring(keyA.Pin)
+	s := masterWith(t, master)
+	stays, err := callWith(t, s, told)
+	goes, also := callWith(t, s, behind)
+	if err != nil || also != nil {
+		t.Fatal(err, also)
+	}
+	told.Load(filesOf(keyB), &auth.ClusterKey{Pin: keyB.Pin})
+	eventually(t, "one reports the new pin", func() bool {
+		return slices.ContainsFunc(s.Conns(), func(c *Conn) bool { return slices.Contains(c.PeerKeys().Held, keyB.Pin) })
+	})
+	master.Follow(auth.KeyChoice{Epoch: 1, Use: keyB.Pin, Leaked: true, Retired: []auth.PublicKey{keyA.Pin}})
+	eventually(t, "the other is out", func() bool { return goes.Err() != nil && len(s.Conns()) == 1 })
+	if err := errors.Join(stays.Err(), s.Conns()[0].checkKeys()); err != nil {
+		t.Error(err)
+	}
+}

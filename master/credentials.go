@@ -146,7 +146,8 @@ func confinedRoot(l *loop, q *request, m *wire.SessionOpen, rule *auth.Rule) (in
 	root := m.Root
 	switch {
 	case top == "":
-		return 0, status.Errorf(status.NotFound, "the directory of the credential")
+		return 0, status.Errorf(status.NotFound,
+			"the directory of the credential was removed ('varve client change NAME --path DIR' gives it another)")
 	case root != 0:
 	case want == "/":
 		root = rule.Root

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"testing"
 
 	"github.com/varvefs/varve/codec"
@@ -13,7 +14,7 @@ import (
 
 func loadExport(t *testing.T, m *Master, line exports.Line) {
 	t.Helper()
-	line.Number, line.From, line.Path = 1, exports.Everywhere, "/"
+	line.Number, line.From, line.Path = 1, exports.Everywhere, cmp.Or(line.Path, "/")
 	order(t, m, wire.AskLoadExports, wire.LoadExportsArgs{Table: codec.Append(nil, &exports.Table{line})})
 }
 
@@ -55,11 +56,11 @@ func TestCommitUnderLimits(t *testing.T) {
 // The root in an Enrol only confirms what the path leads to, also for a key that is enrolled already.
 func TestEnrolNamesNoOtherInode(t *testing.T) {
 	x, key := newTwoSides(t, nil), new(auth.NewKey())
-	loadExport(t, x.m, exports.Line{AllDirs: true, Limits: auth.NoLimits})
+	loadExport(t, x.m, exports.Line{Path: "/own", AllDirs: true, Limits: auth.NoLimits})
 	dialConfined(t, x.m, key).fails(&wire.Enrol{Path: "/own", Root: x.secret.dir}, status.Access)
 	dialConfined(t, x.m, key).must(&wire.Enrol{Path: "/own", Root: x.own.dir}, &wire.WhoReply{})
+	dialConfined(t, x.m, key).fails(&wire.Enrol{Path: "/secret"}, status.Access)
 	mt := dialConfined(t, x.m, key)
-	mt.must(&wire.Enrol{Path: "/secret"}, &wire.WhoReply{})
 	mt.must(&wire.SessionOpen{}, &mt.session)
 	mt.fails(&wire.GetAttr{Ino: x.secret.dir}, status.Stale)
 }

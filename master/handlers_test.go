@@ -298,7 +298,7 @@ func TestGarbageOnThePorts(t *testing.T) {
 	// An authenticated peer that sends nonsense gets errors, and others are served.
 	a := newMount(t, m).keepAlive()
 	for k := wire.Kind(0); k < 0x310; k++ {
-		if k != wire.KindSessionClose {
+		if k != wire.KindSessionClose && k != wire.KindKeyNews { // a damaged proof of keys ends the connection
 			a.call(nonsense(k), nil)
 		}
 	}

@@ -79,7 +79,7 @@ func dumpCredentials(w io.Writer, t state.Credentials) {
 		fmt.Fprintf(w, "credential %q key=%s added=%s generation=%d rule=%s",
 			k.Name, k.Key, stamp(k.Added), k.Rule.Generation, state.RuleText(&k.Rule))
 		if e := k.Export; e != nil {
-			fmt.Fprintf(w, " enrolled=%s line=%d from=%s", e.Origin, e.Line, e.From)
+			fmt.Fprintf(w, " enrolled=%s dir=%d line=%d from=%s", e.Origin, e.Dir, e.Line, e.From)
 		}
 		if k.Rotating() {
 			fmt.Fprintf(w, " oldkey=%s", k.OldKey)

@@ -70,6 +70,7 @@ func (o Origin) Request(path string) exports.Request {
 // Enrolment is the part of a credential that only an enrolled key has.
 type Enrolment struct {
 	Origin
+	Dir  inode.Ino     // that is mounted. The root of the rule is the exported directory, which may be above it
 	Line uint32        // of the exports that admits it; 0: none does any more
 	From exports.Range // from where it may connect
 }
@@ -77,6 +78,7 @@ type Enrolment struct {
 // Fields encodes and decodes.
 func (e *Enrolment) Fields(c *codec.Codec) {
 	e.Origin.Fields(c)
+	codec.Uint(c, &e.Dir)
 	c.U32(&e.Line)
 	e.From.Fields(c)
 }
@@ -90,10 +92,11 @@ func enrolledName(key auth.PublicKey) string { return fmt.Sprintf("exports:%x", 
 // Under is an enrolled credential as it is under a table of exports, which is asked for the path that its directory
 // has now. Its rule has the next generation if it is another.
 func (k Credential) Under(s *State, table exports.Table) Credential {
-	before, origin := k.Rule, k.Export.Origin
-	k.Export, k.Rule = &Enrolment{Origin: origin}, auth.Rule{Root: before.Root, ReadOnly: true}
-	if line := table.Choose(origin.Request(s.PathOf(before.Root))).Line; line != nil {
-		k.Export.Line, k.Export.From, k.Rule = line.Number, line.Stays(), line.Rule(before.Root)
+	before, origin, dir := k.Rule, k.Export.Origin, k.Export.Dir
+	k.Export, k.Rule = &Enrolment{Origin: origin, Dir: dir}, auth.Rule{Root: before.Root, ReadOnly: true}
+	mounted := s.PathOf(dir)
+	if line := table.Choose(origin.Request(mounted)).Line; line != nil {
+		k.Export.Line, k.Export.From, k.Rule = line.Number, line.Stays(), line.Rule(exported(s, line, dir, mounted))
 	} else {
 		k.Rule.Expires = 1 // so it differs from every rule of a line
 	}
@@ -101,6 +104,17 @@ func (k Credential) Under(s *State, table exports.Table) Credential {
 		k.Rule.Generation++
 	}
 	return k
+}
+
+// exported finds the directory of a line that admits a mount of dir, which has the path mounted.
+func exported(s *State, line *exports.Line, dir inode.Ino, mounted string) inode.Ino {
+	if line.Path == "/" || line.Path == exports.MetaPath {
+		return inode.Root
+	}
+	for range strings.Count(mounted[len(line.Path):], "/") {
+		dir = s.ParentOf(dir)
+	}
+	return dir
 }
 
 func sameRule(a, b auth.Rule) bool { return bytes.Equal(codec.Append(nil, &a), codec.Append(nil, &b)) }
@@ -154,17 +168,17 @@ func (o *Enrol) String() string { return fmt.Sprintf("ENROL(%s,%d,%s)", o.Key, o
 
 func (o *Enrol) apply(s *State, e *Entry, r *Result) {
 	t := &s.credentials
-	k := Credential{Name: enrolledName(o.Key), Key: o.Key, Added: e.Time, Rule: auth.Rule{Root: o.Root}}
+	k := Credential{Name: enrolledName(o.Key), Key: o.Key, Added: e.Time}
 	old := t.Named(k.Name)
 	if old != nil {
 		k = *old
 	}
-	k.Export = &Enrolment{Origin: o.Origin}
+	k.Export = &Enrolment{Origin: o.Origin, Dir: o.Root}
 	if k = k.Under(s, t.exports); old == nil {
 		k.Rule.Generation = 0
 	}
 	switch all, here := t.enrolled(o.Origin.Addr); {
-	case old == nil && !t.unused(o.Key), k.Key != o.Key, k.Rule.Root != o.Root:
+	case old == nil && !t.unused(o.Key), k.Key != o.Key, old != nil && old.Export.Dir != o.Root:
 		r.Code = status.Invalid
 	case k.LockedOut():
 		r.Code = status.LockedOut

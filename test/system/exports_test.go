@@ -52,6 +52,9 @@ func TestHostWithNoKey(t *testing.T) {
 		"locked out: 1", "a 999:999\nb 999:999\nc 999:999\nmore")
 	b.sh("while ls /mnt/sub; do sleep 0.05; done; umount /mnt/sub")
 	says(a.sh(program+" events --kind client"), "client-exports", "client-refused")
+	a.sh("echo '* /film rw,mapall=5:5' | " + program + " exports load -")
+	b.sh(`/mnt/mfsmount /mnt/sub -S /film -o mfsdelayedinit
+		setpriv --reuid 6 --regid 6 --clear-groups sh -ec 'mkdir /mnt/sub/own; touch /mnt/sub/own/f'; umount /mnt/sub`)
 }
 
 // A mount without a key finds the leader by a standby, and goes on under the next one.

@@ -103,7 +103,7 @@ func changeCommand() *cobra.Command {
 		Use: "change NAME", Short: "change what a credential allows", Args: cobra.ExactArgs(1),
 		Long: "Change what a credential allows; what no flag names stays, and so does its file. Mounts first write\n" +
 			"what they have accepted, and then go on under the new rule. Those whose directory or address it no\n" +
-			"longer covers are locked out.",
+			"longer covers are locked out. After --map-all was set or taken back, mount again.",
 		Example: "  varve client change render --ro\n  varve client change guest --rw --from any --expires never",
 	}
 	rule := addRuleFlags(c)

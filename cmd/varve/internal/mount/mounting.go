@@ -74,10 +74,8 @@ func serveMount(ctx context.Context, f *conf.File, a arguments, opts fuse.Option
 	if opts.Meta {
 		return m.serveMeta(ctx)
 	}
-	if !opts.Later {
-		if err := m.connect(ctx); err != nil {
-			return err
-		}
+	if err := m.connectFirst(ctx); err != nil {
+		return err
 	}
 	server, err := fuse.Mount(fuse.Config{
 		Client: m.client.Load(), Mountpoint: dir, Options: opts, Source: strings.Join(f.Cluster.Masters, ","), Notifier: m.notify, Log: m.log, Metrics: m.set,
@@ -96,7 +94,7 @@ func serveMount(ctx context.Context, f *conf.File, a arguments, opts fuse.Option
 		<-ctx.Done()
 		unmount(server, m.log)
 	}()
-	if opts.Later {
+	if m.client.Load() == nil {
 		err = m.connectLater(ctx, server)
 	}
 	server.Serve()
@@ -115,6 +113,26 @@ func (m *mounting) ready() error {
 // connectPatience is how long a mount tries to reach the masters before it asks the seeds again, and gives up
 // if no option says otherwise.
 const connectPatience = 30 * time.Second
+
+// rulePatience is how long a mount with the option bg waits for its rule.
+const rulePatience = 2 * time.Second
+
+// connectFirst opens the session before the mount is made, unless that may come later. A mount without the cluster key
+// tries all the same: whether the kernel is to check permissions depends on its rule, and cannot be changed afterwards.
+func (m *mounting) connectFirst(ctx context.Context) error {
+	if !m.opts.Later {
+		return m.connect(ctx)
+	}
+	if m.keys != nil {
+		return nil
+	}
+	briefly, cancel := context.WithTimeout(ctx, rulePatience)
+	defer cancel()
+	if err := m.connect(briefly); briefly.Err() == nil {
+		return err
+	}
+	return ctx.Err()
+}
 
 // connect opens the session.
 func (m *mounting) connect(ctx context.Context) error {
