@@ -14,7 +14,7 @@ type lastPage struct {
 	cached  bool  // it was read since it was last dropped for this reason
 }
 
-// filled notes that a READ has been answered.
+// filled notes that a READ is about to be answered.
 func (l *lastPage) filled(s span) {
 	if end := s.rounded(pageSize).end; l.doubted && end >= l.end {
 		l.end, l.cached = end, true

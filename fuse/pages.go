@@ -131,7 +131,9 @@ func (io *pageIO) fetching() {
 func (io *pageIO) fetched() bool {
 	io.open.mu.Lock()
 	defer io.open.mu.Unlock()
-	io.final = io.drops == io.open.pages.drops
+	if io.final = io.drops == io.open.pages.drops; io.final {
+		io.open.pages.last.filled(io.span) // now: the program's next WRITE may come before arrived
+	}
 	return io.final
 }
 
@@ -142,9 +144,6 @@ func (io *pageIO) arrived() {
 	defer o.mu.Unlock()
 	p := &o.pages
 	p.reads = without(p.reads, io)
-	if io.final {
-		p.last.filled(io.span)
-	}
 	if io.final && p.stirred() {
 		p.seq++
 		p.fills = remember(p.fills, fill{io.span, p.seq})
