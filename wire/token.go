@@ -36,12 +36,12 @@ func (t *Token) Sign(key []byte) []byte { return NewSigner(key).Sign(t) }
 type Signer struct {
 	ring *auth.Keyring // nil: there is one key
 	keys *auth.Keys    // of ring, that macs were made of
-	macs []hash.Hash   // the first one signs
+	macs *[]hash.Hash  // the first one signs; a pointer keeps Signer comparable
 	sum  [sha256.Size]byte
 }
 
 // NewSigner returns a Signer with the cluster key.
-func NewSigner(key []byte) *Signer { return &Signer{macs: []hash.Hash{hmac.New(sha256.New, key)}} }
+func NewSigner(key []byte) *Signer { return &Signer{macs: &[]hash.Hash{hmac.New(sha256.New, key)}} }
 
 // NewRingSigner returns a Signer that signs with the key in use, and accepts the tokens of all keys of a ring.
 func NewRingSigner(ring *auth.Keyring) *Signer { return &Signer{ring: ring} }
@@ -49,15 +49,15 @@ func NewRingSigner(ring *auth.Keyring) *Signer { return &Signer{ring: ring} }
 // prepared returns macs for the keys as they are now.
 func (s *Signer) prepared() []hash.Hash {
 	if s.ring == nil {
-		return s.macs
+		return *s.macs
 	}
 	if keys := s.ring.Now(); keys != s.keys {
-		s.keys, s.macs = keys, nil
+		s.keys, s.macs = keys, new([]hash.Hash)
 		for _, key := range keys.Held {
-			s.macs = append(s.macs, hmac.New(sha256.New, key.Secret()))
+			*s.macs = append(*s.macs, hmac.New(sha256.New, key.Secret()))
 		}
 	}
-	return s.macs
+	return *s.macs
 }
 
 // Sign encodes a token and signs it.
