@@ -192,9 +192,7 @@ func (*Revocations) Kind() Kind { return KindRevocations }
 func (m *Revocations) Fields(c *codec.Codec) {
 	c.U64(&m.Epoch)
 	codec.List(c, &m.List, MaxRevocations, len(auth.PublicKey{})+4, func(c *codec.Codec, r *Revocation) {
-		for i := range r.Key {
-			c.U8(&r.Key[i])
-		}
+		r.Key.Fields(c)
 		c.U32(&r.Floor)
 	})
 }

@@ -47,11 +47,7 @@ type Verifier auth.PublicKey
 func (v Verifier) Set() bool { return v != Verifier{} }
 
 // Fields encodes and decodes.
-func (v *Verifier) Fields(c *codec.Codec) {
-	for i := range v {
-		c.U8(&v[i])
-	}
-}
+func (v *Verifier) Fields(c *codec.Codec) { (*auth.PublicKey)(v).Fields(c) }
 
 // MarshalJSON says no more than Set.
 func (v Verifier) MarshalJSON() ([]byte, error) { return strconv.AppendBool(nil, v.Set()), nil }

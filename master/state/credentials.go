@@ -36,8 +36,8 @@ type Credential struct {
 // Fields encodes and decodes.
 func (k *Credential) Fields(c *codec.Codec) {
 	c.Str(&k.Name, maxName)
-	keyFields(c, &k.Key)
-	keyFields(c, &k.OldKey)
+	k.Key.Fields(c)
+	k.OldKey.Fields(c)
 	c.I64(&k.Added)
 	k.Rule.Fields(c)
 	codec.Optional(c, &k.Export)
@@ -51,12 +51,6 @@ func (k *Credential) Accepts(key auth.PublicKey) bool {
 	return key == k.Key || key == k.OldKey && k.Rotating()
 }
 
-func keyFields(c *codec.Codec, k *auth.PublicKey) {
-	for i := range k {
-		c.U8(&k[i])
-	}
-}
-
 // RetiredKey is a key that is accepted no longer.
 type RetiredKey struct {
 	Key     auth.PublicKey
@@ -67,7 +61,7 @@ type RetiredKey struct {
 
 // Fields encodes and decodes.
 func (r *RetiredKey) Fields(c *codec.Codec) {
-	keyFields(c, &r.Key)
+	r.Key.Fields(c)
 	c.Str(&r.Name, maxName)
 	c.I64(&r.Time)
 	c.Bool(&r.Rotated)

@@ -159,7 +159,7 @@ func (*Enrol) Code() OpCode { return OpEnrol }
 
 // Fields encodes and decodes.
 func (o *Enrol) Fields(c *codec.Codec) {
-	keyFields(c, &o.Key)
+	o.Key.Fields(c)
 	codec.Uint(c, &o.Root)
 	o.Origin.Fields(c)
 }

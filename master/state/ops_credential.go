@@ -69,7 +69,7 @@ func (*AddCredential) Code() OpCode { return OpAddCredential }
 // Fields encodes and decodes.
 func (o *AddCredential) Fields(c *codec.Codec) {
 	c.Str(&o.Name, maxName)
-	keyFields(c, &o.Key)
+	o.Key.Fields(c)
 	o.Rule.Fields(c)
 }
 
@@ -143,7 +143,7 @@ func (*AddKey) Code() OpCode { return OpAddKey }
 // Fields encodes and decodes.
 func (o *AddKey) Fields(c *codec.Codec) {
 	c.Str(&o.Name, maxName)
-	keyFields(c, &o.Key)
+	o.Key.Fields(c)
 }
 
 func (o *AddKey) String() string { return fmt.Sprintf("CREDKEY(%s,%s)", escape(o.Name), o.Key) }
@@ -224,7 +224,7 @@ func (*ConfinedOpen) Code() OpCode { return OpConfinedOpen }
 // Fields encodes and decodes.
 func (o *ConfinedOpen) Fields(c *codec.Codec) {
 	o.SessionOpen.Fields(c)
-	keyFields(c, &o.Key)
+	o.Key.Fields(c)
 	codec.Uint(c, &o.Root)
 }
 
