@@ -85,6 +85,7 @@ var rooms = map[string][]string{
 	"perf":             {"..."},
 	"test":             {"..."},
 
+	stripes:             {"chunk"},
 	"internal/hdd":      {},
 	"engine/sim":        {"engine", "internal/hdd"},
 	"internal/class":    {},
@@ -132,6 +133,9 @@ const losslessJSON = "internal/json"
 
 // access has the keys and rules that all layers above its own speak of, so every room may import it.
 const access = "internal/auth"
+
+// stripes is the arithmetic of erasure coding, which every room may use.
+const stripes = "internal/stripe"
 
 // exportLines is likewise what all layers above its own speak of.
 const exportLines = "internal/exports"
@@ -189,7 +193,7 @@ func room(pkg string) (string, bool) {
 func allowed(from, to string) bool {
 	home, _ := room(from)
 	list := append(slices.Clone(rooms[home]), home+"/...")
-	if strings.HasSuffix(from, "_test") || to == losslessJSON || to == access || to == exportLines {
+	if strings.HasSuffix(from, "_test") || to == losslessJSON || to == access || to == exportLines || to == stripes {
 		return true
 	}
 	for _, a := range list {
