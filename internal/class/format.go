@@ -1,6 +1,7 @@
 package class
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,7 +25,9 @@ func (r *Rule) Term(i int) string {
 
 func (r *Rule) format() string {
 	text := strconv.Itoa(len(r.terms))
-	if r.labelled {
+	if r.code.Coded() {
+		text = r.code.String() + r.formatParts(":", bare)
+	} else if r.labelled {
 		text = r.formatTerms(bare)
 	}
 	switch {
@@ -110,14 +113,17 @@ func (r *Rule) MooseFS() string {
 	if r == nil {
 		return "-"
 	}
+	if r.code.Coded() {
+		return fmt.Sprintf("@%d+%d%s%s", r.code.K, r.code.M, r.formatParts(",", braced), r.MooseFSEnding())
+	}
 	return r.formatTerms(braced) + r.MooseFSEnding()
 }
 
 // MooseFS3 returns the rule as MooseFS 3 prints it, each term as a sum of products: "[A] , [BX+BY]". What that version
 // cannot say is written as by MooseFS. ParseMooseFS reads it.
 func (r *Rule) MooseFS3() string {
-	if r == nil {
-		return "-"
+	if r == nil || r.code.Coded() {
+		return r.MooseFS()
 	}
 	return "[" + strings.Join(r.MooseFSTerms(), "] , [") + "]" + r.MooseFSEnding()
 }

@@ -2,7 +2,6 @@ package class
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -61,7 +60,8 @@ func Undefined(s string) bool {
 
 // Parse reads an expression. Its errors are of type *SyntaxError.
 //
-//	rule   = ( count | term { ("," | ";") term } ) { ending }
+//	rule   = ( count | term { ("," | ";") term } | code ) { ending }
+//	code   = ( "ec(" k "," m ")" | "@" [ k "+" ] m ) [ (":" | ",") or [ "," or ] ]      all parts, or data and parity
 //	term   = [ count ] or
 //	or     = and { ("|" | "||" | "+") and }
 //	and    = not { [ "&" | "&&" | "*" ] not }       the operator is needed between a word and another label
@@ -93,7 +93,7 @@ func parse(s string, words bool) (*Rule, error) {
 	p.terms()
 	p.endings()
 	if p.err == nil {
-		if p.rule.text = p.rule.format(); len(p.rule.text) > MaxText {
+		if p.rule.complete(); len(p.rule.text) > MaxText {
 			p.failAt(0, "it is too long: written out it has %d characters, and may have %d", len(p.rule.text), MaxText)
 		}
 	}
@@ -168,13 +168,11 @@ func (p *parser) atEnding() bool {
 	return p.rest() == "" || ahead.take("/", ":") || ahead.keyword("apart") || ahead.keyword("mode")
 }
 
-// erasureCode matches MooseFS's "@4+1" and "=2", SaunaFS's "$ec(3,2)", "ec(4,2)" and "EC4+1".
-var erasureCode = regexp.MustCompile(`^(?i)([@=]|\$?ec\s*\(\s*\d|ec\d+\+\d)`)
-
 func (p *parser) terms() {
-	if erasureCode.MatchString(p.rest()) {
-		p.fail("erasure coding is not available in this version; give a number of copies, such as 2 or 2hdd")
-	} else if Undefined(p.text) {
+	if p.code() {
+		return
+	}
+	if Undefined(p.text) {
 		p.fail("it names no copies; write for example 2, 2ssd or A,B")
 	}
 	r := &p.rule

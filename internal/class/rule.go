@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/varvefs/varve/internal/stripe"
 )
 
 // Limits of a rule.
@@ -57,6 +59,7 @@ const (
 )
 
 // Rule is a parsed expression. It says how many copies a chunk has and where they lie: it has one term for each copy.
+// Under an erasure code these are the M+1 copies of what is not coded: small chunks, and overlays.
 // A Rule is immutable. The nil Rule allows any servers, and leaves the number of copies open.
 type Rule struct {
 	terms      []*expr // equal neighbours are the same pointer
@@ -67,6 +70,9 @@ type Rule struct {
 	namesMode  bool
 	labelled   bool
 	text       string
+
+	code  stripe.Geometry
+	parts [2]*Rule // for one data part, and for one parity part
 }
 
 // expr is a condition on the labels of a place.
@@ -166,7 +172,7 @@ func (r *Rule) OrMode(m Mode) *Rule {
 	}
 	with := *r
 	with.mode, with.namesMode = m, true
-	with.text = with.format()
+	with.complete()
 	return &with
 }
 
@@ -208,6 +214,9 @@ func (r *Rule) Mentions() Labels {
 	names := slices.Clone(r.zones)
 	for _, term := range r.terms {
 		names = term.appendLabels(names)
+	}
+	if r.code.Coded() {
+		names = r.parts[1].terms[0].appendLabels(names)
 	}
 	return setOf(names)
 }
