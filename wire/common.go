@@ -103,6 +103,12 @@ type ChunkLoc struct {
 	// takes any, unless Strict is set.
 	Disks  []uint64
 	Strict bool
+
+	// Stripe has the bytes where the replicas have a hole; nil: those are zeros. With Bare there are no replicas to read.
+	Stripe *Stripe
+	Bare   bool
+	// Codable says of a Fresh lease that the mount may code the chunk itself: see NewParts.
+	Codable bool
 }
 
 func (l *ChunkLoc) Fields(c *codec.Codec) {
@@ -120,6 +126,11 @@ func (l *ChunkLoc) Fields(c *codec.Codec) {
 	}
 	diskList(c, &l.Disks)
 	strictDisks(c, &l.Strict)
+	if has(c, Stripes) {
+		codec.Optional(c, &l.Stripe)
+		c.Bool(&l.Bare)
+		c.Bool(&l.Codable)
+	}
 }
 
 const chunkLocSize = 4 + 8 + 4*3 + 2 + 4 + 4

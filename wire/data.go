@@ -96,6 +96,7 @@ type Read struct {
 	Token   []byte
 
 	Background bool // for a copy: the reads of mounts go first. With the feature BatchedRepair.
+	Sparse     bool // for an overlay: the reply says where the holes are. With the feature Stripes.
 }
 
 func (*Read) Kind() Kind { return KindRead }
@@ -109,13 +110,27 @@ func (m *Read) Fields(c *codec.Codec) {
 	if has(c, BatchedRepair) {
 		c.Bool(&m.Background)
 	}
+	if has(c, Stripes) {
+		c.Bool(&m.Sparse)
+	}
 }
 
 // ReadReply carries the checksums of the data, cut as chunk.AppendSums does.
-type ReadReply struct{ Sums []uint32 }
+type ReadReply struct {
+	Sums []uint32
 
-func (*ReadReply) Kind() Kind              { return KindReadReply }
-func (m *ReadReply) Fields(c *codec.Codec) { c.U32s(&m.Sums, maxPieces) }
+	// Filled answers Read.Sparse: the runs of data among the bytes that were asked for, in ascending order. The data and
+	// Sums then reach only from the beginning of the first run to the end of the last one.
+	Filled []Range
+}
+
+func (*ReadReply) Kind() Kind { return KindReadReply }
+func (m *ReadReply) Fields(c *codec.Codec) {
+	c.U32s(&m.Sums, maxPieces)
+	if has(c, Stripes) {
+		rangeList(c, &m.Filled)
+	}
+}
 
 // Map asks which bytes of a chunk hold data. Reply: MapReply.
 type Map struct {
@@ -145,7 +160,11 @@ type MapReply struct {
 func (*MapReply) Kind() Kind { return KindMapReply }
 func (m *MapReply) Fields(c *codec.Codec) {
 	c.U32((*uint32)(&m.Version))
-	codec.List(c, &m.Ranges, maxItems, 8, func(c *codec.Codec, r *Range) {
+	rangeList(c, &m.Ranges)
+}
+
+func rangeList(c *codec.Codec, list *[]Range) {
+	codec.List(c, list, maxItems, 8, func(c *codec.Codec, r *Range) {
 		c.U32(&r.Off)
 		c.U32(&r.Len)
 	})

@@ -39,6 +39,7 @@ const (
 	ClassSpace                          // Attr names its class, PingReply has room by class, and the disks of a lease can be binding
 	Credentials                         // mounts can come with a credential in place of the cluster key, and are confined by its rule
 	TLS                                 // connections can be encrypted
+	Stripes                             // chunks can be erasure-coded
 
 	endOfFeatures
 )

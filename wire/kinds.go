@@ -83,6 +83,10 @@ const (
 	KindSmallFiles
 	KindRuleChange // master to mount
 	KindEnrol
+	KindNewParts
+	KindPartsReply
+	KindSealStripe
+	KindHide
 )
 
 // A chunkserver to the master and back.
@@ -110,6 +114,11 @@ const (
 	KindDrainDisks
 	KindRevocations
 	KindVoidTokens
+	KindTrim
+	KindRecode
+	KindRecodeReply
+	KindMeasure
+	KindMeasureReply
 )
 
 // A mount or chunkserver to a chunkserver.
