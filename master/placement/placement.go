@@ -77,6 +77,7 @@ type Want struct {
 	Goal    uint8
 	Rule    *class.Rule // where its copies belong; nil: on any servers
 	Leased  bool
+	Part    bool // of a stripe: see StripeView
 }
 
 // View lets placement look into the master's state.
@@ -97,6 +98,7 @@ type ServerInfo struct {
 
 	Disks   int  // that serve
 	Batches bool // it takes batches; else it gets one chunk at a time, and counts as one disk
+	Stripes bool // it can convert and rebuild
 }
 
 // Copy is one copy that a chunkserver reports.
@@ -141,10 +143,14 @@ const (
 	Delete                         // remove the copies in Deletes
 	Verify                         // say whether the copy of Chunk has Version (wire.SetVersion from Version to Version)
 	Move                           // move the copy of Chunk to one of Disks
+	Rebuild                        // make the Targets of the stripe of the part Chunk anew, under new numbers; its end is told to Stripes.Done
+	Convert                        // see Stripes.Convert
 )
 
 func (k OrderKind) String() string {
-	return [...]string{Replicate: "replicate", Delete: "delete", Verify: "verify", Move: "move"}[k]
+	return [...]string{
+		Replicate: "replicate", Delete: "delete", Verify: "verify", Move: "move", Rebuild: "rebuild", Convert: "convert",
+	}[k]
 }
 
 // Order is for one server. Its end is told to Done.
@@ -160,6 +166,7 @@ type Order struct {
 	Reason  Reason         // Replicate, Move
 	Deletes []Copy         // Delete: each is to be removed if its version is at most this
 	Disks   []uint64       // Replicate, Move: the disks of Server that will do, the same for a batch; nil: any
+	Targets []Target       // Rebuild, Convert
 }
 
 // Stats counts chunks and orders.

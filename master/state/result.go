@@ -54,6 +54,8 @@ type ChunkSlot struct {
 	Fresh   bool   // made under the lease that is open: there may be no copy yet
 	Lease   uint64 // session that may write, 0: none
 	Shared  bool   // others have it, too: Unshare comes before a lease
+	Coded   bool   // it has a stripe, over which its copies lie: see Stripes.At
+	Bare    bool   // it is Coded and has no lease, and no chunkserver has copies under its number
 }
 
 // ChunkInfo is one chunk and whose it is.
@@ -63,6 +65,12 @@ type ChunkInfo struct {
 	Goal  uint8       // copies that it should have now
 	Rule  *class.Rule // where; nil, unless its class is a named one
 	Class uint8       // the number of that class; of a shared chunk, the one that prevails
+
+	// Part: it is a part of a stripe, with Goal 1 and the Rule for one part. Ino, Index and Class are those of a chunk that
+	// has the stripe.
+	Part bool
+	// Reserved: it is a number from ReserveParts, with Goal 1, that is in no stripe or file yet.
+	Reserved bool
 }
 
 // Policy is Goal and Rule.
