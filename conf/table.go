@@ -38,6 +38,7 @@ type Master struct {
 	ImagesKept    int      `toml:"images-kept" default:"3" check:"1..100" help:"images to keep"`
 	SessionLease  Duration `toml:"session-lease" default:"10s" check:"0,100ms..24h" help:"how long a silent mount keeps its capabilities and locks; 0: 10s"`
 	RepairDelay   Duration `toml:"repair-delay" default:"10s" check:"0,1ms.." help:"how long a lost chunkserver may come back before its chunks are copied anew; chunks with one copy left wait 1s; 0: 10s"`
+	StripeDelay   Duration `toml:"stripe-delay" default:"5m" check:"0,1ms.." help:"how long a chunk of a class with an erasure code rests after a write before it is coded; 0: 5m"`
 	RepairPerHost int      `toml:"repair-per-server" default:"4" check:"1..1000" help:"repair orders in flight to a chunkserver, and from it, for each of its disks"`
 	MinCopies     int      `toml:"min-copies" default:"1" check:"1..9" help:"fewest copies with which a chunk is made or opened for writing; one that is being written goes on with those that are left"`
 	Topology      string   `toml:"topology" default:"" help:"an mfstopology.cfg: it is loaded if the cluster has never had a map of racks; later 'varve status' reports a difference"`

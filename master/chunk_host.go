@@ -19,6 +19,7 @@ func newChunkManager(l *loop) *chunks.Manager {
 	cfg := chunks.Config{
 		Dir: c.Dir, RepairDelay: c.RepairDelay, RepairPerServer: c.RepairPerServer, MinCopies: c.MinCopies,
 		RepairChunkSize: c.RepairChunkSize, BalanceSettle: c.BalanceSettle,
+		StripeDelay: c.StripeDelay, StripeMin: c.StripeMin,
 		ServerWait: c.ServerWait, Beat: c.Beat, OrderLimit: c.OrderLimit, Log: l.slog, Start: l.begun,
 		Signer: wire.NewRingSigner(c.Keys), TopologyFile: c.TopologyFile, ReadText: c.ReadText,
 		Clones: l.met.clones, Recoveries: l.met.reconciledChunks, LeaseFailures: l.met.leaseFails,

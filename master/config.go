@@ -7,6 +7,7 @@ import (
 
 	"github.com/VictoriaMetrics/metrics"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/stripe"
 )
 
 // Config says how a master runs. Dir, Key, ClientAddr and ServerAddr must be
@@ -46,6 +47,8 @@ type Config struct {
 	OrderLimit      time.Duration // a chunkserver that has not carried out an order by then has failed it; default 2 min
 	RepairChunkSize uint32        // for simulations: bytes that repair assumes of each chunk; default: by its file
 	BalanceSettle   time.Duration // for simulations: how long rebalancing waits for reports of space; default 10 s
+	StripeDelay     time.Duration // how long a chunk rests before it is coded, or its overlay folded; default 5 min
+	StripeMin       uint32        // for tests and simulations: bytes from which a chunk is coded; default 1 MiB
 
 	// TopologyFile names an mfstopology.cfg, or is empty. The leader loads it into a cluster that has never had a
 	// map of racks, and later reports a difference. ReadText reads it, and must be set with it.
@@ -99,6 +102,8 @@ func (c Config) withDefaults() (Config, error) {
 	def(&c.ServerWait, 30*time.Second)
 	def(&c.Beat, time.Second)
 	def(&c.OrderLimit, 2*time.Minute)
+	def(&c.StripeDelay, 5*time.Minute)
+	def(&c.StripeMin, stripe.MinLength)
 	def(&c.HistoryBytes, 16<<20)
 	if len(c.Peers) > 0 && (c.Peers[c.ID] == "" || c.RaftAddr == "") {
 		return c, fmt.Errorf("master: voter %d must be among its peers %v and have an address for them", c.ID, c.Peers)

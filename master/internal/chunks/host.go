@@ -77,6 +77,8 @@ type Config struct {
 	RepairPerServer int
 	RepairChunkSize uint32
 	BalanceSettle   time.Duration
+	StripeDelay     time.Duration
+	StripeMin       uint32
 	MinCopies       int
 	ServerWait      time.Duration
 	Beat            time.Duration
