@@ -333,6 +333,8 @@ type ChunkStatus struct {
 	OnOneHost uint64 `json:"on_one_host"`
 
 	Misplaced MisplacedStatus `json:"misplaced"`
+
+	Stripes *StripeStatus `json:"stripes,omitempty"` // none: nothing is erasure-coded, or waits to be
 }
 
 // InodeStatus counts inodes.
@@ -371,6 +373,9 @@ type ChunkInfo struct {
 	Leased  bool       `json:"leased"`
 	Shared  bool       `json:"shared,omitempty"` // other files have it, too
 	Copies  []CopyInfo `json:"copies"`
+
+	Stripe *StripeInfo `json:"stripe,omitempty"` // it is erasure-coded, and Copies are its overlay: what was written since
+	Bare   bool        `json:"bare,omitempty"`   // it is erasure-coded, and has no overlay
 }
 
 // CopyInfo is one copy. State is valid, stale or damaged.
@@ -393,7 +398,7 @@ type DirInfo struct {
 	Chunks uint64 `json:"chunks"`
 	Length uint64 `json:"length"`         // sum of file sizes
 	Size   uint64 `json:"size"`           // bytes in chunks
-	Real   uint64 `json:"real"`           // with all copies, by goal
+	Real   uint64 `json:"real"`           // with all copies or parity, by class
 	File   bool   `json:"file,omitempty"` // it is a file: Inodes is 1
 }
 
@@ -404,4 +409,6 @@ type CheckFile struct {
 	Chunks uint64   `json:"chunks"`
 	Copies []uint64 `json:"copies"`
 	Holes  uint64   `json:"holes"` // chunks without any byte, before the last that has one
+
+	Stripes []StripeCount `json:"stripes,omitempty"` // those of the chunks that are erasure-coded
 }

@@ -120,6 +120,8 @@ type ClassState struct {
 	Can    bool   `json:"can_be_met"`
 	Why    string `json:"why,omitempty"` // if it cannot
 	Room   uint64 `json:"room"`          // bytes of files that still fit
+
+	Code string `json:"code,omitempty"` // as in "ec(4,2)"; then Copies are those of short chunks and of overlays
 }
 
 // ClassList has all classes by number.
@@ -141,6 +143,9 @@ type ClassPlan struct {
 	Size   uint64    `json:"size"`   // bytes in the files that would change
 	Copy   uint64    `json:"copy"`   // bytes that would be copied between chunkservers
 	Delete uint64    `json:"delete"` // bytes of copies that would be deleted
+
+	// Recode is the bytes of Size that would be erasure-coded, or made copies again. Copy and Delete include their parts.
+	Recode uint64 `json:"recode,omitempty"`
 
 	Quotas []QuotaDemand `json:"quotas,omitempty"` // the limits of the real size in which more would count
 }

@@ -84,4 +84,7 @@ type DiskChunk struct {
 	Paths  []string `json:"paths"`           // of the files that have it; none: it was removed, and is open
 	Others int      `json:"other_copies"`    // that are valid, on chunkservers that are connected
 	Maybe  bool     `json:"maybe,omitempty"` // its chunkserver has not said on which of its disks the copy is
+
+	// Part: it is a part of that chunk's stripe. Others is then as many copies as the rest of the stripe is worth.
+	Part bool `json:"part,omitempty"`
 }

@@ -64,6 +64,9 @@ type ClassStatus struct {
 	Under  uint64 `json:"under_goal"`
 	Gone   uint64 `json:"missing"`
 	Can    bool   `json:"can_be_met"` // there are chunkservers enough
+
+	Code  string `json:"code,omitempty"`  // of the state keep, as in "ec(4,2)"
+	Coded uint64 `json:"coded,omitempty"` // of Chunks: erasure-coded
 }
 
 // LoadStatus is what a disk did lately.
@@ -106,7 +109,7 @@ type MissingChunk struct {
 	Ino    uint64   `json:"ino"`
 	Index  uint32   `json:"index"`            // in the file
 	Paths  []string `json:"paths"`            // all names of the file, and of others that share the chunk, at most 16; none: it was removed
-	Why    string   `json:"why"`              // no-copy; wrong-version: there are only old copies; damaged: parts can be read
+	Why    string   `json:"why"`              // no-copy; wrong-version: there are only old copies; damaged: parts can be read; WhyFewParts
 	Server string   `json:"server,omitempty"` // identity of a chunkserver that is away and may have it, or that of Disk
 	Disk   string   `json:"disk,omitempty"`   // path of a disk that is away and may have it
 }
