@@ -9,6 +9,7 @@ import (
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -96,6 +97,14 @@ func (d orderDisk) Delete(ids []chunk.ID) error {
 
 func (d orderDisk) Clone(m *wire.Clone) error {
 	return d.check(d.store.Clone(m.From, m.Version, m.To, m.ToVersion))
+}
+
+func (d orderDisk) Trim(m *wire.Trim) error {
+	_, err := d.store.Write(segment.Write{Chunk: m.Chunk, Version: m.Version, What: wire.WriteTrim, Off: m.Off})
+	if err != nil {
+		return d.check(err)
+	}
+	return d.Sync([]chunk.ID{m.Chunk})
 }
 
 func (d orderDisk) Read(id chunk.ID, v chunk.Version, p []byte) error { return d.readAt(id, v, 0, p) }

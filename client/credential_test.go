@@ -184,3 +184,51 @@ func TestRotation(t *testing.T) {
 		t.Errorf("the file has %q", got)
 	}
 }
+
+// What a truncation has cut off is not read with a credential's tokens, also by a client that does not trim it.
+func TestCutOffBytesAreNotRead(t *testing.T) {
+	const cut = 5000
+	c := startCluster(t, 2, false)
+	file, holder := c.credentialFor("a"), c.connect(nil)
+	f := create(t, holder, "f")
+	write(t, f, pattern(blockSize, 1), 0)
+	if err := errors.Join(f.Sync(bg, false), f.Close()); err != nil {
+		t.Fatal(err)
+	}
+	truncate(t, holder, f.Ino(), cut)
+	dir, err := holder.Lookup(bg, inode.Root, "a")
+	if err == nil {
+		err = holder.Rename(bg, inode.Root, "f", dir.Attr.Ino, "f", 0)
+	}
+	if err = errors.Join(err, holder.Close(bg)); err != nil {
+		t.Fatal(err)
+	}
+	cl := c.confined(file, nil)
+	readBehind := func(loc wire.ChunkLoc, want status.Code) {
+		t.Helper()
+		for _, at := range loc.Replicas {
+			conn, err := cl.servers.Get(at).Writer(bg, loc.Chunk)
+			if err != nil {
+				t.Fatal(err)
+			}
+			m := &wire.Read{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Off: cut, Len: 100, Token: loc.Token}
+			got := make([]byte, m.Len)
+			_, err = conn.CallData(bg, m, got, &wire.ReadReply{})
+			if status.CodeOf(err) != want || !bytes.Equal(got, make([]byte, m.Len)) || len(loc.Replicas) != 2 {
+				t.Errorf("%s, one of %d, answers %x, %v", at.Addr, len(loc.Replicas), got, err)
+			}
+		}
+	}
+	var read wire.LayoutReply
+	var leased wire.LeaseReply
+	if err := cl.ses.Do(bg, &wire.Layout{Ino: f.Ino(), Count: 1}, &read, nil); err != nil {
+		t.Fatal(err)
+	}
+	readBehind(read.Chunks[0], status.BadToken)
+	err = errors.Join(cl.ses.Do(bg, &wire.Acquire{Ino: f.Ino(), Rights: inode.W}, &wire.AttrReply{}, nil),
+		cl.ses.Do(bg, &wire.Lease{Ino: f.Ino(), Count: 1}, &leased, nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	readBehind(leased.Chunks[0], status.OK)
+}

@@ -26,6 +26,7 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 		}
 	}
 	var place *chunks.Placed // nil until op is called: the request was executed before
+	trimmed := chunks.Trimmed{}
 	c := l.change(q, m.Once)
 	c.op = func() (state.Op, error) {
 		if l.caps.Held(m.Ino, c.s.id)&inode.W == 0 {
@@ -33,6 +34,9 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 		}
 		place = new(chunks.Placed)
 		have, err := l.chunks.Leases.Prepare(waitingChange{c}, m.Ino, m.First, m.Count)
+		if err == nil && c.s.confined() {
+			err = l.chunks.Leases.Trim(waitingChange{c}, m.Ino, m.First, m.Count, trimmed)
+		}
 		if err != nil {
 			return nil, err
 		}

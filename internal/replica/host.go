@@ -45,6 +45,7 @@ type Disk interface {
 	SetVersion(id chunk.ID, v chunk.Version) error
 	Delete(ids []chunk.ID) error
 	Clone(m *wire.Clone) error
+	Trim(m *wire.Trim) error
 	// Read fills p from the start of a chunk that has version v.
 	Read(id chunk.ID, v chunk.Version, p []byte) error
 	// Checksums returns the checksum of each DigestBlock of a chunk.

@@ -35,6 +35,9 @@ func NewOrder(k wire.Kind) (Order, error) {
 	case wire.KindClone:
 		m := new(wire.Clone)
 		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { return nil, clone(h, m) }}, nil
+	case wire.KindTrim:
+		m := new(wire.Trim)
+		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { return nil, trim(h, m) }}, nil
 	case wire.KindReplicate:
 		m := new(wire.Replicate)
 		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return replicate(h, m) }}, nil
@@ -213,6 +216,23 @@ func clone(h Host, m *wire.Clone) error {
 	reopen(h, m.To)
 	h.Changed(Created, m.To)
 	return nil
+}
+
+// trim drops bytes that do not count. A late order finds a higher version, if anything was written since.
+func trim(h Host, m *wire.Trim) error {
+	var d Disk
+	err := begin(h, m.Chunk, func() (err error) {
+		d, err = findAt(h, m.Chunk, m.Version)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	defer end(h, m.Chunk)
+	if info, _ := d.Stat(m.Chunk); info.Length <= m.Off {
+		return d.Sync([]chunk.ID{m.Chunk})
+	}
+	return d.Trim(m)
 }
 
 // digest describes what a replica has on disk, and closes its lease.

@@ -86,6 +86,8 @@ func (f *fake) Clone(m *wire.Clone) error {
 	return f.did("clone")
 }
 
+func (f *fake) Trim(*wire.Trim) error { return f.did("trim") }
+
 func (f *fake) Import(m *wire.Replicate) error {
 	f.chunks[m.Loc.Chunk] = m.Version
 	return f.did("import")

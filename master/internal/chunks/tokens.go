@@ -53,11 +53,10 @@ func (t *Tokens) tokenFor(m *Mount, loc *wire.ChunkLoc, write bool) []byte {
 		Key: m.Key, Generation: m.Rule.Generation, Encrypt: m.Rule.EncryptData,
 		Root: m.Rule.Root, Serial: t.issue(m.Rule.Root, loc, tok.Write),
 	}
-	if m.Rule.ReadOnly { // a writer could claim to have trimmed the chunk
-		to.Cut = chunk.Size - loc.Valid
-	}
 	if tok.Write {
 		to.Create, to.Strict, to.Targets = loc.Fresh, loc.Strict, wire.TargetsOf(loc)
+	} else { // for a writer see Leases.Trim
+		to.Cut = chunk.Size - loc.Valid
 	}
 	return t.cfg.Signer.SignBound(&tok, &to)
 }

@@ -24,7 +24,7 @@ func TestTokensOfACredential(t *testing.T) {
 		t.Helper()
 		serial++
 		want := wire.Binding{Key: m.Key, Generation: 3, Root: 9, Serial: serial, Encrypt: true, Targets: wire.Targets{}}
-		if m.Rule.ReadOnly {
+		if !write {
 			want.Cut = chunk.Size - loc.Valid
 		}
 		if write {

@@ -152,6 +152,15 @@ func (d orderDisk) Clone(m *wire.Clone) error {
 	return d.store.Clone(m.From, m.Version, m.To, m.ToVersion)
 }
 
+func (d orderDisk) Trim(m *wire.Trim) error {
+	d.yield()
+	_, err := d.store.Write(segment.Write{Chunk: m.Chunk, Version: m.Version, What: wire.WriteTrim, Off: m.Off})
+	if err != nil {
+		return err
+	}
+	return d.Sync([]chunk.ID{m.Chunk})
+}
+
 func (d orderDisk) Read(id chunk.ID, v chunk.Version, p []byte) error {
 	_, err := d.store.Read(id, v, v, 0, p, nil)
 	return err
