@@ -93,21 +93,26 @@ func ofSource(err error) error {
 
 // each asks the servers that have the chunk one after the other until ask succeeds; first is where to begin.
 func (c *source) each(ctx context.Context, first int, ask func(context.Context, *link.Conn) error) error {
-	return replica.TrySources(c.loc, c.self, first, func(r wire.Replica) error {
-		if err := cmp.Or(ctx.Err(), c.silence(r.Server)); err != nil {
-			return err
-		}
-		one, cancel := context.WithTimeout(ctx, copyTimeout)
-		defer cancel()
-		conn, err := c.s.peers.conn(one, r)
-		if err == nil {
-			err = ask(one, conn)
-		}
-		if err == nil || ctx.Err() != nil {
-			return err
-		}
-		return c.failed(c.loc.Chunk, r, err)
-	})
+	return replica.TrySources(c.loc, c.self, first, func(r wire.Replica) error { return c.ask(ctx, c.loc.Chunk, r, ask) })
+}
+
+// ask calls one server about a chunk, unless that server has been silent.
+func (f *fetcher) ask(
+	ctx context.Context, id chunk.ID, r wire.Replica, call func(context.Context, *link.Conn) error,
+) error {
+	if err := cmp.Or(ctx.Err(), f.silence(r.Server)); err != nil {
+		return err
+	}
+	one, cancel := context.WithTimeout(ctx, copyTimeout)
+	defer cancel()
+	conn, err := f.s.peers.conn(one, peerKey{Replica: r, rest: copyPeer})
+	if err == nil {
+		err = call(one, conn)
+	}
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	return f.failed(id, r, err)
 }
 
 // mapped asks which bytes of the chunk hold data.

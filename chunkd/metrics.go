@@ -15,12 +15,14 @@ import (
 type meters struct {
 	set                             *metrics.Set
 	read, write, writeSync, forward *metrics.Histogram // seconds
-	sync, replicate                 *metrics.Histogram
+	sync, replicate, recode         *metrics.Histogram
 	readBytes, writeBytes           *metrics.Counter
 	copyBytes, hopFailures          *metrics.Counter
 	places, lent                    *metrics.Counter
 	moved, movedBytes               *metrics.Counter // between disks
-	rebalancing                     atomic.Int64     // disks
+	codedBytes, decodedBytes        *metrics.Counter
+	rebuiltBytes, wrongParts        *metrics.Counter
+	rebalancing                     atomic.Int64 // disks
 	reads, writes, errors           atomic.Uint64
 	queue                           atomic.Int64 // requests under way
 	byCode                          sync.Map     // status.Code -> *metrics.Counter
@@ -38,6 +40,11 @@ func newMeters(set *metrics.Set) *meters {
 	m.places, m.lent = set.GetOrCreateCounter("varve_chunkd_places_total"), set.GetOrCreateCounter("varve_chunkd_lent_files_total")
 	m.moved = set.GetOrCreateCounter("varve_chunkd_moved_chunks_total")
 	m.movedBytes = set.GetOrCreateCounter("varve_chunkd_moved_bytes_total")
+	m.recode = h("varve_chunkd_recode_seconds")
+	m.codedBytes = set.GetOrCreateCounter("varve_chunkd_coded_bytes_total")
+	m.decodedBytes = set.GetOrCreateCounter("varve_chunkd_decoded_bytes_total")
+	m.rebuiltBytes = set.GetOrCreateCounter("varve_chunkd_rebuilt_bytes_total")
+	m.wrongParts = set.GetOrCreateCounter("varve_chunkd_wrong_parts_total")
 	set.GetOrCreateGauge("varve_chunkd_rebalancing_disks", func() float64 { return float64(m.rebalancing.Load()) })
 	set.GetOrCreateGauge("varve_chunkd_queue_requests", func() float64 { return float64(m.queue.Load()) })
 	return m

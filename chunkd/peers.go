@@ -17,6 +17,7 @@ const (
 	peerQueue = 16 << 20               // bytes that may wait for a dial
 	peerMany  = 256                    // more peers than this: forget the dead ones
 	copyPeer  = -1                     // peerKey.rest of connections for Replicate
+	partPeer  = -2                     // and of those for the writes of Recode, which must hold up neither reads nor chains
 )
 
 // peerKey names a connection to another server. rest is the number of servers
@@ -76,13 +77,13 @@ func (ps *peers) get(k peerKey) *peer {
 }
 
 // conn gives a live connection for calls that may wait.
-func (ps *peers) conn(ctx context.Context, to wire.Replica) (*link.Conn, error) {
+func (ps *peers) conn(ctx context.Context, k peerKey) (*link.Conn, error) {
 	type result struct {
 		c   *link.Conn
 		err error
 	}
 	ch := make(chan result, 1)
-	ps.get(peerKey{Replica: to, rest: copyPeer}).do(0, func(c *link.Conn, err error) { ch <- result{c, err} })
+	ps.get(k).do(0, func(c *link.Conn, err error) { ch <- result{c, err} })
 	select {
 	case r := <-ch:
 		return r.c, r.err

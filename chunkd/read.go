@@ -68,23 +68,12 @@ func (g *reading) queue() {
 // readNow reads and replies. g goes back when the reply has left.
 func (g *reading) readNow() {
 	s, m := g.s, &g.m
-	repair := segment.Repair{Store: g.disk.store}
-	if m.Background {
-		repair.Yield()
-	}
-	s.memory.Enter(int64(m.Len))
-	g.buf = engine.Alloc(int(m.Len))[:m.Len]
-	var err error
-	if m.Background {
-		g.reply.Sums, err = repair.Read(m.Chunk, m.Min, m.Version, m.Off, g.buf, g.reply.Sums[:0])
-	} else {
-		g.reply.Sums, err = g.disk.store.Read(m.Chunk, m.Min, m.Version, m.Off, g.buf, g.reply.Sums[:0])
-	}
+	err := g.fill()
 	if err != nil {
 		if moved := s.shelf.follow(g.disk, m.Chunk, err); moved != nil {
 			s.memory.Leave(int64(len(g.buf)))
 			engine.Free(g.buf)
-			g.disk = moved
+			g.disk, g.buf = moved, nil
 			g.queue()
 			return
 		}
@@ -98,6 +87,42 @@ func (g *reading) readNow() {
 	since(s.met.read, g.begin)
 	g.r.Reply(&g.reply, g.buf, g.sent)
 	s.leave()
+}
+
+// fill reads into buf, whose bytes count in the server's memory also after an error.
+func (g *reading) fill() (err error) {
+	m, repair := &g.m, segment.Repair{Store: g.disk.store}
+	if m.Background {
+		repair.Yield()
+	}
+	span := wire.Range{Off: m.Off, Len: m.Len}
+	g.reply.Sums = g.reply.Sums[:0]
+	if m.Sparse {
+		if g.reply.Filled, err = g.disk.filled(m.Chunk, m.Min, m.Version, m.Off, m.Len); err != nil {
+			return err
+		}
+		if span, err = replica.SparseSpan(g.reply.Filled); err != nil || span.Len == 0 {
+			return err
+		}
+	}
+	g.s.memory.Enter(int64(span.Len))
+	g.buf = engine.Alloc(int(span.Len))[:span.Len]
+	if m.Background {
+		g.reply.Sums, err = repair.Read(m.Chunk, m.Min, m.Version, span.Off, g.buf, g.reply.Sums)
+	} else {
+		g.reply.Sums, err = g.disk.store.Read(m.Chunk, m.Min, m.Version, span.Off, g.buf, g.reply.Sums)
+	}
+	return err
+}
+
+// filled returns the runs of data among n bytes of a replica from off on.
+func (d *disk) filled(id chunk.ID, lowest, highest chunk.Version, off, n uint32) ([]wire.Range, error) {
+	ranges, err := segment.MapRange(d.store, id, lowest, highest, off, n)
+	list := make([]wire.Range, len(ranges))
+	for i, g := range ranges {
+		list[i] = wire.Range(g)
+	}
+	return list, err
 }
 
 // leftUs runs when nobody reads the data any more.

@@ -45,6 +45,7 @@ type Server struct {
 	digests  lane
 	memory   *buffer.Gate // for what was read and has not left
 	fetched  *buffer.Gate // for what was read from other servers, until a store has it
+	recoding *budget      // for the buffers of Recode orders
 
 	ctx     context.Context // over when Close begins
 	stop    context.CancelFunc
@@ -73,7 +74,7 @@ func Start(cfg Config) (*Server, error) {
 	s.site.Store(&site{cfg.Rack, cfg.Labels})
 	s.guests = newGuests(cfg.strangerTime, cfg.Log)
 	s.tokens, s.backlog = newTokens(cfg.Keys, s.masterTime, s.guests), newBacklog(s.backlogLimit)
-	s.fetched = buffer.NewGate(cfg.Memory)
+	s.fetched, s.recoding = buffer.NewGate(cfg.Memory), newBudget(s.recodeMemory)
 	s.orders.limit, s.copies.limit, s.digests.limit = orderLane, replicateLane, digestLane
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	lc := link.Config{
@@ -88,6 +89,7 @@ func Start(cfg Config) (*Server, error) {
 		return nil, errors.Join(fmt.Errorf("chunkserver: %w", err), s.closeDisks())
 	}
 	cfg.Metrics.GetOrCreateGauge("varve_chunkd_write_backlog_bytes", func() float64 { return float64(s.backlog.held()) })
+	cfg.Metrics.GetOrCreateGauge("varve_chunkd_recode_buffer_bytes", func() float64 { return float64(s.recoding.inUse()) })
 	cfg.Metrics.GetOrCreateGauge(fmt.Sprintf(`varve_chunkd_info{server="%v"}`, s.ID()), func() float64 { return 1 })
 	lc.Want, lc.Name = wire.RoleChunkd, s.shelf.server.String
 	s.health = health.New(lc)

@@ -111,3 +111,9 @@ func (t *tokens) own(id chunk.ID, min, v chunk.Version, epoch uint64) []byte {
 	tok := replica.CopyToken(id, min, v, epoch, t.now().Unix())
 	return tok.Sign(t.keys.Now().InUse().Secret())
 }
+
+// forPart signs a token with which this server writes a target of a wire.Recode to another one.
+func (t *tokens) forPart(id chunk.ID, epoch uint64) []byte {
+	tok := replica.PartToken(id, epoch, t.now().Unix())
+	return tok.Sign(t.keys.Now().InUse().Secret())
+}

@@ -19,6 +19,11 @@
 //
 // [Execute] carries out one order from the epoch check to the reply. [Changes] collects the results for the masters.
 //
+// # Stripes
+//
+// A [RecodeHost] runs package recode. Its own targets go through [BeginPart] and [CommitPart]; those of other
+// chunkservers arrive as writes with a [PartToken]. [SparseSpan] is the rule for reads of an overlay.
+//
 // # Moves
 //
 // [Move] takes replicas to another disk of the chunkserver, on a master's order or as a [Rebalancer] plans.

@@ -47,6 +47,12 @@ func NewOrder(k wire.Kind) (Order, error) {
 	case wire.KindMoveCopies:
 		m := new(wire.MoveCopies)
 		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return moveCopies(h, m) }}, nil
+	case wire.KindRecode:
+		m := new(wire.Recode)
+		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return recode(h, m) }}, nil
+	case wire.KindMeasure:
+		m := new(wire.Measure)
+		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return measure(h, m.Chunks) }}, nil
 	case wire.KindDrainDisks:
 		m := new(wire.DrainDisks)
 		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { h.Drain(m); return nil, nil }}, nil

@@ -1,0 +1,30 @@
+package replica
+
+import (
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+const (
+	maxFilled = 65536 // runs that a wire.ReadReply holds
+
+	// SureSparse is the length up to which no sparse read is refused for its number of runs.
+	SureSparse = 2 * maxFilled
+)
+
+// SparseSpan returns which bytes answer a wire.Read with Sparse: those from the first of the runs of data to the end of
+// the last, or none. filled are the runs among the bytes that were asked for. The error is status.TooBig if a reply
+// cannot hold them; the reader then asks for less at a time.
+//
+// filled must be found before the bytes are read. A write that comes in between then shows as the old bytes or the new
+// ones. In the other order its run would come with the zeros of the hole that it has filled.
+func SparseSpan(filled []wire.Range) (wire.Range, error) {
+	if len(filled) == 0 {
+		return wire.Range{}, nil
+	}
+	if len(filled) > maxFilled {
+		return wire.Range{}, status.Errorf(status.TooBig, "%d runs of data in one read", len(filled))
+	}
+	first, last := filled[0], filled[len(filled)-1]
+	return wire.Range{Off: first.Off, Len: last.Off + last.Len - first.Off}, nil
+}
