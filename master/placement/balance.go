@@ -229,7 +229,7 @@ func (b *balancer) noteRoom(now int64, srv *server) {
 	if srv.info.Free-srv.leastFree <= srv.info.Total/100 {
 		return
 	}
-	if srv.leastFree < srv.info.Total/10 && b.p.Stats().UnderGoal > 0 {
+	if srv.leastFree < srv.info.Total/10 && b.p.Stats().UnderGoal+b.p.stripes.stats.Degraded > 0 {
 		b.p.startSweep()
 	}
 	srv.leastFree = srv.info.Free

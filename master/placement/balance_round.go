@@ -245,7 +245,7 @@ func (r *balanceRound) consider(ref uint32, pairwise bool, out *[]Order) (v verd
 	if !ok || w.Leased || p.retries[id].until > p.flow.now {
 		return settled
 	}
-	if p.layout.setRule(s, w.Rule) || s.goal() != w.Goal { // the sweep of Reclassify has not come by yet
+	if !w.Part && p.layout.setRule(s, w.Rule) || s.goal() != w.Goal { // the sweep of Reclassify has not come by yet
 		p.Changed(id)
 		return busy
 	}
@@ -310,7 +310,12 @@ func (r *balanceRound) evens(m *candidate, to *server) bool {
 	}
 	r.budget -= lookCost
 	var keeps bool
-	m.disks, keeps = p.layout.keeps(m.slot, m.copy, to)
+	if m.want.Part {
+		r.budget -= lookCost
+		m.disks, keeps = p.Stripes().keeps(p.table.id(m.ref), to)
+	} else {
+		m.disks, keeps = p.layout.keeps(m.slot, m.copy, to)
+	}
 	return keeps && p.health.reach(p.servers[m.from], to) && emptier(to, m.disks, p.diskOf(m.copy))
 }
 

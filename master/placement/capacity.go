@@ -72,6 +72,11 @@ func (pol *policy) divisions(all []supply, copies int) []division {
 	if len(hosts.terms) >= copies && (!pol.strict() || pol.shortage(hosts, copies) == nil) {
 		list = append(list, hosts)
 	}
+	return append(list, pol.zones(all)...)
+}
+
+// zones returns the division by racks or by labels, if the rule asks for one.
+func (pol *policy) zones(all []supply) []division {
 	zone := func(s site) int32 {
 		if s.zone == 0 {
 			return -1 - int32(s.server)
@@ -80,11 +85,11 @@ func (pol *policy) divisions(all []supply, copies int) []division {
 	}
 	switch pol.rule.Apart() {
 	case class.ApartRack:
-		list = append(list, divide(all, "rack", zone))
+		return []division{divide(all, "rack", zone)}
 	case class.ApartLabels:
-		list = append(list, divide(all, "zone", zone))
+		return []division{divide(all, "zone", zone)}
 	}
-	return list
+	return nil
 }
 
 // shortage says why so many copies cannot each have a domain of their own that serves their term; nil: they can.
@@ -102,12 +107,17 @@ func (pol *policy) shortage(d division, copies int) error {
 	if have >= need {
 		return nil
 	}
-	text := fmt.Sprintf("it needs %d %ss%s", need, d.name, which)
+	return errors.New("it " + d.lack(pol.rule, need, have, which))
+}
+
+// lack says that a rule needs more domains, with some labels, than there are.
+func (d division) lack(rule *class.Rule, need, have int, which string) string {
+	text := fmt.Sprintf("needs %d %ss%s", need, d.name, which)
 	if need == 1 {
-		text = "it needs a " + d.name + which
+		text = "needs a " + d.name + which
 	}
 	if d.name == "zone" {
-		text += " (of " + pol.rule.ApartLabels().String() + ")"
+		text += " (of " + rule.ApartLabels().String() + ")"
 	}
 	switch have {
 	case 0:
@@ -117,7 +127,7 @@ func (pol *policy) shortage(d division, copies int) error {
 	default:
 		text += fmt.Sprintf(", and only %d are", have)
 	}
-	return errors.New(text + " up and not draining")
+	return text + " up and not draining"
 }
 
 // describe names the labels of some terms.

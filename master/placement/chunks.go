@@ -66,21 +66,34 @@ func (p *Placement) note(s *slot, w Want) {
 			p.leased--
 		}
 	}
-	p.layout.setRule(s, w.Rule)
-	if s.flags&slotCounted == 0 {
-		s.flags |= slotCounted
-		s.packed = w.Goal << 4
-		p.matrix[w.Goal][0]++
-	} else if s.goal() != w.Goal {
-		p.count(s, w.Goal, s.valid())
+	if !w.Part {
+		p.layout.setRule(s, w.Rule)
+	} else if s.flags&slotPart == 0 {
+		p.layout.mark(s, 0)
+		s.flags |= slotPart
+	}
+	if counted := !w.Part && !w.Reserved; counted != (s.flags&slotCounted != 0) || s.goal() != w.Goal {
+		p.matrix.tally(s, -1)
+		if s.flags &^= slotCounted; counted {
+			s.flags |= slotCounted
+		}
+		s.packed = w.Goal<<4 | s.valid()
+		p.matrix.tally(s, 1)
+	}
+}
+
+// tally counts a slot if it belongs into the matrix, or with -1 takes it out.
+func (m *Matrix) tally(s *slot, by int) {
+	if s.flags&slotCounted != 0 {
+		m[s.goal()][min(s.valid(), 10)] += uint64(by)
 	}
 }
 
 // count moves a slot in the matrix.
 func (p *Placement) count(s *slot, goal, valid uint8) {
-	p.matrix[s.goal()][min(s.valid(), 10)]--
+	p.matrix.tally(s, -1)
 	s.packed = goal<<4 | valid
-	p.matrix[goal][min(valid, 10)]++
+	p.matrix.tally(s, 1)
 }
 
 // counts reports whether a copy is one of those that the goal asks for.
@@ -128,6 +141,12 @@ func (p *Placement) revisit(ref uint32, judge bool) {
 		p.count(s, s.goal(), valid)
 		judge = true
 	}
+	if s.flags&slotPart != 0 {
+		if judge || valid != 1 || unsure || bad || s.flaws() != 0 {
+			p.Stripes().review(ref)
+		}
+		return
+	}
 	misplaced := false
 	if shared != 0 || judge && (leaving || s.rule != 0) || s.flags&(flawAny|slotOneHost) != 0 {
 		misplaced = p.layout.review(s)
@@ -167,7 +186,7 @@ func (p *Placement) enqueue(ref uint32, place uint8) {
 	switch {
 	case s.place != placeNone && s.place <= place,
 		s.place == placeHotLate && place == placeHot,
-		s.place == placeLate && (place == placeUnder || place == placeExposed):
+		s.place == placeLate && place != placeHot && repairs(place):
 		return
 	}
 	s.place = place
@@ -385,9 +404,8 @@ func (p *Placement) erase(ref uint32) {
 	if s.flags&slotOrphan != 0 {
 		p.dropOrphan(s)
 	}
-	if s.flags&slotCounted != 0 {
-		p.matrix[s.goal()][min(s.valid(), 10)]--
-	}
+	p.matrix.tally(s, -1)
+	p.stripes.mark(s, 0)
 	if s.flags&slotLeased != 0 {
 		p.leased--
 	}

@@ -48,6 +48,7 @@ type likeness struct {
 	copies  [maxCopies]copyRef // sorted
 	n, goal uint8
 	rule    uint16
+	part    bool // of a stripe: its siblings matter too, see search.suitsOpenBatch
 }
 
 // flow is the copies in flight.
@@ -57,12 +58,15 @@ type flow struct {
 	open    map[likeness]*batch // those of this round of planning that have room
 	// urgent says that this round has left chunks at a higher risk unseen. Others get idle servers only.
 	urgent bool
+	// outrun says that a rebuild has found no capacity in this round. It needs that of many servers at once, and would
+	// never get it if less urgent copies took each as it comes free.
+	outrun bool
 	reason Reason // of the copy that is being planned
 	now    int64  // of the call
 
 	limits       Limits
-	chunks       [Reasons]int   // in flight
-	limitedUntil [Reasons]int64 // see Work.Limited
+	chunks       [Reasons + 1]int   // in flight
+	limitedUntil [Reasons + 1]int64 // see Work.Limited
 }
 
 // urgentWork reports whether repair or a drain is under way.
@@ -73,11 +77,11 @@ func (f *flow) urgentWork() bool {
 // endRound closes all batches: their orders are about to be sent.
 func (f *flow) endRound() {
 	clear(f.open)
-	f.urgent = false
+	f.urgent, f.outrun = false, false
 }
 
 func (p *Placement) likenessOf(s *slot) likeness {
-	l := likeness{n: s.n, goal: s.goal(), rule: s.rule}
+	l := likeness{n: s.n, goal: s.goal(), rule: s.rule, part: s.flags&slotPart != 0}
 	for i := range int(s.n) {
 		l.copies[i] = p.layout.alike(*p.table.copyAt(s, i))
 	}
@@ -120,29 +124,35 @@ func (p *Placement) canTake(srv *server) bool {
 	return !p.flow.saturated(srv, srv.in, p.flow.perDisk(p.cfg.Incoming))
 }
 
-// perDisk is the batches that a disk may have for the work that is being planned. Rebalancing gets only idle disks.
+// perDisk is the batches that a disk may have for the work that is being planned. Rebalancing gets only idle disks,
+// and conversions leave half to other work.
 func (f *flow) perDisk(limit int) int {
-	if f.reason == ForBalance {
+	switch f.reason {
+	case ForBalance:
 		return 1
+	case forConversion:
+		return max(limit/2, 1)
 	}
 	return limit
 }
 
-// leastLoadedFirst sorts the sources of a chunk: those with capacity first, then by the batches that the disk with the
-// copy is sending, and then by those of the server.
-func (f *flow) leastLoadedFirst(s *slot, sources []int) {
-	load := func(i int) int64 {
-		if !f.canSend(s, i) {
-			return math.MaxInt64
-		}
-		srv := f.p.servers[i]
-		onDisk := srv.out.batches / max(srv.info.Disks, 1)
-		if d := f.sourceDisk(s, i); d != nil {
-			onDisk = d.out.batches
-		}
-		return int64(onDisk)*flightMost + int64(srv.out.batches)
+// sendLoad orders the sources of a chunk: by the batches that the disk with the copy is sending, and then by those of
+// the server. It is math.MaxInt64 without capacity.
+func (f *flow) sendLoad(s *slot, server int) int64 {
+	if !f.canSend(s, server) {
+		return math.MaxInt64
 	}
-	slices.SortStableFunc(sources, func(a, b int) int { return cmp.Compare(load(a), load(b)) })
+	srv := f.p.servers[server]
+	onDisk := srv.out.batches / max(srv.info.Disks, 1)
+	if d := f.sourceDisk(s, server); d != nil {
+		onDisk = d.out.batches
+	}
+	return int64(onDisk)*flightMost + int64(srv.out.batches)
+}
+
+// leastLoadedFirst sorts the sources of a chunk by sendLoad.
+func (f *flow) leastLoadedFirst(s *slot, sources []int) {
+	slices.SortStableFunc(sources, func(a, b int) int { return cmp.Compare(f.sendLoad(s, a), f.sendLoad(s, b)) })
 }
 
 // join orders the copy of a small chunk in the open batch of chunks like it, and reports whether there was one.

@@ -20,7 +20,7 @@ const (
 	Unbound Bond = iota // nothing: no chunk would miss it
 	Current             // it counts, or may: it has to be replaced and deleted
 	Leased              // a writer may be writing to it, or keeps it from being replaced
-	Remnant             // it is stale or damaged, but no valid copy is known: it cannot be replaced
+	Remnant             // it is stale or damaged, but no valid copy is known, or its stripe is lost: it cannot be replaced
 )
 
 // Holding is one copy.
@@ -29,7 +29,7 @@ type Holding struct {
 	Server chunk.Server
 	Disk   uint64 // 0: not known
 	Bond   Bond   // is meaningful where the copy's server or disk drains
-	Others int    // valid copies on other servers that are up
+	Others int    // valid copies on other servers that are up; for a part also the spare parts of its stripe
 	Needed bool   // it is known to be valid or being written, and the chunk would be worse off without it
 }
 
@@ -95,6 +95,9 @@ func (h Holdings) describe(ref uint32, c copyRef) Holding {
 		out.Bond = Current
 	case p.layout.needs(s, c): // else it is stale as soon as the chunk is written, and deleted when the lease ends
 		out.Bond = Leased
+	}
+	if s.flags&slotPart != 0 {
+		p.Stripes().describe(&out, c)
 	}
 	return out
 }

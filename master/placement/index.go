@@ -181,7 +181,7 @@ type tierRoom [16]tier
 
 // tiers appends the tiers of a kind that are not empty.
 func (k *kind) tiers(to []tier, held []site) []tier {
-	var shared [maxCopies + 2]int // spots on the hosts of the copies: by the first copy in their zone, plus one
+	var shared [maxSites + 1]int32 // spots on the hosts of the copies: by the first copy in their zone, plus one
 	first := len(to)
 	for i, s := range held {
 		if s.beside(held[:i]).host != 0 {
@@ -196,13 +196,13 @@ func (k *kind) tiers(to []tier, held []site) []tier {
 			}
 		}
 	}
-	apart := len(k.all) - shared[0]
+	apart := len(k.all) - int(shared[0])
 	for i, s := range held {
 		if s.zone == 0 || s.beside(held[:i]).zone != 0 {
 			continue
 		}
 		among := k.byZone[s.zone]
-		if apart -= len(among); len(among) > shared[1+i] {
+		if apart -= len(among); len(among) > int(shared[1+i]) {
 			to = append(to, tier{site: site{server: -1, zone: s.zone, terms: k.terms}, among: among})
 		}
 	}

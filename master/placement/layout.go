@@ -179,6 +179,9 @@ func (l *Layout) enroll(srv *server) {
 	l.p.hosts.assign(i, "")
 	l.briefs[i] = brief{host: l.p.hosts.of[i].id}
 	l.regroup(srv)
+	if l.p.stripes.stats.Stripes > 0 {
+		l.changed() // see singleHost
+	}
 }
 
 // regroup sorts the disks of a server into groups, after anything but their space has changed.

@@ -10,6 +10,8 @@ const (
 	ForMisplaced               // copies share a failure domain, or lack a label
 	ForBalance                 // a server is fuller than others
 	Reasons                    // how many there are
+
+	forConversion = Reasons // a Convert: it has the limits of moves, and is not counted with them
 )
 
 // Limit bounds what each server sends and receives for one kind of work. The zero value bounds nothing.

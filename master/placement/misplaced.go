@@ -43,7 +43,8 @@ func (m *Misplaced) tally(flaws uint16, by int) {
 	m.Chunks += uint64(by)
 }
 
-// Misplaced returns the counts of all chunks. After a change they lag behind until the sweep has ended.
+// Misplaced returns the counts of all chunks but the parts of stripes. After a change they lag behind until the sweep
+// has ended.
 func (l *Layout) Misplaced() Misplaced { return l.misplaced }
 
 // mark sets the flaws of a slot and its flag slotOneHost, and keeps their counts.
@@ -52,8 +53,12 @@ func (l *Layout) mark(s *slot, flags uint16) {
 	if flags == was {
 		return
 	}
-	l.misplaced.tally(was, -1)
-	l.misplaced.tally(flags, 1)
+	m := &l.misplaced
+	if s.flags&slotPart != 0 {
+		m = &l.p.stripes.misplaced
+	}
+	m.tally(was, -1)
+	m.tally(flags, 1)
 	l.p.oneHost += uint64(count(flags&slotOneHost != 0) - count(was&slotOneHost != 0))
 	s.flags ^= was ^ flags
 }

@@ -20,6 +20,7 @@
 //	LeaseEnd, Settle, Freed, Changed         after the change was applied to the state
 //	Reclassify                               after a class was changed
 //	Next, Refill, Hasten, Done               orders out, results in
+//	Stripes                                  all that concerns erasure-coded chunks as a whole
 //	Copies, Usable, Matrix, Stats, Servers   questions
 //
 // Every known chunk has a slot of 24 bytes without pointers. No call walks all
@@ -77,7 +78,9 @@ type Want struct {
 	Goal    uint8
 	Rule    *class.Rule // where its copies belong; nil: on any servers
 	Leased  bool
-	Part    bool // of a stripe: see StripeView
+
+	Part     bool // of a stripe: see StripeView. Rule does not matter then
+	Reserved bool // it is Leased, belongs to nothing yet, and is not counted as a chunk
 }
 
 // View lets placement look into the master's state.
@@ -143,7 +146,7 @@ const (
 	Delete                         // remove the copies in Deletes
 	Verify                         // say whether the copy of Chunk has Version (wire.SetVersion from Version to Version)
 	Move                           // move the copy of Chunk to one of Disks
-	Rebuild                        // make the Targets of the stripe of the part Chunk anew, under new numbers; its end is told to Stripes.Done
+	Rebuild                        // make the Targets of the stripe of the part Chunk anew, under new numbers
 	Convert                        // see Stripes.Convert
 )
 
@@ -153,23 +156,23 @@ func (k OrderKind) String() string {
 	}[k]
 }
 
-// Order is for one server. Its end is told to Done.
+// Order is for one server. Its end is told to Done; that of a Rebuild or a Convert to Stripes.Done.
 type Order struct {
 	ID      uint64
 	Kind    OrderKind
 	Server  chunk.Server
 	Chunk   chunk.ID       // Replicate, Verify
 	Version chunk.Version  // Replicate, Verify
-	From    []chunk.Server // Replicate: best first
-	Size    uint32         // Replicate: see Config.Size
+	From    []chunk.Server // Replicate: best first; Rebuild: those of the valid parts, first the K to be read
+	Size    uint32         // Replicate: see Config.Size; Rebuild: of one part
 	Batch   uint64         // Replicate: the orders of one call that agree in it are sent as one; they agree in From too
-	Reason  Reason         // Replicate, Move
+	Reason  Reason         // Replicate, Move, Rebuild
 	Deletes []Copy         // Delete: each is to be removed if its version is at most this
 	Disks   []uint64       // Replicate, Move: the disks of Server that will do, the same for a batch; nil: any
 	Targets []Target       // Rebuild, Convert
 }
 
-// Stats counts chunks and orders.
+// Stats counts chunks and orders. The parts of stripes count as copies, but not as chunks: see StripeStats.
 type Stats struct {
 	Chunks      uint64 // known to the changelog
 	Copies      uint64 // reported by servers that are up, all states
@@ -235,6 +238,7 @@ type Placement struct {
 	lastOrder uint64
 	flow      flow
 	balance   balancer
+	stripes   stripeState
 }
 
 // Matrix counts chunks by goal (first index) and valid copies (second; 10 stands
@@ -265,6 +269,7 @@ func New(cfg Config, view View) *Placement {
 		awaited: map[chunk.Server]struct{}{},
 		retries: map[chunk.ID]retry{},
 		orders:  map[uint64]*order{},
+		stripes: newStripeState(view),
 	}
 	p.layout = newLayout(p)
 	p.flow, p.balance.p = flow{p: p, copying: map[chunk.ID]*order{}, open: map[likeness]*batch{}}, p

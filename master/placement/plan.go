@@ -105,8 +105,8 @@ func (p *Placement) Refill(now int64) (out []Order) {
 				q.push(ref)
 			}
 		}
-		if place == placeHot || place == placeExposed || place == placeUnder {
-			p.flow.urgent = p.flow.urgent || n > 0
+		if repairs(place) {
+			p.flow.urgent = p.flow.urgent || n > 0 || p.flow.outrun
 		}
 	}
 	p.balance.plan(&out)
@@ -154,16 +154,11 @@ func (p *Placement) survey(now int64, s *slot) survey {
 	}
 	v.known = len(v.valid) + len(away)
 	for _, c := range away {
-		srv := p.serverOf(c)
-		until := srv.at + p.cfg.Delay
+		delay := p.cfg.Delay
 		if len(v.valid) == 0 || len(v.valid) == 1 && !p.hosts.onlyBeside(v.valid[0], c) {
-			until = srv.at + p.cfg.EndangeredDelay
+			delay = p.cfg.EndangeredDelay
 		}
-		if srv.up { // it is telling what it has
-			until = srv.at + tellingLimit
-		} else if kept := p.kept[srv.info.ID]; kept > now {
-			until = max(until, min(kept, now+keptLook))
-		}
+		until := p.givenUp(now, p.serverOf(c), delay)
 		if until <= now {
 			continue
 		}
@@ -175,6 +170,17 @@ func (p *Placement) survey(now int64, s *slot) survey {
 	return v
 }
 
+// givenUp says until when a copy that is not here is waited for, with some delay of repair.
+func (p *Placement) givenUp(now int64, srv *server, delay int64) int64 {
+	if srv.up { // it is telling what it has
+		return srv.at + tellingLimit
+	}
+	if kept := p.kept[srv.info.ID]; kept > now {
+		return max(srv.at+delay, min(kept, now+keptLook))
+	}
+	return srv.at + delay
+}
+
 // consider decides what to do about one slot.
 func (p *Placement) consider(now int64, ref uint32, out *[]Order) verdict {
 	s := p.table.at(ref)
@@ -182,6 +188,9 @@ func (p *Placement) consider(now int64, ref uint32, out *[]Order) verdict {
 	w, ok := p.view.Chunk(id)
 	if !ok || s.flags&(slotLeased|slotBusy|slotOrphan) != 0 || w.Leased {
 		return settled // LeaseEnd or Done will come back to it
+	}
+	if w.Part {
+		return p.Stripes().consider(now, ref, &w, out)
 	}
 	if p.layout.setRule(s, w.Rule) || s.goal() != w.Goal { // the sweep of Reclassify has not come by yet
 		p.Changed(id)
@@ -385,7 +394,9 @@ func (p *Placement) justified(server int, d *Copy) bool {
 			valid++
 		}
 	}
-	if w.Leased || class.Of(w.Goal).Shortfall(valid) > 0 || p.layout.betters(s, *p.table.copyAt(s, k), &w) {
+	c := *p.table.copyAt(s, k)
+	if w.Leased || class.Of(w.Goal).Shortfall(valid) > 0 ||
+		w.Part && p.Stripes().retains(d.Chunk, c) || !w.Part && p.layout.betters(s, c, &w) {
 		p.table.copyAt(s, k).set(refGoing, false)
 		p.recount(ref)
 		return false

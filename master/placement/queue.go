@@ -3,23 +3,31 @@ package placement
 // Places where a slot can wait, most urgent first. A slot is in at most one of
 // them by slot.place; entries elsewhere that it left behind are passed over.
 const (
-	placeNone      uint8 = iota
-	placeHot             // one valid copy left
-	placeVerify          // a copy must be asked for its version
-	placeHotLate         // in delayed, and was hot
-	placeExposed         // fewer valid copies than the goal, and all on one host of several
-	placeUnder           // fewer valid copies than the goal
-	placeExcess          // more copies than the goal, or bad ones that can go
-	placeDrain           // all its copies, but one that it needs is on a server or disk that drains
-	placeOneHost         // all its copies, but on one host, and another could take one
-	placeMisplaced       // all its copies, but with another fault that a move may mend
-	placeLate            // in delayed
+	placeNone       uint8 = iota
+	placeHot              // one valid copy left, or a part of a stripe with none to spare
+	placeVerify           // a copy must be asked for its version
+	placeHotLate          // in delayed, and was hot
+	placeExposed          // fewer valid copies than the goal, and all on one host of several
+	placeUnder            // fewer valid copies than the goal, or a part of a stripe with one to spare
+	placeTwoSpare         // a part that is lacking, of a stripe with two to spare
+	placeThreeSpare       // likewise with three
+	placeExcess           // more copies than the goal, or bad ones that can go
+	placeDrain            // all its copies, but one that it needs is on a server or disk that drains
+	placeOneHost          // all its copies, but on one host, and another could take one
+	placeMisplaced        // all its copies, but with another fault that a move may mend
+	placeLate             // in delayed
 	places
 )
 
 // turns are the places that have a queue, in the order in which they are served.
 var turns = [...]uint8{
-	placeHot, placeVerify, placeExposed, placeUnder, placeExcess, placeDrain, placeOneHost, placeMisplaced,
+	placeHot, placeVerify, placeExposed, placeUnder, placeTwoSpare, placeThreeSpare,
+	placeExcess, placeDrain, placeOneHost, placeMisplaced,
+}
+
+// repairs reports whether what waits in a place lacks a copy.
+func repairs(place uint8) bool {
+	return place == placeHot || place >= placeExposed && place <= placeThreeSpare
 }
 
 // queueBlock is how many slot numbers lie together, 16 KiB.

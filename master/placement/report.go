@@ -240,7 +240,8 @@ func (p *Placement) sweep() {
 					}
 				}
 				p.layout.effort++
-				p.revisit(ref, p.layout.rejudging)
+				// The first part of a stripe has all of them judged.
+				p.revisit(ref, p.layout.rejudging && (s.flags&slotPart == 0 || s.stripe != 0))
 			}
 		}
 	}

@@ -119,7 +119,9 @@ func (p *Placement) enroll(id chunk.Server) (int, bool) {
 }
 
 // vacant reports whether nothing refers to a server.
-func (s *server) vacant() bool { return !s.up && s.copies == [2]uint64{} && s.out.batches == 0 }
+func (s *server) vacant() bool {
+	return !s.up && s.copies == [2]uint64{} && s.in.batches+s.out.batches == 0
+}
 
 // Start says which servers the changelog knows. Nothing is repaired or removed
 // until all of them have come and told what they have, or Config.Delay is over.
@@ -185,7 +187,7 @@ func (p *Placement) Beat(now int64, info ServerInfo) {
 }
 
 // ServerDown says that a server is gone. What it was ordered to do is void; Done
-// for it does nothing.
+// for it does nothing. A Rebuild or a Convert stands until Stripes.Done.
 func (p *Placement) ServerDown(now int64, id chunk.Server) {
 	i, ok := p.lookup(id)
 	if !ok || !p.servers[i].up {
@@ -222,6 +224,7 @@ func (p *Placement) Forget(id chunk.Server) {
 	delete(p.byID, id)
 	delete(p.awaited, id)
 	delete(p.kept, id)
+	p.layout.changes++ // see singleHost
 	p.startSweep()
 }
 

@@ -4,8 +4,10 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/internal/stripe"
-	"github.com/varvefs/varve/status"
 )
+
+// A part of a stripe has a slot like any chunk with goal 1, and is reported, verified, copied and deleted like one.
+// Which parts belong together is not kept here: the View is asked whenever that matters (siblings.go).
 
 // StripeView is a View that knows stripes. For View.Chunk a part is a chunk with Goal 1 and Want.Part.
 type StripeView interface {
@@ -23,29 +25,10 @@ type Stripe struct {
 
 // Target is where a Rebuild or a Convert makes one part or copy.
 type Target struct {
-	Part   int // in its stripe
+	Part   int // in its stripe; 0 for a copy
 	Server chunk.Server
 	Disks  []uint64 // that will do; nil: any
 }
-
-// Conversion asks for a chunk to be made anew in another form.
-type Conversion struct {
-	Chunk   chunk.ID
-	Sources []chunk.Server // that will be read
-	Size    uint32         // bytes
-	Rule    *class.Rule    // with a Code the result is a stripe...
-	Copies  int            // ...unless this is not 0: then it is so many copies
-}
-
-// Verdict is the answer to a Conversion.
-type Verdict uint8
-
-// The verdicts.
-const (
-	Ordered    Verdict = iota
-	NoCapacity         // the servers in question are busy, or repair goes first
-	NoPlace            // there are too few failure domains with room
-)
 
 // StripeStats counts stripes by what they lack.
 type StripeStats struct {
@@ -53,8 +36,24 @@ type StripeStats struct {
 	Degraded   uint64 // lack parts, and can be read
 	Endangered uint64 // of those: one more loss, and they cannot
 	Lost       uint64 // fewer than K parts are valid
-	Misplaced  uint64 // parts that share a failure domain with another one, or lack their labels
+	Lacking    uint64 // parts that the degraded ones lack
+	Misplaced  uint64 // parts that share a failure domain with another one, or lack their labels, and do not drain
 	Rebuilding uint64
+}
+
+// stripeState is what a Placement keeps for stripes beside its slots. None of it grows with their number.
+type stripeState struct {
+	view      StripeView // nil: there are no stripes
+	stats     StripeStats
+	misplaced Misplaced          // parts
+	recodes   map[uint64]*recode // in flight, by their orders
+	targets   map[chunk.ID]site  // where the parts that are being rebuilt are going to be
+	checks    checkCache
+}
+
+func newStripeState(view View) stripeState {
+	knows, _ := view.(StripeView)
+	return stripeState{view: knows, recodes: map[uint64]*recode{}, targets: map[chunk.ID]site{}}
 }
 
 // Stripes is the part of a Placement that keeps the parts of a stripe apart, and plans their making.
@@ -63,25 +62,40 @@ type Stripes struct{ p *Placement }
 // Stripes returns that part.
 func (p *Placement) Stripes() Stripes { return Stripes{p} }
 
-// Draw chooses the places of all parts of a stripe that a mount writes, each in a failure domain of its own; nil: there
-// are too few.
-func (t Stripes) Draw(now int64, rule *class.Rule, exclude []chunk.Server) []Target { return nil }
-
-// Check says why the servers that are up cannot hold the stripes of a rule, or nil.
-func (t Stripes) Check(rule *class.Rule) error { return nil }
-
-// Fit returns how many bytes of files fit as stripes of a rule.
-func (t Stripes) Fit(rule *class.Rule) uint64 { return 0 }
-
-// Convert plans a conversion within the limits of background work. The order counts against them until Done.
-func (t Stripes) Convert(now int64, c Conversion) (Order, Verdict) { return Order{}, NoPlace }
-
-// Done ends a Rebuild or a Convert, after the new chunks were entered or given up. failed is the target that is to
-// blame, or 0.
-func (t Stripes) Done(now int64, order uint64, code status.Code, failed chunk.Server) {}
+// Draw chooses the places of all parts of a stripe that a mount writes, each in a failure domain of its own, in the
+// order of the parts; nil: there are too few.
+func (t Stripes) Draw(now int64, rule *class.Rule, exclude []chunk.Server) []Target {
+	if !t.Possible(rule) {
+		return nil
+	}
+	var barred serverSet
+	for _, id := range exclude {
+		if i, ok := t.p.lookup(id); ok {
+			barred.add(i)
+		}
+	}
+	q := partSearch{p: t.p, now: now, size: rule.Code().PartSize()}
+	return give(q.newStripe(rule, &barred))
+}
 
 // Valid counts the parts of a part's stripe that have a valid copy.
-func (t Stripes) Valid(part chunk.ID) int { return 0 }
+func (t Stripes) Valid(part chunk.ID) int {
+	var sb siblings
+	if !sb.complete(t.p, part) {
+		return 0
+	}
+	return sb.valid
+}
 
-// Stats sums up. It is cheap enough for every tick.
-func (t Stripes) Stats() StripeStats { return StripeStats{} }
+// Stats sums up. It is cheap enough for every tick. After a server has gone it lags behind until the sweep has ended.
+func (t Stripes) Stats() StripeStats {
+	st := &t.p.stripes
+	stats := st.stats
+	stats.Misplaced = st.misplaced.Chunks - st.misplaced.Draining
+	return stats
+}
+
+// LostFrom is MissingFrom for the stripes that are lost. It names the first part of each.
+func (t Stripes) LostFrom(at, n uint64, fn func(chunk.ID) bool) (next uint64) {
+	return t.p.table.walk(at, n, func(s *slot) bool { return s.stripe&stripeLost != 0 }, fn)
+}

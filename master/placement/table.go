@@ -75,6 +75,8 @@ const (
 	slotRiddle                     // an orphan with a number that was never given
 	slotLive                       // the slot is in use
 	slotOneHost                    // it is counted by OnOneHost
+
+	slotPart uint16 = 1 << 12 // it is a part of a stripe, and not in the matrix; the bits between are its flaws
 )
 
 const (
@@ -93,6 +95,7 @@ type slot struct {
 	n      uint8  // copies in all
 	packed uint8  // goal (high four bits) and valid copies (low four), as in the matrix
 	place  uint8  // the queue it waits in
+	stripe stripeMark
 }
 
 func (s *slot) goal() uint8  { return s.packed >> 4 }

@@ -14,7 +14,8 @@ type search struct {
 	survey  *survey
 	pol     *policy
 	held    []site
-	sources []int // nil: the health of a target does not matter
+	sources []int      // nil: the health of a target does not matter
+	taken   *serverSet // for the move of a part: the servers of its siblings
 
 	reserve uint64 // bytes that the target must have free, unless it is small
 	busy    bool   // a server in question has no capacity now
@@ -124,6 +125,9 @@ func (q *search) takesCopy(sp *spot) bool {
 
 // takesMove reports whether a spot will do for a copy that is moved. A copy that is on its way out there is waited for.
 func (q *search) takesMove(sp *spot) bool {
+	if q.taken.has(sp.srv.index()) {
+		return false
+	}
 	if k := q.p.seatOf(q.slot, sp.srv.index()); k >= 0 {
 		q.busy = q.busy || q.p.table.copyAt(q.slot, k).has(refGoing)
 		return false

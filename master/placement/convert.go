@@ -1,0 +1,173 @@
+package placement
+
+import (
+	"math"
+	"slices"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/class"
+)
+
+// Conversion asks for a chunk to be made anew in another form.
+type Conversion struct {
+	Chunk   chunk.ID
+	Sources []chunk.Server // that will be read; if all have a copy of Chunk, only one of them is
+	Size    uint32         // bytes
+	Rule    *class.Rule    // with a Code the result is a stripe...
+	Copies  int            // ...unless this is not 0: then it is so many copies
+}
+
+// Verdict is the answer to a Conversion.
+type Verdict uint8
+
+// The verdicts.
+const (
+	Ordered    Verdict = iota
+	NoCapacity         // the servers in question are busy, or repair goes first
+	NoPlace            // there are too few failure domains with room
+)
+
+// Convert plans a conversion within the limits of background work. The order counts against them until Done. It has
+// fewer targets than Copies only if there are no more servers, and never a single one for several.
+func (t Stripes) Convert(now int64, c Conversion) (Order, Verdict) {
+	p := t.p
+	p.flow.now, p.flow.reason = now, forConversion
+	if c.Copies == 0 && !t.Possible(c.Rule) {
+		return Order{}, NoPlace
+	}
+	if p.hold != 0 || p.flow.repairing() {
+		return Order{}, NoCapacity
+	}
+	v := conversion{Conversion: c, search: partSearch{p: p, now: now, paced: true}}
+	if !v.chooseSources() {
+		return Order{}, NoCapacity
+	}
+	switch chosen := v.chooseTargets(); {
+	case len(chosen) > 0:
+		return v.launch(chosen), Ordered
+	case v.search.busy || v.search.resting:
+		return Order{}, NoCapacity
+	}
+	return Order{}, NoPlace
+}
+
+// repairing reports whether repair is under way, or waits for capacity.
+func (f *flow) repairing() bool {
+	return f.chunks[ForRepair] > 0 || slices.ContainsFunc(turns[:], func(place uint8) bool {
+		return repairs(place) && f.p.queues[place].len() > 0
+	})
+}
+
+// conversion is the state of one call of Convert.
+type conversion struct {
+	Conversion
+	search partSearch
+	slot   *slot     // of Chunk; nil: it has no copies
+	read   []*server // the executor first, if it is one of them
+}
+
+// holds reports whether a server has a copy of the chunk itself.
+func (v *conversion) holds(srv *server) bool {
+	return v.slot != nil && v.search.p.seatOf(v.slot, srv.index()) >= 0
+}
+
+// load is flow.sendLoad for a source.
+func (v *conversion) load(srv *server) int64 {
+	f := &v.search.p.flow
+	switch {
+	case v.holds(srv):
+		return f.sendLoad(v.slot, srv.index())
+	case f.saturated(srv, srv.out, f.perDisk(f.p.cfg.Outgoing)):
+		return math.MaxInt64
+	}
+	return int64(srv.out.batches/max(srv.info.Disks, 1))*flightMost + int64(srv.out.batches)
+}
+
+// chooseSources chooses the servers that are read, and the executor if one of them can be that. It reports whether they
+// have the capacity.
+func (v *conversion) chooseSources() bool {
+	q, p := &v.search, v.search.p
+	if ref, ok := p.table.find(v.Chunk); ok {
+		v.slot = p.table.at(ref)
+	}
+	for _, id := range v.Sources {
+		if srv := p.layout.server(id); srv != nil && srv.up && !slices.Contains(v.read, srv) {
+			v.read = append(v.read, srv)
+		}
+	}
+	if len(v.read) > 0 {
+		unfit := func(srv *server) int { return 2*count(p.health.sick(srv)) + count(!srv.info.Stripes) }
+		first := 0
+		for i, srv := range v.read {
+			if worse := unfit(srv) - unfit(v.read[first]); worse < 0 || worse == 0 && v.load(srv) < v.load(v.read[first]) {
+				first = i
+			}
+		}
+		v.read[0], v.read[first] = v.read[first], v.read[0]
+		if unfit(v.read[0]) == 0 {
+			q.executor = v.read[0]
+		}
+		if !slices.ContainsFunc(v.read, func(srv *server) bool { return !v.holds(srv) }) {
+			v.read = v.read[:1]
+		}
+	}
+	if q.executor == nil {
+		q.executes = func(srv *server) bool { return srv.info.Stripes }
+	}
+	return !slices.ContainsFunc(v.read, func(srv *server) bool { return v.load(srv) == math.MaxInt64 })
+}
+
+// chooseTargets chooses all targets, or none. If no source is the executor, the first of them is.
+func (v *conversion) chooseTargets() []choice {
+	q := &v.search
+	if v.Copies == 0 {
+		q.size = v.Rule.Code().Offset(0, v.Size)
+		return q.newStripe(v.Rule, nil)
+	}
+	q.size = v.Size
+	pol, open := q.p.layout.policyOf(v.Rule), 0
+	for _, k := range q.p.layout.policyOf(nil).indexed().kinds {
+		open += len(k.all)
+	}
+	var chosen []choice
+	for len(chosen) < v.Copies {
+		sp := q.choose(vacancy{pol: pol}, nil, func(roomy bool, room *tierRoom) []tier {
+			return pol.additions(q.held, len(q.held)+1, roomy, room)
+		})
+		if sp == nil {
+			break
+		}
+		chosen = append(chosen, q.take(0, sp))
+	}
+	if q.busy || len(chosen) < min(v.Copies, max(open, 2)) {
+		return nil
+	}
+	return chosen
+}
+
+// launch makes the order.
+func (v *conversion) launch(chosen []choice) Order {
+	p, executor := v.search.p, v.search.executor
+	if executor == nil {
+		executor = chosen[0].srv
+	}
+	job := &recode{reason: forConversion, chosen: chosen}
+	o := Order{Kind: Convert, Server: executor.info.ID, Chunk: v.Chunk, Size: v.Size, Reason: ForMisplaced}
+	for _, srv := range v.read {
+		var from *disk
+		if v.holds(srv) {
+			from = p.flow.sourceDisk(v.slot, srv.index())
+		}
+		share := v.Size / uint32(len(v.read))
+		job.send(srv, from, share)
+		if o.From = append(o.From, srv.info.ID); srv != executor {
+			p.flow.charge(executor, forConversion, 0, share)
+		}
+	}
+	for _, c := range chosen {
+		if job.receive(c.srv, v.search.size); c.srv != executor {
+			p.flow.charge(executor, forConversion, 0, v.search.size)
+		}
+	}
+	return p.Stripes().issue(job, o)
+}
