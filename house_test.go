@@ -51,7 +51,7 @@ var rooms = map[string][]string{
 	"handover":            {},
 	"segment":             {"chunk", "status", "codec", "engine/...", "internal/fdcache"},
 	"master/offheap":      {},
-	"master/state":        {"chunk", "inode", "status", "codec", "master/offheap", "master/internal/rights", "internal/class"},
+	"master/state":        {"chunk", "inode", "status", "codec", "master/offheap", "master/internal/rights", "internal/class", "internal/stripe"},
 	"master/journal":      {"chunk", "status", "codec", "engine/...", "owner", "clock"},
 	"master/image":        {"chunk", "inode", "status", "codec", "owner", "master/state"},
 	"master/placement":    {"chunk", "status", "master/offheap", "internal/class"},

@@ -2,6 +2,7 @@ package image
 
 import (
 	"bufio"
+	"bytes"
 	"fmt"
 	"io"
 	"strings"
@@ -60,6 +61,9 @@ func Dump(w io.Writer, r io.Reader) error {
 		dumpInode(out, s, &a)
 		return true
 	})
+	if reserved := state.StripesOf(s).Reserved(); len(reserved) > 0 {
+		fmt.Fprintf(out, "reserved %v\n", reserved)
+	}
 	t := s.Totals()
 	fmt.Fprintf(out, "totals inodes=%d files=%d dirs=%d symlinks=%d others=%d orphans=%d chunks=%d leases=%d length=%d\n",
 		t.Inodes, t.Files, t.Dirs, t.Symlinks, t.Others, t.Orphans, t.Chunks, t.Leases, t.Length)
@@ -125,6 +129,12 @@ func dumpInode(w io.Writer, s *state.State, a *inode.Attr) {
 		}
 		if c.Lease != 0 {
 			fmt.Fprintf(w, " lease=%d min=%d fresh=%v", c.Lease, c.Min, c.Fresh)
+		}
+		if t, coded := state.StripesOf(s).At(&c); coded {
+			fmt.Fprintf(w, " bare=%v\n    stripe %s length=%d valid=%d parts=%v", c.Bare, t.Geometry, t.Length, t.Valid, t.List())
+			if len(t.Hidden) > 0 {
+				fmt.Fprintf(w, " hidden=%x", bytes.TrimRight(t.Hidden, "\x00"))
+			}
 		}
 		fmt.Fprintln(w)
 		return true

@@ -11,5 +11,5 @@ func (s *State) Allocated(id chunk.ID) bool {
 	}
 	k := s.chunks.at(slot)
 	uses := uint32(id >> 32)
-	return uses < k.used() || uses == k.used() && k.owner != 0 && s.aliasOf(slot) == 0
+	return uses < k.used() || uses == k.used() && StripesOf(s).listed(slot)
 }

@@ -69,6 +69,8 @@ func (o *Lease) apply(s *State, e *Entry, r *Result) {
 		c := s.nodes.get(&t, uint64(i))
 		if c == 0 {
 			c = s.newLeasedChunk(slot, i, e.Session)
+		} else if StripesOf(s).bare(c) {
+			c = StripesOf(s).openOverlay(c, e.Session)
 		} else if d := s.detailOf(c); d.lease == 0 {
 			s.lease(c, e.Session, d.version, false)
 			s.setVersion(c, d.version+1)
@@ -128,9 +130,12 @@ func (o *LeaseDrop) apply(s *State, e *Entry, r *Result) {
 		s.setFilled(c, chunkPages) // nobody can tell: rather too much than nothing
 	}
 	s.unlease(c)
-	if o.Version == 0 || uint64(d.index) >= beyond(n.size) {
+	switch {
+	case uint64(d.index) >= beyond(n.size):
 		s.freeOne(c, r)
-	} else if uint64(d.index) == n.size/chunk.Size {
+	case o.Version == 0:
+		StripesOf(s).unwritten(c, n.size, r)
+	case uint64(d.index) == n.size/chunk.Size:
 		s.clip(owner, n.size)
 	}
 	s.reweigh(owner, old)
@@ -243,7 +248,7 @@ func (s *State) trimmed(slot uint32, indexes []uint32, session uint64) {
 	for _, i := range indexes {
 		t := s.chunkTree(s.inodes.at(slot))
 		if c := s.nodes.get(&t, uint64(i)); c != 0 && s.leaseBy(c, session) {
-			s.setValid(c, chunk.Size)
+			StripesOf(s).restore(c)
 		}
 	}
 }
@@ -266,8 +271,10 @@ func (f *CommitFile) end(s *State, slot uint32, session uint64, r *Result) {
 			s.setFilled(c, chunkPages) // unless fill knows better: earlier versions of varve do not tell
 		}
 		s.unlease(c)
-		if !end.Written && l.fresh || uint64(d.index) >= beyond(f.Size) {
+		if uint64(d.index) >= beyond(f.Size) {
 			s.freeOne(c, r)
+		} else if !end.Written && l.fresh {
+			StripesOf(s).unwritten(c, f.Size, r)
 		}
 	}
 }
@@ -293,7 +300,9 @@ func (s *State) cut(slot uint32, size uint64, session uint64, r *Result) {
 	t := s.chunkTree(s.inodes.at(slot))
 	var victims []uint64
 	s.nodes.ascend(&t, beyond(size), maxIndex, func(i uint64, c uint32) bool {
-		if !s.leaseBy(c, session) {
+		if s.leaseBy(c, session) {
+			StripesOf(s).cut(c, 0) // the mount can trim only the copies
+		} else {
 			victims = append(victims, i)
 		}
 		return true

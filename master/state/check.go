@@ -27,7 +27,7 @@ func (s *State) Check() error {
 	}
 	c := &checker{s: s, sums: map[uint32]map[uint8]weight{}, traits: map[uint32]uint32{}}
 	for _, step := range []func() error{
-		c.inodes, c.shared, c.edges, c.chunks, c.xattrs, c.tallies, c.quotas, c.archiveMarks,
+		c.inodes, c.shared, c.edges, c.chunks, c.stripes, c.xattrs, c.tallies, c.quotas, c.archiveMarks,
 		c.trashV1, c.trash, c.totals, c.space,
 	} {
 		if err := step(); err != nil {
@@ -251,7 +251,7 @@ func (c *checker) chunks() error {
 	s, leases, details := c.s, uint32(0), uint32(0)
 	for slot := uint32(1); slot < s.chunks.n; slot++ {
 		k := s.chunks.at(slot)
-		if k.owner == 0 {
+		if k.owner == 0 || StripesOf(s).isPart(slot) {
 			continue
 		}
 		if s.aliasOf(slot) == 0 {

@@ -55,6 +55,11 @@ func (s *State) refChecks() (checks []func() error) {
 	each(s.dirs.n, (*refs).dir)
 	each(s.trees.n, func(c *refs, i uint32) { c.tree(*s.trees.at(i), s.chunks.n, "chunks", i) })
 	each(s.chunks.n, (*refs).chunk)
+	each(s.stripes.recs.n, (*refs).stripe)
+	add((*refs).stripeLists)
+	if s.stripes.recs.n > 0 || s.stripes.reserved.n > 0 {
+		each(s.inodes.n, (*refs).noParts)
+	}
 	add(func(c *refs) {
 		c.small()
 		c.indexes() // relies on small
@@ -101,6 +106,14 @@ func (c *refs) dir(i uint32) {
 }
 
 func (c *refs) chunk(i uint32) {
+	if StripesOf(c.s).isPart(i) {
+		c.part(i)
+	} else {
+		c.fileChunk(i)
+	}
+}
+
+func (c *refs) fileChunk(i uint32) {
 	k := c.s.chunks.at(i)
 	c.in(k.owner, c.s.inodes.n, false, "inode of a chunk", i)
 	if k.detail&onlyAlias != 0 {

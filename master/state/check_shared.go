@@ -14,7 +14,7 @@ func (c *refs) aliases() {
 				c.fail("the index of aliases has more than its %d records", x.count)
 			}
 			if c.err == nil {
-				c.chunk(i)
+				c.fileChunk(i)
 			}
 			if c.err != nil {
 				return
@@ -25,7 +25,7 @@ func (c *refs) aliases() {
 			}
 			a := s.aliases.at(rec)
 			if c.in(a.chunk, s.chunks.n, true, "chunk of alias", i); c.err == nil {
-				c.chunk(a.chunk)
+				c.fileChunk(a.chunk)
 			}
 			if c.err == nil && (s.aliasOf(a.chunk) != 0 || s.chunks.at(a.chunk).owner == 0 || s.chunks.at(i).owner == 0 || a.prev != prev) {
 				c.fail("alias %d leads to chunk %d, and follows %d, not %d", i, a.chunk, a.prev, prev)
@@ -43,7 +43,7 @@ func (c *checker) aliases() error {
 	s, found := c.s, uint32(0)
 	for slot := uint32(1); slot < s.chunks.n; slot++ {
 		k := s.chunks.at(slot)
-		if k.owner == 0 || s.aliasOf(slot) != 0 {
+		if k.owner == 0 || StripesOf(s).isPart(slot) || s.aliasOf(slot) != 0 {
 			continue
 		}
 		goal, mixed := s.inodes.at(k.owner).goal, false

@@ -8,14 +8,14 @@ import (
 // maxIndex is the highest number that a chunk can have in its file.
 const maxIndex = inode.SizeMax/chunk.Size - 1
 
-// chunkOf finds the slot of a chunk, 0: it does not exist.
+// chunkOf finds the slot of a chunk of a file, 0: it does not exist.
 func (s *State) chunkOf(id chunk.ID) uint32 {
 	slot := uint32(id)
 	if slot == 0 || slot >= s.chunks.n {
 		return 0
 	}
 	k := s.chunks.at(slot)
-	if k.used() != uint32(id>>32) || k.owner == 0 || s.aliasOf(slot) != 0 {
+	if k.used() != uint32(id>>32) || k.owner == 0 || StripesOf(s).isPart(slot) || s.aliasOf(slot) != 0 {
 		return 0
 	}
 	return slot
@@ -31,6 +31,9 @@ func (s *State) slotInfo(slot uint32) ChunkSlot {
 	if d.lease != 0 {
 		l := s.leases.at(d.lease)
 		info.Min, info.Fresh, info.Lease = chunk.Version(l.min), l.fresh, l.session
+	}
+	if rec := StripesOf(s).find(of); rec != 0 {
+		info.Coded, info.Bare = true, s.stripes.recs.at(rec).bare()
 	}
 	return info
 }
@@ -142,9 +145,9 @@ func (s *State) freeChunk(slot uint32, r *Result) {
 	if s.release(slot, r) {
 		return
 	}
-	k := *s.chunks.at(slot)
 	s.head.chunks--
-	r.Effects.Freed = append(r.Effects.Freed, ChunkRef{k.number(slot), chunk.Version(s.detailOf(slot).version)})
+	StripesOf(s).freeCopies(slot, r)
+	StripesOf(s).drop(slot, r)
 	if lease := s.leaseOf(slot); lease != 0 {
 		s.leases.release(lease, leaseRec{})
 	}
@@ -221,6 +224,7 @@ func (s *State) clip(owner uint32, size uint64) {
 	t := s.chunkTree(s.inodes.at(owner))
 	if slot := s.nodes.get(&t, size/chunk.Size); slot != 0 && s.detailOf(slot).valid > tail {
 		s.setValid(slot, tail)
+		StripesOf(s).clipped(s.chunkFor(slot), tail)
 	}
 }
 

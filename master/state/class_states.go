@@ -11,7 +11,7 @@ import (
 // it is in the state write under the lease that has made it, and in keep under any later one.
 //
 // INVARIANT: when an entry changes the policy of a chunk, its Effects name the chunk, or one of its files, or say
-// Rules; unless it is a lease of that chunk that begins or ends.
+// Rules; unless it is a lease of that chunk that begins or ends. A part of a stripe is named by a chunk that has it.
 
 // StateOf returns the state of a file: one that its class defines.
 func (c Classes) StateOf(ino inode.Ino) class.State { return c.StateUnder(ino, c.Of(ino)) }
@@ -71,7 +71,13 @@ func (c Classes) prevailing(slot uint32) demand {
 		}
 		return demand{k.Policy(state), state, k.Number}
 	}
-	best := c.demandOf(rec.owner)
+	return c.atRest(slot)
+}
+
+// atRest is what applies to a chunk while it has no lease.
+func (c Classes) atRest(slot uint32) demand {
+	s := c.s
+	best := c.demandOf(s.chunks.at(slot).owner)
 	if s.sharers.count > 0 && c.contested(slot) {
 		s.eachAlias(slot, func(alias uint32) bool {
 			if d := c.demandOf(s.chunks.at(alias).owner); d.beats(best) {

@@ -32,9 +32,10 @@ type copying struct {
 	links  map[uint32]uint32 // inodes with several names -> their first copy
 	count  uint32            // inodes and chunks of this step
 
-	kept   map[filePlace]filePlace   // chunks that were put aside -> where
-	spares [len(classTable{})]uint32 // by class
-	done   []uint64                  // bit by inode of view: the copy has its chunks
+	kept    map[filePlace]filePlace   // chunks that were put aside -> where
+	origins []filePlace               // the keys of kept, by the index in the hidden file
+	spares  [len(classTable{})]uint32 // by class
+	done    []uint64                  // bit by inode of view: the copy has its chunks
 
 	hollow  bool        // it has met a RemovedLink, whose copy would be a file of zeros
 	failed  status.Code // it was given up

@@ -59,6 +59,9 @@ func (s *State) setFilled(slot, pages uint32) {
 func (s *State) sumMissing() map[uint32]uint64 {
 	sums := map[uint32]uint64{}
 	for slot := uint32(1); slot < s.chunks.n && s.filled.n > 0; slot++ {
+		if StripesOf(s).isPart(slot) {
+			continue
+		}
 		if pages, partly := s.filledOf(slot); partly {
 			sums[s.chunks.at(slot).owner] += uint64(chunkPages - pages)
 		}

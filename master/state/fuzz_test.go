@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
 )
@@ -71,6 +72,9 @@ func someOps() []Op {
 		&CheckedSnapshot{Snapshot{Source: 2, Parent: 1, Name: ".", Groups: []uint32{3}}, 1 << 27},
 		&SparseLease{Lease{Ino: 2, First: 1, Count: 2}}, &SparseSetAttr{SetAttr{Ino: 2, Valid: inode.SetSize, Size: 9}},
 		&DropCopied{Remove{1, "name", true, []uint64{1}, 2}},
+		&ReserveParts{3}, &DropParts{[]chunk.ID{1, 2}}, &SetStripe{1, 2, NewStripe{2, 3, []chunk.ID{4, 5, 6}}},
+		&SealStripe{1, 2, 3, NewStripe{2, 4, []chunk.ID{5, 6, 7}}}, &ReplaceParts{[]chunk.ID{1}, []chunk.ID{2}},
+		&Unstripe{1, 2, 3}, &Hide{1, 2, 3, 4, 5}, &DropOverlay{1, 2},
 	}
 }
 

@@ -47,8 +47,25 @@ func (c *copying) spare(s *State, goal uint8) uint32 {
 func (c *copying) aside(s *State, p place) place {
 	to := filePlace{c.spare(s, s.inodes.at(p.owner).goal), uint32(len(c.kept))}
 	c.kept[filePlace{p.owner, p.index}] = to
+	c.origins = append(c.origins, filePlace{p.owner, p.index})
 	p.owner, p.index = to.file, to.index
 	return p
+}
+
+// original returns the slot that a chunk slot had in the view, if the copy is still to take it; else 0. c may be nil.
+func (c *copying) original(s *State, slot uint32) uint32 {
+	if c == nil {
+		return 0
+	}
+	at := filePlace{s.chunks.at(slot).owner, s.detailOf(slot).index}
+	if c.spares[s.inodes.at(at.file).goal] == at.file {
+		at = c.origins[at.index]
+	} else if !s.wanted(slot) {
+		return 0
+	}
+	v := c.view.s
+	t := v.chunkTree(v.inodes.at(at.file))
+	return v.nodes.get(&t, uint64(at.index))
 }
 
 // putAside keeps a chunk that its file no longer names, if a copy wants it.
@@ -75,7 +92,7 @@ func (o *Keep) apply(s *State, _ *Entry, r *Result) {
 		s.addChunk(s.newAlias(s.chunkFor(at), s.copying.aside(s, s.lookAt(at))))
 		ClassesOf(s).setAside(at)
 	case at != 0 && s.spent(s.cloneOf(at)):
-		s.renew(s.cloneOf(at))
+		s.renew(s.cloneOf(at), s.chunkFor(at))
 	default:
 		r.Code = status.NoChunk
 		return

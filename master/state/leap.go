@@ -72,6 +72,8 @@ func (o *Adopt) apply(s *State, _ *Entry, r *Result) {
 		r.Code = status.NoChunk
 	case s.leaseOf(c) != 0:
 		r.Code = status.Busy
+	case StripesOf(s).bare(c):
+		r.Code = status.Invalid
 	case uint32(o.Version) <= s.versionOf(c):
 		r.Code = status.StaleVersion
 	default:

@@ -171,9 +171,11 @@ func (l *Loader) Done(run func(checks []func() error) error) (*State, error) {
 	}
 	l.s.trashV1.byDir.count = l.s.trashV1.shades.live()
 	l.s.sharers.count = l.s.aliases.live()
+	l.s.stripes.byChunk.count = l.s.stripes.recs.live()
 	if err := run(l.s.refChecks()); err != nil {
 		return nil, err
 	}
+	l.s.stripes.parts = StripesOf(l.s).countParts()
 	l.s.missing = l.s.sumMissing()
 	if err := l.s.loadHoles(); err != nil {
 		return nil, err

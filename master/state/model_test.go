@@ -184,7 +184,7 @@ func (m *model) mk(o *Make, session uint64, r *Result) status.Code {
 }
 
 func (m *model) newChunk(n *mNode, index uint32, id chunk.ID, session uint64) {
-	c := &mChunk{ChunkSlot{index, id, 1, 1, chunk.Size, true, session, false}, n.attr.Ino}
+	c := &mChunk{ChunkSlot{index, id, 1, 1, chunk.Size, true, session, false, false, false}, n.attr.Ino}
 	n.chunks[index] = c
 	m.chunks[id] = c
 }

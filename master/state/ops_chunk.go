@@ -12,7 +12,8 @@ import (
 // Lease gives the session write leases on chunks First..First+Count-1 of a
 // file. A chunk that exists goes up by one version, a missing one is made at
 // version 1, one that the session has leased already stays as it is. A lease of
-// another session is Busy. Result: Ino, Chunks.
+// another session is Busy. A Bare chunk is leased like a missing one, under a new number, and keeps its stripe.
+// Result: Ino, Chunks.
 type Lease struct {
 	Ino   inode.Ino
 	First uint32
@@ -79,7 +80,8 @@ type CommitFile struct {
 }
 
 // LeaseEnd gives a lease back. Not Written: no byte was sent under it, and the
-// chunk is as before, or gone if it was made under the lease. Leases that the
+// chunk is as before, or gone if it was made under the lease; if that has a stripe it is Bare, under a new number.
+// Leases that the
 // session no longer has (the chunk was truncated away) are passed over.
 //
 // One of Chunk 0 ends none: it says that Version pages of 4 KiB of chunk Index are filled.
@@ -143,7 +145,7 @@ func (o *Commit) String() string {
 // LeaseDrop ends the lease of a writer that died, after its copies were made
 // equal at Version. What lies behind the end of the file no longer counts; a
 // chunk that lies wholly behind it is freed. Version 0 says that a chunk made
-// under the lease never had a copy: it is freed. Result: Ino.
+// under the lease never had a copy: it is freed, or Bare under a new number if it has a stripe. Result: Ino.
 type LeaseDrop struct {
 	Chunk   chunk.ID
 	Version chunk.Version

@@ -10,7 +10,8 @@ import (
 )
 
 // Unshare gives a file a chunk of its own in place of one that others have, too. Clone is the number of it, as Shared tells
-// it: chunkservers have made it, at version 1. Result: Ino, Chunks.
+// it: chunkservers have made it, at version 1. That of a Coded chunk has the same parts; of a Bare one nothing is made.
+// Result: Ino, Chunks.
 type Unshare struct {
 	Ino   inode.Ino
 	Index uint32
@@ -100,10 +101,10 @@ func (s *State) spent(alias uint32) bool {
 	return alias != 0 && s.chunks.at(alias).used() < s.head.floor
 }
 
-// renew gives an alias a number that was never given.
-func (s *State) renew(alias uint32) {
+// renew gives an alias a number that was never given, and leads it to a chunk.
+func (s *State) renew(alias, of uint32) {
 	p := s.placeOf(alias)
-	s.replace(p, s.newAlias(s.chunkFor(alias), p))
+	s.replace(p, s.newAlias(of, p))
 	s.unalias(alias)
 	s.setDetail(alias, simple)
 	s.freeChunkSlot(alias)
@@ -112,7 +113,7 @@ func (s *State) renew(alias uint32) {
 // aliasAt finds the alias with a number, 0: there is none.
 func (s *State) aliasAt(id chunk.ID) uint32 {
 	slot := uint32(id)
-	if slot == 0 || slot >= s.chunks.n || s.chunks.at(slot).owner == 0 || s.chunks.at(slot).number(slot) != id || s.aliasOf(slot) == 0 {
+	if slot == 0 || slot >= s.chunks.n || s.chunks.at(slot).number(slot) != id || StripesOf(s).isPart(slot) || s.aliasOf(slot) == 0 {
 		return 0
 	}
 	return slot
@@ -134,6 +135,7 @@ func (o *Unshare) apply(s *State, _ *Entry, r *Result) {
 		s.exchange(at, clone)
 	}
 	of := s.unalias(clone)
+	StripesOf(s).clone(of, clone)
 	s.head.chunks++
 	r.Ino = o.Ino
 	r.Chunks = []ChunkSlot{s.slotInfo(clone)}

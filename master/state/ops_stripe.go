@@ -18,7 +18,31 @@ const (
 	OpReplaceParts
 	OpUnstripe
 	OpHide
+	OpDropOverlay
 )
+
+// newStripeOp is newOp for the ops of this file.
+func newStripeOp(code OpCode) Op {
+	switch code {
+	case OpReserveParts:
+		return &ReserveParts{}
+	case OpDropParts:
+		return &DropParts{}
+	case OpSetStripe:
+		return &SetStripe{}
+	case OpSealStripe:
+		return &SealStripe{}
+	case OpReplaceParts:
+		return &ReplaceParts{}
+	case OpUnstripe:
+		return &Unstripe{}
+	case OpHide:
+		return &Hide{}
+	case OpDropOverlay:
+		return &DropOverlay{}
+	}
+	return nil
+}
 
 func partList(c *codec.Codec, ids *[]chunk.ID) {
 	codec.List(c, ids, maxItems, 8, codec.Uint[chunk.ID])
@@ -86,7 +110,7 @@ func (o *SetStripe) String() string {
 }
 
 // SealStripe gives a chunk that is Fresh under the session's lease a stripe, in place of any that it had, and makes all
-// of the chunk count. Number and lease stay. Result: Ino, Chunks.
+// of the chunk count. It must be no shorter than what counts of the old one. Number and lease stay. Result: Ino, Chunks.
 type SealStripe struct {
 	Ino   inode.Ino
 	Index uint32
@@ -168,3 +192,22 @@ func (o *Hide) Fields(c *codec.Codec) {
 func (o *Hide) String() string {
 	return fmt.Sprintf("HIDE(%d,%d,%s,%d,%d)", o.Ino, o.Index, o.Chunk, o.From, o.To)
 }
+
+// DropOverlay gives up the copies of a Coded chunk that has Version and no lease, because they are lost: it has the bytes
+// of its stripe again, in all files that have it. Its number is freed, and it is Bare under a new one. Result: Ino,
+// Chunks.
+type DropOverlay struct {
+	Chunk   chunk.ID
+	Version chunk.Version
+}
+
+// Code is OpDropOverlay.
+func (*DropOverlay) Code() OpCode { return OpDropOverlay }
+
+// Fields encodes and decodes.
+func (o *DropOverlay) Fields(c *codec.Codec) {
+	codec.Uint(c, &o.Chunk)
+	c.U32((*uint32)(&o.Version))
+}
+
+func (o *DropOverlay) String() string { return fmt.Sprintf("DROPOVERLAY(%s,%d)", o.Chunk, o.Version) }

@@ -155,6 +155,9 @@ func (s *State) FileChunks(ino inode.Ino, first, count uint32, fn func(ChunkSlot
 }
 
 func (s *State) chunkInfo(slot uint32) ChunkInfo {
+	if t := StripesOf(s); t.isPart(slot) {
+		return t.partInfo(slot)
+	}
 	owner := s.chunks.at(slot).owner
 	n := s.inodes.at(owner)
 	d := ClassesOf(s).prevailing(slot)
@@ -163,19 +166,22 @@ func (s *State) chunkInfo(slot uint32) ChunkInfo {
 	}
 }
 
-// Chunk finds a chunk.
+// Chunk finds a chunk, which may be a part of a stripe, or reserved.
 func (s *State) Chunk(id chunk.ID) (ChunkInfo, bool) {
 	slot := s.chunkOf(id)
+	if slot == 0 {
+		slot, _ = StripesOf(s).partAt(id)
+	}
 	if slot == 0 {
 		return ChunkInfo{}, false
 	}
 	return s.chunkInfo(slot), true
 }
 
-// Chunks calls fn for all chunks until it returns false. fn must not change the state.
+// Chunks calls fn for all chunks, parts and reserved ones included, until it returns false. fn must not change the state.
 func (s *State) Chunks(fn func(ChunkInfo) bool) {
 	for slot := uint32(1); slot < s.chunks.n; slot++ {
-		if s.chunks.at(slot).owner != 0 && s.aliasOf(slot) == 0 && !fn(s.chunkInfo(slot)) {
+		if StripesOf(s).listed(slot) && !fn(s.chunkInfo(slot)) {
 			return
 		}
 	}
@@ -191,7 +197,7 @@ func (s *State) ChunksFrom(at uint32, n uint32, fn func(ChunkInfo)) (next uint32
 		next = end
 	}
 	for slot := max(at, 1); slot < end; slot++ {
-		if s.chunks.at(slot).owner != 0 && s.aliasOf(slot) == 0 {
+		if StripesOf(s).listed(slot) {
 			fn(s.chunkInfo(slot))
 		}
 	}

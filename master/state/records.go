@@ -179,7 +179,7 @@ func (t *tallyRec) fields(c *codec.Codec) {
 // chunkRec is one chunk: 12 bytes.
 type chunkRec struct {
 	uses   uint32 // how often the slot was used before: the high half of the chunk number; and mixedGoals
-	owner  uint32 // inode; 0: free
+	owner  uint32 // inode; 0: free. For a part of a stripe see stripe_table.go
 	detail uint32 // detailRec, 0: as in simple; see also onlyAlias
 }
 

@@ -20,7 +20,7 @@ type Result struct {
 	Trash   inode.Ino     // directory in the trash that has what was removed
 	Names   []NamePlace   // Recover: the new name of each entry
 	More    bool          // Expire, Purge: there is more to do
-	Chunks  []ChunkSlot   // Make, Lease, LeaseFail: the leased chunks
+	Chunks  []ChunkSlot   // Make, Lease, LeaseFail: the leased chunks; the ops of stripes: what they have made
 	Codes   []status.Code // Commit: one a file when any of them failed, else nil
 	Repeat  bool          // the request had been executed before; only what Replied knows is filled in
 	Effects Effects
@@ -28,8 +28,8 @@ type Result struct {
 
 // Effects is what placement and mounts must be told.
 type Effects struct {
-	Freed []ChunkRef // no longer part of any file
-	Goal  []chunk.ID // their goal or their rule has changed
+	Freed []ChunkRef // no longer part of any file or stripe; never a Bare chunk
+	Goal  []chunk.ID // their goal or their rule has changed; of a Coded chunk: or its stripe, or the rule of the parts
 
 	Restated []inode.Ino // files whose chunks may have another goal or rule, because the files are in another state
 	Rules    bool        // any chunk may, because a class has changed

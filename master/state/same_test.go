@@ -21,6 +21,8 @@ func TestSame(t *testing.T) {
 	same(t, slabOf(&s.chunks, (*chunkRec).fields))
 	same(t, slabOf(&s.details, (*detailRec).fields))
 	same(t, slabOf(&s.traits, (*traitsRec).fields))
+	same(t, slabOf(&s.stripes.recs, (*stripeRec).fields))
+	same(t, slabOf(&s.stripes.details, (*stripeDetail).fields))
 }
 
 func same[T any](t *testing.T, table *slabTable[T]) {

@@ -34,6 +34,7 @@ type State struct {
 	trash   trashTables
 	trashV1 trashV1
 	sharers index // chunk -> its aliases
+	stripes stripeTables
 
 	// What does not grow with the number of files.
 	head        header

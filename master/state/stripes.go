@@ -3,7 +3,6 @@ package state
 import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/stripe"
-	"github.com/varvefs/varve/status"
 )
 
 // Stripes is the part of a State that knows which chunks are erasure-coded.
@@ -25,22 +24,128 @@ type Stripe struct {
 // List returns the numbers of the parts, in order.
 func (t *Stripe) List() []chunk.ID { return t.IDs[:t.Parts()] }
 
+// partVersion is the version of every part.
+const partVersion = 1
+
 // Of returns the stripe of a Coded chunk, or that of which id is a part. Valid is that of the file which has most of it.
-func (t Stripes) Of(id chunk.ID) (Stripe, bool) { return Stripe{}, false }
+// Of several chunks that have a part, the one whose class prevails is taken.
+func (t Stripes) Of(id chunk.ID) (Stripe, bool) {
+	_, rec := t.partAt(id)
+	if rec != 0 {
+		rec, _ = t.prevailing(rec)
+	} else if rec = t.find(t.s.chunkOf(id)); rec == 0 {
+		return Stripe{}, false
+	}
+	all, most := t.describe(rec), uint32(0)
+	t.eachUse(t.at(rec).chunk, func(valid, _ uint32) bool {
+		most = max(most, valid)
+		return most < all.Valid
+	})
+	all.Valid = min(all.Valid, most)
+	return all, true
+}
 
 // At returns the stripe of a Coded chunk as one file has it: Valid is at most that of k.
-func (t Stripes) At(k *ChunkSlot) (Stripe, bool) { return Stripe{}, false }
+func (t Stripes) At(k *ChunkSlot) (Stripe, bool) {
+	rec := t.find(t.s.chunkOf(k.ID))
+	if rec == 0 {
+		return Stripe{}, false
+	}
+	all := t.describe(rec)
+	all.Valid = min(all.Valid, k.Valid)
+	return all, true
+}
 
-// Extent returns how many bytes of a chunk the file has that has most of it, by its size and by Valid.
-func (t Stripes) Extent(id chunk.ID) uint32 { return 0 }
+func (t Stripes) describe(rec uint32) Stripe {
+	r := t.at(rec)
+	all := Stripe{Chunk: t.s.chunks.at(r.chunk).number(r.chunk), Length: r.length(), Valid: r.valid(), Hidden: t.hidden(rec)}
+	for i, part := range t.parts(rec) {
+		all.IDs[i] = t.s.chunks.at(part).number(part)
+		all.Geometry = stripe.Of(r.k(), i+1)
+	}
+	return all
+}
+
+// Extent returns how many bytes of a chunk the file has that has most of it, by its size and by Valid. A file that a
+// snapshot is still to make counts, too.
+func (t Stripes) Extent(id chunk.ID) (most uint32) {
+	if slot := t.s.chunkOf(id); slot != 0 {
+		t.eachUse(slot, func(valid, size uint32) bool {
+			most = max(most, min(valid, size))
+			return most < chunk.Size
+		})
+	}
+	return most
+}
+
+// eachUse calls fn for each file that has a chunk, with its Valid and with how far it reaches into the chunk, until fn
+// returns false. The copy that a snapshot is still to make will have what its file had when the snapshot began.
+func (t Stripes) eachUse(slot uint32, fn func(valid, size uint32) bool) {
+	use := func(s *State, slot uint32) bool {
+		d := s.detailOf(slot)
+		return fn(d.valid, within(s.inodes.at(s.chunks.at(slot).owner).size, d.index))
+	}
+	both := func(slot uint32) bool {
+		if was := t.s.copying.original(t.s, slot); was != 0 && !use(t.s.copying.view.s, was) {
+			return false
+		}
+		return use(t.s, slot)
+	}
+	if both(slot) {
+		t.s.eachAlias(slot, both)
+	}
+}
 
 // Count returns how many chunks are Coded, and how many parts there are.
-func (t Stripes) Count() (coded, parts uint64) { return 0, 0 }
+func (t Stripes) Count() (coded, parts uint64) {
+	return uint64(t.s.stripes.byChunk.count), t.s.stripes.parts
+}
 
-func (o *ReserveParts) apply(s *State, e *Entry, r *Result) { r.Code = status.Unsupported }
-func (o *DropParts) apply(s *State, e *Entry, r *Result)    { r.Code = status.Unsupported }
-func (o *SetStripe) apply(s *State, e *Entry, r *Result)    { r.Code = status.Unsupported }
-func (o *SealStripe) apply(s *State, e *Entry, r *Result)   { r.Code = status.Unsupported }
-func (o *ReplaceParts) apply(s *State, e *Entry, r *Result) { r.Code = status.Unsupported }
-func (o *Unstripe) apply(s *State, e *Entry, r *Result)     { r.Code = status.Unsupported }
-func (o *Hide) apply(s *State, e *Entry, r *Result)         { r.Code = status.Unsupported }
+// Reserved lists the chunks that are reserved.
+func (t Stripes) Reserved() []chunk.ID {
+	list := &t.s.stripes.reserved
+	ids := make([]chunk.ID, list.n)
+	for i := range list.n {
+		slot := list.read(i >> pageShift)[i&pageMask]
+		ids[i] = t.s.chunks.at(slot).number(slot)
+	}
+	return ids
+}
+
+// prevailing returns that stripeRec of a ring whose chunk decides where the parts belong, and what it asks for. A lease
+// changes nothing of that: it is the overlay that is written.
+func (t Stripes) prevailing(rec uint32) (best uint32, most demand) {
+	for other := range t.ring(rec) {
+		if d := ClassesOf(t.s).atRest(t.at(other).chunk); best == 0 || d.beats(most) {
+			best, most = other, d
+		}
+	}
+	return best, most
+}
+
+// partInfo tells all about a part or a reserved chunk.
+func (t Stripes) partInfo(slot uint32) ChunkInfo {
+	k := t.s.chunks.at(slot)
+	info := ChunkInfo{
+		ChunkSlot: ChunkSlot{ID: k.number(slot), Version: partVersion, Min: partVersion, Valid: chunk.Size},
+		Goal:      1, Part: ^k.owner != 0, Reserved: ^k.owner == 0,
+	}
+	if info.Reserved {
+		return info
+	}
+	rec, d := t.prevailing(^k.owner)
+	of := t.at(rec).chunk
+	info.Ino, info.Index, info.Class = t.s.numberOf(t.s.chunks.at(of).owner), t.s.detailOf(of).index, d.number
+	for i, part := range t.parts(rec) {
+		if part == slot {
+			info.Rule = d.policy.Rule().Part(i >= int(t.at(rec).k()))
+			break
+		}
+	}
+	return info
+}
+
+// listed reports whether a chunk slot has a number that chunkservers may know: it is neither free nor an alias.
+func (t Stripes) listed(slot uint32) bool {
+	return t.isPart(slot) || t.s.chunks.at(slot).owner != 0 && t.s.aliasOf(slot) == 0
+}

@@ -59,7 +59,7 @@ func (s *State) tables() []named {
 	list = append(list, named{tableLimits, &limitsTable{&s.limits}}, named{tableTLS, &tlsTable{&s.tlsOnly}})
 	add(tableAliases, slabOf(&s.aliases, (*aliasRec).fields), &stackTable{stack: &s.aliases.free})
 	list = append(list, named{indexAliases, &indexTable{&s.sharers}})
-	return slices.Concat(list, s.trashV1.tables(), s.trash.tables())
+	return slices.Concat(list, s.trashV1.tables(), s.trash.tables(), s.stripes.tables())
 }
 
 const (
@@ -71,7 +71,7 @@ const (
 // isNew tells whether a table came after the first release. Without those that are empty, older versions of varve can
 // read an image.
 func isNew(table string) bool {
-	return table == tableLimits || table == tableTLS ||
+	return table == tableLimits || table == tableTLS || strings.HasPrefix(table, tableStripes) ||
 		table == tableFilled || table == indexAliases || strings.HasPrefix(table, tableAliases) || table == tableQuotas || table == tableMaintained || table == tableTrashIndex || strings.HasPrefix(table, tableTrash)
 }
 
