@@ -3,6 +3,7 @@ package master
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/varvefs/varve/inode"
@@ -59,6 +60,16 @@ func (h chunkHost) RevokeWrite(ino inode.Ino) {
 	}
 }
 
+func (h chunkHost) MountsWithout(f wire.Features) (names []string) {
+	for _, s := range h.l.sessions {
+		if !s.gone() && !featuresOf(s).Has(f) {
+			names = append(names, s.host+":"+s.mount)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // peerConn is a connection as a chunks.Conn.
 type peerConn struct{ *link.Conn }
 
@@ -73,7 +84,7 @@ func peerOf(c *link.Conn) chunks.Conn {
 // mountOf describes the mount of a session, to which an answer goes on c. Its credential is that of the session, since
 // c may be nil.
 func mountOf(s *session, c *link.Conn) chunks.Mount {
-	return chunks.Mount{Conn: peerOf(c), Rule: s.rule, Key: s.key}
+	return chunks.Mount{Conn: peerOf(c), Features: featuresOf(s), Rule: s.rule, Key: s.key}
 }
 
 func (c peerConn) Start(m, reply wire.Message, done func(error)) {

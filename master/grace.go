@@ -71,6 +71,12 @@ func holdsFiles(l *loop, q *request) bool {
 		return holds(m.Ino)
 	case *wire.LeaseFail:
 		return holds(m.Ino)
+	case *wire.NewParts:
+		return holds(m.Ino)
+	case *wire.SealStripe:
+		return holds(m.Ino)
+	case *wire.Hide:
+		return holds(m.Ino)
 	case *wire.Commit:
 		for i := range m.Files {
 			if !holds(m.Files[i].Ino) {

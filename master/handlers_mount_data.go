@@ -29,8 +29,11 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 	trimmed := chunks.Trimmed{}
 	c := l.change(q, m.Once)
 	c.op = func() (state.Op, error) {
-		if l.caps.Held(m.Ino, c.s.id)&inode.W == 0 {
-			return nil, status.Errorf(status.NoLease, "inode %d: capability W is not held", m.Ino)
+		if err := checkW(l, c.s, m.Ino); err != nil {
+			return nil, err
+		}
+		if err := l.chunks.Replicas.CheckMount(mountOf(c.s, nil), m.Ino, m.First, m.Count); err != nil {
+			return nil, err
 		}
 		place = new(chunks.Placed)
 		have, err := l.chunks.Leases.Prepare(waitingChange{c}, m.Ino, m.First, m.Count)
@@ -53,7 +56,7 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 				}
 			}
 		}
-		for n := have.All; n < m.Count; n++ {
+		for n := have.All - have.Bare; n < m.Count; n++ {
 			if err := l.chunks.Placer.Next(place, c.s.id, m.Ino, m.First); err != nil {
 				if err == status.NoServers && l.chunks.Servers.Await(waitingChange{c}) {
 					return nil, wait.ErrWaiting
@@ -117,10 +120,15 @@ func (l *loop) layout(q *request, m *wire.Layout) {
 		l.chunks.Recovery.Then(id, q.again)
 		return
 	}
-	locs := l.chunks.Replicas.Locate(mountOf(q.s, q.conn), m.Ino, m.First, count)
+	mount := mountOf(q.s, q.conn)
+	if err := l.chunks.Replicas.CheckLayout(mount, m.Ino, m.First, count); err != nil {
+		l.refuse(q, err)
+		return
+	}
+	locs := l.chunks.Replicas.Locate(mount, m.Ino, m.First, count)
 	readable := len(locs) == 0
 	for i := range locs {
-		readable = readable || len(locs[i].Replicas) > 0
+		readable = readable || chunks.Readable(&locs[i])
 	}
 	if !readable && l.chunks.Servers.Await(waitingRequest{l, q}) {
 		return

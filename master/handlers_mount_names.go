@@ -74,8 +74,9 @@ func (l *loop) describe(s *session, ino inode.Ino, reply *wire.EntryReply) {
 		reply.Target = []byte(target)
 	case inode.File:
 		_, open := l.chunks.Recovery.Undecided(ino, 0, 1)
-		if reply.Attr.Size > 0 && !open && s.mayFetch(l, ino) == nil {
-			reply.Chunks = l.chunks.Replicas.Locate(mountOf(s, s.conn), ino, 0, 1)
+		mount, replicas := mountOf(s, s.conn), l.chunks.Replicas
+		if reply.Attr.Size > 0 && !open && s.mayFetch(l, ino) == nil && replicas.CheckMount(mount, ino, 0, 1) == nil {
+			reply.Chunks = replicas.Locate(mount, ino, 0, 1)
 		}
 	}
 }

@@ -19,6 +19,7 @@ var kindNames = map[wire.Kind]string{
 	wire.KindReadDir: "readdir", wire.KindGetXattr: "getxattr", wire.KindSetXattr: "setxattr",
 	wire.KindRemoveXattr: "removexattr", wire.KindListXattr: "listxattr", wire.KindAcquire: "acquire",
 	wire.KindRelease: "release", wire.KindLease: "lease", wire.KindLeaseFail: "lease_fail", wire.KindCommit: "commit",
+	wire.KindNewParts: "new_parts", wire.KindSealStripe: "seal_stripe", wire.KindHide: "hide",
 	wire.KindLayout: "layout", wire.KindLock: "lock", wire.KindLockCancel: "lock_cancel", wire.KindStatFS: "statfs",
 	wire.KindAdmin: "admin", wire.KindRegister: "register", wire.KindReport: "report", wire.KindBeat: "beat",
 	wire.KindTrouble: "trouble", wire.KindWho: "who",

@@ -38,8 +38,8 @@ func checkOwners(l *loop, q *request) error {
 		return nil
 	}
 	switch m := q.m.(type) {
-	case *wire.Lease, *wire.LeaseFail, *wire.WasRead: // under W, or of no harm
-		return nil
+	case *wire.Lease, *wire.LeaseFail, *wire.NewParts, *wire.SealStripe, *wire.Hide, *wire.WasRead:
+		return nil // under W, or of no harm
 	case *wire.Commit:
 		dropForbiddenSets(l, s, j, m)
 		return nil

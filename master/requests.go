@@ -108,6 +108,15 @@ var requests = map[wire.Kind]*row{
 	wire.KindLeaseFail: {
 		handler: message((*loop).leaseFail), allow: mounts, also: when(holdsFiles, inGrace), confined: ofLeaseFail,
 	},
+	wire.KindNewParts: {
+		handler: message(newParts), allow: mounts, also: when(holdsFiles, inGrace), confined: ofNewParts,
+	},
+	wire.KindSealStripe: {
+		handler: message(sealStripe), allow: mounts, also: when(holdsFiles, inGrace), confined: ofSealStripe,
+	},
+	wire.KindHide: {
+		handler: message(hide), allow: mounts, also: when(holdsFiles, inGrace), confined: ofHide,
+	},
 	wire.KindCommit: {
 		handler: message((*loop).commit), allow: mounts, also: when(holdsFiles, inGrace), confined: filtered,
 	},

@@ -80,6 +80,9 @@ var (
 	ofNextChunk   = names(func(m *wire.NextChunk) []inode.Ino { return inos(m.Ino) })
 	ofLease       = names(func(m *wire.Lease) []inode.Ino { return inos(m.Ino) })
 	ofLeaseFail   = names(func(m *wire.LeaseFail) []inode.Ino { return inos(m.Ino) })
+	ofNewParts    = names(func(m *wire.NewParts) []inode.Ino { return inos(m.Ino) })
+	ofSealStripe  = names(func(m *wire.SealStripe) []inode.Ino { return inos(m.Ino) })
+	ofHide        = names(func(m *wire.Hide) []inode.Ino { return inos(m.Ino) })
 	ofStatDir     = names(func(m *wire.StatDir) []inode.Ino { return inos(m.Ino) })
 	ofBorrow      = noInodes.and(checkBorrow)
 	ofLock        = names(func(m *wire.Lock) []inode.Ino {

@@ -129,6 +129,9 @@ func aimedAt(at, own side) []wire.Message {
 		&wire.NextChunk{Ino: at.file},
 		&wire.Lease{Ino: at.link, Count: 1},
 		&wire.LeaseFail{Ino: at.file},
+		&wire.NewParts{Ino: at.file},
+		&wire.SealStripe{Ino: at.file},
+		&wire.Hide{Ino: at.file},
 		&wire.StatDir{Ino: at.dir},
 		&wire.Borrow{Ino: at.dir, Look: true},
 

@@ -9,10 +9,12 @@ import (
 	"github.com/varvefs/varve/master/state"
 )
 
-// reclassifier tells placement of the chunks whose goal or rule has changed, ScanStep in each turn of the loop.
+// reclassifier tells placement and the finder of the chunks whose goal or rule has changed, ScanStep in each turn of
+// the loop.
 type reclassifier struct {
 	*term
 	replicas *Replicas
+	finder   *finder
 
 	chunks []chunk.ID
 	files  []inode.Ino
@@ -24,6 +26,7 @@ type reclassifier struct {
 func (r *reclassifier) applied(e *state.Effects) {
 	if e.Rules {
 		r.replicas.plan.Reclassify()
+		r.finder.reclassify()
 	}
 	if len(e.Goal)+len(e.Restated) == 0 {
 		return
@@ -38,15 +41,13 @@ func (r *reclassifier) step() {
 	if r.posted = false; r.ended {
 		return
 	}
-	plan, n := r.replicas.plan, min(len(r.chunks), ScanStep)
-	for _, id := range r.chunks[:n] {
-		plan.Changed(id)
+	left, coding := ScanStep, r.finder.needed()
+	for ; left > 0 && len(r.chunks) > 0; r.chunks = r.chunks[1:] {
+		left -= r.changed(r.chunks[0], coding)
 	}
-	r.chunks = r.chunks[n:]
-	for left := ScanStep - n; left > 0 && len(r.files) > 0; left-- {
+	for ; left > 0 && len(r.files) > 0; left-- {
 		r.host.State().FileChunks(r.files[0], r.next, ^r.next, func(k state.ChunkSlot) bool {
-			plan.Changed(k.ID)
-			r.next, left = k.Index+1, left-1
+			r.next, left = k.Index+1, left-r.changed(k.ID, coding)
 			return left > 0
 		})
 		if left > 0 {
@@ -58,6 +59,19 @@ func (r *reclassifier) step() {
 		return
 	}
 	r.chunks, r.files = nil, nil
+}
+
+// changed passes on one chunk, and returns how many that are with its parts.
+func (r *reclassifier) changed(id chunk.ID, coding bool) int {
+	if r.replicas.plan.Changed(id); !coding {
+		return 1
+	}
+	r.finder.changed(id)
+	parts := r.partsOf(id)
+	for _, part := range parts {
+		r.replicas.plan.Changed(part)
+	}
+	return 1 + len(parts)
 }
 
 // Capacity says what the chunkservers can hold under a policy. Each answer takes a look at all of them, so answers are

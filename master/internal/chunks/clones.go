@@ -60,6 +60,16 @@ func (c *clones) needed(at position) (state.Clone, bool) {
 // inProgress reports whether a chunk is a clone that the changelog does not have yet.
 func (c *clones) inProgress(id chunk.ID) bool { return c.making[id] != nil }
 
+// cloning reports whether a clone of a chunk is being made.
+func (c *clones) cloning(id chunk.ID) bool {
+	for _, k := range c.making {
+		if k.From == id {
+			return true
+		}
+	}
+	return false
+}
+
 // involve reports whether a chunkserver makes a clone that the changelog does not have yet.
 func (c *clones) involve(server chunk.Server) bool {
 	for _, k := range c.making {

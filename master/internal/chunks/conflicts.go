@@ -29,7 +29,7 @@ func (c conflicts) add(reason string, now time.Time) bool {
 	return !known
 }
 
-// Conflicts says why chunkservers are being refused that have the identity or the address of another.
+// Conflicts says why chunkservers are being refused that have the identity or the address of another, or are too old.
 func (r *Registry) Conflicts() []string {
 	r.conflicts.expire(r.host.Now())
 	return slices.Sorted(maps.Keys(r.conflicts))

@@ -3,6 +3,7 @@ package chunks
 import (
 	"slices"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/master/internal/inventory"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/wait"
@@ -76,11 +77,21 @@ func (d *Decommission) countAtStake(part placement.Part, done func(n uint64, err
 		return
 	}
 	plan, n := d.replicas.plan, uint64(0)
-	d.replicas.scan(func(c state.ChunkInfo) {
-		elsewhere := slices.ContainsFunc(plan.Copies(c.ID), func(k placement.CopyInfo) bool {
+	safe := func(of chunk.ID) bool {
+		return len(plan.Usable(of)) > 0 || slices.ContainsFunc(plan.Copies(of), func(k placement.CopyInfo) bool {
 			return k.Server != id && (k.State == placement.Valid || k.State == placement.Unsure)
 		})
-		if !elsewhere && len(plan.Usable(c.ID)) == 0 {
+	}
+	d.replicas.scan(func(c state.ChunkInfo) {
+		if c.Part || c.Reserved {
+			return
+		}
+		atStake := !c.Bare && !safe(c.ID)
+		if c.Coded {
+			t, _ := d.stripes().Of(c.ID)
+			atStake = atStake || len(slices.DeleteFunc(t.List(), safe)) > int(t.M)
+		}
+		if atStake {
 			n++
 		}
 	}, func(err error) { done(n, err) })

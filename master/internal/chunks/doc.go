@@ -17,12 +17,18 @@
 //	Topology      racks, labels and names of hosts in the changelog, and the commands that set them
 //	Health        chunkservers and paths that are sick but not dead
 //	Capacity      whether a class can be met, and how much fits under it
-//	reclassifier  the chunks whose goal or rule has changed, on their way to placement
+//	Coding        whether the cluster can make stripes
+//	finder        the chunks whose form is not that of their class, in a bounded backlog
+//	reclassifier  the chunks whose goal or rule has changed, on their way to placement and the finder
 //	Placer        the choice of chunkservers for a new chunk
-//	Replicator    copies that are made, verified and deleted in the background
+//	reservations  the numbers under which parts of stripes are being written
+//	recoder       has a chunkserver make new parts or copies, and enters them in the changelog
+//	Replicator    copies that are made, verified and deleted in the background, and parts that are rebuilt
 //	Recovery      lease recovery: ends the leases of dead writers
 //	clones        copy-on-write of chunks that files share
 //	versions      replica recovery: a new version for the copies of a lease, after one has failed
+//	Converter     codes chunks, folds overlays, and makes copies of stripes again
+//	Streams       the parts that mounts write themselves
 //	Leases        grants, renews and ends leases
 //	Limits        how fast chunks are repaired and moved
 //	Maintenance   chunkservers whose absence starts no repair
@@ -42,4 +48,11 @@
 // order from placement for each chunk that is short of a copy, as far as the chunkservers have capacity. Replicator
 // sends it to the target, those for small chunks in batches. The target reads from a chunkserver with a valid copy.
 // Replicator hands each result back to placement, and asks it for more orders.
+//
+// # A conversion
+//
+// Leases.Ended puts a chunk whose class has a code into the backlog. When it has rested, Converter gets its targets
+// from placement, and the recoder logs ReserveParts, sends Recode to one chunkserver, checks that all targets still
+// have their parts, and logs SetStripe. That frees the chunk's number, so its copies are deleted. A failure, or a
+// lease, ends with DropParts instead; after the end of the term the next leader logs that.
 package chunks

@@ -140,7 +140,7 @@ func (c *drainCheck) preempt(f *finding, id chunk.ID) {
 	if f.drain.obstacle != nil || c.pass.preempts >= drainPreempts || now.Sub(c.preempted[id]) <= preemptEvery {
 		return
 	}
-	if k, ok := c.host.State().Chunk(id); ok {
+	if k, ok := c.host.State().Chunk(id); ok && !k.Reserved {
 		c.pass.preempts++
 		c.preempted[id] = now
 		c.drains.replicator.preempt(&k)

@@ -40,17 +40,24 @@ func (t *Drains) admissible(part placement.Part, force bool) error {
 // obstacle says why the rest of the cluster cannot take what a part has, beside that of the other drains; nil: it can.
 // It compares sums, so that a drain may still come to wait for room where the rules of a class allow only some of it.
 func (t *Drains) obstacle(part placement.Part) error {
-	layout, stays := t.replicas.plan.Layout(), false
+	layout, stripes, stays := t.replicas.plan.Layout(), t.replicas.plan.Stripes(), false
 	for _, c := range t.classesInUse() {
 		rule := c.Rule()
 		if rule.Mode() != class.Strict && layout.Check(rule, c.Copies()) != nil {
 			rule = nil // it is not met as it is, and its copies go anywhere
 		}
-		if err := layout.Check(rule, c.Copies(), part); err != nil {
+		err := layout.Check(rule, c.Copies(), part)
+		if err == nil && stripes.Check(rule) == nil {
+			err = stripes.Check(rule, part)
+		}
+		if err != nil {
 			return fmt.Errorf("class %s could not be met without it%s: %w; add a chunkserver, or give the files "+
 				"another class", c.name, t.others(part), err)
 		}
-		stays = stays || part.Disk != 0 && layout.Check(rule, c.Copies(), placement.Part{Server: part.Server}) != nil
+		if whole := (placement.Part{Server: part.Server}); part.Disk != 0 && !stays {
+			stays = layout.Check(rule, c.Copies(), whole) != nil ||
+				stripes.Check(rule) == nil && stripes.Check(rule, whole) != nil
+		}
 	}
 	var need, room uint64
 	for _, s := range t.servers.byID {

@@ -33,6 +33,7 @@ type fakeHost struct {
 	grace     bool
 	closed    bool        // the session
 	preempted []inode.Ino // the arguments of RevokeWrite
+	oldMounts []string    // without any feature
 }
 
 func (h *fakeHost) State() *state.State       { return h.Host.State }
@@ -41,6 +42,8 @@ func (h *fakeHost) Leased() bool              { return true }
 func (h *fakeHost) InGrace() bool             { return h.grace }
 func (h *fakeHost) HasSession(id uint64) bool { return id == session && !h.closed }
 func (h *fakeHost) RevokeWrite(ino inode.Ino) { h.preempted = append(h.preempted, ino) }
+
+func (h *fakeHost) MountsWithout(wire.Features) []string { return h.oldMounts }
 
 func (h *fakeHost) Timer(d time.Duration, f func()) (stop func()) {
 	stopped := false

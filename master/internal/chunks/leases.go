@@ -3,6 +3,7 @@ package chunks
 import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -21,16 +22,21 @@ type Leases struct {
 	recovery   *Recovery
 	clones     *clones
 	versions   *versions
+	coding     *Coding
+	converter  *Converter
+	streams    *Streams
 }
 
 // Existing counts the chunks that a file has in a range.
 type Existing struct {
 	All    uint32
 	Leased uint32 // by the session that asks
+	Bare   uint32 // coded, and without an overlay: it is placed like a new chunk
 }
 
 // Prepare checks whether the existing chunks of a range can be leased now. It returns wait.ErrWaiting if c waits: until
-// a dead writer's chunk is recovered, a shared one is cloned, a copy is back or made, or the set of a lease is known.
+// a dead writer's chunk is recovered, a shared one is cloned, a copy is back or made, the set of a lease is known, or a
+// conversion is over.
 func (l *Leases) Prepare(c Change, ino inode.Ino, first, count uint32) (have Existing, err error) {
 	session := c.Session()
 	l.host.State().FileChunks(ino, first, count, func(k state.ChunkSlot) bool {
@@ -48,8 +54,14 @@ func (l *Leases) Prepare(c Change, ino inode.Ino, first, count uint32) (have Exi
 		case k.Lease != 0, l.recovery.mayAdopt(&k):
 			l.recovery.Then(k.ID, c.Retry)
 			err = wait.ErrWaiting
+		case l.converter.yield(c, k.ID):
+			err = wait.ErrWaiting
+		case k.Shared && k.Bare:
+			err = l.unshareBare(c, position{ino, k.Index})
 		case k.Shared:
 			err = l.unshare(c, position{ino, k.Index})
+		case k.Bare:
+			have.Bare++
 		case len(l.replicas.Valid(k.ID)) < l.writeQuorum(ino):
 			err = l.awaitCopies(c, k.ID)
 		case l.replicator.awaitCopy(c, k.ID):
@@ -90,6 +102,16 @@ func (l *Leases) unshare(c Change, at position) error {
 	return wait.ErrWaiting
 }
 
+// unshareBare is unshare for a chunk of which chunkservers have nothing to clone.
+func (l *Leases) unshareBare(c Change, at position) error {
+	var op state.Op = &state.Keep{Ino: at.ino, Index: at.index}
+	if want, _ := l.host.State().Shared(at.ino, at.index); want.To != 0 {
+		op = &state.Unshare{Ino: at.ino, Index: at.index, Clone: want.To}
+	}
+	l.host.Log(op, func(_ state.Result, err error) { resume(c)(err) })
+	return wait.ErrWaiting
+}
+
 // renewable makes c wait until the set of a lease is known. A master that began to lead while the lease was open does
 // not know it, and a copy that was away at the grant looks like a member. So the version is raised where the writer's
 // last writes are, and nowhere else.
@@ -119,7 +141,7 @@ func (l *Leases) Renew(session uint64, mount Mount, m *wire.Lease) []wire.ChunkL
 	if known || l.recovery.Has(id) || l.versions.busy(id) != nil || l.versions.ahead(id) {
 		return nil
 	}
-	return []wire.ChunkLoc{l.replicas.location(&mount, &k.ChunkSlot, to.Targets.Replicas(), true)}
+	return []wire.ChunkLoc{l.location(&mount, k.Ino, &k.ChunkSlot, to.Targets.Replicas())}
 }
 
 // Granted records the sets of the leases that a session has got in a range, and returns their locations for its mount.
@@ -129,7 +151,7 @@ func (l *Leases) Granted(
 	session uint64, mount Mount, ino inode.Ino, first, count uint32, placed *Placed,
 ) []wire.ChunkLoc {
 	var locs []wire.ChunkLoc
-	plan := l.replicas.plan
+	plan, parts := l.replicas.plan, 0
 	l.host.State().FileChunks(ino, first, count, func(k state.ChunkSlot) bool {
 		if k.Lease != session || l.recovery.Has(k.ID) {
 			return true
@@ -143,12 +165,35 @@ func (l *Leases) Granted(
 		case !k.Fresh:
 			set = plan.Lease(k.ID)
 		}
-		if loc := l.replicas.location(&mount, &k, l.servers.members(mount.Conn, set), true); len(loc.Replicas) > 0 {
-			locs = append(locs, loc)
+		if k.Coded && (parts >= maxLocatedParts || !mount.Features.Has(wire.Stripes)) {
+			return true
+		}
+		if loc := l.location(&mount, ino, &k, l.servers.members(mount.Conn, set)); len(loc.Replicas) > 0 {
+			if locs = append(locs, loc); k.Coded {
+				parts += len(loc.Stripe.Parts)
+			}
 		}
 		return true
 	})
 	return locs
+}
+
+// location describes a leased chunk of a file to its writer.
+func (l *Leases) location(mount *Mount, ino inode.Ino, k *state.ChunkSlot, set []wire.Replica) wire.ChunkLoc {
+	loc := l.replicas.location(mount, k, set, true)
+	loc.Codable = k.Fresh && mount.Features.Has(wire.Stripes) && l.coding.codable(l.policy(ino, class.Write).Rule())
+	return loc
+}
+
+// Sealed returns the location of a chunk whose stripe a session has sealed, or none if the lease is over. After a
+// change of the leader it may have no replicas.
+func (l *Leases) Sealed(session uint64, mount Mount, m *wire.SealStripe) []wire.ChunkLoc {
+	k, err := l.streams.leased(session, m.Ino, m.Index, m.Chunk)
+	if err != nil {
+		return nil
+	}
+	set := l.servers.members(mount.Conn, l.replicas.plan.LeaseSet(k.ID))
+	return []wire.ChunkLoc{l.location(&mount, k.Ino, &k.ChunkSlot, set)}
 }
 
 // Fail takes in a writer's report of failed copies: it raises the version on the others, and calls done with the new
@@ -179,7 +224,7 @@ func (l *Leases) Fail(session uint64, mount Mount, m *wire.LeaseFail, done func(
 			return
 		}
 		set := l.servers.members(mount.Conn, l.replicas.plan.LeaseSet(m.Chunk))
-		done([]wire.ChunkLoc{l.replicas.location(&mount, &k.ChunkSlot, set, true)}, nil)
+		done([]wire.ChunkLoc{l.location(&mount, k.Ino, &k.ChunkSlot, set)}, nil)
 	})
 }
 
@@ -216,6 +261,8 @@ func (l *Leases) Ended(ended []state.LeaseEnd) {
 		if k, ok := l.host.State().Chunk(e.Chunk); ok && k.Lease == 0 {
 			l.replicas.plan.LeaseEnd(e.Chunk, e.Written)
 			l.replicas.tokens.endLease(e.Chunk, !e.Written)
+			l.streams.drop(e.Chunk)
+			l.converter.leaseEnded(&k)
 		}
 	}
 }

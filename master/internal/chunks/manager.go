@@ -28,11 +28,15 @@ type Manager struct {
 	ClassCensus  *ClassCensus
 	Revocations  *Revocations
 	Tokens       *Tokens
+	Coding       *Coding
+	Converter    *Converter
+	Streams      *Streams
 
 	term   *term
 	absent rollCall
 
 	reclassifier *reclassifier
+	reservations *reservations
 }
 
 // New makes the Manager of a master that does not lead.
@@ -51,11 +55,19 @@ func assemble(t *term, own ownAddress) *Manager {
 	orders.rescuer = &rescuer{orders: orders, plan: replicas.plan, disks: disks, health: health}
 	capacity := &Capacity{servers: servers, replicas: replicas, known: map[capacityKey]capacityOf{}}
 	placer := &Placer{term: t, servers: servers, plan: replicas.plan, health: health, capacity: capacity}
-	replicator := newReplicator(t, servers, orders, replicas)
+	reservations := &reservations{term: t, servers: servers, replicas: replicas}
+	recoder := &recoder{term: t, orders: orders, replicas: replicas, reservations: reservations}
+	replicator := newReplicator(t, servers, orders, replicas, recoder)
 	versions := newVersions(t, servers, orders, replicas, disks, placer)
 	recovery := newRecovery(t, servers, orders, replicas, disks, versions)
 	maintenance := newMaintenance(t, servers, replicas)
 	clones := newClones(t, servers, orders, replicas)
+	coding := &Coding{term: t, servers: servers, plan: replicas.plan}
+	converter := newConverter(coding, replicator, recovery, clones)
+	streams := &Streams{
+		term: t, replicas: replicas, health: health, recovery: recovery, versions: versions, coding: coding,
+		reservations: reservations, recoder: recoder, byChunk: map[chunk.ID]*stream{},
+	}
 	revocations := &Revocations{term: t, servers: servers, orders: orders, tokens: tokens}
 	registry := &Registry{
 		term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, health: health,
@@ -70,19 +82,23 @@ func assemble(t *term, own ownAddress) *Manager {
 		Recovery: recovery, Maintenance: maintenance, Registry: registry, Drains: drains, Census: census,
 		Leases: &Leases{
 			term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, replicator: replicator,
-			recovery: recovery, clones: clones, versions: versions,
+			recovery: recovery, clones: clones, versions: versions, coding: coding, converter: converter,
+			streams: streams,
 		},
 		Decommission: &Decommission{
 			term: t, servers: servers, replicas: replicas, disks: disks, recovery: recovery, drains: drains,
 		},
-		Salvage:  &Salvage{term: t, servers: servers, orders: orders, replicas: replicas, disks: disks},
+		Salvage: &Salvage{
+			term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, converter: converter,
+		},
 		Topology: topology,
 		Limits:   &Limits{term: t, plan: replicas.plan},
 		term:     t,
 		absent:   rollCall{term: t, servers: servers},
 
 		Capacity: capacity, ClassCensus: &ClassCensus{term: t, replicas: replicas}, Revocations: revocations,
-		reclassifier: &reclassifier{term: t, replicas: replicas}, Tokens: tokens,
+		reclassifier: &reclassifier{term: t, replicas: replicas, finder: converter.finder}, Tokens: tokens,
+		Coding: coding, Converter: converter, Streams: streams, reservations: reservations,
 	}
 }
 
@@ -98,6 +114,7 @@ func (m *Manager) successor(leads bool) *Manager {
 // when all chunks of the tree are loaded, which takes many turns of the loop if there are many.
 func (m *Manager) Lead(counted func()) *Manager {
 	next := m.successor(true)
+	next.reservations.strays = next.term.stripes().Reserved()
 	next.Drains.load()
 	next.Replicas.start()
 	next.Maintenance.apply()
@@ -124,6 +141,9 @@ func (m *Manager) Tick() {
 	m.ClassCensus.tick(m.Census)
 	m.Health.update()
 	m.Replicator.dispatch(stepsPerTick)
+	m.reservations.tick()
+	m.Streams.tick()
+	m.Converter.tick()
 	m.Recovery.Retry()
 	m.Maintenance.expire()
 	m.Disks.tick()
@@ -138,6 +158,8 @@ func (m *Manager) Applied(e *state.Effects) {
 		m.Replicas.plan.Freed(f.ID, f.Version)
 		m.Recovery.freed(f.ID)
 		m.Tokens.endLease(f.ID, false)
+		m.Streams.drop(f.ID)
+		m.Converter.freed(f.ID)
 	}
 	m.reclassifier.applied(e)
 }

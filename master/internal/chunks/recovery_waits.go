@@ -45,7 +45,7 @@ func (r *Recovery) unrecovered(ino inode.Ino, first, count uint32) (id chunk.ID,
 // example because a chunkserver is away.
 func (r *Recovery) mayAdopt(k *state.ChunkSlot) bool {
 	lost := r.table.Get(k.ID)
-	return k.Lease == 0 && (lost == nil || lost.Busy()) && r.adoptable(k.ID)
+	return k.Lease == 0 && !k.Bare && (lost == nil || lost.Busy()) && r.adoptable(k.ID)
 }
 
 // AwaitFile makes w wait, while it is patient, for a chunk of a file that is in recovery and has copies. It reports

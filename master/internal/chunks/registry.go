@@ -46,6 +46,8 @@ func (q *registration) refuse(err error) { q.done(nil, err) }
 func (r *Registry) Register(c Conn, m *wire.Register, done func(*wire.RegisterReply, error)) {
 	q, cluster := &registration{Register: m, conn: c, done: done}, r.host.State().Cluster()
 	switch {
+	case r.hasStripes() && !c.Features().Has(wire.Stripes):
+		r.refuseOld(q)
 	case !r.leads:
 		r.registerOnStandby(q)
 	case m.Server == 0:
@@ -58,6 +60,16 @@ func (r *Registry) Register(c Conn, m *wire.Register, done func(*wire.RegisterRe
 	default:
 		r.checkConflicts(q, r.enroll)
 	}
+}
+
+// refuseOld refuses a chunkserver that does not know stripes: it would serve the holes of an overlay as zeros.
+func (r *Registry) refuseOld(q *registration) {
+	reason := fmt.Sprintf("The chunkserver at %s is refused: its version does not know erasure coding, which this "+
+		"cluster uses. Upgrade it", q.Addr)
+	if r.conflicts.add(reason, r.host.Now()) {
+		r.log.Error("chunkserver refused: " + reason)
+	}
+	q.refuse(status.Errorf(status.Unsupported, "%s", reason))
 }
 
 func errOtherCluster(its, ours string) error {

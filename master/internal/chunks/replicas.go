@@ -45,16 +45,22 @@ func (r *Replicas) size(id chunk.ID) uint32 {
 		return r.cfg.RepairChunkSize
 	}
 	c, _ := r.host.State().Chunk(id)
+	if c.Part {
+		return r.partSize(id)
+	}
 	length, start := r.attr(c.Ino).Size, uint64(c.Index)*chunk.Size
 	return uint32(min(length-min(length, start), chunk.Size))
 }
 
-// stateView is the tree as a placement.View.
+// stateView is the tree as a placement.StripeView. A Bare chunk is none of its chunks, and a reserved one is leased.
 type stateView struct{ st *state.State }
 
 func (v stateView) Chunk(id chunk.ID) (placement.Want, bool) {
 	c, ok := v.st.Chunk(id)
-	return placement.Want{Version: c.Version, Min: c.Min, Goal: c.Goal, Rule: c.Rule, Leased: c.Lease != 0}, ok
+	return placement.Want{
+		Version: c.Version, Min: c.Min, Goal: c.Goal, Rule: c.Rule, Leased: c.Lease != 0 || c.Reserved,
+		Part: c.Part, Reserved: c.Reserved,
+	}, ok && !c.Bare
 }
 
 func (v stateView) Allocated(id chunk.ID) bool { return v.st.Allocated(id) }
@@ -139,12 +145,15 @@ func (r *Replicas) Valid(id chunk.ID) (list []chunk.Server) {
 
 func isValid(k placement.CopyInfo) bool { return k.State == placement.Valid && k.Up && !k.Deleting }
 
-// Places yields the chunkservers of Valid, each with the identity of the copy's disk; 0: that is not known.
+// Places yields the chunkservers of Valid, each with the identity of the copy's disk; 0: that is not known. Those of
+// the parts of a coded chunk follow.
 func (r *Replicas) Places(id chunk.ID) iter.Seq2[chunk.Server, uint64] {
 	return func(yield func(chunk.Server, uint64) bool) {
-		for _, k := range r.plan.Copies(id) {
-			if isValid(k) && !yield(k.Server, k.Disk) {
-				return
+		for _, id := range append([]chunk.ID{id}, r.partsOf(id)...) {
+			for _, k := range r.plan.Copies(id) {
+				if isValid(k) && !yield(k.Server, k.Disk) {
+					return
+				}
 			}
 		}
 	}
@@ -178,27 +187,36 @@ func (r *Replicas) lostForGood(id chunk.ID) bool {
 }
 
 // Locate describes the existing chunks of a range to a mount that wants to read them. The caller has checked that none
-// is Recovery.Undecided.
+// is Recovery.Undecided, and CheckLayout.
 func (r *Replicas) Locate(mount Mount, ino inode.Ino, first, count uint32) []wire.ChunkLoc {
 	var locs []wire.ChunkLoc
 	r.host.State().FileChunks(ino, first, count, func(k state.ChunkSlot) bool {
-		loc := r.location(&mount, &k, r.servers.sources(mount.Conn, r.plan.Usable(k.ID)), false)
+		var where []wire.Replica
+		if !k.Bare {
+			where = r.servers.sources(mount.Conn, r.plan.Usable(k.ID))
+		}
+		loc := r.location(&mount, &k, where, false)
 		nearestFirst(&loc)
-		loc.Gone = len(loc.Replicas) == 0 && r.lostForGood(k.ID)
+		loc.Gone = r.gone(&loc)
 		locs = append(locs, loc)
 		return true
 	})
 	return locs
 }
 
-// location describes a chunk to a mount, with a token to read or to write it.
+// location describes a chunk to a mount, with a token to read or to write it. A Bare chunk needs none.
 func (r *Replicas) location(mount *Mount, k *state.ChunkSlot, where []wire.Replica, write bool) wire.ChunkLoc {
 	disks, strict := r.disksFor(k, where, write)
 	loc := wire.ChunkLoc{
 		Index: k.Index, Chunk: k.ID, Version: k.Version, Min: k.Min, Valid: k.Valid, Fresh: k.Fresh,
 		Replicas: where, Distances: r.locator.distances(mount.Conn, where), Disks: disks, Strict: strict,
 	}
-	loc.Token = r.tokens.tokenFor(mount, &loc, write)
+	if loc.Bare = k.Bare; !k.Bare {
+		loc.Token = r.tokens.tokenFor(mount, &loc, write)
+	}
+	if k.Coded {
+		loc.Stripe = r.stripeFor(mount, k)
+	}
 	return loc
 }
 

@@ -24,6 +24,7 @@ type Replicator struct {
 	servers  *Servers
 	orders   *orders
 	replicas *Replicas
+	recoder  *recoder
 
 	preempted   map[chunk.ID]*preemption
 	lastPreempt time.Time
@@ -44,9 +45,10 @@ type preemption struct {
 	until time.Time // the writer waits; zero: it has not asked for the next lease yet
 }
 
-func newReplicator(t *term, servers *Servers, orders *orders, replicas *Replicas) *Replicator {
+func newReplicator(t *term, servers *Servers, orders *orders, replicas *Replicas, recoder *recoder) *Replicator {
 	return &Replicator{
-		term: t, servers: servers, orders: orders, replicas: replicas, preempted: map[chunk.ID]*preemption{},
+		term: t, servers: servers, orders: orders, replicas: replicas, recoder: recoder,
+		preempted: map[chunk.ID]*preemption{},
 	}
 }
 
@@ -90,6 +92,8 @@ func (r *Replicator) sendAll(orders []placement.Order) {
 	}
 	for _, o := range orders {
 		switch batch := batches[o.Batch]; {
+		case o.Kind == placement.Rebuild:
+			r.rebuild(o)
 		case len(batch) <= 1 && o.Kind != placement.Move:
 			r.send(o)
 		case o.ID == o.Batch:
@@ -111,6 +115,16 @@ func (r *Replicator) send(o placement.Order) {
 			r.log.Warn("order failed", "order", o.Kind, "server", o.Server, "chunk", o.Chunk, "err", err)
 		}
 		r.done(&o, status.CodeOf(err), where.Disk)
+	})
+}
+
+// rebuild is send for parts that are made anew.
+func (r *Replicator) rebuild(o placement.Order) {
+	r.recoder.rebuild(&o, func(err error) {
+		if err == nil {
+			r.progress[o.Reason].copied(o.Size)
+		}
+		r.refillSoon()
 	})
 }
 
@@ -193,7 +207,8 @@ func (r *Replicator) message(o *placement.Order) wire.Message {
 func (r *Replicator) Postpone() { r.lastPreempt = r.host.Now() }
 
 // preemptWriters revokes W, once in a period, from mounts that write to chunks which could have more copies, or
-// one on a second host, or must leave a server or disk that drains.
+// one on a second host, or must leave a server or disk that drains. An overlay without copies hides its stripe,
+// though it may never have been written: the end of its lease tells.
 func (r *Replicator) preemptWriters() {
 	now := r.host.Now()
 	if now.Sub(r.lastPreempt) <= preemptEvery {
@@ -204,7 +219,7 @@ func (r *Replicator) preemptWriters() {
 	ready, n := r.servers.count((*server).ready), 0
 	r.host.State().Leases(func(c state.ChunkInfo) bool {
 		valid := len(r.replicas.Valid(c.ID))
-		short := valid < ready && class.Of(c.Goal).Need(valid).Repairable()
+		short := valid < ready && class.Of(c.Goal).Need(valid).Repairable() || c.Coded && c.Fresh && valid == 0
 		if !short && !r.replicas.plan.MustMove(c.ID) {
 			return true
 		}

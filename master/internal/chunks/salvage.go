@@ -24,6 +24,8 @@ type Salvage struct {
 	orders   *orders
 	replicas *Replicas
 	disks    *Disks
+
+	converter *Converter
 }
 
 // File salvages a file, one chunk after the other. The caller has checked that the user may.
@@ -91,7 +93,7 @@ func (s *Salvage) noneAway(k *state.ChunkSlot) error {
 
 // stillLost returns an error if a chunk has a copy again, or one may be away: salvaging a large file takes time.
 func (s *Salvage) stillLost(k *state.ChunkSlot) error {
-	readable, err := s.readable(k.ID)
+	readable, err := s.whole(k)
 	switch {
 	case readable:
 		return status.Errorf(status.Again, "chunk %d: a copy has come back; run the command again", k.Index)
@@ -121,7 +123,7 @@ func (j *salvageJob) find() (err error) {
 			return true
 		}
 		var readable bool
-		if readable, err = j.readable(k.ID); !readable && err == nil {
+		if readable, err = j.whole(&k); !readable && err == nil {
 			if j.lost = append(j.lost, k); len(j.lost) == 1 {
 				err = j.noneAway(&k)
 			}
@@ -138,7 +140,10 @@ func (j *salvageJob) next() {
 		return
 	}
 	k := j.lost[0]
-	j.lost = j.lost[1:]
+	if j.lost = j.lost[1:]; k.Coded {
+		j.coded(k.Index)
+		return
+	}
 	j.orders.digest(k.ID, j.replicas.holders(k.ID), func(answers digests) { j.choose(&k, answers) })
 }
 
@@ -155,6 +160,10 @@ func (j *salvageJob) choose(k *state.ChunkSlot, answers digests) {
 		return
 	}
 	answers = slices.DeleteFunc(answers, func(a reconcile.Answer[wire.DigestReply]) bool { return a.Err != nil })
+	if len(answers) == 0 && k.Coded {
+		j.dropOverlay(k)
+		return
+	}
 	if len(answers) == 0 {
 		j.erase(k)
 		return
@@ -186,7 +195,7 @@ func (j *salvageJob) adopt(k *state.ChunkSlot, old chunk.Version, servers []chun
 			j.log.Warn("an older copy of a chunk counts, at a user's wish",
 				"chunk", k.ID, "inode", j.ino, "version", old, "was", k.Version)
 			j.replicas.plan.Settle(k.ID, good)
-			j.reply.Repaired++
+			j.repaired(k)
 		})
 	})
 }

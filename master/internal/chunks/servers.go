@@ -78,6 +78,7 @@ const slowShare = 64
 func (s *server) space() placement.ServerInfo {
 	info := placement.ServerInfo{ID: s.id}
 	info.Batches = s.connected() && s.conn.Features().Has(wire.BatchedRepair)
+	info.Stripes = s.connected() && s.conn.Features().Has(wire.Stripes)
 	for i := range s.beat.Disks {
 		if d := &s.beat.Disks[i]; !d.Failed {
 			info.Disks++

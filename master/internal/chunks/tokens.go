@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/wire"
 )
@@ -18,7 +19,8 @@ const (
 
 // Mount is who gets the location of a chunk.
 type Mount struct {
-	Conn Conn // nil: it has none at present
+	Conn     Conn          // nil: it has none at present
+	Features wire.Features // of its latest connection
 
 	// Of its credential.
 	Rule *auth.Rule // nil: it has the cluster key
@@ -59,4 +61,15 @@ func (t *Tokens) tokenFor(m *Mount, loc *wire.ChunkLoc, write bool) []byte {
 		to.Cut = chunk.Size - loc.Valid
 	}
 	return t.cfg.Signer.SignBound(&tok, &to)
+}
+
+// tokenForPart signs the permission of a mount to make a part for a file. It is voided like that of a lease.
+func (t *Tokens) tokenForPart(m *Mount, ino inode.Ino, p *wire.Part) []byte {
+	loc := p.Loc()
+	loc.Fresh = true
+	token := t.tokenFor(m, &loc, true)
+	if w := t.writers[p.Chunk]; w != nil {
+		w.ino = ino
+	}
+	return token
 }

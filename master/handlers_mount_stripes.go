@@ -1,0 +1,73 @@
+package master
+
+import (
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// checkW returns an error unless a session holds W on a file.
+func checkW(l *loop, s *session, ino inode.Ino) error {
+	if l.caps.Held(ino, s.id)&inode.W == 0 {
+		return status.Errorf(status.NoLease, "inode %d: capability W is not held", ino)
+	}
+	return nil
+}
+
+// newParts answers wire.NewParts. A session that has lost W while the numbers were logged gets no tokens.
+func newParts(l *loop, q *request, m *wire.NewParts) {
+	if err := checkW(l, q.s, m.Ino); err != nil {
+		l.refuse(q, err)
+		return
+	}
+	l.chunks.Streams.NewParts(q.s.id, mountOf(q.s, q.conn), m, func(reply *wire.PartsReply, err error) {
+		if err == nil {
+			err = checkW(l, q.s, m.Ino)
+		}
+		l.respond(q, reply, err)
+	})
+}
+
+// sealStripe answers wire.SealStripe. Once its entry is applied the answer is no error, whatever has become of the
+// lease: the mount must know that there is a stripe.
+func sealStripe(l *loop, q *request, m *wire.SealStripe) {
+	sealed := func(bool) {}
+	c := l.change(q, m.Once)
+	c.op = func() (state.Op, error) {
+		if err := checkW(l, c.s, m.Ino); err != nil {
+			return nil, err
+		}
+		op, then, err := l.chunks.Streams.Seal(c.s.id, m)
+		if err == nil {
+			sealed = then
+		}
+		return op, err
+	}
+	c.fail = func(err error) {
+		sealed(false)
+		l.refuse(c.q, err)
+	}
+	c.done = c.finish(l, func(state.Result) wire.Message {
+		sealed(true)
+		reply := &wire.LeaseReply{Blocks: l.attr(m.Ino).Blocks}
+		if !c.s.confined() || checkW(l, c.s, m.Ino) == nil {
+			reply.Chunks = l.chunks.Leases.Sealed(c.s.id, mountOf(c.s, c.s.conn), m)
+		}
+		return reply
+	})
+	l.begin(c)
+}
+
+// hide answers wire.Hide.
+func hide(l *loop, q *request, m *wire.Hide) {
+	c := l.change(q, m.Once)
+	c.op = func() (state.Op, error) {
+		if err := checkW(l, c.s, m.Ino); err != nil {
+			return nil, err
+		}
+		return l.chunks.Streams.Hide(c.s.id, m)
+	}
+	c.done = c.finish(l, func(state.Result) wire.Message { return &wire.Empty{} })
+	l.begin(c)
+}

@@ -1,0 +1,134 @@
+package chunks
+
+import (
+	"slices"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/master/state"
+)
+
+// finder fills the backlog with the chunks whose form is not that of their class. It hears of writes and of changes of
+// class. What it misses, because there is no room or another master led, it finds by a scan that never ends.
+type finder struct {
+	*term
+	coding  *Coding
+	backlog *backlog
+
+	at        uint32    // where the scan goes on
+	next      time.Time // when its next pass begins
+	pass      scanPass
+	last      scanPass // the last whole one
+	restating bool     // chunks have changed their class that are not in the backlog: the next pass is for them
+}
+
+// scanPass is one pass of the scan.
+type scanPass struct {
+	restating bool   // as in finder
+	leftOut   uint64 // for lack of room
+	blocked   uint64
+}
+
+// maxScanPause bounds the time between two passes, which is otherwise a part of Config.StripeDelay.
+const maxScanPause = time.Minute
+
+// possible reports whether a chunk can be given the form that its class wants.
+func (f *finder) possible(c *state.ChunkInfo, of *form) bool {
+	return !of.want.Coded() || (c.Coded || f.coding.allows()) && f.coding.plan.Stripes().Possible(c.Rule)
+}
+
+// written notes that a lease on a chunk has ended.
+func (f *finder) written(c *state.ChunkInfo) {
+	now := f.host.Now()
+	if k := f.backlog.byID[c.ID]; k != nil {
+		k.written = now
+	} else if of := f.formOf(c); !of.final() && f.possible(c, &of) {
+		f.backlog.add(&candidate{id: c.ID, due: now.Add(f.cfg.StripeDelay), written: now, want: of.want}, now)
+	}
+}
+
+// changed notes that the policy of a chunk may have changed, or the files that have it.
+func (f *finder) changed(id chunk.ID) {
+	if c, ok := f.host.State().Chunk(id); ok && !f.consider(&c, true) {
+		f.restating = true
+	}
+}
+
+// reclassify notes that the policy of any chunk may have changed.
+func (f *finder) reclassify() { f.at, f.next, f.restating = 0, time.Time{}, true }
+
+// consider enters a chunk that has to be converted; false: there is no room. With restated it needs no rest if its
+// geometry is to change. Else the ctime of its file says how long it has rested at least.
+func (f *finder) consider(c *state.ChunkInfo, restated bool) bool {
+	if c.Part || c.Reserved || c.Lease != 0 && !c.Coded {
+		return true
+	}
+	of, now := f.formOf(c), f.host.Now()
+	if of.final() {
+		return true
+	}
+	restated = restated && of.have != of.want && c.Lease == 0
+	if k := f.backlog.byID[c.ID]; k != nil {
+		if restated && k.at >= 0 && k.failures == 0 && k.want != of.want {
+			k.written, k.want = time.Time{}, of.want
+			f.backlog.put(k, now)
+		}
+		return true
+	}
+	if !f.possible(c, &of) {
+		f.pass.blocked++
+		return true
+	}
+	k := &candidate{id: c.ID, due: now, want: of.want}
+	if !restated {
+		if k.written = time.Unix(0, f.attr(c.Ino).Ctime); k.written.After(now) || c.Lease != 0 {
+			k.written = now
+		}
+		k.due = k.written.Add(f.cfg.StripeDelay)
+	}
+	return f.backlog.add(k, now)
+}
+
+// tick takes the scan one step further. A cluster without codes is not scanned.
+func (f *finder) tick() {
+	if f.at == 0 && !f.begin() {
+		return
+	}
+	f.at = f.host.State().ChunksFrom(f.at, ScanStep, func(c state.ChunkInfo) {
+		if !f.consider(&c, f.pass.restating) {
+			f.pass.leftOut++
+		}
+	})
+	if f.at != 0 {
+		return
+	}
+	f.last, f.restating = f.pass, f.restating || f.pass.restating && f.pass.leftOut > 0
+	if f.pass.leftOut == 0 {
+		f.next = f.host.Now().Add(min(f.cfg.StripeDelay/4, maxScanPause))
+	}
+}
+
+// begin begins a pass if one is due.
+func (f *finder) begin() bool {
+	if f.host.Now().Before(f.next) && !f.restating {
+		return false
+	}
+	f.pass, f.restating = scanPass{restating: f.restating}, false
+	if !f.needed() {
+		f.last = scanPass{}
+		return false
+	}
+	return true
+}
+
+// needed reports whether there are stripes, or classes that want them.
+func (f *finder) needed() bool {
+	return f.hasStripes() || slices.ContainsFunc(state.ClassesOf(f.host.State()).Named(), hasCode)
+}
+
+// hasCode reports whether a class has an erasure code for chunks at rest.
+func hasCode(c *state.StorageClass) bool {
+	coded := func(in class.State) bool { return c.Policy(in).Code().Coded() }
+	return coded(class.Keep) || coded(class.Archive) || coded(class.Trash)
+}

@@ -1,0 +1,63 @@
+package chunks
+
+import (
+	"time"
+
+	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/master/state"
+)
+
+// form is how a chunk is stored, and how its class wants it. Its methods decide whether that is worth a conversion.
+type form struct {
+	have, want stripe.Geometry // the zero Geometry: copies
+	extent     uint32          // bytes that count
+	overlay    bool
+	cut        bool   // the stripe has bytes that a truncation has cut off
+	hidden     uint32 // bytes of the stripe that are punched
+}
+
+const (
+	// largeShare: an overlay is large from this fraction of its chunk on.
+	largeShare = 4
+	// longestRest is how many times as long as a large overlay the smallest one rests.
+	longestRest = 64
+)
+
+// formOf looks at a chunk of a file.
+func (t *term) formOf(c *state.ChunkInfo) (f form) {
+	code := c.Rule.Code()
+	if !c.Coded && !code.Coded() {
+		return f
+	}
+	if f.extent = t.stripes().Extent(c.ID); f.extent >= t.cfg.StripeMin {
+		f.want = code
+	}
+	if s, coded := t.stripes().Of(c.ID); coded {
+		f.have, f.overlay, f.cut, f.hidden = s.Geometry, !c.Bare, s.Valid < s.Length, s.Valid
+		for from, to := range s.Hidden.Visible(0, s.Valid) {
+			f.hidden -= to - from
+		}
+	}
+	return f
+}
+
+// pressing reports whether the chunk is converted as soon as it has rested. Bytes that are cut off should not stay,
+// since the tokens for parts reach them.
+func (f *form) pressing() bool { return f.have != f.want || f.cut }
+
+// final reports whether there is nothing to convert.
+func (f *form) final() bool { return !f.pressing() && !f.overlay && f.hidden == 0 }
+
+// large reports whether an overlay of so many bytes takes much space, together with what is punched.
+func (f *form) large(overlay uint32) bool {
+	return uint64(overlay)+uint64(f.hidden) >= uint64(f.extent/largeShare)
+}
+
+// rest is how long the chunk stays as it is after a write. A conversion writes all of it anew, so the less that frees,
+// the longer it waits for further writes.
+func (f *form) rest(delay time.Duration, overlay uint32) time.Duration {
+	if f.pressing() || f.large(overlay) {
+		return delay
+	}
+	return delay * time.Duration(min(f.extent/largeShare/max(overlay+f.hidden, 1), longestRest))
+}

@@ -1,0 +1,171 @@
+package chunks
+
+import (
+	"slices"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/placement"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// A coded chunk can lose its overlay, its stripe, or both. An overlay is salvaged like any chunk, but that the older
+// bytes of the stripe take the place of zeros. A stripe that lacks more parts than it has parity becomes copies, with
+// what the overlay and the remaining data parts have, and zeros for the rest.
+
+// whole reports whether all of a chunk is readable.
+func (s *Salvage) whole(k *state.ChunkSlot) (bool, error) {
+	if !k.Bare {
+		if readable, err := s.readable(k.ID); !readable || !k.Coded {
+			return readable, err
+		}
+	}
+	return s.stripeReadable(k.ID)
+}
+
+// stripeReadable reports whether enough parts of a coded chunk are readable.
+func (s *Salvage) stripeReadable(id chunk.ID) (yes bool, unsure error) {
+	t, _ := s.stripes().Of(id)
+	n := 0
+	for _, part := range t.List() {
+		if readable, err := s.readable(part); readable {
+			n++
+		} else if err != nil {
+			unsure = err
+		}
+	}
+	if n >= int(t.K) || t.Valid == 0 {
+		return true, nil
+	}
+	return false, unsure
+}
+
+// at returns the chunk that the file has at an index now; one that is coded changes its number with its form.
+func (j *salvageJob) at(index uint32) (k state.ChunkSlot) {
+	j.host.State().FileChunks(j.ino, index, 1, func(found state.ChunkSlot) bool {
+		k = found
+		return false
+	})
+	return k
+}
+
+// coded salvages the overlay of a coded chunk if that is lost, and else its stripe.
+func (j *salvageJob) coded(index uint32) {
+	k := j.at(index)
+	if !k.Coded || k.Lease != 0 {
+		j.fail(status.Errorf(status.Again, "chunk %d has changed; run the command again", index))
+		return
+	}
+	if readable, _ := j.readable(k.ID); k.Bare || readable {
+		j.keepRest(&k)
+		return
+	}
+	j.orders.digest(k.ID, j.replicas.holders(k.ID), func(answers digests) { j.choose(&k, answers) })
+}
+
+// repaired counts a chunk of which older bytes count now, unless its stripe has yet to be salvaged.
+func (j *salvageJob) repaired(was *state.ChunkSlot) {
+	if k := j.at(was.Index); k.Coded {
+		if readable, _ := j.stripeReadable(k.ID); !readable {
+			j.lost = slices.Insert(j.lost, 0, k)
+			return
+		}
+	}
+	j.reply.Repaired++
+}
+
+// dropOverlay gives up an overlay without copies.
+func (j *salvageJob) dropOverlay(k *state.ChunkSlot) {
+	op := &state.DropOverlay{Chunk: k.ID, Version: k.Version}
+	j.submit(func(pipeline.Pending) (state.Op, error) {
+		if readable, _ := j.readable(k.ID); readable {
+			return nil, status.Errorf(status.Again, "chunk %d: a copy has come back; run the command again", k.Index)
+		}
+		return op, j.stillLost(k)
+	}, func() {
+		j.log.Warn("what was written to a chunk since it was coded is given up, at a user's wish",
+			"chunk", k.ID, "inode", j.ino, "index", k.Index)
+		j.repaired(k)
+	})
+}
+
+// keepRest makes copies of what is left of a chunk whose stripe is lost.
+func (j *salvageJob) keepRest(k *state.ChunkSlot) {
+	info, _ := j.host.State().Chunk(k.ID)
+	order, err := j.place(&info)
+	if err != nil {
+		j.fail(err)
+		return
+	}
+	var lost uint32
+	job := j.converter.begin(info, stripe.Geometry{}, order, func(_ uint32, err error, _ chunk.Server) {
+		if err != nil {
+			j.fail(status.Errorf(status.Again, "chunk %d: the rest of its stripe was not copied: %v", k.Index, err))
+			return
+		}
+		j.log.Warn("the lost parts of a stripe read as zeros, at a user's wish",
+			"chunk", k.ID, "inode", j.ino, "index", k.Index, "bytes", lost)
+		if lost > 0 {
+			j.reply.Erased++
+		} else {
+			j.reply.Repaired++
+		}
+		j.next()
+	})
+	recode, entry := job.order, job.entry
+	job.touch = func() []inode.Ino { return []inode.Ino{j.ino} }
+	job.order = func(set *reservation) (*wire.Recode, error) {
+		m, err := recode(set)
+		if err == nil {
+			lost = j.hideLost(m.From.Stripe)
+		}
+		return m, err
+	}
+	job.entry = func(set *reservation, reply *wire.RecodeReply) (state.Op, error) {
+		if err := j.stillLost(k); err != nil {
+			return nil, err
+		}
+		return entry(set, reply)
+	}
+	j.converter.recoder.run(job)
+}
+
+// place chooses the chunkservers for keepRest. A user waits, so the limits of background work do not apply.
+func (j *salvageJob) place(c *state.ChunkInfo) (*placement.Order, error) {
+	if err := j.stillLost(&c.ChunkSlot); err != nil {
+		return nil, err
+	}
+	if j.converter.running[c.ID] != nil {
+		return nil, status.Errorf(status.Again, "chunk %d is being converted; run the command again", c.Index)
+	}
+	set := j.replicas.plan.Draw(j.nanos(), placement.Request{Copies: int(c.Goal), Rule: c.Rule})
+	if len(set) == 0 {
+		return nil, status.Errorf(status.NoServers, "no chunkserver has room for what is left of a stripe")
+	}
+	order := &placement.Order{Server: set[0]}
+	for _, server := range set {
+		order.Targets = append(order.Targets, placement.Target{Server: server})
+	}
+	return order, nil
+}
+
+// hideLost hides the units of the data parts without a valid copy, and returns how many bytes were visible in them.
+func (s *Salvage) hideLost(t *wire.Stripe) (bytes uint32) {
+	g, hidden := stripe.Of(t.K, len(t.Parts)), stripe.Hidden(t.Hidden)
+	for i, p := range t.Parts[:t.K] {
+		if len(s.replicas.Valid(p.Chunk)) > 0 {
+			continue
+		}
+		for piece := range g.Pieces(i, 0, t.Valid) {
+			if unit := piece.Off / stripe.Unit; !hidden.Has(unit) {
+				hidden, bytes = hidden.With(unit, unit+1), bytes+piece.Len
+			}
+		}
+	}
+	t.Hidden = hidden
+	return bytes
+}
