@@ -72,7 +72,7 @@ var rooms = map[string][]string{
 		"internal/health", "internal/class", "internal/layout", "internal/credential", "internal/permit",
 		"internal/keyfile",
 	},
-	"client/writeback": {"chunk", "inode", "status", "wire", "internal/layout"},
+	"client/writeback": {"chunk", "inode", "status", "wire", "internal/layout", "internal/stripe"},
 	"client/lru":       {},
 	"client/limits":    {},
 	"client/servers":   {"chunk", "status", "wire", "link", "internal/health"},

@@ -100,7 +100,10 @@ func (c *Client) sweep(pressed bool) {
 			idle = append(idle, n)
 		case writeback.NeedOwn, writeback.NeedW:
 			n.data.Claim()
-			c.alone(n)
+			c.alone(n, true)
+		case writeback.NeedSize:
+			n.data.Claim()
+			c.alone(n, false)
 		}
 		n.dispatch()
 		n.mu.Unlock()
@@ -167,8 +170,8 @@ func (c *Client) commitBatch(nodes []*node) {
 }
 
 // alone commits one node that is never at rest, or asks for its lost W. The
-// caller has claimed it.
-func (c *Client) alone(n *node) {
+// caller has claimed it. flush: all that was written is made durable first.
+func (c *Client) alone(n *node, flush bool) {
 	n.pin()
 	ok := c.spawn(func() {
 		defer n.unpin()
@@ -180,7 +183,10 @@ func (c *Client) alone(n *node) {
 			n.mu.Unlock()
 			return
 		}
-		err := n.data.flushDurable(c.ctx)
+		var err error
+		if flush {
+			err = n.data.flushDurable(c.ctx)
+		}
 		if err != nil || n.dead {
 			n.data.Unclaim()
 			n.dispatch()

@@ -76,6 +76,13 @@ func (b *budget) Run() int64 {
 	return min(b.share()/2, writeback.RunMost)
 }
 
+// Share implements writeback.Shares.
+func (b *budget) Share() int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.share()
+}
+
 // admits says whether a file may take more. mu is held.
 func (b *budget) admits(m *fileMemory) bool {
 	return b.used < b.limit-b.limit/4 || b.used < b.limit && m.used < b.share()

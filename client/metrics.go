@@ -30,6 +30,7 @@ type counters struct {
 	writes, writeBytes    *metrics.Counter
 	syncs, commits        *metrics.Counter
 	committed, resent     *metrics.Counter
+	stripes               *metrics.Counter
 	dropped, lost         *metrics.Counter
 	entryHits, attrHits   *metrics.Counter
 	entryMiss, attrMisses *metrics.Counter
@@ -43,6 +44,7 @@ func newCounters(s *metrics.Set) *counters {
 		syncs: c("chunk_syncs_total"), commits: c("commits_total"), committed: c("committed_files_total"),
 		early: c("early_changes_total"), spoilt: c("lost_early_changes_total"),
 		resent: c("resent_writes_total"), dropped: c("dropped_replicas_total"), lost: c("lost_bytes_total"),
+		stripes:   c("coded_stripes_total"),
 		entryHits: c("entry_hits_total"), entryMiss: c("entry_misses_total"),
 		attrHits: c("attr_hits_total"), attrMisses: c("attr_misses_total"),
 	}

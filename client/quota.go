@@ -116,6 +116,7 @@ func (n *node) tellSize(ctx context.Context) error {
 			continue
 		}
 		d.Claim()
+		d.Owe(n.attr.Size)
 		n.mu.Unlock()
 		err := n.c.commit(ctx, []*node{n}, writeback.CommitNews)[0]
 		n.mu.Lock()

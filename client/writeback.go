@@ -118,6 +118,8 @@ func (d *fileData) effect(e *writeback.Effect) {
 		if n.c.servers.Get(e.Replica).Complains() {
 			log.Warn("chunkserver does not take writes", "addr", e.Replica.Addr, "chunk", e.Chunk.Loc().Chunk.String(), "err", e.Err)
 		}
+	case writeback.Uncoded:
+		log.Info("a stream cannot be coded, and is written as copies", "inode", uint64(n.ino), "err", e.Err)
 	case writeback.Waiting:
 		log.Info("waiting for a chunkserver", "inode", uint64(n.ino), "chunk", e.Chunk.Loc().Chunk.String(), "err", e.Err)
 	}
@@ -208,6 +210,8 @@ func (d *fileData) step(w *writeback.Chunk, flush func(*link.Conn)) bool {
 		w.Probed(c.now(), &s, unreached, c.servers.Never(s.Loc.Replicas))
 	case writeback.Drop:
 		d.dropReplicas(w, &s)
+	case writeback.Hide, writeback.AskParts, writeback.WriteParts, writeback.Seal:
+		d.stripeStep(w, &s)
 	}
 	return true
 }
@@ -321,17 +325,14 @@ func (d *fileData) regain() {
 // lost leases. n.mu is held before and after.
 func (d *fileData) stillThere(left map[uint32]chunk.ID) (bool, error) {
 	n := d.n
-	if len(left) == 0 {
-		return true, nil
-	}
-	n.mu.Unlock()
-	defer n.mu.Lock()
 	for index, id := range left {
+		n.mu.Unlock()
 		locs, err := n.layout(n.c.ctx, index, 1)
+		n.mu.Lock()
 		if err != nil {
 			return false, err
 		}
-		if locs[index].Chunk != id {
+		if loc, ok := locs[index]; !ok || !d.Survives(loc) {
 			n.c.log.Warn("a chunk went with its lease", "inode", uint64(n.ino), "chunk", id.String())
 			return false, nil
 		}

@@ -24,6 +24,7 @@ const (
 	NeedCommit       // it is durable and can be committed together with others
 	NeedOwn          // it is written all the time and must be committed all the same
 	NeedW            // W was lost
+	NeedSize         // as NeedOwn, but nothing is to be flushed: a stream is being coded
 )
 
 // View is what the background knows of a file beside its data.
@@ -71,6 +72,9 @@ func (f *File) Look(now int64, v View) Need {
 		return NeedCommit
 	}
 	if old && now-f.since > 2*f.cfg.MaxDirty {
+		if f.streaming() {
+			return NeedSize
+		}
 		return NeedOwn
 	}
 	return NeedTime
@@ -108,7 +112,7 @@ func (f *File) Untouched() bool {
 // Spare says whether there is a lease under which nothing was written.
 func (f *File) Spare() bool { return slices.ContainsFunc(f.chunks, (*Chunk).spare) }
 
-func (w *Chunk) spare() bool { return w.Holds() && w.use < begun && w.Idle() }
+func (w *Chunk) spare() bool { return w.Holds() && w.use < begun && !w.coding.sealed && w.Idle() }
 
 // GiveUp makes the background give back the leases of a file that nobody writes to, also while it is open.
 func (f *File) GiveUp(now int64) {
@@ -134,11 +138,14 @@ func (f *File) age(now, age int64, v View) (weak, settled bool) {
 				e.ready = true
 			}
 		}
+	}
+	f.limitHeld(now, age, v)
+	for _, w := range f.chunks {
 		if w.due() {
 			w.start()
 		}
-		settled = settled && len(w.dirty) == 0 && w.flying == 0 && !w.again
-		weak = weak || w.weak(now, age+weakDelay, v.Pressed, filling)
+		settled = settled && w.Calm() && !w.again
+		weak = weak || w.weak(now, age+weakDelay, v.Pressed, !v.Closed && w.filling(now))
 		if !w.Holds() && w.Idle() {
 			f.forgetChunk(w.index)
 		}

@@ -1,7 +1,6 @@
 package writeback
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
@@ -35,15 +34,22 @@ func (f *File) LostW() {
 	f.say(Wake)
 }
 
-// leaveBehind remembers a chunk whose lease goes without the master's word that it was written: see Left.
+// leftChunk is a chunk that was written under a lost lease.
+type leftChunk struct {
+	id      chunk.ID
+	overlay bool // it was made over a stripe, which stays when the master frees it
+}
+
+// leaveBehind remembers a chunk whose lease goes without the master's word that it was written: see Left. A stripe that was
+// sealed needs no such word.
 func (w *Chunk) leaveBehind() {
 	if !w.Holds() || w.use != solid {
 		return
 	}
 	if w.f.left == nil {
-		w.f.left = make(map[uint32]chunk.ID)
+		w.f.left = make(map[uint32]leftChunk)
 	}
-	w.f.left[w.index] = w.loc.Chunk
+	w.f.left[w.index] = leftChunk{w.loc.Chunk, w.fresh && w.loc.Stripe != nil}
 }
 
 // LostLock notes, behind LostW, that an advisory lock on the file was lost. Stranded data is given up: the next holder
@@ -62,7 +68,20 @@ func (f *File) Young() bool {
 // Left returns the chunks that must still be there when W comes back: they were written under lost
 // leases. A chunk that nobody has written to yet when the master looks is freed with its lease; a write
 // on its way then arrives too late, at copies that belong to nothing.
-func (f *File) Left() map[uint32]chunk.ID { return maps.Clone(f.left) }
+func (f *File) Left() map[uint32]chunk.ID {
+	ids := make(map[uint32]chunk.ID, len(f.left))
+	for index, k := range f.left {
+		ids[index] = k.id
+	}
+	return ids
+}
+
+// Survives reports whether what the master has at loc.Index is the chunk of Left, or a stripe that was made of it since. A
+// new overlay that was folded into its stripe cannot be told from one that was freed.
+func (f *File) Survives(loc wire.ChunkLoc) bool {
+	k, ok := f.left[loc.Index]
+	return !ok || loc.Chunk == k.id || loc.Stripe != nil && !k.overlay
+}
 
 // RegainedW decides about stranded data when W is here again: if nobody has changed the file in
 // between, it is written after all; else it is given up, and the file is as the master says. there:

@@ -41,7 +41,7 @@ type Chunk struct {
 	loc     wire.ChunkLoc // good while the lease is held
 	lease   lease
 	use     use
-	fresh   bool          // the chunk was made under this lease
+	fresh   bool          // the chunk, or the overlay of its stripe, was made under this lease
 	floor   chunk.Version // copies with a lower one lack bytes that were durable, and are not kept here
 	told    uint32        // the master's Valid: between this and loc.Valid others would read zeros
 	telling bool          // the Commit in work tells it of the whole chunk
@@ -65,6 +65,8 @@ type Chunk struct {
 	again    bool // everything in sent must be sent again
 	recovery recovery
 	asking   asking
+	hiding   asking
+	coding   coding
 	notes    notes
 	conns    []Conn // of loc.Replicas, on which sent was accepted
 	used     int64
@@ -86,7 +88,7 @@ func (w *Chunk) Index() uint32 { return w.index }
 
 // Idle says whether nothing of the chunk waits to be sent or made durable.
 func (w *Chunk) Idle() bool {
-	return len(w.dirty) == 0 && len(w.sent) == 0 && !w.working
+	return len(w.dirty) == 0 && len(w.sent) == 0 && len(w.coding.frozen) == 0 && !w.working
 }
 
 // Lease takes over the location that the master gave for a lease: a new one, or
@@ -105,7 +107,7 @@ func (w *Chunk) Lease(loc wire.ChunkLoc) {
 		w.loc.Valid = 0
 	}
 	if w.loc.Chunk != loc.Chunk {
-		w.floor = 0
+		w.floor, w.coding.sealed, w.coding.failures = 0, false, 0
 	}
 	w.locate(loc)
 	if w.blank() {
@@ -124,12 +126,12 @@ func (w *Chunk) Lease(loc wire.ChunkLoc) {
 // locate takes over where the copies are. What was made of their bytes under this
 // lease the master knows only when a Commit has told it.
 func (w *Chunk) locate(loc wire.ChunkLoc) {
-	w.told = loc.Valid
+	w.told, loc.Stripe = loc.Valid, w.keptStripe(&loc)
 	loc.Valid = max(loc.Valid, w.loc.Valid)
 	w.loc = loc
 }
 
-// blank says whether nothing was ever written to the chunk.
+// blank says whether nothing was ever written to the chunk's replicas. It may have a stripe.
 func (w *Chunk) blank() bool { return w.fresh && w.use == unused }
 
 // untold says whether the master takes bytes for zeros that count.
@@ -185,7 +187,7 @@ func (w *Chunk) untrim() {
 // fail gives up a chunk's unwritten data.
 func (w *Chunk) fail(err error) {
 	bytes := w.heavy
-	for _, e := range w.dirty {
+	for _, e := range slices.Concat(w.dirty, w.coding.frozen) {
 		bytes += int64(e.Len)
 	}
 	w.torn = w.use >= begun
@@ -206,6 +208,7 @@ func (w *Chunk) drop() {
 		e.release()
 	}
 	w.dirty = nil
+	w.coding.frozen.cut(0, chunk.Size)
 	for _, e := range w.sent {
 		if e.waiting == 0 {
 			e.release()
@@ -247,9 +250,7 @@ func (w *Chunk) forget(off uint32) {
 func (w *Chunk) overlay(off uint32, p []byte) []Gap {
 	gaps := []Gap{{off, off + uint32(len(p))}}
 	end := off + uint32(len(p))
-	for i := w.dirty.find(off); i < len(w.dirty) && w.dirty[i].Off < end; i++ {
-		gaps = w.dirty[i].fill(gaps, off, p)
-	}
+	gaps = w.coding.frozen.fill(w.dirty.fill(gaps, off, p), off, p)
 	for i := len(w.sent) - 1; i >= 0 && len(gaps) > 0; i-- {
 		if e := w.sent[i]; e.overlaps(off, end) {
 			gaps = e.fill(gaps, off, p)
@@ -260,10 +261,7 @@ func (w *Chunk) overlay(off uint32, p []byte) []Gap {
 
 // covers says whether any byte of off..end is not yet durable.
 func (w *Chunk) covers(off, end uint32) bool {
-	if i := w.dirty.find(off); i < len(w.dirty) && w.dirty[i].Off < end {
-		return true
-	}
-	return overlap(w.sent, off, end)
+	return w.dirty.covers(off, end) || w.coding.frozen.covers(off, end) || overlap(w.sent, off, end)
 }
 
 // strays says whether writes are in flight that nobody waits for any more.
@@ -278,17 +276,19 @@ func (w *Chunk) strays() bool {
 }
 
 // Calm says whether nothing that takes space is on its way to the chunkservers, or waits to be.
-func (w *Chunk) Calm() bool { return len(w.dirty) == 0 && w.flying == 0 }
+func (w *Chunk) Calm() bool { return len(w.dirty) == 0 && len(w.coding.frozen) == 0 && w.flying == 0 }
 
 // Reserve counts bytes for which a writer reserves space, until they are dirty (a negative number).
-func (w *Chunk) Reserve(bytes int64) { w.reserving += bytes }
+func (w *Chunk) Reserve(bytes int64) { w.reserving, w.coding.reserved = w.reserving+bytes, true }
 
 // Needs is the space that the chunkservers must have for what was accepted and not sent, in bytes.
 func (w *Chunk) Needs() uint64 {
 	bytes := uint64(w.reserving)
-	for _, e := range w.dirty {
-		if e.kind == written {
-			bytes += wire.SpaceFor(e.Off, e.Len)
+	for _, list := range []extents{w.dirty, w.coding.frozen} {
+		for _, e := range list {
+			if e.kind == written {
+				bytes += wire.SpaceFor(e.Off, e.Len)
+			}
 		}
 	}
 	return bytes

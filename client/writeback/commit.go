@@ -53,7 +53,7 @@ func (f *File) Unclaim() {
 
 // Compose completes what a Commit tells the master of the file, which the caller has claimed; false:
 // nothing. What it reports as written is durable already. closed: nobody writes to the file; m.DropW:
-// W may be given back, if nothing stands in the way here.
+// W may be given back, if nothing stands in the way here. m.Size is lowered for a stream that is being coded.
 func (f *File) Compose(now int64, how How, closed bool, m *wire.CommitFile) (useful bool) {
 	drop := m.DropW
 	m.DropW, m.Kill, m.Sets = false, f.kill, f.sets
@@ -61,6 +61,10 @@ func (f *File) Compose(now int64, how How, closed bool, m *wire.CommitFile) (use
 		return false
 	}
 	useful = f.news != none || f.kill || f.sets != 0
+	local := m.Size
+	if how == CommitNews && f.streaming() {
+		m.Size = f.durableSize(local)
+	}
 	for _, w := range f.chunks {
 		if w.telling = w.tellable(); w.telling {
 			m.Trimmed = append(m.Trimmed, w.index)
@@ -95,6 +99,9 @@ func (f *File) Compose(now int64, how How, closed bool, m *wire.CommitFile) (use
 	if f.commit.inFlight = useful; useful {
 		f.commit.sets, f.commit.kill = f.sets, f.kill
 		f.news, f.kill, f.sets = none, false, 0
+		if m.Size < local {
+			f.Changed(now, true)
+		}
 		for _, w := range f.chunks {
 			if w.untold() && !w.telling {
 				f.Changed(now, true) // soon
@@ -258,7 +265,7 @@ func (f *File) Learn(known uint64, mtime int64, shown bool) bool {
 
 // knows notes what the master has.
 func (f *File) knows(size uint64, mtime int64) {
-	f.baseSize, f.baseTime = size, mtime
+	f.baseSize, f.baseTime, f.streams.owed = size, mtime, 0
 	if f.reach <= size {
 		f.reach = 0
 	}

@@ -17,6 +17,7 @@ func (f *File) CutTo(size uint64) {
 		}
 		if from < chunk.Size {
 			w.dirty.cut(uint32(from), chunk.Size)
+			w.coding.frozen.cut(uint32(from), chunk.Size) // the stripe gets them all the same, and is cut by the master
 		}
 	}
 }
@@ -48,7 +49,7 @@ func (f *File) WasCut(now int64, size, known uint64, mtime int64) {
 	f.news = none
 	f.baseSize, f.baseTime, f.blind = known, mtime, f.stranded
 	f.locations().Truncate(size)
-	maps.DeleteFunc(f.left, func(index uint32, _ chunk.ID) bool { return uint64(index)*chunk.Size >= size })
+	maps.DeleteFunc(f.left, func(index uint32, _ leftChunk) bool { return uint64(index)*chunk.Size >= size })
 	for _, w := range f.chunks {
 		base := uint64(w.index) * chunk.Size
 		switch {
@@ -61,12 +62,13 @@ func (f *File) WasCut(now int64, size, known uint64, mtime int64) {
 			w.wasCut(now, uint32(size-base))
 		}
 	}
-	f.exposed, f.reach = f.untold(), 0
+	f.exposed, f.reach, f.streams.owed = f.untold(), 0, 0
 }
 
 // wasCut adapts the last chunk of the file to its new end.
 func (w *Chunk) wasCut(now int64, keep uint32) {
 	w.forget(keep)
+	w.cutStripe(keep)
 	w.prune() // it may have been kept because of something that is gone
 	if !w.Holds() {
 		return

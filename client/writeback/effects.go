@@ -21,6 +21,7 @@ const (
 	Forfeit             // for the log: all that the master does not know is given up, says Err
 	Small               // Buf has all bytes of a small file, which are durable; whoever takes it releases it
 	Harden              // Chunk has a run: what Chunk.Accepted returns is to be made durable
+	Uncoded             // for the log: Chunk, and the file for a while, is written as copies, because of Err
 )
 
 // Effect is begun before the lock of the file is let go.
@@ -61,13 +62,17 @@ type Action uint8
 
 // Actions of steps.
 const (
-	Rest     Action = iota // nothing, for now: an effect says when there is something again
-	Pause                  // let For nanoseconds pass
-	AskLease               // ask for the write lease; tell Granted
-	Regain                 // ask for W, which was lost; tell RegainedW
-	Send                   // send Extents to Loc; tell Connected, and Answered for each answer
-	Probe                  // try to reach Replicas; tell Probed
-	Drop                   // have the master drop Failed from Loc and raise the others, perhaps all; tell Dropped
+	Rest       Action = iota // nothing, for now: an effect says when there is something again
+	Pause                    // let For nanoseconds pass
+	AskLease                 // ask for the write lease; tell Granted
+	Regain                   // ask for W, which was lost; tell RegainedW
+	Send                     // send Extents to Loc; tell Connected, and Answered for each answer
+	Probe                    // try to reach Replicas; tell Probed
+	Drop                     // have the master drop Failed from Loc and raise the others, perhaps all; tell Dropped
+	Hide                     // send Request to the master; tell Hid
+	AskParts                 // send Request to the master; tell GotParts
+	WriteParts               // send the batches of Encoder, then a Sync for each part, on one connection each; tell PartsWritten
+	Seal                     // send Request to the master; tell Sealed
 )
 
 // Step is one thing to do for a chunk, without the lock.
@@ -83,6 +88,9 @@ type Step struct {
 	Extents  []*Extent
 	Replicas []wire.Replica
 	Failed   []chunk.Server
+	Request  wire.Message
+	Encoder  *Encoder
+	Reserved bool // Seal: the replicas have reserved space for the bytes, which they will not get
 
 	// Round tells answers to this step from those of other leases.
 	Round uint32

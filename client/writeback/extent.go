@@ -22,7 +22,7 @@ type Buffer struct {
 	users int
 }
 
-// Memory lends buffers.
+// Memory lends buffers. An Encoder calls it without the lock of the file.
 type Memory interface {
 	Get(n int) *Buffer // of at least n bytes, n <= BlockSize
 	Put(*Buffer)
@@ -45,8 +45,9 @@ type kind uint8
 const (
 	written kind = iota
 	zeros
-	trim // zeros up to the end of the chunk, over bytes that do not count
-	veil // what a cut has left of a trim
+	padding // zeros that are sent as data, since a hole would show a stripe
+	trim    // zeros up to the end of the chunk, over bytes that do not count
+	veil    // what a cut has left of a trim
 )
 
 // progress is how far the replicas have an extent.
@@ -63,7 +64,7 @@ const (
 // Extent is a run of bytes of one chunk that is not yet known to be durable.
 type Extent struct {
 	Off, Len uint32     // in the chunk
-	Data     []byte     // Len bytes of buf; nil: zeros
+	Data     []byte     // Len bytes, of buf unless they are padding; nil: zeros
 	Sync     bool       // ask for a durable acknowledgement
 	Chained  bool       // it travels down the chain of replicas
 	Note     *wire.Note // goes with it; nil: none
@@ -83,7 +84,7 @@ type Extent struct {
 // What is the wire's word for what a chunkserver does with the extent.
 func (e *Extent) What() uint8 {
 	switch e.kind {
-	case written:
+	case written, padding:
 		return wire.WriteData
 	case trim:
 		return wire.WriteTrim
@@ -172,6 +173,8 @@ func (e *Extent) split(off, end uint32) *Extent {
 	r.Off, r.Len = end, e.end()-end
 	if e.buf != nil {
 		e.buf.users++
+	}
+	if e.Data != nil {
 		r.Data = e.Data[end-e.Off:]
 		// What lies behind the left part now belongs to the right one.
 		e.Data = e.Data[: off-e.Off : off-e.Off]
@@ -183,14 +186,14 @@ func (e *Extent) split(off, end uint32) *Extent {
 // shorten removes all from off on.
 func (e *Extent) shorten(off uint32) {
 	e.Len = off - e.Off
-	if e.buf != nil {
+	if e.Data != nil {
 		e.Data = e.Data[:e.Len]
 	}
 }
 
 // behead removes all before end.
 func (e *Extent) behead(end uint32) {
-	if e.buf != nil {
+	if e.Data != nil {
 		e.Data = e.Data[end-e.Off:]
 	}
 	e.Len = e.end() - end
@@ -248,6 +251,20 @@ func (e *Extent) grow(mem Memory, p []byte) {
 	}
 	e.Data = append(e.Data, p...)
 	e.Len = uint32(len(e.Data))
+}
+
+// covers reports whether any extent has a byte of off..end.
+func (x extents) covers(off, end uint32) bool {
+	i := x.find(off)
+	return i < len(x) && x[i].Off < end
+}
+
+// fill is Extent.fill for all extents.
+func (x extents) fill(gaps []Gap, base uint32, p []byte) []Gap {
+	for i := x.find(base); i < len(x) && x[i].Off < base+uint32(len(p)); i++ {
+		gaps = x[i].fill(gaps, base, p)
+	}
+	return gaps
 }
 
 // Gap is a run of bytes that no extent covers.

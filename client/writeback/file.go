@@ -22,6 +22,9 @@ type Config struct {
 
 	Runs   Runs   // nil: each has RunMost bytes
 	Routes Routes // nil: large writes always go down a chain
+	Shares Shares // nil: a stream is held back up to a run when memory is short
+
+	StripeMin uint32 // length from which a chunk is coded; 0: stripe.MinLength
 }
 
 // Runs knows how much of a stream is made durable at once.
@@ -63,15 +66,16 @@ const (
 
 // File is what is known of, and has to be told about, the bytes of a file that was written.
 type File struct {
-	cfg    *Config
-	memory Memory
-	ino    inode.Ino
-	chunks []*Chunk      // with unwritten data or a write lease, by index
-	layout *layout.Cache // see SetLayout
-	stamp  uint64        // of the last write
-	synced uint64        // stamp at the last Sync
-	singly uint8         // how many Syncs in a row came after one write each
-	stream stream
+	cfg     *Config
+	memory  Memory
+	ino     inode.Ino
+	chunks  []*Chunk      // with unwritten data or a write lease, by index
+	layout  *layout.Cache // see SetLayout
+	stamp   uint64        // of the last write
+	synced  uint64        // stamp at the last Sync
+	singly  uint8         // how many Syncs in a row came after one write each
+	stream  stream
+	streams streams
 
 	claim     claim
 	commit    commit
@@ -90,13 +94,13 @@ type File struct {
 	holes    holes
 	closed   int64 // time of the last Close
 
-	stranded bool                // W was lost with unwritten data
-	blind    bool                // and what others have done since cannot be told
-	unlocked bool                // and so was an advisory lock on the file
-	forgot   map[uint32]chunk.ID // by index: the fresh chunk whose use was forgotten under an open lease: see forgetUse
-	losses   int                 // how often W was lost
-	left     map[uint32]chunk.ID // chunks of lost leases that hold the only bytes of what is not committed
-	found    []wire.Note         // under lost leases: the master may have taken one of them for true
+	stranded bool                 // W was lost with unwritten data
+	blind    bool                 // and what others have done since cannot be told
+	unlocked bool                 // and so was an advisory lock on the file
+	forgot   map[uint32]chunk.ID  // by index: the fresh chunk whose use was forgotten under an open lease: see forgetUse
+	losses   int                  // how often W was lost
+	left     map[uint32]leftChunk // chunks of lost leases that hold the only bytes of what is not committed
+	found    []wire.Note          // under lost leases: the master may have taken one of them for true
 	wish     wish
 
 	err  error // the last failure of a write
@@ -168,6 +172,7 @@ func (f *File) Write(now, off int64, p []byte, urgent bool) {
 	f.stamp++
 	Pieces(off, int64(len(p)), func(index uint32, in, m uint32) {
 		w := f.Use(now, index)
+		w.coding.asked = urgent || w.coding.asked && len(w.dirty)+len(w.coding.frozen) > 0
 		for m > 0 {
 			k := min(m, BlockSize-in%BlockSize)
 			e := w.dirty.put(f.memoryAt(now, index, in), in, p[:k], f.stamp, now)
@@ -175,9 +180,11 @@ func (f *File) Write(now, off int64, p []byte, urgent bool) {
 				e.Sync, e.ready = true, true
 				w.start()
 			}
-			if e.end()%BlockSize == 0 && e.Len >= fullEnough && !e.ready {
+			if e.end()%BlockSize == 0 && e.Len >= fullEnough && (!e.ready || w.codable()) {
 				e.ready = true
-				w.start()
+				if !w.holdsBack() {
+					w.start()
+				}
 			}
 			if e.Len == BlockSize {
 				f.stream = stream{index, e.end(), now}
@@ -268,6 +275,7 @@ func (w *Chunk) allReady() bool {
 	for _, e := range w.dirty {
 		e.ready = true
 	}
+	w.coding.asked = w.coding.asked || len(w.dirty) > 0
 	return len(w.dirty) > 0
 }
 
@@ -293,10 +301,9 @@ func (f *File) Durable(stamp uint64) bool {
 
 // reached says whether the replicas have everything written up to stamp so far.
 func (w *Chunk) reached(stamp uint64, far progress) bool {
-	for _, e := range w.dirty {
-		if e.stamp <= stamp {
-			return false
-		}
+	older := func(e *Extent) bool { return e.stamp <= stamp }
+	if slices.ContainsFunc(w.dirty, older) || slices.ContainsFunc(w.coding.frozen, older) {
+		return false
 	}
 	for _, e := range w.sent {
 		if e.stamp <= stamp && e.state < far {

@@ -88,7 +88,7 @@ func (f *File) noting(is *wire.Note) bool {
 // unsafe returns the chunk that has all that is not durable; nil: there are several, or none.
 func (f *File) unsafe() (only *Chunk) {
 	for _, w := range f.chunks {
-		if len(w.dirty) == 0 && !slices.ContainsFunc(w.sent, func(e *Extent) bool { return e.state != durable }) {
+		if w.reached(f.stamp, durable) {
 			continue
 		}
 		if only != nil {
@@ -105,6 +105,9 @@ func (f *File) unsafe() (only *Chunk) {
 func (w *Chunk) carries(n *wish) bool {
 	f := w.f
 	if n.copies == 0 || !f.plain() || n.Size < f.baseSize || n.Mtime < f.baseTime || f.Outgrown(n.Note) || w.unsound() {
+		return false
+	}
+	if w.coding.seal != nil {
 		return false
 	}
 	if w.Holds() && (w.loc.Valid < chunk.Size || w.told < chunk.Size || len(w.loc.Replicas) < n.copies) {

@@ -127,6 +127,9 @@ func (w *Chunk) forgetUse() {
 
 // resend sends all again that is not known to be durable.
 func (w *Chunk) resend(now int64) Step {
+	if s := w.hide(&w.sent); s.Do != Rest {
+		return s
+	}
 	w.again = false
 	if len(w.sent) == 0 {
 		return Step{}

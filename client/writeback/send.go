@@ -48,11 +48,11 @@ func (f *File) Adopt() *Chunk {
 func (w *Chunk) Prompt() bool {
 	bytes := 0
 	for _, e := range w.dirty {
-		if bytes += len(e.Data); bytes > FanOut {
+		if bytes += len(e.Data); bytes > FanOut || w.uncovers(e) {
 			return false
 		}
 	}
-	return w.Holds() && !w.unsound() && w.recovery.pause == 0
+	return w.Holds() && !w.unsound() && w.recovery.pause == 0 && w.coding.seal == nil && w.stripeLength() == 0
 }
 
 // Stop ends the work of somebody who cannot go on.
@@ -72,7 +72,7 @@ func (w *Chunk) due() bool {
 	if w.flying > 0 && (w.unsound() || w.more) {
 		return false // the last answer starts it
 	}
-	return w.anyReady() || w.unsound()
+	return w.anyReady() && !w.holdsBack() || w.unsound()
 }
 
 // Next says what the one who works on the chunk does next. After Rest he is done.
@@ -83,6 +83,9 @@ func (w *Chunk) Next(now int64) Step {
 		return s
 	}
 	w.more = false
+	if s := w.seal(now); s.Do != Rest {
+		return s
+	}
 	if w.unsound() {
 		if w.flying > 0 {
 			return w.rest() // the last answer starts it again
@@ -102,11 +105,20 @@ func (w *Chunk) Next(now int64) Step {
 		}
 		return Step{Do: AskLease, Loc: wire.ChunkLoc{Token: w.recovery.refused}, losses: w.f.losses, at: now}
 	}
+	if w.holdsBack() {
+		return w.rest()
+	}
+	if s := w.code(); s.Do != Rest {
+		return s
+	}
 	if w.loc.Valid < chunk.Size && !w.trimming() {
 		// The bytes behind Valid become zeros before anything is written there.
 		e := w.trim(now)
 		w.launch(e)
 		return w.send(now, []*Extent{e})
+	}
+	if s := w.hide((*[]*Extent)(&w.dirty)); s.Do != Rest {
+		return s
 	}
 	if batch := w.take(); len(batch) > 0 {
 		return w.send(now, batch)

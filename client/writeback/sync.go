@@ -36,6 +36,7 @@ func (f *File) unwritten() (bytes, count int, weak bool) {
 			bytes += int(e.Len)
 		}
 		count += len(w.dirty)
+		weak = weak || len(w.coding.frozen) > 0
 		for _, e := range w.sent {
 			weak = weak || !e.Sync && e.state != durable
 		}
@@ -83,6 +84,7 @@ func (f *File) Awaits(datasync bool, is wire.Note) Wait {
 	case f.claim != free || f.stranded:
 		return ForClaim
 	case f.news == size || f.kill || f.untold():
+		f.Owe(is.Size)
 		return ForCommit
 	case !datasync && (f.news != none || f.sets != 0):
 		return ForCommit

@@ -25,6 +25,7 @@ type Wait struct {
 	For      time.Duration
 	Write    bool
 	Chained  bool // the first replica answers for all
+	Part     bool // of a stripe that is being written: its writer can always turn to other chunkservers
 }
 
 // Watchdog examines the chunkservers for which requests of a mount wait.
@@ -111,7 +112,7 @@ func targetsOf(waits []Wait) (list []target) {
 // examine looks for what the requests wait for, and says whether it has ended a wait.
 func (d *Watchdog) examine(ctx context.Context, waits []Wait) (found bool) {
 	m, targets := d.reporter.Monitor, targetsOf(waits)
-	mayLeave := func(w *Wait) bool { return m.replaceable(len(w.Replicas) - 1) }
+	mayLeave := func(w *Wait) bool { return w.Part || m.replaceable(len(w.Replicas)-1) }
 	for _, t := range targets {
 		if v, ok := m.verdictOn(part{server: t.Server}); ok { // the Monitor keeps timing it
 			found = d.release(waits, t.Replica, v.err(t.Addr), mayLeave) || found
