@@ -1,0 +1,181 @@
+package readplan
+
+import (
+	"github.com/varvefs/varve/status"
+)
+
+// part is what a Plan knows of one part. All its spans and segments are whole blocks.
+type part struct {
+	need     span      // for the result; empty for parity
+	asked    span      // each byte of it once
+	stored   []segment // the answers
+	computed []segment // not nil: it has all of need
+
+	askedSums bool
+	sums      []byte // for Plan.rows
+
+	pending int   // requests without an answer
+	late    bool  // or to be avoided
+	err     error // it is of no more use
+}
+
+// from returns what was read of the part from at on, as far as it is in one piece.
+func (v *part) from(at uint32) []byte {
+	for _, s := range v.stored {
+		if at >= s.at && at-s.at < uint32(len(s.data)) {
+			return s.data[at-s.at:]
+		}
+	}
+	return nil
+}
+
+// has reports whether all of s was read.
+func (v *part) has(s span) bool {
+	for at := s.from; at < s.to; {
+		n := len(v.from(at))
+		if n == 0 {
+			return false
+		}
+		at += uint32(n)
+	}
+	return true
+}
+
+// ready reports whether the part has given its share of the result.
+func (v *part) ready() bool { return v.computed != nil || v.has(v.need) }
+
+// segments has that share.
+func (v *part) segments() []segment {
+	if v.computed != nil {
+		return v.computed
+	}
+	return v.stored
+}
+
+// advance decodes what can be, makes the requests that are due, and finds out whether the Plan is done.
+func (p *Plan) advance() {
+	missing := p.missing()
+	for !missing.empty() && p.decode(missing) {
+		missing = p.missing()
+	}
+	if i := p.beyondRepair(); i >= 0 {
+		p.giveUp(i)
+		return
+	}
+	if !missing.empty() {
+		p.askSources(missing)
+	}
+	waitsFor := -1
+	for i := range p.parts {
+		if v := &p.parts[i]; !v.ready() {
+			if waitsFor = i; v.err == nil && !v.late {
+				p.ask(i, v.need)
+			}
+		}
+	}
+	switch {
+	case waitsFor < 0:
+		p.done = true
+	case p.pending == 0:
+		p.giveUp(waitsFor)
+	}
+}
+
+// missing is the range of the parts that has to be decoded.
+func (p *Plan) missing() (s span) {
+	for i := range p.parts {
+		if v := &p.parts[i]; (v.err != nil || v.late) && !v.ready() {
+			s = s.hull(v.need)
+		}
+	}
+	return s
+}
+
+// count is the number of parts for which is holds.
+func (p *Plan) count(is func(*part) bool) (n int) {
+	for i := range p.parts {
+		if is(&p.parts[i]) {
+			n++
+		}
+	}
+	return n
+}
+
+// beyondRepair returns a part that is needed and can be neither read nor computed, or -1.
+func (p *Plan) beyondRepair() int {
+	if p.count(func(v *part) bool { return v.err != nil }) > int(p.g.M) {
+		for i := range p.parts {
+			if v := &p.parts[i]; v.err != nil && !v.ready() {
+				return i
+			}
+		}
+	}
+	return -1
+}
+
+// askSources asks K parts for a range that is to be decoded, and one of them for the Sums. It asks all that are left if
+// fewer are prompt, or if one is wrong.
+func (p *Plan) askSources(s span) {
+	prompt := func(v *part) bool { return v.err == nil && (!v.late || v.has(s)) }
+	all := p.mismatch || p.count(prompt) < int(p.g.K)
+	sums := p.count(func(v *part) bool { return v.sums != nil || v.askedSums && v.err == nil && !v.late }) > 0
+	for i, n := 0, 0; i < len(p.parts) && (all || n < int(p.g.K) || !sums); i++ {
+		v := &p.parts[i]
+		if v.err != nil || !all && !prompt(v) {
+			continue
+		}
+		if n++; all || n <= int(p.g.K) {
+			p.ask(i, s.hull(v.need))
+		}
+		if i >= int(p.g.K) && !v.askedSums && (all || !sums) {
+			at, length := p.g.SumsRange(p.rows.from, p.rows.to)
+			p.request(Request{Part: i, Off: at, Len: length, Sums: true})
+			v.askedSums, sums = true, true
+		}
+	}
+}
+
+// ask requests what was not yet requested of a range of a part.
+func (p *Plan) ask(i int, s span) {
+	v := &p.parts[i]
+	had := v.asked
+	if had.empty() {
+		had = span{s.to, s.to}
+	}
+	v.asked = v.asked.hull(s)
+	for _, more := range [...]span{{v.asked.from, had.from}, {had.to, v.asked.to}} {
+		if !more.empty() {
+			p.request(Request{Part: i, Off: more.from, Len: more.len()})
+		}
+	}
+}
+
+// giveUp ends the Plan for want of a part. Of all errors it takes the one that says most about what may help.
+func (p *Plan) giveUp(culprit int) {
+	damaged := p.count(func(v *part) bool { return v.err != nil && status.CodeOf(v.err) == status.Corrupt })
+	var err error
+	for i := range p.parts {
+		if e := p.parts[i].err; e != nil && damaged <= int(p.g.M) && urgency(e) > urgency(err) {
+			culprit, err = i, e
+		}
+	}
+	if err == nil {
+		err = status.Errorf(status.Corrupt, "chunk %v: too few parts of its stripe match their checksums", p.loc.Chunk)
+	}
+	p.fail(culprit, err)
+}
+
+// urgency orders errors. It is 0 for none and for damage.
+func urgency(err error) int {
+	switch code := status.CodeOf(err); {
+	case err == nil, code == status.Corrupt:
+		return 0
+	case code == status.LockedOut:
+		return 4
+	case code == status.BadToken:
+		return 3
+	case code == status.NoChunk:
+		return 2
+	}
+	return 1
+}
