@@ -2,7 +2,7 @@
 //
 // Package client fills it from the master's answers and reads from it for package reader. Package writeback updates
 // it when leases begin and end, and is its [Writer]: a chunk under a write lease is where the lease says, whatever the
-// master answers meanwhile.
+// master answers meanwhile. Only the parts of its stripe are taken from the master again (parts.go).
 //
 // A Cache is pure and has no lock: the lock of the file's node guards it. It is valid while capability R is held.
 package layout
@@ -29,7 +29,7 @@ type Write struct {
 	Loc    wire.ChunkLoc // of the last lease
 	Leased bool          // the lease is held
 	Valid  bool          // Loc is better than the master's answer: the lease is held, or is being renewed
-	Empty  bool          // the chunk is new, and no replica has accepted a write yet
+	Empty  bool          // the chunk, or its overlay, is new, and no replica has accepted a write yet
 	Floor  chunk.Version // replicas below this version lack durable writes of this mount
 }
 
@@ -37,6 +37,7 @@ type Write struct {
 type Cache struct {
 	writer Writer
 	chunks map[uint32]wire.ChunkLoc // by index; Chunk 0: a hole
+	parts  map[uint32]leasedParts   // by index
 }
 
 // SetWriter makes the leases of w take precedence over cached locations.
@@ -53,7 +54,12 @@ func (c *Cache) writing(index uint32) Write {
 // not exist is a hole.
 func (c *Cache) Lookup(index uint32) (loc wire.ChunkLoc, known, exists bool) {
 	if w := c.writing(index); w.Valid {
-		return w.Loc, true, !w.Empty
+		if w.Loc.Stripe == nil {
+			return w.Loc, true, !w.Empty
+		}
+		loc = c.withNewestParts(index, w.Loc)
+		loc.Index, loc.Bare = index, w.Empty
+		return loc, true, true
 	}
 	loc, known = c.chunks[index]
 	return loc, known, known && loc.Chunk != 0
@@ -68,13 +74,19 @@ func (c *Cache) Learn(loc wire.ChunkLoc) wire.ChunkLoc {
 		loc.Min = max(loc.Min, w.Floor)
 	}
 	if !w.Leased {
-		c.Put(loc)
+		c.put(loc)
 	}
 	return loc
 }
 
-// Put caches a location as it is.
+// Put caches the location of a lease that has ended, and under which the chunk's replicas were written.
 func (c *Cache) Put(loc wire.ChunkLoc) {
+	loc.Bare = false
+	c.put(c.withNewestParts(loc.Index, loc))
+	delete(c.parts, loc.Index)
+}
+
+func (c *Cache) put(loc wire.ChunkLoc) {
 	if c.chunks == nil {
 		c.chunks = make(map[uint32]wire.ChunkLoc)
 	}
@@ -83,13 +95,20 @@ func (c *Cache) Put(loc wire.ChunkLoc) {
 
 // Invalidate drops a location at which a read has failed, unless another one has replaced it.
 func (c *Cache) Invalidate(loc wire.ChunkLoc) {
-	if have, ok := c.chunks[loc.Index]; ok && have.Chunk == loc.Chunk && have.Version == loc.Version {
+	if w := c.writing(loc.Index); w.Valid && w.Loc.Stripe != nil {
+		c.invalidateParts(&loc, &w.Loc)
+	}
+	if have, ok := c.chunks[loc.Index]; ok && have.Chunk == loc.Chunk && have.Version == loc.Version &&
+		ticketOf(loc.Index, have.Stripe) == ticketOf(loc.Index, loc.Stripe) {
 		delete(c.chunks, loc.Index)
 	}
 }
 
 // Drop drops the location of one chunk.
-func (c *Cache) Drop(index uint32) { delete(c.chunks, index) }
+func (c *Cache) Drop(index uint32) {
+	delete(c.chunks, index)
+	delete(c.parts, index)
+}
 
 // Truncate drops the locations of the chunks that do not lie wholly below size.
 func (c *Cache) Truncate(size uint64) {
@@ -97,4 +116,7 @@ func (c *Cache) Truncate(size uint64) {
 }
 
 // Clear drops all locations.
-func (c *Cache) Clear() { clear(c.chunks) }
+func (c *Cache) Clear() {
+	clear(c.chunks)
+	clear(c.parts)
+}
