@@ -17,6 +17,16 @@ func (f readFile) Locate(ctx context.Context, index uint32) (loc wire.ChunkLoc, 
 	n := f.n
 	n.mu.Lock()
 	d := n.file()
+	if t, stale := d.layout.StaleParts(index); stale {
+		n.mu.Unlock()
+		var reply wire.LayoutReply
+		if err := n.ask(ctx, &wire.Layout{Ino: n.ino, First: index, Count: 1}, &reply, nil); err != nil {
+			return loc, false, err
+		}
+		n.mu.Lock()
+		d = n.file()
+		d.layout.LearnParts(t, reply.Chunks)
+	}
 	if loc, known, exists := d.layout.Lookup(index); known {
 		n.mu.Unlock()
 		return loc, exists, nil
@@ -74,5 +84,15 @@ func (f readFile) Misplaced(loc wire.ChunkLoc) {
 	n.data.layout.Invalidate(loc)
 	if w := n.data.Chunk(loc.Index); w != nil && w.Holds() && wire.IsBound(loc.Token) {
 		n.data.GiveUp(n.c.now()) // the lease's token may be void, and only a write would renew it
+	}
+}
+
+// Degraded has the master asked again for a location at which a read had to decode.
+func (f readFile) Degraded(loc wire.ChunkLoc) {
+	n := f.n
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.data != nil {
+		n.data.layout.Invalidate(loc)
 	}
 }

@@ -1,6 +1,7 @@
 package reader
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
@@ -42,6 +43,9 @@ type run struct {
 	survey *survey    // not nil: the scheduler chooses a disk, and the moment
 	disk   *diskQueue // what it has chosen; nil: none
 	wanted bool       // a program waits for it; guarded by scheduler.mu
+
+	spread bool         // the scheduler has given it to all disks of the survey, those of a stripe
+	done   atomic.Int32 // blocks of such a run that are loaded
 }
 
 // start is where the run begins: the index of the chunk, and the offset in it.
@@ -70,7 +74,10 @@ func (rd *Read) add(b *block, length int64) *run {
 func (rd *Read) readAhead(from, to int64) {
 	r, s, length := rd.r, rd.stream, int64(runShort)
 	hdd := s.hdd.Load()
-	if hdd {
+	switch width := s.width.Load(); {
+	case hdd && width > 0:
+		length = codedRun(2*chunk.Size, width) // Stream.see has chosen where to stop
+	case hdd:
 		length = runFor(to - s.next + runLong)
 	}
 	s.r, s.f = r, rd.f
@@ -122,6 +129,9 @@ func (r *Reader) loaded(u *run, b *block, p piece, err error) {
 	if u.disk != nil {
 		r.disks.done(u.disk)
 	}
+	if u.spread {
+		r.disks.doneSpread(u)
+	}
 }
 
 // loadRun reads a run: from a disk of this host if one has it, else from a chunkserver.
@@ -137,6 +147,11 @@ func (r *Reader) loadRun(u *run) {
 		for _, b := range u.blocks {
 			r.loaded(u, b, piece{}, err)
 		}
+		return
+	}
+	u.stream.width.Store(int64(widthOf(&loc)))
+	if loc.Stripe != nil {
+		r.loadCoded(u, loc)
 		return
 	}
 	if len(loc.Replicas) == 0 || r.near(u, loc.Replicas) {

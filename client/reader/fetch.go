@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/internal/layout"
+	"github.com/varvefs/varve/internal/readplan"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -43,15 +43,18 @@ func (r *Reader) fetch(ctx context.Context, f File, s *Stream, index, off, m uin
 		if !ok || off >= loc.Valid {
 			return piece{}, nil
 		}
-		k := min(m, loc.Valid-off)
-		reply, err := r.readAny(ctx, loc, s, off, k)
+		p, token, err := r.readAt(ctx, f, loc, s, off, min(m, loc.Valid-off))
+		if err == nil && outdated(ctx, f, index, &loc) {
+			p.free()
+			continue
+		}
 		if err == nil {
-			return piece{data: reply.Data, reply: reply}, nil
+			return p, nil
 		}
 		if ctx.Err() != nil {
 			return piece{}, caller.Error(ctx)
 		}
-		if r.lockedOut(&loc, err) {
+		if r.lockedOut(token, err) {
 			return piece{}, err
 		}
 		next.after(err)
@@ -62,9 +65,9 @@ func (r *Reader) fetch(ctx context.Context, f File, s *Stream, index, off, m uin
 		}
 		late := r.now()-began > r.patience()
 		switch {
-		case status.CodeOf(err) == status.Corrupt:
+		case status.CodeOf(err) == status.Corrupt, loc.Stripe != nil && widthOf(&loc) == 0:
 			late = r.now()-began > int64(backoffMax) // all copies are: waiting does not help
-		case loc.Gone, r.cfg.Servers.Never(loc.Replicas):
+		case loc.Gone, outOfReach(r.cfg.Servers, &loc):
 			late = late || r.now()-began > layout.GoneFor
 		}
 		if late || r.ctx.Err() != nil {
@@ -74,35 +77,56 @@ func (r *Reader) fetch(ctx context.Context, f File, s *Stream, index, off, m uin
 	}
 }
 
+// readAt tries once to read m bytes at off of a chunk. With an error comes the token that was used.
+func (r *Reader) readAt(
+	ctx context.Context, f File, loc wire.ChunkLoc, s *Stream, off, m uint32,
+) (p piece, token []byte, err error) {
+	if loc.Stripe != nil {
+		return r.readCoded(ctx, f, loc, s, off, m)
+	}
+	reply, err := r.readAny(ctx, loc, s, off, m)
+	if err != nil {
+		return piece{}, loc.Token, err
+	}
+	return piece{data: reply.Data, reply: reply}, nil, nil
+}
+
 // retry paces the attempts at a read.
 type retry struct {
 	wait    time.Duration // before the next one
 	renewed bool          // a token
+	moved   bool          // the chunk was not where it had been
 }
 
 // after notes a failure. The first refusal of a token is no reason to wait: the master voids tokens in daily life.
+// Nor is the first miss of a chunk: one that was converted has new numbers.
 func (t *retry) after(err error) {
 	if status.CodeOf(err) == status.BadToken && !t.renewed {
 		t.renewed = true
 		return
 	}
+	if status.CodeOf(err) == status.NoChunk && !t.moved {
+		t.moved = true
+		return
+	}
 	t.wait = min(max(2*t.wait, backoffMin), backoffMax)
 }
 
-// lockedOut says whether a chunkserver has refused the key of a location's token for good, and tells the owner.
-func (r *Reader) lockedOut(loc *wire.ChunkLoc, err error) bool {
+// lockedOut says whether a chunkserver has refused the key of a token for good, and tells the owner.
+func (r *Reader) lockedOut(token []byte, err error) bool {
 	locked := status.CodeOf(err) == status.LockedOut
 	if locked && r.cfg.Refused != nil {
-		r.cfg.Refused(loc.Token, err)
+		r.cfg.Refused(token, err)
 	}
 	return locked
 }
 
 // answer is what came of one read request.
 type answer struct {
-	from  *servers.Server
-	reply *link.Reply
-	err   error
+	from   *servers.Server
+	reply  *link.Reply
+	filled []wire.Range // of a sparse read
+	err    error
 }
 
 // readAny reads from the replica that rank puts first, and from the next when
@@ -111,12 +135,7 @@ func (r *Reader) readAny(ctx context.Context, loc wire.ChunkLoc, s *Stream, off,
 	if len(loc.Replicas) == 0 {
 		return nil, status.Errorf(status.NoChunk, "no copy of chunk %v is known", loc.Chunk)
 	}
-	var order []*servers.Server
-	if s == nil {
-		order = r.rank(&loc, off/blockSize)
-	} else {
-		order = r.rankRun(&loc, off)
-	}
+	order := r.rankFor(&loc, s, off)
 	caller.Waits(ctx)
 	return r.attempt(&loc, s, order, off, m).wait(ctx, hedgeAfter(order[0]))
 }
@@ -131,6 +150,11 @@ type attempt struct {
 	stream  *Stream // not nil: it is part of this one
 	remote  *Remote // not nil: it takes the answers
 
+	sparse    bool         // it is for an overlay
+	part      bool         // it is for a part of a stripe
+	exhausted func()       // not nil: is called when patience has run out with the last replica
+	filled    []wire.Range // of the reply that wait has returned
+
 	waited         time.Duration // before wait
 	asked, waiting int
 	overtaken      bool // the bytes have come from a replica that was asked because another one took too long
@@ -138,9 +162,14 @@ type attempt struct {
 
 // attempt asks the first replica of order. wait must follow.
 func (r *Reader) attempt(loc *wire.ChunkLoc, s *Stream, order []*servers.Server, off, m uint32) *attempt {
-	t := &attempt{r: r, loc: loc, stream: s, off: off, m: m, order: order, answers: make(chan answer, len(order))}
+	t := r.newAttempt(loc, s, order, off, m)
 	t.askNext()
 	return t
+}
+
+// newAttempt is attempt that leaves the first askNext to its caller.
+func (r *Reader) newAttempt(loc *wire.ChunkLoc, s *Stream, order []*servers.Server, off, m uint32) *attempt {
+	return &attempt{r: r, loc: loc, stream: s, off: off, m: m, order: order, answers: make(chan answer, len(order))}
 }
 
 // askNext asks another replica; false: there is none.
@@ -158,11 +187,18 @@ func (t *attempt) askNext() bool {
 
 // queueTime is how much longer the request may wait for a hard disk, behind other runs: while the server answers other reads it is
 // taken for busy. To ask a second disk for a stream's bytes because the first is busy makes both busier.
+// A stream's request for a Coded chunk waits so on any disk, since all of a run's are timed from its beginning.
 func (t *attempt) queueTime(waited time.Duration) time.Duration {
-	if t.stream == nil || !t.stream.hdd.Load() || t.asked > 1 {
+	if t.stream == nil || t.asked > 1 {
 		return 0
 	}
 	v := t.order[0]
+	if !t.stream.hdd.Load() {
+		if !t.part && !t.sparse {
+			return 0
+		}
+		return min(hedgeAfter(v)-min(waited, v.Silence()), runPatience-waited)
+	}
 	quiet := runPatience + time.Duration(v.Load()/blockSize)*blockTime
 	return min(quiet-min(waited, v.Silence()), busyPatience-waited)
 }
@@ -184,6 +220,7 @@ func (t *attempt) wait(ctx context.Context, patience time.Duration) (*link.Reply
 			t.waiting--
 			if a.err == nil {
 				t.overtaken = t.waiting > 0 && a.from != t.order[0]
+				t.filled = a.filled
 				return a.reply, nil
 			}
 			if first == nil || status.CodeOf(first) == status.Corrupt {
@@ -198,6 +235,8 @@ func (t *attempt) wait(ctx context.Context, patience time.Duration) (*link.Reply
 			}
 			if t.askNext() {
 				r.met.hedges.Inc()
+			} else if t.exhausted != nil {
+				t.exhausted()
 			}
 			if r.cfg.Watchdog != nil {
 				r.cfg.Watchdog.Waits(health.Wait{Chunk: loc.Chunk, Replicas: loc.Replicas, For: waited})
@@ -259,9 +298,13 @@ func (t *attempt) ask(v *servers.Server) *link.Conn {
 // queue is ask with a connection.
 func (t *attempt) queue(v *servers.Server, lane servers.Lane, conn *link.Conn) {
 	loc, sent := t.loc, t.r.now()
-	conn.Queue(&wire.Read{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Off: t.off, Len: t.m, Token: loc.Token}, nil, func(got *link.Reply) {
+	m := &wire.Read{
+		Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Off: t.off, Len: t.m, Token: loc.Token, Sparse: t.sparse,
+	}
+	conn.Queue(m, nil, func(got *link.Reply) {
 		v.End(lane, int64(t.m))
-		if err := t.check(got); err != nil {
+		filled, err := t.check(m, got)
+		if err != nil {
 			got.Free()
 			if conn.Err() != nil {
 				v.Doubt()
@@ -270,21 +313,21 @@ func (t *attempt) queue(v *servers.Server, lane servers.Lane, conn *link.Conn) {
 			return
 		}
 		v.Took(time.Duration(t.r.now() - sent))
-		t.deliver(answer{from: v, reply: got})
+		t.deliver(answer{from: v, reply: got, filled: filled})
 	})
 }
 
 // check verifies a reply. It runs on the connection's read goroutine, where the bytes are still in the processor's cache.
-func (t *attempt) check(got *link.Reply) error {
+func (t *attempt) check(m *wire.Read, got *link.Reply) (filled []wire.Range, err error) {
 	var reply wire.ReadReply
 	if err := got.Decode(&reply); err != nil {
-		return err
+		return nil, err
 	}
-	if len(got.Data) != int(t.m) || chunk.Verify(reply.Sums, t.off, got.Data) >= 0 {
+	if err := readplan.Verify(m, &reply, got.Data); err != nil {
 		t.r.met.corrupt.Inc()
-		return status.Errorf(status.Corrupt, "chunk %v: what came does not match its checksums", t.loc.Chunk)
+		return nil, err
 	}
-	return nil
+	return reply.Filled, nil
 }
 
 func (t *attempt) deliver(a answer) {

@@ -71,7 +71,7 @@ func (r *Reader) window(f File, index, off uint32, u *run) (b *block, load func(
 		return nil, nil
 	}
 	loc, ok := f.Placed(index)
-	if !ok {
+	if !ok || loc.Stripe != nil { // what lies between the places of an overlay is not zeros
 		return nil, nil
 	}
 	start := off / windowSize * windowSize

@@ -43,6 +43,14 @@ func (r *Reader) rankRun(loc *wire.ChunkLoc, off uint32) []*servers.Server {
 	return r.rankBy(loc, off/runShort, 4*runShort)
 }
 
+// rankFor is rankRun for the bytes at off of a stream, and rank if s is nil.
+func (r *Reader) rankFor(loc *wire.ChunkLoc, s *Stream, off uint32) []*servers.Server {
+	if s == nil {
+		return r.rank(loc, off/blockSize)
+	}
+	return r.rankRun(loc, off)
+}
+
 // rankBy is rank where much is so many bytes.
 func (r *Reader) rankBy(loc *wire.ChunkLoc, part uint32, much int64) []*servers.Server {
 	k := len(loc.Replicas)

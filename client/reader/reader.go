@@ -3,6 +3,8 @@
 // (short.go says why such bytes are right), and else from whichever chunkserver is quickest
 // (fetch.go). Where an answer can't be had it goes on trying as long as there is hope.
 //
+// Erasure-coded chunks are read as package readplan says (coded.go, degraded.go), and always through connections.
+//
 // # The owner's part
 //
 // The client owns files, their sizes, what is written to them and the capabilities. It implements
@@ -13,9 +15,9 @@
 //
 // # Locks
 //
-// File.Lock comes first, then Stream.mu, then one of scheduler.mu, remotes.mu, lenders.mu and lender.mu, or the owner's in
-// Config.Go. cache.mu is the last. lenders.mu comes before that of package servers, and lender.mu before the owner's in
-// Config.Go. None is held while waiting for anything.
+// File.Lock comes first, then Stream.mu, then one of scheduler.mu, remotes.mu, overdue.mu, sumsTables.mu, lenders.mu
+// and lender.mu, or the owner's in Config.Go. cache.mu is the last. lenders.mu comes before that of package servers, and
+// lender.mu before the owner's in Config.Go. None is held while waiting for anything.
 package reader
 
 import (
@@ -36,7 +38,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// blockSize is the most that is asked of a chunkserver at once, and what is kept of a file as a
+// blockSize is the most that is asked of a replica at once, and what is kept of a file as a
 // whole, in bytes.
 const blockSize = 1 << 20
 
@@ -91,6 +93,9 @@ type Config struct {
 
 	// Refused is told of a token with which a read has failed for good, since its key is locked out. It may be nil.
 	Refused func(token []byte, err error)
+	// Degraded is told now and then of a location at which bytes had to be computed from parity: the master may know a
+	// better one. f is not locked. It may be nil.
+	Degraded func(f File, loc wire.ChunkLoc)
 }
 
 // Limits bound what a Reader uses.
@@ -115,6 +120,9 @@ type Reader struct {
 	remotes remotes
 	disks   scheduler
 	ahead   atomic.Int64 // Limits.Ahead
+
+	overdue                   overdue
+	relocated, mismatchLogged chunkPace
 }
 
 // New makes a Reader. It has no limits but those of Limit, which must be called before the first read.
@@ -179,6 +187,8 @@ type counters struct {
 	ahead, cacheHits       *metrics.Counter
 	shortReads, shortBytes *metrics.Counter
 	maps                   *metrics.Counter
+
+	degraded, degradedBytes, mismatches *metrics.Counter
 }
 
 func newCounters(s *metrics.Set) *counters {
@@ -188,6 +198,8 @@ func newCounters(s *metrics.Set) *counters {
 		hedges: c("hedged_reads_total"), corrupt: c("corrupt_reads_total"),
 		ahead: c("read_ahead_blocks_total"), cacheHits: c("block_hits_total"),
 		shortReads: c("short_reads_total"), shortBytes: c("short_read_bytes_total"), maps: c("short_maps_total"),
+		degraded: c("degraded_reads_total"), degradedBytes: c("degraded_read_bytes_total"),
+		mismatches: c("stripe_mismatches_total"),
 	}
 }
 

@@ -34,13 +34,21 @@ func (rd *Read) Remote() *Remote {
 	rd.f.Lock()
 	loc, ok := rd.f.Placed(w.index)
 	rd.f.Unlock()
-	m := uint32(len(w.dst))
-	if !ok || len(loc.Replicas) == 0 || w.off+m > loc.Valid {
+	off, m, coded := w.off, uint32(len(w.dst)), ok && loc.Stripe != nil
+	if coded {
+		loc, off, ok = rd.r.directPart(&loc, off, m)
+	}
+	if !ok || len(loc.Replicas) == 0 || off+m > loc.Valid {
 		return nil
 	}
 	q := &Remote{where: loc, dst: w.dst}
-	order := rd.r.rank(&q.where, w.off/blockSize)
-	q.attempt = attempt{r: rd.r, loc: &q.where, off: w.off, m: m, order: order, answers: make(chan answer, len(order)), remote: q}
+	order := rd.r.rank(&q.where, off/blockSize)
+	if coded {
+		order = order[:1] // a plan takes over if that fails
+	}
+	q.attempt = attempt{
+		r: rd.r, loc: &q.where, off: off, m: m, order: order, answers: make(chan answer, len(order)), remote: q, part: coded,
+	}
 	rd.remote = q
 	return q
 }
@@ -83,6 +91,10 @@ func (q *Remote) resume(ctx context.Context) bool {
 	patience := hedgeAfter(q.order[0])
 	if q.late {
 		q.waited, patience = time.Duration(q.r.now()-q.began), 0
+	}
+	if q.late && q.part && len(q.answers) == 0 {
+		q.leaveLate()
+		return false
 	}
 	reply, err := q.wait(ctx, patience)
 	if err == nil {

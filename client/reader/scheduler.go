@@ -26,6 +26,8 @@ const (
 // scheduler gives the runs of all streams to hard disks, one to each at a time. A disk that becomes free takes the oldest run
 // of which it has a replica. So every disk reads long runs in order, one that is slow or busy with other mounts gets fewer, and
 // runs that are not begun cost nothing when their program stops.
+//
+// A run of a Coded chunk goes to the disks of all data parts, as soon as one of them is free.
 type scheduler struct {
 	start func(*run)      // does not wait
 	drop  func(*run) bool // false: it is wanted
@@ -58,9 +60,10 @@ type runEnd struct {
 	block uint64
 }
 
-// survey says which disks have a chunk of a file. All but index is guarded by scheduler.mu.
+// survey says which disks have a chunk of a file. All but index and width is guarded by scheduler.mu.
 type survey struct {
 	index uint32
+	width int // data parts, of which disks has one each; 0: the chunk has copies. It is set before done.
 	done  bool
 	chunk chunk.ID
 	disks []*diskQueue // none: any replica will do, at any time
@@ -97,6 +100,15 @@ func (s *scheduler) done(d *diskQueue) {
 	s.dispatch()
 }
 
+// doneSpread is done for a block of a run that several disks share. Each has read one for every width of them.
+func (s *scheduler) doneSpread(u *run) {
+	if n := int(u.done.Add(1)); n%u.survey.width == 0 || n == len(u.blocks) {
+		for _, d := range u.survey.disks {
+			s.done(d)
+		}
+	}
+}
+
 // hurry starts the run that has a block for which a program waits, if that is still queued.
 func (s *scheduler) hurry(b *block) {
 	s.mu.Lock()
@@ -129,7 +141,12 @@ func (s *scheduler) dispatch() {
 		if d != nil && d.blocks > refillAt && !u.wanted {
 			return false
 		}
-		if u.disk = d; d != nil {
+		if width := u.survey.width; width > 0 {
+			u.spread = true
+			for _, d := range u.survey.disks {
+				d.blocks += (len(u.blocks) + width - 1) / width
+			}
+		} else if u.disk = d; d != nil {
 			d.blocks += len(u.blocks)
 			d.end = runEnd{u.survey.chunk, u.blocks[len(u.blocks)-1].index + 1}
 		}
@@ -179,7 +196,14 @@ func (r *Reader) startSurvey(f File, s *Stream, v *survey) {
 			r.disks.surveyed(v, 0, nil, 0)
 			return
 		}
-		disks, far, hdd := r.disksOf(&loc, s)
+		var disks []diskID
+		far, hdd := 0, false
+		v.width = widthOf(&loc)
+		if s.width.Store(int64(v.width)); loc.Stripe != nil {
+			disks, hdd = r.disksOfParts(&loc, s)
+		} else {
+			disks, far, hdd = r.disksOf(&loc, s)
+		}
 		if len(disks) > 0 {
 			s.hdd.Store(hdd)
 		}

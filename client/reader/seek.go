@@ -7,6 +7,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/servers"
+	"github.com/varvefs/varve/internal/readplan"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -51,20 +52,22 @@ func (r *Reader) Filled(ctx context.Context, f File, index uint32) ([]wire.Range
 }
 
 // CutOff calls each with the bytes that the chunkservers have of a chunk before end and that no
-// longer count, in ascending order and in pieces. p is only good during the call.
+// longer count, in ascending order and in pieces. p is only good during the call. What was cut off a stripe is
+// left out: it cannot be told from what earlier truncations have cut.
 func (r *Reader) CutOff(ctx context.Context, f File, index, end uint32, each func(off uint32, p []byte) error) error {
 	ranges, loc, err := r.ranges(ctx, f, index)
 	if err != nil {
 		return err
 	}
-	for _, g := range clip(ranges, loc.Valid, end) {
+	ranges, loc.Valid = clip(ranges, loc.Valid, end), chunk.Size
+	for _, g := range ranges {
 		for off := g.Off; off < g.Off+g.Len; off += blockSize {
-			reply, err := r.readAny(ctx, loc, nil, off, min(blockSize, g.Off+g.Len-off))
+			p, _, err := r.readAt(ctx, f, loc, nil, off, min(blockSize, g.Off+g.Len-off))
 			if err != nil {
 				return err
 			}
-			err = each(off, reply.Data)
-			reply.Free()
+			err = each(off, p.data)
+			p.free()
 			if err != nil {
 				return err
 			}
@@ -76,7 +79,7 @@ func (r *Reader) CutOff(ctx context.Context, f File, index, end uint32, each fun
 // ranges asks a replica where a chunk has bytes, whether or not they count.
 func (r *Reader) ranges(ctx context.Context, f File, index uint32) ([]wire.Range, wire.ChunkLoc, error) {
 	began := r.now()
-	for next := (retry{}); ; {
+	for next, again := (retry{}), false; ; again = true {
 		if next.wait > 0 && !r.sleep(ctx, next.wait) {
 			return nil, wire.ChunkLoc{}, caller.Error(ctx)
 		}
@@ -85,30 +88,91 @@ func (r *Reader) ranges(ctx context.Context, f File, index uint32) ([]wire.Range
 		if err != nil || !ok {
 			return nil, loc, err
 		}
-		for _, at := range loc.Replicas {
-			conn, e := r.cfg.Servers.Get(at).Dial(ctx, servers.Read)
-			if e != nil {
-				err = e
-				continue
-			}
-			var reply wire.MapReply
-			req := &wire.Map{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Token: loc.Token}
-			if err = conn.Call(ctx, req, nil, &reply); err == nil {
-				return reply.Ranges, loc, nil
-			}
+		var m chunkMap
+		if loc.Stripe == nil {
+			m = r.mapOf(ctx, &loc)
+		} else {
+			m = r.mapOfCoded(ctx, &loc, again)
+		}
+		if err = m.err; err == nil {
+			return m.ranges, loc, nil
 		}
 		if ctx.Err() != nil {
 			return nil, loc, caller.Error(ctx)
 		}
-		if r.lockedOut(&loc, err) {
+		if r.lockedOut(m.token, err) {
 			return nil, loc, err
 		}
 		next.after(err)
 		f.Misplaced(loc)
-		if r.now()-began > r.patience() || r.ctx.Err() != nil {
+		if r.now()-began > r.patience() || loc.Stripe != nil && widthOf(&loc) == 0 || r.ctx.Err() != nil {
 			return nil, loc, status.Errorf(status.IO, "inode %d chunk %v: %v", f.Ino(), loc.Chunk, err)
 		}
 	}
+}
+
+// chunkMap is where a chunk has bytes, or why that is not known, with the token that was used.
+type chunkMap struct {
+	ranges []wire.Range
+	token  []byte
+	err    error
+}
+
+// mapOf asks one replica after the other.
+func (r *Reader) mapOf(ctx context.Context, loc *wire.ChunkLoc) chunkMap {
+	if len(loc.Replicas) == 0 {
+		return chunkMap{err: status.Errorf(status.NoChunk, "no copy of chunk %v is known", loc.Chunk)}
+	}
+	m := chunkMap{token: loc.Token}
+	for _, at := range loc.Replicas {
+		conn, err := r.cfg.Servers.Get(at).Dial(ctx, servers.Read)
+		if err == nil {
+			var reply wire.MapReply
+			req := &wire.Map{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Token: loc.Token}
+			if err = conn.Call(ctx, req, nil, &reply); err == nil {
+				return chunkMap{ranges: reply.Ranges}
+			}
+		}
+		m.err = err
+	}
+	return m
+}
+
+// mapOfCoded joins the maps of the overlay and of the data parts. A part that cannot be asked counts as full: at once if
+// it is known to be lost or sick, and else if the location has been asked for again. Where more are missing than the
+// stripe can do without, and may return, they are waited for.
+func (r *Reader) mapOfCoded(ctx context.Context, loc *wire.ChunkLoc, again bool) chunkMap {
+	g, err := readplan.Check(loc)
+	if err != nil {
+		return chunkMap{err: err}
+	}
+	var overlay chunkMap
+	if !loc.Bare {
+		if overlay = r.mapOf(ctx, loc); overlay.err != nil {
+			return overlay
+		}
+	}
+	ask, cancel := context.WithTimeout(ctx, busyPatience)
+	defer cancel()
+	maps, skipped := make([]chunkMap, g.K), make([]bool, g.K)
+	r.eachDataPart(loc, func(i int, part *wire.ChunkLoc) {
+		if skipped[i] = r.avoids(part.Replicas); skipped[i] {
+			maps[i].err = status.Errorf(status.NoChunk, "part %v is lost, or its chunkserver does not answer", part.Chunk)
+		} else {
+			maps[i] = r.mapOf(ask, part)
+		}
+	})
+	parts, missing := make([][]wire.Range, g.K), 0
+	for i, m := range maps {
+		if parts[i] = m.ranges; m.err == nil {
+			continue
+		}
+		parts[i], missing = readplan.Unknown(), missing+1
+		if !again && !skipped[i] || missing > int(g.M) && !loc.Gone || status.CodeOf(m.err) == status.LockedOut {
+			return m
+		}
+	}
+	return chunkMap{ranges: readplan.Filled(loc, overlay.ranges, parts), err: ctx.Err()}
 }
 
 // clip takes away what of the ranges lies outside of off..end.

@@ -29,10 +29,12 @@ const (
 // for use.
 type Stream struct {
 	hdd      atomic.Bool  // the chunk that was surveyed last has a replica on a hard disk
+	width    atomic.Int64 // data parts of the chunk that was located last; 0: it has copies
 	transfer atomic.Int64 // nanoseconds that a block takes on its connection, smoothed
 	waited   atomic.Int64 // bytes of this sequence that were not there when the program asked for them
 	awaited  atomic.Int64 // bytes for which reads wait now; changed under cache.mu
 	unread   int          // blocks that wait for the program, and reads that wait for blocks; guarded by cache.mu
+	sums     sumsTables
 
 	mu    sync.Mutex
 	first int64 // where the sequence began
@@ -84,13 +86,23 @@ func (s *Stream) see(off, n, size, most int64) (blocks bool, from, to int64) {
 		// The kernel reads ahead, too. The blocks that it waits for are part of the stream's memory.
 		window = max(min(window, most-s.awaited.Load()), runShort)
 		to = end + window
-		to -= to % runFor(window)
+		to -= to % s.runFor(window)
+	} else if s.width.Load() > 0 && window >= 2*spanBlocks*blockSize {
+		to -= to % (spanBlocks * blockSize) // a block alone makes short requests to the parts
 	}
 	if to = min(to, size); to <= from {
 		return true, 0, 0
 	}
 	s.upto = to
 	return true, from, to
+}
+
+// runFor is the length of the stream's runs on hard disks.
+func (s *Stream) runFor(window int64) int64 {
+	if width := s.width.Load(); width > 0 {
+		return codedRun(window, width)
+	}
+	return runFor(window)
 }
 
 // window is how far the stream wants to read ahead. mu is held.
@@ -100,7 +112,7 @@ func (s *Stream) window() int64 {
 		return aheadFirst + waited
 	}
 	// A program that never waits gets long runs, too: they save the disk's time.
-	least := min(max(s.next-s.first-headBytes, aheadFirst), 2*runShort)
+	least := min(max(s.next-s.first-headBytes, aheadFirst), 2*runShort*max(s.width.Load(), 1))
 	linkMost := int64(linkTime) / max(s.transfer.Load(), 1) * blockSize
 	return max(least, min(hddGain*waited, linkMost))
 }

@@ -1,0 +1,304 @@
+package reader
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/client/servers"
+	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/readplan"
+	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/wire"
+)
+
+// spanBlocks is how many blocks of a run of a Coded chunk are read by one plan, with one request to each data part.
+const spanBlocks = readplan.MaxLen / blockSize
+
+// codedRead carries out the plan for a range of a Coded chunk. Each request is an attempt, for which a goroutine waits.
+type codedRead struct {
+	r      *Reader
+	f      File
+	loc    *wire.ChunkLoc
+	stream *Stream // may be nil
+	plan   *readplan.Plan
+
+	events  chan event    // has no buffer, so that each reply has one owner
+	over    chan struct{} // closed by end
+	replies []*link.Reply
+	decoded [][]byte // of package engine
+}
+
+// event is news of a request: that it is late, or else how it has ended.
+type event struct {
+	request readplan.Request
+	late    bool
+	filled  []wire.Range
+	data    []byte
+	reply   *link.Reply // owns data; may be nil
+	err     error
+}
+
+// beginCoded sends the first requests for n bytes at off of a Coded chunk. Unless it fails, end must follow.
+func (r *Reader) beginCoded(f File, loc *wire.ChunkLoc, s *Stream, off, n uint32) (c *codedRead, err error) {
+	c = &codedRead{r: r, f: f, loc: loc, stream: s, events: make(chan event), over: make(chan struct{})}
+	if c.plan, err = readplan.New(loc, off, n, readplan.Options{Avoid: c.avoids, Alloc: c.alloc}); err != nil {
+		return nil, err
+	}
+	c.send()
+	return c, nil
+}
+
+func (c *codedRead) avoids(part int) bool { return c.r.avoids(c.loc.Stripe.Parts[part].Replicas) }
+
+func (c *codedRead) alloc(n int) []byte {
+	mem := engine.Alloc(n)
+	c.decoded = append(c.decoded, mem)
+	return mem
+}
+
+// send sends the requests that the plan has come up with.
+func (c *codedRead) send() {
+	for list := c.plan.Requests(); len(list) > 0; list = c.plan.Requests() {
+		for _, q := range list {
+			if !c.start(q) {
+				c.plan.Fail(q, caller.Closed())
+			}
+		}
+	}
+}
+
+// start sends one request; false: the owner is closed.
+func (c *codedRead) start(q readplan.Request) bool {
+	r, loc := c.r, c.plan.Loc(q)
+	late := func() { c.tell(event{request: q, late: true}) }
+	if q.Sums && c.stream != nil {
+		table := r.sumsFor(c.stream, c.loc, &loc)
+		return r.cfg.Go(func() {
+			data, err := table.read(q.Off, q.Len, late)
+			c.tell(event{request: q, data: data, err: err})
+		})
+	}
+	t := r.newAttempt(&loc, c.stream, r.rankFor(&loc, c.stream, q.Off), q.Off, q.Len)
+	t.sparse, t.part = q.Part == readplan.Overlay, q.Part != readplan.Overlay
+	t.askNext()
+	return r.cfg.Go(func() {
+		e := event{request: q}
+		if e.reply, e.err = t.waitOrTell(hedgeAfter(t.order[0]), late); e.err == nil {
+			e.filled, e.data = t.filled, e.reply.Data
+		}
+		c.tell(e)
+	})
+}
+
+// tell hands an event to wait, or drops it when the read is over.
+func (c *codedRead) tell(e event) {
+	select {
+	case c.events <- e:
+	case <-c.over:
+		if e.reply != nil {
+			e.reply.Free()
+		}
+	}
+}
+
+// wait carries the plan out.
+func (c *codedRead) wait(ctx context.Context) error {
+	for !c.plan.Done() {
+		select {
+		case e := <-c.events:
+			c.take(e)
+			c.send()
+		case <-ctx.Done():
+			return caller.Error(ctx)
+		}
+	}
+	r := c.r
+	if c.plan.Mismatch() {
+		r.met.mismatches.Inc()
+		if r.mismatchLogged.due(c.loc.Chunk, r.now(), mismatchAgain) {
+			r.cfg.Log.Warn("a part of a stripe does not match the checksums of its chunk",
+				"inode", uint64(c.f.Ino()), "chunk", c.loc.Chunk.String())
+		}
+	}
+	if c.plan.Err() == nil && c.plan.Decoded() {
+		r.met.degraded.Inc()
+		if r.cfg.Degraded != nil && r.relocated.due(c.loc.Chunk, r.now(), relocateEvery) {
+			r.cfg.Degraded(c.f, *c.loc)
+		}
+	}
+	return c.plan.Err()
+}
+
+func (c *codedRead) take(e event) {
+	switch {
+	case e.late:
+		c.r.met.hedges.Inc()
+		c.plan.Late(e.request)
+	case e.err != nil:
+		c.plan.Fail(e.request, e.err)
+	default:
+		if e.reply != nil {
+			c.replies = append(c.replies, e.reply)
+			if c.stream != nil && e.reply.Transfer > 0 {
+				c.stream.transferred(e.reply.Transfer * blockSize / time.Duration(max(len(e.data), 1)))
+			}
+		}
+		c.plan.Answer(e.request, e.filled, e.data)
+	}
+}
+
+// piece returns n of the bytes that wait has brought.
+func (c *codedRead) piece(off, n uint32) piece {
+	if off >= c.loc.Valid {
+		return piece{}
+	}
+	if c.plan.Decoded() {
+		c.r.met.degradedBytes.Add(int(n))
+	}
+	mem := engine.Alloc(int(n))
+	c.plan.CopyTo(mem[:n], off)
+	return piece{data: mem[:n], mem: mem}
+}
+
+// end frees what was read. Requests that are still under way go on, and their replies are dropped.
+func (c *codedRead) end() {
+	close(c.over)
+	for _, reply := range c.replies {
+		reply.Free()
+	}
+	for _, mem := range c.decoded {
+		engine.Free(mem)
+	}
+}
+
+// readCoded is readAt for a Coded chunk.
+func (r *Reader) readCoded(
+	ctx context.Context, f File, loc wire.ChunkLoc, s *Stream, off, n uint32,
+) (p piece, token []byte, err error) {
+	caller.Waits(ctx)
+	c, err := r.beginCoded(f, &loc, s, off, n)
+	if err != nil {
+		return piece{}, nil, err
+	}
+	defer c.end()
+	if err := c.wait(ctx); err != nil {
+		return piece{}, c.plan.Culprit().Token, err
+	}
+	return c.piece(off, n), nil, nil
+}
+
+// outdated reports whether bytes that have just been read at loc must be read again: see readplan.Outdated.
+func outdated(ctx context.Context, f File, index uint32, loc *wire.ChunkLoc) bool {
+	if loc.Stripe == nil || loc.Bare {
+		return false
+	}
+	now, ok, err := f.Locate(ctx, index)
+	return err != nil || !ok || readplan.Outdated(loc, &now)
+}
+
+// loadCoded reads a run of a Coded chunk. The requests for all of it go out at once and in order, so each disk reads
+// its share without a seek.
+func (r *Reader) loadCoded(u *run, loc wire.ChunkLoc) {
+	var all sync.WaitGroup
+	for blocks := range slices.Chunk(u.blocks, spanBlocks) {
+		_, off := blocks[0].start()
+		n := uint32(len(blocks)-1)*blockSize + uint32(blocks[len(blocks)-1].size)
+		c, err := r.beginCoded(u.f, &loc, u.stream, off, n)
+		all.Add(1)
+		load := func() {
+			defer all.Done()
+			if err != nil || !r.loadSpan(u, c, blocks) {
+				r.loadEach(u, blocks)
+			}
+		}
+		if !r.cfg.Go(load) {
+			load()
+		}
+	}
+	all.Wait()
+}
+
+// loadSpan ends a read, and hands its bytes to some blocks; false: it has failed.
+func (r *Reader) loadSpan(u *run, c *codedRead, blocks []*block) bool {
+	defer c.end()
+	if index, _ := u.start(); c.wait(r.ctx) != nil || outdated(r.ctx, u.f, index, c.loc) {
+		return false
+	}
+	for _, b := range blocks {
+		_, off := b.start()
+		r.loaded(u, b, c.piece(off, uint32(b.size)), nil)
+	}
+	return true
+}
+
+// directPart returns the data part that has n bytes at off of a Coded chunk, and where in it; false: no one has all of
+// them, or it should not be asked.
+func (r *Reader) directPart(loc *wire.ChunkLoc, off, n uint32) (part wire.ChunkLoc, at uint32, ok bool) {
+	i, at, ok := readplan.Direct(loc, off, n)
+	if !ok || r.avoids(loc.Stripe.Parts[i].Replicas) {
+		return part, 0, false
+	}
+	return loc.Stripe.Parts[i].Loc(), at, true
+}
+
+// outOfReach reports whether a chunk cannot be read without chunkservers that were never reached from this host.
+func outOfReach(set *servers.Set, loc *wire.ChunkLoc) bool {
+	if loc.Stripe == nil {
+		return set.Never(loc.Replicas)
+	}
+	left := 0
+	for i := range loc.Stripe.Parts {
+		if !set.Never(loc.Stripe.Parts[i].Replicas) {
+			left++
+		}
+	}
+	return left < int(loc.Stripe.K) || !loc.Bare && set.Never(loc.Replicas)
+}
+
+// disksOfParts lists a disk for each data part whose chunkserver answers, and says whether a hard disk is among them.
+func (r *Reader) disksOfParts(loc *wire.ChunkLoc, s *Stream) (disks []diskID, hdd bool) {
+	var mu sync.Mutex
+	r.eachDataPart(loc, func(_ int, part *wire.ChunkLoc) {
+		its, _, rotational := r.disksOf(part, s)
+		mu.Lock()
+		defer mu.Unlock()
+		disks, hdd = append(disks, its[:min(len(its), 1)]...), hdd || rotational
+	})
+	return disks, hdd
+}
+
+// eachDataPart runs f for all data parts at once, and waits for them.
+func (r *Reader) eachDataPart(loc *wire.ChunkLoc, f func(i int, part *wire.ChunkLoc)) {
+	var all sync.WaitGroup
+	for i := range widthOf(loc) {
+		part := loc.Stripe.Parts[i].Loc()
+		all.Go(func() { f(i, &part) })
+	}
+	all.Wait()
+}
+
+// widthOf is the number of data parts of a chunk; 0 if it has no stripe, or an impossible one.
+func widthOf(loc *wire.ChunkLoc) int {
+	if loc.Stripe == nil {
+		return 0
+	}
+	g, err := readplan.Check(loc)
+	if err != nil {
+		return 0
+	}
+	return int(g.K)
+}
+
+// codedRun is the length of the runs of a chunk with so many data parts on hard disks. Each disk has only its share of
+// a run, and one run keeps all of them busy, so two in a window will do.
+func codedRun(window, width int64) int64 {
+	length := int64(runShort)
+	for 2*length <= min(window/2, width*runLong, chunk.Size) {
+		length *= 2
+	}
+	return length
+}
