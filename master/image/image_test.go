@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -282,6 +283,27 @@ func TestDump(t *testing.T) {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("%q is not in\n%s", want, &b)
 		}
+	}
+}
+
+func TestDumpOfStripes(t *testing.T) {
+	s := state.New(1)
+	ses := must(t, s, 0, &state.SessionOpen{}).Session
+	f := must(t, s, ses, &state.Make{Parent: inode.Root, Name: "file", What: inode.File, Lease: true}).Ino
+	must(t, s, 0, &state.ReserveParts{Count: 4})
+	parts := state.NewStripe{K: 2, Length: 77, Parts: []chunk.ID{2, 4, 3}}
+	must(t, s, ses, &state.SealStripe{Ino: f, Chunk: 1, NewStripe: parts})
+	must(t, s, ses, &state.Hide{Ino: f, Chunk: 1, From: 7, To: 10})
+	var b bytes.Buffer
+	if err := Dump(&b, bytes.NewReader(encoded(t, s, Meta{Index: 1}))); err != nil {
+		t.Fatal(err)
+	}
+	want := `  chunk 0 0000000000000001 version=1 lease=1 min=1 fresh=true bare=false
+    stripe ec(2,1) length=77 valid=77 parts=[0000000000000002 0000000000000004 0000000000000003] hidden=8003
+reserved [0000000000000005]
+`
+	if !strings.Contains(b.String(), want) {
+		t.Errorf("%q is not in\n%s", want, &b)
 	}
 }
 

@@ -142,6 +142,11 @@ func (w policyWatch) told(t failer, s *State, op Op, e *Effects) policyWatch {
 	for _, ino := range e.Restated {
 		s.FileChunks(ino, 0, 1<<31, func(k ChunkSlot) bool { named = append(named, k.ID); return true })
 	}
+	for _, id := range named {
+		if coded, ok := StripesOf(s).Of(id); ok {
+			named = append(named, coded.List()...)
+		}
+	}
 	next := policyWatch{}
 	s.Chunks(func(c ChunkInfo) bool {
 		next[c.ID] = c
@@ -174,6 +179,11 @@ func (c *scene) classActions(inodes func() []inode.Ino) map[string]func(*rapid.T
 			c.try(&SetMany{Inos: []inode.Ino{some(t), some(t), some(t)}, Valid: inode.SetGoal, Goal: drawNamed(t)})
 		},
 		"archive": func(t *rapid.T) { c.try(&Archive{Inos: []inode.Ino{some(t), some(t)}, Action: ArchiveSet}) },
+		"code": func(t *rapid.T) {
+			if ino := some(t); c.slot(ino, 0).ID != 0 {
+				c.encode(ino)
+			}
+		},
 		"write": func(t *rapid.T) {
 			for _, ino := range []inode.Ino{some(t), some(t)} {
 				c.write(ino, 100)

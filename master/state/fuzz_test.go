@@ -136,6 +136,9 @@ func FuzzEntry(f *testing.F) {
 		must(t, s, 0, &SetMany{Inos: []inode.Ino{inode.Root, d}, Valid: inode.SetTrash, Trash: 1})
 		must(t, s, 0, &Make{Parent: d, Name: "gone", What: inode.File})
 		must(t, s, 0, &Discard{Remove{Parent: d, Name: "gone"}})
+		coded := must(t, s, 1, &Make{Parent: d, Name: "coded", What: inode.File, Lease: true})
+		must(t, s, 0, &ReserveParts{6}) // chunks 3 to 8
+		must(t, s, 1, &SealStripe{coded.Ino, 0, coded.Chunks[0].ID, NewStripe{2, 100, []chunk.ID{3, 7, 8}}})
 		var again []byte
 		for i := range list {
 			r := s.Apply(&list[i])
@@ -161,6 +164,9 @@ func FuzzLoader(f *testing.F) {
 	must(f, s, 0, &SetMany{Inos: []inode.Ino{d}, Valid: inode.SetTrash, Trash: 1})
 	must(f, s, 0, &Make{Parent: d, Name: "gone", What: inode.File})
 	must(f, s, 0, &Discard{Remove{Parent: d, Name: "gone"}})
+	must(f, s, 0, &ReserveParts{4}) // chunks 2 to 5
+	must(f, s, 1, &SealStripe{at(s, "/a/b"), 0, 1, NewStripe{2, 100, []chunk.ID{2, 3, 4}}})
+	must(f, s, 1, &Hide{at(s, "/a/b"), 0, 1, 0, 1})
 	list := saved(f, s)
 	for i := range list {
 		f.Add(uint8(i), uint16(3), byte(0xff))
@@ -187,6 +193,6 @@ func FuzzLoader(f *testing.F) {
 			got.ReadDir(a.Ino, 0, 0, func(name string, _ uint64, _ inode.Ino) bool { return true })
 			return true
 		})
-		got.Chunks(func(ChunkInfo) bool { return true })
+		got.Chunks(func(k ChunkInfo) bool { StripesOf(got).Of(k.ID); return true })
 	})
 }
