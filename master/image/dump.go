@@ -131,7 +131,8 @@ func dumpInode(w io.Writer, s *state.State, a *inode.Attr) {
 			fmt.Fprintf(w, " lease=%d min=%d fresh=%v", c.Lease, c.Min, c.Fresh)
 		}
 		if t, coded := state.StripesOf(s).At(&c); coded {
-			fmt.Fprintf(w, " bare=%v\n    stripe %s length=%d valid=%d parts=%v", c.Bare, t.Geometry, t.Length, t.Valid, t.List())
+			fmt.Fprintf(w, " bare=%v\n    stripe %s length=%d valid=%d parts=%v",
+				c.Bare, t.Geometry, t.Length, t.Valid, t.List())
 			if len(t.Hidden) > 0 {
 				fmt.Fprintf(w, " hidden=%x", bytes.TrimRight(t.Hidden, "\x00"))
 			}

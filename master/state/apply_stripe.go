@@ -93,12 +93,13 @@ func (t Stripes) leased(ino inode.Ino, index uint32, id chunk.ID, session uint64
 // freeCopies says that the copies under the number of a chunk are not needed any more.
 func (t Stripes) freeCopies(slot uint32, r *Result) {
 	if !t.bare(slot) {
-		r.Effects.Freed = append(r.Effects.Freed, ChunkRef{t.s.chunks.at(slot).number(slot), chunk.Version(t.s.versionOf(slot))})
+		freed := ChunkRef{t.s.chunks.at(slot).number(slot), chunk.Version(t.s.versionOf(slot))}
+		r.Effects.Freed = append(r.Effects.Freed, freed)
 	}
 }
 
-// renumber moves a chunk without a lease, for all files that have it, to a slot that belongs to nothing. It has version 1
-// there.
+// renumber moves a chunk without a lease, for all files that have it, to a slot that belongs to nothing. It has
+// version 1 there.
 func (t Stripes) renumber(from, to uint32) {
 	s := t.s
 	var aliases []uint32
@@ -145,7 +146,8 @@ func (t Stripes) restore(slot uint32) {
 	t.s.setValid(slot, chunk.Size)
 }
 
-// clipped is for a chunk of which a file has only valid bytes left. If that cuts its stripe it may be due to be coded anew.
+// clipped is for a chunk of which a file has only valid bytes left. If that cuts its stripe it may be due to be
+// coded anew.
 func (t Stripes) clipped(slot, valid uint32) {
 	if rec := t.find(slot); rec != 0 && valid < t.at(rec).valid() {
 		t.announce(slot, &t.s.scratch)

@@ -94,7 +94,8 @@ func (c *refs) stripe(i uint32) {
 func (c *refs) stripeLists() {
 	s, b, steps := c.s, &c.s.stripes, uint32(0)
 	for i := uint32(0); i < b.byChunk.buckets && c.err == nil; i++ {
-		for rec := b.byChunk.heads.read(i >> pageShift)[i&pageMask]; rec != 0 && c.stripeLinks(rec); rec = b.recs.at(rec).next {
+		head := b.byChunk.heads.read(i >> pageShift)[i&pageMask]
+		for rec := head; rec != 0 && c.stripeLinks(rec); rec = b.recs.at(rec).next {
 			if steps++; steps > b.recs.n {
 				c.fail("the index of stripes has a circle")
 			}
@@ -144,7 +145,8 @@ func (c *checker) stripes() error {
 	}
 	switch listed := t.countParts(); {
 	case live != b.recs.live() || details != b.details.live():
-		return fmt.Errorf("%d stripes and %d details of them, %d and %d in use", b.recs.live(), b.details.live(), live, details)
+		return fmt.Errorf("%d stripes and %d details of them, %d and %d in use",
+			b.recs.live(), b.details.live(), live, details)
 	case parts != listed || parts != b.parts:
 		return fmt.Errorf("%d parts, %d in stripes, %d counted", parts, listed, b.parts)
 	case reserved != b.reserved.n:

@@ -113,7 +113,8 @@ func (s *State) renew(alias, of uint32) {
 // aliasAt finds the alias with a number, 0: there is none.
 func (s *State) aliasAt(id chunk.ID) uint32 {
 	slot := uint32(id)
-	if slot == 0 || slot >= s.chunks.n || s.chunks.at(slot).number(slot) != id || StripesOf(s).isPart(slot) || s.aliasOf(slot) == 0 {
+	if slot == 0 || slot >= s.chunks.n || s.chunks.at(slot).number(slot) != id ||
+		StripesOf(s).isPart(slot) || s.aliasOf(slot) == 0 {
 		return 0
 	}
 	return slot

@@ -110,7 +110,8 @@ func (o *SetStripe) String() string {
 }
 
 // SealStripe gives a chunk that is Fresh under the session's lease a stripe, in place of any that it had, and makes all
-// of the chunk count. It must be no shorter than what counts of the old one. Number and lease stay. Result: Ino, Chunks.
+// of the chunk count. It must be no shorter than what counts of the old one. Number and lease stay.
+// Result: Ino, Chunks.
 type SealStripe struct {
 	Ino   inode.Ino
 	Index uint32
@@ -193,9 +194,9 @@ func (o *Hide) String() string {
 	return fmt.Sprintf("HIDE(%d,%d,%s,%d,%d)", o.Ino, o.Index, o.Chunk, o.From, o.To)
 }
 
-// DropOverlay gives up the copies of a Coded chunk that has Version and no lease, because they are lost: it has the bytes
-// of its stripe again, in all files that have it. Its number is freed, and it is Bare under a new one. Result: Ino,
-// Chunks.
+// DropOverlay gives up the copies of a Coded chunk that has Version and no lease, because they are lost: it has the
+// bytes of its stripe again, in all files that have it. Its number is freed, and it is Bare under a new one.
+// Result: Ino, Chunks.
 type DropOverlay struct {
 	Chunk   chunk.ID
 	Version chunk.Version

@@ -178,7 +178,8 @@ func (s *State) Chunk(id chunk.ID) (ChunkInfo, bool) {
 	return s.chunkInfo(slot), true
 }
 
-// Chunks calls fn for all chunks, parts and reserved ones included, until it returns false. fn must not change the state.
+// Chunks calls fn for all chunks, parts and reserved ones included, until it returns false. fn must not change the
+// state.
 func (s *State) Chunks(fn func(ChunkInfo) bool) {
 	for slot := uint32(1); slot < s.chunks.n; slot++ {
 		if StripesOf(s).listed(slot) && !fn(s.chunkInfo(slot)) {

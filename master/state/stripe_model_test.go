@@ -70,7 +70,8 @@ func newStripeMachine(t *rapid.T) *stripeMachine {
 		scene: newScene(t, true), files: map[inode.Ino]*mFile{}, stored: map[chunk.ID]bool{}, forms: map[ChunkRef]int{},
 	}
 	x.do(&SetClass{codedClass})
-	x.do(&SetClass{ClassDef{Number: 11, Name: "wide", Rules: [class.States]string{class.Keep: "ec(3,2):E,F"}, ArchiveBy: ByMtime}})
+	wide := [class.States]string{class.Keep: "ec(3,2):E,F"}
+	x.do(&SetClass{ClassDef{Number: 11, Name: "wide", Rules: wide, ArchiveBy: ByMtime}})
 	x.make("/d/")
 	x.create(t)
 	return x
@@ -360,8 +361,8 @@ func (x *stripeMachine) actions() map[string]func(*rapid.T) {
 	return map[string]func(*rapid.T){
 		"": x.check, "create": x.create, "lease": x.lease, "commit": x.commit, "commit more": x.commit,
 		"drop lease": x.dropLease, "seal": x.seal, "hide": x.hide, "code": x.code, "uncode": x.uncode,
-		"drop overlay": x.dropOverlay, "rebuild": x.rebuild, "truncate": x.truncate, "share": x.share, "remove": x.remove,
-		"snapshot": x.snapshot,
+		"drop overlay": x.dropOverlay, "rebuild": x.rebuild, "truncate": x.truncate, "share": x.share,
+		"remove": x.remove, "snapshot": x.snapshot,
 		"write": func(t *rapid.T) {
 			x.lease(t)
 			x.commit(t)
@@ -372,8 +373,10 @@ func (x *stripeMachine) actions() map[string]func(*rapid.T) {
 		},
 		"class": func(t *rapid.T) {
 			ino, _ := x.file(t)
-			x.run(&SetMany{Inos: []inode.Ino{ino}, Valid: inode.SetGoal, Goal: rapid.SampledFrom([]uint8{2, 9, 10, 11}).Draw(t, "class")})
-			x.run(&Archive{[]inode.Ino{ino}, rapid.SampledFrom([]ArchiveAction{ArchiveSet, ArchiveClear}).Draw(t, "archive")})
+			goal := rapid.SampledFrom([]uint8{2, 9, 10, 11}).Draw(t, "class")
+			x.run(&SetMany{Inos: []inode.Ino{ino}, Valid: inode.SetGoal, Goal: goal})
+			action := rapid.SampledFrom([]ArchiveAction{ArchiveSet, ArchiveClear}).Draw(t, "archive")
+			x.run(&Archive{[]inode.Ino{ino}, action})
 		},
 		"expire": func(*rapid.T) { x.run(&Expire{Until: x.now + 1e12, Max: 1}) },
 		"reload": func(t *rapid.T) {
@@ -422,15 +425,17 @@ func (x *stripeMachine) check(t *rapid.T) {
 	})
 	_, n := StripesOf(x.kept).Count()
 	if !maps.Equal(listed, x.stored) || int(n) != len(parts) || int(x.kept.Totals().Chunks) != len(uses) {
-		t.Fatalf("%d chunks, %d parts, %v; model: %d, %d, %v", x.kept.Totals().Chunks, n, listed, len(uses), len(parts), x.stored)
+		t.Fatalf("%d chunks, %d parts, %v; model: %d, %d, %v",
+			x.kept.Totals().Chunks, n, listed, len(uses), len(parts), x.stored)
 	}
 }
 
 func (x *stripeMachine) checkChunk(t *rapid.T, ino inode.Ino, k *ChunkSlot, p mPlace, use mUse) {
 	all := StripesOf(x.kept)
-	if p.mContent == nil || k.Valid != p.counts || k.Coded != (p.parts != nil) || k.Bare != p.bare || k.Fresh != p.fresh ||
-		all.Extent(k.ID) != use.extent {
-		t.Fatalf("inode %s has %+v with extent %d, the model %+v, %d, %+v", ino, k, all.Extent(k.ID), p.mContent, p.counts, use)
+	if p.mContent == nil || k.Valid != p.counts || k.Coded != (p.parts != nil) || k.Bare != p.bare ||
+		k.Fresh != p.fresh || all.Extent(k.ID) != use.extent {
+		t.Fatalf("inode %s has %+v with extent %d, the model %+v, %d, %+v",
+			ino, k, all.Extent(k.ID), p.mContent, p.counts, use)
 	}
 	if !p.leased {
 		x.copies(k.ID, k.Version, p.form)
@@ -447,8 +452,9 @@ func (x *stripeMachine) checkChunk(t *rapid.T, ino inode.Ino, k *ChunkSlot, p mP
 	}
 	most, _ := all.Of(k.ID)
 	byPart, _ := all.Of(got.IDs[0])
-	if got.K != p.k || got.Length != p.length || got.Valid != min(p.valid, p.counts) || most.Valid != min(p.valid, use.counts) ||
-		!bytes.Equal(got.Hidden, p.hidden) || !slices.Equal(got.List(), *p.parts) || byPart.IDs != got.IDs {
+	if got.K != p.k || got.Length != p.length || got.Valid != min(p.valid, p.counts) ||
+		most.Valid != min(p.valid, use.counts) || !bytes.Equal(got.Hidden, p.hidden) ||
+		!slices.Equal(got.List(), *p.parts) || byPart.IDs != got.IDs {
 		t.Fatalf("%+v has %+v, at most %d; the model %+v, %v, %+v", k, got, most.Valid, p.mContent, *p.parts, use)
 	}
 }

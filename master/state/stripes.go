@@ -58,7 +58,9 @@ func (t Stripes) At(k *ChunkSlot) (Stripe, bool) {
 
 func (t Stripes) describe(rec uint32) Stripe {
 	r := t.at(rec)
-	all := Stripe{Chunk: t.s.chunks.at(r.chunk).number(r.chunk), Length: r.length(), Valid: r.valid(), Hidden: t.hidden(rec)}
+	all := Stripe{
+		Chunk: t.s.chunks.at(r.chunk).number(r.chunk), Length: r.length(), Valid: r.valid(), Hidden: t.hidden(rec),
+	}
 	for i, part := range t.parts(rec) {
 		all.IDs[i] = t.s.chunks.at(part).number(part)
 		all.Geometry = stripe.Of(r.k(), i+1)
