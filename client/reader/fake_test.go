@@ -34,7 +34,8 @@ type testFile struct {
 	sync.Mutex
 	size      uint64
 	loc       wire.ChunkLoc
-	unknown   bool // where it is
+	unknown   bool                 // where it is
+	next      func() wire.ChunkLoc // not nil: Locate asks it
 	misplaced atomic.Int32
 	pins      atomic.Int32
 }
@@ -53,6 +54,9 @@ func (f *testFile) Strays(uint32) bool            { return false }
 func (f *testFile) Placed(uint32) (wire.ChunkLoc, bool) { return f.loc, !f.unknown }
 
 func (f *testFile) Locate(context.Context, uint32) (wire.ChunkLoc, bool, error) {
+	if f.next != nil {
+		return f.next(), true, nil
+	}
 	return f.loc, true, nil
 }
 func (f *testFile) Misplaced(wire.ChunkLoc) { f.misplaced.Add(1) }
@@ -64,11 +68,18 @@ type testServer struct {
 	desk *handover.Desk
 	srv  *link.Server
 
-	full    atomic.Bool // it takes no other connection
-	hdd     atomic.Bool
-	reads   atomic.Int32
-	damaged atomic.Bool                   // what it sends does not match its checksums
-	hold    atomic.Pointer[chan struct{}] // not nil: reads wait until it is closed
+	filled []wire.Range // what it says of itself in maps and sparse reads
+	sumsAt uint32       // of a parity part
+	sums   []byte
+
+	refuses   atomic.Uint32 // not 0: the status.Code of all its answers
+	sent      atomic.Int64  // bytes
+	sumsReads atomic.Int32
+	full      atomic.Bool // it takes no other connection
+	hdd       atomic.Bool
+	reads     atomic.Int32
+	damaged   atomic.Bool                   // what it sends does not match its checksums
+	hold      atomic.Pointer[chan struct{}] // not nil: reads wait until it is closed
 }
 
 func startServer(t *testing.T, data []byte) *testServer {
@@ -108,9 +119,34 @@ func (s *testServer) holdReads() (release func()) {
 	}
 }
 
+func (s *testServer) answer(m wire.Read) (reply *wire.ReadReply, data []byte) {
+	reply = new(wire.ReadReply)
+	if m.Sparse {
+		if reply.Filled = clip(slices.Clone(s.filled), m.Off, m.Off+m.Len); len(reply.Filled) == 0 {
+			return reply, nil
+		}
+		first, last := reply.Filled[0], reply.Filled[len(reply.Filled)-1]
+		m.Off, m.Len = first.Off, last.Off+last.Len-first.Off
+	}
+	if s.sums != nil && m.Off >= s.sumsAt {
+		s.sumsReads.Add(1)
+		data = slices.Clone(s.sums[m.Off-s.sumsAt:][:m.Len])
+	} else {
+		data = slices.Clone(s.data[m.Off:][:m.Len])
+	}
+	reply.Sums = chunk.AppendSums(nil, m.Off, data)
+	return reply, data
+}
+
 func (s *testServer) serve(_ *link.Conn, r *link.Request) {
 	defer r.Free()
+	if code := s.refuses.Load(); code != 0 {
+		r.Fail(status.Code(code))
+		return
+	}
 	switch r.Kind {
+	case wire.KindMap:
+		r.Reply(&wire.MapReply{Ranges: s.filled}, nil, nil)
 	case wire.KindRead:
 		var m wire.Read
 		if err := r.Decode(&m); err != nil {
@@ -118,8 +154,8 @@ func (s *testServer) serve(_ *link.Conn, r *link.Request) {
 			return
 		}
 		s.reads.Add(1)
-		data := slices.Clone(s.data[m.Off:][:m.Len])
-		reply := &wire.ReadReply{Sums: chunk.AppendSums(nil, m.Off, data)}
+		reply, data := s.answer(m)
+		s.sent.Add(int64(len(data)))
 		if s.damaged.Load() {
 			data[0]++
 		}
