@@ -116,16 +116,49 @@ func (f *fetcher) ask(
 }
 
 // mapped asks which bytes of the chunk hold data.
-func (c *source) mapped(ctx context.Context) ([]wire.Range, error) {
-	var reply wire.MapReply
-	err := c.each(ctx, 0, func(ctx context.Context, conn *link.Conn) error {
-		req := wire.Map{Chunk: c.loc.Chunk, Min: c.loc.Min, Version: c.loc.Version, Token: c.token}
-		if err := conn.Call(ctx, &req, nil, &reply); err != nil {
-			return err
-		}
-		return replica.CheckRanges(reply.Ranges)
+func (c *source) mapped(ctx context.Context) (ranges []wire.Range, err error) {
+	req := wire.Map{Chunk: c.loc.Chunk, Min: c.loc.Min, Version: c.loc.Version, Token: c.token}
+	err = replica.TrySources(c.loc, c.self, 0, func(r wire.Replica) (err error) {
+		ranges, err = c.mapAt(ctx, r, &req)
+		return err
 	})
+	return ranges, err
+}
+
+// mapAt returns the runs of data of one replica, however many they are.
+func (f *fetcher) mapAt(ctx context.Context, r wire.Replica, m *wire.Map) ([]wire.Range, error) {
+	var reply wire.MapReply
+	tooMany := false
+	err := f.ask(ctx, m.Chunk, r, func(ctx context.Context, conn *link.Conn) error {
+		err := conn.Call(ctx, m, nil, &reply)
+		if tooMany = status.CodeOf(err) == status.TooBig; tooMany {
+			return nil
+		}
+		return cmp.Or(err, replica.CheckRanges(reply.Ranges))
+	})
+	if tooMany {
+		return f.mapByReading(ctx, r, m)
+	}
 	return reply.Ranges, err
+}
+
+// mapByReading collects a map that no message holds from sparse reads. Neighbours need not be joined in it.
+func (f *fetcher) mapByReading(ctx context.Context, r wire.Replica, m *wire.Map) (ranges []wire.Range, err error) {
+	buf := engine.Alloc(replica.SureSparse)
+	defer engine.Free(buf)
+	req := wire.Read{
+		Chunk: m.Chunk, Min: m.Min, Version: m.Version, Len: replica.SureSparse, Token: m.Token,
+		Background: true, Sparse: true,
+	}
+	for ; req.Off < chunk.Size && err == nil; req.Off += req.Len {
+		err = f.ask(ctx, m.Chunk, r, func(ctx context.Context, conn *link.Conn) error {
+			var reply wire.ReadReply
+			_, err := conn.CallData(ctx, &req, buf, &reply)
+			ranges = append(ranges, reply.Filled...)
+			return cmp.Or(err, replica.CheckRanges(reply.Filled))
+		})
+	}
+	return ranges, err
 }
 
 // block is bytes of a chunk on their way, with the checksums of the server that stores them.

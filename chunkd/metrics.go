@@ -101,6 +101,7 @@ func (m *meters) failed(from *link.Conn, err error) {
 	code := status.CodeOf(err)
 	switch code {
 	case status.StaleVersion, status.NoChunk, status.OldEpoch, status.NoLease, status.Busy, status.BadToken:
+	case status.TooBig: // the caller asks for less
 	case status.LockedOut, status.Access: // whoever reaches the port can have these
 	default:
 		if !provoked(from, err) {

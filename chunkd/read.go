@@ -188,6 +188,9 @@ func (s *Server) mapRanges(r *link.Request) {
 			d = moved
 			ranges, err = d.store.Map(m.Chunk)
 		}
+		if err == nil {
+			err = replica.CheckRuns(len(ranges))
+		}
 		if err != nil {
 			s.readFailed(d, m.Chunk, err)
 			s.refuse(r, err)

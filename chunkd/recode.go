@@ -124,12 +124,8 @@ func (r *recoder) Map(from wire.Replica, m *wire.Map) ([]wire.Range, error) {
 	} else if direct {
 		return s.mapOwn(m.Chunk, m.Min, m.Version)
 	}
-	var reply wire.MapReply
 	m.Token = s.tokens.own(m.Chunk, m.Min, m.Version, r.epoch)
-	err := r.fetcher.ask(r.h.ctx, m.Chunk, from, func(ctx context.Context, conn *link.Conn) error {
-		return conn.Call(ctx, m, nil, &reply)
-	})
-	return reply.Ranges, err
+	return r.fetcher.mapAt(r.h.ctx, from, m)
 }
 
 func (r *recoder) Read(from wire.Replica, m *wire.Read, p []byte) (n int, sums []uint32, err error) {

@@ -6,11 +6,19 @@ import (
 )
 
 const (
-	maxFilled = 65536 // runs that a wire.ReadReply holds
+	maxFilled = 65536 // runs that a wire.ReadReply or a wire.MapReply holds
 
 	// SureSparse is the length up to which no sparse read is refused for its number of runs.
 	SureSparse = 2 * maxFilled
 )
+
+// CheckRuns refuses a request with status.TooBig if its reply cannot hold so many runs of data.
+func CheckRuns(n int) error {
+	if n > maxFilled {
+		return status.Errorf(status.TooBig, "%d runs of data, and a reply holds %d", n, maxFilled)
+	}
+	return nil
+}
 
 // SparseSpan returns which bytes answer a wire.Read with Sparse: those from the first of the runs of data to the end of
 // the last, or none. filled are the runs among the bytes that were asked for. The error is status.TooBig if a reply
@@ -19,11 +27,8 @@ const (
 // filled must be found before the bytes are read. A write that comes in between then shows as the old bytes or the new
 // ones. In the other order its run would come with the zeros of the hole that it has filled.
 func SparseSpan(filled []wire.Range) (wire.Range, error) {
-	if len(filled) == 0 {
-		return wire.Range{}, nil
-	}
-	if len(filled) > maxFilled {
-		return wire.Range{}, status.Errorf(status.TooBig, "%d runs of data in one read", len(filled))
+	if err := CheckRuns(len(filled)); err != nil || len(filled) == 0 {
+		return wire.Range{}, err
 	}
 	first, last := filled[0], filled[len(filled)-1]
 	return wire.Range{Off: first.Off, Len: last.Off + last.Len - first.Off}, nil
