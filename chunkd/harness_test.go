@@ -128,6 +128,9 @@ func (m *testMaster) serve(c *link.Conn, r *link.Request) {
 	case wire.KindClock:
 		m.time(r)
 		return
+	case wire.KindFaults:
+		r.Fail(status.Unsupported)
+		return
 	case wire.KindOldNotes:
 		m.oldNotes(r)
 		return
