@@ -190,8 +190,12 @@ func (x *stripeMachine) unshare(ino inode.Ino, index uint32) {
 }
 
 func (x *stripeMachine) lease(t *rapid.T) {
-	ino, f := x.file(t)
-	index := drawIndex(t)
+	ino, _ := x.file(t)
+	x.leaseAt(ino, drawIndex(t))
+}
+
+func (x *stripeMachine) leaseAt(ino inode.Ino, index uint32) {
+	f := x.files[ino]
 	x.unshare(ino, index)
 	k := x.run(&Lease{ino, index, 1}).Chunks[0]
 	p := f.places[index]
@@ -366,6 +370,16 @@ func (x *stripeMachine) actions() map[string]func(*rapid.T) {
 		"write": func(t *rapid.T) {
 			x.lease(t)
 			x.commit(t)
+		},
+		"punch": func(t *rapid.T) {
+			ino, k, _ := x.chunk(t, func(c *mContent) bool { return c.parts != nil })
+			x.leaseAt(ino, k.Index)
+			x.hide(t)
+			x.commit(t)
+		},
+		"clone": func(t *rapid.T) {
+			ino, k, _ := x.chunk(t, func(c *mContent) bool { return c.parts != nil })
+			x.unshare(ino, k.Index)
 		},
 		"drop parts": func(t *rapid.T) {
 			x.run(&DropParts{x.reserved})

@@ -27,8 +27,8 @@ func (t *Stripe) List() []chunk.ID { return t.IDs[:t.Parts()] }
 // partVersion is the version of every part.
 const partVersion = 1
 
-// Of returns the stripe of a Coded chunk, or that of which id is a part. Valid is that of the file which has most of it.
-// Of several chunks that have a part, the one whose class prevails is taken.
+// Of returns the stripe of a Coded chunk, or that of which id is a part. Valid is that of the file which has most
+// of it. Of several chunks that have a part, the one whose class prevails is taken.
 func (t Stripes) Of(id chunk.ID) (Stripe, bool) {
 	_, rec := t.partAt(id)
 	if rec != 0 {

@@ -271,6 +271,22 @@ func TestCutBytesOfAStripeStayAway(t *testing.T) {
 	}
 }
 
+func TestCloneOfAStripeHasItsOwnHiddenUnits(t *testing.T) {
+	c, f := codedScene(t)
+	punch := func(ino inode.Ino, unit uint32) {
+		c.doAs(1, &Hide{ino, 0, c.doAs(1, &Lease{ino, 0, 1}).Chunks[0].ID, unit, unit + 1})
+		c.endLease(ino, codedSize, true)
+	}
+	punch(f, 0)
+	g := c.duplicate(f, "/g")
+	c.unshare(g)
+	punch(g, 2)
+	if a, b := c.stripe(f), c.stripe(g); a.IDs != b.IDs || !bytes.Equal(a.Hidden, stripe.Hidden{}.With(0, 1)) ||
+		!bytes.Equal(b.Hidden, a.Hidden.With(2, 3)) {
+		t.Fatalf("the chunk has %+v, its clone %+v", a, b)
+	}
+}
+
 func TestSealedChunkOfASparseFileTakesSpace(t *testing.T) {
 	c := newScene(t, true)
 	c.make("/f")
