@@ -78,7 +78,7 @@ func addPlan(a, b *wire.ClassPlan) *wire.ClassPlan {
 	}
 	return &wire.ClassPlan{
 		Class: a.Class, Size: a.Size + b.Size, Copy: a.Copy + b.Copy, Delete: a.Delete + b.Delete,
-		Quotas: addDemands(b.Quotas, a.Quotas),
+		Recode: a.Recode + b.Recode, Quotas: addDemands(b.Quotas, a.Quotas),
 	}
 }
 

@@ -93,6 +93,8 @@ func (f *File) findSpace(ctx context.Context, off, size uint64) error {
 		switch {
 		case need <= free, fs.Total == 0: // without chunkservers a write waits for them
 			return nil
+		case f.fitsClass(ctx, &file.Attr, need):
+			return nil
 		case need <= all && c.ses.Do(ctx, &wire.HasRoom{Bytes: own.Cost(need - free)}, nil, nil) == nil:
 			return nil // nothing is set aside, so the trash yields only when the bytes are written
 		case need > all, c.now() > c.space.freeing.Load():
@@ -102,6 +104,16 @@ func (f *File) findSpace(ctx context.Context, off, size uint64) error {
 		}
 	}
 	return nil
+}
+
+// fitsClass reports whether the master finds room for need bytes under the named class of a file. Only it knows of an
+// erasure code, under which more fits than the goal says.
+func (f *File) fitsClass(ctx context.Context, a *inode.Attr, need uint64) bool {
+	if a.Class == 0 || !f.c.ses.Features().Has(wire.Stripes) {
+		return false
+	}
+	space, err := f.c.StatDir(ctx, f.n.ino)
+	return err == nil && need <= space.Avail
 }
 
 // zero makes off..off+size read as zeros, as far as the file reaches.

@@ -27,19 +27,18 @@ func (l *loop) who(q *request, m *wire.Who) {
 // statFS answers wire.StatFS. Mounts compute the raw space from it; what df shows is the answer to wire.StatDir.
 func (l *loop) statFS(q *request, _ *wire.StatFS) {
 	if !q.s.fenced() {
-		l.reply(q, l.space(l.attr(inode.Root).Goal))
+		l.reply(q, l.space(class.Of(l.attr(inode.Root).Goal).Price()))
 		return
 	}
 	root := q.s.rule.Root
-	own := l.quota.StatDir(root, q.s.ownSpace(l, l.space(l.attr(root).Goal)))
+	own := l.quota.StatDir(root, q.s.ownSpace(l, l.space(class.Of(l.attr(root).Goal).Price())))
 	l.reply(q, &wire.StatFSReply{Total: own.Total, Free: own.Avail, Inodes: own.Inodes})
 }
 
-// space is that of the whole file system, for files with a goal.
-func (l *loop) space(goal uint8) *wire.StatFSReply {
-	c := class.Of(goal)
+// space is that of the whole file system, for files with a price.
+func (l *loop) space(price class.Price) *wire.StatFSReply {
 	total, free := l.chunks.Servers.Space()
-	return &wire.StatFSReply{Total: c.Fit(total), Free: c.Fit(free), Inodes: l.st.Totals().Inodes}
+	return &wire.StatFSReply{Total: price.Fit(total), Free: price.Fit(free), Inodes: l.st.Totals().Inodes}
 }
 
 // compareClocks answers wire.Clock, and notes how far the asker's clock is ahead.

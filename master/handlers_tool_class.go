@@ -29,7 +29,7 @@ func spaceUnder(l *loop, ino inode.Ino) *wire.StatFSReply {
 		c = table.Of(inode.Root)
 	}
 	keep := c.Policy(class.Keep)
-	space := l.space(keep.Goal())
+	space := l.space(l.chunks.Capacity.Price(keep))
 	used := space.Total - min(space.Total, space.Free)
 	if keep.Rule().Labelled() {
 		used = table.Below(inode.Root)[c.Number].Size

@@ -45,10 +45,12 @@ func (c Class) Goal() uint8 { return c.copies }
 func (c Class) OrSingle() Class { return Stricter(c, Of(1)) }
 
 // Compare is positive if a protects data better than b, and negative if worse: more copies are better, and of as many,
-// those that are further apart.
+// those that are further apart. A code with m parity parts ranks just below m+1 copies, and the lower the more data
+// parts it has: it survives as many losses, but among more disks.
 func Compare(a, b Class) int {
 	distance := [...]int{ApartHost: 0, ApartRack: 1, ApartLabels: 2} // labels name rooms or sites
-	return cmp.Or(cmp.Compare(a.copies, b.copies), cmp.Compare(distance[a.rule.Apart()], distance[b.rule.Apart()]))
+	return cmp.Or(cmp.Compare(a.copies, b.copies), cmp.Compare(distance[a.rule.Apart()], distance[b.rule.Apart()]),
+		cmp.Compare(b.Code().K, a.Code().K))
 }
 
 // Stricter returns the class that protects data better.
@@ -65,7 +67,7 @@ func (c Class) Copies() int { return int(c.copies) }
 // Quorum returns how many copies an operation needs that asks for n: a class with fewer never has that many.
 func (c Class) Quorum(n int) int { return min(n, c.Copies()) }
 
-// Cost returns the bytes on disks that size bytes of a file take.
+// Cost returns the bytes on disks that size bytes of a file take as copies. Price knows of erasure codes.
 func (c Class) Cost(size uint64) uint64 { return size * uint64(c.copies) }
 
 // Fit returns how many bytes of a file fit into space bytes on disks. The zero Class counts as one copy.

@@ -76,10 +76,11 @@ func (s *State) setGoal(slot uint32, goal uint8, r *Result) bool {
 	}
 	if dir := s.above(slot); dir != 0 {
 		w := s.weigh(slot)
-		s.lift(dir, goal, &w)
+		after := w.under(s, slot, goal)
+		s.lift(dir, goal, &after)
 		s.sink(dir, n.goal, &w)
 		if s.owned(slot) {
-			s.quotas.owners.change(s.traitsOf(n), goal, &w, &weightless)
+			s.quotas.owners.change(s.traitsOf(n), goal, &after, &weightless)
 			s.quotas.owners.change(s.traitsOf(n), n.goal, &weightless, &w)
 		}
 	}

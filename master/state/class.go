@@ -134,8 +134,13 @@ func (c *StorageClass) Policy(state class.State) class.Class {
 	return c.policies[state]
 }
 
-// Charged is the number of copies by which real sizes count: those of the state keep or archive, whichever has more.
-// It is the same for all files of the class, so that no quota can be passed when they are archived or written again.
+// Price is that by which real sizes count: that of the state keep or archive, whichever is dearer. It is the same for
+// all files of the class, so that no quota can be passed when they are archived or written again.
+func (c *StorageClass) Price() class.Price {
+	return c.Policy(class.Keep).Price().Dearer(c.Policy(class.Archive).Price())
+}
+
+// Charged is the most that one byte adds to a real size: the copies of the state keep or archive, whichever has more.
 func (c *StorageClass) Charged() uint8 {
 	return max(c.Policy(class.Keep).Goal(), c.Policy(class.Archive).Goal())
 }

@@ -49,15 +49,15 @@ func (t *classTable) copies(number uint8) uint8 {
 	return 0
 }
 
-// charged is StorageClass.Charged by number.
-func (t *classTable) charged(number uint8) uint8 {
+// price is StorageClass.Price by number.
+func (t *classTable) price(number uint8) class.Price {
 	if number < FirstNamedClass {
-		return number
+		return class.Of(number).Price()
 	}
 	if c := t.get(number); c != nil {
-		return c.Charged()
+		return c.Price()
 	}
-	return 0
+	return class.Price{}
 }
 
 // inherited is the class of an inode that is made in a directory of a class. Only files and directories get a named

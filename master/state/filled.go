@@ -74,16 +74,24 @@ func (s *State) loadHoles() error {
 	for slot := range s.missing {
 		w := weight{holes: s.weigh(slot).holes}
 		dir := s.above(slot)
-		for up, steps := dir, s.inodes.n; up != 0; up, steps = s.above(up), steps-1 {
-			if steps == 0 || s.inodes.at(up).kind() != inode.Dir {
-				return fmt.Errorf("inode slot %d is not below a tree of directories", slot)
-			}
+		if !hasTop(s, dir) {
+			return fmt.Errorf("inode slot %d is not below a tree of directories", slot)
 		}
 		if w.holes > 0 {
 			s.lift(dir, s.inodes.at(slot).goal, &w)
 		}
 	}
 	return nil
+}
+
+// hasTop reports whether the way up from a directory of an image leads through directories only, and ends.
+func hasTop(s *State, dir uint32) bool {
+	for steps := s.inodes.n; dir != 0; dir, steps = s.above(dir), steps-1 {
+		if steps == 0 || s.inodes.at(dir).kind() != inode.Dir {
+			return false
+		}
+	}
+	return true
 }
 
 // blocks is what stat(2) shows of a file: 512-byte units that have bytes.

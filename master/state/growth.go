@@ -6,7 +6,6 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/status"
 )
 
@@ -61,7 +60,7 @@ func (s *State) SnapshotGrowth(open func(inode.Ino) bool) (list []Growth) {
 // useAlone is what an inode uses without what is below it.
 func (s *State) useAlone(slot uint32) inode.Usage {
 	w := s.weigh(slot)
-	return w.use(s.classes.charged(s.inodes.at(slot).goal))
+	return w.use(s.classes.price(s.inodes.at(slot).goal))
 }
 
 func addUse(sums map[QuotaOf]inode.Usage, of QuotaOf, use inode.Usage) {
@@ -153,7 +152,7 @@ func (s *State) ShareGrowth(o *Share) (more inode.Usage) {
 	}
 	more[inode.UsedLength] = size - n.size
 	more[inode.UsedSize] = after - min(after, before)
-	more[inode.UsedReal] = class.Of(s.classes.charged(n.goal)).Cost(more[inode.UsedSize])
+	more[inode.UsedReal] = s.classes.price(n.goal).Of(more[inode.UsedSize], min(more[inode.UsedSize], shortTail(size)))
 	return more
 }
 

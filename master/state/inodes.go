@@ -213,7 +213,7 @@ func (s *State) weigh(slot uint32) weight {
 		} else if n.ext != 0 {
 			w.chunks = 1
 		}
-		return w
+		return w.under(s, slot, n.goal)
 	case inode.Dir:
 		return weight{dirs: 1}
 	case inode.Symlink:

@@ -180,6 +180,9 @@ func (l *Loader) Done(run func(checks []func() error) error) (*State, error) {
 	if err := l.s.loadHoles(); err != nil {
 		return nil, err
 	}
+	if err := loadShort(l.s, run); err != nil {
+		return nil, err
+	}
 	l.s.Trash().loaded()
 	if err := l.s.loadQuotas(run); err != nil {
 		return nil, err

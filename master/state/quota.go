@@ -355,7 +355,7 @@ func (s *State) UseOf(ino inode.Ino) inode.Usage {
 		return inode.Usage{}
 	}
 	w := s.weigh(slot)
-	use := w.use(s.classes.charged(s.inodes.at(slot).goal))
+	use := w.use(s.classes.price(s.inodes.at(slot).goal))
 	if w.dirs > 0 {
 		below := s.usedBelow(slot)
 		use.Add(&below)

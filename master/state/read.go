@@ -6,7 +6,6 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/class"
 )
 
 // Lookup finds a name; an empty name, "." and ".." are never found.
@@ -251,7 +250,7 @@ func (c *Counters) add(w *weight, classes *classTable, number uint8) {
 	c.Chunks += w.chunks
 	c.Length += w.length
 	c.Size += w.filled()
-	c.Real += class.Of(classes.charged(number)).Cost(w.filled())
+	c.Real += w.sizes().real(classes.price(number))
 	c.GoalFiles[goal] += w.files
 	c.GoalDirs[goal] += w.dirs
 }

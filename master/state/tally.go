@@ -12,6 +12,7 @@ func (w *weight) add(o *weight) {
 	w.length += o.length
 	w.size += o.size
 	w.holes += o.holes
+	w.short += o.short
 }
 
 func (w *weight) sub(o *weight) {
@@ -23,6 +24,7 @@ func (w *weight) sub(o *weight) {
 	w.length -= o.length
 	w.size -= o.size
 	w.holes -= o.holes
+	w.short -= o.short
 }
 
 // above gives the directory in which an inode's first name is, 0: none.

@@ -47,9 +47,12 @@ func (t Trash) accountOf(uid uint32) uint32 {
 
 func (a *accountRec) owner() QuotaOf { return QuotaOf{UserQuota, uint64(a.uid)} }
 
-// use is what an entry with so many copies adds to its account.
-func (x *entryRec) use(copies uint8) inode.Usage {
-	return inode.Usage{inode.UsedInodes: 1, inode.UsedSize: x.size, inode.UsedReal: class.Of(copies).Cost(x.size)}
+// sizes takes the file of an entry for one without holes: an image has only the sum.
+func (x *entryRec) sizes() sizes { return sizes{x.size, shortTail(x.size)} }
+
+// use is what an entry adds to its account at a price.
+func (x *entryRec) use(price class.Price) inode.Usage {
+	return inode.Usage{inode.UsedInodes: 1, inode.UsedSize: x.size, inode.UsedReal: x.sizes().real(price)}
 }
 
 // sumNamed makes the sizes of the accounts in named classes anew.
@@ -57,7 +60,7 @@ func (t Trash) sumNamed() classSizes {
 	sum := classSizes{}
 	for x := uint32(1); x < t.s.trash.entries.n; x++ {
 		if e := t.at(x); e.account != 0 {
-			sum.change(t.s.trash.accounts.at(e.account).owner(), e.goal, e.size, 0)
+			sum.change(t.s.trash.accounts.at(e.account).owner(), e.goal, e.sizes(), sizes{})
 		}
 	}
 	return sum
@@ -95,12 +98,12 @@ func (t Trash) recharge(x uint32) {
 	if e.account == 0 || e.role == RemovedLink && e.filled { // a reader of the link costs the owner nothing
 		return
 	}
-	a, n, old := t.s.trash.accounts.mut(e.account), t.s.inodes.at(e.inode), e.use(fixedCopies(e.goal))
+	a, n, old := t.s.trash.accounts.mut(e.account), t.s.inodes.at(e.inode), e.use(fixedPrice(e.goal))
 	w := t.s.weigh(e.inode)
-	t.s.trash.named.change(a.owner(), e.goal, 0, e.size)
+	t.s.trash.named.change(a.owner(), e.goal, sizes{}, e.sizes())
 	e.size, e.goal = w.filled(), n.goal
-	t.s.trash.named.change(a.owner(), e.goal, e.size, 0)
-	use := e.use(fixedCopies(e.goal))
+	t.s.trash.named.change(a.owner(), e.goal, e.sizes(), sizes{})
+	use := e.use(fixedPrice(e.goal))
 	a.use.Add(&use)
 	a.use.Sub(&old)
 }
@@ -111,9 +114,9 @@ func (t Trash) dequeue(x uint32) {
 	if e.account == 0 {
 		return
 	}
-	a, use := b.accounts.mut(e.account), e.use(fixedCopies(e.goal))
+	a, use := b.accounts.mut(e.account), e.use(fixedPrice(e.goal))
 	a.use.Sub(&use)
-	b.named.change(a.owner(), e.goal, 0, e.size)
+	b.named.change(a.owner(), e.goal, sizes{}, e.sizes())
 	if e.before != 0 {
 		t.mut(e.before).after = e.after
 	} else {

@@ -111,7 +111,7 @@ func (t Trash) checkAccounts() error {
 			if e := t.at(x); e.account != a || e.before != last || last != 0 && t.at(last).removed > e.removed {
 				return fmt.Errorf("entry %d is out of order in account %d", x, a)
 			}
-			use := t.at(x).use(fixedCopies(t.at(x).goal))
+			use := t.at(x).use(fixedPrice(t.at(x).goal))
 			sum.Add(&use)
 			queued++
 		}

@@ -45,7 +45,7 @@ func (t Trash) describe(x uint32) (TrashEntry, bool) {
 	e := TrashEntry{
 		Ino: number(x), Was: string(t.was(x)), Role: rec.role, Cause: rec.cause, Removed: rec.removed, Expires: rec.due,
 		Target: s.numberOf(rec.target), Removal: t.removalOf(x), Older: number(rec.versions.older),
-		Newer: number(rec.versions.newer), Later: number(rec.after), Use: rec.use(s.classes.charged(rec.goal)), slot: x,
+		Newer: number(rec.versions.newer), Later: number(rec.after), Use: rec.use(s.classes.price(rec.goal)), slot: x,
 	}
 	if edge := t.edge(x); edge != 0 {
 		e.Dir, e.Place, e.Name = s.numberOf(rec.dir), s.edges.at(edge).place(), string(s.nameOf(s.edges.at(edge)))

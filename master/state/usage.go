@@ -31,11 +31,11 @@ func (o owners) of(who QuotaOf, classes *classTable) inode.Usage {
 
 // change adds to what the owners of an inode have in a class, and takes from it.
 func (o owners) change(t *traits, number uint8, more, less *weight) {
-	plus, minus := more.use(fixedCopies(number)), less.use(fixedCopies(number))
+	plus, minus := more.use(fixedPrice(number)), less.use(fixedPrice(number))
 	change(o.users, t.uid, &plus, &minus)
 	change(o.groups, t.gid, &plus, &minus)
-	o.named.change(QuotaOf{UserQuota, uint64(t.uid)}, number, more.filled(), less.filled())
-	o.named.change(QuotaOf{GroupQuota, uint64(t.gid)}, number, more.filled(), less.filled())
+	o.named.change(QuotaOf{UserQuota, uint64(t.uid)}, number, more.sizes(), less.sizes())
+	o.named.change(QuotaOf{GroupQuota, uint64(t.gid)}, number, more.sizes(), less.sizes())
 }
 
 func change(sums map[uint32]inode.Usage, id uint32, more, less *inode.Usage) {
@@ -56,9 +56,9 @@ var (
 	weightless weight
 )
 
-// use is what inodes with this weight and so many copies use.
-func (w *weight) use(copies uint8) inode.Usage {
-	return inode.Usage{w.files + w.dirs + w.symlinks + w.others, w.length, w.filled(), class.Of(copies).Cost(w.filled())}
+// use is what inodes with this weight use at a price.
+func (w *weight) use(price class.Price) inode.Usage {
+	return inode.Usage{w.files + w.dirs + w.symlinks + w.others, w.length, w.filled(), w.sizes().real(price)}
 }
 
 // filled is what du(1) counts.
@@ -132,7 +132,7 @@ func (s *State) sumOwners(run func([]func() error) error) (owners, error) {
 func (s *State) usedBelow(slot uint32) (sum inode.Usage) {
 	for t := s.dirs.at(s.inodes.at(slot).ext).tally; t != 0; {
 		rec := s.tallies.at(t)
-		use := rec.use(s.classes.charged(rec.goal))
+		use := rec.use(s.classes.price(rec.goal))
 		sum.Add(&use)
 		t = rec.next
 	}

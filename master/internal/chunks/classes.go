@@ -1,6 +1,7 @@
 package chunks
 
 import (
+	"cmp"
 	"maps"
 
 	"github.com/varvefs/varve/chunk"
@@ -100,6 +101,10 @@ type capacityOf struct {
 	unreserved uint64
 	unmet      error
 	tick       int
+
+	// The above are about copies. Under an erasure code, which has some too:
+	stripeRoom  uint64
+	stripeUnmet error
 }
 
 func (c *Capacity) tick() {
@@ -109,10 +114,27 @@ func (c *Capacity) tick() {
 	}
 }
 
-// Of returns how many bytes of files fit under a policy, and why the chunkservers cannot meet it, if so.
+// Of returns how many bytes of files fit under a policy, and why the chunkservers cannot meet it, if so. While
+// stripes cannot be made, the room is that for the copies which take their place.
 func (c *Capacity) Of(policy class.Class) (room uint64, unmet error) {
 	k := c.of(policy)
-	return k.room, k.unmet
+	if c.codes(policy) {
+		return max(k.stripeRoom, k.room), k.unmet
+	}
+	return k.room, cmp.Or(k.stripeUnmet, k.unmet)
+}
+
+// codes reports whether a policy has an erasure code, and the chunkservers can hold its stripes.
+func (c *Capacity) codes(policy class.Class) bool {
+	return policy.Code().Coded() && c.of(policy).stripeUnmet == nil
+}
+
+// Price returns what new files cost under a policy now: that of its copies while stripes cannot be made.
+func (c *Capacity) Price(policy class.Class) class.Price {
+	if c.codes(policy) {
+		return policy.Price()
+	}
+	return class.Of(policy.Goal()).Price()
 }
 
 func (c *Capacity) of(policy class.Class) capacityOf {
@@ -126,6 +148,9 @@ func (c *Capacity) of(policy class.Class) capacityOf {
 		k = capacityOf{
 			room: layout.Fit(rule, key.copies), unreserved: layout.Unreserved(rule, key.copies),
 			unmet: layout.Check(rule, key.copies), tick: c.ticks,
+		}
+		if stripes := c.replicas.plan.Stripes(); policy.Code().Coded() {
+			k.stripeRoom, k.stripeUnmet = stripes.Fit(rule), stripes.Check(rule)
 		}
 		c.known[key] = k
 		c.spent++
@@ -153,8 +178,8 @@ func (c *Capacity) Refuses(policy class.Class) bool {
 // Free returns how many bytes of files can be stored under a policy. Unless that is strict, files are written even
 // while it cannot be met: then the answer is what fits on the chunkservers that there are.
 func (c *Capacity) Free(policy class.Class) uint64 {
-	room, unmet := c.Of(policy)
-	if unmet != nil && policy.Rule().Mode() != class.Strict {
+	room, _ := c.Of(policy)
+	if c.of(policy).unmet != nil && policy.Rule().Mode() != class.Strict {
 		room, _ = c.Of(class.Of(uint8(policy.Quorum(c.servers.Connected()))).OrSingle())
 	}
 	return room

@@ -139,6 +139,9 @@ func (m *Manager) info(c *state.StorageClass, use state.Counters) wire.ClassInfo
 			State: s.String(), Rule: c.Rules[s], Copies: policy.Copies(), Can: unmet == nil, Room: room,
 			Strict: policy.Rule().Mode() == class.Strict,
 		}
+		if code := policy.Code(); code.Coded() {
+			shown.Code = code.String()
+		}
 		if unmet != nil {
 			shown.Why = unmet.Error()
 		}

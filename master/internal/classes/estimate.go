@@ -4,6 +4,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/stripe"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -20,12 +21,14 @@ func (m *Manager) Estimate(plan *wire.ClassPlan, a *inode.Attr, to *state.Storag
 	}
 	policy := to.Policy(m.table.StateUnder(a.Ino, to))
 	stride := uint32((a.Size-1)/(samples*chunk.Size) + 1)
-	var seen, copied, deleted uint64
+	var seen, copied, deleted, recoded uint64
 	for i := range uint32(samples) {
 		m.st.FileChunks(a.Ino, i*stride, stride, func(k state.ChunkSlot) bool {
 			bytes := min(a.Size-min(a.Size, uint64(k.Index)*chunk.Size), chunk.Size)
-			more, fewer := m.moves(&k, policy)
-			seen, copied, deleted = seen+bytes, copied+bytes*uint64(more), deleted+bytes*uint64(fewer)
+			more, fewer, anew := m.moves(&k, bytes, policy)
+			if seen, copied, deleted = seen+bytes, copied+more, deleted+fewer; anew {
+				recoded += bytes
+			}
 			return false
 		})
 	}
@@ -33,16 +36,33 @@ func (m *Manager) Estimate(plan *wire.ClassPlan, a *inode.Attr, to *state.Storag
 	plan.Size += own.Size
 	plan.Copy += uint64(float64(copied) * scale)
 	plan.Delete += uint64(float64(deleted) * scale)
+	plan.Recode += uint64(float64(recoded) * scale)
 }
 
-// moves counts the copies of a chunk that are made and deleted under a policy.
-func (m *Manager) moves(k *state.ChunkSlot, policy class.Class) (made, deleted int) {
+// moves returns the bytes that are written and deleted if a chunk of so many bytes comes under a policy, and whether it
+// is made anew in another form.
+func (m *Manager) moves(k *state.ChunkSlot, bytes uint64, policy class.Class) (written, deleted uint64, anew bool) {
 	if info, _ := m.st.Chunk(k.ID); k.Shared && class.Compare(info.Policy(), policy) > 0 {
-		return 0, 0 // its other files keep it as it is
+		return 0, 0, false // its other files keep it as it is
+	}
+	has, _ := state.StripesOf(m.st).At(k)
+	gets := policy.Code()
+	if _, unmet := m.host.Capacity(policy); class.Short(bytes) || unmet != nil && gets != has.Geometry {
+		gets = stripe.Geometry{}
 	}
 	valid, staying := m.host.Copies(k.ID, policy)
-	if valid == 0 {
-		return 0, 0
+	switch {
+	case k.Coded && gets == has.Geometry, !k.Coded && valid == 0:
+		return 0, 0, false
+	case !k.Coded && !gets.Coded():
+		return bytes * uint64(policy.Shortfall(staying)), bytes * uint64(max(valid-staying, 0)), false
 	}
-	return policy.Shortfall(staying), max(valid-staying, 0)
+	written, deleted = policy.Cost(bytes), bytes*uint64(valid)
+	if gets.Coded() {
+		written = gets.Cost(bytes)
+	}
+	if k.Coded {
+		deleted = has.Cost(bytes)
+	}
+	return written, deleted, true
 }

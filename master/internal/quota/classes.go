@@ -10,12 +10,12 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// charged is the copies by which the real size of an inode counts.
-func (m *Manager) charged(ino inode.Ino) class.Class {
+// price is that by which the real size of an inode counts.
+func (m *Manager) price(ino inode.Ino) class.Price {
 	if c := state.ClassesOf(m.st).Of(ino); c != nil {
-		return class.Of(c.Charged())
+		return c.Price()
 	}
-	return class.Of(1)
+	return class.Of(1).Price()
 }
 
 // growthUnder is the real size that an inode adds to its quotas if it gets a class.
@@ -24,7 +24,7 @@ func (m *Manager) growthUnder(a *inode.Attr, to *state.StorageClass) uint64 {
 		return 0
 	}
 	use := m.st.UseOf(a.Ino)
-	after := class.Of(to.Charged()).Cost(use[inode.UsedSize])
+	after := state.ClassesOf(m.st).RealUnder(a.Ino, to)
 	return after - min(after, use[inode.UsedReal])
 }
 
@@ -71,8 +71,9 @@ func (d *Demands) Add(a *inode.Attr, to *state.StorageClass) {
 	}
 }
 
-// surcharge converts real sizes between a mount, which knows only the goal of a file, and the tree, which counts
-// state.StorageClass.Charged copies.
+// surcharge converts real sizes between a mount, which knows only the goal of a file, and the tree, which counts up to
+// state.StorageClass.Charged copies. Under an erasure code the tree mostly counts less than was granted: the rest is
+// free again as soon as the mount has committed its bytes.
 type surcharge struct{ charged, goal uint64 }
 
 // surchargeBelow is the highest surcharge of a directory and all below it: a grant is for any file there.

@@ -139,8 +139,8 @@ func (m *Manager) StatDir(dir inode.Ino, all *wire.StatFSReply) *wire.StatDirRep
 			}
 			have := used[what]
 			if what == inode.UsedReal {
-				c := m.charged(dir)
-				limit, have = c.Fit(limit), c.Fit(have)
+				price := m.price(dir)
+				limit, have = price.Fit(limit), price.Fit(have)
 			}
 			rest := limit - min(limit, have)
 			switch {

@@ -17,7 +17,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-const ruleHelp = `A rule says how many copies a chunk has, and on which chunkservers and disks:
+const ruleHelp = `A rule says how many copies or parts a chunk has, and on which chunkservers and disks:
 
   3                      three copies, on any
   2ssd                   two copies on SSDs
@@ -25,6 +25,8 @@ const ruleHelp = `A rule says how many copies a chunk has, and on which chunkser
   3 apart=rack           three copies in three racks
   2(hdd&~old)            two on hard disks that lack the label old; | is "or"
   2 apart=east,west      two, of which at most one has the label east, and one west
+  ec(4,2)                erasure-coded: 4 data and 2 parity parts on six hosts; any two may be lost
+  ec(8,3):hdd            11 parts on hard disks; MooseFS's @8+3 is read, too
   A,B[X+Y]/[IP]:S        MooseFS's expressions; capitals side by side are its labels: AB is A&B
 
 `
@@ -116,6 +118,7 @@ func createCommand() *cobra.Command {
 	c := defineCommand(wire.ClassCreate, "create a storage class")
 	c.Example = `  varve class create fast 2ssd
   varve class create safe '3 apart=rack'
+  varve class create cold 'ec(4,2)'
   varve class create tiered --write 2ssd --keep ssd,hdd --archive 2hdd --archive-after 30d`
 	return c
 }

@@ -177,7 +177,10 @@ func Shortfalls(c *wire.ClassInfo) []string {
 			continue
 		}
 		effect := "until then copies go to the chunkservers that there are"
-		if s.Strict {
+		switch {
+		case s.Code != "":
+			effect = fmt.Sprintf("until then no chunk is coded: each is kept in %d copies", s.Copies)
+		case s.Strict:
 			effect = "it is strict: until then copies are missing, and writes may fail"
 		}
 		lines = append(lines, output.Escape(fmt.Sprintf("class %s cannot be met (%s: %s): %s. Add or label chunkservers; %s.",

@@ -15,6 +15,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/cmd/varve/internal/target"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/internal/units"
 	"github.com/varvefs/varve/wire"
 )
@@ -135,7 +136,11 @@ func describePlan(w io.Writer, path string, r *wire.GoalReply) {
 			output.Printable(c.Name), strings.Join(rules, "; "), units.Bytes(keep.Room))
 	}
 	moves := "no data will move"
-	if plan.Copy+plan.Delete > 0 {
+	switch {
+	case plan.Recode > 0:
+		moves = fmt.Sprintf("%s will be coded or decoded, %s written and %s deleted",
+			units.Bytes(plan.Recode), units.Bytes(plan.Copy), units.Bytes(plan.Delete))
+	case plan.Copy+plan.Delete > 0:
 		moves = fmt.Sprintf("%s will be copied and %s of copies deleted", units.Bytes(plan.Copy), units.Bytes(plan.Delete))
 	}
 	fmt.Fprintf(w, "%s: inodes to change: %d, with %s; %s\n", path, r.Changed, units.Bytes(plan.Size), moves)
@@ -152,8 +157,12 @@ func describePlan(w io.Writer, path string, r *wire.GoalReply) {
 				path, output.Printable(q.Of), units.Bytes(q.Need), units.Bytes(q.Left))
 		}
 	}
-	// Room counts bytes of files, and Copy those of single copies.
-	if keep.Can && keep.Copies > 0 && plan.Copy/uint64(keep.Copies) > keep.Room {
+	// Room counts bytes of files, and Copy those of single copies or parts.
+	price := class.Of(uint8(keep.Copies)).Price()
+	if rule := Rule(keep.Rule); rule != nil {
+		price = class.Under(rule).Price()
+	}
+	if keep.Can && keep.Copies > 0 && price.Fit(plan.Copy) > keep.Room {
 		fmt.Fprintf(w, "%s: that is more than the class has room for; the rest stays where it is until there is\n", path)
 	}
 }

@@ -53,8 +53,11 @@ func (c *storageClass) in(states ...string) wire.ClassState {
 	return wire.ClassState{}
 }
 
-// labelsOf writes the rule of a state with a term for each copy.
+// labelsOf writes the rule of a state with a term for each copy; an erasure code as MooseFS 4 does.
 func labelsOf(s wire.ClassState, comma string) string {
+	if s.Code != "" {
+		return classes.Rule(s.Rule).MooseFS()
+	}
 	return strings.Join(classes.Rule(s.Rule).MooseFSTerms(), comma) + classes.Rule(s.Rule).MooseFSEnding()
 }
 
