@@ -112,7 +112,7 @@ var rooms = map[string][]string{
 	"master/internal/trash":     {"inode", "status", "master/state", "master/internal/rights"},
 	"master/internal/activity":  {"wire"},
 	"master/internal/history":   {"chunk", "status", "wire", "owner", "master/past"},
-	"master/internal/inspect":   {"chunk", "inode", "status", "wire", "master/state", "master/internal/rights"},
+	"master/internal/inspect":   {"chunk", "inode", "status", "wire", "internal/class", "master/state", "master/internal/rights"},
 	"master/internal/listing":   {"chunk", "inode", "wire", "master/state", "master/locks"},
 	"master/internal/report":    {"chunk", "wire", "internal/class", "internal/units", "master/state", "master/internal/suspects"},
 	"master/internal/events":    {"status", "wire", "master/state"},
@@ -151,7 +151,7 @@ var (
 // largeTypes have more than maxMethods methods. Their numbers may only fall, and no type may be added.
 var largeTypes = map[string]int{
 	"master/state.State": 272,
-	"master.loop":        198,
+	"master.loop":        197,
 	"segment.Store":      178,
 }
 

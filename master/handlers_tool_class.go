@@ -20,6 +20,8 @@ func (h classHost) Copies(id chunk.ID, policy class.Class) (valid, staying int) 
 	return h.l.chunks.Capacity.Copies(id, policy)
 }
 
+func (h classHost) CodingLacks() error { return h.l.chunks.Coding.Lacking() }
+
 // spaceUnder is the space of the file system as df shows it for a directory or file: free is what can be stored under
 // its class. Under a class with labels, used is what the files of that class have.
 func spaceUnder(l *loop, ino inode.Ino) *wire.StatFSReply {

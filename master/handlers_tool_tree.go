@@ -150,27 +150,13 @@ func (w *treeWalk) sumUp(unique bool) {
 		}
 		c, _ := w.l.st.Own(a.Ino)
 		if unique {
-			c.Real = w.l.copiedBytes(a)
+			c.Real = w.l.tree().Stored(a)
 		} else if a.Kind == inode.Symlink {
 			c.Length = a.Size
 		}
 		inspect.AddCounters(w.reply.Info, &c)
 		return false
 	}
-}
-
-// copiedBytes is how many bytes all valid copies of a file have together.
-func (l *loop) copiedBytes(a *inode.Attr) (sum uint64) {
-	if a.Kind != inode.File {
-		return 0
-	}
-	l.st.FileChunks(a.Ino, 0, ^uint32(0), func(k state.ChunkSlot) bool {
-		if from := uint64(k.Index) * chunk.Size; from < a.Size {
-			sum += min(a.Size-from, chunk.Size) * uint64(len(l.chunks.Replicas.Valid(k.ID)))
-		}
-		return true
-	})
-	return sum
 }
 
 // askSet changes the goal or the trash time of an inode or of a whole tree. Of a tree, what is not the

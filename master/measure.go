@@ -26,10 +26,12 @@ func (l *loop) measure() {
 	}
 	var p chunks.Counts
 	var moves *moveFigures
+	var stripes *stripeFigures
 	if l.helm.Ready() {
 		l.chunks.Replicator.Measure(seconds)
 		all := l.chunks.Moves()
 		p, moves = l.chunks.Census.Counts(), &all
+		stripes = &stripeFigures{p.Stripes, l.chunks.Converter.Stats()}
 		unmet, full := l.classes.Troubled()
 		held, waiting := l.locks.Len()
 		f.leaderFigures = leaderFigures{
@@ -47,6 +49,7 @@ func (l *loop) measure() {
 	}
 	l.met.figures.Store(f)
 	l.met.moves.Store(moves)
+	l.met.stripes.Store(stripes)
 	l.met.hosts.show(l.chunks.Servers.All())
 	l.met.drains.measure(l)
 	if l.history != nil {

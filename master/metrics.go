@@ -50,6 +50,7 @@ type meters struct {
 	hosts            hostGauges
 	figures          atomic.Pointer[figures]
 	moves            atomic.Pointer[moveFigures]
+	stripes          atomic.Pointer[stripeFigures]
 
 	failover *wire.FailoverStatus // how this master last came to lead; nil: alone, or never. For the loop only
 }
@@ -105,6 +106,7 @@ func newMeters(set *metrics.Set) *meters {
 	}
 	m.figures.Store(&figures{leaderFigures: notLeaderFigures()})
 	registerMoveGauges(set, &m.moves)
+	registerStripeGauges(set, &m.stripes)
 	gauge := func(name string, read func(*figures) float64) {
 		set.GetOrCreateGauge("varve_master_"+name, func() float64 { return read(m.figures.Load()) })
 	}

@@ -105,6 +105,9 @@ func (l *loop) observeCluster() *report.Leader {
 	c.MapFile.Differs, c.MapFile.Err = m.Topology.FileDiffers()
 	c.Root, _ = l.st.Counters(inode.Root)
 	c.Classes, c.TLS = observeClasses(l), observeTLS(l, c.Servers)
+	if t := c.Chunks.Stripes; t != nil && t.Waiting > 0 {
+		c.CodingBlocked = m.Coding.Lacking()
+	}
 	c.Key = observeKey(l, c.Servers)
 	c.Access = l.credentials.Status()
 	if l.cfg.Concerns != nil {
@@ -128,7 +131,9 @@ func (l *loop) observeCluster() *report.Leader {
 func observeClasses(l *loop) (list []report.Class) {
 	for _, info := range l.classes.Shown() {
 		n := l.chunks.ClassCensus.Of(info.Number)
-		list = append(list, report.Class{ClassInfo: info, Counted: n.Chunks, Under: n.Under, Missing: n.Missing})
+		list = append(list, report.Class{
+			ClassInfo: info, Counted: n.Chunks, Coded: n.Coded, Under: n.Under, Missing: n.Missing,
+		})
 	}
 	return list
 }

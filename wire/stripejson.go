@@ -1,7 +1,7 @@
 package wire
 
 // StripeStatus counts what is erasure-coded. In the ChunkStatus that has it, Total counts a coded chunk once and no
-// parts, UnderGoal includes Degraded, and Missing includes Lost. Copies and Matrix are about whole copies and overlays.
+// parts, UnderGoal includes Degraded, and Missing includes Lost. Copies includes the parts, and Matrix does not.
 type StripeStatus struct {
 	Chunks  uint64 `json:"chunks"`  // that are coded
 	Stripes uint64 `json:"stripes"` // fewer, where chunks share one since a snapshot

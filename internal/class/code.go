@@ -31,6 +31,9 @@ func (r *Rule) Part(parity bool) *Rule {
 // Code returns the erasure code of the class; the zero Geometry if it has copies.
 func (c Class) Code() stripe.Geometry { return c.rule.Code() }
 
+// Worth returns how many copies are as safe as a stripe with so many valid parts: 0 if it cannot be read.
+func Worth(g stripe.Geometry, valid int) int { return max(valid-int(g.K)+1, 0) }
+
 // complete derives the text, and the rules of the parts, from the rest.
 func (r *Rule) complete() {
 	for i := range r.parts {

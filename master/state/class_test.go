@@ -167,17 +167,18 @@ func TestSharedChunkGetsTheBestClass(t *testing.T) {
 // Real sizes follow a class that changes, in directories, for owners and in the trash.
 func TestRealSizeFollowsTheClass(t *testing.T) {
 	for _, most := range []class.State{class.Keep, class.Archive} {
-		t.Run(most.String(), func(t *testing.T) { testRealSize(t, most) })
+		t.Run(most.String(), func(t *testing.T) { testRealSize(t, most, "5") })
+		t.Run(most.String()+" coded", func(t *testing.T) { testRealSize(t, most, "ec(8,4)") }) // the files are short
 	}
 }
 
-func testRealSize(t *testing.T, most class.State) {
+func testRealSize(t *testing.T, most class.State, rule string) {
 	c := classScene(t, tiered)
 	c.make("/d/gone")
 	c.write(c.at("/d/gone"), 7)
 	c.rm("/d/gone")
 	def := tiered
-	def.Rules[most] = "5"
+	def.Rules[most] = rule
 	c.do(&SetClass{def})
 	for _, s := range []*State{c.kept, loaded(t, saved(t, c.kept))} {
 		below, _ := s.Counters(inode.Root)

@@ -61,7 +61,7 @@ func TestClassCommands(t *testing.T) {
 
 		{"mfscreatesclass -K '2{ssd}/[RACK]:l' -A '*' -d 36 -o CR -s 1000 -T '*' -t 2 -p 5 four", "four: ok", "priority"},
 		{"cd / && mfsmodifysclass -M $OLDPWD -T - -a 1 four", "admin_only: YES", "arch_labels: * ; arch_delay: 1d 12h"},
-		{"mfscreatesclass -K 2 -A @4+1 coded", "erasure coding", "[1]"},
+		{"mfscreatesclass -K 2 -A @4+1 coded && mfslistsclass -l coded", "is kept in 2 copies", "arch_labels: @4+1"},
 		{"mfsclonesclass four five && mfsrenamesclass five six", "clone four->five: ok", "move five->six: ok"},
 		{"mfslistsclass -i 'S*'", "six\n"},
 		{"mfslistsclass -l -M . >v4 && mfslistsclass -l >v3 && varve class list --json >json"},

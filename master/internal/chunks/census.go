@@ -16,6 +16,9 @@ type Census struct {
 	servers  *Servers
 	replicas *Replicas
 	disks    *Disks
+	classes  *ClassCensus
+
+	converter *Converter
 }
 
 // Counting reports whether the chunks of the tree are still being loaded.
@@ -38,23 +41,25 @@ func (c *Census) Complete() bool {
 	return !away || c.host.Now().Sub(c.begun) > c.cfg.RepairDelay
 }
 
-// Counts are numbers of chunks.
+// Counts are numbers of chunks. Stripes count among them by what they lack; their parts do not.
 type Counts struct {
 	UnderGoal   uint64
 	OverGoal    uint64
-	Endangered  uint64 // of UnderGoal: with one valid copy
-	Missing     uint64 // without a valid copy
+	Endangered  uint64 // of UnderGoal: with one valid copy, or no part to spare
+	Missing     uint64 // without a valid copy, or with too few parts
 	Replicating uint64
-	OnOneHost   uint64 // with several copies, all on one host of several
+	OnOneHost   uint64 // with several copies, all on one host of several; or with too many parts on one
 	Misplaced   wire.MisplacedStatus
+	Stripes     wire.StripeStatus
 }
 
 // Counts is cheap enough for every second.
 func (c *Census) Counts() Counts {
-	p := c.stats()
+	p, t := c.stats(), c.stripes()
 	return Counts{
-		UnderGoal: p.UnderGoal, OverGoal: p.OverGoal, Endangered: p.Endangered, Missing: p.Missing,
-		Replicating: p.Replicating, OnOneHost: c.onOneHost(), Misplaced: c.misplaced(),
+		UnderGoal: p.UnderGoal + t.Degraded, OverGoal: p.OverGoal, Endangered: p.Endangered + t.Endangered,
+		Missing: p.Missing + t.Lost, Replicating: p.Replicating, OnOneHost: c.onOneHost(&t), Misplaced: c.misplaced(),
+		Stripes: t,
 	}
 }
 
@@ -66,9 +71,10 @@ func (c *Census) misplaced() wire.MisplacedStatus {
 // OpenHosts counts the hosts to which copies can be moved.
 func (c *Census) OpenHosts() int { return c.replicas.plan.OpenHosts() }
 
-// onOneHost is placement's count if the chunkservers of the changelog are on several hosts, and else 0.
-func (c *Census) onOneHost() uint64 {
-	n := c.replicas.plan.OnOneHost()
+// onOneHost counts what would be lost with one host if the chunkservers of the changelog are on several, and is else 0.
+// The count of stripes may be old: that of their misplaced parts, which is not, bounds it.
+func (c *Census) onOneHost(stripes *wire.StripeStatus) uint64 {
+	n := c.replicas.plan.OnOneHost() + min(c.classes.stripes.lostWithHost, stripes.Misplaced)
 	if n == 0 {
 		return 0
 	}
@@ -103,11 +109,17 @@ func (c *Census) stats() placement.Stats {
 
 // Chunks is the part of the status about chunks.
 func (c *Census) Chunks() wire.ChunkStatus {
-	p := c.stats()
+	p, n := c.replicas.plan.Stats(), c.Counts()
 	out := wire.ChunkStatus{
-		Total: p.Chunks, Copies: p.Copies, UnderGoal: p.UnderGoal, OverGoal: p.OverGoal, Missing: p.Missing,
+		Total: p.Chunks, Copies: p.Copies, UnderGoal: n.UnderGoal, OverGoal: n.OverGoal, Missing: n.Missing,
 		Damaged: p.Damaged, Leased: p.Leased, Replicating: p.Replicating, Deleting: p.Deleting,
-		Saved: c.host.State().Aliases(), OnOneHost: c.onOneHost(), Misplaced: c.misplaced(),
+		Saved: c.host.State().Aliases(), OnOneHost: n.OnOneHost, Misplaced: n.Misplaced,
+	}
+	if n.Stripes != (wire.StripeStatus{}) {
+		out.Stripes = &n.Stripes
+	}
+	if n.Stripes.Chunks > 0 && !c.Counting() { // placement does not know a chunk that has no overlay
+		out.Total = c.host.State().Totals().Chunks
 	}
 	for _, row := range c.replicas.plan.Matrix() {
 		out.Matrix = append(out.Matrix, row[:])
@@ -192,17 +204,25 @@ func diskState(d *wire.Disk, connected bool) string {
 // missingStep is how many slots one call of MissingFrom looks at: less than a millisecond.
 const missingStep = 100_000
 
-// MissingFrom calls found for chunks without a valid copy, from the position at on, until found returns false or one
-// turn of the loop has done enough. It returns where to go on; 0: that was the end. The chunks have no Paths.
+// MissingFrom calls found for chunks without a valid copy and then for those whose stripe is lost, from the position at
+// on, until found returns false or one turn of the loop has done enough. It returns where to go on; 0: that was the
+// end. The chunks have no Paths.
 func (c *Census) MissingFrom(at uint64, found func(chunk.ID, wire.MissingChunk) bool) (next uint64) {
-	if c.replicas.plan.Stats().Missing == 0 {
-		return 0
+	plan, away := c.replicas.plan, c.disks.table.Away()
+	if at >= lostFrom {
+		return c.lostChunksFrom(uint32(at-lostFrom), away, found)
 	}
-	away := c.disks.table.Away()
-	return c.replicas.plan.MissingFrom(at, missingStep, func(id chunk.ID) bool {
-		k, ok := c.host.State().Chunk(id)
-		return !ok || k.Fresh && c.allPresent() || found(id, c.missingChunk(&k, away))
-	})
+	if plan.Stats().Missing > 0 {
+		next = plan.MissingFrom(at, missingStep, func(id chunk.ID) bool {
+			k, ok := c.host.State().Chunk(id)
+			return !ok || k.Fresh && c.allPresent() || stripeCensus{c.replicas}.lost(&k.ChunkSlot) ||
+				found(id, c.missingChunk(&k, away))
+		})
+	}
+	if next == 0 && plan.Stripes().Stats().Lost > 0 {
+		return lostFrom
+	}
+	return next
 }
 
 // missingChunk says why a chunk cannot be read, and which chunkserver or disk that is away may have it.
@@ -219,17 +239,21 @@ func (c *Census) missingChunk(info *state.ChunkInfo, away []inventory.Disk) wire
 			out.Why = "wrong-version"
 		}
 	}
-	if out.Server != "" {
-		return out
+	if out.Server == "" {
+		out.Server, out.Disk = c.mayHaveAnything(away)
 	}
-	for _, s := range c.servers.expected() { // one that has not registered with this leader may have anything
+	return out
+}
+
+// mayHaveAnything names a chunkserver that has not registered with this leader, or else a disk that is away.
+func (c *Census) mayHaveAnything(away []inventory.Disk) (server, disk string) {
+	for _, s := range c.servers.expected() {
 		if c.servers.byID[s.ID] == nil {
-			out.Server = s.ID.String()
-			return out
+			return s.ID.String(), ""
 		}
 	}
 	if len(away) > 0 {
-		out.Server, out.Disk = away[0].Server.String(), away[0].Path
+		return away[0].Server.String(), away[0].Path
 	}
-	return out
+	return "", ""
 }

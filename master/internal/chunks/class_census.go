@@ -6,10 +6,10 @@ import (
 )
 
 // ClassCount counts the chunks that follow one class.
-type ClassCount struct{ Chunks, Under, Missing uint64 }
+type ClassCount struct{ Chunks, Coded, Under, Missing uint64 }
 
-// ClassCensus counts chunks by class. Placement knows only their goals, so while there are named classes the leader
-// walks over all chunks again and again, ScanStep in each tick.
+// ClassCensus counts chunks by class. Placement knows only their goals, so while there are named classes or
+// stripes the leader walks over all chunks again and again, ScanStep in each tick.
 type ClassCensus struct {
 	*term
 	replicas *Replicas
@@ -17,25 +17,51 @@ type ClassCensus struct {
 	at       uint32 // place in the table of chunks
 	counting [256]ClassCount
 	counted  [256]ClassCount
+
+	stripesSoFar, stripes stripeCount
 }
+
+// stripeCount is what a walk finds out about stripes beside their number.
+type stripeCount struct {
+	lostWithHost uint64 // chunks whose stripe has too many parts on one host
+	sampled      uint64 // parts
+	sampledBytes uint64
+}
+
+// partSamples is how many parts tell the size of all.
+const partSamples = 4096
+
+func (n *stripeCount) meanPart() float64 { return float64(n.sampledBytes) / float64(max(n.sampled, 1)) }
 
 // Of returns the counts of a class from the last whole walk.
 func (c *ClassCensus) Of(number uint8) ClassCount { return c.counted[number] }
 
-// tick goes on. While no chunk at all lacks a copy, copies are not looked up.
+// tick goes on. While no chunk at all lacks a copy or a part, these are not looked up.
 func (c *ClassCensus) tick(all *Census) {
 	st := c.host.State()
-	if len(state.ClassesOf(st).Named()) == 0 {
+	if coded, _ := state.StripesOf(st).Count(); coded == 0 && len(state.ClassesOf(st).Named()) == 0 {
 		return
 	}
 	counts := all.Counts()
 	look := counts.UnderGoal+counts.Missing > 0
 	c.at = st.ChunksFrom(c.at, ScanStep, func(k state.ChunkInfo) {
-		n := &c.counting[k.Class]
-		if n.Chunks++; !look || k.Fresh {
+		if sum := &c.stripesSoFar; k.Part && sum.sampled < partSamples {
+			sum.sampled, sum.sampledBytes = sum.sampled+1, sum.sampledBytes+uint64(c.replicas.size(k.ID))
+		}
+		if k.Part || k.Reserved {
 			return
 		}
-		switch need := k.Policy().Need(len(c.replicas.Valid(k.ID))); {
+		n := &c.counting[k.Class]
+		if n.Chunks++; k.Coded {
+			n.Coded++
+			if counts.Stripes.Misplaced > 0 && (stripeCensus{c.replicas}).lostWithHost(k.ID) {
+				c.stripesSoFar.lostWithHost++
+			}
+		}
+		if !look {
+			return
+		}
+		switch need := c.need(&k); {
 		case need == class.Missing:
 			n.Missing++
 		case need.Repairable():
@@ -44,5 +70,18 @@ func (c *ClassCensus) tick(all *Census) {
 	})
 	if c.at == 0 {
 		c.counted, c.counting = c.counting, [256]ClassCount{}
+		c.stripes, c.stripesSoFar = c.stripesSoFar, stripeCount{}
 	}
+}
+
+// need is what the copies of a chunk or its stripe need, whichever is more urgent.
+func (c *ClassCensus) need(k *state.ChunkInfo) (need class.Need) {
+	if !k.Fresh && !k.Bare {
+		need = k.Policy().Need(len(c.replicas.Valid(k.ID)))
+	}
+	if k.Coded {
+		now, whole := stripeCensus{c.replicas}.worth(k.ID)
+		need = max(need, class.Of(uint8(whole)).Need(now))
+	}
+	return need
 }

@@ -118,20 +118,12 @@ func (c *Capacity) tick() {
 // stripes cannot be made, the room is that for the copies which take their place.
 func (c *Capacity) Of(policy class.Class) (room uint64, unmet error) {
 	k := c.of(policy)
-	if c.codes(policy) {
-		return max(k.stripeRoom, k.room), k.unmet
-	}
-	return k.room, cmp.Or(k.stripeUnmet, k.unmet)
-}
-
-// codes reports whether a policy has an erasure code, and the chunkservers can hold its stripes.
-func (c *Capacity) codes(policy class.Class) bool {
-	return policy.Code().Coded() && c.of(policy).stripeUnmet == nil
+	return max(k.stripeRoom, k.room), cmp.Or(k.stripeUnmet, k.unmet)
 }
 
 // Price returns what new files cost under a policy now: that of its copies while stripes cannot be made.
 func (c *Capacity) Price(policy class.Class) class.Price {
-	if c.codes(policy) {
+	if c.replicas.plan.Stripes().Possible(policy.Rule()) {
 		return policy.Price()
 	}
 	return class.Of(policy.Goal()).Price()

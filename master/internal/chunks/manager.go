@@ -74,7 +74,10 @@ func assemble(t *term, own ownAddress) *Manager {
 		recovery: recovery, clones: clones, conflicts: conflicts{}, newer: map[chunk.Server]uint64{}, topology: topology,
 		revocations: revocations,
 	}
-	census := &Census{term: t, servers: servers, replicas: replicas, disks: disks}
+	census := &Census{
+		term: t, servers: servers, replicas: replicas, disks: disks, converter: converter,
+		classes: &ClassCensus{term: t, replicas: replicas},
+	}
 	drains := &Drains{term: t, servers: servers, replicas: replicas, disks: disks, replicator: replicator, census: census}
 	drains.init(orders, clones)
 	return &Manager{
@@ -96,7 +99,7 @@ func assemble(t *term, own ownAddress) *Manager {
 		term:     t,
 		absent:   rollCall{term: t, servers: servers},
 
-		Capacity: capacity, ClassCensus: &ClassCensus{term: t, replicas: replicas}, Revocations: revocations,
+		Capacity: capacity, ClassCensus: census.classes, Revocations: revocations,
 		reclassifier: &reclassifier{term: t, replicas: replicas, finder: converter.finder}, Tokens: tokens,
 		Coding: coding, Converter: converter, Streams: streams, reservations: reservations,
 	}

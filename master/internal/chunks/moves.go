@@ -24,6 +24,7 @@ func (m *Manager) Moves() (all [placement.Reasons]wire.MoveStatus) {
 	plan := m.Replicas.plan
 	root, _ := m.term.host.State().Counters(inode.Root)
 	mean := float64(root.Size) / float64(max(root.Chunks, 1))
+	stripes, meanPart := plan.Stripes().Stats(), m.ClassCensus.stripes.meanPart()
 	for reason := range placement.Reasons {
 		s, speed := &all[reason], m.Replicator.Speed(reason)
 		s.Reason, s.Rate, s.ChunkRate = wire.MoveReasons[reason], uint64(speed.Bytes), speed.Copies
@@ -32,14 +33,18 @@ func (m *Manager) Moves() (all [placement.Reasons]wire.MoveStatus) {
 		case placement.ForRepair:
 			var copies uint64
 			s.Chunks, copies = shortfall(plan.Matrix())
-			s.Bytes, s.Left = uint64(float64(copies)*mean), speed.Left(copies, 0)
+			s.Chunks += stripes.Degraded
+			s.Bytes = uint64(float64(copies)*mean + float64(stripes.Lacking)*meanPart)
+			s.Left = speed.Left(copies+stripes.Lacking, 0)
 		case placement.ForDrain:
 			s.Chunks, s.Bytes = m.Drains.Left()
 			s.Left = speed.Left(s.Chunks, s.Bytes)
 		case placement.ForMisplaced:
 			misplaced := plan.Layout().Misplaced()
 			s.Chunks = misplaced.Chunks - misplaced.Draining
-			s.Bytes, s.Left = uint64(float64(s.Chunks)*mean), speed.Left(s.Chunks, 0)
+			s.Bytes = uint64(float64(s.Chunks)*mean + float64(stripes.Misplaced)*meanPart)
+			s.Chunks += stripes.Misplaced
+			s.Left = speed.Left(s.Chunks, 0)
 			if s.Copying == 0 && s.Left < 0 && slices.ContainsFunc(all[:reason], underWay) {
 				s.Waits = "more urgent copies go first"
 			}

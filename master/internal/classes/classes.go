@@ -29,6 +29,8 @@ type Host interface {
 	Capacity(policy class.Class) (room uint64, unmet error)
 	// Copies counts the valid copies of a chunk, and those of them that can stay under a policy.
 	Copies(id chunk.ID, policy class.Class) (valid, staying int)
+	// CodingLacks returns an error that names the masters, chunkservers and mounts which know no stripes, or nil.
+	CodingLacks() error
 }
 
 // Manager works on the classes of one state.

@@ -38,6 +38,13 @@ func (fakeHost) Copies(_ chunk.ID, policy class.Class) (valid, staying int) {
 	return 2, policy.Quorum(2)
 }
 
+func (h fakeHost) CodingLacks() error {
+	if !h.MastersHave(wire.Stripes) {
+		return status.Errorf(status.Unsupported, "upgrade m2")
+	}
+	return nil
+}
+
 type fixture struct {
 	*Manager
 	*pipelinetest.Host
@@ -211,4 +218,51 @@ func TestEstimate(t *testing.T) {
 			t.Errorf("class %s: %+v", name, plan)
 		}
 	}
+}
+
+func TestEstimateWithCodes(t *testing.T) {
+	const mib = 1 << 20
+	f := newFixture(t)
+	short, long, coded := f.Create("short", 0, 1000), f.Create("long", 0, 8*mib), f.Create("coded", 0, 8*mib)
+	f.Code(coded, 4, 2)
+	for i, c := range []struct {
+		file                 inode.Ino
+		rule                 string
+		copy, delete, recode uint64
+	}{
+		{short, "ec(4,2)", 1000, 0, 0},
+		{long, "ec(4,2)", 12 * mib, 16 * mib, 8 * mib},
+		{coded, "ec(4,2)", 0, 0, 0},
+		{coded, "ec(8,2)", 10 * mib, 12 * mib, 8 * mib},
+		{coded, "2", 16 * mib, 12 * mib, 8 * mib},
+	} {
+		var plan wire.ClassPlan
+		a, _ := f.State.Attr(c.file)
+		f.Estimate(&plan, &a, f.table.Get(f.do(create(fmt.Sprint("c", i), c.rule)).Number))
+		if plan.Copy != c.copy || plan.Delete != c.delete || plan.Recode != c.recode {
+			t.Errorf("%+v: %+v", c, plan)
+		}
+	}
+}
+
+func TestNewCodesWaitForTheUpgrade(t *testing.T) {
+	f := newFixture(t)
+	if s := f.do(create("cold", "@4+2")).States[0]; s.Rule != "ec(4,2)" || s.Code != "ec(4,2)" || s.Copies != 3 {
+		t.Errorf("%+v", s)
+	}
+	f.Lacks = wire.Stripes
+	change := func(name string, u wire.ClassUpdate) wire.EditClassArgs {
+		return wire.EditClassArgs{Action: wire.ClassChange, Name: name, Update: u}
+	}
+	f.do(create("plain", "2"))
+	for _, args := range []wire.EditClassArgs{
+		create("other", "ec(4,1)"), {Action: wire.ClassCopy, Name: "cold", To: "other"},
+		change("plain", wire.ClassUpdate{Trash: ptr("ec(4,1)")}), change("cold", wire.ClassUpdate{Keep: ptr("ec(8,2)")}),
+	} {
+		if _, err := f.try(args); err == nil || !strings.Contains(err.Error(), "upgrade m2") {
+			t.Errorf("%+v: %v", args, err)
+		}
+	}
+	f.do(change("cold", wire.ClassUpdate{AdminOnly: ptr(true)}))
+	f.do(change("cold", wire.ClassUpdate{Keep: ptr("3")}))
 }

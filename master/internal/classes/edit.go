@@ -1,6 +1,7 @@
 package classes
 
 import (
+	"errors"
 	"math"
 	"strings"
 
@@ -56,6 +57,9 @@ func (m *Manager) edit(args *wire.EditClassArgs, answer func(*wire.ClassInfo, er
 		return
 	}
 	def, err := m.define(args)
+	if err == nil {
+		err = m.checkCodes(&def)
+	}
 	if err != nil {
 		answer(nil, err)
 		return
@@ -132,6 +136,22 @@ func (m *Manager) define(args *wire.EditClassArgs) (def state.ClassDef, err erro
 		return def, err
 	}
 	return def, status.Errorf(status.Unsupported, "action %q on a class", args.Action)
+}
+
+// checkCodes refuses a new rule with an erasure code while a version is there that could not read its chunks.
+func (m *Manager) checkCodes(def *state.ClassDef) error {
+	old := m.table.Get(def.Number)
+	for in, text := range def.Rules {
+		rule, err := class.Parse(text)
+		if err != nil || !rule.Code().Coded() || old != nil && old.Rules[in] == text {
+			continue
+		}
+		if lacking, ok := errors.AsType[*status.Error](m.host.CodingLacks()); ok {
+			// Not Unsupported, which tools take for a master without classes.
+			return status.Errorf(status.Invalid, "%v cannot be used yet: %s", rule.Code(), lacking.Detail)
+		}
+	}
+	return nil
 }
 
 // added gives a definition a new name and the lowest free number.

@@ -15,7 +15,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// maxListed bounds the chunks that one FileInfo names.
+// maxListed bounds the chunks and parts that one FileInfo names.
 const maxListed = 8192
 
 // Replicas knows the copies of chunks.
@@ -58,17 +58,22 @@ func (t Tree) FileInfo(who *rights.Caller, args wire.InoArgs) (*wire.FileInfo, e
 		c, in := classes.Of(a.Ino), classes.StateOf(a.Ino)
 		info.Class, info.State, info.Goal = c.Name, in.String(), c.Policy(in).Goal()
 	}
+	listed := 0
 	t.State.FileChunks(a.Ino, args.From, ^args.From, func(k state.ChunkSlot) bool {
-		if len(info.Chunks) == maxListed {
+		if listed >= maxListed {
 			info.Next = k.Index
 			return false
 		}
-		info.Chunks = append(info.Chunks, t.chunkInfo(&k))
+		c := t.chunkInfo(&k)
+		if listed++; c.Stripe != nil {
+			listed += len(c.Stripe.Parts)
+		}
+		info.Chunks = append(info.Chunks, c)
 		return true
 	})
 	if info.Next > 0 && !args.Parts {
 		return nil, status.Errorf(status.TooBig, "%s has more than %d chunks, too many to list; checkfile counts them",
-			info.Path, maxListed)
+			info.Path, len(info.Chunks))
 	}
 	return info, nil
 }
@@ -76,11 +81,11 @@ func (t Tree) FileInfo(who *rights.Caller, args wire.InoArgs) (*wire.FileInfo, e
 func (t Tree) chunkInfo(k *state.ChunkSlot) wire.ChunkInfo {
 	return wire.ChunkInfo{
 		Index: k.Index, ID: k.ID.String(), Version: uint32(k.Version), Leased: k.Lease != 0, Shared: k.Shared,
-		Copies: t.Replicas.Describe(k.ID),
+		Copies: t.Replicas.Describe(k.ID), Stripe: t.stripeInfo(k), Bare: k.Bare,
 	}
 }
 
-// CheckFile counts a file's chunks by their valid copies.
+// CheckFile counts a file's chunks by their valid copies, and coded ones by the copies that they are worth.
 func (t Tree) CheckFile(who *rights.Caller, args wire.InoArgs) (*wire.CheckFile, error) {
 	a, err := t.File(args.Ino)
 	if err == nil {
@@ -93,7 +98,11 @@ func (t Tree) CheckFile(who *rights.Caller, args wire.InoArgs) (*wire.CheckFile,
 	t.State.FileChunks(a.Ino, 0, ^uint32(0), func(k state.ChunkSlot) bool {
 		check.Chunks++
 		check.Holes = uint64(k.Index) + 1 - check.Chunks
-		check.Copies[min(len(t.Replicas.Valid(k.ID)), 10)]++
+		if k.Coded {
+			check.Copies[t.countCoded(check, &k)]++
+		} else {
+			check.Copies[min(len(t.Replicas.Valid(k.ID)), 10)]++
+		}
 		return true
 	})
 	return check, nil
@@ -103,7 +112,7 @@ func (t Tree) CheckFile(who *rights.Caller, args wire.InoArgs) (*wire.CheckFile,
 func (t Tree) CutOff(args wire.CutOffArgs, step uint32) *wire.CutOffReply {
 	reply := &wire.CutOffReply{}
 	reply.Next = t.State.ChunksFrom(args.From, step, func(k state.ChunkInfo) {
-		if k.Valid == chunk.Size {
+		if k.Valid == chunk.Size || k.Part || k.Reserved {
 			return
 		}
 		a, _ := t.State.Attr(k.Ino)

@@ -11,7 +11,7 @@ import (
 // Class is a storage class, and the chunks that followed it when they were last counted.
 type Class struct {
 	wire.ClassInfo
-	Counted, Under, Missing uint64
+	Counted, Coded, Under, Missing uint64
 }
 
 // countedClasses is classes where there are named ones. The count may be old: the totals, which are not, bound it.
@@ -19,12 +19,12 @@ func (l *Leader) countedClasses() (rows []wire.ClassStatus) {
 	for i := range l.Classes {
 		c := &l.Classes[i]
 		row := wire.ClassStatus{
-			Name: c.Name, Files: c.Files, Dirs: c.Dirs, Can: c.Unmet() == nil,
+			Name: c.Name, Files: c.Files, Dirs: c.Dirs, Can: c.Unmet() == nil, Coded: c.Coded,
 			Chunks: c.Counted, Under: min(c.Under, l.Chunks.UnderGoal), Gone: min(c.Missing, l.Chunks.Missing),
 		}
 		for _, s := range c.States {
 			if s.State == wire.StateKeep {
-				row.Goal = uint8(s.Copies)
+				row.Goal, row.Code = uint8(s.Copies), s.Code
 			}
 		}
 		rows = append(rows, row)
@@ -63,7 +63,10 @@ func classProblem(kind string, c *wire.ClassInfo, s *wire.ClassState, what, why,
 		Command: "varve class list",
 	}
 	effect := "Copies go to other chunkservers meanwhile, as far as there are any."
-	if s.Strict {
+	switch {
+	case s.Code != "" && !s.Can:
+		effect = fmt.Sprintf("A chunk whose parts cannot lie apart is kept in %d copies meanwhile.", s.Copies)
+	case s.Strict:
 		p.Level, effect = wire.LevelRisk, "It is strict: lost copies are not made anew, and writes may fail."
 	}
 	p.Text = fmt.Sprintf("Class %q %s in the state %s (%s): %s. %s", c.Name, what, s.State, s.Rule, why, effect)

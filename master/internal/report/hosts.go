@@ -29,6 +29,10 @@ func (f *findings) oneHost() {
 		Text: fmt.Sprintf("%d chunks have all their copies on one host, and would be lost with it.", n),
 	}
 	switch {
+	case l.stripes().Misplaced > 0:
+		p.Text = fmt.Sprintf("%d chunks have all their copies or too many of their parts on one host, and would be "+
+			"lost with it.", n)
+		p.Remedy = "They are moved as far as other hosts with room are there: start those that are away, or add some."
 	case l.hostsUp() < 2:
 		p.Remedy = "Start the chunkservers of the other hosts: copies are then moved there."
 	case l.OpenHosts < 2:

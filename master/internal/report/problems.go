@@ -105,7 +105,7 @@ func (f *findings) chunks() {
 	}
 	if n := s.Chunks.Missing; n > 0 {
 		p := wire.Problem{
-			Kind: "missing", Level: wire.LevelLost, Text: fmt.Sprintf("%d chunks have no usable copy.", n),
+			Kind: "missing", Level: wire.LevelLost, Text: l.missingText(n),
 			Remedy: "Bring back the chunkservers and disks that are away: they have them. The command lists the " +
 				"files. Those whose copies are gone for good can be restored from a backup, or made readable with " +
 				"zeros in their place (varve filerepair).",
@@ -116,25 +116,19 @@ func (f *findings) chunks() {
 		}
 		f.add(p)
 	}
-	if n := s.Chunks.UnderGoal; n > 0 {
+	if n := s.Chunks.UnderGoal - l.stripes().Degraded; n > 0 {
 		p := wire.Problem{
 			Kind: "under-goal", Level: wire.LevelNote,
 			Text: fmt.Sprintf("%d chunks have fewer copies than their goal; %d are being copied.", n,
 				s.Chunks.Replicating),
 		}
-		if l.Endangered > 0 {
+		if l.Endangered > l.stripes().Endangered {
 			p.Level = wire.LevelRisk
 			p.Remedy = "Some have one copy left. Stop no chunkserver and take out no disk until all are copied."
 		}
-		if r := s.Repair; r != nil && r.Waits != "" {
-			p.Remedy = strings.TrimSpace(p.Remedy + " Nothing is copied now: " + r.Waits + ".")
-		}
-		if s.Repair != nil && s.Repair.Waits == inMaintenance {
-			f.notes = append(f.notes, p)
-		} else {
-			f.add(p)
-		}
+		f.addLack(p)
 	}
+	f.stripes()
 	f.oneHost()
 	f.misplaced()
 	f.fewServers()
@@ -147,6 +141,19 @@ func (f *findings) chunks() {
 				"command shows how many each has.",
 			Command: "varve disk list",
 		})
+	}
+}
+
+// addLack adds a problem that repair mends, with what that waits for.
+func (f *findings) addLack(p wire.Problem) {
+	r := f.status.Repair
+	if r != nil && r.Waits != "" {
+		p.Remedy = strings.TrimSpace(p.Remedy + " Nothing is copied now: " + r.Waits + ".")
+	}
+	if r != nil && r.Waits == inMaintenance {
+		f.notes = append(f.notes, p)
+	} else {
+		f.add(p)
 	}
 }
 

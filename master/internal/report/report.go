@@ -68,10 +68,12 @@ type Leader struct {
 	MinCopies  int    // the setting master.min-copies
 	Counting   bool   // the chunks of the tree are still being counted
 	Complete   bool   // chunkservers have reported their chunks, or had time to: what seems missing is missing
-	Endangered uint64 // chunks that have one copy left
+	Endangered uint64 // chunks that have one copy left, or no part to spare
 	OpenHosts  int    // hosts that have room for copies that are moved
 	Delayed    bool   // repair waits for a chunkserver that has just gone
 	Recovering int    // chunks of dead writers that are being reconciled
+
+	CodingBlocked error // names those who know no stripes, and so keep chunks from being coded; nil: all do
 
 	Moves  []wire.MoveStatus // for each reason, also without work; what repair waits for is found out here
 	Limits *wire.Limits

@@ -29,7 +29,7 @@ const inMaintenance = "a chunkserver is in maintenance"
 // whyNoCopies says what keeps chunks from being copied; "": nothing known, it may begin at any moment.
 func (l *Leader) whyNoCopies() string {
 	up := l.serversUp()
-	short := false // there is a chunk that another server could take
+	short := l.mayRebuild(up) // there is a chunk that another server could take
 	for goal, row := range l.Chunks.Matrix {
 		for valid := 1; valid < min(len(row), up); valid++ {
 			short = short || row[valid] > 0 && class.Of(uint8(goal)).Need(valid).Repairable()
@@ -55,7 +55,7 @@ func (l *Leader) whyNoCopies() string {
 		return "all disks are full"
 	case full && l.makingRoom() != "":
 		return "chunkservers are full; " + l.makingRoom()
-	case l.Chunks.Leased >= l.Chunks.UnderGoal:
+	case l.Chunks.Leased >= l.Chunks.UnderGoal && l.stripes().Degraded == 0:
 		return "the chunks are open for writing"
 	}
 	return ""

@@ -185,7 +185,8 @@ func (r *reclaimer) helps() func(inode.Ino) bool {
 			return false
 		}
 		r.st.FileChunks(ino, 0, math.MaxUint32, func(k state.ChunkSlot) bool {
-			frees = !k.Shared && (len(short) == 0 || onShort(k.ID))
+			coded, _ := state.StripesOf(r.st).At(&k)
+			frees = !k.Shared && (len(short) == 0 || onShort(k.ID) || slices.ContainsFunc(coded.List(), onShort))
 			return !frees
 		})
 		return frees

@@ -1,4 +1,4 @@
-// How many copies chunks have, by goal and by class, and which files have lost some.
+// How many copies and parts chunks have, by goal and by class, and which files have lost some.
 
 import { ask } from "../ask.js";
 import { element } from "../parts/dom.js";
@@ -17,7 +17,7 @@ export const draw = () => answered(ask("status"), (s) => {
   return [
     c.missing > 0 && section("Missing chunks", missing(s)),
     facts([
-      ["chunks", count(c.total)], ["copies", count(c.copies)], ["with too few copies", count(c.under_goal)], ["with too many copies", count(c.over_goal)],
+      ["chunks", count(c.total)], [c.stripes ? "copies and parts" : "copies", count(c.copies)], ["with too few copies", count(c.under_goal)], ["with too many copies", count(c.over_goal)],
       ["without a usable copy", count(c.missing)], ["being copied", count(c.replicating)], ["being removed", count(c.deleting)], ["open for writing", count(c.leased)],
       ["with all copies on one host of several", c.on_one_host > 0 && count(c.on_one_host)],
       ["with two copies on one host", c.misplaced?.host > 0 && count(c.misplaced.host)],
@@ -25,12 +25,20 @@ export const draw = () => answered(ask("status"), (s) => {
       ["with a copy that lacks the labels of their class", c.misplaced?.labels > 0 && count(c.misplaced.labels)],
       ["damaged copies, since the master started", count(c.damaged)],
     ]),
+    c.stripes && section("Erasure coding", stripes(c.stripes)),
     section("Repair", r ? element("p", null, element("strong", null, r.what), `. ${r.until}`) : element("p", { class: "empty" }, "There is nothing to copy.")),
     section("By goal and copies", matrix(c.matrix ?? [])),
-    s.classes && section("Storage classes", table({ name: "classes", label: "classes", columns: classColumns, rows: classes(s) })),
+    s.classes && section("Storage classes", table({ name: "classes", label: "classes", columns: c.stripes ? [...classColumns, coded] : classColumns, rows: classes(s) })),
     c.missing === 0 && section("Missing chunks", element("p", { class: "empty" }, "None: every chunk has a usable copy.")),
   ];
 });
+
+const stripes = (t) => facts([
+  ["coded chunks", count(t.chunks)], ["parts", count(t.parts)], ["stripes that lack parts", count(t.degraded)],
+  ["that cannot lose another part", count(t.endangered)], ["with too few parts to be read", count(t.lost)],
+  ["being rebuilt", count(t.rebuilding)], ["misplaced parts", t.misplaced > 0 && count(t.misplaced)],
+  ["chunks to be coded, folded or decoded", count(t.waiting)], ["being converted", count(t.converting)],
+]);
 
 const figure = (name, key) => ({ name, value: (x) => x[key], cell: (x) => count(x[key]), figure: true });
 
@@ -43,10 +51,13 @@ function classes(s) {
 const keep = (x) => x.states.find((st) => st.state === "keep");
 const unmet = (x) => x.states.filter((st) => !st.can_be_met).map((st) => `${st.state}: ${st.why}`).join("; ");
 
+const coded = { ...figure("coded", "coded"), cell: (x) => count(x.coded ?? 0), about: "chunks that are erasure-coded" };
+
 const classColumns = [
   { name: "class", value: (x) => x.name, cell: (x) => name(x.name) },
   { name: "rules", value: (x) => x.states.map((st) => x.states.length > 1 ? `${st.state} ${st.rule}` : st.rule).join("; ") },
-  figure("copies", "goal"), figure("files", "files"), figure("directories", "dirs"), figure("chunks", "chunks"),
+  { ...figure("copies", "goal"), cell: (x) => x.code ? name(x.code) : count(x.goal) },
+  figure("files", "files"), figure("directories", "dirs"), figure("chunks", "chunks"),
   figure("too few copies", "under_goal"), figure("missing", "missing"),
   { name: "can be met", value: (x) => x.can_be_met ? "yes" : "no", cell: (x) => x.can_be_met ? state("yes") : [state("no"), " ", name(unmet(x) || "there are too few chunkservers")] },
   { name: "room", value: (x) => keep(x)?.room, cell: (x) => bytes(keep(x)?.room), figure: true, minor: true, about: "for further files of the class" },
@@ -64,7 +75,7 @@ function matrix(rows) {
       heads.map((_, copies) => element("td", { class: "figure " + colour(row[copies], copies, goal) }, row[copies] ? count(row[copies]) : "")))))));
 }
 
-const reasons = { "no-copy": "no copy", "wrong-version": "only old copies" };
+const reasons = { "no-copy": "no copy", "wrong-version": "only old copies", "few-parts": "too few parts of its stripe" };
 
 // missingColumns are those of wire.MissingChunk; servers by identity.
 export const missingColumns = (servers) => [

@@ -42,7 +42,8 @@ func TestDefinition(t *testing.T) {
 		"change --archive-after 30":          "30d or 30h",
 		"change --archive-after 99999w":      "not a duration",
 		"change --archive-by btime":          "write mtime",
-		"create 2 -A @4+1":                   "the rule for archive: erasure coding is not available",
+		"create 2 -A @4+1":                   `{"keep":"2","archive":"ec(4,1)"}`,
+		"create ec(1,2)":                     "the rule for keep: an erasure code has 2 to 16 data parts",
 		"create 2ssd,,hdd":                   "a label is expected\n    2ssd,,hdd\n         ^",
 	} {
 		var def definition
@@ -82,6 +83,10 @@ name: EC4+1
 	keep_labels: 2*
 	arch_labels: @4+1,* ; arch_delay: 1d
 
+name: EC4+9
+	keep_labels: 2*
+	arch_labels: @4+9,* ; arch_delay: 1d
+
 name: later
 	keep_labels: 2*
 	colour: red
@@ -97,6 +102,7 @@ func TestReadListing(t *testing.T) {
 			Keep: "A,B apart=rack mode=strict", Archive: "2~A", Trash: "1", Mode: "loose", ArchiveAfter: 36 * 3600,
 			ArchiveBy: "mtime,ctime", Reversible: true, ArchiveMinSize: 524288, TrashMin: 7200,
 		})},
+		{Name: "EC4+1", Update: updateTo(wire.ClassSpec{Keep: "2", Archive: "ec(4,1)", ArchiveAfter: 86400})},
 	}
 	windows := "\uFEFF" + strings.NewReplacer("\n", " \r\n", "\t", "    ").Replace(listing)
 	wide, err := binary.Append(nil, binary.LittleEndian, utf16.Encode([]rune(windows)))
@@ -109,14 +115,14 @@ func TestReadListing(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := ReadEntries(file)
-		if err != nil || len(got) != 5 {
+		if err != nil || len(got) != 6 {
 			t.Fatalf("%d classes: %v", len(got), err)
 		}
-		if !reflect.DeepEqual(got[:3], want) {
-			t.Errorf("%s\nwant %s", asJSON(t, got[:3]), asJSON(t, want))
+		if !reflect.DeepEqual(got[:4], want) {
+			t.Errorf("%s\nwant %s", asJSON(t, got[:4]), asJSON(t, want))
 		}
-		errs := fmt.Sprint(got[3].Err, got[4].Err)
-		if !strings.Contains(errs, "line 14: the rule for archive: erasure") || !strings.Contains(errs, `"colour" is no`) {
+		errs := fmt.Sprint(got[4].Err, got[5].Err)
+		if !strings.Contains(errs, "line 18: the rule for archive: an erasure") || !strings.Contains(errs, `"colour" is no`) {
 			t.Error(errs)
 		}
 	}

@@ -179,7 +179,7 @@ func Shortfalls(c *wire.ClassInfo) []string {
 		effect := "until then copies go to the chunkservers that there are"
 		switch {
 		case s.Code != "":
-			effect = fmt.Sprintf("until then no chunk is coded: each is kept in %d copies", s.Copies)
+			effect = fmt.Sprintf("until then a chunk whose parts cannot lie apart is kept in %d copies", s.Copies)
 		case s.Strict:
 			effect = "it is strict: until then copies are missing, and writes may fail"
 		}

@@ -28,25 +28,8 @@ func Command() *cobra.Command {
 			class = fmt.Sprintf(" (class %s, state %s)", output.Printable(info.Class), info.State)
 		}
 		fmt.Printf("%s: %d bytes, goal %d%s\n", path, info.Size, info.Goal, class)
-		for _, ch := range info.Chunks {
-			leased := ""
-			if ch.Leased {
-				leased = ", open for writing"
-			}
-			if ch.Shared {
-				leased = ", shared with other files"
-			}
-			fmt.Printf("  chunk %d: %s version %d%s\n", ch.Index, ch.ID, ch.Version, leased)
-			for i, k := range ch.Copies {
-				host := ""
-				if k.Name != "" {
-					host = " host " + output.Printable(k.Name)
-				}
-				fmt.Printf("    copy %d: %s on %s (%s)%s\n", i+1, k.State, k.Addr, k.Server, host)
-			}
-			if len(ch.Copies) == 0 {
-				fmt.Println("    no copy")
-			}
+		for i := range info.Chunks {
+			printChunk(os.Stdout, &info.Chunks[i])
 		}
 	})
 }
@@ -71,11 +54,7 @@ func DirCommand() *cobra.Command {
 func CheckCommand() *cobra.Command {
 	return target.Inquiry("checkfile", "count the valid copies of the chunks of files", (*admin.Target).CheckFile, func(path string, k *wire.CheckFile) {
 		fmt.Printf("%s:\n", path)
-		for copies, n := range k.Copies {
-			if n > 0 {
-				fmt.Printf(" chunks with %d copies: %12d\n", copies, n)
-			}
-		}
+		printCheck(os.Stdout, k)
 	})
 }
 
@@ -114,7 +93,8 @@ func PathsCommand() *cobra.Command {
 }
 
 // RepairShort describes a repair in help texts.
-const RepairShort = "make files readable whose chunks are lost, with older copies or zeros; not while a chunkserver is away that may have them"
+const RepairShort = "make files readable whose chunks are lost, with older copies, a stripe without its overlay, " +
+	"or zeros; not while a chunkserver is away that may have them"
 
 // PrintRepair prints what a repair has done to the chunks of a file.
 func PrintRepair(path string, r *wire.RepairReply, f output.NumberFormat) {

@@ -16,6 +16,7 @@ import (
 type storageClass struct {
 	wire.ClassInfo
 	under, exact uint64 // chunks that lack copies, and that have them
+	coded        uint64
 }
 
 func (v *view) storageClasses() ([]storageClass, error) {
@@ -33,7 +34,7 @@ func (v *view) storageClasses() ([]storageClass, error) {
 		if i := slices.IndexFunc(v.st.Classes, func(s wire.ClassStatus) bool { return s.Name == c.Name }); i >= 0 {
 			s := &v.st.Classes[i]
 			shown.Files, shown.Dirs, shown.under, can = s.Files, s.Dirs, s.Under+s.Gone, s.Can
-			shown.exact = s.Chunks - min(s.Chunks, shown.under)
+			shown.exact, shown.coded = s.Chunks-min(s.Chunks, shown.under), s.Coded
 		}
 		if len(c.States) == 0 { // a goal of a master that has no classes
 			shown.States = []wire.ClassState{{State: wire.StateKeep, Rule: c.Keep, Copies: int(c.Number), Can: can}}
@@ -41,6 +42,21 @@ func (v *view) storageClasses() ([]storageClass, error) {
 		list = append(list, shown)
 	}
 	return list, err
+}
+
+// codedChunks counts the erasure-coded chunks, and sorts them by the data parts of the first code that their class has.
+func (v *view) codedChunks() (all uint64, byDataParts map[uint8]uint64, err error) {
+	if v.st.Chunks.Stripes == nil {
+		return 0, nil, nil
+	}
+	list, err := v.storageClasses()
+	byDataParts = map[uint8]uint64{}
+	for _, c := range list {
+		if i := slices.IndexFunc(c.States, func(s wire.ClassState) bool { return s.Code != "" }); i >= 0 {
+			byDataParts[classes.Rule(c.States[i].Code).Code().K] += c.coded
+		}
+	}
+	return v.st.Chunks.Stripes.Chunks, byDataParts, err
 }
 
 // in returns what applies in the first of the states that the class defines, or else in keep.

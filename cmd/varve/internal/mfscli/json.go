@@ -101,10 +101,12 @@ func (v *view) generalJSON(_ *options, out jsonObject) error {
 	g.noSize("sustained_space")
 	g["trash_files"], g["sustained_files"] = trash.Inodes, s.Inodes.Orphans
 	g["filesystem_objects"], g["directories"], g["files"] = s.Inodes.Total, s.Inodes.Dirs, s.Inodes.Files
-	g["chunks"], g["copy_chunks"], g["ec8_chunks"], g["ec4_chunks"] = s.Chunks.Total, s.Chunks.Total, 0, 0
+	coded, byDataParts, err := v.codedChunks()
+	g["chunks"], g["copy_chunks"] = s.Chunks.Total, s.Chunks.Total-min(s.Chunks.Total, coded)
+	g["ec8_chunks"], g["ec4_chunks"] = byDataParts[8], byDataParts[4]
 	g["all_copies"], g["regular_copies"], g["full_chunk_copies"] = s.Chunks.Copies, s.Chunks.Copies, s.Chunks.Copies
 	out.info()["general"] = g
-	return nil
+	return err
 }
 
 func (v *view) mastersJSON(_ *options, out jsonObject) error {
@@ -133,7 +135,7 @@ func (v *view) memoryJSON(_ *options, out jsonObject) error {
 }
 
 func (v *view) matrixJSON(_ *options, out jsonObject) error {
-	c := classesOf(v.st.Chunks.Matrix)
+	c := classesOf(&v.st.Chunks)
 	sums := jsonObject{
 		"missing": c.missing, "endangered": c.endangered, "undergoal": c.under, "stable": c.stable, "overgoal": c.over, "pending_deletion": c.deleted, "ready_to_remove": c.gone,
 	}

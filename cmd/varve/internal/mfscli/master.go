@@ -123,8 +123,13 @@ func (v *view) memory(*options) ([]table, error) {
 // chunkClasses counts chunks as MooseFS does, by goal and valid copies.
 type chunkClasses struct{ missing, endangered, under, stable, over, deleted, gone uint64 }
 
-func classesOf(matrix [][]uint64) (c chunkClasses) {
-	for goal, row := range matrix {
+// classesOf counts stripes among them, which the matrix leaves out.
+func classesOf(k *wire.ChunkStatus) (c chunkClasses) {
+	if t := k.Stripes; t != nil {
+		c.missing, c.endangered, c.under = t.Lost, t.Endangered, t.Degraded-t.Endangered
+		c.stable = t.Stripes - t.Lost - t.Degraded
+	}
+	for goal, row := range k.Matrix {
 		for copies, n := range row {
 			switch {
 			case goal == 0 && copies == 0:
@@ -160,7 +165,7 @@ func (v *view) matrix(o *options) ([]table, error) {
 			}
 		}
 	}
-	c := classesOf(v.st.Chunks.Matrix)
+	c := classesOf(&v.st.Chunks)
 	t.add("chunkclass missing:", c.missing)
 	t.add("chunkclass endangered:", c.endangered)
 	t.add("chunkclass undergoal:", c.under)
@@ -180,7 +185,10 @@ func (v *view) loops(*options) ([]table, error) {
 var missingTypes = map[string]struct {
 	number int
 	text   string
-}{"no-copy": {0, "NO COPY"}, "damaged": {1, "INVALID COPIES"}, "wrong-version": {2, "WRONG VERSIONS"}}
+}{
+	"no-copy": {0, "NO COPY"}, "damaged": {1, "INVALID COPIES"}, "wrong-version": {2, "WRONG VERSIONS"},
+	wire.WhyFewParts: {3, "PARTIAL EC"},
+}
 
 func (v *view) missing(*options) ([]table, error) {
 	list, err := v.from.Missing(v.ctx)

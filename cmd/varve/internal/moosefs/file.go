@@ -79,19 +79,28 @@ func printChunks(path string, info *wire.FileInfo) {
 		for i, k := range ch.Copies {
 			fmt.Printf("\t\tcopy %d: %s (status:%s)\n", i+1, k.Addr, copyStates[k.State])
 		}
-		if validCopies(&ch) == 0 {
+		if !fileinfo.HasValid(ch.Copies) && fileinfo.MustHaveCopies(&ch) {
 			fmt.Println("\t\tno valid copies !!!")
+		}
+		if ch.Stripe != nil {
+			printParts(ch.Stripe)
 		}
 	}
 }
 
-func validCopies(ch *wire.ChunkInfo) (n int) {
-	for _, k := range ch.Copies {
-		if k.State == "valid" {
-			n++
+func printParts(s *wire.StripeInfo) {
+	for i, part := range s.Parts {
+		head := fmt.Sprintf("\t\tpart %d/%d (%s)", i+1, len(s.Parts), fileinfo.PartKind(s, i))
+		for _, k := range part.Copies {
+			fmt.Printf("%s: %s (status:%s)\n", head, k.Addr, copyStates[k.State])
+		}
+		if len(part.Copies) == 0 {
+			fmt.Println(head + ": missing")
 		}
 	}
-	return n
+	if fileinfo.ValidParts(s) < s.Need { // with the words that scripts look for
+		fmt.Println("\t\tno valid copies !!! (too few parts)")
+	}
 }
 
 // signatureBlock is what MooseFS makes a checksum of.
@@ -154,6 +163,11 @@ func checkFile(ctx context.Context, m *call, path string, t *admin.Target) error
 			noun = "copy"
 		}
 		row(fmt.Sprintf("chunks with %d %s:", copies, noun), n)
+		for i := range k.Stripes {
+			if c := &k.Stripes[i]; c.Copies == copies {
+				row(" of these as "+fileinfo.StripeText(c)+":", c.Chunks)
+			}
+		}
 	}
 	row("empty (zero) chunks:", k.Holes)
 	return nil

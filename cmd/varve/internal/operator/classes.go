@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -16,14 +17,23 @@ func printClasses(out io.Writer, list []wire.ClassStatus) {
 		return
 	}
 	w := output.Table(out)
-	fmt.Fprintln(w, "\nCLASS\tCOPIES\tMET\tFILES\tCHUNKS\tUNDER GOAL\tMISSING")
+	head := "\nCLASS\tCOPIES\tMET\tFILES\tCHUNKS\tUNDER GOAL\tMISSING"
+	coded := slices.ContainsFunc(list, func(c wire.ClassStatus) bool { return c.Code != "" || c.Coded > 0 })
+	if coded {
+		head += "\tCODED"
+	}
+	fmt.Fprintln(w, head)
 	for _, c := range list {
 		met := "yes"
 		if !c.Can {
 			met = "NO"
 		}
-		fmt.Fprintf(w, "%s\t%d\t%s\t%d\t%d\t%d\t%d\n",
-			output.Printable(c.Name), c.Goal, met, c.Files, c.Chunks, c.Under, c.Gone)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%d", output.Printable(c.Name),
+			cmp.Or(output.Escape(c.Code), fmt.Sprint(c.Goal)), met, c.Files, c.Chunks, c.Under, c.Gone)
+		if coded {
+			fmt.Fprintf(w, "\t%d", c.Coded)
+		}
+		fmt.Fprintln(w)
 	}
 	_ = w.Flush()
 }

@@ -8,17 +8,21 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/wire"
 )
 
 // missingWhy says in words why a chunk cannot be read.
-var missingWhy = map[string]string{"no-copy": "no copy", "wrong-version": "only old copies", "damaged": "damaged, parts can be read"}
+var missingWhy = map[string]string{
+	"no-copy": "no copy", "wrong-version": "only old copies", "damaged": "damaged, parts can be read",
+	wire.WhyFewParts: "too few parts of its stripe",
+}
 
 // MissingCommand is 'varve missing'.
 func MissingCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use: "missing", Short: "list the files that cannot be read, because chunks of them have no usable copy", Args: cobra.NoArgs,
-		Long: "List the files that cannot be read, because chunks of them have no usable copy.\n\n" +
+		Long: "List the files that cannot be read, because chunks of them have no usable copy, or too few parts.\n\n" +
 			"Those of which a chunkserver or disk that is away may have a copy can be read again when it is back. The others are restored from a backup, or made\n" +
 			"readable with 'varve filerepair'.",
 	}

@@ -127,8 +127,14 @@ func printStatus(out io.Writer, st *wire.Status) {
 		fmt.Fprintf(out, "trash   %d of the inodes, with %s in all copies\n", t.Inodes, units.Bytes(t.Real))
 	}
 	if known {
-		fmt.Fprintf(out, "chunks  %d in %d copies: %d under goal, %d over goal, %d missing, %d open for writing, %d being copied%s\n", k.Total, k.Copies, k.UnderGoal, k.OverGoal, k.Missing, k.Leased, k.Replicating, savedText(k.Saved))
-		fmt.Fprint(out, matrixText(k.Matrix))
+		copies := "copies"
+		if k.Stripes != nil {
+			copies += " and parts"
+		}
+		fmt.Fprintf(out, "chunks  %d in %d %s: %d under goal, %d over goal, %d missing, %d open for writing, "+
+			"%d being copied%s\n", k.Total, k.Copies, copies, k.UnderGoal, k.OverGoal, k.Missing, k.Leased, k.Replicating,
+			savedText(k.Saved))
+		fmt.Fprint(out, matrixText(k.Matrix), stripesText(k.Stripes))
 	}
 }
 
@@ -266,6 +272,19 @@ func matrixText(matrix [][]uint64) string {
 		}
 	}
 	return b.String()
+}
+
+// stripesText is the lines about what is erasure-coded, or waits to be; "": nothing.
+func stripesText(t *wire.StripeStatus) string {
+	if t == nil {
+		return ""
+	}
+	text := fmt.Sprintf("coded   %d of the chunks, in %d parts: %d stripes degraded, %d of them endangered, %d lost, "+
+		"%d being rebuilt\n", t.Chunks, t.Parts, t.Degraded, t.Endangered, t.Lost, t.Rebuilding)
+	if t.Waiting+t.Converting > 0 {
+		text += fmt.Sprintf("  to be coded, folded or decoded: %d chunks wait, %d are under way\n", t.Waiting, t.Converting)
+	}
+	return text
 }
 
 // savedText describes the chunks that files share; "": there are none.

@@ -198,6 +198,22 @@ func (h *Host) Finish(ino inode.Ino, size uint64) {
 	h.Apply(&state.Commit{Files: []state.CommitFile{file}})
 }
 
+// Code gives the first chunk of a file a stripe, and returns that.
+func (h *Host) Code(ino inode.Ino, k, m uint8) state.NewStripe {
+	h.T.Helper()
+	var first state.ChunkSlot
+	h.State.FileChunks(ino, 0, 1, func(c state.ChunkSlot) bool {
+		first = c
+		return false
+	})
+	made := state.NewStripe{K: k, Length: state.StripesOf(h.State).Extent(first.ID)}
+	for _, part := range h.Apply(&state.ReserveParts{Count: uint32(k + m)}).Chunks {
+		made.Parts = append(made.Parts, part.ID)
+	}
+	h.Apply(&state.SetStripe{Chunk: first.ID, Version: first.Version, NewStripe: made})
+	return made
+}
+
 // pending implements pipeline.Pending.
 type pending struct {
 	host     *Host

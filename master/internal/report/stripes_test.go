@@ -1,0 +1,39 @@
+package report
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/varvefs/varve/wire"
+)
+
+func TestStripeProblems(t *testing.T) {
+	for _, c := range []struct {
+		stripes          wire.StripeStatus
+		safe, kind, says string
+	}{
+		{wire.StripeStatus{Chunks: 5}, wire.LevelGood, "", ""},
+		{wire.StripeStatus{Degraded: 5}, wire.LevelWarning, "stripes-degraded", "no more chunkservers"},
+		{wire.StripeStatus{Degraded: 5, Endangered: 2}, wire.LevelRisk, "stripes-degraded", "2 of them cannot lose"},
+		{wire.StripeStatus{Lost: 3}, wire.LevelLost, "missing", "3 stripes have too few parts"},
+		{wire.StripeStatus{Misplaced: 4}, wire.LevelGood, "misplaced-parts", "4 parts"},
+		{wire.StripeStatus{Waiting: 7}, wire.LevelGood, "coding-blocked", "mount old"},
+	} {
+		in := healthy()
+		l := in.Leader
+		l.Chunks.Stripes, l.CodingBlocked = &c.stripes, errors.New("mount old")
+		l.Chunks.UnderGoal, l.Chunks.Missing, l.Endangered = c.stripes.Degraded, c.stripes.Lost, c.stripes.Endangered
+		l.Moves = []wire.MoveStatus{{Reason: wire.MoveRepair, RepairStatus: wire.RepairStatus{Chunks: c.stripes.Degraded}}}
+		keep := wire.ClassState{State: wire.StateKeep, Code: "ec(4,2)", Copies: 3}
+		l.Classes = []Class{{ClassInfo: wire.ClassInfo{States: []wire.ClassState{keep}}, Coded: 5}}
+		s := Status(in)
+		var kinds, text string
+		for _, p := range s.Advice {
+			kinds, text = kinds+p.Kind, text+p.Text+p.Remedy
+		}
+		if s.Safe != c.safe || kinds != c.kind || !strings.Contains(text, c.says) || s.Classes[0].Code != keep.Code {
+			t.Errorf("%+v: %s, with %+v", c, s.Safe, s.Advice)
+		}
+	}
+}
