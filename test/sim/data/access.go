@@ -40,15 +40,23 @@ const (
 func RunWithCredentials(n uint64, trace io.Writer) (Stats, error) {
 	return play(n, trace, func(w *world) {
 		w.draw(1)
-		p := &w.plan
-		p.mounts, p.files, p.copy, p.far = 2+w.Rng.IntN(2), 2+w.Rng.IntN(3), 1<<30, false
-		p.length, p.pause = w.Between(3000*seed.Ms, 5000*seed.Ms), p.pause*seed.Nanos(1+w.Rng.IntN(8))
-		p.credentials, p.log = 1+w.Rng.IntN(2), pick(w, []seed.Nanos{0, 3 * seed.Ms, 15 * seed.Ms})
-		w.access = &access{keys: map[auth.PublicKey]*auth.PrivateKey{}}
+		w.drawAccess()
 		w.start()
-		w.access.operator = &operator{process: w.newHost("operator").newProcess(wire.RoleAdmin)}
-		w.access.Go(w.access.run)
+		w.access.start(w)
 	})
+}
+
+func (w *world) drawAccess() {
+	p := &w.plan
+	p.mounts, p.files, p.copy, p.far = 2+w.Rng.IntN(2), 2+w.Rng.IntN(3), 1<<30, false
+	p.length, p.pause = w.Between(3000*seed.Ms, 5000*seed.Ms), p.pause*seed.Nanos(1+w.Rng.IntN(8))
+	p.credentials, p.log = 1+w.Rng.IntN(2), pick(w, []seed.Nanos{0, 3 * seed.Ms, 15 * seed.Ms})
+	w.access = &access{keys: map[auth.PublicKey]*auth.PrivateKey{}}
+}
+
+func (a *access) start(w *world) {
+	a.operator = &operator{process: w.newHost("operator").newProcess(wire.RoleAdmin)}
+	a.Go(a.run)
 }
 
 // credentialOf names the credential of a mount but the first.

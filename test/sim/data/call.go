@@ -16,12 +16,17 @@ func (p *process) call(c *link.Conn, req, reply wire.Message) error {
 }
 
 // callData is call for an answer that brings data.
-func (p *process) callData(c *link.Conn, req, reply wire.Message) (data []byte, err error) {
+func (p *process) callData(c *link.Conn, req, reply wire.Message) ([]byte, error) {
+	return p.exchange(c, req, nil, reply)
+}
+
+// exchange is callData for a request that may have data, too.
+func (p *process) exchange(c *link.Conn, req wire.Message, with []byte, reply wire.Message) (data []byte, err error) {
 	if reply == nil {
 		reply = &wire.Empty{}
 	}
 	done, cond := false, seed.Cond{}
-	c.Start(req, nil, func(r *link.Reply) {
+	c.Start(req, with, func(r *link.Reply) {
 		if err = r.Decode(reply); err == nil {
 			data = slices.Clone(r.Data)
 		}

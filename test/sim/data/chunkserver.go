@@ -199,14 +199,34 @@ func (s *server) read(r *link.Request) {
 		return
 	}
 	s.After(s.w.Rare(100*seed.Us), func() {
-		buf := make([]byte, m.Len)
-		sums, err := s.store.Read(m.Chunk, m.Min, m.Version, m.Off, buf, nil)
-		if err != nil {
-			r.Fail(err)
+		if !m.Sparse {
+			s.answerRead(r, &m, wire.Range{Off: m.Off, Len: m.Len}, nil)
 			return
 		}
-		r.Reply(&wire.ReadReply{Sums: sums}, buf, nil)
+		var span wire.Range
+		filled, err := s.filled(m.Chunk, m.Min, m.Version, m.Off, m.Len)
+		if err == nil {
+			span, err = replica.SparseSpan(filled)
+		}
+		switch {
+		case err != nil:
+			r.Fail(err)
+		case span.Len == 0:
+			r.Reply(&wire.ReadReply{}, nil, nil)
+		default: // writes may come between the map and the bytes
+			s.After(s.w.Rare(100*seed.Us), func() { s.answerRead(r, &m, span, filled) })
+		}
 	})
+}
+
+func (s *server) answerRead(r *link.Request, m *wire.Read, span wire.Range, filled []wire.Range) {
+	buf := make([]byte, span.Len)
+	sums, err := s.store.Read(m.Chunk, m.Min, m.Version, span.Off, buf, nil)
+	if err != nil {
+		r.Fail(err)
+		return
+	}
+	r.Reply(&wire.ReadReply{Sums: sums, Filled: filled}, buf, nil)
 }
 
 func (s *server) mapRanges(r *link.Request) {

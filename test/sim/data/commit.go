@@ -314,6 +314,9 @@ func (m *mount) background() {
 			case writeback.NeedOwn, writeback.NeedW:
 				f.data.Claim()
 				m.Go(f.alone)
+			case writeback.NeedSize:
+				f.data.Claim()
+				m.Go(func() { _ = f.commit(writeback.CommitNews) })
 			}
 		}
 	}

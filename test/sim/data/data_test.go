@@ -13,19 +13,29 @@ var worlds = []struct {
 	name    string
 	seconds uint64
 	run     func(uint64, io.Writer) (Stats, error)
-}{{"keys", 8, Run}, {"credentials", 4, RunWithCredentials}}
+}{{"keys", 8, Run}, {"credentials", 4, RunWithCredentials}, {"stripes", 12, RunWithStripes}}
+
+// enoughRuns reach every path of erasure coding.
+const enoughRuns = 200
 
 // TestSeeds runs clusters; see seed.Try.
 func TestSeeds(t *testing.T) {
 	for _, kind := range worlds {
 		t.Run(kind.name, func(t *testing.T) {
 			var sum Stats
+			runs := 0
 			seed.TryFor(t, 1, kind.seconds, func(seed uint64, trace io.Writer) error {
 				s, err := kind.run(seed, trace)
 				sum.add(&s)
+				runs++
 				return err
 			})
 			t.Logf("%+v", sum)
+			for path, n := range sum.Stripes {
+				if n == 0 && kind.name == "stripes" && runs >= enoughRuns {
+					t.Errorf("%d seeds without any of these: %s", runs, stripePaths[path])
+				}
+			}
 		})
 	}
 }
@@ -41,15 +51,20 @@ func (s *Stats) add(o *Stats) {
 	s.Sick, s.Left, s.Refills = s.Sick+o.Sick, s.Left+o.Left, s.Refills+o.Refills
 	s.Async, s.MovedOut, s.Narrowed = s.Async+o.Async, s.MovedOut+o.MovedOut, s.Narrowed+o.Narrowed
 	s.Revoked, s.Failovers, s.Unlocked = s.Revoked+o.Revoked, s.Failovers+o.Failovers, s.Unlocked+o.Unlocked
+	for path, n := range o.Stripes {
+		s.Stripes[path] += n
+	}
 	s.Virtual += o.Virtual
 }
 
 // TestRepeats: a seed does the same every time, with and without a trace, or it
 // would be no use.
 func TestRepeats(t *testing.T) {
-	for seed := uint64(1); seed <= 10; seed++ {
+	for seed := uint64(1); seed <= 16; seed++ {
 		run := Run
-		if seed > 8 {
+		if seed > 10 {
+			run = RunWithStripes
+		} else if seed > 8 {
 			run = RunWithCredentials
 		}
 		one, err := run(seed, nil)

@@ -71,6 +71,7 @@ func (h *masterHost) start() {
 		ServerWait: 30 * time.Second, Beat: time.Duration(beat), OrderLimit: 2 * time.Second,
 		RepairChunkSize: pageSize, // the files are long, and nearly all holes
 		BalanceSettle:   time.Duration(2 * beat),
+		StripeDelay:     time.Duration(w.plan.delay), StripeMin: w.plan.shortest,
 	}, r.log, w.wall, func(d time.Duration, do func()) { r.After(seed.Nanos(d), do) }, r.hangUp)
 	if err != nil {
 		w.Failf("%s: %v", h, err)

@@ -18,6 +18,8 @@ type operator struct {
 	conn  *link.Conn
 	asked int  // the master that is tried next
 	done  bool // peace has come, and no drain is left
+
+	destroyed []*serverHost // that the masters have not forgotten yet
 }
 
 // chores are what an operator does. Each run has some of them only: plan.chores has a bit for each.
@@ -35,8 +37,8 @@ var (
 )
 
 const (
-	mostServers = 6 // that a run ever has
-	lastServers = 2 // are not drained
+	mostServers = 6 // that a run ever has, unless it begins with nearly as many
+	lastServers = 2 // are not drained, nor are as many as may be destroyed
 )
 
 func pick[T any](w *world, list []T) T { return list[w.Rng.IntN(len(list))] }
@@ -54,14 +56,23 @@ func (o *operator) run() {
 	for _, name := range namedClasses {
 		o.editClass(wire.ClassCreate, name)
 	}
+	if w.coding != nil {
+		w.coding.giveClass(o)
+	}
 	for !w.Calm {
 		w.Sleep(w.Between(0, 400*seed.Ms))
+		if len(o.destroyed) > 0 && w.One(4) {
+			o.writeOff()
+		}
 		if i := w.Rng.IntN(len(chores)); len(w.files) > 0 && w.plan.chores&(1<<i) != 0 {
 			chores[i](o)
 		}
 		if slices.ContainsFunc(w.servers, func(h *serverHost) bool { return h.drain != nil }) {
 			o.watchDrains()
 		}
+	}
+	for o.writeOff(); len(o.destroyed) > 0; o.writeOff() {
+		w.Sleep(beat)
 	}
 	for _, h := range w.servers { // an order that was sent twice may have overtaken a later one
 		o.describe(h)
@@ -149,7 +160,7 @@ func (o *operator) moveToRack() {
 }
 
 func (o *operator) addServer() {
-	if w := o.w; len(w.servers) < mostServers {
+	if w := o.w; len(w.servers) < max(mostServers, w.plan.code.Parts()+4) {
 		h := w.newServer(len(w.servers) + 1)
 		w.servers = append(w.servers, h)
 		h.start()
@@ -172,7 +183,7 @@ func (o *operator) setClass() {
 	w := o.w
 	args := &wire.ClassTreeArgs{Class: pick(w, namedClasses)}
 	if args.Ino = uint64(pick(w, slices.Concat(w.files, w.cold, []inode.Ino{inode.Root}))); w.One(2) {
-		args.Class = fmt.Sprint(1 + w.Rng.IntN(3))
+		args.Class = fmt.Sprint(max(1+w.Rng.IntN(3), w.plan.losses+1))
 	}
 	args.Recursive = args.Ino == uint64(inode.Root)
 	if _, err := order[wire.GoalReply](o, wire.AskSetClass, args); o.expect(err) {
@@ -184,14 +195,24 @@ func (o *operator) changeClass() { o.editClass(wire.ClassChange, pick(o.w, named
 
 // editClass gives a class new rules. Each may be one that the cluster cannot meet.
 func (o *operator) editClass(action, name string) {
-	w := o.w
-	keep, write := pick(w, rules), ""
-	if w.One(3) {
-		write = pick(w, rules)
+	w, choice := o.w, rules
+	if w.coding != nil {
+		choice = w.coding.rules()
 	}
-	args := &wire.EditClassArgs{Action: action, Name: name, Update: wire.ClassUpdate{Keep: &keep, Write: &write}}
+	update := wire.ClassUpdate{Keep: new(pick(w, choice)), Write: new("")}
+	if w.One(3) {
+		update.Write = new(pick(w, choice))
+	}
+	if w.coding != nil {
+		w.coding.lateStates(&update)
+	}
+	o.defineClass(action, name, update)
+}
+
+func (o *operator) defineClass(action, name string, update wire.ClassUpdate) {
+	args := &wire.EditClassArgs{Action: action, Name: name, Update: update}
 	if _, err := order[wire.ClassInfo](o, wire.AskEditClass, args); o.expect(err, status.Exists) {
-		w.stats.Classes++
+		o.w.stats.Classes++
 	}
 }
 
@@ -199,7 +220,7 @@ func (o *operator) editClass(action, name string) {
 func (o *operator) drain() {
 	w := o.w
 	staying := w.staying()
-	if len(staying) <= lastServers {
+	if len(staying) <= lastServers+w.plan.losses {
 		return
 	}
 	h := pick(w, staying)

@@ -84,11 +84,11 @@ func (w *world) holders(k *state.ChunkInfo) []*serverHost {
 func (w *world) checkDelete(h *serverHost, ids []chunk.ID, sent demands) {
 	for _, id := range ids {
 		k, ok := w.truth.st.Chunk(id)
-		if !ok || k.Lease != 0 || h.version(id) != k.Version {
+		if !ok || k.Lease != 0 || h.version(id) != k.Version || w.coding != nil && w.coding.spoiled[id] {
 			continue
 		}
 		w.stats.Trimmed++
-		if holders := w.holders(&k); len(holders)-1 < sent.of(&k) {
+		if holders := w.holders(&k); len(holders)-1 < sent.of(&k)-w.coding.lost() {
 			w.Failf("%s deletes chunk %v of file %d, version %d, whose class asks for %d copies; they are on %v",
 				h, id, k.Ino, k.Version, sent.of(&k), holders)
 		}
@@ -101,7 +101,7 @@ func (w *world) checkRemovable(h *serverHost) {
 		if h.version(k.ID) != k.Version {
 			return true
 		}
-		if holders := w.holders(&k); k.Lease != 0 || len(holders)-1 < h.drain.of(&k) {
+		if holders := w.holders(&k); k.Lease != 0 || len(holders)-1 < h.drain.of(&k)-w.coding.lost() {
 			w.Failf("%s is said to be removable, but chunk %v of file %d, version %d, lease %d, whose class asks for "+
 				"%d copies, is on %v", h, k.ID, k.Ino, k.Version, k.Lease, h.drain.of(&k), holders)
 		}
@@ -130,7 +130,10 @@ func meets(k *state.ChunkInfo, servers, chosen []*serverHost) bool {
 func (w *world) canMeetAll() bool {
 	can, staying := true, w.staying()
 	w.truth.st.Chunks(func(k state.ChunkInfo) bool {
-		can = meets(&k, staying, nil)
+		if s, coded := state.StripesOf(w.truth.st).Of(k.ID); k.Coded {
+			can = coded && canHold(k.Rule, s.Geometry, staying)
+		}
+		can = can && meets(&k, staying, nil)
 		return can
 	})
 	return can
@@ -142,13 +145,16 @@ func (w *world) misplaced() (text string) {
 	staying := w.staying()
 	w.truth.st.Chunks(func(k state.ChunkInfo) bool {
 		holders := w.holders(&k)
-		if k.Lease == 0 &&
+		if k.Lease == 0 && !k.Bare && !k.Part && !k.Reserved &&
 			(len(holders) != min(int(k.Goal), len(staying)) || meets(&k, staying, nil) && !meets(&k, holders, nil)) {
 			text = fmt.Sprintf("chunk %v of file %d, version %d, with %d copies by %q is on %v",
 				k.ID, k.Ino, k.Version, k.Goal, k.Rule, holders)
 		}
 		return text == ""
 	})
+	if text == "" && w.coding != nil {
+		return w.coding.unsettled()
+	}
 	return text
 }
 
@@ -157,6 +163,9 @@ func (w *world) misplaced() (text string) {
 func (w *world) awaitPlaced() {
 	for end := w.Now + 90_000*seed.Ms; !w.operator.done || w.misplaced() != ""; w.Pass(100*seed.Ms, nil) {
 		if w.Now <= end {
+			if w.Tracing() && w.Now/seed.Ms%5000 < 100 {
+				w.Notef("not at rest: %s", w.misplaced())
+			}
 			continue
 		}
 		text := w.misplaced()

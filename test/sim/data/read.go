@@ -75,20 +75,12 @@ func (f *file) fetch(index, off uint32, p []byte) error {
 		if hole || off >= loc.Valid {
 			return nil
 		}
-		n := min(uint32(len(p)), loc.Valid-off)
-		first := w.Rng.IntN(max(1, len(loc.Replicas)))
-		for i := range loc.Replicas {
-			r := loc.Replicas[(first+i)%len(loc.Replicas)]
-			conn, err := f.m.connect(f.m.reads, r.Addr)
-			if err != nil {
-				continue
-			}
-			var reply wire.ReadReply
-			b, err := f.m.callData(conn, &wire.Read{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Off: off, Len: n, Token: loc.Token}, &reply)
-			if err == nil && chunk.Verify(reply.Sums, off, b) < 0 && copy(p, b) == int(n) {
-				return nil
-			}
-			w.Notef("%s: read of file %d chunk %v at %s: %v", f.m.host, f.ino, loc.Chunk, r.Addr, err)
+		fetch := f.fetchCopy
+		if loc.Stripe != nil {
+			fetch = f.fetchCoded
+		}
+		if fetch(&loc, off, p) {
+			return nil
 		}
 		f.layout.Invalidate(loc)
 		if w.Now-began > 20_000*seed.Ms && (w.Calm || loc.Gone) {
@@ -97,8 +89,32 @@ func (f *file) fetch(index, off uint32, p []byte) error {
 	}
 }
 
+// fetchCopy tries once to read bytes of a chunk without a stripe; false: it has to be located again.
+func (f *file) fetchCopy(loc *wire.ChunkLoc, off uint32, p []byte) bool {
+	w := f.m.w
+	n := min(uint32(len(p)), loc.Valid-off)
+	first := w.Rng.IntN(max(1, len(loc.Replicas)))
+	for i := range loc.Replicas {
+		r := loc.Replicas[(first+i)%len(loc.Replicas)]
+		conn, err := f.m.connect(f.m.reads, r.Addr)
+		if err != nil {
+			continue
+		}
+		var reply wire.ReadReply
+		b, err := f.m.callData(conn, &wire.Read{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Off: off, Len: n, Token: loc.Token}, &reply)
+		if err == nil && chunk.Verify(reply.Sums, off, b) < 0 && copy(p, b) == int(n) {
+			return true
+		}
+		w.Notef("%s: read of file %d chunk %v at %s: %v", f.m.host, f.ino, loc.Chunk, r.Addr, err)
+	}
+	return false
+}
+
 // locate tells where a chunk is to be read.
 func (f *file) locate(index uint32) (loc wire.ChunkLoc, hole bool, err error) {
+	if err := f.relocateParts(index); err != nil {
+		return loc, false, err
+	}
 	if loc, known, exists := f.layout.Lookup(index); known {
 		return loc, !exists, nil
 	}

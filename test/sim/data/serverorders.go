@@ -273,13 +273,26 @@ func (s *server) fetch(loc *wire.ChunkLoc, imp *segment.Import) error {
 
 // trySources is replica.TrySources with a connection to each source.
 func (s *server) trySources(loc *wire.ChunkLoc, ask func(*link.Conn) error) error {
-	return replica.TrySources(loc, s.h.id, 0, func(r wire.Replica) (err error) {
-		p := s.peer(r, 100)
-		if p.conn == nil || p.conn.Err() != nil {
-			if p.conn, err = s.dial(r.Addr, nil); err != nil {
-				return err
-			}
+	return replica.TrySources(loc, s.h.id, 0, func(r wire.Replica) error {
+		c, err := s.connection(r, copyLane)
+		if err != nil {
+			return err
 		}
-		return ask(p.conn)
+		return ask(c)
 	})
+}
+
+// The connections to a peer beside those of chains: see peerKey.
+const (
+	copyLane = 100 + iota
+	partLane
+)
+
+// connection returns one to another chunkserver. It waits.
+func (s *server) connection(to wire.Replica, lane int) (c *link.Conn, err error) {
+	p := s.peer(to, lane)
+	if p.conn == nil || p.conn.Err() != nil {
+		p.conn, err = s.dial(to.Addr, nil)
+	}
+	return p.conn, err
 }

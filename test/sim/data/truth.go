@@ -85,12 +85,16 @@ func (t *truth) committed(list []journal.Committed) {
 }
 
 func (t *truth) apply(e *state.Entry) {
+	path, striped := pathOf(t.st, e.Op)
 	res := t.st.Apply(e)
 	if t.w.Tracing() {
 		t.w.Notef("log %d: session %d: %T %+v: %v", t.index, e.Session, e.Op, e.Op, res.Code)
 	}
 	if res.Code != status.OK || res.Repeat {
 		return
+	}
+	if striped {
+		t.w.coding.logged(path, e.Op)
 	}
 	switch op := e.Op.(type) {
 	case *state.Make:

@@ -46,6 +46,7 @@ type world struct {
 	operator *operator   // nil: the plan has no chores
 	cold     []inode.Ino // see cold.go
 	access   *access     // nil: all mounts have the cluster key
+	coding   *coding     // nil: no class has an erasure code
 }
 
 // plan is what a seed makes of a run.
@@ -74,6 +75,8 @@ type plan struct {
 
 	credentials int        // that the mounts but the first share; 0: they have the cluster key
 	log         seed.Nanos // that a write of the changelog takes longer
+
+	codingPlan
 }
 
 // Stats are what a run went through.
@@ -85,6 +88,7 @@ type Stats struct {
 	Drains, Removed, Classes                                       int // Classes: changes of them
 	Trimmed                                                        int // current copies that were deleted
 	Async, MovedOut, Narrowed, Revoked, Failovers, Unlocked        int // with credentials
+	Stripes                                                        StripeStats
 	Virtual                                                        time.Duration
 	Sum                                                            uint64 // over all that happened
 }
@@ -175,7 +179,11 @@ func (w *world) start() {
 func (w *world) newMount(h *host, n int) *mount {
 	m := h.startMount(n)
 	for range 1 + w.Rng.IntN(2) {
-		m.Go(m.program)
+		if w.coding != nil && !w.One(4) {
+			m.Go(m.visitor)
+		} else {
+			m.Go(m.program)
+		}
 	}
 	if w.access != nil {
 		m.Go(m.mover)
@@ -195,7 +203,12 @@ func (w *world) makeFiles() {
 			w.Failf("make files: %v", err)
 		}
 	}
-	must(m.do(&wire.SetAttr{Ino: inode.Root, Valid: wire.SetGoal, Goal: w.plan.goal}, &wire.AttrReply{}, nil))
+	if w.coding == nil {
+		must(m.do(&wire.SetAttr{Ino: inode.Root, Valid: wire.SetGoal, Goal: w.plan.goal}, &wire.AttrReply{}, nil))
+	}
+	for w.coding != nil && !w.coding.classed {
+		w.Sleep(10 * seed.Ms)
+	}
 	if w.plan.trash {
 		must(m.do(&wire.SetAttr{Ino: inode.Root, Valid: wire.SetTrash, Trash: 3600}, &wire.AttrReply{}, nil))
 	}
@@ -254,6 +267,9 @@ func (w *world) finish() {
 	w.compare()
 	if w.access != nil {
 		w.access.checkLeases()
+	}
+	if w.coding != nil {
+		w.coding.checkAtRest()
 	}
 }
 

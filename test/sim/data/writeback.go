@@ -2,6 +2,7 @@ package data
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
@@ -20,13 +21,17 @@ import (
 type memory struct{}
 
 func (memory) Get(n int) *writeback.Buffer {
-	return &writeback.Buffer{Bytes: make([]byte, n), Owner: memory{}}
+	return &writeback.Buffer{Bytes: spoilt(make([]byte, n)), Owner: memory{}}
 }
 
-func (memory) Put(b *writeback.Buffer) {
-	for i := range b.Bytes {
-		b.Bytes[i] = 0xdb
+func (memory) Put(b *writeback.Buffer) { spoilt(b.Bytes) }
+
+// spoilt fills p with bytes that nobody may use.
+func spoilt(p []byte) []byte {
+	for n := copy(p, "\xdb"); n < len(p); n *= 2 {
+		copy(p[n:], p[:n])
 	}
+	return p
 }
 
 // now is the time as the machine counts it.
@@ -135,6 +140,8 @@ func (f *file) carryOut(c *writeback.Chunk) {
 			if !f.dead {
 				c.Dropped(f.m.now(), &s, reply.Chunks, err)
 			}
+		case writeback.Hide, writeback.AskParts, writeback.WriteParts, writeback.Seal:
+			f.stripeStep(c, &s)
 		}
 	}
 }
@@ -204,12 +211,12 @@ func (f *file) regain() {
 	})
 	there := true
 	if err == nil && f.data.Stranded() {
-		for index, id := range f.data.Left() {
+		for _, index := range slices.Sorted(maps.Keys(f.data.Left())) {
 			var locs wire.LayoutReply
 			if err = f.m.do(&wire.Layout{Ino: f.ino, First: index, Count: 1}, &locs, nil); err != nil {
 				break
 			}
-			there = there && len(locs.Chunks) == 1 && locs.Chunks[0].Chunk == id
+			there = there && len(locs.Chunks) == 1 && f.data.Survives(locs.Chunks[0])
 		}
 	}
 	w := f.m.w
@@ -249,10 +256,7 @@ func (f *file) harden() {
 
 func (f *file) hardenChunk(h writeback.Hardening) {
 	errs, open, cond := make([]error, len(h.Conns)), 0, seed.Cond{}
-	var req wire.Message = &wire.Sync{Chunks: []chunk.ID{h.Loc.Chunk}}
-	if wire.IsBound(h.Loc.Token) {
-		req = &wire.SignedSync{Chunks: []wire.SignedChunk{{Chunk: h.Loc.Chunk, Token: h.Loc.Token}}}
-	}
+	req := syncOf(h.Loc.Chunk, h.Loc.Token)
 	for i, known := range h.Conns {
 		conn, _ := known.(*link.Conn)
 		if conn == nil {
@@ -272,4 +276,12 @@ func (f *file) hardenChunk(h writeback.Hardening) {
 	}
 	h.Hardened(errs)
 	f.begin()
+}
+
+// syncOf is the request that makes a chunk durable.
+func syncOf(id chunk.ID, token []byte) wire.Message {
+	if wire.IsBound(token) {
+		return &wire.SignedSync{Chunks: []wire.SignedChunk{{Chunk: id, Token: token}}}
+	}
+	return &wire.Sync{Chunks: []chunk.ID{id}}
 }

@@ -1,0 +1,108 @@
+package data
+
+import (
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/test/sim/seed"
+	"github.com/varvefs/varve/wire"
+)
+
+// visitor is a program that keeps no file open, so that chunks come to rest and are coded, and whose calls are about as
+// large as the units and rows of a stripe.
+func (m *mount) visitor() {
+	w := m.w
+	for m.busy++; !w.Calm; {
+		w.Sleep(w.Between(0, 4*w.plan.think))
+		if len(w.files) == 0 {
+			continue
+		}
+		ino := pick(w, w.files)
+		if w.One(w.plan.copy) {
+			if err := m.copyWork(ino); err != nil {
+				w.Notef("%s: %v", m.host, err)
+			}
+			continue
+		}
+		f := m.openFile(ino)
+		for range 1 + w.Rng.IntN(3) {
+			w.stats.Ops++
+			if err := f.visit(); err != nil {
+				w.stats.Errors++
+				w.Notef("%s: file %d: %v", m.host, f.ino, err)
+				break
+			}
+		}
+		f.close()
+	}
+	m.busy--
+}
+
+// visit is one call of a visitor, or a few.
+func (f *open) visit() error {
+	w := f.m.w
+	switch what := w.Rng.IntN(20); {
+	case what < 3:
+		return f.stream()
+	case what < 6:
+		off, n := f.units()
+		return f.punch(off, n)
+	case what < 7:
+		off, n := f.units()
+		return f.write(off, n, false)
+	case what < 12:
+		f.lookUp()
+		return f.look(f.units())
+	case what < 14:
+		return f.fsync(w.One(3))
+	}
+	return f.work(w.Rng.IntN(100))
+}
+
+// chunkStart draws the beginning of a chunk that programs use.
+func (f *open) chunkStart() uint64 {
+	if w := f.m.w; w.plan.far && w.One(4) {
+		return chunk.Size
+	}
+	return 0
+}
+
+// units draws a range of whole units, of which each end may be a little off.
+func (f *open) units() (off uint64, n int) {
+	w := f.m.w
+	edge := func(unit int) int {
+		if w.One(3) {
+			return max(0, unit*stripe.Unit+w.Rng.IntN(2*pageSize)-pageSize)
+		}
+		return unit * stripe.Unit
+	}
+	first := w.Rng.IntN(3)
+	from, to := edge(first), edge(first+1+w.Rng.IntN(2))
+	if off = f.chunkStart(); off > 0 && w.One(2) {
+		off -= stripe.Unit
+	}
+	return off + uint64(from), to - from
+}
+
+// stream writes a chunk from its beginning on, mostly in place of all that it had.
+func (f *open) stream() error {
+	w, off := f.m.w, f.chunkStart()
+	if !w.One(3) {
+		size := off + uint64(w.Rng.IntN(2)*w.Rng.IntN(stripe.Unit))
+		w.Notef("%s: truncates file %d to %d", f.m.host, f.ino, size)
+		if err := f.set(wire.SetAttr{Valid: wire.SetSize, Size: size}); err != nil {
+			return err
+		}
+	}
+	for left := 1 + w.Rng.IntN(pick(w, []int{stripe.Unit, window, 3 * window / 2})); left > 0; {
+		n := min(left, pick(w, []int{stripe.Unit, 1 + w.Rng.IntN(window)}))
+		if err := f.write(off, n, false); err != nil {
+			return err
+		}
+		off, left = off+uint64(n), left-n
+		w.Sleep(w.Between(0, 2*seed.Ms))
+	}
+	if w.One(2) {
+		return f.fsync(w.One(3))
+	}
+	return nil
+}
