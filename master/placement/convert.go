@@ -24,7 +24,7 @@ type Verdict uint8
 const (
 	Ordered    Verdict = iota
 	NoCapacity         // the servers in question are busy, or repair goes first
-	NoPlace            // there are too few failure domains with room
+	NoPlace            // there are too few failure domains with room on servers that are well
 )
 
 // Convert plans a conversion within the limits of background work. The order counts against them until Done. It has
@@ -32,10 +32,10 @@ const (
 func (t Stripes) Convert(now int64, c Conversion) (Order, Verdict) {
 	p := t.p
 	p.flow.now, p.flow.reason = now, forConversion
-	if c.Copies == 0 && !t.Possible(c.Rule) {
+	if p.hold == 0 && c.Copies == 0 && !t.Possible(c.Rule) {
 		return Order{}, NoPlace
 	}
-	if p.hold != 0 || p.flow.repairing() {
+	if p.hold != 0 || p.flow.outranked() {
 		return Order{}, NoCapacity
 	}
 	v := conversion{Conversion: c, search: partSearch{p: p, now: now, paced: true}}
@@ -51,11 +51,12 @@ func (t Stripes) Convert(now int64, c Conversion) (Order, Verdict) {
 	return Order{}, NoPlace
 }
 
-// repairing reports whether repair is under way, or waits for capacity.
-func (f *flow) repairing() bool {
-	return f.chunks[ForRepair] > 0 || slices.ContainsFunc(turns[:], func(place uint8) bool {
-		return repairs(place) && f.p.queues[place].len() > 0
-	})
+// outranked reports whether conversions have to wait: repair is under way or waits for capacity, or the limit of moves,
+// which they share, holds back one that mends a chunk.
+func (f *flow) outranked() bool {
+	waits := func(place uint8) bool { return repairs(place) && f.p.queues[place].len() > 0 }
+	return f.chunks[ForRepair] > 0 || slices.ContainsFunc(turns[:], waits) ||
+		max(f.limitedUntil[ForDrain], f.limitedUntil[ForMisplaced]) > f.now
 }
 
 // conversion is the state of one call of Convert.
@@ -99,7 +100,8 @@ func (v *conversion) chooseSources() bool {
 		unfit := func(srv *server) int { return 2*count(p.health.sick(srv)) + count(!srv.info.Stripes) }
 		first := 0
 		for i, srv := range v.read {
-			if worse := unfit(srv) - unfit(v.read[first]); worse < 0 || worse == 0 && v.load(srv) < v.load(v.read[first]) {
+			worse := unfit(srv) - unfit(v.read[first])
+			if worse < 0 || worse == 0 && v.load(srv) < v.load(v.read[first]) {
 				first = i
 			}
 		}

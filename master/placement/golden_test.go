@@ -17,6 +17,8 @@ import (
 type files struct {
 	chunks map[chunk.ID]Want
 	next   chunk.ID // numbers below were given
+
+	stripes map[chunk.ID]*Stripe // by each of their parts
 }
 
 func (f *files) Chunk(id chunk.ID) (Want, bool) { w, ok := f.chunks[id]; return w, ok }
@@ -312,6 +314,7 @@ func check(t testing.TB, p *Placement) {
 			p.matrix, m, p.leased, leased, p.orphans, orphans, p.riddles, riddles, p.table.live, live)
 	}
 	checkMisplaced(t, p, refs)
+	checkStripes(t, p)
 	if oneHost != p.oneHost {
 		t.Fatalf("%d chunks are on one host, counted as %d", oneHost, p.oneHost)
 	}

@@ -20,7 +20,7 @@ const (
 	Unbound Bond = iota // nothing: no chunk would miss it
 	Current             // it counts, or may: it has to be replaced and deleted
 	Leased              // a writer may be writing to it, or keeps it from being replaced
-	Remnant             // it is stale or damaged, but no valid copy is known, or its stripe is lost: it cannot be replaced
+	Remnant             // it cannot be replaced: it is stale or damaged and no copy is valid, or its stripe is lost
 )
 
 // Holding is one copy.

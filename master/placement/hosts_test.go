@@ -38,7 +38,7 @@ func newFarm(t testing.TB, seed uint64, hosts ...string) *farm {
 }
 
 func (m *farm) info(id chunk.Server) ServerInfo {
-	return ServerInfo{ID: id, Total: 100 << 30, Free: m.free[id]}
+	return ServerInfo{ID: id, Total: 100 << 30, Free: m.free[id], Stripes: true}
 }
 
 func (m *farm) up(id chunk.Server) {
@@ -83,6 +83,10 @@ func (m *farm) pass(seconds int) {
 			}
 		}
 		for _, o := range m.p.Next(m.now) {
+			if o.Kind == Rebuild {
+				m.rebuild(o)
+				continue
+			}
 			m.execute(o)
 			m.p.Done(m.now, o.ID, status.OK)
 		}

@@ -44,7 +44,7 @@ type partSearch struct {
 	executes func(*server) bool // not nil: the first target is the executor, and must pass this
 
 	busy    bool // a server in question has no capacity now
-	resting bool // one is passed over only because it has just failed, is sick, or has not told all its copies
+	resting bool // one is passed over only because it has just failed, or has not told all its copies
 }
 
 // newStripe chooses the places of all parts of a new stripe; nil: there are too few.
@@ -200,8 +200,8 @@ func (pol *policy) servedBeside(sp *spot) bool {
 func (q *partSearch) takes(sp *spot, v vacancy) bool {
 	switch srv := sp.srv; {
 	case v.barred.has(srv.index()) || find(q.held, srv) >= 0 || !sp.roomy && sp.free() <= uint64(q.size):
-	case q.executor == nil && q.executes != nil && !q.executes(srv):
-	case srv.rest > q.now || !q.well(srv) || q.paced && (!srv.ready || refusing(sp.groups, q.now)):
+	case q.executor == nil && q.executes != nil && !q.executes(srv), !q.well(srv):
+	case srv.rest > q.now || q.paced && (!srv.ready || refusing(sp.groups, q.now)):
 		q.resting = true
 	case q.paced && (sp.room() == 0 || !q.p.canTake(srv)):
 		q.busy = true

@@ -75,16 +75,40 @@ func (t Stripes) Done(now int64, order uint64, code status.Code, failed chunk.Se
 			c.srv.rest = now + p.cfg.RetryMin
 		}
 	}
-	if r.reason != ForRepair {
-		return
+	if r.reason == ForRepair {
+		t.endRebuild(now, r)
 	}
+}
+
+// retriesMost is how many back-offs there are before a part gets none of its own, and waits for Config.RetryMax at
+// once. The rebuilds of all that a server had may fail for one cause.
+const retriesMost = 1 << 16
+
+// endRebuild has a stripe looked at again. Its parts that have not been replaced are put off.
+func (t Stripes) endRebuild(now int64, r *recode) {
+	p, untracked := t.p, false
 	p.stripes.stats.Rebuilding--
 	for _, id := range r.replaces {
 		delete(p.stripes.targets, id)
-		if ref, ok := p.table.find(id); ok { // it has not been replaced
-			p.table.at(ref).flags &^= slotBusy
+		ref, ok := p.table.find(id)
+		if !ok {
+			continue
+		}
+		p.table.at(ref).flags &^= slotBusy
+		if _, tracked := p.retries[id]; tracked || len(p.retries) < retriesMost {
 			p.again(now, id)
+		} else {
+			untracked = true
 		}
 	}
 	p.recheck(r.witness)
+	var sb siblings
+	if !untracked || !sb.look(p, r.witness) {
+		return
+	}
+	for _, part := range sb.parts[:sb.Parts()] {
+		if part.slot != nil && part.valid == 0 && !part.unsure {
+			p.postpone(part.ref, now+p.cfg.RetryMax, sb.spare() == 0)
+		}
+	}
 }

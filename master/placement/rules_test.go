@@ -13,13 +13,17 @@ import (
 // checkMisplaced is the part of check about flaws and policies.
 func checkMisplaced(t testing.TB, p *Placement, refs []uint32) {
 	t.Helper()
-	var m Misplaced
+	var m, parts Misplaced
 	chunks := make([]int, len(p.layout.policies))
 	for _, ref := range refs {
 		if s := p.table.at(ref); s.live() {
-			m.tally(s.flaws(), 1)
+			m.tally(s.flaws(), count(s.flags&slotPart == 0))
+			parts.tally(s.flaws(), count(s.flags&slotPart != 0))
 			chunks[s.rule]++
 		}
+	}
+	if parts != p.stripes.misplaced {
+		t.Fatalf("misplaced parts are %+v, counted as %+v", parts, p.stripes.misplaced)
 	}
 	if m != p.layout.Misplaced() {
 		t.Fatalf("misplaced are %+v, counted as %+v", m, p.layout.Misplaced())

@@ -68,7 +68,7 @@ func (c *cluster) operate() {
 	default:
 		goal, rule := c.anyClass()
 		for id, w := range c.f.chunks {
-			if int(id)%3 == int(b.id)%3 {
+			if int(id)%3 == int(b.id)%3 && !w.Part && !w.Reserved {
 				w.Goal, w.Rule = goal, rule
 				c.f.chunks[id] = w
 			}

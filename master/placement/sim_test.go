@@ -58,10 +58,11 @@ type cluster struct {
 	boxes   []*box
 	gens    map[chunk.ID]int // what the newest write of a chunk was
 	writers map[chunk.ID]*writer
-	hosts   int  // that servers are on; 0: each has its own
-	calm    bool // no more faults
-	ruled   bool // it has rules, racks, disks and drains
-	exact   bool // the master knows all, and each order is judged
+	makings map[uint64]making // by their orders
+	hosts   int               // that servers are on; 0: each has its own
+	calm    bool              // no more faults
+	ruled   bool              // it has rules, racks, disks and drains
+	exact   bool              // the master knows all, and each order is judged
 	trace   []string
 }
 
@@ -119,7 +120,9 @@ func (c *cluster) restart() {
 // gone: each order was carried out, or never will be.
 func (c *cluster) settleOrders(b *box) {
 	for _, o := range b.orders {
-		if c.rnd.IntN(2) == 0 {
+		if o.Targets != nil {
+			c.end(o, false)
+		} else if c.rnd.IntN(2) == 0 {
 			c.execute(b, o)
 		}
 	}
@@ -128,9 +131,13 @@ func (c *cluster) settleOrders(b *box) {
 
 func (c *cluster) box(id chunk.Server) *box { return c.boxes[id-1] }
 
+func (b *box) info(free uint64) ServerInfo {
+	return ServerInfo{ID: b.id, Total: 100 << 30, Free: free, Stripes: b.codes()}
+}
+
 // up connects a server, unless it has to try again.
 func (c *cluster) up(b *box) {
-	err := c.p.ServerUp(c.now, ServerInfo{ID: b.id, Total: 100 << 30, Free: uint64(c.rnd.IntN(100)) << 30})
+	err := c.p.ServerUp(c.now, b.info(uint64(c.rnd.IntN(100))<<30))
 	c.log("server %d up: %v", b.id, err)
 	if err != nil {
 		return
@@ -248,6 +255,7 @@ func (c *cluster) next() {
 		if o.Kind == Replicate || o.Kind == Move {
 			c.checkTarget(o.Server, o.Disks)
 		}
+		c.checkOrder(o)
 		b.orders = append(b.orders, o)
 	}
 	in, out, del := map[chunk.Server]int{}, map[chunk.Server]int{}, map[chunk.Server]int{}
@@ -257,6 +265,13 @@ func (c *cluster) next() {
 			case Replicate:
 				in[o.Server]++
 				out[o.From[0]]++
+			case Rebuild:
+				for _, to := range o.Targets {
+					in[to.Server]++
+				}
+				for _, from := range o.From[:c.makings[o.ID].stripe.K] {
+					out[from]++
+				}
 			case Delete:
 				del[o.Server]++
 			}
@@ -274,6 +289,10 @@ func (c *cluster) finish(b *box) {
 	k := c.rnd.IntN(len(b.orders))
 	o := b.orders[k]
 	b.orders = slices.Delete(b.orders, k, k+1)
+	if o.Targets != nil {
+		c.end(o, c.calm || c.rnd.IntN(10) > 0)
+		return
+	}
 	code := status.Timeout
 	if c.calm || c.rnd.IntN(10) > 0 {
 		code = c.execute(b, o)
@@ -302,7 +321,9 @@ func (c *cluster) mail(b *box) {
 }
 
 func (c *cluster) anyChunk() (chunk.ID, bool) {
-	all := slices.Sorted(maps.Keys(c.f.chunks))
+	all := slices.DeleteFunc(slices.Sorted(maps.Keys(c.f.chunks)), func(id chunk.ID) bool {
+		return c.f.chunks[id].Part || c.f.chunks[id].Reserved
+	})
 	if len(all) == 0 {
 		return 0, false
 	}
@@ -559,7 +580,7 @@ func (c *cluster) converge() {
 			c.up(b)
 		}
 		c.tell(b, len(b.told))
-		c.p.Beat(c.now, ServerInfo{ID: b.id, Total: 100 << 30, Free: 50 << 30})
+		c.p.Beat(c.now, b.info(50<<30))
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.writers)) {
 		c.write(id)
@@ -599,6 +620,7 @@ func (c *cluster) converged() {
 			}
 		}
 		switch {
+		case w.Part: // see checkRest
 		case c.ruled && good > 0 && (bad == 0 || good < int(w.Goal)): // see checkPlaces
 		case good == want && bad == 0:
 			c.checkHosts(id, want)

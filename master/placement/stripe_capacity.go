@@ -33,7 +33,7 @@ func (t Stripes) room(rule *class.Rule, without []Part) stripeRoom {
 	data, parity := l.partPolicies(rule)
 	r := stripeRoom{rule: rule, all: data.supplies(without), demands: []demand{{parts: code.Parts()}}}
 	for i, s := range parity.supplies(without) {
-		r.all[i].terms = servesData*class.Terms(count(r.all[i].terms != 0)) | servesParity*class.Terms(count(s.terms != 0))
+		r.all[i].terms = servesData*min(r.all[i].terms, 1) | servesParity*min(s.terms, 1)
 	}
 	if l.singleHost() {
 		r.divisions = append(r.divisions, divide(r.all, "chunkserver", func(s site) int32 { return int32(s.server) }))
@@ -46,7 +46,8 @@ func (t Stripes) room(rule *class.Rule, without []Part) stripeRoom {
 	if forData != forParity {
 		both.which += " or " + forParity
 		r.demands = append(r.demands,
-			demand{servesData, int(code.K), " with " + forData}, demand{servesParity, int(code.M), " with " + forParity})
+			demand{servesData, int(code.K), " with " + forData},
+			demand{servesParity, int(code.M), " with " + forParity})
 	}
 	r.demands = append(r.demands, both)
 	return r

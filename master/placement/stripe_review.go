@@ -110,6 +110,9 @@ func (sb *siblings) await(i int, movable bool) {
 	case movable:
 		p.awaitMove(part.ref, part.slot)
 	default:
+		if part.slot.place != placeNone { // what it waited for has come, and how often that failed is of no account
+			delete(p.retries, sb.IDs[i])
+		}
 		part.slot.place = placeNone
 	}
 }
