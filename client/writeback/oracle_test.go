@@ -47,6 +47,10 @@ func (s *sim) begin() {
 	s.m = master{s: s, chunks: make(map[uint32]*leasedChunk), w: true}
 	s.w, s.alive = true, true
 	s.f = New(&Config{Memory: &s.mem, Patience: 1 << 62, MaxDirty: 1e9, Runs: FixedRun(fullEnough)}, 1, 0, 0)
+	if s.coded {
+		s.f.cfg.StripeMin = 4096
+		s.m.stripes = stripes{data: make(map[chunk.ID][spans]byte), parts: make(map[chunk.ID]*part)}
+	}
 	s.sizes, s.times = []version{{}}, []version{{}}
 	s.copies = 1 + s.rnd.IntN(2)
 	for i := range s.survives {
@@ -107,7 +111,8 @@ func (s *sim) is(data [spans]byte, size int64) {
 // survived compares what is left with what must be.
 func (s *sim) survived(why string) {
 	got := s.m.read()
-	if !one(s.sizes, s.m.size) {
+	partly := s.coded && s.sizes[0].value < s.m.size && s.m.size < s.sizes[len(s.sizes)-1].value // see durableSize
+	if !one(s.sizes, s.m.size) && !partly {
 		s.fail("%s: the file has %d bytes, not one of %v", why, s.m.size, s.sizes)
 	}
 	if !one(s.times, s.m.mtime) {
@@ -180,13 +185,21 @@ func (s *sim) readOne(i int) (b byte, ok bool) {
 	if !exists || off >= loc.Valid {
 		return 0, true
 	}
-	v := s.m.server(loc.Replicas[s.rnd.IntN(len(loc.Replicas))].Server)
-	c := v.copies[loc.Chunk]
-	if v.down || c == nil || c.version < loc.Min || c.version > loc.Version {
-		s.f.Misplaced(loc)
-		return 0, false
+	if !loc.Bare {
+		v := s.m.server(loc.Replicas[s.rnd.IntN(len(loc.Replicas))].Server)
+		c := v.copies[loc.Chunk]
+		if v.down || c == nil || c.version < loc.Min || c.version > loc.Version {
+			s.f.Misplaced(loc)
+			return 0, false
+		}
+		if c.read().filled(i) {
+			return c.read().data[i], true
+		}
 	}
-	return c.read().data[i], true
+	if b, ok = s.m.below(loc.Stripe, i); !ok {
+		s.f.Misplaced(loc)
+	}
+	return b, ok
 }
 
 // enter waits until the file may be changed.
@@ -218,14 +231,12 @@ func (s *sim) user(n int) {
 		from := s.rnd.IntN(spans - 1)
 		to := from + 1 + s.rnd.IntN(min(spans-1-from, 4))
 		switch what := s.rnd.IntN(25); {
+		case what < 9 && s.coded && s.rnd.IntN(3) > 0:
+			s.streamOrPunch()
 		case what < 9:
 			s.write(from, to)
 		case what < 10 && marks[to] <= s.size:
-			s.logf("zeros at %d..%d", marks[from], marks[to])
-			s.f.Zero(s.now, marks[from], marks[to]-marks[from], func(index uint32) bool { return s.m.chunks[index] != nil })
-			s.wrote(from, to, 0)
-			s.touched()
-			s.f.Changed(s.now, false)
+			s.zero(from, to)
 		case what < 13:
 			s.logf("truncate to %d", marks[from])
 			s.truncate(from)
@@ -253,6 +264,15 @@ func (s *sim) user(n int) {
 		s.others()
 	}
 	s.finished = true
+}
+
+// zero makes zeros of spans from..to.
+func (s *sim) zero(from, to int) {
+	s.logf("zeros at %d..%d", marks[from], marks[to])
+	s.f.Zero(s.now, marks[from], marks[to]-marks[from], func(index uint32) bool { return s.m.chunks[index] != nil })
+	s.wrote(from, to, 0)
+	s.touched()
+	s.f.Changed(s.now, false)
 }
 
 // write puts a new value into spans from..to, if that is not too much at a time.
@@ -336,6 +356,8 @@ func (s *sim) faults() {
 			s.revoke()
 		case what < 8 && loses:
 			s.cutOff()
+		case s.coded:
+			s.m.convert()
 		}
 	}
 }
@@ -391,6 +413,9 @@ func (s *sim) cutOff() {
 		s.m.takeNotes()
 		s.m.dropW()
 		s.survived("a mount is taken for dead")
+		if s.coded {
+			s.m.convert()
+		}
 	}
 	if dead && !s.frozen && s.rnd.IntN(3) == 0 { // what comes before a truncation that is on its way cannot be told from it
 		s.changedElsewhere()

@@ -19,19 +19,23 @@ const spans = 18 // len(marks)
 
 // image is what some spans of the file hold.
 type image struct {
-	has  uint32 // bit i: that of marks[i]
-	data [spans]byte
+	has   uint32 // bit i: that of marks[i]
+	holes uint32 // of those: a stripe shows there
+	data  [spans]byte
 }
 
 // put lays another image over this one.
 func (m *image) put(over *image) {
-	m.has |= over.has
+	m.has, m.holes = m.has|over.has, m.holes&^over.has|over.holes
 	for i := range m.data {
 		if over.has&(1<<i) != 0 {
 			m.data[i] = over.data[i]
 		}
 	}
 }
+
+// filled reports whether there is data at a mark.
+func (m image) filled(i int) bool { return m.has&^m.holes&(1<<i) != 0 }
 
 // imageOf is what an extent makes of a chunk.
 func imageOf(index uint32, e *Extent) (m image) {
@@ -40,6 +44,8 @@ func imageOf(index uint32, e *Extent) (m image) {
 			m.has |= 1 << i
 			if e.What() == wire.WriteData {
 				m.data[i] = e.Data[in-int64(e.Off)]
+			} else {
+				m.holes |= 1 << i
 			}
 		}
 	}
@@ -144,6 +150,7 @@ func (v *server) restart(up bool) {
 		c.log = slices.DeleteFunc(c.log, func(r record) bool { return !r.durable && v.s.rnd.IntN(2) == 0 })
 		c.sync()
 	}
+	v.s.m.stripes.restarted(v)
 	v.down = !up
 }
 
@@ -182,13 +189,15 @@ type master struct {
 	w      bool // this mount holds W
 	chunks map[uint32]*leasedChunk
 	last   chunk.ID
+
+	stripes stripes
 }
 
 func (m *master) server(id chunk.Server) *server { return m.s.servers[id-1] }
 
 func (m *master) reply(k *leasedChunk) []wire.ChunkLoc {
 	loc := k.loc
-	loc.Replicas = nil
+	loc.Replicas, loc.Codable = nil, m.s.coded && loc.Fresh
 	for _, v := range k.set {
 		loc.Replicas = append(loc.Replicas, wire.Replica{Server: v.id})
 	}
@@ -213,13 +222,16 @@ func (m *master) lease(index uint32) ([]wire.ChunkLoc, error) {
 	}
 	k := m.chunks[index]
 	switch {
-	case k == nil:
+	case k == nil || k.loc.Bare:
 		set := m.pick(nil)
 		if len(set) == 0 {
 			return nil, status.NoServers
 		}
 		m.last++
 		k = &leasedChunk{loc: wire.ChunkLoc{Index: index, Chunk: m.last, Version: 1, Min: 1, Valid: chunk.Size, Fresh: true}, set: set}
+		if bare := m.chunks[index]; bare != nil {
+			k.loc.Stripe = bare.loc.Stripe
+		}
 		m.chunks[index] = k
 	case !k.leased:
 		var set []*server
@@ -315,8 +327,10 @@ func (m *master) commit(f *wire.CommitFile) error {
 		if !e.Written {
 			k.loc.Version = k.loc.Min
 		}
-		if !e.Written && k.loc.Fresh || int64(e.Index)*chunk.Size >= int64(f.Size) {
+		if unmade := !e.Written && k.loc.Fresh; unmade && k.loc.Stripe == nil || int64(e.Index)*chunk.Size >= int64(f.Size) {
 			delete(m.chunks, e.Index)
+		} else if unmade {
+			m.bare(k, int64(f.Size))
 		}
 		k.loc.Min, k.loc.Fresh = k.loc.Version, false
 	}
@@ -338,7 +352,7 @@ func (m *master) truncate(size, mtime int64) {
 		if base >= size {
 			delete(m.chunks, index)
 		} else if size < base+chunk.Size && (cut || k.leased) {
-			k.loc.Valid = min(k.loc.Valid, uint32(size-base))
+			k.clip(uint32(size - base))
 		}
 	}
 	m.size, m.mtime = size, mtime
@@ -390,11 +404,14 @@ func (m *master) dropW() {
 			best = append(best, v)
 		}
 		k.leased = false
-		if base := int64(index) * chunk.Size; len(best) == 0 || base >= m.size {
+		if base := int64(index) * chunk.Size; len(best) == 0 && k.loc.Stripe == nil || base >= m.size {
 			delete(m.chunks, index)
 			continue
+		} else if len(best) == 0 {
+			m.bare(k, m.size)
+			continue
 		} else if m.size < base+chunk.Size {
-			k.loc.Valid = min(k.loc.Valid, uint32(m.size-base))
+			k.clip(uint32(m.size - base))
 		}
 		one := best[m.s.rnd.IntN(len(best))]
 		c := one.copies[k.loc.Chunk]
@@ -412,11 +429,12 @@ func (m *master) read() (out [spans]byte) {
 		if at >= m.size || k == nil || at%chunk.Size >= int64(k.loc.Valid) {
 			continue
 		}
-		c := k.set[m.s.rnd.IntN(len(k.set))].copies[k.loc.Chunk]
-		if c == nil {
+		if out[i], _ = m.below(k.loc.Stripe, i); k.loc.Bare {
 			continue
 		}
-		out[i] = c.read().data[i]
+		if c := k.set[m.s.rnd.IntN(len(k.set))].copies[k.loc.Chunk]; c != nil && c.read().filled(i) {
+			out[i] = c.read().data[i]
+		}
 	}
 	return out
 }

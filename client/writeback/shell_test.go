@@ -84,6 +84,10 @@ func (s *sim) work(w *Chunk) {
 			s.reply()
 			s.others()
 			w.Dropped(s.now, &st, locs, err)
+		case Hide, AskParts, Seal:
+			s.ask(w, &st)
+		case WriteParts:
+			s.writeParts(w, &st)
 		}
 	}
 }
@@ -361,9 +365,9 @@ func (s *sim) regain() {
 	s.w = s.w || s.m.w
 	s.others()
 	there := true
-	for index, id := range f.Left() {
+	for index := range f.Left() {
 		k := s.m.chunks[index]
-		there = there && k != nil && k.loc.Chunk == id
+		there = there && k != nil && f.Survives(k.loc)
 	}
 	if !f.Stranded() {
 		return
@@ -460,6 +464,9 @@ func (s *sim) background() {
 				s.flushDurable()
 				_ = s.commit(CommitNews)
 			})
+		case NeedSize:
+			f.Claim()
+			s.spawn("size", func() { _ = s.commit(CommitNews) })
 		case NeedW:
 			f.Claim()
 			s.spawn("regain", func() {

@@ -24,6 +24,7 @@ type sim struct {
 	now     int64
 	steps   int
 	calm    bool // no more faults
+	coded   bool // the file is of a class with an erasure code
 	tasks   []*task
 	running *task
 	loose   []func() // what may happen in any order
@@ -252,8 +253,8 @@ func (s *sim) effect(e Effect) {
 }
 
 // play is one whole life of a file. The result says what was wrong.
-func play(seed uint64, traced bool) (s *sim, err error) {
-	s = &sim{rnd: rand.New(rand.NewPCG(seed, 3))}
+func play(seed uint64, coded, traced bool) (s *sim, err error) {
+	s = &sim{rnd: rand.New(rand.NewPCG(seed, 3)), coded: coded}
 	if traced {
 		s.trace = []string{}
 	}
@@ -285,8 +286,13 @@ func play(seed uint64, traced bool) (s *sim, err error) {
 
 // TestSeeds plays the lives of files from some seeds; VARVE_SIM_FROM and VARVE_SIM_TO say which. Of
 // one alone it shows all that happens.
-func TestSeeds(t *testing.T) {
-	from, to := uint64(1), uint64(400)
+func TestSeeds(t *testing.T) { playSeeds(t, false, 400) }
+
+// TestCodedSeeds is TestSeeds for files that the mount and the master code.
+func TestCodedSeeds(t *testing.T) { playSeeds(t, true, 300) }
+
+func playSeeds(t *testing.T, coded bool, to uint64) {
+	from := uint64(1)
 	if n, err := strconv.ParseUint(os.Getenv("VARVE_SIM_FROM"), 10, 64); err == nil {
 		from, to = n, n
 	}
@@ -299,7 +305,7 @@ func TestSeeds(t *testing.T) {
 	for range min(runtime.GOMAXPROCS(0), int(to-from+1)) {
 		wg.Go(func() {
 			for seed := uint64(next.Add(1)); seed <= to && !t.Failed(); seed = uint64(next.Add(1)) {
-				s, err := play(seed, from == to)
+				s, err := play(seed, coded, from == to)
 				steps.Add(int64(s.steps))
 				for _, line := range s.trace {
 					t.Log(line)
