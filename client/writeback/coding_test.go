@@ -103,7 +103,7 @@ func storeParts(t *testing.T, enc *Encoder) [][]byte {
 				t.Fatalf("part %d of %d bytes gets %d bytes at %d, create %v", w.Part, len(p), m.Len, m.Off, m.Create)
 			}
 			if p == nil {
-				p = []byte{}
+				p = make([]byte, 0, enc.partLength(0)+chunk.Blocks*4)
 			}
 			parts[w.Part] = append(append(p, make([]byte, int(m.Off)-len(p))...), w.Data...)
 		}
@@ -118,7 +118,7 @@ func TestPartsAreTheStripe(t *testing.T) {
 		g      stripe.Geometry
 		length int
 	}{
-		{stripe.Geometry{K: 2, M: 1}, 5*BlockSize + 1}, {stripe.Geometry{K: 3, M: 2}, chunk.Size},
+		{stripe.Geometry{K: 2, M: 1}, 5*BlockSize + 1}, {stripe.Geometry{K: 3, M: 1}, chunk.Size},
 		{stripe.Geometry{K: 4, M: 2}, 4*BlockSize + 70000}, {stripe.Geometry{K: 4, M: 2}, 100},
 		{stripe.Geometry{K: 16, M: 4}, 9*BlockSize - 4097},
 	} {
@@ -138,7 +138,7 @@ func TestPartsAreTheStripe(t *testing.T) {
 				t.Fatalf("%v: part %d was not made", c, i)
 			}
 			if i >= int(g.M) {
-				shards[i] = append(slices.Clip(p), make([]byte, max(0, int(n)-len(p)))...)[:n]
+				shards[i] = p[:n] // with zeros behind its end
 			}
 		}
 		if err := g.Decode(shards); err != nil {
