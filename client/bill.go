@@ -83,7 +83,7 @@ func (n *node) borrow(ctx context.Context, off int64, size int) error {
 		return n.loadPages(ctx, from, end)
 	}
 	a, uid, gid := n.file().bill.account, n.attr.Uid, n.attr.Gid
-	n.data.Hasten(n.c.now()) // what the master knows is counted once
+	n.data.HastenSize(n.c.now()) // what the master knows is counted once
 	n.dispatch()
 	n.mu.Unlock()
 	defer n.mu.Lock()

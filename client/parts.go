@@ -16,9 +16,16 @@ import (
 // answer late and in bursts, and an examination would cost their disks flushes.
 const partsBusy = time.Second
 
+// stripesSent is how many stripes of a file are sent at a time; any number may wait for their disks. More would share the
+// same network and end together, and all that time the writer would get no memory back.
+const stripesSent = 2
+
 // stripeStep carries out a step that concerns the stripe of a chunk. n.mu is held before and after.
 func (d *fileData) stripeStep(w *writeback.Chunk, s *writeback.Step) {
 	n, c := d.n, d.n.c
+	if d.sending == nil {
+		d.sending = make(chan struct{}, stripesSent)
+	}
 	n.mu.Unlock()
 	switch s.Do {
 	case writeback.Hide:
@@ -36,7 +43,7 @@ func (d *fileData) stripeStep(w *writeback.Chunk, s *writeback.Step) {
 		n.mu.Lock()
 		w.GotParts(c.now(), s, reply, err)
 	case writeback.WriteParts:
-		errs := newPartWriter(c, s.Encoder).run()
+		errs := newPartWriter(c, s.Encoder).run(d.sending)
 		n.mu.Lock()
 		w.PartsWritten(c.now(), s, errs)
 	case writeback.Seal:
@@ -87,7 +94,8 @@ func newPartWriter(c *Client, enc *writeback.Encoder) *partWriter {
 }
 
 // run returns why parts have failed. It gives up at the first failure, but returns only when nothing is in flight.
-func (p *partWriter) run() []error {
+func (p *partWriter) run(sending chan struct{}) []error {
+	sending <- struct{}{} // those ahead end with their connections at the latest
 	for i := range p.enc.Parts {
 		part := &p.enc.Parts[i]
 		p.conns[i], p.errs[i] = p.c.servers.Get(part.Replicas[0]).Writer(p.c.ctx, part.Chunk)
@@ -100,7 +108,9 @@ func (p *partWriter) run() []error {
 		p.send(b)
 		p.await(writeback.BatchWindow - 1)
 	}
-	if p.await(0); !p.failed() {
+	p.await(0)
+	<-sending
+	if !p.failed() {
 		p.sync()
 		p.await(0)
 	}

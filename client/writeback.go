@@ -43,6 +43,7 @@ type fileData struct {
 	resting bool   // and passed by for a moment
 	bill    bill
 	memory  fileMemory
+	sending chan struct{} // an element for each stripe that is being sent; made with the first
 }
 
 // file returns the data of n. mu is held.

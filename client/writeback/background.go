@@ -96,6 +96,15 @@ func (f *File) Hasten(now int64) {
 	f.since = min(f.since, now-f.cfg.MaxDirty)
 }
 
+// HastenSize is Hasten for the sake of the size alone. It leaves a stream its chunk.
+func (f *File) HastenSize(now int64) {
+	if f.streaming() {
+		f.since = min(f.since, now-2*f.cfg.MaxDirty)
+		return
+	}
+	f.Hasten(now)
+}
+
 // Undelivered says whether there is anything that the master does not have, but for leases.
 func (f *File) Undelivered() bool {
 	return f.news != none || f.kill || f.sets != 0 || f.claim != free

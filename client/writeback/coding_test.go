@@ -209,6 +209,7 @@ func TestWhatEndsHoldingBack(t *testing.T) {
 	}{
 		"nothing": {8, func(f *File) { f.Look(700e6, View{W: true, Pressed: true}) }, Rest},
 		"a sync":  {8, func(f *File) { f.Push() }, AskParts},
+		"a quota": {8, func(f *File) { f.HastenSize(2) }, Rest},
 		"a pause": {8, func(f *File) { f.Look(800e6, View{W: true}) }, AskParts},
 		"too slow": {2, func(f *File) {
 			writeBlocks(f, 1.3e9, 2, 3)
