@@ -12,6 +12,8 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/pipeline/pipelinetest"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
@@ -23,6 +25,7 @@ const (
 	session     = pipelinetest.Session
 	repairDelay = 10 * time.Second
 	serverWait  = 30 * time.Second
+	stripeDelay = 5 * time.Second
 	tick        = 100 * time.Millisecond
 )
 
@@ -34,6 +37,9 @@ type fakeHost struct {
 	closed    bool        // the session
 	preempted []inode.Ino // the arguments of RevokeWrite
 	oldMounts []string    // without any feature
+
+	// applied, if set, is told of the effects of what a part logs.
+	applied func(*state.Effects)
 }
 
 func (h *fakeHost) State() *state.State       { return h.Host.State }
@@ -55,6 +61,28 @@ func (h *fakeHost) Timer(d time.Duration, f func()) (stop func()) {
 	return func() { stopped = true }
 }
 
+func (h *fakeHost) Log(op state.Op, done func(state.Result, error)) {
+	h.Host.Log(op, func(res state.Result, err error) {
+		if h.applied != nil {
+			h.applied(&res.Effects)
+		}
+		if done != nil {
+			done(res, err)
+		}
+	})
+}
+
+func (h *fakeHost) Submit(c *pipeline.Change) {
+	followed := *c
+	followed.Done = func(res state.Result) {
+		if h.applied != nil {
+			h.applied(&res.Effects)
+		}
+		c.Done(res)
+	}
+	h.Host.Submit(&followed)
+}
+
 func (h *fakeHost) LogFor(_ uint64, op state.Op, done func(state.Result, error)) {
 	h.Later(func() { done(h.Apply(op), nil) })
 }
@@ -71,6 +99,9 @@ type cluster struct {
 	servers []*fakeServer // the one with identity i is at index i-1
 	files   int
 
+	recodes []*wire.Recode                        // that the chunkservers have got
+	recode  func(*wire.Recode, *wire.RecodeReply) // may change the answer to one
+
 	clones, recoveries, leaseFailures counter
 }
 
@@ -80,6 +111,7 @@ func newCluster(t testing.TB, servers int) *cluster {
 	c.host.Apply(&state.SetCluster{ID: "cluster"})
 	c.Manager = New(c.host, Config{
 		Dir: "/dir", RepairDelay: repairDelay, RepairPerServer: 4, MinCopies: 1, ServerWait: serverWait,
+		StripeDelay: stripeDelay, StripeMin: stripe.MinLength,
 		Beat: time.Second, OrderLimit: time.Minute, Log: slog.New(slog.DiscardHandler),
 		Start: c.host.Now(), Signer: wire.NewSigner([]byte("key")),
 		Clones: &c.clones, Recoveries: &c.recoveries, LeaseFailures: &c.leaseFailures,
@@ -198,6 +230,7 @@ type leaseRequest struct {
 	ino      inode.Ino
 	patience time.Time
 	polled   bool
+	have     Existing
 	err      error
 }
 
@@ -208,7 +241,7 @@ func (c *cluster) prepare(ino inode.Ino) *leaseRequest {
 	return r
 }
 
-func (r *leaseRequest) Retry()              { _, r.err = r.c.Leases.Prepare(r, r.ino, 0, 1) }
+func (r *leaseRequest) Retry()              { r.have, r.err = r.c.Leases.Prepare(r, r.ino, 0, 1) }
 func (r *leaseRequest) Abort(err error)     { r.err = err }
 func (r *leaseRequest) Session() uint64     { return session }
 func (r *leaseRequest) Patience() time.Time { return r.patience }
@@ -264,6 +297,7 @@ type fakeServer struct {
 type fakeCopy struct {
 	version  chunk.Version
 	writes   uint64 // stands for the bytes, too
+	size     uint32 // for wire.Measure
 	note     wire.Note
 	disk     uint64 // 0: it is not reported
 	readOnly bool   // its disk
@@ -333,6 +367,10 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 			})
 			results.Codes = append(results.Codes, status.CodeOf(err))
 		}
+	case *wire.Recode:
+		s.c.serveRecode(m, reply.(*wire.RecodeReply))
+	case *wire.Measure:
+		s.measure(m, reply.(*wire.MeasureReply))
 	case *wire.Revocations:
 		s.revoked = m
 	case *wire.VoidTokens:

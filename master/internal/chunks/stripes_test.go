@@ -1,0 +1,234 @@
+package chunks
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/master/placement"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+func confinedMount() Mount {
+	return Mount{Features: wire.Stripes, Rule: &auth.Rule{Root: inode.Root}, Key: auth.PublicKey{1}}
+}
+
+func TestPartsHaveTokensForReading(t *testing.T) {
+	c := codingCluster(t, 6, "", "ec(4,2)")
+	ino := c.coded()
+	c.truncate(ino, fileSize/8) // parity, and the table behind it, are needed all the same
+	read := c.Replicas.Locate(confinedMount(), ino, 0, 1)[0]
+	for _, loc := range []wire.ChunkLoc{read, c.lease(confinedMount(), ino)} {
+		for _, p := range loc.Stripe.Parts {
+			tok, to, err := c.term.cfg.Signer.OpenBound(p.Token)
+			if err != nil || tok.Write || tok.Chunk != p.Chunk || tok.Version != wire.PartVersion || to.Cut != 0 {
+				t.Fatalf("%+v, %+v, %v", tok, to, err)
+			}
+		}
+	}
+}
+
+func TestStripeIsGoneWhenNobodyIsAway(t *testing.T) {
+	c := codingCluster(t, 7, "", "ec(4,2)")
+	ino := c.coded()
+	want := func(readable, gone bool) {
+		t.Helper()
+		if loc := c.first(ino); Readable(&loc) != readable || loc.Gone != gone {
+			t.Fatalf("readable %v, gone %v: %+v", Readable(&loc), loc.Gone, loc)
+		}
+	}
+	parts := c.first(ino).Stripe.Parts
+	c.lose(parts[0].Loc())
+	c.lose(parts[4].Loc())
+	want(true, false)
+	away := c.server(parts[1].Replicas[0].Server)
+	away.die()
+	want(false, false)
+	_, err := await(c, func(done func(*wire.ForgetReply, error)) {
+		c.Decommission.ForgetServer(&wire.ForgetArgs{Server: away.reg.Addr}, done)
+	})
+	wantCode(t, "forgetting the fourth part", err, status.Busy)
+	away.join()
+	want(true, false)
+	overlay := c.overwrite(ino, 1)
+	c.lose(overlay)
+	want(false, true)
+}
+
+func TestServerWithSparePartsCanBeForgotten(t *testing.T) {
+	c := codingCluster(t, 6, "", "ec(4,2)")
+	c.coded()
+	c.servers[0].die()
+	reply, err := await(c, func(done func(*wire.ForgetReply, error)) {
+		c.Decommission.ForgetServer(&wire.ForgetArgs{Server: c.servers[0].reg.Addr}, done)
+	})
+	if err != nil || reply.Lost != 0 {
+		t.Fatalf("%+v, %v", reply, err)
+	}
+}
+
+func TestDrainNeedsRoomForStripes(t *testing.T) {
+	c := codingCluster(t, 6, "", "ec(4,2)")
+	c.coded()
+	part := placement.Part{Server: 1}
+	if c.Drains.obstacle(part) == nil {
+		t.Fatal("five chunkservers would do for six parts")
+	}
+	c.addServer().more = wire.Stripes
+	c.server(7).join()
+	c.must(c.Drains.obstacle(part))
+}
+
+func TestEarlierVersionsAreKeptFromStripes(t *testing.T) {
+	c := codingCluster(t, 6, "", "ec(4,2)")
+	ino, plain := c.coded(), c.written(1)
+	wantCode(t, "layout", c.Replicas.CheckLayout(Mount{}, ino, 0, 16), status.Unsupported)
+	c.must(c.Replicas.CheckLayout(Mount{}, plain, 0, 16))
+	c.lease(newMount, ino)
+	if locs := c.Leases.Granted(session, Mount{}, ino, 0, 1, nil); len(locs) > 0 {
+		t.Fatalf("a lease that is asked for again: %+v", locs)
+	}
+	_, err := c.addServer().register()
+	if wantCode(t, "registration", err, status.Unsupported); len(c.Registry.Conflicts()) != 1 {
+		t.Fatalf("problems: %v", c.Registry.Conflicts())
+	}
+}
+
+func TestLayoutFitsIntoAMessage(t *testing.T) {
+	c := codingCluster(t, 20, "", "ec(16,4)")
+	ino, many := c.coded(), c.emptyFile()
+	const most = maxLocatedParts / 20
+	for i := range uint32(most + 1) {
+		c.follow(&state.Share{From: ino, To: many, At: i, Count: 1, Size: uint64(i)*chunk.Size + fileSize})
+	}
+	wantCode(t, "too many", c.Replicas.CheckLayout(newMount, many, 0, most+1), status.TooBig)
+	c.must(c.Replicas.CheckLayout(newMount, many, 0, most))
+	size := 0
+	for _, loc := range c.Replicas.Locate(confinedMount(), many, 0, most) {
+		for _, p := range loc.Stripe.Parts {
+			size += 32 + len(p.Token) + 2*(16+255) // while it is moved, and with the longest names
+		}
+	}
+	if size > wire.MaxBody {
+		t.Fatalf("%d bytes", size)
+	}
+}
+
+func TestLeaseOnASharedStripe(t *testing.T) {
+	c := codingCluster(t, 6, "", "ec(4,2)")
+	ino := c.coded()
+	bare := c.share(ino)
+	if c.overwrite(bare, 1); c.ordered(wire.KindClone) > 0 || !c.first(ino).Bare {
+		t.Fatalf("%d clones, and %+v", c.ordered(wire.KindClone), c.first(ino))
+	}
+	overlaid := c.share(bare)
+	loc := c.lease(newMount, overlaid)
+	if loc.Fresh || c.ordered(wire.KindClone) != 3 || loc.Stripe.Parts[0].Chunk != c.first(ino).Stripe.Parts[0].Chunk {
+		t.Fatalf("%d clones, and %+v", c.ordered(wire.KindClone), loc)
+	}
+}
+
+func TestOverlayOfADeadWriter(t *testing.T) {
+	for _, failOver := range []bool{false, true} {
+		c := codingCluster(t, 6, "", "ec(4,2)")
+		written, unwritten := c.coded(), c.coded()
+		loc := c.lease(newMount, written)
+		c.write(loc)
+		c.lease(newMount, unwritten)
+		for _, r := range loc.Replicas {
+			c.server(r.Server).die()
+		}
+		if c.host.closed = true; failOver {
+			c.changeLeader()
+		} else {
+			c.Recovery.StartFile(session, written, false)
+			c.Recovery.StartFile(session, unwritten, false)
+		}
+		c.pass(3 * time.Minute)
+		if is := c.first(written); is.Bare || is.Gone || Readable(&is) {
+			t.Fatalf("while the overlay is away: %+v", is)
+		}
+		for _, r := range loc.Replicas {
+			c.server(r.Server).join()
+		}
+		c.pass(2 * time.Second)
+		if k := c.chunk(loc.Chunk); k.Lease != 0 || !k.Coded || k.Bare || len(c.Replicas.Valid(k.ID)) != 3 {
+			t.Fatalf("the overlay: %+v on %v", k, c.Replicas.Valid(k.ID))
+		}
+		c.wantStripe(unwritten, ec42)
+	}
+}
+
+func TestUnwrittenOverlayOfAnEarlierLeaderIsPreempted(t *testing.T) {
+	c := codingCluster(t, 6, "", "ec(4,2)")
+	ino := c.coded()
+	c.lease(newMount, ino)
+	c.changeLeader()
+	if c.pass(preemptEvery); c.first(ino).Gone || !slices.Contains(c.host.preempted, ino) {
+		t.Fatalf("%+v; preempted: %v", c.first(ino), c.host.preempted)
+	}
+}
+
+func (c *cluster) salvage(ino inode.Ino) (*wire.RepairReply, error) {
+	return await(c, func(done func(*wire.RepairReply, error)) { c.Salvage.File(ino, done) })
+}
+
+func TestSalvageOfCodedChunks(t *testing.T) {
+	for name, test := range map[string]struct {
+		overlay, overlayLost bool
+		parts                []int // that are lost
+		want                 wire.RepairReply
+	}{
+		"degraded":           {parts: []int{0, 1}, want: wire.RepairReply{Unchanged: 1}},
+		"overlay":            {overlay: true, overlayLost: true, want: wire.RepairReply{Repaired: 1}},
+		"stripe":             {parts: []int{1, 4, 5}, want: wire.RepairReply{Erased: 1}},
+		"stripe, no overlay": {overlay: true, parts: []int{1, 4, 5}, want: wire.RepairReply{Erased: 1}},
+		"both":               {overlay: true, overlayLost: true, parts: []int{1, 4, 5}, want: wire.RepairReply{Erased: 1}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := codingCluster(t, 7, "", "ec(4,2)")
+			ino := c.coded()
+			if test.overlay {
+				if loc := c.overwrite(ino, 1); test.overlayLost {
+					c.lose(loc)
+				}
+			}
+			for _, i := range test.parts {
+				c.lose(c.first(ino).Stripe.Parts[i].Loc())
+			}
+			c.recode = func(m *wire.Recode, _ *wire.RecodeReply) {
+				for unit := range uint32(fileSize / stripe.Unit) {
+					if stripe.Hidden(m.From.Stripe.Hidden).Has(unit) != (unit%4 == 1) {
+						t.Errorf("unit %d of %x", unit, m.From.Stripe.Hidden)
+					}
+				}
+				if m.From.Bare == (test.overlay && !test.overlayLost) {
+					t.Errorf("the overlay of %+v", m.From)
+				}
+			}
+			reply, err := c.salvage(ino)
+			if loc := c.first(ino); err != nil || *reply != test.want || !Readable(&loc) {
+				t.Fatalf("%+v, %v; %+v", reply, err, loc)
+			}
+		})
+	}
+}
+
+func TestSalvageWaitsForPartsThatAreAway(t *testing.T) {
+	c := codingCluster(t, 7, "", "ec(4,2)")
+	ino := c.coded()
+	was := c.first(ino)
+	c.lose(was.Stripe.Parts[0].Loc())
+	c.lose(was.Stripe.Parts[1].Loc())
+	c.server(was.Stripe.Parts[2].Replicas[0].Server).die()
+	_, err := c.salvage(ino)
+	if wantCode(t, "salvage", err, status.Busy); c.first(ino).Chunk != was.Chunk {
+		t.Fatal("the chunk has changed")
+	}
+}
