@@ -172,7 +172,9 @@ func (r *Registry) admit(q *registration) {
 	if r.leads {
 		reply.Epoch = r.host.Epoch()
 		delete(r.newer, s.id)
-		if err := r.replicas.plan.ServerUp(r.nanos(), s.space()); err != nil {
+		info := s.space()
+		info.Stripes = q.conn.Features().Has(wire.Stripes) // s has no connection yet
+		if err := r.replicas.plan.ServerUp(r.nanos(), info); err != nil {
 			r.refuseForNow(q, err)
 			return
 		}
