@@ -2,7 +2,6 @@ package chunks
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -73,16 +72,11 @@ func (c *cluster) release() {
 	}
 }
 
-// changeLeader makes another term, to which the chunkservers that were connected report.
+// changeLeader is failOver with what was under way dropped.
 func (c *cluster) changeLeader() {
-	up := slices.DeleteFunc(slices.Clone(c.servers), func(s *fakeServer) bool { return s.conn.err != nil })
-	c.stepDown()
 	c.host.Depose()
-	c.lead()
-	for _, s := range up {
-		s.late, s.held = 0, nil
-		s.join()
-	}
+	c.hold(0)
+	c.failOver()
 }
 
 // lease does what the loop does for a wire.Lease on the first chunk.
