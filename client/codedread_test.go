@@ -25,7 +25,8 @@ func stripedFile(t *testing.T, c *Client, code string) (*File, []byte) {
 			t.Fatalf("%s: %v", what, err)
 		}
 	}
-	args, err := json.Marshal(wire.EditClassArgs{Action: wire.ClassCreate, Name: "ec", Update: wire.ClassUpdate{Keep: &code}})
+	update := wire.ClassUpdate{Keep: &code}
+	args, err := json.Marshal(wire.EditClassArgs{Action: wire.ClassCreate, Name: "ec", Update: update})
 	ask(wire.AskEditClass, args, err)
 	ask(wire.AskSetClass, []byte(`{"ino":1,"class":"ec"}`), nil)
 	f, data := create(t, c, "f"), pattern(3*blockSize, 1)
@@ -69,8 +70,8 @@ func readsAs(t *testing.T, f *File, want []byte) {
 	}
 }
 
-// TestDegradedReads: another mount reads a stripe with an overlay and a punched hole while M chunkservers stop, and gets
-// an error after one more.
+// TestDegradedReads: another mount reads a stripe with an overlay and a punched hole while M chunkservers stop, and
+// gets an error after one more.
 func TestDegradedReads(t *testing.T) {
 	cl := startCluster(t, 5, false)
 	f, data := stripedFile(t, cl.connect(nil), "ec(3,2)")

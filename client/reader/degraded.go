@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// relocateEvery is how often the master is asked for a chunk whose reads are degraded: a rebuilt part has a new number.
+	// relocateEvery is how often the master is asked for a chunk whose reads are degraded: a rebuilt part has a new
+	// number.
 	relocateEvery = 2 * time.Second
 	// mismatchAgain is the pause between two lines in the log about one chunk with a wrong part.
 	mismatchAgain = time.Minute

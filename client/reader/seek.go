@@ -138,9 +138,9 @@ func (r *Reader) mapOf(ctx context.Context, loc *wire.ChunkLoc) chunkMap {
 	return m
 }
 
-// mapOfCoded joins the maps of the overlay and of the data parts. A part that cannot be asked counts as full: at once if
-// it is known to be lost or sick, and else if the location has been asked for again. Where more are missing than the
-// stripe can do without, and may return, they are waited for.
+// mapOfCoded joins the maps of the overlay and of the data parts. A part that cannot be asked counts as full: at
+// once if it is known to be lost or sick, and else if the location has been asked for again. Where more are missing
+// than the stripe can do without, and may return, they are waited for.
 func (r *Reader) mapOfCoded(ctx context.Context, loc *wire.ChunkLoc, again bool) chunkMap {
 	g, err := readplan.Check(loc)
 	if err != nil {

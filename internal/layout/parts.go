@@ -2,9 +2,9 @@ package layout
 
 import "github.com/varvefs/varve/wire"
 
-// A lease can last for hours. Meanwhile the parts of its chunk move and are rebuilt, and their tokens expire. The master
-// knows where they are, but only the writer knows the overlay and which bytes count. So K and Parts are taken from the
-// master's answer, and all else from the lease.
+// A lease can last for hours. Meanwhile the parts of its chunk move and are rebuilt, and their tokens expire. The
+// master knows where they are, but only the writer knows the overlay and which bytes count. So K and Parts are taken
+// from the master's answer, and all else from the lease.
 
 // Ticket stands for one list of parts that the master has sent. Lists are never changed, and copies of a wire.Stripe
 // share theirs.
@@ -72,8 +72,8 @@ func (c *Cache) StaleParts(index uint32) (Ticket, bool) {
 	return known.of, w.Valid && known.stale
 }
 
-// LearnParts takes the parts of a leased chunk from the master's answer. It ignores an answer that may be older than the
-// lease's list: that may name a stripe which this mount has replaced.
+// LearnParts takes the parts of a leased chunk from the master's answer. It ignores an answer that may be older than
+// the lease's list: that may name a stripe which this mount has replaced.
 func (c *Cache) LearnParts(t Ticket, answer []wire.ChunkLoc) {
 	w := c.writing(t.index)
 	known, ok := c.parts[t.index]
