@@ -62,10 +62,15 @@ func openParts(c Cluster, s *wire.Stripe, self chunk.Server, suspect partSet) (*
 
 // addStripe opens the stripe, and takes the rows without data out of what is shown.
 func (t *content) addStripe(s *wire.Stripe, self chunk.Server, suspect partSet) (err error) {
-	if t.stripe, err = openStripe(t.cluster, s, self, suspect); err != nil {
+	k, parts := uint32(s.K), partSet(0)
+	for u, shown := range t.shown {
+		if shown {
+			parts |= 1 << (uint32(u) % k)
+		}
+	}
+	if t.stripe, err = openStripe(t.cluster, s, self, suspect, parts); err != nil {
 		return err
 	}
-	k := uint32(s.K)
 	for row := range rowsOf(t.stripe.g) {
 		has := t.stripe.hasData(row)
 		for u := row * k; u < (row+1)*k; u++ {

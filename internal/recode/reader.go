@@ -37,8 +37,8 @@ func (t *table) hasData(g stripe.Geometry, row uint32) bool {
 }
 
 // openStripe reads the maps and the tables of all parts that answer. The parts in suspect are used only if there is a
-// table to check them against.
-func openStripe(c Cluster, s *wire.Stripe, self chunk.Server, suspect partSet) (*stripeReader, error) {
+// table to check them against. Fewer than K will do if all data parts in shown are among them.
+func openStripe(c Cluster, s *wire.Stripe, self chunk.Server, suspect, shown partSet) (*stripeReader, error) {
 	r := &stripeReader{cluster: c, g: stripe.Of(s.K, len(s.Parts))}
 	for i := range s.Parts {
 		r.parts = append(r.parts, newSource(c, s.Parts[i].Loc(), self))
@@ -64,7 +64,10 @@ func openStripe(c Cluster, s *wire.Stripe, self chunk.Server, suspect partSet) (
 	if len(r.tables) == 0 {
 		r.mapped &= firstParts(k) &^ suspect
 	}
-	if r.mapped.count() < k {
+	if r.mapped.count() >= k {
+		return r, nil
+	}
+	if r.mapped &= firstParts(k); shown&^r.mapped != 0 {
 		return nil, r.tooFew()
 	}
 	return r, nil
@@ -95,10 +98,12 @@ func (r *stripeReader) load(w *window, needed func(row uint32) bool) error {
 	k, rows := int(r.g.K), make([]rowState, w.end-w.first)
 	for i := range rows {
 		if needed(w.first + uint32(i)) {
-			rows[i].want = k
+			rows[i].want = min(k, r.mapped.count())
 		}
 	}
-	r.fetch(w, rows)
+	if r.fetch(w, rows); r.mapped.count() < k {
+		return r.checkRest(w, rows)
+	}
 	for i := range rows {
 		row, state := w.first+uint32(i), &rows[i]
 		if state.want == 0 {
@@ -118,6 +123,20 @@ func (r *stripeReader) load(w *window, needed func(row uint32) bool) error {
 			if err := r.correct(w, w.first+uint32(i), state.read); err != nil {
 				return err
 			}
+		}
+	}
+	return nil
+}
+
+// checkRest ends load for a stripe of which too little is left to decode or correct anything.
+func (r *stripeReader) checkRest(w *window, rows []rowState) error {
+	for i, state := range rows {
+		row := w.first + uint32(i)
+		if state.read.count() < state.want {
+			return r.tooFew()
+		}
+		if slices.ContainsFunc(r.tables, func(t table) bool { return state.read&^w.matching(row, t.Sums) != 0 }) {
+			return r.undecided(row)
 		}
 	}
 	return nil
