@@ -52,12 +52,13 @@ func (c *Coding) Lacking() error {
 		"erasure coding needs this version everywhere; upgrade first: %s", strings.Join(names, ", "))
 }
 
-// allows reports whether chunks may get a stripe that have none.
+// allows reports whether chunks may get a stripe that have none. A mount or a chunkserver that it notices late is kept
+// from stripes like one that comes later.
 func (c *Coding) allows() bool {
 	if now := c.host.Now(); now.Sub(c.checked) >= allowedKept {
 		c.checked, c.allowed = now, c.Lacking() == nil
 	}
-	return c.allowed
+	return c.allowed && c.host.MastersHave(wire.Stripes)
 }
 
 // codable reports whether new chunks are coded under a rule now.

@@ -302,7 +302,8 @@ func TestNothingIsCodedWithAnEarlierVersion(t *testing.T) {
 		c.commit(ino, loc, fileSize, true)
 		c.pass(3 * stripeDelay)
 		reserves := func(op state.Op) bool { return op.Code() == state.OpReserveParts }
-		if s := c.Converter.Stats(); loc.Codable || s != (CodingStats{Blocked: 1}) || slices.ContainsFunc(c.host.Logged, reserves) {
+		s := c.Converter.Stats()
+		if loc.Codable || s != (CodingStats{Blocked: 1}) || slices.ContainsFunc(c.host.Logged, reserves) {
 			t.Fatalf("%s: codable %v, %+v, entries %v", name, loc.Codable, s, c.host.Logged)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/inventory"
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/reconcile"
 	"github.com/varvefs/varve/master/state"
@@ -172,7 +173,10 @@ func (r *Recovery) step(lost *reconcile.Lost, next func(*reconcile.Facts) reconc
 		awaitNotes(r.host.Waits().Group(func() { r.attempt(lost) }), r.table.Unread(lost.Ino))
 	case reconcile.Compare:
 		r.orders.digest(lost.ID, step.Servers, func(list digests) {
-			lost.Digests = doubtNoChunk(r.disks, list)
+			if lost.Digests = doubtNoChunk(r.disks, list); r.table.Get(lost.ID) == lost && r.unwritten(lost) {
+				r.endLease(lost, 0, nil)
+				return
+			}
 			r.step(lost, lost.Compared)
 		})
 	case reconcile.Equalize:
@@ -190,6 +194,25 @@ func (r *Recovery) step(lost *reconcile.Lost, next func(*reconcile.Facts) reconc
 	case reconcile.EndLease:
 		r.endLease(lost, 0, nil)
 	}
+}
+
+// unwritten reports whether no write to a fresh overlay was ever acknowledged, whatever the chunkservers have that are
+// away: else its stripe could not be read until they are back. A write is acknowledged by the whole set, which is still
+// that of the grant at version 1. So it takes one member without a copy that has never lost one, nor lacks a disk.
+func (r *Recovery) unwritten(lost *reconcile.Lost) bool {
+	c, _ := r.host.State().Chunk(lost.ID)
+	if !c.Coded || !c.Fresh || c.Version != 1 || r.versions.ahead(c.ID) {
+		return false
+	}
+	set, valid, witness := r.replicas.plan.LeaseSet(c.ID), r.replicas.Valid(c.ID), false
+	for _, a := range lost.Digests {
+		if status.CodeOf(a.Err) != status.NoChunk {
+			return false
+		}
+		lacks := slices.ContainsFunc(r.disks.table.Of(a.Server), func(d inventory.Disk) bool { return d.Away() })
+		witness = witness || !lacks && slices.Contains(set, a.Server) && slices.Contains(valid, a.Server)
+	}
+	return witness
 }
 
 // logNote logs what a note says, with an operation that every version knows. The capabilities on the file are revoked,

@@ -117,7 +117,7 @@ func (s *Streams) Seal(session uint64, m *wire.SealStripe) (op state.Op, sealed 
 	case own == nil || own.set == nil || !slices.Equal(own.set.ids, m.Parts):
 		return nil, nil, status.Errorf(status.NoChunk, "chunk %v: its parts were dropped", m.Chunk)
 	}
-	if err = s.reservations.intact(own.set); err == nil {
+	if err = s.reservations.intact(own.set); err == nil && !s.coding.allows() {
 		err = s.coding.Lacking()
 	}
 	if err != nil {

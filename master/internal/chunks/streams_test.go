@@ -108,7 +108,7 @@ func TestPartsThatAreNotSealedAreDropped(t *testing.T) {
 		},
 		"the writer is slow": func(s *streamer, _ []wire.Part) { s.host.Advance(streamLimit); s.pass(tick) },
 		"a part is lost":     func(s *streamer, parts []wire.Part) { s.lose(parts[3].Loc()) },
-		"an old mount":       func(s *streamer, _ []wire.Part) { s.host.oldMounts = []string{"host:/mnt"} },
+		"an old master":      func(s *streamer, _ []wire.Part) { s.host.Lacks = wire.Stripes },
 		"another leader":     func(s *streamer, _ []wire.Part) { s.changeLeader() },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -132,7 +132,8 @@ func TestTokensForPartsAreVoidedAtTheSeal(t *testing.T) {
 	parts := s.parts()
 	for _, p := range parts {
 		tok, to, err := s.term.cfg.Signer.OpenBound(p.Token)
-		if err != nil || !tok.Write || tok.Chunk != p.Chunk || !to.Create || !slices.Equal(to.Targets.Replicas(), p.Replicas) {
+		if err != nil || !tok.Write || tok.Chunk != p.Chunk || !to.Create ||
+			!slices.Equal(to.Targets.Replicas(), p.Replicas) {
 			t.Fatalf("%+v, %+v, %v", tok, to, err)
 		}
 	}

@@ -165,6 +165,38 @@ func TestOverlayOfADeadWriter(t *testing.T) {
 	}
 }
 
+// The writer has died together with one chunkserver of its set.
+func TestUnwrittenOverlayEndsWithoutAllOfItsSet(t *testing.T) {
+	for name, lose := range map[string]func(*cluster, wire.ChunkLoc){
+		"unwritten":        nil,
+		"reported as lost": (*cluster).lose,
+		"gone with a restart": func(c *cluster, rest wire.ChunkLoc) {
+			for _, r := range rest.Replicas {
+				s := c.server(r.Server)
+				s.die()
+				delete(s.copies, rest.Chunk)
+				s.join()
+			}
+		},
+	} {
+		c := codingCluster(t, 6, "", "ec(4,2)")
+		ino := c.coded()
+		loc := c.lease(newMount, ino)
+		if rest := loc; lose != nil {
+			c.write(loc)
+			rest.Replicas = loc.Replicas[1:]
+			lose(c, rest)
+		}
+		c.server(loc.Replicas[0].Server).die()
+		c.host.closed = true
+		c.Recovery.StartFile(session, ino, false)
+		c.pass(3 * time.Second)
+		if is := c.first(ino); is.Bare != (lose == nil) {
+			t.Errorf("%s: %+v", name, is)
+		}
+	}
+}
+
 func TestUnwrittenOverlayOfAnEarlierLeaderIsPreempted(t *testing.T) {
 	c := codingCluster(t, 6, "", "ec(4,2)")
 	ino := c.coded()
@@ -185,11 +217,13 @@ func TestSalvageOfCodedChunks(t *testing.T) {
 		parts                []int // that are lost
 		want                 wire.RepairReply
 	}{
-		"degraded":           {parts: []int{0, 1}, want: wire.RepairReply{Unchanged: 1}},
-		"overlay":            {overlay: true, overlayLost: true, want: wire.RepairReply{Repaired: 1}},
-		"stripe":             {parts: []int{1, 4, 5}, want: wire.RepairReply{Erased: 1}},
-		"stripe, no overlay": {overlay: true, parts: []int{1, 4, 5}, want: wire.RepairReply{Erased: 1}},
-		"both":               {overlay: true, overlayLost: true, parts: []int{1, 4, 5}, want: wire.RepairReply{Erased: 1}},
+		"degraded":         {parts: []int{0, 1}, want: wire.RepairReply{Unchanged: 1}},
+		"overlay":          {overlay: true, overlayLost: true, want: wire.RepairReply{Repaired: 1}},
+		"stripe":           {parts: []int{1, 4, 5}, want: wire.RepairReply{Erased: 1}},
+		"under an overlay": {overlay: true, parts: []int{1, 4, 5}, want: wire.RepairReply{Erased: 1}},
+		"both": {
+			overlay: true, overlayLost: true, parts: []int{1, 4, 5}, want: wire.RepairReply{Erased: 1},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := codingCluster(t, 7, "", "ec(4,2)")
