@@ -22,7 +22,7 @@ TIME    ?= 30s
 # How long test-ha torments the six-machine plan.
 HA      ?= 30m
 
-.PHONY: build package up needs test test-ha test-balance test-exports test-vm test-race torture torture-all torment drains rekey twins sim scale scale-placement migration mutate fuzz lint bench bench-hdd clean
+.PHONY: build package up needs test test-ha test-balance test-exports test-vm test-race torture torture-all torment drains stripes rekey twins sim scale scale-placement migration mutate fuzz lint bench bench-hdd clean
 
 build:
 	$(GO) build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/varve
@@ -114,15 +114,20 @@ test-vm:
 	test/vm/run.sh $(DIR)-vm
 
 # Looks for wrong bytes in files for the time TORMENT, on a cluster of its own whose processes it kills;
-# or ON="DIR [OTHERDIR]", a directory or two mounts of one file system.
+# or ON="DIR [OTHERDIR]", a directory or two mounts of one file system. CLASS='ec(4,2)' has the files coded, and
+# folded as soon as they rest.
 TORMENT ?= 2h
 ON      ?=
 torment: needs build
-	go run ./test/torment -for $(TORMENT) -log $(DIR)-torment.log $(ON)
+	go run ./test/torment -for $(TORMENT) -log $(DIR)-torment.log -class '$(CLASS)' $(ON)
 
 # Drains a disk and a chunkserver under torment's load, with a failover and a restart, with goals 2 and 1.
 drains: needs
 	VARVE_DRAINS=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestDrainsUnderTorment$$' ./test/system
+
+# Loses chunkservers under ec(4,2), with Go's source tree, a file of 4 GiB and, if it is installed, PostgreSQL.
+stripes: needs
+	VARVE_STRIPES=1 $(GOTEST) -count=1 -timeout 60m -v -run '^TestErasureCoding' ./test/system
 
 # Changes the cluster key three times under load, on hosts with files of their own that fail meanwhile.
 rekey: needs

@@ -78,6 +78,9 @@ func (c *cluster) start() error {
 	if err == nil {
 		_, err = output(c.system.twoCopies(c.mnt))
 	}
+	if v, ok := c.system.(varve); ok && err == nil && c.Options.Class != "" {
+		err = v.setClass(c.mnt, c.Options.Class)
+	}
 	return err
 }
 

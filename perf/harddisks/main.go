@@ -3,6 +3,7 @@
 //
 //	harddisks                                     all rows, with MooseFS if it is installed
 //	harddisks --rows write_1,read_1 --json FILE   some rows, and the figures as JSON too
+//	harddisks --servers 6 --class 'ec(4,2)'       Varve alone, with a storage class in place of two copies
 //
 // Each disk is an image file behind FUSE, which delays the requests, and a loop device with XFS. Files have two
 // copies, and the mount reads through connections. A row has a rate, the seeks, and the seconds for which all disks
@@ -49,6 +50,7 @@ type options struct {
 	DiskSize int64    `json:"disk_bytes"`
 	Slow     float64  `json:"slow"`
 	Files    int      `json:"small_files"`
+	Class    string   `json:"class,omitempty"`
 }
 
 func main() {
@@ -77,6 +79,7 @@ func parse(args []string) (o options, err error) {
 	f.IntVar(&o.Servers, "servers", 3, "chunkservers")
 	f.IntVar(&o.Disks, "disks", 2, "disks of each chunkserver")
 	f.IntVar(&o.Files, "files", 10_000, "files of the row repair_small")
+	f.StringVar(&o.Class, "class", "", "rule of the files' storage class, such as 3 or ec(4,2); leaves MooseFS out")
 	f.Var(&size, "disk-size", "bytes of each disk")
 	f.Float64Var(&o.Slow, "slow", 3, "stretch the disks' times by this factor; raise it if the processors are the limit")
 	if err := f.Parse(args); err != nil {
@@ -94,6 +97,9 @@ func parse(args []string) (o options, err error) {
 		return o, errors.New("--files wants at least 1")
 	case o.DiskSize < 16<<30:
 		return o, errors.New("--disk-size wants at least 16GiB")
+	}
+	if o.Class != "" {
+		*systems = "varve"
 	}
 	if o.Rows, err = chooseRows(*chosen, o.Servers); err != nil {
 		return o, err

@@ -51,6 +51,14 @@ func (b *bench) loseServer() error {
 	return b.awaitChunks("a chunk is under its goal", func(k *wire.ChunkStatus) bool { return k.UnderGoal > 0 })
 }
 
+// loseTwoServers kills the first two chunkservers for good.
+func (b *bench) loseTwoServers() error {
+	if err := b.loseServer(); err != nil {
+		return err
+	}
+	return errors.Join(b.servers[1].Process.Kill(), b.awaitDisks(len(b.disks)-2*b.Options.Disks))
+}
+
 // repair returns the megabytes that the disks wrote until all chunks had their copies again.
 func (b *bench) repair() (float64, error) {
 	before, err := b.work()

@@ -64,7 +64,12 @@ var rows = []row{
 		cold: true, varveOnly: true, before: (*bench).beginRepair, load: cat("one", oneMB), after: (*bench).endRepair},
 	{name: "repair_small", title: "repair of files of 4 KiB", unit: "chunks/s", varveOnly: true,
 		before: (*bench).loseSmallFiles, load: (*bench).repairSmall},
+	{name: readDegraded, title: "one stream read, two chunkservers lost", unit: "MB/s", needs: "write_1", cold: true,
+		varveOnly: true, before: (*bench).loseTwoServers, load: cat("one", oneMB)},
 }
+
+// readDegraded is a row that is run only when it is named: it needs a class that survives two losses.
+const readDegraded = "read_degraded"
 
 // Arguments of fio.
 const (
@@ -85,7 +90,8 @@ func rowNames() (names []string) {
 func chooseRows(list string, servers int) ([]string, error) {
 	names := rowNames()
 	if list == "" {
-		return slices.DeleteFunc(names, func(name string) bool { return losesServer(name) && servers < 3 }), nil
+		unfit := func(name string) bool { return losesServer(name) && servers < 3 || name == readDegraded }
+		return slices.DeleteFunc(names, unfit), nil
 	}
 	chosen := strings.Split(list, ",")
 	for _, name := range chosen {

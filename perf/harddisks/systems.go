@@ -43,6 +43,15 @@ func (v varve) chunkserver(n int, disks []string) (*exec.Cmd, error) {
 func (v varve) mount(dir string) *exec.Cmd     { return v.command("mount", "-o", "noshortcircuit", dir) }
 func (v varve) twoCopies(dir string) *exec.Cmd { return v.command("goal", "set", "-r", "2", dir) }
 
+// setClass gives a directory a new class with a rule.
+func (v varve) setClass(dir, rule string) error {
+	_, err := output(v.command("class", "create", "measured", rule))
+	if err == nil {
+		_, err = output(v.command("class", "set", "-r", "measured", dir))
+	}
+	return err
+}
+
 // status asks the master. The exit code also tells of problems of the cluster, so what is printed decides.
 func (v varve) status() (s wire.Status, err error) {
 	out, failed := v.command("status", "--json").Output()

@@ -19,6 +19,7 @@ import (
 type arena struct {
 	mounts []*mount
 	only   []model.Op
+	long   bool      // files are long enough to be erasure-coded
 	log    io.Writer // of reports
 
 	names sync.RWMutex // held for reading by steps that the death of a mount must not cut off; taken before gate

@@ -25,6 +25,7 @@ type cluster struct {
 	program string
 	dir     string // of its state
 	up      *daemon
+	roles   map[string]int // the daemons that can be killed, and how many there are
 }
 
 // daemon is a process of this one.
@@ -107,12 +108,19 @@ func (d *daemon) until(what string, cond func() bool) error {
 }
 
 // startCluster starts a cluster with its state below dir. Other clusters of this host may take a port
-// between the moment when it was chosen and that when it is used: then it tries again.
-func startCluster(program, dir string) (c *cluster, err error) {
+// between the moment when it was chosen and that when it is used: then it tries again. A wide one has room for
+// ec(4,2) while a chunkserver is away, and codes what has rested for a moment.
+func startCluster(program, dir string, wide bool) (c *cluster, err error) {
+	servers, command := 3, []string{program}
+	if wide {
+		servers, command = 7, []string{"env", "VARVE_MASTER_STRIPE_DELAY=10ms", program}
+	}
+	command = append(command, "up", "--dir", filepath.Join(dir, "state"), "--limit", "8GiB",
+		"--servers", strconv.Itoa(servers))
 	for range 5 {
-		c = &cluster{program: program, dir: dir}
+		c = &cluster{program: program, dir: dir, roles: map[string]int{"chunkd": servers, "master": 1}}
 		log := filepath.Join(dir, "up.log")
-		if c.up, err = launch(log, program, "up", "--dir", filepath.Join(dir, "state"), "--limit", "8GiB"); err != nil {
+		if c.up, err = launch(log, command[0], command[1:]...); err != nil {
 			return nil, err
 		}
 		var said []byte
@@ -143,8 +151,17 @@ func (c *cluster) clean(keepLogs bool) error {
 	return errors.Join(err, os.RemoveAll(filepath.Join(c.dir, "state")), fmt.Errorf("the logs of the cluster are in %s", c.dir))
 }
 
-// roles are the daemons of a 'varve up' that can be killed, and how many there are.
-var roles = map[string]int{"chunkd": 3, "master": 1}
+// setClass gives a directory a new class with a rule.
+func (c *cluster) setClass(dir, rule string) error {
+	for _, args := range [][]string{{"create", "torment", rule}, {"set", "torment", dir}} {
+		cmd := exec.Command(c.program, "class", "--config", filepath.Join(c.dir, "state", "client.toml"))
+		cmd.Args = append(cmd.Args, args...)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w: %s", cmd, err, out)
+		}
+	}
+	return nil
+}
 
 // kill sends SIGKILL to one of the daemons with a role if all are there.
 func (c *cluster) kill(role string, rnd *rand.Rand) error {
@@ -162,7 +179,7 @@ func (c *cluster) kill(role string, rnd *rand.Rand) error {
 			}
 		}
 	}
-	if len(pids) == roles[role] {
+	if len(pids) == c.roles[role] {
 		_ = syscall.Kill(pids[rnd.IntN(len(pids))], syscall.SIGKILL)
 	}
 	return nil

@@ -38,6 +38,9 @@ type done struct {
 func (a *arena) newFile(seed uint64) (*file, error) {
 	f := &file{a: a, seed: seed, name: fmt.Sprintf("torment-%d", seed), born: time.Now(),
 		plan: model.NewPlanner(seed, len(a.mounts), a.only), history: model.NewHistory(len(a.mounts))}
+	if a.long {
+		f.plan.Lengthen()
+	}
 	for _, m := range a.mounts {
 		f.on = append(f.on, &handles{path: filepath.Join(m.dir, f.name), open: map[model.Via]int{}})
 	}

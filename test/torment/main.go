@@ -4,6 +4,7 @@
 //
 //	go run ./test/torment [-for 2h] [-varve bin/varve]    # on a cluster of its own with two mounts
 //	go run ./test/torment [-for 2h] DIR [OTHERDIR]        # in a directory, or two mounts of one file system
+//	go run ./test/torment -class 'ec(4,2)'                # on seven chunkservers that code and fold at once
 //
 // A failure names the seed of its file; -seed SEED -files 1 begins with the same steps again, as far
 // as time and the kills do not matter. "make test" runs it for a minute, "make torment" for hours.
@@ -31,6 +32,7 @@ type options struct {
 	seed    uint64
 	files   int
 	only    string
+	class   string
 	program string
 	state   string
 	log     string
@@ -43,6 +45,7 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", 0, "of the first file, the next has the next number; 0: any")
 	flag.IntVar(&o.files, "files", 4, "files at a time")
 	flag.StringVar(&o.only, "only", "", "use only these steps and reads, such as write,ftruncate,fsync")
+	flag.StringVar(&o.class, "class", "", "rule of a storage class for the files, such as ec(4,2); makes them longer")
 	flag.StringVar(&o.program, "varve", "bin/varve", "program that runs the cluster")
 	flag.StringVar(&o.state, "state", "", "new directory for the cluster; empty: a temporary one")
 	flag.StringVar(&o.log, "log", "", "append reports to this file, too")
@@ -68,7 +71,7 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 		defer f.Close()
 		out = io.MultiWriter(out, f)
 	}
-	a := &arena{log: out, files: map[*file]bool{}}
+	a := &arena{log: out, files: map[*file]bool{}, long: o.class != ""}
 	for _, name := range strings.FieldsFunc(o.only, func(r rune) bool { return r == ',' }) {
 		a.only = append(a.only, model.Op(name))
 	}
@@ -130,7 +133,7 @@ func (a *arena) ownCluster(o options) (c *cluster, end func() error, err error) 
 		return nil, nil, err
 	}
 	end = func() error { return c.stop(a.mounts) }
-	if c, err = startCluster(o.program, dir); err != nil {
+	if c, err = startCluster(o.program, dir, o.class != ""); err != nil {
 		return nil, nil, errors.Join(err, os.RemoveAll(dir))
 	}
 	for _, name := range []string{"mount1", "mount2"} {
@@ -139,6 +142,11 @@ func (a *arena) ownCluster(o options) (c *cluster, end func() error, err error) 
 			return nil, nil, errors.Join(err, end())
 		}
 		a.mounts = append(a.mounts, m)
+	}
+	if o.class != "" {
+		if err := c.setClass(a.mounts[0].dir, o.class); err != nil {
+			return nil, nil, errors.Join(err, end())
+		}
 	}
 	return c, end, nil
 }

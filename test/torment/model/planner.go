@@ -11,6 +11,7 @@ const (
 	window    = 0x60000  // bytes that most steps keep to
 	chunkSize = 64 << 20 // a file is stored in pieces of it
 	most      = 0x10000  // bytes of one step
+	coded     = 1 << 20  // a shorter file is not erasure-coded
 )
 
 // Planner thinks out the steps for one file. They depend on its seed and on the file's size alone.
@@ -97,6 +98,34 @@ func NewPlanner(seed uint64, mounts int, only []Op) *Planner {
 	return p
 }
 
+// Lengthen makes the file long enough to be erasure-coded, and has it written from its beginning now and then. It comes
+// before the first step.
+func (p *Planner) Lengthen() {
+	if p.base == 0 {
+		p.base = coded
+		p.kinds, p.weights = append(p.kinds, kind{4, (*Planner).stream, nil}), p.weights+4
+		p.stream()
+	}
+	p.kinds, p.weights = append(p.kinds, kind{12, (*Planner).rest, nil}), p.weights+12
+}
+
+// stream writes all up to somewhere in the window, mostly into an empty file.
+func (p *Planner) stream() {
+	on := p.turn()
+	if p.rnd.IntN(4) > 0 {
+		p.do(Step{Op: Empty, On: on})
+	}
+	p.do(Step{Op: Write, On: on, Data: p.data(p.base + p.rnd.Int64N(window))})
+}
+
+// rest leaves the file alone for about as long as it takes to end its leases and to fold it.
+func (p *Planner) rest() {
+	for on := range p.mounts {
+		p.do(Step{Op: Close, On: on})
+	}
+	p.do(Step{Op: Pause, Pause: time.Duration(200+p.rnd.IntN(500)) * time.Millisecond})
+}
+
 // Loose is the mount with stores that another one need not see yet, or -1.
 func (p *Planner) Loose() int { return p.loose }
 
@@ -136,7 +165,11 @@ func (p *Planner) Next(size int64) Step {
 func (p *Planner) Whole(size int64) []Step {
 	const n = window + most
 	var all []Step
-	for _, off := range slices.Compact([]int64{0, p.base}) {
+	starts := []int64{0, p.base}
+	if p.base == coded {
+		starts = []int64{0, n, 2 * n, p.base}
+	}
+	for _, off := range slices.Compact(starts) {
 		if off <= size {
 			all = append(all, Step{Op: Read, Off: off, N: n})
 		}
