@@ -107,6 +107,18 @@ func TestAllThatAnyFileCountsIsCoded(t *testing.T) {
 	}
 }
 
+func TestConversionKeepsWhatTheSizeMayYetReach(t *testing.T) {
+	c := codingCluster(t, 6, "", "ec(4,2)")
+	ino := c.emptyFile()
+	loc := c.lease(newMount, ino)
+	c.write(loc)
+	c.commit(ino, loc, fileSize/2, true)
+	c.pass(3 * stripeDelay)
+	if s := c.wantStripe(ino, ec42); s.Valid != fileSize || len(c.recodes) != 1 {
+		t.Fatalf("%d bytes are coded, by %d orders", s.Valid, len(c.recodes))
+	}
+}
+
 // converting returns a file whose conversion is ordered, and not answered yet.
 func converting(t *testing.T) (*cluster, inode.Ino) {
 	c := codingCluster(t, 7, "", "ec(4,2)")

@@ -148,10 +148,12 @@ func (r *recoder) markWrong(t *wire.Stripe, wrong []chunk.ID) {
 	}
 }
 
-// source describes the bytes that any file counts of a chunk without a lease.
+// source describes the bytes that any file counts of a chunk without a lease. Those behind the end of its own
+// file are included unless they were cut off: the size can rise without a lease.
 func (r *recoder) source(c *state.ChunkInfo) wire.ChunkLoc {
 	loc := wire.ChunkLoc{
-		Index: c.Index, Chunk: c.ID, Version: c.Version, Min: c.Version, Valid: r.stripes().Extent(c.ID), Bare: c.Bare,
+		Index: c.Index, Chunk: c.ID, Version: c.Version, Min: c.Version, Bare: c.Bare,
+		Valid: max(c.Valid, r.stripes().Extent(c.ID)),
 	}
 	if !c.Bare {
 		loc.Replicas = r.replicas.servers.sources(nil, r.replicas.plan.Usable(c.ID))

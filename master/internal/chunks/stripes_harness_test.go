@@ -36,7 +36,7 @@ func codingCluster(t *testing.T, servers int, rules ...string) *cluster {
 // serveRecode makes the targets of an order. The test fails if its sources would not do.
 func (c *cluster) serveRecode(m *wire.Recode, reply *wire.RecodeReply) {
 	c.recodes = append(c.recodes, m)
-	if reply.Length = m.From.Valid; c.recode != nil {
+	if reply.Length = min(m.From.Valid, fileSize); c.recode != nil {
 		c.recode(m, reply)
 	} else if !Readable(&m.From) {
 		c.t.Errorf("an order to read %+v", m.From)
