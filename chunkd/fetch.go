@@ -93,7 +93,9 @@ func ofSource(err error) error {
 
 // each asks the servers that have the chunk one after the other until ask succeeds; first is where to begin.
 func (c *source) each(ctx context.Context, first int, ask func(context.Context, *link.Conn) error) error {
-	return replica.TrySources(c.loc, c.self, first, func(r wire.Replica) error { return c.ask(ctx, c.loc.Chunk, r, ask) })
+	return replica.TrySources(c.loc, c.self, first, func(r wire.Replica) error {
+		return c.ask(ctx, c.loc.Chunk, r, ask)
+	})
 }
 
 // ask calls one server about a chunk, unless that server has been silent.

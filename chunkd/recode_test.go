@@ -3,6 +3,7 @@ package chunkd
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -250,7 +251,21 @@ func TestMoreRunsThanAMessageHolds(t *testing.T) {
 	u.expect("the map", &wire.Map{Chunk: from.Chunk, Version: 1, Token: token}, status.TooBig)
 	u.expect("a sparse read", &wire.Read{Chunk: from.Chunk, Version: 1, Len: 3 * runs, Token: token, Sparse: true},
 		status.TooBig)
-	c.wantContent(from)
+	if os.Getenv("VARVE_LONG") != "" { // it reads each run by itself, twice
+		c.wantContent(from)
+	}
+}
+
+func TestMapByReading(t *testing.T) {
+	s := start(t, newMaster(t))
+	want := []wire.Range{{Off: 5, Len: 10}, {Off: replica.SureSparse, Len: 7}, {Off: chunk.Size - 1, Len: 1}}
+	for _, g := range want {
+		use(t, s).write(wire.Write{Chunk: 1, Create: true, Off: g.Off}, make([]byte, g.Len))
+	}
+	m := &wire.Map{Chunk: 1, Version: 1, Token: s.tokens.own(1, 0, 1, 7)}
+	if got, err := (&fetcher{s: s}).mapByReading(bg, replicaOf(s), m); err != nil || !slices.Equal(got, want) {
+		t.Errorf("%v, %v", got, err)
+	}
 }
 
 // A target that has started anew may have lost writes that it had accepted, so nothing goes on over a new connection.

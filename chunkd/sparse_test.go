@@ -23,7 +23,8 @@ func (u *user) sparse(id chunk.ID, off, n uint32) ([]wire.Range, []byte) {
 		from, to = runs[0].Off, runs[len(runs)-1].Off+runs[len(runs)-1].Len
 	}
 	if err != nil || got != int(to-from) || chunk.Verify(reply.Sums, from, buf[:got]) >= 0 {
-		u.t.Fatalf("%d bytes at %d: %d bytes and %d checksums for %v: %v", n, off, got, len(reply.Sums), reply.Filled, err)
+		u.t.Fatalf("%d bytes at %d: %d bytes and %d checksums for %v: %v",
+			n, off, got, len(reply.Sums), reply.Filled, err)
 	}
 	return reply.Filled, buf[:got]
 }
@@ -58,7 +59,8 @@ func TestSparseRead(t *testing.T) {
 		} {
 			filled, got := u.sparse(1, c.off, c.n)
 			if !slices.Equal(filled, c.want) || len(got) > 0 && !bytes.HasPrefix(model[filled[0].Off:], got) {
-				t.Errorf("%s: %d bytes at %d have the runs %v, want %v; or other bytes", kind, c.n, c.off, filled, c.want)
+				t.Errorf("%s: %d bytes at %d have the runs %v, want %v; or other bytes",
+					kind, c.n, c.off, filled, c.want)
 			}
 		}
 		u.want(1, 1, 0, model) // a plain read is not affected by those before it

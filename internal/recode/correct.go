@@ -16,8 +16,8 @@ type decoding struct {
 }
 
 // correct finds the data of a row that does not match all tables, and the parts that are wrong. w has the row of the
-// parts in read, each with good checksums of its own. Of the decodings that are confirmed, the one that needs the fewest
-// parts to be wrong is taken. If there is none, or another with other data and as few, the order fails.
+// parts in read, each with good checksums of its own. Of the decodings that are confirmed, the one that needs the
+// fewest parts to be wrong is taken. If there is none, or another with other data and as few, the order fails.
 func (r *stripeReader) correct(w *window, row uint32, read partSet) error {
 	trial := newWindow(r.cluster, r.g, 1)
 	defer trial.free(r.cluster)

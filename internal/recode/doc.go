@@ -2,8 +2,8 @@
 // again, or rebuilds parts. Package chunkd runs it on real disks and connections, and test/sim/data in simulated
 // clusters.
 //
-// The package is pure: it has no clock, lock, socket or goroutine, and reaches chunks only through [Cluster]. [Run] owns
-// all state of an order. What it hands to [Cluster.Each] touches disjoint memory.
+// The package is pure: it has no clock, lock, socket or goroutine, and reaches chunks only through [Cluster]. [Run]
+// owns all state of an order. What it hands to [Cluster.Each] touches disjoint memory.
 //
 // # Steps
 //

@@ -184,5 +184,6 @@ func (r *stripeReader) fetch(w *window, rows []rowState) {
 func (r *stripeReader) undecided(row uint32) error {
 	r.wrong = 0
 	return status.Errorf(status.Corrupt,
-		"the parts do not match the checksums of the chunk at %d, and too few agree to tell which are wrong", row*r.g.Row())
+		"the parts do not match the checksums of the chunk at %d, and too few agree to tell which are wrong",
+		row*r.g.Row())
 }
