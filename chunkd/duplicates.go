@@ -152,13 +152,18 @@ func (s *Server) verify(id chunk.ID) (differs *disk) {
 	return nil
 }
 
-// checksums reads a chunk whole.
+// checksums reads a chunk whole. The last checksum is that of its map: in an overlay a hole and stored zeros differ.
 func (d *disk) checksums(ctx context.Context, id chunk.ID) ([]uint32, error) {
 	info, _ := d.store.Stat(id)
-	return checksums(ctx, info.Length, func(off uint32, p []byte) error {
+	filled, err := d.filled(id, info.Version, info.Version, 0, chunk.Size)
+	if err != nil {
+		return nil, err
+	}
+	sums, err := checksums(ctx, info.Length, func(off uint32, p []byte) error {
 		_, err := d.store.Read(id, info.Version, info.Version, off, p, nil)
 		return err
 	})
+	return append(sums, replica.SumOfRuns(filled)), err
 }
 
 // removeDuplicates leaves one copy of each chunk, and returns how many it has removed.

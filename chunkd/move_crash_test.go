@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"runtime"
+	"slices"
 	"testing"
 
 	"github.com/VictoriaMetrics/metrics"
@@ -155,5 +156,21 @@ func TestLeftoverOfMoveLoses(t *testing.T) {
 		s = simServer(t, engine.SSD, left[away], written)
 		wantOnce(t, s, 1, data(5000, 2))
 		must(t, s.shelf.close())
+	}
+}
+
+// Duplicates that read the same differ if one has stored zeros in a hole of the other.
+func TestChecksumsOfDuplicatesSeeHoles(t *testing.T) {
+	s := simServer(t, engine.SSD, sim.New(sim.Config{}))
+	defer s.shelf.close()
+	d := s.shelf.all()[0]
+	simWrite(t, d, 1, make([]byte, 5000), nil)
+	before, err := d.checksums(bg, 1)
+	must(t, err)
+	info, _ := d.store.Stat(1)
+	_, err = d.store.Write(segment.Write{Chunk: 1, Version: info.Version, What: segment.WriteZero, Off: 5, Len: 1})
+	must(t, err)
+	if after, err := d.checksums(bg, 1); err != nil || slices.Equal(before, after) {
+		t.Errorf("%x and %x, %v", before, after, err)
 	}
 }

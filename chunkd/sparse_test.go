@@ -91,3 +91,40 @@ func TestSparseReadBesideWrites(t *testing.T) {
 		must(t, <-failed)
 	}
 }
+
+// Copies, moves and clones have the holes of the original to the byte, and its stored zeros.
+func TestHolesAndZerosAreKept(t *testing.T) {
+	m := newMaster(t)
+	source, other, third := start(t, m, t.TempDir(), t.TempDir()), start(t, m), start(t, m)
+	u, disks := use(t, source), diskIDs(source)
+	want := []wire.Range{{Off: 1, Len: 2}, {Off: 4, Len: 9000}, {Off: 9005, Len: 1}, {Off: 1<<20 - 3, Len: 1 << 20}}
+	for _, id := range []chunk.ID{1, 9} {
+		for _, g := range want {
+			u.write(wire.Write{Chunk: id, Create: true, Off: g.Off, Disks: disks[:1]}, make([]byte, g.Len))
+		}
+	}
+	check := func(what string, s *Server, id chunk.ID) {
+		t.Helper()
+		if got, _ := use(t, s).sparse(id, 0, wire.MaxData); !slices.Equal(got, want) {
+			t.Errorf("%s has the runs %v, want %v", what, got, want)
+		}
+	}
+	must(t, m.order(other, &wire.Replicate{Epoch: 7, Version: 1, Loc: loc(1, 1, source)}, nil))
+	check("a copy", other, 1)
+	var reply wire.ReplicateManyReply
+	one := []wire.Copy{{Chunk: 1, Version: 1}}
+	must(t, m.order(third, &wire.ReplicateMany{Epoch: 7, From: loc(1, 1, source).Replicas, Copies: one}, &reply))
+	check("a copy of a batch", third, 1)
+	must(t, m.order(source, &wire.MoveCopies{Epoch: 7, Disks: disks[1:], Copies: one}, &reply))
+	if check("a copy that has moved", source, 1); diskWith(t, source, 1) != disks[1] {
+		t.Errorf("it has not moved: %+v", reply)
+	}
+	must(t, m.order(source, &wire.Clone{Epoch: 7, From: 1, Version: 1, To: 2, ToVersion: 1}, nil))
+	check("a clone", source, 2)
+
+	u.write(wire.Write{Chunk: 9, Off: 3}, []byte{0})
+	original, copied, filled := digestOf(t, m, source, 1), digestOf(t, m, other, 1), digestOf(t, m, source, 9)
+	if copied.Runs != original.Runs || filled.Runs == original.Runs || !slices.Equal(filled.Blocks, original.Blocks) {
+		t.Errorf("digests: %+v, its copy %+v, with a zero in a hole %+v", original, copied, filled)
+	}
+}

@@ -343,6 +343,10 @@ type DigestReply struct {
 	Length  uint32
 	Writes  uint64
 	Blocks  []uint32
+
+	// Runs is a checksum of where the copy has data: in an overlay a hole and stored zeros differ. With the feature
+	// Stripes.
+	Runs uint32
 }
 
 func (*DigestReply) Kind() Kind { return KindDigestReply }
@@ -351,4 +355,7 @@ func (m *DigestReply) Fields(c *codec.Codec) {
 	c.U32(&m.Length)
 	c.U64(&m.Writes)
 	c.U32s(&m.Blocks, maxItems)
+	if has(c, Stripes) {
+		c.U32(&m.Runs)
+	}
 }

@@ -252,7 +252,15 @@ func digest(h Host, id chunk.ID) (wire.Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &wire.DigestReply{Version: info.Version, Length: info.Length, Writes: info.Writes, Blocks: sums}, nil
+	reply := &wire.DigestReply{Version: info.Version, Length: info.Length, Writes: info.Writes, Blocks: sums}
+	if coder, ok := h.(RecodeHost); ok {
+		filled, err := coder.Map(id)
+		if err != nil {
+			return nil, err
+		}
+		reply.Runs = SumOfRuns(filled)
+	}
+	return reply, nil
 }
 
 // closeLease refuses further writes at the replica's version, and makes it durable together with the chunks in more.

@@ -1,6 +1,9 @@
 package replica
 
 import (
+	"encoding/binary"
+
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -32,4 +35,13 @@ func SparseSpan(filled []wire.Range) (wire.Range, error) {
 	}
 	first, last := filled[0], filled[len(filled)-1]
 	return wire.Range{Off: first.Off, Len: last.Off + last.Len - first.Off}, nil
+}
+
+// SumOfRuns is wire.DigestReply.Runs for the map of a replica, in which neighbours are joined.
+func SumOfRuns(filled []wire.Range) uint32 {
+	b := make([]byte, 0, 8*len(filled))
+	for _, g := range filled {
+		b = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(b, g.Off), g.Len)
+	}
+	return chunk.Sum(b)
 }

@@ -33,6 +33,7 @@ type Chunk struct {
 	Late    bool          // better copies were waited for long enough
 	Tried   chunk.Version // to which this master has had copies raised, without success; 0: none
 	Skip    chunk.Version // so many versions former masters may have given to copies that are away, see skipped
+	Coded   bool          // its copies are an overlay, and equal only if their holes are
 }
 
 // What skipped leaves out: stride versions for each of the last strides masters.
@@ -77,7 +78,7 @@ func Choose(c Chunk, answers []digest) Step {
 		Doubt: best.Reply.Version < c.Version && missing,
 	}
 	for i := range answers {
-		if a := &answers[i]; same(a, best) {
+		if a := &answers[i]; same(a, best) && (!c.Coded || a.Reply.Runs == best.Reply.Runs) {
 			step.Servers = append(step.Servers, a.Server)
 		}
 	}

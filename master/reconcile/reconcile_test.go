@@ -20,6 +20,9 @@ func TestChoose(t *testing.T) {
 	late := with(func(c *Chunk) { c.Away, c.Late = true, true })
 	fresh := with(func(c *Chunk) { c.Fresh = true })
 	free := with(func(c *Chunk) { c.Leased = false })
+	coded := with(func(c *Chunk) { c.Coded = true })
+	otherHoles := copyOf(2, 5, 6, 1)
+	otherHoles.Reply.Runs++
 	take := func(version chunk.Version, doubt bool, servers ...chunk.Server) Step {
 		return Step{Action: Equalize, Best: servers[0], Servers: servers, Version: version, Next: max(version, 5) + 1, Doubt: doubt}
 	}
@@ -32,6 +35,8 @@ func TestChoose(t *testing.T) {
 		want    Step
 	}{
 		{"equal copies", known, []digest{copyOf(1, 5, 7, 1), copyOf(2, 5, 7, 1), none}, take(5, false, 1, 2)},
+		{"zeros for a hole", known, []digest{copyOf(1, 5, 7, 1), otherHoles}, take(5, false, 1, 2)},
+		{"so in an overlay", coded, []digest{copyOf(1, 5, 7, 1), otherHoles, copyOf(3, 5, 7, 1)}, take(5, false, 1, 3)},
 		{"one has more", known, []digest{copyOf(1, 5, 7, 1), copyOf(2, 5, 8, 2)}, take(5, false, 2)},
 		{"as many writes, but others", known, []digest{copyOf(1, 5, 7, 1), copyOf(2, 5, 7, 2)}, take(5, false, 1)},
 		{"other writes, but the same bytes", known, []digest{copyOf(2, 5, 7, 1), copyOf(1, 5, 6, 1)}, take(5, false, 2, 1)},

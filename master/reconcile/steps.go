@@ -177,7 +177,7 @@ func (r *Lost) Compared(f *Facts) Step {
 	step := Choose(Chunk{
 		Version: f.Chunk.Version, Min: f.Chunk.Min, Leased: f.Chunk.Lease != 0, Fresh: f.Chunk.Fresh,
 		Behind: uint64(f.Chunk.Index)*chunk.Size >= f.Size, Away: r.copiesAway(f), Late: r.late(f),
-		Tried: max(r.tried, f.Tried), Skip: skipped(len(f.Set) > 0, f.Epoch),
+		Tried: max(r.tried, f.Tried), Skip: skipped(len(f.Set) > 0, f.Epoch), Coded: f.Chunk.Coded,
 	}, r.Digests)
 	switch step.Action {
 	case Rest:

@@ -174,7 +174,8 @@ func (j *salvageJob) choose(k *state.ChunkSlot, answers digests) {
 	}).Reply
 	var servers []chunk.Server
 	for _, a := range answers {
-		if a.Reply.Version == best.Version && slices.Equal(a.Reply.Blocks, best.Blocks) {
+		sameHoles := !k.Coded || a.Reply.Runs == best.Runs
+		if a.Reply.Version == best.Version && slices.Equal(a.Reply.Blocks, best.Blocks) && sameHoles {
 			servers = append(servers, a.Server)
 		}
 	}
