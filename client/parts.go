@@ -12,12 +12,12 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// partsBusy is how long the chunkservers of a stripe may give no answer before the watchdog hears of it. Those of a stream
-// answer late and in bursts, and an examination would cost their disks flushes.
+// partsBusy is how long the chunkservers of a stripe may give no answer before the watchdog hears of it. Those of a
+// stream answer late and in bursts, and an examination would cost their disks flushes.
 const partsBusy = time.Second
 
-// stripesSent is how many stripes of a file are sent at a time; any number may wait for their disks. More would share the
-// same network and end together, and all that time the writer would get no memory back.
+// stripesSent is how many stripes of a file are sent at a time; any number may wait for their disks. More would share
+// the same network and end together, and all that time the writer would get no memory back.
 const stripesSent = 2
 
 // stripeStep carries out a step that concerns the stripe of a chunk. n.mu is held before and after.
@@ -182,6 +182,8 @@ func (p *partWriter) await(most int) {
 // reportWait tells the watchdog of all parts: it finds a slow chunkserver by comparing it with others.
 func (p *partWriter) reportWait(waited time.Duration) {
 	for _, part := range p.enc.Parts {
-		p.c.watchdog.Waits(health.Wait{Chunk: part.Chunk, Replicas: part.Replicas, For: waited, Write: true, Part: true})
+		p.c.watchdog.Waits(health.Wait{
+			Chunk: part.Chunk, Replicas: part.Replicas, For: waited, Write: true, Part: true,
+		})
 	}
 }

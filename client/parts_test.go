@@ -107,7 +107,8 @@ func TestTwoClientsOverStripes(t *testing.T) {
 	}
 }
 
-// TestStreamOutlivesAChunkserver that ends or hangs while the chunk is held back. Without a spare one it becomes copies.
+// TestStreamOutlivesAChunkserver that ends or hangs while the chunk is held back. Without a spare one it becomes
+// copies.
 func TestStreamOutlivesAChunkserver(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts processes; not with -short")

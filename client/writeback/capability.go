@@ -40,8 +40,8 @@ type leftChunk struct {
 	overlay bool // it was made over a stripe, which stays when the master frees it
 }
 
-// leaveBehind remembers a chunk whose lease goes without the master's word that it was written: see Left. A stripe that was
-// sealed needs no such word.
+// leaveBehind remembers a chunk whose lease goes without the master's word that it was written: see Left. A stripe that
+// was sealed needs no such word.
 func (w *Chunk) leaveBehind() {
 	if !w.Holds() || w.use != solid {
 		return
@@ -76,8 +76,8 @@ func (f *File) Left() map[uint32]chunk.ID {
 	return ids
 }
 
-// Survives reports whether what the master has at loc.Index is the chunk of Left, or a stripe that was made of it since. A
-// new overlay that was folded into its stripe cannot be told from one that was freed.
+// Survives reports whether what the master has at loc.Index is the chunk of Left, or a stripe that was made of it
+// since. A new overlay that was folded into its stripe cannot be told from one that was freed.
 func (f *File) Survives(loc wire.ChunkLoc) bool {
 	k, ok := f.left[loc.Index]
 	return !ok || loc.Chunk == k.id || loc.Stripe != nil && !k.overlay

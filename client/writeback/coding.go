@@ -9,9 +9,9 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// A chunk is coded in three steps: AskParts, WriteParts and Seal. From the second on its extents are frozen: they are read
-// like dirty ones, but newer writes lie over them and do not change them. The seal makes them durable. After any failure
-// they are dirty again, and go into other parts or to the replicas.
+// A chunk is coded in three steps: AskParts, WriteParts and Seal. From the second on its extents are frozen: they are
+// read like dirty ones, but newer writes lie over them and do not change them. The seal makes them durable. After any
+// failure they are dirty again, and go into other parts or to the replicas.
 
 const (
 	// codingTries is how many failures a chunk may have before it is written as copies.
@@ -171,8 +171,8 @@ func (w *Chunk) Sealed(now int64, s *Step, chunks []wire.ChunkLoc, err error) {
 	}
 }
 
-// takeStripe releases the bytes that are in the stripe now. The overlay is still to be made, and the master has still to
-// learn the size.
+// takeStripe releases the bytes that are in the stripe now. The overlay is still to be made, and the master has still
+// to learn the size.
 func (w *Chunk) takeStripe(now int64, loc *wire.ChunkLoc) {
 	f, c := w.f, &w.coding
 	if end := uint64(w.index)*chunk.Size + uint64(c.seal.Length); end > f.baseSize {
@@ -183,6 +183,13 @@ func (w *Chunk) takeStripe(now int64, loc *wire.ChunkLoc) {
 	c.frozen.cut(0, chunk.Size)
 	w.thaw(now)
 	f.say(Wake)
+}
+
+// passed reports whether a stream has left a full stripe without an overlay, which a Commit of this size covers. Its
+// lease ends at once: if this mount died, others could read it only when it is sure that there is no overlay.
+func (w *Chunk) passed(size uint64) bool {
+	s := w.loc.Stripe
+	return w.coding.sealed && w.blank() && s != nil && s.Valid == chunk.Size && uint64(w.index+1)*chunk.Size <= size
 }
 
 // codingFailed ends an attempt.

@@ -98,8 +98,9 @@ func storeParts(t *testing.T, enc *Encoder) [][]byte {
 	for b := enc.Next(); b != nil; b = enc.Next() {
 		for _, w := range b.Writes {
 			m, p := &w.Write, parts[w.Part]
-			if m.Create != (p == nil) || int(m.Off) < len(p) || len(w.Data) > BlockSize || m.Chunk != enc.Parts[w.Part].Chunk ||
-				chunk.Verify(m.Sums, m.Off, w.Data) >= 0 || (m.What == wire.WriteData) != (int(m.Len) == len(w.Data)) {
+			if m.Create != (p == nil) || int(m.Off) < len(p) || len(w.Data) > BlockSize ||
+				m.Chunk != enc.Parts[w.Part].Chunk || chunk.Verify(m.Sums, m.Off, w.Data) >= 0 ||
+				(m.What == wire.WriteData) != (int(m.Len) == len(w.Data)) {
 				t.Fatalf("part %d of %d bytes gets %d bytes at %d, create %v", w.Part, len(p), m.Len, m.Off, m.Create)
 			}
 			if p == nil {
@@ -112,7 +113,8 @@ func storeParts(t *testing.T, enc *Encoder) [][]byte {
 	return parts
 }
 
-// TestPartsAreTheStripe: with m data parts lost, the others give the bytes that were written, and those fit the checksums.
+// TestPartsAreTheStripe: with m data parts lost, the others give the bytes that were written, and those fit the
+// checksums.
 func TestPartsAreTheStripe(t *testing.T) {
 	for _, c := range []struct {
 		g      stripe.Geometry
@@ -147,7 +149,8 @@ func TestPartsAreTheStripe(t *testing.T) {
 		got := make([]byte, c.length)
 		for i := range int(g.K) {
 			g.Join(got, 0, i, shards[i], 0)
-			if !g.Check(g.SumsOf(0, parts[g.Parts()-1][g.PartSize():]), i, 0, shards[i]) || !bytes.HasPrefix(shards[i], parts[i]) {
+			sums := g.SumsOf(0, parts[g.Parts()-1][g.PartSize():])
+			if !g.Check(sums, i, 0, shards[i]) || !bytes.HasPrefix(shards[i], parts[i]) {
 				t.Errorf("%v: part %d does not fit", c, i)
 			}
 		}
@@ -163,6 +166,7 @@ func TestPartsAreTheStripe(t *testing.T) {
 func TestStreamIsCodedInWholeChunks(t *testing.T) {
 	const perBlock = 100e6
 	f, w := codableFile()
+	var ended []wire.LeaseEnd
 	committed := func(now int64, blocks int) uint64 {
 		m := wire.CommitFile{Size: uint64(blocks) * BlockSize}
 		f.Claim()
@@ -170,6 +174,7 @@ func TestStreamIsCodedInWholeChunks(t *testing.T) {
 		f.Committed(now, &m, nil)
 		f.Told(&m, m.Size, 0, uint64(blocks)*BlockSize)
 		f.Unclaim()
+		ended = append(ended, m.Ended...)
 		return m.Size
 	}
 	now, commits := int64(1), 0
@@ -196,8 +201,12 @@ func TestStreamIsCodedInWholeChunks(t *testing.T) {
 		t.Errorf("%d bytes are committed before the seal", size)
 	}
 	finishParts(t, w, s)
+	expect(t, w, Rest)
 	if size := committed(now, 66); size != chunk.Size || !f.Undelivered() {
 		t.Errorf("%d bytes are committed after the seal; the rest is to follow: %v", size, f.Undelivered())
+	}
+	if !slices.Equal(ended, []wire.LeaseEnd{{Chunk: 7, Version: 1}}) {
+		t.Errorf("leases %+v have ended instead of that of the stripe, unwritten", ended)
 	}
 }
 

@@ -16,9 +16,9 @@
 //     told (Granted, Connected, Answered, Probed, Dropped), and Next says what follows from all that is
 //     known by then. So nothing that has changed during a step is missed.
 //
-// Under a lease that allows it, a stream is coded here: its extents are held back until the chunk is full (holdback.go),
-// and then go into the parts of a stripe instead of to replicas (coding.go, Encoder). All other writes to a coded chunk
-// go to its replicas, which are an overlay over the stripe; only holes need care there (punch.go).
+// Under a lease that allows it, a stream is coded here: its extents are held back until the chunk is full
+// (holdback.go), and then go into the parts of a stripe instead of to replicas (coding.go, Encoder). All other writes
+// to a coded chunk go to its replicas, which are an overlay over the stripe; only holes need care there (punch.go).
 //
 // The master learns of size, times and ended leases by Commits (Compose, Committed). A Commit and a
 // truncation keep each other out (Claim).

@@ -15,13 +15,16 @@ import (
 const (
 	// holdAges is how many times Config.MaxDirty a stream may take to fill a chunk. A slower one is not waited for.
 	holdAges = 10
-	// holdGaps is how many bytes may be missing among those held back: concurrent writes of a stream overtake each other.
+	// holdGaps is how many bytes may be missing among those held back: concurrent writes of a stream overtake each
+	// other.
 	holdGaps = 8 << 20
 	// holdExtents is how many extents may be held back. A stream has about one for each block.
 	holdExtents = 512
-	// holdSpare is what a file needs beside the bytes held back to go on writing: the next block, and the costs of buffers.
+	// holdSpare is what a file needs beside the bytes held back to go on writing: the next block, and the costs of
+	// buffers.
 	holdSpare = 2 * BlockSize
-	// holdBegun is how long a chunk with less than a block may be the beginning of a stream when memory is short, in ns.
+	// holdBegun is how long a chunk with less than a block may be the beginning of a stream when memory is short, in
+	// ns.
 	holdBegun = 20e6
 )
 
@@ -34,8 +37,8 @@ type Shares interface {
 // stripeMin is the length from which a chunk is coded.
 func (c *Config) stripeMin() uint32 { return cmp.Or(c.StripeMin, stripe.MinLength) }
 
-// holdMost is how many bytes a file may hold back when memory is short. A stream that cannot have a whole chunk fills one
-// half of its share while the other is written.
+// holdMost is how many bytes a file may hold back when memory is short. A stream that cannot have a whole chunk fills
+// one half of its share while the other is written.
 func (c *Config) holdMost() int64 {
 	if c.Shares == nil {
 		return c.run()
@@ -83,8 +86,8 @@ func (w *Chunk) holdsBack() bool {
 	return bytes > 0 && bytes < chunk.Size
 }
 
-// overdue reports whether a chunk that has so many bytes of a stream is not to wait for more. age is that at which dirty
-// bytes are sent otherwise.
+// overdue reports whether a chunk that has so many bytes of a stream is not to wait for more. age is that at which
+// dirty bytes are sent otherwise.
 func (w *Chunk) overdue(now, age, bytes int64, pressed bool) bool {
 	born, most := now, holdAges*w.f.cfg.MaxDirty
 	for _, e := range w.dirty {
@@ -102,8 +105,8 @@ func (w *Chunk) overdue(now, age, bytes int64, pressed bool) bool {
 	return now-max(born, resumed) > age+most/(chunk.Size/BlockSize)*(bytes/BlockSize)
 }
 
-// limitHeld asks for the bytes that have been held back for too long, or take too much memory. That goes for chunks whose
-// lease is still to come, too.
+// limitHeld asks for the bytes that have been held back for too long, or take too much memory. That goes for chunks
+// whose lease is still to come, too.
 func (f *File) limitHeld(now, age int64, v View) {
 	f.streams.expire(now)
 	held := int64(0)

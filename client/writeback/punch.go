@@ -12,14 +12,14 @@ import (
 // The replicas of a coded chunk are an overlay: the stripe shows wherever they have a hole. So zeros become a hole only
 // where the stripe has no visible bytes. The master hides the whole units first, and the rest is written as data.
 //
-// That is decided when an extent is about to be sent, and again when it is sent once more: the chunk may have been coded
-// between two leases.
+// That is decided when an extent is about to be sent, and again when it is sent once more: the chunk may have been
+// coded between two leases.
 
 // zeroUnit is the data of all extents of kind padding. It is never written to.
 var zeroUnit [stripe.Unit]byte
 
-// keptStripe returns the stripe of a location that the master has sent for the chunk. It never shows more than the chunk
-// has shown before.
+// keptStripe returns the stripe of a location that the master has sent for the chunk. It never shows more than the
+// chunk has shown before.
 func (w *Chunk) keptStripe(loc *wire.ChunkLoc) *wire.Stripe {
 	if loc.Stripe == nil {
 		return nil
