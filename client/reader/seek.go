@@ -132,6 +132,9 @@ func (r *Reader) mapOf(ctx context.Context, loc *wire.ChunkLoc) chunkMap {
 			if err = conn.Call(ctx, req, nil, &reply); err == nil {
 				return chunkMap{ranges: reply.Ranges}
 			}
+			if status.CodeOf(err) == status.TooBig { // more runs than a reply holds: a hole may pass for data
+				return chunkMap{ranges: []wire.Range{{Len: chunk.Size}}}
+			}
 		}
 		m.err = err
 	}
