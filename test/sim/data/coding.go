@@ -98,6 +98,7 @@ func (w *world) drawCoding() {
 		p.machines = p.code.Parts()
 	}
 	p.think, p.pause = w.Between(20*seed.Ms, 150*seed.Ms), p.pause*seed.Nanos(1+w.Rng.IntN(3))
+	p.log = pick(w, []seed.Nanos{0, 0, 3 * seed.Ms, 15 * seed.Ms})
 	p.chores = 1 + w.Rng.IntN(1<<len(chores)-1)
 	if w.access == nil {
 		p.files, p.copy = 2+w.Rng.IntN(3), pick(w, []int{10, 40, 100_000})
@@ -150,7 +151,8 @@ func (c *coding) step() {
 	}
 	w := c.w
 	do := pick(w, []func(){
-		w.blackout, w.blackout, w.cutServer, w.killServer, w.killMount, w.killMaster, w.cutMaster, w.split, c.destroy,
+		w.blackout, w.blackout, w.cutServer, w.killServer, w.killMount, w.killMaster, w.cutMaster, w.split, w.exclude,
+		c.destroy,
 	})
 	w.After(w.Between(0, pick(w, []seed.Nanos{100 * seed.Us, 5 * seed.Ms})), func() {
 		if !w.Calm {

@@ -205,6 +205,9 @@ func (f *file) check() {
 // write1 writes under W at this moment.
 func (f *file) write1(off uint64, p []byte) {
 	f.m.w.Notef("%s: writes %d bytes at %d of file %d", f.m.host, len(p), off, f.ino)
+	if c := f.m.w.coding; c != nil {
+		c.blanks(p)
+	}
 	f.put(off, uint64(len(p)), p)
 	f.m.w.truth.wrote(f.m, f.ino, off, p, f.attr.Mtime)
 }

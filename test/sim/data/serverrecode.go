@@ -18,6 +18,7 @@ import (
 func (h orderHost) Recode(m *wire.Recode) *wire.RecodeReply {
 	w := h.w
 	w.coding.step()
+	w.coding.disturb(m.From.Chunk)
 	res := recode.Run(&recoder{h, m.Epoch}, m, recode.Config{Self: h.h.id, Memory: pick(w, []int64{0, 1})})
 	w.Notef("%s: recodes %+v: %+v", h.h, m, res)
 	for _, id := range res.Reply.Wrong {
@@ -27,6 +28,7 @@ func (h orderHost) Recode(m *wire.Recode) *wire.RecodeReply {
 		w.stats.Stripes[wrongParts]++
 	}
 	w.coding.step()
+	w.coding.disturb(m.From.Chunk)
 	return &res.Reply
 }
 

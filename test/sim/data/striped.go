@@ -179,6 +179,21 @@ func (c *coding) unsettled() (text string) {
 	return text
 }
 
+// cover is a sum over where a copy of an overlay lies over visible bytes of its stripe.
+func (s *server) cover(k *state.ChunkInfo) (sum uint64) {
+	t, _ := state.StripesOf(s.w.truth.st).Of(k.ID)
+	for from, to := range t.Hidden.Visible(0, t.Valid) {
+		runs, err := s.filled(k.ID, k.Version, k.Version, from, to-from)
+		if err != nil {
+			s.w.Failf("%s: %v", s.h, err)
+		}
+		for _, g := range runs {
+			sum = sum*31 + uint64(g.Off)<<32 + uint64(g.Len)
+		}
+	}
+	return sum
+}
+
 // checkAtRest runs at the end: the trees are sound, each part is in a stripe, and each stripe has the parity and the
 // checksums of its data.
 func (c *coding) checkAtRest() {

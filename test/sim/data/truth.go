@@ -1,6 +1,7 @@
 package data
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 
@@ -344,7 +345,7 @@ func (t *truth) seen(m *mount, a *inode.Attr, off uint64, p []byte) {
 	}
 	want := make([]byte, len(p))
 	f.read(off, want)
-	for i := range p {
+	for i, same := 0, bytes.Equal(p, want); !same && i < len(p); i++ {
 		if p[i] == want[i] {
 			continue
 		}

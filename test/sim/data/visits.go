@@ -1,7 +1,10 @@
 package data
 
 import (
+	"slices"
+
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/stripe"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
@@ -11,30 +14,58 @@ import (
 // large as the units and rows of a stripe.
 func (m *mount) visitor() {
 	w := m.w
-	for m.busy++; !w.Calm; {
-		w.Sleep(w.Between(0, 4*w.plan.think))
-		if len(w.files) == 0 {
-			continue
+	for !w.Calm {
+		if w.Sleep(w.Between(0, 4*w.plan.think)); len(w.files) > 0 {
+			m.visitFile(pick(w, w.files))
 		}
-		ino := pick(w, w.files)
-		if w.One(w.plan.copy) {
-			if err := m.copyWork(ino); err != nil {
-				w.Notef("%s: %v", m.host, err)
-			}
-			continue
-		}
-		f := m.openFile(ino)
-		for range 1 + w.Rng.IntN(3) {
-			w.stats.Ops++
-			if err := f.visit(); err != nil {
-				w.stats.Errors++
-				w.Notef("%s: file %d: %v", m.host, f.ino, err)
-				break
-			}
-		}
-		f.close()
 	}
-	m.busy--
+}
+
+// visitFile copies a file, or opens it for a few calls.
+func (m *mount) visitFile(ino inode.Ino) {
+	w := m.w
+	m.busy++
+	defer func() { m.busy-- }()
+	if w.One(w.plan.copy) {
+		if err := m.copyWork(ino); err != nil {
+			w.Notef("%s: %v", m.host, err)
+		}
+		return
+	}
+	f := m.openFile(ino)
+	defer f.close()
+	for range 1 + w.Rng.IntN(3) {
+		w.stats.Ops++
+		if err := f.visit(); err != nil {
+			w.stats.Errors++
+			w.Notef("%s: file %d: %v", m.host, f.ino, err)
+			return
+		}
+	}
+}
+
+// disturb is called when a chunkserver begins or ends to recode a chunk. Often a program comes to its file just then.
+func (c *coding) disturb(id chunk.ID) {
+	w := c.w
+	k, _ := w.truth.st.Chunk(id)
+	if w.Calm || !slices.Contains(w.files, k.Ino) && !slices.Contains(w.cold, k.Ino) || !w.One(4) {
+		return
+	}
+	m := pick(w, w.mounts)
+	m.After(w.Between(0, pick(w, []seed.Nanos{100 * seed.Us, 3 * seed.Ms})), func() {
+		m.Go(func() { m.visitFile(k.Ino) })
+	})
+}
+
+// blanks clears some of what a program writes. Over a stripe stored zeros are not the same as a hole.
+func (c *coding) blanks(p []byte) {
+	switch w := c.w; w.Rng.IntN(12) {
+	case 0:
+		clear(p)
+	case 1:
+		from := w.Rng.IntN(len(p))
+		clear(p[from:min(len(p), from+w.Rng.IntN(2*stripe.Unit))])
+	}
 }
 
 // visit is one call of a visitor, or a few.

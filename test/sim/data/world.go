@@ -300,7 +300,7 @@ func (w *world) waiting() (text string) {
 // compare makes sure that copies which count as good have the same bytes.
 func (w *world) compare() {
 	w.truth.st.Chunks(func(k state.ChunkInfo) bool {
-		if k.Lease != 0 {
+		if k.Lease != 0 || k.Reserved || w.coding != nil && w.coding.spoiled[k.ID] {
 			return true
 		}
 		var first *serverHost
@@ -314,6 +314,9 @@ func (w *world) compare() {
 				continue
 			}
 			n := h.run.contents(k.ID, k.Valid)
+			if k.Coded {
+				n += h.run.cover(&k)
+			}
 			if first != nil && n != sum {
 				w.Failf("chunk %v of file %d, version %d, is not the same on %s and %s", k.ID, k.Ino, k.Version, first, h)
 			}
