@@ -17,6 +17,7 @@ import (
 type coding struct {
 	w       *world
 	classed bool              // the root has a class with a code
+	oneHost bool              // at some time all chunkservers that stay were on one machine
 	gone    int               // chunkservers that were destroyed
 	spoiled map[chunk.ID]bool // parity parts with wrong bytes under right checksums
 }

@@ -39,6 +39,7 @@ func (c *coding) destroy() {
 		w.stats.Stripes[destroyed]++
 		h.removed, h.drain = true, nil
 		h.cutPower()
+		c.noteMachines()
 		w.operator.destroyed = append(w.operator.destroyed, h)
 	}
 }

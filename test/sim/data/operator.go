@@ -225,6 +225,7 @@ func (o *operator) drain() {
 	}
 	h := pick(w, staying)
 	h.drain = demands{}
+	w.coding.noteMachines()
 	_, err := order[wire.DrainStatus](o, wire.AskDrain, &wire.DrainArgs{Server: h.id.String(), Force: w.One(2)})
 	if o.expect(err, status.Busy, status.Again) {
 		w.stats.Drains++

@@ -35,7 +35,17 @@ func (c *coding) stripes() (list []state.Stripe) {
 	return list
 }
 
-// checkMade is called when a new stripe begins to count: each part is on a machine of its own.
+// noteMachines is called when a chunkserver ceases to stay. c may be nil.
+func (c *coding) noteMachines() {
+	if c != nil {
+		staying := c.w.staying()
+		elsewhere := func(h *serverHost) bool { return h.machine() != staying[0].machine() }
+		c.oneHost = c.oneHost || !slices.ContainsFunc(staying, elsewhere)
+	}
+}
+
+// checkMade is called when a new stripe begins to count: each part is on a machine of its own, or on a chunkserver of
+// its own if there is only one machine.
 func (c *coding) checkMade(parts []chunk.ID) {
 	w, lacking, taken := c.w, 0, map[int]chunk.ID{}
 	for _, id := range parts {
@@ -44,10 +54,14 @@ func (c *coding) checkMade(parts []chunk.ID) {
 			lacking++
 			continue
 		}
-		if other, ok := taken[holders[0].machine()]; ok {
+		domain := holders[0].machine()
+		if c.oneHost {
+			domain = int(holders[0].id)
+		}
+		if other, ok := taken[domain]; ok {
 			w.Failf("the parts %v and %v of a new stripe are on the machine of %s", other, id, holders[0])
 		}
-		taken[holders[0].machine()] = id
+		taken[domain] = id
 	}
 	if lacking > c.gone {
 		w.Failf("%d of the parts %v of a new stripe are on no disk", lacking, parts)
