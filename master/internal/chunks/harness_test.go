@@ -379,7 +379,9 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 		s.move(m, reply.(*wire.ReplicateManyReply))
 	case *wire.Delete:
 		for _, k := range m.Copies {
-			delete(s.copies, k.Chunk)
+			if have := s.copies[k.Chunk]; have != nil && have.version <= k.Version {
+				delete(s.copies, k.Chunk)
+			}
 		}
 	case *wire.SetVersion:
 		return s.with(m.Chunk, func(k *fakeCopy) error {

@@ -315,3 +315,22 @@ func TestClone(t *testing.T) {
 	c.wantValid(own, 1, 2)
 	c.wantValid(loc.Chunk, 1, 2)
 }
+
+// A file is cut while the copies of its chunk are being raised, beyond the version of the changelog.
+func TestFreedWhileRaised(t *testing.T) {
+	c := newCluster(t, 1)
+	ino, loc := c.create()
+	c.write(loc)
+	s := c.server(1)
+	s.late = wire.KindSetVersion
+	c.Leases.Fail(session, Mount{}, &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version},
+		func([]wire.ChunkLoc, error) {})
+	c.host.Run()
+	res := c.host.Apply(&state.SetAttr{Ino: ino, Valid: inode.SetSize})
+	c.Applied(&res.Effects)
+	s.late = 0
+	s.answerLate()
+	if c.pass(time.Second); len(res.Effects.Freed) != 1 || len(s.copies) > 0 {
+		t.Errorf("%v is freed, and %d copies are left", res.Effects.Freed, len(s.copies))
+	}
+}

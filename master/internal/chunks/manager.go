@@ -3,6 +3,7 @@ package chunks
 import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/master/state"
+	"math"
 )
 
 // Manager holds the parts for one term; the package comment describes them. On a standby only Servers and Registry may
@@ -158,7 +159,7 @@ func (m *Manager) Tick() {
 // Applied follows the effects of an entry that the leader has applied.
 func (m *Manager) Applied(e *state.Effects) {
 	for _, f := range e.Freed {
-		m.Replicas.plan.Freed(f.ID, f.Version)
+		m.Replicas.plan.Freed(f.ID, math.MaxUint32) // copies that are being raised are above f.Version
 		m.Recovery.freed(f.ID)
 		m.Tokens.endLease(f.ID, false)
 		m.Streams.drop(f.ID)
