@@ -51,6 +51,25 @@ func (t Stripes) Convert(now int64, c Conversion) (Order, Verdict) {
 	return Order{}, NoPlace
 }
 
+// CodingView is a View that knows which chunks are next to be coded.
+type CodingView interface {
+	// AwaitsCoding reports whether a chunk is to be converted as soon as there is capacity. It does not call the
+	// Placement. When it is true no longer, the Placement is told by Changed.
+	AwaitsCoding(chunk.ID) bool
+}
+
+// supersede reports whether a stripe is about to make the repair of a chunk needless. When files of goal 2 get a class
+// with a code, a third copy of each would take the very space that they are coded for. A chunk that is known to have
+// lost a copy, or has two on one host, is repaired all the same.
+func (t Stripes) supersede(id chunk.ID, s *slot, w *Want) bool {
+	if !w.Rule.Code().Coded() || s.need() != class.Degraded || int(s.n) != int(s.valid()) ||
+		s.flags&(flawHost|flawDraining) != 0 {
+		return false
+	}
+	view, ok := t.p.view.(CodingView)
+	return ok && t.Possible(w.Rule) && view.AwaitsCoding(id)
+}
+
 // outranked reports whether conversions have to wait: repair is under way or waits for capacity, or the limit of moves,
 // which they share, holds back one that mends a chunk.
 func (f *flow) outranked() bool {

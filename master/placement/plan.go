@@ -195,6 +195,9 @@ func (p *Placement) consider(now int64, ref uint32, out *[]Order) verdict {
 	if p.layout.setRule(s, w.Rule) || s.goal() != w.Goal { // the sweep of Reclassify has not come by yet
 		p.Changed(id)
 	}
+	if p.Stripes().supersede(id, s, &w) {
+		return settled
+	}
 	hot := s.need() == class.Endangered
 	if r, ok := p.retries[id]; ok && r.until > now {
 		p.postpone(ref, r.until, hot)

@@ -204,6 +204,7 @@ func (c *Converter) retry(k *candidate) {
 	pause := min(busyRetry<<min(k.failures, 12), retryMost)
 	k.failures = min(k.failures, 12) + 1
 	c.backlog.shelve(k, c.host.Now().Add(pause))
+	c.replicas.plan.Changed(k.id) // see finder.awaitsCoding
 }
 
 // start asks placement for a conversion, and carries that out.
@@ -272,7 +273,8 @@ func (c *Converter) run(k *candidate, info *state.ChunkInfo, of form, o *placeme
 // begin makes the job that converts a chunk to a geometry, or to copies, on the targets of an order. The caller has the
 // recoder run it.
 func (c *Converter) begin(
-	was state.ChunkInfo, to stripe.Geometry, o *placement.Order, done func(bytes uint32, err error, failed chunk.Server),
+	was state.ChunkInfo, to stripe.Geometry, o *placement.Order,
+	done func(bytes uint32, err error, failed chunk.Server),
 ) *recoding {
 	job := new(conversion)
 	c.running[was.ID] = job

@@ -335,6 +335,34 @@ func TestChunkWaitsForEnoughChunkservers(t *testing.T) {
 	c.wantStripe(ino, ec42)
 }
 
+func TestTwoCopiesGetAThirdOnlyIfTheyAreNotCoded(t *testing.T) {
+	const files = 20
+	for name, test := range map[string]struct {
+		meanwhile     func(*cluster)
+		copies, coded int
+	}{
+		"all is well":  {func(*cluster) {}, 0, files},
+		"an old mount": {func(c *cluster) { c.host.oldMounts = []string{"host:/mnt"} }, files, 0},
+		"orders fail": {func(c *cluster) {
+			c.recode = func(_ *wire.Recode, r *wire.RecodeReply) { r.Code = uint16(status.IO) }
+		}, files, 0},
+	} {
+		c := codingCluster(t, 7, "", "2")
+		for range files {
+			c.written(fileSize)
+		}
+		c.pass(2 * stripeDelay)
+		c.defineRoot("", "ec(4,2)")
+		c.Replicator.dispatch(stepsPerTick)
+		test.meanwhile(c)
+		c.pass(2 * stripeDelay)
+		copies, coded := c.ordered(wire.KindReplicate), int(c.Converter.Stats().Coded)
+		if copies != test.copies || coded != test.coded {
+			t.Errorf("%s: %d copies were made, and %d stripes", name, copies, coded)
+		}
+	}
+}
+
 func TestBacklogIsBounded(t *testing.T) {
 	const files, size = 100, 4
 	c := codingCluster(t, 6, "", "3")

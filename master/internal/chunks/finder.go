@@ -38,6 +38,16 @@ func (f *finder) possible(c *state.ChunkInfo, of *form) bool {
 	return !of.want.Coded() || (c.Coded || f.coding.allows()) && f.coding.plan.Stripes().Possible(c.Rule)
 }
 
+// awaitsCoding reports whether the copies of a chunk have rested, and nothing is known that keeps them from being
+// coded. Placement does not add to them meanwhile.
+func (f *finder) awaitsCoding(id chunk.ID) bool {
+	if k := f.backlog.byID[id]; k != nil && (k.failures > 0 || f.host.Now().Sub(k.written) < f.cfg.StripeDelay) {
+		return false
+	}
+	c, _ := f.host.State().Chunk(id)
+	return !c.Coded && f.formOf(&c).want.Coded() && f.coding.allows()
+}
+
 // written notes that a lease on a chunk has ended.
 func (f *finder) written(c *state.ChunkInfo) {
 	now := f.host.Now()
@@ -78,6 +88,7 @@ func (f *finder) consider(c *state.ChunkInfo, restated bool) bool {
 	}
 	if !f.possible(c, &of) {
 		f.pass.blocked++
+		f.coding.plan.Changed(c.ID) // see awaitsCoding
 		return true
 	}
 	k := &candidate{id: c.ID, due: now, want: of.want}

@@ -65,6 +65,7 @@ func assemble(t *term, own ownAddress) *Manager {
 	clones := newClones(t, servers, orders, replicas)
 	coding := &Coding{term: t, servers: servers, plan: replicas.plan}
 	converter := newConverter(coding, replicator, recovery, clones)
+	replicas.awaitsCoding = converter.finder.awaitsCoding
 	streams := &Streams{
 		term: t, replicas: replicas, health: health, recovery: recovery, versions: versions, coding: coding,
 		reservations: reservations, recoder: recoder, byChunk: map[chunk.ID]*stream{},

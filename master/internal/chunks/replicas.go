@@ -23,6 +23,8 @@ type Replicas struct {
 	plan     *placement.Placement // nil on a standby
 	counting bool                 // plan does not have all chunks of the tree yet
 	warm     bool                 // plan has all that chunkservers reported to this master as a standby
+
+	awaitsCoding func(chunk.ID) bool // see placement.CodingView
 }
 
 func newReplicas(t *term, servers *Servers, tokens *Tokens) *Replicas {
@@ -34,7 +36,7 @@ func newReplicas(t *term, servers *Servers, tokens *Tokens) *Replicas {
 			Delay: int64(cfg.RepairDelay), EndangeredDelay: int64(min(time.Second, cfg.RepairDelay)),
 			Settle:   int64(cfg.BalanceSettle),
 			Incoming: cfg.RepairPerServer, Outgoing: cfg.RepairPerServer, Size: placement.SizeFunc(r.size),
-		}, stateView{t.host.State()})
+		}, stateView{t.host.State(), r})
 	}
 	return r
 }
@@ -53,7 +55,10 @@ func (r *Replicas) size(id chunk.ID) uint32 {
 }
 
 // stateView is the tree as a placement.StripeView. A Bare chunk is none of its chunks, and a reserved one is leased.
-type stateView struct{ st *state.State }
+type stateView struct {
+	st       *state.State
+	replicas *Replicas
+}
 
 func (v stateView) Chunk(id chunk.ID) (placement.Want, bool) {
 	c, ok := v.st.Chunk(id)

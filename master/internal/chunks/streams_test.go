@@ -149,7 +149,8 @@ func TestTokensForPartsAreVoidedAtTheSeal(t *testing.T) {
 	s.host.Run()
 	for _, p := range parts {
 		orders := s.server(p.Replicas[0].Server).voided
-		if last := orders[len(orders)-1].Leases; !voided || len(last) != 1 || last[0].Chunk != p.Chunk || last[0].Reads {
+		last := orders[len(orders)-1].Leases
+		if !voided || len(last) != 1 || last[0].Chunk != p.Chunk || last[0].Reads {
 			t.Fatalf("voided %v; the order about %v: %+v", voided, p.Chunk, last)
 		}
 	}

@@ -33,6 +33,9 @@ func (v stateView) Stripe(part chunk.ID) (placement.Stripe, bool) {
 	return placement.Stripe{Geometry: t.Geometry, IDs: t.IDs, Rule: c.Rule}, true
 }
 
+// AwaitsCoding implements placement.CodingView.
+func (v stateView) AwaitsCoding(id chunk.ID) bool { return v.replicas.awaitsCoding(id) }
+
 // CheckMount returns an error if a chunk of a range is coded and the mount cannot read stripes: it would take the
 // overlay for the chunk.
 func (r *Replicas) CheckMount(mount Mount, ino inode.Ino, first, count uint32) (err error) {
@@ -64,7 +67,7 @@ func (r *Replicas) CheckLayout(mount Mount, ino inode.Ino, first, count uint32) 
 		return true
 	})
 	if parts > maxLocatedParts {
-		return status.Errorf(status.TooBig, "inode %d: %d chunks have %d parts; ask for fewer chunks", ino, count, parts)
+		return status.Errorf(status.TooBig, "inode %d: %d parts in one layout; ask for fewer chunks", ino, parts)
 	}
 	return r.CheckMount(mount, ino, first, count)
 }
