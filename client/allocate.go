@@ -112,8 +112,8 @@ func (f *File) fitsClass(ctx context.Context, a *inode.Attr, need uint64) bool {
 	if a.Class == 0 || !f.c.ses.Features().Has(wire.Stripes) {
 		return false
 	}
-	space, err := f.c.StatDir(ctx, f.n.ino)
-	return err == nil && need <= space.Avail
+	var space wire.StatDirReply
+	return f.n.ask(ctx, &wire.StatDir{Ino: f.n.ino}, &space, nil) == nil && need <= space.Avail
 }
 
 // zero makes off..off+size read as zeros, as far as the file reaches.

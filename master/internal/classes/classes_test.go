@@ -234,6 +234,7 @@ func TestEstimateWithCodes(t *testing.T) {
 		{long, "ec(4,2)", 12 * mib, 16 * mib, 8 * mib},
 		{coded, "ec(4,2)", 0, 0, 0},
 		{coded, "ec(8,2)", 10 * mib, 12 * mib, 8 * mib},
+		{coded, "ec(8,2):ssd", 0, 0, 0},
 		{coded, "2", 16 * mib, 12 * mib, 8 * mib},
 	} {
 		var plan wire.ClassPlan

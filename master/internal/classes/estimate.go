@@ -47,8 +47,10 @@ func (m *Manager) moves(k *state.ChunkSlot, bytes uint64, policy class.Class) (w
 	}
 	has, _ := state.StripesOf(m.st).At(k)
 	gets := policy.Code()
-	if _, unmet := m.host.Capacity(policy); class.Short(bytes) || unmet != nil && gets != has.Geometry {
+	if _, unmet := m.host.Capacity(policy); class.Short(bytes) {
 		gets = stripe.Geometry{}
+	} else if unmet != nil && gets.Coded() {
+		gets = has.Geometry // it keeps its form until the class can be met
 	}
 	valid, staying := m.host.Copies(k.ID, policy)
 	switch {
