@@ -115,6 +115,8 @@ func (c *Census) Chunks() wire.ChunkStatus {
 		Damaged: p.Damaged, Leased: p.Leased, Replicating: p.Replicating, Deleting: p.Deleting,
 		Saved: c.host.State().Aliases(), OnOneHost: n.OnOneHost, Misplaced: n.Misplaced,
 	}
+	reserved := uint64(len(state.StripesOf(c.host.State()).Reserved())) // to placement they are leased
+	out.Leased -= min(out.Leased, reserved)
 	if n.Stripes != (wire.StripeStatus{}) {
 		out.Stripes = &n.Stripes
 	}

@@ -80,3 +80,13 @@ func TestCapacityOfACode(t *testing.T) {
 		t.Errorf("without hosts for its stripes %d bytes fit, and %d as copies; %v", room, copies, unmet)
 	}
 }
+
+func TestPartsInTheMakingAreNotOpenForWriting(t *testing.T) {
+	c := codingCluster(t, 6, "", "ec(4,2)")
+	c.written(fileSize)
+	c.hold(wire.KindRecode)
+	c.pass(stripeDelay + time.Second)
+	if k := c.Census.Chunks(); k.Total != 1 || k.Leased != 0 || k.Missing != 0 || k.Stripes.Converting != 1 {
+		t.Errorf("%+v with %+v", k, k.Stripes)
+	}
+}

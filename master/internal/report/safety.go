@@ -57,6 +57,8 @@ func (l *Leader) whyNoCopies() string {
 		return "chunkservers are full; " + l.makingRoom()
 	case l.Chunks.Leased >= l.Chunks.UnderGoal && l.stripes().Degraded == 0:
 		return "the chunks are open for writing"
+	case l.stripes().Waiting+l.stripes().Converting >= l.Chunks.UnderGoal && l.stripes().Degraded == 0:
+		return "the chunks are being erasure-coded instead"
 	}
 	return ""
 }

@@ -37,3 +37,13 @@ func TestStripeProblems(t *testing.T) {
 		}
 	}
 }
+
+func TestChunksAreCodedInsteadOfRepaired(t *testing.T) {
+	in := healthy()
+	l := in.Leader
+	loseServer(in)
+	l.Servers[0].State, l.Chunks.Stripes = "up", &wire.StripeStatus{Waiting: 8, Converting: 2}
+	if waits := Status(in).Repair.Waits; !strings.Contains(waits, "erasure-coded") {
+		t.Errorf("repair waits: %q", waits)
+	}
+}
