@@ -70,14 +70,20 @@ func (t Stripes) describe(rec uint32) Stripe {
 
 // Extent returns how many bytes of a chunk the file has that has most of it, by its size and by Valid. A file that a
 // snapshot is still to make counts, too.
-func (t Stripes) Extent(id chunk.ID) (most uint32) {
+func (t Stripes) Extent(id chunk.ID) uint32 {
+	most, _ := t.Survey(id)
+	return most
+}
+
+// Survey is Extent, and tells how many files it had to look at: there may be one in each snapshot.
+func (t Stripes) Survey(id chunk.ID) (extent uint32, files int) {
 	if slot := t.s.chunkOf(id); slot != 0 {
 		t.eachUse(slot, func(valid, size uint32) bool {
-			most = max(most, min(valid, size))
-			return most < chunk.Size
+			extent, files = max(extent, min(valid, size)), files+1
+			return extent < chunk.Size
 		})
 	}
-	return most
+	return extent, files
 }
 
 // eachUse calls fn for each file that has a chunk, with its Valid and with how far it reaches into the chunk, until fn
@@ -114,12 +120,20 @@ func (t Stripes) Reserved() []chunk.ID {
 	return ids
 }
 
+// maxRivals is how many of the chunks that have a stripe are asked where its parts belong. Each look at a part asks
+// them, and the image of ten thousand virtual machines has as many clones.
+const maxRivals = 16
+
 // prevailing returns that stripeRec of a ring whose chunk decides where the parts belong, and what it asks for. A lease
 // changes nothing of that: it is the overlay that is written.
 func (t Stripes) prevailing(rec uint32) (best uint32, most demand) {
+	asked := 0
 	for other := range t.ring(rec) {
 		if d := ClassesOf(t.s).atRest(t.at(other).chunk); best == 0 || d.beats(most) {
 			best, most = other, d
+		}
+		if asked++; asked == maxRivals {
+			break
 		}
 	}
 	return best, most

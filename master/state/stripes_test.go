@@ -3,6 +3,7 @@ package state
 import (
 	"bytes"
 	"encoding/hex"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -99,6 +100,21 @@ func wantFreed(t *testing.T, r Result, want ...chunk.ID) {
 	}
 	if !slices.Equal(got, want) {
 		t.Fatalf("freed %v, not %v", got, want)
+	}
+}
+
+func TestFewOfManyClonesAreAskedWherePartsBelong(t *testing.T) {
+	for clones, want := range map[int]uint8{maxRivals - 1: 9, maxRivals: codedClass.Number} {
+		c, f := codedScene(t)
+		for i := range clones { // each comes into the ring before the earlier ones
+			clone := c.duplicate(f, fmt.Sprint("/d/clone", i))
+			if c.unshare(clone); i == 0 {
+				c.do(&SetAttr{Ino: clone, Valid: inode.SetGoal, Goal: 9})
+			}
+		}
+		if part, _ := c.kept.Chunk(c.stripe(f).IDs[0]); part.Class != want {
+			t.Errorf("with %d clones the parts follow class %d", clones, part.Class)
+		}
 	}
 }
 
