@@ -21,6 +21,7 @@ type finder struct {
 	pass      scanPass
 	last      scanPass // the last whole one
 	restating bool     // chunks have changed their class that are not in the backlog: the next pass is for them
+	effort    int      // files that were looked at since the last step of the scan began
 }
 
 // scanPass is one pass of the scan.
@@ -32,6 +33,13 @@ type scanPass struct {
 
 // maxScanPause bounds the time between two passes, which is otherwise a part of Config.StripeDelay.
 const maxScanPause = time.Minute
+
+// The scan ends its step after scanEffort, which it checks every scanStride places. A chunk that snapshots share takes a
+// look at a file in each of them.
+const (
+	scanEffort = 4 * ScanStep
+	scanStride = 8
+)
 
 // possible reports whether a chunk can be given the form that its class wants.
 func (f *finder) possible(c *state.ChunkInfo, of *form) bool {
@@ -75,7 +83,7 @@ func (f *finder) consider(c *state.ChunkInfo, restated bool) bool {
 		return true
 	}
 	of, now := f.formOf(c), f.host.Now()
-	if of.final() {
+	if f.effort += of.files; of.final() {
 		return true
 	}
 	restated = restated && of.have != of.want && c.Lease == 0
@@ -106,17 +114,27 @@ func (f *finder) tick() {
 	if f.at == 0 && !f.begin() {
 		return
 	}
-	f.at = f.host.State().ChunksFrom(f.at, ScanStep, func(c state.ChunkInfo) {
-		if !f.consider(&c, f.pass.restating) {
-			f.pass.leftOut++
-		}
-	})
-	if f.at != 0 {
+	if f.step(); f.at != 0 {
 		return
 	}
 	f.last, f.restating = f.pass, f.restating || f.pass.restating && f.pass.leftOut > 0
 	if f.pass.leftOut == 0 {
 		f.next = f.host.Now().Add(min(f.cfg.StripeDelay/4, maxScanPause))
+	}
+}
+
+// step looks at the next ScanStep places, or at fewer if many files have their chunks.
+func (f *finder) step() {
+	visit := func(c state.ChunkInfo) {
+		if !f.consider(&c, f.pass.restating) {
+			f.pass.leftOut++
+		}
+	}
+	f.effort = 0
+	for n := 0; n < ScanStep && f.effort < scanEffort; n += scanStride {
+		if f.at = f.host.State().ChunksFrom(f.at, scanStride, visit); f.at == 0 {
+			return
+		}
 	}
 }
 

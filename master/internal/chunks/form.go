@@ -14,6 +14,7 @@ type form struct {
 	overlay    bool
 	cut        bool   // the stripe has bytes that a truncation has cut off
 	hidden     uint32 // bytes of the stripe that are punched
+	files      int    // that were looked at for extent
 }
 
 const (
@@ -29,7 +30,7 @@ func (t *term) formOf(c *state.ChunkInfo) (f form) {
 	if !c.Coded && !code.Coded() {
 		return f
 	}
-	if f.extent = t.stripes().Extent(c.ID); f.extent >= t.cfg.StripeMin {
+	if f.extent, f.files = t.stripes().Survey(c.ID); f.extent >= t.cfg.StripeMin {
 		f.want = code
 	}
 	if s, coded := t.stripes().Of(c.ID); coded {

@@ -126,6 +126,7 @@ func (m *Manager) Lead(counted func()) *Manager {
 	next.Limits.apply()
 	next.Replicas.load(counted)
 	next.Registry.takeOver(m.Servers)
+	next.Registry.dropOld()
 	next.Revocations.Update()
 	next.Recovery.startOrphans()
 	return next
@@ -167,4 +168,5 @@ func (m *Manager) Applied(e *state.Effects) {
 		m.Converter.freed(f.ID)
 	}
 	m.reclassifier.applied(e)
+	m.Registry.dropOld()
 }

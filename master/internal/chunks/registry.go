@@ -31,6 +31,7 @@ type Registry struct {
 
 	conflicts conflicts
 	newer     map[chunk.Server]uint64 // chunkservers refused for having obeyed a later epoch, with that epoch
+	striped   bool                    // there were stripes when dropOld looked last
 }
 
 // registration is a wire.Register that has no answer yet.
@@ -46,7 +47,7 @@ func (q *registration) refuse(err error) { q.done(nil, err) }
 func (r *Registry) Register(c Conn, m *wire.Register, done func(*wire.RegisterReply, error)) {
 	q, cluster := &registration{Register: m, conn: c, done: done}, r.host.State().Cluster()
 	switch {
-	case r.hasStripes() && !c.Features().Has(wire.Stripes):
+	case r.tooOld(c):
 		r.refuseOld(q)
 	case !r.leads:
 		r.registerOnStandby(q)
@@ -62,7 +63,26 @@ func (r *Registry) Register(c Conn, m *wire.Register, done func(*wire.RegisterRe
 	}
 }
 
-// refuseOld refuses a chunkserver that does not know stripes: it would serve the holes of an overlay as zeros.
+// tooOld reports whether a chunkserver does not know stripes though there are some. It would serve the holes of an
+// overlay as zeros.
+func (r *Registry) tooOld(c Conn) bool { return r.hasStripes() && !c.Features().Has(wire.Stripes) }
+
+// dropOld follows each entry, and a takeover. It disconnects the chunkservers that are tooOld: they have registered while
+// the first stripe was on its way to the changelog, or with a standby that did not have it yet.
+func (r *Registry) dropOld() {
+	had := r.striped
+	if r.striped = r.hasStripes(); had || !r.striped {
+		return
+	}
+	for _, s := range r.servers.sorted() {
+		if conn := s.conn; s.connected() && r.tooOld(conn) {
+			conn.Close()
+			r.Disconnected(conn)
+		}
+	}
+}
+
+// refuseOld refuses a chunkserver that is tooOld.
 func (r *Registry) refuseOld(q *registration) {
 	reason := fmt.Sprintf("The chunkserver at %s is refused: its version does not know erasure coding, which this "+
 		"cluster uses. Upgrade it", q.Addr)
@@ -158,6 +178,10 @@ func (r *Registry) refuseForNow(q *registration, err error) {
 func (r *Registry) admit(q *registration) {
 	if err := q.conn.Err(); err != nil {
 		q.refuse(err) // Disconnected may have been called already
+		return
+	}
+	if r.tooOld(q.conn) { // the first stripe has come since Register
+		r.refuseOld(q)
 		return
 	}
 	s := r.servers.byID[q.Server]

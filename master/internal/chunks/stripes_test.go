@@ -100,6 +100,49 @@ func TestEarlierVersionsAreKeptFromStripes(t *testing.T) {
 	}
 }
 
+func TestEarlierChunkserverThatComesWithTheFirstStripeIsDropped(t *testing.T) {
+	for _, known := range []bool{false, true} { // a new one waits for an entry of its own, behind that of the stripe
+		c, ino := converting(t)
+		old := c.addServer()
+		if known {
+			c.host.Apply(&state.ServerSeen{ID: old.reg.Server, Addr: old.reg.Addr})
+		}
+		c.release()
+		for id := c.first(ino).Chunk; !c.Converter.running[id].switching; {
+			c.host.Step()
+		}
+		_, err := old.register()
+		c.host.Run()
+		if c.wantStripe(ino, ec42); c.Servers.byID[old.reg.Server].connected() {
+			t.Errorf("known %v: it is connected; its registration: %v", known, err)
+		}
+	}
+}
+
+func TestScanForConversionsSlowsDownAmongSnapshots(t *testing.T) {
+	const files, snapshots = 64, 600
+	c := codingCluster(t, 6, "", "ec(4,2)")
+	var originals []inode.Ino
+	for range files {
+		originals = append(originals, c.written(1))
+	}
+	for _, ino := range originals {
+		for range snapshots {
+			c.share(ino)
+		}
+	}
+	f := c.Converter.finder
+	f.reclassify()
+	if f.tick(); f.at == 0 || f.at >= files || f.effort > scanEffort+scanStride*(snapshots+1) {
+		t.Fatalf("one step has looked at %d places and %d files", f.at, f.effort)
+	}
+	for ticks := 0; f.at != 0; ticks++ {
+		if f.tick(); ticks > files {
+			t.Fatalf("the scan is still at %d", f.at)
+		}
+	}
+}
+
 func TestLayoutFitsIntoAMessage(t *testing.T) {
 	c := codingCluster(t, 20, "", "ec(16,4)")
 	ino, many := c.coded(), c.emptyFile()
