@@ -141,6 +141,9 @@ func (p *Placement) revisit(ref uint32, judge bool) {
 		p.count(s, s.goal(), valid)
 		judge = true
 	}
+	if valid >= s.goal() {
+		s.flags &^= slotLoss
+	}
 	if s.flags&slotPart != 0 {
 		if judge || valid != 1 || unsure || bad || s.flaws() != 0 {
 			p.Stripes().review(ref)
@@ -255,6 +258,9 @@ func (p *Placement) dropAway(s *slot) bool {
 // dropCopy forgets copy i of a slot.
 func (p *Placement) dropCopy(s *slot, i int) {
 	c := *p.table.copyAt(s, i)
+	if mayCount(c) || c.state() == Damaged {
+		s.flags |= slotLoss
+	}
 	p.serverOf(c).tally(c, -1)
 	p.table.drop(s, i)
 }

@@ -63,7 +63,7 @@ type CodingView interface {
 // lost a copy, or has two on one host, is repaired all the same.
 func (t Stripes) supersede(id chunk.ID, s *slot, w *Want) bool {
 	if !w.Rule.Code().Coded() || s.need() != class.Degraded || int(s.n) != int(s.valid()) ||
-		s.flags&(flawHost|flawDraining) != 0 {
+		s.flags&(flawHost|flawDraining|slotLoss) != 0 {
 		return false
 	}
 	view, ok := t.p.view.(CodingView)

@@ -77,6 +77,7 @@ const (
 	slotOneHost                    // it is counted by OnOneHost
 
 	slotPart uint16 = 1 << 12 // it is a part of a stripe, and not in the matrix; the bits between are its flaws
+	slotLoss uint16 = 1 << 13 // it has lost a copy since it last had its goal
 )
 
 const (

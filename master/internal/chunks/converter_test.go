@@ -363,6 +363,23 @@ func TestTwoCopiesGetAThirdOnlyIfTheyAreNotCoded(t *testing.T) {
 	}
 }
 
+// A conversion of all files takes weeks.
+func TestLostCopyIsReplacedWhileItsChunkWaitsToBeCoded(t *testing.T) {
+	c := codingCluster(t, 7, "", "3")
+	ino := c.written(fileSize)
+	c.pass(2 * stripeDelay)
+	c.defineRoot("", "ec(4,2)")
+	loc := c.first(ino)
+	loc.Replicas = loc.Replicas[:1]
+	c.lose(loc)
+	for range 10 {
+		c.host.Advance(time.Minute)
+		c.Replicator.dispatch(stepsPerTick)
+		c.host.Run()
+	}
+	c.wantCopies(ino, 3)
+}
+
 func TestBacklogIsBounded(t *testing.T) {
 	const files, size = 100, 4
 	c := codingCluster(t, 6, "", "3")
