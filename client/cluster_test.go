@@ -335,8 +335,9 @@ type proxy struct {
 
 	mu    sync.Mutex
 	cut   bool
-	mute  atomic.Bool // the master hears nothing
-	alias atomic.Bool // it sees the address 127.0.0.2
+	mute  atomic.Bool  // the master hears nothing
+	alias atomic.Bool  // it sees the address 127.0.0.2
+	rate  atomic.Int64 // bytes in a second that each connection takes there; 0: any number
 	conns map[net.Conn]struct{}
 }
 
@@ -380,11 +381,24 @@ func (p *proxy) serve(in net.Conn) {
 	p.conns[in], p.conns[out] = struct{}{}, struct{}{}
 	p.mu.Unlock()
 	go func() {
-		_, _ = io.Copy(muted{out, &p.mute}, in)
+		_, _ = io.Copy(muted{throttled{out, &p.rate}, &p.mute}, in)
 		_ = out.Close()
 	}()
 	io.Copy(in, out)
 	in.Close()
+}
+
+// throttled takes so many bytes in a second, unless that is 0.
+type throttled struct {
+	io.Writer
+	rate *atomic.Int64
+}
+
+func (w throttled) Write(p []byte) (int, error) {
+	if rate := w.rate.Load(); rate > 0 {
+		time.Sleep(time.Duration(len(p)) * time.Second / time.Duration(rate))
+	}
+	return w.Writer.Write(p)
 }
 
 // muted loses what is written while off is set.

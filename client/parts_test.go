@@ -2,13 +2,16 @@ package client
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/chunkd"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -184,6 +187,58 @@ func TestStreamsWithLittleMemory(t *testing.T) {
 	for i := range streams {
 		hasRepeated(t, b, fmt.Sprint(i), p, times)
 	}
+}
+
+// TestStreamOnFullChunkservers: a write fails itself, and what was accepted before is kept, as stripes or as copies.
+func TestStreamOnFullChunkservers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for reservations; not with -short")
+	}
+	t.Parallel()
+	for name, limits := range map[string][]uint64{"all": {30 << 20}, "one": {30 << 20, 45 << 20, 45 << 20}} {
+		t.Run(name, func(t *testing.T) {
+			cl := smallCluster(t, 3, limits...)
+			c := cl.connect(func(cfg *Config) { cfg.MaxDirty = 1e12 })
+			codeAll(t, c, "ec(2,1)")
+			list := fill(t, c, "f", blockSize/4, 20)
+			if stripes := c.met.stripes.Get(); stripes == 0 {
+				t.Errorf("no stripe in %d files", len(list))
+			}
+			cl.check(list)
+		})
+	}
+}
+
+// TestStreamLeavesASlowChunkserver that answers, but would take minutes for its part.
+func TestStreamLeavesASlowChunkserver(t *testing.T) {
+	t.Parallel()
+	var slow *proxy
+	cl := newTuned(t, 3, false, func(cfg *chunkd.Config) {
+		if slow == nil {
+			slow = startProxy(t, cfg.DataAddr)
+			cfg.Advertise = slow.ln.Addr().String()
+		}
+	})
+	c := cl.connect(func(cfg *Config) { cfg.MaxDirty = 1e12 })
+	codeAll(t, c, "ec(2,1)")
+	f, p := create(t, c, "x"), pattern(blockSize, 1)
+	defer f.Close()
+	const times = 24
+	for i := range times {
+		write(t, f, p, int64(i*len(p)))
+	}
+	slow.rate.Store(150 << 10)
+	defer slow.rate.Store(0)
+	ctx, cancel := context.WithTimeout(bg, time.Minute)
+	defer cancel()
+	if err := f.Sync(ctx, false); err != nil {
+		t.Fatal(err)
+	}
+	if c.met.stripes.Get() != 0 || c.met.writeBytes.Get() <= uint64(times*len(p)) {
+		t.Errorf("%d stripes after %d bytes", c.met.stripes.Get(), c.met.writeBytes.Get())
+	}
+	slow.rate.Store(0)
+	hasRepeated(t, cl.connect(nil), "x", p, times)
 }
 
 // BenchmarkCodedStream writes a new file in pieces of 1 MiB.
