@@ -105,7 +105,7 @@ func TestDegradedReads(t *testing.T) {
 	g.n.forgetCached()
 	g.n.mu.Unlock()
 	_, err := g.ReadAt(bg, make([]byte, chunk.Block), 0)
-	if code := status.CodeOf(err); code != status.IO && code != status.Timeout { // the master waits for them, too
+	if status.CodeOf(err) != status.IO {
 		t.Errorf("with three of five parts away: %v", err)
 	}
 }

@@ -91,7 +91,7 @@ type ChunkLoc struct {
 	Min      chunk.Version
 	Valid    uint32 // bytes from here to the end of the chunk read as zeros
 	Fresh    bool   // made under the lease that is open: a write may have to make the copy
-	Gone     bool   // no copy is left, and no chunkserver is away that could have one
+	Gone     bool   // it, or one of its parts, has no copy, and no chunkserver is away that could have one
 	Replicas []Replica
 	Token    []byte // for the data port, see Token
 

@@ -248,6 +248,19 @@ func TestTooFewParts(t *testing.T) {
 	}
 }
 
+// TestWrongPartBesideLostOnes: a read without a time limit ends if no chunkserver is away whose return would help.
+func TestWrongPartBesideLostOnes(t *testing.T) {
+	t.Parallel()
+	c := newCodedFile(t, fourTwo, blockSize)
+	c.parts[2].data[0] ^= 1
+	c.lose(0, 5)
+	c.r.cfg.Timeout, c.loc.Gone = 0, true
+	c.check(t, unit+1, 100)
+	if err := c.try(0, 2); status.CodeOf(err) != status.IO {
+		t.Errorf("with two lost parts and a wrong one: %v", err)
+	}
+}
+
 // TestNoPauseAfterConversion: only the first miss of a chunk is taken for a conversion.
 func TestNoPauseAfterConversion(t *testing.T) {
 	var next retry

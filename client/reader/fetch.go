@@ -29,6 +29,7 @@ const tellAfter = 5 * time.Second
 // goes on while there is hope. s is the stream that they are part of, or nil.
 func (r *Reader) fetch(ctx context.Context, f File, s *Stream, index, off, m uint32) (piece, error) {
 	began, tellAt := r.now(), int64(tellAfter)
+	var failed wire.ChunkLoc // at which the last attempt was made
 	for next := (retry{}); ; {
 		if next.wait > 0 && !r.sleep(ctx, next.wait) {
 			if r.ctx.Err() != nil {
@@ -37,6 +38,9 @@ func (r *Reader) fetch(ctx context.Context, f File, s *Stream, index, off, m uin
 			return piece{}, caller.Error(ctx)
 		}
 		loc, ok, err := f.Locate(ctx, index)
+		if failed.Stripe != nil && status.CodeOf(err) == status.Timeout { // the master waits for the parts, too
+			return piece{}, r.giveUp(f, &failed, off, err)
+		}
 		if err != nil {
 			return piece{}, err
 		}
@@ -64,17 +68,23 @@ func (r *Reader) fetch(ctx context.Context, f File, s *Stream, index, off, m uin
 			r.cfg.Log.Warn("a read waits for chunkservers", "inode", uint64(f.Ino()), "chunk", loc.Chunk.String(), "err", err)
 		}
 		late := r.now()-began > r.patience()
-		switch {
-		case status.CodeOf(err) == status.Corrupt, loc.Stripe != nil && widthOf(&loc) == 0:
+		switch corrupt := status.CodeOf(err) == status.Corrupt; {
+		case corrupt && loc.Gone && failed.Chunk == 0: // the location may be from before a rebuild
+		case corrupt && !readplan.Lost(&loc), loc.Stripe != nil && widthOf(&loc) == 0:
 			late = r.now()-began > int64(backoffMax) // all copies are: waiting does not help
-		case loc.Gone, outOfReach(r.cfg.Servers, &loc):
+		case readplan.Lost(&loc), outOfReach(r.cfg.Servers, &loc):
 			late = late || r.now()-began > layout.GoneFor
 		}
-		if late || r.ctx.Err() != nil {
-			r.cfg.Log.Error("cannot read", "inode", uint64(f.Ino()), "chunk", loc.Chunk.String(), "offset", off, "err", err)
-			return piece{}, status.Errorf(status.IO, "inode %d chunk %v: %v", f.Ino(), loc.Chunk, err)
+		if failed = loc; late || r.ctx.Err() != nil {
+			return piece{}, r.giveUp(f, &loc, off, err)
 		}
 	}
+}
+
+// giveUp logs why a read ends without its bytes, and returns the error for the program.
+func (r *Reader) giveUp(f File, loc *wire.ChunkLoc, off uint32, why error) error {
+	r.cfg.Log.Error("cannot read", "inode", uint64(f.Ino()), "chunk", loc.Chunk.String(), "offset", off, "err", why)
+	return status.Errorf(status.IO, "inode %d chunk %v: %v", f.Ino(), loc.Chunk, why)
 }
 
 // readAt tries once to read m bytes at off of a chunk. With an error comes the token that was used.

@@ -171,7 +171,8 @@ func (r *Reader) mapOfCoded(ctx context.Context, loc *wire.ChunkLoc, again bool)
 			continue
 		}
 		parts[i], missing = readplan.Unknown(), missing+1
-		if !again && !skipped[i] || missing > int(g.M) && !loc.Gone || status.CodeOf(m.err) == status.LockedOut {
+		waits := missing > int(g.M) && !readplan.Lost(loc)
+		if !again && !skipped[i] || waits || status.CodeOf(m.err) == status.LockedOut {
 			return m
 		}
 	}

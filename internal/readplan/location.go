@@ -30,6 +30,18 @@ func Outdated(was, now *wire.ChunkLoc) bool {
 		!bytes.Equal(a.Hidden, b.Hidden))
 }
 
+// Lost reports whether the master knows that a chunk, Coded or not, will never be whole again.
+func Lost(loc *wire.ChunkLoc) bool {
+	if !loc.Gone || loc.Stripe == nil || !loc.Bare && len(loc.Replicas) == 0 {
+		return loc.Gone
+	}
+	left := 0
+	for i := range loc.Stripe.Parts {
+		left += min(len(loc.Stripe.Parts[i].Replicas), 1)
+	}
+	return left < int(loc.Stripe.K)
+}
+
 // Unknown is the map of a part that cannot be asked: it may have data anywhere.
 func Unknown() []wire.Range { return []wire.Range{{Len: chunk.Size}} }
 

@@ -17,7 +17,11 @@ type part struct {
 	pending int   // requests without an answer
 	late    bool  // or to be avoided
 	err     error // it is of no more use
+	gone    bool  // it has no copy, and none will return
 }
+
+// hopeless reports whether it is of no use to wait for the part.
+func (v *part) hopeless() bool { return v.gone || status.CodeOf(v.err) == status.Corrupt }
 
 // from returns what was read of the part from at on, as far as it is in one piece.
 func (v *part) from(at uint32) []byte {
@@ -152,15 +156,15 @@ func (p *Plan) ask(i int, s span) {
 
 // giveUp ends the Plan for want of a part. Of all errors it takes the one that says most about what may help.
 func (p *Plan) giveUp(culprit int) {
-	damaged := p.count(func(v *part) bool { return v.err != nil && status.CodeOf(v.err) == status.Corrupt })
+	hope := p.count((*part).hopeless) <= int(p.g.M)
 	var err error
 	for i := range p.parts {
-		if e := p.parts[i].err; e != nil && damaged <= int(p.g.M) && urgency(e) > urgency(err) {
-			culprit, err = i, e
+		if v := &p.parts[i]; hope && !v.gone && urgency(v.err) > urgency(err) {
+			culprit, err = i, v.err
 		}
 	}
 	if err == nil {
-		err = status.Errorf(status.Corrupt, "chunk %v: too few parts of its stripe match their checksums", p.loc.Chunk)
+		err = status.Errorf(status.Corrupt, "chunk %v: too few parts are left that match their checksums", p.loc.Chunk)
 	}
 	p.fail(culprit, err)
 }

@@ -90,7 +90,7 @@ func New(loc *wire.ChunkLoc, off, n uint32, opt Options) (*Plan, error) {
 	}
 	for i := range p.parts {
 		if at := &loc.Stripe.Parts[i]; len(at.Replicas) == 0 {
-			p.parts[i].err = noCopy(at.Chunk)
+			p.parts[i].err, p.parts[i].gone = noCopy(at.Chunk), loc.Gone
 		} else {
 			p.parts[i].late = opt.Avoid != nil && opt.Avoid(i)
 		}

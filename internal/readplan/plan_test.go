@@ -207,6 +207,11 @@ func TestWrongDataPart(t *testing.T) {
 		if m.run(p, none); status.CodeOf(p.Err()) != status.NoChunk { // the lost one may return
 			t.Errorf("%d bytes with a lost and two wrong parts: %v", n, p.Err())
 		}
+		m.loc.Gone = true
+		p = m.plan(t, 3, n)
+		if m.run(p, none); status.CodeOf(p.Err()) != status.Corrupt || Lost(&m.loc) {
+			t.Errorf("%d bytes when the lost one will not return: %v", n, p.Err())
+		}
 	}
 }
 

@@ -113,10 +113,12 @@ func decodable(t *wire.Stripe) bool {
 // gone is wire.ChunkLoc.Gone. A fresh overlay without copies may be one that has not been written, of which only the
 // earlier leader knew the set: Replicator.preemptWriters has its lease ended.
 func (r *Replicas) gone(loc *wire.ChunkLoc) bool {
-	if Readable(loc) || loc.Stripe != nil && loc.Fresh && decodable(loc.Stripe) {
+	if loc.Stripe != nil && loc.Fresh && !Readable(loc) && decodable(loc.Stripe) {
 		return false
 	}
-	return !r.servers.Missing()
+	degraded := loc.Stripe != nil &&
+		slices.ContainsFunc(loc.Stripe.Parts, func(p wire.Part) bool { return len(p.Replicas) == 0 })
+	return (degraded || !Readable(loc)) && !r.servers.Missing()
 }
 
 // partSize estimates the bytes of a part.

@@ -44,9 +44,10 @@ func TestStripeIsGoneWhenNobodyIsAway(t *testing.T) {
 		}
 	}
 	parts := c.first(ino).Stripe.Parts
+	want(true, false)
 	c.lose(parts[0].Loc())
 	c.lose(parts[4].Loc())
-	want(true, false)
+	want(true, true)
 	away := c.server(parts[1].Replicas[0].Server)
 	away.die()
 	want(false, false)
@@ -55,7 +56,7 @@ func TestStripeIsGoneWhenNobodyIsAway(t *testing.T) {
 	})
 	wantCode(t, "forgetting the fourth part", err, status.Busy)
 	away.join()
-	want(true, false)
+	want(true, true)
 	overlay := c.overwrite(ino, 1)
 	c.lose(overlay)
 	want(false, true)

@@ -4,6 +4,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/readplan"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
@@ -83,7 +84,7 @@ func (f *file) fetch(index, off uint32, p []byte) error {
 			return nil
 		}
 		f.layout.Invalidate(loc)
-		if w.Now-began > 20_000*seed.Ms && (w.Calm || loc.Gone) {
+		if w.Now-began > 20_000*seed.Ms && (w.Calm || readplan.Lost(&loc)) {
 			w.Failf("%s: file %d chunk %v cannot be read: %+v", f.m.host, f.ino, loc.Chunk, loc)
 		}
 	}
