@@ -90,7 +90,7 @@ type Mount struct {
 	WriteBuffer Size     `toml:"write-buffer" default:"0" check:"0,8MiB.." help:"memory for data not yet written, at most; less where memory is short; 0: 128MiB for each core, from 512MiB to 8GiB"`
 	ReadAhead   Size     `toml:"read-ahead" default:"0" check:"0,4KiB.." help:"largest read-ahead of one file; less where memory is short; 0: 1MiB for each core, from 16MiB to 64MiB, and on hard disks three quarters of the cache, up to 1GiB"`
 	Cache       Size     `toml:"cache" default:"0" check:"0,64KiB.." help:"memory for data read, at most; less where memory is short; 0: a 128th of the host's memory, from 256MiB to 8GiB"`
-	MaxDirty    Duration `toml:"max-dirty" default:"1s" check:"0,1ms..1h" help:"how long written data may wait; 0: 1s"`
+	MaxDirty    Duration `toml:"max-dirty" default:"1s" check:"0,1ms..1h" help:"how long written data may wait, ten times as long in a stream that is erasure-coded; 0: 1s"`
 	Timeout     Duration `toml:"timeout" default:"0s" check:"0,10ms.." help:"give up an operation after this time with an error; 0: wait as long as it takes"`
 	EncryptData string   `toml:"encrypt-data" default:"off" check:"off|all" help:"encrypt chunk data on all connections (all), or only where the chunkserver or the credential asks for it (off)"`
 	Options     string   `toml:"options" default:"" help:"mount options, as with -o"`

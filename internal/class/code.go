@@ -66,8 +66,10 @@ func (r *Rule) formatParts(separator string, spell func(string) string) string {
 
 var (
 	// codeBegins and codeForms match "ec(4,2)", SaunaFS's "$ec(4,2)", and MooseFS's "EC4+2", "@4+2", "=4+2" and "@2".
-	codeBegins = regexp.MustCompile(`^(?i)([@=]|\$?ec\s*\(\s*\d|ec\s*\d+\s*\+\s*\d)`)
-	codeForms  = regexp.MustCompile(`^(?i)(?:\$?ec\s*\(\s*(\d+)\s*[,+]\s*(\d+)\s*\)|(?:[@=]|ec)\s*(?:(\d+)\s*\+\s*)?(\d+))`)
+	// codeBegins also matches what is meant as a code, and is no other expression.
+	codeBegins = regexp.MustCompile(`^(?i)([@=]|\d*\s*\$?ec(\s*\(\s*\d|\s+\d|\d+\s*\+\s*\d)|\d+\s*\+\s*\d)`)
+	codeForms  = regexp.MustCompile(
+		`^(?i)(?:\$?ec\s*\(\s*(\d+)\s*[,+]\s*(\d+)\s*\)|(?:[@=]|ec)\s*(\d+)\s*\+\s*(\d+)|[@=]\s*(\d+))`)
 )
 
 // mooseK is the number of data parts where MooseFS's form leaves it out.
@@ -84,7 +86,7 @@ func (p *parser) code() bool {
 		return true
 	}
 	k, _ := strconv.Atoi(cmp.Or(form[1], form[3], mooseK)) // one that is too large is the largest int
-	m, _ := strconv.Atoi(cmp.Or(form[2], form[4]))
+	m, _ := strconv.Atoi(cmp.Or(form[2], form[4], form[5]))
 	switch {
 	case k < stripe.MinK || k > stripe.MaxK:
 		p.fail("an erasure code has %d to %d data parts", stripe.MinK, stripe.MaxK)
