@@ -1,7 +1,10 @@
 package master
 
 import (
+	"math"
+
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -13,6 +16,12 @@ func checkW(l *loop, s *session, ino inode.Ino) error {
 		return status.Errorf(status.NoLease, "inode %d: capability W is not held", ino)
 	}
 	return nil
+}
+
+// checkVersion returns an error if a file has a coded chunk, and the version of a session's mount knows none. Such a
+// mount gets no W, under which it would accept writes and tell their size, only to be refused the lease.
+func checkVersion(l *loop, s *session, ino inode.Ino) error {
+	return l.chunks.Replicas.CheckMount(chunks.Mount{Features: featuresOf(s)}, ino, 0, math.MaxUint32)
 }
 
 // newParts answers wire.NewParts. A session that has lost W while the numbers were logged gets no tokens.

@@ -13,7 +13,11 @@ import (
 type classHost struct{ quotaHost }
 
 func (h classHost) Capacity(policy class.Class) (uint64, error) {
-	return h.l.chunks.Capacity.Of(policy)
+	room, unmet := h.l.chunks.Capacity.Of(policy)
+	if unmet == nil && policy.Code().Coded() {
+		unmet = h.CodingLacks()
+	}
+	return room, unmet
 }
 
 func (h classHost) Copies(id chunk.ID, policy class.Class) (valid, staying int) {

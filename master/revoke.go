@@ -133,7 +133,7 @@ func (l *loop) grant(s *session, ino inode.Ino, want inode.Rights) inode.Rights 
 	if l.caps.Revoking(ino, s.id) || l.conflicts.MarkedByOthers(ino, s.id) || l.inGrace() {
 		return l.caps.Holds(ino, s.id)
 	}
-	if want&inode.W != 0 && (s.readOnly || !l.st.Exclusive(ino) || !s.mayWrite(l, ino)) {
+	if want&inode.W != 0 && (s.readOnly || !l.st.Exclusive(ino) || !s.mayWrite(l, ino) || checkVersion(l, s, ino) != nil) {
 		want &^= inode.W
 	}
 	if l.chunks.Recovery.Unread(ino) {

@@ -117,8 +117,8 @@ func TestEarlierMountGetsNoLocationOfAStripe(t *testing.T) {
 		t.Fatalf("%+v", found)
 	}
 	old.fails(&wire.Layout{Ino: x.ino, Count: 1}, status.Unsupported)
-	old.acquire(x.ino, inode.R|inode.W)
-	old.fails(&wire.Lease{Ino: x.ino, Count: 1}, status.Unsupported)
+	old.fails(&wire.Acquire{Ino: x.ino, Rights: inode.R | inode.W}, status.Unsupported)
+	old.fails(&wire.Lease{Ino: x.ino, Count: 1}, status.NoLease)
 
 	var lease wire.LeaseReply
 	x.acquire(x.ino, inode.R|inode.W)

@@ -136,7 +136,7 @@ func (f *findings) addresses() {
 	for _, text := range l.Conflicts {
 		f.add(wire.Problem{
 			Kind: "server-refused", Level: wire.LevelWarning, Text: text + ".",
-			Remedy: "One of both is left out until each has its own identity and address.",
+			Remedy: "The chunkserver is left out until that is done; it tries again by itself.",
 		})
 	}
 	for _, text := range l.Concerns {
