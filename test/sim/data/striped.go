@@ -181,7 +181,8 @@ func (c *coding) unsettled() (text string) {
 		}
 		var leaked []chunk.ID
 		h.run.store.Chunks(func(id chunk.ID, _ segment.Info) bool {
-			if k, ok := w.truth.st.Chunk(id); !replica.IsNote(id) && (!ok || k.Bare) {
+			// A clone that was made in vain stays: its number is still to be given to the next one.
+			if k, ok := w.truth.st.Chunk(id); !replica.IsNote(id) && (!ok && w.truth.st.Allocated(id) || k.Bare) {
 				leaked = append(leaked, id)
 			}
 			return true

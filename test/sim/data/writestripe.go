@@ -14,6 +14,7 @@ import (
 func (f *file) stripeStep(c *writeback.Chunk, s *writeback.Step) {
 	m := f.m
 	m.w.coding.step()
+	f.cond.Broadcast() // as a step of any other chunk would: those who wait must not take frozen bytes for durable
 	var err error
 	switch s.Do {
 	case writeback.Hide:
