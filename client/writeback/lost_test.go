@@ -215,6 +215,31 @@ func TestFailedDropIsRepeated(t *testing.T) {
 	}
 }
 
+// TestLastReplicaComesBack: while one replica restarts the master finds the other one dead. However long the restart
+// takes, the first is not dropped when it is back.
+func TestLastReplicaComesBack(t *testing.T) {
+	f, w := leased(100)
+	f.Flush()
+	sent := sendNext(t, w, &conn{}, &conn{})
+	w.Answered(1, sent.Extents[0], sent.Round, 1, nil)
+	w.Answered(1, sent.Extents[0], sent.Round, 2, status.Closed)
+	drop := func(unreached map[chunk.Server]error) Step {
+		s := w.Next(1)
+		for s.Do == Pause {
+			s = w.Next(1)
+		}
+		w.Probed(1, &s, unreached, false)
+		return w.Next(1)
+	}
+	for range 2 * maxRecoveries {
+		s := drop(map[chunk.Server]error{2: status.Closed})
+		w.Dropped(1, &s, nil, status.NoServers)
+	}
+	if s := drop(nil); s.Do != Drop || len(s.Failed) > 0 {
+		t.Errorf("then comes step %d, which drops %v", s.Do, s.Failed)
+	}
+}
+
 // TestLeaseGoesBeforeW: a mount that was taken for dead may lose a lease before it hears that W is lost. The master may
 // have freed the chunk as one that was never written, and what is durable is no longer kept here.
 func TestLeaseGoesBeforeW(t *testing.T) {

@@ -79,8 +79,8 @@ func (w *Chunk) recover(now int64) Step {
 			r.since = now
 		}
 		r.tries++
-		// Impatience is for when others can go on.
-		r.hasty = r.tries > maxRecoveries && len(r.broken) < len(w.loc.Replicas)
+		// Impatience is for when others can go on. After a Drop that has failed they may be gone for good.
+		r.hasty = r.tries > maxRecoveries && len(r.broken) < len(w.loc.Replicas) && !r.raised
 		r.stage, r.wait = probing, PauseMin
 		if r.tries > 1 {
 			return w.backOff()
