@@ -30,7 +30,7 @@ var stripeMutations = []aimed{
 	{mutation{"ec-switch-after-write", "a conversion counts though the chunk was written meanwhile",
 		"master/internal/chunks/converter.go",
 		"			if !c.unchanged(job, &was) {\n				return nil, errAbandoned\n			}\n			if job.switching",
-		"			was, _ = c.host.State().Chunk(was.ID)\n			if job.switching"}, stripes},
+		"			is, _ := c.host.State().Chunk(was.ID)\n			was.Version = is.Version\n			if job.switching"}, stripes},
 	{mutation{"ec-strays-stay", "the numbers that an earlier leader has reserved are never dropped",
 		"master/internal/chunks/reservations.go", "ScanStep); n > 0 {", "ScanStep); n < 0 {"}, stripes},
 	{mutation{"ec-parts-together", "the parts of a new stripe are placed without regard to each other",

@@ -90,7 +90,7 @@ func RunWithStripes(n uint64, trace io.Writer) (Stats, error) {
 func (w *world) drawCoding() {
 	p := &w.plan
 	p.codingPlan = codingPlan{
-		code: pick(w, codes), delay: pick(w, []seed.Nanos{seed.Ms, 20 * seed.Ms, 100 * seed.Ms}),
+		code: pick(w, codes), delay: pick(w, []seed.Nanos{seed.Ms, 20 * seed.Ms, 100 * seed.Ms, 400 * seed.Ms}),
 		shortest: pick(w, []uint32{1, pageSize, 3 * pageSize, stripe.Unit + 1}), steps: pick(w, []int{10, 40, 100_000}),
 	}
 	p.losses, p.orphans = w.Rng.IntN(int(p.code.M)+1), w.One(10)

@@ -75,8 +75,10 @@ func (f *open) visit() error {
 	case what < 3:
 		return f.stream()
 	case what < 6:
-		off, n := f.units()
-		return f.punch(off, n)
+		if err := f.punch(f.units()); err != nil || w.access != nil || !w.One(3) {
+			return err
+		}
+		return f.writeShared()
 	case what < 7:
 		off, n := f.units()
 		return f.write(off, n, false)
@@ -87,6 +89,14 @@ func (f *open) visit() error {
 		return f.fsync(w.One(3))
 	}
 	return f.work(w.Rng.IntN(100))
+}
+
+// writeShared writes to a file that has just been copied, before its overlay and its hidden units are folded.
+func (f *open) writeShared() error {
+	if err := f.m.snapshot(f.ino); err != nil {
+		return err
+	}
+	return f.write(f.place(), f.m.w.size(), false)
 }
 
 // chunkStart draws the beginning of a chunk that programs use.
