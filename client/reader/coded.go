@@ -259,15 +259,25 @@ func outOfReach(set *servers.Set, loc *wire.ChunkLoc) bool {
 	return left < int(loc.Stripe.K) || !loc.Bare && set.Never(loc.Replicas)
 }
 
-// disksOfParts lists a disk for each data part whose chunkserver answers, and says whether a hard disk is among them.
+// disksOfParts lists a disk for each part that a stream reads and whose chunkserver answers, and says whether a hard
+// disk is among them. Parity stands in for the data parts that are avoided.
 func (r *Reader) disksOfParts(loc *wire.ChunkLoc, s *Stream) (disks []diskID, hdd bool) {
 	var mu sync.Mutex
-	r.eachDataPart(loc, func(_ int, part *wire.ChunkLoc) {
-		its, _, rotational := r.disksOf(part, s)
-		mu.Lock()
-		defer mu.Unlock()
-		disks, hdd = append(disks, its[:min(len(its), 1)]...), hdd || rotational
-	})
+	var all sync.WaitGroup
+	for i, left := 0, widthOf(loc); left > 0 && i < len(loc.Stripe.Parts); i++ {
+		part := loc.Stripe.Parts[i].Loc()
+		if r.avoids(part.Replicas) {
+			continue
+		}
+		left--
+		all.Go(func() {
+			its, _, rotational := r.disksOf(&part, s)
+			mu.Lock()
+			defer mu.Unlock()
+			disks, hdd = append(disks, its[:min(len(its), 1)]...), hdd || rotational
+		})
+	}
+	all.Wait()
 	return disks, hdd
 }
 

@@ -27,7 +27,7 @@ const (
 // of which it has a replica. So every disk reads long runs in order, one that is slow or busy with other mounts gets fewer, and
 // runs that are not begun cost nothing when their program stops.
 //
-// A run of a Coded chunk goes to the disks of all data parts, as soon as one of them is free.
+// A run of a Coded chunk goes to the disks of all parts that are read, as soon as one of them is free.
 type scheduler struct {
 	start func(*run)      // does not wait
 	drop  func(*run) bool // false: it is wanted
@@ -63,7 +63,7 @@ type runEnd struct {
 // survey says which disks have a chunk of a file. All but index and width is guarded by scheduler.mu.
 type survey struct {
 	index uint32
-	width int // data parts, of which disks has one each; 0: the chunk has copies. It is set before done.
+	width int // parts that are read, of which disks has one each; 0: the chunk has copies. It is set before done.
 	done  bool
 	chunk chunk.ID
 	disks []*diskQueue // none: any replica will do, at any time
