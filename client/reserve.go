@@ -57,6 +57,10 @@ func (y *yielding) yields(ctx context.Context, c *Client, need uint64) bool {
 	return true
 }
 
+// busyFor is how long a write waits for a disk that keeps its last space for writes without a reservation. Those come
+// within seconds, so the disk is full if it still keeps it then.
+const busyFor = 30 * time.Second
+
 // reservation is the space that one write has reserved and not yet used.
 type reservation struct {
 	first, last uint32         // chunks of the file
@@ -140,7 +144,7 @@ func (n *node) nearlyFull(off int64, size int) (short bool) {
 // was given back a moment ago is waited for. mu is held before and after.
 func (n *node) reserve(ctx context.Context, off int64, size int) (r reservation, err error) {
 	r.first, r.last = uint32(off/chunk.Size), uint32((off+int64(size)-1)/chunk.Size)
-	trash := yielding{class: n.attr.Class}
+	trash, began := yielding{class: n.attr.Class}, n.c.now()
 	writeback.Pieces(off, int64(size), func(index uint32, in, m uint32) {
 		for wait := backoffMin; err == nil; wait = min(2*wait, backoffMax/4) {
 			var p reservedPart
@@ -152,6 +156,9 @@ func (n *node) reserve(ctx context.Context, off int64, size int) (r reservation,
 				return
 			}
 			code, need := status.CodeOf(err), classOf(&n.attr).Cost(wire.SpaceFor(in, m))
+			if code == status.Busy && n.c.now()-began > int64(busyFor) {
+				code, err = status.NoSpace, status.Errorf(status.NoSpace, "%v", err)
+			}
 			if code != status.Busy && code != status.NoSpace {
 				return
 			}

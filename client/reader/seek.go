@@ -7,6 +7,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/servers"
+	"github.com/varvefs/varve/internal/layout"
 	"github.com/varvefs/varve/internal/readplan"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -105,7 +106,9 @@ func (r *Reader) ranges(ctx context.Context, f File, index uint32) ([]wire.Range
 		}
 		next.after(err)
 		f.Misplaced(loc)
-		if r.now()-began > r.patience() || loc.Stripe != nil && widthOf(&loc) == 0 || r.ctx.Err() != nil {
+		waited := r.now() - began
+		late := waited > r.patience() || waited > layout.GoneFor && (readplan.Lost(&loc) || outOfReach(r.cfg.Servers, &loc))
+		if late || loc.Stripe != nil && widthOf(&loc) == 0 || r.ctx.Err() != nil {
 			return nil, loc, status.Errorf(status.IO, "inode %d chunk %v: %v", f.Ino(), loc.Chunk, err)
 		}
 	}
