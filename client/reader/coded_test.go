@@ -45,7 +45,9 @@ func newCodedFile(t *testing.T, g stripe.Geometry, size uint32) *codedFile {
 	for i, shard := range shards {
 		s := startServer(t, shard)
 		if c.parts = append(c.parts, s); i >= int(g.K) {
+			s.mu.Lock()
 			s.sumsAt, s.sums = g.PartSize(), sums.Bytes
+			s.mu.Unlock()
 		}
 	}
 	other := slices.Clone(c.data[:min(size, 2*blockSize)])
@@ -65,7 +67,8 @@ func newCodedFile(t *testing.T, g stripe.Geometry, size uint32) *codedFile {
 
 // overwrite gives the overlay data in some ascending ranges.
 func (c *codedFile) overwrite(filled ...wire.Range) {
-	c.loc.Bare, c.overlay.filled = false, filled
+	c.loc.Bare = false
+	c.overlay.fill(filled...)
 	for _, g := range filled {
 		copy(c.data[g.Off:][:g.Len], c.overlay.data[g.Off:])
 	}
@@ -273,7 +276,8 @@ func TestNoPauseAfterConversion(t *testing.T) {
 
 func TestCodedMaps(t *testing.T) {
 	c := newCodedFile(t, fourTwo, 8*unit)
-	c.parts[0].filled, c.parts[2].filled = []wire.Range{{Len: 100}}, []wire.Range{{Off: unit, Len: unit}}
+	c.parts[0].fill(wire.Range{Len: 100})
+	c.parts[2].fill(wire.Range{Off: unit, Len: unit})
 	c.overwrite(wire.Range{Off: 50, Len: 100}, wire.Range{Off: 7*unit + 5, Len: 10})
 	c.loc.Valid, c.loc.Stripe.Valid = 7*unit+8, 7*unit+8
 	expect := func(want ...wire.Range) {

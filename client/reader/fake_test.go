@@ -68,6 +68,7 @@ type testServer struct {
 	desk *handover.Desk
 	srv  *link.Server
 
+	mu     sync.Mutex   // held while it serves
 	filled []wire.Range // what it says of itself in maps and sparse reads
 	sumsAt uint32       // of a parity part
 	sums   []byte
@@ -119,6 +120,12 @@ func (s *testServer) holdReads() (release func()) {
 	}
 }
 
+func (s *testServer) fill(runs ...wire.Range) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.filled = runs
+}
+
 func (s *testServer) answer(m wire.Read) (reply *wire.ReadReply, data []byte) {
 	reply = new(wire.ReadReply)
 	if m.Sparse {
@@ -140,6 +147,8 @@ func (s *testServer) answer(m wire.Read) (reply *wire.ReadReply, data []byte) {
 
 func (s *testServer) serve(_ *link.Conn, r *link.Request) {
 	defer r.Free()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if code := s.refuses.Load(); code != 0 {
 		r.Fail(status.Code(code))
 		return
