@@ -123,7 +123,7 @@ const sumsKept = 4
 // away from the parity.
 type sumsTables struct {
 	mu   sync.Mutex
-	list []*sumsTable // oldest first
+	kept [sumsKept]*sumsTable // newest first; may be nil
 }
 
 // sumsTable is all Sums of one parity part. Parts never change, and their numbers are not used again.
@@ -141,16 +141,14 @@ type sumsTable struct {
 func (s *sumsTables) get(part chunk.ID, at uint32) (t *sumsTable, made bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, t := range s.list {
-		if t.part == part {
+	for _, t := range s.kept {
+		if t != nil && t.part == part {
 			return t, false
 		}
 	}
-	if len(s.list) == sumsKept {
-		s.list = slices.Delete(s.list, 0, 1)
-	}
 	t = &sumsTable{part: part, at: at, late: make(chan struct{}), ready: make(chan struct{})}
-	s.list = append(s.list, t)
+	copy(s.kept[1:], s.kept[:])
+	s.kept[0] = t
 	return t, true
 }
 
@@ -158,7 +156,9 @@ func (s *sumsTables) get(part chunk.ID, at uint32) (t *sumsTable, made bool) {
 func (s *sumsTables) loaded(t *sumsTable, data []byte, err error) {
 	if t.data, t.err = data, err; err != nil {
 		s.mu.Lock()
-		s.list = slices.DeleteFunc(s.list, func(other *sumsTable) bool { return other == t })
+		if i := slices.Index(s.kept[:], t); i >= 0 {
+			s.kept[i] = nil
+		}
 		s.mu.Unlock()
 	}
 	close(t.ready)
