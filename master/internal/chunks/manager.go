@@ -1,9 +1,10 @@
 package chunks
 
 import (
+	"math"
+
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/master/state"
-	"math"
 )
 
 // Manager holds the parts for one term; the package comment describes them. On a standby only Servers and Registry may
