@@ -181,6 +181,31 @@ func TestRecodeAroundBadParts(t *testing.T) {
 	}
 }
 
+func TestRecodeAroundFlippedBytes(t *testing.T) {
+	c := newStripeCase(t, 6*stripe.Unit, nil)
+	code := c.toStripe(c.first())
+	c.order(c.servers[0], code, status.OK)
+	const inFirst, inSecond = 2*stripe.Unit + chunk.Block, 3*stripe.Unit + 5*chunk.Block // of one row
+	damage(t, c.servers[0].cfg.Dirs[0], c.content[inFirst+100:][:64])
+	damage(t, c.servers[1].cfg.Dirs[0], c.content[inSecond+100:][:64])
+	from := bare(code)
+	from.Stripe.Parts[3].Replicas = nil
+	c.wantContent(from)
+
+	from.Stripe.Parts[1].Replicas = nil
+	m := &wire.Recode{Epoch: 7, What: wire.RecodeCopies, From: from, To: []wire.Part{c.part(c.servers[2])}}
+	c.order(c.servers[0], m, status.Corrupt)
+	clear(c.content[inFirst:][:chunk.Block])
+	clear(c.content[inFirst+stripe.Unit:][:chunk.Block])
+	for _, by := range []*Server{c.servers[0], c.servers[3]} { // the bad block is its own, and another one's
+		m.Salvage, m.To[0] = true, c.part(c.servers[2])
+		if reply := c.order(by, m, status.OK); reply.Zeroed != 2*chunk.Block {
+			t.Errorf("%+v", reply)
+		}
+		use(t, c.servers[2]).want(m.To[0].Chunk, wire.PartVersion, 0, c.content)
+	}
+}
+
 func TestRecodeHonoursDisks(t *testing.T) {
 	c := newStripeCase(t, 100, func(cfg *Config) { cfg.Dirs = append(cfg.Dirs, filepath.Join(t.TempDir(), "disk")) })
 	for disk := range 2 {

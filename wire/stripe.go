@@ -161,6 +161,10 @@ type Recode struct {
 	From  ChunkLoc
 	K     uint8
 	To    []Part
+	// Salvage has zeros written for the blocks of the stripe that can be neither read nor computed. Parts without
+	// Replicas are lost for good, and so is what a chunkserver calls damaged; any other failure of a part ends the
+	// order. Not with RecodeParts.
+	Salvage bool
 }
 
 // Kind implements Message.
@@ -173,6 +177,7 @@ func (m *Recode) Fields(c *codec.Codec) {
 	m.From.Fields(c)
 	c.U8(&m.K)
 	partList(c, &m.To)
+	c.Bool(&m.Salvage)
 }
 
 // RecodeReply with Code 0 says that all of Recode.To is whole and durable. Otherwise nothing of it may be used.
@@ -182,6 +187,7 @@ type RecodeReply struct {
 	Failed chunk.Server // the target that is to blame; 0: none is
 	Length uint32       // bytes of the chunk up to the end of the last data; not for RecodeParts
 	Wrong  []chunk.ID   // parts that were read, and do not fit to the checksums of the chunk; also with Code 0
+	Zeroed uint32       // bytes that count, and that Recode.Salvage has given up
 }
 
 // Kind implements Message.
@@ -194,6 +200,7 @@ func (m *RecodeReply) Fields(c *codec.Codec) {
 	codec.Uint(c, &m.Failed)
 	c.U32(&m.Length)
 	codec.List(c, &m.Wrong, maxParts, 8, codec.Uint[chunk.ID])
+	c.U32(&m.Zeroed)
 }
 
 // Measure asks a chunkserver how many bytes of data its copies of some chunks have. Reply: MeasureReply.

@@ -57,8 +57,10 @@ type RepairArgs struct {
 // RepairReply counts chunks, and holes before the last of them.
 type RepairReply struct {
 	Unchanged uint64 `json:"unchanged"` // there is a copy, or there never was one
-	Erased    uint64 `json:"erased"`    // no chunkserver had any: they read as zeros
-	Repaired  uint64 `json:"repaired"`  // an older copy counts
+	Erased    uint64 `json:"erased"`    // no chunkserver had any, or some of a stripe: that reads as zeros
+	Repaired  uint64 `json:"repaired"`  // an older copy counts, or all of a stripe could be computed
+	// ZeroedBytes is how much of the erased chunks with a stripe reads as zeros now. The rest of those is kept.
+	ZeroedBytes uint64 `json:"zeroed_bytes,omitempty"`
 }
 
 // SustainedArgs asks for files without a name that mounts have open still.

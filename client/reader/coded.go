@@ -175,7 +175,7 @@ func (c *codedRead) end() {
 	}
 }
 
-// readCoded is readAt for a Coded chunk.
+// readCoded is readAt for a Coded chunk. Around bad blocks it reads in halves.
 func (r *Reader) readCoded(
 	ctx context.Context, f File, loc wire.ChunkLoc, s *Stream, off, n uint32,
 ) (p piece, token []byte, err error) {
@@ -185,10 +185,25 @@ func (r *Reader) readCoded(
 		return piece{}, nil, err
 	}
 	defer c.end()
-	if err := c.wait(ctx); err != nil {
+	if err = c.wait(ctx); err == nil {
+		return c.piece(off, n), nil, nil
+	}
+	at, ok := c.plan.Split()
+	if !ok {
 		return piece{}, c.plan.Culprit().Token, err
 	}
-	return c.piece(off, n), nil, nil
+	mem := engine.Alloc(int(n))
+	p = piece{data: mem[:n], mem: mem}
+	for _, g := range [...]wire.Range{{Off: off, Len: at - off}, {Off: at, Len: off + n - at}} {
+		half, token, err := r.readCoded(ctx, f, loc, s, g.Off, g.Len)
+		if err != nil {
+			p.free()
+			return piece{}, token, err
+		}
+		half.copyTo(p.data[g.Off-off:][:g.Len], 0)
+		half.free()
+	}
+	return p, nil, nil
 }
 
 // outdated reports whether bytes that have just been read at loc must be read again: see readplan.Outdated.

@@ -264,6 +264,20 @@ func TestWrongPartBesideLostOnes(t *testing.T) {
 	}
 }
 
+// TestBadBlocksOfSeveralParts: only a block that more than m parts lack is lost.
+func TestBadBlocksOfSeveralParts(t *testing.T) {
+	c := newCodedFile(t, fourTwo, 2*blockSize)
+	c.r.cfg.Timeout = time.Millisecond
+	c.lose(0)
+	c.parts[1].bad = []uint32{chunk.Block, blockSize / 4}
+	c.parts[4].bad = []uint32{2 * chunk.Block, blockSize / 4}
+	c.check(t, 10, 11*unit)
+	if err := c.try(blockSize, 2*chunk.Block); status.CodeOf(err) != status.IO {
+		t.Errorf("a block that three parts lack: %v", err)
+	}
+	c.check(t, blockSize+chunk.Block, 100)
+}
+
 // TestNoPauseAfterConversion: only the first miss of a chunk is taken for a conversion.
 func TestNoPauseAfterConversion(t *testing.T) {
 	var next retry

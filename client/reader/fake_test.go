@@ -72,6 +72,7 @@ type testServer struct {
 	filled []wire.Range // what it says of itself in maps and sparse reads
 	sumsAt uint32       // of a parity part
 	sums   []byte
+	bad    []uint32 // offsets that it cannot read
 
 	refuses   atomic.Uint32 // not 0: the status.Code of all its answers
 	sent      atomic.Int64  // bytes
@@ -163,6 +164,10 @@ func (s *testServer) serve(_ *link.Conn, r *link.Request) {
 			return
 		}
 		s.reads.Add(1)
+		if slices.ContainsFunc(s.bad, func(at uint32) bool { return m.Off <= at && at < m.Off+m.Len }) {
+			r.Fail(status.Corrupt)
+			return
+		}
 		reply, data := s.answer(m)
 		s.sent.Add(int64(len(data)))
 		if s.damaged.Load() {

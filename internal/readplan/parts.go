@@ -21,7 +21,7 @@ type part struct {
 }
 
 // hopeless reports whether it is of no use to wait for the part.
-func (v *part) hopeless() bool { return v.gone || status.CodeOf(v.err) == status.Corrupt }
+func (v *part) hopeless() bool { return v.gone || v.damaged() }
 
 // from returns what was read of the part from at on, as far as it is in one piece.
 func (v *part) from(at uint32) []byte {
@@ -44,6 +44,9 @@ func (v *part) has(s span) bool {
 	}
 	return true
 }
+
+// damaged reports whether the part has failed for its bytes.
+func (v *part) damaged() bool { return status.CodeOf(v.err) == status.Corrupt }
 
 // ready reports whether the part has given its share of the result.
 func (v *part) ready() bool { return v.computed != nil || v.has(v.need) }

@@ -205,6 +205,16 @@ func (p *Plan) Done() bool { return p.done }
 // Err says why the bytes cannot be had. It is status.Corrupt only if the return of a chunkserver would not help.
 func (p *Plan) Err() error { return p.err }
 
+// Split says where to cut a read that has failed, if its pieces may succeed: a bad block fails all that is asked of
+// its part, also where the stripe has enough others. It returns an offset in the chunk, at the border of a block.
+func (p *Plan) Split() (at uint32, ok bool) {
+	all := p.asked.blocks()
+	if p.err == nil || p.culprit == Overlay || all.len() <= chunk.Block || p.count((*part).damaged) == 0 {
+		return 0, false
+	}
+	return all.from + all.len()/2/chunk.Block*chunk.Block, true
+}
+
 // Culprit is the location, of the overlay or of a part, at which Err arose.
 func (p *Plan) Culprit() wire.ChunkLoc { return p.Loc(Request{Part: p.culprit}) }
 

@@ -22,11 +22,17 @@ type content struct {
 	staging     *window // for the stripe, if it has another geometry than the targets
 
 	filled unitSet // that may have data
+
+	salvage bool              // see wire.Recode
+	lost    map[uint32]uint32 // the bytes that it has given up of each block, which may be loaded twice
 }
 
 // openChunk maps the bytes of a chunk that count. A stripe of which nothing shows need not be readable.
-func openChunk(c Cluster, loc *wire.ChunkLoc, self chunk.Server) (*content, error) {
-	t := &content{cluster: c, overlay: newSource(c, *loc, self), valid: min(loc.Valid, chunk.Size)}
+func openChunk(c Cluster, loc *wire.ChunkLoc, self chunk.Server, salvage bool) (*content, error) {
+	t := &content{
+		cluster: c, overlay: newSource(c, *loc, self), valid: min(loc.Valid, chunk.Size),
+		salvage: salvage, lost: map[uint32]uint32{},
+	}
 	if !loc.Bare {
 		if err := t.overlay.readMap(); err != nil {
 			return nil, err
@@ -62,15 +68,11 @@ func openParts(c Cluster, s *wire.Stripe, self chunk.Server, suspect partSet) (*
 
 // addStripe opens the stripe, and takes the rows without data out of what is shown.
 func (t *content) addStripe(s *wire.Stripe, self chunk.Server, suspect partSet) (err error) {
-	k, parts := uint32(s.K), partSet(0)
-	for u, shown := range t.shown {
-		if shown {
-			parts |= 1 << (uint32(u) % k)
-		}
-	}
-	if t.stripe, err = openStripe(t.cluster, s, self, suspect, parts); err != nil {
+	if t.stripe, err = openStripe(t.cluster, s, self, suspect, t.salvage); err != nil {
 		return err
 	}
+	t.stripe.lose = t.lose
+	k := uint32(s.K)
 	for row := range rowsOf(t.stripe.g) {
 		has := t.stripe.hasData(row)
 		for u := row * k; u < (row+1)*k; u++ {
@@ -79,6 +81,30 @@ func (t *content) addStripe(s *wire.Stripe, self chunk.Server, suspect partSet) 
 		}
 	}
 	return nil
+}
+
+// lose reports whether the order can do without the block of the stripe at off: none of it shows, or it is a salvage.
+func (t *content) lose(off uint32) bool {
+	end := min(off+chunk.Block, t.stripeValid)
+	if off >= end || !t.shown[off/stripe.Unit] {
+		return true
+	}
+	shows := end - off
+	for _, g := range t.overlay.runs(off, end) {
+		shows -= min(g.Off+g.Len, end) - max(g.Off, off)
+	}
+	if t.salvage {
+		t.lost[off] = shows
+	}
+	return t.salvage || shows == 0
+}
+
+// zeroed counts the bytes that a salvage has given up.
+func (t *content) zeroed() (bytes uint32) {
+	for _, n := range t.lost {
+		bytes += n
+	}
+	return bytes
 }
 
 // fill puts the bytes into the data parts of w, with their checksums.

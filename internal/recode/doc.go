@@ -19,4 +19,10 @@
 // A block keeps the checksum that it was read with, unless it is cut or merged. Nothing is decoded without a table to
 // check it against. If a row does not match all tables, all its parts are read and compared: see stripeReader.correct.
 // A source that does not answer is never taken for a hole.
+//
+// # Bad blocks
+//
+// A row that is short of parts asks the damaged ones again, for its own units and then block by block: see
+// stripeReader.mend. A block that can be neither read nor computed fails the order if any of it counts. With
+// wire.Recode.Salvage it becomes zeros, and since there is nothing better, parity is used even if no table is left.
 package recode

@@ -66,6 +66,8 @@ func (s shape) flaw(m *wire.Recode) string {
 	switch {
 	case m.What > wire.RecodeParts:
 		return "an unknown kind of result"
+	case m.What == wire.RecodeParts && m.Salvage:
+		return "a part with zeros for what is lost would not fit to the others"
 	case !s.from.Valid() && (m.From.Stripe != nil || m.From.Bare || m.What == wire.RecodeParts):
 		return "no valid stripe to read"
 	case m.What != wire.RecodeCopies && !s.to.Valid(), len(m.To) != s.to.Parts():

@@ -19,6 +19,11 @@ type stripeReader struct {
 	mapped  partSet // no other part is read
 	tables  []table
 	failure error // the last one of any part
+	doubt   error // the last one of a part with a replica that is not damage
+
+	salvage bool // see wire.Recode
+	// lose is told of each block that cannot be had, by its offset in the chunk; false: the order fails.
+	lose func(off uint32) bool
 
 	wrong   partSet
 	decoded uint64 // bytes
@@ -37,9 +42,9 @@ func (t *table) hasData(g stripe.Geometry, row uint32) bool {
 }
 
 // openStripe reads the maps and the tables of all parts that answer. The parts in suspect are used only if there is a
-// table to check them against. Fewer than K will do if all data parts in shown are among them.
-func openStripe(c Cluster, s *wire.Stripe, self chunk.Server, suspect, shown partSet) (*stripeReader, error) {
-	r := &stripeReader{cluster: c, g: stripe.Of(s.K, len(s.Parts))}
+// table to check them against. For a salvage any number of parts will do, even without a table.
+func openStripe(c Cluster, s *wire.Stripe, self chunk.Server, suspect partSet, salvage bool) (*stripeReader, error) {
+	r := &stripeReader{cluster: c, g: stripe.Of(s.K, len(s.Parts)), salvage: salvage}
 	for i := range s.Parts {
 		r.parts = append(r.parts, newSource(c, s.Parts[i].Loc(), self))
 	}
@@ -56,21 +61,36 @@ func openStripe(c Cluster, s *wire.Stripe, self chunk.Server, suspect, shown par
 			r.mapped |= 1 << i
 		}
 		if err := cmp.Or(mapErrs[i], tableErrs[i]); err != nil {
-			r.failure = err
+			r.note(i, err)
 		} else if i >= k {
 			r.tables = append(r.tables, table{sums[i], i})
 		}
 	}
+	if salvage {
+		return r, r.unsure()
+	}
 	if len(r.tables) == 0 {
 		r.mapped &= firstParts(k) &^ suspect
 	}
-	if r.mapped.count() >= k {
-		return r, nil
-	}
-	if r.mapped &= firstParts(k); shown&^r.mapped != 0 {
+	if r.mapped.count() < k {
 		return nil, r.tooFew()
 	}
 	return r, nil
+}
+
+// note keeps the failure of a part.
+func (r *stripeReader) note(part int, err error) {
+	if r.failure = err; len(r.parts[part].loc.Replicas) > 0 && !isDamage(err) {
+		r.doubt = err
+	}
+}
+
+// unsure returns an error if a salvage might give up what a part still has.
+func (r *stripeReader) unsure() error {
+	if !r.salvage || r.doubt == nil {
+		return nil
+	}
+	return fmt.Errorf("nothing is given up while a part does not answer: %w", r.doubt)
 }
 
 func (r *stripeReader) tooFew() error {
@@ -79,6 +99,9 @@ func (r *stripeReader) tooFew() error {
 
 // hasData reports whether a row may have data. Where K parts have zeros all have, so no part that is missing has more.
 func (r *stripeReader) hasData(row uint32) bool {
+	if r.mapped.count() < int(r.g.K) && len(r.tables) == 0 {
+		return true
+	}
 	for part := range r.mapped.all() {
 		if len(r.parts[part].runs(row*stripe.Unit, (row+1)*stripe.Unit)) > 0 {
 			return true
@@ -91,6 +114,18 @@ func (r *stripeReader) hasData(row uint32) bool {
 type rowState struct {
 	want         int // so many parts
 	read, failed partSet
+	damaged      partSet // of the failed ones
+}
+
+// enter notes how the read of a part has ended.
+func (s *rowState) enter(part int, err error) {
+	if err == nil {
+		s.read |= 1 << part
+		return
+	}
+	if s.failed |= 1 << part; isDamage(err) {
+		s.damaged |= 1 << part
+	}
 }
 
 // load fills the data parts of w in the rows that are needed, and checks them. It may overwrite the parity.
@@ -98,19 +133,21 @@ func (r *stripeReader) load(w *window, needed func(row uint32) bool) error {
 	k, rows := int(r.g.K), make([]rowState, w.end-w.first)
 	for i := range rows {
 		if needed(w.first + uint32(i)) {
-			rows[i].want = min(k, r.mapped.count())
+			rows[i].want = k
 		}
 	}
-	if r.fetch(w, rows); r.mapped.count() < k {
-		return r.checkRest(w, rows)
-	}
+	r.fetch(w, rows)
 	for i := range rows {
 		row, state := w.first+uint32(i), &rows[i]
 		if state.want == 0 {
 			continue
 		}
 		if state.read.count() < k {
-			return r.tooFew()
+			if err := r.mend(w, row, *state); err != nil {
+				return err
+			}
+			state.want = 0
+			continue
 		}
 		r.decoded += uint64(w.decode(row, state.read)) * stripe.Unit
 		if slices.ContainsFunc(r.tables, func(t table) bool { return w.matching(row, t.Sums).count() < k }) {
@@ -119,31 +156,35 @@ func (r *stripeReader) load(w *window, needed func(row uint32) bool) error {
 	}
 	r.fetch(w, rows)
 	for i, state := range rows {
-		if state.want > k {
-			if err := r.correct(w, w.first+uint32(i), state.read); err != nil {
-				return err
-			}
+		if state.want <= k {
+			continue
 		}
-	}
-	return nil
-}
-
-// checkRest ends load for a stripe of which too little is left to decode or correct anything.
-func (r *stripeReader) checkRest(w *window, rows []rowState) error {
-	for i, state := range rows {
 		row := w.first + uint32(i)
-		if state.read.count() < state.want {
-			return r.tooFew()
+		err := r.correct(w, row, state.read)
+		if err != nil && r.salvage {
+			err = r.mend(w, row, state)
 		}
-		if slices.ContainsFunc(r.tables, func(t table) bool { return state.read&^w.matching(row, t.Sums) != 0 }) {
-			return r.undecided(row)
+		if err != nil {
+			return err
 		}
 	}
-	return nil
+	return r.unsure()
 }
 
-// fetch reads until each row has as many parts as it wants, or no other is left. It prefers data parts.
+// fetch reads until each row has as many parts as it wants, or no other is left. A bad block fails all rows of its
+// read, so those that are short of parts then ask the damaged ones again, each for itself.
 func (r *stripeReader) fetch(w *window, rows []rowState) {
+	r.fetchRuns(w, rows, ioSize/stripe.Unit)
+	for i := range rows {
+		if state := &rows[i]; state.read.count() < state.want {
+			state.failed, state.damaged = state.failed&^state.damaged, 0
+		}
+	}
+	r.fetchRuns(w, rows, 1)
+}
+
+// fetchRuns is one pass of fetch, with reads of at most so many rows. It prefers data parts.
+func (r *stripeReader) fetchRuns(w *window, rows []rowState, most uint32) {
 	type piece struct {
 		part       int
 		first, end uint32
@@ -156,7 +197,7 @@ func (r *stripeReader) fetch(w *window, rows []rowState) {
 				state := &rows[row-w.first]
 				return ((r.mapped &^ state.failed).lowest(state.want) &^ state.read).has(part)
 			}
-			for first, end := range runsOf(w.first, w.end, ioSize/stripe.Unit, due) {
+			for first, end := range runsOf(w.first, w.end, most, due) {
 				pieces = append(pieces, piece{part: part, first: first, end: end})
 			}
 		}
@@ -168,12 +209,11 @@ func (r *stripeReader) fetch(w *window, rows []rowState) {
 			p.err = r.parts[p.part].read(p.first*stripe.Unit, w.rows(p.part, p.first, p.end))
 		})
 		for _, p := range pieces {
+			if p.err != nil {
+				r.note(p.part, p.err)
+			}
 			for row := p.first; row < p.end; row++ {
-				if state := &rows[row-w.first]; p.err == nil {
-					state.read |= 1 << p.part
-				} else {
-					state.failed, r.failure = state.failed|1<<p.part, p.err
-				}
+				rows[row-w.first].enter(p.part, p.err)
 			}
 		}
 	}

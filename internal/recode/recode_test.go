@@ -132,21 +132,6 @@ func TestMissingIsNoHole(t *testing.T) {
 	s.succeeds(s.toParts(0)) // which needs no overlay
 }
 
-func TestRestOfALostStripe(t *testing.T) {
-	s := codedScene(t, ec32, 6*stripe.Unit)
-	s.cutStripe(6 * stripe.Unit)
-	s.lose(0, 1, 3)
-	s.hide(0, 2)
-	s.hide(3, 4)
-	s.fails(s.toCopies(), status.NoChunk) // unit 4 shows
-	s.hide(4, 5)
-	s.overwrite(wire.Range{Off: 10, Len: 2 * stripe.Unit})
-	s.succeeds(s.toCopies())
-	s.succeeds(s.toStripe(ec21))
-	s.spoil(2, stripe.Unit)
-	s.fails(s.toCopies(), status.Corrupt)
-}
-
 func TestStripeThatDoesNotShowIsNotNeeded(t *testing.T) {
 	s := codedScene(t, ec21, 3*stripe.Unit)
 	s.cutStripe(2 * stripe.Unit)

@@ -30,7 +30,7 @@ func Run(c Cluster, m *wire.Recode, cfg Config) Result {
 	if err := res.run(c, m, cfg); err != nil {
 		text := err.Error()
 		res.Reply.Code, res.Reply.Detail = uint16(status.CodeOf(err)), text[:min(len(text), maxDetail)]
-		res.Reply.Length = 0
+		res.Reply.Length, res.Reply.Zeroed = 0, 0
 	}
 	return res
 }
@@ -53,7 +53,7 @@ func (res *Result) run(c Cluster, m *wire.Recode, cfg Config) error {
 	case wire.RecodeParts:
 		res.Rebuilt, length = written, 0
 	}
-	res.Reply.Length, res.Reply.Failed = length, out.failed
+	res.Reply.Length, res.Reply.Failed, res.Reply.Zeroed = length, out.failed, in.zeroed()
 	if in.stripe != nil {
 		res.Decoded = in.stripe.decoded
 		for part := range in.stripe.wrong.all() {
@@ -66,7 +66,7 @@ func (res *Result) run(c Cluster, m *wire.Recode, cfg Config) error {
 // open maps the sources of an order.
 func open(c Cluster, m *wire.Recode, self chunk.Server) (*content, error) {
 	if m.What != wire.RecodeParts {
-		return openChunk(c, &m.From, self)
+		return openChunk(c, &m.From, self, m.Salvage)
 	}
 	var rebuilt partSet
 	for i, p := range m.To {

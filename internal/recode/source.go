@@ -1,6 +1,7 @@
 package recode
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"sort"
@@ -26,12 +27,31 @@ func newSource(c Cluster, loc wire.ChunkLoc, self chunk.Server) *source {
 	return &source{cluster: c, loc: loc}
 }
 
-// try calls ask for one replica after the other until it succeeds, and returns the last error.
+// damageError is a chunkserver's word that it cannot read what it has stored. Bytes that change on the way are
+// status.Corrupt, too, but may come right the next time.
+type damageError struct{ error }
+
+func (e damageError) Unwrap() error { return e.error }
+
+// answered wraps an error of the Cluster if it says so.
+func answered(err error) error {
+	if status.CodeOf(err) == status.Corrupt {
+		return damageError{err}
+	}
+	return err
+}
+
+func isDamage(err error) bool { return errors.As(err, new(damageError)) }
+
+// try calls ask for one replica after the other until it succeeds. Its error is damage only if that of each replica is.
 func (s *source) try(ask func(wire.Replica) error) error {
 	var err error = status.Errorf(status.NoChunk, "no chunkserver has it")
-	for _, r := range s.loc.Replicas {
-		if err = ask(r); err == nil {
+	for i, r := range s.loc.Replicas {
+		switch failure := ask(r); {
+		case failure == nil:
 			return nil
+		case i == 0 || !isDamage(failure):
+			err = failure
 		}
 	}
 	if status.CodeOf(err) == status.DiskFailed { // the master would take it for a disk of the server that has the order
@@ -45,7 +65,7 @@ func (s *source) readMap() error {
 	return s.try(func(r wire.Replica) error {
 		filled, err := s.cluster.Map(r, &wire.Map{Chunk: s.loc.Chunk, Min: s.loc.Min, Version: s.loc.Version})
 		if err != nil {
-			return err
+			return answered(err)
 		}
 		end := uint32(0)
 		for _, g := range filled {
@@ -91,7 +111,7 @@ func (s *source) read(off uint32, b blocks) error {
 		}, b.data)
 		switch {
 		case err != nil:
-			return err
+			return answered(err)
 		case n != len(b.data):
 			return status.Errorf(status.BadMessage, "%d bytes for %d at %d", n, len(b.data), from)
 		case chunk.Verify(sums, from, b.data) >= 0:

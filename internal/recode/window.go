@@ -162,21 +162,31 @@ func (w *window) encode() {
 // decode computes the data units of a row that are not among K or more parts, with their checksums. It returns how many
 // those are.
 func (w *window) decode(row uint32, from partSet) int {
-	missing := firstParts(int(w.g.K)) &^ from
+	units := make([]blocks, len(w.parts))
+	for i := range units {
+		units[i] = w.at(i, row)
+	}
+	return decode(w.g, units, from)
+}
+
+// decode is window.decode for the same blocks of all parts. It leaves the parity as it is.
+func decode(g stripe.Geometry, parts []blocks, from partSet) int {
+	missing := firstParts(int(g.K)) &^ from
 	if missing == 0 {
 		return 0
 	}
-	shards := make([][]byte, len(w.parts))
-	for i := range shards {
-		if shards[i] = w.at(i, row).data; !from.has(i) {
-			shards[i] = shards[i][:0]
-		}
+	shards := make([][]byte, len(parts))
+	for part := range from.all() {
+		shards[part] = parts[part].data
 	}
-	if err := w.g.Decode(shards); err != nil {
+	for part := range missing.all() {
+		shards[part] = parts[part].data[:0]
+	}
+	if err := g.Decode(shards); err != nil {
 		panic("BUG: " + err.Error())
 	}
 	for part := range missing.all() {
-		w.at(part, row).sum()
+		parts[part].sum()
 	}
 	return missing.count()
 }

@@ -17,16 +17,16 @@ func (t Stripes) consider(now int64, ref uint32, w *Want, out *[]Order) verdict 
 	}
 	part := &sb.parts[sb.own]
 	if until := p.retries[id].until; until > now {
-		p.postpone(ref, until, part.valid == 0 && sb.spare() == 0)
+		p.postpone(ref, until, part.valid == 0 && sb.urgent())
 		return settled
 	}
 	switch {
 	case part.unsure:
 		return p.verify(ref, p.survey(now, part.slot).unsure, w, out)
+	case sb.rebuilds(sb.own):
+		return sb.rebuild(now, out)
 	case sb.spare() < 0:
 		return settled // review will come back to it when a part appears
-	case part.valid == 0:
-		return sb.rebuild(now, out)
 	case part.valid > 1 || part.bad:
 		sb.doomExcess()
 		return settled

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"math"
 	"slices"
+
+	"github.com/varvefs/varve/chunk"
 )
 
 // rebuild orders all parts of a stripe that are lacking and not waited for, as far as there are targets. A stripe has
 // one such order at a time.
 func (sb *siblings) rebuild(now int64, out *[]Order) verdict {
-	p, ref, hot := sb.p, sb.parts[sb.own].ref, sb.spare() == 0
+	p, ref, hot := sb.p, sb.parts[sb.own].ref, sb.urgent()
 	due, until := sb.due(now)
 	for i, id := range sb.IDs[:sb.Parts()] {
 		if _, underWay := p.stripes.targets[id]; underWay {
@@ -41,7 +43,7 @@ func (sb *siblings) rebuild(now int64, out *[]Order) verdict {
 // none is. A part that has an order, or is about to be verified, is left to the end of that.
 func (sb *siblings) due(now int64) (due partSet, next int64) {
 	p, delay := sb.p, sb.p.cfg.Delay
-	if sb.spare() == 0 {
+	if sb.urgent() {
 		delay = p.cfg.EndangeredDelay
 	}
 	var unseen []int // no server is known to have had them
@@ -76,7 +78,7 @@ func (sb *siblings) due(now int64) (due partSet, next int64) {
 	return due, next
 }
 
-// source is a valid part that a rebuild can read.
+// source is a part that a rebuild can read.
 type source struct {
 	srv  *server
 	slot *slot
@@ -84,16 +86,21 @@ type source struct {
 	load int64 // see flow.sendLoad
 }
 
-// sources returns the valid parts, the best first, and whether K of them have the capacity. executor may be nil.
+// sources returns the valid parts, and the damaged ones if those are too few; the best first, and whether K of them
+// have the capacity. executor may be nil.
 func (sb *siblings) sources(executor *server) (list []source, free bool) {
 	p := sb.p
 	list = make([]source, 0, sb.valid)
 	for i := range sb.Parts() {
-		if part := &sb.parts[i]; part.valid > 0 {
-			srv := p.servers[part.at.server]
-			ill := p.health.sick(srv) || executor != nil && !p.health.reach(executor, srv)
-			list = append(list, source{srv, part.slot, ill, p.flow.sendLoad(part.slot, srv.index())})
+		part := &sb.parts[i]
+		srv := part.damaged
+		if part.valid > 0 {
+			srv = p.servers[part.at.server]
+		} else if srv == nil || sb.spare() >= 0 {
+			continue
 		}
+		ill := p.health.sick(srv) || executor != nil && !p.health.reach(executor, srv)
+		list = append(list, source{srv, part.slot, ill, p.flow.sendLoad(part.slot, srv.index())})
 	}
 	slices.SortStableFunc(list, func(a, b source) int {
 		return cmp.Or(count(a.ill)-count(b.ill), cmp.Compare(a.load, b.load))
@@ -172,7 +179,8 @@ func (sb *siblings) launch(sources []source, chosen []choice, size uint32) Order
 		job.replaces, p.stripes.targets[id] = append(job.replaces, id), c.site
 		sb.parts[c.part].slot.flags |= slotBusy
 	}
-	job.witness = sb.IDs[slices.IndexFunc(sb.parts[:], func(part sibling) bool { return part.valid > 0 })]
+	stays := slices.IndexFunc(sb.IDs[:sb.Parts()], func(id chunk.ID) bool { return !slices.Contains(job.replaces, id) })
+	job.witness = sb.IDs[max(stays, 0)]
 	p.stripes.stats.Rebuilding++
 	return p.Stripes().issue(job, o)
 }

@@ -12,7 +12,7 @@ type recode struct {
 	legs     []leg
 	chosen   []choice
 	replaces []chunk.ID // Rebuild: the parts that are lacking
-	witness  chunk.ID   // Rebuild: a part that stays, by which the stripe is found afterwards
+	witness  chunk.ID   // Rebuild: a part that stays, if any does, by which the stripe is found afterwards
 }
 
 // leg is what a recode asks of one server in one direction. It counts as a batch.
@@ -108,7 +108,7 @@ func (t Stripes) endRebuild(now int64, r *recode) {
 	}
 	for _, part := range sb.parts[:sb.Parts()] {
 		if part.slot != nil && part.valid == 0 && !part.unsure {
-			p.postpone(part.ref, now+p.cfg.RetryMax, sb.spare() == 0)
+			p.postpone(part.ref, now+p.cfg.RetryMax, sb.urgent())
 		}
 	}
 }

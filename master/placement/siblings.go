@@ -15,7 +15,8 @@ type sibling struct {
 	at    site  // of its best valid copy
 	valid uint8 // copies
 
-	unsure, bad, going bool // it has such a copy here
+	unsure, bad, going bool    // it has such a copy here
+	damaged            *server // has one of the bad copies, of which the other blocks can be read; nil: none
 }
 
 // siblings is a look at all parts of one stripe. It is good until a copy or a slot comes or goes.
@@ -26,6 +27,7 @@ type siblings struct {
 	parts        [stripe.MaxParts]sibling
 	own          int // the part that was asked about
 	valid        int // parts with a valid copy
+	readable     int // those, and parts with a damaged one
 }
 
 // partSet has a bit for each of some parts of a stripe.
@@ -102,11 +104,14 @@ func (sb *siblings) read() {
 				part.going = true
 			case c.state() == Unsure:
 				part.unsure = true
-			case c.state() == Stale || c.state() == Damaged:
+			case c.state() == Stale:
 				part.bad = true
+			case c.state() == Damaged:
+				part.bad, part.damaged = true, p.serverOf(c)
 			}
 		}
 		sb.valid += count(part.valid > 0)
+		sb.readable += count(part.valid > 0 || part.damaged != nil)
 	}
 	for i := range sb.Parts() {
 		if sb.parts[i].valid > 1 {
@@ -130,6 +135,15 @@ func (sb *siblings) policy(part int) *policy {
 
 // spare is how many more parts the stripe can lose; negative: it is lost.
 func (sb *siblings) spare() int { return sb.valid - int(sb.K) }
+
+// urgent reports whether the stripe has no part to spare, or is lost.
+func (sb *siblings) urgent() bool { return sb.spare() <= 0 }
+
+// rebuilds reports whether a part is lacking, and worth an order. So it is in a lost stripe, too, if damaged parts make
+// up the number: their bad blocks may lie in different places.
+func (sb *siblings) rebuilds(part int) bool {
+	return sb.parts[part].valid == 0 && sb.readable >= int(sb.K)
+}
 
 // quiet reports whether each part has exactly its copy, and no order for one is under way. Only then does a part move
 // to another server: so two never go for one place, and none takes the place that a rebuild needs.

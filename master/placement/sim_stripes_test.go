@@ -237,7 +237,7 @@ func (c *cluster) end(o Order, tries bool) {
 			code, failed = status.Timeout, to.Server
 		}
 	}
-	if !tries || o.Kind == Rebuild && (c.f.stripes[o.Chunk] == nil || c.goodParts(m.stripe) < int(m.stripe.K)) {
+	if !tries || o.Kind == Rebuild && (c.f.stripes[o.Chunk] == nil || c.readableParts(m.stripe) < int(m.stripe.K)) {
 		code = status.Timeout
 	}
 	if c.log("order %d done: %v", o.ID, code); code == status.OK {
@@ -251,6 +251,17 @@ func (c *cluster) end(o Order, tries bool) {
 func (c *cluster) goodParts(t *Stripe) (n int) {
 	for _, id := range t.IDs[:t.Parts()] {
 		n += count(c.good(id) > 0)
+	}
+	return n
+}
+
+// readableParts counts rotten ones, too: no two of them have their bad blocks in one place.
+func (c *cluster) readableParts(t *Stripe) (n int) {
+	for _, id := range t.IDs[:t.Parts()] {
+		n += count(slices.ContainsFunc(c.boxes, func(b *box) bool {
+			h, ok := b.disk[id]
+			return ok && h.gen == c.gens[id]
+		}))
 	}
 	return n
 }

@@ -101,10 +101,10 @@ func (sb *siblings) await(i int, movable bool) {
 	switch p, part := sb.p, &sb.parts[i]; {
 	case part.unsure:
 		p.enqueue(part.ref, placeVerify)
+	case sb.rebuilds(i):
+		p.enqueue(part.ref, rebuildPlaces[max(sb.spare(), 0)])
 	case sb.spare() < 0:
 		part.slot.place = placeNone
-	case part.valid == 0:
-		p.enqueue(part.ref, rebuildPlaces[sb.spare()])
 	case part.valid > 1 || part.bad:
 		p.enqueue(part.ref, placeExcess)
 	case movable:

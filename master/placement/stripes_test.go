@@ -305,17 +305,48 @@ func TestUnsurePartIsVerifiedFirst(t *testing.T) {
 
 func TestLostStripeKeepsAllItHas(t *testing.T) {
 	m := hostsFarm(t, 6)
-	st := m.storeStripe("ec(3,1)", 1, 2, 3, 4)
+	st := m.storeStripe("ec(4,1)", 1, 2, 3, 4, 6)
 	m.p.Settle(st.IDs[0], []chunk.Server{1, 5})
 	m.p.Refill(0) // one of the two is doomed
 	m.p.Damaged(2, st.IDs[1:2])
-	m.p.Damaged(3, st.IDs[2:3])
+	m.p.Lost(3, st.IDs[2:3])
+	m.p.Lost(6, st.IDs[4:5])
 	m.p.Layout().SetDraining(4, true)
 	m.wantNone(100 * second)
 	m.wantStripes(StripeStats{Stripes: 1, Lost: 1})
 	if k := m.holding(4); k.Bond != Remnant || k.Others != 0 {
 		t.Fatalf("a part of a lost stripe is %+v", k)
 	}
+}
+
+func TestDamagedPartsMakeUpTheNumber(t *testing.T) {
+	m := hostsFarm(t, 7)
+	m.p.cfg.Incoming = 1
+	m.storeStripe("ec(4,2)", 0, 2, 3, 4, 5, 6)
+	st := m.storeStripe("ec(4,2)", 0, 2, 3, 4, 5, 6)
+	m.p.Damaged(2, st.IDs[1:2])
+	m.p.Damaged(5, st.IDs[4:5])
+	m.wantStripes(StripeStats{Stripes: 2, Degraded: 1, Lacking: 1, Lost: 1})
+	o := m.after(0)[0]
+	if m.f.stripes[o.Chunk] != st || o.Kind != Rebuild || len(o.Targets) != 3 || len(o.From) != 5 {
+		t.Fatalf("the first order is %+v", o)
+	}
+}
+
+func TestRebuildOfDamagedPartsBacksOff(t *testing.T) {
+	m := hostsFarm(t, 3)
+	st := m.storeStripe("ec(2,1)", 1, 2, 3)
+	for i := range 3 {
+		m.p.Damaged(chunk.Server(i+1), st.IDs[i:i+1])
+	}
+	o := m.wantOne(0, Rebuild)
+	for _, wait := range []int64{second, 2 * second, 4 * second} {
+		m.p.Stripes().Done(m.now, o.ID, status.Corrupt, 0)
+		m.wantNone(wait - 1)
+		o = m.wantOne(1, Rebuild)
+	}
+	m.rebuild(o)
+	m.wantStripes(StripeStats{Stripes: 1})
 }
 
 // holding returns the only copy on a server.

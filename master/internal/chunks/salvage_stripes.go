@@ -14,8 +14,8 @@ import (
 )
 
 // A coded chunk can lose its overlay, its stripe, or both. An overlay is salvaged like any chunk, but that the older
-// bytes of the stripe take the place of zeros. A stripe that lacks more parts than it has parity becomes copies, with
-// what the overlay and the remaining data parts have, and zeros for the rest.
+// bytes of the stripe take the place of zeros. A stripe with fewer than K valid parts becomes copies. A chunkserver
+// makes them of the overlay and of each block that it can read or compute, with zeros for the rest.
 
 // whole reports whether all of a chunk is readable.
 func (s *Salvage) whole(k *state.ChunkSlot) (bool, error) {
@@ -27,14 +27,15 @@ func (s *Salvage) whole(k *state.ChunkSlot) (bool, error) {
 	return s.stripeReadable(k.ID)
 }
 
-// stripeReadable reports whether enough parts of a coded chunk are readable.
+// stripeReadable reports whether enough parts of a coded chunk are valid. Damaged ones do not count: whether they
+// add up to the chunk shows only when they are read.
 func (s *Salvage) stripeReadable(id chunk.ID) (yes bool, unsure error) {
 	t, _ := s.stripes().Of(id)
 	n := 0
 	for _, part := range t.List() {
-		if readable, err := s.readable(part); readable {
+		if len(s.replicas.Valid(part)) > 0 {
 			n++
-		} else if err != nil {
+		} else if _, err := s.readable(part); err != nil {
 			unsure = err
 		}
 	}
@@ -102,15 +103,17 @@ func (j *salvageJob) keepRest(k *state.ChunkSlot) {
 		return
 	}
 	var lost uint32
+	var read *wire.Stripe
 	job := j.converter.begin(info, stripe.Geometry{}, order, func(_ uint32, err error, _ chunk.Server) {
 		if err != nil {
 			j.fail(status.Errorf(status.Again, "chunk %d: the rest of its stripe was not copied: %v", k.Index, err))
 			return
 		}
-		j.log.Warn("the lost parts of a stripe read as zeros, at a user's wish",
-			"chunk", k.ID, "inode", j.ino, "index", k.Index, "bytes", lost)
 		if lost > 0 {
+			j.log.Warn("the lost blocks of a stripe read as zeros, at a user's wish",
+				"chunk", k.ID, "inode", j.ino, "index", k.Index, "bytes", lost)
 			j.reply.Erased++
+			j.reply.ZeroedBytes += uint64(lost)
 		} else {
 			j.reply.Repaired++
 		}
@@ -121,13 +124,16 @@ func (j *salvageJob) keepRest(k *state.ChunkSlot) {
 	job.order = func(set *reservation) (*wire.Recode, error) {
 		m, err := recode(set)
 		if err == nil {
-			lost = j.hideLost(m.From.Stripe)
+			m.Salvage, read = true, m.From.Stripe
 		}
 		return m, err
 	}
 	job.entry = func(set *reservation, reply *wire.RecodeReply) (state.Op, error) {
 		if err := j.stillLost(k); err != nil {
 			return nil, err
+		}
+		if lost = reply.Zeroed; lost > 0 && j.hasMore(k.ID, read) {
+			return nil, status.Errorf(status.Again, "a part has come back; run the command again")
 		}
 		return entry(set, reply)
 	}
@@ -153,19 +159,17 @@ func (j *salvageJob) place(c *state.ChunkInfo) (*placement.Order, error) {
 	return order, nil
 }
 
-// hideLost hides the units of the data parts without a valid copy, and returns how many bytes were visible in them.
-func (s *Salvage) hideLost(t *wire.Stripe) (bytes uint32) {
-	g, hidden := stripe.Of(t.K, len(t.Parts)), stripe.Hidden(t.Hidden)
-	for i, p := range t.Parts[:t.K] {
-		if len(s.replicas.Valid(p.Chunk)) > 0 {
-			continue
-		}
-		for piece := range g.Pieces(i, 0, t.Valid) {
-			if unit := piece.Off / stripe.Unit; !hidden.Has(unit) {
-				hidden, bytes = hidden.With(unit, unit+1), bytes+piece.Len
+// hasMore reports whether the stripe of a chunk has a copy of a part that an order was not told of.
+func (s *Salvage) hasMore(id chunk.ID, told *wire.Stripe) bool {
+	t, _ := s.stripes().Of(id)
+	for _, part := range t.List() {
+		i := slices.IndexFunc(told.Parts, func(p wire.Part) bool { return p.Chunk == part })
+		for _, server := range s.replicas.plan.Usable(part) {
+			on := func(r wire.Replica) bool { return r.Server == server }
+			if i < 0 || !slices.ContainsFunc(told.Parts[i].Replicas, on) {
+				return true
 			}
 		}
 	}
-	t.Hidden = hidden
-	return bytes
+	return false
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/internal/stripe"
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -256,18 +255,19 @@ func (c *cluster) salvage(ino inode.Ino) (*wire.RepairReply, error) {
 }
 
 func TestSalvageOfCodedChunks(t *testing.T) {
+	erased, three := wire.RepairReply{Erased: 1, ZeroedBytes: 8192}, []int{1, 4, 5}
 	for name, test := range map[string]struct {
 		overlay, overlayLost bool
-		parts                []int // that are lost
+		lost, damaged        []int // parts
 		want                 wire.RepairReply
 	}{
-		"degraded":         {parts: []int{0, 1}, want: wire.RepairReply{Unchanged: 1}},
+		"degraded":         {lost: []int{0, 1}, want: wire.RepairReply{Unchanged: 1}},
 		"overlay":          {overlay: true, overlayLost: true, want: wire.RepairReply{Repaired: 1}},
-		"stripe":           {parts: []int{1, 4, 5}, want: wire.RepairReply{Erased: 1}},
-		"under an overlay": {overlay: true, parts: []int{1, 4, 5}, want: wire.RepairReply{Erased: 1}},
-		"both": {
-			overlay: true, overlayLost: true, parts: []int{1, 4, 5}, want: wire.RepairReply{Erased: 1},
-		},
+		"stripe":           {lost: three, want: erased},
+		"under an overlay": {overlay: true, lost: three, want: erased},
+		"both":             {overlay: true, overlayLost: true, lost: three, want: erased},
+		"a bad block":      {lost: []int{0, 5}, damaged: []int{2}, want: erased},
+		"all is computed":  {lost: []int{0}, damaged: []int{2, 4}, want: wire.RepairReply{Repaired: 1}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := codingCluster(t, 7, "", "ec(4,2)")
@@ -277,24 +277,56 @@ func TestSalvageOfCodedChunks(t *testing.T) {
 					c.lose(loc)
 				}
 			}
-			for _, i := range test.parts {
-				c.lose(c.first(ino).Stripe.Parts[i].Loc())
-			}
-			c.recode = func(m *wire.Recode, _ *wire.RecodeReply) {
-				for unit := range uint32(fileSize / stripe.Unit) {
-					if stripe.Hidden(m.From.Stripe.Hidden).Has(unit) != (unit%4 == 1) {
-						t.Errorf("unit %d of %x", unit, m.From.Stripe.Hidden)
+			c.recode = func(m *wire.Recode, reply *wire.RecodeReply) {
+				if m.What == wire.RecodeParts {
+					reply.Code = uint16(status.Corrupt)
+					return
+				}
+				for i, p := range m.From.Stripe.Parts {
+					if len(p.Replicas) == 0 != slices.Contains(test.lost, i) {
+						t.Errorf("part %d is on %v", i, p.Replicas)
 					}
 				}
-				if m.From.Bare == (test.overlay && !test.overlayLost) {
-					t.Errorf("the overlay of %+v", m.From)
+				if !m.Salvage || m.From.Bare == (test.overlay && !test.overlayLost) {
+					t.Errorf("the order is %+v", m)
 				}
+				reply.Zeroed = uint32(test.want.ZeroedBytes)
+			}
+			parts := c.first(ino).Stripe.Parts
+			for _, i := range test.lost {
+				c.lose(parts[i].Loc())
+			}
+			for _, i := range test.damaged {
+				conn := c.server(parts[i].Replicas[0].Server).conn
+				c.must(c.Registry.Trouble(conn, &wire.Trouble{Damaged: []chunk.ID{parts[i].Chunk}}))
 			}
 			reply, err := c.salvage(ino)
 			if loc := c.first(ino); err != nil || *reply != test.want || !Readable(&loc) {
 				t.Fatalf("%+v, %v; %+v", reply, err, loc)
 			}
+			if len(test.lost)+len(test.damaged) > 2 {
+				c.wantCopies(ino, 3)
+			}
 		})
+	}
+}
+
+// The part does not make the stripe whole, but its bytes were given up for nothing.
+func TestSalvageEndsIfAPartComesBack(t *testing.T) {
+	c := codingCluster(t, 7, "", "ec(4,2)")
+	ino := c.coded()
+	was := c.first(ino)
+	for _, p := range was.Stripe.Parts[:4] {
+		c.lose(p.Loc())
+	}
+	c.recode = func(_ *wire.Recode, reply *wire.RecodeReply) {
+		reply.Zeroed = fileSize
+		back := was.Stripe.Parts[0]
+		c.Replicas.plan.Settle(back.Chunk, []chunk.Server{back.Replicas[0].Server})
+	}
+	_, err := c.salvage(ino)
+	if wantCode(t, "salvage", err, status.Again); c.first(ino).Chunk != was.Chunk {
+		t.Fatal("the chunk has changed")
 	}
 }
 

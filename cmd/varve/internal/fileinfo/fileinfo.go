@@ -105,6 +105,9 @@ func PrintRepair(path string, r *wire.RepairReply, f output.NumberFormat) {
 	}{{"not changed:", r.Unchanged}, {"erased:", r.Erased}, {"repaired:", r.Repaired}} {
 		fmt.Printf(" chunks %-13s%s\n", row.label, f.Column(row.count, output.InPieces))
 	}
+	if r.ZeroedBytes > 0 {
+		fmt.Printf(" of the erased chunks with a stripe, only %d bytes are lost and read as zeros\n", r.ZeroedBytes)
+	}
 }
 
 // Paths gives the paths of what path names or, if there is no such file, of the inode with this number.

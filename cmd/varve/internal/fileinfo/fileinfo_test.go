@@ -14,6 +14,16 @@ func ExamplePrintRepair() {
 	//  chunks repaired:             0
 }
 
+func ExamplePrintRepair_stripe() {
+	PrintRepair("f", &wire.RepairReply{Erased: 1, ZeroedBytes: 12288}, output.NumberFormat{Letter: 'n'})
+	// Output:
+	// f:
+	//  chunks not changed:          0
+	//  chunks erased:               1
+	//  chunks repaired:             0
+	//  of the erased chunks with a stripe, only 12288 bytes are lost and read as zeros
+}
+
 func ExamplePrintPaths() {
 	PrintPaths("f", &wire.PathsReply{Paths: []string{"", "/a/f", "/two\nlines"}})
 	// Output:
