@@ -100,10 +100,8 @@ func (h *Host) PowerOn() error {
 	fmt.Fprintf(&script, "set -e; hostname %s; mount --make-rprivate /; mount -t proc proc /proc\n", h.Name)
 	for _, d := range overlaid {
 		upper := filepath.Join(h.dir, strings.ReplaceAll(d[1:], "/", "-"))
-		for _, sub := range []string{"/upper", "/work"} {
-			if err := os.MkdirAll(upper+sub, 0o755); err != nil {
-				return err
-			}
+		if err := makeUpper(upper, d); err != nil {
+			return err
 		}
 		fmt.Fprintf(&script, "mount -t overlay overlay -o lowerdir=%s,upperdir=%s/upper,workdir=%s/work %s\n", d, upper, upper, d)
 	}
@@ -118,6 +116,21 @@ func (h *Host) PowerOn() error {
 		return fmt.Errorf("plug %s in: %w", h.Name, err)
 	}
 	return nil
+}
+
+// makeUpper makes, at the first boot, the directories of the overlay of lower. A whiteout hides what a Varve that runs
+// on the machine itself keeps there: its settings, key and state.
+func makeUpper(dir, lower string) error {
+	if _, err := os.Stat(dir + "/work"); err == nil {
+		return nil
+	}
+	if err := errors.Join(os.MkdirAll(dir+"/upper", 0o755), os.Mkdir(dir+"/work", 0o755)); err != nil {
+		return err
+	}
+	if _, err := os.Lstat(lower + "/varve"); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return os.NewSyscallError("mknod", syscall.Mknod(dir+"/upper/varve", syscall.S_IFCHR, 0))
 }
 
 // plug connects the host's eth0 with its port of the bridge. A port that was
