@@ -64,7 +64,7 @@ func (t *tokens) mayRead(c *link.Conn, m *wire.Read, self chunk.Server) error {
 		t.mu.RLock()
 		err = t.voided.CheckRead(&p.Token, &p.to, self)
 		t.mu.RUnlock()
-		err = cmp.Or(err, replica.ConfineRead(&p.Token, &p.to, m.Min, m.Off+m.Len))
+		err = cmp.Or(err, replica.ConfineRead(&p.Token, &p.to, m))
 	}
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/stripe"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -124,4 +125,43 @@ func TestRebuiltPartIsFound(t *testing.T) {
 	})
 	cl.stopHolder(locationOf(t, f).Stripe.Parts[2])
 	readsAs(t, f, data)
+}
+
+// TestCutOffRowsAreNotRead: a credential's tokens reach no row of a stripe that a truncation has cut off, and enough
+// to compute all that is left.
+func TestCutOffRowsAreNotRead(t *testing.T) {
+	const cut, rows = 6*stripe.Unit + 5000, 3
+	c := startCluster(t, 5, false)
+	file, holder := c.credentialFor("a"), c.connect(nil)
+	f, data := stripedFile(t, holder, "ec(3,2)")
+	truncate(t, holder, f.Ino(), cut)
+	dir, err := holder.Lookup(bg, inode.Root, "a")
+	if err == nil {
+		err = holder.Rename(bg, inode.Root, "f", dir.Attr.Ino, "f", 0)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	cl := c.confined(file, nil)
+	g := open(t, cl, "f")
+	defer func() { _ = g.Close() }() // it was only read
+	parts := locationOf(t, g).Stripe.Parts
+	for i, p := range parts {
+		conn, err := cl.servers.Get(p.Replicas[0]).Writer(bg, p.Chunk)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for length, want := range map[uint32]status.Code{stripe.Unit: status.OK, stripe.Unit + 1: status.BadToken} {
+			loc := p.Loc()
+			m := &wire.Read{
+				Chunk: p.Chunk, Min: loc.Min, Version: loc.Version, Off: (rows - 1) * stripe.Unit, Len: length, Token: p.Token,
+			}
+			if _, err := conn.CallData(bg, m, make([]byte, length), &wire.ReadReply{}); status.CodeOf(err) != want {
+				t.Errorf("%d bytes from the last row of part %d: %v", length, i, err)
+			}
+		}
+	}
+	c.stopHolder(parts[0])
+	c.stopHolder(parts[3])
+	readsAs(t, g, data[:cut])
 }

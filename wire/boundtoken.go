@@ -13,13 +13,13 @@ import (
 
 // Binding is what the token of a mount with a credential says beside its Token. Such a token has version 2, and needs
 // the feature Credentials. Between the fields of the Token and the HMAC it has: 32 bytes of the key, u32 generation,
-// u64 root, u64 serial, u32 cut, u8 flags (1 encrypt, 2 create, 4 strict), the Targets.
+// u64 root, u64 serial, u32 offset and u32 length of the cut, u8 flags (1 encrypt, 2 create, 4 strict), the Targets.
 type Binding struct {
 	Key        auth.PublicKey // that the connection must have proven
 	Generation uint32         // of the credential's rule; see Revocation
 	Root       inode.Ino      // of that rule; see VoidTokens
 	Serial     uint64         // counts the bound tokens of an epoch
-	Cut        uint32         // bytes at the end of the chunk that it does not read
+	Cut        Range          // bytes that a truncation has cut off, and that it does not read
 	Encrypt    bool           // the connection must be encrypted
 
 	// For a writer, as in its ChunkLoc.
@@ -30,7 +30,7 @@ type Binding struct {
 const (
 	boundVersion = 2
 	boundKeyEnd  = tokenBody + len(auth.PublicKey{})
-	boundHead    = boundKeyEnd + 4 + 8 + 8 + 4 + 1
+	boundHead    = boundKeyEnd + 4 + 8 + 8 + 4 + 4 + 1
 	// maxToken leaves room for all replicas and disks that a ChunkLoc can have. Releases take 64 bytes.
 	maxToken = boundHead + 1 + maxReplicas*(targetHead+maxText) + 8*maxItems + tokenSize - tokenBody
 )
@@ -55,7 +55,8 @@ func (s *Signer) SignBound(t *Token, to *Binding) []byte {
 	b = binary.LittleEndian.AppendUint32(append(b, to.Key[:]...), to.Generation)
 	b = binary.LittleEndian.AppendUint64(b, uint64(to.Root))
 	b = binary.LittleEndian.AppendUint64(b, to.Serial)
-	b = binary.LittleEndian.AppendUint32(b, to.Cut)
+	b = binary.LittleEndian.AppendUint32(b, to.Cut.Off)
+	b = binary.LittleEndian.AppendUint32(b, to.Cut.Len)
 	b = append(b, flagIf(to.Encrypt, flagEncrypt)|flagIf(to.Create, flagCreate)|flagIf(to.Strict, flagStrict))
 	return s.seal(append(b, to.Targets...))
 }
@@ -80,7 +81,7 @@ func (s *Signer) OpenBound(b []byte) (Token, Binding, error) {
 	return decodeToken(b), Binding{
 		Key: auth.PublicKey(b[tokenBody:]), Generation: binary.LittleEndian.Uint32(fields),
 		Root: inode.Ino(binary.LittleEndian.Uint64(fields[4:])), Serial: binary.LittleEndian.Uint64(fields[12:]),
-		Cut:     binary.LittleEndian.Uint32(fields[20:]),
+		Cut:     Range{Off: binary.LittleEndian.Uint32(fields[20:]), Len: binary.LittleEndian.Uint32(fields[24:])},
 		Encrypt: flags&flagEncrypt != 0, Create: flags&flagCreate != 0, Strict: flags&flagStrict != 0,
 		Targets: b[boundHead:end:end],
 	}, nil

@@ -18,7 +18,7 @@ func boundExample() (*Signer, Token, Binding) {
 	key := auth.PublicKey{0: 0xaa, 31: 0xbb}
 	return NewSigner([]byte("key")), Token{Write: true, Chunk: 7, Min: 3, Version: 4, Epoch: 5, Expiry: 6},
 		Binding{
-			Key: key, Generation: 2, Root: 10, Serial: 11, Cut: 12,
+			Key: key, Generation: 2, Root: 10, Serial: 11, Cut: Range{12, 13},
 			Encrypt: true, Strict: true, Targets: TargetsOf(&loc),
 		}
 }
@@ -28,8 +28,8 @@ func TestBoundToken(t *testing.T) {
 	b := s.SignBound(&tok, &to)
 	const golden = "02010700000000000000030000000400000005000000000000000600000000000000aa00000000000000000000" +
 		"0000000000000000000000000000000000000000bb020000000a000000000000000b000000000000000c000000" +
-		"050201000000000000000300613a3102000000000000000400623a323208000000000000000900000000000000" +
-		"d76bd818995530ceb24ba9699c6edd19"
+		"0d000000050201000000000000000300613a3102000000000000000400623a3232080000000000000009000000" +
+		"0000000048c515c855b741a247c2a6e728cc9373"
 	if got := hex.EncodeToString(b); got != golden {
 		t.Errorf("token %s, want %s", got, golden)
 	}

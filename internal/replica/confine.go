@@ -24,13 +24,13 @@ func CheckBinding(to *wire.Binding, floor uint32, encrypted bool) error {
 	return nil
 }
 
-// ConfineRead refuses a read of a replica that is older than its token allows, or up to an end behind what it covers.
-func ConfineRead(tok *wire.Token, to *wire.Binding, lowest chunk.Version, end uint32) error {
-	if end > chunk.Size-to.Cut {
-		return status.Errorf(status.BadToken, "chunk %v: the token ends at %d", tok.Chunk, chunk.Size-to.Cut)
+// ConfineRead refuses a read of a replica that is older than its token allows, or of bytes that are cut off.
+func ConfineRead(tok *wire.Token, to *wire.Binding, m *wire.Read) error {
+	if max(uint64(m.Off), uint64(to.Cut.Off)) < min(uint64(m.Off)+uint64(m.Len), uint64(to.Cut.Off+to.Cut.Len)) {
+		return status.Errorf(status.BadToken, "chunk %v: the token ends at %d", tok.Chunk, to.Cut.Off)
 	}
-	if lowest < tok.Min {
-		return status.Errorf(status.BadToken, "chunk %v: version %v with a token from %v on", tok.Chunk, lowest, tok.Min)
+	if m.Min < tok.Min {
+		return status.Errorf(status.BadToken, "chunk %v: version %v with a token from %v on", tok.Chunk, m.Min, tok.Min)
 	}
 	return nil
 }

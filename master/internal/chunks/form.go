@@ -43,7 +43,7 @@ func (t *term) formOf(c *state.ChunkInfo) (f form) {
 }
 
 // pressing reports whether the chunk is converted as soon as it has rested. Bytes that are cut off should not stay,
-// since the tokens for parts reach them.
+// since the tokens for parts reach some of them.
 func (f *form) pressing() bool { return f.have != f.want || f.cut }
 
 // final reports whether there is nothing to convert.

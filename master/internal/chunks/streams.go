@@ -77,7 +77,7 @@ func (s *Streams) NewParts(session uint64, mount Mount, m *wire.NewParts, done f
 		own.set = set
 		reply := &wire.PartsReply{K: own.k, Parts: slices.Clone(set.parts)}
 		for i := range reply.Parts {
-			reply.Parts[i].Token = s.replicas.tokens.tokenForPart(&mount, m.Ino, &reply.Parts[i])
+			reply.Parts[i].Token = s.replicas.tokens.tokenToMakePart(&mount, m.Ino, &reply.Parts[i])
 		}
 		done(reply, nil)
 	})

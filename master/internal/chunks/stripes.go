@@ -87,8 +87,7 @@ func (r *Replicas) stripeFor(mount *Mount, k *state.ChunkSlot) *wire.Stripe {
 	out := r.describeStripe(mount.Conn, &t)
 	for i := range out.Parts {
 		if p := &out.Parts[i]; len(p.Replicas) > 0 {
-			loc := p.Loc()
-			p.Token = r.tokens.tokenFor(mount, &loc, false)
+			p.Token = r.tokens.tokenToReadPart(mount, p, t.Geometry, t.Valid)
 		}
 	}
 	return out

@@ -21,12 +21,13 @@ func confinedMount() Mount {
 func TestPartsHaveTokensForReading(t *testing.T) {
 	c := codingCluster(t, 6, "", "ec(4,2)")
 	ino := c.coded()
-	c.truncate(ino, fileSize/8) // parity, and the table behind it, are needed all the same
+	c.truncate(ino, 1<<20+1)
+	cut := wire.Range{Off: 5 << 16, Len: 16<<20 - 5<<16} // the fifth row and the table behind the parity are needed
 	read := c.Replicas.Locate(confinedMount(), ino, 0, 1)[0]
 	for _, loc := range []wire.ChunkLoc{read, c.lease(confinedMount(), ino)} {
 		for _, p := range loc.Stripe.Parts {
 			tok, to, err := c.term.cfg.Signer.OpenBound(p.Token)
-			if err != nil || tok.Write || tok.Chunk != p.Chunk || tok.Version != wire.PartVersion || to.Cut != 0 {
+			if err != nil || tok.Write || tok.Chunk != p.Chunk || tok.Version != wire.PartVersion || to.Cut != cut {
 				t.Fatalf("%+v, %+v, %v", tok, to, err)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/stripe"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -41,6 +42,18 @@ func (t *term) token(id chunk.ID, low, version chunk.Version, write bool) []byte
 
 // tokenFor signs the permission of a mount to read or write a chunk at a location.
 func (t *Tokens) tokenFor(m *Mount, loc *wire.ChunkLoc, write bool) []byte {
+	return t.sign(m, loc, write, wire.Range{Off: loc.Valid, Len: chunk.Size - loc.Valid})
+}
+
+// tokenToReadPart signs the permission of a mount to read a part of a stripe of which so many bytes count. The row
+// in which they end is not cut, since to compute a lost unit of it takes all the others.
+func (t *Tokens) tokenToReadPart(m *Mount, p *wire.Part, g stripe.Geometry, valid uint32) []byte {
+	loc, end := p.Loc(), (valid+g.Row()-1)/g.Row()*stripe.Unit
+	return t.sign(m, &loc, false, wire.Range{Off: end, Len: g.PartSize() - end})
+}
+
+// sign makes the token for a location. cut is what a reader with a credential does not get.
+func (t *Tokens) sign(m *Mount, loc *wire.ChunkLoc, write bool, cut wire.Range) []byte {
 	if m.Rule == nil {
 		return t.token(loc.Chunk, loc.Min, loc.Version, write)
 	}
@@ -58,13 +71,13 @@ func (t *Tokens) tokenFor(m *Mount, loc *wire.ChunkLoc, write bool) []byte {
 	if tok.Write {
 		to.Create, to.Strict, to.Targets = loc.Fresh, loc.Strict, wire.TargetsOf(loc)
 	} else { // for a writer see Leases.Trim
-		to.Cut = chunk.Size - loc.Valid
+		to.Cut = cut
 	}
 	return t.cfg.Signer.SignBound(&tok, &to)
 }
 
-// tokenForPart signs the permission of a mount to make a part for a file. It is voided like that of a lease.
-func (t *Tokens) tokenForPart(m *Mount, ino inode.Ino, p *wire.Part) []byte {
+// tokenToMakePart signs the permission of a mount to make a part for a file. It is voided like that of a lease.
+func (t *Tokens) tokenToMakePart(m *Mount, ino inode.Ino, p *wire.Part) []byte {
 	loc := p.Loc()
 	loc.Fresh = true
 	token := t.tokenFor(m, &loc, true)

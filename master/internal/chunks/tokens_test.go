@@ -25,7 +25,7 @@ func TestTokensOfACredential(t *testing.T) {
 		serial++
 		want := wire.Binding{Key: m.Key, Generation: 3, Root: 9, Serial: serial, Encrypt: true, Targets: wire.Targets{}}
 		if !write {
-			want.Cut = chunk.Size - loc.Valid
+			want.Cut = wire.Range{Off: loc.Valid, Len: chunk.Size - loc.Valid}
 		}
 		if write {
 			want.Create, want.Targets = true, wire.TargetsOf(&loc)

@@ -44,7 +44,7 @@ func (s *server) open(c *link.Conn, b []byte, id chunk.ID) (p pass, err error) {
 func (s *server) mayRead(c *link.Conn, m *wire.Read) error {
 	p, err := s.open(c, m.Token, m.Chunk)
 	if err == nil && p.bound {
-		err = cmp.Or(replica.ConfineRead(&p.Token, &p.to, m.Min, m.Off+m.Len),
+		err = cmp.Or(replica.ConfineRead(&p.Token, &p.to, m),
 			s.voided.CheckRead(&p.Token, &p.to, s.h.id))
 	}
 	if err != nil {
