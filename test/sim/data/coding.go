@@ -29,6 +29,7 @@ type codingPlan struct {
 	shortest uint32          // chunk that is coded
 	losses   int             // of chunkservers, that every class of the run survives
 	steps    int             // of so many steps of making a stripe one is accompanied by a fault
+	pressed  bool            // mounts are short of memory now and then
 	orphans  bool            // the run waits the minute after which a master deletes chunks that it does not know
 }
 
@@ -42,6 +43,7 @@ const (
 	unstriped
 	sealed
 	resealed
+	streamSizes
 	hidden
 	rebuilt
 	dropped
@@ -56,7 +58,7 @@ var stripePaths = [...]string{
 	coded: "coded", folded: "folded", recoded: "recoded", unstriped: "unstriped", sealed: "sealed",
 	resealed: "sealed over a stripe", hidden: "hidden", rebuilt: "rebuilt", dropped: "dropped", unshared: "unshared",
 	overlayReads: "reads of overlays", degradedReads: "degraded reads", destroyed: "servers destroyed",
-	wrongParts: "wrong parts met",
+	wrongParts: "wrong parts met", streamSizes: "commits amid a stream",
 }
 
 func (s StripeStats) String() (text string) {
@@ -94,6 +96,9 @@ func (w *world) drawCoding() {
 		shortest: pick(w, []uint32{1, pageSize, 3 * pageSize, stripe.Unit + 1}), steps: pick(w, []int{10, 40, 100_000}),
 	}
 	p.losses, p.orphans = w.Rng.IntN(int(p.code.M)+1), w.One(10)
+	if p.pressed = w.One(4); w.One(3) {
+		p.age = w.Between(30*seed.Ms, 100*seed.Ms) // sizes are committed while streams are coded
+	}
 	p.servers, p.goal = p.code.Parts()+w.Rng.IntN(3), p.code.M+1
 	if p.servers > p.code.Parts() && w.One(3) {
 		p.machines = p.code.Parts()

@@ -295,6 +295,7 @@ func (m *mount) background() {
 			}
 			need := f.data.Look(m.now(), writeback.View{
 				W: f.caps.Holds(inode.W), Frozen: f.caps.Barred(), Closed: f.closed() && f.caps.Revocations() == 0,
+				Pressed: m.w.plan.pressed && m.w.One(3),
 			})
 			f.begin()
 			switch need {
@@ -315,6 +316,7 @@ func (m *mount) background() {
 				f.data.Claim()
 				m.Go(f.alone)
 			case writeback.NeedSize:
+				m.w.stats.Stripes[streamSizes]++
 				f.data.Claim()
 				m.Go(func() { _ = f.commit(writeback.CommitNews) })
 			}

@@ -42,8 +42,8 @@
 // after each write. Programs write streams and punch whole units (visits.go), the operator changes between codes and
 // copies, and faults strike between the steps that make a stripe. Chunkservers are destroyed and parity is spoiled, as
 // far as the codes must survive that (losses.go). Packages recode and readplan and the coding in client/writeback are
-// real; serverrecode.go, readstripe.go and writestripe.go model what surrounds them. No chunk is ever full, and no
-// mount is short of memory. striped.go says what must be true of parts.
+// real; serverrecode.go, readstripe.go and writestripe.go model what surrounds them. No stream fills a whole chunk.
+// striped.go says what must be true of parts.
 //
 // truth.go says what must be true of every byte, size and time of writing, and when.
 package data

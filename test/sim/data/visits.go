@@ -140,7 +140,7 @@ func (f *open) stream() error {
 			return err
 		}
 		off, left = off+uint64(n), left-n
-		w.Sleep(w.Between(0, 2*seed.Ms))
+		w.Sleep(w.Between(0, pick(w, []seed.Nanos{2 * seed.Ms, 2 * seed.Ms, 60 * seed.Ms})))
 	}
 	if w.One(2) {
 		return f.fsync(w.One(3))
