@@ -1,7 +1,7 @@
 package link
 
 import (
-	"bytes"
+	"io"
 	"net"
 
 	"github.com/varvefs/varve/wire"
@@ -13,14 +13,16 @@ import (
 // is given to Deliver. A simulation decides when.
 type Manual struct{ *Conn }
 
-// manualBuffer is little: frames come as a whole, and simulations make connections all the time.
-const manualBuffer = 4 << 10
+// ended is what follows the frames of a Deliver.
+type ended struct{}
+
+func (ended) Read([]byte) (int, error) { return 0, io.EOF }
 
 // NewManual makes the side of a connection whose other one has the given role, and the same Config.Omit.
 // If that is a mount, Config.Credential is the key that it has proved.
 func NewManual(nc net.Conn, peer wire.Role, cfg Config, h Handler) *Manual {
 	cfg = cfg.withDefaults()
-	c := newConn(nc, &reader{buf: make([]byte, manualBuffer), maxBody: wire.MaxBody}, &cfg, newCounters(cfg.Metrics), h)
+	c := newConn(nc, &reader{src: ended{}, maxBody: wire.MaxBody}, &cfg, newCounters(cfg.Metrics), h)
 	c.manual, c.role, c.features = true, peer, cfg.offer()
 	if cfg.Credential != nil && peer == wire.RoleMount {
 		c.credential = new(cfg.Credential.Public())
@@ -32,12 +34,12 @@ func NewManual(nc net.Conn, peer wire.Role, cfg Config, h Handler) *Manual {
 }
 
 // Deliver takes whole frames that have arrived. The handler and the callbacks of calls run
-// before it returns.
+// before it returns. Until then frames is the connection's buffer: it has none of its own.
 func (m *Manual) Deliver(frames []byte) {
 	c := m.Conn
-	src := bytes.NewReader(frames)
-	c.rd.src = src
-	for c.Err() == nil && (src.Len() > 0 || c.rd.r < c.rd.w) {
+	c.rd.buf, c.rd.r, c.rd.w = frames, 0, len(frames)
+	defer func() { c.rd.buf, c.rd.r, c.rd.w = nil, 0, 0 }()
+	for c.Err() == nil && c.rd.r < c.rd.w {
 		h, body, err := c.rd.next()
 		if err == nil {
 			err = c.dispatch(h, body)
