@@ -93,12 +93,22 @@ func (c *file) writeDurable(buf []byte, off int64) {
 		at := off % pageSize
 		n := min(int64(len(buf)), pageSize-at)
 		if n == pageSize {
-			c.replace(off/pageSize, (*page)(slices.Clone(buf[:n])))
+			c.overwrite(off/pageSize, (*page)(buf))
 		} else {
 			copy(c.owned(off / pageSize)[at:], buf[:n])
 		}
 		buf = buf[n:]
 		off += n
+	}
+}
+
+// overwrite gives page i a copy of p.
+func (c *file) overwrite(i int64, p *page) {
+	switch own := c.pages[i]; {
+	case own != nil:
+		*own = *p
+	case c.base[i] != nil || *p != (page{}):
+		c.replace(i, (*page)(slices.Clone(p[:])))
 	}
 }
 

@@ -245,7 +245,9 @@ func (d *Disk) carryOut(p *pending) (err error) {
 	}
 	d.await(p)
 	r := d.strikes(p.file, op)
-	defer func() { d.trace("%s %s %d+%d%s: %v", op.Kind, c.name, op.Off, len(op.Buf), r, err) }()
+	if d.cfg.Trace != nil {
+		defer func() { d.trace("%s %s %d+%d%s: %v", op.Kind, c.name, op.Off, len(op.Buf), r, err) }()
+	}
 	switch {
 	case op.Kind == engine.Read:
 		d.stats.Reads++
