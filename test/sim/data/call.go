@@ -15,7 +15,7 @@ func (p *process) call(c *link.Conn, req, reply wire.Message) error {
 	return err
 }
 
-// callData is call for an answer that brings data.
+// callData is call for an answer that brings data. The caller may give that to buffer.Put.
 func (p *process) callData(c *link.Conn, req, reply wire.Message) ([]byte, error) {
 	return p.exchange(c, req, nil, reply)
 }
@@ -28,7 +28,7 @@ func (p *process) exchange(c *link.Conn, req wire.Message, with []byte, reply wi
 	done, cond := false, seed.Cond{}
 	c.Start(req, with, func(r *link.Reply) {
 		if err = r.Decode(reply); err == nil {
-			data = slices.Clone(r.Data)
+			data = appendPooled(nil, r.Data)
 		}
 		r.Free()
 		done = true

@@ -3,9 +3,11 @@ package data
 import (
 	"fmt"
 
+	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine/sim"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
@@ -26,9 +28,10 @@ type serverHost struct {
 	left    map[chunk.ID]chunk.Version // what the store had when the last process ended
 
 	// As the operator wants it.
-	labels, rack string
-	drain        demands // since its drain began; nil: it has none
-	removed      bool    // for good
+	labels  class.Labels
+	rack    string
+	drain   demands // since its drain began; nil: it has none
+	removed bool    // for good
 }
 
 // server is one process of a chunkserver: the rules of package replica on the real store. It stands in for the
@@ -220,7 +223,8 @@ func (s *server) read(r *link.Request) {
 }
 
 func (s *server) answerRead(r *link.Request, m *wire.Read, span wire.Range, filled []wire.Range) {
-	buf := make([]byte, span.Len)
+	buf := buffer.Get(int(span.Len))
+	defer buffer.Put(buf) // the reply is on its way at once
 	sums, err := s.store.Read(m.Chunk, m.Min, m.Version, span.Off, buf, nil)
 	if err != nil {
 		r.Fail(err)

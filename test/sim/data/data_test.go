@@ -3,10 +3,21 @@ package data
 import (
 	"bytes"
 	"io"
+	"runtime"
 	"testing"
 
+	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/test/sim/seed"
 )
+
+// TestMain makes memory cheap. A run keeps little, so without ballast the collector would empty the pools of package
+// buffer several times in each. Killed processes lose their buffers, each of which would keep a block of huge pages.
+func TestMain(m *testing.M) {
+	buffer.Spare(true)
+	ballast := make([]byte, 64<<20)
+	m.Run()
+	runtime.KeepAlive(ballast)
+}
 
 // worlds are the kinds of runs, with the seconds that each gets in an ordinary test.
 var worlds = []struct {
@@ -54,7 +65,7 @@ func (s *Stats) add(o *Stats) {
 	for path, n := range o.Stripes {
 		s.Stripes[path] += n
 	}
-	s.Virtual += o.Virtual
+	s.Virtual, s.Sum = s.Virtual+o.Virtual, s.Sum*31+o.Sum
 }
 
 // TestRepeats: a seed does the same every time, with and without a trace, or it

@@ -35,6 +35,7 @@ type masterRun struct {
 	writing bool
 	awake   bool
 	taken   [][]journal.Committed
+	goals   demands // see demanded
 }
 
 // tick is raft's clock: slower than in the product, since a tick costs time here.

@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 
+	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
@@ -32,6 +33,7 @@ type host struct {
 	w     *world
 	n     int
 	name  string
+	at    string
 	power bool
 	proc  *process   // nil: none
 	delay seed.Nanos // of all that it sends and gets
@@ -40,10 +42,10 @@ type host struct {
 func (h *host) String() string { return h.name }
 
 // addr is where the process on the host listens.
-func (h *host) addr() string { return fmt.Sprintf("10.0.0.%d:9000", h.n+1) }
+func (h *host) addr() string { return h.at }
 
 func (w *world) newHost(name string) *host {
-	h := &host{w: w, n: len(w.hosts), name: name, power: true}
+	h := &host{w: w, n: len(w.hosts), name: name, at: fmt.Sprintf("10.0.0.%d:9000", len(w.hosts)+1), power: true}
 	w.hosts = append(w.hosts, h)
 	return h
 }
@@ -135,7 +137,7 @@ func (a address) String() string  { return string(a) }
 // Write implements net.Conn.
 func (e *end) Write(b []byte) (int, error) {
 	if !e.over {
-		e.sent = append(e.sent, b...)
+		e.sent = appendPooled(e.sent, b)
 		e.noteDemands()
 		e.move(e.p.w.latency() + e.p.w.delayed(e.p.host, e.other.p.host))
 	}
@@ -169,6 +171,7 @@ func (e *end) deliver() {
 	b := e.sent
 	e.other.p.demands, e.sent, e.demands = e.demands, nil, nil
 	e.other.conn.Deliver(b)
+	buffer.Put(b)
 }
 
 // Close implements net.Conn: this side hangs up.

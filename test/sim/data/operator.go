@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/sim/seed"
@@ -121,7 +122,7 @@ func (o *operator) expect(err error, codes ...status.Code) (obeyed bool) {
 
 // install gives a new chunkserver its labels, and the rack of its machine.
 func (o *operator) install(h *serverHost) {
-	h.labels, h.rack = pick(o.w, labelSets), pick(o.w, racks)
+	h.labels, h.rack = class.LabelsOf(pick(o.w, labelSets)), pick(o.w, racks)
 	for _, other := range o.w.servers {
 		if other != h && other.machine() == h.machine() && other.rack != "" {
 			h.rack = other.rack
@@ -132,7 +133,7 @@ func (o *operator) install(h *serverHost) {
 
 // describe sets the labels and the rack of a chunkserver, as soon as the masters know it.
 func (o *operator) describe(h *serverHost) {
-	for _, set := range [][2]string{{wire.AskSetLabels, h.labels}, {wire.AskSetRack, h.rack}} {
+	for _, set := range [][2]string{{wire.AskSetLabels, h.labels.String()}, {wire.AskSetRack, h.rack}} {
 		for !h.removed {
 			_, err := order[struct{}](o, set[0], &wire.PlaceArgs{Server: h.id.String(), Value: set[1]})
 			if o.expect(err, status.NotKnown, status.Again) {
@@ -145,7 +146,7 @@ func (o *operator) describe(h *serverHost) {
 
 func (o *operator) relabel() {
 	h := o.w.anyServer()
-	h.labels = pick(o.w, labelSets)
+	h.labels = class.LabelsOf(pick(o.w, labelSets))
 	o.describe(h)
 }
 

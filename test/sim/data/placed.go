@@ -2,6 +2,7 @@ package data
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
@@ -19,12 +20,31 @@ import (
 // class that the operator changes before the decision takes effect.
 type demands map[chunk.ID]uint8
 
-// note adds what the classes of a tree ask for now.
-func (d demands) note(st *state.State) {
-	st.Chunks(func(k state.ChunkInfo) bool {
-		d[k.ID] = uint8(d.of(&k))
-		return true
+// note adds what classes have asked for at another time.
+func (d demands) note(o demands) {
+	for id, goal := range o {
+		if n, ok := d[id]; !ok || goal < n {
+			d[id] = goal
+		}
+	}
+}
+
+// demanded returns what the classes of a master's tree ask for now. Nobody may change it.
+func (r *masterRun) demanded() demands {
+	n, same := 0, r.goals != nil
+	r.m.State().Chunks(func(k state.ChunkInfo) bool {
+		goal, ok := r.goals[k.ID]
+		n, same = n+1, ok && goal == k.Goal
+		return same
 	})
+	if !same || n != len(r.goals) {
+		r.goals = make(demands, len(r.goals))
+		r.m.State().Chunks(func(k state.ChunkInfo) bool {
+			r.goals[k.ID] = k.Goal
+			return true
+		})
+	}
+	return r.goals
 }
 
 func (d demands) of(k *state.ChunkInfo) int {
@@ -42,13 +62,16 @@ func (e *end) noteDemands() {
 		return
 	}
 	if m := w.masters[e.p.host.n].run; m != nil && m.m.Ready() {
+		now := m.demanded()
 		if e.demands == nil {
-			e.demands = demands{}
+			e.demands = now
+		} else if !maps.Equal(e.demands, now) {
+			e.demands = maps.Clone(e.demands)
+			e.demands.note(now)
 		}
-		e.demands.note(m.m.State())
 		for _, h := range w.servers {
 			if h.drain != nil {
-				h.drain.note(m.m.State())
+				h.drain.note(now)
 			}
 		}
 	}
@@ -76,8 +99,13 @@ func (h *serverHost) remember(store *segment.Manual) {
 }
 
 // holders lists the chunkservers that have the current version of a chunk.
-func (w *world) holders(k *state.ChunkInfo) []*serverHost {
-	return slices.DeleteFunc(slices.Clone(w.servers), func(h *serverHost) bool { return h.version(k.ID) != k.Version })
+func (w *world) holders(k *state.ChunkInfo) (list []*serverHost) {
+	for _, h := range w.servers {
+		if h.version(k.ID) == k.Version {
+			list = append(list, h)
+		}
+	}
+	return list
 }
 
 // checkDelete is called before a chunkserver deletes chunks for an order that a master has sent under some demands.
@@ -121,7 +149,7 @@ func meets(k *state.ChunkInfo, servers, chosen []*serverHost) bool {
 		near := func(o *serverHost) bool {
 			return o.machine() == h.machine() || k.Rule.Apart() == class.ApartRack && o.rack == h.rack
 		}
-		return (k.Rule == nil || k.Rule.Allows(len(chosen), class.LabelsOf(h.labels))) &&
+		return (k.Rule == nil || k.Rule.Allows(len(chosen), h.labels)) &&
 			!slices.ContainsFunc(chosen, near) && meets(k, servers, append(slices.Clone(chosen), h))
 	})
 }
@@ -143,6 +171,11 @@ func (w *world) canMeetAll() bool {
 // of copies than it could; "": there is none.
 func (w *world) misplaced() (text string) {
 	staying := w.staying()
+	if w.plan.orphans { // first: that takes longest to pass
+		if text := w.leaked(staying); text != "" {
+			return text
+		}
+	}
 	w.truth.st.Chunks(func(k state.ChunkInfo) bool {
 		holders := w.holders(&k)
 		if k.Lease == 0 && !k.Bare && !k.Part && !k.Reserved &&

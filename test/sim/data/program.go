@@ -1,8 +1,11 @@
 package data
 
 import (
+	"encoding/binary"
+	"math/rand/v2"
 	"time"
 
+	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
@@ -152,13 +155,12 @@ func (w *world) size() int {
 
 // bytes makes contents that are like no others.
 func (w *world) bytes(n int) []byte {
-	b := make([]byte, n)
-	x := w.Rng.Uint64() | 1
-	for i := range b {
-		x = x*6364136223846793005 + 1442695040888963407
-		b[i] = byte(x>>56) | 1 // never zero: a hole is seen
+	b := make([]byte, n+7)
+	src := rand.NewPCG(w.Rng.Uint64(), 0)
+	for i := 0; i < n; i += 8 {
+		binary.LittleEndian.PutUint64(b[i:], src.Uint64()|0x0101010101010101) // never zero: a hole is seen
 	}
-	return b
+	return b[:n:n]
 }
 
 // write is write(2); with end, to a file that is open for appending.
@@ -282,7 +284,8 @@ func (f *file) look(off uint64, n int) error {
 	defer f.leave(inode.R)
 	w, a := f.m.w, f.shown()
 	changes, own := w.truth.files[f.ino].changes, f.data.Stranded()
-	p := make([]byte, min(uint64(n), max(a.Size, off)-off))
+	p := borrow(int(min(uint64(n), max(a.Size, off)-off)))
+	defer buffer.Put(p)
 	if err := f.read(off, p); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package data
 
 import (
+	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
@@ -104,6 +105,7 @@ func (f *file) fetchCopy(loc *wire.ChunkLoc, off uint32, p []byte) bool {
 		var reply wire.ReadReply
 		b, err := f.m.callData(conn, &wire.Read{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Off: off, Len: n, Token: loc.Token}, &reply)
 		if err == nil && chunk.Verify(reply.Sums, off, b) < 0 && copy(p, b) == int(n) {
+			buffer.Put(b)
 			return true
 		}
 		w.Notef("%s: read of file %d chunk %v at %s: %v", f.m.host, f.ino, loc.Chunk, r.Addr, err)

@@ -3,6 +3,7 @@ package data
 import (
 	"cmp"
 
+	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/recode"
 	"github.com/varvefs/varve/internal/replica"
@@ -87,6 +88,7 @@ func (r *recoder) Read(from wire.Replica, m *wire.Read, p []byte) (n int, sums [
 	var reply wire.ReadReply
 	m.Token = r.token(m.Chunk, m.Min, m.Version)
 	b, err := r.h.callData(c, m, &reply)
+	defer buffer.Put(b)
 	return copy(p, b), reply.Sums, err
 }
 
@@ -115,9 +117,9 @@ func (r *recoder) Each(n int, do func(int)) {
 	}
 }
 
-func (*recoder) Alloc(n int) []byte { return spoilt(make([]byte, n)) }
+func (*recoder) Alloc(n int) []byte { return borrow(n) }
 
-func (*recoder) Free(p []byte) { spoilt(p) }
+func (*recoder) Free(p []byte) { release(p) }
 
 // ownTarget is a part that a chunkserver makes on its own disk.
 type ownTarget struct {

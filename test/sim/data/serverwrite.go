@@ -18,6 +18,7 @@ type writing struct {
 	err     error
 	hop     wire.WriteReply
 	hopSeen bool
+	queued  bool // for the next server, which may take longer than the hop timeout
 }
 
 // write forwards first and stores second, as package chunkd does.
@@ -85,7 +86,9 @@ func (w *writing) forward() {
 	s := w.s
 	next, fwd := replica.NextHop(&w.m)
 	s.After(hopTimeout, func() { w.answered(next.Server, wire.WriteReply{}, status.Errorf(status.Timeout, "%s", next.Addr)) })
+	w.queued = true
 	s.peer(next, len(fwd.Chain)).do(func(c *link.Conn, err error) {
+		w.queued = false
 		if err != nil {
 			w.answered(next.Server, wire.WriteReply{}, err)
 			return
@@ -120,6 +123,9 @@ func (w *writing) stored(err error) {
 func (w *writing) step() {
 	if w.answers--; w.answers > 0 {
 		return
+	}
+	if !w.queued {
+		defer w.r.Free()
 	}
 	if w.err != nil {
 		w.r.Fail(w.err)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/internal/replica"
@@ -95,7 +96,7 @@ func holds(rule *class.Rule, g stripe.Geometry, candidates func(part int) []*ser
 			if rule.Apart() == class.ApartRack {
 				domain = h.rack
 			}
-			if own := rule.Part(part >= int(g.K)); !own.Labelled() || own.Allows(0, class.LabelsOf(h.labels)) {
+			if own := rule.Part(part >= int(g.K)); !own.Labelled() || own.Allows(0, h.labels) {
 				domains[part] = append(domains[part], domain)
 			}
 		}
@@ -165,8 +166,7 @@ func (c *coding) misshapen(k *state.ChunkInfo, staying []*serverHost) string {
 	return ""
 }
 
-// unsettled describes a chunk that has not the form of its class, or something on a disk that belongs to no file; "":
-// there is none.
+// unsettled describes a chunk that has not the form of its class; "": there is none.
 func (c *coding) unsettled() (text string) {
 	w, staying := c.w, c.w.staying()
 	w.truth.st.Chunks(func(k state.ChunkInfo) bool {
@@ -175,8 +175,13 @@ func (c *coding) unsettled() (text string) {
 		}
 		return text == ""
 	})
+	return text
+}
+
+// leaked describes something on a disk that belongs to no file; "": there is none.
+func (w *world) leaked(staying []*serverHost) string {
 	for _, h := range staying {
-		if text != "" || h.run == nil || !w.plan.orphans {
+		if h.run == nil {
 			continue
 		}
 		var leaked []chunk.ID
@@ -188,10 +193,10 @@ func (c *coding) unsettled() (text string) {
 			return true
 		})
 		if len(leaked) > 0 {
-			text = fmt.Sprintf("%s has chunk %v, which is free or bare", h, slices.Min(leaked))
+			return fmt.Sprintf("%s has chunk %v, which is free or bare", h, slices.Min(leaked))
 		}
 	}
-	return text
+	return ""
 }
 
 // cover is a sum over where a copy of an overlay lies over visible bytes of its stripe.
@@ -249,14 +254,16 @@ func (c *coding) checkParity(s *state.Stripe) {
 		stores = append(stores, store)
 	}
 	read := func(part int, at, n uint32) []byte {
-		p := make([]byte, n)
+		p := buffer.Get(int(n))
 		if _, err := stores[part].Read(s.IDs[part], wire.PartVersion, wire.PartVersion, at, p, nil); err != nil {
 			w.Failf("part %v: %v", s.IDs[part], err)
 		}
 		return p
 	}
 	compare := func(what string, part int, at uint32, want []byte) {
-		if !bytes.Equal(read(part, at, uint32(len(want))), want) {
+		got := read(part, at, uint32(len(want)))
+		defer buffer.Put(got)
+		if !bytes.Equal(got, want) {
 			w.Failf("chunk %v, %v: part %d, %v, has wrong %s at %d", s.Chunk, s.Geometry, part, s.IDs[part], what, at)
 		}
 	}
@@ -270,11 +277,14 @@ func (c *coding) checkParity(s *state.Stripe) {
 			}
 		}
 		for part := int(s.K); part < s.Parts(); part++ {
-			shards[part] = make([]byte, stripe.Unit)
+			shards[part] = buffer.Get(stripe.Unit)
 		}
 		s.Encode(shards)
 		for part := int(s.K); part < s.Parts(); part++ {
 			compare("parity", part, at, shards[part])
+		}
+		for _, p := range shards {
+			buffer.Put(p)
 		}
 	}
 	for part := int(s.K); part < s.Parts(); part++ {

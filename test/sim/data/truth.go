@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/state"
@@ -343,7 +344,8 @@ func (t *truth) seen(m *mount, a *inode.Attr, off uint64, p []byte) {
 	if f.last != m && (f.last == nil || f.last.alive()) {
 		f.times = []int64{f.mtime}
 	}
-	want := make([]byte, len(p))
+	want := buffer.Get(len(p))
+	defer buffer.Put(want)
 	f.read(off, want)
 	for i, same := 0, bytes.Equal(p, want); !same && i < len(p); i++ {
 		if p[i] == want[i] {

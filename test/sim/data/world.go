@@ -3,6 +3,7 @@ package data
 import (
 	"bytes"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"slices"
 	"time"
@@ -326,21 +327,24 @@ func (w *world) compare() {
 	})
 }
 
+// hashSeed is for sums that are only compared with each other.
+var hashSeed = maphash.MakeSeed()
+
 // contents is a sum over the bytes of a copy that count.
 func (s *server) contents(id chunk.ID, valid uint32) (sum uint64) {
 	ranges, err := s.store.Map(id)
 	if err != nil {
 		s.w.Failf("%s: %v", s.h, err)
 	}
-	next, zero := uint32(0), make([]byte, pageSize)
+	next, buf, zero := uint32(0), new(page), new(page)
 	for _, g := range ranges {
 		for off := max(next, g.Off&^(pageSize-1)); off < min(g.Off+g.Len, valid); off += pageSize {
-			p := make([]byte, min(pageSize, valid-off))
+			p := buf[:min(pageSize, valid-off)]
 			if _, err := s.store.Read(id, 0, 1<<31, off, p, nil); err != nil {
 				s.w.Failf("%s: %v", s.h, err)
 			}
 			if !bytes.Equal(p, zero[:len(p)]) {
-				sum = sum*31 + seed.Hash(p) + uint64(off)
+				sum = sum*31 + maphash.Bytes(hashSeed, p) + uint64(off)
 			}
 			next = off + pageSize
 		}

@@ -21,10 +21,10 @@ import (
 type memory struct{}
 
 func (memory) Get(n int) *writeback.Buffer {
-	return &writeback.Buffer{Bytes: spoilt(make([]byte, n)), Owner: memory{}}
+	return &writeback.Buffer{Bytes: borrow(n), Owner: memory{}}
 }
 
-func (memory) Put(b *writeback.Buffer) { spoilt(b.Bytes) }
+func (memory) Put(b *writeback.Buffer) { release(b.Bytes) }
 
 // spoilt fills p with bytes that nobody may use.
 func spoilt(p []byte) []byte {

@@ -37,29 +37,27 @@ func (l *Life) Kill() {
 	l.dead = true
 	for _, f := range l.fibers {
 		if f != l.r.current {
-			f.stop()
+			f.abandon()
 		}
 	}
 	l.fibers = nil
 }
 
 // After has the process do something later, if it lives and runs by then.
-func (l *Life) After(d Nanos, do func()) {
-	l.r.After(d, func() {
-		switch {
-		case l.dead:
-		case l.stopped > l.r.Now:
-			l.After(l.stopped-l.r.Now, do)
-		default:
-			do()
-		}
-	})
-}
+func (l *Life) After(d Nanos, do func()) { l.r.schedule(d, l, do) }
 
 // fiber is a goroutine of a process, in a world where one thing happens after the other:
 // it runs until it waits, and only then goes anything else on.
 type fiber struct {
-	life  *Life
+	life *Life
+	wake func()   // run, bound once
+	do   func()   // nil: it has ended
+	on   *carrier // nil: it has not begun
+}
+
+// carrier is a coroutine that runs one fiber after the other, so that its stack has to grow only once.
+type carrier struct {
+	fiber *fiber
 	next  func() (struct{}, bool)
 	stop  func()
 	yield func(struct{}) bool
@@ -73,9 +71,22 @@ func (l *Life) Go(do func()) {
 	if l.dead {
 		return
 	}
-	f := &fiber{life: l}
-	f.next, f.stop = iter.Pull(func(yield func(struct{}) bool) {
-		f.yield = yield
+	f := &fiber{life: l, do: do}
+	f.wake = f.run
+	l.fibers = append(l.fibers, f)
+	l.After(0, f.wake)
+}
+
+// carry finds a carrier for a fiber.
+func (r *Run) carry(f *fiber) {
+	if n := len(r.spare); n > 0 {
+		f.on, r.spare = r.spare[n-1], r.spare[:n-1]
+		f.on.fiber = f
+		return
+	}
+	c := &carrier{fiber: f}
+	c.next, c.stop = iter.Pull(func(yield func(struct{}) bool) {
+		c.yield = yield
 		defer func() {
 			switch p := recover().(type) {
 			case nil, killed:
@@ -85,22 +96,35 @@ func (l *Life) Go(do func()) {
 				panic(fmt.Sprintf("%v\n%s", p, debug.Stack()))
 			}
 		}()
-		do()
+		for more := true; more; more = yield(struct{}{}) {
+			c.fiber.do()
+			c.fiber.do = nil
+		}
 	})
-	l.fibers = append(l.fibers, f)
-	l.After(0, f.run)
+	f.on = c
+}
+
+// abandon unwinds a fiber that waits.
+func (f *fiber) abandon() {
+	if f.on != nil {
+		f.on.stop()
+	}
 }
 
 // run lets the fiber go on until it waits again.
 func (f *fiber) run() {
 	r := f.life.r
+	if f.on == nil {
+		r.carry(f)
+	}
 	before := r.current
 	r.current = f
-	_, more := f.next()
+	f.on.next()
 	r.current = before
-	if more || f.life.dead {
+	if f.do != nil {
 		return
 	}
+	r.spare = append(r.spare, f.on)
 	for i, o := range f.life.fibers {
 		if o == f {
 			f.life.fibers = append(f.life.fibers[:i], f.life.fibers[i+1:]...)
@@ -115,7 +139,7 @@ func (r *Run) park() {
 	if f == nil {
 		panic("BUG: something waits that is no fiber")
 	}
-	if f.life.dead || !f.yield(struct{}{}) {
+	if f.life.dead || !f.on.yield(struct{}{}) {
 		panic(killed{})
 	}
 }
@@ -123,7 +147,7 @@ func (r *Run) park() {
 // Sleep lets the calling fiber rest.
 func (r *Run) Sleep(d Nanos) {
 	f := r.current
-	f.life.After(d, f.run)
+	f.life.After(d, f.wake)
 	r.park()
 }
 
@@ -141,6 +165,6 @@ func (c *Cond) Broadcast() {
 	list := c.waiting
 	c.waiting = nil
 	for _, f := range list {
-		f.life.After(0, f.run)
+		f.life.After(0, f.wake)
 	}
 }

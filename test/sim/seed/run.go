@@ -4,7 +4,6 @@
 package seed
 
 import (
-	"container/heap"
 	"context"
 	cryptorand "crypto/rand"
 	"encoding/binary"
@@ -41,7 +40,8 @@ type Run struct {
 	seq     uint64
 	trace   io.Writer
 	current *fiber // that runs; nil: none
-	idle    int    // events since the time has moved
+	spare   []*carrier
+	idle    int // events since the time has moved
 	sum     uint64
 }
 
@@ -63,6 +63,9 @@ func Play(seed uint64, trace io.Writer, play func(*Run)) (r *Run, err error) {
 	r = &Run{Seed: seed, Rng: mathrand.New(mathrand.NewPCG(seed, 7)), Now: 1, trace: trace}
 	r.Log = slog.New(&recorder{r: r})
 	defer func() {
+		for _, c := range r.spare {
+			c.stop()
+		}
 		switch p := recover().(type) {
 		case nil:
 		case *Failure:
@@ -97,9 +100,11 @@ func (r *Run) Mix(n uint64) { r.sum = (r.sum ^ n) * 0x9e3779b97f4a7c15 }
 func (r *Run) Sum() uint64 { return r.sum }
 
 // After has do happen later.
-func (r *Run) After(d Nanos, do func()) {
+func (r *Run) After(d Nanos, do func()) { r.schedule(d, nil, do) }
+
+func (r *Run) schedule(d Nanos, life *Life, do func()) {
 	r.seq++
-	heap.Push(&r.queue, event{r.Now + max(d, 0), r.seq, do})
+	r.queue.push(event{r.Now + max(d, 0), r.seq, life, do})
 }
 
 // Between draws a span.
@@ -122,7 +127,7 @@ func (r *Run) Rare(typical Nanos) Nanos {
 // Pass lets time pass; check runs after each event and may be nil.
 func (r *Run) Pass(d Nanos, check func()) {
 	for end := r.Now + d; len(r.queue) > 0 && r.queue[0].at <= end; {
-		e := heap.Pop(&r.queue).(event)
+		e := r.queue.pop()
 		if r.idle++; e.at != r.Now {
 			r.idle = 0
 		} else if r.idle > spin {
@@ -130,7 +135,13 @@ func (r *Run) Pass(d Nanos, check func()) {
 		}
 		r.Now = e.at
 		r.Mix(uint64(e.at))
-		e.do()
+		switch l := e.life; {
+		case l != nil && l.dead:
+		case l != nil && l.stopped > r.Now:
+			l.After(l.stopped-r.Now, e.do)
+		default:
+			e.do()
+		}
 		if check != nil {
 			check()
 		}
@@ -139,29 +150,6 @@ func (r *Run) Pass(d Nanos, check func()) {
 
 // spin is how many events at one moment are taken for processes that wake each other for ever.
 const spin = 100_000
-
-// event is something that happens at a time.
-type event struct {
-	at  Nanos
-	seq uint64
-	do  func()
-}
-
-type events []event
-
-func (e events) Len() int { return len(e) }
-func (e events) Less(i, j int) bool {
-	return e[i].at < e[j].at || e[i].at == e[j].at && e[i].seq < e[j].seq
-}
-func (e events) Swap(i, j int) { e[i], e[j] = e[j], e[i] }
-func (e *events) Push(x any)   { *e = append(*e, x.(event)) }
-func (e *events) Pop() any {
-	old := *e
-	x := old[len(old)-1]
-	old[len(old)-1].do = nil
-	*e = old[:len(old)-1]
-	return x
-}
 
 // recorder is a slog.Handler that writes into the trace.
 type recorder struct {
