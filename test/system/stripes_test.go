@@ -209,7 +209,9 @@ func TestErasureCodingConverts(t *testing.T) {
 	w.varve("goal", "set", "3", w.mnt+"/cold")
 	w.random("large", 2<<30)
 	w.varve("class", "set", "-r", "cold", w.mnt+"/cold")
-	w.await("some chunks are coded", func(_ *wire.ChunkStatus, s *wire.StripeStatus) bool { return s.Chunks > 0 })
+	w.await("some chunks are coded", func(k *wire.ChunkStatus, s *wire.StripeStatus) bool {
+		return w.midway(s.Chunks, k.Total)
+	})
 	w.destroy(2)
 	w.compare()
 	w.add(2)
@@ -217,11 +219,69 @@ func TestErasureCodingConverts(t *testing.T) {
 		return s.Chunks == k.Total && k.UnderGoal == 0
 	})
 	w.varve("goal", "set", "-r", "3", w.mnt+"/cold")
-	w.await("some are copies", func(k *wire.ChunkStatus, s *wire.StripeStatus) bool { return s.Chunks < k.Total })
+	w.await("some are copies", func(k *wire.ChunkStatus, s *wire.StripeStatus) bool {
+		return w.midway(k.Total-s.Chunks, k.Total)
+	})
 	w.destroy(2)
 	w.compare()
 	w.await("all are copies", func(k *wire.ChunkStatus, s *wire.StripeStatus) bool { return s.Chunks+k.UnderGoal == 0 })
 	w.compare()
+}
+
+// midway reports whether a conversion has begun, and fails the test if it is too late to disturb it.
+func (w *wide) midway(converted, all uint64) bool {
+	if converted > all/2 {
+		w.t.Fatalf("%d of %d chunks were converted before the test has noticed", converted, all)
+	}
+	return converted > 0
+}
+
+// spoil damages the block of a file at an offset in its data part, if that is still there.
+func (w *wide) spoil(data []byte, off int) {
+	flip(w.t, w.dir, data[off:][:64])
+	for _, s := range w.own {
+		flip(w.t, w.disks[s], data[off:][:64])
+	}
+}
+
+// Bad blocks cost nothing as long as no more than m lie side by side, however many parts have some.
+func TestErasureCodingWithBadBlocks(t *testing.T) {
+	const unit, block = 64 << 10, 4 << 10
+	t.Setenv("VARVE_MOUNT_TIMEOUT", "5s")
+	w := startWide(t)
+	coded := func(name string) []byte {
+		w.random(name, 8<<20)
+		w.await("it is coded", func(k *wire.ChunkStatus, s *wire.StripeStatus) bool { return s.Chunks == k.Total })
+		data, err := os.ReadFile(filepath.Join(w.twins, name))
+		w.must(err)
+		return data
+	}
+	data := coded("rebuilt")
+	w.destroy(1)
+	for part := range 4 {
+		w.spoil(data, part*unit+part*block)
+	}
+	w.compare()
+	w.await("the damage is known", func(k *wire.ChunkStatus, _ *wire.StripeStatus) bool { return k.Damaged >= 3 })
+	w.add(1)
+	w.awaitWhole()
+	data = coded("lost")
+	w.destroy(2)
+	w.compare()
+
+	for off := 16 * unit; off < 20*unit; off += unit {
+		w.spoil(data, off)
+		clear(data[off:][:block])
+	}
+	other := w.second()
+	w.sh(fmt.Sprintf(`! cat %s/cold/lost > /dev/null 2>&1`, other))
+	w.await("the stripe is lost", func(_ *wire.ChunkStatus, s *wire.StripeStatus) bool { return s.Lost == 1 })
+	out := w.varve("filerepair", w.mnt+"/cold/lost")
+	got, err := os.ReadFile(other + "/cold/lost")
+	w.must(err)
+	if !bytes.Equal(got, data) || !strings.Contains(out, fmt.Sprintf("only %d bytes", 4*block)) {
+		t.Errorf("all but four blocks are kept: %t\n%s", bytes.Equal(got, data), out)
+	}
 }
 
 // PostgreSQL runs with checksums while two chunkservers go, and two more after the rebuild.
