@@ -106,8 +106,15 @@ func (s *State) renew(alias, of uint32) {
 	p := s.placeOf(alias)
 	s.replace(p, s.newAlias(of, p))
 	s.unalias(alias)
-	s.setDetail(alias, simple)
-	s.freeChunkSlot(alias)
+	freeAlias(s, alias)
+}
+
+// freeAlias gives back the slot of what was an alias, whose number no chunk has got.
+func freeAlias(s *State, slot uint32) {
+	effects := &s.scratch.Effects
+	effects.Unused = append(effects.Unused, s.chunks.at(slot).number(slot))
+	s.setDetail(slot, simple)
+	s.freeChunkSlot(slot)
 }
 
 // aliasAt finds the alias with a number, 0: there is none.

@@ -31,6 +31,8 @@ type Effects struct {
 	Freed []ChunkRef // no longer part of any file or stripe; never a Bare chunk
 	Goal  []chunk.ID // their goal or their rule has changed; of a Coded chunk: or its stripe, or the rule of the parts
 
+	Unused []chunk.ID // numbers of aliases that are gone: clones with them were made in vain
+
 	Restated []inode.Ino // files whose chunks may have another goal or rule, because the files are in another state
 	Rules    bool        // any chunk may, because a class has changed
 

@@ -205,8 +205,7 @@ func (s *State) release(slot uint32, r *Result) bool {
 	} else {
 		return false
 	}
-	s.setDetail(slot, simple)
-	s.freeChunkSlot(slot)
+	freeAlias(s, slot)
 	r.Effects.Goal = append(r.Effects.Goal, s.chunks.at(of).number(of))
 	return true
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -14,7 +15,7 @@ import (
 // clones is copy-on-write for chunks that several files share. Before a mount gets a lease on such a chunk, its
 // chunkservers clone it under another number, which copies no bytes, and the file gets the clone. That is logged when
 // the clones are durable, right before the lease: what was cloned in vain is never read, and the next clone with that
-// number has the same bytes.
+// number has the same bytes. It is deleted when that number is given up: see state.Effects.Unused.
 type clones struct {
 	*term
 	servers  *Servers
@@ -39,6 +40,15 @@ type cloning struct {
 	good    []chunk.Server
 	err     error // of the last order that failed
 	waiters []func(error)
+
+	withheld []cloneReport
+}
+
+// cloneReport is a copy of a clone, as a chunkserver has reported it on a connection.
+type cloneReport struct {
+	server chunk.Server
+	conn   Conn
+	copy   placement.Copy
 }
 
 func newClones(t *term, servers *Servers, orders *orders, replicas *Replicas) *clones {
@@ -57,8 +67,15 @@ func (c *clones) needed(at position) (state.Clone, bool) {
 	return c.host.State().Shared(at.ino, at.index)
 }
 
-// inProgress reports whether a chunk is a clone that the changelog does not have yet.
-func (c *clones) inProgress(id chunk.ID) bool { return c.making[id] != nil }
+// withhold keeps a chunkserver's report of a copy from placement while that is a clone that the changelog does not have
+// yet, and reports whether it is one.
+func (c *clones) withhold(s *server, reported placement.Copy) bool {
+	k := c.making[reported.Chunk]
+	if k != nil {
+		k.withheld = append(k.withheld, cloneReport{s.id, s.conn, reported})
+	}
+	return k != nil
+}
 
 // cloning reports whether a clone of a chunk is being made.
 func (c *clones) cloning(id chunk.ID) bool {
@@ -135,14 +152,21 @@ func (c *clones) commit(k *cloning) {
 		if pipeline.Err(&res, err) == nil {
 			c.replicas.plan.Load(k.To)
 			c.replicas.plan.Settle(k.To, k.good)
+			k.withheld = slices.DeleteFunc(k.withheld, func(r cloneReport) bool { return slices.Contains(k.good, r.server) })
 		}
 		c.end(k, nil) // what other files need may have changed
 	})
 	k.notify(nil)
 }
 
+// end tells placement of the copies that it has not got with the clone: no chunkserver reports them a second time.
 func (c *clones) end(k *cloning, err error) {
 	delete(c.making, k.To)
+	for _, r := range k.withheld {
+		if s := c.servers.byID[r.server]; s.connected() && s.conn == r.conn {
+			c.replicas.plan.Report(c.nanos(), r.server, []placement.Copy{r.copy}, false)
+		}
+	}
 	k.notify(err)
 }
 

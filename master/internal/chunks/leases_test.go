@@ -316,6 +316,32 @@ func TestClone(t *testing.T) {
 	c.wantValid(loc.Chunk, 1, 2)
 }
 
+// A file is cut while its clone is made, or after that has failed. The chunkservers have reported it meanwhile.
+func TestCloneInVainIsDeleted(t *testing.T) {
+	for _, failed := range []bool{false, true} {
+		c := newCluster(t, 2)
+		from, loc := c.store()
+		to := c.host.Create("copy", 0, 0)
+		c.follow(&state.Share{From: from, Count: 1, To: to, Size: 5})
+		c.hold(wire.KindClone)
+		c.prepare(to)
+		for _, s := range c.servers {
+			c.must(s.report())
+		}
+		if failed {
+			c.pass(cloneLimit + time.Second)
+		}
+		c.truncate(to, 0)
+		c.release()
+		c.pass(time.Minute + 2*time.Second)
+		for i, s := range c.servers {
+			if len(s.copies) != 1 || s.copies[loc.Chunk] == nil {
+				t.Errorf("failed %v: chunkserver %v has %v", failed, i+1, s.copies)
+			}
+		}
+	}
+}
+
 // A file is cut while the copies of its chunk are being raised, beyond the version of the changelog.
 func TestFreedWhileRaised(t *testing.T) {
 	c := newCluster(t, 1)

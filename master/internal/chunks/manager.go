@@ -168,6 +168,9 @@ func (m *Manager) Applied(e *state.Effects) {
 		m.Streams.drop(f.ID)
 		m.Converter.freed(f.ID)
 	}
+	for _, id := range e.Unused {
+		m.Replicas.plan.Freed(id, math.MaxUint32)
+	}
 	m.reclassifier.applied(e)
 	m.Registry.dropOld()
 }

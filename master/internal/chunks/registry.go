@@ -258,8 +258,8 @@ func (r *Registry) Report(c Conn, m *wire.Report, done func(error)) {
 	}
 	copies := make([]placement.Copy, 0, len(m.Copies))
 	for _, k := range m.Copies {
-		if !r.clones.inProgress(k.Chunk) { // else it is entered with the other copies of the clone
-			copies = append(copies, placement.Copy{Chunk: k.Chunk, Version: k.Version, Disk: k.Disk})
+		if k := (placement.Copy{Chunk: k.Chunk, Version: k.Version, Disk: k.Disk}); !r.clones.withhold(s, k) {
+			copies = append(copies, k)
 		}
 	}
 	r.replicas.plan.Report(r.nanos(), s.id, copies, m.Last)
