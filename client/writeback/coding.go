@@ -31,6 +31,7 @@ type coding struct {
 	frozen extents
 	seal   *wire.SealStripe // of frozen; nil: the chunk is not being coded
 	round  uint32           // in which parts and seal were made
+	doubt  bool             // a request for seal has had no answer
 }
 
 // streams is what the chunks of a file have in common in coding.
@@ -165,6 +166,11 @@ func (w *Chunk) Sealed(now int64, s *Step, chunks []wire.ChunkLoc, err error) {
 	case silent(err):
 		// The request may still be carried out, and copies that do not know of the stripe could punch holes over it.
 		w.recovery.pause, w.recovery.why, w.recovery.err = PauseMin, "waiting to seal a stripe", err
+		w.coding.doubt = true
+	case status.CodeOf(err) == status.NoChunk && !w.coding.doubt:
+		// The parts were dropped, as every new leader does. The lease is kept: while any chunkserver is away, that leader
+		// could not grant it anew, since it does not know that nothing was written there.
+		w.codingFailed(now, err)
 	default:
 		w.codingFailed(now, err)
 		w.askAnew() // an earlier request may have been carried out: the lease tells
@@ -215,7 +221,7 @@ func (w *Chunk) thaw(now int64) {
 		e.inherit(&old)
 		c.frozen.insert(e)
 	}
-	w.dirty, c.frozen, c.seal = c.frozen, nil, nil
+	w.dirty, c.frozen, c.seal, c.doubt = c.frozen, nil, nil, false
 	w.f.streams.coding--
 	w.f.streams.written = now
 }

@@ -296,6 +296,22 @@ func TestFailedPartsEndInCopies(t *testing.T) {
 	}
 }
 
+// TestRefusedSeal: the lease is asked for anew only if there may be a stripe, from a request without an answer.
+func TestRefusedSeal(t *testing.T) {
+	for unanswered, next := range map[bool]Action{false: AskParts, true: AskLease} {
+		f, w := codableFile()
+		writeBlocks(f, 1, 0, 2)
+		f.Push()
+		w.PartsWritten(1, beginParts(t, w, simCode), nil)
+		if unanswered {
+			w.Sealed(1, expect(t, w, Seal), nil, status.Timeout)
+			expect(t, w, Pause)
+		}
+		w.Sealed(1, expect(t, w, Seal), nil, status.NoChunk)
+		expect(t, w, next)
+	}
+}
+
 // TestSealedAndLost: a stripe that the size covers needs no word of the mount. Behind the size it is cut off.
 func TestSealedAndLost(t *testing.T) {
 	for known, kept := range map[uint64]bool{2 * BlockSize: true, BlockSize: false} {

@@ -117,6 +117,9 @@ func (f *file) carryOut(c *writeback.Chunk) {
 			var reply wire.LeaseReply
 			req := &wire.Lease{Ino: f.ino, First: c.Index(), Count: 1, Refused: string(s.Loc.Token)}
 			err := f.m.do(req, &reply, nil)
+			if err != nil {
+				f.m.w.Notef("%s: file %d: no lease on chunk %d: %v", f.m.host, f.ino, c.Index(), err)
+			}
 			if !f.dead {
 				c.Granted(f.m.now(), &s, reply.Chunks, err)
 			}
