@@ -212,8 +212,9 @@ func (b *frame) send() error {
 	if b.view.Empty() || b.m == outHeaderSize {
 		return sendAnswer(b.fd, b.out[:b.m])
 	}
+	answer := append([][]byte{b.out[:outHeaderSize]}, b.view.Parts...)
 	for {
-		if _, err := unix.Writev(b.fd, [][]byte{b.out[:outHeaderSize], b.view.Parts[0], b.view.Parts[1]}); err != unix.EINTR {
+		if _, err := unix.Writev(b.fd, answer); err != unix.EINTR {
 			return answerError(err)
 		}
 	}

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/client/lru"
-	"github.com/varvefs/varve/engine"
-	"github.com/varvefs/varve/link"
 )
 
 // unreadFor is how long a block that was read ahead is kept in preference to others: its program may have paused for good.
@@ -58,30 +56,6 @@ type block struct {
 	piece  piece
 	places *placeMap
 	err    error
-}
-
-// piece is data from a chunkserver. What it is shorter than was asked for reads as zeros.
-type piece struct {
-	data  []byte
-	reply *link.Reply // owns data; may be nil
-	mem   []byte      // of package engine, with data in it; may be nil
-}
-
-func (p *piece) free() {
-	if p.reply != nil {
-		p.reply.Free()
-	}
-	engine.Free(p.mem)
-	p.reply, p.data, p.mem = nil, nil, nil
-}
-
-// copyTo copies the bytes from off on to p.
-func (p *piece) copyTo(dst []byte, off uint32) {
-	n := 0
-	if int(off) < len(p.data) {
-		n = copy(dst, p.data[off:])
-	}
-	clear(dst[n:])
 }
 
 func newCache(unit uint64) *cache {
@@ -369,8 +343,12 @@ func (c *cache) remove(b *block) {
 	c.expect(b, nil)
 }
 
-// free ends what a dropped block counts for. mu is held.
+// free ends what a dropped block counts for. Blocks that share memory count until the last of them goes. mu is held.
 func (c *cache) free(b *block) {
-	c.bytes -= b.size
+	if s := b.piece.shared; s != nil {
+		c.bytes -= s.leave(b.size)
+	} else {
+		c.bytes -= b.size
+	}
 	b.piece.free()
 }

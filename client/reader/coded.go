@@ -11,12 +11,16 @@ import (
 	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/internal/readplan"
+	"github.com/varvefs/varve/internal/stripe"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/wire"
 )
 
 // spanBlocks is how many blocks of a run of a Coded chunk are read by one plan, with one request to each data part.
 const spanBlocks = readplan.MaxLen / blockSize
+
+// blockUnits is how many units of a stripe make a block.
+const blockUnits = blockSize / stripe.Unit
 
 // codedRead carries out the plan for a range of a Coded chunk. Each request is an attempt, for which a goroutine waits.
 type codedRead struct {
@@ -243,9 +247,16 @@ func (r *Reader) loadSpan(u *run, c *codedRead, blocks []*block) bool {
 	if index, _ := u.start(); c.wait(r.ctx) != nil || outdated(r.ctx, u.f, index, c.loc) {
 		return false
 	}
+	var shared *sharedReplies
+	if c.plan.Plain() {
+		shared, c.replies = &sharedReplies{replies: c.replies, blocks: len(blocks)}, nil
+	}
 	for _, b := range blocks {
-		_, off := b.start()
-		r.loaded(u, b, c.piece(off, uint32(b.size)), nil)
+		if _, off := b.start(); shared != nil {
+			r.loaded(u, b, piece{units: c.plan.Slices(off, uint32(b.size)), shared: shared}, nil)
+		} else {
+			r.loaded(u, b, c.piece(off, uint32(b.size)), nil)
+		}
 	}
 	return true
 }

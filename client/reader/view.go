@@ -5,7 +5,7 @@ import "context"
 // View is the bytes of a Read where they lie in the cache. They do not change, whatever becomes of the file, until Release.
 // The zero value has none.
 type View struct {
-	Parts [2][]byte // one after the other; the second may be empty
+	Parts [][]byte // one after the other
 
 	cache  *cache
 	blocks [2]*block
@@ -40,16 +40,15 @@ func (rd *Read) View(ctx context.Context) (View, error) {
 	for i, w := range rd.wants {
 		v.blocks[i] = w.block
 	}
-	for i, w := range rd.wants {
+	for _, w := range rd.wants {
 		if err := rd.await(ctx, w); err != nil {
 			v.Release()
 			return View{}, err
 		}
-		if from, data := int(w.off%blockSize), w.block.piece.data; from+len(w.dst) <= len(data) {
-			v.Parts[i] = data[from:][:len(w.dst)]
-		} else { // it ends in zeros
-			w.block.piece.copyTo(w.dst, uint32(from))
-			v.Parts[i] = w.dst
+		var zeros int
+		if v.Parts, zeros = w.block.piece.appendTo(v.Parts, int(w.off%blockSize), len(w.dst)); zeros > 0 {
+			clear(w.dst[:zeros])
+			v.Parts = append(v.Parts, w.dst[:zeros])
 		}
 	}
 	rd.r.met.bytes.Add(rd.bytes)

@@ -26,7 +26,7 @@ func TestView(t *testing.T) {
 			if forget && off == 3*blockSize {
 				r.Forget(f)
 			}
-			same(t, slices.Concat(v.Parts[:]...), want[off:][:3*blockSize/4])
+			same(t, slices.Concat(v.Parts...), want[off:][:3*blockSize/4])
 			v.Release()
 		}
 		eventually(t, "the cache is empty", func() bool { return forget || r.cache.size() == 0 })

@@ -250,6 +250,26 @@ func (p *Plan) CopyTo(dst []byte, off uint32) {
 	}
 }
 
+// Plain reports whether the answers are the planned bytes and hardly more: all have come from the data parts, and no
+// other part was asked. The Plan is Done without Err.
+func (p *Plan) Plain() bool {
+	return len(p.rest) == 1 && p.rest[0] == p.asked && !p.decoded &&
+		p.count(func(v *part) bool { return v.asked != v.need }) == 0
+}
+
+// Slices returns the n bytes of the chunk from off on where they lie in the answers, one after the other. It leaves out
+// those that were not planned. The Plan is Plain.
+func (p *Plan) Slices(off, n uint32) [][]byte {
+	list := make([][]byte, 0, n/stripe.Unit+1)
+	for s := (span{off, off + n}).within(p.asked); !s.empty(); {
+		i, at := p.g.Locate(s.from)
+		m := min(s.len(), stripe.Unit-at%stripe.Unit)
+		list = append(list, p.parts[i].from(at)[:m])
+		s.from += m
+	}
+	return list
+}
+
 // findRest works out what the stripe has to give, once the overlay is known.
 func (p *Plan) findRest() {
 	from := p.asked.from
