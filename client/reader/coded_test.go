@@ -315,26 +315,40 @@ func TestCodedMaps(t *testing.T) {
 	same(t, cut, c.data[7*unit+8:][:7])
 }
 
-// TestSchedulerOfStripes: a run goes to all disks of its stripe, and the next when one of them is nearly through.
+// TestSchedulerOfStripes: a run goes to all disks of its stripe, and the next when one of them has little left. None
+// keeps an older run of copies waiting.
 func TestSchedulerOfStripes(t *testing.T) {
-	var started []*run
-	s := scheduler{
-		start: func(u *run) { started = append(started, u) }, now: func() int64 { return 1 }, disks: map[diskID]*diskQueue{},
-	}
-	v := &survey{width: 2}
-	s.surveyed(v, 1, []diskID{{id: 1}, {id: 2}}, 0)
-	first := &run{survey: v, blocks: slices.Repeat([]*block{{}}, 15)}
-	s.add([]*run{first, {survey: v, blocks: first.blocks}})
-	for loaded := range 15 {
-		if want := 1 + loaded/(2*(8-refillAt)); len(started) != want {
-			t.Fatalf("%d runs are started after %d blocks", len(started), loaded)
+	const share = spreadAt + 5
+	for _, withCopies := range []bool{false, true} {
+		var started []*run
+		s := scheduler{
+			start: func(u *run) { started = append(started, u) }, now: func() int64 { return 1 },
+			disks: map[diskID]*diskQueue{},
 		}
-		s.doneSpread(first)
+		v, copies := &survey{width: 2}, new(survey)
+		s.surveyed(v, 1, []diskID{{id: 1}, {id: 2}}, 0)
+		s.surveyed(copies, 2, []diskID{{id: 1}}, 0)
+		first := &run{survey: v, blocks: slices.Repeat([]*block{{}}, 2*share-1)}
+		runs, left := []*run{first, {survey: v, blocks: first.blocks}}, spreadAt
+		if withCopies {
+			runs, left = slices.Insert(runs, 1, &run{survey: copies, blocks: []*block{{}}}), refillAt
+		}
+		s.add(runs)
+		for loaded := range first.blocks {
+			want := runs
+			if loaded < 2*(share-left) {
+				want = runs[:1]
+			}
+			if !slices.Equal(started, want) {
+				t.Fatalf("%d of %d runs are started after %d blocks", len(started), len(runs), loaded)
+			}
+			s.doneSpread(first)
+		}
+		if a, b := v.disks[0].blocks, v.disks[1].blocks; a != share+len(runs)-2 || b != share {
+			t.Errorf("the disks have %d and %d blocks left to read", a, b)
+		}
 	}
-	if a, b := v.disks[0].blocks, v.disks[1].blocks; a != 8 || b != 8 {
-		t.Errorf("the disks have %d and %d blocks of the second run to read", a, b)
-	}
-	if short, long := codedRun(20<<20, 4), codedRun(192<<20, 4); short != runShort || long != 4*runLong {
+	if short, long := codedRun(20<<20, 4), codedRun(192<<20, 4); short != runShort || long != 4*runShort {
 		t.Errorf("runs of %d and %d bytes", short, long)
 	}
 }

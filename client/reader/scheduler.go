@@ -17,6 +17,9 @@ const (
 	// refillAt is how many blocks a hard disk may have left when it is given its next run: it does not idle while the
 	// requests travel.
 	refillAt = 3
+	// spreadAt is that for a run of a Coded chunk, while no older run waits. Its blocks count for all its disks until
+	// the slowest has read them, so the others have less left than it seems.
+	spreadAt = 2 * runLong / blockSize
 	// surveyPatience is how long chunkservers may take to say which disks have a chunk.
 	surveyPatience = time.Second
 	// avoidFor is how long a disk gets no run that another one can read, after it has been too slow for one.
@@ -27,7 +30,7 @@ const (
 // of which it has a replica. So every disk reads long runs in order, one that is slow or busy with other mounts gets fewer, and
 // runs that are not begun cost nothing when their program stops.
 //
-// A run of a Coded chunk goes to the disks of all parts that are read, as soon as one of them is free.
+// A run of a Coded chunk goes to the disks of all parts that are read, as soon as one of them has little to do.
 type scheduler struct {
 	start func(*run)      // does not wait
 	drop  func(*run) bool // false: it is wanted
@@ -93,7 +96,7 @@ func (s *scheduler) surveyed(v *survey, id chunk.ID, disks []diskID, far int) {
 // done notes that a block has come from a disk, or will not.
 func (s *scheduler) done(d *diskQueue) {
 	s.mu.Lock()
-	if d.blocks--; d.blocks != refillAt {
+	if d.blocks--; d.blocks != refillAt && d.blocks != spreadAt {
 		s.mu.Unlock()
 		return
 	}
@@ -132,13 +135,17 @@ func (s *scheduler) cancel(of *Stream) {
 // dispatch starts the runs whose time has come. mu is held, and released.
 func (s *scheduler) dispatch() {
 	var due []*run
-	now := s.now()
+	now, passed := s.now(), false
 	s.waiting = slices.DeleteFunc(s.waiting, func(u *run) bool {
 		if !u.survey.done {
 			return false
 		}
-		d := u.best(now)
-		if d != nil && d.blocks > refillAt && !u.wanted {
+		d, most := u.best(now), refillAt
+		if u.survey.width > 0 && !passed {
+			most = spreadAt
+		}
+		if d != nil && d.blocks > most && !u.wanted {
+			passed = true
 			return false
 		}
 		if width := u.survey.width; width > 0 {
