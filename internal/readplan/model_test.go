@@ -159,5 +159,11 @@ func right(p *Plan, off, cut uint32, want []byte) bool {
 	got := bytes.Repeat([]byte{0xee}, len(want))
 	p.CopyTo(got[:cut], off)
 	p.CopyTo(got[cut:], off+cut)
+	if p.Plain() {
+		lying := bytes.Join(append(p.Slices(off, cut), p.Slices(off+cut, uint32(len(want))-cut)...), nil)
+		if !bytes.Equal(append(lying, make([]byte, len(want)-len(lying))...), want) {
+			return false
+		}
+	}
 	return bytes.Equal(got, want)
 }
