@@ -333,3 +333,32 @@ func TestErasureCodingUnderPostgreSQL(t *testing.T) {
 		w.add(2)
 	}
 }
+
+// A mount of ff58a91 that comes after the stripes gets errors, never zeros, and changes nothing.
+func TestErasureCodingWithReleasedMount(t *testing.T) {
+	if !fullSize {
+		t.Skip("it builds a release; make stripes runs it")
+	}
+	today, released := program, buildReleased(t, "ff58a91")
+	defer func() { program = today }()
+	w := startWide(t)
+	w.random("bare", 8<<20)
+	w.await("it is coded", func(k *wire.ChunkStatus, s *wire.StripeStatus) bool { return s.Chunks == k.Total })
+	program = released
+	old := w.second()
+	program = today
+	got := filepath.Join(t.TempDir(), "got")
+	for _, script := range []string{
+		`cat $F`, `dd if=$F bs=4k skip=300 count=1 iflag=direct`,
+		`echo more | dd of=$F oflag=append conv=notrunc,fsync`, `echo over | dd of=$F seek=1 conv=notrunc,fsync`,
+		`fallocate -p -o 4096 -l 1M $F`,
+	} {
+		t.Log(w.sh(fmt.Sprintf(`F=%s/cold/bare; if { %s; } > %s; then exit 1; fi; test ! -s %[3]s`, old, script, got)))
+	}
+	if out, err := w.try("class", "create", "colder", "ec(3,2)"); err == nil || !strings.Contains(out, old) {
+		t.Errorf("a new code while the mount is there: %v\n%s", err, out)
+	}
+	w.sh(fmt.Sprintf(`cp %s/bare %[1]s/copies; cp %[1]s/copies %s/cold/; cmp %[1]s/copies %[2]s/cold/copies`, w.twins, old))
+	w.unmount(old)
+	w.compare()
+}
