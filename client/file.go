@@ -29,6 +29,7 @@ type File struct {
 	closed atomic.Bool
 	memory *fileMemory
 	stream reader.Stream
+	found  atomic.Pointer[foundData] // by the last Seek for data
 	fence  fence
 	split  splitWrite
 }

@@ -2,14 +2,12 @@ package client
 
 import (
 	"context"
-	"errors"
 	"syscall"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/reader"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
-	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -128,48 +126,6 @@ func (r *Reading) end(err error) (int, error) {
 func (f *File) wasRead() bool {
 	f.used = true
 	return f.flags&syscall.O_NOATIME == 0 && f.n.wasRead()
-}
-
-// Seek finds the next data or hole from off on (SeekData, SeekHole), as
-// lseek(2). status.NoDevice: off is at or behind the end, or only a hole follows.
-func (f *File) Seek(ctx context.Context, off int64, whence int) (int64, error) {
-	if whence != SeekData && whence != SeekHole {
-		return 0, status.Invalid
-	}
-	n := f.n
-	if err := f.enter(ctx, inode.R); err != nil {
-		return 0, err
-	}
-	defer func() {
-		n.leave(inode.R)
-		n.mu.Unlock()
-	}()
-	size := int64(n.attr.Size)
-	if off < 0 || off >= size {
-		return 0, status.NoDevice
-	}
-	if err := n.flush(ctx); err != nil {
-		return 0, err
-	}
-	n.mu.Unlock()
-	defer n.mu.Lock()
-	if whence == SeekHole {
-		return f.c.reader.Seek(ctx, readFile{n}, off, size, false)
-	}
-	found := int64(-1)
-	err := n.eachChunk(ctx, off, size, func(index uint32) (bool, error) {
-		begin := int64(index) * chunk.Size
-		at, err := f.c.reader.Seek(ctx, readFile{n}, max(off, begin), min(size, begin+chunk.Size), true)
-		if errors.Is(err, status.NoDevice) {
-			return true, nil
-		}
-		found = at
-		return false, err
-	})
-	if err == nil && found < 0 {
-		return 0, status.NoDevice
-	}
-	return max(found, 0), err
 }
 
 // CutOff calls each with the bytes that the chunkservers have where the file reads as zeros

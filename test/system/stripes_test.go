@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/varvefs/varve/wire"
 )
 
@@ -281,6 +283,45 @@ func TestErasureCodingWithBadBlocks(t *testing.T) {
 	w.must(err)
 	if !bytes.Equal(got, data) || !strings.Contains(out, fmt.Sprintf("only %d bytes", 4*block)) {
 		t.Errorf("all but four blocks are kept: %t\n%s", bytes.Equal(got, data), out)
+	}
+}
+
+// A lost part counts as data, also where it has holes. When it is rebuilt between two seeks, these must still agree.
+func TestErasureCodingBetweenSeeks(t *testing.T) {
+	const files, hole, size = 8, 1 << 20, 4 << 20
+	w := startWide(t)
+	w.sh(fmt.Sprintf(`for i in $(seq %d); do
+		echo first > $M/cold/$i; echo last | dd of=$M/cold/$i bs=%d seek=1 conv=notrunc,fsync status=none; done`, files, size))
+	w.await("they are coded", func(_ *wire.ChunkStatus, s *wire.StripeStatus) bool { return s.Chunks == files })
+	w.destroy(2)
+	other, found := w.second(), map[*os.File]int64{}
+	for i := range files {
+		f, err := os.Open(fmt.Sprintf("%s/cold/%d", other, i+1))
+		w.must(err)
+		defer func() { _ = f.Close() }() // it was only read
+		at, err := f.Seek(hole, unix.SEEK_DATA)
+		if w.must(err); at < size {
+			found[f] = at
+		}
+	}
+	if len(found) == 0 {
+		t.Fatal("no file has lost a data part")
+	}
+	w.add(2)
+	w.awaitWhole()
+	for f, data := range found {
+		w.until(time.Minute, "the mount knows the new parts", func() bool {
+			again, err := os.Open(f.Name())
+			w.must(err)
+			_, err = again.ReadAt(make([]byte, hole), hole) // a degraded read has the mount ask for the parts again
+			w.must(errors.Join(err, unix.Fadvise(int(again.Fd()), 0, 0, unix.FADV_DONTNEED)))
+			at, err := again.Seek(hole, unix.SEEK_DATA)
+			w.must(errors.Join(err, again.Close()))
+			return at == size
+		})
+		if at, err := f.Seek(data, unix.SEEK_HOLE); err != nil || at <= data {
+			t.Errorf("the data at %d ends at %d: %v", data, at, err)
+		}
 	}
 }
 
