@@ -257,6 +257,10 @@ func (o *operator) watchDrains() (some bool) {
 	for _, h := range w.servers {
 		i := slices.IndexFunc(reply.Drains, func(d wire.DrainStatus) bool { return d.Server == h.id.String() })
 		switch {
+		case h.removed && w.Calm && i >= 0 && reply.Drains[i].State == wire.DrainRunning:
+			// A spare copy came to be needed before the master had noticed the removal. It asks for this.
+			_, err := order[wire.ForgetReply](o, wire.AskForget, &wire.ForgetArgs{Server: h.id.String(), Force: true})
+			o.expect(err, status.Busy, status.Again, status.NotKnown)
 		case h.removed:
 			continue
 		case i < 0:
