@@ -70,7 +70,10 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 		}
 		return op, nil
 	}
-	c.done = c.finish(l, func(state.Result) wire.Message {
+	c.done = c.finish(l, func(res state.Result) wire.Message {
+		if res.Repeat && m.Count == 1 {
+			l.chunks.Leases.Repeated(c.s.id, m.Once.Seq, m.Ino, m.First)
+		}
 		locs := leasesFor(l, c.s, m.Ino, m.First, m.Count, place)
 		return &wire.LeaseReply{Chunks: locs, Blocks: l.attr(m.Ino).Blocks}
 	})

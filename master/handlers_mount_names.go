@@ -138,6 +138,9 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		if m.What == inode.Symlink {
 			reply.Target = []byte(m.Target)
 		}
+		if res.Repeat && m.Lease {
+			l.chunks.Leases.Repeated(c.s.id, m.Once.Seq, res.Ino, 0)
+		}
 		reply.Chunks = leasesFor(l, c.s, res.Ino, 0, 1, &place)
 		reply.Lease = len(reply.Chunks) > 0
 		return reply

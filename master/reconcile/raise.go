@@ -22,6 +22,7 @@ type Raise struct {
 	Next   chunk.Version  // that they get
 	Blind  bool           // a chunkserver had not told what it has when the copies were looked up
 	Refill bool           // the writer sends all bytes of the chunk again: see wire.LeaseFail.Refill
+	Unused bool           // the writer has never learnt the set: no copy has a write of this lease
 	known  bool           // the set was known
 	older  bool           // else: copies from before the lease will do
 	ahead  int            // how often copies were taken for being above Next
@@ -102,7 +103,7 @@ func (r *Raise) Judge(c *state.ChunkInfo, missing bool, answers []Answer[wire.Em
 		return Again, nil, nil
 	case len(good) == 0 && len(unsure) > 0:
 		return 0, nil, status.Errorf(status.NoServers, "chunk %v: of its chunkservers none answers: %v", r.Chunk, unsure)
-	case !r.known && len(good) == 0 && !r.older && missing:
+	case !r.known && len(good) == 0 && !r.older && missing && !(r.Unused && (c.Fresh || len(others) > 0)):
 		// Older copies must not be raised: those with the last writes would not differ from them when they come back.
 		return 0, nil, status.Errorf(status.NoServers, "chunk %v: the copies with the last writes may be on a server that is away", r.Chunk)
 	case len(good) == 0 && r.Low > c.Min:

@@ -158,6 +158,16 @@ func (s *State) Replied(session, seq uint64) (Result, bool) {
 	return old.result(), true
 }
 
+// LastAbout reports whether a request is remembered, and no later one of its session about the same inode was executed.
+func LastAbout(s *State, session, seq uint64) bool {
+	ses := s.session(session)
+	if ses == nil {
+		return false
+	}
+	own, ok := ses.find(seq)
+	return ok && !slices.ContainsFunc(ses.replies[ses.place(seq)+1:], func(p reply) bool { return p.ino == own.ino })
+}
+
 func (p *reply) result() Result {
 	return Result{Code: p.code, Ino: p.ino, Gone: p.gone, Orphan: p.orphan, Codes: p.codes, Count: p.count, Repeat: true}
 }

@@ -228,6 +228,7 @@ func serversOf(loc wire.ChunkLoc) (list []chunk.Server) {
 type leaseRequest struct {
 	c        *cluster
 	ino      inode.Ino
+	index    uint32
 	patience time.Time
 	polled   bool
 	have     Existing
@@ -241,7 +242,7 @@ func (c *cluster) prepare(ino inode.Ino) *leaseRequest {
 	return r
 }
 
-func (r *leaseRequest) Retry()              { r.have, r.err = r.c.Leases.Prepare(r, r.ino, 0, 1) }
+func (r *leaseRequest) Retry()              { r.have, r.err = r.c.Leases.Prepare(r, r.ino, r.index, 1) }
 func (r *leaseRequest) Abort(err error)     { r.err = err }
 func (r *leaseRequest) Session() uint64     { return session }
 func (r *leaseRequest) Patience() time.Time { return r.patience }

@@ -114,15 +114,31 @@ func (l *Leases) unshareBare(c Change, at position) error {
 
 // renewable makes c wait until the set of a lease is known. A master that began to lead while the lease was open does
 // not know it, and a copy that was away at the grant looks like a member. So the version is raised where the writer's
-// last writes are, and nowhere else.
+// last writes are, and nowhere else. There are none under a lease that is unused: see Repeated.
 func (l *Leases) renewable(c Change, id chunk.ID) error {
 	if err := l.versions.busy(id); err != nil || len(l.replicas.plan.LeaseSet(id)) > 0 {
 		return err
 	}
-	if !l.servers.Missing() || !l.servers.Await(c) {
+	k, _ := l.host.State().Chunk(id)
+	placeable := l.versions.isUnused(&k) && (k.Fresh || len(l.replicas.Valid(id)) >= l.writeQuorum(k.Ino))
+	if placeable || !l.servers.Missing() || !l.servers.Await(c) {
 		l.versions.raise(id, nil, false, resume(c))
 	}
 	return wait.ErrWaiting
+}
+
+// Repeated is told that a session has sent the request again for which it got the lease on one chunk. So it has never
+// learnt where to write, and no chunkserver that is away can have anything of it. Only a later request might have told it,
+// if nobody waits for this one any more.
+func (l *Leases) Repeated(session, seq uint64, ino inode.Ino, index uint32) {
+	st := l.host.State()
+	st.FileChunks(ino, index, 1, func(k state.ChunkSlot) bool {
+		raised := k.Min == k.Version && !(k.Fresh && k.Version == 1)
+		if k.Lease == session && !raised && len(l.replicas.plan.LeaseSet(k.ID)) == 0 && state.LastAbout(st, session, seq) {
+			l.versions.unused[k.ID] = k.Version
+		}
+		return true
+	})
 }
 
 // Renew replaces a bound token of an earlier leader for a lease that is still open, and returns nil for anything else.
@@ -258,6 +274,7 @@ func (l *Leases) Ending(session uint64, ending []state.LeaseEnd) (list []state.L
 func (l *Leases) Ended(ended []state.LeaseEnd) {
 	for _, e := range ended {
 		delete(l.versions.ending, e.Chunk)
+		delete(l.versions.unused, e.Chunk)
 		if k, ok := l.host.State().Chunk(e.Chunk); ok && k.Lease == 0 {
 			l.replicas.plan.LeaseEnd(e.Chunk, e.Written)
 			l.replicas.tokens.endLease(e.Chunk, !e.Written)

@@ -111,6 +111,32 @@ func TestRefillOverStaleCopy(t *testing.T) {
 	}
 }
 
+// The answer that granted a lease was lost with its master. The next one does not wait for a chunkserver that is away,
+// unless the mount may have got the lease by a later request.
+func TestRenewalOfAnUnusedLease(t *testing.T) {
+	for _, k := range []struct{ fresh, later bool }{{true, false}, {false, false}, {true, true}, {false, true}} {
+		c := newCluster(t, 3)
+		ino, loc := c.store()
+		grant := &state.Lease{Ino: ino, Count: 1}
+		if k.fresh {
+			grant.First = 1
+		}
+		if c.host.State().Apply(&state.Entry{Session: session, Seq: 1, Op: grant}); k.later {
+			c.host.State().Apply(&state.Entry{Session: session, Seq: 2, Op: grant})
+		}
+		c.server(loc.Replicas[0].Server).die()
+		c.failOver()
+		c.Leases.Repeated(session, 1, ino, grant.First)
+		r := &leaseRequest{c: c, ino: ino, index: grant.First, patience: c.host.Now().Add(serverWait)}
+		r.Retry()
+		c.host.Run()
+		locs := c.Leases.Granted(session, Mount{}, ino, grant.First, 1, nil)
+		if r.waiting() != k.later || !k.later && (r.err != nil || len(locs) != 1) {
+			t.Errorf("%+v: renewed as %+v: %v", k, locs, r.err)
+		}
+	}
+}
+
 // A new leader does not know the set of an open lease, and raises the version before it renews the lease.
 func TestRenewalAfterTakeover(t *testing.T) {
 	c := newCluster(t, 2)

@@ -22,12 +22,15 @@ type versions struct {
 	ending  map[chunk.ID]bool // the entry that ends the lease is not applied yet
 	// tried has versions that some copies may have got though the changelog has not. No other copy may get them.
 	tried map[chunk.ID]chunk.Version
+	// unused has the versions of leases of an earlier leader under which nothing can have been written.
+	unused map[chunk.ID]chunk.Version
 }
 
 func newVersions(t *term, servers *Servers, orders *orders, replicas *Replicas, d *Disks, p *Placer) *versions {
 	return &versions{
 		term: t, servers: servers, orders: orders, replicas: replicas, disks: d, placer: p,
 		raising: map[chunk.ID]bool{}, ending: map[chunk.ID]bool{}, tried: map[chunk.ID]chunk.Version{},
+		unused: map[chunk.ID]chunk.Version{},
 	}
 }
 
@@ -46,7 +49,15 @@ func (v *versions) busy(id chunk.ID) error {
 func (v *versions) ahead(id chunk.ID) bool { return v.raising[id] || v.tried[id] != 0 }
 
 // forget is told that a chunk is gone, or that its version in the changelog is above all that were tried.
-func (v *versions) forget(id chunk.ID) { delete(v.tried, id) }
+func (v *versions) forget(id chunk.ID) {
+	delete(v.tried, id)
+	delete(v.unused, id)
+}
+
+// isUnused reports whether nothing can have been written under the lease of a chunk.
+func (v *versions) isUnused(c *state.ChunkInfo) bool {
+	return c.Lease != 0 && v.unused[c.ID] == c.Version
+}
 
 // raise raises the copies of a leased chunk, except those on failed, and calls done. For refill see wire.LeaseFail.
 func (v *versions) raise(id chunk.ID, failed []chunk.Server, refill bool, done func(error)) {
@@ -63,6 +74,7 @@ func (v *versions) raise(id chunk.ID, failed []chunk.Server, refill bool, done f
 	begin := func() {
 		r := reconcile.NewRaise(&info, v.replicas.plan.LeaseSet(id), v.replicas.likely(id), failed, v.host.Epoch())
 		r.Blind, r.Next, r.Refill = v.servers.Missing() || v.disks.mayHold(&info), max(r.Next, v.tried[id]+1), refill
+		r.Unused = v.isUnused(&info)
 		v.attempt(r, func(err error) {
 			if err != nil {
 				v.tried[id] = r.Next
