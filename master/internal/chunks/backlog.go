@@ -21,6 +21,7 @@ type candidate struct {
 	want stripe.Geometry // of its class, when it was entered
 
 	passedOver bool   // it was being written when it was due
+	unplaced   bool   // the last look at it has found no chunkservers
 	overlay    uint32 // bytes
 	measured   bool   // overlay is known, for one look
 	failures   uint8  // in a row
@@ -77,6 +78,16 @@ func (b *backlog) shelve(k *candidate, due time.Time) {
 		b.remove(k.id)
 	}
 	b.put(k, due)
+}
+
+// recall makes the unplaced candidates due, and lets their pauses begin anew.
+func (b *backlog) recall(now time.Time) {
+	for _, k := range b.queue {
+		if k.unplaced {
+			k.due, k.failures = now, 1
+		}
+	}
+	heap.Init(&b.queue)
 }
 
 func (b *backlog) remove(id chunk.ID) {

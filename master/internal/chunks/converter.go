@@ -24,6 +24,7 @@ type Converter struct {
 	orders     *orders
 	replicas   *Replicas
 	replicator *Replicator
+	health     *Health
 	recovery   *Recovery
 	clones     *clones
 	recoder    *recoder
@@ -34,6 +35,9 @@ type Converter struct {
 	preempted map[chunk.ID]*preemption // for a fold
 	unsized   map[chunk.Server][]*candidate
 	posted    bool // a call of dispatch is on its way
+
+	recalled time.Time // when the unplaced candidates were last made due
+	changes  uint64    // of health, at that time
 }
 
 // conversion is one that is under way.
@@ -49,14 +53,15 @@ const (
 	busyRetry    = time.Second      // at least, between two looks at a chunk that is being written, or cannot be read
 	maxFoldWaits = 4                // chunks whose writers are preempted at a time
 	retryMost    = time.Hour        // between two attempts that fail
+	recallEvery  = 10 * time.Second // at least, between two looks at all that are unplaced
 	repeatSoon   = time.Millisecond // behind the others that are due
 )
 
-func newConverter(coding *Coding, r *Replicator, recovery *Recovery, clones *clones) *Converter {
+func newConverter(coding *Coding, r *Replicator, h *Health, recovery *Recovery, clones *clones) *Converter {
 	list := newBacklog(backlogSize)
 	return &Converter{
-		term: r.term, orders: r.orders, replicas: r.replicas, replicator: r, recovery: recovery, clones: clones,
-		recoder: r.recoder, finder: &finder{term: r.term, coding: coding, backlog: list}, backlog: list,
+		term: r.term, orders: r.orders, replicas: r.replicas, replicator: r, health: h, recovery: recovery,
+		clones: clones, recoder: r.recoder, finder: &finder{term: r.term, coding: coding, backlog: list}, backlog: list,
 		running: map[chunk.ID]*conversion{}, preempted: map[chunk.ID]*preemption{},
 		unsized: map[chunk.Server][]*candidate{},
 	}
@@ -77,7 +82,17 @@ func (c *Converter) tick() {
 	}
 	maps.DeleteFunc(c.preempted, func(_ chunk.ID, p *preemption) bool { return c.host.Now().Sub(p.at) > copyRetry })
 	c.finder.tick()
+	c.recall()
 	c.dispatch()
+}
+
+// recall tries those again that found no place, when a chunkserver has come or may be well again. Else they would pause
+// for as long again as it was away.
+func (c *Converter) recall() {
+	if now := c.host.Now(); c.changes != c.health.changes && now.Sub(c.recalled) >= recallEvery {
+		c.recalled, c.changes = now, c.health.changes
+		c.backlog.recall(now)
+	}
 }
 
 // leaseEnded follows an entry that has ended the lease on a chunk.
@@ -130,7 +145,7 @@ func (c *Converter) look(k *candidate) placement.Verdict {
 		of = c.formOf(&info)
 	}
 	now, measured := c.host.Now(), k.measured
-	k.measured = false
+	k.measured, k.unplaced = false, false
 	busy := info.Lease != 0 || now.Sub(k.written) < c.cfg.StripeDelay
 	switch {
 	case of.final(), info.Lease != 0 && !info.Coded, !c.finder.possible(&info, &of):
@@ -211,6 +226,7 @@ func (c *Converter) retry(k *candidate) {
 func (c *Converter) start(k *candidate, info *state.ChunkInfo, of *form) placement.Verdict {
 	from := c.recoder.source(info)
 	if !Readable(&from) || !info.Bare && len(c.replicas.Valid(k.id)) == 0 {
+		k.unplaced = true
 		c.retry(k)
 		return placement.NoPlace
 	}
@@ -228,6 +244,7 @@ func (c *Converter) start(k *candidate, info *state.ChunkInfo, of *form) placeme
 		c.backlog.put(k, c.host.Now().Add(repeatSoon))
 	case placement.NoPlace:
 		delete(c.preempted, k.id)
+		k.unplaced = true
 		c.retry(k)
 	case placement.Ordered:
 		c.run(k, info, *of, &order)

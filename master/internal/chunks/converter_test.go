@@ -206,6 +206,19 @@ func TestFailingConversionsBackOff(t *testing.T) {
 	c.wantStripe(ino, ec42)
 }
 
+func TestConversionGoesOnWhenAChunkserverIsWellAgain(t *testing.T) {
+	c := codingCluster(t, 6, "", "ec(4,2)")
+	ino, s := c.written(fileSize), c.server(1)
+	s.reg.Disks[0].Slow = true
+	s.sendBeat()
+	c.pass(stripeDelay + 70*time.Second) // the next attempt would be after 127 s
+	c.wantCopies(ino, 3)
+	s.reg.Disks[0].Slow = false
+	s.sendBeat()
+	c.pass(time.Second)
+	c.wantStripe(ino, ec42)
+}
+
 func TestLeaseWaitsForTheEntryOfAConversion(t *testing.T) {
 	c, ino := converting(t)
 	c.release()

@@ -23,6 +23,8 @@ type Health struct {
 	avoid       []chunk.Server // get nothing new while others have space
 	apart       []chunk.Server // are at an end of a broken path between chunkservers
 	unreachable []chunk.Server // the probes do not find them where mounts look for them
+
+	changes uint64 // counts new verdicts, and chunkservers that have become ready
 }
 
 func newHealth(t *term, servers *Servers, replicas *Replicas) *Health {
@@ -72,6 +74,7 @@ func (h *Health) update() {
 	slices.Sort(h.apart)
 	h.apart = slices.Compact(h.apart)
 	h.plan.SetHealth(sick)
+	h.changes++
 }
 
 // slowDisks reports whether some disk is slow, and whether all are that have free space.

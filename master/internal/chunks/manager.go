@@ -65,7 +65,7 @@ func assemble(t *term, own ownAddress) *Manager {
 	maintenance := newMaintenance(t, servers, replicas)
 	clones := newClones(t, servers, orders, replicas)
 	coding := &Coding{term: t, servers: servers, plan: replicas.plan}
-	converter := newConverter(coding, replicator, recovery, clones)
+	converter := newConverter(coding, replicator, health, recovery, clones)
 	replicas.awaitsCoding = converter.finder.awaitsCoding
 	streams := &Streams{
 		term: t, replicas: replicas, health: health, recovery: recovery, versions: versions, coding: coding,
