@@ -140,7 +140,7 @@ func (f *file) acquire(r inode.Rights) (got bool, err error) {
 // lookUp finds the file by its name, if it is one of the first ones. The answer brings R and the place of the first chunk.
 func (f *file) lookUp() {
 	i := slices.Index(f.m.w.files, f.ino)
-	if i >= f.m.w.plan.files || f.m.w.access != nil {
+	if i < 0 || i >= f.m.w.plan.files || f.m.w.access != nil {
 		return
 	}
 	var reply wire.EntryReply
