@@ -313,6 +313,7 @@ func (t *truth) regained(m *mount, a *inode.Attr) {
 	}
 	f.cut(a.Size)
 	f.size, f.mtime, f.last, f.shaky, f.given = a.Size, a.Mtime, m, false, false
+	f.times = append(f.times, a.Mtime) // as for any write: a reader may have secured the time before it
 	f.changes++
 }
 
