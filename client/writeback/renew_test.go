@@ -63,3 +63,16 @@ func TestLeaseWithoutLocation(t *testing.T) {
 		t.Errorf("the chunk is known: %v, and no hole: %v", known, exists)
 	}
 }
+
+// TestLateSyncLeavesAChunkWhole: the master may give up the copies of a chunk whose writer has said that it has all bytes.
+func TestLateSyncLeavesAChunkWhole(t *testing.T) {
+	f, w := overStripe(chunk.Size)
+	f.Write(1, 0, oneBlock[:4096], false)
+	f.Push()
+	accept(f, w)
+	h := f.Accepted()[0]
+	w.breaks(1, nil)
+	if h.Hardened([]error{nil, nil}); !w.whole() || f.Durable(f.Stamp()) {
+		t.Error("the bytes are released")
+	}
+}

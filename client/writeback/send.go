@@ -398,7 +398,8 @@ func (h *Hardening) Hardened(errs []error) {
 	if h.round != w.round {
 		return
 	}
-	ok := true
+	// The master may have been told that all bytes are still here, and may give these copies up.
+	ok := len(w.recovery.broken) == 0 || !w.whole()
 	for i, err := range errs {
 		if err != nil {
 			w.breaks(h.Loc.Replicas[i].Server, err)

@@ -22,7 +22,7 @@ type Raise struct {
 	Next   chunk.Version  // that they get
 	Blind  bool           // a chunkserver had not told what it has when the copies were looked up
 	Refill bool           // the writer sends all bytes of the chunk again: see wire.LeaseFail.Refill
-	Unused bool           // the writer has never learnt the set: no copy has a write of this lease
+	Unused bool           // no copy has a write of this lease that the writer could not send again
 	known  bool           // the set was known
 	older  bool           // else: copies from before the lease will do
 	ahead  int            // how often copies were taken for being above Next

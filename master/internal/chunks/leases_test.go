@@ -111,6 +111,24 @@ func TestRefillOverStaleCopy(t *testing.T) {
 	}
 }
 
+// A writer that has all bytes of a fresh chunk needs no chunkserver that has not come to the new leader.
+func TestRefillAfterTakeover(t *testing.T) {
+	c := newCluster(t, 3)
+	ino, loc := c.create()
+	c.server(loc.Replicas[0].Server).die()
+	c.failOver()
+	fail := func(refill bool) error {
+		m := &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version, Refill: refill}
+		_, err := await(c, func(done func([]wire.ChunkLoc, error)) { c.Leases.Fail(session, Mount{}, m, done) })
+		return err
+	}
+	early := fail(true)
+	if c.pass(serverWait); early == nil || fail(false) == nil {
+		t.Fatalf("the chunkserver is not waited for; at first: %v", early)
+	}
+	c.must(fail(true))
+}
+
 // The answer that granted a lease was lost with its master. The next one does not wait for a chunkserver that is away,
 // unless the mount may have got the lease by a later request.
 func TestRenewalOfAnUnusedLease(t *testing.T) {

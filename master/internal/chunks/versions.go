@@ -74,7 +74,8 @@ func (v *versions) raise(id chunk.ID, failed []chunk.Server, refill bool, done f
 	begin := func() {
 		r := reconcile.NewRaise(&info, v.replicas.plan.LeaseSet(id), v.replicas.likely(id), failed, v.host.Epoch())
 		r.Blind, r.Next, r.Refill = v.servers.Missing() || v.disks.mayHold(&info), max(r.Next, v.tried[id]+1), refill
-		r.Unused = v.isUnused(&info)
+		// Right after a change of the leader its copies are most likely about to be reported.
+		r.Unused = v.isUnused(&info) || r.Refills(&info) && v.host.Now().Sub(v.begun) >= v.cfg.ServerWait
 		v.attempt(r, func(err error) {
 			if err != nil {
 				v.tried[id] = r.Next
