@@ -201,6 +201,9 @@ func (t *truth) wrote(m *mount, ino inode.Ino, off uint64, p []byte, mtime int64
 		// A mount writes only when it has decided about what was stranded. What is in doubt still was told by a Commit
 		// whose answer came late, and is not written again.
 		c.given = c.given || c.by == m && c.lost
+		if c.by == m && !c.lost && f.last != m && f.last != nil { // it was delivered before the other one wrote
+			c.whole = nil
+		}
 	}
 	c := &change{by: m, off: off, old: make([]byte, len(p)), new: append([]byte(nil), p...), whole: p, size: f.size}
 	f.read(off, c.old)
