@@ -39,7 +39,7 @@ func (f *File) Seek(ctx context.Context, off int64, whence int) (int64, error) {
 	n.mu.Unlock()
 	defer n.mu.Lock()
 	if whence == SeekData {
-		at, err := n.nextData(ctx, off, size)
+		at, err := nextData(ctx, n, off, size)
 		if err == nil {
 			f.found.Store(&foundData{at, mtime})
 		}
@@ -53,7 +53,7 @@ func (f *File) Seek(ctx context.Context, off int64, whence int) (int64, error) {
 }
 
 // nextData is Seek for SeekData in a file of a size. It passes over the chunks that do not exist.
-func (n *node) nextData(ctx context.Context, off, size int64) (int64, error) {
+func nextData(ctx context.Context, n *node, off, size int64) (int64, error) {
 	found := int64(-1)
 	err := n.eachChunk(ctx, off, size, func(index uint32) (bool, error) {
 		begin := int64(index) * chunk.Size
