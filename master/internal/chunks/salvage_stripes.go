@@ -28,7 +28,7 @@ func (s *Salvage) whole(k *state.ChunkSlot) (bool, error) {
 }
 
 // stripeReadable reports whether enough parts of a coded chunk are valid. Damaged ones do not count: whether they
-// add up to the chunk shows only when they are read.
+// add up to the chunk shows only when they are read. A stripe without bytes needs none, yet it counts as lost, too.
 func (s *Salvage) stripeReadable(id chunk.ID) (yes bool, unsure error) {
 	t, _ := s.stripes().Of(id)
 	n := 0
@@ -39,7 +39,7 @@ func (s *Salvage) stripeReadable(id chunk.ID) (yes bool, unsure error) {
 			unsure = err
 		}
 	}
-	if n >= int(t.K) || t.Valid == 0 {
+	if n >= int(t.K) {
 		return true, nil
 	}
 	return false, unsure

@@ -312,6 +312,20 @@ func TestSalvageOfCodedChunks(t *testing.T) {
 	}
 }
 
+// The fold of a chunk that was punched as a whole leaves a stripe without bytes. Its alarm can be cleared, too.
+func TestSalvageOfAnEmptyStripe(t *testing.T) {
+	c := codingCluster(t, 7, "", "ec(4,2)")
+	c.recode = func(_ *wire.Recode, reply *wire.RecodeReply) { reply.Length = 0 }
+	ino := c.coded()
+	for _, p := range c.first(ino).Stripe.Parts[:3] {
+		c.lose(p.Loc())
+	}
+	if reply, err := c.salvage(ino); err != nil || *reply != (wire.RepairReply{Repaired: 1}) {
+		t.Fatalf("%+v, %v", reply, err)
+	}
+	c.wantCopies(ino, 3)
+}
+
 // The part does not make the stripe whole, but its bytes were given up for nothing.
 func TestSalvageEndsIfAPartComesBack(t *testing.T) {
 	c := codingCluster(t, 7, "", "ec(4,2)")
