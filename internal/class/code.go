@@ -67,8 +67,9 @@ func (r *Rule) formatParts(separator string, spell func(string) string) string {
 var (
 	// codeBegins and codeForms match "ec(4,2)", SaunaFS's "$ec(4,2)", and MooseFS's "EC4+2", "@4+2", "=4+2" and "@2".
 	// codeBegins also matches what is meant as a code, and is no other expression.
-	codeBegins = regexp.MustCompile(`^(?i)([@=]|\d*\s*\$?ec(\s*\(\s*\d|\s+\d|\d+\s*\+\s*\d)|\d+\s*\+\s*\d)`)
-	codeForms  = regexp.MustCompile(
+	codeBegins = regexp.MustCompile(
+		`^(?i)([@=]|\$xor|\d*\s*\$?ec(\s*[(:]\s*\d|\s+\d|\d+\s*\+\s*\d|\d+\s*,\s*\d+\s*$)|\d+\s*\+\s*\d)`)
+	codeForms = regexp.MustCompile(
 		`^(?i)(?:\$?ec\s*\(\s*(\d+)\s*[,+]\s*(\d+)\s*\)|(?:[@=]|ec)\s*(\d+)\s*\+\s*(\d+)|[@=]\s*(\d+))`)
 )
 

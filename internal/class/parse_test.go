@@ -88,6 +88,7 @@ func TestErrors(t *testing.T) {
 		"^@4+5": "parity", "^ec(1,1)": "data parts", " ^ec(17,2):hdd": "data parts", "^ec(4)": "ec(4,2)", "^@": "ec(4,2)",
 		"ec(4,2):A,B^,C": "one for the parity", "ec(4,2):^2hdd": "label",
 		"^ec 4,2": "ec(4,2)", "^4+2": "ec(4,2)", "^2ec(4,2)": "ec(4,2)",
+		"^ec4,2": "ec(4,2)", "^ec:4+2": "ec(4,2)", "^$xor3": "ec(4,2)",
 		"3 apart=^": "host, rack", "3 apart=^rak": "host, rack", "3/A-^": "label is expected", "2:^fast": "mode is expected",
 		"2:s^:l": "twice", "2/[IP]^/[R]": "twice", "2 apart=rack^,ssd": "should end here", "^A-B": "range",
 		"^" + strings.Repeat("x", 33):         "at most 32",
