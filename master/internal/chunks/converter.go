@@ -81,9 +81,11 @@ func (c *Converter) tick() {
 		return
 	}
 	maps.DeleteFunc(c.preempted, func(_ chunk.ID, p *preemption) bool { return c.host.Now().Sub(p.at) > copyRetry })
-	c.finder.tick()
 	c.recall()
+	// First: the scan has placement look again at chunks that cannot be coded. Until it has, they count as waiting for
+	// repair, which goes before all conversions.
 	c.dispatch()
+	c.finder.tick()
 }
 
 // recall tries those again that found no place, when a chunkserver has come or may be well again. Else they would pause
