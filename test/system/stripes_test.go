@@ -190,7 +190,11 @@ func (w *wide) readWhatIsLeft(name, twin string) {
 	for unit := range int64(8) {
 		_, err := local.ReadAt(want, unit<<16)
 		w.must(err)
-		switch _, err := f.ReadAt(got, unit<<16); {
+		w.until(time.Minute, "the master answers within the mount's short timeout", func() bool {
+			_, err = f.ReadAt(got, unit<<16)
+			return !errors.Is(err, syscall.ETIMEDOUT)
+		})
+		switch {
 		case errors.Is(err, syscall.EIO):
 			failed++
 		case err != nil || !bytes.Equal(got, want):
