@@ -249,7 +249,8 @@ func (c *cluster) next() {
 		if !b.up {
 			c.fatalf("an order for server %d, which is down", o.Server)
 		}
-		if slices.Contains(o.From, o.Server) || o.Kind == Replicate && len(o.From) == 0 || len(o.Deletes) > simConfig.DeleteBatch {
+		own := o.Kind != Rebuild && slices.Contains(o.From, o.Server) // a rebuild may read the damaged part that it replaces
+		if own || o.Kind == Replicate && len(o.From) == 0 || len(o.Deletes) > simConfig.DeleteBatch {
 			c.fatalf("a bad order: %+v", o)
 		}
 		if o.Kind == Replicate || o.Kind == Move {

@@ -322,8 +322,9 @@ func TestLostStripeKeepsAllItHas(t *testing.T) {
 func TestDamagedPartsMakeUpTheNumber(t *testing.T) {
 	m := hostsFarm(t, 7)
 	m.p.cfg.Incoming = 1
-	m.storeStripe("ec(4,2)", 0, 2, 3, 4, 5, 6)
-	st := m.storeStripe("ec(4,2)", 0, 2, 3, 4, 5, 6)
+	degraded, st := m.storeStripe("ec(4,2)", 1, 2, 3, 4, 5, 6), m.storeStripe("ec(4,2)", 1, 2, 3, 4, 5, 6)
+	m.wantNone(0) // while their parts were entered, both were in the most urgent queue
+	m.p.Lost(1, []chunk.ID{degraded.IDs[0], st.IDs[0]})
 	m.p.Damaged(2, st.IDs[1:2])
 	m.p.Damaged(5, st.IDs[4:5])
 	m.wantStripes(StripeStats{Stripes: 2, Degraded: 1, Lacking: 1, Lost: 1})
