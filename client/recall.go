@@ -108,7 +108,7 @@ func (c *Client) giveBack(nodes []*node) {
 		left := nodes[:0:0]
 		for _, n := range nodes {
 			n.mu.Lock()
-			if !n.dead && !n.data.Stranded() && n.data.Pending() {
+			if !n.dead && n.holdsW() && !n.data.Stranded() && n.data.Pending() {
 				n.data.Push()
 				n.dispatch()
 				left = append(left, n)

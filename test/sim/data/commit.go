@@ -183,7 +183,7 @@ func (f *file) fsyncOnce(datasync bool) error {
 // giveBack tells the master everything that was done under W, which was recalled: nothing
 // new can be written meanwhile.
 func (f *file) giveBack() {
-	for !f.dead && !f.data.Stranded() && f.data.Pending() {
+	for !f.dead && f.caps.Holds(inode.W) && !f.data.Stranded() && f.data.Pending() {
 		f.data.Push()
 		stamp := f.data.Stamp()
 		f.awaitWithW(func() bool { return f.data.Settled(stamp) })
