@@ -81,6 +81,7 @@ func (r *request) flushed() {
 			r.finish(0, err)
 			return
 		}
+		r.raised = time.Time{} // the barrier stays until the entry is applied: a writer would wait for the changelog anyway
 		m.host.Log(r.startOp(), r.started)
 	}
 }
@@ -124,7 +125,6 @@ func (r *request) started(res state.Result, err error) {
 // files that were on their way to the changelog.
 func (r *request) awaitLeases() {
 	m := r.m
-	r.raised = time.Time{}
 	m.st.Leases(func(c state.ChunkInfo) bool {
 		if m.st.Within(c.Ino, r.source) {
 			m.host.RecoverLease(&c)

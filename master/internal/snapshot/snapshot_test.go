@@ -25,6 +25,7 @@ type fixture struct {
 	m             *Manager
 	file, outside inode.Ino
 
+	log       func(state.Op, func(state.Result, error))
 	grace     bool
 	quotaErr  error
 	recovered []chunk.ID
@@ -33,6 +34,7 @@ type fixture struct {
 
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{Host: pipelinetest.New(t)}
+	f.log = f.Host.Log
 	f.Mkdir("src")
 	f.file, f.outside = f.Create("src/f", 0, 10), f.Create("outside", 0, 0)
 	f.lead()
@@ -40,6 +42,8 @@ func newFixture(t *testing.T) *fixture {
 }
 
 func (f *fixture) lead() { f.m = New(f, f.State, f, slog.New(slog.DiscardHandler)) }
+
+func (f *fixture) Log(op state.Op, done func(state.Result, error)) { f.log(op, done) }
 
 func (f *fixture) TurnTime() time.Duration         { return stepTime }
 func (f *fixture) InGrace() bool                   { return f.grace }
@@ -152,6 +156,23 @@ func TestBarrierIsLiftedForSlowMount(t *testing.T) {
 	f.Stalled = false
 	o.want(status.Busy)
 	f.take("next").want(nil)
+}
+
+// A write between the entry's proposal and its commit would be missing in the copy.
+func TestBarrierStaysForSlowChangelog(t *testing.T) {
+	f := newFixture(t)
+	var commit func()
+	f.log = func(op state.Op, done func(state.Result, error)) { commit = func() { f.Host.Log(op, done) } }
+	o := f.take("copy")
+	o.want(wait.ErrWaiting)
+	if f.Advance(barrierTime); commit == nil || !f.m.BehindBarrier(f.file) {
+		t.Fatalf("proposed: %v; the barrier is at %d", commit != nil, f.m.barrier)
+	}
+	f.log = f.Host.Log
+	commit()
+	if o.want(nil); f.m.BehindBarrier(f.file) {
+		t.Fatal("writers still wait")
+	}
 }
 
 func TestLeaseDelaysSnapshot(t *testing.T) {
