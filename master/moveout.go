@@ -256,14 +256,17 @@ func dropOutsideAll(l *loop, sessions []*session, top inode.Ino) {
 // drainUnlinker is drainWriters for a change by which a session takes a name from a file that also has one outside its
 // root. Other sessions have given W back like any capability. An async change is exempt, since the answer to a
 // revocation would wait for it: a mount makes it only if it has nothing to write.
+//
+// The tree does not show a link or a move to the outside that is logged and not yet applied. That has taken W from the
+// session, so the tree is believed only while the session holds W.
 func drainUnlinker(c *change, ino inode.Ino, async bool) error {
 	l, s := c.loop, c.s
-	if async || !s.fenced() || l.attr(ino).Kind == inode.Dir {
+	if async || !s.fenced() || ino == 0 || l.attr(ino).Kind == inode.Dir {
 		return nil
 	}
 	outside := false
 	l.st.Names(ino, func(dir inode.Ino, _ string) { outside = outside || !inTree(l.st, dir, s.rule.Root) })
-	if !outside {
+	if !outside && l.caps.Held(ino, s.id)&inode.W != 0 {
 		return nil
 	}
 	return drainWriters(c, []*session{s}, ino)

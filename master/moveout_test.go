@@ -124,6 +124,46 @@ func TestLastNameInside(t *testing.T) {
 	}
 }
 
+// TestLastNameInsideBehindALink: the name outside is in the changelog, and not yet in the tree, when the removal is
+// logged. W that is granted between the two would be lost with what was written under it.
+func TestLastNameInsideBehindALink(t *testing.T) {
+	x := newTwoSides(t, nil)
+	guest, file := newHolder(t, x.m, "/own", wire.CredentialArgs{}).mount(x.m), x.own.file
+	logged := func(what string) (b *batch) {
+		eventually(t, what, func() bool {
+			onLoop(x.m, func(l *loop) {
+				if l.batches.open != nil && len(l.batches.open.entries) > 0 {
+					b = l.batches.take()
+				}
+			})
+			return b != nil
+		})
+		return b
+	}
+	commit := func(b *batch) {
+		onLoop(x.m, func(l *loop) {
+			l.batches.open, b = b, l.batches.open
+			l.propose()
+			l.batches.open = b
+		})
+	}
+	onLoop(x.m, func(l *loop) { l.batches.inFlight += maxInFlight }) // the changelog takes nothing
+	linked := x.keyed.start(&wire.Link{Ino: file, Parent: x.secret.dir, Name: "link"}, &wire.EntryReply{})
+	link := logged("the link is logged")
+	removed := guest.start(&wire.Remove{Parent: x.own.dir, Name: "own-file", Ino: file, Open: true}, &wire.RemoveReply{})
+	removal := logged("the removal is logged")
+	commit(link)
+	comes(t, "the link", linked)
+	written := guest.start(&wire.Acquire{Ino: file, Rights: inode.R | inode.W}, &wire.AttrReply{})
+	guest.getattr(file)
+	commit(removal)
+	onLoop(x.m, func(l *loop) { l.batches.inFlight -= maxInFlight })
+	comes(t, "the removal", removed)
+	if err := result(t, "W", written); status.CodeOf(err) != status.Stale {
+		t.Errorf("W: %v", err)
+	}
+}
+
 // TestSessionOpenedDuringAMoveOut: the rename is logged behind the session's beginning, and has not seen it.
 func TestSessionOpenedDuringAMoveOut(t *testing.T) {
 	x := newTwoSides(t, nil)
