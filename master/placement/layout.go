@@ -13,6 +13,7 @@ import (
 type Layout struct {
 	p *Placement
 
+	known     map[chunk.Server]string // see SetKnown
 	draining  map[chunk.Server]bool
 	racks     numbering[string]
 	labels    numbering[class.Labels]
@@ -141,15 +142,30 @@ func (l *Layout) SetLabels(id chunk.Server, labels class.Labels) {
 	}
 }
 
+// SetKnown gives the hosts of all servers of the changelog, of which some may not have come yet. It keeps the map.
+func (l *Layout) SetKnown(hosts map[chunk.Server]string) {
+	l.changeHosts(func() { l.known = hosts })
+}
+
+// changeHosts makes a change to servers that have not come, which matters only if it decides singleHost.
+func (l *Layout) changeHosts(change func()) {
+	was := l.singleHost()
+	if change(); l.singleHost() != was {
+		l.changed()
+	}
+}
+
 // SetDraining says whether a server drains: it gets no new copy, and those that it has are moved. The server need not
 // have come yet.
 func (l *Layout) SetDraining(id chunk.Server, on bool) {
 	if l.draining[id] == on {
 		return
 	}
-	if l.draining[id] = on; !on {
-		delete(l.draining, id)
-	}
+	l.changeHosts(func() {
+		if l.draining[id] = on; !on {
+			delete(l.draining, id)
+		}
+	})
 	if srv := l.server(id); srv != nil {
 		l.regroup(srv)
 		l.changed()

@@ -250,7 +250,8 @@ func (pol *policy) partRank(at site, held []site) rank {
 }
 
 // singleHost reports whether all servers that are known and do not drain are on one host. Then parts are kept apart by
-// servers. One that is away counts: stripes are not piled on a host because the others are down.
+// servers. One that is away counts, even if this leader has never seen it: stripes are not piled on a host because the
+// others are down, or have not registered yet.
 func (l *Layout) singleHost() bool {
 	var first *domain
 	for i, srv := range l.p.servers {
@@ -259,6 +260,11 @@ func (l *Layout) singleHost() bool {
 		case first == nil:
 			first = host
 		case first != host:
+			return false
+		}
+	}
+	for id, host := range l.known {
+		if _, entered := l.p.lookup(id); !entered && !l.draining[id] && first != nil && host != first.name {
 			return false
 		}
 	}

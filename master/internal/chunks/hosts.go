@@ -174,14 +174,16 @@ func (l *locator) update() {
 		at.label(records.Text(state.TopologyKey{Server: id, Kind: state.LabelsByCommand}))
 	}
 	l.nameHosts()
+	hosts := make(map[chunk.Server]string, len(known))
 	for i := range known {
 		id := known[i].ID
 		at := l.sites[id]
-		at.rack = l.racks[at.host]
+		at.rack, hosts[id] = l.racks[at.host], at.host
 		if s := l.servers.byID[id]; s != nil {
 			l.place(s, at)
 		}
 	}
+	l.replicas.plan.Layout().SetKnown(hosts)
 	clear(l.mounts.byConn)
 }
 

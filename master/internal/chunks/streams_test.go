@@ -96,6 +96,33 @@ func TestPartsNeedAFreshLeaseAndRoom(t *testing.T) {
 	s.wantStored(3)
 }
 
+// Right after a start the chunkservers of one host may be the only ones that have registered.
+func TestPartsAreNotPiledOnTheFirstHost(t *testing.T) {
+	c := codingCluster(t, 7, "ec(4,2)", "ec(4,2)")
+	for _, s := range c.servers[:6] {
+		s.die()
+		s.reg.Host, s.more = "first", s.more|wire.Hosts
+		s.join()
+	}
+	c.pass(tick)
+	c.stepDown()
+	c.lead()
+	for _, s := range c.servers[:6] {
+		s.join()
+	}
+	ino := c.emptyFile()
+	if loc := c.lease(newMount, ino); loc.Codable {
+		t.Errorf("a stripe is offered on one of two hosts: %+v", loc)
+	}
+	_, err := await(c, func(done func(*wire.ForgetReply, error)) {
+		c.Decommission.ForgetServer(&wire.ForgetArgs{Server: chunk.Server(7).String(), Force: true}, done)
+	})
+	c.must(err)
+	if loc := c.lease(newMount, c.emptyFile()); !loc.Codable {
+		t.Errorf("no stripe is offered on the only host: %+v", loc)
+	}
+}
+
 func TestPartsThatAreNotSealedAreDropped(t *testing.T) {
 	for name, meanwhile := range map[string]func(*streamer, []wire.Part){
 		"the lease ends": func(s *streamer, _ []wire.Part) { s.commit(s.ino, s.loc, 0, false) },
