@@ -1,6 +1,8 @@
 package reconcile
 
 import (
+	"slices"
+
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -15,7 +17,7 @@ import (
 // answer may have been raised all the same: then the others are raised once more.
 type Raise struct {
 	Chunk  chunk.ID
-	Failed []chunk.Server // as the writer says
+	Failed []chunk.Server // as the writer says, and for Anew those that do not answer
 	Ask    []chunk.Server // to be raised
 	Low    chunk.Version  // the oldest that may be raised
 	Leased chunk.Version  // of those that were written under the lease
@@ -66,7 +68,7 @@ type Outcome uint8
 const (
 	Raised Outcome = iota // the servers are the set from now on
 	Again                 // ask again, with what is set now
-	Anew                  // nobody has a copy, and nothing was ever acknowledged: any servers will do; these are there
+	Anew                  // no copy has what the writer would not send again: any servers will do; these are there
 	Purge                 // have these delete their copies if they are older than the chunk's Min, and ask again
 )
 
@@ -101,6 +103,10 @@ func (r *Raise) Judge(c *state.ChunkInfo, missing bool, answers []Answer[wire.Em
 		r.ahead++
 		r.Next++
 		return Again, nil, nil
+	case len(good) == 0 && len(unsure) > 0 && r.known && r.Refills(c): // the writer has all that they may have
+		r.Failed = slices.Concat(r.Failed, unsure)
+		r.Next++
+		return Anew, empty, nil
 	case len(good) == 0 && len(unsure) > 0:
 		return 0, nil, status.Errorf(status.NoServers, "chunk %v: of its chunkservers none answers: %v", r.Chunk, unsure)
 	case !r.known && len(good) == 0 && !r.older && missing && !(r.Unused && (c.Fresh || len(others) > 0)):
