@@ -40,6 +40,7 @@ const (
 	Credentials                         // mounts can come with a credential in place of the cluster key, and are confined by its rule
 	TLS                                 // connections can be encrypted
 	Stripes                             // chunks can be erasure-coded
+	Reassignment                        // the changelog says when the notes of a dead writer have been read
 
 	endOfFeatures
 )

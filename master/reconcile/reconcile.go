@@ -8,6 +8,7 @@
 //
 //	Begin -> Settle -> Settled -> HearNews -> Heard            the writer's last words and all copies are known
 //	      -> ReadNotes -> Noted -> LogNote -> NoteLogged       what the writer has synced is known
+//	      -> Reassign -> Reassigned                            no later leader finds more
 //	      -> Compare -> Compared -> Equalize or EndLease       its copies are equal, its lease is over
 //
 // Where something is missing the chunk rests and is begun anew later.

@@ -11,9 +11,9 @@ import (
 )
 
 // What a mount has synced it may have told the chunkservers alone (wire.Note). When it is gone the changelog
-// learns the size and the time of writing from them, before the lease ends: from then on the notes count for
-// nothing. One copy that was written under the lease is enough, since an fsync waits for all. Until it is
-// known how large a file is
+// learns the size and the time of writing from them. One copy that was written under the lease is enough, since an
+// fsync waits for all. Another may have a write more, so the lease passes to the master before the size is shown: from
+// then on the notes count for nothing, also for the next leader. Until it is known how large a file is
 //   - whoever asks for its attributes waits, but not for ever (Sizeless). Then it is shown as the changelog has
 //     it; where a copy comes back later, the file is corrected, and what mounts have cached of it is recalled;
 //   - whoever would change its size or time of writing waits, and is refused in the end. It would be undone.
@@ -33,6 +33,8 @@ type Facts struct {
 	Missing bool           // a chunkserver is away, or has not told all its copies, or there is none at all
 	Away    int            // so many are
 	Epoch   uint64         // of this master
+
+	Reassigns bool // all masters can pass a lease to the master
 }
 
 // Action is what a step consists of. When it is done, a method of Lost chooses the next one.
@@ -46,6 +48,7 @@ const (
 	ReadNotes                // ask Servers for Notes, then Noted
 	AwaitCut                 // as Settle, then Noted
 	LogNote                  // have the changelog learn Note, then NoteLogged
+	Reassign                 // have the changelog pass the lease to the master, then Reassigned
 	AwaitNotes               // of the file's other chunks, then Begin
 	Compare                  // ask Servers for Digests, then Compared
 	Equalize                 // raise Servers from Version to Next, then end the lease
@@ -112,8 +115,7 @@ func (r *Lost) Noted(f *Facts) Step {
 		r.cut = false
 		return Step{Action: AwaitCut}
 	case note.Size <= f.Size && note.Mtime <= max(f.Mtime, 0): // without notes it is 0, and a file may be older
-		r.NotesKnown()
-		return r.compare(f)
+		return r.NoteLogged(f)
 	}
 	return Step{Action: LogNote, Note: note}
 }
@@ -157,6 +159,14 @@ func (r *Lost) late(f *Facts) bool { return f.Now-r.since >= lateTime }
 
 // NoteLogged goes on when the changelog has what the notes say.
 func (r *Lost) NoteLogged(f *Facts) Step {
+	if f.Reassigns {
+		return Step{Action: Reassign}
+	}
+	return r.Reassigned(f)
+}
+
+// Reassigned goes on when the notes are done with.
+func (r *Lost) Reassigned(f *Facts) Step {
 	r.NotesKnown()
 	return r.compare(f)
 }

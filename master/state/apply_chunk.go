@@ -105,6 +105,19 @@ func (o *LeaseFail) apply(s *State, e *Entry, r *Result) {
 	r.Chunks = []ChunkSlot{s.slotInfo(c)}
 }
 
+func (o *ReassignLease) apply(s *State, _ *Entry, r *Result) {
+	switch c := s.chunkOf(o.Chunk); {
+	case c == 0:
+		r.Code = status.NoChunk
+	case s.leaseOf(c) == 0:
+		r.Code = status.NoLease
+	default:
+		owner := s.chunks.at(c).owner
+		r.Ino = s.inodes.at(owner).number(owner)
+		s.leases.mut(s.leaseOf(c)).session = MasterLease
+	}
+}
+
 func (o *LeaseDrop) apply(s *State, e *Entry, r *Result) {
 	c := s.chunkOf(o.Chunk)
 	if c == 0 {

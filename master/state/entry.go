@@ -59,6 +59,7 @@ const (
 	OpReserve
 	OpLeap
 	OpAdopt
+	OpReassignLease
 
 	OpSetExtra OpCode = 30
 	OpPunch    OpCode = 80
@@ -106,6 +107,8 @@ func newOp(code OpCode) Op {
 		return &Commit{}
 	case OpLeaseDrop:
 		return &LeaseDrop{}
+	case OpReassignLease:
+		return &ReassignLease{}
 	case OpSessionOpen:
 		return &SessionOpen{}
 	case OpSessionClose:

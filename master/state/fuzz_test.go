@@ -24,7 +24,7 @@ func someOps() []Op {
 		&Lease{1, 2, 3},
 		&LeaseFail{1, 2, 3, 4},
 		&Commit{[]CommitFile{{1, 2, 3, []uint32{4}, []LeaseEnd{{5, 6, 7, true}}, true, inode.SetMode, 8, 9, 10, 11, 12}, {Ino: 9}}},
-		&LeaseDrop{1, 2},
+		&LeaseDrop{1, 2}, &ReassignLease{1},
 		&SessionOpen{"host", "/mnt", "/", true},
 		&SessionClose{1},
 		&ReleaseHold{[]inode.Ino{1, 2}},

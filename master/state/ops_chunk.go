@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"math"
 	"strings"
 
 	"github.com/varvefs/varve/chunk"
@@ -141,6 +142,21 @@ func (o *Commit) String() string {
 	b.WriteByte(')')
 	return b.String()
 }
+
+// MasterLease is the holder of a lease after ReassignLease. No session has this number.
+const MasterLease uint64 = math.MaxUint64
+
+// ReassignLease passes the lease of a writer that died to the master, when the file has the size and time of the
+// writer's notes. They count for nothing from then on. Result: Ino.
+type ReassignLease struct{ Chunk chunk.ID }
+
+// Code is OpReassignLease.
+func (*ReassignLease) Code() OpCode { return OpReassignLease }
+
+// Fields encodes and decodes.
+func (o *ReassignLease) Fields(c *codec.Codec) { codec.Uint(c, &o.Chunk) }
+
+func (o *ReassignLease) String() string { return fmt.Sprintf("REASSIGN(%s)", o.Chunk) }
 
 // LeaseDrop ends the lease of a writer that died, after its copies were made
 // equal at Version. What lies behind the end of the file no longer counts; a

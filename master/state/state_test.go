@@ -1,6 +1,7 @@
 package state
 
 import (
+	"encoding/hex"
 	"fmt"
 	"slices"
 	"strings"
@@ -231,6 +232,7 @@ func TestFailedOpsChangeNothing(t *testing.T) {
 		&Lease{Ino: f.Ino, Count: 1},
 		&LeaseFail{Ino: f.Ino, Chunk: f.Chunks[0].ID, Version: 9},
 		&LeaseDrop{Chunk: f.Chunks[0].ID + 1, Version: 9},
+		&ReassignLease{Chunk: f.Chunks[0].ID + 1},
 		&SessionClose{ID: 99},
 		&ServerForget{ID: 1},
 		&SetCluster{},
@@ -323,5 +325,30 @@ func TestEmitFails(t *testing.T) {
 		if err != status.NoSpace {
 			t.Fatalf("block %d: %v", i, err)
 		}
+	}
+}
+
+// TestReassignLease: the writer can neither end the lease nor have it again.
+func TestReassignLease(t *testing.T) {
+	s := New(0)
+	session := must(t, s, 0, &SessionOpen{}).Session
+	f := must(t, s, session, &Make{Parent: inode.Root, Name: "f", What: inode.File, Lease: true})
+	k := f.Chunks[0]
+	op := &ReassignLease{Chunk: k.ID}
+	must(t, s, 0, op)
+	ended := []LeaseEnd{{Chunk: k.ID, Version: k.Version, Written: true}}
+	must(t, s, session, &Commit{Files: []CommitFile{{Ino: f.Ino, Size: 1, Ended: ended}}})
+	again := s.Apply(&Entry{Session: session, Op: &Lease{Ino: f.Ino, Count: 1}})
+	if info, _ := s.Chunk(k.ID); info.Lease != MasterLease || !info.Fresh || again.Code != status.Busy {
+		t.Errorf("the chunk is %+v, and a lease gives %v", info, again.Code)
+	}
+	checked(t, s)
+	must(t, s, 0, &LeaseDrop{Chunk: k.ID, Version: k.Version + 1})
+	if r := s.Apply(&Entry{Op: op}); r.Code != status.NoLease {
+		t.Errorf("without a lease: %v", r.Code)
+	}
+	want := "1700" + strings.Repeat("00", 32) + "0100000000000000"
+	if got := hex.EncodeToString(AppendEntry(nil, &Entry{Op: op})); got != want {
+		t.Errorf("%s is %s", op, got)
 	}
 }

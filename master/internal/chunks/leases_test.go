@@ -111,6 +111,29 @@ func TestRefillOverStaleCopy(t *testing.T) {
 	}
 }
 
+// Nor does it wait for a set of which nobody answers. Their copies may have been raised, and must not count.
+func TestRefillWithoutAnyOfTheSet(t *testing.T) {
+	c := newCluster(t, 4)
+	ino, loc := c.create()
+	c.write(loc)
+	old := serversOf(loc)
+	for _, id := range old {
+		c.server(id).die()
+	}
+	m := &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version, Failed: old[:1]}
+	fail := func(done func([]wire.ChunkLoc, error)) { c.Leases.Fail(session, Mount{}, m, done) }
+	_, err := await(c, fail)
+	wantCode(t, "without all bytes", err, status.NoServers)
+	m.Refill = true
+	tried := c.Leases.versions.tried[loc.Chunk]
+	locs, err := await(c, fail)
+	c.must(err)
+	set := serversOf(locs[0])
+	if len(set) != 2 || slices.Contains(set, old[0]) || slices.Contains(set, old[1]) || locs[0].Min <= tried+1 {
+		t.Errorf("after %v, at versions up to %d, the lease goes on as %+v", old, tried+1, locs[0])
+	}
+}
+
 // A writer that has all bytes of a fresh chunk needs no chunkserver that has not come to the new leader.
 func TestRefillAfterTakeover(t *testing.T) {
 	c := newCluster(t, 3)
@@ -343,6 +366,30 @@ func TestRecoveryAfterTakeover(t *testing.T) {
 		t.Errorf("after the copy is back: %+v", info)
 	}
 	c.wantValid(loc.Chunk, 1)
+}
+
+// The size of a dead writer's file was shown. The next leader finds a copy with a write more, which no fsync had awaited.
+func TestNotesAreReadOnce(t *testing.T) {
+	for lacks, want := range map[wire.Features]uint64{0: 5, wire.Reassignment: 9} {
+		c := newCluster(t, 2)
+		ino, loc := c.create()
+		c.write(loc)
+		c.server(1).copies[loc.Chunk].note.Size, c.server(2).copies[loc.Chunk].note.Size = 5, 9
+		c.server(2).die()
+		c.server(1).late, c.host.Lacks, c.host.closed = wire.KindDigest, lacks, true
+		c.Recovery.StartFile(session, ino, false)
+		if c.pass(tick); c.Recovery.Sizeless(ino) || c.term.attr(ino).Size != 5 || c.chunk(loc.Chunk).Lease == 0 {
+			t.Fatalf("the file has %d bytes in %+v", c.term.attr(ino).Size, c.chunk(loc.Chunk))
+		}
+		c.stepDown()
+		c.lead()
+		c.server(1).late = 0
+		c.server(2).join()
+		c.server(1).join()
+		if c.pass(3 * time.Second); c.term.attr(ino).Size != want || c.chunk(loc.Chunk).Lease != 0 {
+			t.Errorf("masters lack %#x: the file has %d bytes in %+v", lacks, c.term.attr(ino).Size, c.chunk(loc.Chunk))
+		}
+	}
 }
 
 // A file that shares a chunk gets a clone of it before it gets a lease.

@@ -44,12 +44,15 @@ func (r *Recovery) Start(id chunk.ID) { r.start(id) }
 func (r *Recovery) start(id chunk.ID) *reconcile.Lost {
 	lost := r.table.Get(id)
 	if lost == nil {
-		var written inode.Ino
-		if info, ok := r.host.State().Chunk(id); ok && info.Lease != 0 {
-			written = info.Ino
+		info, _ := r.host.State().Chunk(id)
+		if info.Lease == 0 {
+			info.Ino = 0 // it had no writer
 		}
 		r.replicas.tokens.endLease(id, true)
-		lost = r.table.Add(id, written, r.nanos())
+		lost = r.table.Add(id, info.Ino, r.nanos())
+		if info.Lease == state.MasterLease {
+			lost.NotesKnown()
+		}
 		r.host.Later(func() { r.attempt(lost) })
 	}
 	return lost
@@ -72,7 +75,7 @@ func (r *Recovery) StartFile(session uint64, ino inode.Ino, committed bool) {
 	}
 }
 
-// startOrphans recovers the leases whose sessions were closed under an earlier leader.
+// startOrphans recovers the leases whose sessions were closed under an earlier leader, or that it has reassigned.
 func (r *Recovery) startOrphans() {
 	r.host.State().Leases(func(c state.ChunkInfo) bool {
 		if !r.host.HasSession(c.Lease) {
@@ -140,6 +143,7 @@ func (r *Recovery) facts(id chunk.ID) (*reconcile.Facts, bool) {
 		Now: r.nanos(), Epoch: r.host.Epoch(), Chunk: info, Size: file.Size, Mtime: file.Mtime,
 		Set: r.replicas.plan.LeaseSet(id), Up: r.replicas.holders(id), Tried: r.versions.tried[id],
 		Missing: r.servers.Missing() || lacking > 0, Away: r.servers.away() + lacking,
+		Reassigns: r.host.MastersHave(wire.Reassignment),
 	}
 	slices.Sort(f.Up)
 	return f, true
@@ -169,6 +173,8 @@ func (r *Recovery) step(lost *reconcile.Lost, next func(*reconcile.Facts) reconc
 		r.host.Log(&state.Commit{}, func(state.Result, error) { r.step(lost, lost.Noted) })
 	case reconcile.LogNote:
 		r.logNote(lost, step.Note)
+	case reconcile.Reassign:
+		r.reassign(lost)
 	case reconcile.AwaitNotes:
 		awaitNotes(r.host.Waits().Group(func() { r.attempt(lost) }), r.table.Unread(lost.Ino))
 	case reconcile.Compare:
@@ -230,6 +236,17 @@ func (r *Recovery) logNote(lost *reconcile.Lost, note wire.Note) {
 		}
 		r.host.Revoke(nil, lost.Ino, inode.R|inode.W)
 		r.step(lost, lost.NoteLogged)
+	})
+}
+
+// reassign passes the lease to the master in the changelog.
+func (r *Recovery) reassign(lost *reconcile.Lost) {
+	r.host.Log(&state.ReassignLease{Chunk: lost.ID}, func(_ state.Result, err error) {
+		if err != nil {
+			lost.PutOff(r.nanos())
+			return
+		}
+		r.step(lost, lost.Reassigned)
 	})
 }
 
