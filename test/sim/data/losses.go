@@ -121,3 +121,15 @@ func (o *operator) writeOff() {
 		}
 	}
 }
+
+func (o *operator) writeOffAll() {
+	for o.writeOff(); len(o.destroyed) > 0; o.writeOff() {
+		o.w.Sleep(beat)
+	}
+}
+
+// writeOffAside does so from a second terminal. A command may wait for a writer all of whose replicas were destroyed,
+// and that waits until they are forgotten.
+func (o *operator) writeOffAside() {
+	(&operator{process: o.process, destroyed: o.destroyed}).writeOffAll()
+}

@@ -72,9 +72,7 @@ func (o *operator) run() {
 			o.watchDrains()
 		}
 	}
-	for o.writeOff(); len(o.destroyed) > 0; o.writeOff() {
-		w.Sleep(beat)
-	}
+	o.writeOffAll()
 	for _, h := range w.servers { // an order that was sent twice may have overtaken a later one
 		o.describe(h)
 	}

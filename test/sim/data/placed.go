@@ -194,6 +194,7 @@ func (w *world) misplaced() (text string) {
 // awaitPlaced makes sure that in peace drains end and chunks come to meet their classes. An order that has failed may
 // wait for a minute.
 func (w *world) awaitPlaced() {
+	w.After(10_000*seed.Ms, func() { w.operator.Go(w.operator.writeOffAside) })
 	for end := w.Now + 90_000*seed.Ms; !w.operator.done || w.misplaced() != ""; w.Pass(100*seed.Ms, nil) {
 		if w.Now <= end {
 			if w.Tracing() && w.Now/seed.Ms%5000 < 100 {
@@ -206,6 +207,6 @@ func (w *world) awaitPlaced() {
 			text += fmt.Sprintf("; %s: machine %d, rack %s, labels %s, draining %v, removed %v",
 				h, h.machine(), h.rack, h.labels, h.drain != nil, h.removed)
 		}
-		w.Failf("after 90 s of peace the drains have ended: %v; %s", w.operator.done, text)
+		w.Failf("after 90 s of peace the drains have ended: %v; %s%s", w.operator.done, text, w.waiting())
 	}
 }

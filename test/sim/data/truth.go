@@ -33,7 +33,8 @@ type content struct {
 	size    uint64
 	mtime   int64
 	times   []int64 // mtimes that it may have: what is secured, then those of all writes since
-	last    *mount  // that has written or truncated
+	writer  *mount  // that has written last
+	last    *mount  // the same, unless the changelog has set size or time since
 	shaky   bool    // and may have lost the mtime
 	given   bool    // and has given it up
 	pages   map[uint64]*page
@@ -201,7 +202,7 @@ func (t *truth) wrote(m *mount, ino inode.Ino, off uint64, p []byte, mtime int64
 		// A mount writes only when it has decided about what was stranded. What is in doubt still was told by a Commit
 		// whose answer came late, and is not written again.
 		c.given = c.given || c.by == m && c.lost
-		if c.by == m && !c.lost && f.last != m && f.last != nil { // it was delivered before the other one wrote
+		if c.by == m && !c.lost && f.writer != m { // it was delivered before the other one wrote
 			c.whole = nil
 		}
 	}
@@ -209,7 +210,7 @@ func (t *truth) wrote(m *mount, ino inode.Ino, off uint64, p []byte, mtime int64
 	f.read(off, c.old)
 	f.write(off, p)
 	f.size, f.mtime, f.last, f.shaky, f.given = max(f.size, off+uint64(len(p))), mtime, m, false, false
-	f.times = append(f.times, mtime)
+	f.times, f.writer = append(f.times, mtime), m
 	f.changes++
 	c.serial = f.changes
 	f.open = append(f.open, c)
@@ -316,6 +317,7 @@ func (t *truth) regained(m *mount, a *inode.Attr) {
 	}
 	f.cut(a.Size)
 	f.size, f.mtime, f.last, f.shaky, f.given = a.Size, a.Mtime, m, false, false
+	f.writer = m
 	f.times = append(f.times, a.Mtime) // as for any write: a reader may have secured the time before it
 	f.changes++
 }
