@@ -106,13 +106,15 @@ func (f *findings) chunks() {
 	if n := s.Chunks.Missing; n > 0 {
 		p := wire.Problem{
 			Kind: "missing", Level: wire.LevelLost, Text: l.missingText(n),
-			Remedy: "Bring back the chunkservers and disks that are away: they have them. The command lists the " +
-				"files. Those whose copies are gone for good can be restored from a backup, or made readable with " +
-				"zeros in their place (varve filerepair).",
+			Remedy: "The command lists the files. Those whose copies are gone for good can be restored from a backup, " +
+				"or made readable with zeros in their place (varve filerepair).",
 			Command: "varve missing",
 		}
-		if !l.Complete {
+		switch {
+		case !l.Complete:
 			p.Level, p.Remedy = wire.LevelNote, "Wait: chunkservers are still telling what they have."
+		case slices.ContainsFunc(l.Servers, lacksDisks):
+			p.Remedy = "Bring back the chunkservers and disks that are away: they may have them. " + p.Remedy
 		}
 		f.add(p)
 	}
@@ -142,6 +144,13 @@ func (f *findings) chunks() {
 			Command: "varve disk list",
 		})
 	}
+}
+
+// lacksDisks reports whether a chunkserver is away, or one of its disks is.
+func lacksDisks(s wire.ServerStatus) bool {
+	return s.State != "up" || slices.ContainsFunc(s.Disks, func(d wire.DiskStatus) bool {
+		return d.State == "failed" || d.State == wire.DiskMissing || d.State == wire.DiskOpening
+	})
 }
 
 // addLack adds a problem that repair mends, with what that waits for.

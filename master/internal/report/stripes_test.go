@@ -47,3 +47,14 @@ func TestChunksAreCodedInsteadOfRepaired(t *testing.T) {
 		t.Errorf("repair waits: %q", waits)
 	}
 }
+
+// TestNobodyToBringBack: what is lost through bad blocks is on no chunkserver that is away.
+func TestNobodyToBringBack(t *testing.T) {
+	for state, away := range map[string]bool{"ok": false, "failed": true, wire.DiskMissing: true} {
+		in := healthy()
+		in.Leader.Chunks.Missing, in.Leader.Servers[0].Disks[0].State = 1, state
+		if p := Status(in).Advice[0]; p.Kind != "missing" || strings.Contains(p.Remedy, "Bring back") != away {
+			t.Errorf("with a disk that is %s: %+v", state, p)
+		}
+	}
+}
