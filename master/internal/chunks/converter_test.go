@@ -37,6 +37,19 @@ func TestChunkIsCodedWhenItHasRested(t *testing.T) {
 	}
 }
 
+// Each step of the scan has placement look again at a chunk that cannot be coded and lacks a copy. That is no repair
+// for which others would have to wait.
+func TestConversionBesideAChunkThatCannotBeCoded(t *testing.T) {
+	c := codingCluster(t, 4, "", "ec(2,1)", "ec(8,4)")
+	c.follow(&state.Archive{Inos: []inode.Ino{c.written(fileSize)}, Action: state.ArchiveSet})
+	c.pass(time.Second)
+	c.term.cfg.StripeDelay = tick
+	c.Converter.finder.reclassify()
+	ino := c.written(fileSize)
+	c.pass(time.Second)
+	c.wantStripe(ino, stripe.Geometry{K: 2, M: 1})
+}
+
 func TestStripesFollowTheirClassWithoutRest(t *testing.T) {
 	c := codingCluster(t, 7, "", "2", "ec(2,1)")
 	ino := c.written(fileSize)
