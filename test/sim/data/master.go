@@ -36,6 +36,7 @@ type masterRun struct {
 	awake   bool
 	taken   [][]journal.Committed
 	goals   demands // see demanded
+	era     era     // of goals
 }
 
 // tick is raft's clock: slower than in the product, since a tick costs time here.

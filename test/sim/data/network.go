@@ -25,7 +25,7 @@ type process struct {
 	ends   []*end
 	key    *auth.PrivateKey // of its credential; nil: it has the cluster key
 
-	demands demands // when that was sent which has arrived last
+	era era // when that was sent which has arrived last
 }
 
 // host is a machine on the network.
@@ -80,8 +80,8 @@ type end struct {
 	p        *process
 	other    *end
 	conn     *link.Manual
-	sent     []byte  // on its way to the other side
-	demands  demands // when that was sent: see noteDemands
+	sent     []byte // on its way to the other side
+	era      era    // when that was sent: see noteDemands
 	moving   bool
 	giveUp   seed.Nanos // when the other side resets the connection, while it is jammed
 	over     bool       // nothing arrives here or leaves any more
@@ -169,7 +169,7 @@ func (e *end) move(after seed.Nanos) {
 // deliver gives the other side what was sent.
 func (e *end) deliver() {
 	b := e.sent
-	e.other.p.demands, e.sent, e.demands = e.demands, nil, nil
+	e.other.p.era, e.sent, e.era = e.era, nil, 0
 	e.other.conn.Deliver(b)
 	buffer.Put(b)
 }

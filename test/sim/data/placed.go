@@ -1,8 +1,8 @@
 package data
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
@@ -29,6 +29,19 @@ func (d demands) note(o demands) {
 	}
 }
 
+// era is a place in world.demanded, from 1 on; 0: now.
+type era int
+
+// demandedSince is the fewest copies that any master's tree has asked for of a chunk. While an order is on its way, the
+// class may ask for fewer copies and then for more again.
+func (w *world) demandedSince(from era, k *state.ChunkInfo) int {
+	least := int(k.Goal)
+	for i := from; i > 0 && int(i) <= len(w.demanded); i++ {
+		least = min(least, w.demanded[i-1].of(k))
+	}
+	return least
+}
+
 // demanded returns what the classes of a master's tree ask for now. Nobody may change it.
 func (r *masterRun) demanded() demands {
 	n, same := 0, r.goals != nil
@@ -43,6 +56,8 @@ func (r *masterRun) demanded() demands {
 			r.goals[k.ID] = k.Goal
 			return true
 		})
+		r.w.demanded = append(r.w.demanded, r.goals)
+		r.era = era(len(r.w.demanded))
 	}
 	return r.goals
 }
@@ -63,12 +78,7 @@ func (e *end) noteDemands() {
 	}
 	if m := w.masters[e.p.host.n].run; m != nil && m.m.Ready() {
 		now := m.demanded()
-		if e.demands == nil {
-			e.demands = now
-		} else if !maps.Equal(e.demands, now) {
-			e.demands = maps.Clone(e.demands)
-			e.demands.note(now)
-		}
+		e.era = cmp.Or(e.era, m.era)
 		for _, h := range w.servers {
 			if h.drain != nil {
 				h.drain.note(now)
@@ -108,17 +118,17 @@ func (w *world) holders(k *state.ChunkInfo) (list []*serverHost) {
 	return list
 }
 
-// checkDelete is called before a chunkserver deletes chunks for an order that a master has sent under some demands.
-func (w *world) checkDelete(h *serverHost, ids []chunk.ID, sent demands) {
+// checkDelete is called before a chunkserver deletes chunks for an order that a master has sent.
+func (w *world) checkDelete(h *serverHost, ids []chunk.ID, sent era) {
 	for _, id := range ids {
 		k, ok := w.truth.st.Chunk(id)
 		if !ok || k.Lease != 0 || h.version(id) != k.Version || w.coding != nil && w.coding.spoiled[id] {
 			continue
 		}
 		w.stats.Trimmed++
-		if holders := w.holders(&k); len(holders)-1 < sent.of(&k)-w.coding.lost() {
+		if holders, goal := w.holders(&k), w.demandedSince(sent, &k); len(holders)-1 < goal-w.coding.lost() {
 			w.Failf("%s deletes chunk %v of file %d, version %d, whose class asks for %d copies; they are on %v",
-				h, id, k.Ino, k.Version, sent.of(&k), holders)
+				h, id, k.Ino, k.Version, goal, holders)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func (s *server) serveOrder(a *agent, c *link.Conn, r *link.Request) {
 		r.Fail(err)
 		return
 	}
-	sent := s.demands
+	sent := s.era
 	s.Go(func() {
 		s.yield()
 		for s.h.stalled && !s.w.Calm && r.Kind != wire.KindLead {
@@ -78,7 +78,7 @@ type orderHost struct {
 	*server
 	agent *agent
 	conn  *link.Conn
-	sent  demands // when the master sent the order
+	sent  era // when the master sent the order
 }
 
 func (h orderHost) Lock(chunk.ID) *replica.Fence              { return &h.fence }
@@ -138,7 +138,7 @@ func (d orderDisk) Delete(ids []chunk.ID) error {
 // checkedDisk is the disk as an order to delete copies gets it.
 type checkedDisk struct {
 	orderDisk
-	sent demands
+	sent era
 }
 
 func (d checkedDisk) Delete(ids []chunk.ID) error {

@@ -45,6 +45,7 @@ type world struct {
 	stats   Stats
 
 	operator *operator   // nil: the plan has no chores
+	demanded []demands   // by the trees of masters, in the order of time
 	cold     []inode.Ino // see cold.go
 	access   *access     // nil: all mounts have the cluster key
 	coding   *coding     // nil: no class has an erasure code
