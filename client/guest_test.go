@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"context"
 	"slices"
 	"testing"
 	"time"
@@ -101,6 +102,35 @@ func TestCredentialRenewsItsTokens(t *testing.T) {
 		if !bytes.Equal(read(t, open(t, b, name), 0, len(data)), data) {
 			t.Errorf("the bytes of %s differ", name)
 		}
+	}
+}
+
+// A truncation has claimed the file and waits for a read, whose token is that of a lease and void. The lease cannot end.
+func TestReadRenewsTheTokenOfALease(t *testing.T) {
+	c := startCluster(t, 2, false)
+	a := c.confined(c.credentialFor("a"), nil)
+	f, data := create(t, a, "f"), pattern(1<<19, 1)
+	writeSynced(t, f, data, 0)
+	locked := func(do func() bool) bool {
+		f.n.mu.Lock()
+		defer f.n.mu.Unlock()
+		defer f.n.dispatch()
+		return do()
+	}
+	eventually(t, "the file is claimed", func() bool { return locked(f.n.data.Claim) })
+	defer locked(func() bool { f.n.data.Unclaim(); return true })
+	old, conn := firstChunk(t, f)
+	c.stopMaster()
+	c.startMaster()
+	eventually(t, "the token is void", func() bool {
+		return useToken(conn, old) == status.BadToken &&
+			!slices.ContainsFunc(c.chunkds, func(d *testChunkd) bool { return d.srv.Stats().Epoch <= 1 })
+	})
+	ctx, cancel := context.WithTimeout(bg, 30*time.Second)
+	defer cancel()
+	got := make([]byte, len(data))
+	if _, err := f.ReadAt(ctx, got, 0); err != nil || !bytes.Equal(got, data) {
+		t.Errorf("the bytes differ: %v", err)
 	}
 }
 

@@ -78,21 +78,21 @@ func (f readFile) Misplaced(loc wire.ChunkLoc) {
 	n := f.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.data == nil {
-		return
-	}
-	n.data.layout.Invalidate(loc)
-	if w := n.data.Chunk(loc.Index); w != nil && w.Holds() && wire.IsBound(loc.Token) {
-		n.data.GiveUp(n.c.now()) // the lease's token may be void, and only a write would renew it
+	if n.data != nil {
+		n.data.layout.Invalidate(loc)
 	}
 }
 
-// Degraded has the master asked again for a location at which a read had to decode.
-func (f readFile) Degraded(loc wire.ChunkLoc) {
+// renew replaces a token that was refused, if it is that of a lease.
+func (f readFile) renew(index uint32, token []byte) {
 	n := f.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.data != nil {
-		n.data.layout.Invalidate(loc)
+	if n.data == nil || n.dead {
+		return
+	}
+	if w := n.data.Chunk(index); w != nil {
+		w.Renew(token)
+		n.dispatch()
 	}
 }

@@ -130,8 +130,8 @@ func (c *codedRead) wait(ctx context.Context) error {
 	}
 	if c.plan.Err() == nil && c.plan.Decoded() {
 		r.met.degraded.Inc()
-		if r.cfg.Degraded != nil && r.relocated.due(c.loc.Chunk, r.now(), relocateEvery) {
-			r.cfg.Degraded(c.f, *c.loc)
+		if r.relocated.due(c.loc.Chunk, r.now(), relocateEvery) { // the master may know a better location
+			c.f.Misplaced(*c.loc)
 		}
 	}
 	return c.plan.Err()

@@ -25,8 +25,7 @@ type codedFile struct {
 	parts   []*testServer
 	overlay *testServer
 
-	degraded atomic.Int32
-	refused  atomic.Pointer[[]byte]
+	refused atomic.Pointer[[]byte]
 }
 
 func newCodedFile(t *testing.T, g stripe.Geometry, size uint32) *codedFile {
@@ -54,7 +53,6 @@ func newCodedFile(t *testing.T, g stripe.Geometry, size uint32) *codedFile {
 	slices.Reverse(other)
 	c.overlay = startServer(t, other)
 	c.r, c.testFile = newTestReader(t, func(cfg *Config) {
-		cfg.Degraded = func(File, wire.ChunkLoc) { c.degraded.Add(1) }
 		cfg.Refused = func(token []byte, _ error) { c.refused.Store(&token) }
 	}, append(slices.Clone(c.parts), c.overlay)...)
 	s := &wire.Stripe{K: g.K, Valid: size}
@@ -138,8 +136,8 @@ func TestCodedRemote(t *testing.T) {
 			t.Errorf("%s: the bytes are there after %d requests", name, reads)
 		}
 		if mend != nil {
-			if n := c.r.met.degraded.Get(); n != 1 || c.degraded.Load() != 1 {
-				t.Errorf("%s: %d degraded reads, of which the owner knows %d", name, n, c.degraded.Load())
+			if n := c.r.met.degraded.Get(); n != 1 || c.misplaced.Load() != 1 {
+				t.Errorf("%s: %d degraded reads, of which the owner knows %d", name, n, c.misplaced.Load())
 			}
 			mend()
 		}
@@ -205,7 +203,7 @@ func TestCodedStreams(t *testing.T) {
 		if !c.hedged() && (sent > size+size/5 || int(sumsReads) != min(len(k.lost), 1) || sent/int64(reads) < 2*unit*7/8) {
 			t.Errorf("%+v: too much was asked for, or in too small pieces", k)
 		}
-		if told := c.degraded.Load() > 0; !c.hedged() && told != (k.lost != nil) {
+		if told := c.misplaced.Load() > 0; !c.hedged() && told != (k.lost != nil) {
 			t.Errorf("%+v: the owner was told of degraded reads: %v", k, told)
 		}
 		c.r.disks.mu.Lock()

@@ -62,7 +62,7 @@ func (r *Reader) fetch(ctx context.Context, f File, s *Stream, index, off, m uin
 			return piece{}, err
 		}
 		next.after(err)
-		f.Misplaced(loc)
+		r.misplaced(f, loc, token, err)
 		if r.now()-began > tellAt {
 			tellAt *= 2
 			r.cfg.Log.Warn("a read waits for chunkservers", "inode", uint64(f.Ino()), "chunk", loc.Chunk.String(), "err", err)
@@ -78,6 +78,14 @@ func (r *Reader) fetch(ctx context.Context, f File, s *Stream, index, off, m uin
 		if failed = loc; late || r.ctx.Err() != nil {
 			return piece{}, r.giveUp(f, &loc, off, err)
 		}
+	}
+}
+
+// misplaced tells the owner of a file that a location, or its token, did not serve.
+func (r *Reader) misplaced(f File, loc wire.ChunkLoc, token []byte, err error) {
+	f.Misplaced(loc)
+	if status.CodeOf(err) == status.BadToken && r.cfg.Void != nil {
+		r.cfg.Void(f, loc.Index, token)
 	}
 }
 

@@ -93,9 +93,8 @@ type Config struct {
 
 	// Refused is told of a token with which a read has failed for good, since its key is locked out. It may be nil.
 	Refused func(token []byte, err error)
-	// Degraded is told now and then of a location at which bytes had to be computed from parity: the master may know a
-	// better one. f is not locked. It may be nil.
-	Degraded func(f File, loc wire.ChunkLoc)
+	// Void is told of a token for a chunk that a chunkserver does not take any more. f is not locked. It may be nil.
+	Void func(f File, index uint32, token []byte)
 }
 
 // Limits bound what a Reader uses.

@@ -105,7 +105,7 @@ func (r *Reader) ranges(ctx context.Context, f File, index uint32) ([]wire.Range
 			return nil, loc, err
 		}
 		next.after(err)
-		f.Misplaced(loc)
+		r.misplaced(f, loc, m.token, err)
 		waited := r.now() - began
 		late := waited > r.patience() || waited > layout.GoneFor && (readplan.Lost(&loc) || outOfReach(r.cfg.Servers, &loc))
 		if late || loc.Stripe != nil && widthOf(&loc) == 0 || r.ctx.Err() != nil {

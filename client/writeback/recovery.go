@@ -1,6 +1,7 @@
 package writeback
 
 import (
+	"bytes"
 	"maps"
 	"slices"
 
@@ -201,6 +202,18 @@ func (w *Chunk) Probed(now int64, s *Step, unreached map[chunk.Server]error, nev
 	default: // nobody can be reached: they may all be restarting
 		r.pause, r.wait = r.wait, min(2*r.wait, PauseMax)
 	}
+}
+
+// Renew asks for another token, since a read was refused with this one. Reads of a leased chunk use the lease's token,
+// and nothing may end the lease meanwhile: a truncation waits for them. Writes that are under way meet the same refusal.
+func (w *Chunk) Renew(token []byte) {
+	if w.lease != held || !wire.IsBound(token) || !bytes.Equal(token, w.loc.Token) ||
+		w.working || w.flying > 0 || w.unsound() || w.f.claim == cutting {
+		return
+	}
+	w.askAnew()
+	w.recovery.refused = token
+	w.start()
 }
 
 // askAnew gives up a lease that is of no use, for another one.

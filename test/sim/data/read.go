@@ -7,6 +7,7 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/readplan"
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
 )
@@ -109,8 +110,19 @@ func (f *file) fetchCopy(loc *wire.ChunkLoc, off uint32, p []byte) bool {
 			return true
 		}
 		w.Notef("%s: read of file %d chunk %v at %s: %v", f.m.host, f.ino, loc.Chunk, r.Addr, err)
+		if i == 0 {
+			f.refused(loc.Index, loc.Token, err)
+		}
 	}
 	return false
+}
+
+// refused has the token of a lease renewed, if a read has failed for that.
+func (f *file) refused(index uint32, token []byte, err error) {
+	if c := f.data.Chunk(index); c != nil && !f.dead && status.CodeOf(err) == status.BadToken {
+		c.Renew(token)
+		f.begin()
+	}
 }
 
 // locate tells where a chunk is to be read.

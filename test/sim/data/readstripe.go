@@ -24,6 +24,7 @@ func (f *file) fetchCoded(loc *wire.ChunkLoc, off uint32, p []byte) bool {
 	}
 	if f.m.follow(plan); plan.Err() != nil {
 		w.Notef("%s: read of file %d at %+v, %+v: %v", f.m.host, f.ino, *loc, *loc.Stripe, plan.Err())
+		f.refused(loc.Index, plan.Culprit().Token, plan.Err())
 		return false
 	}
 	if !loc.Bare {
