@@ -147,3 +147,30 @@ func TestMovedOutAfterAnEviction(t *testing.T) {
 		t.Errorf("fsync: %v", err)
 	}
 }
+
+// TestReadOnlyWhileCutOff: the mount comes back with dirty data and without W, and is told of the new rule at once.
+func TestReadOnlyWhileCutOff(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a session's lease to run out; not with -short")
+	}
+	c := startCluster(t, 1, false)
+	p := startProxy(t, c.client)
+	a := c.confined(c.credentialFor("a"), func(cfg *Config) {
+		cfg.Masters, cfg.MaxDirty = []string{p.ln.Addr().String()}, time.Hour
+	})
+	f := create(t, a, "f")
+	writeSynced(t, f, []byte("old"), 0)
+	write(t, f, []byte("new"), 0)
+	p.part(true)
+	g := open(t, c.connect(func(cfg *Config) { cfg.Path = "/a" }), "f")
+	if got := read(t, g, 0, 3); string(got) != "old" {
+		t.Fatalf("the file has %q", got)
+	}
+	p.heal()
+	if _, err := c.admin().ChangeCredential(bg, wire.CredentialArgs{Name: "a", ReadOnly: new(true)}); err != nil {
+		t.Fatal(err)
+	}
+	if got := read(t, g, 0, 3); string(got) != "new" {
+		t.Errorf("the file has %q", got)
+	}
+}

@@ -3,6 +3,8 @@ package client
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -180,7 +182,8 @@ func (p *policy) serve(r *link.Request) {
 	}
 }
 
-// change goes by an announced rule, and returns when the master has all changes of metadata that were admitted before.
+// change goes by an announced rule, and returns when the master has all changes of metadata that were admitted before,
+// and would get all dirty data by revoking W. That of a mount which was cut off waits for W first.
 func (p *policy) change(next *announcement) error {
 	c := p.c
 	c.log.Info("the rule of the credential is about to change")
@@ -190,12 +193,24 @@ func (p *policy) change(next *announcement) error {
 	if next.over == c.Rule() { // else the connection has ended, and the announcement with it
 		p.announced.Store(next)
 	}
-	for before := p.admitted.Swap(new(admission)); before.open.Load() > 0; {
+	for before := p.admitted.Swap(new(admission)); before.open.Load() > 0 || p.stranded(); {
 		if !c.sleep(c.ctx, time.Millisecond) {
 			return status.Errorf(status.Closed, "the client is closed")
 		}
 	}
 	return c.early.drain(c.ctx)
+}
+
+// stranded says whether a file has dirty data without W.
+func (p *policy) stranded() bool {
+	p.c.taskMu.Lock()
+	nodes := slices.Collect(maps.Keys(p.c.tasks))
+	p.c.taskMu.Unlock()
+	return slices.ContainsFunc(nodes, func(n *node) bool {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		return n.data != nil && n.data.Stranded()
+	})
 }
 
 // writeMapped has the kernel write the pages that programs have changed through mappings, while that is still allowed.

@@ -1,6 +1,8 @@
 package data
 
 import (
+	"slices"
+
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/permit"
@@ -128,6 +130,9 @@ func (m *mount) changeRule(r *link.Request) {
 			m.w.Sleep(1 * seed.Ms)
 		}
 		g.waiting--
+		for slices.ContainsFunc(m.sorted(), func(f *file) bool { return f.data.Stranded() }) {
+			m.w.Sleep(1 * seed.Ms)
+		}
 		m.drainAsync()
 		r.Reply(&wire.Empty{}, nil, nil)
 	})
