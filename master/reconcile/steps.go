@@ -48,11 +48,11 @@ const (
 	ReadNotes                // ask Servers for Notes, then Noted
 	AwaitCut                 // as Settle, then Noted
 	LogNote                  // have the changelog learn Note, then NoteLogged
-	Reassign                 // have the changelog pass the lease to the master, then Reassigned
 	AwaitNotes               // of the file's other chunks, then Begin
 	Compare                  // ask Servers for Digests, then Compared
 	Equalize                 // raise Servers from Version to Next, then end the lease
 	EndLease                 // of a chunk that was never written
+	Reassign                 // have the changelog pass the lease to the master, then Reassigned
 )
 
 // Step is what is to be done next.
