@@ -124,39 +124,45 @@ func TestLastNameInside(t *testing.T) {
 	}
 }
 
+// takeBatch takes the open batch from a master whose changelog is held up, as soon as it has a certain entry.
+func takeBatch(t *testing.T, m *Master, what string, is func(state.Entry) bool) (b *batch) {
+	t.Helper()
+	eventually(t, what+" is logged", func() bool {
+		onLoop(m, func(l *loop) {
+			if l.batches.open != nil && slices.ContainsFunc(l.batches.open.entries, is) {
+				b = l.batches.take()
+			}
+		})
+		return b != nil
+	})
+	return b
+}
+
+// proposeBatch hands a batch that was taken to the changelog, ahead of the open one.
+func proposeBatch(m *Master, b *batch) {
+	onLoop(m, func(l *loop) {
+		l.batches.open, b = b, l.batches.open
+		l.propose()
+		l.batches.open = b
+	})
+}
+
 // TestLastNameInsideBehindALink: the name outside is in the changelog, and not yet in the tree, when the removal is
 // logged. W that is granted between the two would be lost with what was written under it.
 func TestLastNameInsideBehindALink(t *testing.T) {
 	x := newTwoSides(t, nil)
 	guest, file := newHolder(t, x.m, "/own", wire.CredentialArgs{}).mount(x.m), x.own.file
-	logged := func(what string) (b *batch) {
-		eventually(t, what, func() bool {
-			onLoop(x.m, func(l *loop) {
-				if l.batches.open != nil && len(l.batches.open.entries) > 0 {
-					b = l.batches.take()
-				}
-			})
-			return b != nil
-		})
-		return b
-	}
-	commit := func(b *batch) {
-		onLoop(x.m, func(l *loop) {
-			l.batches.open, b = b, l.batches.open
-			l.propose()
-			l.batches.open = b
-		})
-	}
 	onLoop(x.m, func(l *loop) { l.batches.inFlight += maxInFlight }) // the changelog takes nothing
 	linked := x.keyed.start(&wire.Link{Ino: file, Parent: x.secret.dir, Name: "link"}, &wire.EntryReply{})
-	link := logged("the link is logged")
+	link := takeBatch(t, x.m, "the link", func(e state.Entry) bool { return e.Op.Code() == state.OpLink })
 	removed := guest.start(&wire.Remove{Parent: x.own.dir, Name: "own-file", Ino: file, Open: true}, &wire.RemoveReply{})
-	removal := logged("the removal is logged")
-	commit(link)
+	removes := func(e state.Entry) bool { return e.Session == guest.session.Session }
+	removal := takeBatch(t, x.m, "the removal", removes)
+	proposeBatch(x.m, link)
 	comes(t, "the link", linked)
 	written := guest.start(&wire.Acquire{Ino: file, Rights: inode.R | inode.W}, &wire.AttrReply{})
 	guest.getattr(file)
-	commit(removal)
+	proposeBatch(x.m, removal)
 	onLoop(x.m, func(l *loop) { l.batches.inFlight -= maxInFlight })
 	comes(t, "the removal", removed)
 	if err := result(t, "W", written); status.CodeOf(err) != status.Stale {
@@ -169,29 +175,18 @@ func TestSessionOpenedDuringAMoveOut(t *testing.T) {
 	x := newTwoSides(t, nil)
 	h, d := newHolder(t, x.m, "/own", wire.CredentialArgs{}), x.keyed.mkdir(x.own.dir, "d").Ino
 	file := x.keyed.mkfile(d, "f").Ino
-	await := func(what string, holds func(*loop) bool) {
-		eventually(t, what, func() (ok bool) {
-			onLoop(x.m, func(l *loop) { ok = holds(l) })
-			return ok
-		})
-	}
 	onLoop(x.m, func(l *loop) { l.batches.inFlight += maxInFlight }) // the changelog takes nothing
 	guest := h.dial(x.m)
 	opened := guest.start(&wire.SessionOpen{}, &guest.session)
-	await("the session is logged", func(l *loop) bool {
-		opens := func(e state.Entry) bool { return e.Op.Code() == new(state.ConfinedOpen).Code() }
-		return l.batches.open != nil && slices.ContainsFunc(l.batches.open.entries, opens)
-	})
-	var first *batch
-	onLoop(x.m, func(l *loop) { first = l.batches.take() })
+	opens := func(e state.Entry) bool { return e.Op.Code() == new(state.ConfinedOpen).Code() }
+	first := takeBatch(t, x.m, "the session", opens)
 	moved := x.keyed.start(&wire.Rename{Parent: x.own.dir, Name: "d", NewParent: x.secret.dir, NewName: "d"},
 		&wire.RenameReply{})
-	await("the rename is logged", func(l *loop) bool { return l.moves.last != nil })
-	onLoop(x.m, func(l *loop) {
-		l.batches.open, first = first, l.batches.open
-		l.propose()
-		l.batches.open = first
+	eventually(t, "the rename is logged", func() (ok bool) {
+		onLoop(x.m, func(l *loop) { ok = l.moves.last != nil })
+		return ok
 	})
+	proposeBatch(x.m, first)
 	comes(t, "the session", opened)
 
 	written := guest.start(&wire.Acquire{Ino: file, Rights: inode.R | inode.W}, &wire.AttrReply{})
