@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -242,6 +243,18 @@ func (f *file) wholeOpen(on int, via model.Via) error {
 	return nil
 }
 
+// every compares each byte, also where no step has written. It is one step of the report, however long the file.
+func (f *file) every(on int) error {
+	f.note(fmt.Sprintf("read all of the file on mount %d", on+1))
+	for _, s := range model.Every(f.history.Now().Size()) {
+		s.On, s.Via = on, model.Direct
+		if err := f.read(s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // finish compares the file everywhere and removes it.
 func (f *file) finish() error {
 	f.a.names.RLock()
@@ -267,6 +280,9 @@ func (f *file) last() error {
 		if err := f.whole(on, model.Direct); err != nil {
 			return err
 		}
+	}
+	if err := f.every(int(f.seed % uint64(len(f.on)))); err != nil {
+		return err
 	}
 	return f.remove()
 }
@@ -298,8 +314,8 @@ func (f *file) survive(on int) error {
 	if least, most := f.history.Sizes(); !unsure && (st.Size < least || st.Size > most) {
 		return &difference{fmt.Sprintf("size %#x after the death of mount %d, instead of %#x to %#x", st.Size, on+1, least, most), on, -1, 0}
 	}
-	found := f.history.Now().Resize(st.Size) // nobody looks at what is not read here
-	for _, s := range f.plan.Whole(st.Size) {
+	found := f.history.Now().Resize(st.Size)
+	for _, s := range model.Every(st.Size) {
 		s.On = on
 		got, err := f.on[on].read(s)
 		if err != nil {
@@ -308,7 +324,9 @@ func (f *file) survive(on int) error {
 		if n, first := f.history.Unexplained(s.Off, got); n > 0 && !unsure {
 			return &difference{fmt.Sprintf("%v after the death of the mount: %d bytes from %#x on are neither old nor new", s, n, first), on, first, 1}
 		}
-		found = found.Write(s.Off, got)
+		if !bytes.Equal(got, found.Read(s.Off, s.N)) { // so that a hole takes no memory
+			found = found.Write(s.Off, got)
+		}
 	}
 	f.history.Adopt(on, found)
 	return f.do(model.Step{Op: model.Resize, On: on, Off: size}) // so that the seed goes on with the same steps

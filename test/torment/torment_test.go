@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/test/rig"
+	"github.com/varvefs/varve/test/torment/model"
 )
 
 // TestMinute does for a minute, with seeds that nobody has chosen, what "make torment" does for hours.
@@ -43,39 +44,68 @@ func TestLocal(t *testing.T) {
 	}
 }
 
-// One wrong byte is found.
+// One wrong byte is found, wherever it is: at either end, or in the midst, which in some files is a long hole.
 func TestNotices(t *testing.T) {
-	dir, out := local(t), new(strings.Builder)
-	done := make(chan error, 1)
-	go func() { done <- run(t.Context(), options{length: 3 * time.Second, files: 1, dirs: []string{dir}}, out) }()
-	for {
-		select {
-		case err := <-done:
-			if !errors.Is(err, errFound) || !strings.Contains(out.String(), "the last steps:") {
-				t.Errorf("%v\n%s", err, out)
+	a := &arena{files: map[*file]bool{}, mounts: []*mount{{dir: local(t)}}, only: []model.Op{model.Write, model.Resize, model.ResizePath}}
+	var short, sparse int
+	for seed := uint64(1); short < 3 || sparse < 3; seed++ {
+		f := lived(t, a, seed)
+		size := f.history.Now().Size()
+		switch {
+		case size == 0:
+			continue
+		case size < 32<<20:
+			short++
+		default:
+			sparse++
+		}
+		for _, off := range []int64{0, size / 2, size - 1} {
+			flip(t, f.on[0].path, off)
+			if err, d := f.finish(), new(difference); !errors.As(err, &d) || d.off != off || d.n != 1 {
+				t.Fatalf("seed %d, byte %#x of %#x: %v", seed, off, size, err)
 			}
-			return
-		case <-time.After(time.Millisecond):
-			flip(dir)
+			flip(t, f.on[0].path, off)
+		}
+		if err := f.finish(); err != nil {
+			t.Fatalf("seed %d, with all bytes right again: %v", seed, err)
 		}
 	}
 }
 
-// flip changes a byte in the midst of each file.
-func flip(dir string) {
-	names, _ := filepath.Glob(filepath.Join(dir, "torment-*"))
-	for _, name := range names {
-		f, err := os.OpenFile(name, os.O_RDWR, 0)
-		if err != nil {
-			continue
-		}
-		b := make([]byte, 1)
-		if st, err := f.Stat(); err == nil && st.Size() > 0 {
-			if _, err := f.ReadAt(b, st.Size()/2); err == nil {
-				b[0]++
-				_, _ = f.WriteAt(b, st.Size()/2)
-			}
-		}
-		_ = f.Close()
+// What is found fails the run and is reported. Here two directories are not the same.
+func TestReports(t *testing.T) {
+	out := new(strings.Builder)
+	err := run(t.Context(), options{length: time.Minute, seed: 1, files: 20, only: "write", dirs: []string{local(t), local(t)}}, out)
+	if !errors.Is(err, errFound) || !strings.Contains(out.String(), "the last steps:") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+// lived is a file after all of its steps.
+func lived(t *testing.T, a *arena, seed uint64) *file {
+	t.Helper()
+	f, err := a.newFile(seed)
+	for err == nil && !f.plan.Over() {
+		err = f.next()
+	}
+	if err != nil {
+		t.Fatalf("seed %d: %v", seed, err)
+	}
+	return f
+}
+
+// flip inverts one byte of a file.
+func flip(t *testing.T, path string, off int64) {
+	t.Helper()
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := make([]byte, 1)
+	if _, err = f.ReadAt(b, off); err == nil {
+		_, err = f.WriteAt([]byte{^b[0]}, off)
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		t.Fatal(err)
 	}
 }

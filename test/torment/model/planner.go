@@ -160,8 +160,18 @@ func (p *Planner) Next(size int64) Step {
 	return s
 }
 
-// Whole are the parts of a file of this size that are worth reading when all is compared. Appends
-// may have made the last one longer.
+// Every are reads of every byte of a file of this size, those of a long hole too.
+func Every(size int64) []Step {
+	const n = 2 << 20
+	var all []Step
+	for off := int64(0); off <= size; off += n {
+		all = append(all, Step{Op: Read, Off: off, N: n})
+	}
+	return all
+}
+
+// Whole are the parts of a file of this size that are worth reading often: they leave out the long hole before
+// a window that is far from the beginning. Appends may have made the last one longer.
 func (p *Planner) Whole(size int64) []Step {
 	const n = window + most
 	var all []Step
