@@ -174,7 +174,7 @@ func (l *Layout) keeps(s *slot, from copyRef, to *server) (disks []uint64, ok bo
 	if i < 0 || vague(held) || l.p.seatOf(s, to.index()) >= 0 {
 		return nil, false
 	}
-	before := pol.rank(pol.faults(held, int(s.goal())))
+	before, _ := pol.best(held, int(s.goal()), nil)
 	if best, after := pol.replace(held, i, to, int(s.goal())); best != nil && after <= before {
 		return best.disks, true
 	}
@@ -182,7 +182,7 @@ func (l *Layout) keeps(s *slot, from copyRef, to *server) (disks []uint64, ok bo
 }
 
 // replace returns the spot with room on a server that is best for copy i of a chunk, and the chunk's rank then; nil:
-// there is none.
+// there is none. Of too many copies only those count that would stay.
 func (pol *policy) replace(held []site, i int, to *server, goal int) (best *spot, least rank) {
 	was := held[i]
 	for _, sp := range pol.indexed().byServer[to.index()] {
@@ -190,7 +190,7 @@ func (pol *policy) replace(held []site, i int, to *server, goal int) (best *spot
 			continue
 		}
 		held[i] = sp.site
-		if r := pol.rank(pol.faults(held, goal)); best == nil || r < least || r == least && sp.free() > best.free() {
+		if r, _ := pol.best(held, goal, nil); best == nil || r < least || r == least && sp.free() > best.free() {
 			best, least = sp, r
 		}
 	}

@@ -248,6 +248,21 @@ func TestWrongDiskIsMendedLocally(t *testing.T) {
 	}
 }
 
+// TestNoMoveForCopyThatGoes: a copy does not go to an SSD because one that is about to be drained is on a hard disk.
+func TestNoMoveForCopyThatGoes(t *testing.T) {
+	m := newFarm(t, 1, "a", "a", "b")
+	m.p.Disks().Set(1, []DiskInfo{{ID: 1, Free: 20 << 30, Labels: "hdd"}, {ID: 2, Free: 20 << 30, Labels: "ssd"}})
+	m.p.Disks().Set(3, []DiskInfo{{ID: 1, Free: 20 << 30, Labels: "hdd"}})
+	m.p.Layout().SetDraining(3, true)
+	id := m.storeUnder("ssd,hdd", 1, 2, 3)
+	for _, server := range []chunk.Server{1, 3} {
+		m.p.Report(m.now, server, []Copy{{Chunk: id, Version: 1, Disk: 1}}, false)
+	}
+	if orders := m.p.Next(m.now); len(orders) != 1 || orders[0].Kind != Delete || orders[0].Server != 3 {
+		t.Errorf("orders: %+v", orders)
+	}
+}
+
 // TestWriterWaitsForDrainOfDisk: else a chunk that is written all the time would never leave it.
 func TestWriterWaitsForDrainOfDisk(t *testing.T) {
 	m := mixed(t)

@@ -139,7 +139,7 @@ func (q *search) takesMove(sp *spot) bool {
 // localMove returns the best move between the disks of one server that gives a chunk fewer faults: which of its copies,
 // where to, and the chunk's rank then. nil: there is none.
 func (pol *policy) localMove(held []site, goal int) (which int, to *spot, least rank) {
-	before := pol.rank(pol.faults(held, goal))
+	before, _ := pol.best(held, goal, nil)
 	for i, s := range held {
 		srv := pol.l.p.servers[s.server]
 		if len(srv.loc.groups) == 1 {
