@@ -26,8 +26,8 @@ var worlds = []struct {
 	run     func(uint64, io.Writer) (Stats, error)
 }{{"keys", 8, Run}, {"credentials", 4, RunWithCredentials}, {"stripes", 12, RunWithStripes}}
 
-// enoughRuns reach every path of erasure coding.
-const enoughRuns = 200
+// enoughRuns reach every path of erasure coding, also the rarest, which about one seed in 50 takes.
+const enoughRuns = 1000
 
 // TestSeeds runs clusters; see seed.Try.
 func TestSeeds(t *testing.T) {
