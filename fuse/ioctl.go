@@ -59,7 +59,7 @@ var toolQuestions = map[string]toolRow{
 
 	wire.AskClasses:      {answer: (*toolQuestion).classes, reach: subtree, reads: true},
 	wire.AskGetClass:     {answer: (*toolQuestion).ofClass, reach: inodeOnly, reads: true},
-	wire.AskPlanClass:    {answer: (*toolQuestion).ofClass, reach: subtree, reads: true},
+	wire.AskPlanClass:    {answer: (*toolQuestion).planClass, reach: subtree, reads: true},
 	wire.AskCheckArchive: {answer: (*toolQuestion).ofClass, reach: inodeOnly, reads: true},
 	wire.AskSetClass:     {answer: (*toolQuestion).ofClass, reach: subtree},
 	wire.AskSetArchive:   {answer: (*toolQuestion).ofClass, reach: subtree},
@@ -306,6 +306,14 @@ func (q *toolQuestion) editClass() ([]byte, error) {
 func (q *toolQuestion) ofClass() ([]byte, error) {
 	var args wire.ClassTreeArgs
 	return q.walk(&args, &args.GoalArgs)
+}
+
+// planClass is ofClass for a question that counts bytes: also those of a file that is named alone.
+func (q *toolQuestion) planClass() ([]byte, error) {
+	if n, err := q.f.client.GetAttr(q.ctx, q.ino); err == nil && n.Attr.Kind == inode.File {
+		q.inform()
+	}
+	return q.ofClass()
 }
 
 func (q *toolQuestion) ofTree() ([]byte, error) {

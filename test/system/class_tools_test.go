@@ -29,6 +29,7 @@ func TestClassCommands(t *testing.T) {
 		{"user varve class list", "three", "tapes"},
 
 		{"user varve class set -r -n three d", "three can be met", "1.0 MiB will be copied", "archive (30d", "dry run"},
+		{"head -c 2M /dev/urandom >fresh && varve class set -n three fresh", "with 2.0 MiB; 2.0 MiB will be copied"},
 		{"user varve class get d/f", "d/f: 2\n"},
 		{"user varve class set -r tapes d", "cannot be met", "--force", "[1]"},
 		{"user varve class set locked d/f", `class "locked" is admin-only`, "ask an administrator", "[1]"},
