@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/admin"
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/chunkd"
 	"github.com/varvefs/varve/client/limits"
@@ -321,6 +322,43 @@ func TestShortDamage(t *testing.T) {
 	again.readsShort(t, h, data, rng)
 	if again.fallbacks("mismatch") != 0 {
 		t.Error("there is still damage")
+	}
+}
+
+// TestShortDamageIsReported: one read that meets damage is enough for a repair, whichever replica serves it then.
+// That differs for the two blocks of a window.
+func TestShortDamageIsReported(t *testing.T) {
+	for _, off := range []int64{8 << 10, 1<<20 + 8<<10} {
+		t.Run(fmt.Sprint(off), func(t *testing.T) {
+			cl := startCluster(t, 2, false)
+			data := pattern(2<<20, 22)
+			b, g := shortFile(t, cl, data)
+			loc, _, err := readFile{g.n}.Locate(bg, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			lender := loc.Replicas[0] // of the first window, once it is connected
+			if _, err := b.readFrom(g.n, lender.Addr, 0, 4096); err != nil {
+				t.Fatal(err)
+			}
+			eventually(t, "reads go to the disk", func() bool {
+				read(t, g, off+64<<10, 4096)
+				return shortReads(b) > 0
+			})
+			spoil(t, cl.chunkds[slices.IndexFunc(cl.chunkds, func(d *testChunkd) bool { return d.addr == lender.Addr })].dir, data)
+			if !bytes.Equal(read(t, g, off, 4096), data[off:][:4096]) || b.fallbacks("mismatch") != 1 {
+				t.Fatalf("bytes differ, or there were %d mismatches instead of one", b.fallbacks("mismatch"))
+			}
+			tool, err := admin.Dial(bg, []string{cl.client}, testKey)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer tool.Close()
+			eventually(t, "the master knows of the damage", func() bool {
+				s, err := tool.Status(bg)
+				return err == nil && s.Chunks.Damaged > 0
+			})
+		})
 	}
 }
 

@@ -229,12 +229,14 @@ func (r *Reader) load(u *run, b *block) (piece, error) {
 	u.f.Lock()
 	where, load := r.window(u.f, index, off, u)
 	u.f.Unlock()
+	via := route{stream: u.stream}
 	if where != nil {
 		mem := engine.Alloc(int(m))
-		if r.readShort(r.ctx, where, load, mem[:m], off) {
+		var ok bool
+		if via.first, ok = r.readShort(r.ctx, where, load, mem[:m], off); ok {
 			return piece{data: mem[:m], mem: mem}, nil
 		}
 		engine.Free(mem)
 	}
-	return r.fetch(r.ctx, u.f, u.stream, index, off, m)
+	return r.fetch(r.ctx, u.f, via, index, off, m)
 }

@@ -25,9 +25,15 @@ const (
 // tellAfter is how long a read may be tried in silence; the pause doubles with each line in the log.
 const tellAfter = 5 * time.Second
 
+// route is what decides the order in which replicas are asked.
+type route struct {
+	stream *Stream         // not nil: the bytes are part of it
+	first  *servers.Server // not nil: comes before the others
+}
+
 // fetch reads m bytes at off of a chunk, from whichever replica serves them. It
-// goes on while there is hope. s is the stream that they are part of, or nil.
-func (r *Reader) fetch(ctx context.Context, f File, s *Stream, index, off, m uint32) (piece, error) {
+// goes on while there is hope.
+func (r *Reader) fetch(ctx context.Context, f File, via route, index, off, m uint32) (piece, error) {
 	began, tellAt := r.now(), int64(tellAfter)
 	var failed wire.ChunkLoc // at which the last attempt was made
 	for next := (retry{}); ; {
@@ -47,7 +53,7 @@ func (r *Reader) fetch(ctx context.Context, f File, s *Stream, index, off, m uin
 		if !ok || off >= loc.Valid {
 			return piece{}, nil
 		}
-		p, token, err := r.readAt(ctx, f, loc, s, off, min(m, loc.Valid-off))
+		p, token, err := r.readAt(ctx, f, loc, via, off, min(m, loc.Valid-off))
 		if err == nil && outdated(ctx, f, index, &loc) {
 			p.free()
 			continue
@@ -97,12 +103,12 @@ func (r *Reader) giveUp(f File, loc *wire.ChunkLoc, off uint32, why error) error
 
 // readAt tries once to read m bytes at off of a chunk. With an error comes the token that was used.
 func (r *Reader) readAt(
-	ctx context.Context, f File, loc wire.ChunkLoc, s *Stream, off, m uint32,
+	ctx context.Context, f File, loc wire.ChunkLoc, via route, off, m uint32,
 ) (p piece, token []byte, err error) {
 	if loc.Stripe != nil {
-		return r.readCoded(ctx, f, loc, s, off, m)
+		return r.readCoded(ctx, f, loc, via.stream, off, m)
 	}
-	reply, err := r.readAny(ctx, loc, s, off, m)
+	reply, err := r.readAny(ctx, loc, via, off, m)
 	if err != nil {
 		return piece{}, loc.Token, err
 	}
@@ -147,15 +153,18 @@ type answer struct {
 	err    error
 }
 
-// readAny reads from the replica that rank puts first, and from the next when
+// readAny reads from the replica that its route puts first, and from the next when
 // that fails or takes too long. The error is that of the first.
-func (r *Reader) readAny(ctx context.Context, loc wire.ChunkLoc, s *Stream, off, m uint32) (*link.Reply, error) {
+func (r *Reader) readAny(ctx context.Context, loc wire.ChunkLoc, via route, off, m uint32) (*link.Reply, error) {
 	if len(loc.Replicas) == 0 {
 		return nil, status.Errorf(status.NoChunk, "no copy of chunk %v is known", loc.Chunk)
 	}
-	order := r.rankFor(&loc, s, off)
+	order := r.rankFor(&loc, via.stream, off)
+	if via.first != nil {
+		prefer(order, via.first)
+	}
 	caller.Waits(ctx)
-	return r.attempt(&loc, s, order, off, m).wait(ctx, hedgeAfter(order[0]))
+	return r.attempt(&loc, via.stream, order, off, m).wait(ctx, hedgeAfter(order[0]))
 }
 
 // attempt is a read that is asked of one replica after the other.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
@@ -213,8 +214,9 @@ func (m *placeMap) fill(ctx context.Context, v *lender, conn *link.Conn, reply *
 }
 
 // readShort fills dst with the bytes of a chunk from off on, which are all in the window b,
-// from the disk itself; false: it has to be done otherwise.
-func (r *Reader) readShort(ctx context.Context, b *block, load func(), dst []byte, off uint32) bool {
+// from the disk itself. Not ok: it has to be done otherwise, and if the disk gave wrong bytes or an error, its server
+// is to be asked first: only a read of its own makes it report damage.
+func (r *Reader) readShort(ctx context.Context, b *block, load func(), dst []byte, off uint32) (first *servers.Server, ok bool) {
 	if load != nil {
 		caller.Waits(ctx)
 		load()
@@ -226,9 +228,9 @@ func (r *Reader) readShort(ctx context.Context, b *block, load func(), dst []byt
 		select {
 		case <-b.ready:
 		case <-ctx.Done():
-			return false
+			return nil, false
 		case <-r.ctx.Done():
-			return false
+			return nil, false
 		}
 	}
 	m := b.places
@@ -236,18 +238,20 @@ func (r *Reader) readShort(ctx context.Context, b *block, load func(), dst []byt
 		if r.now() > until {
 			r.maps.failed(b)
 		}
-		return false
+		return nil, false
 	}
 	err := caller.ReadDisk(ctx, func() error { return m.read(dst, off) })
 	switch {
 	case err == nil:
 		r.met.shortReads.Inc()
 		r.met.shortBytes.Add(len(dst))
-		return true
+		return nil, true
 	case err == errScattered:
 		r.met.shortMiss("scattered")
+		return nil, false
 	case err == errHangs:
 		r.met.shortMiss("hangs")
+		return nil, false
 	case err == errMismatch && r.now()-m.born < int64(brokenAgain):
 		// It is not that the bytes were moved: there is damage. Each read that comes
 		// here would ask for the same places again.
@@ -260,7 +264,7 @@ func (r *Reader) readShort(ctx context.Context, b *block, load func(), dst []byt
 		r.met.shortMiss("error")
 		r.maps.failed(b)
 	}
-	return false
+	return m.list[0].file.v.Server, false
 }
 
 var (

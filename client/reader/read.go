@@ -238,10 +238,14 @@ func (rd *Read) one(ctx context.Context, w want) error {
 		}
 		return err
 	}
-	if w.where != nil && r.readShort(ctx, w.where, w.load, w.dst, w.off) {
-		return nil
+	via := route{stream: w.stream}
+	if w.where != nil {
+		var ok bool
+		if via.first, ok = r.readShort(ctx, w.where, w.load, w.dst, w.off); ok {
+			return nil
+		}
 	}
-	piece, err := r.fetch(ctx, f, w.stream, w.index, w.off, uint32(len(w.dst)))
+	piece, err := r.fetch(ctx, f, via, w.index, w.off, uint32(len(w.dst)))
 	if err != nil {
 		return err
 	}

@@ -63,7 +63,7 @@ func (r *Reader) CutOff(ctx context.Context, f File, index, end uint32, each fun
 	ranges, loc.Valid = clip(ranges, loc.Valid, end), chunk.Size
 	for _, g := range ranges {
 		for off := g.Off; off < g.Off+g.Len; off += blockSize {
-			p, _, err := r.readAt(ctx, f, loc, nil, off, min(blockSize, g.Off+g.Len-off))
+			p, _, err := r.readAt(ctx, f, loc, route{}, off, min(blockSize, g.Off+g.Len-off))
 			if err != nil {
 				return err
 			}

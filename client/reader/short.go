@@ -32,7 +32,7 @@ import (
 //     to another server, or replaced because it is damaged), and write something else to the
 //     place. Nothing tells us, and nothing is pinned: each piece that is read is held against
 //     the checksum that the writer made of it and that came with the map. What does not match
-//     drops the map, and the read goes to a chunkserver, which says where the bytes are now,
+//     drops the map, and the read goes to that chunkserver, which knows where the bytes are now,
 //     or finds and reports the damage. A piece that matches is right however it got there; that
 //     another one has the same CRC32C is the chance that every checked read takes, here only
 //     for maps that have outlived their segment.

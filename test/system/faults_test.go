@@ -100,7 +100,7 @@ func syncFile(name string) error {
 func TestDamage(t *testing.T) {
 	c := start(t, "--servers", "2", "-o", "nonempty")
 	name := filepath.Join(c.mnt, "f")
-	data := make([]byte, 2<<20)
+	data := make([]byte, 10<<20)
 	rand.NewChaCha8([32]byte{2}).Read(data)
 	if err := os.WriteFile(name, data, 0o644); err != nil {
 		t.Fatal(err)
@@ -109,11 +109,14 @@ func TestDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.healed(30 * time.Second)
-	if n := flip(t, filepath.Join(c.dir, "chunkd1"), data[1<<20:1<<20+64]); n == 0 {
-		t.Fatal("the data was not found in chunkd1's containers")
+	// A reader changes the replica with each MiB, or in a stream with each eighth: chunkd1 is asked for one of these.
+	for _, off := range []int{1 << 20, 8 << 20} {
+		if n := flip(t, filepath.Join(c.dir, "chunkd1"), data[off:][:64]); n == 0 {
+			t.Fatal("the data was not found in chunkd1's containers")
+		}
 	}
 	c.until(time.Minute, "the damage is seen", func() bool {
-		other := c.second() // a mount without caches reads from the servers
+		other := c.second("-o", "noshortcircuit") // a mount without caches reads from the servers
 		got, err := os.ReadFile(filepath.Join(other, "f"))
 		c.unmount(other)
 		if err != nil || !bytes.Equal(got, data) {
