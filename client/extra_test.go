@@ -131,10 +131,17 @@ func TestImmutableWhileCutOff(t *testing.T) {
 	if err := f.Sync(bg, false); err != nil {
 		t.Fatal(err)
 	}
-	write(t, f, []byte("new"), 0)
+	write(t, f, []byte("new and longer"), 0)
 	p.part(true)
 	setExtra(t, b, f.Ino(), inode.Immutable, 0)
+	waiting, looked := a.ses.Waiting(), make(chan struct{})
+	go func() { // if it is answered before the mount asks for W again, it keeps the size that was written
+		defer close(looked)
+		_, _ = f.ReadAt(bg, make([]byte, 1), 0)
+	}()
+	eventually(t, "the read waits", func() bool { return a.ses.Waiting() > waiting })
 	p.heal()
+	<-looked
 	if err := f.Sync(bg, false); !errors.Is(err, status.IO) {
 		t.Errorf("a lost write is not told: %v", err)
 	}

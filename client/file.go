@@ -226,7 +226,7 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 		if err := n.fsync(ctx, true); err != nil {
 			return 0, err
 		}
-		if err := cmp.Or(f.fence.err(), f.failure()); err != nil {
+		if err := cmp.Or(f.fence.err(), f.failure(ctx)); err != nil {
 			return 0, err
 		}
 	}
@@ -314,12 +314,12 @@ func (f *File) Flush(ctx context.Context) error {
 		if news {
 			n.sendSoon()
 		}
-		return f.failure()
+		return f.failure(ctx)
 	}
 	if err := n.flush(ctx); err != nil {
 		return err
 	}
-	return f.failure()
+	return f.failure(ctx)
 }
 
 // unflushed says whether something was written since the last Flush. mu is held.
@@ -342,7 +342,7 @@ func (f *File) Sync(ctx context.Context, datasync bool) error {
 	if err := n.fsync(ctx, datasync); err != nil {
 		return err
 	}
-	return cmp.Or(f.fence.err(), f.failure())
+	return cmp.Or(f.fence.err(), f.failure(ctx))
 }
 
 // SetAttr is Client.SetAttr through an open file, as ftruncate(2).
@@ -353,8 +353,9 @@ func (f *File) SetAttr(ctx context.Context, set wire.SetAttr) (Node, error) {
 	return f.c.SetAttr(f.fenced(ctx), f.n.ino, set)
 }
 
-// failure returns the error that a File has not yet seen, and notes that it has. mu is held.
-func (f *File) failure() error {
+// failure returns the error that a File has not yet seen, and notes that it has. By then the kernel has forgotten what
+// was lost. mu is held before and after.
+func (f *File) failure(ctx context.Context) error {
 	if f.n.data == nil {
 		return nil
 	}
@@ -363,5 +364,10 @@ func (f *File) failure() error {
 		return nil
 	}
 	f.seen = count
+	for f.n.data.invalidations > 0 {
+		if f.n.await(ctx) != nil {
+			break // the lost write is the worse news
+		}
+	}
 	return err
 }

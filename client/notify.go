@@ -92,7 +92,27 @@ func (c *Client) tellUnheard(ctx context.Context, err error, inos ...inode.Ino) 
 	}
 }
 
-// forgetInKernel is for a node that lost rights with the connection.
+// invalidate makes the kernel forget a file's pages and attributes after a failed write. It takes them for clean, and
+// would show them for as long as no other mount writes. n.mu is held.
+func (d *fileData) invalidate() {
+	n := d.n.pin()
+	n.keep = false
+	started := n.c.spawn(func() {
+		defer n.unpin()
+		n.c.forgetInKernel(n)
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		d.invalidations--
+		n.cond.Broadcast()
+	})
+	if !started {
+		n.unpin()
+		return
+	}
+	d.invalidations++
+}
+
+// forgetInKernel is for a node that lost rights with the connection, or written data.
 func (c *Client) forgetInKernel(n *node) {
 	t := c.notifier()
 	if t == nil {

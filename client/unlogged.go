@@ -131,6 +131,7 @@ func (n *node) spoilt(what wire.Message, err error) {
 	n.xattrs.clear()
 	if d := n.data; d != nil {
 		d.Fail(err)
+		n.dispatch()
 	} else {
 		n.failed = err
 		n.caps.Drop(caps.All)

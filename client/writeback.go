@@ -44,6 +44,8 @@ type fileData struct {
 	bill    bill
 	memory  fileMemory
 	sending chan struct{} // an element for each stripe that is being sent; made with the first
+
+	invalidations int // that the kernel has not finished
 }
 
 // file returns the data of n. mu is held.
@@ -115,6 +117,8 @@ func (d *fileData) effect(e *writeback.Effect) {
 		log.Error("unwritten data is lost", "inode", uint64(n.ino), "chunk", e.Chunk.Index(), "bytes", e.Bytes, "err", e.Err)
 	case writeback.Forfeit:
 		log.Error("what was written is lost", "inode", uint64(n.ino), "err", e.Err)
+	case writeback.Invalidate:
+		d.invalidate()
 	case writeback.Refused:
 		if n.c.servers.Get(e.Replica).Complains() {
 			log.Warn("chunkserver does not take writes", "addr", e.Replica.Addr, "chunk", e.Chunk.Loc().Chunk.String(), "err", e.Err)
@@ -300,6 +304,7 @@ func (d *fileData) regain() {
 		n.bury()
 	case forbidden(err): // it was made immutable meanwhile, or the rule of the credential has changed
 		d.RegainedW(reply.Attr.Size, reply.Attr.Mtime, false)
+		n.known = false // a reader may have kept the size and time of what is given up
 	case err != nil:
 		c.log.Info("waiting for the capability to write", "inode", uint64(n.ino), "err", err)
 		pause = backoffMax

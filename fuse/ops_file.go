@@ -152,8 +152,8 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 		stale := io.carriedOut()
 		if !mapped { // else the kernel keeps the pages until it has the answer
 			f.wroteThrough(h, in.Unique, io, w.Where, stale)
-		} else if code == gofuse.EPERM || code == gofuse.EIO {
-			f.notify.drop(h.open, io.rounded(pageSize)) // what the file must not have nobody shall read, once the kernel has the answer
+		} else if code != gofuse.OK {
+			f.notify.drop(h.open, io.rounded(pageSize)) // once it has the answer, the kernel takes refused pages for clean
 		}
 		io.answered()
 	}

@@ -10,18 +10,19 @@ type Verb uint8
 
 // Verbs of effects.
 const (
-	Wake    Verb = iota // whoever waits for a change of the file looks again
-	Queue               // the background has something to do for the file
-	Work                // somebody carries out the Steps of Chunk, until Rest
-	Lost                // Bytes of Chunk are given up, because of Err; each open file learns of it once
-	Refused             // Replica has not taken a write, because of Err, and is to be dropped
-	Waiting             // for the log: a chunkserver has to come back, says Err
-	Noted               // the intent log need not keep Intents any longer
-	Bury                // the inode, or the session, is no more
-	Forfeit             // for the log: all that the master does not know is given up, says Err
-	Small               // Buf has all bytes of a small file, which are durable; whoever takes it releases it
-	Harden              // Chunk has a run: what Chunk.Accepted returns is to be made durable
-	Uncoded             // for the log: Chunk, and the file for a while, is written as copies, because of Err
+	Wake       Verb = iota // whoever waits for a change of the file looks again
+	Queue                  // the background has something to do for the file
+	Work                   // somebody carries out the Steps of Chunk, until Rest
+	Lost                   // Bytes of Chunk are given up, because of Err; each open file learns of it once
+	Refused                // Replica has not taken a write, because of Err, and is to be dropped
+	Waiting                // for the log: a chunkserver has to come back, says Err
+	Noted                  // the intent log need not keep Intents any longer
+	Bury                   // the inode, or the session, is no more
+	Forfeit                // for the log: all that the master does not know is given up, says Err
+	Small                  // Buf has all bytes of a small file, which are durable; whoever takes it releases it
+	Harden                 // Chunk has a run: what Chunk.Accepted returns is to be made durable
+	Uncoded                // for the log: Chunk, and the file for a while, is written as copies, because of Err
+	Invalidate             // a write has failed: caches above the file may hold bytes, size or times that it does not have
 )
 
 // Effect is begun before the lock of the file is let go.

@@ -240,7 +240,10 @@ func (f *File) Pending() bool {
 func (f *File) Stamp() uint64 { return f.stamp }
 
 // Fail notes an error that every open file is to learn of once.
-func (f *File) Fail(err error) { f.err, f.errs = err, f.errs+1 }
+func (f *File) Fail(err error) {
+	f.err, f.errs = err, f.errs+1
+	f.say(Invalidate)
+}
 
 // Failure is the last error, and how many there were.
 func (f *File) Failure() (error, uint64) { return f.err, f.errs }

@@ -230,6 +230,7 @@ func (f *file) regain() {
 		f.bury(err)
 	case forbidden(err):
 		f.data.RegainedW(0, 0, false)
+		f.known = false
 	case err != nil:
 		w.Sleep(500 * seed.Ms)
 	case !f.caps.May(inode.W): // whoever answers the recall does not wait for a file without W
