@@ -283,14 +283,14 @@ func (f *file) look(off uint64, n int) error {
 	}
 	defer f.leave(inode.R)
 	w, a := f.m.w, f.shown()
-	changes, own := w.truth.files[f.ino].changes, f.data.Stranded()
+	changes, losses, own := w.truth.files[f.ino].changes, f.data.Losses(), f.data.Stranded()
 	p := borrow(int(min(uint64(n), max(a.Size, off)-off)))
 	defer buffer.Put(p)
 	if err := f.read(off, p); err != nil {
 		return err
 	}
-	if own || w.truth.files[f.ino].changes != changes || f.data.Stranded() {
-		return nil // a program on this mount has written, or its view is its own
+	if own || w.truth.files[f.ino].changes != changes || f.data.Stranded() || f.data.Losses() != losses {
+		return nil // a program on this mount has written, or its view was its own at some time during the read
 	}
 	w.stats.Reads++
 	w.Notef("%s: reads %d bytes at %d of file %d, whose size is %d", f.m.host, len(p), off, f.ino, a.Size)

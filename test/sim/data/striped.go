@@ -148,6 +148,9 @@ func (c *coding) misshapen(k *state.ChunkInfo, staying []*serverHost) string {
 	case !code.Coded() && meets(k, staying, nil):
 		return "could be copies, and is " + s.Geometry.String()
 	}
+	if prevailing, _ := stripes.Of(s.IDs[0]); prevailing.Chunk != k.ID {
+		return "" // a clone has the same parts, and they are judged by its rule
+	}
 	holders := func(part int) []*serverHost { return w.partHolders(s.IDs[part]) }
 	var lie [][]*serverHost
 	for part := range s.Parts() {
