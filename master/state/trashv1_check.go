@@ -27,8 +27,8 @@ func (c *checker) links(edges []uint32, nlink int) (n int) {
 	return first
 }
 
-// trashV1 checks that each directory in the trash has a shade, that these are in order, and that nothing is
-// due before they are.
+// trashV1 checks that each directory in the trash has a shade, and that these are in order. The order of names,
+// and what is due before its shade, are no signs of damage: see trashv1_due.go.
 func (c *checker) trashV1() error {
 	s := c.s
 	if s.Trash().Upgraded() {
@@ -66,37 +66,11 @@ func (c *checker) trashV1() error {
 		case rec.place > 0 && s.trashV1.shades.at(s.trashV1.dueAt((rec.place-1)/2)).due > rec.due:
 			return fmt.Errorf("shade %d is due before the one above it", x)
 		}
-		if s.trashed(rec.dir) {
-			if err := c.overdue(rec); err != nil {
-				return err
-			}
-		}
 	}
 	if live != s.trashV1.due.n || live != s.trashV1.byDir.count {
 		return fmt.Errorf("%d shades, %d in the heap, %d in the index", live, s.trashV1.due.n, s.trashV1.byDir.count)
 	}
 	return nil
-}
-
-// overdue looks for a name that is due before its directory's shade.
-func (c *checker) overdue(rec *shade) (err error) {
-	s := c.s
-	names := s.dirs.at(s.inodes.at(rec.dir).ext).names
-	last := int64(0)
-	s.nodes.ascend(&names, 0, maxPlace, func(place uint64, edge uint32) bool {
-		child := s.edges.at(edge).child
-		n := s.inodes.at(child)
-		if n.kind() == inode.Dir || n.flags&nameless != 0 || n.flags&manyNames != 0 && !s.inTrash(child) {
-			return true
-		}
-		at := later(n.ctime, s.traitsOf(n).trash)
-		if at < rec.due && place >= rec.cursor || n.ctime < last {
-			err = fmt.Errorf("%q in the trash is due at %d, its directory at %d; it came at %d, behind one of %d", s.nameOf(s.edges.at(edge)), at, rec.due, n.ctime, last)
-		}
-		last = n.ctime
-		return err == nil
-	})
-	return err
 }
 
 // trashV1 checks the references of the trash.

@@ -3,8 +3,9 @@ package state
 import "github.com/varvefs/varve/inode"
 
 // Each shade says when something in its directory may be due, and a heap has the one that is first on top.
-// INVARIANT: nothing that a shade's look would find is due before the shade is. A look goes through the names in
-// the order in which they came and stops where nothing behind can be due.
+// A look goes through the names in the order in which they came and stops where, by its ctime, nothing behind a name
+// can be due. A file that loses one of its names in the trash gets a new ctime, so names behind its others may be
+// given up late.
 
 // looks is how many names are looked at for each that may be given up.
 const looks = 8

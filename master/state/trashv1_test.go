@@ -409,3 +409,23 @@ func TestCopyDiscards(t *testing.T) {
 		t.Errorf("%d files are open, want 1", n)
 	}
 }
+
+// TestLinkExpiresOutOfOrder: when version 1 gives up one name of a file, the file's other name gets a ctime later than
+// those of the names behind it. Images with that are sound, and the upgrade gives each name its own time.
+func TestLinkExpiresOutOfOrder(t *testing.T) {
+	c := newScene(t, false)
+	c.make("/d/", "/e/", "/d/linked", "/d/plain")
+	c.link("/d/linked", "/e/linked")
+	c.do(&SetAttr{Ino: c.at("/d/linked"), Valid: inode.SetTrash, Trash: 9})
+	c.do(&SetAttr{Ino: c.at("/d/plain"), Valid: inode.SetTrash, Trash: 12})
+	c.rm("/e")
+	c.rm("/d")
+	c.now += 9e9
+	c.do(&Expire{Until: c.now, Max: 3})
+	c.has("~/d", "linked", "plain")
+	c.kept = loaded(t, saved(t, c.kept))
+	c.do(&UpgradeTrash{})
+	c.now += 3e9
+	c.do(&Expire{Until: c.now, Max: 3})
+	c.has("~/d", "linked")
+}
