@@ -27,7 +27,7 @@ func (m *model) copyOf(o *Snapshot, n *mNode, links map[inode.Ino]*mCopy) *mCopy
 	k := *n
 	c := &mCopy{op: o, node: &k, kids: map[string]*mCopy{}}
 	k.names, k.holds, k.parents = map[string]inode.Ino{}, map[uint64]bool{}, map[mName]bool{}
-	k.xattrs = maps.Clone(n.xattrs)
+	k.xattrs, k.nameless = maps.Clone(n.xattrs), false
 	k.attr.Btime, k.attr.Nlink = o.Time, 1
 	k.attr.Extra |= inode.Snapshot
 	if k.attr.Kind != inode.Dir {
