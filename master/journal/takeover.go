@@ -65,9 +65,12 @@ func (h *hearing) posthumous(l *Log, m *raftpb.Message) bool {
 	return h.dead != 0 && m.GetFrom() == h.dead && m.GetTerm() == h.deadTerm && l.ticks < h.deadTo
 }
 
-// hear notes a word of the leader.
+// hear notes a word of the leader. Its offer stands for the rest of its term: heartbeats go on behind it.
 func (h *hearing) hear(l *Log, m *raftpb.Message) {
-	h.at, h.lead, h.term, h.asked, h.offer, h.lost, h.ceded = l.cfg.Clock(), m.GetFrom(), m.GetTerm(), 0, "", "", 0
+	if m.GetTerm() != h.term {
+		h.offer = ""
+	}
+	h.at, h.lead, h.term, h.asked, h.lost, h.ceded = l.cfg.Clock(), m.GetFrom(), m.GetTerm(), 0, "", 0
 	l.mu.Lock()
 	l.view.Heard, l.view.Longest = h.at, false
 	l.mu.Unlock()

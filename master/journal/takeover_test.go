@@ -1,12 +1,14 @@
 package journal
 
 import (
+	"errors"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/varvefs/varve/master/journal/files"
+	"github.com/varvefs/varve/test/sim/disk"
 	"go.etcd.io/raft/v3/raftpb"
 )
 
@@ -144,4 +146,28 @@ func TestWriting(t *testing.T) {
 	gate.Unlock()
 	eventually(t, "it is over", func() bool { return l.Status().Writing == 0 })
 	mustClose(t, l)
+}
+
+// A heartbeat that arrives together with the offer of leadership does not make a handover look like a failure.
+func TestHeartbeatBehindOffer(t *testing.T) {
+	l, _ := voterOnDisk(t, disk.New(1), SyncFsync)
+	defer l.Kill()
+	from := uint64(2)
+	receive := func(term uint64, kinds ...raftpb.MessageType) {
+		t.Helper()
+		for _, kind := range kinds {
+			if err := l.Step(&raftpb.Message{Type: kind.Enum(), From: &from, To: &l.cfg.ID, Term: &term}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := errors.Join(l.Turn(), l.Write(), l.Turn()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	receive(5, raftpb.MsgHeartbeat)
+	receive(5, raftpb.MsgTimeoutNow, raftpb.MsgHeartbeat)
+	receive(6, raftpb.MsgVoteResp)
+	if o, _ := l.Takeover(); !strings.HasPrefix(o.Cause, "voter 2 handed over") {
+		t.Errorf("%+v", o)
+	}
 }
