@@ -98,6 +98,7 @@ func (l *Log) taken() {
 	}
 	clear(l.outResp) // they hold entries, and with them a part of the log's end that is given up
 	l.outResp = l.outResp[:0]
+	l.proposeAsked()
 }
 
 // input gives raft what was queued: messages first, then all proposals as one

@@ -260,6 +260,7 @@ func (l *Log) tick() {
 		l.resign()
 	}
 	l.remind()
+	l.proposeAsked() // a leader that was deposed refuses them
 	if l.ticks%progressTicks == 0 || l.ticks < l.hearing.freshTo {
 		l.progress()
 	}

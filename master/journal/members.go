@@ -290,11 +290,40 @@ func changeOf(k Member, gone bool) *raftpb.ConfChangeV2 {
 // whether it was proposed.
 func (l *Log) Change(k Member, gone bool, done func(error)) {
 	l.order(func() {
-		err := l.proposeChange(k, gone)
-		if done != nil {
-			done(err)
-		}
+		l.asked = append(l.asked, askedChange{k, gone, done})
+		l.proposeAsked()
 	})
+}
+
+// askedChange is a call of Change that has no answer yet.
+type askedChange struct {
+	member Member
+	gone   bool
+	done   func(error)
+}
+
+// proposeAsked answers the calls of Change, unless raft would drop a change without a word.
+func (l *Log) proposeAsked() {
+	if len(l.asked) == 0 || l.dropsChanges() {
+		return
+	}
+	for _, c := range l.asked {
+		if err := l.proposeChange(c.member, c.gone); c.done != nil {
+			c.done(err)
+		}
+	}
+	l.asked = nil
+}
+
+// dropsChanges tells whether this is a leader whose reader of Committed has yet to take the entries of earlier terms,
+// or the last change of the membership. Until then raft puts an empty entry in the place of another change.
+func (l *Log) dropsChanges() bool {
+	s := l.rn.BasicStatus()
+	if s.RaftState != raft.StateLeader {
+		return false
+	}
+	term, err := l.st.Term(s.Applied)
+	return s.Applied < l.identity.Index || err == nil && term < l.term()
 }
 
 func (l *Log) proposeChange(k Member, gone bool) error {

@@ -1,8 +1,11 @@
 package journal
 
 import (
+	"errors"
 	"fmt"
 	"testing"
+
+	"github.com/varvefs/varve/test/sim/disk"
 )
 
 // A voter that waits to be founded does nothing; a lone voter takes in others,
@@ -70,4 +73,51 @@ func TestMembershipGrows(t *testing.T) {
 		t.Fatalf("%s: members after a restart: %+v", dir, m)
 	}
 	mustClose(t, again)
+}
+
+// A change is not lost when it is asked for before the reader of Committed has taken the change before it, or what a
+// new leader has of earlier terms.
+func TestChangeAwaitsReader(t *testing.T) {
+	cfg := config("")
+	cfg.ID, cfg.Peers, cfg.Transport, cfg.Files, cfg.FileSize = 1, []uint64{1}, new(outbox), disk.New(1), 64*page
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	l, err := OpenManual(cfg)
+	must(err)
+	work := func() {
+		for range 10 {
+			must(errors.Join(l.Turn(), l.Write()))
+		}
+	}
+	add := func(id uint64) {
+		t.Helper()
+		work()
+		answer := errors.New("no answer")
+		l.Change(Member{ID: id, Learner: true, Founder: id}, false, func(err error) { answer = err })
+		work()
+		_, err := l.Take()
+		must(err)
+		work()
+		if m := l.Members(); answer != nil || !m.Has(id, id) {
+			t.Errorf("adding %d: %v, members %+v", id, answer, m.List)
+		}
+	}
+	work()
+	_, err = l.Take()
+	must(err)
+	l.Change(Member{ID: 5, Learner: true, Founder: 5}, false, must)
+	add(6)
+	_, err = l.Take()
+	must(err)
+	must(l.Propose([]byte("of the first term"), nil))
+	work()
+	l.Leave(5, l.Status().Term+1)
+	work()
+	l.Campaign()
+	add(7)
+	must(l.End())
 }
