@@ -25,8 +25,8 @@ func TestAmnesia(t *testing.T) {
 			c.Boot = func() string { return boots[id] }
 		})
 	}
-	// lose is a power cut of one host: the log was not closed.
-	lose := func(v *voter) *voter {
+	// cut is a power cut of one host: the log was not closed.
+	cut := func(v *voter) {
 		t.Helper()
 		id := v.cfg.ID
 		unclean, err := os.ReadFile(filepath.Join(dirs[id], bootName))
@@ -38,7 +38,11 @@ func TestAmnesia(t *testing.T) {
 			t.Fatal(err)
 		}
 		boots[id] += "b"
-		return open(id)
+	}
+	lose := func(v *voter) *voter {
+		t.Helper()
+		cut(v)
+		return open(v.cfg.ID)
 	}
 	voters := []*voter{open(1), open(2), open(3)}
 	lead := leaderOf(t, voters, nil)
@@ -66,12 +70,14 @@ func TestAmnesia(t *testing.T) {
 	eventually(t, "the leader has brought it up to date", func() bool {
 		return !voters[one].Status().Amnesia
 	})
-	// One host while another is away: the two that are left go on.
+	// One host while another is away: the two that are left go on, if it is back before the leader has given up.
 	lead = leaderOf(t, voters, nil)
 	one = int(lead.cfg.ID) % 3
 	away := int(lead.cfg.ID+1) % 3
+	resume := lead.pause(t)
 	mustClose(t, voters[away].Log)
 	voters[one] = lose(voters[one])
+	resume()
 	eventually(t, "two of three go on", func() bool {
 		return !voters[one].Status().Amnesia && (lead.isLeader() || voters[one].isLeader())
 	})
@@ -81,8 +87,11 @@ func TestAmnesia(t *testing.T) {
 		return voters[away].Status().Last == lead.Status().Last && voters[one].Status().Last == lead.Status().Last
 	})
 	// All hosts: nobody leads until they have compared.
+	for _, v := range voters {
+		cut(v)
+	}
 	for i, v := range voters {
-		voters[i] = lose(v)
+		voters[i] = open(v.cfg.ID)
 	}
 	promised := time.Now().Add(voters[0].ElectionTimeout()) // up to then they would not vote in any case
 	for time.Now().Before(promised.Add(voters[0].ElectionTimeout() / 2)) {
@@ -97,10 +106,13 @@ func TestAmnesia(t *testing.T) {
 	for _, v := range voters {
 		v.Heir(2, true)
 	}
-	lead = leaderOf(t, voters, nil)
 	for _, v := range voters {
-		eventually(t, "all are well", func() bool { return !v.Status().Amnesia && v.Status().Leader == lead.cfg.ID })
+		eventually(t, "all are well", func() bool {
+			return !v.Status().Amnesia && v.Status().Leader == leaderOf(t, voters, nil).cfg.ID
+		})
 		eventually(t, "nothing is lost", func() bool { return v.count() == 50 })
+	}
+	for _, v := range voters {
 		mustClose(t, v.Log)
 	}
 }

@@ -104,6 +104,20 @@ func (v *voter) count() int {
 	return len(v.seen)
 }
 
+// pause stops the voter's driver, and with it the ticks that it counts, until resume is called.
+func (v *voter) pause(t *testing.T) (resume func()) {
+	t.Helper()
+	paused, resumed := make(chan struct{}), make(chan struct{})
+	v.order(func() {
+		close(paused)
+		<-resumed
+	})
+	<-paused
+	resume = sync.OnceFunc(func() { close(resumed) })
+	t.Cleanup(resume)
+	return resume
+}
+
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(30 * time.Second); !ok(); time.Sleep(2 * time.Millisecond) {
