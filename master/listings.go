@@ -40,7 +40,14 @@ func askInSteps[Args, Reply any](start func(*loop, Args) (listing.Job[Reply], er
 
 // listMissing answers wire.AskMissing.
 func (l *loop) listMissing(args wire.PartArgs) (listing.Job[wire.MissingList], error) {
-	return listing.Missing(l.st, l.chunks.Census.MissingFrom, args.From), nil
+	census := l.chunks.Census
+	step := listing.Missing(l.st, census.MissingFrom, args.From)
+	return func() *wire.MissingList {
+		if census.Loading() { // the list would lack the chunks that are not loaded yet
+			return nil
+		}
+		return step()
+	}, nil
 }
 
 // listLocks answers wire.AskLocks.

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/chunks"
+	"github.com/varvefs/varve/master/internal/listing"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -29,7 +31,14 @@ func TestMissing(t *testing.T) {
 	}
 	servers[0].die()
 	servers[1].die()
-	eventually(t, "all are missing", func() bool { return m.Status().Chunks.Missing == files })
+	eventually(t, "both are down", func() bool {
+		s := m.Status()
+		down := s.Servers[0].State == "down" && s.Servers[1].State == "down"
+		if down && s.Chunks.Missing != files {
+			t.Errorf("with all chunkservers down %d chunks are missing", s.Chunks.Missing)
+		}
+		return down
+	})
 	list = wire.MissingList{}
 	o.must(wire.AskMissing, nil, &list)
 	if len(list.Chunks) != files || list.Next != 0 {
@@ -41,6 +50,35 @@ func TestMissing(t *testing.T) {
 		if !slices.Equal(c.Paths, []string{fmt.Sprint("/f", i), fmt.Sprint("/hard", i)}) || c.Why != "no-copy" || c.Server != first && c.Server != second {
 			t.Errorf("chunk %d: %+v", i, c)
 		}
+	}
+}
+
+// A master that has just begun to lead lists missing chunks when it has loaded all.
+func TestMissingWhileLoading(t *testing.T) {
+	m, _ := cluster(t, testConfig(t, t.TempDir()), 2)
+	a := newMount(t, m).keepAlive()
+	for i := range chunks.ScanStep + 1 {
+		a.create(fmt.Sprint("f", i))
+	}
+	var step listing.Job[wire.MissingList]
+	var list *wire.MissingList
+	var err error
+	onLoop(m, func(l *loop) {
+		l.chunks = l.chunks.StepDown().Lead(func() {})
+		step, err = l.listMissing(wire.PartArgs{From: chunks.ScanStep - 10})
+		for i := 0; err == nil && list == nil && i < 100; i++ {
+			list = step()
+		}
+	})
+	if err != nil || list != nil {
+		t.Fatalf("before all is loaded: %+v, %v", list, err)
+	}
+	eventually(t, "the list is there", func() bool {
+		onLoop(m, func(*loop) { list = step() })
+		return list != nil
+	})
+	if !slices.ContainsFunc(list.Chunks, func(c wire.MissingChunk) bool { return c.Paths[0] == fmt.Sprint("/f", chunks.ScanStep) }) {
+		t.Errorf("the last file is not among %+v", list.Chunks)
 	}
 }
 

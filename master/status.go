@@ -91,12 +91,13 @@ func observeQuorum(log *journal.Status, members journal.Members, net *voters.Net
 // observeCluster collects what only the leader knows.
 func (l *loop) observeCluster() *report.Leader {
 	m := l.chunks
+	m.Census.Recount()
 	moves := m.Moves()
 	c := &report.Leader{
 		Failover: l.met.failover, Servers: m.Census.Servers(), Chunks: m.Census.Chunks(),
 		RootGoal: l.attr(inode.Root).Goal, MinCopies: l.cfg.MinCopies,
 		Counting: m.Census.Counting(), Complete: m.Census.Complete(), Endangered: m.Census.Counts().Endangered,
-		Moves: moves[:], Limits: m.Limits.Current(), Recovering: m.Recovery.Len(),
+		Overcounted: m.Census.Overcounted(), Moves: moves[:], Limits: m.Limits.Current(), Recovering: m.Recovery.Len(),
 		OpenHosts: m.Census.OpenHosts(), Drains: m.Drains.List(),
 		Returning: l.grace.returning, SessionLease: int64(l.cfg.SessionLease),
 		Suspects: m.Health.Verdict(), OutOfReach: m.Health.Unreachable(), Conflicts: m.Registry.Conflicts(),

@@ -110,7 +110,7 @@ type MissingChunk struct {
 	Index  uint32   `json:"index"`            // in the file
 	Paths  []string `json:"paths"`            // all names of the file, and of others that share the chunk, at most 16; none: it was removed
 	Why    string   `json:"why"`              // no-copy; wrong-version: there are only old copies; damaged: parts can be read; WhyFewParts
-	Server string   `json:"server,omitempty"` // identity of a chunkserver that is away and may have it, or that of Disk
+	Server string   `json:"server,omitempty"` // identity of a chunkserver that is away or still reporting and may have it, or that of Disk
 	Disk   string   `json:"disk,omitempty"`   // path of a disk that is away and may have it
 }
 

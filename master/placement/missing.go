@@ -4,10 +4,23 @@ import "github.com/varvefs/varve/chunk"
 
 // MissingFrom calls fn for the chunks without a valid copy among n places from at on, until it returns false, and
 // tells where to go on; 0: that was the end. Between two calls chunks may come and go. Parts of stripes are
-// left to Stripes.LostFrom.
+// left to Stripes.LostFrom. It does not wait for the sweep.
 func (p *Placement) MissingFrom(at, n uint64, fn func(chunk.ID) bool) (next uint64) {
-	missing := func(s *slot) bool { return s.flags&(slotCounted|slotOrphan) == slotCounted && s.valid() == 0 }
+	missing := func(s *slot) bool { return s.flags&(slotCounted|slotOrphan) == slotCounted && !p.hasValid(s) }
 	return p.table.walk(at, n, missing, fn)
+}
+
+// hasValid reports whether a slot has a valid copy now, whatever it has counted.
+func (p *Placement) hasValid(s *slot) bool {
+	if !p.overcounted {
+		return s.valid() > 0
+	}
+	for i := range int(s.n) {
+		if p.counts(s, *p.table.copyAt(s, i)) {
+			return true
+		}
+	}
+	return false
 }
 
 // walk is MissingFrom for the slots that match.

@@ -233,6 +233,7 @@ type Placement struct {
 	warm    warmLists
 
 	reclassifying bool // the sweep asks the View about each chunk
+	overcounted   bool // a server has gone, and slots that the sweep has not come to still count its copies
 
 	orders    map[uint64]*order
 	lastOrder uint64

@@ -81,6 +81,12 @@ func (p *Placement) Next(now int64) []Order {
 // Behind reports whether Next has left work for which the time has come, so that the next call need not wait.
 func (b Background) Behind(now int64) bool { return b.p.sweeping() || b.p.delayed.due(now) }
 
+// Sweep is the part of Next that brings the counts up to date: of a small cluster all, of a large one some.
+func (b Background) Sweep() { b.p.sweep() }
+
+// Overcounted reports whether the counts may still have copies of a server that has gone.
+func (b Background) Overcounted() bool { return b.p.overcounted }
+
 // Refill is the part of Next that is worth doing whenever orders have ended: it returns orders for the chunks that wait
 // for a server with capacity, the most endangered first.
 func (p *Placement) Refill(now int64) (out []Order) {

@@ -246,6 +246,6 @@ func (p *Placement) sweep() {
 		}
 	}
 	if !p.sweeping() {
-		p.reclassifying, p.layout.rejudging = false, false
+		p.reclassifying, p.overcounted, p.layout.rejudging = false, false, false
 	}
 }

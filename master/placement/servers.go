@@ -210,6 +210,7 @@ func (p *Placement) ServerDown(now int64, id chunk.Server) {
 		p.recheck(o.chunk)
 	}
 	srv.doomed, srv.dooming = nil, 0
+	p.overcounted = p.overcounted || srv.copies != [2]uint64{}
 	p.startSweep()
 }
 

@@ -24,10 +24,20 @@ type Census struct {
 // Counting reports whether the chunks of the tree are still being loaded.
 func (c *Census) Counting() bool { return c.replicas.counting }
 
+// Loading reports whether those, or what chunkservers reported to this master as a standby, are still being loaded.
+// That takes turns of the loop and waits for nothing else.
+func (c *Census) Loading() bool { return c.replicas.counting || !c.replicas.warm }
+
+// Recount takes a step towards counts that agree with what is known of the chunkservers, without waiting for a tick.
+func (c *Census) Recount() { c.replicas.plan.Background().Sweep() }
+
+// Overcounted reports whether the counts may still have copies of a chunkserver that has gone.
+func (c *Census) Overcounted() bool { return c.replicas.plan.Background().Overcounted() }
+
 // Complete reports whether the chunks that count as missing are: the connected chunkservers have reported all their
 // copies, and the others had time to connect since this master began to lead.
 func (c *Census) Complete() bool {
-	if c.replicas.counting || !c.replicas.warm {
+	if c.Loading() {
 		return false
 	}
 	away := false
@@ -203,25 +213,25 @@ func diskState(d *wire.Disk, connected bool) string {
 	return "ok"
 }
 
-// missingStep is how many slots one call of MissingFrom looks at: less than a millisecond.
+// missingStep is how many slots one call of MissingFrom looks at: a millisecond or two.
 const missingStep = 100_000
 
 // MissingFrom calls found for chunks without a valid copy and then for those whose stripe is lost, from the position at
 // on, until found returns false or one turn of the loop has done enough. It returns where to go on; 0: that was the
-// end. The chunks have no Paths.
+// end. The chunks have no Paths. The caller has waited for the end of Loading.
 func (c *Census) MissingFrom(at uint64, found func(chunk.ID, wire.MissingChunk) bool) (next uint64) {
 	plan, away := c.replicas.plan, c.disks.table.Away()
 	if at >= lostFrom {
 		return c.lostChunksFrom(uint32(at-lostFrom), away, found)
 	}
-	if plan.Stats().Missing > 0 {
+	if plan.Stats().Missing > 0 || c.Overcounted() {
 		next = plan.MissingFrom(at, missingStep, func(id chunk.ID) bool {
 			k, ok := c.host.State().Chunk(id)
 			return !ok || k.Fresh && c.allPresent() || stripeCensus{c.replicas}.lost(&k.ChunkSlot) ||
 				found(id, c.missingChunk(&k, away))
 		})
 	}
-	if next == 0 && plan.Stripes().Stats().Lost > 0 {
+	if t := plan.Stripes().Stats(); next == 0 && (t.Lost > 0 || t.Stripes > 0 && c.Overcounted()) {
 		return lostFrom
 	}
 	return next
@@ -247,10 +257,10 @@ func (c *Census) missingChunk(info *state.ChunkInfo, away []inventory.Disk) wire
 	return out
 }
 
-// mayHaveAnything names a chunkserver that has not registered with this leader, or else a disk that is away.
+// mayHaveAnything names a chunkserver whose copies this leader does not know yet, or else a disk that is away.
 func (c *Census) mayHaveAnything(away []inventory.Disk) (server, disk string) {
 	for _, s := range c.servers.expected() {
-		if c.servers.byID[s.ID] == nil {
+		if known := c.servers.byID[s.ID]; known == nil || known.connected() && !known.reported {
 			return s.ID.String(), ""
 		}
 	}

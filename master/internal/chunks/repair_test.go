@@ -108,7 +108,6 @@ func TestForgetAndSalvage(t *testing.T) {
 	wantCode(t, "forget a connected chunkserver", err, status.Busy)
 
 	c.server(1).die()
-	c.pass(tick)
 	var missing []wire.MissingChunk
 	c.Census.MissingFrom(0, func(_ chunk.ID, k wire.MissingChunk) bool {
 		missing = append(missing, k)
@@ -127,6 +126,24 @@ func TestForgetAndSalvage(t *testing.T) {
 	}
 	if reply, err := salvage(); err != nil || reply.Erased != 1 || len(c.Replicas.Locate(Mount{}, ino, 0, 1)) != 0 {
 		t.Errorf("salvage: %+v, %v", reply, err)
+	}
+}
+
+// A chunk that a chunkserver has yet to report to a new leader is not called lost for good.
+func TestMissingWhileReporting(t *testing.T) {
+	c := newCluster(t, 1)
+	c.store()
+	c.stepDown()
+	c.lead()
+	_, err := c.server(1).register()
+	c.must(err)
+	var mayBeOn string
+	c.Census.MissingFrom(0, func(_ chunk.ID, k wire.MissingChunk) bool {
+		mayBeOn = k.Server
+		return true
+	})
+	if mayBeOn != chunk.Server(1).String() {
+		t.Errorf("it may be on %q", mayBeOn)
 	}
 }
 

@@ -53,6 +53,21 @@ func TestCensusOfStripes(t *testing.T) {
 	want(0, 2, ClassCount{Missing: 2}, map[inode.Ino]string{bare: wire.WhyFewParts, overlaid: "no-copy"})
 }
 
+// The list does not wait for the tick in which placement counts what has gone with a chunkserver.
+func TestMissingAtOnce(t *testing.T) {
+	c := codingCluster(t, 6, "", "ec(4,2)")
+	ino := c.coded()
+	for i, want := range []map[inode.Ino]string{nil, nil, {ino: wire.WhyFewParts}} {
+		c.servers[i].die()
+		if got := c.missing(); !maps.Equal(got, want) || !c.Census.Overcounted() {
+			t.Errorf("without %d chunkservers: %v, overcounted: %t", i+1, got, c.Census.Overcounted())
+		}
+	}
+	if c.Census.Recount(); c.Census.Overcounted() || c.Census.Counts().Missing != 1 {
+		t.Errorf("after a step: %+v", c.Census.Counts())
+	}
+}
+
 func TestStripeThatOneHostWouldTakeAlong(t *testing.T) {
 	c := codingCluster(t, 6, "", "ec(4,2)")
 	c.coded()

@@ -73,6 +73,7 @@ type Leader struct {
 	Delayed    bool   // repair waits for a chunkserver that has just gone
 	Recovering int    // chunks of dead writers that are being reconciled
 
+	Overcounted   bool  // the counts of chunks may still have copies of a chunkserver that has gone
 	CodingBlocked error // names those who know no stripes, and so keep chunks from being coded; nil: all do
 
 	Moves  []wire.MoveStatus // for each reason, also without work; what repair waits for is found out here

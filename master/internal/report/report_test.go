@@ -149,6 +149,17 @@ func TestSafe(t *testing.T) {
 	}
 }
 
+// Counts that lag behind the loss of a chunkserver can tell that data is not safe, but not that it is.
+func TestSafeWhileOvercounted(t *testing.T) {
+	for missing, want := range []string{wire.LevelUnknown, wire.LevelLost} {
+		in := healthy()
+		in.Leader.Overcounted, in.Leader.Chunks.Missing = true, uint64(missing)
+		if got := Status(in).Safe; got != want {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+}
+
 func TestRepair(t *testing.T) {
 	in := healthy()
 	l := in.Leader

@@ -19,6 +19,8 @@ func (l *Leader) safe() string {
 		return wire.LevelRisk
 	case l.Chunks.UnderGoal > 0:
 		return wire.LevelWarning
+	case l.Overcounted:
+		return wire.LevelUnknown
 	}
 	return wire.LevelGood
 }
