@@ -23,6 +23,9 @@ func OpenManual(cfg Config) (*Manual, error) {
 	return &Manual{l}, nil
 }
 
+// SurviveManual is Survive for a log that is driven by hand. It leaves the first term to the next OpenManual.
+func SurviveManual(cfg Config, term uint64) (*Survivor, error) { return decide(cfg.Files, cfg, term) }
+
 // Turn is what the driver does when it is woken: it takes in messages, orders and
 // proposals, and does what follows from them.
 func (m *Manual) Turn() error { return m.act(m.input) }

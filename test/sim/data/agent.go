@@ -15,6 +15,7 @@ type agent struct {
 	addr    string
 	listen  bool // changes are collected: a registration is under way or done
 	changes replica.Changes
+	damaged []chunk.ID // that the master is to learn of
 
 	passing bool
 	passed  seed.Cond
@@ -25,6 +26,9 @@ const reportBatch = 1000
 
 // Changed implements replica.Host.
 func (s *server) Changed(change replica.Change, ids ...chunk.ID) {
+	if change != replica.Raised && change != replica.Unchanged {
+		s.repaired(ids)
+	}
 	for _, a := range s.agents {
 		if a.listen {
 			a.changes.Add(change, ids...)
@@ -65,7 +69,7 @@ func (a *agent) session() {
 	if err := replica.AdmitRegistration(s, reply.Epoch); err != nil {
 		s.w.Failf("%s: %v", s.h, err)
 	}
-	a.listen, a.changes = true, replica.Changes{}
+	a.listen, a.changes, a.damaged = true, replica.Changes{}, s.brokenChunks()
 	report := wire.Report{Last: true}
 	s.store.Chunks(func(id chunk.ID, info segment.Info) bool {
 		if !replica.IsNote(id) {
@@ -112,5 +116,5 @@ func (a *agent) pass(c *link.Conn) error {
 			return err
 		}
 	}
-	return nil
+	return a.reportDamage(c)
 }

@@ -50,6 +50,7 @@ type server struct {
 	draining bool                      // its disk
 	floors   map[auth.PublicKey]uint32 // of wire.Revocations; nil: none has come
 	voided   replica.Voided
+	broken   map[chunk.ID]bool // damaged replicas that were not replaced yet
 }
 
 const hopTimeout = 300 * seed.Ms
@@ -69,7 +70,7 @@ func (h *serverHost) start() {
 	}
 	s := &server{
 		process: h.newProcess(wire.RoleChunkd), h: h,
-		peers: map[peerKey]*peer{},
+		peers: map[peerKey]*peer{}, broken: map[chunk.ID]bool{},
 	}
 	s.store = h.openStore()
 	s.cluster = s.store.Identity().Cluster
@@ -86,8 +87,12 @@ func (h *serverHost) start() {
 
 func (h *serverHost) openStore() *segment.Manual {
 	w, d := h.w, h.disk
+	size, limit := uint32(512<<10), uint64(256<<20)
+	if w.plan.room != 0 {
+		size, limit = 128<<10, w.plan.room
+	}
 	store, err := segment.OpenManual(segment.Config{
-		Disk: d, SegmentSize: 512 << 10, ContainerSegments: 8, Limit: 256 << 20, Metrics: set,
+		Disk: d, SegmentSize: size, ContainerSegments: 8, Limit: limit, Metrics: set,
 		Log:        w.Log.With("host", h.name),
 		IndexCache: int64(h.id%2) * 64, // every other one keeps hardly a map in memory
 		Create:     &segment.Identity{Disk: uint64(h.id), Server: h.id},
@@ -128,11 +133,7 @@ func (s *server) keep() {
 	for i := 0; i < 4 && s.store.Keep(); i++ {
 	}
 	s.kick()
-	select {
-	case e := <-s.store.Events():
-		s.w.Failf("%s: event %+v on an honest disk", s.h, e)
-	default:
-	}
+	s.watch()
 }
 
 // kick lets the disk end one operation after the other.
@@ -227,6 +228,9 @@ func (s *server) answerRead(r *link.Request, m *wire.Read, span wire.Range, fill
 	defer buffer.Put(buf) // the reply is on its way at once
 	sums, err := s.store.Read(m.Chunk, m.Min, m.Version, span.Off, buf, nil)
 	if err != nil {
+		if status.CodeOf(err) == status.Corrupt {
+			s.damaged(m.Chunk)
+		}
 		r.Fail(err)
 		return
 	}

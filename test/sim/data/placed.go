@@ -120,6 +120,9 @@ func (w *world) holders(k *state.ChunkInfo) (list []*serverHost) {
 
 // checkDelete is called before a chunkserver deletes chunks for an order that a master has sent.
 func (w *world) checkDelete(h *serverHost, ids []chunk.ID, sent era) {
+	if w.plan.ruinous { // a copy of the current version may be damaged, or set back
+		return
+	}
 	for _, id := range ids {
 		k, ok := w.truth.st.Chunk(id)
 		if !ok || k.Lease != 0 || h.version(id) != k.Version || w.coding != nil && w.coding.spoiled[id] {

@@ -23,7 +23,7 @@ func (h orderHost) Recode(m *wire.Recode) *wire.RecodeReply {
 	res := recode.Run(&recoder{h, m.Epoch}, m, recode.Config{Self: h.h.id, Memory: pick(w, []int64{0, 1})})
 	w.Notef("%s: recodes %+v: %+v", h.h, m, res)
 	for _, id := range res.Reply.Wrong {
-		if !w.coding.spoiled[id] {
+		if w.coding == nil || !w.coding.spoiled[id] {
 			w.Failf("%s takes part %v of chunk %v for wrong", h.h, id, m.From.Chunk)
 		}
 		w.stats.Stripes[wrongParts]++

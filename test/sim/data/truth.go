@@ -96,7 +96,7 @@ func (t *truth) apply(e *state.Entry) {
 	if res.Code != status.OK || res.Repeat {
 		return
 	}
-	if striped {
+	if striped && t.w.coding != nil {
 		t.w.coding.logged(path, e.Op)
 	}
 	switch op := e.Op.(type) {

@@ -45,7 +45,11 @@ func (m *mount) visitFile(ino inode.Ino) {
 }
 
 // disturb is called when a chunkserver begins or ends to recode a chunk. Often a program comes to its file just then.
+// c may be nil.
 func (c *coding) disturb(id chunk.ID) {
+	if c == nil {
+		return
+	}
 	w := c.w
 	k, _ := w.truth.st.Chunk(id)
 	if w.Calm || !slices.Contains(w.files, k.Ino) && !slices.Contains(w.cold, k.Ino) || !w.One(4) {

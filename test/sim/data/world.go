@@ -78,6 +78,9 @@ type plan struct {
 	credentials int        // that the mounts but the first share; 0: they have the cluster key
 	log         seed.Nanos // that a write of the changelog takes longer
 
+	ruinous bool   // disks are damaged, set back and filled: data may be lost, and truth.go does not apply
+	room    uint64 // bytes of a chunkserver's disk; 0: plenty
+
 	codingPlan
 }
 
@@ -151,8 +154,8 @@ func (w *world) draw(n uint64) {
 	}
 }
 
-// start starts the cluster of the plan.
-func (w *world) start() {
+// startServers starts the masters and the chunkservers of the plan.
+func (w *world) startServers() {
 	w.cuts, w.narrow = map[[2]int]bool{}, map[[2]int]bool{}
 	w.truth.begin(w)
 	w.Notef("%+v", w.plan)
@@ -168,6 +171,11 @@ func (w *world) start() {
 	for _, h := range w.servers {
 		h.start()
 	}
+}
+
+// start starts the cluster of the plan.
+func (w *world) start() {
+	w.startServers()
 	for i := range w.plan.mounts {
 		w.mounts = append(w.mounts, w.newMount(w.newHost(fmt.Sprint("mount ", i+1)), i))
 	}

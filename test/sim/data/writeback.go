@@ -87,7 +87,7 @@ func (f *file) effect(e *writeback.Effect) {
 		w.stats.Lost++
 		f.forfeit = e.Err
 	case writeback.Lost:
-		if e.Err != f.forfeit { // mounts have all the patience here, and disks keep what they have
+		if e.Err != f.forfeit && !w.plan.ruinous { // mounts have all the patience here, and disks keep what they have
 			w.Failf("%s: file %d: what was written is given up: %v", f.m.host, f.ino, e.Err)
 		}
 	case writeback.Bury:

@@ -77,6 +77,11 @@ func (d *Disk) PowerCut(seed uint64, choose func(n int) int) *Disk {
 	return n
 }
 
+// Copy returns the directory as a snapshot of its machine has it: with all that was written, synced or not.
+func (d *Disk) Copy() *Disk {
+	return &Disk{eng: d.eng.CrashClone(sim.Newest), names: maps.Clone(d.names), made: d.made}
+}
+
 // Die is the end of the process that had files open: nothing is lost.
 func (d *Disk) Die() {
 	for _, f := range d.open {
