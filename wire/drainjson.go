@@ -76,15 +76,19 @@ type DiskFileList struct {
 	Next   uint64      `json:"next,omitempty"` // 0: that was the last part
 }
 
-// DiskChunk is a chunk that has a copy on a disk.
+// DiskChunk is a chunk that has a copy on a disk, in one file. A chunk that files share has an entry for each, one
+// after the other.
 type DiskChunk struct {
 	ID     string   `json:"id"`
 	Ino    uint64   `json:"ino"`
 	Index  uint32   `json:"index"`
-	Paths  []string `json:"paths"`           // of the files that have it; none: it was removed, and is open
+	Paths  []string `json:"paths"`           // the names of the file, at most 16; none: it was removed, and is open
 	Others int      `json:"other_copies"`    // that are valid, on chunkservers that are connected
 	Maybe  bool     `json:"maybe,omitempty"` // its chunkserver has not said on which of its disks the copy is
 
 	// Part: it is a part of that chunk's stripe. Others is then as many copies as the rest of the stripe is worth.
 	Part bool `json:"part,omitempty"`
+
+	// More is how many further files have the chunk and are not listed: at most 5,000 are.
+	More uint64 `json:"more_files,omitempty"`
 }

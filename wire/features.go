@@ -41,6 +41,7 @@ const (
 	TLS                                 // connections can be encrypted
 	Stripes                             // chunks can be erasure-coded
 	Reassignment                        // the changelog says when the notes of a dead writer have been read
+	Substitutes                         // a lost chunk is salvaged for one of the files that share it
 
 	endOfFeatures
 )

@@ -103,15 +103,18 @@ type MissingList struct {
 	Next   uint64         `json:"next,omitempty"`
 }
 
-// MissingChunk is one of them.
+// MissingChunk is one of them, in one file. A chunk that files share has an entry for each, one after the other.
 type MissingChunk struct {
 	ID     string   `json:"id"`
 	Ino    uint64   `json:"ino"`
 	Index  uint32   `json:"index"`            // in the file
-	Paths  []string `json:"paths"`            // all names of the file, and of others that share the chunk, at most 16; none: it was removed
+	Paths  []string `json:"paths"`            // the names of the file, at most 16; none: it was removed
 	Why    string   `json:"why"`              // no-copy; wrong-version: there are only old copies; damaged: parts can be read; WhyFewParts
 	Server string   `json:"server,omitempty"` // identity of a chunkserver that is away or still reporting and may have it, or that of Disk
 	Disk   string   `json:"disk,omitempty"`   // path of a disk that is away and may have it
+
+	// More is how many further files have the chunk and are not listed: at most 5,000 are.
+	More uint64 `json:"more_files,omitempty"`
 }
 
 // OpenFilesArgs asks for the files that one mount has open, or all.

@@ -76,6 +76,7 @@ const (
 	OpCheckedSnapshot OpCode = 67
 	OpSparseLease     OpCode = 68
 	OpSparseSetAttr   OpCode = 69
+	OpSubstitute      OpCode = 81
 )
 
 // newOp gives an empty op to decode into, or nil when the code is unknown.
@@ -151,6 +152,8 @@ func newOp(code OpCode) Op {
 		return &SetExtra{}
 	case OpPunch:
 		return &Punch{}
+	case OpSubstitute:
+		return &Substitute{}
 	}
 	return newClusterOp(code)
 }

@@ -38,7 +38,7 @@ func someOps() []Op {
 		&SetQuota{QuotaOf{DirQuota, 1}, 0x83, inode.Usage{1, 2, 3, 4}, inode.Usage{5, 6, 7, 8}, 9},
 		&QuotaPassed{[]PassedLimits{{QuotaOf{UserQuota, 1}, 3}}},
 		&LogEvents{[]Event{{0, 1, "disk-failed", "subject", "id", "text", "by", "host", 2}}},
-		&Punch{1},
+		&Punch{1}, &Substitute{1, 2, 3, 4, 5, true},
 		&Maintain{1, true, 2},
 		&SetDrain{Drain{1, 2, "me", true, 3, 4, 5}, false},
 		&SetTopology{[]TopologyRecord{{TopologyKey{1, 2, LabelsByCommand}, "fast"}}},

@@ -8,7 +8,8 @@ import (
 	"github.com/varvefs/varve/status"
 )
 
-// Punch takes a chunk that nobody writes from its file, which has zeros there. Result: Ino.
+// Punch takes a chunk without a lease from the file that State.Chunk names, which has zeros there. Substitute is its
+// successor. Result: Ino.
 type Punch struct{ Chunk chunk.ID }
 
 // Code is OpPunch.

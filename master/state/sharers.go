@@ -1,6 +1,8 @@
 package state
 
 import (
+	"iter"
+
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 )
@@ -16,6 +18,33 @@ func (s *State) Sharers(id chunk.ID, fn func(ino inode.Ino, index uint32) bool) 
 		owner := s.chunks.at(a).owner
 		return fn(s.inodes.at(owner).number(owner), s.detailOf(a).index)
 	})
+}
+
+// FilesWith yields each place of a file that has a chunk, or a stripe with that part, as FileChunks describes it. The
+// state must not change meanwhile.
+func FilesWith(s *State, id chunk.ID) iter.Seq2[inode.Ino, ChunkSlot] {
+	return func(yield func(inode.Ino, ChunkSlot) bool) {
+		t, more := StripesOf(s), true
+		one := func(slot uint32) bool {
+			more = more && yield(s.numberOf(s.chunks.at(slot).owner), s.slotInfo(slot))
+			return more
+		}
+		all := func(slot uint32) bool {
+			if one(slot) && s.sharers.count > 0 {
+				s.eachAlias(slot, one)
+			}
+			return more
+		}
+		if slot := s.chunkOf(id); slot != 0 {
+			all(slot)
+		} else if _, first := t.partAt(id); first != 0 {
+			for rec := range t.ring(first) {
+				if !all(t.at(rec).chunk) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // LeasesFrom calls fn for the leased chunks among n places of the table of leases, from place at on, and tells where

@@ -43,7 +43,13 @@ func sparseOp(s *State, rng *rand.Rand, dir inode.Ino) Op {
 		})
 		return &Commit{Files: []CommitFile{f}}
 	case 8:
-		return []Op{&LeaseDrop{Chunk: there.ID, Version: there.Version}, &Punch{Chunk: there.ID}}[rng.IntN(2)]
+		own := &Substitute{Ino: ino, Index: there.Index, Chunk: there.ID, Version: there.Version}
+		if reserved := StripesOf(s).Reserved(); len(reserved) > 0 {
+			own.Copies = reserved[0]
+		}
+		return []Op{
+			&LeaseDrop{Chunk: there.ID, Version: there.Version}, &Punch{Chunk: there.ID}, &ReserveParts{Count: 1}, own, own,
+		}[rng.IntN(5)]
 	case 9:
 		set := SetAttr{Ino: ino, Valid: inode.SetSize | inode.SetGoal, Size: size, Goal: uint8(1 + index)}
 		return []Op{&set, &SparseSetAttr{set}}[rng.IntN(2)]

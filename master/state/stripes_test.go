@@ -507,6 +507,8 @@ func TestGoldenStripeOps(t *testing.T) {
 		{&Hide{1, 2, 3, 4, 5}, "HIDE(1,2,@3,4,5)", "ce00",
 			"0100000000000000 02000000 0300000000000000 04000000 05000000"},
 		{&DropOverlay{1, 2}, "DROPOVERLAY(@1,2)", "cf00", "0100000000000000 02000000"},
+		{&Substitute{1, 2, 3, 4, 5, true}, "SUBSTITUTE(1,2,@3,4,@5,s)", "5100",
+			"0100000000000000 02000000 0300000000000000 04000000 0500000000000000 01"},
 	} {
 		line, got := c.op.String(), hex.EncodeToString(AppendEntry(nil, &Entry{Op: c.op}))
 		if line != strings.ReplaceAll(c.line, "@", "000000000000000") ||

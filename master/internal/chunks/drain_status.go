@@ -195,11 +195,7 @@ func (t *Drains) DiskScan(args *wire.DiskFilesArgs) (func(uint64, func(chunk.ID,
 				return true
 			}
 			info, ok := t.host.State().Chunk(k.Chunk)
-			ofFile := k.Chunk
-			if coded, has := state.StripesOf(t.host.State()).Of(k.Chunk); has {
-				ofFile = coded.Chunk
-			}
-			return !ok || info.Reserved || found(ofFile, wire.DiskChunk{
+			return !ok || info.Reserved || found(k.Chunk, wire.DiskChunk{
 				ID: k.Chunk.String(), Ino: uint64(info.Ino), Index: info.Index, Others: k.Others, Part: info.Part,
 				Maybe: several && part.Disk != 0 && k.Disk == 0,
 			})

@@ -18,6 +18,7 @@ import (
 
 // Salvage makes files readable whose chunks have no valid copy: from older copies or, where there are none, with zeros.
 // That cannot be undone, so it changes a chunk only while no chunkserver or disk is away that may have a better copy.
+// It changes no file but the one that it is given: where others share a lost chunk, they keep it (salvage_shared.go).
 type Salvage struct {
 	*term
 	servers  *Servers
@@ -141,7 +142,7 @@ func (j *salvageJob) next() {
 	}
 	k := j.lost[0]
 	if j.lost = j.lost[1:]; k.Coded {
-		j.coded(k.Index)
+		j.coded(&k)
 		return
 	}
 	j.orders.digest(k.ID, j.replicas.holders(k.ID), func(answers digests) { j.choose(&k, answers) })
@@ -184,6 +185,10 @@ func (j *salvageJob) choose(k *state.ChunkSlot, answers digests) {
 
 // adopt makes old copies the valid ones.
 func (j *salvageJob) adopt(k *state.ChunkSlot, old chunk.Version, servers []chunk.Server) {
+	if j.shares(k) {
+		j.adoptClones(k, old, servers)
+		return
+	}
 	version := max(k.Version, old) + 1
 	j.orders.raise(k.ID, servers, old, old, version, func(answers acks) {
 		good := reconcile.Good(answers)
@@ -192,7 +197,7 @@ func (j *salvageJob) adopt(k *state.ChunkSlot, old chunk.Version, servers []chun
 			return
 		}
 		op := &state.Adopt{Chunk: k.ID, Version: version}
-		j.submit(func(pipeline.Pending) (state.Op, error) { return op, nil }, func() {
+		j.submit(func(pipeline.Pending) (state.Op, error) { return op, j.stillOwn(k) }, func() {
 			j.log.Warn("an older copy of a chunk counts, at a user's wish",
 				"chunk", k.ID, "inode", j.ino, "version", old, "was", k.Version)
 			j.replicas.plan.Settle(k.ID, good)
@@ -207,7 +212,12 @@ func (j *salvageJob) erase(k *state.ChunkSlot) {
 		j.fail(errOldMaster)
 		return
 	}
-	j.submit(func(pipeline.Pending) (state.Op, error) { return &state.Punch{Chunk: k.ID}, j.stillLost(k) }, func() {
+	j.submit(func(pipeline.Pending) (state.Op, error) {
+		if err := j.stillLost(k); err != nil {
+			return nil, err
+		}
+		return j.substitute(k, &state.Substitute{}, &state.Punch{Chunk: k.ID})
+	}, func() {
 		j.log.Warn("a chunk without copies reads as zeros, at a user's wish", "chunk", k.ID, "inode", j.ino, "index", k.Index)
 		j.reply.Erased++
 	})
@@ -215,17 +225,22 @@ func (j *salvageJob) erase(k *state.ChunkSlot) {
 
 // submit changes the file when no mount relies on what it was, and goes on with the next chunk.
 func (j *salvageJob) submit(op func(pipeline.Pending) (state.Op, error), applied func()) {
+	j.submitOr(j.fail, op, applied)
+}
+
+// submitOr is submit for a change that has to clean up if it fails.
+func (j *salvageJob) submitOr(fail func(error), op func(pipeline.Pending) (state.Op, error), applied func()) {
 	j.host.Submit(&pipeline.Change{
 		Touch: func() []inode.Ino { return []inode.Ino{j.ino} },
 		Op:    op,
 		Done: func(res state.Result) {
 			if res.Code != status.OK {
-				j.fail(res.Code)
+				fail(res.Code)
 				return
 			}
 			applied()
 			j.next()
 		},
-		Fail: j.fail,
+		Fail: fail,
 	})
 }

@@ -55,10 +55,15 @@ func (j *salvageJob) at(index uint32) (k state.ChunkSlot) {
 }
 
 // coded salvages the overlay of a coded chunk if that is lost, and else its stripe.
-func (j *salvageJob) coded(index uint32) {
-	k := j.at(index)
+func (j *salvageJob) coded(was *state.ChunkSlot) {
+	k := j.at(was.Index)
+	if whole, _ := j.whole(&k); whole && k.ID != was.ID { // with an earlier place of the file that had it, too
+		j.reply.Repaired++
+		j.next()
+		return
+	}
 	if !k.Coded || k.Lease != 0 {
-		j.fail(status.Errorf(status.Again, "chunk %d has changed; run the command again", index))
+		j.fail(changed(was))
 		return
 	}
 	if readable, _ := j.readable(k.ID); k.Bare || readable {
@@ -86,7 +91,10 @@ func (j *salvageJob) dropOverlay(k *state.ChunkSlot) {
 		if readable, _ := j.readable(k.ID); readable {
 			return nil, status.Errorf(status.Again, "chunk %d: a copy has come back; run the command again", k.Index)
 		}
-		return op, j.stillLost(k)
+		if err := j.stillLost(k); err != nil {
+			return nil, err
+		}
+		return j.substitute(k, &state.Substitute{Stripe: true}, op)
 	}, func() {
 		j.log.Warn("what was written to a chunk since it was coded is given up, at a user's wish",
 			"chunk", k.ID, "inode", j.ino, "index", k.Index)
@@ -106,7 +114,10 @@ func (j *salvageJob) keepRest(k *state.ChunkSlot) {
 	var read *wire.Stripe
 	job := j.converter.begin(info, stripe.Geometry{}, order, func(_ uint32, err error, _ chunk.Server) {
 		if err != nil {
-			j.fail(status.Errorf(status.Again, "chunk %d: the rest of its stripe was not copied: %v", k.Index, err))
+			if status.CodeOf(err) != status.Unsupported {
+				err = status.Errorf(status.Again, "chunk %d: the rest of its stripe was not copied: %v", k.Index, err)
+			}
+			j.fail(err)
 			return
 		}
 		if lost > 0 {
@@ -135,7 +146,11 @@ func (j *salvageJob) keepRest(k *state.ChunkSlot) {
 		if lost = reply.Zeroed; lost > 0 && j.hasMore(k.ID, read) {
 			return nil, status.Errorf(status.Again, "a part has come back; run the command again")
 		}
-		return entry(set, reply)
+		op, err := entry(set, reply)
+		if err != nil || lost == 0 { // then no byte changes, and all files that share the chunk are better off
+			return op, err
+		}
+		return j.substitute(k, &state.Substitute{Copies: set.ids[0]}, op)
 	}
 	j.converter.recoder.run(job)
 }

@@ -111,15 +111,18 @@ func (t Tree) CheckFile(who *rights.Caller, args wire.InoArgs) (*wire.CheckFile,
 // CutOff lists parts of files in which less counts than the file has bytes, among the next step chunks.
 func (t Tree) CutOff(args wire.CutOffArgs, step uint32) *wire.CutOffReply {
 	reply := &wire.CutOffReply{}
-	reply.Next = t.State.ChunksFrom(args.From, step, func(k state.ChunkInfo) {
-		if k.Valid == chunk.Size || k.Part || k.Reserved {
+	reply.Next = t.State.ChunksFrom(args.From, step, func(c state.ChunkInfo) {
+		if c.Valid == chunk.Size && !c.Shared || c.Part || c.Reserved {
 			return
 		}
-		a, _ := t.State.Attr(k.Ino)
-		off := uint64(k.Index)*chunk.Size + uint64(k.Valid)
-		end := min(a.Size, uint64(k.Index+1)*chunk.Size)
-		if path := t.State.PathOf(k.Ino); off < end && path != "" {
-			reply.Parts = append(reply.Parts, wire.CutOff{Ino: uint64(k.Ino), Path: path, Off: off, End: end})
+		for ino, k := range state.FilesWith(t.State, c.ID) {
+			a, _ := t.State.Attr(ino)
+			off := uint64(k.Index)*chunk.Size + uint64(k.Valid)
+			if end := min(a.Size, uint64(k.Index+1)*chunk.Size); off < end {
+				if path := t.State.PathOf(ino); path != "" {
+					reply.Parts = append(reply.Parts, wire.CutOff{Ino: uint64(ino), Path: path, Off: off, End: end})
+				}
+			}
 		}
 	})
 	return reply

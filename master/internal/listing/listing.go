@@ -20,6 +20,7 @@ const (
 	pageSize     = 1000 // entries of one reply, plus those of the same inode as the last
 	pathsPerStep = 100  // files whose paths one step finds
 	maxPaths     = 16   // of one file
+	maxSharers   = 5000 // entries of one chunk: a reply must fit into a message
 )
 
 // Job does one step of its work. It returns the reply when that is complete, and nil before.
@@ -35,14 +36,54 @@ func appendPaths(paths []string, st *state.State, ino inode.Ino) []string {
 	return paths
 }
 
-// chunkPaths lists the paths of a chunk's file, and of all that share it. The result is not nil.
-func chunkPaths(st *state.State, id chunk.ID, ino inode.Ino) []string {
-	paths := appendPaths([]string{}, st, ino)
-	st.Sharers(id, func(sharer inode.Ino, _ uint32) bool {
-		paths = appendPaths(paths, st, sharer)
-		return len(paths) < maxPaths
-	})
-	return paths
+// chunkFiles lists the files that have the chunks which a scan finds: an entry for each place in a file. The entries of
+// one chunk follow each other, in one page.
+type chunkFiles[T any] struct {
+	st    *state.State
+	scan  func(at uint64, found func(chunk.ID, T) bool) (next uint64)
+	about func(entry *T) fileFields
+
+	list  []T
+	named int    // entries that have their paths
+	next  uint64 // where the scan goes on
+	ended bool
+}
+
+// fileFields points into an entry of such a list.
+type fileFields struct {
+	ino, more *uint64
+	index     *uint32
+	paths     *[]string
+}
+
+// add lists the files that have a chunk.
+func (c *chunkFiles[T]) add(id chunk.ID, entry T) {
+	first, fields := len(c.list), c.about(&entry)
+	for ino, k := range state.FilesWith(c.st, id) {
+		if len(c.list)-first == maxSharers {
+			*c.about(&c.list[len(c.list)-1]).more++
+			continue
+		}
+		*fields.ino, *fields.index = uint64(ino), k.Index
+		c.list = append(c.list, entry)
+	}
+}
+
+// step does a bounded share of the work, and reports whether the page is complete.
+func (c *chunkFiles[T]) step() bool {
+	if c.named == len(c.list) {
+		limit := min(len(c.list)+pathsPerStep, pageSize)
+		c.next = c.scan(c.next, func(id chunk.ID, entry T) bool {
+			c.add(id, entry)
+			return len(c.list) < limit
+		})
+		c.ended = c.next == 0 || len(c.list) >= pageSize
+	}
+	for end := min(c.named+pathsPerStep, len(c.list)); c.named < end; c.named++ {
+		fields := c.about(&c.list[c.named])
+		*fields.paths = appendPaths([]string{}, c.st, inode.Ino(*fields.ino))
+	}
+	return c.ended && c.named == len(c.list)
 }
 
 // page selects, of entries that come in any order, those with the lowest inode numbers from one on. The entries of one

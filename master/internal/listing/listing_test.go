@@ -86,19 +86,79 @@ func TestLongLists(t *testing.T) {
 	}
 }
 
-func TestMissing(t *testing.T) {
-	st, inos := newTree(t, pageSize+10)
-	for i := range 2 * maxPaths {
-		apply(t, st, &state.Link{Ino: inos[0], Parent: inode.Root, Name: fmt.Sprint("link", i)})
-	}
-	scan := func(at uint64, found func(chunk.ID, wire.MissingChunk) bool) uint64 {
-		for ; at < uint64(len(inos)); at++ {
-			if !found(chunk.ID(at+1), wire.MissingChunk{Ino: uint64(inos[at])}) {
+// store gives a file a chunk.
+func store(t *testing.T, st *state.State, ino inode.Ino) chunk.ID {
+	k := apply(t, st, &state.Lease{Ino: ino, Count: 1}).Chunks[0]
+	ended := []state.LeaseEnd{{Chunk: k.ID, Version: k.Version, Written: true}}
+	apply(t, st, &state.Commit{Files: []state.CommitFile{{Ino: ino, Size: 1, Ended: ended}}})
+	return k.ID
+}
+
+// scanOf is a scan that finds some chunks.
+func scanOf[T any](ids ...chunk.ID) func(uint64, func(chunk.ID, T) bool) uint64 {
+	return func(at uint64, found func(chunk.ID, T) bool) uint64 {
+		for ; at < uint64(len(ids)); at++ {
+			if !found(ids[at], *new(T)) {
 				return at + 1
 			}
 		}
 		return 0
 	}
+}
+
+// Each file that shares a chunk is listed with its own inode and index, in steps of bounded work.
+func TestMissingChunkOfManyFiles(t *testing.T) {
+	st, inos := newTree(t, maxSharers+3)
+	id, index := store(t, st, inos[0]), map[uint64]uint32{uint64(inos[0]): 0}
+	for i, ino := range inos[1:] {
+		index[uint64(ino)] = uint32(i % 7)
+		apply(t, st, &state.Share{From: inos[0], Count: 1, To: ino, At: uint32(i % 7), Size: 7 * chunk.Size})
+	}
+	list, steps := finish(Missing(st, scanOf[wire.MissingChunk](id), 0))
+	if n := len(list.Chunks); n != maxSharers || list.Chunks[n-1].More != 3 || steps != maxSharers/pathsPerStep {
+		t.Fatalf("%d entries in %d steps, the last is %+v", n, steps, list.Chunks[n-1])
+	}
+	for _, c := range list.Chunks {
+		if want, ok := index[c.Ino]; !ok || c.Index != want || !slices.Equal(c.Paths, []string{st.PathOf(inode.Ino(c.Ino))}) {
+			t.Fatalf("%+v", c)
+		}
+		delete(index, c.Ino)
+	}
+}
+
+// A clone that has been written is another chunk, with the same parts.
+func TestPartOnDiskOfSeveralChunks(t *testing.T) {
+	st, inos := newTree(t, 3)
+	made := state.NewStripe{K: 2, Length: 1}
+	for _, k := range apply(t, st, &state.ReserveParts{Count: 3}).Chunks {
+		made.Parts = append(made.Parts, k.ID)
+	}
+	apply(t, st, &state.SetStripe{Chunk: store(t, st, inos[0]), Version: 1, NewStripe: made})
+	for _, ino := range inos[1:] {
+		apply(t, st, &state.Share{From: inos[0], Count: 1, To: ino, Size: 1})
+	}
+	clone, _ := st.Shared(inos[2], 0)
+	apply(t, st, &state.Unshare{Ino: inos[2], Clone: clone.To})
+	list, _ := finish(OnDisk(st, scanOf[wire.DiskChunk](made.Parts[0]), 0))
+	var paths []string
+	for _, c := range list.Chunks {
+		paths = append(paths, c.Paths...)
+	}
+	if slices.Sort(paths); !slices.Equal(paths, []string{"/f0", "/f1", "/f2"}) {
+		t.Fatal(paths)
+	}
+}
+
+func TestMissing(t *testing.T) {
+	st, inos := newTree(t, pageSize+10)
+	for i := range 2 * maxPaths {
+		apply(t, st, &state.Link{Ino: inos[0], Parent: inode.Root, Name: fmt.Sprint("link", i)})
+	}
+	var ids []chunk.ID
+	for _, ino := range inos {
+		ids = append(ids, store(t, st, ino))
+	}
+	scan := scanOf[wire.MissingChunk](ids...)
 	first, steps := finish(Missing(st, scan, 0))
 	rest, _ := finish(Missing(st, scan, first.Next))
 	if len(first.Chunks) != pageSize || steps != pageSize/pathsPerStep || len(rest.Chunks) != 10 || rest.Next != 0 {

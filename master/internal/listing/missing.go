@@ -2,7 +2,6 @@ package listing
 
 import (
 	"github.com/varvefs/varve/chunk"
-	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -11,19 +10,16 @@ import (
 // enough for one step. It returns where to go on; 0: that was the end.
 type MissingScan func(at uint64, found func(chunk.ID, wire.MissingChunk) bool) (next uint64)
 
-// Missing lists the chunks that a scan finds from a position on, with the paths of all files that share them.
+// Missing lists the chunks that a scan finds from a position on, once for each file that has them.
 func Missing(st *state.State, scan MissingScan, from uint64) Job[wire.MissingList] {
-	reply := &wire.MissingList{Chunks: []wire.MissingChunk{}, Next: from}
+	files := &chunkFiles[wire.MissingChunk]{
+		st: st, scan: scan, next: from, list: []wire.MissingChunk{},
+		about: func(c *wire.MissingChunk) fileFields { return fileFields{&c.Ino, &c.More, &c.Index, &c.Paths} },
+	}
 	return func() *wire.MissingList {
-		limit := min(len(reply.Chunks)+pathsPerStep, pageSize)
-		reply.Next = scan(reply.Next, func(id chunk.ID, c wire.MissingChunk) bool {
-			c.Paths = chunkPaths(st, id, inode.Ino(c.Ino))
-			reply.Chunks = append(reply.Chunks, c)
-			return len(reply.Chunks) < limit
-		})
-		if reply.Next != 0 && len(reply.Chunks) < pageSize {
+		if !files.step() {
 			return nil
 		}
-		return reply
+		return &wire.MissingList{Chunks: files.list, Next: files.next}
 	}
 }

@@ -17,6 +17,7 @@ func printDiskFiles(out, summary io.Writer, parts iter.Seq2[[]wire.DiskChunk, er
 	w := bufio.NewWriter(out)
 	enc := json.NewEncoder(w)
 	var all, only, maybe uint64
+	var last string // the chunk of the line before
 	for part, err := range parts {
 		if err != nil {
 			return err
@@ -29,16 +30,19 @@ func printDiskFiles(out, summary io.Writer, parts iter.Seq2[[]wire.DiskChunk, er
 				}
 				continue
 			}
-			if all++; all == 1 {
+			if all == 0 {
 				fmt.Fprintln(w, "OTHER COPIES  CHUNK  FILE")
 			}
-			if k.Others == 0 {
+			fmt.Fprintf(w, "%-12d  %-5d  %s\n", k.Others, k.Index, fileNames(k.Paths, k.Ino)+moreFiles(k.More))
+			if all > 0 && k.ID == last {
+				continue
+			}
+			if all, last = all+1, k.ID; k.Others == 0 {
 				only++
 			}
 			if k.Maybe {
 				maybe++
 			}
-			fmt.Fprintf(w, "%-12d  %-5d  %s\n", k.Others, k.Index, fileNames(k.Paths, k.Ino))
 		}
 		if err := w.Flush(); err != nil {
 			return err
@@ -53,7 +57,7 @@ func printDiskFiles(out, summary io.Writer, parts iter.Seq2[[]wire.DiskChunk, er
 	return nil
 }
 
-// fileNames names the files that have a chunk.
+// fileNames lists the names of a file.
 func fileNames(paths []string, ino uint64) string {
 	if len(paths) == 0 {
 		return fmt.Sprintf("inode %d, which was removed", ino)
@@ -63,4 +67,12 @@ func fileNames(paths []string, ino uint64) string {
 		names[i] = output.Printable(path)
 	}
 	return strings.Join(names, ", ")
+}
+
+// moreFiles ends the last line of a chunk that too many files share.
+func moreFiles(n uint64) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (and %d more files)", n)
 }

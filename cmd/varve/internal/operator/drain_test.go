@@ -51,9 +51,12 @@ func TestWaitForDrain(t *testing.T) {
 func TestDiskFilesOfOddNames(t *testing.T) {
 	var out, sum strings.Builder
 	err := printDiskFiles(&out, &sum, func(yield func([]wire.DiskChunk, error) bool) {
-		_ = yield(nil, nil) && yield([]wire.DiskChunk{{Paths: []string{"/a\x1b[2J\n", "/b"}, Others: 1}, {Ino: 7}}, nil)
+		_ = yield(nil, nil) && yield([]wire.DiskChunk{
+			{ID: "1", Paths: []string{"/a\x1b[2J\n", "/b"}, Others: 1}, {ID: "2", Ino: 7}, {ID: "2", Ino: 8, More: 9},
+		}, nil)
 	}, false)
-	if text := out.String(); err != nil || strings.Count(text, "\n") != 3 || strings.Contains(text, "\x1b") ||
+	if text := out.String(); err != nil || strings.Count(text, "\n") != 4 || strings.Contains(text, "\x1b") ||
+		!strings.Contains(text, "and 9 more files") ||
 		!strings.Contains(text, "inode 7") || sum.String() != "2 chunks; 1 of them have no other valid copy\n" {
 		t.Errorf("%v\n%s%s", err, &out, &sum)
 	}

@@ -26,7 +26,7 @@ func MissingCommand() *cobra.Command {
 			"Those of which a chunkserver or disk that is away may have a copy can be read again when it is back. The others are restored from a backup, or made\n" +
 			"readable with 'varve filerepair'.",
 	}
-	c.Flags().BoolVar(&asJSON, "json", false, "print a line of JSON for each chunk")
+	c.Flags().BoolVar(&asJSON, "json", false, "print a line of JSON for each chunk of each file")
 	s := settings.Add(c, "cluster")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		cl, err := settings.Dial(c, s)
@@ -55,7 +55,7 @@ func MissingCommand() *cobra.Command {
 		w := output.Table(out)
 		fmt.Fprintln(w, "CHUNK\tWHY\tMAY BE ON\tFILE")
 		for _, k := range list {
-			file := fileNames(k.Paths, k.Ino)
+			file := fileNames(k.Paths, k.Ino) + moreFiles(k.More)
 			fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", k.Index, cmp.Or(missingWhy[k.Why], k.Why), cmp.Or(k.Server, "-")+output.Printable(k.Disk), file)
 		}
 		return w.Flush()
