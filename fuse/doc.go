@@ -60,7 +60,7 @@
 // asleep, neither a handler nor a recall; for one that is merely slow everybody waits (carrier.go).
 // Only the Notifier sends any, and sees to that (notify.go); it knows which pages are held for what
 // is with us, and drops the others first. A WRITE that a drop has caused is answered before it is
-// carried out (late.go).
+// carried out (late.go). The pages of a WRITE that is refused are dropped before its answer (refused.go).
 //
 // A rename moves the kernel's entry with its TTL, so that the new name may have to be expired (rename.go).
 //

@@ -2,6 +2,7 @@ package fuse
 
 import (
 	"context"
+	"slices"
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/inode"
@@ -17,9 +18,8 @@ import (
 
 // lateWrite is a WRITE that was answered and has still to be carried out.
 type lateWrite struct {
+	piece
 	file  *client.File
-	data  []byte
-	off   int64
 	flags client.WriteFlags
 }
 
@@ -28,29 +28,32 @@ type late struct {
 	queue []lateWrite
 	done  chan struct{} // closed when all are carried out; nil: there are none
 	err   error         // of one that failed, until somebody is told
+
+	refused []*piece // bytes of write(2) calls that pages have and the file must not get: see refused.go
 }
 
-// postpone takes over a WRITE of mapped pages if they are being dropped, or behind others. ctx
-// ends with the mount.
-func (o *openInode) postpone(ctx context.Context, file *client.File, data [][]byte, off int64, flags client.WriteFlags) bool {
+// postpone takes over a WRITE of mapped pages if they are being dropped, or behind others.
+func (f *fileSystem) postpone(o *openInode, file *client.File, data [][]byte, off int64, flags client.WriteFlags) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.pages.pending == 0 && o.late.done == nil {
+	if o.pages.pending == 0 && o.late.done == nil && len(o.late.refused) == 0 {
 		return false
 	}
 	for _, p := range data {
-		o.late.queue = append(o.late.queue, lateWrite{file, append([]byte(nil), p...), off, flags})
+		for _, own := range o.unrefused(piece{off, slices.Clone(p)}) {
+			o.late.queue = append(o.late.queue, lateWrite{own, file, flags})
+		}
 		off += int64(len(p))
 	}
 	if o.late.done == nil {
 		o.late.done = make(chan struct{})
-		go o.writeLate(ctx)
+		go f.writeLate(o)
 	}
 	return true
 }
 
 // writeLate carries out what was postponed.
-func (o *openInode) writeLate(ctx context.Context) {
+func (f *fileSystem) writeLate(o *openInode) {
 	for {
 		o.mu.Lock()
 		queue := o.late.queue
@@ -63,10 +66,11 @@ func (o *openInode) writeLate(ctx context.Context) {
 		}
 		o.mu.Unlock()
 		for _, w := range queue {
-			if _, err := w.file.WriteAt(ctx, w.data, w.off, w.flags); err != nil {
+			if _, err := w.file.WriteAt(f.ctx, w.data, w.off, w.flags); err != nil {
 				o.mu.Lock()
 				o.late.err = err
 				o.mu.Unlock()
+				f.forget(o.ino) // the kernel takes the pages for clean, and may not have been dropping them
 			}
 		}
 	}

@@ -138,10 +138,15 @@ func (n *Notifier) Data(ino inode.Ino) {
 }
 
 // Pages is Data for some bytes of an open inode.
-func (n *Notifier) Pages(o *openInode, s span) {
+func (n *Notifier) Pages(o *openInode, s span) { n.pages(o, s) }
+
+// pages is Pages. Its result is done when the pages that the kernel holds for requests in work are gone, too.
+func (n *Notifier) pages(o *openInode, s span) notice {
 	s = s.rounded(pageSize)
 	answers := o.refetch()
-	n.await(o, s, answers, n.drop(o, s))
+	d := n.drop(o, s)
+	n.await(o, s, answers, d)
+	return d
 }
 
 // dropLooks are after what time of sleep it is looked for requests in the way of a drop, and how far around them.

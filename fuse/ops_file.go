@@ -137,23 +137,27 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 	}
 	ctx, w := f.context(cancel, &in.InHeader), f.writeFlags(h, in)
 	mapped := in.WriteFlags&gofuse.WRITE_CACHE != 0
-	if mapped && h.open.postpone(f.ctx, h.file, data, int64(in.Offset), w) {
+	if mapped && f.postpone(h.open, h.file, data, int64(in.Offset), w) {
 		f.carried(&in.InHeader, 0, int(in.Size))
 		return in.Size, gofuse.OK
 	}
 	if h.direct && !mapped {
 		h.open.settled(ctx)
 		written, code = f.writePieces(ctx, h, in, data, w)
-		f.wroteAround(h, in, w.Where, written)
+		f.wroteAround(h, in, w.Where)
 	} else {
 		io := h.open.beginWrite(span{int64(in.Offset), int64(in.Offset) + int64(in.Size)}, mapped)
 		h.open.settled(ctx)
 		written, code = f.writePieces(ctx, h, in, data, w)
 		stale := io.carriedOut()
-		if !mapped { // else the kernel keeps the pages until it has the answer
+		switch refused := written < in.Size; {
+		case mapped && refused: // the kernel keeps the pages until it has the answer, and then takes them for clean
+			f.notify.drop(h.open, io.rounded(pageSize))
+		case refused:
+			f.dropRefused(in.Unique, io, data, written)
+		}
+		if !mapped {
 			f.wroteThrough(h, in.Unique, io, w.Where, stale)
-		} else if code != gofuse.OK {
-			f.notify.drop(h.open, io.rounded(pageSize)) // once it has the answer, the kernel takes refused pages for clean
 		}
 		io.answered()
 	}
@@ -211,12 +215,13 @@ func (f *fileSystem) writeFlags(h *handle, in *gofuse.WriteIn) client.WriteFlags
 
 // wroteAround drops pages after a write around the page cache: the kernel has
 // dropped them before the write, but a reader may have fetched them again
-// meanwhile. appended is where an append went, else nil.
-func (f *fileSystem) wroteAround(h *handle, in *gofuse.WriteIn, appended *int64, n uint32) {
-	if n == 0 || !h.open.pageCached() {
+// meanwhile. Even one that has failed, in its sync, may have changed the file.
+// appended is where an append went, else nil.
+func (f *fileSystem) wroteAround(h *handle, in *gofuse.WriteIn, appended *int64) {
+	if in.Size == 0 || !h.open.pageCached() {
 		return
 	}
-	s := span{int64(in.Offset), int64(in.Offset) + int64(n)}
+	s := span{int64(in.Offset), int64(in.Offset) + int64(in.Size)}
 	if appended != nil {
 		s = span{min(s.off, *appended), math.MaxInt64}
 	}
@@ -316,6 +321,10 @@ func (f *fileSystem) Fallocate(cancel <-chan struct{}, in *gofuse.FallocateIn) (
 	}
 	code = statusOf(h.file.Allocate(ctx, in.Mode, int64(in.Offset), int64(in.Length)))
 	f.reached(in.Unique, h.open, math.MaxInt64) // also within the page
+	if code != gofuse.OK && in.Mode&(client.AllocPunchHole|client.AllocZeroRange) != 0 {
+		f.turns.yield(in.Unique) // some bytes may be zeros by now, but the kernel drops its pages only after a success
+		f.notify.Data(h.ino)
+	}
 	if ctx.killed() {
 		f.forget(h.ino)
 	}

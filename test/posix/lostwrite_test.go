@@ -1,6 +1,8 @@
 package posix_test
 
 import (
+	"bytes"
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -67,4 +69,54 @@ func TestRefusedPageLeavesThePageCache(t *testing.T) {
 	}
 	rig.Eventually(t, "the page is dropped, behind the answer", func() bool { return page[0] == 0 })
 	wantForgotten(t, f, b+"/d/f", hole)
+}
+
+// The kernel has copied the bytes of a write into its pages when the mount refuses it.
+func TestRefusedWriteLeavesThePageCache(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1})
+	a, b := c.Mount(t), c.Mount(t)
+	const size = 64 << 10
+	for name, test := range map[string]struct {
+		off, n         int64
+		cached, stored bool // the pages were read before; a byte was stored through a mapping
+	}{
+		"whole pages":             {off: 8192, n: 32768},
+		"parts of pages":          {off: 100, n: 20000, cached: true},
+		"a page that stays held":  {off: 4096, n: 10000},
+		"behind the end":          {off: size, n: 8192},
+		"a page that was changed": {off: 100, n: 20000, cached: true, stored: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := "/" + name
+			must(t, os.Mkdir(a+dir, 0o755))
+			old := []byte(strings.Repeat("o", 4096) + strings.Repeat("\x00", size-4096))
+			f := open(t, a+dir+"/f", os.O_RDWR|os.O_CREATE)
+			_, err := f.Write(old[:4096])
+			must(t, errors.Join(err, f.Truncate(size), f.Sync()))
+			setLimit := func(bytes uint64) {
+				args := wire.QuotaArgs{Of: wire.QuotaOfDir, Hard: map[string]*uint64{"size": &bytes}}
+				must(t, askMount(open(t, a+dir, os.O_RDONLY), wire.Tool{What: wire.AskSetQuota}, args, &wire.QuotaInfo{}))
+			}
+			setLimit(4096)
+			page, err := unix.Mmap(int(f.Fd()), 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+			must(t, err)
+			defer func() { must(t, unix.Munmap(page)) }()
+			if test.cached && !bytes.Equal(page, old) {
+				t.Fatal("the mapping has other bytes than the file")
+			}
+			if test.stored {
+				page[0], old[0] = 'x', 'x'
+			}
+
+			if _, err := unix.Pwrite(int(f.Fd()), bytes.Repeat([]byte("N"), int(test.n)), test.off); err != unix.EDQUOT {
+				t.Fatalf("the write ends with %v", err)
+			}
+			if !bytes.Equal(page, old) {
+				t.Errorf("the mapping has %d refused bytes, and begins with %q", bytes.Count(page, []byte("N")), page[0])
+			}
+			setLimit(1 << 30)
+			must(t, f.Truncate(2*size))
+			wantForgotten(t, f, b+dir+"/f", string(old)+strings.Repeat("\x00", size))
+		})
+	}
 }
