@@ -106,6 +106,10 @@ func (l *loop) observeCluster() *report.Leader {
 	c.MapFile.Differs, c.MapFile.Err = m.Topology.FileDiffers()
 	c.Root, _ = l.st.Counters(inode.Root)
 	c.Classes, c.TLS = observeClasses(l), observeTLS(l, c.Servers)
+	c.Survives = map[string]*wire.Survives{}
+	for _, k := range state.ClassesOf(l.st).All() {
+		c.Survives[k.Name] = m.ClassCensus.Survives(k.Number)
+	}
 	if t := c.Chunks.Stripes; t != nil && t.Waiting > 0 {
 		c.CodingBlocked = m.Coding.Lacking()
 	}

@@ -67,6 +67,14 @@ type ClassStatus struct {
 
 	Code  string `json:"code,omitempty"`  // of the state keep, as in "ec(4,2)"
 	Coded uint64 `json:"coded,omitempty"` // of Chunks: erasure-coded
+
+	Survives *Survives `json:"survives,omitempty"` // nil: it has no chunks, or they are still being counted
+}
+
+// Survives is what may be lost beyond what is away already, by where the chunks of a class are now.
+type Survives struct {
+	Hosts int  `json:"hosts"` // any so many
+	Rack  bool `json:"rack"`  // or any one rack
 }
 
 // LoadStatus is what a disk did lately.

@@ -51,7 +51,8 @@ func (m Mode) String() string {
 // Apart is the kind of failure domain that two copies must not share.
 type Apart uint8
 
-// The kinds of failure domains. Copies are on different hosts under each.
+// The kinds of failure domains. Copies are on different hosts under each. Under a code with M parity parts, up to M
+// parts or copies may share a rack or a label.
 const (
 	ApartHost   Apart = iota
 	ApartRack         // no two in one rack
@@ -182,6 +183,15 @@ func (r *Rule) Apart() Apart {
 		return ApartHost
 	}
 	return r.apart
+}
+
+// Spread returns over how many racks or zones so many copies must be spread, if the rule keeps them Apart. Under a code
+// two are enough: like a stripe, the copies then survive the loss of one.
+func (r *Rule) Spread(copies int) int {
+	if r.Code().Coded() {
+		return min(copies, 2)
+	}
+	return copies
 }
 
 // ApartLabels returns the labels of which two copies must not share one.

@@ -50,6 +50,7 @@ type division struct {
 	name  string        // of one, for messages
 	of    []int         // by the index of the supply
 	terms []class.Terms // by domain: that it can serve
+	zoned bool          // the domains are racks or zones, of which the copies need only their class.Rule.Spread
 }
 
 func divide(all []supply, name string, key func(site) int32) division {
@@ -83,26 +84,29 @@ func (pol *policy) zones(all []supply) []division {
 		}
 		return s.zone
 	}
-	switch pol.rule.Apart() {
-	case class.ApartRack:
-		return []division{divide(all, "rack", zone)}
-	case class.ApartLabels:
-		return []division{divide(all, "zone", zone)}
+	if pol.rule.Apart() == class.ApartHost {
+		return nil
 	}
-	return nil
+	d := divide(all, [...]string{class.ApartRack: "rack", class.ApartLabels: "zone"}[pol.rule.Apart()], zone)
+	d.zoned = true
+	return []division{d}
 }
 
 // shortage says why so many copies cannot each have a domain of their own that serves their term; nil: they can.
 func (pol *policy) shortage(d division, copies int) error {
 	need, have, which := copies, len(d.terms), ""
+	if d.zoned {
+		need = pol.rule.Spread(copies)
+	}
 	if m := pol.rule.Matching(); pol.rule.Labelled() && have >= need {
 		for _, terms := range d.terms {
 			if m.Add(terms); m.Full() {
 				break
 			}
 		}
+		spare := copies - need
 		need = m.Wanted().Len()
-		have, which = need-m.Open().Len(), " with "+pol.describe(m.Wanted())
+		need, have, which = need-spare, need-m.Open().Len(), " with "+pol.describe(m.Wanted())
 	}
 	if have >= need {
 		return nil
@@ -159,15 +163,14 @@ func (l *Layout) Fit(rule *class.Rule, copies int, without ...Part) uint64 {
 	pol := l.policyOf(rule)
 	all := pol.supplies(without)
 	divisions := pol.divisions(all, copies)
-	d, sets := divisions[len(divisions)-1], pol.termSets()
-	for _, other := range divisions {
-		if pol.shortage(other, copies) != nil {
+	for _, d := range divisions {
+		if pol.shortage(d, copies) != nil {
 			return 0
 		}
 	}
-	free := make([]uint64, len(d.terms))
+	d, least := divisions[len(divisions)-1], uint64(math.MaxUint64)
 	fit := func(terms class.Terms, copies int) uint64 {
-		clear(free)
+		free := make([]uint64, len(d.terms))
 		for i, s := range all {
 			if s.terms&terms != 0 || terms == 0 {
 				free[d.of[i]] += s.free
@@ -175,8 +178,12 @@ func (l *Layout) Fit(rule *class.Rule, copies int, without ...Part) uint64 {
 		}
 		return spread(free, copies)
 	}
-	least := fit(0, max(copies, 1))
-	for _, terms := range sets {
+	if zones := rule.Spread(copies); d.zoned && zones < copies {
+		least = fit(0, zones)
+		d = divisions[len(divisions)-2]
+	}
+	least = min(least, fit(0, max(copies, 1)))
+	for _, terms := range pol.termSets() {
 		least = min(least, fit(terms, terms.Len()))
 	}
 	return least

@@ -31,6 +31,7 @@ func (p *Placement) update(id chunk.ID, change func(*slot, Want)) {
 	ref, s := p.ensure(id)
 	change(s, w)
 	p.recount(ref)
+	p.witness(id, s)
 }
 
 // Load says that the changelog has a chunk. It is called for each of them before
@@ -138,7 +139,10 @@ func (p *Placement) revisit(ref uint32, judge bool) {
 		}
 	}
 	if valid != s.valid() {
-		p.count(s, s.goal(), valid)
+		lost := valid < s.valid()
+		if p.count(s, s.goal(), valid); lost {
+			p.witness(p.table.id(ref), s)
+		}
 		judge = true
 	}
 	if valid >= s.goal() {

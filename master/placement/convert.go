@@ -158,7 +158,7 @@ func (v *conversion) chooseTargets() []choice {
 		if sp == nil {
 			break
 		}
-		chosen = append(chosen, q.take(0, sp))
+		chosen = append(chosen, q.take(vacancy{pol: pol}, sp))
 	}
 	if q.busy || len(chosen) < min(v.Copies, max(open, 2)) {
 		return nil

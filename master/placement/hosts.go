@@ -6,6 +6,7 @@ import "github.com/varvefs/varve/chunk"
 func (p *Placement) SetHost(id chunk.Server, host string) {
 	if i, ok := p.lookup(id); ok && p.hosts.assign(i, host) {
 		p.layout.briefs[i].host = p.hosts.of[i].id
+		p.layout.relocated(p.servers[i])
 		p.layout.changed()
 	}
 }

@@ -19,10 +19,11 @@ type Layout struct {
 	labels    numbering[class.Labels]
 	briefs    []brief // by the index of the server
 	changes   uint64  // of anything that an index is built from
+	moved     uint64  // see Moved
 	rejudging bool    // the sweep judges the places of all chunks, not only of those whose copies have changed
 
-	policies []*policy         // by slot.rule; the first is that of all plain rules
-	byText   map[string]uint16 // the others, by the text of their rule
+	policies []*policy            // by slot.rule; the first is that of all plain rules
+	byKey    map[policyKey]uint16 // the others
 
 	misplaced Misplaced
 
@@ -34,7 +35,7 @@ type Layout struct {
 }
 
 func newLayout(p *Placement) *Layout {
-	l := &Layout{p: p, draining: map[chunk.Server]bool{}, byText: map[string]uint16{}}
+	l := &Layout{p: p, draining: map[chunk.Server]bool{}, byKey: map[policyKey]uint16{}}
 	l.racks.number("")
 	l.labels.number(class.Labels{})
 	l.policies = []*policy{{l: l}}
@@ -129,6 +130,7 @@ func (p *Placement) Layout() *Layout { return p.layout }
 func (l *Layout) SetRack(id chunk.Server, rack string) {
 	if srv, n := l.server(id), l.racks.number(rack); srv != nil && l.briefs[srv.index()].rack != n {
 		l.briefs[srv.index()].rack = n
+		l.relocated(srv)
 		l.changed()
 	}
 }

@@ -12,7 +12,9 @@ const (
 	flawApart
 	flawLabels
 
-	flawAny = flawDraining | flawHost | flawApart | flawLabels
+	flawUneven uint16 = 1 << 14 // a part could be in a zone with fewer of its siblings; it does not count as Misplaced
+
+	flawAny = flawDraining | flawHost | flawApart | flawLabels | flawUneven
 )
 
 // flaws returns those flags; 0: the copies that the chunk has are well placed.

@@ -15,7 +15,7 @@ type vacancy struct {
 
 // choice is the place of a part or a copy.
 type choice struct {
-	part int
+	vacancy
 	*spot
 }
 
@@ -37,7 +37,7 @@ type partSearch struct {
 	size uint32 // of a part
 	held []site // of the siblings, and of those chosen
 
-	apart    bool               // no part may share a failure domain
+	apart    bool               // no part may share a host, or be one too many in a zone
 	paced    bool               // it is background work, and waits for capacity
 	anyState bool               // the health of a target does not matter
 	executor *server            // that writes to the targets; nil: a mount, or the first of them
@@ -50,7 +50,7 @@ type partSearch struct {
 // newStripe chooses the places of all parts of a new stripe; nil: there are too few.
 func (q *partSearch) newStripe(rule *class.Rule, barred *serverSet) []choice {
 	code := rule.Code()
-	data, parity := q.p.layout.partPolicies(rule)
+	data, parity := q.p.layout.partPolicies(rule, code)
 	wanted := make([]vacancy, code.Parts())
 	for i := range wanted {
 		if wanted[i] = (vacancy{i, data, barred}); i >= int(code.K) {
@@ -93,7 +93,7 @@ const perfect = 1 << 10
 func (q *partSearch) merit(chosen []choice) (sum int) {
 	held, single := q.held, q.p.layout.singleHost()
 	for _, c := range chosen {
-		f, _ := partFaults(c.site, held)
+		f, _ := c.pol.partFaults(c.site, held)
 		sum += perfect - f.host*count(!single) - f.apart - f.labels
 		held = append(held, c.site)
 	}
@@ -112,7 +112,7 @@ func (q *partSearch) try(wanted []vacancy, sparing bool) (chosen []choice) {
 		sp := q.choose(v, spared, func(roomy bool, room *tierRoom) []tier { return q.tiers(v.pol, roomy, room) })
 		switch {
 		case sp != nil:
-			chosen = append(chosen, q.take(v.part, sp))
+			chosen = append(chosen, q.take(v, sp))
 		case q.busy || q.apart:
 			return nil
 		}
@@ -121,11 +121,11 @@ func (q *partSearch) try(wanted []vacancy, sparing bool) (chosen []choice) {
 }
 
 // take enters the spot of a part.
-func (q *partSearch) take(part int, sp *spot) choice {
+func (q *partSearch) take(v vacancy, sp *spot) choice {
 	if q.held = append(q.held, sp.site); q.executor == nil && q.executes != nil {
 		q.executor = sp.srv
 	}
-	return choice{part, sp}
+	return choice{v, sp}
 }
 
 // choose chooses the place of one part in the best tiers that have one. A server that is down to its reserve comes
@@ -153,11 +153,12 @@ func (q *partSearch) choose(v vacancy, spared *policy, tiers func(roomy bool, ro
 	return nil
 }
 
-// tiers returns those that a part may go to, the best first. A strict rule allows no second part in a rack or a zone.
+// tiers returns those that a part may go to, the best first. A strict rule allows no part too many in a zone.
 func (q *partSearch) tiers(pol *policy, roomy bool, room *tierRoom) []tier {
 	ownHost := q.apart && !q.p.layout.singleHost()
 	return pol.tiers(q.held, roomy, room, func(at site) (rank, bool) {
-		breaks := at.host != 0 && ownHost || at.zone != 0 && (q.apart || pol.strict())
+		f, _ := pol.partFaults(at, q.held)
+		breaks := f.host > 0 && ownHost || f.apart > 0 && (q.apart || pol.strict())
 		return pol.partRank(at, q.held), !breaks
 	})
 }
@@ -187,12 +188,15 @@ func (q *partSearch) race(tiers []tier, ok func(*spot) bool) *spot {
 
 // servedBeside reports whether the failure domain of a spot has the labels of the policy.
 func (pol *policy) servedBeside(sp *spot) bool {
-	ix := pol.indexed()
-	if sp.site.zone == 0 && pol.l.singleHost() {
+	ix, zone := pol.indexed(), sp.site.zone
+	if pol.rule.Apart() == class.ApartHost {
+		zone = 0
+	}
+	if zone == 0 && pol.l.singleHost() {
 		return slices.ContainsFunc(ix.byServer[sp.srv.index()], func(o *spot) bool { return o.site.terms != 0 })
 	}
 	return slices.ContainsFunc(ix.kinds, func(k *kind) bool {
-		return k.terms != 0 && len(k.byZone[sp.site.zone])+len(k.byHost[sp.site.host]) > 0
+		return k.terms != 0 && len(k.byZone[zone])+len(k.byHost[sp.site.host]) > 0
 	})
 }
 

@@ -204,6 +204,7 @@ type ServerStats struct {
 type Placement struct {
 	cfg     Config
 	view    View
+	watcher ToleranceView // the view, if it is one
 	lottery lottery
 
 	table   table
@@ -272,6 +273,7 @@ func New(cfg Config, view View) *Placement {
 		orders:  map[uint64]*order{},
 		stripes: newStripeState(view),
 	}
+	p.watcher, _ = view.(ToleranceView)
 	p.layout = newLayout(p)
 	p.flow, p.balance.p = flow{p: p, copying: map[chunk.ID]*order{}, open: map[likeness]*batch{}}, p
 	return p

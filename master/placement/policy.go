@@ -1,10 +1,12 @@
 package placement
 
 import (
+	"cmp"
 	"math/bits"
 	"slices"
 
 	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/stripe"
 )
 
 // sparePolicies is how many policies there are before one that no chunk has makes room for a new one.
@@ -14,10 +16,12 @@ const sparePolicies = 64
 type policy struct {
 	l      *Layout
 	rule   *class.Rule // nil: all plain rules
+	parity uint8       // not 0: it is for the parts of stripes with so many parity parts
 	number uint16      // in Layout.policies
 
-	traits []trait // by the number of a set of labels; filled as needed
-	index  *index  // see indexed
+	traits []trait   // by the number of a set of labels; filled as needed
+	index  *index    // see indexed
+	sizes  zoneSizes // see zoneHosts
 
 	chunks int // slots that have it; means nothing for plain rules
 }
@@ -28,12 +32,29 @@ type trait struct {
 	zone  int32 // under class.ApartLabels
 }
 
-// policyOf returns the policy of a rule.
+// policyKey tells policies apart.
+type policyKey struct {
+	rule   string
+	parity uint8
+}
+
+// policyOf returns the policy of a rule for copies.
 func (l *Layout) policyOf(rule *class.Rule) *policy {
 	if rule.IsPlain() {
 		return l.policies[0]
 	}
-	if n, ok := l.byText[rule.String()]; ok {
+	return l.policyFor(rule, 0)
+}
+
+// partPolicies returns the policies of the data parts and of the parity parts of a stripe under a rule.
+func (l *Layout) partPolicies(rule *class.Rule, code stripe.Geometry) (data, parity *policy) {
+	anywhere := class.Plain(1)
+	return l.policyFor(cmp.Or(rule.Part(false), anywhere), code.M), l.policyFor(cmp.Or(rule.Part(true), anywhere), code.M)
+}
+
+func (l *Layout) policyFor(rule *class.Rule, parity uint8) *policy {
+	key := policyKey{rule.String(), parity}
+	if n, ok := l.byKey[key]; ok {
 		return l.policies[n]
 	}
 	n := -1
@@ -43,9 +64,9 @@ func (l *Layout) policyOf(rule *class.Rule) *policy {
 	if n < 0 {
 		n, l.policies = len(l.policies), append(l.policies, nil)
 	} else {
-		delete(l.byText, l.policies[n].rule.String())
+		delete(l.byKey, policyKey{l.policies[n].rule.String(), l.policies[n].parity})
 	}
-	l.policies[n], l.byText[rule.String()] = &policy{l: l, rule: rule, number: uint16(n)}, uint16(n)
+	l.policies[n], l.byKey[key] = &policy{l: l, rule: rule, parity: parity, number: uint16(n)}, uint16(n)
 	return l.policies[n]
 }
 
@@ -54,11 +75,11 @@ func (l *Layout) policyIn(s *slot) *policy { return l.policies[s.rule] }
 
 // setRule gives a slot a rule, and reports whether it had another. The caller recounts the slot.
 func (l *Layout) setRule(s *slot, rule *class.Rule) bool {
+	return l.policyIn(s).rule != rule && l.setPolicy(s, l.policyOf(rule))
+}
+
+func (l *Layout) setPolicy(s *slot, pol *policy) bool {
 	old := l.policyIn(s)
-	if old.rule == rule {
-		return false
-	}
-	pol := l.policyOf(rule)
 	if pol == old {
 		return false
 	}
@@ -77,7 +98,7 @@ func (pol *policy) binds() bool { return pol.strict() && pol.rule.Labelled() }
 // site is where a copy is, or could be, as far as a rule cares.
 type site struct {
 	host     int32 // domain.id; 0: one that no other copy has
-	zone     int32 // the rack or the label by which the rule keeps copies apart; 0 likewise
+	zone     int32 // the rack or the label by which copies are kept apart, or parts spread; 0 likewise
 	server   int16
 	terms    class.Terms // that it can serve
 	draining bool
@@ -88,7 +109,7 @@ type site struct {
 type sites [maxCopies + 1]site
 
 // siteAt is the site of a copy on a kind of disk. A place with several of the labels that keep copies apart counts
-// under the first.
+// under the first. Parts are spread over racks even if their rule does not ask for it.
 func (pol *policy) siteAt(server int, g diskKind) site {
 	for known := pol.l.labels.values; int(g.labels) >= len(pol.traits); {
 		labels := known[len(pol.traits)]
@@ -99,7 +120,7 @@ func (pol *policy) siteAt(server int, g diskKind) site {
 		pol.traits = append(pol.traits, t)
 	}
 	t, b := pol.traits[g.labels], &pol.l.briefs[server]
-	if pol.rule.Apart() == class.ApartRack {
+	if apart := pol.rule.Apart(); apart == class.ApartRack || apart == class.ApartHost && pol.parity > 0 {
 		t.zone = 1 + b.rack
 	}
 	return site{host: b.host, zone: t.zone, server: int16(server), terms: t.terms, draining: g.draining}

@@ -38,7 +38,7 @@ func (pol *policy) faults(held []site, goal int) (f faults) {
 		stay += count(!a.draining)
 	}
 	n := min(len(held), goal)
-	f.draining, f.host, f.apart = max(0, n-stay), max(0, n-hosts), max(0, n-zones)
+	f.draining, f.host, f.apart = max(0, n-stay), max(0, n-hosts), max(0, pol.rule.Spread(n)-zones)
 	pol.l.effort += 1 + len(held)/2
 	if pol.rule.Labelled() {
 		m := pol.matching(held)

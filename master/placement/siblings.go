@@ -86,7 +86,7 @@ func (sb *siblings) complete(p *Placement, part chunk.ID) bool {
 
 func (sb *siblings) read() {
 	p := sb.p
-	sb.data, sb.parity = p.layout.partPolicies(sb.Rule)
+	sb.data, sb.parity = p.layout.partPolicies(sb.Rule, sb.Geometry)
 	for i := range sb.Parts() {
 		ref, ok := p.table.find(sb.IDs[i])
 		if !ok {
@@ -119,11 +119,6 @@ func (sb *siblings) read() {
 			sb.parts[i].at = sb.policy(i).siteOf(sb.best(i, sb.settled(i, &room)))
 		}
 	}
-}
-
-// partPolicies returns the policies of the data parts and of the parity parts under a rule.
-func (l *Layout) partPolicies(rule *class.Rule) (data, parity *policy) {
-	return l.policyOf(rule.Part(false)), l.policyOf(rule.Part(true))
 }
 
 func (sb *siblings) policy(part int) *policy {
@@ -229,22 +224,26 @@ func (sb *siblings) vague(part int) bool {
 	return vague(sb.policy(part).held(sb.parts[part].slot, &room))
 }
 
-// partFaults judges the site of a part beside those of its siblings. Each sibling in its host or zone is a fault, since
-// three parts on a host are worse than two. doubled: one is even on its server.
-func partFaults(at site, held []site) (f faults, doubled bool) {
+// partFaults judges the site of a part beside those of its siblings. Each sibling on its host is a fault, since three
+// parts there are worse than two. Those in its zone are pairs, and faults from where the stripe would be lost with a
+// zone that the rule names. doubled: one is even on its server.
+func (pol *policy) partFaults(at site, held []site) (f faults, doubled bool) {
 	for i := range held {
 		f.host += count(at.host == held[i].host)
-		f.apart += count(at.zone != 0 && at.zone == held[i].zone)
+		f.zonePairs += count(at.zone != 0 && at.zone == held[i].zone)
 		doubled = doubled || at.server == held[i].server
+	}
+	if pol.rule.Apart() != class.ApartHost {
+		f.apart = max(0, f.zonePairs+1-int(pol.parity))
 	}
 	f.draining, f.labels = count(at.draining), count(at.terms == 0)
 	return f, doubled
 }
 
-// partRank weighs those faults as for copies, but nothing is worse than two parts on one server. A move that betters
-// the rank of a part betters the sum for its stripe, so that moves come to an end.
+// partRank weighs those faults as for copies, but nothing is worse than two parts on one server. A part is moved for
+// pairs, too. A move that betters the rank of a part betters the sum for its stripe, so that moves come to an end.
 func (pol *policy) partRank(at site, held []site) rank {
-	f, doubled := partFaults(at, held)
+	f, doubled := pol.partFaults(at, held)
 	pol.l.effort += 1 + len(held)/4
 	return pol.rank(f) | rank(count(doubled))<<63
 }

@@ -21,6 +21,7 @@ var simStripeSeeds = flag.Int("sim.stripes", 60, "how many simulations with stri
 var simCodes = []string{
 	"ec(2,1)", "ec(2,2)", "ec(3,2)", "ec(2,3)", "ec(2,1):ssd", "ec(2,1):ssd,hdd", "ec(2,2):*,A", "ec(2,1) apart=rack",
 	"ec(2,1):hdd mode=strict", "ec(2,1) apart=A,B", "ec(2,1) apart=A,B mode=strict", "ec(2,2):ssd mode=loose",
+	"ec(2,2) apart=rack", "ec(3,2) apart=rack mode=strict", "ec(2,2) apart=A,B",
 }
 
 func (f *files) Stripe(part chunk.ID) (Stripe, bool) {
@@ -298,22 +299,23 @@ func (c *cluster) checkApart() {
 }
 
 // partScore has the faults of a part in a place beside its siblings, the worst kind first.
-func partScore(rule *class.Rule, at place, siblings []place) []int {
-	host, apart := 0, 0
+// The last, its siblings in the same rack or zone, is no fault, but a reason to move.
+func partScore(t *Stripe, part int, at place, siblings []place) []int {
+	rule, host, near := t.Rule.Part(part >= int(t.K)), 0, 0
 	for _, o := range siblings {
 		host += count(at.host != "" && at.host == o.host)
-		switch rule.Apart() {
-		case class.ApartRack:
-			apart += count(at.rack() == o.rack())
-		case class.ApartLabels:
-			apart += count(!at.labels.Empty() && at.labels == o.labels)
+		if rule.Apart() == class.ApartLabels {
+			near += count(!at.labels.Empty() && at.labels == o.labels)
+		} else {
+			near += count(at.rack() == o.rack())
 		}
 	}
+	apart := max(0, near+1-int(t.M)) * count(rule.Apart() != class.ApartHost)
 	labels := count(!rule.Allows(0, at.has()))
 	if rule.Mode() == class.Strict {
-		return []int{labels, apart, count(at.drains()), host}
+		return []int{labels, apart, count(at.drains()), host, near}
 	}
-	return []int{count(at.drains()), host, apart, labels}
+	return []int{count(at.drains()), host, apart, labels, near}
 }
 
 // checkRest makes sure that no rebuild and no move could mend a stripe, and that the master knows what is still wrong.
@@ -337,7 +339,7 @@ func (c *cluster) checkRest() {
 				return // of a lost stripe: which copy counts is a matter of taste
 			}
 			if len(on[i]) == 1 && !on[i][0].drains() {
-				s := partScore(t.Rule.Part(i >= int(t.K)), on[i][0], siblings)
+				s := partScore(t, i, on[i][0], siblings)
 				misplaced += uint64(count(s[0]+s[1]+s[2]+s[3] > len(siblings)*count(c.p.layout.singleHost())))
 			}
 		}
@@ -358,14 +360,14 @@ func (c *cluster) checkPart(t *Stripe, i int, on, siblings []place) {
 			continue
 		}
 		for _, p := range b.open() {
-			s := partScore(rule, p, siblings)
+			s := partScore(t, i, p, siblings)
 			switch strict := rule.Mode() == class.Strict; {
 			case strict && s[0] > 0:
 			case len(on) == 0:
 				if b.codes() && !(strict && s[1] > 0) {
 					c.fatalf("part %d of %v is lacking, though %v could take it beside %v", id, t.Rule, p, siblings)
 				}
-			case (whole || b == on[0].box) && slices.Compare(s, partScore(rule, on[0], siblings)) < 0:
+			case (whole || b == on[0].box) && slices.Compare(s, partScore(t, i, on[0], siblings)) < 0:
 				c.fatalf("part %d of %v rests on %v, though %v is better beside %v", id, t.Rule, on, p, siblings)
 			}
 		}

@@ -3,6 +3,8 @@ package placement
 import (
 	"fmt"
 	"math"
+	"slices"
+	"sort"
 
 	"github.com/varvefs/varve/internal/class"
 )
@@ -22,25 +24,26 @@ type demand struct {
 
 // stripeRoom is the space for the stripes of a rule.
 type stripeRoom struct {
-	rule      *class.Rule
-	all       []supply
-	divisions []division // each part needs a domain of its own in each; the finest first
-	demands   []demand   // a stripe can be placed if each is met; the first is without labels
+	rule    *class.Rule
+	all     []supply
+	hosts   division   // each part needs one of its own
+	zones   []division // none, or that by which no more than M parts may be together
+	demands []demand   // a stripe can be placed if each is met; the first is without labels
 }
 
 func (t Stripes) room(rule *class.Rule, without []Part) stripeRoom {
 	l, code := t.p.layout, rule.Code()
-	data, parity := l.partPolicies(rule)
+	data, parity := l.partPolicies(rule, code)
 	r := stripeRoom{rule: rule, all: data.supplies(without), demands: []demand{{parts: code.Parts()}}}
 	for i, s := range parity.supplies(without) {
 		r.all[i].terms = servesData*min(r.all[i].terms, 1) | servesParity*min(s.terms, 1)
 	}
 	if l.singleHost() {
-		r.divisions = append(r.divisions, divide(r.all, "chunkserver", func(s site) int32 { return int32(s.server) }))
+		r.hosts = divide(r.all, "chunkserver", func(s site) int32 { return int32(s.server) })
 	} else {
-		r.divisions = append(r.divisions, divide(r.all, "host", func(s site) int32 { return s.host }))
+		r.hosts = divide(r.all, "host", func(s site) int32 { return s.host })
 	}
-	r.divisions = append(r.divisions, data.zones(r.all)...)
+	r.zones = data.zones(r.all)
 	forData, forParity := rule.Part(false).Term(0), rule.Part(true).Term(0)
 	both := demand{servesData | servesParity, code.Parts(), " with " + forData}
 	if forData != forParity {
@@ -53,20 +56,81 @@ func (t Stripes) room(rule *class.Rule, without []Part) stripeRoom {
 	return r
 }
 
+func (w demand) served(terms class.Terms) bool { return w.terms == 0 || terms&w.terms != 0 }
+
+// offers returns the free bytes of each host that serves a demand, by zone. Without zones all are in one.
+func (r *stripeRoom) offers(want demand) (byZone [][]uint64) {
+	byZone = make([][]uint64, 1)
+	if len(r.zones) > 0 {
+		byZone = make([][]uint64, len(r.zones[0].terms))
+	}
+	type offer struct{ zone, at int } // at counts from 1
+	entered := make([]offer, len(r.hosts.terms))
+	for i, s := range r.all {
+		if !want.served(s.terms) {
+			continue
+		}
+		o := &entered[r.hosts.of[i]]
+		if o.at == 0 { // a host that has disks in several zones counts in the first
+			if len(r.zones) > 0 {
+				o.zone = r.zones[0].of[i]
+			}
+			byZone[o.zone] = append(byZone[o.zone], 0)
+			o.at = len(byZone[o.zone])
+		}
+		byZone[o.zone][o.at-1] += s.free
+	}
+	return byZone
+}
+
+// perZone is how many parts of a stripe a zone may have.
+func (r *stripeRoom) perZone() int {
+	if len(r.zones) == 0 {
+		return r.rule.Code().Parts()
+	}
+	return int(r.rule.Code().M)
+}
+
 // shortage says which of some demands is not met; nil: all are.
 func (r *stripeRoom) shortage(demands []demand) error {
+	code, most := r.rule.Code(), r.perZone()
 	for _, want := range demands {
-		for _, d := range r.divisions {
-			have := 0
-			for _, terms := range d.terms {
-				have += count(want.terms == 0 || terms&want.terms != 0)
-			}
-			if have < want.parts {
-				return fmt.Errorf("%v %s", r.rule.Code(), d.lack(r.rule, want.parts, have, want.which))
-			}
+		hosts, zones, places := 0, 0, 0
+		for _, in := range r.offers(want) {
+			hosts, zones, places = hosts+len(in), zones+min(len(in), 1), places+min(len(in), most)
+		}
+		switch need := (want.parts + most - 1) / most; {
+		case hosts < want.parts:
+			return fmt.Errorf("%v %s", code, r.hosts.lack(r.rule, want.parts, hosts, want.which))
+		case zones < need:
+			return fmt.Errorf("%v %s", code, r.zones[0].lack(r.rule, need, zones, want.which))
+		case places < want.parts:
+			which := fmt.Sprintf("%s, at most %d in a %s", want.which, most, r.zones[0].name)
+			return fmt.Errorf("%v %s", code, r.hosts.lack(r.rule, want.parts, places, which))
 		}
 	}
 	return nil
+}
+
+// fit returns how many bytes each of the parts of a demand can have, in all stripes together.
+func (r *stripeRoom) fit(want demand) uint64 {
+	offers, most := r.offers(want), uint64(r.perZone())
+	bound := spread(slices.Concat(offers...), want.parts)
+	if len(r.zones) == 0 {
+		return bound
+	}
+	return uint64(sort.Search(int(bound), func(below int) bool {
+		var sum uint64
+		each := uint64(below) + 1
+		for _, hosts := range offers {
+			var inZone uint64
+			for _, free := range hosts {
+				inZone += min(free, each)
+			}
+			sum += min(inZone, most*each)
+		}
+		return sum < uint64(want.parts)*each
+	}))
 }
 
 // checkCache has the answers of Check and Possible since the Layout last changed.
@@ -125,16 +189,8 @@ func (t Stripes) Fit(rule *class.Rule, without ...Part) uint64 {
 		return 0
 	}
 	least := uint64(math.MaxUint64) // bytes of each part
-	for _, d := range r.divisions {
-		for _, want := range r.demands {
-			free := make([]uint64, len(d.terms))
-			for i, s := range r.all {
-				if want.terms == 0 || s.terms&want.terms != 0 {
-					free[d.of[i]] += s.free
-				}
-			}
-			least = min(least, spread(free, want.parts))
-		}
+	for _, want := range r.demands {
+		least = min(least, r.fit(want))
 	}
 	return least * uint64(rule.Code().K)
 }

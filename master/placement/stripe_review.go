@@ -56,7 +56,7 @@ func (t Stripes) review(ref uint32) {
 		if i == 0 {
 			p.stripes.mark(s, sb.mark())
 		}
-		p.layout.setRule(s, sb.policy(i).rule)
+		p.layout.setPolicy(s, sb.policy(i))
 		flaws, movable := sb.flaws(i)
 		p.layout.mark(s, flaws)
 		if p.hold == 0 && s.flags&(slotLeased|slotBusy) == 0 {
@@ -72,7 +72,7 @@ func (sb *siblings) flaws(part int) (flaws uint16, movable bool) {
 	}
 	var room partSites
 	l, pol, at, held := sb.p.layout, sb.policy(part), sb.parts[part].at, sb.settled(part, &room)
-	f, doubled := partFaults(at, held)
+	f, doubled := pol.partFaults(at, held)
 	ask := l.p.hold == 0 // no index is built while servers are coming one after the other
 	if f.draining > 0 {
 		flaws, movable = flawDraining, true
@@ -83,7 +83,9 @@ func (sb *siblings) flaws(part int) (flaws uint16, movable bool) {
 	}
 	if f.apart > 0 {
 		flaws |= flawApart
-		movable = movable || f.apart > 1 || ask && pol.indexed().zoneBeside(held)
+	}
+	if f.zonePairs > 0 && pol.thinnerZone(held, f.zonePairs, f.host > 0) {
+		flaws, movable = flaws|flawUneven, true
 	}
 	if f.labels > 0 {
 		flaws |= flawLabels

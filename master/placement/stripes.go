@@ -37,7 +37,7 @@ type StripeStats struct {
 	Endangered uint64 // of those: one more loss, and they cannot
 	Lost       uint64 // fewer than K parts are valid
 	Lacking    uint64 // parts that the degraded ones lack
-	Misplaced  uint64 // parts that share a failure domain with another one, or lack their labels, and do not drain
+	Misplaced  uint64 // parts that share a host, are too many in a zone or lack their labels, and do not drain
 	Rebuilding uint64
 }
 
@@ -62,8 +62,8 @@ type Stripes struct{ p *Placement }
 // Stripes returns that part.
 func (p *Placement) Stripes() Stripes { return Stripes{p} }
 
-// Draw chooses the places of all parts of a stripe that a mount writes, each in a failure domain of its own, in the
-// order of the parts; nil: there are too few.
+// Draw chooses the places of all parts of a stripe that a mount writes, each on a host of its own and spread over the
+// racks, in the order of the parts; nil: there are too few.
 func (t Stripes) Draw(now int64, rule *class.Rule, exclude []chunk.Server) []Target {
 	if !t.Possible(rule) {
 		return nil

@@ -1,6 +1,8 @@
 package state
 
 import (
+	"iter"
+
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/stripe"
 )
@@ -124,16 +126,24 @@ func (t Stripes) Reserved() []chunk.ID {
 // them, and the image of ten thousand virtual machines has as many clones.
 const maxRivals = 16
 
+// rivals yields the stripeRecs of a ring that are asked.
+func (t Stripes) rivals(rec uint32) iter.Seq[uint32] {
+	return func(yield func(uint32) bool) {
+		asked := 0
+		for other := range t.ring(rec) {
+			if asked++; asked > maxRivals || !yield(other) {
+				return
+			}
+		}
+	}
+}
+
 // prevailing returns that stripeRec of a ring whose chunk decides where the parts belong, and what it asks for. A lease
 // changes nothing of that: it is the overlay that is written.
 func (t Stripes) prevailing(rec uint32) (best uint32, most demand) {
-	asked := 0
-	for other := range t.ring(rec) {
+	for other := range t.rivals(rec) {
 		if d := ClassesOf(t.s).atRest(t.at(other).chunk); best == 0 || d.beats(most) {
 			best, most = other, d
-		}
-		if asked++; asked == maxRivals {
-			break
 		}
 	}
 	return best, most

@@ -2,19 +2,21 @@ package chunks
 
 import (
 	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
 )
 
 // ClassCount counts the chunks that follow one class.
 type ClassCount struct{ Chunks, Coded, Under, Missing uint64 }
 
-// ClassCensus counts chunks by class. Placement knows only their goals, so while there are named classes or
-// stripes the leader walks over all chunks again and again, ScanStep in each tick.
+// ClassCensus counts chunks by class. Placement knows only their goals, so the leader walks over all chunks again and
+// again, ScanStep in each tick. Without named classes and stripes it rests while nothing changes.
 type ClassCensus struct {
 	*term
 	replicas *Replicas
 
-	at       uint32 // place in the table of chunks
+	at       uint32          // place in the table of chunks
+	before   placement.Stats // when the last walk began
 	counting [256]ClassCount
 	counted  [256]ClassCount
 
@@ -39,7 +41,11 @@ func (c *ClassCensus) Of(number uint8) ClassCount { return c.counted[number] }
 // tick goes on. While no chunk at all lacks a copy or a part, these are not looked up.
 func (c *ClassCensus) tick(all *Census) {
 	st := c.host.State()
-	if coded, _ := state.StripesOf(st).Count(); coded == 0 && len(state.ClassesOf(st).Named()) == 0 {
+	tolerances := &c.replicas.tolerances
+	if tolerances.restart(all) {
+		c.at, c.counting, c.stripesSoFar = 0, [256]ClassCount{}, stripeCount{}
+	}
+	if c.at == 0 && !c.begin() {
 		return
 	}
 	counts := all.Counts()
@@ -50,6 +56,9 @@ func (c *ClassCensus) tick(all *Census) {
 		}
 		if k.Part || k.Reserved {
 			return
+		}
+		if tolerances.walking {
+			tolerances.judge(&k)
 		}
 		n := &c.counting[k.Class]
 		if n.Chunks++; k.Coded {
@@ -71,7 +80,16 @@ func (c *ClassCensus) tick(all *Census) {
 	if c.at == 0 {
 		c.counted, c.counting = c.counting, [256]ClassCount{}
 		c.stripes, c.stripesSoFar = c.stripesSoFar, stripeCount{}
+		tolerances.walkEnded()
 	}
+}
+
+// begin reports whether another walk may find something new.
+func (c *ClassCensus) begin() bool {
+	t, stats := &c.replicas.tolerances, c.replicas.plan.Stats()
+	changed := t.walking && (!t.known || t.named || stats != c.before)
+	c.before, t.named = stats, false
+	return changed || c.hasStripes() || len(state.ClassesOf(c.host.State()).Named()) > 0
 }
 
 // need is what the copies of a chunk or its stripe need, whichever is more urgent.

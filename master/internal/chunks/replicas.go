@@ -25,10 +25,12 @@ type Replicas struct {
 	warm     bool                 // plan has all that chunkservers reported to this master as a standby
 
 	awaitsCoding func(chunk.ID) bool // see placement.CodingView
+	tolerances   tolerances
 }
 
 func newReplicas(t *term, servers *Servers, tokens *Tokens) *Replicas {
 	r := &Replicas{term: t, servers: servers, tokens: tokens}
+	r.tolerances.replicas = r
 	r.locator = &locator{term: t, servers: servers, replicas: r, mounts: mountSites{byConn: map[Conn]mountSite{}}}
 	if cfg := t.cfg; t.leads {
 		r.plan = placement.New(placement.Config{

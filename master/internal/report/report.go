@@ -63,7 +63,8 @@ type Leader struct {
 	Chunks   wire.ChunkStatus
 	Root     state.Counters
 	RootGoal uint8
-	Classes  []Class // none while there are no named classes
+	Classes  []Class                   // none while there are no named classes
+	Survives map[string]*wire.Survives // by the name of a class
 
 	MinCopies  int    // the setting master.min-copies
 	Counting   bool   // the chunks of the tree are still being counted
@@ -161,5 +162,8 @@ func (l *Leader) describe(s *wire.Status) {
 		s.Mounts = append(s.Mounts, l.Mounts[i].MountStatus)
 	}
 	s.Safe, s.Classes, s.Limits = l.safe(), l.classes(), l.Limits
+	for i := range s.Classes {
+		s.Classes[i].Survives = l.Survives[s.Classes[i].Name]
+	}
 	s.Moves, s.Repair = l.moves()
 }

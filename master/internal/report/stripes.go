@@ -66,8 +66,8 @@ func (f *findings) stripes() {
 	if t.Misplaced > 0 && l.Complete {
 		f.add(wire.Problem{
 			Kind: "misplaced-parts", Level: wire.LevelWarning,
-			Text: fmt.Sprintf("%d parts of stripes share a host, rack or zone with another part, or lack the labels "+
-				"of their class. Such a stripe may survive fewer losses than its code says.", t.Misplaced),
+			Text: fmt.Sprintf("%d parts of stripes share a host with another part, are too many in one rack or zone, or "+
+				"lack the labels of their class. Such a stripe may survive fewer losses than its code says.", t.Misplaced),
 			Remedy: "They are moved as soon as a place of their own has room. The command says whether a class lacks " +
 				"hosts for that.",
 			Command: "varve class list",

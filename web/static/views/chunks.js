@@ -53,12 +53,15 @@ const unmet = (x) => x.states.filter((st) => !st.can_be_met).map((st) => `${st.s
 
 const coded = { ...figure("coded", "coded"), cell: (x) => count(x.coded ?? 0), about: "chunks that are erasure-coded" };
 
+const mayLose = (s) => !s ? "" : s.hosts === 0 ? "no host" : `${s.hosts} ${s.hosts === 1 ? "host" : "hosts"}${s.rack ? " or a rack" : ", no rack"}`;
+
 const classColumns = [
   { name: "class", value: (x) => x.name, cell: (x) => name(x.name) },
   { name: "rules", value: (x) => x.states.map((st) => x.states.length > 1 ? `${st.state} ${st.rule}` : st.rule).join("; ") },
   { ...figure("copies", "goal"), cell: (x) => x.code ? name(x.code) : count(x.goal) },
   figure("files", "files"), figure("directories", "dirs"), figure("chunks", "chunks"),
   figure("too few copies", "under_goal"), figure("missing", "missing"),
+  { name: "may lose", value: (x) => mayLose(x.survives), about: "further losses that all its chunks survive, by where they are now" },
   { name: "can be met", value: (x) => x.can_be_met ? "yes" : "no", cell: (x) => x.can_be_met ? state("yes") : [state("no"), " ", name(unmet(x) || "there are too few chunkservers")] },
   { name: "room", value: (x) => keep(x)?.room, cell: (x) => bytes(keep(x)?.room), figure: true, minor: true, about: "for further files of the class" },
 ];

@@ -11,9 +11,9 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// printClasses shows the storage classes of the status, if one has a name: of goals the matrix of chunks says it all.
+// printClasses shows the storage classes of the status, if one has a name or has chunks.
 func printClasses(out io.Writer, list []wire.ClassStatus) {
-	if !slices.ContainsFunc(list, func(c wire.ClassStatus) bool { return !classes.IsGoal(c.Name) }) {
+	if !slices.ContainsFunc(list, func(c wire.ClassStatus) bool { return !classes.IsGoal(c.Name) || c.Survives != nil }) {
 		return
 	}
 	w := output.Table(out)
@@ -22,7 +22,7 @@ func printClasses(out io.Writer, list []wire.ClassStatus) {
 	if coded {
 		head += "\tCODED"
 	}
-	fmt.Fprintln(w, head)
+	fmt.Fprintln(w, head+"\tMAY LOSE")
 	for _, c := range list {
 		met := "yes"
 		if !c.Can {
@@ -33,7 +33,28 @@ func printClasses(out io.Writer, list []wire.ClassStatus) {
 		if coded {
 			fmt.Fprintf(w, "\t%d", c.Coded)
 		}
-		fmt.Fprintln(w)
+		fmt.Fprintf(w, "\t%s\n", mayLose(&c))
 	}
 	_ = w.Flush()
+}
+
+// mayLose says which further losses all chunks of a class survive.
+func mayLose(c *wire.ClassStatus) string {
+	s := c.Survives
+	switch {
+	case s == nil && c.Chunks == 0:
+		return "-"
+	case s == nil:
+		return "being counted"
+	case s.Hosts == 0:
+		return "no host"
+	}
+	hosts := fmt.Sprintf("%d hosts", s.Hosts)
+	if s.Hosts == 1 {
+		hosts = "1 host"
+	}
+	if s.Rack {
+		return hosts + " or a rack"
+	}
+	return hosts + ", no rack"
 }

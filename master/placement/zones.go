@@ -1,0 +1,50 @@
+package placement
+
+// zoneSizes counts the hosts in each zone of a policy, also those that are away, full or drain.
+type zoneSizes struct {
+	changes uint64 // of the Layout, when they were counted
+	hosts   map[int32]int
+}
+
+// zoneHosts returns those counts, which are made anew when they are used after a change.
+func (pol *policy) zoneHosts() map[int32]int {
+	l := pol.l
+	if pol.sizes.hosts != nil && pol.sizes.changes == l.changes {
+		return pol.sizes.hosts
+	}
+	pol.sizes = zoneSizes{l.changes, map[int32]int{}}
+	seen := map[[2]int32]bool{}
+	for i, srv := range l.p.servers {
+		for _, g := range srv.loc.groups {
+			at := pol.siteAt(i, g.diskKind)
+			if key := [2]int32{at.zone, at.host}; !seen[key] && !srv.forgotten {
+				seen[key] = true
+				pol.sizes.hosts[at.zone]++
+			}
+		}
+		l.effort += 4
+	}
+	return pol.sizes.hosts
+}
+
+// thinnerZone reports whether a zone has fewer than so many of a part's siblings, and a host without one unless the
+// part shares its host anyway. The answer does not depend on which servers are up or have room, so a part that is
+// flagged by it is looked at again when that changes, and all others need not be.
+func (pol *policy) thinnerZone(siblings []site, than int, sharesHost bool) bool {
+	hosts, used := pol.zoneHosts(), 0
+	for i, s := range siblings {
+		if s.zone == 0 || hosts[s.zone] == 0 || s.beside(siblings[:i]).zone != 0 {
+			continue
+		}
+		parts, taken := 0, 0
+		for k := i; k < len(siblings); k++ {
+			if o := siblings[k]; o.zone == s.zone {
+				parts, taken = parts+1, taken+count(o.beside(siblings[i:k]).host == 0)
+			}
+		}
+		if used++; parts < than && (sharesHost || taken < hosts[s.zone]) {
+			return true
+		}
+	}
+	return len(hosts) > used
+}
