@@ -8,6 +8,7 @@ import (
 )
 
 // String returns the canonical text, which Parse reads: "2ssd,A|B apart=rack mode=strict". It is "-" for nil.
+// The result of a Join may say "(in 2)" behind apart, which Parse does not read.
 func (r *Rule) String() string {
 	if r == nil {
 		return "-"
@@ -43,6 +44,9 @@ func (r *Rule) format() string {
 		text += " apart=rack"
 	case r.namesApart:
 		text += " apart=host"
+	}
+	if r.spread > 0 {
+		text += fmt.Sprintf(" (in %d)", r.spread)
 	}
 	if r.namesMode {
 		text += " mode=" + r.mode.String()

@@ -66,6 +66,7 @@ type Rule struct {
 	terms      []*expr // equal neighbours are the same pointer
 	apart      Apart
 	zones      []string // the labels of ApartLabels, in order
+	spread     int      // of a Join: so many racks or zones are enough; 0: one for each copy
 	mode       Mode
 	namesApart bool // the expression names it, even if as the default
 	namesMode  bool
@@ -190,6 +191,9 @@ func (r *Rule) Apart() Apart {
 func (r *Rule) Spread(copies int) int {
 	if r.Code().Coded() {
 		return min(copies, 2)
+	}
+	if r != nil && r.spread > 0 {
+		return min(copies, r.spread)
 	}
 	return copies
 }

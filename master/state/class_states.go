@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
@@ -50,11 +51,43 @@ func (c Classes) demandOf(file uint32) demand {
 	return demand{k.Policy(state), state, k.Number}
 }
 
-// beats reports whether a shared chunk follows d and not other: the policy that protects better wins, then the file
-// that is more in use, then the higher class. The order is total, so it does not matter which file has the record.
-func (d demand) beats(other demand) bool {
+// compare is positive if a shared chunk counts under d and not under other: the policy that protects better wins, then
+// the file that is more in use, then the higher class. The order is total, so it does not matter which file has the record.
+func (d demand) compare(other demand) int {
 	return cmp.Or(class.Compare(d.policy, other.policy), cmp.Compare(other.state, d.state),
-		cmp.Compare(d.number, other.number)) > 0
+		cmp.Compare(d.number, other.number))
+}
+
+// demands is the different demands of some files, the highest first.
+type demands []demand
+
+func (list demands) with(d demand) demands {
+	i, found := slices.BinarySearchFunc(list, d, func(in, d demand) int { return d.compare(in) })
+	if found {
+		return list
+	}
+	return slices.Insert(list, i, d)
+}
+
+// maxJoins bounds State.joins.
+const maxJoins = 4096
+
+// join returns the highest of some demands, with a policy that meets all of them.
+func (c Classes) join(list demands) demand {
+	best := list[0]
+	for _, d := range list[1:] {
+		pair := [2]class.Class{best.policy, d.policy}
+		joined, known := c.s.joins[pair]
+		if !known {
+			if c.s.joins == nil || len(c.s.joins) >= maxJoins {
+				c.s.joins = map[[2]class.Class]class.Class{}
+			}
+			joined = class.Join(pair[0], pair[1])
+			c.s.joins[pair] = joined
+		}
+		best.policy = joined
+	}
+	return best
 }
 
 // prevailing is what applies to a chunk.
@@ -78,16 +111,16 @@ func (c Classes) prevailing(slot uint32) demand {
 // atRest is what applies to a chunk while it has no lease.
 func (c Classes) atRest(slot uint32) demand {
 	s := c.s
-	best := c.demandOf(s.chunks.at(slot).owner)
-	if s.sharers.count > 0 && c.contested(slot) {
-		s.eachAlias(slot, func(alias uint32) bool {
-			if d := c.demandOf(s.chunks.at(alias).owner); d.beats(best) {
-				best = d
-			}
-			return true
-		})
+	own := c.demandOf(s.chunks.at(slot).owner)
+	if s.sharers.count == 0 || !c.contested(slot) {
+		return own
 	}
-	return best
+	list := append(make(demands, 0, 4), own)
+	s.eachAlias(slot, func(alias uint32) bool {
+		list = list.with(c.demandOf(s.chunks.at(alias).owner))
+		return true
+	})
+	return c.join(list)
 }
 
 // Having calls fn with the number of the class of each file that has a chunk, or the stripe of a part. A number may come

@@ -146,7 +146,7 @@ func TestLeavingTheArchive(t *testing.T) {
 	c.wantRule(f, "2B")
 }
 
-func TestSharedChunkGetsTheBestClass(t *testing.T) {
+func TestSharedChunkMeetsEachClass(t *testing.T) {
 	rules := [class.States]string{"", "2B", "2C", "D"}
 	c := classScene(t, ClassDef{Number: 10, Name: "x", Rules: rules, ArchiveBy: ByMtime})
 	f := c.at("/d/f")
@@ -156,12 +156,12 @@ func TestSharedChunkGetsTheBestClass(t *testing.T) {
 	copied := c.at("/d/copy")
 	c.wantRule(f, "2C") // the copy is archived, too
 	c.do(&Archive{Inos: []inode.Ino{copied}, Action: ArchiveClear})
-	c.wantRule(f, "2B")
+	c.wantRule(f, "2B,2C")
 	c.rm("/d/f")
-	c.wantRule(copied, "2B")
+	c.wantRule(copied, "2B,D")
 	c.do(&SetClass{ClassDef{Number: 11, Name: "racks", Rules: [class.States]string{"", "2/[RACK]"}, ArchiveBy: ByMtime}})
 	c.do(&SetMany{Inos: []inode.Ino{f}, Valid: inode.SetGoal, Goal: 11})
-	c.wantRule(copied, "2/[RACK]")
+	c.wantRule(copied, "2B/[RACK]")
 }
 
 // Real sizes follow a class that changes, in directories, for owners and in the trash.

@@ -5,6 +5,7 @@ import (
 	"sort"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/status"
 )
 
@@ -50,10 +51,11 @@ type State struct {
 	credentials Credentials
 	keys        *ClusterKeys // nil: the cluster key was never changed
 	classes     *classTable
-	orphans     map[uint32][]uint64 // inode slot -> sessions that hold it, ascending
-	scratch     Result              // of the entry being applied
-	missing     map[uint32]uint64   // inode slot -> pages that are not filled in its chunks, summed up from filled
-	copying     *copying            // a snapshot that is being made, nil: there is none
+	joins       map[[2]class.Class]class.Class // a cache of class.Join
+	orphans     map[uint32][]uint64            // inode slot -> sessions that hold it, ascending
+	scratch     Result                         // of the entry being applied
+	missing     map[uint32]uint64              // inode slot -> pages that are not filled in its chunks, summed up from filled
+	copying     *copying                       // a snapshot that is being made, nil: there is none
 }
 
 // header is the part of a State that is a handful of numbers.

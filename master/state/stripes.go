@@ -2,8 +2,10 @@ package state
 
 import (
 	"iter"
+	"slices"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/internal/stripe"
 )
 
@@ -138,15 +140,38 @@ func (t Stripes) rivals(rec uint32) iter.Seq[uint32] {
 	}
 }
 
-// prevailing returns that stripeRec of a ring whose chunk decides where the parts belong, and what it asks for. A lease
-// changes nothing of that: it is the overlay that is written.
+// prevailing returns that stripeRec of a ring whose chunk has the highest demand, and where the parts belong. Only chunks
+// that ask for a code have a say in that, since the others are about to leave. A lease changes nothing of it: it is the
+// overlay that is written.
 func (t Stripes) prevailing(rec uint32) (best uint32, most demand) {
+	classes, coded := ClassesOf(t.s), make(demands, 0, 4)
 	for other := range t.rivals(rec) {
-		if d := ClassesOf(t.s).atRest(t.at(other).chunk); best == 0 || d.beats(most) {
+		d := classes.atRest(t.at(other).chunk)
+		if best == 0 || d.compare(most) > 0 {
 			best, most = other, d
 		}
+		if d.policy.Code().Coded() {
+			coded = coded.with(d)
+		}
+	}
+	if len(coded) == 0 {
+		return best, most
+	}
+	if most.policy = classes.join(coded).policy; !most.policy.Code().Coded() { // no stripe meets all: racks go first
+		apart := slices.IndexFunc(coded, func(d demand) bool { return d.policy.Rule().Apart() != class.ApartHost })
+		most.policy = coded[max(apart, 0)].policy
 	}
 	return best, most
+}
+
+// RuleOf returns the rule for the stripe of a part, which all chunks that have it decide together.
+func (t Stripes) RuleOf(part chunk.ID) *class.Rule {
+	_, rec := t.partAt(part)
+	if rec == 0 {
+		return nil
+	}
+	_, d := t.prevailing(rec)
+	return d.policy.Rule()
 }
 
 // partInfo tells all about a part or a reserved chunk.

@@ -338,7 +338,7 @@ func TestPartsFollowTheChunkThatPrevails(t *testing.T) {
 		t.Fatalf("the clone is %+v", k)
 	}
 	c.do(&SetAttr{Ino: g, Valid: inode.SetGoal, Goal: 9})
-	want(g, "")
+	want(g, "D") // only a chunk that stays coded says where the parts belong
 	wantFreed(t, c.do(&Remove{Parent: inode.Root, Name: "g"}))
 	want(f, "D")
 	c.rm("/d/f")

@@ -172,9 +172,8 @@ func (r *recoder) rebuild(o *placement.Order, done func(error)) {
 	for _, to := range o.Targets {
 		old = append(old, t.IDs[to.Part])
 	}
-	c, _ := r.host.State().Chunk(t.Chunk)
 	r.run(&recoding{
-		layout: layout{targets: o.Targets, rule: c.Rule}, by: o.Server, about: o.Chunk,
+		layout: layout{targets: o.Targets, rule: r.stripes().RuleOf(o.Chunk)}, by: o.Server, about: o.Chunk,
 		order: func(set *reservation) (*wire.Recode, error) {
 			now, ok := r.stripes().Of(o.Chunk)
 			if !ok {

@@ -29,8 +29,7 @@ func (v stateView) Stripe(part chunk.ID) (placement.Stripe, bool) {
 	if !ok {
 		return placement.Stripe{}, false
 	}
-	c, _ := v.st.Chunk(t.Chunk)
-	return placement.Stripe{Geometry: t.Geometry, IDs: t.IDs, Rule: c.Rule}, true
+	return placement.Stripe{Geometry: t.Geometry, IDs: t.IDs, Rule: state.StripesOf(v.st).RuleOf(part)}, true
 }
 
 // AwaitsCoding implements placement.CodingView.

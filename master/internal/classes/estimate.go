@@ -43,7 +43,7 @@ func (m *Manager) Estimate(plan *wire.ClassPlan, a *inode.Attr, to *state.Storag
 // is made anew in another form.
 func (m *Manager) moves(k *state.ChunkSlot, bytes uint64, policy class.Class) (written, deleted uint64, anew bool) {
 	if info, _ := m.st.Chunk(k.ID); k.Shared && class.Compare(info.Policy(), policy) > 0 {
-		return 0, 0, false // its other files keep it as it is
+		policy = class.Join(info.Policy(), policy) // its other files ask for more
 	}
 	has, _ := state.StripesOf(m.st).At(k)
 	gets := policy.Code()
