@@ -175,7 +175,7 @@ func (a *agent) session(ctx context.Context) error {
 			err = a.pass(ctx, c)
 		case <-t.C:
 			if err = a.pass(ctx, c); err == nil {
-				err = a.call(ctx, c, a.s.site.Load().addTo(rates.beat()))
+				err = a.beat(ctx, c, a.s.site.Load().addTo(rates.beat()))
 			}
 			if err == nil {
 				err = load.tell(ctx, a, c)
@@ -213,7 +213,7 @@ func (a *agent) register(ctx context.Context, c *link.Conn) (beat time.Duration,
 	m := wire.Register{
 		Server: s.shelf.server, Addr: a.dataAddr(c), HTTP: s.cfg.HTTP, Pid: uint32(os.Getpid()), Version: s.cfg.Version,
 		Labels: at.labels, Cluster: cluster, Epoch: s.fence.Epoch(), Disks: s.diskStates(), Host: s.cfg.Host,
-		Name: s.cfg.Name, Rack: at.rack, EncryptData: s.cfg.Encrypt != link.EncryptNone,
+		Name: s.cfg.Name, Rack: at.rack, EncryptData: s.cfg.Encrypt != link.EncryptNone, Mark: s.mark.get(),
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

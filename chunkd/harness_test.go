@@ -56,6 +56,7 @@ type testMaster struct {
 	whole   map[chunk.Server]bool
 	beats   map[chunk.Server]int
 	last    map[chunk.Server]wire.Beat
+	mark    chunk.Mark // for the answers to heartbeats
 	lost    map[chunk.ID]int
 	damaged map[chunk.ID]int
 
@@ -125,6 +126,10 @@ func (m *testMaster) serve(c *link.Conn, r *link.Request) {
 		}
 		m.beats[id]++
 		m.last[id] = b
+		if c.Has(wire.Marks) {
+			r.Reply(&wire.BeatReply{Mark: m.mark}, nil, nil)
+			return
+		}
 	case wire.KindClock:
 		m.time(r)
 		return

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine/open"
 	"github.com/varvefs/varve/internal/datadir"
 	"github.com/varvefs/varve/segment"
@@ -20,6 +21,7 @@ import (
 type label struct {
 	segment.Identity // zero: the disk is fresh
 	epoch            uint64
+	mark             chunk.Mark
 	list             known // of the disks of its server
 	announced        bool  // an operator has said that it is a new one
 }
@@ -83,6 +85,9 @@ func (d *disk) readLabel() error {
 		return err
 	}
 	if d.label.Identity, d.label.epoch, err = segment.Identify(d.eng); err != nil {
+		return err
+	}
+	if d.label.mark, err = segment.ReadMark(d.eng); err != nil {
 		return err
 	}
 	if err := d.label.list.learn(d.eng); err != nil {

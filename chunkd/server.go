@@ -29,6 +29,7 @@ type Server struct {
 	shelf    *shelf
 	intake   intake
 	fence    *fence
+	mark     marker
 	tokens   *tokens
 	guests   *guests
 	reserved reservations
@@ -149,6 +150,7 @@ func (s *Server) Close() error {
 		s.peers.close()
 		err := s.ln.Close()
 		s.wg.Wait()
+		s.mark.storeLast(s.shelf.keepers())
 		s.closed = errors.Join(err, s.lending.close(), s.closeDisks())
 	})
 	return s.closed

@@ -111,7 +111,7 @@ func claimantOf(labels []*label) *claimant {
 	})
 }
 
-// identify takes the identity of the server and its epoch from the labels.
+// identify takes the identity of the server, its epoch and its mark from the labels.
 func (s *Server) identify(found []*examination) error {
 	var labels, writable []*label
 	for _, e := range found {
@@ -135,6 +135,7 @@ func (s *Server) identify(found []*examination) error {
 	for _, l := range labels {
 		if l.Cluster == c.cluster || l.Cluster == "" && l.Server == c.server {
 			epoch = max(epoch, l.epoch)
+			s.mark.heard(l.mark, nil)
 		}
 	}
 	s.shelf.server, s.shelf.cluster, s.shelf.known.now = c.server, c.cluster, c.list

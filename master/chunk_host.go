@@ -10,6 +10,7 @@ import (
 	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/internal/chunks"
+	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -18,7 +19,8 @@ import (
 func newChunkManager(l *loop) *chunks.Manager {
 	c := &l.cfg
 	cfg := chunks.Config{
-		Dir: c.Dir, RepairDelay: c.RepairDelay, RepairPerServer: c.RepairPerServer, MinCopies: c.MinCopies,
+		LazySync: c.Sync == journal.SyncQuorum,
+		Dir:      c.Dir, RepairDelay: c.RepairDelay, RepairPerServer: c.RepairPerServer, MinCopies: c.MinCopies,
 		RepairChunkSize: c.RepairChunkSize, BalanceSettle: c.BalanceSettle,
 		StripeDelay: c.StripeDelay, StripeMin: c.StripeMin,
 		ServerWait: c.ServerWait, Beat: c.Beat, OrderLimit: c.OrderLimit, Log: l.slog, Start: l.begun,
@@ -43,6 +45,7 @@ type chunkHost struct{ host }
 
 func (h chunkHost) State() *state.State       { return h.l.st }
 func (h chunkHost) Epoch() uint64             { return h.l.epoch }
+func (h chunkHost) Index() uint64             { return h.l.index }
 func (h chunkHost) Leased() bool              { return h.l.log.Leased() }
 func (h chunkHost) HasSession(id uint64) bool { return h.l.sessions[id] != nil }
 

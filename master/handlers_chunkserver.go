@@ -20,7 +20,8 @@ func (l *loop) report(q *request, m *wire.Report) {
 // beat answers wire.Beat.
 func (l *loop) beat(q *request, m *wire.Beat) {
 	announceTLS(l, q)
-	l.respond(q, &wire.Empty{}, l.chunks.Registry.Beat(peerOf(q.conn), m))
+	err := l.chunks.Registry.Beat(peerOf(q.conn), m)
+	l.respond(q, l.chunks.Registry.Mark(peerOf(q.conn)), err)
 }
 
 // trouble answers wire.Trouble.

@@ -263,7 +263,7 @@ func TestForeignChunkserverIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	for _, r := range []*wire.Register{{Server: 5, Cluster: "another"}, {}, {Server: 5, Epoch: 1 << 40}} {
+	for _, r := range []*wire.Register{{Server: 5, Cluster: "another"}, {}} {
 		if err := conn.Call(t.Context(), r, nil, &wire.RegisterReply{}); err == nil {
 			t.Fatalf("%+v was accepted", r)
 		}

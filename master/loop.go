@@ -207,7 +207,9 @@ func (l *loop) tick() {
 		l.credentials.Tick()
 		l.checkSessions()
 		l.quota.Tick()
-		l.classes.Tick()
+		if !l.chunks.Rollback.Behind() {
+			l.classes.Tick()
+		}
 		l.runSoon()
 		l.chunks.Tick()
 		l.trash.Tick()
@@ -254,7 +256,7 @@ func (l *loop) lead() {
 
 // open makes ready, after the changes that come before all others.
 func (l *loop) open() {
-	switch survived := l.log.Survived(); {
+	switch survived, lost := l.log.Survived(), l.chunks.Rollback.LostReservations(); {
 	case l.st.Cluster() == "":
 		if trash := l.cfg.TrashTime; trash > 0 && l.st.Totals().Inodes == 1 {
 			l.log1(&state.SetAttr{Ino: inode.Root, Valid: inode.SetTrash, Trash: uint32(trash / time.Second)}, nil)
@@ -262,7 +264,10 @@ func (l *loop) open() {
 		l.openAfter(&state.SetCluster{ID: newClusterID()})
 	case survived > l.st.Leapt():
 		l.slog.Warn("this changelog began anew; numbers that were given in what is lost are not given again", "epoch", survived)
+		l.chunks.Rollback.Recover()
 		l.openAfter(&state.Leap{Epoch: survived})
+	case len(lost) > 0: // before chunkservers report them, or they would be deleted
+		l.openAfter(&state.DropParts{Parts: lost})
 	default:
 		l.becomeReady()
 	}
@@ -278,6 +283,7 @@ func (l *loop) openAfter(op state.Op) {
 
 func (l *loop) becomeReady() {
 	l.helm.Serve()
+	l.chunks.Rollback.Tick()
 	l.published.ready.Store(true)
 	l.waits.Wake(wait.For(wait.Ready))
 	l.snapshots.Resume()

@@ -1,40 +1,104 @@
 package master
 
 import (
-	"context"
-	"errors"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
-// TestOlderThanChunkservers: a master whose directory is an older state than what a
-// chunkserver has obeyed says which epoch it needs, and gets it by Recover.
+// witness registers as a chunkserver that has seen so much, and returns the epoch and the mark that it gets.
+func witness(t *testing.T, m *Master, epoch uint64, mark chunk.Mark) (uint64, chunk.Mark) {
+	t.Helper()
+	obey := link.HandlerFunc(func(_ *link.Conn, r *link.Request) {
+		r.Free()
+		r.Reply(nil, nil, nil)
+	})
+	as := link.Config{Key: testKey, Role: wire.RoleChunkd, Want: wire.RoleMaster}
+	conn, err := link.Dial(t.Context(), "tcp", m.ServerAddr().String(), as, obey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	var admitted wire.RegisterReply
+	var beat wire.BeatReply
+	call := func(req, reply wire.Message) {
+		if err := conn.Call(t.Context(), req, nil, reply); err != nil {
+			t.Fatal(err)
+		}
+	}
+	call(&wire.Register{Server: 1, Addr: "127.0.0.1:1", Epoch: epoch, Mark: mark}, &admitted)
+	call(&wire.Report{Last: true}, nil)
+	eventually(t, "a mark is given", func() bool {
+		call(&wire.Beat{}, &beat)
+		return admitted.Epoch == 0 || beat.Mark.Term != 0
+	})
+	return admitted.Epoch, beat.Mark
+}
+
+// TestOlderThanChunkservers: a master whose directory is older than what a chunkserver has seen serves reads only and
+// tells the chunkserver nothing, however often it starts. The newer directory goes on, and after Recover so does it.
 func TestOlderThanChunkservers(t *testing.T) {
 	cfg := testConfig(t, t.TempDir())
 	m := startMaster(t, cfg)
-	reg := &wire.Register{Server: 1, Addr: "127.0.0.1:1", Epoch: 4000}
-	register := func() error {
-		conn, err := link.Dial(context.Background(), "tcp", m.ServerAddr().String(), link.Config{Key: testKey, Role: wire.RoleChunkd, Want: wire.RoleMaster}, nil)
-		if err != nil {
-			t.Fatal(err)
+	a := newMount(t, m)
+	a.mkfile(inode.Root, "old")
+	a.must(&wire.SessionClose{}, nil)
+	witness(t, m, 0, chunk.Mark{})
+	earlier := testConfig(t, crashCopy(t, cfg.Dir))
+	a = newMount(t, m)
+	a.mkfile(inode.Root, "later")
+	epoch, mark := witness(t, m, 0, chunk.Mark{})
+	kill(m)
+
+	for start := range 6 { // its epoch and its index pass those of the chunkserver
+		m = startMaster(t, earlier)
+		if e, k := witness(t, m, epoch, mark); e != 0 || k.Term != 0 {
+			t.Fatalf("start %d: the chunkserver gets epoch %d and mark %v", start, e, k)
 		}
-		t.Cleanup(conn.Close)
-		var reply wire.RegisterReply
-		return conn.Call(context.Background(), reg, nil, &reply)
-	}
-	for range 2 {
-		if err := register(); !errors.Is(err, status.OldEpoch) || !strings.Contains(err.Error(), "--epoch 4000") {
-			t.Fatal(err)
+		s := m.Status()
+		if p := s.Advice[0]; p.Kind != "old-master" || p.Command != "varve master recover --dir "+earlier.Dir ||
+			s.Safe != wire.LevelRisk {
+			t.Fatalf("start %d: safe is %q, and the first problem %+v", start, s.Safe, p)
 		}
+		a = newMount(t, m)
+		if !a.lookup(inode.Root, "old").Found {
+			t.Error("reads are not served")
+		}
+		a.fails(&wire.Make{Parent: inode.Root, Name: "new", What: inode.File}, status.ReadOnly)
+		a.must(&wire.SessionClose{}, nil)
+		kill(m)
 	}
-	if all := strings.Join(m.Status().Problems, "\n"); !strings.Contains(all, "varve master recover --dir "+cfg.Dir+" --epoch 4000 --yes") {
-		t.Errorf("the status does not say what to do:\n%s", all)
+	m = startMaster(t, cfg)
+	if e, _ := witness(t, m, epoch, mark); e == 0 {
+		t.Error("the newer directory is taken for an old one after a crash")
+	}
+	kill(m)
+
+	if _, err := Recover(earlier.Dir, 0, 0, cfg.Log); err != nil {
+		t.Fatal(err)
+	}
+	m = startMaster(t, earlier)
+	if e, k := witness(t, m, epoch, mark); e <= epoch || !mark.Before(k) {
+		t.Errorf("after the recovery: epoch %d and mark %v follow %d and %v", e, k, epoch, mark)
+	}
+	newMount(t, m).mkfile(inode.Root, "new")
+}
+
+// TestLaterEpoch: a master that is below the epoch of a chunkserver says which one it needs, and gets it by Recover.
+func TestLaterEpoch(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	m := startMaster(t, cfg)
+	if e, _ := witness(t, m, 4000, chunk.Mark{}); e != 0 {
+		t.Fatalf("the chunkserver gets epoch %d", e)
+	}
+	if p := m.Status().Advice[0]; p.Command != "varve master recover --dir "+cfg.Dir+" --epoch 4000" {
+		t.Errorf("the status does not say what to do: %+v", p)
 	}
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
@@ -43,10 +107,10 @@ func TestOlderThanChunkservers(t *testing.T) {
 		t.Fatalf("%+v, %v", s, err)
 	}
 	m = startMaster(t, cfg)
-	if err := register(); err != nil {
-		t.Fatal(err)
+	if e, _ := witness(t, m, 4000, chunk.Mark{}); e <= 4000 {
+		t.Fatalf("the chunkserver gets epoch %d", e)
 	}
-	if all := strings.Join(m.Status().Problems, "\n"); strings.Contains(all, "refused") {
+	if all := strings.Join(m.Status().Problems, "\n"); strings.Contains(all, "older") {
 		t.Errorf("still a problem:\n%s", all)
 	}
 }

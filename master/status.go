@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/report"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/state"
@@ -21,11 +20,9 @@ func (l *loop) status() *wire.Status {
 	in := &report.Input{
 		Now: l.now.UnixNano(), Format: localTime{}, Cluster: l.st.Cluster(), Self: l.observeSelf(&log),
 		Quorum: observeQuorum(&log, l.log.Members(), l.net, l.now), Rates: l.load.Rates(), Tree: l.st.Totals(),
-		Trash: l.trash.Status(), Newer: report.Newer{Own: l.epoch}, Elected: l.helm.Leading(),
+		Trash: l.trash.Status(), Elected: l.helm.Leading(),
 	}
 	in.Quotas, in.QuotaProblems = l.quota.Status()
-	in.Newer.Servers, in.Newer.Epoch = l.chunks.Registry.Newer()
-	in.Newer.Remedy = chunks.EpochRemedy(l.cfg.Dir, in.Newer.Epoch)
 	if l.helm.Ready() {
 		in.Leader = l.observeCluster()
 	} else {
@@ -102,6 +99,7 @@ func (l *loop) observeCluster() *report.Leader {
 		Returning: l.grace.returning, SessionLease: int64(l.cfg.SessionLease),
 		Suspects: m.Health.Verdict(), OutOfReach: m.Health.Unreachable(), Conflicts: m.Registry.Conflicts(),
 	}
+	c.Rollback, c.TrashHeld = report.Rollback(m.Rollback.Evidence()), l.trash.ExpiresFrom()
 	c.MapFile.Name = l.cfg.TopologyFile
 	c.MapFile.Differs, c.MapFile.Err = m.Topology.FileDiffers()
 	c.Root, _ = l.st.Counters(inode.Root)

@@ -76,6 +76,7 @@ type (
 		PerFile    uint32    `json:"container_segments"`
 		Containers uint32    `json:"containers"`
 		Created    time.Time `json:"created"`
+		Mark       string    `json:"mark,omitempty"`
 	}
 	tableView struct {
 		Generation uint64       `json:"table_generation"`
@@ -188,13 +189,19 @@ func (p *inspector) object(v any) {
 func (p *inspector) superblock() {
 	s := &p.super
 	v := superView{s.generation, s.format(), fmt.Sprintf("%016x", s.id.Disk), s.id.Server.String(), s.id.Cluster, s.epoch, s.lsn, s.segment, s.perFile,
-		s.containers, time.Unix(0, s.created).UTC()}
+		s.containers, time.Unix(0, s.created).UTC(), ""}
+	if s.mark != (chunk.Mark{}) {
+		v.Mark = s.mark.String()
+	}
 	if p.json {
 		p.object(v)
 		return
 	}
 	p.printf("superblock generation %d: disk %s server %s cluster %q epoch %d lsn-limit %d\n", v.Generation, v.Disk, v.Server, v.Cluster, v.Epoch, v.LSN)
 	p.printf("  format %d, %d containers of %d segments of %d bytes, created %s\n", v.Format, v.Containers, v.PerFile, v.Segment, v.Created.Format(time.RFC3339))
+	if v.Mark != "" {
+		p.printf("  mark of the changelog %s\n", v.Mark)
+	}
 }
 
 // table prints where the files of a device lie.

@@ -41,6 +41,7 @@ type super struct {
 	generation uint64
 	id         Identity
 	epoch      uint64
+	mark       chunk.Mark
 	lsn        uint64 // LSNs below this may have been used
 	segment    uint32 // bytes of a segment
 	perFile    uint32 // segments of a container
@@ -63,6 +64,8 @@ func (s *super) put(b []byte, copy int) {
 	le.PutUint64(b[40:], s.id.Disk)
 	le.PutUint64(b[48:], uint64(s.id.Server))
 	le.PutUint64(b[56:], s.epoch)
+	le.PutUint64(b[markAt:], s.mark.Term)
+	le.PutUint64(b[markAt+8:], s.mark.Index)
 	s.scrub.put(b)
 	s.root.put(b)
 	le.PutUint64(b[64:], s.lsn)
@@ -120,6 +123,7 @@ func decodeSuper(b []byte, copy int) (super, error) {
 		return s, fmt.Errorf("superblock: name of %d bytes, %w", n, s.geometry())
 	}
 	s.id.Cluster = string(b[84 : 84+n])
+	s.mark = chunk.Mark{Term: le.Uint64(b[markAt:]), Index: le.Uint64(b[markAt+8:])}
 	s.scrub.get(b)
 	return s, s.root.get(b)
 }

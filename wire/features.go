@@ -42,6 +42,7 @@ const (
 	Stripes                             // chunks can be erasure-coded
 	Reassignment                        // the changelog says when the notes of a dead writer have been read
 	Substitutes                         // a lost chunk is salvaged for one of the files that share it
+	Marks                               // chunkservers keep how far the changelog has come, and the changelog has the terms of leaders
 
 	endOfFeatures
 )

@@ -119,6 +119,7 @@ const (
 	KindRecodeReply
 	KindMeasure
 	KindMeasureReply
+	KindBeatReply
 )
 
 // A mount or chunkserver to a chunkserver.

@@ -24,6 +24,7 @@ func messages() []Message {
 		&NextChunk{}, &NextChunkReply{},
 		&HasRoom{}, &SmallFiles{}, &RuleChange{}, &Enrol{}, &NewParts{}, &PartsReply{}, &SealStripe{}, &Hide{},
 		&Register{}, &RegisterReply{}, &Report{}, &Beat{}, &Trouble{}, &Delete{}, &SetVersion{}, &Replicate{}, &Digest{}, &DigestReply{}, &Lead{}, &ReadNote{}, &NoteReply{}, &OldNotes{}, &OldNotesReply{}, &Clone{}, &DiskLoad{},
+		&BeatReply{},
 		&ReplicateMany{}, &ReplicateManyReply{}, &MoveCopies{}, &DrainDisks{}, &Revocations{}, &VoidTokens{},
 		&Trim{}, &Recode{}, &RecodeReply{}, &Measure{}, &MeasureReply{},
 		&Write{}, &WriteReply{}, &Sync{}, &Read{}, &ReadReply{}, &Map{}, &MapReply{}, &Places{}, &PlacesReply{}, &Lend{}, &LendReply{}, &ReserveSpace{}, &NotedWrite{},

@@ -98,6 +98,8 @@ type Register struct {
 	Rack    string // the setting chunkd.rack
 
 	EncryptData bool // it encrypts chunk data for all peers on other hosts
+
+	Mark chunk.Mark // the latest that a leader has given it
 }
 
 func (*Register) Kind() Kind { return KindRegister }
@@ -120,6 +122,9 @@ func (m *Register) Fields(c *codec.Codec) {
 	}
 	if has(c, TLS) {
 		c.Bool(&m.EncryptData)
+	}
+	if has(c, Marks) {
+		markFields(c, &m.Mark)
 	}
 }
 
@@ -173,7 +178,7 @@ func (m *Report) Fields(c *codec.Codec) {
 	codec.List(c, &m.Gone, maxItems, 8, func(c *codec.Codec, id *chunk.ID) { codec.Uint(c, id) })
 }
 
-// Beat tells the master every second that the server lives. Rates are per second. Reply: Empty.
+// Beat tells the master every second that the server lives. Rates are per second. Reply: BeatReply.
 type Beat struct {
 	Disks      []Disk
 	ReadBytes  uint64

@@ -119,6 +119,7 @@ func (s *State) setValid(slot, valid uint32) {
 
 // lease opens a lease on a chunk that has none.
 func (s *State) lease(slot uint32, session uint64, low uint32, fresh bool) {
+	TermsOf(s).grant()
 	l := s.leases.alloc()
 	*s.leases.mut(l) = leaseRec{session: session, chunk: slot, min: low, fresh: fresh}
 	d := s.detailOf(slot)

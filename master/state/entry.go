@@ -187,6 +187,9 @@ func newClusterOp(code OpCode) Op {
 	if op := newQuotaOp(code); op != nil {
 		return op
 	}
+	if op := newTermOp(code); op != nil {
+		return op
+	}
 	if op := newStripeOp(code); op != nil {
 		return op
 	}

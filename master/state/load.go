@@ -78,6 +78,8 @@ func (l *Loader) Block(section string, block []byte) error {
 		return l.event(block)
 	case sectionKeys:
 		return l.clusterKeys(block)
+	case sectionTerms:
+		return l.termTable(block)
 	case sectionCredentials:
 		return l.credential(block)
 	case sectionRetiredKeys:
@@ -93,7 +95,7 @@ func (l *Loader) Block(section string, block []byte) error {
 // countedSections are no tables, but the outline counts their records among those.
 var countedSections = []string{
 	sectionDisks, sectionDrains, sectionEvents, sectionTopology, sectionClasses, sectionKeys,
-	sectionCredentials, sectionRetiredKeys, sectionConfined, sectionExports,
+	sectionCredentials, sectionRetiredKeys, sectionConfined, sectionExports, sectionTerms,
 }
 
 func (l *Loader) outline(block []byte) error {

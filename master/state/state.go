@@ -50,6 +50,7 @@ type State struct {
 	tlsOnly     bool
 	credentials Credentials
 	keys        *ClusterKeys // nil: the cluster key was never changed
+	terms       termTable
 	classes     *classTable
 	joins       map[[2]class.Class]class.Class // a cache of class.Join
 	orphans     map[uint32][]uint64            // inode slot -> sessions that hold it, ascending

@@ -292,6 +292,7 @@ func (t Stripes) freshChunk() uint32 {
 }
 
 func (t Stripes) reserve() uint32 {
+	TermsOf(t.s).grant()
 	slot, list := t.freshChunk(), &t.s.stripes.reserved
 	k := t.s.chunks.mut(slot)
 	k.owner, k.detail = ^uint32(0), list.n

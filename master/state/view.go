@@ -216,6 +216,9 @@ func (v *View) Save(emit func(section string, block []byte) error) error {
 	if s.keys != nil {
 		o.tables = append(o.tables, tableLen{sectionKeys, 1})
 	}
+	if !s.terms.zero() {
+		o.tables = append(o.tables, tableLen{sectionTerms, 1})
+	}
 	o.tables = append(o.tables, credentialSections(s)...)
 	if err := emit(sectionState, codec.Append(nil, o)); err != nil {
 		return err
@@ -271,6 +274,9 @@ func (v *View) saveSmall(emit func(section string, block []byte) error) error {
 		}
 	}
 	if err := saveKeys(s, emit); err != nil {
+		return err
+	}
+	if err := s.terms.save(emit); err != nil {
 		return err
 	}
 	if err := saveCredentials(s, emit); err != nil {

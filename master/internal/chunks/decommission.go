@@ -106,6 +106,7 @@ func (d *Decommission) serverForgotten(s state.ServerInfo) {
 	}
 	d.log.Warn("chunkserver forgotten", "server", s.ID, "addr", s.Addr)
 	delete(d.servers.byID, s.ID)
+	d.rollback.forget(s.ID)
 	d.replicas.plan.Forget(s.ID)
 	d.replicas.locator.update()
 	d.disks.table.ForgetServer(s.ID)

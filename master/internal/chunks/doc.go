@@ -9,6 +9,7 @@
 // Each part owns its state, and knows only parts that stand above it in this list.
 //
 //	Servers       the chunkservers: connection, address, last heartbeat, load of the disks
+//	Rollback      whether this master's changelog is older than what chunkservers have seen
 //	orders        requests to chunkservers, with their time limits
 //	Tokens        signs chunk tokens, and voids those of credentials when a lease ends or a file leaves their root
 //	Replicas      where the copies of each chunk are, and in which state

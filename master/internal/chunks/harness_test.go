@@ -44,6 +44,7 @@ type fakeHost struct {
 
 func (h *fakeHost) State() *state.State       { return h.Host.State }
 func (h *fakeHost) Epoch() uint64             { return h.epoch }
+func (h *fakeHost) Index() uint64             { return uint64(len(h.Logged)) + h.epoch }
 func (h *fakeHost) Leased() bool              { return true }
 func (h *fakeHost) InGrace() bool             { return h.grace }
 func (h *fakeHost) HasSession(id uint64) bool { return id == session && !h.closed }

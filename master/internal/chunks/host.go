@@ -20,6 +20,8 @@ type Host interface {
 	State() *state.State
 	// Epoch is the term that this master leads.
 	Epoch() uint64
+	// Index is that of the last entry of the changelog that was applied.
+	Index() uint64
 	// Leased reports whether this master holds the leader's lease, so that no other can lead.
 	Leased() bool
 	// InGrace reports whether mounts have yet to return to this leader.
@@ -75,6 +77,7 @@ type Counter interface{ Inc() }
 // Config has the settings of a Manager. Those without a comment are described at master.Config.
 type Config struct {
 	Dir             string
+	LazySync        bool // entries are committed before they are on disk
 	RepairDelay     time.Duration
 	RepairPerServer int
 	RepairChunkSize uint32
@@ -107,6 +110,9 @@ type term struct {
 	log   *slog.Logger
 	begun time.Time
 	leads bool
+
+	rollback *Rollback // which every part obeys
+
 	ended bool // the Manager has a successor: what was under way is dropped
 }
 

@@ -33,6 +33,7 @@ type Manager struct {
 	Coding       *Coding
 	Converter    *Converter
 	Streams      *Streams
+	Rollback     *Rollback
 
 	term   *term
 	absent rollCall
@@ -48,6 +49,7 @@ func New(host Host, cfg Config) *Manager {
 
 func assemble(t *term, own ownAddress) *Manager {
 	servers := newServers(t, own)
+	t.rollback = newRollback(t, servers)
 	orders := &orders{term: t, servers: servers}
 	tokens := newTokens(t, servers, orders)
 	replicas := newReplicas(t, servers, tokens)
@@ -74,7 +76,7 @@ func assemble(t *term, own ownAddress) *Manager {
 	revocations := &Revocations{term: t, servers: servers, orders: orders, tokens: tokens}
 	registry := &Registry{
 		term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, health: health,
-		recovery: recovery, clones: clones, conflicts: conflicts{}, newer: map[chunk.Server]uint64{}, topology: topology,
+		recovery: recovery, clones: clones, conflicts: conflicts{}, topology: topology,
 		revocations: revocations,
 	}
 	census := &Census{
@@ -104,7 +106,7 @@ func assemble(t *term, own ownAddress) *Manager {
 
 		Capacity: capacity, ClassCensus: census.classes, Revocations: revocations,
 		reclassifier: &reclassifier{term: t, replicas: replicas, finder: converter.finder}, Tokens: tokens,
-		Coding: coding, Converter: converter, Streams: streams, reservations: reservations,
+		Coding: coding, Converter: converter, Streams: streams, reservations: reservations, Rollback: t.rollback,
 	}
 }
 
@@ -120,6 +122,7 @@ func (m *Manager) successor(leads bool) *Manager {
 // when all chunks of the tree are loaded, which takes many turns of the loop if there are many.
 func (m *Manager) Lead(counted func()) *Manager {
 	next := m.successor(true)
+	next.Rollback.after = max(m.term.host.Index(), 1) - 1 // the term's first entry is applied
 	next.reservations.strays = next.term.stripes().Reserved()
 	next.Drains.load()
 	next.Replicas.start()
@@ -141,6 +144,10 @@ func (m *Manager) StepDown() *Manager {
 
 // Tick does what depends on time alone. The leader calls it ten times a second.
 func (m *Manager) Tick() {
+	if m.Rollback.Tick(); m.Rollback.Behind() {
+		m.Census.Recount()
+		return
+	}
 	m.Tokens.tick()
 	m.Topology.tick()
 	m.absent.tick()
@@ -169,7 +176,9 @@ func (m *Manager) Applied(e *state.Effects) {
 		m.Converter.freed(f.ID)
 	}
 	for _, id := range e.Unused {
-		m.Replicas.plan.Freed(id, math.MaxUint32)
+		if !m.Rollback.kept(id) { // else it may be a clone that a file has written
+			m.Replicas.plan.Freed(id, math.MaxUint32)
+		}
 	}
 	m.reclassifier.applied(e)
 	m.Registry.dropOld()

@@ -28,6 +28,10 @@ type orders struct {
 // send sends an order and calls done once: with nil when it was carried out and reply, which may be nil, is filled in,
 // or with an error, also when the chunkserver has not answered within limit.
 func (o *orders) send(to chunk.Server, limit time.Duration, m, reply wire.Message, done func(error)) {
+	if o.rollback.Behind() {
+		o.host.Later(func() { done(errBehind) })
+		return
+	}
 	s := o.servers.byID[to]
 	if !s.connected() {
 		o.host.Later(func() { done(status.Errorf(status.Closed, "chunkserver %v is not connected", to)) })

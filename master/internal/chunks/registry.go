@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/placement"
@@ -30,8 +29,7 @@ type Registry struct {
 	revocations *Revocations
 
 	conflicts conflicts
-	newer     map[chunk.Server]uint64 // chunkservers refused for having obeyed a later epoch, with that epoch
-	striped   bool                    // there were stripes when dropOld looked last
+	striped   bool // there were stripes when dropOld looked last
 }
 
 // registration is a wire.Register that has no answer yet.
@@ -56,10 +54,12 @@ func (r *Registry) Register(c Conn, m *wire.Register, done func(*wire.RegisterRe
 	case m.Cluster != "" && m.Cluster != cluster:
 		r.log.Error("chunkserver of another cluster refused", "addr", m.Addr, "its cluster", m.Cluster, "cluster", cluster)
 		q.refuse(errOtherCluster(m.Cluster, cluster))
-	case m.Epoch > r.host.Epoch():
-		r.refuseNewer(q)
 	default:
-		r.checkConflicts(q, r.enroll)
+		if err := r.rollback.judge(m); err != nil {
+			q.refuse(err)
+			return
+		}
+		r.rollback.muster(m, func() { r.checkConflicts(q, r.enroll) })
 	}
 }
 
@@ -113,40 +113,6 @@ func (r *Registry) registerOnStandby(q *registration) {
 	}
 }
 
-// refuseNewer refuses a chunkserver that has obeyed a master of a later epoch. That is one way for a master to learn
-// that it was deposed. But while it holds its lease no other can lead: then its directory is older than that master's,
-// a backup for example.
-func (r *Registry) refuseNewer(q *registration) {
-	epoch := r.host.Epoch()
-	details := []any{"addr", q.Addr, "its epoch", q.Epoch, "epoch", epoch}
-	if !r.host.Leased() {
-		r.log.Warn("chunkserver has obeyed a master of a later epoch", details...)
-		q.refuse(status.Errorf(status.OldEpoch, "epoch %d here, %d there", epoch, q.Epoch))
-		return
-	}
-	if _, logged := r.newer[q.Server]; !logged {
-		r.log.Error("chunkserver refused: it has obeyed a master of a later epoch, so that this master's directory is an "+
-			"older state. If the newer one is lost: "+EpochRemedy(r.cfg.Dir, q.Epoch), details...)
-	}
-	r.newer[q.Server] = q.Epoch
-	q.refuse(status.Errorf(status.OldEpoch, "epoch %d here, %d there: the master's directory is an older state; "+
-		"if the newer one is lost, 'varve master recover --epoch %d' on its host", epoch, q.Epoch, q.Epoch))
-}
-
-// Newer counts the chunkservers that are refused for having obeyed a later epoch, and returns the highest of these.
-func (r *Registry) Newer() (servers int, epoch uint64) {
-	for _, e := range r.newer {
-		epoch = max(epoch, e)
-	}
-	return len(r.newer), epoch
-}
-
-// EpochRemedy says how the master with a directory gets to an epoch above one that chunkservers have seen.
-func EpochRemedy(dir string, seen uint64) string {
-	return fmt.Sprintf("stop all masters and metaloggers, then 'varve master recover --dir %s --epoch %d --yes'",
-		dir, seen)
-}
-
 // enroll logs a chunkserver that is new, or has another address or other labels, and admits it.
 func (r *Registry) enroll(q *registration) {
 	addr, known := r.servers.advertised(q.conn, q.Register), r.host.State().Servers()
@@ -194,8 +160,9 @@ func (r *Registry) admit(q *registration) {
 	s.reg, s.beat, s.seen, s.reported = *q.Register, wire.Beat{Disks: q.Disks}, r.host.Now(), false
 	reply := &wire.RegisterReply{Cluster: r.host.State().Cluster(), BeatMillis: uint32(r.cfg.Beat.Milliseconds())}
 	if r.leads {
-		reply.Epoch = r.host.Epoch()
-		delete(r.newer, s.id)
+		if !r.rollback.Behind() {
+			reply.Epoch = r.host.Epoch()
+		}
 		info := s.space()
 		info.Stripes = q.conn.Features().Has(wire.Stripes) // s has no connection yet
 		if err := r.replicas.plan.ServerUp(r.nanos(), info); err != nil {
@@ -276,7 +243,7 @@ func (r *Registry) catchUp(s *server, f func()) {
 	r.orders.send(s.id, r.cfg.OrderLimit, &wire.Lead{Epoch: r.host.Epoch()}, nil, func(err error) {
 		switch {
 		case s.conn != conn: // it has left, or registered again
-		case err != nil:
+		case err != nil && !r.rollback.Behind():
 			r.log.Warn("chunkserver does not follow; it has to register again", "server", s.id, "addr", s.addr, "err", err)
 			conn.Close()
 		default:
@@ -316,6 +283,15 @@ func (r *Registry) Beat(c Conn, m *wire.Beat) error {
 	}
 	r.disks.checkDrains(s)
 	return nil
+}
+
+// Mark returns the answer to a heartbeat of the chunkserver at c.
+func (r *Registry) Mark(c Conn) wire.Message {
+	s := r.servers.byConn[c]
+	if s == nil || !c.Features().Has(wire.Marks) {
+		return &wire.Empty{}
+	}
+	return &wire.BeatReply{Mark: r.rollback.markFor(s)}
 }
 
 // Trouble takes in a chunkserver's report of lost and damaged copies.

@@ -55,7 +55,6 @@ func TestRegistrationRefused(t *testing.T) {
 	}{
 		"no identity":   {func(m *wire.Register) { m.Server = 0 }, status.Invalid, ""},
 		"other cluster": {func(m *wire.Register) { m.Cluster = "other" }, status.Invalid, ""},
-		"later epoch":   {func(m *wire.Register) { m.Epoch = 99 }, status.OldEpoch, ""},
 		"same address":  {func(m *wire.Register) { m.Addr = "192.0.2.1:9422" }, status.Busy, "have the address"},
 		"other disks":   {func(m *wire.Register) { m.Server = 1 }, status.Busy, "It has other disks"},
 		"copied disks":  {func(m *wire.Register) { m.Server, m.Disks[0].ID = 1, 1 }, status.Busy, "are a copy"},
@@ -69,12 +68,6 @@ func TestRegistrationRefused(t *testing.T) {
 			conflicts := strings.Join(c.Registry.Conflicts(), "")
 			if c.Servers.Len() != 1 || !strings.Contains(conflicts, x.conflict) || (conflicts == "") != (x.conflict == "") {
 				t.Errorf("%d chunkservers, conflicts %q", c.Servers.Len(), conflicts)
-			}
-			if n, epoch := c.Registry.Newer(); (n == 1) != (x.code == status.OldEpoch) || epoch != s.reg.Epoch {
-				t.Errorf("%d chunkservers of epoch %d", n, epoch)
-			}
-			if c.pass(conflictKept + tick); len(c.Registry.Conflicts()) > 0 {
-				t.Error("the conflict stays")
 			}
 		})
 	}

@@ -70,7 +70,7 @@ func (v stateView) Chunk(id chunk.ID) (placement.Want, bool) {
 	}, ok && !c.Bare
 }
 
-func (v stateView) Allocated(id chunk.ID) bool { return v.st.Allocated(id) }
+func (v stateView) Allocated(id chunk.ID) bool { return v.replicas.rollback.disposable(id) }
 
 // start makes placement wait for the chunkservers of the changelog before it repairs anything.
 func (r *Replicas) start() {

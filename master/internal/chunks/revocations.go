@@ -63,7 +63,7 @@ func (r *Revocations) current() *wire.Revocations {
 // inform sends a chunkserver the list. One that does not take it is dropped, and gets it when it registers again.
 func (r *Revocations) inform(s *server) {
 	conn := s.conn
-	if r.last == nil || !s.connected() || !conn.Features().Has(wire.Credentials) {
+	if r.last == nil || r.rollback.Behind() || !s.connected() || !conn.Features().Has(wire.Credentials) {
 		return
 	}
 	r.tokens.greet(s) // first: a chunkserver that has restarted serves credentials once it has a list

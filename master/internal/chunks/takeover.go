@@ -25,9 +25,14 @@ func (s *server) unlist(gone []chunk.ID) {
 // and those that have left during their maintenance.
 func (r *Registry) takeOver(standby *Servers) {
 	for _, s := range standby.byID {
-		if s.connected() {
-			r.servers.attach(s, s.conn)
+		if !s.connected() {
+			continue
 		}
+		if r.rollback.judge(&s.reg) != nil {
+			s.conn.Close() // it hears why when it registers again
+			continue
+		}
+		r.servers.attach(s, s.conn)
 	}
 	for _, s := range r.servers.sorted() {
 		r.takeOverConnected(s)

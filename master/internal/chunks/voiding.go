@@ -132,7 +132,7 @@ func (t *Tokens) send(to chunk.Server, v *voiding) {
 // registers.
 func (t *Tokens) order(to chunk.Server, m *wire.VoidTokens, done func()) {
 	s := t.servers.byID[to]
-	if !s.connected() || t.greeted[to] != s.conn {
+	if !s.connected() || t.greeted[to] != s.conn || t.rollback.Behind() {
 		done()
 		return
 	}

@@ -61,6 +61,7 @@ func quoted(word string) string {
 // leader adds what only the leader can find.
 func (f *findings) leader() {
 	l, s := f.Leader, f.status
+	f.rollback()
 	if len(s.Servers) == 0 {
 		f.add(wire.Problem{
 			Kind: "no-server", Level: wire.LevelRisk,
@@ -77,7 +78,9 @@ func (f *findings) leader() {
 	f.sites()
 	f.suspects()
 	f.clocks()
-	f.chunks()
+	if !l.Rollback.Behind { // else the counts are those of an old tree, and nothing is repaired
+		f.chunks()
+	}
 	if l.Returning > 0 {
 		f.add(wire.Problem{
 			Kind: "mounts-away", Level: wire.LevelNote,
@@ -208,20 +211,6 @@ func (f *findings) quotas() {
 			Kind: "quota", Level: wire.LevelWarning, Text: text,
 			Remedy:  "The command lists all quotas.",
 			Command: "varve quota list varve:/",
-		})
-	}
-}
-
-// newer reports chunkservers that are refused for having obeyed a later epoch.
-func (f *findings) newer() {
-	if n := f.Newer; n.Servers > 0 {
-		f.add(wire.Problem{
-			Kind: "old-master", Level: wire.LevelRisk,
-			Text: fmt.Sprintf("%d chunkservers are refused: they have obeyed a master of epoch %d, this one leads "+
-				"epoch %d. Its directory is older than that master's. Start that one instead; if it is lost: %s.",
-				n.Servers, n.Epoch, n.Own, n.Remedy),
-			Remedy: "Changes that were made since that directory's state are only in the newer one. Look for it " +
-				"before anything else is written.",
 		})
 	}
 }

@@ -36,7 +36,6 @@ type Input struct {
 
 	Quotas        *wire.QuotaStatus
 	QuotaProblems []string
-	Newer         Newer
 
 	Leader *Leader // nil: this master does not serve
 
@@ -44,13 +43,6 @@ type Input struct {
 	Elected bool               // it is about to serve
 	Last    *wire.Status       // of the last leader; nil: none is known
 	Source  *wire.SourceStatus // of Last; never nil
-}
-
-// Newer describes the chunkservers that are refused because they have obeyed a later master than this one.
-type Newer struct {
-	Servers    int
-	Epoch, Own uint64 // the latest that they have seen, and this master's
-	Remedy     string // how to get beyond their epoch
 }
 
 // Leader is what only the serving master knows.
@@ -92,6 +84,9 @@ type Leader struct {
 	MapFile    MapFile
 
 	Access *wire.CredentialList
+
+	Rollback  Rollback
+	TrashHeld int64 // no entry of the trash expires before
 }
 
 // Peer is the connection of a chunkserver.
@@ -138,7 +133,6 @@ func Status(in *Input) *wire.Status {
 	}
 	f.quotas()
 	f.voters()
-	f.newer()
 	f.finish()
 	return s
 }

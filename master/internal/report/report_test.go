@@ -106,9 +106,10 @@ func TestProblems(t *testing.T) {
 		}},
 		{"mounts-away", "up to 1m30s", func(_ *Input, l *Leader) { l.Returning = 1 }},
 		{"quota", "used up", func(in *Input, _ *Leader) { in.QuotaProblems = []string{"It is used up."} }},
-		{"old-master", "epoch 9, this one leads epoch 4", func(in *Input, _ *Leader) {
-			in.Newer = Newer{Servers: 1, Epoch: 9, Own: 4}
+		{"old-master", "older than the data: 2 chunkservers have seen", func(_ *Input, l *Leader) {
+			l.Rollback, l.Chunks.Missing = Rollback{Behind: true, Servers: 2}, 3 // no word of filerepair
 		}},
+		{"diverged", "refused: a:9422", func(_ *Input, l *Leader) { l.Rollback.Diverged = []string{"a:9422"} }},
 		{"voter-down", "2 (m2:9419) of the changelog", func(in *Input, _ *Leader) { in.Quorum.Voters[0].Age = 4 * second }},
 		{"voter-down", "2 of 3 voters", func(in *Input, _ *Leader) { in.Quorum.Voters[0].Inactive = true }},
 		{"few-voters voter-new", "does not vote yet", func(in *Input, _ *Leader) { in.Quorum.Members[2].Learner = true }},

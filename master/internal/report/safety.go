@@ -11,6 +11,8 @@ import (
 func (l *Leader) safe() string {
 	quorum := class.Of(l.RootGoal).Quorum(l.MinCopies)
 	switch {
+	case l.Rollback.Behind:
+		return wire.LevelRisk
 	case !l.Complete:
 		return wire.LevelUnknown
 	case l.Chunks.Missing > 0:

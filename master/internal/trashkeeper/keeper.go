@@ -64,6 +64,8 @@ type Config struct {
 	NoReclaim bool          // entries stay for their whole time, even if disks run full
 	MaxTime   time.Duration // the longest trash time that users other than root may set; 0: any
 	Log       *slog.Logger
+	// Held reports whether the master may lack changes, such as restores. Nothing is purged meanwhile. nil: never.
+	Held func() bool
 }
 
 // Keeper runs the trash of one state, for one term of leadership.
@@ -107,13 +109,31 @@ func (k *Keeper) Tick() {
 	if now.Sub(k.reclaim.checked) >= checkInterval {
 		k.CheckSpace()
 	}
-	if due, ok := k.st.TrashDue(); ok && due <= now.UnixNano() && (k.st.Returning() || !k.reclaim.urgent()) {
-		k.purge(&state.Expire{Until: now.UnixNano(), Max: BatchSize})
+	held, until := k.cfg.Held != nil && k.cfg.Held(), now.UnixNano()
+	if held || until < k.ExpiresFrom() {
+		until = 0 // restores go on
+	}
+	if due, ok := k.st.TrashDue(); ok && due <= until && (k.st.Returning() || !k.reclaim.urgent()) {
+		k.purge(&state.Expire{Until: until, Max: BatchSize})
+	} else if held {
+		return
 	} else if op := k.reclaim.next(); op != nil {
 		k.purge(op)
 	} else if k.reclaim.urgent() {
 		k.host.Post(k.Tick)
 	}
+}
+
+// afterRecovery is how long no entry expires after a recovery. Users may have restored it in the history that is lost,
+// and need the time to do so again.
+const afterRecovery = 7 * 24 * time.Hour
+
+// ExpiresFrom returns the time before which no entry expires, in nanoseconds since 1970, or 0.
+func (k *Keeper) ExpiresFrom() int64 {
+	if at := state.TermsOf(k.st).Recovered(); at != 0 {
+		return at + int64(afterRecovery)
+	}
+	return 0
 }
 
 // purge logs an operation of Tick. If more is due, it continues after the loop has served other requests.

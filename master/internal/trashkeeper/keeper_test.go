@@ -292,3 +292,18 @@ func TestOnlyHoldersWriteInTrash(t *testing.T) {
 		t.Error("another session may write")
 	}
 }
+
+// A master that may be behind does not know what users have restored, and a recovered one never will.
+func TestExpiryWaitsForLostHistory(t *testing.T) {
+	held := true
+	f := newFixture(t, Config{Held: func() bool { return held }})
+	f.trashFiles("a")
+	f.tick(2 * time.Hour)
+	f.wantBytes(100)
+	f.Apply(&state.BeginTerm{Epoch: 1002, Recovered: true})
+	held = false
+	f.tick(afterRecovery - time.Hour)
+	f.wantBytes(100)
+	f.tick(2 * time.Hour)
+	f.wantBytes(0)
+}

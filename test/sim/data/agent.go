@@ -56,7 +56,7 @@ func (a *agent) session() {
 	var reply wire.RegisterReply
 	if err := s.call(c, &wire.Register{
 		Server: s.h.id, Addr: s.h.addr(), Pid: uint32(s.h.n), Cluster: s.cluster, Epoch: s.Epoch(), Disks: s.disks(),
-		Host: s.h.hostSetting(),
+		Host: s.h.hostSetting(), Mark: s.mark.Later(segment.MarkOf(s.store.Store)),
 	}, &reply); err != nil {
 		return
 	}
@@ -82,9 +82,22 @@ func (a *agent) session() {
 	for err == nil && c.Err() == nil {
 		s.w.Sleep(beat)
 		if err = a.pass(c); err == nil {
-			err = s.call(c, &wire.Beat{Disks: s.disks()}, nil)
+			err = s.beat(c)
 		}
 	}
+}
+
+// beat sends a heartbeat, and keeps the mark of the answer: on disk the first one of a term, and some of the others.
+func (s *server) beat(c *link.Conn) error {
+	var reply wire.BeatReply
+	if err := s.call(c, &wire.Beat{Disks: s.disks()}, &reply); err != nil {
+		return err
+	}
+	s.mark = s.mark.Later(reply.Mark)
+	if stored := segment.MarkOf(s.store.Store); stored.Term < s.mark.Term || stored.Index+20 < s.mark.Index {
+		return segment.SetMark(s.store.Store, s.mark)
+	}
+	return nil
 }
 
 func (s *server) disks() []wire.Disk {

@@ -45,6 +45,7 @@ type server struct {
 	peers   map[peerKey]*peer
 	agents  []*agent
 	cluster string
+	mark    chunk.Mark
 	held    []func() // what waits for a disk that stalls
 
 	draining bool                      // its disk
