@@ -126,9 +126,10 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	c.watchdog = health.NewWatchdog(c.reporter, c.servers.Abort)
 	c.reader = reader.New(c.ctx, reader.Config{
 		Servers: c.servers, Log: c.log, Metrics: cfg.Metrics, Timeout: cfg.Timeout, Go: c.spawn, Watchdog: c.watchdog,
-		Refused: func(token []byte, err error) { c.identity.refused(token, err) },
-		Void:    func(f reader.File, index uint32, token []byte) { f.(readFile).renew(index, token) },
-		NoShort: cfg.NoShort || id != nil, // chunkservers lend their files to key holders only
+		Mismatch: func(f reader.File, index uint32) { f.(readFile).reportMismatch(index) },
+		Refused:  func(token []byte, err error) { c.identity.refused(token, err) },
+		Void:     func(f reader.File, index uint32, token []byte) { f.(readFile).renew(index, token) },
+		NoShort:  cfg.NoShort || id != nil, // chunkservers lend their files to key holders only
 	})
 	c.reader.Limit(readerLimits(&most))
 	if cfg.Notify != nil {

@@ -96,3 +96,13 @@ func (f readFile) renew(index uint32, token []byte) {
 		n.dispatch()
 	}
 }
+
+// reportMismatch asks the master to have the stripe of a chunk verified. If that is lost, a later read asks again.
+func (f readFile) reportMismatch(index uint32) {
+	c, m := f.n.c, &wire.VerifyStripe{Ino: f.n.ino, Index: index}
+	c.spawn(func() {
+		if err := c.ses.Try(c.ctx, m, &wire.Empty{}); err != nil {
+			c.log.Debug("the master does not have a stripe verified", "inode", uint64(m.Ino), "index", index, "err", err)
+		}
+	})
+}

@@ -265,7 +265,7 @@ func (d *fileData) dropReplicas(w *writeback.Chunk, s *writeback.Step) {
 	n.mu.Unlock()
 	var reply wire.LeaseReply
 	req := &wire.LeaseFail{Ino: n.ino, Index: w.Index(), Chunk: s.Loc.Chunk, Version: s.Loc.Version, Failed: s.Failed}
-	req.Refill = s.Whole
+	req.Refill, req.Durable = s.Whole, s.Durable
 	err := n.c.ses.Do(n.c.ctx, req, &reply, nil)
 	n.mu.Lock()
 	if !n.dead && n.c.ctx.Err() == nil {

@@ -131,7 +131,7 @@ func (l *loop) layout(q *request, m *wire.Layout) {
 	locs := l.chunks.Replicas.Locate(mount, m.Ino, m.First, count)
 	readable := len(locs) == 0
 	for i := range locs {
-		readable = readable || chunks.Readable(&locs[i])
+		readable = readable || chunks.PartlyReadable(&locs[i])
 	}
 	if !readable && l.chunks.Servers.Await(waitingRequest{l, q}) {
 		return

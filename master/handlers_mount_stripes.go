@@ -80,3 +80,8 @@ func hide(l *loop, q *request, m *wire.Hide) {
 	c.done = c.finish(l, func(state.Result) wire.Message { return &wire.Empty{} })
 	l.begin(c)
 }
+
+// verifyStripe answers wire.VerifyStripe.
+func verifyStripe(l *loop, q *request, m *wire.VerifyStripe) {
+	l.respond(q, &wire.Empty{}, l.chunks.Verifier.Asked(q.s.id, m))
+}

@@ -117,6 +117,7 @@ var requests = map[wire.Kind]*row{
 	wire.KindHide: {
 		handler: message(hide), allow: mounts, also: when(holdsFiles, inGrace), confined: ofHide,
 	},
+	wire.KindVerifyStripe: {handler: message(verifyStripe), allow: mounts | readOnly, confined: ofVerify},
 	wire.KindCommit: {
 		handler: message((*loop).commit), allow: mounts, also: when(holdsFiles, inGrace), confined: filtered,
 	},

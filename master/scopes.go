@@ -83,6 +83,7 @@ var (
 	ofNewParts    = names(func(m *wire.NewParts) []inode.Ino { return inos(m.Ino) })
 	ofSealStripe  = names(func(m *wire.SealStripe) []inode.Ino { return inos(m.Ino) })
 	ofHide        = names(func(m *wire.Hide) []inode.Ino { return inos(m.Ino) })
+	ofVerify      = names(func(m *wire.VerifyStripe) []inode.Ino { return inos(m.Ino) })
 	ofStatDir     = names(func(m *wire.StatDir) []inode.Ino { return inos(m.Ino) })
 	ofBorrow      = noInodes.and(checkBorrow)
 	ofLock        = names(func(m *wire.Lock) []inode.Ino {

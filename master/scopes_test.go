@@ -131,6 +131,7 @@ func aimedAt(at, own side) []wire.Message {
 		&wire.LeaseFail{Ino: at.file},
 		&wire.NewParts{Ino: at.file},
 		&wire.SealStripe{Ino: at.file},
+		&wire.VerifyStripe{Ino: at.file},
 		&wire.Hide{Ino: at.file},
 		&wire.StatDir{Ino: at.dir},
 		&wire.Borrow{Ino: at.dir, Look: true},

@@ -43,6 +43,7 @@ const (
 	Reassignment                        // the changelog says when the notes of a dead writer have been read
 	Substitutes                         // a lost chunk is salvaged for one of the files that share it
 	Marks                               // chunkservers keep how far the changelog has come, and the changelog has the terms of leaders
+	Healing                             // stripes are verified on request, and copies are compared and healed block by block
 
 	endOfFeatures
 )

@@ -218,6 +218,9 @@ type LeaseFail struct {
 	// Refill: the mount still has every byte that was ever written to the chunk, and sends them all again. So a member
 	// that has no copy yet stays in the set, and another chunkserver takes the place of one that has failed.
 	Refill bool
+	// Durable: the replicas had bytes that the mount cannot send again, so no chunkserver without a copy can take their
+	// place. With the feature Healing.
+	Durable bool
 }
 
 func (*LeaseFail) Kind() Kind { return KindLeaseFail }
@@ -230,6 +233,9 @@ func (m *LeaseFail) Fields(c *codec.Codec) {
 	codec.List(c, &m.Failed, maxReplicas, 8, func(c *codec.Codec, s *chunk.Server) { codec.Uint(c, s) })
 	if has(c, Negotiation) {
 		c.Bool(&m.Refill)
+	}
+	if has(c, Healing) {
+		c.Bool(&m.Durable)
 	}
 }
 

@@ -87,6 +87,7 @@ const (
 	KindPartsReply
 	KindSealStripe
 	KindHide
+	KindVerifyStripe
 )
 
 // A chunkserver to the master and back.

@@ -146,11 +146,29 @@ func (m *Hide) Fields(c *codec.Codec) {
 	c.U32(&m.To)
 }
 
+// VerifyStripe says that a mount has read a part of a chunk that does not fit to the checksums of the stripe. The master
+// has a chunkserver read all parts, and goes by what that finds. It needs the feature Healing. Reply: Empty, when the
+// order is sent; status.Busy if the master takes no more at present.
+type VerifyStripe struct {
+	Ino   inode.Ino
+	Index uint32
+}
+
+// Kind implements Message.
+func (*VerifyStripe) Kind() Kind { return KindVerifyStripe }
+
+// Fields implements Message.
+func (m *VerifyStripe) Fields(c *codec.Codec) {
+	codec.Uint(c, &m.Ino)
+	c.U32(&m.Index)
+}
+
 // What a Recode makes.
 const (
-	RecodeStripe = iota // all parts of a new stripe with K data parts, of the bytes that count
-	RecodeCopies        // one chunk on all the Replicas of To[0], of the bytes that count
-	RecodeParts         // those parts of From.Stripe anew whose To has a Chunk, whatever counts
+	RecodeStripe  = iota // all parts of a new stripe with K data parts, of the bytes that count
+	RecodeCopies         // one chunk on all the Replicas of To[0], of the bytes that count
+	RecodeParts          // those parts of From.Stripe anew whose To has a Chunk, whatever counts
+	RecodeNothing        // all parts of From.Stripe are read for RecodeReply.Wrong. With the feature Healing
 )
 
 // Recode orders a chunkserver to read a chunk, or parts of its stripe, and to write new chunks at PartVersion to itself

@@ -207,7 +207,7 @@ func prefer(order []*servers.Server, v *servers.Server) {
 	}
 }
 
-// loadEach loads blocks of a run each by itself, all at once, and tries again while there is hope.
+// loadEach loads blocks of a run each by itself, all at once.
 func (r *Reader) loadEach(u *run, blocks []*block) {
 	for i, b := range blocks {
 		u.f.Pin()
@@ -229,7 +229,7 @@ func (r *Reader) load(u *run, b *block) (piece, error) {
 	u.f.Lock()
 	where, load := r.window(u.f, index, off, u)
 	u.f.Unlock()
-	via := route{stream: u.stream}
+	via := route{stream: u.stream, cached: true}
 	if where != nil {
 		mem := engine.Alloc(int(m))
 		var ok bool

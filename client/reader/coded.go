@@ -126,6 +126,9 @@ func (c *codedRead) wait(ctx context.Context) error {
 		if r.mismatchLogged.due(c.loc.Chunk, r.now(), mismatchAgain) {
 			r.cfg.Log.Warn("a part of a stripe does not match the checksums of its chunk",
 				"inode", uint64(c.f.Ino()), "chunk", c.loc.Chunk.String())
+			if r.cfg.Mismatch != nil {
+				r.cfg.Mismatch(c.f, c.loc.Index)
+			}
 		}
 	}
 	if c.plan.Err() == nil && c.plan.Decoded() {
@@ -196,18 +199,7 @@ func (r *Reader) readCoded(
 	if !ok {
 		return piece{}, c.plan.Culprit().Token, err
 	}
-	mem := engine.Alloc(int(n))
-	p = piece{data: mem[:n], mem: mem}
-	for _, g := range [...]wire.Range{{Off: off, Len: at - off}, {Off: at, Len: off + n - at}} {
-		half, token, err := r.readCoded(ctx, f, loc, s, g.Off, g.Len)
-		if err != nil {
-			p.free()
-			return piece{}, token, err
-		}
-		half.copyTo(p.data[g.Off-off:][:g.Len], 0)
-		half.free()
-	}
-	return p, nil, nil
+	return r.readHalves(ctx, f, loc, route{stream: s}, off, at, off+n)
 }
 
 // outdated reports whether bytes that have just been read at loc must be read again: see readplan.Outdated.

@@ -18,7 +18,7 @@ const (
 	// relocateEvery is how often the master is asked for a chunk whose reads are degraded: a rebuilt part has a new
 	// number.
 	relocateEvery = 2 * time.Second
-	// mismatchAgain is the pause between two lines in the log about one chunk with a wrong part.
+	// mismatchAgain is the pause between two reports of one chunk with a wrong part.
 	mismatchAgain = time.Minute
 )
 

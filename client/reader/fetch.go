@@ -6,9 +6,11 @@ import (
 
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/servers"
+	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/internal/layout"
 	"github.com/varvefs/varve/internal/readplan"
+	"github.com/varvefs/varve/internal/stripe"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -25,10 +27,13 @@ const (
 // tellAfter is how long a read may be tried in silence; the pause doubles with each line in the log.
 const tellAfter = 5 * time.Second
 
-// route is what decides the order in which replicas are asked.
+// route is what decides the order in which replicas are asked, and for how long.
 type route struct {
 	stream *Stream         // not nil: the bytes are part of it
 	first  *servers.Server // not nil: comes before the others
+	// cached: the bytes are for a block of the cache. They are not waited for, since programs may want only those of
+	// them that can be had: see Read.one.
+	cached bool
 }
 
 // fetch reads m bytes at off of a chunk, from whichever replica serves them. It
@@ -68,7 +73,9 @@ func (r *Reader) fetch(ctx context.Context, f File, via route, index, off, m uin
 			return piece{}, err
 		}
 		next.after(err)
-		r.misplaced(f, loc, token, err)
+		if r.misplaced(f, loc, token, err); via.cached && next.wait > 0 {
+			return piece{}, err
+		}
 		if r.now()-began > tellAt {
 			tellAt *= 2
 			r.cfg.Log.Warn("a read waits for chunkservers", "inode", uint64(f.Ino()), "chunk", loc.Chunk.String(), "err", err)
@@ -78,6 +85,8 @@ func (r *Reader) fetch(ctx context.Context, f File, via route, index, off, m uin
 		case corrupt && loc.Gone && failed.Chunk == 0: // the location may be from before a rebuild
 		case corrupt && !readplan.Lost(&loc), loc.Stripe != nil && widthOf(&loc) == 0:
 			late = r.now()-began > int64(backoffMax) // all copies are: waiting does not help
+		case readplan.Lost(&loc) && loc.Stripe != nil && off%stripe.Unit+m > stripe.Unit:
+			late = failed.Chunk != 0 // the kernel may have read ahead into a lost part, and then asks for less
 		case readplan.Lost(&loc), outOfReach(r.cfg.Servers, &loc):
 			late = late || r.now()-began > layout.GoneFor
 		}
@@ -109,10 +118,32 @@ func (r *Reader) readAt(
 		return r.readCoded(ctx, f, loc, via.stream, off, m)
 	}
 	reply, err := r.readAny(ctx, loc, via, off, m)
-	if err != nil {
-		return piece{}, loc.Token, err
+	if err == nil {
+		return piece{data: reply.Data, reply: reply}, nil, nil
 	}
-	return piece{data: reply.Data, reply: reply}, nil, nil
+	if at, ok := readplan.SplitCopies(&loc, off, m, err); ok {
+		return r.readHalves(ctx, f, loc, via, off, at, off+m)
+	}
+	return piece{}, loc.Token, err
+}
+
+// readHalves is readAt for the bytes off..end in two reads, the second from at on. So the search for bad blocks goes on
+// until each piece is whole somewhere.
+func (r *Reader) readHalves(
+	ctx context.Context, f File, loc wire.ChunkLoc, via route, off, at, end uint32,
+) (p piece, token []byte, err error) {
+	mem := engine.Alloc(int(end - off))
+	p = piece{data: mem[:end-off], mem: mem}
+	for _, g := range [...]wire.Range{{Off: off, Len: at - off}, {Off: at, Len: end - at}} {
+		half, token, err := r.readAt(ctx, f, loc, via, g.Off, g.Len)
+		if err != nil {
+			p.free()
+			return piece{}, token, err
+		}
+		half.copyTo(p.data[g.Off-off:][:g.Len], 0)
+		half.free()
+	}
+	return p, nil, nil
 }
 
 // retry paces the attempts at a read.
@@ -154,7 +185,7 @@ type answer struct {
 }
 
 // readAny reads from the replica that its route puts first, and from the next when
-// that fails or takes too long. The error is that of the first.
+// that fails or takes too long. For the error see readplan.Worse.
 func (r *Reader) readAny(ctx context.Context, loc wire.ChunkLoc, via route, off, m uint32) (*link.Reply, error) {
 	if len(loc.Replicas) == 0 {
 		return nil, status.Errorf(status.NoChunk, "no copy of chunk %v is known", loc.Chunk)
@@ -240,7 +271,7 @@ func (t *attempt) wait(ctx context.Context, patience time.Duration) (*link.Reply
 	}()
 	hedge := time.NewTimer(patience)
 	defer hedge.Stop()
-	var first error
+	var failure error
 	for t.waiting > 0 {
 		select {
 		case a := <-t.answers:
@@ -250,9 +281,7 @@ func (t *attempt) wait(ctx context.Context, patience time.Duration) (*link.Reply
 				t.filled = a.filled
 				return a.reply, nil
 			}
-			if first == nil || status.CodeOf(first) == status.Corrupt {
-				first = a.err
-			}
+			failure = readplan.Worse(failure, a.err)
 			t.askNext()
 		case <-hedge.C:
 			if more := t.queueTime(waited); more > 0 && patience > 0 {
@@ -274,7 +303,7 @@ func (t *attempt) wait(ctx context.Context, patience time.Duration) (*link.Reply
 			return nil, caller.Error(ctx)
 		}
 	}
-	return nil, first
+	return nil, failure
 }
 
 // dropAnswers frees what comes of n requests whose answers are not wanted any more.

@@ -133,6 +133,11 @@ func (r *Reader) Keep(f File, p []byte) {
 // Do carries the read out. f is not locked.
 func (rd Read) Do(ctx context.Context) error {
 	rd.start()
+	return rd.finish(ctx)
+}
+
+// finish is Do after start. It ends the uses of the blocks.
+func (rd *Read) finish(ctx context.Context) error {
 	var err error
 	if q := rd.remote; q == nil || q.done == nil || !q.resume(ctx) {
 		err = rd.fulfil(ctx)
@@ -227,16 +232,17 @@ func (rd *Read) await(ctx context.Context, w want) error {
 	return b.err
 }
 
-// one fetches one want.
+// one fetches one want. If its block cannot be loaded it is read by itself: what has failed may lie beside it.
 func (rd *Read) one(ctx context.Context, w want) error {
 	r, f := rd.r, rd.f
 	if b := w.block; b != nil {
-		defer r.cache.put(b)
 		err := rd.await(ctx, w)
 		if err == nil {
 			b.piece.copyTo(w.dst, w.off%blockSize)
 		}
-		return err
+		if r.cache.put(b); err == nil || ctx.Err() != nil || r.ctx.Err() != nil {
+			return err
+		}
 	}
 	via := route{stream: w.stream}
 	if w.where != nil {

@@ -95,6 +95,9 @@ type Config struct {
 	Refused func(token []byte, err error)
 	// Void is told of a token for a chunk that a chunkserver does not take any more. f is not locked. It may be nil.
 	Void func(f File, index uint32, token []byte)
+	// Mismatch is told of a chunk with a part that does not fit to the checksums of its stripe. It must not wait, and
+	// may be nil.
+	Mismatch func(f File, index uint32)
 }
 
 // Limits bound what a Reader uses.

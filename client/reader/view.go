@@ -41,9 +41,8 @@ func (rd *Read) View(ctx context.Context) (View, error) {
 		v.blocks[i] = w.block
 	}
 	for _, w := range rd.wants {
-		if err := rd.await(ctx, w); err != nil {
-			v.Release()
-			return View{}, err
+		if rd.await(ctx, w) != nil {
+			return View{}, rd.finish(ctx)
 		}
 		var zeros int
 		if v.Parts, zeros = w.block.piece.appendTo(v.Parts, int(w.off%blockSize), len(w.dst)); zeros > 0 {

@@ -86,6 +86,7 @@ type Step struct {
 	Create   bool          // a replica may have to make its copy
 	Again    bool          // the extents are sent once more
 	Whole    bool          // Drop: all that was ever written to the chunk is sent again, see wire.LeaseFail.Refill
+	Durable  bool          // Drop: some of it cannot be, see wire.LeaseFail.Durable
 	Extents  []*Extent
 	Replicas []wire.Replica
 	Failed   []chunk.Server

@@ -74,7 +74,7 @@ func (w *Chunk) recover(now int64) Step {
 	}
 	switch r.stage {
 	case dropping:
-		return Step{Do: Drop, Loc: w.loc, Failed: r.failed, Whole: w.whole(), Round: w.round}
+		return Step{Do: Drop, Loc: w.loc, Failed: r.failed, Whole: w.whole(), Durable: w.use == solid, Round: w.round}
 	case watching:
 		if r.since == 0 {
 			r.since = now

@@ -1,5 +1,6 @@
 // Package readplan decides how a range of an erasure-coded chunk is read: from its overlay, from the data parts where
-// the overlay has holes, and from parity where a part is lost, damaged or late.
+// the overlay has holes, and from parity where a part is lost, damaged or late. It also has the rules for a read
+// of copies that are all damaged (copies.go).
 //
 // Package client/reader and the simulation send the requests of a Plan and bring it the answers. The package is pure.
 // A Plan has no lock, and belongs to one goroutine.
@@ -208,11 +209,13 @@ func (p *Plan) Err() error { return p.err }
 // Split says where to cut a read that has failed, if its pieces may succeed: a bad block fails all that is asked of
 // its part, also where the stripe has enough others. It returns an offset in the chunk, at the border of a block.
 func (p *Plan) Split() (at uint32, ok bool) {
-	all := p.asked.blocks()
-	if p.err == nil || p.culprit == Overlay || all.len() <= chunk.Block || p.count((*part).damaged) == 0 {
+	switch {
+	case p.culprit == Overlay:
+		return SplitCopies(p.loc, p.asked.from, p.asked.len(), p.err)
+	case p.err == nil || p.count((*part).damaged) == 0:
 		return 0, false
 	}
-	return all.from + all.len()/2/chunk.Block*chunk.Block, true
+	return Middle(p.asked.from, p.asked.len())
 }
 
 // Culprit is the location, of the overlay or of a part, at which Err arose.

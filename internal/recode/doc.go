@@ -1,6 +1,6 @@
 // Package recode carries out a wire.Recode: it codes a chunk, folds its overlay into a new stripe, makes copies of it
-// again, or rebuilds parts. Package chunkd runs it on real disks and connections, and test/sim/data in simulated
-// clusters.
+// again, rebuilds parts, or verifies them. Package chunkd runs it on real disks and connections, and test/sim/data in
+// simulated clusters.
 //
 // The package is pure: it has no clock, lock, socket or goroutine, and reaches chunks only through [Cluster]. [Run]
 // owns all state of an order. What it hands to [Cluster.Each] touches disjoint memory.

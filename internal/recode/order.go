@@ -35,7 +35,7 @@ func shapeOf(m *wire.Recode, memory int64) (shape, error) {
 	switch m.What {
 	case wire.RecodeStripe:
 		s.to = stripe.Of(m.K, len(m.To))
-	case wire.RecodeParts:
+	case wire.RecodeParts, wire.RecodeNothing:
 		s.to = s.from
 	}
 	if why := s.flaw(m); why != "" {
@@ -64,12 +64,14 @@ func (s shape) memory() int64 {
 // flaw says what is wrong with an order, or "".
 func (s shape) flaw(m *wire.Recode) string {
 	switch {
-	case m.What > wire.RecodeParts:
+	case m.What > wire.RecodeNothing:
 		return "an unknown kind of result"
 	case m.What == wire.RecodeParts && m.Salvage:
 		return "a part with zeros for what is lost would not fit to the others"
-	case !s.from.Valid() && (m.From.Stripe != nil || m.From.Bare || m.What == wire.RecodeParts):
+	case !s.from.Valid() && (m.From.Stripe != nil || m.From.Bare || m.What >= wire.RecodeParts):
 		return "no valid stripe to read"
+	case m.What == wire.RecodeNothing:
+		return ""
 	case m.What != wire.RecodeCopies && !s.to.Valid(), len(m.To) != s.to.Parts():
 		return "the targets do not fit the geometry"
 	}

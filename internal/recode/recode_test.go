@@ -177,7 +177,7 @@ func TestFailureAtEachCall(t *testing.T) {
 
 func TestMalformedOrders(t *testing.T) {
 	for name, spoil := range map[string]func(m *wire.Recode){
-		"kind":               func(m *wire.Recode) { m.What = 3 },
+		"kind":               func(m *wire.Recode) { m.What = 4 },
 		"k":                  func(m *wire.Recode) { m.K = 0 },
 		"no parity":          func(m *wire.Recode) { m.To = m.To[:3] },
 		"k of the source":    func(m *wire.Recode) { m.From.Stripe.K = 9 },

@@ -40,6 +40,9 @@ func (res *Result) run(c Cluster, m *wire.Recode, cfg Config) error {
 	if err != nil {
 		return err
 	}
+	if m.What == wire.RecodeNothing {
+		return res.verify(c, m.From.Stripe, cfg, s)
+	}
 	in, err := open(c, m, cfg.Self)
 	if err != nil {
 		return err
@@ -55,10 +58,7 @@ func (res *Result) run(c Cluster, m *wire.Recode, cfg Config) error {
 	}
 	res.Reply.Length, res.Reply.Failed, res.Reply.Zeroed = length, out.failed, in.zeroed()
 	if in.stripe != nil {
-		res.Decoded = in.stripe.decoded
-		for part := range in.stripe.wrong.all() {
-			res.Reply.Wrong = append(res.Reply.Wrong, m.From.Stripe.Parts[part].Chunk)
-		}
+		res.Decoded, res.Reply.Wrong = in.stripe.decoded, in.stripe.wrongParts(m.From.Stripe)
 	}
 	return err
 }

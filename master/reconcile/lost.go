@@ -29,6 +29,8 @@ type Lost struct {
 	ID  chunk.ID
 	Ino inode.Ino // whose size the writer may have noted; 0: there was no writer, see Chunk.Leased
 
+	Written bool // the writer has said that the copies had durable bytes
+
 	// The answers to what was asked last.
 	Notes   []Answer[wire.NoteReply]
 	Digests []Answer[wire.DigestReply]

@@ -16,19 +16,20 @@ import (
 // No copy may have the new version but those that the writer goes on with. One whose chunkserver does not
 // answer may have been raised all the same: then the others are raised once more.
 type Raise struct {
-	Chunk  chunk.ID
-	Failed []chunk.Server // as the writer says, and for Anew those that do not answer
-	Ask    []chunk.Server // to be raised
-	Low    chunk.Version  // the oldest that may be raised
-	Leased chunk.Version  // of those that were written under the lease
-	Next   chunk.Version  // that they get
-	Blind  bool           // a chunkserver had not told what it has when the copies were looked up
-	Refill bool           // the writer sends all bytes of the chunk again: see wire.LeaseFail.Refill
-	Unused bool           // no copy has a write of this lease that the writer could not send again
-	known  bool           // the set was known
-	older  bool           // else: copies from before the lease will do
-	ahead  int            // how often copies were taken for being above Next
-	purged bool           // stale copies were deleted
+	Chunk   chunk.ID
+	Failed  []chunk.Server // as the writer says, and for Anew those that do not answer
+	Ask     []chunk.Server // to be raised
+	Low     chunk.Version  // the oldest that may be raised
+	Leased  chunk.Version  // of those that were written under the lease
+	Next    chunk.Version  // that they get
+	Blind   bool           // a chunkserver had not told what it has when the copies were looked up
+	Refill  bool           // the writer sends all bytes of the chunk again: see wire.LeaseFail.Refill
+	Unused  bool           // no copy has a write of this lease that the writer could not send again
+	Durable bool           // see wire.LeaseFail.Durable
+	known   bool           // the set was known
+	older   bool           // else: copies from before the lease will do
+	ahead   int            // how often copies were taken for being above Next
+	purged  bool           // stale copies were deleted
 }
 
 // mostAhead is how far copies may be above the changelog, after orders that have led to nothing.
@@ -119,7 +120,7 @@ func (r *Raise) Judge(c *state.ChunkInfo, missing bool, answers []Answer[wire.Em
 		return Raised, append(good, empty...), nil
 	case len(good) > 0:
 		return Raised, good, nil
-	case c.Fresh && (len(empty) > 0 || !r.known):
+	case c.Fresh && !r.Durable && (len(empty) > 0 || !r.known):
 		return Anew, empty, nil
 	}
 	return 0, nil, status.Errorf(status.IO, "chunk %v: no copy is left", r.Chunk)

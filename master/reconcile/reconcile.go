@@ -10,6 +10,7 @@
 //	      -> ReadNotes -> Noted -> LogNote -> NoteLogged       what the writer has synced is known
 //	      -> Reassign -> Reassigned                            no later leader finds more
 //	      -> Compare -> Compared -> Equalize or EndLease       its copies are equal, its lease is over
+//	                             -> Abandon                    it has no copy, and is missing like any chunk at rest
 //
 // Where something is missing the chunk rests and is begun anew later.
 package reconcile
@@ -29,6 +30,7 @@ type Chunk struct {
 	Min     chunk.Version // the oldest that counts
 	Leased  bool          // else all copies are newer than the changelog says, and are adopted
 	Fresh   bool          // nothing in it was ever committed
+	Written bool          // its copies have had durable bytes
 	Behind  bool          // it lies behind the end of its file: nothing in it was acknowledged by fsync
 	Away    bool          // a chunkserver that was not asked may have a copy that the writer wrote to
 	Late    bool          // better copies were waited for long enough
@@ -58,7 +60,8 @@ func skipped(known bool, epoch uint64) chunk.Version {
 type digest = Answer[wire.DigestReply]
 
 // Choose picks the copies to go on from, when all that were asked have answered, for Equalize. It says
-// EndLease if the chunk was never written, and Rest while a chunkserver is away that may know better.
+// EndLease if the chunk was never written, Abandon if no copy is left, and Rest while a chunkserver is away that may know
+// better.
 func Choose(c Chunk, answers []digest) Step {
 	least := c.Min
 	if !c.Leased {
@@ -67,8 +70,10 @@ func Choose(c Chunk, answers []digest) Step {
 	best := bestOf(answers, least)
 	missing := c.Away || slices.ContainsFunc(answers, func(a digest) bool { return silent(a.Err) })
 	switch {
-	case best == nil && c.Fresh && (!missing || c.Behind):
+	case best == nil && c.Fresh && (!missing && !c.Written || c.Behind):
 		return Step{Action: EndLease}
+	case best == nil && c.Leased && !missing && (c.Written || c.Late):
+		return Step{Action: Abandon}
 	case best == nil:
 		return Step{}
 	case (best.Reply.Version < c.Version || !c.Leased) && missing && !c.Late:

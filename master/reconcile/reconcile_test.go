@@ -52,6 +52,8 @@ func TestChoose(t *testing.T) {
 		{"too old", known, []digest{copyOf(1, 2, 7, 1)}, wait},
 		{"none", known, []digest{none}, wait},
 		{"none, for long", late, nil, wait},
+		{"none, for long, and none is away", with(func(c *Chunk) { c.Late = true }), []digest{none}, Step{Action: Abandon}},
+		{"written, and lost", with(func(c *Chunk) { c.Fresh, c.Written = true, true }), []digest{none}, Step{Action: Abandon}},
 		{"never written", fresh, []digest{none}, drop},
 		{"perhaps written", fresh, []digest{none, mute}, wait},
 		{"perhaps written, but behind the end", with(func(c *Chunk) { c.Fresh, c.Away, c.Behind = true, true, true }), nil, drop},

@@ -53,6 +53,7 @@ const (
 	Equalize                 // raise Servers from Version to Next, then end the lease
 	EndLease                 // of a chunk that was never written
 	Reassign                 // have the changelog pass the lease to the master, then Reassigned
+	Abandon                  // end the lease of a chunk whose copies are lost
 )
 
 // Step is what is to be done next.
@@ -188,6 +189,7 @@ func (r *Lost) Compared(f *Facts) Step {
 		Version: f.Chunk.Version, Min: f.Chunk.Min, Leased: f.Chunk.Lease != 0, Fresh: f.Chunk.Fresh,
 		Behind: uint64(f.Chunk.Index)*chunk.Size >= f.Size, Away: r.copiesAway(f), Late: r.late(f),
 		Tried: max(r.tried, f.Tried), Skip: skipped(len(f.Set) > 0, f.Epoch), Coded: f.Chunk.Coded,
+		Written: r.Written,
 	}, r.Digests)
 	switch step.Action {
 	case Rest:

@@ -122,7 +122,7 @@ func (l *Leases) renewable(c Change, id chunk.ID) error {
 	k, _ := l.host.State().Chunk(id)
 	placeable := l.versions.isUnused(&k) && (k.Fresh || len(l.replicas.Valid(id)) >= l.writeQuorum(k.Ino))
 	if placeable || !l.servers.Missing() || !l.servers.Await(c) {
-		l.versions.raise(id, nil, false, resume(c))
+		l.versions.raise(&wire.LeaseFail{Chunk: id}, resume(c))
 	}
 	return wait.ErrWaiting
 }
@@ -230,8 +230,11 @@ func (l *Leases) Fail(session uint64, mount Mount, m *wire.LeaseFail, done func(
 		l.log.Warn("a mount reports failed copies", "chunk", m.Chunk, "inode", m.Ino, "session", session,
 			"failed", m.Failed, "set", l.replicas.plan.LeaseSet(m.Chunk))
 	}
-	l.versions.raise(m.Chunk, m.Failed, m.Refill, func(err error) {
+	l.versions.raise(m, func(err error) {
 		k, ok := l.host.State().Chunk(m.Chunk)
+		if ok && k.Lease == session && m.Durable && status.CodeOf(err) == status.IO { // the writer gives up
+			l.recovery.start(m.Chunk).Written = true
+		}
 		if err == nil && ok && mount.Rule != nil && (k.Lease != session || l.recovery.Has(m.Chunk)) {
 			err = status.Errorf(status.NoLease, "chunk %v", m.Chunk) // its tokens were voided meanwhile
 		}

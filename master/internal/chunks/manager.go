@@ -34,6 +34,7 @@ type Manager struct {
 	Converter    *Converter
 	Streams      *Streams
 	Rollback     *Rollback
+	Verifier     *Verifier
 
 	term   *term
 	absent rollCall
@@ -107,6 +108,7 @@ func assemble(t *term, own ownAddress) *Manager {
 		Capacity: capacity, ClassCensus: census.classes, Revocations: revocations,
 		reclassifier: &reclassifier{term: t, replicas: replicas, finder: converter.finder}, Tokens: tokens,
 		Coding: coding, Converter: converter, Streams: streams, reservations: reservations, Rollback: t.rollback,
+		Verifier: newVerifier(recoder),
 	}
 }
 

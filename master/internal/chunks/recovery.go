@@ -199,7 +199,20 @@ func (r *Recovery) step(lost *reconcile.Lost, next func(*reconcile.Facts) reconc
 		})
 	case reconcile.EndLease:
 		r.endLease(lost, 0, nil)
+	case reconcile.Abandon:
+		r.abandon(lost, f)
 	}
+}
+
+// abandon ends the lease of a chunk that has lost its copies. It reads as an error, not as a hole, and can be salvaged.
+func (r *Recovery) abandon(lost *reconcile.Lost, f *reconcile.Facts) {
+	r.log.Error("no copy is left of a chunk that was being written", "chunk", lost.ID, "inode", f.Chunk.Ino)
+	for _, a := range lost.Digests {
+		if status.CodeOf(a.Err) == status.NoChunk {
+			r.replicas.plan.Lost(a.Server, []chunk.ID{lost.ID})
+		}
+	}
+	r.endLease(lost, f.Chunk.Version, nil)
 }
 
 // unwritten reports whether no write to a fresh overlay was ever acknowledged, whatever the chunkservers have that are
@@ -264,7 +277,7 @@ func (r *Recovery) endLease(lost *reconcile.Lost, version chunk.Version, good []
 		case res.Code != status.OK: // the lease has ended otherwise
 			r.log.Warn("a dead writer's chunk is not its own any more", "chunk", lost.ID, "err", res.Code)
 		default:
-			if len(good) > 0 { // else it was never written
+			if len(good) > 0 { // else it was never written, or is lost
 				r.log.Info("a dead writer's chunk is whole again",
 					"chunk", lost.ID, "inode", res.Ino, "version", version, "copies", len(good))
 			}

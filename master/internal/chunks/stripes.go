@@ -97,6 +97,12 @@ func Readable(loc *wire.ChunkLoc) bool {
 	return (loc.Bare || len(loc.Replicas) > 0) && (loc.Stripe == nil || decodable(loc.Stripe))
 }
 
+// PartlyReadable reports whether a location has the replicas for some bytes of its chunk.
+func PartlyReadable(loc *wire.ChunkLoc) bool {
+	there := func(p wire.Part) bool { return len(p.Replicas) > 0 }
+	return Readable(loc) || len(loc.Replicas) > 0 || loc.Bare && slices.ContainsFunc(loc.Stripe.Parts[:loc.Stripe.K], there)
+}
+
 // decodable reports whether enough parts have a replica, or none is needed.
 func decodable(t *wire.Stripe) bool {
 	n := 0

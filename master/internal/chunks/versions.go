@@ -6,6 +6,7 @@ import (
 	"github.com/varvefs/varve/master/reconcile"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
 )
 
 // versions raises the version of a leased chunk on the copies with which its writer goes on, so that the others are
@@ -59,8 +60,9 @@ func (v *versions) isUnused(c *state.ChunkInfo) bool {
 	return c.Lease != 0 && v.unused[c.ID] == c.Version
 }
 
-// raise raises the copies of a leased chunk, except those on failed, and calls done. For refill see wire.LeaseFail.
-func (v *versions) raise(id chunk.ID, failed []chunk.Server, refill bool, done func(error)) {
+// raise raises the copies of a leased chunk, except those that have failed its writer, and calls done.
+func (v *versions) raise(m *wire.LeaseFail, done func(error)) {
+	id := m.Chunk
 	if err := v.busy(id); err != nil {
 		done(err)
 		return
@@ -72,8 +74,9 @@ func (v *versions) raise(id chunk.ID, failed []chunk.Server, refill bool, done f
 	}
 	v.raising[id] = true
 	begin := func() {
-		r := reconcile.NewRaise(&info, v.replicas.plan.LeaseSet(id), v.replicas.likely(id), failed, v.host.Epoch())
-		r.Blind, r.Next, r.Refill = v.servers.Missing() || v.disks.mayHold(&info), max(r.Next, v.tried[id]+1), refill
+		r := reconcile.NewRaise(&info, v.replicas.plan.LeaseSet(id), v.replicas.likely(id), m.Failed, v.host.Epoch())
+		r.Blind, r.Next = v.servers.Missing() || v.disks.mayHold(&info), max(r.Next, v.tried[id]+1)
+		r.Refill, r.Durable = m.Refill, m.Durable
 		// Right after a change of the leader its copies are most likely about to be reported.
 		r.Unused = v.isUnused(&info) || r.Refills(&info) && v.host.Now().Sub(v.begun) >= v.cfg.ServerWait
 		v.attempt(r, func(err error) {

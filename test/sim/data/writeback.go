@@ -135,7 +135,7 @@ func (f *file) carryOut(c *writeback.Chunk) {
 			f.m.w.crisis()
 			var reply wire.LeaseReply
 			fail := wire.LeaseFail{Ino: f.ino, Index: c.Index(), Chunk: s.Loc.Chunk, Version: s.Loc.Version, Failed: s.Failed}
-			if fail.Refill = s.Whole; s.Whole {
+			if fail.Refill, fail.Durable = s.Whole, s.Durable; s.Whole {
 				f.m.w.stats.Refills++
 			}
 			f.m.w.Notef("%s: LeaseFail %+v", f.m.host, fail)

@@ -1,0 +1,83 @@
+package reader
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// view reads n bytes as a large READ does. It ends long before a reader would give up a chunkserver.
+func (r *Reader) view(f File, off int64, n int) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(bg, 15*time.Second)
+	defer cancel()
+	p := make([]byte, n)
+	f.Lock()
+	rd := r.Plan(f, new(Stream), p, off)
+	f.Unlock()
+	v, err := rd.View(ctx)
+	if !v.Empty() {
+		p = slices.Concat(v.Parts...)
+		v.Release()
+	}
+	return p, err
+}
+
+// TestUnitsOfALostStripe: a read does not wait for the lost parts of its block of the cache, nor for long if it reaches
+// into them.
+func TestUnitsOfALostStripe(t *testing.T) {
+	c := newCodedFile(t, fourTwo, 2*blockSize)
+	c.lose(1, 2, 5)
+	c.loc.Gone = true
+	c.check(t, blockSize, unit)
+	p, err := c.r.view(c.testFile, 0, unit)
+	if same(t, p, c.data[:unit]); err != nil {
+		t.Error(err)
+	}
+	if _, err := c.r.view(c.testFile, 0, 2*unit); status.CodeOf(err) != status.IO {
+		t.Errorf("a read that reaches into a lost part: %v", err)
+	}
+	eventually(t, "no block is left", func() bool { return c.r.cache.size() == 0 })
+}
+
+// TestCopiesWithBadBlocks: only a block that all copies lack is lost.
+func TestCopiesWithBadBlocks(t *testing.T) {
+	t.Parallel()
+	const lost = blockSize + 9*chunk.Block
+	data := random(2 * blockSize)
+	a, b, stale := startServer(t, data), startServer(t, data), startServer(t, data)
+	a.bad, b.bad = []uint32{0, 2 * chunk.Block, lost}, []uint32{chunk.Block, blockSize / 2, lost}
+	stale.refuses.Store(uint32(status.StaleVersion))
+	r, f := newTestReader(t, func(cfg *Config) { cfg.NoShort = true }, a, b, stale)
+	same(t, r.read(t, f, 0, lost), data[:lost])
+	same(t, r.read(t, f, lost+chunk.Block, blockSize/2), data[lost+chunk.Block:][:blockSize/2])
+	if _, err := r.view(f, lost, 1); status.CodeOf(err) != status.IO {
+		t.Errorf("the lost block: %v", err)
+	}
+}
+
+func TestOverlaysWithBadBlocks(t *testing.T) {
+	c := newCodedFile(t, fourTwo, blockSize)
+	c.overwrite(wire.Range{Off: 10, Len: 3 * unit})
+	other := startServer(t, c.overlay.data)
+	other.fill(c.overlay.filled...)
+	c.overlay.bad, other.bad = []uint32{chunk.Block}, []uint32{unit}
+	c.loc.Replicas = append(c.loc.Replicas, wire.Replica{Server: 99, Addr: other.srv.Addr().String()})
+	c.check(t, 0, blockSize)
+}
+
+func TestMismatchIsReported(t *testing.T) {
+	c := newCodedFile(t, fourTwo, blockSize)
+	reports := 0
+	c.r.cfg.Mismatch = func(File, uint32) { reports++ }
+	c.parts[4].data[0] ^= 1
+	c.lose(0)
+	c.check(t, 0, 100)
+	if c.check(t, 0, 100); reports != 1 {
+		t.Errorf("%d reports", reports)
+	}
+}
