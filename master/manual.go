@@ -54,6 +54,7 @@ func (m *Manual) turn(do func()) error {
 	m.l.wakeUp()
 	do()
 	m.l.finish()
+	m.l.exit.background.Wait() // a long answer is made beside the loop: it must not depend on how fast
 	return m.l.exit.err
 }
 
@@ -84,6 +85,12 @@ const TickTime = tickTime
 
 // Ready tells whether this master leads and serves.
 func (m *Manual) Ready() bool { return m.l.helm.Ready() }
+
+// Status is what this master would answer to 'varve status'.
+func (m *Manual) Status() *wire.Status {
+	m.l.wakeUp()
+	return m.l.status()
+}
 
 // State is the tree. It is only to be read, between two turns.
 func (m *Manual) State() *state.State { return m.l.st }
