@@ -24,7 +24,7 @@ func (l *loop) askForgetDisk(q *request, args *wire.ForgetDiskArgs) {
 
 // askMaintain answers wire.AskMaintain.
 func (l *loop) askMaintain(q *request, args *wire.MaintainArgs) {
-	l.chunks.Maintenance.Set(args, recordingAnswerer(l, q, func(r *wire.ForgetReply) wire.Event {
+	answer := recordingAnswerer(l, q, func(r *wire.ForgetReply) wire.Event {
 		e := wire.Event{Kind: wire.EventMaintenanceBegun, Subject: r.Addr, ID: r.ID}
 		if !args.On {
 			e.Kind = wire.EventMaintenanceEnded
@@ -32,7 +32,13 @@ func (l *loop) askMaintain(q *request, args *wire.MaintainArgs) {
 			e.Text = "for " + time.Duration(args.Seconds*float64(time.Second)).String()
 		}
 		return e
-	}))
+	})
+	l.chunks.Maintenance.Set(args, func(r *wire.ForgetReply, err error) {
+		if err == nil && args.On {
+			r.Warning = l.chunks.MaintenanceRisk()
+		}
+		answer(r, err)
+	})
 }
 
 // askLimits answers wire.AskLimits.

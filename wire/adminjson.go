@@ -82,6 +82,8 @@ type ForgetReply struct {
 	ID   string `json:"id"`
 	Addr string `json:"addr"`
 	Lost uint64 `json:"lost"` // chunks that no other server is known to have
+
+	Warning string `json:"warning,omitempty"` // of AskMaintain: more is in maintenance than some class survives
 }
 
 // InoArgs names an inode.

@@ -25,9 +25,13 @@ type supply struct {
 }
 
 // supplies lists the disks that take copies, by their groups, as if some parts were gone.
-func (pol *policy) supplies(without []Part) (all []supply) {
+func (pol *policy) supplies(without []Part) []supply { return pol.suppliesOf(isUp, without) }
+
+func isUp(srv *server) bool { return srv.up }
+
+func (pol *policy) suppliesOf(counts func(*server) bool, without []Part) (all []supply) {
 	for _, srv := range pol.l.p.servers {
-		if !srv.up || slices.Contains(without, Part{Server: srv.info.ID}) {
+		if !counts(srv) || slices.Contains(without, Part{Server: srv.info.ID}) {
 			continue
 		}
 		for _, g := range srv.loc.groups {

@@ -15,6 +15,7 @@ type Conversion struct {
 	Size    uint32         // bytes
 	Rule    *class.Rule    // with a Code the result is a stripe...
 	Copies  int            // ...unless this is not 0: then it is so many copies
+	Claim   Claim
 }
 
 // Verdict is the answer to a Conversion.
@@ -38,7 +39,7 @@ func (t Stripes) Convert(now int64, c Conversion) (Order, Verdict) {
 	if p.hold != 0 || p.flow.outranked() {
 		return Order{}, NoCapacity
 	}
-	v := conversion{Conversion: c, search: partSearch{p: p, now: now, paced: true}}
+	v := conversion{Conversion: c, search: partSearch{p: p, now: now, paced: true, claim: c.Claim}}
 	if !v.chooseSources() {
 		return Order{}, NoCapacity
 	}

@@ -39,6 +39,7 @@ type partSearch struct {
 
 	apart    bool               // no part may share a host, or be one too many in a zone
 	paced    bool               // it is background work, and waits for capacity
+	claim    Claim              // of background work
 	anyState bool               // the health of a target does not matter
 	executor *server            // that writes to the targets; nil: a mount, or the first of them
 	executes func(*server) bool // not nil: the first target is the executor, and must pass this
@@ -136,8 +137,11 @@ func (q *partSearch) choose(v vacancy, spared *policy, tiers func(roomy bool, ro
 	q.busy = false
 	for _, roomy := range [...]bool{true, false} {
 		for rest := tiers(roomy, &room); len(rest) > 0; {
-			best, rest = equals(rest)
-			if sp := q.draw(best, v, spared); sp != nil {
+			sp := q.sparing(rest, v, spared)
+			if best, rest = equals(rest); sp == nil {
+				sp = q.race(best, func(sp *spot) bool { return q.takes(sp, v) })
+			}
+			if sp != nil {
 				q.busy = false
 				return sp
 			}
@@ -163,14 +167,15 @@ func (q *partSearch) tiers(pol *policy, roomy bool, room *tierRoom) []tier {
 	})
 }
 
-// draw draws a spot of some tiers, if it can outside the failure domains that a policy to be spared has a use for.
-func (q *partSearch) draw(tiers []tier, v vacancy, spared *policy) *spot {
-	if spared != nil {
-		if sp := q.race(tiers, func(sp *spot) bool { return !spared.servedBeside(sp) && q.takes(sp, v) }); sp != nil {
-			return sp
-		}
+// sparing draws a spot outside the failure domains that a policy to be spared has a use for, from the first tiers as far
+// as they have no more faults. Labels go before an even spread.
+func (q *partSearch) sparing(tiers []tier, v vacancy, spared *policy) (found *spot) {
+	var best []tier
+	for rest := tiers; spared != nil && found == nil && len(rest) > 0 && rest[0].rank.faults() == tiers[0].rank.faults(); {
+		best, rest = equals(rest)
+		found = q.race(best, func(sp *spot) bool { return !spared.servedBeside(sp) && q.takes(sp, v) })
 	}
-	return q.race(tiers, func(sp *spot) bool { return q.takes(sp, v) })
+	return found
 }
 
 // race draws among a sample first. If those are busy, so will most others be.
@@ -203,7 +208,7 @@ func (pol *policy) servedBeside(sp *spot) bool {
 // takes reports whether a spot will do for a part now.
 func (q *partSearch) takes(sp *spot, v vacancy) bool {
 	switch srv := sp.srv; {
-	case v.barred.has(srv.index()) || find(q.held, srv) >= 0 || !sp.roomy && sp.free() <= uint64(q.size):
+	case v.barred.has(srv.index()) || find(q.held, srv) >= 0 || !q.fits(sp):
 	case q.executor == nil && q.executes != nil && !q.executes(srv), !q.well(srv):
 	case srv.rest > q.now || q.paced && (!srv.ready || refusing(sp.groups, q.now)):
 		q.resting = true

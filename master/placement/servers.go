@@ -178,6 +178,7 @@ func (p *Placement) Beat(now int64, info ServerInfo) {
 	}
 	srv := p.servers[i]
 	poor := srv.info.Free < p.cfg.Reserve
+	p.stripes.reliefs += uint64(count(relieved(srv.info, info)))
 	srv.info, srv.promised, srv.given = info, 0, srv.given*loadKept
 	p.layout.refresh(srv)
 	p.balance.noteRoom(now, srv)
@@ -217,14 +218,17 @@ func (p *Placement) ServerDown(now int64, id chunk.Server) {
 // Forget removes a server that is down for good, with its copies.
 func (p *Placement) Forget(id chunk.Server) {
 	i, ok := p.lookup(id)
-	if !ok || p.servers[i].up {
+	if ok && p.servers[i].up {
+		return
+	}
+	delete(p.awaited, id)
+	delete(p.kept, id)
+	if !ok {
 		return
 	}
 	p.servers[i].forgotten = true
 	p.warm.drop(i)
 	delete(p.byID, id)
-	delete(p.awaited, id)
-	delete(p.kept, id)
 	p.layout.changes++ // see singleHost
 	p.startSweep()
 }

@@ -7,6 +7,7 @@ import (
 	"sort"
 
 	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/stripe"
 )
 
 // The terms of a supply for stripes.
@@ -25,17 +26,18 @@ type demand struct {
 // stripeRoom is the space for the stripes of a rule.
 type stripeRoom struct {
 	rule    *class.Rule
+	code    stripe.Geometry
 	all     []supply
 	hosts   division   // each part needs one of its own
 	zones   []division // none, or that by which no more than M parts may be together
 	demands []demand   // a stripe can be placed if each is met; the first is without labels
 }
 
-func (t Stripes) room(rule *class.Rule, without []Part) stripeRoom {
-	l, code := t.p.layout, rule.Code()
+func (t Stripes) room(rule *class.Rule, code stripe.Geometry, on func(*server) bool, without []Part) stripeRoom {
+	l := t.p.layout
 	data, parity := l.partPolicies(rule, code)
-	r := stripeRoom{rule: rule, all: data.supplies(without), demands: []demand{{parts: code.Parts()}}}
-	for i, s := range parity.supplies(without) {
+	r := stripeRoom{rule: rule, code: code, all: data.suppliesOf(on, without), demands: []demand{{parts: code.Parts()}}}
+	for i, s := range parity.suppliesOf(on, without) {
 		r.all[i].terms = servesData*min(r.all[i].terms, 1) | servesParity*min(s.terms, 1)
 	}
 	if l.singleHost() {
@@ -86,14 +88,14 @@ func (r *stripeRoom) offers(want demand) (byZone [][]uint64) {
 // perZone is how many parts of a stripe a zone may have.
 func (r *stripeRoom) perZone() int {
 	if len(r.zones) == 0 {
-		return r.rule.Code().Parts()
+		return r.code.Parts()
 	}
-	return int(r.rule.Code().M)
+	return int(r.code.M)
 }
 
 // shortage says which of some demands is not met; nil: all are.
 func (r *stripeRoom) shortage(demands []demand) error {
-	code, most := r.rule.Code(), r.perZone()
+	code, most := r.code, r.perZone()
 	for _, want := range demands {
 		hosts, zones, places := 0, 0, 0
 		for _, in := range r.offers(want) {
@@ -133,30 +135,52 @@ func (r *stripeRoom) fit(want demand) uint64 {
 	}))
 }
 
-// checkCache has the answers of Check and Possible since the Layout last changed.
+// possible reports whether stripes are made: also without their labels, unless the rule is strict.
+func (r *stripeRoom) possible() bool {
+	if r.rule.Mode() == class.Strict {
+		return r.shortage(r.demands) == nil
+	}
+	return r.shortage(r.demands[:1]) == nil
+}
+
+// checkCache has the answers of Check, Possible and Attainable since the Layout last changed.
 type checkCache struct {
 	changes uint64
-	byRule  map[string]checked
+	answers map[checkKey]checked
+}
+
+type checkKey struct {
+	rule string
+	code stripe.Geometry
 }
 
 type checked struct {
-	err      error
-	possible bool
+	err                  error
+	possible, attainable bool
 }
 
-func (t Stripes) checked(rule *class.Rule) checked {
-	c := &t.p.stripes.checks
-	if c.byRule == nil || c.changes != t.p.layout.changes || len(c.byRule) >= sparePolicies {
-		*c = checkCache{changes: t.p.layout.changes, byRule: map[string]checked{}}
+func (t Stripes) checked(rule *class.Rule, code stripe.Geometry) checked {
+	c, key := &t.p.stripes.checks, checkKey{rule.String(), code}
+	if c.answers == nil || c.changes != t.p.layout.changes || len(c.answers) >= sparePolicies {
+		*c = checkCache{changes: t.p.layout.changes, answers: map[checkKey]checked{}}
 	}
-	answer, ok := c.byRule[rule.String()]
+	answer, ok := c.answers[key]
 	if !ok {
-		r := t.room(rule, nil)
-		answer.err = r.shortage(r.demands)
-		answer.possible = answer.err == nil || rule.Mode() != class.Strict && r.shortage(r.demands[:1]) == nil
-		c.byRule[rule.String()] = answer
+		r := t.room(rule, code, isUp, nil)
+		answer.err, answer.possible = r.shortage(r.demands), r.possible()
+		if !answer.possible {
+			r = t.room(rule, code, func(srv *server) bool { return !srv.forgotten }, nil)
+		}
+		answer.attainable = answer.possible || r.possible()
+		c.answers[key] = answer
 	}
 	return answer
+}
+
+// Attainable reports whether stripes of a geometry can lie as a rule with a code asks, once the servers that are away are
+// back. If not, that stays so until an operator does something about it.
+func (t Stripes) Attainable(rule *class.Rule, code stripe.Geometry) bool {
+	return len(t.p.awaited) > 0 || t.checked(rule, code).attainable
 }
 
 // Check says, in words for an operator, why the servers that are up and do not drain cannot hold the stripes of a rule
@@ -166,16 +190,16 @@ func (t Stripes) Check(rule *class.Rule, without ...Part) error {
 	case !rule.Code().Coded():
 		return nil
 	case len(without) == 0:
-		return t.checked(rule).err
+		return t.checked(rule, rule.Code()).err
 	}
-	r := t.room(rule, without)
+	r := t.room(rule, rule.Code(), isUp, without)
 	return r.shortage(r.demands)
 }
 
 // Possible reports whether stripes are made under a rule, as far as there is room. That is so even where Check fails,
 // if only labels are lacking and the rule is not strict. It is cheap enough for every lease.
 func (t Stripes) Possible(rule *class.Rule) bool {
-	return rule.Code().Coded() && t.checked(rule).possible
+	return rule.Code().Coded() && t.checked(rule, rule.Code()).possible
 }
 
 // Fit returns how many more bytes of files can be stored as stripes that meet a rule, also without some parts. It is 0
@@ -184,7 +208,7 @@ func (t Stripes) Fit(rule *class.Rule, without ...Part) uint64 {
 	if !rule.Code().Coded() {
 		return 0
 	}
-	r := t.room(rule, without)
+	r := t.room(rule, rule.Code(), isUp, without)
 	if r.shortage(r.demands) != nil {
 		return 0
 	}

@@ -49,6 +49,7 @@ type stripeState struct {
 	recodes   map[uint64]*recode // in flight, by their orders
 	targets   map[chunk.ID]site  // where the parts that are being rebuilt are going to be
 	checks    checkCache
+	reliefs   uint64 // see Reliefs
 }
 
 func newStripeState(view View) stripeState {

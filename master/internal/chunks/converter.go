@@ -37,7 +37,7 @@ type Converter struct {
 	posted    bool // a call of dispatch is on its way
 
 	recalled time.Time // when the unplaced candidates were last made due
-	changes  uint64    // of health, at that time
+	changes  uint64    // of health and space, at that time
 }
 
 // conversion is one that is under way.
@@ -88,11 +88,12 @@ func (c *Converter) tick() {
 	c.finder.tick()
 }
 
-// recall tries those again that found no place, when a chunkserver has come or may be well again. Else they would pause
-// for as long again as it was away.
+// recall tries those again that found no place, when a chunkserver has come, may be well again or has gained space.
+// Else they would pause for as long again as they have waited.
 func (c *Converter) recall() {
-	if now := c.host.Now(); c.changes != c.health.changes && now.Sub(c.recalled) >= recallEvery {
-		c.recalled, c.changes = now, c.health.changes
+	changes := c.health.changes + c.replicas.plan.Stripes().Reliefs()
+	if now := c.host.Now(); c.changes != changes && now.Sub(c.recalled) >= recallEvery {
+		c.recalled, c.changes = now, changes
 		c.backlog.recall(now)
 	}
 }
@@ -144,7 +145,7 @@ func (c *Converter) look(k *candidate) placement.Verdict {
 	info, ok := c.host.State().Chunk(k.id)
 	var of form
 	if ok {
-		of = c.formOf(&info)
+		of = c.finder.coding.formOf(&info)
 	}
 	now, measured := c.host.Now(), k.measured
 	k.measured, k.unplaced = false, false
@@ -158,7 +159,7 @@ func (c *Converter) look(k *candidate) placement.Verdict {
 		return c.start(k, &info, &of)
 	case of.overlay && !measured && (busy || !of.pressing()):
 		c.toMeasure(k)
-	case busy && of.overlay && of.want.Coded() && k.overlay > 0 && of.large(k.overlay) && k.passedOver:
+	case busy && k.passedOver && (of.fallback || of.overlay && of.want.Coded() && k.overlay > 0 && of.large(k.overlay)):
 		c.preempt(k, &info)
 	case info.Lease != 0:
 		k.passedOver = true
@@ -202,7 +203,8 @@ func (c *Converter) measure(server chunk.Server, list []*candidate) {
 	})
 }
 
-// preempt has a large overlay folded that is never at rest: its writer must end its lease, and waits for the next one.
+// preempt has a large overlay, or a stripe that falls short, converted though it is never at rest: its writer must end
+// its lease, and waits for the next one.
 func (c *Converter) preempt(k *candidate, info *state.ChunkInfo) {
 	now := c.host.Now()
 	if c.preempted[k.id] == nil && len(c.preempted) < maxFoldWaits {
@@ -232,7 +234,7 @@ func (c *Converter) start(k *candidate, info *state.ChunkInfo, of *form) placeme
 		c.retry(k)
 		return placement.NoPlace
 	}
-	ask := placement.Conversion{Chunk: k.id, Sources: sourcesOf(&from), Size: of.extent, Rule: info.Rule}
+	ask := placement.Conversion{Chunk: k.id, Sources: sourcesOf(&from), Size: of.extent, Rule: info.Rule, Claim: of.claim()}
 	if !of.want.Coded() {
 		ask.Copies = int(info.Goal)
 	}

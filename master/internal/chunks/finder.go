@@ -53,7 +53,7 @@ func (f *finder) awaitsCoding(id chunk.ID) bool {
 		return false
 	}
 	c, _ := f.host.State().Chunk(id)
-	return !c.Coded && f.formOf(&c).want.Coded() && f.coding.allows()
+	return !c.Coded && f.coding.formOf(&c).want.Coded() && f.coding.allows()
 }
 
 // written notes that a lease on a chunk has ended.
@@ -61,7 +61,7 @@ func (f *finder) written(c *state.ChunkInfo) {
 	now := f.host.Now()
 	if k := f.backlog.byID[c.ID]; k != nil {
 		k.written = now
-	} else if of := f.formOf(c); !of.final() && f.possible(c, &of) {
+	} else if of := f.coding.formOf(c); !of.final() && f.possible(c, &of) {
 		f.backlog.add(&candidate{id: c.ID, due: now.Add(f.cfg.StripeDelay), written: now, want: of.want}, now)
 	}
 }
@@ -82,7 +82,7 @@ func (f *finder) consider(c *state.ChunkInfo, restated bool) bool {
 	if c.Part || c.Reserved || c.Lease != 0 && !c.Coded {
 		return true
 	}
-	of, now := f.formOf(c), f.host.Now()
+	of, now := f.coding.formOf(c), f.host.Now()
 	if f.effort += of.files; of.final() {
 		return true
 	}

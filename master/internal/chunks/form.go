@@ -3,7 +3,9 @@ package chunks
 import (
 	"time"
 
+	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
 )
 
@@ -12,6 +14,7 @@ type form struct {
 	have, want stripe.Geometry // the zero Geometry: copies
 	extent     uint32          // bytes that count
 	overlay    bool
+	fallback   bool   // its class has a code, and it becomes copies since no stripe can be as safe
 	cut        bool   // the stripe has bytes that a truncation has cut off
 	hidden     uint32 // bytes of the stripe that are punched
 	files      int    // that were looked at for extent
@@ -25,21 +28,39 @@ const (
 )
 
 // formOf looks at a chunk of a file.
-func (t *term) formOf(c *state.ChunkInfo) (f form) {
-	code := c.Rule.Code()
-	if !c.Coded && !code.Coded() {
+func (c *Coding) formOf(k *state.ChunkInfo) (f form) {
+	code := k.Rule.Code()
+	if !k.Coded && !code.Coded() {
 		return f
 	}
-	if f.extent, f.files = t.stripes().Survey(c.ID); f.extent >= t.cfg.StripeMin {
+	if f.extent, f.files = c.stripes().Survey(k.ID); f.extent >= c.cfg.StripeMin {
 		f.want = code
 	}
-	if s, coded := t.stripes().Of(c.ID); coded {
-		f.have, f.overlay, f.cut, f.hidden = s.Geometry, !c.Bare, s.Valid < s.Length, s.Valid
+	if s, coded := c.stripes().Of(k.ID); coded {
+		f.have, f.overlay, f.cut, f.hidden = s.Geometry, !k.Bare, s.Valid < s.Length, s.Valid
 		for from, to := range s.Hidden.Visible(0, s.Valid) {
 			f.hidden -= to - from
 		}
+		if f.want.Coded() && c.fallsShort(k.Rule, s.Geometry) {
+			f.want, f.fallback = stripe.Geometry{}, true
+		}
 	}
 	return f
+}
+
+// fallsShort reports whether a stripe stays less safe than its rule asks, even when all chunkservers are back: it can
+// neither be made whole, nor be replaced by one of the rule's code.
+func (c *Coding) fallsShort(rule *class.Rule, have stripe.Geometry) bool {
+	stripes := c.plan.Stripes()
+	return !stripes.Attainable(rule, rule.Code()) && (have.M < rule.Code().M || !stripes.Attainable(rule, have))
+}
+
+// claim says how far the conversion may fill the disks.
+func (f *form) claim() placement.Claim {
+	if f.fallback {
+		return placement.SpareRoom
+	}
+	return placement.AsRepair
 }
 
 // pressing reports whether the chunk is converted as soon as it has rested. Bytes that are cut off should not stay,

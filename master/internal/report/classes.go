@@ -65,7 +65,9 @@ func classProblem(kind string, c *wire.ClassInfo, s *wire.ClassState, what, why,
 	effect := "Copies go to other chunkservers meanwhile, as far as there are any."
 	switch {
 	case s.Code != "" && !s.Can:
-		effect = fmt.Sprintf("A chunk whose parts cannot lie apart is kept in %d copies meanwhile.", s.Copies)
+		effect = fmt.Sprintf("A new chunk whose parts cannot lie apart is kept in %d copies meanwhile. A stripe that lacks "+
+			"parts stays so while chunkservers are away that would make up the number. If there are none, or they "+
+			"are forgotten, it becomes as many copies, where disks have a fifth free.", s.Copies)
 	case s.Strict:
 		p.Level, effect = wire.LevelRisk, "It is strict: lost copies are not made anew, and writes may fail."
 	}

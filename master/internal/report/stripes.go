@@ -27,7 +27,7 @@ func (l *Leader) missingText(n uint64) string {
 }
 
 // mayRebuild reports whether stripes lack parts, and not every erasure code in use has more parts than there are
-// chunkservers: none gets two parts of a stripe.
+// chunkservers: none gets two parts of a stripe. If so, a conversion that is under way may still make copies of them.
 func (l *Leader) mayRebuild(up int) bool {
 	if l.stripes().Degraded == 0 {
 		return false
@@ -43,7 +43,7 @@ func (l *Leader) mayRebuild(up int) bool {
 			}
 		}
 	}
-	return !tooWide
+	return !tooWide || l.stripes().Converting > 0
 }
 
 // stripes reports stripes that lack parts or have them in the wrong place, and what keeps chunks from being coded.
@@ -59,7 +59,7 @@ func (f *findings) stripes() {
 		if t.Endangered > 0 {
 			p.Level = wire.LevelRisk
 			p.Remedy = fmt.Sprintf("%d of them cannot lose another part. Stop no chunkserver and take out no disk "+
-				"until all are rebuilt.", t.Endangered)
+				"until all are rebuilt, or have become copies.", t.Endangered)
 		}
 		f.addLack(p)
 	}

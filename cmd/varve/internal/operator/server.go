@@ -89,6 +89,9 @@ func maintenanceCommand() *cobra.Command {
 		default:
 			fmt.Fprintf(c.OutOrStdout(), "chunkserver %s (%s) is in maintenance until somebody ends it\n", r.ID, r.Addr)
 		}
+		if r.Warning != "" {
+			fmt.Fprintf(c.ErrOrStderr(), "varve: warning: %s\n", r.Warning)
+		}
 		return nil
 	}
 	return c
