@@ -24,7 +24,10 @@ var worlds = []struct {
 	name    string
 	seconds uint64
 	run     func(uint64, io.Writer) (Stats, error)
-}{{"keys", 8, Run}, {"credentials", 4, RunWithCredentials}, {"stripes", 12, RunWithStripes}}
+}{
+	{"keys", 8, Run}, {"credentials", 4, RunWithCredentials}, {"stripes", 12, RunWithStripes},
+	{"disasters", 4, RunWithDisasters},
+}
 
 // enoughRuns reach every path of erasure coding, also the rarest, which about one seed in 50 takes.
 const enoughRuns = 1000
@@ -65,15 +68,20 @@ func (s *Stats) add(o *Stats) {
 	for path, n := range o.Stripes {
 		s.Stripes[path] += n
 	}
+	for kind, n := range o.Disasters {
+		s.Disasters[kind] += n
+	}
 	s.Virtual, s.Sum = s.Virtual+o.Virtual, s.Sum*31+o.Sum
 }
 
 // TestRepeats: a seed does the same every time, with and without a trace, or it
 // would be no use.
 func TestRepeats(t *testing.T) {
-	for seed := uint64(1); seed <= 16; seed++ {
+	for seed := uint64(1); seed <= 16+kindsOfDisaster; seed++ {
 		run := Run
-		if seed > 10 {
+		if seed > 16 {
+			run = RunWithDisasters
+		} else if seed > 10 {
 			run = RunWithStripes
 		} else if seed > 8 {
 			run = RunWithCredentials

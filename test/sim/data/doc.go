@@ -45,5 +45,15 @@
 // real; serverrecode.go, readstripe.go and writestripe.go model what surrounds them. No stream fills a whole chunk.
 // striped.go says what must be true of parts.
 //
-// truth.go says what must be true of every byte, size and time of writing, and when.
+// In these three kinds truth.go says what must be true of every byte, size and time of writing, and when.
+//
+// TestSeeds/disasters has worlds of a fourth kind (disasters.go): small ones, in three racks, with stripes and snapshots.
+// In place of the nemesis and the programs, one fiber plays the user (user.go), the operator and one or two disasters:
+//   - setbacks.go: all machines lose power; masters or a chunkserver start from earlier copies of their disks; the
+//     metadata is restored from a backup.
+//   - wrecks.go: blocks decay in all copies; hosts and racks are lost; a part comes back that was rebuilt.
+//   - space.go: files are truncated, snapshots are moved, and small disks are filled.
+//
+// ledger.go says what files must contain afterwards, and which may be lost. promises.go says what the disks must have
+// when status is good, and all that they may have at rest.
 package data

@@ -94,6 +94,7 @@ type Stats struct {
 	Trimmed                                                        int // current copies that were deleted
 	Async, MovedOut, Narrowed, Revoked, Failovers, Unlocked        int // with credentials
 	Stripes                                                        StripeStats
+	Disasters                                                      DisasterStats
 	Virtual                                                        time.Duration
 	Sum                                                            uint64 // over all that happened
 }
@@ -117,8 +118,13 @@ func play(n uint64, trace io.Writer, build func(*world)) (Stats, error) {
 		w.Pass(w.plan.length, nil)
 		w.finish()
 	})
+	return w.outcome(r), err
+}
+
+// outcome is the Stats of a run that has ended.
+func (w *world) outcome(r *seed.Run) Stats {
 	w.stats.Virtual, w.stats.Sum = time.Duration(r.Now), r.Sum()
-	return w.stats, err
+	return w.stats
 }
 
 // end ends all processes, so that nothing of them is left behind.
