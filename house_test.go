@@ -95,7 +95,7 @@ var rooms = map[string][]string{
 	"internal/layout":   {"chunk", "wire"},
 	"internal/recode":   {"chunk", "status", "wire"},
 	"internal/readplan": {"chunk", "status", "wire"},
-	"internal/replica":  {"chunk", "inode", "status", "wire"},
+	"internal/replica":  {"chunk", "inode", "status", "wire", "internal/readplan"},
 	"internal/fdcache":  {"engine"},
 	"internal/health":   {"chunk", "status", "wire", "link"},
 	"master/internal/chunks": {

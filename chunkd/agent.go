@@ -228,6 +228,9 @@ func (a *agent) register(ctx context.Context, c *link.Conn) (beat time.Duration,
 	if err := replica.AdmitRegistration(s.fence, reply.Epoch); err != nil {
 		return 0, err
 	}
+	if reply.Epoch != 0 && reply.Epoch == s.fence.Epoch() {
+		s.leader.Store(c)
+	}
 	if s.cfg.Beat > 0 {
 		return s.cfg.Beat, nil
 	}

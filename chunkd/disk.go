@@ -38,6 +38,7 @@ type disk struct {
 	notes     notes
 	timing    diskProbe
 	admission admission
+	audits    chan chan struct{} // see awaitAudit
 
 	owner owner
 
@@ -57,7 +58,7 @@ type disk struct {
 // owner is told what happens to a disk. lost runs once.
 type owner interface {
 	lost(*disk)
-	damaged(*disk, ...chunk.ID)
+	damaged(*disk, damageKind, ...chunk.ID)
 }
 
 // standIn is what is in the place of a disk that is not open, and why it is not. id is 0 if no disk is known there.
@@ -205,15 +206,19 @@ func (d *disk) watch() {
 		switch e.Kind {
 		case segment.Damaged:
 			d.log.Error("stored bytes are damaged", "dir", d.path, "chunk", e.Chunk, "err", e.Err)
+			kind := lostWrites
+			if e.Blocks || replica.IsNote(e.Chunk) {
+				kind = badBlocks
+			}
 			if _, ok := d.store.Stat(e.Chunk); ok { // else it was a duplicate, or is removed
-				d.owner.damaged(d, e.Chunk&^replica.NoteBit)
+				d.owner.damaged(d, kind, e.Chunk&^replica.NoteBit)
 			}
 		case segment.Lost:
 			// Any chunk of this disk may lack its last change, and nothing else would
 			// tell: all its copies are doubtful until they are replaced.
 			ids := d.chunks()
 			d.log.Error("a part of the log is unreadable, all copies on this disk are doubtful", "dir", d.path, "copies", len(ids), "err", e.Err)
-			d.owner.damaged(d, ids...)
+			d.owner.damaged(d, lostWrites, ids...)
 		case segment.Failed:
 			d.fail(e.Err)
 		}

@@ -97,7 +97,7 @@ func (s *Server) duplicates(id chunk.ID, differs *disk) (list []duplicate) {
 		case best.disk == nil:
 			best, kept = duplicate{disk: d, served: true}, info
 		case info.Version > kept.Version || equal && s.isBroken(id) || ahead && d == differs,
-			equal && best.disk.readOnly && !d.readOnly:
+			equal && kept.Incomplete && !info.Incomplete, equal && best.disk.readOnly && !d.readOnly:
 			list = append(list, best)
 			best, kept = duplicate{disk: d}, info
 		default:
@@ -107,11 +107,12 @@ func (s *Server) duplicates(id chunk.ID, differs *disk) (list []duplicate) {
 	return list
 }
 
-func (s *Server) isBroken(id chunk.ID) bool {
+func (s *Server) isBroken(id chunk.ID) bool { return s.damageOf(id) != undamaged }
+
+func (s *Server) damageOf(id chunk.ID) damageKind {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, broken := s.broken[id]
-	return broken
+	return s.broken[id]
 }
 
 // verifyServed reads the copies that would stay in the place of an equal one. Those that are damaged are known as such

@@ -33,19 +33,24 @@ type source struct {
 	*fetcher
 	loc   *wire.ChunkLoc
 	token []byte
-	self  chunk.Server // is no source; 0: its copy is on a disk that is only read, and it may be one
+	self  chunk.Server // is no source; 0: its copy is damaged, or on a disk that is only read, and it may be one
+	all   bool         // a block that the servers of loc lack is lost
 }
 
 // fetch reads all data of a chunk into imp.
-func (f *fetcher) fetch(ctx context.Context, loc *wire.ChunkLoc, imp *segment.Import) error {
+func (f *fetcher) fetch(ctx context.Context, m *wire.Replicate, imp *segment.Import) error {
+	loc := &m.Loc
 	if len(loc.Replicas) == 0 {
 		return status.Errorf(status.NoChunk, "no server to copy from")
 	}
 	src := &source{fetcher: f, loc: loc, token: f.s.tokens.own(loc.Chunk, loc.Min, loc.Version, f.s.fence.Epoch())}
-	if d, _, err := f.s.shelf.find(loc.Chunk); err != nil || !d.readOnly {
+	mapped := src.mapped
+	if m.Heal {
+		mapped = src.mappedByAll
+	} else if d, _, err := f.s.shelf.find(loc.Chunk); err != nil || !d.readOnly {
 		src.self = f.s.shelf.server
 	}
-	ranges, err := src.mapped(ctx)
+	ranges, err := mapped(ctx)
 	if err != nil {
 		return err
 	}
@@ -127,6 +132,16 @@ func (c *source) mapped(ctx context.Context) (ranges []wire.Range, err error) {
 	return ranges, err
 }
 
+// mappedByAll is mapped for copies that may be damaged. Only the servers that answer remain sources.
+func (c *source) mappedByAll(ctx context.Context) ([]wire.Range, error) {
+	req := wire.Map{Chunk: c.loc.Chunk, Min: c.loc.Min, Version: c.loc.Version, Token: c.token, Strict: true}
+	loc, ranges, all, err := replica.MapDamaged(*c.loc, func(r wire.Replica) ([]wire.Range, error) {
+		return c.mapAt(ctx, r, &req)
+	})
+	c.loc, c.all = &loc, all
+	return ranges, err
+}
+
 // mapAt returns the runs of data of one replica, however many they are.
 func (f *fetcher) mapAt(ctx context.Context, r wire.Replica, m *wire.Map) ([]wire.Range, error) {
 	var reply wire.MapReply
@@ -175,11 +190,13 @@ type block struct {
 // them with one seek, and writes them in order, so that they lie as a stream's do.
 func (c *source) copyRun(ctx context.Context, run []wire.Range, imp *segment.Import) error {
 	first := int(run[0].Off / (copyDepth * copyBlock))
-	return c.s.importRun(run, imp, func(b *block) error { return c.read(ctx, first, b) })
+	lost := func(error) bool { return c.all }
+	return c.s.importRun(run, imp, lost, func(b *block) error { return c.read(ctx, first, b) })
 }
 
-// importRun has read fill the blocks of a run, all at once, and writes them in order.
-func (s *Server) importRun(run []wire.Range, imp *segment.Import, read func(*block) error) error {
+// importRun has read fill the blocks of a run, all at once, and writes them in order. One that is damaged is read
+// again in pieces. lost says by its error whether a piece is to be marked as lost; else the copy fails.
+func (s *Server) importRun(run []wire.Range, imp *segment.Import, lost func(error) bool, read func(*block) error) error {
 	var bytes int64
 	for _, g := range run {
 		bytes += int64(g.Len)
@@ -192,12 +209,27 @@ func (s *Server) importRun(run []wire.Range, imp *segment.Import, read func(*blo
 		defer engine.Free(blocks[i].data)
 	}
 	concurrently(len(blocks), copyDepth, func(i int) { blocks[i].err = read(&blocks[i]) })
+	lose := func(g wire.Range, err error) error {
+		if !lost(err) {
+			return err
+		}
+		return imp.Lose(g.Off, g.Len)
+	}
 	for i := range blocks {
 		b := &blocks[i]
-		if b.err != nil {
-			return b.err
+		var err error
+		if b.err == nil {
+			err = imp.Write(b.Off, b.data, b.sums)
+		} else {
+			err = replica.CopyAround(b.Range, b.err, func(g wire.Range) error {
+				piece := block{Range: g, data: b.data[:g.Len]}
+				if err := read(&piece); err != nil {
+					return err
+				}
+				return imp.Write(g.Off, piece.data, piece.sums)
+			}, lose)
 		}
-		if err := imp.Write(b.Off, b.data, b.sums); err != nil {
+		if err != nil {
 			return err
 		}
 	}
@@ -220,7 +252,11 @@ func (c *source) read(ctx context.Context, first int, b *block) error {
 			return err
 		}
 		if chunk.Verify(reply.Sums, b.Off, b.data) >= 0 {
-			return status.Errorf(status.Corrupt, "chunk %v: the bytes at %d have changed on the way", c.loc.Chunk, b.Off)
+			code := status.Corrupt
+			if c.all { // the source has them, so they are not lost
+				code = status.BadMessage
+			}
+			return status.Errorf(code, "chunk %v: the bytes at %d have changed on the way", c.loc.Chunk, b.Off)
 		}
 		b.sums = reply.Sums
 		c.s.met.copyBytes.Add(n)

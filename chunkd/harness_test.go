@@ -59,6 +59,7 @@ type testMaster struct {
 	mark    chunk.Mark // for the answers to heartbeats
 	lost    map[chunk.ID]int
 	damaged map[chunk.ID]int
+	judge   func(*wire.Audit) *wire.AuditReply // nil: all is current
 
 	ahead    time.Duration              // its clock
 	timeless bool                       // of a version that does not tell the time
@@ -136,6 +137,9 @@ func (m *testMaster) serve(c *link.Conn, r *link.Request) {
 	case wire.KindFaults:
 		r.Fail(status.Unsupported)
 		return
+	case wire.KindAudit:
+		m.audit(r)
+		return
 	case wire.KindOldNotes:
 		m.oldNotes(r)
 		return
@@ -162,6 +166,19 @@ func (m *testMaster) time(r *link.Request) {
 		return
 	}
 	r.Reply(&wire.Clock{Time: time.Now().Add(m.ahead).UnixNano()}, nil, nil)
+}
+
+// audit answers whether a disk was set back.
+func (m *testMaster) audit(r *link.Request) {
+	var a wire.Audit
+	switch err := r.Decode(&a); {
+	case err != nil:
+		r.Fail(err)
+	case m.judge != nil:
+		r.Reply(m.judge(&a), nil, nil)
+	default:
+		r.Reply(&wire.AuditReply{Stamp: a.Stamp, Current: a.Doubted}, nil, nil)
+	}
 }
 
 // oldNotes answers which notes can go.
@@ -322,7 +339,12 @@ func (u *user) read(id chunk.ID, v chunk.Version, off, n uint32) ([]byte, error)
 
 func (u *user) want(id chunk.ID, v chunk.Version, off uint32, want []byte) {
 	u.t.Helper()
-	got, err := u.read(id, v, off, uint32(len(want)))
+	var got []byte
+	var err error
+	eventually(u.t, "the master has checked the disk", func() bool {
+		got, err = u.read(id, v, off, uint32(len(want)))
+		return status.CodeOf(err) != status.Again
+	})
 	if err != nil {
 		u.t.Fatal(err)
 	}

@@ -61,7 +61,11 @@ func (h *orderHost) Changed(change replica.Change, ids ...chunk.ID) {
 	h.s.changed(h.disks, change, ids...)
 }
 
-func (h *orderHost) Report() error { return h.agent.pass(h.ctx, h.conn) }
+// Report serves wire.Lead, which only a leader sends.
+func (h *orderHost) Report() error {
+	h.s.leader.Store(h.conn)
+	return h.agent.pass(h.ctx, h.conn)
+}
 
 // orderDisk is a disk as a replica.Disk. It takes the disk out of service when the store has failed, and reports
 // damage that a read finds.
@@ -119,7 +123,11 @@ func (d orderDisk) readAt(id chunk.ID, v chunk.Version, off uint32, p []byte) er
 
 func (d orderDisk) Checksums(id chunk.ID, info replica.Info) ([]uint32, error) {
 	read := func(off uint32, p []byte) error { return d.readAt(id, info.Version, off, p) }
-	return checksums(d.h.ctx, info.Length, read)
+	sums, err := checksums(d.h.ctx, info.Length, read)
+	if err == nil && info.Incomplete && !d.readOnly {
+		err = d.check(segment.Repair{Store: d.store}.Completed(id, info.Version))
+	}
+	return sums, err
 }
 
 // checksums returns that of each replica.DigestBlock of a chunk.

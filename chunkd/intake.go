@@ -169,6 +169,7 @@ func (s *Server) arrived(d *disk) {
 	}
 	s.removeDuplicatesOf(d)
 	go d.watch()
+	s.startAudit(d)
 	s.tellAll(func(n *news) { n.arrive(d) })
 	d.unlisted.Store(false)
 	s.log.Info("disk serves", "dir", d.path, "disk", fmt.Sprintf("%016x", d.id), "chunks", d.store.Space().Chunks)

@@ -2,6 +2,7 @@ package chunkd
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
@@ -20,9 +21,11 @@ func (h *orderHost) Hold(id chunk.ID, check func(*replica.Fence) error) error {
 func (h *orderHost) Release(id chunk.ID) { h.of(id).release(id) }
 
 func (h *orderHost) Movable(id chunk.ID) error {
-	switch {
+	switch _, info, _ := h.Find(id); {
 	case h.s.isBroken(id): // the copy would pass for sound after a restart
 		return status.Errorf(status.Corrupt, "chunk %v is damaged", id)
+	case info.Doubted:
+		return replica.CheckTrusted(id, info)
 	case h.s.reserved.reservedOn(id) != nil:
 		return status.Errorf(status.Busy, "chunk %v has space reserved on its disk", id)
 	case h.s.intake.seen.Load() != nil:
@@ -120,7 +123,8 @@ func (t *transfer) copyRun(id chunk.ID, v chunk.Version, run []wire.Range, imp *
 		return err
 	}
 	source := segment.Repair{Store: t.from.store}
-	return t.to.check(t.s.importRun(run, imp, func(b *block) (err error) {
+	lost := func(err error) bool { return errors.Is(err, segment.ErrLost) }
+	return t.to.check(t.s.importRun(run, imp, lost, func(b *block) (err error) {
 		source.Yield()
 		if b.sums, err = source.Read(id, v, v, b.Off, b.data, nil); err == nil {
 			t.s.met.movedBytes.Add(len(b.data))

@@ -22,7 +22,7 @@ func simServer(t *testing.T, medium engine.Medium, disks ...*sim.Disk) *Server {
 	t.Helper()
 	s := &Server{
 		log: testLog, met: newMeters(metrics.NewSet()), shelf: newShelf(), fence: newFence(0, nil), ctx: bg,
-		fetched: buffer.NewGate(nil), broken: map[chunk.ID]struct{}{},
+		fetched: buffer.NewGate(nil), broken: map[chunk.ID]damageKind{},
 	}
 	var all []*disk
 	for i, eng := range disks {

@@ -130,7 +130,7 @@ func TestMoveIsCancelled(t *testing.T) {
 		"delete":  order(&wire.Delete{Epoch: 7, Copies: []wire.Copy{{Chunk: 1, Version: 1}}}),
 		"clone":   order(&wire.Clone{Epoch: 7, From: 1, Version: 1, To: 2, ToVersion: 1}),
 		"digest":  order(&wire.Digest{Epoch: 7, Chunk: 1}),
-		"damage":  func(c *moveCase) { c.s.damaged(c.from, 1) },
+		"damage":  func(c *moveCase) { c.s.damaged(c.from, badBlocks, 1) },
 		"reserve": func(c *moveCase) { _ = c.s.reserved.set(1, 100, c.s.shelf, choice{}) },
 		"target":  func(c *moveCase) { c.to.fail(syscall.EIO) },
 	} {

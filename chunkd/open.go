@@ -32,7 +32,7 @@ func (l *label) fresh() bool { return l.Disk == 0 }
 // examine reads the label of a directory or device, which takes a few seeks however much it holds. A directory without
 // files is left as it is, and gets no engine: it may be the mount point of a disk that is not mounted.
 func (s *Server) examine(dir string) (*disk, error) {
-	d := &disk{path: dir, log: s.cfg.Log, owner: s, marked: s.shelf.marked(dir)}
+	d := &disk{path: dir, log: s.cfg.Log, owner: s, marked: s.shelf.marked(dir), audits: make(chan chan struct{})}
 	d.reads.limit, d.copyReads.limit, d.syncs.limit = readLane, readLane, orderLane
 	if vacant(dir) {
 		d.label.announced = saidNew(dir)

@@ -1,6 +1,7 @@
 package chunkd
 
 import (
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -139,8 +140,8 @@ func (g *reading) recycle() {
 
 // readFailed looks at the error of a store's read.
 func (s *Server) readFailed(d *disk, id chunk.ID, err error) {
-	if status.CodeOf(err) == status.Corrupt {
-		s.damaged(d, id)
+	if status.CodeOf(err) == status.Corrupt && !errors.Is(err, segment.ErrLost) {
+		s.damaged(d, badBlocks, id)
 	}
 	d.check(err)
 }
@@ -177,6 +178,9 @@ func (s *Server) mapRanges(r *link.Request) {
 	var info segment.Info
 	if err == nil {
 		d, info, err = s.shelf.findAt(m.Chunk, m.Min, m.Version)
+	}
+	if err == nil && m.Strict && s.damageOf(m.Chunk) == lostWrites {
+		err = status.Errorf(status.Corrupt, "chunk %v may lack writes", m.Chunk)
 	}
 	if err != nil {
 		s.refuse(r, err)

@@ -110,7 +110,7 @@ func (r *recoder) direct(from wire.Replica, id chunk.ID) (bool, error) {
 	if err := r.over(); err != nil || from.Server != r.h.s.ID() {
 		return false, err
 	}
-	d, _, err := r.h.s.shelf.find(id)
+	d, _, err := r.h.s.shelf.findAt(id, 0, ^chunk.Version(0))
 	if err != nil {
 		return false, err
 	}

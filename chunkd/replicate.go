@@ -35,7 +35,7 @@ func (s *Server) importChunk(ctx context.Context, d *disk, m *wire.Replicate) er
 		return d.check(err)
 	}
 	defer imp.Abort()
-	err = (&fetcher{s: s}).fetch(ctx, &m.Loc, imp)
+	err = (&fetcher{s: s}).fetch(ctx, m, imp)
 	if err == nil {
 		err = imp.Commit()
 	}
@@ -58,7 +58,7 @@ func (s *Server) importMany(ctx context.Context, d *disk, list []*wire.Replicate
 		if imports[i], errs[i] = repair.Begin(list[i].Loc.Chunk, list[i].Version); errs[i] != nil {
 			return
 		}
-		if errs[i] = f.fetch(ctx, &list[i].Loc, imports[i]); errs[i] != nil {
+		if errs[i] = f.fetch(ctx, list[i], imports[i]); errs[i] != nil {
 			imports[i].Abort()
 		}
 	})

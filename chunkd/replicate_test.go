@@ -53,5 +53,6 @@ func TestFailuresOfSources(t *testing.T) {
 	wantCode(t, f.failed(1, broken, status.DiskFailed), status.NoChunk) // else the target gives up its own disk
 	wantCode(t, f.failed(1, silent, status.Timeout), status.Timeout)
 	must(t, f.silence(broken.Server))
-	wantCode(t, f.fetch(bg, &wire.ChunkLoc{Chunk: 2, Replicas: []wire.Replica{silent}}, nil), status.Timeout)
+	m := &wire.Replicate{Loc: wire.ChunkLoc{Chunk: 2, Replicas: []wire.Replica{silent}}}
+	wantCode(t, f.fetch(bg, m, nil), status.Timeout)
 }

@@ -52,6 +52,9 @@ func (a *agent) pass(ctx context.Context, c *link.Conn) error {
 		return err
 	}
 	for _, d := range n.arrived {
+		if a.s.leader.Load() == c {
+			d.awaitAudit()
+		}
 		if err := a.list(ctx, c, d); err != nil {
 			return err
 		}
@@ -115,7 +118,9 @@ func (a *agent) reportChanges(ctx context.Context, c *link.Conn, n *news) error 
 		if err != nil {
 			return wire.Copy{}, false
 		}
-		return replica.Info(info).Copy(id, d.id), true
+		k := replica.Info(info).Copy(id, d.id)
+		k.Damaged = k.Damaged || a.s.isBroken(id)
+		return k, true
 	}
 	for r := range n.changes.Reports(reportBatch, stat) {
 		if err := a.call(ctx, c, r); err != nil {

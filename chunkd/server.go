@@ -30,6 +30,7 @@ type Server struct {
 	intake   intake
 	fence    *fence
 	mark     marker
+	leader   atomic.Pointer[link.Conn] // the last connection on which a master has said that it leads
 	tokens   *tokens
 	guests   *guests
 	reserved reservations
@@ -56,7 +57,7 @@ type Server struct {
 	closed  error // result of Close
 
 	mu     sync.Mutex // guards shelf.cluster and what follows
-	broken map[chunk.ID]struct{}
+	broken map[chunk.ID]damageKind
 }
 
 // Start opens the disks, listens, and begins to register with the masters. It
@@ -71,7 +72,7 @@ func Start(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("chunkserver: %w", err)
 	}
-	s := &Server{cfg: cfg, log: cfg.Log, met: newMeters(cfg.Metrics), memory: buffer.NewGate(cfg.Memory), broken: make(map[chunk.ID]struct{})}
+	s := &Server{cfg: cfg, log: cfg.Log, met: newMeters(cfg.Metrics), memory: buffer.NewGate(cfg.Memory), broken: make(map[chunk.ID]damageKind)}
 	s.site.Store(&site{cfg.Rack, cfg.Labels})
 	s.guests = newGuests(cfg.strangerTime, cfg.Log)
 	s.tokens, s.backlog = newTokens(cfg.Keys, s.masterTime, s.guests), newBacklog(s.backlogLimit)
@@ -215,14 +216,23 @@ func (s *Server) lost(d *disk) {
 	}
 }
 
+// damageKind is what is wrong with a copy, the worse the higher.
+type damageKind uint8
+
+const (
+	undamaged  damageKind = iota
+	badBlocks             // reads of some blocks fail
+	lostWrites            // reads may succeed with old bytes
+)
+
 // damaged notes chunks whose bytes do not match their checksums, or may not be
 // the last ones, and tells the masters, once.
-func (s *Server) damaged(d *disk, ids ...chunk.ID) {
+func (s *Server) damaged(d *disk, kind damageKind, ids ...chunk.ID) {
 	s.mu.Lock()
 	ids = slices.DeleteFunc(slices.Clone(ids), func(id chunk.ID) bool {
-		_, known := s.broken[id]
-		s.broken[id] = struct{}{}
-		return known
+		was := s.broken[id]
+		s.broken[id] = max(was, kind)
+		return was != undamaged
 	})
 	s.mu.Unlock()
 	if len(ids) == 0 {

@@ -1,6 +1,7 @@
 package chunkd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -165,11 +166,11 @@ func (s *shelf) search(id chunk.ID) (*disk, segment.Info, error) {
 	return nil, segment.Info{}, status.Errorf(status.NoChunk, "chunk %v", id)
 }
 
-// findAt is find for a copy whose version must be in lo..hi.
+// findAt is find for a copy that is to be read, and whose version must be in lo..hi.
 func (s *shelf) findAt(id chunk.ID, lo, hi chunk.Version) (*disk, segment.Info, error) {
 	d, info, err := s.find(id)
 	if err == nil {
-		err = replica.CheckVersion(id, info.Version, lo, hi)
+		err = cmp.Or(replica.CheckVersion(id, info.Version, lo, hi), replica.CheckTrusted(id, replica.Info(info)))
 	}
 	return d, info, err
 }

@@ -40,6 +40,12 @@ func (l *loop) oldNotes(q *request, m *wire.OldNotes) {
 	l.respond(q, reply, err)
 }
 
+// audit answers wire.Audit.
+func audit(l *loop, q *request, m *wire.Audit) {
+	reply, err := l.chunks.Audits.Audit(peerOf(q.conn), m)
+	l.respond(q, reply, err)
+}
+
 // faults answers wire.Faults, of a mount or a chunkserver.
 func (l *loop) faults(q *request, m *wire.Faults) {
 	if q.s.confined() {

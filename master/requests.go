@@ -137,6 +137,7 @@ var requests = map[wire.Kind]*row{
 	wire.KindBeat:     {handler: message((*loop).beat), allow: chunkservers | inGrace | anyMaster},
 	wire.KindTrouble:  {handler: message((*loop).trouble), allow: chunkservers | inGrace | anyMaster},
 	wire.KindDiskLoad: {handler: message((*loop).diskLoad), allow: chunkservers | inGrace | anyMaster},
+	wire.KindAudit:    {handler: message(audit), allow: chunkservers | inGrace},
 	wire.KindOldNotes: {handler: message((*loop).oldNotes), allow: chunkservers | inGrace},
 }
 

@@ -112,7 +112,7 @@ func (l *loop) observeCluster() *report.Leader {
 		c.CodingBlocked = m.Coding.Lacking()
 	}
 	c.Key = observeKey(l, c.Servers)
-	c.Access = l.credentials.Status()
+	c.Access, c.Events = l.credentials.Status(), state.Events(l.st)
 	if l.cfg.Concerns != nil {
 		c.Concerns = l.cfg.Concerns()
 	}

@@ -55,15 +55,18 @@ func (fl *frameLog) frameOf(r *record) *frame {
 }
 
 // SetVersion gives a chunk another version, durably, and starts counting its writes
-// anew. Errors: status.NoChunk.
+// anew. At version 0 it is not Info.Open. Errors: status.NoChunk.
 func (s *Store) SetVersion(id chunk.ID, v chunk.Version) error {
 	s.mu.Lock()
 	f, err := s.logState(id, func(r *record, e *entry) error {
 		if r == nil || !r.alive() {
 			return status.Errorf(status.NoChunk, "chunk %v", id)
 		}
-		e.version, e.writes, e.hide, e.base = v, 0, r.hide, r.base
-		if v == r.version {
+		e.version, e.writes, e.hide, e.base = v, r.writes&writeFlags, r.hide, r.base
+		switch v {
+		case 0:
+			e.writes &^= flagOpen
+		case r.version:
 			e.writes = r.writes
 		}
 		return nil
@@ -150,6 +153,7 @@ func (s *Store) delete(id chunk.ID, most chunk.Version) (*frame, error) {
 	}
 	if s.readOnly { // in memory only
 		s.setAlive(r, false)
+		s.opened.follow(r, 0)
 		s.hidden += hidden(r.length)
 		return nil, nil
 	}

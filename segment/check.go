@@ -201,7 +201,8 @@ func (v *chunkView) print(w io.Writer, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(w).Encode(v)
 	}
-	if _, err := fmt.Fprintf(w, "chunk %v version %d writes %d length %d extents %d\n", v.Chunk, v.Version, v.Writes, v.Length, len(v.Extents)); err != nil {
+	if _, err := fmt.Fprintf(w, "chunk %v version %d writes %d%s length %d extents %d\n", v.Chunk, v.Version,
+		v.Writes&^writeFlags, flagNames(v.Writes), v.Length, len(v.Extents)); err != nil {
 		return err
 	}
 	for _, e := range v.Extents {

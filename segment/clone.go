@@ -16,7 +16,7 @@ var errMade = errors.New("the chunk is there")
 // was written to it.
 //
 // Errors: status.NoChunk and status.StaleVersion of either chunk, status.Corrupt if the other one is known to be
-// damaged, status.NoSpace, status.DiskFailed, status.Closed.
+// damaged, status.Again if it is doubted, status.NoSpace, status.DiskFailed, status.Closed.
 func (s *Store) Clone(from chunk.ID, fromVersion chunk.Version, to chunk.ID, toVersion chunk.Version) error {
 	if from == to {
 		return status.Errorf(status.Invalid, "chunk %v: clone of itself", from)
@@ -92,6 +92,8 @@ func (s *Store) beginClone(from chunk.ID, fromVersion chunk.Version, to chunk.ID
 			return nil, status.Errorf(status.StaleVersion, "chunk %v has version %d, not %d", from, r.version, fromVersion)
 		case r.flags&recDamaged != 0:
 			return nil, status.Errorf(status.Corrupt, "chunk %v: not cloned", from)
+		case s.opened.doubts(from):
+			return nil, status.Errorf(status.Again, "chunk %v is doubted", from)
 		}
 		if err := s.spaceFor(0, 0, 0, fillWrite); err != nil {
 			return nil, err
@@ -103,6 +105,7 @@ func (s *Store) beginClone(from chunk.ID, fromVersion chunk.Version, to chunk.ID
 			continue
 		}
 		imp := &Import{store: s, id: to, version: toVersion, number: s.nextLSN(), fresh: true}
+		imp.writes = r.writes & flagIncomplete
 		s.imports[imp.number] = imp
 		s.index.lend(to, &imp.body, r.extents())
 		return imp, nil

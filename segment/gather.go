@@ -114,7 +114,8 @@ func (s *Store) gatherWrite(w *Write, imp *Import) *frame {
 		return nil
 	}
 	st, r := g.streams[key], s.index.find(w.Chunk)
-	if st != nil && st == g.logging || imp == nil && (r == nil || !r.alive() || r.version != w.Version) {
+	if st != nil && st == g.logging || imp == nil && (r == nil || !r.alive() || r.version != w.Version ||
+		w.Open && r.writes&flagOpen == 0) {
 		return nil
 	}
 	if st == nil {

@@ -16,7 +16,7 @@ type Import struct {
 	id      chunk.ID
 	version chunk.Version
 	number  uint64 // LSN drawn at Begin: its name in the log
-	writes  uint32 // at version
+	writes  uint32 // as in record
 	fresh   bool   // the chunk must not exist
 	shared  bool   // its frames wait for those of other copies
 
@@ -41,7 +41,6 @@ func (s *Store) Begin(id chunk.ID, version chunk.Version) (*Import, error) {
 // that they are computed. Parts never written are holes. Errors are those of
 // Store.Write.
 func (imp *Import) Write(off uint32, data []byte, sums []uint32) error {
-	s := imp.store
 	if len(data) == 0 || len(data) > chunk.Size || uint64(off)+uint64(len(data)) > chunk.Size {
 		return status.Errorf(status.Invalid, "chunk %v: import of %d bytes at %d", imp.id, len(data), off)
 	}
@@ -49,6 +48,12 @@ func (imp *Import) Write(off uint32, data []byte, sums []uint32) error {
 	if !ok {
 		return status.Errorf(status.Corrupt, "chunk %v: data of the import at %d", imp.id, off)
 	}
+	return imp.add(off, data, sums)
+}
+
+// add is Write without the checks.
+func (imp *Import) add(off uint32, data []byte, sums []uint32) error {
+	s := imp.store
 	w := Write{Chunk: imp.id, Off: off, Len: uint32(len(data)), Data: data, Sums: sums}
 	if s.gatherable(&w) {
 		ownRoom(&w)

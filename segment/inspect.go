@@ -77,6 +77,7 @@ type (
 		Containers uint32    `json:"containers"`
 		Created    time.Time `json:"created"`
 		Mark       string    `json:"mark,omitempty"`
+		Stamp      uint32    `json:"stamp,omitempty"`
 	}
 	tableView struct {
 		Generation uint64       `json:"table_generation"`
@@ -189,7 +190,7 @@ func (p *inspector) object(v any) {
 func (p *inspector) superblock() {
 	s := &p.super
 	v := superView{s.generation, s.format(), fmt.Sprintf("%016x", s.id.Disk), s.id.Server.String(), s.id.Cluster, s.epoch, s.lsn, s.segment, s.perFile,
-		s.containers, time.Unix(0, s.created).UTC(), ""}
+		s.containers, time.Unix(0, s.created).UTC(), "", s.stamp}
 	if s.mark != (chunk.Mark{}) {
 		v.Mark = s.mark.String()
 	}
@@ -201,6 +202,9 @@ func (p *inspector) superblock() {
 	p.printf("  format %d, %d containers of %d segments of %d bytes, created %s\n", v.Format, v.Containers, v.PerFile, v.Segment, v.Created.Format(time.RFC3339))
 	if v.Mark != "" {
 		p.printf("  mark of the changelog %s\n", v.Mark)
+	}
+	if v.Stamp != 0 {
+		p.printf("  stamp %d\n", v.Stamp)
 	}
 }
 
@@ -325,7 +329,8 @@ func (p *inspector) frame(g *segment, f *foundFrame) (frameView, error) {
 
 // String is the entry as text.
 func (e *entryView) String() string {
-	s := fmt.Sprintf("%s chunk %v lsn %d version %d writes %d", e.Kind, e.Chunk, e.LSN, e.Version, e.Writes)
+	s := fmt.Sprintf("%s chunk %v lsn %d version %d writes %d", e.Kind, e.Chunk, e.LSN, e.Version, e.Writes&^writeFlags)
+	s += flagNames(e.Writes)
 	switch e.Kind {
 	case "data":
 		s += fmt.Sprintf(" bytes %d+%d at %d sums %d", e.Off, e.Len, e.Pos, e.Sums)

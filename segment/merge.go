@@ -127,7 +127,7 @@ func (mg *merger) mergeRun(id chunk.ID, from, window uint32, least int) (run []e
 		return nil, chunk.Size
 	}
 	r := s.index.find(id)
-	if r == nil || !r.alive() || r.flags&(recDamaged|recSwitch) != 0 {
+	if r == nil || !r.alive() || r.flags&(recDamaged|recSwitch) != 0 || r.writes&flagIncomplete != 0 {
 		return nil, chunk.Size
 	}
 	l := s.index.all(r.extents())

@@ -19,7 +19,7 @@ import (
 // that is touched is read whole and checked. Read sees every Write that has returned.
 //
 // Errors: status.NoChunk, status.StaleVersion if the version is not in min..max,
-// status.Corrupt if stored bytes do not match their sums or cannot be read,
+// status.Corrupt if stored bytes do not match their sums or cannot be read, or are lost (ErrLost),
 // status.Invalid outside of the chunk. On an error buf's contents are undefined.
 func (s *Store) Read(id chunk.ID, lowest, highest chunk.Version, off uint32, buf []byte, sums []uint32) ([]uint32, error) {
 	return readAs(s, iosched.Read, id, lowest, highest, off, buf, sums)
@@ -57,6 +57,9 @@ func readAs(
 	err = r.run()
 	s.letGo(r)
 	if err != nil {
+		if info, _ := s.Stat(id); info.Incomplete && errors.Is(err, ErrLost) {
+			return sums, fmt.Errorf("chunk %v: %w", id, ErrLost)
+		}
 		s.damaged(id, err)
 		return sums, status.Errorf(status.Corrupt, "chunk %v: %v", id, err)
 	}
@@ -223,10 +226,13 @@ func (r *reader) run() error {
 // not cost its neighbours, and a bit that was lost on the way is not lost on the disk.
 func (r *reader) trust(p *source) error {
 	if p.f != nil {
-		if bad := chunk.Verify(p.sums, p.off-p.pre(), p.buf); bad >= 0 {
+		if chunk.Verify(p.sums, p.off-p.pre(), p.buf) < 0 {
+			return nil
+		}
+		if bad := verifyKept(p.sums, p.off-p.pre(), p.buf); bad >= 0 {
 			return fmt.Errorf("segment %d: piece %d of the %d bytes at %d failed its checksum in memory", p.seg, bad, len(p.buf), p.start())
 		}
-		return nil
+		return r.lost()
 	}
 	if r.list[p.lead].op.Err == nil && chunk.Verify(p.sums, p.off-p.pre(), p.buf) < 0 {
 		return nil
@@ -235,7 +241,18 @@ func (r *reader) trust(p *source) error {
 		p.mem = engine.Alloc(len(p.buf))
 		p.buf = p.mem[:len(p.buf)]
 	}
-	return p.readPieces()
+	if err := p.readPieces(); err != nil || chunk.Verify(p.sums, p.off-p.pre(), p.buf) < 0 {
+		return err
+	}
+	return r.lost()
+}
+
+// lost is the result for a source with lost pieces. The cleaner and the scrubber take them as they are.
+func (r *reader) lost() error {
+	if r.buf == nil {
+		return nil
+	}
+	return ErrLost
 }
 
 // readPieces reads the bytes of a source one piece after the other, up to the first that is
@@ -251,7 +268,7 @@ func (p *source) readPieces() error {
 		span := (from + n - block + edgeMask) &^ edgeMask
 		err := p.g.file.ReadAt(b[:span], p.g.base+int64(block))
 		piece := b[from-block:][:n]
-		if err == nil && chunk.Verify(p.sums[k:k+1], first+at, piece) >= 0 {
+		if err == nil && verifyKept(p.sums[k:k+1], first+at, piece) >= 0 {
 			err = errors.New("it fails its checksum")
 		}
 		if err != nil {
@@ -426,9 +443,12 @@ func (s *Store) damaged(id chunk.ID, err error) {
 	s.mu.Lock()
 	defer s.unlock()
 	if r := s.index.find(id); r != nil && r.alive() {
-		s.announceDamage(r, err)
+		s.announceDamage(r, badBlocks{err})
 	}
 }
+
+// badBlocks is the error of a read of stored bytes.
+type badBlocks struct{ error }
 
 // Map lists the runs of data of a chunk in ascending order, neighbours joined. Errors:
 // status.NoChunk.

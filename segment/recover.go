@@ -351,7 +351,7 @@ func verifyPayload(buf []byte, f *foundFrame) error {
 			return nil
 		}
 		data := buf[e.pos-uint32(e.pre) : e.pos+e.len+uint32(e.post)]
-		if bad := chunk.Verify(sums, e.off-uint32(e.pre), data); bad >= 0 {
+		if bad := verifyKept(sums, e.off-uint32(e.pre), data); bad >= 0 {
 			return fmt.Errorf("chunk %v: piece %d of %d bytes at %d fails its checksum", e.chunk, bad, e.len, e.off)
 		}
 		return nil

@@ -35,11 +35,14 @@ func (r Repair) Begin(id chunk.ID, version chunk.Version) (*Import, error) {
 }
 
 // BeginMove is Begin for a chunk that comes from another store of the chunkserver, where Stat has described it. It
-// keeps its count of writes.
+// keeps its count of writes, and stays open if it is.
 func (r Repair) BeginMove(id chunk.ID, info Info) (*Import, error) {
 	imp, err := r.Store.Begin(id, info.Version)
 	if err == nil {
 		imp.shared, imp.writes = info.Length <= sharedLength, uint32(info.Writes)
+		if info.Open {
+			imp.writes |= flagOpen
+		}
 	}
 	return imp, err
 }

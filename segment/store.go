@@ -109,6 +109,7 @@ type Store struct {
 	closing     bool
 	readOnly    bool // see OpenReadOnly; constant once the store is open
 	hidden      hidden
+	opened      openChunks
 	warned      bool // that it is nearly full
 	pacing      pacing
 
@@ -145,6 +146,10 @@ type Info struct {
 	Version chunk.Version
 	Length  uint32 // bytes up to the end of the last data
 	Writes  uint64 // writes taken at Version
+
+	Open       bool // it was written with Write.Open, and not finalized since: see Ledger
+	Doubted    bool // it has been Open since before the store was opened, and Ledger.Trust was not called
+	Incomplete bool // it may have lost pieces: see Import.Lose
 }
 
 // Range is a run of bytes of a chunk.
@@ -173,6 +178,9 @@ type Event struct {
 	Kind  EventKind
 	Chunk chunk.ID
 	Err   error
+
+	// Blocks says of Damaged that reads fail where the damage is. Else entries may be missing, and old bytes show.
+	Blocks bool
 }
 
 func (c *Config) defaults() {
@@ -260,6 +268,7 @@ func (s *Store) open(cfg *Config) error {
 	if err := s.recover(cmp.Or(cfg.IndexCache, defaultIndexCache), cfg.inMemory()); err != nil {
 		return err
 	}
+	s.opened.doubtAll(&s.index.dir)
 	if err := s.measure(); err != nil {
 		return err
 	}
@@ -426,7 +435,7 @@ func (s *Store) announceDamage(r *record, err error) {
 	if r.flags&recDamaged != 0 {
 		return
 	}
-	if !s.announce(Event{Kind: Damaged, Chunk: r.id, Err: err}) {
+	if !s.announce(Event{Kind: Damaged, Chunk: r.id, Err: err, Blocks: errors.As(err, new(badBlocks))}) {
 		return
 	}
 	r.flags |= recDamaged
@@ -543,14 +552,19 @@ func (s *Store) Stat(id chunk.ID) (Info, bool) {
 	if r == nil || !r.alive() {
 		return Info{}, false
 	}
+	info := r.info()
 	if st := s.gathered.of(id); st != nil {
-		return st.info, true
+		info = st.info
 	}
-	return r.info(), true
+	info.Doubted = info.Open && s.opened.doubts(id)
+	return info, true
 }
 
 func (r *record) info() Info {
-	return Info{Version: r.version, Length: r.length, Writes: uint64(r.writes)}
+	return Info{
+		Version: r.version, Length: r.length, Writes: uint64(r.writes &^ writeFlags),
+		Open: r.writes&flagOpen != 0, Incomplete: r.writes&flagIncomplete != 0,
+	}
 }
 
 // Chunks calls fn for every chunk, in no order, until it returns false. Chunks that come

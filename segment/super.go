@@ -42,6 +42,7 @@ type super struct {
 	id         Identity
 	epoch      uint64
 	mark       chunk.Mark
+	stamp      uint32 // see Ledger
 	lsn        uint64 // LSNs below this may have been used
 	segment    uint32 // bytes of a segment
 	perFile    uint32 // segments of a container
@@ -67,6 +68,7 @@ func (s *super) put(b []byte, copy int) {
 	le.PutUint64(b[markAt:], s.mark.Term)
 	le.PutUint64(b[markAt+8:], s.mark.Index)
 	s.scrub.put(b)
+	le.PutUint32(b[stampAt:], s.stamp)
 	s.root.put(b)
 	le.PutUint64(b[64:], s.lsn)
 	le.PutUint64(b[72:], uint64(s.created))
@@ -125,6 +127,7 @@ func decodeSuper(b []byte, copy int) (super, error) {
 	s.id.Cluster = string(b[84 : 84+n])
 	s.mark = chunk.Mark{Term: le.Uint64(b[markAt:]), Index: le.Uint64(b[markAt+8:])}
 	s.scrub.get(b)
+	s.stamp = le.Uint32(b[stampAt:])
 	return s, s.root.get(b)
 }
 

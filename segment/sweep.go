@@ -90,7 +90,7 @@ func (w *sweep) check(s *Store, from, to uint32, extents []swept) {
 	s.inTurn(iosched.Scrub, w.g, from, func() { err = s.readAt(w.g, buf, from) })
 	for _, e := range extents {
 		sums := w.sums[e.sums:][:chunk.Pieces(e.off, e.len)]
-		if err != nil || chunk.Verify(sums, e.off, buf[e.start-from:][:e.len]) >= 0 {
+		if err != nil || verifyKept(sums, e.off, buf[e.start-from:][:e.len]) >= 0 {
 			w.suspects = append(w.suspects, e.chunk)
 		} else {
 			s.stat.scrubbed.Add(int(e.len))

@@ -24,6 +24,7 @@ type Write struct {
 	Version chunk.Version // of the chunk from now on; not lower than it is
 	What    uint8
 	Create  bool // make the chunk if it does not exist
+	Open    bool // the chunk is Info.Open from now on
 	Off     uint32
 	Len     uint32 // bytes; for WriteData len(Data), for WriteTrim not used
 	Data    []byte
@@ -158,21 +159,13 @@ func (s *Store) write(w *Write) (f *frame, kept bool, err error) {
 		return f, true, nil
 	}
 	p := s.partOf(w)
-	first := true
+	count := uint32(1)
 	f, err = s.writeParts(&p, func(e entry) (entry, error) {
 		r := s.index.find(w.Chunk) // looked up for each part: mu may have been given up
 		if err := s.fits(r, w); err != nil {
 			return e, err
 		}
-		r = s.index.make(w.Chunk)
-		e.version, e.writes = w.Version, 1
-		if r.alive() && r.version == w.Version {
-			e.writes = r.writes
-			if first {
-				e.writes++
-			}
-		}
-		first = false
+		e.version, e.writes, count = w.Version, writesAfter(s.index.make(w.Chunk), w, count), 0
 		return e, nil
 	})
 	return f, p.kept, err
@@ -301,15 +294,13 @@ func (s *Store) writeZero(w *Write) (*frame, error) {
 		return nil, err
 	}
 	r := s.index.make(w.Chunk)
-	e := entry{kind: kindZero, chunk: w.Chunk, lsn: s.nextLSN(), off: w.Off, len: w.Len, version: w.Version, writes: 1}
+	e := entry{kind: kindZero, chunk: w.Chunk, lsn: s.nextLSN(), off: w.Off, len: w.Len, version: w.Version}
 	if w.Len == 0 { // a trim at the very end
 		e.off, e.len = chunk.Size-1, 1
 		e.kind = kindState
 		e.hide, e.base = r.hide, r.base
 	}
-	if r.alive() && r.version == w.Version {
-		e.writes = r.writes + 1
-	}
+	e.writes = writesAfter(r, w, 1)
 	s.log1(f, &e, nil)
 	s.frames.want(f)
 	return f, nil
@@ -543,6 +534,7 @@ func (s *Store) apply(r *record, e *entry, g *segment, pos uint32, sums []uint32
 	case e.kind == kindDelete:
 		x.dropMap(r)
 		s.setAlive(r, false)
+		s.opened.follow(r, 0)
 		x.point(&r.attest, noSegment)
 		x.point(&r.state, g.n)
 		r.hide, r.base, r.version, r.writes, r.length, r.flags = e.lsn, 0, 0, 0, 0, r.flags&^recOfChunk|recDead
@@ -554,6 +546,7 @@ func (s *Store) apply(r *record, e *entry, g *segment, pos uint32, sums []uint32
 	}
 	if e.imp == 0 && e.flags&flagMoved == 0 {
 		s.setAlive(r, true)
+		s.opened.follow(r, e.writes)
 		r.version, r.writes = e.version, e.writes
 		s.index.point(&r.attest, g.n)
 	}

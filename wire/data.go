@@ -138,6 +138,9 @@ type Map struct {
 	Min     chunk.Version
 	Version chunk.Version
 	Token   []byte
+
+	// Strict has a copy refused of which writes may be missing, as after damage to the log. With the feature Healing.
+	Strict bool
 }
 
 func (*Map) Kind() Kind { return KindMap }
@@ -146,6 +149,9 @@ func (m *Map) Fields(c *codec.Codec) {
 	c.U32((*uint32)(&m.Min))
 	c.U32((*uint32)(&m.Version))
 	c.Bytes(&m.Token, maxToken)
+	if has(c, Healing) {
+		c.Bool(&m.Strict)
+	}
 }
 
 // Range is a run of bytes of a chunk.

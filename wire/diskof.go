@@ -26,10 +26,14 @@ func (m *DiskOf) Fields(c *codec.Codec) {
 type DiskOfReply struct {
 	Disk       uint64 // its identity
 	Rotational bool   // it is a hard disk
+	Incomplete bool   // for Replicate.Heal: the new copy has lost blocks. With the feature Healing.
 }
 
 func (*DiskOfReply) Kind() Kind { return KindDiskOfReply }
 func (m *DiskOfReply) Fields(c *codec.Codec) {
 	c.U64(&m.Disk)
 	c.Bool(&m.Rotational)
+	if has(c, Healing) {
+		c.Bool(&m.Incomplete)
+	}
 }

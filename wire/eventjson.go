@@ -19,6 +19,7 @@ const (
 	EventDiskMissing   EventKind = "disk-missing"
 	EventDiskBack      EventKind = "disk-back"
 	EventDiskForgotten EventKind = "disk-forgotten"
+	EventDiskSetBack   EventKind = "disk-set-back" // it has started from an earlier copy of itself
 
 	EventMasterStarted  EventKind = "master-started"  // a master leads, and knows of no leader before it
 	EventMasterFailover EventKind = "master-failover" // a master leads in place of another one
@@ -57,7 +58,7 @@ const (
 func EventKinds() []EventKind {
 	return []EventKind{
 		EventServerLost, EventServerBack, EventServerForgotten,
-		EventDiskFailed, EventDiskMissing, EventDiskBack, EventDiskForgotten,
+		EventDiskFailed, EventDiskMissing, EventDiskBack, EventDiskForgotten, EventDiskSetBack,
 		EventMasterStarted, EventMasterFailover, EventMasterHandover, EventMasterAdded, EventMasterRemoved,
 		EventMaintenanceBegun, EventMaintenanceEnded, EventDrainBegun, EventDrainEnded, EventDrainCancelled,
 		EventClassCreated, EventClassChanged, EventClassRemoved,

@@ -121,6 +121,8 @@ const (
 	KindMeasure
 	KindMeasureReply
 	KindBeatReply
+	KindAudit // of the chunkserver
+	KindAuditReply
 )
 
 // A mount or chunkserver to a chunkserver.

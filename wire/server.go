@@ -148,6 +148,7 @@ type Copy struct {
 	Version chunk.Version
 	Length  uint32 // bytes up to the end of the last data
 	Disk    uint64 // in a Report: the identity of the disk that has it; 0: not known
+	Damaged bool   // in a Report: some of its blocks cannot be read. With the feature Healing.
 }
 
 func (k *Copy) Fields(c *codec.Codec) {
@@ -156,6 +157,9 @@ func (k *Copy) Fields(c *codec.Codec) {
 	c.U32(&k.Length)
 	if has(c, DiskPlacement) {
 		c.U64(&k.Disk)
+	}
+	if has(c, Healing) {
+		c.Bool(&k.Damaged)
 	}
 }
 
@@ -265,6 +269,9 @@ type Replicate struct {
 	Version chunk.Version
 
 	NameDisk bool // the reply is a DiskOfReply with the disk of the copy. With the feature DiskPlacement.
+	// Heal: Loc has all copies, damaged ones and that of the server itself included. A block that all of them refuse is
+	// marked as lost in the new copy: see DiskOfReply.Incomplete. With the feature Healing.
+	Heal bool
 }
 
 func (*Replicate) Kind() Kind { return KindReplicate }
@@ -274,6 +281,9 @@ func (m *Replicate) Fields(c *codec.Codec) {
 	c.U32((*uint32)(&m.Version))
 	if has(c, DiskPlacement) {
 		c.Bool(&m.NameDisk)
+	}
+	if has(c, Healing) {
+		c.Bool(&m.Heal)
 	}
 }
 
@@ -333,12 +343,17 @@ func (m *Clone) Fields(c *codec.Codec) {
 type Digest struct {
 	Epoch uint64
 	Chunk chunk.ID
+
+	Tolerant bool // damage is no error: see DigestReply.Damaged. With the feature Healing.
 }
 
 func (*Digest) Kind() Kind { return KindDigest }
 func (m *Digest) Fields(c *codec.Codec) {
 	c.U64(&m.Epoch)
 	codec.Uint(c, &m.Chunk)
+	if has(c, Healing) {
+		c.Bool(&m.Tolerant)
+	}
 }
 
 // DigestReply: Writes counts the writes taken at Version. Blocks has one CRC32C
@@ -352,6 +367,10 @@ type DigestReply struct {
 	// Runs is a checksum of where the copy has data: in an overlay a hole and stored zeros differ. With the feature
 	// Stripes.
 	Runs uint32
+
+	// With the feature Healing:
+	Damaged bool // not all of it can be read, so there are no Blocks and Runs
+	Doubted bool // see Audit.Doubted
 }
 
 func (*DigestReply) Kind() Kind { return KindDigestReply }
@@ -362,5 +381,9 @@ func (m *DigestReply) Fields(c *codec.Codec) {
 	c.U32s(&m.Blocks, maxItems)
 	if has(c, Stripes) {
 		c.U32(&m.Runs)
+	}
+	if has(c, Healing) {
+		c.Bool(&m.Damaged)
+		c.Bool(&m.Doubted)
 	}
 }

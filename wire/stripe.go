@@ -179,7 +179,7 @@ type Recode struct {
 	From  ChunkLoc
 	K     uint8
 	To    []Part
-	// Salvage has zeros written for the blocks of the stripe that can be neither read nor computed. Parts without
+	// Salvage has zeros written for the blocks that can be neither read nor computed. Parts without
 	// Replicas are lost for good, and so is what a chunkserver calls damaged; any other failure of a part ends the
 	// order. Not with RecodeParts.
 	Salvage bool

@@ -25,6 +25,8 @@ type content struct {
 
 	salvage bool              // see wire.Recode
 	lost    map[uint32]uint32 // the bytes that it has given up of each block, which may be loaded twice
+
+	lostOverlay [chunk.Size / ioSize]uint32 // those of the replicas, by the read: reads are concurrent
 }
 
 // openChunk maps the bytes of a chunk that count. A stripe of which nothing shows need not be readable.
@@ -104,6 +106,9 @@ func (t *content) zeroed() (bytes uint32) {
 	for _, n := range t.lost {
 		bytes += n
 	}
+	for _, n := range t.lostOverlay {
+		bytes += n
+	}
 	return bytes
 }
 
@@ -173,7 +178,7 @@ func (t *content) layOver(w *window, off, end uint32) error {
 	from = from / stripe.Unit * stripe.Unit
 	b := blocksOf(t.cluster.Alloc(int(to - from)))
 	defer t.cluster.Free(b.data)
-	if err := t.overlay.read(from, b); err != nil {
+	if err := t.readOverlay(from, b, &t.lostOverlay[off/ioSize]); err != nil {
 		return err
 	}
 	for at := from; at < to; at += stripe.Unit {
@@ -182,6 +187,28 @@ func (t *content) layOver(w *window, off, end uint32) error {
 		for _, g := range t.overlay.runs(at, stop) {
 			dst.take(src, max(g.Off, at)-at, min(g.Off+g.Len, stop)-at)
 		}
+	}
+	return nil
+}
+
+// readOverlay is source.read that goes on in halves if all replicas are damaged. A salvage takes zeros for a block that
+// none has, and adds its bytes to lost.
+func (t *content) readOverlay(off uint32, b blocks, lost *uint32) error {
+	err := t.overlay.read(off, b)
+	half := b.size() / chunk.Block / 2 * chunk.Block
+	switch {
+	case !isDamage(err), !t.salvage && (half == 0 || len(t.overlay.loc.Replicas) == 1):
+		return err
+	case half > 0:
+		if err := t.readOverlay(off, b.cut(0, half), lost); err != nil {
+			return err
+		}
+		return t.readOverlay(off+half, b.cut(half, b.size()), lost)
+	}
+	b.clear()
+	end := min(off+chunk.Block, t.valid)
+	for _, g := range t.overlay.runs(off, end) {
+		*lost += min(g.Off+g.Len, end) - max(g.Off, off)
 	}
 	return nil
 }

@@ -23,6 +23,7 @@
 // # Bad blocks
 //
 // A row that is short of parts asks the damaged ones again, for its own units and then block by block: see
-// stripeReader.mend. A block that can be neither read nor computed fails the order if any of it counts. With
+// stripeReader.mend. Of replicas that are all damaged each block is taken from one that has it.
+// A block that can be neither read nor computed fails the order if any of it counts. With
 // wire.Recode.Salvage it becomes zeros, and since there is nothing better, parity is used even if no table is left.
 package recode

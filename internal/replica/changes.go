@@ -52,5 +52,5 @@ func (c *Changes) Reports(batch int, stat func(chunk.ID) (wire.Copy, bool)) iter
 
 // Copy is the replica as a report lists it, on the disk with an identity.
 func (i Info) Copy(id chunk.ID, disk uint64) wire.Copy {
-	return wire.Copy{Chunk: id, Version: i.Version, Length: i.Length, Disk: disk}
+	return wire.Copy{Chunk: id, Version: i.Version, Length: i.Length, Disk: disk, Damaged: i.Incomplete}
 }

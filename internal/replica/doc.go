@@ -24,6 +24,10 @@
 // A [RecodeHost] runs package recode. Its own targets go through [BeginPart] and [CommitPart]; those of other
 // chunkservers arrive as writes with a [PartToken]. [SparseSpan] is the rule for reads of an overlay.
 //
+// # Disks that were set back
+//
+// An [Auditor] for each disk has the leader judge the replicas that were being written when the disk was last in use.
+//
 // # Moves
 //
 // [Move] takes replicas to another disk of the chunkserver, on a master's order or as a [Rebalancer] plans.

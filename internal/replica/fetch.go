@@ -1,27 +1,73 @@
 package replica
 
 import (
+	"cmp"
 	"iter"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/readplan"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
 // The rules for Disk.Import: it asks a source which ranges of the chunk have data, and reads them block by block.
 
-// TrySources calls ask for the servers of loc other than self, from the one at index first on, until one succeeds. It
-// returns the last error.
+// TrySources calls ask for the servers of loc other than self, from the one at index first on, until one succeeds. For
+// the error see readplan.Worse.
 func TrySources(loc *wire.ChunkLoc, self chunk.Server, first int, ask func(wire.Replica) error) error {
-	var err error = status.Errorf(status.NoChunk, "no other server to copy from")
+	var failure error
 	for i := range loc.Replicas {
 		if r := loc.Replicas[(first+i)%len(loc.Replicas)]; r.Server != self {
-			if err = ask(r); err == nil {
-				break
+			err := ask(r)
+			if err == nil {
+				return nil
 			}
+			failure = readplan.Worse(failure, err)
 		}
 	}
-	return err
+	return cmp.Or(failure, status.Errorf(status.NoChunk, "no other server to copy from"))
+}
+
+// MapDamaged begins a copy with wire.Replicate.Heal. It asks all servers of loc for their maps, and returns one of them
+// and the servers that have given theirs. all: no other can have a block, so what these lack is lost.
+func MapDamaged(
+	loc wire.ChunkLoc, ask func(wire.Replica) ([]wire.Range, error),
+) (sources wire.ChunkLoc, ranges []wire.Range, all bool, err error) {
+	sources, all = loc, true
+	sources.Replicas = nil
+	for _, r := range loc.Replicas {
+		switch its, failure := ask(r); {
+		case failure == nil:
+			sources.Replicas, ranges = append(sources.Replicas, r), its
+		case status.CodeOf(failure) != status.StaleVersion:
+			all = false
+			fallthrough
+		default:
+			err = readplan.Worse(err, failure)
+		}
+	}
+	if len(sources.Replicas) > 0 {
+		err = nil
+	}
+	return sources, ranges, all, err
+}
+
+// CopyAround goes on with a range whose copy has failed with err. If that is damage, it has both halves copied, each
+// from any source, and so on down to the blocks. lose is given those that no source has, and may refuse.
+func CopyAround(g wire.Range, err error, try func(wire.Range) error, lose func(wire.Range, error) error) error {
+	if status.CodeOf(err) != status.Corrupt {
+		return err
+	}
+	at, ok := readplan.Middle(g.Off, g.Len)
+	if !ok {
+		return lose(g, err)
+	}
+	for _, half := range [...]wire.Range{{Off: g.Off, Len: at - g.Off}, {Off: at, Len: g.Off + g.Len - at}} {
+		if err := CopyAround(half, try(half), try, lose); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // CheckRanges refuses a source's ranges if one is empty or lies outside a chunk.

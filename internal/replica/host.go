@@ -48,7 +48,7 @@ type Disk interface {
 	Trim(m *wire.Trim) error
 	// Read fills p from the start of a chunk that has version v.
 	Read(id chunk.ID, v chunk.Version, p []byte) error
-	// Checksums returns the checksum of each DigestBlock of a chunk.
+	// Checksums returns the checksum of each DigestBlock of a chunk. If it succeeds, that is not Incomplete any more.
 	Checksums(id chunk.ID, info Info) ([]uint32, error)
 	// Import fetches a chunk from other servers. It replaces the disk's replica in one step, and only when it is whole.
 	Import(m *wire.Replicate) error
@@ -68,6 +68,10 @@ type Info struct {
 	Version chunk.Version
 	Length  uint32 // bytes up to the end of the last data
 	Writes  uint64 // taken at Version
+
+	Open       bool // it was written, and the end of that lease is not known
+	Doubted    bool // see Auditor
+	Incomplete bool // it may have blocks that are lost in all copies
 }
 
 // DigestBlock is the unit of wire.DigestReply.Blocks, in bytes.

@@ -58,7 +58,7 @@ func NewOrder(k wire.Kind) (Order, error) {
 		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { h.Drain(m); return nil, nil }}, nil
 	case wire.KindDigest:
 		m := new(wire.Digest)
-		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return digest(h, m.Chunk) }}, nil
+		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return digest(h, m) }}, nil
 	case wire.KindReadNote:
 		m := new(wire.ReadNote)
 		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { return readNote(h, m.Chunk) }}, nil
@@ -75,13 +75,13 @@ func Execute(h Host, o Order) (wire.Message, error) {
 }
 
 // begin reserves a replica for an order until end, if check agrees.
-func begin(h Host, id chunk.ID, check func() error) error {
+func begin(h Replicas, id chunk.ID, check func() error) error {
 	f := h.Lock(id)
 	defer h.Unlock(id)
 	return f.Begin(id, check)
 }
 
-func end(h Host, id chunk.ID) {
+func end(h Replicas, id chunk.ID) {
 	h.Lock(id).End(id)
 	h.Unlock(id)
 }
@@ -242,17 +242,21 @@ func trim(h Host, m *wire.Trim) error {
 }
 
 // digest describes what a replica has on disk, and closes its lease.
-func digest(h Host, id chunk.ID) (wire.Message, error) {
+func digest(h Host, m *wire.Digest) (wire.Message, error) {
+	id := m.Chunk
 	defer pin(h, id)()
 	d, info, err := closeLease(h, id)
 	if err != nil {
 		return nil, err
 	}
-	sums, err := d.Checksums(id, info)
+	reply := &wire.DigestReply{Version: info.Version, Length: info.Length, Writes: info.Writes, Doubted: info.Doubted}
+	reply.Blocks, err = d.Checksums(id, info)
+	if reply.Damaged = m.Tolerant && status.CodeOf(err) == status.Corrupt; reply.Damaged {
+		return reply, nil
+	}
 	if err != nil {
 		return nil, err
 	}
-	reply := &wire.DigestReply{Version: info.Version, Length: info.Length, Writes: info.Writes, Blocks: sums}
 	if coder, ok := h.(RecodeHost); ok {
 		filled, err := coder.Map(id)
 		if err != nil {

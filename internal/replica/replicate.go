@@ -20,7 +20,8 @@ func replicate(h Host, m *wire.Replicate) (wire.Message, error) {
 	reopen(h, id)
 	h.Changed(Created, id)
 	if m.NameDisk {
-		return &wire.DiskOfReply{Disk: d.ID()}, nil
+		info, _ := d.Stat(id)
+		return &wire.DiskOfReply{Disk: d.ID(), Incomplete: info.Incomplete}, nil
 	}
 	return nil, nil
 }

@@ -122,7 +122,7 @@ func (p *Placement) revisit(ref uint32, judge bool) {
 	}
 	var valid uint8
 	var hosts, shared uint64 // marks; most chunks need no closer look
-	unsure, bad, leaving := false, false, false
+	unsure, bad, damaged, leaving := false, false, false, false
 	for i := range int(s.n) {
 		c := *p.table.copyAt(s, i)
 		switch {
@@ -135,8 +135,11 @@ func (p *Placement) revisit(ref uint32, judge bool) {
 		case c.state() == Unsure:
 			unsure = true
 		case c.state() == Stale || c.state() == Damaged:
-			bad = true
+			bad, damaged = true, damaged || c.state() == Damaged
 		}
+	}
+	if valid == 0 && len(p.incomplete) > 0 {
+		p.Healing().reconsider(s, p.table.id(ref))
 	}
 	if valid != s.valid() {
 		lost := valid < s.valid()
@@ -168,8 +171,8 @@ func (p *Placement) revisit(ref uint32, judge bool) {
 		p.awaitMove(ref, s)
 	case unsure:
 		p.enqueue(ref, placeVerify)
-	case need == class.Missing:
-	case need == class.Endangered:
+	case need == class.Missing && !(damaged && p.cfg.Heal):
+	case need == class.Missing, need == class.Endangered:
 		p.enqueue(ref, placeHot)
 	case need == class.Degraded && s.flags&flawHost != 0 && s.flags&slotOneHost != 0:
 		p.enqueue(ref, placeExposed)
@@ -352,9 +355,9 @@ func (p *Placement) LeaseEnd(id chunk.ID, written bool) {
 			c.set(refLease, false)
 			switch {
 			case c.state() == Stale || c.state() == Damaged:
-			case member && written, member && known && c.state() == Valid:
+			case member && (written || known) && c.state() == Valid:
 				*c = c.with(Valid)
-			case written && known:
+			case written && known && !member:
 				*c = c.with(Stale)
 			case written || member:
 				*c = c.with(Unsure)
@@ -405,6 +408,7 @@ func (p *Placement) Freed(id chunk.ID, version chunk.Version) {
 		p.dropCopy(s, i)
 	}
 	delete(p.retries, id)
+	delete(p.incomplete, id)
 	p.erase(ref)
 }
 

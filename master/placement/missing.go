@@ -2,11 +2,19 @@ package placement
 
 import "github.com/varvefs/varve/chunk"
 
-// MissingFrom calls fn for the chunks without a valid copy among n places from at on, until it returns false, and
+// MissingFrom calls fn for the chunks without a whole valid copy among n places from at on, until it returns false, and
 // tells where to go on; 0: that was the end. Between two calls chunks may come and go. Parts of stripes are
 // left to Stripes.LostFrom. It does not wait for the sweep.
 func (p *Placement) MissingFrom(at, n uint64, fn func(chunk.ID) bool) (next uint64) {
-	missing := func(s *slot) bool { return s.flags&(slotCounted|slotOrphan) == slotCounted && !p.hasValid(s) }
+	incomplete := make(map[*slot]bool, len(p.incomplete))
+	for id := range p.incomplete {
+		if ref, ok := p.table.find(id); ok {
+			incomplete[p.table.at(ref)] = true
+		}
+	}
+	missing := func(s *slot) bool {
+		return s.flags&(slotCounted|slotOrphan) == slotCounted && (!p.hasValid(s) || len(incomplete) > 0 && incomplete[s])
+	}
 	return p.table.walk(at, n, missing, fn)
 }
 

@@ -21,6 +21,7 @@
 //	Reclassify                               after a class was changed
 //	Next, Refill, Hasten, Done               orders out, results in
 //	Stripes                                  all that concerns erasure-coded chunks as a whole
+//	Healing                                  chunks with blocks that no copy has
 //	Copies, Usable, Matrix, Stats, Servers   questions
 //
 // Every known chunk has a slot of 24 bytes without pointers. No call walks all
@@ -57,6 +58,8 @@ type Config struct {
 	DeleteBatch     int    // copies in one of them; default 256
 	Reserve         uint64 // bytes of free space below which a server is a last resort; default 256 MiB
 	Sweep           int    // slots that one Next looks at after a server came or went; default 50,000
+
+	Heal bool // the caller carries out Order.Heal; else a chunk stays as it is when all its copies are damaged
 
 	// Size estimates the bytes of a chunk that is to be copied. By default all chunks are full.
 	Size Sizer
@@ -109,6 +112,7 @@ type Copy struct {
 	Chunk   chunk.ID
 	Version chunk.Version
 	Disk    uint64 // the identity of its disk; 0: the chunkserver does not say
+	Damaged bool
 }
 
 // CopyState says what a copy is good for.
@@ -170,6 +174,7 @@ type Order struct {
 	Deletes []Copy         // Delete: each is to be removed if its version is at most this
 	Disks   []uint64       // Replicate, Move: the disks of Server that will do, the same for a batch; nil: any
 	Targets []Target       // Rebuild, Convert
+	Heal    bool           // Replicate: From has damaged copies, and may have Server. Its end is told to Healing.Done
 }
 
 // Stats counts chunks and orders. The parts of stripes count as copies, but not as chunks: see StripeStats.
@@ -179,7 +184,7 @@ type Stats struct {
 	UnderGoal   uint64
 	OverGoal    uint64
 	Endangered  uint64 // one valid copy where the goal is higher
-	Missing     uint64 // no valid copy
+	Missing     uint64 // no valid copy, or incomplete: see Healing
 	Damaged     uint64 // copies reported since start
 	Leased      uint64
 	Replicating uint64 // chunks in flight
@@ -230,8 +235,10 @@ type Placement struct {
 	queues  [places]queue
 	delayed heap
 	retries map[chunk.ID]retry
-	sweeps  [2]round // of the changelog's chunks and of strays
-	warm    warmLists
+	// incomplete has the servers that were away with a copy when the chunk was healed: see Healing.
+	incomplete map[chunk.ID][]chunk.Server
+	sweeps     [2]round // of the changelog's chunks and of strays
+	warm       warmLists
 
 	reclassifying bool // the sweep asks the View about each chunk
 	overcounted   bool // a server has gone, and slots that the sweep has not come to still count its copies
@@ -274,7 +281,7 @@ func New(cfg Config, view View) *Placement {
 		stripes: newStripeState(view),
 	}
 	p.watcher, _ = view.(ToleranceView)
-	p.layout = newLayout(p)
+	p.layout, p.incomplete = newLayout(p), map[chunk.ID][]chunk.Server{}
 	p.flow, p.balance.p = flow{p: p, copying: map[chunk.ID]*order{}, open: map[likeness]*batch{}}, p
 	return p
 }
@@ -300,6 +307,7 @@ func (p *Placement) Memory() uint64 {
 // Stats sums up. It is cheap enough for every tick.
 func (p *Placement) Stats() Stats {
 	st := Stats{Leased: p.leased, Damaged: p.damaged, Orphans: p.orphans, Riddles: p.riddles}
+	st.Missing = uint64(len(p.incomplete))
 	for goal := range p.matrix {
 		for valid, n := range p.matrix[goal] {
 			st.Chunks += n

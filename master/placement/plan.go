@@ -31,6 +31,9 @@ type order struct {
 	version chunk.Version
 	deletes []Copy
 	disk    uint64 // Replicate, Move: where the answer says that the copy is
+
+	incomplete bool // Replicate: the answer says that the copy has lost blocks
+	outdone    bool // Replicate: a copy has appeared that is not among its sources
 }
 
 // retry is the back-off of a chunk whose order has failed.
@@ -210,6 +213,9 @@ func (p *Placement) consider(now int64, ref uint32, out *[]Order) verdict {
 		return settled
 	}
 	v := p.survey(now, s)
+	if p.Healing().Incomplete(id) {
+		p.Healing().spareStale(s, &v)
+	}
 	v.held = p.layout.policyIn(s).held(s, &p.layout.held)
 	goal := class.Of(w.Goal).Copies()
 	if p.absent > 0 && !p.doubt && v.known < goal {
@@ -222,7 +228,7 @@ func (p *Placement) consider(now int64, ref uint32, out *[]Order) verdict {
 	case v.unsure >= 0:
 		return p.verify(ref, v.unsure, &w, out)
 	case len(v.valid) == 0:
-		return settled // recount will come back to it when a copy appears
+		return p.Healing().heal(now, ref, &v, &w, out)
 	case len(v.valid)+v.coming < goal:
 		p.flow.reason = ForRepair
 		if verdict := p.replicate(now, ref, &v, &w, out); verdict != stuck {
@@ -316,13 +322,17 @@ func (p *Placement) verify(ref uint32, k int, w *Want, out *[]Order) verdict {
 
 // replicate orders one more copy of a chunk.
 func (p *Placement) replicate(now int64, ref uint32, v *survey, w *Want, out *[]Order) verdict {
-	if p.join(ref, w, out) {
+	heal := len(v.valid) == 0 || p.Healing().Incomplete(p.table.id(ref))
+	if !heal && p.join(ref, w, out) {
 		return settled
 	}
 	s := p.table.at(ref)
 	sources := make([]int, 0, len(v.valid))
 	for _, c := range v.valid {
 		sources = append(sources, c.server())
+	}
+	for i := 0; len(v.valid) == 0 && i < len(v.bad); i++ {
+		sources = append(sources, p.table.copyAt(s, v.bad[i]).server())
 	}
 	sources = prefer(sources, func(i int) bool { return !p.health.sick(p.servers[i]) })
 	p.flow.leastLoadedFirst(s, sources)
@@ -341,6 +351,9 @@ func (p *Placement) replicate(now int64, ref uint32, v *survey, w *Want, out *[]
 	case to != nil:
 		p.layout.effort += orderEffort
 		p.launch(ref, w, to, prefer(sources, func(i int) bool { return p.health.reach(to.srv, p.servers[i]) }), out)
+		if heal {
+			p.Healing().order(ref, &(*out)[len(*out)-1])
+		}
 		return settled
 	case q.busy:
 		return busy
@@ -493,6 +506,9 @@ func (p *Placement) doneReplicate(now int64, o *order, code status.Code) {
 	}
 	// Under a lease that was granted meanwhile, the copy is not in the set.
 	st, _ := judge(o.version, w)
+	if st == Valid {
+		st = p.Healing().made(p.table.at(ref), o)
+	}
 	p.putCopy(p.table.at(ref), o.server, st, false)
 	p.Disks().locate(p.table.at(ref), o.server, o.disk)
 }

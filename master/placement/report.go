@@ -38,9 +38,16 @@ func (p *Placement) reported(now int64, server int, c Copy) {
 	p.note(s, w)
 	st, member := judge(c.Version, w)
 	srv := p.servers[server]
-	if k := p.seatOf(s, server); k >= 0 && p.table.copyAt(s, k).seat() == srv.seat {
+	k, current := p.seatOf(s, server), st == Valid
+	known := k >= 0 && p.table.copyAt(s, k).seat() == srv.seat
+	if !known && current {
+		p.Healing().appeared(s, c.Chunk, server)
+	}
+	if c.Damaged && current && !(known && p.Healing().Incomplete(c.Chunk)) {
+		st = Damaged
+	} else if known {
 		now := p.table.copyAt(s, k).state()
-		if now != Valid || st == Valid || w.Leased {
+		if now != Valid || st == Valid || w.Leased && c.Version != 0 { // at 0 its disk was set back
 			st = now // nothing new
 		} else {
 			st = Unsure
@@ -49,6 +56,8 @@ func (p *Placement) reported(now int64, server int, c Copy) {
 		// What is told was true when it was written down. Since then a writer may
 		// have raised the copy, or it may have been deleted again.
 		st = Unsure
+	} else if k >= 0 && p.table.copyAt(s, k).has(refLease) && c.Version < w.Version {
+		st = Unsure // its disk may have been set back, and then the writer does not send it all again
 	}
 	p.putCopy(s, server, st, member && s.flags&slotSet == 0)
 	p.Disks().locate(s, server, c.Disk)

@@ -20,7 +20,8 @@ type List struct {
 // listed is a copy in a List. In a map it takes no more than its version alone.
 type listed struct {
 	version chunk.Version
-	disk    uint32 // index in List.disks
+	disk    uint16 // index in List.disks
+	damaged bool
 }
 
 // Add enters a copy, in place of what the list had of its chunk.
@@ -32,7 +33,15 @@ func (l *List) Add(c Copy) {
 	if l.copies == nil {
 		l.copies = map[chunk.ID]listed{}
 	}
-	l.copies[c.Chunk] = listed{c.Version, uint32(i)}
+	l.copies[c.Chunk] = listed{c.Version, uint16(i), c.Damaged}
+}
+
+// Damage notes that the copy of a chunk is damaged, if the list has one.
+func (l *List) Damage(id chunk.ID) {
+	if k, ok := l.copies[id]; ok {
+		k.damaged = true
+		l.copies[id] = k
+	}
 }
 
 // Remove takes the copy of a chunk out.
@@ -94,6 +103,6 @@ func (p *Placement) thaw(id chunk.ID) {
 			continue
 		}
 		delete(w.copies, id) // first: reported comes back here
-		p.reported(w.now, w.server, Copy{Chunk: id, Version: k.version, Disk: w.disks[k.disk]})
+		p.reported(w.now, w.server, Copy{Chunk: id, Version: k.version, Disk: w.disks[k.disk], Damaged: k.damaged})
 	}
 }

@@ -69,6 +69,8 @@ func Choose(c Chunk, answers []digest) Step {
 	}
 	best := bestOf(answers, least)
 	missing := c.Away || slices.ContainsFunc(answers, func(a digest) bool { return silent(a.Err) })
+	setBack := func(a digest) bool { return a.Err == nil && a.Reply.Version == 0 } // see wire.AuditReply.Outdated
+	c.Written = c.Written || slices.ContainsFunc(answers, setBack)
 	switch {
 	case best == nil && c.Fresh && (!missing && !c.Written || c.Behind):
 		return Step{Action: EndLease}
@@ -117,16 +119,24 @@ func bestOf(answers []digest, least chunk.Version) (best *digest) {
 	return best
 }
 
-// compare orders copies by what they have seen.
+// compare orders copies by what they have seen. Those of one version all have what was synced, so a whole one is better
+// than a damaged one with more.
 func compare(a, b *digest) int {
 	x, y := &a.Reply, &b.Reply
+	if x.Version == y.Version && x.Damaged != y.Damaged {
+		if x.Damaged {
+			return -1
+		}
+		return 1
+	}
 	return cmp.Or(cmp.Compare(x.Version, y.Version), cmp.Compare(x.Writes, y.Writes), cmp.Compare(x.Length, y.Length), cmp.Compare(b.Server, a.Server))
 }
 
-// same tells whether a copy has the same bytes as the best.
+// same tells whether a copy has the same bytes as the best. If that is damaged, each of its version is needed.
 func same(a, best *digest) bool {
 	x, y := &a.Reply, &best.Reply
-	return a.Err == nil && x.Version == y.Version && x.Length == y.Length && slices.Equal(x.Blocks, y.Blocks)
+	return a.Err == nil && x.Version == y.Version &&
+		(y.Damaged || !x.Damaged && x.Length == y.Length && slices.Equal(x.Blocks, y.Blocks))
 }
 
 // silent tells whether a server may have a copy and does not say what is in it.

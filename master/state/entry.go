@@ -165,6 +165,8 @@ func newClusterOp(code OpCode) Op {
 		return &SetTopology{}
 	case OpSetDisk:
 		return &SetDisk{}
+	case OpStampDisks:
+		return &StampDisks{}
 	case OpSetDrain:
 		return &SetDrain{}
 	case OpLogEvents:

@@ -50,6 +50,7 @@ func someOps() []Op {
 		&LoadExports{someExports}, &someEnrol, &ForgetEnrolled{[]string{"exports:01"}},
 		&SetLimits{AllLimits, Limits{1, 2, 3, 4, true}},
 		&SetDisk{Disk{1, 2, "/disk", DiskAbsent}},
+		&StampDisks{[]DiskStamp{{2, 7}}},
 		&SetClass{tiered}, &RemoveClass{10}, &Archive{[]inode.Ino{1, 2}, ArchiveSet},
 		&Discard{Remove{1, "name", true, []uint64{1, 2}, 3}},
 		&Replace{Rename{1, "a", 2, "b", 3, []uint64{4}, 5}},

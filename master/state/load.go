@@ -66,6 +66,8 @@ func (l *Loader) Block(section string, block []byte) error {
 		return nil
 	case sectionTopology:
 		return l.topologyRecord(block)
+	case sectionStamps:
+		return l.stamp(block)
 	case sectionDisks:
 		return l.disk(block)
 	case sectionDrains:
@@ -95,7 +97,7 @@ func (l *Loader) Block(section string, block []byte) error {
 // countedSections are no tables, but the outline counts their records among those.
 var countedSections = []string{
 	sectionDisks, sectionDrains, sectionEvents, sectionTopology, sectionClasses, sectionKeys,
-	sectionCredentials, sectionRetiredKeys, sectionConfined, sectionExports, sectionTerms,
+	sectionCredentials, sectionRetiredKeys, sectionConfined, sectionExports, sectionTerms, sectionStamps,
 }
 
 func (l *Loader) outline(block []byte) error {

@@ -42,6 +42,7 @@ type State struct {
 	sessions    []*session   // by number
 	servers     []ServerInfo // by number
 	disks       []Disk       // by server and identity
+	stamps      stampTable
 	drains      drainList
 	maintained  maintained
 	events      EventLog

@@ -30,7 +30,7 @@ func (s *State) Freeze() *View {
 		t.freeze()
 	}
 	v.servers, v.disks = slices.Clone(s.servers), slices.Clone(s.disks)
-	v.drains = slices.Clone(s.drains)
+	v.drains, v.stamps = slices.Clone(s.drains), maps.Clone(s.stamps)
 	v.sessions = make([]*session, len(s.sessions))
 	for i, ses := range s.sessions {
 		c := *ses
@@ -201,6 +201,9 @@ func (v *View) Save(emit func(section string, block []byte) error) error {
 	if n := s.topology.Len(); n > 0 {
 		o.tables = append(o.tables, tableLen{sectionTopology, uint32(n)})
 	}
+	if len(s.stamps) > 0 {
+		o.tables = append(o.tables, tableLen{sectionStamps, uint32(len(s.stamps))})
+	}
 	if len(s.disks) > 0 {
 		o.tables = append(o.tables, tableLen{sectionDisks, uint32(len(s.disks))})
 	}
@@ -255,6 +258,9 @@ func (v *View) saveSmall(emit func(section string, block []byte) error) error {
 		}
 	}
 	if err := s.topology.save(emit); err != nil {
+		return err
+	}
+	if err := s.stamps.save(emit); err != nil {
 		return err
 	}
 	for _, d := range s.disks {

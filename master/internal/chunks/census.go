@@ -109,7 +109,7 @@ func (c *Census) stats() placement.Stats {
 		return p
 	}
 	c.host.State().Leases(func(k state.ChunkInfo) bool {
-		if k.Fresh && len(c.replicas.Valid(k.ID)) == 0 {
+		if k.Fresh && len(c.replicas.Valid(k.ID)) == 0 && !c.replicas.damaged(k.ID) {
 			p.Missing--
 		}
 		return p.Missing > 0
@@ -245,7 +245,7 @@ func (c *Census) missingChunk(info *state.ChunkInfo, away []inventory.Disk) wire
 		case !k.Up && k.State != placement.Stale:
 			out.Server = k.Server.String()
 		case !k.Up:
-		case k.State == placement.Damaged:
+		case k.State == placement.Damaged, k.State == placement.Valid: // then it is incomplete
 			out.Why = "damaged"
 		case out.Why == "no-copy":
 			out.Why = "wrong-version"

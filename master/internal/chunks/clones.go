@@ -152,6 +152,7 @@ func (c *clones) commit(k *cloning) {
 		if pipeline.Err(&res, err) == nil {
 			c.replicas.plan.Load(k.To)
 			c.replicas.plan.Settle(k.To, k.good)
+			c.replicas.plan.Healing().Cloned(k.From, k.To)
 			k.withheld = slices.DeleteFunc(k.withheld, func(r cloneReport) bool { return slices.Contains(k.good, r.server) })
 		}
 		c.end(k, nil) // what other files need may have changed

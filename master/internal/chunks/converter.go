@@ -42,6 +42,7 @@ type Converter struct {
 
 // conversion is one that is under way.
 type conversion struct {
+	first     bool // the chunk gets its first stripe
 	abandoned bool
 	switching bool     // its entry is in flight
 	waiters   []func() // for its end
@@ -229,7 +230,7 @@ func (c *Converter) retry(k *candidate) {
 // start asks placement for a conversion, and carries that out.
 func (c *Converter) start(k *candidate, info *state.ChunkInfo, of *form) placement.Verdict {
 	from := c.recoder.source(info)
-	if !Readable(&from) || !info.Bare && len(c.replicas.Valid(k.id)) == 0 {
+	if !Readable(&from) || !info.Bare && len(c.replicas.Valid(k.id)) == 0 || c.replicas.plan.Healing().Incomplete(k.id) {
 		k.unplaced = true
 		c.retry(k)
 		return placement.NoPlace
@@ -297,7 +298,7 @@ func (c *Converter) begin(
 	was state.ChunkInfo, to stripe.Geometry, o *placement.Order,
 	done func(bytes uint32, err error, failed chunk.Server),
 ) *recoding {
-	job := new(conversion)
+	job := &conversion{first: to.Coded() && !was.Coded}
 	c.running[was.ID] = job
 	var length uint32
 	return &recoding{
@@ -333,7 +334,7 @@ func (c *Converter) begin(
 func (c *Converter) unchanged(job *conversion, was *state.ChunkInfo) bool {
 	is, ok := c.host.State().Chunk(was.ID)
 	return ok && !job.abandoned && is.Lease == 0 && is.Version == was.Version && is.Policy() == was.Policy() &&
-		!c.recovery.Has(is.ID) && !c.clones.cloning(is.ID) && (is.Coded || c.finder.coding.Lacking() == nil)
+		!c.recovery.Has(is.ID) && !c.clones.cloning(is.ID) && (!job.first || c.finder.coding.Lacking() == nil)
 }
 
 // end resumes those who wait for a conversion.

@@ -339,7 +339,8 @@ func TestDrainBlocked(t *testing.T) {
 	for want, spoil := range map[string]func(*fakeServer){
 		"no valid copy": func(s *fakeServer) {
 			_, id := s.c.storeOn(1, 1)
-			s.c.must(s.c.Registry.Trouble(s.conn, &wire.Trouble{Damaged: []chunk.ID{id}}))
+			s.copies[id].version = 0
+			s.join()
 		},
 		"varve disk forget 0000000000000009": func(s *fakeServer) {
 			s.reg.Disks = append(s.reg.Disks, wire.Disk{ID: 9, Path: "/other", Failed: true})

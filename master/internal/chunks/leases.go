@@ -25,6 +25,7 @@ type Leases struct {
 	coding     *Coding
 	converter  *Converter
 	streams    *Streams
+	audits     *Audits
 }
 
 // Existing counts the chunks that a file has in a range.
@@ -54,8 +55,10 @@ func (l *Leases) Prepare(c Change, ino inode.Ino, first, count uint32) (have Exi
 		case k.Lease != 0, l.recovery.mayAdopt(&k):
 			l.recovery.Then(k.ID, c.Retry)
 			err = wait.ErrWaiting
-		case l.converter.yield(c, k.ID):
+		case l.audits.comparer.await(c, k.ID), l.converter.yield(c, k.ID):
 			err = wait.ErrWaiting
+		case l.replicas.plan.Healing().Awaited(k.ID):
+			err = l.awaitCopies(c, k.ID)
 		case k.Shared && k.Bare:
 			err = l.unshareBare(c, position{ino, k.Index})
 		case k.Shared:
@@ -283,11 +286,14 @@ func (l *Leases) Ended(ended []state.LeaseEnd) {
 			l.replicas.tokens.endLease(e.Chunk, !e.Written)
 			l.streams.drop(e.Chunk)
 			l.converter.leaseEnded(&k)
+			l.audits.leaseEnded(e.Chunk)
+			l.audits.comparer.leaseEnded(e.Chunk)
 		}
 	}
 }
 
-// ObsoleteNotes answers a chunkserver that asks which notes it may drop: only those of an open lease count.
+// ObsoleteNotes answers a chunkserver that asks which notes it may drop, or which copies it may finalize: only those
+// of an open lease count.
 func (l *Leases) ObsoleteNotes(c Conn, m *wire.OldNotes) (*wire.OldNotesReply, error) {
 	if _, err := l.servers.sender(c); err != nil {
 		return nil, err
@@ -295,7 +301,7 @@ func (l *Leases) ObsoleteNotes(c Conn, m *wire.OldNotes) (*wire.OldNotesReply, e
 	reply := &wire.OldNotesReply{}
 	for _, k := range m.Notes {
 		info, ok := l.host.State().Chunk(k.Chunk)
-		if !ok || k.Version < info.Version || info.Lease == 0 && k.Version == info.Version {
+		if !ok || k.Version < info.Version || info.Lease == 0 && !info.Reserved && k.Version == info.Version {
 			reply.Notes = append(reply.Notes, k)
 		}
 	}

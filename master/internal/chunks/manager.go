@@ -35,6 +35,7 @@ type Manager struct {
 	Streams      *Streams
 	Rollback     *Rollback
 	Verifier     *Verifier
+	Audits       *Audits
 
 	term   *term
 	absent rollCall
@@ -74,6 +75,7 @@ func assemble(t *term, own ownAddress) *Manager {
 		term: t, replicas: replicas, health: health, recovery: recovery, versions: versions, coding: coding,
 		reservations: reservations, recoder: recoder, byChunk: map[chunk.ID]*stream{},
 	}
+	audits := newAudits(newComparer(t, orders, replicas), newVerifier(recoder))
 	revocations := &Revocations{term: t, servers: servers, orders: orders, tokens: tokens}
 	registry := &Registry{
 		term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, health: health,
@@ -92,7 +94,7 @@ func assemble(t *term, own ownAddress) *Manager {
 		Leases: &Leases{
 			term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, replicator: replicator,
 			recovery: recovery, clones: clones, versions: versions, coding: coding, converter: converter,
-			streams: streams,
+			streams: streams, audits: audits,
 		},
 		Decommission: &Decommission{
 			term: t, servers: servers, replicas: replicas, disks: disks, recovery: recovery, drains: drains,
@@ -108,7 +110,7 @@ func assemble(t *term, own ownAddress) *Manager {
 		Capacity: capacity, ClassCensus: census.classes, Revocations: revocations,
 		reclassifier: &reclassifier{term: t, replicas: replicas, finder: converter.finder}, Tokens: tokens,
 		Coding: coding, Converter: converter, Streams: streams, reservations: reservations, Rollback: t.rollback,
-		Verifier: newVerifier(recoder),
+		Verifier: audits.verifier, Audits: audits,
 	}
 }
 
@@ -163,6 +165,9 @@ func (m *Manager) Tick() {
 	m.Recovery.Retry()
 	m.Maintenance.expire()
 	m.Disks.tick()
+	m.Audits.tick()
+	m.Audits.comparer.tick()
+	m.Verifier.tick()
 	m.Drains.tick()
 	m.Health.probe()
 	m.Replicator.preemptWriters()

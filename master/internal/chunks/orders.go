@@ -103,7 +103,7 @@ func (o *orders) purge(id chunk.ID, on []chunk.Server, most chunk.Version, done 
 
 // digest asks for the versions, lengths and checksums of a chunk's copies.
 func (o *orders) digest(id chunk.ID, on []chunk.Server, done func(digests)) {
-	broadcast(o, on, digestLimit, &wire.Digest{Epoch: o.host.Epoch(), Chunk: id}, done)
+	broadcast(o, on, digestLimit, &wire.Digest{Epoch: o.host.Epoch(), Chunk: id, Tolerant: true}, done)
 }
 
 // poll calls done when every chunkserver that is ready has reported all copies that it had at the time of the call.

@@ -192,6 +192,7 @@ func (r *Recovery) step(lost *reconcile.Lost, next func(*reconcile.Facts) reconc
 		}
 		r.orders.raise(lost.ID, step.Servers, step.Version, step.Version, step.Next, func(answers acks) {
 			if good := reconcile.Good(answers); len(good) > 0 {
+				r.markDamaged(lost)
 				r.endLease(lost, step.Next, good)
 			} else {
 				lost.PutOff(r.nanos())
@@ -201,6 +202,15 @@ func (r *Recovery) step(lost *reconcile.Lost, next func(*reconcile.Facts) reconc
 		r.endLease(lost, 0, nil)
 	case reconcile.Abandon:
 		r.abandon(lost, f)
+	}
+}
+
+// markDamaged has the copies healed that could not be compared. That makes them equal.
+func (r *Recovery) markDamaged(lost *reconcile.Lost) {
+	for _, a := range lost.Digests {
+		if a.Err == nil && a.Reply.Damaged {
+			r.replicas.plan.Damaged(a.Server, []chunk.ID{lost.ID})
+		}
 	}
 }
 

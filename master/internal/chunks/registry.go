@@ -225,7 +225,7 @@ func (r *Registry) Report(c Conn, m *wire.Report, done func(error)) {
 	}
 	copies := make([]placement.Copy, 0, len(m.Copies))
 	for _, k := range m.Copies {
-		if k := (placement.Copy{Chunk: k.Chunk, Version: k.Version, Disk: k.Disk}); !r.clones.withhold(s, k) {
+		if k := (placement.Copy{Chunk: k.Chunk, Version: k.Version, Disk: k.Disk, Damaged: k.Damaged}); !r.clones.withhold(s, k) {
 			copies = append(copies, k)
 		}
 	}
@@ -302,6 +302,9 @@ func (r *Registry) Trouble(c Conn, m *wire.Trouble) error {
 	}
 	if !r.leads {
 		s.unlist(m.Lost)
+		for _, id := range m.Damaged {
+			s.listed.Damage(id)
+		}
 		return nil
 	}
 	if len(m.Lost) > 0 {

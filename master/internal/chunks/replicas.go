@@ -2,6 +2,7 @@ package chunks
 
 import (
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
@@ -36,7 +37,7 @@ func newReplicas(t *term, servers *Servers, tokens *Tokens) *Replicas {
 		r.plan = placement.New(placement.Config{
 			Seed:  uint64(cfg.Start.UnixNano()),
 			Delay: int64(cfg.RepairDelay), EndangeredDelay: int64(min(time.Second, cfg.RepairDelay)),
-			Settle:   int64(cfg.BalanceSettle),
+			Settle: int64(cfg.BalanceSettle), Heal: true,
 			Incoming: cfg.RepairPerServer, Outgoing: cfg.RepairPerServer, Size: placement.SizeFunc(r.size),
 		}, stateView{t.host.State(), r})
 	}
@@ -152,6 +153,11 @@ func (r *Replicas) Valid(id chunk.ID) (list []chunk.Server) {
 
 func isValid(k placement.CopyInfo) bool { return k.State == placement.Valid && k.Up && !k.Deleting }
 
+// damaged reports whether a connected chunkserver has a damaged copy of a chunk.
+func (r *Replicas) damaged(id chunk.ID) bool {
+	return slices.ContainsFunc(r.plan.Copies(id), func(k placement.CopyInfo) bool { return k.Up && k.State == placement.Damaged })
+}
+
 // Places yields the chunkservers of Valid, each with the identity of the copy's disk; 0: that is not known. Those of
 // the parts of a coded chunk follow.
 func (r *Replicas) Places(id chunk.ID) iter.Seq2[chunk.Server, uint64] {
@@ -170,8 +176,7 @@ func (r *Replicas) Places(id chunk.ID) iter.Seq2[chunk.Server, uint64] {
 // has not been verified since it was reported, or orders have raised it of which the changelog does not know.
 func (r *Replicas) likely(id chunk.ID) (list []chunk.Server) {
 	for _, k := range r.plan.Copies(id) {
-		current := k.State == placement.Valid || k.State == placement.Unsure || k.State == placement.Ahead
-		if current && k.Up && !k.Deleting {
+		if k.State != placement.Stale && k.Up && !k.Deleting {
 			list = append(list, k.Server)
 		}
 	}
@@ -240,7 +245,9 @@ func (r *Replicas) Describe(id chunk.ID) []wire.CopyInfo {
 		info := wire.CopyInfo{Server: k.Server.String(), State: "stale"}
 		switch k.State {
 		case placement.Valid:
-			info.State = "valid"
+			if info.State = "valid"; r.plan.Healing().Incomplete(id) {
+				info.State = "damaged"
+			}
 		case placement.Damaged:
 			info.State = "damaged"
 		}

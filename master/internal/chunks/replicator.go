@@ -114,7 +114,7 @@ func (r *Replicator) send(o placement.Order) {
 		if err != nil {
 			r.log.Warn("order failed", "order", o.Kind, "server", o.Server, "chunk", o.Chunk, "err", err)
 		}
-		r.done(&o, status.CodeOf(err), where.Disk)
+		r.done(&o, status.CodeOf(err), where)
 	})
 }
 
@@ -146,7 +146,7 @@ func (r *Replicator) sendBatch(batch []placement.Order) {
 			if i < len(reply.Disks) {
 				disk = reply.Disks[i]
 			}
-			if r.done(&batch[i], code, disk); code != status.OK {
+			if r.done(&batch[i], code, wire.DiskOfReply{Disk: disk}); code != status.OK {
 				failed = append(failed, batch[i])
 			}
 		}
@@ -172,12 +172,15 @@ func (r *Replicator) batchMessage(batch []placement.Order) wire.Message {
 	return &wire.ReplicateMany{Epoch: r.host.Epoch(), From: r.servers.sources(nil, o.From), Copies: copies, Disks: o.Disks}
 }
 
-// done returns the result of an order to placement, with the disk of the copy if the answer names it.
-func (r *Replicator) done(o *placement.Order, code status.Code, disk uint64) {
+// done returns the result of an order to placement, with what the answer says of the copy.
+func (r *Replicator) done(o *placement.Order, code status.Code, made wire.DiskOfReply) {
 	if code == status.OK && (o.Kind == placement.Replicate || o.Kind == placement.Move) {
 		r.progress[o.Reason].copied(o.Size)
 	}
-	r.replicas.plan.Disks().Done(r.nanos(), o.ID, code, disk)
+	if made.Incomplete && !r.replicas.plan.Healing().Incomplete(o.Chunk) {
+		r.log.Error("no copy of a chunk has all its blocks", "chunk", o.Chunk, "copies", o.From)
+	}
+	r.replicas.plan.Healing().Done(r.nanos(), o.ID, code, made.Disk, made.Incomplete)
 	if o.Kind != placement.Delete {
 		r.refillSoon()
 	}
@@ -195,7 +198,7 @@ func (r *Replicator) message(o *placement.Order) wire.Message {
 	case placement.Verify:
 		return &wire.SetVersion{Epoch: epoch, Chunk: o.Chunk, Min: o.Version, Max: o.Version, Version: o.Version}
 	case placement.Replicate:
-		return &wire.Replicate{Epoch: epoch, Version: o.Version, Loc: wire.ChunkLoc{
+		return &wire.Replicate{Epoch: epoch, Version: o.Version, Heal: o.Heal, Loc: wire.ChunkLoc{
 			Chunk: o.Chunk, Version: o.Version, Min: o.Version, Valid: chunk.Size, Disks: o.Disks,
 			Replicas: r.servers.sources(nil, o.From), Token: r.token(o.Chunk, o.Version, o.Version, false),
 		}}
@@ -207,7 +210,7 @@ func (r *Replicator) message(o *placement.Order) wire.Message {
 func (r *Replicator) Postpone() { r.lastPreempt = r.host.Now() }
 
 // preemptWriters revokes W, once in a period, from mounts that write to chunks which could have more copies, or
-// one on a second host, or must leave a server or disk that drains. An overlay without copies hides its stripe,
+// one on a second host, or must be healed, or leave a server or disk that drains. An overlay without copies hides its stripe,
 // though it may never have been written: the end of its lease tells.
 func (r *Replicator) preemptWriters() {
 	now := r.host.Now()
@@ -220,6 +223,7 @@ func (r *Replicator) preemptWriters() {
 	r.host.State().Leases(func(c state.ChunkInfo) bool {
 		valid := len(r.replicas.Valid(c.ID))
 		short := valid < ready && class.Of(c.Goal).Need(valid).Repairable() || c.Coded && c.Fresh && valid == 0
+		short = short || valid == 0 && r.replicas.damaged(c.ID)
 		if !short && !r.replicas.plan.MustMove(c.ID) {
 			return true
 		}

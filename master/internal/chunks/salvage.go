@@ -145,6 +145,10 @@ func (j *salvageJob) next() {
 		j.coded(&k)
 		return
 	}
+	if j.replicas.plan.Healing().Incomplete(k.ID) {
+		j.keepRest(&k)
+		return
+	}
 	j.orders.digest(k.ID, j.replicas.holders(k.ID), func(answers digests) { j.choose(&k, answers) })
 }
 

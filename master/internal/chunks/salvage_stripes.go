@@ -19,6 +19,9 @@ import (
 
 // whole reports whether all of a chunk is readable.
 func (s *Salvage) whole(k *state.ChunkSlot) (bool, error) {
+	if s.replicas.plan.Healing().Incomplete(k.ID) {
+		return false, nil
+	}
 	if !k.Bare {
 		if readable, err := s.readable(k.ID); !readable || !k.Coded {
 			return readable, err
@@ -102,7 +105,7 @@ func (j *salvageJob) dropOverlay(k *state.ChunkSlot) {
 	})
 }
 
-// keepRest makes copies of what is left of a chunk whose stripe is lost.
+// keepRest makes copies of what is left of a chunk whose stripe is lost, or that is incomplete.
 func (j *salvageJob) keepRest(k *state.ChunkSlot) {
 	info, _ := j.host.State().Chunk(k.ID)
 	order, err := j.place(&info)
@@ -115,13 +118,13 @@ func (j *salvageJob) keepRest(k *state.ChunkSlot) {
 	job := j.converter.begin(info, stripe.Geometry{}, order, func(_ uint32, err error, _ chunk.Server) {
 		if err != nil {
 			if status.CodeOf(err) != status.Unsupported {
-				err = status.Errorf(status.Again, "chunk %d: the rest of its stripe was not copied: %v", k.Index, err)
+				err = status.Errorf(status.Again, "chunk %d: what is left of it was not copied: %v", k.Index, err)
 			}
 			j.fail(err)
 			return
 		}
 		if lost > 0 {
-			j.log.Warn("the lost blocks of a stripe read as zeros, at a user's wish",
+			j.log.Warn("the lost blocks of a chunk read as zeros, at a user's wish",
 				"chunk", k.ID, "inode", j.ino, "index", k.Index, "bytes", lost)
 			j.reply.Erased++
 			j.reply.ZeroedBytes += uint64(lost)
@@ -147,7 +150,10 @@ func (j *salvageJob) keepRest(k *state.ChunkSlot) {
 			return nil, status.Errorf(status.Again, "a part has come back; run the command again")
 		}
 		op, err := entry(set, reply)
-		if err != nil || lost == 0 { // then no byte changes, and all files that share the chunk are better off
+		switch {
+		case err == nil && !k.Coded:
+			op = nil // no other entry replaces copies
+		case err != nil || lost == 0: // then no byte changes, and all files that share the chunk are better off
 			return op, err
 		}
 		return j.substitute(k, &state.Substitute{Copies: set.ids[0]}, op)
@@ -165,7 +171,7 @@ func (j *salvageJob) place(c *state.ChunkInfo) (*placement.Order, error) {
 	}
 	set := j.replicas.plan.Draw(j.nanos(), placement.Request{Copies: int(c.Goal), Rule: c.Rule})
 	if len(set) == 0 {
-		return nil, status.Errorf(status.NoServers, "no chunkserver has room for what is left of a stripe")
+		return nil, status.Errorf(status.NoServers, "no chunkserver has room for what is left of a chunk")
 	}
 	order := &placement.Order{Server: set[0]}
 	for _, server := range set {

@@ -10,7 +10,7 @@ import (
 func (s *server) list(m *wire.Report) {
 	s.unlist(m.Gone)
 	for _, c := range append(m.Copies, m.Raised...) {
-		s.listed.Add(placement.Copy{Chunk: c.Chunk, Version: c.Version, Disk: c.Disk})
+		s.listed.Add(placement.Copy{Chunk: c.Chunk, Version: c.Version, Disk: c.Disk, Damaged: c.Damaged})
 	}
 	s.reported = s.reported || m.Last
 }

@@ -14,6 +14,7 @@ import (
 const (
 	maxVerifying = 8           // stripes at a time, and one for each session
 	verifyAgain  = time.Minute // between two orders for one stripe
+	maxQueued    = 4096        // stripes that the master itself wants verified
 )
 
 // Verifier has stripes read whose parts may not fit to each other. A mount can only ask for that: a part counts as
@@ -24,6 +25,7 @@ type Verifier struct {
 
 	running map[uint64]bool        // by the session that has asked
 	last    map[chunk.ID]time.Time // when the orders of the last verifyAgain were sent
+	queue   []chunk.ID             // see enqueue
 }
 
 func newVerifier(r *recoder) *Verifier {
@@ -38,6 +40,19 @@ func (v *Verifier) Asked(session uint64, m *wire.VerifyStripe) error {
 		return false
 	})
 	return v.start(session, id)
+}
+
+// enqueue has the stripe of a part verified when it is its turn, unless too many wait.
+func (v *Verifier) enqueue(part chunk.ID) {
+	if len(v.queue) < maxQueued {
+		v.queue = append(v.queue, part)
+	}
+}
+
+func (v *Verifier) tick() {
+	if len(v.queue) > 0 && v.host.Now().Sub(v.begun) >= peerWait && status.CodeOf(v.start(0, v.queue[0])) != status.Busy {
+		v.queue = v.queue[1:]
+	}
 }
 
 // start sends the order for the stripe of a chunk or a part, if it has one. session is 0 for the master itself.

@@ -73,6 +73,7 @@ func (f *findings) leader() {
 	for i := range s.Servers {
 		f.server(&s.Servers[i], s.Servers)
 	}
+	f.setBack()
 	f.drains()
 	f.addresses()
 	f.sites()

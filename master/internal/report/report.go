@@ -87,6 +87,8 @@ type Leader struct {
 
 	Rollback  Rollback
 	TrashHeld int64 // no entry of the trash expires before
+
+	Events state.EventLog
 }
 
 // Peer is the connection of a chunkserver.

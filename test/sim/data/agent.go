@@ -69,6 +69,9 @@ func (a *agent) session() {
 	if err := replica.AdmitRegistration(s, reply.Epoch); err != nil {
 		s.w.Failf("%s: %v", s.h, err)
 	}
+	if reply.Epoch != 0 && reply.Epoch == s.Epoch() {
+		s.leader = c
+	}
 	a.listen, a.changes, a.damaged = true, replica.Changes{}, s.brokenChunks()
 	report := wire.Report{Last: true}
 	s.store.Chunks(func(id chunk.ID, info segment.Info) bool {

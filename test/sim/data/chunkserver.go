@@ -1,6 +1,8 @@
 package data
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 
 	"github.com/varvefs/varve/buffer"
@@ -46,7 +48,8 @@ type server struct {
 	agents  []*agent
 	cluster string
 	mark    chunk.Mark
-	held    []func() // what waits for a disk that stalls
+	leader  *link.Conn // the last one on which a master has said that it leads
+	held    []func()   // what waits for a disk that stalls
 
 	draining bool                      // its disk
 	floors   map[auth.PublicKey]uint32 // of wire.Revocations; nil: none has come
@@ -83,6 +86,7 @@ func (h *serverHost) start() {
 		s.agents = append(s.agents, a)
 		s.Go(a.run)
 	}
+	s.Go(s.audit)
 	s.After(w.Between(0, 300*seed.Ms), s.keep)
 }
 
@@ -182,7 +186,7 @@ func (s *server) findAt(id chunk.ID, lo, hi chunk.Version) (replica.Info, error)
 	if err != nil {
 		return info, err
 	}
-	return info, replica.CheckVersion(id, info.Version, lo, hi)
+	return info, cmp.Or(replica.CheckVersion(id, info.Version, lo, hi), replica.CheckTrusted(id, info))
 }
 
 // read answers a Read after a while, of which the bytes may be from any moment.
@@ -229,7 +233,7 @@ func (s *server) answerRead(r *link.Request, m *wire.Read, span wire.Range, fill
 	defer buffer.Put(buf) // the reply is on its way at once
 	sums, err := s.store.Read(m.Chunk, m.Min, m.Version, span.Off, buf, nil)
 	if err != nil {
-		if status.CodeOf(err) == status.Corrupt {
+		if status.CodeOf(err) == status.Corrupt && !errors.Is(err, segment.ErrLost) {
 			s.damaged(m.Chunk)
 		}
 		r.Fail(err)

@@ -97,6 +97,7 @@ func (f *file) fetchCopy(loc *wire.ChunkLoc, off uint32, p []byte) bool {
 	w := f.m.w
 	n := min(uint32(len(p)), loc.Valid-off)
 	first := w.Rng.IntN(max(1, len(loc.Replicas)))
+	var failure error
 	for i := range loc.Replicas {
 		r := loc.Replicas[(first+i)%len(loc.Replicas)]
 		conn, err := f.m.connect(f.m.reads, r.Addr)
@@ -110,11 +111,12 @@ func (f *file) fetchCopy(loc *wire.ChunkLoc, off uint32, p []byte) bool {
 			return true
 		}
 		w.Notef("%s: read of file %d chunk %v at %s: %v", f.m.host, f.ino, loc.Chunk, r.Addr, err)
-		if i == 0 {
+		if failure = readplan.Worse(failure, err); i == 0 {
 			f.refused(loc.Index, loc.Token, err)
 		}
 	}
-	return false
+	at, ok := readplan.SplitCopies(loc, off, n, failure)
+	return ok && f.fetchCopy(loc, off, p[:at-off]) && f.fetchCopy(loc, at, p[at-off:])
 }
 
 // refused has the token of a lease renewed, if a read has failed for that.

@@ -84,7 +84,11 @@ type orderHost struct {
 func (h orderHost) Lock(chunk.ID) *replica.Fence              { return &h.fence }
 func (h orderHost) Unlock(chunk.ID)                           {}
 func (h orderHost) ChooseDisk([]uint64) (replica.Disk, error) { return orderDisk{h.server}, nil }
-func (h orderHost) Report() error                             { return h.agent.pass(h.conn) }
+
+func (h orderHost) Report() error {
+	h.leader = h.conn
+	return h.agent.pass(h.conn)
+}
 
 // Drain only notes the order: the one disk takes what a master sends it in spite of that.
 func (h orderHost) Drain(m *wire.DrainDisks) { h.draining = len(m.Disks) > 0 }
@@ -190,7 +194,10 @@ func (d orderDisk) Checksums(id chunk.ID, info replica.Info) (sums []uint32, err
 			sums = append(sums, chunk.Sum(make([]byte, len(b))))
 		}
 	}
-	return sums, nil
+	if info.Incomplete {
+		err = segment.Repair{Store: d.store.Store}.Completed(id, info.Version)
+	}
+	return sums, err
 }
 
 // emptyBlock is the checksum of a block that is a hole.
@@ -202,7 +209,7 @@ func (d orderDisk) Import(m *wire.Replicate) error {
 		return err
 	}
 	defer imp.Abort()
-	if err := d.fetch(&m.Loc, imp); err != nil {
+	if err := d.fetch(m, imp); err != nil {
 		return err
 	}
 	if err := imp.Commit(); err != nil {
@@ -224,7 +231,7 @@ func (d orderDisk) ImportMany(list []*wire.Replicate) []error {
 			continue
 		}
 		defer imp.Abort()
-		if errs[i] = d.fetch(&m.Loc, imp); errs[i] == nil {
+		if errs[i] = d.fetch(m, imp); errs[i] == nil {
 			whole, places = append(whole, imp), append(places, i)
 		}
 	}
@@ -243,22 +250,30 @@ func (d orderDisk) ImportMany(list []*wire.Replicate) []error {
 }
 
 // fetch reads all data of a chunk into imp, one block at a time.
-func (s *server) fetch(loc *wire.ChunkLoc, imp *segment.Import) error {
+func (s *server) fetch(m *wire.Replicate, imp *segment.Import) (err error) {
+	loc, self, all := m.Loc, s.h.id, false
 	tok := replica.CopyToken(loc.Chunk, loc.Min, loc.Version, s.Epoch(), s.w.wall().Unix())
 	token := tok.Sign(key)
-	var mapped wire.MapReply
-	err := s.trySources(loc, func(c *link.Conn) error {
-		req := &wire.Map{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Token: token}
-		if err := s.call(c, req, &mapped); err != nil {
+	var ranges []wire.Range
+	mapAt := func(r wire.Replica) ([]wire.Range, error) {
+		var reply wire.MapReply
+		c, err := s.connection(r, copyLane)
+		if err == nil {
+			err = s.call(c, &wire.Map{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Token: token}, &reply)
+		}
+		return reply.Ranges, cmp.Or(err, replica.CheckRanges(reply.Ranges))
+	}
+	if m.Heal {
+		self = 0
+		loc, ranges, all, err = replica.MapDamaged(loc, mapAt)
+	} else {
+		err = replica.TrySources(&loc, self, 0, func(r wire.Replica) (err error) {
+			ranges, err = mapAt(r)
 			return err
-		}
-		return replica.CheckRanges(mapped.Ranges)
-	})
-	for g := range replica.Blocks(mapped.Ranges, 64<<10) {
-		if err != nil {
-			break
-		}
-		err = s.trySources(loc, func(c *link.Conn) error {
+		})
+	}
+	try := func(g wire.Range) error {
+		return s.trySources(&loc, self, func(c *link.Conn) error {
 			var reply wire.ReadReply
 			req := &wire.Read{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Off: g.Off, Len: g.Len, Token: token}
 			b, err := s.callData(c, req, &reply)
@@ -268,12 +283,23 @@ func (s *server) fetch(loc *wire.ChunkLoc, imp *segment.Import) error {
 			return imp.Write(g.Off, b, reply.Sums)
 		})
 	}
+	lose := func(g wire.Range, err error) error {
+		if !all {
+			return err
+		}
+		return imp.Lose(g.Off, g.Len)
+	}
+	for g := range replica.Blocks(ranges, 64<<10) {
+		if err == nil {
+			err = replica.CopyAround(g, try(g), try, lose)
+		}
+	}
 	return err
 }
 
 // trySources is replica.TrySources with a connection to each source.
-func (s *server) trySources(loc *wire.ChunkLoc, ask func(*link.Conn) error) error {
-	return replica.TrySources(loc, s.h.id, 0, func(r wire.Replica) error {
+func (s *server) trySources(loc *wire.ChunkLoc, self chunk.Server, ask func(*link.Conn) error) error {
+	return replica.TrySources(loc, self, 0, func(r wire.Replica) error {
 		c, err := s.connection(r, copyLane)
 		if err != nil {
 			return err

@@ -1,0 +1,99 @@
+package chunkd
+
+import (
+	"context"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/replica"
+	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/segment"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// auditRetry is the first pause between two checks of a disk with doubted copies. It doubles up to a heartbeat.
+const auditRetry = 10 * time.Millisecond
+
+// auditWait is how long the list of a disk's copies waits for its check.
+const auditWait = time.Second
+
+// audit runs the replica.Auditor of a disk while that serves. It has a goroutine of its own, since the disk may hang.
+func (s *Server) audit(d *disk) {
+	h := &auditHost{orderHost: orderHost{fence: s.fence, s: s, ctx: s.ctx}}
+	a := replica.Auditor{Disk: orderDisk{&h.orderHost, d}, Ledger: segment.Ledger{Store: d.store}}
+	var checked *link.Conn // on which all was settled
+	var finalized time.Time
+	for pause, beat := auditRetry, s.probeEvery(); d.ok(); pause = min(2*pause, beat) {
+		asked := make(chan struct{})
+		select {
+		case <-s.ctx.Done():
+			return
+		case asked = <-d.audits:
+			pause = auditRetry
+		case <-time.After(pause):
+		}
+		h.conn, h.disks = s.leader.Load(), s.shelf.lookup.Load()
+		var done bool
+		var err error
+		switch {
+		case h.conn == nil || h.conn.Err() != nil:
+		case h.conn != checked:
+			if done, err = a.Check(h); done {
+				checked = h.conn
+			}
+		case time.Since(finalized) >= replica.FinalizeBeats*beat:
+			if done, err = a.Finalize(h); done {
+				finalized = time.Now()
+				d.store.Push()
+			}
+		}
+		if close(asked); d.check(err) != nil {
+			s.log.Debug("audit of a disk failed", "dir", d.path, "err", err)
+		}
+	}
+}
+
+// awaitAudit has a disk checked now, so that the leader does not count copies which it is about to find outdated.
+func (d *disk) awaitAudit() {
+	done, late := make(chan struct{}), time.After(auditWait)
+	select {
+	case d.audits <- done:
+		select {
+		case <-done:
+		case <-late:
+		}
+	case <-late:
+	}
+}
+
+// startAudit begins the audits of a disk that has arrived. Without any master nothing can be judged.
+func (s *Server) startAudit(d *disk) {
+	if len(s.agents) > 0 {
+		go s.audit(d)
+		return
+	}
+	ledger := segment.Ledger{Store: d.store}
+	for _, id := range ledger.Doubted() {
+		ledger.Trust(id)
+	}
+}
+
+// auditHost is the server as a replica.AuditHost.
+type auditHost struct{ orderHost }
+
+// Changed leaves damage as it is known: an audit replaces no bytes.
+func (h *auditHost) Changed(change replica.Change, ids ...chunk.ID) {
+	if h.s.changed(h.disks, change, ids...); change == replica.Deleted {
+		h.s.tellAll(func(n *news) { n.lost = append(n.lost, ids...) })
+	}
+}
+
+func (h *auditHost) Ask(m, reply wire.Message) error {
+	if m.Kind() == wire.KindAudit && !h.conn.Has(wire.Healing) {
+		return status.Unsupported
+	}
+	ctx, cancel := context.WithTimeout(h.ctx, callTimeout)
+	defer cancel()
+	return h.conn.Call(ctx, m, nil, reply)
+}

@@ -1,0 +1,232 @@
+package chunks
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/reconcile"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
+)
+
+const (
+	doubtLife = 10 * time.Second // of what is known of a doubted chunk, once no chunkserver asks for it
+	peerWait  = 5 * time.Second  // for the other copies of a doubted one, when a leader has just begun
+	maxStamps = 4096             // in one entry
+)
+
+// Audits finds the disks that were set back to an earlier copy of themselves, and the copies there that lack writes.
+// replica.Auditor is the chunkserver's side.
+//
+// A disk whose stamp is below the changelog's was set back, and its doubted copies are outdated. The changelog lags by
+// some seconds, so those of any other disk are compared with the other copies, when their leases are over.
+type Audits struct {
+	*term
+	servers  *Servers
+	replicas *Replicas
+	comparer *comparer
+	verifier *Verifier
+
+	stamps   map[uint64]uint32 // by disk: those that this leader was shown
+	unlogged []state.DiskStamp
+	named    map[uint64]time.Time // when a disk was last reported as set back
+	doubts   map[chunk.ID]*doubt
+	swept    time.Time
+}
+
+// doubt is a chunk of which chunkservers have doubted copies.
+type doubt struct {
+	copies []*doubtedCopy
+	asked  time.Time // last
+	since  time.Time // when it came up, or its writer was last preempted
+}
+
+type doubtedCopy struct {
+	server  *server
+	conn    Conn // a verdict is for one run of the chunkserver
+	disk    uint64
+	verdict verdict
+}
+
+type verdict uint8
+
+const (
+	undecided verdict = iota
+	current
+	outdated
+)
+
+func newAudits(c *comparer, v *Verifier) *Audits {
+	return &Audits{
+		term: c.term, servers: c.orders.servers, replicas: c.replicas, comparer: c, verifier: v,
+		stamps: map[uint64]uint32{}, named: map[uint64]time.Time{}, doubts: map[chunk.ID]*doubt{},
+	}
+}
+
+// Audit answers a chunkserver.
+func (a *Audits) Audit(c Conn, m *wire.Audit) (*wire.AuditReply, error) {
+	s, err := a.servers.sender(c)
+	if err != nil {
+		return nil, err
+	}
+	reply := &wire.AuditReply{Stamp: max(a.stamps[m.Disk], state.StampOf(a.host.State(), m.Disk))}
+	behind := m.Stamp < reply.Stamp
+	if behind {
+		a.name(s, m.Disk, fmt.Sprintf("its stamp is %d and was %d", m.Stamp, reply.Stamp))
+	} else if m.Stamp > reply.Stamp {
+		reply.Stamp, a.stamps[m.Disk] = m.Stamp, m.Stamp
+		if a.host.MastersHave(wire.Healing) {
+			a.unlogged = append(a.unlogged, state.DiskStamp{Disk: m.Disk, Stamp: m.Stamp})
+		}
+	}
+	for _, id := range m.Doubted {
+		d, k := a.enter(id, s, m.Disk)
+		if behind && k.verdict == undecided && !a.needed(id, s.id) {
+			a.outdate(id, k)
+		}
+		if k.verdict == undecided {
+			a.decide(id, d)
+		}
+		switch k.verdict {
+		case current:
+			reply.Current = append(reply.Current, id)
+		case outdated:
+			reply.Outdated = append(reply.Outdated, id)
+		}
+	}
+	return reply, nil
+}
+
+// enter notes that a chunkserver asks about its copy of a chunk.
+func (a *Audits) enter(id chunk.ID, s *server, disk uint64) (*doubt, *doubtedCopy) {
+	d := a.doubts[id]
+	if d == nil {
+		d = &doubt{since: a.host.Now()}
+		a.doubts[id] = d
+	}
+	d.asked = a.host.Now()
+	d.copies = slices.DeleteFunc(d.copies, func(k *doubtedCopy) bool { return k.server.conn != k.conn })
+	i := slices.IndexFunc(d.copies, func(k *doubtedCopy) bool { return k.server == s && k.disk == disk })
+	if i < 0 {
+		i, d.copies = len(d.copies), append(d.copies, &doubtedCopy{server: s, conn: s.conn, disk: disk})
+	}
+	return d, d.copies[i]
+}
+
+// needed reports whether a copy is a part without which its stripe cannot be read. A part is written once, so it is
+// whole unless its disk was copied just then.
+func (a *Audits) needed(id chunk.ID, on chunk.Server) bool {
+	t, ok := a.stripes().Of(id)
+	if !ok || t.Chunk == id {
+		return false
+	}
+	left := 0
+	for _, part := range t.List() {
+		if slices.ContainsFunc(a.replicas.Valid(part), func(s chunk.Server) bool { return part != id || s != on }) {
+			left++
+		}
+	}
+	return left < int(t.K)
+}
+
+// outdate takes a copy out of placement, until its chunkserver reports it with version 0.
+func (a *Audits) outdate(id chunk.ID, k *doubtedCopy) {
+	k.verdict = outdated
+	a.replicas.plan.Lost(k.server.id, []chunk.ID{id})
+}
+
+// decide comes to a verdict on the undecided copies of a chunk, or closer to it.
+func (a *Audits) decide(id chunk.ID, d *doubt) {
+	c, exists := a.host.State().Chunk(id)
+	var asking []chunk.Server
+	for _, k := range d.copies {
+		if k.verdict == undecided {
+			asking = append(asking, k.server.id)
+		}
+	}
+	others := slices.DeleteFunc(a.replicas.likely(id), func(s chunk.Server) bool { return slices.Contains(asking, s) })
+	now := a.host.Now()
+	switch {
+	case !exists || c.Reserved:
+		d.trust()
+	case c.Part:
+		d.trust()
+		a.verifier.enqueue(id)
+	case len(others) == 0 && len(asking) < int(c.Goal) && a.servers.Missing() && now.Sub(a.begun) < peerWait:
+	case len(others) == 0 && (c.Lease != 0 || len(asking) == 1): // there is nothing to go by, and readers wait
+		d.trust()
+	case c.Lease == 0:
+		a.compare(&c, d, slices.Concat(asking, others))
+	case now.Sub(d.since) >= preemptEvery:
+		d.since = now
+		a.host.RevokeWrite(c.Ino)
+	}
+}
+
+func (d *doubt) trust() {
+	for _, k := range d.copies {
+		if k.verdict == undecided {
+			k.verdict = current
+		}
+	}
+}
+
+// compare decides by the digests of a chunk without a lease.
+func (a *Audits) compare(c *state.ChunkInfo, d *doubt, on []chunk.Server) {
+	copies := slices.Clone(d.copies)
+	a.comparer.start(c.ID, on, func(answers digests) {
+		if now, _ := a.host.State().Chunk(c.ID); now.Lease != 0 { // its grant was in flight
+			return
+		}
+		differ, behind := reconcile.Outdated(c.Version, c.Coded, answers)
+		for _, k := range copies {
+			switch {
+			case k.verdict != undecided || k.server.conn != k.conn:
+			case !slices.Contains(differ, k.server.id):
+				k.verdict = current
+			default:
+				a.outdate(c.ID, k)
+				if slices.Contains(behind, k.server.id) && c.Valid == chunk.Size { // else it may have missed a trim
+					a.name(k.server, k.disk, fmt.Sprintf("its copy of chunk %v lacks writes", c.ID))
+				}
+			}
+		}
+	})
+}
+
+// name reports a disk as set back, once for all that is found of it at a time.
+func (a *Audits) name(s *server, disk uint64, why string) {
+	now := a.host.Now()
+	if last, ok := a.named[disk]; ok && now.Sub(last) < time.Minute {
+		return
+	}
+	a.named[disk] = now
+	e := wire.Event{Kind: wire.EventDiskSetBack, Subject: s.addr, ID: DiskID(disk), Text: why}
+	if i := slices.IndexFunc(s.beat.Disks, func(d wire.Disk) bool { return d.ID == disk }); i >= 0 {
+		e.Subject += ":" + s.beat.Disks[i].Path
+	}
+	a.log.Error("a disk has started from an earlier copy of itself", "disk", e.Subject, "server", s.id, "why", why)
+	a.host.Record(e)
+}
+
+// leaseEnded has a doubted chunk compared before its writer gets the next lease.
+func (a *Audits) leaseEnded(id chunk.ID) {
+	if d := a.doubts[id]; d != nil && slices.ContainsFunc(d.copies, func(k *doubtedCopy) bool { return k.verdict == undecided }) {
+		a.decide(id, d)
+	}
+}
+
+// tick logs the stamps that have risen, and forgets old doubts.
+func (a *Audits) tick() {
+	for list := range slices.Chunk(a.unlogged, maxStamps) {
+		a.host.Log(&state.StampDisks{Stamps: list}, func(state.Result, error) {})
+	}
+	a.unlogged = nil
+	if now := a.host.Now(); now.Sub(a.swept) >= doubtLife {
+		a.swept = now
+		maps.DeleteFunc(a.doubts, func(_ chunk.ID, d *doubt) bool { return now.Sub(d.asked) >= doubtLife })
+	}
+}

@@ -1,0 +1,41 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
+)
+
+// setBackShown is how long the status names a disk that was set back, in ns.
+const setBackShown = 24 * 3600e9
+
+// setBack reports the disks that have started from an earlier copy of themselves.
+func (f *findings) setBack() {
+	var named []string
+	for _, e := range slices.Backward(f.Leader.Events) {
+		if f.Now-e.Time > setBackShown {
+			break
+		}
+		if wire.EventKind(e.Kind) == wire.EventDiskSetBack && !slices.Contains(named, e.ID) {
+			named = append(named, e.ID)
+			f.add(setBackProblem(&e, f.Format.Duration(f.Now-e.Time), f.status.Chunks.Missing > 0))
+		}
+	}
+}
+
+func setBackProblem(e *state.Event, ago string, missing bool) wire.Problem {
+	p := wire.Problem{
+		Kind: "disk-set-back", Level: wire.LevelNote,
+		Text: fmt.Sprintf("Disk %s started from an earlier copy of itself %s ago. Its outdated copies are not used.",
+			e.Subject, ago),
+		Remedy: "They are replaced from other copies. If nobody has restored it, it loses writes that it has confirmed.",
+	}
+	if missing {
+		p.Level, p.Command = wire.LevelLost, "varve missing"
+		p.Remedy = "If its later state still exists, stop its chunkserver and start it from that: it may have the " +
+			"missing chunks."
+	}
+	return p
+}

@@ -1,0 +1,35 @@
+package data
+
+import (
+	"github.com/varvefs/varve/internal/replica"
+	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/segment"
+	"github.com/varvefs/varve/test/sim/seed"
+	"github.com/varvefs/varve/wire"
+)
+
+// audit runs the replica.Auditor of the disk, for as long as the process runs.
+func (s *server) audit() {
+	a := replica.Auditor{Disk: orderDisk{s}, Ledger: segment.Ledger{Store: s.store.Store}}
+	var checked *link.Conn
+	for finalized := s.w.Now; ; s.w.Sleep(s.w.Between(10*seed.Ms, 60*seed.Ms)) {
+		h := auditHost{orderHost{server: s, conn: s.leader}}
+		switch { // what fails is tried again
+		case h.conn == nil || h.conn.Err() != nil || s.h.stalled && !s.w.Calm:
+		case h.conn != checked:
+			if settled, _ := a.Check(h); settled {
+				checked = h.conn
+			}
+		case s.w.Now-finalized >= replica.FinalizeBeats*beat:
+			finalized = s.w.Now
+			_, _ = a.Finalize(h)
+			s.store.Push()
+			s.kick()
+		}
+	}
+}
+
+// auditHost is the server as a replica.AuditHost.
+type auditHost struct{ orderHost }
+
+func (h auditHost) Ask(m, reply wire.Message) error { return h.call(h.conn, m, reply) }
