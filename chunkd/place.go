@@ -231,17 +231,20 @@ func (s *shelf) lastResort(c choice) (*disk, error) {
 }
 
 // roomiest is the disk with the most free space among those that take new chunks. It is one that is slow, or to be
-// emptied, only if there is no other with room.
+// emptied, only if there is no other with room. Of full ones it is that which has most left of its chunk.ReclaimRoom.
 func roomiest(disks []*disk) (*disk, error) {
 	var best *disk
-	var most uint64
+	var most int64
 	for _, d := range disks {
 		r := d.admission.get()
 		if !d.ok() || r.draining() {
 			continue
 		}
-		free := d.store.Space().Free
-		if _, slow := d.slow(); slow || r.empty {
+		space := d.store.Space()
+		free := int64(space.Free)
+		if _, slow := d.slow(); free == 0 {
+			free = min(int64(space.Total)-int64(space.Used), 0) - 1
+		} else if slow || r.empty {
 			free /= slowShare
 		}
 		if best == nil || free > most {

@@ -45,6 +45,9 @@ func (t *ownTarget) Write(m *wire.Write, data []byte) error {
 	if err := t.r.over(); err != nil || m.What != wire.WriteData { // Commit creates a chunk without data, too
 		return err
 	}
+	if m.Reclaim {
+		t.imp.Reclaim()
+	}
 	return t.disk.check(t.imp.Write(m.Off, data, m.Sums))
 }
 

@@ -184,7 +184,8 @@ func (w *writing) store(more bool) (segment.Ticket, error) {
 	w.disk = d
 	o := segment.Write{
 		Chunk: m.Chunk, Version: m.Version, What: m.What, Create: m.Create, Off: m.Off, Len: m.Len, Data: w.r.Data, Sums: m.Sums, More: more,
-		Open: true,
+		Open:    true,
+		Reclaim: m.Reclaim,
 	}
 	if m.Note != nil {
 		w.note = replica.EncodeNote(m.Note)

@@ -95,7 +95,7 @@ func (s *Store) beginClone(from chunk.ID, fromVersion chunk.Version, to chunk.ID
 		case s.opened.doubts(from):
 			return nil, status.Errorf(status.Again, "chunk %v is doubted", from)
 		}
-		if err := s.spaceFor(0, 0, 0, fillWrite); err != nil {
+		if err := s.spaceFor(0, 0, 0, s.capacity()); err != nil {
 			return nil, err
 		}
 		// Only what is durable is shared: what is not may still get another place, with the only chunk that has it.

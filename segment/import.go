@@ -2,6 +2,7 @@ package segment
 
 import (
 	"fmt"
+	"sync/atomic"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/status"
@@ -20,6 +21,8 @@ type Import struct {
 	fresh   bool   // the chunk must not exist
 	shared  bool   // its frames wait for those of other copies
 
+	reclaims atomic.Bool
+
 	// Guarded by Store.mu.
 	body  body
 	ended bool
@@ -36,6 +39,9 @@ func (s *Store) Begin(id chunk.ID, version chunk.Version) (*Import, error) {
 	s.imports[imp.number] = imp
 	return imp, nil
 }
+
+// Reclaim lets the copy take the room of a Write with Reclaim.
+func (imp *Import) Reclaim() { imp.reclaims.Store(true) }
 
 // Write adds data at off. sums are chunk.AppendSums of it and are checked; nil means
 // that they are computed. Parts never written are holes. Errors are those of
@@ -64,7 +70,11 @@ func (imp *Import) add(off uint32, data []byte, sums []uint32) error {
 	if err := s.usable(); err != nil {
 		return err
 	}
-	if err := s.spaceFor(off, uint32(len(data)), 0, fillImport); err != nil {
+	limit := s.level(fillImport)
+	if imp.reclaims.Load() {
+		limit = reclaimLevel(s.capacity())
+	}
+	if err := s.spaceFor(off, uint32(len(data)), 0, limit); err != nil {
 		return err
 	}
 	if !imp.ended && s.gatherWrite(&w, imp) != nil {

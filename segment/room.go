@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/status"
 )
@@ -276,3 +277,6 @@ func (s *Store) dropBallast() bool {
 	}
 	return false
 }
+
+// reclaimLevel is the cost of live extents up to which a store of some capacity takes a Write with Reclaim.
+func reclaimLevel(capacity int64) int64 { return capacity + int64(chunk.ReclaimRoom(uint64(capacity))) }

@@ -522,7 +522,7 @@ func (s *Store) Space() Space {
 const (
 	fillWarn   = 85 // from here on it is told
 	fillImport = 90 // no copies of chunks from elsewhere
-	fillWrite  = 95 // no data at all
+	fillWrite  = 95 // no data at all, but for Write.Reclaim
 )
 
 // capacity is the cost of live extents that the store takes, in bytes. mu is held.

@@ -31,6 +31,10 @@ type Write struct {
 	Sums    []uint32 // chunk.AppendSums of Data, checked; nil: computed here
 	Beside  Beside   // with Data only
 
+	// Reclaim says that the data replaces more than it takes. It may fill the store beyond Space.Total, by
+	// chunk.ReclaimRoom.
+	Reclaim bool
+
 	// More says that other writes follow at once: the frame waits for them, until it is full, a write
 	// without More has joined it, somebody has to wait for the store, or Push is called.
 	More bool
@@ -331,11 +335,15 @@ func (s *Store) admit(w *Write) error {
 	if w.What != WriteData || w.gathered {
 		return nil
 	}
-	err := s.spaceFor(w.Off, w.Len, 0, fillWrite)
+	limit := s.capacity()
+	if w.Reclaim {
+		limit = reclaimLevel(limit)
+	}
+	err := s.spaceFor(w.Off, w.Len, 0, limit)
 	if err != nil {
 		// Who sends a write again, because another server has refused it, must not be refused for
 		// the space that it has taken here the first time.
-		err = s.spaceFor(w.Off, w.Len, s.index.within(w.Chunk, w.Off, w.Off+w.Len), fillWrite)
+		err = s.spaceFor(w.Off, w.Len, s.index.within(w.Chunk, w.Off, w.Off+w.Len), limit)
 	}
 	return err
 }
@@ -351,14 +359,14 @@ func (s *Store) usable() error {
 	return s.failed
 }
 
-// spaceFor refuses data that would fill the disk to more than a percentage. gone is the cost of
+// spaceFor refuses data that would fill the disk beyond a limit. gone is the cost of
 // what it replaces. mu is held.
-func (s *Store) spaceFor(off, n uint32, gone, percent int64) error {
+func (s *Store) spaceFor(off, n uint32, gone, limit int64) error {
 	if s.short.refuses() {
 		return s.noSpaceBelow()
 	}
 	e := extent{off: off, len: n}
-	if more := e.cost() - gone; more > 0 && s.index.live+int64(s.gathered.bytes)+more > s.level(percent) {
+	if more := e.cost() - gone; more > 0 && s.index.live+int64(s.gathered.bytes)+more > limit {
 		return status.Errorf(status.NoSpace, "disk %016x: %d bytes in use", s.diskID, s.index.live)
 	}
 	return nil

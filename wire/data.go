@@ -37,6 +37,8 @@ type Write struct {
 	// Disks and Strict are those of the ChunkLoc, with Create.
 	Disks  []uint64
 	Strict bool
+	// Reclaim is that of the Recode whose target is written.
+	Reclaim bool
 }
 
 func (*Write) Kind() Kind { return KindWrite }
@@ -58,6 +60,9 @@ func (m *Write) Fields(c *codec.Codec) {
 	}
 	diskList(c, &m.Disks)
 	strictDisks(c, &m.Strict)
+	if has(c, Reclaim) {
+		c.Bool(&m.Reclaim)
+	}
 }
 
 // WriteReply of a failed write names the hop that failed (0: this server). It

@@ -44,6 +44,7 @@ const (
 	Substitutes                         // a lost chunk is salvaged for one of the files that share it
 	Marks                               // chunkservers keep how far the changelog has come, and the changelog has the terms of leaders
 	Healing                             // stripes are verified on request, and copies are compared and healed block by block
+	Reclaim                             // work that frees space may fill a disk beyond its size
 
 	endOfFeatures
 )

@@ -183,6 +183,8 @@ type Recode struct {
 	// Replicas are lost for good, and so is what a chunkserver calls damaged; any other failure of a part ends the
 	// order. Not with RecodeParts.
 	Salvage bool
+	// Reclaim says that To replaces more than it takes, and may have the chunk.ReclaimRoom of full disks.
+	Reclaim bool
 }
 
 // Kind implements Message.
@@ -196,6 +198,9 @@ func (m *Recode) Fields(c *codec.Codec) {
 	c.U8(&m.K)
 	partList(c, &m.To)
 	c.Bool(&m.Salvage)
+	if has(c, Reclaim) {
+		c.Bool(&m.Reclaim)
+	}
 }
 
 // RecodeReply with Code 0 says that all of Recode.To is whole and durable. Otherwise nothing of it may be used.

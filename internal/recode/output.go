@@ -24,7 +24,7 @@ type writer struct {
 	to      wire.Replica
 	part    *wire.Part
 	index   int // of the part
-	epoch   uint64
+	order   *wire.Recode
 	created bool
 	written uint64 // bytes
 }
@@ -36,7 +36,7 @@ func newOutput(c Cluster, m *wire.Recode, g stripe.Geometry) *output {
 			continue
 		}
 		for _, to := range m.To[i].Replicas {
-			o.writers = append(o.writers, &writer{to: to, part: &m.To[i], index: i, epoch: m.Epoch})
+			o.writers = append(o.writers, &writer{to: to, part: &m.To[i], index: i, order: m})
 		}
 		if i >= int(g.K) && o.table.Bytes == nil {
 			o.table = g.NewSums(0, g.PartSize())
@@ -132,7 +132,8 @@ func (w *writer) write(off uint32, b blocks) error {
 // send completes a write and sends it. Only the first may create the chunk: a later one must fail on a chunkserver that
 // has lost it meanwhile.
 func (w *writer) send(m *wire.Write, data []byte) error {
-	m.Chunk, m.Min, m.Version, m.Epoch = w.part.Chunk, wire.PartVersion, wire.PartVersion, w.epoch
+	m.Chunk, m.Min, m.Version, m.Epoch = w.part.Chunk, wire.PartVersion, wire.PartVersion, w.order.Epoch
+	m.Reclaim = w.order.Reclaim
 	if !w.created {
 		m.Create, m.Disks, m.Strict, w.created = true, w.part.Disks, w.part.Strict, true
 	}

@@ -56,7 +56,7 @@ func ConfineWrite(tok *wire.Token, to *wire.Binding, self chunk.Server, m *wire.
 			return status.Errorf(status.BadToken, "chunk %v: hop %d of the chain is not signed", m.Chunk, i+1)
 		}
 	}
-	m.Epoch, m.Create, m.Disks, m.Strict = tok.Epoch, m.Create && to.Create, nil, false
+	m.Epoch, m.Create, m.Disks, m.Strict, m.Reclaim = tok.Epoch, m.Create && to.Create, nil, false, false
 	if m.Create {
 		m.Disks, m.Strict = to.Targets.AppendDisks(nil), to.Strict
 	}

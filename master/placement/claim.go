@@ -1,6 +1,10 @@
 package placement
 
-import "github.com/varvefs/varve/chunk"
+import (
+	"slices"
+
+	"github.com/varvefs/varve/chunk"
+)
 
 // Claim says how far background work may fill the disks of its targets.
 type Claim uint8
@@ -9,6 +13,7 @@ type Claim uint8
 const (
 	AsRepair  Claim = iota // it leaves the last of the space to writes
 	SpareRoom              // it takes more space than the class was chosen for, and must not bring the cluster near full
+	Reclaim                // it frees more than it writes: it may take all that is free, and the chunk.ReclaimRoom behind that
 )
 
 // The fractions of a spot's size that stay free.
@@ -24,8 +29,8 @@ func (sp *spot) total() (bytes uint64) {
 	return bytes
 }
 
-// fits reports whether a spot has the space for a part.
-func (q *partSearch) fits(sp *spot) bool {
+// ample reports whether a spot has the space for a part without what a Reclaim may take beside.
+func (q *partSearch) ample(sp *spot) bool {
 	size := uint64(q.size)
 	switch {
 	case !q.paced:
@@ -34,6 +39,30 @@ func (q *partSearch) fits(sp *spot) bool {
 		return sp.free() > size+sp.total()/spareLeaves
 	}
 	return sp.free() > size+sp.total()/repairLeaves
+}
+
+// fits reports whether a spot has the space for a part, and whether it has now and not only when the work under way is
+// done. Half of the chunk.ReclaimRoom is for servers that get it back by the same conversion. So it is never used up.
+func (q *partSearch) fits(sp *spot) (ever, now bool) {
+	if ample := q.ample(sp); ample || q.claim != Reclaim {
+		return ample, !q.paced || sp.room() > 0
+	}
+	srv, beyond := sp.srv, chunk.ReclaimRoom(sp.total())
+	if !q.relieves.has(srv.index()) {
+		beyond /= 2
+	}
+	room, size := sp.free()+beyond, uint64(q.size)
+	room -= min(room, srv.info.Used-min(srv.info.Used, srv.info.Total))
+	coming := max(srv.promised, srv.in.bytes) + size*uint64(count(len(srv.doomed)+srv.dooming > 0))
+	return room >= size, room >= size+coming
+}
+
+// refused reports whether a spot has just had no space for such work. One that has none for repair has some for a Reclaim.
+func (q *partSearch) refused(sp *spot) bool { return q.claim != Reclaim && refusing(sp.groups, q.now) }
+
+// crowded reports whether a server has just had no space for a copy: then repair may wait for what a Reclaim frees.
+func (p *Placement) crowded(now int64) bool {
+	return slices.ContainsFunc(p.servers, func(srv *server) bool { return srv.up && refusing(srv.loc.groups, now) })
 }
 
 // Reliefs counts how often a server has gained space that may have lacked it for a conversion.

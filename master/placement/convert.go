@@ -16,6 +16,7 @@ type Conversion struct {
 	Rule    *class.Rule    // with a Code the result is a stripe...
 	Copies  int            // ...unless this is not 0: then it is so many copies
 	Claim   Claim
+	Holders []chunk.Server // for a Reclaim: those that have the parts which it replaces or, without a stripe, the copies
 }
 
 // Verdict is the answer to a Conversion.
@@ -36,10 +37,15 @@ func (t Stripes) Convert(now int64, c Conversion) (Order, Verdict) {
 	if p.hold == 0 && c.Copies == 0 && !t.Possible(c.Rule) {
 		return Order{}, NoPlace
 	}
-	if p.hold != 0 || p.flow.outranked() {
+	if p.hold != 0 || p.flow.outranked() && (c.Claim != Reclaim || !p.crowded(now)) {
 		return Order{}, NoCapacity
 	}
 	v := conversion{Conversion: c, search: partSearch{p: p, now: now, paced: true, claim: c.Claim}}
+	for _, id := range c.Holders {
+		if i, ok := p.lookup(id); ok {
+			v.search.relieves.add(i)
+		}
+	}
 	if !v.chooseSources() {
 		return Order{}, NoCapacity
 	}
@@ -55,20 +61,57 @@ func (t Stripes) Convert(now int64, c Conversion) (Order, Verdict) {
 // CodingView is a View that knows which chunks are next to be coded.
 type CodingView interface {
 	// AwaitsCoding reports whether a chunk is to be converted as soon as there is capacity. It does not call the
-	// Placement. When it is true no longer, the Placement is told by Changed.
+	// Placement. When it is true no longer, and again and again while the stripes of the chunk are not Possible, the
+	// Placement is told by Changed.
 	AwaitsCoding(chunk.ID) bool
 }
 
+// restartPatience is how long a server that has gone is taken to be restarting, unless it is in maintenance.
+const restartPatience = 600 * second
+
+// restarts reports whether a server is expected to be back soon, or has just come back.
+func (p *Placement) restarts(now int64, srv *server) bool {
+	return now < srv.at+restartPatience || p.kept[srv.info.ID] > now
+}
+
+// Restarting reports whether some server has just gone or come back, or is away for maintenance. What keeps chunks from
+// being coded meanwhile is likely to pass.
+func (t Stripes) Restarting(now int64) bool {
+	for id, until := range t.p.kept {
+		if srv := t.p.layout.server(id); until > now && (srv == nil || !srv.ready) {
+			return true
+		}
+	}
+	return now < t.p.stripes.restartsUntil
+}
+
 // supersede reports whether a stripe is about to make the repair of a chunk needless. When files of goal 2 get a class
-// with a code, a third copy of each would take the very space that they are coded for. A chunk that is known to have
-// lost a copy, or has two on one host, is repaired all the same.
-func (t Stripes) supersede(id chunk.ID, s *slot, w *Want) bool {
-	if !w.Rule.Code().Coded() || s.need() != class.Degraded || int(s.n) != int(s.valid()) ||
-		s.flags&(flawHost|flawDraining|slotLoss) != 0 {
+// with a code, a third copy of each would take the very space that they are coded for. That holds while a server
+// restarts, too, as long as the chunk has two copies or is waiting for the second. One that is known to have lost a copy,
+// or has two on one host, is repaired all the same.
+func (t Stripes) supersede(now int64, ref uint32, w *Want) bool {
+	p, s := t.p, t.p.table.at(ref)
+	view, ok := p.view.(CodingView)
+	if !ok || !w.Rule.Code().Coded() || !s.need().Repairable() || s.flags&(flawHost|flawDraining|slotLoss) != 0 {
 		return false
 	}
-	view, ok := t.p.view.(CodingView)
-	return ok && t.Possible(w.Rule) && view.AwaitsCoding(id)
+	for i := range int(s.n) {
+		c := *p.table.copyAt(s, i)
+		if !p.counts(s, c) && (p.here(c) || p.void(c) || !mayCount(c) || !p.restarts(now, p.serverOf(c))) {
+			return false
+		}
+	}
+	v := p.survey(now, s)
+	if len(v.valid)+v.coming < 2 || !t.Possible(w.Rule) && !(t.Restarting(now) && t.Attainable(w.Rule, w.Rule.Code())) ||
+		!view.AwaitsCoding(p.table.id(ref)) {
+		return false
+	}
+	if len(v.valid) == 1 {
+		p.postpone(ref, min(v.until, now+keptLook), true)
+	} else if len(v.valid) < v.known {
+		p.postpone(ref, now+keptLook, false)
+	}
+	return true
 }
 
 // outranked reports whether conversions have to wait: repair is under way or waits for capacity, or the limit of moves,
@@ -173,7 +216,7 @@ func (v *conversion) launch(chosen []choice) Order {
 	if executor == nil {
 		executor = chosen[0].srv
 	}
-	job := &recode{reason: forConversion, chosen: chosen}
+	job := &recode{reason: forConversion, claim: v.Claim, chosen: chosen}
 	o := Order{Kind: Convert, Server: executor.info.ID, Chunk: v.Chunk, Size: v.Size, Reason: ForMisplaced}
 	for _, srv := range v.read {
 		var from *disk
@@ -187,6 +230,9 @@ func (v *conversion) launch(chosen []choice) Order {
 		}
 	}
 	for _, c := range chosen {
+		if !v.search.ample(c.spot) { // it counts by the byte there
+			c.srv.promised += uint64(v.search.size)
+		}
 		if job.receive(c.srv, v.search.size); c.srv != executor {
 			p.flow.charge(executor, forConversion, 0, v.search.size)
 		}

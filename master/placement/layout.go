@@ -91,6 +91,7 @@ type diskGroup struct {
 	total uint64
 	free  uint64
 	roomy bool // it has more than the reserve free
+	ample bool // it has the space for any part that is rebuilt
 
 	// refuses is until when it is not asked for copies, having had no space for one. It still gets new chunks: a disk
 	// keeps the last of its space for those.
@@ -260,6 +261,10 @@ func (l *Layout) measure(srv *server, g *diskGroup) {
 		for _, d := range g.disks {
 			g.total, g.free = g.total+d.info.Total, g.free+d.info.Free
 		}
+	}
+	was := g.ample
+	if g.ample = g.free > g.total/repairLeaves+chunk.Size; g.ample && !was && srv.ready {
+		l.p.startSweep() // it may take parts that are to be rebuilt
 	}
 	if roomy := g.free > l.p.reserveOf(srv); roomy != g.roomy {
 		g.roomy = roomy

@@ -40,6 +40,7 @@ type partSearch struct {
 	apart    bool               // no part may share a host, or be one too many in a zone
 	paced    bool               // it is background work, and waits for capacity
 	claim    Claim              // of background work
+	relieves serverSet          // for a Reclaim: those that have what it replaces
 	anyState bool               // the health of a target does not matter
 	executor *server            // that writes to the targets; nil: a mount, or the first of them
 	executes func(*server) bool // not nil: the first target is the executor, and must pass this
@@ -207,12 +208,13 @@ func (pol *policy) servedBeside(sp *spot) bool {
 
 // takes reports whether a spot will do for a part now.
 func (q *partSearch) takes(sp *spot, v vacancy) bool {
+	fits, fitsNow := q.fits(sp)
 	switch srv := sp.srv; {
-	case v.barred.has(srv.index()) || find(q.held, srv) >= 0 || !q.fits(sp):
+	case v.barred.has(srv.index()) || find(q.held, srv) >= 0 || !fits:
 	case q.executor == nil && q.executes != nil && !q.executes(srv), !q.well(srv):
-	case srv.rest > q.now || q.paced && (!srv.ready || refusing(sp.groups, q.now)):
+	case srv.rest > q.now || q.paced && (!srv.ready || q.refused(sp)):
 		q.resting = true
-	case q.paced && (sp.room() == 0 || !q.p.canTake(srv)):
+	case q.paced && (!fitsNow || !q.p.canTake(srv)):
 		q.busy = true
 	default:
 		return true

@@ -204,7 +204,7 @@ func (p *Placement) consider(now int64, ref uint32, out *[]Order) verdict {
 	if p.layout.setRule(s, w.Rule) || s.goal() != w.Goal { // the sweep of Reclassify has not come by yet
 		p.Changed(id)
 	}
-	if p.Stripes().supersede(id, s, &w) {
+	if p.Stripes().supersede(now, ref, &w) {
 		return settled
 	}
 	hot := s.need() == class.Endangered

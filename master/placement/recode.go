@@ -9,6 +9,7 @@ import (
 // may still be entered, and until then no sibling must take its places.
 type recode struct {
 	reason   Reason
+	claim    Claim
 	legs     []leg
 	chosen   []choice
 	replaces []chunk.ID // Rebuild: the parts that are lacking
@@ -69,7 +70,7 @@ func (t Stripes) Done(now int64, order uint64, code status.Code, failed chunk.Se
 	for _, c := range r.chosen {
 		switch {
 		case code == status.OK || c.srv.info.ID != failed:
-		case code == status.NoSpace:
+		case code == status.NoSpace && r.claim != Reclaim:
 			c.srv.loc.refuse(c.disks, now+crowded)
 		default:
 			c.srv.rest = now + p.cfg.RetryMin

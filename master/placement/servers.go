@@ -159,6 +159,9 @@ func (p *Placement) ServerUp(now int64, info ServerInfo) error {
 	}
 	p.ServerDown(now, info.ID)
 	srv := p.servers[i]
+	if _, awaited := p.awaited[info.ID]; awaited || srv.copies != [2]uint64{} {
+		p.stripes.restartsUntil = now + restartPatience
+	}
 	if !srv.turn() {
 		return status.Errorf(status.Again, "chunkserver %v has restarted several times in a short while, "+
 			"and what it had before is still being compared; this takes seconds", info.ID)
@@ -197,6 +200,7 @@ func (p *Placement) ServerDown(now int64, id chunk.Server) {
 	srv := p.servers[i]
 	srv.rejoining = !srv.ready && !srv.gone && srv.copies[srv.seat&1^1] > 0
 	srv.up, srv.ready, srv.at = false, false, now
+	p.stripes.restartsUntil = now + restartPatience
 	p.layout.refresh(srv)
 	var void []uint64
 	for oid, o := range p.orders {

@@ -50,6 +50,8 @@ type stripeState struct {
 	targets   map[chunk.ID]site  // where the parts that are being rebuilt are going to be
 	checks    checkCache
 	reliefs   uint64 // see Reliefs
+
+	restartsUntil int64 // see Restarting
 }
 
 func newStripeState(view View) stripeState {

@@ -72,6 +72,12 @@ func (t Stripes) describe(rec uint32) Stripe {
 	return all
 }
 
+// Shared reports whether the parts of a Coded chunk are those of another chunk, too.
+func (t Stripes) Shared(id chunk.ID) bool {
+	rec := t.find(t.s.chunkOf(id))
+	return rec != 0 && t.detail(rec).next != rec
+}
+
 // Extent returns how many bytes of a chunk the file has that has most of it, by its size and by Valid. A file that a
 // snapshot is still to make counts, too.
 func (t Stripes) Extent(id chunk.ID) uint32 {

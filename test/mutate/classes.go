@@ -5,8 +5,8 @@ var classStates = [][]string{quick("./master/state", "Class|Archive|StateTrash")
 
 // classMutations break what gives each chunk the copies of its class.
 var classMutations = []aimed{
-	{mutation{"class-shared-worst", "a shared chunk follows the file that asks for least", "master/state/class_states.go",
-		"cmp.Compare(d.number, other.number)) > 0", "cmp.Compare(d.number, other.number)) < 0"}, classStates},
+	{mutation{"class-shared-worst", "a shared chunk follows only one of its files", "master/state/class_states.go",
+		"best.policy = joined", "best.policy = pair[0]"}, classStates},
 	{mutation{"class-restore-untold", "a file that is moved to or from the trash keeps the copies that it had",
 		"master/state/tally.go", "\t\tClassesOf(s).restate(slot)\n", ""}, classStates},
 	{mutation{"class-written-archived", "a file that is written stays in the archive", "master/state/class_archive.go",

@@ -25,6 +25,7 @@ type candidate struct {
 	overlay    uint32 // bytes
 	measured   bool   // overlay is known, for one look
 	failures   uint8  // in a row
+	doubted    bool   // it has failed other than while a chunkserver restarted
 	at         int    // in the heap; -1: it is being measured or converted
 }
 

@@ -223,6 +223,7 @@ func (c *Converter) preempt(k *candidate, info *state.ChunkInfo) {
 func (c *Converter) retry(k *candidate) {
 	pause := min(busyRetry<<min(k.failures, 12), retryMost)
 	k.failures = min(k.failures, 12) + 1
+	k.doubted = k.doubted || !c.replicas.plan.Stripes().Restarting(c.nanos())
 	c.backlog.shelve(k, c.host.Now().Add(pause))
 	c.replicas.plan.Changed(k.id) // see finder.awaitsCoding
 }
@@ -235,7 +236,10 @@ func (c *Converter) start(k *candidate, info *state.ChunkInfo, of *form) placeme
 		c.retry(k)
 		return placement.NoPlace
 	}
-	ask := placement.Conversion{Chunk: k.id, Sources: sourcesOf(&from), Size: of.extent, Rule: info.Rule, Claim: of.claim()}
+	ask := placement.Conversion{
+		Chunk: k.id, Sources: sourcesOf(&from), Holders: holdersOf(&from), Size: of.size(k.overlay), Rule: info.Rule,
+		Claim: of.claim(info, len(from.Replicas), k.overlay, c.stripes().Shared(k.id)),
+	}
 	if !of.want.Coded() {
 		ask.Copies = int(info.Goal)
 	}
@@ -252,7 +256,7 @@ func (c *Converter) start(k *candidate, info *state.ChunkInfo, of *form) placeme
 		k.unplaced = true
 		c.retry(k)
 	case placement.Ordered:
-		c.run(k, info, *of, &order)
+		c.run(k, info, *of, &order, ask.Claim)
 	}
 	return verdict
 }
@@ -276,9 +280,24 @@ func sourcesOf(from *wire.ChunkLoc) (list []chunk.Server) {
 	return list
 }
 
+// holdersOf lists the chunkservers on which a conversion frees about as much as a part takes, or more.
+func holdersOf(from *wire.ChunkLoc) (list []chunk.Server) {
+	replicas := from.Replicas
+	if from.Stripe != nil {
+		replicas = nil
+		for _, p := range from.Stripe.Parts {
+			replicas = append(replicas, p.Replicas...)
+		}
+	}
+	for _, r := range replicas {
+		list = append(list, r.Server)
+	}
+	return list
+}
+
 // run carries out an order of placement.
-func (c *Converter) run(k *candidate, info *state.ChunkInfo, of form, o *placement.Order) {
-	c.recoder.run(c.begin(*info, of.want, o, func(bytes uint32, err error, failed chunk.Server) {
+func (c *Converter) run(k *candidate, info *state.ChunkInfo, of form, o *placement.Order, claim placement.Claim) {
+	job := c.begin(*info, of.want, o, func(bytes uint32, err error, failed chunk.Server) {
 		c.replicas.plan.Stripes().Done(c.nanos(), o.ID, status.CodeOf(err), failed)
 		switch status.CodeOf(err) {
 		case status.OK:
@@ -287,9 +306,12 @@ func (c *Converter) run(k *candidate, info *state.ChunkInfo, of form, o *placeme
 		case status.Interrupted:
 			c.backlog.put(k, c.host.Now().Add(repeatSoon))
 		default:
+			k.unplaced = status.CodeOf(err) == status.NoSpace
 			c.retry(k)
 		}
-	}))
+	})
+	job.reclaims = claim == placement.Reclaim
+	c.recoder.run(job)
 }
 
 // begin makes the job that converts a chunk to a geometry, or to copies, on the targets of an order. The caller has the

@@ -47,15 +47,11 @@ func TestStripesBecomeCopiesWhenHostsAreGoneForGood(t *testing.T) {
 	wantCoded("while its hosts may come back")
 	c.changeLeader()
 	wantCoded("by a leader that has not seen them")
-	for _, s := range c.servers[:4] {
-		s.fill(85)
-	}
+	c.fillAll(85)
 	c.servers[4].forget()
 	c.servers[5].forget()
 	wantCoded("though the disks are nearly full")
-	for _, s := range c.servers[:4] {
-		s.fill(50)
-	}
+	c.fillAll(50)
 	c.pass(recallEvery + time.Second)
 	c.wantCopies(ino, 3)
 	c.wantStored(3)

@@ -49,7 +49,7 @@ func (f *finder) possible(c *state.ChunkInfo, of *form) bool {
 // awaitsCoding reports whether the copies of a chunk have rested, and nothing is known that keeps them from being
 // coded. Placement does not add to them meanwhile.
 func (f *finder) awaitsCoding(id chunk.ID) bool {
-	if k := f.backlog.byID[id]; k != nil && (k.failures > 0 || f.host.Now().Sub(k.written) < f.cfg.StripeDelay) {
+	if k := f.backlog.byID[id]; k != nil && (k.doubted || f.host.Now().Sub(k.written) < f.cfg.StripeDelay) {
 		return false
 	}
 	c, _ := f.host.State().Chunk(id)

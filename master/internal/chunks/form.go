@@ -16,6 +16,7 @@ type form struct {
 	overlay    bool
 	fallback   bool   // its class has a code, and it becomes copies since no stripe can be as safe
 	cut        bool   // the stripe has bytes that a truncation has cut off
+	stored     uint32 // bytes of the stripe
 	hidden     uint32 // bytes of the stripe that are punched
 	files      int    // that were looked at for extent
 }
@@ -38,6 +39,7 @@ func (c *Coding) formOf(k *state.ChunkInfo) (f form) {
 	}
 	if s, coded := c.stripes().Of(k.ID); coded {
 		f.have, f.overlay, f.cut, f.hidden = s.Geometry, !k.Bare, s.Valid < s.Length, s.Valid
+		f.stored = s.Length
 		for from, to := range s.Hidden.Visible(0, s.Valid) {
 			f.hidden -= to - from
 		}
@@ -55,9 +57,32 @@ func (c *Coding) fallsShort(rule *class.Rule, have stripe.Geometry) bool {
 	return !stripes.Attainable(rule, rule.Code()) && (have.M < rule.Code().M || !stripes.Attainable(rule, have))
 }
 
-// claim says how far the conversion may fill the disks.
-func (f *form) claim() placement.Claim {
-	if f.fallback {
+// size estimates the bytes that a conversion writes, with an overlay of so many. Holes stay holes.
+func (f *form) size(overlay uint32) uint32 {
+	if f.overlay && overlay == 0 { // it was not measured
+		return f.extent
+	}
+	return min(f.extent, f.extent-min(f.extent, f.hidden)+overlay)
+}
+
+// claim says how far the conversion may fill the disks. The chunk has so many copies, which of an overlay have so many
+// bytes; shared: other chunks keep its parts.
+func (f *form) claim(k *state.ChunkInfo, copies int, overlay uint32, shared bool) placement.Claim {
+	size, freed := uint64(f.size(overlay)), uint64(copies)*uint64(overlay)
+	written := k.Policy().Cost(size)
+	if f.want.Coded() {
+		written = f.want.Cost(size)
+	}
+	switch {
+	case !f.have.Coded():
+		freed = uint64(copies) * size
+	case !shared:
+		freed += f.have.Cost(uint64(f.stored))
+	}
+	switch {
+	case written <= freed, f.have == f.want && !shared: // an overlay is stored at a higher cost than its bytes in a stripe
+		return placement.Reclaim
+	case f.fallback:
 		return placement.SpareRoom
 	}
 	return placement.AsRepair

@@ -44,8 +44,9 @@ type CodingStats struct {
 // recoding is one job of the recoder.
 type recoding struct {
 	layout
-	by    chunk.Server
-	about chunk.ID // for the log
+	by       chunk.Server
+	about    chunk.ID // for the log
+	reclaims bool     // see wire.Recode.Reclaim
 
 	// order makes the order when the numbers are reserved.
 	order func(*reservation) (*wire.Recode, error)
@@ -73,7 +74,7 @@ func (r *recoder) run(j *recoding) {
 			r.fail(j, set, err, 0)
 			return
 		}
-		m.Epoch = r.host.Epoch()
+		m.Epoch, m.Reclaim = r.host.Epoch(), j.reclaims
 		reply := new(wire.RecodeReply)
 		r.orders.send(j.by, r.cfg.OrderLimit, m, reply, func(err error) {
 			if err != nil { // reply may be written to yet

@@ -71,9 +71,7 @@ func TestMissingAtOnce(t *testing.T) {
 func TestStripeThatOneHostWouldTakeAlong(t *testing.T) {
 	c := codingCluster(t, 6, "", "ec(4,2)")
 	c.coded()
-	for _, s := range c.servers {
-		s.fill(90) // else it becomes copies
-	}
+	c.fillAll(90) // else it becomes copies
 	for onOne, want := range []uint64{0, 0, 1} {
 		s := c.servers[onOne]
 		s.die()

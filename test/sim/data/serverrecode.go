@@ -132,6 +132,9 @@ func (t *ownTarget) Write(m *wire.Write, data []byte) error {
 	if err := t.over(); err != nil || m.What != wire.WriteData {
 		return err
 	}
+	if m.Reclaim {
+		t.imp.Reclaim()
+	}
 	return t.imp.Write(m.Off, data, m.Sums)
 }
 

@@ -69,7 +69,8 @@ func (w *writing) store() (segment.Ticket, error) {
 	}
 	o := segment.Write{
 		Chunk: m.Chunk, Version: m.Version, What: m.What, Create: m.Create, Off: m.Off, Len: m.Len, Data: w.r.Data, Sums: m.Sums,
-		Open: true,
+		Open:    true,
+		Reclaim: m.Reclaim,
 	}
 	if m.Note != nil {
 		note := replica.EncodeNote(m.Note)
