@@ -9,6 +9,7 @@ const (
 	stripeEndangered stripeMark = 1 << 3
 	stripeLost       stripeMark = 1 << 4
 	stripeCounted    stripeMark = 1 << 5
+	stripeWeak       stripeMark = 1 << 6
 )
 
 func (st *StripeStats) tally(m stripeMark, by int) {
@@ -16,6 +17,7 @@ func (st *StripeStats) tally(m stripeMark, by int) {
 	st.Degraded += uint64(by * count(m&stripeLacking != 0))
 	st.Endangered += uint64(by * count(m&stripeEndangered != 0))
 	st.Lost += uint64(by * count(m&stripeLost != 0))
+	st.Weak += uint64(by * count(m&stripeWeak != 0))
 	st.Lacking += uint64(by * int(m&stripeLacking))
 }
 
@@ -36,6 +38,8 @@ func (sb *siblings) mark() stripeMark {
 		return stripeCounted | stripeLost
 	case spare == 0:
 		return stripeCounted | stripeEndangered | lacking
+	case lacking == 0 && spare+1 < sb.Copies:
+		return stripeCounted | stripeWeak
 	}
 	return stripeCounted | lacking
 }

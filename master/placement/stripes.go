@@ -21,6 +21,8 @@ type Stripe struct {
 	stripe.Geometry
 	IDs  [stripe.MaxParts]chunk.ID
 	Rule *class.Rule // of its class: Rule.Part says where parts belong
+
+	Copies int // that it should be as safe as, by its class; 0: as many as its own code is worth
 }
 
 // Target is where a Rebuild or a Convert makes one part or copy.
@@ -39,6 +41,7 @@ type StripeStats struct {
 	Lacking    uint64 // parts that the degraded ones lack
 	Misplaced  uint64 // parts that share a host, are too many in a zone or lack their labels, and do not drain
 	Rebuilding uint64
+	Weak       uint64 // have all parts, but fewer parity parts than their class asks for
 }
 
 // stripeState is what a Placement keeps for stripes beside its slots. None of it grows with their number.

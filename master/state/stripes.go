@@ -180,6 +180,16 @@ func (t Stripes) RuleOf(part chunk.ID) *class.Rule {
 	return d.policy.Rule()
 }
 
+// GoalOf returns how many copies the stripe of a part should be worth to the chunk that asks most, lease or not.
+func (t Stripes) GoalOf(part chunk.ID) (copies int) {
+	if _, rec := t.partAt(part); rec != 0 {
+		for other := range t.rivals(rec) {
+			copies = max(copies, ClassesOf(t.s).atRest(t.at(other).chunk).policy.Copies())
+		}
+	}
+	return copies
+}
+
 // partInfo tells all about a part or a reserved chunk.
 func (t Stripes) partInfo(slot uint32) ChunkInfo {
 	k := t.s.chunks.at(slot)

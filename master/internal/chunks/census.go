@@ -67,7 +67,7 @@ type Counts struct {
 func (c *Census) Counts() Counts {
 	p, t := c.stats(), c.stripes()
 	return Counts{
-		UnderGoal: p.UnderGoal + t.Degraded, OverGoal: p.OverGoal, Endangered: p.Endangered + t.Endangered,
+		UnderGoal: p.UnderGoal + t.Degraded + t.Weak, OverGoal: p.OverGoal, Endangered: p.Endangered + t.Endangered,
 		Missing: p.Missing + t.Lost, Replicating: p.Replicating, OnOneHost: c.onOneHost(&t), Misplaced: c.misplaced(),
 		Stripes: t,
 	}

@@ -99,7 +99,7 @@ func (c *ClassCensus) need(k *state.ChunkInfo) (need class.Need) {
 	}
 	if k.Coded {
 		now, whole := stripeCensus{c.replicas}.worth(k.ID)
-		need = max(need, class.Of(uint8(whole)).Need(now))
+		need = max(need, class.Of(max(uint8(whole), k.Goal)).Need(now))
 	}
 	return need
 }

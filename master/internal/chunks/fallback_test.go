@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/stripe"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
@@ -102,5 +103,22 @@ func TestMaintenanceRisk(t *testing.T) {
 	for i, says := range []string{"", "", "the loss of 1;"} {
 		c.servers[i].maintain()
 		want(c, says)
+	}
+}
+
+func TestStripeBelowItsClassIsUnderGoal(t *testing.T) {
+	for name, raise := range map[string]func(*cluster, inode.Ino){
+		"the class changes":    func(c *cluster, _ inode.Ino) { c.defineRoot("", "ec(2,2)") },
+		"a snapshot asks more": func(c *cluster, ino inode.Ino) { c.giveOther(c.share(ino), "", "3") },
+	} {
+		c := codingCluster(t, 4, "", "ec(2,1)")
+		ino := c.coded()
+		raise(c, ino)
+		if c.Census.Recount(); c.Census.Counts().UnderGoal != 1 {
+			t.Errorf("%s: %+v", name, c.Census.Counts())
+		}
+		if c.pass(2 * stripeDelay); c.Census.Counts().UnderGoal != 0 {
+			t.Errorf("%s, and after the conversion: %+v", name, c.Census.Counts())
+		}
 	}
 }

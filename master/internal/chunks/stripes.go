@@ -29,7 +29,8 @@ func (v stateView) Stripe(part chunk.ID) (placement.Stripe, bool) {
 	if !ok {
 		return placement.Stripe{}, false
 	}
-	return placement.Stripe{Geometry: t.Geometry, IDs: t.IDs, Rule: state.StripesOf(v.st).RuleOf(part)}, true
+	all := state.StripesOf(v.st)
+	return placement.Stripe{Geometry: t.Geometry, IDs: t.IDs, Rule: all.RuleOf(part), Copies: all.GoalOf(part)}, true
 }
 
 // AwaitsCoding implements placement.CodingView.

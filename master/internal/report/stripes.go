@@ -30,7 +30,7 @@ func (l *Leader) missingText(n uint64) string {
 // chunkservers: none gets two parts of a stripe. If so, a conversion that is under way may still make copies of them.
 func (l *Leader) mayRebuild(up int) bool {
 	if l.stripes().Degraded == 0 {
-		return false
+		return l.stripes().Weak > 0
 	}
 	tooWide := false
 	for i := range l.Classes {
@@ -62,6 +62,13 @@ func (f *findings) stripes() {
 				"until all are rebuilt, or have become copies.", t.Endangered)
 		}
 		f.addLack(p)
+	}
+	if t.Weak > 0 {
+		f.addLack(wire.Problem{
+			Kind: "stripes-weak", Level: wire.LevelNote,
+			Text: fmt.Sprintf("%d stripes survive fewer losses than their class now asks for. They count as under goal "+
+				"until they are converted, which needs room for the new form.", t.Weak),
+		})
 	}
 	if t.Misplaced > 0 && l.Complete {
 		f.add(wire.Problem{
