@@ -54,7 +54,7 @@ func (f *fetcher) fetch(ctx context.Context, m *wire.Replicate, imp *segment.Imp
 	if err != nil {
 		return err
 	}
-	for run := range replica.Runs(ranges, copyBlock, copyDepth) {
+	for run := range replica.Runs(replica.Below(ranges, loc.Valid), copyBlock, copyDepth) {
 		if err := src.copyRun(ctx, run, imp); err != nil {
 			return err
 		}

@@ -45,6 +45,7 @@ const (
 	Marks                               // chunkservers keep how far the changelog has come, and the changelog has the terms of leaders
 	Healing                             // stripes are verified on request, and copies are compared and healed block by block
 	Reclaim                             // work that frees space may fill a disk beyond its size
+	Trims                               // chunkservers take TrimMany, and copy no bytes behind Valid
 
 	endOfFeatures
 )

@@ -123,6 +123,7 @@ const (
 	KindBeatReply
 	KindAudit // of the chunkserver
 	KindAuditReply
+	KindTrimMany
 )
 
 // A mount or chunkserver to a chunkserver.

@@ -294,6 +294,7 @@ type ReplicateMany struct {
 	From   []Replica // best first
 	Copies []Copy    // each is read at its Version, and gets it; Length is not used
 	Disks  []uint64  // new copies go to one of them; none: to any
+	Valid  []uint32  // for each of Copies, as in ChunkLoc; none: all bytes count. With the feature Trims.
 }
 
 func (*ReplicateMany) Kind() Kind { return KindReplicateMany }
@@ -302,6 +303,9 @@ func (m *ReplicateMany) Fields(c *codec.Codec) {
 	codec.List(c, &m.From, maxReplicas, 12, func(c *codec.Codec, r *Replica) { r.Fields(c) })
 	codec.List(c, &m.Copies, maxItems, 16, func(c *codec.Codec, k *Copy) { k.Fields(c) })
 	diskList(c, &m.Disks)
+	if has(c, Trims) {
+		c.U32s(&m.Valid, maxItems)
+	}
 }
 
 // ReplicateManyReply has the result for each of ReplicateMany.Copies, or of MoveCopies.Copies.

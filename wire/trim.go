@@ -25,3 +25,30 @@ func (m *Trim) Fields(c *codec.Codec) {
 	c.U32((*uint32)(&m.Version))
 	c.U32(&m.Off)
 }
+
+// TrimMany is Trim for copies whose bytes no file counts, to free their space. The chunkserver passes over those that it
+// does not have at that version, and keeps no writer waiting. It needs the feature Trims. Reply: Empty.
+type TrimMany struct {
+	Epoch  uint64
+	Copies []Cut
+}
+
+// Cut is a copy of which the bytes from Off on do not count.
+type Cut struct {
+	Chunk   chunk.ID
+	Version chunk.Version
+	Off     uint32
+}
+
+// Kind implements Message.
+func (*TrimMany) Kind() Kind { return KindTrimMany }
+
+// Fields implements Message.
+func (m *TrimMany) Fields(c *codec.Codec) {
+	c.U64(&m.Epoch)
+	codec.List(c, &m.Copies, maxItems, 16, func(c *codec.Codec, k *Cut) {
+		codec.Uint(c, &k.Chunk)
+		c.U32((*uint32)(&k.Version))
+		c.U32(&k.Off)
+	})
+}

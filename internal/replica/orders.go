@@ -38,6 +38,9 @@ func NewOrder(k wire.Kind) (Order, error) {
 	case wire.KindTrim:
 		m := new(wire.Trim)
 		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { return nil, trim(h, m) }}, nil
+	case wire.KindTrimMany:
+		m := new(wire.TrimMany)
+		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return nil, trimMany(h, m) }}, nil
 	case wire.KindReplicate:
 		m := new(wire.Replicate)
 		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return replicate(h, m) }}, nil

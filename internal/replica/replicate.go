@@ -93,6 +93,9 @@ func replicateMany(h Host, m *wire.ReplicateMany) *wire.ReplicateManyReply {
 		one := &wire.Replicate{Epoch: m.Epoch, Version: k.Version, Loc: wire.ChunkLoc{
 			Chunk: k.Chunk, Version: k.Version, Min: k.Version, Valid: chunk.Size, Replicas: m.From,
 		}}
+		if i < len(m.Valid) {
+			one.Loc.Valid = m.Valid[i]
+		}
 		d, err := beginCopy(h, one, choose)
 		if reply.Codes[i] = status.CodeOf(err); err == nil {
 			jobs[k.Chunk], byDisk[d] = job{one, &reply.Codes[i]}, append(byDisk[d], k.Chunk)

@@ -149,6 +149,7 @@ func (t Stripes) restore(slot uint32) {
 // clipped is for a chunk of which a file has only valid bytes left. If that cuts its stripe it may be due to be
 // coded anew.
 func (t Stripes) clipped(slot, valid uint32) {
+	t.s.scratch.Effects.Cut = append(t.s.scratch.Effects.Cut, t.s.chunks.at(slot).number(slot))
 	if rec := t.find(slot); rec != 0 && valid < t.at(rec).valid() {
 		t.announce(slot, &t.s.scratch)
 	}

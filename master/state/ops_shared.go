@@ -148,6 +148,9 @@ func (o *Unshare) apply(s *State, _ *Entry, r *Result) {
 	r.Ino = o.Ino
 	r.Chunks = []ChunkSlot{s.slotInfo(clone)}
 	r.Effects.Goal = []chunk.ID{s.chunks.at(of).number(of)}
+	if IsCut(s, o.Clone) {
+		r.Effects.Cut = []chunk.ID{o.Clone}
+	}
 }
 
 // check finds what is wrong with a Share, and the files.

@@ -32,6 +32,7 @@ type Effects struct {
 	Goal  []chunk.ID // their goal or their rule has changed; of a Coded chunk: or its stripe, or the rule of the parts
 
 	Unused []chunk.ID // numbers of aliases that are gone: clones with them were made in vain
+	Cut    []chunk.ID // fewer of their bytes count, in one file at least
 
 	Restated []inode.Ino // files whose chunks may have another goal or rule, because the files are in another state
 	Rules    bool        // any chunk may, because a class has changed

@@ -27,6 +27,7 @@
 //	Verifier      has stripes read whose parts may not fit to each other
 //	comparer      has the digests of chunks at rest taken
 //	Audits        disks that were set back, and their copies that lack writes
+//	trimmer       frees what truncations have cut off chunks
 //	Replicator    copies that are made, verified and deleted in the background, and parts that are rebuilt
 //	Recovery      lease recovery: ends the leases of dead writers
 //	clones        copy-on-write of chunks that files share

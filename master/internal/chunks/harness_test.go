@@ -292,6 +292,8 @@ type fakeServer struct {
 	held   []func()      // their answers
 	more   wire.Features // than those of a release
 
+	refusesTrims bool
+
 	revoked *wire.Revocations // the last list
 	voided  []wire.VoidTokens
 }
@@ -299,7 +301,7 @@ type fakeServer struct {
 type fakeCopy struct {
 	version  chunk.Version
 	writes   uint64 // stands for the bytes, too
-	size     uint32 // for wire.Measure
+	size     uint32 // for wire.Measure and wire.TrimMany
 	note     wire.Note
 	disk     uint64 // 0: it is not reported
 	readOnly bool   // its disk
@@ -373,6 +375,8 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 		s.c.serveRecode(m, reply.(*wire.RecodeReply))
 	case *wire.Measure:
 		s.measure(m, reply.(*wire.MeasureReply))
+	case *wire.TrimMany:
+		return s.trim(m)
 	case *wire.Revocations:
 		s.revoked = m
 	case *wire.VoidTokens:

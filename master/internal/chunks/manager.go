@@ -159,6 +159,7 @@ func (m *Manager) Tick() {
 	m.ClassCensus.tick(m.Census)
 	m.Health.update()
 	m.Replicator.dispatch(stepsPerTick)
+	m.Replicator.trimmer.tick()
 	m.reservations.tick()
 	m.Streams.tick()
 	m.Converter.tick()
@@ -188,5 +189,6 @@ func (m *Manager) Applied(e *state.Effects) {
 		}
 	}
 	m.reclassifier.applied(e)
+	m.Replicator.trimmer.applied(e)
 	m.Registry.dropOld()
 }

@@ -257,7 +257,7 @@ func (r *Registry) reportComplete(s *server) {
 	if s.reported {
 		return
 	}
-	s.reported = true
+	s.reported, s.trimmed = true, false
 	r.log.Info("chunkserver has reported its copies", "server", s.id, "addr", s.addr)
 	r.host.Waits().Wake(wait.For(wait.ServerBack))
 	r.health.changes++

@@ -25,6 +25,7 @@ type Replicator struct {
 	orders   *orders
 	replicas *Replicas
 	recoder  *recoder
+	trimmer  *trimmer
 
 	preempted   map[chunk.ID]*preemption
 	lastPreempt time.Time
@@ -48,7 +49,7 @@ type preemption struct {
 func newReplicator(t *term, servers *Servers, orders *orders, replicas *Replicas, recoder *recoder) *Replicator {
 	return &Replicator{
 		term: t, servers: servers, orders: orders, replicas: replicas, recoder: recoder,
-		preempted: map[chunk.ID]*preemption{},
+		trimmer: newTrimmer(t, servers, orders, replicas), preempted: map[chunk.ID]*preemption{},
 	}
 }
 
@@ -161,21 +162,24 @@ func (r *Replicator) sendBatch(batch []placement.Order) {
 }
 
 func (r *Replicator) batchMessage(batch []placement.Order) wire.Message {
-	copies := make([]wire.Copy, len(batch))
+	copies, valid := make([]wire.Copy, len(batch)), make([]uint32, len(batch))
 	for i, o := range batch {
-		copies[i] = wire.Copy{Chunk: o.Chunk, Version: o.Version}
+		copies[i], valid[i] = wire.Copy{Chunk: o.Chunk, Version: o.Version}, r.trimmer.counted(o.Chunk)
 	}
 	o := &batch[0]
 	if o.Kind == placement.Move {
 		return &wire.MoveCopies{Epoch: r.host.Epoch(), Copies: copies, Disks: o.Disks}
 	}
-	return &wire.ReplicateMany{Epoch: r.host.Epoch(), From: r.servers.sources(nil, o.From), Copies: copies, Disks: o.Disks}
+	return &wire.ReplicateMany{
+		Epoch: r.host.Epoch(), From: r.servers.sources(nil, o.From), Copies: copies, Disks: o.Disks, Valid: valid,
+	}
 }
 
 // done returns the result of an order to placement, with what the answer says of the copy.
 func (r *Replicator) done(o *placement.Order, code status.Code, made wire.DiskOfReply) {
 	if code == status.OK && (o.Kind == placement.Replicate || o.Kind == placement.Move) {
 		r.progress[o.Reason].copied(o.Size)
+		r.trimmer.add(o.Chunk) // it may have been cut meanwhile
 	}
 	if made.Incomplete && !r.replicas.plan.Healing().Incomplete(o.Chunk) {
 		r.log.Error("no copy of a chunk has all its blocks", "chunk", o.Chunk, "copies", o.From)
@@ -199,7 +203,7 @@ func (r *Replicator) message(o *placement.Order) wire.Message {
 		return &wire.SetVersion{Epoch: epoch, Chunk: o.Chunk, Min: o.Version, Max: o.Version, Version: o.Version}
 	case placement.Replicate:
 		return &wire.Replicate{Epoch: epoch, Version: o.Version, Heal: o.Heal, Loc: wire.ChunkLoc{
-			Chunk: o.Chunk, Version: o.Version, Min: o.Version, Valid: chunk.Size, Disks: o.Disks,
+			Chunk: o.Chunk, Version: o.Version, Min: o.Version, Valid: r.trimmer.counted(o.Chunk), Disks: o.Disks,
 			Replicas: r.servers.sources(nil, o.From), Token: r.token(o.Chunk, o.Version, o.Version, false),
 		}}
 	}

@@ -44,6 +44,7 @@ type server struct {
 	beat     wire.Beat
 	seen     time.Time
 	reported bool          // it has listed all its copies
+	trimmed  bool          // a scan of the trimmer has begun since
 	ahead    time.Duration // its clock, of the master's
 	reach    reach
 

@@ -12,9 +12,9 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// A truncation leaves the bytes that it cuts off on the chunkservers, and the next writer trims them. A mount with a
-// credential is not relied on for that: the file may have been truncated before it came into its root. Its tokens for
-// reading end where the chunk does, and before it gets a lease the master has the copies trimmed.
+// A truncation leaves the bytes that it cuts off on the chunkservers, until the trimmer or the next writer trims them. A
+// mount with a credential is not relied on for that: the file may have been truncated before it came into its root. Its
+// tokens for reading end where the chunk does, and before it gets a lease the master has the copies trimmed.
 
 // Trimmed is the copies that were trimmed for one request.
 type Trimmed map[trimmedCopy]bool

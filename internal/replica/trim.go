@@ -1,0 +1,59 @@
+package replica
+
+import (
+	"cmp"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// trimMany drops the bytes of replicas that no file counts. It passes over those that are gone, have another version,
+// or are on a disk that is only read.
+func trimMany(h Host, m *wire.TrimMany) error {
+	cuts, byDisk := map[chunk.ID]wire.Cut{}, map[Disk][]chunk.ID{}
+	for _, k := range m.Copies {
+		if d, info, err := h.Find(k.Chunk); err == nil && info.Version == k.Version && info.Length > k.Off {
+			cuts[k.Chunk], byDisk[d] = k, append(byDisk[d], k.Chunk)
+		}
+	}
+	return h.EachDisk(byDisk, func(_ Disk, ids []chunk.ID) (first error) {
+		for _, id := range ids {
+			switch err := trimBeside(h, cuts[id]); status.CodeOf(err) {
+			case status.NoChunk, status.StaleVersion, status.ReadOnly:
+			default:
+				first = cmp.Or(first, err)
+			}
+		}
+		return first
+	})
+}
+
+// trimBeside trims a replica without reserving it: a writer may just have got a lease, and would drop a replica that
+// refuses its write. The disk refuses the trim if that write comes first, since it has a higher version.
+func trimBeside(h Host, k wire.Cut) error {
+	defer pin(h, k.Chunk)()
+	d, info, err := h.Find(k.Chunk)
+	if err == nil { // the trim counts as a write, which would falsify the audit of a doubted replica
+		err = cmp.Or(CheckVersion(k.Chunk, info.Version, k.Version, k.Version), CheckTrusted(k.Chunk, info))
+	}
+	if err != nil {
+		return err
+	}
+	return d.Trim(&wire.Trim{Chunk: k.Chunk, Version: k.Version, Off: k.Off})
+}
+
+// Below returns the parts of ranges, which it changes, that lie below an offset. No chunk is cut to nothing, so 0 means
+// that the order does not say.
+func Below(ranges []wire.Range, end uint32) []wire.Range {
+	if end == 0 {
+		return ranges
+	}
+	kept := ranges[:0]
+	for _, g := range ranges {
+		if g.Off < end {
+			kept = append(kept, wire.Range{Off: g.Off, Len: min(g.Len, end-g.Off)})
+		}
+	}
+	return kept
+}
