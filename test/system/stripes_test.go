@@ -27,6 +27,7 @@ var fullSize = os.Getenv("VARVE_STRIPES") != ""
 type wide struct {
 	*cluster
 	own   []*ownChunkd // oldest first
+	dead  []*ownChunkd // destroyed, and not forgotten yet
 	disks map[*ownChunkd]string
 	twins string
 }
@@ -43,15 +44,17 @@ func startWide(t *testing.T) *wide {
 	return w
 }
 
+// add starts chunkservers in place of those that were destroyed.
 func (w *wide) add(n int) {
 	for range n {
 		dir := w.t.TempDir()
 		s := w.ownChunkd(dir)
 		w.own, w.disks[s] = append(w.own, s), dir
 	}
+	w.forget()
 }
 
-// destroy kills the oldest chunkservers, removes their directories, and tells the cluster so.
+// destroy kills the oldest chunkservers, and removes their directories. Stripes stay stripes until they are forgotten.
 func (w *wide) destroy(n int) {
 	w.t.Helper()
 	gone := w.own[:n]
@@ -62,6 +65,16 @@ func (w *wide) destroy(n int) {
 	for _, s := range gone {
 		s.stop()
 		w.must(os.RemoveAll(w.disks[s]))
+	}
+	w.dead = append(w.dead, gone...)
+}
+
+// forget tells the cluster that the destroyed chunkservers will not come back.
+func (w *wide) forget() {
+	w.t.Helper()
+	dead := w.dead
+	w.dead = nil
+	for _, s := range dead {
 		w.until(time.Minute, "the chunkserver is forgotten", func() bool {
 			_, err := w.try("server", "forget", "--force", s.addr)
 			return err == nil
@@ -171,6 +184,7 @@ func TestErasureCoding(t *testing.T) {
 	w.compare()
 
 	w.destroy(1)
+	w.forget()
 	if out, _ := w.try("missing"); !strings.Contains(out, "/cold/large") {
 		t.Errorf("varve missing does not name the file:\n%s", out)
 	}
@@ -279,6 +293,7 @@ func TestErasureCodingWithBadBlocks(t *testing.T) {
 		w.spoil(data, off)
 		clear(data[off:][:block])
 	}
+	w.forget()
 	other := w.second()
 	w.sh(fmt.Sprintf(`! cat %s/cold/lost > /dev/null 2>&1`, other))
 	w.await("the stripe is lost", func(_ *wire.ChunkStatus, s *wire.StripeStatus) bool { return s.Lost == 1 })
