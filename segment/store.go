@@ -86,8 +86,9 @@ type Store struct {
 	segSize uint32 // bytes of a segment
 	perFile uint32 // segments of a container
 
-	superMu   sync.Mutex // orders changes of the superblock; taken before mu
-	superFile engine.File
+	superMu     sync.Mutex // orders changes of the superblock; taken before mu
+	superFile   engine.File
+	superClosed bool // guarded by superMu
 
 	mu          sync.Mutex
 	changed     *sync.Cond // frames done, segments freed, reads done
@@ -295,6 +296,9 @@ func (s *Store) growLeast() error {
 func (s *Store) changeSuper(change func(*super)) error {
 	s.superMu.Lock()
 	defer s.superMu.Unlock()
+	if s.superClosed {
+		return status.Errorf(status.Closed, "segment store")
+	}
 	s.mu.Lock()
 	p := s.super
 	s.unlock()
@@ -495,6 +499,9 @@ func (s *Store) drain() error {
 }
 
 func (s *Store) closeFiles() error {
+	s.superMu.Lock()
+	defer s.superMu.Unlock()
+	s.superClosed = true
 	err := errors.Join(s.superFile.Close(), s.containers.close())
 	if w := s.checkpoints.maps; w != nil {
 		err = errors.Join(err, w.Close())

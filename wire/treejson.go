@@ -59,7 +59,7 @@ type RepairReply struct {
 	Unchanged uint64 `json:"unchanged"` // there is a copy, or there never was one
 	Erased    uint64 `json:"erased"`    // no chunkserver had any, or some of a stripe: that reads as zeros
 	Repaired  uint64 `json:"repaired"`  // an older copy counts, or all of a stripe could be computed
-	// ZeroedBytes is how much of the erased chunks with a stripe reads as zeros now. The rest of those is kept.
+	// ZeroedBytes is how much reads as zeros now of the erased chunks that could be read in part. Their rest is kept.
 	ZeroedBytes uint64 `json:"zeroed_bytes,omitempty"`
 }
 

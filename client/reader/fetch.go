@@ -84,7 +84,7 @@ func (r *Reader) fetch(ctx context.Context, f File, via route, index, off, m uin
 		switch corrupt := status.CodeOf(err) == status.Corrupt; {
 		case corrupt && loc.Gone && failed.Chunk == 0: // the location may be from before a rebuild
 		case corrupt && !readplan.Lost(&loc), loc.Stripe != nil && widthOf(&loc) == 0:
-			late = r.now()-began > int64(backoffMax) // all copies are: waiting does not help
+			late = next.wait > 2*backoffMin // all copies are: waiting does not help
 		case readplan.Lost(&loc) && loc.Stripe != nil && off%stripe.Unit+m > stripe.Unit:
 			late = failed.Chunk != 0 // the kernel may have read ahead into a lost part, and then asks for less
 		case readplan.Lost(&loc), outOfReach(r.cfg.Servers, &loc):

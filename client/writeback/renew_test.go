@@ -76,3 +76,24 @@ func TestLateSyncLeavesAChunkWhole(t *testing.T) {
 		t.Error("the bytes are released")
 	}
 }
+
+// TestDropAfterSync: the master learns that other chunkservers cannot be given what was synced.
+func TestDropAfterSync(t *testing.T) {
+	loc := wire.ChunkLoc{Chunk: 7, Version: 1, Min: 1, Valid: chunk.Size, Fresh: true, Replicas: []wire.Replica{{Server: 1}}}
+	for _, synced := range []bool{false, true} {
+		f := fileForTest()
+		w := f.Use(1, 0)
+		w.Lease(loc)
+		f.Write(1, 0, make([]byte, 10), true)
+		if s := sendNext(t, w, &conn{}); synced {
+			w.Answered(1, s.Extents[0], s.Round, 1, nil)
+			for _, h := range f.Accepted() {
+				h.Hardened([]error{nil})
+			}
+		}
+		w.recovery.broken, w.recovery.stage = map[chunk.Server]error{1: status.Closed}, dropping
+		if s := w.recover(2); s.Do != Drop || s.Durable != synced {
+			t.Errorf("synced %t: %+v", synced, s)
+		}
+	}
+}

@@ -169,3 +169,28 @@ func TestSalvageTakesNoSilenceForDamage(t *testing.T) {
 	}
 	s.fails(salvage(s.toCopies()), status.Timeout)
 }
+
+// TestBadBlocksOfReplicas: only a block that all of them lack is lost.
+func TestBadBlocksOfReplicas(t *testing.T) {
+	const lost = 20 * chunk.Block
+	s := codedScene(t, ec42, 8*stripe.Unit)
+	s.overwrite(wire.Range{Len: lost + 100})
+	bad := map[chunk.Server][]uint32{}
+	for i, r := range s.loc.Replicas {
+		bad[r.Server] = []uint32{uint32(i) * chunk.Block}
+	}
+	s.fault = func(k call) error {
+		touches := func(at uint32) bool { return k.Off <= at && at < k.Off+k.Len }
+		if k.what == "read" && slices.ContainsFunc(bad[k.place.server], touches) {
+			return status.Corrupt
+		}
+		return nil
+	}
+	s.succeeds(s.toStripe(ec42))
+	for server := range bad {
+		bad[server] = append(bad[server], lost)
+	}
+	s.fails(s.toCopies(), status.Corrupt)
+	s.counts.erase(lost, lost+100)
+	s.salvages(100)
+}

@@ -34,7 +34,7 @@ var dataMutations = []aimed{
 	{mutation{"data-wrong-copy", "of a dead writer's copies the one that has seen least counts", "master/reconcile/reconcile.go",
 		"compare(a, best) > 0", "compare(a, best) < 0"}, choice},
 	{mutation{"data-unequal-copies", "copies that differ are raised together", "master/reconcile/reconcile.go",
-		"x.Version == y.Version && x.Length == y.Length && slices.Equal(x.Blocks, y.Blocks)", "x.Version == y.Version"}, choice},
+		"!x.Damaged && x.Length == y.Length && slices.Equal(x.Blocks, y.Blocks)", "true"}, choice},
 	{mutation{"data-lost-tail", "what a dead writer has put behind the end becomes part of the file", "master/internal/chunks/recovery_waits.go",
 		"if k.Lease != 0 && (k.Lease != c.Session() || r.Has(k.ID)) && r.patient(c) {", "if false {"}, slices.Concat(restarts, data)},
 	{mutation{"data-failed-copy-stays", "a copy that has missed a write is raised with the others", "master/reconcile/raise.go",

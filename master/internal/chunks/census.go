@@ -227,7 +227,7 @@ func (c *Census) MissingFrom(at uint64, found func(chunk.ID, wire.MissingChunk) 
 	if plan.Stats().Missing > 0 || c.Overcounted() {
 		next = plan.MissingFrom(at, missingStep, func(id chunk.ID) bool {
 			k, ok := c.host.State().Chunk(id)
-			return !ok || k.Fresh && c.allPresent() || stripeCensus{c.replicas}.lost(&k.ChunkSlot) ||
+			return !ok || k.Fresh && c.allPresent() && !c.replicas.damaged(id) || stripeCensus{c.replicas}.lost(&k.ChunkSlot) ||
 				found(id, c.missingChunk(&k, away))
 		})
 	}

@@ -305,6 +305,8 @@ type fakeCopy struct {
 	note     wire.Note
 	disk     uint64 // 0: it is not reported
 	readOnly bool   // its disk
+	bad      uint8  // a bit for each block that cannot be read
+	doubted  bool
 }
 
 func (c *cluster) addServer() *fakeServer {
@@ -327,7 +329,7 @@ func (s *fakeServer) register() (*wire.RegisterReply, error) {
 func (s *fakeServer) report() (err error) {
 	m := &wire.Report{Last: true}
 	for id, k := range s.copies {
-		m.Copies = append(m.Copies, wire.Copy{Chunk: id, Version: k.version, Disk: k.disk})
+		m.Copies = append(m.Copies, wire.Copy{Chunk: id, Version: k.version, Disk: k.disk, Damaged: k.bad != 0})
 	}
 	s.c.Registry.Report(s.conn, m, func(e error) { err = e })
 	s.c.host.Run()
@@ -359,6 +361,10 @@ func (s *fakeServer) die() {
 func (s *fakeServer) serve(m, reply wire.Message) error {
 	switch m := m.(type) {
 	case *wire.Replicate:
+		if m.Heal {
+			s.heal(m, reply.(*wire.DiskOfReply))
+			return nil
+		}
 		source := *s.c.server(m.Loc.Replicas[0].Server).copies[m.Loc.Chunk]
 		source.version, source.readOnly = m.Version, false
 		s.copies[m.Loc.Chunk] = &source
@@ -402,7 +408,7 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 		})
 	case *wire.Clone:
 		return s.with(m.From, func(k *fakeCopy) error {
-			s.copies[m.To] = &fakeCopy{version: m.ToVersion, writes: k.writes}
+			s.copies[m.To] = &fakeCopy{version: m.ToVersion, writes: k.writes, bad: k.bad}
 			return nil
 		})
 	case *wire.ReadNote:
@@ -414,6 +420,7 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 		return s.with(m.Chunk, func(k *fakeCopy) error {
 			*reply.(*wire.DigestReply) = wire.DigestReply{
 				Version: k.version, Length: 5, Writes: k.writes, Blocks: []uint32{uint32(k.writes)},
+				Damaged: k.bad != 0, Doubted: k.doubted,
 			}
 			return nil
 		})

@@ -14,7 +14,7 @@ import (
 // healing gives all chunkservers the feature Healing.
 func (c *cluster) healing() *cluster {
 	for _, s := range c.servers {
-		s.more |= wire.Healing
+		s.more |= wire.Healing | wire.DiskPlacement
 	}
 	return c
 }

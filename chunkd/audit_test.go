@@ -1,0 +1,66 @@
+package chunkd
+
+import (
+	"testing"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/segment"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+func (m *testMaster) judgeBy(f func(*wire.Audit) *wire.AuditReply) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.judge = f
+}
+
+// TestOpenCopiesAreDoubted: after a start they are not read until the master has judged them. Those whose leases had
+// ended are.
+func TestOpenCopiesAreDoubted(t *testing.T) {
+	m, dir, p := newMaster(t), t.TempDir(), data(1000, 1)
+	m.mu.Lock()
+	m.noted = map[chunk.ID]chunk.Version{1: 1, 2: 1} // their leases are open
+	m.mu.Unlock()
+	s := start(t, m, dir)
+	for id := range chunk.ID(3) {
+		use(t, s).write(wire.Write{Chunk: id + 1, Create: true, Sync: true}, p)
+	}
+	eventually(t, "chunk 3 is finalized", func() bool { _, info, _ := s.shelf.find(3); return !info.Open })
+	must(t, s.Close())
+
+	m.judgeBy(func(a *wire.Audit) *wire.AuditReply {
+		if a.Stamp == 0 {
+			t.Error("the stamp has not risen")
+		}
+		return &wire.AuditReply{Stamp: 100}
+	})
+	s = start(t, m, dir)
+	u, ledger := use(t, s), segment.Ledger{Store: s.shelf.alive()[0].store}
+	u.want(3, 1, 0, p)
+	_, err := u.read(1, 1, 0, 10)
+	if wantCode(t, err, status.Again); ledger.Stamp() >= 100 {
+		t.Error("the next start would not find the disk behind")
+	}
+	wantCode(t, m.order(s, &wire.Clone{Epoch: 7, From: 1, Version: 1, To: 9, ToVersion: 1}, nil), status.Again)
+
+	m.judgeBy(func(*wire.Audit) *wire.AuditReply {
+		return &wire.AuditReply{Stamp: 100, Current: []chunk.ID{1}, Outdated: []chunk.ID{2, 3}}
+	})
+	eventually(t, "the disk has caught up", func() bool { return ledger.Stamp() >= 100 })
+	u.want(1, 1, 0, p)
+	u.want(3, 1, 0, p) // it was not doubted
+	_, err = u.read(2, 1, 0, 10)
+	wantCode(t, err, status.StaleVersion)
+	eventually(t, "chunk 2 is reported as old", func() bool { k, ok := m.reported(s, 2); return ok && k.Version == 0 })
+}
+
+// TestSetBackWithItsMemory: a virtual machine goes on from a snapshot of the running process.
+func TestSetBackWithItsMemory(t *testing.T) {
+	m := newMaster(t)
+	s := start(t, m)
+	use(t, s).write(wire.Write{Chunk: 1, Create: true, Sync: true}, data(1000, 1))
+	m.judgeBy(func(a *wire.Audit) *wire.AuditReply { return &wire.AuditReply{Stamp: 1 << 20, Outdated: a.Doubted} })
+	s.leader.Load().Close()
+	eventually(t, "the copy is old", func() bool { _, info, _ := s.shelf.find(1); return info.Version == 0 })
+}

@@ -1,0 +1,205 @@
+package chunks
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// audit shows the master a stamp and the doubted copies, and obeys its answer.
+func (s *fakeServer) audit(stamp uint32) {
+	s.c.t.Helper()
+	m := &wire.Audit{Disk: s.reg.Disks[0].ID, Stamp: stamp}
+	for id, k := range s.copies {
+		if k.doubted {
+			m.Doubted = append(m.Doubted, id)
+		}
+	}
+	reply, err := s.c.Audits.Audit(s.conn, m)
+	s.c.must(err)
+	for _, id := range slices.Concat(reply.Current, reply.Outdated) {
+		s.copies[id].doubted = false
+	}
+	for _, id := range reply.Outdated {
+		s.copies[id].version = 0
+		s.c.Registry.Report(s.conn, &wire.Report{Copies: []wire.Copy{{Chunk: id}}}, s.c.must)
+	}
+	s.c.host.Run()
+}
+
+// restart has a chunkserver come back with a doubted copy that has taken so many writes.
+func (s *fakeServer) restart(id chunk.ID, writes uint64) {
+	s.die()
+	s.copies[id].doubted, s.copies[id].writes = true, writes
+	s.join()
+}
+
+func (c *cluster) wantSetBack(want int) {
+	c.t.Helper()
+	n := 0
+	for _, e := range c.host.Events {
+		if e.Kind == wire.EventDiskSetBack {
+			n++
+		}
+	}
+	if n != want {
+		c.t.Errorf("%d disks were named as set back, want %d", n, want)
+	}
+}
+
+// TestDiskBehindItsStamp: a later leader knows it, too, and the only copy is not taken for current.
+func TestDiskBehindItsStamp(t *testing.T) {
+	c := newCluster(t, 1).healing()
+	s := c.server(1)
+	ino, open := c.store()
+	_, old := c.store()
+	s.audit(5)
+	c.pass(tick)
+	c.failOver()
+	s.restart(open.Chunk, 1)
+	s.audit(4)
+	c.pass(time.Second)
+	c.wantValid(open.Chunk)
+	c.wantValid(old.Chunk, 1)
+	c.wantSetBack(1)
+	reply, err := c.salvage(ino)
+	if c.must(err); reply.Repaired != 1 {
+		t.Errorf("filerepair: %+v", reply)
+	}
+}
+
+// TestDiskSetBackWithinTheLag: the other copy tells, whether that is doubted or not. Equal copies all count.
+func TestDiskSetBackWithinTheLag(t *testing.T) {
+	for _, both := range []bool{false, true} {
+		for writes, named := range []int{1, 0} {
+			c := newCluster(t, 2).healing()
+			_, loc := c.store()
+			if c.server(1).restart(loc.Chunk, uint64(writes)); both {
+				c.server(2).restart(loc.Chunk, 1)
+			}
+			for range 3 {
+				c.server(2).audit(0)
+				c.server(1).audit(0)
+			}
+			if c.wantSetBack(named); named > 0 {
+				c.wantValid(loc.Chunk, 2)
+			}
+			c.pass(2 * time.Second)
+			c.wantValid(loc.Chunk, 1, 2)
+			k := c.server(1).copies[loc.Chunk]
+			if k.doubted || k.writes != 1 || c.ordered(wire.KindReplicate)+c.ordered(wire.KindReplicateMany) != named {
+				t.Errorf("both %t, %d writes: the copy is %+v; orders %v", both, writes, k, c.server(1).orders)
+			}
+		}
+	}
+}
+
+// TestDoubtedCopyOfALiveWriter: it is compared between this lease and the next.
+func TestDoubtedCopyOfALiveWriter(t *testing.T) {
+	c := newCluster(t, 2).healing()
+	ino, loc := c.create()
+	c.write(loc)
+	s := c.server(1)
+	s.restart(loc.Chunk, 0)
+	s.audit(0)
+	c.pass(preemptEvery)
+	if s.audit(0); !s.copies[loc.Chunk].doubted || c.ordered(wire.KindDigest) > 0 || len(c.host.preempted) != 1 {
+		t.Fatalf("the copy is %+v; preempted: %v", s.copies[loc.Chunk], c.host.preempted)
+	}
+	c.hold(wire.KindDigest)
+	c.finish(ino, loc)
+	next := c.prepare(ino)
+	if !next.waiting() {
+		t.Fatalf("the next lease does not wait: %v", next.err)
+	}
+	c.release()
+	c.host.Run()
+	c.must(next.err)
+	c.wantValid(loc.Chunk, 2)
+}
+
+// TestPowerCutOfAllCopies: readers and the writer go on at once.
+func TestPowerCutOfAllCopies(t *testing.T) {
+	c := newCluster(t, 2).healing()
+	_, loc := c.create()
+	c.write(loc)
+	for _, s := range c.servers {
+		s.audit(3)
+		s.restart(loc.Chunk, 1)
+	}
+	for _, s := range slices.Concat(c.servers, c.servers) {
+		s.audit(3)
+	}
+	for _, s := range c.servers {
+		if k := s.copies[loc.Chunk]; k.doubted || k.version != loc.Version {
+			t.Errorf("%+v", k)
+		}
+	}
+	c.wantSetBack(0)
+}
+
+// TestSetBackBeforeTheFirstWrite: a member of the set that has come back without the lease's version does not count.
+func TestSetBackBeforeTheFirstWrite(t *testing.T) {
+	for name, setBack := range map[string]func(*fakeServer, chunk.ID){
+		"to the version before": func(s *fakeServer, id chunk.ID) { s.copies[id].version-- },
+		"to no copy":            func(s *fakeServer, id chunk.ID) { delete(s.copies, id) },
+	} {
+		c := newCluster(t, 2).healing()
+		ino, _ := c.store()
+		loc, s := c.lease(Mount{}, ino), c.server(1)
+		c.write(loc)
+		s.die()
+		setBack(s, loc.Chunk)
+		s.join()
+		c.pass(tick)
+		c.finish(ino, loc)
+		if c.pass(3 * time.Second); s.copies[loc.Chunk] == nil || s.copies[loc.Chunk].version != loc.Version {
+			t.Errorf("%s: the copy is %+v", name, s.copies[loc.Chunk])
+		}
+	}
+}
+
+// TestOnlyCopyOfADeadWriterSetBack: the chunk is missing, and no hole.
+func TestOnlyCopyOfADeadWriterSetBack(t *testing.T) {
+	c := newCluster(t, 1).healing()
+	ino, loc := c.create()
+	c.write(loc)
+	c.host.Apply(&state.Commit{Files: []state.CommitFile{{Ino: ino, Size: 5}}})
+	c.server(1).audit(2)
+	c.server(1).restart(loc.Chunk, 1)
+	c.server(1).audit(1)
+	c.host.closed = true
+	c.Recovery.Start(loc.Chunk)
+	c.pass(time.Second)
+	if k := c.chunk(loc.Chunk); k.ID != loc.Chunk || k.Lease != 0 || c.Census.Counts().Missing != 1 {
+		t.Errorf("%+v", k)
+	}
+}
+
+// TestDoubtedParts: one on a disk that was set back is rebuilt. After a mere restart its stripe is verified.
+func TestDoubtedParts(t *testing.T) {
+	for stamp, want := range []uint8{wire.RecodeParts, wire.RecodeNothing} {
+		c := codingCluster(t, 7, "", "ec(4,2)").healing()
+		part := c.first(c.coded()).Stripe.Parts[0]
+		s, before := c.server(part.Replicas[0].Server), len(c.recodes)
+		s.audit(1)
+		s.restart(part.Chunk, 1)
+		s.audit(uint32(stamp))
+		if c.pass(2 * time.Second); len(c.recodes) != before+1 || c.recodes[before].What != want {
+			t.Errorf("stamp %d: %d orders", stamp, len(c.recodes)-before)
+		}
+	}
+}
+
+func TestAuditOfAStranger(t *testing.T) {
+	c := newCluster(t, 1)
+	c.server(1).die()
+	if _, err := c.Audits.Audit(c.server(1).conn, &wire.Audit{Disk: 1, Stamp: 9}); status.CodeOf(err) == status.OK {
+		t.Error("a connection that is not registered has raised a stamp")
+	}
+}
