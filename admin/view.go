@@ -61,3 +61,8 @@ func (c *Client) Top(ctx context.Context) (*wire.Top, error) {
 func (c *Client) Operations(ctx context.Context) (*wire.OperationList, error) {
 	return ask[wire.OperationList](ctx, c.put, wire.AskOperations, nil)
 }
+
+// Unknown counts the chunks that no file has since a recovery, or has them deleted.
+func (c *Client) Unknown(ctx context.Context, args wire.UnknownArgs) (*wire.UnknownReply, error) {
+	return ask[wire.UnknownReply](ctx, c.put, wire.AskUnknown, args)
+}

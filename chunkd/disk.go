@@ -38,6 +38,7 @@ type disk struct {
 	notes     notes
 	timing    diskProbe
 	admission admission
+	origins   atomic.Int64       // about so many of its chunks are origins
 	audits    chan chan struct{} // see awaitAudit
 
 	owner owner
@@ -118,13 +119,21 @@ func (d *disk) copies(yield func(wire.Copy) bool) {
 	if d.store == nil {
 		return
 	}
+	origins, all := int64(0), true
 	d.store.Chunks(func(id chunk.ID, info segment.Info) bool {
-		if replica.IsNote(id) {
-			d.notes.met(id &^ replica.NoteBit)
-			return true
+		switch {
+		case replica.IsOrigin(id):
+			origins++
+		case replica.IsNote(id):
+			d.met(id)
+		default:
+			all = yield(replica.Info(info).Copy(id, d.id))
 		}
-		return yield(replica.Info(info).Copy(id, d.id))
+		return all
 	})
+	if all {
+		d.origins.Store(origins)
+	}
 }
 
 // chunks lists the numbers of those copies.
@@ -185,7 +194,7 @@ func (d *disk) state() wire.Disk {
 		return w
 	}
 	sp := d.store.Space()
-	w.Total, w.Used, w.Free, w.Chunks = sp.Total, sp.Used, sp.Free, sp.Chunks-min(sp.Chunks, uint64(d.notes.count()))
+	w.Total, w.Used, w.Free, w.Chunks = sp.Total, sp.Used, sp.Free, sp.Chunks-min(sp.Chunks, uint64(int64(d.notes.count())+max(0, d.origins.Load())))
 	if why, short := d.store.Short(); short {
 		w.Error = "its file system or volume has no space left, not even for what was reserved; make room there, or delete its snapshots (" + why + ")"
 	}
@@ -210,7 +219,8 @@ func (d *disk) watch() {
 			if e.Blocks || replica.IsNote(e.Chunk) {
 				kind = badBlocks
 			}
-			if _, ok := d.store.Stat(e.Chunk); ok { // else it was a duplicate, or is removed
+			// Else it was a duplicate, or is removed. The origin of a replica is kept elsewhere, too.
+			if _, ok := d.store.Stat(e.Chunk); ok && !replica.IsOrigin(e.Chunk) {
 				d.owner.damaged(d, kind, e.Chunk&^replica.NoteBit)
 			}
 		case segment.Lost:

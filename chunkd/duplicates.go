@@ -184,8 +184,8 @@ func (s *Server) removeDuplicates(ids []chunk.ID) (removed int) {
 			begun = append(begun, id)
 			list := s.duplicates(id, differs[id])
 			for _, k := range list {
-				byDisk[k.disk] = append(byDisk[k.disk], id, replica.NoteOf(id))
-				k.disk.notes.forget(id)
+				byDisk[k.disk] = append(append(byDisk[k.disk], id), replica.Beside(id)...)
+				k.disk.forget(replica.Beside(id))
 			}
 			if removed += len(list); slices.ContainsFunc(list, func(k duplicate) bool { return k.served }) {
 				replaced = append(replaced, id)

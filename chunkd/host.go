@@ -88,18 +88,14 @@ func (d orderDisk) SetVersion(id chunk.ID, v chunk.Version) error {
 }
 
 func (d orderDisk) Delete(ids []chunk.ID) error {
-	if err := d.store.Delete(ids); err != nil {
-		return d.check(err)
-	}
-	for _, id := range ids {
-		if replica.IsNote(id) {
-			d.notes.forget(id &^ replica.NoteBit)
-		}
-	}
-	return nil
+	d.forget(ids)
+	return d.check(d.store.Delete(ids))
 }
 
 func (d orderDisk) Clone(m *wire.Clone) error {
+	if m.Replace {
+		return d.check(segment.Repair{Store: d.store}.CloneOver(m.From, m.Version, m.To, m.ToVersion))
+	}
 	return d.check(d.store.Clone(m.From, m.Version, m.To, m.ToVersion))
 }
 
@@ -115,8 +111,8 @@ func (d orderDisk) Read(id chunk.ID, v chunk.Version, p []byte) error { return d
 
 func (d orderDisk) readAt(id chunk.ID, v chunk.Version, off uint32, p []byte) error {
 	_, err := d.store.Read(id, v, v, off, p, nil)
-	if err != nil {
-		d.h.s.readFailed(d.disk, id&^replica.NoteBit, err)
+	if err != nil && !replica.IsOrigin(id) {
+		d.h.s.readFailed(d.disk, replica.ReplicaOf(id), err)
 	}
 	return err
 }

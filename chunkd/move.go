@@ -99,7 +99,7 @@ func (t *transfer) copy(id chunk.ID) (*segment.Import, error) {
 	info, _ := t.from.store.Stat(id)
 	ranges, err := t.from.store.Map(id)
 	if err != nil {
-		t.s.readFailed(t.from, id&^replica.NoteBit, err)
+		t.s.readFailed(t.from, replica.ReplicaOf(id), err)
 		return nil, err
 	}
 	imp, err := segment.Repair{Store: t.to.store}.BeginMove(id, info)
@@ -130,7 +130,7 @@ func (t *transfer) copyRun(id chunk.ID, v chunk.Version, run []wire.Range, imp *
 			t.s.met.movedBytes.Add(len(b.data))
 			return nil
 		}
-		t.s.readFailed(t.from, id&^replica.NoteBit, err)
+		t.s.readFailed(t.from, replica.ReplicaOf(id), err)
 		return ofSource(err)
 	}))
 }
@@ -142,8 +142,8 @@ func (t *transfer) Commit(ids []chunk.ID) []error {
 	}
 	errs := segment.Repair{Store: t.to.store}.CommitAll(imports)
 	for i, id := range ids {
-		if t.to.check(errs[i]) == nil && replica.IsNote(id) {
-			t.to.notes.met(id &^ replica.NoteBit)
+		if t.to.check(errs[i]) == nil {
+			t.to.met(id)
 		}
 	}
 	return errs

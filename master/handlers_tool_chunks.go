@@ -1,9 +1,11 @@
 package master
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/units"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -20,6 +22,18 @@ func (l *loop) askForgetDisk(q *request, args *wire.ForgetDiskArgs) {
 	l.chunks.Decommission.ForgetDisk(args, recordingAnswerer(l, q, func(r *wire.ForgetDiskReply) wire.Event {
 		return wire.Event{Kind: wire.EventDiskForgotten, Subject: r.Addr + ":" + r.Path, ID: r.Disk, Text: givenUp(r.Lost)}
 	}))
+}
+
+// askUnknown answers wire.AskUnknown.
+func askUnknown(l *loop, q *request, args *wire.UnknownArgs) {
+	answer := answerer[wire.UnknownReply](l, q)
+	if args.Remove {
+		answer = recordingAnswerer(l, q, func(r *wire.UnknownReply) wire.Event {
+			text := fmt.Sprintf("%d chunks with %s", r.Chunks, units.Bytes(r.Bytes))
+			return wire.Event{Kind: wire.EventUnknownRemoved, Subject: "cluster", Text: text}
+		})
+	}
+	l.chunks.Unknown.Ask(args, answer)
 }
 
 // askMaintain answers wire.AskMaintain.

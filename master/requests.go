@@ -229,6 +229,7 @@ var questions = map[string]*row{
 	// Changes of the cluster.
 	wire.AskForget:     {handler: askLater((*loop).askForget), allow: operates},
 	wire.AskForgetDisk: {handler: askLater((*loop).askForgetDisk), allow: operates},
+	wire.AskUnknown:    {handler: askLater(askUnknown), allow: operates, needs: wire.Marks},
 	wire.AskDrain:      {handler: askLater(askDrain), allow: operates, needs: wire.Drains},
 	wire.AskMaintain:   {handler: askLater((*loop).askMaintain), allow: operates},
 	wire.AskTLS:        {handler: askLater(askTLS), allow: operates},

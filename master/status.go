@@ -100,6 +100,7 @@ func (l *loop) observeCluster() *report.Leader {
 		Suspects: m.Health.Verdict(), OutOfReach: m.Health.Unreachable(), Conflicts: m.Registry.Conflicts(),
 	}
 	c.Rollback, c.TrashHeld = report.Rollback(m.Rollback.Evidence()), l.trash.ExpiresFrom()
+	c.Chunks.Unknown, c.Searching = m.Unknown.Count(), m.Adopter.Searching()
 	c.MapFile.Name = l.cfg.TopologyFile
 	c.MapFile.Differs, c.MapFile.Err = m.Topology.FileDiffers()
 	c.Root, _ = l.st.Counters(inode.Root)

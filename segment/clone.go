@@ -18,6 +18,16 @@ var errMade = errors.New("the chunk is there")
 // Errors: status.NoChunk and status.StaleVersion of either chunk, status.Corrupt if the other one is known to be
 // damaged, status.Again if it is doubted, status.NoSpace, status.DiskFailed, status.Closed.
 func (s *Store) Clone(from chunk.ID, fromVersion chunk.Version, to chunk.ID, toVersion chunk.Version) error {
+	return clone(s, from, fromVersion, to, toVersion, false)
+}
+
+// CloneOver is Store.Clone for a clone that takes the place of any chunk with its number, in one step. The caller deletes
+// the other chunk then, so it may have the chunk.ReclaimRoom.
+func (r Repair) CloneOver(from chunk.ID, fromVersion chunk.Version, to chunk.ID, toVersion chunk.Version) error {
+	return clone(r.Store, from, fromVersion, to, toVersion, true)
+}
+
+func clone(s *Store, from chunk.ID, fromVersion chunk.Version, to chunk.ID, toVersion chunk.Version, over bool) error {
 	if from == to {
 		return status.Errorf(status.Invalid, "chunk %v: clone of itself", from)
 	}
@@ -25,7 +35,7 @@ func (s *Store) Clone(from chunk.ID, fromVersion chunk.Version, to chunk.ID, toV
 		return err
 	}
 	for {
-		imp, err := s.beginClone(from, fromVersion, to, toVersion)
+		imp, err := s.beginClone(from, fromVersion, to, toVersion, over)
 		if err != nil {
 			return err
 		}
@@ -56,7 +66,9 @@ func (s *Store) markClones() error {
 
 // beginClone starts the copy in the making that is to become the clone, with all that from has
 // now; nil: it is there.
-func (s *Store) beginClone(from chunk.ID, fromVersion chunk.Version, to chunk.ID, toVersion chunk.Version) (*Import, error) {
+func (s *Store) beginClone(
+	from chunk.ID, fromVersion chunk.Version, to chunk.ID, toVersion chunk.Version, over bool,
+) (*Import, error) {
 	s.mu.Lock()
 	defer s.unlock()
 	if err := s.pin(from); err != nil {
@@ -78,7 +90,7 @@ func (s *Store) beginClone(from chunk.ID, fromVersion chunk.Version, to chunk.ID
 		if err := s.logChunk(from); err != nil {
 			return nil, err
 		}
-		if r := s.index.find(to); r != nil && r.alive() {
+		if r := s.index.find(to); r != nil && r.alive() && !over {
 			if r.version != toVersion {
 				return nil, status.Errorf(status.StaleVersion, "chunk %v has version %d, the clone is to have %d", to, r.version, toVersion)
 			}
@@ -95,7 +107,11 @@ func (s *Store) beginClone(from chunk.ID, fromVersion chunk.Version, to chunk.ID
 		case s.opened.doubts(from):
 			return nil, status.Errorf(status.Again, "chunk %v is doubted", from)
 		}
-		if err := s.spaceFor(0, 0, 0, s.capacity()); err != nil {
+		limit := s.capacity()
+		if over {
+			limit = reclaimLevel(limit)
+		}
+		if err := s.spaceFor(0, 0, 0, limit); err != nil {
 			return nil, err
 		}
 		// Only what is durable is shared: what is not may still get another place, with the only chunk that has it.
@@ -104,7 +120,7 @@ func (s *Store) beginClone(from chunk.ID, fromVersion chunk.Version, to chunk.ID
 			s.wait()
 			continue
 		}
-		imp := &Import{store: s, id: to, version: toVersion, number: s.nextLSN(), fresh: true}
+		imp := &Import{store: s, id: to, version: toVersion, number: s.nextLSN(), fresh: !over}
 		imp.writes = r.writes & flagIncomplete
 		s.imports[imp.number] = imp
 		s.index.lend(to, &imp.body, r.extents())

@@ -131,7 +131,7 @@ func TestCloneMadeMeanwhile(t *testing.T) {
 	defer s.Close()
 	a, b := &sample{t, 1, make([]byte, 300000)}, &sample{t, 2, make([]byte, 300000)}
 	a.write(s, 0, fill(300000, 1))
-	imp, err := s.beginClone(1, 1, 2, 1)
+	imp, err := s.beginClone(1, 1, 2, 1, false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -331,6 +331,8 @@ type ChunkStatus struct {
 	Saved       uint64     `json:"saved,omitempty"` // so many more there would be if files shared none
 	Matrix      [][]uint64 `json:"matrix"`
 
+	Unknown uint64 `json:"unknown,omitempty"` // belong to no file, and are kept since a recovery: see AskUnknown
+
 	// OnOneHost have several copies, all on one host. It is 0 in a cluster that has no other host.
 	OnOneHost uint64 `json:"on_one_host"`
 

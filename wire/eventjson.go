@@ -26,6 +26,7 @@ const (
 	EventMasterHandover EventKind = "master-handover" // an operator has asked for that
 	EventMasterAdded    EventKind = "master-added"
 	EventMasterRemoved  EventKind = "master-removed"
+	EventUnknownRemoved EventKind = "master-unknown-removed" // see AskUnknown
 
 	EventMaintenanceBegun EventKind = "maintenance-begun"
 	EventMaintenanceEnded EventKind = "maintenance-ended"
@@ -60,6 +61,7 @@ func EventKinds() []EventKind {
 		EventServerLost, EventServerBack, EventServerForgotten,
 		EventDiskFailed, EventDiskMissing, EventDiskBack, EventDiskForgotten, EventDiskSetBack,
 		EventMasterStarted, EventMasterFailover, EventMasterHandover, EventMasterAdded, EventMasterRemoved,
+		EventUnknownRemoved,
 		EventMaintenanceBegun, EventMaintenanceEnded, EventDrainBegun, EventDrainEnded, EventDrainCancelled,
 		EventClassCreated, EventClassChanged, EventClassRemoved,
 		EventTLSChanged, EventKeyChanged,

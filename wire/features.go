@@ -46,6 +46,7 @@ const (
 	Healing                             // stripes are verified on request, and copies are compared and healed block by block
 	Reclaim                             // work that frees space may fill a disk beyond its size
 	Trims                               // chunkservers take TrimMany, and copy no bytes behind Valid
+	Origins                             // copies say which chunk they replace, and a recovered master adopts them
 
 	endOfFeatures
 )

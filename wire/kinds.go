@@ -124,6 +124,8 @@ const (
 	KindAudit // of the chunkserver
 	KindAuditReply
 	KindTrimMany
+	KindAskOrigins // a chunkserver sends it to another one, too
+	KindOriginsReply
 )
 
 // A mount or chunkserver to a chunkserver.

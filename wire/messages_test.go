@@ -25,7 +25,7 @@ func messages() []Message {
 		&HasRoom{}, &SmallFiles{}, &RuleChange{}, &Enrol{}, &NewParts{}, &PartsReply{}, &SealStripe{}, &Hide{},
 		&VerifyStripe{},
 		&Register{}, &RegisterReply{}, &Report{}, &Beat{}, &Trouble{}, &Delete{}, &SetVersion{}, &Replicate{}, &Digest{}, &DigestReply{}, &Lead{}, &ReadNote{}, &NoteReply{}, &OldNotes{}, &OldNotesReply{}, &Clone{}, &DiskLoad{},
-		&BeatReply{}, &Audit{}, &AuditReply{},
+		&BeatReply{}, &AskOrigins{}, &OriginsReply{}, &Audit{}, &AuditReply{},
 		&ReplicateMany{}, &ReplicateManyReply{}, &MoveCopies{}, &DrainDisks{}, &Revocations{}, &VoidTokens{},
 		&Trim{}, &TrimMany{}, &Recode{}, &RecodeReply{}, &Measure{}, &MeasureReply{},
 		&Write{}, &WriteReply{}, &Sync{}, &Read{}, &ReadReply{}, &Map{}, &MapReply{}, &Places{}, &PlacesReply{}, &Lend{}, &LendReply{}, &ReserveSpace{}, &NotedWrite{},

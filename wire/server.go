@@ -330,6 +330,10 @@ type Clone struct {
 	Version   chunk.Version
 	To        chunk.ID
 	ToVersion chunk.Version
+
+	// With the feature Origins:
+	Origin  string // encoded, for To, also if that is there already; "": none
+	Replace bool   // a copy of To that is there is replaced, in one step if it is on the disk of From
 }
 
 func (*Clone) Kind() Kind { return KindClone }
@@ -339,6 +343,10 @@ func (m *Clone) Fields(c *codec.Codec) {
 	c.U32((*uint32)(&m.Version))
 	codec.Uint(c, &m.To)
 	c.U32((*uint32)(&m.ToVersion))
+	if has(c, Origins) {
+		c.Str(&m.Origin, MaxOrigin)
+		c.Bool(&m.Replace)
+	}
 }
 
 // Digest asks for the state of one copy, to reconcile copies after a writer

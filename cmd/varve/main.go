@@ -112,7 +112,7 @@ func root() *cobra.Command {
 		operator.StatusCommand(), operator.TopCommand(), history.Command(), operator.MissingCommand(),
 		operator.EventsCommand(), operator.TopologyCommand(),
 		operator.ServerCommand(), operator.DiskCommand(), operator.EndSessionCommand(),
-		operator.LimitsCommand(),
+		operator.LimitsCommand(), operator.UnknownCommand(),
 		operator.TLSCommand(), clusterkey.Command(), clients.Command(), clients.ExportsCommand(),
 		attrs.GoalCommand(), trash.Command(), attrs.TrashTimeCommand(), attrs.FlagsCommand(), quota.Command(),
 		fileinfo.Command(), fileinfo.DirCommand(), fileinfo.CheckCommand(), fileinfo.PathsCommand(),

@@ -81,7 +81,7 @@ func Move(h MoveHost, from, to Disk, copies []wire.Copy) map[chunk.ID]error {
 
 	m.each(m.hold)
 	defer m.release(slices.Clone(m.left))
-	m.batch(slices.DeleteFunc(noted, func(note chunk.ID) bool { return m.failed[note&^NoteBit] != nil }), t.Commit)
+	m.batch(slices.DeleteFunc(noted, func(note chunk.ID) bool { return m.failed[ReplicaOf(note)] != nil }), t.Commit)
 	m.batch(slices.Clone(m.left), t.Commit)
 	m.all(m.leave)
 	return m.failed
@@ -113,7 +113,7 @@ func (m *move) batch(ids []chunk.ID, step func([]chunk.ID) []error) {
 	}
 	for i, err := range step(ids) {
 		if err != nil {
-			m.failed[ids[i]&^NoteBit] = err
+			m.failed[ReplicaOf(ids[i])] = err
 		}
 	}
 	m.each(func(id chunk.ID) error { return m.failed[id] })
@@ -184,12 +184,10 @@ func (m *move) leave() error {
 	return nil
 }
 
-// notesOn lists the notes that a disk has of some chunks.
+// notesOn lists the notes and origins that a disk has of some chunks.
 func notesOn(d Disk, ids []chunk.ID) (notes []chunk.ID) {
 	for _, id := range ids {
-		if _, ok := d.Stat(NoteOf(id)); ok {
-			notes = append(notes, NoteOf(id))
-		}
+		notes = append(notes, slices.DeleteFunc(Beside(id), func(id chunk.ID) bool { return !has(d, id) })...)
 	}
 	return notes
 }

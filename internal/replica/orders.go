@@ -56,6 +56,9 @@ func NewOrder(k wire.Kind) (Order, error) {
 	case wire.KindMeasure:
 		m := new(wire.Measure)
 		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return measure(h, m.Chunks) }}, nil
+	case wire.KindAskOrigins:
+		m := new(wire.AskOrigins)
+		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { return Origins(h, m.Chunks), nil }}, nil
 	case wire.KindDrainDisks:
 		m := new(wire.DrainDisks)
 		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { h.Drain(m); return nil, nil }}, nil
@@ -113,7 +116,7 @@ func findAt(h Host, id chunk.ID, v chunk.Version) (Disk, error) {
 	return d, CheckVersion(id, info.Version, v, v)
 }
 
-// remove deletes the replicas whose version is at most the listed one, with their notes. A replica that is absent or
+// remove deletes the replicas whose version is at most the listed one, with their notes and origins. A replica that is absent or
 // newer is no error.
 func remove(h Host, copies []wire.Copy) error {
 	var first error
@@ -128,7 +131,7 @@ func remove(h Host, copies []wire.Copy) error {
 			if info.Version > k.Version {
 				return status.StaleVersion
 			}
-			byDisk[d] = append(byDisk[d], k.Chunk, NoteOf(k.Chunk))
+			byDisk[d] = append(append(byDisk[d], k.Chunk), Beside(k.Chunk)...)
 			return nil
 		})
 		switch {
@@ -191,40 +194,6 @@ func beginRaise(h Host, m *wire.SetVersion) (d Disk, info Info, err error) {
 		f.Close(m.Chunk, m.Min)
 	}
 	return d, info, err
-}
-
-// clone creates a replica, without a note, that shares the bytes of another one. A target that has the version already
-// means a repeated order, and may have been written since.
-func clone(h Host, m *wire.Clone) error {
-	defer pin(h, m.From)()
-	var d Disk
-	exists := false
-	err := begin(h, m.To, func() (err error) {
-		if d, err = findAt(h, m.To, m.ToVersion); !NotFound(err) {
-			exists = err == nil
-			return err
-		}
-		d, err = findAt(h, m.From, m.Version)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	defer end(h, m.To)
-	if exists {
-		return d.Sync([]chunk.ID{m.To})
-	}
-	if _, ok := d.Stat(NoteOf(m.To)); ok {
-		if err := d.Delete([]chunk.ID{NoteOf(m.To)}); err != nil {
-			return err
-		}
-	}
-	if err := d.Clone(m); err != nil {
-		return err
-	}
-	reopen(h, m.To)
-	h.Changed(Created, m.To)
-	return nil
 }
 
 // trim drops bytes that do not count. A late order finds a higher version, if anything was written since.

@@ -17,6 +17,7 @@ func replicate(h Host, m *wire.Replicate) (wire.Message, error) {
 	if err := d.Import(m); err != nil {
 		return nil, err
 	}
+	copyOrigins(h, d, m.Loc.Replicas, id)
 	reopen(h, id)
 	h.Changed(Created, id)
 	if m.NameDisk {
@@ -67,7 +68,7 @@ func (s successor) replace(m *wire.Replicate, err error) error {
 	if err != nil {
 		return err
 	}
-	return s.old.Delete([]chunk.ID{m.Loc.Chunk, NoteOf(m.Loc.Chunk)})
+	return s.old.Delete(append(Beside(m.Loc.Chunk), m.Loc.Chunk))
 }
 
 // replicateMany is replicate for each chunk of a batch. The new replicas go to one disk, where they lie together.
@@ -114,6 +115,7 @@ func replicateMany(h Host, m *wire.ReplicateMany) *wire.ReplicateManyReply {
 			}
 		}
 		if len(made) > 0 {
+			copyOrigins(h, d, m.From, made...)
 			h.Changed(Created, made...)
 		}
 		for _, id := range ids {

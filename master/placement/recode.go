@@ -77,7 +77,7 @@ func (t Stripes) Done(now int64, order uint64, code status.Code, failed chunk.Se
 		}
 	}
 	if r.reason == ForRepair {
-		t.endRebuild(now, r)
+		t.endRebuild(now, r, code == status.OK)
 	}
 }
 
@@ -85,8 +85,8 @@ func (t Stripes) Done(now int64, order uint64, code status.Code, failed chunk.Se
 // once. The rebuilds of all that a server had may fail for one cause.
 const retriesMost = 1 << 16
 
-// endRebuild has a stripe looked at again. Its parts that have not been replaced are put off.
-func (t Stripes) endRebuild(now int64, r *recode) {
+// endRebuild has a stripe looked at again. Its parts are put off unless they were made.
+func (t Stripes) endRebuild(now int64, r *recode, made bool) {
 	p, untracked := t.p, false
 	p.stripes.stats.Rebuilding--
 	for _, id := range r.replaces {
@@ -96,7 +96,9 @@ func (t Stripes) endRebuild(now int64, r *recode) {
 			continue
 		}
 		p.table.at(ref).flags &^= slotBusy
-		if _, tracked := p.retries[id]; tracked || len(p.retries) < retriesMost {
+		if _, tracked := p.retries[id]; made {
+			delete(p.retries, id)
+		} else if tracked || len(p.retries) < retriesMost {
 			p.again(now, id)
 		} else {
 			untracked = true

@@ -14,6 +14,7 @@ import (
 const (
 	OpBeginTerm OpCode = 220 + iota
 	OpForgetUnknown
+	OpAdoptSuccessor
 )
 
 func newTermOp(code OpCode) Op {
@@ -22,6 +23,8 @@ func newTermOp(code OpCode) Op {
 		return &BeginTerm{}
 	case OpForgetUnknown:
 		return &ForgetUnknown{}
+	case OpAdoptSuccessor:
+		return &AdoptSuccessor{}
 	}
 	return nil
 }

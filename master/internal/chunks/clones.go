@@ -21,6 +21,7 @@ type clones struct {
 	servers  *Servers
 	orders   *orders
 	replicas *Replicas
+	origins  *origins
 	making   map[chunk.ID]*cloning // by the number of the clone
 	logging  map[position]bool     // the entry that gives the file its clone is on its way to the changelog
 }
@@ -51,9 +52,9 @@ type cloneReport struct {
 	copy   placement.Copy
 }
 
-func newClones(t *term, servers *Servers, orders *orders, replicas *Replicas) *clones {
+func newClones(o *origins) *clones {
 	return &clones{
-		term: t, servers: servers, orders: orders, replicas: replicas,
+		term: o.term, servers: o.servers, orders: o.orders, replicas: o.replicas, origins: o,
 		making: map[chunk.ID]*cloning{}, logging: map[position]bool{},
 	}
 }
@@ -118,6 +119,9 @@ func (c *clones) start(want state.Clone, at position, done func(error)) {
 	k := &cloning{Clone: want, at: at, asked: servers, pending: len(servers), waiters: []func(error){done}}
 	c.making[want.To] = k
 	m := &wire.Clone{Epoch: c.host.Epoch(), From: k.From, Version: k.At, To: k.To, ToVersion: 1}
+	if from, _ := c.host.State().Chunk(k.From); !from.Coded { // an overlay is of no use without its stripe
+		m.Origin = c.origins.ofPlace(at).Encode()
+	}
 	for _, server := range servers {
 		c.orders.send(server, cloneLimit, m, nil, func(err error) {
 			if err == nil {

@@ -112,6 +112,7 @@ func (c *Converter) leaseEnded(info *state.ChunkInfo) {
 func (c *Converter) freed(id chunk.ID) {
 	c.backlog.remove(id)
 	delete(c.preempted, id)
+	delete(c.recoder.wrong, id)
 }
 
 func (c *Converter) dispatchSoon() {
@@ -334,6 +335,13 @@ func (c *Converter) begin(
 				m.What, m.K = wire.RecodeStripe, to.K
 			}
 			return m, nil
+		},
+		written: func(m *wire.Recode, reply *wire.RecodeReply, next func(error)) {
+			if reply.Zeroed > 0 { // these are not the bytes of the chunk
+				next(nil)
+				return
+			}
+			c.recoder.origins.converted(&was, m, min(length, reply.Length), next)
 		},
 		entry: func(set *reservation, reply *wire.RecodeReply) (state.Op, error) {
 			if !c.unchanged(job, &was) {

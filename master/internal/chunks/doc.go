@@ -23,6 +23,7 @@
 //	reclassifier  the chunks whose goal or rule has changed, on their way to placement and the finder
 //	Placer        the choice of chunkservers for a new chunk
 //	reservations  the numbers under which parts of stripes are being written
+//	origins       has copies say which chunk they replace, and gives rebuilt parts the numbers of the lost ones
 //	recoder       has a chunkserver make new parts or copies, and enters them in the changelog
 //	Verifier      has stripes read whose parts may not fit to each other
 //	comparer      has the digests of chunks at rest taken
@@ -42,6 +43,8 @@
 //	Census        counts and descriptions for the status
 //	Drains        chunkservers and disks that are emptied, and when they can be removed
 //	Decommission  chunkservers and disks that leave for good
+//	Adopter       after a recovery: the chunks that the lost history has made of those that files lack
+//	Unknown       what else that has left, until the operator has it deleted
 //	Salvage       files with chunks that have no valid copy
 //	ClassCensus   counts of chunks by class
 //

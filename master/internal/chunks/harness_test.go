@@ -170,7 +170,11 @@ func (c *cluster) create() (inode.Ino, wire.ChunkLoc) {
 // write creates or changes the copies of a leased chunk.
 func (c *cluster) write(loc wire.ChunkLoc) {
 	for _, r := range loc.Replicas {
-		c.server(r.Server).copies[loc.Chunk] = &fakeCopy{version: loc.Version, writes: 1}
+		copies, next := c.server(r.Server).copies, &fakeCopy{version: loc.Version, writes: 1}
+		if old := copies[loc.Chunk]; old != nil {
+			next.origin = old.origin
+		}
+		copies[loc.Chunk] = next
 	}
 }
 
@@ -303,6 +307,7 @@ type fakeCopy struct {
 	writes   uint64 // stands for the bytes, too
 	size     uint32 // for wire.Measure and wire.TrimMany
 	note     wire.Note
+	origin   string
 	disk     uint64 // 0: it is not reported
 	readOnly bool   // its disk
 	bad      uint8  // a bit for each block that cannot be read
@@ -379,6 +384,8 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 		}
 	case *wire.Recode:
 		s.c.serveRecode(m, reply.(*wire.RecodeReply))
+	case *wire.AskOrigins:
+		s.origins(m, reply.(*wire.OriginsReply))
 	case *wire.Measure:
 		s.measure(m, reply.(*wire.MeasureReply))
 	case *wire.TrimMany:
@@ -408,7 +415,7 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 		})
 	case *wire.Clone:
 		return s.with(m.From, func(k *fakeCopy) error {
-			s.copies[m.To] = &fakeCopy{version: m.ToVersion, writes: k.writes, bad: k.bad}
+			s.copies[m.To] = &fakeCopy{version: m.ToVersion, writes: k.writes, size: k.size, bad: k.bad, origin: m.Origin}
 			return nil
 		})
 	case *wire.ReadNote:

@@ -34,6 +34,8 @@ type Manager struct {
 	Converter    *Converter
 	Streams      *Streams
 	Rollback     *Rollback
+	Adopter      *Adopter
+	Unknown      *Unknown
 	Verifier     *Verifier
 	Audits       *Audits
 
@@ -62,12 +64,14 @@ func assemble(t *term, own ownAddress) *Manager {
 	capacity := &Capacity{servers: servers, replicas: replicas, known: map[capacityKey]capacityOf{}}
 	placer := &Placer{term: t, servers: servers, plan: replicas.plan, health: health, capacity: capacity}
 	reservations := &reservations{term: t, servers: servers, replicas: replicas}
-	recoder := &recoder{term: t, orders: orders, replicas: replicas, reservations: reservations}
+	origins := &origins{term: t, servers: servers, orders: orders, replicas: replicas}
+	recoder := &recoder{term: t, orders: orders, replicas: replicas, reservations: reservations, origins: origins}
 	replicator := newReplicator(t, servers, orders, replicas, recoder)
 	versions := newVersions(t, servers, orders, replicas, disks, placer)
 	recovery := newRecovery(t, servers, orders, replicas, disks, versions)
 	maintenance := newMaintenance(t, servers, replicas)
-	clones := newClones(t, servers, orders, replicas)
+	clones := newClones(origins)
+	adopter := newAdopter(recoder, health, recovery)
 	coding := &Coding{term: t, servers: servers, plan: replicas.plan}
 	converter := newConverter(coding, replicator, health, recovery, clones)
 	replicas.awaitsCoding = converter.finder.awaitsCoding
@@ -100,8 +104,9 @@ func assemble(t *term, own ownAddress) *Manager {
 			term: t, servers: servers, replicas: replicas, disks: disks, recovery: recovery, drains: drains,
 		},
 		Salvage: &Salvage{
-			term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, converter: converter,
+			term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, converter: converter, adopter: adopter,
 		},
+		Adopter: adopter, Unknown: &Unknown{census: census, Adopter: adopter},
 		Topology: topology,
 		Limits:   &Limits{term: t, plan: replicas.plan},
 		term:     t,
@@ -163,6 +168,7 @@ func (m *Manager) Tick() {
 	m.reservations.tick()
 	m.Streams.tick()
 	m.Converter.tick()
+	m.Adopter.tick()
 	m.Recovery.Retry()
 	m.Maintenance.expire()
 	m.Disks.tick()

@@ -20,6 +20,9 @@ type recoder struct {
 	orders       *orders
 	replicas     *Replicas
 	reservations *reservations
+	origins      *origins
+
+	wrong map[chunk.ID]bool // parts that do not fit to their stripes, until they are rebuilt
 
 	stats    CodingStats
 	warned   time.Time // of a failure, last
@@ -50,6 +53,8 @@ type recoding struct {
 
 	// order makes the order when the numbers are reserved.
 	order func(*reservation) (*wire.Recode, error)
+	// written, if it is set, is called when the new chunks are durable, and calls next when the entry may be made.
+	written func(m *wire.Recode, reply *wire.RecodeReply, next func(error))
 	// entry makes the entry when the new chunks are durable. It is logged at once.
 	entry func(*reservation, *wire.RecodeReply) (state.Op, error)
 	// touch is that of a pipeline.Change. nil: the bytes of files stay the same.
@@ -86,7 +91,17 @@ func (r *recoder) run(j *recoding) {
 				r.fail(j, set, status.Errorf(status.Code(reply.Code), "%s", reply.Detail), reply.Failed)
 				return
 			}
-			r.enter(j, set, reply)
+			if j.written == nil {
+				r.enter(j, set, reply)
+				return
+			}
+			j.written(m, reply, func(err error) {
+				if err != nil {
+					r.fail(j, set, err, 0)
+					return
+				}
+				r.enter(j, set, reply)
+			})
 		})
 	})
 }
@@ -142,6 +157,10 @@ func (r *recoder) markWrong(t *wire.Stripe, wrong []chunk.ID) {
 		if !slices.Contains(wrong, p.Chunk) {
 			continue
 		}
+		if r.wrong == nil {
+			r.wrong = map[chunk.ID]bool{}
+		}
+		r.wrong[p.Chunk] = true
 		for _, server := range r.replicas.Valid(p.Chunk) {
 			r.log.Error("a part does not fit to the checksums of its stripe", "part", p.Chunk, "server", server)
 			r.replicas.plan.Damaged(server, []chunk.ID{p.Chunk})
@@ -167,8 +186,12 @@ func (r *recoder) source(c *state.ChunkInfo) wire.ChunkLoc {
 
 // rebuild carries out an order of placement to make parts anew, and calls done when placement knows how that went.
 // Leases and truncations do not matter to it: they leave the parts as they are.
+//
+// The parts keep their numbers, unless a chunkserver cannot do that, or one was wrong: no checksum of its own would tell
+// that copy from the new one.
 func (r *recoder) rebuild(o *placement.Order, done func(error)) {
 	var old []chunk.ID
+	var renamed bool
 	t, _ := r.stripes().Of(o.Chunk)
 	for _, to := range o.Targets {
 		old = append(old, t.IDs[to.Part])
@@ -189,7 +212,20 @@ func (r *recoder) rebuild(o *placement.Order, done func(error)) {
 			}
 			return m, nil
 		},
+		written: func(m *wire.Recode, _ *wire.RecodeReply, next func(error)) {
+			if slices.ContainsFunc(old, func(id chunk.ID) bool { return r.wrong[id] }) {
+				next(nil)
+				return
+			}
+			r.origins.rebuilt(m, func(ok bool) {
+				renamed = ok
+				next(nil)
+			})
+		},
 		entry: func(set *reservation, _ *wire.RecodeReply) (state.Op, error) {
+			if renamed {
+				return &state.DropParts{Parts: set.ids}, nil
+			}
 			return &state.ReplaceParts{Old: old, New: set.ids}, nil
 		},
 		done: func(err error, failed chunk.Server) {

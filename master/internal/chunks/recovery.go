@@ -23,7 +23,10 @@ type Recovery struct {
 	replicas *Replicas
 	disks    *Disks
 	versions *versions
-	table    *reconcile.Table
+
+	searching func() bool // see Adopter.Searching
+
+	table *reconcile.Table
 }
 
 func newRecovery(t *term, servers *Servers, orders *orders, replicas *Replicas, d *Disks, v *versions) *Recovery {
@@ -106,7 +109,8 @@ func (r *Recovery) hurry() { r.table.Hurry() }
 // attempt begins an attempt, but not in the grace time: a mount that is missing could not learn of the file's size.
 // Nor while the copies are being raised for the writer: their answers would be judged by a version that came later.
 func (r *Recovery) attempt(lost *reconcile.Lost) {
-	if !lost.Busy() && !r.host.InGrace() && !r.versions.raising[lost.ID] {
+	awaited := len(r.replicas.holders(lost.ID)) == 0 && r.searching() // else it would be taken for unwritten
+	if !lost.Busy() && !r.host.InGrace() && !r.versions.raising[lost.ID] && !awaited {
 		r.step(lost, lost.Begin)
 	}
 }

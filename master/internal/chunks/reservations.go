@@ -28,7 +28,8 @@ type reservation struct {
 	conns map[chunk.Server]Conn
 }
 
-// layout is where the chunks of a reservation go: one target for each part, or all for one chunk.
+// layout is where the chunks of a reservation go: one target for each part, or all for one chunk. A part whose target
+// has no server is lacking from the start.
 type layout struct {
 	targets []placement.Target
 	whole   bool
@@ -71,6 +72,9 @@ func (r *reservations) add(set *reservation, id chunk.ID, targets []placement.Ta
 	part := wire.Part{Chunk: id}
 	var servers []chunk.Server
 	for _, to := range targets {
+		if to.Server == 0 {
+			continue
+		}
 		servers, part.Disks = append(servers, to.Server), append(part.Disks, to.Disks...)
 		if set.conns[to.Server] = nil; r.servers.byID[to.Server].connected() {
 			set.conns[to.Server] = r.servers.byID[to.Server].conn

@@ -27,6 +27,7 @@ type Salvage struct {
 	disks    *Disks
 
 	converter *Converter
+	adopter   *Adopter
 }
 
 // File salvages a file, one chunk after the other. The caller has checked that the user may.
@@ -37,6 +38,8 @@ func (s *Salvage) File(ino inode.Ino, done func(*wire.RepairReply, error)) {
 		j.fail(err)
 	case len(j.lost) == 0:
 		j.next()
+	case s.adopter.Searching():
+		j.fail(status.Errorf(status.Again, "the master still searches the unknown chunks for those that files lack; nothing was changed"))
 	default:
 		s.orders.poll(j.next) // a disk may have come back since the last heartbeat
 	}

@@ -86,6 +86,7 @@ type Leader struct {
 	Access *wire.CredentialList
 
 	Rollback  Rollback
+	Searching bool  // among the unknown chunks, for those that are missing
 	TrashHeld int64 // no entry of the trash expires before
 
 	Events state.EventLog

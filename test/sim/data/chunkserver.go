@@ -174,6 +174,8 @@ func (s *server) dispatch(r *link.Request) {
 		s.sync(r)
 	case wire.KindMap:
 		s.mapRanges(r)
+	case wire.KindAskOrigins:
+		s.origins(r)
 	default:
 		r.Fail(status.Errorf(status.Unsupported, "request of kind %#x at a chunkserver", uint16(r.Kind)))
 	}

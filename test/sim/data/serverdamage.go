@@ -21,7 +21,7 @@ func (s *server) watch() {
 			if e.Kind != segment.Damaged || !s.w.plan.ruinous {
 				s.w.Failf("%s: event %+v on an honest disk", s.h, e)
 			}
-			if _, ok := s.store.Stat(e.Chunk); ok {
+			if _, ok := s.store.Stat(e.Chunk); ok && !replica.IsOrigin(e.Chunk) {
 				s.damaged(e.Chunk &^ replica.NoteBit)
 			}
 		default:

@@ -153,6 +153,9 @@ func (d checkedDisk) Delete(ids []chunk.ID) error {
 
 func (d orderDisk) Clone(m *wire.Clone) error {
 	d.yield()
+	if m.Replace {
+		return segment.Repair{Store: d.store.Store}.CloneOver(m.From, m.Version, m.To, m.ToVersion)
+	}
 	return d.store.Clone(m.From, m.Version, m.To, m.ToVersion)
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 const recoverHelp = `Make DIR, of a master or a metalogger or a backup of one, that of a single master. It is for the day on which the majority
-of the voters is lost for good. Changes that the lost ones acknowledged without this one are lost with them.
+of the voters is lost for good, or on which the directory is older than the data. Changes that the lost ones acknowledged without this one are lost with them.
 
   1. Stop all masters and metaloggers that still run. The old voters must never run again on their old directories.
   2. Choose the directory that has most: compare the last lines of 'varve inspect changelog DIR', first the term of the last
@@ -23,11 +23,12 @@ of the voters is lost for good. Changes that the lost ones acknowledged without 
      It must belong to the user that the master runs as (master.user).
   4. Without --yes this command says what DIR holds and what would be given up, and changes nothing. Then run it with --yes.
   5. Set voters = [] in [cluster] of varve.toml on that host, and start the master there. It takes its number from DIR. If
-     chunkservers have seen a later epoch than the new one, 'varve status' says so; stop the master and recover once
-     more, with --epoch.
+     'varve status' still says that the directory is older than the data, stop the master and recover once more, as it says.
   6. To have three voters again: choose numbers that no voter has had for the two others. Set voters on all three hosts, with the
      number that this command has printed for this one, and start this master again. Start each of the others on an empty
      directory and 'varve master add NUMBER HOST:9419' it.
+
+After a backup, 'varve missing' lists the files whose data is gone, and 'varve unknown' the chunks that no file has.
 
 If it is interrupted, say it again.`
 

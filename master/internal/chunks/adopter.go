@@ -1,0 +1,202 @@
+package chunks
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
+)
+
+// Adopter gives the files of a restored backup the chunks that the lost history has made of theirs. While chunks are
+// missing, it searches the unknown ones by their origins, again whenever a chunkserver has reported.
+//
+// A chunk that has the very bytes of a missing one goes to all its files. One that was written since goes only to the
+// file for which it was made, and of several the latest: those are adopted when the search has seen all.
+type Adopter struct {
+	*term
+	servers  *Servers
+	orders   *orders
+	replicas *Replicas
+	health   *Health
+	recovery *Recovery
+	recoder  *recoder
+
+	search   *search   // nil: none is under way
+	searched uint64    // health.changes when the last one began, plus 1
+	retry    time.Time // when it is repeated all the same; zero: it has not failed
+	adopted  uint64
+
+	missingAt uint64 // where adoptVersions goes on
+}
+
+// search is one walk through the unknown chunks.
+type search struct {
+	at      uint64
+	walked  bool
+	ready   []*successor
+	written map[position]*successor
+	running int // adoptions and questions
+}
+
+const (
+	searchStep  = 8192 // places of the table in one round of questions
+	searchBatch = 512  // chunks in one question
+	maxAdopting = 64
+	searchRetry = 30 * time.Second
+)
+
+func newAdopter(r *recoder, health *Health, recovery *Recovery) *Adopter {
+	a := &Adopter{
+		term: r.term, servers: r.orders.servers, orders: r.orders, replicas: r.replicas, health: health,
+		recovery: recovery, recoder: r,
+	}
+	recovery.searching = a.Searching
+	return a
+}
+
+// Searching reports whether a chunk that is missing may yet be found among the unknown ones.
+func (a *Adopter) Searching() bool {
+	return a.search != nil || a.worthwhile() && (a.searched != a.health.changes+1 || !a.retry.IsZero())
+}
+
+func (a *Adopter) worthwhile() bool {
+	if !state.TermsOf(a.host.State()).KeepsUnknown() || !a.host.MastersHave(wire.Origins) {
+		return false
+	}
+	plan := a.replicas.plan
+	counts := plan.Stats()
+	return counts.Riddles > 0 && counts.Missing+plan.Stripes().Stats().Lost > 0
+}
+
+// tick begins a search when what seems missing is. In the grace time a mount may yet come back to its leases.
+func (a *Adopter) tick() {
+	a.adoptVersions()
+	reporting := func(s *server) bool { return s.connected() && !s.reported }
+	if a.search != nil || !a.Searching() || a.replicas.counting || !a.replicas.warm || a.host.InGrace() ||
+		a.servers.count(reporting) > 0 || a.searched == a.health.changes+1 && a.host.Now().Before(a.retry) {
+		return
+	}
+	a.search, a.searched, a.retry = &search{written: map[position]*successor{}}, a.health.changes+1, time.Time{}
+	a.step()
+}
+
+// adoptVersions has some of the chunks recovered that the lost history has written in place; see Recovery.adoptable.
+func (a *Adopter) adoptVersions() {
+	plan := a.replicas.plan
+	if !state.TermsOf(a.host.State()).KeepsUnknown() || a.host.InGrace() || a.servers.Missing() || plan.Stats().Missing == 0 {
+		return
+	}
+	a.missingAt = plan.MissingFrom(a.missingAt, missingStep, func(id chunk.ID) bool {
+		if c, ok := a.host.State().Chunk(id); ok && a.recovery.mayAdopt(&c.ChunkSlot) {
+			a.recovery.Start(id)
+		}
+		return a.recovery.Len() < maxAdopting
+	})
+}
+
+// step starts adoptions, or when there are none left goes on with the walk.
+func (a *Adopter) step() {
+	s := a.search
+	for len(s.ready) > 0 && s.running < maxAdopting {
+		k := s.ready[0]
+		s.ready, s.running = s.ready[1:], s.running+1
+		a.host.Later(func() { a.adopt(k) })
+	}
+	switch {
+	case s.running > 0:
+	case !s.walked:
+		a.ask()
+	case len(s.written) > 0:
+		s.ready = slices.SortedFunc(maps.Values(s.written), func(x, y *successor) int { return cmp.Compare(x.id, y.id) })
+		s.written = nil
+		a.step()
+	default:
+		a.search = nil
+		a.log.Info("the search among the unknown chunks has ended", "adopted so far", a.adopted)
+		a.recovery.Retry()
+	}
+}
+
+// done follows an adoption, or a round of questions.
+func (a *Adopter) done(err error) {
+	if err != nil {
+		a.retry = a.host.Now().Add(searchRetry)
+	}
+	a.search.running--
+	a.step()
+}
+
+// ask asks for the origins of the next unknown chunks.
+func (a *Adopter) ask() {
+	s, byServer := a.search, map[chunk.Server][]chunk.ID{}
+	s.at = a.replicas.plan.Unknown().From(s.at, searchStep, func(id chunk.ID) {
+		for _, server := range a.replicas.holders(id) {
+			byServer[server] = append(byServer[server], id)
+		}
+	})
+	s.walked, s.running = s.at == 0, 1
+	var failed error
+	found := map[chunk.ID]*successor{}
+	group := a.host.Waits().Group(func() {
+		for _, id := range slices.Sorted(maps.Keys(found)) {
+			a.consider(found[id])
+		}
+		a.host.Post(func() {
+			if !a.ended {
+				a.done(failed)
+			}
+		})
+	})
+	sent := group.Add()
+	for _, server := range slices.Sorted(maps.Keys(byServer)) {
+		if !a.recoder.origins.known(server) {
+			continue
+		}
+		for ids := range slices.Chunk(byServer[server], searchBatch) {
+			reply, answered := new(wire.OriginsReply), group.Add()
+			a.orders.send(server, a.cfg.OrderLimit, &wire.AskOrigins{Epoch: a.host.Epoch(), Chunks: ids}, reply, func(err error) {
+				defer answered()
+				if failed = cmp.Or(failed, err); err == nil {
+					collect(found, server, reply)
+				}
+			})
+		}
+	}
+	sent()
+}
+
+// collect takes in an answer. Of the copies of a chunk only those count that have taken most writes.
+func collect(found map[chunk.ID]*successor, server chunk.Server, reply *wire.OriginsReply) {
+	for _, k := range reply.Copies {
+		origin, err := wire.DecodeOrigin(k.Origin)
+		if err != nil {
+			continue
+		}
+		next := &successor{Origin: origin, id: k.Chunk, version: k.Version, writes: k.Writes}
+		if origin.K != 0 && len(origin.Parts) > 0 {
+			next.id = origin.Parts[0]
+		}
+		switch have := found[next.id]; {
+		case have == nil || origin.K == 0 && next.compare(have) > 0:
+			found[next.id], next.servers = next, []chunk.Server{server}
+		case origin.K == 0 && next.compare(have) == 0:
+			have.servers = append(have.servers, server)
+		}
+	}
+}
+
+// consider keeps a successor for which a file has use.
+func (a *Adopter) consider(k *successor) {
+	s, at := a.search, position{k.Ino, k.Index}
+	switch _, exact, ok := a.predecessor(k); {
+	case !ok || a.sources(k) == nil:
+	case exact:
+		s.ready = append(s.ready, k)
+	case s.written[at] == nil || s.written[at].Time < k.Time:
+		s.written[at] = k
+	}
+}

@@ -1,0 +1,238 @@
+package chunks
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/stripe"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// originCluster is a codingCluster whose chunkservers keep origins.
+func originCluster(t *testing.T, servers int, rules ...string) *cluster {
+	c := codingCluster(t, servers, rules...)
+	for _, s := range c.servers {
+		s.more |= wire.Origins
+	}
+	return c
+}
+
+func (s *fakeServer) origins(m *wire.AskOrigins, reply *wire.OriginsReply) {
+	for _, id := range m.Chunks {
+		if k := s.copies[id]; k != nil && k.origin != "" {
+			reply.Copies = append(reply.Copies, wire.CopyOrigin{Chunk: id, Version: k.version, Writes: k.writes, Origin: k.origin})
+		}
+	}
+}
+
+// backup returns a copy of the state.
+func (c *cluster) backup() *state.State {
+	view, loader := c.host.State().Freeze(), state.NewLoader()
+	defer view.Release()
+	c.must(view.Save(func(section string, block []byte) error { return loader.Block(section, slices.Clone(block)) }))
+	st, err := loader.Done(func(steps []func() error) error {
+		for _, step := range steps {
+			c.must(step())
+		}
+		return nil
+	})
+	c.must(err)
+	return st
+}
+
+// restore starts the master on a backup, as after 'varve master recover', with the chunkservers that live.
+func (c *cluster) restore(backup *state.State) {
+	alive := slices.DeleteFunc(slices.Clone(c.servers), func(s *fakeServer) bool { return s.conn.err != nil })
+	c.host.Depose()
+	c.stepDown()
+	c.host.Host.State, c.host.epoch = backup, c.host.epoch+1000
+	c.host.Apply(&state.Leap{Epoch: c.host.epoch})
+	c.lead()
+	c.follow(&state.DropParts{Parts: c.Rollback.LostReservations()})
+	for _, s := range alive {
+		s.join()
+	}
+	c.pass(2 * time.Second)
+	c.must(backup.Check())
+}
+
+func (c *cluster) unknown(args wire.UnknownArgs) (*wire.UnknownReply, error) {
+	return await(c, func(done func(*wire.UnknownReply, error)) { c.Unknown.Ask(&args, done) })
+}
+
+// Whatever the cluster does to a chunk by itself, the files of a backup have it afterwards, and nothing is left over.
+func TestRestoreAdoptsWhatNobodyHasWritten(t *testing.T) {
+	rest := stripeDelay + 2*time.Second
+	for name, x := range map[string]struct {
+		before string
+		after  []string
+		want   stripe.Geometry
+	}{
+		"coded":          {"2", []string{"ec(4,2)"}, stripe.Geometry{}},
+		"recoded twice":  {"ec(2,1)", []string{"ec(3,1)", "ec(4,2)"}, stripe.Geometry{K: 2, M: 1}},
+		"made copies":    {"ec(4,2)", []string{"2"}, ec42},
+		"there and back": {"2", []string{"ec(4,2)", "2", "ec(2,1)", "2"}, stripe.Geometry{}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := originCluster(t, 7, "2", x.before)
+			ino := c.written(fileSize)
+			twin := c.share(ino)
+			c.pass(rest)
+			backup := c.backup()
+			for _, rule := range x.after {
+				c.defineRoot("2", rule)
+				c.pass(rest)
+			}
+			c.restore(backup)
+			c.pass(rest) // it gets the form of its class in the backup
+			for _, ino := range []inode.Ino{ino, twin} {
+				if x.want.Coded() {
+					c.wantStripe(ino, x.want)
+				} else if loc := c.first(ino); loc.Stripe != nil || len(loc.Replicas) < 2 {
+					t.Fatalf("%+v", loc)
+				}
+			}
+			if c.first(ino).Chunk != c.first(twin).Chunk || c.Adopter.adopted != 1 || c.Unknown.Count() > 0 || c.Adopter.Searching() {
+				t.Errorf("%d chunks are unknown, searching: %t", c.Unknown.Count(), c.Adopter.Searching())
+			}
+		})
+	}
+}
+
+func TestRestoreAfterRebuildsAndLosses(t *testing.T) {
+	c := originCluster(t, 8, "2", "2")
+	ino := c.written(fileSize)
+	first := c.backup()
+	c.defineRoot("2", "ec(4,2)")
+	c.pass(stripeDelay + 2*time.Second)
+	second, was := c.backup(), c.wantStripe(ino, ec42).Parts
+	for i := range was {
+		c.lose(c.first(ino).Stripe.Parts[i].Loc())
+		c.pass(repairDelay + 2*time.Second)
+	}
+	c.restore(second)
+	for i, p := range c.wantStripe(ino, ec42).Parts {
+		if p.Chunk != was[i].Chunk {
+			t.Fatalf("part %d was %v, and is %v", i, was[i].Chunk, p.Chunk)
+		}
+	}
+	for _, p := range c.first(ino).Stripe.Parts[4:] { // two of the three that have the origin
+		c.server(p.Replicas[0].Server).die()
+	}
+	if c.restore(first); !c.readable(ino) {
+		t.Fatalf("%+v", c.first(ino))
+	}
+}
+
+// A conversion that is under way during the backup has reserved the numbers of the parts.
+func TestRestoreOfABackupDuringAConversion(t *testing.T) {
+	c := originCluster(t, 6, "2", "ec(4,2)")
+	ino := c.written(fileSize)
+	c.hold(wire.KindRecode)
+	c.pass(stripeDelay + time.Second)
+	backup := c.backup()
+	c.release()
+	c.pass(time.Second)
+	c.restore(backup)
+	c.wantStripe(ino, ec42)
+	c.wantStored(6)
+}
+
+// What was written since goes to the file that has written it, and to no other.
+func TestRestoreGivesNoFileTheBytesOfAnother(t *testing.T) {
+	c := originCluster(t, 3, "2", "2")
+	ino := c.written(fileSize)
+	snapshot := c.share(ino)
+	backup, old := c.backup(), c.first(ino)
+	for range 2 {
+		c.pass(time.Second)
+		c.share(ino)
+		c.overwrite(ino, 4096)
+	}
+	newest := c.first(ino)
+	for _, r := range newest.Replicas {
+		c.server(r.Server).copies[newest.Chunk].writes = 77
+	}
+	c.lose(old)
+	c.restore(backup)
+	loc := c.first(ino)
+	if len(loc.Replicas) != 2 || c.server(loc.Replicas[0].Server).copies[loc.Chunk].writes != 77 || c.readable(snapshot) {
+		t.Fatalf("the file has %+v, its snapshot %+v", loc, c.first(snapshot))
+	}
+}
+
+func TestUnknownChunksStayUntilTheyAreOrderedAway(t *testing.T) {
+	c := originCluster(t, 3, "2", "2")
+	removed := c.written(fileSize)
+	backup := c.backup()
+	c.truncate(removed, 0)
+	for range 3 {
+		c.written(1000)
+	}
+	c.pass(time.Second)
+	c.restore(backup)
+	for range 5 { // in the slots of the unknown ones
+		c.written(1000)
+	}
+	c.changeLeader()
+	c.pass(3 * time.Minute)
+	c.wantStored(2 * (3 + 5))
+	if r, err := c.unknown(wire.UnknownArgs{}); err != nil || r.Chunks != 3 || r.Bytes != 6000 || c.Unknown.Count() != 3 {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	_, err := c.unknown(wire.UnknownArgs{Remove: true})
+	wantCode(t, "while a file lacks a chunk", err, status.Busy)
+	c.truncate(removed, 0)
+	if r, err := c.unknown(wire.UnknownArgs{Remove: true}); err != nil || r.Chunks != 3 || !r.Removed {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	c.pass(time.Second)
+	c.wantStored(2 * 5)
+}
+
+// A part that comes back after it was rebuilt is a copy of that part.
+func TestOldPartSavesItsStripe(t *testing.T) {
+	c := originCluster(t, 7, "", "ec(4,2)")
+	ino := c.coded()
+	holder := func(part int) *fakeServer { return c.server(c.first(ino).Stripe.Parts[part].Replicas[0].Server) }
+	away := holder(0)
+	away.die()
+	c.pass(repairDelay + 2*time.Second)
+	c.wantStripe(ino, ec42)
+	for _, s := range []*fakeServer{holder(0), holder(1), holder(2)} {
+		s.die()
+	}
+	away.join()
+	if c.pass(2 * time.Minute); !c.readable(ino) {
+		t.Fatalf("%+v", c.first(ino).Stripe)
+	}
+}
+
+func TestDamagedPartIsRebuiltInPlace(t *testing.T) {
+	c := originCluster(t, 6, "", "ec(4,2)")
+	ino := c.coded()
+	p := c.first(ino).Stripe.Parts[5]
+	s := c.server(p.Replicas[0].Server)
+	c.must(c.Registry.Trouble(s.conn, &wire.Trouble{Damaged: []chunk.ID{p.Chunk}}))
+	c.pass(repairDelay + 2*time.Second)
+	c.wantValid(p.Chunk, s.reg.Server)
+	if c.wantStored(6); s.copies[p.Chunk].origin == "" || c.Converter.Stats().Rebuilt != 1 {
+		t.Errorf("%+v, %+v", s.copies[p.Chunk], c.Converter.Stats())
+	}
+}
+
+// Copies that the lost history has written in place count without a reader having to ask.
+func TestRestoreAdoptsNewerVersions(t *testing.T) {
+	c := originCluster(t, 2, "2", "2")
+	ino := c.written(fileSize)
+	backup := c.backup()
+	c.overwrite(ino, 4096)
+	if c.restore(backup); c.Census.Counts().Missing > 0 || !c.readable(ino) {
+		t.Errorf("%+v", c.first(ino))
+	}
+}

@@ -1,0 +1,98 @@
+package state
+
+import (
+	"fmt"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/codec"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
+)
+
+// AdoptSuccessor replaces a chunk that has Version by what a lost history has made of it: the reserved chunk Whole or,
+// if that is 0, a stripe. The chunk is freed, and any lease on it ends. With Ino only one place of that file changes,
+// and the others keep the chunk. Result: Ino, Chunks.
+type AdoptSuccessor struct {
+	Chunk   chunk.ID
+	Version chunk.Version
+	Ino     inode.Ino
+	Index   uint32
+	Whole   chunk.ID
+	NewStripe
+}
+
+// Code is OpAdoptSuccessor.
+func (*AdoptSuccessor) Code() OpCode { return OpAdoptSuccessor }
+
+// Fields encodes and decodes.
+func (o *AdoptSuccessor) Fields(c *codec.Codec) {
+	codec.Uint(c, &o.Chunk)
+	c.U32((*uint32)(&o.Version))
+	codec.Uint(c, &o.Ino)
+	c.U32(&o.Index)
+	codec.Uint(c, &o.Whole)
+	o.fields(c)
+}
+
+func (o *AdoptSuccessor) String() string {
+	return fmt.Sprintf("SUCCESSOR(%s,%d,%d,%d,%s,%d,%d,%v)",
+		o.Chunk, o.Version, o.Ino, o.Index, o.Whole, o.K, o.Length, o.Parts)
+}
+
+// check finds what is wrong, the slot of the chunk or of its one place, and those of the reserved chunks.
+func (o *AdoptSuccessor) check(t Stripes) (at uint32, reserved []uint32, code status.Code) {
+	s := t.s
+	if at = s.chunkOf(o.Chunk); at == 0 {
+		return 0, nil, status.NoChunk
+	}
+	if s.versionOf(at) != uint32(o.Version) {
+		return 0, nil, status.StaleVersion
+	}
+	if o.Ino != 0 {
+		file, code := s.fileOf(o.Ino)
+		if code != status.OK {
+			return 0, nil, code
+		}
+		tree, of := s.chunkTree(s.inodes.at(file)), at
+		if at = s.nodes.get(&tree, uint64(o.Index)); at == 0 || s.chunkFor(at) != of {
+			return 0, nil, status.NoChunk
+		}
+	}
+	if o.Whole != 0 {
+		reserved, code = t.reservedSlots(o.Whole)
+	} else {
+		reserved, code = o.NewStripe.check(t)
+	}
+	return at, reserved, code
+}
+
+func (o *AdoptSuccessor) apply(s *State, _ *Entry, r *Result) {
+	t := StripesOf(s)
+	at, reserved, code := o.check(t)
+	if r.Code = code; code != status.OK {
+		return
+	}
+	p := s.lookAt(at)
+	old := s.weigh(p.owner)
+	if s.leaseOf(at) != 0 {
+		s.unlease(at)
+	}
+	t.take(reserved...)
+	to := reserved[0]
+	if o.Whole == 0 {
+		to = t.freshChunk()
+		t.mut(t.add(to, &o.NewStripe, reserved)).state |= stripeBare
+	}
+	if o.Ino == 0 {
+		t.freeCopies(at, r)
+		t.drop(at, r)
+		t.renumber(at, to)
+	} else {
+		s.freeOne(at, r)
+		s.put(to, p)
+		s.addChunk(to)
+		s.head.chunks++
+	}
+	s.reweigh(p.owner, old)
+	t.tell(to, r)
+}
