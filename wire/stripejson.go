@@ -44,3 +44,6 @@ type StripeCount struct {
 
 // WhyFewParts is the MissingChunk.Why of a chunk whose stripe has too few parts left.
 const WhyFewParts = "few-parts"
+
+// WhyNewer is the MissingChunk.Why of a chunk whose copies have a later version than the changelog.
+const WhyNewer = "newer"

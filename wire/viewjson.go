@@ -38,7 +38,7 @@ const (
 	LevelLost    = "lost"    // some data has no copy that can be read
 	LevelRisk    = "risk"    // the loss of one more disk, server or host may lose data, or data cannot be written
 	LevelWarning = "warning" // nothing is in danger, yet something wants attention
-	LevelNote    = "note"    // it passes by itself
+	LevelNote    = "note"    // nothing is to be done now; its remedy says whether it passes by itself
 	LevelGood    = "good"    // of Status.Safe: every chunk has all its copies
 	LevelUnknown = "unknown" // of Status.Safe: nobody can tell; no master leads, or it still counts
 )
@@ -117,7 +117,7 @@ type MissingChunk struct {
 	Ino    uint64   `json:"ino"`
 	Index  uint32   `json:"index"`            // in the file
 	Paths  []string `json:"paths"`            // the names of the file, at most 16; none: it was removed
-	Why    string   `json:"why"`              // no-copy; wrong-version: there are only old copies; damaged: parts can be read; WhyFewParts
+	Why    string   `json:"why"`              // no-copy; wrong-version: there are only old copies; damaged: parts can be read; WhyFewParts; WhyNewer
 	Server string   `json:"server,omitempty"` // identity of a chunkserver that is away or still reporting and may have it, or that of Disk
 	Disk   string   `json:"disk,omitempty"`   // path of a disk that is away and may have it
 

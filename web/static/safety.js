@@ -8,7 +8,7 @@ import { link } from "./address.js";
 
 const sentences = {
   good: ["All data is safe", "Every chunk has all its copies."],
-  note: ["All data is safe", "What is noted below passes by itself."],
+  note: ["All data is safe", "Nothing that is noted below is urgent."],
   warning: ["All data is safe", "Something wants attention."],
   risk: ["Data is at risk", "One more loss of a disk, server or host may lose data, or data cannot be written."],
   lost: ["Some data cannot be read", "There are chunks without any usable copy."],

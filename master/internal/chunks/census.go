@@ -247,6 +247,8 @@ func (c *Census) missingChunk(info *state.ChunkInfo, away []inventory.Disk) wire
 		case !k.Up:
 		case k.State == placement.Damaged, k.State == placement.Valid: // then it is incomplete
 			out.Why = "damaged"
+		case k.State == placement.Ahead:
+			out.Why = wire.WhyNewer
 		case out.Why == "no-copy":
 			out.Why = "wrong-version"
 		}

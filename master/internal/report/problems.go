@@ -18,6 +18,9 @@ type findings struct {
 	notes    []wire.Problem // consequences of an operator's orders: they are among the advice only
 }
 
+// passes is the remedy of what needs none. It is said only where the master sees that work goes on.
+const passes = "This passes by itself."
+
 func (f *findings) add(p wire.Problem) { f.problems = append(f.problems, p) }
 
 // badness has the levels from bad to good.
@@ -87,13 +90,18 @@ func (f *findings) leader() {
 			Kind: "mounts-away", Level: wire.LevelNote,
 			Text: fmt.Sprintf("%d mounts have not come back since the master started; changes wait for them up to "+
 				"%v.", l.Returning, f.Format.Duration(l.SessionLease)),
+			Remedy: passes,
 		})
 	}
 	if n := l.Recovering; n > 0 {
-		f.add(wire.Problem{
-			Kind: "reconciling", Level: wire.LevelNote,
+		p := wire.Problem{
+			Kind: "reconciling", Level: wire.LevelNote, Remedy: passes,
 			Text: fmt.Sprintf("%d chunks of writers that are gone are being reconciled.", n),
-		})
+		}
+		if len(l.away()) > 0 {
+			p.Remedy = "Some may wait until the chunkservers and disks that are away are back, or forgotten."
+		}
+		f.add(p)
 	}
 }
 
@@ -105,23 +113,10 @@ func (f *findings) chunks() {
 			Kind: "counting", Level: wire.LevelNote,
 			Text: fmt.Sprintf("The chunks are still being counted since this master began to lead: %d of %d.",
 				s.Chunks.Total, f.Tree.Chunks),
+			Remedy: passes,
 		})
 	}
-	if n := s.Chunks.Missing; n > 0 {
-		p := wire.Problem{
-			Kind: "missing", Level: wire.LevelLost, Text: l.missingText(n),
-			Remedy: "The command lists the files. Those whose copies are gone for good can be restored from a backup, " +
-				"or made readable with zeros in their place (varve filerepair).",
-			Command: "varve missing",
-		}
-		switch {
-		case !l.Complete:
-			p.Level, p.Remedy = wire.LevelNote, "Wait: chunkservers are still telling what they have."
-		case slices.ContainsFunc(l.Servers, lacksDisks):
-			p.Remedy = "Bring back the chunkservers and disks that are away: they may have them. " + p.Remedy
-		}
-		f.add(p)
-	}
+	f.missing()
 	if n := s.Chunks.UnderGoal - l.stripes().Degraded; n > 0 {
 		p := wire.Problem{
 			Kind: "under-goal", Level: wire.LevelNote,
@@ -132,9 +127,10 @@ func (f *findings) chunks() {
 			p.Level = wire.LevelRisk
 			p.Remedy = "Some have one copy left. Stop no chunkserver and take out no disk until all are copied."
 		}
-		f.addLack(p)
+		f.addLack(p, s.Chunks.Replicating)
 	}
 	f.stripes()
+	f.unknown()
 	f.oneHost()
 	f.misplaced()
 	f.fewServers()
@@ -150,18 +146,17 @@ func (f *findings) chunks() {
 	}
 }
 
-// lacksDisks reports whether a chunkserver is away, or one of its disks is.
-func lacksDisks(s wire.ServerStatus) bool {
-	return s.State != "up" || slices.ContainsFunc(s.Disks, func(d wire.DiskStatus) bool {
-		return d.State == "failed" || d.State == wire.DiskMissing || d.State == wire.DiskOpening
-	})
-}
-
-// addLack adds a problem that repair mends, with what that waits for.
-func (f *findings) addLack(p wire.Problem) {
+// addLack adds a problem that repair mends, and has so many orders for, with what that waits for.
+func (f *findings) addLack(p wire.Problem, underWay uint64) {
 	r := f.status.Repair
-	if r != nil && r.Waits != "" {
+	switch {
+	case r != nil && r.Waits != "":
 		p.Remedy = strings.TrimSpace(p.Remedy + " Nothing is copied now: " + r.Waits + ".")
+	case p.Remedy != "":
+	case underWay > 0:
+		p.Remedy = "The number falls by itself as long as there are chunkservers with room where the copies belong."
+	default:
+		p.Remedy = "If the number does not fall, the chunkservers where the copies belong are full, sick or too few."
 	}
 	if r != nil && r.Waits == inMaintenance {
 		f.notes = append(f.notes, p)

@@ -53,3 +53,15 @@ func (f *findings) rollback() {
 		})
 	}
 }
+
+// unknown reports the chunks that a lost history has left.
+func (f *findings) unknown() {
+	if n := f.status.Chunks.Unknown; n > 0 && !f.Leader.Searching {
+		f.notes = append(f.notes, wire.Problem{
+			Kind: "unknown-chunks", Level: wire.LevelNote,
+			Text:    fmt.Sprintf("%d chunks belong to no file, and are kept: changes that the master has lost made them.", n),
+			Remedy:  "The command says how much space they take, and how they are removed.",
+			Command: "varve unknown",
+		})
+	}
+}

@@ -13,16 +13,23 @@ const setBackShown = 24 * 3600e9
 
 // setBack reports the disks that have started from an earlier copy of themselves.
 func (f *findings) setBack() {
-	var named []string
+	for _, e := range f.setBackDisks() {
+		f.add(setBackProblem(&e, f.Format.Duration(f.Now-e.Time), f.status.Chunks.Missing > 0))
+	}
+}
+
+// setBackDisks returns the last event of each.
+func (f *findings) setBackDisks() (list []state.Event) {
 	for _, e := range slices.Backward(f.Leader.Events) {
 		if f.Now-e.Time > setBackShown {
 			break
 		}
-		if wire.EventKind(e.Kind) == wire.EventDiskSetBack && !slices.Contains(named, e.ID) {
-			named = append(named, e.ID)
-			f.add(setBackProblem(&e, f.Format.Duration(f.Now-e.Time), f.status.Chunks.Missing > 0))
+		named := slices.ContainsFunc(list, func(later state.Event) bool { return later.ID == e.ID })
+		if wire.EventKind(e.Kind) == wire.EventDiskSetBack && !named {
+			list = append(list, e)
 		}
 	}
+	return list
 }
 
 func setBackProblem(e *state.Event, ago string, missing bool) wire.Problem {

@@ -61,14 +61,14 @@ func (f *findings) stripes() {
 			p.Remedy = fmt.Sprintf("%d of them cannot lose another part. Stop no chunkserver and take out no disk "+
 				"until all are rebuilt, or have become copies.", t.Endangered)
 		}
-		f.addLack(p)
+		f.addLack(p, t.Rebuilding)
 	}
 	if t.Weak > 0 {
 		f.addLack(wire.Problem{
 			Kind: "stripes-weak", Level: wire.LevelNote,
 			Text: fmt.Sprintf("%d stripes survive fewer losses than their class now asks for. They count as under goal "+
 				"until they are converted, which needs room for the new form.", t.Weak),
-		})
+		}, t.Converting)
 	}
 	if t.Misplaced > 0 && l.Complete {
 		f.add(wire.Problem{

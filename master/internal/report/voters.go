@@ -116,7 +116,7 @@ func (f *findings) standby() {
 	if f.Elected {
 		p = wire.Problem{
 			Kind: "starting", Level: wire.LevelNote,
-			Text: "This master was elected, and does not serve yet.",
+			Text: "This master was elected, and does not serve yet.", Remedy: passes,
 		}
 	}
 	f.add(p)
@@ -143,7 +143,8 @@ func (f *findings) voters() {
 		if learner[k.ID] = k.Learner; k.Learner {
 			f.add(wire.Problem{
 				Kind: "voter-new", Level: wire.LevelNote,
-				Text: fmt.Sprintf("Voter %d (%s) is new and does not vote yet.", k.ID, k.Addr),
+				Text:   fmt.Sprintf("Voter %d (%s) is new and does not vote yet.", k.ID, k.Addr),
+				Remedy: "It votes when it runs and has caught up with the changelog.",
 			})
 		} else {
 			voting++

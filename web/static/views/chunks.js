@@ -78,7 +78,7 @@ function matrix(rows) {
       heads.map((_, copies) => element("td", { class: "figure " + colour(row[copies], copies, goal) }, row[copies] ? count(row[copies]) : "")))))));
 }
 
-const reasons = { "no-copy": "no copy", "wrong-version": "only old copies", "few-parts": "too few parts of its stripe" };
+const reasons = { "no-copy": "no copy", "wrong-version": "only old copies", "newer": "only copies that are newer than the master", "few-parts": "too few parts of its stripe" };
 
 // missingColumns are those of wire.MissingChunk; servers by identity.
 export const missingColumns = (servers) => [

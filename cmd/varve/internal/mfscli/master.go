@@ -187,6 +187,7 @@ var missingTypes = map[string]struct {
 	text   string
 }{
 	"no-copy": {0, "NO COPY"}, "damaged": {1, "INVALID COPIES"}, "wrong-version": {2, "WRONG VERSIONS"},
+	wire.WhyNewer:    {2, "WRONG VERSIONS"},
 	wire.WhyFewParts: {3, "PARTIAL EC"},
 }
 

@@ -14,7 +14,7 @@ import (
 // missingWhy says in words why a chunk cannot be read.
 var missingWhy = map[string]string{
 	"no-copy": "no copy", "wrong-version": "only old copies", "damaged": "damaged, parts can be read",
-	wire.WhyFewParts: "too few parts of its stripe",
+	wire.WhyFewParts: "too few parts of its stripe", wire.WhyNewer: "only copies that are newer than the master",
 }
 
 // MissingCommand is 'varve missing'.
@@ -23,8 +23,8 @@ func MissingCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "missing", Short: "list the files that cannot be read, because chunks of them have no usable copy", Args: cobra.NoArgs,
 		Long: "List the files that cannot be read, because chunks of them have no usable copy, or too few parts.\n\n" +
-			"Those of which a chunkserver or disk that is away may have a copy can be read again when it is back. The others are restored from a backup, or made\n" +
-			"readable with 'varve filerepair'.",
+			"Read 'varve status' first: it names the cause. Those of which a chunkserver or disk that is away may have a copy can\n" +
+			"be read again when it is back. The others are restored from a backup, or made readable with 'varve filerepair'.",
 	}
 	c.Flags().BoolVar(&asJSON, "json", false, "print a line of JSON for each chunk of each file")
 	s := settings.Add(c, "cluster")

@@ -141,11 +141,8 @@ func printStatus(out io.Writer, st *wire.Status) {
 // adviceText is a problem with its remedy, on one line: alarms are made with grep.
 func adviceText(p *wire.Problem) string {
 	text := p.Text
-	switch {
-	case p.Remedy != "":
+	if p.Remedy != "" {
 		text += " " + p.Remedy
-	case p.Level == wire.LevelNote:
-		text += " This passes by itself."
 	}
 	if p.Command != "" {
 		text += " Command: " + p.Command

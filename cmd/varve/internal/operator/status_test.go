@@ -67,7 +67,7 @@ func TestProblemLines(t *testing.T) {
 			t.Errorf("got\n%swant\n%s", b.String(), want)
 		}
 	}
-	check("PROBLEM: A disk\\nis missing. Put it back. Command: varve disk list\nPROBLEM: Copies are made. This passes by itself.\nnote: In maintenance. End it.\n")
+	check("PROBLEM: A disk\\nis missing. Put it back. Command: varve disk list\nPROBLEM: Copies are made.\nnote: In maintenance. End it.\n")
 	st.Advice = nil // a master of an earlier version
 	check("PROBLEM: Copies are made.\nPROBLEM: A disk\\nis missing.\n")
 }

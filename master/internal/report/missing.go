@@ -1,0 +1,59 @@
+package report
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/varvefs/varve/wire"
+)
+
+// missing reports chunks that cannot be read. It names the cause, and advises nothing that destroys while a harmless
+// remedy is left.
+func (f *findings) missing() {
+	l, n := f.Leader, f.status.Chunks.Missing
+	if n == 0 {
+		return
+	}
+	p := wire.Problem{Kind: "missing", Level: wire.LevelLost, Text: l.missingText(n), Command: "varve missing"}
+	switch away := l.away(); {
+	case !l.Complete:
+		p.Level, p.Remedy = wire.LevelNote, "Wait: chunkservers are still telling what they have."
+	case l.Searching:
+		p.Remedy = "Wait: the master was recovered, and searches the unknown chunks for them."
+	case len(away) > 0:
+		if len(away) > maxNamed {
+			away = append(away[:maxNamed], fmt.Sprintf("%d more", len(away)-maxNamed))
+		}
+		p.Text += " Away: " + strings.Join(away, ", ") + "."
+		p.Remedy = "Bring back the chunkservers and disks that are away: they may have them. The command lists the files."
+	case len(l.Rollback.Diverged) > 0 || len(f.setBackDisks()) > 0:
+		p.Remedy = "See the problem above first. The command lists the files."
+	default:
+		p.Remedy = "The command lists the files. Those whose copies are gone for good can be restored from a backup, " +
+			"or made readable with zeros in their place (varve filerepair)."
+	}
+	f.add(p)
+}
+
+// maxNamed is how many chunkservers and disks one problem names.
+const maxNamed = 6
+
+// away names the chunkservers and disks that may have copies and do not serve.
+func (l *Leader) away() (names []string) {
+	for i := range l.Servers {
+		s := &l.Servers[i]
+		if s.State != "up" {
+			if s.Drain != wire.DrainRemoved {
+				names = append(names, "chunkserver "+at(s))
+			}
+			continue
+		}
+		for _, d := range s.Disks {
+			gone := d.State == "failed" || d.State == wire.DiskMissing || d.State == wire.DiskOpening
+			if gone && !d.Forgotten && d.Drain != wire.DrainRemoved && d.Drain != wire.DrainRemovable {
+				names = append(names, fmt.Sprintf("disk %s of %s", d.Path, at(s)))
+			}
+		}
+	}
+	return names
+}
