@@ -32,8 +32,8 @@ func (r *Reader) view(f File, off int64, n int) ([]byte, error) {
 func TestUnitsOfALostStripe(t *testing.T) {
 	c := newCodedFile(t, fourTwo, 2*blockSize)
 	c.lose(1, 2, 5)
+	c.check(t, blockSize, unit) // while their chunkservers may come back
 	c.loc.Gone = true
-	c.check(t, blockSize, unit)
 	p, err := c.r.view(c.testFile, 0, unit)
 	if same(t, p, c.data[:unit]); err != nil {
 		t.Error(err)

@@ -12,7 +12,7 @@ import (
 // counts as Valid, and is copied, moved and written like any other. But the chunk counts as missing, its stale copies
 // are kept, and when another copy appears all are Damaged again.
 
-// Healing is the part of a Placement that concerns incomplete chunks.
+// Healing is the part of a Placement that concerns chunks with lost bytes.
 type Healing struct{ p *Placement }
 
 // Healing returns it.
@@ -31,6 +31,12 @@ func (h Healing) Awaited(id chunk.ID) bool {
 	return len(away) > 0 && slices.ContainsFunc(h.p.Copies(id), func(k CopyInfo) bool {
 		return !k.Up && k.State != Stale && slices.Contains(away, k.Server)
 	})
+}
+
+// SetLost reports whether the set of a lease was known, and all its servers are forgotten or have lost their copies.
+func (h Healing) SetLost(id chunk.ID) bool {
+	ref, ok := h.p.table.find(id)
+	return ok && h.p.table.at(ref).flags&slotSet != 0 && len(h.p.LeaseSet(id)) == 0
 }
 
 // Cloned says that the valid copies of a chunk were just made of those of another one.

@@ -30,7 +30,7 @@ type Chunk struct {
 	Min     chunk.Version // the oldest that counts
 	Leased  bool          // else all copies are newer than the changelog says, and are adopted
 	Fresh   bool          // nothing in it was ever committed
-	Written bool          // its copies have had durable bytes
+	Written bool          // its copies may have had durable bytes, whatever those say that answer
 	Behind  bool          // it lies behind the end of its file: nothing in it was acknowledged by fsync
 	Away    bool          // a chunkserver that was not asked may have a copy that the writer wrote to
 	Late    bool          // better copies were waited for long enough

@@ -34,6 +34,7 @@ type Facts struct {
 	Away    int            // so many are
 	Epoch   uint64         // of this master
 
+	SetLost   bool // all of Set are lost for good, so none can say that it was never written
 	Reassigns bool // all masters can pass a lease to the master
 }
 
@@ -189,7 +190,7 @@ func (r *Lost) Compared(f *Facts) Step {
 		Version: f.Chunk.Version, Min: f.Chunk.Min, Leased: f.Chunk.Lease != 0, Fresh: f.Chunk.Fresh,
 		Behind: uint64(f.Chunk.Index)*chunk.Size >= f.Size, Away: r.copiesAway(f), Late: r.late(f),
 		Tried: max(r.tried, f.Tried), Skip: skipped(len(f.Set) > 0, f.Epoch), Coded: f.Chunk.Coded,
-		Written: r.Written,
+		Written: r.Written || f.SetLost,
 	}, r.Digests)
 	switch step.Action {
 	case Rest:

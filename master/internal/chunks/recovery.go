@@ -147,7 +147,7 @@ func (r *Recovery) facts(id chunk.ID) (*reconcile.Facts, bool) {
 		Now: r.nanos(), Epoch: r.host.Epoch(), Chunk: info, Size: file.Size, Mtime: file.Mtime,
 		Set: r.replicas.plan.LeaseSet(id), Up: r.replicas.holders(id), Tried: r.versions.tried[id],
 		Missing: r.servers.Missing() || lacking > 0, Away: r.servers.away() + lacking,
-		Reassigns: r.host.MastersHave(wire.Reassignment),
+		Reassigns: r.host.MastersHave(wire.Reassignment), SetLost: r.replicas.plan.Healing().SetLost(id),
 	}
 	slices.Sort(f.Up)
 	return f, true

@@ -76,3 +76,26 @@ func TestSyncedChunkIsNotPlacedAnew(t *testing.T) {
 		t.Errorf("the chunk is %+v, at %+v", k, c.Replicas.Locate(newMount, ino, 0, 1))
 	}
 }
+
+// TestDeadWritersSetIsForgotten: its new chunk is missing, too, unless it lies behind the end of the file.
+func TestDeadWritersSetIsForgotten(t *testing.T) {
+	for size, missing := range []uint64{0, 1} {
+		c := newCluster(t, 3)
+		c.host.applied = func(e *state.Effects) { c.Applied(e) }
+		ino, loc := c.create()
+		c.write(loc)
+		c.follow(&state.Commit{Files: []state.CommitFile{{Ino: ino, Size: uint64(size)}}})
+		for _, id := range serversOf(loc) {
+			c.server(id).die()
+			_, err := await(c, func(done func(*wire.ForgetReply, error)) {
+				c.Decommission.ForgetServer(&wire.ForgetArgs{Server: id.String(), Force: true}, done)
+			})
+			c.must(err)
+		}
+		c.host.closed = true
+		c.Recovery.Start(loc.Chunk)
+		if c.pass(2 * time.Second); c.Recovery.Len() > 0 || c.Census.Counts().Missing != missing {
+			t.Errorf("size %d: the chunk is %+v", size, c.chunk(loc.Chunk))
+		}
+	}
+}
