@@ -14,7 +14,7 @@ const setBackShown = 24 * 3600e9
 // setBack reports the disks that have started from an earlier copy of themselves.
 func (f *findings) setBack() {
 	for _, e := range f.setBackDisks() {
-		f.add(setBackProblem(&e, f.Format.Duration(f.Now-e.Time), f.status.Chunks.Missing > 0))
+		f.add(setBackProblem(&e, f.Format.Duration((f.Now-e.Time)/1e9*1e9), f.status.Chunks.Missing > 0))
 	}
 }
 
