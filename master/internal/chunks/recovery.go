@@ -108,9 +108,10 @@ func (r *Recovery) hurry() { r.table.Hurry() }
 
 // attempt begins an attempt, but not in the grace time: a mount that is missing could not learn of the file's size.
 // Nor while the copies are being raised for the writer: their answers would be judged by a version that came later.
+// Nor on a master that is behind: the lost history may have the chunk under another number.
 func (r *Recovery) attempt(lost *reconcile.Lost) {
 	awaited := len(r.replicas.holders(lost.ID)) == 0 && r.searching() // else it would be taken for unwritten
-	if !lost.Busy() && !r.host.InGrace() && !r.versions.raising[lost.ID] && !awaited {
+	if !lost.Busy() && !r.host.InGrace() && !r.versions.raising[lost.ID] && !awaited && !r.rollback.Behind() {
 		r.step(lost, lost.Begin)
 	}
 }

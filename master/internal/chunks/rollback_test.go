@@ -119,3 +119,21 @@ func TestLostTailNeedsNoOperator(t *testing.T) {
 		t.Errorf("the new chunk is %v, and the old one %+v", loc.Chunk, s.copies[1])
 	}
 }
+
+// The lost history may have coded the chunk of an open lease. Without copies under its number it looks unwritten.
+func TestBehindEndsNoLease(t *testing.T) {
+	c := newCluster(t, 2)
+	_, loc := c.create()
+	c.restart()
+	for _, s := range c.servers {
+		s.reg.Mark.Index += 5
+		s.ask()
+		c.must(s.report())
+	}
+	c.host.closed = true
+	c.Recovery.Start(loc.Chunk)
+	c.pass(time.Minute)
+	if k, ok := c.host.State().Chunk(loc.Chunk); !ok || k.Lease == 0 {
+		t.Errorf("the lease is ended: %+v", k)
+	}
+}
