@@ -21,7 +21,8 @@ const copyTimeout = 10 * time.Second
 
 // fetcher reads the chunks of one order from other servers.
 type fetcher struct {
-	s *Server
+	s  *Server
+	to *disk // of the copies that fetch makes
 
 	mu     sync.Mutex
 	silent map[chunk.Server]error // those that have not answered in time: each further read would wait as long
@@ -54,7 +55,8 @@ func (f *fetcher) fetch(ctx context.Context, m *wire.Replicate, imp *segment.Imp
 	if err != nil {
 		return err
 	}
-	for run := range replica.Runs(replica.Below(ranges, loc.Valid), copyBlock, copyDepth) {
+	ranges = replica.Inherit(heir{src, ctx, imp}, m, src.self, replica.Below(ranges, loc.Valid))
+	for run := range replica.Runs(ranges, copyBlock, copyDepth) {
 		if err := src.copyRun(ctx, run, imp); err != nil {
 			return err
 		}

@@ -35,6 +35,7 @@ var requests = map[wire.Kind]row{
 	wire.KindSlowDisk:     {(*Server).slowDisk, afterToken},
 	wire.KindSync:         {(*Server).sync, never},
 	wire.KindAskOrigins:   {(*Server).origins, never},
+	wire.KindCommon:       {(*Server).common, never},
 	wire.KindPlaces:       {(*Server).places, never},
 	wire.KindLend:         {(*Server).lend, never}, // the files have everybody's data
 	wire.KindPing:         {(*Server).acknowledge, never},

@@ -110,7 +110,7 @@ func (u *user) expect(what string, m wire.Message, want status.Code) {
 func TestEveryKindOfTheDataPortHasARow(t *testing.T) {
 	notRequests := []wire.Kind{
 		wire.KindWriteReply, wire.KindReadReply, wire.KindMapReply, wire.KindPlacesReply, wire.KindLendReply,
-		wire.KindProbeReply, wire.KindDiskOfReply, wire.KindNotedWrite, // link makes that a Write
+		wire.KindProbeReply, wire.KindDiskOfReply, wire.KindCommonReply, wire.KindNotedWrite, // link makes that a Write
 	}
 	for k := wire.KindWrite; k < wire.EndOfDataKinds; k++ {
 		if row := requests[k]; (row.serve == nil) != slices.Contains(notRequests, k) {

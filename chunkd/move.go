@@ -65,6 +65,7 @@ type transfer struct {
 	s        *Server
 	from, to *disk
 	staged   map[chunk.ID]*segment.Import
+	kin      []segment.Ref // those of them that are whole and share bytes, the last one first
 }
 
 func (t *transfer) Stage(ids []chunk.ID) []error {
@@ -74,8 +75,19 @@ func (t *transfer) Stage(ids []chunk.ID) []error {
 		}
 	}
 	imports, errs := make([]*segment.Import, len(ids)), make([]error, len(ids))
-	concurrently(len(ids), t.width(ids), func(i int) { imports[i], errs[i] = t.copy(ids[i]) })
 	t.staged = make(map[chunk.ID]*segment.Import, len(ids))
+	var alone []int
+	for i, id := range ids { // each after its kin
+		if !(segment.Repair{Store: t.from.store}).Shares(id) {
+			alone = append(alone, i)
+			continue
+		}
+		info, _ := t.from.store.Stat(id)
+		if imports[i], errs[i] = t.copy(id); errs[i] == nil {
+			t.staged[id], t.kin = imports[i], slices.Insert(t.kin, 0, segment.Ref{Chunk: id, Version: info.Version})
+		}
+	}
+	concurrently(len(alone), t.width(ids), func(n int) { imports[alone[n]], errs[alone[n]] = t.copy(ids[alone[n]]) })
 	for i, imp := range imports {
 		if imp != nil {
 			t.staged[ids[i]] = imp
@@ -106,6 +118,7 @@ func (t *transfer) copy(id chunk.ID) (*segment.Import, error) {
 	if err != nil {
 		return nil, t.to.check(err)
 	}
+	ranges = t.inherit(segment.Ref{Chunk: id, Version: info.Version}, imp, ranges)
 	list := make([]wire.Range, len(ranges))
 	for i, g := range ranges {
 		list[i] = wire.Range{Off: g.Off, Len: g.Len}

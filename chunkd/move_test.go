@@ -257,11 +257,11 @@ func TestNewDiskFills(t *testing.T) {
 	eventually(t, "the new disk has nearly half", func() bool {
 		return s.Stats().Disks[1].Chunks >= chunks/2-2 && s.met.rebalancing.Load() == 0
 	})
-	if d := s.Stats().Disks; d[1].Chunks > chunks/2 || d[2].Chunks != 0 || s.met.moved.Get() != d[1].Chunks {
+	if d := s.Stats().Disks; d[1].Chunks > chunks/2+1 || d[2].Chunks != 0 || s.met.moved.Get() != d[1].Chunks {
 		t.Errorf("%d chunks have moved: %+v", s.met.moved.Get(), d)
 	}
-	onlyOn(t, s, 1, s.shelf.at(a))
-	onlyOn(t, s, 100, s.shelf.at(a))
+	original, _, _ := s.shelf.find(1)
+	onlyOn(t, s, 100, original) // if they have moved, then together, and in the space of one chunk
 
 	must(t, s.Reload([]string{"<" + a, b}))
 	eventually(t, "the old disk has only what is being written", func() bool {

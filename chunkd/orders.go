@@ -83,6 +83,8 @@ func (s *Server) serveOrder(a *agent, b *orderBook, c *link.Conn, r *link.Reques
 	switch {
 	case r.Kind == wire.KindDigest: // a writer waits for it
 		lane = &s.digests
+	case r.Kind == wire.KindFindKin: // a copy elsewhere waits for it
+		lane = &s.kin
 	case o.Bulk:
 		lane = &s.copies
 	}

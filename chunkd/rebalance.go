@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
@@ -107,7 +108,7 @@ func (s *Server) diskUses() (uses []replica.DiskUse, disks map[uint64]*disk) {
 
 func (p *pair) run() {
 	begin, source := time.Now(), segment.Repair{Store: p.from.store}
-	empties := p.from.admission.get().empty
+	tried := map[chunk.ID]bool{} // with their families
 	p.plan()
 	for k := range p.from.copies {
 		full := len(p.batch) == rebalanceChunks || p.batched >= rebalanceBytes || p.batched+uint64(k.Length) > p.budget
@@ -117,8 +118,12 @@ func (p *pair) run() {
 		if p.budget == 0 || p.s.ctx.Err() != nil {
 			break
 		}
-		// Bytes that a clone shares would stay, and take their space twice.
-		if uint64(k.Length) <= p.budget && (empties || !source.Shares(k.Chunk)) {
+		if tried[k.Chunk] {
+			continue
+		}
+		if kin := source.Kin(k.Chunk); kin != nil {
+			p.moveFamily(kin, tried)
+		} else if uint64(k.Length) <= p.budget {
 			p.batch, p.batched = append(p.batch, k), p.batched+uint64(k.Length)
 		}
 	}
@@ -128,6 +133,27 @@ func (p *pair) run() {
 	if p.chunks > 0 {
 		p.s.log.Info("disks rebalanced", "from", p.from.path, "to", p.to.path, "chunks", p.chunks,
 			"took", time.Since(begin).Round(time.Second))
+	}
+}
+
+// moveFamily moves chunks that share bytes, in a batch of their own. Unless the disk is to be emptied they go only if all
+// of them can: else those bytes would stay, and take their space twice.
+func (p *pair) moveFamily(kin []segment.Relative, tried map[chunk.ID]bool) {
+	var family []wire.Copy
+	var bytes uint64
+	for _, k := range kin {
+		family, bytes = append(family, wire.Copy{Chunk: k.Chunk, Version: k.Version}), bytes+uint64(k.Bytes)
+		tried[k.Chunk] = true
+	}
+	if len(p.batch) > 0 {
+		p.flush()
+	}
+	if bytes > p.budget {
+		return
+	}
+	if resting, _ := p.s.atRest(family); len(resting) == len(family) || p.from.admission.get().empty {
+		p.batch = family
+		p.flush()
 	}
 }
 

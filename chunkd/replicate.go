@@ -35,7 +35,7 @@ func (s *Server) importChunk(ctx context.Context, d *disk, m *wire.Replicate) er
 		return d.check(err)
 	}
 	defer imp.Abort()
-	err = (&fetcher{s: s}).fetch(ctx, m, imp)
+	err = (&fetcher{s: s, to: d}).fetch(ctx, m, imp)
 	if err == nil {
 		err = imp.Commit()
 	}
@@ -52,7 +52,7 @@ func (s *Server) importMany(ctx context.Context, d *disk, list []*wire.Replicate
 	if err := d.stalled(); err != nil {
 		return slices.Repeat([]error{err}, len(list))
 	}
-	begin, f, repair := time.Now(), &fetcher{s: s}, segment.Repair{Store: d.store}
+	begin, f, repair := time.Now(), &fetcher{s: s, to: d}, segment.Repair{Store: d.store}
 	imports, errs := make([]*segment.Import, len(list)), make([]error, len(list))
 	concurrently(len(list), copyWidth, func(i int) {
 		if imports[i], errs[i] = repair.Begin(list[i].Loc.Chunk, list[i].Version); errs[i] != nil {

@@ -45,6 +45,7 @@ type Server struct {
 	orders   lane
 	copies   lane
 	digests  lane
+	kin      lane
 	memory   *buffer.Gate // for what was read and has not left
 	fetched  *buffer.Gate // for what was read from other servers, until a store has it
 	recoding *budget      // for the buffers of Recode orders
@@ -78,6 +79,7 @@ func Start(cfg Config) (*Server, error) {
 	s.tokens, s.backlog = newTokens(cfg.Keys, s.masterTime, s.guests), newBacklog(s.backlogLimit)
 	s.fetched, s.recoding = buffer.NewGate(cfg.Memory), newBudget(s.recodeMemory)
 	s.orders.limit, s.copies.limit, s.digests.limit = orderLane, replicateLane, digestLane
+	s.kin.limit = replicateLane
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	lc := link.Config{
 		Keys: cfg.Keys, Role: wire.RoleChunkd, Want: wire.RoleMaster, Client: cfg.Version, Log: cfg.Log,

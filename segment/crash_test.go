@@ -181,6 +181,8 @@ func (w *world) random() {
 		err = w.write(Write{Chunk: id, Version: v + 1, Create: true, Off: off, Data: w.fill(n)})
 	case 22, 23, 24:
 		w.cloneAnew(id)
+	case 25:
+		err = w.copyBeside(id, 1+id%6)
 	case 15:
 		w.delete(id + besides)
 	case 16:

@@ -388,7 +388,12 @@ func (w *world) replace(id chunk.ID, v chunk.Version, commit bool, parts ...Writ
 		}
 		return nil
 	}
-	h := w.history(id)
+	return w.commit(imp, next)
+}
+
+// commit puts a copy in place, and may wait for that.
+func (w *world) commit(imp *Import, next state) error {
+	h := w.history(imp.id)
 	n := h.add(next)
 	tk, err := imp.commit()
 	if err != nil {

@@ -47,6 +47,7 @@ const (
 	Reclaim                             // work that frees space may fill a disk beyond its size
 	Trims                               // chunkservers take TrimMany, and copy no bytes behind Valid
 	Origins                             // copies say which chunk they replace, and a recovered master adopts them
+	Families                            // chunks that share bytes go on sharing them when they are copied
 
 	endOfFeatures
 )

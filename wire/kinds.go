@@ -126,6 +126,8 @@ const (
 	KindTrimMany
 	KindAskOrigins // a chunkserver sends it to another one, too
 	KindOriginsReply
+	KindFindKin
+	KindKinReply
 )
 
 // A mount or chunkserver to a chunkserver.
@@ -149,6 +151,8 @@ const (
 	KindDiskOf
 	KindDiskOfReply
 	KindSignedSync
+	KindCommon
+	KindCommonReply
 
 	EndOfDataKinds // no kind: for the test that each of these has a row at the chunkserver
 )

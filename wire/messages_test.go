@@ -27,7 +27,7 @@ func messages() []Message {
 		&Register{}, &RegisterReply{}, &Report{}, &Beat{}, &Trouble{}, &Delete{}, &SetVersion{}, &Replicate{}, &Digest{}, &DigestReply{}, &Lead{}, &ReadNote{}, &NoteReply{}, &OldNotes{}, &OldNotesReply{}, &Clone{}, &DiskLoad{},
 		&BeatReply{}, &AskOrigins{}, &OriginsReply{}, &Audit{}, &AuditReply{},
 		&ReplicateMany{}, &ReplicateManyReply{}, &MoveCopies{}, &DrainDisks{}, &Revocations{}, &VoidTokens{},
-		&Trim{}, &TrimMany{}, &Recode{}, &RecodeReply{}, &Measure{}, &MeasureReply{},
+		&Trim{}, &TrimMany{}, &FindKin{}, &KinReply{}, &Common{}, &CommonReply{}, &Recode{}, &RecodeReply{}, &Measure{}, &MeasureReply{},
 		&Write{}, &WriteReply{}, &Sync{}, &Read{}, &ReadReply{}, &Map{}, &MapReply{}, &Places{}, &PlacesReply{}, &Lend{}, &LendReply{}, &ReserveSpace{}, &NotedWrite{},
 		&Probe{}, &ProbeReply{}, &SlowDisk{}, &DiskOf{}, &DiskOfReply{}, &SignedSync{},
 		&Raft{}, &VoterBeat{}, &ImageAsk{}, &ImageOffer{}, &ImageRead{}, &VoterTrouble{},

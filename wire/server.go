@@ -272,6 +272,12 @@ type Replicate struct {
 	// Heal: Loc has all copies, damaged ones and that of the server itself included. A block that all of them refuse is
 	// marked as lost in the new copy: see DiskOfReply.Incomplete. With the feature Healing.
 	Heal bool
+
+	// Kin are chunks without a lease of which this server has a valid copy, and with which the chunk may share bytes below
+	// their Length. The first Checked of them have just been copied; bytes of the others are read before they are shared.
+	// With the feature Families.
+	Kin     []Copy
+	Checked uint32
 }
 
 func (*Replicate) Kind() Kind { return KindReplicate }
@@ -285,6 +291,10 @@ func (m *Replicate) Fields(c *codec.Codec) {
 	if has(c, Healing) {
 		c.Bool(&m.Heal)
 	}
+	if has(c, Families) {
+		copyList(c, &m.Kin)
+		c.U32(&m.Checked)
+	}
 }
 
 // ReplicateMany is Replicate for several small chunks that the same servers have. It needs the feature BatchedRepair.
@@ -295,6 +305,10 @@ type ReplicateMany struct {
 	Copies []Copy    // each is read at its Version, and gets it; Length is not used
 	Disks  []uint64  // new copies go to one of them; none: to any
 	Valid  []uint32  // for each of Copies, as in ChunkLoc; none: all bytes count. With the feature Trims.
+
+	// Families has lists of Copies that share bytes, which may be large chunks, each with their Replicate.Kin. With the
+	// feature Families.
+	Families [][]Copy
 }
 
 func (*ReplicateMany) Kind() Kind { return KindReplicateMany }
@@ -305,6 +319,9 @@ func (m *ReplicateMany) Fields(c *codec.Codec) {
 	diskList(c, &m.Disks)
 	if has(c, Trims) {
 		c.U32s(&m.Valid, maxItems)
+	}
+	if has(c, Families) {
+		codec.List(c, &m.Families, maxItems, 4, copyList)
 	}
 }
 

@@ -41,6 +41,9 @@ func NewOrder(k wire.Kind) (Order, error) {
 	case wire.KindTrimMany:
 		m := new(wire.TrimMany)
 		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return nil, trimMany(h, m) }}, nil
+	case wire.KindFindKin:
+		m := new(wire.FindKin)
+		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return findKin(h, m), nil }}, nil
 	case wire.KindReplicate:
 		m := new(wire.Replicate)
 		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return replicate(h, m) }}, nil

@@ -9,7 +9,9 @@ import (
 // replicate copies a chunk from other servers, unless the replica here is newer.
 func replicate(h Host, m *wire.Replicate) (wire.Message, error) {
 	id := m.Loc.Chunk
-	d, err := beginCopy(h, m, func() (Disk, error) { return h.ChooseDisk(m.Loc.Disks) })
+	d, err := beginCopy(h, m, func() (Disk, error) {
+		return besideKin(h, m.Kin, m.Loc.Disks, func() (Disk, error) { return h.ChooseDisk(m.Loc.Disks) })
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +73,8 @@ func (s successor) replace(m *wire.Replicate, err error) error {
 	return s.old.Delete(append(Beside(m.Loc.Chunk), m.Loc.Chunk))
 }
 
-// replicateMany is replicate for each chunk of a batch. The new replicas go to one disk, where they lie together.
+// replicateMany is replicate for each chunk of a batch. The new replicas go to one disk, where they lie together,
+// or to that of their kin.
 func replicateMany(h Host, m *wire.ReplicateMany) *wire.ReplicateManyReply {
 	var chosen Disk
 	choose := func() (Disk, error) {
@@ -84,23 +87,38 @@ func replicateMany(h Host, m *wire.ReplicateMany) *wire.ReplicateManyReply {
 		}
 		return chosen, nil
 	}
+	reply := &wire.ReplicateManyReply{Codes: make([]status.Code, len(m.Copies)), Disks: make([]uint64, len(m.Copies))}
+	all := newTurns(m)
+	for _, turn := range all.list {
+		orders := make([]*wire.Replicate, len(turn))
+		for n, i := range turn {
+			orders[n] = all.order(m, i)
+		}
+		codes, disks := replicateAll(h, orders, m.Disks, choose)
+		for n, i := range turn {
+			if reply.Codes[i], reply.Disks[i] = codes[n], disks[n]; codes[n] == status.OK {
+				all.made(i, orders[n])
+			}
+		}
+	}
+	return reply
+}
+
+// replicateAll carries out orders side by side, and returns the result and the disk of each.
+func replicateAll(
+	h Host, orders []*wire.Replicate, among []uint64, choose func() (Disk, error),
+) (codes []status.Code, disks []uint64) {
 	type job struct {
 		order *wire.Replicate
 		code  *status.Code
 	}
-	reply := &wire.ReplicateManyReply{Codes: make([]status.Code, len(m.Copies)), Disks: make([]uint64, len(m.Copies))}
-	jobs, byDisk := make(map[chunk.ID]job, len(m.Copies)), map[Disk][]chunk.ID{}
-	for i, k := range m.Copies {
-		one := &wire.Replicate{Epoch: m.Epoch, Version: k.Version, Loc: wire.ChunkLoc{
-			Chunk: k.Chunk, Version: k.Version, Min: k.Version, Valid: chunk.Size, Replicas: m.From,
-		}}
-		if i < len(m.Valid) {
-			one.Loc.Valid = m.Valid[i]
-		}
-		d, err := beginCopy(h, one, choose)
-		if reply.Codes[i] = status.CodeOf(err); err == nil {
-			jobs[k.Chunk], byDisk[d] = job{one, &reply.Codes[i]}, append(byDisk[d], k.Chunk)
-			reply.Disks[i] = d.ID()
+	codes, disks = make([]status.Code, len(orders)), make([]uint64, len(orders))
+	jobs, byDisk := make(map[chunk.ID]job, len(orders)), map[Disk][]chunk.ID{}
+	for i, one := range orders {
+		id := one.Loc.Chunk
+		d, err := beginCopy(h, one, func() (Disk, error) { return besideKin(h, one.Kin, among, choose) })
+		if codes[i] = status.CodeOf(err); err == nil {
+			jobs[id], byDisk[d], disks[i] = job{one, &codes[i]}, append(byDisk[d], id), d.ID()
 		}
 	}
 	_ = h.EachDisk(byDisk, func(d Disk, ids []chunk.ID) error { // each chunk has its own result
@@ -115,7 +133,7 @@ func replicateMany(h Host, m *wire.ReplicateMany) *wire.ReplicateManyReply {
 			}
 		}
 		if len(made) > 0 {
-			copyOrigins(h, d, m.From, made...)
+			copyOrigins(h, d, list[0].Loc.Replicas, made...)
 			h.Changed(Created, made...)
 		}
 		for _, id := range ids {
@@ -123,5 +141,5 @@ func replicateMany(h Host, m *wire.ReplicateMany) *wire.ReplicateManyReply {
 		}
 		return nil
 	})
-	return reply
+	return codes, disks
 }

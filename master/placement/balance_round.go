@@ -226,7 +226,8 @@ type candidate struct {
 	copy     copyRef
 	disks    []uint64 // of the target that was tried last
 	want     *Want
-	size     uint32
+	party    party
+	size     uint32 // of the party
 	pairwise bool
 }
 
@@ -249,11 +250,18 @@ func (r *balanceRound) consider(ref uint32, pairwise bool, out *[]Order) (v verd
 		p.Changed(id)
 		return busy
 	}
-	m := candidate{ref: ref, slot: s, want: &w, size: p.cfg.Size.Size(id), pairwise: pairwise}
+	m := candidate{ref: ref, slot: s, want: &w, pairwise: pairwise}
 	for _, m.from = range sources {
 		m.copy = *p.table.copyAt(s, p.seatOf(s, m.from))
-		m.pool = r.poolOf(s, m.copy)
-		if !m.pool.uneven || !pairwise && r.sourceUse(m.from, float64(m.size)/2) <= m.pool.mean {
+		if m.pool = r.poolOf(s, m.copy); !m.pool.uneven {
+			continue
+		}
+		// What a chunk shares with one that stays would not leave the source, and take its space twice.
+		m.party = p.flow.families.alike(ref, &w, m.from)
+		if m.size = uint32(m.party.bytes); m.party.family != nil {
+			r.budget -= lookCost * len(m.party.family.members)
+		}
+		if !m.party.whole || !pairwise && r.sourceUse(m.from, float64(m.size)/2) <= m.pool.mean {
 			continue
 		}
 		b := r.open[m.route]
@@ -336,9 +344,12 @@ func emptier(srv *server, disks []uint64, than *disk) bool {
 
 // move orders the copy in a batch, which reads from the server that is to lose its copy.
 func (r *balanceRound) move(m *candidate, b *batch, out *[]Order) {
-	r.p.load(b, m.ref, m.want, m.size, out)
-	r.account(m.from, b.target, m.size)
-	r.moved++
+	first := len(*out)
+	m.party.embark(r.p, b, out)
+	for _, o := range (*out)[first:] {
+		r.account(m.from, b.target, o.Size)
+		r.moved++
+	}
 	switch {
 	case m.size > smallChunk:
 	case r.p.flow.hasRoom(b):

@@ -9,7 +9,8 @@ import (
 )
 
 // Each copy is an Order with a result of its own. Small chunks that go from the same sources to the same target travel
-// together, as a batch; a large chunk is a batch by itself. The limits of a server count batches and bytes.
+// together, as a batch; a large chunk is a batch by itself, or with its family.
+// The limits of a server count batches and bytes.
 const (
 	smallChunk  = 4 << 20  // bytes up to which a chunk shares its batch
 	batchChunks = 512      // of a batch
@@ -63,6 +64,8 @@ type flow struct {
 	outrun bool
 	reason Reason // of the copy that is being planned
 	now    int64  // of the call
+
+	families Families
 
 	limits       Limits
 	chunks       [Reasons + 1]int   // in flight
@@ -165,11 +168,12 @@ func (p *Placement) join(ref uint32, w *Want, out *[]Order) bool {
 	if b == nil || b.reason != p.flow.reason {
 		return false
 	}
-	size := p.cfg.Size.Size(p.table.id(ref))
-	if size > smallChunk || p.servers[b.target].room() <= uint64(size) {
+	t := p.flow.families.alike(ref, w, b.source)
+	if t.bytes > smallChunk || p.servers[b.target].room() <= t.bytes ||
+		t.family != nil && t.family.told != p.servers[b.source].info.ID {
 		return false
 	}
-	p.load(b, ref, w, size, out)
+	t.embark(p, b, out)
 	if !p.flow.hasRoom(b) {
 		delete(p.flow.open, like)
 	}
@@ -186,9 +190,8 @@ func (f *flow) hasRoom(b *batch) bool {
 // launch orders the copy of a chunk in a new batch. sources has the best first.
 func (p *Placement) launch(ref uint32, w *Want, to *spot, sources []int, out *[]Order) {
 	b := p.flow.newBatch(p.table.at(ref), to.srv, to.disks, sources)
-	size := p.cfg.Size.Size(p.table.id(ref))
-	p.load(b, ref, w, size, out)
-	if size <= smallChunk && p.flow.hasRoom(b) {
+	t := p.flow.families.alike(ref, w, b.source)
+	if t.embark(p, b, out); t.bytes <= smallChunk && p.flow.hasRoom(b) {
 		p.flow.open[p.likenessOf(p.table.at(ref))] = b
 	}
 }
@@ -219,8 +222,9 @@ func (f *flow) tally(b *batch, by int) {
 }
 
 // load adds a chunk to a batch.
-func (p *Placement) load(b *batch, ref uint32, w *Want, size uint32, out *[]Order) {
-	o := &order{kind: Replicate, server: b.target, batch: b, size: size, chunk: p.table.id(ref), version: w.Version}
+func (p *Placement) load(b *batch, k traveller, out *[]Order) {
+	ref, size := k.ref, k.size
+	o := &order{kind: Replicate, server: b.target, batch: b, size: size, chunk: p.table.id(ref), version: k.version}
 	b.chunks++
 	b.bytes += uint64(size)
 	p.servers[b.source].out.bytes += uint64(size)

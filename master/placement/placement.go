@@ -22,6 +22,7 @@
 //	Next, Refill, Hasten, Done               orders out, results in
 //	Stripes                                  all that concerns erasure-coded chunks as a whole
 //	Healing                                  chunks with blocks that no copy has
+//	FamiliesOf                               as chunkservers say which chunks share bytes
 //	Copies, Usable, Matrix, Stats, Servers   questions
 //
 // Every known chunk has a slot of 24 bytes without pointers. No call walks all
@@ -175,6 +176,10 @@ type Order struct {
 	Disks   []uint64       // Replicate, Move: the disks of Server that will do, the same for a batch; nil: any
 	Targets []Target       // Rebuild, Convert
 	Heal    bool           // Replicate: From has damaged copies, and may have Server. Its end is told to Healing.Done
+
+	// Family is the same for the Replicate or Move orders of a batch whose chunks share bytes; 0: none is known.
+	Family uint64
+	Bases  []Copy // Replicate: members of that family which Server has, and which have no lease
 }
 
 // Stats counts chunks and orders. The parts of stripes count as copies, but not as chunks: see StripeStats.
@@ -283,6 +288,7 @@ func New(cfg Config, view View) *Placement {
 	p.watcher, _ = view.(ToleranceView)
 	p.layout, p.incomplete = newLayout(p), map[chunk.ID][]chunk.Server{}
 	p.flow, p.balance.p = flow{p: p, copying: map[chunk.ID]*order{}, open: map[likeness]*batch{}}, p
+	p.flow.families = Families{p: p, byChunk: map[chunk.ID]*family{}}
 	return p
 }
 

@@ -24,9 +24,10 @@ const (
 type order struct {
 	kind    OrderKind
 	server  int
-	batch   *batch // Replicate
-	shift   *shift // Move
-	size    uint32 // Replicate
+	batch   *batch  // Replicate
+	shift   *shift  // Move
+	family  *family // Replicate, Move; nil: none
+	size    uint32  // Replicate
 	chunk   chunk.ID
 	version chunk.Version
 	deletes []Copy
@@ -59,6 +60,7 @@ func (p *Placement) Next(now int64) []Order {
 		p.startSweep()
 	}
 	p.countAbsent(now)
+	p.flow.families.forget(now)
 	stop := p.layout.effort + sweepEffort
 	p.sweep()
 	stop = max(stop, p.layout.effort+sweepEffort/4)
@@ -323,10 +325,14 @@ func (p *Placement) verify(ref uint32, k int, w *Want, out *[]Order) verdict {
 // replicate orders one more copy of a chunk.
 func (p *Placement) replicate(now int64, ref uint32, v *survey, w *Want, out *[]Order) verdict {
 	heal := len(v.valid) == 0 || p.Healing().Incomplete(p.table.id(ref))
-	if !heal && p.join(ref, w, out) {
+	s, id, families := p.table.at(ref), p.table.id(ref), &p.flow.families
+	if families.underWay(id) {
+		return busy
+	}
+	homes := families.homes(id, s)
+	if !heal && len(homes) == 0 && p.join(ref, w, out) {
 		return settled
 	}
-	s := p.table.at(ref)
 	sources := make([]int, 0, len(v.valid))
 	for _, c := range v.valid {
 		sources = append(sources, c.server())
@@ -336,10 +342,10 @@ func (p *Placement) replicate(now int64, ref uint32, v *survey, w *Want, out *[]
 	}
 	sources = prefer(sources, func(i int) bool { return !p.health.sick(p.servers[i]) })
 	p.flow.leastLoadedFirst(s, sources)
-	if !p.flow.canSend(s, sources[0]) {
+	if families.sharingFirst(id, sources); !p.flow.canSend(s, sources[0]) {
 		return busy
 	}
-	q := search{p: p, now: now, slot: s, survey: v, pol: p.layout.policyIn(s), held: v.held, sources: sources}
+	q := search{p: p, now: now, slot: s, survey: v, homes: homes, pol: p.layout.policyIn(s), held: v.held, sources: sources}
 	var to *spot
 	if v.moves != nil {
 		to = q.moveTarget(v.moves)
@@ -429,7 +435,9 @@ func (p *Placement) justified(server int, d *Copy) bool {
 
 // finish takes an order out of all counts.
 func (p *Placement) finish(id uint64, o *order) {
-	delete(p.orders, id)
+	if delete(p.orders, id); o.family != nil {
+		o.family.flying--
+	}
 	srv := p.servers[o.server]
 	switch o.kind {
 	case Replicate:

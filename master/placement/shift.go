@@ -76,14 +76,15 @@ func useOf(groups []*diskGroup) float64 {
 	return float64(used) / float64(max(total, 1))
 }
 
-// shift orders that copy c of a slot, whose disk is known, moves to one of the disks to of its server.
+// shift orders that copy c of a slot, whose disk is known, moves to one of the disks to of its server, with its
+// family.
 func (p *Placement) shift(_ int64, ref uint32, c copyRef, to []uint64, w *Want, out *[]Order) verdict {
-	from, id := p.diskOf(c), p.table.id(ref)
-	size, srv := p.cfg.Size.Size(id), p.serverOf(c)
-	if p.flow.limited(srv) {
+	from, srv := p.diskOf(c), p.serverOf(c)
+	if p.flow.limited(srv) || p.flow.families.underWay(p.table.id(ref)) {
 		return busy
 	}
-	i := slices.IndexFunc(from.shifts, func(b *shift) bool { return size <= smallChunk && b.takes(to, *out) })
+	t := p.flow.families.neighbours(ref, w, c)
+	i := slices.IndexFunc(from.shifts, func(b *shift) bool { return t.bytes <= smallChunk && b.takes(to, *out) })
 	if i < 0 {
 		if i = len(from.shifts); i >= shiftsPerDisk {
 			return busy
@@ -93,12 +94,15 @@ func (p *Placement) shift(_ int64, ref uint32, c copyRef, to []uint64, w *Want, 
 		p.flow.charge(srv, p.flow.reason, shiftDisks, 0)
 	}
 	b := from.shifts[i]
-	b.chunks++
-	b.bytes += uint64(size)
-	p.flow.chunks[b.reason]++
-	p.flow.charge(srv, b.reason, 0, size)
-	p.table.at(ref).flags |= slotBusy
-	p.issue(&order{kind: Move, server: c.server(), shift: b, size: size, chunk: id, version: w.Version}, out)
+	for _, k := range t.list {
+		b.chunks++
+		b.bytes += uint64(k.size)
+		p.flow.chunks[b.reason]++
+		p.flow.charge(srv, b.reason, 0, k.size)
+		p.table.at(k.ref).flags |= slotBusy
+		p.issue(&order{kind: Move, server: c.server(), shift: b, size: k.size, chunk: p.table.id(k.ref), version: k.version}, out)
+		t.depart(p, out, nil)
+	}
 	return settled
 }
 

@@ -15,6 +15,7 @@ type search struct {
 	pol     *policy
 	held    []site
 	sources []int      // nil: the health of a target does not matter
+	homes   []*server  // that have members of the chunk's family
 	taken   *serverSet // for the move of a part: the servers of its siblings
 
 	reserve uint64 // bytes that the target must have free, unless it is small
@@ -63,6 +64,9 @@ func (q *search) moveTarget(tiers []tier) (sp *spot) {
 
 // pick draws a spot of some tiers. If those of a sample are busy, so will most others be.
 func (q *search) pick(tiers []tier, ok func(*spot) bool) *spot {
+	if sp, wait := q.atHome(tiers, ok); sp != nil || wait {
+		return sp
+	}
 	lottery, was := &q.p.lottery, q.busy
 	for _, sample := range [...]int{smallSample, largeSample, everySpot} {
 		spots := lottery.entrants(tiers, q.held, sample)

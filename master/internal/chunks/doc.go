@@ -55,7 +55,8 @@
 // Registry.Disconnected marks a chunkserver as down in placement. When the repair delay is over, Manager.Tick gets an
 // order from placement for each chunk that is short of a copy, as far as the chunkservers have capacity. Replicator
 // sends it to the target, those for small chunks in batches. The target reads from a chunkserver with a valid copy.
-// Replicator hands each result back to placement, and asks it for more orders.
+// Replicator hands each result back to placement, and asks it for more orders. Before it sends one it asks the source
+// whether the chunk shares bytes with others, and has placement decide again if so.
 //
 // # A conversion
 //

@@ -390,6 +390,8 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 		s.measure(m, reply.(*wire.MeasureReply))
 	case *wire.TrimMany:
 		return s.trim(m)
+	case *wire.FindKin:
+		s.findKin(reply.(*wire.KinReply))
 	case *wire.Revocations:
 		s.revoked = m
 	case *wire.VoidTokens:

@@ -163,6 +163,7 @@ func (m *Manager) Tick() {
 	m.Capacity.tick()
 	m.ClassCensus.tick(m.Census)
 	m.Health.update()
+	m.Replicator.checkSharing()
 	m.Replicator.dispatch(stepsPerTick)
 	m.Replicator.trimmer.tick()
 	m.reservations.tick()

@@ -3,9 +3,11 @@ package chunks
 import (
 	"slices"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/placement"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -23,7 +25,7 @@ var obstacles = map[placement.Obstacle]string{
 func (m *Manager) Moves() (all [placement.Reasons]wire.MoveStatus) {
 	plan := m.Replicas.plan
 	root, _ := m.term.host.State().Counters(inode.Root)
-	mean := float64(root.Size) / float64(max(root.Chunks, 1))
+	mean := min(float64(root.Size)/float64(max(root.Chunks, 1)), meanStored(plan, m.term.host.State()))
 	stripes, meanPart := plan.Stripes().Stats(), m.ClassCensus.stripes.meanPart()
 	for reason := range placement.Reasons {
 		s, speed := &all[reason], m.Replicator.Speed(reason)
@@ -55,6 +57,21 @@ func (m *Manager) Moves() (all [placement.Reasons]wire.MoveStatus) {
 		}
 	}
 	return all
+}
+
+// meanStored is the mean of the bytes that chunkservers store for a copy, which is less than its size if it shares some.
+// It says nothing where there are parts among them, or before chunkservers have reported their space.
+func meanStored(plan *placement.Placement, st *state.State) float64 {
+	var used, copies uint64
+	for _, s := range plan.Servers() {
+		if s.Ready {
+			used, copies = used+s.Used, copies+s.Copies
+		}
+	}
+	if coded, _ := state.StripesOf(st).Count(); used == 0 || coded > 0 {
+		return chunk.Size
+	}
+	return float64(used) / float64(max(copies, 1))
 }
 
 func underWay(m wire.MoveStatus) bool { return m.Copying > 0 }

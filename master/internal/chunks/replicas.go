@@ -53,6 +53,9 @@ func (r *Replicas) size(id chunk.ID) uint32 {
 	if c.Part {
 		return r.partSize(id)
 	}
+	if c.Shared { // the file that has its record may be the shortest
+		return r.stripes().Extent(id)
+	}
 	length, start := r.attr(c.Ino).Size, uint64(c.Index)*chunk.Size
 	return uint32(min(length-min(length, start), chunk.Size))
 }

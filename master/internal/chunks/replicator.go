@@ -30,6 +30,7 @@ type Replicator struct {
 	preempted   map[chunk.ID]*preemption
 	lastPreempt time.Time
 
+	sharing   bool // see checkSharing
 	refilling bool // a call of refill is on its way
 	progress  [placement.Reasons]progress
 }
@@ -95,11 +96,21 @@ func (r *Replicator) sendAll(orders []placement.Order) {
 		switch batch := batches[o.Batch]; {
 		case o.Kind == placement.Rebuild:
 			r.rebuild(o)
-		case len(batch) <= 1 && o.Kind != placement.Move:
+		case o.Batch == 0:
 			r.send(o)
 		case o.ID == o.Batch:
-			r.sendBatch(batch)
+			r.sendChecked(batch)
 		}
+	}
+}
+
+// sendCopies sends what is left of a batch.
+func (r *Replicator) sendCopies(batch []placement.Order) {
+	switch {
+	case len(batch) == 1 && batch[0].Kind != placement.Move:
+		r.send(batch[0])
+	case len(batch) > 0:
+		r.sendBatch(batch)
 	}
 }
 
@@ -172,6 +183,7 @@ func (r *Replicator) batchMessage(batch []placement.Order) wire.Message {
 	}
 	return &wire.ReplicateMany{
 		Epoch: r.host.Epoch(), From: r.servers.sources(nil, o.From), Copies: copies, Disks: o.Disks, Valid: valid,
+		Families: r.familiesOf(batch),
 	}
 }
 
@@ -202,7 +214,7 @@ func (r *Replicator) message(o *placement.Order) wire.Message {
 	case placement.Verify:
 		return &wire.SetVersion{Epoch: epoch, Chunk: o.Chunk, Min: o.Version, Max: o.Version, Version: o.Version}
 	case placement.Replicate:
-		return &wire.Replicate{Epoch: epoch, Version: o.Version, Heal: o.Heal, Loc: wire.ChunkLoc{
+		return &wire.Replicate{Epoch: epoch, Version: o.Version, Heal: o.Heal, Kin: r.basesOf(o), Loc: wire.ChunkLoc{
 			Chunk: o.Chunk, Version: o.Version, Min: o.Version, Valid: r.trimmer.counted(o.Chunk), Disks: o.Disks,
 			Replicas: r.servers.sources(nil, o.From), Token: r.token(o.Chunk, o.Version, o.Version, false),
 		}}

@@ -176,6 +176,8 @@ func (s *server) dispatch(r *link.Request) {
 		s.mapRanges(r)
 	case wire.KindAskOrigins:
 		s.origins(r)
+	case wire.KindCommon:
+		s.common(r)
 	default:
 		r.Fail(status.Errorf(status.Unsupported, "request of kind %#x at a chunkserver", uint16(r.Kind)))
 	}

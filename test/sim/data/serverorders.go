@@ -292,7 +292,10 @@ func (s *server) fetch(m *wire.Replicate, imp *segment.Import) (err error) {
 		}
 		return imp.Lose(g.Off, g.Len)
 	}
-	for g := range replica.Blocks(replica.Below(ranges, loc.Valid), 64<<10) {
+	if err == nil {
+		ranges = replica.Inherit(heir{s, imp}, m, self, replica.Below(ranges, loc.Valid))
+	}
+	for g := range replica.Blocks(ranges, 64<<10) {
 		if err == nil {
 			err = replica.CopyAround(g, try(g), try, lose)
 		}

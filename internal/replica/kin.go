@@ -1,0 +1,201 @@
+package replica
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/wire"
+)
+
+// Chunks that share bytes at their source go on sharing them at the target. The master names a chunk's kin, at versions
+// at which their bytes cannot change any more. Disk.Import asks the source which bytes the chunk has in common with
+// them, takes those from the kin on its own disk, and fetches the rest.
+//
+// Copies of one version differ only behind Valid, where some may be trimmed and others may have got zeros from those. So
+// the master says how far each of the kin counts. A trim may also come while a family is being copied. Therefore all its
+// members are read from one source: if that has given zeros for a range, it no longer names it as common.
+
+// SharingDisk is a Disk that knows which of its replicas share bytes.
+type SharingDisk interface {
+	Disk
+	// Kin returns a replica and those with which it shares bytes; nil: there are none.
+	Kin(id chunk.ID) []wire.Relative
+}
+
+// kinMost is the number of chunks in a wire.KinReply after which it takes no further family.
+const kinMost = 1 << 14
+
+func findKin(h Host, m *wire.FindKin) *wire.KinReply {
+	reply, found := &wire.KinReply{}, map[chunk.ID]bool{}
+	for _, id := range m.Chunks {
+		d, _, err := h.Find(id)
+		if sharing, ok := d.(SharingDisk); ok && err == nil && !found[id] && len(found) < kinMost {
+			if family := sharing.Kin(id); family != nil {
+				reply.Families = append(reply.Families, family)
+				for _, k := range family {
+					found[k.Chunk] = true
+				}
+			}
+		}
+	}
+	return reply
+}
+
+// Heir is a copy in the making, on a disk that may have some of its kin.
+type Heir interface {
+	// Has reports whether the disk has a chunk at its version.
+	Has(k wire.Copy) bool
+	// Ask returns the answer of a source; after an error, nothing.
+	Ask(r wire.Replica, m *wire.Common) []wire.CommonRun
+	// Check reads bytes of a chunk on the disk.
+	Check(k wire.Copy, g wire.Range) error
+	// Share gives the copy bytes of a chunk on the disk, if that still has its version and has no hole there.
+	Share(k wire.Copy, g wire.Range) error
+}
+
+// checkedBlock is the most that one Heir.Check reads.
+const checkedBlock = 1 << 20
+
+// Inherit has a copy share what it can of some ranges with its kin, and returns the rest, which is to be fetched. It asks
+// the sources other than self until one has an answer: that which is being drained may have lost the kin already.
+func Inherit(h Heir, m *wire.Replicate, self chunk.Server, ranges []wire.Range) []wire.Range {
+	ask, checked := &wire.Common{Of: wire.Copy{Chunk: m.Loc.Chunk, Version: m.Loc.Version}}, uint32(0)
+	for i, k := range m.Kin {
+		if h.Has(k) {
+			if ask.With = append(ask.With, k); i < int(m.Checked) {
+				checked++
+			}
+		}
+	}
+	var runs []wire.CommonRun
+	for _, r := range m.Loc.Replicas {
+		if len(ask.With) > 0 && len(runs) == 0 && r.Server != self {
+			runs = h.Ask(r, ask)
+		}
+	}
+	var shared []wire.Range
+	for _, r := range runs {
+		if int(r.With) >= len(ask.With) || CheckRanges([]wire.Range{r.Range}) != nil {
+			continue
+		}
+		k := ask.With[r.With]
+		offered := Below(within(ranges, r.Range), k.Length)
+		if r.With >= checked {
+			offered = readable(h, k, offered)
+		}
+		shared = append(shared, slices.DeleteFunc(offered, func(g wire.Range) bool { return h.Share(k, g) != nil })...)
+	}
+	slices.SortFunc(shared, func(a, b wire.Range) int { return cmp.Compare(a.Off, b.Off) })
+	return chunk.Without(ranges, shared)
+}
+
+// readable returns those bytes of some ranges that can be read of a chunk. Else the repair of a damaged copy could take
+// over its very damage, from a version in which that has not been noticed yet.
+func readable(h Heir, k wire.Copy, ranges []wire.Range) []wire.Range {
+	var bad []wire.Range
+	for b := range Blocks(ranges, checkedBlock) {
+		if h.Check(k, b) != nil {
+			bad = append(bad, b)
+		}
+	}
+	return chunk.Without(ranges, bad)
+}
+
+// within returns the bytes of ranges, which are in order, that lie in g.
+func within(ranges []wire.Range, g wire.Range) (list []wire.Range) {
+	byEnd := func(r wire.Range, end uint32) int { return cmp.Compare(r.Off+r.Len, end) }
+	i, _ := slices.BinarySearchFunc(ranges, g.Off+1, byEnd)
+	for ; i < len(ranges) && ranges[i].Off < g.Off+g.Len; i++ {
+		from := max(ranges[i].Off, g.Off)
+		list = append(list, wire.Range{Off: from, Len: min(ranges[i].Off+ranges[i].Len, g.Off+g.Len) - from})
+	}
+	return list
+}
+
+// besideKin returns the disk that has most of a chunk's kin, if that takes new replicas and is among some disks, or there
+// are none of those; else it asks otherwise.
+func besideKin(h Host, kin []wire.Copy, among []uint64, otherwise func() (Disk, error)) (Disk, error) {
+	var best uint64
+	count := map[uint64]int{}
+	for _, k := range kin {
+		if d, _, err := h.Find(k.Chunk); err == nil && (len(among) == 0 || slices.Contains(among, d.ID())) {
+			if count[d.ID()]++; count[d.ID()] > count[best] {
+				best = d.ID()
+			}
+		}
+	}
+	if len(count) > 0 {
+		if d, err := h.ChooseDisk([]uint64{best}); err == nil {
+			return d, nil
+		}
+	}
+	return otherwise()
+}
+
+// turns is the order in which the chunks of a wire.ReplicateMany are copied: the first turn has those without a family
+// and one of each family, each further turn the next of each family. So a chunk finds the kin before it in place.
+type turns struct {
+	list   [][]int         // indexes of Copies
+	family map[int]*family // of those that have one
+}
+
+// family is one of wire.ReplicateMany.Families.
+type family struct {
+	there  []wire.Copy // members that this server has, first those that the order has made
+	made   uint32
+	wanted int
+}
+
+func newTurns(m *wire.ReplicateMany) *turns {
+	t := &turns{list: [][]int{nil}, family: map[int]*family{}}
+	index := make(map[chunk.ID]int, len(m.Copies))
+	for i, k := range m.Copies {
+		index[k.Chunk] = i
+	}
+	for _, members := range m.Families {
+		f := new(family)
+		for _, k := range members {
+			if i, wanted := index[k.Chunk]; !wanted {
+				f.there = append(f.there, k)
+			} else if t.family[i] == nil {
+				if f.wanted == len(t.list) {
+					t.list = append(t.list, nil)
+				}
+				t.family[i], t.list[f.wanted] = f, append(t.list[f.wanted], i)
+				f.wanted++
+			}
+		}
+	}
+	for i := range m.Copies {
+		if t.family[i] == nil {
+			t.list[0] = append(t.list[0], i)
+		}
+	}
+	return t
+}
+
+// order returns the order for the chunk at an index of a batch.
+func (t *turns) order(m *wire.ReplicateMany, i int) *wire.Replicate {
+	k := m.Copies[i]
+	one := &wire.Replicate{Epoch: m.Epoch, Version: k.Version, Loc: wire.ChunkLoc{
+		Chunk: k.Chunk, Version: k.Version, Min: k.Version, Valid: chunk.Size, Replicas: m.From,
+	}}
+	if i < len(m.Valid) {
+		one.Loc.Valid = m.Valid[i]
+	}
+	if f := t.family[i]; f != nil {
+		if one.Kin, one.Checked = f.there, f.made; f.wanted > 1 {
+			one.Loc.Replicas = m.From[:min(len(m.From), 1)]
+		}
+	}
+	return one
+}
+
+// made notes that the chunk at an index is in place.
+func (t *turns) made(i int, m *wire.Replicate) {
+	if f := t.family[i]; f != nil {
+		f.there = append([]wire.Copy{{Chunk: m.Loc.Chunk, Version: m.Version, Length: m.Loc.Valid}}, f.there...)
+		f.made++
+	}
+}

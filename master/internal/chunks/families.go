@@ -1,0 +1,83 @@
+package chunks
+
+import (
+	"slices"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/placement"
+	"github.com/varvefs/varve/wire"
+)
+
+// Chunks that share stored bytes travel together: see placement.Families. This file finds out which they are.
+
+// sendChecked sends the orders of a batch of copies or moves. It first asks the source about the chunks that are not known
+// to have a family: one round trip, for which the source loads the maps that the copy needs anyway. Placement gets back
+// the orders of those that have one.
+func (r *Replicator) sendChecked(batch []placement.Order) {
+	m, reply := &wire.FindKin{Epoch: r.host.Epoch()}, new(wire.KinReply)
+	for _, o := range batch {
+		if r.sharing && o.Family == 0 {
+			if k, _ := r.host.State().Chunk(o.Chunk); !k.Part {
+				m.Chunks = append(m.Chunks, o.Chunk)
+			}
+		}
+	}
+	if len(m.Chunks) == 0 {
+		r.sendCopies(batch)
+		return
+	}
+	source := batch[0].Server
+	if batch[0].Kind == placement.Replicate {
+		source = batch[0].From[0]
+	}
+	r.orders.send(source, digestLimit, m, reply, func(err error) {
+		if err == nil && len(reply.Families) > 0 {
+			batch = r.withdraw(batch, source, reply.Families)
+		}
+		r.sendCopies(batch)
+	})
+}
+
+// withdraw tells placement of families, and returns the orders of a batch that stand.
+func (r *Replicator) withdraw(batch []placement.Order, source chunk.Server, found [][]wire.Relative) []placement.Order {
+	families := placement.FamiliesOf(r.replicas.plan)
+	for _, kin := range found {
+		members := make([]placement.Member, len(kin))
+		for i, k := range kin {
+			members[i] = placement.Member(k)
+		}
+		families.Learn(r.nanos(), source, members)
+	}
+	r.refillSoon()
+	return slices.DeleteFunc(batch, func(o placement.Order) bool { return families.Withdraw(r.nanos(), o.ID) })
+}
+
+// basesOf returns the kin that the target of an order has.
+func (r *Replicator) basesOf(o *placement.Order) (kin []wire.Copy) {
+	for _, k := range o.Bases {
+		kin = append(kin, wire.Copy{Chunk: k.Chunk, Version: k.Version, Length: r.trimmer.counted(k.Chunk)})
+	}
+	return kin
+}
+
+// familiesOf returns the wire.ReplicateMany.Families of a batch.
+func (r *Replicator) familiesOf(batch []placement.Order) (families [][]wire.Copy) {
+	index := map[uint64]int{}
+	for i := range batch {
+		o := &batch[i]
+		if o.Family == 0 {
+			continue
+		}
+		f, known := index[o.Family]
+		if !known {
+			f, index[o.Family], families = len(families), len(families), append(families, r.basesOf(o))
+		}
+		families[f] = append(families[f], wire.Copy{Chunk: o.Chunk, Version: o.Version})
+	}
+	return families
+}
+
+// checkSharing notes whether all chunkservers keep bytes shared. Another one would be sent far more than is estimated.
+func (r *Replicator) checkSharing() {
+	r.sharing = r.servers.count(func(s *server) bool { return s.connected() && !s.conn.Features().Has(wire.Families) }) == 0
+}

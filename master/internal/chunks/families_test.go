@@ -1,0 +1,53 @@
+package chunks
+
+import (
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/wire"
+)
+
+// findKin answers that all copies of the chunkserver share their bytes.
+func (s *fakeServer) findKin(reply *wire.KinReply) {
+	var family []wire.Relative
+	for id := range s.copies {
+		family = append(family, wire.Relative{Chunk: id, Bytes: fileSize / uint32(len(s.copies))})
+	}
+	reply.Families = [][]wire.Relative{family}
+}
+
+// The master has never heard of the clones: the source tells it.
+func TestVersionsAreRepairedTogether(t *testing.T) {
+	const versions = 30
+	for _, old := range []bool{false, true} {
+		c := codingCluster(t, 8, "", "2")
+		for _, s := range c.servers {
+			s.more |= wire.Families | wire.BatchedRepair | wire.Trims
+			s.sendBeat()
+		}
+		ino := c.written(fileSize)
+		was := c.first(ino)
+		for range versions - 1 {
+			c.share(ino)
+			c.overwrite(ino, 1)
+		}
+		if old {
+			c.server(c.other(was)).more &^= wire.Families
+		}
+		c.server(was.Replicas[0].Server).die()
+		c.pass(repairDelay + time.Second)
+		with := map[chunk.Server]int{}
+		for _, s := range c.servers {
+			if s.conn.err == nil && len(s.copies) > 0 {
+				with[s.reg.Server] = len(s.copies)
+			}
+		}
+		c.wantStored(2 * versions)
+		if asked, orders := c.ordered(wire.KindFindKin), c.ordered(wire.KindReplicate)+c.ordered(wire.KindReplicateMany); old && asked > 0 {
+			t.Errorf("%d questions beside a chunkserver of an older version", asked)
+		} else if !old && (len(with) != 2 || orders != 1) {
+			t.Errorf("after %d orders the copies are on %v", orders, with)
+		}
+	}
+}

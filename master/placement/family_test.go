@@ -1,0 +1,141 @@
+package placement
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/status"
+)
+
+// versionBytes is the Member.Bytes of each of the hundred versions of a chunk, which differ by 4 KiB.
+const versionBytes = chunk.Size/100 + 4096
+
+func versionsFrom(first chunk.ID) (members []Member) {
+	for id := range chunk.ID(100) {
+		members = append(members, Member{first + id, versionBytes})
+	}
+	return members
+}
+
+// learn does what the master does with the first orders for a family on server 1, and returns those that follow.
+func (c *repairCase) learn(t *testing.T, orders []Order, members []Member) []Order {
+	t.Helper()
+	FamiliesOf(c.Placement).Learn(second, 1, members)
+	for _, o := range orders {
+		if !FamiliesOf(c.Placement).Withdraw(second, o.ID) {
+			t.Fatalf("%+v stands", o)
+		}
+	}
+	return c.Refill(second)
+}
+
+func (c *repairCase) lease(id chunk.ID, leased bool) {
+	w := c.files.chunks[id]
+	w.Leased = leased
+	c.files.chunks[id] = w
+	c.Changed(id)
+}
+
+func bytesOf(orders []Order) (sum uint64) {
+	for _, o := range orders {
+		sum += uint64(o.Size)
+	}
+	return sum
+}
+
+func TestFamilyIsRepairedInOneBatch(t *testing.T) {
+	c := newRepairCase(50, 4, chunk.Size)
+	c.add(100, 2, 1)
+	c.lease(100, true)
+	orders := c.learn(t, c.start(), versionsFrom(1))
+	if len(orders) != 99 || len(batchesOf(orders)) != 1 || orders[0].Family == 0 || bytesOf(orders) > chunk.Size+100*4096 {
+		t.Fatalf("%d orders in %d batches, of %d bytes", len(orders), len(batchesOf(orders)), bytesOf(orders))
+	}
+	if FamiliesOf(c.Placement).Withdraw(second, orders[0].ID) {
+		t.Fatal("an order that is made for the family is withdrawn")
+	}
+
+	// The version that was being written waits for the others, and follows them.
+	if c.lease(100, false); len(c.Refill(second)) > 0 {
+		t.Fatal("a member goes its own way")
+	}
+	for _, o := range orders {
+		c.Done(second, o.ID, status.OK)
+	}
+	c.lease(1, true)
+	last := c.Refill(second)
+	leased := func(k Copy) bool { return k.Chunk == 1 }
+	if len(last) != 1 || last[0].Server != orders[0].Server || len(last[0].Bases) != 98 ||
+		slices.ContainsFunc(last[0].Bases, leased) || last[0].Size != versionBytes {
+		t.Fatalf("after the others have gone to %v: %+v", orders[0].Server, last)
+	}
+}
+
+func TestFamilyKeepsToTheRules(t *testing.T) {
+	c := newRepairCase(4, 4, chunk.Size)
+	c.SetHost(1, "a")
+	c.SetHost(2, "a")
+	c.add(50, 2, 1)
+	c.add(25, 1, 1)
+	c.add(25, 1, 2) // its home is on the host of the other copy
+	orders := c.learn(t, c.start(), versionsFrom(1))
+	if len(orders) != 50 || len(batchesOf(orders)) != 1 || orders[0].Server <= 2 || bytesOf(orders) != chunk.Size {
+		t.Fatalf("%d orders in %d batches, of %d bytes: %+v", len(orders), len(batchesOf(orders)), bytesOf(orders), orders[0])
+	}
+}
+
+func TestFamilyLeavesADiskTogether(t *testing.T) {
+	c := newRepairCase(1, 2, chunk.Size)
+	disks := twoDisks(11, 12)
+	disks[0].Draining = true
+	c.Disks().Set(1, disks)
+	c.add(100, 1)
+	for id := range chunk.ID(100) {
+		c.Report(0, 1, []Copy{{Chunk: id + 1, Version: 1, Disk: 11}}, false)
+	}
+	orders := c.learn(t, c.start(), versionsFrom(1))
+	if len(orders) != 100 || len(batchesOf(orders)) != 1 || orders[0].Kind != Move {
+		t.Fatalf("%d orders in %d batches", len(orders), len(batchesOf(orders)))
+	}
+}
+
+// Rebalancing moves a family as a whole, or not at all.
+func TestBalanceMovesWholeFamilies(t *testing.T) {
+	const families = 40
+	f := newFleet(t, 1)
+	full, empty := f.add(4<<30, ""), f.add(4<<30, "")
+	for range families * 100 {
+		f.put(Want{Goal: 1}, versionBytes, full)
+	}
+	for id := chunk.ID(100); id <= families*100; id += 400 {
+		f.files.chunks[id] = Want{Version: 1, Min: 1, Goal: 1, Leased: true}
+	}
+	f.lead()
+	for n := range chunk.ID(families) {
+		FamiliesOf(f.Placement).Learn(f.now, full.id, versionsFrom(1+100*n))
+	}
+	f.wantEven(necessary(f.stores...), f.stores...)
+	moved := map[chunk.ID]int{}
+	for id := range empty.copies {
+		moved[(id-1)/100]++
+	}
+	for family, n := range moved {
+		if n != 100 {
+			t.Errorf("of family %d, %d have moved", family, n)
+		}
+	}
+}
+
+func TestFamiliesAreForgotten(t *testing.T) {
+	c := newRepairCase(1, 1, chunk.Size)
+	fs := FamiliesOf(c.Placement)
+	fs.Learn(0, 1, versionsFrom(1))
+	fs.Learn(0, 1, versionsFrom(51))
+	if f := fs.byChunk[1]; f != fs.byChunk[150] || len(f.members) != 150 {
+		t.Fatalf("two that overlap have become %+v", f)
+	}
+	if c.Next(familyTime); len(fs.byChunk)+len(fs.byAge) > 0 {
+		t.Errorf("%d members are left", len(fs.byChunk))
+	}
+}
