@@ -28,6 +28,7 @@ type serverHost struct {
 	stalled bool                       // the disk
 	ballast bool                       // something else takes up half of the disk
 	left    map[chunk.ID]chunk.Version // what the store had when the last process ended
+	deleted int                        // replicas, by orders
 
 	// As the operator wants it.
 	labels  class.Labels
@@ -92,12 +93,8 @@ func (h *serverHost) start() {
 
 func (h *serverHost) openStore() *segment.Manual {
 	w, d := h.w, h.disk
-	size, limit := uint32(512<<10), uint64(256<<20)
-	if w.plan.room != 0 {
-		size, limit = 128<<10, w.plan.room
-	}
 	store, err := segment.OpenManual(segment.Config{
-		Disk: d, SegmentSize: size, ContainerSegments: 8, Limit: limit, Metrics: set,
+		Disk: d, SegmentSize: 512 << 10, ContainerSegments: 8, Limit: cmp.Or(w.plan.room, 256<<20), Metrics: set,
 		Log:        w.Log.With("host", h.name),
 		IndexCache: int64(h.id%2) * 64, // every other one keeps hardly a map in memory
 		Create:     &segment.Identity{Disk: uint64(h.id), Server: h.id},

@@ -22,7 +22,8 @@ type site struct {
 	ledger  ledger
 	classes []safety // that the run uses
 	named   int      // files
-	crowded bool     // disks may be too full for a write
+
+	recoveries int // of masters, in all histories
 }
 
 // disaster is something that strikes a cluster at rest, with what the operator does about it.
@@ -32,13 +33,24 @@ type disaster struct {
 	small  bool // it needs small disks, and a run of its own
 }
 
-const kindsOfDisaster = 4
+const kindsOfDisaster = 15
 
 var disasters = [kindsOfDisaster]disaster{
 	{name: "blackouts", strike: (*site).loseAllPower},
+	{name: "masters set back", strike: (*site).setBackMasters},
+	{name: "backups restored", strike: (*site).restoreBackup},
+	{name: "chunkservers set back", strike: (*site).setBackServer},
+	{name: "all copies damaged", strike: (*site).damageAllCopies},
+	{name: "blocks lost", strike: (*site).loseBlock},
+	{name: "old parts back", strike: (*site).returnOldPart},
 	{name: "racks lost", strike: (*site).loseRack},
 	{name: "hosts lost", strike: (*site).loseHosts},
 	{name: "shared chunks lost", strike: (*site).loseSharedChunk},
+	{name: "truncations", strike: (*site).truncateFiles},
+	{name: "snapshots moved", strike: (*site).moveSnapshots},
+	{name: "full of overlays", strike: (*site).fillWithOverlays, small: true},
+	{name: "full and truncated", strike: (*site).fillAndTruncate, small: true},
+	{name: "coded for space", strike: (*site).codeForSpace, small: true},
 }
 
 // DisasterStats counts the disasters of a run.
@@ -82,6 +94,7 @@ const (
 	longestRun = 1000_000 * seed.Ms
 	patience   = 40_000 * seed.Ms  // for a call of a program
 	restLimit  = 150_000 * seed.Ms // for the cluster: orders are repeated after a minute, and some copies kept as long
+	strayTime  = 70_000 * seed.Ms  // by then a master has deleted a copy that it takes for that of a freed chunk
 	noticed    = 1000 * seed.Ms    // by then the master knows of a chunkserver that has gone or come
 )
 

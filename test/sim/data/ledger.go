@@ -22,7 +22,8 @@ type record struct {
 	base   uint64 // where its chunk begins
 	data   []byte // from there on; it is replaced, never changed
 	family *family
-	kept   *open // by a program, for further writes; nil: it is closed
+	chunk  chunk.ID // in a backup: as the tree has it
+	kept   *open    // by a program, for further writes; nil: it is closed
 
 	own   [][]byte // all that data has been, also in the files that this one is a snapshot of
 	vague bool     // it may have any size, and any of its own bytes or zeros
@@ -31,9 +32,9 @@ type record struct {
 
 // family is what a file and its snapshots have in common. They may share stored blocks.
 type family struct {
-	ruined   []int    // blocks that were damaged in all copies
-	versions [][]byte // of all its files
-	everCode bool     // one of them has had a class with a code, which ends the sharing between versions
+	ruined   []int                 // blocks that were damaged in all copies
+	written  map[chunk.ID][][]byte // what its files have had after each write, by the chunk that took it
+	everCode bool                  // one of them has had a class with a code, which ends the sharing between versions
 }
 
 func (r *record) String() string { return fmt.Sprintf("file %q (%d, %v)", r.name, r.ino, r.class) }
@@ -48,7 +49,6 @@ func blockOf(data []byte, block int) []byte {
 // become notes new contents.
 func (r *record) become(data []byte) {
 	r.data, r.own = data, append(slices.Clip(r.own), data)
-	r.family.versions = append(r.family.versions, data)
 }
 
 // resized returns a copy of the data with another length.
@@ -66,7 +66,8 @@ func (l ledger) clone() (copied ledger) {
 }
 
 // since returns what must be true when the metadata is that of an earlier ledger again: a file that was changed or
-// removed meanwhile may be lost, and each other one is as it was.
+// removed meanwhile may be lost, and each other one is as it was. If such a file has left its chunk to a snapshot, that
+// was written in place, and the file comes back with those bytes: docs/operating/recovery.md names that limit.
 func (l ledger) since(then ledger) ledger {
 	then = then.clone()
 	for _, old := range then {
@@ -74,11 +75,12 @@ func (l ledger) since(then ledger) ledger {
 		if i >= 0 {
 			old.vague, old.lost = old.vague || l[i].vague, old.lost || l[i].lost
 		}
-		if i < 0 || len(l[i].own) != len(old.own) {
-			old.vague, old.lost = true, true
+		if i >= 0 && len(l[i].own) == len(old.own) {
+			continue
 		}
-		if i >= 0 {
-			old.own = slices.Concat(old.own, l[i].own[min(len(old.own), len(l[i].own)):])
+		old.vague, old.lost = true, true
+		if old.own = slices.Concat(old.own, old.family.written[old.chunk]); i >= 0 {
+			old.own = append(old.own, l[i].own...)
 		}
 	}
 	return then
@@ -108,8 +110,8 @@ func (s *site) readFile(f *file, r *record) error {
 	if err := f.enter(inode.R); err != nil {
 		return err
 	}
-	defer f.leave(inode.R)
 	size := int(max(f.attr.Size, r.base) - r.base)
+	f.leave(inode.R)
 	if size != len(r.data) && !r.vague {
 		s.Failf("%v has %d bytes, and must have %d", r, size, len(r.data))
 	}
@@ -133,8 +135,12 @@ func (s *site) readFile(f *file, r *record) error {
 	return nil
 }
 
-// fetchOnce is fetch that gives up when neither the cached location serves nor a fresh one.
+// fetchOnce is a read that gives up when neither the cached location serves nor a fresh one.
 func (f *file) fetchOnce(at uint64, p []byte) error {
+	if err := f.enter(inode.R); err != nil {
+		return err
+	}
+	defer f.leave(inode.R)
 	index, off := uint32(at/chunk.Size), uint32(at%chunk.Size)
 	for range 2 {
 		loc, hole, err := f.locate(index)

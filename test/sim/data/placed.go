@@ -120,7 +120,7 @@ func (w *world) holders(k *state.ChunkInfo) (list []*serverHost) {
 
 // checkDelete is called before a chunkserver deletes chunks for an order that a master has sent.
 func (w *world) checkDelete(h *serverHost, ids []chunk.ID, sent era) {
-	if w.plan.ruinous { // a copy of the current version may be damaged, or set back
+	if h.deleted += len(ids); w.plan.ruinous { // a copy of the current version may be damaged, or set back
 		return
 	}
 	for _, id := range ids {

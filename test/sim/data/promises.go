@@ -8,8 +8,10 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/internal/stripe"
 	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -95,7 +97,8 @@ func (at *stored) survives(lost hostSet) bool {
 	for _, part := range at.parts {
 		left += min(1, (part &^ lost).len())
 	}
-	return left >= int(at.stripe.K) && (at.ID == 0 || at.Bare || at.copies&^lost != 0)
+	unwritten := at.ID == 0 || at.Bare || at.Fresh && at.copies == 0
+	return left >= int(at.stripe.K) && (unwritten || at.copies&^lost != 0)
 }
 
 // holders are those that have anything of the chunk.
@@ -169,22 +172,25 @@ func (s *site) awaitSafe() {
 // awaitRest waits until, beyond that, the disks have only what files need. Then all copies must be right.
 func (s *site) awaitRest() {
 	s.awaitSafe()
-	s.await(func() string { return cmp.Or(s.unsafe(s.possible), s.misshapen(), s.wrongCopy()) })
+	s.await(func() string {
+		s.removeUnknown()
+		return cmp.Or(s.unsafe(s.possible), s.misshapen(), s.wasted(), s.wrongCopy())
+	})
 	s.checkStatus()
 	s.compare()
 }
 
-// sharers lists the files that have a chunk.
-func (s *site) sharers(id chunk.ID) ledger {
-	return slices.DeleteFunc(slices.Clone(s.ledger), func(r *record) bool { return s.stored(r).ID != id })
-}
-
 // misshapen describes a chunk that the cluster has still to work on; "": there is none.
 func (s *site) misshapen() string {
+	sharers := map[chunk.ID]ledger{}
+	for _, r := range s.ledger {
+		id := s.stored(r).ID
+		sharers[id] = append(sharers[id], r)
+	}
 	for _, r := range s.ledger {
 		at, how := s.stored(r), ""
 		most, alike, codable := 0, true, true
-		for _, o := range s.sharers(at.ID) {
+		for _, o := range sharers[at.ID] {
 			most, alike = max(most, o.class.losses()+1), alike && o.class == r.class
 			codable = codable && s.fits(o.class)
 		}
@@ -241,11 +247,37 @@ type storedBlock struct {
 	head  string // its first bytes, which no other block has
 }
 
-// Beside its bytes a block costs its checksum and an entry of the log, and a parity part has a table of checksums.
+// What a store needs beside the bytes of files.
 const (
-	blockCost = pageSize + 128
-	tableCost = 2 * blockCost
+	blockCost  = pageSize + 128 // with its checksum and an entry of the log
+	tableCost  = 2 * blockCost  // the checksums behind a parity part
+	recordCost = 512            // the entries of a chunk, a note or an origin, also of one that was deleted
 )
+
+// needed returns the chunks and parts that files have on a chunkserver, with the bytes for each part, and those for all.
+func (s *site) needed(on hostSet) (ids map[chunk.ID]int, total int) {
+	ids, blocks := map[chunk.ID]int{}, map[storedBlock]bool{}
+	for _, r := range s.ledger {
+		at := s.stored(r)
+		for block := 0; block < r.blocks() && at.copies&on != 0 && !at.Bare; block++ {
+			p := blockOf(r.data, block)
+			b := storedBlock{block: block, head: string(p[:min(len(p), 8)])}
+			if r.family.everCode || len(p) < pageSize || p[pageSize-1] == 0 { // a store counts a cut block for each chunk
+				b.under = at.ID
+			}
+			ids[at.ID], blocks[b] = 0, true
+		}
+		for part, holders := range at.parts {
+			if id := at.stripe.IDs[part]; holders&on != 0 {
+				ids[id] = max(ids[id], partCost(at.stripe.Geometry, part, r.blocks()))
+			}
+		}
+	}
+	for _, cost := range ids {
+		total += cost
+	}
+	return ids, total + len(blocks)*blockCost
+}
 
 // wasted describes a disk that has more than the files need of it; "": there is none.
 func (s *site) wasted() string {
@@ -253,36 +285,31 @@ func (s *site) wasted() string {
 		if h.run == nil {
 			continue
 		}
-		blocks, parts := map[storedBlock]bool{}, map[chunk.ID]int{}
-		for _, r := range s.ledger {
-			at := s.stored(r)
-			for block := 0; block < r.blocks() && at.copies&(1<<i) != 0; block++ {
-				p := blockOf(r.data, block)
-				b := storedBlock{block: block, head: string(p[:min(len(p), 8)])}
-				if r.family.everCode {
-					b.under = at.ID
-				}
-				blocks[b] = true
+		ids, need := s.needed(1 << i)
+		space, strays := h.run.store.Space(), 0
+		h.run.store.Chunks(func(id chunk.ID, _ segment.Info) bool {
+			if _, ok := ids[id]; !ok && !replica.IsNote(id) {
+				strays++
 			}
-			for part, holders := range at.parts {
-				if id := at.stripe.IDs[part]; holders&(1<<i) != 0 {
-					parts[id] = max(parts[id], partCost(at.stripe.Geometry, part, r.blocks()))
-				}
-			}
-		}
-		need := len(blocks) * blockCost
-		for _, cost := range parts {
-			need += cost
-		}
-		if space := h.run.store.Space(); space.Used > uint64(need+slack) {
-			return fmt.Sprintf("%s uses %d bytes for %d chunks, and the files need %d", h, space.Used, space.Chunks, need)
+			return true
+		})
+		if need += (int(space.Chunks) + h.deleted) * recordCost; strays > 0 || space.Used > uint64(need) {
+			return fmt.Sprintf("%s uses %d bytes, and the files need %d; they do not need %d of these: %v",
+				h, space.Used, need, strays, h.inventory())
 		}
 	}
 	return ""
 }
 
-// slack is what a disk may have beyond that: the notes of writers.
-const slack = pageSize
+// inventory lists what a running chunkserver has.
+func (h *serverHost) inventory() (list []string) {
+	h.run.store.Chunks(func(id chunk.ID, info segment.Info) bool {
+		list = append(list, fmt.Sprintf("%v v%d: %d", id, info.Version, info.Length))
+		return true
+	})
+	slices.Sort(list)
+	return list
+}
 
 // partCost is the space for a part of a chunk of so many blocks.
 func partCost(g stripe.Geometry, part, blocks int) int {

@@ -9,6 +9,7 @@ import (
 	"github.com/varvefs/varve/engine/sim"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/journal"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/sim/disk"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
@@ -57,6 +58,7 @@ func (s *site) backUp() *backup {
 		b.dirs = append(b.dirs, h.disk.Copy())
 	}
 	for _, r := range b.ledger { // a size that only the replicas' notes have is not in the backup
+		r.chunk = s.stored(r).ID
 		r.vague = r.vague || s.truth.attr(r.ino).Size != r.base+uint64(len(r.data))
 		r.lost = r.lost || r.vague
 	}
@@ -112,6 +114,7 @@ func (s *site) recoverMaster(epoch uint64) {
 	}
 	h := s.masters[0]
 	s.masters = s.masters[:1]
+	s.recoveries++
 	s.Notef("%s is recovered, with an epoch above %d", h, epoch)
 	if _, err := journal.SurviveManual(journal.Config{Files: h.disk, Log: s.Log}, epoch); err != nil {
 		s.Failf("recover %s: %v", h, err)
@@ -119,12 +122,45 @@ func (s *site) recoverMaster(epoch uint64) {
 	s.startMasters()
 }
 
-// followAdvice recovers the master if status says so. Once must be enough.
+// followAdvice recovers the master while status says so. That takes one recovery more than the lost history has had.
 func (s *site) followAdvice() {
-	if epoch, advised := s.recoveryAdvised(); advised {
-		s.recoverMaster(epoch)
-		if _, advised := s.recoveryAdvised(); advised {
+	for left := s.recoveries + 1; ; left-- {
+		epoch, advised := s.recoveryAdvised()
+		if !advised {
+			return
+		}
+		if left == 0 {
 			s.Failf("after the recovery that it has advised, status says: %q", s.status().Problems)
+		}
+		s.recoverMaster(epoch)
+	}
+}
+
+// removeUnknown is 'varve unknown --remove', if a recovered master counts such chunks.
+func (s *site) removeUnknown() {
+	if s.truth.st.Leapt() != 0 && s.status().Chunks.Unknown > 0 {
+		_, err := order[wire.UnknownReply](s.tool, wire.AskUnknown, &wire.UnknownArgs{Remove: true})
+		s.tool.expect(err, status.Again, status.Busy)
+	}
+}
+
+// madeSince lists what the disks have of the files that owe nothing to those of an earlier ledger.
+func (s *site) madeSince(then ledger) (list []piece) {
+	for _, r := range s.ledger {
+		if !slices.ContainsFunc(then, func(old *record) bool { return old.family == r.family }) {
+			list = append(list, s.pieces(r)...)
+		}
+	}
+	return list
+}
+
+// checkKept makes sure that a master does not delete by itself what it does not know.
+func (s *site) checkKept(unknown []piece) {
+	unknown = slices.DeleteFunc(unknown, func(p piece) bool { return p.h.version(p.id) == 0 }) // by an earlier order
+	s.Sleep(strayTime)
+	for _, p := range unknown {
+		if p.h.version(p.id) == 0 {
+			s.Failf("%s has deleted chunk %v, which the master does not know", p.h, p.id)
 		}
 	}
 }
@@ -160,10 +196,13 @@ func (s *site) restoreBackup() {
 	for again := true; again; again = s.One(6) {
 		s.goOn()
 		b.ledger = s.ledger.since(b.ledger)
+		unknown := s.madeSince(b.ledger)
 		s.putBack(b)
 		s.ledger = b.ledger.clone()
 		s.recoverMaster(0)
-		s.followAdvice()
+		if s.followAdvice(); len(unknown) > 0 && s.One(3) {
+			s.checkKept(unknown)
+		}
 		s.newFile(s.anyClass(anyForm), s.fileBlocks())
 		s.checkFiles()
 		s.removeSpoilt()
@@ -181,7 +220,11 @@ func (s *site) setBackMasters() {
 	if trashed != nil {
 		s.untrash(trashed)
 	}
-	s.newFile(s.anyClass(anyForm), s.fileBlocks())
+	if s.One(2) {
+		s.newFile(s.anyClass(anyForm), s.fileBlocks())
+	} else {
+		s.setTrashTime(pick(s.world, s.ledger), 0) // a change of which the chunkservers may have no trace but its mark
+	}
 	s.goOn()
 	s.Sleep(noticed)
 	newer := s.backUp()

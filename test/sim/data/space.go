@@ -40,7 +40,7 @@ func (s *site) moveSnapshots() {
 }
 
 const (
-	smallDisk = 20 * 128 << 10 // of which a store gives about a MiB to data
+	smallDisk = 17 * 512 << 10 // a store gives 3 MB of that to data, and has room for two parts to reclaim space
 	rowBlocks = 2 * stripe.Unit / pageSize
 )
 

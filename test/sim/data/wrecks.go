@@ -4,7 +4,6 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine/sim"
 	"github.com/varvefs/varve/status"
-	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -49,13 +48,19 @@ func (s *site) scrub() {
 	}
 }
 
-// damageAllCopies damages each copy or part of a file, all in different blocks. So nothing is lost.
+// damageAllCopies damages each copy or part of a file, and no block more often than the file and its snapshots survive.
 func (s *site) damageAllCopies() {
 	s.awaitSafe()
 	r := pick(s.world, s.ledger)
-	list := s.pieces(r)
-	for i, block := range s.Rng.Perm(max(len(list), min(r.blocks(), 8)))[:len(list)] {
-		s.flip(list[i].h, list[i].id, block)
+	list, often := s.pieces(r), r.class.losses()
+	for _, o := range s.ledger {
+		if o.family == r.family {
+			often = min(often, s.possible(o.class).Hosts)
+		}
+	}
+	blocks := s.Rng.Perm(max(len(list), min(r.blocks(), 8)))
+	for i, p := range list {
+		s.flip(p.h, p.id, blocks[i/often])
 	}
 	if s.One(2) {
 		s.scrub()
@@ -204,10 +209,11 @@ func (s *site) returnOldPart() {
 	s.condemn(gone)
 	r.lost = false
 	s.destroy(s.members(gone))
+	s.Sleep(noticed) // before, the old part is one too many for all that the master can know
 	s.pause()
 	away.powerOn()
 	if s.pause(); s.One(8) {
-		s.Sleep(70_000 * seed.Ms) // parts that are in no stripe are kept for a minute
+		s.Sleep(strayTime)
 	}
 	s.checkFiles()
 	s.writeOff(gone, true)
