@@ -529,6 +529,11 @@ func (s *fakeChunkd) serve(_ *link.Conn, r *link.Request) {
 		r.Reply(nil, nil, nil)
 		return
 	}
+	if reply, ok := map[wire.Kind]wire.Message{wire.KindFindKin: &wire.KinReply{}, wire.KindTrimMany: nil}[r.Kind]; ok {
+		r.Free() // it has no bytes to share or to trim
+		r.Reply(reply, nil, nil)
+		return
+	}
 	m := map[wire.Kind]wire.Message{
 		wire.KindDelete: &wire.Delete{}, wire.KindSetVersion: &wire.SetVersion{},
 		wire.KindReplicate: &wire.Replicate{}, wire.KindDigest: &wire.Digest{}, wire.KindLead: &wire.Lead{}, wire.KindReadNote: &wire.ReadNote{},
