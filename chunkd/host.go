@@ -10,6 +10,7 @@ import (
 	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -93,6 +94,9 @@ func (d orderDisk) Delete(ids []chunk.ID) error {
 }
 
 func (d orderDisk) Clone(m *wire.Clone) error {
+	if m.Replace && d.h.s.damageOf(m.From) == lostWrites { // bad blocks show again in the clone, but not that
+		return status.Errorf(status.Corrupt, "chunk %v may lack writes", m.From)
+	}
 	if m.Replace {
 		return d.check(segment.Repair{Store: d.store}.CloneOver(m.From, m.Version, m.To, m.ToVersion))
 	}

@@ -22,7 +22,7 @@ func (s *Store) Clone(from chunk.ID, fromVersion chunk.Version, to chunk.ID, toV
 }
 
 // CloneOver is Store.Clone for a clone that takes the place of any chunk with its number, in one step. The caller deletes
-// the other chunk then, so it may have the chunk.ReclaimRoom.
+// the other chunk then, so it may have the chunk.ReclaimRoom, and the damage of that chunk.
 func (r Repair) CloneOver(from chunk.ID, fromVersion chunk.Version, to chunk.ID, toVersion chunk.Version) error {
 	return clone(r.Store, from, fromVersion, to, toVersion, true)
 }
@@ -102,7 +102,7 @@ func (s *Store) beginClone(
 			return nil, status.Errorf(status.NoChunk, "chunk %v", from)
 		case r.version != fromVersion:
 			return nil, status.Errorf(status.StaleVersion, "chunk %v has version %d, not %d", from, r.version, fromVersion)
-		case r.flags&recDamaged != 0:
+		case r.flags&recDamaged != 0 && !over:
 			return nil, status.Errorf(status.Corrupt, "chunk %v: not cloned", from)
 		case s.opened.doubts(from):
 			return nil, status.Errorf(status.Again, "chunk %v is doubted", from)

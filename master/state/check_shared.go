@@ -57,7 +57,7 @@ func (c *checker) aliases() error {
 		switch noted := k.uses&mixedGoals != 0; {
 		case aliases > 0 && s.leaseOf(slot) != 0:
 			return fmt.Errorf("chunk %s is shared and under a lease", k.number(slot))
-		case mixed && !noted || noted && aliases == 0:
+		case mixed && !noted || noted && aliases == 0 && len(s.terms.list) == 0:
 			return fmt.Errorf("chunk %s: mixed goals are %v, noted %v", k.number(slot), mixed, noted)
 		}
 	}

@@ -75,6 +75,9 @@ func (s *State) putAside(slot uint32) bool {
 	}
 	s.put(slot, s.copying.aside(s, s.placeOf(slot)))
 	s.addChunk(slot)
+	if s.aliasOf(slot) == 0 && s.anAlias(slot) == 0 {
+		unshared(s, slot)
+	}
 	ClassesOf(s).setAside(slot)
 	return true
 }

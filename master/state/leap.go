@@ -45,6 +45,7 @@ func (o *Leap) apply(s *State, _ *Entry, _ *Result) {
 	}
 	s.head.leapt, s.head.floor = o.Epoch, min(most, maxUses-leapUses)+leapUses
 	s.head.session += leapSessions
+	s.terms.parted = s.terms.granted
 }
 
 // Adopt gives a chunk that nobody writes the version of its copies, which a writer of the

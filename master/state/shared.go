@@ -23,7 +23,8 @@ const (
 	// it has a detailRec, of version 0, whose lease is the aliasRec.
 	onlyAlias = 1 << 31
 
-	// mixedGoals marks the chunkRec.uses of a chunk whose files may have different classes.
+	// mixedGoals marks the chunkRec.uses of a chunk whose files may have different classes. Without an alias it
+	// means WasShared.
 	mixedGoals = 1 << 31
 )
 
@@ -139,6 +140,9 @@ func (s *State) replace(p place, slot uint32) {
 
 // newAlias makes an alias of a chunk for a place, whose tree is the caller's.
 func (s *State) newAlias(of uint32, p place) uint32 {
+	if s.chunks.at(of).uses&mixedGoals != 0 && s.anAlias(of) == 0 {
+		s.chunks.mut(of).uses &^= mixedGoals
+	}
 	slot, rec := s.chunks.alloc(), s.aliases.alloc()
 	s.aliases.mut(rec).chunk = of
 	k := s.chunks.mut(slot)
@@ -176,10 +180,25 @@ func (s *State) unalias(slot uint32) uint32 {
 	}
 	d.version = 1
 	s.setDetail(slot, d)
-	if s.chunks.at(a.chunk).uses&mixedGoals != 0 && s.anAlias(a.chunk) == 0 {
-		s.chunks.mut(a.chunk).uses &^= mixedGoals
+	if s.anAlias(a.chunk) == 0 {
+		unshared(s, a.chunk)
 	}
 	return a.chunk
+}
+
+// unshared is for a chunk that other files have had, and no longer have. Changelogs without terms do not mark it.
+func unshared(s *State, slot uint32) {
+	if len(s.terms.list) > 0 {
+		s.mixGoals(slot)
+	} else if s.chunks.at(slot).uses&mixedGoals != 0 {
+		s.chunks.mut(slot).uses &^= mixedGoals
+	}
+}
+
+// WasShared reports whether one file has a chunk that others have had under the same number.
+func WasShared(s *State, id chunk.ID) bool {
+	slot := s.chunkOf(id)
+	return slot != 0 && s.chunks.at(slot).uses&mixedGoals != 0 && s.anAlias(slot) == 0
 }
 
 // release lets a file's slot for a chunk go that others have, or want, too; false: nobody else has its bytes. The file's

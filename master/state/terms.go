@@ -49,6 +49,8 @@ type termTable struct {
 	leapt     uint64 // header.leapt when that began
 	recovered int64  // when the last term began that a recovery had prepared; 0: none has
 	forgotten uint64 // header.leapt at the last ForgetUnknown
+	granted   int64  // when a chunk last got a number or a lease
+	parted    int64  // granted at the last Leap
 }
 
 // Fields encodes and decodes.
@@ -62,6 +64,8 @@ func (t *termTable) Fields(c *codec.Codec) {
 	c.U64(&t.leapt)
 	c.I64(&t.recovered)
 	c.U64(&t.forgotten)
+	c.I64(&t.granted)
+	c.I64(&t.parted)
 }
 
 // Terms is the part of a State that knows under which leaders its changelog was written, and so whether a chunkserver
@@ -131,12 +135,20 @@ func (t Terms) Judge(m chunk.Mark, end uint64) Standing {
 
 // grant notes that a chunk has got a number or a lease.
 func (t Terms) grant() {
-	if list := t.s.terms.list; len(list) > 0 && !list[len(list)-1].granted {
-		list = slices.Clone(list)
-		list[len(list)-1].granted = true
-		t.s.terms.list = list
+	table := &t.s.terms
+	last := len(table.list) - 1
+	if last < 0 {
+		return
+	}
+	if table.granted = t.s.head.time; !table.list[last].granted {
+		table.list = slices.Clone(table.list)
+		table.list[last].granted = true
 	}
 }
+
+// Parted returns when a chunk got a number or a lease last before the last Leap. What was made earlier is not of the
+// history that the Leap has left behind.
+func (t Terms) Parted() int64 { return t.s.terms.parted }
 
 // Recovered returns when a master last began to lead on a directory that an operator had recovered; 0: never.
 func (t Terms) Recovered() int64 { return t.s.terms.recovered }

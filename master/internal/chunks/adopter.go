@@ -21,12 +21,12 @@ type Adopter struct {
 	servers  *Servers
 	orders   *orders
 	replicas *Replicas
-	health   *Health
 	recovery *Recovery
 	recoder  *recoder
 
 	search   *search   // nil: none is under way
-	searched uint64    // health.changes when the last one began, plus 1
+	searched occasion  // of the last one
+	failures int       // of the searches on that occasion
 	retry    time.Time // when it is repeated all the same; zero: it has not failed
 	adopted  uint64
 
@@ -36,31 +36,48 @@ type Adopter struct {
 // search is one walk through the unknown chunks.
 type search struct {
 	at      uint64
+	present bool // see occasion
 	walked  bool
+	failed  bool
 	ready   []*successor
 	written map[position]*successor
 	running int // adoptions and questions
 }
 
 const (
-	searchStep  = 8192 // places of the table in one round of questions
-	searchBatch = 512  // chunks in one question
-	maxAdopting = 64
-	searchRetry = 30 * time.Second
+	searchStep  = 16384 // places of the table in one round of questions
+	searchBatch = 512   // chunks in one question
+	perServer   = 16    // adoptions under way for each chunkserver
+
+	searchRetry     = 10 * time.Second // doubles with each failure, up to retryMost
+	awaitedFailures = 3
 )
 
-func newAdopter(r *recoder, health *Health, recovery *Recovery) *Adopter {
+func newAdopter(r *recoder, recovery *Recovery) *Adopter {
 	a := &Adopter{
-		term: r.term, servers: r.orders.servers, orders: r.orders, replicas: r.replicas, health: health,
-		recovery: recovery, recoder: r,
+		term: r.term, servers: r.orders.servers, orders: r.orders, replicas: r.replicas, recovery: recovery, recoder: r,
 	}
-	recovery.searching = a.Searching
+	r.replicas.searching = a.Searching
 	return a
 }
 
-// Searching reports whether a chunk that is missing may yet be found among the unknown ones.
+// Searching reports whether a chunk that is missing is likely yet to be found among the unknown ones. Searches that
+// fail are repeated, but after some of them nothing waits for that any more.
 func (a *Adopter) Searching() bool {
-	return a.search != nil || a.worthwhile() && (a.searched != a.health.changes+1 || !a.retry.IsZero())
+	if !a.worthwhile() {
+		return a.search != nil
+	}
+	return a.searched != a.occasion() || a.failures < awaitedFailures && (a.search != nil || !a.retry.IsZero())
+}
+
+// occasion is what a search depends on: another may find more when that has changed.
+type occasion struct {
+	reports uint64 // that chunkservers have completed, plus 1
+	present bool   // no chunkserver and no disk is away
+}
+
+func (a *Adopter) occasion() occasion {
+	return occasion{a.servers.reports + 1, !a.servers.Missing() && a.recovery.disks.Away() == 0}
 }
 
 func (a *Adopter) worthwhile() bool {
@@ -76,11 +93,16 @@ func (a *Adopter) worthwhile() bool {
 func (a *Adopter) tick() {
 	a.adoptVersions()
 	reporting := func(s *server) bool { return s.connected() && !s.reported }
-	if a.search != nil || !a.Searching() || a.replicas.counting || !a.replicas.warm || a.host.InGrace() ||
-		a.servers.count(reporting) > 0 || a.searched == a.health.changes+1 && a.host.Now().Before(a.retry) {
+	if a.search != nil || !a.worthwhile() || a.replicas.counting || !a.replicas.warm || a.host.InGrace() ||
+		a.servers.count(reporting) > 0 {
 		return
 	}
-	a.search, a.searched, a.retry = &search{written: map[position]*successor{}}, a.health.changes+1, time.Time{}
+	if now := a.occasion(); now != a.searched {
+		a.searched, a.failures = now, 0
+	} else if a.retry.IsZero() || a.host.Now().Before(a.retry) {
+		return
+	}
+	a.search, a.retry = &search{written: map[position]*successor{}, present: a.searched.present}, time.Time{}
 	a.step()
 }
 
@@ -94,14 +116,14 @@ func (a *Adopter) adoptVersions() {
 		if c, ok := a.host.State().Chunk(id); ok && a.recovery.mayAdopt(&c.ChunkSlot) {
 			a.recovery.Start(id)
 		}
-		return a.recovery.Len() < maxAdopting
+		return a.recovery.Len() < perServer*a.servers.Len()
 	})
 }
 
 // step starts adoptions, or when there are none left goes on with the walk.
 func (a *Adopter) step() {
 	s := a.search
-	for len(s.ready) > 0 && s.running < maxAdopting {
+	for len(s.ready) > 0 && s.running < perServer*a.servers.Len() {
 		k := s.ready[0]
 		s.ready, s.running = s.ready[1:], s.running+1
 		a.host.Later(func() { a.adopt(k) })
@@ -115,7 +137,9 @@ func (a *Adopter) step() {
 		s.written = nil
 		a.step()
 	default:
-		a.search = nil
+		if a.search = nil; s.failed {
+			a.retry, a.failures = a.host.Now().Add(min(searchRetry<<min(a.failures, 12), retryMost)), a.failures+1
+		}
 		a.log.Info("the search among the unknown chunks has ended", "adopted so far", a.adopted)
 		a.recovery.Retry()
 	}
@@ -123,9 +147,7 @@ func (a *Adopter) step() {
 
 // done follows an adoption, or a round of questions.
 func (a *Adopter) done(err error) {
-	if err != nil {
-		a.retry = a.host.Now().Add(searchRetry)
-	}
+	a.search.failed = a.search.failed || err != nil
 	a.search.running--
 	a.step()
 }

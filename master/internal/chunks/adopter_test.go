@@ -19,6 +19,7 @@ func originCluster(t *testing.T, servers int, rules ...string) *cluster {
 	for _, s := range c.servers {
 		s.more |= wire.Origins
 	}
+	c.pass(tick) // the term is logged
 	return c
 }
 
@@ -50,9 +51,11 @@ func (c *cluster) restore(backup *state.State) {
 	alive := slices.DeleteFunc(slices.Clone(c.servers), func(s *fakeServer) bool { return s.conn.err != nil })
 	c.host.Depose()
 	c.stepDown()
+	c.host.Advance(time.Second)
 	c.host.Host.State, c.host.epoch = backup, c.host.epoch+1000
 	c.host.Apply(&state.Leap{Epoch: c.host.epoch})
 	c.lead()
+	c.Rollback.Recover()
 	c.follow(&state.DropParts{Parts: c.Rollback.LostReservations()})
 	for _, s := range alive {
 		s.join()
@@ -159,10 +162,66 @@ func TestRestoreGivesNoFileTheBytesOfAnother(t *testing.T) {
 		c.server(r.Server).copies[newest.Chunk].writes = 77
 	}
 	c.lose(old)
+	backup.Apply(&state.Entry{Time: c.host.Now().Add(time.Second).UnixNano(), Op: &state.SetAttr{Ino: ino, Valid: inode.SetMode}})
 	c.restore(backup)
 	loc := c.first(ino)
 	if len(loc.Replicas) != 2 || c.server(loc.Replicas[0].Server).copies[loc.Chunk].writes != 77 || c.readable(snapshot) {
 		t.Fatalf("the file has %+v, its snapshot %+v", loc, c.first(snapshot))
+	}
+}
+
+// The last file that has a chunk does not write it under the number that a backup gives to others, too.
+func TestRestoreAfterAllSharersHaveWritten(t *testing.T) {
+	for _, sharedBefore := range []bool{true, false} {
+		c := originCluster(t, 3, "2", "2")
+		a, b := c.written(fileSize), c.emptyFile()
+		share := func() { c.follow(&state.Share{From: a, To: b, Count: 1, Size: fileSize}) }
+		if sharedBefore {
+			share()
+		}
+		backup := c.backup()
+		if c.pass(time.Second); !sharedBefore {
+			share()
+		}
+		for _, ino := range []inode.Ino{a, b} {
+			loc := c.overwrite(ino, 4096)
+			for _, r := range loc.Replicas {
+				c.server(r.Server).copies[loc.Chunk].writes = uint64(ino)
+			}
+		}
+		c.pass(time.Second)
+		c.wantStored(4)
+		c.restore(backup)
+		for _, ino := range []inode.Ino{a, b} {
+			if ino == b && !sharedBefore {
+				continue
+			}
+			if loc := c.first(ino); len(loc.Replicas) == 0 || c.server(loc.Replicas[0].Server).copies[loc.Chunk].writes != uint64(ino) {
+				t.Errorf("shared before the backup: %t; inode %d has %+v", sharedBefore, ino, loc)
+			}
+		}
+	}
+}
+
+// A successor that cannot be cloned does not keep the operator waiting for ever, and is adopted when it can.
+func TestSearchThatFailsEnds(t *testing.T) {
+	c := originCluster(t, 3, "2", "2")
+	ino := c.written(fileSize)
+	backup := c.backup()
+	c.defineRoot("2", "ec(2,1)")
+	c.pass(stripeDelay + 2*time.Second)
+	c.hold(wire.KindClone)
+	if c.restore(backup); !c.Adopter.Searching() || c.first(ino).Gone {
+		t.Fatal("it does not search, or readers do not wait for that")
+	}
+	_, err := c.salvage(ino)
+	wantCode(t, "filerepair during the search", err, status.Again)
+	if c.pass(10 * time.Minute); c.Adopter.Searching() {
+		t.Fatal("it still searches")
+	}
+	c.hold(0)
+	if c.pass(30 * time.Minute); !c.readable(ino) {
+		t.Fatalf("%+v", c.first(ino))
 	}
 }
 

@@ -41,13 +41,16 @@ func (a *Adopter) predecessor(k *successor) (c state.ChunkInfo, exact, ok bool) 
 		}
 	}
 	ok = false
-	if k.Time >= a.attr(k.Ino).Ctime { // else it was left over from before the backup
+	// Bytes that may differ are no substitute if they are from before the backup, if the file was written since the
+	// recovery, or while the chunk may only be away.
+	terms := state.TermsOf(st)
+	if k.Time >= terms.Parted() && a.attr(k.Ino).Mtime <= terms.Recovered() && a.search.present {
 		st.FileChunks(k.Ino, k.Index, 1, func(at state.ChunkSlot) bool {
 			c, ok = st.Chunk(at.ID)
 			return false
 		})
 	}
-	return c, false, ok && a.lost(&c)
+	return c, false, ok && terms.BeforeLeap(c.ID) && a.lost(&c)
 }
 
 // lost reports whether a chunk cannot be read, and no mount writes it.
@@ -136,7 +139,7 @@ func (a *Adopter) adopt(k *successor) {
 			return
 		}
 		sources, list := slices.Concat(groups...), k.clones(groups, set.ids)
-		a.recoder.origins.clone(list, func(errs []error) {
+		a.recoder.origins.clone(list, digestLimit, func(errs []error) {
 			if cmp.Or(errs...) == nil {
 				a.recoder.enter(job, set, nil)
 				return
@@ -148,7 +151,7 @@ func (a *Adopter) adopt(k *successor) {
 				}
 			}
 			a.recoder.reservations.drop(set)
-			a.retry = a.host.Now().Add(searchRetry)
+			a.search.failed = true
 			a.adopt(k)
 		})
 	})

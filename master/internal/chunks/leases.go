@@ -26,6 +26,7 @@ type Leases struct {
 	converter  *Converter
 	streams    *Streams
 	audits     *Audits
+	renumberer *renumberer
 }
 
 // Existing counts the chunks that a file has in a range.
@@ -67,7 +68,7 @@ func (l *Leases) Prepare(c Change, ino inode.Ino, first, count uint32) (have Exi
 			have.Bare++
 		case len(l.replicas.Valid(k.ID)) < l.writeQuorum(ino):
 			err = l.awaitCopies(c, k.ID)
-		case l.replicator.awaitCopy(c, k.ID):
+		case l.replicator.awaitCopy(c, k.ID), l.renumberer.await(c, position{ino, k.Index}, k):
 			err = wait.ErrWaiting
 		}
 		return err == nil

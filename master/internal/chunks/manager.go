@@ -71,7 +71,7 @@ func assemble(t *term, own ownAddress) *Manager {
 	recovery := newRecovery(t, servers, orders, replicas, disks, versions)
 	maintenance := newMaintenance(t, servers, replicas)
 	clones := newClones(origins)
-	adopter := newAdopter(recoder, health, recovery)
+	adopter := newAdopter(recoder, recovery)
 	coding := &Coding{term: t, servers: servers, plan: replicas.plan}
 	converter := newConverter(coding, replicator, health, recovery, clones)
 	replicas.awaitsCoding = converter.finder.awaitsCoding
@@ -98,7 +98,7 @@ func assemble(t *term, own ownAddress) *Manager {
 		Leases: &Leases{
 			term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, replicator: replicator,
 			recovery: recovery, clones: clones, versions: versions, coding: coding, converter: converter,
-			streams: streams, audits: audits,
+			streams: streams, audits: audits, renumberer: newRenumberer(origins, reservations),
 		},
 		Decommission: &Decommission{
 			term: t, servers: servers, replicas: replicas, disks: disks, recovery: recovery, drains: drains,

@@ -3,6 +3,7 @@ package chunks
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/master/placement"
@@ -30,9 +31,18 @@ func (o *origins) known(id chunk.Server) bool {
 	return s.connected() && s.conn.Features().Has(wire.Origins)
 }
 
-// ofPlace is the origin of a chunk that a file is about to write.
+// ofPlace is the origin of a chunk that is made for a place of a file now.
 func (o *origins) ofPlace(at position) *wire.Origin {
 	return &wire.Origin{Ino: at.ino, Index: at.index, Time: o.host.Now().UnixNano()}
+}
+
+// ofClone is the stored origin of the clone that a file is about to write. An overlay gets none: it is of no use without
+// its stripe.
+func (o *origins) ofClone(at position, from *state.ChunkSlot) string {
+	if from.Coded {
+		return ""
+	}
+	return o.ofPlace(at).Encode()
 }
 
 // read asks those who may have it for the origin of a chunk or a stripe. done gets "" if none has, and then an error if
@@ -92,7 +102,7 @@ func (o *origins) converted(was *state.ChunkInfo, m *wire.Recode, length uint32,
 		for i := range list {
 			list[i].origin = origin.Encode()
 		}
-		o.clone(list, func(errs []error) { done(cmp.Or(errs...)) })
+		o.clone(list, digestLimit, func(errs []error) { done(cmp.Or(errs...)) })
 	}
 	if !o.unwritten(was) {
 		write()
@@ -146,7 +156,7 @@ func (o *origins) rebuilt(m *wire.Recode, done func(renamed bool)) {
 		for _, i := range keepers {
 			list[i].origin = stored
 		}
-		o.clone(list, func(errs []error) {
+		o.clone(list, digestLimit, func(errs []error) {
 			for i, k := range list {
 				if errs[i] == nil {
 					o.arrived(k.to, k.server)
@@ -186,7 +196,7 @@ type cloneOrder struct {
 }
 
 // clone sends orders side by side, and calls done with the result of each.
-func (o *origins) clone(list []cloneOrder, done func([]error)) {
+func (o *origins) clone(list []cloneOrder, limit time.Duration, done func([]error)) {
 	errs := slices.Repeat([]error{status.Interrupted}, len(list))
 	group := o.host.Waits().Group(func() { done(errs) })
 	sent := group.Add()
@@ -196,7 +206,7 @@ func (o *origins) clone(list []cloneOrder, done func([]error)) {
 			Epoch: o.host.Epoch(), From: k.from, Version: k.version, To: k.to, ToVersion: wire.PartVersion,
 			Origin: k.origin, Replace: k.replace,
 		}
-		o.orders.send(k.server, digestLimit, m, nil, func(err error) {
+		o.orders.send(k.server, limit, m, nil, func(err error) {
 			errs[i] = err
 			answered()
 		})

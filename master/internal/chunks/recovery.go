@@ -24,8 +24,6 @@ type Recovery struct {
 	disks    *Disks
 	versions *versions
 
-	searching func() bool // see Adopter.Searching
-
 	table *reconcile.Table
 }
 
@@ -110,7 +108,7 @@ func (r *Recovery) hurry() { r.table.Hurry() }
 // Nor while the copies are being raised for the writer: their answers would be judged by a version that came later.
 // Nor on a master that is behind: the lost history may have the chunk under another number.
 func (r *Recovery) attempt(lost *reconcile.Lost) {
-	awaited := len(r.replicas.holders(lost.ID)) == 0 && r.searching() // else it would be taken for unwritten
+	awaited := len(r.replicas.holders(lost.ID)) == 0 && r.replicas.searching() // else it would be taken for unwritten
 	if !lost.Busy() && !r.host.InGrace() && !r.versions.raising[lost.ID] && !awaited && !r.rollback.Behind() {
 		r.step(lost, lost.Begin)
 	}
@@ -119,8 +117,8 @@ func (r *Recovery) attempt(lost *reconcile.Lost) {
 // adoptable reports whether all copies of a chunk without a lease are newer than the changelog says.
 //
 // A grant raises the version of a chunk's copies. When the end of the changelog is lost (state.Leap), grants may be
-// lost with it. The copies still belong to the same file, for no number is given twice, and have the bytes of the last
-// writer. So the chunk is recovered like that of any dead writer as soon as a mount asks for it.
+// lost with it. The copies still belong to the same file: no number is given twice, and a chunk that was ever shared is
+// not written under its number. So the chunk is recovered like that of any dead writer.
 func (r *Recovery) adoptable(id chunk.ID) bool {
 	if r.host.State().Leapt() == 0 {
 		return false

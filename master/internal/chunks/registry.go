@@ -261,6 +261,7 @@ func (r *Registry) reportComplete(s *server) {
 	r.log.Info("chunkserver has reported its copies", "server", s.id, "addr", s.addr)
 	r.host.Waits().Wake(wait.For(wait.ServerBack))
 	r.health.changes++
+	r.servers.reports++
 	r.recovery.hurry() // it may have what the others lack
 	r.recovery.Retry()
 }

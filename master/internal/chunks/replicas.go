@@ -26,6 +26,7 @@ type Replicas struct {
 	warm     bool                 // plan has all that chunkservers reported to this master as a standby
 
 	awaitsCoding func(chunk.ID) bool // see placement.CodingView
+	searching    func() bool         // see Adopter.Searching
 	tolerances   tolerances
 }
 

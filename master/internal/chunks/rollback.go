@@ -62,9 +62,9 @@ func (r *Rollback) terms() state.Terms { return state.TermsOf(r.host.State()) }
 // Behind reports whether there is evidence that the changelog lacks entries.
 func (r *Rollback) Behind() bool { return len(r.ahead) > 0 || r.foreign != 0 }
 
-// Current reports whether a chunkserver has agreed with the changelog, or there is none to ask, and none has disagreed.
+// Current reports whether chunkservers have agreed with the changelog, or there is none to ask, and none has disagreed.
 func (r *Rollback) Current() bool {
-	return !r.Behind() && (r.vouched || len(r.servers.expected()) == 0)
+	return !r.Behind() && (r.vouched && r.mustered() || len(r.servers.expected()) == 0)
 }
 
 // errBehind refuses an order.
@@ -205,15 +205,20 @@ func (r *Rollback) muster(m *wire.Register, admit func()) {
 	r.release()
 }
 
-func (r *Rollback) release() {
-	if len(r.waiting) == 0 {
-		return
+// mustered reports whether more than half of the chunkservers have asked, or have had the time to.
+func (r *Rollback) mustered() bool {
+	if r.host.Now().Sub(r.begun) >= musterWait {
+		return true
 	}
 	all := r.servers.expected()
 	silent := slices.DeleteFunc(slices.Clone(all), func(s state.ServerInfo) bool {
 		return r.askers[s.ID] || r.servers.byID[s.ID].connected()
 	})
-	if len(silent) > 0 && 2*len(silent) >= len(all) && !r.Behind() && r.host.Now().Sub(r.begun) < musterWait {
+	return len(silent) == 0 || 2*len(silent) < len(all)
+}
+
+func (r *Rollback) release() {
+	if len(r.waiting) == 0 || !r.mustered() && !r.Behind() {
 		return
 	}
 	waiting := r.waiting

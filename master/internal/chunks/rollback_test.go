@@ -71,7 +71,7 @@ func TestMuster(t *testing.T) {
 	c.restart()
 	c.servers[1].reg.Mark.Index += 5
 	first := c.servers[0].ask()
-	if first.err != errNoAnswer || c.Servers.Connected() > 0 {
+	if first.err != errNoAnswer || c.Servers.Connected() > 0 || c.Rollback.Current() {
 		t.Fatalf("one of three is admitted alone: %+v", first)
 	}
 	if c.servers[1].ask(); first.err != nil || first.reply.Epoch != 0 {

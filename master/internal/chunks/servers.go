@@ -24,6 +24,8 @@ type Servers struct {
 	byConn map[Conn]*server // those that are connected
 	own    ownAddress
 
+	reports uint64 // lists of copies that were completed
+
 	draining map[chunk.Server]bool // take no new chunks
 	drained  map[chunk.Server]bool // of those: no chunk needs them
 }

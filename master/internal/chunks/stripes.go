@@ -123,7 +123,7 @@ func (r *Replicas) gone(loc *wire.ChunkLoc) bool {
 	}
 	degraded := loc.Stripe != nil &&
 		slices.ContainsFunc(loc.Stripe.Parts, func(p wire.Part) bool { return len(p.Replicas) == 0 })
-	return (degraded || !Readable(loc)) && !r.servers.Missing()
+	return (degraded || !Readable(loc)) && !r.servers.Missing() && !r.searching()
 }
 
 // partSize estimates the bytes of a part.

@@ -59,7 +59,7 @@ func (u *Unknown) refusal(args *wire.UnknownArgs) error {
 	case !u.census.Complete():
 		return status.Errorf(status.Again, "chunkservers are still reporting what they have")
 	case !args.Remove:
-	case u.Searching():
+	case u.Searching() || u.search != nil:
 		return status.Errorf(status.Again, "the master still searches them for the chunks that files lack")
 	case args.Force:
 	case !u.census.allPresent():

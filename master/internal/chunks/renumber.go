@@ -1,0 +1,90 @@
+package chunks
+
+import (
+	"cmp"
+
+	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/placement"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
+)
+
+// renumberer gives a chunk that other files have had a new number before it is written. A backup of the metadata may
+// still give the old one to those files, and after a restore they would read what this one has written.
+//
+// The chunkservers clone it, as if it were still shared. If one of them cannot, it is written in place: on a full
+// disk, for example, an overwrite must still work.
+type renumberer struct {
+	origins      *origins
+	reservations *reservations
+
+	running map[chunk.ID][]func() // with the requests that wait
+	failed  map[chunk.ID]bool     // until the chunk is asked for again
+}
+
+func newRenumberer(o *origins, r *reservations) *renumberer {
+	return &renumberer{origins: o, reservations: r, running: map[chunk.ID][]func(){}, failed: map[chunk.ID]bool{}}
+}
+
+// await makes the request for a lease wait until a chunk without one has its new number, and reports whether it waits.
+func (r *renumberer) await(w Waiter, at position, k state.ChunkSlot) bool {
+	o := r.origins
+	if waiters, busy := r.running[k.ID]; busy {
+		r.running[k.ID] = append(waiters, w.Retry)
+		return true
+	}
+	if r.failed[k.ID] || !state.WasShared(o.host.State(), k.ID) || !o.host.MastersHave(wire.Substitutes) ||
+		o.replicas.plan.Healing().Incomplete(k.ID) {
+		delete(r.failed, k.ID)
+		return false
+	}
+	r.running[k.ID] = []func(){w.Retry}
+	servers, where := o.replicas.Valid(k.ID), &layout{whole: true}
+	for _, server := range servers {
+		where.targets = append(where.targets, placement.Target{Server: server})
+	}
+	r.reservations.reserve(where, func(set *reservation, err error) {
+		if err != nil {
+			r.end(k.ID, err)
+			return
+		}
+		list := make([]cloneOrder, len(servers))
+		for i, server := range servers {
+			list[i] = cloneOrder{server: server, from: k.ID, version: k.Version, to: set.ids[0], origin: o.ofClone(at, &k)}
+		}
+		o.clone(list, cloneLimit, func(errs []error) { r.enter(at, &k, set, cmp.Or(errs...)) })
+	})
+	return true
+}
+
+// enter gives the file the clones, unless they have failed.
+func (r *renumberer) enter(at position, k *state.ChunkSlot, set *reservation, err error) {
+	fail := func(err error) {
+		r.reservations.drop(set)
+		r.end(k.ID, err)
+	}
+	if err = cmp.Or(err, r.reservations.intact(set)); err != nil {
+		fail(err)
+		return
+	}
+	op := &state.Substitute{Ino: at.ino, Index: at.index, Chunk: k.ID, Version: k.Version, Copies: set.ids[0], Stripe: k.Coded}
+	r.origins.host.Log(op, func(res state.Result, err error) {
+		if err = pipeline.Err(&res, err); err != nil {
+			fail(err)
+			return
+		}
+		r.reservations.entered(set)
+		r.end(k.ID, nil)
+	})
+}
+
+func (r *renumberer) end(id chunk.ID, err error) {
+	if _, exists := r.origins.host.State().Chunk(id); err != nil && exists {
+		r.failed[id] = true
+	}
+	for _, retry := range r.running[id] {
+		r.origins.host.Later(retry)
+	}
+	delete(r.running, id)
+}
