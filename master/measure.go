@@ -44,7 +44,7 @@ func (l *loop) measure() {
 			misplacedHost: float64(p.Misplaced.Host), misplacedApart: float64(p.Misplaced.Apart),
 			misplacedLabels: float64(p.Misplaced.Labels),
 			classesUnmet:    float64(unmet), classesFull: float64(full),
-			balancePaused: oneIf(!l.chunks.Limits.Current().Balance),
+			balancePaused: oneIf(!l.chunks.Limits.Current().Balance), behind: oneIf(l.chunks.Rollback.Behind()),
 		}
 	}
 	l.met.figures.Store(f)

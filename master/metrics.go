@@ -74,11 +74,12 @@ type leaderFigures struct {
 	misplacedHost, misplacedApart, misplacedLabels float64
 	quotas, quotasFull                             float64
 	classesUnmet, classesFull, balancePaused       float64
+	behind                                         float64
 }
 
 func notLeaderFigures() leaderFigures {
 	n := math.NaN()
-	return leaderFigures{n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n}
+	return leaderFigures{n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n}
 }
 
 func newMeters(set *metrics.Set) *meters {
@@ -121,6 +122,7 @@ func newMeters(set *metrics.Set) *meters {
 	gauge("chunks_under_goal", func(f *figures) float64 { return f.under })
 	gauge("chunks_over_goal", func(f *figures) float64 { return f.over })
 	gauge("chunks_missing", func(f *figures) float64 { return f.missing })
+	gauge("behind", func(f *figures) float64 { return f.behind })
 	gauge("chunks_on_one_host", func(f *figures) float64 { return f.oneHost })
 	gauge(`chunks_misplaced{cause="host"}`, func(f *figures) float64 { return f.misplacedHost })
 	gauge(`chunks_misplaced{cause="apart"}`, func(f *figures) float64 { return f.misplacedApart })

@@ -9,6 +9,13 @@ groups:
         annotations:
           summary: "{{ $value }} chunks of {{ $labels.job }} have no copy that can be read"
           description: "Bring back the chunkservers that are away, or their disks. 'varve status' names them, and the page of a master lists the files."
+      - alert: VarveMasterBehind
+        expr: max by (job) (varve_master_behind) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The directory of the master of {{ $labels.job }} is older than the data: it serves reads only"
+          description: "It was restored or set back. 'varve status' says what to do; look for the newer directory first."
       - alert: VarveDataLost
         expr: increase(varve_client_lost_bytes_total[10m]) > 0
         labels: {severity: critical}

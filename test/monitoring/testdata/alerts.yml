@@ -4,6 +4,14 @@ evaluation_interval: 30s
 tests:
   - interval: 1m
     input_series:
+      - {series: 'varve_master_behind{job="varve",instance="m1"}', values: '0x5 1x10'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveMasterBehind", alertstate="firing"}', eval_time: 5m}
+      - expr: 'ALERTS{alertname="VarveMasterBehind", alertstate="firing"}'
+        eval_time: 8m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveMasterBehind", alertstate="firing", severity="critical", job="varve"}', value: 1}]
+  - interval: 1m
+    input_series:
       - {series: 'varve_master_chunks_missing{job="varve",instance="m1"}', values: '0x5 2x10'}
     promql_expr_test:
       - {expr: 'ALERTS{alertname="VarveDataMissing", alertstate="firing"}', eval_time: 5m}
