@@ -24,7 +24,7 @@ const first = "79757e4"
 // from the start. So new mounts work on old servers, old mounts on new ones, and both on the same files. A fresh mount
 // then shows the same.
 func TestUpgrade(t *testing.T) {
-	for _, version := range []string{first, "ff58a91"} {
+	for _, version := range []string{first, "ff58a91", "55a8a8e7"} {
 		t.Run(version, func(t *testing.T) { testUpgrade(t, version) })
 	}
 }

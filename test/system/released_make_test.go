@@ -101,6 +101,11 @@ func (c *cluster) fillImageAndChangelog() *releasedTrash {
 	c.tools(`touch filler; varve trashtime set 0 filler; head -c 24M /dev/zero > filler; sync filler; rm filler`)
 	c.until(time.Minute, "the chunkserver has written a checkpoint", func() bool {
 		found, _ := filepath.Glob(filepath.Join(c.dir, "chunkd1/checkpoint-*"))
+		if len(found) == 0 { // from 55a8a8e7 on: maps, which are saved after 128 segments or at a stop
+			c.down()
+			c.up()
+			found, _ = filepath.Glob(filepath.Join(c.dir, "chunkd1/maps-*"))
+		}
 		return len(found) > 0
 	})
 	early("image")
