@@ -17,6 +17,8 @@ type Conversion struct {
 	Copies  int            // ...unless this is not 0: then it is so many copies
 	Claim   Claim
 	Holders []chunk.Server // for a Reclaim: those that have the parts which it replaces or, without a stripe, the copies
+
+	Replaces chunk.ID // a part of the stripe that the chunk has; 0: it has none
 }
 
 // Verdict is the answer to a Conversion.
@@ -190,21 +192,22 @@ func (v *conversion) chooseTargets() []choice {
 		return q.newStripe(v.Rule, nil)
 	}
 	q.size = v.Size
-	pol, open := q.p.layout.policyOf(v.Rule), 0
+	pol, need := v.separation()
+	open := 0
 	for _, k := range q.p.layout.policyOf(nil).indexed().kinds {
 		open += len(k.all)
 	}
 	var chosen []choice
 	for len(chosen) < v.Copies {
 		sp := q.choose(vacancy{pol: pol}, nil, func(roomy bool, room *tierRoom) []tier {
-			return pol.additions(q.held, len(q.held)+1, roomy, room)
+			return need.allowed(pol.additions(q.held, len(q.held)+1, roomy, room), len(chosen))
 		})
 		if sp == nil {
 			break
 		}
 		chosen = append(chosen, q.take(vacancy{pol: pol}, sp))
 	}
-	if q.busy || len(chosen) < min(v.Copies, max(open, 2)) {
+	if q.busy || len(chosen) < min(v.Copies, max(open, 2, need.hosts, need.zones)) {
 		return nil
 	}
 	return chosen

@@ -244,6 +244,9 @@ func (c *Converter) start(k *candidate, info *state.ChunkInfo, of *form) placeme
 	if !of.want.Coded() {
 		ask.Copies = int(info.Goal)
 	}
+	if from.Stripe != nil {
+		ask.Replaces = from.Stripe.Parts[0].Chunk
+	}
 	if c.cfg.RepairChunkSize > 0 {
 		ask.Size = c.cfg.RepairChunkSize
 	}

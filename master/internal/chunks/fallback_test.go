@@ -122,3 +122,23 @@ func TestStripeBelowItsClassIsUnderGoal(t *testing.T) {
 		}
 	}
 }
+
+func TestFallbackWaitsForRoomInAnotherRack(t *testing.T) {
+	for _, rule := range []string{"ec(4,2) apart=rack", "ec(4,2)"} {
+		c := codingCluster(t, 8, "", rule)
+		c.setRacks("aaaabbcc")
+		ino := c.coded()
+		for _, s := range c.servers[4:] {
+			s.fill(85)
+		}
+		c.giveOther(c.share(ino), "", "ec(8,3)")
+		c.pass(2 * stripeDelay)
+		c.wantStripe(ino, ec42)
+		c.servers[7].fill(50)
+		c.pass(recallEvery + time.Second)
+		c.wantCopies(ino, 4)
+		if got, _ := c.Replicas.plan.Layout().Tolerance(c.first(ino).Chunk); !got.Rack {
+			t.Errorf("%s: the copies survive %+v", rule, got)
+		}
+	}
+}
