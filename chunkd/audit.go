@@ -15,7 +15,7 @@ import (
 // auditRetry is the first pause between two checks of a disk with doubted copies. It doubles up to a heartbeat.
 const auditRetry = 10 * time.Millisecond
 
-// auditWait is how long the list of a disk's copies waits for its check.
+// auditWait is how long a registration or a stop waits for the audit of a disk.
 const auditWait = time.Second
 
 // audit runs the replica.Auditor of a disk while that serves. It has a goroutine of its own, since the disk may hang.
@@ -30,7 +30,7 @@ func (s *Server) audit(d *disk) {
 		case <-s.ctx.Done():
 			return
 		case asked = <-d.audits:
-			pause = auditRetry
+			pause, finalized = auditRetry, time.Time{}
 		case <-time.After(pause):
 		}
 		h.conn, h.disks = s.leader.Load(), s.shelf.lookup.Load()
@@ -39,8 +39,11 @@ func (s *Server) audit(d *disk) {
 		switch {
 		case h.conn == nil || h.conn.Err() != nil:
 		case h.conn != checked:
+			left := len(a.Ledger.Doubted())
 			if done, err = a.Check(h); done {
 				checked = h.conn
+			} else if len(a.Ledger.Doubted()) < left {
+				pause = auditRetry
 			}
 		case time.Since(finalized) >= replica.FinalizeBeats*beat:
 			if done, err = a.Finalize(h); done {
@@ -54,7 +57,16 @@ func (s *Server) audit(d *disk) {
 	}
 }
 
-// awaitAudit has a disk checked now, so that the leader does not count copies which it is about to find outdated.
+// finalizeAll spares the next start the doubts of copies whose leases are over.
+func (s *Server) finalizeAll() {
+	if c := s.leader.Load(); c != nil && c.Err() == nil {
+		disks := s.shelf.alive()
+		concurrently(len(disks), len(disks), func(i int) { disks[i].awaitAudit() })
+	}
+}
+
+// awaitAudit has the next step of a disk's audit done now. Before the disk is listed, that keeps the leader from counting
+// copies which it is about to find outdated.
 func (d *disk) awaitAudit() {
 	done, late := make(chan struct{}), time.After(auditWait)
 	select {

@@ -2,6 +2,7 @@ package chunkd
 
 import (
 	"testing"
+	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/segment"
@@ -30,7 +31,7 @@ func TestOpenCopiesAreDoubted(t *testing.T) {
 	must(t, s.Close())
 
 	m.judgeBy(func(a *wire.Audit) *wire.AuditReply {
-		if a.Stamp == 0 {
+		if a.Stamp < 2 {
 			t.Error("the stamp has not risen")
 		}
 		return &wire.AuditReply{Stamp: 100}
@@ -63,4 +64,27 @@ func TestSetBackWithItsMemory(t *testing.T) {
 	m.judgeBy(func(a *wire.Audit) *wire.AuditReply { return &wire.AuditReply{Stamp: 1 << 20, Outdated: a.Doubted} })
 	s.leader.Load().Close()
 	eventually(t, "the copy is old", func() bool { _, info, _ := s.shelf.find(1); return info.Version == 0 })
+}
+
+// TestStopFinalizes: a restart doubts no copy whose lease was over. The stop waits only briefly, so it may take some.
+func TestStopFinalizes(t *testing.T) {
+	m, dir, id := newMaster(t), t.TempDir(), chunk.ID(0)
+	m.mu.Lock()
+	m.noted = map[chunk.ID]chunk.Version{}
+	m.mu.Unlock()
+	cfg := testConfig(t, m, dir)
+	cfg.Beat = time.Hour
+	eventually(t, "the last copy is finalized", func() bool {
+		s := startWith(t, cfg)
+		defer func() { must(t, s.Close()) }()
+		ready(t, s)
+		if _, info, err := s.shelf.find(id); err == nil && !info.Open {
+			return true
+		}
+		for range 2 { // the first one may be finalized at once
+			id++
+			use(t, s).write(wire.Write{Chunk: id, Create: true, Sync: true}, data(1000, 1))
+		}
+		return false
+	})
 }

@@ -21,25 +21,26 @@ import (
 
 // disk is one directory, or block device, with its store.
 type disk struct {
-	path      string
-	log       *slog.Logger
-	dir       os.FileInfo // the directory or device as it was opened
-	id        uint64
-	label     label
-	marked    bool // a * stood before it when it was examined
-	readOnly  bool // see readonly.go
-	backend   string
-	eng       engine.Disk
-	medium    engine.Medium
-	store     *segment.Store // nil: it stands in the place of a disk that is not open
-	reads     lane
-	copyReads lane // for other servers' copies
-	syncs     lane
-	notes     notes
-	timing    diskProbe
-	admission admission
-	origins   atomic.Int64       // about so many of its chunks are origins
-	audits    chan chan struct{} // see awaitAudit
+	path       string
+	log        *slog.Logger
+	dir        os.FileInfo // the directory or device as it was opened
+	id         uint64
+	label      label
+	marked     bool // a * stood before it when it was examined
+	readOnly   bool // see readonly.go
+	backend    string
+	eng        engine.Disk
+	medium     engine.Medium
+	store      *segment.Store // nil: it stands in the place of a disk that is not open
+	reads      lane
+	copyReads  lane // for other servers' copies
+	syncs      lane
+	notes      notes
+	timing     diskProbe
+	admission  admission
+	unreadable unreadable
+	origins    atomic.Int64       // about so many of its chunks are origins
+	audits     chan chan struct{} // see awaitAudit
 
 	owner owner
 

@@ -244,7 +244,7 @@ func (c *source) read(ctx context.Context, first int, b *block) error {
 		var reply wire.ReadReply
 		req := wire.Read{
 			Chunk: c.loc.Chunk, Min: c.loc.Min, Version: c.loc.Version, Off: b.Off, Len: b.Len, Token: c.token,
-			Background: true,
+			Background: true, Strict: c.all,
 		}
 		n, err := conn.CallData(ctx, &req, b.data, &reply)
 		if err != nil {

@@ -3,8 +3,10 @@ package chunkd
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -83,4 +85,21 @@ func TestNothingIsGivenUpInDoubt(t *testing.T) {
 	must(t, s[1].Close())
 	_, err = heal(m, s[0], s...)
 	wantCode(t, err, status.Corrupt)
+}
+
+// TestReadErrorMayPass: a block is not given up for it before it has lasted.
+func TestReadErrorMayPass(t *testing.T) {
+	var u unreadable
+	now, m := time.Now(), &wire.Read{Chunk: 1, Len: chunk.Block, Strict: true}
+	for range 2 {
+		for range unreadableFor / time.Minute {
+			wantCode(t, u.answer(now, m, segment.ErrUnreadable), status.Again)
+			now = now.Add(time.Minute)
+		}
+		if err := u.answer(now, m, segment.ErrUnreadable); status.CodeOf(err) != status.Corrupt {
+			t.Fatal(err)
+		}
+		now = now.Add(time.Hour)
+	}
+	wantCode(t, u.answer(now, m, status.Corrupt), status.Corrupt)
 }

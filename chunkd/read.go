@@ -79,7 +79,7 @@ func (g *reading) readNow() {
 			return
 		}
 		s.readFailed(g.disk, m.Chunk, err)
-		s.refuse(g.r, err)
+		s.refuse(g.r, g.disk.unreadable.answer(time.Now(), m, err))
 		g.leftUs()
 		return
 	}

@@ -149,6 +149,7 @@ func (s *Server) Close() error {
 		for end := time.Now().Add(s.cfg.StopTimeout); s.met.queue.Load() > 0 && time.Now().Before(end); {
 			time.Sleep(2 * time.Millisecond)
 		}
+		s.finalizeAll()
 		s.stop()
 		s.peers.close()
 		err := s.ln.Close()

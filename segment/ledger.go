@@ -46,11 +46,12 @@ func writesAfter(r *record, w *Write, count uint32) (writes uint32) {
 type openChunks struct {
 	list    []chunk.ID // may have others, too, and some twice
 	doubted map[chunk.ID]struct{}
+	written bool // see Ledger.Written
 }
 
 // follow is told that an entry changes the flags of a chunk.
 func (o *openChunks) follow(r *record, writes uint32) {
-	switch {
+	switch o.written = o.written || writes&flagOpen != 0; {
 	case writes&flagOpen == 0:
 		delete(o.doubted, r.id)
 	case r.writes&flagOpen == 0:
@@ -66,6 +67,7 @@ func (o *openChunks) doubtAll(dir *directory) {
 			o.list, o.doubted[r.id] = append(o.list, r.id), struct{}{}
 		}
 	}
+	o.written = len(o.list) > 0
 }
 
 func (o *openChunks) doubts(id chunk.ID) bool {
@@ -87,6 +89,17 @@ func (l Ledger) Stamp() uint32 {
 // SetStamp notes a stamp durably.
 func (l Ledger) SetStamp(stamp uint32) error {
 	return l.Store.changeSuper(func(p *super) { p.stamp = stamp })
+}
+
+// Written reports whether an open chunk has changed since the last call, or may have before the store was opened. Those
+// changes are durable when it returns, so a stamp that is set afterwards stands for them.
+func (l Ledger) Written() bool {
+	s := l.Store
+	s.mu.Lock()
+	defer s.unlock()
+	written := s.opened.written
+	s.opened.written = false
+	return written && s.frames.settle() == nil
 }
 
 // Open lists the chunks that are Info.Open, in ascending order. It must not run beside itself.

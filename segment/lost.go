@@ -1,6 +1,9 @@
 package segment
 
 import (
+	"errors"
+	"fmt"
+
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/status"
 )
@@ -10,6 +13,17 @@ import (
 
 // ErrLost is in the error of a read that has met a lost piece. The disk is not to blame.
 var ErrLost = status.Errorf(status.Corrupt, "a block is lost in all copies")
+
+// ErrUnreadable is in the error of a read that the disk has refused. Unlike wrong bytes that may pass, as with a cable.
+var ErrUnreadable = status.Errorf(status.Corrupt, "the disk does not read it")
+
+// readError is the error of a read that has met damage.
+func readError(id chunk.ID, err error) error {
+	if errors.Is(err, ErrUnreadable) {
+		return fmt.Errorf("chunk %v: %w", id, err)
+	}
+	return status.Errorf(status.Corrupt, "chunk %v: %v", id, err)
+}
 
 // lostPiece reports whether a stored piece is a lost one.
 func lostPiece(sum uint32, piece []byte) bool { return sum == ^chunk.Sum(piece) && blank(piece) }

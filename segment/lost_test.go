@@ -82,6 +82,9 @@ func TestOpenChunks(t *testing.T) {
 	if !slices.Equal(l.Open(), want) || len(l.Doubted()) > 0 {
 		t.Fatalf("open %v, doubted %v", l.Open(), l.Doubted())
 	}
+	if !l.Written() || l.Written() {
+		t.Error("the stamp is not due just once")
+	}
 	s = byHand(t, d.Crash(sim.Newest))
 	l = Ledger{s.Store}
 	succeed(t, l.Finalize(3, 1))

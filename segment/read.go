@@ -61,7 +61,7 @@ func readAs(
 			return sums, fmt.Errorf("chunk %v: %w", id, ErrLost)
 		}
 		s.damaged(id, err)
-		return sums, status.Errorf(status.Corrupt, "chunk %v: %v", id, err)
+		return sums, readError(id, err)
 	}
 	return r.appendSums(sums), nil
 }
@@ -268,7 +268,9 @@ func (p *source) readPieces() error {
 		span := (from + n - block + edgeMask) &^ edgeMask
 		err := p.g.file.ReadAt(b[:span], p.g.base+int64(block))
 		piece := b[from-block:][:n]
-		if err == nil && verifyKept(p.sums[k:k+1], first+at, piece) >= 0 {
+		if err != nil {
+			err = fmt.Errorf("%w: %s", ErrUnreadable, err.Error())
+		} else if verifyKept(p.sums[k:k+1], first+at, piece) >= 0 {
 			err = errors.New("it fails its checksum")
 		}
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 // Reply: AuditReply.
 type Audit struct {
 	Disk  uint64
-	Stamp uint32 // that the disk has durably; the changelog records it
+	Stamp uint32 // that the disk has durably; the changelog records it. 0: an earlier version has had it last
 	// Doubted are copies that were being written when the disk was last in use. They are not read until a reply names
 	// them.
 	Doubted []chunk.ID

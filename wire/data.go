@@ -102,6 +102,9 @@ type Read struct {
 
 	Background bool // for a copy: the reads of mounts go first. With the feature BatchedRepair.
 	Sparse     bool // for an overlay: the reply says where the holes are. With the feature Stripes.
+	// Strict: the reader takes status.Corrupt of a block for final. So a disk's error is status.Again until it has lasted.
+	// With the feature Healing.
+	Strict bool
 }
 
 func (*Read) Kind() Kind { return KindRead }
@@ -117,6 +120,9 @@ func (m *Read) Fields(c *codec.Codec) {
 	}
 	if has(c, Stripes) {
 		c.Bool(&m.Sparse)
+	}
+	if has(c, Healing) {
+		c.Bool(&m.Strict)
 	}
 }
 

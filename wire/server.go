@@ -241,7 +241,8 @@ func (m *Delete) Fields(c *codec.Codec) {
 }
 
 // SetVersion raises a copy from a version in Min..Max to Version, durably. The Note of the copy goes along if it
-// is of the version just below, or if that is Max and the note is not older than Min.
+// is of the version just below, or if that is Max and the note is not older than Min. With the feature Healing,
+// Version 0 marks the copy as outdated.
 // Reply: Empty.
 type SetVersion struct {
 	Epoch   uint64

@@ -127,7 +127,9 @@ func (w *Chunk) Lease(loc wire.ChunkLoc) {
 // lease the master knows only when a Commit has told it.
 func (w *Chunk) locate(loc wire.ChunkLoc) {
 	w.told, loc.Stripe = loc.Valid, w.keptStripe(&loc)
-	loc.Valid = max(loc.Valid, w.loc.Valid)
+	if loc.Valid = max(loc.Valid, w.loc.Valid); w.floor <= loc.Version {
+		loc.Min = max(loc.Min, w.floor) // a disk may be set back to the version before
+	}
 	w.loc = loc
 }
 

@@ -97,3 +97,27 @@ func TestDropAfterSync(t *testing.T) {
 		}
 	}
 }
+
+// TestFloorOfALease: once a write is durable, a copy of the version before is neither read nor written. Its disk was set
+// back, and the next write would make it look current.
+func TestFloorOfALease(t *testing.T) {
+	loc := wire.ChunkLoc{Chunk: 7, Version: 2, Min: 1, Valid: chunk.Size, Replicas: []wire.Replica{{Server: 1}}}
+	f := fileForTest()
+	w := f.Use(1, 0)
+	w.Lease(loc)
+	for i, want := range []chunk.Version{1, 2, 2} {
+		if i == 2 {
+			w.Lease(loc) // another token
+		}
+		at, _, _ := f.Where(0)
+		f.Write(1, 0, make([]byte, 10), true)
+		s := sendNext(t, w, &conn{})
+		if at.Min != want || s.Loc.Min != want {
+			t.Errorf("step %d: reads accept version %d, writes %d", i, at.Min, s.Loc.Min)
+		}
+		w.Answered(1, s.Extents[0], s.Round, 1, nil)
+		for _, h := range f.Accepted() {
+			h.Hardened([]error{nil})
+		}
+	}
+}

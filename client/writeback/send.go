@@ -338,7 +338,7 @@ func (w *Chunk) prune() {
 			}
 		}
 		w.heavy -= int64(len(e.Data))
-		w.use, w.floor = solid, w.loc.Version
+		w.use, w.floor, w.loc.Min = solid, w.loc.Version, w.loc.Version
 		if e.kind == written && w.index == 0 && e.Off == 0 && e.Len <= SmallFile && len(w.sent) == 1 && len(w.dirty) == 0 {
 			f.out = append(f.out, Effect{Do: Small, Buf: e.buf, Len: e.Len})
 			e.buf = nil

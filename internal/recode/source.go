@@ -50,7 +50,8 @@ func (s *source) try(ask func(wire.Replica) error) error {
 		switch failure := ask(r); {
 		case failure == nil:
 			return nil
-		case i == 0 || !isDamage(failure):
+		case i > 0 && status.CodeOf(failure) == status.StaleVersion: // it does not have the bytes
+		case i == 0 || !isDamage(failure) || status.CodeOf(err) == status.StaleVersion:
 			err = failure
 		}
 	}

@@ -19,6 +19,7 @@ const (
 type Ledger interface {
 	Stamp() uint32
 	SetStamp(stamp uint32) error
+	Written() bool
 	Open() []chunk.ID
 	Doubted() []chunk.ID
 	DoubtAll()
@@ -77,13 +78,13 @@ func (a *Auditor) Check(h AuditHost) (settled bool, err error) {
 		}
 	}
 	behind := reply.Stamp > stamp
-	if behind && a.confirmed { // the process was set back with its disk
+	if behind && a.confirmed && !a.readOnly() { // the process was set back with its disk
 		a.confirmed = false
 		a.Ledger.DoubtAll()
 	}
 	settled = len(a.Ledger.Doubted()) == 0
-	if behind && settled && !a.readOnly() {
-		err = a.Ledger.SetStamp(reply.Stamp)
+	if (behind || stamp == 0) && settled && !a.readOnly() {
+		err = a.Ledger.SetStamp(max(reply.Stamp, 1))
 	}
 	a.confirmed = err == nil && (!behind || settled)
 	return settled && err == nil, err
@@ -124,18 +125,29 @@ func (a *Auditor) outdate(h AuditHost, id chunk.ID) error {
 	return a.Disk.SetVersion(id, 0)
 }
 
-// Finalize raises the stamp if there are open replicas, and finalizes those whose leases are over. It reports whether
-// there were any.
+// raiseStamp raises the stamp if the disk has taken writes since the last time, and shows it to the leader.
+func (a *Auditor) raiseStamp(h AuditHost) error {
+	if !a.Ledger.Written() {
+		return nil
+	}
+	m := &wire.Audit{Disk: a.Disk.ID(), Stamp: a.Ledger.Stamp() + 1}
+	if err := a.Ledger.SetStamp(m.Stamp); err != nil {
+		return err
+	}
+	if err := h.Ask(m, &wire.AuditReply{}); status.CodeOf(err) != status.Unsupported {
+		return err
+	}
+	return nil
+}
+
+// Finalize raises the stamp if that is due, and finalizes the open replicas whose leases are over. It reports whether any
+// were open.
 func (a *Auditor) Finalize(h AuditHost) (open bool, err error) {
 	list := a.Ledger.Open()
 	if len(list) == 0 || !a.confirmed || a.readOnly() {
 		return false, nil
 	}
-	m := &wire.Audit{Disk: a.Disk.ID(), Stamp: a.Ledger.Stamp() + 1}
-	if err := a.Ledger.SetStamp(m.Stamp); err != nil {
-		return true, err
-	}
-	if err := h.Ask(m, &wire.AuditReply{}); err != nil && status.CodeOf(err) != status.Unsupported {
+	if err := a.raiseStamp(h); err != nil {
 		return true, err
 	}
 	for ids := range slices.Chunk(list, auditBatch) {

@@ -160,7 +160,7 @@ func remove(h Host, copies []wire.Copy) error {
 
 // setVersion raises the version of a replica. A replica that has the version already means a repeated order.
 func setVersion(h Host, m *wire.SetVersion) error {
-	if m.Min > m.Max || m.Version < m.Max {
+	if m.Min > m.Max || m.Version < m.Max && m.Version != 0 {
 		return status.Errorf(status.BadMessage, "chunk %v: version %v..%v to %v", m.Chunk, m.Min, m.Max, m.Version)
 	}
 	d, info, err := beginRaise(h, m)

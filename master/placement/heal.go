@@ -9,7 +9,7 @@ import (
 
 // A chunk whose copies are all damaged gets a new one that has each block from any of them (Order.Heal). If that is
 // whole, the others are replaced as usual. If not, the chunk is incomplete: the new copy has all that can be had, so it
-// counts as Valid, and is copied, moved and written like any other. But the chunk counts as missing, its stale copies
+// counts as Valid, and is copied, moved and written like any other. But the chunk counts as missing, its other copies
 // are kept, and when another copy appears all are Damaged again.
 
 // Healing is the part of a Placement that concerns chunks with lost bytes.
@@ -19,19 +19,7 @@ type Healing struct{ p *Placement }
 func (p *Placement) Healing() Healing { return Healing{p} }
 
 // Incomplete reports whether the valid copies of a chunk have blocks that are lost.
-func (h Healing) Incomplete(id chunk.ID) bool {
-	_, is := h.p.incomplete[id]
-	return is
-}
-
-// Awaited reports whether a copy of an incomplete chunk is away that may have the lost blocks. A write would make it
-// stale.
-func (h Healing) Awaited(id chunk.ID) bool {
-	away := h.p.incomplete[id]
-	return len(away) > 0 && slices.ContainsFunc(h.p.Copies(id), func(k CopyInfo) bool {
-		return !k.Up && k.State != Stale && slices.Contains(away, k.Server)
-	})
-}
+func (h Healing) Incomplete(id chunk.ID) bool { return h.p.incomplete[id] }
 
 // SetLost reports whether the set of a lease was known, and all its servers are forgotten or have lost their copies.
 func (h Healing) SetLost(id chunk.ID) bool {
@@ -42,7 +30,7 @@ func (h Healing) SetLost(id chunk.ID) bool {
 // Cloned says that the valid copies of a chunk were just made of those of another one.
 func (h Healing) Cloned(from, to chunk.ID) {
 	if h.Incomplete(from) {
-		h.p.incomplete[to] = nil
+		h.p.incomplete[to] = true
 	}
 }
 
@@ -77,6 +65,26 @@ func (h Healing) spareStale(s *slot, v *survey) {
 	v.bad = slices.DeleteFunc(v.bad, func(k int) bool { return h.p.table.copyAt(s, k).state() == Stale })
 }
 
+// spareOriginals keeps the damaged copies of an incomplete chunk from being deleted: their blocks may be read again one
+// day. They make way for a drain.
+func (h Healing) spareOriginals(s *slot, id chunk.ID, v *survey) {
+	if h.Incomplete(id) && s.flaws()&flawDraining == 0 {
+		v.bad = nil
+	}
+}
+
+// target is search.target that replaces a damaged copy only where no other server will do, or more are kept than the goal.
+func (h Healing) target(q *search) *spot {
+	if bad := q.survey.bad; len(bad) <= int(q.slot.goal()) {
+		q.survey.bad = nil
+		to := q.target()
+		if q.survey.bad = bad; to != nil || q.busy {
+			return to
+		}
+	}
+	return q.target()
+}
+
 // order makes the order that was just launched one to Heal, from the damaged copies too, and by itself.
 func (h Healing) order(ref uint32, o *Order) {
 	p, s := h.p, h.p.table.at(ref)
@@ -96,14 +104,8 @@ func (h Healing) made(s *slot, o *order) CopyState {
 		h.reconsider(s, o.chunk)
 	case o.outdone:
 		return Damaged
-	case !h.Incomplete(o.chunk):
-		var away []chunk.Server
-		for _, k := range h.p.Copies(o.chunk) {
-			if !k.Up {
-				away = append(away, k.Server)
-			}
-		}
-		h.p.incomplete[o.chunk] = away
+	default:
+		h.p.incomplete[o.chunk] = true
 	}
 	return Valid
 }

@@ -240,9 +240,9 @@ type Placement struct {
 	queues  [places]queue
 	delayed heap
 	retries map[chunk.ID]retry
-	// incomplete has the servers that were away with a copy when the chunk was healed: see Healing.
-	incomplete map[chunk.ID][]chunk.Server
-	sweeps     [2]round // of the changelog's chunks and of strays
+
+	incomplete map[chunk.ID]bool // see Healing
+	sweeps     [2]round          // of the changelog's chunks and of strays
 	warm       warmLists
 
 	reclassifying bool // the sweep asks the View about each chunk
@@ -286,7 +286,7 @@ func New(cfg Config, view View) *Placement {
 		stripes: newStripeState(view),
 	}
 	p.watcher, _ = view.(ToleranceView)
-	p.layout, p.incomplete = newLayout(p), map[chunk.ID][]chunk.Server{}
+	p.layout, p.incomplete = newLayout(p), map[chunk.ID]bool{}
 	p.flow, p.balance.p = flow{p: p, copying: map[chunk.ID]*order{}, open: map[likeness]*batch{}}, p
 	p.flow.families = Families{p: p, byChunk: map[chunk.ID]*family{}}
 	return p

@@ -241,6 +241,7 @@ func (p *Placement) consider(now int64, ref uint32, out *[]Order) verdict {
 		p.postpone(ref, min(v.until, now+p.patience()), hot)
 		return settled
 	}
+	p.Healing().spareOriginals(s, id, &v)
 	return p.arrange(now, ref, &v, &w, out)
 }
 
@@ -349,6 +350,8 @@ func (p *Placement) replicate(now int64, ref uint32, v *survey, w *Want, out *[]
 	var to *spot
 	if v.moves != nil {
 		to = q.moveTarget(v.moves)
+	} else if heal {
+		to = p.Healing().target(&q)
 	} else if to = q.target(); to == nil && !q.busy && p.health.troubled() {
 		q.sources = nil
 		to = q.target()

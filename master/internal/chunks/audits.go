@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/reconcile"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
@@ -34,6 +35,7 @@ type Audits struct {
 	unlogged []state.DiskStamp
 	named    map[uint64]time.Time // when a disk was last reported as set back
 	doubts   map[chunk.ID]*doubt
+	queue    []chunk.ID // wait for a comparison
 	swept    time.Time
 }
 
@@ -42,6 +44,7 @@ type doubt struct {
 	copies []*doubtedCopy
 	asked  time.Time // last
 	since  time.Time // when it came up, or its writer was last preempted
+	queued bool
 }
 
 type doubtedCopy struct {
@@ -73,7 +76,7 @@ func (a *Audits) Audit(c Conn, m *wire.Audit) (*wire.AuditReply, error) {
 		return nil, err
 	}
 	reply := &wire.AuditReply{Stamp: max(a.stamps[m.Disk], state.StampOf(a.host.State(), m.Disk))}
-	behind := m.Stamp < reply.Stamp
+	behind := m.Stamp != 0 && m.Stamp < reply.Stamp
 	if behind {
 		a.name(s, m.Disk, fmt.Sprintf("its stamp is %d and was %d", m.Stamp, reply.Stamp))
 	} else if m.Stamp > reply.Stamp {
@@ -147,7 +150,12 @@ func (a *Audits) decide(id chunk.ID, d *doubt) {
 			asking = append(asking, k.server.id)
 		}
 	}
-	others := slices.DeleteFunc(a.replicas.likely(id), func(s chunk.Server) bool { return slices.Contains(asking, s) })
+	var others []chunk.Server // a damaged copy may lack writes, too
+	for _, k := range a.replicas.plan.Copies(id) {
+		if k.Up && !k.Deleting && k.State != placement.Stale && k.State != placement.Damaged && !slices.Contains(asking, k.Server) {
+			others = append(others, k.Server)
+		}
+	}
 	now := a.host.Now()
 	switch {
 	case !exists || c.Reserved:
@@ -174,27 +182,55 @@ func (d *doubt) trust() {
 	}
 }
 
-// compare decides by the digests of a chunk without a lease.
+// compare decides by the digests of a chunk without a lease. If too many are compared it waits for its turn.
 func (a *Audits) compare(c *state.ChunkInfo, d *doubt, on []chunk.Server) {
 	copies := slices.Clone(d.copies)
-	a.comparer.start(c.ID, on, func(answers digests) {
-		if now, _ := a.host.State().Chunk(c.ID); now.Lease != 0 { // its grant was in flight
-			return
+	judge := func(answers digests) {
+		if now, _ := a.host.State().Chunk(c.ID); now.Lease == 0 { // else its grant was in flight
+			a.judge(c, copies, answers)
 		}
-		differ, behind := reconcile.Outdated(c.Version, c.Coded, answers)
-		for _, k := range copies {
-			switch {
-			case k.verdict != undecided || k.server.conn != k.conn:
-			case !slices.Contains(differ, k.server.id):
-				k.verdict = current
-			default:
-				a.outdate(c.ID, k)
-				if slices.Contains(behind, k.server.id) && c.Valid == chunk.Size { // else it may have missed a trim
-					a.name(k.server, k.disk, fmt.Sprintf("its copy of chunk %v lacks writes", c.ID))
-				}
-			}
+		a.resume()
+	}
+	if !a.comparer.start(c.ID, on, judge) && a.comparer.full() && !d.queued {
+		d.queued, a.queue = true, append(a.queue, c.ID)
+	}
+}
+
+// resume goes on with the chunks that have waited for a comparison to end.
+func (a *Audits) resume() {
+	for len(a.queue) > 0 && !a.comparer.full() {
+		id := a.queue[0]
+		if a.queue = a.queue[1:]; a.doubts[id] != nil {
+			a.doubts[id].queued = false
+			a.retry(id)
 		}
-	})
+	}
+}
+
+// judge gives the verdicts that follow from the digests of a chunk.
+func (a *Audits) judge(c *state.ChunkInfo, doubted []*doubtedCopy, answers digests) {
+	outdated, behind := reconcile.Outdated(c, answers)
+	for _, k := range a.replicas.plan.Copies(c.ID) {
+		if slices.Contains(behind, k.Server) {
+			a.name(a.servers.byID[k.Server], k.Disk, fmt.Sprintf("its copy of chunk %v lacks writes", c.ID))
+		}
+	}
+	for _, k := range doubted {
+		switch {
+		case k.verdict != undecided || k.server.conn != k.conn:
+		case slices.Contains(outdated, k.server.id):
+			a.outdate(c.ID, k)
+		default:
+			k.verdict = current
+		}
+	}
+	for _, answer := range answers {
+		if s := answer.Server; !answer.Reply.Doubted && slices.Contains(outdated, s) { // it does not ask any more
+			a.replicas.plan.Damaged(s, []chunk.ID{c.ID})
+			m := &wire.SetVersion{Epoch: a.host.Epoch(), Chunk: c.ID, Min: c.Version, Max: c.Version}
+			a.comparer.orders.send(s, raiseLimit, m, nil, func(error) {}) // else it is replaced as a damaged one
+		}
+	}
 }
 
 // name reports a disk as set back, once for all that is found of it at a time.
@@ -212,8 +248,9 @@ func (a *Audits) name(s *server, disk uint64, why string) {
 	a.host.Record(e)
 }
 
-// leaseEnded has a doubted chunk compared before its writer gets the next lease.
-func (a *Audits) leaseEnded(id chunk.ID) {
+// retry is decide for a chunk that may have undecided copies. The end of a lease calls it, so that they are compared
+// before the writer gets the next one.
+func (a *Audits) retry(id chunk.ID) {
 	if d := a.doubts[id]; d != nil && slices.ContainsFunc(d.copies, func(k *doubtedCopy) bool { return k.verdict == undecided }) {
 		a.decide(id, d)
 	}
@@ -225,6 +262,7 @@ func (a *Audits) tick() {
 		a.host.Log(&state.StampDisks{Stamps: list}, func(state.Result, error) {})
 	}
 	a.unlogged = nil
+	a.resume()
 	if now := a.host.Now(); now.Sub(a.swept) >= doubtLife {
 		a.swept = now
 		maps.DeleteFunc(a.doubts, func(_ chunk.ID, d *doubt) bool { return now.Sub(d.asked) >= doubtLife })

@@ -187,9 +187,9 @@ func TestDoubtedParts(t *testing.T) {
 		c := codingCluster(t, 7, "", "ec(4,2)").healing()
 		part := c.first(c.coded()).Stripe.Parts[0]
 		s, before := c.server(part.Replicas[0].Server), len(c.recodes)
-		s.audit(1)
+		s.audit(2)
 		s.restart(part.Chunk, 1)
-		s.audit(uint32(stamp))
+		s.audit(uint32(stamp + 1))
 		if c.pass(2 * time.Second); len(c.recodes) != before+1 || c.recodes[before].What != want {
 			t.Errorf("stamp %d: %d orders", stamp, len(c.recodes)-before)
 		}
@@ -201,5 +201,54 @@ func TestAuditOfAStranger(t *testing.T) {
 	c.server(1).die()
 	if _, err := c.Audits.Audit(c.server(1).conn, &wire.Audit{Disk: 1, Stamp: 9}); status.CodeOf(err) == status.OK {
 		t.Error("a connection that is not registered has raised a stamp")
+	}
+}
+
+// TestTrustedCopyLacksWrites: it was trusted while the other was away. That one is not outdated by it.
+func TestTrustedCopyLacksWrites(t *testing.T) {
+	for _, damaged := range []bool{false, true} {
+		c := newCluster(t, 2).healing()
+		_, loc := c.store()
+		if damaged { // it may lack writes, whatever it counts
+			c.server(1).copies[loc.Chunk].writes = 9
+			c.must(c.Registry.Trouble(c.server(1).conn, &wire.Trouble{Damaged: []chunk.ID{loc.Chunk}}))
+		}
+		c.server(2).restart(loc.Chunk, 5)
+		c.server(2).audit(0)
+		c.server(2).audit(0)
+		c.wantValid(loc.Chunk, 2)
+		c.pass(2 * time.Second)
+		if c.wantValid(loc.Chunk, 1, 2); c.server(1).copies[loc.Chunk].writes != 5 {
+			t.Errorf("damaged %t: %+v", damaged, c.server(1).copies[loc.Chunk])
+		}
+	}
+}
+
+// TestStampOfAnEarlierVersion: it has cleared the stamp, which sets nothing back.
+func TestStampOfAnEarlierVersion(t *testing.T) {
+	c := newCluster(t, 1).healing()
+	_, loc := c.store()
+	c.server(1).audit(5)
+	c.server(1).restart(loc.Chunk, 1)
+	c.server(1).audit(0)
+	c.pass(peerWait)
+	c.server(1).audit(0)
+	c.wantValid(loc.Chunk, 1)
+	c.wantSetBack(0)
+}
+
+// TestManyDoubts: the comparisons follow each other without further requests.
+func TestManyDoubts(t *testing.T) {
+	c := newCluster(t, 2).healing()
+	for range 3 * maxComparing {
+		_, loc := c.store()
+		c.server(1).copies[loc.Chunk].doubted = true
+	}
+	c.server(1).audit(1)
+	c.server(1).audit(1)
+	for id, k := range c.server(1).copies {
+		if k.doubted {
+			t.Fatalf("chunk %v is still doubted", id)
+		}
 	}
 }

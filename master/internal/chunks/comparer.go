@@ -29,9 +29,11 @@ func newComparer(t *term, orders *orders, replicas *Replicas) *comparer {
 	}
 }
 
+func (c *comparer) full() bool { return len(c.running) >= maxComparing }
+
 // start asks some chunkservers for their digests of a chunk without a lease; false: not now.
 func (c *comparer) start(id chunk.ID, on []chunk.Server, done func(digests)) bool {
-	if _, busy := c.running[id]; busy || len(c.running) >= maxComparing {
+	if _, busy := c.running[id]; busy || c.full() {
 		return false
 	}
 	c.running[id] = nil

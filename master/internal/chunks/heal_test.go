@@ -205,3 +205,40 @@ func TestDamagedCopiesOfALiveWriter(t *testing.T) {
 		t.Error("the writer is not preempted")
 	}
 }
+
+func TestOldChunkserverDoesNotHeal(t *testing.T) {
+	c := newCluster(t, 2).healing()
+	_, loc := c.store()
+	c.server(2).more = 0
+	c.rot(loc, 0b01, 0b10)
+	if c.pass(time.Second); c.ordered(wire.KindReplicate) > 0 {
+		t.Error("it was ordered")
+	}
+	c.healing().pass(5 * time.Second)
+	c.wantBlocks(loc.Chunk, 2, 0)
+}
+
+// TestOriginalsAreKept: where there is room, no incomplete copy takes the place of a damaged one.
+func TestOriginalsAreKept(t *testing.T) {
+	c, _, loc := incomplete(t, 4)
+	c.pass(time.Minute)
+	for i, bad := range []uint8{0b101, 0b110} {
+		if k := c.server(loc.Replicas[i].Server).copies[loc.Chunk]; k == nil || k.bad != bad {
+			t.Errorf("original %d is %+v", i, k)
+		}
+	}
+}
+
+// TestUnknownCopyMayHaveLostBlock: a write waits for a chunkserver of which a new leader knows nothing.
+func TestUnknownCopyMayHaveLostBlock(t *testing.T) {
+	c := newCluster(t, 3).healing()
+	ino, loc := c.store()
+	c.server(loc.Replicas[1].Server).die()
+	c.rot(loc, 0b10)
+	c.failOver()
+	c.pass(2 * repairDelay)
+	c.wantBlocks(loc.Chunk, 2, 0b10)
+	if r := c.prepare(ino); r.err == nil {
+		t.Error("the chunk can be written")
+	}
+}

@@ -58,7 +58,8 @@ func (l *Leases) Prepare(c Change, ino inode.Ino, first, count uint32) (have Exi
 			err = wait.ErrWaiting
 		case l.audits.comparer.await(c, k.ID), l.converter.yield(c, k.ID):
 			err = wait.ErrWaiting
-		case l.replicas.plan.Healing().Awaited(k.ID):
+		case l.replicas.plan.Healing().Incomplete(k.ID) && (l.servers.Missing() || l.disks.Away() > 0):
+			// A copy there may have the lost blocks, and would be stale.
 			err = l.awaitCopies(c, k.ID)
 		case k.Shared && k.Bare:
 			err = l.unshareBare(c, position{ino, k.Index})
@@ -287,7 +288,7 @@ func (l *Leases) Ended(ended []state.LeaseEnd) {
 			l.replicas.tokens.endLease(e.Chunk, !e.Written)
 			l.streams.drop(e.Chunk)
 			l.converter.leaseEnded(&k)
-			l.audits.leaseEnded(e.Chunk)
+			l.audits.retry(e.Chunk)
 			l.audits.comparer.leaseEnded(e.Chunk)
 		}
 	}

@@ -116,6 +116,10 @@ func (r *Replicator) sendCopies(batch []placement.Order) {
 
 // send sends an order, and returns its result to placement.
 func (r *Replicator) send(o placement.Order) {
+	if o.Heal && !r.servers.allHeal(append([]chunk.Server{o.Server}, o.From...)) {
+		r.host.Later(func() { r.done(&o, status.Corrupt, wire.DiskOfReply{}) }) // until they are upgraded
+		return
+	}
 	m := r.message(&o)
 	var where wire.DiskOfReply
 	var reply wire.Message

@@ -92,3 +92,8 @@ func (v *Verifier) start(session uint64, id chunk.ID) error {
 
 // heals reports whether a chunkserver is connected, and has the feature Healing.
 func (s *server) heals() bool { return s.connected() && s.conn.Features().Has(wire.Healing) }
+
+// allHeal reports whether some chunkservers all have that feature. Others would not keep back a copy that lacks writes.
+func (t *Servers) allHeal(list []chunk.Server) bool {
+	return !slices.ContainsFunc(list, func(id chunk.Server) bool { return !t.byID[id].heals() })
+}
