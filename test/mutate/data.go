@@ -86,7 +86,7 @@ var dataMutations = []aimed{
 	{mutation{"data-raised-in-haste", "copies are raised while the writer's last Commit ends the lease", "master/reconcile/steps.go",
 		"	if !r.settled {\n", "	if false {\n"}, choice},
 	{mutation{"data-compared-while-raised", "a dead writer's copies are compared while they get a new version",
-		"master/internal/chunks/recovery.go", " && !r.versions.raising[lost.ID] {", " {"}, recoveries},
+		"master/internal/chunks/recovery.go", " && !r.versions.raising[lost.ID] &&", " &&"}, recoveries},
 	{mutation{"data-version-of-failed-raise", "recovery gives a version that a silent copy may have",
 		"master/reconcile/steps.go", "max(r.tried, f.Tried)", "r.tried"}, recoveries},
 	{mutation{"data-freed-chunk-not-missed", "a mount goes on although a chunk that it has written was freed",
