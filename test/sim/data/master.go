@@ -67,11 +67,15 @@ func (h *masterHost) start() {
 	if r.log, err = journal.OpenManual(cfg); err != nil {
 		w.Failf("%s: open the changelog: %v", h, err)
 	}
+	chunkSize := uint32(pageSize) // the files are long, and nearly all holes
+	if w.plan.ruinous {
+		chunkSize = 0 // theirs are not
+	}
 	r.m, err = master.NewManual(master.Config{
 		Dir: "/", Key: key, ClientAddr: h.addr(), ServerAddr: h.addr(), ID: h.id, Log: w.Log.With("host", h.name), Metrics: set,
 		SessionLease: time.Duration(sessionLease), SessionKeep: time.Duration(2 * sessionLease), RepairDelay: time.Duration(400 * seed.Ms),
 		ServerWait: 30 * time.Second, Beat: time.Duration(beat), OrderLimit: 2 * time.Second,
-		RepairChunkSize: pageSize, // the files are long, and nearly all holes
+		RepairChunkSize: chunkSize,
 		BalanceSettle:   time.Duration(2 * beat),
 		StripeDelay:     time.Duration(w.plan.delay), StripeMin: w.plan.shortest,
 	}, r.log, w.wall, func(d time.Duration, do func()) { r.After(seed.Nanos(d), do) }, r.hangUp)
