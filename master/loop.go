@@ -249,6 +249,9 @@ func (l *loop) lead() {
 	l.grace = grace{returning: len(l.sessions), lastEntry: time.Unix(0, l.st.Time())}
 	l.caughtUp()
 	l.events = events.New(host{l}, l.st)
+	if l.log.Survived() > l.st.Leapt() {
+		l.chunks.Rollback.Recover()
+	}
 	begun := time.Now()
 	l.chunks = l.chunks.Lead(func() { l.met.started("chunks", time.Since(begun)) })
 	l.open()
@@ -264,7 +267,6 @@ func (l *loop) open() {
 		l.openAfter(&state.SetCluster{ID: newClusterID()})
 	case survived > l.st.Leapt():
 		l.slog.Warn("this changelog began anew; numbers that were given in what is lost are not given again", "epoch", survived)
-		l.chunks.Rollback.Recover()
 		l.openAfter(&state.Leap{Epoch: survived})
 	case len(lost) > 0: // before chunkservers report them, or they would be deleted
 		l.openAfter(&state.DropParts{Parts: lost})

@@ -54,8 +54,9 @@ func (c *cluster) restore(backup *state.State) {
 	c.host.Advance(time.Second)
 	c.host.Host.State, c.host.epoch = backup, c.host.epoch+1000
 	c.host.Apply(&state.Leap{Epoch: c.host.epoch})
-	c.lead()
 	c.Rollback.Recover()
+	c.lead()
+	c.Rollback.Tick()
 	c.follow(&state.DropParts{Parts: c.Rollback.LostReservations()})
 	for _, s := range alive {
 		s.join()

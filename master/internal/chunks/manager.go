@@ -132,6 +132,7 @@ func (m *Manager) successor(leads bool) *Manager {
 func (m *Manager) Lead(counted func()) *Manager {
 	next := m.successor(true)
 	next.Rollback.after = max(m.term.host.Index(), 1) - 1 // the term's first entry is applied
+	next.Rollback.recovered, next.Rollback.leaping = m.Rollback.recovered, m.Rollback.recovered
 	next.reservations.strays = next.term.stripes().Reserved()
 	next.Drains.load()
 	next.Replicas.start()

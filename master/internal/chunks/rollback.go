@@ -25,6 +25,7 @@ type Rollback struct {
 
 	after     uint64 // the index of the last entry before this term
 	recovered bool   // the term has begun with a Leap
+	leaping   bool   // and the master does not serve yet
 	logging   bool   // a BeginTerm is in flight
 	vouched   bool   // a chunkserver has agreed
 	lagging   [2]markAt
@@ -70,12 +71,14 @@ func (r *Rollback) Current() bool {
 // errBehind refuses an order.
 var errBehind = status.Errorf(status.ReadOnly, "the master's changelog is older than what chunkservers have seen")
 
-// Recover notes that the term begins with the Leap of a directory that the operator has recovered.
+// Recover tells a standby that its term will begin with the Leap of a directory that the operator has recovered. Until
+// that is applied, every chunkserver would prove the changelog behind.
 func (r *Rollback) Recover() { r.recovered = true }
 
 // Tick logs the term as soon as all masters can read that, and ends the wait for chunkservers. The master calls it when
 // it begins to serve, and the Manager from then on.
 func (r *Rollback) Tick() {
+	r.leaping = false
 	if _, logged := r.terms().Current(r.host.Epoch()); !logged && !r.logging && r.host.MastersHave(wire.Marks) {
 		r.logging = true
 		op := &state.BeginTerm{Epoch: r.host.Epoch(), After: r.end(), Recovered: r.recovered}
@@ -119,6 +122,8 @@ func (r *Rollback) markFor(s *server) chunk.Mark {
 func (r *Rollback) judge(m *wire.Register) error {
 	epoch, standing := r.host.Epoch(), r.terms().Judge(m.Mark, r.end())
 	switch {
+	case r.leaping:
+		return status.Errorf(status.Again, "the master has been recovered, and is about to serve")
 	case standing == state.Covers && m.Epoch <= epoch:
 		r.vouched = true
 		delete(r.diverged, m.Server)

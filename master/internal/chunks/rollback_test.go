@@ -137,3 +137,25 @@ func TestBehindEndsNoLease(t *testing.T) {
 		t.Errorf("the lease is ended: %+v", k)
 	}
 }
+
+// Chunkservers register with a recovered master while it reads its changelog, and while its Leap is in flight.
+func TestNoEvidenceBeforeTheLeap(t *testing.T) {
+	c := newCluster(t, 2)
+	c.restart()
+	c.stepDown()
+	for _, s := range c.servers {
+		s.reg.Mark.Index += 5
+	}
+	c.must(c.servers[0].ask().err)
+	c.Rollback.Recover()
+	c.lead()
+	wantCode(t, "before the Leap", c.servers[1].ask().err, status.Again)
+	c.host.Apply(&state.Leap{Epoch: c.host.epoch})
+	c.Rollback.Tick()
+	for _, s := range c.servers {
+		s.ask()
+	}
+	if !c.Rollback.Current() || c.Servers.Connected() != 2 {
+		t.Errorf("%d are connected: %+v", c.Servers.Connected(), c.Rollback.Evidence())
+	}
+}
