@@ -22,8 +22,7 @@ type record struct {
 	base   uint64 // where its chunk begins
 	data   []byte // from there on; it is replaced, never changed
 	family *family
-	chunk  chunk.ID // in a backup: as the tree has it
-	kept   *open    // by a program, for further writes; nil: it is closed
+	kept   *open // by a program, for further writes; nil: it is closed
 
 	own   [][]byte // all that data has been, also in the files that this one is a snapshot of
 	vague bool     // it may have any size, and any of its own bytes or zeros
@@ -32,9 +31,8 @@ type record struct {
 
 // family is what a file and its snapshots have in common. They may share stored blocks.
 type family struct {
-	ruined   []int                 // blocks that were damaged in all copies
-	written  map[chunk.ID][][]byte // what its files have had after each write, by the chunk that took it
-	everCode bool                  // one of them has had a class with a code, which ends the sharing between versions
+	ruined   []int // blocks that were damaged in all copies
+	everCode bool  // one of them has had a class with a code, which ends the sharing between versions
 }
 
 func (r *record) String() string { return fmt.Sprintf("file %q (%d, %v)", r.name, r.ino, r.class) }
@@ -66,8 +64,7 @@ func (l ledger) clone() (copied ledger) {
 }
 
 // since returns what must be true when the metadata is that of an earlier ledger again: a file that was changed or
-// removed meanwhile may be lost, and each other one is as it was. If such a file has left its chunk to a snapshot, that
-// was written in place, and the file comes back with those bytes: docs/operating/recovery.md names that limit.
+// removed meanwhile may be lost, and each other one is as it was.
 func (l ledger) since(then ledger) ledger {
 	then = then.clone()
 	for _, old := range then {
@@ -78,9 +75,8 @@ func (l ledger) since(then ledger) ledger {
 		if i >= 0 && len(l[i].own) == len(old.own) {
 			continue
 		}
-		old.vague, old.lost = true, true
-		if old.own = slices.Concat(old.own, old.family.written[old.chunk]); i >= 0 {
-			old.own = append(old.own, l[i].own...)
+		if old.vague, old.lost = true, true; i >= 0 {
+			old.own = slices.Concat(old.own, l[i].own)
 		}
 	}
 	return then

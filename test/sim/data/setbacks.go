@@ -58,7 +58,6 @@ func (s *site) backUp() *backup {
 		b.dirs = append(b.dirs, h.disk.Copy())
 	}
 	for _, r := range b.ledger { // a size that only the replicas' notes have is not in the backup
-		r.chunk = s.stored(r).ID
 		r.vague = r.vague || s.truth.attr(r.ino).Size != r.base+uint64(len(r.data))
 		r.lost = r.lost || r.vague
 	}
@@ -168,7 +167,7 @@ func (s *site) checkKept(unknown []piece) {
 // goOn is the time after a backup. Files change, and the cluster codes, folds, clones and rebuilds.
 func (s *site) goOn() {
 	for range 1 + s.Rng.IntN(3) {
-		switch s.Rng.IntN(5) {
+		switch s.Rng.IntN(6) {
 		case 0:
 			s.setClass(pick(s.world, s.ledger), s.anyClass(isCoded))
 		case 1:
@@ -177,6 +176,15 @@ func (s *site) goOn() {
 			h.cutPower()
 			s.Sleep(2 * noticed)
 			h.powerOn()
+		case 2: // one file is left with a chunk that it has shared, and writes it
+			r := pick(s.world, s.ledger)
+			last := s.snapshot(r)
+			if s.One(2) {
+				s.remove(r)
+			} else {
+				s.must("write", s.change(r))
+			}
+			s.must("write", s.change(last))
 		default:
 			s.work(1 + s.Rng.IntN(2))
 		}

@@ -61,7 +61,7 @@ func (s *site) newName() string {
 
 // create makes an empty file. It is not in the ledger yet.
 func (s *site) create(m *mount) (*record, error) {
-	r := &record{name: s.newName(), family: &family{written: map[chunk.ID][][]byte{}}}
+	r := &record{name: s.newName(), family: &family{}}
 	if s.One(4) {
 		r.base = chunk.Size
 	}
@@ -128,8 +128,7 @@ func (s *site) writer(r *record, first, blocks int) func(*mount) error {
 		if err := f.sync(false); err != nil {
 			return err
 		}
-		id, err := s.stored(r).ID, f.complaint()
-		r.family.written[id] = append(r.family.written[id], data)
+		err := f.complaint()
 		r.vague = vague || err != nil
 		return err
 	}
