@@ -136,7 +136,8 @@ func TestReadErrors(t *testing.T) {
 	w.disk.Inject(sim.Fault{Effect: sim.Fail, Kinds: []engine.Kind{engine.Read}, File: containerName(0), Off: at, Len: 8192})
 	buf := make([]byte, 100)
 	for range 2 {
-		if _, err := w.s.Read(1, 1, 1, 0, buf, nil); !errors.Is(err, status.Corrupt) || !strings.Contains(err.Error(), "input/output") {
+		if _, err := w.s.Read(1, 1, 1, 0, buf, nil); !errors.Is(err, status.Corrupt) || !errors.Is(err, ErrUnreadable) ||
+			!strings.Contains(err.Error(), "input/output") {
 			t.Fatalf("read of a bad block: %v", err)
 		}
 	}
