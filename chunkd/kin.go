@@ -21,6 +21,8 @@ func (d orderDisk) Kin(id chunk.ID) (family []wire.Relative) {
 	return family
 }
 
+func (d orderDisk) Shares(id chunk.ID) bool { return segment.Repair{Store: d.store}.Shares(id) }
+
 func refOf(k wire.Copy) segment.Ref { return segment.Ref{Chunk: k.Chunk, Version: k.Version} }
 
 // common answers Common.

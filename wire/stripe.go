@@ -4,6 +4,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
 )
 
 // The messages of this file need the feature Stripes. internal/stripe/FORMAT.md describes what parts hold.
@@ -186,6 +187,10 @@ type Recode struct {
 	// Reclaim says that To replaces more than it takes, and may have the chunk.ReclaimRoom of full disks.
 	Reclaim bool
 }
+
+// NoReclaim is the RecodeReply.Code of a chunkserver that refuses Reclaim for a chunk without a stripe: its copy shares
+// bytes with clones, which the master cannot know, or it has none to judge by.
+const NoReclaim = status.TooManyLinks
 
 // Kind implements Message.
 func (*Recode) Kind() Kind { return KindRecode }

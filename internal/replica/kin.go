@@ -21,6 +21,8 @@ type SharingDisk interface {
 	Disk
 	// Kin returns a replica and those with which it shares bytes; nil: there are none.
 	Kin(id chunk.ID) []wire.Relative
+	// Shares reports whether there are any, without a search for them.
+	Shares(id chunk.ID) bool
 }
 
 // kinMost is the number of chunks in a wire.KinReply after which it takes no further family.

@@ -21,7 +21,17 @@ func recode(h Host, m *wire.Recode) (wire.Message, error) {
 	if !ok {
 		return nil, errNoStripes
 	}
+	if m.Reclaim && m.From.Stripe == nil && !ownsBytes(h, m.From.Chunk) {
+		return &wire.RecodeReply{Code: uint16(wire.NoReclaim), Detail: "other chunks may keep its bytes"}, nil
+	}
 	return coder.Recode(m), nil
+}
+
+// ownsBytes reports whether a replica is here, and its deletion would free all its bytes.
+func ownsBytes(h Host, id chunk.ID) bool {
+	d, _, err := h.Find(id)
+	sharing, ok := d.(SharingDisk)
+	return err == nil && !(ok && sharing.Shares(id))
 }
 
 // measure counts the bytes of data of replicas. It does not close their leases.

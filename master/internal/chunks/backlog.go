@@ -17,6 +17,7 @@ type candidate struct {
 	id      chunk.ID
 	due     time.Time // when to look at it
 	written time.Time // when it was written last, as far as that is known; zero: it needs no rest
+	shared  time.Time // when a chunkserver last said that clones keep the bytes of its copies
 
 	want stripe.Geometry // of its class, when it was entered
 

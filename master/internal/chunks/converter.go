@@ -55,6 +55,7 @@ const (
 	maxFoldWaits = 4                // chunks whose writers are preempted at a time
 	retryMost    = time.Hour        // between two attempts that fail
 	recallEvery  = 10 * time.Second // at least, between two looks at all that are unplaced
+	sharedFor    = 10 * time.Minute // after which a chunk may have lost its clones
 	repeatSoon   = time.Millisecond // behind the others that are due
 )
 
@@ -237,9 +238,13 @@ func (c *Converter) start(k *candidate, info *state.ChunkInfo, of *form) placeme
 		c.retry(k)
 		return placement.NoPlace
 	}
+	freed := len(from.Replicas)
+	if c.host.Now().Sub(k.shared) < sharedFor {
+		freed = 0
+	}
 	ask := placement.Conversion{
 		Chunk: k.id, Sources: sourcesOf(&from), Holders: holdersOf(&from), Size: of.size(k.overlay), Rule: info.Rule,
-		Claim: of.claim(info, len(from.Replicas), k.overlay, c.stripes().Shared(k.id)),
+		Claim: of.claim(info, freed, k.overlay, c.stripes().Shared(k.id)),
 	}
 	if !of.want.Coded() {
 		ask.Copies = int(info.Goal)
@@ -307,6 +312,9 @@ func (c *Converter) run(k *candidate, info *state.ChunkInfo, of form, o *placeme
 		case status.OK:
 			c.recoder.stats.count(&of, bytes)
 			c.backlog.remove(k.id)
+		case wire.NoReclaim:
+			k.shared = c.host.Now()
+			fallthrough
 		case status.Interrupted:
 			c.backlog.put(k, c.host.Now().Add(repeatSoon))
 		default:

@@ -65,7 +65,7 @@ func (f *form) size(overlay uint32) uint32 {
 	return min(f.extent, f.extent-min(f.extent, f.hidden)+overlay)
 }
 
-// claim says how far the conversion may fill the disks. The chunk has so many copies, which of an overlay have so many
+// claim says how far the conversion may fill the disks. It frees so many copies, which of an overlay have so many
 // bytes; shared: other chunks keep its parts.
 func (f *form) claim(k *state.ChunkInfo, copies int, overlay uint32, shared bool) placement.Claim {
 	size, freed := uint64(f.size(overlay)), uint64(copies)*uint64(overlay)

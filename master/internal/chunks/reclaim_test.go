@@ -81,6 +81,30 @@ func TestCodingLeavesRoomForFolds(t *testing.T) {
 	c.wantStripe(plain, ec42)
 }
 
+func TestCodingOfClonesIsOrdinaryWork(t *testing.T) {
+	for name, event := range map[string]func(*cluster){
+		"there is room":       func(c *cluster) { c.fillAll(90) },
+		"the clones are gone": func(c *cluster) { c.recode = nil },
+	} {
+		c := codingCluster(t, 6, "", "ec(4,2)")
+		c.setRootGoal(2)
+		ino := c.written(fileSize)
+		c.recode = func(m *wire.Recode, reply *wire.RecodeReply) {
+			if m.Reclaim {
+				reply.Code = uint16(wire.NoReclaim)
+			}
+		}
+		c.fillAll(97)
+		c.giveRootClass(ino)
+		if c.pass(sharedFor / 2); len(c.recodes) != 1 || c.Converter.Stats().Failed > 0 {
+			t.Fatalf("%s: %d orders on full disks, and %+v", name, len(c.recodes), c.Converter.Stats())
+		}
+		event(c)
+		c.pass(2 * sharedFor)
+		c.wantStripe(ino, ec42)
+	}
+}
+
 func TestRestartMakesNoThirdCopiesOfWhatIsToBeCoded(t *testing.T) {
 	for _, test := range []struct {
 		name        string

@@ -137,7 +137,7 @@ func (r *recoder) fail(j *recoding, set *reservation, err error, failed chunk.Se
 	if set != nil {
 		r.reservations.drop(set)
 	}
-	if status.CodeOf(err) != status.Interrupted {
+	if code := status.CodeOf(err); code != status.Interrupted && code != wire.NoReclaim {
 		r.stats.Failed++
 		if r.unwarned++; r.host.Now().Sub(r.warned) >= warnEvery {
 			r.log.Warn("order failed", "order", "recode", "server", j.by, "chunk", j.about, "err", err,

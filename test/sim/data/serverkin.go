@@ -16,6 +16,8 @@ func (d orderDisk) Kin(id chunk.ID) (family []wire.Relative) {
 	return family
 }
 
+func (d orderDisk) Shares(id chunk.ID) bool { return segment.Repair{Store: d.store.Store}.Shares(id) }
+
 func refOf(k wire.Copy) segment.Ref { return segment.Ref{Chunk: k.Chunk, Version: k.Version} }
 
 func (s *server) common(r *link.Request) {
