@@ -199,7 +199,11 @@ func (v *conversion) chooseTargets() []choice {
 	}
 	var chosen []choice
 	for len(chosen) < v.Copies {
-		sp := q.choose(vacancy{pol: pol}, nil, func(roomy bool, room *tierRoom) []tier {
+		var barred serverSet
+		if need.zones > max(len(chosen), 1) {
+			pol.barRackless(&barred)
+		}
+		sp := q.choose(vacancy{pol: pol, barred: &barred}, nil, func(roomy bool, room *tierRoom) []tier {
 			return need.allowed(pol.additions(q.held, len(q.held)+1, roomy, room), len(chosen))
 		})
 		if sp == nil {

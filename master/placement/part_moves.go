@@ -105,7 +105,7 @@ func (sb *siblings) move(now int64, w *Want, out *[]Order) verdict {
 	}
 	if len(v.moves) > 0 && (to == nil || v.leaves(p, to, local)) {
 		q := search{p: p, now: now, slot: part.slot, pol: pol, held: held, sources: []int{c.server()}, taken: &taken}
-		if verdict := sb.replicate(&q, v.moves, w, out); verdict != stuck {
+		if verdict := sb.relocate(&q, v.moves, before, w, out); verdict != stuck {
 			return verdict
 		}
 	}
@@ -115,8 +115,24 @@ func (sb *siblings) move(now int64, w *Want, out *[]Order) verdict {
 	return p.shift(now, part.ref, c, identities(to.groups), w, out)
 }
 
+// relocate is replicate for a part of some rank. It goes to a server without a rack only to mend a fault.
+func (sb *siblings) relocate(q *search, tiers []tier, before rank, w *Want, out *[]Order) verdict {
+	mending := 0
+	for _, t := range tiers {
+		mending += count(t.rank.faults() < before.faults())
+	}
+	if verdict := sb.replicate(q, tiers[:mending], w, out); verdict != stuck {
+		return verdict
+	}
+	q.pol.barRackless(q.taken)
+	return sb.replicate(q, tiers[mending:], w, out)
+}
+
 // replicate orders a second copy of a part in one of some tiers.
 func (sb *siblings) replicate(q *search, tiers []tier, w *Want, out *[]Order) verdict {
+	if len(tiers) == 0 {
+		return stuck
+	}
 	p, ref := sb.p, sb.parts[sb.own].ref
 	if q.suitsOpenBatch(tiers[0].rank) && p.join(ref, w, out) {
 		return settled
@@ -159,10 +175,18 @@ func (t Stripes) keeps(id chunk.ID, to *server) (disks []uint64, ok bool) {
 	if part.at.vague || taken.has(to.index()) || t.p.seatOf(part.slot, to.index()) >= 0 {
 		return nil, false
 	}
-	if best, after := pol.partSpot(to, held); best != nil && after <= pol.partRank(part.at, held) {
-		return best.disks, true
+	best, after := pol.partSpot(to, held)
+	if best == nil || after > pol.partRank(part.at, held) {
+		return nil, false
 	}
-	return nil, false
+	if pol.byRack() && best.site.zone == noRack && part.at.zone != noRack {
+		others := sb.settled(sb.own, &room)
+		_, was := pol.survived(append(others, part.at), sb.spare())
+		if _, is := pol.survived(append(others, best.site), sb.spare()); is == 0 && was > 0 {
+			return nil, false
+		}
+	}
+	return best.disks, true
 }
 
 // describe amends the Holding of a part by what its stripe can do for it.

@@ -120,8 +120,8 @@ func (pol *policy) siteAt(server int, g diskKind) site {
 		pol.traits = append(pol.traits, t)
 	}
 	t, b := pol.traits[g.labels], &pol.l.briefs[server]
-	if apart := pol.rule.Apart(); apart == class.ApartRack || apart == class.ApartHost && pol.parity > 0 {
-		t.zone = 1 + b.rack
+	if pol.byRack() {
+		t.zone = noRack + b.rack
 	}
 	return site{host: b.host, zone: t.zone, server: int16(server), terms: t.terms, draining: g.draining}
 }

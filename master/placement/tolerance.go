@@ -10,7 +10,7 @@ import (
 // Tolerance is the further losses that a chunk survives, by where its valid copies or parts are now.
 type Tolerance struct {
 	Hosts uint8 // any so many
-	Rack  bool  // or any one rack
+	Rack  bool  // or any one rack, wherever the servers without one stand
 }
 
 // Least returns what both survive.
@@ -46,7 +46,7 @@ func (l *Layout) Tolerance(id chunk.ID) (Tolerance, bool) {
 	var hostRoom, rackRoom [max(maxCopies, stripe.MaxParts)]int32
 	hosts, racks, needed := hostRoom[:0], rackRoom[:0], 1
 	enter := func(server int) {
-		hosts, racks = append(hosts, l.briefs[server].host), append(racks, l.briefs[server].rack)
+		hosts, racks = append(hosts, l.briefs[server].host), append(racks, noRack+l.briefs[server].rack)
 	}
 	if s := l.p.table.at(ref); s.flags&slotPart == 0 {
 		for i := range int(s.n) {
@@ -60,6 +60,7 @@ func (l *Layout) Tolerance(id chunk.ID) (Tolerance, bool) {
 			enter(int(at.server))
 		}
 	}
+	assumeWorst(racks)
 	spare := len(hosts) - needed
 	return Tolerance{Hosts: expendable(hosts, spare), Rack: expendable(racks, spare) > 0}, spare >= 0
 }

@@ -48,6 +48,9 @@ func (pol *policy) survived(held []site, spare int) (hosts, zones int) {
 	for i, at := range held {
 		hostOf[i], zoneOf[i] = at.host, at.zone
 	}
+	if pol.byRack() {
+		assumeWorst(zoneOf)
+	}
 	return int(expendable(hostOf, spare)), int(expendable(zoneOf, spare))
 }
 

@@ -7,7 +7,8 @@ import (
 	"github.com/varvefs/varve/internal/class"
 )
 
-// The stripe survives two hosts or a rack. Only the servers 7 to 9, on two hosts of one rack, have a fifth free.
+// The stripe survives two hosts or a rack. Only the servers 7 to 9, on two hosts, have a fifth free: two in one
+// rack, and the last in none.
 func TestCopiesAreAsSafeAsTheirStripe(t *testing.T) {
 	for _, c := range []struct {
 		rule    string
@@ -22,7 +23,7 @@ func TestCopiesAreAsSafeAsTheirStripe(t *testing.T) {
 		{"2 apart=rack", 2, 4, Ordered},
 	} {
 		m := newFarm(t, 1, "1", "2", "3", "4", "5", "6", "7", "7", "8")
-		for i, rack := range "aabbccccc" {
+		for i, rack := range "aabbcccc" {
 			m.p.Layout().SetRack(chunk.Server(i+1), string(rack))
 		}
 		st := m.storeStripe("ec(4,2)", 1, 2, 3, 4, 5, 6)

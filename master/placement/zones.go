@@ -1,6 +1,46 @@
 package placement
 
-// zoneSizes counts the hosts in each zone of a policy, also those that are away, full or drain.
+import (
+	"slices"
+
+	"github.com/varvefs/varve/internal/class"
+)
+
+// noRack is the zone of the servers without a rack. A new server is there until it is given one, and may stand in any.
+const noRack = 1
+
+// byRack reports whether the zones of a policy are racks.
+func (pol *policy) byRack() bool {
+	apart := pol.rule.Apart()
+	return apart == class.ApartRack || apart == class.ApartHost && pol.parity > 0
+}
+
+// barRackless adds the servers without a rack to a set, if the zones are racks.
+func (pol *policy) barRackless(set *serverSet) {
+	for i := range len(pol.l.briefs) * count(pol.byRack()) {
+		if pol.l.briefs[i].rack == 0 {
+			set.add(i)
+		}
+	}
+}
+
+// assumeWorst puts those of some copies or parts that have no rack into the rack that has most of the others.
+func assumeWorst(racks []int32) {
+	slices.Sort(racks)
+	rackless, _ := slices.BinarySearch(racks, noRack+1)
+	fullest, most := int32(noRack), 0
+	for i := rackless; rackless > 0 && i < len(racks); i++ {
+		if racks[i] == racks[i-most] {
+			fullest, most = racks[i], most+1
+		}
+	}
+	for i := range rackless {
+		racks[i] = fullest
+	}
+}
+
+// zoneSizes counts the hosts in each zone of a policy, also those that are away, full or drain. Those without
+// a rack are left out where parts move only for an even spread.
 type zoneSizes struct {
 	changes uint64 // of the Layout, when they were counted
 	hosts   map[int32]int
@@ -17,7 +57,8 @@ func (pol *policy) zoneHosts() map[int32]int {
 	for i, srv := range l.p.servers {
 		for _, g := range srv.loc.groups {
 			at := pol.siteAt(i, g.diskKind)
-			if key := [2]int32{at.zone, at.host}; !seen[key] && !srv.forgotten {
+			rackless := at.zone == noRack && pol.rule.Apart() == class.ApartHost
+			if key := [2]int32{at.zone, at.host}; !seen[key] && !srv.forgotten && !rackless {
 				seen[key] = true
 				pol.sizes.hosts[at.zone]++
 			}

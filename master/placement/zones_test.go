@@ -9,11 +9,11 @@ import (
 	"github.com/varvefs/varve/internal/class"
 )
 
-// rackFarm has a host for each letter, in the rack of that name.
+// rackFarm has a host for each letter, in the rack of that name; "-" has none.
 func rackFarm(t *testing.T, racks string) *farm {
 	m := hostsFarm(t, len(racks))
 	for i, rack := range strings.Split(racks, "") {
-		m.p.Layout().SetRack(chunk.Server(i+1), rack)
+		m.p.Layout().SetRack(chunk.Server(i+1), strings.Trim(rack, "-"))
 	}
 	return m
 }
@@ -132,5 +132,32 @@ func TestTolerance(t *testing.T) {
 		if got, _ := m.p.Layout().Tolerance(c.id); got != c.want {
 			t.Errorf("case %d survives %+v, want %+v", i, got, c.want)
 		}
+	}
+}
+
+func TestNoPartIsSpreadToAServerWithoutARack(t *testing.T) {
+	for racks, want := range map[string]string{"aabbcc-": "aabbcc", "aaabbb-": "aaabbb", "aaabbc------c": "aabbcc"} {
+		m := rackFarm(t, racks)
+		st := m.storeStripe("ec(4,2)", 1, 2, 3, 4, 5, 6)
+		if m.pass(15); racksOf(racks, m.where(st)) != want {
+			t.Errorf("%s: the parts are on %v", racks, m.where(st))
+		}
+		if _, ok := m.p.Stripes().keeps(st.IDs[5], m.p.layout.server(7)); ok && want == "aabbcc" {
+			t.Errorf("%s: rebalancing may move a part there", racks)
+		}
+	}
+}
+
+func TestServersWithoutARackMayStandInTheFullest(t *testing.T) {
+	for racks, want := range map[string]bool{"aabbc-": false, "abcde-": true, "abcd--": false, "-abbcd": false, "------": false} {
+		m := rackFarm(t, racks)
+		if got, _ := m.p.Layout().Tolerance(m.storeStripe("ec(4,2)", 1, 2, 3, 4, 5, 6).IDs[0]); got.Rack != want {
+			t.Errorf("a stripe in %s survives %+v", racks, got)
+		}
+	}
+	m := rackFarm(t, "a-b")
+	two, _ := m.p.Layout().Tolerance(m.store(2, 1, 2))
+	if three, _ := m.p.Layout().Tolerance(m.store(3, 1, 2, 3)); two.Rack || !three.Rack {
+		t.Errorf("two copies survive %+v, and three %+v", two, three)
 	}
 }
