@@ -81,10 +81,14 @@ func TestStopFinalizes(t *testing.T) {
 		if _, info, err := s.shelf.find(id); err == nil && !info.Open {
 			return true
 		}
-		for range 2 { // the first one may be finalized at once
-			id++
-			use(t, s).write(wire.Write{Chunk: id, Create: true, Sync: true}, data(1000, 1))
-		}
+		id += 2
+		use(t, s).write(wire.Write{Chunk: id - 1, Create: true, Sync: true}, data(1000, 1))
+		eventually(t, "the only round of these hours is over", func() bool {
+			s.shelf.alive()[0].awaitAudit()
+			_, info, _ := s.shelf.find(id - 1)
+			return !info.Open
+		})
+		use(t, s).write(wire.Write{Chunk: id, Create: true, Sync: true}, data(1000, 1))
 		return false
 	})
 }
