@@ -1,6 +1,7 @@
 package chunkd
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -74,11 +75,17 @@ func TestStopFinalizes(t *testing.T) {
 	m.mu.Unlock()
 	cfg := testConfig(t, m, dir)
 	cfg.Beat = time.Hour
+	var doubted atomic.Bool
+	m.judgeBy(func(a *wire.Audit) *wire.AuditReply {
+		doubted.CompareAndSwap(false, len(a.Doubted) > 0)
+		return &wire.AuditReply{Stamp: a.Stamp, Current: a.Doubted}
+	})
 	eventually(t, "the last copy is finalized", func() bool {
+		doubted.Store(false)
 		s := startWith(t, cfg)
 		defer func() { must(t, s.Close()) }()
 		ready(t, s)
-		if _, info, err := s.shelf.find(id); err == nil && !info.Open {
+		if _, info, err := s.shelf.find(id); err == nil && !info.Open && !doubted.Load() {
 			return true
 		}
 		id += 2
