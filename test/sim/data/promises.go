@@ -262,7 +262,7 @@ func (s *site) needed(on hostSet) (ids map[chunk.ID]int, total int) {
 		for block := 0; block < r.blocks() && at.copies&on != 0 && !at.Bare; block++ {
 			p := blockOf(r.data, block)
 			b := storedBlock{block: block, head: string(p[:min(len(p), 8)])}
-			if r.family.everCode || len(p) < pageSize || p[pageSize-1] == 0 { // a store counts a cut block for each chunk
+			if r.family.unshared || len(p) < pageSize || p[pageSize-1] == 0 { // a store counts a cut block for each chunk
 				b.under = at.ID
 			}
 			ids[at.ID], blocks[b] = 0, true

@@ -97,7 +97,7 @@ func (s *site) setClass(r *record, c safety) {
 	args.Ino = uint64(r.ino)
 	_, err := order[wire.GoalReply](s.tool, wire.AskSetClass, args)
 	s.tool.expect(err)
-	r.class, r.family.everCode = c, r.family.everCode || c.code.Coded()
+	r.class, r.family.unshared = c, r.family.unshared || c.code.Coded()
 }
 
 // change overwrites a few blocks of a file, or appends them.

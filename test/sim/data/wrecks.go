@@ -58,6 +58,7 @@ func (s *site) damageAllCopies() {
 			often = min(often, s.possible(o.class).Hosts)
 		}
 	}
+	r.family.unshared = true
 	blocks := s.Rng.Perm(max(len(list), min(r.blocks(), 8)))
 	for i, p := range list {
 		s.flip(p.h, p.id, blocks[i/often])
