@@ -13,7 +13,8 @@ type StripeStatus struct {
 	Misplaced  uint64 `json:"misplaced"`  // parts that share a failure domain with another one, or lack their labels
 	Rebuilding uint64 `json:"rebuilding"` // stripes whose parts are being made anew
 
-	Weak uint64 `json:"weak,omitempty"` // whole stripes that survive fewer losses than their class asks for
+	Weak   uint64 `json:"weak,omitempty"`   // whole stripes that survive fewer losses than their class asks for
+	Uneven uint64 `json:"uneven,omitempty"` // stripes with more than m parts in a rack, of which some are to move
 
 	Waiting    uint64 `json:"waiting"`    // chunks that are to be coded, folded or made copies again; at the last count
 	Converting uint64 `json:"converting"` // chunks with which that is being done

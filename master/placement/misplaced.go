@@ -12,7 +12,7 @@ const (
 	flawApart
 	flawLabels
 
-	flawUneven uint16 = 1 << 14 // a part could be in a zone with fewer of its siblings; it does not count as Misplaced
+	flawUneven uint16 = 1 << 14 // a part crowds its zone, and another has fewer; it does not count as Misplaced
 
 	flawAny = flawDraining | flawHost | flawApart | flawLabels | flawUneven
 )

@@ -92,15 +92,17 @@ func (sb *siblings) move(now int64, w *Want, out *[]Order) verdict {
 	var room partSites
 	held, taken := sb.others(sb.own, 0, &room)
 	before, v := pol.partRank(part.at, held), survey{held: held}
+	f, _ := pol.partFaults(part.at, held)
+	worth := func(r rank) bool { return r.faults() < before.faults() || r < before && pol.crowds(f) }
 	if sb.quiet() {
 		v.moves = pol.tiers(held, true, &p.layout.moves, func(at site) (rank, bool) {
 			r := pol.partRank(at, held)
-			return r, r < before
+			return r, worth(r)
 		})
 	}
 	c := sb.best(sb.own, held)
 	to, local := pol.partSpot(p.serverOf(c), held)
-	if local >= before || p.diskOf(c) == nil {
+	if !worth(local) || p.diskOf(c) == nil {
 		to = nil
 	}
 	if len(v.moves) > 0 && (to == nil || v.leaves(p, to, local)) {

@@ -240,8 +240,9 @@ func (pol *policy) partFaults(at site, held []site) (f faults, doubled bool) {
 	return f, doubled
 }
 
-// partRank weighs those faults as for copies, but nothing is worse than two parts on one server. A part is moved for
-// pairs, too. A move that betters the rank of a part betters the sum for its stripe, so that moves come to an end.
+// partRank weighs those faults as for copies, but nothing is worse than two parts on one server. A part that crowds its
+// zone is moved for pairs, too. A move that betters the rank of a part betters the sum for its stripe, so that moves come
+// to an end.
 func (pol *policy) partRank(at site, held []site) rank {
 	f, doubled := pol.partFaults(at, held)
 	pol.l.effort += 1 + len(held)/4

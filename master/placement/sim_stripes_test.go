@@ -115,7 +115,7 @@ func checkStripes(t testing.TB, p *Placement) {
 		want.Lacking += uint64(st.Parts() - valid)
 	}
 	got := p.Stripes().Stats()
-	if got.Misplaced, got.Rebuilding = 0, 0; got != want {
+	if got.Misplaced, got.Rebuilding, got.Uneven = 0, 0, 0; got != want {
 		t.Fatalf("the stripes are %+v, counted as %+v", want, got)
 	}
 	p.Stripes().LostFrom(0, 1<<40, func(id chunk.ID) bool { named = append(named, id); return true })
@@ -299,7 +299,7 @@ func (c *cluster) checkApart() {
 }
 
 // partScore has the faults of a part in a place beside its siblings, the worst kind first.
-// The last, its siblings in the same rack or zone, is no fault, but a reason to move.
+// The last, its siblings in the same rack or zone from M on, is no fault, but a reason to move.
 func partScore(t *Stripe, part int, at place, siblings []place) []int {
 	rule, host, near := t.Rule.Part(part >= int(t.K)), 0, 0
 	for _, o := range siblings {
@@ -312,6 +312,7 @@ func partScore(t *Stripe, part int, at place, siblings []place) []int {
 	}
 	apart := max(0, near+1-int(t.M)) * count(rule.Apart() != class.ApartHost)
 	labels := count(!rule.Allows(0, at.has()))
+	near *= count(near >= int(t.M))
 	if rule.Mode() == class.Strict {
 		return []int{labels, apart, count(at.drains()), host, near}
 	}

@@ -10,6 +10,7 @@ const (
 	stripeLost       stripeMark = 1 << 4
 	stripeCounted    stripeMark = 1 << 5
 	stripeWeak       stripeMark = 1 << 6
+	stripeUneven     stripeMark = 1 << 7
 )
 
 func (st *StripeStats) tally(m stripeMark, by int) {
@@ -18,6 +19,7 @@ func (st *StripeStats) tally(m stripeMark, by int) {
 	st.Endangered += uint64(by * count(m&stripeEndangered != 0))
 	st.Lost += uint64(by * count(m&stripeLost != 0))
 	st.Weak += uint64(by * count(m&stripeWeak != 0))
+	st.Uneven += uint64(by * count(m&stripeUneven != 0))
 	st.Lacking += uint64(by * int(m&stripeLacking))
 }
 
@@ -52,20 +54,23 @@ func (t Stripes) review(ref uint32) {
 	if !sb.look(p, p.table.id(ref)) {
 		return // it is about to be freed
 	}
+	mark := sb.mark()
 	for i := range sb.Parts() {
 		s := sb.parts[i].slot
 		if s == nil || s.flags&slotPart == 0 {
 			continue // Load or LeaseEnd will come to it
 		}
-		if i == 0 {
-			p.stripes.mark(s, sb.mark())
-		}
 		p.layout.setPolicy(s, sb.policy(i))
 		flaws, movable := sb.flaws(i)
-		p.layout.mark(s, flaws)
+		if p.layout.mark(s, flaws); flaws&(flawUneven|flawApart) == flawUneven && sb.spare() >= 0 {
+			mark |= stripeUneven
+		}
 		if p.hold == 0 && s.flags&(slotLeased|slotBusy) == 0 {
 			sb.await(i, movable)
 		}
+	}
+	if s := sb.parts[0].slot; s != nil && s.flags&slotPart != 0 {
+		p.stripes.mark(s, mark)
 	}
 }
 
@@ -88,7 +93,7 @@ func (sb *siblings) flaws(part int) (flaws uint16, movable bool) {
 	if f.apart > 0 {
 		flaws |= flawApart
 	}
-	if f.zonePairs > 0 && pol.thinnerZone(held, f.zonePairs, f.host > 0) {
+	if pol.crowds(f) && pol.thinnerZone(held, f.zonePairs, f.host > 0) {
 		flaws, movable = flaws|flawUneven, true
 	}
 	if f.labels > 0 {

@@ -42,6 +42,7 @@ type StripeStats struct {
 	Misplaced  uint64 // parts that share a host, are too many in a zone or lack their labels, and do not drain
 	Rebuilding uint64
 	Weak       uint64 // have all parts, but fewer parity parts than their class asks for
+	Uneven     uint64 // have more than M parts in a rack, which their rule allows, and could have fewer there
 }
 
 // stripeState is what a Placement keeps for stripes beside its slots. None of it grows with their number.

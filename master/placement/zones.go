@@ -68,6 +68,10 @@ func (pol *policy) zoneHosts() map[int32]int {
 	return pol.sizes.hosts
 }
 
+// crowds reports whether a part with some faults is one of more than M in its zone. Only such a part is moved for an even
+// spread: any other move costs as much, and the stripe survives that zone already.
+func (pol *policy) crowds(f faults) bool { return f.zonePairs >= int(pol.parity) }
+
 // thinnerZone reports whether a zone has fewer than so many of a part's siblings, and a host without one unless the
 // part shares its host anyway. The answer does not depend on which servers are up or have room, so a part that is
 // flagged by it is looked at again when that changes, and all others need not be.

@@ -161,3 +161,27 @@ func TestServersWithoutARackMayStandInTheFullest(t *testing.T) {
 		t.Errorf("two copies survive %+v, and three %+v", two, three)
 	}
 }
+
+func TestOnlyPartsBeyondMAreMovedForAnEvenSpread(t *testing.T) {
+	for racks, moves := range map[string]int{"aabbccdef": 0, "aaabbcdef": 1, "aaaaaabcd": 3, "aaaabbbb": 1, "aaabbbb": 0} {
+		m := rackFarm(t, racks)
+		st := m.storeStripe("ec(4,2)", 1, 2, 3, 4, 5, 6)
+		m.wantStripes(StripeStats{Stripes: 1, Uneven: uint64(min(moves, 1))})
+		m.pass(15)
+		if m.wantStripes(StripeStats{Stripes: 1}); len(m.made) != moves {
+			t.Errorf("%s: the parts are on %v, after the moves %v", racks, m.where(st), m.made)
+		}
+	}
+}
+
+// A part that waits for labels is looked at again and again.
+func TestMisplacedPartIsNotMovedForAnEvenSpread(t *testing.T) {
+	m := labelled(t, "", "", "", "", "A", "")
+	for i, rack := range "aabbac" {
+		m.p.Layout().SetRack(chunk.Server(i+1), string(rack))
+	}
+	st := m.storeStripe("ec(2,2):A", 1, 3, 4, 5)
+	if m.pass(15); len(m.made) > 0 {
+		t.Errorf("the parts are on %v, after the moves %v", m.where(st), m.made)
+	}
+}

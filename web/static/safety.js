@@ -63,7 +63,8 @@ const listed = (list, links) => element("ul", { class: "problems", "aria-label":
 const views = {
   missing: ["chunks", "See the files"], "under-goal": ["chunks", "See the chunks"], quota: ["space", "See the quotas"], "mounts-away": ["mounts", "See the mounts"],
   "one-host": ["chunks", "See the chunks"], "class-unmet": ["chunks", "See the classes"], "class-full": ["chunks", "See the classes"],
-  "stripes-degraded": ["chunks", "See the stripes"], "stripes-weak": ["chunks", "See the stripes"], "misplaced-parts": ["chunks", "See the stripes"], "coding-blocked": ["chunks", "See the stripes"],
+  "stripes-degraded": ["chunks", "See the stripes"], "stripes-weak": ["chunks", "See the stripes"], "stripes-uneven": ["chunks", "See the stripes"],
+  "misplaced-parts": ["chunks", "See the stripes"], "coding-blocked": ["chunks", "See the stripes"],
   "no-leader": ["masters", "See the masters"], "few-voters": ["masters", "See the masters"], "voter-trouble": ["masters", "See the masters"], "voter-down": ["masters", "See the masters"],
 };
 

@@ -94,7 +94,7 @@ func (c *Census) stripes() wire.StripeStatus {
 	coded, parts := state.StripesOf(c.host.State()).Count()
 	return wire.StripeStatus{
 		Chunks: coded, Stripes: p.Stripes, Parts: parts, Degraded: p.Degraded, Endangered: p.Endangered, Lost: p.Lost,
-		Weak:      p.Weak,
+		Weak: p.Weak, Uneven: p.Uneven,
 		Misplaced: p.Misplaced, Rebuilding: p.Rebuilding, Waiting: work.Waiting + work.Blocked, Converting: work.Running,
 	}
 }

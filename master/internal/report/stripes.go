@@ -80,6 +80,13 @@ func (f *findings) stripes() {
 			Command: "varve class list",
 		})
 	}
+	if t.Uneven > 0 && l.Complete {
+		f.add(wire.Problem{
+			Kind: "stripes-uneven", Level: wire.LevelNote,
+			Text:   fmt.Sprintf("%d stripes have more parts in one rack than they can lose.", t.Uneven),
+			Remedy: "Parts are moved, within the limits for moves, as far as the hosts of other racks are up and have room.",
+		})
+	}
 	if t.Waiting > 0 && l.CodingBlocked != nil {
 		f.add(wire.Problem{
 			Kind: "coding-blocked", Level: wire.LevelWarning,

@@ -18,6 +18,7 @@ func TestStripeProblems(t *testing.T) {
 		{wire.StripeStatus{Degraded: 5, Endangered: 2}, wire.LevelRisk, "stripes-degraded", "2 of them cannot lose"},
 		{wire.StripeStatus{Lost: 3}, wire.LevelLost, "missing", "3 stripes have too few parts"},
 		{wire.StripeStatus{Misplaced: 4}, wire.LevelGood, "misplaced-parts", "4 parts"},
+		{wire.StripeStatus{Uneven: 6}, wire.LevelGood, "stripes-uneven", "6 stripes"},
 		{wire.StripeStatus{Waiting: 7}, wire.LevelGood, "coding-blocked", "mount old"},
 	} {
 		in := healthy()

@@ -206,7 +206,7 @@ func (s *site) misshapen() string {
 			how = "has too many copies"
 		case slices.ContainsFunc(at.parts, func(part hostSet) bool { return part.len() > 1 }):
 			how = "has a part twice"
-		case at.Coded && s.fullestRack(&at) > s.fewestInRack(len(at.parts)):
+		case at.Coded && s.fullestRack(&at) > max(s.fewestInRack(len(at.parts)), int(at.stripe.M)):
 			how = "has more parts in one rack than it must"
 		}
 		if how != "" {
