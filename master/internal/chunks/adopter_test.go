@@ -273,6 +273,18 @@ func TestOldPartSavesItsStripe(t *testing.T) {
 	}
 }
 
+func TestPartRebuiltForARemovedFileIsDeleted(t *testing.T) {
+	c := originCluster(t, 7, "", "ec(4,2)")
+	ino := c.coded()
+	c.hold(wire.KindRecode)
+	c.lose(c.first(ino).Stripe.Parts[0].Loc())
+	c.pass(repairDelay + 2*time.Second)
+	c.truncate(ino, 0)
+	c.release()
+	c.pass(2 * time.Minute)
+	c.wantStored(0)
+}
+
 func TestDamagedPartIsRebuiltInPlace(t *testing.T) {
 	c := originCluster(t, 6, "", "ec(4,2)")
 	ino := c.coded()

@@ -175,6 +175,10 @@ func (o *origins) rebuilt(m *wire.Recode, done func(renamed bool)) {
 // arrived tells placement that a chunkserver has a sound copy of a part now.
 func (o *origins) arrived(part chunk.ID, on chunk.Server) {
 	plan, sound := o.replicas.plan, []chunk.Server{on}
+	if _, ok := o.host.State().Chunk(part); !ok { // it was freed meanwhile, and is deleted like any such copy
+		plan.Report(o.nanos(), on, []placement.Copy{{Chunk: part, Version: wire.PartVersion}}, false)
+		return
+	}
 	for _, k := range plan.Copies(part) {
 		switch {
 		case k.Server == on:
