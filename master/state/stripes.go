@@ -36,7 +36,7 @@ const partVersion = 1
 func (t Stripes) Of(id chunk.ID) (Stripe, bool) {
 	_, rec := t.partAt(id)
 	if rec != 0 {
-		rec, _ = t.prevailing(rec)
+		rec, _, _ = t.prevailing(rec)
 	} else if rec = t.find(t.s.chunkOf(id)); rec == 0 {
 		return Stripe{}, false
 	}
@@ -148,12 +148,12 @@ func (t Stripes) rivals(rec uint32) iter.Seq[uint32] {
 
 // prevailing returns that stripeRec of a ring whose chunk has the highest demand, and where the parts belong. Only chunks
 // that ask for a code have a say in that, since the others are about to leave. A lease changes nothing of it: it is the
-// overlay that is written.
-func (t Stripes) prevailing(rec uint32) (best uint32, most demand) {
+// overlay that is written. copies is what the stripe should be worth to the chunk that asks most.
+func (t Stripes) prevailing(rec uint32) (best uint32, most demand, copies int) {
 	classes, coded := ClassesOf(t.s), make(demands, 0, 4)
 	for other := range t.rivals(rec) {
 		d := classes.atRest(t.at(other).chunk)
-		if best == 0 || d.compare(most) > 0 {
+		if copies = max(copies, d.policy.Copies()); best == 0 || d.compare(most) > 0 {
 			best, most = other, d
 		}
 		if d.policy.Code().Coded() {
@@ -161,13 +161,13 @@ func (t Stripes) prevailing(rec uint32) (best uint32, most demand) {
 		}
 	}
 	if len(coded) == 0 {
-		return best, most
+		return best, most, copies
 	}
 	if most.policy = classes.join(coded).policy; !most.policy.Code().Coded() { // no stripe meets all: racks go first
 		apart := slices.IndexFunc(coded, func(d demand) bool { return d.policy.Rule().Apart() != class.ApartHost })
 		most.policy = coded[max(apart, 0)].policy
 	}
-	return best, most
+	return best, most, copies
 }
 
 // RuleOf returns the rule for the stripe of a part, which all chunks that have it decide together.
@@ -176,18 +176,27 @@ func (t Stripes) RuleOf(part chunk.ID) *class.Rule {
 	if rec == 0 {
 		return nil
 	}
-	_, d := t.prevailing(rec)
+	_, d, _ := t.prevailing(rec)
 	return d.policy.Rule()
 }
 
-// GoalOf returns how many copies the stripe of a part should be worth to the chunk that asks most, lease or not.
-func (t Stripes) GoalOf(part chunk.ID) (copies int) {
-	if _, rec := t.partAt(part); rec != 0 {
-		for other := range t.rivals(rec) {
-			copies = max(copies, ClassesOf(t.s).atRest(t.at(other).chunk).policy.Copies())
-		}
+// Siblings is the parts of a stripe, and what the chunks that have it ask of them.
+type Siblings struct {
+	stripe.Geometry
+	IDs    [stripe.MaxParts]chunk.ID
+	Rule   *class.Rule // see RuleOf
+	Copies int         // that the stripe should be worth to the chunk that asks most, lease or not
+}
+
+// SiblingsOf returns those of a part. Unlike Of it does not look at how much the files have of the stripe.
+func (t Stripes) SiblingsOf(part chunk.ID) (Siblings, bool) {
+	_, rec := t.partAt(part)
+	if rec == 0 {
+		return Siblings{}, false
 	}
-	return copies
+	rec, d, copies := t.prevailing(rec)
+	all := t.describe(rec)
+	return Siblings{Geometry: all.Geometry, IDs: all.IDs, Rule: d.policy.Rule(), Copies: copies}, true
 }
 
 // partInfo tells all about a part or a reserved chunk.
@@ -200,7 +209,7 @@ func (t Stripes) partInfo(slot uint32) ChunkInfo {
 	if info.Reserved {
 		return info
 	}
-	rec, d := t.prevailing(^k.owner)
+	rec, d, _ := t.prevailing(^k.owner)
 	of := t.at(rec).chunk
 	info.Ino, info.Index, info.Class = t.s.numberOf(t.s.chunks.at(of).owner), t.s.detailOf(of).index, d.number
 	for i, part := range t.parts(rec) {

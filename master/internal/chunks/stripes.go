@@ -25,12 +25,8 @@ func (t *term) hasStripes() bool {
 
 // Stripe implements placement.StripeView.
 func (v stateView) Stripe(part chunk.ID) (placement.Stripe, bool) {
-	t, ok := state.StripesOf(v.st).Of(part)
-	if !ok {
-		return placement.Stripe{}, false
-	}
-	all := state.StripesOf(v.st)
-	return placement.Stripe{Geometry: t.Geometry, IDs: t.IDs, Rule: all.RuleOf(part), Copies: all.GoalOf(part)}, true
+	all, ok := state.StripesOf(v.st).SiblingsOf(part)
+	return placement.Stripe(all), ok
 }
 
 // AwaitsCoding implements placement.CodingView.
