@@ -68,6 +68,14 @@ func (p *Placement) crowded(now int64) bool {
 // Reliefs counts how often a server has gained space that may have lacked it for a conversion.
 func (t Stripes) Reliefs() uint64 { return t.p.stripes.reliefs }
 
-func relieved(was, is ServerInfo) bool {
-	return was.Free <= was.Total/spareLeaves+chunk.Size && (is.Free > was.Free || is.Used < was.Used)
+// balanceOf returns the free bytes of a server, or the negative of those that it has beyond its size.
+func balanceOf(info ServerInfo) int64 {
+	return int64(info.Free) - int64(info.Used-min(info.Used, info.Total))
+}
+
+// relieved reports whether a change of the free bytes on disks of some size may let a part fit that did not: they were
+// full, or have gained some within a chunk above what a claim leaves free.
+func relieved(total uint64, was, is int64) bool {
+	passes := func(leaves uint64) bool { return was <= int64(leaves)+chunk.Size && is > int64(leaves) }
+	return is > was && (was <= chunk.Size || passes(total/repairLeaves) || passes(total/spareLeaves))
 }

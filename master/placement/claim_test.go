@@ -47,3 +47,34 @@ func TestReclaimDoesNotWaitForRepairThatHasNoSpace(t *testing.T) {
 		t.Fatalf("the verdict is %d", verdict)
 	}
 }
+
+func TestOnlyGainsThatMayMatterAreReliefs(t *testing.T) {
+	const gib = 1 << 30
+	for _, c := range []struct {
+		was, is uint64 // free of 95 GiB, of which repair leaves 5 and spare copies 19
+		want    bool
+	}{
+		{0, 4096, true}, {2 * gib, 3 * gib, false}, {4 * gib, 6 * gib, true}, {5*gib + 4096, 5*gib + 8192, true},
+		{10 * gib, 11 * gib, false}, {18 * gib, 20 * gib, true}, {20 * gib, 18 * gib, false}, {30 * gib, 40 * gib, false},
+	} {
+		m := hostsFarm(t, 1)
+		m.shrink(95*gib, c.was)
+		before := m.p.Stripes().Reliefs()
+		if m.shrink(95*gib, c.is); m.p.Stripes().Reliefs() > before != c.want {
+			t.Errorf("%+v", c)
+		}
+	}
+}
+
+func TestGainOnOneKindOfDisksIsARelief(t *testing.T) {
+	m := hostsFarm(t, 1)
+	report := func(free uint64) uint64 {
+		m.p.Disks().Set(1, []DiskInfo{
+			{ID: 1, Total: 100 << 30, Free: free, Labels: class.SSD}, {ID: 2, Total: 1 << 40, Free: 1 << 39, Labels: class.HDD},
+		})
+		return m.p.Stripes().Reliefs()
+	}
+	if before := report(4 << 30); report(6<<30) == before {
+		t.Error("it is not counted")
+	}
+}

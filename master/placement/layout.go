@@ -256,11 +256,13 @@ func (l *Layout) refresh(srv *server) {
 
 // measure brings the space of a group up to date.
 func (l *Layout) measure(srv *server, g *diskGroup) {
+	free := g.free
 	if g.total, g.free = srv.info.Total, srv.info.Free; len(srv.loc.groups) > 1 {
 		g.total, g.free = 0, 0
 		for _, d := range g.disks {
 			g.total, g.free = g.total+d.info.Total, g.free+d.info.Free
 		}
+		l.p.stripes.reliefs += uint64(count(relieved(g.total, int64(free), int64(g.free))))
 	}
 	was := g.ample
 	if g.ample = g.free > g.total/repairLeaves+chunk.Size; g.ample && !was && srv.ready {

@@ -181,7 +181,7 @@ func (p *Placement) Beat(now int64, info ServerInfo) {
 	}
 	srv := p.servers[i]
 	poor := srv.info.Free < p.cfg.Reserve
-	p.stripes.reliefs += uint64(count(relieved(srv.info, info)))
+	p.stripes.reliefs += uint64(count(relieved(info.Total, balanceOf(srv.info), balanceOf(info))))
 	srv.info, srv.promised, srv.given = info, 0, srv.given*loadKept
 	p.layout.refresh(srv)
 	p.balance.noteRoom(now, srv)
