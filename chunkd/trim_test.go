@@ -26,7 +26,7 @@ func TestTrimMany(t *testing.T) {
 	for id := range chunk.ID(4) {
 		order.Copies = append(order.Copies, wire.Cut{Chunk: id + 1, Version: 1, Off: 100})
 	}
-	must(t, m.order(s, order, nil))
+	must(t, m.order(s, order, &wire.ReplicateManyReply{}))
 	if freed := used - store.Space().Used; lengthOf(s, 1) != 100 || freed < 1<<20-8192 {
 		t.Errorf("the copy has %d bytes, and %d are freed", lengthOf(s, 1), freed)
 	}

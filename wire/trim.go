@@ -27,7 +27,8 @@ func (m *Trim) Fields(c *codec.Codec) {
 }
 
 // TrimMany is Trim for copies whose bytes no file counts, to free their space. The chunkserver passes over those that it
-// does not have at that version, and keeps no writer waiting. It needs the feature Trims. Reply: Empty.
+// does not have at that version, and keeps no writer waiting. It needs the feature Trims. Reply: ReplicateManyReply
+// without Disks, with an error for each copy that is to be tried again, as one that is doubted.
 type TrimMany struct {
 	Epoch  uint64
 	Copies []Cut

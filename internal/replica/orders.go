@@ -40,7 +40,7 @@ func NewOrder(k wire.Kind) (Order, error) {
 		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { return nil, trim(h, m) }}, nil
 	case wire.KindTrimMany:
 		m := new(wire.TrimMany)
-		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return nil, trimMany(h, m) }}, nil
+		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return trimMany(h, m), nil }}, nil
 	case wire.KindFindKin:
 		m := new(wire.FindKin)
 		return Order{m, true, &m.Epoch, func(h Host) (wire.Message, error) { return findKin(h, m), nil }}, nil

@@ -10,23 +10,25 @@ import (
 
 // trimMany drops the bytes of replicas that no file counts. It passes over those that are gone, have another version,
 // or are on a disk that is only read.
-func trimMany(h Host, m *wire.TrimMany) error {
-	cuts, byDisk := map[chunk.ID]wire.Cut{}, map[Disk][]chunk.ID{}
-	for _, k := range m.Copies {
+func trimMany(h Host, m *wire.TrimMany) *wire.ReplicateManyReply {
+	reply := &wire.ReplicateManyReply{Codes: make([]status.Code, len(m.Copies))}
+	places, byDisk := map[chunk.ID]int{}, map[Disk][]chunk.ID{}
+	for i, k := range m.Copies {
 		if d, info, err := h.Find(k.Chunk); err == nil && info.Version == k.Version && info.Length > k.Off {
-			cuts[k.Chunk], byDisk[d] = k, append(byDisk[d], k.Chunk)
+			places[k.Chunk], byDisk[d] = i, append(byDisk[d], k.Chunk)
 		}
 	}
-	return h.EachDisk(byDisk, func(_ Disk, ids []chunk.ID) (first error) {
+	_ = h.EachDisk(byDisk, func(_ Disk, ids []chunk.ID) error { // each chunk has its own result
 		for _, id := range ids {
-			switch err := trimBeside(h, cuts[id]); status.CodeOf(err) {
+			switch code := status.CodeOf(trimBeside(h, m.Copies[places[id]])); code {
 			case status.NoChunk, status.StaleVersion, status.ReadOnly:
 			default:
-				first = cmp.Or(first, err)
+				reply.Codes[places[id]] = code
 			}
 		}
-		return first
+		return nil
 	})
+	return reply
 }
 
 // trimBeside trims a replica without reserving it: a writer may just have got a lease, and would drop a replica that

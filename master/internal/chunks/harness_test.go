@@ -389,7 +389,7 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 	case *wire.Measure:
 		s.measure(m, reply.(*wire.MeasureReply))
 	case *wire.TrimMany:
-		return s.trim(m)
+		return s.trim(m, reply.(*wire.ReplicateManyReply))
 	case *wire.FindKin:
 		s.findKin(reply.(*wire.KinReply))
 	case *wire.Revocations:

@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -145,8 +146,10 @@ func (t *trimmer) send(server chunk.Server) {
 		delete(t.unsent, server)
 	}
 	t.working[server] = true
-	t.orders.send(server, t.cfg.OrderLimit, m, nil, func(err error) {
+	reply := new(wire.ReplicateManyReply)
+	t.orders.send(server, t.cfg.OrderLimit, m, reply, func(err error) {
 		if delete(t.working, server); err == nil {
+			t.retry(m.Copies, reply.Codes)
 			t.send(server)
 			return
 		}
@@ -158,4 +161,17 @@ func (t *trimmer) send(server chunk.Server) {
 			}
 		})
 	})
+}
+
+// retry has those chunks of an order looked at again later whose copies were not trimmed.
+func (t *trimmer) retry(copies []wire.Cut, codes []status.Code) {
+	var ids []chunk.ID
+	for i := range min(len(copies), len(codes)) {
+		if codes[i] != status.OK {
+			ids = append(ids, copies[i].Chunk)
+		}
+	}
+	if len(ids) > 0 {
+		t.host.After(copyRetry, func() { t.add(ids...) })
+	}
 }

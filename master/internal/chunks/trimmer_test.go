@@ -12,12 +12,15 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-func (s *fakeServer) trim(m *wire.TrimMany) error {
+func (s *fakeServer) trim(m *wire.TrimMany, reply *wire.ReplicateManyReply) error {
 	if s.refusesTrims {
 		return status.Busy
 	}
-	for _, cut := range m.Copies {
-		if k := s.copies[cut.Chunk]; k != nil && k.version == cut.Version {
+	reply.Codes = make([]status.Code, len(m.Copies))
+	for i, cut := range m.Copies {
+		if k := s.copies[cut.Chunk]; k != nil && k.doubted {
+			reply.Codes[i] = status.Again
+		} else if k != nil && k.version == cut.Version {
 			k.size = min(k.size, cut.Off)
 		}
 	}
@@ -140,6 +143,25 @@ func TestScanFindsWhatIsNotTrimmed(t *testing.T) {
 		c.pass(copyRetry)
 		c.wantSizes(100, 100)
 	})
+}
+
+func TestDoubtedCopyIsTrimmedLaterWithoutAScan(t *testing.T) {
+	c := newTrimCase(t)
+	k := c.holder(0).copies[c.loc.Chunk]
+	k.doubted = true
+	c.truncate(c.ino, 100)
+	c.wantSizes(fileSize, 100)
+	unheard := c.written(fileSize) // only a scan would find it
+	c.host.Apply(&state.SetAttr{Ino: unheard, Valid: inode.SetSize, Size: 100})
+	k.doubted = false
+	c.pass(copyRetry)
+	c.wantSizes(100, 100)
+	loc := c.first(unheard)
+	for _, r := range loc.Replicas {
+		if c.server(r.Server).copies[loc.Chunk].size != fileSize {
+			t.Error("there was a scan")
+		}
+	}
 }
 
 func TestRepairLeavesDeadBytesOut(t *testing.T) {
