@@ -220,13 +220,22 @@ func (s *site) restoreBackup() {
 // setBackMasters starts the masters from earlier copies of their directories, and lets a user at them. Then the
 // operator finds the newer directories, or gives them up.
 func (s *site) setBackMasters() {
-	var trashed *record
+	var trashed, leased *record
 	if s.pause(); s.One(3) {
 		trashed = s.trash(pick(s.world, s.ledger))
+	} else if s.One(2) {
+		leased = s.emptyFile(s.anyClass(isPlain))
+		s.keepOpen(leased)
+		s.must("write", s.write(leased, 0, s.fileBlocks()))
+		s.Sleep(noticed)
 	}
 	old := s.backUp()
 	if trashed != nil {
 		s.untrash(trashed)
+	}
+	if leased != nil { // nothing is left under the number of its chunk
+		s.setClass(leased, smallCode)
+		s.awaitSafe()
 	}
 	if s.One(2) {
 		s.newFile(s.anyClass(anyForm), s.fileBlocks())

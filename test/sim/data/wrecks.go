@@ -1,8 +1,11 @@
 package data
 
 import (
+	"fmt"
+
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine/sim"
+	"github.com/varvefs/varve/internal/stripe"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -143,6 +146,9 @@ func (s *site) writeOff(gone hostSet, replaced bool) {
 
 // loseRack takes a rack away, for a while or for good.
 func (s *site) loseRack() {
+	if s.One(3) {
+		s.codeSnapshot()
+	}
 	r := s.newFile(s.anyClass(func(c safety) bool { return c.racks }), s.fileBlocks())
 	if s.One(2) {
 		s.setClass(s.snapshot(r), s.anyClass(anyForm))
@@ -168,6 +174,33 @@ func (s *site) loseRack() {
 	}
 }
 
+// codeSnapshot gives the snapshot of a file that survives a rack a code that does not: one rack has all hosts but one.
+func (s *site) codeSnapshot() {
+	hosts := s.members(s.running())
+	racks := make([]string, len(hosts))
+	for i, h := range hosts {
+		racks[i] = h.rack
+		s.install(h, fmt.Sprint("r", 1+min(i, 1)))
+	}
+	r := s.newFile(safety{copies: 2, racks: true}, s.fileBlocks())
+	s.setClass(s.snapshot(r), safety{code: stripe.Geometry{K: 2, M: 2}})
+	s.awaitSafe()
+	for i, h := range hosts {
+		s.install(h, racks[i])
+	}
+}
+
+// raiseParity asks for more parity than the stripe of a file has, while a writer keeps that from being converted.
+func (s *site) raiseParity() {
+	r := s.newFile(smallCode, s.fileBlocks())
+	s.awaitSafe()
+	s.setClass(r, safety{code: stripe.Geometry{K: 2, M: 2}})
+	s.keepOpen(r)
+	s.must("write", s.change(r))
+	s.Sleep(noticed)
+	s.checkStatus()
+}
+
 // someOf draws n of a set.
 func (s *site) someOf(set hostSet, n int) hostSet {
 	for set.len() > n {
@@ -178,6 +211,9 @@ func (s *site) someOf(set hostSet, n int) hostSet {
 
 // loseHosts destroys as many hosts as a code survives. Too few may be left for it.
 func (s *site) loseHosts() {
+	if s.One(3) {
+		s.raiseParity()
+	}
 	r := s.newFile(s.anyClass(isCoded), s.fileBlocks())
 	s.awaitSafe()
 	at := s.stored(r)
