@@ -5,7 +5,8 @@
 //
 //	go run ./test/mutate [-only NAME] [-list]
 //
-// The names of mutations about failover begin with "ha-", those about written data with "wb-".
+// The names of mutations about failover begin with "ha-", those about written data with "wb-", and those about
+// the last copy with "last-".
 package main
 
 import (
