@@ -106,7 +106,7 @@ func PrintRepair(path string, r *wire.RepairReply, f output.NumberFormat) {
 		fmt.Printf(" chunks %-13s%s\n", row.label, f.Column(row.count, output.InPieces))
 	}
 	if r.ZeroedBytes > 0 {
-		fmt.Printf(" of the erased chunks that could be read in part, only %d bytes are lost and read as zeros\n", r.ZeroedBytes)
+		fmt.Printf(" of the erased chunks that were searched for readable blocks, %d bytes are lost and read as zeros\n", r.ZeroedBytes)
 	}
 }
 

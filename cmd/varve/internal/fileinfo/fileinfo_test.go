@@ -21,7 +21,7 @@ func ExamplePrintRepair_stripe() {
 	//  chunks not changed:          0
 	//  chunks erased:               1
 	//  chunks repaired:             0
-	//  of the erased chunks that could be read in part, only 12288 bytes are lost and read as zeros
+	//  of the erased chunks that were searched for readable blocks, 12288 bytes are lost and read as zeros
 }
 
 func ExamplePrintPaths() {
