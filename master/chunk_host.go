@@ -63,9 +63,18 @@ func (h chunkHost) RevokeWrite(ino inode.Ino) {
 	}
 }
 
-func (h chunkHost) MountsWithout(f wire.Features) (names []string) {
+func (h chunkHost) MountsWithout(f wire.Features) []string {
+	return h.mounts(func(s *session) bool { return s.peer != nil && !s.peer.Features().Has(f) })
+}
+
+func (h chunkHost) MountsAway() []string {
+	return h.mounts(func(s *session) bool { return s.peer == nil })
+}
+
+// mounts names some of the mounts whose lease has not run out.
+func (h chunkHost) mounts(want func(*session) bool) (names []string) {
 	for _, s := range h.l.sessions {
-		if !s.gone() && !featuresOf(s).Has(f) {
+		if !s.gone() && want(s) {
 			names = append(names, s.host+":"+s.mount)
 		}
 	}

@@ -1,11 +1,14 @@
 package master
 
 import (
+	"errors"
+
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/internal/classes"
 	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -15,7 +18,9 @@ type classHost struct{ quotaHost }
 func (h classHost) Capacity(policy class.Class) (uint64, error) {
 	room, unmet := h.l.chunks.Capacity.Of(policy)
 	if unmet == nil && policy.Code().Coded() {
-		unmet = h.CodingLacks()
+		if err := h.CodingLacks(); !errors.Is(err, status.Again) { // that passes, and is no fault of the class
+			unmet = err
+		}
 	}
 	return room, unmet
 }

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"errors"
 	"math"
 	"os"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/master/voters"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -110,7 +112,9 @@ func (l *loop) observeCluster() *report.Leader {
 		c.Survives[k.Name] = m.ClassCensus.Survives(k.Number)
 	}
 	if t := c.Chunks.Stripes; t != nil && t.Waiting > 0 {
-		c.CodingBlocked = m.Coding.Lacking()
+		if lacking, ok := errors.AsType[*status.Error](m.Coding.Lacking()); ok {
+			c.CodingBlocked = errors.New(lacking.Detail)
+		}
 	}
 	c.Key = observeKey(l, c.Servers)
 	c.Access, c.Events = l.credentials.Status(), state.Events(l.st)

@@ -29,6 +29,7 @@ type Coding struct {
 }
 
 // Lacking returns an error that names the masters, chunkservers and mounts whose version does not know stripes, or nil.
+// Its code is status.Again if all that is wrong is that the version of some mounts is not known yet.
 func (c *Coding) Lacking() error {
 	var names []string
 	if !c.host.MastersHave(wire.Stripes) {
@@ -42,14 +43,23 @@ func (c *Coding) Lacking() error {
 	for _, mount := range c.host.MountsWithout(wire.Stripes) {
 		names = append(names, "mount "+mount)
 	}
-	if len(names) == 0 {
-		return nil
+	if len(names) > 0 {
+		return status.Errorf(status.Unsupported,
+			"erasure coding needs this version everywhere; upgrade first: %s", someOf(names))
 	}
+	if away := c.host.MountsAway(); len(away) > 0 {
+		return status.Errorf(status.Again, "erasure coding waits until these mounts have come back to this master and "+
+			"told their version, or their sessions have ended: %s", someOf(away))
+	}
+	return nil
+}
+
+// someOf lists at most maxLacking names.
+func someOf(names []string) string {
 	if more := len(names) - maxLacking; more > 0 {
 		names = append(names[:maxLacking], fmt.Sprintf("and %d more", more))
 	}
-	return status.Errorf(status.Unsupported,
-		"erasure coding needs this version everywhere; upgrade first: %s", strings.Join(names, ", "))
+	return strings.Join(names, ", ")
 }
 
 // allows reports whether chunks may get a stripe that have none. A mount or a chunkserver that it notices late is kept

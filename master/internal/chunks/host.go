@@ -35,8 +35,10 @@ type Host interface {
 	LogFor(session uint64, op state.Op, done func(state.Result, error))
 	// RevokeWrite asks the mount that holds W on a file to return it, and does not wait.
 	RevokeWrite(ino inode.Ino)
-	// MountsWithout names the mounts that are not known to have some features, but for those whose lease has run out.
+	// MountsWithout names the mounts that are known to lack some features, but for those whose lease has run out.
 	MountsWithout(f wire.Features) []string
+	// MountsAway names those that have not come back to this master yet, so that their features are not known.
+	MountsAway() []string
 }
 
 // Conn is the connection of a chunkserver or a mount. Values are equal if they are the same connection.

@@ -1,0 +1,4 @@
+package chunks
+
+// MountsAway is tested with the master's sessions.
+func (*fakeHost) MountsAway() []string { return nil }
