@@ -11,7 +11,7 @@ const sentences = {
   note: ["All data is safe", "Nothing that is noted below is urgent."],
   warning: ["All data is safe", "Something wants attention."],
   risk: ["Data is at risk", "One more loss of a disk, server or host may lose data, or data cannot be written."],
-  lost: ["Some data cannot be read", "There are chunks without any usable copy."],
+  lost: ["Some data cannot be read", "There are chunks without a complete copy."],
   down: ["No master leads", "Programs wait until one does. Nobody can tell whether data is safe."],
   unknown: ["Nobody can tell whether data is safe", "The master still counts the chunks, or waits for chunkservers."],
 };

@@ -29,8 +29,8 @@ func (f *findings) missing() {
 	case len(l.Rollback.Diverged) > 0 || len(f.setBackDisks()) > 0:
 		p.Remedy = "See the problem above first. The command lists the files."
 	default:
-		p.Remedy = "The command lists the files. Those whose copies are gone for good can be restored from a backup, " +
-			"or made readable with zeros in their place (varve filerepair)."
+		p.Remedy = "The command lists the files. Those whose bytes are gone for good can be restored from a backup, " +
+			"or made readable with zeros in place of what is lost (varve filerepair)."
 	}
 	f.add(p)
 }

@@ -14,8 +14,9 @@ func TestAdviceOnMissingChunks(t *testing.T) {
 		first    string
 		destroys bool
 	}{
-		"gone for good": {func(*Leader) {}, "no usable copy", true},
+		"gone for good": {func(*Leader) {}, "no complete copy", true},
 		"old master":    {func(l *Leader) { l.Rollback.Behind = true }, "older than the data", false},
+		"recover again": {func(l *Leader) { l.Rollback.Behind = true }, "has to be repeated", false},
 		"diverged":      {func(l *Leader) { l.Rollback.Diverged = []string{"c:9422"} }, "refused: c:9422", false},
 		"searching":     {func(l *Leader) { l.Searching = true }, "searches the unknown chunks", false},
 		"server away":   {func(l *Leader) { l.Servers[0].State = "down" }, "Away: chunkserver a:9422", false},

@@ -30,7 +30,8 @@ func (f *findings) rollback() {
 				"deletes nothing.",
 			Remedy: "Look for the newer directory, on every master and metalogger, and start the master on that: then " +
 				"nothing is lost. If there is none, stop all masters and metaloggers. The command says what going on " +
-				"with this one gives up, and does it with --yes.",
+				"with this one gives up, and does it with --yes. It has to be repeated once for each recovery that this " +
+				"directory has missed.",
 			Command: r.Remedy,
 		})
 	}

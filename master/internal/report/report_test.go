@@ -84,7 +84,7 @@ func TestProblems(t *testing.T) {
 		{"no-server", "ever connected", func(_ *Input, l *Leader) { l.Servers, l.Peers = nil, nil }},
 		{"under-goal few-servers server-down", "(a:9422) is not connected", func(in *Input, _ *Leader) { loseServer(in) }},
 		{"few-servers", "fewer than 3 copies", func(_ *Input, l *Leader) { l.RootGoal, l.MinCopies = 3, 3 }},
-		{"missing", "2 chunks have no usable copy", func(_ *Input, l *Leader) { l.Chunks.Missing = 2 }},
+		{"missing", "2 chunks have no complete copy", func(_ *Input, l *Leader) { l.Chunks.Missing = 2 }},
 		{"maintenance", "until 1970-01-01 00:01:00.", func(_ *Input, l *Leader) {
 			l.Servers[0].Maintenance, l.Servers[0].Until = true, 60*second
 		}},

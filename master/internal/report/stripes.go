@@ -19,9 +19,9 @@ func (l *Leader) stripes() wire.StripeStatus {
 func (l *Leader) missingText(n uint64) string {
 	switch lost := l.stripes().Lost; {
 	case lost == 0:
-		return fmt.Sprintf("%d chunks have no usable copy.", n)
+		return fmt.Sprintf("%d chunks have no complete copy.", n)
 	case lost < n:
-		return fmt.Sprintf("%d chunks have no usable copy, and %d stripes have too few parts to be read.", n-lost, lost)
+		return fmt.Sprintf("%d chunks have no complete copy, and %d stripes have too few parts to be read.", n-lost, lost)
 	}
 	return fmt.Sprintf("%d stripes have too few parts to be read.", n)
 }

@@ -18,7 +18,7 @@ export const draw = () => answered(ask("status"), (s) => {
     c.missing > 0 && section("Missing chunks", missing(s)),
     facts([
       ["chunks", count(c.total)], [c.stripes ? "copies and parts" : "copies", count(c.copies)], ["with too few copies", count(c.under_goal)], ["with too many copies", count(c.over_goal)],
-      ["without a usable copy", count(c.missing)], ["being copied", count(c.replicating)], ["being removed", count(c.deleting)], ["open for writing", count(c.leased)],
+      ["without a complete copy", count(c.missing)], ["being copied", count(c.replicating)], ["being removed", count(c.deleting)], ["open for writing", count(c.leased)],
       ["with all copies on one host of several", c.on_one_host > 0 && count(c.on_one_host)],
       ["with two copies on one host", c.misplaced?.host > 0 && count(c.misplaced.host)],
       ["with two copies in one rack or zone, against their class", c.misplaced?.apart > 0 && count(c.misplaced.apart)],

@@ -21,8 +21,8 @@ var missingWhy = map[string]string{
 func MissingCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "missing", Short: "list the files that cannot be read, because chunks of them have no usable copy", Args: cobra.NoArgs,
-		Long: "List the files that cannot be read, because chunks of them have no usable copy, or too few parts.\n\n" +
+		Use: "missing", Short: "list the files that cannot be read, because chunks of them have no complete copy", Args: cobra.NoArgs,
+		Long: "List the files that cannot be read, because chunks of them have no complete copy, or too few parts.\n\n" +
 			"Read 'varve status' first: it names the cause. Those of which a chunkserver or disk that is away may have a copy can\n" +
 			"be read again when it is back. The others are restored from a backup, or made readable with 'varve filerepair'.",
 	}
