@@ -79,6 +79,9 @@ func newestImage(dir string, cfg journal.Config, change bool, log *slog.Logger) 
 	if err != nil {
 		return image.Meta{}, err
 	}
+	if !isMasters(dir) {
+		return image.Meta{}, notMasters(dir)
+	}
 	for _, f := range list {
 		meta, err := verify(f.Path)
 		if err == nil {
@@ -95,6 +98,28 @@ func newestImage(dir string, cfg journal.Config, change bool, log *slog.Logger) 
 	}
 	_, meta, _, err := firstImage(dir, time.Now())
 	return meta, err
+}
+
+// isMasters reports whether a directory has an image or a changelog.
+func isMasters(dir string) bool {
+	list, _ := image.List(dir)
+	return len(list) > 0 || isDir(filepath.Join(dir, logDir))
+}
+
+// notMasters is the error for a directory that has neither. It names the subdirectory if exactly one has.
+func notMasters(dir string) error {
+	var inner []string
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if path := filepath.Join(dir, e.Name()); e.IsDir() && isMasters(path) {
+			inner = append(inner, path)
+		}
+	}
+	hint := ""
+	if len(inner) == 1 {
+		hint = "; " + inner[0] + " is one"
+	}
+	return fmt.Errorf("%s is not the directory of a master or metalogger: it has neither image.* nor %s/%s", dir, logDir, hint)
 }
 
 // verify reads a whole image.

@@ -225,3 +225,38 @@ func TestRecoverGivesNoNumberAgain(t *testing.T) {
 		t.Errorf("session %d follows %d after a restart", next, b.session.Session)
 	}
 }
+
+func TestRecoveredUnderAnOldNumber(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	kill(startMaster(t, cfg))
+	if _, err := Recover(cfg.Dir, 3, 0, cfg.Log); err != nil {
+		t.Fatal(err)
+	}
+	cfg.ID = 1
+	if _, err := Start(cfg); err == nil || !strings.Contains(err.Error(), "voters = []") {
+		t.Errorf("the cause is not named: %v", err)
+	}
+}
+
+// TestCodingWaitsForMounts: a mount that has not come back to a new leader is not taken for one of an earlier version.
+func TestCodingWaitsForMounts(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	m := startMaster(t, cfg)
+	a := newMount(t, m)
+	a.mkfile(inode.Root, "f")
+	kill(m)
+	m = startMaster(t, cfg)
+	lacking := func() (err error) {
+		onLoop(m, func(l *loop) { err = l.chunks.Coding.Lacking() })
+		return err
+	}
+	if err := lacking(); status.CodeOf(err) != status.Again || strings.Contains(err.Error(), "upgrade") {
+		t.Errorf("while it is away: %v", err)
+	}
+	if _, err := a.again(m); err != nil {
+		t.Fatal(err)
+	}
+	if err := lacking(); err != nil {
+		t.Errorf("when it is back: %v", err)
+	}
+}

@@ -176,6 +176,11 @@ func (l *Log) identify(r *recovery) error {
 		}
 	}
 	if _, ok := id.Find(l.cfg.ID); !ok && len(id.List) > 0 {
+		if id.Term != 0 && len(id.List) == 1 {
+			return fmt.Errorf("%s: 'varve master recover' has made this the log of a single master, number %d, and the "+
+				"configuration says %d; if cluster.voters still lists the old voters, set voters = []",
+				l.cfg.Dir, id.List[0].ID, l.cfg.ID)
+		}
 		return fmt.Errorf("%s: voter %d is not among the members %v of this log; was it removed, or is its number wrong?", l.cfg.Dir, l.cfg.ID, id.conf().GetVoters())
 	}
 	if l.single && len(id.List) > 1 {

@@ -51,13 +51,18 @@ func RecoverCommand() *cobra.Command {
 	_ = c.MarkFlagRequired("dir")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		out, log := c.OutOrStdout(), output.Logger("warn")
-		if !yes {
+		if !yes || id != 0 {
 			s, err := master.Survey(dir, id, epoch, log)
 			if err != nil {
 				return err
 			}
-			recoverText(out, dir, s, false)
-			return errors.New("nothing was changed. It gives up what only the other voters have; read 'varve master recover --help' and say --yes")
+			if _, taken := s.Members.Find(id); taken && s.Number != 0 && id != s.Number {
+				return fmt.Errorf("--id %d is the number of another voter; leave it out to keep %d, or take one that no voter has had", id, s.Number)
+			}
+			if !yes {
+				recoverText(out, dir, s, false)
+				return errors.New("nothing was changed. It gives up what only the other voters have; read 'varve master recover --help' and say --yes")
+			}
 		}
 		s, err := master.Recover(dir, id, epoch, log)
 		if err != nil {
@@ -90,7 +95,8 @@ func recoverText(w io.Writer, dir string, s *master.Recovery, done bool) {
 	}
 	fmt.Fprintf(w, "%s: everything up to index %d\n", kept, s.Last)
 	fmt.Fprintf(w, "%s: whatever %s acknowledged behind it\n", lost, othersText(&s.Members, s.Number))
-	fmt.Fprintf(w, "epoch %d %s %d: chunkservers obey it, and refuse the old masters\n", s.NewTerm, follows, s.Term)
+	fmt.Fprintf(w, "epoch %d %s %d: chunkservers that accept it refuse the old masters\n", s.NewTerm, follows, s.Term)
+	fmt.Fprintln(w, "if the cluster was recovered since this directory was in use, 'varve status' asks for this command again, once for each time")
 	if done {
 		fmt.Fprintf(w, "%s is now that of a single master, number %d\n", dir, s.ID)
 		fmt.Fprintf(w, "next: set voters = [] in [cluster] of varve.toml, start 'varve master' on it, then add other voters on empty directories, under new numbers\n")

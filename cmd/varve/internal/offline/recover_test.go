@@ -80,7 +80,8 @@ last entry: index 1003 of epoch 7; index 1002 is the last that is known here to 
 last image: index 900 of epoch 6; the changelog has what came after it
 would be kept: everything up to index 1003
 would be lost: whatever voters 1 and 2 acknowledged behind it
-epoch 1009 would follow 8: chunkservers obey it, and refuse the old masters
+epoch 1009 would follow 8: chunkservers that accept it refuse the old masters
+if the cluster was recovered since this directory was in use, 'varve status' asks for this command again, once for each time
 it would be that of a single master, number 3
 `
 	var b bytes.Buffer
@@ -107,5 +108,32 @@ func TestInspectChangelog(t *testing.T) {
 	}
 	if all[0] != all[1] {
 		t.Errorf("they differ:\n%s\n%s", all[0], all[1])
+	}
+}
+
+func TestRecoverRefusesAnotherVotersNumber(t *testing.T) {
+	dir := stopped(t, 7)
+	members := filepath.Join(dir, "log", "members")
+	b, err := os.ReadFile(members)
+	if err == nil {
+		err = os.WriteFile(members, bytes.Replace(b, []byte("["), []byte(`[{"id": 2},`), 1), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := runCommand(RecoverCommand(), "--dir", dir, "--id", "2", "--yes"); err == nil || !strings.Contains(err.Error(), "another voter") {
+		t.Errorf("number 2: %v", err)
+	}
+	if out, err := runCommand(RecoverCommand(), "--dir", dir, "--id", "8", "--yes"); err != nil || !strings.Contains(out, "number 8") {
+		t.Errorf("number 8: %v\n%s", err, out)
+	}
+}
+
+func TestRecoverWrongDirectory(t *testing.T) {
+	dir := stopped(t, 1)
+	for wrong, want := range map[string]string{t.TempDir(): "is not the directory of a master", filepath.Dir(dir): dir + " is one"} {
+		if _, err := runCommand(RecoverCommand(), "--dir", wrong); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", wrong, err)
+		}
 	}
 }
