@@ -28,10 +28,10 @@ func (f *findings) rollback() {
 			Kind: "old-master", Level: wire.LevelLost,
 			Text: "The master's directory is older than the data: " + evidence + ". It serves reads only, and " +
 				"deletes nothing.",
-			Remedy: "Look for the newer directory, on every master and metalogger, and start the master on that: then " +
-				"nothing is lost. If there is none, stop all masters and metaloggers. The command says what going on " +
-				"with this one gives up, and does it with --yes. It has to be repeated once for each recovery that this " +
-				"directory has missed.",
+			Remedy: "Look for the newer directory, on every master and metalogger: with it nothing is lost. Start nothing " +
+				"on it beside the older ones, which would overwrite it; stop all masters and metaloggers, and run the " +
+				"command on a copy of it. If there is none, the command says what going on with this one gives up, and " +
+				"does it with --yes. It has to be repeated once for each recovery that this directory has missed.",
 			Command: r.Remedy,
 		})
 	}
