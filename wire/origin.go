@@ -26,6 +26,9 @@ type Origin struct {
 	K      uint8
 	Length uint32
 	Parts  []chunk.ID
+
+	// Of an overlay: the first part of the stripe below it.
+	Over chunk.ID
 }
 
 // Replaced is a chunk at a version.
@@ -54,6 +57,7 @@ func (o *Origin) Fields(c *codec.Codec) {
 	c.U8(&o.K)
 	c.U32(&o.Length)
 	codec.List(c, &o.Parts, maxParts, 8, codec.Uint[chunk.ID])
+	codec.Uint(c, &o.Over)
 }
 
 // Encode returns the stored form.

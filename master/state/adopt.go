@@ -11,13 +11,14 @@ import (
 
 // AdoptSuccessor replaces a chunk that has Version by what a lost history has made of it: the reserved chunk Whole or,
 // if that is 0, a stripe. The chunk is freed, and any lease on it ends. With Ino only one place of that file changes,
-// and the others keep the chunk. Result: Ino, Chunks.
+// and the others keep the chunk; with Overlay, too, the stripe stays below Whole. Result: Ino, Chunks.
 type AdoptSuccessor struct {
 	Chunk   chunk.ID
 	Version chunk.Version
 	Ino     inode.Ino
 	Index   uint32
 	Whole   chunk.ID
+	Overlay bool
 	NewStripe
 }
 
@@ -31,12 +32,13 @@ func (o *AdoptSuccessor) Fields(c *codec.Codec) {
 	codec.Uint(c, &o.Ino)
 	c.U32(&o.Index)
 	codec.Uint(c, &o.Whole)
+	c.Bool(&o.Overlay)
 	o.fields(c)
 }
 
 func (o *AdoptSuccessor) String() string {
-	return fmt.Sprintf("SUCCESSOR(%s,%d,%d,%d,%s,%d,%d,%v)",
-		o.Chunk, o.Version, o.Ino, o.Index, o.Whole, o.K, o.Length, o.Parts)
+	return fmt.Sprintf("SUCCESSOR(%s,%d,%d,%d,%s,%s,%d,%d,%v)",
+		o.Chunk, o.Version, o.Ino, o.Index, o.Whole, flags("o", o.Overlay), o.K, o.Length, o.Parts)
 }
 
 // check finds what is wrong, the slot of the chunk or of its one place, and those of the reserved chunks.
@@ -57,6 +59,9 @@ func (o *AdoptSuccessor) check(t Stripes) (at uint32, reserved []uint32, code st
 		if at = s.nodes.get(&tree, uint64(o.Index)); at == 0 || s.chunkFor(at) != of {
 			return 0, nil, status.NoChunk
 		}
+	}
+	if o.Overlay && (o.Ino == 0 || o.Whole == 0 || t.find(s.chunkFor(at)) == 0) {
+		return 0, nil, status.Invalid
 	}
 	if o.Whole != 0 {
 		reserved, code = t.reservedSlots(o.Whole)
@@ -82,6 +87,10 @@ func (o *AdoptSuccessor) apply(s *State, _ *Entry, r *Result) {
 	if o.Whole == 0 {
 		to = t.freshChunk()
 		t.mut(t.add(to, &o.NewStripe, reserved)).state |= stripeBare
+	}
+	if o.Overlay {
+		t.clone(s.chunkFor(at), to)
+		t.mut(t.find(to)).state &^= stripeBare
 	}
 	if o.Ino == 0 {
 		t.freeCopies(at, r)

@@ -73,11 +73,12 @@ func (a *Adopter) Searching() bool {
 // occasion is what a search depends on: another may find more when that has changed.
 type occasion struct {
 	reports uint64 // that chunkservers have completed, plus 1
-	present bool   // no chunkserver and no disk is away
+	present bool   // no chunkserver is away
+	disks   int    // that are away
 }
 
 func (a *Adopter) occasion() occasion {
-	return occasion{a.servers.reports + 1, !a.servers.Missing() && a.recovery.disks.Away() == 0}
+	return occasion{a.servers.reports + 1, !a.servers.Missing(), a.recovery.disks.Away()}
 }
 
 func (a *Adopter) worthwhile() bool {

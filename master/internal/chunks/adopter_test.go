@@ -204,6 +204,49 @@ func TestRestoreAfterAllSharersHaveWritten(t *testing.T) {
 	}
 }
 
+// The overlays of a coded chunk are adopted over its stripe, each by the file that has written it.
+func TestRestoreAfterOverlaysWereCloned(t *testing.T) {
+	c := originCluster(t, 6, "2", "ec(4,2)")
+	a := c.coded()
+	c.overwrite(a, 4096)
+	b := c.share(a)
+	backup, parts := c.backup(), c.first(a).Stripe.Parts
+	c.pass(time.Second)
+	for _, ino := range []inode.Ino{a, b} {
+		loc := c.overwrite(ino, 4096)
+		for _, r := range loc.Replicas {
+			c.server(r.Server).copies[loc.Chunk].writes = uint64(ino)
+		}
+	}
+	c.pass(time.Second)
+	c.hold(wire.KindRecode)
+	c.restore(backup)
+	for _, ino := range []inode.Ino{a, b} {
+		loc := c.first(ino)
+		if len(loc.Replicas) == 0 || c.server(loc.Replicas[0].Server).copies[loc.Chunk].writes != uint64(ino) ||
+			loc.Stripe == nil || loc.Stripe.Parts[0].Chunk != parts[0].Chunk {
+			t.Errorf("inode %d has %+v", ino, loc)
+		}
+	}
+}
+
+// A chunk gets its new number though one of its copies cannot be cloned, and is written in place if none can.
+func TestRenumberingWithCopiesThatFail(t *testing.T) {
+	for failing, renumbered := range map[int]bool{1: true, 3: false} {
+		c := originCluster(t, 3, "3", "3")
+		ino := c.written(fileSize)
+		c.overwrite(c.share(ino), 4096)
+		was := c.first(ino)
+		for _, r := range was.Replicas[:failing] {
+			delete(c.server(r.Server).copies, was.Chunk)
+		}
+		loc := c.lease(newMount, ino)
+		if (loc.Chunk != was.Chunk) != renumbered || renumbered && len(loc.Replicas) != 2 {
+			t.Errorf("%d fail: %v became %+v", failing, was.Chunk, loc)
+		}
+	}
+}
+
 // A successor that cannot be cloned does not keep the operator waiting for ever, and is adopted when it can.
 func TestSearchThatFailsEnds(t *testing.T) {
 	c := originCluster(t, 3, "2", "2")

@@ -42,7 +42,7 @@ func (a *Adopter) predecessor(k *successor) (c state.ChunkInfo, exact, ok bool) 
 	}
 	ok = false
 	// Bytes that may differ are no substitute if they are from before the backup, if the file was written since the
-	// recovery, or while the chunk may only be away.
+	// recovery, or while the chunk may be on a chunkserver that is away.
 	terms := state.TermsOf(st)
 	if k.Time >= terms.Parted() && a.attr(k.Ino).Mtime <= terms.Recovered() && a.search.present {
 		st.FileChunks(k.Ino, k.Index, 1, func(at state.ChunkSlot) bool {
@@ -50,24 +50,35 @@ func (a *Adopter) predecessor(k *successor) (c state.ChunkInfo, exact, ok bool) 
 			return false
 		})
 	}
-	return c, false, ok && terms.BeforeLeap(c.ID) && a.lost(&c)
+	return c, false, ok && terms.BeforeLeap(c.ID) && a.lost(&c) && (k.Over == 0 || a.bears(c.ID, k.Over))
 }
 
 // lost reports whether a chunk cannot be read, and no mount writes it.
 func (a *Adopter) lost(c *state.ChunkInfo) bool {
-	gone := func(id chunk.ID) bool {
-		return !slices.ContainsFunc(a.replicas.plan.Copies(id), func(k placement.CopyInfo) bool {
-			return k.Up && k.State != placement.Stale
-		})
-	}
 	switch {
 	case c.Part || c.Reserved || c.Lease != 0 && !a.recovery.Has(c.ID):
 		return false
-	case !c.Bare && gone(c.ID):
+	case !c.Bare && a.gone(c.ID):
 		return true
 	}
 	t, coded := a.stripes().Of(c.ID)
-	return coded && len(slices.DeleteFunc(t.List(), gone)) < int(t.K)
+	return coded && !a.readable(&t)
+}
+
+// bears reports whether a chunk has the stripe with that first part, and can read it: an overlay is of no use without.
+func (a *Adopter) bears(id, first chunk.ID) bool {
+	t, coded := a.stripes().Of(id)
+	return coded && t.IDs[0] == first && a.readable(&t)
+}
+
+func (a *Adopter) readable(t *state.Stripe) bool {
+	return len(slices.DeleteFunc(slices.Clone(t.List()), a.gone)) >= int(t.K)
+}
+
+func (a *Adopter) gone(id chunk.ID) bool {
+	return !slices.ContainsFunc(a.replicas.plan.Copies(id), func(k placement.CopyInfo) bool {
+		return k.Up && k.State != placement.Stale
+	})
 }
 
 // sources lists the copies that are cloned, for each part or for the one chunk; nil: they are too few.
@@ -119,7 +130,7 @@ func (a *Adopter) adopt(k *successor) {
 		}
 	}
 	job := &recoding{about: was.ID, done: func(err error, _ chunk.Server) { a.entered(k, err) }}
-	op := &state.AdoptSuccessor{Chunk: was.ID, Version: was.Version}
+	op := &state.AdoptSuccessor{Chunk: was.ID, Version: was.Version, Overlay: k.Over != 0}
 	if !exact {
 		op.Ino, op.Index = k.Ino, k.Index
 		job.touch = func() []inode.Ino { return []inode.Ino{k.Ino} }

@@ -119,8 +119,7 @@ func (c *clones) start(want state.Clone, at position, done func(error)) {
 	k := &cloning{Clone: want, at: at, asked: servers, pending: len(servers), waiters: []func(error){done}}
 	c.making[want.To] = k
 	m := &wire.Clone{Epoch: c.host.Epoch(), From: k.From, Version: k.At, To: k.To, ToVersion: 1}
-	from, _ := c.host.State().Chunk(k.From)
-	m.Origin = c.origins.ofClone(at, &from.ChunkSlot)
+	m.Origin = c.origins.ofClone(at, k.From)
 	for _, server := range servers {
 		c.orders.send(server, cloneLimit, m, nil, func(err error) {
 			if err == nil {

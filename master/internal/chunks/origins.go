@@ -36,13 +36,13 @@ func (o *origins) ofPlace(at position) *wire.Origin {
 	return &wire.Origin{Ino: at.ino, Index: at.index, Time: o.host.Now().UnixNano()}
 }
 
-// ofClone is the stored origin of the clone that a file is about to write. An overlay gets none: it is of no use without
-// its stripe.
-func (o *origins) ofClone(at position, from *state.ChunkSlot) string {
-	if from.Coded {
-		return ""
+// ofClone is the stored origin of the clone that a file is about to write.
+func (o *origins) ofClone(at position, from chunk.ID) string {
+	origin := o.ofPlace(at)
+	if t, coded := o.stripes().Of(from); coded {
+		origin.Over = t.IDs[0]
 	}
-	return o.ofPlace(at).Encode()
+	return origin.Encode()
 }
 
 // read asks those who may have it for the origin of a chunk or a stripe. done gets "" if none has, and then an error if

@@ -2,6 +2,7 @@ package chunks
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/master/internal/pipeline"
@@ -13,15 +14,18 @@ import (
 // renumberer gives a chunk that other files have had a new number before it is written. A backup of the metadata may
 // still give the old one to those files, and after a restore they would read what this one has written.
 //
-// The chunkservers clone it, as if it were still shared. If one of them cannot, it is written in place: on a full
+// The chunkservers clone it, as if it were still shared. If too few of them can, it is written in place: on a full
 // disk, for example, an overwrite must still work.
 type renumberer struct {
 	origins      *origins
 	reservations *reservations
 
 	running map[chunk.ID][]func() // with the requests that wait
-	failed  map[chunk.ID]bool     // until the chunk is asked for again
+	failed  map[chunk.ID]bool     // within renumberPause
 }
+
+// renumberPause is for how long a chunk that could not be cloned is leased as it is.
+const renumberPause = time.Minute
 
 func newRenumberer(o *origins, r *reservations) *renumberer {
 	return &renumberer{origins: o, reservations: r, running: map[chunk.ID][]func(){}, failed: map[chunk.ID]bool{}}
@@ -36,7 +40,6 @@ func (r *renumberer) await(w Waiter, at position, k state.ChunkSlot) bool {
 	}
 	if r.failed[k.ID] || !state.WasShared(o.host.State(), k.ID) || !o.host.MastersHave(wire.Substitutes) ||
 		o.replicas.plan.Healing().Incomplete(k.ID) {
-		delete(r.failed, k.ID)
 		return false
 	}
 	r.running[k.ID] = []func(){w.Retry}
@@ -51,20 +54,30 @@ func (r *renumberer) await(w Waiter, at position, k state.ChunkSlot) bool {
 		}
 		list := make([]cloneOrder, len(servers))
 		for i, server := range servers {
-			list[i] = cloneOrder{server: server, from: k.ID, version: k.Version, to: set.ids[0], origin: o.ofClone(at, &k)}
+			list[i] = cloneOrder{server: server, from: k.ID, version: k.Version, to: set.ids[0], origin: o.ofClone(at, k.ID)}
 		}
-		o.clone(list, cloneLimit, func(errs []error) { r.enter(at, &k, set, cmp.Or(errs...)) })
+		o.clone(list, cloneLimit, func(errs []error) { r.enter(at, &k, set, servers, errs) })
 	})
 	return true
 }
 
-// enter gives the file the clones, unless they have failed.
-func (r *renumberer) enter(at position, k *state.ChunkSlot, set *reservation, err error) {
+// enter gives the file the clones, if enough of the servers have made them.
+func (r *renumberer) enter(at position, k *state.ChunkSlot, set *reservation, servers []chunk.Server, errs []error) {
 	fail := func(err error) {
 		r.reservations.drop(set)
 		r.end(k.ID, err)
 	}
-	if err = cmp.Or(err, r.reservations.intact(set)); err != nil {
+	var good []chunk.Server
+	for i, server := range servers {
+		if errs[i] == nil {
+			good = append(good, server)
+		}
+	}
+	err := cmp.Or(errs...)
+	if len(good) >= r.origins.writeQuorum(at.ino) {
+		err = r.reservations.intact(set)
+	}
+	if err != nil {
 		fail(err)
 		return
 	}
@@ -75,13 +88,16 @@ func (r *renumberer) enter(at position, k *state.ChunkSlot, set *reservation, er
 			return
 		}
 		r.reservations.entered(set)
+		r.origins.replicas.plan.Settle(set.ids[0], good)
 		r.end(k.ID, nil)
 	})
 }
 
 func (r *renumberer) end(id chunk.ID, err error) {
 	if _, exists := r.origins.host.State().Chunk(id); err != nil && exists {
+		r.origins.log.Warn("a chunk that was shared gets no new number, and is written in place", "chunk", id, "err", err)
 		r.failed[id] = true
+		r.origins.host.After(renumberPause, func() { delete(r.failed, id) })
 	}
 	for _, retry := range r.running[id] {
 		r.origins.host.Later(retry)
