@@ -52,10 +52,13 @@ func (r *Replicator) withdraw(batch []placement.Order, source chunk.Server, foun
 	return slices.DeleteFunc(batch, func(o placement.Order) bool { return families.Withdraw(r.nanos(), o.ID) })
 }
 
-// basesOf returns the kin that the target of an order has.
+// basesOf returns the kin that the target of an order has. It leaves out those that were freed or written while the
+// source was asked: the master no longer knows how far they count at that version.
 func (r *Replicator) basesOf(o *placement.Order) (kin []wire.Copy) {
 	for _, k := range o.Bases {
-		kin = append(kin, wire.Copy{Chunk: k.Chunk, Version: k.Version, Length: r.trimmer.counted(k.Chunk)})
+		if now, ok := r.host.State().Chunk(k.Chunk); ok && now.Version == k.Version {
+			kin = append(kin, wire.Copy{Chunk: k.Chunk, Version: k.Version, Length: r.trimmer.counted(k.Chunk)})
+		}
 	}
 	return kin
 }

@@ -1,10 +1,12 @@
 package chunks
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -49,5 +51,21 @@ func TestVersionsAreRepairedTogether(t *testing.T) {
 		} else if !old && (len(with) != 2 || orders != 1) {
 			t.Errorf("after %d orders the copies are on %v", orders, with)
 		}
+	}
+}
+
+func TestBasesThatHaveChangedAreLeftOut(t *testing.T) {
+	c := codingCluster(t, 2, "", "2")
+	o := new(placement.Order)
+	cut, freed, written := c.written(fileSize), c.written(fileSize), c.written(fileSize)
+	for _, k := range []wire.ChunkLoc{c.first(cut), c.first(freed), c.first(written)} {
+		o.Bases = append(o.Bases, placement.Copy{Chunk: k.Chunk, Version: k.Version})
+	}
+	c.truncate(cut, 100)
+	c.truncate(freed, 0)
+	c.overwrite(written, 1)
+	want := []wire.Copy{{Chunk: o.Bases[0].Chunk, Version: o.Bases[0].Version, Length: 100}}
+	if got := c.Replicator.basesOf(o); !slices.Equal(got, want) {
+		t.Errorf("%+v, want %+v", got, want)
 	}
 }
