@@ -94,7 +94,7 @@ func replicateMany(h Host, m *wire.ReplicateMany) *wire.ReplicateManyReply {
 		for n, i := range turn {
 			orders[n] = all.order(m, i)
 		}
-		codes, disks := replicateAll(h, orders, m.Disks, choose)
+		codes, disks := replicateAll(h, m, orders, choose)
 		for n, i := range turn {
 			if reply.Codes[i], reply.Disks[i] = codes[n], disks[n]; codes[n] == status.OK {
 				all.made(i, orders[n])
@@ -104,9 +104,9 @@ func replicateMany(h Host, m *wire.ReplicateMany) *wire.ReplicateManyReply {
 	return reply
 }
 
-// replicateAll carries out orders side by side, and returns the result and the disk of each.
+// replicateAll carries out some orders of a batch side by side, and returns the result and the disk of each.
 func replicateAll(
-	h Host, orders []*wire.Replicate, among []uint64, choose func() (Disk, error),
+	h Host, m *wire.ReplicateMany, orders []*wire.Replicate, choose func() (Disk, error),
 ) (codes []status.Code, disks []uint64) {
 	type job struct {
 		order *wire.Replicate
@@ -116,7 +116,7 @@ func replicateAll(
 	jobs, byDisk := make(map[chunk.ID]job, len(orders)), map[Disk][]chunk.ID{}
 	for i, one := range orders {
 		id := one.Loc.Chunk
-		d, err := beginCopy(h, one, func() (Disk, error) { return besideKin(h, one.Kin, among, choose) })
+		d, err := beginCopy(h, one, func() (Disk, error) { return besideKin(h, one.Kin, m.Disks, choose) })
 		if codes[i] = status.CodeOf(err); err == nil {
 			jobs[id], byDisk[d], disks[i] = job{one, &codes[i]}, append(byDisk[d], id), d.ID()
 		}
@@ -133,7 +133,7 @@ func replicateAll(
 			}
 		}
 		if len(made) > 0 {
-			copyOrigins(h, d, list[0].Loc.Replicas, made...)
+			copyOrigins(h, d, m.From, made...)
 			h.Changed(Created, made...)
 		}
 		for _, id := range ids {

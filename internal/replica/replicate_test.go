@@ -54,3 +54,25 @@ func TestRuns(t *testing.T) {
 		t.Errorf("%v, want %v", runs, want)
 	}
 }
+
+// unanswered is a chunkserver whose questions for origins all fail.
+type unanswered struct {
+	*fake
+	asked []chunk.Server
+}
+
+func (u *unanswered) AskOrigins(from wire.Replica, _ *wire.AskOrigins) (*wire.OriginsReply, error) {
+	u.asked = append(u.asked, from.Server)
+	return nil, status.Timeout
+}
+
+// The bytes of a family come from one source, its origins from any.
+func TestOriginsOfAFamilyAreAskedOfAllSources(t *testing.T) {
+	h, copies := &unanswered{fake: newFake(versions{})}, []wire.Copy{{Chunk: 1, Version: 1}, {Chunk: 2, Version: 1}}
+	replicateMany(h, &wire.ReplicateMany{
+		From: []wire.Replica{{Server: 7}, {Server: 8}}, Copies: copies, Families: [][]wire.Copy{copies},
+	})
+	if !slices.Equal(h.asked, []chunk.Server{7, 8, 7, 8}) {
+		t.Errorf("asked: %v", h.asked)
+	}
+}
