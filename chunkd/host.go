@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
@@ -17,11 +18,12 @@ import (
 // orderHost is the server as the replica.Host of one order.
 type orderHost struct {
 	*fence
-	s     *Server
-	agent *agent
-	conn  *link.Conn
-	ctx   context.Context // ends with conn
-	disks *lookup         // when the order began
+	s       *Server
+	agent   *agent
+	conn    *link.Conn
+	ctx     context.Context // ends with conn
+	disks   *lookup         // when the order began
+	arrived time.Time
 
 	mu      sync.Mutex
 	entered []*disk // that were chosen for new chunks; see admission

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
@@ -14,14 +15,16 @@ import (
 
 // This file has both ends of the copy of a chunk that shares bytes with others: see replica.SharingDisk.
 
-func (d orderDisk) Kin(id chunk.ID) (family []wire.Relative) {
-	for _, k := range (segment.Repair{Store: d.store}).Kin(id) {
+func (d orderDisk) Kin(id chunk.ID, late func() bool) (family []wire.Relative) {
+	for _, k := range (segment.Repair{Store: d.store}).Kin(id, late) {
 		family = append(family, wire.Relative{Chunk: k.Chunk, Bytes: k.Bytes})
 	}
 	return family
 }
 
 func (d orderDisk) Shares(id chunk.ID) bool { return segment.Repair{Store: d.store}.Shares(id) }
+
+func (h *orderHost) LateForKin() bool { return time.Since(h.arrived) >= wire.FindKinFor }
 
 func refOf(k wire.Copy) segment.Ref { return segment.Ref{Chunk: k.Chunk, Version: k.Version} }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
@@ -79,7 +80,7 @@ func (s *Server) serveOrder(a *agent, b *orderBook, c *link.Conn, r *link.Reques
 		s.refuse(r, status.Closed)
 		return
 	}
-	lane := &s.orders
+	lane, arrived := &s.orders, time.Now()
 	switch {
 	case r.Kind == wire.KindDigest: // a writer waits for it
 		lane = &s.digests
@@ -93,7 +94,7 @@ func (s *Server) serveOrder(a *agent, b *orderBook, c *link.Conn, r *link.Reques
 		err := b.ctx.Err()
 		var reply wire.Message
 		if err == nil {
-			h := &orderHost{fence: s.fence, s: s, agent: a, conn: c, ctx: b.ctx, disks: s.shelf.lookup.Load()}
+			h := &orderHost{fence: s.fence, s: s, agent: a, conn: c, ctx: b.ctx, disks: s.shelf.lookup.Load(), arrived: arrived}
 			reply, err = replica.Execute(h, o)
 			h.end()
 		}

@@ -121,7 +121,7 @@ func (p *pair) run() {
 		if tried[k.Chunk] {
 			continue
 		}
-		if kin := source.Kin(k.Chunk); kin != nil {
+		if kin := source.Kin(k.Chunk, func() bool { return false }); kin != nil {
 			p.moveFamily(kin, tried)
 		} else if uint64(k.Length) <= p.budget {
 			p.batch, p.batched = append(p.batch, k), p.batched+uint64(k.Length)

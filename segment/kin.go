@@ -30,8 +30,8 @@ const kinLooks = 1024
 
 // Kin returns a chunk and then those with which it shares bytes, or some of them if they are very many; nil: there are
 // none. The index does not lead from bytes to their chunks, so it tries those that have entries in the same segments,
-// until it has found as many as the bytes are counted for.
-func (r Repair) Kin(id chunk.ID) []Relative {
+// until it has found as many as the bytes are counted for, or until late, which must not wait, reports true.
+func (r Repair) Kin(id chunk.ID, late func() bool) []Relative {
 	s := r.Store
 	s.mu.Lock()
 	defer s.unlock()
@@ -39,7 +39,7 @@ func (r Repair) Kin(id chunk.ID) []Relative {
 		return nil
 	}
 	defer s.index.unpin(id)
-	k := &kinSearch{s: s, of: id, open: map[uint32]int64{}, seen: map[chunk.ID]bool{id: true}}
+	k := &kinSearch{s: s, of: id, late: late, open: map[uint32]int64{}, seen: map[chunk.ID]bool{id: true}}
 	if rec := s.index.find(id); rec != nil && rec.alive() {
 		k.found = append(k.found, s.index.relative(rec, k.open))
 	}
@@ -84,12 +84,19 @@ type kinSearch struct {
 	open  map[uint32]int64 // by segment: bytes that chunks have in common with it which are not found yet
 	seen  map[chunk.ID]bool
 	found []Relative
+	late  func() bool
+}
+
+// over reports whether the search in a segment ends. It goes on to the first of the kin however late it is: else a
+// chunk that has some would pass for one that has none.
+func (k *kinSearch) over(seg uint32) bool {
+	return k.open[seg] <= 0 || len(k.seen) > kinLooks || len(k.found) > 1 && k.late()
 }
 
 // searchIn tries the chunks of a segment. It begins with those whose numbers are nearest, so that each of ten thousand
 // clones does not find the same few.
 func (k *kinSearch) searchIn(seg uint32) {
-	if k.open[seg] <= 0 || len(k.seen) > kinLooks {
+	if k.over(seg) {
 		return
 	}
 	written, _ := k.s.chunksOf(k.s.segs[seg]) // without them the kin are not all found
@@ -97,7 +104,7 @@ func (k *kinSearch) searchIn(seg uint32) {
 	for _, ids := range [][]chunk.ID{k.s.index.sharers(seg), slices.Clone(written)} {
 		slices.SortStableFunc(ids, func(a, b chunk.ID) int { return cmp.Compare(distance(a), distance(b)) })
 		for _, id := range ids {
-			if k.open[seg] <= 0 || len(k.seen) > kinLooks {
+			if k.over(seg) {
 				return
 			}
 			if rec := k.s.index.find(id); !k.seen[id] && rec != nil && rec.alive() {

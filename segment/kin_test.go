@@ -76,7 +76,7 @@ func TestKin(t *testing.T) {
 			10: {10, 11, 12, 13, 14}, 14: {10, 11, 12, 13, 14}, 21: {20, 21, 22}, 30: nil, 40: nil,
 		} {
 			var got []chunk.ID
-			bytes, kin := 0, Repair{s}.Kin(id)
+			bytes, kin := 0, Repair{s}.Kin(id, func() bool { return false })
 			for _, k := range kin {
 				got, bytes = append(got, k.Chunk), bytes+int(k.Bytes)
 			}
@@ -89,6 +89,9 @@ func TestKin(t *testing.T) {
 		}
 	}
 	check("as written")
+	if kin := (Repair{s}).Kin(10, func() bool { return true }); len(kin) != 2 {
+		t.Errorf("a search that is late goes on to %v", kin)
+	}
 	s.evictAll()
 	check("cleaned")
 	if err := s.Close(); err != nil {

@@ -1,6 +1,8 @@
 package wire
 
 import (
+	"time"
+
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/codec"
 )
@@ -13,6 +15,9 @@ type FindKin struct {
 	Chunks []chunk.ID
 }
 
+// FindKinFor is how long a chunkserver searches. Copies wait for its answer.
+const FindKinFor = 2 * time.Second
+
 // Kind implements Message.
 func (*FindKin) Kind() Kind { return KindFindKin }
 
@@ -23,7 +28,10 @@ func (m *FindKin) Fields(c *codec.Codec) {
 }
 
 // KinReply has the families of those chunks that have one. Of a large family it may have only a part.
-type KinReply struct{ Families [][]Relative }
+type KinReply struct {
+	Families [][]Relative
+	Left     uint32 // chunks at the end of FindKin.Chunks that the chunkserver has not come to
+}
 
 // Relative is a chunk of a family.
 type Relative struct {
@@ -42,6 +50,7 @@ func (m *KinReply) Fields(c *codec.Codec) {
 			c.U32(&k.Bytes)
 		})
 	})
+	c.U32(&m.Left)
 }
 
 // Common asks a chunkserver which bytes of a copy lie in the same place as those of others. It passes over those that

@@ -19,21 +19,34 @@ import (
 // SharingDisk is a Disk that knows which of its replicas share bytes.
 type SharingDisk interface {
 	Disk
-	// Kin returns a replica and those with which it shares bytes; nil: there are none.
-	Kin(id chunk.ID) []wire.Relative
+	// Kin returns a replica and those with which it shares bytes; nil: there are none. Once late reports true it
+	// returns some of them.
+	Kin(id chunk.ID, late func() bool) []wire.Relative
 	// Shares reports whether there are any, without a search for them.
 	Shares(id chunk.ID) bool
+}
+
+// TimedHost is a Host that has a clock.
+type TimedHost interface {
+	// LateForKin reports whether wire.FindKinFor has passed since the order arrived.
+	LateForKin() bool
 }
 
 // kinMost is the number of chunks in a wire.KinReply after which it takes no further family.
 const kinMost = 1 << 14
 
 func findKin(h Host, m *wire.FindKin) *wire.KinReply {
+	timed, _ := h.(TimedHost)
+	late := func() bool { return timed != nil && timed.LateForKin() }
 	reply, found := &wire.KinReply{}, map[chunk.ID]bool{}
-	for _, id := range m.Chunks {
+	for i, id := range m.Chunks {
+		if late() || len(found) >= kinMost {
+			reply.Left = uint32(len(m.Chunks) - i)
+			break
+		}
 		d, _, err := h.Find(id)
-		if sharing, ok := d.(SharingDisk); ok && err == nil && !found[id] && len(found) < kinMost {
-			if family := sharing.Kin(id); family != nil {
+		if sharing, ok := d.(SharingDisk); ok && err == nil && !found[id] {
+			if family := sharing.Kin(id, late); family != nil {
 				reply.Families = append(reply.Families, family)
 				for _, k := range family {
 					found[k.Chunk] = true

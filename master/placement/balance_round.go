@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/class"
 )
 
@@ -65,6 +66,7 @@ type balanceRound struct {
 	pools  map[poolKey]*pool
 	layout uint64           // Layout.changes, when the pools were made
 	open   map[route]*batch // those of this call that have room
+	rests  []chunk.ID       // a member of each family of which only a part has been ordered
 
 	budget    int
 	moved     int  // chunks
@@ -171,6 +173,7 @@ func (r *balanceRound) left() (left Imbalance) {
 // plan goes on through the table until the servers have no capacity left, or the budget is spent.
 func (r *balanceRound) plan(c *cursor, out *[]Order) {
 	defer clear(r.open)
+	r.follow(out)
 	slots, refused := r.p.table.used, 0
 	for n := uint32(0); n < slots && r.budget > 0 && !r.exhausted && refused < r.refusals(); n++ {
 		r.budget--
@@ -189,6 +192,17 @@ func (r *balanceRound) plan(c *cursor, out *[]Order) {
 		}
 	}
 	r.exhausted = r.exhausted || slots == 0
+}
+
+// follow moves the rest of the families whose first part has arrived. Else the round would begin many and finish none.
+func (r *balanceRound) follow(out *[]Order) {
+	rests := r.rests
+	r.rests = nil
+	for _, id := range rests {
+		if ref, ok := r.p.table.find(id); ok && (r.p.flow.families.underWay(id) || r.consider(ref, false, out) == busy) {
+			r.rests = append(r.rests, id)
+		}
+	}
 }
 
 // refusals is after how many chunks for which no server has capacity a call ends.
@@ -227,7 +241,8 @@ type candidate struct {
 	disks    []uint64 // of the target that was tried last
 	want     *Want
 	party    party
-	size     uint32 // of the party
+	homes    []*server // of the pool, that have others of the family and would do
+	size     uint32    // of the party
 	pairwise bool
 }
 
@@ -264,8 +279,11 @@ func (r *balanceRound) consider(ref uint32, pairwise bool, out *[]Order) (v verd
 		if !m.party.whole || !pairwise && r.sourceUse(m.from, float64(m.size)/2) <= m.pool.mean {
 			continue
 		}
+		m.homes = slices.DeleteFunc(p.flow.families.homes(id, s), func(to *server) bool {
+			return !slices.Contains(m.pool.servers, to) || !r.evens(&m, to)
+		})
 		b := r.open[m.route]
-		if b != nil && m.size <= smallChunk && r.evens(&m, p.servers[b.target]) && slices.Equal(m.disks, b.disks) {
+		if b != nil && len(m.homes) == 0 && m.size <= smallChunk && r.evens(&m, p.servers[b.target]) && slices.Equal(m.disks, b.disks) {
 			r.move(&m, b, out)
 			return settled
 		}
@@ -283,7 +301,9 @@ func (r *balanceRound) consider(ref uint32, pairwise bool, out *[]Order) (v verd
 func (r *balanceRound) target(m *candidate) (_ *server, why verdict) {
 	p, pl := r.p, m.pool
 	list := pl.targets
-	if m.pairwise {
+	if len(m.homes) > 0 {
+		list = m.homes[:1]
+	} else if m.pairwise {
 		list = pl.servers
 	}
 	for range min(len(list), triesMost) {
@@ -345,7 +365,9 @@ func emptier(srv *server, disks []uint64, than *disk) bool {
 // move orders the copy in a batch, which reads from the server that is to lose its copy.
 func (r *balanceRound) move(m *candidate, b *batch, out *[]Order) {
 	first := len(*out)
-	m.party.embark(r.p, b, out)
+	if m.party.embark(r.p, b, out); m.party.next != 0 {
+		r.rests = append(r.rests, m.party.next)
+	}
 	for _, o := range (*out)[first:] {
 		r.account(m.from, b.target, o.Size)
 		r.moved++

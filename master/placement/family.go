@@ -28,12 +28,25 @@ type Member struct {
 	Bytes uint32 // its data, where a byte that n chunks have counts 1/n
 }
 
+type member struct {
+	Member
+	named uint32 // by the servers with these bits: see family.bit
+}
+
 type family struct {
 	id      uint64
-	members []Member
-	told    chunk.Server // it has them so; on another one they may lie apart
+	members []member
+	told    []chunk.Server // that have named members; on another one they may lie apart
 	until   int64
 	flying  int // orders
+}
+
+// bit stands for a server in member.named; 0: it has named none.
+func (f *family) bit(server chunk.Server) uint32 {
+	if i := slices.Index(f.told, server); i >= 0 {
+		return 1 << i
+	}
+	return 0
 }
 
 // Families is the part of a Placement that knows which chunks share bytes.
@@ -58,14 +71,41 @@ func (fs *Families) Learn(now int64, on chunk.Server, members []Member) {
 	}
 	if f == nil {
 		fs.last++
-		f = &family{id: fs.last, told: on, until: now + familyTime}
+		f = &family{id: fs.last, until: now + familyTime}
 		fs.byAge = append(fs.byAge, f)
 	}
+	if !slices.Contains(f.told, on) {
+		f.told = append(f.told, on)
+	}
+	named := make(map[chunk.ID]uint32, len(members))
 	for _, m := range members {
-		if fs.byChunk[m.Chunk] != f {
-			fs.byChunk[m.Chunk], f.members = f, append(f.members, m)
+		if named[m.Chunk] = m.Bytes; fs.byChunk[m.Chunk] != f {
+			fs.byChunk[m.Chunk], f.members = f, append(f.members, member{Member: m})
 		}
 	}
+	for i := range f.members {
+		m := &f.members[i]
+		if bytes, ok := named[m.Chunk]; ok {
+			m.Bytes, m.named = max(m.Bytes, bytes), m.named|f.bit(on)
+		}
+	}
+}
+
+// on returns the family of a chunk and its Member.Bytes, if a server has said that its copy shares bytes.
+func (fs *Families) on(id chunk.ID, server int) (*family, uint32) {
+	if f := fs.byChunk[id]; f != nil {
+		own := f.members[slices.IndexFunc(f.members, func(m member) bool { return m.Chunk == id })]
+		if own.named&f.bit(fs.p.servers[server].info.ID) != 0 {
+			return f, own.Bytes
+		}
+	}
+	return nil, 0
+}
+
+// shares reports whether a server has said that its copy of a chunk shares bytes.
+func (fs *Families) shares(id chunk.ID, server int) bool {
+	f, _ := fs.on(id, server)
+	return f != nil
 }
 
 // forget drops the families that are old, or too many.
@@ -81,12 +121,25 @@ func (fs *Families) forget(now int64) {
 	}
 }
 
-// Withdraw takes back a Replicate or Move order that was not sent, if its chunk is known to have a family by now, and
+// Withdraw takes back a Replicate or Move order that was not sent, if its source has named a family for it by now, and
 // reports whether it has. The chunk is considered again at once.
 func (fs *Families) Withdraw(now int64, id uint64) bool {
+	o := fs.p.orders[id]
+	if o == nil || o.family != nil {
+		return false
+	}
+	source := o.server
+	if o.batch != nil {
+		source = o.batch.source
+	}
+	return fs.shares(o.chunk, source) && fs.TakeBack(now, id)
+}
+
+// TakeBack is Withdraw whatever is known of the chunk.
+func (fs *Families) TakeBack(now int64, id uint64) bool {
 	p := fs.p
 	o := p.orders[id]
-	if o == nil || o.family != nil || fs.byChunk[o.chunk] == nil {
+	if o == nil {
 		return false
 	}
 	p.flow.now = now
@@ -126,15 +179,13 @@ func (fs *Families) underWay(id chunk.ID) bool {
 
 // sharingFirst puts that source of a chunk first on which it is known to share bytes.
 func (fs *Families) sharingFirst(id chunk.ID, sources []int) {
-	if f := fs.byChunk[id]; f != nil {
-		if i := slices.IndexFunc(sources, func(i int) bool { return fs.p.servers[i].info.ID == f.told }); i > 0 {
-			sources[0], sources[i] = sources[i], sources[0]
-		}
+	if i := slices.IndexFunc(sources, func(i int) bool { return fs.shares(id, i) }); i > 0 {
+		sources[0], sources[i] = sources[i], sources[0]
 	}
 }
 
 // each calls fn for the other members of a chunk's family that have a slot.
-func (fs *Families) each(id chunk.ID, fn func(m Member, ref uint32, s *slot)) {
+func (fs *Families) each(id chunk.ID, fn func(m member, ref uint32, s *slot)) {
 	f := fs.byChunk[id]
 	if f == nil {
 		return
@@ -151,7 +202,7 @@ func (fs *Families) each(id chunk.ID, fn func(m Member, ref uint32, s *slot)) {
 func (fs *Families) homes(id chunk.ID, own *slot) (list []*server) {
 	var count map[*server]int
 	p := fs.p
-	fs.each(id, func(_ Member, _ uint32, s *slot) {
+	fs.each(id, func(_ member, _ uint32, s *slot) {
 		for k := range int(s.n) {
 			c := *p.table.copyAt(s, k)
 			if srv := p.serverOf(c); p.counts(s, c) && p.seatOf(own, c.server()) < 0 {
@@ -171,7 +222,7 @@ func (fs *Families) homes(id chunk.ID, own *slot) (list []*server) {
 // bases lists the members of a chunk's family of which a server has a valid copy that cannot change at its version.
 func (fs *Families) bases(id chunk.ID, server int) (list []Copy) {
 	p := fs.p
-	fs.each(id, func(m Member, _ uint32, s *slot) {
+	fs.each(id, func(m member, _ uint32, s *slot) {
 		if k := p.seatOf(s, server); k >= 0 && len(list) < basesMost && p.counts(s, *p.table.copyAt(s, k)) {
 			if w, ok := p.view.Chunk(m.Chunk); ok && !w.Leased {
 				list = append(list, Copy{Chunk: m.Chunk, Version: w.Version})
@@ -193,25 +244,32 @@ type party struct {
 	family *family // nil: the chunk goes alone
 	list   []traveller
 	bytes  uint64
-	whole  bool   // no member stays on the source
-	extra  uint32 // bytes of the first that it shares with members that stay or are gone; none if the target has some
+	whole  bool     // no member has to stay on the source
+	next   chunk.ID // a member for which the party was too large; 0: none
+	extra  uint32   // bytes of the first that it shares with members that stay or are gone; none if the target has some
 }
 
 // gather makes the party of a chunk that leaves from a server. goes says whether a member needs the same as the chunk.
+// Only those go together that this server has named. A chunk that it has not goes alone, so that the server is asked.
 func (fs *Families) gather(ref uint32, w *Want, source int, goes func(*slot) bool) party {
 	p, id := fs.p, fs.p.table.id(ref)
-	t := party{family: fs.byChunk[id], list: []traveller{{ref, w.Version, p.cfg.Size.Size(id)}}, whole: true}
+	f, own := fs.on(id, source)
+	t := party{family: f, list: []traveller{{ref, w.Version, p.cfg.Size.Size(id)}}, whole: true}
 	if t.bytes = uint64(t.list[0].size); t.family == nil {
 		return t
 	}
-	full, own := t.bytes, t.family.members[slices.IndexFunc(t.family.members, func(m Member) bool { return m.Chunk == id })]
-	t.bytes = uint64(own.Bytes)
-	fs.each(id, func(m Member, ref uint32, s *slot) {
-		if p.seatOf(s, source) < 0 {
+	full, bit := t.bytes, f.bit(p.servers[source].info.ID)
+	t.bytes = uint64(own)
+	fs.each(id, func(m member, ref uint32, s *slot) {
+		if k := p.seatOf(s, source); m.named&bit == 0 || k < 0 || p.table.copyAt(s, k).has(refGoing) {
 			return
 		}
-		if len(t.list) < batchChunks && t.bytes < familyBytes && s.flags&(slotLeased|slotBusy|slotOrphan) == 0 && goes(s) &&
+		if s.flags&(slotLeased|slotBusy|slotOrphan) == 0 && goes(s) &&
 			p.retries[m.Chunk].until <= p.flow.now && !p.Healing().Incomplete(m.Chunk) {
+			if len(t.list) >= batchChunks || t.bytes >= familyBytes {
+				t.next = m.Chunk
+				return
+			}
 			p.layout.effort += viewEffort
 			if other, ok := p.view.Chunk(m.Chunk); ok && !other.Leased && other.Goal == w.Goal && other.Rule == w.Rule {
 				t.list, t.bytes = append(t.list, traveller{ref, other.Version, m.Bytes}), t.bytes+uint64(m.Bytes)
@@ -223,7 +281,7 @@ func (fs *Families) gather(ref uint32, w *Want, source int, goes func(*slot) boo
 	if t.bytes < full {
 		t.extra, t.bytes = uint32(full-t.bytes), full
 	}
-	t.list[0].size = own.Bytes + t.extra
+	t.list[0].size = own + t.extra
 	return t
 }
 
@@ -261,8 +319,9 @@ func (t *party) embark(p *Placement, b *batch, out *[]Order) {
 
 // depart notes that the last order is for a member of the party.
 func (t *party) depart(p *Placement, out *[]Order, bases []Copy) {
-	if sent := &(*out)[len(*out)-1]; t.family != nil {
-		p.orders[sent.ID].family, sent.Family, sent.Bases = t.family, t.family.id, bases
+	sent := &(*out)[len(*out)-1]
+	if sent.Bases = bases; t.family != nil {
+		p.orders[sent.ID].family, sent.Family = t.family, t.family.id
 		t.family.flying++
 	}
 }

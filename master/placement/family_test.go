@@ -139,3 +139,69 @@ func TestFamiliesAreForgotten(t *testing.T) {
 		t.Errorf("%d members are left", len(fs.byChunk))
 	}
 }
+
+// What one server has said of a family does not hold for another, which may have the versions apart.
+func TestFamilyIsBookedAsItsSourceHasIt(t *testing.T) {
+	c := newRepairCase(4, 1, chunk.Size)
+	c.add(100, 2, 2)
+	fs := FamiliesOf(c.Placement)
+	fs.Learn(0, 1, versionsFrom(1))
+	orders := c.start()
+	if len(orders) == 0 || len(batchesOf(orders)) != len(orders) {
+		t.Fatalf("%d orders in %d batches", len(orders), len(batchesOf(orders)))
+	}
+	for _, o := range orders {
+		if o.Family != 0 || o.Size != chunk.Size || fs.Withdraw(second, o.ID) {
+			t.Fatalf("before the source has named any: %+v", o)
+		}
+	}
+
+	first := orders[0].Chunk
+	fs.Learn(second, 2, []Member{{first, chunk.Size / 2}, {50, chunk.Size / 2}})
+	for _, o := range orders {
+		if fs.Withdraw(second, o.ID) != (o.Chunk == first) {
+			t.Fatalf("after it has named %v and 50: %+v", first, o)
+		}
+	}
+	if pair := c.alikeOn(first, 2); len(pair.list) != 2 || pair.bytes != chunk.Size {
+		t.Errorf("the party is %+v", pair)
+	}
+}
+
+func (c *repairCase) alikeOn(id chunk.ID, source chunk.Server) party {
+	ref, _ := c.table.find(id)
+	w := c.files.chunks[id]
+	return FamiliesOf(c.Placement).alike(ref, &w, slices.IndexFunc(c.servers, func(s *server) bool {
+		return s != nil && s.info.ID == source
+	}))
+}
+
+// A family that is too large for one batch moves in several, to one server.
+func TestBalanceMovesLargeFamilies(t *testing.T) {
+	const families, bytes = 36, 4 << 20
+	f := newFleet(t, 1)
+	full := f.add(16<<30, "")
+	f.add(16<<30, "")
+	f.add(16<<30, "")
+	for range families * 100 {
+		f.put(Want{Goal: 1}, bytes, full)
+	}
+	f.lead()
+	for n := range chunk.ID(families) {
+		members := versionsFrom(1 + 100*n)
+		for i := range members {
+			members[i].Bytes = bytes
+		}
+		FamiliesOf(f.Placement).Learn(f.now, full.id, members)
+	}
+	f.wantEven(necessary(f.stores...), f.stores...)
+	places := map[[2]uint64]bool{}
+	for _, s := range f.stores {
+		for id := range s.copies {
+			places[[2]uint64{uint64(id-1) / 100, uint64(s.id)}] = true
+		}
+	}
+	if len(places) > families+4 { // the last ones stay apart when the servers are even
+		t.Errorf("%d families are in %d places", families, len(places))
+	}
+}

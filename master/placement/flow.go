@@ -170,7 +170,7 @@ func (p *Placement) join(ref uint32, w *Want, out *[]Order) bool {
 	}
 	t := p.flow.families.alike(ref, w, b.source)
 	if t.bytes > smallChunk || p.servers[b.target].room() <= t.bytes ||
-		t.family != nil && t.family.told != p.servers[b.source].info.ID {
+		t.family == nil && p.flow.families.byChunk[p.table.id(ref)] != nil { // another source may have it shared
 		return false
 	}
 	t.embark(p, b, out)

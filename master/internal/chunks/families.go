@@ -30,16 +30,19 @@ func (r *Replicator) sendChecked(batch []placement.Order) {
 	if batch[0].Kind == placement.Replicate {
 		source = batch[0].From[0]
 	}
-	r.orders.send(source, digestLimit, m, reply, func(err error) {
+	r.orders.send(source, kinLimit, m, reply, func(err error) {
 		if err == nil && len(reply.Families) > 0 {
-			batch = r.withdraw(batch, source, reply.Families)
+			batch = r.withdraw(batch, source, reply.Families, m.Chunks[max(0, len(m.Chunks)-int(reply.Left)):])
 		}
 		r.sendCopies(batch)
 	})
 }
 
-// withdraw tells placement of families, and returns the orders of a batch that stand.
-func (r *Replicator) withdraw(batch []placement.Order, source chunk.Server, found [][]wire.Relative) []placement.Order {
+// withdraw tells placement of families, and returns the orders of a batch that stand. Those of the chunks that the
+// source has not come to do not: beside some that have kin they are likely to have some too, and are asked about again.
+func (r *Replicator) withdraw(
+	batch []placement.Order, source chunk.Server, found [][]wire.Relative, left []chunk.ID,
+) []placement.Order {
 	families := placement.FamiliesOf(r.replicas.plan)
 	for _, kin := range found {
 		members := make([]placement.Member, len(kin))
@@ -49,7 +52,9 @@ func (r *Replicator) withdraw(batch []placement.Order, source chunk.Server, foun
 		families.Learn(r.nanos(), source, members)
 	}
 	r.refillSoon()
-	return slices.DeleteFunc(batch, func(o placement.Order) bool { return families.Withdraw(r.nanos(), o.ID) })
+	return slices.DeleteFunc(batch, func(o placement.Order) bool {
+		return families.Withdraw(r.nanos(), o.ID) || slices.Contains(left, o.Chunk) && families.TakeBack(r.nanos(), o.ID)
+	})
 }
 
 // basesOf returns the kin that the target of an order has. It leaves out those that were freed or written while the

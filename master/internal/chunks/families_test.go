@@ -1,6 +1,7 @@
 package chunks
 
 import (
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -17,6 +18,10 @@ func (s *fakeServer) findKin(reply *wire.KinReply) {
 		family = append(family, wire.Relative{Chunk: id, Bytes: fileSize / uint32(len(s.copies))})
 	}
 	reply.Families = [][]wire.Relative{family}
+	if s.late == wire.KindFindKin && s.orders[wire.KindFindKin] == 1 { // it has come to the first chunk only
+		first := slices.Min(slices.Collect(maps.Keys(s.copies)))
+		*reply = wire.KinReply{Families: [][]wire.Relative{{{Chunk: first}, {Chunk: 999}}}, Left: uint32(len(s.copies) - 1)}
+	}
 }
 
 // The master has never heard of the clones: the source tells it.
@@ -67,5 +72,45 @@ func TestBasesThatHaveChangedAreLeftOut(t *testing.T) {
 	want := []wire.Copy{{Chunk: o.Bases[0].Chunk, Version: o.Bases[0].Version, Length: 100}}
 	if got := c.Replicator.basesOf(o); !slices.Equal(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
+	}
+}
+
+// lostCopies makes small files, ends the server with the second copy of each, and returns the source for the repair.
+func lostCopies(t *testing.T, files int) (*cluster, *fakeServer) {
+	c := codingCluster(t, 2, "", "2")
+	for range files {
+		c.written(100)
+	}
+	c.addServer().join()
+	for _, s := range c.servers {
+		s.more |= wire.Families | wire.BatchedRepair | wire.Trims
+		s.sendBeat()
+	}
+	c.server(1).late = wire.KindFindKin
+	c.server(2).die()
+	for i := 0; c.ordered(wire.KindFindKin) == 0; i++ {
+		if c.pass(time.Second); time.Duration(i)*time.Second > 2*repairDelay {
+			t.Fatal("the source is not asked")
+		}
+	}
+	return c, c.server(1)
+}
+
+func TestRepairDoesNotWaitLongForKin(t *testing.T) {
+	c, _ := lostCopies(t, 1)
+	if c.pass(4 * time.Second); len(c.server(3).copies) != 1 {
+		t.Error("the copy waits for the answer")
+	}
+}
+
+func TestChunksThatTheSourceHasNotComeToAreAskedAgain(t *testing.T) {
+	c, source := lostCopies(t, 3)
+	source.answerLate()
+	if c.pass(time.Second); c.ordered(wire.KindFindKin) < 2 || len(c.server(3).copies) > 1 {
+		t.Errorf("%d copies after %d questions", len(c.server(3).copies), c.ordered(wire.KindFindKin))
+	}
+	c.pass(10 * time.Second)
+	if len(c.server(3).copies) != 3 {
+		t.Errorf("%d copies in the end", len(c.server(3).copies))
 	}
 }

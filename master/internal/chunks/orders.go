@@ -14,6 +14,7 @@ const (
 	raiseLimit  = 5 * time.Second
 	cloneLimit  = 5 * time.Second
 	pollLimit   = 5 * time.Second
+	kinLimit    = wire.FindKinFor + time.Second
 	noteLimit   = 15 * time.Second
 	digestLimit = 30 * time.Second
 )
