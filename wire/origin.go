@@ -35,6 +35,7 @@ type Origin struct {
 type Replaced struct {
 	Chunk   chunk.ID
 	Version chunk.Version
+	Whole   bool // it had no stripe: a copy of it has all the bytes
 }
 
 const (
@@ -49,9 +50,10 @@ func (o *Origin) Fields(c *codec.Codec) {
 	codec.Uint(c, &o.Ino)
 	c.U32(&o.Index)
 	c.I64(&o.Time)
-	codec.List(c, &o.Replaces, MaxReplaced, 12, func(c *codec.Codec, r *Replaced) {
+	codec.List(c, &o.Replaces, MaxReplaced, 13, func(c *codec.Codec, r *Replaced) {
 		codec.Uint(c, &r.Chunk)
 		c.U32((*uint32)(&r.Version))
+		c.Bool(&r.Whole)
 	})
 	c.U32(&o.Valid)
 	c.U8(&o.K)

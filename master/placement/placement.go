@@ -237,6 +237,8 @@ type Placement struct {
 	riddles uint64 // slots
 	damaged uint64 // reports
 
+	keepOrphans bool // see Unknown.KeepOrphans
+
 	queues  [places]queue
 	delayed heap
 	retries map[chunk.ID]retry

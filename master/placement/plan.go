@@ -73,7 +73,7 @@ func (p *Placement) Next(now int64) []Order {
 		}
 		s.place = placeNone
 		if s.flags&slotOrphan != 0 {
-			p.considerOrphan(ref)
+			p.considerOrphan(now, ref)
 		} else {
 			p.recount(ref)
 		}

@@ -108,14 +108,18 @@ func (p *Placement) dropOrphan(s *slot) {
 }
 
 // considerOrphan removes an orphan whose time has come.
-func (p *Placement) considerOrphan(ref uint32) {
+func (p *Placement) considerOrphan(now int64, ref uint32) {
 	s := p.table.at(ref)
 	id := p.table.id(ref)
 	if _, known := p.view.Chunk(id); known {
 		p.Load(id)
 		return
 	}
-	if s.flags&slotRiddle == 0 {
+	switch {
+	case s.flags&slotRiddle != 0:
+	case p.keepOrphans:
+		p.postpone(ref, now+p.cfg.OrphanDelay, false)
+	default:
 		p.Freed(id, math.MaxUint32)
 	}
 }

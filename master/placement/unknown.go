@@ -33,6 +33,9 @@ func (u Unknown) Has(id chunk.ID) bool {
 	return ok && u.p.table.at(ref).flags&(slotOrphan|slotRiddle) == slotOrphan|slotRiddle
 }
 
+// KeepOrphans says whether the copies of freed chunks that chunkservers report are kept, too.
+func (u Unknown) KeepOrphans(keep bool) { u.p.keepOrphans = keep }
+
 // Remove has the copies of such a chunk deleted.
 func (u Unknown) Remove(id chunk.ID) {
 	if u.Has(id) {

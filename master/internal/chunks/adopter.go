@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -16,6 +17,8 @@ import (
 //
 // A chunk that has the very bytes of a missing one goes to all its files. One that was written since goes only to the
 // file for which it was made, and of several the latest: those are adopted when the search has seen all.
+//
+// It also goes the other way, for stripes that are lost: see old_copies.go.
 type Adopter struct {
 	*term
 	servers  *Servers
@@ -38,6 +41,8 @@ type search struct {
 	at      uint64
 	present bool // see occasion
 	walked  bool
+	lostAt  uint64 // as at and walked, for the lost stripes
+	lostEnd bool
 	failed  bool
 	ready   []*successor
 	written map[position]*successor
@@ -81,7 +86,9 @@ func (a *Adopter) occasion() occasion {
 	return occasion{a.servers.reports + 1, !a.servers.Missing(), a.recovery.disks.Away()}
 }
 
-func (a *Adopter) worthwhile() bool {
+func (a *Adopter) worthwhile() bool { return a.wantsSuccessors() || a.wantsOldCopies() }
+
+func (a *Adopter) wantsSuccessors() bool {
 	if !state.TermsOf(a.host.State()).KeepsUnknown() || !a.host.MastersHave(wire.Origins) {
 		return false
 	}
@@ -93,6 +100,7 @@ func (a *Adopter) worthwhile() bool {
 // tick begins a search when what seems missing is. In the grace time a mount may yet come back to its leases.
 func (a *Adopter) tick() {
 	a.adoptVersions()
+	a.keepOldCopies()
 	reporting := func(s *server) bool { return s.connected() && !s.reported }
 	if a.search != nil || !a.worthwhile() || a.replicas.counting || !a.replicas.warm || a.host.InGrace() ||
 		a.servers.count(reporting) > 0 {
@@ -104,6 +112,7 @@ func (a *Adopter) tick() {
 		return
 	}
 	a.search, a.retry = &search{written: map[position]*successor{}, present: a.searched.present}, time.Time{}
+	a.search.walked, a.search.lostEnd = !a.wantsSuccessors(), !a.wantsOldCopies()
 	a.step()
 }
 
@@ -133,6 +142,8 @@ func (a *Adopter) step() {
 	case s.running > 0:
 	case !s.walked:
 		a.ask()
+	case !s.lostEnd:
+		a.askForOldCopies()
 	case len(s.written) > 0:
 		s.ready = slices.SortedFunc(maps.Values(s.written), func(x, y *successor) int { return cmp.Compare(x.id, y.id) })
 		s.written = nil
@@ -153,6 +164,19 @@ func (a *Adopter) done(err error) {
 	a.step()
 }
 
+// round begins a round of questions. When all are answered it calls end, and the search goes on.
+func (a *Adopter) round(failed *error, end func()) *wait.Group {
+	a.search.running = 1
+	return a.host.Waits().Group(func() {
+		end()
+		a.host.Post(func() {
+			if !a.ended {
+				a.done(*failed)
+			}
+		})
+	})
+}
+
 // ask asks for the origins of the next unknown chunks.
 func (a *Adopter) ask() {
 	s, byServer := a.search, map[chunk.Server][]chunk.ID{}
@@ -161,18 +185,13 @@ func (a *Adopter) ask() {
 			byServer[server] = append(byServer[server], id)
 		}
 	})
-	s.walked, s.running = s.at == 0, 1
+	s.walked = s.at == 0
 	var failed error
 	found := map[chunk.ID]*successor{}
-	group := a.host.Waits().Group(func() {
+	group := a.round(&failed, func() {
 		for _, id := range slices.Sorted(maps.Keys(found)) {
 			a.consider(found[id])
 		}
-		a.host.Post(func() {
-			if !a.ended {
-				a.done(failed)
-			}
-		})
 	})
 	sent := group.Add()
 	for _, server := range slices.Sorted(maps.Keys(byServer)) {

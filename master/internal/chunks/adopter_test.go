@@ -316,6 +316,42 @@ func TestOldPartSavesItsStripe(t *testing.T) {
 	}
 }
 
+// A copy that was away while its chunk was coded is kept as long as the stripe is lost, and takes its place when the
+// parts are given up. One that has missed a write does not.
+func TestOldCopySavesALostStripe(t *testing.T) {
+	for _, written := range []bool{false, true} {
+		c := originCluster(t, 7, "2", "2")
+		ino := c.written(fileSize)
+		was := c.first(ino)
+		away := c.server(was.Replicas[0].Server)
+		away.die()
+		if c.pass(repairDelay + 2*time.Second); written {
+			c.overwrite(ino, 4096)
+		}
+		c.defineRoot("2", "ec(4,2)")
+		c.pass(stripeDelay + 2*time.Second)
+		var dead []*fakeServer
+		for _, p := range c.wantStripe(ino, ec42).Parts[:3] {
+			dead = append(dead, c.server(p.Replicas[0].Server))
+			dead[len(dead)-1].die()
+		}
+		away.join()
+		if c.pass(5 * time.Minute); c.readable(ino) || away.copies[was.Chunk] == nil {
+			t.Fatalf("while the parts may come back: %+v, and the copy is %v", c.first(ino), away.copies[was.Chunk])
+		}
+		for _, s := range dead {
+			_, err := await(c, func(done func(*wire.ForgetReply, error)) {
+				c.Decommission.ForgetServer(&wire.ForgetArgs{Server: s.reg.Addr, Force: true}, done)
+			})
+			c.must(err)
+		}
+		if c.pass(5 * time.Minute); c.readable(ino) == written || away.copies[was.Chunk] != nil {
+			t.Errorf("written: %t: %+v, and the copy is %v", written, c.first(ino), away.copies[was.Chunk])
+		}
+		c.must(c.host.State().Check())
+	}
+}
+
 func TestPartRebuiltForARemovedFileIsDeleted(t *testing.T) {
 	c := originCluster(t, 7, "", "ec(4,2)")
 	ino := c.coded()

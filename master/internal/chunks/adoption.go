@@ -23,6 +23,7 @@ type successor struct {
 	writes  uint64
 	servers []chunk.Server // that have a whole chunk at that version, with so many writes
 	failed  []cloneOrder   // the copies that could not be cloned
+	coded   chunk.ID       // of an old copy: the chunk that was made of it
 }
 
 // compare orders two copies of one chunk by how much was written to them.
@@ -33,6 +34,10 @@ func (k *successor) compare(other *successor) int {
 // predecessor finds the chunk that a successor is to replace, and tells whether it has that chunk's very bytes.
 func (a *Adopter) predecessor(k *successor) (c state.ChunkInfo, exact, ok bool) {
 	st := a.host.State()
+	if k.coded != 0 {
+		c, ok = st.Chunk(k.coded)
+		return c, true, ok && a.restorable(&c) && k.Valid >= a.stripes().Extent(c.ID)
+	}
 	for _, r := range k.Replaces {
 		c, ok = st.Chunk(r.Chunk)
 		if ok && k.version == wire.PartVersion && c.Min <= r.Version && r.Version <= c.Version &&
@@ -91,7 +96,7 @@ func (a *Adopter) sources(k *successor) [][]cloneOrder {
 	}
 	groups := make([][]cloneOrder, len(ids))
 	for i, id := range ids {
-		if !a.replicas.plan.Unknown().Has(id) {
+		if k.coded == 0 && !a.replicas.plan.Unknown().Has(id) {
 			continue
 		}
 		for _, server := range a.replicas.holders(id) {

@@ -417,6 +417,9 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 		})
 	case *wire.Clone:
 		return s.with(m.From, func(k *fakeCopy) error {
+			if k.version != m.Version {
+				return status.StaleVersion
+			}
 			s.copies[m.To] = &fakeCopy{version: m.ToVersion, writes: k.writes, size: k.size, bad: k.bad, origin: m.Origin}
 			return nil
 		})

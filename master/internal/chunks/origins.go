@@ -83,7 +83,8 @@ func (o *origins) read(from *wire.ChunkLoc, done func(stored string, err error))
 func (o *origins) converted(was *state.ChunkInfo, m *wire.Recode, length uint32, done func(error)) {
 	from := &m.From
 	origin := o.ofPlace(position{was.Ino, was.Index})
-	origin.Replaces, origin.Valid = []wire.Replaced{{Chunk: from.Chunk, Version: from.Version}}, from.Valid
+	origin.Replaces = []wire.Replaced{{Chunk: from.Chunk, Version: from.Version, Whole: !was.Coded}}
+	origin.Valid = from.Valid
 	if m.What == wire.RecodeStripe {
 		origin.K, origin.Length = m.K, length
 	}
