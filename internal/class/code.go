@@ -17,7 +17,8 @@ func (r *Rule) Code() stripe.Geometry {
 }
 
 // Part returns the rule for one part of a stripe: it has one term, and Apart and Mode of r. A stripe may outlive its
-// class's code; under a rule for copies its parts lie anywhere, and the result is nil.
+// class's code; under a rule for copies its parts are only kept as far apart as those, and if that is by hosts the result
+// is nil.
 func (r *Rule) Part(parity bool) *Rule {
 	switch {
 	case r == nil:
@@ -37,12 +38,18 @@ func Worth(g stripe.Geometry, valid int) int { return max(valid-int(g.K)+1, 0) }
 // complete derives the text, and the rules of the parts, from the rest.
 func (r *Rule) complete() {
 	for i := range r.parts {
-		if r.code.Coded() {
+		switch {
+		case r.code.Coded():
 			part := *r
 			part.code, part.parts, part.terms = stripe.Geometry{}, [2]*Rule{}, r.parts[i].terms
 			part.labelled = part.terms[0].op != opAny
 			part.text = part.format()
 			r.parts[i] = &part
+		case r.apart != ApartHost:
+			part := &Rule{terms: []*expr{{op: opAny}}, apart: r.apart, zones: r.zones, namesApart: true}
+			part.text, r.parts[i] = part.format(), part
+		default:
+			r.parts[i] = nil
 		}
 	}
 	r.text = r.format()

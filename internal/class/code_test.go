@@ -36,3 +36,13 @@ func TestCodes(t *testing.T) {
 		t.Error("the mode of a class does not reach the parts, or changes the rule itself")
 	}
 }
+
+// A stripe that waits to become copies lies as far apart as they are to.
+func TestPartsUnderARuleForCopies(t *testing.T) {
+	if part := MustParse("2ssd apart=rack").Part(true); part.Apart() != ApartRack || part.Labelled() || part.Copies() != 1 {
+		t.Errorf("%v", part)
+	}
+	if part := MustParse("2ssd").Part(false); part != nil {
+		t.Errorf("%v", part)
+	}
+}
