@@ -324,14 +324,16 @@ func TestOldCopySavesALostStripe(t *testing.T) {
 		ino := c.written(fileSize)
 		was := c.first(ino)
 		away := c.server(was.Replicas[0].Server)
+		away.copies[was.Chunk].size = fileSize
 		away.die()
 		if c.pass(repairDelay + 2*time.Second); written {
 			c.overwrite(ino, 4096)
 		}
 		c.defineRoot("2", "ec(4,2)")
 		c.pass(stripeDelay + 2*time.Second)
+		c.truncate(ino, 4096)
 		var dead []*fakeServer
-		for _, p := range c.wantStripe(ino, ec42).Parts[:3] {
+		for _, p := range c.first(ino).Stripe.Parts[:3] {
 			dead = append(dead, c.server(p.Replicas[0].Server))
 			dead[len(dead)-1].die()
 		}
@@ -345,8 +347,11 @@ func TestOldCopySavesALostStripe(t *testing.T) {
 			})
 			c.must(err)
 		}
-		if c.pass(5 * time.Minute); c.readable(ino) == written || away.copies[was.Chunk] != nil {
+		if c.pass(5 * time.Minute); c.readable(ino) == written || (away.copies[was.Chunk] != nil) != written {
 			t.Errorf("written: %t: %+v, and the copy is %v", written, c.first(ino), away.copies[was.Chunk])
+		}
+		if k := away.copies[c.first(ino).Chunk]; !written && (k == nil || k.size != 4096) {
+			t.Errorf("the adopted copy is not cut like its file: %+v", k)
 		}
 		c.must(c.host.State().Check())
 	}

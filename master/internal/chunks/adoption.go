@@ -35,8 +35,9 @@ func (k *successor) compare(other *successor) int {
 func (a *Adopter) predecessor(k *successor) (c state.ChunkInfo, exact, ok bool) {
 	st := a.host.State()
 	if k.coded != 0 {
-		c, ok = st.Chunk(k.coded)
-		return c, true, ok && a.restorable(&c) && k.Valid >= a.stripes().Extent(c.ID)
+		c, _ = st.Chunk(k.coded)
+		valid, ok := a.restorable(&c)
+		return c, true, ok && valid == k.Valid
 	}
 	for _, r := range k.Replaces {
 		c, ok = st.Chunk(r.Chunk)

@@ -390,6 +390,14 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 		s.measure(m, reply.(*wire.MeasureReply))
 	case *wire.TrimMany:
 		return s.trim(m, reply.(*wire.ReplicateManyReply))
+	case *wire.Trim:
+		return s.with(m.Chunk, func(k *fakeCopy) error {
+			if k.version != m.Version {
+				return status.StaleVersion
+			}
+			k.size = min(k.size, m.Off)
+			return nil
+		})
 	case *wire.FindKin:
 		s.findKin(reply.(*wire.KinReply))
 	case *wire.Revocations:

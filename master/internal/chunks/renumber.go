@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/placement"
 	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -73,12 +74,8 @@ func (r *renumberer) enter(at position, k *state.ChunkSlot, set *reservation, se
 			good = append(good, server)
 		}
 	}
-	err := cmp.Or(errs...)
-	if len(good) >= r.origins.writeQuorum(at.ino) {
-		err = r.reservations.intact(set)
-	}
-	if err != nil {
-		fail(err)
+	if len(good) < r.origins.writeQuorum(at.ino) {
+		fail(cmp.Or(cmp.Or(errs...), error(status.NoServers)))
 		return
 	}
 	op := &state.Substitute{Ino: at.ino, Index: at.index, Chunk: k.ID, Version: k.Version, Copies: set.ids[0], Stripe: k.Coded}
