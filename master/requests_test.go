@@ -102,7 +102,7 @@ func TestGateIsClosedToOtherRoles(t *testing.T) {
 	}
 	defer tool.Close()
 	for role, conn := range map[allow]*link.Conn{mounts: newMount(t, m).conn, tools: tool, chunkservers: newChunkd(t, m, 1).conn} {
-		closed := append(everyRequest(func(r *row) bool { return r.allow&role == 0 }), &wire.Admin{What: "unknown"}, &wire.Lead{})
+		closed := append(everyRequest(func(r *row) bool { return r.allow&role == 0 }), &wire.Admin{What: "nothing"}, &wire.Lead{})
 		for _, req := range closed {
 			if err := conn.Call(context.Background(), req, nil, nil); status.CodeOf(err) != status.Unsupported {
 				t.Errorf("role %d asks %T%+v: %v", role, req, req, err)

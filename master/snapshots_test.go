@@ -76,10 +76,11 @@ func TestCloneBeforeWrite(t *testing.T) {
 	a.finish(ino, loc, 5)
 	eventually(t, "the clone is copied to the other server", func() bool { _, ok := servers[0].copyOf(loc.Chunk); return ok })
 
-	if rest := lease(copied); rest.Chunk != old.Chunk || len(rest.Replicas) != 2 {
+	// A backup may give the old number to both files.
+	if rest := lease(copied); rest.Chunk == old.Chunk || rest.Chunk == loc.Chunk || len(rest.Replicas) != 2 {
 		t.Fatalf("the last file that has the chunk %v writes to %+v", old.Chunk, rest)
 	}
-	if n := servers[0].ordered(wire.KindClone) + servers[1].ordered(wire.KindClone); n != 2 {
+	if n := servers[0].ordered(wire.KindClone) + servers[1].ordered(wire.KindClone); n != 4 {
 		t.Errorf("%d orders to clone", n)
 	}
 }
