@@ -72,6 +72,7 @@ func RunWithDisasters(n uint64, trace io.Writer) (Stats, error) {
 		w.Run = r
 		defer w.end()
 		s, over := &site{world: w}, false
+		w.kinAsked = s.noteSplit
 		list := s.drawDisasters(int(n % uint64(len(disasters))))
 		w.startServers()
 		s.tool = &operator{process: w.newHost("operator").newProcess(wire.RoleAdmin)}

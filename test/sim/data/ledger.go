@@ -32,7 +32,7 @@ type record struct {
 // family is what a file and its snapshots have in common. They may share stored blocks.
 type family struct {
 	ruined   []int // blocks that were damaged in all copies
-	unshared bool  // its versions may be stored apart: one of them was coded, or healed from several copies
+	unshared bool  // its versions may be stored apart: one of them was coded or healed, or see noteSplit
 }
 
 func (r *record) String() string { return fmt.Sprintf("file %q (%d, %v)", r.name, r.ino, r.class) }

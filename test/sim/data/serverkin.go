@@ -10,6 +10,9 @@ import (
 // Both ends of the copy of a chunk that shares bytes with others, as in chunkd/kin.go.
 
 func (d orderDisk) Kin(id chunk.ID, late func() bool) (family []wire.Relative) {
+	if d.w.kinAsked != nil {
+		d.w.kinAsked(d.h, id)
+	}
 	for _, k := range (segment.Repair{Store: d.store.Store}).Kin(id, late) {
 		family = append(family, wire.Relative{Chunk: k.Chunk, Bytes: k.Bytes})
 	}

@@ -49,6 +49,8 @@ type world struct {
 	cold     []inode.Ino // see cold.go
 	access   *access     // nil: all mounts have the cluster key
 	coding   *coding     // nil: no class has an erasure code
+
+	kinAsked func(*serverHost, chunk.ID) // told when the source of a copy is asked for its relatives; may be nil
 }
 
 // plan is what a seed makes of a run.
