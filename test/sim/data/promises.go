@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"math/bits"
+	"math"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
@@ -71,7 +72,11 @@ func (s *site) stored(r *record) (at stored) {
 		})
 	}
 	s.truth.st.FileChunks(r.ino, uint32(r.base/chunk.Size), 1, func(k state.ChunkSlot) bool {
-		at.ChunkSlot, at.copies = k, holders(k.ID, max(k.Min, 1), k.Version)
+		highest := k.Version
+		if k.Lease == state.MasterLease { // its copies are raised before the entry that ends it
+			highest = math.MaxUint32
+		}
+		at.ChunkSlot, at.copies = k, holders(k.ID, max(k.Min, 1), highest)
 		if at.stripe, _ = state.StripesOf(s.truth.st).At(&k); k.Coded {
 			for _, id := range at.stripe.List() {
 				at.parts = append(at.parts, holders(id, wire.PartVersion, wire.PartVersion))
