@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"math/bits"
 	"math"
+	"math/bits"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
