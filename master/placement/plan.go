@@ -566,7 +566,8 @@ func (p *Placement) doneDelete(now int64, o *order, code status.Code) {
 		}
 		s := p.table.at(ref)
 		k := p.seatOf(s, o.server)
-		if k < 0 || !p.table.copyAt(s, k).has(refGoing) {
+		crossed := s.flags&slotOrphan != 0 && code == status.OK // its report has come after the chunk was freed
+		if k < 0 || !crossed && !p.table.copyAt(s, k).has(refGoing) {
 			continue
 		}
 		if c := p.table.copyAt(s, k); code == status.OK {

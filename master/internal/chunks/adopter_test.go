@@ -369,6 +369,26 @@ func TestPartRebuiltForARemovedFileIsDeleted(t *testing.T) {
 	c.wantStored(0)
 }
 
+// A rebuilt part has its first number so briefly that its report often comes when that is freed.
+func TestLateReportOfADeletedCopyDoesNotCount(t *testing.T) {
+	c := originCluster(t, 2, "2", "2")
+	ino := c.written(fileSize)
+	loc := c.first(ino)
+	c.hold(wire.KindDelete)
+	c.truncate(ino, 0)
+	c.pass(time.Second)
+	late := &wire.Report{Copies: []wire.Copy{{Chunk: loc.Chunk, Version: loc.Version}}}
+	c.Registry.Report(c.server(loc.Replicas[0].Server).conn, late, c.must)
+	c.host.Run()
+	if c.Replicas.Known(loc.Chunk) != 1 {
+		t.Fatal("the report has not come between the order and its answer")
+	}
+	c.release()
+	if c.pass(time.Second); c.Replicas.Known(loc.Chunk) > 0 {
+		t.Errorf("%+v", c.Replicas.Describe(loc.Chunk))
+	}
+}
+
 func TestDamagedPartIsRebuiltInPlace(t *testing.T) {
 	c := originCluster(t, 6, "", "ec(4,2)")
 	ino := c.coded()
