@@ -22,7 +22,7 @@ type Origin struct {
 	Replaces []Replaced
 	Valid    uint32
 
-	// Of a part: its stripe. The last m+1 parts have the Origin.
+	// Of a part: its stripe. The last m+2 parts have the Origin.
 	K      uint8
 	Length uint32
 	Parts  []chunk.ID

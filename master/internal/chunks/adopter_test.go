@@ -125,7 +125,7 @@ func TestRestoreAfterRebuildsAndLosses(t *testing.T) {
 			t.Fatalf("part %d was %v, and is %v", i, was[i].Chunk, p.Chunk)
 		}
 	}
-	for _, p := range c.first(ino).Stripe.Parts[4:] { // two of the three that have the origin
+	for _, p := range c.first(ino).Stripe.Parts[4:] { // two of those that have the origin
 		c.server(p.Replicas[0].Server).die()
 	}
 	if c.restore(first); !c.readable(ino) {
@@ -333,7 +333,7 @@ func TestOldCopySavesALostStripe(t *testing.T) {
 		c.pass(stripeDelay + 2*time.Second)
 		c.truncate(ino, 4096)
 		var dead []*fakeServer
-		for _, p := range c.first(ino).Stripe.Parts[:3] {
+		for _, p := range c.first(ino).Stripe.Parts[3:] {
 			dead = append(dead, c.server(p.Replicas[0].Server))
 			dead[len(dead)-1].die()
 		}

@@ -21,9 +21,9 @@ type origins struct {
 	replicas *Replicas
 }
 
-// keeper reports whether a part is one of the m+1 that have the origin of their stripe. So one is left as long as the
-// stripe can be read, and the others cost no record on their chunkservers.
-func keeper(part int, k uint8) bool { return part >= int(k)-1 }
+// keeper reports whether a part is one of the m+2 that have the origin of their stripe. So one is left even when the
+// stripe has lost a part too many, and the others cost no record on their chunkservers.
+func keeper(part int, k uint8) bool { return part >= int(k)-2 }
 
 // known reports whether a chunkserver keeps origins.
 func (o *origins) known(id chunk.Server) bool {
@@ -50,7 +50,7 @@ func (o *origins) ofClone(at position, from chunk.ID) string {
 func (o *origins) read(from *wire.ChunkLoc, done func(stored string, err error)) {
 	holders := []wire.Part{{Chunk: from.Chunk, Replicas: from.Replicas}}
 	if t := from.Stripe; t != nil {
-		holders = t.Parts[t.K-1:]
+		holders = t.Parts[t.K-2:]
 	}
 	var stored string
 	var failed error
