@@ -33,6 +33,8 @@ type record struct {
 type family struct {
 	ruined   []int // blocks that were damaged in all copies
 	unshared bool  // its versions may be stored apart: one of them was coded or healed, or see noteSplit
+
+	removed ledger // as they were last
 }
 
 func (r *record) String() string { return fmt.Sprintf("file %q (%d, %v)", r.name, r.ino, r.class) }
@@ -71,6 +73,11 @@ func (l ledger) since(then ledger) ledger {
 		i := slices.IndexFunc(l, func(r *record) bool { return r.name == old.name })
 		if i >= 0 {
 			old.vague, old.lost = old.vague || l[i].vague, old.lost || l[i].lost
+		}
+		for _, r := range old.family.removed {
+			if i < 0 && r.name == old.name { // a snapshot may have kept what it wrote before it went
+				old.own = slices.Concat(old.own, r.own)
+			}
 		}
 		if i >= 0 && len(l[i].own) == len(old.own) {
 			continue

@@ -177,6 +177,7 @@ func (s *site) snapshot(r *record) *record {
 
 func (s *site) remove(r *record) {
 	s.Notef("%v is removed", r)
+	r.family.removed = append(r.family.removed, r)
 	if r.kept != nil {
 		r.kept.close()
 		r.kept = nil
