@@ -121,7 +121,8 @@ func TestRebuiltPartIsFound(t *testing.T) {
 		if got := read(t, f, 100, 100); !bytes.Equal(got, data[100:200]) {
 			t.Fatal("the bytes differ")
 		}
-		return locationOf(t, f).Stripe.Parts[0].Chunk != lost.Chunk
+		now := locationOf(t, f).Stripe.Parts[0].Replicas
+		return len(now) > 0 && now[0].Server != lost.Replicas[0].Server
 	})
 	cl.stopHolder(locationOf(t, f).Stripe.Parts[2])
 	readsAs(t, f, data)

@@ -300,7 +300,7 @@ func TestErasureCodingWithBadBlocks(t *testing.T) {
 	out := w.varve("filerepair", w.mnt+"/cold/lost")
 	got, err := os.ReadFile(other + "/cold/lost")
 	w.must(err)
-	if !bytes.Equal(got, data) || !strings.Contains(out, fmt.Sprintf("only %d bytes", 4*block)) {
+	if !bytes.Equal(got, data) || !strings.Contains(out, fmt.Sprintf(" %d bytes are lost", 4*block)) {
 		t.Errorf("all but four blocks are kept: %t\n%s", bytes.Equal(got, data), out)
 	}
 }
