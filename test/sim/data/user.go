@@ -185,7 +185,12 @@ func (s *site) remove(r *record) {
 	s.ledger = slices.DeleteFunc(s.ledger, func(o *record) bool { return o == r })
 	s.must("remove", s.try(patience, func(m *mount) error {
 		m.file(r.ino).giveBack() // the model of a mount cannot commit what is removed
-		return m.do(&wire.Remove{Parent: inode.Root, Name: r.name, Ino: r.ino}, &wire.RemoveReply{}, nil)
+		var reply wire.RemoveReply
+		if err := m.do(&wire.Remove{Parent: inode.Root, Name: r.name, Ino: r.ino}, &reply, nil); err != nil || !reply.Orphan {
+			return err
+		}
+		// It was open during a recall, and the model does not tell by itself that it is closed.
+		return m.do(&wire.Release{Rights: []wire.Held{{Ino: r.ino, Open: true}}}, &wire.Empty{}, nil)
 	}))
 }
 
