@@ -329,7 +329,7 @@ func (c *checkpointer) writeSegment(a *attempt, g *savedSegment) (err error) {
 			g.chunks, g.list = ids, blobs.Place{}
 		}
 	}
-	if g.was == wasSealed && len(g.chunks) > c.resident.ids {
+	if g.was == wasSealed && !g.bad && len(g.chunks) > c.resident.ids {
 		if g.list, err = c.maps.Append(listKey(g.n), appendIDs(nil, g.chunks)); err != nil {
 			return err
 		}

@@ -59,6 +59,10 @@ func (c *cleaner) clean() bool {
 			g.retired = true
 			s.frames.retired++
 		}
+		if err != nil && g.list.Size != 0 { // the mark may be there, and then the list cannot be made again
+			g.chunks, g.dirty = ids, true
+			s.relist(g, blobs.Place{})
+		}
 	}
 	if err != nil {
 		g.state = segBad

@@ -108,6 +108,7 @@ type savedSegment struct {
 	runs                          []run       // of shared bytes
 	sharers                       []chunk.ID
 	moved                         bool // not on the disk: this checkpoint has put the list where it is
+	bad                           bool // not on the disk: its list stays in memory
 }
 
 // savedImport is a copy in the making.

@@ -124,7 +124,7 @@ func (g *segment) durablySealed() bool {
 // saved returns a segment as a checkpoint has it. spare: it is free and not at hand.
 func (g *segment) saved(spare bool) savedSegment {
 	v := savedSegment{n: g.n, head: g.head, look: true, frames: g.frames, end: g.end, first: g.first, last: g.last, lsn: g.lsn,
-		incarnation: g.incarnation, live: g.live, list: g.list, chunks: g.chunks}
+		incarnation: g.incarnation, live: g.live, list: g.list, chunks: g.chunks, bad: g.state == segBad}
 	switch {
 	case g.durablySealed():
 		v.was, v.look = wasSealed, g.state != segSealed || g.announced || g.retired
