@@ -231,15 +231,13 @@ func TestOneVoterIsLeft(t *testing.T) {
 	c.run("master1")
 	remedy := ""
 	c.status("it says that it is older than what the chunkservers obey", func(s *wire.Status) bool {
-		for _, p := range s.Problems {
-			if _, text, ok := strings.Cut(p, "--epoch "); ok && strings.Contains(p, "2 chunkservers are refused") {
-				fmt.Sscan(text, &remedy)
-			}
+		if len(s.Advice) > 0 && s.Advice[0].Kind == "old-master" {
+			remedy = s.Advice[0].Command
 		}
 		return remedy != ""
 	})
 	c.kill("master1")
-	c.sh("master1", "varve master recover --dir "+masterDir+" --yes --epoch "+remedy)
+	c.sh("master1", remedy+" --yes")
 	c.run("master1")
 	c.status("the chunkservers obey it", whole(4))
 }
