@@ -53,7 +53,7 @@ func TestStorm(t *testing.T) {
 		sum.add(storm(t, seed))
 		return
 	}
-	first, runs := uint64(1), 120
+	first, runs := uint64(1), 70
 	if testing.Short() {
 		runs = 20
 	}
