@@ -89,7 +89,7 @@ func (l *loop) askGetQuota(q *request, args wire.QuotaArgs) (*wire.QuotaInfo, er
 
 // askSetQuota answers wire.AskSetQuota.
 func (l *loop) askSetQuota(q *request, args *wire.QuotaArgs) {
-	l.quota.Set(l.caller(q, args.User), args, answerer[wire.QuotaInfo](l, q))
+	l.quota.Set(l.caller(q, args.User), q.by(), args, answerer[wire.QuotaInfo](l, q))
 }
 
 // askListQuotas answers wire.AskListQuotas.

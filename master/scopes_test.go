@@ -459,8 +459,14 @@ func answerTo(mt *mount, question *wire.Admin) []byte {
 }
 
 func TestListsEndAtTheRoot(t *testing.T) {
+	for _, admin := range []bool{false, true} {
+		t.Run(fmt.Sprint("admin=", admin), func(t *testing.T) { checkListsEndAtTheRoot(t, admin) })
+	}
+}
+
+func checkListsEndAtTheRoot(t *testing.T, admin bool) {
 	x := newTwoSides(t, nil)
-	guest := x.guest(t, wire.CredentialArgs{})
+	guest := x.guest(t, wire.CredentialArgs{Admin: &admin})
 	x.keyed.limit(x.secret.dir, map[string]int64{"inodes": 100})
 	x.keyed.limit(x.own.dir, map[string]int64{"inodes": 3, "size": 1 << 20})
 	limit := map[string]*uint64{"inodes": new(uint64(100))}
@@ -512,6 +518,7 @@ func TestListsEndAtTheRoot(t *testing.T) {
 func TestAdminRight(t *testing.T) {
 	x := newTwoSides(t, func(cfg *Config) { cfg.TrashTimeMax = 2 * time.Hour })
 	own := wire.GoalArgs{Ino: uint64(x.own.link)}
+	below := x.keyed.mkdir(x.own.dir, "below").Ino
 	limit := map[string]*uint64{"inodes": new(uint64(100))}
 	for _, c := range []struct {
 		path         string
@@ -525,7 +532,8 @@ func TestAdminRight(t *testing.T) {
 	} {
 		mt := newHolder(t, x.m, c.path, wire.CredentialArgs{Admin: &c.admin}).mount(x.m)
 		want := map[wire.Message]status.Code{
-			asking(wire.AskSetQuota, wire.QuotaArgs{Of: wire.QuotaOfDir, Ino: uint64(x.own.dir), Hard: limit}): c.ofDir,
+			asking(wire.AskSetQuota, wire.QuotaArgs{Of: wire.QuotaOfDir, Ino: uint64(x.own.dir), Hard: limit}): c.ofAll,
+			asking(wire.AskSetQuota, wire.QuotaArgs{Of: wire.QuotaOfDir, Ino: uint64(below), Hard: limit}):     c.ofDir,
 			asking(wire.AskSetQuota, wire.QuotaArgs{Of: wire.QuotaOfUser, ID: 7, Hard: limit}):                 c.ofAll,
 
 			asking(wire.AskEditClass, wire.EditClassArgs{Action: wire.ClassCopy, Name: "2", To: "two"}): c.ofAll,

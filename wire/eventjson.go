@@ -44,6 +44,7 @@ const (
 
 	EventLimitsChanged EventKind = "limits-changed"
 	EventLabelsChanged EventKind = "labels-changed"
+	EventQuotaChanged  EventKind = "quota-changed"
 	EventSessionEnded  EventKind = "session-ended"
 
 	EventClientAdded   EventKind = "client-added" // these are about a credential
@@ -65,7 +66,7 @@ func EventKinds() []EventKind {
 		EventMaintenanceBegun, EventMaintenanceEnded, EventDrainBegun, EventDrainEnded, EventDrainCancelled,
 		EventClassCreated, EventClassChanged, EventClassRemoved,
 		EventTLSChanged, EventKeyChanged,
-		EventLimitsChanged, EventLabelsChanged, EventSessionEnded,
+		EventLimitsChanged, EventLabelsChanged, EventQuotaChanged, EventSessionEnded,
 		EventClientAdded, EventClientChanged, EventClientRotated, EventClientRevoked, EventClientExpired,
 		EventClientRefused, EventClientExports,
 	}

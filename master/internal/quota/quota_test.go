@@ -57,7 +57,7 @@ func (f *fixture) want(o *outcome, err error) {
 
 func (f *fixture) set(who *rights.Caller, args *wire.QuotaArgs) *outcome {
 	o := &outcome{wait.ErrWaiting}
-	f.m.Set(who, args, func(_ *wire.QuotaInfo, err error) { o.err = err })
+	f.m.Set(who, "me", args, func(_ *wire.QuotaInfo, err error) { o.err = err })
 	return o
 }
 
@@ -265,5 +265,21 @@ func TestReports(t *testing.T) {
 	r := f.m.StatDir(f.d, &wire.StatFSReply{Total: 5000, Free: 500})
 	if r.Total != 1000 || r.Free != 905 || r.Avail != 500 {
 		t.Errorf("the directory has %+v", r)
+	}
+}
+
+func TestChangesAreEvents(t *testing.T) {
+	f := newFixture(t)
+	f.limit("inodes", 5)
+	f.limit("inodes", 5)
+	lift := hard(f.d, "inodes", 0)
+	lift.Hard["inodes"] = nil
+	f.want(f.set(f.user(0), lift), nil)
+	want := []wire.Event{
+		{Kind: wire.EventQuotaChanged, Subject: "/d", Text: "inodes 5; before: no limits", By: "me"},
+		{Kind: wire.EventQuotaChanged, Subject: "/d", Text: "no limits; before: inodes 5", By: "me"},
+	}
+	if !slices.Equal(f.Events, want) {
+		t.Errorf("%+v", f.Events)
 	}
 }

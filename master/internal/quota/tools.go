@@ -1,7 +1,10 @@
 package quota
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/pipeline"
@@ -55,7 +58,7 @@ func (m *Manager) Get(who *rights.Caller, args *wire.QuotaArgs) (*wire.QuotaInfo
 }
 
 // hidesOwners reports whether the superuser of a mount must not see what other owners have in the whole cluster.
-func hidesOwners(who *rights.Caller) bool { return who.Fence != 0 && !who.Capable(rights.CapSysAdmin) }
+func hidesOwners(who *rights.Caller) bool { return who.Fence != 0 }
 
 // infoFor describes a quota to a caller.
 func (m *Manager) infoFor(who *rights.Caller, quota *state.Quota) *wire.QuotaInfo {
@@ -96,7 +99,8 @@ func (m *Manager) info(quota *state.Quota) *wire.QuotaInfo {
 }
 
 // Set answers wire.AskSetQuota: it changes limits. The mounts that a new quota affects learn of it before the answer.
-func (m *Manager) Set(who *rights.Caller, args *wire.QuotaArgs, answer func(*wire.QuotaInfo, error)) {
+// by is for the event.
+func (m *Manager) Set(who *rights.Caller, by string, args *wire.QuotaArgs, answer func(*wire.QuotaInfo, error)) {
 	op, err := m.setOp(who, args)
 	if err != nil {
 		answer(nil, err)
@@ -112,6 +116,11 @@ func (m *Manager) Set(who *rights.Caller, args *wire.QuotaArgs, answer func(*wir
 			return
 		}
 		quota, exists := m.st.Quota(op.Of)
+		if was, is := limitsText(&before), limitsText(&quota); was != is {
+			m.host.Record(wire.Event{
+				Kind: wire.EventQuotaChanged, Subject: m.name(op.Of), Text: is + "; before: " + was, By: by,
+			})
+		}
 		done := func() { answer(m.infoFor(who, &quota), nil) }
 		w := m.host.Waits().Group(done)
 		if exists && !existed {
@@ -126,6 +135,23 @@ func (m *Manager) Set(who *rights.Caller, args *wire.QuotaArgs, answer func(*wir
 	})
 }
 
+// limitsText is a quota in an event.
+func limitsText(quota *state.Quota) string {
+	var parts []string
+	for what, name := range inode.UsageNames {
+		if quota.Limits&state.SoftLimit(what) != 0 {
+			parts = append(parts, fmt.Sprintf("soft %s %d", name, quota.Soft[what]))
+		}
+		if quota.Limits&state.HardLimit(what) != 0 {
+			parts = append(parts, fmt.Sprintf("%s %d", name, quota.Hard[what]))
+		}
+	}
+	if quota.Grace != 0 {
+		parts = append(parts, fmt.Sprintf("grace %d s", quota.Grace))
+	}
+	return cmp.Or(strings.Join(parts, ", "), "no limits")
+}
+
 // setOp checks a request to change limits, and makes its operation.
 func (m *Manager) setOp(who *rights.Caller, args *wire.QuotaArgs) (*state.SetQuota, error) {
 	of, err := m.subject(args)
@@ -136,6 +162,9 @@ func (m *Manager) setOp(who *rights.Caller, args *wire.QuotaArgs) (*state.SetQuo
 		return nil, status.Errorf(status.Perm, "only root may set quotas, and in a container only with CAP_SYS_ADMIN")
 	case who.Fence != 0 && of.Kind != state.DirQuota:
 		return nil, status.Errorf(status.Perm, "quotas of users and groups need a credential for the whole file system")
+	case who.Fence != 0 && inode.Ino(of.ID) == who.Fence:
+		return nil, status.Errorf(status.Perm, "this mount may set quotas only below the directory of its credential "+
+			"or export; the quota of that directory needs the cluster key, or a credential for one above")
 	}
 	quota, _ := m.st.Quota(of)
 	op := &state.SetQuota{Of: of, Limits: quota.Limits, Soft: quota.Soft, Hard: quota.Hard, Grace: quota.Grace}
