@@ -420,8 +420,7 @@ func TestAddressFallsOutside(t *testing.T) {
 		s := l.sessions[guest.session.Session]
 		next := *s.rule
 		next.From = []auth.Network{{Bits: 128}} // the address ::
-		c := &ruleChange{l: l, told: map[*session]*announcement{}}
-		if c.announce(s, &next); !s.announced.rule.ReadOnly {
+		if announceRule(l, s, &next); !s.announced.rule.ReadOnly {
 			t.Errorf("it is told %+v", s.announced.rule)
 		}
 	})

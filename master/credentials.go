@@ -1,6 +1,7 @@
 package master
 
 import (
+	"fmt"
 	"path"
 	"strings"
 	"time"
@@ -23,7 +24,7 @@ func (h credentialHost) Mounts() (list []credentials.Mount) {
 		if s.credential != "" && s.state < sessionClosing {
 			list = append(list, credentials.Mount{
 				Session: s.id, Credential: s.credential, Name: s.host + ":" + s.mount,
-				Key: s.key, Addr: hostOf(s.addr), Root: s.root, Rule: s.rule,
+				Key: s.key, Addr: hostOf(s.addr), Root: s.root, Rule: s.rule, WritingOut: s.writingOut(),
 			})
 		}
 	}
@@ -124,7 +125,8 @@ func openConfined(l *loop, q *request, m *wire.SessionOpen, k *state.Credential,
 	switch {
 	case err == wait.ErrWaiting:
 	case err == status.Access:
-		done(state.Result{}, l.credentials.Refuse(k.Name, hostOf(addr), status.Access, "does not cover this path"))
+		why := fmt.Sprintf("does not cover this path, %.200q; without a path it mounts its own directory", m.Path)
+		done(state.Result{}, l.credentials.Refuse(k.Name, hostOf(addr), status.Access, why))
 	case err != nil:
 		done(state.Result{}, err)
 	default:

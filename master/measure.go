@@ -37,7 +37,8 @@ func (l *loop) measure() {
 		f.leaderFigures = leaderFigures{
 			sessions: float64(len(l.sessions)), rights: float64(l.caps.Len()),
 			locks: float64(held), lockWaiters: float64(waiting),
-			under: float64(p.UnderGoal), missing: float64(p.Missing), over: float64(p.OverGoal),
+			credentialsExpiring: float64(l.credentials.Expiring()),
+			under:               float64(p.UnderGoal), missing: float64(p.Missing), over: float64(p.OverGoal),
 			servers: float64(l.chunks.Servers.Connected()), disksAway: float64(l.chunks.Disks.Away()),
 			quotas: float64(len(l.st.Quotas())), quotasFull: float64(l.quota.Troubled()),
 			graceWaiting: float64(l.waits.Count(wait.For(wait.GraceOver))), oneHost: float64(p.OnOneHost),

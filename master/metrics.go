@@ -72,6 +72,7 @@ type leaderFigures struct {
 	servers, under, missing, over                  float64
 	graceWaiting, disksAway, oneHost               float64
 	misplacedHost, misplacedApart, misplacedLabels float64
+	credentialsExpiring                            float64
 	quotas, quotasFull                             float64
 	classesUnmet, classesFull, balancePaused       float64
 	behind                                         float64
@@ -79,7 +80,7 @@ type leaderFigures struct {
 
 func notLeaderFigures() leaderFigures {
 	n := math.NaN()
-	return leaderFigures{n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n}
+	return leaderFigures{n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n, n}
 }
 
 func newMeters(set *metrics.Set) *meters {
@@ -131,6 +132,7 @@ func newMeters(set *metrics.Set) *meters {
 	gauge("classes_full", func(f *figures) float64 { return f.classesFull })
 	gauge("balance_paused", func(f *figures) float64 { return f.balancePaused })
 	gauge("sessions", func(f *figures) float64 { return f.sessions })
+	gauge("credentials_expiring", func(f *figures) float64 { return f.credentialsExpiring })
 	gauge("rights", func(f *figures) float64 { return f.rights })
 	gauge("locks", func(f *figures) float64 { return f.locks })
 	gauge("lock_waiters", func(f *figures) float64 { return f.lockWaiters })

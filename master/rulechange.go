@@ -32,6 +32,22 @@ type announcement struct {
 	root     inode.Ino // of the new rule
 	answered bool      // step 1 is done
 	drained  bool      // and step 2
+	expiry   bool      // no new rule follows: the credential is about to expire
+}
+
+// writingOut reports whether a mount was told on its present connection to write out before an expiry.
+func (s *session) writingOut() bool {
+	a := s.announced
+	return a != nil && a.expiry && a.conn == s.conn
+}
+
+// WriteOut is credentials.Host's.
+func (h credentialHost) WriteOut(id uint64) {
+	if s := h.l.sessions[id]; s.conn != nil {
+		next := *s.rule
+		next.ReadOnly = true
+		announceRule(h.l, s, &next).expiry = true
+	}
 }
 
 // enforced is the rule by which the users of a confined session are mapped now.
@@ -59,7 +75,7 @@ type ruleChange struct {
 }
 
 // Drain is credentials.Host's.
-func (h credentialHost) Drain(next func(credential string) *auth.Rule, done func()) {
+func (h credentialHost) Drain(next func(credential string) *auth.Rule, done func(late []string)) {
 	c := &ruleChange{l: h.l, next: next, told: map[*session]*announcement{}}
 	deadline := h.l.now.Add(min(ruleChangeLimit, h.l.cfg.RecallLimit))
 	var look func()
@@ -69,11 +85,15 @@ func (h credentialHost) Drain(next func(credential string) *auth.Rule, done func
 			h.After(ruleChangePoll, look)
 			return
 		}
+		var names []string
 		for _, s := range late {
+			if !s.rule.ReadOnly {
+				names = append(names, s.host+":"+s.mount)
+			}
 			h.l.slog.Warn("a mount was not ready for a new rule; what it has not written may be lost",
 				"credential", s.credential, "session", s.id, "addr", s.addr)
 		}
-		done()
+		done(names)
 		awaitRule(h.l)
 		h.After(ruleChangeLimit, c.withdraw)
 	}
@@ -102,7 +122,7 @@ func (c *ruleChange) step() (late []*session) {
 			continue
 		}
 		if a := c.told[s]; s.conn != nil && (a == nil || a.conn != s.conn) {
-			c.announce(s, next)
+			c.told[s] = announceRule(c.l, s, next)
 		}
 		if a := c.told[s]; a == nil || a.conn != s.conn || !a.drained {
 			late = append(late, s)
@@ -111,13 +131,14 @@ func (c *ruleChange) step() (late []*session) {
 	return late
 }
 
-func (c *ruleChange) announce(s *session, next *auth.Rule) {
+// announceRule begins step 1 for a mount that is connected.
+func announceRule(l *loop, s *session, next *auth.Rule) *announcement {
 	a := &announcement{conn: s.conn, rule: s.rule.Towards(next), root: next.Root}
-	if !c.l.st.Within(s.root, next.Root) || !next.Admits(hostOf(s.addr)) { // the session will end
+	if !l.st.Within(s.root, next.Root) || !next.Admits(hostOf(s.addr)) { // the session will end
 		a.rule.ReadOnly = true
 	}
-	c.told[s], s.announced = a, a
-	in := c.l.in
+	s.announced = a
+	in := l.in
 	a.conn.Start(&wire.RuleChange{Rule: *a.rule, Pending: true}, nil, func(reply *link.Reply) {
 		err := reply.Decode(&wire.Empty{})
 		reply.Free()
@@ -125,6 +146,7 @@ func (c *ruleChange) announce(s *session, next *auth.Rule) {
 			in.post(func(l *loop) { a.drain(l, s) })
 		}
 	})
+	return a
 }
 
 // drain takes the answer of a mount, and revokes W. What the mount does under a W that it gets later, both rules allow.

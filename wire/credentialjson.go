@@ -59,8 +59,13 @@ type CredentialInfo struct {
 	From        []string `json:"from,omitempty"`
 	Expires     int64    `json:"expires,omitempty"`
 	Expired     bool     `json:"expired,omitempty"`
+	Expiring    bool     `json:"expiring,omitempty"`       // it expires within a week
 	Mounts      int      `json:"mounts"`                   // its sessions
 	OldKeyUsers []string `json:"old_key_mounts,omitempty"` // HOST:MOUNTPOINT of those that have not shown Key
+
+	// Unwritten is set in the answer to an order. It has HOST:MOUNTPOINT of the mounts that may have lost changes by
+	// it: they were locked out at once, or have not written out in time.
+	Unwritten []string `json:"unwritten_mounts,omitempty"`
 }
 
 // Rights are the words for what the credential allows in its directory.

@@ -191,3 +191,10 @@ groups:
         annotations:
           summary: "{{ $value }} quotas of {{ $labels.job }} are used up"
           description: "'varve quota list' shows them, the fullest first."
+      - alert: VarveCredentialExpires
+        expr: max by (job) (varve_master_credentials_expiring) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} credentials of {{ $labels.job }} are in use and expire within a week"
+          description: "Their mounts will be locked out. 'varve status' names them, 'varve client change --expires' extends them."

@@ -36,8 +36,10 @@ type Host interface {
 	// up again, and learns the rule.
 	Reconnect(session uint64, rule *auth.Rule)
 	// Drain calls done when no mount has a change on its way that the next rule of its credential would refuse. next
-	// returns nil for a credential that keeps its rule.
-	Drain(next func(credential string) *auth.Rule, done func())
+	// returns nil for a credential that keeps its rule. done gets the names of the mounts that were not ready in time.
+	Drain(next func(credential string) *auth.Rule, done func(late []string))
+	// WriteOut has a mount write what it has accepted, and refuse changes for as long as its connection lasts.
+	WriteOut(session uint64)
 	// Changed says that the table of credentials has.
 	Changed()
 	// OldServer names a chunkserver that knows no credentials; "": none is connected.
@@ -53,6 +55,7 @@ type Mount struct {
 	Addr       netip.Addr     // likewise
 	Root       inode.Ino      // 0: it has none yet
 	Rule       *auth.Rule     // under which it is served
+	WritingOut bool           // Host.WriteOut holds for its present connection
 }
 
 func (m *Mount) seen() bool { return m.Key != auth.PublicKey{} }
@@ -61,9 +64,10 @@ func (m *Mount) seen() bool { return m.Key != auth.PublicKey{} }
 type Manager struct {
 	host     Host
 	st       *state.State
-	due      int64           // when the sessions are to be looked at again
-	opening  map[holder]int  // sessions on their way to the changelog, by holder
-	ordered  map[string]bool // credentials about which an order is being carried out
+	due      int64            // when the sessions are to be looked at again
+	opening  map[holder]int   // sessions on their way to the changelog, by holder
+	ordered  map[string]bool  // credentials about which an order is being carried out
+	halfway  map[string]int64 // the middle of the lifetimes that were set in this term
 	refusals refusals
 
 	loading bool // exports
@@ -74,7 +78,9 @@ type Manager struct {
 
 // New makes the Manager of one term. Its first Tick ends the sessions that an earlier leader has not come to end.
 func New(host Host, st *state.State) *Manager {
-	return &Manager{host: host, st: st, opening: map[holder]int{}, ordered: map[string]bool{}}
+	return &Manager{
+		host: host, st: st, opening: map[holder]int{}, ordered: map[string]bool{}, halfway: map[string]int64{},
+	}
 }
 
 func (m *Manager) table() state.Credentials { return state.CredentialsOf(m.st) }
@@ -89,6 +95,10 @@ func (m *Manager) Admit(who Mount) (*state.Credential, error) {
 			return k, nil
 		case k.Export != nil: // the mount asks to be enrolled again, and that is what counts as its refusal
 			return nil, status.Errorf(status.LockedOut, "the mount's key %s", why)
+		case why == elsewhere:
+			m.note(k.Name, who.Addr, why, "the credential "+why)
+			return nil, status.Errorf(status.LockedOut, "the credential %s %s, which the master sees as %s "+
+				"('varve client change %[1]s --from' sets its networks)", k.Name, why, who.Addr)
 		default:
 			return nil, m.Refuse(k.Name, who.Addr, status.LockedOut, why)
 		}
@@ -106,9 +116,10 @@ func (m *Manager) Admit(who Mount) (*state.Credential, error) {
 
 // What is said of a credential that keeps a mount out.
 const (
-	revoked  = "was revoked"
-	replaced = "has another key now"
-	expired  = "has expired"
+	revoked   = "was revoked"
+	replaced  = "has another key now"
+	expired   = "has expired"
+	elsewhere = "is not for this address"
 )
 
 // objection says what keeps a mount out that has come with credential k; "": nothing.
@@ -124,7 +135,7 @@ func (m *Manager) objection(k *state.Credential, who *Mount) string {
 		return replaced
 	case who.seen() && !k.Rule.Admits(who.Addr),
 		who.seen() && k.Export != nil && !k.Export.From.Contains(exports.AddressOf(who.Addr)):
-		return "is not for this address"
+		return elsewhere
 	case who.Root != 0 && !m.st.Within(who.Root, k.Rule.Root):
 		return "does not cover the mount's directory any more"
 	}
@@ -152,8 +163,8 @@ func (m *Manager) Open(k *state.Credential, addr netip.Addr, op *state.ConfinedO
 			delete(m.opening, holder)
 		}
 		done(res, err)
-		if m.table().Named(k.Name) != k || k.Rule.Expired(m.now()) {
-			m.enforce() // it has changed meanwhile
+		if m.table().Named(k.Name) != k || m.now() >= m.writeOutAt(k) {
+			m.enforce() // it has changed meanwhile, or is about to expire
 		}
 	})
 }
@@ -190,7 +201,8 @@ func (m *Manager) mountsOf(name string) (list []Mount) {
 	return list
 }
 
-// Tick ends the sessions whose credentials have expired. The leader calls it ten times a second.
+// Tick has mounts write out before their credentials expire, and then ends their sessions. The leader calls it ten
+// times a second.
 func (m *Manager) Tick() {
 	if m.now() >= m.due {
 		m.enforce()
@@ -214,13 +226,20 @@ func (m *Manager) enforce() {
 			m.host.End(who.Session, "its credential "+why)
 		case who.Rule.Generation != k.Rule.Generation:
 			m.host.Reconnect(who.Session, &k.Rule)
+		case !who.WritingOut && m.now() >= m.writeOutAt(k):
+			m.host.WriteOut(who.Session)
+		case who.WritingOut && m.now() < m.writeOutAt(k): // the time was set back
+			m.host.Reconnect(who.Session, &k.Rule)
 		}
 	}
 	m.due = math.MaxInt64
 	for _, k := range table.All() {
 		if k.Rule.Expires > m.now() {
-			m.due = min(m.due, k.Rule.Expires)
+			m.due = min(m.due, m.writeOutAt(k))
 		}
+	}
+	if m.due <= m.now() {
+		m.due = 0 // at every tick: a mount that connects again must be told again
 	}
 }
 

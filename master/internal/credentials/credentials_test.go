@@ -25,13 +25,26 @@ type fixture struct {
 	did     []string // to sessions
 	next    func(string) *auth.Rule
 	drained func()
+	late    []string // for a drain
 	old     string
 }
 
-func (f *fixture) Mounts() []Mount                                 { return slices.Clone(f.mounts) }
-func (f *fixture) Changed()                                        {}
-func (f *fixture) OldServer() string                               { return f.old }
-func (f *fixture) Drain(next func(string) *auth.Rule, done func()) { f.next, f.drained = next, done }
+func (f *fixture) Mounts() []Mount   { return slices.Clone(f.mounts) }
+func (f *fixture) Changed()          {}
+func (f *fixture) OldServer() string { return f.old }
+
+func (f *fixture) Drain(next func(string) *auth.Rule, done func([]string)) {
+	f.next, f.drained = next, func() { done(f.late) }
+}
+
+func (f *fixture) session(id uint64) *Mount {
+	return &f.mounts[slices.IndexFunc(f.mounts, func(m Mount) bool { return m.Session == id })]
+}
+
+func (f *fixture) WriteOut(session uint64) {
+	f.did = append(f.did, fmt.Sprint("write out ", session))
+	f.session(session).WritingOut = true
+}
 
 func (f *fixture) End(session uint64, why string) {
 	f.did = append(f.did, fmt.Sprint("end ", session, ": ", why))
@@ -41,7 +54,7 @@ func (f *fixture) End(session uint64, why string) {
 
 func (f *fixture) Reconnect(session uint64, rule *auth.Rule) {
 	f.did = append(f.did, fmt.Sprint("reconnect ", session))
-	f.mounts[slices.IndexFunc(f.mounts, func(m Mount) bool { return m.Session == session })].Rule = rule
+	f.session(session).Rule, f.session(session).WritingOut = rule, false
 }
 
 func key(n byte) auth.PublicKey { return auth.PublicKey{n} }
@@ -107,6 +120,7 @@ func (f *fixture) begin(k auth.PublicKey, addr netip.Addr, root string, err *err
 			*err = res.Code
 		} else if e == nil {
 			who.Session, who.Credential, who.Rule = res.Session, c.Name, &c.Rule
+			who.Name = fmt.Sprint("host:/", who.Session)
 			f.mounts = append(f.mounts, who)
 		}
 	})
@@ -202,7 +216,7 @@ func TestExpiry(t *testing.T) {
 	f.expect(f.mount(key(1), here, "/a"), nil)
 	f.Advance(time.Hour - 1)
 	f.m.Tick()
-	f.expect(nil, nil)
+	f.expect(nil, nil, "write out 2")
 	f.Advance(1)
 	f.m.Tick()
 	if e := f.Events[len(f.Events)-1]; e.Kind != wire.EventClientExpired {
@@ -211,6 +225,56 @@ func TestExpiry(t *testing.T) {
 	f.expect(f.mount(key(1), here, "/a"), status.LockedOut, "end 2: its credential has expired")
 	f.expect(f.change(wire.CredentialArgs{Lifetime: new(int64(0))}, 0), nil)
 	f.expect(f.mount(key(1), here, "/a"), nil)
+}
+
+// Before an expiry every mount writes out: also one that is new, has connected again, or has a new leader.
+func TestWriteOutBeforeExpiry(t *testing.T) {
+	f := newFixture(t)
+	after := func(d time.Duration, expiring int, did ...string) {
+		t.Helper()
+		f.Advance(d)
+		f.m.Tick()
+		f.expect(nil, nil, did...)
+		if n := f.m.Expiring(); n != expiring {
+			t.Fatalf("expiring: %d", n)
+		}
+	}
+	f.expect(f.change(wire.CredentialArgs{Lifetime: new(int64(warnAhead + 2))}, 0), nil)
+	f.expect(f.mount(key(1), here, "/a"), nil)
+	after(1, 0)
+	after(1, 1)
+	after(warnAhead-writeOutAhead-1, 1)
+	after(1, 1, "write out 2")
+	f.expect(f.mount(key(1), here, "/a"), nil, "write out 3")
+	after(time.Second, 1)
+	f.session(2).WritingOut = false
+	after(0, 1, "write out 2")
+	f.m, f.session(3).WritingOut = New(f, f.State), false
+	after(0, 1, "write out 3")
+	f.expect(f.change(wire.CredentialArgs{Lifetime: new(int64(4 * time.Second))}, 0), nil, "reconnect 2", "reconnect 3")
+	after(time.Second, 1)
+	after(time.Second, 1, "write out 2", "write out 3")
+}
+
+// An order names the mounts that may lose changes by it.
+func TestLossesAreNamed(t *testing.T) {
+	f := newFixture(t)
+	names := func(err error, want string) {
+		t.Helper()
+		_, got, _ := strings.Cut(f.Events[len(f.Events)-1].Text, mayHaveLost(nil))
+		if err != nil || got != want {
+			t.Errorf("%q, not %q; %v", got, want, err)
+		}
+	}
+	names(errors.Join(f.mount(key(1), here, "/a"), f.rotate(wire.RotateArgs{Key: key(2).String()})), "")
+	replace := wire.RotateArgs{Key: key(3).String(), Force: true}
+	names(errors.Join(f.mount(key(2), here, "/a"), f.rotate(replace)), "host:/3")
+	names(errors.Join(f.mount(key(3), here, "/a"), f.rotate(wire.RotateArgs{Force: true})), "host:/2")
+	names(f.revoke(), "host:/4")
+	names(errors.Join(f.add("a", key(4)), f.mount(key(4), here, "/a")), "")
+	f.late = []string{"host:/5"}
+	names(f.change(wire.CredentialArgs{ReadOnly: new(true)}, 0), "host:/5")
+	names(f.revoke(), "")
 }
 
 func TestRotate(t *testing.T) {

@@ -158,7 +158,7 @@ func (m *Manager) Load(table exports.Table, by string, done func(*wire.LoadExpor
 		return
 	}
 	m.loading = true
-	m.host.Drain(m.rulesUnder(table), func() {
+	m.host.Drain(m.rulesUnder(table), func(late []string) {
 		before := m.table()
 		m.host.Log(&state.LoadExports{Table: table}, func(res state.Result, err error) {
 			m.loading = false
@@ -167,6 +167,9 @@ func (m *Manager) Load(table exports.Table, by string, done func(*wire.LoadExpor
 				return
 			}
 			reply := m.loaded(before)
+			if len(late) > 0 {
+				reply.Warnings = append(reply.Warnings, mayHaveLost(late))
+			}
 			m.host.Record(wire.Event{
 				Kind: wire.EventClientExports, Subject: wire.ByExports, By: by, Text: fmt.Sprintf(
 					"lines: %d; mounts with other rights: %d, locked out: %d",

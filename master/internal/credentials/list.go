@@ -13,7 +13,8 @@ const revokedInStatus = 16
 // List describes all credentials, and who was locked out.
 func (m *Manager) List() *wire.CredentialList { return m.list(true, len(m.table().Retired())) }
 
-// Status is List with only the credentials that are in use and the latest revocations; nil if that is empty.
+// Status is List with only the credentials that are in use or expire soon, and the latest revocations; nil if that
+// is empty.
 func (m *Manager) Status() *wire.CredentialList {
 	list := m.list(false, revokedInStatus)
 	if len(list.Credentials)+len(list.Revoked)+len(list.Refusals)+list.Enrolled == 0 {
@@ -31,7 +32,7 @@ func (m *Manager) list(unused bool, retired int) *wire.CredentialList {
 	for _, k := range m.table().All() {
 		if k.Export != nil {
 			list.Enrolled += len(mounts[k.Name])
-		} else if unused || len(mounts[k.Name]) > 0 {
+		} else if unused || len(mounts[k.Name]) > 0 || m.expiresSoon(k) {
 			list.Credentials = append(list.Credentials, m.describe(k, mounts[k.Name]))
 		}
 	}
@@ -48,7 +49,7 @@ func (m *Manager) describe(k *state.Credential, mounts []Mount) wire.CredentialI
 	info := wire.CredentialInfo{
 		Name: k.Name, Key: k.Key.String(), Added: k.Added, Path: m.st.PathOf(r.Root), Mounts: len(mounts),
 		ReadOnly: r.ReadOnly, Admin: r.Admin, EncryptData: r.EncryptData,
-		Expires: r.Expires, Expired: r.Expired(m.now()),
+		Expires: r.Expires, Expired: r.Expired(m.now()), Expiring: m.expiresSoon(k),
 	}
 	switch {
 	case r.MapAll != nil:

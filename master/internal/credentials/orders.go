@@ -18,6 +18,8 @@ import (
 type Order struct {
 	By   string
 	Done func(*wire.CredentialInfo, error)
+
+	unwritten []string // see wire.CredentialInfo
 }
 
 // Add makes a credential for the directory root.
@@ -60,11 +62,12 @@ func (m *Manager) Change(args *wire.CredentialArgs, root inode.Ino, o Order) {
 		return
 	}
 	next := map[string]*auth.Rule{k.Name: &rule}
-	m.host.Drain(func(name string) *auth.Rule { return next[name] }, func() {
+	m.host.Drain(func(name string) *auth.Rule { return next[name] }, func(late []string) {
 		if m.table().Named(k.Name) != k {
 			o.Done(nil, status.Errorf(status.NotKnown, "the credential %s was revoked meanwhile", k.Name))
 			return
 		}
+		o.unwritten = late
 		m.log(k.Name, &state.SetRule{Name: k.Name, Rule: rule}, wire.EventClientChanged, "", o)
 	})
 }
@@ -76,8 +79,20 @@ func (m *Manager) Revoke(name string, o Order) {
 		o.Done(nil, unknown(name))
 		return
 	}
-	text := fmt.Sprintf("mounts locked out: %d", len(m.mountsOf(name)))
+	mounts := m.mountsOf(name)
+	text := fmt.Sprintf("mounts locked out: %d", len(mounts))
+	o.unwritten = writers(mounts)
 	m.log(name, &state.RevokeCredential{Name: name}, wire.EventClientRevoked, text, o)
+}
+
+// writers names the mounts whose rule lets them accept changes.
+func writers(mounts []Mount) (names []string) {
+	for _, who := range mounts {
+		if !who.Rule.ReadOnly {
+			names = append(names, who.Name)
+		}
+	}
+	return names
 }
 
 // Rotate gives a credential a second key, or retires the first.
@@ -99,6 +114,9 @@ func (m *Manager) Rotate(args *wire.RotateArgs, o Order) {
 		o.Done(nil, err)
 		return
 	}
+	if k.Rotating() { // the newer key is replaced
+		o.unwritten = writers(slices.DeleteFunc(m.mountsOf(k.Name), func(who Mount) bool { return who.Key != k.Key }))
+	}
 	m.log(k.Name, &state.AddKey{Name: k.Name, Key: key}, wire.EventClientRotated, "it has a second key", o)
 }
 
@@ -110,6 +128,7 @@ func (m *Manager) finishRotation(k *state.Credential, force bool, o Order) {
 	}
 	late := slices.DeleteFunc(m.mountsOf(k.Name), func(who Mount) bool { return who.Key == k.Key })
 	if len(late) == 0 || force {
+		o.unwritten = writers(late)
 		m.log(k.Name, &state.RetireKey{Name: k.Name}, wire.EventClientRotated, "its older key is retired", o)
 		return
 	}
@@ -132,7 +151,7 @@ func (m *Manager) claim(name string, o Order) (*state.Credential, Order) {
 		return nil, o
 	}
 	m.ordered[name] = true
-	return k, Order{o.By, func(info *wire.CredentialInfo, err error) {
+	return k, Order{By: o.By, Done: func(info *wire.CredentialInfo, err error) {
 		delete(m.ordered, name)
 		o.Done(info, err)
 	}}
@@ -147,6 +166,7 @@ func (m *Manager) log(name string, op state.Op, kind wire.EventKind, text string
 			return
 		}
 		k := m.table().Named(name)
+		m.noteLifetime(name, before, k)
 		if k == nil {
 			k = before
 		}
@@ -154,11 +174,18 @@ func (m *Manager) log(name string, op state.Op, kind wire.EventKind, text string
 		if text == "" {
 			text = ruleText(&info)
 		}
+		if info.Unwritten = o.unwritten; len(o.unwritten) > 0 {
+			text += "; " + mayHaveLost(o.unwritten)
+		}
 		m.host.Record(wire.Event{Kind: kind, Subject: name, Text: text, By: o.By})
 		m.host.Changed()
 		m.enforce()
 		o.Done(&info, nil)
 	})
+}
+
+func mayHaveLost(mounts []string) string {
+	return "mounts that may have lost unwritten changes: " + strings.Join(mounts, ", ")
 }
 
 // explain says what it means that the state has refused an operation.

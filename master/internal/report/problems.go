@@ -82,6 +82,7 @@ func (f *findings) leader() {
 	f.sites()
 	f.suspects()
 	f.clocks()
+	f.expiries()
 	if !l.Rollback.Behind { // else the counts are those of an old tree, and nothing is repaired
 		f.chunks()
 	}

@@ -227,3 +227,11 @@ tests:
       - expr: 'ALERTS{alertname="VarveDrainBlocked", alertstate="firing"}'
         eval_time: 25m
         exp_samples: [{labels: 'ALERTS{alertname="VarveDrainBlocked", alertstate="firing", severity="warning", job="varve"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'varve_master_credentials_expiring{job="varve",instance="m1"}', values: '0x5 1x30'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveCredentialExpires", alertstate="firing"}', eval_time: 9m}
+      - expr: 'ALERTS{alertname="VarveCredentialExpires", alertstate="firing"}'
+        eval_time: 12m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveCredentialExpires", alertstate="firing", severity="warning", job="varve"}', value: 1}]
