@@ -32,7 +32,7 @@ type batch struct {
 type batcher struct {
 	open     *batch // nil: nothing has gathered
 	inFlight int
-	lastTime int64 // of the last operation
+	lastTime int64 // of the last operation; only followClock sets it back
 }
 
 // add puts an entry into the open batch, with a time that is not before that of any earlier one.
@@ -63,7 +63,7 @@ func (b *batcher) reset() { b.open, b.inFlight = nil, 0 }
 
 // append puts a change's operation into the batch that is being built.
 func (l *loop) append(c *change, op state.Op) {
-	e := state.Entry{Time: max(l.now.UnixNano(), l.st.Time()), Op: op}
+	e := state.Entry{Time: l.wall(), Op: op}
 	if c.s != nil {
 		e.Session, e.Seq, e.Done = c.s.id, c.once.Seq, c.once.Done
 	}

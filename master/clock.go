@@ -1,6 +1,10 @@
 package master
 
-import "time"
+import (
+	"time"
+
+	"github.com/varvefs/varve/master/internal/walltime"
+)
 
 // clock is the time of the loop. A step sees the time at which its turn began.
 type clock struct {
@@ -8,6 +12,10 @@ type clock struct {
 	begun  time.Time
 	now    time.Time
 	ticked time.Time
+
+	steps   walltime.Guard
+	guarded bool          // this master leads, and steps follows its clock
+	skew    time.Duration // added to the wall clock, by tests
 }
 
 // hand is what a Manual has of its caller instead of the system's clock and timers.
@@ -26,6 +34,13 @@ func (c *clock) time() time.Time {
 
 // nanos is now in nanoseconds since the start.
 func (c *clock) nanos() int64 { return int64(c.now.Sub(c.begun)) }
+
+// wall is now in nanoseconds since 1970.
+func (c *clock) wall() int64 { return c.now.UnixNano() + int64(c.skew) }
+
+func (c *clock) reading() walltime.Reading {
+	return walltime.Reading{Wall: c.wall(), Monotonic: c.nanos()}
+}
 
 // after runs f later, on any goroutine, unless stop is called before.
 func (c *clock) after(d time.Duration, f func()) (stop func()) {

@@ -61,6 +61,7 @@ type Config struct {
 
 	HistoryBytes int64         // most that the figures of the past take, in memory; default 16 MiB, which is enough for some dozens of disks
 	historyEvery time.Duration // between two times that they are saved and fetched; default: as they need it. For tests
+	clockSkew    time.Duration // of the wall clock at the start. For tests
 
 	// UserName and GroupName name owners in the status, and must not block; "", or nil: the number stands for itself.
 	UserName, GroupName func(id uint32) string

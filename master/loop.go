@@ -161,6 +161,9 @@ func (l *loop) wakeUp() {
 	l.now = l.time()
 	l.hurry = false
 	l.load.Wake(l.now)
+	if l.guarded {
+		followClock(l)
+	}
 }
 
 // serve runs what others have posted.
@@ -204,6 +207,7 @@ func (l *loop) tick() {
 	}
 	l.waits.Expire(l.nanos())
 	if l.helm.Ready() {
+		tickClock(l)
 		l.credentials.Tick()
 		l.checkSessions()
 		l.quota.Tick()
@@ -248,6 +252,7 @@ func (l *loop) lead() {
 	}
 	l.grace = grace{returning: len(l.sessions), lastEntry: time.Unix(0, l.st.Time())}
 	l.caughtUp()
+	guardClock(l)
 	l.events = events.New(host{l}, l.st)
 	if l.log.Survived() > l.st.Leapt() {
 		l.chunks.Rollback.Recover()
@@ -305,7 +310,7 @@ func (l *loop) depose() {
 	l.published.ready.Store(false)
 	l.hangUp()
 	l.batches.reset()
-	l.soon = nil
+	l.soon, l.guarded = nil, false
 	for _, s := range l.sessions {
 		s.conn = nil // what it has answered and is not yet served is about rights that are void
 	}

@@ -51,7 +51,7 @@ func Start(cfg Config) (*Master, error) {
 	read := time.Now()
 	l := &loop{
 		cfg: cfg, in: newInbox(), st: st, met: newMeters(cfg.Metrics), slog: cfg.Log,
-		clock: clock{begun: begun}, catchUp: &catchUp{since: read}, exit: exit{stopped: make(chan struct{})},
+		clock: clock{begun: begun, skew: cfg.clockSkew}, catchUp: &catchUp{since: read}, exit: exit{stopped: make(chan struct{})},
 		images: &images{dir: cfg.Dir, last: file, at: begun, index: meta.Index, hurry: make(chan struct{})},
 		index:  meta.Index, term: meta.Term,
 	}

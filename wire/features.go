@@ -48,6 +48,8 @@ const (
 	Trims                               // chunkservers take TrimMany, and copy no bytes behind Valid
 	Origins                             // copies say which chunk they replace, and a recovered master adopts them
 	Families                            // chunks that share bytes go on sharing them when they are copied
+	ClockSteps                          // the changelog has the steps of the leader's clock
+	TenantTrash                         // the trash keeps the tenants of directories apart
 
 	endOfFeatures
 )

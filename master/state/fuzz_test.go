@@ -42,7 +42,7 @@ func someOps() []Op {
 		&Maintain{1, true, 2},
 		&SetDrain{Drain{1, 2, "me", true, 3, 4, 5}, false},
 		&SetTopology{[]TopologyRecord{{TopologyKey{1, 2, LabelsByCommand}, "fast"}}},
-		&RequireTLS{true}, &BeginTerm{3, 17, true}, &ForgetUnknown{},
+		&RequireTLS{true}, &BeginTerm{3, 17, true}, &ForgetUnknown{}, &StepClock{-5, 7},
 		&AdoptSuccessor{1, 2, 3, 4, 5, true, NewStripe{2, 7, []chunk.ID{8, 9, 10}}},
 		&ChangeKey{Step: KeyInstall, Old: auth.PublicKey{1}, New: auth.PublicKey{2}, Certificate: []byte{3}},
 		&AddCredential{"render", auth.PublicKey{1}, someRule}, &SetRule{"render", someRule}, &RetireKey{"render"},

@@ -52,6 +52,7 @@ type State struct {
 	credentials Credentials
 	keys        *ClusterKeys // nil: the cluster key was never changed
 	terms       termTable
+	steps       slab[stepsRec]
 	classes     *classTable
 	joins       map[[2]class.Class]class.Class // a cache of class.Join
 	orphans     map[uint32][]uint64            // inode slot -> sessions that hold it, ascending

@@ -57,6 +57,7 @@ func (s *State) tables() []named {
 		named{"index.traits", &indexTable{&s.kinds}}, named{tableFilled, &stackTable{&s.filled}}, named{tableQuotas, &quotaTable{&s.quotas}},
 		named{tableMaintained, &maintainedTable{&s.maintained}})
 	list = append(list, named{tableLimits, &limitsTable{&s.limits}}, named{tableTLS, &tlsTable{&s.tlsOnly}})
+	add(tableSteps, slabOf(&s.steps, (*stepsRec).fields), &stackTable{stack: &s.steps.free})
 	add(tableAliases, slabOf(&s.aliases, (*aliasRec).fields), &stackTable{stack: &s.aliases.free})
 	list = append(list, named{indexAliases, &indexTable{&s.sharers}})
 	return slices.Concat(list, s.trashV1.tables(), s.trash.tables(), s.stripes.tables())
@@ -72,6 +73,7 @@ const (
 // read an image.
 func isNew(table string) bool {
 	return table == tableLimits || table == tableTLS || strings.HasPrefix(table, tableStripes) ||
+		strings.HasPrefix(table, tableSteps) ||
 		table == tableFilled || table == indexAliases || strings.HasPrefix(table, tableAliases) || table == tableQuotas || table == tableMaintained || table == tableTrashIndex || strings.HasPrefix(table, tableTrash)
 }
 

@@ -21,6 +21,8 @@ func newTermOp(code OpCode) Op {
 	switch code {
 	case OpBeginTerm:
 		return &BeginTerm{}
+	case OpStepClock:
+		return &StepClock{}
 	case OpForgetUnknown:
 		return &ForgetUnknown{}
 	case OpAdoptSuccessor:
@@ -195,7 +197,9 @@ func (o *BeginTerm) apply(s *State, e *Entry, _ *Result) {
 	}
 	table.list, table.epoch, table.leapt = append(list, next), o.Epoch, s.head.leapt
 	if o.Recovered {
-		table.recovered = e.Time
+		if table.recovered = e.Time; hasSteps(s) {
+			s.steps.mut(1).recovery = 0
+		}
 	}
 }
 

@@ -33,7 +33,7 @@ const (
 // entryRec is what an inode in the trash has besides its inodeRec.
 type entryRec struct {
 	removed   int64
-	due       int64  // when it expires
+	due       int64  // when it expires, without stepsRec.sum
 	size      uint64 // as its account counts it
 	inode     uint32 // 0: free
 	next      uint32 // in the bucket of byInode

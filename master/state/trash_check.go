@@ -108,7 +108,8 @@ func (t Trash) checkAccounts() error {
 		var sum inode.Usage
 		last := uint32(0)
 		for x := rec.first; x != 0; last, x = x, t.at(x).after {
-			if e := t.at(x); e.account != a || e.before != last || last != 0 && t.at(last).removed > e.removed {
+			if e := t.at(x); e.account != a || e.before != last ||
+				last != 0 && t.at(last).removed > e.removed && !hasSteps(t.s) {
 				return fmt.Errorf("entry %d is out of order in account %d", x, a)
 			}
 			use := t.at(x).use(fixedPrice(t.at(x).goal))

@@ -40,12 +40,15 @@ func (t Trash) heapAdd(x uint32) {
 func (t Trash) heapDrop(x uint32) {
 	if last, _ := t.s.trash.heap.pop(); last != x {
 		t.heapPut(t.at(x).heap, last)
-		t.setDue(last, t.at(last).due)
+		t.setDue(last, t.dueOf(last))
 	}
 }
 
 // setDue says when an entry expires, and moves it to its place in the heap.
 func (t Trash) setDue(x uint32, due int64) {
+	if due != never {
+		due -= stepsOf(t.s).sum
+	}
 	t.mut(x).due = due
 	i, n := t.at(x).heap, t.s.trash.heap.n
 	for ; i > 0 && t.at(t.heapAt((i-1)/2)).due > due; i = (i - 1) / 2 {
@@ -70,7 +73,15 @@ func (t Trash) due() int64 {
 	if t.s.trash.heap.n == 0 {
 		return never
 	}
-	return t.at(t.heapAt(0)).due
+	return t.dueOf(t.heapAt(0))
+}
+
+// dueOf is when an entry expires.
+func (t Trash) dueOf(x uint32) int64 {
+	if due := t.at(x).due; due != never {
+		return due + stepsOf(t.s).sum
+	}
+	return never
 }
 
 func (o *Expire) apply(s *State, _ *Entry, r *Result) {
@@ -85,15 +96,23 @@ func (o *Expire) apply(s *State, _ *Entry, r *Result) {
 		r.More = t.restoring() || t.due() <= o.Until
 	default:
 		for left := o.Max; left > 0 && t.due() <= min(o.Until, never-1); left-- {
-			t.expire(t.heapAt(0), r)
+			t.expire(t.heapAt(0), o.Until, r)
 		}
 		r.More = t.due() <= min(o.Until, never-1)
 	}
 }
 
 // expire gives up an entry. A directory that is not empty stays until it is.
-func (t Trash) expire(x uint32, r *Result) {
-	if e := t.at(x); e.mirror != 0 && t.s.countIn(e.inode) > 0 {
+func (t Trash) expire(x uint32, now int64, r *Result) {
+	e := t.at(x)
+	// A step back has also moved the entries from before a step ahead that an earlier version has not logged.
+	if hasSteps(t.s) && e.role != LiveMirror && e.role != MovedDir && e.removed <= now {
+		if due := later(e.removed, t.s.traitsOf(t.s.inodes.at(e.inode)).trash); due > now {
+			t.setDue(x, due)
+			return
+		}
+	}
+	if e.mirror != 0 && t.s.countIn(e.inode) > 0 {
 		t.setDue(x, never)
 		return
 	}

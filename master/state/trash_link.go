@@ -46,7 +46,8 @@ func (t Trash) catchUp(file uint32) {
 	s, x := t.s, t.referrer(file)
 	for i := 0; i < most && x != 0 && s.head.time-t.at(x).removed < LinkCatchUp; i, x = i+1, t.at(x).referrers.older {
 		e, from := t.at(x), *s.inodes.at(file)
-		if e.role != RemovedLink || e.filled || from.kind() != inode.File || from.mtime > s.inodes.at(e.inode).ctime {
+		if e.role != RemovedLink || e.filled || hasSteps(s) && e.removed > s.head.time ||
+			from.kind() != inode.File || from.mtime > s.inodes.at(e.inode).ctime {
 			continue
 		}
 		old := s.weigh(e.inode)

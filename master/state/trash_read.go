@@ -43,7 +43,7 @@ func (t Trash) describe(x uint32) (TrashEntry, bool) {
 		return s.numberOf(t.at(x).inode)
 	}
 	e := TrashEntry{
-		Ino: number(x), Was: string(t.was(x)), Role: rec.role, Cause: rec.cause, Removed: rec.removed, Expires: rec.due,
+		Ino: number(x), Was: string(t.was(x)), Role: rec.role, Cause: rec.cause, Removed: rec.removed, Expires: t.dueOf(x),
 		Target: s.numberOf(rec.target), Removal: t.removalOf(x), Older: number(rec.versions.older),
 		Newer: number(rec.versions.newer), Later: number(rec.after), Use: rec.use(s.classes.price(rec.goal)), slot: x,
 	}

@@ -74,7 +74,7 @@ func (m *Maintenance) apply() {
 	for _, s := range m.host.State().Maintained() {
 		until := placement.Forever
 		if s.Until != 0 {
-			until = m.nanos() + max(s.Until-m.host.Now().UnixNano(), 1)
+			until = m.nanos() + max(s.Until-m.host.DeadlineTime(), 1)
 		}
 		m.plan.Keep(s.ID, until)
 	}
@@ -83,7 +83,7 @@ func (m *Maintenance) apply() {
 // expire ends each maintenance whose time is over.
 func (m *Maintenance) expire() {
 	for _, s := range m.host.State().Maintained() {
-		if s.Until == 0 || s.Until > m.host.Now().UnixNano() || m.ending[s.ID] {
+		if s.Until == 0 || s.Until > m.host.DeadlineTime() || m.ending[s.ID] {
 			continue
 		}
 		m.ending[s.ID] = true

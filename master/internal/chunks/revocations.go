@@ -51,7 +51,7 @@ func (r *Revocations) current() *wire.Revocations {
 			}
 		}
 	}
-	since := r.host.Now().Add(-listRetired).UnixNano()
+	since := r.host.TrustedTime() - int64(listRetired)
 	for _, k := range slices.Backward(table.Retired()) {
 		if k.Time >= since && len(m.List) < wire.MaxRevocations {
 			m.List = append(m.List, wire.Revocation{Key: k.Key, Floor: wire.AllGenerations})

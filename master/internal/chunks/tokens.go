@@ -62,7 +62,8 @@ func (t *Tokens) sign(m *Mount, loc *wire.ChunkLoc, write bool, cut wire.Range) 
 		Expiry: t.host.Now().Add(boundToken).Unix(),
 	}
 	if m.Rule.Expires != 0 {
-		tok.Expiry = min(tok.Expiry, m.Rule.Expires/int64(time.Second))
+		unconfirmed := t.host.Now().UnixNano() - t.host.TrustedTime() // chunkservers go by the wall clock
+		tok.Expiry = min(tok.Expiry, (m.Rule.Expires+unconfirmed)/int64(time.Second))
 	}
 	to := wire.Binding{
 		Key: m.Key, Generation: m.Rule.Generation, Encrypt: m.Rule.EncryptData,

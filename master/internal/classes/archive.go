@@ -28,7 +28,7 @@ func (m *Manager) Tick() {
 		return
 	}
 	op := &state.Archive{Action: state.ArchiveByAge}
-	op.Inos, a.at = m.table.DueFrom(a.at, archiveWork, archiveFiles, m.host.Now().UnixNano())
+	op.Inos, a.at = m.table.DueFrom(a.at, archiveWork, archiveFiles, m.host.TrustedTime())
 	if len(op.Inos) > 0 {
 		a.logging = true
 		m.host.Log(op, func(state.Result, error) { a.logging = false })

@@ -22,6 +22,11 @@ var ErrDeposed = status.Errorf(status.NotLeader, "this master does not lead; ask
 type Host interface {
 	// Now is when the current turn of the loop began.
 	Now() time.Time
+	// TrustedTime is Now in nanoseconds since 1970, without the steps ahead of the clock that are not confirmed. What
+	// ends at a date, or by the age of a file, goes by it. It can go back.
+	TrustedTime() int64
+	// DeadlineTime is the time for the deadlines that state.StepClock moves.
+	DeadlineTime() int64
 	// Later runs f in this turn, after the current step. If the master is deposed first, f never runs.
 	Later(f func())
 	// Post runs f in a later turn, so that other requests are served in between, even if the master has been deposed

@@ -81,7 +81,7 @@ func (m *Manager) room(quotas ...state.Quota) (left, most inode.Usage) {
 	for i := range left {
 		left[i], most[i] = wire.NoLimit, wire.NoLimit
 	}
-	now := m.host.Now().UnixNano()
+	now := m.host.DeadlineTime()
 	for i := range quotas {
 		q := &quotas[i]
 		used, taken, open := m.st.Used(q.Of), m.promised[q.Of], m.orphans.sums[q.Of]

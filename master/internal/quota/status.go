@@ -43,7 +43,7 @@ func usageText(what int, used, limit uint64) string {
 // problem describes the first limit of a quota that is reached or nearly so; "": there is none.
 func (m *Manager) problem(quota *state.Quota) string {
 	const remedy = " Remove something there, or allow more with 'varve quota set'."
-	used, now := m.orphans.used(quota.Of), m.host.Now().UnixNano()
+	used, now := m.orphans.used(quota.Of), m.host.DeadlineTime()
 	whose := func() string {
 		if name := m.host.OwnerName(quota.Of); name != "" {
 			return fmt.Sprintf("%s %s", quota.Of.Kind, name)

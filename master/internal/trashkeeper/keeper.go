@@ -109,7 +109,7 @@ func (k *Keeper) Tick() {
 	if now.Sub(k.reclaim.checked) >= checkInterval {
 		k.CheckSpace()
 	}
-	held, until := k.cfg.Held != nil && k.cfg.Held(), now.UnixNano()
+	held, until := k.cfg.Held != nil && k.cfg.Held(), k.host.DeadlineTime()
 	if held || until < k.ExpiresFrom() {
 		until = 0 // restores go on
 	}
@@ -130,7 +130,7 @@ const afterRecovery = 7 * 24 * time.Hour
 
 // ExpiresFrom returns the time before which no entry expires, in nanoseconds since 1970, or 0.
 func (k *Keeper) ExpiresFrom() int64 {
-	if at := state.TermsOf(k.st).Recovered(); at != 0 {
+	if at := state.TermsOf(k.st).RecoveredForDeadlines(); at != 0 {
 		return at + int64(afterRecovery)
 	}
 	return 0

@@ -24,6 +24,8 @@ const Session = 1
 
 // Host queues all that a part asks for; nothing happens before Run.
 type Host struct {
+	Unconfirmed time.Duration // the part of Now that is a step of the clock
+
 	T     testing.TB
 	State *state.State
 
@@ -59,6 +61,12 @@ func New(t testing.TB) *Host {
 
 // Now implements pipeline.Host. Only Advance moves the clock.
 func (h *Host) Now() time.Time { return h.now }
+
+// TrustedTime is Now without Unconfirmed.
+func (h *Host) TrustedTime() int64 { return h.now.Add(-h.Unconfirmed).UnixNano() }
+
+// DeadlineTime is TrustedTime: no step is logged.
+func (h *Host) DeadlineTime() int64 { return h.TrustedTime() }
 
 // Later implements pipeline.Host.
 func (h *Host) Later(f func()) { h.queue = append(h.queue, f) }
