@@ -90,6 +90,9 @@ func (f *fileSystem) setLock(ctx context.Context, h *handle, in *gofuse.LkIn, wa
 	if errors.Is(err, status.Interrupted) {
 		return gofuse.EINTR
 	}
+	if errors.Is(err, status.NoSpace) {
+		return gofuse.Status(unix.ENOLCK)
+	}
 	if err == nil && !l.Flock {
 		f.removers.Locked(in.Pid, h.ino, l.Type == wire.LockWrite)
 	}

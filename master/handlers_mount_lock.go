@@ -3,6 +3,7 @@ package master
 import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/locks"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -16,7 +17,7 @@ func (l *loop) lock(q *request, m *wire.Lock) {
 		return
 	}
 	r := locks.Request{
-		Ino: m.Ino, Flock: m.Flock, Wait: m.Wait, Token: m.Token, Tag: q,
+		Ino: m.Ino, Flock: m.Flock, Wait: m.Wait, Token: m.Token, Tag: q, Tenant: q.s.lockTenant(l),
 		Lock: locks.Lock{
 			Owner: locks.Owner{Session: q.s.id, Number: m.Owner}, Pid: m.Pid,
 			Type: locks.Type(m.Type), Start: m.Start, End: m.End,
@@ -32,6 +33,8 @@ func (l *loop) lock(q *request, m *wire.Lock) {
 	case status.OK:
 		l.reply(q, &wire.LockReply{Type: m.Type, Start: m.Start, End: m.End, Pid: m.Pid})
 	case status.Again: // waits
+	case status.NoSpace:
+		l.refuse(q, status.Errorf(code, "too many locks on this file, of this client or in the cluster: release some"))
 	default:
 		l.refuse(q, code)
 	}
@@ -80,16 +83,22 @@ func (l *loop) takeUpLocks(s *session, m *wire.SessionOpen) (kept bool, unlocked
 		flock bool
 	}
 	lost := map[holder]bool{} // an owner loses all its locks on a file
+	swept := map[inode.Ino]bool{}
 	for _, h := range m.Locks {
 		if k := (holder{h.Ino, h.Owner, h.Flock}); s.confined() && !lost[k] && s.lostLock(l, &h) {
 			lost[k], unlocked = true, append(unlocked, h)
-			endLocks(l, h.Ino) // if the sweeper has not come to it
+			if !swept[h.Ino] {
+				swept[h.Ino] = true
+				endLocks(l, h.Ino) // if the sweeper has not come to it
+			}
 		}
 	}
-	claims := make([]locks.Request, 0, len(m.Locks))
+	claims, tenant := make([]locks.Request, 0, len(m.Locks)), s.lockTenant(l)
 	for _, h := range m.Locks {
 		if !lost[holder{h.Ino, h.Owner, h.Flock}] {
-			claims = append(claims, s.lockClaim(&h))
+			claim := s.lockClaim(&h)
+			claim.Tenant = tenant
+			claims = append(claims, claim)
 		}
 	}
 	kept, woken := l.locks.Reclaim(s.id, claims, l.mayBeSeized(m.Lapsed))
@@ -114,4 +123,13 @@ func (s *session) lockClaim(h *wire.HeldLock) locks.Request {
 		Owner: locks.Owner{Session: s.id, Number: h.Owner}, Pid: h.Pid, Type: locks.Type(h.Type),
 		Start: h.Start, End: h.End,
 	}}
+}
+
+// lockTenant names the sessions with which s shares its limit of locks: those of its credential, or of its address if
+// the exports admit it, since each such mount makes a key of its own.
+func (s *session) lockTenant(l *loop) string {
+	if k := state.CredentialsOf(l.st).Named(s.credential); k != nil && k.Export != nil {
+		return "address " + k.Export.Addr.String()
+	}
+	return s.credential
 }

@@ -95,20 +95,22 @@ func (w *sweeper) step(l *loop) {
 			s.sweep = swept
 		}
 	}
-	for range min(sweepStep, w.locks) {
+	for left := sweepStep; left > 0 && w.locks > 0; {
 		if w.locks = min(w.locks, l.locks.Files()) - 1; w.locks < 0 {
 			w.locks = 0
 			break
 		}
-		endLocks(l, l.locks.FileAt(w.locks))
+		left -= endLocks(l, l.locks.FileAt(w.locks))
 	}
 	w.post(l)
 }
 
 // endLocks ends the locks on a file, and the waits for them, that the rules of their sessions do not allow. A mount that
 // loses a lock has to connect again: it learns of it then, before it can use any capability (takeUpLocks).
-func endLocks(l *loop, ino inode.Ino) {
+// It returns how many locks it has checked.
+func endLocks(l *loop, ino inode.Ino) (checked int) {
 	losers, woken := l.locks.Revoke(ino, func(k *locks.Lock) bool {
+		checked++
 		s := l.sessions[k.Owner.Session]
 		return s.confined() && !s.mayHoldLock(l, ino, uint8(k.Type))
 	})
@@ -116,6 +118,7 @@ func endLocks(l *loop, ino inode.Ino) {
 		disconnect(l, l.sessions[id])
 	}
 	l.wakeLocks(woken)
+	return checked
 }
 
 // mayHoldLock reports whether the rule of a confined session allows a lock of this type on an inode.

@@ -1,12 +1,10 @@
 package session
 
 import (
-	"cmp"
-	"maps"
 	"slices"
 	"sync"
 
-	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/lockset"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -19,66 +17,24 @@ const maxLocks = 60_000 // named in one SessionOpen
 // mu is a leaf.
 type lockBook struct {
 	mu    sync.Mutex
-	locks map[lockOwner][]lockRange
+	locks lockset.Set
 	lost  []wire.HeldLock // of which the Owner has not heard yet
 }
 
-// lockOwner is whose a lock is; record locks and flock locks are different ones.
-type lockOwner struct {
-	ino   inode.Ino
-	owner uint64
-	flock bool
-}
-
-// lockRange is bytes start..end of a file, inclusive. An owner's do not overlap.
-type lockRange struct {
-	start, end uint64
-	write      bool
-	pid        uint32
+// lockOf is the lock that a request is about.
+func lockOf(l *wire.Lock) lockset.Lock {
+	k := lockset.Lock{Ino: l.Ino, Owner: l.Owner, Flock: l.Flock, Pid: l.Pid, Type: l.Type, Start: l.Start, End: l.End}
+	if l.Flock {
+		return k.Whole()
+	}
+	return k
 }
 
 // note takes in a lock that was granted or freed.
 func (b *lockBook) note(l *wire.Lock) {
-	k := lockOwner{l.Ino, l.Owner, l.Flock}
-	r := lockRange{l.Start, l.End, l.Type == wire.LockWrite, l.Pid}
-	if l.Flock {
-		r.start, r.end = 0, ^uint64(0)
-	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var out []lockRange
-	for _, have := range b.locks[k] {
-		out = append(out, have.without(&r)...)
-	}
-	if l.Type != wire.LockFree {
-		out = append(out, r)
-	}
-	if len(out) == 0 {
-		delete(b.locks, k)
-		return
-	}
-	if b.locks == nil {
-		b.locks = map[lockOwner][]lockRange{}
-	}
-	b.locks[k] = out
-}
-
-// without is what is left of a lock when cut is taken out of it.
-func (r *lockRange) without(cut *lockRange) (rest []lockRange) {
-	if cut.end < r.start || r.end < cut.start {
-		return []lockRange{*r}
-	}
-	if r.start < cut.start {
-		left := *r
-		left.end = cut.start - 1
-		rest = append(rest, left)
-	}
-	if r.end > cut.end {
-		right := *r
-		right.start = cut.end + 1
-		rest = append(rest, right)
-	}
-	return rest
+	b.locks.Put(lockOf(l))
 }
 
 // answered takes in the master's answer to a request.
@@ -96,11 +52,11 @@ func (b *lockBook) answered(l *wire.Lock, err error) {
 // carried those out, and granted the bytes to another mount. left are the locks for which the message has no room.
 func (b *lockBook) claims(unanswered []*wire.Lock) (all, left []wire.HeldLock) {
 	b.mu.Lock()
-	locks := maps.Clone(b.locks)
+	locks := b.locks.Clone()
 	b.mu.Unlock()
 	for _, l := range unanswered {
-		if k := (lockOwner{l.Ino, l.Owner, l.Flock}); locks[k] != nil {
-			locks[k] = yield(locks[k], l)
+		if !l.Test {
+			yield(&locks, lockOf(l))
 		}
 	}
 	all = listOf(locks)
@@ -108,40 +64,30 @@ func (b *lockBook) claims(unanswered []*wire.Lock) (all, left []wire.HeldLock) {
 	return all[:n], all[n:]
 }
 
-// yield is what an owner surely has left of its ranges while a request is under way.
-func yield(ranges []lockRange, l *wire.Lock) (rest []lockRange) {
-	cut := lockRange{start: l.Start, end: l.End}
-	for _, r := range ranges {
-		switch write := l.Type == wire.LockWrite; {
-		case l.Test, l.Type != wire.LockFree && write == r.write, write && !l.Flock:
-			rest = append(rest, r)
-		case l.Type == wire.LockRead && l.Flock:
-			rest = append(rest, lockRange{r.start, r.end, false, r.pid})
-		case l.Flock: // flock(2) gives a shared lock up before it waits for the exclusive one
-		default:
-			rest = append(rest, r.without(&cut)...)
-			if start, end := max(r.start, cut.start), min(r.end, cut.end); l.Type == wire.LockRead && start <= end {
-				rest = append(rest, lockRange{start, end, false, r.pid})
-			}
-		}
+// yield leaves an owner what it surely has while a request is under way.
+func yield(locks *lockset.Set, asked lockset.Lock) {
+	if asked.Type == lockset.Write && !asked.Flock {
+		return
 	}
-	return rest
+	for _, h := range slices.Collect(locks.Overlapping(asked)) {
+		if h.Type == asked.Type {
+			continue
+		}
+		h.Start, h.End, h.Type = max(h.Start, asked.Start), min(h.End, asked.End), asked.Type
+		if asked.Type == lockset.Write { // flock(2) gives a shared lock up before it waits for the exclusive one
+			h.Type = lockset.Free
+		}
+		locks.Put(h)
+	}
 }
 
-// listOf gives locks in the order of inode, owner and bytes.
-func listOf(locks map[lockOwner][]lockRange) (all []wire.HeldLock) {
-	for k, ranges := range locks {
-		for _, r := range ranges {
-			h := wire.HeldLock{Ino: k.ino, Owner: k.owner, Pid: r.pid, Flock: k.flock, Start: r.start, End: r.end}
-			if r.write {
-				h.Type = wire.LockWrite
-			}
-			all = append(all, h)
-		}
+// listOf gives locks in the order of inode, kind, owner and bytes.
+func listOf(locks lockset.Set) (all []wire.HeldLock) {
+	for h := range locks.All {
+		all = append(all, wire.HeldLock{
+			Ino: h.Ino, Owner: h.Owner, Pid: h.Pid, Flock: h.Flock, Type: h.Type, Start: h.Start, End: h.End,
+		})
 	}
-	slices.SortFunc(all, func(a, b wire.HeldLock) int {
-		return cmp.Or(cmp.Compare(a.Ino, b.Ino), cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Start, b.Start))
-	})
 	return all
 }
 
@@ -149,7 +95,7 @@ func listOf(locks map[lockOwner][]lockRange) (all []wire.HeldLock) {
 func (b *lockBook) loseAll() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.lost, b.locks = append(b.lost, listOf(b.locks)...), nil
+	b.lost, b.locks = append(b.lost, listOf(b.locks)...), lockset.Set{}
 }
 
 // lose notes that the owners of some locks have lost them.
@@ -157,7 +103,7 @@ func (b *lockBook) lose(some []wire.HeldLock) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, h := range some {
-		delete(b.locks, lockOwner{h.Ino, h.Owner, h.Flock})
+		b.locks.Put(lockset.Lock{Ino: h.Ino, Owner: h.Owner, Flock: h.Flock, Type: lockset.Free}.Whole())
 	}
 	b.lost = append(b.lost, some...)
 }

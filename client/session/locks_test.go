@@ -91,7 +91,20 @@ func TestLocksBeyondOneMessageAreLost(t *testing.T) {
 	}
 	claimed, left := b.claims(nil)
 	b.lose(left)
-	if lost := b.takeLost(); len(claimed) != maxLocks || len(lost) != 2 || len(b.locks) != maxLocks {
-		t.Errorf("%d claimed, %d lost, %d kept", len(claimed), len(lost), len(b.locks))
+	if lost := b.takeLost(); len(claimed) != maxLocks || len(lost) != 2 || b.locks.Len() != maxLocks {
+		t.Errorf("%d claimed, %d lost, %d kept", len(claimed), len(lost), b.locks.Len())
+	}
+}
+
+// The mount counts locks as the master does, which joins neighbours.
+func TestNeighboursAreOneClaim(t *testing.T) {
+	var b lockBook
+	for first := range uint64(2) {
+		for at := first; at <= maxLocks; at += 2 {
+			b.note(&wire.Lock{Start: at, End: at})
+		}
+	}
+	if claimed, _ := b.claims(nil); !slices.Equal(claimed, []wire.HeldLock{{End: maxLocks}}) {
+		t.Errorf("%d claims", len(claimed))
 	}
 }

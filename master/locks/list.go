@@ -1,6 +1,20 @@
 package locks
 
-import "github.com/varvefs/varve/inode"
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"github.com/varvefs/varve/inode"
+)
+
+// From yields the files that have locks in ascending order, from an inode on, and whether those are flock locks. The
+// table must not change meanwhile.
+func (t *Table) From(first inode.Ino) iter.Seq2[inode.Ino, bool] {
+	return func(yield func(inode.Ino, bool) bool) {
+		t.files.AscendGreaterOrEqual(indexed{key: key{ino: first}}, func(f indexed) bool { return yield(f.ino, f.flock) })
+	}
+}
 
 // Each calls fn for at most n files that have locks, from place at on, and tells where to go on; 0: that was the end.
 // Between two calls the table may change: a file whose first lock comes or whose last one goes meanwhile may be met, or another be missed.
@@ -19,13 +33,22 @@ func (t *Table) Each(at, n int, fn func(ino inode.Ino, flock bool)) (next int) {
 // Of gives at most n of the locks of a file that are held, and then of those that are waited for, in the order in which they
 // would be granted. more are left out.
 func (t *Table) Of(ino inode.Ino, flock bool, n int) (held, waiting []Lock, more int) {
-	f := t.files[key{ino, flock}]
+	f := t.file(key{ino, flock})
 	if f == nil {
 		return nil, nil, 0
 	}
-	held = append(held, f.held[:min(n, len(f.held))]...)
-	for i := range f.waiting[:min(n-len(held), len(f.waiting))] {
-		waiting = append(waiting, f.waiting[i].Lock)
+	for _, tree := range f.held {
+		before := len(held)
+		tree.each(func(l *Lock) bool {
+			held = append(held, *l)
+			return len(held)-before < n
+		})
 	}
-	return held, waiting, len(f.held) + len(f.waiting) - len(held) - len(waiting)
+	slices.SortStableFunc(held, func(a, b Lock) int { return cmp.Compare(a.Start, b.Start) })
+	held = held[:min(n, len(held))]
+	all := f.waiters()
+	for _, w := range all[:min(n-len(held), len(all))] {
+		waiting = append(waiting, w.Lock)
+	}
+	return held, waiting, f.count - len(held) - len(waiting)
 }

@@ -5,13 +5,19 @@
 // no clock, no I/O, no goroutine. Record locks and flock locks do not see each
 // other, as on Linux. An owner is a session and the owner number that the kernel
 // of that mount gave; locks of one owner never conflict with each other.
+//
+// Each held lock is in an interval tree of its file, which finds conflicts, and in the set of its session, which splits
+// and joins ranges. A call takes logarithmic time for each lock that it adds, removes or grants.
 package locks
 
 import (
-	"cmp"
-	"slices"
+	"math"
+	"math/rand/v2"
+
+	"github.com/google/btree"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/lockset"
 	"github.com/varvefs/varve/status"
 )
 
@@ -24,13 +30,6 @@ const (
 	Write
 	Free
 )
-
-// maxPerInode bounds the locks and waiters of one inode: a hostile mount must
-// not make the table grow without end.
-const maxPerInode = 1 << 16
-
-// maxLocks bounds those of all inodes together.
-const maxLocks = 1 << 22
 
 // Owner is who holds a lock.
 type Owner struct {
@@ -55,6 +54,8 @@ type Request struct {
 	Wait  bool   // queue when the lock is held by others
 	Token uint64 // with the session, names a waiting request for Cancel
 	Tag   any    // the caller's, handed back when the wait is over
+	// Tenant names the sessions that share a limit; "": the session has its own. Its first request decides.
+	Tenant string
 }
 
 // Woken is a request whose wait is over: status.OK when it has the lock now.
@@ -63,11 +64,20 @@ type Woken struct {
 	Code status.Code
 }
 
+// span is a range of bytes, inclusive.
+type span struct{ start, end uint64 }
+
+var allBytes = span{0, math.MaxUint64}
+
+func (l *Lock) span() span { return span{l.Start, l.End} }
+
 // file holds the locks of one inode and one kind.
 type file struct {
-	held    []Lock    // ascending by Start
-	waiting []Request // first come first
-	place   int       // in Table.list
+	key
+	held   [Free]*node // by type
+	queues []*queue    // in the order of findQueue
+	count  int         // of locks, held or waited for
+	place  int         // in Table.list
 }
 
 type key struct {
@@ -75,309 +85,157 @@ type key struct {
 	flock bool
 }
 
-type waitKey struct{ session, token uint64 }
+func (r *Request) key() key { return key{r.Ino, r.Flock} }
+
+// entry is a lock on this file as the set of its session has it.
+func (k key) entry(l Lock) lockset.Lock {
+	return lockset.Lock{
+		Ino: k.ino, Flock: k.flock, Owner: l.Owner.Number, Pid: l.Pid, Type: uint8(l.Type), Start: l.Start, End: l.End,
+	}
+}
+
+// indexed is an item of Table.files.
+type indexed struct {
+	key
+	file *file
+}
+
+func byInode(a, b indexed) bool { return a.ino < b.ino || a.ino == b.ino && b.flock && !a.flock }
 
 // Table holds all locks.
 type Table struct {
-	files map[key]*file
-	list  []key               // of files, so that they can be gone through in parts
-	waits map[waitKey]key     // where a waiting request is
-	owner map[Owner][]waitKey // requests that an owner waits for; record locks only
-	held  int
+	files    *btree.BTreeG[indexed]
+	list     []*file // the same, so that they can be gone through in parts
+	sessions map[uint64]*session
+	tenants  map[string]*tenant
+	waits    byOwner // for record locks
+
+	held, waiting int
+	arrivals      uint64   // of waiters
+	priorities    rand.PCG // of nodes
 
 	recovery recovery
 }
 
 // New makes an empty table.
 func New() *Table {
-	return &Table{files: map[key]*file{}, waits: map[waitKey]key{}, owner: map[Owner][]waitKey{}}
+	const degree = 16
+	return &Table{
+		files: btree.NewG(degree, byInode), sessions: map[uint64]*session{}, tenants: map[string]*tenant{},
+		waits: byOwner{},
+	}
 }
 
 // Len gives the numbers of held locks and of waiting requests.
-func (t *Table) Len() (held, waiting int) { return t.held, len(t.waits) }
+func (t *Table) Len() (held, waiting int) { return t.held, t.waiting }
 
-// overlaps tells whether two locks share a byte.
-func (l *Lock) overlaps(o *Lock) bool { return l.Start <= o.End && o.Start <= l.End }
-
-// conflicts tells whether l keeps want from being granted.
-func (l *Lock) conflicts(want *Lock) bool {
-	return l.Owner != want.Owner && l.overlaps(want) && (l.Type == Write || want.Type == Write)
+// file returns nil for one without locks.
+func (t *Table) file(k key) *file {
+	found, _ := t.files.Get(indexed{key: k})
+	return found.file
 }
 
 // Test finds a lock that keeps r from being granted.
 func (t *Table) Test(r *Request) (Lock, bool) {
-	if f := t.files[r.key()]; f != nil {
-		if i := f.conflict(&r.Lock); i >= 0 {
-			return f.held[i], true
+	if f := t.file(r.key()); f != nil {
+		if l := f.conflict(&r.Lock); l != nil {
+			return *l, true
 		}
 	}
 	return Lock{}, false
 }
 
-func (r *Request) key() key { return key{r.Ino, r.Flock} }
-
-// conflict is the index of the first held lock in want's way, or -1.
-func (f *file) conflict(want *Lock) int {
-	for i := range f.held {
-		if f.held[i].Start > want.End {
-			break
-		}
-		if f.held[i].conflicts(want) {
-			return i
+// conflict is the first held lock in want's way, or nil.
+func (f *file) conflict(want *Lock) *Lock {
+	first := f.held[Write].firstRival(want)
+	if want.Type == Write {
+		if l := f.held[Read].firstRival(want); l != nil && (first == nil || l.before(first)) {
+			return l
 		}
 	}
-	return -1
+	return first
 }
 
-// Set carries out r. The code is OK (done), NotWaited (others hold it and r.Wait
-// is not set), Deadlock, Invalid, NoSpace (too many locks on the inode, or in all), or
-// Again: r waits, and its Tag will be among the Woken of a later call. woken
-// are the requests whose wait this call has ended.
+// Set carries out r. The code is OK (done), NotWaited (others hold it and r.Wait is not set), Deadlock, Invalid,
+// NoSpace (it would add a lock beyond a limit, also by splitting one), or Again: r waits, and its Tag will be among the
+// Woken of a later call. woken are the requests whose wait this call has ended.
 func (t *Table) Set(r Request) (code status.Code, woken []Woken) {
 	t.recovery.note(&r)
-	return t.set(r)
+	return t.set(r, mayRequest)
 }
 
-func (t *Table) set(r Request) (code status.Code, woken []Woken) {
+func (t *Table) set(r Request, allowed func(usage) bool) (code status.Code, woken []Woken) {
 	if r.Flock {
-		r.Start, r.End = 0, ^uint64(0)
+		r.Start, r.End = 0, math.MaxUint64
 	}
 	if r.Start > r.End || r.Type > Free {
 		return status.Invalid, nil
 	}
-	k := r.key()
-	f := t.files[k]
+	s, f := t.sessionOf(&r), t.file(r.key())
 	if f == nil {
-		if r.Type == Free {
-			return status.OK, nil
+		f = &file{key: r.key(), place: len(t.list)}
+		t.list = append(t.list, f)
+		t.files.ReplaceOrInsert(indexed{f.key, f})
+	}
+	defer t.sweep(f)
+	var released bool
+	if r.Type == Free || f.conflict(&r.Lock) == nil {
+		c := s.held.Plan(f.entry(r.Lock))
+		if more := len(c.Added) - len(c.Removed); more > 0 && !allowed(t.usageWith(s, f, more)) {
+			return status.NoSpace, nil
 		}
-		f = &file{place: len(t.list)}
-		t.files[k], t.list = f, append(t.list, k)
-	}
-	defer t.sweep(k, f)
-	if r.Type == Free {
-		t.replace(f, r.Lock)
-		return status.OK, t.wake(k, f)
-	}
-	if len(f.held)+len(f.waiting) >= maxPerInode || t.held+len(t.waits) >= maxLocks {
-		return status.NoSpace, nil
-	}
-	if f.conflict(&r.Lock) < 0 {
-		t.replace(f, r.Lock)
-		return status.OK, t.wake(k, f) // a write lock turned into a read lock lets readers in
-	}
-	if r.Flock && f.holds(r.Owner) {
+		released = t.apply(s, f, c, r.Type)
+	} else {
 		// flock(2): converting a lock first gives the old one up, also when
 		// the new one cannot be had. Two upgraders would wait for ever otherwise.
-		t.replace(f, Lock{Owner: r.Owner, Type: Free, End: ^uint64(0)})
-		defer func() { woken = append(woken, t.wake(k, f)...) }()
+		released = r.Flock && t.release(f, r.Owner)
+		code = t.enqueue(s, f, &r)
 	}
-	if !r.Wait {
-		return status.NotWaited, nil
+	if released {
+		woken = t.wake(f, r.span())
 	}
-	if !r.Flock && t.deadlock(f, &r) {
-		return status.Deadlock, nil
-	}
-	w := waitKey{r.Owner.Session, r.Token}
-	if _, used := t.waits[w]; used {
-		return status.Invalid, nil
-	}
-	f.waiting = append(f.waiting, r)
-	t.waits[w] = k
-	if !r.Flock {
-		t.owner[r.Owner] = append(t.owner[r.Owner], w)
-	}
-	return status.Again, nil
+	return code, woken
 }
 
-func (f *file) holds(o Owner) bool {
-	return slices.ContainsFunc(f.held, func(l Lock) bool { return l.Owner == o })
+// release frees all that an owner holds on a file, and reports whether there was any.
+func (t *Table) release(f *file, o Owner) bool {
+	return t.put(f, Lock{Owner: o, Type: Free, End: math.MaxUint64})
 }
 
-// replace puts l in the place of whatever its owner held on its bytes: older
-// locks are cut or split, neighbours of the same type joined. A Free lock only
-// clears.
-func (t *Table) replace(f *file, l Lock) {
-	before := len(f.held)
-	kept := f.held[:0:0]
-	for _, h := range f.held {
-		if h.Owner != l.Owner {
-			kept = append(kept, h)
-			continue
-		}
-		if h.Type == l.Type && h.touches(&l) {
-			l.Start, l.End = min(l.Start, h.Start), max(l.End, h.End)
-			continue
-		}
-		if !h.overlaps(&l) {
-			kept = append(kept, h)
-			continue
-		}
-		if h.Start < l.Start {
-			left := h
-			left.End = l.Start - 1
-			kept = append(kept, left)
-		}
-		if h.End > l.End {
-			right := h
-			right.Start = l.End + 1
-			kept = append(kept, right)
-		}
-	}
-	if l.Type != Free {
-		kept = append(kept, l)
-	}
-	slices.SortFunc(kept, byStart)
-	f.held = kept
-	t.held += len(kept) - before
+// put is apply for a lock that no limit refuses.
+func (t *Table) put(f *file, l Lock) (released bool) {
+	s := t.sessions[l.Owner.Session]
+	return t.apply(s, f, s.held.Plan(f.entry(l)), l.Type)
 }
 
-func byStart(a, b Lock) int { return cmp.Compare(a.Start, b.Start) }
-
-// touches tells whether two locks overlap or are neighbours.
-func (l *Lock) touches(o *Lock) bool {
-	return l.overlaps(o) || l.End != ^uint64(0) && l.End+1 == o.Start || o.End != ^uint64(0) && o.End+1 == l.Start
+// apply makes the change for a lock of some type, and reports whether that has freed or downgraded any bytes.
+func (t *Table) apply(s *session, f *file, c lockset.Change, to Type) (released bool) {
+	s.held.Apply(c)
+	for _, e := range c.Removed {
+		t.remove(s, f, s.lock(e))
+		released = released || to != Write && to != Type(e.Type)
+	}
+	for _, e := range c.Added {
+		leaf := &node{Lock: s.lock(e), maxEnd: e.End, priority: uint32(t.priorities.Uint64())}
+		f.held[e.Type] = f.held[e.Type].insert(leaf)
+		t.held, f.count, s.tenant.count = t.held+1, f.count+1, s.tenant.count+1
+	}
+	return released
 }
 
-// wake grants what can be granted now, first come first.
-func (t *Table) wake(k key, f *file) (woken []Woken) {
-	for again := true; again; {
-		again = false
-		for i := 0; i < len(f.waiting); i++ {
-			r := f.waiting[i]
-			if f.conflict(&r.Lock) >= 0 {
-				continue
-			}
-			t.unqueue(f, i)
-			t.replace(f, r.Lock)
-			woken = append(woken, Woken{r.Tag, status.OK})
-			again = true // a conversion may have freed bytes for an earlier one
-			break
-		}
-	}
-	return woken
+// remove takes a lock out of its file, but not out of the set of its session.
+func (t *Table) remove(s *session, f *file, l Lock) {
+	f.held[l.Type] = f.held[l.Type].remove(&l)
+	t.held, f.count, s.tenant.count = t.held-1, f.count-1, s.tenant.count-1
 }
 
-// unqueue removes the i-th waiting request.
-func (t *Table) unqueue(f *file, i int) {
-	r := &f.waiting[i]
-	w := waitKey{r.Owner.Session, r.Token}
-	delete(t.waits, w)
-	if list := t.owner[r.Owner]; !r.Flock {
-		if list = slices.DeleteFunc(list, func(x waitKey) bool { return x == w }); len(list) > 0 {
-			t.owner[r.Owner] = list
-		} else {
-			delete(t.owner, r.Owner)
-		}
+// sweep forgets a file without locks. The last one of the list takes its place there.
+func (t *Table) sweep(f *file) {
+	if f.count > 0 {
+		return
 	}
-	f.waiting = slices.Delete(f.waiting, i, i+1)
-}
-
-// sweep forgets a file without locks.
-func (t *Table) sweep(k key, f *file) {
-	if len(f.held) == 0 && len(f.waiting) == 0 {
-		t.drop(k, f)
-	}
-}
-
-// drop takes a file out of the table. The last one of the list takes its place there.
-func (t *Table) drop(k key, f *file) {
-	if t.files[k] != f {
-		return // it has been dropped
-	}
-	last := t.list[len(t.list)-1]
-	t.files[last].place, t.list[f.place] = f.place, last
-	t.list = t.list[:len(t.list)-1]
-	delete(t.files, k)
-}
-
-// Cancel ends the wait of a request; its Tag comes back, or nil when it does not wait.
-func (t *Table) Cancel(session, token uint64) (tag any, found bool) {
-	k, ok := t.waits[waitKey{session, token}]
-	if !ok {
-		return nil, false
-	}
-	f := t.files[k]
-	i := slices.IndexFunc(f.waiting, func(r Request) bool { return r.Owner.Session == session && r.Token == token })
-	if i < 0 {
-		panic("BUG: a waiting lock request is not in its file's queue")
-	}
-	tag = f.waiting[i].Tag
-	t.unqueue(f, i)
-	t.sweep(k, f)
-	return tag, true
-}
-
-// DropWaits forgets a session's waiting requests: their connection is gone. It
-// returns their Tags.
-func (t *Table) DropWaits(session uint64) (tags []any) {
-	var list []waitKey
-	for w := range t.waits {
-		if w.session == session {
-			list = append(list, w)
-		}
-	}
-	slices.SortFunc(list, func(a, b waitKey) int { return cmp.Compare(a.token, b.token) })
-	for _, w := range list {
-		tag, _ := t.Cancel(session, w.token)
-		tags = append(tags, tag)
-	}
-	return tags
-}
-
-// CloseSession removes all locks and waiting requests of a session. Its own
-// waiting requests are among the woken with Interrupted.
-func (t *Table) CloseSession(session uint64) (woken []Woken) {
-	t.recovery.forget(session)
-	var keys []key
-	for k, f := range t.files {
-		if slices.ContainsFunc(f.held, func(l Lock) bool { return l.Owner.Session == session }) ||
-			slices.ContainsFunc(f.waiting, func(r Request) bool { return r.Owner.Session == session }) {
-			keys = append(keys, k)
-		}
-	}
-	slices.SortFunc(keys, compareKeys)
-	for _, k := range keys {
-		f := t.files[k]
-		for i := len(f.waiting) - 1; i >= 0; i-- {
-			if f.waiting[i].Owner.Session == session {
-				woken = append(woken, Woken{f.waiting[i].Tag, status.Interrupted})
-				t.unqueue(f, i)
-			}
-		}
-		before := len(f.held)
-		f.held = slices.DeleteFunc(f.held, func(l Lock) bool { return l.Owner.Session == session })
-		t.held += len(f.held) - before
-		woken = append(woken, t.wake(k, f)...)
-		t.sweep(k, f)
-	}
-	return woken
-}
-
-// compareKeys makes the order of wake-ups independent of the map's.
-func compareKeys(a, b key) int {
-	if a.ino == b.ino && a.flock != b.flock {
-		if b.flock {
-			return -1
-		}
-		return 1
-	}
-	return cmp.Compare(a.ino, b.ino)
-}
-
-// Forget removes all locks of an inode that is gone; its waiters end with Stale.
-func (t *Table) Forget(ino inode.Ino) (woken []Woken) {
-	for _, k := range []key{{ino, false}, {ino, true}} {
-		f := t.files[k]
-		if f == nil {
-			continue
-		}
-		for i := len(f.waiting) - 1; i >= 0; i-- {
-			woken = append(woken, Woken{f.waiting[i].Tag, status.Stale})
-			t.unqueue(f, i)
-		}
-		t.held -= len(f.held)
-		t.drop(k, f)
-	}
-	return woken
+	end := len(t.list) - 1
+	t.list[end].place, t.list[f.place] = f.place, t.list[end]
+	t.list[end], t.list = nil, t.list[:end]
+	t.files.Delete(indexed{key: f.key})
 }

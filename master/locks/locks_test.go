@@ -99,8 +99,8 @@ func TestCancel(t *testing.T) {
 	if woken := mustSet(t, tab, posix(1, Free, 0, 9), status.OK); len(woken) != 0 {
 		t.Fatalf("a cancelled request was woken: %+v", woken)
 	}
-	if held, waits := tab.Len(); held != 0 || waits != 0 || len(tab.files) != 0 {
-		t.Fatalf("left over: %d held, %d waiting, %d files", held, waits, len(tab.files))
+	if held, waits := tab.Len(); held != 0 || waits != 0 || tab.files.Len() != 0 {
+		t.Fatalf("left over: %d held, %d waiting, %d files", held, waits, tab.files.Len())
 	}
 }
 
@@ -177,8 +177,8 @@ func TestSessionDeath(t *testing.T) {
 	if held, waits := tab.Len(); held != 1 || waits != 0 {
 		t.Fatalf("left %d held, %d waiting", held, waits)
 	}
-	if woken := tab.Forget(7); len(woken) != 0 || len(tab.files) != 0 {
-		t.Fatalf("Forget woke %+v and left %d files", woken, len(tab.files))
+	if woken := tab.Forget(7); len(woken) != 0 || tab.files.Len() != 0 {
+		t.Fatalf("Forget woke %+v and left %d files", woken, tab.files.Len())
 	}
 }
 
@@ -208,7 +208,7 @@ func TestAgainstBytes(t *testing.T) {
 			}
 			r := posix(uint64(o), ty, uint64(start), uint64(end))
 			if code, _ := tab.Set(r); code != want {
-				t.Fatalf("Set(%+v) = %v, want %v; held %+v", r, code, want, tab.files[r.key()])
+				t.Fatalf("Set(%+v) = %v, want %v; held %+v", r, code, want, tab.file(r.key()))
 			}
 			if want == status.OK {
 				for b := start; b <= end; b++ {

@@ -46,7 +46,7 @@ func (t *Table) Reclaim(session uint64, claims []Request, late bool) (kept bool,
 	}
 	kept = true
 	for _, c := range claims {
-		code, w := t.set(c)
+		code, w := t.set(c, mayReclaim)
 		woken = append(woken, w...)
 		kept = kept && code == status.OK && !late && !r.contested(&c)
 	}

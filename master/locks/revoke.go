@@ -11,37 +11,51 @@ import (
 // that it picks end with Stale. It returns the sessions that have lost a lock.
 func (t *Table) Revoke(ino inode.Ino, forbidden func(*Lock) bool) (sessions []uint64, woken []Woken) {
 	for _, k := range []key{{ino, false}, {ino, true}} {
-		f := t.files[k]
+		f := t.file(k)
 		if f == nil {
 			continue
 		}
-		for i := len(f.waiting) - 1; i >= 0; i-- {
-			if forbidden(&f.waiting[i].Lock) {
-				woken = append(woken, Woken{f.waiting[i].Tag, status.Stale})
-				t.unqueue(f, i)
+		for _, w := range f.waiters() {
+			if forbidden(&w.Lock) {
+				woken = append(woken, Woken{w.Tag, status.Stale})
+				t.unqueue(w)
 			}
 		}
-		losers := map[Owner]bool{}
-		for i := range f.held {
-			if o := f.held[i].Owner; !losers[o] && forbidden(&f.held[i]) {
-				losers[o], sessions = true, append(sessions, o.Session)
+		var losers []Owner
+		for _, tree := range f.held {
+			tree.each(func(l *Lock) bool {
+				if forbidden(l) {
+					losers = append(losers, l.Owner)
+				}
+				return true
+			})
+		}
+		for _, o := range losers {
+			if t.release(f, o) {
+				sessions = append(sessions, o.Session)
 			}
 		}
-		if before := len(f.held); len(losers) > 0 {
-			f.held = slices.DeleteFunc(f.held, func(l Lock) bool { return losers[l.Owner] })
-			t.held += len(f.held) - before
-			woken = append(woken, t.wake(k, f)...)
-		}
-		t.sweep(k, f)
+		woken = append(woken, t.wake(f, allBytes)...)
+		t.sweep(f)
 	}
 	slices.Sort(sessions)
 	return slices.Compact(sessions), woken
 }
 
+// Forget removes all locks of an inode that is gone; its waiters end with Stale.
+func (t *Table) Forget(ino inode.Ino) (woken []Woken) {
+	_, woken = t.Revoke(ino, func(*Lock) bool { return true })
+	return woken
+}
+
 // Holds reports whether the owner of r has any lock of its kind on its file.
 func (t *Table) Holds(r *Request) bool {
-	f := t.files[r.key()]
-	return f != nil && f.holds(r.Owner)
+	if s := t.sessions[r.Owner.Session]; s != nil {
+		for range s.held.Overlapping(r.key().entry(r.Lock).Whole()) {
+			return true
+		}
+	}
+	return false
 }
 
 // Files counts the files that have locks, once for each kind.
