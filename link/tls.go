@@ -27,10 +27,9 @@ func tlsConfig() *tls.Config {
 		ClientAuth:         tls.RequireAnyClientCert,
 		InsecureSkipVerify: true, // there is no authority: both sides compare the key with their pins
 		// With ML-KEM the first packets would be of full size, and a path that loses those could not be told from a
-		// dead peer.
-		CurvePreferences:            []tls.CurveID{tls.X25519},
-		SessionTicketsDisabled:      true, // nothing may follow the handshake of a connection that leaves TLS
-		DynamicRecordSizingDisabled: true,
+		// dead peer. P-256 is for FIPS mode, which has no X25519.
+		CurvePreferences:       []tls.CurveID{tls.X25519, tls.CurveP256},
+		SessionTicketsDisabled: true, // nothing may follow the handshake: plain frames do, or the sealer's record 0
 	}
 }
 
@@ -92,11 +91,12 @@ func (g *greeter) calledTLS(cfg *Config) *tls.Config {
 }
 
 // beginTLS makes the handshake of one side of TLS.
-func (g *greeter) beginTLS(side func(net.Conn, *tls.Config) *tls.Conn, cfg *tls.Config) error {
-	g.use(newTunnel(g.nc, g.sock, side, cfg))
-	err := g.tls.handshake()
+func (g *greeter) beginTLS(cfg *tls.Config) error {
+	t := &tunnel{below: records{Conn: g.nc, in: g.sock}}
+	err := t.handshake(g.calling, cfg)
 	if err == nil {
-		s := g.tls.conn.ConnectionState()
+		g.use(t)
+		s := t.conn.ConnectionState()
 		g.binding, err = s.ExportKeyingMaterial("EXPORTER-varve-key-proof", nil, 32)
 	}
 	return err
@@ -147,7 +147,7 @@ func (g *greeter) beginsTLS() bool {
 
 // greetServerInTLS is the calling side's handshake from the beginning of TLS on.
 func (g *greeter) greetServerInTLS(cfg *Config) error {
-	err := g.beginTLS(tls.Client, g.callingTLS(cfg))
+	err := g.beginTLS(g.callingTLS(cfg))
 	if hungUp := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET); hungUp && !g.features.Has(withTLS) {
 		return status.Errorf(status.Closed, "it hung up, as a version of varve does that knows no TLS")
 	} else if isAlert(err, alertInternalError) {
@@ -179,7 +179,7 @@ func (g *greeter) greetServerInTLS(cfg *Config) error {
 
 // greetClientInTLS is the called side's handshake from the beginning of TLS on.
 func (g *greeter) greetClientInTLS(p port) (*wire.Hello, Handler, error) {
-	err := g.beginTLS(tls.Server, g.calledTLS(p.cfg))
+	err := g.beginTLS(g.calledTLS(p.cfg))
 	if isAlert(err, alertBadCertificate) {
 		err = keyError("it does not accept the key of this server: " +
 			"it has a different cluster key, or a credential of another cluster")

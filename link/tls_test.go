@@ -3,6 +3,8 @@ package link
 import (
 	"bytes"
 	"context"
+	"crypto/fips140"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -288,6 +290,44 @@ func TestEncryptedSizes(t *testing.T) {
 	wg.Wait()
 }
 
+// TestKeyUpdate: crypto/tls on the other side follows each change of the key.
+func TestKeyUpdate(t *testing.T) {
+	c := dialWith(t, listen(t, echo).Addr().String(), encryptedConfig(), nil)
+	c.out.mu.Lock()
+	out := c.out.tls.out
+	out.limit = 3
+	c.out.mu.Unlock()
+	for n := 1; n < 3*sealStep; n += n/4 + 1 {
+		if err := c.Call(bg, &wire.Write{Chunk: 9}, pattern(n, 9), nil); err != nil {
+			t.Fatalf("%d bytes: %v", n, err)
+		}
+	}
+	c.Close()
+	c.out.drain()
+	if out.sealed > out.limit+sealStep/recordPayload {
+		t.Errorf("%d records under one key", out.sealed)
+	}
+}
+
+// TestFIPSMode runs itself again in that mode, as the client of a server that is not, and beside one that is.
+func TestFIPSMode(t *testing.T) {
+	const variable = "VARVE_TEST_SERVER"
+	own := listen(t, echo).Addr().String()
+	if other := os.Getenv(variable); other != "" {
+		for _, addr := range []string{own, other} {
+			if c := dialWith(t, addr, encryptedConfig(), nil); !c.Encrypted() || !fips140.Enabled() {
+				t.Error("not encrypted in FIPS mode")
+			}
+		}
+		return
+	}
+	cmd := exec.Command(os.Args[0], "-test.run=^TestFIPSMode$")
+	cmd.Env = append(os.Environ(), "GODEBUG=fips140=on", variable+"="+own)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
 // TestEncryptedBackPressure: records that the socket takes only in part, and calls that are withdrawn, leave the stream
 // whole.
 func TestEncryptedBackPressure(t *testing.T) {
@@ -408,4 +448,41 @@ func writePEM(t *testing.T, cfg *Config) string {
 		t.Fatal(err)
 	}
 	return file
+}
+
+// TestSealerAgainstOpenSSL: OpenSSL reads the records and key updates of each cipher suite.
+func TestSealerAgainstOpenSSL(t *testing.T) {
+	if _, err := exec.LookPath("openssl"); err != nil {
+		t.Skip("openssl is not installed")
+	}
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	own, want := confinedConfig(), pattern(3*sealStep+5, 1)
+	serve := func() error {
+		nc, err := ln.Accept()
+		if err != nil {
+			return err
+		}
+		defer nc.Close()
+		cfg, tun := tlsConfig(), &tunnel{below: records{Conn: nc, in: newReader(nc)}}
+		cfg.ClientAuth, cfg.Certificates = tls.NoClientCert, []tls.Certificate{*own.certificate(nil)}
+		if err = tun.handshake(false, cfg); err == nil {
+			tun.out.limit = 1
+			_, err = tun.Write(want)
+		}
+		return err
+	}
+	for id := range suites {
+		served := make(chan error, 1)
+		go func() { served <- serve() }()
+		name := tls.CipherSuiteName(id)
+		got, _ := exec.CommandContext(t.Context(), "openssl", "s_client", "-quiet", "-ciphersuites", name,
+			"-connect", ln.Addr().String()).Output() // it takes an end without an alert for an error
+		if err := <-served; err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%s: %d of %d bytes were read; %v", name, len(got), len(want), err)
+		}
+	}
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"net"
-	"sync"
 
 	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/status"
@@ -21,25 +20,29 @@ const (
 )
 
 // tunnel is TLS on a socket. On the socket itself crypto/tls would make a system call for each record, and could not
-// write without waiting. So it works on memory, and link moves the records as it does plain frames.
+// write without waiting. So it reads from memory, a sealer writes to memory, and link moves the records as it does
+// plain frames.
 //
 // One goroutine may read while another one writes.
 type tunnel struct {
 	conn  *tls.Conn
 	below records
+	out   *sealer
 }
 
-// newTunnel puts a side of TLS, tls.Client or tls.Server, on nc, which is read through sock.
-func newTunnel(nc net.Conn, sock *reader, side func(net.Conn, *tls.Config) *tls.Conn, cfg *tls.Config) *tunnel {
-	t := &tunnel{below: records{Conn: nc, in: sock}}
-	t.conn = side(&t.below, cfg)
-	return t
-}
-
-func (t *tunnel) handshake() error {
-	t.below.handshaking = true
-	defer func() { t.below.handshaking = false }()
-	return t.conn.Handshake()
+// handshake makes the handshake of the calling or the called side. It changes cfg.
+func (t *tunnel) handshake(calling bool, cfg *tls.Config) error {
+	side, own := tls.Server, &keyLog{label: "SERVER_TRAFFIC_SECRET_0"}
+	if calling {
+		side, own.label = tls.Client, "CLIENT_TRAFFIC_SECRET_0"
+	}
+	cfg.KeyLogWriter = own
+	t.conn, t.below.handshaking = side(&t.below, cfg), true
+	err := t.conn.Handshake()
+	if t.below.handshaking = false; err == nil {
+		t.out, err = newSealer(t.conn.ConnectionState().CipherSuite, own.secret)
+	}
+	return err
 }
 
 // Read waits for one record, and goes on with those that came with it: frames that arrive together are served together.
@@ -77,27 +80,9 @@ func (t *tunnel) writeAll(iov [][]byte, bytes int) (written int64, err error) {
 }
 
 // seal encrypts the first bytes of iov, which it changes, and returns the rest. The records are in a buffer of the
-// pool, and all but the last are full. They must be the next bytes that are written to the socket.
+// pool, and must be the next bytes that are written to the socket.
 func (t *tunnel) seal(iov [][]byte, bytes int) (sealed []byte, rest [][]byte, err error) {
-	t.below.swap(buffer.Get(bytes + (bytes/recordPayload+1)*recordOverhead)[:0])
-	var joined []byte // for a record of several pieces
-	for bytes > 0 && err == nil {
-		n := min(bytes, recordPayload)
-		payload := iov[0]
-		if len(payload) < n {
-			if joined == nil {
-				joined = buffer.Get(n)
-			}
-			payload = joined[:0]
-			for i := 0; len(payload) < n; i++ {
-				payload = append(payload, iov[i][:min(len(iov[i]), n-len(payload))]...)
-			}
-		}
-		_, err = t.conn.Write(payload[:n])
-		iov, bytes = advance(iov, n), bytes-n
-	}
-	buffer.Put(joined)
-	return t.below.swap(nil), iov, err
+	return t.out.append(buffer.Get(sealedSize(bytes))[:0], iov, bytes)
 }
 
 // records is the connection that crypto/tls sees.
@@ -108,9 +93,6 @@ type records struct {
 	in   *reader
 	left int   // bytes of the current record that TLS has not read
 	err  error // of reading
-
-	mu  sync.Mutex // TLS also writes from within Read: alerts
-	out []byte     // gathers what is written; nil outside of seal
 }
 
 // Read never goes beyond the end of a record: plain frames may follow it.
@@ -140,24 +122,11 @@ func (r *records) holds() bool {
 func recordSize(header []byte) int { return recordHeader + int(binary.BigEndian.Uint16(header[3:])) }
 
 // Write refuses what TLS sends of its own accord after the handshake, which ends the connection. That is an alert,
-// when it is at its end anyway, or the answer to a request for new keys, which no Varve sends.
+// when it is at its end anyway, or the answer to a request for new keys, which no Varve sends. Neither may leave:
+// the sealer has used its nonce.
 func (r *records) Write(p []byte) (int, error) {
 	if r.handshaking {
 		return r.Conn.Write(p)
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.out == nil {
-		return 0, errors.New("a TLS record outside of the frames")
-	}
-	r.out = append(r.out, p...)
-	return len(p), nil
-}
-
-// swap replaces the buffer that gathers.
-func (r *records) swap(out []byte) []byte {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	out, r.out = r.out, out
-	return out
+	return 0, errors.New("a TLS record outside of the frames")
 }
