@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -115,12 +116,15 @@ func (k kernel) mediumOf(dir string, depth int) (m engine.Medium, why string) {
 	return engine.HDD, name + " is rotational"
 }
 
+// virtualBus matches the path in /sys of a disk behind a controller of virtio, Hyper-V or Xen, whatever its vendor.
+var virtualBus = regexp.MustCompile(`/(virtio\d+|VMBUS:\d+|MSFT1000:\d+|vscsi-\d+)/`)
+
 // virtual reports whether a hypervisor or a network serves the device. Few of those are hard disks, and a measurement
 // would find the host's cache and its other guests, with another result at each start.
 func virtual(dir string) bool {
 	driver, _ := os.Readlink(filepath.Join(dir, "device/driver"))
 	name := filepath.Base(dir)
-	return slices.Contains([]string{"virtio_blk", "vbd"}, filepath.Base(driver)) ||
+	return slices.Contains([]string{"virtio_blk", "vbd"}, filepath.Base(driver)) || virtualBus.MatchString(dir) ||
 		slices.Contains([]string{"QEMU", "VMware", "Msft", "Google", "VBOX"}, attribute(dir, "device/vendor")) ||
 		strings.HasPrefix(attribute(dir, "device/model"), "QEMU") || strings.HasPrefix(attribute(dir, "device/model"), "VBOX") ||
 		strings.HasPrefix(name, "rbd") || strings.HasPrefix(name, "nbd")

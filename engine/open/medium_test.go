@@ -23,6 +23,7 @@ func TestMediumFromKernel(t *testing.T) {
 		"vda/vda1": "partition=1", "md0": "queue/rotational=0 slaves/a=->../../sda/sda1 slaves/b=->../../nvme0n1",
 		"dm-0": "queue/rotational=0 slaves/md0=->../../md0", "dm-1": "queue/rotational=1 slaves/vda1=->../../vda/vda1",
 		"loop0": "queue/rotational=1 loop/backing_file=/dev/vda1", "loop1": "queue/rotational=1 loop/backing_file=/fuse/image",
+		"virtio2/host0/block/sdc": "queue/rotational=1 device/vendor=NUTANIX", "VMBUS:01/host0/block/sdd": "queue/rotational=1",
 		"loop2": "queue/rotational=1 loop/backing_file=/dev/loop2",
 	} {
 		base := filepath.Base(name)
@@ -52,7 +53,7 @@ func TestMediumFromKernel(t *testing.T) {
 	}}
 	for want, paths := range map[engine.Medium]string{
 		engine.HDD: "/dev/sda /dev/sda1 /dev/md0 /dev/dm-0 /dev/loop1 /dev/loop2 /btrfs/x",
-		engine.SSD: "/dev/nvme0n1 /dev/sdb /dev/vda1 /dev/dm-1 /dev/loop0 /btrfs/tmp /fuse/image",
+		engine.SSD: "/dev/nvme0n1 /dev/sdb /dev/sdc /dev/sdd /dev/vda1 /dev/dm-1 /dev/loop0 /btrfs/tmp /fuse/image",
 	} {
 		for path := range strings.FieldsSeq(paths) {
 			if m, why := k.mediumAt(path, 0); m != want || why == "" {
