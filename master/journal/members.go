@@ -378,6 +378,9 @@ const promoteLag = 1000
 
 // promote makes a voter of a learner that has caught up.
 func (l *Log) promote(peers []Peer) {
+	if l.dropsChanges() {
+		return
+	}
 	for _, p := range peers {
 		if k, ok := l.identity.Find(p.ID); ok && k.Learner && p.Learner && p.Active && p.Match > 0 && p.Lag < promoteLag && l.changing+changeTicks < l.ticks {
 			k.Learner = false

@@ -76,7 +76,7 @@ func TestMembershipGrows(t *testing.T) {
 }
 
 // A change is not lost when it is asked for before the reader of Committed has taken the change before it, or what a
-// new leader has of earlier terms.
+// new leader has of earlier terms. Nor is a promotion.
 func TestChangeAwaitsReader(t *testing.T) {
 	cfg := config("")
 	cfg.ID, cfg.Peers, cfg.Transport, cfg.Files, cfg.FileSize = 1, []uint64{1}, new(outbox), disk.New(1), 64*page
@@ -119,5 +119,17 @@ func TestChangeAwaitsReader(t *testing.T) {
 	work()
 	l.Campaign()
 	add(7)
+	caughtUp := []Peer{{ID: 7, Learner: true, Active: true, Match: 1}}
+	l.ticks += 2 * changeTicks
+	l.promote(caughtUp)
+	work()
+	_, err = l.Take()
+	must(err)
+	work()
+	l.promote(caughtUp)
+	work()
+	if k, _ := l.identity.Find(7); k.Learner {
+		t.Error("the promotion is lost")
+	}
 	must(l.End())
 }
