@@ -119,6 +119,10 @@ func (p *parser) partTerms() (data, parity *expr) {
 	if p.atMode() || !p.take(":", ",", ";") && p.atEnding() {
 		return data, data
 	}
+	if !p.words && p.take("2") { // MooseFS lists two equal expressions as one with a count
+		data = p.or()
+		return data, data
+	}
 	data = p.or()
 	if parity = data; p.take(",", ";") {
 		parity = p.or()

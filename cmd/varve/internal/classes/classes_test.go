@@ -138,6 +138,7 @@ func TestListingsComeBack(t *testing.T) {
 	for _, spec := range []wire.ClassSpec{
 		{Keep: "2ssd apart=rack", ArchiveAfter: 86400},
 		{Keep: "A,B", Archive: "C"},
+		{Keep: "A,B", Archive: "C", ArchiveAfter: never},
 		{
 			Write: "ssd", Keep: "ssd,hdd&~old mode=strict", Archive: "2hdd apart=east,west", Trash: "1", Mode: "loose",
 			AdminOnly: true, ArchiveAfter: 90061, ArchiveBy: "ctime,atime", ArchiveMinSize: 5, Reversible: true, TrashMin: 90000,
@@ -150,6 +151,20 @@ func TestListingsComeBack(t *testing.T) {
 			if want := []Entry{{Name: "x", Update: updateTo(spec)}}; err != nil || !reflect.DeepEqual(got, want) {
 				t.Errorf("%s\nis %s (%v)", text, asJSON(t, got), err)
 			}
+		}
+	}
+}
+
+// To MooseFS no delay means never, and only the mode F at once.
+func TestImportedArchiveDelay(t *testing.T) {
+	for fields, after := range map[string]uint32{
+		"arch_mode: M": never, "arch_mode: MR ; arch_delay: 0": never, "arch_mode: P": never, "arch_mode: F": 0,
+		"arch_mode: F ; arch_delay: 2h": 0, "arch_delay: 2": 7200,
+	} {
+		got, err := parseEntries("name: x\nkeep_labels: 2*\narch_labels: @8+2,2B ; " + fields)
+		want := []Entry{{Name: "x", Update: updateTo(wire.ClassSpec{Keep: "2", Archive: "ec(8,2):B", ArchiveAfter: after})}}
+		if err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: %s (%v)", fields, asJSON(t, got), err)
 		}
 	}
 }

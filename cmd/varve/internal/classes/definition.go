@@ -26,7 +26,8 @@ func (d *definition) addFlags(f *pflag.FlagSet) {
 	f.FuncP("trash", "T", "the `rule` for files in the trash; -: that of archive or keep", Into(&d.Trash, Text))
 	f.Func("mode", "the `mode` when the right chunkservers are full or absent: standard takes others, loose does so "+
 		"even if they are only busy, strict never does", Into(&d.Mode, Mode))
-	f.Func("archive-after", "archive files of this `age`, such as 30d (a new class: 1d)", Into(&d.ArchiveAfter, age))
+	f.Func("archive-after", "archive files of this `age`, such as 30d (a new class: 1d); never: only by hand",
+		Into(&d.ArchiveAfter, archiveAge))
 	f.Func("archive-by", "the `times` by which a file ages, of mtime (a new class), ctime, atime; the latest counts",
 		Into(&d.ArchiveBy, fileTimes))
 	f.Func("archive-min-size", "do not archive shorter files than this `size`", Into(&d.ArchiveMinSize, Size))
@@ -151,6 +152,16 @@ func age(text string) (uint32, error) {
 	return Seconds(time.Second)(text)
 }
 
+// never is the ArchiveAfter of a class that archives only by hand. It is 136 years, which masters of all versions take.
+const never uint32 = math.MaxUint32
+
+func archiveAge(text string) (uint32, error) {
+	if strings.EqualFold(text, "never") {
+		return never, nil
+	}
+	return age(text)
+}
+
 // fileTimes reads a list of the times that a file has.
 func fileTimes(text string) (string, error) {
 	times := strings.Fields(strings.ToLower(strings.ReplaceAll(text, ",", " ")))
@@ -164,8 +175,23 @@ func fileTimes(text string) (string, error) {
 	return strings.Join(times, ","), nil
 }
 
-// ArchiveMode applies MooseFS's letters for the way of archiving. It must be called after ArchiveAfter is set.
-func ArchiveMode(u *wire.ClassUpdate, letters string) error {
+// Archiving applies MooseFS's delay in seconds and its letters for the way of archiving; nil: not given. There a delay
+// of 0 means that age neither archives a file nor brings it back, and only the mode F means at once.
+func Archiving(u *wire.ClassUpdate, delay *uint32, letters *string) (err error) {
+	byHand := delay != nil && *delay == 0
+	if u.ArchiveAfter = delay; byHand {
+		u.ArchiveAfter = new(never)
+	}
+	if letters != nil {
+		err = archiveMode(u, *letters)
+	}
+	if byHand {
+		u.Reversible = new(false)
+	}
+	return err
+}
+
+func archiveMode(u *wire.ClassUpdate, letters string) error {
 	upper := strings.ToUpper(strings.NewReplacer(",", "", " ", "").Replace(letters))
 	switch upper {
 	case "F":

@@ -148,6 +148,8 @@ func note(c *wire.ClassInfo, state string) string {
 		return "with a trash time from " + Delay(c.TrashMin)
 	case state != wire.StateArchive:
 		return "-"
+	case c.ArchiveAfter == never && !c.Reversible:
+		return "by hand"
 	}
 	text := "at once"
 	if c.ArchiveAfter > 0 {

@@ -36,8 +36,8 @@ func Line3(c *wire.ClassSpec) string {
 	line := fmt.Sprintf("%s ; admin_only: %s ; mode: %s ; create_labels: %s ; keep_labels: %s",
 		copies, UpperYesOrNo(c.AdminOnly), ModeOf(c).MooseFS(), write.MooseFS3(), keep.MooseFS3())
 	if archive != nil {
-		line += " ; arch_labels: " + archive.MooseFS3() + " ; arch_delay: " + Delay(c.ArchiveAfter) + minSize(c)
-		if mode := archiveLetters(c); mode != "M" && mode != "F" {
+		line += " ; arch_labels: " + archive.MooseFS3() + " ; arch_delay: " + ArchiveDelay(c) + minSize(c)
+		if mode := archiveLetters(c); mode != "M" {
 			line += " ; arch_mode: " + mode
 		}
 	}
@@ -55,7 +55,7 @@ func Block4(number uint8, name string, c *wire.ClassSpec) string {
 		write = Rule(c.Write).MooseFS()
 	}
 	if c.Archive != "" {
-		if archive = Rule(c.Archive).MooseFS(); c.ArchiveAfter > 0 {
+		if archive = Rule(c.Archive).MooseFS(); c.ArchiveAfter > 0 && c.ArchiveAfter != never {
 			archive += " ; arch_delay: " + Delay(c.ArchiveAfter)
 		}
 		archive += minSize(c)
@@ -95,6 +95,14 @@ func Delay(seconds uint32) string {
 	return fmt.Sprintf("%dd %dh", days, hours)
 }
 
+// ArchiveDelay writes the delay of a class as MooseFS does, to which 0 means never.
+func ArchiveDelay(c *wire.ClassSpec) string {
+	if c.ArchiveAfter == never {
+		return Delay(0)
+	}
+	return Delay(c.ArchiveAfter)
+}
+
 func minSize(c *wire.ClassSpec) string {
 	if c.ArchiveMinSize == 0 {
 		return ""
@@ -102,7 +110,7 @@ func minSize(c *wire.ClassSpec) string {
 	return fmt.Sprint(" ; arch_min_size: ", c.ArchiveMinSize)
 }
 
-// archiveLetters is the reverse of ArchiveMode.
+// archiveLetters is the reverse of archiveMode.
 func archiveLetters(c *wire.ClassSpec) string {
 	if c.Archive != "" && c.ArchiveAfter == 0 {
 		return "F"
@@ -177,7 +185,7 @@ func parseListing(text string) ([]Entry, error) {
 // read interprets the fields of a class.
 func (e *Entry) read(fields [][2]string) error {
 	var u wire.ClassUpdate
-	var archiveMode *string
+	var letters *string
 	labels := func(text string) (string, error) {
 		if strings.HasPrefix(text, "not defined") {
 			return "-", nil
@@ -188,7 +196,7 @@ func (e *Entry) read(fields [][2]string) error {
 		"admin_only": Into(&u.AdminOnly, YesOrNo), "mode": Into(&u.Mode, Mode), "labels_mode": Into(&u.Mode, Mode),
 		"create_labels": Into(&u.Write, labels), "keep_labels": Into(&u.Keep, labels),
 		"arch_labels": Into(&u.Archive, labels), "trash_labels": Into(&u.Trash, labels),
-		"arch_mode": Into(&archiveMode, Text), "arch_min_size": Into(&u.ArchiveMinSize, Size),
+		"arch_mode": Into(&letters, Text), "arch_min_size": Into(&u.ArchiveMinSize, Size),
 		"arch_delay": Into(&u.ArchiveAfter, Seconds(time.Hour)), "min_trashretention": Into(&u.TrashMin, Seconds(time.Hour)),
 	}
 	for _, field := range fields {
@@ -214,13 +222,13 @@ func (e *Entry) read(fields [][2]string) error {
 	if err := ParseRules(&u, class.ParseMooseFS); err != nil {
 		return err
 	}
-	if err := ArchiveMode(&u, valueOr(archiveMode, "M")); err != nil {
+	if err := Archiving(&u, new(valueOr(u.ArchiveAfter, 0)), new(valueOr(letters, "M"))); err != nil {
 		return err
 	}
 	spec := wire.ClassSpec{
 		Write: valueOr(u.Write, ""), Keep: *u.Keep, Archive: valueOr(u.Archive, ""), Trash: valueOr(u.Trash, ""),
 		Mode: valueOr(u.Mode, ""), AdminOnly: valueOr(u.AdminOnly, false), TrashMin: valueOr(u.TrashMin, 0),
-		ArchiveAfter: valueOr(u.ArchiveAfter, 0), ArchiveBy: *u.ArchiveBy, Reversible: *u.Reversible,
+		ArchiveAfter: *u.ArchiveAfter, ArchiveBy: *u.ArchiveBy, Reversible: *u.Reversible,
 		ArchiveMinSize: valueOr(u.ArchiveMinSize, 0),
 	}
 	if spec.Write == spec.Keep { // MooseFS 3 prints it in any case

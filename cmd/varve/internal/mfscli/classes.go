@@ -101,7 +101,7 @@ func (v *view) classes(*options) ([]table, error) {
 		}
 		delay := "-"
 		if c.Archive != "" {
-			delay = classes.Delay(c.ArchiveAfter)
+			delay = classes.ArchiveDelay(&c.ClassSpec)
 		}
 		t.add(append(row, delay)...)
 	}

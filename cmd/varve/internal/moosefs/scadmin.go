@@ -155,14 +155,12 @@ func (a *classAdmin) readDefinition() error {
 		if err != nil {
 			return fmt.Errorf("option '-d': %w", err)
 		}
-		if u.ArchiveAfter = &seconds; a.version3 && seconds == 0 { // there it means never
+		if u.ArchiveAfter = &seconds; a.version3 && seconds == 0 { // there it takes the rule away
 			u.Archive, u.ArchiveAfter = new("-"), nil
 		}
 	}
-	if a.archiveMode != nil {
-		if err := classes.ArchiveMode(u, *a.archiveMode); err != nil {
-			return err
-		}
+	if err := classes.Archiving(u, u.ArchiveAfter, a.archiveMode); err != nil {
+		return err
 	}
 	return classes.ParseRules(u, parseLabels)
 }
