@@ -15,9 +15,6 @@ import (
 // enrolTime bounds one attempt. The master may have to wait for a mount that has changed a directory on the path.
 const enrolTime = 2 * connectTime
 
-// mostMasters bounds the addresses that an Applicant takes from masters that it has no reason to trust.
-const mostMasters = 32
-
 // Applicant is a mount that comes in under the exports, with a key that it has made up.
 type Applicant struct {
 	Request  wire.Enrol        // without the password
@@ -41,11 +38,7 @@ func (a *Applicant) Enrol(ctx context.Context, masters []string, cfg link.Config
 				return f, err
 			}
 			errs = append(errs, err)
-			for _, addr := range named {
-				if !slices.Contains(masters, addr) && len(masters) < mostMasters {
-					masters = append(masters, addr)
-				}
-			}
+			masters = withMasters(masters, named)
 		}
 		err := errors.Join(errs...)
 		if ctx.Err() == nil {

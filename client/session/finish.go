@@ -34,18 +34,21 @@ var (
 // expires. refused hears of each change that the master does not make.
 func Finish(ctx context.Context, cfg Config, left Left, refused func(wire.Message, error)) error {
 	for wait := backoffMin; ; wait = min(2*wait, backoffMax) {
-		err := tryEach(cfg.Masters, func(addr string) (bool, error) {
+		err := tryEach(cfg.Masters, func(addr string) (named []string, _ error) {
 			dial, _ := cfg.linkConfig()
 			dial.Peer = left.Cluster
 			conn, err := link.Dial(ctx, "tcp", addr, dial, link.HandlerFunc(ignore))
 			if status.CodeOf(err) == status.WrongPeer {
-				return false, ErrForeign
+				return nil, ErrForeign
 			}
 			if err != nil {
-				return false, err
+				return nil, err
 			}
 			defer conn.Close()
-			return true, finishOn(ctx, cfg, conn, &left, refused)
+			if err = finishOn(ctx, cfg, conn, &left, refused); err != nil {
+				named = append(namedBy(ctx, conn), addr)
+			}
+			return named, err
 		})
 		if err == nil || hopeless(err) || !sleep(ctx, wait) {
 			return err

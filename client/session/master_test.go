@@ -27,6 +27,8 @@ type fakeMaster struct {
 	whos    int
 	closing bool // pings are refused
 	refused int  // so many
+	standby bool
+	others  []string // the masters that it names
 }
 
 func startMaster(t *testing.T, addr string, session uint64) *fakeMaster {
@@ -59,10 +61,7 @@ func (m *fakeMaster) asks() int {
 func (m *fakeMaster) serve(_ *link.Conn, r *link.Request) {
 	switch r.Kind {
 	case wire.KindWho:
-		m.mu.Lock()
-		m.whos++
-		m.mu.Unlock()
-		r.Reply(&wire.WhoReply{Leads: true, Epoch: 1}, nil, nil)
+		m.who(r)
 	case wire.KindClock:
 		r.Reply(&wire.Clock{Time: time.Now().UnixNano()}, nil, nil)
 	case wire.KindKnowsNotes:
@@ -76,6 +75,18 @@ func (m *fakeMaster) serve(_ *link.Conn, r *link.Request) {
 		return
 	}
 	r.Free()
+}
+
+func (m *fakeMaster) who(r *link.Request) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var who wire.Who
+	if r.Decode(&who) == nil && who.WaitMillis > 0 { // a scout asks
+		if m.whos++; m.standby {
+			return
+		}
+	}
+	r.Reply(&wire.WhoReply{Leads: !m.standby, Epoch: 1, Masters: m.others}, nil, nil)
 }
 
 func (m *fakeMaster) ping(r *link.Request) {
@@ -97,6 +108,10 @@ func (m *fakeMaster) open(r *link.Request) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.standby {
+		r.Fail(status.Again)
+		return
+	}
 	if open.Session != 0 && open.Session != m.session {
 		r.Fail(status.Errorf(status.Stale, "session %d", open.Session))
 		return

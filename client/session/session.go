@@ -350,6 +350,7 @@ func (s *Session) renew(conn *link.Conn, lease time.Duration) {
 		}
 	})
 	s.askTime(conn, func() {})
+	s.askMasters(conn)
 	if s.cfg.Tell != nil {
 		s.cfg.Tell(conn)
 	}
@@ -383,27 +384,30 @@ func (s *Session) TLSOnly() bool { return s.tlsOnly.Load() }
 
 // connect tries every master once, for the first session.
 func (s *Session) connect(ctx context.Context) (conn *link.Conn, addr string, err error) {
-	err = tryEach(s.cfg.Masters, func(at string) (reached bool, err error) {
+	err = tryEach(s.cfg.Masters, func(at string) (named []string, err error) {
 		if conn, err = s.dial(ctx, at); err != nil {
-			return false, err
+			return nil, err
 		}
 		if addr, err = at, s.openOn(ctx, conn); err != nil {
+			named = append(namedBy(ctx, conn), at)
 			part(conn)
 		}
-		return true, err
+		return named, err
 	})
 	return conn, addr, err
 }
 
-// tryEach tries one master after the other, until one agrees or refuses for good. A wrong key counts only if no master
-// was reached with it: one of them may have been left behind by a change of the cluster key.
-func tryEach(masters []string, try func(addr string) (reached bool, err error)) error {
+// tryEach tries one master after the other, until one agrees or refuses for good. For a master that was reached and
+// has refused, try names it and those that it knows: they are tried, too. A wrong key counts only if no master was
+// reached with it: one of them may have been left behind by a change of the cluster key.
+func tryEach(masters []string, try func(addr string) (named []string, err error)) error {
 	var errs []error
 	var wrongKey error
 	rightKey := false
-	for _, addr := range masters {
-		reached, err := try(addr)
-		switch rightKey = rightKey || reached; {
+	for i := 0; i < len(masters); i++ {
+		named, err := try(masters[i])
+		masters = withMasters(masters, named)
+		switch rightKey = rightKey || len(named) > 0; {
 		case status.CodeOf(err) == status.BadKey:
 			wrongKey = err
 		case err == nil || hopeless(err):

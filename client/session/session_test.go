@@ -21,8 +21,11 @@ func TestTryEach(t *testing.T) {
 		{[]string{"other", "down"}, status.BadKey},
 		{[]string{"other", "refuses", "leader"}, status.Access},
 	} {
-		err := tryEach(c.masters, func(addr string) (bool, error) {
-			return addr != "down" && addr != "other", answers[addr]
+		err := tryEach(c.masters, func(addr string) (named []string, _ error) {
+			if addr != "down" && addr != "other" {
+				named = []string{addr}
+			}
+			return named, answers[addr]
 		})
 		if status.CodeOf(err) != c.want {
 			t.Errorf("%v: %v", c.masters, err)
