@@ -73,7 +73,8 @@ func await(ctx context.Context, done <-chan answer, limit time.Duration) (answer
 	return answer{}, false
 }
 
-// CheckPath finds out whether packets of full size reach a server and come back. It returns 0 and nil if they do.
+// CheckPath finds out whether packets of full size reach a server and come back. It returns 0 and nil if they do,
+// or if the server is too busy to tell.
 func CheckPath(ctx context.Context, cfg link.Config, to wire.Replica) (wire.FaultKind, error) {
 	c, err := dial(ctx, cfg, to)
 	if err != nil {
@@ -89,17 +90,20 @@ func CheckPath(ctx context.Context, cfg link.Config, to wire.Replica) (wire.Faul
 		if _, ok := await(ctx, done, lossAfter); ok {
 			continue // also with an error: older versions refuse a probe when they have got all of it
 		}
-		// It may be either host that is busy. That is ruled out when a handshake, which has small packets only and
-		// is more work, overtakes the probe by far.
+		// It may be either host that is busy. That is ruled out when a handshake and an empty probe, which have
+		// small packets only and are more work, overtake the probe by far. A busy server may still make handshakes.
 		began := time.Now()
 		other, err := dial(ctx, cfg, to)
 		if err != nil {
 			return unreached(err)
 		}
-		other.Close()
+		_, answers := await(ctx, ask(other, &wire.Probe{}, 0), dialLimit)
+		if hangUp(other); !answers {
+			return 0, nil
+		}
 		took := time.Since(began)
 		if _, ok := await(ctx, done, lossAfter/2+slowFactor*took); !ok {
-			return way.fault, status.Errorf(status.Timeout, "large packets %s %s are lost, while small ones make a handshake in %v; "+
+			return way.fault, status.Errorf(status.Timeout, "large packets %s %s are lost, while small ones are answered in %v; "+
 				"compare the MTU of both hosts and of the switches between them", way.text, to.Addr, took.Round(10*time.Microsecond))
 		}
 	}
