@@ -303,7 +303,7 @@ func (d *fileData) regain() {
 	case gone(err):
 		n.bury()
 	case forbidden(err): // it was made immutable meanwhile, or the rule of the credential has changed
-		d.RegainedW(reply.Attr.Size, reply.Attr.Mtime, false)
+		d.DeniedW(err)
 		n.known = false // a reader may have kept the size and time of what is given up
 	case err != nil:
 		c.log.Info("waiting for the capability to write", "inode", uint64(n.ino), "err", err)

@@ -104,15 +104,27 @@ func (f *File) RegainedW(size uint64, mtime int64, there bool) (kept bool) {
 	case !there:
 		why = "the master took this mount for dead before it had written to a new chunk"
 	}
+	if f.unstrand(why); why != "" {
+		f.knows(size, mtime)
+	}
+	return why == ""
+}
+
+// DeniedW gives stranded data up, since the master will not grant W again.
+func (f *File) DeniedW(refusal error) {
+	f.unstrand("it went to the trash, or became read-only, while this mount was cut off (" + refusal.Error() + ")")
+	f.knows(0, 0) // until they are learned
+}
+
+// unstrand has stranded data written, or gives it up if there is a reason.
+func (f *File) unstrand(why string) {
 	f.stranded, f.blind, f.unlocked = false, false, false
 	f.say(Wake)
 	if why != "" {
 		f.forfeit(why)
-		f.knows(size, mtime)
 	}
 	f.resume() // the background leaves it alone while it is claimed
 	f.left, f.found = nil, nil
-	return why == ""
 }
 
 // forfeit gives up all that the master does not know of the file.

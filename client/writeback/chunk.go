@@ -358,9 +358,7 @@ func (w *Chunk) Granted(now int64, s *Step, chunks []wire.ChunkLoc, err error) {
 		f.say(Bury)
 		return
 	case status.NoLease:
-		if w.recovery.since == 0 {
-			w.recovery.since = now
-		} else if now-w.recovery.since > noLeaseFor {
+		if w.recovery.denied++; w.recovery.denied > maxDenied {
 			w.giveUp(err)
 			return
 		}

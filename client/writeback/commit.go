@@ -139,6 +139,7 @@ func (f *File) Committed(now int64, m *wire.CommitFile, err error) {
 	if code == status.NoLease { // W is not ours in the master's eyes, or the inode is no more: RegainedW finds out
 		f.news = size
 		f.LostW()
+		f.found = append(f.found, wire.Note{Size: m.Size, Mtime: m.Mtime}) // its session may have ended behind it
 	}
 }
 

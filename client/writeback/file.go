@@ -100,7 +100,7 @@ type File struct {
 	forgot   map[uint32]chunk.ID  // by index: the fresh chunk whose use was forgotten under an open lease: see forgetUse
 	losses   int                  // how often W was lost
 	left     map[uint32]leftChunk // chunks of lost leases that hold the only bytes of what is not committed
-	found    []wire.Note          // under lost leases: the master may have taken one of them for true
+	found    []wire.Note          // under lost leases, or of a Commit: the master may have taken one of them for true
 	wish     wish
 
 	err  error // the last failure of a write

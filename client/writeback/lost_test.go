@@ -274,3 +274,35 @@ func TestCutChunkIsNotMissed(t *testing.T) {
 		t.Errorf("chunks %v are looked for", f.Left())
 	}
 }
+
+// TestLeaseDeniedAfterAnOutage: the time without a network does not count against a chunk whose lease is then denied.
+func TestLeaseDeniedAfterAnOutage(t *testing.T) {
+	f, w := leased(100)
+	f.Flush()
+	sent := sendNext(t, w, &conn{}, &conn{})
+	w.Answered(1, sent.Extents[0], sent.Round, 1, status.Timeout)
+	w.Answered(1, sent.Extents[0], sent.Round, 2, status.Timeout)
+	w.Next(1)
+	w.askAnew()
+	ask := w.Next(2)
+	w.Granted(3600e9, &ask, nil, status.NoLease)
+	if err, _ := f.Failure(); err != nil || !f.RegainedW(0, 0, true) || f.Durable(f.Stamp()) {
+		t.Errorf("the data is given up: %v", err)
+	}
+}
+
+// TestCommitWithoutAnswer: what a Commit has told before its session ended is not another mount's change.
+func TestCommitWithoutAnswer(t *testing.T) {
+	for mtime, own := range map[int64]bool{9: true, 10: false} {
+		f := fileForTest()
+		f.Changed(1, true)
+		f.Claim()
+		m := &wire.CommitFile{Size: 9, Mtime: 9}
+		f.Compose(2, CommitNews, false, m)
+		f.Committed(3, m, status.NoLease)
+		f.Unclaim()
+		if f.LostW(); f.RegainedW(9, mtime, true) != own {
+			t.Errorf("with the time %d the data is kept: %v", mtime, !own)
+		}
+	}
+}

@@ -24,8 +24,9 @@ const (
 	// GoneFor is how long a chunk is looked for whose chunkservers were never
 	// reached from here, although the master has them, in nanoseconds.
 	GoneFor = layout.GoneFor
-	// noLeaseFor bounds how long a client and a master differ about capability W.
-	noLeaseFor = 10e9
+	// maxDenied bounds how often in a row a master denies a lease for lack of the W that it has just granted. It is no
+	// time, since the network may be down for any part of that.
+	maxDenied = 500
 )
 
 // stage is how far the recovery of a chunk's replicas is.
@@ -50,6 +51,7 @@ type recovery struct {
 
 	// In a row, without a success:
 	tries   int
+	denied  int           // leases, for lack of W
 	since   int64         // 0: all is well
 	doubted chunk.Version // the lease was asked for anew because no replica took this version
 
@@ -63,7 +65,7 @@ type recovery struct {
 // calm forgets the failures of a round.
 func (r *recovery) calm() { r.broken, r.failed, r.stage, r.raised = nil, nil, watching, false }
 
-func (r *recovery) succeeded() { r.tries, r.since, r.doubted = 0, 0, 0 }
+func (r *recovery) succeeded() { r.tries, r.denied, r.since, r.doubted = 0, 0, 0, 0 }
 
 // recover is Next for a chunk of which some replicas may lack what was sent, while nothing is
 // in flight and the lease is held. Rest: there is nothing to be sent again.

@@ -101,7 +101,7 @@ func (f *File) Light() bool {
 	if f.stranded || f.errs > 0 || len(f.chunks) != 1 {
 		return false
 	}
-	if w := f.chunks[0]; w.unsound() || w.recovery.tries > 0 || w.recovery.since != 0 || w.flying > 0 {
+	if w := f.chunks[0]; w.unsound() || w.recovery.tries > 0 || w.recovery.denied > 0 || w.flying > 0 {
 		return false
 	}
 	bytes, _, weak := f.unwritten()

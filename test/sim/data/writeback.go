@@ -229,7 +229,7 @@ func (f *file) regain() {
 	case gone(err):
 		f.bury(err)
 	case forbidden(err):
-		f.data.RegainedW(0, 0, false)
+		f.data.DeniedW(err)
 		f.known = false
 	case err != nil:
 		w.Sleep(500 * seed.Ms)
