@@ -42,7 +42,8 @@ type Config struct {
 
 	// Intents is the file in which changes are noted that were answered before a
 	// master has logged them, so that the next process finishes them when this one
-	// is killed. Empty: every change waits for the master.
+	// is killed. While another process has the file, one with the suffix .1, .2 ... is used.
+	// Empty: every change waits for the master.
 	Intents string
 
 	// NoShort reads from chunkservers of the same host over the network, too, and not from

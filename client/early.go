@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
@@ -61,21 +60,11 @@ func (c *Client) openEarly(ctx context.Context) error {
 	if c.cfg.Intents == "" || c.cfg.ReadOnly {
 		return nil
 	}
-	log, err := openIntents(c.cfg.Intents)
-	if err != nil {
-		c.log.Warn("changes of names will wait for the master", "err", err)
-		return nil
-	}
-	switch err := c.resume(ctx, log); {
-	case errors.Is(err, errForeign):
-		log.close()
-		c.log.Error("changes of names will wait for the master", "intent log", c.cfg.Intents, "err", err)
-		return nil
-	case err != nil:
-		log.close()
+	log, err := c.takeIntents(ctx)
+	if log == nil {
 		return err
 	}
-	if err := c.identity.keepKey(); err != nil {
+	if err := c.identity.keepKey(log); err != nil {
 		log.close()
 		c.log.Warn("changes of names will wait for the master", "err", err)
 		return nil
@@ -93,7 +82,7 @@ func (e *early) close(clean bool) {
 	}
 	if clean {
 		e.file.Begin(0, "")
-		e.c.identity.dropKey()
+		e.c.identity.dropKey(e.file)
 	}
 	e.file.close()
 	e.file, e.queue.Log = nil, nil

@@ -341,17 +341,26 @@ func TestKilledMount(t *testing.T) {
 	}
 }
 
+// TestTwiceMounted: a mount beside an old one has an intent log of its own, and the next one finishes both.
 func TestTwiceMounted(t *testing.T) {
 	cl := startCluster(t, 1, false)
 	path := filepath.Join(t.TempDir(), "intents")
-	a := cl.connect(func(cfg *Config) { cfg.Intents = path })
-	b := cl.connect(func(cfg *Config) { cfg.Intents = path })
-	if !a.early.wanted() || b.early.wanted() {
-		t.Error("both have the intent log, or the first has not")
+	own := func(cfg *Config) { cfg.Intents = path }
+	a, b := cl.connect(own), cl.connect(own)
+	if !a.early.wanted() || !b.early.wanted() {
+		t.Fatal("one has no intent log")
 	}
-	create(t, b, "x").Close()
-	if _, err := a.Lookup(bg, a.Root(), "x"); err != nil {
-		t.Error(err)
+	dirA, dirB := alone(t, a, "a"), alone(t, b, "b")
+	cl.stopMaster()
+	namesA, namesB := changes(t, a, dirA), changes(t, b, dirB)
+	crash(a)
+	crash(b)
+	cl.startMaster()
+	next := cl.connect(own)
+	wantChanges(t, next, dirA, namesA)
+	wantChanges(t, next, dirB, namesB)
+	if third := cl.connect(own); third.early.file.file.Name() != path+".1" {
+		t.Errorf("%s is made although a finished log is free", third.early.file.file.Name())
 	}
 }
 

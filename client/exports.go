@@ -71,8 +71,8 @@ type leftBehind struct {
 func (l leftBehind) Reload() *auth.File { return l.file }
 
 // predecessor is the credential with which to finish the session in the intent log.
-func (id *identity) predecessor() session.Credential {
-	seed, err := os.ReadFile(id.c.cfg.Intents + keySuffix)
+func (id *identity) predecessor(log *intentFile) session.Credential {
+	seed, err := os.ReadFile(log.file.Name() + keySuffix)
 	if id.enrolled == nil || err != nil || len(seed) != ed25519.SeedSize {
 		return id
 	}
@@ -82,20 +82,20 @@ func (id *identity) predecessor() session.Credential {
 }
 
 // keepKey leaves an enrolled key to the next process, when the intent log has nothing of the last one. id may be nil.
-func (id *identity) keepKey() error {
+func (id *identity) keepKey(log *intentFile) error {
 	if id == nil || id.enrolled == nil {
 		return nil
 	}
 	seed := id.enrolled.file.Key.Seed()
-	return os.WriteFile(id.c.cfg.Intents+keySuffix, seed[:], 0o600)
+	return os.WriteFile(log.file.Name()+keySuffix, seed[:], 0o600)
 }
 
 // dropKey removes what keepKey has left. id may be nil.
-func (id *identity) dropKey() {
+func (id *identity) dropKey(log *intentFile) {
 	if id == nil || id.enrolled == nil {
 		return
 	}
-	if err := os.Remove(id.c.cfg.Intents + keySuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := os.Remove(log.file.Name() + keySuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
 		id.c.log.Warn("the key of the mount stays on the disk", "err", err)
 	}
 }

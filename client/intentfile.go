@@ -17,7 +17,7 @@ type intentFile struct {
 	mem  []byte
 }
 
-var errIntentsBusy = errors.New("another process has it: is this directory mounted twice?")
+var errIntentsBusy = errors.New("another process has it")
 
 // openIntents opens or makes an intent log and keeps other processes out.
 func openIntents(path string) (*intentFile, error) {

@@ -3,6 +3,8 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
+	"os"
 
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
@@ -14,6 +16,54 @@ import (
 // errForeign: what a killed process has left is for another cluster or credential.
 var errForeign = errors.New("it has changes of a killed process that was a mount of another cluster or credential: " +
 	"mount that one here once more, or remove the file")
+
+// mostIntentLogs bounds the intent logs of one mount point. It needs several when a container keeps an old mount alive.
+const mostIntentLogs = 64
+
+// takeIntents finishes all intent logs of the mount point that no process has, and returns the first of them, or a new
+// one. It returns nil without an error if the mount has to do without.
+func (c *Client) takeIntents(ctx context.Context) (own *intentFile, _ error) {
+	for i := range mostIntentLogs {
+		path := c.cfg.Intents
+		if i > 0 {
+			path = fmt.Sprintf("%s.%d", path, i)
+		}
+		_, missing := os.Stat(path)
+		if own != nil && missing != nil {
+			continue
+		}
+		log, err := openIntents(path)
+		if err != nil {
+			if !errors.Is(err, errIntentsBusy) {
+				c.log.Warn("an intent log cannot be used", "err", err)
+				if own == nil {
+					break // its directory is full or read-only
+				}
+			}
+			continue
+		}
+		switch err := c.resume(ctx, log); {
+		case errors.Is(err, errForeign):
+			c.log.Error("an intent log is left as it is", "intent log", path, "err", err)
+		case err != nil:
+			if log.close(); own != nil {
+				own.close()
+			}
+			return nil, err
+		case own == nil:
+			own = log
+			continue
+		default:
+			log.Begin(0, "")
+			c.identity.dropKey(log)
+		}
+		log.close()
+	}
+	if own == nil {
+		c.log.Warn("changes of names will wait for the master: there is no intent log to be had", "path", c.cfg.Intents)
+	}
+	return own, nil
+}
 
 // resume finishes what an earlier process at this mount point has left behind
 // when it was killed: see session.Finish.
@@ -28,7 +78,7 @@ func (c *Client) resume(ctx context.Context, log *intentFile) error {
 	left := session.Left{Cluster: log.Cluster(), Session: id, Held: heldBy(list), Changes: list}
 	cfg := c.sessionConfig()
 	if c.identity != nil {
-		cfg.Credential, left.OwnKey = c.identity.predecessor(), c.identity.enrolled != nil
+		cfg.Credential, left.OwnKey = c.identity.predecessor(log), c.identity.enrolled != nil
 	}
 	err = session.Finish(ctx, cfg, left, func(m wire.Message, err error) {
 		if status.CodeOf(err) == status.Stale || meta.Kinds[m.Kind()].Attrs && gone(err) {
