@@ -139,12 +139,8 @@ func reloadChunkd(server *chunkd.Server, old *conf.File, load func() (*conf.File
 	if err := keepsDisks(old, f); err != nil {
 		return err
 	}
-	before := old.Settings("chunkd")
-	for i, set := range f.Settings("chunkd") {
-		if !slices.Contains([]string{"dirs", "rack", "labels"}, set.Key) && set.String() != before[i].String() {
-			log.Warn("a changed setting takes effect at the next restart", "setting", "chunkd."+set.Key)
-		}
-	}
+	daemon.WarnOfChanges(log, old, f, "cluster")
+	daemon.WarnOfChanges(log, old, f, "chunkd", "dirs", "rack", "labels")
 	if err := server.Relabel(f.Chunkd.Rack, f.Chunkd.Labels); err != nil {
 		return err
 	}

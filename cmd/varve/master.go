@@ -46,6 +46,7 @@ func masterCommand() *cobra.Command {
 		if err := datadir.Check(f.Master.Dir); err != nil {
 			return fmt.Errorf("master.dir: %w", err)
 		}
+		answerHangups(c, f, s.Load)
 		return datadir.Explain(runMaster(c, f), f.Master.Dir)
 	})
 	return c

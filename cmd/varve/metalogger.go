@@ -35,6 +35,7 @@ func metaloggerCommand() *cobra.Command {
 		if err := datadir.Check(f.Metalog.Dir); err != nil {
 			return fmt.Errorf("metalogger.dir: %w", err)
 		}
+		answerHangups(c, f, s.Load)
 		return datadir.Explain(runMetalogger(c, f), f.Metalog.Dir)
 	})
 	return c

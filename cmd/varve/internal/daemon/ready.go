@@ -57,9 +57,10 @@ func NotifySystemd() error {
 	return nil
 }
 
-// Reporting wraps a command so that a waiting parent learns why it failed.
+// Reporting wraps a daemon's command so that a waiting parent learns why it failed, and that it outlives its terminal.
 func Reporting(run func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
+		OutliveTerminal()
 		err := run(c, args)
 		if err != nil {
 			NotifyParent("", err)

@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/admin"
+	"github.com/varvefs/varve/cmd/varve/internal/daemon"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/fuse"
@@ -46,7 +48,13 @@ func Command() *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			a.environ = childEnviron(os.Environ(), c.Flags().Changed)
-			return run(c.Context(), a)
+			ctx, stop := context.WithCancel(c.Context())
+			defer stop()
+			if !signal.Ignored(syscall.SIGHUP) { // as under nohup
+				daemon.OnHangup(ctx, stop)
+			}
+			daemon.OutliveTerminal()
+			return run(ctx, a)
 		},
 	}
 	c.Flags().StringVar(&a.dir, "dir", "", "directory for all state (required)")
