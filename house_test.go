@@ -85,6 +85,7 @@ var rooms = map[string][]string{
 	"perf":             {"..."},
 	"test":             {"..."},
 
+	healthChecks:        {"memory", "internal/units"},
 	stripes:             {"chunk"},
 	"internal/hdd":      {},
 	"engine/sim":        {"engine", "internal/hdd"},
@@ -140,6 +141,9 @@ const access = "internal/auth"
 
 // stripes is the arithmetic of erasure coding, which every room may use.
 const stripes = "internal/stripe"
+
+// healthChecks is where every room reports the outcome of its background work.
+const healthChecks = "internal/checks"
 
 // exportLines is likewise what all layers above its own speak of.
 const exportLines = "internal/exports"
@@ -201,7 +205,7 @@ func room(pkg string) (string, bool) {
 func allowed(from, to string) bool {
 	home, _ := room(from)
 	list := append(slices.Clone(rooms[home]), home+"/...")
-	if strings.HasSuffix(from, "_test") || to == losslessJSON || to == access || to == exportLines || to == stripes {
+	if strings.HasSuffix(from, "_test") || to == losslessJSON || to == access || to == exportLines || to == stripes || to == healthChecks {
 		return true
 	}
 	for _, a := range list {

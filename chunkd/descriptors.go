@@ -1,15 +1,14 @@
 package chunkd
 
 import (
-	"errors"
 	"log/slog"
 	"math"
-	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -25,12 +24,8 @@ type descriptors struct {
 func (d *descriptors) check(now time.Time, self chunk.Server, log *slog.Logger) []wire.Fault {
 	var limit unix.Rlimit
 	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) // only for the message
-	f, err := os.Open(os.DevNull)
-	if err == nil {
-		_ = f.Close()
-	}
-	switch {
-	case errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE):
+	switch err := checks.NoDescriptors(); {
+	case err != nil:
 		if d.failed.IsZero() {
 			log.Error("out of file descriptors: no connections are accepted and no files created; raise the limit of open files", "limit", limit.Cur, "err", err)
 		}

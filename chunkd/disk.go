@@ -13,6 +13,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/segment"
 	"github.com/varvefs/varve/status"
@@ -42,7 +43,8 @@ type disk struct {
 	origins    atomic.Int64       // about so many of its chunks are origins
 	audits     chan chan struct{} // see awaitAudit
 
-	owner owner
+	owner  owner
+	checks checks.Set
 
 	bad      atomic.Uint64 // damaged chunks found since start
 	failure  atomic.Pointer[string]

@@ -15,6 +15,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/internal/json"
 )
 
@@ -173,6 +174,7 @@ func (s *shelf) remember(coming ...*disk) {
 	disks := append(s.keepers(), coming...)
 	done, _ := onMost(disks, listWait, func(d *disk) error {
 		err := list.store(d.eng)
+		d.checks.Report(checks.DiskList, err)
 		if err != nil {
 			d.log.Warn("the list of this server's disks is not stored", "dir", d.path, "err", err)
 		}

@@ -134,7 +134,7 @@ func (d *disk) openStore(cfg *Config, server segment.Identity, disks int) error 
 	store, err := segment.Open(segment.Config{
 		Medium: medium, Buffers: cfg.diskBuffers(disks), IndexCache: cfg.firstShare(disks),
 		Disk: d.eng, Limit: cfg.Limit, Share: cfg.Share, Scrub: cfg.Scrub, SlowAfter: cfg.SlowAfter, SegmentSize: segmentSize(cfg), ContainerSegments: cfg.ContainerSegments,
-		Metrics: cfg.Metrics, Log: cfg.Log.With("dir", d.path), Create: create,
+		Metrics: cfg.Metrics, Log: cfg.Log.With("dir", d.path), Create: create, Checks: &d.checks,
 	})
 	if err != nil {
 		return datadir.Explain(err, d.path)

@@ -97,6 +97,7 @@ func (s *Server) serveOrder(a *agent, b *orderBook, c *link.Conn, r *link.Reques
 			h := &orderHost{fence: s.fence, s: s, agent: a, conn: c, ctx: b.ctx, disks: s.shelf.lookup.Load(), arrived: arrived}
 			reply, err = replica.Execute(h, o)
 			h.end()
+			reportOrder(&s.checks, r.Kind, reply, err)
 		}
 		if err != nil {
 			// The master asks every server of a lease, also about a chunk that its writer has never written.

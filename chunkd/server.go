@@ -13,6 +13,7 @@ import (
 
 	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/internal/replica"
 	"github.com/varvefs/varve/link"
@@ -23,6 +24,8 @@ import (
 
 // Server is a running chunkserver.
 type Server struct {
+	checks checks.Set
+
 	cfg      Config
 	log      *slog.Logger
 	met      *meters
@@ -112,6 +115,8 @@ func Start(cfg Config) (*Server, error) {
 	s.wg.Add(1)
 	go s.probe()
 	s.wg.Go(s.watchHealth)
+	s.wg.Go(func() { checks.Poll(s.ctx.Done(), func() { s.checks.Process(cfg.Keys) }) })
+	cfg.Metrics.RegisterMetricsWriter(checks.Metrics(s.failures))
 	if cfg.Rebalance > 0 {
 		s.wg.Go(s.rebalance)
 	}

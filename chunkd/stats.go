@@ -66,7 +66,7 @@ func (r *rates) beat() *wire.Beat {
 	sec := max(now.Sub(r.at).Seconds(), 1e-3)
 	per := func(new, old uint64) uint64 { return uint64(float64(new-old) / sec) }
 	b := &wire.Beat{
-		Disks: st.Disks, Errors: st.Errors, Queue: uint32(max(st.Queue, 0)),
+		Disks: st.Disks, Errors: st.Errors, Queue: uint32(max(st.Queue, 0)), Failures: r.s.failures(),
 		ReadBytes: per(st.ReadBytes, r.last.ReadBytes), WriteBytes: per(st.WriteBytes, r.last.WriteBytes),
 		ReadOps: per(st.Reads, r.last.Reads), WriteOps: per(st.Writes, r.last.Writes),
 	}

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/master/image"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/state"
@@ -167,6 +168,7 @@ func compact(dir string, log *journal.Log) error {
 // imageSaved takes note of a new image.
 func (l *loop) imageSaved(file image.File, err error, took time.Duration, asked []func(image.File, error)) {
 	l.images.active = false
+	l.published.checks.Report(checks.Image, err)
 	if err != nil {
 		l.slog.Error("no image of the tree could be written; the changelog grows until one can", "err", err)
 		l.images.index, l.images.pause = l.images.last.Index, l.now.Add(imageRetry)

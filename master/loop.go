@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/helm"
@@ -98,6 +99,8 @@ type published struct {
 	self      atomic.Pointer[wire.VoterBeat]
 	cluster   atomic.Pointer[string]    // what this master is called by those who connect
 	elections atomic.Pointer[Elections] // nil: the changelog decides alone
+	memory    atomic.Uint64             // bytes that the process has
+	checks    checks.Set
 }
 
 // publish shows other goroutines the state at an index.

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/internal/history"
 	"github.com/varvefs/varve/master/internal/relay"
@@ -70,7 +71,11 @@ func Start(cfg Config) (*Master, error) {
 	}
 	l.history = history.Start(history.Config{
 		Dir: cfg.Dir, Bytes: cfg.HistoryBytes, Every: cfg.historyEvery, Query: relayHost{host{l}}.Query, Log: cfg.Log,
+		Checks: &l.published.checks,
 	})
+	m.checkResources()
+	l.exit.background.Go(func() { checks.Poll(l.exit.stopped, m.checkResources) })
+	cfg.Metrics.RegisterMetricsWriter(checks.Metrics(l.published.checks.Failures))
 	go l.run(m.stop)
 	go m.watch()
 	return m, nil

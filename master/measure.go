@@ -1,8 +1,6 @@
 package master
 
 import (
-	"runtime/metrics"
-
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/history"
 	"github.com/varvefs/varve/master/internal/wait"
@@ -28,6 +26,7 @@ func (l *loop) measure() {
 	var moves *moveFigures
 	var stripes *stripeFigures
 	if l.helm.Ready() {
+		recordChecks(l)
 		l.chunks.Replicator.Measure(seconds)
 		all := l.chunks.Moves()
 		p, moves = l.chunks.Census.Counts(), &all
@@ -79,7 +78,7 @@ func (l *loop) sample(f *figures, copying uint64) history.Sample {
 		Complete: l.chunks.Census.Complete(), Reads: float64(rates.Reads), Changes: float64(rates.Changes),
 		Trash: f.trashBytes, Inodes: f.inodes, Chunks: f.chunks,
 		Under: f.under, Missing: f.missing, Copying: float64(copying),
-		Mounts: f.sessions, Chunkservers: f.servers, Busy: f.busy, Memory: float64(memory()),
+		Mounts: f.sessions, Chunkservers: f.servers, Busy: f.busy, Memory: float64(l.published.memory.Load()),
 	}
 	for _, s := range l.sessions {
 		ops, _, _ := s.activity.Rates(l.now)
@@ -96,12 +95,4 @@ func (l *loop) sample(f *figures, copying uint64) history.Sample {
 		}
 	}
 	return m
-}
-
-// memory is what the runtime has from the host, in bytes, without the pause of
-// runtime.ReadMemStats.
-func memory() uint64 {
-	s := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
-	metrics.Read(s)
-	return s[0].Value.Uint64() - s[1].Value.Uint64()
 }

@@ -38,7 +38,7 @@ func (m *Master) join(meta image.Meta) (err error) {
 		jc.Transport, l.net = m.net, m.net
 		jc.Addrs, jc.Await, jc.Changed = cfg.Peers, true, m.net.Follow
 		jc.Fetch = (&voters.Fetcher{
-			Net: m.net, Dir: cfg.Dir, Adopt: adoptImage,
+			Net: m.net, Dir: cfg.Dir, Adopt: adoptImage, Checks: &l.published.checks,
 			Done: func(index, term uint64) { m.opened.Load().Install(index, term) },
 		}).Fetch
 	}
@@ -125,7 +125,8 @@ func (l *loop) describeSelf() {
 	b := &wire.VoterBeat{
 		ID: l.cfg.ID, What: wire.VoterMaster, Name: l.cfg.Name, Version: l.cfg.Version, Pid: uint32(os.Getpid()),
 		Clients: l.cfg.reachable(l.cfg.ClientAddr), Chunkds: l.cfg.reachable(l.cfg.ServerAddr), Raft: l.cfg.Peers[l.cfg.ID], HTTP: l.cfg.HTTPAddr,
-		ImageAt: l.images.last.Index, Uptime: uint64(time.Since(l.begun)), Memory: memory(),
+		ImageAt: l.images.last.Index, Uptime: uint64(time.Since(l.begun)), Memory: l.published.memory.Load(),
+		Failures: l.published.checks.Failures(),
 	}
 	l.published.self.Store(b)
 	cluster := l.st.Cluster()

@@ -22,7 +22,7 @@ func (l *loop) status() *wire.Status {
 	in := &report.Input{
 		Now: l.now.UnixNano(), Format: localTime{}, Cluster: l.st.Cluster(), Self: l.observeSelf(&log),
 		Quorum: observeQuorum(&log, l.log.Members(), l.net, l.now), Rates: l.load.Rates(), Tree: l.st.Totals(),
-		Trash: l.trash.Status(), Elected: l.helm.Leading(),
+		Trash: l.trash.Status(), Elected: l.helm.Leading(), Failures: l.published.checks.Failures(),
 	}
 	in.Quotas, in.QuotaProblems = l.quota.Status()
 	if l.helm.Ready() {
@@ -54,7 +54,7 @@ func (l *loop) observeSelf(log *journal.Status) wire.MasterStatus {
 		Addr: l.cfg.reachable(l.cfg.ClientAddr), Raft: l.cfg.Peers[l.cfg.ID], HoldsVIP: l.published.holdsVIP(),
 		Epoch: log.Term, Commit: log.Commit, Match: log.Last, Trouble: log.Trouble,
 		Applied: l.index, Lag: report.Lag(l.load.Due(), l.index), ImageAt: l.images.last.Index,
-		UptimeSec: l.now.Sub(l.begun).Seconds(), LoopBusy: l.met.figures.Load().busy, MemBytes: memory(),
+		UptimeSec: l.now.Sub(l.begun).Seconds(), LoopBusy: l.met.figures.Load().busy, MemBytes: l.published.memory.Load(),
 	}
 	if l.helm.Ready() {
 		m.Role = "leader"
@@ -124,7 +124,7 @@ func (l *loop) observeCluster() *report.Leader {
 	for _, s := range m.Servers.Sorted() {
 		c.Peers = append(c.Peers, report.Peer{
 			ID: s.ID, Addr: s.Addr, Name: s.Name, Connected: s.Connected, ClockAhead: int64(s.ClockAhead),
-			Unreachable: s.Unreachable,
+			Unreachable: s.Unreachable, Failures: s.Beat.Failures,
 		})
 		c.Delayed = c.Delayed || !s.Connected && l.now.Sub(s.Seen) < l.cfg.RepairDelay
 	}

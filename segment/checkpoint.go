@@ -9,6 +9,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/segment/internal/blobs"
 )
 
@@ -101,6 +102,7 @@ func (c *checkpointer) takeIfDue() bool {
 	}
 	began := time.Now()
 	err := c.take(true)
+	s.checks.Report(checks.Checkpoint, err)
 	s.mu.Lock()
 	defer s.unlock()
 	if err != nil && s.usable() == nil {

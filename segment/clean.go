@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/segment/internal/blobs"
 	"github.com/varvefs/varve/status"
 )
@@ -64,6 +65,7 @@ func (c *cleaner) clean() bool {
 			s.relist(g, blobs.Place{})
 		}
 	}
+	s.checks.Report(checks.Clean, err)
 	if err != nil {
 		g.state = segBad
 		if s.usable() == nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/checks"
 )
 
 // wakeKeeper lets the keeper look for work. It does not block.
@@ -174,6 +175,7 @@ func (s *Store) grow() error {
 	}
 	s.mu.Lock()
 	defer s.unlock()
+	s.checks.Report(checks.Container, err)
 	if noDescriptors(err) { // the disk is not full
 		if s.starved == nil {
 			s.log.Error("no new container", "disk", s.diskID, "error", err)
@@ -273,6 +275,7 @@ func (s *Store) prepareOne() bool {
 	g := s.free.lend(&s.free.blank, n-1)
 	s.unlock()
 	err := s.zeroFill(g)
+	s.checks.Report(checks.Prepare, err)
 	s.mu.Lock()
 	defer s.unlock()
 	s.changed.Broadcast() // in any case: a head that found none but this one waits

@@ -14,6 +14,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/internal/fdcache"
 	"github.com/varvefs/varve/status"
 )
@@ -51,6 +52,9 @@ type Config struct {
 	// has a MiB of them. The others are read from the disk when they are needed.
 	IndexCache int64
 
+	// Checks gets the outcomes of background work; it may be nil.
+	Checks *checks.Set
+
 	resident resident // for tests; zero: the usual
 
 	// offline is for Check and InspectIndex: no goroutine runs, and abandon ends it.
@@ -72,6 +76,8 @@ const (
 // Store is the segment store of one disk. All methods may be called from several
 // goroutines.
 type Store struct {
+	checks *checks.Set
+
 	disk  engine.Disk
 	log   *slog.Logger
 	limit uint64
@@ -211,7 +217,7 @@ func Open(cfg Config) (*Store, error) {
 	cfg.defaults()
 	s := &Store{disk: cfg.Disk, log: cfg.Log, limit: cfg.Limit, share: uint64(max(cfg.Share, 1)), step: cfg.step, queues: strings.HasPrefix(cfg.Disk.Backend(), "uring"), imports: make(map[uint64]*Import), still: make(map[chunk.ID]int),
 		events: make(chan Event, 1024), keeper: make(chan struct{}, 1), prepare: make(chan struct{}, 1), stop: make(chan struct{})}
-	s.changed = sync.NewCond(&s.mu)
+	s.changed, s.checks = sync.NewCond(&s.mu), cfg.Checks
 	s.schedule(&cfg)
 	s.short.began = make(chan struct{}, 1)
 	s.frames.s, s.cleaner.s, s.scrub.s = s, s, s
@@ -315,6 +321,7 @@ func (s *Store) changeSuper(change func(*super)) error {
 		}
 		err = p.write(s.superFile, s.step)
 	}
+	s.checks.Report(checks.Superblock, err)
 	if err != nil {
 		s.mu.Lock()
 		s.super.generation++ // the next change must not meet this one's copies

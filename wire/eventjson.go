@@ -28,6 +28,9 @@ const (
 	EventMasterRemoved  EventKind = "master-removed"
 	EventUnknownRemoved EventKind = "master-unknown-removed" // see AskUnknown
 
+	EventCheckFailed EventKind = "check-failed" // health checks of a daemon fail, or others than before
+	EventCheckPassed EventKind = "check-passed" // all pass again
+
 	EventMaintenanceBegun EventKind = "maintenance-begun"
 	EventMaintenanceEnded EventKind = "maintenance-ended"
 
@@ -62,7 +65,7 @@ func EventKinds() []EventKind {
 		EventServerLost, EventServerBack, EventServerForgotten,
 		EventDiskFailed, EventDiskMissing, EventDiskBack, EventDiskForgotten, EventDiskSetBack,
 		EventMasterStarted, EventMasterFailover, EventMasterHandover, EventMasterAdded, EventMasterRemoved,
-		EventUnknownRemoved,
+		EventUnknownRemoved, EventCheckFailed, EventCheckPassed,
 		EventMaintenanceBegun, EventMaintenanceEnded, EventDrainBegun, EventDrainEnded, EventDrainCancelled,
 		EventClassCreated, EventClassChanged, EventClassRemoved,
 		EventTLSChanged, EventKeyChanged,

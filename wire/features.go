@@ -50,6 +50,7 @@ const (
 	Families                            // chunks that share bytes go on sharing them when they are copied
 	ClockSteps                          // the changelog has the steps of the leader's clock
 	TenantTrash                         // the trash keeps the tenants of directories apart
+	HealthChecks                        // heartbeats have the health checks that fail
 
 	endOfFeatures
 )

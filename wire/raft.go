@@ -1,6 +1,9 @@
 package wire
 
-import "github.com/varvefs/varve/codec"
+import (
+	"github.com/varvefs/varve/codec"
+	"github.com/varvefs/varve/internal/checks"
+)
 
 // Limits of what voters tell each other.
 const (
@@ -58,6 +61,8 @@ type VoterBeat struct {
 	Holds   bool   // its host has the virtual addresses
 	Busy    uint16 // of its loop in the last second, in thousandths
 	TLSOnly bool   // its state says that the handshake without TLS is ended
+
+	Failures []checks.Failure
 }
 
 func (*VoterBeat) Kind() Kind { return KindVoterBeat }
@@ -89,6 +94,7 @@ func (m *VoterBeat) Fields(c *codec.Codec) {
 	if has(c, TLS) {
 		c.Bool(&m.TLSOnly)
 	}
+	failureFields(c, &m.Failures)
 }
 
 // VoterTrouble follows a VoterBeat while there is something that an operator should

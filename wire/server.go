@@ -3,6 +3,7 @@ package wire
 import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/codec"
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/status"
 )
 
@@ -194,6 +195,8 @@ type Beat struct {
 
 	Relabel      bool // Rack and Labels replace those of Register
 	Rack, Labels string
+
+	Failures []checks.Failure
 }
 
 func (*Beat) Kind() Kind { return KindBeat }
@@ -210,6 +213,7 @@ func (m *Beat) Fields(c *codec.Codec) {
 		c.Str(&m.Rack, maxText)
 		c.Str(&m.Labels, maxText)
 	}
+	failureFields(c, &m.Failures)
 }
 
 // Trouble tells the master of copies that are gone (their disk failed) or

@@ -27,6 +27,7 @@ import (
 
 	"github.com/VictoriaMetrics/metrics"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/master/image"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/voters"
@@ -72,6 +73,8 @@ type Metalogger struct {
 	kept   time.Duration // while it is, how long things are kept
 	image  atomic.Uint64 // index of the newest image
 	index  atomic.Uint64 // of the last entry that was committed
+	checks checks.Set
+	memory atomic.Uint64 // bytes that the process has
 	done   chan struct{}
 	once   sync.Once
 	err    error // read after done
@@ -98,6 +101,8 @@ func Start(cfg Config) (*Metalogger, error) {
 		return nil, fmt.Errorf("metalogger: %w", err)
 	}
 	m.wg.Go(m.collect)
+	m.wg.Go(func() { checks.Poll(m.ctx.Done(), m.checkResources) })
+	cfg.Metrics.RegisterMetricsWriter(checks.Metrics(m.checks.Failures))
 	go m.run()
 	return m, nil
 }
@@ -137,7 +142,7 @@ func (m *Metalogger) open() error {
 	jc.Transport = m.net
 	jc.Addrs, jc.Await, jc.Changed = cfg.Peers, true, m.net.Follow
 	jc.Fetch = (&voters.Fetcher{
-		Net: m.net, Dir: cfg.Dir,
+		Net: m.net, Dir: cfg.Dir, Checks: &m.checks,
 		Adopt: func(dir, path string) (uint64, uint64, error) {
 			_, meta, err := image.Adopt(dir, path)
 			return meta.Index, meta.Term, err
@@ -219,14 +224,25 @@ func (m *Metalogger) collect() {
 			if b.What != wire.VoterMaster || b.ImageAt <= m.image.Load() || b.ImageAt > m.index.Load() {
 				continue
 			}
-			if err := m.fetch(b.Raft, b.ImageAt); err != nil && m.ctx.Err() == nil {
+			err := m.fetch(b.Raft, b.ImageAt)
+			m.checks.Report(checks.ImageFetch, err)
+			if err != nil && m.ctx.Err() == nil {
 				m.cfg.Log.Warn("metalogger: no image", "from", b.Raft, "err", err)
 			}
 		}
-		if err := m.prune(); err != nil {
+		err := m.prune()
+		m.checks.Report(checks.Prune, err)
+		if err != nil {
 			m.cfg.Log.Error("metalogger: cannot remove what is old", "err", err)
 		}
 	}
+}
+
+func (m *Metalogger) checkResources() {
+	m.memory.Store(m.checks.Process(m.cfg.Keys))
+	m.checks.Trouble(checks.Changelog, m.log.Status().Trouble)
+	newest, _ := m.Newest()
+	m.checks.Voter(m.cfg.Dir, uint64(newest.Size))
 }
 
 func (m *Metalogger) fetch(addr string, index uint64) error {
@@ -274,6 +290,7 @@ func (m *Metalogger) beat() wire.VoterBeat {
 	b := wire.VoterBeat{
 		ID: m.cfg.ID, What: wire.VoterMetalogger, Name: m.cfg.Name, Version: m.cfg.Version, Pid: uint32(os.Getpid()),
 		Raft: m.cfg.Peers[m.cfg.ID], HTTP: m.cfg.HTTP, Applied: m.index.Load(), ImageAt: m.image.Load(), Uptime: uint64(time.Since(m.begun)),
+		Memory: m.memory.Load(), Failures: m.checks.Failures(),
 	}
 	if log := m.opened.Load(); log != nil {
 		s := log.Status()

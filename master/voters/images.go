@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -186,10 +187,11 @@ func (n *Net) pull(ctx context.Context, conn *link.Conn, f *os.File, offer *wire
 
 // Fetcher gets an image when the log says that it needs one, one at a time.
 type Fetcher struct {
-	Net   *Net
-	Dir   string
-	Adopt func(dir, path string) (index, term uint64, err error) // checks it and gives it its final name
-	Done  func(index, term uint64)                               // it is there
+	Net    *Net
+	Dir    string
+	Adopt  func(dir, path string) (index, term uint64, err error) // checks it and gives it its final name
+	Done   func(index, term uint64)                               // it is there
+	Checks *checks.Set                                            // may be nil
 
 	busy atomic.Bool
 }
@@ -208,11 +210,13 @@ func (f *Fetcher) Fetch(from, index uint64) {
 		if err == nil {
 			var at, term uint64
 			if at, term, err = f.Adopt(f.Dir, path); err == nil {
+				f.Checks.Report(checks.ImageFetch, nil)
 				f.Done(at, term)
 				return
 			}
 		}
 		if n.ctx.Err() == nil {
+			f.Checks.Report(checks.ImageFetch, err)
 			n.cfg.Log.Warn("voters: no image yet", "from", addr, "err", err)
 		}
 	})

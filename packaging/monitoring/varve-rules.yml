@@ -141,6 +141,20 @@ groups:
         annotations:
           summary: "The {{ $labels.role }} {{ $labels.instance }} does not answer"
           description: "The host or the process is down, or its port is closed."
+      - alert: VarveResourceLow
+        expr: varve_check_failing{check=~"memory|space|descriptors"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.instance }} is running out of {{ $labels.check }}"
+          description: "'varve status' says how much is left, and what to do."
+      - alert: VarveBackgroundWorkFails
+        expr: varve_check_failing{check!~"memory|space|descriptors"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.instance }} fails the check {{ $labels.check }}"
+          description: "'varve status' has the cause and the remedy."
       - alert: VarveDiskFailed
         expr: varve_chunkd_disk_failed == 1
         labels: {severity: warning}

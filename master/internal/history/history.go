@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/master/past"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -30,8 +31,9 @@ type Config struct {
 	Bytes int64         // of memory that the series may take
 	Every time.Duration // for tests: save and sync this often; 0: as usual
 	// Query sends a tool's request to another master and waits for the reply.
-	Query func(addr string, timeout time.Duration, what string, args []byte) ([]byte, error)
-	Log   *slog.Logger
+	Query  func(addr string, timeout time.Duration, what string, args []byte) ([]byte, error)
+	Log    *slog.Logger
+	Checks *checks.Set
 }
 
 // Recorder keeps the time series. Its methods may be called in any goroutine.
@@ -156,6 +158,7 @@ func (r *Recorder) save() {
 }
 
 func (r *Recorder) reportSave(err error) {
+	r.cfg.Checks.Report(checks.History, err)
 	if err != nil {
 		r.cfg.Log.Warn("figures of the past are not saved; the next minute tries again", "err", err)
 	}

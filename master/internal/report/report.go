@@ -7,6 +7,7 @@ package report
 
 import (
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/master/internal/suspects"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
@@ -33,6 +34,8 @@ type Input struct {
 	Rates   wire.RateStatus
 	Tree    state.Totals
 	Trash   *wire.TrashStatus
+
+	Failures []checks.Failure // of this master
 
 	Quotas        *wire.QuotaStatus
 	QuotaProblems []string
@@ -100,6 +103,7 @@ type Peer struct {
 	Connected   bool
 	ClockAhead  int64
 	Unreachable error // why it is not reached at Addr; nil: it is
+	Failures    []checks.Failure
 }
 
 // Mount is a session.
@@ -135,6 +139,7 @@ func Status(in *Input) *wire.Status {
 		f.standby()
 	}
 	f.quotas()
+	f.checks()
 	f.voters()
 	f.finish()
 	return s

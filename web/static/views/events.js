@@ -9,7 +9,7 @@ import { count, name, plural, time } from "../parts/text.js";
 
 export const title = "Events";
 
-const topics = [["All", undefined], ["Chunkservers", "server,maintenance"], ["Disks", "disk"], ["Masters", "master"], ["Drains", "drain"], ["Clients", "client"], ["Settings", "class,limits,labels,quota"]];
+const topics = [["All", undefined], ["Chunkservers", "server,maintenance"], ["Disks", "disk"], ["Masters", "master"], ["Checks", "check"], ["Drains", "drain"], ["Clients", "client"], ["Settings", "class,limits,labels,quota"]];
 const newest = 100; // that are shown at first
 
 export const draw = ({ kind, all }) => [

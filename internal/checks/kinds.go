@@ -1,0 +1,91 @@
+package checks
+
+// Kind names a check. It is on the wire, in metrics, and behind "check-" in the kind of a problem.
+type Kind string
+
+// The checks.
+const (
+	Memory      Kind = "memory"
+	Descriptors Kind = "descriptors"
+	Space       Kind = "space"
+	KeyFile     Kind = "key-file"
+
+	Changelog  Kind = "changelog"
+	Image      Kind = "image"
+	ImageFetch Kind = "image-fetch"
+	Prune      Kind = "prune"
+	History    Kind = "history"
+
+	Copy   Kind = "copy"
+	Move   Kind = "move"
+	Recode Kind = "recode"
+	Delete Kind = "delete"
+	Trim   Kind = "trim"
+
+	Checkpoint Kind = "checkpoint"
+	Superblock Kind = "superblock"
+	Container  Kind = "container"
+	Prepare    Kind = "prepare"
+	Clean      Kind = "clean"
+	DiskList   Kind = "disk-list"
+)
+
+type check struct {
+	kind     Kind
+	tolerant bool   // see tolerated
+	text     string // follows the name of the daemon
+	remedy   string
+}
+
+const (
+	seeDir  = "Check the owner, the rights and the free space of its directory."
+	seeDisk = "Check the owner and the free space of the disk's directory, and the kernel's log; drain a disk that is at fault."
+	seeLog  = "Its log has each failed order. The master goes on trying."
+)
+
+// all has causes before their consequences.
+var all = []check{
+	{kind: Memory, text: "is running out of memory",
+		remedy: "Give its host or cgroup more before the kernel kills it. A master needs memory for each file, also in the trash."},
+	{kind: Descriptors, text: "has run out of file descriptors",
+		remedy: "It accepts no connections. Raise its limit of open files (LimitNOFILE)."},
+	{kind: Space, text: "is running out of disk space",
+		remedy: "Free space on that file system, but remove no image or changelog. Changes stop when most voters have none."},
+	{kind: KeyFile, tolerant: true, text: "cannot use a file of the cluster key",
+		remedy: "It goes on with the keys that it has read, but may not start again. Put the file back, with its owner and mode."},
+
+	{kind: Changelog, text: "cannot extend its changelog", remedy: seeDir},
+	{kind: Image, text: "cannot write images of the tree",
+		remedy: seeDir + " Until then the changelog grows, and so does the time for a start."},
+	{kind: ImageFetch, tolerant: true, text: "cannot fetch an image from a master", remedy: seeDir},
+	{kind: Prune, text: "cannot remove old images and changelog", remedy: seeDir},
+	{kind: History, text: "cannot save the figures of 'varve history'", remedy: seeDir},
+
+	{kind: Copy, tolerant: true, text: "keeps failing to copy chunks", remedy: seeLog},
+	{kind: Move, tolerant: true, text: "keeps failing to move chunks between its disks", remedy: seeLog},
+	{kind: Recode, tolerant: true, text: "keeps failing to code or rebuild stripes", remedy: seeLog},
+	{kind: Delete, tolerant: true, text: "keeps failing to delete chunks", remedy: seeLog},
+	{kind: Trim, tolerant: true, text: "keeps failing to free the space of truncated files", remedy: seeLog},
+
+	{kind: Checkpoint, text: "cannot write checkpoints of the index",
+		remedy: seeDisk + " Until then its memory grows, and so does the time for a start."},
+	{kind: Superblock, text: "cannot write the superblock", remedy: seeDisk},
+	{kind: Container, tolerant: true, text: "cannot create files for more data", remedy: seeDisk},
+	{kind: Prepare, tolerant: true, text: "keeps failing to prepare segments", remedy: seeDisk},
+	{kind: Clean, text: "cannot reclaim the space of a segment", remedy: seeDisk},
+	{kind: DiskList, text: "cannot store the list of its disks", remedy: seeDisk},
+}
+
+// Explain says what fails and why, in words that follow the name of the daemon, and what to do about it.
+func (f Failure) Explain() (text, remedy string) {
+	text, remedy = "fails the check "+string(f.Kind), "Its log says more." // of a later version
+	for _, c := range all {
+		if c.kind == f.Kind {
+			text, remedy = c.text, c.remedy
+		}
+	}
+	if f.Disk != "" {
+		text += " on " + f.Disk
+	}
+	return text + ": " + f.Cause, remedy
+}

@@ -1,0 +1,33 @@
+package master
+
+import (
+	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/master/internal/events"
+)
+
+// checkResources runs beside the loop, since a sick disk can hold it up.
+func (m *Master) checkResources() {
+	p := &m.loop.published
+	p.memory.Store(p.checks.Process(m.cfg.Keys))
+	p.checks.Trouble(checks.Changelog, m.log.Status().Trouble)
+	newest, _ := (&imageShelf{m.cfg.Dir}).Newest()
+	p.checks.Voter(m.cfg.Dir, uint64(newest.Size))
+}
+
+// recordChecks has the leader's log of events follow the health checks of all daemons.
+func recordChecks(l *loop) {
+	l.events.Record(events.OfChecks(voterName(l.cfg.ID), l.published.checks.Failures()))
+	for s := range l.chunks.Servers.All() {
+		if s.Connected && s.Reported {
+			l.events.Record(events.OfChecks(s.Addr, s.Beat.Failures))
+		}
+	}
+	if l.net == nil {
+		return
+	}
+	for _, b := range l.net.Beats() {
+		if !b.At.IsZero() {
+			l.events.Record(events.OfChecks(voterName(b.ID), b.Failures))
+		}
+	}
+}

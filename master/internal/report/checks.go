@@ -1,0 +1,44 @@
+package report
+
+import (
+	"fmt"
+
+	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/wire"
+)
+
+// checks reports the failing health checks of the daemons that are there.
+func (f *findings) checks() {
+	voter := func(id uint64, name string) string { return fmt.Sprintf("Voter %d (%s)", id, name) }
+	self := "Master " + f.Self.Name
+	if f.Quorum.Networked {
+		self = voter(f.Self.ID, f.Self.Name)
+	}
+	f.failing(self, "", f.Failures)
+	for i := range f.Quorum.Voters {
+		if v := &f.Quorum.Voters[i]; !v.silent() {
+			f.failing(voter(v.ID, v.Name), "", v.Failures)
+		}
+	}
+	if f.Leader == nil {
+		return
+	}
+	for _, p := range f.Leader.Peers {
+		if p.Connected {
+			f.failing("Chunkserver "+onHost(p.Addr, p.Name), p.ID.String(), p.Failures)
+		}
+	}
+}
+
+func (f *findings) failing(daemon, server string, failures []checks.Failure) {
+	for _, c := range failures {
+		if c.Kind == checks.Changelog { // it is the problem voter-trouble, which earlier versions report, too
+			continue
+		}
+		text, remedy := c.Explain()
+		f.add(wire.Problem{
+			Kind: "check-" + string(c.Kind), Level: wire.LevelWarning, Text: daemon + " " + text + ".", Remedy: remedy,
+			Server: server, Disk: c.Disk,
+		})
+	}
+}
