@@ -28,6 +28,7 @@ type policy struct {
 	c         *Client
 	announced atomic.Pointer[announcement]
 	admitted  atomic.Pointer[admission] // counts the changes that begin now
+	renewed   chan struct{}             // see RuleRenewed
 }
 
 // announcement is a rule that holds until the master names the session's rule again.
@@ -44,7 +45,7 @@ func (a *admission) end() {
 }
 
 func (p *policy) init(c *Client) {
-	p.c = c
+	p.c, p.renewed = c, make(chan struct{}, 1)
 	p.admitted.Store(new(admission))
 }
 
@@ -63,6 +64,18 @@ func (p *policy) rule() (rule *auth.Rule, changing bool) {
 func Enforced(c *Client) *auth.Rule {
 	rule, _ := c.policy.rule()
 	return rule
+}
+
+// RuleRenewed has a value when a master has named the client's rule since the last one was taken.
+func RuleRenewed(c *Client) <-chan struct{} { return c.policy.renewed }
+
+// set takes the rule that a master names for the session.
+func (p *policy) set(r *auth.Rule) {
+	p.c.rule.Store(r)
+	select {
+	case p.renewed <- struct{}{}:
+	default:
+	}
 }
 
 // admit begins a change, or refuses it: the client or its rule is read-only, or no user of the rule could make the
@@ -186,7 +199,11 @@ func (p *policy) serve(r *link.Request) {
 // and would get all dirty data by revoking W. That of a mount which was cut off waits for W first.
 func (p *policy) change(next *announcement) error {
 	c := p.c
-	c.log.Info("the rule of the credential is about to change")
+	if next.rule.ReadOnly && !c.ReadOnly() {
+		c.log.Warn("the mount refuses changes and writes out: its credential is about to expire or to change")
+	} else {
+		c.log.Info("the rule of the credential is about to change")
+	}
 	if next.rule.ReadOnly {
 		p.writeMapped()
 	}

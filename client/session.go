@@ -82,7 +82,7 @@ func (o sessionOwner) Kept(kept []wire.Held) {
 
 // Rule notes what the credential allows.
 func (o sessionOwner) Rule(r *auth.Rule) {
-	o.c.rule.Store(r)
+	o.c.policy.set(r)
 	o.c.servers.RequireEncryption(r != nil && r.EncryptData)
 }
 

@@ -122,7 +122,7 @@ func (f *fileSystem) fillEntry(out *gofuse.EntryOut, h *gofuse.InHeader, n *clie
 		out.SetEntryTimeout(ttl(n.EntryTTL))
 	}
 	out.SetAttrTimeout(f.inodes.get(n.Attr.Ino).named(f.attrTTL(n)))
-	fillAttr(&out.Attr, shownTo(h, &n.Attr))
+	fillAttr(&out.Attr, f.mapping.shown(h, &n.Attr))
 }
 
 // attrTTL is how long the kernel may keep attributes. Those of a directory are
@@ -130,6 +130,9 @@ func (f *fileSystem) fillEntry(out *gofuse.EntryOut, h *gofuse.InHeader, n *clie
 // dirs.awaitExpired.
 func (f *fileSystem) attrTTL(n *client.Node) time.Duration {
 	if n.Attr.Extra&(inode.NoOwner|inode.NoAttrCache) != 0 || n.Attr.Kind == inode.Dir && f.dirs.pending(n.Attr.Ino) {
+		return 0
+	}
+	if f.mapping.varies(f.client, &n.Attr) {
 		return 0
 	}
 	return ttl(n.AttrTTL)

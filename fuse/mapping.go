@@ -25,8 +25,9 @@ import (
 
 // mapping is what the mount knows of that.
 type mapping struct {
-	all    *auth.User  // everybody was mapped to this user when it was mounted; nil: the kernel checks permissions
-	warned atomic.Bool // that this is not as the rule has it now
+	all     *auth.User  // everybody was mapped to this user when it was mounted; nil: the kernel checks permissions
+	warned  atomic.Bool // that this is not as the rule has it now
+	callers callers
 }
 
 // mappedTo is the user that the gate has mapped the caller to; else zero. The kernel leaves the mark zero.
@@ -55,7 +56,12 @@ func (f *fileSystem) mapCaller(in []byte) {
 	if !maps {
 		return
 	}
-	h.Uid, h.Gid, h.Padding = as.Uid, as.Gid, 1
+	mark := uint16(markMapped)
+	if f.mapping.all != nil && h.Uid != 0 {
+		mark = f.mapping.callers.mark(auth.User{Uid: h.Uid, Gid: h.Gid})
+		mapChown(in, as)
+	}
+	h.Uid, h.Gid, h.Padding = as.Uid, as.Gid, mark
 	if h.Opcode == opcodeWrite && as.Uid != 0 && len(in) >= int(unsafe.Sizeof(gofuse.WriteIn{})) {
 		// The kernel spares root the loss of suid and sgid. Pages that were changed through a mapping have no caller.
 		if w := (*gofuse.WriteIn)(unsafe.Pointer(&in[0])); w.WriteFlags&gofuse.WRITE_CACHE == 0 {

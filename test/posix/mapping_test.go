@@ -46,6 +46,7 @@ func TestConfinedUsers(t *testing.T) {
 	t.Run("MapAll", func(t *testing.T) {
 		p := confined(t, "all", mappingOf(wire.MapAll))
 		checkMapped(t, p, 0, 1001, 1002)
+		checkCallersOwn(t, p, "/by1001/file")
 		must(t, as(1002, 1002, func() error { return appendText(p.a+"/by1001/file", "more", 0) }))
 		if err := as(1001, 1001, func() error { return unix.Access(p.a+"/public", unix.W_OK) }); err != unix.EACCES {
 			t.Errorf("access: %v", err)
@@ -57,6 +58,23 @@ func TestConfinedUsers(t *testing.T) {
 			t.Errorf("an open file that root has made private: read: %v, write: %v", read, write)
 		}
 	})
+	t.Run("ShownReadOnly", func(t *testing.T) {
+		args := wire.CredentialArgs{Name: "ro", Path: new("/"), ReadOnly: new(true)}
+		dir := c.MountWith(t, rig.MountOptions{Credential: c.AddCredential(t, args)}).Dir
+		flags := func() int64 {
+			var st unix.Statfs_t
+			must(t, unix.Statfs(dir, &st))
+			return st.Flags
+		}
+		expected := flags()
+		want(t, "read-only", expected&unix.ST_RDONLY, unix.ST_RDONLY)
+		for _, ro := range []bool{false, true, false} {
+			args.ReadOnly, expected = &ro, expected^unix.ST_RDONLY
+			c.ChangeCredential(t, args)
+			rig.Eventually(t, "the mount follows the rule", func() bool { return flags() == expected })
+		}
+		write(t, dir+"/written", "text")
+	})
 	for name, args := range map[string]wire.CredentialArgs{
 		"ReadOnly": {ReadOnly: new(true)}, "Mapped": {Mapping: mappingOf(wire.MapRoot)},
 		"Deeper": {Path: new("/Deeper/sub")},
@@ -67,6 +85,26 @@ func TestConfinedUsers(t *testing.T) {
 			checkNarrowed(t, p, func() { c.ChangeCredential(t, args) })
 		})
 	}
+}
+
+// checkCallersOwn has users treat a file of the mapped user as their own, as cp -a does.
+func checkCallersOwn(t *testing.T, p pair, name string) {
+	file, mapped := p.a+name, [2]uint32{mappedUID, mappedGID}
+	seenBy := func(uid int) [2]uint32 {
+		var st unix.Stat_t
+		must(t, as(uid, uid+10, func() error { return unix.Stat(file, &st) }))
+		return [2]uint32{st.Uid, st.Gid}
+	}
+	list := acl([3]uint32{aclUserObj, 6, aclNone}, [3]uint32{aclGroupObj, 4, aclNone}, [3]uint32{aclOther, 0, aclNone})
+	for _, uid := range []int{1001, 1002} {
+		want(t, "the owners for a user", seenBy(uid), [2]uint32{uint32(uid), uint32(uid + 10)})
+		must(t, as(uid, uid+10, func() error {
+			return errors.Join(os.Chown(file, uid, uid+10), unix.Setxattr(file, "system.posix_acl_access", list, 0))
+		}))
+		want(t, "the owners for root", seenBy(0), mapped)
+	}
+	must(t, unix.Chmod(p.b+name, 0o4755))
+	want(t, "the owners with suid", seenBy(1001), mapped)
 }
 
 func readable(path string) error {
@@ -106,7 +144,7 @@ func checkMapped(t *testing.T, p pair, users ...int) {
 			wantErr("user attribute", unix.Setxattr(mine, "user.a", nil, 0), nil)
 			wantErr("trusted attribute", unix.Setxattr(mine, "trusted.a", nil, 0), unix.EPERM)
 			wantErr("chown", os.Chown(mine, 0, -1), unix.EPERM)
-			wantErr("chgrp", os.Chown(mine, -1, 1001), unix.EPERM)
+			wantErr("chgrp", os.Chown(mine, -1, 1003), unix.EPERM)
 			wantErr("mknod", unix.Mknod(mine+"3", unix.S_IFCHR, 0x103), unix.EPERM)
 			wantErr("read by mode, group and list",
 				errors.Join(readable(public), readable(p.a+"/group"), readable(p.a+"/listed")), nil)
