@@ -174,6 +174,9 @@ func TestLimitsOfAnExport(t *testing.T) {
 		t.Fatal(err)
 	}
 	set := func(m wire.SetAttr) error { _, err := cl.SetAttr(bg, ino, m); return err }
+	if err := set(wire.SetAttr{Valid: wire.SetSize, Size: uint64(len("text"))}); err != nil {
+		t.Errorf("the length that it has: %v", err)
+	}
 	errs := map[string]error{
 		"chown":      set(wire.SetAttr{Valid: wire.SetUid, Uid: 7}),
 		"truncate":   set(wire.SetAttr{Valid: wire.SetSize, Size: 1}),

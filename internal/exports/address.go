@@ -3,6 +3,7 @@ package exports
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"net/netip"
 	"strconv"
 	"strings"
@@ -82,6 +83,24 @@ func (r Range) String() string {
 	return r.First.String() + "-" + r.Last.String()
 }
 
+// checkMask looks at a network that parseRange has read as r. A mask with gaps admits all from the lowest address
+// that it matches to the highest, as in MooseFS. That is an error if these differ in their first number.
+func checkMask(text string, r Range) (warning string, err error) {
+	base, _, isNetwork := strings.Cut(text, "/")
+	a, _ := ParseAddress(base)
+	const first = mappedBits / 8
+	switch gaps := strings.Contains(r.String(), "-"); {
+	case !isNetwork:
+	case gaps && r.First[first] != r.Last[first]:
+		return "", fmt.Errorf("its mask has gaps, and would admit %v; write one as 255.255.255.0, or /24", r)
+	case gaps:
+		return fmt.Sprintf("the mask has gaps, and admits all of %v; write one as 255.255.255.0, or /24", r), nil
+	case (r == allIPv4 || r == Everywhere) && a != r.First:
+		return "a mask of 0 admits every host; write the address alone for one host, or * for all", nil
+	}
+	return "", nil
+}
+
 // MarshalText is String.
 func (r Range) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
 
@@ -124,7 +143,7 @@ func parseRange(text string) (Range, error) {
 	}
 	all := maskOf(mappedBits)
 	copy(mask[:mappedBits/8], all[:])
-	return masked(a, mask), nil // with a mask that has gaps, MooseFS admits all between, too
+	return masked(a, mask), nil
 }
 
 // ParseAddress reads one address. Zeros before the numbers of IPv4 mean nothing.

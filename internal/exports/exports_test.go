@@ -114,6 +114,7 @@ func TestWrongLines(t *testing.T) {
 		{"* / mingoal=3,maxgoal=2", "greater"}, {"* / mintrashtime=1h,maxtrashtime=1m", "greater"},
 		{"* / maxtrashtime=1h2d", "greater units first"}, {"* / maxtrashtime=9999w", "136 years"},
 		{"* / disable=delete", "unlink rmdir"}, {"* / rw\r* /a", "carriage return"}, {"DEFAULTS fast", "unknown"},
+		{"10.1.0.0/0.0.0.255 /", "would admit 0.0.0.0-255.255.255.0"}, {"10.1.0.0/225.255.0.0 /", "gaps"},
 	}
 	text := "* / ro\n"
 	for _, l := range lines {
@@ -147,8 +148,13 @@ func TestWarnings(t *testing.T) {
 		* / maproot=0:0,password=x
 		10.0.0.0/8 / maproot=0:0
 		* / rw
-		* . rw,admin`)
-	want := []string{"lines 1, 2: minversion", "lines 1, 2: every host", "line 6: admin has no", "line 6: every host"}
+		* . rw,admin
+		10.1.0.0/255.25.0.0 /
+		10.1.0.7/0.0.0.0 /`)
+	want := []string{
+		"lines 1, 2: minversion", "lines 1, 2: every host", "line 6: admin has no", "line 6: every host",
+		"line 7: the mask has gaps, and admits all of 10.1.0.0-10.231.255.255", "line 8: a mask of 0",
+	}
 	if err != nil || !slices.EqualFunc(warnings, want, strings.HasPrefix) {
 		t.Errorf("%q, %v", warnings, err)
 	}

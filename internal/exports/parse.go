@@ -123,7 +123,7 @@ func (f *file) line(text string) (err error) {
 	if strings.ContainsAny(address, "=,") || text == "" { // it may be the rest of the line before, with a password
 		return errors.New("a line is ADDRESS PATH [OPTION,...]")
 	}
-	if d.From, err = parseRange(address); err != nil {
+	if d.From, err = f.addresses(address); err != nil {
 		return fmt.Errorf("the address %.64q: %w", address, err)
 	}
 	dir, text := field(text)
@@ -135,6 +135,18 @@ func (f *file) line(text string) (err error) {
 	}
 	f.add(&d)
 	return nil
+}
+
+func (f *file) addresses(text string) (Range, error) {
+	r, err := parseRange(text)
+	if err != nil {
+		return r, err
+	}
+	warning, err := checkMask(text, r)
+	if warning != "" {
+		f.warn(warning)
+	}
+	return r, err
 }
 
 func parsePath(text string) (string, error) {

@@ -66,7 +66,7 @@ func Effects(r *auth.Rule, t Tree, req wire.Message) auth.Operations {
 			return 0
 		}
 		if a, _, found := t.Permissions(m.Ino); found {
-			return opIf(m.Size <= a.Size, auth.Truncate) | opIf(m.Size > a.Size, auth.Setlength)
+			return opIf(m.Size < a.Size, auth.Truncate) | opIf(m.Size > a.Size, auth.Setlength)
 		}
 	}
 	return 0
