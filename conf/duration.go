@@ -8,12 +8,15 @@ import (
 	"time"
 )
 
-// Duration is a time.Duration, written as 250ms, 10s, 1h30m or 7d. A plain number
+// Duration is a time.Duration, written as 250ms, 10s, 1h30m, 7d or 1y. A plain number
 // is seconds.
 type Duration time.Duration
 
-// day is the longest unit but for the week: months and years have no fixed length.
-const day = 24 * time.Hour
+// A duration has no calendar: a year has no leap day, and months differ too much to be a unit.
+const (
+	day  = 24 * time.Hour
+	year = 365 * day
+)
 
 var timeUnits = map[string]time.Duration{
 	"ns": time.Nanosecond, "us": time.Microsecond, "µs": time.Microsecond, "μs": time.Microsecond,
@@ -22,6 +25,7 @@ var timeUnits = map[string]time.Duration{
 	"m": time.Minute, "min": time.Minute, "mins": time.Minute, "minute": time.Minute, "minutes": time.Minute,
 	"h": time.Hour, "hr": time.Hour, "hrs": time.Hour, "hour": time.Hour, "hours": time.Hour,
 	"d": day, "day": day, "days": day, "w": 7 * day, "week": 7 * day, "weeks": 7 * day,
+	"y": year, "yr": year, "yrs": year, "year": year, "years": year,
 }
 
 // oldNanoseconds is the plain number from which on nanoseconds are meant: that is

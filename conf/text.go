@@ -15,6 +15,7 @@ import (
 // ReadText reads a text file that people write, copy and edit, however their programs save
 // it: UTF-8 or UTF-16, with or without a byte-order mark, with the line ends of any system. The
 // result is UTF-8 with "\n" at the ends of lines. Every text file that users make is read by it.
+// A comment may have bytes of another encoding, which become U+FFFD.
 func ReadText(name string) (string, error) {
 	b, err := os.ReadFile(name)
 	if err != nil {
@@ -46,12 +47,35 @@ func decodeText(b []byte) (string, error) {
 	if i := bytes.IndexByte(b, 0); i >= 0 {
 		return "", fmt.Errorf(":%d: it has a NUL byte, so it is no text, or damaged; save it as UTF-8", 1+bytes.Count(b[:i], []byte("\n")))
 	}
-	for row, line := range bytes.Split(b, []byte("\n")) {
-		if !utf8.Valid(line) {
+	const invalid = "\x00" // stands for bytes that are not UTF-8
+	text := strayMarks.Replace(strings.ToValidUTF8(string(b), invalid))
+	for row, line := range strings.Split(text, "\n") {
+		if before, _, found := strings.Cut(line, invalid); found && !hasComment(before) {
 			return "", fmt.Errorf(":%d: it is not UTF-8 but perhaps Latin-1 or Windows-1252; save it as UTF-8", row+1)
 		}
 	}
-	return strings.TrimRight(strayMarks.Replace(string(b)), endOfFile+"\n") + "\n", nil
+	return strings.TrimRight(strings.ReplaceAll(text, invalid, string(utf8.RuneError)), endOfFile+"\n") + "\n", nil
+}
+
+// hasComment reports whether a word of a line begins with #, outside of quotation marks.
+func hasComment(line string) bool {
+	var quote rune
+	last := ' '
+	for _, r := range line {
+		switch {
+		case quote == '"' && last == '\\':
+			r = 0 // escaped, so it escapes nothing itself
+		case r == quote:
+			quote = 0
+		case quote != 0:
+		case r == '"' || r == '\'':
+			quote = r
+		case r == '#' && unicode.IsSpace(last):
+			return true
+		}
+		last = r
+	}
+	return false
 }
 
 // endOfFile ends a text of DOS.

@@ -24,6 +24,8 @@ func TestRuleFlags(t *testing.T) {
 		"--rw --no-map":                          `"read_only":false,"mapping":{"uid":0,"gid":0}`,
 		"--from ANY --expires never":             `"from":[],"lifetime":0`,
 		"--map-all root":                         `"mapping":{"who":"all","uid":0,"gid":0}`,
+		"--expires 1y":                           `"lifetime":31536000000000000`,
+		"--expires 2years":                       `"lifetime":63072000000000000`,
 		"--expires 30d":                          `"lifetime":2592000000000000`,
 		"--map-root 7:root":                      `"mapping":{"who":"root","uid":7,"gid":0}`,
 		"--from 10.1.2.3/8,::1 --from 192.0.2.1": `"from":["10.0.0.0/8","::1/128","192.0.2.1/32"]`,

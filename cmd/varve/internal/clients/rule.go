@@ -28,7 +28,8 @@ func addRuleFlags(c *cobra.Command) *ruleFlags {
 	f.Func("map-root", "root of a mount counts as `USER:GROUP`", r.setMapping(wire.MapRoot))
 	f.Func("map-all", "every user of a mount counts as `USER:GROUP`", r.setMapping(wire.MapAll))
 	f.Func("from", "admit only mounts from these addresses or `networks`, or from any; may be repeated", r.addNetworks)
-	f.Func("expires", "`when` it ends: after a time as 30d, at the start of a day as 2030-01-31, or never", r.setExpiry)
+	f.Func("expires", "`when` it ends: after a time as 30d or 1y, at the start of a day as 2030-01-31, or never",
+		r.setExpiry)
 	f.BoolFunc("admin", "let root of a mount set quotas and protecting flags", setSwitch(&r.args.Admin, true))
 	f.BoolFunc("encrypt-data", "encrypt its connections to chunkservers, too", setSwitch(&r.args.EncryptData, true))
 	c.MarkFlagsMutuallyExclusive("map-root", "map-all")
@@ -147,7 +148,7 @@ func parseLifetime(text string, now time.Time) (time.Duration, error) {
 	}
 	switch {
 	case err != nil:
-		return 0, errors.New("write a time as 30d or 12h, a day as 2030-01-31, or never")
+		return 0, errors.New("write a time as 12h, 30d or 1y, a day as 2030-01-31, or never")
 	case life <= 0:
 		return 0, errors.New("that is not in the future; 'varve client revoke' ends a credential now")
 	}

@@ -3,6 +3,7 @@ package moosefs
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strconv"
 	"time"
 
@@ -29,10 +30,20 @@ var goalAttribute = attribute{
 }
 
 var trashTimeAttribute = attribute{
-	Value: attrs.Value{Noun: "trashtime", Text: attrs.Number, Parse: attrs.TrashTime.Parse, Args: attrs.TrashTime.Args, Get: attrs.TrashTime.Get},
+	Value: attrs.Value{Noun: "trashtime", Text: attrs.Number, Parse: parseTrashTime, Args: attrs.TrashTime.Args, Get: attrs.TrashTime.Get},
 	label: 36,
 	set:   attrs.Number,
 	row:   func(kind string, v uint32) string { return fmt.Sprintf(" %-26s%12d :", kind+" with trashtime", v) },
+}
+
+var inYears = regexp.MustCompile(`(?i)\d\s*y`)
+
+// parseTrashTime refuses years, as mfssettrashtime of MooseFS does.
+func parseTrashTime(text string) (wire.TreeArgs, error) {
+	if inYears.MatchString(text) {
+		return wire.TreeArgs{}, fmt.Errorf("trash time %q: the longest unit of this tool is the week, as in 52w", text)
+	}
+	return attrs.TrashTime.Parse(text)
 }
 
 // retentionAttribute is the trash time as MooseFS 4 has it, in hours.

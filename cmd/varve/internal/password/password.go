@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
 
@@ -51,6 +52,9 @@ func read(name string) (string, error) {
 	line, _, _ := strings.Cut(text, "\n")
 	if line = strings.TrimRight(line, " \t\r"); line == "" {
 		return "", fmt.Errorf("the first line of %s is empty; it is to have the password", name)
+	}
+	if strings.ContainsRune(line, utf8.RuneError) { // behind a #, which begins no comment here
+		return "", fmt.Errorf("the password in %s is not UTF-8; save it as UTF-8", name)
 	}
 	return line, nil
 }
