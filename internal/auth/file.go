@@ -5,6 +5,8 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"iter"
+	"slices"
 	"strings"
 	"unicode"
 )
@@ -49,27 +51,52 @@ key = %x
 // add. Its errors quote nothing of a line that may have the key.
 func ParseFile(text string) (*File, error) {
 	values := map[string]string{}
-	for i, line := range strings.Split(strings.TrimPrefix(text, "\uFEFF"), "\n") {
-		if line, _, _ = strings.Cut(line, "#"); strings.TrimSpace(line) == "" {
-			continue
-		}
-		name, value, ok := strings.Cut(line, "=")
+	for number, line := range fileLines(text) {
+		name, value, ok := cutLine(line)
 		if !ok {
-			return nil, fmt.Errorf("line %d is not NAME = VALUE; is this a file of 'varve client add'?", i+1)
+			return nil, fmt.Errorf("line %d is not NAME = VALUE; is this a file of 'varve client add'?", number)
 		}
-		name = strings.ToLower(strings.TrimSpace(name))
 		if _, twice := values[name]; twice {
-			return nil, fmt.Errorf("line %d repeats an earlier one; a file has one credential", i+1)
+			return nil, fmt.Errorf("line %d repeats an earlier one; a file has one credential", number)
 		}
-		values[name] = strings.TrimFunc(value, isPadding)
+		values[name] = value
 	}
 	return fileOf(values)
+}
+
+// lineNames are those of a file's lines.
+var lineNames = []string{"name", "cluster", "masters", "pin", "key"}
+
+// UnknownLines returns the numbers of the lines whose names ParseFile passes over.
+func UnknownLines(text string) (numbers []int) {
+	for number, line := range fileLines(text) {
+		if name, _, _ := cutLine(line); !slices.Contains(lineNames, name) {
+			numbers = append(numbers, number)
+		}
+	}
+	return numbers
+}
+
+// fileLines yields the lines that have more than a comment, with their numbers.
+func fileLines(text string) iter.Seq2[int, string] {
+	return func(yield func(int, string) bool) {
+		for i, line := range strings.Split(strings.TrimPrefix(text, "\uFEFF"), "\n") {
+			if line, _, _ = strings.Cut(line, "#"); strings.TrimSpace(line) != "" && !yield(i+1, line) {
+				return
+			}
+		}
+	}
+}
+
+func cutLine(line string) (name, value string, ok bool) {
+	name, value, ok = strings.Cut(line, "=")
+	return strings.ToLower(strings.TrimSpace(name)), strings.TrimFunc(value, isPadding), ok
 }
 
 func isPadding(r rune) bool { return unicode.IsSpace(r) || r == '"' || r == '\'' }
 
 func fileOf(values map[string]string) (*File, error) {
-	for _, name := range []string{"name", "cluster", "masters", "pin", "key"} {
+	for _, name := range lineNames {
 		if values[name] == "" {
 			return nil, fmt.Errorf("it has no line '%s = ...'; copy the whole file again", name)
 		}

@@ -28,6 +28,17 @@ func Read(name string) (*auth.File, error) {
 	return f, nil
 }
 
+// Warning names the lines of a credential file that have no effect; "": there are none, or it cannot be read.
+func Warning(name string) string {
+	text, _ := conf.ReadText(name)
+	lines := auth.UnknownLines(text)
+	if len(lines) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the credential %s has unknown lines, which have no effect: %v; "+
+		"what it allows is set with 'varve client change', and options of the mount with -o", name, lines)
+}
+
 // Source is a credential file that may be replaced while it is in use.
 type Source struct {
 	name string
@@ -47,6 +58,9 @@ func Open(name string, log *slog.Logger) (*Source, error) {
 	f, err := Read(name)
 	if err != nil {
 		return nil, err
+	}
+	if text := Warning(name); text != "" {
+		log.Warn(text)
 	}
 	return &Source{name: name, log: log, last: f}, nil
 }

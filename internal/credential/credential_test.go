@@ -39,3 +39,16 @@ func TestReload(t *testing.T) {
 		}
 	}
 }
+
+func TestUnknownLinesAreLogged(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "credential")
+	f := &auth.File{Name: "a", Cluster: "c", Masters: []string{"m1"}, Key: auth.NewKey()}
+	if err := os.WriteFile(name, []byte("# f\xfcr\nro = true\n"+f.Text()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var log strings.Builder
+	_, err := Open(name, slog.New(slog.NewTextHandler(&log, nil)))
+	if err != nil || !strings.Contains(log.String(), "no effect: [2]") {
+		t.Error(err, &log)
+	}
+}

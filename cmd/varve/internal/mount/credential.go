@@ -3,6 +3,7 @@ package mount
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -45,6 +46,9 @@ func (a *arguments) chooseCredential(f *conf.File, opts *fuse.Options) error {
 	file, err := credential.Read(name)
 	if err != nil {
 		return err
+	}
+	if text := credential.Warning(name); text != "" && !a.foreground { // else the client logs it
+		fmt.Fprintln(os.Stderr, "varve: warning:", text)
 	}
 	if a.masters == nil || a.source == "none" {
 		f.Cluster.Masters = file.Masters

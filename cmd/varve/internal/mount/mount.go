@@ -57,7 +57,9 @@ func Command() *cobra.Command {
 	c.Flags().StringVarP(&a.options, "option", "o", "", "mount options, separated by commas")
 	c.Flags().BoolVarP(&a.foreground, "foreground", "f", false, "stay in the foreground")
 	c.Flags().BoolVarP(&a.verbose, "verbose", "v", false, "say which mount options have no effect here, and why")
-	c.Flags().StringVar(&a.logFile, "log-file", "", "append messages to this file (default: standard error with -f, else none)")
+	c.Flags().StringVar(&a.logFile, "log-file", "",
+		"append messages to this file (default: standard error with -f); "+
+			"without -f the system's log gets warnings and errors")
 	c.RunE = daemon.Reporting(func(c *cobra.Command, args []string) error {
 		a.configured = !c.Flags().Changed("option")
 		if err := a.readArgs(args, "", "", sub); err != nil {
@@ -148,6 +150,9 @@ func mountNow(ctx context.Context, f *conf.File, a arguments, opts fuse.Options)
 	if f.Mount.Credential == "" && !a.keyless {
 		var err error
 		if keys, err = settings.ToolKeys(f.Cluster.KeyFile); err != nil {
+			if missing(f.Cluster.KeyFile) {
+				err = fmt.Errorf("there is no cluster key file %s, and no 'varve up' runs here", f.Cluster.KeyFile)
+			}
 			return fmt.Errorf("%w; a client needs only a file of 'varve client add': --credential FILE; or for the "+
 				"exports, only the address of a master: HOST:PORT", err)
 		}

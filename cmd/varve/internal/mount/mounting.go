@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"log/syslog"
 	"net/url"
 	"os"
 	"os/signal"
@@ -54,8 +53,10 @@ func serveMount(ctx context.Context, f *conf.File, a arguments, opts fuse.Option
 	if err != nil {
 		return err
 	}
+	log, flush := daemon.WithSystemLog(output.Logger(f.Cluster.Log), slog.String("mount", dir))
+	defer flush()
 	m := &mounting{
-		f: f, a: a, opts: opts, keys: keys, dir: dir, log: output.Logger(f.Cluster.Log), set: metrics.NewSet(),
+		f: f, a: a, opts: opts, keys: keys, dir: dir, log: log, set: metrics.NewSet(),
 		notify: fuse.NewNotifier(),
 	}
 	m.intents = intentLog(f.Mount.State, dir, opts, m.log)
@@ -203,10 +204,6 @@ func (m *mounting) connectLater(ctx context.Context, server *fuse.Server) error 
 		return nil
 	}
 	m.log.Error("the mount ends", "dir", m.dir, "err", err)
-	if w, e := syslog.New(syslog.LOG_DAEMON|syslog.LOG_ERR, "varve"); e == nil {
-		_ = w.Err(fmt.Sprintf("the mount %s ends: %v", m.dir, err))
-		_ = w.Close()
-	}
 	return errors.Join(err, server.Abort())
 }
 
@@ -218,7 +215,11 @@ func (m *mounting) close() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), closePatience)
 	defer cancel()
-	return cl.Close(ctx)
+	err := cl.Close(ctx)
+	if err != nil {
+		m.log.Error("the mount ends without having written all that it had accepted", "err", err)
+	}
+	return err
 }
 
 // requestShare is the part of the memory, as its divisor, that the kernel's requests in work have.

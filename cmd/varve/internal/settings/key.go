@@ -50,7 +50,8 @@ func makeSecret(name string) error {
 func ToolKeys(name string) (*auth.Keyring, error) {
 	keys, err := keyfile.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("there is no cluster key file %s: copy it from a host of the cluster, "+
+		return nil, fmt.Errorf("there is no cluster key file %s: run this command on a server of the cluster "+
+			"(a client should not get the key, which allows everything), "+
 			"or start 'varve up' if you are trying Varve on this host", name)
 	}
 	return keys, err
