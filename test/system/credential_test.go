@@ -31,11 +31,11 @@ func TestHostWithOnlyACredential(t *testing.T) {
 	b.helpers("none /mnt/sub varve credential=/etc/varve/client.credential,_netdev 0 0")
 	b.sh(`grep text /mnt/varve/shots/f; echo more >/mnt/varve/g; mount /mnt/sub; grep more /mnt/sub/g; umount /mnt/sub
 		` + program + " mount --path /film/shots /mnt/sub; grep text /mnt/sub/f; umount /mnt/sub")
-	if out := b.fails(program + " mount :/other /mnt/sub"); !strings.Contains(out, "does not cover this path") {
+	if out := b.fails(program + " mount :/other /mnt/sub"); !strings.Contains(out, `does not cover this path, "/other"`) {
 		t.Error(out)
 	}
 	out := a.fails("mkdir -p /mnt/sub; " + program + " mount --credential /etc/varve/client.credential /mnt/sub")
-	if !strings.Contains(out, "render is not for this address") {
+	if !strings.Contains(out, "render is not for this address, which the master sees as ") {
 		t.Error(out)
 	}
 	a.sh(program + " status >/mnt/status; grep 'render *10.77.2.2$' /mnt/status; " +
@@ -97,4 +97,17 @@ func TestLifeOfACredential(t *testing.T) {
 	c.sh("umount " + mnt)
 	c.says("client-revoked", "events", "--kind", "client")
 	c.says("a key that was replaced", "client", "list")
+}
+
+// An expiry shows days ahead, and a revocation can wait for what a mount has accepted.
+func TestEndOfACredential(t *testing.T) {
+	c := start(t)
+	dir := t.TempDir()
+	file := filepath.Join(dir, "file")
+	c.varve("client", "add", "a", "--path", "/", "--expires", "3d", "--out", file)
+	mnt := c.second("--credential", file, "--state", dir)
+	c.sh("(" + program + " status || true) | grep 'The credential a expires in'")
+	c.sh("for i in $(seq 200); do echo text >" + mnt + "/$i; done")
+	c.says("mounts locked out: 1", "client", "revoke", "a", "--write-out")
+	c.sh("test $(cat $M/[0-9]* | grep -c text) = 200")
 }

@@ -143,7 +143,10 @@ func TestPrometheus(t *testing.T) {
 	if _, err := os.ReadFile(filepath.Join(other, "good")); err != nil {
 		t.Error(err)
 	}
-	for _, alert := range []string{"VarveQuotaUsedUp", "VarveCopyDamaged", "VarveDataMissing"} {
+	guest := filepath.Join(t.TempDir(), "guest")
+	c.varve("client", "add", "guest", "--path", "/", "--ro", "--expires", "3d", "--out", guest)
+	c.second("--credential", guest)
+	for _, alert := range []string{"VarveQuotaUsedUp", "VarveCredentialExpires", "VarveCopyDamaged", "VarveDataMissing"} {
 		p.fires(c, alert)
 	}
 	for _, addr := range append([]string{at.HTTP, at.HTTP2, at.HTTP3, web}, at.Metrics...) {

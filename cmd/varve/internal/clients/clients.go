@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -119,6 +118,7 @@ func changeCommand() *cobra.Command {
 		r, err := cl.ChangeCredential(ctx, rule.args)
 		if err == nil {
 			printRule(c.OutOrStdout(), &r.Credential)
+			warnOfLosses(c, &r.Credential)
 		}
 		return err
 	})
@@ -128,16 +128,34 @@ func revokeCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "revoke NAME", Short: "end a credential, and lock its mounts out", Args: cobra.ExactArgs(1),
 		Long: "End a credential for good. Its mounts fail every access from now on, and lose what they have not\n" +
-			"written; to save that, run 'varve client change NAME --ro' first. The name can be used again.",
-		Example: "  varve client revoke guest",
+			"written, also of files that are closed; --write-out saves that. The name can be used again.",
+		Example: "  varve client revoke stolen\n  varve client revoke guest --write-out",
 	}
+	writeOut := c.Flags().Bool("write-out", false,
+		"first make it read-only, and give its mounts up to 30 s to write what they have accepted")
 	return withCluster(c, func(ctx context.Context, cl cluster, args []string) error {
+		if *writeOut {
+			r, err := cl.ChangeCredential(ctx, wire.CredentialArgs{Name: args[0], ReadOnly: new(true)})
+			if err != nil {
+				return fmt.Errorf("%s is not revoked: %w", args[0], err)
+			}
+			warnOfLosses(c, &r.Credential)
+		}
 		r, err := cl.RevokeCredential(ctx, args[0])
 		if err == nil {
 			fmt.Fprintf(c.OutOrStdout(), "%s is revoked; mounts locked out: %d\n", args[0], r.Credential.Mounts)
+			warnOfLosses(c, &r.Credential)
 		}
 		return err
 	})
+}
+
+// warnOfLosses names the mounts that an order has left no time to write out.
+func warnOfLosses(c *cobra.Command, k *wire.CredentialInfo) {
+	if len(k.Unwritten) > 0 {
+		warn(c, []string{"these mounts may have lost changes that they had not written yet, also of closed files; " +
+			"the logs of their hosts say whether they have: " + strings.Join(k.Unwritten, ", ")})
+	}
 }
 
 func rotateCommand() *cobra.Command {
@@ -162,7 +180,7 @@ func rotateCommand() *cobra.Command {
 	return withCluster(c, func(ctx context.Context, cl cluster, args []string) error {
 		order := wire.RotateArgs{Name: args[0], Force: force}
 		if finish {
-			return finishRotation(ctx, cl, order, c.OutOrStdout())
+			return finishRotation(ctx, c, cl, order)
 		}
 		info, err := out.write(c, cl.masters, func(key auth.PublicKey) (*wire.CredentialReply, error) {
 			order.Key = key.String()
@@ -171,6 +189,7 @@ func rotateCommand() *cobra.Command {
 		if err == nil {
 			fmt.Fprintf(out.messages(c), "%s has two keys; replace its file on every client, "+
 				"then run: varve client rotate %[1]s --finish\n", info.Name)
+			warnOfLosses(c, info)
 		}
 		return err
 	})
@@ -183,8 +202,8 @@ const (
 )
 
 // finishRotation retires the old key. Its first attempt makes the mounts that use it connect again.
-func finishRotation(ctx context.Context, cl cluster, order wire.RotateArgs, out io.Writer) error {
-	_, err := cl.RotateCredential(ctx, order)
+func finishRotation(ctx context.Context, c *cobra.Command, cl cluster, order wire.RotateArgs) error {
+	r, err := cl.RotateCredential(ctx, order)
 	for end := time.Now().Add(rotationPatience); status.CodeOf(err) == status.Again; time.Sleep(rotationPoll) {
 		list, listErr := cl.Credentials(ctx)
 		if listErr != nil {
@@ -193,14 +212,15 @@ func finishRotation(ctx context.Context, cl cluster, order wire.RotateArgs, out 
 		i := slices.IndexFunc(list.Credentials, func(k wire.CredentialInfo) bool { return k.Name == order.Name })
 		switch {
 		case i < 0 || len(list.Credentials[i].OldKeyUsers) == 0:
-			_, err = cl.RotateCredential(ctx, order)
+			r, err = cl.RotateCredential(ctx, order)
 		case time.Now().After(end):
 			return fmt.Errorf("these mounts have not shown the new key: %s; give them the new file, "+
 				"or lock them out with --force", strings.Join(list.Credentials[i].OldKeyUsers, ", "))
 		}
 	}
 	if err == nil {
-		fmt.Fprintf(out, "the old key of %s is retired\n", order.Name)
+		fmt.Fprintf(c.OutOrStdout(), "the old key of %s is retired\n", order.Name)
+		warnOfLosses(c, &r.Credential)
 	}
 	return err
 }

@@ -45,6 +45,10 @@ func EndSessionCommand() *cobra.Command {
 			return err
 		}
 		fmt.Fprintf(c.OutOrStdout(), "the session of %s on %s has ended\n", output.Printable(m.Mount), output.Printable(m.Host))
+		if !m.ReadOnly {
+			fmt.Fprintln(c.ErrOrStderr(), "varve: warning: it may have lost changes that it had not written yet, "+
+				"also of closed files; if it still runs, the log of its host says whether it has")
+		}
 		return nil
 	}
 	return c
