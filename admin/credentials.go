@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"time"
 
 	"github.com/varvefs/varve/wire"
 )
@@ -13,11 +14,13 @@ func (c *Client) Credentials(ctx context.Context) (*wire.CredentialList, error) 
 
 // AddCredential makes a credential for the public key in args.
 func (c *Client) AddCredential(ctx context.Context, args wire.CredentialArgs) (*wire.CredentialReply, error) {
+	args.Clock = time.Now().UnixNano()
 	return ask[wire.CredentialReply](ctx, c.put, wire.AskAddCredential, args)
 }
 
 // ChangeCredential changes those parts of a credential's rule that args names, also for the mounts that use it.
 func (c *Client) ChangeCredential(ctx context.Context, args wire.CredentialArgs) (*wire.CredentialReply, error) {
+	args.Clock = time.Now().UnixNano()
 	return ask[wire.CredentialReply](ctx, c.put, wire.AskChangeCredential, args)
 }
 

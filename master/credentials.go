@@ -47,6 +47,8 @@ func (h credentialHost) Reconnect(id uint64, rule *auth.Rule) {
 	}
 }
 
+func (h credentialHost) UpcomingTime() int64 { return h.l.steps.Upcoming(h.l.wall()) }
+
 func (h credentialHost) Changed() { h.l.chunks.Revocations.Update() }
 
 func (h credentialHost) OldServer() string {

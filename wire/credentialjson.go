@@ -22,6 +22,7 @@ type CredentialArgs struct {
 	Mapping     *Mapping  `json:"mapping,omitempty"`
 	From        *[]string `json:"from,omitempty"`     // networks; empty: anywhere
 	Lifetime    *int64    `json:"lifetime,omitempty"` // nanoseconds from now, by the leader's clock; 0: for ever
+	Clock       int64     `json:"clock,omitempty"`    // the tool's time; it counts only after a jump of the leader's
 }
 
 // Mapping says whom the users of a mount count as.

@@ -136,11 +136,11 @@ func (t *Credentials) remove(name string) {
 	t.list = slices.DeleteFunc(slices.Clone(t.list), func(k *Credential) bool { return k.Name == name })
 }
 
-// retire remembers a key, and forgets those that are too old.
-func (t *Credentials) retire(r RetiredKey) {
+// retire remembers a key, and forgets those that are too old even without the unconfirmed steps of the clock.
+func (t *Credentials) retire(r RetiredKey, unconfirmed int64) {
 	list := t.retired
 	for len(list) > 0 {
-		age := r.Time - list[0].Time
+		age := r.Time - max(unconfirmed, 0) - list[0].Time
 		if age < keepRetiredLeast && len(list) < mostRetired || age < keepRetired && len(list) < maxRetired {
 			break
 		}

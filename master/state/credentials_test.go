@@ -83,9 +83,12 @@ func TestRetiredKeysAreForgotten(t *testing.T) {
 		time int64
 		left int
 	}{{1, maxRetired + 6}, {keepRetiredLeast + 1, maxRetired}, {keepRetired + 1, 2}} {
-		if table.retire(RetiredKey{Time: step.time}); len(table.retired) != step.left {
+		if table.retire(RetiredKey{Time: step.time}, 0); len(table.retired) != step.left {
 			t.Errorf("at %d there are %d", step.time, len(table.retired))
 		}
+	}
+	if table.retire(RetiredKey{Time: 12 * keepRetired}, 11*keepRetired); len(table.retired) != 3 {
+		t.Errorf("after a jump of the clock there are %d", len(table.retired))
 	}
 }
 

@@ -157,7 +157,7 @@ func (o *AddKey) apply(s *State, e *Entry, r *Result) {
 		r.Code = status.Invalid
 		return
 	case k.Rotating():
-		s.credentials.retire(RetiredKey{k.Key, k.Name, e.Time, true})
+		s.credentials.retire(RetiredKey{k.Key, k.Name, e.Time, true}, UnconfirmedStep(s))
 	default:
 		k.OldKey = k.Key
 	}
@@ -182,7 +182,7 @@ func (o *RetireKey) apply(s *State, e *Entry, r *Result) {
 	case !k.Rotating():
 		r.Code = status.Invalid
 	default:
-		s.credentials.retire(RetiredKey{k.OldKey, k.Name, e.Time, true})
+		s.credentials.retire(RetiredKey{k.OldKey, k.Name, e.Time, true}, UnconfirmedStep(s))
 		k.OldKey = auth.PublicKey{}
 		s.credentials.put(k)
 	}
@@ -205,9 +205,9 @@ func (o *RevokeCredential) apply(s *State, e *Entry, r *Result) {
 		return
 	}
 	if k.Rotating() {
-		s.credentials.retire(RetiredKey{Key: k.OldKey, Name: k.Name, Time: e.Time})
+		s.credentials.retire(RetiredKey{Key: k.OldKey, Name: k.Name, Time: e.Time}, UnconfirmedStep(s))
 	}
-	s.credentials.retire(RetiredKey{Key: k.Key, Name: k.Name, Time: e.Time})
+	s.credentials.retire(RetiredKey{Key: k.Key, Name: k.Name, Time: e.Time}, UnconfirmedStep(s))
 	s.credentials.remove(k.Name)
 }
 

@@ -40,6 +40,8 @@ type Host interface {
 	Drain(next func(credential string) *auth.Rule, done func(late []string))
 	// WriteOut has a mount write what it has accepted, and refuse changes for as long as its connection lasts.
 	WriteOut(session uint64)
+	// UpcomingTime is TrustedTime with the steps of the clock that are about to be confirmed.
+	UpcomingTime() int64
 	// Changed says that the table of credentials has.
 	Changed()
 	// OldServer names a chunkserver that knows no credentials; "": none is connected.
@@ -64,6 +66,7 @@ func (m *Mount) seen() bool { return m.Key != auth.PublicKey{} }
 type Manager struct {
 	host     Host
 	st       *state.State
+	begun    time.Time
 	due      int64            // when the sessions are to be looked at again
 	opening  map[holder]int   // sessions on their way to the changelog, by holder
 	ordered  map[string]bool  // credentials about which an order is being carried out
@@ -72,19 +75,23 @@ type Manager struct {
 
 	loading bool // exports
 	guesses guesses
-	swept   int64            // when enrolled keys were last looked at
+	swept   int64            // when enrolled keys were last looked at, by elapsed
 	unused  map[string]int64 // since when those had no session then
 }
 
 // New makes the Manager of one term. Its first Tick ends the sessions that an earlier leader has not come to end.
 func New(host Host, st *state.State) *Manager {
 	return &Manager{
-		host: host, st: st, opening: map[holder]int{}, ordered: map[string]bool{}, halfway: map[string]int64{},
+		host: host, st: st, begun: host.Now(),
+		opening: map[holder]int{}, ordered: map[string]bool{}, halfway: map[string]int64{},
 	}
 }
 
 func (m *Manager) table() state.Credentials { return state.CredentialsOf(m.st) }
-func (m *Manager) now() int64               { return m.host.Now().UnixNano() }
+func (m *Manager) now() int64               { return m.host.TrustedTime() }
+
+// elapsed is the monotonic time of this term.
+func (m *Manager) elapsed() int64 { return int64(m.host.Now().Sub(m.begun)) }
 
 // Admit finds the credential of a mount by its key, or refuses it with status.LockedOut.
 func (m *Manager) Admit(who Mount) (*state.Credential, error) {
@@ -158,12 +165,13 @@ func (m *Manager) Open(k *state.Credential, addr netip.Addr, op *state.ConfinedO
 	}
 	m.opening[holder]++
 	delete(m.unused, k.Name)
+	m.due = min(m.due, m.writeOutAt(k)) // it may have counted as expired before the time was set back
 	m.host.Log(op, func(res state.Result, err error) {
 		if m.opening[holder]--; m.opening[holder] == 0 {
 			delete(m.opening, holder)
 		}
 		done(res, err)
-		if m.table().Named(k.Name) != k || m.now() >= m.writeOutAt(k) {
+		if m.table().Named(k.Name) != k || m.writesOut(k) {
 			m.enforce() // it has changed meanwhile, or is about to expire
 		}
 	})
@@ -204,10 +212,10 @@ func (m *Manager) mountsOf(name string) (list []Mount) {
 // Tick has mounts write out before their credentials expire, and then ends their sessions. The leader calls it ten
 // times a second.
 func (m *Manager) Tick() {
-	if m.now() >= m.due {
+	if m.host.UpcomingTime() >= m.due {
 		m.enforce()
 	}
-	if m.now()-m.swept >= int64(sweepEvery) {
+	if m.elapsed()-m.swept >= int64(sweepEvery) {
 		m.sweep()
 	}
 }
@@ -226,9 +234,9 @@ func (m *Manager) enforce() {
 			m.host.End(who.Session, "its credential "+why)
 		case who.Rule.Generation != k.Rule.Generation:
 			m.host.Reconnect(who.Session, &k.Rule)
-		case !who.WritingOut && m.now() >= m.writeOutAt(k):
+		case !who.WritingOut && m.writesOut(k):
 			m.host.WriteOut(who.Session)
-		case who.WritingOut && m.now() < m.writeOutAt(k): // the time was set back
+		case who.WritingOut && !m.writesOut(k): // the time was set back
 			m.host.Reconnect(who.Session, &k.Rule)
 		}
 	}
@@ -238,7 +246,7 @@ func (m *Manager) enforce() {
 			m.due = min(m.due, m.writeOutAt(k))
 		}
 	}
-	if m.due <= m.now() {
+	if m.due <= m.host.UpcomingTime() {
 		m.due = 0 // at every tick: a mount that connects again must be told again
 	}
 }

@@ -26,6 +26,7 @@ type fixture struct {
 	next    func(string) *auth.Rule
 	drained func()
 	late    []string // for a drain
+	near    bool     // a step of the clock is about to be confirmed
 	old     string
 }
 
@@ -35,6 +36,13 @@ func (f *fixture) OldServer() string { return f.old }
 
 func (f *fixture) Drain(next func(string) *auth.Rule, done func([]string)) {
 	f.next, f.drained = next, func() { done(f.late) }
+}
+
+func (f *fixture) UpcomingTime() int64 {
+	if f.near {
+		return f.Now().UnixNano()
+	}
+	return f.TrustedTime()
 }
 
 func (f *fixture) session(id uint64) *Mount {
@@ -254,6 +262,28 @@ func TestWriteOutBeforeExpiry(t *testing.T) {
 	f.expect(f.change(wire.CredentialArgs{Lifetime: new(int64(4 * time.Second))}, 0), nil, "reconnect 2", "reconnect 3")
 	after(time.Second, 1)
 	after(time.Second, 1, "write out 2", "write out 3")
+}
+
+// A jump of the clock ends nothing until it is confirmed, and mounts write out before that.
+func TestClockJump(t *testing.T) {
+	f := newFixture(t)
+	hour := wire.CredentialArgs{Lifetime: new(int64(time.Hour)), Clock: f.TrustedTime()}
+	f.Unconfirmed = 365 * 24 * time.Hour
+	f.Advance(f.Unconfirmed)
+	f.expect(f.change(hour, 0), nil)
+	f.expect(f.mount(key(1), here, "/a"), nil)
+	tick := func(near bool, did ...string) {
+		t.Helper()
+		f.near = near
+		f.m.Tick()
+		f.expect(nil, nil, did...)
+	}
+	tick(false)
+	tick(true, "write out 2")
+	tick(false, "reconnect 2")
+	tick(true, "write out 2")
+	f.Unconfirmed = 0
+	tick(true, "end 2: its credential has expired")
 }
 
 // An order names the mounts that may lose changes by it.

@@ -1,10 +1,12 @@
 package credentials
 
 import (
+	"cmp"
 	"math"
 	"time"
 
 	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
 )
 
 const (
@@ -18,6 +20,17 @@ func (m *Manager) writeOutAt(k *state.Credential) int64 {
 		return math.MaxInt64
 	}
 	return max(k.Rule.Expires-int64(writeOutAhead), m.halfway[k.Name])
+}
+
+func (m *Manager) writesOut(k *state.Credential) bool {
+	return m.host.UpcomingTime() >= m.writeOutAt(k)
+}
+
+// lifetimeFrom is when a lifetime begins. While a step of the clock is not confirmed, the tool's clock chooses between
+// the old time and the new one.
+func (m *Manager) lifetimeFrom(args *wire.CredentialArgs) int64 {
+	wall := m.host.Now().UnixNano()
+	return max(m.now(), min(cmp.Or(args.Clock, wall), wall))
 }
 
 // noteLifetime follows an order that has turned the credential before into k. Either may be nil.

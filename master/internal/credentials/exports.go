@@ -30,12 +30,12 @@ func (m *Manager) Consider(a *Applicant) (string, error) {
 		dir = "/"
 	}
 	r, table := a.Origin.Request(dir), m.table().Exports()
-	if r.Password.Set() && m.guesses.spent(r.Addr, m.now()) {
+	if r.Password.Set() && m.guesses.spent(r.Addr, m.elapsed()) {
 		return "", m.refuseApplicant(a, status.Busy, "too many wrong passwords came from this address", "try later")
 	}
 	choice := table.Choose(r)
 	if choice.Guessed {
-		m.guesses.count(r.Addr, m.now())
+		m.guesses.count(r.Addr, m.elapsed())
 	}
 	if choice.Line != nil {
 		return dir, nil
@@ -123,7 +123,7 @@ const (
 
 // sweep forgets the enrolled keys that are no longer used.
 func (m *Manager) sweep() {
-	m.swept = m.now()
+	m.swept = m.elapsed()
 	unused := map[string]int64{}
 	for _, k := range m.table().All() {
 		if k.Export != nil {

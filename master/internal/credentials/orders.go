@@ -46,7 +46,7 @@ func (m *Manager) addOp(args *wire.CredentialArgs, root inode.Ino) (*state.AddCr
 	if err != nil {
 		return nil, err
 	}
-	rule, err := edited(auth.Rule{}, args, root, m.now())
+	rule, err := edited(auth.Rule{}, args, root, m.lifetimeFrom(args))
 	return &state.AddCredential{Name: args.Name, Key: key, Rule: rule}, err
 }
 
@@ -56,7 +56,7 @@ func (m *Manager) Change(args *wire.CredentialArgs, root inode.Ino, o Order) {
 	if k == nil {
 		return
 	}
-	rule, err := edited(k.Rule, args, root, m.now())
+	rule, err := edited(k.Rule, args, root, m.lifetimeFrom(args))
 	if err != nil {
 		o.Done(nil, err)
 		return

@@ -22,6 +22,8 @@ const (
 	settle = minute
 	// probation is how long it must last if they cannot say.
 	probation = 60 * minute
+	// notice is how long Upcoming has a step before Trusted does.
+	notice = 30 * second
 )
 
 // Reading is what the two clocks of the leader show at one instant.
@@ -38,6 +40,8 @@ type Guard struct {
 	now         Reading
 	offset      int64 // of the wall clock from the monotonic one, after the last step
 	stepped     int64 // the monotonic time of that step
+	doubted     int64 // the last monotonic time at which its confirmation was not near
+	near        bool  // it comes within notice
 	unconfirmed int64
 	logged      int64 // unconfirmed, as the changelog has it
 	unlogged    int64 // the sum of the steps that Take has not returned
@@ -67,7 +71,7 @@ func (g *Guard) Observe(now Reading) {
 func differs(by int64) bool { return by > tolerance || by < -tolerance }
 
 func (g *Guard) step(by int64) {
-	g.stepped = g.now.Monotonic
+	g.stepped, g.near = g.now.Monotonic, false
 	g.unlogged += by
 	if g.unconfirmed += by; !differs(g.unconfirmed) {
 		g.unconfirmed = 0
@@ -111,11 +115,16 @@ func (g *Guard) Confirm(w Witnesses) {
 	voters, wait := agreeing(w.Voters), int64(settle)
 	if voters == 0 || 2*(voters+1) <= w.Members {
 		if voters < len(w.Voters) || 2*agreeing(w.Servers) < len(w.Servers) {
+			g.near, g.doubted = false, g.now.Monotonic
 			return
 		}
 		wait = min(max(g.unconfirmed, -g.unconfirmed, settle), probation)
 	}
-	if g.now.Monotonic-g.stepped >= wait {
+	lasted := g.now.Monotonic - g.stepped
+	if g.near = lasted >= wait-notice; !g.near {
+		g.doubted = g.now.Monotonic
+	}
+	if lasted >= wait && g.now.Monotonic-g.doubted >= notice {
 		g.unconfirmed = 0
 	}
 }
@@ -134,6 +143,14 @@ func (g *Guard) Unconfirmed() int64 { return g.unconfirmed }
 
 // Trusted is a wall time without the steps ahead that are not confirmed.
 func (g *Guard) Trusted(wall int64) int64 { return wall - max(g.unconfirmed, 0) }
+
+// Upcoming is Trusted with the steps that are about to be confirmed, so that what they will end can prepare for it.
+func (g *Guard) Upcoming(wall int64) int64 {
+	if g.near {
+		return wall
+	}
+	return g.Trusted(wall)
+}
 
 // ForDeadlines is a wall time without the steps ahead by which the state has yet to move its deadlines.
 func (g *Guard) ForDeadlines(wall int64) int64 { return wall - max(g.unlogged+g.inFlight, 0) }
