@@ -16,12 +16,8 @@ func (f *File) LostW() {
 	f.losses++
 	f.holes, f.wish = holes{}, wish{}
 	untold := f.untold()
-	if !f.stranded {
-		f.found = nil
-	}
 	for _, w := range f.chunks {
-		f.found = append(f.found, w.notes.sent...)
-		w.notes = notes{}
+		w.leaveNotes()
 		w.lose()
 		if w.Idle() {
 			f.forgetChunk(w.index)

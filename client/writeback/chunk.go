@@ -102,7 +102,8 @@ func (w *Chunk) Lease(loc wire.ChunkLoc) {
 			w.forgetUse()
 		}
 		w.use, w.torn, w.telling = unused, false, false
-		w.fresh, w.recovery.doubted, w.notes = loc.Fresh, 0, notes{}
+		w.fresh, w.recovery.doubted = loc.Fresh, 0
+		w.leaveNotes()
 		w.untrim()
 		w.loc.Valid = 0
 	}

@@ -1,6 +1,8 @@
 package writeback
 
 import (
+	"slices"
+
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -267,6 +269,9 @@ func (f *File) Learn(known uint64, mtime int64, shown bool) bool {
 // knows notes what the master has.
 func (f *File) knows(size uint64, mtime int64) {
 	f.baseSize, f.baseTime, f.streams.owed = size, mtime, 0
+	f.found = slices.DeleteFunc(f.found, func(n wire.Note) bool { // the master takes only a note that says more
+		return n.Size < size || n.Mtime < mtime || n == wire.Note{Size: size, Mtime: mtime}
+	})
 	if f.reach <= size {
 		f.reach = 0
 	}

@@ -47,7 +47,7 @@ func (f *File) resume() {
 // WasCut adapts the file to a new size, which the master has with this time of writing.
 func (f *File) WasCut(now int64, size, known uint64, mtime int64) {
 	f.news = none
-	f.baseSize, f.baseTime, f.blind = known, mtime, f.stranded
+	f.baseSize, f.baseTime, f.blind, f.found = known, mtime, f.stranded, nil
 	f.locations().Truncate(size)
 	maps.DeleteFunc(f.left, func(index uint32, _ leftChunk) bool { return uint64(index)*chunk.Size >= size })
 	for _, w := range f.chunks {
@@ -96,7 +96,7 @@ func (w *Chunk) unproven() bool { return w.use >= begun && w.use < solid && len(
 // Timed notes that the master has set the time of writing.
 func (f *File) Timed(mtime int64) {
 	f.wish = wish{}
-	f.baseTime, f.blind = mtime, f.stranded
+	f.baseTime, f.blind, f.found = mtime, f.stranded, nil
 	if f.news == times {
 		f.news = none
 	}

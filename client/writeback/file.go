@@ -141,6 +141,7 @@ func (f *File) NextChunk(from uint32) uint32 {
 func (f *File) forgetChunk(index uint32) {
 	if i, ok := f.find(index); ok {
 		f.chunks[i].forgetUse()
+		f.chunks[i].leaveNotes()
 		f.chunks = slices.Concat(f.chunks[:i], f.chunks[i+1:])
 	}
 }

@@ -306,3 +306,18 @@ func TestCommitWithoutAnswer(t *testing.T) {
 		}
 	}
 }
+
+// TestNoteOfAForgottenChunk: the master may find a note of a lease that the mount has given up long before it lost W.
+func TestNoteOfAForgottenChunk(t *testing.T) {
+	f, w := leased(100)
+	syncNoted(t, f, w, wire.Note{Size: 100, Mtime: 5})
+	w.askAnew()
+	f.Changed(2, false)
+	f.Claim()
+	m := &wire.CommitFile{Size: 100, Mtime: 6}
+	f.Compose(2, CommitAll, false, m)
+	f.Committed(3, m, status.NoLease)
+	if f.Unclaim(); !f.RegainedW(100, 5, true) {
+		t.Error("its own note is taken for another mount's change")
+	}
+}

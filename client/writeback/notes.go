@@ -19,6 +19,11 @@ type notes struct {
 	kept wire.Note   // the greatest that is on the disks of all replicas
 }
 
+// leaveNotes passes the notes to the file when the chunk forgets a lease that the master may yet recover.
+func (w *Chunk) leaveNotes() {
+	w.f.found, w.notes = append(w.f.found, w.notes.sent...), notes{}
+}
+
 // wish is a note that is to go with the last write.
 type wish struct {
 	wire.Note

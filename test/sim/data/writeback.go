@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/writeback"
@@ -82,6 +83,9 @@ func (f *file) effect(e *writeback.Effect) {
 		w.Notef("%s: file %d: what was written is lost: %v", f.m.host, f.ino, e.Err)
 		if f.undelivered {
 			f.m.loses(f.writes(), e.Err)
+		}
+		if w.truth.files[f.ino].last == f.m && strings.Contains(e.Err.Error(), "changed by another mount") {
+			w.Failf("%s has made the last change, and yet: %v", f.m.host, e.Err)
 		}
 		w.truth.forfeited(f.m, f.ino)
 		w.stats.Lost++
