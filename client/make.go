@@ -155,6 +155,9 @@ func (c *Client) makeEarly(a *change, p *node, m *wire.Make, flags uint32) (out 
 	if !p.changeable() || !known || ino != 0 || !inherits || p.attr.Nlink >= inode.LinkMax {
 		return Node{}, nil, false
 	}
+	if inode.XattrSize(len(inode.XattrDefault), len(acl)) > asyncXattrBytes { // it may count as several inodes
+		return Node{}, nil, false
+	}
 	if m.Ino, ok = c.early.number(); !ok {
 		return Node{}, nil, false
 	}

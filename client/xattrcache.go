@@ -20,6 +20,20 @@ type xattrCache struct {
 	names  []byte            // each ended by a zero byte, in the master's order
 	listed bool              // names is valid
 	edits  uint64            // counts local changes: a reply to a request from before one is out of date
+	// written sums up inode.XattrSize of the local changes since the inode had no attributes; 0: there may be others.
+	written int
+}
+
+// asyncXattrBytes bounds xattrCache.written. The master compares an async operation with a state that may still have
+// the attributes from before a removal, and refuses none while both are below inode.XattrBytesPerInode together.
+const asyncXattrBytes = inode.XattrBytesPerInode/2 - 1
+
+// fits reports whether all names are known, and no limit or quota can refuse so many bytes more.
+func (x *xattrCache) fits(a *inode.Attr, more int) bool {
+	if a.Flags&inode.HasXattr == 0 {
+		return more <= asyncXattrBytes
+	}
+	return x.written > 0 && x.written+more <= asyncXattrBytes
 }
 
 // xattr returns what is known of an attribute; a nil value: it does not exist. mu is held.
@@ -73,6 +87,10 @@ func (x *xattrCache) storeNames(names []byte) {
 
 // set applies a local setxattr. The cache must be complete.
 func (x *xattrCache) set(a *inode.Attr, name string, value []byte) {
+	if a.Flags&inode.HasXattr == 0 {
+		x.written = 0
+	}
+	x.written += inode.XattrSize(len(name), len(value))
 	if !x.has(a, name) {
 		x.setNames(a, append(x.list(a), name))
 	}
@@ -124,7 +142,7 @@ func (x *xattrCache) chmod(mode uint32) {
 // invalidate drops one value, and the list of names.
 func (x *xattrCache) invalidate(name string) {
 	delete(x.values, name)
-	x.names, x.listed = nil, false
+	x.names, x.listed, x.written = nil, false, 0
 }
 
 // clear drops everything.

@@ -143,8 +143,6 @@ func (c *Client) ListXattr(ctx context.Context, ino inode.Ino) ([]byte, error) {
 	return reply.Bytes, nil
 }
 
-const earlyXattr = 8 << 10 // bytes of a value up to which it has room in the intent log
-
 // xattrEarly carries out a SetXattr or RemoveXattr before the master knows of it. False: it cannot, and
 // nothing has happened. That is also how everything goes that is an error: the master finds the words.
 func (c *Client) xattrEarly(n *node, req wire.Message) bool {
@@ -152,7 +150,7 @@ func (c *Client) xattrEarly(n *node, req wire.Message) bool {
 	if !isSet {
 		set = &wire.SetXattr{Name: req.(*wire.RemoveXattr).Name}
 	}
-	if len(set.Value) > earlyXattr || !c.early.ready() {
+	if !c.early.ready() {
 		return false
 	}
 	n.mu.Lock()
@@ -176,6 +174,8 @@ func (c *Client) xattrEarly(n *node, req wire.Message) bool {
 		return true
 	case !keep && !has:
 		return true
+	case !n.xattrs.fits(&n.attr, inode.XattrSize(len(set.Name), len(set.Value))):
+		return false
 	}
 	n.enqueueSets()
 	n.xattrs.edits++

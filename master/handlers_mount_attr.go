@@ -104,9 +104,15 @@ func (l *loop) wasRead(q *request, m *wire.WasRead) {
 
 // setXattr answers wire.SetXattr.
 func (l *loop) setXattr(q *request, m *wire.SetXattr) {
-	l.begin(l.changeAttr(q, m.Once, m.Ino, &state.SetXattr{
-		Ino: m.Ino, Name: m.Name, Value: m.Value, Flags: m.Flags, Kill: m.Kill,
-	}))
+	op := &state.SetXattr{Ino: m.Ino, Name: m.Name, Value: m.Value, Flags: m.Flags, Kill: m.Kill}
+	c := l.changeAttr(q, m.Once, m.Ino, op)
+	c.op = func() (state.Op, error) {
+		if err := l.trash.CheckWritable(c.s.id, m.Ino); err != nil {
+			return nil, err
+		}
+		return op, l.quota.ReserveXattr(c, m)
+	}
+	l.begin(c)
 }
 
 // removeXattr answers wire.RemoveXattr.

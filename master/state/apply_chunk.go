@@ -158,7 +158,7 @@ func (o *LeaseDrop) apply(s *State, e *Entry, r *Result) {
 // noteWeight makes the change of a file's blocks visible in its generation.
 func (s *State) noteWeight(slot uint32, old weight) {
 	w := s.weigh(slot)
-	if w.holes, w.short = old.holes, old.short; w != old { // who reports holes touches the file
+	if w.holes, w.short, w.extra = old.holes, old.short, old.extra; w != old { // who reports holes touches the file
 		s.touch(slot)
 	}
 }

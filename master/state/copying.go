@@ -349,10 +349,11 @@ func (c *copying) inode(s *State, from uint32) uint32 {
 	if kept && c.who == nil {
 		v.xattrsOf(from, func(x uint32, name []byte) bool {
 			rec := v.xattrs.at(x)
-			s.setXattr(slot, string(name), v.blobs.get(rec.value, int(rec.size)))
+			addXattr(s, slot, string(name), v.blobs.get(rec.value, int(rec.size)))
 			return true
 		})
 	}
+	recount(s, slot)
 	if src.flags&manyNames != 0 && c.links[from] == 0 {
 		c.links[from] = slot
 	}

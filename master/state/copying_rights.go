@@ -124,7 +124,7 @@ func (c *copying) attributes(s *State, slot, from uint32, t *traits) {
 	list := v.acl(from, inode.XattrAccess)
 	v.xattrsOf(from, func(x uint32, name []byte) bool {
 		if rec := v.xattrs.at(x); who.MayCopyXattr(&src, list, string(name)) {
-			s.setXattr(slot, string(name), v.blobs.get(rec.value, int(rec.size)))
+			addXattr(s, slot, string(name), v.blobs.get(rec.value, int(rec.size)))
 		}
 		return true
 	})

@@ -123,13 +123,17 @@ func (g *growing) replaced(old uint32) {
 	}
 }
 
-// regrouped is for a directory that gets the attributes of the copy, if set is not nil.
-func (g *growing) regrouped(old uint32, set *SetAttr) {
-	if g != nil && set != nil {
-		one := inode.Usage{inode.UsedInodes: 1}
-		addUse(g.more, QuotaOf{GroupQuota, uint64(set.Gid)}, one)
-		addUse(g.less, QuotaOf{GroupQuota, uint64(g.s.traitsOf(g.s.inodes.at(old)).gid)}, one)
+// restored is for a directory that gets the attributes of the copy, if set is not nil.
+func (g *growing) restored(m meeting, set *SetAttr) {
+	if g == nil || set == nil {
+		return
 	}
+	after, dir := g.s.useAlone(m.copy), g.s.above(m.old)
+	addUse(g.more, QuotaOf{UserQuota, uint64(g.s.traitsOf(g.s.inodes.at(m.old)).uid)}, after)
+	addUse(g.more, QuotaOf{GroupQuota, uint64(set.Gid)}, after)
+	g.forDirs(g.more, dir, after)
+	g.forOwners(g.less, m.old)
+	g.forDirs(g.less, dir, g.s.useAlone(m.old))
 }
 
 // ShareGrowth is how much more the file that gets the chunks of a Share uses after it.

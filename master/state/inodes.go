@@ -66,6 +66,7 @@ func (s *State) freeInode(slot uint32, r *Result) {
 		s.head.others--
 	}
 	s.freeXattrs(slot)
+	delete(s.extraInodes, slot)
 	s.dropTraits(slot)
 	if n.uses == maxUses {
 		*s.inodes.mut(slot) = inodeRec{uses: n.uses}
@@ -201,10 +202,10 @@ func (s *State) stored(n *inodeRec) uint64 {
 
 // weigh is what an inode by itself adds to the tallies above it.
 func (s *State) weigh(slot uint32) weight {
-	n := s.inodes.at(slot)
+	n, extra := s.inodes.at(slot), s.extraInodes[slot]
 	switch n.kind() {
 	case inode.File:
-		w := weight{files: 1, length: n.size, size: s.stored(n)}
+		w := weight{files: 1, length: n.size, size: s.stored(n), extra: extra}
 		if s.missing[slot] > 0 {
 			w.holes = w.size - min(w.size, s.blocks(slot)*statBlock)
 		}
@@ -215,9 +216,9 @@ func (s *State) weigh(slot uint32) weight {
 		}
 		return w.under(s, slot, n.goal)
 	case inode.Dir:
-		return weight{dirs: 1}
+		return weight{dirs: 1, extra: extra}
 	case inode.Symlink:
-		return weight{symlinks: 1}
+		return weight{symlinks: 1, extra: extra}
 	}
-	return weight{others: 1}
+	return weight{others: 1, extra: extra}
 }

@@ -184,6 +184,9 @@ func (l *Loader) Done(run func(checks []func() error) error) (*State, error) {
 	if err := l.s.loadHoles(); err != nil {
 		return nil, err
 	}
+	if err := loadExtraInodes(l.s); err != nil {
+		return nil, err
+	}
 	if err := loadShort(l.s, run); err != nil {
 		return nil, err
 	}

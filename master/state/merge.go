@@ -185,7 +185,7 @@ func (l *landing) merge(m meeting) (code status.Code) {
 		l.Kept = append(l.Kept, l.number(m.old))
 	}
 	l.growth.dropped(m)
-	l.growth.regrouped(m.old, set)
+	l.growth.restored(m, set)
 	var place uint64
 	s.nodes.ascend(&t, 0, maxPlace, func(_ uint64, edge uint32) bool {
 		if l.met++; l.met > maxMerged {

@@ -79,6 +79,9 @@ func (c *checker) quotas() error {
 	if err := s.checkQuotas(); err != nil {
 		return err
 	}
+	if counted := countExtraInodes(s); !maps.Equal(counted, s.extraInodes) {
+		return fmt.Errorf("extra inodes are %v, counted %v", s.extraInodes, counted)
+	}
 	sum, err := s.sumOwners(inTurn)
 	if err != nil {
 		return err

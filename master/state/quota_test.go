@@ -82,10 +82,23 @@ func (x *machine) passed(t *rapid.T) {
 	x.agree(t, &o, &r, status.OK)
 }
 
+func (n *mNode) extraInodes() uint64 {
+	size := 0
+	for name, value := range n.xattrs {
+		size += 32 + len(name) + len(value)
+	}
+	return uint64(size/8192 + len(n.parents)/64)
+}
+
 // used walks the tree.
 func (m *model) used(s *State, of QuotaOf) (sum inode.Usage) {
 	if of.Kind == DirQuota {
 		c := m.counters(s, inode.Ino(of.ID))
+		for ino, n := range m.nodes {
+			if extra := n.extraInodes(); extra > 0 && slices.Contains(m.dirsAbove(s, ino), inode.Ino(of.ID)) {
+				c.Inodes += extra
+			}
+		}
 		return inode.Usage{c.Inodes, c.Length, c.Size, c.Real}
 	}
 	for ino, n := range m.nodes {
@@ -96,7 +109,7 @@ func (m *model) used(s *State, of QuotaOf) (sum inode.Usage) {
 		if uint64(id) != of.ID || ino == inode.Root || len(n.parents) == 0 {
 			continue
 		}
-		sum.Add(&inode.Usage{1, 0, n.filled(s), n.filled(s) * m.charged(n)})
+		sum.Add(&inode.Usage{1 + n.extraInodes(), 0, n.filled(s), n.filled(s) * m.charged(n)})
 		if n.attr.Kind == inode.File {
 			sum[inode.UsedLength] += n.attr.Size
 		}

@@ -156,6 +156,7 @@ type weight struct {
 	size     uint64 // bytes in chunks, each up to the end of its file
 	holes    uint64 // of those, what is not filled. It is not in images: loadHoles adds it up
 	short    uint64 // of the filled ones, those in short last chunks; only in named classes. loadShort adds it up
+	extra    uint64 // inodes that only quotas count. loadExtraInodes adds it up
 }
 
 // tallyRec sums up what of one class is below a directory.

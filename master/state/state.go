@@ -58,6 +58,7 @@ type State struct {
 	orphans     map[uint32][]uint64            // inode slot -> sessions that hold it, ascending
 	scratch     Result                         // of the entry being applied
 	missing     map[uint32]uint64              // inode slot -> pages that are not filled in its chunks, summed up from filled
+	extraInodes map[uint32]uint64              // by inode slot; see footprint.go
 	copying     *copying                       // a snapshot that is being made, nil: there is none
 }
 
@@ -104,6 +105,7 @@ const maxReplies = 1 << 16
 // must start with the same time.
 func New(time int64) *State {
 	s := &State{orphans: map[uint32][]uint64{}, missing: map[uint32]uint64{}, quotas: quotas{owners: newOwners()}}
+	s.extraInodes = map[uint32]uint64{}
 	s.trash.named = classSizes{}
 	s.head.time = time
 	s.head.seed = mix(uint64(time))

@@ -13,6 +13,7 @@ func (w *weight) add(o *weight) {
 	w.size += o.size
 	w.holes += o.holes
 	w.short += o.short
+	w.extra += o.extra
 }
 
 func (w *weight) sub(o *weight) {
@@ -25,6 +26,7 @@ func (w *weight) sub(o *weight) {
 	w.size -= o.size
 	w.holes -= o.holes
 	w.short -= o.short
+	w.extra -= o.extra
 }
 
 // above gives the directory in which an inode's first name is, 0: none.
@@ -117,7 +119,7 @@ func (s *State) shift(goal uint8, w *weight, from, to uint32) {
 // reweigh corrects the tallies above a file whose weight was old.
 func (s *State) reweigh(slot uint32, old weight) {
 	w := s.weigh(slot)
-	if w == old {
+	if old.extra = w.extra; w == old { // recount has corrected those
 		return
 	}
 	dir, goal := s.above(slot), s.inodes.at(slot).goal

@@ -71,6 +71,7 @@ func (s *State) addLinks(slot uint32, by int) {
 	t := *s.traitsOf(s.inodes.at(slot))
 	t.nlink += uint32(by)
 	s.setTraits(slot, t)
+	recount(s, slot)
 }
 
 // setLinks sets it.
@@ -78,6 +79,7 @@ func (s *State) setLinks(slot, n uint32) {
 	t := *s.traitsOf(s.inodes.at(slot))
 	t.nlink = n
 	s.setTraits(slot, t)
+	recount(s, slot)
 }
 
 // setTrash changes the trash time of an inode; false: it was so.

@@ -212,7 +212,7 @@ func (s *State) resemble(slot, like uint32) {
 	t.nlink, t.high = own.nlink, own.high&genHigh|t.high&^genHigh
 	s.setTraits(slot, t)
 	if dir := s.above(slot); dir != 0 && s.inodes.at(slot).goal != from.goal {
-		w := weight{dirs: 1}
+		w := s.weigh(slot)
 		s.lift(dir, from.goal, &w)
 		s.sink(dir, s.inodes.at(slot).goal, &w)
 	}
@@ -234,7 +234,8 @@ func (s *State) resemble(slot, like uint32) {
 		return true
 	})
 	for _, p := range all {
-		s.setXattr(slot, p.name, p.value)
+		addXattr(s, slot, p.name, p.value)
 	}
+	recount(s, slot)
 	s.touch(slot)
 }

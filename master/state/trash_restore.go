@@ -269,7 +269,8 @@ func (t Trash) inodesOf(x uint32) uint64 {
 	if t.at(x).mirror == 0 {
 		return 1
 	}
-	return 1 + t.s.usedBelow(t.at(x).inode)[inode.UsedInodes]
+	dir := t.at(x).inode
+	return 1 + t.s.usedBelow(dir)[inode.UsedInodes] - ExtraInodesBelow(t.s, t.s.numberOf(dir))
 }
 
 // findHome finds the living directory that entries of a directory in the trash come back to. If that has to be made

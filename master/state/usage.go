@@ -58,7 +58,7 @@ var (
 
 // use is what inodes with this weight use at a price.
 func (w *weight) use(price class.Price) inode.Usage {
-	return inode.Usage{w.files + w.dirs + w.symlinks + w.others, w.length, w.filled(), w.sizes().real(price)}
+	return inode.Usage{w.files + w.dirs + w.symlinks + w.others + w.extra, w.length, w.filled(), w.sizes().real(price)}
 }
 
 // filled is what du(1) counts.

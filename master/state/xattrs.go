@@ -60,21 +60,24 @@ func (s *State) xattrNames(slot uint32) (size int) {
 
 // setXattr stores an attribute; times are the caller's.
 func (s *State) setXattr(slot uint32, name string, value []byte) {
-	ref := put(&s.blobs, value)
-	x := s.findXattr(slot, name)
-	if x != 0 {
-		rec := s.xattrs.mut(x)
+	if x := s.findXattr(slot, name); x == 0 {
+		addXattr(s, slot, name, value)
+	} else {
+		ref, rec := put(&s.blobs, value), s.xattrs.mut(x)
 		s.blobs.drop(rec.value, int(rec.size))
 		rec.value, rec.size = ref, uint32(len(value))
-		return
 	}
-	x = s.xattrs.alloc()
+	recount(s, slot)
+}
+
+// addXattr stores an attribute that the inode does not have, in constant time. The caller calls recount.
+func addXattr(s *State, slot uint32, name string, value []byte) {
+	ref, x := put(&s.blobs, value), s.xattrs.alloc()
 	*s.xattrs.mut(x) = xattrRec{
 		owner: slot, name: put(&s.blobs, name), length: uint8(len(name)), value: ref, size: uint32(len(value)),
 	}
 	s.owners.insert(xattrChain{s}, x, mix(uint64(slot)))
-	s.inodes.mut(slot).flags |= inode.HasXattr
-	s.flagXattrs(slot)
+	s.inodes.mut(slot).flags |= inode.XattrFlags(name)
 }
 
 // removeXattr removes an attribute if it is there; times are the caller's.
@@ -85,6 +88,7 @@ func (s *State) removeXattr(slot uint32, name string) bool {
 	}
 	s.freeXattr(x)
 	s.flagXattrs(slot)
+	recount(s, slot)
 	return true
 }
 

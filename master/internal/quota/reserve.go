@@ -66,7 +66,8 @@ func (m *Manager) ReserveMake(c pipeline.Pending, req *wire.Make) error {
 	if dir := m.attr(req.Parent); dir.Mode&0o2000 != 0 {
 		gid = dir.Gid
 	}
-	return m.reserve(c, m.quotasFor(req.Parent, req.Uid, gid), inode.Usage{inode.UsedInodes: 1})
+	use := inode.Usage{inode.UsedInodes: 1 + m.inherited(req).ExtraInodes()}
+	return m.reserve(c, m.quotasFor(req.Parent, req.Uid, gid), use)
 }
 
 // ReserveSetAttr reserves room for a greater size, or in the quota of a new group.
@@ -103,7 +104,7 @@ func (m *Manager) CountsPages(ino inode.Ino) bool {
 // useAlone is what an inode uses without what is below it.
 func (m *Manager) useAlone(a *inode.Attr) inode.Usage {
 	if a.Kind == inode.Dir {
-		return inode.Usage{inode.UsedInodes: 1}
+		return inode.Usage{inode.UsedInodes: 1 + state.FootprintOf(m.st, a.Ino).ExtraInodes()}
 	}
 	return m.st.UseOf(a.Ino)
 }
@@ -162,12 +163,12 @@ func (m *Manager) reserveMove(c pipeline.Pending, ino, from, to inode.Ino) error
 	return m.reserve(c, fresh, m.st.UseOf(ino))
 }
 
-// ReserveLink reserves room for an orphan that gets a name from a mount with these features. A mount that has Quotas but
-// not ExactQuotas holds a grant for the bytes.
+// ReserveLink reserves room for a file that gets a name from a mount with these features. A mount that has Quotas but
+// not ExactQuotas holds a grant for the bytes of an orphan.
 func (m *Manager) ReserveLink(c pipeline.Pending, mount wire.Features, req *wire.Link) error {
 	a := m.attr(req.Ino)
 	if a.Nlink > 0 {
-		return nil
+		return m.reserveName(c, req.Ino)
 	}
 	quotas, counted := m.orphans.uncounted(a.Ino, m.quotasFor(req.Parent, a.Uid, a.Gid))
 	if !counted && mount.Has(wire.Quotas) && !mount.Has(wire.ExactQuotas) {

@@ -28,7 +28,7 @@ func (w *walk) measure(top *state.TrashEntry) *Cost {
 	cost, counted := &Cost{Owners: map[state.QuotaOf]inode.Usage{}}, map[inode.Ino]bool{}
 	var add func(e *state.TrashEntry)
 	add = func(e *state.TrashEntry) {
-		ino, use := e.Ino, inode.Usage{inode.UsedInodes: 1}
+		ino, use := e.Ino, inode.Usage{inode.UsedInodes: 1 + state.FootprintOf(w.State, e.Ino).ExtraInodes()}
 		if e.Role == state.RemovedLink {
 			ino = e.Target
 			cost.Foreign = cost.Foreign || w.outside(ino)

@@ -83,7 +83,7 @@ func (w *walk) restore(e *state.TrashEntry) {
 		s.Cost = w.measure(e)
 		for _, dir := range missing {
 			a, _ := w.State.Attr(dir)
-			s.Cost.add(&a, &inode.Usage{inode.UsedInodes: 1})
+			s.Cost.add(&a, &inode.Usage{inode.UsedInodes: 1 + state.FootprintOf(w.State, dir).ExtraInodes()})
 		}
 	}
 	now, there := w.trash.At(e.TrashPlace)

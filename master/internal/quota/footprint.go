@@ -1,0 +1,75 @@
+package quota
+
+import (
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// Limits of one inode, with or without a quota: the state walks its lists of names and of attributes. The leader
+// enforces them, not the state, so that what earlier versions have logged beyond them still replays.
+const (
+	maxLinks      = 65_000
+	maxXattrs     = 256
+	maxXattrBytes = 128 << 10
+)
+
+// ReserveXattr reserves room for an extended attribute. One that does not grow needs none.
+func (m *Manager) ReserveXattr(c pipeline.Pending, req *wire.SetXattr) error {
+	before := state.FootprintOf(m.st, req.Ino)
+	after := before
+	old, has := m.st.Xattr(req.Ino, req.Name)
+	if has {
+		after.XattrBytes += len(req.Value) - len(old)
+	} else {
+		after.Xattrs++
+		after.XattrBytes += inode.XattrSize(len(req.Name), len(req.Value))
+	}
+	switch {
+	case after.XattrBytes <= before.XattrBytes, len(req.Value) > inode.XattrMax: // the state refuses the latter
+		return nil
+	case !has && after.Xattrs > maxXattrs, after.XattrBytes > maxXattrBytes:
+		return status.Errorf(status.NoSpace, "a file has at most %d extended attributes, of %d KiB together",
+			maxXattrs, maxXattrBytes>>10)
+	case after.XattrBytes < inode.XattrBytesPerInode: // which may be an async operation
+		return nil
+	}
+	return m.reserveFootprint(c, req.Ino, before, after)
+}
+
+// reserveName reserves room for one more name of a file that has one.
+func (m *Manager) reserveName(c pipeline.Pending, ino inode.Ino) error {
+	before := state.FootprintOf(m.st, ino)
+	after := before
+	switch after.Links++; {
+	case after.Links > maxLinks:
+		return status.Errorf(status.TooManyLinks, "a file has at most %d hard links", maxLinks)
+	case after.Links < inode.LinksPerInode:
+		return nil
+	}
+	return m.reserveFootprint(c, ino, before, after)
+}
+
+// reserveFootprint reserves the extra inodes that a change adds. Concurrent changes and restored links can add one
+// unreserved, so above a hard limit a footprint does not grow at all.
+func (m *Manager) reserveFootprint(c pipeline.Pending, ino inode.Ino, before, after inode.Footprint) error {
+	a := m.attr(ino)
+	quotas := m.quotasOfInode(&a)
+	if err := m.stop(quotas, inode.UsedInodes); err != nil {
+		return err
+	}
+	return m.reserve(c, quotas, inode.Usage{inode.UsedInodes: after.ExtraInodes() - before.ExtraInodes()})
+}
+
+// inherited is the footprint that a new inode gets from the default access list of its directory.
+func (m *Manager) inherited(req *wire.Make) (f inode.Footprint) {
+	if list, has := m.st.Xattr(req.Parent, inode.XattrDefault); has && req.What != inode.Symlink {
+		f.XattrBytes = inode.XattrSize(len(inode.XattrAccess), len(list))
+		if req.What == inode.Dir {
+			f.XattrBytes += inode.XattrSize(len(inode.XattrDefault), len(list))
+		}
+	}
+	return f
+}
