@@ -74,7 +74,6 @@ func Start(cfg Config) (*Master, error) {
 		Checks: &l.published.checks,
 	})
 	m.checkResources()
-	l.exit.background.Go(func() { checks.Poll(l.exit.stopped, m.checkResources) })
 	cfg.Metrics.RegisterMetricsWriter(checks.Metrics(l.published.checks.Failures))
 	go l.run(m.stop)
 	go m.watch()
@@ -182,9 +181,9 @@ func (m *Master) Close() error {
 	return m.err
 }
 
-// watch ends everything in order: no new requests, the loop, the log.
+// watch makes the health checks while the loop runs, and then ends everything in order: no new requests, the loop, the log.
 func (m *Master) watch() {
-	<-m.loop.exit.stopped
+	checks.Poll(m.loop.exit.stopped, m.checkResources)
 	m.in.close()
 	m.clients.Close()
 	m.servers.Close()
