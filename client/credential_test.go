@@ -136,6 +136,29 @@ func TestLockedOut(t *testing.T) {
 	}
 }
 
+// Before an expiry a client refuses changes and writes out, and an extension lets it go on.
+func TestWriteOutBeforeExpiry(t *testing.T) {
+	c := startCluster(t, 1, false)
+	cl := c.confined(c.credentialFor("a"), func(cfg *Config) { cfg.MaxDirty = time.Hour })
+	expireIn := func(d time.Duration) {
+		if _, err := c.admin().ChangeCredential(bg, wire.CredentialArgs{Name: "a", Lifetime: new(int64(d))}); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the client has the rule", func() bool { return (cl.Rule().Expires == 0) == (d == 0) })
+	}
+	f := create(t, cl, "f")
+	expireIn(30 * time.Second)
+	write(t, f, []byte("accepted"), 0)
+	c.stopMaster() // the next leader does not wait for half of the lifetime
+	c.startMaster()
+	eventually(t, "the client has written out", func() bool {
+		changes, files := cl.identity.unwritten()
+		return cl.ReadOnly() && changes == 0 && files == 0
+	})
+	expireIn(0)
+	write(t, f, []byte("more"), 8)
+}
+
 // What a killed process has left is finished only under its own credential.
 func TestIntentsNeedTheirCredential(t *testing.T) {
 	c := startCluster(t, 1, false)

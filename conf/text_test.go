@@ -52,9 +52,10 @@ func TestSavedElsewhere(t *testing.T) {
 // TestUnreadable: what cannot be read is refused with the place, the cause and what to do.
 func TestUnreadable(t *testing.T) {
 	for text, want := range map[string]string{
-		"[chunkd]\nlabels = \"\\\" #\xfc\"\n":        ":2: it is not UTF-8",
-		"# a\rlabels = a#\xfc\n":                     ":2: it is not UTF-8",
-		"[chunkd]\nlabels = \"f\xfcr\"\n":            ":2: it is not UTF-8 but perhaps Latin-1 or Windows-1252; save it as UTF-8",
+		"[chunkd]\nlabels = \"\\\" #\xfc\"\n": ":2: it is not UTF-8",
+		"# a\rlabels = a#\xfc\n":              ":2: it is not UTF-8",
+		"[chunkd]\nlabels = \"f\xfcr\"\n": ":2: it is not UTF-8 but perhaps Latin-1 or Windows-1252; " +
+			"save it as UTF-8",
 		"[chunkd]\nlabels = \x00\n":                  ":2: it has a NUL byte",
 		"\xff\xfe[\x00c":                             "half a character is missing at its end",
 		"[chunkd]\nlabels = “A”\n":                   ":2: it has the character '“' (U+201C); write \" in its place",

@@ -38,7 +38,7 @@ func TestWrongCalls(t *testing.T) {
 		"up --dir " + t.TempDir() + " --mount " + key:   "mount point: mkdir " + key + ": not a directory",
 		"up --dir " + busy + " --mount " + key:          "another 'varve up' runs in " + busy,
 		"status --jsn":                                  "unknown flag: --jsn; see 'varve status --help'",
-		"status --key-file " + noKey:                    "should not get the key, which allows everything), or start 'varve up'",
+		"status --key-file " + noKey:                    "which allows everything), or start 'varve up'",
 		"mount --key-file " + noKey + " " + t.TempDir(): "or start 'varve up'",
 	} {
 		if err := run(t.Context(), root(), strings.Fields(line)); err == nil || !strings.Contains(err.Error(), want) {

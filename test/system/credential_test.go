@@ -31,10 +31,11 @@ func TestHostWithOnlyACredential(t *testing.T) {
 	b.helpers("none /mnt/sub varve credential=/etc/varve/client.credential,_netdev 0 0")
 	b.sh(`grep text /mnt/varve/shots/f; echo more >/mnt/varve/g; mount /mnt/sub; grep more /mnt/sub/g; umount /mnt/sub
 		` + program + " mount --path /film/shots /mnt/sub; grep text /mnt/sub/f; umount /mnt/sub")
-	if out := b.fails(program + " mount :/other /mnt/sub"); !strings.Contains(out, `does not cover this path, "/other"`) {
+	out := b.fails(program + " mount :/other /mnt/sub")
+	if !strings.Contains(out, `does not cover this path, "/other"`) {
 		t.Error(out)
 	}
-	out := a.fails("mkdir -p /mnt/sub; " + program + " mount --credential /etc/varve/client.credential /mnt/sub")
+	out = a.fails("mkdir -p /mnt/sub; " + program + " mount --credential /etc/varve/client.credential /mnt/sub")
 	if !strings.Contains(out, "render is not for this address, which the master sees as ") {
 		t.Error(out)
 	}

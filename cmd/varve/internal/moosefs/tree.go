@@ -30,7 +30,10 @@ var goalAttribute = attribute{
 }
 
 var trashTimeAttribute = attribute{
-	Value: attrs.Value{Noun: "trashtime", Text: attrs.Number, Parse: parseTrashTime, Args: attrs.TrashTime.Args, Get: attrs.TrashTime.Get},
+	Value: attrs.Value{
+		Noun: "trashtime", Text: attrs.Number, Parse: parseTrashTime,
+		Args: attrs.TrashTime.Args, Get: attrs.TrashTime.Get,
+	},
 	label: 36,
 	set:   attrs.Number,
 	row:   func(kind string, v uint32) string { return fmt.Sprintf(" %-26s%12d :", kind+" with trashtime", v) },
