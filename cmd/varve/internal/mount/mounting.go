@@ -46,6 +46,9 @@ type mounting struct {
 
 // serveMount mounts, and returns when it is unmounted and all is written.
 func serveMount(ctx context.Context, f *conf.File, a arguments, opts fuse.Options, keys *auth.Keyring) error {
+	if a.logFile != "" { // Detach leaves the working directory
+		a.logFile, _ = filepath.Abs(a.logFile)
+	}
 	if err := logTo(a.logFile); err != nil {
 		return err
 	}
@@ -55,6 +58,12 @@ func serveMount(ctx context.Context, f *conf.File, a arguments, opts fuse.Option
 	}
 	log, flush := daemon.WithSystemLog(output.Logger(f.Cluster.Log), slog.String("mount", dir))
 	defer flush()
+	daemon.OnHangup(ctx, func() {
+		if err := logTo(a.logFile); err != nil {
+			log.Error("the log stays where it was", "err", err)
+		}
+		log.Info("reload: changed settings take effect at the next mount")
+	})
 	m := &mounting{
 		f: f, a: a, opts: opts, keys: keys, dir: dir, log: log, set: metrics.NewSet(),
 		notify: fuse.NewNotifier(),
@@ -290,7 +299,7 @@ func intentLog(state, dir string, opts fuse.Options, log *slog.Logger) string {
 	return filepath.Join(state, url.PathEscape(dir)+".intents")
 }
 
-// logTo makes a file the place for messages.
+// logTo makes a file the place for messages. Called again, it follows a rotation of the file.
 func logTo(name string) error {
 	if name == "" {
 		return nil
@@ -299,6 +308,10 @@ func logTo(name string) error {
 	if err != nil {
 		return fmt.Errorf("open the log: %w", err)
 	}
-	os.Stderr = f
-	return nil
+	if os.Stderr.Name() != name {
+		os.Stderr = f
+		return nil
+	}
+	defer f.Close()
+	return syscall.Dup3(int(f.Fd()), int(os.Stderr.Fd()), syscall.O_CLOEXEC)
 }
