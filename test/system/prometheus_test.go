@@ -17,6 +17,7 @@ import (
 
 	"github.com/varvefs/varve/test/monitoring"
 	"github.com/varvefs/varve/test/ports"
+	"golang.org/x/sys/unix"
 )
 
 // prometheus is a real one that watches a cluster.
@@ -125,6 +126,7 @@ func TestPrometheus(t *testing.T) {
 	c.until(time.Minute, "a cluster that is well has no alerts", func() bool {
 		return p.ask(`absent(ALERTS{alertname!~"VarveChangelogSlow|VarveDiskSlow|VarveMasterBusy|VarveFailover"})`) != nil
 	})
+	starve(c, p) // long before the failover: its ports rest for up to a second afterwards
 
 	data := bytes.Repeat([]byte("All copies of this are damaged. "), 1<<15)
 	if err := os.WriteFile(filepath.Join(c.mnt, "f"), data, 0o644); err != nil {
@@ -172,4 +174,23 @@ func TestPrometheus(t *testing.T) {
 	p.fires(c, "VarveCopiesTooFew")
 	c.stop("master")
 	p.fires(c, "VarveNoLeader")
+}
+
+// starve leaves the metalogger without file descriptors until the alerts of both kinds of health checks fire.
+func starve(c *cluster, p *prometheus) {
+	var was unix.Rlimit
+	pid := c.processes("metalogger")[0]
+	limit := func(to, old *unix.Rlimit) {
+		if err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, to, old); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	limit(nil, &was)
+	limit(&unix.Rlimit{Cur: 3, Max: was.Max}, nil)
+	defer limit(&was, nil)
+	p.fires(c, "VarveResourceLow")
+	p.fires(c, "VarveBackgroundWorkFails")
+	c.until(time.Minute, "the status says why", func() bool {
+		return strings.Contains(strings.Join(c.status().Problems, ""), "out of file descriptors")
+	})
 }
