@@ -126,6 +126,9 @@ func (a *change) victimOf(p *node, name string) (v victim) {
 		return v
 	}
 	a.Inodes = append(a.Inodes, n.ino)
+	n.mu.Lock()
+	a.Discards = n.attr.Trash > 0
+	n.mu.Unlock()
 	return victim{n: n, open: n.parting(), names: p.namesOf(n.ino, name)}
 }
 

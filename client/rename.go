@@ -62,6 +62,9 @@ func (c *Client) RenameBy(ctx context.Context, parent inode.Ino, name string, ne
 	var known bool
 	if r.m, known = p.named(name); r.m != nil {
 		r.Inodes = append(r.Inodes, r.m.ino)
+		r.m.mu.Lock()
+		r.MovesDir = !r.m.known || r.m.attr.Kind == inode.Dir || flags&wire.RenameExchange != 0
+		r.m.mu.Unlock()
 	}
 	r.Unknown = !known || c.isTrash(newParent, newName)
 	if r.v = r.victimOf(q, newName); r.v.n != nil {

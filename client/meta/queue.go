@@ -38,6 +38,9 @@ type Op struct {
 	Free  bool // it never waits for other mounts, nor sets a directory's attributes: it may overtake what is held up
 	Stamp bool // the master stamps it by its own clock, or it corrects such a time
 
+	Discards bool // it may put a name into the trash, which records the path that the master sees then
+	MovesDir bool // it may change the paths below a directory, and so follows all earlier ones that discard
+
 	state  State
 	place  uint64 // in the order in which changes were made
 	intent int    // in the intent log
@@ -81,6 +84,7 @@ type Queue[C Change] struct {
 	slow      map[Name]int      // of them slow and in flight
 	inside    map[inode.Ino]int // of them in flight, by directory
 	unsettled map[inode.Ino]int // of them open and unsettled, by inode
+	discards  []uint64          // the places of those that discard and are not answered, ascending
 }
 
 // NewQueue returns an empty queue.
@@ -121,6 +125,9 @@ func (q *Queue[C]) Add(c C) {
 	o.intent = q.Log.Add(o.Req)
 	q.line = append(q.line, c)
 	q.open++
+	if o.Discards {
+		q.discards = append(q.discards, o.place)
+	}
 	for _, n := range o.Names {
 		q.names[n]++
 	}
@@ -172,6 +179,9 @@ func (q *Queue[C]) Turn(o *Op) bool {
 
 // turn says whether a change whose caller waits may be sent.
 func (q *Queue[C]) turn(o *Op) bool {
+	if q.behindDiscard(o) {
+		return false
+	}
 	if o.Unknown && len(q.unsettled) > 0 || slices.ContainsFunc(o.Inodes, func(i inode.Ino) bool { return q.unsettled[i] > 0 }) {
 		return false
 	}
@@ -189,7 +199,12 @@ func (q *Queue[C]) turn(o *Op) bool {
 
 // blocked says whether a change must wait for others in flight.
 func (q *Queue[C]) blocked(o *Op) bool {
-	return o.Quiet != 0 && q.inside[o.Quiet] > 0 || slices.ContainsFunc(o.Names, func(n Name) bool { return q.slow[n] > 0 })
+	return o.Quiet != 0 && q.inside[o.Quiet] > 0 || q.behindDiscard(o) ||
+		slices.ContainsFunc(o.Names, func(n Name) bool { return q.slow[n] > 0 })
+}
+
+func (q *Queue[C]) behindDiscard(o *Op) bool {
+	return o.MovesDir && len(q.discards) > 0 && q.discards[0] < o.place
 }
 
 // overtaking finds a free change that may be sent although the first one in line may not: another mount may wait
@@ -223,6 +238,9 @@ func (q *Queue[C]) depart(o *Op) {
 func (q *Queue[C]) Answer(o *Op) {
 	o.state = Answered
 	q.Log.Done(o.intent)
+	if i, ok := slices.BinarySearch(q.discards, o.place); ok {
+		q.discards = slices.Delete(q.discards, i, i+1)
+	}
 	for _, n := range o.Names {
 		less(q.names, n)
 		less(q.inside, n.Dir)
