@@ -57,6 +57,7 @@ type Config struct {
 
 	TrashTime    time.Duration // how long removed files are kept in a cluster that is made now; default: not at all
 	TrashTimeMax time.Duration // the longest that users other than root may set; default: no limit
+	TrashMemory  uint64        // bytes of memory beyond which the trash is given up early; default: no limit
 	KeepTrash    bool          // also when disks run full: else the oldest are given up early
 
 	HistoryBytes int64         // most that the figures of the past take, in memory; default 16 MiB, which is enough for some dozens of disks

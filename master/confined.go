@@ -15,7 +15,7 @@ import (
 // A confined session came with a credential, and reaches only what is inside the root of its rule:
 //
 //   - the root, and what has a name below it, whatever other names that has;
-//   - the trash of the root;
+//   - what was removed below the root while the credential had it (state.TrashView);
 //   - files that have lost their last name there while the session had them open.
 //
 // All else is status.Stale, like an inode that does not exist. A session gets capabilities only on what it reaches, and
@@ -44,7 +44,7 @@ func (s *session) reaches(l *loop, ino inode.Ino) bool {
 
 // contains is reaches by the changelog alone, for a fenced session.
 func (s *session) contains(l *loop, ino inode.Ino) bool {
-	return inTree(l.st, ino, s.rule.Root) || l.holdsOrphan(s, ino)
+	return inTree(l.st, ino, s.rule.Root) && !s.hidden(l, ino) || l.holdsOrphan(s, ino)
 }
 
 // inTree reports whether an inode is top, or has a name below top or in its trash.

@@ -34,7 +34,7 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 	if l.lookupTrash(q, m) {
 		return
 	}
-	ino, found := l.st.Lookup(m.Parent, m.Name)
+	ino, found := q.s.lookup(l, m.Parent, m.Name)
 	if parent.Flags&inode.Trashed != 0 {
 		ino = q.s.shown(l, ino)
 	}
@@ -180,6 +180,9 @@ func (l *loop) remove(q *request, m *wire.Remove) {
 	target := func() inode.Ino { ino, _ := l.st.Lookup(m.Parent, m.Name); return ino }
 	c.touch = func() []inode.Ino { return present(target()) }
 	c.op = func() (state.Op, error) {
+		if c.s.fenced() && c.s.hidden(l, target()) {
+			return nil, status.NotFound
+		}
 		if err := drainUnlinker(c, target(), m.Time != 0); err != nil {
 			return nil, err
 		}
@@ -286,6 +289,9 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 			return nil, status.Errorf(status.ReadOnly, "it would hide the trash")
 		}
 		moved, _ := l.st.Lookup(m.Parent, m.Name)
+		if c.s.hidden(l, moved) {
+			return nil, status.NotFound
+		}
 		var err error
 		if e, restores := l.st.Trash().Entry(moved); restores {
 			err = l.trash.AdmitMove(c, l.caller(c.q, nil), &out, &e, m.NewParent)
@@ -376,10 +382,15 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 		reply.Parent = q.s.rule.Root
 	}
 	w := l.waits.Group(q.again)
-	ok := l.st.ReadDir(m.Ino, m.Cookie, limit+1, func(name string, cookie uint64, ino inode.Ino) bool {
-		if len(reply.Entries) == limit {
+	view, skipped, last := l.st.Trash().ViewOf(sessionID(q.s)), 0, m.Cookie
+	ok := l.st.ReadDir(m.Ino, m.Cookie, 0, func(name string, cookie uint64, ino inode.Ino) bool {
+		if len(reply.Entries) == limit || skipped == maxReadDir {
 			reply.End = false
 			return false
+		}
+		if last = cookie; l.st.Trash().Hides(view, ino) {
+			skipped++
+			return true
 		}
 		shown := inode.Attr{Ino: q.s.shown(l, ino)}
 		reply.Entries = append(reply.Entries, wire.DirEntry{Name: name, Cookie: cookie, Attr: shown})
@@ -387,6 +398,12 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 	})
 	if !ok {
 		l.refuse(q, l.missing(m.Ino, status.NotDir))
+		return
+	}
+	if len(reply.Entries) == 0 && !reply.End { // only hidden names so far: other requests come first
+		if m.Cookie = last; !l.in.post(q.enter) {
+			l.refuse(q, status.Closed)
+		}
 		return
 	}
 	for i := range reply.Entries {

@@ -308,6 +308,9 @@ func (w *treeWalk) read(limit int) (n int) {
 	w.l.st.ReadDir(inode.Ino(dir.Ino), dir.Cookie, limit, func(_ string, cookie uint64, ino inode.Ino) bool {
 		n++
 		w.dirs[top].Cookie = cookie
+		if w.q.s.hidden(w.l, ino) {
+			return true
+		}
 		a := w.l.attr(ino)
 		if w.all || a.Kind == inode.File || a.Kind == inode.Dir {
 			w.see(&a)

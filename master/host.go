@@ -29,7 +29,7 @@ func (l *loop) resetParts() {
 	l.classes = classes.New(classHost{quotaHost{h}}, l.st)
 	l.snapshots = snapshot.New(snapshotHost{h}, l.st, l.quota, l.slog)
 	l.trash = trashkeeper.New(trashHost{h}, l.st, l.quota, trashkeeper.Config{
-		NoReclaim: l.cfg.KeepTrash, MaxTime: l.cfg.TrashTimeMax, Log: l.slog,
+		NoReclaim: l.cfg.KeepTrash, MaxTime: l.cfg.TrashTimeMax, Memory: l.cfg.TrashMemory, Log: l.slog,
 		Held: func() bool { return !l.chunks.Rollback.Current() },
 	})
 }

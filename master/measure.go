@@ -18,6 +18,7 @@ func (l *loop) measure() {
 		busy: busy, index: float64(l.index), imageIndex: float64(l.images.last.Index),
 		inodes: float64(t.Inodes), orphans: float64(t.Orphans), chunks: float64(t.Chunks), leases: float64(t.Leases),
 		aliases: float64(l.st.Aliases()), leaderFigures: notLeaderFigures(),
+		trashMemory: float64(l.st.Trash().Memory()),
 	}
 	if trash := l.trash.Status(); trash != nil {
 		f.trashInodes, f.trashBytes = float64(trash.Inodes), float64(trash.Real)
@@ -27,6 +28,7 @@ func (l *loop) measure() {
 	var stripes *stripeFigures
 	if l.helm.Ready() {
 		recordChecks(l)
+		f.clockStep = float64(l.steps.Unconfirmed() / 1e9)
 		l.chunks.Replicator.Measure(seconds)
 		all := l.chunks.Moves()
 		p, moves = l.chunks.Census.Counts(), &all

@@ -62,6 +62,7 @@ type figures struct {
 	aliases                         float64
 	index, imageIndex               float64
 	trashInodes, trashBytes         float64
+	trashMemory, clockStep          float64
 	leaderFigures
 }
 
@@ -117,6 +118,8 @@ func newMeters(set *metrics.Set) *meters {
 	gauge("orphans", func(f *figures) float64 { return f.orphans })
 	gauge("trash_inodes", func(f *figures) float64 { return f.trashInodes })
 	gauge("trash_bytes", func(f *figures) float64 { return f.trashBytes })
+	gauge("trash_memory_bytes", func(f *figures) float64 { return f.trashMemory })
+	gauge("clock_step_seconds", func(f *figures) float64 { return f.clockStep })
 	gauge("chunks", func(f *figures) float64 { return f.chunks })
 	gauge("chunks_leased", func(f *figures) float64 { return f.leases })
 	gauge("chunks_saved", func(f *figures) float64 { return f.aliases })

@@ -18,7 +18,7 @@ func (l *loop) caller(q *request, user *wire.Asker) *rights.Caller {
 		c.Root, c.ReadOnly = q.s.root, q.s.readOnly
 	}
 	if q != nil && q.s.fenced() {
-		c.Fence = q.s.rule.Root
+		c.Fence, c.Grant = q.s.rule.Root, l.st.Trash().ViewOf(q.s.id).Grant
 	}
 	if q != nil && q.s.confined() && !q.s.rule.Admin {
 		c.Dropped |= rights.CapSysAdmin

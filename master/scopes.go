@@ -102,7 +102,7 @@ var (
 	ofTree      = asksAbout(func(a *wire.GoalArgs) []uint64 { return []uint64{a.Ino} })
 	ofPaths     = asksAbout(func(a *wire.PathsArgs) []uint64 { return []uint64{a.Ino, a.Below} })
 	ofRepair    = asksAbout(func(a *wire.RepairArgs) []uint64 { return []uint64{a.Ino} })
-	ofCopy      = asksAbout(func(a *wire.CopyArgs) []uint64 { return []uint64{a.Source, a.Parent} })
+	ofCopy      = asksAbout(func(a *wire.CopyArgs) []uint64 { return []uint64{a.Source, a.Parent} }).and(checkClone)
 	ofShare     = asksAbout(func(a *wire.ShareArgs) []uint64 { return []uint64{a.From, a.To} })
 	ofDrop      = asksAbout(func(a *wire.DropArgs) []uint64 { return []uint64{a.Parent} })
 	ofQuota     = asksAbout(func(a *wire.QuotaArgs) []uint64 { return []uint64{a.Ino} })

@@ -42,6 +42,29 @@ func (l *loop) trashSettled(q *request, dir inode.Ino, name string) bool {
 	return l.trash.Settled(dir, name, q.again, func(ino inode.Ino) bool { return l.settled(q, ino) })
 }
 
+// hidden reports whether an inode was removed while s, which may be nil, had no right to its place.
+func (s *session) hidden(l *loop, ino inode.Ino) bool {
+	t := l.st.Trash()
+	return s.fenced() && l.st.InTrash(ino) && t.Hides(t.ViewOf(s.id), ino)
+}
+
+// lookup finds a name that is not hidden from s.
+func (s *session) lookup(l *loop, dir inode.Ino, name string) (inode.Ino, bool) {
+	if ino, found := l.st.Lookup(dir, name); found && !s.hidden(l, ino) {
+		return ino, true
+	}
+	return 0, false
+}
+
+// checkClone refuses to clone a directory of the trash for a fenced session: the clone would have the hidden entries.
+func checkClone(l *loop, q *request) error {
+	isTrashDir := func(ino inode.Ino) bool { return l.st.InTrash(ino) && l.attr(ino).Kind == inode.Dir }
+	if q.s.fenced() && isTrashDir(q.inodes[0]) {
+		return status.Errorf(status.Perm, "a credential for a directory clones no directory of the trash; restore it, or use cp -a")
+	}
+	return nil
+}
+
 // hasChunks reports whether a file has its chunks. A removed hard link first gets those of its file, and q is then
 // served again, or refused.
 func (l *loop) hasChunks(q *request, ino inode.Ino) bool {
@@ -113,7 +136,7 @@ func askTrashFiles(l *loop, q *request, args wire.TrashFilesArgs) (*wire.TrashFi
 	if who.Uid != 0 {
 		return nil, status.Errorf(status.Perm, "only root lists the files of all users, and this credential maps it")
 	}
-	return l.trash.Files(who.Top(), &args)
+	return l.trash.Files(who, &args)
 }
 
 func askTrashRestore(l *loop, q *request, args *wire.TrashWorkArgs) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"net"
@@ -112,6 +113,7 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 		RepairPerServer: f.Master.RepairPerHost, MinCopies: f.Master.MinCopies,
 		TrashTime: time.Duration(f.Master.TrashTime), TrashTimeMax: time.Duration(f.Master.TrashTimeMax), KeepTrash: !f.Master.TrashYields,
 		TopologyFile: f.Master.Topology, ReadText: conf.ReadText,
+		TrashMemory:  cmp.Or(uint64(f.Master.TrashMemory), uint64(memory.Available()/4)),
 		HistoryBytes: historyBytes(memory.Available()),
 		UserName:     account.NewCache(account.Users).Name, GroupName: account.NewCache(account.Groups).Name,
 		Concerns: line.Concerns, Metrics: set, Log: log,

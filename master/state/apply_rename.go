@@ -111,7 +111,7 @@ func (o *Rename) rename(s *State, e *Entry, r *Result, lose func(*State, uint32,
 			lose(s, p.to, o.Hold, now, r)
 		}
 		if restores {
-			t.moveOut(p.from, p.toDir, o.NewName, uid, r)
+			t.moveOut(p.from, p.toDir, o.NewName, restorer{uid, t.ViewOf(e.Session)}, r)
 			s.modified(p.toDir, now)
 			return
 		}

@@ -43,6 +43,7 @@ func someOps() []Op {
 		&SetDrain{Drain{1, 2, "me", true, 3, 4, 5}, false},
 		&SetTopology{[]TopologyRecord{{TopologyKey{1, 2, LabelsByCommand}, "fast"}}},
 		&RequireTLS{true}, &BeginTerm{3, 17, true}, &ForgetUnknown{}, &StepClock{-5, 7},
+		&SeparateTrash{}, &RecoverFor{Recover{Entries: []TrashPlace{{2, 3}}}, TrashView{4, 5}}, &EvictOldest{[]inode.Ino{2}, 9, 3},
 		&AdoptSuccessor{1, 2, 3, 4, 5, true, NewStripe{2, 7, []chunk.ID{8, 9, 10}}},
 		&ChangeKey{Step: KeyInstall, Old: auth.PublicKey{1}, New: auth.PublicKey{2}, Certificate: []byte{3}},
 		&AddCredential{"render", auth.PublicKey{1}, someRule}, &SetRule{"render", someRule}, &RetireKey{"render"},

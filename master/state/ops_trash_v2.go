@@ -32,7 +32,7 @@ func newTrashV2Op(code OpCode) Op {
 	case OpFillLink:
 		return &FillLink{}
 	}
-	return nil
+	return newTenantOp(code)
 }
 
 // UpgradeTrash converts the trash to version 2, whose rules all ops follow from then on. Result: Count of the entries.

@@ -44,7 +44,7 @@ type entryRec struct {
 	run       uint32 // mirrorRec.run of its directory when it came
 	mirror    uint32 // mirrorRec, of a directory
 	heap      uint32 // place in the heap
-	account   uint32 // accountRec, of files and links
+	account   uint32 // accountRec; a LiveMirror has none, nor has a directory from before SeparateTrash
 	before    uint32 // in the queue of the account
 	after     uint32
 	versions  groupLinks // those of the same directory and name
@@ -73,6 +73,36 @@ func (x *entryRec) fields(c *codec.Codec) {
 	c.Bool(&x.filled)
 }
 
+// entryExt extends the entryRec of the same slot, whose layout is released.
+type entryExt struct {
+	memory uint64 // as its account counts it
+	grant  uint32 // the newest one at its removal; 0: that was before SeparateTrash
+}
+
+func (x *entryExt) fields(c *codec.Codec) {
+	c.U64(&x.memory)
+	c.U32(&x.grant)
+}
+
+// sparseRec is a record of a table that frees no slots, and ends behind the last one that was ever set.
+type sparseRec interface {
+	entryExt | accountExt | tenancyRec
+}
+
+func extOf[T sparseRec](table *slab[T], slot uint32) (rec T) {
+	if slot < table.n {
+		rec = *table.at(slot)
+	}
+	return rec
+}
+
+func extend[T sparseRec](table *slab[T], slot uint32) *T {
+	for table.n <= slot {
+		table.alloc()
+	}
+	return table.mut(slot)
+}
+
 // trashRoot is the one record that version 2 of the trash has from its beginning.
 type trashRoot struct {
 	top     uint32 // inode; 0: nothing was ever removed
@@ -95,13 +125,20 @@ type trashTables struct {
 	heap     stack  // of entries, the one that expires first on top
 	quotas   quotas // of removed directories, under the numbers of their mirrors; only the list is used
 
+	// From SeparateTrash on.
+	tenancy     slab[tenancyRec]
+	grants      slab[grantRec]
+	entryExts   slab[entryExt]
+	accountExts slab[accountExt]
+	tenants     tenantIndex
+
 	named classSizes // of the accounts
 
 	byInode   index // inode -> entry
 	byName    index // directory and name -> newest entry
 	byTarget  index // inode -> newest entry that refers to it
 	byProcess index // remover -> its record
-	byOwner   index // user -> account
+	byOwner   index // accountKey -> account
 }
 
 func (t *trashTables) tables() (list []named) {
@@ -114,6 +151,10 @@ func (t *trashTables) tables() (list []named) {
 	add("removers", slabOf(&t.removers, (*removerRec).fields), &t.removers.free)
 	add("accounts", slabOf(&t.accounts, (*accountRec).fields), &t.accounts.free)
 	add("frames", slabOf(&t.frames, (*frameRec).fields), &t.frames.free)
+	add("tenancy", slabOf(&t.tenancy, (*tenancyRec).fields), &t.tenancy.free)
+	add("grants", slabOf(&t.grants, (*grantRec).fields), &t.grants.free)
+	add("entries.ext", slabOf(&t.entryExts, (*entryExt).fields), &t.entryExts.free)
+	add("accounts.ext", slabOf(&t.accountExts, (*accountExt).fields), &t.accountExts.free)
 	return append(list, named{"trash2.heap", &stackTable{&t.heap}}, named{"trash2.quotas", &quotaTable{&t.quotas}},
 		named{"trash2.index.inodes", &indexTable{&t.byInode}}, named{"trash2.index.names", &indexTable{&t.byName}},
 		named{"trash2.index.targets", &indexTable{&t.byTarget}}, named{"trash2.index.removers", &indexTable{&t.byProcess}},
@@ -164,14 +205,18 @@ func (t Trash) record(x uint32, name string, at int64) {
 	e.removed, e.name, e.length = at, put(&t.s.blobs, name), uint8(len(name))
 	join(versionGroup(t), x, t.newest(e.dir, name))
 	t.setDue(x, later(at, t.s.traitsOf(t.s.inodes.at(e.inode)).trash))
+	if e.role == RemovedDir || e.role == MovedDir { // for a file the caller knows what its owner had
+		t.enqueue(x, &inode.Usage{})
+	}
 }
 
-// unrecord undoes record.
+// unrecord undoes record and enqueue.
 func (t Trash) unrecord(x uint32) {
 	e := t.mut(x)
 	if e.length == 0 {
 		return
 	}
+	t.dequeue(x)
 	part(versionGroup(t), x)
 	t.s.blobs.drop(e.name, int(e.length))
 	e.name, e.length = 0, 0
@@ -193,7 +238,6 @@ func (t Trash) dropEntry(x uint32) {
 	e := *t.at(x)
 	t.unrecord(x)
 	t.refer(x, 0)
-	t.dequeue(x)
 	t.heapDrop(x)
 	t.dropRemover(e.remover)
 	if e.mirror != 0 {
@@ -212,6 +256,7 @@ func (t Trash) dropEntry(x uint32) {
 func (t Trash) loaded() {
 	b := &t.s.trash
 	b.named = t.sumNamed()
+	t.indexGrants()
 	b.byInode.count, b.byProcess.count, b.byOwner.count = b.entries.live(), b.removers.live(), b.accounts.live()
 	for x := uint32(1); x < b.entries.n; x++ {
 		e := t.at(x)

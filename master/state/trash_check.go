@@ -46,6 +46,15 @@ func (c *checker) trash() error {
 			return fmt.Errorf("quota %s in the trash is of no removed directory", q.Of)
 		}
 	}
+	var memory uint64
+	for a := uint32(1); a < s.trash.accountExts.n; a++ {
+		ext := s.trash.accountExts.at(a)
+		c.blob(ext.size())
+		memory += ext.memory
+	}
+	if memory != t.Memory() {
+		return fmt.Errorf("the trash takes %d bytes of memory, its accounts %d", t.Memory(), memory)
+	}
 	return t.checkAccounts()
 }
 
@@ -75,7 +84,7 @@ func (t Trash) checkEntry(x uint32) error {
 		return fmt.Errorf("it is not among those that refer to inode slot %d", e.target)
 	case e.role == RemovedLink && (e.target == 0 || s.inodes.at(e.target).name == 0):
 		return fmt.Errorf("its file has no name")
-	case (e.role == RemovedFile || e.role == RemovedLink) != (e.account != 0):
+	case (e.role == RemovedFile || e.role == RemovedLink || extOf(&s.trash.entryExts, x).grant != 0) != (e.account != 0):
 		return fmt.Errorf("role %d, account %d", e.role, e.account)
 	case e.role == LiveMirror:
 		return t.checkMirror(x)
@@ -106,7 +115,7 @@ func (t Trash) checkAccounts() error {
 	for a := uint32(1); a < b.accounts.n; a++ {
 		rec := b.accounts.at(a)
 		var sum inode.Usage
-		last := uint32(0)
+		last, memory := uint32(0), extOf(&b.accountExts, a).memory
 		for x := rec.first; x != 0; last, x = x, t.at(x).after {
 			if e := t.at(x); e.account != a || e.before != last ||
 				last != 0 && t.at(last).removed > e.removed && !hasSteps(t.s) {
@@ -114,9 +123,10 @@ func (t Trash) checkAccounts() error {
 			}
 			use := t.at(x).use(fixedPrice(t.at(x).goal))
 			sum.Add(&use)
+			memory -= extOf(&b.entryExts, x).memory
 			queued++
 		}
-		if last != rec.last || sum != rec.use || last != 0 && t.accountOf(rec.uid) != a {
+		if last != rec.last || sum != rec.use || memory != 0 || last != 0 && t.accountOf(t.keyOf(a)) != a {
 			return fmt.Errorf("account %d is %+v; counted %v up to entry %d", a, *rec, sum, last)
 		}
 	}
@@ -159,6 +169,8 @@ func (c *refs) trash() {
 	for a := uint32(1); a < b.accounts.n && c.err == nil; a++ {
 		rec := b.accounts.at(a)
 		c.in(rec.next, b.accounts.n, false, "next account", a)
+		ext := extOf(&b.accountExts, a)
+		c.blob(ext.tenants, ext.size(), a)
 		c.in(rec.first, b.entries.n, false, "first entry of an account", a)
 		c.in(rec.last, b.entries.n, false, "last entry of an account", a)
 	}
@@ -180,7 +192,11 @@ func (c *refs) trashEntry(x uint32) {
 	}
 	c.in(e.remover, b.removers.n, e.role == RemovedLink, "remover", x)
 	c.in(e.mirror, b.mirrors.n, e.role == RemovedDir || e.role == LiveMirror, "mirror", x)
-	c.in(e.account, b.accounts.n, false, "account", x)
+	separated := extOf(&b.entryExts, x).grant != 0
+	if separated && !s.Trash().Separated() {
+		c.fail("entry %d of the trash has a grant, and there are none", x)
+	}
+	c.in(e.account, b.accounts.n, separated, "account", x)
 	c.blob(e.name, int(e.length), x)
 	if c.err == nil && e.inode != 0 && (e.heap >= b.heap.n || s.Trash().heapAt(e.heap) != x) {
 		c.fail("entry %d of the trash is not in the heap", x)

@@ -192,6 +192,7 @@ func (o *FillLink) apply(s *State, _ *Entry, r *Result) {
 	}
 	s.reweigh(link, old)
 	s.touch(link)
+	t.chargeMemory(t.entryOf(link))
 	e.filled, r.Ino = true, o.Ino
 }
 

@@ -34,6 +34,7 @@ func (by *removal) discard(s *State, edge uint32, hold []uint64, now int64, r *R
 	} else {
 		x = t.keepName(edge, t.at(up).inode, name, hold, now, r)
 		t.mut(x).remover = who
+		t.chargeMemory(x)
 	}
 	e := t.mut(x)
 	e.run, e.cause = t.mirrorRec(up).run, by.Cause

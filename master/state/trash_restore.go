@@ -131,19 +131,28 @@ func (t Trash) restorable(x, uid uint32) status.Code {
 	return status.OK
 }
 
+// restorer is the user who restores, and the view of his mount.
+type restorer struct {
+	uid  uint32
+	view TrashView
+}
+
 // moveOut is a rename out of the trash, to a name that is free.
-func (t Trash) moveOut(edge, to uint32, name string, uid uint32, r *Result) {
-	r.Ino = t.s.numberOf(t.restore(t.entryOf(t.s.edges.at(edge).child), to, name, Selection{}, uid, r))
+func (t Trash) moveOut(edge, to uint32, name string, by restorer, r *Result) {
+	r.Ino = t.s.numberOf(t.restore(t.entryOf(t.s.edges.at(edge).child), to, name, Selection{}, by, r))
 }
 
 // restore brings an entry back under a name that is free, and gives the inode that has it. The times of the
 // directory are the caller's.
-func (t Trash) restore(x, to uint32, name string, sel Selection, uid uint32, r *Result) uint32 {
+func (t Trash) restore(x, to uint32, name string, sel Selection, by restorer, r *Result) uint32 {
 	if t.at(x).mirror == 0 {
 		return t.restoreFile(x, to, name, r)
 	}
 	job := &t.s.trash.root.mut(1).restore
-	*job = restoreRec{Selection: sel, uid: uid}
+	*job = restoreRec{Selection: sel, uid: by.uid}
+	if t.Separated() {
+		t.s.trash.tenancy.mut(1).restorer = by.view
+	}
 	dir := t.enter(x, to, name)
 	job.top = t.s.numberOf(dir)
 	t.fill(restoreStep, r)
@@ -217,6 +226,7 @@ func (t Trash) fillWith(job *restoreRec, x, to uint32, of Removal, r *Result) {
 	isDir := e.mirror != 0
 	switch {
 	case e.role == MovedDir, e.role == LiveMirror && s.numberOf(e.target) == job.top:
+	case t.hides(extOf(&s.trash.tenancy, 1).restorer, x):
 	case !t.selects(x, job.Selection, of),
 		isDir && s.traitsOf(s.inodes.at(to)).nlink >= inode.LinkMax,
 		!isDir && t.restorable(x, job.uid) != status.OK:
@@ -306,7 +316,9 @@ func (t Trash) home(x uint32) uint32 {
 	return home
 }
 
-func (o *Recover) apply(s *State, _ *Entry, r *Result) {
+func (o *Recover) apply(s *State, _ *Entry, r *Result) { o.recoverAll(s, TrashView{}, r) }
+
+func (o *Recover) recoverAll(s *State, view TrashView, r *Result) {
 	t := s.Trash()
 	to, isDir := s.dirOf(o.To)
 	switch {
@@ -323,12 +335,12 @@ func (o *Recover) apply(s *State, _ *Entry, r *Result) {
 	}
 	r.Codes, r.Names = make([]status.Code, len(o.Entries)), make([]NamePlace, len(o.Entries))
 	for i, p := range o.Entries {
-		r.Names[i], r.Codes[i] = o.recover(t, t.find(p), to, r)
+		r.Names[i], r.Codes[i] = o.recover(t, view, t.find(p), to, r)
 	}
 }
 
-func (o *Recover) recover(t Trash, x, to uint32, r *Result) (NamePlace, status.Code) {
-	if x == 0 {
+func (o *Recover) recover(t Trash, view TrashView, x, to uint32, r *Result) (NamePlace, status.Code) {
+	if x == 0 || t.hides(view, x) {
 		return NamePlace{}, status.NotFound
 	}
 	if code := t.restorable(x, o.Uid); code != status.OK {
@@ -342,7 +354,7 @@ func (o *Recover) recover(t Trash, x, to uint32, r *Result) (NamePlace, status.C
 		return NamePlace{}, status.TooManyLinks
 	}
 	name := t.nameFor(x, to, o.Selection)
-	r.Ino = s.numberOf(t.restore(x, to, name, o.Selection, o.Uid, r))
+	r.Ino = s.numberOf(t.restore(x, to, name, o.Selection, restorer{o.Uid, view}, r))
 	s.modified(to, s.head.time)
 	return NamePlace{s.numberOf(to), name}, status.OK
 }

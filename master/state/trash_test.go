@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/status"
 )
 
@@ -453,6 +454,21 @@ func TestTrashAtRandom(t *testing.T) {
 			"upgrade": func(t *rapid.T) {
 				if rapid.IntRange(0, 2).Draw(t, "now") == 0 {
 					c.do(&UpgradeTrash{})
+				}
+			},
+			"separate": func(*rapid.T) { c.do(&SeparateTrash{}) },
+			"tenant": func(t *rapid.T) {
+				id, rule := name(t), auth.Rule{Root: dir(t)}
+				c.try(&AddCredential{Name: id, Key: auth.PublicKey{id[0]}, Rule: rule})
+				c.try(&SetRule{Name: id, Rule: rule})
+			},
+			"evict": func(t *rapid.T) {
+				e, _ := c.kept.Trash().At(place(t))
+				c.do(&EvictOldest{[]inode.Ino{e.Ino}, 600, 3})
+			},
+			"step": func(t *rapid.T) {
+				if c.kept.Trash().Upgraded() {
+					c.step(rapid.Int64Range(-c.now/2, 1e11).Draw(t, "by"))
 				}
 			},
 			"reload": func(t *rapid.T) { c.kept = loaded(t, saved(t, c.kept)) },

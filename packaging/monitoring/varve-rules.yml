@@ -99,6 +99,13 @@ groups:
         annotations:
           summary: "Voter {{ $labels.voter }} of {{ $labels.job }} lacks {{ $value }} entries of the changelog"
           description: "It cannot take over at once. Look at its disk and its network."
+      - alert: VarveClockJumped
+        expr: varve_master_clock_step_seconds != 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of the master {{ $labels.instance }} has jumped by {{ $value | humanizeDuration }}"
+          description: "Check the date on its host. If the cluster was off for so long, this passes within an hour."
       - alert: VarveMasterBusy
         expr: varve_master_loop_busy_ratio > 0.9
         for: 10m

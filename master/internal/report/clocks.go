@@ -13,6 +13,7 @@ const maxSkew = 5 * second
 
 // clocks names the hosts whose clocks differ from the leader's.
 func (f *findings) clocks() {
+	f.clockStep()
 	for _, p := range f.Leader.Peers {
 		if p.Connected {
 			f.clock("chunkserver "+onHost(p.Addr, p.Name), p.ClockAhead)
@@ -44,5 +45,23 @@ func (f *findings) clock(host string, ahead int64) {
 			"timedatectl set-ntp true.", host, f.Format.Duration(int64(min(skew, math.MaxInt64))), direction),
 		Remedy: "Programs that compare the times of files with that host's clock go wrong, make for example. Run " +
 			"timedatectl set-ntp true on the host whose clock is wrong.",
+	})
+}
+
+// clockStep reports a step of the leader's own clock until it is confirmed or undone.
+func (f *findings) clockStep() {
+	step := f.Leader.ClockStep / second * second
+	if step == 0 {
+		return
+	}
+	text := fmt.Sprintf("The clock of the leading master has jumped back by %s.", f.Format.Duration(-step))
+	if step > 0 {
+		text = fmt.Sprintf("The clock of the leading master has jumped ahead by %s, or the cluster was off for so long. "+
+			"Credentials and archiving do not count that time yet, and the trash never will.", f.Format.Duration(step))
+	}
+	f.add(wire.Problem{
+		Kind: "clock-step", Level: wire.LevelWarning, Text: text,
+		Remedy: "Check the date on its host, and run timedatectl set-ntp true there if it is wrong. If it is right, this " +
+			"passes after a minute where most voters have the same time, and within an hour for a single master.",
 	})
 }

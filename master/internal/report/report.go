@@ -92,6 +92,8 @@ type Leader struct {
 	Searching bool  // among the unknown chunks, for those that are missing
 	TrashHeld int64 // no entry of the trash expires before
 
+	ClockStep int64 // the sum of the steps of the clock that are not confirmed
+
 	Events state.EventLog
 }
 

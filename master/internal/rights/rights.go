@@ -53,6 +53,8 @@ type Caller struct {
 	ReadOnly bool         // the mount is
 	// Fence is the root of the mount's credential, outside of which it must learn nothing; 0: it may see everything.
 	Fence inode.Ino
+	// Grant is the number under which the trash knows the right to Fence; 0: it does not keep tenants apart.
+	Grant uint32
 }
 
 // Capable says whether the caller has all these capabilities.

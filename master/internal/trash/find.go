@@ -76,7 +76,7 @@ func (f *finder) deny(err error) bool {
 }
 
 func (f *finder) byInode() {
-	if e, ok := f.trash.Entry(f.Ino); ok && e.Role != state.MovedDir && !f.deny(f.reach(e.Dir)) {
+	if e, ok := f.trash.Entry(f.Ino); ok && e.Role != state.MovedDir && !f.hidden(e.Ino) && !f.deny(f.reach(e.Dir)) {
 		f.found = append(f.found, found{ino: e.Ino, contents: e.Role == state.LiveMirror})
 	}
 }
@@ -122,6 +122,8 @@ func (f *finder) isLiving() bool {
 // meet goes on with an entry that had the first depth names of the path.
 func (f *finder) meet(e *state.TrashEntry, depth int, how found) {
 	switch {
+	case f.hidden(e.Ino):
+		return
 	case e.Role == state.MovedDir:
 		moved, ok := f.trash.Entry(e.Target)
 		if !ok || f.reach(moved.Dir) != nil || depth == len(f.names) && f.covered(moved.Ino) {

@@ -80,7 +80,7 @@ func (w *walk) takeMoved(dir *state.TrashEntry) {
 		if !ok {
 			return
 		}
-		if at.Place = e.Place; e.Role == state.MovedDir && w.Caller.Remove(e.Dir, e.Ino) == nil {
+		if at.Place = e.Place; e.Role == state.MovedDir && !w.hidden(e.Ino) && w.Caller.Remove(e.Dir, e.Ino) == nil {
 			w.emit(Step{Entry: e})
 		}
 	}

@@ -110,12 +110,23 @@ func (w *walk) emit(s Step) bool {
 	return !w.ended
 }
 
-// outside reports whether an inode is neither below the caller's fence nor in its trash.
+// ViewOf returns the view of a caller, who may be nil.
+func ViewOf(who *rights.Caller) state.TrashView {
+	if who == nil || who.Grant == 0 {
+		return state.TrashView{}
+	}
+	return state.TrashView{Tenant: who.Fence, Grant: who.Grant}
+}
+
+func (w *walk) hidden(ino inode.Ino) bool { return w.trash.Hides(ViewOf(w.Caller), ino) }
+
+// outside reports whether an inode is neither below the caller's fence nor in his view of its trash.
 func (w *walk) outside(ino inode.Ino) bool {
 	if w.Caller == nil || w.Caller.Fence == 0 {
 		return false
 	}
-	return !w.State.Within(ino, w.Caller.Fence) && !w.State.Within(ino, w.State.TrashOf(w.Caller.Fence))
+	return w.hidden(ino) ||
+		!w.State.Within(ino, w.Caller.Fence) && !w.State.Within(ino, w.State.TrashOf(w.Caller.Fence))
 }
 
 func (w *walk) pathOf(e *state.TrashEntry) string { return string(w.path) + e.Name }
@@ -129,7 +140,7 @@ func (w *walk) each(dir inode.Ino, before int64, fn func(e *state.TrashEntry)) {
 			return
 		}
 		at.Place = e.Place + 1
-		if e.Role != state.MovedDir && (before == 0 || e.Role == state.LiveMirror || e.Removed < before) {
+		if e.Role != state.MovedDir && !w.hidden(e.Ino) && (before == 0 || e.Role == state.LiveMirror || e.Removed < before) {
 			fn(&e)
 		}
 	}

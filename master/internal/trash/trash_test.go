@@ -279,7 +279,7 @@ func TestEviction(t *testing.T) {
 	x.do(&state.SetQuota{
 		Of: state.QuotaOf{Kind: state.UserQuota, ID: 2}, Limits: state.HardLimit(inode.UsedSize), Hard: inode.Usage{inode.UsedSize: 5 * mib},
 	})
-	if got := x.names(Excess(x.st, 2, 100)); got != "empty0 0 empty1 1" {
+	if got := x.names(x.excess(2)); got != "empty0 0 empty1 1" {
 		t.Errorf("above the quota: %s", got)
 	}
 }
@@ -291,7 +291,12 @@ func TestExcessSparesWhatWasThere(t *testing.T) {
 	x.fill("/a", 1<<20)
 	x.fill("/b", 1<<20)
 	x.do(&state.SetQuota{Of: state.QuotaOf{Kind: state.UserQuota, ID: 1}, Limits: state.HardLimit(inode.UsedSize)})
-	if x.rm("/a", "/b"); len(Excess(x.st, 1, 100)) > 0 {
+	if x.rm("/a", "/b"); len(x.excess(1)) > 0 {
 		t.Error("it is given up")
 	}
+}
+
+func (x *tree) excess(uid uint32) []state.TrashPlace {
+	a, _ := x.st.Trash().Account(uid)
+	return Excess(x.st, a.ID, 100)
 }

@@ -11,6 +11,7 @@ import (
 // as all masters can apply it.
 func (k *Keeper) upgrade() bool {
 	if k.st.Trash().Upgraded() || k.upgrading {
+		k.separate()
 		return true
 	}
 	if !k.host.MastersHave(wire.TrashV2) {
@@ -23,7 +24,16 @@ func (k *Keeper) upgrade() bool {
 		}
 		k.wakeIfIdle()
 	})
+	k.separate()
 	return true
+}
+
+// separate has the trash keep tenants apart as soon as all masters can.
+func (k *Keeper) separate() {
+	if !k.separated && !k.st.Trash().Separated() && k.host.MastersHave(wire.TenantTrash) {
+		k.separated = true
+		k.host.Log(&state.SeparateTrash{}, func(_ state.Result, err error) { k.separated = err == nil })
+	}
 }
 
 // Enabled reports whether all masters support some version of the trash.

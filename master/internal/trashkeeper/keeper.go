@@ -63,6 +63,7 @@ type Quotas interface {
 type Config struct {
 	NoReclaim bool          // entries stay for their whole time, even if disks run full
 	MaxTime   time.Duration // the longest trash time that users other than root may set; 0: any
+	Memory    uint64        // the most bytes that the trash may take in the master; 0: any
 	Log       *slog.Logger
 	// Held reports whether the master may lack changes, such as restores. Nothing is purged meanwhile. nil: never.
 	Held func() bool
@@ -81,6 +82,7 @@ type Keeper struct {
 	restorer  pipeline.Pending // the last change that was allowed to restore a directory
 	purging   bool             // an operation that expires or reclaims is in flight
 	upgrading bool             // state.UpgradeTrash is in flight
+	separated bool             // state.SeparateTrash has been logged
 	closed    bool
 }
 
@@ -164,7 +166,8 @@ func (k *Keeper) Changed(res *state.Result) {
 			k.host.Forget(ino)
 		}
 	}
-	if above := res.Trash != 0 && k.reclaim.checkUser(res.Last.Uid); above || k.st.Returning() {
+	above := res.Trash != 0 && (k.reclaim.checkAccount(k.st.Trash().AccountID(res.Last.Ino)) || k.reclaim.aboveMemory())
+	if above || k.st.Returning() {
 		k.host.Later(k.Tick)
 	}
 	k.wakeIfIdle()

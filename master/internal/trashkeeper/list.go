@@ -113,16 +113,16 @@ func listed(st *state.State, step *trash.Step) wire.TrashEntry {
 	return out
 }
 
-// Files answers wire.AskTrashFiles, for a mount with the root top.
-func (k *Keeper) Files(top inode.Ino, args *wire.TrashFilesArgs) (*wire.TrashFilesReply, error) {
-	r := &wire.TrashFilesReply{Files: []wire.TrashFile{}}
+// Files answers wire.AskTrashFiles.
+func (k *Keeper) Files(who *rights.Caller, args *wire.TrashFilesArgs) (*wire.TrashFilesReply, error) {
+	r, top := &wire.TrashFilesReply{Files: []wire.TrashFile{}}, who.Top()
 	above := strings.TrimPrefix(k.st.PathOf(top)+"/", "/")
 	visit := func(ino inode.Ino) {
 		home := strings.TrimPrefix(k.st.Restored(ino), above)
 		a, _ := k.st.Attr(ino)
 		e, known := k.st.Trash().Entry(ino)
 		if home == "" || a.Kind == inode.Dir || known && e.Role != state.RemovedFile ||
-			!k.st.Below(ino, k.st.TrashOf(top)) {
+			!k.st.Below(ino, k.st.TrashOf(top)) || k.st.Trash().Hides(trash.ViewOf(who), ino) {
 			return
 		}
 		f := wire.TrashFile{

@@ -23,8 +23,8 @@ const (
 	lowWater = wire.NearlyFull * 3 / 4
 )
 
-// reclaimer decides which entries are purged before they expire: for writes that need their space, and where a user has
-// more in the trash than the user's quota.
+// reclaimer decides which entries are purged before they expire: for writes that need their space, where a user has
+// more in the trash than the user's quota, and when the trash takes too much memory.
 type reclaimer struct {
 	host Host
 	st   *state.State
@@ -37,7 +37,8 @@ type reclaimer struct {
 	eviction trash.Eviction
 	freed    time.Time     // when some last were
 	waiting  []func(error) // the answers to mounts whose writes find no space
-	over     []uint32      // users whose trash may exceed their quotas
+	over     []uint32      // accounts that may exceed the quotas of their users
+	warned   time.Time     // of the memory
 }
 
 // CheckSpace finds out how much was written below the low-water mark since its last call, and whose trash exceeds a
@@ -51,7 +52,7 @@ func (k *Keeper) CheckSpace() (wanted uint64) {
 	r.checked, r.total, r.free = r.host.Now(), total, free
 	if r.st.HasQuotas() {
 		for _, a := range r.st.Trash().Accounts() {
-			r.checkUser(a.Uid)
+			r.checkAccount(a.ID)
 		}
 	}
 	return r.wanted
@@ -102,15 +103,19 @@ func (k *Keeper) CheckReclaimable(bytes uint64) error {
 }
 
 // urgent reports whether there is something to reclaim.
-func (r *reclaimer) urgent() bool { return r.wanted > 0 || len(r.over) > 0 }
+func (r *reclaimer) urgent() bool { return r.wanted > 0 || len(r.over) > 0 || r.aboveMemory() }
 
-// checkUser reports whether a user has too much in the trash, and if so queues the excess for next.
-func (r *reclaimer) checkUser(uid uint32) bool {
-	if !r.st.HasQuotas() || len(trash.Excess(r.st, uid, 1)) == 0 {
+func (r *reclaimer) aboveMemory() bool {
+	return r.cfg.Memory != 0 && r.st.Trash().Memory() > r.cfg.Memory
+}
+
+// checkAccount reports whether an account has too much, and if so queues the excess for next.
+func (r *reclaimer) checkAccount(id uint32) bool {
+	if !r.st.HasQuotas() || len(trash.Excess(r.st, id, 1)) == 0 {
 		return false
 	}
-	if !slices.Contains(r.over, uid) {
-		r.over = append(r.over, uid)
+	if !slices.Contains(r.over, id) {
+		r.over = append(r.over, id)
 	}
 	return true
 }
@@ -136,6 +141,14 @@ func (r *reclaimer) want(bytes uint64) {
 
 // next returns the next operation that purges entries early; nil: there is none in this turn.
 func (r *reclaimer) next() state.Op {
+	if r.aboveMemory() {
+		if now := r.host.Now(); now.Sub(r.warned) > time.Hour {
+			r.warned = now
+			r.cfg.Log.Warn("the trash is given up early, first of those who have the most there: "+
+				"it takes more memory than the setting master.trash-memory allows", "bytes", r.cfg.Memory)
+		}
+		return trash.ForMemory(r.st, r.cfg.Memory)
+	}
 	for ; len(r.over) > 0; r.over = r.over[1:] {
 		if list := trash.Excess(r.st, r.over[0], BatchSize); len(list) > 0 {
 			return &state.PurgeEntries{Entries: list}

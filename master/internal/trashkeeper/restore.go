@@ -134,7 +134,11 @@ func (r *restore) op(c pipeline.Pending) (state.Op, error) {
 		return nil, nil
 	}
 	q := &j.query
-	return &state.Recover{Entries: placesOf(r.admitted), To: q.Into, Selection: q.Selection, Uid: q.Caller.Uid}, nil
+	op := state.Recover{Entries: placesOf(r.admitted), To: q.Into, Selection: q.Selection, Uid: q.Caller.Uid}
+	if view := trash.ViewOf(q.Caller); view.Tenant != 0 {
+		return &state.RecoverFor{Recover: op, View: view}, nil
+	}
+	return &op, nil
 }
 
 func (r *restore) done(res state.Result) {

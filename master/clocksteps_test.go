@@ -1,0 +1,98 @@
+package master
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
+)
+
+const year = 365 * 24 * time.Hour
+
+// afterTicks returns when the leader has acted on its clock, and applied what it has logged for that.
+func afterTicks(m *Master) {
+	for range 2 {
+		done := make(chan struct{})
+		onLoop(m, func(l *loop) {
+			l.tick()
+			l.log1(&state.Nop{}, func(state.Result, error) { close(done) })
+		})
+		<-done
+	}
+}
+
+// skewClock sets the wall clock of a leader so far from the right time.
+func skewClock(m *Master, skew time.Duration) {
+	onLoop(m, func(l *loop) {
+		l.skew = skew
+		l.wakeUp()
+	})
+}
+
+// wantStep checks that the one file is still in the trash, and whether the status has a step of the clock.
+func wantStep(t *testing.T, m *Master, problem bool) {
+	t.Helper()
+	afterTicks(m)
+	s := m.Status()
+	named := slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, "has jumped") })
+	if named != problem || s.Trash.Inodes != 1 {
+		t.Errorf("%d inodes in the trash; problems: %q", s.Trash.Inodes, s.Problems)
+	}
+	onLoop(m, func(l *loop) {
+		if ahead := time.Until(time.Unix(0, host{l}.TrustedTime())); ahead > time.Minute {
+			t.Errorf("the trusted time is %v ahead", ahead)
+		}
+		if off := time.Duration(l.st.Time() - l.wall()); off.Abs() > time.Minute {
+			t.Errorf("the changelog is %v ahead of the clock", off)
+		}
+	})
+}
+
+func trashOneFile(t *testing.T, m *Master) {
+	t.Helper()
+	mt := newMount(t, m)
+	mt.discard(inode.Root, "f")
+	mt.must(&wire.SessionClose{}, nil)
+}
+
+func TestClockJumps(t *testing.T) {
+	t.Parallel()
+	cfg := testConfig(t, t.TempDir())
+	cfg.TrashTime = time.Hour
+	m := startMaster(t, cfg)
+	trashOneFile(t, m)
+	for _, skew := range []time.Duration{year, 0, -year, 0} {
+		skewClock(m, skew)
+		wantStep(t, m, skew != 0)
+	}
+	for _, cfg.clockSkew = range []time.Duration{year, year} {
+		m.Close()
+		m = startMaster(t, cfg)
+		wantStep(t, m, true)
+	}
+}
+
+func TestFailoverFromAWrongClock(t *testing.T) {
+	c := newTrio(t, func(cfg *Config) { cfg.TrashTime = time.Hour })
+	first := c.leader()
+	for _, m := range []*Master{first, c.other(first)} {
+		eventually(t, "the masters know each other", func() (ok bool) {
+			onLoop(m, func(l *loop) { ok = l.mastersHave(wire.ClockSteps) })
+			return ok
+		})
+	}
+	trashOneFile(t, first)
+	skewClock(first, year)
+	wantStep(t, first, true)
+	skewClock(c.other(first), 2*year)
+	c.kill(first)
+	wantStep(t, c.leader(), true)
+	eventually(t, "the metalogger is a witness", func() (ok bool) {
+		onLoop(c.leader(), func(l *loop) { w := witnesses(l); ok = w.Members == 3 && len(w.Voters) > 0 })
+		return ok
+	})
+}
