@@ -338,6 +338,9 @@ func (l *Log) proposeChange(k Member, gone bool) error {
 	if l.changing > 0 && l.ticks < l.changing+changeTicks {
 		return status.Errorf(status.Busy, "another change of the membership is under way")
 	}
+	if _, known := l.identity.Find(k.ID); !known && !gone && len(l.identity.List) >= maxVoters {
+		return status.Errorf(status.Invalid, "there are %d voters, which is the limit; remove one first", maxVoters)
+	}
 	if err := l.rn.ProposeConfChange(changeOf(k, gone)); err != nil {
 		return fmt.Errorf("change of the membership: %w", err)
 	}
