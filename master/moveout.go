@@ -264,10 +264,13 @@ func drainUnlinker(c *change, ino inode.Ino, async bool) error {
 	if async || !s.fenced() || ino == 0 || l.attr(ino).Kind == inode.Dir {
 		return nil
 	}
-	outside := false
-	l.st.Names(ino, func(dir inode.Ino, _ string) { outside = outside || !inTree(l.st, dir, s.rule.Root) })
-	if !outside && l.caps.Held(ino, s.id)&inode.W != 0 {
-		return nil
+	const mostNames = 64 // of more, to look at each would take longer than to drain
+	if l.caps.Held(ino, s.id)&inode.W != 0 && l.attr(ino).Nlink <= mostNames {
+		outside := false
+		l.st.Names(ino, func(dir inode.Ino, _ string) { outside = outside || !inTree(l.st, dir, s.rule.Root) })
+		if !outside {
+			return nil
+		}
 	}
 	return drainWriters(c, []*session{s}, ino)
 }

@@ -1,7 +1,7 @@
 package exports
 
 import (
-	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -57,7 +57,13 @@ func masked(a, mask Address) (r Range) {
 
 // Contains reports whether an address is in the range.
 func (r Range) Contains(a Address) bool {
-	return bytes.Compare(r.First[:], a[:]) <= 0 && bytes.Compare(a[:], r.Last[:]) <= 0
+	return r.First.atMost(&a) && a.atMost(&r.Last)
+}
+
+// atMost compares by words: a load of exports asks each line for each enrolled key.
+func (a *Address) atMost(b *Address) bool {
+	x, y := binary.BigEndian.Uint64(a[:]), binary.BigEndian.Uint64(b[:])
+	return x < y || x == y && binary.BigEndian.Uint64(a[8:]) <= binary.BigEndian.Uint64(b[8:])
 }
 
 // Fields encodes and decodes.

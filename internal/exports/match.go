@@ -34,7 +34,7 @@ func (f Fit) String() string { return fitTexts[f] }
 
 func (l *Line) fit(r *Request) Fit {
 	switch {
-	case !l.From.Contains(r.Addr):
+	case !l.From.First.atMost(&r.Addr) || !r.Addr.atMost(&l.From.Last): // Contains, without its copies
 		return OtherAddress
 	case l.Path != r.Path && !below(r.Path, l.Path):
 		return OtherPath

@@ -29,10 +29,12 @@ type NamePlace struct {
 // landing finds out what becomes of a copy.
 type landing struct {
 	Landing
-	s      *State
-	c      *copying
-	met    int
-	growth *growing
+	s       *State
+	c       *copying
+	met     int
+	bounded bool // by maxMergeWork
+	work    int
+	growth  *growing
 }
 
 // meeting is an inode of the copy and the place where it is to have a name.
@@ -78,7 +80,27 @@ func (c *copying) inside(s *State, up meeting, edge uint32, place *uint64) meeti
 }
 
 // Landing tells what the end of the snapshot that is being made will change, or why it cannot be.
-func (s *State) Landing() (Landing, status.Code) {
+func (s *State) Landing() (Landing, status.Code) { return findLanding(s, false) }
+
+// BoundedLanding is Landing for a leader. It is also TooBig if attributes and links would take too long to replace, which
+// no op checks, since earlier versions have logged such ends.
+func BoundedLanding(s *State) (Landing, status.Code) { return findLanding(s, true) }
+
+// maxMergeWork bounds the sum of mergeWork.
+const maxMergeWork = 2 * maxMerged
+
+// mergeWork estimates what attributes and links add to the time of a meeting, in that of a plain one.
+func mergeWork(s *State, m meeting) int {
+	made, old := footprint(s, m.copy), footprint(s, m.old)
+	xattrs := made.Xattrs + old.Xattrs
+	work := xattrs/8 + (made.XattrBytes+old.XattrBytes)/2048 + (made.Links+old.Links)/1024
+	if s.inodes.at(m.old).kind() == inode.Dir { // each attribute is set by an op, which walks all
+		work += xattrs * xattrs / 128
+	}
+	return work
+}
+
+func findLanding(s *State, bounded bool) (Landing, status.Code) {
 	c := s.copying
 	if c == nil || c.top == 0 {
 		return Landing{}, status.NotFound
@@ -86,7 +108,7 @@ func (s *State) Landing() (Landing, status.Code) {
 	if c.hollow {
 		return Landing{}, status.Perm
 	}
-	l := &landing{s: s, c: c}
+	l := &landing{s: s, c: c, bounded: bounded && c.op.How&CopyReplace != 0}
 	code := l.find()
 	return l.Landing, code
 }
@@ -118,7 +140,12 @@ func (l *landing) user() *rights.Caller {
 func (l *landing) meet(m meeting) status.Code {
 	s := l.s
 	kind := s.inodes.at(m.copy).kind()
+	if l.bounded && m.old != 0 {
+		l.work += mergeWork(s, m)
+	}
 	switch {
+	case l.work > maxMergeWork:
+		return status.TooBig
 	case m.old == 0 && !s.extra(m.dir).MayAdd():
 		return status.Perm
 	case m.old == 0 && kind == inode.Dir && s.traitsOf(s.inodes.at(m.dir)).nlink >= inode.LinkMax:

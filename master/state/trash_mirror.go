@@ -35,21 +35,39 @@ func (t Trash) mirrorMut(x uint32) *mirrorRec { return t.s.trash.mirrors.mut(t.a
 
 // mirrorOf finds or makes the mirror of a living directory, and gives its entry.
 func (t Trash) mirrorOf(dir uint32) uint32 {
-	if x := t.referrer(dir); x != 0 {
-		return x
+	type mirror struct{ dir, slot, edge uint32 }
+	var made []mirror // the lowest first
+	s, x := t.s, uint32(0)
+	for ; dir != 0; dir = s.above(dir) {
+		if x = t.referrer(dir); x != 0 {
+			break
+		}
+		made = append(made, mirror{dir: dir, slot: s.newDirLike(dir)})
 	}
-	s := t.s
-	slot := s.newDirLike(dir)
-	if edge := s.inodes.at(dir).name; edge == 0 {
-		s.trash.root.mut(1).top = slot
-	} else {
-		up, name := t.at(t.mirrorOf(s.edges.at(edge).parent)).inode, string(s.nameOf(s.edges.at(edge)))
-		t.vacate(up, name)
-		s.addName(up, slot, name)
-		s.addLinks(up, 1)
+	// Each new mirror is detached from its name until those below it exist. Otherwise each would be added to the
+	// tallies of all above it, in a time that grows with the square of the depth.
+	for i, m := range slices.Backward(made) {
+		if x == 0 {
+			s.trash.root.mut(1).top = m.slot
+		} else {
+			up, name := t.at(x).inode, string(s.nameOf(s.edges.at(s.inodes.at(m.dir).name)))
+			t.vacate(up, name)
+			s.addName(up, m.slot, name)
+			s.addLinks(up, 1)
+		}
+		x = t.newDirEntry(m.slot, LiveMirror, s.inodes.at(m.dir).mtime)
+		t.refer(x, m.dir)
+		n := s.inodes.mut(m.slot)
+		made[i].edge, n.name = n.name, 0
 	}
-	x := t.newDirEntry(slot, LiveMirror, s.inodes.at(dir).mtime)
-	t.refer(x, dir)
+	for _, m := range made {
+		n := s.inodes.mut(m.slot)
+		n.name = m.edge
+		for at := s.dirs.at(n.ext).tally; at != 0; at = s.tallies.at(at).next {
+			below := *s.tallies.at(at)
+			s.lift(s.above(m.slot), below.goal, &below.weight)
+		}
+	}
 	return x
 }
 

@@ -29,7 +29,10 @@ type Job[Reply any] func() *Reply
 // appendPaths adds the paths of an inode, up to maxPaths in all.
 func appendPaths(paths []string, st *state.State, ino inode.Ino) []string {
 	st.Names(ino, func(parent inode.Ino, name string) {
-		if path := st.PathOf(parent); path != "" && len(paths) < maxPaths {
+		if len(paths) >= maxPaths {
+			return
+		}
+		if path := st.PathOf(parent); path != "" {
 			paths = append(paths, strings.TrimSuffix(path, "/")+"/"+name)
 		}
 	})

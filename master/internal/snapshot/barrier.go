@@ -89,6 +89,7 @@ func (r *request) flushed() {
 // startOp makes the operation that starts the copy, in the newest form that all masters can apply.
 func (r *request) startOp() state.Op {
 	m, a := r.m, r.args
+	m.pace.heavy = state.ExtraInodesBelow(m.st, r.source) > heavyTree
 	op := &state.Snapshot{
 		Source: r.source, Parent: inode.Ino(a.Parent), Name: a.Name, Umask: a.Umask,
 		Uid: a.Uid, Gid: a.Gid, Groups: a.Groups, Time: a.Time, Most: m.pace.size(),

@@ -20,15 +20,26 @@ const (
 	maxInFlight = 2 // steps in the changelog at once
 )
 
+// An inode with large attributes or many links takes a hundred times as long as others, and the pacer would notice too
+// late. So a tree with more than heavyTree extra inodes is copied in steps of at most heavyStep.
+const (
+	heavyTree = 512
+	heavyStep = 512
+)
+
 // pacer chooses the size of steps.
 type pacer struct {
 	items   uint32  // of the next step
 	perItem float64 // nanoseconds
+	heavy   bool    // see heavyTree
 }
 
 // size is the number of items of the next step.
 func (p *pacer) size() uint32 {
 	p.items = min(max(p.items, minStep), maxStep)
+	if p.heavy {
+		return min(p.items, heavyStep)
+	}
 	return p.items
 }
 
@@ -102,7 +113,7 @@ func (m *Manager) link(copied *state.Copying) {
 	}
 	m.linking = true
 	k := &linker{m: m, copied: copied}
-	if landing, code := m.st.Landing(); code == status.OK {
+	if landing, code := state.BoundedLanding(m.st); code == status.OK {
 		k.landing = landing
 	}
 	c := &pipeline.Change{Touch: k.touch, Op: k.op, Done: k.done, Fail: k.fail}
@@ -141,8 +152,11 @@ func (k *linker) endOp(c pipeline.Pending) (state.Op, error) {
 			return nil, err
 		}
 	}
-	now, code := m.st.Landing()
+	now, code := state.BoundedLanding(m.st)
 	switch {
+	case code == status.TooBig:
+		return nil, status.Errorf(status.Invalid, "too many names or extended attributes to merge with the directory "+
+			"that exists; copy to a new name, or one subdirectory at a time")
 	case code != status.OK:
 		return nil, code
 	case !slices.Equal(now.Names, k.landing.Names) || !slices.Equal(now.Restored, k.landing.Restored):
