@@ -22,7 +22,7 @@ TIME    ?= 30s
 # How long test-ha torments the six-machine plan.
 HA      ?= 30m
 
-.PHONY: build package up needs test test-ha test-balance test-exports test-vm test-race torture torture-all torment drains stripes rekey twins sim scale scale-placement migration mutate fuzz lint bench bench-hdd clean
+.PHONY: build package up needs test test-ha test-balance test-exports test-vm test-race torture torture-all torment drains stripes rekey twins limits sim scale scale-placement migration mutate fuzz lint bench bench-hdd clean
 
 build:
 	$(GO) build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/varve
@@ -137,6 +137,12 @@ rekey: needs
 # how to replay it. VARVE_PROGRAM names another binary to test.
 twins: needs
 	VARVE_SEEDS=$(FROM)-$(TO) $(GOTEST) -count=1 -timeout 0 -run '^TestToolsAgainstCommands$$' ./test/system
+
+# Tries the limits of docs/reference/limits.md across a failover and beside another tenant, and prints how long that has
+# waited. ROWS=locks tries some of them. It needs an idle machine with 4 GiB of free memory.
+ROWS    ?=
+limits:
+	VARVE_LIMITS=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestLimits$$/$(ROWS)' ./master
 
 # Runs every fuzz target for TIME each.
 fuzz:
