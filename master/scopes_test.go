@@ -251,6 +251,10 @@ func TestEveryRowRefusesWhatIsOutside(t *testing.T) {
 		}
 	})
 	for _, req := range aimedAt(x.own, x.own) {
+		if nameOf(req) == wire.AskSetQuota { // that of its own root is not its to set
+			below := guest.mkdir(x.own.dir, "below").Ino
+			req = asking(wire.AskSetQuota, wire.QuotaArgs{Of: wire.QuotaOfDir, Ino: uint64(below)})
+		}
 		switch err := guest.call(req, nil); status.CodeOf(err) {
 		case status.OK, status.NoLease: // it has no lease
 		default:

@@ -148,7 +148,9 @@ func TestPrometheus(t *testing.T) {
 	guest := filepath.Join(t.TempDir(), "guest")
 	c.varve("client", "add", "guest", "--path", "/", "--ro", "--expires", "3d", "--out", guest)
 	c.second("--credential", guest)
-	for _, alert := range []string{"VarveQuotaUsedUp", "VarveCredentialExpires", "VarveCopyDamaged", "VarveDataMissing"} {
+	for _, alert := range []string{
+		"VarveQuotaUsedUp", "VarveCredentialExpires", "VarveCopyDamaged", "VarveDataMissing",
+	} {
 		p.fires(c, alert)
 	}
 	for _, addr := range append([]string{at.HTTP, at.HTTP2, at.HTTP3, web}, at.Metrics...) {

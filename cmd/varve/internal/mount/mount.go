@@ -151,7 +151,8 @@ func mountNow(ctx context.Context, f *conf.File, a arguments, opts fuse.Options)
 		var err error
 		if keys, err = settings.ToolKeys(f.Cluster.KeyFile); err != nil {
 			if missing(f.Cluster.KeyFile) {
-				err = fmt.Errorf("there is no cluster key file %s, and no 'varve up' runs here", f.Cluster.KeyFile)
+				err = fmt.Errorf("there is no cluster key file %s: name it with --key-file, or start 'varve up' "+
+					"if you are trying Varve on this host", f.Cluster.KeyFile)
 			}
 			return fmt.Errorf("%w; a client needs only a file of 'varve client add': --credential FILE; or for the "+
 				"exports, only the address of a master: HOST:PORT", err)
