@@ -51,6 +51,7 @@ const (
 	ClockSteps                          // the changelog has the steps of the leader's clock
 	TenantTrash                         // the trash keeps the tenants of directories apart
 	HealthChecks                        // heartbeats have the health checks that fail
+	LongSessions                        // the changelog has the roots of sessions, and which of them have expired
 
 	endOfFeatures
 )

@@ -179,6 +179,10 @@ func newClusterOp(code OpCode) Op {
 		return &SetLimits{}
 	case OpMaintain:
 		return &Maintain{}
+	case OpSessionExpiry:
+		return &SessionExpiry{}
+	case OpSessionRoot:
+		return &SessionRoot{}
 	}
 	if op := newClassOp(code); op != nil {
 		return op

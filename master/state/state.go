@@ -45,6 +45,7 @@ type State struct {
 	stamps      stampTable
 	drains      drainList
 	maintained  maintained
+	mounts      mountTables
 	events      EventLog
 	topology    Topology
 	limits      Limits

@@ -60,7 +60,7 @@ func (s *State) tables() []named {
 	add(tableSteps, slabOf(&s.steps, (*stepsRec).fields), &stackTable{stack: &s.steps.free})
 	add(tableAliases, slabOf(&s.aliases, (*aliasRec).fields), &stackTable{stack: &s.aliases.free})
 	list = append(list, named{indexAliases, &indexTable{&s.sharers}})
-	return slices.Concat(list, s.trashV1.tables(), s.trash.tables(), s.stripes.tables())
+	return slices.Concat(list, s.trashV1.tables(), s.trash.tables(), s.stripes.tables(), s.mounts.tables())
 }
 
 const (
@@ -73,7 +73,7 @@ const (
 // read an image.
 func isNew(table string) bool {
 	return table == tableLimits || table == tableTLS || strings.HasPrefix(table, tableStripes) ||
-		strings.HasPrefix(table, tableSteps) ||
+		strings.HasPrefix(table, tableSteps) || strings.HasPrefix(table, tableMounts) ||
 		table == tableFilled || table == indexAliases || strings.HasPrefix(table, tableAliases) || table == tableQuotas || table == tableMaintained || table == tableTrashIndex || strings.HasPrefix(table, tableTrash)
 }
 

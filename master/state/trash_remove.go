@@ -88,6 +88,7 @@ func (t Trash) keepDir(x, who uint32) {
 	s.resemble(e.inode, dir)
 	s.inodes.mut(e.inode).ctime = s.head.time
 	t.keepQuota(dir, e.inode)
+	s.mounts.removed(s.numberOf(dir), s.numberOf(e.inode))
 	t.refer(x, 0)
 	t.dropRemover(e.remover)
 	e.role, e.remover = RemovedDir, who

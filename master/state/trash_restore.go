@@ -181,6 +181,7 @@ func (t Trash) remake(x, to uint32, name string) uint32 {
 	s.addName(to, dir, name)
 	s.addLinks(to, 1)
 	if t.at(x).role == RemovedDir {
+		restoreRoots(s, s.numberOf(t.at(x).inode), s.numberOf(dir))
 		t.revive(x, dir)
 	}
 	return dir

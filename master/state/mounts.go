@@ -1,0 +1,147 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/varvefs/varve/codec"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
+)
+
+// These op codes are on disk, as all are.
+const (
+	OpSessionExpiry OpCode = 244
+	OpSessionRoot   OpCode = 245
+)
+
+// tableMounts begins the names of mountTables. An image has only those that are not empty.
+const tableMounts = "mounts."
+
+// mountTables let a mount outlast an outage, and the removal of its root.
+type mountTables struct {
+	expired pairs[uint64, int64]     // session -> since when
+	roots   pairs[uint64, inode.Ino] // session -> its root
+	// watched has roots of sessions and credentials. One that was removed leads to the directory that stands for it in
+	// the trash, the others to 0.
+	watched pairs[inode.Ino, inode.Ino]
+}
+
+func (t *mountTables) tables() []named {
+	return []named{
+		{tableMounts + "expired", &t.expired}, {tableMounts + "roots", &t.roots}, {tableMounts + "watched", &t.watched},
+	}
+}
+
+// SessionExpiry notes that the lease of a session has run out, or that its mount is back. An expired session uses no
+// capability, so a new leader does not wait for it.
+type SessionExpiry struct {
+	ID      uint64
+	Expired bool
+}
+
+// Code is OpSessionExpiry.
+func (*SessionExpiry) Code() OpCode { return OpSessionExpiry }
+
+// Fields encodes and decodes.
+func (o *SessionExpiry) Fields(c *codec.Codec) {
+	c.U64(&o.ID)
+	c.Bool(&o.Expired)
+}
+
+func (o *SessionExpiry) String() string { return fmt.Sprintf("SESEXPIRY(%d,%t)", o.ID, o.Expired) }
+
+func (o *SessionExpiry) apply(s *State, e *Entry, r *Result) {
+	switch {
+	case s.session(o.ID) == nil:
+		r.Code = status.Stale
+	case o.Expired:
+		s.mounts.expired.put(o.ID, e.Time)
+	default:
+		s.mounts.expired.drop(o.ID)
+	}
+}
+
+// ExpiredAt is when a session has expired, in nanoseconds since 1970; 0: it has not, or its mount is back.
+func ExpiredAt(s *State, session uint64) int64 { return s.mounts.expired.get(session) }
+
+// SessionRoot records the root of a session. From then on it follows that directory through the trash, and so does the
+// root of its credential.
+type SessionRoot struct {
+	ID   uint64
+	Root inode.Ino
+}
+
+// Code is OpSessionRoot.
+func (*SessionRoot) Code() OpCode { return OpSessionRoot }
+
+// Fields encodes and decodes.
+func (o *SessionRoot) Fields(c *codec.Codec) {
+	c.U64(&o.ID)
+	codec.Uint(c, &o.Root)
+}
+
+func (o *SessionRoot) String() string { return fmt.Sprintf("SESROOT(%d,%d)", o.ID, o.Root) }
+
+func (o *SessionRoot) apply(s *State, _ *Entry, r *Result) {
+	if s.session(o.ID) == nil {
+		r.Code = status.Stale
+		return
+	}
+	t := &s.mounts
+	t.roots.put(o.ID, o.Root)
+	var dirs []inode.Ino
+	for _, p := range t.roots.list {
+		dirs = append(dirs, p.value)
+	}
+	for _, k := range s.credentials.list {
+		dirs = append(dirs, k.Rule.Root)
+	}
+	slices.Sort(dirs)
+	before := t.watched
+	t.watched.list = nil // without those that are roots no longer
+	for _, dir := range dirs {
+		t.watched.put(dir, before.get(dir))
+	}
+}
+
+// RootOf is the root of a session; 0: SessionRoot has recorded none.
+func RootOf(s *State, session uint64) inode.Ino { return s.mounts.roots.get(session) }
+
+// removed notes which directory of the trash stands for one that is removed.
+func (t *mountTables) removed(dir, inTrash inode.Ino) {
+	if _, ok := t.watched.find(dir); ok {
+		t.watched.put(dir, inTrash)
+	}
+}
+
+// restoreRoots gives a restored directory, which has a new number, to the sessions and credentials whose root it was.
+func restoreRoots(s *State, inTrash, dir inode.Ino) {
+	t := &s.mounts
+	i := slices.IndexFunc(t.watched.list, func(p pair[inode.Ino, inode.Ino]) bool { return p.value == inTrash })
+	if i < 0 {
+		return
+	}
+	old := t.watched.list[i].key
+	t.watched.drop(old)
+	t.watched.put(dir, 0)
+	for _, ses := range s.sessions {
+		if t.roots.get(ses.info.ID) == old {
+			t.roots.put(ses.info.ID, dir)
+		}
+		if ses.info.Root == old {
+			ses.info.Root = dir
+		}
+	}
+	for _, was := range s.credentials.list {
+		if was.Rule.Root != old {
+			continue
+		}
+		k := *was
+		if k.Rule.Root = dir; k.Export != nil && k.Export.Dir == old {
+			k.Export = new(*k.Export)
+			k.Export.Dir = dir
+		}
+		s.credentials.put(k)
+	}
+}
