@@ -96,7 +96,7 @@ func (d *dirs) isProbe(name string) bool { return name == absentProbe && d.probi
 // directory of one, of which it knows nothing but the number: somebody has a handle from before
 // a remount, an NFS server for example. Numbers are never used again.
 func (f *fileSystem) lookupDot(ctx *request, h *gofuse.InHeader, ino inode.Ino, name string, out *gofuse.EntryOut) gofuse.Status {
-	if name == ".." && ino != f.nodes.root {
+	if name == ".." && ino != f.nodes.root() {
 		dir, err := f.client.OpenDir(ctx, ino)
 		if err != nil {
 			return statusOfInode(err)
@@ -104,7 +104,7 @@ func (f *fileSystem) lookupDot(ctx *request, h *gofuse.InHeader, ino inode.Ino, 
 		defer dir.Close()
 		ino = dir.Parent()
 	}
-	if ino == inode.Root && f.nodes.root != inode.Root {
+	if ino == inode.Root && f.nodes.root() != inode.Root {
 		return gofuse.Status(unix.ESTALE) // above what is mounted
 	}
 	n, err := f.client.GetAttr(ctx, ino)

@@ -231,7 +231,7 @@ func mountTree(t testing.TB) (*tree, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.attach(ch, inode.Root, slog.Default())
+	n.attach(ch, func() inode.Ino { return inode.Root }, slog.Default())
 	s := &Server{
 		dir: dir, log: slog.Default(), fs: fs, requests: reqs, channel: ch,
 		cancel: cancel, ended: make(chan struct{}),

@@ -61,7 +61,7 @@ type Notifier struct {
 func NewNotifier() *Notifier { return &Notifier{dirs: newDirs(), inodes: newInodes()} }
 
 // attach brings n to life.
-func (n *Notifier) attach(ch *channel, root inode.Ino, log *slog.Logger) {
+func (n *Notifier) attach(ch *channel, root func() inode.Ino, log *slog.Logger) {
 	n.nodes, n.log = nodes{root: root}, log
 	n.ch.Store(ch)
 }

@@ -114,7 +114,7 @@ func (f *fileSystem) dot(h *handle, name string) *client.DirEntry {
 	e := &client.DirEntry{Name: name}
 	e.Node.Attr.Kind = inode.Dir
 	e.Node.Attr.Ino = h.ino
-	if parent := h.dir.Parent(); name == ".." && h.ino != f.nodes.root && parent != 0 {
+	if parent := h.dir.Parent(); name == ".." && h.ino != f.nodes.root() && parent != 0 {
 		e.Node.Attr.Ino = parent
 	}
 	return e

@@ -46,8 +46,8 @@ func TestEncodeNotifications(t *testing.T) {
 }
 
 func TestNodes(t *testing.T) {
-	whole := nodes{root: inode.Root}
-	sub := nodes{root: 77}
+	whole := nodes{root: func() inode.Ino { return inode.Root }}
+	sub := nodes{root: func() inode.Ino { return 77 }}
 	if whole.node(1) != 1 || whole.node(77) != 77 || whole.ino(1) != 1 || whole.ino(77) != 77 {
 		t.Error("the whole file system's numbers are not its own")
 	}

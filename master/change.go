@@ -146,6 +146,9 @@ func (c *change) checkedOp() (state.Op, error) {
 			return nil, err
 		}
 	}
+	if err := c.checkOvertaken(); err != nil {
+		return nil, err
+	}
 	return c.op()
 }
 

@@ -35,7 +35,7 @@ type Config struct {
 	ImagesKept   int           // default 3
 
 	SessionLease time.Duration // how long a silent mount keeps its rights; default 10 s
-	SessionKeep  time.Duration // after which a silent mount's session is closed; default 6 leases
+	SessionKeep  time.Duration // after which a silent mount's session is closed; default 1 h, or 6 leases if longer
 	RecallLimit  time.Duration // after which a mount that answers no recall is logged, or evicted if confined; default 2 min
 	RightsLimit  int           // rights of one session above which the oldest are recalled; default 500,000
 
@@ -95,7 +95,7 @@ func (c Config) withDefaults() (Config, error) {
 	def(&c.ID, 1)
 	def(&c.ImagesKept, 3)
 	def(&c.SessionLease, 10*time.Second)
-	def(&c.SessionKeep, 6*c.SessionLease)
+	def(&c.SessionKeep, max(time.Hour, absentAfter*c.SessionLease))
 	def(&c.RecallLimit, 2*time.Minute)
 	def(&c.RightsLimit, 500_000)
 	def(&c.RepairDelay, 10*time.Second)

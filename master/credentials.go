@@ -24,7 +24,7 @@ func (h credentialHost) Mounts() (list []credentials.Mount) {
 		if s.credential != "" && s.state < sessionClosing {
 			list = append(list, credentials.Mount{
 				Session: s.id, Credential: s.credential, Name: s.host + ":" + s.mount,
-				Key: s.key, Addr: hostOf(s.addr), Root: s.root, Rule: s.rule, WritingOut: s.writingOut(),
+				Key: s.key, Addr: hostOf(s.addr), Root: coveredRoot(h.l, s.root), Rule: s.rule, WritingOut: s.writingOut(),
 			})
 		}
 	}
@@ -90,7 +90,11 @@ func admitMount(l *loop, q *request, m *wire.SessionOpen) (*state.Credential, er
 		return nil, nil
 	}
 	_, addr := q.conn.Peer()
-	return l.credentials.Admit(credentials.Mount{Key: key, Addr: hostOf(addr), Root: m.Root})
+	root := m.Root
+	if m.Session != 0 {
+		root = coveredRoot(l, root)
+	}
+	return l.credentials.Admit(credentials.Mount{Key: key, Addr: hostOf(addr), Root: root})
 }
 
 // strangerPatience is how long a connection lasts whose key no credential accepts: time enough to be told so, and for a

@@ -23,6 +23,7 @@ func (l *loop) lock(q *request, m *wire.Lock) {
 			Type: locks.Type(m.Type), Start: m.Start, End: m.End,
 		},
 	}
+	l.wakeLocks(l.locks.Yield(&r, yieldsLock(l)))
 	if m.Test {
 		l.reply(q, l.testLock(q.s, &r))
 		return
@@ -75,7 +76,7 @@ func (l *loop) wakeLocks(woken []locks.Woken) {
 }
 
 // takeUpLocks takes over the locks that a mount claims on a new connection, and says whether it still has them. Those
-// in unlocked it has lost in any case, by its rule.
+// in unlocked it has lost in any case, by its rule or to another mount.
 func (l *loop) takeUpLocks(s *session, m *wire.SessionOpen) (kept bool, unlocked []wire.HeldLock) {
 	type holder struct {
 		ino   inode.Ino
@@ -85,7 +86,7 @@ func (l *loop) takeUpLocks(s *session, m *wire.SessionOpen) (kept bool, unlocked
 	lost := map[holder]bool{} // an owner loses all its locks on a file
 	swept := map[inode.Ino]bool{}
 	for _, h := range m.Locks {
-		if k := (holder{h.Ino, h.Owner, h.Flock}); s.confined() && !lost[k] && s.lostLock(l, &h) {
+		if k := (holder{h.Ino, h.Owner, h.Flock}); (s.confined() || s.yielded[h.Ino]) && !lost[k] && s.lostLock(l, &h) {
 			lost[k], unlocked = true, append(unlocked, h)
 			if !swept[h.Ino] {
 				swept[h.Ino] = true
@@ -110,7 +111,7 @@ func (l *loop) takeUpLocks(s *session, m *wire.SessionOpen) (kept bool, unlocked
 	return kept, unlocked
 }
 
-// lostLock reports whether the rule of a confined session forbids a lock that it claims, or has ended that meanwhile.
+// lostLock reports whether the rule of a confined session forbids a lock that it claims, or that has ended meanwhile.
 func (s *session) lostLock(l *loop, h *wire.HeldLock) bool {
 	if !s.mayHoldLock(l, h.Ino, h.Type) {
 		return true

@@ -2,6 +2,7 @@ package master
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/internal/keys"
@@ -80,7 +81,7 @@ func keyPeers(l *loop, servers []wire.ServerStatus) []keys.Peer {
 		who := wire.PlainPeer{Role: "chunkserver", Name: cmp.Or(c.Addr, c.ID), Version: c.Version}
 		list = append(list, keyPeer(keys.Server, who, conns[c.ID]))
 	}
-	for _, s := range l.sortedSessions() {
+	for _, s := range slices.DeleteFunc(l.sortedSessions(), (*session).absent) {
 		kind := keys.Mount
 		if s.confined() {
 			kind = keys.Confined

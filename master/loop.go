@@ -262,6 +262,7 @@ func (l *loop) lead() {
 	}
 	begun := time.Now()
 	l.chunks = l.chunks.Lead(func() { l.met.started("chunks", time.Since(begun)) })
+	inheritExpired(l)
 	l.open()
 }
 

@@ -118,7 +118,7 @@ func awaitRule(l *loop) {
 func (c *ruleChange) step() (late []*session) {
 	for _, s := range c.l.sortedSessions() {
 		next := c.next(s.credential)
-		if next == nil || s.state >= sessionClosing {
+		if next == nil || s.absent() {
 			continue
 		}
 		if a := c.told[s]; s.conn != nil && (a == nil || a.conn != s.conn) {

@@ -32,11 +32,12 @@ const (
 	// sessionExpired: its lease has run out. It keeps what nobody else wants
 	// until it comes back or is closed.
 	sessionExpired
+	sessionAbsent  // and for so long that others may take its locks, too
 	sessionClosing // its end is on the way to the changelog
 	sessionClosed
 )
 
-var sessionStates = [...]string{"returning", "connected", "lost", "expired", "closing", "closed"}
+var sessionStates = [...]string{"returning", "connected", "lost", "expired", "absent", "closing", "closed"}
 
 func (s sessionState) String() string { return sessionStates[s] }
 
@@ -48,6 +49,9 @@ type session struct {
 	path     string
 	readOnly bool
 	root     inode.Ino // 0: not resolved yet
+
+	rootLogged bool // see recordRoot
+	absence
 
 	// A mount that came with a credential is confined by its rule.
 	credential string         // its name; "": the mount has the cluster key
@@ -90,7 +94,7 @@ func sessionID(s *session) uint64 {
 func (l *loop) newSession(info state.SessionInfo) *session {
 	s := &session{
 		id: info.ID, host: info.Host, mount: info.Mount, path: info.Path, readOnly: info.ReadOnly,
-		seen:    l.now,
+		seen: l.now, root: state.RootOf(l.st, info.ID),
 		pending: map[uint64]*change{}, open: map[inode.Ino]struct{}{},
 	}
 	if info.Credential != "" {
@@ -176,6 +180,10 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 		l.refuse(q, status.Errorf(status.Again, "session %d was taken up by a later request", m.Session))
 		return
 	}
+	if s.logReturn(l, q) {
+		return
+	}
+	s.followRoot(l)
 	s.try, s.readOnly = m.Try, m.ReadOnly || k != nil && k.Rule.ReadOnly
 	if s.root == 0 {
 		if s.root, err = l.walkDir(nil, m.Path); err != nil {
@@ -288,6 +296,7 @@ func (l *loop) attach(s *session, q *request) {
 	s.version = strings.TrimPrefix(q.conn.PeerVersion(), "varve ")
 	q.conn.SetValue(s)
 	q.s = s
+	s.recordRoot(l)
 	l.chunks.Servers.MountConnected(peerOf(q.conn))
 }
 
@@ -403,13 +412,20 @@ func (l *loop) wasDeaf(pause time.Duration) {
 // checkSessions expires and closes sessions that have been silent. A holder of the cluster key that pings is
 // never expelled: it may be waiting for chunkservers to take what it has written, and would lose it.
 func (l *loop) checkSessions() {
-	for _, s := range l.sortedSessions() {
+	all := l.sortedSessions()
+	anyAbsent := slices.ContainsFunc(all, (*session).absent)
+	for _, s := range all {
 		s.checkOverdue(l)
+		s.followRoot(l)
 		silent := l.now.Sub(s.seen)
 		switch s.state {
 		case sessionAttached:
 			l.nameSlow(s)
 			l.trim(s)
+			s.recordRoot(l)
+			if anyAbsent {
+				s.yieldToWaiters(l)
+			}
 			// A living connection proves that the process lives, but rights end
 			// when it has not pinged: the mount itself counts from its last ping.
 			if silent > l.cfg.SessionLease {
@@ -421,10 +437,8 @@ func (l *loop) checkSessions() {
 			if silent > l.cfg.SessionLease {
 				l.logExpiry(s)
 			}
-		case sessionExpired:
-			if silent > l.cfg.SessionKeep {
-				l.closeSession(s, "silent", nil)
-			}
+		case sessionExpired, sessionAbsent:
+			s.checkSilent(l, silent)
 		}
 	}
 }
@@ -437,7 +451,7 @@ func (l *loop) logExpiry(s *session) {
 	}
 	s.expiring = true
 	seen := s.seen
-	l.log1(&state.Commit{}, func(_ state.Result, err error) {
+	l.log1(s.expiryOp(l, true), func(_ state.Result, err error) {
 		s.expiring = false
 		if err == nil && s.seen.Equal(seen) && !s.gone() {
 			l.expire(s)
@@ -453,7 +467,7 @@ func (l *loop) expire(s *session) {
 			l.chunks.Recovery.Start(c.ID) // what rights it had is not known
 		}
 	}
-	s.state, s.conn = sessionExpired, nil
+	s.state, s.conn, s.expiredAt = sessionExpired, nil, cmp.Or(state.ExpiredAt(l.st, s.id), l.wall())
 	l.quota.EndSession(s.id)
 	l.caps.EndAll(s.id, func(r *caps.Revocation) { l.seize(s, r.Ino, r.Keep) })
 	l.checkGrace()

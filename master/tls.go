@@ -97,7 +97,7 @@ func observeTLS(l *loop, servers []wire.ServerStatus) *wire.TLSStatus {
 		has, known := connected[c.ID]
 		add(wire.PlainPeer{Role: "chunkserver", Name: cmp.Or(c.Addr, c.ID), Version: c.Version}, known, has)
 	}
-	for _, m := range l.sortedSessions() {
+	for _, m := range slices.DeleteFunc(l.sortedSessions(), (*session).absent) {
 		add(wire.PlainPeer{Role: "mount", Name: m.host + ":" + m.mount, Version: m.version}, m.peer != nil, m.peer.Features())
 	}
 	return s

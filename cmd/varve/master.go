@@ -109,6 +109,7 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 		ID: q.ID, Peers: q.Voters, RaftAddr: q.Listen, HTTPAddr: string(f.Master.HTTP),
 		Sync: f.Master.Sync, ImageEvery: time.Duration(f.Master.ImageEvery), ImagesKept: f.Master.ImagesKept,
 		SessionLease: time.Duration(f.Master.SessionLease), RepairDelay: time.Duration(f.Master.RepairDelay),
+		SessionKeep:     time.Duration(max(f.Master.SessionKeep, 6*f.Master.SessionLease)),
 		StripeDelay:     time.Duration(f.Master.StripeDelay),
 		RepairPerServer: f.Master.RepairPerHost, MinCopies: f.Master.MinCopies,
 		TrashTime: time.Duration(f.Master.TrashTime), TrashTimeMax: time.Duration(f.Master.TrashTimeMax), KeepTrash: !f.Master.TrashYields,

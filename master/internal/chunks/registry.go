@@ -202,6 +202,7 @@ func (r *Registry) Disconnected(c Conn) {
 		r.log.Info("drained chunkserver has left", "server", s.id, "addr", s.addr)
 		return
 	}
+	r.servers.changed = r.host.Now()
 	r.log.Warn("chunkserver lost", "server", s.id, "addr", s.addr, "err", c.Err())
 	r.recordLost(s, c.Err())
 	r.health.disconnected(s.id)
@@ -262,6 +263,7 @@ func (r *Registry) reportComplete(s *server) {
 	r.host.Waits().Wake(wait.For(wait.ServerBack))
 	r.health.changes++
 	r.servers.reports++
+	r.servers.changed = r.host.Now()
 	r.recovery.hurry() // it may have what the others lack
 	r.recovery.Retry()
 }

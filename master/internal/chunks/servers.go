@@ -24,7 +24,8 @@ type Servers struct {
 	byConn map[Conn]*server // those that are connected
 	own    ownAddress
 
-	reports uint64 // lists of copies that were completed
+	reports uint64    // lists of copies that were completed
+	changed time.Time // see Changed
 
 	draining map[chunk.Server]bool // take no new chunks
 	drained  map[chunk.Server]bool // of those: no chunk needs them
@@ -36,6 +37,9 @@ func newServers(t *term, own ownAddress) *Servers {
 		draining: map[chunk.Server]bool{}, drained: map[chunk.Server]bool{},
 	}
 }
+
+// Changed is when a chunkserver was last lost, or has completed its list of copies.
+func (t *Servers) Changed() time.Time { return t.changed }
 
 // server is one chunkserver.
 type server struct {

@@ -71,9 +71,13 @@ func (h *masterHost) start() {
 	if w.plan.ruinous {
 		chunkSize = 0 // theirs are not
 	}
+	keep := 2 * sessionLease
+	if w.Seed%2 == 1 {
+		keep = 8 * sessionLease // longer than any mount is cut off
+	}
 	r.m, err = master.NewManual(master.Config{
 		Dir: "/", Key: key, ClientAddr: h.addr(), ServerAddr: h.addr(), ID: h.id, Log: w.Log.With("host", h.name), Metrics: set,
-		SessionLease: time.Duration(sessionLease), SessionKeep: time.Duration(2 * sessionLease), RepairDelay: time.Duration(400 * seed.Ms),
+		SessionLease: time.Duration(sessionLease), SessionKeep: time.Duration(keep), RepairDelay: time.Duration(400 * seed.Ms),
 		ServerWait: 30 * time.Second, Beat: time.Duration(beat), OrderLimit: 2 * time.Second,
 		RepairChunkSize: chunkSize,
 		BalanceSettle:   time.Duration(2 * beat),

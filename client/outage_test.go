@@ -1,0 +1,121 @@
+package client
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// A mount is cut off for so long that another one gets a lock of its. It loses that lock and its writes to files that
+// the other has changed or locked, and nothing else.
+func TestLongOutage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for six leases; not with -short")
+	}
+	cl := startCluster(t, 1, false)
+	cl.stopMaster()
+	cl.lease, cl.keep = time.Second, 0
+	cl.startMaster()
+	p := startProxy(t, cl.client)
+	a := cl.connect(func(c *Config) { c.Masters, c.MaxDirty = []string{p.ln.Addr().String()}, time.Hour })
+	b := cl.connect(nil)
+	files := map[string]*File{}
+	for _, name := range []string{"untouched", "unlinked", "read", "changed", "waited for", "locked"} {
+		f := create(t, a, name)
+		defer f.Close()
+		write(t, f, []byte("old"), 0)
+		noError(t, f.Sync(bg, false), lockAs(f, wire.LockWrite))
+		files[name] = f
+	}
+	noError(t, a.Remove(bg, a.Root(), "unlinked", false), a.early.drain(bg))
+	for _, f := range files {
+		write(t, f, []byte(" new"), 3)
+	}
+	p.part(true)
+
+	theirs := func(name string) *File {
+		f := open(t, b, name)
+		t.Cleanup(func() { f.Close() })
+		return f
+	}
+	_, err := theirs("waited for").Lock(bg, wire.Lock{Owner: 1, Flock: true, Type: wire.LockWrite, Wait: true})
+	noError(t, err)
+	_, err = b.Lock(bg, wire.Lock{Ino: files["locked"].Ino(), Owner: 1, Flock: true, Type: wire.LockWrite})
+	read(t, theirs("read"), 0, 10)
+	changed := theirs("changed")
+	write(t, changed, []byte(" two"), 3)
+	noError(t, err, changed.Sync(bg, false))
+	p.heal()
+
+	for name, want := range map[string]string{
+		"untouched": "old new", "unlinked": "old new", "read": "old new",
+		"changed": "old two", "waited for": "old", "locked": "old",
+	} {
+		f := files[name]
+		if err := f.Sync(bg, false); (err == nil) != (want == "old new") {
+			t.Errorf("sync of %s: %v", name, err)
+		}
+		if name != "unlinked" {
+			f = theirs(name)
+		}
+		if got := read(t, f, 0, 10); string(got) != want {
+			t.Errorf("%s has %q, want %q", name, got, want)
+		}
+	}
+	if err := lockAs(theirs("untouched"), wire.LockRead); !errors.Is(err, status.NotWaited) {
+		t.Errorf("a lock that no mount has asked for is not held: %v", err)
+	}
+}
+
+// Mounts go on when their root comes back from the trash, though not with another directory of its name.
+func TestRootIsRestored(t *testing.T) {
+	cl := startCluster(t, 1, false)
+	holder := cl.connect(synchronous)
+	_, err := holder.SetAttr(bg, inode.Root, wire.SetAttr{Valid: inode.SetTrash, Trash: 3600})
+	noError(t, err)
+	credential := cl.credentialFor("t")
+	top, err := holder.Lookup(bg, inode.Root, "t")
+	noError(t, err)
+	sub := mkdir(t, holder, top.Attr.Ino, "sub")
+	cl.load("* /t rw,maproot=0")
+	at := func(path string) func(*Config) { return func(c *Config) { c.Path = path } }
+	mounts := map[string]*Client{
+		"key": cl.connect(at("/t")), "exports": cl.keyless(at("/t")),
+		"credential": cl.confined(credential, nil), "below a credential": cl.confined(credential, at("/t/sub")),
+	}
+	noError(t, holder.Remove(bg, top.Attr.Ino, "sub", true), holder.Remove(bg, inode.Root, "t", true))
+	mkdir(t, holder, inode.Root, "t")
+	cl.stopMaster()
+	cl.startMaster()
+	for name, m := range mounts {
+		if _, err := m.Make(bg, wire.Make{Parent: m.Root(), Name: "x", What: inode.Dir}); !gone(err) {
+			t.Errorf("%s, while its root is removed: %v", name, err)
+		}
+	}
+
+	noError(t, holder.Rename(bg, inode.Root, "t", inode.Root, "other", 0))
+	trash, err := holder.Lookup(bg, inode.Root, inode.TrashName)
+	noError(t, err)
+	removed, err := holder.Lookup(bg, trash.Attr.Ino, "t")
+	noError(t, err)
+	args := fmt.Appendf(nil, `{"ino":1,"inos":[%d]}`, removed.Attr.Ino)
+	_, err = holder.Ask(bg, inode.Root, wire.AskTrashRestore, args)
+	noError(t, err)
+	for name, m := range mounts {
+		eventually(t, name+" has a new root", func() bool { return m.Root() != top.Attr.Ino && m.Root() != sub })
+		f, data := create(t, m, name), pattern(100, 1)
+		write(t, f, data, 0)
+		noError(t, f.Sync(bg, false), f.Close())
+		g, err := holder.OpenFile(bg, f.Ino(), 0)
+		if noError(t, err); !bytes.Equal(read(t, g, 0, 200), data) {
+			t.Errorf("%s: what it has written is not there", name)
+		}
+		g.Close()
+	}
+}
