@@ -8,6 +8,7 @@ package main
 
 import (
 	"context"
+	"crypto/fips140"
 	"errors"
 	"fmt"
 	"os"
@@ -64,6 +65,9 @@ func speaker(name string) string {
 }
 
 func run(ctx context.Context, c *cobra.Command, args []string) error {
+	if fips140.Enforced() { // gossip and link choose their own nonces, and exports have MD5 passwords
+		return errors.New("GODEBUG=fips140=only is not supported; use fips140=on")
+	}
 	explain(c)
 	if err := unknownCommand(c, args); err != nil {
 		return err
