@@ -183,7 +183,8 @@ func (m *Master) Close() error {
 
 // watch makes the health checks while the loop runs, and then ends everything in order: no new requests, the loop, the log.
 func (m *Master) watch() {
-	checks.Poll(m.loop.exit.stopped, m.checkResources)
+	go checks.Poll(m.loop.exit.stopped, m.checkResources)
+	<-m.loop.exit.stopped
 	m.in.close()
 	m.clients.Close()
 	m.servers.Close()

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/sim"
 	"github.com/varvefs/varve/internal/checks"
@@ -33,13 +34,17 @@ func TestFailingWorkIsReported(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, string(kind), 1, blockSize)
-			for range 12 {
-				w.must(w.write(Write{Chunk: 1, Version: 1, Create: true, Data: w.fill(int(w.s.partMax))}))
+			for id := range chunk.ID(22) {
+				w.must(w.write(Write{Chunk: id + 1, Version: 1, Create: true, Data: w.fill(int(w.s.partMax))}))
 				w.disk.Drain()
 			}
 			w.must(w.s.grow())
 			w.s.checks, w.s.disk = new(checks.Set), readOnlyDirectory{w.s.disk}
-			w.disk.Inject(sim.Fault{Effect: sim.Fail})
+			fault := sim.Fault{Effect: sim.Fail}
+			if kind == checks.Clean { // failed writes would take the whole disk out
+				fault.Kinds = []engine.Kind{engine.Read}
+			}
+			w.disk.Inject(fault)
 			for range 5 {
 				work(w.s)
 				time.Sleep(time.Minute)

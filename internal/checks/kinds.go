@@ -72,8 +72,8 @@ var all = []check{
 	{kind: Superblock, text: "cannot write the superblock", remedy: seeDisk},
 	{kind: Container, tolerant: true, text: "cannot create files for more data", remedy: seeDisk},
 	{kind: Prepare, tolerant: true, text: "keeps failing to prepare segments", remedy: seeDisk},
-	{kind: Clean, text: "cannot reclaim the space of a segment", remedy: seeDisk},
-	{kind: DiskList, text: "cannot store the list of its disks", remedy: seeDisk},
+	{kind: Clean, tolerant: true, text: "keeps failing to reclaim the space of segments", remedy: seeDisk},
+	{kind: DiskList, text: "cannot store the list of its disks", remedy: seeDisk + " Then restart the chunkserver."},
 }
 
 // Explain says what fails and why, in words that follow the name of the daemon, and what to do about it.

@@ -39,7 +39,11 @@ func (s *Set) Process(keys *auth.Keyring) (used uint64) {
 	}
 	used, _ = sumOf("/proc/self/status", "VmRSS", "VmSwap")
 	if free, ok := sumOf("/proc/meminfo", "MemAvailable"); ok {
-		s.Report(Memory, memoryShort(used, min(used+free, uint64(memory.Available()))))
+		limit := min(used+free, uint64(memory.Available()))
+		// In between it stays as it is: the garbage collector's cycle must not make it flap.
+		if err := memoryShort(used, limit); err != nil || used <= limit/4*3 {
+			s.Report(Memory, err)
+		}
 	}
 	return used
 }
