@@ -47,8 +47,6 @@ type Server struct {
 	cancel   context.CancelFunc
 	minor    uint32        // device number, which is the connection's number too
 	ended    chan struct{} // closed when everything is over
-
-	readOnlyByRule bool // the kernel has the mount read-only for no other reason; followRule owns it
 }
 
 // Mount mounts and begins to serve. Errors about the mount point name a remedy.
@@ -84,7 +82,6 @@ func Mount(cfg Config) (*Server, error) {
 	var all *auth.User
 	if cfg.Client != nil && cfg.Client.Rule() != nil {
 		all = cfg.Client.Rule().MapAll
-		o.ReadOnly = o.ReadOnly || cfg.Client.Rule().ReadOnly
 	}
 	o.unchecked = all != nil
 	fd, err := mountDevice(dir, &o, maxRequest)
@@ -95,7 +92,7 @@ func Mount(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, errors.Join(err, detach(dir))
 	}
-	s.fs.mapping.all, s.readOnlyByRule = all, o.ReadOnly && !cfg.Options.ReadOnly
+	s.fs.mapping.all = all
 	s.start(&o)
 	if cfg.Client != nil {
 		s.Connect(cfg.Client)
@@ -112,7 +109,7 @@ func (s *Server) Connect(c *client.Client) {
 	s.refusePoll()
 	s.probeAbsent()
 	if c.Rule() != nil {
-		go s.followRule(c)
+		s.followRule(c)
 	}
 }
 

@@ -60,7 +60,9 @@ func TestConfinedUsers(t *testing.T) {
 	})
 	t.Run("ShownReadOnly", func(t *testing.T) {
 		args := wire.CredentialArgs{Name: "ro", Path: new("/"), ReadOnly: new(true)}
-		dir := c.MountWith(t, rig.MountOptions{Credential: c.AddCredential(t, args)}).Dir
+		first, dir := c.MountWith(t, rig.MountOptions{Credential: c.AddCredential(t, args)}).Dir, t.TempDir()
+		must(t, unix.Mount(first, dir, "", unix.MS_BIND, ""))
+		defer func() { must(t, unix.Unmount(dir, unix.MNT_DETACH)) }()
 		flags := func() int64 {
 			var st unix.Statfs_t
 			must(t, unix.Statfs(dir, &st))
