@@ -157,6 +157,11 @@ func TestWriteOutBeforeExpiry(t *testing.T) {
 	})
 	expireIn(0)
 	write(t, f, []byte("more"), 8)
+	expireIn(time.Hour) // which does not wait for the dirty data
+	other := c.connect(func(cfg *Config) { cfg.Path = "/a" })
+	if got := read(t, open(t, other, "f"), 0, 99); string(got) != "acceptedmore" {
+		t.Errorf("the file has %q", got)
+	}
 }
 
 // What a killed process has left is finished only under its own credential.

@@ -264,6 +264,23 @@ func TestWriteOutBeforeExpiry(t *testing.T) {
 	after(time.Second, 1, "write out 2", "write out 3")
 }
 
+// An extension waits for no mount, and a short lifetime begins when the wait is over.
+func TestLifetimeAndDrain(t *testing.T) {
+	f := newFixture(t)
+	f.expect(f.change(wire.CredentialArgs{Lifetime: new(int64(time.Hour))}, 0), nil)
+	if f.next("a") != nil {
+		t.Error("an extension waits for the mounts")
+	}
+	o, outcome := f.order()
+	f.m.Change(&wire.CredentialArgs{Name: "a", Lifetime: new(int64(time.Second))}, 0, o)
+	f.Advance(30 * time.Second)
+	f.drained()
+	f.expect(outcome(), nil)
+	if left := f.m.table().Named("a").Rule.Expires - f.TrustedTime(); left != int64(time.Second) || f.next("a") == nil {
+		t.Errorf("%d ns are left, after a drain for %v", left, f.next("a"))
+	}
+}
+
 // A jump of the clock ends nothing until it is confirmed, and mounts write out before that.
 func TestClockJump(t *testing.T) {
 	f := newFixture(t)

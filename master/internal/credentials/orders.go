@@ -61,15 +61,28 @@ func (m *Manager) Change(args *wire.CredentialArgs, root inode.Ino, o Order) {
 		o.Done(nil, err)
 		return
 	}
-	next := map[string]*auth.Rule{k.Name: &rule}
+	next, asked := map[string]*auth.Rule{k.Name: &rule}, m.elapsed()
+	if onlyLongLifetime(args, root) {
+		clear(next) // the old date might pass while an absent mount is waited for
+	}
 	m.host.Drain(func(name string) *auth.Rule { return next[name] }, func(late []string) {
 		if m.table().Named(k.Name) != k {
 			o.Done(nil, status.Errorf(status.NotKnown, "the credential %s was revoked meanwhile", k.Name))
 			return
 		}
+		if args.Lifetime != nil && rule.Expires != 0 { // it begins now
+			rule.Expires += min(m.elapsed()-asked, math.MaxInt64-rule.Expires)
+		}
 		o.unwritten = late
 		m.log(k.Name, &state.SetRule{Name: k.Name, Rule: rule}, wire.EventClientChanged, "", o)
 	})
+}
+
+// onlyLongLifetime reports whether a change sets nothing but an expiry that leaves mounts their full time to write out.
+func onlyLongLifetime(args *wire.CredentialArgs, root inode.Ino) bool {
+	life := args.Lifetime
+	return life != nil && (*life == 0 || *life >= int64(2*writeOutAhead)) && root == 0 &&
+		*args == wire.CredentialArgs{Name: args.Name, Lifetime: life, Clock: args.Clock}
 }
 
 // Revoke ends a credential and its sessions. It waits for no other order.
