@@ -76,7 +76,7 @@ func TestLongOutage(t *testing.T) {
 // Mounts go on when their root comes back from the trash, though not with another directory of its name.
 func TestRootIsRestored(t *testing.T) {
 	cl := startCluster(t, 1, false)
-	holder := cl.connect(synchronous)
+	holder := cl.connect(func(c *Config) { c.Host, c.Intents = "operator", "" })
 	_, err := holder.SetAttr(bg, inode.Root, wire.SetAttr{Valid: inode.SetTrash, Trash: 3600})
 	noError(t, err)
 	credential := cl.credentialFor("t")
@@ -89,6 +89,8 @@ func TestRootIsRestored(t *testing.T) {
 		"key": cl.connect(at("/t")), "exports": cl.keyless(at("/t")),
 		"credential": cl.confined(credential, nil), "below a credential": cl.confined(credential, at("/t/sub")),
 	}
+	tenant := mounts["credential"]
+	noError(t, create(t, tenant, "earlier").Close(), tenant.Remove(bg, tenant.Root(), "earlier", false))
 	noError(t, holder.Remove(bg, top.Attr.Ino, "sub", true), holder.Remove(bg, inode.Root, "t", true))
 	mkdir(t, holder, inode.Root, "t")
 	cl.stopMaster()
@@ -117,5 +119,10 @@ func TestRootIsRestored(t *testing.T) {
 			t.Errorf("%s: what it has written is not there", name)
 		}
 		g.Close()
+	}
+	trash, err = tenant.Lookup(bg, tenant.Root(), inode.TrashName)
+	noError(t, err)
+	if _, err := tenant.Lookup(bg, trash.Attr.Ino, "earlier"); err != nil {
+		t.Errorf("what the tenant had removed before is not in its trash: %v", err)
 	}
 }

@@ -125,6 +125,7 @@ func restoreRoots(s *State, inTrash, dir inode.Ino) {
 	old := t.watched.list[i].key
 	t.watched.drop(old)
 	t.watched.put(dir, 0)
+	s.Trash().renumberTenant(old, dir)
 	for _, ses := range s.sessions {
 		if t.roots.get(ses.info.ID) == old {
 			t.roots.put(ses.info.ID, dir)

@@ -137,6 +137,42 @@ func (t Trash) tenantsAbove(x uint32) (list []byte) {
 	return list
 }
 
+// renumberTenant keeps the entries and grants of a tenant whose directory was restored. Its credentials still have the
+// old number.
+func (t Trash) renumberTenant(old, dir inode.Ino) {
+	if !t.Separated() {
+		return
+	}
+	b, keys := &t.s.trash, map[uint64]uint64{}
+	for _, was := range t.s.credentials.list {
+		if k := *was; k.Rule.Root == old {
+			k.Rule.Root = dir
+			keys[credentialGrant(was)] = credentialGrant(&k)
+		}
+	}
+	for g := uint32(1); g < b.grants.n; g++ {
+		if key, ok := keys[b.grants.at(g).key]; ok {
+			b.grants.mut(g).key = key
+		}
+	}
+	t.indexGrants()
+	for a := uint32(1); a < b.accounts.n; a++ {
+		key := t.keyOf(a)
+		for at := 0; at < len(key.tenants); at += inoBytes {
+			if inode.Ino(binary.LittleEndian.Uint64(key.tenants[at:])) != old {
+				continue
+			}
+			b.byOwner.remove(accountChain(t), a, key.hash())
+			key.tenants = slices.Clone(key.tenants)
+			binary.LittleEndian.PutUint64(key.tenants[at:], uint64(dir))
+			ext := b.accountExts.mut(a)
+			t.s.blobs.drop(ext.tenants, ext.size())
+			ext.tenants = put(&t.s.blobs, key.tenants)
+			b.byOwner.insert(accountChain(t), a, key.hash())
+		}
+	}
+}
+
 // TrashView is the part of the trash that a mount reaches below its root. The zero value is all of it.
 type TrashView struct {
 	Tenant inode.Ino
