@@ -31,7 +31,8 @@ func followClock(l *loop) {
 	if l.steps.Observe(now); !l.steps.Due(l.batches.lastTime) {
 		return
 	}
-	if !l.mastersHave(wire.ClockSteps) {
+	// A master that is down has no known features, but one that lacks this one cannot follow a separated trash either.
+	if !l.st.Trash().Separated() && !l.mastersHave(wire.ClockSteps) {
 		l.steps.Postpone()
 		return
 	}

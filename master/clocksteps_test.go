@@ -1,8 +1,6 @@
 package master
 
 import (
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -33,14 +31,19 @@ func skewClock(m *Master, skew time.Duration) {
 	})
 }
 
-// wantStep checks that the one file is still in the trash, and whether the status has a step of the clock.
-func wantStep(t *testing.T, m *Master, problem bool) {
+// wantStep checks that the one file is still in the trash, and at which level the status has a step of the clock.
+func wantStep(t *testing.T, m *Master, level string) {
 	t.Helper()
 	afterTicks(m)
 	s := m.Status()
-	named := slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, "has jumped") })
-	if named != problem || s.Trash.Inodes != 1 {
-		t.Errorf("%d inodes in the trash; problems: %q", s.Trash.Inodes, s.Problems)
+	named := ""
+	for _, p := range s.Advice {
+		if p.Kind == "clock-step" {
+			named = p.Level
+		}
+	}
+	if named != level || s.Trash.Inodes != 1 {
+		t.Errorf("%d inodes in the trash; %+v", s.Trash.Inodes, s.Advice)
 	}
 	onLoop(m, func(l *loop) {
 		if ahead := time.Until(time.Unix(0, host{l}.TrustedTime())); ahead > time.Minute {
@@ -65,14 +68,16 @@ func TestClockJumps(t *testing.T) {
 	cfg.TrashTime = time.Hour
 	m := startMaster(t, cfg)
 	trashOneFile(t, m)
-	for _, skew := range []time.Duration{year, 0, -year, 0} {
+	for _, skew := range []time.Duration{year, -year} {
 		skewClock(m, skew)
-		wantStep(t, m, skew != 0)
+		wantStep(t, m, wire.LevelWarning)
+		skewClock(m, 0)
+		wantStep(t, m, "")
 	}
 	for _, cfg.clockSkew = range []time.Duration{year, year} {
 		m.Close()
 		m = startMaster(t, cfg)
-		wantStep(t, m, true)
+		wantStep(t, m, wire.LevelNote)
 	}
 }
 
@@ -87,10 +92,10 @@ func TestFailoverFromAWrongClock(t *testing.T) {
 	}
 	trashOneFile(t, first)
 	skewClock(first, year)
-	wantStep(t, first, true)
+	wantStep(t, first, wire.LevelWarning)
 	skewClock(c.other(first), 2*year)
 	c.kill(first)
-	wantStep(t, c.leader(), true)
+	wantStep(t, c.leader(), wire.LevelNote) // voters do not see the skew of a test
 	eventually(t, "the metalogger is a witness", func() (ok bool) {
 		onLoop(c.leader(), func(l *loop) { w := witnesses(l); ok = w.Members == 3 && len(w.Voters) > 0 })
 		return ok

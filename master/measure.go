@@ -28,7 +28,9 @@ func (l *loop) measure() {
 	var stripes *stripeFigures
 	if l.helm.Ready() {
 		recordChecks(l)
-		f.clockStep = float64(l.steps.Unconfirmed() / 1e9)
+		if !l.steps.Downtime() {
+			f.clockStep = float64(l.steps.Unconfirmed() / 1e9)
+		}
 		l.chunks.Replicator.Measure(seconds)
 		all := l.chunks.Moves()
 		p, moves = l.chunks.Census.Counts(), &all

@@ -103,7 +103,7 @@ func (l *loop) observeCluster() *report.Leader {
 	}
 	c.Rollback, c.TrashHeld = report.Rollback(m.Rollback.Evidence()), l.trash.ExpiresFrom()
 	c.Chunks.Unknown, c.Searching = m.Unknown.Count(), m.Adopter.Searching()
-	c.ClockStep = l.steps.Unconfirmed()
+	c.ClockStep, c.Downtime = l.steps.Unconfirmed(), l.steps.Downtime()
 	c.MapFile.Name = l.cfg.TopologyFile
 	c.MapFile.Differs, c.MapFile.Err = m.Topology.FileDiffers()
 	c.Root, _ = l.st.Counters(inode.Root)

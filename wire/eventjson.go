@@ -48,6 +48,7 @@ const (
 	EventLimitsChanged EventKind = "limits-changed"
 	EventLabelsChanged EventKind = "labels-changed"
 	EventQuotaChanged  EventKind = "quota-changed"
+	EventTrashEvicted  EventKind = "trash-evicted"
 	EventSessionEnded  EventKind = "session-ended"
 
 	EventClientAdded   EventKind = "client-added" // these are about a credential
@@ -69,7 +70,7 @@ func EventKinds() []EventKind {
 		EventMaintenanceBegun, EventMaintenanceEnded, EventDrainBegun, EventDrainEnded, EventDrainCancelled,
 		EventClassCreated, EventClassChanged, EventClassRemoved,
 		EventTLSChanged, EventKeyChanged,
-		EventLimitsChanged, EventLabelsChanged, EventQuotaChanged, EventSessionEnded,
+		EventLimitsChanged, EventLabelsChanged, EventQuotaChanged, EventTrashEvicted, EventSessionEnded,
 		EventClientAdded, EventClientChanged, EventClientRotated, EventClientRevoked, EventClientExpired,
 		EventClientRefused, EventClientExports,
 	}

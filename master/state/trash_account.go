@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"math"
 
@@ -39,6 +40,7 @@ type accountExt struct {
 	tenants uint32 // blob
 	count   uint8  // of the tenants
 	dirs    bool
+	counted bool
 }
 
 func (a *accountExt) fields(c *codec.Codec) {
@@ -46,6 +48,7 @@ func (a *accountExt) fields(c *codec.Codec) {
 	c.U32(&a.tenants)
 	c.U8(&a.count)
 	c.Bool(&a.dirs)
+	c.Bool(&a.counted)
 }
 
 func (a accountExt) size() int { return int(a.count) * inoBytes }
@@ -55,6 +58,7 @@ type accountKey struct {
 	uid     uint32
 	tenants []byte // of tenantsAbove
 	dirs    bool   // it is a RemovedDir or a MovedDir, and takes no space on disks
+	counted bool   // it was removed since SeparateTrash: to evict an older one frees no memory that counts
 }
 
 // A tenant can make up users. Beyond manyAccounts its new ones share an account, so that the list stays short.
@@ -72,7 +76,7 @@ func (k accountKey) hash() uint64 {
 
 func (t Trash) keyOf(a uint32) accountKey {
 	ext := extOf(&t.s.trash.accountExts, a)
-	return accountKey{t.s.trash.accounts.at(a).uid, t.s.blobs.get(ext.tenants, ext.size()), ext.dirs}
+	return accountKey{t.s.trash.accounts.at(a).uid, t.s.blobs.get(ext.tenants, ext.size()), ext.dirs, ext.counted}
 }
 
 // accountChain links accounts in byOwner.
@@ -85,7 +89,8 @@ func (c accountChain) setNext(a, next uint32) { c.s.trash.accounts.mut(a).next =
 func (t Trash) accountOf(key accountKey) uint32 {
 	b := &t.s.trash
 	for a := b.byOwner.first(key.hash()); a != 0; a = b.accounts.at(a).next {
-		if k := t.keyOf(a); k.uid == key.uid && k.dirs == key.dirs && bytes.Equal(k.tenants, key.tenants) {
+		if k := t.keyOf(a); k.uid == key.uid && k.dirs == key.dirs && k.counted == key.counted &&
+			bytes.Equal(k.tenants, key.tenants) {
 			return a
 		}
 	}
@@ -106,7 +111,7 @@ func (t Trash) openAccount(key accountKey, x uint32) uint32 {
 	*b.accounts.mut(a) = accountRec{uid: key.uid, first: x}
 	if t.Separated() {
 		*extend(&b.accountExts, a) = accountExt{
-			tenants: put(&t.s.blobs, key.tenants), count: uint8(len(key.tenants) / inoBytes), dirs: key.dirs,
+			tenants: put(&t.s.blobs, key.tenants), count: uint8(len(key.tenants) / inoBytes), dirs: key.dirs, counted: true,
 		}
 	}
 	b.byOwner.insert(accountChain(t), a, key.hash())
@@ -155,7 +160,7 @@ func (t Trash) hadOutside(slot uint32) inode.Usage {
 func (t Trash) enqueue(x uint32, had *inode.Usage) {
 	b, e := &t.s.trash, t.mut(x)
 	key := accountKey{uid: t.s.traitsOf(t.s.inodes.at(e.inode)).uid, dirs: e.role == RemovedDir || e.role == MovedDir}
-	if t.Separated() {
+	if key.counted = t.Separated(); key.counted {
 		t.numberGrants()
 		key.tenants, extend(&b.entryExts, x).grant = t.tenantsAbove(x), b.tenancy.at(1).grant
 	} else if key.dirs {
@@ -247,7 +252,7 @@ func (t Trash) account(a uint32) TrashAccount {
 
 // Account gives the files and links that a user has in the trash outside all tenants; false: there are none.
 func (t Trash) Account(uid uint32) (TrashAccount, bool) {
-	return t.AccountByID(t.accountOf(accountKey{uid: uid}))
+	return t.AccountByID(cmp.Or(t.accountOf(accountKey{uid: uid, counted: true}), t.accountOf(accountKey{uid: uid})))
 }
 
 // AccountByID finds an account; false: it is empty by now.

@@ -105,7 +105,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The clock of the master {{ $labels.instance }} has jumped by {{ $value | humanizeDuration }}"
-          description: "Check the date on its host. If the cluster was off for so long, this passes within an hour."
+          description: "Check the date on its host. If that is right, this passes within an hour."
       - alert: VarveMasterBusy
         expr: varve_master_loop_busy_ratio > 0.9
         for: 10m

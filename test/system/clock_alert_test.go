@@ -2,14 +2,32 @@ package system
 
 import (
 	"encoding/json"
+	"log/slog"
 	"path/filepath"
 	"testing"
+	"time"
+
+	"github.com/varvefs/varve/master/image"
+	"github.com/varvefs/varve/master/state"
 )
 
-// The stored cluster of a release has been off since it was made, which its master cannot tell from a wrong clock.
+// A master starts on a state whose time is a year ahead.
 func TestClockAlert(t *testing.T) {
 	needTool(t, "prometheus")
-	c := openReleased(t, filepath.Join(releasedDir, "ff58a91"))
+	c := start(t, releasedArgs...)
+	c.down()
+	dir := filepath.Join(c.dir, "master")
+	st, meta, _, err := image.Load(dir, slog.Default())
+	if err != nil {
+		t.Fatal(err)
+	}
+	st.Apply(&state.Entry{Time: time.Now().AddDate(1, 0, 0).UnixNano(), Op: &state.Nop{}})
+	view := st.Freeze()
+	defer view.Release()
+	if _, err := image.Save(dir, view, meta, 1, nil); err != nil {
+		t.Fatal(err)
+	}
+	c.up()
 	var at struct{ HTTP string }
 	if err := json.Unmarshal([]byte(readText(t, filepath.Join(c.dir, "ports.json"))), &at); err != nil {
 		t.Fatal(err)

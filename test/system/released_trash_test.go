@@ -1,6 +1,7 @@
 package system
 
 import (
+	"cmp"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -125,6 +126,7 @@ func TestReleasedTrash(t *testing.T) {
 }
 
 // compareTrash wants every file listed as the release has listed it, until its time is up, and then no longer.
+// The time for which the cluster was off is added to all of them alike.
 func (c *cluster) compareTrash(was []removedFile) {
 	c.t.Helper()
 	now := time.Now()
@@ -133,7 +135,14 @@ func (c *cluster) compareTrash(was []removedFile) {
 		files = c.removedFiles()
 		return !slices.ContainsFunc(files, func(f removedFile) bool { return f.Expires < now.UnixNano() })
 	})
+	byExpiry := func(a, b removedFile) int { return cmp.Compare(a.Expires, b.Expires) }
+	last := slices.MaxFunc(was, byExpiry)
+	off := slices.MaxFunc(files, byExpiry).Expires - last.Expires
+	if off < 0 || off > now.UnixNano()-last.Removed {
+		c.t.Errorf("the trash is kept for %v more", time.Duration(off))
+	}
 	for _, want := range was {
+		want.Expires += off
 		same := func(f removedFile) bool { f.Name = want.Name; return f == want }
 		if want.Expires > time.Now().UnixNano() && !slices.ContainsFunc(files, same) {
 			c.t.Errorf("%+v is not in the list:\n%+v", want, files)

@@ -59,9 +59,15 @@ func (f *findings) clockStep() {
 		text = fmt.Sprintf("The clock of the leading master has jumped ahead by %s, or the cluster was off for so long. "+
 			"Credentials and archiving do not count that time yet, and the trash never will.", f.Format.Duration(step))
 	}
-	f.add(wire.Problem{
+	p := wire.Problem{
 		Kind: "clock-step", Level: wire.LevelWarning, Text: text,
 		Remedy: "Check the date on its host, and run timedatectl set-ntp true there if it is wrong. If it is right, this " +
 			"passes after a minute where most voters have the same time, and within an hour for a single master.",
-	})
+	}
+	if f.Leader.Downtime {
+		p.Level = wire.LevelNote
+		f.notes = append(f.notes, p)
+		return
+	}
+	f.add(p)
 }

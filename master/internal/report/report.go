@@ -93,6 +93,7 @@ type Leader struct {
 	TrashHeld int64 // no entry of the trash expires before
 
 	ClockStep int64 // the sum of the steps of the clock that are not confirmed
+	Downtime  bool  // it seems to be a time in which the cluster was off
 
 	Events state.EventLog
 }

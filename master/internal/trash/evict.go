@@ -106,7 +106,7 @@ func ForMemory(st *state.State, limit uint64) *state.EvictOldest {
 			largest = p
 		}
 	}
-	accounts = slices.DeleteFunc(accounts, func(a state.TrashAccount) bool { return partyOf(&a) != largest })
+	accounts = slices.DeleteFunc(accounts, func(a state.TrashAccount) bool { return a.Memory == 0 || partyOf(&a) != largest })
 	slices.SortStableFunc(accounts, func(a, b state.TrashAccount) int { return cmp.Compare(b.Memory, a.Memory) })
 	const spare = 1024 // so that not every removal needs an operation
 	op := &state.EvictOldest{Bytes: min(t.Memory()-limit+limit/spare, taken[largest]/2), Max: state.MaxPurged}

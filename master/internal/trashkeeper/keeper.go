@@ -88,7 +88,8 @@ type Keeper struct {
 
 // New makes a Keeper, which must be closed.
 func New(host Host, st *state.State, quotas Quotas, cfg Config) *Keeper {
-	return &Keeper{host: host, st: st, quotas: quotas, cfg: cfg, reclaim: reclaimer{host: host, st: st, cfg: cfg}}
+	reclaim := reclaimer{host: host, st: st, cfg: cfg, announced: map[string]time.Time{}}
+	return &Keeper{host: host, st: st, quotas: quotas, cfg: cfg, reclaim: reclaim}
 }
 
 // Close ends all jobs, when the master is deposed or stops.

@@ -1,6 +1,8 @@
 package trashkeeper
 
 import (
+	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -38,7 +40,8 @@ type reclaimer struct {
 	freed    time.Time     // when some last were
 	waiting  []func(error) // the answers to mounts whose writes find no space
 	over     []uint32      // accounts that may exceed the quotas of their users
-	warned   time.Time     // of the memory
+
+	announced map[string]time.Time // by the subject of the event
 }
 
 // CheckSpace finds out how much was written below the low-water mark since its last call, and whose trash exceeds a
@@ -142,12 +145,9 @@ func (r *reclaimer) want(bytes uint64) {
 // next returns the next operation that purges entries early; nil: there is none in this turn.
 func (r *reclaimer) next() state.Op {
 	if r.aboveMemory() {
-		if now := r.host.Now(); now.Sub(r.warned) > time.Hour {
-			r.warned = now
-			r.cfg.Log.Warn("the trash is given up early, first of those who have the most there: "+
-				"it takes more memory than the setting master.trash-memory allows", "bytes", r.cfg.Memory)
-		}
-		return trash.ForMemory(r.st, r.cfg.Memory)
+		op := trash.ForMemory(r.st, r.cfg.Memory)
+		r.announce(op.Accounts[0])
+		return op
 	}
 	for ; len(r.over) > 0; r.over = r.over[1:] {
 		if list := trash.Excess(r.st, r.over[0], BatchSize); len(list) > 0 {
@@ -172,6 +172,24 @@ func (r *reclaimer) next() state.Op {
 		r.end()
 	}
 	return nil
+}
+
+// announce records, once an hour for each tenant or user, that the account of an entry loses for lack of memory.
+func (r *reclaimer) announce(entry inode.Ino) {
+	t, now := r.st.Trash(), r.host.Now()
+	a, _ := t.AccountByID(t.AccountID(entry))
+	who := r.st.PathOf(a.Tenant)
+	if who == "" {
+		who = fmt.Sprint("user ", a.Uid)
+	}
+	maps.DeleteFunc(r.announced, func(_ string, at time.Time) bool { return now.Sub(at) > time.Hour })
+	if _, known := r.announced[who]; known {
+		return
+	}
+	r.announced[who] = now
+	const why = "it has the most in the trash, which takes more memory than the setting master.trash-memory allows"
+	r.host.Record(wire.Event{Kind: wire.EventTrashEvicted, Subject: who, Text: why})
+	r.cfg.Log.Warn("the trash is given up early", "of", who, "why", why)
 }
 
 // helps returns a function that reports whether purging a file frees space on a disk that is short of it. If no

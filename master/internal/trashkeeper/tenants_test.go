@@ -91,9 +91,22 @@ func TestTrashMemoryIsBounded(t *testing.T) {
 			c.flood(f, i)
 		}
 		f.k.Tick()
-		f.Run()
+		if f.Run(); len(f.Events) != 1 || f.Events[0].Subject != "/busy" {
+			t.Errorf("%s: events %+v", name, f.Events)
+		}
 		if n, err := f.k.Status().Inodes, f.State.Check(); n > c.most || n < c.most/2 || !f.State.InTrash(thesis) || err != nil {
 			t.Errorf("%s: %d inodes; the other tenant's file is there: %t; %v", name, n, f.State.InTrash(thesis), err)
 		}
+	}
+}
+
+func TestMemorySparesWhatItDoesNotCount(t *testing.T) {
+	f := newFixture(t, Config{Memory: 1000})
+	f.Apply(&state.UpgradeTrash{})
+	f.Create("/old", 0, 100)
+	old := f.Apply(&state.Discard{Remove: state.Remove{Parent: inode.Root, Name: "old"}}).Ino
+	f.trashFiles("/a", "/b", "/c", "/d")
+	if f.Run(); f.purged == 0 || !f.State.InTrash(old) {
+		t.Errorf("%d were purged; the file from before the upgrade is there: %t", f.purged, f.State.InTrash(old))
 	}
 }

@@ -1,5 +1,5 @@
 // Package walltime keeps a step of the leader's wall clock from ending anything early. It finds steps by comparing that
-// clock with the monotonic one, and at a takeover with the time of the changelog. Entries always get the wall time.
+// clock with the monotonic one, and at a takeover with the time of the changelog.
 //
 // What ends after a duration (the trash, the grace of a quota, a maintenance) does not count a step at all: the leader
 // logs it, and the state moves these deadlines along. What ends at a date (a credential, the age of a file) counts a
@@ -42,6 +42,8 @@ type Guard struct {
 	stepped     int64 // the monotonic time of that step
 	doubted     int64 // the last monotonic time at which its confirmation was not near
 	near        bool  // it comes within notice
+	downtime    bool  // the last step is a gap before the takeover
+	disputed    bool  // by the witnesses
 	unconfirmed int64
 	logged      int64 // unconfirmed, as the changelog has it
 	unlogged    int64 // the sum of the steps that Take has not returned
@@ -56,6 +58,7 @@ func Lead(now Reading, last, unconfirmed int64) Guard {
 	if gap := now.Wall - last; gap > maxGap || gap < -tolerance {
 		g.step(gap)
 	}
+	g.downtime = g.unconfirmed > 0
 	return g
 }
 
@@ -63,7 +66,7 @@ func Lead(now Reading, last, unconfirmed int64) Guard {
 func (g *Guard) Observe(now Reading) {
 	g.now = now
 	if by := now.Wall - now.Monotonic - g.offset; differs(by) {
-		g.offset += by
+		g.offset, g.downtime = g.offset+by, false
 		g.step(by)
 	}
 }
@@ -101,7 +104,7 @@ func (g *Guard) Postpone() { g.unlogged = max(0, min(g.unlogged, g.unconfirmed))
 func (g *Guard) Applied(s Step) { g.inFlight -= s.By }
 
 // Idle reports whether the changelog needs an entry, so that the next leader can tell idleness from a step.
-func (g *Guard) Idle(last int64) bool { return g.now.Wall-last > heartbeat }
+func (g *Guard) Idle(last int64) bool { return g.ForEntries(g.now.Wall)-last > heartbeat }
 
 // Witnesses are the clocks of other hosts, each as its difference from the leader's.
 type Witnesses struct {
@@ -113,9 +116,10 @@ type Witnesses struct {
 // Confirm accepts the steps so far if they have lasted, and the witnesses allow it.
 func (g *Guard) Confirm(w Witnesses) {
 	voters, wait := agreeing(w.Voters), int64(settle)
+	g.disputed = false
 	if voters == 0 || 2*(voters+1) <= w.Members {
 		if voters < len(w.Voters) || 2*agreeing(w.Servers) < len(w.Servers) {
-			g.near, g.doubted = false, g.now.Monotonic
+			g.near, g.doubted, g.disputed = false, g.now.Monotonic, true
 			return
 		}
 		wait = min(max(g.unconfirmed, -g.unconfirmed, settle), probation)
@@ -154,3 +158,9 @@ func (g *Guard) Upcoming(wall int64) int64 {
 
 // ForDeadlines is a wall time without the steps ahead by which the state has yet to move its deadlines.
 func (g *Guard) ForDeadlines(wall int64) int64 { return wall - max(g.unlogged+g.inFlight, 0) }
+
+// ForEntries is a wall time without the steps that are postponed, so that the next leader finds them again.
+func (g *Guard) ForEntries(wall int64) int64 { return wall - max(g.unlogged, 0) }
+
+// Downtime reports whether nothing says that Unconfirmed is more than a time in which the cluster was off.
+func (g *Guard) Downtime() bool { return g.downtime && !g.disputed }

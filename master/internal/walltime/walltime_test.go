@@ -35,7 +35,7 @@ func (l *leader) turn(passed, step int64) {
 		l.Applied(s)
 		l.moved, l.last = l.moved+s.By, l.clocks.Wall
 	}
-	l.last = max(l.last, l.clocks.Wall)
+	l.last = max(l.last, l.ForEntries(l.clocks.Wall))
 }
 
 // want checks how much time has passed since start for deadlines and for dates.
@@ -88,6 +88,9 @@ func TestTakeoverAfterAMonth(t *testing.T) {
 			l.want(t, 0, 0)
 			l.turn(c.wait-second, 0)
 			l.want(t, c.wait-second, c.wait-second)
+			if l.Downtime() == (c.wait == never) {
+				t.Errorf("taken for downtime: %t", l.Downtime())
+			}
 			if l.turn(second, 0); c.wait != never {
 				l.want(t, c.wait, month+c.wait)
 			}
@@ -112,6 +115,9 @@ func TestBesideAnEarlierVersion(t *testing.T) {
 	l.old = true
 	l.turn(0, year)
 	l.want(t, 0, 0)
+	restarted := *l
+	restarted.Guard = Lead(l.clocks, l.last, 0)
+	restarted.want(t, 0, 0)
 	upgraded := *l
 	upgraded.old = false
 	upgraded.turn(second, 0)
@@ -119,6 +125,7 @@ func TestBesideAnEarlierVersion(t *testing.T) {
 
 	l.turn(second, -year)
 	l.want(t, second, second)
+	l.turn(0, -year)
 	l.old = false
 	if l.turn(second, 0); l.last != l.clocks.Wall {
 		t.Error("the changelog stays ahead")
