@@ -91,11 +91,13 @@ func enrolledName(key auth.PublicKey) string { return fmt.Sprintf("exports:%x", 
 
 // Under is an enrolled credential as it is under a table of exports, which is asked for the path that its directory
 // has now. Its rule has the next generation if it is another.
-func (k Credential) Under(s *State, table exports.Table) Credential {
+func (k Credential) Under(s *State, table exports.Table) Credential { return k.under(s, table.Choose) }
+
+func (k Credential) under(s *State, choose func(exports.Request) exports.Choice) Credential {
 	before, origin, dir := k.Rule, k.Export.Origin, k.Export.Dir
 	k.Export, k.Rule = &Enrolment{Origin: origin, Dir: dir}, auth.Rule{Root: before.Root, ReadOnly: true}
 	mounted := s.PathOf(dir)
-	if line := table.Choose(origin.Request(mounted)).Line; line != nil {
+	if line := choose(origin.Request(mounted)).Line; line != nil {
 		k.Export.Line, k.Export.From, k.Rule = line.Number, line.Stays(), line.Rule(exported(s, line, dir, mounted))
 	} else {
 		k.Rule.Expires = 1 // so it differs from every rule of a line
@@ -139,9 +141,16 @@ func (o *LoadExports) String() string {
 func (o *LoadExports) apply(s *State, _ *Entry, _ *Result) {
 	t := &s.credentials
 	t.exports, t.list = slices.Clone(o.Table), slices.Clone(t.list)
+	chosen := map[exports.Request]exports.Choice{} // a choice looks at all lines, and a host has many keys
+	choose := func(r exports.Request) exports.Choice {
+		if _, known := chosen[r]; !known {
+			chosen[r] = t.exports.Choose(r)
+		}
+		return chosen[r]
+	}
 	for i, k := range t.list {
 		if k.Export != nil {
-			t.list[i] = new(k.Under(s, t.exports))
+			t.list[i] = new(k.under(s, choose))
 		}
 	}
 }
