@@ -10,10 +10,9 @@ import (
 )
 
 // ofLoop returns what f finds on the loop of m.
-func ofLoop(m *Master, f func(*loop) bool) bool {
-	found := make(chan bool)
-	m.in.post(func(l *loop) { found <- f(l) })
-	return <-found
+func ofLoop(m *Master, f func(*loop) bool) (found bool) {
+	onLoop(m, func(l *loop) { found = f(l) })
+	return found
 }
 
 // fallSilent has the session of a mount expire.

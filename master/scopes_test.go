@@ -12,6 +12,7 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -92,7 +93,11 @@ func newTwoSides(t *testing.T, change func(*Config)) *twoSides {
 
 func (x *twoSides) guest(t *testing.T, rule wire.CredentialArgs) *mount {
 	t.Helper()
-	return newHolder(t, x.m, "/own", rule).mount(x.m)
+	mt := newHolder(t, x.m, "/own", rule).mount(x.m)
+	eventually(t, "the changelog has its root", func() bool {
+		return ofLoop(x.m, func(l *loop) bool { return state.RootOf(l.st, mt.session.Session) != 0 })
+	})
+	return mt
 }
 
 func (x *twoSides) index() (n uint64) {
