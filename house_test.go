@@ -38,7 +38,7 @@ var rooms = map[string][]string{
 	"internal/credential": {"conf"},
 	exportLines:           {"inode", "codec"},
 	"internal/keyfile":    {"conf"},
-	access:                {"inode", "status", "codec"},
+	keysAndRules:          {"inode", "status", "codec"},
 	"internal/datadir":    {"internal/account"},
 	"wire":                {"chunk", "inode", "status", "codec"},
 	"engine":              {"buffer"},
@@ -51,7 +51,7 @@ var rooms = map[string][]string{
 	"handover":            {},
 	"segment":             {"chunk", "status", "codec", "engine/...", "internal/fdcache"},
 	"master/offheap":      {},
-	"master/state":        {"chunk", "inode", "status", "codec", "master/offheap", "master/internal/rights", "internal/class", "internal/stripe"},
+	"master/state":        {"chunk", "inode", "status", "codec", "master/offheap", "internal/access", "internal/class", "internal/stripe"},
 	"master/journal":      {"chunk", "status", "codec", "engine/...", "owner", "clock"},
 	"master/image":        {"chunk", "inode", "status", "codec", "owner", "master/state"},
 	"master/placement":    {"chunk", "status", "master/offheap", "internal/class"},
@@ -63,7 +63,7 @@ var rooms = map[string][]string{
 	"master/voters":       {"status", "wire", "link", "master/journal"},
 	"master/metalog":      {"wire", "master/image", "master/journal", "master/voters"},
 	"chunkd":              {"buffer", "chunk", "inode", "status", "wire", "link", "engine/...", "segment", "handover", "clock", "internal/datadir", "internal/health", "internal/replica", "internal/recode", "internal/class", "internal/topology"},
-	"master":              {"chunk", "inode", "status", "codec", "wire", "link", "owner", "master/...", "internal/units", "internal/health", "internal/class", "internal/permit"},
+	"master":              {"chunk", "inode", "status", "codec", "wire", "link", "owner", "master/...", "internal/units", "internal/health", "internal/class", "internal/permit", "internal/access"},
 	"client/caller":       {"status"},
 	"client/caps":         {"inode"},
 	"client/session":      {"inode", "status", "wire", "link", "clock", "client/caller", "internal/lockset"},
@@ -79,7 +79,7 @@ var rooms = map[string][]string{
 	"client/reader":    {"chunk", "inode", "status", "wire", "link", "engine", "handover", "client/caller", "client/lru", "client/servers", "internal/health", "internal/layout", "internal/topology", "internal/readplan"},
 	"client/meta":      {"inode", "codec", "wire"},
 	"admin":            {"chunk", "inode", "status", "wire", "link", "internal/account"},
-	"fuse":             {"buffer", "chunk", "inode", "status", "wire", "client", "internal/permit"},
+	"fuse":             {"buffer", "chunk", "inode", "status", "wire", "client", "internal/permit", "internal/access"},
 	"web":              {"status", "wire", "admin"},
 	"cmd/varve":        {"..."},
 	"perf":             {"..."},
@@ -90,7 +90,7 @@ var rooms = map[string][]string{
 	"internal/hdd":      {},
 	"engine/sim":        {"engine", "internal/hdd"},
 	"internal/class":    {},
-	"internal/permit":   {"inode", "status", "wire"},
+	"internal/permit":   {"inode", "status", "wire", "internal/access"},
 	"internal/units":    {},
 	"internal/lockset":  {"inode"},
 	"internal/topology": {},
@@ -107,14 +107,14 @@ var rooms = map[string][]string{
 	},
 	"master/internal/classes": {
 		"chunk", "inode", "status", "wire", "internal/class", "master/state", "master/internal/pipeline",
-		"master/internal/rights",
+		"internal/access",
 	},
 	"master/internal/suspects":  {"chunk", "wire"},
 	"master/internal/inventory": {"chunk", "wire", "master/state"},
-	"master/internal/trash":     {"inode", "status", "master/state", "master/internal/rights"},
+	"master/internal/trash":     {"inode", "status", "master/state", "internal/access"},
 	"master/internal/activity":  {"wire"},
 	"master/internal/history":   {"chunk", "status", "wire", "owner", "master/past"},
-	"master/internal/inspect":   {"chunk", "inode", "status", "wire", "internal/class", "master/state", "master/internal/rights"},
+	"master/internal/inspect":   {"chunk", "inode", "status", "wire", "internal/class", "master/state", "internal/access"},
 	"master/internal/listing":   {"chunk", "inode", "wire", "master/state", "master/locks"},
 	"master/internal/report":    {"chunk", "wire", "internal/class", "internal/units", "master/state", "master/internal/suspects"},
 	"master/internal/events":    {"status", "wire", "master/state"},
@@ -123,21 +123,21 @@ var rooms = map[string][]string{
 	"master/internal/walltime":  {},
 	"master/internal/wait":      {"status"},
 	"master/internal/pipeline":  {"inode", "status", "wire", "master/state", "master/internal/wait"},
-	"master/internal/quota":     {"chunk", "inode", "status", "wire", "internal/units", "master/state", "master/internal/pipeline", "master/internal/rights", "master/internal/wait", "internal/class"},
-	"master/internal/snapshot":  {"chunk", "inode", "status", "wire", "master/state", "master/internal/pipeline", "master/internal/rights", "master/internal/trash", "master/internal/wait"},
-	"master/internal/rights":    {"inode", "status"},
+	"master/internal/quota":     {"chunk", "inode", "status", "wire", "internal/units", "master/state", "master/internal/pipeline", "internal/access", "master/internal/wait", "internal/class"},
+	"master/internal/snapshot":  {"chunk", "inode", "status", "wire", "master/state", "master/internal/pipeline", "internal/access", "master/internal/trash", "master/internal/wait"},
+	"internal/access":           {"inode", "status"},
 	"segment/internal/iosched":  {},
 
 	"master/internal/keys":        {"status", "wire", "master/state"},
 	"master/internal/credentials": {"inode", "status", "wire", "master/state", "master/internal/pipeline"},
-	"master/internal/trashkeeper": {"chunk", "inode", "status", "wire", "master/state", "master/internal/pipeline", "master/internal/rights", "master/internal/trash", "master/internal/wait"},
+	"master/internal/trashkeeper": {"chunk", "inode", "status", "wire", "master/state", "master/internal/pipeline", "internal/access", "master/internal/trash", "master/internal/wait"},
 }
 
 // losslessJSON stands in for encoding/json, so every room may import it.
 const losslessJSON = "internal/json"
 
-// access has the keys and rules that all layers above its own speak of, so every room may import it.
-const access = "internal/auth"
+// keysAndRules has the keys and rules that all layers above its own speak of, so every room may import it.
+const keysAndRules = "internal/auth"
 
 // stripes is the arithmetic of erasure coding, which every room may use.
 const stripes = "internal/stripe"
@@ -168,7 +168,7 @@ var pure = []string{
 	"client/caps", "client/writeback", "client/meta", "client/limits", "internal/layout", "internal/replica",
 	"internal/recode",
 	"master/internal/suspects",
-	"master/internal/rights",
+	"internal/access",
 	"master/internal/keys",
 	"master/internal/listing",
 	"master/internal/inspect",
@@ -205,7 +205,7 @@ func room(pkg string) (string, bool) {
 func allowed(from, to string) bool {
 	home, _ := room(from)
 	list := append(slices.Clone(rooms[home]), home+"/...")
-	if strings.HasSuffix(from, "_test") || to == losslessJSON || to == access || to == exportLines || to == stripes || to == healthChecks {
+	if strings.HasSuffix(from, "_test") || to == losslessJSON || to == keysAndRules || to == exportLines || to == stripes || to == healthChecks {
 		return true
 	}
 	for _, a := range list {

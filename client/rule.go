@@ -123,7 +123,7 @@ func (p *policy) check(ctx context.Context, req func() wire.Message) error {
 	if err := Judge(ctx, p.c, bound, func(j *permit.Judge) error { return j.Check(m) }); err != nil {
 		return err
 	}
-	if blind := (permit.Judge{Actor: bound, Tree: permit.Empty{}}); blind.Check(m) != nil {
+	if permit.For(bound, permit.Empty{}).Check(m) != nil {
 		return p.c.early.drain(ctx) // the master must know the inodes to agree
 	}
 	return nil
@@ -254,7 +254,7 @@ func forbidden(err error) bool {
 // returns, or why an inode could not be read.
 func Judge(ctx context.Context, c *Client, who auth.Actor, check func(*permit.Judge) error) error {
 	t := &seenTree{c: c, ctx: ctx}
-	err := check(&permit.Judge{Actor: who, Tree: t})
+	err := check(permit.For(who, t))
 	if t.err != nil {
 		return t.err
 	}

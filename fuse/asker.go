@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -35,7 +36,7 @@ func droppedBy(who *gofuse.Caller) uint64 {
 
 // may says whether the user may do with an inode what need has of inode.MayRead and so on.
 func (q *toolQuestion) may(a *inode.Attr, need uint32) bool {
-	if allows(a, q.who.Uid, need) {
+	if access.Surely(a, q.who.Uid, need) {
 		return true
 	}
 	var list inode.ACL

@@ -10,6 +10,7 @@ import (
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/permit"
 	"github.com/varvefs/varve/status"
@@ -125,17 +126,11 @@ func (f *fileSystem) permitsOpen(ctx *request, in *gofuse.OpenIn) gofuse.Status 
 }
 
 // needToOpen is what the flags of open(2) need of inode.MayRead and so on.
-func needToOpen(flags uint32) (need uint32) {
+func needToOpen(flags uint32) uint32 {
 	if flags&openToExecute != 0 {
 		return inode.MayExec
 	}
-	if flags&unix.O_ACCMODE != unix.O_WRONLY {
-		need = inode.MayRead
-	}
-	if flags&(unix.O_ACCMODE|unix.O_TRUNC) != 0 {
-		need |= inode.MayWrite
-	}
-	return need
+	return access.ToOpen(flags)
 }
 
 func (f *fileSystem) mayAccess(j *permit.Judge, node uint64, need uint32) error {
@@ -155,7 +150,7 @@ func (f *fileSystem) Access(cancel <-chan struct{}, in *gofuse.AccessIn) gofuse.
 func (f *fileSystem) permitsSet(ctx *request, in *gofuse.SetAttrIn) gofuse.Status {
 	return f.judge(ctx, func(j *permit.Judge) error {
 		n := j.Inode(f.nodes.ino(in.NodeId))
-		if !j.KeepsSgid(n.Gid) {
+		if !j.MayKeepSgid(n.Gid) {
 			in.Mode &^= unix.S_ISGID
 		}
 		if in.Valid&gofuse.FATTR_SIZE != 0 {
@@ -172,7 +167,7 @@ func (f *fileSystem) permitsSet(ctx *request, in *gofuse.SetAttrIn) gofuse.Statu
 func (f *fileSystem) permitsXattr(ctx *request, in *gofuse.SetXAttrIn, name string) gofuse.Status {
 	return f.judge(ctx, func(j *permit.Judge) error {
 		n := j.Inode(f.nodes.ino(in.NodeId))
-		if name == inode.XattrAccess && !j.KeepsSgid(n.Gid) {
+		if name == inode.XattrAccess && !j.MayKeepSgid(n.Gid) {
 			in.SetXAttrFlags |= gofuse.SETXATTR_ACL_KILL_SGID
 		}
 		return cmp.Or(f.writableRule(), j.MaySetXattr(n, name, false))

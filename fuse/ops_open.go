@@ -11,6 +11,7 @@ import (
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -189,19 +190,7 @@ func mayOpen(a *inode.Attr, uid, flags uint32) bool {
 	if a.Kind != inode.File {
 		return false
 	}
-	return allows(a, uid, needToOpen(flags))
-}
-
-// allows says whether uid surely has the rights need, which are those of one digit of a
-// mode. It knows no groups: others than the owner need what both the group and all others have.
-func allows(a *inode.Attr, uid, need uint32) bool {
-	if uid == 0 {
-		return true
-	}
-	if a.Uid == uid || a.Extra&inode.NoOwner != 0 {
-		return a.Mode>>6&need == need
-	}
-	return a.Flags&inode.HasACL == 0 && a.Mode>>3&need == need && a.Mode&need == need
+	return access.Surely(a, uid, needToOpen(flags))
 }
 
 // Flush is close(2) of one descriptor: its process's record locks go, and

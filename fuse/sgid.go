@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -35,8 +36,7 @@ func (f *fileSystem) killSgid(ctx *request, ino inode.Ino, h *gofuse.InHeader) e
 	}
 	n, err := f.client.GetAttr(ctx, ino)
 	a := &n.Attr
-	if err != nil || a.Kind != inode.File || a.Mode&(unix.S_ISGID|unix.S_IXGRP) != unix.S_ISGID ||
-		slices.Contains(groupsOf(ctx, &h.Caller), a.Gid) {
+	if err != nil || !access.SgidOutlivesKill(a) || slices.Contains(groupsOf(ctx, &h.Caller), a.Gid) {
 		return err
 	}
 	_, err = f.client.SetAttr(ctx, ino, wire.SetAttr{Valid: wire.SetMode, Mode: a.Mode &^ (unix.S_ISUID | unix.S_ISGID)})

@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/inspect"
-	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -14,7 +14,7 @@ import (
 func (l *loop) tree() inspect.Tree { return inspect.Tree{State: l.st, Replicas: l.chunks.Replicas} }
 
 // aboutInode is the handler of a question that package inspect answers.
-func aboutInode[Answer any](f func(inspect.Tree, *rights.Caller, wire.InoArgs) (*Answer, error)) handler {
+func aboutInode[Answer any](f func(inspect.Tree, *access.Caller, wire.InoArgs) (*Answer, error)) handler {
 	return askFor(func(l *loop, q *request, args wire.InoArgs) (*Answer, error) {
 		return f(l.tree(), l.caller(q, args.User), args)
 	})

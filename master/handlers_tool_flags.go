@@ -2,7 +2,7 @@ package master
 
 import (
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/internal/rights"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -27,7 +27,7 @@ func (l *loop) askSetFlags(q *request, text []byte) {
 	w := newWalk(l, q, &args.GoalArgs)
 	w.all, w.anyway = true, true
 	if args.Flags.Guarded {
-		w.who.Dropped |= rights.CapImmutable
+		w.who.Dropped |= access.CapImmutable
 	}
 	w.meet = func(a *inode.Attr) bool {
 		switch becomes := a.Extra.Change(args.Flags.Set, args.Flags.Clear, a.Kind); {

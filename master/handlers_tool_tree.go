@@ -8,9 +8,9 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/internal/classes"
 	"github.com/varvefs/varve/master/internal/inspect"
-	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -37,7 +37,7 @@ const (
 type treeWalk struct {
 	l   *loop
 	q   *request
-	who *rights.Caller
+	who *access.Caller
 	// restricted: directories that the caller may not list are passed over, and count as denied.
 	restricted bool
 	until      time.Time       // answer then, and leave the rest for another request; zero: never

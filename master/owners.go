@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/permit"
-	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -25,7 +25,7 @@ func (s *session) judge(l *loop) *permit.Judge {
 	if !limited {
 		return nil
 	}
-	return &permit.Judge{Actor: bound, Tree: l.st}
+	return permit.For(bound, l.st)
 }
 
 // checkOwners refuses a request of a confined session that no user of its rule could make.
@@ -123,7 +123,8 @@ func (s *session) mayClaim(l *loop, ino inode.Ino, claimed inode.Rights) inode.R
 // finds reports whether no directory that j cannot search lies between the root of a session's rule, or its trash, and
 // an inode. Numbers are easy to guess, and would otherwise open every readable file in a private directory.
 func (s *session) finds(l *loop, j *permit.Judge, ino inode.Ino) bool {
-	c := rights.Caller{Tree: searchedBy{l.st, j}, Cred: inode.Cred{Uid: 1}, Root: s.rule.Root}
+	anyUser := access.Actor{Cred: inode.Cred{Uid: 1}}
+	c := access.Caller{Tree: searchedBy{l.st, j}, Actor: anyUser, Root: s.rule.Root}
 	err := c.Reach(ino)
 	if err == status.NotFound {
 		if c.Root = l.st.TrashOf(c.Root); c.Root != 0 {
@@ -139,7 +140,7 @@ type searchedBy struct {
 	j *permit.Judge
 }
 
-// Permissions is rights.Tree's.
+// Permissions is access.Tree's.
 func (t searchedBy) Permissions(ino inode.Ino) (inode.Attr, inode.ACL, bool) {
 	n := t.j.Inode(ino)
 	a := inode.Attr{Kind: n.Kind}

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/internal/pipeline"
-	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/internal/snapshot"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
@@ -117,7 +117,7 @@ func (l *loop) askShare(q *request, args *wire.ShareArgs) {
 		Args:   args,
 		Answer: answerer[wire.ShareReply](l, q),
 		Check:  func() error { return q.check(l) },
-		Caller: func() *rights.Caller { return l.caller(q, &args.Asker) },
+		Caller: func() *access.Caller { return l.caller(q, &args.Asker) },
 		AwaitRecovery: func(c pipeline.Pending, ino inode.Ino) error {
 			w := waitingShare{waitingRequest{l, q}, c}
 			if err := l.chunks.Recovery.MayResize(w, ino, math.MaxUint64); err != nil {

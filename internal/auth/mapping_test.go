@@ -3,8 +3,6 @@ package auth
 import (
 	"reflect"
 	"testing"
-
-	"github.com/varvefs/varve/inode"
 )
 
 func TestMap(t *testing.T) {
@@ -48,21 +46,6 @@ func TestTowards(t *testing.T) {
 	} {
 		if got := c.old.Towards(&c.next); !reflect.DeepEqual(*got, c.want) {
 			t.Errorf("from %+v to %+v: %+v", c.old, c.next, got)
-		}
-	}
-}
-
-// An export may map root to one user, and all others to another. Both are within its bound, and are mapped only once.
-func TestTwoMappedUsers(t *testing.T) {
-	root, others := User{5, 6}, User{7, 0}
-	r := &Rule{MapRoot: &root, MapAll: &others}
-	bound, limited := r.Bound()
-	for uid, want := range map[uint32]User{0: root, 1000: others} {
-		as, _ := r.Map(uid, uid)
-		again, _ := r.Remap(as.Uid, as.Gid)
-		dir, made := bound.Unborn(), inode.Attr{Kind: inode.File, Uid: as.Uid, Gid: as.Gid}
-		if err := bound.MayMake(&dir, &made); as != want || again != want || !limited || err != nil {
-			t.Errorf("%d counts as %v, then as %v: %v", uid, as, again, err)
 		}
 	}
 }

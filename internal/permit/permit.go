@@ -1,6 +1,6 @@
 // Package permit judges the requests of a mount whose credential maps users: it finds the inodes that a request names,
-// and asks an auth.Actor about them. Package fuse calls it for a process that is mapped. The client and the master call
-// it for the bound of the rule, so that the master refuses nothing that the client has answered.
+// and asks an access.Actor about them. Package fuse calls it for a process that is mapped. The client and the master
+// call it for the bound of the rule, so that the master refuses nothing that the client has answered.
 //
 // The package is pure and owns no state.
 package permit
@@ -9,6 +9,7 @@ import (
 	"cmp"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/wire"
 )
@@ -32,15 +33,20 @@ func (Empty) Lookup(inode.Ino, string) (inode.Ino, bool) { return 0, false }
 
 // Judge judges for one actor in one tree.
 type Judge struct {
-	auth.Actor
+	access.Actor
 	Tree Tree
 }
 
+// For returns the judge for a mapped user, or for the bound of a rule.
+func For(who auth.Actor, t Tree) *Judge {
+	return &Judge{access.Actor{Cred: inode.Cred{Uid: who.Uid, Gid: who.Gid}, Bound: who.Bound, Anybody: who.Anybody}, t}
+}
+
 // Inode reads an inode. One that is not there is about to be made by this mount, or its request fails anyway.
-func (j *Judge) Inode(ino inode.Ino) *auth.Inode {
+func (j *Judge) Inode(ino inode.Ino) *access.Inode {
 	n := j.Unborn()
 	if a, list, ok := j.Tree.Permissions(ino); ok {
-		n = auth.Inode{Attr: a, ACL: list}
+		n = access.Inode{Attr: a, ACL: list}
 	}
 	return &n
 }
@@ -80,7 +86,7 @@ func (j *Judge) Check(req wire.Message) error {
 // take checks that a name can lose its meaning, if it has one; across: its inode moves to another directory.
 func (j *Judge) take(parent inode.Ino, name string, across bool) error {
 	dir := j.Inode(parent)
-	if err := j.MayAdd(dir); err != nil || dir.Mode&0o1000 == 0 && !across {
+	if err := j.MayAdd(dir); err != nil || !access.Sticky(&dir.Attr) && !across {
 		return err
 	}
 	ino, found := j.Tree.Lookup(parent, name)
@@ -89,8 +95,8 @@ func (j *Judge) take(parent inode.Ino, name string, across bool) error {
 	}
 	n := j.Inode(ino)
 	err := j.MayRemove(dir, n)
-	if err == nil && across && n.Kind == inode.Dir { // its ".." changes
-		err = j.May(n, inode.MayWrite)
+	if err == nil && across {
+		err = j.MayReparent(n)
 	}
 	return err
 }

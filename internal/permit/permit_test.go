@@ -5,13 +5,14 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
 // tree has the same names in every directory: that of inode n is the letter n.
-type tree map[inode.Ino]auth.Inode
+type tree map[inode.Ino]access.Inode
 
 func (t tree) Permissions(ino inode.Ino) (inode.Attr, inode.ACL, bool) {
 	n, ok := t[ino]
@@ -23,8 +24,8 @@ func (t tree) Lookup(_ inode.Ino, name string) (inode.Ino, bool) {
 	return inode.Ino(name[0]), ok
 }
 
-func node(kind inode.Kind, mode, uid, gid uint32, list ...inode.ACLEntry) auth.Inode {
-	return auth.Inode{Attr: inode.Attr{Kind: kind, Mode: mode, Uid: uid, Gid: gid}, ACL: list}
+func node(kind inode.Kind, mode, uid, gid uint32, list ...inode.ACLEntry) access.Inode {
+	return access.Inode{Attr: inode.Attr{Kind: kind, Mode: mode, Uid: uid, Gid: gid}, ACL: list}
 }
 
 var user = auth.User{Uid: 500, Gid: 50}
@@ -33,7 +34,7 @@ var user = auth.User{Uid: 500, Gid: 50}
 func judges(t Tree) [3]*Judge {
 	all, _ := (&auth.Rule{MapAll: &user}).Bound()
 	root, _ := (&auth.Rule{MapRoot: &user}).Bound()
-	return [3]*Judge{{auth.Actor{User: user}, t}, {all, t}, {root, t}}
+	return [3]*Judge{For(auth.Actor{User: user}, t), For(all, t), For(root, t)}
 }
 
 func TestCheck(t *testing.T) {
@@ -144,6 +145,22 @@ func TestBoundsAreWider(t *testing.T) {
 				}
 				allowed = err == nil
 			}
+		}
+	}
+}
+
+// An export may map root to one user, and all others to another. Both are within its bound, and are mapped only once.
+func TestTwoMappedUsers(t *testing.T) {
+	root, others := auth.User{5, 6}, auth.User{7, 0}
+	r := &auth.Rule{MapRoot: &root, MapAll: &others}
+	who, limited := r.Bound()
+	bound := For(who, Empty{})
+	for uid, want := range map[uint32]auth.User{0: root, 1000: others} {
+		as, _ := r.Map(uid, uid)
+		again, _ := r.Remap(as.Uid, as.Gid)
+		dir, made := bound.Unborn(), inode.Attr{Kind: inode.File, Uid: as.Uid, Gid: as.Gid}
+		if err := bound.MayMake(&dir, &made); as != want || again != want || !limited || err != nil {
+			t.Errorf("%d counts as %v, then as %v: %v", uid, as, again, err)
 		}
 	}
 }

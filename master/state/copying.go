@@ -2,7 +2,7 @@ package state
 
 import (
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/internal/rights"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/status"
 )
 
@@ -22,7 +22,7 @@ type copying struct {
 	parent uint32 // in view: gives goal and trash time with CopyPlain
 	all    bool   // who wants it may read everything, and keep all owners
 
-	who     *rights.Caller // of a CheckedSnapshot, on the view; nil: the rules are those of the released op
+	who     *access.Caller // of a CheckedSnapshot, on the view; nil: the rules are those of the released op
 	leftOut uint64         // inodes that the user may not read or make
 	hidden  owners         // what of the copy has a name in it: quotas do not count that yet
 	working bool           // a step is being applied
@@ -77,7 +77,7 @@ func (s *State) Copying() (Copying, bool) {
 	}
 	k := Copying{
 		Parent: c.op.Parent, Name: c.op.Name, Source: c.op.Source, Time: c.op.Time, Uid: c.op.Uid, Gid: c.op.Gid, Whole: c.top != 0, Failed: c.failed,
-		LeftOut: c.leftOut, GivesAway: c.all && (c.who == nil || c.who.Capable(rights.CapChown)),
+		LeftOut: c.leftOut, GivesAway: c.all && (c.who == nil || c.who.Capable(access.CapChown)),
 	}
 	if k.Whole {
 		k.Copy = s.inodes.at(c.top).number(c.top)
@@ -86,7 +86,7 @@ func (s *State) Copying() (Copying, bool) {
 }
 
 // check finds what is wrong with a Snapshot, and the inodes.
-func (o *Snapshot) check(s *State, who *rights.Caller) (source, parent uint32, code status.Code) {
+func (o *Snapshot) check(s *State, who *access.Caller) (source, parent uint32, code status.Code) {
 	source = s.slotOf(o.Source)
 	parent, isDir := s.dirOf(o.Parent)
 	switch {
@@ -144,7 +144,7 @@ func (s *State) mayRead(slot uint32, who *inode.Cred) bool {
 func (o *Snapshot) apply(s *State, e *Entry, r *Result) { o.begin(s, nil, e, r) }
 
 // begin begins the copy, with who for a CheckedSnapshot.
-func (o *Snapshot) begin(s *State, who *rights.Caller, e *Entry, r *Result) {
+func (o *Snapshot) begin(s *State, who *access.Caller, e *Entry, r *Result) {
 	source, parent, code := o.check(s, who)
 	if code != status.OK {
 		r.Code = code

@@ -8,7 +8,7 @@ import (
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/internal/rights"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/status"
 )
 
@@ -37,14 +37,17 @@ func (o *CheckedSnapshot) String() string {
 }
 
 func (o *CheckedSnapshot) apply(s *State, e *Entry, r *Result) {
-	who := &rights.Caller{
-		Tree: s, Cred: inode.Cred{Uid: o.Uid, Gid: o.Gid, Groups: o.Groups}, Dropped: rights.Capabilities(o.Dropped),
+	who := &access.Caller{
+		Tree: s,
+		Actor: access.Actor{
+			Cred: inode.Cred{Uid: o.Uid, Gid: o.Gid, Groups: o.Groups}, Dropped: access.Capabilities(o.Dropped),
+		},
 	}
 	o.begin(s, who, e, r)
 }
 
 // permitted checks the source and the place of the copy. What is below them is checked when the copy comes to it.
-func (o *Snapshot) permitted(s *State, who *rights.Caller, source, parent uint32) status.Code {
+func (o *Snapshot) permitted(s *State, who *access.Caller, source, parent uint32) status.Code {
 	if who == nil { // the rules of the released op
 		cred := &inode.Cred{Uid: o.Uid, Gid: o.Gid, Groups: o.Groups}
 		if code := s.mayChange(parent, 0, cred); code != status.OK || s.mayRead(source, cred) {
@@ -76,7 +79,7 @@ func (c *copying) withheld(from uint32) bool {
 	switch {
 	case c.who == nil:
 		return !c.all && !v.mayRead(from, c.cred())
-	case c.who.Make(n.kind()) == nil && (c.who.Capable(rights.CapDACOverride) || c.who.Read(n.number(from)) == nil):
+	case c.who.Make(n.kind()) == nil && (c.who.Capable(access.CapDACOverride) || c.who.Read(n.number(from)) == nil):
 		return false
 	}
 	c.leftOut++
@@ -86,7 +89,7 @@ func (c *copying) withheld(from uint32) bool {
 // mayGiveClass reports whether the user could give a class to a file of his.
 func (c *copying) mayGiveClass(number uint8) bool {
 	given := c.view.s.classes.get(number)
-	return given == nil || !given.AdminOnly || c.who == nil || c.who.Capable(rights.CapSysAdmin)
+	return given == nil || !given.AdminOnly || c.who == nil || c.who.Capable(access.CapSysAdmin)
 }
 
 // attributes gives a new inode the owners, mode, flags and extended attributes of one in the view, as far as the user
@@ -104,7 +107,7 @@ func (c *copying) attributes(s *State, slot, from uint32, t *traits) {
 			t.gid = up.Gid
 		}
 	}
-	owned := t.uid == src.Uid && (t.uid == who.Uid || who.Capable(rights.CapFowner))
+	owned := t.uid == src.Uid && (t.uid == who.Uid || who.Capable(access.CapFowner))
 	if plain || !owned || t.gid != src.Gid {
 		n.setPerm(n.perm() &^ (suid | sgid))
 	}
@@ -187,10 +190,10 @@ func (c *copying) restoration(s *State, m meeting) *SetAttr {
 		return set
 	}
 	set.Valid |= inode.SetMode
-	if c.who.Capable(rights.CapChown) {
+	if c.who.Capable(access.CapChown) {
 		set.Valid |= inode.SetUid
 	}
-	if c.who.MayGiveGroup(src.Gid) && (old.Uid == c.who.Uid || c.who.Capable(rights.CapChown)) {
+	if c.who.MayGiveGroup(src.Gid) && (old.Uid == c.who.Uid || c.who.Capable(access.CapChown)) {
 		set.Valid, set.Gid = set.Valid|inode.SetGid, src.Gid
 	}
 	if !c.who.MayKeepSgid(set.Gid) {

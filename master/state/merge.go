@@ -2,7 +2,7 @@ package state
 
 import (
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/internal/rights"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/status"
 )
 
@@ -130,7 +130,7 @@ func (l *landing) find() status.Code {
 func (l *landing) number(slot uint32) inode.Ino { return l.s.inodes.at(slot).number(slot) }
 
 // user is the user of a CheckedSnapshot, on the tree as it is now.
-func (l *landing) user() *rights.Caller {
+func (l *landing) user() *access.Caller {
 	who := *l.c.who
 	who.Tree = l.s
 	return &who

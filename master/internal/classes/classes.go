@@ -11,9 +11,9 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/internal/pipeline"
-	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -64,7 +64,7 @@ func (m *Manager) Find(name string) (*state.StorageClass, error) {
 }
 
 // List answers wire.AskClasses.
-func (m *Manager) List(who *rights.Caller) *wire.ClassList {
+func (m *Manager) List(who *access.Caller) *wire.ClassList {
 	list, use := &wire.ClassList{}, m.use()
 	for _, c := range m.table.All() {
 		list.Classes = append(list.Classes, m.infoFor(who, c, use[c.Number]))
@@ -103,12 +103,12 @@ func (m *Manager) Troubled() (unmet, full int) {
 }
 
 // Info describes one class to a caller.
-func (m *Manager) Info(who *rights.Caller, c *state.StorageClass) wire.ClassInfo {
+func (m *Manager) Info(who *access.Caller, c *state.StorageClass) wire.ClassInfo {
 	return m.infoFor(who, c, m.use()[c.Number])
 }
 
 // infoFor leaves out the use unless the caller may see all of the file system.
-func (m *Manager) infoFor(who *rights.Caller, c *state.StorageClass, use state.Counters) wire.ClassInfo {
+func (m *Manager) infoFor(who *access.Caller, c *state.StorageClass, use state.Counters) wire.ClassInfo {
 	if ownsCluster(who) {
 		return m.info(c, use)
 	}

@@ -11,9 +11,9 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/internal/pipeline/pipelinetest"
-	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -58,7 +58,7 @@ func newFixture(t *testing.T) fixture {
 func ptr[T any](v T) *T { return &v }
 
 func (f fixture) try(args wire.EditClassArgs) (info *wire.ClassInfo, err error) {
-	f.Edit(&rights.Caller{}, &args, func(i *wire.ClassInfo, e error) { info, err = i, e })
+	f.Edit(&access.Caller{}, &args, func(i *wire.ClassInfo, e error) { info, err = i, e })
 	f.Run()
 	return info, err
 }
@@ -100,7 +100,7 @@ func TestEdits(t *testing.T) {
 	}
 	f.give(11, inode.Root, f.Create("f", 0, 5))
 	f.do(wire.EditClassArgs{Action: wire.ClassRemove, Name: "fast"})
-	list := f.List(&rights.Caller{}).Classes
+	list := f.List(&access.Caller{}).Classes
 	if c := list[len(list)-1]; len(list) != 10 || c.Name != "slow" || c.Files != 1 || c.Dirs != 1 || c.Size != 5 {
 		t.Errorf("%+v", list)
 	}
@@ -114,7 +114,7 @@ func TestEdits(t *testing.T) {
 func TestUseIsHidden(t *testing.T) {
 	f := newFixture(t)
 	f.give(f.do(create("c", "2")).Number, f.Mkdir("d"), f.Create("f", 0, 5))
-	for _, who := range []rights.Caller{{Cred: inode.Cred{Uid: 5}}, {Dropped: rights.CapSysAdmin}, {Root: f.At("d")}} {
+	for _, who := range []access.Caller{{Actor: access.Actor{Cred: inode.Cred{Uid: 5}}}, {Actor: access.Actor{Dropped: access.CapSysAdmin}}, {Root: f.At("d")}} {
 		for _, c := range append(f.List(&who).Classes, f.Info(&who, f.table.Find("c"))) {
 			if !c.UseHidden || c.Files+c.Dirs+c.Chunks+c.Size != 0 || c.Keep == "" || len(c.States) != 1 {
 				t.Errorf("%+v sees %+v", who, c)
@@ -152,7 +152,7 @@ func TestRefusedEdits(t *testing.T) {
 			t.Errorf("%+v: %v, want %v with %q", c.args, err, c.code, c.text)
 		}
 	}
-	for _, who := range []rights.Caller{{Cred: inode.Cred{Uid: 5}}, {Dropped: rights.CapSysAdmin}, {Root: f.At("d")}} {
+	for _, who := range []access.Caller{{Actor: access.Actor{Cred: inode.Cred{Uid: 5}}}, {Actor: access.Actor{Dropped: access.CapSysAdmin}}, {Root: f.At("d")}} {
 		args, err := create("a", "2"), error(nil)
 		f.Edit(&who, &args, func(_ *wire.ClassInfo, e error) { err = e })
 		if status.CodeOf(err) != status.Perm {
@@ -166,7 +166,7 @@ func TestEditsTakeTurns(t *testing.T) {
 	f, codes := newFixture(t), map[status.Code]int{}
 	for i := range 247 {
 		args := create(fmt.Sprint("c", i), "2")
-		f.Edit(&rights.Caller{}, &args, func(_ *wire.ClassInfo, err error) { codes[status.CodeOf(err)]++ })
+		f.Edit(&access.Caller{}, &args, func(_ *wire.ClassInfo, err error) { codes[status.CodeOf(err)]++ })
 	}
 	f.Run()
 	if n := len(f.table.Named()); n != 246 || codes[status.OK] != 246 || codes[status.NoSpace] != 1 {

@@ -6,19 +6,19 @@ import (
 	"strings"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/internal/pipeline"
-	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
 // IsAdmin reports whether a caller may give and take classes that are for administrators only.
-func IsAdmin(who *rights.Caller) bool { return who.Capable(rights.CapSysAdmin) }
+func IsAdmin(who *access.Caller) bool { return who.Capable(access.CapSysAdmin) }
 
 // MayUse returns an error if one of the classes is for administrators only, and the caller is none.
-func MayUse(who *rights.Caller, list ...*state.StorageClass) error {
+func MayUse(who *access.Caller, list ...*state.StorageClass) error {
 	for _, c := range list {
 		if c.AdminOnly && !IsAdmin(who) {
 			return status.Errorf(status.Perm, "class %q is admin-only, so only root (with CAP_SYS_ADMIN) may give it, "+
@@ -29,10 +29,10 @@ func MayUse(who *rights.Caller, list ...*state.StorageClass) error {
 }
 
 // ownsCluster reports whether a caller has the cluster key, or is root on a mount of the whole file system.
-func ownsCluster(who *rights.Caller) bool { return IsAdmin(who) && who.Top() == inode.Root }
+func ownsCluster(who *access.Caller) bool { return IsAdmin(who) && who.Top() == inode.Root }
 
 // Edit answers wire.AskEditClass. The table is that of the whole cluster, so root on a mount of a part may not.
-func (m *Manager) Edit(who *rights.Caller, args *wire.EditClassArgs, answer func(*wire.ClassInfo, error)) {
+func (m *Manager) Edit(who *access.Caller, args *wire.EditClassArgs, answer func(*wire.ClassInfo, error)) {
 	if !ownsCluster(who) {
 		answer(nil, status.Errorf(status.Perm,
 			"classes are changed with the cluster key, or by root on a mount of the whole file system"))

@@ -9,7 +9,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/internal/rights"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -43,7 +43,7 @@ func (t Tree) File(ino uint64) (inode.Attr, error) {
 }
 
 // FileInfo lists where a file's chunks are.
-func (t Tree) FileInfo(who *rights.Caller, args wire.InoArgs) (*wire.FileInfo, error) {
+func (t Tree) FileInfo(who *access.Caller, args wire.InoArgs) (*wire.FileInfo, error) {
 	a, err := t.File(args.Ino)
 	if err == nil {
 		err = who.Inspect(a.Ino)
@@ -86,7 +86,7 @@ func (t Tree) chunkInfo(k *state.ChunkSlot) wire.ChunkInfo {
 }
 
 // CheckFile counts a file's chunks by their valid copies, and coded ones by the copies that they are worth.
-func (t Tree) CheckFile(who *rights.Caller, args wire.InoArgs) (*wire.CheckFile, error) {
+func (t Tree) CheckFile(who *access.Caller, args wire.InoArgs) (*wire.CheckFile, error) {
 	a, err := t.File(args.Ino)
 	if err == nil {
 		err = who.Inspect(a.Ino)
@@ -129,7 +129,7 @@ func (t Tree) CutOff(args wire.CutOffArgs, step uint32) *wire.CutOffReply {
 }
 
 // DirInfo sums up what is below a directory, or what a file has.
-func (t Tree) DirInfo(who *rights.Caller, args wire.InoArgs) (*wire.DirInfo, error) {
+func (t Tree) DirInfo(who *access.Caller, args wire.InoArgs) (*wire.DirInfo, error) {
 	ino := inode.Ino(args.Ino)
 	c, ok := t.State.Counters(ino)
 	a, exists := t.State.Attr(ino)
@@ -165,7 +165,7 @@ func AddCounters(info *wire.DirInfo, c *state.Counters) {
 }
 
 // Paths lists the names of an inode that the caller could find.
-func (t Tree) Paths(who *rights.Caller, args wire.PathsArgs) (*wire.PathsReply, error) {
+func (t Tree) Paths(who *access.Caller, args wire.PathsArgs) (*wire.PathsReply, error) {
 	ino := inode.Ino(args.Ino)
 	below := cmp.Or(inode.Ino(args.Below), who.Top())
 	top := strings.TrimSuffix(t.State.PathOf(below), "/") + "/"
@@ -190,7 +190,7 @@ func (t Tree) Paths(who *rights.Caller, args wire.PathsArgs) (*wire.PathsReply, 
 
 // shownPath is the path that answers give for an inode which the caller has opened: none of another hard link
 // that the caller could not find.
-func (t Tree) shownPath(who *rights.Caller, ino inode.Ino) string {
+func (t Tree) shownPath(who *access.Caller, ino inode.Ino) string {
 	if a, _ := t.State.Attr(ino); (a.Kind == inode.Dir || a.Nlink == 1) && who.Inside(ino) {
 		return who.Show(t.State, t.State.PathOf(ino))
 	}

@@ -6,8 +6,8 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/internal/pipeline/pipelinetest"
-	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -26,7 +26,7 @@ func TestCallersSeeWhatTheyCouldFind(t *testing.T) {
 	h.Apply(&state.Link{Ino: file, Parent: public, Name: "g"})
 	h.Apply(&state.SetAttr{Ino: private, Valid: inode.SetMode, Mode: 0o700})
 	tree := Tree{State: h.State, Replicas: twoCopies{}}
-	root, user := &rights.Caller{Tree: h.State}, &rights.Caller{Tree: h.State, Cred: inode.Cred{Uid: 8, Gid: 8}}
+	root, user := &access.Caller{Tree: h.State}, &access.Caller{Tree: h.State, Actor: access.Actor{Cred: inode.Cred{Uid: 8, Gid: 8}}}
 	about := func(ino inode.Ino) wire.InoArgs { return wire.InoArgs{Ino: uint64(ino)} }
 
 	info, err := tree.FileInfo(user, about(file))
@@ -36,7 +36,7 @@ func TestCallersSeeWhatTheyCouldFind(t *testing.T) {
 	if check, err := tree.CheckFile(user, about(file)); err != nil || check.Chunks != 1 || check.Copies[2] != 1 {
 		t.Errorf("check: %+v, %v", check, err)
 	}
-	for who, want := range map[*rights.Caller][]string{root: {"private/f", "public/g"}, user: {"public/g"}} {
+	for who, want := range map[*access.Caller][]string{root: {"private/f", "public/g"}, user: {"public/g"}} {
 		reply, err := tree.Paths(who, wire.PathsArgs{Ino: uint64(file)})
 		if err != nil || !slices.Equal(slices.Sorted(slices.Values(reply.Paths)), want) {
 			t.Errorf("paths for user %d: %+v, %v", who.Uid, reply, err)

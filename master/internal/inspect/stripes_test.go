@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/internal/pipeline/pipelinetest"
-	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -29,7 +29,7 @@ func TestCodedChunks(t *testing.T) {
 	const size = 4 << 20
 	h := pipelinetest.New(t)
 	file := h.Create("f", 0, size)
-	parts, who, args := h.Code(file, 4, 2).Parts, &rights.Caller{Tree: h.State}, wire.InoArgs{Ino: uint64(file)}
+	parts, who, args := h.Code(file, 4, 2).Parts, &access.Caller{Tree: h.State}, wire.InoArgs{Ino: uint64(file)}
 	for lost, copies := range []int{3, 2, 1, 0, 0} {
 		tree := Tree{State: h.State, Replicas: present(parts[lost:])}
 		check, err := tree.CheckFile(who, args)

@@ -4,8 +4,8 @@ import (
 	"cmp"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/internal/class"
-	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -31,13 +31,13 @@ func (m *Manager) growthUnder(a *inode.Attr, to *state.StorageClass) uint64 {
 // Demands sums up in a plan what ReserveGoal would ask of each quota.
 type Demands struct {
 	m     *Manager
-	who   *rights.Caller
+	who   *access.Caller
 	plan  *wire.ClassPlan
 	index map[state.QuotaOf]int // into plan.Quotas; -1: the quota does not limit the real size
 }
 
 // Demands begins to fill in the quotas of a plan.
-func (m *Manager) Demands(who *rights.Caller, plan *wire.ClassPlan) *Demands {
+func (m *Manager) Demands(who *access.Caller, plan *wire.ClassPlan) *Demands {
 	return &Demands{m: m, who: who, plan: plan, index: map[state.QuotaOf]int{}}
 }
 

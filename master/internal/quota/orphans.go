@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/internal/rights"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -115,7 +115,7 @@ func (o *orphans) update(ino, from inode.Ino) {
 	}
 	if f == nil {
 		f = &orphan{}
-		for _, q := range o.st.QuotasFor(nil, from, rights.NoOwner, rights.NoOwner) {
+		for _, q := range o.st.QuotasFor(nil, from, access.NoOwner, access.NoOwner) {
 			f.dirs = append(f.dirs, inode.Ino(q.Of.ID))
 		}
 	}

@@ -15,8 +15,8 @@ import (
 	"fmt"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/internal/pipeline"
-	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -160,7 +160,7 @@ func (m *Manager) quotasFor(dir inode.Ino, uid, gid uint32) []state.Quota {
 
 // quotasOfDir is quotasFor without the quotas of owners.
 func (m *Manager) quotasOfDir(dir inode.Ino) []state.Quota {
-	return m.quotasFor(dir, rights.NoOwner, rights.NoOwner)
+	return m.quotasFor(dir, access.NoOwner, access.NoOwner)
 }
 
 // quotasOfInode is quotasFor for an inode that exists, with or without a name.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/pipeline/pipelinetest"
-	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -41,8 +41,8 @@ func (f *fixture) OwnerName(of state.QuotaOf) string {
 	return map[state.QuotaOf]string{{Kind: state.UserQuota, ID: 7}: "anna"}[of]
 }
 
-func (f *fixture) user(uid uint32) *rights.Caller {
-	return &rights.Caller{Tree: f.State, Cred: inode.Cred{Uid: uid, Gid: uid}}
+func (f *fixture) user(uid uint32) *access.Caller {
+	return &access.Caller{Tree: f.State, Actor: access.Actor{Cred: inode.Cred{Uid: uid, Gid: uid}}}
 }
 
 // outcome is how something asynchronous has ended. It is wait.ErrWaiting until then.
@@ -55,7 +55,7 @@ func (f *fixture) want(o *outcome, err error) {
 	}
 }
 
-func (f *fixture) set(who *rights.Caller, args *wire.QuotaArgs) *outcome {
+func (f *fixture) set(who *access.Caller, args *wire.QuotaArgs) *outcome {
 	o := &outcome{wait.ErrWaiting}
 	f.m.Set(who, "me", args, func(_ *wire.QuotaInfo, err error) { o.err = err })
 	return o

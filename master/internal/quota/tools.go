@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/internal/pipeline"
-	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -39,7 +39,7 @@ func (m *Manager) subject(args *wire.QuotaArgs) (state.QuotaOf, error) {
 }
 
 // Get answers wire.AskGetQuota: the limits and the usage, even where there is no quota.
-func (m *Manager) Get(who *rights.Caller, args *wire.QuotaArgs) (*wire.QuotaInfo, error) {
+func (m *Manager) Get(who *access.Caller, args *wire.QuotaArgs) (*wire.QuotaInfo, error) {
 	of, err := m.subject(args)
 	switch {
 	case err != nil:
@@ -58,10 +58,10 @@ func (m *Manager) Get(who *rights.Caller, args *wire.QuotaArgs) (*wire.QuotaInfo
 }
 
 // hidesOwners reports whether the superuser of a mount must not see what other owners have in the whole cluster.
-func hidesOwners(who *rights.Caller) bool { return who.Fence != 0 }
+func hidesOwners(who *access.Caller) bool { return who.Fence != 0 }
 
 // infoFor describes a quota to a caller.
-func (m *Manager) infoFor(who *rights.Caller, quota *state.Quota) *wire.QuotaInfo {
+func (m *Manager) infoFor(who *access.Caller, quota *state.Quota) *wire.QuotaInfo {
 	info := m.info(quota)
 	info.Path = who.Show(m.st, info.Path)
 	return info
@@ -100,7 +100,7 @@ func (m *Manager) info(quota *state.Quota) *wire.QuotaInfo {
 
 // Set answers wire.AskSetQuota: it changes limits. The mounts that a new quota affects learn of it before the answer.
 // by is for the event.
-func (m *Manager) Set(who *rights.Caller, by string, args *wire.QuotaArgs, answer func(*wire.QuotaInfo, error)) {
+func (m *Manager) Set(who *access.Caller, by string, args *wire.QuotaArgs, answer func(*wire.QuotaInfo, error)) {
 	op, err := m.setOp(who, args)
 	if err != nil {
 		answer(nil, err)
@@ -153,12 +153,12 @@ func limitsText(quota *state.Quota) string {
 }
 
 // setOp checks a request to change limits, and makes its operation.
-func (m *Manager) setOp(who *rights.Caller, args *wire.QuotaArgs) (*state.SetQuota, error) {
+func (m *Manager) setOp(who *access.Caller, args *wire.QuotaArgs) (*state.SetQuota, error) {
 	of, err := m.subject(args)
 	switch {
 	case err != nil:
 		return nil, err
-	case !who.Capable(rights.CapSysAdmin): // as for quotactl(2)
+	case !who.Capable(access.CapSysAdmin): // as for quotactl(2)
 		return nil, status.Errorf(status.Perm, "only root may set quotas, and in a container only with CAP_SYS_ADMIN")
 	case who.Fence != 0 && of.Kind != state.DirQuota:
 		return nil, status.Errorf(status.Perm, "quotas of users and groups need a credential for the whole file system")
@@ -212,10 +212,10 @@ const maxListed = 1000
 
 // List answers wire.AskListQuotas: the quotas that concern a user, or all. It leaves out the directories that the user
 // cannot reach. mount is the superuser on the mount that the request came through.
-func (m *Manager) List(mount *rights.Caller, args *wire.QuotaListArgs) *wire.QuotaList {
+func (m *Manager) List(mount *access.Caller, args *wire.QuotaListArgs) *wire.QuotaList {
 	who := *mount
 	if args.User != nil {
-		who.Cred = inode.Cred{Uid: *args.User, Gid: rights.NoOwner, Groups: args.Groups}
+		who.Cred = inode.Cred{Uid: *args.User, Gid: access.NoOwner, Groups: args.Groups}
 	}
 	everywhere := args.User == nil && who.Top() == inode.Root
 	reply := &wire.QuotaList{Quotas: []wire.QuotaInfo{}}

@@ -2,8 +2,8 @@ package snapshot
 
 import (
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/internal/pipeline"
-	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -17,7 +17,7 @@ const removeStep = 512
 // in either case.
 type removal struct {
 	m      *Manager
-	who    *rights.Caller
+	who    *access.Caller
 	args   *wire.DropArgs
 	answer func(*wire.DropReply, error)
 
@@ -35,7 +35,7 @@ type openDir struct {
 }
 
 // Remove answers wire.AskDropCopy: it removes a tree that a snapshot has made.
-func (m *Manager) Remove(who *rights.Caller, args *wire.DropArgs, answer func(*wire.DropReply, error)) {
+func (m *Manager) Remove(who *access.Caller, args *wire.DropArgs, answer func(*wire.DropReply, error)) {
 	r := &removal{m: m, who: who, args: args, answer: answer, dryRun: !args.Part}
 	r.start()
 }

@@ -3,8 +3,8 @@ package snapshot
 import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/internal/pipeline"
-	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/internal/trash"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -17,7 +17,7 @@ type ShareRequest struct {
 	// Check returns why the request is no longer allowed, if so.
 	Check func() error
 	// Caller returns the process that asks, as the tree confines it at that moment.
-	Caller func() *rights.Caller
+	Caller func() *access.Caller
 	// AwaitRecovery returns wait.ErrWaiting, and retries c later, while it is not known what a writer that is gone has
 	// left in a file.
 	AwaitRecovery func(c pipeline.Pending, ino inode.Ino) error
@@ -71,7 +71,7 @@ func (s *share) op(c pipeline.Pending) (state.Op, error) {
 }
 
 // check checks that an inode is a file that the caller may use as the source, the target, or both.
-func (s *share) check(who *rights.Caller, ino inode.Ino) error {
+func (s *share) check(who *access.Caller, ino inode.Ino) error {
 	switch a, exists := s.m.st.Attr(ino); {
 	case !exists:
 		return status.Errorf(status.NotFound, "inode %d", ino)

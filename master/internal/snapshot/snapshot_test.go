@@ -10,9 +10,9 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/pipeline/pipelinetest"
-	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -244,7 +244,7 @@ func TestRemove(t *testing.T) {
 	remove := func(name string, part bool) *outcome[wire.DropReply] {
 		o := expect[wire.DropReply](f)
 		args := &wire.DropArgs{Parent: uint64(inode.Root), Name: name, Part: part}
-		f.m.Remove(&rights.Caller{Tree: f.State}, args, o.answer)
+		f.m.Remove(&access.Caller{Tree: f.State}, args, o.answer)
 		return o
 	}
 	f.take("whole").want(nil)
@@ -268,11 +268,11 @@ func TestShare(t *testing.T) {
 	share := func(uid uint32, args wire.ShareArgs) *outcome[wire.ShareReply] {
 		o := expect[wire.ShareReply](f)
 		args.From, args.To = uint64(f.file), uint64(f.outside)
-		who := &rights.Caller{Tree: f.State, Cred: inode.Cred{Uid: uid, Gid: uid}}
+		who := &access.Caller{Tree: f.State, Actor: access.Actor{Cred: inode.Cred{Uid: uid, Gid: uid}}}
 		f.m.Share(&ShareRequest{
 			Check: allowed,
 			Args:  &args, Answer: o.answer,
-			Caller:        func() *rights.Caller { return who },
+			Caller:        func() *access.Caller { return who },
 			AwaitRecovery: func(pipeline.Pending, inode.Ino) error { return nil },
 		})
 		return o

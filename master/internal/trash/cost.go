@@ -4,7 +4,7 @@ import (
 	"iter"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/internal/rights"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/state"
 )
 
@@ -17,7 +17,7 @@ type Cost struct {
 }
 
 // Measure is a plan whose last step has the cost of moving an entry out of the trash. who may be nil.
-func Measure(st *state.State, who *rights.Caller, e state.TrashEntry) iter.Seq[Step] {
+func Measure(st *state.State, who *access.Caller, e state.TrashEntry) iter.Seq[Step] {
 	return func(yield func(Step) bool) {
 		w := Query{State: st, Caller: who}.walk(yield)
 		w.emit(Step{Cost: w.measure(&e)})

@@ -10,7 +10,7 @@ import (
 	"path"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/internal/rights"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 )
@@ -68,7 +68,7 @@ func match(pattern, name string) bool {
 // Query is what a tool asks about.
 type Query struct {
 	State  *state.State
-	Caller *rights.Caller
+	Caller *access.Caller
 	Dir    inode.Ino // which the tool has open, living or in the trash
 	Path   string    // below Dir; empty: all that was removed there
 	Ino    inode.Ino // not 0: this entry, anywhere in the trash of the mount, instead
@@ -111,7 +111,7 @@ func (w *walk) emit(s Step) bool {
 }
 
 // ViewOf returns the view of a caller, who may be nil.
-func ViewOf(who *rights.Caller) state.TrashView {
+func ViewOf(who *access.Caller) state.TrashView {
 	if who == nil || who.Grant == 0 {
 		return state.TrashView{}
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/internal/rights"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 )
@@ -94,7 +94,7 @@ func (x *tree) mv(from, to string) {
 
 // query asks about a path below the root, as the present user.
 func (x *tree) query(p string) Query {
-	return Query{State: x.st, Caller: &rights.Caller{Tree: x.st, Cred: inode.Cred{Uid: x.uid, Gid: 99}}, Dir: inode.Root, Path: p}
+	return Query{State: x.st, Caller: &access.Caller{Tree: x.st, Actor: access.Actor{Cred: inode.Cred{Uid: x.uid, Gid: 99}}}, Dir: inode.Root, Path: p}
 }
 
 // plans wants a plan to have these entries, by the names that they had, and errors; +N are those that it leaves.
@@ -200,7 +200,7 @@ func TestRightsAsTheyAreNow(t *testing.T) {
 	x.plans(Purge(q), refused("", status.Access))
 	x.uid = 0
 	x.do(&state.Mirror{Of: x.at("/sub")})
-	q.Caller = &rights.Caller{Tree: x.st, Root: x.at("/sub")}
+	q.Caller = &access.Caller{Tree: x.st, Root: x.at("/sub")}
 	x.plans(Restore(q), refused("", status.NotFound))
 }
 

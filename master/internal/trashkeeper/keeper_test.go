@@ -13,9 +13,9 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/pipeline/pipelinetest"
-	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -103,7 +103,7 @@ func (f *fixture) wantBytes(want uint64) {
 	}
 }
 
-func (f *fixture) root() Tool { return Tool{Caller: &rights.Caller{Tree: f.State}} }
+func (f *fixture) root() Tool { return Tool{Caller: &access.Caller{Tree: f.State}} }
 
 // outcome is the answer to a job. err is wait.ErrWaiting until that has come.
 type outcome struct {

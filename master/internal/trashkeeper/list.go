@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/internal/rights"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/internal/trash"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -22,11 +22,11 @@ const (
 // Tool is where a request comes from.
 type Tool struct {
 	Session uint64 // of the mount that it came through; 0: none
-	Caller  *rights.Caller
+	Caller  *access.Caller
 }
 
 // query makes the query for what a tool has chosen in a directory. only may be nil.
-func (k *Keeper) query(who *rights.Caller, dir uint64, only *wire.TrashChoice) (trash.Query, error) {
+func (k *Keeper) query(who *access.Caller, dir uint64, only *wire.TrashChoice) (trash.Query, error) {
 	query := trash.Query{State: k.st, Caller: who, Dir: inode.Ino(dir)}
 	switch a, exists := k.st.Attr(query.Dir); {
 	case !exists:
@@ -114,7 +114,7 @@ func listed(st *state.State, step *trash.Step) wire.TrashEntry {
 }
 
 // Files answers wire.AskTrashFiles.
-func (k *Keeper) Files(who *rights.Caller, args *wire.TrashFilesArgs) (*wire.TrashFilesReply, error) {
+func (k *Keeper) Files(who *access.Caller, args *wire.TrashFilesArgs) (*wire.TrashFilesReply, error) {
 	r, top := &wire.TrashFilesReply{Files: []wire.TrashFile{}}, who.Top()
 	above := strings.TrimPrefix(k.st.PathOf(top)+"/", "/")
 	visit := func(ino inode.Ino) {

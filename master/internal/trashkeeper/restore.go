@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/internal/pipeline"
-	"github.com/varvefs/varve/master/internal/rights"
 	"github.com/varvefs/varve/master/internal/trash"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
@@ -53,7 +53,7 @@ type MoveOut struct {
 // AdmitMove lets a change rename an entry of the trash into a directory, if quotas have room. It returns
 // wait.ErrWaiting while it measures a large directory, and while another directory is being restored.
 func (k *Keeper) AdmitMove(
-	c pipeline.Pending, who *rights.Caller, m *MoveOut, e *state.TrashEntry, to inode.Ino,
+	c pipeline.Pending, who *access.Caller, m *MoveOut, e *state.TrashEntry, to inode.Ino,
 ) error {
 	if (k.st.HasQuotas() || who.Fence != 0) && m.of != e.Ino {
 		k.plans.end(m.plan)

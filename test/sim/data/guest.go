@@ -79,11 +79,11 @@ func (m *mount) admit(req wire.Message) bool {
 		as, _ := rule.Map(0, 0)
 		made.Uid, made.Gid = as.Uid, as.Gid
 	}
-	if limited && (&permit.Judge{Actor: bound, Tree: seenBy{m.w.truth.st, m}}).Check(req) != nil {
+	if limited && permit.For(bound, seenBy{m.w.truth.st, m}).Check(req) != nil {
 		return false
 	}
 	g.changing++
-	if limited && (&permit.Judge{Actor: bound, Tree: permit.Empty{}}).Check(req) != nil {
+	if limited && permit.For(bound, permit.Empty{}).Check(req) != nil {
 		m.drainAsync()
 	}
 	return true

@@ -1,4 +1,4 @@
-package rights
+package access
 
 import (
 	"fmt"
@@ -65,11 +65,11 @@ func TestRules(t *testing.T) {
 	}
 	fs[listed] = e
 
-	ann := &Caller{Tree: fs, Cred: inode.Cred{Uid: 1, Gid: 1}}
-	bob := &Caller{Tree: fs, Cred: inode.Cred{Uid: 2, Gid: 2}}
-	tenant := &Caller{Tree: fs, Cred: bob.Cred, Root: behind}
+	ann := &Caller{Tree: fs, Actor: Actor{Cred: inode.Cred{Uid: 1, Gid: 1}}}
+	bob := &Caller{Tree: fs, Actor: Actor{Cred: inode.Cred{Uid: 2, Gid: 2}}}
+	tenant := &Caller{Tree: fs, Actor: Actor{Cred: bob.Cred}, Root: behind}
 	super := &Caller{Tree: fs}
-	confined := &Caller{Tree: fs, Dropped: ^Capabilities(0)}
+	confined := &Caller{Tree: fs, Actor: Actor{Dropped: ^Capabilities(0)}}
 	reader := &Caller{Tree: fs, ReadOnly: true}
 	for name, c := range map[string]struct{ got, want error }{
 		"own way":                 {ann.Reach(secret), nil},
@@ -130,7 +130,7 @@ func TestInspectAndPaths(t *testing.T) {
 		inspect error
 		paths   []string
 	}{1: {nil, []string{"/2/", "/3/"}}, 2: {status.Access, []string{"/3/"}}} {
-		c := &Caller{Tree: fs, Cred: inode.Cred{Uid: uid, Gid: uid}}
+		c := &Caller{Tree: fs, Actor: Actor{Cred: inode.Cred{Uid: uid, Gid: uid}}}
 		err, paths := c.Inspect(file), c.Paths(numbered{}, file, 9)
 		if err != want.inspect || !slices.Equal(paths, want.paths) {
 			t.Errorf("user %d: %v and %q, want %v", uid, err, paths, want)
