@@ -129,11 +129,13 @@ func (t Credentials) unused(key auth.PublicKey) bool {
 func (t *Credentials) put(k Credential) {
 	t.remove(k.Name)
 	i, _ := t.find(k.Name)
-	t.list = slices.Insert(t.list, i, &k)
+	t.list = slices.Concat(t.list[:i], []*Credential{&k}, t.list[i:])
 }
 
 func (t *Credentials) remove(name string) {
-	t.list = slices.DeleteFunc(slices.Clone(t.list), func(k *Credential) bool { return k.Name == name })
+	if i, found := t.find(name); found {
+		t.list = slices.Concat(t.list[:i], t.list[i+1:])
+	}
 }
 
 // retire remembers a key, and forgets those that are too old even without the unconfirmed steps of the clock.
