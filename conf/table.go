@@ -45,7 +45,7 @@ type Master struct {
 	Topology      string   `toml:"topology" default:"" help:"an mfstopology.cfg: it is loaded if the cluster has never had a map of racks; later 'varve status' reports a difference"`
 	TrashTime     Duration `toml:"trash-time" default:"24h" check:"0,1s..1000000h" help:"how long removed files are kept in a cluster that is made now; 0: not at all. Later it is set for each directory"`
 	TrashTimeMax  Duration `toml:"trash-time-max" default:"720h" check:"1s..1000000h" help:"longest trash time that users other than root may set"`
-	TrashMemory   Size     `toml:"trash-memory" default:"0" check:"0,1MiB.." help:"memory for the names, inodes and attributes in the trash, beyond which it is given up early; 0: a quarter of the host's or the cgroup's memory"`
+	TrashMemory   Size     `toml:"trash-memory" default:"0" check:"0,1MiB.." help:"memory for the names, inodes and attributes in the trash, beyond which it is given up early, 1MiB at least; 0: a quarter of the host's or the cgroup's memory"`
 	TrashYields   bool     `toml:"trash-yields" default:"true" help:"when writes fill the disks, removed files are given up before their time"`
 }
 

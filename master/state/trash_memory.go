@@ -91,7 +91,11 @@ func (o *EvictOldest) apply(s *State, _ *Entry, r *Result) {
 			continue
 		}
 		for a := t.at(x).account; left > 0 && t.Memory() > goal && s.trash.accounts.at(a).first != 0; {
-			s.purge(t.edge(s.trash.accounts.at(a).first), &left, r)
+			oldest := s.trash.accounts.at(a).first
+			if up := t.entryOf(t.at(oldest).dir); t.at(up).role == LiveMirror { // its removal may be under way
+				t.mirrorMut(up).partial = true
+			}
+			s.purge(t.edge(oldest), &left, r)
 		}
 	}
 }

@@ -26,12 +26,17 @@ func Measure(st *state.State, who *access.Caller, e state.TrashEntry) iter.Seq[S
 
 func (w *walk) measure(top *state.TrashEntry) *Cost {
 	cost, counted := &Cost{Owners: map[state.QuotaOf]inode.Usage{}}, map[inode.Ino]bool{}
+	links := map[inode.Ino]int{} // that come back, by file
 	var add func(e *state.TrashEntry)
 	add = func(e *state.TrashEntry) {
 		ino, use := e.Ino, inode.Usage{inode.UsedInodes: 1 + state.FootprintOf(w.State, e.Ino).ExtraInodes()}
 		if e.Role == state.RemovedLink {
 			ino = e.Target
 			cost.Foreign = cost.Foreign || w.outside(ino)
+			links[ino]++
+			if a, _ := w.State.Attr(ino); (int(a.Nlink)+links[ino])%inode.LinksPerInode == 0 {
+				cost.add(&a, &inode.Usage{inode.UsedInodes: 1})
+			}
 		}
 		if counted[ino] || !w.State.InTrash(ino) { // a file that lives counts already
 			return

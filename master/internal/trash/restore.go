@@ -79,6 +79,7 @@ func (w *walk) isCurrent(e *state.TrashEntry, named bool) bool {
 func (w *walk) restore(e *state.TrashEntry) {
 	_, missing := w.Home(e)
 	s := Step{Path: w.pathOf(e), Alone: e.IsDir() || len(missing) > 0}
+	s.Alone = s.Alone || e.Role == state.RemovedLink && w.State.HasQuotas() // it changes what the next link costs
 	if w.State.HasQuotas() || w.Caller.Fence != 0 {
 		s.Cost = w.measure(e)
 		for _, dir := range missing {

@@ -300,3 +300,19 @@ func (x *tree) excess(uid uint32) []state.TrashPlace {
 	a, _ := x.st.Trash().Account(uid)
 	return Excess(x.st, a.ID, 100)
 }
+
+func TestRestoredLinksCost(t *testing.T) {
+	x := newTree(t)
+	x.fill("/f", 1)
+	x.do(&state.Make{Parent: inode.Root, Name: "d", What: inode.Dir})
+	file, _ := x.st.Lookup(inode.Root, "f")
+	dir, _ := x.st.Lookup(inode.Root, "d")
+	for i := range 2 * inode.LinksPerInode {
+		x.do(&state.Link{Ino: file, Parent: dir, Name: fmt.Sprint(i)})
+		x.rm(fmt.Sprint("/d/", i))
+	}
+	e, _ := x.st.Trash().Entry(x.st.TrashOf(dir))
+	if got := (Query{State: x.st}).walk(func(Step) bool { return true }).measure(&e).Total[inode.UsedInodes]; got != 3 {
+		t.Errorf("the directory and its links cost %d inodes", got)
+	}
+}

@@ -129,13 +129,15 @@ func (f *fixture) want(o *outcome, err error) *wire.TrashWorkReply {
 
 func TestRemovalIsOneThatAllMastersSupport(t *testing.T) {
 	for lacks, want := range map[wire.Features]state.Op{
-		wire.Trash | wire.TrashV2: &state.Remove{}, wire.TrashV2: &state.Discard{}, 0: &state.DiscardBy{},
+		wire.Trash | wire.TrashV2: &state.Remove{}, wire.TrashV2: &state.Discard{},
+		wire.TenantTrash: &state.DiscardBy{}, 0: &state.DiscardBy{},
 	} {
 		f := newFixture(t, Config{})
 		f.Lacks = lacks
 		f.k.RemoveOp(&state.Remove{}, nil)
 		op := f.k.RemoveOp(&state.Remove{}, &wire.Remover{})
-		if f.Run(); op.Code() != want.Code() || len(f.Logged) > 1 || f.State.Trash().Upgraded() != (lacks == 0) {
+		upgrades := map[wire.Features]int{wire.TenantTrash: 1, 0: 2}[lacks]
+		if f.Run(); op.Code() != want.Code() || len(f.Logged) != upgrades || f.State.Trash().Upgraded() != (upgrades > 0) {
 			t.Errorf("without features %#x: %v after %v", lacks, op, f.Logged)
 		}
 	}

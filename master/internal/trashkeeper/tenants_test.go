@@ -110,3 +110,14 @@ func TestMemorySparesWhatItDoesNotCount(t *testing.T) {
 		t.Errorf("%d were purged; the file from before the upgrade is there: %t", f.purged, f.State.InTrash(old))
 	}
 }
+
+func TestEvictionDuringARemovalIsReported(t *testing.T) {
+	f := newFixture(t, Config{Memory: 2000})
+	f.Apply(&state.Make{Parent: inode.Root, Name: "d", What: inode.Dir})
+	f.trashFiles("/d/1", "/d/2", "/d/3", "/d/4", "/d/5", "/d/6", "/d/7")
+	f.remove("/d")
+	f.Apply(&state.Restore{Parent: f.State.TrashTop(), Name: "d"})
+	if n := f.State.Trash().Filled(); n.Partial != 1 {
+		t.Errorf("restored: %+v", n)
+	}
+}
