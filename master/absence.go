@@ -1,9 +1,11 @@
 package master
 
 import (
+	"slices"
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/credentials"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -22,6 +24,7 @@ const (
 type absence struct {
 	expiredAt int64              // when it last did, by the changelog; 0: never
 	yielded   map[inode.Ino]bool // files on which it has lost a lock while it was absent
+	overtaken map[inode.Ino]bool // see noteOvertaken
 	looked    time.Time          // see yieldToWaiters
 }
 
@@ -107,14 +110,47 @@ func (s *session) mayBeCutOff(l *loop) bool {
 	return l.now.Sub(s.seen) > l.cfg.SessionLease/3 && l.now.Sub(l.chunks.Servers.Changed()) < l.cfg.SessionLease
 }
 
-// checkOvertaken refuses an async metadata operation from before its session expired, if it would remove, replace or
-// set the attributes of a file that another mount has made or written since.
+// noteOvertaken finds the inodes that an expired session has lost and that have changed since. It runs when the mount
+// returns, before any change of its own can be mistaken for another's.
+func (s *session) noteOvertaken(l *loop, claims []wire.Held) {
+	if !s.gone() {
+		return
+	}
+	if s.overtaken == nil {
+		s.overtaken = map[inode.Ino]bool{}
+	}
+	note := func(ino inode.Ino) {
+		if l.caps.Held(ino, s.id)&inode.R == 0 && l.attr(ino).Ctime > s.expiredAt {
+			s.overtaken[ino] = true
+		}
+	}
+	for _, h := range claims {
+		note(h.Ino)
+	}
+	for ino := range s.open {
+		note(ino)
+	}
+}
+
+// makeRoomFor ends the oldest absent session of a credential that has as many sessions as it may.
+func makeRoomFor(l *loop, credential string) {
+	own := slices.DeleteFunc(l.sortedSessions(), func(s *session) bool {
+		return s.credential != credential || s.state >= sessionClosing
+	})
+	if i := slices.IndexFunc(own, (*session).absent); i >= 0 && len(own) >= credentials.MaxSessions {
+		l.closeSession(own[i], "silent, and its credential needs another session", nil)
+	}
+}
+
+// checkOvertaken refuses an async metadata operation from before its session expired, if it would remove, move,
+// replace or set the attributes of an inode that another mount has made or changed since.
 func (c *change) checkOvertaken() error {
 	if c.s == nil || c.s.expiredAt == 0 || c.q == nil {
 		return nil
 	}
 	var made int64
 	var meant, found inode.Ino
+	changed := false
 	switch st := c.loop.st; m := c.q.m.(type) {
 	case *wire.Remove:
 		made, meant = m.Time, m.Ino
@@ -122,13 +158,18 @@ func (c *change) checkOvertaken() error {
 	case *wire.Rename:
 		made, meant = m.Time, m.Ino
 		found, _ = st.Lookup(m.NewParent, m.NewName)
+		moved, _ := st.Lookup(m.Parent, m.Name) // the request does not say which inode it means
+		changed = c.s.overtaken[moved] ||
+			c.s.overtaken[m.Parent] && c.loop.attr(moved).Ctime > made && c.loop.caps.Held(moved, c.s.id)&inode.W == 0
 	case *wire.SetAttr:
 		made, meant, found = m.Time, m.Ino, m.Ino
 	}
-	if made == 0 || made > c.s.expiredAt || found == 0 {
+	if made == 0 || made > c.s.expiredAt {
 		return nil
 	}
-	if a := c.loop.attr(found); found != meant || a.Kind == inode.File && min(a.Mtime, a.Ctime) > c.s.expiredAt {
+	a := c.loop.attr(found)
+	written := a.Kind == inode.File && min(a.Mtime, a.Ctime) > c.s.expiredAt
+	if changed || found != 0 && (found != meant || written || c.s.overtaken[found]) {
 		return status.Errorf(status.Exists, "another mount has changed the file while this one was cut off")
 	}
 	return nil

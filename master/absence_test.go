@@ -59,12 +59,14 @@ func TestGraceWithAnExpiredSession(t *testing.T) {
 func TestOvertakenAsyncOperations(t *testing.T) {
 	m := startMaster(t, patientConfig(t))
 	a, b, root := newMount(t, m), newMount(t, m), inode.Root
-	early := wire.Early{Time: time.Now().UnixNano()}
 	inos := map[string]inode.Ino{}
-	for _, name := range []string{"tmp", "written", "replaced", "untouched"} {
+	for _, name := range []string{"tmp", "chmod", "written", "replaced", "untouched"} {
 		inos[name] = a.mkfile(root, name).Ino
 	}
+	a.getattr(root)
+	early := wire.Early{Time: time.Now().UnixNano()}
 	a.fallSilent(m)
+	b.must(&wire.SetAttr{Ino: inos["chmod"], Valid: wire.SetMode, Mode: 0o700}, nil)
 	b.must(&wire.SetAttr{Ino: inos["written"], Valid: wire.SetMtimeNow}, nil)
 	b.must(&wire.Remove{Parent: root, Name: "replaced", Ino: inos["replaced"]}, nil)
 	b.mkfile(root, "replaced")
@@ -73,11 +75,16 @@ func TestOvertakenAsyncOperations(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	a.fallSilent(m) // the link flaps
+	if a, err = a.again(m); err != nil {
+		t.Fatal(err)
+	}
 	over := func(name string) *wire.Rename {
 		return &wire.Rename{Parent: root, Name: "tmp", NewParent: root, NewName: name, Ino: inos[name], Early: early}
 	}
-	for _, name := range []string{"written", "replaced", "made"} {
+	for _, name := range []string{"chmod", "written", "replaced", "made"} {
 		a.fails(over(name), status.Exists)
+		a.fails(&wire.Rename{Parent: root, Name: name, NewParent: root, NewName: "free", Early: early}, status.Exists)
 		a.fails(&wire.Remove{Parent: root, Name: name, Ino: inos[name], Early: early}, status.Exists)
 	}
 	a.fails(&wire.SetAttr{Ino: inos["written"], Valid: wire.SetMtime, Early: early}, status.Exists)

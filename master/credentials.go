@@ -140,6 +140,7 @@ func openConfined(l *loop, q *request, m *wire.SessionOpen, k *state.Credential,
 			Host: m.Host, Mount: m.Mount, Path: shortPath(l.st.PathOf(root)), ReadOnly: m.ReadOnly || k.Rule.ReadOnly,
 		}}
 		op.Key, _ = q.conn.Credential()
+		makeRoomFor(l, k.Name)
 		l.credentials.Open(k, hostOf(addr), op, done)
 	}
 }

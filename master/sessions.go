@@ -195,6 +195,7 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 		l.detach(old)
 		old.Close()
 	}
+	s.noteOvertaken(l, m.Held)
 	returning := s.state == sessionReturning
 	locked, unlocked := l.takeUpLocks(s, m) // which may disconnect
 	l.attach(s, q)
