@@ -150,7 +150,7 @@ func writeImage(cfg Config, view *state.View, meta image.Meta, log *journal.Log,
 		}
 	}
 	if err != nil {
-		return file, fmt.Errorf("write image: %w", err)
+		return file, err
 	}
 	return file, compact(cfg.Dir, log)
 }

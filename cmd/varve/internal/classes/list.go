@@ -148,7 +148,9 @@ func note(c *wire.ClassInfo, state string) string {
 		return "with a trash time from " + Delay(c.TrashMin)
 	case state != wire.StateArchive:
 		return "-"
-	case c.ArchiveAfter == never && !c.Reversible:
+	case c.ArchiveAfter == never && c.Reversible:
+		return "never: reversible takes back what is archived by hand"
+	case c.ArchiveAfter == never:
 		return "by hand"
 	}
 	text := "at once"
