@@ -35,7 +35,7 @@ func (l *loop) lock(q *request, m *wire.Lock) {
 		l.reply(q, &wire.LockReply{Type: m.Type, Start: m.Start, End: m.End, Pid: m.Pid})
 	case status.Again: // waits
 	case status.NoSpace:
-		l.refuse(q, status.Errorf(code, "too many locks on this file, of this client or in the cluster: release some"))
+		l.refuse(q, status.Limitf(code, "too many locks on this file, of this client or in the cluster; release some"))
 	default:
 		l.refuse(q, code)
 	}

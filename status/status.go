@@ -8,6 +8,7 @@ package status
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"syscall"
 )
 
@@ -150,6 +151,9 @@ func (e *Error) Error() string {
 	if e.Detail == "" {
 		return e.Code.Sentence()
 	}
+	if strings.HasPrefix(e.Detail, limitReached) {
+		return e.Detail
+	}
 	return e.Detail + ": " + e.Code.Sentence()
 }
 
@@ -160,6 +164,12 @@ func (e *Error) Is(target error) bool { return target == e.Code }
 func Errorf(c Code, format string, args ...any) error {
 	return &Error{Code: c, Detail: fmt.Sprintf(format, args...)}
 }
+
+// limitReached is part of the detail, so that it crosses the wire.
+const limitReached = "limit reached: "
+
+// Limitf is Errorf for a fixed limit. The text names its own remedy, and goes without the sentence of the code.
+func Limitf(c Code, format string, args ...any) error { return Errorf(c, limitReached+format, args...) }
 
 // CodeOf finds the code in err's chain: OK for nil, a matching code for a bare
 // errno, Unknown for anything else.
