@@ -26,6 +26,8 @@ func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (
 	c.claim(ctx, p, name)
 	n := c.table.get(ino)
 	defer n.unpin()
+	n.linking.Add(1)
+	defer n.linking.Add(-1)
 	var out Node
 	reply := &wire.EntryReply{}
 	a := &change{Op: meta.Op{
@@ -55,6 +57,12 @@ func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (
 	return out, nil
 }
 
+// fewLinks reports whether no quota or limit can refuse a link. The master may judge it before it has applied the
+// removals that are under way, and after the other links. mu is held.
+func (n *node) fewLinks() bool {
+	return int(n.attr.Nlink)+n.early+int(n.linking.Load()) < inode.LinksPerInode
+}
+
 // linkEarly gives an inode another name before the master knows of it. It needs W on the inode, too: with
 // the only name that the master knows another mount could remove the inode before the master hears of this one.
 func (c *Client) linkEarly(a *change, p, n *node, name string) (out Node, ok bool) {
@@ -62,7 +70,7 @@ func (c *Client) linkEarly(a *change, p, n *node, name string) (out Node, ok boo
 		return Node{}, false
 	}
 	n.mu.Lock()
-	ok = n.attr.Kind != inode.Dir && n.queueable() && !n.orphan && n.attr.Nlink < inode.LinkMax
+	ok = n.attr.Kind != inode.Dir && n.queueable() && !n.orphan && n.fewLinks()
 	if ok {
 		n.setting++
 		n.begun(1)

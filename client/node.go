@@ -19,6 +19,8 @@ type node struct {
 	ino  inode.Ino
 	pins atomic.Int32 // from 0 to 1 only under table.mu
 
+	linking atomic.Int32 // calls of Link for it that are under way
+
 	lru.Links[node] // guarded by table.mu
 
 	mu   nodeLock

@@ -11,7 +11,7 @@ import (
 // The mount acknowledges no attribute that the master then refuses.
 func TestAcknowledgedXattrsAreStored(t *testing.T) {
 	cl := startCluster(t, 1, false)
-	c, other := cl.connect(nil), cl.connect(nil)
+	c, other := cl.confined(cl.credentialFor("tenant"), nil), cl.connect(nil)
 	alone(t, c, "d")
 	for size, fit := range map[int]int{0: 256, 2000: 64} {
 		f := create(t, c, fmt.Sprint("f", size))

@@ -2,6 +2,7 @@ package master
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/varvefs/varve/inode"
@@ -43,7 +44,7 @@ func TestAttributesAndLinksCountAsInodes(t *testing.T) {
 // What an earlier version has logged beyond the limits of a file can be read, replaced and removed.
 func TestAttributesFromBeforeTheLimits(t *testing.T) {
 	x := newTwoSides(t, nil)
-	a, f := x.keyed, x.own.file
+	a, f := x.guest(t, wire.CredentialArgs{}), x.own.file
 	onLoop(x.m, func(l *loop) {
 		for i := range 300 {
 			l.log1(&state.SetXattr{Ino: f, Name: fmt.Sprint("user.", i), Value: make([]byte, 1000)}, nil)
@@ -54,4 +55,34 @@ func TestAttributesFromBeforeTheLimits(t *testing.T) {
 	a.must(&wire.SetXattr{Ino: f, Name: "user.1", Value: make([]byte, 1000)}, nil)
 	a.fails(&wire.SetXattr{Ino: f, Name: "user.1", Value: make([]byte, 1001)}, status.NoSpace)
 	a.fails(&wire.SetXattr{Ino: f, Name: "user.0"}, status.NoSpace)
+	x.keyed.must(&wire.SetXattr{Ino: f, Name: "user.0"}, nil)
+}
+
+func TestWhatOldMountsAcknowledgeIsNotRefused(t *testing.T) {
+	x := newTwoSides(t, nil)
+	old := dialMountWithout(t, x.m, wire.Footprints)
+	old.must(&wire.SessionOpen{}, &old.session)
+	x.keyed.limit(x.own.dir, map[string]int64{"inodes": 1})
+	for i := range inode.LinksPerInode {
+		old.must(&wire.Link{Ino: x.own.file, Parent: x.own.dir, Name: fmt.Sprint(i)}, nil)
+	}
+	old.must(&wire.SetXattr{Ino: x.own.file, Name: "user.1", Value: make([]byte, 8<<10)}, nil)
+	old.fails(&wire.SetXattr{Ino: x.own.file, Name: "user.2", Value: make([]byte, 8<<10+1)}, status.QuotaExceeded)
+}
+
+func TestRefusalsNameTheirLimit(t *testing.T) {
+	x := newTwoSides(t, nil)
+	guest, f := x.guest(t, wire.CredentialArgs{}), x.keyed.mkfile(x.own.dir, "full").Ino
+	for i := range 256 {
+		x.keyed.must(&wire.SetXattr{Ino: f, Name: fmt.Sprintf("user.%0250d", i)}, nil)
+	}
+	for end, err := range map[string]error{
+		"64 KiB; remove some":      x.keyed.call(&wire.SetXattr{Ino: f, Name: "user.a"}, nil),
+		"together; remove some":    guest.call(&wire.SetXattr{Ino: f, Name: "user.a"}, nil),
+		"numbers; use those first": guest.call(&wire.Reserve{Count: state.MaxReserved + 1}, nil),
+	} {
+		if !strings.HasSuffix(fmt.Sprint(err), end) {
+			t.Errorf("%v, want ...%s", err, end)
+		}
+	}
 }

@@ -102,6 +102,9 @@ func (l *loop) wasRead(q *request, m *wire.WasRead) {
 	l.reply(q, &wire.Empty{})
 }
 
+var errXattrNames = status.Limitf(status.NoSpace,
+	"the names of a file's extended attributes take at most 64 KiB; remove some")
+
 // setXattr answers wire.SetXattr.
 func (l *loop) setXattr(q *request, m *wire.SetXattr) {
 	op := &state.SetXattr{Ino: m.Ino, Name: m.Name, Value: m.Value, Flags: m.Flags, Kill: m.Kill}
@@ -110,8 +113,9 @@ func (l *loop) setXattr(q *request, m *wire.SetXattr) {
 		if err := l.trash.CheckWritable(c.s.id, m.Ino); err != nil {
 			return nil, err
 		}
-		return op, l.quota.ReserveXattr(c, m)
+		return op, l.quota.ReserveXattr(c, c.s.forQuota(), m)
 	}
+	c.explain(status.NoSpace, errXattrNames)
 	l.begin(c)
 }
 

@@ -4,6 +4,7 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/internal/quota"
 	"github.com/varvefs/varve/master/internal/trashkeeper"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -12,6 +13,9 @@ import (
 
 // maxReadDir bounds the entries of one ReadDirReply.
 const maxReadDir = 4096
+
+var errTooManyNumbers = status.Limitf(status.Invalid,
+	"a session reserves at most %d inode numbers; use those first", state.MaxReserved)
 
 // lookup answers wire.Lookup.
 func (l *loop) lookup(q *request, m *wire.Lookup) {
@@ -86,6 +90,7 @@ func (l *loop) reserve(q *request, m *wire.Reserve) {
 	c := l.change(q, m.Once)
 	c.op = func() (state.Op, error) { return &state.Reserve{Count: m.Count}, nil }
 	c.done = c.finish(l, func(res state.Result) wire.Message { return &wire.ReserveReply{Inos: res.Inos} })
+	c.explain(status.Invalid, errTooManyNumbers)
 	l.begin(c)
 }
 
@@ -328,13 +333,17 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 	l.begin(c)
 }
 
+func (s *session) forQuota() quota.Mount {
+	return quota.Mount{Features: s.peer.Features(), Confined: s.confined()}
+}
+
 // link answers wire.Link.
 func (l *loop) link(q *request, m *wire.Link) {
 	c := l.change(q, m.Once)
 	c.claim.Names = []pipeline.Name{{Dir: m.Parent, Name: m.Name}}
 	c.touch = func() []inode.Ino { return []inode.Ino{m.Ino} }
 	c.op = func() (state.Op, error) {
-		return &state.Link{Ino: m.Ino, Parent: m.Parent, Name: m.Name}, l.quota.ReserveLink(c, c.s.peer.Features(), m)
+		return &state.Link{Ino: m.Ino, Parent: m.Parent, Name: m.Name}, l.quota.ReserveLink(c, c.s.forQuota(), m)
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
 		reply := &wire.EntryReply{Found: true, Changed: true, Parent: l.attr(m.Parent), DirRights: l.caps.Holds(m.Parent, c.s.id)}
@@ -428,4 +437,16 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 		e.Rights = l.grant(q.s, e.Attr.Ino, inode.R)
 	}
 	l.reply(q, reply)
+}
+
+// explain has the change fail with err where the state answers with a bare code. It follows the setting of done.
+func (c *change) explain(code status.Code, err error) {
+	done := c.done
+	c.done = func(res state.Result) {
+		if res.Code == code {
+			c.fail(err)
+			return
+		}
+		done(res)
+	}
 }

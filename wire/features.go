@@ -52,6 +52,7 @@ const (
 	TenantTrash                         // the trash keeps the tenants of directories apart
 	HealthChecks                        // heartbeats have the health checks that fail
 	LongSessions                        // the changelog has the roots of sessions, and which of them have expired
+	Footprints                          // mounts acknowledge no link or extended attribute that a limit can refuse
 
 	endOfFeatures
 )

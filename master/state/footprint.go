@@ -61,7 +61,7 @@ func recount(s *State, slot uint32) {
 func countExtraInodes(s *State) map[uint32]uint64 {
 	all := map[uint32]uint64{}
 	for slot := uint32(1); slot < s.inodes.n; slot++ {
-		if s.inodes.at(slot).mode == 0 {
+		if n := s.inodes.at(slot); n.mode == 0 || n.flags&(inode.HasXattr|manyNames) == 0 {
 			continue
 		}
 		if extra := footprint(s, slot).ExtraInodes(); extra > 0 {

@@ -8,7 +8,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// Limits of one inode, with or without a quota: the state walks its lists of names and of attributes. The leader
+// Limits of one inode for confined mounts: the state walks its lists of names and of attributes. The leader
 // enforces them, not the state, so that what earlier versions have logged beyond them still replays.
 const (
 	maxLinks      = 65_000
@@ -16,8 +16,21 @@ const (
 	maxXattrBytes = 128 << 10
 )
 
+// A mount without wire.Footprints may have acknowledged any link, and any value of up to oldAsyncXattr bytes. These
+// count, but are never refused: after "ln f g; rm f" the file would have no name.
+const oldAsyncXattr = 8 << 10
+
+// Mount is who asks for a link or an extended attribute.
+type Mount struct {
+	Features wire.Features
+	Confined bool
+}
+
 // ReserveXattr reserves room for an extended attribute. One that does not grow needs none.
-func (m *Manager) ReserveXattr(c pipeline.Pending, req *wire.SetXattr) error {
+func (m *Manager) ReserveXattr(c pipeline.Pending, by Mount, req *wire.SetXattr) error {
+	if !by.Features.Has(wire.Footprints) && len(req.Value) <= oldAsyncXattr {
+		return nil
+	}
 	before := state.FootprintOf(m.st, req.Ino)
 	after := before
 	old, has := m.st.Xattr(req.Ino, req.Name)
@@ -30,8 +43,8 @@ func (m *Manager) ReserveXattr(c pipeline.Pending, req *wire.SetXattr) error {
 	switch {
 	case after.XattrBytes <= before.XattrBytes, len(req.Value) > inode.XattrMax: // the state refuses the latter
 		return nil
-	case !has && after.Xattrs > maxXattrs, after.XattrBytes > maxXattrBytes:
-		return status.Errorf(status.NoSpace, "a file has at most %d extended attributes, of %d KiB together",
+	case by.Confined && (!has && after.Xattrs > maxXattrs || after.XattrBytes > maxXattrBytes):
+		return status.Limitf(status.NoSpace, "a file has at most %d extended attributes, of %d KiB together; remove some",
 			maxXattrs, maxXattrBytes>>10)
 	case after.XattrBytes < inode.XattrBytesPerInode: // which may be an async operation
 		return nil
@@ -40,14 +53,14 @@ func (m *Manager) ReserveXattr(c pipeline.Pending, req *wire.SetXattr) error {
 }
 
 // reserveName reserves room for one more name of a file that has one.
-func (m *Manager) reserveName(c pipeline.Pending, ino inode.Ino) error {
+func (m *Manager) reserveName(c pipeline.Pending, by Mount, ino inode.Ino) error {
 	before := state.FootprintOf(m.st, ino)
 	after := before
 	switch after.Links++; {
-	case after.Links > maxLinks:
-		return status.Errorf(status.TooManyLinks, "a file has at most %d hard links", maxLinks)
-	case after.Links < inode.LinksPerInode:
+	case after.Links < inode.LinksPerInode, !by.Features.Has(wire.Footprints): // which may be an async operation
 		return nil
+	case by.Confined && after.Links > maxLinks:
+		return status.Errorf(status.TooManyLinks, "a file has at most %d hard links", maxLinks)
 	}
 	return m.reserveFootprint(c, ino, before, after)
 }

@@ -163,15 +163,15 @@ func (m *Manager) reserveMove(c pipeline.Pending, ino, from, to inode.Ino) error
 	return m.reserve(c, fresh, m.st.UseOf(ino))
 }
 
-// ReserveLink reserves room for a file that gets a name from a mount with these features. A mount that has Quotas but
-// not ExactQuotas holds a grant for the bytes of an orphan.
-func (m *Manager) ReserveLink(c pipeline.Pending, mount wire.Features, req *wire.Link) error {
+// ReserveLink reserves room for a file that gets a name. A mount that has Quotas but not ExactQuotas holds a grant for
+// the bytes of an orphan.
+func (m *Manager) ReserveLink(c pipeline.Pending, by Mount, req *wire.Link) error {
 	a := m.attr(req.Ino)
 	if a.Nlink > 0 {
-		return m.reserveName(c, req.Ino)
+		return m.reserveName(c, by, req.Ino)
 	}
 	quotas, counted := m.orphans.uncounted(a.Ino, m.quotasFor(req.Parent, a.Uid, a.Gid))
-	if !counted && mount.Has(wire.Quotas) && !mount.Has(wire.ExactQuotas) {
+	if !counted && by.Features.Has(wire.Quotas) && !by.Features.Has(wire.ExactQuotas) {
 		return m.reserve(c, quotas, inode.Usage{inode.UsedInodes: 1})
 	}
 	return m.reserve(c, quotas, m.st.UseOf(a.Ino))
