@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"time"
 
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/session"
@@ -68,9 +69,14 @@ func (c *Client) lock(ctx context.Context, l wire.Lock, lost func() error) (wire
 		return reply, err
 	case <-ctx.Done():
 	}
-	if err := c.ses.Do(c.ctx, &wire.LockCancel{Token: l.Token}, nil, nil); err != nil && !errors.Is(err, status.NotFound) {
-		c.log.Warn("withdraw a waiting lock", "inode", uint64(l.Ino), "err", err)
+	for wait := time.Millisecond; ; wait = min(2*wait, backoffMax) { // a withdrawal may overtake its request
+		if err := c.ses.Do(c.ctx, &wire.LockCancel{Token: l.Token}, nil, nil); err != nil && !errors.Is(err, status.NotFound) {
+			c.log.Warn("withdraw a waiting lock", "inode", uint64(l.Ino), "err", err)
+		}
+		select {
+		case err := <-done:
+			return reply, err
+		case <-time.After(wait):
+		}
 	}
-	err := <-done
-	return reply, err
 }
