@@ -169,19 +169,6 @@ const (
 	OpArchive
 )
 
-// newClassOp is newOp for the codes of classes.
-func newClassOp(code OpCode) Op {
-	switch code {
-	case OpSetClass:
-		return &SetClass{}
-	case OpRemoveClass:
-		return &RemoveClass{}
-	case OpArchive:
-		return &Archive{}
-	}
-	return nil
-}
-
 // SetClass defines a named class, or replaces its definition. A name that another class has is Exists.
 type SetClass struct{ Def ClassDef }
 
@@ -235,22 +222,25 @@ func (o *RemoveClass) apply(s *State, _ *Entry, r *Result) {
 // sectionClasses has a block for each named class. Like sectionDisks it is in the outline only if there are any.
 const sectionClasses = "classes"
 
-// class loads one block of sectionClasses.
-func (l *Loader) class(block []byte) error {
-	var d ClassDef
-	if err := codec.Decode(block, &d); err != nil {
-		return err
+func classRecords(s *State) content {
+	return blockEach[ClassDef]{
+		fields: (*ClassDef).Fields,
+		all: func() (list []ClassDef) {
+			for _, c := range ClassesOf(s).Named() {
+				list = append(list, c.ClassDef)
+			}
+			return list
+		},
+		add: func(d ClassDef) error {
+			c, err := d.parse()
+			if err != nil {
+				return err
+			}
+			if s.classes.get(c.Number) != nil || ClassesOf(s).Find(c.Name) != nil {
+				return fmt.Errorf("class %d %q is there twice", c.Number, c.Name)
+			}
+			s.classes = s.classes.with(c.Number, c)
+			return nil
+		},
 	}
-	c, err := d.parse()
-	switch {
-	case err != nil:
-		return err
-	case l.have[sectionClasses] >= l.want[sectionClasses]:
-		return fmt.Errorf("there are more than the announced %d records", l.want[sectionClasses])
-	case l.s.classes.get(c.Number) != nil || ClassesOf(l.s).Find(c.Name) != nil:
-		return fmt.Errorf("class %d %q is there twice", c.Number, c.Name)
-	}
-	l.s.classes = l.s.classes.with(c.Number, c)
-	l.have[sectionClasses]++
-	return nil
 }

@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -181,86 +182,6 @@ func confinements(s *State) (list []confinement) {
 	return list
 }
 
-// credentialSections are the lengths of those of the sections that are not empty.
-func credentialSections(s *State) []tableLen {
-	return slices.DeleteFunc([]tableLen{
-		{sectionCredentials, uint32(len(s.credentials.list))},
-		{sectionRetiredKeys, uint32(len(s.credentials.retired))},
-		{sectionConfined, uint32(len(confinements(s)))},
-		{sectionExports, uint32(len(s.credentials.exports))},
-	}, func(t tableLen) bool { return t.n == 0 })
-}
-
-func saveCredentials(s *State, emit func(section string, block []byte) error) error {
-	for _, k := range s.credentials.list {
-		if err := emit(sectionCredentials, codec.Append(nil, k)); err != nil {
-			return err
-		}
-	}
-	for _, r := range s.credentials.retired {
-		if err := emit(sectionRetiredKeys, codec.Append(nil, &r)); err != nil {
-			return err
-		}
-	}
-	for _, r := range confinements(s) {
-		if err := emit(sectionConfined, codec.Append(nil, &r)); err != nil {
-			return err
-		}
-	}
-	for _, line := range s.credentials.exports {
-		if err := emit(sectionExports, codec.Append(nil, &line)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// counted decodes one block of a section whose records the outline counts.
-func (l *Loader) counted(section string, block []byte, into codec.Fields) error {
-	if l.have[section] >= l.want[section] {
-		return fmt.Errorf("there are more than the announced %d records", l.want[section])
-	}
-	l.have[section]++
-	return codec.Decode(block, into)
-}
-
-// credential loads one block of sectionCredentials.
-func (l *Loader) credential(block []byte) error {
-	k, t := &Credential{}, &l.s.credentials
-	if err := l.counted(sectionCredentials, block, k); err != nil {
-		return err
-	}
-	if n := len(t.list); k.Name == "" || n > 0 && t.list[n-1].Name >= k.Name {
-		return fmt.Errorf("credential %q is out of order", k.Name)
-	}
-	t.list = append(t.list, k)
-	return nil
-}
-
-// retiredKey loads one block of sectionRetiredKeys.
-func (l *Loader) retiredKey(block []byte) error {
-	var r RetiredKey
-	if err := l.counted(sectionRetiredKeys, block, &r); err != nil {
-		return err
-	}
-	l.s.credentials.retired = append(l.s.credentials.retired, r)
-	return nil
-}
-
-// confinement loads one block of sectionConfined.
-func (l *Loader) confinement(block []byte) error {
-	var r confinement
-	if err := l.counted(sectionConfined, block, &r); err != nil {
-		return err
-	}
-	ses := l.s.session(r.session)
-	if ses == nil || ses.info.Credential != "" || r.credential == "" {
-		return fmt.Errorf("credential %q is of session %d, which is unknown or has another", r.credential, r.session)
-	}
-	ses.info.Credential, ses.info.Root = r.credential, r.root
-	return nil
-}
-
 // Ancestors lists a directory and those above it, without the root; for one in the trash, the directories whose trash
 // it is in.
 func Ancestors(s *State, dir inode.Ino) (list []inode.Ino) {
@@ -278,4 +199,25 @@ func entersRoot(s *State, from, to uint32) bool {
 	return len(entered) > 0 && slices.ContainsFunc(s.credentials.list, func(k *Credential) bool {
 		return slices.Contains(entered, k.Rule.Root)
 	})
+}
+
+func credentialFields(p **Credential, c *codec.Codec) {
+	if orNew(p).Fields(c); c.Decoding() && (*p).Name == "" {
+		c.Fail(errors.New("a credential has no name"))
+	}
+}
+
+func confinementRecords(s *State) content {
+	return blockEach[confinement]{
+		fields: (*confinement).Fields,
+		all:    func() []confinement { return confinements(s) },
+		add: func(r confinement) error {
+			ses := s.session(r.session)
+			if ses == nil || ses.info.Credential != "" || r.credential == "" {
+				return fmt.Errorf("credential %q is of session %d, which is unknown or has another", r.credential, r.session)
+			}
+			ses.info.Credential, ses.info.Root = r.credential, r.root
+			return nil
+		},
+	}
 }

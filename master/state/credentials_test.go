@@ -129,11 +129,7 @@ func TestGoldenCredentials(t *testing.T) {
 		"credentials.retired " + one.String() + name + when + "01",
 		"credentials.sessions " + "0100000000000000" + name + "0200000000000000",
 	}
-	var got []string
-	_ = saveCredentials(s, func(section string, block []byte) error {
-		got = append(got, section+" "+hex.EncodeToString(block))
-		return nil
-	})
+	got := savedBlocks(s, sectionCredentials)
 	if !slices.Equal(got, want) {
 		t.Errorf("an image has\n%s", strings.Join(got, "\n"))
 	}

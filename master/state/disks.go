@@ -88,21 +88,3 @@ func (s *State) HasDisks() bool { return len(s.disks) > 0 }
 // sectionDisks has a block for each disk. The outline counts them among its tables, and only if there are any:
 // a version that does not know the section then refuses the image by name.
 const sectionDisks = "disks"
-
-// disk loads one block of sectionDisks.
-func (l *Loader) disk(block []byte) error {
-	var d Disk
-	if err := codec.Decode(block, &d); err != nil {
-		return err
-	}
-	n := len(l.s.disks)
-	switch {
-	case uint32(n) >= l.want[sectionDisks]:
-		return fmt.Errorf("there are more than the announced %d records", l.want[sectionDisks])
-	case n > 0 && compareDisks(l.s.disks[n-1], d) >= 0:
-		return fmt.Errorf("disk %016x of server %s is out of order", d.ID, d.Server)
-	}
-	l.s.disks = append(l.s.disks, d)
-	l.have[sectionDisks]++
-	return nil
-}

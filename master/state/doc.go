@@ -11,6 +11,8 @@
 // into a file and a file into a State. State knows chunks by number and never
 // where their copies are: that is package placement's.
 //
+// ops.go has a row for each operation, and sections.go one for each section of an image.
+//
 // # How it is stored
 //
 // Everything that grows with the number of files lives in slabs (pages.go):

@@ -92,21 +92,3 @@ func (l *drainList) forgetDisk(k *Disk) {
 
 // sectionDrains has a block for each drain. The outline counts them as it does the disks.
 const sectionDrains = "drains"
-
-// drain loads one block of sectionDrains.
-func (l *Loader) drain(block []byte) error {
-	var d Drain
-	if err := codec.Decode(block, &d); err != nil {
-		return err
-	}
-	n := len(l.s.drains)
-	switch {
-	case uint32(n) >= l.want[sectionDrains]:
-		return fmt.Errorf("there are more than the announced %d records", l.want[sectionDrains])
-	case n > 0 && compareDrains(l.s.drains[n-1], d) >= 0:
-		return fmt.Errorf("the drain of disk %016x of server %s is out of order", d.Disk, d.Server)
-	}
-	l.s.drains = append(l.s.drains, d)
-	l.have[sectionDrains]++
-	return nil
-}

@@ -15,7 +15,7 @@ type Entry struct {
 	Op      Op
 }
 
-// Op is one kind of change. All implementations are in this package, in ops_*.go.
+// Op is one kind of change. All implementations are in this package, and have a row in ops.go.
 //
 // An op is not the request of package wire that has its name. That says what a mount wants and believes; the op has
 // what the master has decided: who keeps an inode, whether a chunk has found a place, the new version. And each of the
@@ -78,129 +78,6 @@ const (
 	OpSparseSetAttr   OpCode = 69
 	OpSubstitute      OpCode = 81
 )
-
-// newOp gives an empty op to decode into, or nil when the code is unknown.
-func newOp(code OpCode) Op {
-	switch code {
-	case OpNop:
-		return &Nop{}
-	case OpMake:
-		return &Make{}
-	case OpRemove:
-		return &Remove{}
-	case OpRename:
-		return &Rename{}
-	case OpLink:
-		return &Link{}
-	case OpSetAttr:
-		return &SetAttr{}
-	case OpSetMany:
-		return &SetMany{}
-	case OpSetXattr:
-		return &SetXattr{}
-	case OpRemoveXattr:
-		return &RemoveXattr{}
-	case OpLease:
-		return &Lease{}
-	case OpLeaseFail:
-		return &LeaseFail{}
-	case OpCommit:
-		return &Commit{}
-	case OpLeaseDrop:
-		return &LeaseDrop{}
-	case OpReassignLease:
-		return &ReassignLease{}
-	case OpSessionOpen:
-		return &SessionOpen{}
-	case OpSessionClose:
-		return &SessionClose{}
-	case OpReleaseHold:
-		return &ReleaseHold{}
-	case OpServerSeen:
-		return &ServerSeen{}
-	case OpServerForget:
-		return &ServerForget{}
-	case OpSetCluster:
-		return &SetCluster{}
-	case OpReserve:
-		return &Reserve{}
-	case OpLeap:
-		return &Leap{}
-	case OpAdopt:
-		return &Adopt{}
-	case OpUnshare:
-		return &Unshare{}
-	case OpShare:
-		return &Share{}
-	case OpSnapshot:
-		return &Snapshot{}
-	case OpCheckedSnapshot:
-		return &CheckedSnapshot{}
-	case OpSparseLease:
-		return &SparseLease{}
-	case OpSparseSetAttr:
-		return &SparseSetAttr{}
-	case OpSnapshotStep:
-		return &SnapshotStep{}
-	case OpSnapshotEnd:
-		return &SnapshotEnd{}
-	case OpKeep:
-		return &Keep{}
-	case OpDropCopied:
-		return &DropCopied{}
-	case OpSetExtra:
-		return &SetExtra{}
-	case OpPunch:
-		return &Punch{}
-	case OpSubstitute:
-		return &Substitute{}
-	}
-	return newClusterOp(code)
-}
-
-// newClusterOp is newOp for the ops about the cluster, and for those that have files of their own.
-func newClusterOp(code OpCode) Op {
-	switch code {
-	case OpSetTopology:
-		return &SetTopology{}
-	case OpSetDisk:
-		return &SetDisk{}
-	case OpStampDisks:
-		return &StampDisks{}
-	case OpSetDrain:
-		return &SetDrain{}
-	case OpLogEvents:
-		return &LogEvents{}
-	case OpRequireTLS:
-		return &RequireTLS{}
-	case OpChangeKey:
-		return &ChangeKey{}
-	case OpSetLimits:
-		return &SetLimits{}
-	case OpMaintain:
-		return &Maintain{}
-	case OpSessionExpiry:
-		return &SessionExpiry{}
-	case OpSessionRoot:
-		return &SessionRoot{}
-	}
-	if op := newClassOp(code); op != nil {
-		return op
-	}
-	if op := newCredentialOp(code); op != nil {
-		return op
-	}
-	if op := newQuotaOp(code); op != nil {
-		return op
-	}
-	if op := newTermOp(code); op != nil {
-		return op
-	}
-	if op := newStripeOp(code); op != nil {
-		return op
-	}
-	return newTrashOp(code)
-}
 
 // Fields encodes the op's code, who asked and when, and the op.
 func (e *Entry) Fields(c *codec.Codec) {

@@ -150,29 +150,3 @@ func (l EventLog) trimmed() EventLog {
 
 // sectionEvents has a block for each event. The outline counts them as it does those of sectionDisks.
 const sectionEvents = "events"
-
-func (l EventLog) save(emit func(section string, block []byte) error) error {
-	for _, e := range l {
-		if err := emit(sectionEvents, codec.Append(nil, &e)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// event loads one block of sectionEvents.
-func (l *Loader) event(block []byte) error {
-	var e Event
-	if err := codec.Decode(block, &e); err != nil {
-		return err
-	}
-	switch {
-	case l.have[sectionEvents] >= l.want[sectionEvents]:
-		return fmt.Errorf("there are more than the announced %d records", l.want[sectionEvents])
-	case e.Seq <= l.s.events.Last():
-		return fmt.Errorf("event %d is out of order", e.Seq)
-	}
-	l.s.events = append(l.s.events, e)
-	l.have[sectionEvents]++
-	return nil
-}

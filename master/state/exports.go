@@ -29,18 +29,6 @@ const (
 	OpForgetEnrolled
 )
 
-func newExportsOp(code OpCode) Op {
-	switch code {
-	case OpLoadExports:
-		return &LoadExports{}
-	case OpEnrol:
-		return &Enrol{}
-	case OpForgetEnrolled:
-		return &ForgetEnrolled{}
-	}
-	return nil
-}
-
 // Origin is what a mount has shown to be enrolled, beside its directory.
 type Origin struct {
 	Addr     exports.Address
@@ -239,14 +227,4 @@ func (o *ForgetEnrolled) apply(s *State, _ *Entry, _ *Result) {
 	t.list = slices.DeleteFunc(slices.Clone(t.list), func(k *Credential) bool {
 		return k.Export != nil && goes[k.Name]
 	})
-}
-
-// exportLine loads one block of sectionExports.
-func (l *Loader) exportLine(block []byte) error {
-	var line exports.Line
-	if err := l.counted(sectionExports, block, &line); err != nil {
-		return err
-	}
-	l.s.credentials.exports = append(l.s.credentials.exports, line)
-	return nil
 }

@@ -130,24 +130,11 @@ func appendLast[T any](list []T, v T, limit int) []T {
 // sectionKeys has one block, which the outline counts. It is there from the first change of the key on.
 const sectionKeys = "keys"
 
-func saveKeys(s *State, emit func(section string, block []byte) error) error {
-	if s.keys == nil {
-		return nil
-	}
-	k := *s.keys // Fields may write to what it encodes
+func keyFields(p **ClusterKeys, c *codec.Codec) {
+	k := *orNew(p) // Fields may write to what it encodes
 	k.Retired, k.Chain = slices.Clone(k.Retired), slices.Clone(k.Chain)
-	return emit(sectionKeys, codec.Append(nil, &k))
-}
-
-// clusterKeys loads the block of sectionKeys.
-func (l *Loader) clusterKeys(block []byte) error {
-	k := &ClusterKeys{}
-	if err := l.counted(sectionKeys, slices.Clone(block), k); err != nil {
-		return err
+	if k.Fields(c); c.Decoding() && k.Step > KeyRemove {
+		c.Fail(fmt.Errorf("the cluster keys are at %s", k.Step))
 	}
-	if l.s.keys != nil || k.Step > KeyRemove {
-		return fmt.Errorf("a second record of the cluster keys, or one at %s", k.Step)
-	}
-	l.s.keys = k
-	return nil
+	*p = &k
 }

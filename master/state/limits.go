@@ -1,7 +1,6 @@
 package state
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/varvefs/varve/codec"
@@ -84,30 +83,3 @@ func (o *SetLimits) apply(s *State, _ *Entry, _ *Result) {
 
 // tableLimits is there only while a limit is set: else older versions of varve can read the image.
 const tableLimits = "limits"
-
-// limitsTable is the limits as a table of an image, with one record or none.
-type limitsTable struct{ *Limits }
-
-func (t *limitsTable) freeze()         {} // a view has a copy
-func (t *limitsTable) unread()         {}
-func (t *limitsTable) bytes() uint64   { return 0 }
-func (t *limitsTable) setClock(*clock) {}
-func (t *limitsTable) setLen(uint32)   {}
-func (t *limitsTable) width() int      { return len(codec.Append(nil, &Limits{})) }
-
-func (t *limitsTable) len() uint32 {
-	if *t.Limits == (Limits{}) {
-		return 0
-	}
-	return 1
-}
-
-func (t *limitsTable) save(dst []byte, _, _ uint32) []byte { return codec.Append(dst, t.Limits) }
-
-func (t *limitsTable) load(b []byte, first, n uint32) error {
-	if first != 0 || n != 1 {
-		return errors.New("there is more than one record of limits")
-	}
-	_, err := codec.DecodePrefix(b, t.Limits)
-	return err
-}

@@ -29,7 +29,7 @@ func TestGoldenLimits(t *testing.T) {
 	if got != "8200 1f"+record || op.String() != "LIMITS(0x1f,1,2,3,4,p)" {
 		t.Errorf("%s %s", op, got)
 	}
-	if got := hex.EncodeToString((&limitsTable{&op.To}).save(nil, 0, 1)); got != record {
+	if got := savedBlocks(&State{limits: op.To}, tableLimits); !slices.Equal(got, []string{"limits " + record}) {
 		t.Errorf("in an image: %s", got)
 	}
 }

@@ -21,24 +21,6 @@ const (
 	OpConfinedOpen
 )
 
-func newCredentialOp(code OpCode) Op {
-	switch code {
-	case OpAddCredential:
-		return &AddCredential{}
-	case OpSetRule:
-		return &SetRule{}
-	case OpAddKey:
-		return &AddKey{}
-	case OpRetireKey:
-		return &RetireKey{}
-	case OpRevokeCredential:
-		return &RevokeCredential{}
-	case OpConfinedOpen:
-		return &ConfinedOpen{}
-	}
-	return newExportsOp(code)
-}
-
 // RuleText is a rule as in a changelog line.
 func RuleText(r *auth.Rule) string {
 	user := func(u *auth.User) string {

@@ -21,29 +21,6 @@ const (
 	OpDropOverlay
 )
 
-// newStripeOp is newOp for the ops of this file.
-func newStripeOp(code OpCode) Op {
-	switch code {
-	case OpReserveParts:
-		return &ReserveParts{}
-	case OpDropParts:
-		return &DropParts{}
-	case OpSetStripe:
-		return &SetStripe{}
-	case OpSealStripe:
-		return &SealStripe{}
-	case OpReplaceParts:
-		return &ReplaceParts{}
-	case OpUnstripe:
-		return &Unstripe{}
-	case OpHide:
-		return &Hide{}
-	case OpDropOverlay:
-		return &DropOverlay{}
-	}
-	return nil
-}
-
 func partList(c *codec.Codec, ids *[]chunk.ID) {
 	codec.List(c, ids, maxItems, 8, codec.Uint[chunk.ID])
 }

@@ -20,24 +20,6 @@ const (
 // MaxPurged bounds the names that one Purge or Expire gives up.
 const MaxPurged = 4096
 
-func newTrashOp(code OpCode) Op {
-	switch code {
-	case OpDiscard:
-		return &Discard{}
-	case OpReplace:
-		return &Replace{}
-	case OpMirror:
-		return &Mirror{}
-	case OpRestore:
-		return &Restore{}
-	case OpPurge:
-		return &Purge{}
-	case OpExpire:
-		return &Expire{}
-	}
-	return newTrashV2Op(code)
-}
-
 // Discard is Remove, but what has a trash time goes to the trash. Result: as of Remove, Trash, Inos.
 type Discard struct{ Remove }
 

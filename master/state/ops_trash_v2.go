@@ -17,24 +17,6 @@ const (
 	OpFillLink
 )
 
-func newTrashV2Op(code OpCode) Op {
-	switch code {
-	case OpUpgradeTrash:
-		return &UpgradeTrash{}
-	case OpDiscardBy:
-		return &DiscardBy{}
-	case OpReplaceBy:
-		return &ReplaceBy{}
-	case OpRecover:
-		return &Recover{}
-	case OpPurgeEntries:
-		return &PurgeEntries{}
-	case OpFillLink:
-		return &FillLink{}
-	}
-	return newTenantOp(code)
-}
-
 // UpgradeTrash converts the trash to version 2, whose rules all ops follow from then on. Result: Count of the entries.
 type UpgradeTrash struct{}
 

@@ -256,17 +256,6 @@ func (o *QuotaPassed) apply(s *State, e *Entry, _ *Result) {
 	}
 }
 
-// newQuotaOp is newOp for the codes of quotas.
-func newQuotaOp(code OpCode) Op {
-	switch code {
-	case OpSetQuota:
-		return &SetQuota{}
-	case OpQuotaPassed:
-		return &QuotaPassed{}
-	}
-	return nil
-}
-
 // dropQuota forgets the quota of a directory that is no more.
 func (s *State) dropQuota(slot uint32) {
 	if _, ok := s.quotas.dirs[slot]; ok {

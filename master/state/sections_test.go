@@ -3,10 +3,24 @@ package state
 import (
 	"crypto/sha256"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/varvefs/varve/internal/exports"
 )
+
+// savedBlocks lists the blocks of the sections whose names begin with prefix.
+func savedBlocks(s *State, prefix string) (list []string) {
+	for _, c := range sectionsOf(s) {
+		if strings.HasPrefix(c.name, prefix) {
+			_ = c.saveBlocks(func(block []byte) error {
+				list = append(list, fmt.Sprintf("%s %x", c.name, block))
+				return nil
+			})
+		}
+	}
+	return list
+}
 
 // Released versions read the small sections by these bytes, and a view keeps them while the state goes on.
 func TestSmallSectionsKeepTheirBytes(t *testing.T) {

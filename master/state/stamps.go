@@ -69,27 +69,21 @@ func StampOf(s *State, disk uint64) uint32 { return s.stamps[disk] }
 // sectionStamps has a block for each disk with a stamp. The outline counts them as it does those of sectionDisks.
 const sectionStamps = "stamps"
 
-func (t *stampTable) save(emit func(section string, block []byte) error) error {
-	for _, disk := range slices.Sorted(maps.Keys(*t)) {
-		if err := emit(sectionStamps, codec.Append(nil, &DiskStamp{disk, (*t)[disk]})); err != nil {
-			return err
-		}
+func (t *stampTable) records() content {
+	return blockEach[DiskStamp]{
+		fields: (*DiskStamp).Fields,
+		clone:  func() { *t = maps.Clone(*t) },
+		all: func() (list []DiskStamp) {
+			for _, disk := range slices.Sorted(maps.Keys(*t)) {
+				list = append(list, DiskStamp{disk, (*t)[disk]})
+			}
+			return list
+		},
+		add: func(d DiskStamp) error {
+			if (*t)[d.Disk] != 0 || !t.raise(d) {
+				return fmt.Errorf("disk %016x has two stamps, or none", d.Disk)
+			}
+			return nil
+		},
 	}
-	return nil
-}
-
-// stamp loads one block of sectionStamps.
-func (l *Loader) stamp(block []byte) error {
-	var d DiskStamp
-	if err := codec.Decode(block, &d); err != nil {
-		return err
-	}
-	switch {
-	case l.have[sectionStamps] >= l.want[sectionStamps]:
-		return fmt.Errorf("there are more than the announced %d records", l.want[sectionStamps])
-	case l.s.stamps[d.Disk] != 0 || !l.s.stamps.raise(d):
-		return fmt.Errorf("disk %016x has two stamps, or none", d.Disk)
-	}
-	l.have[sectionStamps]++
-	return nil
 }

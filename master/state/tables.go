@@ -1,9 +1,6 @@
 package state
 
 import (
-	"fmt"
-	"slices"
-	"strings"
 	"unsafe"
 
 	"github.com/varvefs/varve/codec"
@@ -33,34 +30,14 @@ type named struct {
 	table
 }
 
-// tables lists all tables in the order of an image. The names are on disk.
-func (s *State) tables() []named {
-	var list []named
-	add := func(name string, t, free table) { list = append(list, named{name, t}, named{name + ".free", free}) }
-	add("inodes", slabOf(&s.inodes, (*inodeRec).fields), &stackTable{stack: &s.inodes.free})
-	add("edges", slabOf(&s.edges, (*edgeRec).fields), &stackTable{stack: &s.edges.free})
-	add("links", slabOf(&s.links, (*linkRec).fields), &stackTable{stack: &s.links.free})
-	add("dirs", slabOf(&s.dirs, (*dirRec).fields), &stackTable{stack: &s.dirs.free})
-	add("tallies", slabOf(&s.tallies, (*tallyRec).fields), &stackTable{stack: &s.tallies.free})
-	add("trees", slabOf(&s.trees, (*tree).fields), &stackTable{stack: &s.trees.free})
-	add("nodes", slabOf(&s.nodes.slab, (*node).fields), &stackTable{stack: &s.nodes.free})
-	add("chunks", slabOf(&s.chunks, (*chunkRec).fields), &stackTable{stack: &s.chunks.free})
-	add("details", slabOf(&s.details, (*detailRec).fields), &stackTable{stack: &s.details.free})
-	add("traits", slabOf(&s.traits, (*traitsRec).fields), &stackTable{stack: &s.traits.free})
-	add("leases", slabOf(&s.leases, (*leaseRec).fields), &stackTable{stack: &s.leases.free})
-	add("xattrs", slabOf(&s.xattrs, (*xattrRec).fields), &stackTable{stack: &s.xattrs.free})
-	for i := range s.blobs.shelves {
-		h := &s.blobs.shelves[i]
-		add(fmt.Sprintf("blobs.%d", blobSizes[i]), &shelfTable{h}, &stackTable{stack: &h.free})
+// tables lists the sections that are tables.
+func (s *State) tables() (list []table) {
+	for _, c := range sectionsOf(s) {
+		if t, ok := c.content.(paged); ok {
+			list = append(list, t.table)
+		}
 	}
-	list = append(list, named{"index.names", &indexTable{&s.names}}, named{"index.xattrs", &indexTable{&s.owners}},
-		named{"index.traits", &indexTable{&s.kinds}}, named{tableFilled, &stackTable{&s.filled}}, named{tableQuotas, &quotaTable{&s.quotas}},
-		named{tableMaintained, &maintainedTable{&s.maintained}})
-	list = append(list, named{tableLimits, &limitsTable{&s.limits}}, named{tableTLS, &tlsTable{&s.tlsOnly}})
-	add(tableSteps, slabOf(&s.steps, (*stepsRec).fields), &stackTable{stack: &s.steps.free})
-	add(tableAliases, slabOf(&s.aliases, (*aliasRec).fields), &stackTable{stack: &s.aliases.free})
-	list = append(list, named{indexAliases, &indexTable{&s.sharers}})
-	return slices.Concat(list, s.trashV1.tables(), s.trash.tables(), s.stripes.tables(), s.mounts.tables())
+	return list
 }
 
 const (
@@ -68,14 +45,6 @@ const (
 	tableAliases = "aliases"
 	indexAliases = "index.aliases"
 )
-
-// isNew tells whether a table came after the first release. Without those that are empty, older versions of varve can
-// read an image.
-func isNew(table string) bool {
-	return table == tableLimits || table == tableTLS || strings.HasPrefix(table, tableStripes) ||
-		strings.HasPrefix(table, tableSteps) || strings.HasPrefix(table, tableMounts) ||
-		table == tableFilled || table == indexAliases || strings.HasPrefix(table, tableAliases) || table == tableQuotas || table == tableMaintained || table == tableTrashIndex || strings.HasPrefix(table, tableTrash)
-}
 
 // setClock gives all tables their clock.
 func (s *State) setClock(c *clock) {

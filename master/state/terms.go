@@ -1,7 +1,6 @@
 package state
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -16,20 +15,6 @@ const (
 	OpForgetUnknown
 	OpAdoptSuccessor
 )
-
-func newTermOp(code OpCode) Op {
-	switch code {
-	case OpBeginTerm:
-		return &BeginTerm{}
-	case OpStepClock:
-		return &StepClock{}
-	case OpForgetUnknown:
-		return &ForgetUnknown{}
-	case OpAdoptSuccessor:
-		return &AdoptSuccessor{}
-	}
-	return nil
-}
 
 // maxTerms is how many terms are kept. A chunkserver that has been away for longer proves nothing.
 const maxTerms = 1024
@@ -222,18 +207,7 @@ const sectionTerms = "terms"
 
 func (t *termTable) zero() bool { return len(t.list) == 0 && t.forgotten == 0 }
 
-func (t termTable) save(emit func(section string, block []byte) error) error {
-	if t.zero() {
-		return nil
-	}
+func (t *termTable) imageFields(c *codec.Codec) {
 	t.list = slices.Clone(t.list) // Fields may write to what it encodes
-	return emit(sectionTerms, codec.Append(nil, &t))
-}
-
-// termTable loads the block of sectionTerms.
-func (l *Loader) termTable(block []byte) error {
-	if !l.s.terms.zero() {
-		return errors.New("a second table of terms")
-	}
-	return l.counted(sectionTerms, block, &l.s.terms)
+	t.Fields(c)
 }

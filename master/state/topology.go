@@ -132,29 +132,4 @@ func (o *SetTopology) apply(s *State, _ *Entry, res *Result) {
 // sectionTopology has a block for each record. The outline counts them as it does those of sectionDisks.
 const sectionTopology = "topology"
 
-func (t Topology) save(emit func(section string, block []byte) error) error {
-	for _, r := range t.records {
-		if err := emit(sectionTopology, codec.Append(nil, &r)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// topologyRecord loads one block of sectionTopology.
-func (l *Loader) topologyRecord(block []byte) error {
-	var r TopologyRecord
-	if err := codec.Decode(block, &r); err != nil {
-		return err
-	}
-	t := &l.s.topology
-	switch n := t.Len(); {
-	case uint32(n) >= l.want[sectionTopology]:
-		return fmt.Errorf("there are more than the announced %d records", l.want[sectionTopology])
-	case n > 0 && t.records[n-1].compare(r.TopologyKey) >= 0:
-		return fmt.Errorf("the record %s of server %s is out of order", r.Kind, r.Server)
-	}
-	t.records = append(t.records, r)
-	l.have[sectionTopology]++
-	return nil
-}
+func (r TopologyRecord) precedes(next TopologyRecord) bool { return r.compare(next.TopologyKey) < 0 }

@@ -238,18 +238,6 @@ const (
 	OpEvictOldest
 )
 
-func newTenantOp(code OpCode) Op {
-	switch code {
-	case OpSeparateTrash:
-		return &SeparateTrash{}
-	case OpRecoverFor:
-		return &RecoverFor{}
-	case OpEvictOldest:
-		return &EvictOldest{}
-	}
-	return nil
-}
-
 // SeparateTrash has all later removals record their tenants and their memory. Before UpgradeTrash it does nothing.
 type SeparateTrash struct{}
 

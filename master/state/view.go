@@ -2,8 +2,6 @@ package state
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/status"
@@ -27,21 +25,8 @@ func (s *State) Freeze() *View {
 	v.scratch, v.missing, v.quotas.owners, v.trash.named = Result{}, nil, owners{}, nil
 	v.extraInodes = nil
 	v.joins = nil
-	for _, t := range v.tables() {
-		t.freeze()
-	}
-	v.servers, v.disks = slices.Clone(s.servers), slices.Clone(s.disks)
-	v.drains, v.stamps = slices.Clone(s.drains), maps.Clone(s.stamps)
-	v.sessions = make([]*session, len(s.sessions))
-	for i, ses := range s.sessions {
-		c := *ses
-		c.replies = slices.Clone(ses.replies)
-		c.numbers = slices.Clone(ses.numbers)
-		v.sessions[i] = &c
-	}
-	v.orphans = maps.Clone(s.orphans)
-	for slot, holds := range v.orphans {
-		v.orphans[slot] = slices.Clone(holds)
+	for _, c := range sectionsOf(&v) {
+		c.freeze()
 	}
 	return &View{s: &v}
 }
@@ -52,8 +37,7 @@ func (v *View) Release() {
 	v.s = nil
 }
 
-// An image is the state's sections, in this order: one block "state", the
-// tables, a block for each session, server and disk, blocks of orphans, a block for each event.
+// An image is one block "state", the outline, and then the blocks of sectionsOf.
 const (
 	sectionState    = "state"
 	sectionSessions = "sessions"
@@ -186,7 +170,6 @@ func (v *View) Save(emit func(section string, block []byte) error) error {
 	if s.copying != nil {
 		return fmt.Errorf("a snapshot is being made")
 	}
-	tables := s.tables()
 	o := &outline{
 		layout: layout, head: s.head, names: s.names.count, owners: s.owners.count, kinds: s.kinds.count,
 		sessions: uint32(len(s.sessions)), servers: uint32(len(s.servers)), orphans: uint32(len(s.orphans)),
@@ -194,110 +177,24 @@ func (v *View) Save(emit func(section string, block []byte) error) error {
 	if o.head.leapt > 0 { // before, older versions of varve can read it
 		o.layout = leaptFrom
 	}
-	for _, t := range tables {
-		if !isNew(t.name) || t.len() > 0 {
-			o.tables = append(o.tables, tableLen{t.name, t.len()})
+	var first, last []section
+	for _, c := range sectionsOf(s) {
+		if n := c.len(); c.presence == always || c.presence != byField && n > 0 {
+			o.tables = append(o.tables, tableLen{c.name, n})
+		}
+		if c.presence == atEnd {
+			last = append(last, c)
+		} else {
+			first = append(first, c)
 		}
 	}
-	if n := s.topology.Len(); n > 0 {
-		o.tables = append(o.tables, tableLen{sectionTopology, uint32(n)})
-	}
-	if len(s.stamps) > 0 {
-		o.tables = append(o.tables, tableLen{sectionStamps, uint32(len(s.stamps))})
-	}
-	if len(s.disks) > 0 {
-		o.tables = append(o.tables, tableLen{sectionDisks, uint32(len(s.disks))})
-	}
-	if len(s.drains) > 0 {
-		o.tables = append(o.tables, tableLen{sectionDrains, uint32(len(s.drains))})
-	}
-	if len(s.events) > 0 {
-		o.tables = append(o.tables, tableLen{sectionEvents, uint32(len(s.events))})
-	}
-	if n := len(ClassesOf(s).Named()); n > 0 {
-		o.tables = append(o.tables, tableLen{sectionClasses, uint32(n)})
-	}
-	if s.keys != nil {
-		o.tables = append(o.tables, tableLen{sectionKeys, 1})
-	}
-	if !s.terms.zero() {
-		o.tables = append(o.tables, tableLen{sectionTerms, 1})
-	}
-	o.tables = append(o.tables, credentialSections(s)...)
 	if err := emit(sectionState, codec.Append(nil, o)); err != nil {
 		return err
 	}
-	buf := make([]byte, 0, blockBytes)
-	for _, t := range tables {
-		n := t.len()
-		if n == 0 {
-			continue
-		}
-		step := uint32(blockBytes / t.width())
-		for first := uint32(0); first < n; first += min(step, n-first) {
-			buf = t.save(buf[:0], first, min(step, n-first))
-			if err := emit(t.name, buf); err != nil {
-				return err
-			}
-		}
-	}
-	return v.saveSmall(emit)
-}
-
-// saveSmall saves what is not in tables.
-func (v *View) saveSmall(emit func(section string, block []byte) error) error {
-	s := v.s
-	for _, ses := range s.sessions {
-		if err := emit(sectionSessions, codec.Append(nil, ses)); err != nil {
+	for _, c := range append(first, last...) {
+		if err := c.saveBlocks(func(block []byte) error { return emit(c.name, block) }); err != nil {
 			return err
 		}
 	}
-	for i := range s.servers {
-		info := s.servers[i]
-		if err := emit(sectionServers, codec.Append(nil, &info)); err != nil {
-			return err
-		}
-	}
-	if err := s.topology.save(emit); err != nil {
-		return err
-	}
-	if err := s.stamps.save(emit); err != nil {
-		return err
-	}
-	for _, d := range s.disks {
-		if err := emit(sectionDisks, codec.Append(nil, &d)); err != nil {
-			return err
-		}
-	}
-	for _, d := range s.drains {
-		if err := emit(sectionDrains, codec.Append(nil, &d)); err != nil {
-			return err
-		}
-	}
-	for _, c := range ClassesOf(s).Named() {
-		def := c.ClassDef // Fields may write to what it encodes
-		if err := emit(sectionClasses, codec.Append(nil, &def)); err != nil {
-			return err
-		}
-	}
-	if err := saveKeys(s, emit); err != nil {
-		return err
-	}
-	if err := s.terms.save(emit); err != nil {
-		return err
-	}
-	if err := saveCredentials(s, emit); err != nil {
-		return err
-	}
-	for slots := s.orphanSlots(); len(slots) > 0; {
-		o := &orphanList{slots: slots[:min(len(slots), blockHolds)]}
-		slots = slots[len(o.slots):]
-		for _, slot := range o.slots {
-			o.holds = append(o.holds, slices.Clone(s.orphans[slot]))
-		}
-		if err := emit(sectionOrphans, codec.Append(nil, o)); err != nil {
-			return err
-		}
-	}
-	return s.events.save(emit)
+	return nil
 }
