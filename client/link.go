@@ -59,7 +59,7 @@ func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (
 
 // fewLinks reports whether no quota or limit can refuse a link. The master may judge it before it has applied the
 // removals that are under way, and after the other links. mu is held.
-func (n *node) fewLinks() bool {
+func fewLinks(n *node) bool {
 	return int(n.attr.Nlink)+n.early+int(n.linking.Load()) < inode.LinksPerInode
 }
 
@@ -70,7 +70,7 @@ func (c *Client) linkEarly(a *change, p, n *node, name string) (out Node, ok boo
 		return Node{}, false
 	}
 	n.mu.Lock()
-	ok = n.attr.Kind != inode.Dir && n.queueable() && !n.orphan && n.fewLinks()
+	ok = n.attr.Kind != inode.Dir && n.queueable() && !n.orphan && fewLinks(n)
 	if ok {
 		n.setting++
 		n.begun(1)
