@@ -142,7 +142,7 @@ twins: needs
 # waited. ROWS=locks tries some of them. It needs an idle machine with 4 GiB of free memory.
 ROWS    ?=
 limits:
-	VARVE_LIMITS=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestLimits$$/$(ROWS)' ./master
+	VARVE_LIMITS=1 $(GOTEST) -count=1 -p 1 -timeout 30m -v -run '^TestLimits$$/$(ROWS)' ./master ./chunkd
 
 # Runs every fuzz target for TIME each.
 fuzz:

@@ -46,8 +46,15 @@ var limitRows = []struct {
 	{"exports", "4,096 lines; 1,024 keys from one address, 16,384 in all; reload", tryExports},
 	{"classes", "246 classes", tryClasses},
 	{"chunkservers", "1,024 chunkservers", tryChunkservers},
-	{"voters", "9 voters: 64 are too many for one process", tryVoters},
+	{"voters", "9 voters", func(x *limitRig) { x.addVoters(9) }},
+	{"most-voters", "64 voters", func(x *limitRig) { x.addVoters(64) }},
 	{"handshakes", "256 silent callers", tryHandshakes},
+	{"hello", "first messages of 8 KiB, and of 64 KiB in TLS; 5 s for a handshake", tryHello},
+	{"key-changes", "credentials follow the certificates of 64 changes", tryKeyChanges},
+	{"revoked", "32,768 revoked keys", tryRevokedKeys},
+	{"export-bytes", "1 MiB of exports", tryExportBytes},
+	{"reports", "8,192 reports of failed copies without a lease, and 200 more", tryReports},
+	{"eviction", "a mount keeps a file for 2 minutes", tryEviction},
 }
 
 // fresh is a new name of n letters and digits.
@@ -328,7 +335,7 @@ func tryChunkservers(x *limitRig) {
 	})
 }
 
-func tryVoters(x *limitRig) {
+func (x *limitRig) addVoters(n uint64) {
 	start := func(id uint64) *wire.Admin {
 		addr := ports.Free(x.t)
 		l, err := metalog.Start(metalog.Config{
@@ -339,7 +346,7 @@ func tryVoters(x *limitRig) {
 		x.t.Cleanup(func() { l.Close() })
 		return asking(wire.AskAddVoter, wire.VoterArgs{ID: id, Addr: addr})
 	}
-	for id := uint64(4); id <= 9; id++ {
+	for id := uint64(4); id <= n; id++ {
 		x.must(x.operate(start(id)))
 		eventually(x.t, "the new one votes", func() bool {
 			members := x.m.log.Members()
