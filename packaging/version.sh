@@ -1,10 +1,11 @@
 #!/bin/bash
 # Prints the version of this source as dpkg and rpm sort it: 1.2.0 for the tag v1.2.0, 1.2.0~rc1 for
-# v1.2.0-rc1, 1.2.0+5.g5b11716 five commits later, and without any tag 0.0.0+TIME.g5b11716.
+# v1.2.0-rc1, 1.2.0+5.gCOMMIT five commits later, and without any tag NEXT~gitTIME.gCOMMIT.
 set -euo pipefail
+next=0.4.0 # the first heading of CHANGELOG.md
 cd "$(dirname "$0")/.."
 if ! commit=$(git rev-parse --short=7 HEAD 2>/dev/null); then
-  echo 0.0.0+unknown
+  echo "$next~git0.unknown"
   exit 0
 fi
 tag=$(git -c versionsort.suffix=- tag --merged HEAD --list 'v[0-9]*' --sort=-v:refname | sed -n 1p)
@@ -14,7 +15,7 @@ if [ -n "$tag" ]; then
   after=$(git rev-list --count "$tag..HEAD")
   [ "$after" = 0 ] || version+=+$after.g$commit
 else
-  version=0.0.0+$(TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M%S --format=%cd).g$commit
+  version=$next~git$(TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M%S --format=%cd).g$commit
 fi
 git diff --quiet HEAD -- || version+=.dirty
 echo "$version"

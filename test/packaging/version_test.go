@@ -44,7 +44,13 @@ func TestVersionsSort(t *testing.T) {
 		t.Setenv("GIT_COMMITTER_DATE", at)
 		run("git", "commit", "-q", "--allow-empty", "-m", at)
 	}
-	var versions []string
+	changes, err := os.ReadFile("../../CHANGELOG.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, newest, _ := strings.Cut(string(changes), "\n## ")
+	next, _, _ := strings.Cut(newest, ",")
+	versions := []string{"0.0.0+20261231000000.g55a8a8e"} // the form that packages had up to 0.3.0
 	built := func(want string) {
 		t.Helper()
 		v := run("packaging/version.sh")
@@ -54,9 +60,11 @@ func TestVersionsSort(t *testing.T) {
 		versions = append(versions, v)
 	}
 	commit("2026-01-02T03:04:05Z")
-	built("0.0.0+20260102030405")
+	built(next + "~git20260102030405")
 	commit("2026-11-02T03:04:05+01:00")
-	built("0.0.0+20261102020405")
+	built(next + "~git20261102020405")
+	run("git", "tag", "v"+next)
+	built(next)
 	run("git", "tag", "v1.2.0-rc1")
 	built("1.2.0~rc1")
 	commit("2026-11-03T03:04:05Z")

@@ -20,7 +20,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-const salvageHelp = `After a truncation the rest of a file reads as zeros, whatever the chunkservers still have there. Mounts up to version 79757e4
+const salvageHelp = `After a truncation the rest of a file reads as zeros, whatever the chunkservers still have there. Mounts before version 0.2.0
 could lose bytes in this way that were written between two truncations.
 
 Without arguments this command lists the files of the whole file system in which the chunkservers have something else than the
