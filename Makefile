@@ -74,7 +74,7 @@ PLACED  ?= 100000000
 scale-placement:
 	VARVE_PLACEMENT_CHUNKS=$(PLACED) $(GOTEST) -count=1 -timeout 0 -v -run '^TestLossOfRack$$' ./master/placement
 
-# Hands stores of each release to this version, which is killed again and again, and back to ff58a91: ROUNDS times a
+# Hands stores of each release to this version, which is killed again and again, and back to 0.2.0: ROUNDS times a
 # store alone, and once the chunkserver of a cluster.
 ROUNDS  ?= 10
 migration: needs
@@ -171,6 +171,12 @@ ARGS    ?=
 bench-hdd: build
 	$(GO) build -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) -o bin/harddisks ./perf/harddisks
 	bin/harddisks --varve $(BIN) $(ARGS)
+
+# The picture of the status page in README.md; as root.
+.PHONY: screenshot
+screenshot: build
+	@packaging/needs.sh fusermount3 ip chromium
+	packaging/screenshot.sh $(BIN) docs/status.png
 
 clean:
 	rm -rf bin dist

@@ -26,4 +26,4 @@ for i in $(seq 60); do
   sleep 1
 done
 timeout 120 chromium --headless --no-sandbox --disable-gpu --hide-scrollbars --log-level=3 --user-data-dir=/srv/browser \
-  --virtual-time-budget=4000 --window-size=1440,546 --screenshot=/srv/page.png http://127.0.0.1:9425/ < /dev/null
+  --virtual-time-budget=4000 --window-size=1440,596 --screenshot=/srv/page.png http://127.0.0.1:9425/ < /dev/null
