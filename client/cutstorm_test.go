@@ -11,11 +11,15 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/varvefs/varve/test/seeds"
 )
 
 // TestCutsAndKills truncates, writes and syncs files while chunkservers are killed. Every call
 // must come back, and what is read must be what was written.
-func TestCutsAndKills(t *testing.T) {
+func TestCutsAndKills(t *testing.T) { seeds.Run(t, testCutsAndKills) }
+
+func testCutsAndKills(t *testing.T, seed uint64) {
 	if testing.Short() {
 		t.Skip("starts processes; not with -short")
 	}
@@ -32,8 +36,6 @@ func TestCutsAndKills(t *testing.T) {
 		panic("it does not end")
 	})
 	defer watch.Stop()
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
 	var wg sync.WaitGroup
 	for k := range 4 {
 		wg.Add(1)

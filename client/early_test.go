@@ -15,6 +15,7 @@ import (
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -366,11 +367,11 @@ func TestTwiceMounted(t *testing.T) {
 
 // TestEarlyRace: two mounts change names in the same few directories; in the end
 // both see the same, and nothing was refused.
-func TestEarlyRace(t *testing.T) {
+func TestEarlyRace(t *testing.T) { seeds.Run(t, testEarlyRace) }
+
+func testEarlyRace(t *testing.T, seed uint64) {
 	cl := startCluster(t, 1, false)
 	clients := []*Client{cl.connect(nil), cl.connect(nil)}
-	seed := rand.Uint64()
-	t.Log("seed", seed)
 	var dirs []inode.Ino
 	for i := range 3 {
 		dirs = append(dirs, alone(t, clients[i%2], fmt.Sprint("d", i)))

@@ -17,6 +17,7 @@ import (
 	"github.com/varvefs/varve/client/limits"
 	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -121,15 +122,15 @@ func TestShortReads(t *testing.T) {
 
 // TestShortCoherence: two clients that read the disks themselves write, punch, cut and grow
 // a file in turn, and each sees at once what either has done, durable or not.
-func TestShortCoherence(t *testing.T) {
+func TestShortCoherence(t *testing.T) { seeds.Run(t, testShortCoherence) }
+
+func testShortCoherence(t *testing.T, seed uint64) {
 	cl := startCluster(t, 2, false)
 	clients := []*Client{cl.connect(nil), cl.connect(nil)}
 	files := []*File{create(t, clients[0], "x"), open(t, clients[1], "x")}
 	for _, f := range files {
 		defer f.Close()
 	}
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	const base = chunk.Size - 3<<20 // the file has bytes in two chunks
 	const most = 6 << 20

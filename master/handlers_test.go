@@ -16,6 +16,7 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -273,10 +274,10 @@ func TestForeignChunkserverIsRefused(t *testing.T) {
 	}
 }
 
-func TestGarbageOnThePorts(t *testing.T) {
+func TestGarbageOnThePorts(t *testing.T) { seeds.Run(t, testGarbageOnThePorts) }
+
+func testGarbageOnThePorts(t *testing.T, seed uint64) {
 	m := startMaster(t, testConfig(t, t.TempDir()))
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	for _, addr := range []string{m.ClientAddr().String(), m.ServerAddr().String()} {
 		for range 20 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -114,9 +115,9 @@ func TestSoftQuotaBeginsAnew(t *testing.T) {
 }
 
 // TestQuotaLends: mounts together never get more than the limit, whatever they borrow, use and give back.
-func TestQuotaLends(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+func TestQuotaLends(t *testing.T) { seeds.Run(t, testQuotaLends) }
+
+func testQuotaLends(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	const limit = 1 << 20
 	m := startMaster(t, testConfig(t, t.TempDir()))

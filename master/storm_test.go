@@ -10,6 +10,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -136,10 +137,10 @@ type story struct {
 
 // TestStorm has mounts with caches change and read the same inodes and names,
 // and checks that nobody reads anything older than what was acknowledged before.
-func TestStorm(t *testing.T) {
+func TestStorm(t *testing.T) { seeds.Run(t, testStorm) }
+
+func testStorm(t *testing.T, seed uint64) {
 	m := startMaster(t, testConfig(t, t.TempDir()))
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
 	var mounts []*cachingMount
 	for range 4 {
 		mounts = append(mounts, newCachingMount(t, m))

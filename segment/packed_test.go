@@ -7,6 +7,7 @@ import (
 	"unsafe"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/test/seeds"
 )
 
 // A packed extent takes what memory is planned with; this does not compile if it takes more.
@@ -65,8 +66,9 @@ func testPacked(t *testing.T, x *index) {
 }
 
 // TestSearch holds the search for an extent against looking at all of them.
-func TestSearch(t *testing.T) {
-	seed := rand.Uint64()
+func TestSearch(t *testing.T) { seeds.Run(t, testSearch) }
+
+func testSearch(t *testing.T, seed uint64) {
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	x := newIndex(func(uint32, int64) {})
 	var b body

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"testing"
 	"time"
 
@@ -13,6 +11,7 @@ import (
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/sim"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/test/seeds"
 )
 
 // A storm is a long random run on a disk with faults. What can go wrong, and how often,
@@ -45,24 +44,14 @@ func TestStorm(t *testing.T) {
 	var sum tally
 	began := time.Now()
 	defer func() { sum.log(t, time.Since(began)) }()
-	if v := os.Getenv("VARVE_SEED"); v != "" {
-		seed, err := strconv.ParseUint(v, 10, 64)
-		if err != nil {
-			t.Fatalf("VARVE_SEED: %v", err)
-		}
-		sum.add(storm(t, seed))
-		return
-	}
-	first, runs := uint64(1), 70
+	runs := 70
 	if testing.Short() {
 		runs = 20
 	}
-	limit := tortureTime()
-	if limit > 0 {
-		first = uint64(time.Now().UnixNano()) >> 10
-		t.Logf("the first seed is %d", first)
+	for seed := range seeds.Of(t, runs) {
+		sum.add(storm(t, seed))
 	}
-	for seed := first; limit > 0 && time.Since(began) < limit || limit == 0 && seed < first+uint64(runs); seed++ {
+	for seed := uint64(time.Now().UnixNano()) >> 10; time.Since(began) < tortureTime(); seed++ {
 		sum.add(storm(t, seed))
 	}
 }

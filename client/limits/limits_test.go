@@ -3,6 +3,8 @@ package limits
 import (
 	"math/rand/v2"
 	"testing"
+
+	"github.com/varvefs/varve/test/seeds"
 )
 
 // TestMachines has the limits of some machines. Memory is what the process may use: half of what
@@ -50,9 +52,9 @@ func TestMachines(t *testing.T) {
 
 // TestWithin: whatever the machine, and whatever somebody has chosen, the purposes together leave memory for
 // requests in work, and descriptors for connections. With more of anything no limit is lower.
-func TestWithin(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+func TestWithin(t *testing.T) { seeds.Run(t, testWithin) }
+
+func testWithin(t *testing.T, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 1))
 	for range 10000 {
 		m := Machine{Cores: 1 + r.IntN(512), Memory: 64*mib + r.Int64N(1<<(27+r.IntN(16))), Files: 256 + r.Int64N(1<<(10+r.IntN(12)))}

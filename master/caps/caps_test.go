@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/test/seeds"
 )
 
 const (
@@ -108,9 +109,9 @@ func compare(t *testing.T, table *Table, m model, inos inode.Ino) {
 	}
 }
 
-func TestTableIsLikeItsModel(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+func TestTableIsLikeItsModel(t *testing.T) { seeds.Run(t, testTableIsLikeItsModel) }
+
+func testTableIsLikeItsModel(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	table, m := New(), model{}
 	const inos = 12

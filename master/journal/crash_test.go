@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/master/journal/files"
+	"github.com/varvefs/varve/test/seeds"
 )
 
 // flaky is a file whose writes fail once bad is set.
@@ -178,9 +179,8 @@ func (tp *tape) durableEntries(t *testing.T, k int) int {
 
 func TestPowerCut(t *testing.T) {
 	for _, mode := range []string{SyncFsync, SyncQuorum} {
-		t.Run(mode, func(t *testing.T) {
-			seed := uint64(time.Now().UnixNano())
-			t.Logf("seed %d", seed)
+		seeds.Run(t, func(t *testing.T, seed uint64) {
+			t.Log("mode", mode)
 			rnd := rand.New(rand.NewPCG(seed, 1))
 			tp := &tape{base: map[string][]byte{}}
 			cfg := config(t.TempDir())

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/test/sim/disk"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -24,7 +25,7 @@ import (
 // doubles, delays and reorders, a clock for each that stops when it is paused,
 // crashes at every point between two steps, and images. A seed repeats it all:
 //
-//	VARVE_SEED=1234 VARVE_SEEDS=1 go test ./master/journal -run 'TestSimulation$'
+//	VARVE_SEED=1234 go test ./master/journal -run 'TestSimulation$'
 //
 // After every step it holds that
 //   - no term has two leaders,
@@ -485,24 +486,21 @@ func TestSimulationRepeats(t *testing.T) {
 	}
 }
 
-// TestSimulation runs seeds: VARVE_SEEDS of them, from VARVE_SEED on.
+// TestSimulation runs seeds: VARVE_SEEDS of them.
 func TestSimulation(t *testing.T) {
-	seeds, first := 12, uint64(time.Now().UnixNano())
+	count := 12
 	if n, err := strconv.Atoi(os.Getenv("VARVE_SEEDS")); err == nil {
-		seeds = n
-	}
-	if n, err := strconv.ParseUint(os.Getenv("VARVE_SEED"), 10, 64); err == nil {
-		first = n
+		count = n
 	}
 	defer func(r io.Reader) { cryptorand.Reader = r }(cryptorand.Reader)
 	elected, crashes, acked := 0, 0, 0
-	for i := range uint64(seeds) {
-		s := newSim(t, first+i)
+	for seed := range seeds.Of(t, count) {
+		s := newSim(t, seed)
 		for range 15_000 {
 			s.step()
 		}
 		s.finish()
 		elected, crashes, acked = elected+s.elected, crashes+s.crashes, acked+len(s.acked)
 	}
-	t.Logf("seeds %d..%d: %d elections, %d crashes, %d proposals acknowledged", first, first+uint64(seeds)-1, elected, crashes, acked)
+	t.Logf("%d elections, %d crashes, %d proposals acknowledged", elected, crashes, acked)
 }

@@ -5,10 +5,10 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/test/seeds"
 )
 
 // farm is servers 1, 2, ... on hosts, which carry out every order at once.
@@ -112,15 +112,8 @@ func (m *farm) execute(o Order) {
 // TestHostsProperty: in any cluster new chunks, and those that are repaired or lie anywhere, end on as many hosts as
 // can be had, and no more copies are made than that takes.
 func TestHostsProperty(t *testing.T) {
-	base := uint64(time.Now().UnixNano())
-	for i := range uint64(200) {
-		seed := i // the first ones are always the same
-		if i >= 100 {
-			seed += base
-		}
-		if !t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) { hostsProperty(t, seed) }) {
-			return
-		}
+	for seed := range seeds.Of(t, 200) {
+		hostsProperty(t, seed)
 	}
 }
 

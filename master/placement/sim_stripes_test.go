@@ -1,17 +1,16 @@
 package placement
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
 	"maps"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/test/seeds"
 )
 
 // This is the part of the simulation about stripes. It judges them by what is on the disks.
@@ -397,11 +396,8 @@ func (c *cluster) checkCodes() {
 }
 
 func TestStripeSimulation(t *testing.T) {
-	base := cmp.Or(*simFrom, uint64(time.Now().UnixNano()))
-	for i := range uint64(*simStripeSeeds) {
-		if !t.Run(fmt.Sprintf("seed-%d", base+i), func(t *testing.T) { simulateStripes(t, base+i) }) {
-			return
-		}
+	for seed := range seeds.Of(t, *simStripeSeeds) {
+		simulateStripes(t, seed)
 	}
 }
 

@@ -1,23 +1,21 @@
 package placement
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/test/seeds"
 )
 
 var simTrace = flag.Int("sim.trace", 40, "lines of a failed simulation to print")
 var simSeeds = flag.Int("sim.seeds", 300, "how many simulations to run")
-var simFrom = flag.Uint64("sim.from", 0, "the first seed; 0: by the clock")
 
 // held is one copy on a simulated chunkserver's disk. Its content is told by the
 // number of the last write that it took.
@@ -660,17 +658,12 @@ func (c *cluster) checkHosts(id chunk.ID, copies int) {
 }
 
 func TestSimulation(t *testing.T) {
-	base := cmp.Or(*simFrom, uint64(time.Now().UnixNano()))
 	rounds := *simSeeds
 	if testing.Short() {
 		rounds = 20
 	}
-	for i := range uint64(rounds) {
-		seed := base + i
-		ok := t.Run(fmt.Sprintf("seed-%d", seed), func(t *testing.T) { simulate(t, seed) })
-		if !ok {
-			return
-		}
+	for seed := range seeds.Of(t, rounds) {
+		simulate(t, seed)
 	}
 }
 

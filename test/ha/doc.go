@@ -4,7 +4,7 @@
 // one when VARVE_HA names its length, as 'make test-ha' does. Faults are in
 // nemesis.go, those of disks and changelogs in damage.go, lies in forge.go; the
 // load is in load.go, what must hold in check.go. VARVE_HA_ONLY picks faults by a
-// part of their name, VARVE_HA_SEED repeats the order of a long run.
+// part of their name, VARVE_SEED repeats the order of a long run.
 //
 // The load runs as a process of its own on the client's machine: it is this test
 // binary again, told what to do by loadVariable.

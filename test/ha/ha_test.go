@@ -321,12 +321,12 @@ func TestLong(t *testing.T) {
 	}
 	only := os.Getenv(lengthVariable + "_ONLY")
 	seed := uint64(time.Now().UnixNano())
-	if text := os.Getenv(lengthVariable + "_SEED"); text != "" {
+	if text := os.Getenv("VARVE_SEED"); text != "" && text != "fresh" {
 		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
 			t.Fatal(err)
 		}
 	}
-	t.Logf("the order of faults: %s_SEED=%d", lengthVariable, seed)
+	t.Logf("the order of faults: VARVE_SEED=%d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
 	a := start(t, here)
 	for end := time.Now().Add(length); time.Now().Before(end) && !t.Failed(); {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/test/rig"
+	"github.com/varvefs/varve/test/seeds"
 )
 
 // copiers are programs that copy $1 to $2 with all that a file can have.
@@ -30,9 +31,9 @@ var copiers = map[string]string{
 // TestCopies copies a tree that has one of everything, and compares what another mount sees with a local
 // copy: after a copy in peace, after one for which there was no master, so that nothing in it waits for one, after
 // one in which the master was killed, and after kill -9 of the mount.
-func TestCopies(t *testing.T) {
-	seed := rand.Uint64()
-	t.Log("seed", seed)
+func TestCopies(t *testing.T) { seeds.Run(t, testCopies) }
+
+func testCopies(t *testing.T, seed uint64) {
 	local := t.TempDir()
 	source := filepath.Join(local, "source")
 	plant(t, rand.New(rand.NewPCG(seed, 0)), source, 1)

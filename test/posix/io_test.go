@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/test/rig"
+	"github.com/varvefs/varve/test/seeds"
 )
 
 // TestIO is everything about bytes on one mount.
@@ -398,8 +399,16 @@ func testTruncateAndWrite(t *testing.T, dir string) {
 
 // testRandomModel compares random operations with the same ones in memory.
 func testRandomModel(t *testing.T, dir string) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seeds.Run(t, func(t *testing.T, seed uint64) {
+		own := filepath.Join(dir, fmt.Sprint(seed))
+		if err := os.Mkdir(own, 0o755); err != nil {
+			t.Fatal(err)
+		}
+		randomModel(t, own, seed)
+	})
+}
+
+func randomModel(t *testing.T, dir string, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 1))
 	const most = 300 << 10
 	name := filepath.Join(dir, "file")

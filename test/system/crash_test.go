@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/test/seeds"
 )
 
 const blockSize = 4096
@@ -216,7 +217,9 @@ func (k *known) verify(path string) error {
 // TestKillEverything kills every process at random moments and starts again:
 // what was fsynced or acknowledged by metadata is there, nothing is mixed or
 // resurrected. VARVE_ROUNDS sets the number of rounds.
-func TestKillEverything(t *testing.T) {
+func TestKillEverything(t *testing.T) { seeds.Run(t, testKillEverything) }
+
+func testKillEverything(t *testing.T, seed uint64) {
 	rounds := 4
 	if n, err := strconv.Atoi(os.Getenv("VARVE_ROUNDS")); err == nil {
 		rounds = n
@@ -224,8 +227,6 @@ func TestKillEverything(t *testing.T) {
 	if testing.Short() {
 		rounds = 1
 	}
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 3))
 	c := start(t)
 	var workers []*worker

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -77,7 +78,9 @@ func (p *prober) run(stop <-chan struct{}) error {
 // TestFailover kills the leading master, or makes it hand over, again and again
 // while files are written: no operation fails, and nothing that was acknowledged
 // is lost. VARVE_ROUNDS sets the number of rounds.
-func TestFailover(t *testing.T) {
+func TestFailover(t *testing.T) { seeds.Run(t, testFailover) }
+
+func testFailover(t *testing.T, seed uint64) {
 	rounds := 6
 	if n, err := strconv.Atoi(os.Getenv("VARVE_ROUNDS")); err == nil {
 		rounds = n
@@ -85,8 +88,6 @@ func TestFailover(t *testing.T) {
 	if testing.Short() {
 		rounds = 2
 	}
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
 	c := start(t, "--ha")
 	stop := make(chan struct{})
 	errs := make(chan error, 8)

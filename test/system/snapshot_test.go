@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/test/seeds"
 )
 
 // TestSnapshot makes copies as users do, and writes on both sides.
@@ -201,13 +202,13 @@ func (s *sharer) step() error {
 }
 
 // TestSnapshotStorm writes at random to files and their copies while masters and chunkservers are killed.
-func TestSnapshotStorm(t *testing.T) {
+func TestSnapshotStorm(t *testing.T) { seeds.Run(t, testSnapshotStorm) }
+
+func testSnapshotStorm(t *testing.T, seed uint64) {
 	steps := 400
 	if testing.Short() {
 		steps = 100
 	}
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
 	c := start(t)
 	s := &sharer{t: t, c: c, rng: rand.New(rand.NewPCG(seed, 0)), mounts: []string{c.mnt, c.second()}, files: map[string][]byte{}, trees: []string{"t0"}}
 	c.sh("mkdir -p $M/t0/d; touch $M/t0/a $M/t0/b $M/t0/d/c; truncate -s " + fmt.Sprint(chunk.Size-1000) + " $M/t0/d/big")

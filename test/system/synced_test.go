@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/varvefs/varve/test/seeds"
 )
 
 // journal is a file that is changed as databases do it: a block, its length or its time of writing at
@@ -148,7 +150,9 @@ func generationOf(path string, i int, data []byte) int {
 
 // TestKillSynced kills every process while files are synced after each change: size, time of writing and
 // bytes of each are those that were acknowledged last. VARVE_ROUNDS sets the number of rounds.
-func TestKillSynced(t *testing.T) {
+func TestKillSynced(t *testing.T) { seeds.Run(t, testKillSynced) }
+
+func testKillSynced(t *testing.T, seed uint64) {
 	rounds := 2
 	if n, err := strconv.Atoi(os.Getenv("VARVE_ROUNDS")); err == nil {
 		rounds = n
@@ -156,8 +160,6 @@ func TestKillSynced(t *testing.T) {
 	if testing.Short() {
 		rounds = 1
 	}
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 3))
 	c := start(t)
 	var files []*journal

@@ -10,18 +10,21 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/test/rig"
+	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/test/torment/model"
 )
 
 // TestMinute does for a minute, with seeds that nobody has chosen, what "make torment" does for hours.
-func TestMinute(t *testing.T) {
+func TestMinute(t *testing.T) { seeds.Run(t, testMinute) }
+
+func testMinute(t *testing.T, seed uint64) {
 	rig.NeedFuse(t)
 	program := filepath.Join(t.TempDir(), "varve")
 	build := exec.Command("go", "build", "-trimpath", "-tags", "giouring", "-ldflags=-checklinkname=0", "-o", program, "../../cmd/varve")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if err := run(t.Context(), options{length: time.Minute, files: 4, program: program}, t.Output()); err != nil {
+	if err := run(t.Context(), options{length: time.Minute, files: 4, program: program, seed: seed}, t.Output()); err != nil {
 		t.Error(err)
 	}
 }
@@ -39,7 +42,7 @@ func local(t *testing.T) string {
 
 // On a local file system there is nothing to find.
 func TestLocal(t *testing.T) {
-	if err := run(t.Context(), options{length: 3 * time.Second, files: 4, dirs: []string{local(t)}}, t.Output()); err != nil {
+	if err := run(t.Context(), options{length: 3 * time.Second, seed: 1, files: 4, dirs: []string{local(t)}}, t.Output()); err != nil {
 		t.Error(err)
 	}
 }

@@ -19,14 +19,14 @@ func TestMain(m *testing.M) {
 	runtime.KeepAlive(ballast)
 }
 
-// worlds are the kinds of runs, with the seconds that each gets in an ordinary test.
+// worlds are the kinds of runs, with the number of seeds that each gets in an ordinary test.
 var worlds = []struct {
-	name    string
-	seconds uint64
-	run     func(uint64, io.Writer) (Stats, error)
+	name  string
+	seeds int
+	run   func(uint64, io.Writer) (Stats, error)
 }{
-	{"keys", 8, Run}, {"credentials", 4, RunWithCredentials}, {"stripes", 12, RunWithStripes},
-	{"disasters", 4, RunWithDisasters},
+	{"keys", 100, Run}, {"credentials", 50, RunWithCredentials}, {"stripes", 50, RunWithStripes},
+	{"disasters", 30, RunWithDisasters},
 }
 
 // enoughRuns reach every path of erasure coding, also the rarest, which about one seed in 50 takes.
@@ -38,7 +38,7 @@ func TestSeeds(t *testing.T) {
 		t.Run(kind.name, func(t *testing.T) {
 			var sum Stats
 			runs := 0
-			seed.TryFor(t, 1, kind.seconds, func(seed uint64, trace io.Writer) error {
+			seed.Try(t, kind.seeds, func(seed uint64, trace io.Writer) error {
 				s, err := kind.run(seed, trace)
 				sum.add(&s)
 				runs++

@@ -1,0 +1,64 @@
+// Package seeds gives randomised tests their seeds, which are the same in every run. VARVE_SEED=N replays one, and
+// VARVE_SEED=fresh, which 'make soak' sets, draws new ones. Only tests call it; it has no state.
+package seeds
+
+import (
+	"fmt"
+	"iter"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"testing"
+)
+
+const variable = "VARVE_SEED"
+
+// Of yields the seeds 1 to n and then those that have once failed, until the test fails.
+func Of(t testing.TB, n int, failed ...uint64) iter.Seq[uint64] {
+	list, err := choose(os.Getenv(variable), n, failed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return func(yield func(uint64) bool) {
+		var seed uint64
+		passed := false
+		defer func() { // also after Fatal or a panic
+			if !passed && !t.Skipped() {
+				t.Logf("replay with %s=%d go test -run '^%s$'; once it is mended, add that seed to the test",
+					variable, seed, t.Name())
+			}
+		}()
+		for _, seed = range list {
+			if !yield(seed) || t.Failed() {
+				break
+			}
+		}
+		passed = !t.Failed()
+	}
+}
+
+// Run runs a test as a subtest for the seed 1, and for each that has once failed.
+func Run(t *testing.T, test func(t *testing.T, seed uint64), failed ...uint64) {
+	for seed := range Of(t, 1, failed...) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { test(t, seed) })
+	}
+}
+
+func choose(setting string, n int, failed []uint64) (list []uint64, err error) {
+	first := uint64(1)
+	switch setting {
+	case "":
+	case "fresh":
+		first, failed = 1<<32+uint64(rand.Uint32())<<16, nil
+	default:
+		if first, err = strconv.ParseUint(setting, 10, 64); err != nil {
+			return nil, fmt.Errorf("%s=%q: want a number, or fresh", variable, setting)
+		}
+		n, failed = 1, nil
+	}
+	for i := range uint64(n) {
+		list = append(list, first+i)
+	}
+	return slices.Concat(list, failed), nil
+}
