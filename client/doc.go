@@ -1,7 +1,7 @@
 // Package client is the library through which a host uses a Varve file system:
 // POSIX-like calls on inodes in front, the protocol of package wire behind.
-// Package fuse serves the kernel's requests with it, and keeps the kernel's caches coherent; other programs may use it
-// as well (docs/reference/library.md).
+// Package fuse serves the kernel's requests with it, and keeps the kernel's caches coherent; package fsys adds paths and
+// permissions for other programs (docs/reference/library.md).
 //
 // # What is kept here, and by what right
 //

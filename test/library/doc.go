@@ -1,2 +1,3 @@
-// Package library tests the example of docs/reference/library.md against a cluster of package rig.
+// Package library tests the Go library from outside, against a cluster of package rig: the program of
+// docs/reference/library.md in a module of its own, a program of the first releases, and package fsys beside a mount.
 package library

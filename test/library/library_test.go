@@ -14,7 +14,7 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m) }
 
-func TestExampleRuns(t *testing.T) {
+func TestCallsOnInodes(t *testing.T) {
 	cluster := rig.Start(t, rig.Options{Servers: 1})
 	keyFile := filepath.Join(t.TempDir(), "cluster.key")
 	if err := os.WriteFile(keyFile, []byte(hex.EncodeToString(cluster.Key())+"\n"), 0o600); err != nil {
@@ -35,7 +35,7 @@ func TestExampleRuns(t *testing.T) {
 }
 
 func TestPageShowsTheExample(t *testing.T) {
-	source, err := os.ReadFile("example_test.go")
+	source, err := os.ReadFile(program)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,8 +43,7 @@ func TestPageShowsTheExample(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	code := strings.TrimPrefix(string(source), "package library\n\n")
-	if !strings.Contains(string(page), "```go\n"+code+"```\n") {
-		t.Error("docs/reference/library.md does not show the code of example_test.go")
+	if !strings.Contains(string(page), "```go\n"+string(source)+"```\n") {
+		t.Error("docs/reference/library.md does not show the code of " + program)
 	}
 }
