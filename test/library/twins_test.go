@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -22,6 +21,7 @@ import (
 	"github.com/varvefs/varve/client/fsys"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/test/rig"
+	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -39,19 +39,13 @@ func TestSameAnswersAsAMount(t *testing.T) {
 	must(t, err)
 	defer plain.Close(t.Context())
 	clients := []*client.Client{plain, cluster.Client(t)} // the second answers before the master does
-	seeds := []uint64{2, 5, 6, 9, 10}
-	if seed, err := strconv.ParseUint(os.Getenv("VARVE_SEED"), 10, 64); err == nil {
-		seeds = []uint64{seed}
-	}
-	for _, seed := range seeds {
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			top, ours, theirs := fsys.New(clients[seed%2], users[0]), fmt.Sprint("fsys", seed), fmt.Sprint("mount", seed)
-			must(t, top.Mkdir(t.Context(), ours, 0o777), top.Mkdir(t.Context(), theirs, 0o777))
-			root, err := top.OpenRoot(t.Context(), ours)
-			must(t, err)
-			compare(t, seed, root, startThread(t, filepath.Join(mount, theirs)))
-		})
-	}
+	seeds.Run(t, func(t *testing.T, seed uint64) {
+		top, ours, theirs := fsys.New(clients[seed%2], users[0]), fmt.Sprint("fsys", seed), fmt.Sprint("mount", seed)
+		must(t, top.Mkdir(t.Context(), ours, 0o777), top.Mkdir(t.Context(), theirs, 0o777))
+		root, err := top.OpenRoot(t.Context(), ours)
+		must(t, err)
+		compare(t, seed, root, startThread(t, filepath.Join(mount, theirs)))
+	}, 2, 5, 6, 9, 10)
 }
 
 func compare(t *testing.T, seed uint64, root *fsys.Root, kernel thread) {
