@@ -1,4 +1,5 @@
 # make up      builds, and runs a cluster with a mount (Ctrl-C ends it)
+# make quick   runs the tests that need no root, no other process and no mount
 # make test    installs what the tests need and runs them all
 # make package makes packages to install
 SHELL   := /bin/bash
@@ -22,7 +23,7 @@ TIME    ?= 30s
 # How long test-ha torments the six-machine plan.
 HA      ?= 30m
 
-.PHONY: build package up needs test test-ha test-balance test-exports test-vm test-race torture torture-all torment drains stripes rekey twins limits sim scale scale-placement migration mutate fuzz lint bench bench-hdd clean
+.PHONY: build package up needs quick test soak test-ha test-balance test-exports test-vm test-race torture torture-all torment drains stripes rekey twins limits sim scale scale-placement migration mutate fuzz lint bench bench-hdd clean
 
 build:
 	$(GO) build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/varve
@@ -39,11 +40,24 @@ up: build
 needs:
 	@packaging/needs.sh
 
+# Pure packages, formats and simulations.
+QUICK   := $(PURE) ./elect ./client/caps ./client/meta ./client/writeback ./client/limits ./master/caps ./master/helm \
+           ./master/past ./master/reconcile ./master/internal/... ./internal/... ./test/sim/... ./test/seeds ./test/mutate
+quick:
+	$(GOTEST) -vet=off $(QUICK)
+
+# All tests with fresh seeds and then ten minutes of torment, in rounds, until one fails or MINUTES have passed.
+MINUTES ?= 60
+soak: needs build
+	set -e; while ((SECONDS < 60 * $(MINUTES))); do \
+	  VARVE_SEED=fresh $(GOTEST) -vet=off -count=1 -timeout 40m ./test/system ./...; $(MAKE) torment TORMENT=10m; \
+	done
+
 # test/system takes longest, and mostly waits: it begins first. No result is cached: the tests in test/ build the
 # binary, so Go cannot tell whether one still holds.
 test: needs build lint
 	$(GORACE) -vet=off -short $(PURE)
-	$(GOTEST) -vet=off -count=1 -timeout 20m ./test/system ./...
+	$(GOTEST) -vet=off -count=1 -timeout 40m ./test/system ./...
 
 test-race: needs build
 	$(GORACE) -timeout 25m ./...
