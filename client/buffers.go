@@ -59,11 +59,12 @@ type budget struct {
 	pressure chan struct{}   // one element: somebody wants memory
 	over     <-chan struct{} // closed with the client; may be nil
 
-	mu      sync.Mutex
-	limit   int64
-	used    int64
-	streams int64         // files that have a block or more
-	free    chan struct{} // closed when memory comes free while somebody waits
+	mu       sync.Mutex
+	limit    int64
+	used     int64
+	retained int64         // of used: durable, and not committed
+	streams  int64         // files that have a block or more
+	free     chan struct{} // closed when memory comes free while somebody waits
 }
 
 // share is what each stream may have when memory is short. mu is held.
@@ -81,6 +82,24 @@ func (b *budget) Share() int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.share()
+}
+
+// Retain implements writeback.Retention. It leaves streams the memory that they need.
+func (b *budget) Retain(held, more int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.retained+more > b.limit/8 || held+more > min(b.limit/16, b.share()/4) {
+		return false
+	}
+	b.retained += more
+	return true
+}
+
+// Release implements writeback.Retention.
+func (b *budget) Release(bytes int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.retained -= bytes
 }
 
 // admits says whether a file may take more. mu is held.

@@ -116,7 +116,7 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	c.budget.over, c.newFiles.changed = c.ctx.Done(), make(chan struct{}, 1)
 	c.writeback = writeback.Config{
 		Runs: c.budget, Patience: c.patience(), MaxDirty: int64(cfg.MaxDirty), Flying: int(most.Flying), FlyingBytes: most.FlyingBytes,
-		Shares: c.budget,
+		Shares: c.budget, Retention: c.budget,
 	}
 	c.activity = newActivity()
 	c.table, c.accounts = newTable(c, most.Inodes), newAccounts(c)

@@ -26,7 +26,7 @@ func TestLongOutage(t *testing.T) {
 	a := cl.connect(func(c *Config) { c.Masters, c.MaxDirty = []string{p.ln.Addr().String()}, time.Hour })
 	b := cl.connect(nil)
 	files := map[string]*File{}
-	for _, name := range []string{"untouched", "unlinked", "read", "changed", "waited for", "locked"} {
+	for _, name := range []string{"untouched", "unlinked", "read", "grown", "changed", "waited for", "locked"} {
 		f := create(t, a, name)
 		defer f.Close()
 		write(t, f, []byte("old"), 0)
@@ -37,6 +37,11 @@ func TestLongOutage(t *testing.T) {
 	for _, f := range files {
 		write(t, f, []byte(" new"), 3)
 	}
+	n := files["grown"].n // its new bytes are durable, and not committed
+	n.mu.Lock()
+	err := n.data.flushDurable(bg)
+	n.mu.Unlock()
+	noError(t, err)
 	p.part(true)
 
 	theirs := func(name string) *File {
@@ -44,17 +49,18 @@ func TestLongOutage(t *testing.T) {
 		t.Cleanup(func() { f.Close() })
 		return f
 	}
-	_, err := theirs("waited for").Lock(bg, wire.Lock{Owner: 1, Flock: true, Type: wire.LockWrite, Wait: true})
+	_, err = theirs("waited for").Lock(bg, wire.Lock{Owner: 1, Flock: true, Type: wire.LockWrite, Wait: true})
 	noError(t, err)
 	_, err = b.Lock(bg, wire.Lock{Ino: files["locked"].Ino(), Owner: 1, Flock: true, Type: wire.LockWrite})
 	read(t, theirs("read"), 0, 10)
+	read(t, theirs("grown"), 0, 10)
 	changed := theirs("changed")
 	write(t, changed, []byte(" two"), 3)
 	noError(t, err, changed.Sync(bg, false))
 	p.heal()
 
 	for name, want := range map[string]string{
-		"untouched": "old new", "unlinked": "old new", "read": "old new",
+		"untouched": "old new", "unlinked": "old new", "read": "old new", "grown": "old new",
 		"changed": "old two", "waited for": "old", "locked": "old",
 	} {
 		f := files[name]

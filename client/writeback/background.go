@@ -44,6 +44,7 @@ func (f *File) Look(now int64, v View) Need {
 	}
 	switch {
 	case !f.Pending() && !f.hardening:
+		f.stopRetaining() // a Commit has failed
 		return NeedNothing
 	case f.claim != free || f.hardening:
 		return NeedTime

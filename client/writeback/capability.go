@@ -67,7 +67,9 @@ func (f *File) Young() bool {
 func (f *File) Left() map[uint32]chunk.ID {
 	ids := make(map[uint32]chunk.ID, len(f.left))
 	for index, k := range f.left {
-		ids[index] = k.id
+		if !f.retainsAll(index) {
+			ids[index] = k.id
+		}
 	}
 	return ids
 }
@@ -119,6 +121,7 @@ func (f *File) unstrand(why string) {
 	if why != "" {
 		f.forfeit(why)
 	}
+	f.resendRetained()
 	f.resume() // the background leaves it alone while it is claimed
 	f.left, f.found = nil, nil
 }
@@ -134,5 +137,6 @@ func (f *File) forfeit(why string) {
 		}
 	}
 	f.forgetNews()
+	f.stopRetaining()
 	f.exposed, f.reach = false, 0
 }

@@ -200,6 +200,7 @@ func (w *Chunk) fail(err error) {
 	if w.veiling() {
 		w.loc.Valid = min(w.loc.Valid, w.told)
 	}
+	w.f.stopRetaining()
 	w.f.Fail(err)
 	w.f.out = append(w.f.out, Effect{Do: Lost, Chunk: w, Bytes: bytes, Err: err})
 	w.drop()

@@ -184,6 +184,7 @@ func (w *Chunk) takeStripe(now int64, loc *wire.ChunkLoc) {
 	if end := uint64(w.index)*chunk.Size + uint64(c.seal.Length); end > f.baseSize {
 		f.reach = max(f.reach, end)
 	}
+	f.stopRetaining()
 	w.loc.Stripe, w.told = w.keptStripe(loc), loc.Valid
 	c.sealed, c.reserved, f.wish = true, false, wish{}
 	c.frozen.cut(0, chunk.Size)

@@ -161,6 +161,9 @@ func (f *File) Told(m *wire.CommitFile, known uint64, mtime int64, local uint64)
 	}
 	f.knows(known, mtime)
 	f.exposed = f.exposed && f.untold()
+	if !f.stranded {
+		f.releaseCommitted()
+	}
 }
 
 // untold says whether the master takes bytes of the file for zeros that count, but for

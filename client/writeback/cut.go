@@ -62,6 +62,7 @@ func (f *File) WasCut(now int64, size, known uint64, mtime int64) {
 			w.wasCut(now, uint32(size-base))
 		}
 	}
+	f.stopRetaining()
 	f.exposed, f.reach, f.streams.owed = f.untold(), 0, 0
 }
 

@@ -24,5 +24,6 @@
 // truncation keep each other out (Claim).
 //
 // When the capability W is lost the leases go with it, and what is not told is stranded: it is written
-// after all if W comes back before anybody else has changed the file (LostW, RegainedW).
+// after all if W comes back before anybody else has changed the file (LostW, RegainedW). For that,
+// durable bytes that no Commit has covered are retained (retain.go).
 package writeback

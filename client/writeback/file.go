@@ -24,6 +24,8 @@ type Config struct {
 	Routes Routes // nil: large writes always go down a chain
 	Shares Shares // nil: a stream is held back up to a run when memory is short
 
+	Retention Retention // nil: durable bytes are not retained
+
 	StripeMin uint32 // length from which a chunk is coded; 0: stripe.MinLength
 }
 
@@ -91,6 +93,7 @@ type File struct {
 	baseTime int64
 	exposed  bool   // bytes are durable and no longer kept here that the master takes for zeros
 	reach    uint64 // end of those that lie behind baseSize; 0: there are none
+	retained retained
 	holes    holes
 	closed   int64 // time of the last Close
 
@@ -129,12 +132,18 @@ func (f *File) find(index uint32) (int, bool) {
 	return slices.BinarySearchFunc(f.chunks, index, func(w *Chunk, index uint32) int { return cmp.Compare(w.index, index) })
 }
 
-// NextChunk is the first index from this one on for which Chunk is not nil, or wire.NoChunk.
+// NextChunk is the first index from this one on of a chunk that is being written, or wire.NoChunk.
 func (f *File) NextChunk(from uint32) uint32 {
+	next := uint32(wire.NoChunk)
 	if i, _ := f.find(from); i < len(f.chunks) {
-		return f.chunks[i].index
+		next = f.chunks[i].index
 	}
-	return wire.NoChunk
+	for index := range f.retained.chunks {
+		if index >= from && len(f.endangered(index)) > 0 {
+			next = min(next, index)
+		}
+	}
+	return next
 }
 
 // forgetChunk may be called while somebody goes through the chunks.
@@ -214,16 +223,19 @@ func (f *File) Zero(now, off, n int64, exists func(index uint32) bool) {
 // Overlay copies what of a chunk's bytes is not yet in the chunkservers' hands for good to p, which
 // begins at off, and returns what it does not hold.
 func (f *File) Overlay(index, off uint32, p []byte) []Gap {
+	var gaps []Gap
 	if w := f.Chunk(index); w != nil {
-		return w.overlay(off, p)
+		gaps = w.overlay(off, p)
+	} else {
+		gaps = []Gap{{off, off + uint32(len(p))}}
 	}
-	return []Gap{{off, off + uint32(len(p))}}
+	return f.endangered(index).fill(gaps, off, p)
 }
 
 // Covers says whether any byte of off..end of a chunk is not yet durable.
 func (f *File) Covers(index, off, end uint32) bool {
 	w := f.Chunk(index)
-	return w != nil && w.covers(off, end)
+	return w != nil && w.covers(off, end) || f.endangered(index).covers(off, end)
 }
 
 // Strays says whether writes to a chunk are in flight that nobody waits for any more.
@@ -337,6 +349,7 @@ func (f *File) Discard() (done bool) {
 		}
 	}
 	f.forgetNews()
+	f.stopRetaining()
 	f.stranded, f.unlocked, f.left, f.holes = false, false, nil, holes{}
 	f.locations().Clear()
 	return len(f.chunks) == 0 && f.claim == free && !f.hardening

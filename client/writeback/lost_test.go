@@ -321,3 +321,22 @@ func TestNoteOfAForgottenChunk(t *testing.T) {
 		t.Error("its own note is taken for another mount's change")
 	}
 }
+
+// TestRetainedBytes: what is durable behind the committed size is read and sent again after W was lost, if it was little.
+func TestRetainedBytes(t *testing.T) {
+	for limit, kept := range map[FixedRetention]bool{1 << 20: true, 1: false} {
+		f, w := leased(100)
+		f.cfg.Retention = limit
+		f.Changed(1, true)
+		f.SyncLast(wire.Note{}, 0)
+		f.Flush()
+		sent := sendNext(t, w, &conn{}, &conn{})
+		w.Answered(1, sent.Extents[0], sent.Round, 1, nil)
+		w.Answered(1, sent.Extents[0], sent.Round, 2, nil)
+		f.LostW()
+		read := len(f.Overlay(0, 0, make([]byte, 100))) == 0
+		if regained := f.RegainedW(0, 0, len(f.Left()) == 0); regained != kept || read != kept || f.Durable(f.Stamp()) == kept {
+			t.Errorf("with a limit of %d: read %v, kept %v", limit, read, regained)
+		}
+	}
+}

@@ -47,6 +47,7 @@ func (s *sim) begin() {
 	s.m = master{s: s, chunks: make(map[uint32]*leasedChunk), w: true}
 	s.w, s.alive = true, true
 	s.f = New(&Config{Memory: &s.mem, Patience: 1 << 62, MaxDirty: 1e9, Runs: FixedRun(fullEnough)}, 1, 0, 0)
+	s.f.cfg.Retention = FixedRetention(2 * fullEnough)
 	if s.coded {
 		s.f.cfg.StripeMin = 4096
 		s.m.stripes = stripes{data: make(map[chunk.ID][spans]byte), parts: make(map[chunk.ID]*part)}

@@ -331,7 +331,7 @@ func (w *Chunk) prune() {
 			keep = append(keep, e)
 			continue
 		}
-		if end := uint64(w.index)*chunk.Size + uint64(e.end()); e.kind == written {
+		if end := uint64(w.index)*chunk.Size + uint64(e.end()); !w.retain(e) && e.kind == written {
 			f.exposed = f.exposed || e.end() > w.told
 			if end > f.baseSize {
 				f.reach = max(f.reach, end)

@@ -63,7 +63,7 @@ func (h *host) startMount(n int) *mount {
 	}
 	m.health = &health{m: m, leave: map[chunk.Server]seed.Nanos{}, faults: map[chunk.Server]wire.FaultKind{}}
 	m.cfg = writeback.Config{Memory: memory{}, Routes: m.health, Patience: math.MaxInt64, MaxDirty: int64(h.w.plan.age)}
-	m.cfg.StripeMin = h.w.plan.shortest
+	m.cfg.StripeMin, m.cfg.Retention = h.w.plan.shortest, writeback.FixedRetention(256<<10)
 	m.cfg.Runs = writeback.FixedRun(64 << 10)           // as short as the writes are here
 	if old := h.w.mounts; n < len(old) && !h.w.One(4) { // else the host has forgotten it
 		m.session, m.try = old[n].session, old[n].try
