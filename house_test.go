@@ -158,7 +158,7 @@ var (
 // largeTypes have more than maxMethods methods. Their numbers may only fall, and no type may be added.
 var largeTypes = map[string]int{
 	"master/state.State": 272,
-	"master.loop":        197,
+	"master.loop":        196,
 	"segment.Store":      178,
 }
 

@@ -185,6 +185,9 @@ func (c *Client) xattrEarly(n *node, req wire.Message) bool {
 	} else {
 		n.xattrs.remove(&n.attr, set.Name)
 	}
+	if set.Queued = c.wallTime(); !isSet {
+		req.(*wire.RemoveXattr).Queued = set.Queued
+	}
 	n.enqueue(req)
 	return true
 }

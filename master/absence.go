@@ -1,11 +1,10 @@
 package master
 
 import (
-	"slices"
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/internal/credentials"
+	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -23,6 +22,7 @@ const (
 // absence is what the loop keeps for a session about its own silence and that of others.
 type absence struct {
 	expiredAt int64              // when it last did, by the changelog; 0: never
+	inherited state.Outage       // from former leaders
 	yielded   map[inode.Ino]bool // files on which it has lost a lock while it was absent
 	overtaken map[inode.Ino]bool // see noteOvertaken
 	looked    time.Time          // see yieldToWaiters
@@ -30,6 +30,14 @@ type absence struct {
 
 // absent reports whether no change of keys or rules has to wait for the session any more.
 func (s *session) absent() bool { return s.state >= sessionAbsent }
+
+// absentFor is how long an absent session has been silent; 0 for any other.
+func (s *session) absentFor(l *loop) time.Duration {
+	if !s.absent() {
+		return 0
+	}
+	return l.now.Sub(s.seen)
+}
 
 // checkSilent takes an expired session further.
 func (s *session) checkSilent(l *loop, silent time.Duration) {
@@ -40,15 +48,6 @@ func (s *session) checkSilent(l *loop, silent time.Duration) {
 		l.closeSession(s, "silent", nil)
 	case long:
 		s.state, s.unreserved = sessionAbsent, 0
-	}
-}
-
-// inheritExpired spares a new leader the wait for sessions that had expired under an earlier one.
-func inheritExpired(l *loop) {
-	for _, s := range l.sortedSessions() {
-		if state.ExpiredAt(l.st, s.id) != 0 {
-			l.expire(s)
-		}
 	}
 }
 
@@ -71,18 +70,18 @@ func (s *session) logReturn(l *loop, q *request) bool {
 
 // expiryOp is an entry that changes nothing while a master does not know state.SessionExpiry.
 func (s *session) expiryOp(l *loop, expired bool) state.Op {
-	if l.mastersHave(wire.LongSessions) || state.ExpiredAt(l.st, s.id) != 0 {
+	if s.tracked(l) || l.mastersHave(wire.LongSessions) || state.ExpiredAt(l.st, s.id) != 0 {
 		return &state.SessionExpiry{ID: s.id, Expired: expired}
 	}
 	return &state.Commit{}
 }
 
 // yieldsLock decides for locks.Table.Yield. W goes with the lock: what was written under it must not reach the file
-// once the next holder may have read that.
-func yieldsLock(l *loop) func(uint64, inode.Ino) bool {
+// once the next holder may have read that. It says no until the changelog has the loss, for which w waits.
+func yieldsLock(l *loop, w *wait.Group) func(uint64, inode.Ino) bool {
 	return func(id uint64, ino inode.Ino) bool {
 		s := l.sessions[id]
-		if s == nil || s.state != sessionAbsent {
+		if s == nil || s.state != sessionAbsent || !s.logLoss(l, w, state.LostLock) {
 			return false
 		}
 		if s.yielded == nil {
@@ -100,7 +99,7 @@ func yieldsLock(l *loop) func(uint64, inode.Ino) bool {
 func (s *session) yieldToWaiters(l *loop) {
 	if l.now.Sub(s.looked) >= min(yieldEvery, l.cfg.SessionLease) {
 		s.looked = l.now
-		l.wakeLocks(l.locks.YieldToWaiters(s.id, yieldsLock(l)))
+		l.wakeLocks(l.locks.YieldToWaiters(s.id, yieldsLock(l, nil)))
 	}
 }
 
@@ -132,14 +131,11 @@ func (s *session) noteOvertaken(l *loop, claims []wire.Held) {
 	}
 }
 
-// makeRoomFor ends the oldest absent session of a credential that has as many sessions as it may.
-func makeRoomFor(l *loop, credential string) {
-	own := slices.DeleteFunc(l.sortedSessions(), func(s *session) bool {
-		return s.credential != credential || s.state >= sessionClosing
-	})
-	if i := slices.IndexFunc(own, (*session).absent); i >= 0 && len(own) >= credentials.MaxSessions {
-		l.closeSession(own[i], "silent, and its credential needs another session", nil)
-	}
+// isOvertaken reports whether another mount has changed an inode while the session was expired. A leader that has not
+// seen the mount return goes by the time alone.
+func (s *session) isOvertaken(l *loop, ino inode.Ino) bool {
+	changed := l.attr(ino).Ctime
+	return s.overtaken[ino] || s.inherited.Expired != 0 && s.inherited.Expired < changed && changed <= s.inherited.Returned
 }
 
 // checkOvertaken refuses an async metadata operation from before its session expired, if it would remove, move,
@@ -159,17 +155,21 @@ func (c *change) checkOvertaken() error {
 		made, meant = m.Time, m.Ino
 		found, _ = st.Lookup(m.NewParent, m.NewName)
 		moved, _ := st.Lookup(m.Parent, m.Name) // the request does not say which inode it means
-		changed = c.s.overtaken[moved] ||
-			c.s.overtaken[m.Parent] && c.loop.attr(moved).Ctime > made && c.loop.caps.Held(moved, c.s.id)&inode.W == 0
+		changed = c.s.isOvertaken(c.loop, moved) || c.s.isOvertaken(c.loop, m.Parent) &&
+			c.loop.attr(moved).Ctime > made && c.loop.caps.Held(moved, c.s.id)&inode.W == 0
 	case *wire.SetAttr:
 		made, meant, found = m.Time, m.Ino, m.Ino
+	case *wire.SetXattr:
+		made, meant, found = m.Queued, m.Ino, m.Ino
+	case *wire.RemoveXattr:
+		made, meant, found = m.Queued, m.Ino, m.Ino
 	}
 	if made == 0 || made > c.s.expiredAt {
 		return nil
 	}
 	a := c.loop.attr(found)
 	written := a.Kind == inode.File && min(a.Mtime, a.Ctime) > c.s.expiredAt
-	if changed || found != 0 && (found != meant || written || c.s.overtaken[found]) {
+	if changed || found != 0 && (found != meant || written || c.s.isOvertaken(c.loop, found)) {
 		return status.Errorf(status.Exists, "another mount has changed the file while this one was cut off")
 	}
 	return nil

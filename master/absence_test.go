@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -43,9 +44,7 @@ func TestGraceWithAnExpiredSession(t *testing.T) {
 	a := newMount(t, m)
 	a.fallSilent(m)
 	for _, back := range []bool{false, true} {
-		m.Close()
-		m = startMaster(t, cfg)
-		eventually(t, "it leads", m.loop.published.ready.Load)
+		m = nextLeader(t, m, cfg)
 		if waits := ofLoop(m, (*loop).inGrace); waits != back {
 			t.Errorf("the mount was back: %v; the leader waits: %v", back, waits)
 		}
@@ -57,7 +56,13 @@ func TestGraceWithAnExpiredSession(t *testing.T) {
 
 // Async operations from before an outage destroy nothing that another mount has made or written since.
 func TestOvertakenAsyncOperations(t *testing.T) {
-	m := startMaster(t, patientConfig(t))
+	t.Run("the link flaps", func(t *testing.T) { overtakenAsyncOperations(t, false) })
+	t.Run("the leader changes", func(t *testing.T) { overtakenAsyncOperations(t, true) })
+}
+
+func overtakenAsyncOperations(t *testing.T, failover bool) {
+	cfg := patientConfig(t)
+	m := startMaster(t, cfg)
 	a, b, root := newMount(t, m), newMount(t, m), inode.Root
 	inos := map[string]inode.Ino{}
 	for _, name := range []string{"tmp", "chmod", "written", "replaced", "untouched"} {
@@ -75,7 +80,11 @@ func TestOvertakenAsyncOperations(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.fallSilent(m) // the link flaps
+	if b.must(&wire.SessionClose{}, nil); failover {
+		m = nextLeader(t, m, cfg)
+	} else {
+		a.fallSilent(m)
+	}
 	if a, err = a.again(m); err != nil {
 		t.Fatal(err)
 	}
@@ -88,6 +97,109 @@ func TestOvertakenAsyncOperations(t *testing.T) {
 		a.fails(&wire.Remove{Parent: root, Name: name, Ino: inos[name], Early: early}, status.Exists)
 	}
 	a.fails(&wire.SetAttr{Ino: inos["written"], Valid: wire.SetMtime, Early: early}, status.Exists)
+	a.fails(&wire.SetXattr{Ino: inos["chmod"], Name: "user.a", Queued: early.Time}, status.Exists)
+	a.fails(&wire.RemoveXattr{Ino: inos["chmod"], Name: "user.a", Queued: early.Time}, status.Exists)
+	a.must(&wire.SetXattr{Ino: inos["chmod"], Name: "user.a"}, nil)
+	a.must(&wire.SetXattr{Ino: inos["untouched"], Name: "user.a", Queued: early.Time}, nil)
 	a.must(over("untouched"), nil)
 	a.must(&wire.Remove{Parent: root, Name: "written"}, nil) // a program waits for this one
+}
+
+func nextLeader(t *testing.T, m *Master, cfg Config) *Master {
+	t.Helper()
+	m.Close()
+	m = startMaster(t, cfg)
+	eventually(t, "it leads", m.loop.published.ready.Load)
+	return m
+}
+
+// A mount that is cut off across two failovers keeps W and its lock, unless any leader has given them away.
+func TestLapsedAcrossFailovers(t *testing.T) {
+	for _, c := range []struct {
+		other   string
+		term    int
+		w, lock bool
+	}{
+		{"rests", 0, true, true},
+		{"looks", 0, false, true}, {"looks", 1, false, true}, {"looks", 2, false, true},
+		{"locks", 0, false, false}, {"locks", 1, false, false}, {"locks", 2, false, false},
+		{"locks, and the answer to the return is lost", 1, false, false},
+	} {
+		cfg := patientConfig(t)
+		cfg.ServerWait = time.Millisecond
+		m, _ := cluster(t, cfg, 2)
+		a := newMount(t, m)
+		ino, _ := a.create("f")
+		lock := wire.Lock{Ino: ino, Owner: 1, Flock: true, Type: wire.LockWrite}
+		a.must(&lock, nil)
+		a.fallSilent(m)
+		onLoop(m, func(l *loop) { l.sessions[a.session.Session].state = sessionAbsent })
+		back := &wire.SessionOpen{
+			Session: a.session.Session, Lapsed: time.Hour, Held: []wire.Held{{Ino: ino, Rights: inode.R | inode.W}},
+			Locks: []wire.HeldLock{{Ino: ino, Owner: 1, Flock: true, Type: wire.LockWrite}},
+		}
+		for term := range 3 {
+			if term > 0 {
+				m = nextLeader(t, m, cfg)
+			}
+			if term != c.term {
+				continue
+			}
+			b := newMount(t, m)
+			switch c.other {
+			case "rests":
+			case "looks":
+				b.getattr(ino)
+			case "locks":
+				b.must(&lock, nil)
+			default:
+				b.must(&lock, nil)
+				dialMount(t, m).must(back, nil)
+			}
+			b.must(&wire.SessionClose{}, nil)
+		}
+		var got wire.SessionReply
+		dialMount(t, m).must(back, &got)
+		if w := got.Kept[0].Rights&inode.W != 0; w != c.w || got.LocksLost == c.lock {
+			t.Errorf("%+v: has W: %v, has lost its lock: %v", c, w, got.LocksLost)
+		}
+	}
+}
+
+// While chunkservers come and go, a repair does not take W from a mount that may be behind the same switch.
+func TestRepairSparesAMountThatMayBeCutOff(t *testing.T) {
+	m, _ := cluster(t, patientConfig(t), 2)
+	a := newMount(t, m)
+	ino, _ := a.create("f")
+	a.fallSilent(m)
+	for _, since := range []time.Duration{0, time.Hour} {
+		kept := ofLoop(m, func(l *loop) bool {
+			defer func(now time.Time) { l.now = now }(l.now)
+			l.now = l.chunks.Servers.Changed().Add(since)
+			chunkHost{host{l}}.RevokeWrite(ino)
+			return l.caps.Held(ino, a.session.Session)&inode.W != 0
+		})
+		if kept != (since == 0) {
+			t.Errorf("%v after a chunkserver came, it has W: %v", since, kept)
+		}
+	}
+}
+
+// An expiry that is logged with a lagging time would tell the next leader nothing, so the session ends instead.
+func TestExpiryDuringAPostponedStep(t *testing.T) {
+	m := startMaster(t, patientConfig(t))
+	a := newMount(t, m)
+	onLoop(m, func(l *loop) { l.log1(&state.SessionRoot{ID: a.session.Session}, nil) }) // as beside an old master
+	a.mkfile(inode.Root, "f")
+	closing := ofLoop(m, func(l *loop) bool {
+		s := l.sessions[a.session.Session]
+		l.skew = 5 * time.Minute
+		l.steps.Observe(l.reading())
+		l.steps.Postpone()
+		l.logExpiry(s)
+		return s.state >= sessionClosing
+	})
+	if !closing {
+		t.Error("the session lives on")
+	}
 }

@@ -23,7 +23,7 @@ func (h credentialHost) Mounts() (list []credentials.Mount) {
 	for _, s := range h.l.sortedSessions() {
 		if s.credential != "" && s.state < sessionClosing {
 			list = append(list, credentials.Mount{
-				Session: s.id, Credential: s.credential, Name: s.host + ":" + s.mount,
+				Session: s.id, Credential: s.credential, Name: s.host + ":" + s.mount, Absent: s.absentFor(h.l),
 				Key: s.key, Addr: hostOf(s.addr), Root: coveredRoot(h.l, s.root), Rule: s.rule, WritingOut: s.writingOut(),
 			})
 		}
@@ -140,7 +140,6 @@ func openConfined(l *loop, q *request, m *wire.SessionOpen, k *state.Credential,
 			Host: m.Host, Mount: m.Mount, Path: shortPath(l.st.PathOf(root)), ReadOnly: m.ReadOnly || k.Rule.ReadOnly,
 		}}
 		op.Key, _ = q.conn.Credential()
-		makeRoomFor(l, k.Name)
 		l.credentials.Open(k, hostOf(addr), op, done)
 	}
 }

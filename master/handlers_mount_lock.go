@@ -23,7 +23,19 @@ func (l *loop) lock(q *request, m *wire.Lock) {
 			Type: locks.Type(m.Type), Start: m.Start, End: m.End,
 		},
 	}
-	l.wakeLocks(l.locks.Yield(&r, yieldsLock(l)))
+	if m.Type != wire.LockFree {
+		w := l.waits.Group(func() {
+			if l.sessions[q.s.id] != q.s || q.s.conn != q.conn { // the term or the connection has ended
+				l.refuse(q, notLeading)
+				return
+			}
+			q.again()
+		})
+		logUnknownLocks(l, w)
+		if l.wakeLocks(l.locks.Yield(&r, yieldsLock(l, w))); w.Waiting() {
+			return
+		}
+	}
 	if m.Test {
 		l.reply(q, l.testLock(q.s, &r))
 		return
@@ -102,8 +114,13 @@ func (l *loop) takeUpLocks(s *session, m *wire.SessionOpen) (kept bool, unlocked
 			claims = append(claims, claim)
 		}
 	}
-	kept, woken := l.locks.Reclaim(s.id, claims, l.mayBeSeized(m.Lapsed))
+	kept, woken := l.locks.Reclaim(s.id, claims, s.mayHaveLost(l, m.Lapsed, state.LostLock))
 	l.wakeLocks(woken)
+	if !kept && s.gone() {
+		for _, h := range m.Locks {
+			l.seize(s, h.Ino, 0) // see yieldsLock
+		}
+	}
 	if !kept {
 		l.slog.Error("a mount has lost its locks: it came back after the grace period, and others may have held them",
 			"session", s.id, "host", s.host, "mount", s.mount, "locks", len(claims))

@@ -253,7 +253,7 @@ func (l *loop) lead() {
 		s.state = sessionReturning
 		l.locks.Expect(s.id)
 	}
-	l.grace = grace{returning: len(l.sessions), lastEntry: time.Unix(0, l.st.Time())}
+	l.grace = grace{returning: len(l.sessions), lastEntry: l.st.Time()}
 	l.caughtUp()
 	guardClock(l)
 	l.events = events.New(host{l}, l.st)

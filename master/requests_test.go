@@ -121,6 +121,7 @@ func TestReadOnlyMountChangesNothing(t *testing.T) {
 		onLoop(m, func(l *loop) { n = l.index })
 		return n
 	}
+	writer.mkfile(inode.Root, "g") // behind the entries that begin the session
 	before := index()
 	for _, req := range everyRequest(func(r *row) bool { return r.allow&(mounts|readOnly) == mounts }) {
 		if acquire, ok := req.(*wire.Acquire); ok {

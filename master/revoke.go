@@ -9,6 +9,7 @@ import (
 	"github.com/varvefs/varve/master/internal/conflict"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -123,6 +124,9 @@ func (l *loop) seize(s *session, ino inode.Ino, keep inode.Rights) {
 		s.open[ino] = struct{}{}
 	}
 	if had&^keep&inode.W != 0 {
+		if !s.gone() || l.attr(ino).Kind == inode.File { // an expired session inherits no directory
+			s.logLoss(l, nil, state.LostWrite)
+		}
 		l.chunks.Recovery.StartFile(s.id, ino, false)
 	}
 }

@@ -11,9 +11,9 @@ import (
 // A directory that is restored from the trash has a new number. The state gives it to the sessions and credentials
 // whose root it was, and their mounts learn it on a new connection. Until then they get status.Stale.
 
-// recordRoot has the changelog learn the root of a session, once all masters can keep it.
+// recordRoot has the changelog learn the root of a session, once all masters can keep it. That makes it tracked.
 func (s *session) recordRoot(l *loop) {
-	if s.root == inode.Root || s.rootLogged || !l.mastersHave(wire.LongSessions) {
+	if s.rootLogged || !l.mastersHave(wire.LongSessions) {
 		return
 	}
 	if s.rootLogged = true; state.RootOf(l.st, s.id) == 0 {

@@ -97,6 +97,8 @@ func (l *loop) newSession(info state.SessionInfo) *session {
 		seen: l.now, root: state.RootOf(l.st, info.ID),
 		pending: map[uint64]*change{}, open: map[inode.Ino]struct{}{},
 	}
+	s.inherited = state.OutageOf(l.st, s.id)
+	s.expiredAt = s.inherited.Expired
 	if info.Credential != "" {
 		s.credential, s.rule, s.root = info.Credential, ruleOf(l.st, info.Credential), info.Root
 		s.barUntil(l.moves.last)
@@ -127,7 +129,7 @@ func (l *loop) sessionOpen(q *request, m *wire.SessionOpen) {
 		s := l.newSession(info)
 		s.root = cmp.Or(s.root, root)
 		l.attach(s, q)
-		kept := l.confirm(s, m, false)
+		kept := l.confirm(s, m, false, false)
 		l.slog.Info("mount connected", "session", s.id, "host", s.host, "mount", s.mount, "path", s.path, "addr", s.addr,
 			"credential", s.credential)
 		l.reply(q, l.sessionReply(s, kept))
@@ -196,10 +198,13 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 		old.Close()
 	}
 	s.noteOvertaken(l, m.Held)
-	returning := s.state == sessionReturning
+	if m.Lapsed > 0 && !s.tracked(l) && l.mastersHave(wire.LongSessions) {
+		l.log1(&state.SessionExpiry{ID: s.id}, nil) // it is about to be tracked, and this answer may be lost
+	}
+	returning, late := s.state == sessionReturning, s.mayHaveLost(l, m.Lapsed, state.LostWrite)
 	locked, unlocked := l.takeUpLocks(s, m) // which may disconnect
 	l.attach(s, q)
-	kept := l.confirm(s, m, returning)
+	kept := l.confirm(s, m, returning, late)
 	l.slog.Info("mount is back", "session", s.id, "host", s.host, "mount", s.mount, "addr", s.addr, "held", len(m.Held), "kept", len(kept))
 	reply := l.sessionReply(s, kept)
 	reply.LocksLost, reply.Unlocked = !locked, unlocked
@@ -208,12 +213,11 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 	l.checkGrace()
 }
 
-// confirm makes s hold and have open just what it claims and may have.
-func (l *loop) confirm(s *session, m *wire.SessionOpen, returning bool) (kept []wire.Held) {
+// confirm makes s hold and have open just what it claims and may have. late: no capability.
+func (l *loop) confirm(s *session, m *wire.SessionOpen, returning, late bool) (kept []wire.Held) {
 	claims := m.Held
 	claimed := make(map[inode.Ino]inode.Rights, len(claims))
 	opened := make(map[inode.Ino]struct{})
-	late := l.mayBeSeized(m.Lapsed)
 	for _, h := range claims {
 		a, ok := l.st.Attr(h.Ino)
 		if !ok || !s.reaches(l, h.Ino) {
@@ -222,9 +226,12 @@ func (l *loop) confirm(s *session, m *wire.SessionOpen, returning bool) (kept []
 		h.Rights = s.claimable(l, h.Ino, h.Rights)
 		have := l.caps.Held(h.Ino, s.id)
 		switch {
-		case returning && late:
+		case late:
 			have = 0
 		case returning:
+			if h.Rights != 0 {
+				disinherit(l, h.Ino)
+			}
 			have = l.unclaimed(s, h.Ino)
 		}
 		if a.Nlink == 0 && !slices.Contains(l.st.Holds(h.Ino), s.id) {
@@ -266,13 +273,6 @@ func (l *loop) unclaimed(s *session, ino inode.Ino) inode.Rights {
 		return inode.R | inode.D
 	}
 	return caps.All
-}
-
-// mayBeSeized says whether the lease of a mount that comes back had run out while a former master was still at
-// work: that one may have given to others what the mount claims, and they may have changed it. Until when it was is
-// told by its last entry.
-func (l *loop) mayBeSeized(lapsed time.Duration) bool {
-	return lapsed > 0 && l.now.Add(-lapsed).Before(l.grace.lastEntry.Add(l.cfg.SessionLease/2))
 }
 
 // releaseStale gives up holds on orphans that the mount no longer has open.
@@ -445,9 +445,13 @@ func (l *loop) checkSessions() {
 }
 
 // logExpiry expires a silent session as soon as the changelog has an entry of this moment. By that entry the next
-// master knows that others may have got its capabilities (mayBeSeized).
+// master knows that others may have got its capabilities (mayHaveLost).
 func (l *loop) logExpiry(s *session) {
 	if s.expiring {
+		return
+	}
+	if now := l.wall(); !s.tracked(l) && l.steps.ForEntries(now) != now { // the entry would have too early a time
+		l.closeSession(s, "silent while a step of the clock cannot be logged", nil)
 		return
 	}
 	s.expiring = true
@@ -464,9 +468,7 @@ func (l *loop) logExpiry(s *session) {
 func (l *loop) expire(s *session) {
 	l.slog.Warn("mount has not been heard of; others may take its capabilities", "session", s.id, "host", s.host, "mount", s.mount)
 	if s.state == sessionReturning {
-		for _, c := range l.st.LeasesOf(s.id) {
-			l.chunks.Recovery.Start(c.ID) // what rights it had is not known
-		}
+		s.inheritWrites(l)
 	}
 	s.state, s.conn, s.expiredAt = sessionExpired, nil, cmp.Or(state.ExpiredAt(l.st, s.id), l.wall())
 	l.quota.EndSession(s.id)

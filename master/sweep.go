@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/locks"
+	"github.com/varvefs/varve/master/state"
 )
 
 // sweepStep is how many capabilities, or files with locks, one turn of the loop looks at.
@@ -115,6 +116,7 @@ func endLocks(l *loop, ino inode.Ino) (checked int) {
 		return s.confined() && !s.mayHoldLock(l, ino, uint8(k.Type))
 	})
 	for _, id := range losers {
+		l.sessions[id].logLoss(l, nil, state.LostLock)
 		disconnect(l, l.sessions[id])
 	}
 	l.wakeLocks(woken)

@@ -105,6 +105,8 @@ type SetXattr struct {
 	Value []byte
 	Flags uint32
 	Kill  bool // clear sgid (FUSE_SETXATTR_ACL_KILL_SGID)
+
+	Queued int64 // when it was made as an async operation, by the mount's clock; 0: a program waits for it
 }
 
 func (*SetXattr) Kind() Kind { return KindSetXattr }
@@ -115,6 +117,9 @@ func (m *SetXattr) Fields(c *codec.Codec) {
 	c.Bytes(&m.Value, maxXattr)
 	c.U32(&m.Flags)
 	c.Bool(&m.Kill)
+	if has(c, LongSessions) {
+		c.I64(&m.Queued)
+	}
 }
 
 // RemoveXattr removes one extended attribute. Reply: AttrReply.
@@ -122,6 +127,8 @@ type RemoveXattr struct {
 	Once
 	Ino  inode.Ino
 	Name string
+
+	Queued int64 // as in SetXattr
 }
 
 func (*RemoveXattr) Kind() Kind { return KindRemoveXattr }
@@ -129,6 +136,9 @@ func (m *RemoveXattr) Fields(c *codec.Codec) {
 	m.Once.fields(c)
 	codec.Uint(c, &m.Ino)
 	c.Str(&m.Name, maxName)
+	if has(c, LongSessions) {
+		c.I64(&m.Queued)
+	}
 }
 
 // ListXattr asks for the names of the extended attributes. Reply: BytesReply.

@@ -25,8 +25,7 @@ func (o *SessionClose) apply(s *State, _ *Entry, r *Result) {
 		return
 	}
 	s.unreserve(s.sessions[i])
-	s.mounts.expired.drop(o.ID)
-	s.mounts.roots.drop(o.ID)
+	s.mounts.closed(o.ID)
 	s.sessions = slices.Delete(s.sessions, i, i+1)
 	for _, slot := range s.orphanSlots() {
 		s.unhold(slot, o.ID, r)

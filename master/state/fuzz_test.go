@@ -26,7 +26,7 @@ func someOps() []Op {
 		&Commit{[]CommitFile{{1, 2, 3, []uint32{4}, []LeaseEnd{{5, 6, 7, true}}, true, inode.SetMode, 8, 9, 10, 11, 12}, {Ino: 9}}},
 		&LeaseDrop{1, 2}, &ReassignLease{1},
 		&SessionOpen{"host", "/mnt", "/", true},
-		&SessionClose{1}, &SessionExpiry{1, true}, &SessionRoot{1, 2},
+		&SessionClose{1}, &SessionExpiry{1, true}, &SessionRoot{1, 2}, &SessionLoss{1, LostLock},
 		&ReleaseHold{[]inode.Ino{1, 2}},
 		&ServerSeen{1, "addr", "labels"},
 		&ServerForget{1},

@@ -13,6 +13,7 @@ import (
 const (
 	OpSessionExpiry OpCode = 244
 	OpSessionRoot   OpCode = 245
+	OpSessionLoss   OpCode = 246
 )
 
 // tableMounts begins the names of mountTables. An image has only those that are not empty.
@@ -20,8 +21,10 @@ const tableMounts = "mounts."
 
 // mountTables let a mount outlast an outage, and the removal of its root.
 type mountTables struct {
-	expired pairs[uint64, int64]     // session -> since when
-	roots   pairs[uint64, inode.Ino] // session -> its root
+	expired  pairs[uint64, int64]     // session -> when it last did
+	returned pairs[uint64, int64]     // session -> when its mount last came back from that
+	lost     pairs[uint64, Losses]    // expired session -> what it has lost since
+	roots    pairs[uint64, inode.Ino] // session -> its root
 	// watched has roots of sessions and credentials. One that was removed leads to the directory that stands for it in
 	// the trash, the others to 0.
 	watched pairs[inode.Ino, inode.Ino]
@@ -30,7 +33,15 @@ type mountTables struct {
 func (t *mountTables) tables() []named {
 	return []named{
 		{tableMounts + "expired", &t.expired}, {tableMounts + "roots", &t.roots}, {tableMounts + "watched", &t.watched},
+		{tableMounts + "returned", &t.returned}, {tableMounts + "lost", &t.lost},
 	}
+}
+
+func (t *mountTables) closed(session uint64) {
+	t.expired.drop(session)
+	t.returned.drop(session)
+	t.lost.drop(session)
+	t.roots.drop(session)
 }
 
 // SessionExpiry notes that the lease of a session has run out, or that its mount is back. An expired session uses no
@@ -57,13 +68,67 @@ func (o *SessionExpiry) apply(s *State, e *Entry, r *Result) {
 		r.Code = status.Stale
 	case o.Expired:
 		s.mounts.expired.put(o.ID, e.Time)
+		s.mounts.lost.put(o.ID, s.mounts.lost.get(o.ID)|LostLease)
 	default:
-		s.mounts.expired.drop(o.ID)
+		s.mounts.returned.put(o.ID, e.Time)
+		s.mounts.lost.drop(o.ID)
 	}
 }
 
 // ExpiredAt is when a session has expired, in nanoseconds since 1970; 0: it has not, or its mount is back.
-func ExpiredAt(s *State, session uint64) int64 { return s.mounts.expired.get(session) }
+func ExpiredAt(s *State, session uint64) int64 {
+	if o := OutageOf(s, session); o.Lost&LostLease != 0 {
+		return o.Expired
+	}
+	return 0
+}
+
+// Outage is the last expiry of a session. Times are nanoseconds since 1970; 0: never.
+type Outage struct {
+	Expired  int64
+	Returned int64  // from this expiry, or from the one before
+	Lost     Losses // since then
+}
+
+// OutageOf returns the last expiry of a session.
+func OutageOf(s *State, session uint64) Outage {
+	return Outage{s.mounts.expired.get(session), s.mounts.returned.get(session), s.mounts.lost.get(session)}
+}
+
+// Losses is what a session may have lost without its mount's knowledge.
+type Losses uint64
+
+// These bits are on disk.
+const (
+	LostLease Losses = 1 << iota // it has expired
+	LostWrite                    // the capability W on some file
+	LostLock                     // some advisory lock
+)
+
+// SessionLoss tells later leaders which claims of a session they must not believe.
+type SessionLoss struct {
+	ID   uint64
+	Lost Losses
+}
+
+// Code is OpSessionLoss.
+func (*SessionLoss) Code() OpCode { return OpSessionLoss }
+
+// Fields encodes and decodes.
+func (o *SessionLoss) Fields(c *codec.Codec) {
+	c.U64(&o.ID)
+	codec.Uint(c, &o.Lost)
+}
+
+func (o *SessionLoss) String() string { return fmt.Sprintf("SESLOSS(%d,%d)", o.ID, o.Lost) }
+
+func (o *SessionLoss) apply(s *State, _ *Entry, r *Result) {
+	if s.session(o.ID) == nil {
+		r.Code = status.Stale
+		return
+	}
+	s.mounts.lost.put(o.ID, s.mounts.lost.get(o.ID)|o.Lost)
+}
 
 // SessionRoot records the root of a session. From then on it follows that directory through the trash, and so does the
 // root of its credential.

@@ -13,6 +13,7 @@ func TestMountTables(t *testing.T) {
 	for want, op := range map[string]Op{
 		"f400 010000000000000001":               &SessionExpiry{id, true},
 		"f500 01000000000000000700000000000000": &SessionRoot{id, 7},
+		"f600 01000000000000000400000000000000": &SessionLoss{id, LostLock},
 	} {
 		e := &Entry{Time: 5e18, Op: op}
 		s.Apply(e)
@@ -24,11 +25,12 @@ func TestMountTables(t *testing.T) {
 	if got := hex.EncodeToString(s.mounts.roots.save(nil, 0, 1)); got != "01000000000000000700000000000000" {
 		t.Errorf("in the image: %s", got)
 	}
-	if _, again := sections(t, s); ExpiredAt(again, id) != 5e18 || RootOf(again, id) != 7 {
+	if _, again := sections(t, s); OutageOf(again, id) != (Outage{5e18, 0, 5}) || RootOf(again, id) != 7 {
 		t.Errorf("from an image: %+v", again.mounts)
 	}
 	must(t, s, 0, &SessionClose{id})
-	if names, _ := sections(t, s); slices.Contains(names, "mounts.expired") || slices.Contains(names, "mounts.roots") {
+	if names, _ := sections(t, s); slices.Contains(names, "mounts.expired") || slices.Contains(names, "mounts.lost") ||
+		slices.Contains(names, "mounts.roots") {
 		t.Errorf("without sessions: %v", names)
 	}
 }

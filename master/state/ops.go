@@ -50,6 +50,7 @@ var ops = [...]func() Op{
 	OpMaintain:      emptyOp[Maintain],
 	OpSessionExpiry: emptyOp[SessionExpiry],
 	OpSessionRoot:   emptyOp[SessionRoot],
+	OpSessionLoss:   emptyOp[SessionLoss],
 
 	OpReserveParts: emptyOp[ReserveParts],
 	OpDropParts:    emptyOp[DropParts],

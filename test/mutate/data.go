@@ -71,7 +71,7 @@ var dataMutations = []aimed{
 	{mutation{"data-stale-after-revocation", "a mount keeps what it knew by R", "client/recall.go",
 		"			w.n.dropR()\n", ""}, [][]string{{"./client", "-run", "TestAttributes|TestTwoClients"}}},
 	{mutation{"data-claims-what-is-gone", "a new master gives back what its predecessor may have given to others", "master/sessions.go",
-		"case returning && late:", "case returning && late && false:"}, slices.Concat(restarts, data)},
+		"case late:", "case late && false:"}, slices.Concat(restarts, data)},
 	{mutation{"data-same-version-again", "a master gives copies a version that those of its predecessor may have", "master/reconcile/reconcile.go",
 		"return chunk.Version(1+epoch%strides) * stride", "return 0"}, choice},
 	{mutation{"data-late-writes", "old writes may still come to a chunkserver that was silent", "client/writeback/recovery.go",

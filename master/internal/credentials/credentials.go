@@ -58,6 +58,8 @@ type Mount struct {
 	Root       inode.Ino      // 0: it has none yet
 	Rule       *auth.Rule     // under which it is served
 	WritingOut bool           // Host.WriteOut holds for its present connection
+
+	Absent time.Duration // how long it has been silent, once its session may make room for another
 }
 
 func (m *Mount) seen() bool { return m.Key != auth.PublicKey{} }
@@ -149,11 +151,10 @@ func (m *Manager) objection(k *state.Credential, who *Mount) string {
 	return ""
 }
 
-// Open logs a session for a mount that Admit has let in, unless its credential has too many. Sessions that have been
-// silent for longer than their lease count, too.
+// Open logs a session for a mount that Admit has let in, unless its credential has too many. An absent one makes room.
 func (m *Manager) Open(k *state.Credential, addr netip.Addr, op *state.ConfinedOpen, done func(state.Result, error)) {
 	holder := holderOf(k)
-	if m.sessionsOf(holder) >= MaxSessions {
+	if m.sessionsOf(holder) >= MaxSessions && m.endAbsent(holder, 0) == "" {
 		why := fmt.Sprintf("has %d sessions already", MaxSessions)
 		if k.Export == nil {
 			done(state.Result{}, m.Refuse(k.Name, addr, status.Access, why))
@@ -198,6 +199,21 @@ func (m *Manager) sessionsOf(h holder) int {
 		}
 	}
 	return n
+}
+
+// endAbsent ends the session of a holder that has been absent longest, if for more than least. It returns the name of
+// its credential, or "".
+func (m *Manager) endAbsent(h holder, least time.Duration) string {
+	longest, table := Mount{Absent: least}, m.table()
+	for _, who := range m.host.Mounts() {
+		if k := table.Named(who.Credential); k != nil && holderOf(k) == h && who.Absent > longest.Absent {
+			longest = who
+		}
+	}
+	if longest.Credential != "" {
+		m.host.End(longest.Session, "silent, and a new mount needs its place")
+	}
+	return longest.Credential
 }
 
 func (m *Manager) mountsOf(name string) (list []Mount) {

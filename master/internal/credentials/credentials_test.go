@@ -348,6 +348,8 @@ func TestSessionLimit(t *testing.T) {
 	f.expect(errs[MaxSessions], status.Access)
 	f.mounts = f.mounts[1:]
 	f.expect(f.mount(key(1), here, "/a"), nil)
+	f.session(5).Absent, f.session(6).Absent = time.Minute, time.Hour
+	f.expect(f.mount(key(1), here, "/a"), nil, "end 6: silent, and a new mount needs its place")
 }
 
 func TestRefusalsAreBounded(t *testing.T) {

@@ -71,6 +71,10 @@ func (m *Manager) Enrol(a *Applicant, root inode.Ino, done func(error)) {
 		case status.LockedOut:
 			err = m.refuseApplicant(a, status.Access, "no export admits the mount any more", "they have just changed")
 		case status.NoSpace:
+			if name := m.endAbsent(holder{addr: a.Origin.Addr}, keepUnused); name != "" {
+				m.host.Log(&state.ForgetEnrolled{Names: []string{name}}, func(state.Result, error) { m.Enrol(a, root, done) })
+				return
+			}
 			err = m.refuseApplicant(a, status.Access, "there are too many mounts without a key", fmt.Sprintf(
 				"%d from one address and %d in all, with those of the last %v; use a credential",
 				state.MaxEnrolledPerHost, state.MaxEnrolled, keepUnused))

@@ -129,3 +129,17 @@ func TestEnrolledKeysAreBounded(t *testing.T) {
 	}
 	f.expect(f.enrol(key(4), here, 0), nil)
 }
+
+// A dead mount gives its place to a new one of its address, once the tokens of its key have expired.
+func TestAbsentMountMakesRoom(t *testing.T) {
+	f := newFixture(t)
+	f.load(t, "* /a rw")
+	f.mountAs(t, key(2), here)
+	for i := range state.MaxEnrolledPerHost - 1 {
+		f.expect(f.enrol(auth.PublicKey{3, byte(i), byte(i >> 8)}, here, 0), nil)
+	}
+	f.session(2).Absent = keepUnused
+	f.expect(f.enrol(key(4), here, 0), status.Access)
+	f.session(2).Absent++
+	f.expect(f.enrol(key(4), here, 0), nil, "end 2: silent, and a new mount needs its place")
+}

@@ -1,0 +1,88 @@
+package master
+
+import (
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/state"
+)
+
+// Capabilities and locks are not in the changelog, but the fact that a session has lost any is. So a new leader can
+// believe a mount that was cut off across the failover.
+
+// tracked reports whether the changelog has each expiry and loss of the session. It does once all masters can keep them.
+func (s *session) tracked(l *loop) bool { return state.RootOf(l.st, s.id) != 0 }
+
+// logLoss makes w wait until the changelog has a loss. w may be nil: whatever others change is logged behind it.
+func (s *session) logLoss(l *loop, w *wait.Group, what state.Losses) (logged bool) {
+	if !s.tracked(l) || s.state >= sessionClosing || state.OutageOf(l.st, s.id).Lost&what != 0 {
+		return true
+	}
+	done := w.Add()
+	l.log1(&state.SessionLoss{ID: s.id, Lost: what}, func(state.Result, error) {
+		if done != nil {
+			done()
+		}
+	})
+	return false
+}
+
+// logUnknownLocks makes w wait until the changelog says that this leader grants locks without knowing those of the
+// sessions that have missed the grace period.
+func logUnknownLocks(l *loop, w *wait.Group) {
+	if l.grace.locksLogged {
+		return
+	}
+	for _, s := range l.sortedSessions() {
+		if l.locks.Expects(s.id) {
+			s.logLoss(l, w, state.LostLock)
+		}
+	}
+	l.grace.locksLogged = !w.Waiting()
+}
+
+// mayHaveLost reports whether a former leader may have given to others what a mount claims whose lease has run out.
+func (s *session) mayHaveLost(l *loop, lapsed time.Duration, what state.Losses) bool {
+	if lapsed <= 0 || s.peer != nil {
+		return false
+	}
+	until := l.grace.lastEntry
+	if s.tracked(l) {
+		until = s.inherited.Returned // the mount may not have heard what it had lost by then
+	}
+	ended := l.steps.ForEntries(l.wall()) - int64(lapsed)
+	return s.inherited.Lost&what != 0 || until != 0 && ended < until+int64(l.cfg.SessionLease/2)
+}
+
+// inheritExpired spares a new leader the wait for sessions that had expired under an earlier one.
+func inheritExpired(l *loop) {
+	for _, s := range l.sortedSessions() {
+		if state.ExpiredAt(l.st, s.id) != 0 {
+			l.expire(s)
+		}
+	}
+}
+
+// inheritWrites gives a session that has missed the grace period W on the files in which it has leases. So these are
+// recovered, and cut to the committed size, only when others need them.
+func (s *session) inheritWrites(l *loop) {
+	intact := s.tracked(l) && s.inherited.Lost&state.LostWrite == 0
+	for _, c := range l.st.LeasesOf(s.id) {
+		if intact && l.caps.Others(c.Ino, s.id) == 0 && s.reaches(l, c.Ino) && s.claimable(l, c.Ino, inode.W) != 0 {
+			l.caps.Add(c.Ino, s.id, inode.R|inode.W)
+			continue
+		}
+		s.logLoss(l, nil, state.LostWrite)
+		l.chunks.Recovery.Start(c.ID)
+	}
+}
+
+// disinherit undoes inheritWrites for a file that another mount claims: a lease may outlast W.
+func disinherit(l *loop, ino inode.Ino) {
+	for _, h := range l.caps.Holders(nil, ino, 0, inode.W) {
+		if s := l.sessions[h.Session]; s.gone() && s.peer == nil {
+			l.seize(s, ino, 0)
+		}
+	}
+}
