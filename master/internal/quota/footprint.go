@@ -17,7 +17,8 @@ const (
 )
 
 // A mount without wire.Footprints may have acknowledged any link, and any value of up to oldAsyncXattr bytes. These
-// count, but are never refused: after "ln f g; rm f" the file would have no name.
+// count, but no room is reserved: after "ln f g; rm f" the file could lose its names. Only a confined mount, which could
+// choose its version, meets the limits of one inode and the hard stop.
 const oldAsyncXattr = 8 << 10
 
 // Mount is who asks for a link or an extended attribute.
@@ -28,9 +29,6 @@ type Mount struct {
 
 // ReserveXattr reserves room for an extended attribute. One that does not grow needs none.
 func (m *Manager) ReserveXattr(c pipeline.Pending, by Mount, req *wire.SetXattr) error {
-	if !by.Features.Has(wire.Footprints) && len(req.Value) <= oldAsyncXattr {
-		return nil
-	}
 	before := state.FootprintOf(m.st, req.Ino)
 	after := before
 	old, has := m.st.Xattr(req.Ino, req.Name)
@@ -48,6 +46,8 @@ func (m *Manager) ReserveXattr(c pipeline.Pending, by Mount, req *wire.SetXattr)
 			maxXattrs, maxXattrBytes>>10)
 	case after.XattrBytes < inode.XattrBytesPerInode: // which may be an async operation
 		return nil
+	case !by.Features.Has(wire.Footprints) && len(req.Value) <= oldAsyncXattr:
+		return m.stopOld(by, req.Ino)
 	}
 	return m.reserveFootprint(c, req.Ino, before, after)
 }
@@ -57,12 +57,22 @@ func (m *Manager) reserveName(c pipeline.Pending, by Mount, ino inode.Ino) error
 	before := state.FootprintOf(m.st, ino)
 	after := before
 	switch after.Links++; {
-	case after.Links < inode.LinksPerInode, !by.Features.Has(wire.Footprints): // which may be an async operation
+	case after.Links < inode.LinksPerInode: // which may be an async operation
 		return nil
 	case by.Confined && after.Links > maxLinks:
 		return status.Errorf(status.TooManyLinks, "a file has at most %d hard links", maxLinks)
+	case !by.Features.Has(wire.Footprints):
+		return m.stopOld(by, ino)
 	}
 	return m.reserveFootprint(c, ino, before, after)
+}
+
+// stopOld is the hard stop for what a mount without wire.Footprints may have acknowledged.
+func (m *Manager) stopOld(by Mount, ino inode.Ino) error {
+	if !by.Confined {
+		return nil
+	}
+	return m.stop(m.quotasOfInode(new(m.attr(ino))), inode.UsedInodes)
 }
 
 // reserveFootprint reserves the extra inodes that a change adds. Concurrent changes and restored links can add one

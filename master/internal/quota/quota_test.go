@@ -2,6 +2,7 @@ package quota
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -281,5 +282,22 @@ func TestChangesAreEvents(t *testing.T) {
 	}
 	if !slices.Equal(f.Events, want) {
 		t.Errorf("%+v", f.Events)
+	}
+}
+
+// A tenant does not get around its quota by an old version of the mount.
+func TestOldConfinedMountMeetsTheHardStop(t *testing.T) {
+	f := newFixture(t)
+	f.Apply(&state.SetQuota{
+		Of: state.QuotaOf{Kind: state.DirQuota, ID: uint64(f.d)}, Limits: state.HardLimit(inode.UsedInodes),
+		Hard: inode.Usage{inode.UsedInodes: 3},
+	})
+	ino := f.Apply(&state.Make{Parent: f.d, Name: "f", What: inode.File}).Ino
+	for i, want := range []error{nil, nil, nil, status.QuotaExceeded} {
+		req := &wire.SetXattr{Ino: ino, Name: fmt.Sprint("user.", i), Value: make([]byte, oldAsyncXattr)}
+		if err := f.m.ReserveXattr(nil, Mount{Confined: true}, req); !errors.Is(err, want) {
+			t.Fatalf("attribute %d: %v, want %v", i, err, want)
+		}
+		f.Apply(&state.SetXattr{Ino: ino, Name: req.Name, Value: req.Value})
 	}
 }
