@@ -179,31 +179,34 @@ func (tp *tape) durableEntries(t *testing.T, k int) int {
 
 func TestPowerCut(t *testing.T) {
 	for _, mode := range []string{SyncFsync, SyncQuorum} {
-		seeds.Run(t, func(t *testing.T, seed uint64) {
-			t.Log("mode", mode)
-			rnd := rand.New(rand.NewPCG(seed, 1))
-			tp := &tape{base: map[string][]byte{}}
-			cfg := config(t.TempDir())
-			cfg.SyncMode, cfg.SyncDelay = mode, time.Millisecond
-			l, err := openHooked(cfg, tp.open)
-			if err != nil {
-				t.Fatal(err)
-			}
-			collect(t, l, caughtUp(l))
-			for i := 0; i < 60; {
-				n := 1 + rnd.IntN(6)
-				fill(t, l, i, n)
-				i += n
-			}
-			mustClose(t, l)
-			rounds := len(tp.notes)
-			for k := 0; k <= rounds; k++ {
-				if testing.Short() && k%5 != 0 {
-					continue
-				}
-				cut(t, tp, k, mode, rnd)
-			}
+		t.Run(mode, func(t *testing.T) {
+			seeds.Run(t, func(t *testing.T, seed uint64) { powerCuts(t, mode, seed) })
 		})
+	}
+}
+
+func powerCuts(t *testing.T, mode string, seed uint64) {
+	rnd := rand.New(rand.NewPCG(seed, 1))
+	tp := &tape{base: map[string][]byte{}}
+	cfg := config(t.TempDir())
+	cfg.SyncMode, cfg.SyncDelay = mode, time.Millisecond
+	l, err := openHooked(cfg, tp.open)
+	if err != nil {
+		t.Fatal(err)
+	}
+	collect(t, l, caughtUp(l))
+	for i := 0; i < 60; {
+		n := 1 + rnd.IntN(6)
+		fill(t, l, i, n)
+		i += n
+	}
+	mustClose(t, l)
+	rounds := len(tp.notes)
+	for k := 0; k <= rounds; k++ {
+		if testing.Short() && k%5 != 0 {
+			continue
+		}
+		cut(t, tp, k, mode, rnd)
 	}
 }
 

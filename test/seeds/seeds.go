@@ -38,10 +38,16 @@ func Of(t testing.TB, n int, failed ...uint64) iter.Seq[uint64] {
 	}
 }
 
-// Run runs a test as a subtest for the seed 1, and for each that has once failed.
+// Run runs a test with the seed 1, and as a subtest with each that has once failed.
 func Run(t *testing.T, test func(t *testing.T, seed uint64), failed ...uint64) {
-	for seed := range Of(t, 1, failed...) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { test(t, seed) })
+	run := func(t *testing.T, seed uint64) {
+		t.Logf("%s=%d", variable, seed)
+		test(t, seed)
+	}
+	list := slices.Collect(Of(t, 1, failed...))
+	run(t, list[0]) // no subtest, so that it can be parallel to other tests
+	for _, seed := range list[1:] {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { run(t, seed) })
 	}
 }
 
