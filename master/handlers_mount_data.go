@@ -131,6 +131,11 @@ func (l *loop) layout(q *request, m *wire.Layout) {
 	locs := l.chunks.Replicas.Locate(mount, m.Ino, m.First, count)
 	readable := len(locs) == 0
 	for i := range locs {
+		if locs[i].Gone && !locs[i].Bare && len(locs[i].Replicas) == 0 && !q.polled { // the reader may give up at once
+			q.polled = true
+			l.chunks.Leases.AwaitReports(waitingRequest{l, q})
+			return
+		}
 		readable = readable || chunks.PartlyReadable(&locs[i])
 	}
 	if !readable && l.chunks.Servers.Await(waitingRequest{l, q}) {

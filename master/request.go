@@ -25,6 +25,8 @@ type request struct {
 	inodes []inode.Ino
 	// paced: it has had its turn under a limit of the rate.
 	paced bool
+	// polled: the chunkservers were asked for news of copies.
+	polled bool
 	// patience is when to give up waiting for chunkservers; zero: it has not waited.
 	patience time.Time
 	// again serves the request from the start, when what it waited for has come.

@@ -598,3 +598,26 @@ func TestCopiesMadeAfterARestart(t *testing.T) {
 		}
 	})
 }
+
+// A chunk is not called gone because its copies, made under an earlier leader's lease, have yet to be reported.
+func TestLayoutAwaitsNewCopiesAfterARestart(t *testing.T) {
+	cfg := patientConfig(t)
+	m, servers := cluster(t, cfg, 2)
+	a := newMount(t, m)
+	ino, loc := a.create("f")
+	m = nextLeader(t, m, cfg)
+	for _, s := range servers {
+		s.register(m)
+	}
+	a, err := a.again(m, wire.Held{Ino: ino, Rights: inode.R | inode.W})
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(servers, loc, "new")
+	ended := []wire.LeaseEnd{{Chunk: loc.Chunk, Version: loc.Version, Written: true}}
+	a.must(&wire.Commit{Files: []wire.CommitFile{{Ino: ino, Size: 3, Mtime: 1, Ended: ended}}}, nil)
+	var got wire.LayoutReply
+	if a.must(&wire.Layout{Ino: ino, Count: 1}, &got); got.Chunks[0].Gone {
+		t.Errorf("%+v", got.Chunks[0])
+	}
+}

@@ -294,6 +294,10 @@ func (l *Leases) Ended(ended []state.LeaseEnd) {
 	}
 }
 
+// AwaitReports makes w wait until the chunkservers have reported their new copies. Only so does a leader learn of those
+// that were made under a lease of an earlier one.
+func (l *Leases) AwaitReports(w Waiter) { l.orders.poll(w.Retry) }
+
 // ObsoleteNotes answers a chunkserver that asks which notes it may drop, or which copies it may finalize: only those
 // of an open lease count.
 func (l *Leases) ObsoleteNotes(c Conn, m *wire.OldNotes) (*wire.OldNotesReply, error) {
