@@ -73,7 +73,7 @@ var rooms = map[string][]string{
 		"internal/keyfile",
 	},
 	"client/writeback": {"chunk", "inode", "status", "wire", "internal/layout", "internal/stripe"},
-	"client/fsys":      {"inode", "status", "wire", "client", "internal/access"},
+	"client/fsys":      {"inode", "status", "wire", "client", "client/internal/noasync", "internal/access"},
 	"client/lru":       {},
 	"client/limits":    {},
 	"client/servers":   {"chunk", "status", "wire", "link", "internal/health"},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/varvefs/varve/client/internal/noasync"
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
@@ -41,8 +42,10 @@ func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (
 	if err := n.tellUnnamed(ctx, p); err != nil {
 		return Node{}, err
 	}
-	if out, ok := c.linkEarly(a, p, n, name); ok {
-		return out, nil
+	if !noasync.Wanted(ctx) {
+		if out, ok := c.linkEarly(a, p, n, name); ok {
+			return out, nil
+		}
 	}
 	err = c.early.ask(ctx, a)
 	if errors.Is(err, status.Stale) {

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 
+	"github.com/varvefs/varve/client/internal/noasync"
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
@@ -71,7 +72,7 @@ func (c *Client) RenameBy(ctx context.Context, parent inode.Ino, name string, ne
 		r.req.Ino, r.req.Open = r.v.n.ino, r.v.open
 	}
 	alike := c.countAlike(ctx, p, q)
-	if alike && r.makeEarly() {
+	if alike && !noasync.Wanted(ctx) && r.makeEarly() {
 		return nil
 	}
 	defer r.v.parted()

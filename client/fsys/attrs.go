@@ -69,6 +69,13 @@ func (c *call) chown(n *access.Inode, uid, gid int) error {
 
 // Chtimes sets the times of access and modification; the zero Time leaves either as it is.
 func (r *Root) Chtimes(ctx context.Context, name string, atime, mtime time.Time) error {
+	return r.on(ctx, "chtimes", name, always, chtimes(atime, mtime))
+}
+
+// Chtimes is [Root.Chtimes] for an open file.
+func (f *File) Chtimes(atime, mtime time.Time) error { return f.on("chtimes", chtimes(atime, mtime)) }
+
+func chtimes(atime, mtime time.Time) func(*call, *access.Inode) error {
 	var s wire.SetAttr
 	epoch := time.Unix(0, 0) // Sub saturates where UnixNano would overflow
 	if !atime.IsZero() {
@@ -77,12 +84,12 @@ func (r *Root) Chtimes(ctx context.Context, name string, atime, mtime time.Time)
 	if !mtime.IsZero() {
 		s.Valid, s.Mtime = s.Valid|inode.SetMtime, int64(mtime.Sub(epoch))
 	}
-	return r.on(ctx, "chtimes", name, always, func(c *call, n *access.Inode) error {
+	return func(c *call, n *access.Inode) error {
 		if err := c.maySet(n, &s); err != nil || s.Valid == 0 {
 			return err
 		}
 		return c.set(n, s)
-	})
+	}
 }
 
 func (c *call) maySet(n *access.Inode, s *wire.SetAttr) error {
@@ -90,6 +97,9 @@ func (c *call) maySet(n *access.Inode, s *wire.SetAttr) error {
 }
 
 func (c *call) set(n *access.Inode, s wire.SetAttr) error {
+	if err := c.ctx.Err(); err != nil {
+		return err
+	}
 	return finish(c.ctx, func(ctx context.Context) error {
 		_, err := c.client.SetAttr(ctx, n.Ino, s)
 		return err

@@ -25,10 +25,8 @@ func (r *Root) ReadDir(ctx context.Context, name string) (entries []fs.DirEntry,
 }
 
 func (c *call) list(dir *access.Inode, name string) ([]fs.DirEntry, error) {
-	if dir.Kind != inode.Dir {
-		return nil, syscall.ENOTDIR
-	}
-	f := c.newFile(c.ctx, name, os.O_RDONLY)
+	f := c.newFile(c.ctx, name, os.O_RDONLY|syscall.O_DIRECTORY)
+	defer f.interrupt()
 	if err := f.open(c, dir); err != nil {
 		return nil, err
 	}
@@ -50,7 +48,7 @@ func (f *File) readDir(n int) (entries []fs.DirEntry, err error) {
 		return nil, syscall.ENOTDIR
 	}
 	inside := f.root.begin(f.ctx).in(f.ino)
-	err = f.dir.Read(f.ctx, f.cookie, func(e client.DirEntry) bool {
+	err = f.dir.Read(f.closing, f.cookie, func(e client.DirEntry) bool {
 		if n > 0 && len(entries) == n {
 			return false
 		}

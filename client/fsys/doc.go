@@ -4,7 +4,7 @@
 // # Paths
 //
 // A path is relative to its [Root]. Symbolic links are followed, at most 40 in one path. A path or link that is
-// absolute, or leads above the Root, fails with [ErrEscapes].
+// absolute, or leads above the Root, fails with [ErrEscapes]. No path leads into the trash.
 //
 // # Permissions
 //
@@ -12,12 +12,15 @@
 // credential maps the user, he counts as the mapped one. The program chooses its users freely: only its credential
 // confines the program itself. The umask of the process is not applied.
 //
+// Calls are checked first and made then, as if each user had a mount of his own. So a user who removes or replaces his
+// file in a sticky directory can hit that of another user, if it has taken the same name in between.
+//
 // # Errors
 //
 // Errors are of type [*fs.PathError], or [*os.LinkError] for calls with two names. [errors.Is] finds the
 // [syscall.Errno] that a mount would give, and thereby [fs.ErrNotExist] and its like. It also finds [status.LockedOut]
 // and [client.ErrLockLost]. Calls wait while servers are away; when their context ends they fail with its error, and a
-// change may or may not have been made.
+// change may have been made, or may still be made.
 //
 // # Concurrency
 //

@@ -3,6 +3,7 @@ package fsys
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"io/fs"
 	"math/rand/v2"
@@ -14,6 +15,7 @@ import (
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/access"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -30,7 +32,7 @@ type File struct {
 
 	lockOwner uint64
 	locked    atomic.Bool     // it has asked for a lock
-	closing   context.Context // ends when Close begins
+	closing   context.Context // ends with ctx, or when Close begins
 	interrupt context.CancelFunc
 
 	life   sync.RWMutex // shared by all calls but Close
@@ -47,7 +49,7 @@ const piece = 1 << 20
 
 func (r *Root) newFile(ctx context.Context, name string, flag int) *File {
 	f := &File{root: r, ctx: ctx, name: name, flag: flag, lockOwner: rand.Uint64()}
-	f.closing, f.interrupt = context.WithCancel(context.Background())
+	f.closing, f.interrupt = context.WithCancel(ctx)
 	return f
 }
 
@@ -63,6 +65,9 @@ func (f *File) use(op string, do func() error) error {
 		err = fs.ErrClosed
 	} else if err == nil {
 		err = do()
+	}
+	if errors.Is(err, status.Interrupted) && f.closing.Err() != nil {
+		err = cmp.Or(f.ctx.Err(), fs.ErrClosed)
 	}
 	return pathError(f.ctx, op, f.name, err)
 }
@@ -92,6 +97,9 @@ func (f *File) withInode(do func(*call, *access.Inode) error) error {
 
 // finish is the function of that name for a use of the client's file, which stays open until do has ended.
 func (f *File) finish(do func(context.Context) error) error {
+	if err := f.ctx.Err(); err != nil {
+		return err
+	}
 	f.busy.Add(1)
 	return finish(f.ctx, func(ctx context.Context) error {
 		defer f.busy.Done()
@@ -133,7 +141,7 @@ func (f *File) read(p []byte, off int64) (done int, err error) {
 	}
 	for done < len(p) {
 		next := p[done:min(done+piece, len(p))]
-		n, err := f.file.ReadAt(f.ctx, next, off+int64(done))
+		n, err := f.file.ReadAt(f.closing, next, off+int64(done))
 		if err != nil {
 			return done, err
 		}
@@ -175,7 +183,7 @@ func (f *File) write(p []byte, off *int64) (done int, err error) {
 		Append: f.flag&os.O_APPEND != 0, Kill: !f.root.begin(f.ctx).who.Capable(access.CapFsetid), Where: off,
 	}
 	for done < len(p) {
-		n, err := f.file.WriteAt(f.ctx, p[done:min(done+piece, len(p))], *off, how)
+		n, err := f.file.WriteAt(f.closing, p[done:min(done+piece, len(p))], *off, how)
 		if err != nil {
 			return done, err
 		}
@@ -259,7 +267,7 @@ func (f *File) sync(ctx context.Context) error { return f.file.Sync(ctx, false) 
 
 // Close sends what was written to the chunkservers, reports a write that has failed, and frees the lock. Only Sync makes
 // data durable; a client with [client.Config.Intents] does not wait here for a few bytes. If the context has ended,
-// Close returns its error and does its work in the background.
+// Close does its work in the background, and fails if the File was writable or locked.
 func (f *File) Close() error {
 	f.interrupt()
 	f.life.Lock()
@@ -270,6 +278,8 @@ func (f *File) Close() error {
 		err = fs.ErrClosed
 	case f.dir != nil:
 		err = f.dir.Close()
+	case !f.writable() && !f.locked.Load():
+		_ = finish(f.ctx, f.release) // nothing can be lost
 	default:
 		err = cmp.Or(f.ctx.Err(), finish(f.ctx, f.release))
 	}
@@ -278,6 +288,7 @@ func (f *File) Close() error {
 }
 
 func (f *File) release(ctx context.Context) (err error) {
+	ctx = context.WithoutCancel(ctx)
 	f.busy.Wait()
 	if f.writable() {
 		err = f.file.Flush(ctx)

@@ -210,6 +210,7 @@ func testFile(t *testing.T, s site) {
 	}
 	must(t, w.Truncate(2), errOf(w.WriteAt([]byte("ab"), 0)), errOf(w.Seek(-1, io.SeekEnd)), writing("cd")(w))
 	holds(t, s.other, "f", "acd")
+	fails(t, syscall.ENOTDIR, errOf(s.root.OpenFile(ctx, "f", syscall.O_DIRECTORY|syscall.O_CLOEXEC, 0)))
 	fails(t, syscall.EBADF, errOf(w.Read(got)), errOf(r.Write(got)))
 	fails(t, syscall.EINVAL, r.Truncate(0), errOf(r.ReadAt(got, -1)), errOf(r.Seek(-1, io.SeekStart)))
 	fails(t, syscall.EPERM, w.Chown(0, 0))
@@ -240,8 +241,14 @@ func testReplace(t *testing.T, s site) {
 		r.ReplaceFile(ctx, "his", 0o644, func(*fsys.File) error { return r.As(bob).WriteFile(ctx, "his", nil, 0o666) }))
 	must(t, r.Symlink(ctx, "f", "link"), r.ReplaceFile(ctx, "link", 0o644, writing("new")), r.Mkdir(ctx, "d", 0o755))
 	fails(t, syscall.EISDIR, r.ReplaceFile(ctx, "d", 0o644, nil), r.ReplaceFile(ctx, "e/", 0o644, nil))
-	info, err := r.Stat(ctx, "f")
-	must(t, err)
+	then := time.Unix(7, 0)
+	must(t, r.ReplaceFile(ctx, "f", 0o644, func(f *fsys.File) error {
+		return errors.Join(writing("old")(f), f.Chtimes(then, then))
+	}))
+	info, err := s.other.Stat(ctx, "f")
+	if err != nil || !info.ModTime().Equal(then) {
+		t.Fatal(info, err)
+	}
 	must(t, s.cluster.Client(t).SetExtra(ctx, info.Sys().(*inode.Attr).Ino, inode.Immutable, 0))
 	fails(t, syscall.EPERM, r.ReplaceFile(ctx, "f", 0o644, writing("new")), r.WriteFile(ctx, "f", nil, 0))
 	holds(t, s.other, "f", "old")
@@ -329,10 +336,17 @@ func testOutage(t *testing.T, s site) {
 	must(t, err)
 	must(t, writing("a")(f), f.Sync(), s.root.Mkdir(ctx, "d", 0o755),
 		s.root.WriteFile(ctx, "d/f", nil, 0o644), s.root.ReplaceFile(ctx, "d/f", 0o644, writing("new")))
+	remote := connect(t, client.Config{Masters: s.cluster.Masters(), Key: s.cluster.Key(), NoShort: true})
+	waiting, err1 := fsys.New(remote, ann).Open(ctx, s.name+"/d/f")
+	idle, err2 := s.other.Open(ctx, "d/f")
+	must(t, err1, err2)
 	s.cluster.KillServer(0)
+	time.AfterFunc(20*time.Millisecond, func() { _ = waiting.Close() })
+	fails(t, fs.ErrClosed, errOf(io.ReadAll(waiting)))
 	must(t, errOf(f.WriteAt([]byte("b"), 0)))
 	time.AfterFunc(20*time.Millisecond, end) // mostly while Sync waits
 	fails(t, context.Canceled, f.Sync(), f.Close())
+	must(t, idle.Close())
 	s.cluster.KillMaster()
 	s.cluster.StartMaster()
 	s.cluster.StartServer(0)

@@ -3,7 +3,6 @@ package fsys
 import (
 	"cmp"
 	"context"
-	"io/fs"
 	"math"
 	"os"
 	"syscall"
@@ -31,17 +30,12 @@ func (f *File) Flock(ctx context.Context, how int) error {
 		}
 		waiting, stop := context.WithCancel(ctx)
 		defer stop()
-		defer context.AfterFunc(f.ctx, stop)()
 		defer context.AfterFunc(f.closing, stop)()
 		f.locked.Store(true) // a request that is given up may be granted all the same
-		switch err := f.lock(waiting, kind, how&syscall.LOCK_NB == 0 && kind != wire.LockFree); {
-		case err == nil:
-			return nil
-		case f.closing.Err() != nil:
-			return fs.ErrClosed
-		default:
+		if err := f.lock(waiting, kind, how&syscall.LOCK_NB == 0 && kind != wire.LockFree); err != nil {
 			return cmp.Or(ctx.Err(), err)
 		}
+		return nil
 	})
 }
 

@@ -25,15 +25,15 @@ func (r *Root) Create(ctx context.Context, name string) (*File, error) {
 }
 
 const openFlags = syscall.O_ACCMODE | os.O_APPEND | os.O_CREATE | os.O_EXCL | os.O_SYNC | os.O_TRUNC |
-	syscall.O_NOFOLLOW
+	syscall.O_NOFOLLOW | syscall.O_DIRECTORY | syscall.O_CLOEXEC | syscall.O_NONBLOCK
 
-// OpenFile opens a file with the flags of [os.OpenFile], or O_NOFOLLOW. A new file gets perm, which must have no bits
-// but 0o777. Devices, pipes and sockets fail with ENXIO. The File works until ctx ends.
+// OpenFile opens a file with the flags of [os.OpenFile], O_NOFOLLOW and O_DIRECTORY. A new file gets perm, which must
+// have no bits but 0o777. Devices, pipes and sockets fail with ENXIO. The File works until ctx ends.
 func (r *Root) OpenFile(ctx context.Context, name string, flag int, perm fs.FileMode) (*File, error) {
-	if flag&^openFlags != 0 || flag&syscall.O_ACCMODE == syscall.O_ACCMODE {
+	creates := flag&os.O_CREATE != 0
+	if flag&^openFlags != 0 || creates && flag&syscall.O_DIRECTORY != 0 || flag&syscall.O_ACCMODE == syscall.O_ACCMODE {
 		return nil, pathError(ctx, "open", name, syscall.EINVAL)
 	}
-	creates := flag&os.O_CREATE != 0
 	exclusive := creates && flag&os.O_EXCL != 0
 	last := always
 	if creates {
@@ -62,6 +62,7 @@ func (r *Root) OpenFile(ctx context.Context, name string, flag int, perm fs.File
 		return f.open(c, p.node)
 	})
 	if err != nil {
+		f.interrupt()
 		return nil, err
 	}
 	return f, nil
@@ -84,6 +85,8 @@ func (f *File) open(c *call, n *access.Inode) error {
 	}
 	f.ino, f.file = n.Ino, nil
 	switch {
+	case n.Kind != inode.Dir && f.flag&syscall.O_DIRECTORY != 0:
+		return syscall.ENOTDIR
 	case n.Kind == inode.Symlink:
 		return syscall.ELOOP
 	case n.Kind == inode.Dir && (writes || f.flag&os.O_CREATE != 0):

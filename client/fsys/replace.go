@@ -8,7 +8,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/client/internal/noasync"
 	"github.com/varvefs/varve/inode"
 )
 
@@ -21,25 +21,20 @@ import (
 func (r *Root) ReplaceFile(ctx context.Context, name string, perm fs.FileMode, write func(*File) error) error {
 	const op = "replace"
 	f := r.newFile(ctx, name, os.O_RDWR)
-	var dir *client.Dir
+	defer f.interrupt()
+	var dir inode.Ino
 	var base string
 	err := r.at(ctx, op, name, never, func(c *call, p *place) error {
 		m, err := c.creation(&place{dirs: p.dirs}, inode.File, perm)
 		if err := cmp.Or(err, c.mayReplace(p)); err != nil {
 			return err
 		}
-		if dir, err = c.client.OpenDir(ctx, m.Parent); err != nil {
-			return err
-		}
-		if base, err = p.name, f.create(m); err != nil {
-			_ = dir.Close()
-		}
-		return err
+		dir, base = m.Parent, p.name
+		return f.create(m)
 	})
 	if err != nil {
 		return err
 	}
-	defer dir.Close()
 	defer f.Close() // Sync reports what this could
 	if err := write(f); err != nil {
 		return err
@@ -47,9 +42,8 @@ func (r *Root) ReplaceFile(ctx context.Context, name string, perm fs.FileMode, w
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	if err = r.retry(ctx, func(c *call) error { return c.in(dir.Ino()).publish(f.ino, base) }); err == nil {
-		err = dir.Sync(ctx)
-	}
+	// Dir.Sync would not do: it cannot tell whose change was lost.
+	err = r.retry(noasync.With(ctx), func(c *call) error { return c.in(dir).publish(f.ino, base) })
 	return pathError(ctx, op, name, err)
 }
 
@@ -79,13 +73,17 @@ func (c *call) publish(file inode.Ino, name string) error {
 	}
 	temporary, by := ".varve-replace-"+rand.Text(), c.remover()
 	return finish(c.ctx, func(ctx context.Context) error {
-		if _, err := c.client.Link(ctx, file, c.dir, temporary); err != nil {
+		lasting := context.WithoutCancel(ctx) // the temporary name must not stay
+		if _, err := c.client.Link(lasting, file, c.dir, temporary); err != nil {
 			return err
 		}
-		err := c.client.RenameBy(ctx, c.dir, temporary, c.dir, name, 0, by)
+		err := ctx.Err() // a caller who has given up may have written a newer file since
+		if err == nil {
+			err = c.client.RenameBy(ctx, c.dir, temporary, c.dir, name, 0, by)
+		}
 		if err != nil {
 			by.Cause = inode.Temporary
-			_ = c.client.RemoveBy(ctx, c.dir, temporary, false, by)
+			_ = c.client.RemoveBy(lasting, c.dir, temporary, false, by)
 		}
 		return err
 	})

@@ -118,12 +118,12 @@ func (c *call) writable() error {
 	return nil
 }
 
-// finish runs do to its end even if the context ends, but waits for it no longer than the context lasts.
+// finish runs do to its end, but waits for it no longer than the context lasts.
 // It is for steps that must not stay half done, and for calls of the client that write back: those outlast their
 // context while chunkservers are away.
 func finish(ctx context.Context, do func(context.Context) error) error {
 	done := make(chan error, 1)
-	go func() { done <- do(context.WithoutCancel(ctx)) }()
+	go func() { done <- do(ctx) }()
 	select {
 	case err := <-done:
 		return err

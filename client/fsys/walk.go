@@ -88,7 +88,7 @@ func (c *call) walk(path string, last following) (*place, error) {
 		return nil, err
 	}
 	top, err := c.inode(c.dir)
-	if gone(err) {
+	if gone(err) || err == nil && top.Flags&inode.Trashed != 0 {
 		return nil, syscall.ENOENT
 	} else if err != nil {
 		return nil, err
@@ -139,6 +139,9 @@ func (c *call) step(p *place) (err error) {
 		return nil
 	}
 	n, err := c.client.Lookup(c.ctx, p.dir().Ino, p.name)
+	if err == nil && p.name == inode.TrashName && n.Attr.Flags&inode.Trashed != 0 {
+		return syscall.ENOENT // a server would hand out removed files
+	}
 	if err == nil {
 		p.node, err = c.withACL(&n.Attr)
 	} else if gone(err) {

@@ -171,6 +171,12 @@ func TestBesideAMount(t *testing.T) {
 	must(t, root.Remove(ctx, "d/e/earlier"), root.RemoveAll(ctx, "d"))
 	_, err = os.ReadDir(mount) // the master has the removals now
 	must(t, err)
+	for _, name := range []string{".trash", ".trash/d"} {
+		_, shown := os.Stat(filepath.Join(mount, name))
+		if _, err := root.Stat(ctx, name); shown != nil || !os.IsNotExist(err) {
+			t.Errorf("%s: %v; in the mount: %v", name, err, shown)
+		}
+	}
 	tool, err := admin.OpenPath(ctx, mount)
 	must(t, err)
 	defer tool.Close()
