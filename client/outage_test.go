@@ -46,7 +46,7 @@ func TestLongOutage(t *testing.T) {
 
 	theirs := func(name string) *File {
 		f := open(t, b, name)
-		t.Cleanup(func() { f.Close() })
+		t.Cleanup(func() { _ = f.Close() })
 		return f
 	}
 	_, err = theirs("waited for").Lock(bg, wire.Lock{Owner: 1, Flock: true, Type: wire.LockWrite, Wait: true})
@@ -124,7 +124,7 @@ func TestRootIsRestored(t *testing.T) {
 		if noError(t, err); !bytes.Equal(read(t, g, 0, 200), data) {
 			t.Errorf("%s: what it has written is not there", name)
 		}
-		g.Close()
+		_ = g.Close()
 	}
 	trash, err = tenant.Lookup(bg, tenant.Root(), inode.TrashName)
 	noError(t, err)

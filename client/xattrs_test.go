@@ -24,6 +24,6 @@ func TestAcknowledgedXattrsAreStored(t *testing.T) {
 		if _, err := other.GetXattr(bg, f.Ino(), fmt.Sprint("user.", fit-1)); err != nil {
 			t.Error(err)
 		}
-		f.Close()
+		_ = f.Close()
 	}
 }

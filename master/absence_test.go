@@ -107,7 +107,7 @@ func overtakenAsyncOperations(t *testing.T, failover bool) {
 
 func nextLeader(t *testing.T, m *Master, cfg Config) *Master {
 	t.Helper()
-	m.Close()
+	_ = m.Close()
 	m = startMaster(t, cfg)
 	eventually(t, "it leads", m.loop.published.ready.Load)
 	return m

@@ -75,7 +75,7 @@ func TestClockJumps(t *testing.T) {
 		wantStep(t, m, "")
 	}
 	for _, cfg.clockSkew = range []time.Duration{year, year} {
-		m.Close()
+		_ = m.Close()
 		m = startMaster(t, cfg)
 		wantStep(t, m, wire.LevelNote)
 	}

@@ -48,9 +48,9 @@ func tryHello(x *limitRig) {
 					return err
 				}
 				defer conn.Close()
-				conn.SetDeadline(time.Now().Add(time.Minute))
+				_ = conn.SetDeadline(time.Now().Add(time.Minute))
 				_, err = conn.Write(most)
-				io.Copy(io.Discard, conn)
+				_, _ = io.Copy(io.Discard, conn)
 				return err
 			})
 		})

@@ -343,7 +343,7 @@ func (x *limitRig) addVoters(n uint64) {
 			Peers: map[uint64]string{1: x.peers[1], 2: x.peers[2], id: addr},
 		})
 		x.must(err)
-		x.t.Cleanup(func() { l.Close() })
+		x.t.Cleanup(func() { _ = l.Close() })
 		return asking(wire.AskAddVoter, wire.VoterArgs{ID: id, Addr: addr})
 	}
 	for id := uint64(4); id <= n; id++ {
@@ -363,7 +363,7 @@ func tryHandshakes(x *limitRig) {
 		x.each(256, func(int) error {
 			conn, err := net.Dial("tcp", x.m.ClientAddr().String())
 			if err == nil {
-				x.t.Cleanup(func() { conn.Close() })
+				x.t.Cleanup(func() { _ = conn.Close() })
 			}
 			return err
 		})

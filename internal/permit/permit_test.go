@@ -151,7 +151,7 @@ func TestBoundsAreWider(t *testing.T) {
 
 // An export may map root to one user, and all others to another. Both are within its bound, and are mapped only once.
 func TestTwoMappedUsers(t *testing.T) {
-	root, others := auth.User{5, 6}, auth.User{7, 0}
+	root, others := auth.User{Uid: 5, Gid: 6}, auth.User{Uid: 7}
 	r := &auth.Rule{MapRoot: &root, MapAll: &others}
 	who, limited := r.Bound()
 	bound := For(who, Empty{})

@@ -19,7 +19,7 @@ func TestFullFile(t *testing.T) {
 	tab := New()
 	mustSet(t, tab, posix(1, Write, 0, math.MaxUint64), status.OK)
 	for i := uint64(1); i < maxPerFile; i++ {
-		tab.Set(posix(1, Free, 4*i, 4*i))
+		_, _ = tab.Set(posix(1, Free, 4*i, 4*i))
 	}
 	if depth := tab.list[0].held[Write].depth(); depth > 48 || tab.held != maxPerFile {
 		t.Errorf("%d locks in a tree of depth %d", tab.held, depth)
@@ -35,7 +35,7 @@ func TestFullFile(t *testing.T) {
 func TestLongQueue(t *testing.T) {
 	tab := New()
 	for o := range uint64(maxPerFile) {
-		tab.Set(Request{Lock: Lock{Owner: Owner{1, o}, Type: Write}, Wait: true, Token: o, Tag: o})
+		_, _ = tab.Set(Request{Lock: Lock{Owner: Owner{1, o}, Type: Write}, Wait: true, Token: o, Tag: o})
 	}
 	for o := range uint64(maxPerFile - 1) {
 		_, woken := tab.Set(Request{Lock: Lock{Owner: Owner{1, o}, Type: Free}})
