@@ -51,7 +51,7 @@ const (
 // has fetched its bytes before the drop fetches them again (see fileSystem.fetch).
 type Notifier struct {
 	log    *slog.Logger
-	nodes  nodes
+	nodes  *nodes // a pointer keeps the type comparable
 	dirs   *dirs
 	inodes *inodes
 	ch     atomic.Pointer[channel] // nil before Mount and after the unmount
@@ -62,7 +62,7 @@ func NewNotifier() *Notifier { return &Notifier{dirs: newDirs(), inodes: newInod
 
 // attach brings n to life.
 func (n *Notifier) attach(ch *channel, root func() inode.Ino, log *slog.Logger) {
-	n.nodes, n.log = nodes{root: root}, log
+	n.nodes, n.log = &nodes{root: root}, log
 	n.ch.Store(ch)
 }
 
