@@ -98,6 +98,8 @@ func (l *LAN) Host(name, addr, dir string) (*Host, error) {
 func (h *Host) PowerOn() error {
 	var script strings.Builder
 	fmt.Fprintf(&script, "set -e; hostname %s; mount --make-rprivate /; mount -t proc proc /proc\n", h.Name)
+	// Copies of other tests' mounts would keep their processes from ending.
+	script.WriteString(`for m in $(awk '$3 == "fuse.varve" {print $2}' /proc/mounts); do umount -cil "$m" 2>/dev/null || :; done` + "\n")
 	for _, d := range overlaid {
 		upper := filepath.Join(h.dir, strings.ReplaceAll(d[1:], "/", "-"))
 		if err := makeUpper(upper, d); err != nil {
