@@ -9,7 +9,9 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -52,6 +54,9 @@ type Set struct {
 func (s *Set) Report(kind Kind, err error) {
 	if s == nil {
 		return
+	}
+	if err != nil && kind != Descriptors && strings.Contains(err.Error(), syscall.EMFILE.Error()) {
+		return // all work fails then, and one check names the cause
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

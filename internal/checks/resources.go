@@ -37,6 +37,7 @@ func (s *Set) Process(keys *auth.Keyring) (used uint64) {
 	if keys != nil {
 		s.Trouble(KeyFile, keys.Now().Files.Trouble)
 	}
+	s.Report(Descriptors, NoDescriptors())
 	used, _ = sumOf("/proc/self/status", "VmRSS", "VmSwap")
 	if free, ok := sumOf("/proc/meminfo", "MemAvailable"); ok {
 		limit := min(used+free, uint64(memory.Available()))
@@ -54,7 +55,6 @@ func (s *Set) Voter(dir string, image uint64) {
 	if unix.Statfs(dir, &fs) == nil && fs.Blocks > 0 {
 		s.Report(Space, spaceShort(dir, fs.Bavail*uint64(fs.Bsize), fs.Blocks*uint64(fs.Bsize), image))
 	}
-	s.Report(Descriptors, NoDescriptors())
 }
 
 // Trouble is Report for a part that has its failure as a text; "": it has none.

@@ -126,6 +126,7 @@ func TestPrometheus(t *testing.T) {
 	c.until(time.Minute, "a cluster that is well has no alerts", func() bool {
 		return p.ask(`absent(ALERTS{alertname!~"VarveChangelogSlow|VarveDiskSlow|VarveMasterBusy|VarveFailover"})`) != nil
 	})
+	hideDirectory(c, p)
 	starve(c, p) // long before the failover: its ports rest for up to a second afterwards
 
 	data := bytes.Repeat([]byte("All copies of this are damaged. "), 1<<15)
@@ -178,7 +179,7 @@ func TestPrometheus(t *testing.T) {
 	p.fires(c, "VarveNoLeader")
 }
 
-// starve leaves the metalogger without file descriptors until the alerts of both kinds of health checks fire.
+// starve leaves the metalogger without file descriptors until the alert fires.
 func starve(c *cluster, p *prometheus) {
 	var was unix.Rlimit
 	pid := c.processes("metalogger")[0]
@@ -191,8 +192,14 @@ func starve(c *cluster, p *prometheus) {
 	limit(&unix.Rlimit{Cur: 3, Max: was.Max}, nil)
 	defer limit(&was, nil)
 	p.fires(c, "VarveResourceLow")
-	p.fires(c, "VarveBackgroundWorkFails")
 	c.until(time.Minute, "the status says why", func() bool {
 		return strings.Contains(strings.Join(c.status().Problems, ""), "out of file descriptors")
 	})
+}
+
+// hideDirectory puts a file in the place of the metalogger's directory until the alert fires.
+func hideDirectory(c *cluster, p *prometheus) {
+	c.sh("cd " + c.dir + "; mv metalogger hidden; touch metalogger")
+	p.fires(c, "VarveBackgroundWorkFails")
+	c.sh("cd " + c.dir + "; rm metalogger; mv hidden metalogger")
 }

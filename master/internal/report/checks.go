@@ -32,7 +32,8 @@ func (f *findings) checks() {
 
 func (f *findings) failing(daemon, server string, failures []checks.Failure) {
 	for _, c := range failures {
-		if c.Kind == checks.Changelog { // it is the problem voter-trouble, which earlier versions report, too
+		// These are the problems voter-trouble and server-descriptors, which earlier versions report, too.
+		if c.Kind == checks.Changelog || c.Kind == checks.Descriptors && server != "" {
 			continue
 		}
 		text, remedy := c.Explain()
