@@ -59,7 +59,7 @@ func (f *File) Unclaim() {
 func (f *File) Compose(now int64, how How, closed bool, m *wire.CommitFile) (useful bool) {
 	drop := m.DropW
 	m.DropW, m.Kill, m.Sets = false, f.kill, f.sets
-	if f.stranded || how == CommitIdle && !f.Durable(f.stamp) {
+	if f.stranded || f.resending() || how == CommitIdle && !f.Durable(f.stamp) {
 		return false
 	}
 	useful = f.news != none || f.kill || f.sets != 0

@@ -94,6 +94,7 @@ type File struct {
 	exposed  bool   // bytes are durable and no longer kept here that the master takes for zeros
 	reach    uint64 // end of those that lie behind baseSize; 0: there are none
 	retained retained
+	resent   uint64 // the latest stamp of retained bytes that were sent again
 	holes    holes
 	closed   int64 // time of the last Close
 

@@ -338,5 +338,11 @@ func TestRetainedBytes(t *testing.T) {
 		if regained := f.RegainedW(0, 0, len(f.Left()) == 0); regained != kept || read != kept || f.Durable(f.Stamp()) == kept {
 			t.Errorf("with a limit of %d: read %v, kept %v", limit, read, regained)
 		}
+		f.Claim()
+		for _, how := range []How{CommitNews, CommitIdle, CommitAll} {
+			if f.Compose(2, how, false, &wire.CommitFile{Size: 100}) {
+				t.Errorf("with a limit of %d: Commit %d tells the size before the bytes are durable again", limit, how)
+			}
+		}
 	}
 }

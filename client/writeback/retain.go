@@ -122,10 +122,15 @@ func (f *File) resendRetained() {
 			w.sent, w.again = append(list, w.sent...), true
 			for _, e := range list {
 				w.heavy += int64(e.Len)
+				f.resent = max(f.resent, e.stamp)
 			}
 		}
 	}
 }
+
+// resending reports whether bytes that were durable once have yet to become so again. No Commit may precede them, though
+// its caller has flushed: a crash would leave zeros below the committed size.
+func (f *File) resending() bool { return f.resent != 0 && !f.Durable(f.resent) }
 
 // retainsAll reports whether the file can do without what the chunkservers have of a chunk.
 func (f *File) retainsAll(index uint32) bool {
