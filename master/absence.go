@@ -132,10 +132,21 @@ func (s *session) noteOvertaken(l *loop, claims []wire.Held) {
 }
 
 // isOvertaken reports whether another mount has changed an inode while the session was expired. A leader that has not
-// seen the mount return goes by the time alone.
-func (s *session) isOvertaken(l *loop, ino inode.Ino) bool {
-	changed := l.attr(ino).Ctime
-	return s.overtaken[ino] || s.inherited.Expired != 0 && s.inherited.Expired < changed && changed <= s.inherited.Returned
+// seen the mount return goes by the inode's ctime. made is when the mount queued its operation.
+func (s *session) isOvertaken(l *loop, ino inode.Ino, made int64) bool {
+	changed, o := l.attr(ino).Ctime, s.inherited
+	switch {
+	case s.overtaken[ino]:
+		return true
+	case o.Expired == 0:
+		return false
+	case changed <= o.Expired: // the changelog keeps only the end of the outage before the last
+		return made < changed && changed <= o.Returned && o.Returned < o.Expired
+	case changed <= o.Returned:
+		return true
+	}
+	// A change after the return may hide one before it. Either would have cost the session R.
+	return made <= o.Expired && changed <= l.grace.lastEntry && l.caps.Held(ino, s.id)&inode.R == 0
 }
 
 // checkOvertaken refuses an async metadata operation from before its session expired, if it would remove, move,
@@ -155,7 +166,7 @@ func (c *change) checkOvertaken() error {
 		made, meant = m.Time, m.Ino
 		found, _ = st.Lookup(m.NewParent, m.NewName)
 		moved, _ := st.Lookup(m.Parent, m.Name) // the request does not say which inode it means
-		changed = c.s.isOvertaken(c.loop, moved) || c.s.isOvertaken(c.loop, m.Parent) &&
+		changed = c.s.isOvertaken(c.loop, moved, made) || c.s.isOvertaken(c.loop, m.Parent, made) &&
 			c.loop.attr(moved).Ctime > made && c.loop.caps.Held(moved, c.s.id)&inode.W == 0
 	case *wire.SetAttr:
 		made, meant, found = m.Time, m.Ino, m.Ino
@@ -169,7 +180,7 @@ func (c *change) checkOvertaken() error {
 	}
 	a := c.loop.attr(found)
 	written := a.Kind == inode.File && min(a.Mtime, a.Ctime) > c.s.expiredAt
-	if changed || found != 0 && (found != meant || written || c.s.isOvertaken(c.loop, found)) {
+	if changed || found != 0 && (found != meant || written || c.s.isOvertaken(c.loop, found, made)) {
 		return status.Errorf(status.Exists, "another mount has changed the file while this one was cut off")
 	}
 	return nil

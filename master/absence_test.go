@@ -56,11 +56,12 @@ func TestGraceWithAnExpiredSession(t *testing.T) {
 
 // Async operations from before an outage destroy nothing that another mount has made or written since.
 func TestOvertakenAsyncOperations(t *testing.T) {
-	t.Run("the link flaps", func(t *testing.T) { overtakenAsyncOperations(t, false) })
-	t.Run("the leader changes", func(t *testing.T) { overtakenAsyncOperations(t, true) })
+	t.Run("the link flaps", func(t *testing.T) { overtakenAsyncOperations(t, true, false) })
+	t.Run("the leader changes", func(t *testing.T) { overtakenAsyncOperations(t, false, true) })
+	t.Run("both", func(t *testing.T) { overtakenAsyncOperations(t, true, true) })
 }
 
-func overtakenAsyncOperations(t *testing.T, failover bool) {
+func overtakenAsyncOperations(t *testing.T, flap, failover bool) {
 	cfg := patientConfig(t)
 	m := startMaster(t, cfg)
 	a, b, root := newMount(t, m), newMount(t, m), inode.Root
@@ -80,10 +81,11 @@ func overtakenAsyncOperations(t *testing.T, failover bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b.must(&wire.SessionClose{}, nil); failover {
-		m = nextLeader(t, m, cfg)
-	} else {
+	if b.must(&wire.SessionClose{}, nil); flap {
 		a.fallSilent(m)
+	}
+	if failover {
+		m = nextLeader(t, m, cfg)
 	}
 	if a, err = a.again(m); err != nil {
 		t.Fatal(err)
@@ -103,6 +105,31 @@ func overtakenAsyncOperations(t *testing.T, failover bool) {
 	a.must(&wire.SetXattr{Ino: inos["untouched"], Name: "user.a", Queued: early.Time}, nil)
 	a.must(over("untouched"), nil)
 	a.must(&wire.Remove{Parent: root, Name: "written"}, nil) // a program waits for this one
+}
+
+// After a failover, a second change of another mount does not hide the first, and the mount's own does not count.
+func TestOvertakenAgainAfterTheReturn(t *testing.T) {
+	cfg := patientConfig(t)
+	m := startMaster(t, cfg)
+	a, b := newMount(t, m), newMount(t, m)
+	theirs, own := a.mkfile(inode.Root, "theirs").Ino, a.mkfile(inode.Root, "own").Ino
+	a.getattr(own)
+	held, early := wire.Held{Ino: own, Rights: inode.R}, wire.Early{Time: time.Now().UnixNano()}
+	a.fallSilent(m)
+	b.must(&wire.SetAttr{Ino: theirs, Valid: wire.SetMode, Mode: 0o700}, nil)
+	a, err := a.again(m, held)
+	if err != nil {
+		t.Fatal(err)
+	}
+	a.must(&wire.SetXattr{Ino: own, Name: "user.a", Queued: early.Time}, nil)
+	b.must(&wire.SetAttr{Ino: theirs, Valid: wire.SetMode, Mode: 0o600}, nil)
+	b.must(&wire.SessionClose{}, nil)
+	if a, err = a.again(nextLeader(t, m, cfg), held); err != nil {
+		t.Fatal(err)
+	}
+	a.fails(&wire.SetAttr{Ino: theirs, Valid: wire.SetMode, Mode: 0o777, Early: early}, status.Exists)
+	a.fails(&wire.SetXattr{Ino: theirs, Name: "user.a", Queued: early.Time}, status.Exists)
+	a.must(&wire.SetXattr{Ino: own, Name: "user.b", Queued: early.Time}, nil)
 }
 
 func nextLeader(t *testing.T, m *Master, cfg Config) *Master {
