@@ -132,9 +132,9 @@ func (l *loop) layout(q *request, m *wire.Layout) {
 	readable := len(locs) == 0
 	for i := range locs {
 		if locs[i].Gone && !locs[i].Bare && len(locs[i].Replicas) == 0 && !q.polled { // the reader may give up at once
-			q.polled = true
-			l.chunks.Leases.AwaitReports(waitingRequest{l, q})
-			return
+			if q.polled = l.chunks.Leases.AwaitReports(locs[i].Chunk, waitingRequest{l, q}.Retry); q.polled {
+				return
+			}
 		}
 		readable = readable || chunks.PartlyReadable(&locs[i])
 	}

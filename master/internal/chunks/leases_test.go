@@ -451,3 +451,33 @@ func TestFreedWhileRaised(t *testing.T) {
 		t.Errorf("%v is freed, and %d copies are left", res.Effects.Freed, len(s.copies))
 	}
 }
+
+// Readers share a poll, and get one only while the lease of an earlier leader may have left unknown copies.
+func TestAwaitReports(t *testing.T) {
+	c := newCluster(t, 2)
+	c.store()
+	ino, loc := c.create()
+	expect := func(when string, polls int) {
+		t.Helper()
+		before, waiting := c.ordered(wire.KindLead), 0
+		for range 10 {
+			if c.Leases.AwaitReports(loc.Chunk, func() { waiting-- }) {
+				waiting++
+			}
+		}
+		c.host.Run()
+		if got := c.ordered(wire.KindLead) - before; got != polls*len(c.servers) || waiting != 0 {
+			t.Errorf("%s: %d orders for %d polls, and %d readers still wait", when, got, polls, waiting)
+		}
+	}
+	expect("own lease", 0)
+	c.stepDown()
+	c.lead()
+	for _, s := range c.servers {
+		s.join()
+	}
+	expect("inherited lease", 1)
+	c.finish(ino, loc)
+	expect("after its end", 1)
+	expect("after that poll", 0)
+}
