@@ -165,7 +165,7 @@ func (m *Manager) added(def state.ClassDef, name string) (state.ClassDef, error)
 			return def, nil
 		}
 	}
-	return def, status.Errorf(status.NoSpace, "there are %d classes, and no more are possible: remove one first",
+	return def, status.Limitf(status.NoSpace, "there are %d classes, and no more are possible: remove one first",
 		math.MaxUint8)
 }
 

@@ -94,6 +94,7 @@ type walk struct {
 	yield func(Step) bool
 	ended bool   // the rest is not wanted
 	path  []byte // of the directory that is being read, with a slash at the end unless it is empty
+	depth int    // of that directory, below the one at which the walk began
 	taken int    // steps with an entry
 }
 
@@ -107,6 +108,15 @@ func (w *walk) emit(s Step) bool {
 		w.taken++
 	}
 	w.ended = w.ended || !w.yield(s)
+	return !w.ended
+}
+
+// pace yields the empty steps for one entry. It takes more of them in a deep tree, since outside walks up to the top.
+func (w *walk) pace() bool {
+	const levelsPerStep = 256
+	for range 1 + w.depth/levelsPerStep {
+		w.emit(Step{})
+	}
 	return !w.ended
 }
 
@@ -134,7 +144,7 @@ func (w *walk) pathOf(e *state.TrashEntry) string { return string(w.path) + e.Na
 // each calls fn for the entries in a directory of the trash from the oldest to the newest, but not for MovedDirs, nor
 // for what was removed at the time before or later, unless that is 0.
 func (w *walk) each(dir inode.Ino, before int64, fn func(e *state.TrashEntry)) {
-	for at := (state.TrashPlace{Dir: dir}); w.emit(Step{}); {
+	for at := (state.TrashPlace{Dir: dir}); w.pace(); {
 		e, ok := w.trash.Next(at)
 		if !ok || w.outside(dir) { // it may have been moved since the last step
 			return
@@ -161,7 +171,9 @@ func (w *walk) enter(dir *state.TrashEntry, before int64, quiet bool, fn func(e 
 	if dir.Name != "" {
 		w.path = append(append(w.path, dir.Name...), '/')
 	}
+	w.depth++
 	w.each(dir.Ino, before, fn)
+	w.depth--
 	w.path = w.path[:n]
 }
 
