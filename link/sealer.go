@@ -86,7 +86,9 @@ func (s *sealer) use(secret []byte) error {
 }
 
 // sealedSize is the most that append makes of so many bytes.
-func sealedSize(bytes int) int { return bytes + len(keyUpdate) + (bytes/recordPayload+2)*recordOverhead }
+func sealedSize(bytes int) int {
+	return bytes + len(keyUpdate) + (bytes/recordPayload+2)*recordOverhead
+}
 
 // append adds the records of the first bytes of iov to out, behind a key update if one is due. It changes iov, and
 // returns its rest.
