@@ -11,7 +11,7 @@ import (
 // TestSeeds runs clusters; see seed.Try.
 func TestSeeds(t *testing.T) {
 	var sum Stats
-	seed.Try(t, 100, func(seed uint64, trace io.Writer) error {
+	seed.Try(t, 200, func(seed uint64, trace io.Writer) error {
 		s, err := Run(Options{Seed: seed, Trace: trace})
 		sum.add(&s)
 		return err

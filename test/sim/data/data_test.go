@@ -25,8 +25,8 @@ var worlds = []struct {
 	seeds int
 	run   func(uint64, io.Writer) (Stats, error)
 }{
-	{"keys", 100, Run}, {"credentials", 50, RunWithCredentials}, {"stripes", 50, RunWithStripes},
-	{"disasters", 30, RunWithDisasters},
+	{"keys", 200, Run}, {"credentials", 100, RunWithCredentials}, {"stripes", 100, RunWithStripes},
+	{"disasters", 60, RunWithDisasters},
 }
 
 // enoughRuns reach every path of erasure coding, also the rarest, which about one seed in 50 takes.
