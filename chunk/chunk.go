@@ -42,6 +42,11 @@ func Sum(b []byte) uint32 {
 	return crc32.Checksum(b, castagnoli)
 }
 
+// sumEach is sumBlocks, one after the other.
+func sumEach(p *[3 * Block]byte) (a, b, c uint32) {
+	return Sum(p[:Block]), Sum(p[Block : 2*Block]), Sum(p[2*Block:])
+}
+
 // SumUpdate continues a CRC32C over b.
 func SumUpdate(sum uint32, b []byte) uint32 { return crc32.Update(sum, castagnoli, b) }
 
@@ -58,6 +63,11 @@ func Pieces(off, n uint32) int {
 // AppendSums appends the CRC32C of each piece of b, which lies at chunk offset off.
 func AppendSums(dst []uint32, off uint32, b []byte) []uint32 {
 	for len(b) > 0 {
+		if off%Block == 0 && len(b) >= 3*Block {
+			x, y, z := sumBlocks((*[3 * Block]byte)(b))
+			dst, b, off = append(dst, x, y, z), b[3*Block:], off+3*Block
+			continue
+		}
 		n := min(int(Block-off%Block), len(b))
 		dst = append(dst, Sum(b[:n]))
 		b = b[n:]
@@ -72,13 +82,15 @@ func Verify(sums []uint32, off uint32, b []byte) int {
 	if len(sums) != Pieces(off, uint32(len(b))) {
 		return 0
 	}
-	for i := 0; len(b) > 0; i++ {
-		n := min(int(Block-off%Block), len(b))
-		if Sum(b[:n]) != sums[i] {
-			return i
+	var room [24]uint32
+	for done := 0; len(b) > 0; done += len(room) {
+		n := min(len(room)*Block-int(off%Block), len(b))
+		for i, sum := range AppendSums(room[:0], off, b[:n]) {
+			if sum != sums[done+i] {
+				return done + i
+			}
 		}
-		b = b[n:]
-		off += uint32(n)
+		b, off = b[n:], off+uint32(n)
 	}
 	return -1
 }

@@ -34,3 +34,17 @@ func sumBlock(b *[Block]byte) uint32 {
 	}
 	return SumUpdate(0, b[:])
 }
+
+// sumThree keeps the instruction busy, which takes three cycles and can begin in each. Package hash/crc32 cuts one
+// buffer in three for that, has to join the sums, and fetches nothing ahead.
+//
+//go:noescape
+func sumThree(p *[3 * Block]byte) (a, b, c uint32)
+
+// sumBlocks is Sum of three whole pieces.
+func sumBlocks(p *[3 * Block]byte) (a, b, c uint32) {
+	if !folds && cpu.X86.HasSSE42 {
+		return sumThree(p)
+	}
+	return sumEach(p)
+}

@@ -60,3 +60,44 @@ loop:
 	NOTL   AX
 	MOVL   AX, ret+16(FP)
 	RET
+
+// EACH adds 8 bytes of each of three Blocks to its sum.
+#define EACH(at) \
+	CRC32Q at(SI), AX;        \
+	CRC32Q (4096+at)(SI), BX; \
+	CRC32Q (8192+at)(SI), DX
+
+// func sumThree(p *[3 * Block]byte) (a, b, c uint32)
+TEXT ·sumThree(SB), NOSPLIT, $0-20
+	MOVQ p+0(FP), SI
+	LEAQ 12288(SI), DI
+	MOVL $-1, AX
+	MOVL AX, BX
+	MOVL AX, DX
+	MOVL $64, CX
+
+line:
+	// The next three Blocks, as in AHEAD.
+	PREFETCHT1 (DI)
+	PREFETCHT1 64(DI)
+	PREFETCHT1 128(DI)
+	EACH(0)
+	EACH(8)
+	EACH(16)
+	EACH(24)
+	EACH(32)
+	EACH(40)
+	EACH(48)
+	EACH(56)
+	ADDQ $64, SI
+	ADDQ $192, DI
+	DECL CX
+	JNZ  line
+
+	NOTL AX
+	NOTL BX
+	NOTL DX
+	MOVL AX, a+8(FP)
+	MOVL BX, b+12(FP)
+	MOVL DX, c+16(FP)
+	RET

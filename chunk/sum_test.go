@@ -3,6 +3,7 @@ package chunk
 import (
 	"hash/crc32"
 	"math/rand/v2"
+	"slices"
 	"testing"
 )
 
@@ -33,13 +34,45 @@ func BenchmarkSum(b *testing.B) {
 		for i := 0; i < size; i += Block {
 			data[i] = 1
 		}
-		for how, sum := range map[string]func([]byte) uint32{"Sum": Sum, "crc32": func(p []byte) uint32 { return SumUpdate(0, p) }} {
+		const step = 64 * Block
+		sums := make([]uint32, 0, step/Block)
+		for how, sum := range map[string]func([]byte){
+			"AppendSums": func(p []byte) { AppendSums(sums, 0, p) },
+			"crc32": func(p []byte) {
+				for piece := range slices.Chunk(p, Block) {
+					SumUpdate(0, piece)
+				}
+			},
+		} {
 			b.Run(where+"/"+how, func(b *testing.B) {
-				b.SetBytes(Block)
-				for i := 0; b.Loop(); i = (i + Block) & (size - 1) {
-					sum(data[i:][:Block])
+				b.SetBytes(step)
+				for i := 0; b.Loop(); i = (i + step) & (size - 1) {
+					sum(data[i:][:step])
 				}
 			})
+		}
+	}
+}
+
+// TestSumsOfRuns: pieces that are summed together have the sums of the standard library, and Verify names the wrong one.
+func TestSumsOfRuns(t *testing.T) {
+	all := make([]byte, 60*Block)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(all)
+	for _, off := range []int{0, 1, Block - 1} {
+		for end := Block; end <= len(all); end += Block / 2 {
+			var want []uint32
+			for at := 0; at < end; at += Block {
+				want = append(want, crc32.Checksum(all[max(at, off):min(at+Block, end)], castagnoli))
+			}
+			b := all[off:end]
+			if !slices.Equal(AppendSums(nil, uint32(off), b), want) || Verify(want, uint32(off), b) >= 0 {
+				t.Fatalf("wrong sums of %d..%d", off, end)
+			}
+			for i := range slices.Backward(want) {
+				if want[i]++; Verify(want, uint32(off), b) != i {
+					t.Fatalf("piece %d of %d..%d is not found wrong", i, off, end)
+				}
+			}
 		}
 	}
 }
