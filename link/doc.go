@@ -25,7 +25,8 @@
 // is not an identity. What is not a frame, has another protocol version or another key is answered with a status where
 // possible and closed, and logged at a bounded rate.
 //
-// TLS (tls.go, tunnel.go, sealer.go). If both ends offer wire.TLS, the calling side begins TLS 1.3 in place of its Proof. So an
+// TLS (tls.go, tunnel.go, sealer.go, opener.go).
+// If both ends offer wire.TLS, the calling side begins TLS 1.3 in place of its Proof. So an
 // earlier version sees nothing new, and the proof in a Challenge without TLS, which covers the offers, rules out a
 // downgrade. A
 // credential, and a side with Config.TLSOnly, begin with TLS at once. Each end proves an Ed25519 key in a certificate
@@ -45,5 +46,5 @@
 // form of each message, whatever the version of the peer (wire/legacy.go).
 //
 // Lock order: Conn.calls.mu and Conn.out.mu are never held together, and no
-// callback runs under either. The lock of a tunnel is a leaf.
+// callback runs under either.
 package link

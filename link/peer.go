@@ -10,7 +10,7 @@ func (c *Conn) PeerKey() auth.PublicKey {
 	if !c.Encrypted() {
 		return auth.PublicKey{}
 	}
-	key, _ := keyOf(c.out.tls.conn.ConnectionState()) // the handshake has found one
+	key, _ := keyOf(c.out.tls.state) // the handshake has found one
 	return key
 }
 
@@ -20,7 +20,7 @@ func (c *Conn) Binding() []byte {
 	if !c.Encrypted() {
 		return nil
 	}
-	s := c.out.tls.conn.ConnectionState()
+	s := c.out.tls.state
 	binding, _ := s.ExportKeyingMaterial("EXPORTER-Channel-Binding", nil, 32) // TLS 1.3 always can
 	return binding
 }

@@ -53,36 +53,57 @@ func (s suite) expand(secret []byte, label string, size int) ([]byte, error) {
 	return hkdf.Expand(s.hash, secret, string([]byte{0, byte(size), byte(len(label))})+label+"\x00", size)
 }
 
-// sealer makes the records that one side sends after the handshake. It takes that over from crypto/tls, which follows
-// a peer's key update but cannot begin one, and so would use one key for as long as a connection lasts.
-type sealer struct {
-	suite  suite
-	limit  uint64 // recordsPerKey, but for tests
-	secret []byte
-	aead   cipher.AEAD
-	iv     []byte
-	sealed uint64 // records with this key
-	nonce  [12]byte
+// trafficKey protects the records of one direction.
+type trafficKey struct {
+	suite   suite
+	secret  []byte
+	aead    cipher.AEAD
+	iv      []byte
+	records uint64 // with this key
+	nonce   [12]byte
 }
 
-// newSealer begins with a side's first traffic secret, under which nothing may have been sent.
-func newSealer(cipherSuite uint16, secret []byte) (*sealer, error) {
-	suite, known := suites[cipherSuite]
-	if !known || len(secret) != suite.hash().Size() {
-		return nil, fmt.Errorf("TLS: no keys for the cipher suite %s", tls.CipherSuiteName(cipherSuite))
+// begin takes a side's first traffic secret, under which nothing may have been sent.
+func (s *trafficKey) begin(cipherSuite uint16, secret []byte) error {
+	var known bool
+	if s.suite, known = suites[cipherSuite]; !known || len(secret) != s.suite.hash().Size() {
+		return fmt.Errorf("TLS: no keys for the cipher suite %s", tls.CipherSuiteName(cipherSuite))
 	}
-	s := &sealer{suite: suite, limit: recordsPerKey}
-	return s, s.use(secret)
+	return s.use(secret)
 }
 
-func (s *sealer) use(secret []byte) error {
+// update goes on to the next secret: RFC 8446, section 7.2.
+func (s *trafficKey) update() error {
+	next, err := s.suite.expand(s.secret, "traffic upd", len(s.secret))
+	if err != nil {
+		return err
+	}
+	return s.use(next)
+}
+
+// nextNonce counts a record, and returns its nonce: RFC 8446, section 5.3.
+func (s *trafficKey) nextNonce() []byte {
+	copy(s.nonce[:], s.iv)
+	binary.BigEndian.PutUint64(s.nonce[4:], binary.BigEndian.Uint64(s.iv[4:])^s.records)
+	s.records++
+	return s.nonce[:]
+}
+
+func (s *trafficKey) use(secret []byte) error {
 	key, keyErr := s.suite.expand(secret, "key", s.suite.keySize)
 	iv, ivErr := s.suite.expand(secret, "iv", len(s.nonce))
 	aead, err := s.suite.cipher(key)
 	if err = errors.Join(keyErr, ivErr, err); err == nil {
-		s.secret, s.aead, s.iv, s.sealed = secret, aead, iv, 0
+		s.secret, s.aead, s.iv, s.records = secret, aead, iv, 0
 	}
 	return err
+}
+
+// sealer makes the records that one side sends after the handshake. It takes that over from crypto/tls, which follows
+// a peer's key update but cannot begin one, and so would use one key for as long as a connection lasts.
+type sealer struct {
+	trafficKey
+	limit uint64 // recordsPerKey, but for tests
 }
 
 // sealedSize is the most that append makes of so many bytes.
@@ -93,12 +114,9 @@ func sealedSize(bytes int) int {
 // append adds the records of the first bytes of iov to out, behind a key update if one is due. It changes iov, and
 // returns its rest.
 func (s *sealer) append(out []byte, iov [][]byte, bytes int) (_ []byte, rest [][]byte, err error) {
-	if s.sealed >= s.limit {
+	if s.records >= s.limit {
 		out = s.record(out, recordHandshake, [][]byte{[]byte(keyUpdate)}, len(keyUpdate))
-		var next []byte
-		if next, err = s.suite.expand(s.secret, "traffic upd", len(s.secret)); err == nil {
-			err = s.use(next)
-		}
+		err = s.update()
 	}
 	for bytes > 0 && err == nil {
 		n := min(bytes, recordPayload)
@@ -108,7 +126,7 @@ func (s *sealer) append(out []byte, iov [][]byte, bytes int) (_ []byte, rest [][
 	return out, iov, err
 }
 
-// record adds one record with the first n bytes of iov to out: RFC 8446, sections 5.2 and 5.3.
+// record adds one record with the first n bytes of iov to out: RFC 8446, section 5.2.
 func (s *sealer) record(out []byte, contentType byte, iov [][]byte, n int) []byte {
 	out = binary.BigEndian.AppendUint16(append(out, recordData, 3, 3), uint16(n+recordOverhead-recordHeader))
 	body := len(out)
@@ -117,21 +135,15 @@ func (s *sealer) record(out []byte, contentType byte, iov [][]byte, n int) []byt
 		out, n = append(out, piece...), n-len(piece)
 	}
 	out = append(out, contentType)
-	copy(s.nonce[:], s.iv)
-	binary.BigEndian.PutUint64(s.nonce[4:], binary.BigEndian.Uint64(s.iv[4:])^s.sealed)
-	s.sealed++
-	return s.aead.Seal(out[:body], s.nonce[:], out[body:], out[body-recordHeader:body])
+	return s.aead.Seal(out[:body], s.nextNonce(), out[body:], out[body-recordHeader:body])
 }
 
-// keyLog is a tls.Config.KeyLogWriter that keeps one secret, in memory.
-type keyLog struct {
-	label  string
-	secret []byte
-}
+// keyLog is a tls.Config.KeyLogWriter that keeps the secrets in memory, by their labels.
+type keyLog map[string][]byte
 
-func (k *keyLog) Write(line []byte) (_ int, err error) {
-	if f := strings.Fields(string(line)); len(f) == 3 && f[0] == k.label {
-		k.secret, err = hex.DecodeString(f[2])
+func (k keyLog) Write(line []byte) (_ int, err error) {
+	if f := strings.Fields(string(line)); len(f) == 3 {
+		k[f[0]], err = hex.DecodeString(f[2])
 	}
 	return len(line), err
 }

@@ -96,7 +96,7 @@ func (g *greeter) beginTLS(cfg *tls.Config) error {
 	err := t.handshake(g.calling, cfg)
 	if err == nil {
 		g.use(t)
-		s := t.conn.ConnectionState()
+		s := t.state
 		g.binding, err = s.ExportKeyingMaterial("EXPORTER-varve-key-proof", nil, 32)
 	}
 	return err
@@ -211,7 +211,7 @@ func (g *greeter) greetClientInTLS(p port) (*wire.Hello, Handler, error) {
 
 // admit checks that the key which the calling side has proved allows its role, and finds its handler.
 func (g *greeter) admit(p port, role wire.Role) (Handler, error) {
-	key, err := keyOf(g.tls.conn.ConnectionState())
+	key, err := keyOf(g.tls.state)
 	switch {
 	case err != nil:
 		return nil, err

@@ -290,7 +290,7 @@ func TestEncryptedSizes(t *testing.T) {
 	wg.Wait()
 }
 
-// TestKeyUpdate: crypto/tls on the other side follows each change of the key.
+// TestKeyUpdate: the other side follows each change of the key.
 func TestKeyUpdate(t *testing.T) {
 	c := dialWith(t, listen(t, echo).Addr().String(), encryptedConfig(), nil)
 	c.out.mu.Lock()
@@ -304,8 +304,8 @@ func TestKeyUpdate(t *testing.T) {
 	}
 	c.Close()
 	c.out.drain()
-	if out.sealed > out.limit+sealStep/recordPayload {
-		t.Errorf("%d records under one key", out.sealed)
+	if out.records > out.limit+sealStep/recordPayload {
+		t.Errorf("%d records under one key", out.records)
 	}
 }
 

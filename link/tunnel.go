@@ -2,12 +2,10 @@ package link
 
 import (
 	"crypto/tls"
-	"encoding/binary"
 	"errors"
 	"net"
 
 	"github.com/varvefs/varve/buffer"
-	"github.com/varvefs/varve/status"
 )
 
 // Sizes of TLS 1.3 records, in bytes.
@@ -20,43 +18,35 @@ const (
 )
 
 // tunnel is TLS on a socket. On the socket itself crypto/tls would make a system call for each record, and could not
-// write without waiting. So it reads from memory, a sealer writes to memory, and link moves the records as it does
-// plain frames.
+// write without waiting. So it only makes the handshake. Then an opener reads from memory, a sealer writes to memory,
+// and link moves the records as it does plain frames.
 //
 // One goroutine may read while another one writes.
 type tunnel struct {
-	conn  *tls.Conn
+	state tls.ConnectionState
 	below records
+	in    *opener
 	out   *sealer
 }
 
 // handshake makes the handshake of the calling or the called side. It changes cfg.
 func (t *tunnel) handshake(calling bool, cfg *tls.Config) error {
-	side, own := tls.Server, &keyLog{label: "SERVER_TRAFFIC_SECRET_0"}
+	side, own, theirs := tls.Server, "SERVER_TRAFFIC_SECRET_0", "CLIENT_TRAFFIC_SECRET_0"
 	if calling {
-		side, own.label = tls.Client, "CLIENT_TRAFFIC_SECRET_0"
+		side, own, theirs = tls.Client, theirs, own
 	}
-	cfg.KeyLogWriter = own
-	t.conn, t.below.handshaking = side(&t.below, cfg), true
-	err := t.conn.Handshake()
-	if t.below.handshaking = false; err == nil {
-		t.out, err = newSealer(t.conn.ConnectionState().CipherSuite, own.secret)
+	secrets := keyLog{}
+	defer clear(secrets)
+	cfg.KeyLogWriter = secrets
+	conn := side(&t.below, cfg)
+	if err := conn.Handshake(); err != nil {
+		return err
 	}
-	return err
+	t.state, t.in, t.out = conn.ConnectionState(), &opener{in: t.below.in}, &sealer{limit: recordsPerKey}
+	return errors.Join(t.out.begin(t.state.CipherSuite, secrets[own]), t.in.begin(t.state.CipherSuite, secrets[theirs]))
 }
 
-// Read waits for one record, and goes on with those that came with it: frames that arrive together are served together.
-func (t *tunnel) Read(p []byte) (n int, err error) {
-	for more := true; more; more = err == nil && n < len(p) && t.below.holds() {
-		var m int
-		m, err = t.conn.Read(p[n:])
-		n += m
-	}
-	if err != nil && t.below.err == nil { // not the socket's
-		err = status.Errorf(status.BadMessage, "%v", err)
-	}
-	return n, err
-}
+func (t *tunnel) Read(p []byte) (int, error) { return t.in.Read(p) }
 
 // Write waits until the socket has taken p.
 func (t *tunnel) Write(p []byte) (int, error) {
@@ -71,7 +61,7 @@ func (t *tunnel) writeAll(iov [][]byte, bytes int) (written int64, err error) {
 	for ; bytes > 0 && err == nil; bytes -= sealStep {
 		var sealed []byte
 		if sealed, iov, err = t.seal(iov, min(bytes, sealStep)); err == nil {
-			_, err = t.below.Conn.Write(sealed)
+			_, err = t.below.Write(sealed)
 			written += int64(len(sealed))
 		}
 		buffer.Put(sealed)
@@ -88,22 +78,19 @@ func (t *tunnel) seal(iov [][]byte, bytes int) (sealed []byte, rest [][]byte, er
 // records is the connection that crypto/tls sees.
 type records struct {
 	net.Conn
-	handshaking bool // writes go to the socket
-
 	in   *reader
-	left int   // bytes of the current record that TLS has not read
-	err  error // of reading
+	left int // bytes of the current record that TLS has not read
 }
 
-// Read never goes beyond the end of a record: plain frames may follow it.
+// Read never goes beyond the end of a record: the next may be the opener's.
 func (r *records) Read(p []byte) (int, error) {
 	need := 1
 	if r.left == 0 {
 		need = recordHeader
 	}
-	var b []byte
-	if b, r.err = r.in.peek(need); r.err != nil {
-		return 0, r.err
+	b, err := r.in.peek(need)
+	if err != nil {
+		return 0, err
 	}
 	if r.left == 0 {
 		r.left = recordSize(b)
@@ -111,22 +98,4 @@ func (r *records) Read(p []byte) (int, error) {
 	n := r.in.take(p[:min(len(p), r.left)])
 	r.left -= n
 	return n, nil
-}
-
-// holds reports whether the whole of another record has arrived.
-func (r *records) holds() bool {
-	b := r.in.buffered()
-	return r.left == 0 && len(b) >= recordHeader && len(b) >= recordSize(b)
-}
-
-func recordSize(header []byte) int { return recordHeader + int(binary.BigEndian.Uint16(header[3:])) }
-
-// Write refuses what TLS sends of its own accord after the handshake, which ends the connection. That is an alert,
-// when it is at its end anyway, or the answer to a request for new keys, which no Varve sends. Neither may leave:
-// the sealer has used its nonce.
-func (r *records) Write(p []byte) (int, error) {
-	if r.handshaking {
-		return r.Conn.Write(p)
-	}
-	return 0, errors.New("a TLS record outside of the frames")
 }
