@@ -24,6 +24,18 @@ type Reply struct {
 
 	body     []byte
 	features wire.Features
+	calls    *calls // of the connection; nil: it has not come from one
+}
+
+// Flusher has work queued that is done together. It is comparable.
+type Flusher interface{ Flush() }
+
+// FlushLater has f flushed once after the callbacks of all replies that have arrived with this one. Only the callback
+// of a reply without Err may call it. Flush runs on the read goroutine, and must not block.
+func (r *Reply) FlushLater(f Flusher) {
+	if !slices.Contains(r.calls.later, f) {
+		r.calls.later = append(r.calls.later, f)
+	}
 }
 
 // Decode fills m from the reply. It gives r.Err when there is one.
@@ -68,6 +80,16 @@ type calls struct {
 	pending map[uint64]*call
 	dead    bool
 	lastID  atomic.Uint64
+
+	later []Flusher // of Reply.FlushLater; the read goroutine's
+}
+
+// flush flushes what callbacks have left for later.
+func (s *calls) flush() {
+	for _, f := range s.later {
+		f.Flush()
+	}
+	s.later = slices.Delete(s.later, 0, len(s.later))
 }
 
 // add registers a call; false: the connection is dead.
@@ -143,7 +165,7 @@ func (s *calls) reply(rd *reader, f wire.Features, h wire.Header, body []byte) e
 
 // callback reads the data of a reply and runs a Start's done.
 func (s *calls) callback(rd *reader, f wire.Features, h wire.Header, body []byte, k *call) error {
-	r := &Reply{Kind: h.Kind, features: f}
+	r := &Reply{Kind: h.Kind, features: f, calls: s}
 	if h.Data > 0 {
 		r.Data = buffer.Get(int(h.Data))
 		var began time.Time

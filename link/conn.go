@@ -175,6 +175,9 @@ func (c *Conn) readLoop() {
 			c.soon = false
 			c.Flush()
 		}
+		if len(c.calls.later) > 0 && !c.rd.replyFollows() {
+			c.calls.flush()
+		}
 		if gathers && !c.rd.holds() {
 			batcher.Pause(c)
 		}
@@ -192,6 +195,7 @@ func (c *Conn) readLoop() {
 			break
 		}
 	}
+	c.calls.flush()
 	c.finish()
 	if watched {
 		w.Closed(c, c.err)

@@ -39,6 +39,7 @@ func (m *Manual) Deliver(frames []byte) {
 	c := m.Conn
 	c.rd.buf, c.rd.r, c.rd.w = frames, 0, len(frames)
 	defer func() { c.rd.buf, c.rd.r, c.rd.w = nil, 0, 0 }()
+	defer c.calls.flush()
 	for c.Err() == nil && c.rd.r < c.rd.w {
 		h, body, err := c.rd.next()
 		if err == nil {

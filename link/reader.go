@@ -167,11 +167,23 @@ func (d *reader) holds() bool {
 
 // follows says whether the whole of another request of a kind is in the buffer, with its data.
 func (d *reader) follows(kind wire.Kind) bool {
-	if !d.holds() {
-		return false
+	h, ok := d.whole()
+	return ok && h.Kind == kind && h.Flags == 0
+}
+
+// replyFollows is follows for a reply of any kind.
+func (d *reader) replyFollows() bool {
+	h, ok := d.whole()
+	return ok && h.Flags&wire.FlagReply != 0
+}
+
+// whole returns the header of the next frame, if that is in the buffer with its data.
+func (d *reader) whole() (wire.Header, bool) {
+	if d.w-d.r < wire.HeaderSize {
+		return wire.Header{}, false
 	}
-	h, _ := wire.DecodeHeader(d.buf[d.r:d.w])
-	return h.Kind == kind && h.Flags == 0 && d.w-d.r >= wire.HeaderSize+int(h.Body)+int(h.Data)
+	h, err := wire.DecodeHeader(d.buffered())
+	return h, err == nil && d.w-d.r >= wire.HeaderSize+int(h.Body)+int(h.Data)
 }
 
 func unexpected(err error) error {
