@@ -65,7 +65,7 @@ var (
 // from within Done on.
 //
 // Done runs once, on a goroutine of the engine and never from within Submit (a simulated
-// disk that steps by hand runs it in the stepping goroutine), after Err is set; calls for
+// disk that steps by hand runs it in the stepping goroutine; see also [Plug]), after Err is set; calls for
 // different ops may run at the same time and in any order. It must be short, must not
 // block and must not close the File or the Disk; it may Submit.
 type Op struct {
@@ -74,6 +74,7 @@ type Op struct {
 	Off  int64
 	Done func(*Op)
 	Err  error // result, valid from Done on; nil means that all of Buf was transferred
+	Plug *Plug // may be nil; the same for all ops of one Submit
 
 	next   *Op // link in a backend's queue
 	target any // the backend's file while the op is queued

@@ -40,6 +40,7 @@ func Run(t *testing.T, fresh func(t testing.TB) Place) {
 		{"BadOps", testBadOps},
 		{"Zero", testZero},
 		{"Batch", testBatch},
+		{"Plug", testPlug},
 		{"ResubmitFromDone", testResubmit},
 		{"Random", testRandom},
 		{"CloseDrains", testCloseDrains},

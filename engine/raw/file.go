@@ -90,7 +90,7 @@ func (f *File) Submit(ops ...*engine.Op) {
 		if s.file, s.outer = f, op; s.op.Done == nil {
 			s.op.Done = s.done
 		}
-		s.op.Kind, s.op.Buf, s.op.Off = op.Kind, op.Buf, f.base+op.Off
+		s.op.Kind, s.op.Buf, s.op.Off, s.op.Plug = op.Kind, op.Buf, f.base+op.Off, op.Plug
 		if op.Kind == engine.Sync {
 			s.op.Off = 0
 		}

@@ -15,8 +15,9 @@
 //
 // With one or two operations in flight a ring has nothing to batch and costs two changes of
 // thread; while that is the mean, ops go to a pool of two workers with plain system calls.
-// File.ReadAt is a pread in the calling goroutine.
+// File.ReadAt is a pread in the calling goroutine. The ops of an engine.Plug, too, are carried out by their
+// caller, on a ring that it borrows (spares.go).
 //
-// State: ring, slots and backlog belong to the owner's goroutine; inbox, load, asleep, stop
-// and the mean depth are atomics. There are no locks but that of the pool.
+// State: ring, slots and backlog belong to the owner's goroutine; inbox, counts, asleep, stop
+// and the mean depth are atomics. Disk.plugged comes before the lock of the pool.
 package uring

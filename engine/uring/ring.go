@@ -14,7 +14,7 @@ import (
 	"github.com/varvefs/varve/engine"
 )
 
-// ring is the sound part of giouring. Only the thread that made it may use it. What is
+// ring is the sound part of giouring. One thread at a time may use it. What is
 // avoided and why: Prepare functions leave fields of the entry's last use behind, so each
 // entry is zeroed first; RWF_DSYNC has no parameter and is set by hand; timeouts, files
 // and ring descriptors registered through giouring do not work; user data is a number,
@@ -23,16 +23,20 @@ type ring struct {
 	r *giouring.Ring
 }
 
-// setups are the flags to try, best first: task work only when the owner enters (6.1),
+// oneThread are the flags to try for a ring that only its maker uses, best first:
+// task work only when the owner enters (6.1),
 // no interrupts for task work (5.19), none.
-var setups = []uint32{
+var oneThread = []uint32{
 	giouring.SetupSubmitAll | giouring.SetupSingleIssuer | giouring.SetupDeferTaskrun,
 	giouring.SetupSubmitAll | giouring.SetupCoopTaskrun,
 	0,
 }
 
-// newRing makes a ring of that many entries for the calling thread.
-func newRing(entries uint32) (*ring, error) {
+// anyThread are those for a ring that changes hands.
+var anyThread = oneThread[1:]
+
+// newRing makes a ring of that many entries, with the first of setups that the kernel knows.
+func newRing(entries uint32, setups []uint32) (*ring, error) {
 	var err error
 	for _, flags := range setups {
 		r := giouring.NewRing()
@@ -110,13 +114,13 @@ func (r *ring) prepareRead(fd int, count *uint64, id uint64) bool {
 	return true
 }
 
-// enter submits what is prepared and collects completions, waiting for one if wait is
-// set. It may submit less than all and return without a completion; calling it again is
+// enter submits what is prepared and collects completions, waiting for at least so
+// many. It may submit less than all and return without a completion; calling it again is
 // always right. An error is one that goes away by itself.
-func (r *ring) enter(wait bool) error {
+func (r *ring) enter(least int) error {
 	var err error
-	if wait {
-		_, err = r.r.SubmitAndWait(1)
+	if least > 0 {
+		_, err = r.r.SubmitAndWait(uint32(least))
 	} else {
 		_, err = r.r.SubmitAndGetEvents()
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 
 	"github.com/varvefs/varve/engine"
@@ -36,6 +37,10 @@ type Disk struct {
 	own   *owner
 	pool  *host.Pool // for the ops of a quiet disk
 	depth depth
+
+	spares  spares
+	unplug  func(*engine.List) // runPlugged, bound once
+	plugged sync.RWMutex       // shared by runPlugged, whose ops may be done before it has woken the owner
 }
 
 // depth follows the number of ops in flight over the last few submissions: callers that
@@ -114,14 +119,34 @@ func OnFile(f *host.File) (engine.File, error) {
 func (d *device) Close() error {
 	err := d.File.Close()
 	if err != engine.ErrClosed {
-		d.disk.own.close()
-		d.disk.pool.Close()
+		d.disk.stopAll()
 	}
 	return err
 }
 
 func newDisk(dir *host.Dir, own *owner) *Disk {
-	return &Disk{dir: dir, own: own, pool: host.NewPool(few)}
+	d := &Disk{dir: dir, own: own, pool: host.NewPool(few), spares: newSpares()}
+	d.unplug = d.runPlugged
+	return d
+}
+
+// stopAll ends the rings and the workers. Every op must be done.
+func (d *Disk) stopAll() {
+	d.plugged.Lock()
+	defer d.plugged.Unlock()
+	d.own.close()
+	d.pool.Close()
+	d.spares.close()
+}
+
+// runPlugged carries out the ops of an engine.Plug on a spare ring, or else hands them to the owner.
+func (d *Disk) runPlugged(ops *engine.List) {
+	d.plugged.RLock()
+	defer d.plugged.RUnlock()
+	d.spares.run(ops)
+	for op := ops.Pop(); op != nil; op = ops.Pop() {
+		d.own.submit(op.Target().(*File), []*engine.Op{op})
+	}
 }
 
 // Backend is "uring".
@@ -154,8 +179,7 @@ func (d *Disk) Space() (total, free uint64, err error) { return d.dir.Space() }
 // Close closes the open files, then ends the ring and the directory.
 func (d *Disk) Close() error {
 	err := d.dir.Close() // drains: nothing is left in the ring
-	d.own.close()
-	d.pool.Close()
+	d.stopAll()
 	return err
 }
 
@@ -168,10 +192,13 @@ func (f *File) Submit(ops ...*engine.Op) {
 		f.Refuse(ops)
 		return
 	}
+	defer f.Leave()
 	d := f.disk
-	quiet := d.depth.note(int(d.own.load.Load()) + d.pool.Busy() + len(ops))
+	if ops[0].Plug.Hold(f, ops, d.unplug) {
+		return
+	}
+	quiet := d.depth.note(d.own.load() + d.pool.Busy() + len(ops))
 	if !quiet || !d.pool.TrySubmit(f.File, ops) {
 		d.own.submit(f, ops)
 	}
-	f.Leave()
 }

@@ -56,14 +56,14 @@ func onlyRing(t testing.TB) {
 // kernel would leave us with.
 func TestRing(t *testing.T) {
 	onlyRing(t)
-	all := setups
-	defer func() { setups = all }()
+	all := oneThread
+	defer func() { oneThread = all }()
 	for i := range all {
 		if i > 0 && testing.Short() {
 			break
 		}
 		t.Run(fmt.Sprintf("flags=%#x", all[i]), func(t *testing.T) {
-			setups = all[i : i+1]
+			oneThread = all[i : i+1]
 			enginetest.Run(t, fresh)
 		})
 	}
@@ -149,7 +149,7 @@ func TestComplete(t *testing.T) {
 		{engine.Sync, -int32(syscall.EIO), syscall.EIO},
 		{engine.Sync, 0, nil},
 	} {
-		o := &owner{slots: make([]slot, 1)}
+		o := &queue{slots: make([]slot, 1)}
 		done := false
 		op := &engine.Op{Kind: c.kind, Buf: engine.Alloc(4096), Done: func(*engine.Op) { done = true }}
 		f.Enter(1)
@@ -167,7 +167,7 @@ func TestComplete(t *testing.T) {
 // TestRetry: what the kernel interrupts or puts off is tried again, but not for ever.
 func TestRetry(t *testing.T) {
 	f := newFile(t, entries, 64<<10)
-	o := &owner{slots: make([]slot, 1)}
+	o := &queue{slots: make([]slot, 1)}
 	op := &engine.Op{Kind: engine.Write, Buf: engine.Alloc(4096), Done: func(*engine.Op) {}}
 	f.Enter(1)
 	o.slots[0] = slot{op: op, file: f}
@@ -196,12 +196,12 @@ func TestShortTransferGoesOn(t *testing.T) {
 	}
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	r, err := newRing(2)
+	r, err := newRing(2, oneThread)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.close()
-	o, done := &owner{ring: r, slots: make([]slot, 1), armed: true}, false
+	o, done := &owner{queue: &queue{ring: r, slots: make([]slot, 1)}, armed: true}, false
 	op := &engine.Op{Kind: engine.Read, Buf: engine.Alloc(len(data)), Off: engine.Align, Done: func(*engine.Op) { done = true }}
 	f.Enter(1)
 	o.slots[0] = slot{op: op, file: f}
