@@ -48,6 +48,9 @@ type gate struct{ s *Server }
 // Serve checks a request against its row, and serves or refuses it.
 func (g gate) Serve(c *link.Conn, r *link.Request) {
 	s := g.s
+	if !r.Followed() {
+		defer s.shelf.push()
+	}
 	if !s.enter(r) {
 		return
 	}
@@ -79,6 +82,7 @@ func (g gate) Opened(c *link.Conn) {
 
 // Closed implements link.Watcher.
 func (g gate) Closed(c *link.Conn, _ error) {
+	g.s.shelf.push() // the request that was to follow may have been malformed
 	if confined(c) {
 		g.s.guests.closed(c)
 	}

@@ -55,7 +55,11 @@ func (s *Server) read(r *link.Request) {
 		return
 	}
 	m.Background = m.Background && !wire.IsBound(m.Token) // a guest must not fill the lane of repairs
-	g.queue()
+	if g.batches() {
+		g.disk.addRead(g)
+	} else {
+		g.queue()
+	}
 }
 
 func (g *reading) queue() {
@@ -72,9 +76,8 @@ func (g *reading) readNow() {
 	err := g.fill()
 	if err != nil {
 		if moved := s.shelf.follow(g.disk, m.Chunk, err); moved != nil {
-			s.memory.Leave(int64(len(g.buf)))
-			engine.Free(g.buf)
-			g.disk, g.buf = moved, nil
+			g.dropBuffer()
+			g.disk = moved
 			g.queue()
 			return
 		}
@@ -83,6 +86,12 @@ func (g *reading) readNow() {
 		g.leftUs()
 		return
 	}
+	g.answer()
+}
+
+// answer replies with what was read.
+func (g *reading) answer() {
+	s := g.s
 	s.met.reads.Add(1)
 	s.met.readBytes.Add(len(g.buf))
 	since(s.met.read, g.begin)
@@ -128,9 +137,14 @@ func (d *disk) filled(id chunk.ID, lowest, highest chunk.Version, off, n uint32)
 
 // leftUs runs when nobody reads the data any more.
 func (g *reading) leftUs() {
+	g.dropBuffer()
+	g.recycle()
+}
+
+func (g *reading) dropBuffer() {
 	g.s.memory.Leave(int64(len(g.buf)))
 	engine.Free(g.buf)
-	g.recycle()
+	g.buf = nil
 }
 
 func (g *reading) recycle() {

@@ -102,9 +102,14 @@ func (s *shelf) replace(old, d *disk) bool {
 	return true
 }
 
-// push ends a row of writes: what has gathered goes to the disks.
+// push ends a row of requests: what has gathered goes to the disks.
 func (s *shelf) push() {
-	for _, d := range s.lookup.Load().disks {
+	l := s.lookup.Load()
+	for _, gone := range l.departed { // perhaps within the row
+		gone.disk.pushReads()
+	}
+	for _, d := range l.disks {
+		d.pushReads()
 		d.store.Push()
 	}
 }

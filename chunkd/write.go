@@ -58,9 +58,6 @@ func (w *writing) reset() {
 // server works while this one does.
 func (s *Server) write(r *link.Request) {
 	more := r.Followed()
-	if !more {
-		defer s.shelf.push()
-	}
 	w := writings.Get().(*writing)
 	if w.back == nil {
 		w.back = w.lentBack
@@ -97,7 +94,7 @@ func (w *writing) keepLater() { w.keep(false, false) }
 
 // keep has the store take the write. more: see store. here: the answer may be given on the read goroutine, which calls.
 func (w *writing) keep(more, here bool) {
-	t, err := w.store(more && !w.m.Sync)
+	t, err := w.store(more)
 	if err == errUncached {
 		if w.mayDefer = false; !w.s.backlog.enter(w.m.Chunk, w.size, true, w.keepLater) {
 			w.keep(more, here)
@@ -110,7 +107,11 @@ func (w *writing) keep(more, here bool) {
 	if err == nil && w.m.Sync {
 		// Called back by the engine, which has time for a system call only when nobody else waits for it.
 		w.r.Lazy = w.s.met.queue.Load() > 1
-		t.Then(func(err error) {
+		then := t.Then
+		if more {
+			then = t.ThenAfterPush
+		}
+		then(func(err error) {
 			w.stored(w.disk.check(err))
 			w.drop()
 		})

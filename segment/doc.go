@@ -48,7 +48,7 @@
 // # Files
 //
 //	the store    store.go identify.go readonly.go manual.go ticker.go metrics.go work.go
-//	operations   write.go read.go change.go places.go maprange.go ledger.go import.go repair.go lost.go
+//	operations   write.go read.go readmany.go change.go places.go maprange.go ledger.go import.go repair.go lost.go
 //	the format   format.go super.go mark.go seal.go pages.go saved.go legacy.go
 //	the log      log.go frame.go batch.go gather.go
 //	segments     segs.go pool.go spare.go containers.go room.go

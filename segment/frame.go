@@ -407,7 +407,12 @@ func (t Ticket) Wait() error {
 // Then calls fn when the write is durable or has failed: now, if that is already known,
 // else on a goroutine of the engine, for one write of a head after the other. fn must
 // be short, must not block and must not call the store. Then may wait as Write does.
-func (t Ticket) Then(fn func(error)) {
+func (t Ticket) Then(fn func(error)) { t.then(fn, false) }
+
+// ThenAfterPush is Then for a write with More, whose frame goes on waiting for the others. Push must follow.
+func (t Ticket) ThenAfterPush(fn func(error)) { t.then(fn, true) }
+
+func (t Ticket) then(fn func(error), more bool) {
 	t, err := t.logged()
 	if t.f == nil {
 		fn(err)
@@ -417,7 +422,11 @@ func (t Ticket) Then(fn func(error)) {
 	s.mu.Lock()
 	if !t.f.finished {
 		t.f.then = append(t.f.then, fn)
-		s.frames.want(t.f)
+		if more && !s.sched.hdd {
+			s.frames.gathering.Store(true)
+		} else {
+			s.frames.want(t.f)
+		}
 		s.unlock()
 		return
 	}

@@ -38,3 +38,23 @@ func TestMore(t *testing.T) {
 		})
 	}
 }
+
+// TestThenAfterPush: writes in a row that each want to be durable share one frame, and hear of it when it is written.
+func TestThenAfterPush(t *testing.T) {
+	w := newWorld(t, "push", 1, blockSize)
+	w.tiny(0)
+	w.disk.Drain()
+	before, durable := w.s.stat.frames.Get(), 0
+	for i := range uint32(5) {
+		ticket, err := w.s.Write(Write{Chunk: 1, Version: 1, Off: 1000 * i, Data: w.fill(300), More: true})
+		w.must(err)
+		ticket.ThenAfterPush(func(err error) { w.must(err); durable++ })
+	}
+	if w.s.Push(); durable > 0 {
+		t.Fatal("a write is durable before the disk has it")
+	}
+	w.disk.Drain()
+	if frames := w.s.stat.frames.Get() - before; frames != 1 || durable != 5 {
+		t.Fatalf("%d writes are durable in %d frames, want 5 in 1", durable, frames)
+	}
+}

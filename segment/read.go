@@ -96,6 +96,7 @@ type reader struct {
 	class iosched.Class // for whom planRead reads
 	alone bool          // do everything in this goroutine
 	queue bool          // leave even a single op to the engine
+	plug  *engine.Plug  // of the ops; may be nil
 	again int           // sources that had to be read twice
 	took  time.Duration // by the ops
 	begun time.Time     // when they were
@@ -125,7 +126,7 @@ func (r *reader) reset() {
 	}
 	clear(r.list)
 	clear(r.ops)
-	r.class = iosched.Read
+	r.class, r.plug = iosched.Read, nil
 	r.list, r.sums, r.ops, r.buf, r.again, r.queue = r.list[:0], r.sums[:0], r.ops[:0], nil, 0, false
 }
 
@@ -193,6 +194,12 @@ func (s *Store) letGo(r *reader) {
 
 // run reads all sources, checks them and fills buf.
 func (r *reader) run() error {
+	r.begin()
+	return r.end()
+}
+
+// begin starts to read all sources.
+func (r *reader) begin() {
 	at := 0
 	for i := range r.list { // sums may have moved while the list grew
 		n := int(r.list[i].pieces())
@@ -200,6 +207,14 @@ func (r *reader) run() error {
 		at += n
 	}
 	r.fetch()
+}
+
+// end waits for them, checks them and fills buf.
+func (r *reader) end() error {
+	if r.wait.Wait(); len(r.ops) > 0 {
+		r.took = time.Since(r.begun)
+	}
+	r.awaitPrefetches()
 	next := r.off
 	for i := range r.list {
 		p := &r.list[i]
@@ -282,7 +297,7 @@ func (p *source) readPieces() error {
 	return nil
 }
 
-// fetch brings the stored bytes of all sources into memory: straight into buf where all
+// fetch begins to bring the stored bytes of all sources into memory: straight into buf where all
 // is aligned, else into buffers of the engine. Sources that follow each other closely on
 // the disk, as small writes do, come with one read.
 func (r *reader) fetch() {
@@ -317,7 +332,6 @@ func (r *reader) fetch() {
 		i = last
 	}
 	r.start()
-	r.awaitPrefetches()
 }
 
 // awaitPrefetches waits for the bytes that come through the cache.
@@ -370,7 +384,7 @@ func (r *reader) direct(p *source, span uint32) []byte {
 // processor time: BenchmarkRing/Wait of package uring has the figures.
 const readsAlone = 4
 
-// start runs the reads: a single one in this goroutine, if there are few, several at once.
+// start begins the reads: a single one in this goroutine, if there are few, several at once.
 func (r *reader) start() {
 	for i := range r.list {
 		if p := &r.list[i]; p.op.Buf != nil {
@@ -381,7 +395,6 @@ func (r *reader) start() {
 		return
 	}
 	r.begun = time.Now()
-	defer func() { r.took = time.Since(r.begun) }()
 	if r.alone || len(r.ops) == 1 && !r.queue {
 		for _, p := range r.ops {
 			p.op.Err = p.g.file.ReadAt(p.op.Buf, p.op.Off)
@@ -389,7 +402,7 @@ func (r *reader) start() {
 	} else {
 		r.wait.Add(len(r.ops))
 		for i, p := range r.ops {
-			p.op.Done = r.done
+			p.op.Done, p.op.Plug = r.done, r.plug
 			r.send = append(r.send, &p.op)
 			if i+1 == len(r.ops) || r.ops[i+1].g.file != p.g.file { // all of a file at once
 				p.g.file.Submit(r.send...)
@@ -397,7 +410,6 @@ func (r *reader) start() {
 				r.send = r.send[:0]
 			}
 		}
-		r.wait.Wait()
 	}
 }
 
