@@ -7,7 +7,7 @@
 //
 //	the client        api.go client.go session.go background.go waits.go ask.go memory.go metrics.go activity.go
 //	access control    credential.go keys.go exports.go rule.go extra.go
-//	inodes            node.go table.go release.go attrs.go sets.go atime.go xattr*.go
+//	inodes            node.go cond.go table.go release.go attrs.go sets.go atime.go xattr*.go
 //	capabilities      rights.go recall.go notify.go claim.go linkclaims.go idle.go
 //	names             names.go dir.go dircache.go make.go link.go remove.go rename.go trash.go
 //	async operations  early.go unlogged.go numbers.go intentfile.go resume.go

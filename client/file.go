@@ -9,7 +9,6 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/reader"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -219,7 +218,7 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 		killed = n.kill(flags.Kill)
 	}
 	if urgent {
-		n.data.workHere((*link.Conn).Flush) // a goroutine would begin only when the writer has asked for the sync
+		n.data.workHere(withOthers(ctx)) // a goroutine would begin only when the writer has asked for the sync
 	}
 	n.dispatch()
 	if flags.Sync {

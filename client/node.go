@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 
 	"github.com/varvefs/varve/client/caller"
@@ -24,7 +23,7 @@ type node struct {
 	lru.Links[node] // guarded by table.mu
 
 	mu   nodeLock
-	cond sync.Cond // anything below has changed
+	cond cond // anything below has changed
 
 	caps  caps.State
 	known bool       // attr was filled under a capability that is still held
@@ -78,17 +77,7 @@ func (n *node) await(ctx context.Context) error {
 		return caller.Ended(n.c.ctx)
 	}
 	Waits(ctx)
-	if ctx.Done() == nil {
-		n.cond.Wait()
-		return nil
-	}
-	stop := context.AfterFunc(ctx, func() {
-		n.mu.Lock()
-		n.cond.Broadcast()
-		n.mu.Unlock()
-	})
-	n.cond.Wait()
-	stop()
+	n.cond.Wait(&n.mu, ctx.Done())
 	if ctx.Err() != nil {
 		return caller.Error(ctx)
 	}

@@ -73,7 +73,7 @@ func (c *Client) surrender(work []*recallWork) {
 		n.mu.Lock()
 		for n.caps.Used(w.Gone) || w.Gone&inode.W != 0 && (w.Wrote && n.setting > 0 || n.dir != nil && n.early > 0) {
 			c.early.push()
-			n.cond.Wait()
+			n.cond.Wait(&n.mu, nil)
 		}
 		if w.Wrote && w.Gone&inode.W != 0 && n.data != nil && !slices.Contains(wrote, n) {
 			wrote = append(wrote, n)

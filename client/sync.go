@@ -126,10 +126,11 @@ func (n *node) flush(ctx context.Context) error {
 	stamp := d.Stamp()
 	mine := d.Flush()
 	n.dispatch()
-	if mine != nil {
+	if mine != nil && d.workPromptly(mine, withOthers(ctx)) {
 		Waits(ctx)
 		d.work(mine)
 	}
+	n.dispatch()
 	for !n.dead && !d.Settled(stamp) {
 		if err := n.await(ctx); err != nil {
 			return err

@@ -45,7 +45,7 @@ func (t *table) get(ino inode.Ino) *node {
 	n := t.nodes[ino]
 	if n == nil {
 		n = &node{c: t.c, ino: ino}
-		n.mu.n, n.cond.L = n, &n.mu
+		n.mu.n = n
 		t.nodes[ino] = n
 		t.byUse.Front(n)
 	} else if n != t.byUse.Newest {

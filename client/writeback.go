@@ -1,12 +1,14 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"math"
 	"sync"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
@@ -168,17 +170,24 @@ func (d *fileData) work(w *writeback.Chunk) {
 // workHere does the work that has just become due for a chunk as far as it waits for nothing, and has a goroutine do
 // the rest. For flush see send. n.mu is held before and after.
 func (d *fileData) workHere(flush func(*link.Conn)) {
-	n := d.n
-	w := d.Adopt()
-	if w == nil {
-		return
+	if w := d.Adopt(); w != nil && d.workPromptly(w, flush) {
+		d.startWork(w)
 	}
-	for w.Prompt() && n.c.servers.Takes(w.Loc()) {
+}
+
+// workPromptly carries out the steps of a chunk that wait for nothing, and says whether others are left.
+func (d *fileData) workPromptly(w *writeback.Chunk, flush func(*link.Conn)) bool {
+	for w.Prompt() && d.n.c.servers.Takes(w.Loc()) {
 		if !d.step(w, flush) {
-			return
+			return false
 		}
 	}
-	d.startWork(w)
+	return true
+}
+
+// withOthers flushes a connection now, or once for all the calls that the caller has at hand.
+func withOthers(ctx context.Context) func(*link.Conn) {
+	return func(conn *link.Conn) { caller.Send(ctx, conn) }
 }
 
 // step carries out the next step of a chunk; false: there was none, and the work is over.

@@ -14,6 +14,9 @@ import (
 // Remote is a read that one request to a chunkserver brings, and for which no goroutine waits: the connection's read goroutine
 // ends it. To park a goroutine and wake it costs more than all else that the mount does for 4 KiB.
 type Remote struct {
+	// After, if it is set before Start, is flushed after done(true), once for all answers that have arrived together.
+	After caller.Flusher
+
 	attempt
 	where wire.ChunkLoc
 	dst   []byte
@@ -74,6 +77,9 @@ func (q *Remote) answered(a answer) {
 			q.done(false)
 		}
 		return
+	}
+	if q.After != nil {
+		a.reply.FlushLater(q.After)
 	}
 	q.take(a.reply)
 	q.r.met.bytes.Add(len(q.dst))
