@@ -32,7 +32,7 @@ func TestAnswerIsNeverDropped(t *testing.T) {
 		b := newFrame(smallFrame)
 		b.fd, b.m = device[0], refuse(b.out, 42, gofuse.EPERM)
 		answer := bytes.Clone(b.out[:b.m])
-		r.through(b, result)
+		r.submitted(b, result)
 		got := make([]byte, smallFrame)
 		n, _ := unix.Read(device[1], got) // -1 if nothing was sent
 		if sent := bytes.Equal(got[:max(n, 0)], answer); sent != again {

@@ -10,13 +10,14 @@
 // (dirs.go), and for where the kernel has each directory, which another mount may move (aliases.go, moved.go).
 //
 // The mount itself is made here with mount(2) on an own /dev/fuse descriptor
-// (device.go). requests.go reads requests from it, one goroutine at a time
+// (device.go). A loop reads requests from it (loop.go), one goroutine at a time
 // (turns.go), which waits awake for the next one for a moment when it has just
 // answered (spin.go), or stays on the processor of a caller that calls again and again
 // (follow.go). When requests of several callers wait it takes them all, and one system call
 // sends their answers and reads what READs want from disks of this host (tray.go, aio.go). What they
 // have to ask the master leaves together, too. A small READ that goes to a chunkserver is answered by the goroutine
-// that reads the connection (remote.go); a large one straight from the client's cache.
+// that reads the connection (remote.go); a large one straight from the client's cache. When one loop falls
+// behind, further ones join it (spares.go).
 // Those that programs make by the thousand are taken apart and answered in hot.go,
 // the others by go-fuse; both call the methods of fileSystem. A duplicate of the descriptor carries notifications that
 // go-fuse cannot send (notify.go).

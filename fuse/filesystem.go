@@ -3,6 +3,7 @@ package fuse
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -38,7 +39,8 @@ type fileSystem struct {
 	aliases aliases
 	open    handles
 	replies replies
-	turns   turns
+	turns   turns        // of the first loop
+	inHand  sync.RWMutex // see spares.go
 	waits   waits
 	tickets tickets
 	meters  *meters

@@ -55,6 +55,9 @@ var hotOps = [...]hotOp{
 		f.Release(nil, in)
 		return gofuse.OK
 	}),
+	opcodeFsync: fixed(func(f *fileSystem, in *gofuse.FsyncIn, _ []byte, _ *struct{}) gofuse.Status {
+		return f.Fsync(nil, in)
+	}),
 	opcodeFlush: fixed(func(f *fileSystem, in *gofuse.FlushIn, _ []byte, _ *struct{}) gofuse.Status {
 		return f.Flush(nil, in)
 	}),

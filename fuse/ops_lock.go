@@ -25,7 +25,9 @@ func (f *fileSystem) GetLk(cancel <-chan struct{}, in *gofuse.LkIn, out *gofuse.
 		return code
 	}
 	l.Test = true
-	r, err := f.client.Lock(f.context(cancel, &in.InHeader), l)
+	ctx := f.context(cancel, &in.InHeader)
+	ctx.awaitBegun() // a RELEASE frees locks
+	r, err := f.client.Lock(ctx, l)
 	if err != nil {
 		return statusOfInode(err)
 	}
@@ -43,7 +45,10 @@ func (f *fileSystem) SetLk(cancel <-chan struct{}, in *gofuse.LkIn) (code gofuse
 	ctx, since := f.context(cancel, &in.InHeader), h.open.frees()
 	code = f.setLock(ctx, h, in, false)
 	who := owner{id: in.Owner, flock: in.LkFlags&gofuse.LK_FLOCK != 0}
-	if code == gofuse.EAGAIN && h.open.awaitFree(ctx, who, since) {
+	if code != gofuse.EAGAIN {
+		return code
+	}
+	if ctx.awaitBegun(); h.open.awaitFree(ctx, who, since) {
 		code = f.setLock(ctx, h, in, false)
 	}
 	return code

@@ -2,6 +2,7 @@ package fuse
 
 import (
 	"os"
+	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -11,26 +12,75 @@ import (
 // goes on, and the goroutine that reads the connection answers the kernel.
 
 // askRemote begins such a READ, which is no longer the caller's then. The caller has the right to read.
-func (r *requests) askRemote(b *frame) {
+func (r *loop) askRemote(b *frame) {
 	q := b.remote
 	b.remote = nil
 	r.running.Add(1)
+	r.remotes.Add(1)
+	q.After = &r.arrived
 	conn := q.Start(func(there bool) {
+		r.remotes.Add(-1)
 		if there && b.read.arrived() {
-			r.endRemote(b)
-		} else {
-			go r.endRemote(b) // it takes another way, which may be long
+			r.fs.endRead(b)
+			r.arrived.add(b)
+			return
 		}
+		go func() { // it takes another way, which may be long
+			defer r.running.Done()
+			r.fs.endRead(b)
+			r.reply(b)
+		}()
 	})
 	if conn != nil && !r.tray.sendLater(conn) {
 		conn.Flush()
 	}
 }
 
-func (r *requests) endRemote(b *frame) {
-	defer r.running.Done()
-	r.fs.endRead(b)
-	r.reply(b)
+// arrivals are the answers to such READs whose bytes have come together. One system call sends them. Each counts in
+// requests.running until then.
+type arrivals struct {
+	r   *requests
+	aio *aio // nil: each is sent by itself
+
+	mu   sync.Mutex
+	list []*frame
+}
+
+// add has an answer sent now or by the Flush that must follow.
+func (a *arrivals) add(b *frame) {
+	if b.m == 0 || a.aio == nil || !a.mu.TryLock() { // the goroutine of another connection is sending
+		a.r.reply(b)
+		a.r.running.Done()
+		return
+	}
+	defer a.mu.Unlock()
+	if a.list = append(a.list, b); len(a.list) == trayMost {
+		a.send()
+	}
+}
+
+// Flush sends the answers.
+func (a *arrivals) Flush() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.send()
+}
+
+func (a *arrivals) send() {
+	switch len(a.list) {
+	case 0:
+		return
+	case 1:
+		a.r.reply(a.list[0])
+	default:
+		for _, b := range a.list {
+			a.aio.answer(b)
+		}
+		a.aio.submit(a.r.submitted)
+		a.aio.reap(a.r.submitted)
+	}
+	a.r.running.Add(-len(a.list))
+	a.list = a.list[:0]
 }
 
 const (
@@ -42,6 +92,8 @@ const (
 // epoll_wait(2) for the kernel and for all connections, and wakes no other, not even the scheduler's watcher. At other times the
 // device is not in the poller: each request would wake that for nothing. It belongs to whoever has the right to read.
 type polling struct {
+	source func([]byte) (int, error) // reads without sleep
+
 	remote bool // the last request was such a READ
 	score  int
 	file   *os.File // a duplicate of the descriptor that never sleeps; nil: no polling
@@ -103,9 +155,9 @@ func (p *polling) read(b []byte) (n int, ok bool) {
 }
 
 // attempt returns false when the device has to be waited for.
-func (p *polling) attempt(fd uintptr) bool {
+func (p *polling) attempt(uintptr) bool {
 	for {
-		if p.n, p.err = tryRead(int(fd), p.buf); !passing(p.err) {
+		if p.n, p.err = p.source(p.buf); !passing(p.err) {
 			return p.err != unix.EAGAIN
 		}
 	}

@@ -22,8 +22,7 @@ import (
 // waking a thread on another processor costs more than most answers. And it
 // knows when the kernel has an answer, on which the order of pages rests.
 //
-// A request is answered by the goroutine that has read it, and one goroutine at a
-// time reads; see turns. When there are several callers it takes several requests at once; see tray.
+// A request is answered by the goroutine that has read it; see loop.
 type requests struct {
 	server *gofuse.ProtocolServer
 	fs     *fileSystem
@@ -32,19 +31,18 @@ type requests struct {
 	fd     int // reading it sleeps; owned
 	awake  int // the same connection, and reading it never sleeps; -1: there is none
 
-	spinner spin    // of the one whose turn it is
-	polling polling // too
+	loops   []*loop    // the first one runs all the time
+	spare   chan *loop // those of the others that do not run
 	follow  *following
 	running sync.WaitGroup // those who read or answer
-	idle    chan struct{}  // hands the right to read to one who rests
-	resting atomic.Int32
 	ending  sync.Once
 	dead    chan struct{} // closed when the connection to the kernel is: unmounted or aborted
 
 	frames frames
 
-	tray     tray             // of the one whose turn it is
-	gathered *metrics.Counter // requests that were read together with another one
+	gathered  *metrics.Counter // requests that were read together with another one
+	recruited *metrics.Counter // starts of a spare loop
+	remotes   atomic.Int32     // READs that wait for a chunkserver without a goroutine
 }
 
 // newRequests takes over fd and answers INIT. Without hot, every request goes through server,
@@ -55,13 +53,14 @@ func newRequests(fd int, server *gofuse.ProtocolServer, fs *fileSystem, hot bool
 		set = metrics.NewSet()
 	}
 	r := &requests{
-		server: server, fs: fs, hot: hot, log: log, fd: fd, awake: -1, idle: make(chan struct{}), dead: make(chan struct{}),
-		gathered: set.GetOrCreateCounter("varve_fuse_gathered_requests_total"),
+		server: server, fs: fs, hot: hot, log: log, fd: fd, awake: -1, dead: make(chan struct{}),
+		gathered:  set.GetOrCreateCounter("varve_fuse_gathered_requests_total"),
+		recruited: set.GetOrCreateCounter("varve_fuse_loop_starts_total"),
 	}
 	r.frames.init(memory)
-	r.spinner.init(spinFor, set)
+	first := r.addLoop(&fs.turns)
+	first.spinner.init(spinFor, set)
 	r.follow = newFollowing(set)
-	r.fs.turns.admit, r.fs.turns.pending, r.fs.turns.later = r.admit, r.pending, r.tray.sendLater
 	r.fs.waits.fate, r.fs.waits.answer = fateOfThread, r.answerInterrupted
 	err := r.initialize()
 	if err != nil {
@@ -71,9 +70,12 @@ func newRequests(fd int, server *gofuse.ProtocolServer, fs *fileSystem, hot bool
 	if spinFor > 0 && runtime.GOMAXPROCS(0) > 1 {
 		if r.awake, err = cloneDevice(fd); err != nil {
 			log.Debug("requests are not awaited awake", "err", err)
-		} else if r.tray.aio, err = newAIO(r.awake); err != nil {
+		} else if err = first.openAIO(); err != nil {
 			log.Info("requests are answered one by one, which is slower for many programs at once", "err", err)
 		}
+	}
+	if r.awake >= 0 {
+		r.addSpares(min(runtime.GOMAXPROCS(0)/coresPerLoop, loopsMost) - 1)
 	}
 	return r, nil
 }
@@ -125,132 +127,14 @@ const devClone = 0x8004e500
 
 // serve answers until the connection ends and all requests are answered.
 func (r *requests) serve() {
-	r.admit()
+	r.loops[0].admit()
 	r.running.Wait()
-	r.polling.end()
-	if r.tray.aio != nil {
-		r.tray.aio.close()
+	for _, l := range r.loops {
+		l.close()
 	}
 	unix.Close(r.fd)
 	if r.awake >= 0 {
 		unix.Close(r.awake)
-	}
-}
-
-// restMost is how many readers rest. What a new one costs is the growth of its stack.
-const restMost = 16
-
-// admit makes a reader, or wakes one.
-func (r *requests) admit() {
-	r.running.Add(1)
-	select {
-	case r.idle <- struct{}{}:
-	default:
-		go r.attend()
-	}
-}
-
-// attend works whenever it is admitted, until there are enough who rest.
-func (r *requests) attend() {
-	for {
-		r.work()
-		r.running.Done()
-		if r.resting.Add(1) > restMost {
-			r.resting.Add(-1)
-			return
-		}
-		select {
-		case <-r.idle:
-			r.resting.Add(-1)
-		case <-r.dead:
-			return
-		}
-	}
-}
-
-// work reads and answers requests as long as it is its turn. They come one after the other, or on a tray
-// when there are several callers.
-func (r *requests) work() {
-	beside := r.follow.reader()
-	defer beside.end()
-	r.sendDone() // who had the right before us waits for something, and so need not those that he has answered
-	for answered := false; ; {
-		b, err := r.next(answered && !beside.near())
-		if err != nil {
-			r.ending.Do(func() { close(r.dead) })
-			if !errors.Is(err, unix.ENODEV) { // which is the end of the mount
-				r.log.Error("requests of the kernel cannot be read", "err", err)
-			}
-			return
-		}
-		keep, later := inline(b.in[:b.n]), r.tray.mayRead()
-		polls := r.polling.count(r.awake)
-		switch {
-		case keep:
-			r.fs.turns.keep(b.unique)
-			if !polls { // a goroutine that is tied to a thread parks dearly
-				beside.next(b.thread, b.opcode)
-			}
-		case b.opcode == opcodeRead: // startRead gives the right on, when later READs can know of this one
-			beside.end()
-			r.fs.turns.keep(b.unique)
-		default:
-			beside.end()
-			r.fs.turns.pass()
-		}
-		if err := r.answer(b, keep && later); err != nil {
-			r.log.Warn("an answer to the kernel", "err", err)
-		}
-		if !keep {
-			r.fs.turns.yield(b.unique) // if it has not come that far
-		}
-		if !r.fs.turns.kept(b.unique) {
-			if b.disk != nil {
-				r.fs.tookRead(b, 0)
-				r.fs.endRead(b)
-			} else if b.remote != nil {
-				b.remote = nil
-				r.fs.endRead(b)
-			}
-			r.reply(b)
-			return
-		}
-		switch answered = b.remote == nil; {
-		case b.remote != nil:
-			beside.leave()
-			r.polling.remote = true
-			r.askRemote(b)
-		case b.disk != nil:
-			r.tray.reads = append(r.tray.reads, b)
-		default:
-			r.answered(b)
-		}
-	}
-}
-
-// read returns the next request and the descriptor that wants its answer. Who has
-// just answered may wait awake: the next request is likely to come at once. Who was
-// made to read because an answer has to wait sleeps, and leaves the processor to
-// those that are waited for.
-func (r *requests) read(b []byte, answered bool) (fd, n int, err error) {
-	if n, ok := r.polling.read(b); ok {
-		return r.awake, n, nil
-	}
-	if answered && r.awake >= 0 && r.spinner.begin() {
-		for r.spinner.more() {
-			if n, err = tryRead(r.awake, b); err != unix.EAGAIN && !passing(err) {
-				break
-			}
-		}
-		r.spinner.end(err == nil)
-		if n > 0 || err != nil && err != unix.EAGAIN && !passing(err) {
-			return r.awake, n, err
-		}
-	}
-	for {
-		if n, err = unix.Read(r.fd, b); !passing(err) {
-			return r.fd, n, err
-		}
 	}
 }
 

@@ -40,7 +40,7 @@ type tray struct {
 	unsent []client.Flusher // where requests have queued questions that leave when nothing is left to do
 
 	last uint32 // the thread that made the last request which waited for us
-	many bool   // it was another one than that before
+	many bool   // it was another one than that before, or does not wait for each answer
 	over bool   // there are no more requests
 }
 
@@ -72,9 +72,10 @@ func (t *tray) sendQueued() {
 }
 
 // next returns the next request to be carried out. Before it waits for one, all questions and answers are sent.
-func (r *requests) next(awake bool) (*frame, error) {
+func (r *loop) next(awake bool) (*frame, error) {
 	t := &r.tray
 	for len(t.todo) == 0 {
+		r.release()
 		t.sendQueued()
 		if len(t.done) > 1 || len(t.reads) > 0 || t.with > 0 {
 			r.turn()
@@ -88,7 +89,7 @@ func (r *requests) next(awake bool) (*frame, error) {
 		}
 		b = r.take(b, fd, n)
 		if b.thread != 0 { // the kernel sends some in nobody's name
-			t.many, t.last = t.aio != nil && b.thread != t.last, b.thread
+			t.many, t.last = t.aio != nil && (b.thread != t.last || r.remotes.Load() > 0), b.thread
 		}
 		if t.many {
 			r.gather()
@@ -100,7 +101,7 @@ func (r *requests) next(awake bool) (*frame, error) {
 }
 
 // take puts a request of n bytes on the tray that was read into b.
-func (r *requests) take(b *frame, fd, n int) *frame {
+func (r *loop) take(b *frame, fd, n int) *frame {
 	b = r.frames.fit(b, n)
 	b.begin(fd, n)
 	r.tray.todo = append(r.tray.todo, b)
@@ -108,14 +109,14 @@ func (r *requests) take(b *frame, fd, n int) *frame {
 }
 
 // gather takes what requests there are. A large one is the last: its memory is to be asked for.
-func (r *requests) gather() {
+func (r *loop) gather() {
 	for t := &r.tray; t.size() < trayMost && len(t.todo) < gatherMost; {
 		b := r.frames.large.Get().(*frame)
-		n, err := tryRead(r.awake, b.in)
+		n, err := r.tryRead(b.in)
 		if err == nil {
 			r.gathered.Inc()
 			if b = r.take(b, r.awake, n); b.size() > 0 {
-				return
+				break
 			}
 			continue
 		}
@@ -125,11 +126,14 @@ func (r *requests) gather() {
 			return
 		}
 	}
+	if r.holds {
+		r.recruit()
+	}
 }
 
 // turn sends all answers and begins to read disks. While reads are in flight it waits until one is through or there
 // are requests.
-func (r *requests) turn() {
+func (r *loop) turn() {
 	t := &r.tray
 	reading := len(t.reads)+t.with > 0
 	t.with += len(t.done) + len(t.reads)
@@ -157,14 +161,11 @@ func (r *requests) turn() {
 }
 
 // through is called for each answer that was sent, or could not be, and each disk that was read.
-func (r *requests) through(b *frame, result int) {
+func (r *loop) through(b *frame, result int) {
 	r.tray.with--
 	switch {
-	case b.disk == nil && (result == b.m || result < 0 && answerError(unix.Errno(-result)) == nil):
-		r.sent(b)
 	case b.disk == nil:
-		r.log.Warn("an answer to the kernel is sent again", "result", result, "request", b.opcode, "bytes", b.m)
-		r.reply(b)
+		r.submitted(b, result)
 	case r.fs.tookRead(b, result):
 		r.fs.endRead(b)
 		r.answered(b)
@@ -178,8 +179,18 @@ func (r *requests) through(b *frame, result int) {
 	}
 }
 
+// submitted takes the result of an answer that was sent by AIO.
+func (r *requests) submitted(b *frame, result int) {
+	if result == b.m || result < 0 && answerError(unix.Errno(-result)) == nil {
+		r.sent(b)
+		return
+	}
+	r.log.Warn("an answer to the kernel is sent again", "result", result, "request", b.opcode, "bytes", b.m)
+	r.reply(b)
+}
+
 // answered has the answer to a request sent with the next ones, if it has one.
-func (r *requests) answered(b *frame) {
+func (r *loop) answered(b *frame) {
 	if b.m > 0 {
 		r.tray.done = append(r.tray.done, b)
 	} else {
@@ -188,7 +199,7 @@ func (r *requests) answered(b *frame) {
 }
 
 // sendDone sends all answers, each by itself.
-func (r *requests) sendDone() {
+func (r *loop) sendDone() {
 	for _, b := range r.tray.done {
 		r.reply(b)
 	}

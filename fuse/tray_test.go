@@ -73,7 +73,7 @@ func TestRequestsAreGathered(t *testing.T) {
 		before := f.server.requests.gathered.Get()
 		f.pileUp(t, looksAtNames(t, dir, n)...).Wait()
 		// One is read before it is known that there are others, and then the first of each lot.
-		if got := int(f.server.requests.gathered.Get() - before); got < n-2-n/gatherMost && f.server.requests.tray.aio != nil {
+		if got := int(f.server.requests.gathered.Get() - before); got < n-2-n/gatherMost && f.server.requests.loops[0].tray.aio != nil {
 			t.Errorf("%d of %d requests were read with others", got, n)
 		}
 	}
@@ -137,7 +137,7 @@ func TestQuestionsLeaveTogether(t *testing.T) {
 	}
 	f.far.mu.Lock()
 	defer f.far.mu.Unlock()
-	if f.far.lots > rounds*each/2 && f.server.requests.tray.aio != nil {
+	if f.far.lots > rounds*each/2 && f.server.requests.loops[0].tray.aio != nil {
 		t.Errorf("%d questions left in %d lots", rounds*each, f.far.lots)
 	}
 }

@@ -2,6 +2,7 @@ package fuse
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -10,7 +11,7 @@ import (
 	"github.com/varvefs/varve/client"
 )
 
-// turns passes around the right to read requests: at any time one goroutine has
+// turns passes around a loop's right to read requests: at any time one goroutine has
 // it, and no other waits for the kernel, which would wake it for nothing. Who has
 // read a request that is most likely answered from memory answers it and keeps
 // the right, so that a program that calls again and again is served by one thread.
@@ -21,10 +22,12 @@ type turns struct {
 
 	later func(client.Flusher) bool // see tray.sendLater; called with mu held
 
+	spares []*turns // of the other loops, if this is the first: handlers call only that
+
 	mu sync.Mutex
 	// busy is the number of the request whose goroutine has the right to read and
-	// answers first; 0: it reads.
-	busy    uint64
+	// answers first; 0: it reads. It changes under mu.
+	busy    atomic.Uint64
 	guarded bool   // the watch is on
 	seen    uint64 // busy at the watch's last look
 	idle    int    // looks of the watch in a row that saw nothing
@@ -42,12 +45,22 @@ const (
 	aloneFrom = 8
 )
 
+// of returns the turns of the loop that answers a request; t if none has it.
+func (t *turns) of(request uint64) *turns {
+	for _, spare := range t.spares {
+		if spare.busy.Load() == request {
+			return spare
+		}
+	}
+	return t
+}
+
 // keep notes that the one who has the right to read answers a request first.
 func (t *turns) keep(request uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.came()
-	t.busy = request
+	t.busy.Store(request)
 	if !t.guarded {
 		t.guarded, t.seen, t.idle = true, 0, 0
 		time.AfterFunc(watchEvery, t.watch)
@@ -73,10 +86,10 @@ func (t *turns) came() {
 func (t *turns) kept(request uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.busy != request {
+	if t.busy.Load() != request {
 		return false
 	}
-	t.busy = 0
+	t.busy.Store(0)
 	return true
 }
 
@@ -85,6 +98,9 @@ func (t *turns) kept(request uint64) bool {
 // the time that the disk takes. The call of another program then waits for the disk too, once,
 // and no longer than until the watch has looked.
 func (t *turns) beginDisk(request uint64) {
+	if spare := t.of(request); spare != t {
+		spare.yield(request)
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.disks++
@@ -99,20 +115,22 @@ func (t *turns) endDisk(request uint64) {
 	defer t.mu.Unlock()
 	t.disks--
 	t.alone++
-	if t.busy == request && t.pending() {
+	if t.busy.Load() == request && t.pending() {
 		t.alone = 0
 	}
 }
 
 // sendLater leaves what a request has queued to whoever has the right to read, if that is still the one who answers it.
 func (t *turns) sendLater(request uint64, to client.Flusher) bool {
+	t = t.of(request)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.busy == request && t.later(to)
+	return t.busy.Load() == request && t.later(to)
 }
 
 // yield gives the right on if the one who answers a request has it.
 func (t *turns) yield(request uint64) {
+	t = t.of(request)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.giveOn(request)
@@ -120,8 +138,8 @@ func (t *turns) yield(request uint64) {
 
 // giveOn is yield with mu held.
 func (t *turns) giveOn(request uint64) {
-	if t.busy == request {
-		t.busy = 0
+	if t.busy.Load() == request {
+		t.busy.Store(0)
 		t.admit()
 	}
 }
@@ -131,15 +149,15 @@ func (t *turns) watch() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
-	case t.busy == 0:
+	case t.busy.Load() == 0:
 		t.idle++
-	case t.busy == t.seen:
-		t.busy = 0
+	case t.busy.Load() == t.seen:
+		t.busy.Store(0)
 		t.admit()
 	default:
 		t.idle = 0
 	}
-	t.seen = t.busy
+	t.seen = t.busy.Load()
 	if t.guarded = t.idle < watchIdle; t.guarded {
 		time.AfterFunc(watchEvery, t.watch)
 	}

@@ -1,0 +1,185 @@
+package fuse
+
+import (
+	"errors"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+)
+
+// loop reads requests and answers them. One of its goroutines at a time reads; see turns. When there are several
+// callers it takes several requests at once; see tray. A mount with many processors has several; see spares.go.
+type loop struct {
+	*requests
+	turns   *turns
+	idle    chan struct{} // hands the right to read to one who rests
+	resting atomic.Int32
+	arrived arrivals
+
+	// These belong to the one whose turn it is.
+	tray    tray
+	spinner spin
+	polling polling
+	holds   bool // a share of fileSystem.inHand
+}
+
+// addLoop makes a loop that does not run yet.
+func (r *requests) addLoop(t *turns) *loop {
+	l := &loop{requests: r, turns: t, idle: make(chan struct{}), arrived: arrivals{r: r}}
+	t.admit, t.pending, t.later = l.admit, r.pending, l.tray.sendLater
+	l.polling.source = l.tryRead
+	r.loops = append(r.loops, l)
+	return l
+}
+
+// openAIO lets the loop send many answers with one system call. After an error it still works.
+func (r *loop) openAIO() (err error) {
+	if r.tray.aio, err = newAIO(r.awake); err == nil {
+		r.arrived.aio, err = newAIO(r.awake)
+	}
+	return err
+}
+
+// close gives back what the loop has. All requests are answered.
+func (r *loop) close() {
+	r.polling.end()
+	for _, a := range []*aio{r.tray.aio, r.arrived.aio} {
+		if a != nil {
+			a.close()
+		}
+	}
+}
+
+// restMost is how many readers rest. What a new one costs is the growth of its stack.
+const restMost = 16
+
+// admit makes a reader, or wakes one.
+func (r *loop) admit() {
+	r.running.Add(1)
+	select {
+	case r.idle <- struct{}{}:
+	default:
+		go r.attend()
+	}
+}
+
+// attend works whenever it is admitted, until there are enough who rest.
+func (r *loop) attend() {
+	for {
+		r.work()
+		r.running.Done()
+		if r.resting.Add(1) > restMost {
+			r.resting.Add(-1)
+			return
+		}
+		select {
+		case <-r.idle:
+			r.resting.Add(-1)
+		case <-r.dead:
+			return
+		}
+	}
+}
+
+// work reads and answers requests as long as it is its turn. They come one after the other, or on a tray
+// when there are several callers.
+func (r *loop) work() {
+	beside := r.follow.reader()
+	defer beside.end()
+	r.sendDone() // who had the right before us waits for something, and so need not those that he has answered
+	for answered := false; ; {
+		b, err := r.next(answered && !beside.near())
+		if err != nil && r.isSpare() { // the first loop hears of the end, too
+			r.spare <- r
+			return
+		}
+		if err != nil {
+			r.ending.Do(func() { close(r.dead) })
+			if !errors.Is(err, unix.ENODEV) { // which is the end of the mount
+				r.log.Error("requests of the kernel cannot be read", "err", err)
+			}
+			return
+		}
+		keep, later := inline(b.in[:b.n]), r.tray.mayRead()
+		polls := r.isSpare() || r.polling.count(r.awake)
+		switch {
+		case keep:
+			r.turns.keep(b.unique)
+			if !polls { // a goroutine that is tied to a thread parks dearly
+				beside.next(b.thread, b.opcode)
+			}
+		case b.opcode == opcodeRead: // startRead gives the right on, when later READs can know of this one
+			beside.end()
+			r.turns.keep(b.unique)
+		default:
+			beside.end()
+			r.turns.pass()
+		}
+		if err := r.answer(b, keep && later); err != nil {
+			r.log.Warn("an answer to the kernel", "err", err)
+		}
+		if !keep {
+			r.turns.yield(b.unique) // if it has not come that far
+		}
+		if !r.turns.kept(b.unique) {
+			if b.disk != nil {
+				r.fs.tookRead(b, 0)
+				r.fs.endRead(b)
+			} else if b.remote != nil {
+				b.remote = nil
+				r.fs.endRead(b)
+			}
+			r.reply(b)
+			return
+		}
+		switch answered = b.remote == nil; {
+		case b.remote != nil:
+			beside.leave()
+			r.polling.remote = true
+			r.askRemote(b)
+		case b.disk != nil:
+			r.tray.reads = append(r.tray.reads, b)
+		default:
+			r.answered(b)
+		}
+	}
+}
+
+// read returns the next request and the descriptor that wants its answer. Who has
+// just answered may wait awake: the next request is likely to come at once. Who was
+// made to read because an answer has to wait sleeps, and leaves the processor to
+// those that are waited for.
+func (r *loop) read(b []byte, answered bool) (fd, n int, err error) {
+	if r.isSpare() {
+		n, err = r.tryRead(b)
+		return r.awake, n, err
+	}
+	if n, ok := r.polling.read(b); ok {
+		return r.awake, n, nil
+	}
+	if answered && r.awake >= 0 && r.spinner.begin() {
+		for r.spinner.more() {
+			if n, err = r.tryRead(b); err != unix.EAGAIN && !passing(err) {
+				break
+			}
+		}
+		r.spinner.end(err == nil)
+		if n > 0 || err != nil && err != unix.EAGAIN && !passing(err) {
+			return r.awake, n, err
+		}
+	}
+	for r.sparesRun() {
+		if n, err = r.tryRead(b); err != unix.EAGAIN && !passing(err) {
+			return r.awake, n, err
+		}
+		_, _ = unix.Ppoll([]unix.PollFd{{Fd: int32(r.awake), Events: unix.POLLIN}}, nil, nil) // the read tells
+	}
+	for {
+		if n, err = unix.Read(r.fd, b); !passing(err) {
+			if err == nil {
+				r.hold()
+			}
+			return r.fd, n, err
+		}
+	}
+}
