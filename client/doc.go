@@ -12,7 +12,7 @@
 //	names             names.go dir.go dircache.go make.go link.go remove.go rename.go trash.go
 //	async operations  early.go unlogged.go numbers.go intentfile.go resume.go
 //	open files        file.go lock.go lostlock.go truncate.go allocate.go copyrange.go share.go
-//	reading           reading.go layout.go nextchunk.go seek.go
+//	reading           reading.go ranges.go layout.go nextchunk.go seek.go
 //	writing           writeback.go buffers.go send.go parts.go small.go newfiles.go splitwrite.go health.go
 //	fsync and close   sync.go syncorders.go notes.go commit.go deliver.go
 //	space and quotas  space.go reserve.go statfs.go holes.go quota.go accounts.go bill.go pagemap.go

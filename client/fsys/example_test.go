@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log"
 	"os"
@@ -86,6 +87,35 @@ func ExampleRoot_FS() {
 	}
 	fmt.Println(fs.Glob(root.FS(ctx), "photos/*/*"))
 	// Output: [photos/2026/may] <nil>
+}
+
+func ExampleFile_ReadRanges() {
+	ctx := context.Background()
+	c, err := client.Connect(ctx, client.Config{Credential: os.Getenv("CREDENTIAL")})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close(ctx)
+
+	root := fsys.New(c, inode.Cred{Uid: 1000, Gid: 1000})
+	if err := root.WriteFile(ctx, "records", []byte("one two three"), 0o644); err != nil {
+		log.Fatal(err)
+	}
+	f, err := root.Open(ctx, "records")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer f.Close()
+	ranges := []fsys.Range{{Off: 8, Buf: make([]byte, 100)}, {Off: 0, Buf: make([]byte, 3)}}
+	if err := f.ReadRanges(ranges); err != nil && err != io.EOF {
+		log.Fatal(err)
+	}
+	for _, r := range ranges {
+		fmt.Printf("%s\n", r.Buf[:r.N])
+	}
+	// Output:
+	// three
+	// one
 }
 
 func ExampleFile_Flock() {

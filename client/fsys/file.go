@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -130,13 +131,46 @@ func (f *File) ReadAt(p []byte, off int64) (n int, err error) {
 	return n, err
 }
 
-func (f *File) read(p []byte, off int64) (done int, err error) {
+// Range is a part of a file for [File.ReadRanges]: Buf receives the bytes from Off on, and N is set to their number.
+type Range = client.Range
+
+// ReadRanges reads any number of ranges, in any order and of any length, into buffers that must not overlap. It has up
+// to 256 reads under way, and sends those for one chunkserver together, which costs much less than a ReadAt for each.
+// It does not read ahead, so a stream is better read by Read.
+//
+// If the file ends before a buffer is full, it reads all other ranges and returns [io.EOF]. After any other error every
+// N is 0. A write or truncation during the call may show in some ranges and not in others.
+func (f *File) ReadRanges(ranges []Range) error {
+	for i := range ranges {
+		ranges[i].N = 0
+	}
+	return f.use("read", func() error {
+		if err := f.readable(); err != nil {
+			return err
+		}
+		err := f.file.ReadRanges(f.closing, ranges)
+		if err == nil && slices.ContainsFunc(ranges, func(g Range) bool { return g.N < len(g.Buf) }) {
+			return io.EOF
+		}
+		return err
+	})
+}
+
+func (f *File) readable() error {
 	switch {
 	case f.dir != nil:
-		return 0, syscall.EISDIR
+		return syscall.EISDIR
 	case f.flag&os.O_WRONLY != 0:
-		return 0, syscall.EBADF
-	case off < 0:
+		return syscall.EBADF
+	}
+	return nil
+}
+
+func (f *File) read(p []byte, off int64) (done int, err error) {
+	if err := f.readable(); err != nil {
+		return 0, err
+	}
+	if off < 0 {
 		return 0, syscall.EINVAL
 	}
 	for done < len(p) {

@@ -208,6 +208,13 @@ func testFile(t *testing.T, s site) {
 	if n, err := r.ReadAt(got, 1); err != io.EOF || !bytes.Equal(got[:n], data[1:]) {
 		t.Errorf("%d bytes, %v", n, err)
 	}
+	ranges := []fsys.Range{{Off: 3 << 20, Buf: got[:9]}, {Off: 7, Buf: got[9:20]}}
+	if err := r.ReadRanges(ranges); err != io.EOF || ranges[0].N != 5 || !bytes.Equal(ranges[1].Buf, data[7:18]) {
+		t.Errorf("%v, %v", ranges, err)
+	}
+	must(t, r.ReadRanges(nil), r.ReadRanges(ranges[1:]))
+	fails(t, syscall.EBADF, w.ReadRanges(ranges))
+	fails(t, syscall.EINVAL, r.ReadRanges([]fsys.Range{{Off: -1, Buf: got}}))
 	must(t, w.Truncate(2), errOf(w.WriteAt([]byte("ab"), 0)), errOf(w.Seek(-1, io.SeekEnd)), writing("cd")(w))
 	holds(t, s.other, "f", "acd")
 	fails(t, syscall.ENOTDIR, errOf(s.root.OpenFile(ctx, "f", syscall.O_DIRECTORY|syscall.O_CLOEXEC, 0)))
@@ -223,7 +230,7 @@ func testFile(t *testing.T, s site) {
 		clear(value)
 	}
 	must(t, w.Close(), s.root.Remove(ctx, "f"), errOf(r.Read(got)), errOf(r.Stat()), r.Close())
-	fails(t, fs.ErrClosed, w.Close(), w.Sync(), errOf(r.Read(got)), errOf(r.Stat()))
+	fails(t, fs.ErrClosed, w.Close(), w.Sync(), errOf(r.Read(got)), errOf(r.Stat()), r.ReadRanges(ranges))
 }
 
 func testReplace(t *testing.T, s site) {
