@@ -2,8 +2,10 @@
 # 'varve perf files' on Varve beside MooseFS 3 from Debian's packages, as root. Both have a master,
 # three chunkservers and two copies, on this machine and one disk.
 # OPTIONS=noshortcircuit: Varve reads through connections too, as from another host.
+# OLD=path: another build of varve, as a further column.
 # usage: perf/moosefs.sh [flags of 'varve perf files']
 set -euo pipefail
+OLD=${OLD:+$(realpath -e "$OLD")}
 cd "$(dirname "$0")/.."
 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
   moosefs-master moosefs-chunkserver moosefs-client >/dev/null
@@ -11,6 +13,7 @@ make -s build
 dir=$(mktemp -d "${TMPDIR:-/var/tmp}/varve-bench-XXXXXX")
 net=${dir##*/}
 inside=(nsenter --net="/run/netns/$net")
+nets=() varves=()
 
 stop() {
   [ $? = 0 ] || cat "$dir"/*.log >&2
@@ -19,23 +22,37 @@ stop() {
     for c in "$dir"/chunk?.cfg; do "${inside[@]}" mfschunkserver -c "$c" stop; done
     "${inside[@]}" mfsmaster -c "$dir/master.cfg" stop
   } >/dev/null 2>&1 || true
-  kill "$varve" && wait "$varve" || true
-  ip netns del "$net"
-  ip netns del "$net-varve"
+  for p in "${varves[@]}"; do kill "$p" && wait "$p" || true; done
+  for n in "${nets[@]}"; do ip netns del "$n"; done
   rm -rf --one-file-system "$dir"
 }
 
-# A network for each, since their ports are the same. MooseFS does not take a master on 127.0.0.1.
-for n in "$net" "$net-varve"; do
-  ip netns add "$n"
-  ip -n "$n" link set lo up
-done
-ip -n "$net" addr add 10.77.0.1/32 dev lo
-mkdir "$dir/master" "$dir/MooseFS" "$dir/Varve"
+# Each cluster has a network, since their ports are the same.
+network() {
+  ip netns add "$1"
+  nets+=("$1")
+  ip -n "$1" link set lo up
+}
 
-nsenter --net="/run/netns/$net-varve" bin/varve up --dir "$dir/state" --mount "$dir/Varve" ${OPTIONS:+-o "$OPTIONS"} >"$dir/varve.log" 2>&1 &
-varve=$!
+# up PROGRAM COLUMN
+up() {
+  network "$net-$2"
+  nsenter --net="/run/netns/$net-$2" "$1" up --dir "$dir/$2.state" --mount "$dir/$2" ${OPTIONS:+-o "$OPTIONS"} \
+    >"$dir/$2.log" 2>&1 &
+  varves+=($!)
+  until mountpoint -q "$dir/$2"; do
+    kill -0 $!
+    sleep 0.2
+  done
+}
+
 trap stop EXIT
+up bin/varve Varve
+[ -z "$OLD" ] || up "$OLD" Old
+
+network "$net"
+ip -n "$net" addr add 10.77.0.1/32 dev lo # MooseFS does not take a master on 127.0.0.1
+mkdir "$dir/master" "$dir/MooseFS"
 
 own=$'WORKING_USER = root\nWORKING_GROUP = root\n'
 echo '* / rw,alldirs,admin,maproot=0:0' >"$dir/exports.cfg"
@@ -53,8 +70,9 @@ CSSERV_LISTEN_PORT = 950$i" >"$dir/chunk$i.cfg"
   "${inside[@]}" mfschunkserver -c "$dir/chunk$i.cfg" start >>"$dir/moosefs.log" 2>&1
 done
 "${inside[@]}" mfsmount "$dir/MooseFS" -H 10.77.0.1 >>"$dir/moosefs.log" 2>&1
-until [ "$("${inside[@]}" ss -Htn state established sport = :9420 | wc -l)" = 3 ] && mountpoint -q "$dir/Varve"; do sleep 0.2; done
+until [ "$("${inside[@]}" ss -Htn state established sport = :9420 | wc -l)" = 3 ]; do sleep 0.2; done
 "${inside[@]}" mfssetgoal -r 2 "$dir/MooseFS" >/dev/null
 
 echo "MooseFS $(mfsmaster -v 2>&1 | sed -n 's/.*version: \([^ ]*\).*/\1/p') beside Varve $(bin/varve --version | cut -d' ' -f3)${OPTIONS:+ with $OPTIONS}" >&2
-bin/varve perf files "$@" "$dir/Varve" "$dir/MooseFS"
+[ -z "$OLD" ] || echo "Old is $("$OLD" --version)" >&2
+bin/varve perf files "$@" "$dir/Varve" "$dir/MooseFS" ${OLD:+"$dir/Old"}
