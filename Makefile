@@ -187,6 +187,7 @@ bench: needs build
 	bin/varve perf stalls --dir $(DIR)-bench --size 2GiB --svg docs/bench/stalls.svg
 	bin/varve perf cleaning --dir $(DIR)-bench --svg docs/bench/cleaning.svg
 	bin/varve perf memory --dir $(DIR)-bench
+	bin/varve perf stages --dir $(DIR)-bench
 
 # Real clusters of Varve, and of MooseFS where it is installed, on modelled hard disks; as root. ARGS=--help lists the options.
 ARGS    ?=

@@ -61,7 +61,8 @@ func Engine(ctx context.Context, disk engine.Disk, o Options) (*Report, error) {
 	for _, w := range engineRows {
 		args := append([]string{"--filename=" + filepath.Join(o.Dir, name), fmt.Sprintf("--size=%d", o.Size), fmt.Sprintf("--bs=%d", w.size),
 			fmt.Sprintf("--iodepth=%d", w.depth)}, w.fio...)
-		row, err := o.inTurn(ctx, func() (Row, error) { return runEngineRow(ctx, f, w, o.Duration) }, args)
+		run := func() (Row, error) { return runEngineRow(ctx, f, w, o.Duration) }
+		row, err := o.inTurn(ctx, run, args, w.size*w.depth)
 		if err != nil {
 			return r, fmt.Errorf("%s: %w", w.name, err)
 		}
@@ -70,20 +71,21 @@ func Engine(ctx context.Context, disk engine.Disk, o Options) (*Report, error) {
 	return r, nil
 }
 
-// inTurn measures a row, and fio with the given arguments, several times in turn.
-func (o *Options) inTurn(ctx context.Context, run func() (Row, error), fio []string) (Row, error) {
+// inTurn measures a row, and fio with the given arguments and bytes of buffers, several times in turn.
+func (o *Options) inTurn(ctx context.Context, run func() (Row, error), fio []string, buffers int) (Row, error) {
 	var rounds []Row
 	for range max(1, o.Rounds) {
-		row, err := run()
+		row, err := onMachine(run)
 		if err != nil {
 			return row, err
 		}
 		if o.Fio {
 			args := append([]string{"--time_based", "--runtime=" + seconds(o.Duration)}, fio...)
-			if row.Fio, err = fioRun(ctx, "perf", row.Unit, args...); err != nil {
+			other, err := fioRow(ctx, "perf", row.Unit, buffers, args...)
+			if err != nil {
 				return row, err
 			}
-			if row.Fio > 0 {
+			if row.Fio, row.FioSmallPages = other.Value, other.FioSmallPages; row.Fio > 0 {
 				row.Ratio = row.Value / row.Fio
 			}
 		}
@@ -124,10 +126,11 @@ func runEngineRow(ctx context.Context, f engine.File, w engineRow, d time.Durati
 	l.slots.Wait()
 	took, used := time.Since(begin), cpuTime()-cpu
 	n := float64(len(l.lats))
-	row := Row{Name: w.name, Unit: w.unit, Value: n / took.Seconds(), CPU: used.Seconds() * 1e6 / n}
+	row := rate(w.name, w.unit, n, took)
+	row.CPU = used.Seconds() * 1e6 / n
 	row.latencies(l.lats)
 	if w.unit == "MB/s" {
-		row.Value *= float64(w.size) / 1e6
+		row.scale(float64(w.size)/1e6, w.unit)
 	}
 	return row, errors.Join(l.err, ctx.Err())
 }

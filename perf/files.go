@@ -41,6 +41,8 @@ type Beside struct {
 	Value  float64 `json:"value"`  // the median of all rounds
 	Ratio  float64 `json:"ratio"`  // the first directory's value to this one's, the median of all rounds
 	Lowest float64 `json:"lowest"` // the lowest such ratio of a round
+
+	Machine float64 `json:"machine_cpu,omitempty"` // as in Row
 }
 
 // Files does what programs do to files, in one mounted directory or in several in turn, and
@@ -95,21 +97,22 @@ func beside(dir string, first, other []Row) Beside {
 		ratios = append(ratios, first[i].Value/other[i].Value)
 	}
 	slices.Sort(ratios)
-	return Beside{Dir: dir, Value: median(other).Value, Ratio: ratios[(len(ratios)-1)/2], Lowest: ratios[0]}
+	m := median(other)
+	return Beside{Dir: dir, Value: m.Value, Machine: m.Machine, Ratio: ratios[(len(ratios)-1)/2], Lowest: ratios[0]}
 }
 
 // besideTable prints a report of several directories.
 func (r *Report) besideTable(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprint(t, "row\tvalue\tunit\t")
+	fmt.Fprint(t, "row\tvalue\tunit\tmachine\t")
 	for _, b := range r.Rows[0].Beside {
-		fmt.Fprintf(t, "%s\tratio\tlowest\t", b.Dir)
+		fmt.Fprintf(t, "%s\tratio\tlowest\tmachine\t", b.Dir)
 	}
 	fmt.Fprintln(t)
 	for _, row := range r.Rows {
-		fmt.Fprintf(t, "%s\t%s\t%s\t", row.Name, number(row.Value), row.Unit)
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t", row.Name, number(row.Value), row.Unit, row.costCell(row.Machine))
 		for _, b := range row.Beside {
-			fmt.Fprintf(t, "%s\t%.2f\t%.2f\t", number(b.Value), b.Ratio, b.Lowest)
+			fmt.Fprintf(t, "%s\t%.2f\t%.2f\t%s\t", number(b.Value), b.Ratio, b.Lowest, row.costCell(b.Machine))
 		}
 		fmt.Fprintln(t)
 	}
@@ -161,7 +164,7 @@ func (w *fileWork) row(name string, cold bool, measure func() (Row, error)) erro
 			return err
 		}
 	}
-	row, err := measure()
+	row, err := onMachine(measure)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
@@ -180,31 +183,53 @@ func (w *fileWork) data(ctx context.Context) error {
 	}{
 		{"seq write 1 MiB, fsync at the end", os.O_WRONLY | os.O_CREATE, (*os.File).WriteAt},
 		{"seq read 1 MiB", os.O_RDONLY, (*os.File).ReadAt},
+		{"seq read 1 MiB, direct", os.O_RDONLY | unix.O_DIRECT, (*os.File).ReadAt},
 	} {
 		if err := w.row(s.name, true, func() (Row, error) { return w.stream(ctx, name, s.flags, s.op) }); err != nil {
 			return err
 		}
 	}
-	read := func(f *os.File, b []byte, off int64) error { _, err := f.ReadAt(b, off); return err }
-	write := func(f *os.File, b []byte, off int64) error { _, err := f.WriteAt(b, off); return err }
+	one, many, logs := times(1, name), times(16, name), times(16, name)
+	for i := range logs {
+		logs[i] += strconv.Itoa(i)
+	}
 	for _, s := range []struct {
-		name    string
-		callers int
-		flags   int
-		op      func(*os.File, []byte, int64) error
+		name  string
+		files []string
+		flags int
+		op    fileOp
 	}{
-		{"rand read 4 KiB, 1 caller", 1, os.O_RDONLY, read},
-		{"rand read 4 KiB, 16 callers", 16, os.O_RDONLY, read},
-		{"rand write 4 KiB, direct, 16 callers", 16, os.O_WRONLY | unix.O_DIRECT, write},
-		{"rand write 4 KiB, fsync after each", 1, os.O_WRONLY, func(f *os.File, b []byte, off int64) error {
-			return errors.Join(write(f, b, off), f.Sync())
-		}},
+		{"rand read 4 KiB, 1 caller", one, os.O_RDONLY, readAt},
+		{"rand read 4 KiB, 16 callers", many, os.O_RDONLY, readAt},
+		{"rand read 4 KiB, direct, 16 callers", many, os.O_RDONLY | unix.O_DIRECT, readAt},
+		{"rand write 4 KiB, direct, 16 callers", many, os.O_WRONLY | unix.O_DIRECT, writeAt},
+		{"rand write 4 KiB, fsync after each", one, os.O_WRONLY, writeAndSync},
+		{"rand write 4 KiB, fsync after each, 16 callers", many, os.O_WRONLY, writeAndSync},
+		{"rand write 4 KiB, direct, O_DSYNC, 16 callers", many, os.O_WRONLY | unix.O_DIRECT | unix.O_DSYNC, writeAt},
+		{"append 4 KiB, fsync after each, 16 files", logs, os.O_WRONLY | os.O_CREATE, appendAndSync},
 	} {
-		if err := w.row(s.name, true, func() (Row, error) { return w.random(ctx, name, s.callers, s.flags, s.op) }); err != nil {
+		if err := w.row(s.name, true, func() (Row, error) { return w.small(ctx, s.files, s.flags, s.op) }); err != nil {
 			return err
 		}
 	}
 	return os.Remove(name)
+}
+
+func times(n int, name string) []string { return slices.Repeat([]string{name}, n) }
+
+// fileOp is one operation of a row.
+type fileOp func(f *os.File, b []byte, off int64) error
+
+func readAt(f *os.File, b []byte, off int64) error  { _, err := f.ReadAt(b, off); return err }
+func writeAt(f *os.File, b []byte, off int64) error { _, err := f.WriteAt(b, off); return err }
+
+func writeAndSync(f *os.File, b []byte, off int64) error {
+	return errors.Join(writeAt(f, b, off), f.Sync())
+}
+
+func appendAndSync(f *os.File, b []byte, _ int64) error {
+	_, err := f.Write(b)
+	return errors.Join(err, f.Sync())
 }
 
 // noise fills b with bytes that nobody can compress.
@@ -221,23 +246,25 @@ func (w *fileWork) stream(ctx context.Context, name string, flags int, op func(*
 	}
 	defer f.Close()
 	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_SEQUENTIAL) // as cp does; a hint
-	buf := noise(make([]byte, 1<<20))
+	buf := noise(engine.Alloc(1 << 20))
+	defer engine.Free(buf)
 	begin := time.Now()
 	for off := int64(0); off < w.Size && err == nil; off += int64(len(buf)) {
 		_, err = op(f, buf, off)
 		err = errors.Join(err, ctx.Err())
 	}
-	if flags != os.O_RDONLY {
+	if flags&os.O_WRONLY != 0 {
 		err = errors.Join(err, f.Sync())
 	}
-	return Row{Unit: "MB/s", Value: float64(w.Size) / 1e6 / time.Since(begin).Seconds()}, err
+	return rate("", "MB/s", float64(w.Size)/1e6, time.Since(begin)), err
 }
 
-// random repeats op at random places of a file, which each caller has open for itself.
-func (w *fileWork) random(ctx context.Context, name string, callers, flags int, op func(*os.File, []byte, int64) error) (Row, error) {
+// small repeats op with 4 KiB and random offsets. Each of the files has a caller, who opens it for itself.
+func (w *fileWork) small(ctx context.Context, files []string, flags int, op fileOp) (Row, error) {
+	callers := len(files)
 	open, bufs, rngs := make([]*os.File, callers), make([][]byte, callers), make([]*rand.Rand, callers)
-	for i := range callers {
-		f, err := os.OpenFile(name, flags, 0)
+	for i, name := range files {
+		f, err := os.OpenFile(name, flags, 0o600)
 		if err != nil {
 			return Row{}, err
 		}
@@ -361,7 +388,7 @@ func (w *fileWork) source(ctx context.Context) error {
 		if err := w.row(s.name, s.cold, func() (Row, error) {
 			begin := time.Now()
 			err := errors.Join(program(ctx, s.args...), syncFS(w.dir))
-			return Row{Unit: "files/s", Value: float64(entries) / time.Since(begin).Seconds()}, err
+			return rate("", "files/s", float64(entries), time.Since(begin)), err
 		}); err != nil {
 			return err
 		}

@@ -20,11 +20,12 @@ func TestFiles(t *testing.T) {
 	} else if err != nil {
 		t.Fatal(err)
 	}
-	if len(r.Rows) != 21 || cold != 1+2*2*11 {
+	if len(r.Rows) != 26 || cold != 1+2*2*16 {
 		t.Errorf("%d rows, caches dropped %d times", len(r.Rows), cold)
 	}
 	for _, row := range r.Rows {
-		if row.Value <= 0 || len(row.Beside) != 1 || row.Beside[0].Value <= 0 || row.Beside[0].Lowest <= 0 || row.Beside[0].Lowest > row.Beside[0].Ratio {
+		if row.Value <= 0 || row.work <= 0 || len(row.Beside) != 1 || row.Beside[0].Value <= 0 ||
+			row.Beside[0].Lowest <= 0 || row.Beside[0].Lowest > row.Beside[0].Ratio {
 			t.Errorf("%+v", row)
 		}
 	}

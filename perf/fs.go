@@ -32,16 +32,20 @@ func FS(ctx context.Context, o Options) (*Report, error) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	pos := func() int64 { return rng.Int64N(o.Size/4096) * 4096 }
 
-	begin := time.Now()
-	for off := int64(0); off < o.Size; off += int64(len(big)) {
-		if _, err := f.WriteAt(big, off); err != nil {
-			return r, err
+	row, err := onMachine(func() (Row, error) {
+		begin := time.Now()
+		for off := int64(0); off < o.Size; off += int64(len(big)) {
+			if _, err := f.WriteAt(big, off); err != nil {
+				return Row{}, err
+			}
 		}
-	}
-	if err := f.Sync(); err != nil {
+		err := f.Sync()
+		return rate("seq write 1 MiB and fsync", "MB/s", float64(o.Size)/1e6, time.Since(begin)), err
+	})
+	if err != nil {
 		return r, err
 	}
-	r.Rows = append(r.Rows, Row{Name: "seq write 1 MiB and fsync", Unit: "MB/s", Value: float64(o.Size) / 1e6 / time.Since(begin).Seconds()})
+	r.Rows = append(r.Rows, row)
 	for _, w := range []struct {
 		name string
 		op   func(int) error
@@ -53,15 +57,18 @@ func FS(ctx context.Context, o Options) (*Report, error) {
 			return errors.Join(err, f.Sync())
 		}},
 	} {
-		row, err := timed(ctx, w.name, 1, o.Duration, w.op)
+		row, err := onMachine(func() (Row, error) { return timed(ctx, w.name, 1, o.Duration, w.op) })
 		if err != nil {
 			return r, fmt.Errorf("%s: %w", w.name, err)
 		}
 		r.Rows = append(r.Rows, row)
 	}
-	begin = time.Now()
-	n, err := io.CopyBuffer(io.Discard, io.NewSectionReader(f, 0, o.Size), big)
-	r.Rows = append(r.Rows, Row{Name: "seq read 1 MiB", Unit: "MB/s", Value: float64(n) / 1e6 / time.Since(begin).Seconds()})
+	row, err = onMachine(func() (Row, error) {
+		begin := time.Now()
+		n, err := io.CopyBuffer(io.Discard, io.NewSectionReader(f, 0, o.Size), big)
+		return rate("seq read 1 MiB", "MB/s", float64(n)/1e6, time.Since(begin)), err
+	})
+	r.Rows = append(r.Rows, row)
 	return r, err
 }
 
@@ -74,6 +81,11 @@ func roomFor(callers int) (before int) {
 // timed repeats op for a while, by so many callers at the same time.
 func timed(ctx context.Context, name string, callers int, d time.Duration, op func(caller int) error) (Row, error) {
 	defer runtime.GOMAXPROCS(roomFor(callers))
+	return repeated(ctx, name, callers, d, op)
+}
+
+// repeated is timed for callers that do not wait in the kernel.
+func repeated(ctx context.Context, name string, callers int, d time.Duration, op func(caller int) error) (Row, error) {
 	lats, errs := make([][]time.Duration, callers), make([]error, callers)
 	var wg sync.WaitGroup
 	begin := time.Now()
@@ -90,9 +102,8 @@ func timed(ctx context.Context, name string, callers int, d time.Duration, op fu
 		})
 	}
 	wg.Wait()
-	row := Row{Name: name, Unit: "IOPS"}
 	all := slices.Concat(lats...)
-	row.Value = float64(len(all)) / time.Since(begin).Seconds()
+	row := rate(name, "IOPS", float64(len(all)), time.Since(begin))
 	row.latencies(all)
 	return row, errors.Join(errors.Join(errs...), ctx.Err())
 }
@@ -121,7 +132,7 @@ func Meta(ctx context.Context, o Options, files int) (*Report, error) {
 		{"create, 8 threads", 8, func(i int) error { return closeAll(os.OpenFile(name(i), os.O_CREATE|os.O_WRONLY, 0o600)) }},
 		{"unlink, 8 threads", 8, func(i int) error { return os.Remove(name(i)) }},
 	} {
-		row, err := counted(ctx, w.name, w.threads, files, w.op)
+		row, err := onMachine(func() (Row, error) { return counted(ctx, w.name, w.threads, files, w.op) })
 		if err != nil {
 			return r, fmt.Errorf("%s: %w", w.name, err)
 		}
@@ -156,7 +167,7 @@ func counted(ctx context.Context, name string, threads, n int, op func(i int) er
 		})
 	}
 	wg.Wait()
-	took := time.Since(begin)
-	return Row{Name: name, Unit: "ops/s", Value: float64(n) / took.Seconds(), P50: percentile(lats, 0.5), P99: percentile(lats, 0.99)},
-		errors.Join(errors.Join(errs...), ctx.Err())
+	row := rate(name, "ops/s", float64(n), time.Since(begin))
+	row.latencies(lats)
+	return row, errors.Join(errors.Join(errs...), ctx.Err())
 }

@@ -45,22 +45,24 @@ func MarkdownTable(lines [][]string) string {
 	return b.String()
 }
 
-// Markdown prints a report of [Files] as a table of BENCHMARKS.md: the medians of each directory, and the quotients
+// Markdown prints a report of [Files] as tables of BENCHMARKS.md: the medians of each directory, and the quotients
 // of the first directory's and the others'. A column has the last name of its directory's path.
 func (r *Report) Markdown(w io.Writer, dirs []string) error {
 	head := []string{"row", "unit", filepath.Base(dirs[0])}
 	for _, dir := range dirs[1:] {
 		head = append(head, filepath.Base(dir), "ratio")
 	}
-	lines := [][]string{head}
+	rates, costs := [][]string{head}, [][]string{head}
 	for _, row := range r.Rows {
-		first := Figure(row.Value)
-		cells := []string{row.Name, row.Unit, first}
+		rate := []string{row.Name, row.Unit, Figure(row.Value)}
+		cost := []string{row.Name, row.costUnit(), Figure(row.Machine)}
 		for _, b := range row.Beside {
-			cells = append(cells, Figure(b.Value), Quotient(first, Figure(b.Value)))
+			rate = append(rate, Figure(b.Value), Quotient(rate[2], Figure(b.Value)))
+			cost = append(cost, Figure(b.Machine), Quotient(cost[2], Figure(b.Machine)))
 		}
-		lines = append(lines, cells)
+		rates, costs = append(rates, rate), append(costs, cost)
 	}
-	_, err := fmt.Fprintf(w, "Linux %s, %s, %d CPUs.\n\n%s", r.Kernel, r.Go, r.CPUs, MarkdownTable(lines))
+	_, err := fmt.Fprintf(w, "Linux %s, %s, %d CPUs.\n\n%s\nProcessor time of the whole machine:\n\n%s",
+		r.Kernel, r.Go, r.CPUs, MarkdownTable(rates), MarkdownTable(costs))
 	return err
 }

@@ -1,11 +1,13 @@
 package perf
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
 	"runtime"
 	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -25,6 +27,13 @@ type Row struct {
 	Max   float64 `json:"max_us,omitempty"` // the longest; 0: not measured
 	CPU   float64 `json:"cpu_us,omitempty"` // processor time of one operation, microseconds
 
+	// Machine is the processor time of the whole machine: seconds a GB for MB/s, else microseconds an operation.
+	Machine float64 `json:"machine_cpu,omitempty"`
+	Stages  []Stage `json:"stages,omitempty"`
+	work    float64 // operations or MB of one round
+
+	FioSmallPages bool `json:"fio_small_pages,omitempty"` // in a round, fio's buffers were not seen in huge pages
+
 	Beside []Beside `json:"beside,omitempty"` // the same row in other directories
 
 	Series string  `json:"series,omitempty"` // line of the plot that the row is a point of; "": none
@@ -40,7 +49,8 @@ type Report struct {
 	CPUs    int       `json:"cpus"`
 	Time    time.Time `json:"time"`
 	Rows    []Row     `json:"rows"`
-	Plot    *Plot     `json:"-"` // nil: there is none
+	Notes   []string  `json:"notes,omitempty"` // on how to read them
+	Plot    *Plot     `json:"-"`               // nil: there is none
 }
 
 // newReport fills in the machine.
@@ -69,16 +79,26 @@ func (r *Report) Table(w io.Writer) error {
 		return r.besideTable(w)
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(t, "row\tvalue\tunit\tfio\tratio\tp50 us\tp99 us\tp99.9 us\tmax us\tCPU us\t")
+	fmt.Fprintln(t, "row\tvalue\tunit\tfio\tratio\tp50 us\tp99 us\tp99.9 us\tmax us\tCPU us\tmachine\t")
+	notes := r.Notes
 	for _, row := range r.Rows {
 		fio, ratio := "", ""
 		if row.Fio > 0 {
 			fio, ratio = number(row.Fio), fmt.Sprintf("%.2f", row.ratio())
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t\n", row.Name, number(row.Value), row.Unit, fio, ratio,
-			number(row.P50), number(row.P99), number(row.P999), number(row.Max), number(row.CPU))
+		if row.FioSmallPages {
+			ratio, notes = ratio+"*", append([]string{smallPagesNote}, r.Notes...)
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t\n",
+			row.Name, number(row.Value), row.Unit, fio, ratio,
+			number(row.P50), number(row.P99), number(row.P999), number(row.Max), number(row.CPU),
+			row.costCell(row.Machine))
 	}
-	return t.Flush()
+	err := cmp.Or(t.Flush(), r.stagesTable(w))
+	if err == nil && len(notes) > 0 {
+		_, err = fmt.Fprintf(w, "\n%s\n", strings.Join(notes, "\n"))
+	}
+	return err
 }
 
 // latencies fills in what the latencies of a row's operations tell. It sorts them.
@@ -102,9 +122,11 @@ func (r *Row) ratio() float64 {
 // median of several rounds of the same row, figure by figure.
 func median(rounds []Row) Row {
 	row := rounds[0]
+	row.FioSmallPages = slices.ContainsFunc(rounds, func(r Row) bool { return r.FioSmallPages })
 	for _, f := range []func(*Row) *float64{
 		func(r *Row) *float64 { return &r.Value }, func(r *Row) *float64 { return &r.Fio }, func(r *Row) *float64 { return &r.P50 },
 		func(r *Row) *float64 { return &r.P99 }, func(r *Row) *float64 { return &r.CPU }, func(r *Row) *float64 { return &r.Ratio },
+		func(r *Row) *float64 { return &r.Machine },
 	} {
 		var l []float64
 		for i := range rounds {

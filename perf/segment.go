@@ -82,7 +82,8 @@ func Segment(ctx context.Context, backend string, o Options) (*Report, error) {
 	}
 	r := newReport("segment", disk.Backend())
 	for _, w := range segmentRows {
-		row, err := o.inTurn(ctx, func() (Row, error) { return load.run(ctx, w, o.Duration) }, append(slices.Clone(file), w.fio...))
+		row, err := o.inTurn(ctx, func() (Row, error) { return load.run(ctx, w, o.Duration) },
+			append(slices.Clone(file), w.fio...), w.size*w.writers)
 		if err != nil {
 			return r, fmt.Errorf("%s: %w", w.name, err)
 		}
@@ -221,13 +222,14 @@ func (l *segmentLoad) run(ctx context.Context, w segmentRow, d time.Duration) (R
 	took, used := time.Since(begin), cpuTime()-cpu
 	all := slices.Concat(lats...)
 	n := float64(len(all))
-	row := Row{Name: w.name, Unit: w.unit, Value: n / took.Seconds(), CPU: used.Seconds() * 1e6 / n}
+	row := rate(w.name, w.unit, n, took)
+	row.CPU = used.Seconds() * 1e6 / n
 	row.latencies(all)
 	if w.tail {
 		row.tail(all)
 	}
 	if w.unit == "MB/s" {
-		row.Value *= float64(w.size) / 1e6
+		row.scale(float64(w.size)/1e6, w.unit)
 	}
 	return row, errors.Join(errors.Join(errs...), ctx.Err())
 }

@@ -66,7 +66,8 @@ func fioStall(ctx context.Context, r *Report, o Options, name string) error {
 	if _, err := fioRun(ctx, "prepare", "MB/s", append(args, "--rw=write", "--bs=1m", "--iodepth=8", "--end_fsync=1")...); err != nil {
 		return err
 	}
-	row, err := fioRow(ctx, name, "IOPS", append(args, "--time_based", "--runtime="+seconds(o.Duration), "--rw=randwrite", "--bs=4k", "--iodepth=64", "--sync=dsync")...)
+	row, err := fioRow(ctx, name, "IOPS", 0, append(args, "--time_based", "--runtime="+seconds(o.Duration),
+		"--rw=randwrite", "--bs=4k", "--iodepth=64", "--sync=dsync")...)
 	r.Rows = append(r.Rows, row)
 	return err
 }

@@ -33,7 +33,8 @@ func Command() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "perf",
 		Short: "measure the engine, a segment store or a mounted directory",
-		Long:  "Run a bounded workload and print a table. Nothing else should run on the machine meanwhile.",
+		Long: "Run a bounded workload and print a table. Nothing else should run on the machine meanwhile:\n" +
+			"the column 'machine' is the processor time of all processes and the kernel, in steps of 10 ms.",
 	}
 	c.AddCommand(
 		workload("engine", "disk operations, beside fio with the same flags on the same file", func(c *cobra.Command, f *workloadFlags, o perf.Options) (*perf.Report, error) {
@@ -65,7 +66,7 @@ func Command() *cobra.Command {
 		workload("meta", "names and attributes through system calls in a mounted directory", func(c *cobra.Command, f *workloadFlags, o perf.Options) (*perf.Report, error) {
 			return perf.Meta(c.Context(), o, f.files)
 		}),
-		filesCommand(), masterCommand(), failoverCommand())
+		filesCommand(), stagesCommand(), masterCommand(), failoverCommand())
 	return c
 }
 

@@ -12,6 +12,7 @@ func TestBounds(t *testing.T) {
 		"engine --size 1MiB --dir":   "--size wants at least 16MiB",
 		"segment --rounds 0 --dir":   "--rounds and --extents more than 0",
 		"master --clients 0 --dir":   "--clients and --duration more than 0",
+		"stages --duration 0s --dir": "--duration whole seconds",
 		"files --part none":          "--part none: there are",
 		"failover --workers 1 --dir": `"record" not set`,
 	} {

@@ -22,7 +22,8 @@ func filesCommand() *cobra.Command {
 		Long: "Read and write a large file, make and remove small ones, unpack and copy a tree of sources with tar and cp.\n" +
 			"With several directories, each does all of it in turn, and the first is compared with the others: 'ratio' is the\n" +
 			"median of the ratios of all rounds, 'lowest' the lowest. Rows that are cold, and those of the large file, begin\n" +
-			"without the kernel's caches, which takes root. One round takes some minutes in each directory.",
+			"without the kernel's caches, which takes root. One round takes some minutes in each directory.\n" +
+			"'machine' is the processor time of the whole machine during a row, so nothing else should run.",
 		Example: "  varve perf files --rounds 3 /mnt/varve /mnt/mfs",
 		Args:    cobra.MinimumNArgs(1),
 	}
@@ -32,7 +33,8 @@ func filesCommand() *cobra.Command {
 	durationFlag(c, &o.Duration, "duration", 4*time.Second, "time of each row of random reads or writes")
 	c.Flags().IntVar(&o.Files, "files", 3000, "small files to make")
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
-	c.Flags().BoolVar(&asMarkdown, "markdown", false, "print a table in Markdown whose ratios are the quotients of its columns")
+	c.Flags().BoolVar(&asMarkdown, "markdown", false,
+		"print tables in Markdown whose ratios are the quotients of their columns")
 	c.MarkFlagsMutuallyExclusive("json", "markdown")
 	c.RunE = func(c *cobra.Command, dirs []string) error {
 		if size < 1<<20 || o.Duration <= 0 || o.Files < 1 || o.Rounds < 1 {
