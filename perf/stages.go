@@ -34,8 +34,8 @@ var serialStages = []struct {
 	functions []string
 	large     []string // in their place for large requests, if those are handed on sooner
 }{
-	{"mount: reading /dev/fuse", inMount, []string{"fuse.(*requests).work"},
-		[]string{"fuse.(*requests).next", "fuse.(*requests).admit"}},
+	{"mount: a loop on /dev/fuse", inMount, []string{"fuse.(*loop).work"},
+		[]string{"fuse.(*loop).next", "fuse.(*loop).admit"}},
 	{"mount: reading a connection", inMount, connReading, nil},
 	{"mount: writing a connection", inMount, connWriting, nil},
 	{"chunkserver: reading a connection", inChunkserver, connReading, nil},
@@ -69,7 +69,7 @@ type StagesOptions struct {
 func Stages(ctx context.Context, o StagesOptions) (*Report, error) {
 	r := newReport("a mount, the library and one chunkserver", "")
 	r.Notes = []string{
-		"A ceiling is arithmetic: the rate at which a stage fills a core. Each connection and disk has its own.",
+		"A ceiling is arithmetic: the rate at which a stage fills a core. Each loop, connection and disk is one.",
 		"Serial time includes system calls and waiting awake, but not Go's scheduler. 100 samples are good to 10 %.",
 	}
 	return r, withCluster(ctx, o, func(c *ownCluster) error {
