@@ -3,7 +3,6 @@ package fuse
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -39,8 +38,7 @@ type fileSystem struct {
 	aliases aliases
 	open    handles
 	replies replies
-	turns   turns        // of the first loop
-	inHand  sync.RWMutex // see spares.go
+	turns   turns // of the first loop
 	waits   waits
 	tickets tickets
 	meters  *meters

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -206,6 +207,13 @@ func needFuse(t testing.TB) {
 // mountTree mounts a tree. The mount is gone when the test ends.
 func mountTree(t testing.TB) (*tree, string) {
 	t.Helper()
+	return mountTreeOn(t, 2)
+}
+
+// mountTreeOn is mountTree with the loops of so many processors.
+func mountTreeOn(t testing.TB, cores int) (*tree, string) {
+	t.Helper()
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(cores))
 	needFuse(t)
 	dir := t.TempDir()
 	n := NewNotifier()

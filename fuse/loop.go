@@ -2,6 +2,7 @@ package fuse
 
 import (
 	"errors"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
@@ -15,12 +16,13 @@ type loop struct {
 	idle    chan struct{} // hands the right to read to one who rests
 	resting atomic.Int32
 	arrived arrivals
+	opened  sync.Once // of a spare: its AIO
 
 	// These belong to the one whose turn it is.
 	tray    tray
 	spinner spin
 	polling polling
-	holds   bool // a share of fileSystem.inHand
+	holds   bool // turns.inHand
 }
 
 // addLoop makes a loop that does not run yet.

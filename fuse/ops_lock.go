@@ -25,9 +25,8 @@ func (f *fileSystem) GetLk(cancel <-chan struct{}, in *gofuse.LkIn, out *gofuse.
 		return code
 	}
 	l.Test = true
-	ctx := f.context(cancel, &in.InHeader)
-	ctx.awaitBegun() // a RELEASE frees locks
-	r, err := f.client.Lock(ctx, l)
+	f.turns.awaitBegun(in.Unique) // a RELEASE frees locks
+	r, err := f.client.Lock(f.context(cancel, &in.InHeader), l)
 	if err != nil {
 		return statusOfInode(err)
 	}
@@ -45,10 +44,7 @@ func (f *fileSystem) SetLk(cancel <-chan struct{}, in *gofuse.LkIn) (code gofuse
 	ctx, since := f.context(cancel, &in.InHeader), h.open.frees()
 	code = f.setLock(ctx, h, in, false)
 	who := owner{id: in.Owner, flock: in.LkFlags&gofuse.LK_FLOCK != 0}
-	if code != gofuse.EAGAIN {
-		return code
-	}
-	if ctx.awaitBegun(); h.open.awaitFree(ctx, who, since) {
+	if code == gofuse.EAGAIN && h.open.awaitFree(ctx, who, since) {
 		code = f.setLock(ctx, h, in, false)
 	}
 	return code
@@ -82,6 +78,7 @@ func (f *fileSystem) setLock(ctx context.Context, h *handle, in *gofuse.LkIn, wa
 		return code
 	}
 	l.Wait = wait
+	f.turns.awaitBegun(in.Unique) // a RELEASE frees locks, and the next open file may get the same owner
 	who := owner{id: in.Owner, flock: l.Flock}
 	if l.Type == wire.LockFree && !h.open.owns(who) {
 		return gofuse.OK

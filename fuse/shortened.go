@@ -28,7 +28,7 @@ func (io *pageIO) refuse() bool {
 
 // awaitEarlier returns when the kernel has the answers to all READs of bytes before those of this one, or ctx ends.
 func (io *pageIO) awaitEarlier(ctx *request) {
-	ctx.awaitBegun()
+	ctx.f.turns.awaitBegun(ctx.unique)
 	for earlier := io.earlier(); earlier != nil; earlier = io.earlier() {
 		ctx.Waits()
 		select {

@@ -4,8 +4,8 @@ package fuse
 // a spare one, which ends as soon as it finds none. So a mount with few callers has one loop.
 //
 // With several loops, a request may be begun before one that the kernel has sent earlier. A handler to which that matters
-// calls awaitBegun. For it, each loop holds a share of fileSystem.inHand from before it reads a request until it has
-// begun all that it has read. No share is held during a read that sleeps, so there is no such read while spares run.
+// calls awaitBegun. For it, each loop holds its turns.inHand from before it reads a request until it has
+// begun all that it has read. That is not held during a read that sleeps, so there is no such read while spares run.
 
 const (
 	coresPerLoop = 4
@@ -17,9 +17,6 @@ func (r *requests) addSpares(n int) {
 	r.spare = make(chan *loop, max(n, 0))
 	for range n {
 		l := r.addLoop(new(turns))
-		if err := l.openAIO(); err != nil {
-			r.log.Debug("a spare loop answers requests one by one", "err", err)
-		}
 		r.fs.turns.spares = append(r.fs.turns.spares, l.turns)
 		r.spare <- l
 	}
@@ -28,11 +25,19 @@ func (r *requests) addSpares(n int) {
 func (r *loop) isSpare() bool       { return r != r.loops[0] }
 func (r *requests) sparesRun() bool { return len(r.spare) < cap(r.spare) }
 
-// recruit starts a spare loop, if one is left. Only a loop that holds its share calls it.
+// recruit starts a spare loop, if one is left and has something to do. Only a loop that is awake calls it.
 func (r *requests) recruit() {
+	if len(r.spare) == 0 || !r.pending() {
+		return
+	}
 	select {
 	case l := <-r.spare:
 		r.recruited.Inc()
+		l.opened.Do(func() { // not earlier: all mounts of a host share fs.aio-max-nr
+			if err := l.openAIO(); err != nil {
+				r.log.Debug("a spare loop answers requests one by one", "err", err)
+			}
+		})
 		l.admit()
 	default:
 	}
@@ -48,10 +53,10 @@ func (r *loop) tryRead(b []byte) (int, error) {
 	return n, err
 }
 
-// hold takes the loop's share of fileSystem.inHand.
+// hold takes turns.inHand.
 func (r *loop) hold() {
 	if !r.holds && len(r.loops) > 1 {
-		r.fs.inHand.RLock()
+		r.turns.inHand.RLock()
 		r.holds = true
 	}
 }
@@ -59,16 +64,25 @@ func (r *loop) hold() {
 func (r *loop) release() {
 	if r.holds {
 		r.holds = false
-		r.fs.inHand.RUnlock()
+		r.turns.inHand.RUnlock()
 	}
 }
 
 // awaitBegun returns when all requests that the kernel has sent before this one are answered, or have given on the right
 // to read.
-func (r *request) awaitBegun() {
-	if f := r.f; len(f.turns.spares) > 0 {
-		r.Waits()
-		f.inHand.Lock()
-		defer f.inHand.Unlock()
+func (t *turns) awaitBegun(request uint64) {
+	if len(t.spares) == 0 {
+		return
 	}
+	t.yield(request)
+	t.awaitTray()
+	for _, spare := range t.spares {
+		spare.awaitTray()
+	}
+}
+
+// awaitTray returns when the loop has begun what it has read.
+func (t *turns) awaitTray() {
+	t.inHand.Lock()
+	defer t.inHand.Unlock()
 }

@@ -1,16 +1,13 @@
 package fuse
 
 import (
-	"runtime"
+	"sync"
 	"testing"
 	"time"
-
-	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
 func mountWithSpares(t *testing.T) (*tree, string) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4 * coresPerLoop))
-	f, dir := mountTree(t)
+	f, dir := mountTreeOn(t, 4*coresPerLoop)
 	if f.server.requests.loops[0].tray.aio == nil {
 		t.Skip("without AIO requests are not gathered")
 	}
@@ -28,13 +25,15 @@ func TestSparesComeAndGo(t *testing.T) {
 	for n := range 12 {
 		calls = append(calls, looksAtNames(t, dir, 4+n)...)
 	}
-	r.fs.inHand.Lock() // no loop reads
+	r.fs.turns.inHand.Lock() // the first loop takes nothing
+	unlock := sync.OnceFunc(r.fs.turns.inHand.Unlock)
+	defer unlock()
 	waiting, done := f.server.waiting(t), make(chan struct{})
 	for _, call := range calls {
 		go func() { call(); done <- struct{}{} }()
 	}
 	eventually(t, "many requests wait", func() bool { return waiting() > 3*gatherMost })
-	r.fs.inHand.Unlock()
+	unlock()
 	for range calls {
 		<-done
 	}
@@ -48,27 +47,29 @@ func TestSparesComeAndGo(t *testing.T) {
 func TestAwaitBegun(t *testing.T) {
 	f, dir := mountWithSpares(t)
 	fs := f.server.fs
-	later := fs.request(nil, &gofuse.InHeader{Unique: 1 << 60})
-	later.awaitBegun()
+	const later = 1 << 60
+	fs.turns.awaitBegun(later)
 
 	fs.turns.spares[0].admit = func() {} // later is this loop's
-	fs.turns.spares[0].busy.Store(later.unique)
+	fs.turns.spares[0].busy.Store(later)
 	fs.turns.mu.Lock() // the first loop begins nothing
+	unlock := sync.OnceFunc(fs.turns.mu.Unlock)
+	defer unlock()
 	answered, begun := make(chan struct{}), make(chan struct{})
 	go func() { looksAtNames(t, dir, 1)[0](); close(answered) }()
 	seen := 0
 	eventually(t, "the request is read", func() bool {
-		if seen++; fs.inHand.TryLock() {
+		if seen++; fs.turns.inHand.TryLock() {
 			seen = 0
-			fs.inHand.Unlock()
+			fs.turns.inHand.Unlock()
 		}
 		return seen > 3
 	})
-	go func() { later.awaitBegun(); close(begun) }()
+	go func() { fs.turns.awaitBegun(later); close(begun) }()
 	if within(50*time.Millisecond, begun) {
 		t.Error("an earlier request was overtaken")
 	}
-	fs.turns.mu.Unlock()
+	unlock()
 	<-begun
 	<-answered
 }

@@ -85,6 +85,7 @@ func (r *loop) next(awake bool) (*frame, error) {
 		b := r.frames.next()
 		fd, n, err := r.read(b.in, awake)
 		if err != nil {
+			r.frames.large.Put(b)
 			return nil, err
 		}
 		b = r.take(b, fd, n)
@@ -126,9 +127,7 @@ func (r *loop) gather() {
 			return
 		}
 	}
-	if r.holds {
-		r.recruit()
-	}
+	r.recruit()
 }
 
 // turn sends all answers and begins to read disks. While reads are in flight it waits until one is through or there

@@ -23,6 +23,8 @@ type turns struct {
 	later func(client.Flusher) bool // see tray.sendLater; called with mu held
 
 	spares []*turns // of the other loops, if this is the first: handlers call only that
+	// inHand: see spares.go. The loop takes it for reading, so that it cannot overtake those who wait for it.
+	inHand sync.RWMutex
 
 	mu sync.Mutex
 	// busy is the number of the request whose goroutine has the right to read and
