@@ -26,7 +26,7 @@ type smallReads struct {
 
 // batches says whether a read joins a batch.
 func (g *reading) batches() bool {
-	return g.disk.medium != engine.HDD && g.m.Len <= batchedLen && !g.m.Sparse && !g.m.Background
+	return g.disk.store.Batches() && g.m.Len <= batchedLen && !g.m.Sparse && !g.m.Background
 }
 
 // addRead queues a read. pushReads must follow.

@@ -16,7 +16,7 @@ func TestReadsThatArriveTogether(t *testing.T) {
 	const blocks, bad = 3*batchReads + 5, 7
 	dir := t.TempDir()
 	cfg := testConfig(t, newMaster(t), dir)
-	cfg.DiskKind = "ssd"
+	cfg.DiskKind, cfg.Backend = "ssd", "auto"
 	s := startWith(t, cfg)
 	ready(t, s)
 	u, content := use(t, s), data(blocks*chunk.Block, 1)

@@ -107,6 +107,9 @@ func (s *Store) watch() {
 			s.mu.Lock()
 			s.look(now)
 			s.second()
+			if !s.sched.hdd {
+				s.frames.push() // the write that was to follow may hang at another disk
+			}
 			s.unlock()
 		}
 	}

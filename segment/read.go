@@ -252,6 +252,9 @@ func (r *reader) trust(p *source) error {
 	if r.list[p.lead].op.Err == nil && chunk.Verify(p.sums, p.off-p.pre(), p.buf) < 0 {
 		return nil
 	}
+	if r.plug != nil {
+		return ErrUnreadable // a disk may take seconds for a second try, and others wait
+	}
 	if r.again++; p.from != nil { // others read that buffer
 		p.mem = engine.Alloc(len(p.buf))
 		p.buf = p.mem[:len(p.buf)]

@@ -18,10 +18,13 @@ type Want struct {
 	r *reader
 }
 
-// TryReads carries out several reads from an SSD with one wait for the disk. It leaves undone what would hold the others
+// Batches says whether TryReads does anything: the disk is an SSD whose engine has a ring.
+func (s *Store) Batches() bool { return s.queues && !s.sched.hdd }
+
+// TryReads carries out several reads with one wait for the disk. It leaves undone what would hold the others
 // up, such as a chunk whose map is not cached, and what fails. For those the caller turns to Read.
 func (s *Store) TryReads(wants []Want) {
-	if s.sched.hdd || s.step != nil {
+	if !s.Batches() {
 		return
 	}
 	s.mu.Lock()

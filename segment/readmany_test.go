@@ -13,6 +13,9 @@ import (
 func TestTryReads(t *testing.T) {
 	onDisks(t, func(t *testing.T, d engine.Disk) {
 		s := mustOpen(t, smallConfig(d))
+		if !s.queues {
+			s.queues = true // it is only slower there
+		}
 		m, rnd := &sample{t: t, id: 7, bytes: make([]byte, 300_000)}, rand.New(rand.NewPCG(1, 2))
 		for round := range 60 {
 			m.scribble(s, rnd, round)

@@ -36,7 +36,7 @@ type Write struct {
 	Reclaim bool
 
 	// More says that other writes follow at once: the frame waits for them, until it is full, a write
-	// without More has joined it, somebody has to wait for the store, or Push is called.
+	// without More has joined it, somebody has to wait for the store, Push is called, or a second has passed.
 	More bool
 
 	// Room, if it is set, is a buffer aligned as engine.Alloc's are that holds HeadRoom
