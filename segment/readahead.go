@@ -16,7 +16,7 @@ import (
 
 const (
 	smallRead   = 256 << 10 // bytes below which a read does not wait for its turn
-	aheadFactor = 4         // times what a stream has read is read ahead at most
+	aheadFactor = 8         // times what a stream has read is read ahead at most
 	aheadSeeks  = 16        // that read-ahead may cost; a chunk in more pieces gets less of it
 	readStreams = 64        // sequential readers that are told apart
 	nearLeast   = 128 << 10 // bytes of neighbours while no reader needs them...
@@ -69,12 +69,15 @@ const (
 	doubtMost  = 8
 )
 
-// touch notes a read of one whole part, and returns the parts of its run that are to be read along, a bit for each. A mount
-// asks for all parts of a run at once, and its requests arrive in any order. So the first one gets the whole run, unless
-// the others have lately not followed: then the second one does.
-func (a *readPlanner) touch(id chunk.ID, part uint32) (others uint8) {
-	r, bit := readRun{chunk: id, index: part / runParts}, uint8(1)<<(part%runParts)
-	i := slices.IndexFunc(a.runs[:], func(o readRun) bool { return o.chunk == id && o.index == r.index && o.parts&bit == 0 })
+// touch notes a read of some parts of one run, and returns the others that are to be read along, a bit for each. A
+// mount asks for all parts of a run at once, and its requests arrive in any order. So the first one gets the whole run,
+// unless the others have lately not followed: then the second one does.
+func (a *readPlanner) touch(id chunk.ID, first, last uint32) (others uint8) {
+	count := int(last - first + 1)
+	r, read := readRun{chunk: id, index: first / runParts}, uint8(uint(1)<<count-1)<<(first%runParts)
+	i := slices.IndexFunc(a.runs[:], func(o readRun) bool {
+		return o.chunk == id && o.index == r.index && o.parts&read == 0
+	})
 	again := i >= 0
 	if again {
 		r = a.runs[i]
@@ -82,16 +85,16 @@ func (a *readPlanner) touch(id chunk.ID, part uint32) (others uint8) {
 		i = len(a.runs) - 1
 	}
 	copy(a.runs[1:], a.runs[:i])
-	r.parts |= bit
+	r.parts |= read
 	a.runs[0] = r
-	trusted := a.doubt < doubtTrust
-	switch n := bits.OnesCount8(r.parts); {
-	case n == 1:
+	trusted, half := a.doubt < doubtTrust, bits.OnesCount8(r.parts) >= runParts/2
+	switch {
+	case !again:
 		a.doubt = min(a.doubt+1, doubtMost)
-	case n >= runParts/2:
-		a.doubt = max(a.doubt-1, -doubtMost)
+	case half:
+		a.doubt = max(a.doubt-count, -doubtMost)
 	}
-	if trusted || again && i < runParts || bits.OnesCount8(r.parts) >= runParts/2 {
+	if trusted || again && (i < runParts || half) {
 		return ^r.parts
 	}
 	return 0
@@ -147,9 +150,10 @@ func (s *Store) attach(r *reader) (missing []span) {
 func (s *Store) planRead(id chunk.ID, r *reader) {
 	n, run := uint32(len(r.buf)), runParts*s.partMax
 	stream := s.ahead.follow(id, r.off, n, run)
-	whole, others := n == s.partMax && r.off%n == 0, uint8(0)
-	if whole {
-		others = s.ahead.touch(id, r.off/n)
+	end, others := r.off+n, uint8(0)
+	// A part counts as read when a request has all of it, or a stream has come to its end.
+	if n > 0 && end%s.partMax == 0 && r.off%s.partMax <= stream.bytes && r.off/run == (end-1)/run {
+		others = s.ahead.touch(id, r.off/s.partMax, (end-1)/s.partMax)
 	}
 	missing := s.attach(r)
 	rec := s.index.find(id)
@@ -194,7 +198,12 @@ func (s *Store) readParts(r *reader, b *body, parts uint8, spans []span) bool {
 // whether there was any. It stops at the end of the run: the reader may ask another replica for the next. mu is held.
 func (s *Store) readOn(r *reader, b *body, stream readStream, spans []span) bool {
 	end, run := r.off+uint32(len(r.buf)), runParts*s.partMax
-	for n := min(aheadFactor*stream.bytes, (run-end%run)%run); n >= blockSize; n /= 2 {
+	earned := aheadFactor * stream.bytes
+	// A later request for a whole part could not use half of it. The readers of a stripe begin with such pieces.
+	if uint32(len(r.buf)) >= s.partMax/4 && (earned > 0 || r.off == 0) {
+		earned += (s.partMax - (end+earned)%s.partMax) % s.partMax
+	}
+	for n := min(earned, (run-end%run)%run); n >= blockSize; n /= 2 {
 		if s.readSpans(r, s.uncached(b, end, end+n, slices.Clone(spans)), aheadSeeks, r.class) {
 			return true
 		}
