@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/internal/class"
 )
 
 // withServers has servers 1, 2, ... with so many TiB free.
@@ -36,6 +37,22 @@ func TestStreamsGetDifferentServers(t *testing.T) {
 	}
 	if got != [4]int{0, 6, 6, 6} {
 		t.Errorf("copies by server: %v", got[1:])
+	}
+}
+
+func TestDataPartsTakeTurns(t *testing.T) {
+	for _, servers := range []int{6, 9, 24} {
+		p, _ := withServers(t, slices.Repeat([]uint64{1}, servers)...)
+		data, all := make([]int, servers), make([]int, servers)
+		for range 3 * servers {
+			for _, to := range p.Stripes().Draw(0, class.MustParse("ec(4,2)"), nil) {
+				data[to.Server-1] += count(to.Part < 4)
+				all[to.Server-1]++
+			}
+		}
+		if slices.Max(data) > 13 || slices.Min(data) < 11 || slices.Max(all) > 19 {
+			t.Errorf("parts by server: %v, with data: %v", all, data)
+		}
 	}
 }
 

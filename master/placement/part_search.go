@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/varvefs/varve/internal/class"
@@ -60,10 +61,24 @@ func (q *partSearch) newStripe(rule *class.Rule, barred *serverSet) []choice {
 		}
 	}
 	q.apart, q.held = true, make([]site, 0, len(wanted))
-	if chosen := q.fill(wanted); len(chosen) == len(wanted) {
-		return chosen
+	chosen := q.fill(wanted)
+	if len(chosen) < len(wanted) {
+		return nil
 	}
-	return nil
+	if first := q.executor == nil && q.executes != nil; data == parity && !first { // an executor must stay the first
+		shareData(chosen, int(code.K))
+	}
+	return chosen
+}
+
+// shareData gives the k data parts of a stripe to those of its servers whose turn it is. Parity is seldom read, so a
+// file is read at the pace of the server that has most of its data parts.
+func shareData(chosen []choice, k int) {
+	slices.SortStableFunc(chosen, func(a, b choice) int { return cmp.Compare(a.srv.dataLead, b.srv.dataLead) })
+	for i := range chosen {
+		chosen[i].part = i
+		chosen[i].srv.dataLead += float64(count(i < k)) - float64(k)/float64(len(chosen))
+	}
 }
 
 // fill chooses places for as many parts as can have one, and none if one has to wait. Where data and parity have

@@ -18,6 +18,7 @@ type server struct {
 	ready    bool    // its list of copies is complete
 	at       int64   // when it came or went
 	promised uint64  // bytes for which it was chosen since its last beat
+	dataLead float64 // data parts of new stripes that it has got beyond its share: see shareData
 	given    float64 // chunks for which it was chosen lately: see loadKept
 	queued   uint32  // requests that wait there
 	rest     int64   // until then it gets no copies: it failed to make one
