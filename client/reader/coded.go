@@ -2,7 +2,6 @@ package reader
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -30,6 +29,8 @@ type codedRead struct {
 	stream *Stream // may be nil
 	plan   *readplan.Plan
 
+	overlay []*servers.Server // its replicas in the order in which they are asked; nil: as rankFor says
+
 	events  chan event    // has no buffer, so that each reply has one owner
 	over    chan struct{} // closed by end
 	replies []*link.Reply
@@ -47,8 +48,10 @@ type event struct {
 }
 
 // beginCoded sends the first requests for n bytes at off of a Coded chunk. Unless it fails, end must follow.
-func (r *Reader) beginCoded(f File, loc *wire.ChunkLoc, s *Stream, off, n uint32) (c *codedRead, err error) {
-	c = &codedRead{r: r, f: f, loc: loc, stream: s, events: make(chan event), over: make(chan struct{})}
+func (r *Reader) beginCoded(
+	f File, loc *wire.ChunkLoc, s *Stream, overlay []*servers.Server, off, n uint32,
+) (c *codedRead, err error) {
+	c = &codedRead{r: r, f: f, loc: loc, stream: s, overlay: overlay, events: make(chan event), over: make(chan struct{})}
 	if c.plan, err = readplan.New(loc, off, n, readplan.Options{Avoid: c.avoids, Alloc: c.alloc}); err != nil {
 		return nil, err
 	}
@@ -86,7 +89,11 @@ func (c *codedRead) start(q readplan.Request) bool {
 			c.tell(event{request: q, data: data, err: err})
 		})
 	}
-	t := r.newAttempt(&loc, c.stream, r.rankFor(&loc, c.stream, q.Off), q.Off, q.Len)
+	order := c.overlay
+	if order == nil || q.Part != readplan.Overlay {
+		order = r.rankFor(&loc, c.stream, q.Off)
+	}
+	t := r.newAttempt(&loc, c.stream, order, q.Off, q.Len)
 	t.sparse, t.part = q.Part == readplan.Overlay, q.Part != readplan.Overlay
 	t.askNext()
 	return r.cfg.Go(func() {
@@ -187,7 +194,7 @@ func (r *Reader) readCoded(
 	ctx context.Context, f File, loc wire.ChunkLoc, s *Stream, off, n uint32,
 ) (p piece, token []byte, err error) {
 	caller.Waits(ctx)
-	c, err := r.beginCoded(f, &loc, s, off, n)
+	c, err := r.beginCoded(f, &loc, s, nil, off, n)
 	if err != nil {
 		return piece{}, nil, err
 	}
@@ -215,10 +222,16 @@ func outdated(ctx context.Context, f File, index uint32, loc *wire.ChunkLoc) boo
 // its share without a seek.
 func (r *Reader) loadCoded(u *run, loc wire.ChunkLoc) {
 	var all sync.WaitGroup
-	for blocks := range slices.Chunk(u.blocks, spanBlocks) {
+	var overlay []*servers.Server
+	for rest := u.blocks; len(rest) > 0; {
+		blocks := rest[:min(len(rest), spanBlocks-int(rest[0].index%spanBlocks))]
+		rest = rest[len(blocks):]
 		_, off := blocks[0].start()
+		if u.spread && off%runShort == 0 && len(loc.Replicas) > 0 {
+			overlay = r.rank(&loc, off/runShort) // parts leave no choice, so the overlay evens out the load
+		}
 		n := uint32(len(blocks)-1)*blockSize + uint32(blocks[len(blocks)-1].size)
-		c, err := r.beginCoded(u.f, &loc, u.stream, off, n)
+		c, err := r.beginCoded(u.f, &loc, u.stream, overlay, off, n)
 		all.Add(1)
 		load := func() {
 			defer all.Done()

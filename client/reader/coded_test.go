@@ -165,6 +165,30 @@ func TestOverlay(t *testing.T) {
 	}
 }
 
+// TestOverlayEvensOutLoad: a run on hard disks takes the overlay from the chunkserver that has less to do.
+func TestOverlayEvensOutLoad(t *testing.T) {
+	for busy := range 2 {
+		c := newCodedFile(t, fourTwo, runShort)
+		c.r.Limit(Limits{Cache: 128 << 20})
+		c.overwrite()
+		c.parts[5].fill()
+		c.loc.Replicas = slices.Concat(c.loc.Replicas, c.loc.Stripe.Parts[5].Replicas)
+		c.r.cfg.Servers.Get(c.loc.Replicas[busy]).Begin(runShort)
+		u := &run{f: c.testFile, stream: new(Stream), spread: true, survey: &survey{width: 4}}
+		u.stream.hdd.Store(true)
+		for i := range uint64(runShort / blockSize) {
+			b, _ := c.r.cache.get(c.testFile, i, blockSize)
+			u.blocks = append(u.blocks, b)
+		}
+		c.r.loadCoded(u, c.loc)
+		reads := [...]int32{c.overlay.reads.Load(), c.parts[5].reads.Load()}
+		if !c.hedged() && (reads[busy] != 0 || reads[1-busy] != 2) {
+			t.Errorf("replica %d is busy, and the requests are %v", busy, reads)
+		}
+		c.check(t, 0, runShort)
+	}
+}
+
 // TestPunchOvertakesRead: the bytes of the stripe are not taken through a hole that is newer than the location.
 func TestPunchOvertakesRead(t *testing.T) {
 	c := newCodedFile(t, fourTwo, blockSize)

@@ -89,6 +89,8 @@ func (s *Stream) see(off, n, size, most int64) (blocks bool, from, to int64) {
 		to -= to % s.runFor(window)
 	} else if s.width.Load() > 0 && window >= 2*spanBlocks*blockSize {
 		to -= to % (spanBlocks * blockSize) // a block alone makes short requests to the parts
+	} else if s.width.Load() > 0 && s.hdd.Load() && most >= runLong {
+		to += -to & (spanBlocks*blockSize - 1) // and each of those may cost a seek
 	}
 	if to = min(to, size); to <= from {
 		return true, 0, 0

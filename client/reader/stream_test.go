@@ -28,3 +28,17 @@ func TestReadAheadSequence(t *testing.T) {
 		}
 	}
 }
+
+func TestStripesOnHardDisksAreReadInSpans(t *testing.T) {
+	var s Stream
+	s.hdd.Store(true)
+	s.width.Store(4)
+	for off := int64(0); off < 32<<20; off += blockSize {
+		if _, _, to := s.see(off, blockSize, 64<<20, 24<<20); to%(spanBlocks*blockSize) != 0 || to > off+25<<20 {
+			t.Fatalf("a read at %d reads ahead up to %d", off, to)
+		}
+	}
+	if s.upto <= 32<<20 {
+		t.Errorf("read ahead up to %d", s.upto)
+	}
+}
