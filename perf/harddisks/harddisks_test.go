@@ -16,6 +16,7 @@ func TestRefusals(t *testing.T) {
 		"--rows read_2":             `there is no "read_2"`,
 		"--rows repair --servers 2": "--servers 3",
 		"--servers 1":               "two copies",
+		"--chunks 1":                "--chunks wants",
 		"--slow NaN":                "--slow wants",
 		"--disk-size 1GiB":          "at least",
 		"--systems ceph":            "there are varve and moosefs",

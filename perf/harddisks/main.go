@@ -9,7 +9,11 @@
 // copies, and the mount reads through connections. A row has a rate, the seeks, and the seconds for which all disks
 // together were busy, with whatever the system does in the background meanwhile. The last two hardly depend on the
 // machine. --slow stretches the disks' times, so that the processors are not the limit; rates and seconds are
-// those of disks at full speed.
+// those of disks at full speed. The timers of the daemons are not stretched: beyond --slow 6 Varve may take busy disks
+// for sick ones.
+//
+// A row of streams lasts until the disk with the most chunks is done. On six disks that bounds writes to 533 MB/s;
+// with --chunks 3 each disk can get as many as the others.
 //
 // This process owns the disks. The cluster and its load run in a second one, the runner, in mount, network and PID
 // namespaces of their own: when the runner ends, the kernel ends every daemon and removes every mount.
@@ -50,6 +54,7 @@ type options struct {
 	DiskSize int64    `json:"disk_bytes"`
 	Slow     float64  `json:"slow"`
 	Files    int      `json:"small_files"`
+	Chunks   int      `json:"stream_chunks"`
 	Class    string   `json:"class,omitempty"`
 }
 
@@ -79,6 +84,7 @@ func parse(args []string) (o options, err error) {
 	f.IntVar(&o.Servers, "servers", 3, "chunkservers")
 	f.IntVar(&o.Disks, "disks", 2, "disks of each chunkserver")
 	f.IntVar(&o.Files, "files", 10_000, "files of the row repair_small")
+	f.IntVar(&o.Chunks, "chunks", 2, "chunks of each of eight streams; one stream has four times as many")
 	f.StringVar(&o.Class, "class", "", "rule of the files' storage class, such as 3 or ec(4,2); leaves MooseFS out")
 	f.Var(&size, "disk-size", "bytes of each disk")
 	f.Float64Var(&o.Slow, "slow", 3, "stretch the disks' times by this factor; raise it if the processors are the limit")
@@ -95,6 +101,8 @@ func parse(args []string) (o options, err error) {
 		return o, errors.New("--slow wants 1 to 100")
 	case o.Files < 1:
 		return o, errors.New("--files wants at least 1")
+	case o.Chunks < 2 || o.Chunks > 1000:
+		return o, errors.New("--chunks wants 2 to 1000")
 	case o.DiskSize < 16<<30:
 		return o, errors.New("--disk-size wants at least 16GiB")
 	}

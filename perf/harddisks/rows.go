@@ -14,14 +14,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/internal/hdd"
 	"github.com/varvefs/varve/internal/json"
 )
 
-// Megabytes of the file of one stream, and of each of eight.
+// Lengths of the file of one stream, and of each of eight, as multiples of --chunks.
 const (
-	oneMB   = 512 << 20 / 1e6
-	eightMB = 128 << 20 / 1e6
+	oneLength   = 4
+	eightLength = 1
 )
 
 // row is a line of the table.
@@ -38,19 +39,23 @@ type row struct {
 
 var rows = []row{
 	{name: "write_1", title: "one stream written", unit: "MB/s",
-		load: written(oneMB, "--name=one --filename=one --size=512m --bs=1m --rw=write --end_fsync=1")},
-	{name: "read_1", title: "read back", unit: "MB/s", needs: "write_1", cold: true, load: cat("one", oneMB)},
-	{name: "write_8", title: "eight streams written", unit: "MB/s", load: written(8*eightMB, eight+"--rw=write --end_fsync=1")},
-	{name: "read_1_of_8", title: "one of them read", unit: "MB/s", needs: "write_8", cold: true, load: cat("eight.3.0", eightMB)},
+		load: flushed(streams(1, oneLength, "--name=one --filename=one --rw=write --end_fsync=1"))},
+	{name: "read_1", title: "read back", unit: "MB/s", needs: "write_1", cold: true, load: cat("one", oneLength)},
+	{name: "write_8", title: "eight streams written", unit: "MB/s",
+		load: flushed(streams(8, eightLength, "--name=eight --rw=write --end_fsync=1"))},
+	{name: "read_1_of_8", title: "one of them read", unit: "MB/s", needs: "write_8", cold: true,
+		load: cat("eight.3.0", eightLength)},
 	{name: "read_8", title: "all eight read", unit: "MB/s", needs: "write_8", cold: true,
-		load: func(b *bench) (float64, error) { _, err := b.fio(eight + "--rw=read"); return 8 * eightMB, err }},
+		load: streams(8, eightLength, "--name=eight --rw=read")},
 	{name: "rand_read_16", title: "random reads of 4 KiB, 16 callers", unit: "IOPS", needs: "write_1", cold: true,
 		load: func(b *bench) (float64, error) { return b.fio(randomReads + "--numjobs=16") }},
-	{name: "fsync_1", title: "append of 4 KiB with fsync, 1 caller", unit: "IOPS", load: written(0, appends+"--name=sync1")},
-	{name: "fsync_16", title: "append of 4 KiB with fsync, 16 callers", unit: "IOPS", load: written(0, appends+"--name=sync16 --numjobs=16")},
+	{name: "fsync_1", title: "append of 4 KiB with fsync, 1 caller", unit: "IOPS", load: written(appends + "--name=sync1")},
+	{name: "fsync_16", title: "append of 4 KiB with fsync, 16 callers", unit: "IOPS",
+		load: written(appends + "--name=sync16 --numjobs=16")},
 	{name: "overwrite", title: "random overwrites of 4 KiB, a tenth of a file", unit: "IOPS", needs: "write_8",
-		load: written(0, "--name=overwrite --filename=eight.0.0 --size=128m --io_size=12m --bs=4k --rw=randwrite --end_fsync=1")},
-	{name: "read_overwritten", title: "that file read", unit: "MB/s", needs: "overwrite", cold: true, load: cat("eight.0.0", eightMB)},
+		load: written("--name=overwrite --filename=eight.0.0 --size=128m --io_size=12m --bs=4k --rw=randwrite --end_fsync=1")},
+	{name: "read_overwritten", title: "that file read", unit: "MB/s", needs: "overwrite", cold: true,
+		load: cat("eight.0.0", eightLength)},
 	{name: "untar", title: "a source tree unpacked", unit: "files/s", before: (*bench).packSources, load: (*bench).untar},
 	{name: "tar_back", title: "that tree read", unit: "files/s", needs: "untar", cold: true,
 		load: func(b *bench) (float64, error) { return b.entries, discard("tar", "cf", "-", "-C", b.mnt, "tree") }},
@@ -61,11 +66,11 @@ var rows = []row{
 	{name: "repair", title: "repair after the loss of a chunkserver", unit: "MB/s", needs: "write_8", varveOnly: true,
 		before: (*bench).loseServer, load: (*bench).repair},
 	{name: "read_beside_repair", title: "one stream read during such a repair", unit: "MB/s", needs: "write_1",
-		cold: true, varveOnly: true, before: (*bench).beginRepair, load: cat("one", oneMB), after: (*bench).endRepair},
+		cold: true, varveOnly: true, before: (*bench).beginRepair, load: cat("one", oneLength), after: (*bench).endRepair},
 	{name: "repair_small", title: "repair of files of 4 KiB", unit: "chunks/s", varveOnly: true,
 		before: (*bench).loseSmallFiles, load: (*bench).repairSmall},
 	{name: readDegraded, title: "one stream read, two chunkservers lost", unit: "MB/s", needs: "write_1", cold: true,
-		varveOnly: true, before: (*bench).loseTwoServers, load: cat("one", oneMB)},
+		varveOnly: true, before: (*bench).loseTwoServers, load: cat("one", oneLength)},
 }
 
 // readDegraded is a row that is run only when it is named: it needs a class that survives two losses.
@@ -73,7 +78,6 @@ const readDegraded = "read_degraded"
 
 // Arguments of fio.
 const (
-	eight       = "--name=eight --numjobs=8 --size=128m --bs=1m "
 	randomReads = "--name=random --filename=one --size=512m --bs=4k --rw=randread --time_based --runtime=8 --norandommap "
 	appends     = "--size=64m --bs=4k --rw=write --fsync=1 --create_on_open=1 --time_based --runtime=8 "
 	writers     = "--name=writer --numjobs=4 --size=1g --bs=1m --rw=write --create_on_open=1 --time_based --runtime=12"
@@ -213,21 +217,34 @@ func (b *bench) fio(args string) (float64, error) {
 	return report.Jobs[0].Read.Operations + report.Jobs[0].Write.Operations, nil
 }
 
-// written is a job of fio that ends when its data is on the disks. Without megabytes its writes are counted.
-func written(megabytes float64, args string) func(*bench) (float64, error) {
+// written is a job of fio that ends when its data is on the disks. Its writes are counted.
+func written(args string) func(*bench) (float64, error) {
+	return flushed(func(b *bench) (float64, error) { return b.fio(args) })
+}
+
+// flushed is a load that ends when its data is on the disks.
+func flushed(load func(*bench) (float64, error)) func(*bench) (float64, error) {
 	return func(b *bench) (float64, error) {
-		amount, err := b.fio(args)
-		if megabytes > 0 {
-			amount = megabytes
-		}
+		amount, err := load(b)
 		return amount, errors.Join(err, b.flush())
 	}
 }
 
-func cat(name string, megabytes float64) func(*bench) (float64, error) {
+// streamBytes is the size of a stream's file.
+func (b *bench) streamBytes(length int) int64 { return int64(length*b.Options.Chunks) * chunk.Size }
+
+// streams is a job of fio with n files of a length. Its megabytes are counted.
+func streams(n, length int, args string) func(*bench) (float64, error) {
+	return func(b *bench) (float64, error) {
+		_, err := b.fio(fmt.Sprintf("%s --bs=1m --numjobs=%d --size=%d", args, n, b.streamBytes(length)))
+		return float64(b.streamBytes(n*length)) / 1e6, err
+	}
+}
+
+func cat(name string, length int) func(*bench) (float64, error) {
 	return func(b *bench) (float64, error) {
 		_, err := output(exec.Command("sh", "-c", `cat "$0" >/dev/null`, filepath.Join(b.mnt, name)))
-		return megabytes, err
+		return float64(b.streamBytes(length)) / 1e6, err
 	}
 }
 
