@@ -11,9 +11,9 @@ import (
 
 // On a hard disk each flush costs two seeks, one to the file system's journal and one back. So a closed frame is queued
 // until a caller waits for it, until its head has enough frames for a batch, or for a second or two. Then the
-// queued frames of the head are written as a batch, without DSYNC, and one flush makes them durable. Streams that have the
-// disk to themselves need one flush for a segment. A few small frames that a caller waits for go to the disk directly,
-// as on an SSD.
+// queued frames of the head are written as a batch, without DSYNC, and one flush makes them durable. Streams that have
+// the disk to themselves need one flush for a segment. A few small frames that a caller waits for go to the disk
+// directly, as on an SSD.
 
 const (
 	directMost  = 256 << 10 // bytes of frames that do not wait for their turn

@@ -51,7 +51,9 @@ type event struct {
 func (r *Reader) beginCoded(
 	f File, loc *wire.ChunkLoc, s *Stream, overlay []*servers.Server, off, n uint32,
 ) (c *codedRead, err error) {
-	c = &codedRead{r: r, f: f, loc: loc, stream: s, overlay: overlay, events: make(chan event), over: make(chan struct{})}
+	c = &codedRead{
+		r: r, f: f, loc: loc, stream: s, overlay: overlay, events: make(chan event), over: make(chan struct{}),
+	}
 	if c.plan, err = readplan.New(loc, off, n, readplan.Options{Avoid: c.avoids, Alloc: c.alloc}); err != nil {
 		return nil, err
 	}
