@@ -52,7 +52,7 @@ func (s *modelSession) keep(ino inode.Ino, mask inode.Rights) {
 func compare(t *testing.T, table *Table, m model, inos inode.Ino) {
 	t.Helper()
 	n := 0
-	for id := range uint64(7) {
+	for id := range uint64(max(6, len(m)) + 1) {
 		s := m[id]
 		if s == nil {
 			s = &modelSession{}
@@ -110,6 +110,37 @@ func compare(t *testing.T, table *Table, m model, inos inode.Ino) {
 }
 
 func TestTableIsLikeItsModel(t *testing.T) { seeds.Run(t, testTableIsLikeItsModel) }
+
+// TestCrowdIsLikeItsModel has the holders of one inode grow beyond maxWalk and shrink again, many times.
+func TestCrowdIsLikeItsModel(t *testing.T) {
+	seeds.Run(t, func(t *testing.T, seed uint64) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		table, m := New(), model{}
+		const sessions = 2 * maxWalk
+		for id := uint64(1); id <= sessions; id++ {
+			table.Join(id)
+			m[id] = &modelSession{held: map[inode.Ino]inode.Rights{}}
+		}
+		for step := range 1000 {
+			id, some := 1+rng.Uint64N(sessions), r
+			if rng.IntN(sessions) == 0 { // so that often one session alone holds W or D
+				some = inode.Rights(rng.Uint32()) & All
+			}
+			if step%100 < 50 && some != 0 {
+				table.Add(0, id, some)
+				m[id].add(0, some)
+			} else {
+				some *= inode.Rights(step % 2)
+				table.Keep(0, id, some)
+				m[id].keep(0, some)
+			}
+			compare(t, table, m, 1)
+			if indexed := len(table.crowds) > 0; indexed != (table.Len() > maxWalk) {
+				t.Fatalf("%d holders, indexed: %v", table.Len(), indexed)
+			}
+		}
+	})
+}
 
 func testTableIsLikeItsModel(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 0))

@@ -28,6 +28,7 @@ type record struct {
 	ino   inode.Ino
 	sess  uint32 // session.slot
 	next  uint32 // next holder of the same inode, or of the free list
+	prev  uint32 // the holder before it
 	older uint32 // in a list of the session
 	newer uint32
 	held  inode.Rights
@@ -45,7 +46,8 @@ type Table struct {
 	used     uint32 // slots given out so far, slot 0 included
 	free     uint32
 	count    int
-	heads    map[inode.Ino]uint32
+	chains   map[inode.Ino]chain
+	crowds   map[inode.Ino]*crowd
 	sessions map[uint64]*session
 	slots    []*session // by record.sess; nil: free
 	unsent   []*session // with revocations that have not left
@@ -75,7 +77,9 @@ func (s *session) listFor(held inode.Rights) *list {
 
 // New makes an empty table.
 func New() *Table {
-	return &Table{used: 1, heads: map[inode.Ino]uint32{}, sessions: map[uint64]*session{}}
+	return &Table{
+		used: 1, chains: map[inode.Ino]chain{}, crowds: map[inode.Ino]*crowd{}, sessions: map[uint64]*session{},
+	}
 }
 
 // Join takes a session in.
@@ -103,26 +107,11 @@ func (t *Table) Leave(id uint64) {
 
 func (t *Table) at(slot uint32) *record { return &t.pages[slot>>pageShift][slot&(pageSize-1)] }
 
-// find returns the slot of s's record for ino and that of the record before it
-// in the inode's chain. A session that has left (nil) has none.
-func (t *Table) find(ino inode.Ino, s *session) (slot, before uint32) {
-	if s == nil {
-		return 0, 0
-	}
-	for slot = t.heads[ino]; slot != 0; slot = t.at(slot).next {
-		if t.at(slot).sess == s.slot {
-			return slot, before
-		}
-		before = slot
-	}
-	return 0, 0
-}
-
 // Held is what a session holds on ino, though it may have been asked for it.
 func (t *Table) Held(ino inode.Ino, id uint64) inode.Rights { return t.held(ino, t.sessions[id]) }
 
 func (t *Table) held(ino inode.Ino, s *session) inode.Rights {
-	if slot, _ := t.find(ino, s); slot != 0 {
+	if slot := t.find(ino, t.chains[ino], s); slot != 0 {
 		return t.at(slot).held
 	}
 	return 0
@@ -130,8 +119,11 @@ func (t *Table) held(ino inode.Ino, s *session) inode.Rights {
 
 // Others is what all sessions but one (0: all) hold on ino together.
 func (t *Table) Others(ino inode.Ino, but uint64) (sum inode.Rights) {
-	s := t.sessions[but]
-	for slot := t.heads[ino]; slot != 0; {
+	s, c := t.sessions[but], t.chains[ino]
+	if c.length > maxWalk {
+		return t.crowds[ino].others(t.held(ino, s))
+	}
+	for slot := c.first; slot != 0; {
 		r := t.at(slot)
 		if s == nil || r.sess != s.slot {
 			sum |= r.held
@@ -149,8 +141,11 @@ type Holder struct {
 
 // Holders appends all sessions but one (0: all) that hold any of mask on ino.
 func (t *Table) Holders(to []Holder, ino inode.Ino, but uint64, mask inode.Rights) []Holder {
-	s := t.sessions[but]
-	for slot := t.heads[ino]; slot != 0; {
+	s, c := t.sessions[but], t.chains[ino]
+	if c.length > maxWalk && t.Others(ino, but)&mask == 0 {
+		return to
+	}
+	for slot := c.first; slot != 0; {
 		r := t.at(slot)
 		if r.held&mask != 0 && (s == nil || r.sess != s.slot) {
 			to = append(to, Holder{t.slots[r.sess].id, r.held})
@@ -197,17 +192,18 @@ func (t *Table) Add(ino inode.Ino, id uint64, more inode.Rights) {
 	if s == nil {
 		return
 	}
-	slot, _ := t.find(ino, s)
+	c := t.chains[ino]
+	slot := t.find(ino, c, s)
 	if slot == 0 {
 		slot = t.alloc()
-		*t.at(slot) = record{ino: ino, sess: s.slot, next: t.heads[ino]}
-		t.heads[ino] = slot
+		*t.at(slot) = record{ino: ino, sess: s.slot, held: more}
+		t.insert(c, slot)
 		s.count++
 		t.count++
 	} else {
 		t.unlink(s, slot)
+		t.set(c, t.at(slot), t.at(slot).held|more)
 	}
-	t.at(slot).held |= more
 	t.link(s, slot)
 }
 
@@ -215,28 +211,24 @@ func (t *Table) Add(ino inode.Ino, id uint64, more inode.Rights) {
 func (t *Table) Keep(ino inode.Ino, id uint64, mask inode.Rights) { t.keep(ino, t.sessions[id], mask) }
 
 func (t *Table) keep(ino inode.Ino, s *session, mask inode.Rights) {
-	slot, before := t.find(ino, s)
+	c := t.chains[ino]
+	slot := t.find(ino, c, s)
 	if slot == 0 {
 		return
 	}
 	r := t.at(slot)
-	if left := r.held & mask; left != 0 && s.listFor(left) == s.listFor(r.held) {
-		r.held = left
+	left := r.held & mask
+	if left != 0 && s.listFor(left) == s.listFor(r.held) {
+		t.set(c, r, left)
 		return
 	}
 	t.unlink(s, slot)
-	if r.held &= mask; r.held != 0 {
+	if left != 0 {
+		t.set(c, r, left)
 		t.link(s, slot)
 		return
 	}
-	switch {
-	case before != 0:
-		t.at(before).next = r.next
-	case r.next != 0:
-		t.heads[ino] = r.next
-	default:
-		delete(t.heads, ino)
-	}
+	t.remove(c, r)
 	*r = record{next: t.free}
 	t.free = slot
 	s.count--
@@ -288,7 +280,7 @@ func (t *Table) Scan(id uint64, n int) (inos []inode.Ino) {
 
 // Forget drops all records of an inode that is gone.
 func (t *Table) Forget(ino inode.Ino) {
-	for slot := t.heads[ino]; slot != 0; slot = t.heads[ino] {
+	for slot := t.chains[ino].first; slot != 0; slot = t.chains[ino].first {
 		t.keep(ino, t.slots[t.at(slot).sess], 0)
 	}
 }
