@@ -47,7 +47,8 @@ func (s *session) checkSilent(l *loop, silent time.Duration) {
 	case silent > l.cfg.SessionKeep, long && old:
 		l.closeSession(s, "silent", nil)
 	case long:
-		s.state, s.unreserved = sessionAbsent, 0
+		s.state = sessionAbsent
+		s.setUnreserved(l, 0)
 	}
 }
 

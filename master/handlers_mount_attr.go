@@ -227,7 +227,7 @@ func (l *loop) release(q *request, m *wire.Release) {
 			}
 		}
 		if h.Open {
-			delete(q.s.open, h.Ino)
+			l.openers.remove(q.s, h.Ino)
 			if l.holdsOrphan(q.s, h.Ino) {
 				orphans = append(orphans, h.Ino)
 			}

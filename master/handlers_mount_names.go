@@ -225,11 +225,13 @@ func (l *loop) openIn(ino inode.Ino, asks *session, believed inode.Ino, open boo
 	if ino == 0 {
 		return nil
 	}
-	for _, s := range l.sortedSessions() {
-		_, opened := s.open[ino]
-		if opened && s.access().Reaches(ino) || s == asks && (open || believed != ino) {
-			hold = append(hold, s.id)
+	for _, id := range l.openers[ino] {
+		if l.sessions[id].access().Reaches(ino) {
+			hold = append(hold, id)
 		}
+	}
+	if open || believed != ino {
+		hold = withSession(hold, asks.id)
 	}
 	return hold
 }

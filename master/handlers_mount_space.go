@@ -28,15 +28,13 @@ func (l *loop) ping(q *request, _ *wire.Ping) {
 // shareUnreserved gives s its part of all bytes that may be accepted without a reservation. Others keep theirs until their
 // next Ping: so a quarter is spared for when there is less, and s gets half of the rest at most, for mounts that come after it.
 func (l *loop) shareUnreserved(s *session, all uint64) uint64 {
-	rest := all
-	for _, other := range l.sessions {
-		if other != s {
-			rest -= min(rest, other.unreserved)
-		}
-	}
+	rest := all - min(all, l.unreserved-s.unreserved)
 	part := min(all/4*3/uint64(max(1, len(l.sessions))), rest/2)
-	if s != nil {
-		s.unreserved = part
-	}
+	s.setUnreserved(l, part)
 	return part
+}
+
+func (s *session) setUnreserved(l *loop, bytes uint64) {
+	l.unreserved += bytes - s.unreserved
+	s.unreserved = bytes
 }

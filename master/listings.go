@@ -68,7 +68,7 @@ func (l *loop) listOpenFiles(args wire.OpenFilesArgs) (listing.Job[wire.OpenFile
 	var sessions []listing.Session
 	for _, s := range l.sortedSessions() {
 		if only == 0 || s.id == only {
-			open := func(yield func(inode.Ino) bool) { maps.Keys(s.open)(yield) } // a reconnect replaces the map
+			open := func(yield func(inode.Ino) bool) { maps.Keys(s.open)(yield) }
 			sessions = append(sessions, listing.Session{ID: s.id, Open: open})
 		}
 	}

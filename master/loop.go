@@ -62,13 +62,16 @@ type loop struct {
 	catchUp *catchUp // nil: the start is over
 
 	// Mounts.
-	sessions  map[uint64]*session
-	caps      *caps.Table
-	conflicts *conflict.Table
-	contended *caps.Contended
-	grace     grace
-	locks     *locks.Table
-	hangUp    func() // closes all connections of mounts, tools and chunkservers
+	sessions   map[uint64]*session
+	ordered    []*session // the same, by number
+	openers    openers
+	unreserved uint64 // the sum of session.unreserved
+	caps       *caps.Table
+	conflicts  *conflict.Table
+	contended  *caps.Contended
+	grace      grace
+	locks      *locks.Table
+	hangUp     func() // closes all connections of mounts, tools and chunkservers
 
 	// Parts that see the loop through a host.
 	quota     *quota.Manager
@@ -324,7 +327,7 @@ func (l *loop) depose() {
 
 // clear makes all volatile tables empty.
 func (l *loop) clear() {
-	l.sessions = map[uint64]*session{}
+	l.sessions, l.ordered, l.openers, l.unreserved = map[uint64]*session{}, nil, openers{}, 0
 	l.caps, l.contended = caps.New(), caps.NewContended()
 	l.waits = wait.New(l.later)
 	l.conflicts = conflict.New(l.waits, func(session uint64, dir inode.Ino) bool { return l.caps.Held(dir, session)&inode.W != 0 })

@@ -104,13 +104,13 @@ func (l *loop) revoked(s *session, conn *link.Conn, list []*caps.Revocation, ope
 			l.chunks.Recovery.StartFile(s.id, r.Ino, true) // leases that it has not given back
 		}
 		if r.Keep&inode.R == 0 {
-			delete(s.open, r.Ino)
+			l.openers.remove(s, r.Ino)
 		}
 		l.caps.Answered(s.id, r)
 	}
 	for _, ino := range open {
 		if l.caps.Held(ino, s.id)&inode.R == 0 {
-			s.open[ino] = struct{}{}
+			l.openers.add(s, ino)
 		}
 	}
 }
@@ -121,7 +121,7 @@ func (l *loop) seize(s *session, ino inode.Ino, keep inode.Rights) {
 	had := l.caps.Held(ino, s.id)
 	l.caps.Keep(ino, s.id, keep)
 	if had&^keep&inode.R != 0 {
-		s.open[ino] = struct{}{}
+		l.openers.add(s, ino)
 	}
 	if had&^keep&inode.W != 0 {
 		if !s.gone() || l.attr(ino).Kind == inode.File { // an expired session inherits no directory
@@ -148,7 +148,7 @@ func (l *loop) grant(s *session, ino inode.Ino, want inode.Rights) inode.Rights 
 	}
 	want = l.trash.Grantable(s.id, ino, want)
 	if got := l.caps.Grant(ino, s.id, want); got&inode.R != 0 {
-		delete(s.open, ino)
+		l.openers.remove(s, ino)
 	}
 	return l.caps.Held(ino, s.id)
 }

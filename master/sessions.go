@@ -76,7 +76,7 @@ type session struct {
 	small      chunks.SmallFiles
 
 	named time.Time              // when the log last named it for being slow
-	open  map[inode.Ino]struct{} // open there although it holds no R
+	open  map[inode.Ino]struct{} // open there although it holds no R; changed by openers
 }
 
 // gone tells whether the session can no longer be asked for anything.
@@ -103,6 +103,8 @@ func (l *loop) newSession(info state.SessionInfo) *session {
 	}
 	l.caps.Join(s.id)
 	l.sessions[s.id] = s
+	at, _ := slices.BinarySearchFunc(l.ordered, s, func(a, b *session) int { return cmp.Compare(a.id, b.id) })
+	l.ordered = slices.Insert(l.ordered, at, s)
 	return s
 }
 
@@ -253,7 +255,7 @@ func (l *loop) confirm(s *session, m *wire.SessionOpen, returning, late bool) (k
 			l.chunks.Recovery.Start(c.ID)
 		}
 	}
-	s.open = opened
+	l.openers.replace(s, opened)
 	l.releaseStale(s, opened)
 	return kept
 }
@@ -387,7 +389,10 @@ func (l *loop) ended(s *session) {
 	l.caps.Leave(s.id)
 	l.quota.EndSession(s.id)
 	l.confine.Leave(s.id)
+	l.openers.replace(s, nil)
+	s.setUnreserved(l, 0)
 	delete(l.sessions, s.id)
+	l.ordered = slices.DeleteFunc(l.ordered, func(other *session) bool { return other == s })
 	l.wakeLocks(l.locks.CloseSession(s.id))
 	for _, c := range l.st.LeasesOf(s.id) {
 		l.chunks.Recovery.Start(c.ID)
@@ -486,14 +491,7 @@ func (l *loop) nameSlow(s *session) {
 		"session", s.id, "host", s.host, "mount", s.mount, "addr", s.addr, "path", l.st.PathOf(ino), "for", waited.Round(time.Second))
 }
 
-func (l *loop) sortedSessions() []*session {
-	list := make([]*session, 0, len(l.sessions))
-	for _, s := range l.sessions {
-		list = append(list, s)
-	}
-	slices.SortFunc(list, func(a, b *session) int { return cmp.Compare(a.id, b.id) })
-	return list
-}
+func (l *loop) sortedSessions() []*session { return slices.Clone(l.ordered) }
 
 // ifGone goes on with a request with gone when the process at the other end of c is dead, or
 // with alive when it answers. One of both comes: a connection on which nothing is heard ends.
