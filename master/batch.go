@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -149,13 +148,7 @@ func (l *loop) committed(list []journal.Committed) {
 
 // applyOwn applies a batch that this master proposed and answers the requests.
 func (l *loop) applyOwn(b *batch) {
-	if len(b.entries) > 1 {
-		l.hurry, l.replies = true, new(link.Batch)
-		defer func() {
-			l.replies.Flush()
-			l.replies = nil
-		}()
-	}
+	l.hurry = l.hurry || len(b.entries) > 1
 	for i := range b.entries {
 		c := b.changes[i]
 		l.quota.BeforeApply(c.claim.Marked())

@@ -53,7 +53,7 @@ func (m confinedMount) Conn() confine.Conn {
 	if m.s.conn == nil {
 		return nil
 	}
-	return confinedConn{m.s.conn}
+	return confinedConn{m, m.s.conn}
 }
 
 func (m confinedMount) IP() netip.Addr   { return hostOf(m.s.addr) }
@@ -71,9 +71,13 @@ func (m confinedMount) Revoke(w *wait.Group, ino inode.Ino, keep inode.Rights) {
 }
 
 // confinedConn is a connection as a confine.Conn.
-type confinedConn struct{ conn *link.Conn }
+type confinedConn struct {
+	of   confinedMount
+	conn *link.Conn
+}
 
 func (c confinedConn) Tell(m *wire.RuleChange, accepted func()) {
+	c.of.s.replies.flush(c.of.l.met, true)
 	c.conn.Start(m, nil, func(reply *link.Reply) {
 		ok := accepted != nil && reply.Decode(&wire.Empty{}) == nil
 		if reply.Free(); ok {

@@ -7,8 +7,8 @@
 // One goroutine, the loop (loop.go), owns everything that changes. This package keeps the pipeline of changes and the
 // sessions with their capabilities and locks. Access control, chunks, quotas, snapshots, the trash, status and history
 // are packages below internal, which run on the loop and see it through pipeline.Host (host.go). Goroutines beside the
-// loop, such as the one that writes an image, work on a frozen view and post their result to its inbox. The inbox has
-// the only mutex; nothing is called while it is held.
+// loop, such as the one that writes an image, work on a frozen view and post their result to its inbox. Nothing is
+// called while the inbox's mutex is held. The only others are those of each session's queue of replies (replies.go).
 //
 // # A request
 //

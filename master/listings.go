@@ -68,8 +68,7 @@ func (l *loop) listOpenFiles(args wire.OpenFilesArgs) (listing.Job[wire.OpenFile
 	var sessions []listing.Session
 	for _, s := range l.sortedSessions() {
 		if only == 0 || s.id == only {
-			open := func(yield func(inode.Ino) bool) { maps.Keys(s.open)(yield) }
-			sessions = append(sessions, listing.Session{ID: s.id, Open: open})
+			sessions = append(sessions, listing.Session{ID: s.id, Open: maps.Keys(s.open)})
 		}
 	}
 	return listing.OpenFiles(l.st, sessions, only, inode.Ino(args.From)), nil

@@ -8,7 +8,6 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/checks"
-	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/helm"
 	"github.com/varvefs/varve/master/internal/activity"
@@ -44,11 +43,11 @@ type loop struct {
 
 	// Turns.
 	clock
-	in      *inbox
-	waits   *wait.Table
-	soon    []func()    // what this turn still has to do
-	hurry   bool        // more work waits in this turn: leave the sending of replies to others
-	replies *link.Batch // to the changes of the log entry that is being applied; nil: each leaves by itself
+	in     *inbox
+	waits  *wait.Table
+	soon   []func() // what this turn still has to do
+	hurry  bool     // more work waits in this turn: leave the sending of replies to others
+	unsent unsent
 
 	// The changelog.
 	log     *journal.Log
@@ -203,6 +202,7 @@ func (l *loop) finish() {
 	if l.helm.LetGo() {
 		l.sendRevocations()
 	}
+	l.unsent.start(l.met, &l.exit.background)
 }
 
 // tick does what depends on time alone.
@@ -371,6 +371,7 @@ func (l *loop) shutdown() {
 			}
 			l.wakeUp()
 			l.committed(list)
+			l.unsent.start(l.met, &l.exit.background)
 		case <-limit.C:
 			l.slog.Warn("the changelog does not end", "in flight", l.batches.inFlight)
 			return

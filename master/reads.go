@@ -10,8 +10,10 @@ import (
 const leaseRetry = 2 * time.Millisecond
 
 // send lets a reply go, or withholds it while there is no lease; recalls wait too.
-func (l *loop) send(reply func()) {
-	if l.helm.Send(reply) {
+func (l *loop) send(o outcome) {
+	if l.helm.MaySend() {
+		l.deliver(o)
+	} else if l.helm.Send(func() { l.deliver(o) }) {
 		l.met.withheld.Inc()
 		l.lookAgain()
 	}

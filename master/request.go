@@ -5,7 +5,6 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
-	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -43,15 +42,7 @@ func (l *loop) reply(q *request, m wire.Message) {
 		panic("BUG: a request is answered twice")
 	}
 	q.over = true
-	l.send(func() {
-		if q.local != nil {
-			q.local(m, nil)
-			return
-		}
-		q.r.Lazy, q.r.Batch = l.hurry, l.replies
-		q.r.Reply(m, nil, nil)
-		l.met.served(q.r.Kind, q.start)
-	})
+	l.send(outcome{q: q, m: m})
 }
 
 // refuse answers with an error and counts.
@@ -60,15 +51,7 @@ func (l *loop) refuse(q *request, err error) {
 		return // the request was sent again and this one given up
 	}
 	q.over, err = true, q.s.access().Censor(err)
-	l.send(func() {
-		if q.local != nil {
-			q.local(nil, err)
-			return
-		}
-		q.r.Lazy, q.r.Batch = l.hurry, l.replies
-		q.r.Fail(err)
-		l.met.refused(q.r.Kind, status.CodeOf(err), q.start)
-	})
+	l.send(outcome{q: q, err: err})
 }
 
 // respond is refuse if err is not nil, and else reply.

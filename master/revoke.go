@@ -72,6 +72,7 @@ func (l *loop) sendRevocations() {
 			m.Items[i] = wire.RecallItem{Ino: r.Ino, Keep: r.Keep, Names: r.Names}
 		}
 		conn, in := s.conn, l.in
+		s.replies.flush(l.met, true)
 		conn.Start(m, nil, func(reply *link.Reply) {
 			var answer wire.RecallReply
 			err := reply.Decode(&answer)

@@ -61,6 +61,7 @@ type session struct {
 	state    sessionState
 	expiring bool       // see logExpiry
 	conn     *link.Conn // while attached
+	replies  replyQueue
 	addr     string
 	version  string        // of its program
 	peer     *link.Conn    // its latest connection, also when that has ended: for its features

@@ -71,13 +71,16 @@ func (h *Helm) Serve() { h.ready = true }
 // that follows it waits too, so that the order stays. first is set when reply is
 // the first that waits: LetGo should be called soon.
 func (h *Helm) Send(reply func()) (first bool) {
-	if !h.ready || len(h.withheld) == 0 && h.holds() {
+	if h.MaySend() {
 		reply()
 		return false
 	}
 	h.withheld = append(h.withheld, reply)
 	return len(h.withheld) == 1
 }
+
+// MaySend tells whether a reply that has been made may go now, without Send.
+func (h *Helm) MaySend() bool { return !h.ready || len(h.withheld) == 0 && h.holds() }
 
 // LetGo sends what was withheld if the lease is back; true: nothing waits.
 func (h *Helm) LetGo() bool {

@@ -30,7 +30,7 @@ func all() []aimed {
 // acknowledged changes from being lost.
 var failoverMutations = []aimed{
 	{mutation{"ha-lease-after-reply", "a reply leaves without a look at the lease after it was made", "master/helm/helm.go",
-		"len(h.withheld) == 0 && h.holds() {", "len(h.withheld) == 0 {"},
+		"len(h.withheld) == 0 && h.holds() }", "len(h.withheld) == 0 }"},
 		[][]string{quick("./master/helm", "TestRepliesWait"), sim}},
 	{mutation{"ha-lease-other-term", "a lease counts whatever term it was won in", "master/helm/helm.go",
 		"return h.leased(h.epoch)", "return h.leased(0) || h.leased(h.epoch) || h.leased(h.epoch+1) || h.leased(h.epoch+2)"},
