@@ -2,6 +2,7 @@ package master
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/journal"
@@ -32,6 +33,9 @@ type batcher struct {
 	open     *batch // nil: nothing has gathered
 	inFlight int
 	lastTime int64 // of the last operation; only followClock sets it back
+
+	lastEntries int    // of the last batch
+	buffer      []byte // in which it was encoded
 }
 
 // add puts an entry into the open batch, with a time that is not before that of any earlier one.
@@ -39,11 +43,14 @@ func (b *batcher) add(c *change, e state.Entry, life uint64) (full bool) {
 	b.lastTime = max(b.lastTime, e.Time)
 	e.Time = b.lastTime
 	if b.open == nil {
-		b.open = &batch{life: life}
+		b.open = &batch{
+			life: life, entries: make([]state.Entry, 0, b.lastEntries), changes: make([]*change, 0, b.lastEntries),
+			data: b.buffer[:0],
+		}
 	}
 	b.open.entries = append(b.open.entries, e)
 	b.open.changes = append(b.open.changes, c)
-	b.open.data = state.AppendEntry(b.open.data, &e)
+	b.open.data = state.AppendEntry(b.open.data, &b.open.entries[len(b.open.entries)-1])
 	return len(b.open.data) >= maxBatch
 }
 
@@ -53,7 +60,8 @@ func (b *batcher) due() bool { return b.open != nil && b.inFlight < maxInFlight 
 // take closes the open batch.
 func (b *batcher) take() *batch {
 	open := b.open
-	b.open = nil
+	b.open, b.lastEntries = nil, len(open.entries)
+	b.buffer, open.data = open.data, slices.Clone(open.data) // the journal keeps it
 	return open
 }
 

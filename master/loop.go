@@ -43,11 +43,12 @@ type loop struct {
 
 	// Turns.
 	clock
-	in     *inbox
-	waits  *wait.Table
-	soon   []func() // what this turn still has to do
-	hurry  bool     // more work waits in this turn: leave the sending of replies to others
-	unsent unsent
+	in       *inbox
+	waits    *wait.Table
+	soon     []func() // what this turn still has to do
+	hurry    bool     // more work waits in this turn: leave the sending of replies to others
+	unsent   unsent
+	features *wire.Features // masterFeatures; nil: this turn has not asked yet
 
 	// The changelog.
 	log     *journal.Log
@@ -163,7 +164,7 @@ func (l *loop) run(stop <-chan struct{}) {
 // wakeUp begins a turn.
 func (l *loop) wakeUp() {
 	l.now = l.time()
-	l.hurry = false
+	l.hurry, l.features = false, nil
 	l.load.Wake(l.now)
 	if l.guarded {
 		l.followClock()

@@ -205,11 +205,15 @@ func (l *loop) masterFeatures() wire.Features {
 	if l.net == nil {
 		return all
 	}
+	if l.features != nil {
+		return *l.features
+	}
 	members := l.log.Members()
 	for _, b := range l.net.Beats() {
 		if _, member := members.Find(b.ID); b.What != wire.VoterMetalogger && (member || len(members.List) == 0) {
 			all &= b.Features
 		}
 	}
+	l.features = new(all)
 	return all
 }

@@ -14,10 +14,10 @@ type crowd struct {
 	holding [All + 1]int32    // how many records have each combination of capabilities
 }
 
-// others is what all hold together, but for one session that holds own.
-func (c *crowd) others(own inode.Rights) (sum inode.Rights) {
-	for i, n := range c.holding {
-		if held := inode.Rights(i); n > 1 || n == 1 && held != own&All {
+// besides is what the records of a crowd hold together, but for that of s.
+func (t *Table) besides(ino inode.Ino, s *session) (sum inode.Rights) {
+	for i, n := range t.crowds[ino].holding {
+		if held := inode.Rights(i); n > 1 || n == 1 && held != t.held(ino, s)&All {
 			sum |= held
 		}
 	}

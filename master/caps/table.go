@@ -121,7 +121,7 @@ func (t *Table) held(ino inode.Ino, s *session) inode.Rights {
 func (t *Table) Others(ino inode.Ino, but uint64) (sum inode.Rights) {
 	s, c := t.sessions[but], t.chains[ino]
 	if c.length > maxWalk {
-		return t.crowds[ino].others(t.held(ino, s))
+		return t.besides(ino, s)
 	}
 	for slot := c.first; slot != 0; {
 		r := t.at(slot)
@@ -142,7 +142,7 @@ type Holder struct {
 // Holders appends all sessions but one (0: all) that hold any of mask on ino.
 func (t *Table) Holders(to []Holder, ino inode.Ino, but uint64, mask inode.Rights) []Holder {
 	s, c := t.sessions[but], t.chains[ino]
-	if c.length > maxWalk && t.Others(ino, but)&mask == 0 {
+	if c.length > maxWalk && t.besides(ino, s)&mask == 0 {
 		return to
 	}
 	for slot := c.first; slot != 0; {

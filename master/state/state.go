@@ -206,7 +206,9 @@ func (ses *session) forget(done uint64) {
 	for i < len(ses.replies) && ses.replies[i].seq <= done {
 		i++
 	}
-	if i > 0 {
+	if len(ses.replies) > 8*i { // moving the rest each time would cost more than a new array now and then
+		ses.replies = ses.replies[i:]
+	} else {
 		ses.replies = slices.Delete(ses.replies, 0, i)
 	}
 }

@@ -20,6 +20,10 @@ type Claim struct {
 
 	marked []inode.Ino
 	locked bool
+
+	// Room for what most changes need.
+	fewMarked [2]inode.Ino
+	firstLock lock
 }
 
 // Marked lists the inodes that the claim has marked, the directories of its names among them.
@@ -35,8 +39,14 @@ type Table struct {
 
 	locks    map[pipeline.Name]*lock
 	lastLock uint64
-	marks    map[inode.Ino]int32
-	marksBy  map[sessionInode]int32
+	marks    map[inode.Ino]marks
+	marksBy  map[sessionInode]int32 // but for the session that is marks.first
+}
+
+// marks counts those of one inode. Mostly all are of one session.
+type marks struct {
+	first        uint64 // the session that made the first
+	all, byFirst int32
 }
 
 type lock struct {
@@ -56,7 +66,7 @@ type sessionInode struct {
 func New(waits *wait.Table, holdsDir func(session uint64, dir inode.Ino) bool) *Table {
 	return &Table{
 		waits: waits, holdsDir: holdsDir,
-		locks: map[pipeline.Name]*lock{}, marks: map[inode.Ino]int32{}, marksBy: map[sessionInode]int32{},
+		locks: map[pipeline.Name]*lock{}, marks: map[inode.Ino]marks{}, marksBy: map[sessionInode]int32{},
 	}
 }
 
@@ -67,10 +77,14 @@ func (t *Table) Lock(c *Claim) (until wait.Condition, ok bool) {
 			return l.released(), false
 		}
 	}
-	for _, n := range c.Names {
+	for i, n := range c.Names {
 		if under := t.locks[n]; under == nil || under.owner != c {
 			t.lastLock++
-			t.locks[n] = &lock{id: t.lastLock, owner: c, under: under}
+			own := &c.firstLock
+			if i > 0 {
+				own = new(lock)
+			}
+			*own, t.locks[n] = lock{id: t.lastLock, owner: c, under: under}, own
 		}
 		t.Mark(c, n.Dir)
 	}
@@ -125,30 +139,37 @@ func (t *Table) Mark(c *Claim, ino inode.Ino) {
 	if slices.Contains(c.marked, ino) {
 		return
 	}
-	c.marked = append(c.marked, ino)
-	t.marks[ino]++
-	if c.Session != 0 {
-		t.marksBy[sessionInode{c.Session, ino}]++
+	if c.marked == nil {
+		c.marked = c.fewMarked[:0]
 	}
+	c.marked = append(c.marked, ino)
+	t.count(ino, c.Session, 1)
 }
 
 // Unmark removes all marks of c, and wakes what waits for Unmarked.
 func (t *Table) Unmark(c *Claim) {
 	for _, ino := range c.marked {
-		decrement(t.marks, ino)
-		if c.Session != 0 {
-			decrement(t.marksBy, sessionInode{c.Session, ino})
-		}
+		t.count(ino, c.Session, -1)
 		t.waits.Wake(Unmarked(ino))
 	}
 	c.marked = c.marked[:0]
 }
 
-func decrement[K comparable](counts map[K]int32, key K) {
-	if n := counts[key] - 1; n > 0 {
-		counts[key] = n
+// count adds n to a session's marks of ino.
+func (t *Table) count(ino inode.Ino, session uint64, n int32) {
+	m := t.marks[ino]
+	if m.all == 0 {
+		m.first = session
+	}
+	if key := (sessionInode{session, ino}); session == m.first {
+		m.byFirst += n
+	} else if t.marksBy[key] += n; t.marksBy[key] == 0 {
+		delete(t.marksBy, key)
+	}
+	if m.all += n; m.all == 0 {
+		delete(t.marks, ino)
 	} else {
-		delete(counts, key)
+		t.marks[ino] = m
 	}
 }
 
@@ -158,10 +179,16 @@ func Unmarked(ino inode.Ino) wait.Condition {
 }
 
 // Marked reports whether any change is about to change ino.
-func (t *Table) Marked(ino inode.Ino) bool { return t.marks[ino] != 0 }
+func (t *Table) Marked(ino inode.Ino) bool { return t.marks[ino].all != 0 }
 
 // MarkedByOthers reports whether a change that is not of this session is about to change ino.
 func (t *Table) MarkedByOthers(ino inode.Ino, session uint64) bool {
-	n := t.marks[ino]
-	return n != 0 && n != t.marksBy[sessionInode{session, ino}]
+	switch m := t.marks[ino]; {
+	case m.all == 0 || session == 0:
+		return m.all != 0
+	case session == m.first:
+		return m.all != m.byFirst
+	default:
+		return m.all != t.marksBy[sessionInode{session, ino}]
+	}
 }

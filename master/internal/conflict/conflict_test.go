@@ -97,6 +97,25 @@ func TestHolderOfTheDirectoryOvertakes(t *testing.T) {
 	}
 }
 
+func TestMarksOutlastTheFirst(t *testing.T) {
+	const file = 7
+	r := newRig()
+	first, second, again := r.begin(1), r.begin(2), r.begin(1)
+	r.Mark(first, file)
+	r.Mark(second, file)
+	r.end(first)
+	if !r.MarkedByOthers(file, 1) || r.MarkedByOthers(file, 2) {
+		t.Error("only the second session's mark must count")
+	}
+	r.Mark(again, file)
+	r.end(second)
+	if r.MarkedByOthers(file, 1) || !r.MarkedByOthers(file, 2) {
+		t.Error("only the first session's new mark must count")
+	}
+	r.end(again)
+	r.wantEmpty(t)
+}
+
 func TestMarks(t *testing.T) {
 	const file = 7
 	r := newRig()
