@@ -118,6 +118,7 @@ type Manager struct {
 	locks *locks.Table
 
 	sessions map[uint64]*Session
+	roots    map[inode.Ino]bool // see settledRoots; nil: to be found anew
 	moves    moves
 	newRule  attempt // behind the last new rule in the pipeline; nil: there is none
 	sweeper  sweeper
@@ -139,7 +140,7 @@ func (m *Manager) Join(id uint64, credential string, mount Mount) *Session {
 	s := &Session{m: m, mount: mount, id: id, credential: credential, rule: ruleOf(m.st, credential)}
 	s.barUntil(m.moves.last)
 	s.barUntil(m.newRule)
-	m.sessions[id] = s
+	m.sessions[id], m.roots = s, nil
 	return s
 }
 

@@ -53,6 +53,7 @@ func (s *Session) Barred(ino inode.Ino) bool {
 
 // raise puts sessions behind a barrier for the present attempt of its change.
 func (m *Manager) raise(b *barrier, sessions ...*Session) {
+	m.roots = nil
 	for _, s := range sessions {
 		s.barriers = append(s.barriers, b)
 	}
@@ -189,9 +190,38 @@ func DeparturesOf(m *wire.Rename) Departures {
 	return ds
 }
 
+// settledRoots has the roots of all sessions, and perhaps of ended ones. It is nil while a session is behind a barrier or
+// has been told of another root.
+func (m *Manager) settledRoots() map[inode.Ino]bool {
+	if m.roots != nil {
+		return m.roots
+	}
+	for _, s := range m.sessions {
+		if len(s.barriers) > 0 || s.announced != nil && s.announced.root != s.rule.Root {
+			return nil
+		}
+	}
+	m.roots = map[inode.Ino]bool{}
+	for _, s := range m.sessions {
+		m.roots[s.rule.Root] = true
+	}
+	return m.roots
+}
+
+// staysInside reports, for most renames without a look at each session, that d certainly leaves no root.
+func (m *Manager) staysInside(d *departure) bool {
+	roots, to := m.settledRoots(), state.Ancestors(m.st, d.to)
+	return roots != nil && !slices.ContainsFunc(state.Ancestors(m.st, d.from), func(dir inode.Ino) bool {
+		return roots[dir] && !slices.Contains(to, dir)
+	})
+}
+
 // find adds the sessions whose root contains d.from and not d.to, as the tree is now. For mover only an
 // announced root counts.
 func (m *Manager) find(d *departure, mover *Session) {
+	if len(m.sessions) == 0 || m.staysInside(d) {
+		return
+	}
 	var from, to []inode.Ino
 	for _, s := range m.sessions {
 		if s == mover && s.nextRoot() == 0 {

@@ -148,3 +148,19 @@ func TestSweepEndsLocks(t *testing.T) {
 		t.Errorf("woken: %+v", f.woken)
 	}
 }
+
+// TestKnownRootsFollowTheSessions: a rename inside all roots looks at no session, until one of them changes.
+func TestKnownRootsFollowTheSessions(t *testing.T) {
+	for name, change := range map[string]func(*fixture, *mount){
+		"a new session":     func(f *fixture, _ *mount) { f.mount(auth.Rule{Root: f.dir}) },
+		"a new root":        func(f *fixture, mt *mount) { mt.SetRule(&auth.Rule{Root: f.dir}) },
+		"an announced root": func(f *fixture, mt *mount) { mt.announceRule(&auth.Rule{Root: f.dir}) },
+		"a barrier":         func(f *fixture, _ *mount) { f.rename("/own/g", "/other/g", 0) },
+	} {
+		f := newFixture(t)
+		mt, up := f.mount(auth.Rule{}), &departure{from: f.dir, to: f.own}
+		is(t, "stays inside before "+name, f.m.staysInside(up), true)
+		change(f, mt)
+		is(t, "stays inside after "+name, f.m.staysInside(up), false)
+	}
+}

@@ -55,7 +55,7 @@ func (s *Session) WriteOut() {
 // SetRule gives a session the rule that the changelog has now, and closes its connection.
 func (s *Session) SetRule(rule *auth.Rule) {
 	moved := s.rule.Root != rule.Root
-	s.rule = rule
+	s.rule, s.m.roots = rule, nil
 	s.mount.Disconnect()
 	if moved {
 		s.barUntil(s.m.moves.last)
@@ -177,7 +177,7 @@ func (s *Session) announceRule(next *auth.Rule) *announcement {
 	if !s.m.st.Within(s.mount.Info().Root, next.Root) || !next.Admits(s.mount.IP()) { // the session will end
 		a.rule.ReadOnly = true
 	}
-	s.announced = a
+	s.announced, s.m.roots = a, nil
 	host := s.m.host
 	a.conn.Tell(&wire.RuleChange{Rule: *a.rule, Pending: true}, func() { host.Post(func() { s.drain(a) }) })
 	return a
