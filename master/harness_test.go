@@ -537,8 +537,10 @@ func (s *fakeChunkd) serve(_ *link.Conn, r *link.Request) {
 		r.Reply(nil, nil, nil)
 		return
 	}
-	if reply, ok := map[wire.Kind]wire.Message{wire.KindFindKin: &wire.KinReply{}, wire.KindTrimMany: nil}[r.Kind]; ok {
-		r.Free() // it has no bytes to share or to trim
+	if reply, ok := map[wire.Kind]wire.Message{
+		wire.KindFindKin: &wire.KinReply{}, wire.KindTrimMany: nil, wire.KindAskOrigins: &wire.OriginsReply{},
+	}[r.Kind]; ok {
+		r.Free() // it has no bytes to share or to trim, and keeps no origins
 		r.Reply(reply, nil, nil)
 		return
 	}
