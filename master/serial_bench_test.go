@@ -64,7 +64,9 @@ func (c *crowd) work() {
 	dir := func(i int) inode.Ino { return c.dirs[i%len(c.dirs)] }
 	name := func(i int) string { return fmt.Sprint("name-of-file-", i) }
 	c.measure("create", func(i int) wire.Message {
-		return &wire.Make{Parent: dir(i), Name: name(i), What: inode.File, Mode: 0o644, Open: true, Lease: true, Early: want}
+		return &wire.Make{
+			Parent: dir(i), Name: name(i), What: inode.File, Mode: 0o644, Open: true, Lease: true, Early: want,
+		}
 	}, func(i int, r *link.Reply) error {
 		var e wire.EntryReply
 		if err := r.Decode(&e); err != nil {

@@ -190,8 +190,8 @@ func DeparturesOf(m *wire.Rename) Departures {
 	return ds
 }
 
-// settledRoots has the roots of all sessions, and perhaps of ended ones. It is nil while a session is behind a barrier or
-// has been told of another root.
+// settledRoots has the roots of all sessions, and perhaps of ended ones. It is nil while a session is behind a barrier
+// or has been told of another root.
 func (m *Manager) settledRoots() map[inode.Ino]bool {
 	if m.roots != nil {
 		return m.roots
