@@ -73,18 +73,14 @@ func (r *replyQueue) flush(met *meters, lazy bool) {
 		r.sending.Unlock()
 		return
 	}
-	batch, conn := new(link.Batch), list[len(list)-1].q.conn
+	batch := &link.Batch{Direct: !lazy}
 	for _, o := range list {
 		o.q.r.Batch = batch
 		o.send(met)
 	}
 	clear(list)
 	r.sending.Unlock()
-	if lazy {
-		batch.Flush()
-	} else {
-		conn.Flush()
-	}
+	batch.Flush()
 }
 
 // unsent are the replies for which no goroutine has been started.
