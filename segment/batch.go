@@ -10,15 +10,13 @@ import (
 )
 
 // On a hard disk each flush costs two seeks, one to the file system's journal and one back. So a closed frame is queued
-// until a caller waits for it, until its head has enough frames for a batch, or for a second or two. Then the
-// queued frames of the head are written as a batch, without DSYNC, and one flush makes them durable. Streams that have
-// the disk to themselves need one flush for a segment. A few small frames that a caller waits for go to the disk
-// directly, as on an SSD.
+// until a caller waits for it, until its head has half of what it may have in flight, or for a second or two. Then the
+// queued frames of the head are written as a batch, without DSYNC, and one flush makes them durable. A few small frames
+// that a caller waits for go to the disk directly, as on an SSD.
 
 const (
 	directMost  = 256 << 10 // bytes of frames that do not wait for their turn
 	sliceFrames = 4         // of a batch while small requests wait behind it
-	shareFrames = 20        // of a batch while large reads take turns with it
 	markAfter   = 5         // ticks without a frame after which a head gets its mark: the pauses of a stream are not worth the seeks
 	padBelow    = 64 << 10  // bytes of a frame that zeros are written behind
 )
@@ -54,9 +52,9 @@ func (fl *frameLog) flightMost(h *head) int {
 	s := fl.s
 	frames := fl.batches.frames
 	if h.n != headBulk {
-		frames /= 4
+		frames /= 3
 	}
-	return max(maxFlight, min(frames, int(s.segSize/s.frameMax)+1)) // a segment and its seal
+	return max(maxFlight, min(frames, int(s.segSize/s.frameMax)))
 }
 
 // full reports whether a head takes no further frame now. mu is held.
@@ -99,7 +97,7 @@ func (fl *frameLog) offerFrames(h *head) {
 	case l.queued == 0:
 	case l.wanted && l.queued <= eagerSmall && l.bytes <= directMost:
 		fl.sendDirectly(h)
-	case l.wanted || l.waiting >= min(fl.flightMost(h)/2, shareFrames) || fl.full(h):
+	case l.wanted || l.waiting >= fl.flightMost(h)/2 || fl.full(h):
 		class := iosched.Write
 		if b.head = h; h.n == headClean {
 			class = iosched.Clean
@@ -142,22 +140,9 @@ func (fl *frameLog) pad(f *frame) {
 
 // begin writes the first frame of the batch. The others follow when the disk has that one, so that it meets them in order.
 func (b *flushBatch) begin(s *Store) {
-	b.faults = s.frames.faults
-	if len(b.take(s)) == 0 {
-		b.end(s)
-		return
-	}
-	b.submit(s, b.frames[:1])
-}
-
-// take adds the head's queued frames to the batch, and returns them. mu is held.
-func (b *flushBatch) take(s *Store) []*frame {
-	h, had, most := b.head, len(b.frames), len(b.head.flight)+1
-	switch now := s.sched.now(); {
-	case s.sched.queue.Interactive(now):
+	h, most := b.head, len(b.head.flight)+1
+	if s.sched.queue.Interactive(s.sched.now()) {
 		most = sliceFrames
-	case s.sched.queue.Reading(now):
-		most = shareFrames
 	}
 	if f := h.open; f != nil && f.hurry && h.broken == nil && len(h.flight) < most {
 		s.frames.close(h)
@@ -169,10 +154,11 @@ func (b *flushBatch) take(s *Store) []*frame {
 			b.frames, b.errs = append(b.frames, f), append(b.errs, nil)
 		}
 	}
-	for _, f := range b.frames[:had] {
-		f.ahead = max(f.ahead, s.sched.pending) // it waits for those that join
+	if b.faults = s.frames.faults; len(b.frames) == 0 {
+		b.end(s)
+		return
 	}
-	return b.frames[had:]
+	b.submit(s, b.frames[:1])
 }
 
 func (b *flushBatch) submit(s *Store, frames []*frame) {
@@ -190,17 +176,8 @@ func (b *flushBatch) wrote(s *Store, f *frame, err error) {
 	if b.written < len(b.frames) {
 		return
 	}
-	// The writers that the last batch has held up log their frames only after this one has begun. The head's flight
-	// bounds how many can join.
-	if b.head.n == headBulk && errors.Join(b.errs...) == nil {
-		if more := b.take(s); len(more) > 0 {
-			b.submit(s, more)
-			return
-		}
-	}
 	var files []engine.File
 	for _, f := range b.frames {
-		s.health.flushing(f.cost)
 		if file := f.seg.file; !slices.Contains(files, file) {
 			files = append(files, file)
 			b.flush(s, file)

@@ -111,41 +111,6 @@ func TestStreamsLieTogether(t *testing.T) {
 	}
 }
 
-// TestFramesJoinBatch: what is logged while a batch is written shares its flush, unless readers want the disk.
-func TestFramesJoinBatch(t *testing.T) {
-	flushes := func(reading bool) uint64 {
-		p := newSpindle(t, engine.HDD)
-		p.streams(1, spindlePart)
-		p.sched.ticks += 10 // that was a small request
-		if reading {
-			p.sched.queue.AddRead(make(turn), iosched.Read, 0, p.sched.now())
-			p.sched.queue.Next(0)
-			p.sched.queue.Done(0)
-		}
-		return p.ops(func() { p.streams(1, 7*spindleRun) }).Syncs
-	}
-	if alone, shared := flushes(false), flushes(true); alone != 1 || shared != 3 {
-		t.Errorf("7 runs take %d flushes, and %d beside a reader", alone, shared)
-	}
-}
-
-// TestRunsAreReadInOtherSizes: the parts of a stripe are read in shorter requests than copies, overlays in longer ones.
-func TestRunsAreReadInOtherSizes(t *testing.T) {
-	const runs = 4
-	for size, most := range map[int]uint64{spindlePart / 4: runs + 2, spindlePart / 2: runs + 1, 4 * spindlePart: runs} {
-		p := newSpindle(t, engine.HDD)
-		p.streams(1, runs*spindleRun)
-		n := p.ops(func() {
-			for off := 0; off < runs*spindleRun; off += size {
-				p.get(1, off, size)
-			}
-		})
-		if n.Reads > most || n.BytesRead > runs*spindleRun*21/20 || p.ahead.cache.bytes != 0 {
-			t.Errorf("requests of %d bytes cost %+v, and %d bytes stay in the cache", size, n, p.ahead.cache.bytes)
-		}
-	}
-}
-
 func TestRunsAreReadInAnyOrder(t *testing.T) {
 	const runs = 32
 	p, rnd := newSpindle(t, engine.HDD), rand.New(rand.NewPCG(1, 1))
@@ -355,10 +320,6 @@ func TestBusyIsNotSlow(t *testing.T) {
 	}
 	if !h.late(now.Add(3*time.Second), 3*time.Second, 10*second) {
 		t.Error("a queue excuses a disk that completes nothing")
-	}
-	h.flushing(second / 3)
-	if h.late(now.Add(3*time.Second), 3*time.Second, second) || !h.late(now.Add(4*time.Second), 4*time.Second, second) {
-		t.Error("the flush of a segment does not become slow between three and four seconds")
 	}
 }
 

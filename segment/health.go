@@ -28,7 +28,7 @@ type health struct {
 	slow   bool
 	why    string         // what was slow last
 	worst  time.Duration  // the longest operation that was slow and ended since the last look
-	moved  time.Time      // when an operation ended last, or a flush is due to
+	moved  time.Time      // when an operation ended last
 	recent [slowSpan]bool // the last looks: was one slow
 	at     int            // next of recent
 	good   int            // looks since the last slow one
@@ -50,9 +50,6 @@ func (h *health) ended(began time.Time, took time.Duration, ahead iosched.Nanos)
 	}
 	h.moved = now
 }
-
-// flushing notes written data that a flush is about to take out of the disk's cache. No operation ends meanwhile.
-func (h *health) flushing(cost iosched.Nanos) { h.moved = h.moved.Add(slowSlack * time.Duration(cost)) }
 
 // readBegins notes that the I/O of a read begins; letGo that it has ended. mu is held.
 func (s *Store) readBegins(r *reader) {

@@ -18,7 +18,7 @@ import (
 // Bounds of Config.Buffers.
 const (
 	buffersLeast = 16 << 20
-	buffersMost  = 176 << 20
+	buffersMost  = 160 << 20
 )
 
 // runParts is how many entries of the largest size make a run: what is written and read with one seek, 8 MiB.
@@ -59,9 +59,9 @@ func (s *Store) schedule(cfg *Config) {
 	}
 	s.sched.model = iosched.HDD
 	buffers := int(max(buffersLeast, min(cmp.Or(cfg.Buffers, buffersMost), buffersMost)))
-	s.ahead.cache.budget, s.ahead.near = buffers/11*4, nearMost/2
-	s.gathered.budget = buffers / 11 * 3
-	s.frames.batches.frames = max(maxFlight, buffers/11*4>>20)
+	s.ahead.cache.budget, s.ahead.near = buffers/10*4, nearMost/2
+	s.gathered.budget = buffers / 10 * 3
+	s.frames.batches.frames = max(maxFlight, buffers/10*3>>20)
 }
 
 func (d *scheduler) now() iosched.Nanos {

@@ -34,7 +34,7 @@ type Config struct {
 	Medium engine.Medium
 
 	// Buffers is the memory, in bytes, with which the store of a hard disk gathers writes and reads ahead. It takes
-	// 16 MiB at least and 176 MiB at most, and none while it is idle; 0: the most.
+	// 16 MiB at least and 160 MiB at most, and none while it is idle; 0: the most.
 	Buffers int64
 
 	// Scrub is the time in which the whole store is read and checked, again and again; 0:

@@ -25,7 +25,6 @@ const (
 	quietAfter = 100 * millisecond  // without a request of a client the disk counts as idle
 	smallOnce  = 1000 * millisecond // for which one small request makes the disk interactive
 	smallSpan  = 5000 * millisecond // two within it do so for as long
-	readSpan   = 1000 * millisecond // after a large read, within which the next is expected
 	restMost   = 1000 * millisecond
 )
 
@@ -43,7 +42,6 @@ type Queue[Job comparable] struct {
 	quietFrom   Nanos // the disk is idle from then on, unless another request comes
 	smallUntil  Nanos // a small request before then is the second one
 	interactive Nanos // until then
-	reading     Nanos // until then
 	due         [classes]Nanos
 }
 
@@ -57,9 +55,6 @@ type entry[Job comparable] struct {
 // AddRead queues a job that reads at a place of the disk.
 func (q *Queue[Job]) AddRead(j Job, c Class, place int64, now Nanos) {
 	q.reads = append(q.reads, entry[Job]{j, c, place, now})
-	if c != Scrub {
-		q.reading = now + readSpan
-	}
 }
 
 // AddWrite queues a job that writes.
@@ -135,9 +130,6 @@ func (q *Queue[Job]) Request(now Nanos, small bool) {
 
 // Interactive reports whether small requests keep coming, for whose sake large jobs should be short.
 func (q *Queue[Job]) Interactive(now Nanos) bool { return now < q.interactive }
-
-// Reading reports whether large reads keep coming. A stream has one at a time, so it waits for a write after each.
-func (q *Queue[Job]) Reading(now Nanos) bool { return now < q.reading }
 
 // Charge notes disk time that a class has used.
 func (q *Queue[Job]) Charge(c Class, took, now Nanos) {
