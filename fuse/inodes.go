@@ -30,10 +30,11 @@ type openInode struct {
 	late     late
 	mappable int // handles through which pages can be changed in memory
 
-	owners   map[owner]uint64 // lock owners and the handle they locked through last
-	freeing  int              // RELEASEs that free locks
-	freeings uint64           // those that have done so
-	freed    chan struct{}    // closed by the next one; nil: nobody waits
+	owners    map[owner]uint64        // lock owners and the handle they locked through last
+	freeing   int                     // RELEASEs that free locks
+	freeings  uint64                  // those that have done so
+	releasing map[owner]chan struct{} // closed when a RELEASE has freed their locks
+	freed     chan struct{}           // closed by the next one; nil: nobody waits
 
 	running notice // an invalidation of the whole inode that is in work; done is nil: none is
 	waiting notice // the next one, not begun; likewise

@@ -86,7 +86,9 @@ func (f *fileSystem) setLock(ctx context.Context, h *handle, in *gofuse.LkIn, wa
 	if l.Type != wire.LockFree {
 		// Before it is had: when the wait is broken off while the lock is
 		// being granted, the close of the file still frees it.
-		h.open.own(who, in.Fh)
+		if !h.open.own(ctx, who, in.Fh) {
+			return gofuse.EINTR
+		}
 	}
 	_, err := h.file.Lock(ctx, l)
 	if errors.Is(err, status.Interrupted) {

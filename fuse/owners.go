@@ -5,14 +5,25 @@ import (
 	"time"
 )
 
-// own notes that who locks through handle fh.
-func (o *openInode) own(who owner, fh uint64) {
+// own notes that who locks through handle fh; false: ctx has ended first. The kernel names the owner of an open file by
+// its address, which the next open file often gets. So own waits until the locks of such a forerunner are free.
+func (o *openInode) own(ctx context.Context, who owner, fh uint64) bool {
 	o.mu.Lock()
+	for released := o.releasing[who]; released != nil; released = o.releasing[who] {
+		o.mu.Unlock()
+		select {
+		case <-released:
+		case <-ctx.Done():
+			return false
+		}
+		o.mu.Lock()
+	}
 	defer o.mu.Unlock()
 	if o.owners == nil {
 		o.owners = make(map[owner]uint64)
 	}
 	o.owners[who] = fh
+	return true
 }
 
 // frees is the number of times that locks of closed files were freed.
@@ -92,10 +103,20 @@ func (o *openInode) leftovers(fh uint64) (left []owner, freed func()) {
 	if len(left) == 0 {
 		return nil, func() {}
 	}
-	o.freeing++
+	if o.freeing++; o.releasing == nil {
+		o.releasing = make(map[owner]chan struct{})
+	}
+	released := make(chan struct{})
+	for _, who := range left {
+		o.releasing[who] = released
+	}
 	return left, func() {
 		o.mu.Lock()
 		defer o.mu.Unlock()
+		for _, who := range left {
+			delete(o.releasing, who)
+		}
+		close(released)
 		o.freeing--
 		o.freeings++
 		if o.freed != nil {

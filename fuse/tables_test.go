@@ -339,19 +339,19 @@ func TestOnceRunsAfterEachCall(t *testing.T) {
 func TestOwners(t *testing.T) {
 	o := &openInode{}
 	process, file := owner{id: 1}, owner{id: 2, flock: true}
-	o.own(process, 7)
+	o.own(t.Context(), process, 7)
 	if !o.owns(process) || o.owns(file) {
 		t.Fatal("owners get mixed up")
 	}
-	o.own(file, 7)
-	o.own(process, 8) // the process locks again through another handle
+	o.own(t.Context(), file, 7)
+	o.own(t.Context(), process, 8) // the process locks again through another handle
 	since := o.frees()
 	left, freed := o.leftovers(7)
 	if !slices.Equal(left, []owner{file}) {
 		t.Fatalf("handle 7 leaves %v", left)
 	}
 	refused := owner{id: 3, flock: true}
-	o.own(refused, 9)
+	o.own(t.Context(), refused, 9)
 	waited := make(chan bool)
 	go func() { waited <- o.awaitFree(t.Context(), refused, since) }()
 	freed()
