@@ -66,6 +66,7 @@ func (l *loop) endConfined(s *session, why string) {
 // disconnect closes the connection of a session, if it has one. Nothing that has come on it is served any more.
 func (l *loop) disconnect(s *session) {
 	if conn := s.conn; conn != nil {
+		s.replies.flush(l.met, false)
 		conn.Close()
 		l.detach(conn)
 	}
