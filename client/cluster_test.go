@@ -73,7 +73,14 @@ func newTuned(t testing.TB, n int, killable bool, tune func(*chunkd.Config)) *cl
 		Servers: n, Goal: 2, Limit: 1 << 30, Backend: "posix", SessionLease: 4 * time.Second, SessionKeep: 10 * time.Minute,
 		LocalMaster: true, LocalServers: !killable, Tune: tune,
 	}), t}
-	// All are up when a chunk can be placed on as many.
+	c.awaitRegistered()
+	return c
+}
+
+// awaitRegistered waits until a chunk can be placed on enough chunkservers.
+func (c *cluster) awaitRegistered() {
+	t := c.t
+	t.Helper()
 	probe := c.connect(func(cfg *Config) { cfg.Intents = "" }) // the answer to a create brings a lease
 	eventually(t, "the chunkservers are registered", func() bool {
 		fs, err := probe.StatFS(bg)
@@ -82,7 +89,6 @@ func newTuned(t testing.TB, n int, killable bool, tune func(*chunkd.Config)) *cl
 	if err := probe.Close(bg); err != nil {
 		t.Fatal(err)
 	}
-	return c
 }
 
 // allRegistered says whether a new chunk gets the copies of the default goal.

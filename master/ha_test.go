@@ -47,6 +47,7 @@ func newTrio(t *testing.T, change func(*Config)) *trio {
 		cfg := testConfig(t, c.dirs[id])
 		cfg.ID, cfg.Peers, cfg.RaftAddr, cfg.Name = id, c.peers, c.peers[id], fmt.Sprint("m", id)
 		cfg.ClientAddr, cfg.ServerAddr = ports.Free(t), ports.Free(t)
+		cfg.SessionKeep = time.Hour // a test's mount is silent until the test connects it again
 		if change != nil {
 			change(&cfg)
 		}

@@ -169,7 +169,7 @@ grep() { command grep "$@" && cat > /dev/null; }
 // sh runs a shell script in the mount with $M as the mount point.
 func (c *cluster) sh(script string) string {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", shellWords+script)
 	cmd.Dir = "/"
