@@ -26,7 +26,17 @@ func (l *lane) run(f func()) {
 	go l.work(f)
 }
 
+// growStack gives a new goroutine the stack that a read needs, while there is nothing on it to copy. Growing it step by
+// step took a twentieth of a small read's time here.
+//
+//go:noinline
+func growStack(i int) byte {
+	var room [6 << 10]byte
+	return room[i]
+}
+
 func (l *lane) work(f func()) {
+	growStack(0)
 	for {
 		f()
 		l.mu.Lock()

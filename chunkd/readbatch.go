@@ -24,8 +24,11 @@ type smallReads struct {
 	list []*reading
 }
 
-// batches says whether a read joins a batch.
+// batches says whether a read joins a batch. It runs on the connection's read goroutine.
 func (g *reading) batches() bool {
+	if alone := !g.r.Followed() && !g.disk.small.fresh.Load(); alone {
+		return false
+	}
 	return g.disk.store.Batches() && g.m.Len <= batchedLen && !g.m.Sparse && !g.m.Background
 }
 

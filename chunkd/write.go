@@ -106,7 +106,7 @@ func (w *writing) keep(more, here bool) {
 	}
 	if err == nil && w.m.Sync {
 		// Called back by the engine, which has time for a system call only when nobody else waits for it.
-		w.r.Lazy = w.s.met.queue.Load() > 1
+		w.r.Lazy = more || w.s.met.queue.Load() > 1
 		then := t.Then
 		if more {
 			then = t.ThenAfterPush
