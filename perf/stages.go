@@ -41,6 +41,7 @@ var serialStages = []struct {
 	{"chunkserver: reading a connection", inChunkserver, connReading, nil},
 	{"chunkserver: writing a connection", inChunkserver, connWriting, nil},
 	{"chunkserver: the ring of a disk", inChunkserver, []string{"engine/uring.(*owner).run"}, nil},
+	{"chunkserver: a borrowed ring, of 4", inChunkserver, []string{"engine/uring.(*Disk).runPlugged"}, nil},
 }
 
 var (
