@@ -239,6 +239,8 @@ func TestRevocation(t *testing.T) {
 	u, idle, stays := visit(t, s, key, 0), visit(t, s, key, 0), visit(t, s, other, 0)
 	token, b := lease(key, 1, head, s).sign(), data(100, 1)
 	u.write(wire.Write{Chunk: 1, Create: true, Token: token}, b)
+	idle.expect("once the server has entered the connection", &wire.Probe{}, status.OK)
+	stays.expect("no stranger any more", tokenRequests[wire.KindMap].with(lease(other, 1, s).sign()), status.OK)
 
 	m.revoke(s, wire.Revocation{Key: key.Public(), Floor: wire.AllGenerations})
 	eventually(t, "its connections are closed", func() bool { return u.c.Err() != nil && idle.c.Err() != nil })

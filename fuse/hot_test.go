@@ -95,7 +95,7 @@ func TestNotHot(t *testing.T) {
 		"extended":    extended,
 		"poll file":   poll,
 		"its node":    pollOpen,
-		"other":       message(opcodeFsync, gofuse.FsyncIn{}, ""),
+		"other":       message(opcodeForget, gofuse.ForgetIn{}, ""),
 		"unknown":     message(9999, gofuse.InHeader{}, ""),
 		"long answer": message(opcodeRead, gofuse.ReadIn{Size: 1 << 20}, ""),
 	} {
