@@ -74,6 +74,7 @@ func (s *State) setGoal(slot uint32, goal uint8, r *Result) bool {
 	if n.goal == goal {
 		return false
 	}
+	SnapsOf(s).save(slot)
 	if dir := s.above(slot); dir != 0 {
 		w := s.weigh(slot)
 		after := w.under(s, slot, goal)

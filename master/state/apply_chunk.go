@@ -44,7 +44,7 @@ func (o *Lease) check(s *State, e *Entry) (uint32, status.Code) {
 		switch d := s.detailOf(c); {
 		case d.lease != 0 && s.leases.at(d.lease).session != e.Session:
 			code = status.Busy
-		case s.shares(c):
+		case s.shares(c) || SnapsOf(s).wants(c):
 			code = status.Again // the file gets one of its own first: Unshare
 		case d.version == math.MaxUint32:
 			code = status.IO // worn out: it would take a grant a second for a century
@@ -61,6 +61,7 @@ func (o *Lease) apply(s *State, e *Entry, r *Result) {
 		return
 	}
 	r.Ino = o.Ino
+	SnapsOf(s).save(slot)
 	s.altered(slot)
 	r.Chunks = make([]ChunkSlot, 0, o.Count)
 	old := s.weigh(slot)
@@ -300,6 +301,7 @@ func (f *CommitFile) fill(s *State, slot uint32) {
 		}
 		t := s.chunkTree(s.inodes.at(slot))
 		if c := s.nodes.get(&t, uint64(told.Index)); c != 0 {
+			SnapsOf(s).save(slot)
 			s.setFilled(c, uint32(told.Version))
 			s.touch(slot)
 		}

@@ -122,7 +122,7 @@ func (o *Remove) remove(s *State, e *Entry, r *Result, lose func(*State, uint32,
 		r.Code = status.NotDir
 	case !o.Dir && isDir:
 		r.Code = status.IsDir
-	case isDir && s.dirs.at(n.ext).names.count > 0:
+	case isDir && !s.vacant(child):
 		r.Code = status.NotEmpty
 	}
 	if r.Code != status.OK {
@@ -133,6 +133,9 @@ func (o *Remove) remove(s *State, e *Entry, r *Result, lose func(*State, uint32,
 	lose(s, edge, o.Hold, now, r)
 	s.modified(dir, now)
 }
+
+// vacant reports whether a directory has neither names nor snapshots of its own.
+func (s *State) vacant(dir uint32) bool { return s.countIn(dir) == 0 && !s.snaps.isRoot(dir) }
 
 // loseName takes a name away, and the inode if it was the last one and nobody
 // has it open. The directory's times are the caller's.

@@ -53,7 +53,7 @@ func (o *Rename) find(s *State) (p renaming, code status.Code) {
 		return p, status.NotDir
 	case !p.movedIsDir && p.goneIsDir:
 		return p, status.IsDir
-	case p.goneIsDir && s.dirs.at(s.inodes.at(p.gone).ext).names.count > 0:
+	case p.goneIsDir && !s.vacant(p.gone):
 		return p, status.NotEmpty
 	}
 	return p, status.OK

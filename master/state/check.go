@@ -27,7 +27,7 @@ func (s *State) Check() error {
 	}
 	c := &checker{s: s, sums: map[uint32]map[uint8]weight{}, traits: map[uint32]uint32{}}
 	for _, step := range []func() error{
-		c.inodes, c.shared, c.edges, c.chunks, c.stripes, c.xattrs, c.tallies, c.quotas, c.archiveMarks,
+		c.inodes, c.snaps, c.shared, c.edges, c.chunks, c.stripes, c.xattrs, c.tallies, c.quotas, c.archiveMarks,
 		c.trashV1, c.trash, c.totals, c.space,
 	} {
 		if err := step(); err != nil {
@@ -41,7 +41,7 @@ func (c *checker) inodes() error {
 	s := c.s
 	for slot := uint32(1); slot < s.inodes.n; slot++ {
 		n := s.inodes.at(slot)
-		if n.mode == 0 {
+		if n.mode == 0 || SnapsOf(s).versionIn(slot) != 0 {
 			continue
 		}
 		var err error

@@ -57,6 +57,8 @@ func (s *State) refChecks() (checks []func() error) {
 	each(s.chunks.n, (*refs).chunk)
 	each(s.stripes.recs.n, (*refs).stripe)
 	add((*refs).stripeLists)
+	each(s.snaps.versions.n, (*refs).version)
+	add((*refs).snaps)
 	if s.stripes.recs.n > 0 || s.stripes.reserved.n > 0 {
 		each(s.inodes.n, (*refs).noParts)
 	}

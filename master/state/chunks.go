@@ -40,6 +40,7 @@ func (s *State) slotInfo(slot uint32) ChunkSlot {
 
 // newLeasedChunk makes a chunk of a file under a lease of session.
 func (s *State) newLeasedChunk(owner, index uint32, session uint64) uint32 {
+	SnapsOf(s).keepHole(owner, index)
 	slot := s.chunks.alloc()
 	k := s.chunks.mut(slot)
 	*k = chunkRec{uses: max(k.uses, s.head.floor), owner: owner}
@@ -169,6 +170,7 @@ func (s *State) freeChunkSlot(slot uint32) {
 
 // freeOne takes one chunk from its file and frees it.
 func (s *State) freeOne(slot uint32, r *Result) {
+	SnapsOf(s).keepChunk(slot)
 	owner := s.chunks.at(slot).owner
 	t := s.chunkTree(s.inodes.at(owner))
 	s.nodes.remove(&t, uint64(s.detailOf(slot).index))
@@ -187,6 +189,9 @@ func (s *State) freeChunksFrom(owner uint32, first uint64, r *Result) {
 		victims = append(victims, slot)
 		return true
 	})
+	for _, slot := range victims {
+		SnapsOf(s).keepChunk(slot)
+	}
 	if first == 0 {
 		s.nodes.freeSubtree(t.root, t.height)
 		t = tree{}
@@ -224,6 +229,7 @@ func (s *State) clip(owner uint32, size uint64) {
 	}
 	t := s.chunkTree(s.inodes.at(owner))
 	if slot := s.nodes.get(&t, size/chunk.Size); slot != 0 && s.detailOf(slot).valid > tail {
+		SnapsOf(s).keepChunk(slot)
 		s.setValid(slot, tail)
 		StripesOf(s).clipped(s.chunkFor(slot), tail)
 	}
@@ -238,7 +244,7 @@ func (s *State) leasedAt(owner uint32, off uint64) bool {
 
 // setSize writes a file's size; chunks and tallies are the caller's.
 func (s *State) setSize(slot uint32, size uint64) {
-	n := s.inodes.mut(slot)
+	n := s.edit(slot)
 	s.head.length += size - n.size
 	n.size = size
 }

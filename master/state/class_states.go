@@ -20,7 +20,7 @@ func (c Classes) StateOf(ino inode.Ino) class.State { return c.StateUnder(ino, c
 
 // StateUnder returns the state that a file would be in if it had class k.
 func (c Classes) StateUnder(ino inode.Ino, k *StorageClass) class.State {
-	slot := c.s.slotOf(ino)
+	slot := c.s.readable(ino)
 	if slot == 0 {
 		return class.Keep
 	}

@@ -108,7 +108,7 @@ func (c Classes) Find(name string) *StorageClass {
 
 // Of returns the class of an inode, or nil if there is no such inode.
 func (c Classes) Of(ino inode.Ino) *StorageClass {
-	slot := c.s.slotOf(ino)
+	slot := c.s.readable(ino)
 	if slot == 0 {
 		return nil
 	}
@@ -212,7 +212,7 @@ func (o *RemoveClass) apply(s *State, _ *Entry, r *Result) {
 	switch c := s.classes.get(o.Number); {
 	case c == nil || !c.Named():
 		r.Code = status.NotFound
-	case s.copying != nil || ClassesOf(s).Use(o.Number) != ClassUse{}:
+	case s.copying != nil || s.snaps.classes[o.Number] > 0 || ClassesOf(s).Use(o.Number) != ClassUse{}:
 		r.Code = status.Busy
 	default:
 		s.classes = s.classes.with(o.Number, nil)

@@ -104,12 +104,20 @@ func (o *Snapshot) check(s *State, who *access.Caller) (source, parent uint32, c
 	if code := o.permitted(s, who, source, parent); code != status.OK {
 		return 0, 0, code
 	}
-	for slot := uint32(1); slot < s.leases.n; slot++ {
-		if c := s.leases.at(slot).chunk; c != 0 && s.isIn(s.chunks.at(c).owner, source) {
-			return 0, 0, status.Again // somebody is writing there
-		}
+	if s.leasedIn(source) {
+		return 0, 0, status.Again
 	}
 	return source, parent, status.OK
+}
+
+// leasedIn reports whether somebody is writing in the tree below top.
+func (s *State) leasedIn(top uint32) bool {
+	for slot := uint32(1); slot < s.leases.n; slot++ {
+		if c := s.leases.at(slot).chunk; c != 0 && s.isIn(s.chunks.at(c).owner, top) {
+			return true
+		}
+	}
+	return false
 }
 
 // isIn tells whether any name of an inode is in the tree below top, which may be the inode itself.

@@ -96,7 +96,7 @@ func (c *copying) mayGiveClass(number uint8) bool {
 // could. t has the traits of the original, and gets those of the copy.
 func (c *copying) attributes(s *State, slot, from uint32, t *traits) {
 	const suid, sgid = 0o4000, 0o2000
-	v, who, n := c.view.s, c.who, s.inodes.mut(slot)
+	v, who, n := c.view.s, c.who, s.edit(slot)
 	src, up := v.common(from), v.common(c.parent)
 	plain := c.op.How&CopyPlain != 0
 	if plain || !who.MayGiveUser(src.Uid) {

@@ -29,7 +29,7 @@ func (t *traits) raiseGen() { t.high = t.high&^genHigh | (t.high+1)&genHigh }
 
 // Extra gives the flags of an inode, none for one that does not exist.
 func (s *State) Extra(ino inode.Ino) inode.Extra {
-	if slot := s.slotOf(ino); slot != 0 {
+	if slot := s.readable(ino); slot != 0 {
 		return s.extra(slot)
 	}
 	return 0

@@ -20,7 +20,7 @@ func FootprintOf(s *State, ino inode.Ino) inode.Footprint {
 }
 
 func footprint(s *State, slot uint32) (f inode.Footprint) {
-	if n := s.inodes.at(slot); n.kind() != inode.Dir {
+	if n := s.inodes.at(slot); n.kind() != inode.Dir && SnapsOf(s).versionIn(slot) == 0 {
 		f.Links = int(s.traitsOf(n).nlink)
 	}
 	s.xattrsOf(slot, func(x uint32, name []byte) bool {

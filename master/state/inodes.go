@@ -5,8 +5,16 @@ import (
 	"github.com/varvefs/varve/inode"
 )
 
-// slotOf finds the slot of an inode, 0: it does not exist.
+// slotOf finds the slot of a living inode, 0: it does not exist.
 func (s *State) slotOf(ino inode.Ino) uint32 {
+	if slot := s.anySlotOf(ino); SnapsOf(s).versionIn(slot) == 0 {
+		return slot
+	}
+	return 0
+}
+
+// anySlotOf also finds the own inode of a version.
+func (s *State) anySlotOf(ino inode.Ino) uint32 {
 	slot := uint32(ino)
 	if slot == 0 || slot >= s.inodes.n {
 		return 0
@@ -42,42 +50,60 @@ func (s *State) newInode(slot uint32, kind inode.Kind, perm uint32, now int64) u
 	default:
 		s.head.others++
 	}
+	SnapsOf(s).born(slot)
 	return slot
 }
 
 // freeInode frees an inode that has no names, and all it has.
 func (s *State) freeInode(slot uint32, r *Result) {
-	n := *s.inodes.at(slot)
-	switch n.kind() {
+	switch n := s.inodes.at(slot); n.kind() {
 	case inode.File:
 		s.head.files--
 		s.head.length -= n.size
-		s.freeChunksFrom(slot, 0, r)
 	case inode.Dir:
 		s.head.dirs--
+	case inode.Symlink:
+		s.head.symlinks--
+	default:
+		s.head.others--
+	}
+	s.freeContents(slot, r)
+	s.freeInodeSlot(slot)
+}
+
+// freeContents frees all that an inode refers to.
+func (s *State) freeContents(slot uint32, r *Result) {
+	switch n := *s.inodes.at(slot); n.kind() {
+	case inode.File:
+		s.freeChunksFrom(slot, 0, r)
+	case inode.Dir:
 		s.dropQuota(slot)
 		s.freeShade(slot)
 		s.freeTallies(n.ext)
 		s.dirs.release(n.ext, dirRec{})
 	case inode.Symlink:
-		s.head.symlinks--
 		s.blobs.drop(n.ext, int(n.size))
-	default:
-		s.head.others--
 	}
 	s.freeXattrs(slot)
 	delete(s.extraInodes, slot)
 	s.dropTraits(slot)
-	if n.uses == maxUses {
-		*s.inodes.mut(slot) = inodeRec{uses: n.uses}
+}
+
+// freeInodeSlot empties a slot, and gives it back unless it has versions or is worn out.
+func (s *State) freeInodeSlot(slot uint32) {
+	n := s.inodes.mut(slot)
+	*n = inodeRec{uses: n.uses}
+	if _, version := SnapsOf(s).note(slot); version != 0 {
 		return
 	}
-	s.inodes.release(slot, inodeRec{uses: n.uses + 1})
+	if SnapsOf(s).setNote(slot, 0); n.uses != maxUses {
+		s.inodes.release(slot, inodeRec{uses: n.uses + 1})
+	}
 }
 
 // changed notes a change of an inode's attributes at a time.
 func (s *State) changed(slot uint32, now int64) *inodeRec {
-	n := s.inodes.mut(slot)
+	n := s.edit(slot)
 	n.ctime = now
 	s.touch(slot)
 	return n
@@ -140,6 +166,9 @@ func (s *State) common(slot uint32) inode.Attr {
 
 // setCommon takes over what the rules have made of mode, owners, times and flags.
 func (s *State) setCommon(slot uint32, a *inode.Attr) {
+	if n := s.inodes.at(slot); n.perm() != a.Mode&0o7777 || n.mtime != a.Mtime || n.ctime != a.Ctime {
+		SnapsOf(s).save(slot)
+	}
 	t := *s.traitsOf(s.inodes.at(slot))
 	t.uid, t.gid = a.Uid, a.Gid
 	s.handOver(slot, &t)

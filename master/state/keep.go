@@ -82,6 +82,9 @@ func (s *State) putAside(slot uint32) bool {
 	return true
 }
 
+// needsKeep reports whether a copy under way or a read-only snapshot has a chunk slot, and no alias of it yet.
+func (s *State) needsKeep(slot uint32) bool { return s.wanted(slot) || SnapsOf(s).wants(slot) }
+
 func (o *Keep) apply(s *State, _ *Entry, r *Result) {
 	slot, code := s.fileOf(o.Ino)
 	if code != status.OK {
@@ -91,9 +94,11 @@ func (o *Keep) apply(s *State, _ *Entry, r *Result) {
 	t := s.chunkTree(s.inodes.at(slot))
 	at := s.nodes.get(&t, uint64(o.Index))
 	switch {
-	case at != 0 && s.wanted(at):
-		s.addChunk(s.newAlias(s.chunkFor(at), s.copying.aside(s, s.lookAt(at))))
-		ClassesOf(s).setAside(at)
+	case at != 0 && s.needsKeep(at):
+		if SnapsOf(s).keepChunk(at); s.wanted(at) {
+			s.addChunk(s.newAlias(s.chunkFor(at), s.copying.aside(s, s.lookAt(at))))
+			ClassesOf(s).setAside(at)
+		}
 	case at != 0 && s.spent(s.cloneOf(at)):
 		s.renew(s.cloneOf(at), s.chunkFor(at))
 	default:

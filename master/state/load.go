@@ -99,6 +99,7 @@ func (l *Loader) Done(run func(checks []func() error) error) (*State, error) {
 		return nil, err
 	}
 	l.s.Trash().loaded()
+	SnapsOf(l.s).loaded()
 	if err := l.s.loadQuotas(run); err != nil {
 		return nil, err
 	}

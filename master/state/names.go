@@ -100,6 +100,7 @@ func (s *State) firstName(n *inodeRec) uint32 {
 
 // addName gives child a name. Link counts and times are the caller's.
 func (s *State) addName(parent, child uint32, name string) {
+	SnapsOf(s).save(child)
 	edge := s.edges.alloc()
 	h := s.hashName(parent, name)
 	*s.edges.mut(edge) = edgeRec{
@@ -129,6 +130,7 @@ func (s *State) addName(parent, child uint32, name string) {
 
 // enter puts an edge behind all others of its directory.
 func (s *State) enter(dir, edge uint32) {
+	SnapsOf(s).save(dir)
 	d := s.dirs.mut(s.inodes.at(dir).ext)
 	s.edges.mut(edge).setPlace(d.next)
 	s.nodes.insert(&d.names, d.next, edge)
@@ -141,13 +143,20 @@ func (s *State) leave(dir, edge uint32) {
 	s.nodes.remove(&d.names, s.edges.at(edge).place())
 }
 
-// dropName takes a name from its inode. Link counts and times are the caller's.
-func (s *State) dropName(edge uint32) {
+// freeEdge takes an edge out of its directory and the index, and frees it.
+func (s *State) freeEdge(edge uint32) {
 	e := *s.edges.at(edge)
 	s.names.remove(edgeChain{s}, edge, hashBytes(s.nameSeed(e.parent), s.nameOf(&e)))
 	s.leave(e.parent, edge)
 	s.blobs.drop(e.name, int(e.length))
 	s.edges.release(edge, edgeRec{})
+}
+
+// dropName takes a name from its inode. Link counts and times are the caller's.
+func (s *State) dropName(edge uint32) {
+	SnapsOf(s).keepName(edge)
+	e := *s.edges.at(edge)
+	s.freeEdge(edge)
 
 	n := s.inodes.mut(e.child)
 	if n.flags&manyNames == 0 {
@@ -177,6 +186,7 @@ func (s *State) dropName(edge uint32) {
 // moveName gives an edge another directory and name. In the same directory it
 // keeps its place. Link counts and times are the caller's.
 func (s *State) moveName(edge, parent uint32, name string) {
+	SnapsOf(s).keepName(edge)
 	e := *s.edges.at(edge)
 	s.names.remove(edgeChain{s}, edge, hashBytes(s.nameSeed(e.parent), s.nameOf(&e)))
 	if e.parent != parent {
@@ -195,6 +205,8 @@ func (s *State) moveName(edge, parent uint32, name string) {
 
 // swapNames lets two edges name each other's inode.
 func (s *State) swapNames(a, b uint32) {
+	SnapsOf(s).keepName(a)
+	SnapsOf(s).keepName(b)
 	ea, eb := *s.edges.at(a), *s.edges.at(b)
 	if s.firstName(s.inodes.at(ea.child)) == a {
 		s.move(ea.child, ea.parent, eb.parent)

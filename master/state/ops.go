@@ -99,6 +99,12 @@ var ops = [...]func() Op{
 	OpRecoverFor:    emptyOp[RecoverFor],
 	OpEvictOldest:   emptyOp[EvictOldest],
 
+	OpCreateSnap:    emptyOp[CreateSnap],
+	OpRemoveSnaps:   emptyOp[RemoveSnaps],
+	OpReapSnaps:     emptyOp[ReapSnaps],
+	OpHoldSnap:      emptyOp[HoldSnap],
+	OpSetSnapPolicy: emptyOp[SetSnapPolicy],
+
 	OpSetQuota:    emptyOp[SetQuota],
 	OpQuotaPassed: emptyOp[QuotaPassed],
 }

@@ -76,12 +76,12 @@ func (s *State) Shared(ino inode.Ino, index uint32) (Clone, bool) {
 	}
 	t := s.chunkTree(s.inodes.at(slot))
 	at := s.nodes.get(&t, uint64(index))
-	if at == 0 || !s.shares(at) {
+	if at == 0 || !s.shares(at) && !SnapsOf(s).wants(at) {
 		return Clone{}, false
 	}
 	of := s.chunkFor(at)
 	clone := Clone{From: s.chunks.at(of).number(of), At: chunk.Version(s.versionOf(of))}
-	if alias := s.cloneOf(at); !s.wanted(at) && !s.spent(alias) {
+	if alias := s.cloneOf(at); !s.needsKeep(at) && !s.spent(alias) {
 		clone.To = s.chunks.at(alias).number(alias)
 	}
 	return clone, true
@@ -135,7 +135,7 @@ func (o *Unshare) apply(s *State, _ *Entry, r *Result) {
 	}
 	t := s.chunkTree(s.inodes.at(slot))
 	at, clone := s.nodes.get(&t, uint64(o.Index)), s.aliasAt(o.Clone)
-	if at == 0 || clone == 0 || at != clone && s.chunkFor(clone) != at || s.wanted(at) {
+	if at == 0 || clone == 0 || at != clone && s.chunkFor(clone) != at || s.needsKeep(at) {
 		r.Code = status.NoChunk
 		return
 	}
@@ -217,6 +217,7 @@ func (s *State) shareOne(from, first, to, at uint32, r *Result) {
 	}
 	p, of := s.lookAt(c), s.chunkFor(c)
 	p.owner, p.index = to, at
+	SnapsOf(s).keepHole(to, at)
 	s.addChunk(s.newAlias(of, p))
 	r.Effects.Goal = append(r.Effects.Goal, s.chunks.at(of).number(of))
 }

@@ -97,7 +97,7 @@ func (o *SnapshotEnd) String() string {
 }
 
 // Keep makes it possible to clone a chunk that a file shares. If a copy that is being made has not come to the chunk, it is put aside
-// for that. An alias from before a Leap gets another number. Result: Ino.
+// for that, and so it is for a read-only snapshot. An alias from before a Leap gets another number. Result: Ino.
 type Keep struct {
 	Ino   inode.Ino
 	Index uint32

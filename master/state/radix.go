@@ -90,6 +90,19 @@ func (f *forest) replace(t *tree, key uint64, value uint32) {
 	f.mut(slot)[key&nodeMask] = value
 }
 
+// set gives any key a value; 0 removes it.
+func (f *forest) set(t *tree, key uint64, value uint32) {
+	switch old := f.get(t, key); {
+	case old == value:
+	case old == 0:
+		f.insert(t, key, value)
+	case value == 0:
+		f.remove(t, key)
+	default:
+		f.replace(t, key, value)
+	}
+}
+
 // remove removes a key that is in the tree.
 func (f *forest) remove(t *tree, key uint64) {
 	t.count--

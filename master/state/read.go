@@ -10,6 +10,9 @@ import (
 
 // Lookup finds a name; an empty name, "." and ".." are never found.
 func (s *State) Lookup(parent inode.Ino, name string) (inode.Ino, bool) {
+	if parent.ReadOnly() {
+		return SnapsOf(s).lookup(parent, name)
+	}
 	dir, isDir := s.dirOf(parent)
 	if !isDir || len(name) > inode.NameMax {
 		return 0, false
@@ -24,7 +27,10 @@ func (s *State) Lookup(parent inode.Ino, name string) (inode.Ino, bool) {
 
 // Attr gives the attributes of an inode, orphans included.
 func (s *State) Attr(ino inode.Ino) (inode.Attr, bool) {
-	slot := s.slotOf(ino)
+	if ino.ReadOnly() {
+		return SnapsOf(s).attr(ino)
+	}
+	slot := s.anySlotOf(ino)
 	if slot == 0 {
 		return inode.Attr{}, false
 	}
@@ -34,6 +40,10 @@ func (s *State) Attr(ino inode.Ino) (inode.Attr, bool) {
 // ParentOf gives the directory in which an inode has the name that counts in
 // the tallies. The root's is the root; 0: an orphan or no such inode.
 func (s *State) ParentOf(ino inode.Ino) inode.Ino {
+	if ino = SnapsOf(s).Shown(ino); ino.ReadOnly() {
+		parent, _ := SnapsOf(s).firstName(ino)
+		return parent
+	}
 	if ino == inode.Root {
 		return inode.Root
 	}
@@ -50,6 +60,9 @@ func (s *State) ParentOf(ino inode.Ino) inode.Ino {
 
 // Within tells whether an inode, by any of its names, is in the tree below top, or top itself.
 func (s *State) Within(ino, top inode.Ino) bool {
+	if ino.ReadOnly() {
+		return SnapsOf(s).within(ino, top)
+	}
 	slot, above := s.slotOf(ino), s.slotOf(top)
 	return slot != 0 && above != 0 && s.isIn(slot, above)
 }
@@ -57,6 +70,9 @@ func (s *State) Within(ino, top inode.Ino) bool {
 // PathOf gives the absolute path of an inode, by the name that counts in the
 // tallies, in the trash as every mount shows it; "" for an orphan or an inode that does not exist.
 func (s *State) PathOf(ino inode.Ino) string {
+	if ino = SnapsOf(s).Shown(ino); ino.ReadOnly() {
+		return SnapsOf(s).pathOf(ino)
+	}
 	slot := s.slotOf(ino)
 	if slot == 0 {
 		return ""
@@ -88,6 +104,13 @@ func (s *State) PathOf(ino inode.Ino) string {
 
 // Names calls fn for each name of an inode, the one that PathOf gives first.
 func (s *State) Names(ino inode.Ino, fn func(parent inode.Ino, name string)) {
+	if ino = SnapsOf(s).Shown(ino); ino.ReadOnly() {
+		SnapsOf(s).eachName(ino, func(parent inode.Ino, name string) bool {
+			fn(parent, name)
+			return true
+		})
+		return
+	}
 	slot := s.slotOf(ino)
 	if slot == 0 {
 		return
@@ -111,6 +134,9 @@ func (s *State) Names(ino inode.Ino, fn func(parent inode.Ino, name string)) {
 // below 1: all), the youngest first, until fn returns false. It returns false
 // when ino is not a directory. fn must not change the state.
 func (s *State) ReadDir(ino inode.Ino, cookie uint64, max int, fn func(name string, cookie uint64, ino inode.Ino) bool) bool {
+	if ino.ReadOnly() {
+		return SnapsOf(s).readDir(ino, cookie, max, fn)
+	}
 	dir, isDir := s.dirOf(ino)
 	if !isDir {
 		return false
@@ -132,7 +158,7 @@ func (s *State) ReadDir(ino inode.Ino, cookie uint64, max int, fn func(name stri
 
 // Target gives a symbolic link's target; false: no symbolic link.
 func (s *State) Target(ino inode.Ino) (string, bool) {
-	slot := s.slotOf(ino)
+	slot := s.readable(ino)
 	if slot == 0 || s.inodes.at(slot).kind() != inode.Symlink {
 		return "", false
 	}
@@ -143,13 +169,19 @@ func (s *State) Target(ino inode.Ino) (string, bool) {
 // FileChunks calls fn for the chunks that exist among first..first+count-1 of a
 // file, in ascending order, until it returns false. fn must not change the state.
 func (s *State) FileChunks(ino inode.Ino, first, count uint32, fn func(ChunkSlot) bool) {
-	slot := s.slotOf(ino)
+	if ino.ReadOnly() && count > 0 {
+		SnapsOf(s).fileChunks(ino, uint64(first), uint64(first)+uint64(count)-1, fn)
+		return
+	}
+	slot := s.anySlotOf(ino)
 	if slot == 0 || count == 0 || s.inodes.at(slot).kind() != inode.File {
 		return
 	}
 	t := s.chunkTree(s.inodes.at(slot))
 	s.nodes.ascend(&t, uint64(first), uint64(first)+uint64(count)-1, func(_ uint64, c uint32) bool {
-		return fn(s.slotInfo(c))
+		info := s.slotInfo(c)
+		info.Shared = info.Shared || SnapsOf(s).wants(c)
+		return fn(info)
 	})
 }
 
@@ -207,7 +239,7 @@ func (s *State) ChunksFrom(at uint32, n uint32, fn func(ChunkInfo)) (next uint32
 // Inodes calls fn for all inodes until it returns false. fn must not change the state.
 func (s *State) Inodes(fn func(inode.Attr) bool) {
 	for slot := uint32(1); slot < s.inodes.n; slot++ {
-		if s.inodes.at(slot).mode != 0 && !fn(s.attr(slot)) {
+		if s.inodes.at(slot).mode != 0 && SnapsOf(s).versionIn(slot) == 0 && !fn(s.attr(slot)) {
 			return
 		}
 	}

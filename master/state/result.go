@@ -57,7 +57,7 @@ type ChunkSlot struct {
 	Valid   uint32 // bytes from here to the end of the chunk read as zeros
 	Fresh   bool   // made under the lease that is open: there may be no copy yet
 	Lease   uint64 // session that may write, 0: none
-	Shared  bool   // others have it, too: Unshare comes before a lease
+	Shared  bool   // others have it, too: Unshare comes before a lease. Only FileChunks counts snapshots that have no alias yet
 	Coded   bool   // it has a stripe, over which its copies lie: see Stripes.At
 	Bare    bool   // it is Coded and has no lease, and no chunkserver has copies under its number
 }

@@ -89,6 +89,10 @@ func sectionsOf(s *State) (list []section) {
 	add(ifUsed, sectionRetiredKeys, listOf(&s.credentials.retired, (*RetiredKey).Fields, nil))
 	add(ifUsed, sectionConfined, confinementRecords(s))
 	add(ifUsed, sectionExports, listOf(&s.credentials.exports, (*exports.Line).Fields, nil))
+	add(ifUsed, sectionSnaps, listOf(&s.snaps.list, (*snapRec).fields, func(a, b snapRec) bool { return a.ID < b.ID }))
+	add(ifUsed, sectionSnaps+".head", single(&s.snaps.snapHead, (*snapHead).fields, func(h *snapHead) bool { return h.last == 0 }))
+	add(ifUsed, sectionSnaps+".roots", s.snaps.rootRecords())
+	tables(ifUsed, withFree(sectionSnaps+".versions", &s.snaps.versions, (*versionRec).fields)...)
 	add(byField, sectionOrphans, orphanBlocks{s})
 	return list
 }

@@ -42,7 +42,7 @@ func shortTail(size uint64) uint64 {
 
 // RealUnder returns the real size that a file would have in class k.
 func (c Classes) RealUnder(ino inode.Ino, k *StorageClass) uint64 {
-	slot := c.s.slotOf(ino)
+	slot := c.s.readable(ino)
 	if slot == 0 {
 		return 0
 	}

@@ -36,6 +36,7 @@ type State struct {
 	trashV1 trashV1
 	sharers index // chunk -> its aliases
 	stripes stripeTables
+	snaps   snapTables
 
 	// What does not grow with the number of files.
 	head        header

@@ -1,5 +1,7 @@
 package state
 
+import "github.com/varvefs/varve/internal/class"
+
 // INVARIANT: the tallies of a directory, per class, are the sum of the weights of
 // all inodes whose first name is below it; a tally of nothing does not exist.
 
@@ -94,6 +96,9 @@ func (s *State) move(slot, from, to uint32) {
 		s.counts(slot, &w, has)
 	}
 	if away != (n.flags&uncounted != 0) {
+		if away && w.files > 0 && ClassesOf(s).of(slot).Defines(class.Trash) {
+			SnapsOf(s).keepChunks(slot) // for snapshots they are not in the trash
+		}
 		s.inodes.mut(slot).flags ^= uncounted
 		ClassesOf(s).restate(slot)
 	}

@@ -29,6 +29,12 @@ func (t *traits) hash() uint64 {
 	return mix(mix(mix(uint64(t.uid)<<32|uint64(t.gid))^uint64(t.nlink)<<32^uint64(t.trash)) ^ uint64(t.high))
 }
 
+// shown leaves out what snapshots do not show.
+func (t traits) shown() traits {
+	t.high &^= belowExtra
+	return t
+}
+
 // traitsOf gives what an inode shares with others.
 func (s *State) traitsOf(n *inodeRec) *traits { return &s.traits.at(n.traits).traits }
 
@@ -36,6 +42,8 @@ func (s *State) traitsOf(n *inodeRec) *traits { return &s.traits.at(n.traits).tr
 func (s *State) setTraits(slot uint32, t traits) {
 	if old := s.inodes.at(slot).traits; old != 0 && s.traits.at(old).traits == t {
 		return
+	} else if old != 0 && s.traits.at(old).shown() != t.shown() {
+		SnapsOf(s).save(slot)
 	}
 	s.dropTraits(slot)
 	h := t.hash()

@@ -224,6 +224,7 @@ func (o *Mirror) apply(s *State, _ *Entry, r *Result) {
 
 // resemble gives a directory what another one has, but for its names, links, mtime and ctime.
 func (s *State) resemble(slot, like uint32) {
+	SnapsOf(s).save(slot)
 	from := *s.inodes.at(like)
 	t := *s.traitsOf(&from)
 	own := s.traitsOf(s.inodes.at(slot))
@@ -241,19 +242,6 @@ func (s *State) resemble(slot, like uint32) {
 		s.freeXattrs(slot)
 		s.flagXattrs(slot)
 	}
-	type pair struct {
-		name  string
-		value []byte
-	}
-	var all []pair
-	s.xattrsOf(like, func(x uint32, name []byte) bool {
-		rec := s.xattrs.at(x)
-		all = append(all, pair{string(name), slices.Clone(s.blobs.get(rec.value, int(rec.size)))})
-		return true
-	})
-	for _, p := range all {
-		addXattr(s, slot, p.name, p.value)
-	}
-	recount(s, slot)
+	copyXattrs(s, slot, like)
 	s.touch(slot)
 }

@@ -60,6 +60,7 @@ func (s *State) xattrNames(slot uint32) (size int) {
 
 // setXattr stores an attribute; times are the caller's.
 func (s *State) setXattr(slot uint32, name string, value []byte) {
+	SnapsOf(s).save(slot)
 	if x := s.findXattr(slot, name); x == 0 {
 		addXattr(s, slot, name, value)
 	} else {
@@ -80,12 +81,31 @@ func addXattr(s *State, slot uint32, name string, value []byte) {
 	s.inodes.mut(slot).flags |= inode.XattrFlags(name)
 }
 
+// copyXattrs gives an inode without attributes those of another.
+func copyXattrs(s *State, slot, like uint32) {
+	type pair struct {
+		name  string
+		value []byte
+	}
+	var all []pair
+	s.xattrsOf(like, func(x uint32, name []byte) bool {
+		rec := s.xattrs.at(x)
+		all = append(all, pair{string(name), slices.Clone(s.blobs.get(rec.value, int(rec.size)))})
+		return true
+	})
+	for _, p := range all {
+		addXattr(s, slot, p.name, p.value)
+	}
+	recount(s, slot)
+}
+
 // removeXattr removes an attribute if it is there; times are the caller's.
 func (s *State) removeXattr(slot uint32, name string) bool {
 	x := s.findXattr(slot, name)
 	if x == 0 {
 		return false
 	}
+	SnapsOf(s).save(slot)
 	s.freeXattr(x)
 	s.flagXattrs(slot)
 	recount(s, slot)
@@ -124,7 +144,7 @@ func (s *State) freeXattrs(slot uint32) {
 
 // Xattr gives the value of one extended attribute.
 func (s *State) Xattr(ino inode.Ino, name string) ([]byte, bool) {
-	slot := s.slotOf(ino)
+	slot := s.readable(ino)
 	if slot == 0 {
 		return nil, false
 	}
@@ -135,7 +155,7 @@ func (s *State) Xattr(ino inode.Ino, name string) ([]byte, bool) {
 // Xattrs gives the names of the extended attributes in ascending order, each
 // ended by a zero byte.
 func (s *State) Xattrs(ino inode.Ino) []byte {
-	slot := s.slotOf(ino)
+	slot := s.readable(ino)
 	if slot == 0 {
 		return nil
 	}
