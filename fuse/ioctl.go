@@ -65,6 +65,14 @@ var toolQuestions = map[string]toolRow{
 	wire.AskSetArchive:   {answer: (*toolQuestion).ofClass, reach: subtree},
 	wire.AskEditClass:    {answer: (*toolQuestion).editClass},
 
+	wire.AskSnapList:   {answer: aboutSnaps[wire.SnapListArgs], reach: subtree, reads: true},
+	wire.AskSnapDiff:   {answer: aboutSnaps[wire.SnapDiffArgs], reach: subtree, reads: true},
+	wire.AskSnapSpace:  {answer: aboutSnaps[wire.SnapRemoveArgs], reach: subtree, reads: true},
+	wire.AskSnapCreate: {answer: aboutSnaps[wire.SnapCreateArgs], reach: subtree},
+	wire.AskSnapRemove: {answer: aboutSnaps[wire.SnapRemoveArgs], reach: subtree},
+	wire.AskSnapHold:   {answer: aboutSnaps[wire.SnapHoldArgs], reach: subtree},
+	wire.AskSnapPolicy: {answer: aboutSnaps[wire.SnapPolicyArgs], reach: subtree},
+
 	wire.AskSustained:        {answer: (*toolQuestion).sustained, reads: true},
 	wire.AskListQuotas:       {answer: (*toolQuestion).quotas, reads: true},
 	wire.AskTrashList:        {answer: (*toolQuestion).listTrash, reads: true},

@@ -152,7 +152,8 @@ type Status struct {
 	Rates    RateStatus     `json:"rates"`
 	Problems []string       `json:"problems"` // sentences; empty: all is well
 
-	Trash *TrashStatus `json:"trash,omitempty"` // none: nothing was ever removed into it
+	Trash *TrashStatus `json:"trash,omitempty"`     // none: nothing was ever removed into it
+	Snaps *SnapStatus  `json:"snapshots,omitempty"` // none: there are neither snapshots nor schedules
 
 	Failover *FailoverStatus `json:"failover,omitempty"` // how the leader came to lead; none: it is the only master
 	TLS      *TLSStatus      `json:"tls,omitempty"`      // none: no leader is known, or one of an earlier version

@@ -51,6 +51,13 @@ const (
 	EventTrashEvicted  EventKind = "trash-evicted"
 	EventSessionEnded  EventKind = "session-ended"
 
+	EventSnapCreated  EventKind = "snapshot-created" // by hand; these are about a directory
+	EventSnapRemoved  EventKind = "snapshot-removed" // by hand
+	EventSnapHeld     EventKind = "snapshot-held"
+	EventSnapReleased EventKind = "snapshot-released"
+	EventSnapPolicy   EventKind = "snapshot-policy" // the schedule or the limit was changed
+	EventSnapFailed   EventKind = "snapshot-failed" // the schedule could take none
+
 	EventClientAdded   EventKind = "client-added" // these are about a credential
 	EventClientChanged EventKind = "client-changed"
 	EventClientRotated EventKind = "client-rotated"
@@ -71,6 +78,7 @@ func EventKinds() []EventKind {
 		EventClassCreated, EventClassChanged, EventClassRemoved,
 		EventTLSChanged, EventKeyChanged,
 		EventLimitsChanged, EventLabelsChanged, EventQuotaChanged, EventTrashEvicted, EventSessionEnded,
+		EventSnapCreated, EventSnapRemoved, EventSnapHeld, EventSnapReleased, EventSnapPolicy, EventSnapFailed,
 		EventClientAdded, EventClientChanged, EventClientRotated, EventClientRevoked, EventClientExpired,
 		EventClientRefused, EventClientExports,
 	}

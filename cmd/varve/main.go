@@ -32,6 +32,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/quota"
 	"github.com/varvefs/varve/cmd/varve/internal/salvage"
+	"github.com/varvefs/varve/cmd/varve/internal/snap"
 	"github.com/varvefs/varve/cmd/varve/internal/snapshot"
 	"github.com/varvefs/varve/cmd/varve/internal/trash"
 	"github.com/varvefs/varve/cmd/varve/internal/up"
@@ -121,7 +122,7 @@ func root() *cobra.Command {
 		attrs.GoalCommand(), trash.Command(), attrs.TrashTimeCommand(), attrs.FlagsCommand(), quota.Command(),
 		fileinfo.Command(), fileinfo.DirCommand(), fileinfo.CheckCommand(), fileinfo.PathsCommand(),
 		classes.Command(),
-		fileinfo.RepairCommand(), snapshot.Command(), snapshot.RemoveCommand())
+		fileinfo.RepairCommand(), snap.Command(), snapshot.Command(), snapshot.RemoveCommand())
 	group(c, "look", offline.InspectCommand(), salvage.Command(), bench.Command(), sampleCommand())
 	c.AddCommand(manCommand())
 	return c

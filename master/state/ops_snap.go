@@ -29,6 +29,7 @@ type CreateSnap struct {
 	Time      int64
 	Scheduled bool
 	Admin     bool
+	Request   uint64
 }
 
 // Code is OpCreateSnap.
@@ -41,6 +42,7 @@ func (o *CreateSnap) Fields(c *codec.Codec) {
 	c.I64(&o.Time)
 	c.Bool(&o.Scheduled)
 	c.Bool(&o.Admin)
+	c.U64(&o.Request)
 }
 
 func (o *CreateSnap) String() string {
@@ -91,6 +93,7 @@ func (o *CreateSnap) apply(s *State, _ *Entry, r *Result) {
 	}
 	b.last = SnapsOf(s).nextID()
 	rec := snapRec{Snap: Snap{ID: b.last, Root: o.Root, Name: o.Name, Time: o.Time, Scheduled: o.Scheduled, Admin: o.Admin}}
+	rec.Request = o.Request
 	for dir := s.above(root); dir != 0; dir = s.above(dir) {
 		rec.above = append(rec.above, s.numberOf(dir))
 	}

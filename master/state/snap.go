@@ -37,6 +37,8 @@ type Snap struct {
 	Scheduled bool  // the schedule of its root has taken it
 	Admin     bool  // the administrator has taken it, or made that schedule
 	Holds     []SnapHold
+
+	Request uint64 // by which the leader knows a repeated request
 }
 
 // SnapHold keeps a snapshot from being removed.
@@ -87,6 +89,7 @@ func (r *snapRec) fields(c *codec.Codec) {
 	c.I64(&r.Time)
 	c.Bool(&r.Scheduled)
 	c.Bool(&r.Admin)
+	c.U64(&r.Request)
 	if !c.Decoding() { // Fields may write to what it encodes
 		r.Holds, r.above = slices.Clone(r.Holds), slices.Clone(r.above)
 	}
@@ -209,6 +212,19 @@ func (t Snaps) Get(id inode.SnapID) (Snap, bool) {
 		return r.Snap, true
 	}
 	return Snap{}, false
+}
+
+// Used reports whether the changelog has ops for snapshots, so that every master that follows it knows them.
+func (t Snaps) Used() bool { return t.s.snaps.last != 0 || len(t.s.snaps.roots) > 0 }
+
+// IDs lists all snapshots, the oldest first.
+func (t Snaps) IDs() (ids []inode.SnapID) {
+	for i := range t.s.snaps.list {
+		if r := &t.s.snaps.list[i]; !r.removed {
+			ids = append(ids, r.ID)
+		}
+	}
+	return ids
 }
 
 // Roots lists the directories that have snapshots or a policy, by number.

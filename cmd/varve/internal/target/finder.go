@@ -117,7 +117,7 @@ func (p *Finder) With(path string, do func(*admin.Target) error) error {
 	if !errors.Is(err, status.Unsupported) {
 		return err
 	}
-	if err = p.withNumber(path, do); errors.Is(err, status.Unsupported) {
+	if err = p.WithKey(path, do); errors.Is(err, status.Unsupported) {
 		err = fmt.Errorf("the master is of an earlier version that cannot do this; upgrade it (%w)", err)
 	}
 	return err
@@ -155,10 +155,10 @@ func (p *Finder) agrees(t *admin.Target) error {
 	return err
 }
 
-// withNumber does something for a path on a mount that does not answer tools, or whose master does
-// not answer those of mounts: earlier versions do neither. The masters that the mount was made with are
+// WithKey does something for a path on a mount, but with the cluster key: for what no mount may do, and for mounts
+// and masters of earlier versions. The masters that the mount was made with are
 // asked, by inode number, when they know this very mount.
-func (p *Finder) withNumber(path string, do func(*admin.Target) error) error {
+func (p *Finder) WithKey(path string, do func(*admin.Target) error) error {
 	st, err := os.Stat(path)
 	if err != nil {
 		return err
