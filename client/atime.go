@@ -44,7 +44,7 @@ func (n *node) wasRead() bool {
 		return false
 	}
 	now := n.c.wallTime()
-	if cfg.Atime == Relatime && !n.attr.AtimeDue(now) {
+	if n.ino.ReadOnly() || cfg.Atime == Relatime && !n.attr.AtimeDue(now) {
 		return false
 	}
 	n.attr.Atime, n.read = now, now
@@ -70,7 +70,11 @@ func (n *node) unread() {
 
 // current says whether the attributes may be shown. mu is held.
 func (n *node) current() bool {
-	return n.known && n.can(inode.R) && (n.holdsW() || n.c.now()-n.learned < int64(n.c.atimeTrust))
+	trust := n.c.atimeTrust
+	if n.ino.IsSnapDir() {
+		trust = snapDirTrust
+	}
+	return n.known && n.can(inode.R) && (n.holdsW() || n.c.now()-n.learned < int64(trust))
 }
 
 // tellAtimes sends what wasRead has gathered until the client is closed.

@@ -9,7 +9,7 @@
 //	access control    credential.go keys.go exports.go rule.go extra.go
 //	inodes            node.go cond.go table.go release.go attrs.go sets.go atime.go xattr*.go
 //	capabilities      rights.go recall.go notify.go claim.go linkclaims.go idle.go
-//	names             names.go dir.go dircache.go make.go link.go remove.go rename.go trash.go
+//	names             names.go dir.go dircache.go make.go link.go remove.go rename.go trash.go snapdir.go
 //	async operations  early.go unlogged.go numbers.go intentfile.go resume.go
 //	open files        file.go lock.go lostlock.go truncate.go allocate.go copyrange.go share.go
 //	reading           reading.go ranges.go layout.go nextchunk.go seek.go

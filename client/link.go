@@ -14,7 +14,10 @@ import (
 
 // Link gives an inode another name.
 func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (Node, error) {
-	p, err := c.beginChange(parent, name)
+	if ino.ReadOnly() {
+		return Node{}, status.ReadOnly
+	}
+	p, err := c.beginChange(ctx, parent, name)
 	if err != nil {
 		return Node{}, err
 	}

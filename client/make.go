@@ -16,7 +16,7 @@ import (
 // Make creates an inode that is not to be opened.
 func (c *Client) Make(ctx context.Context, m wire.Make) (Node, error) {
 	m.Open, m.Lease = false, false
-	p, err := c.beginChange(m.Parent, m.Name)
+	p, err := c.beginChange(ctx, m.Parent, m.Name)
 	if err != nil {
 		return Node{}, err
 	}
@@ -46,7 +46,7 @@ func (c *Client) wantsChunk() bool {
 // O_EXCL is among the flags of open(2). An empty name makes a file without one
 // (O_TMPFILE).
 func (c *Client) Create(ctx context.Context, m wire.Make, flags uint32) (Node, *File, error) {
-	p, err := c.beginChange(m.Parent, m.Name)
+	p, err := c.beginChange(ctx, m.Parent, m.Name)
 	if err != nil {
 		return Node{}, nil, err
 	}

@@ -18,7 +18,7 @@ func (c *Client) Lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 	}
 	p := c.begin(parent)
 	defer p.unpin()
-	if out, ok, err := c.cached(ctx, p, name); ok && (err == nil || !c.isTrash(parent, name)) {
+	if out, ok, err := c.cached(ctx, p, name); ok && (err == nil || !c.unlisted(parent, name)) {
 		c.met.entryHits.Inc()
 		return out, err
 	}
@@ -31,7 +31,7 @@ func (c *Client) lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 	var out Node
 	p := c.table.get(parent)
 	defer p.unpin()
-	if c.early.concerns(p, name) {
+	if c.early.concerns(p, name) || c.maybeSnapDir(parent, name) { // the master may not have the directory yet
 		if err := c.settle(ctx, p); err != nil {
 			return Node{}, err
 		}
@@ -56,7 +56,7 @@ func (c *Client) lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 		return Node{}, err
 	}
 	if !reply.Found {
-		if c.isTrash(parent, name) {
+		if c.unlisted(parent, name) {
 			out.EntryTTL = 0
 		}
 		return out, status.NotFound
@@ -139,12 +139,15 @@ func (c *Client) installNode(k *session.Call, r *wire.EntryReply) Node {
 }
 
 // beginChange begins an operation that changes a directory.
-func (c *Client) beginChange(dir inode.Ino, name string) (*node, error) {
-	if c.ReadOnly() {
+func (c *Client) beginChange(ctx context.Context, dir inode.Ino, name string) (*node, error) {
+	if c.ReadOnly() || dir.ReadOnly() {
 		return nil, status.ReadOnly
 	}
 	if len(name) > inode.NameMax {
 		return nil, status.NameTooLong
+	}
+	if err := c.checkSnapDir(ctx, dir, name); err != nil {
+		return nil, err
 	}
 	return c.begin(dir), nil
 }

@@ -17,7 +17,7 @@ func (c *Client) Remove(ctx context.Context, parent inode.Ino, name string, dir 
 // RemoveBy is Remove that reports to the trash which process removes; nil: it is not known.
 func (c *Client) RemoveBy(ctx context.Context, parent inode.Ino, name string, dir bool, by *wire.Remover) error {
 	defer c.spaceFreed()
-	p, err := c.beginChange(parent, name)
+	p, err := c.beginChange(ctx, parent, name)
 	if err != nil {
 		return err
 	}
@@ -183,6 +183,9 @@ func (n *node) disclaim(linked bool) {
 // removable says whether a name of the inode can be removed early. mu is held.
 func (n *node) removable(dir bool) bool {
 	if !n.known || !n.can(inode.R) || n.dead || n.orphan || n.guarded() || (n.attr.Kind == inode.Dir) != dir {
+		return false
+	}
+	if n.attr.Flags&inode.SnapRoot != 0 {
 		return false
 	}
 	return !dir || n.can(inode.W) && n.attr.Size == 0 && n.opens == 0 && n.directory().listing == 0

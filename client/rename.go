@@ -31,12 +31,12 @@ func (c *Client) RenameBy(ctx context.Context, parent inode.Ino, name string, ne
 	by *wire.Remover,
 ) error {
 	defer c.spaceFreed() // that of what was there
-	p, err := c.beginChange(parent, name)
+	p, err := c.beginChange(ctx, parent, name)
 	if err != nil {
 		return err
 	}
 	defer p.unpin()
-	q, err := c.beginChange(newParent, newName)
+	q, err := c.beginChange(ctx, newParent, newName)
 	if err != nil {
 		return err
 	}

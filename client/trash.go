@@ -13,12 +13,12 @@ import (
 // inTrash says whether an inode is in the trash, as far as is known. mu is held.
 func (n *node) inTrash() bool { return n.attr.Flags&inode.Trashed != 0 }
 
-// frozen says whether an inode may not be changed because it is in the trash. Who had it open when it was removed
-// goes on with it.
+// frozen says whether an inode may not be changed because it is in a snapshot or in the trash. Who had it open when it
+// was removed goes on with it.
 func (n *node) frozen() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.inTrash() && n.opens == 0
+	return n.ino.ReadOnly() || n.inTrash() && n.opens == 0
 }
 
 // outlives says whether an inode that is about to lose its last name will need what is not written yet. mu is held.

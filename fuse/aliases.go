@@ -42,6 +42,9 @@ type aliasMove struct {
 
 // answered counts an entry of a directory that the kernel is given. at is zero for one without a name.
 func (t *aliases) answered(ino inode.Ino, at entryName, thread uint32) {
+	if ino.ReadOnly() {
+		return // it never moves
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	a := t.dirs[ino]

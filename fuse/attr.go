@@ -43,7 +43,7 @@ func statusOfInode(err error) gofuse.Status {
 
 // fillAttr writes a as stat(2) will show it.
 func fillAttr(out *gofuse.Attr, a *inode.Attr) {
-	out.Ino = uint64(a.Ino)
+	out.Ino = uint64(statIno(a))
 	out.Size = a.Size
 	out.Blocks = a.Blocks
 	out.Atime, out.Atimensec = split(a.Atime)
@@ -70,7 +70,7 @@ func fillStatx(out *gofuse.Statx, a *inode.Attr) {
 	out.Nlink = a.Nlink
 	out.Uid, out.Gid = a.Uid, a.Gid
 	out.Mode = uint16(a.Kind.ModeType() | a.Mode&0o7777)
-	out.Ino = uint64(a.Ino)
+	out.Ino = uint64(statIno(a))
 	out.Size = a.Size
 	out.Blocks = a.Blocks
 	for _, t := range []struct {
@@ -118,11 +118,14 @@ func ttl(d time.Duration) time.Duration { return min(max(d, 0), maxTTL) }
 func (f *fileSystem) fillEntry(out *gofuse.EntryOut, h *gofuse.InHeader, n *client.Node, cacheable bool) {
 	out.NodeId = f.nodes.node(n.Attr.Ino)
 	out.Generation = generation
+	if v, ok := f.nodes.viewFor(h.NodeId, &n.Attr); ok { // an earlier mount may have given its number to another
+		out.NodeId, out.Generation = f.nodes.views.answered(v, n.Attr.Ino), uint64(v.snap)
+	}
 	if cacheable && !isStandIn(h) {
 		out.SetEntryTimeout(ttl(n.EntryTTL))
 	}
 	out.SetAttrTimeout(f.inodes.get(n.Attr.Ino).named(f.attrTTL(n)))
-	fillAttr(&out.Attr, f.mapping.shown(h, &n.Attr))
+	fillAttr(&out.Attr, f.shown(h, &n.Attr))
 }
 
 // attrTTL is how long the kernel may keep attributes. Those of a directory are

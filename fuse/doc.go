@@ -8,6 +8,7 @@
 // which was merely looked up costs nothing here. State exists only for what is
 // open (handles.go, inodes.go), for directories with a request in work
 // (dirs.go), and for where the kernel has each directory, which another mount may move (aliases.go, moved.go).
+// A directory of a snapshot has a node for each path to it (views.go); snapdir.go has what else is special there.
 //
 // The mount itself is made here with mount(2) on an own /dev/fuse descriptor
 // (device.go). A loop reads requests from it (loop.go), one goroutine at a time

@@ -47,6 +47,7 @@ type fileSystem struct {
 
 	mapsDirect bool // the kernel maps files that go around its page cache; set by INIT
 	removers   removers.Table
+	climbers   climbers
 }
 
 func (f *fileSystem) String() string { return "varve" }
@@ -57,7 +58,9 @@ func (f *fileSystem) OnUnmount()          {}
 
 // Forget matters for directories only: another inode that is not open costs nothing here.
 func (f *fileSystem) Forget(nodeid, nlookup uint64) {
-	if nodeid&standIn == 0 {
+	if inView(nodeid) {
+		f.nodes.views.forget(nodeid, nlookup)
+	} else {
 		f.aliases.forget(inode.Ino(nodeid), nlookup)
 	}
 }

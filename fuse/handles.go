@@ -17,6 +17,7 @@ type handle struct {
 	direct   bool       // goes around the page cache
 	writable bool
 	mappable bool // pages can be changed through a mapping
+	climbs   bool // the listing has .snapshot: see climbers
 
 	tool toolDesk
 }

@@ -196,10 +196,10 @@ func (q *toolQuestion) findName() error {
 		return status.Access
 	}
 	n, err := q.f.client.Lookup(q.ctx, q.ino, q.Name)
-	if err == nil && n.Attr.Ino != q.Ino {
+	if err == nil && !mayShowAs(n.Attr.Ino, q.Ino) {
 		err = status.Errorf(status.Stale, "%s is another file now", q.Name)
 	}
-	q.ino = q.Ino
+	q.ino = n.Attr.Ino
 	return err
 }
 

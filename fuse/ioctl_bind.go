@@ -121,7 +121,7 @@ func routeOf(thread, minor uint32, ino inode.Ino) (r route, err error) {
 	if os.IsPermission(err) {
 		return r, nil
 	}
-	if err != nil || open.ino != ino || minor != 0 && open.device != unix.Mkdev(0, minor) {
+	if err != nil || !mayShowAs(ino, open.ino) || minor != 0 && open.device != unix.Mkdev(0, minor) {
 		return r, status.Errorf(status.Stale, "the descriptor was closed or replaced during the question")
 	}
 	r.found = true

@@ -102,7 +102,10 @@ func (f *fileSystem) lookupDot(ctx *request, h *gofuse.InHeader, ino inode.Ino, 
 			return statusOfInode(err)
 		}
 		defer dir.Close()
-		ino = dir.Parent()
+		if ino.IsSnapDir() {
+			f.climbers.add(h.Pid, dir.Parent())
+		}
+		ino = f.nodes.parent(h.NodeId, dir.Parent())
 	}
 	if ino == inode.Root && f.nodes.root() != inode.Root {
 		return gofuse.Status(unix.ESTALE) // above what is mounted

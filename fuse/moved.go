@@ -23,19 +23,16 @@ import (
 //     notification reaches it.
 //   - Otherwise the kernel moves it.
 
-// The node id of a stand-in is the bit standIn, a serial number and the inode's number. An earlier stand-in may still
+// The node id of a stand-in has standIn, a serial number and the inode's number. An earlier stand-in may still
 // have a dentry, too.
-const (
-	standIn     = 1 << 63
-	standInBits = 48 // for the inode's number
-)
+const standInBits = 48 // for the inode's number
 
 // isStandIn says whether a request is about one.
-func isStandIn(h *gofuse.InHeader) bool { return h.NodeId&standIn != 0 }
+func isStandIn(h *gofuse.InHeader) bool { return h.NodeId&nodeKind == standIn }
 
 // newStandIn returns the node id of one.
 func (t *aliases) newStandIn(ino inode.Ino) uint64 {
-	return standIn | t.serial.Add(1)<<standInBits | uint64(ino)
+	return standIn | t.serial.Add(1)<<standInBits&^nodeKind | uint64(ino)
 }
 
 // foundDir prepares the answer to a LOOKUP that has found a directory. It returns whether that is to be a stand-in.

@@ -24,7 +24,7 @@ func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *
 		return statusOfInode(err)
 	}
 	out.SetTimeout(q.answer(f.attrTTL(&n)))
-	fillAttr(&out.Attr, f.mapping.shown(&in.InHeader, &n.Attr))
+	fillAttr(&out.Attr, f.shown(&in.InHeader, &n.Attr))
 	return gofuse.OK
 }
 
@@ -53,7 +53,7 @@ func (f *fileSystem) Statx(cancel <-chan struct{}, in *gofuse.StatxIn, out *gofu
 		return statusOfInode(err)
 	}
 	out.SetTimeout(q.answer(f.attrTTL(&n)))
-	fillStatx(&out.Statx, f.mapping.shown(&in.InHeader, &n.Attr))
+	fillStatx(&out.Statx, f.shown(&in.InHeader, &n.Attr))
 	return gofuse.OK
 }
 
@@ -91,7 +91,7 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	}
 	// Unlike any other reply, that of a SETATTR would make attributes valid even if they
 	// were invalidated while it was on its way. So it makes none valid.
-	fillAttr(&out.Attr, f.mapping.shown(&in.InHeader, &n.Attr))
+	fillAttr(&out.Attr, f.shown(&in.InHeader, &n.Attr))
 	return gofuse.OK
 }
 

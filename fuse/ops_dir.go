@@ -42,7 +42,7 @@ func (f *fileSystem) OpenDir(cancel <-chan struct{}, in *gofuse.OpenIn, out *gof
 	if in.Flags&unix.O_NOATIME != 0 {
 		d.KeepAtime()
 	}
-	out.Fh = f.open.add(&handle{ino: ino, dir: d})
+	out.Fh = f.open.add(&handle{ino: ino, dir: d, climbs: f.climbers.take(in.Pid, ino)})
 	return gofuse.OK
 }
 
@@ -83,7 +83,7 @@ func (f *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out 
 func dirent(e *client.DirEntry, off uint64) gofuse.DirEntry {
 	return gofuse.DirEntry{
 		Name: e.Name,
-		Ino:  uint64(e.Node.Attr.Ino),
+		Ino:  uint64(statIno(&e.Node.Attr)),
 		Mode: e.Node.Attr.Kind.ModeType(),
 		Off:  off,
 	}
@@ -96,10 +96,10 @@ func (f *fileSystem) readDir(cancel <-chan struct{}, in *gofuse.ReadIn, add func
 	if h == nil || h.dir == nil {
 		return gofuse.EBADF
 	}
-	if in.Offset < behindDot && !add(f.dot(h, "."), behindDot) {
+	if in.Offset < behindDot && !add(f.dot(h, in.NodeId, "."), behindDot) {
 		return gofuse.OK
 	}
-	if in.Offset < behindDotDot && !add(f.dot(h, ".."), behindDotDot) {
+	if in.Offset < behindDotDot && !add(f.dot(h, in.NodeId, ".."), behindDotDot) {
 		return gofuse.OK
 	}
 	err := h.dir.Read(f.context(cancel, &in.InHeader), max(in.Offset, firstEntry)-firstEntry, func(e client.DirEntry) bool {
@@ -110,12 +110,15 @@ func (f *fileSystem) readDir(cancel <-chan struct{}, in *gofuse.ReadIn, add func
 
 // dot makes the entry of the directory itself or of the one above it. What lies
 // above the mount's root is none of the reader's business.
-func (f *fileSystem) dot(h *handle, name string) *client.DirEntry {
+func (f *fileSystem) dot(h *handle, node uint64, name string) *client.DirEntry {
 	e := &client.DirEntry{Name: name}
 	e.Node.Attr.Kind = inode.Dir
 	e.Node.Attr.Ino = h.ino
 	if parent := h.dir.Parent(); name == ".." && h.ino != f.nodes.root() && parent != 0 {
-		e.Node.Attr.Ino = parent
+		e.Node.Attr.Ino = f.nodes.parent(node, parent)
+	}
+	if name == "." && h.climbs {
+		e.Name, e.Node.Attr.Ino = inode.SnapDirName, h.ino.SnapDir()
 	}
 	return e
 }

@@ -150,7 +150,8 @@ func (f *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, name, n
 	}
 	r.end(code == gofuse.OK)
 	f.aliases.endRename(from, to, in.Pid, code == gofuse.OK, exchange)
-	if ctx.killed() || (in.NodeId|in.Newdir)&standIn != 0 { // the kernel does not change the dentries that it keeps
+	// In these cases the kernel does not change the dentries that it keeps.
+	if ctx.killed() || isStandIn(&in.InHeader) || in.Newdir&nodeKind == standIn {
 		f.forget(0, from, to)
 	}
 	return code

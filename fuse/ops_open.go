@@ -23,7 +23,7 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 	defer f.meters.observe(opOpen, time.Now(), &code)
 	ino, flags := f.nodes.ino(in.NodeId), in.Flags
 	ctx := f.context(cancel, &in.InHeader)
-	if code = f.permitsOpen(ctx, in); code != gofuse.OK {
+	if code = cmp.Or(f.permitsOpen(ctx, in), f.permitsExec(ctx, ino, flags)); code != gofuse.OK {
 		return code
 	}
 	if flags&unix.O_TRUNC != 0 {

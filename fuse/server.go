@@ -103,7 +103,7 @@ func Mount(cfg Config) (*Server, error) {
 // Connect gives a mount its client, if Config had none, and lets the programs go on that wait for it. The Notifier
 // must be the client's.
 func (s *Server) Connect(c *client.Client) {
-	s.fs.client, s.fs.nodes = c, nodes{root: c.Root}
+	s.fs.client, s.fs.nodes = c, nodes{root: c.Root, views: new(views)}
 	s.fs.notify.attach(s.channel, c.Root, s.log)
 	s.fs.gate.open(c.ReadOnly(), c.Rule() != nil)
 	s.refusePoll()

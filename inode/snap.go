@@ -35,3 +35,7 @@ func (i Ino) IsSnapDir() bool { return i&snapDirBits == snapDirBits }
 
 // ReadOnly reports whether an inode is a SnapDirName, or below one.
 func (i Ino) ReadOnly() bool { return i&snapBits == snapBits }
+
+// SnapRoot is the flag of a directory that has snapshots or a schedule, and cannot be removed. In a snapshot it marks
+// the directory that this was taken of.
+const SnapRoot uint8 = 1 << 5

@@ -163,6 +163,7 @@ func (l *loop) applyOwn(b *batch) {
 		res := l.st.Apply(&b.entries[i])
 		l.quota.AfterApply(c.claim.Marked(), featuresOf(c.s), b.entries[i].Op, &res)
 		l.effects(&res.Effects)
+		l.snapSweeper.applied(b.entries[i].Op)
 		l.applied(c, res)
 	}
 	l.met.changes.Add(len(b.entries))

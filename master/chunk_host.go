@@ -26,6 +26,7 @@ func newChunkManager(l *loop) *chunks.Manager {
 		ServerWait: c.ServerWait, Beat: c.Beat, OrderLimit: c.OrderLimit, Log: l.slog, Start: l.begun,
 		Signer: wire.NewRingSigner(c.Keys), TopologyFile: c.TopologyFile, ReadText: c.ReadText,
 		Clones: l.met.clones, Recoveries: l.met.reconciledChunks, LeaseFailures: l.met.leaseFails,
+		StaleReaders: func() bool { return l.snapSweeper.busy() },
 	}
 	if l.net != nil {
 		cfg.VoterHost = l.net.Host

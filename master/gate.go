@@ -166,6 +166,8 @@ func (q *request) admit(l *loop) error {
 		return status.Errorf(status.Unsupported, "question %q", q.m.(*wire.Admin).What)
 	case q.s != nil && q.s.readOnly && q.allowed&readOnly == 0:
 		return status.ReadOnly
+	case changesSnap(q.m):
+		return errInSnap
 	case q.row.allow&mounts != 0 && q.allowed&readOnly == 0 && l.chunks.Rollback.Behind():
 		return status.Errorf(status.ReadOnly, "the master's directory is older than the data; see 'varve status'")
 	case q.row.needs != 0 && !l.mastersHave(q.row.needs):

@@ -91,7 +91,7 @@ func (l *loop) wasRead(q *request, m *wire.WasRead) {
 	for _, r := range m.Inodes {
 		a, ok := l.st.Attr(r.Ino)
 		at := min(r.Time, l.now.UnixNano())
-		if !ok || !q.s.access().Reaches(r.Ino) {
+		if !ok || r.Ino.ReadOnly() || !q.s.access().Reaches(r.Ino) {
 			continue
 		}
 		if l.conflicts.Marked(r.Ino) || at <= a.Atime || at <= a.Ctime || !m.Strict && !a.AtimeDue(at) {

@@ -12,7 +12,8 @@ import (
 // their session; to a master that begins to lead every mount tells its own, and
 // until all have done so no lock is given to anybody.
 func (l *loop) lock(q *request, m *wire.Lock) {
-	if _, ok := l.st.Attr(m.Ino); !ok {
+	outlives := m.Ino.ReadOnly() && unlocks(l, q) // the removal of a snapshot ends no lock
+	if _, ok := l.st.Attr(m.Ino); !ok && !outlives {
 		l.refuse(q, status.Errorf(status.Stale, "inode %d", m.Ino))
 		return
 	}

@@ -47,7 +47,8 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 		return
 	}
 	reply := &wire.EntryReply{Found: found}
-	if l.conflicts.LockedByOthers(pipeline.Name{Dir: m.Parent, Name: m.Name}, q.s.id) || l.contended.Is(m.Parent, l.nanos()) {
+	if ino.IsSnapDir() || l.conflicts.LockedByOthers(pipeline.Name{Dir: m.Parent, Name: m.Name}, q.s.id) ||
+		l.contended.Is(m.Parent, l.nanos()) {
 		// What is held already stays; this answer may not be kept.
 		reply.DirRights = l.caps.Holds(m.Parent, q.s.id) &^ inode.D
 	} else {
@@ -62,7 +63,7 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 // grantNames grants D on a directory. Marks on the directory do not matter: they
 // are about its attributes and about names that are locked one by one.
 func (l *loop) grantNames(s *session, dir inode.Ino) inode.Rights {
-	if !l.caps.Revoking(dir, s.id) && !l.inGrace() && l.trash.Grantable(s.id, dir, inode.D) != 0 {
+	if !dir.IsSnapDir() && !l.caps.Revoking(dir, s.id) && !l.inGrace() && l.trash.Grantable(s.id, dir, inode.D) != 0 {
 		l.caps.Add(dir, s.id, inode.D)
 	}
 	return l.caps.Holds(dir, s.id)
@@ -384,7 +385,7 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 	if m.Max > 0 {
 		limit = min(limit, int(m.Max))
 	}
-	reply := &wire.ReadDirReply{Parent: l.st.ParentOf(m.Ino), End: true}
+	reply := &wire.ReadDirReply{Parent: q.s.parentOf(l.st, m.Ino), End: true}
 	if !l.settled(q, m.Ino) || !l.trashSettled(q, m.Ino, "") {
 		return
 	}
@@ -396,7 +397,7 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 	}
 	w := l.waits.Group(q.again)
 	view, skipped, last := l.st.Trash().ViewOf(sessionID(q.s)), 0, m.Cookie
-	ok := l.st.ReadDir(m.Ino, m.Cookie, 0, func(name string, cookie uint64, ino inode.Ino) bool {
+	ok := q.s.readDir(l.st, m.Ino, m.Cookie, func(name string, cookie uint64, ino inode.Ino) bool {
 		if len(reply.Entries) == limit || skipped == maxReadDir {
 			reply.End = false
 			return false

@@ -73,6 +73,8 @@ type loop struct {
 	locks      *locks.Table
 	hangUp     func() // closes all connections of mounts, tools and chunkservers
 
+	snapSweeper *snapSweeper
+
 	// Parts that see the loop through a host.
 	quota     *quota.Manager
 	classes   *classes.Manager
@@ -332,7 +334,7 @@ func (l *loop) clear() {
 	l.caps, l.contended = caps.New(), caps.NewContended()
 	l.waits = wait.New(l.later)
 	l.conflicts = conflict.New(l.waits, func(session uint64, dir inode.Ino) bool { return l.caps.Held(dir, session)&inode.W != 0 })
-	l.grace = grace{}
+	l.grace, l.snapSweeper = grace{}, newSnapSweeper(l)
 	l.locks = locks.New()
 	l.confine.Reset(l.caps, l.locks)
 	l.resetParts()

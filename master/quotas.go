@@ -61,6 +61,9 @@ func (l *loop) borrow(q *request, m *wire.Borrow) {
 
 // statDir answers wire.StatDir.
 func (l *loop) statDir(q *request, m *wire.StatDir) {
+	if m.Ino.ReadOnly() {
+		m.Ino = q.s.root
+	}
 	l.reply(q, l.quota.StatDir(m.Ino, q.s.ownSpace(l, l.spaceUnder(m.Ino))))
 }
 

@@ -147,7 +147,7 @@ func (l *loop) grant(s *session, ino inode.Ino, want inode.Rights) inode.Rights 
 			want &^= inode.R
 		}
 	}
-	want = l.trash.Grantable(s.id, ino, want)
+	want = l.trash.Grantable(s.id, ino, want) & s.snapRights(l.st, ino)
 	if got := l.caps.Grant(ino, s.id, want); got&inode.R != 0 {
 		l.openers.remove(s, ino)
 	}

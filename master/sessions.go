@@ -223,7 +223,7 @@ func (l *loop) confirm(s *session, m *wire.SessionOpen, returning, late bool) (k
 		if !ok || !s.access().Reaches(h.Ino) {
 			continue
 		}
-		h.Rights = s.access().Claimable(h.Ino, h.Rights)
+		h.Rights = s.access().Claimable(h.Ino, h.Rights) & s.snapRights(l.st, h.Ino)
 		have := l.caps.Held(h.Ino, s.id)
 		switch {
 		case late:

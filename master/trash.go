@@ -48,7 +48,7 @@ func (s *session) lookup(l *loop, dir inode.Ino, name string) (inode.Ino, bool) 
 	if ino, found := l.st.Lookup(dir, name); found && !s.access().Hidden(ino) {
 		return ino, true
 	}
-	return 0, false
+	return s.lookupSnap(l.st, dir, name)
 }
 
 // hasChunks reports whether a file has its chunks. A removed hard link first gets those of its file, and q is then

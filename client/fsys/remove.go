@@ -49,6 +49,9 @@ func (c *call) remove(p *place, by *wire.Remover) error {
 	case p.node == nil:
 		return syscall.ENOENT
 	}
+	if p.node.Ino.ReadOnly() {
+		return syscall.EROFS
+	}
 	if err := cmp.Or(c.writable(), c.who.MayRemove(p.dir(), p.node), p.exists()); err != nil {
 		return err
 	}

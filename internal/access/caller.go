@@ -13,6 +13,8 @@ type Tree interface {
 	ParentOf(ino inode.Ino) inode.Ino
 	// Names calls fn for each name of an inode.
 	Names(ino inode.Ino, fn func(parent inode.Ino, name string))
+	// Entrance gives the living directory whose .snapshot has a directory of a snapshot, if that was within top; else 0.
+	Entrance(dir, top inode.Ino) inode.Ino
 }
 
 // Caller is a process on a mount. With only Tree set it is the superuser on a mount of the whole file system.
@@ -43,6 +45,9 @@ func (c *Caller) Reach(ino inode.Ino) error {
 	}
 	first := c.Tree.ParentOf(ino)
 	err := c.Enter(first)
+	if err != nil && ino.Snap() != 0 && c.Search(ino) != status.NotDir {
+		err = better(err, c.enterSnapDir(ino))
+	}
 	if err == nil {
 		return nil
 	}
@@ -52,15 +57,16 @@ func (c *Caller) Reach(ino inode.Ino) error {
 			return
 		}
 		tried[dir] = true
-		if other := c.Enter(dir); other != status.NotFound {
-			err = other
-		}
+		err = better(err, c.Enter(dir))
 	})
 	return err
 }
 
 // Enter is Reach and Search of a directory: the caller could change into it by its path.
 func (c *Caller) Enter(dir inode.Ino) (err error) {
+	if dir.Snap() != 0 {
+		return c.enterSnap(dir)
+	}
 	for ; dir != 0; dir = c.Tree.ParentOf(dir) {
 		if err == nil {
 			err = c.Search(dir)

@@ -29,6 +29,8 @@ func (t tree) ParentOf(ino inode.Ino) inode.Ino {
 	return t[ino].parents[0]
 }
 
+func (tree) Entrance(_, _ inode.Ino) inode.Ino { return 0 }
+
 func (t tree) Names(ino inode.Ino, fn func(inode.Ino, string)) {
 	for _, dir := range t[ino].parents {
 		fn(dir, "")

@@ -23,6 +23,10 @@ func (s *State) chmodACL(slot uint32) {
 // Permissions gives what decides on access to an inode: its attributes, but for those that take time to find (blocks,
 // the flags HasQuota and Trashed), and its access list.
 func (s *State) Permissions(ino inode.Ino) (inode.Attr, inode.ACL, bool) {
+	if ino.IsSnapDir() {
+		a, ok := s.Attr(ino)
+		return a, nil, ok
+	}
 	slot := s.readable(ino)
 	if slot == 0 {
 		return inode.Attr{}, nil, false

@@ -202,3 +202,13 @@ func (t Snaps) pathOf(ino inode.Ino) string {
 	}
 	return ""
 }
+
+// Entrance returns the living directory whose inode.SnapDirName has a directory of a snapshot, for those who see only
+// what is within top; 0: there is none.
+func (s *State) Entrance(dir, top inode.Ino) inode.Ino {
+	snap, ok := SnapsOf(s).Get(dir.Snap())
+	if living := SnapsOf(s).Origin(dir); ok && s.Within(living, snap.Root) && s.Within(dir, top) {
+		return living
+	}
+	return 0
+}

@@ -101,6 +101,9 @@ type Config struct {
 	VoterHost func() netip.Addr
 	// Probe checks the path to a chunkserver's data port. It blocks, on a goroutine of its own. nil: nothing is probed.
 	Probe func(wire.Replica) (wire.FaultKind, error)
+	// StaleReaders reports whether mounts may still read bytes that no file counts, through a removed snapshot. A trim
+	// would give them zeros. nil: never.
+	StaleReaders func() bool
 
 	Clones, Recoveries, LeaseFailures Counter
 }

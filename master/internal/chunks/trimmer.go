@@ -65,12 +65,17 @@ func (t *trimmer) add(ids ...chunk.ID) {
 
 // counted returns how many bytes of a chunk are worth copying.
 func (t *trimmer) counted(id chunk.ID) uint32 {
+	if t.staleReaders() {
+		return chunk.Size
+	}
 	bytes, _ := state.CountedBytes(t.host.State(), id)
 	return bytes
 }
 
+func (t *term) staleReaders() bool { return t.cfg.StaleReaders != nil && t.cfg.StaleReaders() }
+
 func (t *trimmer) tick() {
-	if t.replicas.counting || !t.replicas.warm {
+	if t.replicas.counting || !t.replicas.warm || t.staleReaders() {
 		return
 	}
 	if now := t.host.Now(); t.left == 0 && !now.Before(t.next) {

@@ -36,6 +36,11 @@ func (l *Leases) Trim(c Change, ino inode.Ino, first, count uint32, done Trimmed
 			err = wait.ErrWaiting
 			return false
 		}
+		if l.staleReaders() && state.WasShared(l.host.State(), k.ID) && l.patient(c) { // it could not be renumbered
+			l.host.Waits().UntilDeadline(wait.For(wait.Never), l.nanos()+int64(trimEvery), c.Retry)
+			err = wait.ErrWaiting
+			return false
+		}
 		m := wire.Trim{Epoch: l.host.Epoch(), Chunk: k.ID, Version: k.Version, Off: k.Valid}
 		left := slices.DeleteFunc(l.replicas.Valid(k.ID), func(id chunk.Server) bool {
 			s := l.servers.byID[id]

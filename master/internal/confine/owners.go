@@ -125,8 +125,11 @@ func (s *Session) mayClaim(ino inode.Ino, claimed inode.Rights) inode.Rights {
 // an inode. Numbers are easy to guess, and would otherwise open every readable file in a private directory.
 func (s *Session) finds(j *permit.Judge, ino inode.Ino) bool {
 	anyUser := access.Actor{Cred: inode.Cred{Uid: 1}}
-	c := access.Caller{Tree: searchedBy{s.m.st, j}, Actor: anyUser, Root: s.rule.Root}
+	c := access.Caller{Tree: searchedBy{s.m.st, j}, Actor: anyUser, Root: s.rule.Root, Fence: s.rule.Root}
 	err := c.Reach(ino)
+	if ino.ReadOnly() {
+		return err == nil || !s.m.exists(ino)
+	}
 	if err == status.NotFound {
 		if c.Root = s.m.st.TrashOf(c.Root); c.Root != 0 {
 			err = c.Reach(ino)

@@ -17,7 +17,8 @@ import (
 //
 //   - the root, and what has a name below it, whatever other names that has;
 //   - what was removed below the root while the credential had it (state.TrashView);
-//   - files that have lost their last name there while the session had them open.
+//   - files that have lost their last name there while the session had them open;
+//   - what a snapshot has that was below the root at its time (state.State.Within).
 //
 // All else is status.Stale, like an inode that does not exist. A session gets capabilities only on what it reaches, and
 // loses them when that leaves the root (moveout.go). So a capability stands for the walk up the tree.
@@ -72,11 +73,15 @@ func (s *Session) Fenced() bool { return s.Confined() && s.rule.Root != inode.Ro
 
 // Reaches reports whether s may use an inode that exists.
 func (s *Session) Reaches(ino inode.Ino) bool {
-	return !s.Fenced() || s.sweep == swept && s.m.caps.Holds(ino, s.id) != 0 || s.contains(ino)
+	checked := s.Fenced() || s.Confined() && ino.ReadOnly() // a made-up number may find what its snapshot does not have
+	return !checked || s.sweep == swept && s.m.caps.Holds(ino, s.id) != 0 || s.contains(ino)
 }
 
 // contains is Reaches by the changelog alone, for a fenced session.
 func (s *Session) contains(ino inode.Ino) bool {
+	if ino.ReadOnly() {
+		return s.m.st.Within(ino, s.rule.Root)
+	}
 	return InTree(s.m.st, ino, s.rule.Root) && !s.Hidden(ino) || s.holdsOrphan(ino)
 }
 
