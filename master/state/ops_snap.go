@@ -140,8 +140,12 @@ func (o *RemoveSnaps) apply(s *State, _ *Entry, r *Result) {
 	slices.Sort(b.removed)
 }
 
-// ReapSnaps passes on or frees up to Most versions, names and chunks of removed snapshots. Result: Count.
+// ReapSnaps passes on or frees up to Most versions, names and chunks of removed snapshots; fewer if they have many
+// links or xattrs, or many versions of directories above them. Result: Count.
 type ReapSnaps struct{ Most uint32 }
+
+// reapEffort is the snapTables.effort that is allowed for each of ReapSnaps.Most. Replaying a changelog depends on it.
+const reapEffort = 16
 
 // Code is OpReapSnaps.
 func (*ReapSnaps) Code() OpCode { return OpReapSnaps }
@@ -152,7 +156,8 @@ func (o *ReapSnaps) Fields(c *codec.Codec) { c.U32(&o.Most) }
 func (o *ReapSnaps) String() string { return fmt.Sprintf("SNAPREAP(%d)", o.Most) }
 
 func (o *ReapSnaps) apply(s *State, _ *Entry, r *Result) {
-	for t := SnapsOf(s); r.Count < o.Most && t.Reaping(); r.Count++ {
+	s.snaps.effort = 0
+	for t := SnapsOf(s); r.Count < o.Most && s.snaps.effort/reapEffort < int(o.Most) && t.Reaping(); r.Count++ {
 		t.reap(r)
 	}
 }

@@ -136,6 +136,7 @@ type snapTables struct {
 	// Not in images.
 	removed []inode.SnapID            // of list, ascending. Never changed in place
 	classes [len(classTable{})]uint32 // versions
+	effort  int                       // counts the records, names and xattrs that were gone through: see ReapSnaps
 }
 
 const sectionSnaps = "snapshots"
@@ -278,6 +279,15 @@ func (t Snaps) Saved(id inode.SnapID) uint32 {
 
 // Versions counts the versions of all snapshots.
 func (t Snaps) Versions() uint32 { return t.s.snaps.versions.live() }
+
+// EachVersion calls fn with the own inode of each version, and the first and the last snapshot for which it holds.
+func (t Snaps) EachVersion(fn func(own inode.Ino, from, to inode.SnapID)) {
+	for version := uint32(1); version < t.s.snaps.versions.n; version++ {
+		if v := t.at(version); v.origin != 0 {
+			fn(t.s.numberOf(v.inode), v.from, v.to)
+		}
+	}
+}
 
 // VersionsOfClass counts those that have a storage class. It cannot be removed while there is one.
 func (t Snaps) VersionsOfClass(number uint8) uint32 { return t.s.snaps.classes[number] }

@@ -91,6 +91,7 @@ func (t Snaps) freeVersion(version uint32, r *Result) {
 	} else {
 		for t.at(newer).older != version {
 			newer = t.at(newer).older
+			s.snaps.effort++
 		}
 		t.mut(newer).older = v.older
 	}
@@ -98,6 +99,8 @@ func (t Snaps) freeVersion(version uint32, r *Result) {
 		s.freeInodeSlot(v.origin)
 	}
 	s.snaps.classes[s.inodes.at(v.inode).goal]--
+	f := footprint(s, v.inode)
+	s.snaps.effort += f.Xattrs + f.XattrBytes/1024
 	t.setNote(v.inode, 0)
 	s.freeContents(v.inode, r)
 	s.freeInodeSlot(v.inode)

@@ -21,15 +21,16 @@ func (s *State) edit(slot uint32) *inodeRec {
 
 // born stamps a new inode: no snapshot that exists has it.
 func (t Snaps) born(slot uint32) {
-	if b := &t.s.snaps; !b.none() {
+	if b := &t.s.snaps; len(b.list) > 0 {
 		t.setNote(slot, uint32(b.last))
 	}
 }
 
-// save makes a version of an inode if a snapshot has it as it is.
+// save makes a version of an inode if a snapshot has it as it is. It stamps also while all snapshots are removed
+// ones: else the way up from their versions could lead through directories as they are today, and in a circle.
 func (t Snaps) save(slot uint32) {
 	b := &t.s.snaps
-	if b.none() {
+	if len(b.list) == 0 {
 		return
 	}
 	stamp, v := t.note(slot)

@@ -67,6 +67,7 @@ func (t Snaps) seeing(slot uint32, within idRange) iter.Seq2[uint32, []inode.Sna
 func (t Snaps) stepUp(a ascent, todo []ascent) []ascent {
 	others := len(todo)
 	add := func(dir uint32, part idRange) {
+		t.s.snaps.effort++
 		if len(todo) == others || todo[len(todo)-1].slot != dir {
 			todo = append(todo, ascent{dir, []idRange{part}})
 			return
@@ -79,6 +80,7 @@ func (t Snaps) stepUp(a ascent, todo []ascent) []ascent {
 		}
 	}
 	for r := range t.records(a.slot) {
+		t.s.snaps.effort++
 		for ; len(a.ranges) > 0; a.ranges = a.ranges[1:] {
 			if part := (idRange{max(r.from, a.ranges[0].from), min(r.to, a.ranges[0].to)}); part.from <= part.to {
 				t.eachPosition(r, func(p position) bool {
