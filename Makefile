@@ -184,8 +184,8 @@ bench: needs build
 	bin/varve perf engine --dir $(DIR)-bench --duration 1s --rounds 5
 	bin/varve perf segment --dir $(DIR)-bench --duration 1s --rounds 5 --size 512MiB
 	bin/varve perf recovery --dir $(DIR)-bench
-	bin/varve perf stalls --dir $(DIR)-bench --size 2GiB --svg docs/bench/stalls.svg
-	bin/varve perf cleaning --dir $(DIR)-bench --svg docs/bench/cleaning.svg
+	bin/varve perf stalls --dir $(DIR)-bench --size 2GiB --svg bin/stalls.svg
+	bin/varve perf cleaning --dir $(DIR)-bench --svg bin/cleaning.svg
 	bin/varve perf memory --dir $(DIR)-bench
 	bin/varve perf stages --dir $(DIR)-bench
 
