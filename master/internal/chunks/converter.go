@@ -162,7 +162,9 @@ func (c *Converter) look(k *candidate) placement.Verdict {
 		return c.start(k, &info, &of)
 	case of.overlay && !measured && (busy || !of.pressing()):
 		c.toMeasure(k)
-	case busy && k.passedOver && (of.fallback || of.overlay && of.want.Coded() && k.overlay > 0 && of.large(k.overlay)):
+	case !busy && of.wasteful(k.overlay):
+		c.backlog.remove(k.id)
+	case busy && k.passedOver && of.urgent(k.overlay):
 		c.preempt(k, &info)
 	case info.Lease != 0:
 		k.passedOver = true

@@ -92,6 +92,9 @@ func (f *finder) consider(c *state.ChunkInfo, restated bool) bool {
 	if f.effort += of.files; of.final() {
 		return true
 	}
+	if c.Lease == 0 && of.wasteful(0) { // it was measured when its lease ended, and need not be in every pass
+		return true
+	}
 	restated = restated && of.have != of.want && c.Lease == 0
 	if k := f.backlog.byID[c.ID]; k != nil {
 		if restated && k.at >= 0 && k.failures == 0 && k.want != of.want {

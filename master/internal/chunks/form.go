@@ -16,6 +16,8 @@ type form struct {
 	overlay    bool
 	fallback   bool   // its class has a code, and it becomes copies since no stripe can be as safe
 	cut        bool   // the stripe has bytes that a truncation has cut off
+	pinned     bool   // it shares its parts, and snapshots keep them whatever becomes of it
+	saved      bool   // only snapshots have it
 	stored     uint32 // bytes of the stripe
 	hidden     uint32 // bytes of the stripe that are punched
 	files      int    // that were looked at for extent
@@ -28,10 +30,15 @@ const (
 	longestRest = 64
 )
 
-// formOf looks at a chunk of a file.
+// formOf looks at a chunk of a file. Copies that only snapshots have stay copies: a chunk that never rests leaves a
+// version behind for each snapshot, and these share most of their bytes, which stripes would not.
 func (c *Coding) formOf(k *state.ChunkInfo) (f form) {
 	code := k.Rule.Code()
 	if !k.Coded && !code.Coded() {
+		return f
+	}
+	snaps := state.SnapsOf(c.host.State())
+	if f.saved = snaps.OnlyHave(k.ID); f.saved && !k.Coded {
 		return f
 	}
 	if f.extent, f.files = c.stripes().Survey(k.ID); f.extent >= c.cfg.StripeMin {
@@ -39,7 +46,7 @@ func (c *Coding) formOf(k *state.ChunkInfo) (f form) {
 	}
 	if s, coded := c.stripes().Of(k.ID); coded {
 		f.have, f.overlay, f.cut, f.hidden = s.Geometry, !k.Bare, s.Valid < s.Length, s.Valid
-		f.stored = s.Length
+		f.stored, f.pinned = s.Length, snaps.ShareParts(k.ID)
 		for from, to := range s.Hidden.Visible(0, s.Valid) {
 			f.hidden -= to - from
 		}
@@ -93,11 +100,24 @@ func (f *form) claim(k *state.ChunkInfo, copies int, overlay uint32, shared bool
 func (f *form) pressing() bool { return f.have != f.want || f.cut }
 
 // final reports whether there is nothing to convert.
-func (f *form) final() bool { return !f.pressing() && !f.overlay && f.hidden == 0 }
+func (f *form) final() bool {
+	return !f.pressing() && (!f.overlay && f.hidden == 0 || f.pinned && f.saved)
+}
+
+// wasteful reports whether a fold would add a stripe to the one that snapshots keep, which takes more than the copies
+// of an overlay of so many bytes.
+func (f *form) wasteful(overlay uint32) bool {
+	return f.pinned && !f.pressing() && f.want.Cost(uint64(f.size(overlay))) > uint64(f.want.M+1)*uint64(overlay)
+}
 
 // large reports whether an overlay of so many bytes takes much space, together with what is punched.
 func (f *form) large(overlay uint32) bool {
 	return uint64(overlay)+uint64(f.hidden) >= uint64(f.extent/largeShare)
+}
+
+// urgent reports whether the chunk is converted even if it never rests.
+func (f *form) urgent(overlay uint32) bool {
+	return f.fallback || f.overlay && f.want.Coded() && overlay > 0 && f.large(overlay) && !f.wasteful(overlay)
 }
 
 // rest is how long the chunk stays as it is after a write. A conversion writes all of it anew, so the less that frees,
