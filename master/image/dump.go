@@ -61,6 +61,7 @@ func Dump(w io.Writer, r io.Reader) error {
 		dumpInode(out, s, &a)
 		return true
 	})
+	dumpSnaps(out, s)
 	if reserved := state.StripesOf(s).Reserved(); len(reserved) > 0 {
 		fmt.Fprintf(out, "reserved %v\n", reserved)
 	}
@@ -96,6 +97,28 @@ func dumpCredentials(w io.Writer, t state.Credentials) {
 	for _, r := range t.Retired() {
 		fmt.Fprintf(w, "retired %s credential=%q time=%s rotated=%v\n", r.Key, r.Name, stamp(r.Time), r.Rotated)
 	}
+}
+
+// dumpSnaps writes the snapshots, and the versions with the chunks that were saved for them.
+func dumpSnaps(w io.Writer, s *state.State) {
+	t := state.SnapsOf(s)
+	for _, root := range t.Roots() {
+		p := t.Policy(root)
+		fmt.Fprintf(w, "snapshots root=%s path=%q every=%s keep=%q admin=%v since=%s limit=%d\n",
+			root, s.PathOf(root), time.Duration(p.Every), p.Keep, p.Admin, stamp(p.Since), p.Limit)
+		for _, k := range t.OfRoot(root) {
+			fmt.Fprintf(w, "  snapshot %d name=%q time=%s scheduled=%v admin=%v versions=%d\n",
+				k.ID, k.Name, stamp(k.Time), k.Scheduled, k.Admin, t.Saved(k.ID))
+			for _, h := range k.Holds {
+				fmt.Fprintf(w, "    hold %q admin=%v until=%s\n", h.Name, h.Admin, stamp(h.Until))
+			}
+		}
+	}
+	t.EachVersion(func(own inode.Ino, from, to inode.SnapID) {
+		a, _ := s.Attr(own)
+		fmt.Fprintf(w, "version snapshots=%d-%d ", from, to)
+		dumpInode(w, s, &a)
+	})
 }
 
 func dumpInode(w io.Writer, s *state.State, a *inode.Attr) {

@@ -307,6 +307,26 @@ reserved [0000000000000005]
 	}
 }
 
+func TestDumpOfSnaps(t *testing.T) {
+	s := state.New(1)
+	for _, op := range []state.Op{
+		&state.UpgradeTrash{}, &state.Make{Parent: inode.Root, Name: "file", What: inode.File},
+		&state.CreateSnap{Root: inode.Root, Name: "then"}, &state.HoldSnap{ID: 1, Hold: state.SnapHold{Name: "audit"}},
+		&state.Remove{Parent: inode.Root, Name: "file"},
+	} {
+		must(t, s, 0, op)
+	}
+	var b bytes.Buffer
+	if err := Dump(&b, bytes.NewReader(encoded(t, s, Meta{Index: 1}))); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{`snapshot 1 name="then"`, `hold "audit"`, "version snapshots=1-1 file", `"/.snapshot/then/file"`} {
+		if !strings.Contains(b.String(), want) {
+			t.Errorf("%q is not in\n%s", want, &b)
+		}
+	}
+}
+
 // FuzzRead reads anything.
 func FuzzRead(f *testing.F) {
 	good := encoded(f, small(f), Meta{Index: 1})

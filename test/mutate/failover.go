@@ -23,7 +23,7 @@ func all() []aimed {
 	list = append(list, moveMutations...)
 	return slices.Concat(list, indexMutations, failoverMutations, writebackMutations, dataMutations, repairMutations,
 		hostMutations, diskMutations, drainMutations,
-		balanceMutations, classMutations, accessMutations, keyMutations, stripeMutations, lastMutations)
+		balanceMutations, classMutations, accessMutations, keyMutations, stripeMutations, snapMutations, lastMutations)
 }
 
 // failoverMutations break what keeps two masters from serving at once, and
