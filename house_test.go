@@ -127,10 +127,12 @@ var rooms = map[string][]string{
 	"master/internal/wait":      {"status"},
 	"master/internal/pipeline":  {"inode", "status", "wire", "master/state", "master/internal/wait"},
 	"master/internal/quota":     {"chunk", "inode", "status", "wire", "internal/units", "master/state", "master/internal/pipeline", "internal/access", "master/internal/wait", "internal/class"},
-	"master/internal/snapshot":  {"chunk", "inode", "status", "wire", "master/state", "master/internal/pipeline", "internal/access", "master/internal/trash", "master/internal/wait"},
+	"master/internal/snapshot":  {"master/internal/barrier", "chunk", "inode", "status", "wire", "master/state", "master/internal/pipeline", "internal/access", "master/internal/trash", "master/internal/wait"},
 	"internal/access":           {"inode", "status"},
 	"segment/internal/iosched":  {},
 
+	"master/internal/barrier":     {"inode", "status", "wire", "master/state", "master/internal/pipeline", "master/internal/wait"},
+	"master/internal/snapkeeper":  {"inode", "status", "wire", "master/state", "master/internal/pipeline", "internal/access", "master/internal/barrier", "master/internal/wait"},
 	"master/internal/keys":        {"status", "wire", "master/state"},
 	"master/internal/credentials": {"inode", "status", "wire", "master/state", "master/internal/pipeline"},
 	"master/internal/trashkeeper": {"chunk", "inode", "status", "wire", "master/state", "master/internal/pipeline", "internal/access", "master/internal/trash", "master/internal/wait"},

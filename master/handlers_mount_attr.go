@@ -174,7 +174,7 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 		}
 		return
 	}
-	if l.snapshots.BehindBarrier(m.Ino) {
+	if l.barriers.Behind(m.Ino) {
 		l.waits.Until(wait.For(wait.SnapshotTaken), q.again)
 		return
 	}
@@ -204,7 +204,7 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 		return nil, nil
 	}
 	c.done = c.finish(l, func(state.Result) wire.Message {
-		if l.snapshots.BehindBarrier(m.Ino) || c.s.access().Barred(m.Ino) { // since it began to wait: it will ask again
+		if l.barriers.Behind(m.Ino) || c.s.access().Barred(m.Ino) { // since it began to wait: it will ask again
 			l.grant(c.s, m.Ino, inode.R)
 		} else {
 			l.grant(c.s, m.Ino, inode.R|inode.W)

@@ -111,7 +111,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		if err := l.quota.ReserveMake(c, m); err != nil {
 			return nil, err
 		}
-		lease := m.Lease && m.Open && m.What == inode.File && !l.snapshots.MadeBehindBarrier(m) &&
+		lease := m.Lease && m.Open && m.What == inode.File && !l.barriers.MadeBehind(m) &&
 			!c.s.access().MadeBarred(m)
 		if c.s.heldToQuotas(l) {
 			if err := l.quota.StopMake(m); err != nil {
@@ -136,7 +136,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		reply.DirRights = l.grantAlone(c.s, m.Parent, m.Want)
 		reply.Attr = l.attr(res.Ino)
 		rights := rightsOfMade(m) &^ l.quota.Ungrantable(c.s.peer.Features(), res.Ino)
-		if l.snapshots.MadeBehindBarrier(m) || c.s.access().MadeBarred(m) {
+		if l.barriers.MadeBehind(m) || c.s.access().MadeBarred(m) {
 			rights &^= inode.W
 		}
 		reply.Rights = l.grant(c.s, res.Ino, rights)
@@ -314,6 +314,9 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 		if err != nil {
 			return nil, err
 		}
+		if err := l.admitMove(c, m.Parent, m.NewParent); err != nil {
+			return nil, err
+		}
 		return l.trash.RenameOp(op, m.By), l.confine.DrainRename(c, c.s.access(), leaving)
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
@@ -348,7 +351,10 @@ func (l *loop) link(q *request, m *wire.Link) {
 	c.claim.Names = []pipeline.Name{{Dir: m.Parent, Name: m.Name}}
 	c.touch = func() []inode.Ino { return []inode.Ino{m.Ino} }
 	c.op = func() (state.Op, error) {
-		return &state.Link{Ino: m.Ino, Parent: m.Parent, Name: m.Name}, l.quota.ReserveLink(c, c.s.forQuota(), m)
+		if err := l.quota.ReserveLink(c, c.s.forQuota(), m); err != nil {
+			return nil, err
+		}
+		return &state.Link{Ino: m.Ino, Parent: m.Parent, Name: m.Name}, l.admitMove(c, 0, m.Parent)
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
 		reply := &wire.EntryReply{Found: true, Changed: true, Parent: l.attr(m.Parent), DirRights: l.caps.Holds(m.Parent, c.s.id)}

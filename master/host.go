@@ -4,11 +4,13 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/barrier"
 	"github.com/varvefs/varve/master/internal/classes"
 	"github.com/varvefs/varve/master/internal/credentials"
 	"github.com/varvefs/varve/master/internal/events"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/quota"
+	"github.com/varvefs/varve/master/internal/snapkeeper"
 	"github.com/varvefs/varve/master/internal/snapshot"
 	"github.com/varvefs/varve/master/internal/trashkeeper"
 	"github.com/varvefs/varve/master/internal/wait"
@@ -19,6 +21,8 @@ import (
 // resetParts replaces the parts that act on the tree: when a term of leadership ends, and when the state is replaced.
 func (l *loop) resetParts() {
 	if l.quota != nil {
+		l.barriers.Close()
+		l.snaps.Close()
 		l.snapshots.Close()
 		l.trash.Close()
 	}
@@ -28,7 +32,9 @@ func (l *loop) resetParts() {
 	l.credentials = credentials.New(credentialHost{h}, l.st)
 	l.quota = quota.New(quotaHost{h}, l.st)
 	l.classes = classes.New(classHost{quotaHost{h}}, l.st)
-	l.snapshots = snapshot.New(snapshotHost{h}, l.st, l.quota, l.slog)
+	l.barriers = barrier.NewSet(snapshotHost{h}, l.st)
+	l.snaps = snapkeeper.New(snapHost{snapshotHost{h}}, l.st, l.barriers)
+	l.snapshots = snapshot.New(snapshotHost{h}, l.st, l.barriers, l.quota, l.slog)
 	l.trash = trashkeeper.New(trashHost{h}, l.st, l.quota, trashkeeper.Config{
 		NoReclaim: l.cfg.KeepTrash, MaxTime: l.cfg.TrashTimeMax, Memory: l.cfg.TrashMemory, Log: l.slog,
 		Held: func() bool { return !l.chunks.Rollback.Current() },

@@ -38,6 +38,7 @@ var limitRows = []struct {
 	{"locks-tenant", "262,144 of one credential on 65,536 files; revoke", tryLocksOfTenant},
 	{"locks-all", "3,145,728 of 13 credentials, up to the reserve", tryAllLocks},
 	{"merge", "a clone lands on 16,384 names", tryMerge},
+	{"snapshots", "512 of a tenant, 1,024 in all, 32 holds, 256 roots; list, remove", trySnaps},
 	{"open", "65,000 open files over a reconnect", tryOpenFiles},
 	{"numbers", "32,768 reserved inode numbers", tryNumbers},
 	{"quota", "a hard quota of 10,000 inodes", tryQuota},
@@ -317,6 +318,33 @@ func tryExports(x *limitRig) {
 	x.refused(enrol(0), status.Access)
 	x.fill(16_384-1024, status.Access, func(i int) error { return enrol(1024 + i) })
 	x.must(load(4096))
+}
+
+func trySnaps(x *limitRig) {
+	admin := newHolder(x.t, x.m, "/own", wire.CredentialArgs{Admin: new(true)})
+	mt, at := x.mount(admin), wire.SnapArgs{Ino: uint64(x.dir)}
+	create := func(dir inode.Ino) *wire.Admin {
+		return asking(wire.AskSnapCreate, wire.SnapCreateArgs{SnapArgs: wire.SnapArgs{Ino: uint64(dir)}, Name: fresh(255)})
+	}
+	x.fill(512, status.NoSpace, func(int) error { return mt.do(create(x.dir)) })
+	x.fill(512, status.NoSpace, func(int) error { return x.operate(create(x.dir)) })
+	ids := ofLoop(x.m, func(l *loop) []inode.SnapID { return state.SnapsOf(l.st).IDs() })
+	hold := func(id inode.SnapID, n int) error {
+		return mt.do(asking(wire.AskSnapHold, wire.SnapHoldArgs{SnapArgs: at, ID: id, Hold: wire.SnapHold{Name: fresh(n)}}))
+	}
+	x.fill(32, status.NoSpace, func(int) error { return hold(ids[0], 64) })
+	x.edge(64, status.Invalid, func(n int) error { return hold(ids[1], n) })
+	x.must(mt.do(asking(wire.AskSnapList, wire.SnapListArgs{SnapArgs: at, Count: true})))
+	x.must(mt.do(asking(wire.AskSnapRemove, wire.SnapRemoveArgs{SnapArgs: at, IDs: ids[2:]})))
+	x.edge(500, status.Invalid, func(n int) error {
+		schedule := &wire.SnapSchedule{Every: 3600, Keep: fmt.Sprint(n)}
+		return mt.do(asking(wire.AskSnapPolicy, wire.SnapPolicyArgs{SnapArgs: at, Schedule: schedule}))
+	})
+	dirs := make([]inode.Ino, 256)
+	for i := range dirs {
+		dirs[i] = x.own.mkdir(x.dir, fresh(20)).Ino
+	}
+	x.fill(255, status.NoSpace, func(i int) error { return mt.do(create(dirs[i])) })
 }
 
 func tryClasses(x *limitRig) {

@@ -11,6 +11,7 @@ import (
 	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/helm"
 	"github.com/varvefs/varve/master/internal/activity"
+	"github.com/varvefs/varve/master/internal/barrier"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/classes"
 	"github.com/varvefs/varve/master/internal/confine"
@@ -20,6 +21,7 @@ import (
 	"github.com/varvefs/varve/master/internal/history"
 	"github.com/varvefs/varve/master/internal/quota"
 	"github.com/varvefs/varve/master/internal/relay"
+	"github.com/varvefs/varve/master/internal/snapkeeper"
 	"github.com/varvefs/varve/master/internal/snapshot"
 	"github.com/varvefs/varve/master/internal/trashkeeper"
 	"github.com/varvefs/varve/master/internal/wait"
@@ -78,7 +80,9 @@ type loop struct {
 	// Parts that see the loop through a host.
 	quota     *quota.Manager
 	classes   *classes.Manager
-	snapshots *snapshot.Manager
+	barriers  *barrier.Set
+	snaps     *snapkeeper.Keeper
+	snapshots *snapshot.Manager // clones
 	trash     *trashkeeper.Keeper
 	events    *events.Recorder
 	chunks    *chunks.Manager // replaced whenever this master begins or ceases to lead
@@ -225,6 +229,7 @@ func (l *loop) tick() {
 		l.runSoon()
 		l.chunks.Tick()
 		l.trash.Tick()
+		l.snaps.Tick()
 		l.events.Tick()
 	}
 	l.chooseKeys()

@@ -1,6 +1,8 @@
 package master
 
 import (
+	"cmp"
+
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/history"
 	"github.com/varvefs/varve/master/internal/wait"
@@ -26,6 +28,7 @@ func (l *loop) measure() {
 	var p chunks.Counts
 	var moves *moveFigures
 	var stripes *stripeFigures
+	var snaps *wire.SnapStatus
 	if l.helm.Ready() {
 		l.recordChecks()
 		if !l.steps.Downtime() {
@@ -35,6 +38,7 @@ func (l *loop) measure() {
 		all := l.chunks.Moves()
 		p, moves = l.chunks.Census.Counts(), &all
 		stripes = &stripeFigures{p.Stripes, l.chunks.Converter.Stats()}
+		snaps = cmp.Or(l.snaps.Status(), &wire.SnapStatus{})
 		unmet, full := l.classes.Troubled()
 		held, waiting := l.locks.Len()
 		f.leaderFigures = leaderFigures{
@@ -54,6 +58,7 @@ func (l *loop) measure() {
 	l.met.figures.Store(f)
 	l.met.moves.Store(moves)
 	l.met.stripes.Store(stripes)
+	l.met.snaps.Store(snaps)
 	l.met.hosts.show(l.chunks.Servers.All())
 	l.met.drains.measure(l)
 	if l.history != nil {

@@ -51,6 +51,7 @@ type meters struct {
 	figures          atomic.Pointer[figures]
 	moves            atomic.Pointer[moveFigures]
 	stripes          atomic.Pointer[stripeFigures]
+	snaps            atomic.Pointer[wire.SnapStatus]
 
 	failover *wire.FailoverStatus // how this master last came to lead; nil: alone, or never. For the loop only
 }
@@ -110,6 +111,7 @@ func newMeters(set *metrics.Set) *meters {
 	m.figures.Store(&figures{leaderFigures: notLeaderFigures()})
 	registerMoveGauges(set, &m.moves)
 	registerStripeGauges(set, &m.stripes)
+	registerSnapGauges(set, &m.snaps)
 	gauge := func(name string, read func(*figures) float64) {
 		set.GetOrCreateGauge("varve_master_"+name, func() float64 { return read(m.figures.Load()) })
 	}

@@ -4,6 +4,7 @@ import (
 	"github.com/varvefs/varve/master/internal/confine"
 	"github.com/varvefs/varve/master/internal/credentials"
 	"github.com/varvefs/varve/master/internal/inspect"
+	"github.com/varvefs/varve/master/internal/snapkeeper"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -181,6 +182,25 @@ var questions = map[string]*row{
 	wire.AskCopyTree: {handler: sharing((*loop).askCopyTree), allow: modifies, confined: confine.OfCopy},
 	wire.AskShare:    {handler: sharing((*loop).askShare), allow: modifies, confined: confine.OfShare},
 	wire.AskDropCopy: {handler: sharing((*loop).askDropCopy), allow: modifies, confined: confine.OfDrop},
+
+	// Read-only snapshots.
+	wire.AskSnapList:  {handler: aboutSnaps((*snapkeeper.Keeper).List), allow: inspects, confined: confine.OfSnaps},
+	wire.AskSnapSpace: {handler: aboutSnaps((*snapkeeper.Keeper).Space), allow: inspects, confined: confine.OfSnaps},
+	wire.AskSnapDiff: {
+		handler: aboutSnaps((*snapkeeper.Keeper).Diff), allow: inspects &^ inGrace, confined: confine.OfSnaps,
+	},
+	wire.AskSnapCreate: {
+		handler: firstSnap(aboutSnaps((*snapkeeper.Keeper).Create)), allow: modifies, confined: confine.OfSnaps.ForAdmins(),
+	},
+	wire.AskSnapPolicy: {
+		handler: firstSnap(aboutSnaps((*snapkeeper.Keeper).SetPolicy)), allow: modifies, confined: confine.OfSnaps.ForAdmins(),
+	},
+	wire.AskSnapRemove: {
+		handler: aboutSnaps((*snapkeeper.Keeper).Remove), allow: modifies, confined: confine.OfSnaps.ForAdmins(),
+	},
+	wire.AskSnapHold: {
+		handler: aboutSnaps((*snapkeeper.Keeper).Hold), allow: modifies, confined: confine.OfSnaps.ForAdmins(),
+	},
 
 	// Storage classes.
 	wire.AskClasses: {handler: askFor((*loop).askClasses), allow: inspects, confined: confine.OfMount},

@@ -166,7 +166,7 @@ const aloneAfter = 4
 // directory that s has just changed, or is about to, when it is wanted and no other mount is
 // interested. It tells what s holds on the directory.
 func (l *loop) grantAlone(s *session, dir inode.Ino, want bool) inode.Rights {
-	if !want || l.quota.Ungrantable(s.peer.Features(), dir) != 0 || l.snapshots.BehindBarrier(dir) ||
+	if !want || l.quota.Ungrantable(s.peer.Features(), dir) != 0 || l.barriers.Behind(dir) ||
 		s.access().Barred(dir) || l.contended.Is(dir, l.nanos()) || l.caps.Held(dir, s.id)&inode.W != 0 {
 		return l.caps.Holds(dir, s.id)
 	}

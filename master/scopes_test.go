@@ -156,6 +156,12 @@ func aimedAt(at, own side) []wire.Message {
 	for _, what := range []string{wire.AskFileInfo, wire.AskDirInfo, wire.AskCheckFile} {
 		list = append(list, asking(what, wire.InoArgs{Ino: file}))
 	}
+	snaps := wire.SnapArgs{Ino: dir}
+	list = append(list,
+		asking(wire.AskSnapCreate, snaps), asking(wire.AskSnapList, snaps), asking(wire.AskSnapSpace, snaps),
+		asking(wire.AskSnapDiff, wire.SnapDiffArgs{SnapArgs: snaps, From: 1, To: 1}), asking(wire.AskSnapPolicy, snaps),
+		asking(wire.AskSnapHold, wire.SnapHoldArgs{SnapArgs: snaps, Release: true}),
+		asking(wire.AskSnapRemove, wire.SnapRemoveArgs{SnapArgs: snaps, IDs: []inode.SnapID{1}}))
 	tree := wire.GoalArgs{Ino: dir, Goal: 2, Recursive: true}
 	for _, what := range []string{wire.AskGetGoal, wire.AskCount, wire.AskSetGoal, wire.AskSet, wire.AskSetFlags} {
 		list = append(list, asking(what, wire.TreeArgs{GoalArgs: tree, Of: wire.CountInfo, Flags: &wire.FlagChange{}}))

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"fmt"
 	"math"
 	"time"
 
@@ -17,7 +18,7 @@ import (
 // capsPerTurn is how many capabilities one turn of the loop looks at for a snapshot.
 const capsPerTurn = 1 << 16
 
-// snapshotHost is the loop as a snapshot.Host.
+// snapshotHost is the loop as a snapshot.Host and a barrier.Host.
 type snapshotHost struct{ host }
 
 func (h snapshotHost) TurnTime() time.Duration        { return h.l.time().Sub(h.l.now) }
@@ -51,11 +52,35 @@ func (h snapshotHost) RecoverLease(c *state.ChunkInfo) {
 	}
 }
 
+func (h snapshotHost) Owing(ino inode.Ino) uint64 {
+	for _, holder := range h.l.caps.Holders(nil, ino, 0, inode.R|inode.W) {
+		if h.l.caps.Revoking(ino, holder.Session) {
+			return holder.Session
+		}
+	}
+	return 0
+}
+
+func (h snapshotHost) MountName(id uint64) string {
+	if s := h.l.sessions[id]; s != nil {
+		return fmt.Sprintf("the mount %s:%s (session %d)", s.host, s.mount, id)
+	}
+	return ""
+}
+
 func (h snapshotHost) StartImage() {
 	l := h.l
 	if l.imageTick(); len(l.images.asked) > 0 && !l.images.active {
 		l.saveImage(nil)
 	}
+}
+
+// admitMove is barrier.Set.AdmitMove. What a mount does under W on a directory may be async.
+func (l *loop) admitMove(c *change, from, to inode.Ino) error {
+	if from == to {
+		return nil
+	}
+	return l.barriers.AdmitMove(c, from, to, (l.caps.Held(from, c.s.id)|l.caps.Held(to, c.s.id))&inode.W != 0)
 }
 
 // A master or chunkserver that has just started has featuresWait to report its features.
@@ -67,21 +92,29 @@ const (
 // sharing is the handler of a question that needs all masters and chunkservers to support shared chunks.
 func sharing[Args any](f func(*loop, *request, *Args)) handler {
 	return askLater(func(l *loop, q *request, args *Args) {
-		switch err := l.canShareChunks(); {
-		case err == nil:
+		if l.awaitFeatures(q, l.canShareChunks()) {
 			f(l, q, args)
-		case l.now.Sub(q.start) < featuresWait:
-			host{l}.After(featuresRetry, func() {
-				if l.helm.Ready() {
-					q.again()
-				} else {
-					l.refuse(q, notLeading)
-				}
-			})
-		default:
-			l.refuse(q, err)
 		}
 	})
+}
+
+// awaitFeatures reports whether nothing is lacking. Otherwise it serves q again soon, or at last refuses it.
+func (l *loop) awaitFeatures(q *request, lacking error) bool {
+	switch {
+	case lacking == nil:
+		return true
+	case l.now.Sub(q.start) < featuresWait:
+		host{l}.After(featuresRetry, func() {
+			if l.helm.Ready() {
+				q.again()
+			} else {
+				l.refuse(q, notLeading)
+			}
+		})
+	default:
+		l.refuse(q, lacking)
+	}
+	return false
 }
 
 // canShareChunks returns status.Unsupported if a master or a chunkserver does not support shared chunks.
@@ -89,6 +122,10 @@ func (l *loop) canShareChunks() error {
 	if !l.mastersHave(wire.Snapshots) {
 		return status.Errorf(status.Unsupported, "there is a master of a version that does not know snapshots")
 	}
+	return l.serversShareChunks()
+}
+
+func (l *loop) serversShareChunks() error {
 	for s := range l.chunks.Servers.All() {
 		if s.Connected && !s.Features.Has(wire.Snapshots) {
 			return status.Errorf(status.Unsupported, "chunkserver %s is of a version that does not know snapshots", s.Addr)

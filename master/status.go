@@ -117,7 +117,7 @@ func (l *loop) observeCluster() *report.Leader {
 			c.CodingBlocked = errors.New(lacking.Detail)
 		}
 	}
-	c.Key = l.observeKey(c.Servers)
+	c.Key, c.Snaps = l.observeKey(c.Servers), l.snaps.Status()
 	c.Access, c.Events = l.credentials.Status(), state.Events(l.st)
 	if l.cfg.Concerns != nil {
 		c.Concerns = l.cfg.Concerns()

@@ -195,7 +195,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} has {{ $value | humanizePercentage }} of its space left"
-          description: "Add disks or remove files. 'varve trash purge' frees what is in the trash."
+          description: "Add disks or remove files. 'varve trash purge' frees what is in the trash; 'varve status' names the snapshots that hold space."
       - alert: VarveSpaceEnds
         expr: predict_linear(varve:free_bytes[1d], 3 * 86400) < 0 and varve:free_bytes offset 6h
         for: 1h
@@ -219,3 +219,24 @@ groups:
         annotations:
           summary: "{{ $value }} credentials of {{ $labels.job }} are in use and expire within a week"
           description: "Their mounts will be locked out. 'varve status' names them, 'varve client change --expires' extends them."
+      - alert: VarveSnapshotOverdue
+        expr: max by (job) (varve_master_snapshots_overdue) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The scheduled snapshots of {{ $value }} directories of {{ $labels.job }} are overdue"
+          description: "'varve status' names the directories and the cause."
+      - alert: VarveSnapshotHeldUp
+        expr: max by (job) (varve_master_snapshots_held_up) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Mounts hold up the snapshots of {{ $value }} directories of {{ $labels.job }}"
+          description: "'varve status' names the mounts. They cannot write out what they have buffered."
+      - alert: VarveSnapshotNearLimit
+        expr: max by (job) (varve_master_snapshots_near_limit) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The snapshots of {{ $value }} directories of {{ $labels.job }} have used over half of their limit"
+          description: "At the limit no snapshot is taken. 'varve status' names them, 'varve snap limit' raises it."

@@ -221,5 +221,9 @@ func (m *Manager) inUse(c *state.StorageClass) error {
 		return status.Errorf(status.Busy, "class %q is in use by %d removed files that are still open: "+
 			"try again when they are closed", c.Name, use.Open)
 	}
-	return status.Errorf(status.Busy, "no class can be removed while a snapshot is being made: try again after it")
+	if n := state.SnapsOf(m.st).VersionsOfClass(c.Number); n > 0 {
+		return status.Errorf(status.Busy, "class %q is in use by %d files and directories in snapshots: remove those "+
+			"('varve snap remove'), or wait until their schedule does", c.Name, n)
+	}
+	return status.Errorf(status.Busy, "no class can be removed while a clone is being made: try again after it")
 }

@@ -85,6 +85,8 @@ var questionOperations = map[string]auth.Operations{
 	wire.AskSetFlags: auth.Seteattr, wire.AskSetArchive: auth.Setsclass, wire.AskSetClass: auth.Setsclass,
 	wire.AskRepair: auth.Write, wire.AskShare: auth.Appendchunks | auth.Write,
 	wire.AskCopyTree: auth.Snapshot, wire.AskDropCopy: auth.Snapshot | auth.Unlink | auth.Rmdir,
+	wire.AskSnapCreate: auth.Snapshot, wire.AskSnapRemove: auth.Snapshot, wire.AskSnapHold: auth.Snapshot,
+	wire.AskSnapPolicy: auth.Snapshot, wire.AskSnapDiff: auth.Readdir,
 	wire.AskTrashRestore: auth.Move, wire.AskTrashRestoreSome: auth.Move,
 	wire.AskTrashPurge: auth.Unlink, wire.AskTrashPurgeSome: auth.Unlink,
 }

@@ -107,6 +107,7 @@ var (
 	OfCopy      = asksAbout(func(a *wire.CopyArgs) []uint64 { return []uint64{a.Source, a.Parent} }).and((*Session).checkClone)
 	OfShare     = asksAbout(func(a *wire.ShareArgs) []uint64 { return []uint64{a.From, a.To} })
 	OfDrop      = asksAbout(func(a *wire.DropArgs) []uint64 { return []uint64{a.Parent} })
+	OfSnaps     = asksAbout(func(a *wire.SnapArgs) []uint64 { return []uint64{a.Ino} })
 	OfQuota     = asksAbout(func(a *wire.QuotaArgs) []uint64 { return []uint64{a.Ino} })
 	OfTrashList = asksAbout(func(a *wire.TrashListArgs) []uint64 { return []uint64{a.Ino} })
 	OfTrashWork = asksAbout(func(a *wire.TrashWorkArgs) []uint64 { return []uint64{a.Ino} })

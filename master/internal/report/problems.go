@@ -86,6 +86,7 @@ func (f *findings) leader() {
 	if !l.Rollback.Behind { // else the counts are those of an old tree, and nothing is repaired
 		f.chunks()
 	}
+	f.snaps()
 	if l.Returning > 0 {
 		f.add(wire.Problem{
 			Kind: "mounts-away", Level: wire.LevelNote,

@@ -76,6 +76,7 @@ type Leader struct {
 	Limits *wire.Limits
 	TLS    *wire.TLSStatus
 	Key    *wire.KeyStatus
+	Snaps  *wire.SnapStatus
 
 	Returning    int   // mounts for which changes wait
 	SessionLease int64 // for how long at most
@@ -137,7 +138,7 @@ func Status(in *Input) *wire.Status {
 			s.Servers, s.Mounts, s.Space, s.Chunks = last.Servers, last.Mounts, last.Space, last.Chunks
 			s.Failover, s.Classes = last.Failover, last.Classes
 			s.Drains, s.Limits, s.TLS, s.Access = last.Drains, last.Limits, last.TLS, last.Access
-			s.Key = last.Key
+			s.Key, s.Snaps = last.Key, last.Snaps
 		}
 		f.standby()
 	}
@@ -154,7 +155,7 @@ func (l *Leader) describe(s *wire.Status) {
 	if l.Servers != nil {
 		s.Servers = l.Servers
 	}
-	s.Drains = l.Drains
+	s.Drains, s.Snaps = l.Drains, l.Snaps
 	markDrains(s.Servers, s.Drains)
 	for i := range l.Servers {
 		if c := &l.Servers[i]; c.State == "up" {

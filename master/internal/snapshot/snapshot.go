@@ -1,15 +1,9 @@
 // Package snapshot drives, on the leading master, the requests that share chunks between files: it takes snapshots,
 // removes them, and appends the chunks of one file to another. Package state does the copying.
 //
-// A snapshot has a tree as it is at one instant, the same for all files, so mounts must first flush what they have
-// written below the source. The master revokes W there in rounds:
-//
-//  1. Without a barrier: a mount may acquire W again at once. Most dirty data leaves the mounts in this round.
-//  2. Behind the barrier: no mount is granted W below the source until the copy has begun, or for barrierTime.
-//
-// A program that writes meanwhile waits, as it does when another mount reads its file. Whatever it did before anything
-// that is in the snapshot is in there, too. The copy is then made in steps, between which other requests are served,
-// and at last it is linked into the tree. Snapshots are taken one after the other.
+// A snapshot of this package is what the manual calls a clone; package snapkeeper has the read-only ones. It begins
+// behind a barrier, and so has a tree as it is at one instant. The copy is then made in steps, between which other
+// requests are served, and at last it is linked into the tree. Clones are made one after the other.
 //
 // The master's loop owns the Manager: there is no lock. Its state is volatile; a new leader finds an unfinished copy in
 // the tree and continues it.
@@ -20,8 +14,8 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/barrier"
 	"github.com/varvefs/varve/master/internal/pipeline"
-	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -33,11 +27,6 @@ type Host interface {
 	TurnTime() time.Duration
 	// InGrace reports whether a mount has not returned to this new leader yet.
 	InGrace() bool
-	// RevokeWrites looks at a slice of all capabilities, from a cursor that begins at 0, and revokes W on the inodes
-	// that match. w waits for the answers. next is 0 after the last slice.
-	RevokeWrites(w *wait.Group, cursor uint32, match func(inode.Ino) bool) (next uint32, revoked bool)
-	// RecoverLease starts the recovery of a leased chunk, if its writer is gone.
-	RecoverLease(c *state.ChunkInfo)
 	// StartImage starts an image of the state, if one is due or requested. None can start during a copy.
 	StartImage()
 	// OpenIn lists the sessions that may have an inode open.
@@ -56,14 +45,14 @@ type Quotas interface {
 
 // Manager takes the snapshots of one state, for one term of leadership.
 type Manager struct {
-	host   Host
-	st     *state.State
-	quotas Quotas
-	log    *slog.Logger
+	host     Host
+	st       *state.State
+	quotas   Quotas
+	barriers *barrier.Set
+	log      *slog.Logger
 
 	queue   []*request
-	current *request  // nil: there is no copy, or no tool waits for it
-	barrier inode.Ino // no mount is granted W below it; 0: there is none
+	current *request // nil: there is no copy, or no tool waits for it
 
 	pace     pacer
 	inFlight int  // steps of the copy in the changelog
@@ -78,15 +67,13 @@ type request struct {
 	check   func() error
 	answer  func(*wire.CopyReply, error)
 	source  inode.Ino
-	since   time.Time
-	raised  time.Time // when the barrier was; zero: the next round has none
-	revoked bool      // this round has found a writer
+	barrier *barrier.Barrier // nil: this leader has needed none
 	leftOut uint64
 }
 
 // New makes a Manager. Resume sets it going.
-func New(host Host, st *state.State, quotas Quotas, log *slog.Logger) *Manager {
-	return &Manager{host: host, st: st, quotas: quotas, log: log}
+func New(host Host, st *state.State, barriers *barrier.Set, quotas Quotas, log *slog.Logger) *Manager {
+	return &Manager{host: host, st: st, barriers: barriers, quotas: quotas, log: log}
 }
 
 // Close abandons all snapshots when the master is deposed. Their tools ask the next leader.
@@ -95,7 +82,7 @@ func (m *Manager) Close() { m.closed, m.current = true, nil }
 // Take answers wire.AskCopyTree: it takes a snapshot, after those that were requested earlier. check returns why the
 // request is no longer allowed, if so; it is asked before the copy begins, and before it is linked.
 func (m *Manager) Take(args *wire.CopyArgs, check func() error, answer func(*wire.CopyReply, error)) {
-	r := &request{m: m, args: args, check: check, answer: answer, source: inode.Ino(args.Source), since: m.host.Now()}
+	r := &request{m: m, args: args, check: check, answer: answer, source: inode.Ino(args.Source)}
 	if r.repeated() {
 		return
 	}
@@ -125,7 +112,7 @@ func (m *Manager) Resume() {
 		return
 	}
 	m.current = r
-	r.round()
+	r.quiesce()
 }
 
 // repeated answers a request whose snapshot exists already, because the first answer was lost with a leader.
@@ -144,7 +131,7 @@ func (r *request) finish(ino inode.Ino, err error) {
 	if m.current != r {
 		return
 	}
-	m.liftBarrier()
+	r.barrier.End()
 	m.current = nil
 	r.answer(&wire.CopyReply{Ino: uint64(ino), LeftOut: r.leftOut}, err)
 	m.host.Later(m.Resume)

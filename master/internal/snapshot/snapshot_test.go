@@ -11,6 +11,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/access"
+	"github.com/varvefs/varve/master/internal/barrier"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/pipeline/pipelinetest"
 	"github.com/varvefs/varve/master/internal/wait"
@@ -41,7 +42,9 @@ func newFixture(t *testing.T) *fixture {
 	return f
 }
 
-func (f *fixture) lead() { f.m = New(f, f.State, f, slog.New(slog.DiscardHandler)) }
+func (f *fixture) lead() {
+	f.m = New(f, f.State, barrier.NewSet(f, f.State), f, slog.New(slog.DiscardHandler))
+}
 
 func (f *fixture) Log(op state.Op, done func(state.Result, error)) { f.log(op, done) }
 
@@ -55,20 +58,6 @@ func (f *fixture) TrashChanged(*state.Result)      {}
 
 func (f *fixture) Reserve(pipeline.Pending, state.QuotaOf, inode.Usage) error   { return f.quotaErr }
 func (f *fixture) ReserveGrowth(pipeline.Pending, inode.Ino, inode.Usage) error { return f.quotaErr }
-
-// RevokeWrites has two slices, and all capabilities are in the second.
-func (f *fixture) RevokeWrites(w *wait.Group, cursor uint32, match func(inode.Ino) bool) (next uint32, revoked bool) {
-	if cursor == 0 {
-		return 1, false
-	}
-	for ino, held := range f.Caps {
-		if held&inode.W != 0 && match(ino) {
-			f.Revoke(w, ino, inode.W)
-			revoked = true
-		}
-	}
-	return 0, revoked
-}
 
 // outcome is the answer to a request. err is wait.ErrWaiting until that has come.
 type outcome[Reply any] struct {
@@ -115,7 +104,7 @@ func (f *fixture) copying() bool {
 // stallBehindBarrier gives the mount W on the file just before the barrier, and has it answer no revocation.
 func (f *fixture) stallBehindBarrier() {
 	f.T.Helper()
-	f.stepUntil("the barrier is raised", func() bool { return f.m.BehindBarrier(f.file) })
+	f.stepUntil("the barrier is raised", func() bool { return f.m.barriers.Behind(f.file) })
 	f.Caps[f.file], f.Stalled = inode.W, true
 }
 
@@ -123,16 +112,16 @@ func TestBarrier(t *testing.T) {
 	f := newFixture(t)
 	f.Caps[f.file], f.Caps[f.outside], f.Stalled = inode.W, inode.W, true
 	o := f.take("copy")
-	if o.want(wait.ErrWaiting); f.m.BehindBarrier(f.file) {
+	if o.want(wait.ErrWaiting); f.m.barriers.Behind(f.file) {
 		t.Fatal("the first round has a barrier")
 	}
 	f.Stalled = false
 	f.stallBehindBarrier()
 	o.want(wait.ErrWaiting)
 	src := f.At("src")
-	if f.m.BehindBarrier(f.outside) || !f.m.MadeBehindBarrier(&wire.Make{Parent: src}) ||
-		f.m.MadeBehindBarrier(&wire.Make{Parent: src, Early: wire.Early{Time: 1}}) || len(f.Logged) > 0 {
-		t.Fatalf("the barrier is at %d, and %v was logged", f.m.barrier, f.Logged)
+	if f.m.barriers.Behind(f.outside) || !f.m.barriers.MadeBehind(&wire.Make{Parent: src}) ||
+		f.m.barriers.MadeBehind(&wire.Make{Parent: src, Early: wire.Early{Time: 1}}) || len(f.Logged) > 0 {
+		t.Fatalf("the barrier is up: %v, and %v was logged", f.m.barriers.Behind(f.file), f.Logged)
 	}
 	woken := false
 	f.Waits().Until(wait.For(wait.SnapshotTaken), func() { woken = true })
@@ -140,8 +129,8 @@ func TestBarrier(t *testing.T) {
 	if r := o.want(nil); inode.Ino(r.Ino) != f.At("copy") || f.At("copy/f") == 0 {
 		t.Fatalf("the answer is %+v", r)
 	}
-	if !woken || f.m.BehindBarrier(f.file) || f.Caps[f.file] != 0 || f.Caps[f.outside] != inode.W {
-		t.Fatalf("woken: %v; the barrier is at %d; the mount holds %v", woken, f.m.barrier, f.Caps)
+	if !woken || f.m.barriers.Behind(f.file) || f.Caps[f.file] != 0 || f.Caps[f.outside] != inode.W {
+		t.Fatalf("woken: %v; the barrier is up: %v; the mount holds %v", woken, f.m.barriers.Behind(f.file), f.Caps)
 	}
 }
 
@@ -149,10 +138,10 @@ func TestBarrierIsLiftedForSlowMount(t *testing.T) {
 	f := newFixture(t)
 	o := f.take("copy")
 	f.stallBehindBarrier()
-	if f.Advance(barrierTime); f.m.BehindBarrier(f.file) {
+	if f.Advance(barrier.Stretch); f.m.barriers.Behind(f.file) {
 		t.Fatal("writers still wait")
 	}
-	f.Advance(quiesceLimit)
+	f.Advance(barrier.Limit)
 	f.Stalled = false
 	o.want(status.Busy)
 	f.take("next").want(nil)
@@ -165,12 +154,12 @@ func TestBarrierStaysForSlowChangelog(t *testing.T) {
 	f.log = func(op state.Op, done func(state.Result, error)) { commit = func() { f.Host.Log(op, done) } }
 	o := f.take("copy")
 	o.want(wait.ErrWaiting)
-	if f.Advance(barrierTime); commit == nil || !f.m.BehindBarrier(f.file) {
-		t.Fatalf("proposed: %v; the barrier is at %d", commit != nil, f.m.barrier)
+	if f.Advance(barrier.Stretch); commit == nil || !f.m.barriers.Behind(f.file) {
+		t.Fatalf("proposed: %v; the barrier is up: %v", commit != nil, f.m.barriers.Behind(f.file))
 	}
 	f.log = f.Host.Log
 	commit()
-	if o.want(nil); f.m.BehindBarrier(f.file) {
+	if o.want(nil); f.m.barriers.Behind(f.file) {
 		t.Fatal("writers still wait")
 	}
 }
@@ -179,11 +168,11 @@ func TestLeaseDelaysSnapshot(t *testing.T) {
 	f := newFixture(t)
 	ino := f.Apply(&state.Make{Parent: f.At("src"), Name: "g", What: inode.File, Lease: true}).Ino
 	o := f.take("copy")
-	if o.want(wait.ErrWaiting); len(f.recovered) != 1 || f.m.BehindBarrier(ino) {
-		t.Fatalf("recovered %v; the barrier is at %d", f.recovered, f.m.barrier)
+	if o.want(wait.ErrWaiting); len(f.recovered) != 1 || f.m.barriers.Behind(ino) {
+		t.Fatalf("recovered %v; the barrier is up: %v", f.recovered, f.m.barriers.Behind(f.file))
 	}
 	f.Finish(ino, 1)
-	f.Advance(leaseRetry)
+	f.Advance(barrier.Pause)
 	o.want(nil)
 }
 

@@ -235,3 +235,27 @@ tests:
       - expr: 'ALERTS{alertname="VarveCredentialExpires", alertstate="firing"}'
         eval_time: 12m
         exp_samples: [{labels: 'ALERTS{alertname="VarveCredentialExpires", alertstate="firing", severity="warning", job="varve"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'varve_master_snapshots_overdue{job="varve",instance="m1"}', values: '0x5 1x30'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveSnapshotOverdue", alertstate="firing"}', eval_time: 6m}
+      - expr: 'ALERTS{alertname="VarveSnapshotOverdue", alertstate="firing"}'
+        eval_time: 12m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveSnapshotOverdue", alertstate="firing", severity="warning", job="varve"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'varve_master_snapshots_held_up{job="varve",instance="m1"}', values: '0x5 1x30'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveSnapshotHeldUp", alertstate="firing"}', eval_time: 6m}
+      - expr: 'ALERTS{alertname="VarveSnapshotHeldUp", alertstate="firing"}'
+        eval_time: 12m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveSnapshotHeldUp", alertstate="firing", severity="warning", job="varve"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'varve_master_snapshots_near_limit{job="varve",instance="m1"}', values: '0x5 1x30'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveSnapshotNearLimit", alertstate="firing"}', eval_time: 6m}
+      - expr: 'ALERTS{alertname="VarveSnapshotNearLimit", alertstate="firing"}'
+        eval_time: 12m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveSnapshotNearLimit", alertstate="firing", severity="warning", job="varve"}', value: 1}]

@@ -55,7 +55,7 @@ function tiles(s) {
   const lost = s.mounts.filter((m) => m.state !== "connected").length, rest = s.servers.filter((x) => x.maintenance).length;
   return [
     tile("Space", "space", `${bytes(s.space.free_bytes)} free`, fill(share(s.space.used_bytes, s.space.total_bytes), `${bytes(s.space.used_bytes)} of ${bytes(s.space.total_bytes)} used`),
-      s.trash && `${bytes(s.trash.real)} of it in the trash`),
+      s.trash && `${bytes(s.trash.real)} of it in the trash`, s.snapshots && `up to ${bytes(s.snapshots.frees.real)} in snapshots`),
     tile("Chunkservers", "servers", `${count(up)} of ${count(s.servers.length)} up`, rest > 0 && `${count(rest)} in maintenance`),
     tile("Disks", "disks", `${count(ok)} of ${count(all.length)} in order`),
     tile("Chunks", "chunks", count(s.chunks.total), `${count(s.chunks.under_goal)} with too few copies`, `${count(s.chunks.missing)} missing`),

@@ -19,20 +19,35 @@ export const draw = () => answered(ask("status"), (s) => {
   return [
     element("p", { class: "sentence" }, element("strong", null, `${bytes(x.free_bytes)} free`), ` of ${bytes(x.total_bytes)}, on chunkservers that are up.`),
     facts([
-      part("files, with all copies", Math.max(0, x.used_bytes - trash)),
+      part(s.snapshots ? "files and snapshots, with all copies" : "files, with all copies", Math.max(0, x.used_bytes - trash)),
+      ["only in snapshots", s.snapshots && `up to ${bytes(s.snapshots.frees.real)}`],
       part("trash, with all copies", trash),
       ["in the trash", s.trash ? plural(s.trash.inodes, "object") : "nothing"],
       ["sizes of all files", bytes(s.inodes.bytes)],
       ["files", count(s.inodes.files)], ["directories", count(s.inodes.dirs)],
       ["removed, but open", s.inodes.orphans > 0 && plural(s.inodes.orphans, "file")],
-      ["shared by snapshots", s.chunks.saved > 0 ? `${plural(s.chunks.saved, "chunk")} more would be needed without` : "nothing"],
+      ["shared by clones and snapshots", s.chunks.saved > 0 ? `${plural(s.chunks.saved, "chunk")} more would be needed without` : "nothing"],
     ]),
+    s.snapshots && section("Snapshots", snapshots(s.snapshots)),
     section("Quotas", quotas(s)),
     section("Over time", spanChoice("month"), charts("", { first: "month", chosen: ["Space", "Inodes and chunks"] })),
     section("Fullest chunkservers", table({ name: "servers", label: "chunkservers", rows: s.servers, sort: "-used",
       columns: servers.filter((c) => ["server", "state", "used", "free", "chunks"].includes(c.name)) })),
   ];
 });
+
+const trouble = (r) => r.held_up ? `held up by ${r.held_up}` : r.overdue_since ? `overdue since ${time(r.overdue_since)}` : r.versions > r.limit / 2 ? "near the limit" : "";
+
+const snapshots = ({ roots, notable }) => table({ name: "snapshots", label: "directories", rows: notable, sort: "-space",
+  more: roots > notable.length && element("p", null, `${count(roots - notable.length)} others hold less.`), columns: [
+    { name: "directory", value: (r) => r.path, cell: (r) => name(r.path) },
+    { name: "state", value: (r) => trouble(r) || "ok", cell: (r) => trouble(r) ? state("nearly full", trouble(r)) : state("ok") },
+    { name: "snapshots", value: (r) => r.count, cell: (r) => count(r.count), figure: true },
+    { name: "schedule keeps", value: (r) => r.keep ?? "" },
+    { name: "space", value: (r) => r.frees?.real ?? 0, cell: (r) => r.frees ? `up to ${bytes(r.frees.real)}` : "", figure: true },
+    { name: "largest", value: (r) => r.largest ?? "", cell: (r) => name(r.largest ?? "") },
+    { name: "versions", value: (r) => r.versions, cell: (r) => fill(share(r.versions, r.limit), count(r.versions)), figure: true },
+  ] });
 
 // quotas shows all of them, or those in the status when this master does not list them.
 function quotas(s) {

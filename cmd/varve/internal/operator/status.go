@@ -126,6 +126,7 @@ func printStatus(out io.Writer, st *wire.Status) {
 	if t := st.Trash; t != nil {
 		fmt.Fprintf(out, "trash   %d of the inodes, with %s in all copies\n", t.Inodes, units.Bytes(t.Real))
 	}
+	fmt.Fprint(out, snapsText(st.Snaps))
 	if known {
 		copies := "copies"
 		if k.Stripes != nil {
@@ -136,6 +137,19 @@ func printStatus(out io.Writer, st *wire.Status) {
 			savedText(k.Saved))
 		fmt.Fprint(out, matrixText(k.Matrix), stripesText(k.Stripes))
 	}
+}
+
+func snapsText(s *wire.SnapStatus) string {
+	if s == nil {
+		return ""
+	}
+	text := fmt.Sprintf("snaps   %d of %d directories, with up to %s in all copies\n", s.Count, s.Roots, units.Bytes(s.Frees.Real))
+	for _, r := range s.Notable {
+		if r.Frees != nil && r.Frees.Real > 0 {
+			text += fmt.Sprintf("        %s in %d of %s\n", units.Bytes(r.Frees.Real), r.Count, output.Printable(r.Path))
+		}
+	}
+	return text
 }
 
 // adviceText is a problem with its remedy, on one line: alarms are made with grep.

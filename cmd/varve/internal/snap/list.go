@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
-	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/internal/units"
 	"github.com/varvefs/varve/wire"
@@ -83,10 +82,19 @@ func whose(admin bool) string {
 
 func localTime(at int64) string { return time.Unix(0, at).Format(time.DateTime) }
 
+// interval writes seconds in the largest unit that divides them.
+func interval(n uint32) string {
+	names, per := []string{"s", "min", "h", "d"}, []uint32{60, 60, 24}
+	for len(per) > 0 && n%per[0] == 0 {
+		n, names, per = n/per[0], names[1:], per[1:]
+	}
+	return fmt.Sprint(n, names[0])
+}
+
 func printRoot(out io.Writer, r *wire.SnapRoot) {
 	schedule := "none"
-	if every := conf.Duration(time.Duration(r.Every) * time.Second); every != 0 {
-		schedule = fmt.Sprintf("every %s, keep %s%s", every.String(), r.Keep, whose(r.Admin))
+	if r.Every != 0 {
+		schedule = fmt.Sprintf("every %s, keep %s%s", interval(r.Every), r.Keep, whose(r.Admin))
 	}
 	if r.Overdue != 0 {
 		schedule += "; overdue since " + localTime(r.Overdue) + ", see 'varve status'"

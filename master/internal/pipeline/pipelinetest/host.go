@@ -5,6 +5,7 @@ package pipelinetest
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -117,6 +118,31 @@ func (h *Host) Revoke(w *wait.Group, ino inode.Ino, drop inode.Rights) {
 		}
 	})
 }
+
+// RevokeWrites implements barrier.Host. It has two slices, and all capabilities are in the second.
+func (h *Host) RevokeWrites(w *wait.Group, cursor uint32, match func(inode.Ino) bool) (next uint32, revoked bool) {
+	if cursor == 0 {
+		return 1, false
+	}
+	for ino, held := range h.Caps {
+		if held&inode.W != 0 && match(ino) {
+			h.Revoke(w, ino, inode.W)
+			revoked = true
+		}
+	}
+	return 0, revoked
+}
+
+// Owing implements barrier.Host.
+func (h *Host) Owing(ino inode.Ino) uint64 {
+	if h.Caps[ino] != 0 {
+		return Session
+	}
+	return 0
+}
+
+// MountName implements barrier.Host.
+func (h *Host) MountName(session uint64) string { return fmt.Sprint("mount ", session) }
 
 // Submit implements pipeline.Host.
 func (h *Host) Submit(c *pipeline.Change) { (&pending{host: h, change: c}).Retry() }
