@@ -36,12 +36,12 @@ export const draw = () => answered(ask("status"), (s) => {
   ];
 });
 
-const trouble = (r) => r.held_up ? `held up by ${r.held_up}` : r.overdue_since ? `overdue since ${time(r.overdue_since)}` : r.versions > r.limit / 2 ? "near the limit" : "";
+const snapState = (r) => r.held_up ? "held up" : r.overdue_since ? "overdue" : r.versions > r.limit / 2 ? "near the limit" : "ok";
 
 const snapshots = ({ roots, notable }) => table({ name: "snapshots", label: "directories", rows: notable, sort: "-space",
   more: roots > notable.length && element("p", null, `${count(roots - notable.length)} others hold less.`), columns: [
     { name: "directory", value: (r) => r.path, cell: (r) => name(r.path) },
-    { name: "state", value: (r) => trouble(r) || "ok", cell: (r) => trouble(r) ? state("nearly full", trouble(r)) : state("ok") },
+    { name: "state", value: snapState, cell: (r) => state(snapState(r)) },
     { name: "snapshots", value: (r) => r.count, cell: (r) => count(r.count), figure: true },
     { name: "schedule keeps", value: (r) => r.keep ?? "" },
     { name: "space", value: (r) => r.frees?.real ?? 0, cell: (r) => r.frees ? `up to ${bytes(r.frees.real)}` : "", figure: true },

@@ -85,6 +85,8 @@ usage: mfsmakesnapshot [-ocp] SOURCE... DESTINATION
   -o  replace what is there
   -c  the copy belongs to who makes it, as with cp(1)
   -p  hard links between copied files stay links
+
+The copy is a clone, which can be changed. For read-only snapshots, see 'varve snap'.
 `, 2, func(ctx context.Context, paths []string) (err error) {
 		last := len(paths) - 1
 		for _, src := range paths[:last] {

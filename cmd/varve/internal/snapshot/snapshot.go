@@ -167,11 +167,13 @@ func Command() *cobra.Command {
 	var args wire.CopyArgs
 	c := &cobra.Command{
 		Use:   "snapshot SOURCE... DESTINATION",
-		Short: "copy files and directories without copying their data",
+		Short: "clone files and directories: copy them without copying their data",
 		Long: `Copy files and directories without copying their data: both share it until one of them is written.
 
 The copy of each source is of one moment, and appears as a whole. If DESTINATION is a directory, the copy is made in it; a
-SOURCE with a slash at its end is merged with it.`,
+SOURCE with a slash at its end is merged with it.
+
+Such a copy is a clone: you can change it. For read-only snapshots and their schedules, see 'varve snap'.`,
 		Args: cobra.MinimumNArgs(2),
 	}
 	AddFlags(c, &args, "replace", "plain", "links")
@@ -215,7 +217,7 @@ func RemoveCommand() *cobra.Command {
 	var part bool
 	c := &cobra.Command{
 		Use:   "rmsnapshot PATH...",
-		Short: "remove copies that 'varve snapshot' has made, if nobody has changed them",
+		Short: "remove clones that 'varve snapshot' has made, if nobody has changed them",
 		Args:  cobra.MinimumNArgs(1),
 	}
 	c.Flags().BoolVarP(&part, "part", "f", false, "leave what has been changed, and remove the rest")
