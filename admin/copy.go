@@ -33,6 +33,17 @@ func (t *Target) CopyTree(ctx context.Context, source *Target, args wire.CopyArg
 	return ask[wire.CopyReply](ctx, t.put, wire.AskCopyTree, args)
 }
 
+// Compare describes names in the target, a directory, and in a directory of a snapshot unless that is nil.
+func (t *Target) Compare(ctx context.Context, old *Target, names []string) (*wire.CompareReply, error) {
+	args := wire.CompareArgs{Dir: uint64(t.ino), Names: names}
+	if old != nil {
+		if err := old.ticket(ctx, &args.Old, &args.Ticket); err != nil {
+			return nil, err
+		}
+	}
+	return ask[wire.CompareReply](ctx, t.put, wire.AskCompare, args)
+}
+
 // Share gives the target, a file, chunks of another one: both have them then.
 func (t *Target) Share(ctx context.Context, from *Target, args wire.ShareArgs) (*wire.ShareReply, error) {
 	if t.readOnly {

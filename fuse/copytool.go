@@ -76,6 +76,20 @@ func (q *toolQuestion) copyTree() ([]byte, error) {
 	return q.ask(args)
 }
 
+func (q *toolQuestion) compare() ([]byte, error) {
+	var args wire.CompareArgs
+	var old inode.Ino
+	err := q.read(&args)
+	if err == nil && args.Ticket != 0 {
+		old, err = q.f.tickets.use(args.Ticket, q.who.Uid)
+	}
+	if err != nil {
+		return nil, err
+	}
+	args.Asker, args.Dir, args.Old = *q.asker(), uint64(q.ino), uint64(old)
+	return q.ask(args)
+}
+
 func (q *toolQuestion) share() ([]byte, error) {
 	var args wire.ShareArgs
 	err := q.read(&args)

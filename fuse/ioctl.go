@@ -40,6 +40,7 @@ const (
 var toolQuestions = map[string]toolRow{
 	wire.AskCluster:   {answer: (*toolQuestion).cluster, reach: inodeOnly, reads: true},
 	wire.AskReachable: {answer: (*toolQuestion).reachable, reach: inodeOnly, reads: true},
+	wire.AskCompare:   {answer: (*toolQuestion).compare, reach: inodeOnly, reads: true},
 	wire.AskGetGoal:   {answer: (*toolQuestion).ofTree, reach: inodeOnly, reads: true},
 	wire.AskCount:     {answer: (*toolQuestion).ofTree, reach: inodeOnly, reads: true},
 	wire.AskGetQuota:  {answer: (*toolQuestion).quota, reach: inodeOnly, reads: true},

@@ -69,9 +69,12 @@ func (l *loop) askRepair(q *request, args *wire.RepairArgs) {
 	switch who, _ := l.owner(q, args.User, args.Owner); {
 	case err != nil:
 		l.refuse(q, err)
+	case a.Ino.ReadOnly() && q.s != nil:
+		l.refuse(q, status.Errorf(status.ReadOnly, "no mount changes a snapshot; the administrator can run "+
+			"'varve filerepair varve:/PATH' with the path that 'varve missing' shows"))
 	case !who.Owns(&a):
 		l.refuse(q, status.Access)
-	case !a.Extra.MayOpen(false, false):
+	case !a.Ino.ReadOnly() && !a.Extra.MayOpen(false, false):
 		l.refuse(q, status.Errorf(status.Perm, "the file is immutable or append-only; root must clear that flag first"))
 	default:
 		l.chunks.Salvage.File(a.Ino, answerer[wire.RepairReply](l, q))

@@ -21,6 +21,28 @@ func aboutInode[Answer any](f func(inspect.Tree, *access.Caller, wire.InoArgs) (
 	})
 }
 
+// askDirInfo answers wire.AskDirInfo. It walks a directory in a snapshot, as far as the caller may list it.
+func (l *loop) askDirInfo(q *request, args *wire.InoArgs) {
+	info, err := l.tree().DirInfo(l.caller(q, args.User), *args)
+	if err != nil || info.File || !inode.Ino(args.Ino).ReadOnly() {
+		l.answer(q, info, err)
+		return
+	}
+	below := &wire.GoalArgs{User: args.User, From: []wire.DirPlace{{Ino: args.Ino}}}
+	w, linked := l.newWalk(q, below), map[inode.Ino]bool{}
+	w.all, w.ended = true, func() { l.answer(q, info, nil) }
+	w.meet = func(a *inode.Attr) bool {
+		if c, _ := l.st.Own(a.Ino); !linked[a.Ino] {
+			inspect.AddCounters(info, &c)
+		}
+		if a.Nlink > 1 && a.Kind != inode.Dir {
+			linked[a.Ino] = true
+		}
+		return false
+	}
+	w.begin(below)
+}
+
 // askPaths answers wire.AskPaths.
 func (l *loop) askPaths(q *request, args wire.PathsArgs) (*wire.PathsReply, error) {
 	return l.tree().Paths(l.caller(q, args.User), args)

@@ -53,6 +53,7 @@ type treeWalk struct {
 	set   func([]inode.Ino) state.Op        // the change; nil: there is none
 	found []inode.Ino                       // to be changed by the next entry
 	span  uint64                            // chunks that those have at most
+	ended func()                            // answers in place of reply; may be nil
 }
 
 // newWalk makes a walk for the caller that args name.
@@ -62,7 +63,19 @@ func (l *loop) newWalk(q *request, args *wire.GoalArgs) *treeWalk {
 	return w
 }
 
-func (l *loop) askGetGoal(q *request, args wire.GoalArgs) (*wire.GoalReply, error) {
+// askGetGoal answers wire.AskGetGoal: from counters, or by a walk in a snapshot, which has none.
+func (l *loop) askGetGoal(q *request, args *wire.GoalArgs) {
+	if !inode.Ino(args.Ino).ReadOnly() {
+		reply, err := l.countedGoals(q, args)
+		l.answer(q, reply, err)
+		return
+	}
+	w := l.newWalk(q, args)
+	w.countValues(func(a *inode.Attr) uint32 { return uint32(a.Goal) })
+	w.begin(args)
+}
+
+func (l *loop) countedGoals(q *request, args *wire.GoalArgs) (*wire.GoalReply, error) {
 	a, ok := l.st.Attr(inode.Ino(args.Ino))
 	if !ok {
 		return nil, status.Errorf(status.NotFound, "inode %d", args.Ino)
@@ -287,6 +300,10 @@ func (w *treeWalk) step() {
 
 // answer tells what was done, and what is left.
 func (w *treeWalk) answer() {
+	if w.ended != nil {
+		w.ended()
+		return
+	}
 	w.reply.Rest = w.dirs
 	w.l.answer(w.q, &w.reply, nil)
 }

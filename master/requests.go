@@ -167,9 +167,9 @@ const (
 var questions = map[string]*row{
 	// Files and trees.
 	wire.AskFileInfo:  {handler: aboutInode(inspect.Tree.FileInfo), allow: inspects, confined: confine.OfInode},
-	wire.AskDirInfo:   {handler: aboutInode(inspect.Tree.DirInfo), allow: inspects, confined: confine.OfInode},
+	wire.AskDirInfo:   {handler: askLater((*loop).askDirInfo), allow: inspects, confined: confine.OfInode},
 	wire.AskCheckFile: {handler: aboutInode(inspect.Tree.CheckFile), allow: inspects, confined: confine.OfInode},
-	wire.AskGetGoal:   {handler: askFor((*loop).askGetGoal), allow: inspects, confined: confine.OfTree},
+	wire.AskGetGoal:   {handler: askLater((*loop).askGetGoal), allow: inspects, confined: confine.OfTree},
 	wire.AskCount:     {handler: question((*loop).askCount), allow: inspects, confined: confine.OfTree},
 	wire.AskPaths:     {handler: askFor((*loop).askPaths), allow: inspects, confined: confine.OfPaths},
 	wire.AskSustained: {handler: askFor((*loop).askSustained), allow: inspects, confined: confine.OfMount},
@@ -180,6 +180,7 @@ var questions = map[string]*row{
 	},
 	wire.AskRepair:   {handler: askLater((*loop).askRepair), allow: modifies, confined: confine.OfRepair},
 	wire.AskCopyTree: {handler: sharing((*loop).askCopyTree), allow: modifies, confined: confine.OfCopy},
+	wire.AskCompare:  {handler: askLater((*loop).askCompare), allow: inspects &^ inGrace, confined: confine.OfCompare},
 	wire.AskShare:    {handler: sharing((*loop).askShare), allow: modifies, confined: confine.OfShare},
 	wire.AskDropCopy: {handler: sharing((*loop).askDropCopy), allow: modifies, confined: confine.OfDrop},
 

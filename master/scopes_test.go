@@ -148,6 +148,7 @@ func aimedAt(at, own side) []wire.Message {
 		asking(wire.AskCopyTree, wire.CopyArgs{Source: uint64(own.file), Parent: dir, Name: "copy-out", Time: 2}),
 		asking(wire.AskShare, wire.ShareArgs{From: file, To: uint64(own.file)}),
 		asking(wire.AskShare, wire.ShareArgs{From: uint64(own.file), To: file}),
+		asking(wire.AskCompare, wire.CompareArgs{Dir: dir, Names: []string{"."}}),
 		asking(wire.AskDropCopy, wire.DropArgs{Parent: dir, Name: "copy-out"}),
 		asking(wire.AskGetQuota, wire.QuotaArgs{Of: wire.QuotaOfDir, Ino: dir}),
 		asking(wire.AskSetQuota, wire.QuotaArgs{Of: wire.QuotaOfDir, Ino: dir}),

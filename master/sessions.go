@@ -320,6 +320,9 @@ func (l *loop) walk(q *request, path string) (inode.Ino, error) {
 			return 0, wait.ErrWaiting
 		}
 		next, ok := l.st.Lookup(ino, name)
+		if !ok && q != nil && q.role == tools {
+			next, ok = q.s.lookupSnap(l.st, ino, name)
+		}
 		if !ok {
 			return 0, status.Errorf(status.NotFound, "%s", path)
 		}
@@ -333,6 +336,9 @@ func (l *loop) walkDir(q *request, path string) (inode.Ino, error) {
 	ino, err := l.walk(q, path)
 	if err != nil {
 		return 0, err
+	}
+	if ino.ReadOnly() {
+		return 0, status.Errorf(status.Invalid, "%s is in a snapshot; name a directory of the living tree", path)
 	}
 	if l.attr(ino).Kind != inode.Dir {
 		return 0, status.Errorf(status.NotDir, "%s", path)

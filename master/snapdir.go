@@ -13,9 +13,9 @@ import (
 // Mounts read snapshots with the ordinary requests, and cache what is in them under R and D. Only the name .snapshot
 // and the names in it are made here. No mount caches those, so they come and go without a revocation.
 
-// showsSnapDir reports whether a directory has a .snapshot for s, unless a real one hides it.
+// showsSnapDir reports whether a directory has a .snapshot for s, unless a real one hides it. A tool has no session.
 func (s *session) showsSnapDir(st *state.State, dir inode.Ino) bool {
-	if !s.peer.Has(wire.ReadOnlySnapshots) || dir.ReadOnly() || st.InTrash(dir) {
+	if s != nil && !s.peer.Has(wire.ReadOnlySnapshots) || dir.ReadOnly() || st.InTrash(dir) {
 		return false
 	}
 	return slices.ContainsFunc(append(state.Ancestors(st, dir), inode.Root), state.SnapsOf(st).IsRoot)

@@ -143,6 +143,12 @@ func (l *loop) askCopyTree(q *request, args *wire.CopyArgs) {
 	l.snapshots.Take(args, q.check, answerer[wire.CopyReply](l, q))
 }
 
+// askCompare answers wire.AskCompare.
+func (l *loop) askCompare(q *request, args *wire.CompareArgs) {
+	caller := func() (*access.Caller, error) { return l.caller(q, &args.Asker), q.check() }
+	l.snapshots.Compare(args, caller, answerer[wire.CompareReply](l, q))
+}
+
 // askDropCopy answers wire.AskDropCopy.
 func (l *loop) askDropCopy(q *request, args *wire.DropArgs) {
 	l.snapshots.Remove(l.caller(q, &args.Asker), args, answerer[wire.DropReply](l, q))

@@ -37,6 +37,11 @@ type CopyArgs struct {
 	Replace bool   `json:"replace,omitempty"`
 	Umask   uint32 `json:"umask,omitempty"`
 	Time    int64  `json:"time"` // ns since 1970, when it was asked for: asked for again it is the same
+
+	// Some: of a directory in a read-only snapshot only Names are copied. One that it is merged with gets its attributes
+	// only if there are none.
+	Some  bool     `json:"some,omitempty"`
+	Names []string `json:"names,omitempty"`
 }
 
 // CopyReply has the inode of the copy.

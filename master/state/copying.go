@@ -18,6 +18,8 @@ type copying struct {
 	op     *Snapshot
 	now    int64 // of the entry that began it
 	view   *View
+	from   side   // of view
+	only   []item // the names of the source that are copied; nil: all
 	source uint32 // in view
 	parent uint32 // in view: gives goal and trash time with CopyPlain
 	all    bool   // who wants it may read everything, and keep all owners
@@ -87,7 +89,7 @@ func (s *State) Copying() (Copying, bool) {
 
 // check finds what is wrong with a Snapshot, and the inodes.
 func (o *Snapshot) check(s *State, who *access.Caller) (source, parent uint32, code status.Code) {
-	source = s.slotOf(o.Source)
+	in, source := s.sourceOf(o.Source)
 	parent, isDir := s.dirOf(o.Parent)
 	switch {
 	case s.copying != nil:
@@ -96,15 +98,15 @@ func (o *Snapshot) check(s *State, who *access.Caller) (source, parent uint32, c
 		return 0, 0, status.NotFound
 	case !isDir:
 		return 0, 0, status.NotDir
-	case s.below(parent, source) || o.Source == inode.Root:
+	case in.id == 0 && s.below(parent, source) || o.Source == inode.Root:
 		return 0, 0, status.Invalid
 	case nameForm(o.Name) != status.OK && (who == nil || o.Name != intoParent):
 		return 0, 0, nameForm(o.Name)
 	}
-	if code := o.permitted(s, who, source, parent); code != status.OK {
+	if code := o.permitted(s, who, in.record(source), parent); code != status.OK {
 		return 0, 0, code
 	}
-	if s.leasedIn(source) {
+	if in.id == 0 && s.leasedIn(source) {
 		return 0, 0, status.Again
 	}
 	return source, parent, status.OK
@@ -149,10 +151,10 @@ func (s *State) mayRead(slot uint32, who *inode.Cred) bool {
 	return true
 }
 
-func (o *Snapshot) apply(s *State, e *Entry, r *Result) { o.begin(s, nil, e, r) }
+func (o *Snapshot) apply(s *State, e *Entry, r *Result) { o.begin(s, nil, nil, e, r) }
 
 // begin begins the copy, with who for a CheckedSnapshot.
-func (o *Snapshot) begin(s *State, who *access.Caller, e *Entry, r *Result) {
+func (o *Snapshot) begin(s *State, who *access.Caller, only []item, e *Entry, r *Result) {
 	source, parent, code := o.check(s, who)
 	if code != status.OK {
 		r.Code = code
@@ -161,8 +163,9 @@ func (o *Snapshot) begin(s *State, who *access.Caller, e *Entry, r *Result) {
 	c := &copying{
 		op: o, now: e.Time, view: s.Freeze(), source: source, parent: parent, all: o.Uid == 0,
 		links: map[uint32]uint32{}, kept: map[filePlace]filePlace{}, done: make([]uint64, s.inodes.n/64+1),
-		who: who, hidden: newOwners(),
+		who: who, hidden: newOwners(), only: only,
 	}
+	c.from = side{c.view.s, o.Source.Snap()}
 	if who != nil {
 		who.Tree = c.view.s
 	}
@@ -179,9 +182,13 @@ func (o *SnapshotStep) apply(s *State, _ *Entry, r *Result) {
 		r.Code = status.NotFound
 		return
 	}
-	if c.failed != status.OK {
+	switch {
+	case c.failed != status.OK:
 		c.remove(s, o.Most, r)
-	} else {
+	case c.top == 0 && c.from.id != 0 && s.snaps.find(c.from.id) == nil:
+		r.Code = status.Stale
+		c.fail(s, r.Code)
+	default:
 		c.copy(s, o.Most, r)
 	}
 	r.Count = c.count
@@ -193,7 +200,7 @@ func (c *copying) copy(s *State, most uint32, r *Result) {
 	defer func() { c.working = false }()
 	for c.count = 0; c.count < most && len(c.levels) > 0; {
 		l := &c.levels[len(c.levels)-1]
-		if c.view.s.inodes.at(l.from).kind() == inode.Dir {
+		if c.from.inode(l.from).kind() == inode.Dir {
 			c.names(s, l, most, r)
 		} else {
 			c.chunks(s, l, most, r)
@@ -204,16 +211,12 @@ func (c *copying) copy(s *State, most uint32, r *Result) {
 // names copies the next names of a directory, up to one that begins a level of its own.
 func (c *copying) names(s *State, l *level, most uint32, r *Result) {
 	v, deeper := c.view.s, uint32(0)
-	t := v.dirs.at(v.inodes.at(l.from).ext).names
-	if c.withheld(l.from) {
-		t = tree{}
-	}
-	whole := v.nodes.ascend(&t, l.next, maxPlace, func(place uint64, edge uint32) bool {
+	whole := c.withheld(l.from) || c.eachName(l.from, l.next, func(place uint64, edge uint32) bool {
 		l.next = place + 1
 		child := v.edges.at(edge).child
 		c.count++
-		switch n := v.inodes.at(child); {
-		case n.kind() == inode.Dir || n.flags&manyChunks != 0 && c.links[child] == 0:
+		switch n := c.from.inode(child); {
+		case n.kind() == inode.Dir || c.from.large(n) && c.links[child] == 0:
 			deeper = edge
 		default:
 			c.leaf(s, l.to, child, edge, r)
@@ -234,7 +237,7 @@ func (c *copying) cred() *inode.Cred {
 
 // enter begins a directory, or a file of many chunks.
 func (c *copying) enter(s *State, from, edge uint32) {
-	if c.view.s.inodes.at(from).kind() == inode.File && c.withheld(from) {
+	if c.from.inode(from).kind() == inode.File && c.withheld(from) {
 		return
 	}
 	c.levels = append(c.levels, level{from: from, to: c.inode(s, from), edge: edge})
@@ -261,8 +264,7 @@ func (c *copying) name(s *State, dir, slot, edge uint32) {
 
 // leaf copies what has neither names in it nor many chunks.
 func (c *copying) leaf(s *State, dir, from, edge uint32, r *Result) {
-	v := c.view.s
-	n := v.inodes.at(from)
+	n := c.from.inode(from)
 	first := c.links[from]
 	switch {
 	case c.withheld(from):
@@ -274,8 +276,7 @@ func (c *copying) leaf(s *State, dir, from, edge uint32, r *Result) {
 	}
 	slot := c.inode(s, from)
 	if n.kind() == inode.File {
-		t := v.chunkTree(n)
-		v.nodes.ascend(&t, 0, maxIndex, func(index uint64, at uint32) bool {
+		c.from.ascend(from, 0, maxIndex, func(index uint64, at uint32) bool {
 			c.chunk(s, filePlace{from, uint32(index)}, at, slot, first, r)
 			c.count++
 			return true
@@ -290,12 +291,7 @@ func (c *copying) copied(from uint32) { c.done[from/64] |= 1 << (from % 64) }
 
 // chunks copies the next chunks of a file.
 func (c *copying) chunks(s *State, l *level, most uint32, r *Result) {
-	v := c.view.s
-	t := tree{}
-	if n := v.inodes.at(l.from); n.kind() == inode.File {
-		t = v.chunkTree(n)
-	}
-	if !v.nodes.ascend(&t, l.next, maxIndex, func(index uint64, at uint32) bool {
+	if !c.from.ascend(l.from, l.next, maxIndex, func(index uint64, at uint32) bool {
 		l.next = index + 1
 		c.chunk(s, filePlace{l.from, uint32(index)}, at, l.to, 0, r)
 		c.count++
@@ -308,8 +304,8 @@ func (c *copying) chunks(s *State, l *level, most uint32, r *Result) {
 }
 
 // inode copies an inode without names and chunks.
-func (c *copying) inode(s *State, from uint32) uint32 {
-	v, o := c.view.s, c.op
+func (c *copying) inode(s *State, source uint32) uint32 {
+	v, o, from := c.view.s, c.op, c.from.record(source)
 	src := *v.inodes.at(from)
 	t := *v.traitsOf(&src)
 	c.hollow = c.hollow || v.Trash().hollow(from)
@@ -362,8 +358,8 @@ func (c *copying) inode(s *State, from uint32) uint32 {
 		})
 	}
 	recount(s, slot)
-	if src.flags&manyNames != 0 && c.links[from] == 0 {
-		c.links[from] = slot
+	if c.from.linked(&src) && c.links[source] == 0 {
+		c.links[source] = slot
 	}
 	return slot
 }

@@ -36,14 +36,15 @@ func (o *CheckedSnapshot) String() string {
 	return fmt.Sprintf("CHECKED(%s,0x%x)", &o.Snapshot, o.Dropped)
 }
 
-func (o *CheckedSnapshot) apply(s *State, e *Entry, r *Result) {
-	who := &access.Caller{
+func (o *CheckedSnapshot) apply(s *State, e *Entry, r *Result) { o.begin(s, o.caller(s), nil, e, r) }
+
+func (o *CheckedSnapshot) caller(s *State) *access.Caller {
+	return &access.Caller{
 		Tree: s,
 		Actor: access.Actor{
 			Cred: inode.Cred{Uid: o.Uid, Gid: o.Gid, Groups: o.Groups}, Dropped: access.Capabilities(o.Dropped),
 		},
 	}
-	o.begin(s, who, e, r)
 }
 
 // permitted checks the source and the place of the copy. What is below them is checked when the copy comes to it.
@@ -73,8 +74,8 @@ func (o *Snapshot) permitted(s *State, who *access.Caller, source, parent uint32
 
 // withheld tells whether the user gets nothing of what an inode of the view has: a file or device is left out, a
 // directory stays empty.
-func (c *copying) withheld(from uint32) bool {
-	v := c.view.s
+func (c *copying) withheld(source uint32) bool {
+	v, from := c.view.s, c.from.record(source)
 	n := v.inodes.at(from)
 	switch {
 	case c.who == nil:
@@ -156,18 +157,10 @@ func (s *State) alike(slot uint32, in *State, other uint32) bool {
 // unchanged tells whether an inode that is in the way can stay: it is like the copy, or like the original, of which
 // the user may have got less. Both are of one kind, and no directories.
 func (c *copying) unchanged(s *State, m meeting) bool {
-	if c.who == nil {
-		return s.sameBytes(m.copy, m.old)
-	}
 	made, old := s.inodes.at(m.copy), s.inodes.at(m.old)
-	same := true
-	switch old.kind() {
-	case inode.File:
-		same = s.sameBytes(m.copy, m.old)
-	case inode.Symlink:
-		same = bytes.Equal(s.blobs.get(made.ext, int(made.size)), s.blobs.get(old.ext, int(old.size)))
-	case inode.CharDev, inode.BlockDev:
-		same = made.ext == old.ext
+	same := side{s: s}.sameContents(m.copy, m.old)
+	if c.who == nil {
+		return same && made.kind() == inode.File
 	}
 	if !same || c.op.How&CopyPlain != 0 {
 		return same
@@ -178,7 +171,7 @@ func (c *copying) unchanged(s *State, m meeting) bool {
 // restoration is what a directory that is merged gets of the attributes of the copy; nil: it keeps its own.
 func (c *copying) restoration(s *State, m meeting) *SetAttr {
 	const sgid = 0o2000
-	if c.who == nil || c.op.How&(CopyReplace|CopyPlain) != CopyReplace {
+	if c.who == nil || c.op.How&(CopyReplace|CopyPlain) != CopyReplace || m.edge == 0 && len(c.only) > 0 {
 		return nil
 	}
 	old, made, src := s.common(m.old), s.common(m.copy), c.view.s.common(m.source)

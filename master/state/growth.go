@@ -142,16 +142,16 @@ func (s *State) ShareGrowth(o *Share) (more inode.Usage) {
 	if code != status.OK {
 		return more
 	}
-	n := s.inodes.at(to)
+	n, source, living := s.inodes.at(to), side{s, o.From.Snap()}, side{s: s}
 	size := max(n.size, o.Size)
 	first, at, count := uint64(o.First), uint64(o.At), uint64(o.Count)
-	after, before := s.usedIn(from, first, count, at, size), s.usedIn(to, at, count, at, n.size)
+	after, before := source.usedIn(from, first, count, at, size), living.usedIn(to, at, count, at, n.size)
 	// Of the other chunks, more counts of those at the old end of the file and behind it.
 	tail := n.size / chunk.Size
 	for _, part := range [][2]uint64{{tail, at}, {max(tail, at+count), maxIndex + 1}} {
 		if from, end := part[0], part[1]; from < end {
-			after += s.usedIn(to, from, end-from, from, size)
-			before += s.usedIn(to, from, end-from, from, n.size)
+			after += living.usedIn(to, from, end-from, from, size)
+			before += living.usedIn(to, from, end-from, from, n.size)
 		}
 	}
 	more[inode.UsedLength] = size - n.size
@@ -161,11 +161,10 @@ func (s *State) ShareGrowth(o *Share) (more inode.Usage) {
 }
 
 // usedIn is how many bytes count of some chunks of a file, if they lie from index at on in a file of this size.
-func (s *State) usedIn(file uint32, first, count, at, size uint64) (sum uint64) {
-	t := s.chunkTree(s.inodes.at(file))
-	s.nodes.ascend(&t, first, first+count-1, func(index uint64, c uint32) bool {
+func (d side) usedIn(file uint32, first, count, at, size uint64) (sum uint64) {
+	d.ascend(file, first, first+count-1, func(index uint64, c uint32) bool {
 		start := (index - first + at) * chunk.Size
-		sum += min(size-min(size, start), uint64(s.lookAt(c).pages)*pageBytes)
+		sum += min(size-min(size, start), uint64(d.s.lookAt(c).pages)*pageBytes)
 		return true
 	})
 	return sum

@@ -11,7 +11,7 @@ import (
 // wanted tells whether a copy that is being made has not come to a chunk, which is in its file as when the copy began.
 func (s *State) wanted(slot uint32) bool {
 	c := s.copying
-	if c == nil || len(c.levels) == 0 {
+	if c == nil || len(c.levels) == 0 || c.from.id != 0 {
 		return false
 	}
 	v, at := c.view.s, filePlace{s.chunks.at(slot).owner, s.detailOf(slot).index}
@@ -111,6 +111,10 @@ func (o *Keep) apply(s *State, _ *Entry, r *Result) {
 // chunk gives a file of the copy the chunk that another one had at a place when the copy began: was, in the view. first is
 // the copy that there is of the same file already, 0: none.
 func (c *copying) chunk(s *State, at filePlace, was, to, first uint32, r *Result) {
+	if c.from.id != 0 {
+		c.takeChunk(s, at, to)
+		return
+	}
 	p := c.view.s.lookAt(was)
 	p.owner, p.index = to, at.index
 	if aside, kept := c.kept[at]; kept && first == 0 {

@@ -49,7 +49,7 @@ func (o *Leap) apply(s *State, _ *Entry, _ *Result) {
 }
 
 // Adopt gives a chunk that nobody writes the version of its copies, which a writer of the
-// lost history has raised. Result: Ino.
+// lost history has raised. Result: Ino, and Chunks if snapshots have got a missing chunk in its place.
 type Adopt struct {
 	Chunk   chunk.ID
 	Version chunk.Version
@@ -73,11 +73,12 @@ func (o *Adopt) apply(s *State, _ *Entry, r *Result) {
 		r.Code = status.NoChunk
 	case s.leaseOf(c) != 0:
 		r.Code = status.Busy
-	case StripesOf(s).bare(c):
+	case StripesOf(s).bare(c), SnapsOf(s).OnlySaved(o.Chunk):
 		r.Code = status.Invalid
 	case uint32(o.Version) <= s.versionOf(c):
 		r.Code = status.StaleVersion
 	default:
+		SnapsOf(s).detach(c, r)
 		owner := s.chunks.at(c).owner
 		r.Ino = s.inodes.at(owner).number(owner)
 		s.setVersion(c, uint32(o.Version))

@@ -41,7 +41,8 @@ type landing struct {
 type meeting struct {
 	copy   uint32
 	edge   uint32 // its name in the copy; 0: it is the top
-	source uint32 // in the view
+	from   uint32 // in the view
+	source uint32 // there: has the attributes of from
 	dir    uint32
 	name   string
 	there  uint32 // the edge that has this name now; 0: none
@@ -50,7 +51,7 @@ type meeting struct {
 
 // first is the meeting of the whole copy.
 func (c *copying) first(s *State) (m meeting, code status.Code) {
-	m = meeting{copy: c.top, source: c.source, name: c.op.Name}
+	m = meeting{copy: c.top, from: c.source, source: c.from.record(c.source), name: c.op.Name}
 	if m.name == intoParent {
 		_, m.old, code = s.newNameIn(c.op.Parent, "any") // whether it still takes names
 		return m, code
@@ -66,13 +67,13 @@ func (c *copying) first(s *State) (m meeting, code status.Code) {
 func (c *copying) inside(s *State, up meeting, edge uint32, place *uint64) meeting {
 	e, v := s.edges.at(edge), c.view.s
 	m := meeting{copy: e.child, edge: edge, dir: up.old, name: string(s.nameOf(e))}
-	t := v.dirs.at(v.inodes.at(up.source).ext).names
-	if v.nodes.ascend(&t, *place, maxPlace, func(at uint64, source uint32) bool {
-		*place, m.source = at+1, v.edges.at(source).child
+	if c.eachName(up.from, *place, func(at uint64, source uint32) bool {
+		*place, m.from = at+1, v.edges.at(source).child
 		return string(v.nameOf(v.edges.at(source))) != m.name
 	}) {
 		panic("BUG: a copy has a name that its source has not")
 	}
+	m.source = c.from.record(m.from)
 	if m.there = s.lookup(m.dir, m.name); m.there != 0 {
 		m.old = s.edges.at(m.there).child
 	}
@@ -223,19 +224,6 @@ func (l *landing) merge(m meeting) (code status.Code) {
 		return code == status.OK
 	})
 	return code
-}
-
-// sameBytes tells whether two files have the same chunks and the same size.
-func (s *State) sameBytes(a, b uint32) bool {
-	x, y := s.inodes.at(a), s.inodes.at(b)
-	if x.kind() != inode.File || x.size != y.size {
-		return false
-	}
-	tx, ty := s.chunkTree(x), s.chunkTree(y)
-	return tx.count == ty.count && s.nodes.ascend(&tx, 0, maxIndex, func(i uint64, c uint32) bool {
-		d := s.nodes.get(&ty, i)
-		return d != 0 && s.chunkFor(c) == s.chunkFor(d) && s.detailOf(c).valid == s.detailOf(d).valid
-	})
 }
 
 // land puts a whole copy in its place, if nothing is in the way.

@@ -104,6 +104,7 @@ var ops = [...]func() Op{
 	OpReapSnaps:     emptyOp[ReapSnaps],
 	OpHoldSnap:      emptyOp[HoldSnap],
 	OpSetSnapPolicy: emptyOp[SetSnapPolicy],
+	OpCloneNames:    emptyOp[CloneNames],
 
 	OpSetQuota:    emptyOp[SetQuota],
 	OpQuotaPassed: emptyOp[QuotaPassed],

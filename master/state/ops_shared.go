@@ -34,7 +34,7 @@ func (o *Unshare) String() string { return fmt.Sprintf("UNSHARE(%d,%d,%s)", o.In
 const MaxShared = 1 << 14
 
 // Share gives a file chunks of another one, or of its own, from First on, as its chunks from At on. Those that it had there
-// are freed; holes become holes. Its size becomes Size if it is less. Result: Ino.
+// are freed; holes become holes. Its size becomes Size if it is less. From may be in a snapshot. Result: Ino.
 type Share struct {
 	From  inode.Ino
 	First uint32
@@ -155,7 +155,7 @@ func (o *Unshare) apply(s *State, _ *Entry, r *Result) {
 
 // check finds what is wrong with a Share, and the files.
 func (o *Share) check(s *State) (from, to uint32, code status.Code) {
-	from, code = s.fileOf(o.From)
+	in, from, code := s.sourceFile(o.From)
 	if code == status.OK {
 		to, code = s.fileOf(o.To)
 	}
@@ -163,7 +163,7 @@ func (o *Share) check(s *State) (from, to uint32, code status.Code) {
 	switch {
 	case code != status.OK:
 		return 0, 0, code
-	case count == 0 || count > MaxShared, from == to && first < at+count && at < first+count:
+	case count == 0 || count > MaxShared, o.From == o.To && first < at+count && at < first+count:
 		return 0, 0, status.Invalid
 	case first+count-1 > maxIndex || at+count-1 > maxIndex || o.Size > inode.SizeMax:
 		return 0, 0, status.TooBig
@@ -171,11 +171,11 @@ func (o *Share) check(s *State) (from, to uint32, code status.Code) {
 		return 0, 0, status.Perm
 	}
 	for _, part := range []struct {
+		in    side
 		file  uint32
 		first uint64
-	}{{from, first}, {to, at}} {
-		t := s.chunkTree(s.inodes.at(part.file))
-		s.nodes.ascend(&t, part.first, part.first+count-1, func(_ uint64, c uint32) bool {
+	}{{in, from, first}, {side{s: s}, to, at}} {
+		part.in.ascend(part.file, part.first, part.first+count-1, func(_ uint64, c uint32) bool {
 			if s.leaseOf(c) != 0 {
 				code = status.Busy
 			}
@@ -193,7 +193,7 @@ func (o *Share) apply(s *State, e *Entry, r *Result) {
 	}
 	old := s.weigh(to)
 	for i := range o.Count {
-		s.shareOne(from, o.First+i, to, o.At+i, r)
+		side{s, o.From.Snap()}.shareOne(from, o.First+i, to, o.At+i, r)
 	}
 	s.setSize(to, max(o.Size, s.inodes.at(to).size))
 	a := s.common(to)
@@ -204,14 +204,14 @@ func (o *Share) apply(s *State, e *Entry, r *Result) {
 	r.Ino = o.To
 }
 
-// shareOne gives one chunk of a file to another one.
-func (s *State) shareOne(from, first, to, at uint32, r *Result) {
+// shareOne gives one chunk of a file to a living one.
+func (d side) shareOne(from, first, to, at uint32, r *Result) {
+	s := d.s
 	t := s.chunkTree(s.inodes.at(to))
 	if had := s.nodes.get(&t, uint64(at)); had != 0 {
 		s.freeOne(had, r)
 	}
-	src := s.chunkTree(s.inodes.at(from)) // what was freed may have been passed on to it
-	c := s.nodes.get(&src, uint64(first))
+	c := d.chunkAt(from, uint64(first)) // what was freed may have been passed on to it
 	if c == 0 {
 		return
 	}

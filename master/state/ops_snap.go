@@ -66,7 +66,7 @@ func (t Snaps) rootOf(ino inode.Ino) (uint32, status.Code) {
 }
 
 // nextID returns the ID of the next snapshot. A Leap leaves eight million behind.
-func (t Snaps) nextID() inode.SnapID { return max(t.s.snaps.last, inode.SnapID(t.s.head.floor>>4)) + 1 }
+func (t Snaps) nextID() inode.SnapID { return max(t.s.snaps.last, t.beforeLeap()) + 1 }
 
 // Check returns why the op would fail now, apart from leases.
 func (o *CreateSnap) Check(s *State) status.Code {

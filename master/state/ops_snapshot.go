@@ -10,6 +10,7 @@ import (
 
 // Snapshot begins to copy a file or a directory with all below it, as it is now. The copy has no name, and nobody sees it,
 // until SnapshotEnd gives it one. Until then there can be no other, and no image of the state.
+// Source may be in a read-only snapshot. If that is removed meanwhile, a SnapshotStep fails with status.Stale.
 type Snapshot struct {
 	Source inode.Ino
 	Parent inode.Ino // of the copy

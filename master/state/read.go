@@ -262,6 +262,9 @@ func (s *State) Counters(dir inode.Ino) (Counters, bool) {
 
 // Own gives what an inode is and has by itself; false: there is none.
 func (s *State) Own(ino inode.Ino) (Counters, bool) {
+	if ino.ReadOnly() {
+		return SnapsOf(s).own(ino)
+	}
 	slot := s.slotOf(ino)
 	if slot == 0 {
 		return Counters{}, false

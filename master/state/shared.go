@@ -210,7 +210,7 @@ func (s *State) release(slot uint32, r *Result) bool {
 	if s.sharers.count == 0 {
 		return false
 	}
-	of := slot
+	of, valid := slot, s.detailOf(slot).valid
 	if s.aliasOf(slot) != 0 {
 		s.placeOf(slot)
 		of = s.unalias(slot)
@@ -225,6 +225,9 @@ func (s *State) release(slot uint32, r *Result) bool {
 		return false
 	}
 	freeAlias(s, slot)
+	if SnapsOf(s).Ever() && valid > s.detailOf(of).valid {
+		r.Effects.Cut = append(r.Effects.Cut, s.chunks.at(of).number(of))
+	}
 	r.Effects.Goal = append(r.Effects.Goal, s.chunks.at(of).number(of))
 	return true
 }

@@ -11,6 +11,7 @@ import (
 
 // Substitute gives one place of a file what was salvaged of its chunk, which must be Chunk at Version, without a lease.
 // All other places that have the chunk keep it. With neither Copies nor Stripe the place becomes a hole.
+// If Ino is in a snapshot, the place changes in all that read it there (Snaps.Readers), and not in the living file.
 // Result: Ino, and Chunks unless it is a hole.
 type Substitute struct {
 	Ino     inode.Ino
@@ -40,7 +41,7 @@ func (o *Substitute) String() string {
 
 // check finds what is wrong with a Substitute, and the file's slot for the chunk.
 func (o *Substitute) check(t Stripes) (uint32, status.Code) {
-	file, code := t.s.fileOf(o.Ino)
+	in, file, code := t.s.sourceFile(o.Ino)
 	if code != status.OK {
 		return 0, code
 	}
@@ -48,8 +49,7 @@ func (o *Substitute) check(t Stripes) (uint32, status.Code) {
 	if code != status.OK {
 		return 0, code
 	}
-	tree := t.s.chunkTree(t.s.inodes.at(file))
-	at := t.s.nodes.get(&tree, uint64(o.Index))
+	at := in.chunkAt(file, uint64(o.Index))
 	switch {
 	case at == 0 || t.s.chunkFor(at) != of:
 		code = status.NoChunk
@@ -67,17 +67,28 @@ func (o *Substitute) apply(s *State, e *Entry, r *Result) {
 	if r.Code = code; code != status.OK {
 		return
 	}
+	snaps := SnapsOf(s)
+	if o.Ino.ReadOnly() {
+		snaps.keepChunk(at)
+		at = side{s, o.Ino.Snap()}.chunkAt(uint32(o.Ino), uint64(o.Index))
+	}
 	p := s.lookAt(at)
+	version := snaps.versionIn(p.owner)
 	old, to := s.weigh(p.owner), o.newChunk(t, s.chunkFor(at))
-	if s.freeOne(at, r); to == 0 {
+	switch s.freeOne(at, r); {
+	case to == 0 && version != 0:
+		s.nodes.insert(&snaps.mut(version).holes, uint64(p.index), 1)
+	case to == 0:
 		s.modified(p.owner, e.Time)
-	} else {
+	default:
 		s.put(to, p)
 		s.addChunk(to)
 		s.head.chunks++
 		t.tell(to, r)
 	}
-	s.reweigh(p.owner, old)
+	if version == 0 {
+		s.reweigh(p.owner, old)
+	}
 	r.Ino = o.Ino
 }
 

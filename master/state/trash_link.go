@@ -188,7 +188,7 @@ func (o *FillLink) apply(s *State, _ *Entry, r *Result) {
 	chunks := s.chunkTree(s.inodes.at(e.target))
 	s.nodes.ascend(&chunks, 0, maxIndex, func(i uint64, _ uint32) bool { indexes = append(indexes, uint32(i)); return true })
 	for _, i := range indexes {
-		s.shareOne(e.target, i, link, i, r)
+		side{s: s}.shareOne(e.target, i, link, i, r)
 	}
 	s.reweigh(link, old)
 	s.touch(link)

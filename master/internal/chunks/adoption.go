@@ -48,9 +48,10 @@ func (a *Adopter) predecessor(k *successor) (c state.ChunkInfo, exact, ok bool) 
 	}
 	ok = false
 	// Bytes that may differ are no substitute if they are from before the backup, if the file was written since the
-	// recovery, or while the chunk may be on a chunkserver that is away.
+	// recovery, or while the chunk may be on a chunkserver that is away. Nor are they ever for a snapshot.
 	terms := state.TermsOf(st)
-	if k.Time >= terms.Parted() && a.attr(k.Ino).Mtime <= terms.Recovered() && a.search.present {
+	if k.Time >= terms.Parted() && a.attr(k.Ino).Mtime <= terms.Recovered() && a.search.present &&
+		!state.SnapsOf(st).IsVersion(k.Ino) {
 		st.FileChunks(k.Ino, k.Index, 1, func(at state.ChunkSlot) bool {
 			c, ok = st.Chunk(at.ID)
 			return false

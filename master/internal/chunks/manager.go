@@ -74,6 +74,7 @@ func assemble(t *term, own ownAddress) *Manager {
 	adopter := newAdopter(recoder, recovery)
 	coding := &Coding{term: t, servers: servers, plan: replicas.plan}
 	converter := newConverter(coding, replicator, health, recovery, clones)
+	replicator.trimmer.converter = converter
 	replicas.awaitsCoding = converter.finder.awaitsCoding
 	streams := &Streams{
 		term: t, replicas: replicas, health: health, recovery: recovery, versions: versions, coding: coding,

@@ -118,7 +118,8 @@ func (r *Recovery) attempt(lost *reconcile.Lost) {
 //
 // A grant raises the version of a chunk's copies. When the end of the changelog is lost (state.Leap), grants may be
 // lost with it. The copies still belong to the same file: no number is given twice, and a chunk that was ever shared is
-// not written under its number. So the chunk is recovered like that of any dead writer.
+// not written under its number. So the chunk is recovered like that of any dead writer, but not for the snapshots that
+// have it: see state.Adopt.
 func (r *Recovery) adoptable(id chunk.ID) bool {
 	if r.host.State().Leapt() == 0 {
 		return false
@@ -132,7 +133,7 @@ func (r *Recovery) adoptable(id chunk.ID) bool {
 			some = some || k.Up
 		}
 	}
-	return some
+	return some && !state.SnapsOf(r.host.State()).OnlySaved(id)
 }
 
 // facts collects what is known of a chunk; false: its lease has ended, and there is nothing to adopt.
@@ -293,6 +294,10 @@ func (r *Recovery) endLease(lost *reconcile.Lost, version chunk.Version, good []
 			if len(good) > 0 { // else it was never written, or is lost
 				r.log.Info("a dead writer's chunk is whole again",
 					"chunk", lost.ID, "inode", res.Ino, "version", version, "copies", len(good))
+			}
+			for _, k := range res.Chunks {
+				r.log.Warn("snapshots have lost a chunk that was overwritten after the backup", "chunk", lost.ID, "inode", res.Ino)
+				r.replicas.plan.Load(k.ID)
 			}
 			r.cfg.Recoveries.Inc()
 			r.versions.forget(lost.ID)

@@ -32,6 +32,11 @@ type trimmer struct {
 
 	unsent  map[chunk.Server][]wire.Cut
 	working map[chunk.Server]bool // it has an order
+
+	// See mayTrim.
+	converter   *Converter
+	newlyCut    map[chunk.ID]bool // fewer bytes may count than when it got its number
+	renumbering int
 }
 
 const (
@@ -45,11 +50,17 @@ func newTrimmer(t *term, servers *Servers, orders *orders, replicas *Replicas) *
 	return &trimmer{
 		term: t, servers: servers, orders: orders, replicas: replicas, queued: map[chunk.ID]bool{},
 		scanned: map[chunk.Server]bool{}, unsent: map[chunk.Server][]wire.Cut{}, working: map[chunk.Server]bool{},
+		newlyCut: map[chunk.ID]bool{},
 	}
 }
 
 // applied takes in the effects of an entry. Among the chunks whose goal may have changed are those that have lost a file.
 func (t *trimmer) applied(e *state.Effects) {
+	if state.SnapsOf(t.host.State()).Ever() {
+		for _, id := range e.Cut {
+			t.newlyCut[id] = true
+		}
+	}
 	t.add(e.Cut...)
 	t.add(e.Goal...)
 }
@@ -57,7 +68,9 @@ func (t *trimmer) applied(e *state.Effects) {
 // add has the next round look at those of some chunks that are cut.
 func (t *trimmer) add(ids ...chunk.ID) {
 	for _, id := range ids {
-		if state.IsCut(t.host.State(), id) && !t.queued[id] {
+		if !state.IsCut(t.host.State(), id) {
+			delete(t.newlyCut, id)
+		} else if !t.queued[id] {
 			t.queue, t.queued[id] = append(t.queue, id), true
 		}
 	}
@@ -126,6 +139,9 @@ func (t *trimmer) look(id chunk.ID, only map[chunk.Server]bool) (effort int) {
 	}
 	bytes, files := state.CountedBytes(st, id)
 	if bytes == chunk.Size {
+		delete(t.newlyCut, id)
+	}
+	if bytes == chunk.Size || !t.mayTrim(&k, bytes) {
 		return lookEffort + files
 	}
 	for _, server := range t.replicas.likely(id) {

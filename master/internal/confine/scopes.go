@@ -105,6 +105,7 @@ var (
 	OfPaths     = asksAbout(func(a *wire.PathsArgs) []uint64 { return []uint64{a.Ino, a.Below} })
 	OfRepair    = asksAbout(func(a *wire.RepairArgs) []uint64 { return []uint64{a.Ino} })
 	OfCopy      = asksAbout(func(a *wire.CopyArgs) []uint64 { return []uint64{a.Source, a.Parent} }).and((*Session).checkClone)
+	OfCompare   = asksAbout(func(a *wire.CompareArgs) []uint64 { return []uint64{a.Dir, a.Old} })
 	OfShare     = asksAbout(func(a *wire.ShareArgs) []uint64 { return []uint64{a.From, a.To} })
 	OfDrop      = asksAbout(func(a *wire.DropArgs) []uint64 { return []uint64{a.Parent} })
 	OfSnaps     = asksAbout(func(a *wire.SnapArgs) []uint64 { return []uint64{a.Ino} })

@@ -116,6 +116,7 @@ func (t Tree) CutOff(args wire.CutOffArgs, step uint32) *wire.CutOffReply {
 			return
 		}
 		for ino, k := range state.FilesWith(t.State, c.ID) {
+			ino = state.SnapsOf(t.State).Shown(ino)
 			a, _ := t.State.Attr(ino)
 			off := uint64(k.Index)*chunk.Size + uint64(k.Valid)
 			if end := min(a.Size, uint64(k.Index+1)*chunk.Size); off < end {
@@ -128,7 +129,8 @@ func (t Tree) CutOff(args wire.CutOffArgs, step uint32) *wire.CutOffReply {
 	return reply
 }
 
-// DirInfo sums up what is below a directory, or what a file has.
+// DirInfo sums up what is below a directory, or what a file has. In a snapshot no directory has counters, so its
+// sums are 0.
 func (t Tree) DirInfo(who *access.Caller, args wire.InoArgs) (*wire.DirInfo, error) {
 	ino := inode.Ino(args.Ino)
 	c, ok := t.State.Counters(ino)
@@ -140,7 +142,10 @@ func (t Tree) DirInfo(who *access.Caller, args wire.InoArgs) (*wire.DirInfo, err
 	if file {
 		c, ok = t.State.Own(ino)
 	}
-	if !ok {
+	if ino.IsSnapDir() {
+		return nil, status.Errorf(status.Invalid, "name a snapshot in it; 'varve snap list' shows the space that they keep")
+	}
+	if !ok && a.Kind != inode.Dir {
 		return nil, status.NotDir
 	}
 	if err := who.Inspect(ino); err != nil && !file {
@@ -174,7 +179,7 @@ func (t Tree) Paths(who *access.Caller, args wire.PathsArgs) (*wire.PathsReply, 
 		reply.Paths = append(reply.Paths, "")
 		return reply, nil
 	}
-	for _, path := range who.Paths(t.State, ino, math.MaxInt) {
+	for _, path := range t.paths(who, ino, below, math.MaxInt) {
 		if rest, ok := strings.CutPrefix(path, top); ok {
 			reply.Paths = append(reply.Paths, rest)
 		}
@@ -191,10 +196,10 @@ func (t Tree) Paths(who *access.Caller, args wire.PathsArgs) (*wire.PathsReply, 
 // shownPath is the path that answers give for an inode which the caller has opened: none of another hard link
 // that the caller could not find.
 func (t Tree) shownPath(who *access.Caller, ino inode.Ino) string {
-	if a, _ := t.State.Attr(ino); (a.Kind == inode.Dir || a.Nlink == 1) && who.Inside(ino) {
+	if a, _ := t.State.Attr(ino); (a.Kind == inode.Dir || a.Nlink == 1) && !ino.ReadOnly() && who.Inside(ino) {
 		return who.Show(t.State, t.State.PathOf(ino))
 	}
-	if paths := who.Paths(t.State, ino, 1); len(paths) > 0 {
+	if paths := t.paths(who, ino, who.Top(), 1); len(paths) > 0 {
 		return who.Show(t.State, paths[0])
 	}
 	return ""

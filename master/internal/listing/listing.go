@@ -83,10 +83,23 @@ func (c *chunkFiles[T]) step() bool {
 		c.ended = c.next == 0 || len(c.list) >= pageSize
 	}
 	for end := min(c.named+pathsPerStep, len(c.list)); c.named < end; c.named++ {
-		fields := c.about(&c.list[c.named])
-		*fields.paths = appendPaths([]string{}, c.st, inode.Ino(*fields.ino))
+		c.name(c.about(&c.list[c.named]))
 	}
 	return c.ended && c.named == len(c.list)
+}
+
+// name gives an entry its paths. A place that only snapshots have gets those in each of them, the newest first.
+func (c *chunkFiles[T]) name(entry fileFields) {
+	files := []inode.Ino{inode.Ino(*entry.ino)}
+	if snaps := state.SnapsOf(c.st); snaps.IsVersion(files[0]) {
+		if files = snaps.Readers(files[0], *entry.index); len(files) > 0 {
+			*entry.ino = uint64(files[0])
+		}
+	}
+	*entry.paths = []string{}
+	for _, ino := range files[:min(len(files), maxPaths)] {
+		*entry.paths = appendPaths(*entry.paths, c.st, ino)
+	}
 }
 
 // page selects, of entries that come in any order, those with the lowest inode numbers from one on. The entries of one

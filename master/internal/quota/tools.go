@@ -32,6 +32,8 @@ func (m *Manager) subject(args *wire.QuotaArgs) (state.QuotaOf, error) {
 	switch {
 	case !ok:
 		return of, status.Errorf(status.NotFound, "inode %d", args.Ino)
+	case a.Ino.ReadOnly():
+		return of, status.Errorf(status.ReadOnly, "a snapshot has no quotas")
 	case a.Kind != inode.Dir:
 		return of, status.Errorf(status.NotDir, "a quota is set for a directory")
 	}

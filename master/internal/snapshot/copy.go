@@ -78,6 +78,9 @@ func (m *Manager) continueCopy() {
 			if err != nil {
 				return // the next leader continues
 			}
+			if res.Code == status.Stale && m.current != nil {
+				m.current.finish(0, errSnapRemoved)
+			}
 			m.pace.observe(m.host.TurnTime(), res.Count)
 			m.host.Later(m.continueCopy)
 		})

@@ -17,6 +17,7 @@ import (
 	"github.com/varvefs/varve/master/internal/barrier"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -83,10 +84,15 @@ func (m *Manager) Close() { m.closed, m.current = true, nil }
 // request is no longer allowed, if so; it is asked before the copy begins, and before it is linked.
 func (m *Manager) Take(args *wire.CopyArgs, check func() error, answer func(*wire.CopyReply, error)) {
 	r := &request{m: m, args: args, check: check, answer: answer, source: inode.Ino(args.Source)}
+	if err := checkCopy(args); err != nil {
+		answer(nil, err)
+		return
+	}
 	if r.repeated() {
 		return
 	}
-	if c, copying := m.st.Copying(); copying && m.current == nil && c.Time == args.Time && c.Source == r.source {
+	c, copying := m.st.Copying()
+	if copying && c.Failed == status.OK && m.current == nil && c.Time == args.Time && c.Source == r.source {
 		m.current = r // the previous leader began it
 		return
 	}
@@ -112,6 +118,10 @@ func (m *Manager) Resume() {
 		return
 	}
 	m.current = r
+	if r.source.ReadOnly() {
+		r.startFromSnap()
+		return
+	}
 	r.quiesce()
 }
 

@@ -149,7 +149,8 @@ func (k *Keeper) purge(op state.Op) {
 		}
 		k.Changed(&res)
 		k.host.CountPurged(int(res.Count))
-		k.reclaim.purged(before - min(before, size(k.st)))
+		// Chunks that snapshots or other files have are not freed.
+		k.reclaim.purged(min(before-min(before, size(k.st)), uint64(len(res.Effects.Freed))*chunk.Size*inode.GoalMax))
 		if res.More || k.reclaim.urgent() {
 			k.host.Post(k.Tick)
 		}

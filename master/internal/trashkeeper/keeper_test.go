@@ -309,3 +309,18 @@ func TestExpiryWaitsForLostHistory(t *testing.T) {
 	f.tick(2 * time.Hour)
 	f.wantBytes(0)
 }
+
+func TestReclaimCountsNothingThatASnapshotHas(t *testing.T) {
+	f := newFixture(t, Config{})
+	f.Apply(&state.UpgradeTrash{})
+	f.Create("held", 0, 1000)
+	f.Apply(&state.CreateSnap{Root: inode.Root, Name: "s"})
+	f.remove("held")
+	o := &outcome{err: wait.ErrWaiting}
+	f.k.Reclaim(1, func(err error) { o.err = err })
+	f.want(o, status.NoSpace)
+	f.wantBytes(1000)
+	if f.trashFiles("free"); f.k.CheckReclaimable(100) != nil || f.k.CheckReclaimable(1000) == nil {
+		t.Fatal("the trash can free the file of 100 bytes, and no other")
+	}
+}

@@ -99,10 +99,39 @@ func (k *Keeper) ReclaimMissing(bytes uint64, answer func(error)) {
 
 // CheckReclaimable answers wire.HasRoom: status.NoSpace unless Reclaim could free so many bytes.
 func (k *Keeper) CheckReclaimable(bytes uint64) error {
-	if k.cfg.NoReclaim || bytes > size(k.st) {
+	if k.cfg.NoReclaim || bytes > size(k.st) || state.SnapsOf(k.st).Ever() && !k.reclaim.frees(bytes) {
 		return status.NoSpace
 	}
 	return nil
+}
+
+// maxWeighed bounds the entries and chunks that frees looks at.
+const maxWeighed = 1 << 14
+
+// frees reports whether purging would free so many bytes that neither a snapshot nor another file has. A large trash is
+// judged by its oldest entries.
+func (r *reclaimer) frees(bytes uint64) bool {
+	var seen, free float64
+	t, work := r.st.Trash(), 0
+	for _, a := range t.Accounts() {
+		for next := a.Oldest; next != 0 && a.Use[inode.UsedReal] > 0 && free < float64(bytes); {
+			if work >= maxWeighed {
+				return free/max(seen, 1)*float64(size(r.st)) >= float64(bytes)
+			}
+			e, _ := t.Entry(next)
+			all, own := 0, 0
+			r.st.FileChunks(e.Ino, 0, math.MaxUint32, func(k state.ChunkSlot) bool {
+				if all++; !k.Shared {
+					own++
+				}
+				return all < maxWeighed
+			})
+			used := float64(e.Use[inode.UsedReal])
+			seen, free = seen+used, free+used*float64(own)/float64(max(all, 1))
+			next, work = e.Later, work+1+all
+		}
+	}
+	return free >= float64(bytes)
 }
 
 // urgent reports whether there is something to reclaim.

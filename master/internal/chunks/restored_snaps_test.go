@@ -1,0 +1,113 @@
+package chunks
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
+)
+
+// inNewSnap takes a snapshot of the root, and returns a file's number in it.
+func (c *cluster) inNewSnap(ino inode.Ino) inode.Ino {
+	if !c.host.State().Trash().Upgraded() {
+		c.follow(&state.UpgradeTrash{})
+	}
+	c.files++
+	return ino.In(c.host.Apply(&state.CreateSnap{Root: inode.Root, Name: fmt.Sprint(c.files)}).Ino.Snap())
+}
+
+func (c *cluster) dropSnapOf(ino inode.Ino) {
+	c.follow(&state.RemoveSnaps{IDs: []inode.SnapID{ino.Snap()}})
+	c.follow(&state.ReapSnaps{Most: 1 << 20})
+}
+
+// The lost history removes the snapshot before or after it changes the file, or keeps it.
+func TestRestoredSnapHasItsBytesOrNone(t *testing.T) {
+	for name, change := range map[string]func(*cluster, inode.Ino){
+		"overwritten": func(c *cluster, ino inode.Ino) { c.overwrite(ino, 4096) },
+		"truncated":   func(c *cluster, ino inode.Ino) { c.truncate(ino, 4096) },
+	} {
+		for _, removed := range []string{"before", "after", "never"} {
+			t.Run(name+"/"+removed, func(t *testing.T) {
+				c := originCluster(t, 3, "2", "2")
+				for _, s := range c.servers {
+					s.more |= wire.Trims
+				}
+				ino := c.written(fileSize)
+				old := c.inNewSnap(ino)
+				backup := c.backup()
+				if c.pass(time.Second); removed == "before" {
+					c.dropSnapOf(old)
+				}
+				change(c, ino)
+				if c.pass(3 * time.Second); removed == "after" {
+					c.dropSnapOf(old)
+				}
+				c.pass(5 * time.Second)
+				size := func(ino inode.Ino) uint32 {
+					loc := c.first(ino)
+					return c.server(loc.Replicas[0].Server).copies[loc.Chunk].size
+				}
+				kept := removed == "never"
+				if !kept && size(ino) != 4096 {
+					t.Fatalf("the copy still has %d bytes", size(ino))
+				}
+				c.restore(backup)
+				missing := c.Census.Counts().Missing
+				if !c.readable(ino) || c.readable(old) != kept || (missing == 0) != kept || kept && size(old) != fileSize {
+					t.Fatalf("the file has %+v, the snapshot %+v; %d are missing", c.first(ino), c.first(old), missing)
+				}
+				c.dropSnapOf(old)
+				if c.pass(time.Second); c.Census.Counts().Missing > 0 || !c.readable(ino) {
+					t.Fatalf("without the snapshot: %+v", c.Census.Counts())
+				}
+				c.must(backup.Check())
+			})
+		}
+	}
+}
+
+// An overdue schedule takes a snapshot before the chunks are adopted. That one is of the newer bytes.
+func TestSnapAfterARestoreGetsTheAdoptedBytes(t *testing.T) {
+	c := originCluster(t, 2, "2", "2")
+	ino := c.written(fileSize)
+	backup := c.backup()
+	c.overwrite(ino, 4096)
+	c.hold(wire.KindDigest)
+	c.restore(backup)
+	late := c.inNewSnap(ino)
+	c.release()
+	if c.pass(5 * time.Second); !c.readable(ino) || !c.readable(late) {
+		t.Fatalf("the file has %+v, the snapshot %+v", c.first(ino), c.first(late))
+	}
+}
+
+func TestSalvageKeepsSnapsAndFilesApart(t *testing.T) {
+	for name, loss := range losses {
+		for first := range 2 {
+			t.Run(fmt.Sprint(name, "/", first), func(t *testing.T) {
+				c := codingCluster(t, 7, "", loss.rule)
+				ino := loss.lose(c)
+				older := c.inNewSnap(ino)
+				c.follow(&state.SetAttr{Ino: ino, Valid: inode.SetMode, Mode: 0o600})
+				files := []inode.Ino{ino, c.inNewSnap(ino)}
+				was := c.term.attr(files[1])
+				for i, file := range []inode.Ino{files[first], files[1-first]} {
+					c.host.Advance(tick)
+					if reply, err := c.salvage(file); err != nil || *reply != loss.want || !c.readable(file) {
+						t.Fatalf("%v: %+v, %v", file, reply, err)
+					}
+					if c.must(c.host.State().Check()); i == 0 && c.readable(files[1-first]) {
+						t.Fatal("the other one has changed, too")
+					}
+				}
+				if is := c.term.attr(files[1]); !c.readable(older) || is.Mtime != was.Mtime || is.Size != was.Size {
+					t.Fatalf("%+v became %+v; the older snapshot is readable: %t", was, is, c.readable(older))
+				}
+			})
+		}
+	}
+}
