@@ -328,7 +328,8 @@ func trySnaps(x *limitRig) {
 	}
 	x.fill(512, status.NoSpace, func(int) error { return mt.do(create(x.dir)) })
 	x.fill(512, status.NoSpace, func(int) error { return x.operate(create(x.dir)) })
-	ids := ofLoop(x.m, func(l *loop) []inode.SnapID { return state.SnapsOf(l.st).IDs() })
+	var ids []inode.SnapID
+	onLoop(x.m, func(l *loop) { ids = state.SnapsOf(l.st).IDs() })
 	hold := func(id inode.SnapID, n int) error {
 		return mt.do(asking(wire.AskSnapHold, wire.SnapHoldArgs{SnapArgs: at, ID: id, Hold: wire.SnapHold{Name: fresh(n)}}))
 	}

@@ -143,10 +143,10 @@ func snapsText(s *wire.SnapStatus) string {
 	if s == nil {
 		return ""
 	}
-	text := fmt.Sprintf("snaps   %d of %d directories, with up to %s in all copies\n", s.Count, s.Roots, units.Bytes(s.Frees.Real))
+	text := fmt.Sprintf("snaps   %d, which hold up to %s in all copies\n", s.Count, units.Bytes(s.Frees.Real))
 	for _, r := range s.Notable {
 		if r.Frees != nil && r.Frees.Real > 0 {
-			text += fmt.Sprintf("        %s in %d of %s\n", units.Bytes(r.Frees.Real), r.Count, output.Printable(r.Path))
+			text += fmt.Sprintf("        %s in those of %s\n", units.Bytes(r.Frees.Real), output.Printable(r.Path))
 		}
 	}
 	return text

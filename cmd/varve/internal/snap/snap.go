@@ -63,13 +63,10 @@ func dirCommand(use, short, long string, args cobra.PositionalArgs, run func(*ca
 // order gives an order. If the master wants the cluster key for it, and this process has that, it asks again with it.
 func (c *call) order(give func(*admin.Target) error) error {
 	err := give(c.Target)
-	if errors.Is(err, status.Access) {
-		_ = c.finder.WithKey(c.dir, func(t *admin.Target) error { // without the key, the refusal stands
-			err = give(t)
-			return nil
-		})
+	if !errors.Is(err, status.Access) {
+		return err
 	}
-	return err
+	return c.finder.WithKey(c.dir, err, give)
 }
 
 func (c *call) list(count bool) (*wire.SnapList, error) {

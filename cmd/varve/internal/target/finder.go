@@ -3,6 +3,7 @@
 package target
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,7 +118,7 @@ func (p *Finder) With(path string, do func(*admin.Target) error) error {
 	if !errors.Is(err, status.Unsupported) {
 		return err
 	}
-	if err = p.WithKey(path, do); errors.Is(err, status.Unsupported) {
+	if err = p.WithKey(path, nil, do); errors.Is(err, status.Unsupported) {
 		err = fmt.Errorf("the master is of an earlier version that cannot do this; upgrade it (%w)", err)
 	}
 	return err
@@ -157,8 +158,8 @@ func (p *Finder) agrees(t *admin.Target) error {
 
 // WithKey does something for a path on a mount, but with the cluster key: for what no mount may do, and for mounts
 // and masters of earlier versions. The masters that the mount was made with are
-// asked, by inode number, when they know this very mount.
-func (p *Finder) WithKey(path string, do func(*admin.Target) error) error {
+// asked, by inode number, when they know this very mount. Otherwise it fails with refusal, or says that the mount is old.
+func (p *Finder) WithKey(path string, refusal error, do func(*admin.Target) error) error {
 	st, err := os.Stat(path)
 	if err != nil {
 		return err
@@ -178,9 +179,10 @@ func (p *Finder) WithKey(path string, do func(*admin.Target) error) error {
 		return fmt.Errorf("it is not on a Varve mount but on %s (%s); give a path below a mount, or varve:/PATH", points[0], fsType)
 	}
 	old := fmt.Errorf("the mount %s or its master is of an earlier version; mount it again, or give varve:/PATH with the --config of its cluster", points[0])
+	refusal = cmp.Or(refusal, old)
 	cl, err := p.dialMount(real)
 	if err != nil {
-		return fmt.Errorf("%w (%w)", old, err)
+		return fmt.Errorf("%w (%w)", refusal, err)
 	}
 	defer cl.Close()
 	host, err := os.Hostname()
@@ -194,7 +196,7 @@ func (p *Finder) WithKey(path string, do func(*admin.Target) error) error {
 	if !slices.ContainsFunc(known.Mounts, func(m wire.MountStatus) bool {
 		return m.State == "connected" && m.Host == host && slices.Contains(points, m.Mount)
 	}) {
-		return fmt.Errorf("%w (master %s does not know this mount)", old, cl.Addr())
+		return fmt.Errorf("%w (master %s does not know this mount)", refusal, cl.Addr())
 	}
 	return do(cl.Target(inode.Ino(st.Sys().(*syscall.Stat_t).Ino)))
 }
