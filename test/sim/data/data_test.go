@@ -30,6 +30,7 @@ var worlds = []struct {
 	{"credentials", 100, RunWithCredentials, nil},
 	{"stripes", 100, RunWithStripes, []uint64{224}},
 	{"disasters", 60, RunWithDisasters, []uint64{62, 76, 110}},
+	{"snapshots", 36, RunWithSnaps, nil},
 }
 
 // enoughRuns reach every path of erasure coding, also the rarest, which about one seed in 50 takes.
@@ -59,7 +60,7 @@ func TestSeeds(t *testing.T) {
 
 func (s *Stats) add(o *Stats) {
 	s.Ops, s.Reads, s.Errors, s.Doubts, s.Recalls = s.Ops+o.Ops, s.Reads+o.Reads, s.Errors+o.Errors, s.Doubts+o.Doubts, s.Recalls+o.Recalls
-	s.Batched += o.Batched
+	s.Batched, s.Snaps, s.SnapReads = s.Batched+o.Batched, s.Snaps+o.Snaps, s.SnapReads+o.SnapReads
 	s.Drains, s.Removed = s.Drains+o.Drains, s.Removed+o.Removed
 	s.Classes, s.Trimmed = s.Classes+o.Classes, s.Trimmed+o.Trimmed
 	s.Recoveries, s.Copies, s.Resent, s.Lost, s.Regained = s.Recoveries+o.Recoveries, s.Copies+o.Copies, s.Resent+o.Resent, s.Lost+o.Lost, s.Regained+o.Regained
@@ -80,9 +81,11 @@ func (s *Stats) add(o *Stats) {
 // TestRepeats: a seed does the same every time, with and without a trace, or it
 // would be no use.
 func TestRepeats(t *testing.T) {
-	for seed := uint64(1); seed <= 16+kindsOfDisaster; seed++ {
+	for seed := uint64(1); seed <= 19+kindsOfDisaster; seed++ {
 		run := Run
-		if seed > 16 {
+		if seed > 16+kindsOfDisaster {
+			run = RunWithSnaps
+		} else if seed > 16 {
 			run = RunWithDisasters
 		} else if seed > 10 {
 			run = RunWithStripes

@@ -20,6 +20,7 @@ type site struct {
 	tool    *operator
 	mount   *mount
 	ledger  ledger
+	frozen  ledger   // the files of read-only snapshots
 	classes []safety // that the run uses
 	named   int      // files
 
@@ -67,18 +68,29 @@ func (s DisasterStats) String() (text string) {
 
 // RunWithDisasters is Run for a cluster that one or two disasters strike. Successive seeds begin with each in turn.
 func RunWithDisasters(n uint64, trace io.Writer) (Stats, error) {
+	return playSite(n, trace, func(s *site) func() {
+		list := s.drawDisasters(int(n % uint64(len(disasters))))
+		return func() { s.run(list) }
+	})
+}
+
+// story makes the plan of a site, and returns what its fiber does when the cluster is set up.
+type story func(*site) func()
+
+func playSite(n uint64, trace io.Writer, draw story) (Stats, error) {
 	w := &world{}
 	r, err := seed.Play(n, trace, func(r *seed.Run) {
 		w.Run = r
 		defer w.end()
 		s, over := &site{world: w}, false
 		w.kinAsked = s.noteSplit
-		list := s.drawDisasters(int(n % uint64(len(disasters))))
+		run := draw(s)
 		w.startServers()
 		s.tool = &operator{process: w.newHost("operator").newProcess(wire.RoleAdmin)}
 		s.mount = w.newHost("mount").startMount(0)
 		s.tool.Go(func() {
-			s.run(list)
+			s.setUp()
+			run()
 			over = true
 		})
 		for !over {
@@ -119,13 +131,16 @@ func (s *site) drawDisasters(first int) []int {
 	return list
 }
 
-func (s *site) run(list []int) {
+func (s *site) setUp() {
 	for i, h := range s.servers {
 		s.install(h, fmt.Sprint("r", 1+i%3))
 	}
 	for _, c := range s.classes {
 		s.tool.defineClass(wire.ClassCreate, c.name(), wire.ClassUpdate{Keep: new(c.String())})
 	}
+}
+
+func (s *site) run(list []int) {
 	for _, i := range list {
 		if !disasters[i].small {
 			s.populate()

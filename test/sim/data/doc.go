@@ -56,4 +56,6 @@
 //
 // ledger.go says what files must contain afterwards, and which may be lost. promises.go says what the disks must have
 // when status is good, and all that they may have at rest.
+//
+// TestSeeds/snapshots has worlds of the first, third and fourth kind under read-only snapshots (snaps.go, snapsite.go).
 package data

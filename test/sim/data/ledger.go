@@ -91,7 +91,7 @@ func (l ledger) since(then ledger) ledger {
 
 // checkFiles reads all files.
 func (s *site) checkFiles() {
-	for _, r := range s.ledger {
+	for _, r := range slices.Concat(s.ledger, s.frozen) {
 		s.checkFile(r)
 	}
 }

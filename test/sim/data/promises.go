@@ -118,7 +118,7 @@ func (at *stored) holders() hostSet {
 // unsafe describes a file that a loss would destroy which it is promised to survive; "": there is none.
 func (s *site) unsafe(promised func(safety) wire.Survives) string {
 	all := s.running()
-	for _, r := range s.ledger {
+	for _, r := range slices.Concat(s.ledger, s.frozen) {
 		at, promise := s.stored(r), promised(r.class)
 		var losses []hostSet
 		for lost := all; lost != 0; lost = (lost - 1) & all {
@@ -224,6 +224,7 @@ func (s *site) misshapen() string {
 		case at.ID == 0:
 		case at.Lease != 0:
 			how = "is leased"
+		case len(s.frozen) > 0: // snapshots have a say in its form
 		case at.Coded && !at.Bare && codable: // a fold makes a new stripe
 			how = "has an overlay"
 		case alike && len(r.data) >= int(s.plan.shortest) && codable && at.stripe.Geometry != r.class.code:

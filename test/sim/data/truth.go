@@ -120,6 +120,8 @@ func (t *truth) apply(e *state.Entry) {
 		f.size, f.mtime = max(f.size, op.Size), t.attr(op.To).Mtime
 		f.times, f.last, f.shaky, f.given = []int64{f.mtime}, nil, false, false
 		f.changes++
+	case *state.CreateSnap:
+		t.snapped(res.Ino.Snap())
 	case *state.Snapshot:
 		t.taken = t.files[op.Source].copy()
 	case *state.CheckedSnapshot:

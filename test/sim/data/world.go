@@ -49,6 +49,7 @@ type world struct {
 	cold     []inode.Ino // see cold.go
 	access   *access     // nil: all mounts have the cluster key
 	coding   *coding     // nil: no class has an erasure code
+	snapper  *snapper    // nil: it has no read-only snapshots
 
 	kinAsked func(*serverHost, chunk.ID) // told when the source of a copy is asked for its relatives; may be nil
 }
@@ -95,6 +96,7 @@ type Stats struct {
 	Drains, Removed, Classes                                       int // Classes: changes of them
 	Trimmed                                                        int // current copies that were deleted
 	Async, MovedOut, Narrowed, Revoked, Failovers, Unlocked        int // with credentials
+	Snaps, SnapReads                                               int // read-only ones
 	Stripes                                                        StripeStats
 	Disasters                                                      DisasterStats
 	Virtual                                                        time.Duration
@@ -206,6 +208,9 @@ func (w *world) newMount(h *host, n int) *mount {
 	if w.access != nil {
 		m.Go(m.mover)
 	}
+	if w.snapper != nil && n == 0 {
+		m.Go(m.readSnaps)
+	}
 	if m.guest != nil {
 		m.Go(m.maker)
 		m.Go(m.locker)
@@ -260,7 +265,9 @@ func (w *world) finish() {
 		}
 	}
 	w.Pass(3000*seed.Ms, nil)
-	w.compare()
+	if w.compare(); w.snapper != nil {
+		w.snapper.awaitEnd(w)
+	}
 	if w.operator != nil {
 		w.awaitPlaced()
 	}
@@ -371,12 +378,19 @@ func (s *server) contents(id chunk.ID, valid uint32) (sum uint64) {
 
 // all reads everything that programs may have written.
 func (f *file) all() {
+	if err := f.lookAtAll(); err != nil {
+		f.m.w.Failf("%s: file %d cannot be read: %v", f.m.host, f.ino, err)
+	}
+}
+
+func (f *file) lookAtAll() error {
 	for _, off := range []uint64{0, chunk.Size - window/2} {
 		for range 4 {
 			if err := f.look(off, window/2); err != nil {
-				f.m.w.Failf("%s: file %d cannot be read: %v", f.m.host, f.ino, err)
+				return err
 			}
 			off += window / 2
 		}
 	}
+	return nil
 }
