@@ -67,7 +67,7 @@ func (d side) ascend(slot uint32, first, last uint64, fn func(key uint64, value 
 	t := SnapsOf(d.s)
 	l := t.layersAt(d.id, slot)
 	for key := range d.s.nodes.ascendAll(l.trees(t), first) {
-		if key > last || l[0].version != 0 && key >= t.at(l[0].version).reach {
+		if key > last || key >= l.end(t) {
 			break
 		}
 		if value := l.entry(t, key); value != 0 && !fn(key, value) {

@@ -130,3 +130,15 @@ func (t Snaps) detach(of uint32, r *Result) {
 
 // beforeLeap returns the highest ID that a snapshot from before the last Leap can have.
 func (t Snaps) beforeLeap() inode.SnapID { return inode.SnapID(t.s.head.floor >> 4) }
+
+// ShareParts reports whether several chunks have the stripe of one, and a saved chunk is among them.
+func (t Snaps) ShareParts(id chunk.ID) bool {
+	if stripes := StripesOf(t.s); t.Versions() > 0 && stripes.Shared(id) {
+		for rec := range stripes.rivals(stripes.find(t.s.chunkOf(id))) {
+			if t.versionIn(t.s.chunks.at(stripes.at(rec).chunk).owner) != 0 {
+				return true
+			}
+		}
+	}
+	return false
+}

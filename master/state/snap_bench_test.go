@@ -15,7 +15,7 @@ var snapFiles = flag.Int("snap.files", 1_000_000, "files of BenchmarkSnaps, at l
 const (
 	benchDirFiles = 1000
 	benchChanges  = 10_000
-	benchReapStep = 1024
+	benchReapStep = 2048 // the most that a leader asks for
 )
 
 // snapBench is a tree of files with one chunk each, two directories below the root.

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -33,7 +34,7 @@ var snapNames = []string{"a", "b", "c", "d"}
 
 // TestSnapsAtRandom compares snapshots with deep copies. The scene checks the state after each op.
 func TestSnapsAtRandom(t *testing.T) {
-	for seed := range seeds.Of(t, seeds.Count(40, 1000)) {
+	for seed := range seeds.Of(t, seeds.Count(40, 400)) {
 		x := newSnapMachine(t, seed)
 		for most := oneOf(x, 1, 3, 8); len(x.log) < 600; {
 			x.step(most)
@@ -384,9 +385,17 @@ func (x *snapMachine) truncate() {
 		&Substitute{Ino: o.Ino, Index: k.Index, Chunk: k.ID, Version: k.Version}))
 }
 
+// source returns a living inode, or at times one of a snapshot.
+func (x *snapMachine) source(living inode.Ino) inode.Ino {
+	if k := oneOf(x, x.taken...); k != nil && x.one(3) {
+		return inode.Ino(oneOf(x, slices.Sorted(maps.Keys(k.tree))...)).In(k.ID)
+	}
+	return living
+}
+
 func (x *snapMachine) share() {
 	at, count := x.index(), oneOf[uint32](x, 1, 2)
-	x.run(&Share{x.file(), x.index(), count, x.file(), at, x.sizeAt(at + count - 1)})
+	x.run(&Share{x.source(x.file()), x.index(), count, x.file(), at, x.sizeAt(at + count - 1)})
 }
 
 // clone begins one, or takes it a step further.
@@ -400,7 +409,7 @@ func (x *snapMachine) clone() {
 		x.run(&SnapshotStep{3})
 	case len(x.all) < 24:
 		how := oneOf[uint8](x, 0, CopyLinks|CopyReplace, CopyReplace|CopyDiscard)
-		o := Snapshot{Source: x.ino(), Parent: x.dir(), Name: x.name(), How: how}
+		o := Snapshot{Source: x.source(x.ino()), Parent: x.dir(), Name: x.name(), How: how}
 		x.run(oneOf[Op](x, &o, &CheckedSnapshot{Snapshot: o}))
 	}
 }

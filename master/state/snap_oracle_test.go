@@ -96,6 +96,12 @@ func (x *snapMachine) read(ino inode.Ino, into deepCopy) deepCopy {
 	if a.Kind == inode.Dir {
 		x.readNames(ino, into)
 	}
+	if entries := 0; ino.ReadOnly() {
+		side{s, ino.Snap()}.ascend(uint32(ino), 0, maxPlace, func(uint64, uint32) bool { entries++; return true })
+		if entries != len(n.names)+len(n.chunks) {
+			x.t.Fatalf("a clone of %s would get %d entries of %+v", s.PathOf(ino), entries, n)
+		}
+	}
 	return into
 }
 
@@ -264,7 +270,7 @@ func (x *snapMachine) checkSpace(ids []inode.SnapID) {
 	}
 	stored := map[chunk.ID]bool{}
 	x.kept.Chunks(func(k ChunkInfo) bool {
-		if !k.Part && (!read[k.ID] || x.snaps().OnlyHave(k.ID) == living[k.ID]) {
+		if !k.Part && (!read[k.ID] || x.snaps().OnlySaved(k.ID) == living[k.ID]) {
 			x.t.Fatalf("%+v is read: %v, by a living file: %v", k, read[k.ID], living[k.ID])
 		}
 		if !k.Bare {

@@ -3,7 +3,6 @@ package state
 import (
 	"slices"
 
-	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 )
 
@@ -113,31 +112,4 @@ func (c *SpaceCount) addChunks(t Snaps, version uint32, more func() bool) bool {
 		}
 	}
 	return true
-}
-
-// savedChunk reports whether a chunk slot is that of a version.
-func (t Snaps) savedChunk(slot uint32) bool { return t.versionIn(t.s.chunks.at(slot).owner) != 0 }
-
-// OnlyHave reports whether snapshots have a chunk, and no living file.
-func (t Snaps) OnlyHave(id chunk.ID) (only bool) {
-	if slot := t.s.chunkOf(id); slot != 0 && t.savedChunk(slot) {
-		only = true
-		t.s.eachAlias(slot, func(alias uint32) bool {
-			only = t.savedChunk(alias)
-			return only
-		})
-	}
-	return only
-}
-
-// ShareParts reports whether several chunks have the stripe of one, and a saved chunk is among them.
-func (t Snaps) ShareParts(id chunk.ID) bool {
-	if stripes := StripesOf(t.s); t.Versions() > 0 && stripes.Shared(id) {
-		for rec := range stripes.rivals(stripes.find(t.s.chunkOf(id))) {
-			if t.savedChunk(stripes.at(rec).chunk) {
-				return true
-			}
-		}
-	}
-	return false
 }

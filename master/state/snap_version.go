@@ -196,10 +196,21 @@ func (l layers) trees(t Snaps) []tree {
 	return trees
 }
 
+// end returns the bound of the places or indexes. The reach of a file may be below chunks that its version has itself.
+func (l layers) end(t Snaps) uint64 {
+	switch n := t.s.inodes.at(l[0].inode); {
+	case n.kind() == inode.File:
+		return beyond(n.size)
+	case l[0].version != 0:
+		return t.at(l[0].version).reach
+	}
+	return maxPlace + 1
+}
+
 // names yields the places below a bound and the edges of a directory, the youngest first.
 func (l layers) names(t Snaps, bound uint64) iter.Seq2[uint64, uint32] {
-	if len(l) > 0 && l[0].version != 0 {
-		bound = min(bound, t.at(l[0].version).reach)
+	if len(l) > 0 {
+		bound = min(bound, l.end(t))
 	}
 	return t.s.nodes.descendAll(l.trees(t), bound)
 }
@@ -208,7 +219,7 @@ func (l layers) names(t Snaps, bound uint64) iter.Seq2[uint64, uint32] {
 func (l layers) chunks(t Snaps, first, last uint64) iter.Seq2[uint64, uint32] {
 	return func(yield func(uint64, uint32) bool) {
 		for index := range t.s.nodes.ascendAll(l.trees(t), first) {
-			if index > last || index >= beyond(t.s.inodes.at(l[0].inode).size) {
+			if index > last || index >= l.end(t) {
 				return
 			}
 			if slot := l.entry(t, index); slot != 0 && !yield(index, slot) {

@@ -45,7 +45,7 @@ var lastMutations = []aimed{
 	{mutation{"last-weak-is-good", "status is good while a stripe has less parity than its class asks for",
 		"master/placement/stripe_review.go", "lacking == 0 && spare+1 < sb.Copies:", "false:"}, disasters},
 	{mutation{"last-cut-stays", "a truncation frees nothing of its last chunk", "master/internal/chunks/trimmer.go",
-		"	if t.replicas.counting || !t.replicas.warm {", "	if true {"}, disasters},
+		"	if t.replicas.counting || !t.replicas.warm || t.staleReaders() {", "	if true {"}, disasters},
 	{mutation{"last-snapshots-apart", "repair and drains copy each version of a chunk in full",
 		"master/internal/chunks/families.go", "if r.sharing && o.Family == 0 {", "if false {"}, disasters},
 	{mutation{"last-no-room-to-fold", "work that frees space needs room like any other", "master/placement/claim.go",

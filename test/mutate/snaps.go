@@ -25,6 +25,8 @@ var snapMutations = []aimed{
 		"case inherited(entry.key):", "case false:"}, snapModel},
 	{mutation{"snap-reap-slot", "the slot of a removed inode outlives its last version", "master/state/snap_reap.go",
 		"\t\ts.freeInodeSlot(v.origin)\n", ""}, snapModel},
+	{mutation{"snap-reach", "a file that was cut later loses chunks when a snapshot in between goes", "master/state/snap_version.go",
+		"case n.kind() == inode.File:", "case n.kind() == inode.File && l[0].version == 0:"}, snapModel},
 	{mutation{"snap-within", "a directory sees the snapshots of a root that was moved into it", "master/state/snap_read.go",
 		"slices.Contains(snap.above, top) && ", ""}, snapModel},
 	{mutation{"snap-diff-link", "a diff misses hard links in a directory that was moved in", "master/state/snap_diff.go",

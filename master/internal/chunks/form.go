@@ -38,7 +38,7 @@ func (c *Coding) formOf(k *state.ChunkInfo) (f form) {
 		return f
 	}
 	snaps := state.SnapsOf(c.host.State())
-	if f.saved = snaps.OnlyHave(k.ID); f.saved && !k.Coded {
+	if f.saved = snaps.IsVersion(k.Ino) && snaps.OnlySaved(k.ID); f.saved && !k.Coded {
 		return f
 	}
 	if f.extent, f.files = c.stripes().Survey(k.ID); f.extent >= c.cfg.StripeMin {
