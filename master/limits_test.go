@@ -326,14 +326,18 @@ func trySnaps(x *limitRig) {
 	create := func(dir inode.Ino) *wire.Admin {
 		return asking(wire.AskSnapCreate, wire.SnapCreateArgs{SnapArgs: wire.SnapArgs{Ino: uint64(dir)}, Name: fresh(255)})
 	}
-	x.fill(512, status.NoSpace, func(int) error { return mt.do(create(x.dir)) })
+	fill := func(n int, add func(i int) error) { // the rig has one failover
+		x.each(n, add)
+		x.refused(add(n), status.NoSpace)
+	}
+	fill(512, func(int) error { return mt.do(create(x.dir)) })
 	x.fill(512, status.NoSpace, func(int) error { return x.operate(create(x.dir)) })
 	var ids []inode.SnapID
 	onLoop(x.m, func(l *loop) { ids = state.SnapsOf(l.st).IDs() })
 	hold := func(id inode.SnapID, n int) error {
 		return mt.do(asking(wire.AskSnapHold, wire.SnapHoldArgs{SnapArgs: at, ID: id, Hold: wire.SnapHold{Name: fresh(n)}}))
 	}
-	x.fill(32, status.NoSpace, func(int) error { return hold(ids[0], 64) })
+	fill(32, func(int) error { return hold(ids[0], 64) })
 	x.edge(64, status.Invalid, func(n int) error { return hold(ids[1], n) })
 	x.must(mt.do(asking(wire.AskSnapList, wire.SnapListArgs{SnapArgs: at, Count: true})))
 	x.must(mt.do(asking(wire.AskSnapRemove, wire.SnapRemoveArgs{SnapArgs: at, IDs: ids[2:]})))
@@ -345,7 +349,7 @@ func trySnaps(x *limitRig) {
 	for i := range dirs {
 		dirs[i] = x.own.mkdir(x.dir, fresh(20)).Ino
 	}
-	x.fill(255, status.NoSpace, func(i int) error { return mt.do(create(dirs[i])) })
+	fill(255, func(i int) error { return mt.do(create(dirs[i])) })
 }
 
 func tryClasses(x *limitRig) {

@@ -267,3 +267,14 @@ func TestNewCodesWaitForTheUpgrade(t *testing.T) {
 	f.do(change("cold", wire.ClassUpdate{AdminOnly: ptr(true)}))
 	f.do(change("cold", wire.ClassUpdate{Keep: ptr("3")}))
 }
+
+func TestClassInSnapshot(t *testing.T) {
+	f := newFixture(t)
+	f.give(f.do(create("old", "2")).Number, f.Mkdir("d"))
+	f.Apply(&state.UpgradeTrash{})
+	f.Apply(&state.CreateSnap{Root: inode.Root, Name: "a"})
+	f.give(2, f.At("d"))
+	if _, err := f.try(wire.EditClassArgs{Action: wire.ClassRemove, Name: "old"}); !strings.Contains(fmt.Sprint(err), "in snapshots") {
+		t.Error(err)
+	}
+}
