@@ -26,17 +26,17 @@ func TestSnapRestore(t *testing.T) {
 	c, words := startForUsers(t)
 	words += restoreWords
 	c.sh(words + `mkdir -p p/{gone/sub,moved/in,kind,acl} outside; cd p
-		for f in f same sly gone/sub/f moved/in/f kind/f tofile $'\xff\n'; do echo "old $f" > "$f"; done
+		for f in f same sly gone/sub/f moved/in/f kind/f tofile $'\xff\e'; do echo "old $f" > "$f"; done
 		ln f gone/link; ln same gone/same; ln -s f sym; mkfifo fifo; touch -d 2020-01-01 twin1 twin2
-		head -c 2M /dev/urandom > big; printf x | dd of=big bs=1 seek=200M status=none
+		head -c 2M /dev/urandom | tee dense > big; printf x | dd of=big bs=1 seek=200M status=none
 		setfacl -m u:7:rx,d:u:8:r acl f 2>/dev/null || true; setfattr -n user.a -v 1 acl; chown 3:4 kind/f
 		$V snap create . s; S=.snapshot/s; kept=$(stat -c %i same moved); $V dirinfo . | tail -n +2 > ../info
 
-		echo new > f; rm -r gone kind tofile fifo $'\xff\n'; ln -s ../outside kind; mkdir -p tofile/d new; mv moved new/there
+		echo new | tee f >> dense; rm -r gone kind tofile fifo $'\xff\e'; ln -s ../outside kind; mkdir -p tofile/d new; mv moved new/there
 		echo new > new/there/in/f; echo made > new/f; ln -sf same sym; ln -f twin1 twin2; setfacl -b acl; setfattr -n user.b -v 2 acl
 		truncate -s 2 sly; truncate -r $S/sly sly; touch -r $S/sly sly; printf y | dd of=big bs=1 seek=70M status=none
 		$V snapshot --links $S ../clone; equal $S ../clone; $V dirinfo $S | tail -n +2 | diff - ../info
-		cp --reflink=auto $S/big ../shared; cmp -n 3M $S/big ../shared; $V fileinfo --json ../shared | grep -q '"shared":true'
+		cp --reflink=auto $S/dense ../shared; cmp $S/dense ../shared; $V fileinfo --json ../shared | grep -q '"shared":true'
 		$V filepaths $S/f | grep -qx p/.snapshot/s/gone/link; says 'cannot be changed' $V goal set 2 $S/f
 
 		before=$(describe .)
@@ -63,6 +63,14 @@ func TestSnapRestore(t *testing.T) {
 		says denied as 1001 $V snap restore home/bob h; grep -qx new home/bob/f
 		rm home/ann/{roots,secret}; says 'restored: 2' as 1001 $V snap restore home/ann h
 		is home/ann/roots '644 1001:1001'; test ! -e home/ann/secret`)
+
+	// A credential for a directory below the snapshot's root.
+	credential, mnt := path.Join(t.TempDir(), "bob"), t.TempDir()
+	c.varve("client", "add", "bob", "--path", "/home/bob", "--out", credential)
+	c.must(c.Mount(nil, mnt, "--credential", credential))
+	defer func() { c.must(c.Unmount(mnt)) }()
+	c.sh(words + "cd " + mnt + `; mkdir new; $V snap restore . h; equal .snapshot/h .; grep -qx new .trash/f
+		$V filepaths .snapshot/h/f | grep -qx .snapshot/h/f; $V snapshot .snapshot/h clone; grep -qx old clone/f`)
 }
 
 // Random changes among few names, so that kinds, links and renames meet. Most of the commands fail.
@@ -117,7 +125,7 @@ func TestSnapInARestoredBackup(t *testing.T) {
 		return strings.Contains(out, "/.snapshot/a/written") && strings.Contains(out, "/.snapshot/b/cut")
 	})
 	c.sh(words + `grep -qx new written; cmp -n 100 cut same; cmp same .snapshot/a/same
-		says Input/output cat .snapshot/a/written; says Input/output cat .snapshot/b/cut
+		for f in a/written b/cut; do $V checkfile --json .snapshot/$f | grep -qF '"copies":[1,0'; done
 		says varve:/PATH $V filerepair .snapshot/a/cut; $V filerepair $C varve:/.snapshot/a/{cut,written}
 		cmp -n 1000 .snapshot/b/written /dev/zero; grep -qx new written; $V missing $C | grep -q 'every chunk'
 		ino=$(stat -c %i same); rm same; $V trash purge same; $V filepaths $ino | grep -qx .snapshot/b/same`)

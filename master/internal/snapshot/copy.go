@@ -196,7 +196,9 @@ func (k *linker) done(res state.Result) {
 			m.host.Forget(ino)
 		}
 	}
-	m.log.Info("snapshot made", "source", k.copied.Source, "copy", res.Ino)
+	if m.current == nil || !m.current.args.Some { // a restore makes thousands
+		m.log.Info("snapshot made", "source", k.copied.Source, "copy", res.Ino)
+	}
 	k.end(res.Ino, nil)
 }
 

@@ -26,6 +26,7 @@ func (r *run) carryOut(p *plan) {
 		switch s.Action {
 		case Remove:
 			r.take(s, r.unlink)
+			delete(resets, s.Path)
 		case Mkdir:
 			r.take(s, func(s Step) error { return r.copy(s.Path, dir, path.Base(s.Path), nil) })
 		case Link:
@@ -60,7 +61,7 @@ func (r *run) take(s Step, do func(Step) error) {
 	switch {
 	case err == nil && !s.implied:
 		r.Done(s)
-	case s.implied && errors.Is(err, unix.ENOENT): // the step that implies it has failed
+	case s.implied: // the step that implies it has failed, or verify tells
 	case err != nil && (s.Action != Remove || !r.troubled[s.Path]):
 		r.fail(s.Path, explain(err))
 	}
