@@ -151,6 +151,12 @@ drains: needs
 stripes: needs
 	$(FULL) VARVE_STRIPES=1 $(GOTEST) -count=1 -timeout 60m -v -run '^TestErasureCoding' ./test/system
 
+# Takes snapshots of PostgreSQL under pgbench and of two writing mounts while leaders are killed, and checks each one;
+# VARVE_ROUNDS says how many. Then it tries the manual's recipes for backups and Samba, where the programs are installed.
+.PHONY: snap-readers
+snap-readers: needs
+	$(FULL) VARVE_SNAP_READERS=1 $(GOTEST) -count=1 -timeout 60m -v -run '^TestSnaps(Of|With)' ./test/system
+
 # Changes the cluster key three times under load, on hosts with files of their own that fail meanwhile.
 rekey: needs
 	$(FULL) VARVE_REKEY=1 $(GOTEST) -count=1 -timeout 15m -v -run '^TestKeyChangeOnManyHosts$$' ./test/system

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/admin"
 	"github.com/varvefs/varve/test/rig"
 )
 
@@ -151,6 +152,25 @@ func checkData(t *testing.T, nfs, other string) {
 	wantText(t, nfs+"/moved", string(large))
 }
 
+// checkSnaps: an NFS client reads snapshots by two ways, also after the server's kernel has forgotten them.
+func checkSnaps(t *testing.T, nfs, other string) {
+	must(t, os.MkdirAll(other+"/root/a/b", 0o755))
+	write(t, other+"/root/a/b/same", "same")
+	root, err := admin.OpenPath(t.Context(), other+"/root")
+	must(t, err)
+	defer root.Close()
+	for _, name := range []string{"1", "2"} {
+		write(t, other+"/root/a/b/file", name)
+		_, err = root.CreateSnap(t.Context(), name)
+		must(t, err)
+		write(t, other+"/root/a/b/file", "living")
+		for _, way := range []string{"/root/.snapshot/" + name + "/a/b", "/root/a/.snapshot/" + name + "/b"} {
+			run(t, "cd "+nfs+way+`; for i in 1 2 3; do echo 2 >/proc/sys/vm/drop_caches; done
+				[ "$(cat *)" = `+name+`same ]; ! echo >file`)
+		}
+	}
+}
+
 // lock opens a file and asks for a record lock of the whole of it.
 func lock(t *testing.T, path string, kind int16) (*os.File, error) {
 	t.Helper()
@@ -192,6 +212,7 @@ func TestKernelNFS4(t *testing.T) {
 	nfs := mountNFS(t, exported.Dir, "4.2")
 	checkData(t, nfs, other)
 	checkLocks(t, nfs, other)
+	checkSnaps(t, nfs, other)
 	if log := exported.Log(); strings.Contains(log, "leases-enable") {
 		t.Errorf("the mount complains of a safe export:\n%s", log)
 	}
@@ -229,4 +250,5 @@ func TestGanesha(t *testing.T) {
 	nfs := mountNFS(t, "/varve", "4.2")
 	checkData(t, nfs, other)
 	checkLocks(t, nfs, other)
+	checkSnaps(t, nfs, other)
 }

@@ -188,3 +188,12 @@ func TestCopyThatWasMadeDuringATruncationIsTrimmed(t *testing.T) {
 	c.loc = c.first(c.ino)
 	c.wantSizes(100, 100)
 }
+
+func TestTrimWaitsForStaleReaders(t *testing.T) {
+	c := newTrimCase(t)
+	c.Leases.cfg.StaleReaders = func() bool { return true }
+	c.truncate(c.ino, 100)
+	c.wantSizes(fileSize, fileSize)
+	c.Leases.cfg.StaleReaders = nil
+	c.wantSizes(100, 100)
+}

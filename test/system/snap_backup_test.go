@@ -1,0 +1,108 @@
+package system
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/varvefs/varve/test/testbed"
+)
+
+// backupCase has the tree $M/projects, and runs the recipes of the manual with $B for /backup.
+type backupCase struct {
+	*cluster
+	backup string
+}
+
+func newBackupCase(t *testing.T, tools ...string) backupCase {
+	needTool(t, tools...)
+	c := backupCase{start(t), t.TempDir()}
+	c.sh(`mkdir -p $M/projects/film; cd $M/projects/film; echo old > cut; seq 50000 > same; ln same ../linked
+		ln -s same symlink; truncate -s 3M sparse; install -m 4755 same suid`)
+	return c
+}
+
+// recipe is the block of the manual that has a word.
+func (c backupCase) recipe(word string) string {
+	page, err := os.ReadFile(testbed.Source + "/docs/operating/backups.md")
+	c.must(err)
+	for i, block := range strings.Split(string(page), "```") {
+		if _, text, _ := strings.Cut(block, "\n"); i%2 == 1 && strings.Contains(text, word) {
+			return strings.NewReplacer("/mnt/varve", c.mnt, " /backup", " "+c.backup).Replace(text)
+		}
+	}
+	c.t.Fatalf("the manual has no block with %q", word)
+	return ""
+}
+
+// backUp runs the recipe with a word on a new snapshot.
+func (c backupCase) backUp(word string) string {
+	c.t.Helper()
+	frame := fmt.Sprintf("varve() { %s \"$@\"; }\n%s", program, c.recipe("snap create"))
+	return c.sh(strings.Replace(frame, "# back up", c.recipe(word)+"#", 1))
+}
+
+func TestSnapsWithRsyncAndTar(t *testing.T) {
+	c := newBackupCase(t, "rsync", "tar")
+	c.backUp("rsync")
+	c.backUp("tar ")
+	c.sh(`cd ` + c.backup + `; tar -C $M/projects -df *.tar; echo newer > $M/projects/film/cut`)
+	if out := c.backUp("rsync"); strings.Count(out, ">f") != 1 {
+		t.Errorf("one file has changed, and rsync says:\n%s", out)
+	}
+	c.sh(`cd ` + c.backup + `; diff -r projects $M/projects; test projects/linked -ef projects/film/same
+		test -u projects/film/suid`)
+}
+
+func TestSnapsWithRestic(t *testing.T) {
+	if !snapReaders {
+		t.Skip("make snap-readers runs it")
+	}
+	c := newBackupCase(t, "restic")
+	t.Setenv("RESTIC_PASSWORD", "test")
+	t.Setenv("RESTIC_CACHE_DIR", t.TempDir())
+	c.sh(`restic init -r ` + c.backup + `/restic`)
+	c.backUp("restic")
+	c.sh(`echo new > $M/projects/film/cut`)
+	out := strings.Join(strings.Fields(c.backUp("restic")), " ")
+	if !strings.Contains(out, "Files: 0 new, 1 changed, 4 unmodified") {
+		t.Errorf("one file has changed, and restic says: %s", out)
+	}
+	c.sh(`cd ` + c.backup + `; restic -r restic restore latest -t out; diff -r out $M/projects; [ out/linked -ef out/film/same ]`)
+}
+
+func TestSnapsWithSamba(t *testing.T) {
+	c := newBackupCase(t, "smbd", "smbclient", "ip")
+	c.varve("snap", "create", c.mnt+"/projects")
+	c.sh(`cd $M/projects/film; echo newer > cut; rm suid`)
+	conf := "[global]\nmap to guest = bad user\nguest ok = yes\nguest account = root\nload printers = no\n"
+	for dir := range strings.SplitSeq("private dir,lock dir,state directory,cache directory,pid directory,ncalrpc dir", ",") {
+		conf += dir + " = " + c.backup + "\n"
+	}
+	c.must(os.WriteFile(c.backup+"/smb.conf", []byte(conf+c.recipe("shadow_copy2")), 0o644))
+	c.background("smbd", "unshare", "-n", "sh", "-ec",
+		`cd $0; ip link set lo up; echo $$ > pid; exec smbd -F --no-process-group --debug-stdout -l $0 -s $0/smb.conf`, c.backup)
+	c.sh(`cd ` + c.backup + `
+		smb() { nsenter -n -t $(cat pid) smbclient -s smb.conf -N //127.0.0.1/projects -c "$1"; }
+		for i in $(seq 300); do [ -s pid ] && smb ls > /dev/null && break; sleep .2; done
+		smb 'allinfo film/cut' | tee info; version=$(grep ^@GMT info)
+		smb "get $version/film/cut old; get film/cut new; get $version/film/suid removed; ls $version/film/*" | grep ' suid '
+		[ "$(cat old new)" = $'old\nnewer' ]; cmp removed $M/projects/linked
+		fails smb "put new $version/film/cut"`)
+}
+
+func TestSnapsWithReleasedMounts(t *testing.T) {
+	c := start(t)
+	for _, release := range slices.Sorted(maps.Keys(testbed.Releases)) {
+		_, c.Program = testbed.Released(t, release)
+		old := c.second()
+		c.Program = program
+		c.sh(fmt.Sprintf(`mkdir -p %[1]s/%[2]s/root; cd %[1]s/%[2]s; R=$M/%[2]s/root
+			exec 3> root/file; echo old >&3; %[3]s snap create $R s; echo new >&3; exec 3>&-
+			test ! -e root/.snapshot; [ "$(cat $R/.snapshot/s/file $R/file)" = $'old\nold\nnew' ]; rm root/file
+			for i in $(seq 8); do mkdir x root/x; rmdir x root/x; fails rmdir root; done`, old, release, program))
+	}
+}
