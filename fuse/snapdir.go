@@ -11,8 +11,8 @@ import (
 	"github.com/varvefs/varve/inode"
 )
 
-// statIno is st_ino. A file has the same in all snapshots between which it has not changed, so that backup programs pass
-// over it. It never has that of the living file, for which cp and diff would take it.
+// statIno is st_ino. A file has the same in all snapshots between which it has not changed, so that backup programs
+// pass over it. It never has that of the living file, for which cp and diff would take it.
 func statIno(a *inode.Attr) inode.Ino {
 	if a.Ino.Snap() == 0 || a.Kind == inode.Dir {
 		return a.Ino
@@ -54,8 +54,8 @@ func (f *fileSystem) shown(h *gofuse.InHeader, a *inode.Attr) *inode.Attr {
 	return &closed
 }
 
-// climbers are the threads that have looked up ".." of a .snapshot, with the answer. The kernel does so to find the path
-// of a handle, and next searches that directory for the name. So that one listing has it. The zero value is empty.
+// climbers are the threads that have looked up ".." of a .snapshot, with the answer. The kernel does so to find the
+// path of a handle, and next searches that directory for the name: that one listing has it. The zero value is empty.
 type climbers struct {
 	mu   sync.Mutex
 	dirs map[uint32]inode.Ino

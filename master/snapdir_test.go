@@ -106,7 +106,8 @@ func TestSnapDirRefusesEveryChange(t *testing.T) {
 	x := newTwoSides(t, nil)
 	id, snapDir := x.snapOf(t, x.own.dir, "s"), x.own.dir.SnapDir()
 	for _, at := range []side{x.own.in(id), x.secret.in(id), x.own.in(id + 1), {"", snapDir, snapDir, snapDir}} {
-		for _, req := range aimedAt(at, at) {
+		plan := asking(wire.AskPlanClass, wire.ClassTreeArgs{GoalArgs: wire.GoalArgs{Ino: uint64(at.dir)}, Class: "3"})
+		for _, req := range append(aimedAt(at, at), plan) {
 			code := status.CodeOf(x.keyed.call(req, nil))
 			m, acquires := req.(*wire.Acquire)
 			switch {
@@ -154,4 +155,19 @@ func TestSnapDirRemovalRevokesBeforeTrims(t *testing.T) {
 		t.Error("the other snapshot is revoked, too")
 	}
 	x.keyed.must(&wire.Lock{Ino: x.own.file.In(gone), Type: wire.LockFree, End: 1}, nil)
+}
+
+func TestSnapDirVersionsHaveNoNumberForCredentials(t *testing.T) {
+	x := newTwoSides(t, nil)
+	x.snapOf(t, x.own.dir, "s")
+	x.keyed.must(&wire.SetAttr{Ino: x.own.file, Valid: inode.SetMode, Mode: 0o600}, nil)
+	version := x.own.file
+	for !ofLoop(x.m, func(l *loop) bool { return state.SnapsOf(l.st).IsVersion(version) }) {
+		if version++; version > 100 {
+			t.Fatal("there is no version")
+		}
+	}
+	guest := newHolder(t, x.m, "/", wire.CredentialArgs{}).mount(x.m)
+	guest.fails(&wire.Layout{Ino: version, Count: 1}, status.Stale)
+	guest.fails(&wire.Acquire{Ino: version, Rights: inode.R | inode.W}, status.Stale)
 }

@@ -108,6 +108,9 @@ func (c Classes) Find(name string) *StorageClass {
 
 // Of returns the class of an inode, or nil if there is no such inode.
 func (c Classes) Of(ino inode.Ino) *StorageClass {
+	if ino.IsSnapDir() {
+		ino = SnapsOf(c.s).Origin(ino)
+	}
 	slot := c.s.readable(ino)
 	if slot == 0 {
 		return nil

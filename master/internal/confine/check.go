@@ -46,7 +46,7 @@ func (s *Session) Check(q Request) error {
 		return status.Errorf(status.Stale, "session %d has ended", s.id)
 	}
 	for _, ino := range q.Inodes {
-		if !s.Reaches(ino) && s.m.exists(ino) {
+		if !s.Reaches(ino) && s.m.exists(ino) || state.SnapsOf(s.m.st).IsVersion(ino) {
 			return errOutside(ino)
 		}
 	}
