@@ -223,9 +223,11 @@ func TestGuestsWriteAsSigned(t *testing.T) {
 		g.Strict = true
 		g.Targets = wire.TargetsOf(&wire.ChunkLoc{Replicas: []wire.Replica{replicaOf(s)}, Disks: []uint64{signed.id}})
 		u.expect("all space", &wire.ReserveSpace{Chunk: id, Token: g.sign(), Bytes: 1 << 40, Disks: wanted}, status.OK)
+		s.reserved.mu.Lock()
 		if r := s.reserved.chunks[id]; r == nil || r.disk != signed || r.bytes < chunk.Size || r.bytes > chunk.Size*5/4 {
 			t.Errorf("reserved: %+v", r)
 		}
+		s.reserved.mu.Unlock()
 		u.write(wire.Write{Chunk: id, Create: true, Token: g.sign(), Disks: wanted, Strict: true}, b)
 		if d, _, err := s.shelf.find(id); d != signed {
 			t.Errorf("chunk %v is not on the signed disk: %v", id, err)
