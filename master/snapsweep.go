@@ -37,7 +37,9 @@ func (w *snapSweeper) applied(op state.Op) {
 }
 
 // busy reports whether a mount may still read a removed snapshot. Of one that has not returned nothing is known.
-func (w *snapSweeper) busy() bool { return w.passes > 0 || w.answers.Waiting() || w.l.inGrace() }
+func (w *snapSweeper) busy() bool {
+	return w.passes > 0 || w.answers.Waiting() || w.l.inGrace() && state.SnapsOf(w.l.st).Ever()
+}
 
 func (w *snapSweeper) step() {
 	l := w.l

@@ -231,6 +231,7 @@ func (s *State) clip(owner uint32, size uint64) {
 	if slot := s.nodes.get(&t, size/chunk.Size); slot != 0 && s.detailOf(slot).valid > tail {
 		SnapsOf(s).keepChunk(slot)
 		s.setValid(slot, tail)
+		SnapsOf(s).markCut(s.chunkFor(slot))
 		StripesOf(s).clipped(s.chunkFor(slot), tail)
 	}
 }

@@ -41,3 +41,16 @@ func CutFrom(s *State, at, n uint32, fn func(chunk.ID)) (next uint32) {
 	}
 	return next
 }
+
+// markCut is for a chunk of which fewer bytes may count than before. No snapshot has had one under its first lease.
+func (t Snaps) markCut(slot uint32) {
+	if t.Ever() && len(t.s.terms.list) > 0 && !t.s.slotInfo(slot).Fresh {
+		t.s.mixGoals(slot)
+	}
+}
+
+// MayCountCut reports whether a snapshot in a backup of the metadata may count bytes that were cut off a chunk. That ends
+// with the chunk's number, unless its files have different classes: one mark stands for both.
+func (t Snaps) MayCountCut(id chunk.ID) bool {
+	return t.Ever() && IsCut(t.s, id) && t.s.chunks.at(uint32(id)).uses&mixedGoals != 0
+}

@@ -24,7 +24,7 @@ const (
 	onlyAlias = 1 << 31
 
 	// mixedGoals marks the chunkRec.uses of a chunk whose files may have different classes. Without an alias it
-	// means WasShared.
+	// means WasShared. markCut sets it, too.
 	mixedGoals = 1 << 31
 )
 
@@ -140,7 +140,7 @@ func (s *State) replace(p place, slot uint32) {
 
 // newAlias makes an alias of a chunk for a place, whose tree is the caller's.
 func (s *State) newAlias(of uint32, p place) uint32 {
-	if s.chunks.at(of).uses&mixedGoals != 0 && s.anAlias(of) == 0 {
+	if s.chunks.at(of).uses&mixedGoals != 0 && s.anAlias(of) == 0 && !SnapsOf(s).MayCountCut(s.chunks.at(of).number(of)) {
 		s.chunks.mut(of).uses &^= mixedGoals
 	}
 	slot, rec := s.chunks.alloc(), s.aliases.alloc()
@@ -182,6 +182,8 @@ func (s *State) unalias(slot uint32) uint32 {
 	s.setDetail(slot, d)
 	if s.anAlias(a.chunk) == 0 {
 		unshared(s, a.chunk)
+	} else if d.valid != s.detailOf(a.chunk).valid {
+		SnapsOf(s).markCut(a.chunk)
 	}
 	return a.chunk
 }
@@ -195,7 +197,8 @@ func unshared(s *State, slot uint32) {
 	}
 }
 
-// WasShared reports whether one file has a chunk that others have had under the same number.
+// WasShared reports whether one file has a chunk that others have had under the same number, or of which a
+// snapshot may have counted more.
 func WasShared(s *State, id chunk.ID) bool {
 	slot := s.chunkOf(id)
 	return slot != 0 && s.chunks.at(slot).uses&mixedGoals != 0 && s.anAlias(slot) == 0
@@ -210,7 +213,7 @@ func (s *State) release(slot uint32, r *Result) bool {
 	if s.sharers.count == 0 {
 		return false
 	}
-	of, valid := slot, s.detailOf(slot).valid
+	of := slot
 	if s.aliasOf(slot) != 0 {
 		s.placeOf(slot)
 		of = s.unalias(slot)
@@ -225,9 +228,6 @@ func (s *State) release(slot uint32, r *Result) bool {
 		return false
 	}
 	freeAlias(s, slot)
-	if SnapsOf(s).Ever() && valid > s.detailOf(of).valid {
-		r.Effects.Cut = append(r.Effects.Cut, s.chunks.at(of).number(of))
-	}
 	r.Effects.Goal = append(r.Effects.Goal, s.chunks.at(of).number(of))
 	return true
 }

@@ -197,7 +197,7 @@ type cloneOrder struct {
 	from, to chunk.ID
 	version  chunk.Version // of from
 	origin   string
-	replace  bool
+	replace  bool // from will be deleted, so this works on a full disk, too
 }
 
 // clone sends orders side by side, and calls done with the result of each.

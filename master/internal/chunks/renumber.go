@@ -56,6 +56,7 @@ func (r *renumberer) await(w Waiter, at position, k state.ChunkSlot) bool {
 		list := make([]cloneOrder, len(servers))
 		for i, server := range servers {
 			list[i] = cloneOrder{server: server, from: k.ID, version: k.Version, to: set.ids[0], origin: o.ofClone(at, k.ID)}
+			list[i].replace = state.SnapsOf(o.host.State()).MayCountCut(k.ID)
 		}
 		o.clone(list, cloneLimit, func(errs []error) { r.enter(at, &k, set, servers, errs) })
 	})

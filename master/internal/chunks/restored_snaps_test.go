@@ -29,6 +29,27 @@ func TestRestoredSnapHasItsBytesOrNone(t *testing.T) {
 	for name, change := range map[string]func(*cluster, inode.Ino){
 		"overwritten": func(c *cluster, ino inode.Ino) { c.overwrite(ino, 4096) },
 		"truncated":   func(c *cluster, ino inode.Ino) { c.truncate(ino, 4096) },
+		"truncated under another leader": func(c *cluster, ino inode.Ino) {
+			c.truncate(ino, 4096)
+			c.changeLeader()
+		},
+		"truncated and shared": func(c *cluster, ino inode.Ino) {
+			c.truncate(ino, 4096)
+			c.share(ino)
+			c.changeLeader()
+		},
+		"trimmed for a writer that leaves": func(c *cluster, ino inode.Ino) {
+			c.truncate(ino, 4096)
+			was, r := c.first(ino).Chunk, c.prepare(ino)
+			c.must(r.err)
+			if c.Leases.Trim(r, ino, 0, 1, Trimmed{}) == nil {
+				c.t.Fatal("there was nothing to trim")
+			}
+			c.host.Run()
+			if c.first(ino).Chunk == was {
+				c.t.Fatal("it was trimmed under its old number")
+			}
+		},
 	} {
 		for _, removed := range []string{"before", "after", "never"} {
 			t.Run(name+"/"+removed, func(t *testing.T) {
@@ -67,6 +88,37 @@ func TestRestoredSnapHasItsBytesOrNone(t *testing.T) {
 				c.must(backup.Check())
 			})
 		}
+	}
+}
+
+func TestCutChunkGetsOneNumberForEachCut(t *testing.T) {
+	for _, mixed := range []bool{false, true} {
+		c := newTrimCase(t)
+		c.dropSnapOf(c.inNewSnap(c.ino))
+		second, longest := c.share(c.ino), c.share(c.ino)
+		if mixed {
+			c.setGoalOf(second, 1)
+		}
+		renumbered := func(bytes uint32) {
+			t.Helper()
+			was := c.loc.Chunk
+			if n := c.Replicator.trimmer.counted(was); n < fileSize {
+				t.Fatalf("a repair would copy %d bytes under the old number", n)
+			}
+			c.pass(2 * trimEvery)
+			if c.loc = c.first(c.ino); c.loc.Chunk == was {
+				t.Fatal("it has kept its number")
+			}
+			if c.wantSizes(bytes, bytes); c.first(c.ino).Chunk != c.loc.Chunk {
+				t.Fatal("it has got yet another number")
+			}
+		}
+		c.truncate(c.ino, 100)
+		c.truncate(second, 100)
+		c.truncate(longest, 5000)
+		renumbered(5000)
+		c.overwrite(longest, 5000) // it gets a clone
+		renumbered(100)
 	}
 }
 

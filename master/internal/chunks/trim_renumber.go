@@ -13,6 +13,7 @@ import (
 // A trim changes neither the number nor the version of a copy. But a backup of the metadata may have a snapshot that
 // counts the trimmed bytes, and would read zeros after a restore. So in a cluster that has ever had a snapshot, a chunk
 // that was cut first gets a new number, as by a conversion, and its origin says how much of the old one it has.
+// For a writer that comes sooner the renumberer does so.
 
 // maxRenumbering bounds the chunks that are getting a new number at once.
 const maxRenumbering = 256
@@ -20,20 +21,25 @@ const maxRenumbering = 256
 // mayTrim reports whether a chunk of which so many bytes count may be trimmed under its number. If not, it sees to the
 // rest. An overlay is left to its fold.
 func (t *trimmer) mayTrim(k *state.ChunkInfo, bytes uint32) bool {
-	st := t.host.State()
 	switch {
-	case !state.SnapsOf(st).Ever():
+	case !t.needsNumber(k.ID, bytes):
 		return true
 	case k.Coded:
-		delete(t.newlyCut, k.ID)
-	case !t.newlyCut[k.ID] && !state.WasShared(st, k.ID):
-		return true
 	case t.renumbering >= maxRenumbering || t.converter.running[k.ID] != nil || !t.sound(k):
 		t.add(k.ID)
 	default:
 		t.renumber(*k, bytes)
 	}
 	return false
+}
+
+// needsNumber reports whether the copies of a chunk must keep more than the bytes that count while it has its number.
+func (t *trimmer) needsNumber(id chunk.ID, bytes uint32) bool {
+	if !state.SnapsOf(t.host.State()).MayCountCut(id) {
+		return false
+	}
+	k, _ := t.host.State().Chunk(id)
+	return t.numberedAt[id] != bytes || k.Version != wire.PartVersion
 }
 
 // sound reports whether a chunk has copies, and loses none with its number.
@@ -49,11 +55,12 @@ func (t *trimmer) renumber(k state.ChunkInfo, bytes uint32) {
 		order.Targets = append(order.Targets, placement.Target{Server: server})
 	}
 	t.renumbering++
+	var number chunk.ID
 	job := t.converter.begin(k, stripe.Geometry{}, order, func(_ uint32, err error, _ chunk.Server) {
 		if t.renumbering--; err != nil {
 			t.host.After(copyRetry, func() { t.add(k.ID) })
-		} else {
-			delete(t.newlyCut, k.ID)
+		} else if state.SnapsOf(t.host.State()).MayCountCut(number) {
+			t.numberedAt[number] = bytes
 		}
 	})
 	entry := job.entry
@@ -61,10 +68,11 @@ func (t *trimmer) renumber(k state.ChunkInfo, bytes uint32) {
 		if _, err := entry(set, reply); err != nil {
 			return nil, err
 		}
-		if t.counted(k.ID) != bytes {
+		if now, _ := state.CountedBytes(t.host.State(), k.ID); now != bytes {
 			return nil, errAbandoned
 		}
-		return &state.AdoptSuccessor{Chunk: k.ID, Version: k.Version, Whole: set.ids[0]}, nil
+		number = set.ids[0]
+		return &state.AdoptSuccessor{Chunk: k.ID, Version: k.Version, Whole: number}, nil
 	}
 	r.reservations.reserve(&job.layout, func(set *reservation, err error) {
 		if err != nil {
@@ -80,7 +88,7 @@ func (t *trimmer) renumber(k state.ChunkInfo, bytes uint32) {
 		}
 		var list []cloneOrder
 		for _, to := range order.Targets {
-			list = append(list, cloneOrder{server: to.Server, from: k.ID, version: k.Version, to: set.ids[0]})
+			list = append(list, cloneOrder{server: to.Server, from: k.ID, version: k.Version, to: set.ids[0], replace: true})
 		}
 		r.origins.clone(list, cloneLimit, func(errs []error) {
 			if err := cmp.Or(errs...); err != nil {

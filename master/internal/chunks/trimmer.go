@@ -35,7 +35,7 @@ type trimmer struct {
 
 	// See mayTrim.
 	converter   *Converter
-	newlyCut    map[chunk.ID]bool // fewer bytes may count than when it got its number
+	numberedAt  map[chunk.ID]uint32 // the bytes that counted then, of chunks that a new number has left marked
 	renumbering int
 }
 
@@ -50,16 +50,14 @@ func newTrimmer(t *term, servers *Servers, orders *orders, replicas *Replicas) *
 	return &trimmer{
 		term: t, servers: servers, orders: orders, replicas: replicas, queued: map[chunk.ID]bool{},
 		scanned: map[chunk.Server]bool{}, unsent: map[chunk.Server][]wire.Cut{}, working: map[chunk.Server]bool{},
-		newlyCut: map[chunk.ID]bool{},
+		numberedAt: map[chunk.ID]uint32{},
 	}
 }
 
 // applied takes in the effects of an entry. Among the chunks whose goal may have changed are those that have lost a file.
 func (t *trimmer) applied(e *state.Effects) {
-	if state.SnapsOf(t.host.State()).Ever() {
-		for _, id := range e.Cut {
-			t.newlyCut[id] = true
-		}
+	for _, k := range e.Freed {
+		delete(t.numberedAt, k.ID)
 	}
 	t.add(e.Cut...)
 	t.add(e.Goal...)
@@ -68,9 +66,7 @@ func (t *trimmer) applied(e *state.Effects) {
 // add has the next round look at those of some chunks that are cut.
 func (t *trimmer) add(ids ...chunk.ID) {
 	for _, id := range ids {
-		if !state.IsCut(t.host.State(), id) {
-			delete(t.newlyCut, id)
-		} else if !t.queued[id] {
+		if state.IsCut(t.host.State(), id) && !t.queued[id] {
 			t.queue, t.queued[id] = append(t.queue, id), true
 		}
 	}
@@ -78,10 +74,10 @@ func (t *trimmer) add(ids ...chunk.ID) {
 
 // counted returns how many bytes of a chunk are worth copying.
 func (t *trimmer) counted(id chunk.ID) uint32 {
-	if t.staleReaders() {
+	bytes, _ := state.CountedBytes(t.host.State(), id)
+	if t.staleReaders() || t.needsNumber(id, bytes) {
 		return chunk.Size
 	}
-	bytes, _ := state.CountedBytes(t.host.State(), id)
 	return bytes
 }
 
@@ -138,9 +134,6 @@ func (t *trimmer) look(id chunk.ID, only map[chunk.Server]bool) (effort int) {
 		return lookEffort
 	}
 	bytes, files := state.CountedBytes(st, id)
-	if bytes == chunk.Size {
-		delete(t.newlyCut, id)
-	}
 	if bytes == chunk.Size || !t.mayTrim(&k, bytes) {
 		return lookEffort + files
 	}
