@@ -19,7 +19,8 @@ import (
 // snapHost is the loop as a snapkeeper.Host.
 type snapHost struct{ snapshotHost }
 
-func (h snapHost) Current() bool { return h.l.chunks.Rollback.Current() }
+func (h snapHost) Current() bool      { return h.l.chunks.Rollback.Current() }
+func (h snapHost) ExpiresFrom() int64 { return h.l.trash.ExpiresFrom() }
 
 // CanSnap does not return status.Unsupported, which tools take for a leader without snapshots.
 func (h snapHost) CanSnap() error {

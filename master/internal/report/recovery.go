@@ -47,11 +47,15 @@ func (f *findings) rollback() {
 		})
 	}
 	if until := f.Leader.TrashHeld; until > f.Now {
-		f.notes = append(f.notes, wire.Problem{
+		p := wire.Problem{
 			Kind: "trash-held", Level: wire.LevelNote,
 			Text: fmt.Sprintf("Nothing in the trash expires before %s: the master was recovered, and users may have to "+
 				"restore files again.", f.Format.Time(until)),
-		})
+		}
+		if f.status.Snaps != nil {
+			p.Text += " Nor do the older snapshots and their holds: set again the holds and schedules that were lost."
+		}
+		f.notes = append(f.notes, p)
 	}
 }
 

@@ -141,7 +141,7 @@ func (k *Keeper) start(roots []*root) {
 	if len(roots) > 1 {
 		k.host.After(splitAfter, a.split)
 	}
-	if k.snaps.IsRoot(roots[0].dir) { // as all are that share a barrier
+	if k.snaps.IsRoot(roots[0].dir) {
 		a.barrier.Start()
 		return
 	}
@@ -178,9 +178,16 @@ func (a *attempt) split() {
 	case a.logging:
 		a.k.host.After(barrier.Pause/2, a.split)
 	default:
-		a.barrier.End()
 		a.k.start(a.roots[:half])
 		a.k.start(a.roots[half:])
+		a.end()
+	}
+}
+
+func (a *attempt) end() {
+	a.roots = nil
+	if a.barrier.End(); a.unmark != nil {
+		a.unmark()
 	}
 }
 
@@ -215,9 +222,7 @@ func (a *attempt) finish(r *root, id inode.SnapID, err error) {
 	k, c := a.k, r.wanted[0]
 	r.wanted, r.attempt = r.wanted[1:], nil
 	if a.roots = slices.DeleteFunc(a.roots, func(other *root) bool { return other == r }); len(a.roots) == 0 {
-		if a.barrier.End(); a.unmark != nil {
-			a.unmark()
-		}
+		a.end()
 	}
 	if err == nil || !c.scheduled {
 		r.heldUp = ""

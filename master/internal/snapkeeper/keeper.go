@@ -31,6 +31,8 @@ type Host interface {
 	CanSnap() error
 	// Current reports whether the changelog is known to lack no entries, such as holds.
 	Current() bool
+	// ExpiresFrom returns the end of the pause that follows a recovery, or 0.
+	ExpiresFrom() int64
 }
 
 // Keeper keeps the snapshots of one state, for one term of leadership.

@@ -12,6 +12,7 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/master/internal/barrier"
+	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/pipeline/pipelinetest"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
@@ -30,6 +31,8 @@ type fixture struct {
 	grace, behind bool
 	lacking       error
 	rounds        int
+	paused        int64
+	pending       int // changes
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -52,11 +55,22 @@ func (f *fixture) TurnTime() time.Duration       { return 0 }
 func (f *fixture) InGrace() bool                 { return f.grace }
 func (f *fixture) CanSnap() error                { return f.lacking }
 func (f *fixture) Current() bool                 { return !f.behind }
+func (f *fixture) ExpiresFrom() int64            { return f.paused }
 func (f *fixture) RecoverLease(*state.ChunkInfo) {}
 
 func (f *fixture) RevokeWrites(w *wait.Group, cursor uint32, match func(inode.Ino) bool) (uint32, bool) {
 	f.rounds += int(cursor)
 	return f.Host.RevokeWrites(w, cursor, match)
+}
+
+func (f *fixture) Submit(c *pipeline.Change) {
+	done := c.Done
+	f.pending++
+	c.Done = func(res state.Result) {
+		f.pending--
+		done(res)
+	}
+	f.Host.Submit(c)
 }
 
 // pass lets time pass, and then two reviews.
@@ -196,6 +210,43 @@ func TestScheduleAndClocks(t *testing.T) {
 	f.schedule(0, "").want(nil)
 	f.pass(year)
 	f.wantSnaps(1, 6, 7, 8)
+}
+
+func TestOlderSnapsOutlastARecovery(t *testing.T) {
+	f := newFixture(t)
+	f.schedule(3600, "2").want(nil)
+	f.pass(time.Hour)
+	f.pass(time.Hour)
+	f.hold(1, time.Hour).want(nil)
+	f.Apply(&state.BeginTerm{Recovered: true})
+	f.paused = f.Now().Add(4*time.Hour + time.Minute).UnixNano()
+	for range 4 {
+		f.pass(time.Hour)
+	}
+	f.wantSnaps(1, 2, 5, 6)
+	f.remove(1).want(status.Busy)
+	f.pass(2 * time.Minute)
+	f.pass(time.Minute)
+	f.wantSnaps(5, 6)
+}
+
+// One loses its schedule while it waits, so a half of the barrier begins with a directory that is no root.
+func TestSplitLeavesNoChangePending(t *testing.T) {
+	f := newFixture(t)
+	dirs := []inode.Ino{f.dir, f.Mkdir("e"), f.Mkdir("g"), f.Mkdir("h")}
+	for _, f.dir = range dirs {
+		f.schedule(3600, "9").want(nil)
+	}
+	f.Caps[f.At("d/f")], f.Stalled = inode.W, true
+	f.pass(time.Hour)
+	f.Apply(&state.SetSnapPolicy{Root: dirs[0]})
+	f.pass(splitAfter)
+	f.pass(splitAfter)
+	f.Stalled = false
+	f.pass(time.Minute)
+	if f.wantSnaps(1, 2, 3); f.pending != 0 {
+		t.Fatalf("%d changes never end", f.pending)
+	}
 }
 
 func TestStalledMountHoldsUpOnlyItsRoot(t *testing.T) {

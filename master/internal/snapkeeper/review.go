@@ -128,6 +128,10 @@ func (k *Keeper) expiry(dir inode.Ino) state.Op {
 		return nil
 	}
 	p, snaps, now := k.snaps.Policy(dir), k.snaps.OfRoot(dir), k.host.TrustedTime()
+	// A lost history may have held the older snapshots, or kept them by another rule. Newer ones must not pile up meanwhile.
+	if k.host.DeadlineTime() < k.host.ExpiresFrom() {
+		snaps = slices.DeleteFunc(snaps, func(s state.Snap) bool { return s.Time <= state.TermsOf(k.st).Recovered() })
+	}
 	// What was taken after a jump that is not confirmed displaces nothing.
 	if k.host.Now().Sub(time.Unix(0, now)) < clockSlack {
 		if ids := unkept(p, snaps); len(ids) > 0 {
