@@ -64,6 +64,12 @@ func TestSnapRestore(t *testing.T) {
 		rm home/ann/{roots,secret}; says 'restored: 2' as 1001 $V snap restore home/ann h
 		is home/ann/roots '644 1001:1001'; test ! -e home/ann/secret`)
 
+	// A merge brings a real .snapshot, with a forgery.
+	c.sh(words + `$V snap remove . all; mkdir -p q forged/q/.snapshot/s; echo old > q/f; $V snap create q s
+		echo new | tee q/f forged/q/.snapshot/s/f; $V snapshot --replace forged/q .; $V flags set immutable q/.snapshot
+		says hides $V snap restore q s; $V flags clear immutable q/.snapshot; mv q/.snapshot q/real
+		$V snap restore q s; grep -qx old q/f; equal q/.snapshot/s q`)
+
 	// A credential for a directory below the snapshot's root.
 	credential, mnt := path.Join(t.TempDir(), "bob"), t.TempDir()
 	c.varve("client", "add", "bob", "--path", "/home/bob", "--out", credential)
@@ -128,5 +134,5 @@ func TestSnapInARestoredBackup(t *testing.T) {
 		for f in a/written b/cut; do $V checkfile --json .snapshot/$f | grep -qF '"copies":[1,0'; done
 		says varve:/PATH $V filerepair .snapshot/a/cut; $V filerepair $C varve:/.snapshot/a/{cut,written}
 		cmp -n 1000 .snapshot/b/written /dev/zero; grep -qx new written; $V missing $C | grep -q 'every chunk'
-		ino=$(stat -c %i same); rm same; $V trash purge same; $V filepaths $ino | grep -qx .snapshot/b/same`)
+		ino=$(stat -c %i same); exec 3< same; rm same; $V trash purge same; $V filepaths $ino | grep -qx .snapshot/b/same`)
 }

@@ -8,12 +8,12 @@ import (
 	"github.com/varvefs/varve/master/state"
 )
 
-// paths is Caller.Paths for any inode. One that is gone has its paths in the newest snapshot in which the caller finds it.
+// paths is Caller.Paths for any inode. One without a name has those in the newest snapshot in which the caller finds it.
 func (t Tree) paths(who *access.Caller, ino, below inode.Ino, limit int) (paths []string) {
 	if ino.Snap() != 0 {
 		return t.snapPaths(who, ino, below, limit)
 	}
-	if _, _, exists := t.State.Permissions(ino); exists {
+	if t.State.ParentOf(ino) != 0 {
 		return who.Paths(t.State, ino, limit)
 	}
 	for _, old := range state.SnapsOf(t.State).Remains(ino) {

@@ -13,6 +13,8 @@ import (
 	"path"
 	"slices"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/inode"
 )
@@ -83,6 +85,9 @@ type run struct {
 var errDiffers = errors.New("it still differs from the snapshot: somebody is changing it, or you may not give it its owner, " +
 	"mode, links or attributes")
 
+var errHidden = errors.New("a file or directory named " + inode.SnapDirName + " hides the snapshots; rename it, " +
+	"if need be after 'varve flags clear'")
+
 // Run carries the job out. It returns an error if it could not begin, or was interrupted.
 func (j *Job) Run(ctx context.Context) (err error) {
 	r := &run{
@@ -95,6 +100,10 @@ func (j *Job) Run(ctx context.Context) (err error) {
 		return err
 	}
 	defer r.living.close()
+	var st unix.Stat_t
+	if unix.Fstatat(r.living.fd, inode.SnapDirName, &st, unix.AT_SYMLINK_NOFOLLOW) == nil && !inode.Ino(st.Ino).IsSnapDir() {
+		return errHidden
+	}
 	if r.old, err = r.living.open(path.Join(inode.SnapDirName, j.Snapshot)); err != nil {
 		return fmt.Errorf("the snapshot cannot be opened in %s: %w", inode.SnapDirName, err)
 	}
@@ -125,7 +134,7 @@ func (r *run) findChanges() error {
 			return fmt.Errorf("%s in the snapshot: %w", output.Printable(at), err)
 		}
 		if inode.Ino(found[0].Was.Ino).Snap() != r.ID {
-			return fmt.Errorf("%s does not lead to the snapshot; if a directory has that name, rename it", inode.SnapDirName)
+			return errors.New("the name leads to another snapshot by now; try again")
 		}
 		needed = needed || isDir(found[0].Was) && r.living.readable(at)
 	}
