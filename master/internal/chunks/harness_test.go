@@ -297,6 +297,7 @@ type fakeServer struct {
 	more   wire.Features // than those of a release
 
 	refusesTrims bool
+	brimful      bool // only the room for reclaiming is left
 
 	revoked *wire.Revocations // the last list
 	voided  []wire.VoidTokens
@@ -424,6 +425,9 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 			return nil
 		})
 	case *wire.Clone:
+		if s.brimful && !m.Replace && m.From != m.To {
+			return status.NoSpace
+		}
 		return s.with(m.From, func(k *fakeCopy) error {
 			if k.version != m.Version {
 				return status.StaleVersion

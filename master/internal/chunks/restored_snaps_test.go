@@ -56,6 +56,7 @@ func TestRestoredSnapHasItsBytesOrNone(t *testing.T) {
 				c := originCluster(t, 3, "2", "2")
 				for _, s := range c.servers {
 					s.more |= wire.Trims
+					s.brimful = removed == "before"
 				}
 				ino := c.written(fileSize)
 				old := c.inNewSnap(ino)

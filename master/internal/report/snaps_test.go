@@ -34,3 +34,10 @@ func TestSnapProblems(t *testing.T) {
 		}
 	}
 }
+
+func TestSnapsPauseWithTheTrash(t *testing.T) {
+	f := &findings{Input: &Input{Format: noon{}, Leader: &Leader{TrashHeld: 1}}, status: &wire.Status{Snaps: &wire.SnapStatus{}}}
+	if f.rollback(); len(f.notes) != 1 || !strings.Contains(f.notes[0].Text, "older snapshots") {
+		t.Errorf("%+v", f.notes)
+	}
+}
