@@ -244,6 +244,29 @@ func applyDiff(list []Difference, from, to deepCopy, top uint32) error {
 	return nil
 }
 
+// onlyInTrash counts the chunks that purging the trash would free.
+func (x *snapMachine) onlyInTrash() (n uint64) {
+	needed := map[chunk.ID]bool{}
+	note := func(ino inode.Ino, stays bool) {
+		x.kept.FileChunks(ino, 0, 1<<31, func(k ChunkSlot) bool { needed[k.ID] = needed[k.ID] || stays; return true })
+	}
+	x.kept.Inodes(func(a inode.Attr) bool { note(a.Ino, !x.kept.InTrash(a.Ino)); return true })
+	for _, id := range x.snaps().IDs() {
+		snap, _ := x.snaps().Get(id)
+		for slot := range x.kept.inodes.n {
+			if ino := inode.Ino(slot).In(id); x.kept.Within(ino, snap.Root) {
+				note(ino, true)
+			}
+		}
+	}
+	for _, stays := range needed {
+		if !stays {
+			n++
+		}
+	}
+	return n
+}
+
 // checkSpace removes snapshots, which must free what was predicted, and all chunks that nobody reads any more.
 func (x *snapMachine) checkSpace(ids []inode.SnapID) {
 	x.run(&ReapSnaps{math.MaxUint32})
@@ -251,9 +274,10 @@ func (x *snapMachine) checkSpace(ids []inode.SnapID) {
 	for !x.snaps().StepSpace(&count, func() bool { return x.one(2) }) {
 	}
 	versions, chunks := x.snaps().Versions(), x.kept.Totals().Chunks
+	trash := x.onlyInTrash()
 	x.run(&RemoveSnaps{ids})
 	x.run(&ReapSnaps{math.MaxUint32})
-	versions, chunks = versions-x.snaps().Versions(), chunks-x.kept.Totals().Chunks
+	versions, chunks = versions-x.snaps().Versions(), chunks-x.kept.Totals().Chunks+x.onlyInTrash()-trash
 	if count.Versions != uint64(versions) || count.Chunks != chunks {
 		x.t.Fatalf("%d versions and %d chunks were freed, predicted: %+v", versions, chunks, count)
 	}

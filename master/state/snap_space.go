@@ -1,13 +1,14 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/varvefs/varve/inode"
 )
 
 // SnapSpace is what snapshots keep. The bytes are an upper bound: only chunkservers know which of them a chunk shares
-// with its clones.
+// with its clones. Chunks that the trash has as well count, since that gives way when space is short.
 type SnapSpace struct {
 	Versions uint64
 	Chunks   uint64
@@ -76,15 +77,24 @@ func (c *SpaceCount) freesEntry(t Snaps, version uint32, key uint64) bool {
 	}
 }
 
-// freesChunk reports whether a chunk goes from all files that have it.
+// freesChunk reports whether the chunk of a slot is left to the trash at most. So that it counts once, that is true
+// only for the first of its slots that a version reads.
 func (c *SpaceCount) freesChunk(t Snaps, slot uint32) (freed bool) {
-	goes := func(slot uint32) bool {
-		version := t.versionIn(t.s.chunks.at(slot).owner)
-		freed = version != 0 && c.freesEntry(t, version, uint64(t.s.detailOf(slot).index))
+	var first uint32
+	goes := func(sharer uint32) bool {
+		file, index := t.s.chunks.at(sharer).owner, uint64(t.s.detailOf(sharer).index)
+		version := t.versionIn(file)
+		if version == 0 && t.s.inTrash(file) {
+			if version = t.heir(file, index); version == 0 {
+				return true
+			}
+		}
+		first = cmp.Or(first, sharer)
+		freed = first == slot && version != 0 && c.freesEntry(t, version, index)
 		return freed
 	}
-	if goes(slot) {
-		t.s.eachAlias(slot, goes)
+	if own := t.s.chunkFor(slot); goes(own) {
+		t.s.eachAlias(own, goes)
 	}
 	return freed
 }
@@ -96,10 +106,15 @@ func (c *SpaceCount) addChunks(t Snaps, version uint32, more func() bool) bool {
 	if n.kind() != inode.File {
 		return true
 	}
-	for index, slot := range s.nodes.ascendAll([]tree{s.chunkTree(n)}, c.index) {
-		if s.aliasOf(slot) == 0 && c.freesChunk(t, slot) {
+	trees, file := []tree{s.chunkTree(n)}, t.at(version).origin
+	if _, newest := t.note(file); newest == version && s.inTrash(file) {
+		trees = append(trees, s.entriesOf(file))
+	}
+	for index, slot := range s.nodes.ascendAll(trees, c.index) {
+		if c.freesChunk(t, slot) {
+			slot = s.chunkFor(slot)
 			p := s.lookAt(slot)
-			size := uint64(min(within(n.size, p.index), p.valid, p.pages*pageBytes))
+			size := uint64(min(within(s.inodes.at(p.owner).size, p.index), p.valid, p.pages*pageBytes))
 			uncoded := size
 			if StripesOf(s).find(slot) != 0 {
 				uncoded = 0
