@@ -32,7 +32,8 @@ func TestSnapCommands(t *testing.T) {
 		snap create $T b
 		cmp <(snap diff varve:/p a b -0) <(printf '%s\0' changed . removed big changed edited changed film \
 			renamed film/old film/new added $'odd\n\xff')
-		says '^a .*taken of \.)' list film; says 'would free up to' remove . a b --dry-run
+		says '^a .*taken of \.)' list film; says 'would free up to 1.0 MiB' remove . a b --dry-run # big is in the trash
+		refuses 'give both' remove . a --json; refuses 'neither a date' hold . a --until 6mo; refuses 'that one$' create . a
 		refuses 'choose another name' create film a; refuses 'no snapshot "c"' remove . a c; refuses 'only there' remove film a
 		refuses 'unit x' schedule . --every 1h --keep 30x; refuses 'keep nothing' schedule . --every 1h --keep 0d
 		refuses 'future' hold . a --until 2020-01-01; refuses 'too far' hold . a --until 9999-01-01
@@ -59,4 +60,14 @@ func TestSnapCommands(t *testing.T) {
 	c.sh(words + `scheduled=$(ls .snapshot | grep ^2)
 		refuses 'varve:/p' remove . $scheduled; refuses 'cluster key' remove $T $scheduled; snap remove varve:/p $scheduled
 		snap release . a; snap remove $T a b c; snap limit . default; says 'has no snapshots' list .; cd ..; rm -r p`)
+}
+
+// The commands for clones change nothing where read-only snapshots are meant, or are in the way.
+func TestCloneCommandsBesideSnaps(t *testing.T) {
+	c, words := startForUsers(t)
+	c.sh(words + restoreWords + `mkdir -p p/sub monday; touch p/f
+		says 'varve snap create' $V snapshot create p monday; test ! -e monday/p
+		$V snapshot p list; $V snapshot list clone; $V snap create clone/sub s
+		says 'has read-only snapshots' $V rmsnapshot clone; test -e clone/f
+		$V snap remove clone/sub s; $V rmsnapshot clone`)
 }

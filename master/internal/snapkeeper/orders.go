@@ -102,7 +102,7 @@ func (k *Keeper) removable(q *Request, who *access.Caller, asked []inode.SnapID)
 			return nil, nil, status.Errorf(status.Busy, "snapshot %q has a hold named %q; 'varve snap release' ends that",
 				s.Name, s.Holds[0].Name)
 		case ofAdminSchedule(s) && q.Proof != Key:
-			return nil, nil, k.needKey(q, fmt.Sprintf("snapshot %q is kept by the administrator's schedule", s.Name))
+			return nil, nil, k.needKey(q, fmt.Sprintf("snapshot %q was taken by the administrator's schedule", s.Name))
 		default:
 			ids, names = append(ids, id), append(names, s.Name)
 		}

@@ -25,6 +25,7 @@ type removal struct {
 	stack    []openDir // the outermost first
 	inFlight int
 	reply    wire.DropReply
+	metRoot  bool // of read-only snapshots
 }
 
 // openDir is a directory that is being read.
@@ -86,6 +87,9 @@ func (r *removal) step() {
 		if !r.m.host.Post(r.step) {
 			r.answer(nil, status.Closed)
 		}
+	case !r.args.Part && r.metRoot:
+		r.answer(nil, status.Errorf(status.Busy, "a directory of the clone has read-only snapshots, a schedule or a limit; "+
+			"remove those with 'varve snap' first"))
 	case !r.args.Part && r.reply.Left > 0:
 		r.answer(nil, status.Errorf(status.Perm,
 			"%d files or directories have been changed, or are not yours to remove", r.reply.Left))
@@ -128,6 +132,7 @@ func (r *removal) remove(at pipeline.Name, ino inode.Ino) {
 		return
 	}
 	if r.dryRun {
+		r.metRoot = r.metRoot || state.SnapsOf(m.st).IsRoot(ino)
 		return
 	}
 	r.inFlight++

@@ -35,15 +35,16 @@ func Message(err error) string {
 	return strings.Join(lines, "\n")
 }
 
-// explained finds the refusals within err whose detail says it all. The sentence of their code, "in use", is about
-// files, and would stand behind the remedy.
+// explained finds the refusals within err whose detail says it all. The sentence of their code would stand behind
+// the remedy, and mislead: "in use" is about files, and "mounted read-only" is not true of a snapshot.
 func explained(err error) (list []*status.Error) {
 	var joined interface{ Unwrap() []error }
 	if errors.As(err, &joined) {
 		for _, part := range joined.Unwrap() {
 			list = append(list, explained(part)...)
 		}
-	} else if e, ok := errors.AsType[*status.Error](err); ok && e.Code == status.Busy && e.Detail != "" {
+	} else if e, ok := errors.AsType[*status.Error](err); ok &&
+		(e.Code == status.Busy && e.Detail != "" || e.Code == status.ReadOnly && strings.Contains(e.Detail, "; ")) {
 		list = append(list, e)
 	}
 	return list

@@ -38,9 +38,9 @@ administrator's: to change it, this command must be able to read that key.`
 		}
 	})
 	c.Example = "  varve snap schedule /mnt/varve/projects --every 1h --keep 36h,30d,12w"
-	c.Flags().Var(&every, "every", "time between two snapshots")
+	c.Flags().Var(&every, "every", "time between two snapshots, such as 15min, 1h, 1d or 1w")
 	c.Flags().Lookup("every").DefValue = ""
-	c.Flags().StringVar(&keep, "keep", "", "which of them to keep")
+	c.Flags().StringVar(&keep, "keep", "", "which of them to keep; a new rule applies at once to those already taken")
 	c.Flags().BoolVar(&off, "off", false, "end the schedule; its snapshots stay")
 	c.MarkFlagsMutuallyExclusive("off", "every")
 	c.MarkFlagsMutuallyExclusive("off", "keep")
@@ -109,7 +109,10 @@ func parseUntil(text string, now time.Time) (int64, error) {
 		end = now.Add(time.Duration(d))
 	}
 	switch {
-	case err != nil || !end.After(now):
+	case err != nil:
+		return 0, fmt.Errorf("--until %q is neither a date nor a duration; write for example %s, 90d or 1y", text,
+			now.AddDate(1, 0, 0).Format(time.DateOnly))
+	case !end.After(now):
 		return 0, fmt.Errorf("--until %q is no time in the future; write for example %s or 90d", text,
 			now.AddDate(1, 0, 0).Format(time.DateOnly))
 	case end.After(time.Unix(0, math.MaxInt64)):

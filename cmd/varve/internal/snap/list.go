@@ -18,7 +18,7 @@ func listCommand() *cobra.Command {
 	const long = `CHANGED counts the files and directories that were changed or removed since the snapshot before. FREES is the most
 that removing this one alone would free, in all copies; for several, ask 'varve snap remove --dry-run'.`
 	var asJSON bool
-	c := dirCommand("list DIR", "list the snapshots that have a directory", long, cobra.ExactArgs(1), func(c *call) error {
+	c := dirCommand("list DIR", "list the snapshots of a directory, and of those above it", long, cobra.ExactArgs(1), func(c *call) error {
 		list, err := c.list(true)
 		switch {
 		case err != nil:

@@ -29,6 +29,8 @@ Stop the programs that write there first. After an interruption, run it again.`
 		log := &restoreLog{out: k.out, errs: c.ErrOrStderr(), quiet: quiet, count: map[restore.Action]int{}}
 		return k.restore(&job, log)
 	})
+	c.SuggestFor = []string{"rollback", "revert"}
+	c.Example = "  varve snap restore /mnt/varve/projects monday film    # projects/film, also if it was removed"
 	c.Long = output.Sentence(short) + long
 	c.Flags().BoolVarP(&job.DryRun, "dry-run", "n", false, "only print the steps")
 	c.Flags().BoolVar(&job.KeepAdded, "keep-added", false, "leave the files and directories that were made since")

@@ -8,6 +8,7 @@ import (
 	"io"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/admin"
@@ -53,11 +54,19 @@ func dirCommand(use, short, long string, args cobra.PositionalArgs, run func(*ca
 			return run(&call{Target: t, ctx: c.Context(), finder: finder, out: c.OutOrStdout(), dir: dir, args: args[1:]})
 		})
 		if err != nil {
-			return fmt.Errorf("%s: %w", output.Printable(dir), target.Reason(err, dir))
+			return fmt.Errorf("%s: %w", output.Printable(dir), endWithRemedy(target.Reason(err, dir)))
 		}
 		return nil
 	}
 	return c
+}
+
+// endWithRemedy leaves out the "invalid argument" or the like behind a refusal that explains itself.
+func endWithRemedy(err error) error {
+	if e, ok := errors.AsType[*status.Error](err); ok && (strings.Contains(e.Detail, "; ") || e.Code == status.Invalid && e.Detail != "") {
+		return errors.New(strings.Replace(err.Error(), e.Error(), e.Detail, 1))
+	}
+	return err
 }
 
 // order gives an order. If the master wants the cluster key for it, and this process has that, it asks again with it.
@@ -73,7 +82,8 @@ func (c *call) list(count bool) (*wire.SnapList, error) {
 	return target.Await(c.ctx, func(ctx context.Context) (*wire.SnapList, error) { return c.Snaps(ctx, count) })
 }
 
-var errNoSnaps = errors.New("the directory has no snapshots; 'varve snap create' takes one")
+var errNoSnaps = errors.New("the directory has no snapshots; 'varve snap create' takes one. " +
+	"If it was restored or moved here, ask the directory that was above it")
 
 // named finds the snapshot that .snapshot shows under a name.
 func named(list *wire.SnapList, name string) (*wire.SnapInfo, error) {
@@ -147,10 +157,13 @@ The command prints the name. It is for root, on a mount with the cluster key or 
 }
 
 func removeCommand() *cobra.Command {
-	const long = `It removes all of them or none; the space comes back soon after. Those of the administrator's schedule cannot be
-removed through a mount: give DIR as varve:/PATH.`
+	const long = `It removes all of them or none; the space comes back soon after, unless the trash still has the files. Those of the
+administrator's schedule cannot be removed through a mount: give DIR as varve:/PATH.`
 	var dry, asJSON bool
 	c := dirCommand("remove DIR NAME...", "remove snapshots", long, cobra.MinimumNArgs(2), func(c *call) error {
+		if asJSON && !dry {
+			return errors.New("--json prints the answer of --dry-run; give both, or neither")
+		}
 		list, err := c.own()
 		if err != nil {
 			return err
@@ -173,6 +186,7 @@ removed through a mount: give DIR as varve:/PATH.`
 			units.Bytes(x.Size), units.Bytes(x.Real), x.Versions)
 		return nil
 	})
+	c.SuggestFor = []string{"rm", "delete", "destroy"}
 	c.Flags().BoolVarP(&dry, "dry-run", "n", false, "only say what that would free")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the answer of --dry-run as JSON")
 	return c

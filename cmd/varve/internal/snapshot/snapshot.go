@@ -178,6 +178,12 @@ Such a copy is a clone: you can change it. For read-only snapshots and their sch
 	}
 	AddFlags(c, &args, "replace", "plain", "links")
 	c.RunE = func(c *cobra.Command, paths []string) error {
+		switch paths[0] {
+		case "create", "list", "diff", "restore", "remove", "schedule", "limit", "hold", "release":
+			if _, err := os.Lstat(paths[0]); errors.Is(err, fs.ErrNotExist) {
+				return fmt.Errorf("there is no file %q to clone; for read-only snapshots, run 'varve snap %[1]s'", paths[0])
+			}
+		}
 		last := len(paths) - 1
 		var errs []error
 		for _, src := range paths[:last] {

@@ -106,7 +106,7 @@ func (p *Finder) With(path string, do func(*admin.Target) error) error {
 		if err != nil {
 			return err
 		}
-		return do(cl.Target(ino))
+		return blameMaster(do(cl.Target(ino)))
 	}
 	t, err := Await(ctx, func(ctx context.Context) (*admin.Target, error) { return admin.OpenPath(ctx, path) })
 	if err == nil {
@@ -118,8 +118,13 @@ func (p *Finder) With(path string, do func(*admin.Target) error) error {
 	if !errors.Is(err, status.Unsupported) {
 		return err
 	}
-	if err = p.WithKey(path, nil, do); errors.Is(err, status.Unsupported) {
-		err = fmt.Errorf("the master is of an earlier version that cannot do this; upgrade it (%w)", err)
+	return blameMaster(p.WithKey(path, nil, do))
+}
+
+// blameMaster explains why a master that was asked directly does not know a question.
+func blameMaster(err error) error {
+	if errors.Is(err, status.Unsupported) {
+		return fmt.Errorf("the master is of an earlier version that cannot do this; upgrade it (%w)", err)
 	}
 	return err
 }
