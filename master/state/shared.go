@@ -93,6 +93,23 @@ func (s *State) shares(slot uint32) bool {
 	return s.sharers.count > 0 && (s.aliasOf(slot) != 0 || s.anAlias(slot) != 0) || s.wanted(slot)
 }
 
+// Sharers counts the places that have a chunk, if purging the trash would free it. It returns 0 if not, or if they are
+// more than most.
+func (t Trash) Sharers(id chunk.ID, most int) (n int) {
+	s := t.s
+	goes := func(slot uint32) bool {
+		file := s.chunks.at(slot).owner
+		if n++; n > most || !s.inTrash(file) || len(s.Holds(s.numberOf(file))) > 0 || s.wanted(slot) || SnapsOf(s).wants(slot) {
+			n = 0
+		}
+		return n > 0
+	}
+	if slot := s.chunkOf(id); slot != 0 && goes(slot) {
+		s.eachAlias(slot, goes)
+	}
+	return n
+}
+
 // place is what a file says of one of its chunks.
 type place struct {
 	owner uint32 // inode

@@ -310,6 +310,30 @@ func TestExpiryWaitsForLostHistory(t *testing.T) {
 	f.wantBytes(0)
 }
 
+// A file that was restored from a snapshot and removed again is in the trash twice.
+func TestReclaimFreesWhatOnlyTheTrashShares(t *testing.T) {
+	f := newFixture(t, Config{})
+	f.Apply(&state.UpgradeTrash{})
+	f.Apply(&state.CreateSnap{Root: inode.Root, Name: "empty"})
+	f.Create("a", 0, 1000)
+	f.Create("b", 0, 1000)
+	f.Apply(&state.Share{From: f.At("a"), To: f.At("b"), Count: 1, Size: 1000})
+	reclaim := func(want error) {
+		t.Helper()
+		o := &outcome{err: wait.ErrWaiting}
+		f.k.Reclaim(1, func(err error) { o.err = err })
+		f.want(o, want)
+	}
+	f.remove("a")
+	once := size(f.State)
+	reclaim(status.NoSpace)
+	if f.remove("b"); f.k.CheckReclaimable(once) != nil || f.k.CheckReclaimable(once+1) == nil {
+		t.Error("the chunk must count once")
+	}
+	reclaim(nil)
+	f.wantBytes(0)
+}
+
 func TestReclaimCountsNothingThatASnapshotHas(t *testing.T) {
 	f := newFixture(t, Config{})
 	f.Apply(&state.UpgradeTrash{})

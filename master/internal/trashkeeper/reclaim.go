@@ -108,7 +108,18 @@ func (k *Keeper) CheckReclaimable(bytes uint64) error {
 // maxWeighed bounds the entries and chunks that frees looks at.
 const maxWeighed = 1 << 14
 
-// frees reports whether purging would free so many bytes that neither a snapshot nor another file has. A large trash is
+// maxSharers bounds the files that are looked at for one chunk.
+const maxSharers = 16
+
+// sharers counts the files that have a chunk of one in the trash; 0: purging would not free it.
+func (r *reclaimer) sharers(k *state.ChunkSlot) int {
+	if !k.Shared {
+		return 1
+	}
+	return r.st.Trash().Sharers(k.ID, maxSharers)
+}
+
+// frees reports whether purging would free so many bytes that neither a snapshot nor a living file has. A large trash is
 // judged by its oldest entries.
 func (r *reclaimer) frees(bytes uint64) bool {
 	var seen, free float64
@@ -119,15 +130,16 @@ func (r *reclaimer) frees(bytes uint64) bool {
 				return free/max(seen, 1)*float64(size(r.st)) >= float64(bytes)
 			}
 			e, _ := t.Entry(next)
-			all, own := 0, 0
+			all, own := 0, 0.0
 			r.st.FileChunks(e.Ino, 0, math.MaxUint32, func(k state.ChunkSlot) bool {
-				if all++; !k.Shared {
-					own++
+				if n := r.sharers(&k); n > 0 {
+					own, work = own+1/float64(n), work+n-1
 				}
+				all++
 				return all < maxWeighed
 			})
 			used := float64(e.Use[inode.UsedReal])
-			seen, free = seen+used, free+used*float64(own)/float64(max(all, 1))
+			seen, free = seen+used, free+used*own/float64(max(all, 1))
 			next, work = e.Later, work+1+all
 		}
 	}
@@ -246,7 +258,7 @@ func (r *reclaimer) helps() func(inode.Ino) bool {
 		}
 		r.st.FileChunks(ino, 0, math.MaxUint32, func(k state.ChunkSlot) bool {
 			coded, _ := state.StripesOf(r.st).At(&k)
-			frees = !k.Shared && (len(short) == 0 || onShort(k.ID) || slices.ContainsFunc(coded.List(), onShort))
+			frees = r.sharers(&k) > 0 && (len(short) == 0 || onShort(k.ID) || slices.ContainsFunc(coded.List(), onShort))
 			return !frees
 		})
 		return frees
