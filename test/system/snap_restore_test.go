@@ -41,6 +41,7 @@ func TestSnapRestore(t *testing.T) {
 
 		before=$(describe .)
 		says 'no such name' $V snap restore . s f typo; says 'not in this' $V snap restore . s ../outside
+		says 'without the directory' $V snap restore ../p s p/f
 		says 'no directory any more' $V snap restore . s kind/f; $V snap restore -n . s | sed '$d' > ../dry
 		test "$before" = "$(describe .)"
 		$V snap restore . s | sed '$d' | diff - ../dry; equal $S .; cmp -n 3M $S/big big; cmp -i 200M $S/big big

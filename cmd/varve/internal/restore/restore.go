@@ -105,7 +105,7 @@ func (j *Job) Run(ctx context.Context) (err error) {
 		return errHidden
 	}
 	if r.old, err = r.living.open(path.Join(inode.SnapDirName, j.Snapshot)); err != nil {
-		return fmt.Errorf("the snapshot cannot be opened in %s: %w", inode.SnapDirName, err)
+		return fmt.Errorf("the snapshot cannot be opened in %s: %w; if the mount is of 0.3.0 or older, upgrade it", inode.SnapDirName, err)
 	}
 	defer r.old.close()
 	if err := r.findChanges(); err != nil {
@@ -127,8 +127,8 @@ func (r *run) findChanges() error {
 	needed := false
 	for _, at := range r.Paths {
 		found, err := r.compare(path.Dir(at), onlyOld, []string{path.Base(at)})
-		if err == nil && found[0].Was.Ino == 0 {
-			err = errors.New("there is no such name; give a path that begins at DIR")
+		if errors.Is(err, unix.ENOENT) || err == nil && found[0].Was.Ino == 0 {
+			err = errors.New("there is no such name; give the path from the directory on, without the directory itself")
 		}
 		if err != nil {
 			return fmt.Errorf("%s in the snapshot: %w", output.Printable(at), err)

@@ -151,6 +151,8 @@ The command prints the name. It is for root, on a mount with the cluster key or 
 		s, err := target.Await(c.ctx, func(ctx context.Context) (*wire.SnapInfo, error) { return c.CreateSnap(ctx, name) })
 		if err == nil {
 			fmt.Fprintln(c.out, output.Printable(s.Name))
+		} else if c.ctx.Err() != nil {
+			return errors.New("interrupted, but the master may still take the snapshot; see 'varve snap list'")
 		}
 		return err
 	})

@@ -106,7 +106,10 @@ func (p *Finder) With(path string, do func(*admin.Target) error) error {
 		if err != nil {
 			return err
 		}
-		return blameMaster(do(cl.Target(ino)))
+		if err = do(cl.Target(ino)); strings.HasPrefix(status.DetailOf(err), "question ") {
+			return blameMaster(err)
+		}
+		return err
 	}
 	t, err := Await(ctx, func(ctx context.Context) (*admin.Target, error) { return admin.OpenPath(ctx, path) })
 	if err == nil {
