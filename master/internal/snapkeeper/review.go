@@ -61,11 +61,15 @@ func (k *Keeper) review(r *root) {
 	if k.host.InGrace() {
 		return
 	}
-	if len(r.orders) == 0 && k.expiry(r.dir) != nil {
-		k.change(r, func() (state.Op, error) { return k.expiry(r.dir), nil }, func(error) {})
-	}
+	k.expire(r)
 	if !slices.ContainsFunc(r.wanted, func(c *creation) bool { return c.scheduled }) {
 		k.schedule(r)
+	}
+}
+
+func (k *Keeper) expire(r *root) {
+	if len(r.orders) == 0 && k.expiry(r.dir) != nil {
+		k.change(r, func() (state.Op, error) { return k.expiry(r.dir), nil }, func(error) {})
 	}
 }
 
@@ -81,7 +85,10 @@ func (k *Keeper) schedule(r *root) {
 		op.Scheduled = true
 		return op, k.checkRoom(op, !p.Admin)
 	}
-	c.done = func(_ inode.SnapID, err error) {
+	c.done = func(id inode.SnapID, err error) {
+		if id != 0 { // by the next review another one may be due
+			k.host.Later(func() { k.expire(r) })
+		}
 		first := r.failure == ""
 		if r.failure = ""; err != nil {
 			if r.failure = cmp.Or(status.DetailOf(err), err.Error()); first {
