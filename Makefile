@@ -67,7 +67,7 @@ test: needs build lint
 	$(GOTEST) -vet=off -count=1 -p 4 -parallel 4 -timeout 40m $(ALL)
 
 test-race: needs build
-	$(GORACE) -timeout 25m ./...
+	$(GORACE) -p $(shell nproc) -parallel 4 -timeout 25m ./...
 
 # Cuts the power, breaks disks and lets them lie: every short sequence of changes with far more
 # crash states than "make test", and random runs for TIME. A failure prints how to replay it.

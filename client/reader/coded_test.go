@@ -277,7 +277,7 @@ func TestTooFewParts(t *testing.T) {
 func TestWrongPartBesideLostOnes(t *testing.T) {
 	t.Parallel()
 	c := newCodedFile(t, fourTwo, blockSize)
-	c.parts[2].data[0] ^= 1
+	c.parts[2].flip(0)
 	c.lose(0, 5)
 	c.r.cfg.Timeout, c.loc.Gone = 0, true
 	c.check(t, unit+1, 100)
@@ -291,8 +291,8 @@ func TestBadBlocksOfSeveralParts(t *testing.T) {
 	c := newCodedFile(t, fourTwo, 2*blockSize)
 	c.r.cfg.Timeout = time.Millisecond
 	c.lose(0)
-	c.parts[1].bad = []uint32{chunk.Block, blockSize / 4}
-	c.parts[4].bad = []uint32{2 * chunk.Block, blockSize / 4}
+	c.parts[1].spoil(chunk.Block, blockSize / 4)
+	c.parts[4].spoil(2 * chunk.Block, blockSize / 4)
 	c.check(t, 10, 11*unit)
 	if err := c.try(blockSize, 2*chunk.Block); status.CodeOf(err) != status.IO {
 		t.Errorf("a block that three parts lack: %v", err)

@@ -66,7 +66,8 @@ func TestOverlaysWithBadBlocks(t *testing.T) {
 	c.overwrite(wire.Range{Off: 10, Len: 3 * unit})
 	other := startServer(t, c.overlay.data)
 	other.fill(c.overlay.filled...)
-	c.overlay.bad, other.bad = []uint32{chunk.Block}, []uint32{unit}
+	c.overlay.spoil(chunk.Block)
+	other.spoil(unit)
 	c.loc.Replicas = append(c.loc.Replicas, wire.Replica{Server: 99, Addr: other.srv.Addr().String()})
 	c.check(t, 0, blockSize)
 }
@@ -75,7 +76,7 @@ func TestMismatchIsReported(t *testing.T) {
 	c := newCodedFile(t, fourTwo, blockSize)
 	reports := 0
 	c.r.cfg.Mismatch = func(File, uint32) { reports++ }
-	c.parts[4].data[0] ^= 1
+	c.parts[4].flip(0)
 	c.lose(0)
 	c.check(t, 0, 100)
 	if c.check(t, 0, 100); reports != 1 {

@@ -128,6 +128,20 @@ func (s *testServer) fill(runs ...wire.Range) {
 	s.filled = runs
 }
 
+// spoil makes the reads of the blocks at some offsets fail.
+func (s *testServer) spoil(offsets ...uint32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.bad = offsets
+}
+
+// flip changes a byte behind the back of the checksums of its stripe.
+func (s *testServer) flip(at int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.data[at] ^= 1
+}
+
 func (s *testServer) answer(m wire.Read) (reply *wire.ReadReply, data []byte) {
 	reply = new(wire.ReadReply)
 	if m.Sparse {

@@ -101,7 +101,7 @@ func (x *snapBench) replaceHundredth(apart int) {
 		x.replace(i * apart % (*snapFiles - 1))
 	}
 	d, found := Diff{Top: inode.Root, From: from, To: x.take()}, 0
-	x.timed("diff", 1, func() { SnapsOf(x.s).StepDiff(&d, func() bool { return true }, func(Difference) { found++ }) })
+	x.timed("diff", 1, func() { _, _ = SnapsOf(x.s).StepDiff(&d, func() bool { return true }, func(Difference) { found++ }) })
 	if found < 2*benchChanges {
 		x.Fatalf("%d differences", found)
 	}
