@@ -291,8 +291,8 @@ func TestBadBlocksOfSeveralParts(t *testing.T) {
 	c := newCodedFile(t, fourTwo, 2*blockSize)
 	c.r.cfg.Timeout = time.Millisecond
 	c.lose(0)
-	c.parts[1].spoil(chunk.Block, blockSize / 4)
-	c.parts[4].spoil(2 * chunk.Block, blockSize / 4)
+	c.parts[1].spoil(chunk.Block, blockSize/4)
+	c.parts[4].spoil(2*chunk.Block, blockSize/4)
 	c.check(t, 10, 11*unit)
 	if err := c.try(blockSize, 2*chunk.Block); status.CodeOf(err) != status.IO {
 		t.Errorf("a block that three parts lack: %v", err)

@@ -51,7 +51,8 @@ func TestCopiesWithBadBlocks(t *testing.T) {
 	const lost = blockSize + 9*chunk.Block
 	data := random(2 * blockSize)
 	a, b, stale := startServer(t, data), startServer(t, data), startServer(t, data)
-	a.bad, b.bad = []uint32{0, 2 * chunk.Block, lost}, []uint32{chunk.Block, blockSize / 2, lost}
+	a.spoil(0, 2*chunk.Block, lost)
+	b.spoil(chunk.Block, blockSize/2, lost)
 	stale.refuses.Store(uint32(status.StaleVersion))
 	r, f := newTestReader(t, func(cfg *Config) { cfg.NoShort = true }, a, b, stale)
 	same(t, r.read(t, f, 0, lost), data[:lost])
