@@ -39,8 +39,8 @@ type Disk struct {
 	depth depth
 
 	spares  spares
-	unplug  func(*engine.List) // runPlugged, bound once
-	plugged sync.RWMutex       // shared by runPlugged, whose ops may be done before it has woken the owner
+	unplug  *func(*engine.List) // runPlugged, bound once; a pointer, since Disk was released as comparable
+	plugged sync.RWMutex        // shared by runPlugged, whose ops may be done before it has woken the owner
 }
 
 // depth follows the number of ops in flight over the last few submissions: callers that
@@ -126,7 +126,7 @@ func (d *device) Close() error {
 
 func newDisk(dir *host.Dir, own *owner) *Disk {
 	d := &Disk{dir: dir, own: own, pool: host.NewPool(few), spares: newSpares()}
-	d.unplug = d.runPlugged
+	d.unplug = new(d.runPlugged)
 	return d
 }
 
@@ -194,7 +194,7 @@ func (f *File) Submit(ops ...*engine.Op) {
 	}
 	defer f.Leave()
 	d := f.disk
-	if ops[0].Plug.Hold(f, ops, d.unplug) {
+	if ops[0].Plug.Hold(f, ops, *d.unplug) {
 		return
 	}
 	quiet := d.depth.note(d.own.load() + d.pool.Busy() + len(ops))
