@@ -54,7 +54,9 @@ func TestSmallFilesLieTogether(t *testing.T) {
 	if !r.goesOn(r.last) || r.goesOn(r.last.Add(2*runPause)) {
 		t.Error("a run ends at once, or not after a pause")
 	}
+	s.shelf.placer.mu.Lock()
 	s.shelf.placer.run.last = time.Now().Add(time.Hour) // however slow the test is
+	s.shelf.placer.mu.Unlock()
 	if u.write(wire.Write{Chunk: 1, Create: true, Sync: true}, data(5000, 1)); first.state().Chunks != 1 {
 		t.Fatal("a small file has left the run")
 	}
