@@ -229,6 +229,11 @@ func TestBehindTruncation(t *testing.T) {
 	if err := f.Sync(bg, false); err != nil {
 		t.Fatal(err)
 	}
+	clone := create(t, a, "clone") // or the master would soon have the chunk trimmed
+	defer clone.Close()
+	if a.shareRange(bg, f, 0, clone, 0, int64(len(data))) == 0 {
+		t.Fatal("the chunk is not shared")
+	}
 	const cut = blockSize + 5000
 	truncate(t, a, f.Ino(), cut)
 	truncate(t, a, f.Ino(), uint64(len(data))-7)
