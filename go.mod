@@ -11,6 +11,7 @@ require (
 	github.com/google/btree v1.1.3
 	github.com/hanwen/go-fuse/v2 v2.12.1
 	github.com/hashicorp/memberlist v0.7.0
+	github.com/klauspost/compress v1.20.5
 	github.com/klauspost/reedsolomon v1.14.2
 	github.com/mdlayher/packet v1.2.0
 	github.com/pawelgaczynski/giouring v0.0.0-20230826085535-69588b89acb9

@@ -86,6 +86,8 @@ var rooms = map[string][]string{
 
 	healthChecks:               {"memory", "internal/units"},
 	stripes:                    {"chunk"},
+	deltas:                     {"chunk", "inode", "status", "codec"},
+	"internal/mirror":          {"chunk", "inode", "status", "codec", "wire", "buffer", "client/...", "internal/units", "internal/credential"},
 	"internal/hdd":             {},
 	"engine/sim":               {"engine", "internal/hdd"},
 	"internal/class":           {},
@@ -132,7 +134,7 @@ var rooms = map[string][]string{
 	"segment/internal/iosched":  {},
 
 	"master/internal/barrier":     {"inode", "status", "wire", "master/state", "master/internal/pipeline", "master/internal/wait"},
-	"master/internal/snapkeeper":  {"inode", "status", "wire", "master/state", "master/internal/pipeline", "internal/access", "master/internal/barrier", "master/internal/wait"},
+	"master/internal/snapkeeper":  {"codec", "inode", "status", "wire", "master/state", "master/internal/pipeline", "internal/access", "master/internal/barrier", "master/internal/wait"},
 	"master/internal/keys":        {"status", "wire", "master/state"},
 	"master/internal/credentials": {"inode", "status", "wire", "master/state", "master/internal/pipeline"},
 	"master/internal/trashkeeper": {"chunk", "inode", "status", "wire", "master/state", "master/internal/pipeline", "internal/access", "master/internal/trash", "master/internal/wait"},
@@ -146,6 +148,9 @@ const keysAndRules = "internal/auth"
 
 // stripes is the arithmetic of erasure coding, which every room may use.
 const stripes = "internal/stripe"
+
+// deltas are what masters, chunkservers and clients say of the difference of two snapshots.
+const deltas = "internal/delta"
 
 // healthChecks is where every room reports the outcome of its background work.
 const healthChecks = "internal/checks"
@@ -202,7 +207,7 @@ func room(pkg string) (string, bool) {
 
 func allowed(from, to string) bool {
 	home, _ := room(from)
-	list := append(slices.Clone(rooms[home]), home+"/...")
+	list := append(slices.Clone(rooms[home]), home+"/...", deltas+"/...")
 	if strings.HasSuffix(from, "_test") || to == losslessJSON || to == keysAndRules || to == exportLines || to == stripes || to == healthChecks {
 		return true
 	}

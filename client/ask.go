@@ -34,3 +34,8 @@ func (c *Client) AskRequiring(
 
 // Cluster is the identity of the cluster, as its status shows it.
 func (c *Client) Cluster() string { return c.ses.Cluster() }
+
+// Do sends a request of which the client itself knows nothing, and again to each new leader.
+func Do(ctx context.Context, c *Client, request, reply wire.Message) error {
+	return c.ses.Do(ctx, request, reply, nil)
+}

@@ -113,6 +113,7 @@ var requests = map[wire.Kind]*row{
 	wire.KindNextChunk: {
 		handler: message((*loop).nextChunk), allow: mounts | readOnly | inGrace, confined: confine.OfNextChunk,
 	},
+	wire.KindListDelta:  {handler: message((*loop).listDelta), allow: mounts | readOnly, confined: confine.OfListDelta},
 	wire.KindSmallFiles: {handler: message((*loop).expectSmall), allow: mounts | readOnly, confined: confine.NoInodes},
 	wire.KindLease: {
 		handler: message((*loop).lease), allow: mounts, also: when((*loop).holdsFiles, inGrace), confined: confine.OfLease,

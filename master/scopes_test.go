@@ -132,6 +132,7 @@ func aimedAt(at, own side) []wire.Message {
 		&wire.Rename{Parent: own.dir, Name: "in", NewParent: at.dir, NewName: "given"},
 		&wire.Layout{Ino: at.file, Count: 1},
 		&wire.NextChunk{Ino: at.file},
+		&wire.ListDelta{Root: at.dir},
 		&wire.Lease{Ino: at.link, Count: 1},
 		&wire.LeaseFail{Ino: at.file},
 		&wire.NewParts{Ino: at.file},

@@ -44,17 +44,8 @@ func aboutSnaps[Args, Answer any, P interface {
 }](f func(*snapkeeper.Keeper, *snapkeeper.Request, P, func(*Answer, error))) handler {
 	return askLater(func(l *loop, q *request, args *Args) {
 		common := P(args).Common()
-		r := &snapkeeper.Request{
-			Dir: inode.Ino(common.Ino), By: q.by(),
-			Caller: func() (*access.Caller, error) { return l.caller(q, common.User), q.check() },
-		}
-		if q.role == tools {
-			r.Proof = snapkeeper.Key
-		} else if !q.s.confined() {
-			r.Proof = snapkeeper.KeyedMount
-		}
 		q.packed = q.local == nil
-		f(l.snaps, r, args, func(answer *Answer, err error) {
+		f(l.snaps, l.snapRequest(q, inode.Ino(common.Ino), common.User), args, func(answer *Answer, err error) {
 			if err == nil && q.allowed&readOnly != 0 { // lists and diffs are long
 				l.answerLater(q, func() (any, error) { return answer, nil })
 			} else {
@@ -62,6 +53,23 @@ func aboutSnaps[Args, Answer any, P interface {
 			}
 		})
 	})
+}
+
+func (l *loop) snapRequest(q *request, dir inode.Ino, user *wire.Asker) *snapkeeper.Request {
+	r := &snapkeeper.Request{
+		Dir: dir, By: q.by(),
+		Caller: func() (*access.Caller, error) { return l.caller(q, user), q.check() },
+	}
+	if q.role == tools {
+		r.Proof = snapkeeper.Key
+	} else if !q.s.confined() {
+		r.Proof = snapkeeper.KeyedMount
+	}
+	return r
+}
+
+func (l *loop) listDelta(q *request, m *wire.ListDelta) {
+	l.snaps.Delta(l.snapRequest(q, m.Root, nil), m, func(page *wire.DeltaPage, err error) { l.respond(q, page, err) })
 }
 
 // firstSnap prepares the cluster for a request that may log its first op for snapshots.

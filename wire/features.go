@@ -54,6 +54,7 @@ const (
 	LongSessions                           // the changelog has the roots of sessions, and which of them have expired
 	Footprints                             // mounts acknowledge no link or extended attribute that a limit can refuse
 	ReadOnlySnapshots                      // the changelog has read-only snapshots, and mounts take the numbers of the inodes in them
+	Mirrors                                // snapshots can be sent and received
 
 	endOfFeatures
 )

@@ -88,6 +88,8 @@ const (
 	KindSealStripe
 	KindHide
 	KindVerifyStripe
+	KindListDelta
+	KindDeltaPage
 )
 
 // A chunkserver to the master and back.

@@ -1,6 +1,9 @@
 package wire
 
-import "github.com/varvefs/varve/inode"
+import (
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/delta"
+)
 
 // Questions about the read-only snapshots of a directory. Each may be repeated if its answer is lost.
 //
@@ -51,6 +54,8 @@ type SnapInfo struct {
 	// Of leads to the directory that it was taken of: ".", "..", "../.." and so on; "": that is outside the asker's
 	// mount. The further fields are set only for ".".
 	Of        string     `json:"of"`
+	UUID      delta.UUID `json:"uuid,omitzero"`
+	Lost      int        `json:"lost,omitempty"` // files that its sender could not read
 	Scheduled bool       `json:"scheduled,omitempty"`
 	Admin     bool       `json:"admin,omitempty"` // it or its schedule is the administrator's
 	Holds     []SnapHold `json:"holds,omitempty"`

@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/delta"
 	"github.com/varvefs/varve/status"
 )
 
@@ -30,6 +31,7 @@ type CreateSnap struct {
 	Scheduled bool
 	Admin     bool
 	Request   uint64
+	UUID      delta.UUID
 }
 
 // Code is OpCreateSnap.
@@ -43,6 +45,7 @@ func (o *CreateSnap) Fields(c *codec.Codec) {
 	c.Bool(&o.Scheduled)
 	c.Bool(&o.Admin)
 	c.U64(&o.Request)
+	o.UUID.Fields(c)
 }
 
 func (o *CreateSnap) String() string {
@@ -93,7 +96,7 @@ func (o *CreateSnap) apply(s *State, _ *Entry, r *Result) {
 	}
 	b.last = SnapsOf(s).nextID()
 	rec := snapRec{Snap: Snap{ID: b.last, Root: o.Root, Name: o.Name, Time: o.Time, Scheduled: o.Scheduled, Admin: o.Admin}}
-	rec.Request = o.Request
+	rec.Request, rec.UUID = o.Request, o.UUID
 	for dir := s.above(root); dir != 0; dir = s.above(dir) {
 		rec.above = append(rec.above, s.numberOf(dir))
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/delta"
 )
 
 // A snapshot is a number and a root directory. Taking it copies nothing: an inode is saved as a version when it first
@@ -20,6 +21,7 @@ import (
 //	snap_read.go          reading
 //	snap_reap.go          freeing what only removed snapshots had
 //	snap_diff.go          what has changed between two
+//	snap_delta.go         the same for a sender
 //	snap_space.go         what removing some would free
 
 // MaxSnaps is how many snapshots one root can have. Reading the oldest may look at a version for each.
@@ -37,6 +39,8 @@ type Snap struct {
 	Scheduled bool  // the schedule of its root has taken it
 	Admin     bool  // the administrator has taken it, or made that schedule
 	Holds     []SnapHold
+	UUID      delta.UUID
+	Lost      []uint32 // slots of the files that its sender could not read
 
 	Request uint64 // by which the leader knows a repeated request
 }
@@ -90,6 +94,8 @@ func (r *snapRec) fields(c *codec.Codec) {
 	c.Bool(&r.Scheduled)
 	c.Bool(&r.Admin)
 	c.U64(&r.Request)
+	r.UUID.Fields(c)
+	c.U32s(&r.Lost, delta.MaxLost)
 	if !c.Decoding() { // Fields may write to what it encodes
 		r.Holds, r.above = slices.Clone(r.Holds), slices.Clone(r.above)
 	}

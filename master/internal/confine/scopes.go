@@ -80,6 +80,7 @@ var (
 	OfRename      = names(func(m *wire.Rename) []inode.Ino { return inos(m.Parent, m.NewParent) })
 	OfLayout      = names(func(m *wire.Layout) []inode.Ino { return inos(m.Ino) })
 	OfNextChunk   = names(func(m *wire.NextChunk) []inode.Ino { return inos(m.Ino) })
+	OfListDelta   = names(func(m *wire.ListDelta) []inode.Ino { return inos(m.Root) })
 	OfLease       = names(func(m *wire.Lease) []inode.Ino { return inos(m.Ino) })
 	OfLeaseFail   = names(func(m *wire.LeaseFail) []inode.Ino { return inos(m.Ino) })
 	OfNewParts    = names(func(m *wire.NewParts) []inode.Ino { return inos(m.Ino) })

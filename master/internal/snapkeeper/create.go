@@ -2,6 +2,7 @@ package snapkeeper
 
 import (
 	"cmp"
+	"crypto/rand"
 	"slices"
 	"time"
 
@@ -53,7 +54,7 @@ func (k *Keeper) Create(q *Request, args *wire.SnapCreateArgs, answer func(*wire
 		if id != 0 {
 			k.record(wire.EventSnapCreated, q.Dir, q.By, s.Name)
 		}
-		answer(&wire.SnapInfo{ID: s.ID, Name: s.Name, Time: s.Time, Of: ".", Admin: s.Admin}, err)
+		answer(&wire.SnapInfo{ID: s.ID, Name: s.Name, Time: s.Time, Of: ".", Admin: s.Admin, UUID: s.UUID}, err)
 	}
 	if op, err := c.op(); op == nil || err != nil {
 		c.done(0, err)
@@ -67,7 +68,9 @@ func (k *Keeper) Create(q *Request, args *wire.SnapCreateArgs, answer func(*wire
 // createOp goes by the clock as it is: a wrong time in a new snapshot ends nothing.
 func (k *Keeper) createOp(dir inode.Ino, name string, admin bool) *state.CreateSnap {
 	now := k.host.Now()
-	return &state.CreateSnap{Root: dir, Name: cmp.Or(name, timeName(now)), Time: now.UnixNano(), Admin: admin}
+	op := &state.CreateSnap{Root: dir, Name: cmp.Or(name, timeName(now)), Time: now.UnixNano(), Admin: admin}
+	_, _ = rand.Read(op.UUID[:]) // it never fails
+	return op
 }
 
 func timeName(t time.Time) string { return t.UTC().Format(wire.SnapTimeName) }

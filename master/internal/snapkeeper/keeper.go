@@ -5,7 +5,7 @@
 //	orders.go     removals, holds and policies; rights.go says who may
 //	review.go     what is due: snapshots, expiry and reaping
 //	retention.go  which of them a schedule keeps
-//	list.go, diff.go, space.go
+//	list.go, diff.go, delta.go, space.go
 //
 // The master's loop owns the Keeper: there is no lock. Its state is volatile; a new leader finds in the tree what is due.
 package snapkeeper

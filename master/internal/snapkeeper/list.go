@@ -79,7 +79,7 @@ func (k *Keeper) list(q *Request, from inode.SnapID, more func() bool) (*wire.Sn
 }
 
 func addOwn(info *wire.SnapInfo, s state.Snap, space map[inode.SnapID]wire.SnapSpace) {
-	info.Scheduled, info.Admin = s.Scheduled, s.Admin
+	info.Scheduled, info.Admin, info.UUID, info.Lost = s.Scheduled, s.Admin, s.UUID, len(s.Lost)
 	for _, h := range s.Holds {
 		info.Holds = append(info.Holds, wire.SnapHold(h))
 	}
