@@ -1,0 +1,100 @@
+package stream
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// Split writes to the new files PREFIX.0001 and so on, each of a size. They are on disk when Close has returned.
+func Split(prefix string, size int64) io.WriteCloser { return &splitter{prefix: prefix, size: size} }
+
+type splitter struct {
+	prefix     string
+	size, room int64
+	parts      int
+	file       *os.File
+}
+
+func (s *splitter) Write(b []byte) (n int, err error) {
+	for n < len(b) && err == nil {
+		if s.file == nil {
+			s.parts, s.room = s.parts+1, s.size
+			s.file, err = os.OpenFile(fmt.Sprintf("%s.%04d", s.prefix, s.parts), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+			continue
+		}
+		var wrote int
+		wrote, err = s.file.Write(b[n:][:min(int64(len(b)-n), s.room)])
+		if n, s.room = n+wrote, s.room-int64(wrote); s.room == 0 {
+			err = s.Close()
+		}
+	}
+	return n, err
+}
+
+func (s *splitter) Close() error {
+	f := s.file
+	if s.file = nil; f == nil {
+		return nil
+	}
+	if err := errors.Join(f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	dir, err := os.Open(filepath.Dir(f.Name()))
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+// Join reads files one after the other. If only the numbers at the ends of their names differ, it goes by those.
+func Join(names []string) (in io.ReadCloser, size int64, err error) {
+	numbered := true
+	for _, name := range names {
+		info, err := os.Stat(name)
+		if err != nil {
+			return nil, 0, err
+		}
+		size += info.Size()
+		numbered = numbered && strings.TrimRight(name, "0123456789") == strings.TrimRight(names[0], "0123456789")
+	}
+	if numbered {
+		names = slices.SortedFunc(slices.Values(names), func(a, b string) int { return cmp.Or(len(a)-len(b), cmp.Compare(a, b)) })
+	}
+	return &joiner{names: names}, size, nil
+}
+
+type joiner struct {
+	names []string
+	file  *os.File
+}
+
+func (j *joiner) Read(b []byte) (n int, err error) {
+	for n == 0 && err == nil && len(b) > 0 {
+		switch {
+		case j.file != nil:
+			if n, err = j.file.Read(b); err == io.EOF {
+				err = j.Close()
+			}
+		case len(j.names) == 0:
+			err = io.EOF
+		default:
+			j.file, err = os.Open(j.names[0])
+			j.names = j.names[1:]
+		}
+	}
+	return n, err
+}
+
+func (j *joiner) Close() error {
+	f := j.file
+	if j.file = nil; f == nil {
+		return nil
+	}
+	return f.Close()
+}
