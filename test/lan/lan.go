@@ -25,6 +25,7 @@ type LAN struct {
 	bridge *space
 	hosts  []*Host
 	faults []Fault
+	taps   []*os.File // of Delay
 }
 
 // ErrNoNamespaces is the error of a machine that does not allow them, as most containers do not.
@@ -67,6 +68,9 @@ func New(network string) (*LAN, error) {
 func (l *LAN) Close() {
 	for _, h := range l.hosts {
 		h.PowerOff()
+	}
+	for _, tap := range l.taps {
+		_ = tap.Close()
 	}
 	l.bridge.end()
 }

@@ -70,3 +70,27 @@ func TestHostsAndFaults(t *testing.T) {
 	}
 	reach(true)
 }
+
+func TestDelay(t *testing.T) {
+	l, err := New("10.77.1.0/24")
+	if err != nil {
+		t.Skip(err)
+	}
+	defer l.Close()
+	a, errA := l.Host("a", "10.77.1.1", t.TempDir())
+	b, errB := l.Host("b", "10.77.1.2", t.TempDir())
+	if errA != nil || errB != nil {
+		t.Fatal(errA, errB)
+	}
+	const roundTrip = 100 * time.Millisecond
+	if err := l.Delay(b, roundTrip); err != nil {
+		t.Skip("no tap devices here: ", err)
+	}
+	for range 2 { // the first waits for ARP, too
+		begin := time.Now()
+		out, _ := a.Run("bash", "-c", "</dev/tcp/10.77.1.2/9")
+		if took := time.Since(begin); !strings.Contains(out, "refused") || took < roundTrip || took > latency.Bound(20*roundTrip) {
+			t.Errorf("after %v: %s", took, out)
+		}
+	}
+}
