@@ -28,6 +28,8 @@ type Config struct {
 	// Credential names a file of 'varve client add', in place of Key. It is read again for each connection to a master.
 	// Masters default to those of the file, and Path, which must not lie outside it, to the credential's directory.
 	Credential string
+	// CredentialText is what such a file has, in its place.
+	CredentialText string
 
 	// For the exports: a password or its MD5 in hexadecimal, and whether the client wants only the removed files.
 	Password, PasswordMD5 string

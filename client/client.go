@@ -275,6 +275,9 @@ func (c *Client) now() int64 { return int64(time.Since(c.start)) }
 // wallTime is what files are stamped with.
 func (c *Client) wallTime() int64 { return c.ses.WallTime() }
 
+// Now is the time by the clock of the cluster's master, to a second.
+func (c *Client) Now() time.Time { return time.Unix(0, c.wallTime()) }
+
 // sleep returns false when ctx or the client was over first.
 func (c *Client) sleep(ctx context.Context, d time.Duration) bool {
 	return caller.Sleep(ctx, c.ctx, d)

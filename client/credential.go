@@ -23,17 +23,23 @@ type identity struct {
 // source is where a credential comes from.
 type source interface{ Reload() *auth.File }
 
+// fixed is a credential without a file.
+type fixed struct{ file *auth.File }
+
+func (f fixed) Reload() *auth.File { return f.file }
+
 // openIdentity reads the file that cfg names, and takes the masters from it if cfg has none; or it has a key enrolled.
 // It is nil for a client with the cluster key.
 func openIdentity(ctx context.Context, cfg *Config) (*identity, error) {
+	given := cfg.Credential != "" || cfg.CredentialText != ""
 	switch keyed := cfg.Key != nil || cfg.KeyFile != ""; {
-	case keyed && cfg.Credential != "":
+	case keyed && given:
 		return nil, status.Errorf(status.Invalid, "a client has either the cluster key or a credential")
-	case cfg.Password+cfg.PasswordMD5 != "" && (keyed || cfg.Credential != ""):
+	case cfg.Password+cfg.PasswordMD5 != "" && (keyed || given):
 		return nil, status.Errorf(status.Invalid, "a password is for a client without a key and without a credential")
-	case keyed, cfg.Credential == "" && len(cfg.Masters) == 0:
+	case keyed, !given && len(cfg.Masters) == 0:
 		return nil, nil
-	case cfg.Credential == "":
+	case !given:
 		e, err := enrol(ctx, cfg)
 		if err != nil {
 			return nil, err
@@ -43,16 +49,28 @@ func openIdentity(ctx context.Context, cfg *Config) (*identity, error) {
 		cfg.Masters = e.file.Masters
 		return id, nil
 	}
-	source, err := credential.Open(cfg.Credential, cfg.Log)
+	source, first, err := openSource(cfg)
 	if err != nil {
 		return nil, err
 	}
 	id := &identity{source: source}
-	id.accepted.Store(source.Last())
+	id.accepted.Store(first)
 	if len(cfg.Masters) == 0 {
-		cfg.Masters = source.Last().Masters
+		cfg.Masters = first.Masters
 	}
 	return id, nil
+}
+
+func openSource(cfg *Config) (source, *auth.File, error) {
+	if cfg.CredentialText != "" {
+		f, err := credential.Parse(cfg.CredentialText)
+		return fixed{f}, f, err
+	}
+	s, err := credential.Open(cfg.Credential, cfg.Log)
+	if err != nil {
+		return nil, nil, err
+	}
+	return s, s.Last(), nil
 }
 
 // Accepted makes connections to chunkservers anew when the key has changed: tokens are bound to it.

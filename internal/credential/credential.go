@@ -18,14 +18,20 @@ func Read(name string) (*auth.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the credential: %w", err)
 	}
-	f, err := auth.ParseFile(text)
-	for i := 0; err == nil && i < len(f.Masters); i++ {
-		f.Masters[i], err = conf.ParseAddress(f.Masters[i], conf.ClientPort)
-	}
+	f, err := Parse(text)
 	if err != nil {
 		return nil, fmt.Errorf("the credential %s: %w", name, err)
 	}
 	return f, nil
+}
+
+// Parse reads the text of a credential file.
+func Parse(text string) (*auth.File, error) {
+	f, err := auth.ParseFile(text)
+	for i := 0; err == nil && i < len(f.Masters); i++ {
+		f.Masters[i], err = conf.ParseAddress(f.Masters[i], conf.ClientPort)
+	}
+	return f, err
 }
 
 // Warning names the lines of a credential file that have no effect; "": there are none, or it cannot be read.
