@@ -15,6 +15,9 @@ func (c *Client) Credentials(ctx context.Context) (*wire.CredentialList, error) 
 // AddCredential makes a credential for the public key in args.
 func (c *Client) AddCredential(ctx context.Context, args wire.CredentialArgs) (*wire.CredentialReply, error) {
 	args.Clock = time.Now().UnixNano()
+	if args.Mirror {
+		return ask[wire.CredentialReply](ctx, c.put, wire.AskAddMirrorCredential, args)
+	}
 	return ask[wire.CredentialReply](ctx, c.put, wire.AskAddCredential, args)
 }
 

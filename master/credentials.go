@@ -83,7 +83,11 @@ func (l *loop) admitMount(q *request, m *wire.SessionOpen) (*state.Credential, e
 	if m.Session != 0 {
 		root = l.coveredRoot(root)
 	}
-	return l.credentials.Admit(credentials.Mount{Key: key, Addr: hostOf(addr), Root: root})
+	k, err := l.credentials.Admit(credentials.Mount{Key: key, Addr: hostOf(addr), Root: root})
+	if err == nil && k.Rule.Mirror && !q.conn.Has(wire.Mirrors) {
+		return nil, l.credentials.Refuse(k.Name, hostOf(addr), status.LockedOut, "is for 'varve mirror', which this version lacks")
+	}
+	return k, err
 }
 
 // strangerPatience is how long a connection lasts whose key no credential accepts: time enough to be told so, and for a

@@ -164,7 +164,7 @@ func (q *request) admit(l *loop) error {
 	switch {
 	case q.row == noRow:
 		return status.Errorf(status.Unsupported, "question %q", q.m.(*wire.Admin).What)
-	case q.s != nil && q.s.readOnly && q.allowed&readOnly == 0:
+	case q.s != nil && q.s.readOnly && q.allowed&readOnly == 0 && !q.s.access().KeepsSnaps(q.m):
 		return status.ReadOnly
 	case changesSnap(q.m):
 		return errInSnap

@@ -63,7 +63,7 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 // grantNames grants D on a directory. Marks on the directory do not matter: they
 // are about its attributes and about names that are locked one by one.
 func (l *loop) grantNames(s *session, dir inode.Ino) inode.Rights {
-	if !dir.IsSnapDir() && !l.caps.Revoking(dir, s.id) && !l.inGrace() && l.trash.Grantable(s.id, dir, inode.D) != 0 {
+	if !l.caps.Revoking(dir, s.id) && !l.inGrace() && l.trash.Grantable(s.id, dir, inode.D)&s.snapRights(l.st, dir) != 0 {
 		l.caps.Add(dir, s.id, inode.D)
 	}
 	return l.caps.Holds(dir, s.id)

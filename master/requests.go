@@ -275,6 +275,8 @@ var questions = map[string]*row{
 	wire.AskLoadExports:      {handler: askLater((*loop).askLoadExports), allow: tools, needs: wire.Credentials},
 	wire.AskCheckExports:     {handler: askLater((*loop).askCheckExports), allow: tools},
 
+	wire.AskAddMirrorCredential: {handler: withRoot((*credentials.Manager).Add), allow: tools, needs: wire.Mirrors},
+
 	// Changes of the cluster.
 	wire.AskForget:     {handler: askLater((*loop).askForget), allow: operates},
 	wire.AskForgetDisk: {handler: askLater((*loop).askForgetDisk), allow: operates},

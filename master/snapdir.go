@@ -67,6 +67,8 @@ func (s *session) parentOf(st *state.State, dir inode.Ino) inode.Ino {
 // does not know inode.SnapRoot would answer its removal, which the state refuses.
 func (s *session) snapRights(st *state.State, ino inode.Ino) inode.Rights {
 	switch {
+	case s.access().Mirror() && !ino.ReadOnly(): // no writer is to wait for another site
+		return 0
 	case ino.IsSnapDir():
 		return inode.R
 	case ino.ReadOnly(), s.peer != nil && !s.peer.Has(wire.ReadOnlySnapshots) && state.SnapsOf(st).IsRoot(ino):

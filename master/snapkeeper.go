@@ -64,6 +64,8 @@ func (l *loop) snapRequest(q *request, dir inode.Ino, user *wire.Asker) *snapkee
 		r.Proof = snapkeeper.Key
 	} else if !q.s.confined() {
 		r.Proof = snapkeeper.KeyedMount
+	} else if q.s.access().Mirror() {
+		r.Owner = q.s.credential()
 	}
 	return r
 }

@@ -87,7 +87,7 @@ var dictionary = [codes]entry{
 	AttrBufferSmall: {"attr-buffer-small", syscall.ERANGE, "the buffer is too small for the attribute"},
 	NoSpace:         {"no-space", syscall.ENOSPC, "no space left on the chunkservers; add disks or delete files"},
 	QuotaExceeded:   {"quota-exceeded", syscall.EDQUOT, "the quota is used up"},
-	ReadOnly:        {"read-only", syscall.EROFS, "the file system is mounted read-only"},
+	ReadOnly:        {"read-only", syscall.EROFS, "read-only file system"},
 	Perm:            {"perm", syscall.EPERM, "operation not permitted"},
 	Access:          {"access", syscall.EACCES, "permission denied"},
 	Busy:            {"busy", syscall.EBUSY, "in use"},

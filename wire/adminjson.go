@@ -172,6 +172,8 @@ type Status struct {
 	Limits *Limits      `json:"limits,omitempty"` // none: no leader is known, or one of an earlier version
 
 	Access *CredentialList `json:"access,omitempty"` // of the credentials those in use; none: nothing to show
+
+	Mirrors []Mirror `json:"mirrors,omitempty"` // that this cluster receives
 }
 
 // SourceStatus says whose word a master that does not lead passes on about chunkservers, chunks

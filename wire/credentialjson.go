@@ -9,6 +9,9 @@ const (
 	AskChangeCredential = "changecredential" // CredentialArgs; CredentialReply
 	AskRevokeCredential = "revokecredential" // CredentialArgs with only the name; CredentialReply, as it was
 	AskRotateCredential = "rotatecredential" // RotateArgs; CredentialReply
+
+	// AskAddMirrorCredential is AskAddCredential with Mirror, which an earlier master would overlook.
+	AskAddMirrorCredential = "addmirrorcredential"
 )
 
 // CredentialArgs names a credential, and those parts of its rule that are to be set. What is nil stays as it is.
@@ -23,6 +26,7 @@ type CredentialArgs struct {
 	From        *[]string `json:"from,omitempty"`     // networks; empty: anywhere
 	Lifetime    *int64    `json:"lifetime,omitempty"` // nanoseconds from now, by the leader's clock; 0: for ever
 	Clock       int64     `json:"clock,omitempty"`    // the tool's time; it counts only after a jump of the leader's
+	Mirror      bool      `json:"mirror,omitempty"`   // a new one is that of a mirror
 }
 
 // Mapping says whom the users of a mount count as.
@@ -55,6 +59,7 @@ type CredentialInfo struct {
 	Path        string   `json:"path"` // of its root now; "": that has been removed
 	ReadOnly    bool     `json:"read_only"`
 	Admin       bool     `json:"admin"`
+	Mirror      bool     `json:"mirror,omitempty"`
 	EncryptData bool     `json:"encrypt_data"`
 	Mapping     *Mapping `json:"mapping,omitempty"`
 	From        []string `json:"from,omitempty"`
@@ -71,6 +76,9 @@ type CredentialInfo struct {
 
 // Rights are the words for what the credential allows in its directory.
 func (i *CredentialInfo) Rights() []string {
+	if i.Mirror {
+		return []string{"mirror"}
+	}
 	words := []string{"rw"}
 	if i.ReadOnly {
 		words[0] = "ro"

@@ -57,7 +57,8 @@ type SnapInfo struct {
 	UUID      delta.UUID `json:"uuid,omitzero"`
 	Lost      int        `json:"lost,omitempty"` // files that its sender could not read
 	Scheduled bool       `json:"scheduled,omitempty"`
-	Admin     bool       `json:"admin,omitempty"` // it or its schedule is the administrator's
+	Admin     bool       `json:"admin,omitempty"`  // it or its schedule is the administrator's
+	Mirror    string     `json:"mirror,omitempty"` // the credential that has taken it, if that is a mirror's
 	Holds     []SnapHold `json:"holds,omitempty"`
 	Changed   uint64     `json:"changed"`         // inodes that were changed or removed since the one before
 	Frees     *SnapSpace `json:"frees,omitempty"` // if it alone is removed; none: not counted yet
@@ -68,6 +69,8 @@ type SnapHold struct {
 	Name  string `json:"name"`
 	Admin bool   `json:"admin,omitempty"`
 	Until int64  `json:"until,omitempty"` // nanoseconds since 1970; 0: until it is released
+
+	Mirror bool `json:"mirror,omitempty"` // a mirror has set it; then it is Admin, too
 }
 
 // SnapSpace is what only some snapshots have. The bytes are an upper bound: a chunk that was changed counts in full.
@@ -116,6 +119,17 @@ type SnapStatus struct {
 	NearLimit int `json:"near_limit"`
 
 	Notable []SnapRoot `json:"notable"` // those with the most bytes, in that order, and some in trouble
+
+	Mirrors []MirrorHold `json:"mirrors,omitempty"`
+}
+
+// MirrorHold sums up the snapshots that the credential of a mirror has taken or holds.
+type MirrorHold struct {
+	Credential string `json:"credential"`
+	Path       string `json:"path"`
+	Count      int    `json:"count"`
+	Oldest     string `json:"oldest"`
+	Age        int64  `json:"age_seconds"` // of that snapshot
 }
 
 // SnapCreateArgs takes a snapshot.

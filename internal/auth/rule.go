@@ -25,13 +25,16 @@ type Rule struct {
 	From        []Network // from where mounts may come; none: from anywhere
 	Expires     int64     // nanoseconds since 1970; 0: never
 	Generation  uint32    // counts the changes of the credential's rule
+
+	// Mirror: it reaches only the snapshots of Root, and keeps some of its own. It is ReadOnly, and not Admin.
+	Mirror bool
 }
 
 // Fields encodes and decodes. The layout is in the changelog and in images, too.
 func (r *Rule) Fields(c *codec.Codec) {
 	codec.Uint(c, &r.Root)
 	c.Bool(&r.ReadOnly)
-	c.Bool(&r.Admin)
+	r.roleFields(c)
 	c.Bool(&r.EncryptData)
 	codec.Optional(c, &r.MapRoot)
 	codec.Optional(c, &r.MapAll)
@@ -39,6 +42,23 @@ func (r *Rule) Fields(c *codec.Codec) {
 	codec.List(c, &r.From, MaxNetworks, networkSize, func(c *codec.Codec, n *Network) { n.Fields(c) })
 	c.I64(&r.Expires)
 	c.U32(&r.Generation)
+}
+
+// roleFields has Admin and Mirror in the byte that was Admin's, so that earlier versions refuse a mirror's rule.
+func (r *Rule) roleFields(c *codec.Codec) {
+	const admin, mirror = 1, 2
+	var role uint8
+	if r.Mirror {
+		role = mirror
+	} else if r.Admin {
+		role = admin
+	}
+	if c.U8(&role); !c.Decoding() {
+		return
+	}
+	if r.Admin, r.Mirror = role == admin, role == mirror; role > mirror {
+		c.Fail(fmt.Errorf("the role of a rule is %d", role))
+	}
 }
 
 // Expired reports whether the rule has ended by now, in nanoseconds since 1970.

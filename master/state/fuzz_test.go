@@ -40,7 +40,7 @@ func someOps() []Op {
 		&LogEvents{[]Event{{0, 1, "disk-failed", "subject", "id", "text", "by", "host", 2}}},
 		&Punch{1}, &Substitute{1, 2, 3, 4, 5, true},
 		&CreateSnap{1, "a", 2, true, true, 3}, &RemoveSnaps{[]inode.SnapID{1, 2}}, &ReapSnaps{1},
-		&HoldSnap{1, SnapHold{"a", true, 2}, true}, &SetSnapPolicy{1, SnapPolicy{1, "24h", true, 2, 3}},
+		&HoldSnap{1, SnapHold{"a", true, 2, true}, true}, &SetSnapPolicy{1, SnapPolicy{1, "24h", true, 2, 3}},
 		&Maintain{1, true, 2},
 		&SetDrain{Drain{1, 2, "me", true, 3, 4, 5}, false},
 		&SetTopology{[]TopologyRecord{{TopologyKey{1, 2, LabelsByCommand}, "fast"}}},

@@ -34,6 +34,9 @@ func RuleText(r *auth.Rule) string {
 	if r.Limits != nil {
 		text += fmt.Sprintf(",%+v", *r.Limits)
 	}
+	if r.Mirror {
+		text += ",mirror"
+	}
 	return text
 }
 
@@ -190,7 +193,9 @@ func (o *RevokeCredential) apply(s *State, e *Entry, r *Result) {
 		s.credentials.retire(RetiredKey{Key: k.OldKey, Name: k.Name, Time: e.Time}, UnconfirmedStep(s))
 	}
 	s.credentials.retire(RetiredKey{Key: k.Key, Name: k.Name, Time: e.Time}, UnconfirmedStep(s))
-	s.credentials.remove(k.Name)
+	if s.credentials.remove(k.Name); k.Rule.Mirror {
+		s.snaps.disown(k.Rule.Root, k.Name)
+	}
 }
 
 // ConfinedOpen is SessionOpen for a mount that has proven Key. If no credential accepts that, it is LockedOut.

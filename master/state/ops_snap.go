@@ -28,6 +28,7 @@ type CreateSnap struct {
 	Root      inode.Ino
 	Name      string
 	Time      int64
+	Owner     string
 	Scheduled bool
 	Admin     bool
 	Request   uint64
@@ -42,6 +43,7 @@ func (o *CreateSnap) Fields(c *codec.Codec) {
 	codec.Uint(c, &o.Root)
 	c.Str(&o.Name, maxName)
 	c.I64(&o.Time)
+	c.Str(&o.Owner, maxName)
 	c.Bool(&o.Scheduled)
 	c.Bool(&o.Admin)
 	c.U64(&o.Request)
@@ -78,6 +80,8 @@ func (o *CreateSnap) Check(s *State) status.Code {
 	switch others := t.OfRoot(o.Root); {
 	case code != status.OK:
 		return code
+	case o.Owner != "" && s.credentials.Named(o.Owner) == nil:
+		return status.LockedOut
 	case slices.ContainsFunc(others, func(other Snap) bool { return other.Name == o.Name }):
 		return status.Exists
 	case len(others) >= MaxSnaps || t.nextID() > inode.MaxSnapID:
@@ -96,7 +100,7 @@ func (o *CreateSnap) apply(s *State, _ *Entry, r *Result) {
 	}
 	b.last = SnapsOf(s).nextID()
 	rec := snapRec{Snap: Snap{ID: b.last, Root: o.Root, Name: o.Name, Time: o.Time, Scheduled: o.Scheduled, Admin: o.Admin}}
-	rec.Request, rec.UUID = o.Request, o.UUID
+	rec.Request, rec.UUID, rec.Owner = o.Request, o.UUID, o.Owner
 	for dir := s.above(root); dir != 0; dir = s.above(dir) {
 		rec.above = append(rec.above, s.numberOf(dir))
 	}
@@ -205,6 +209,8 @@ func (o *HoldSnap) apply(s *State, _ *Entry, r *Result) {
 	switch {
 	case o.Release:
 		rec.Holds = others
+	case o.Hold.Mirror && s.credentials.Named(o.Hold.Owner()) == nil:
+		r.Code = status.LockedOut
 	case alike >= MaxSnapHolds/2:
 		r.Code = status.NoSpace
 	default:

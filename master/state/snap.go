@@ -15,6 +15,7 @@ import (
 // changes afterwards. (The op Snapshot is something else: it makes a clone, which is a writable copy.)
 //
 //	snap.go, ops_snap.go  the snapshots, their roots, holds and schedules
+//	snap_owner.go         those that the credential of a mirror keeps
 //	snap_version.go       what a version is
 //	snap_seen.go          which snapshots have an inode
 //	snap_save.go          saving, before a change
@@ -43,6 +44,7 @@ type Snap struct {
 	Lost      []uint32 // slots of the files that its sender could not read
 
 	Request uint64 // by which the leader knows a repeated request
+	Owner   string // the credential of the mirror that has taken it, or RevokedOwner
 }
 
 // SnapHold keeps a snapshot from being removed.
@@ -50,12 +52,15 @@ type SnapHold struct {
 	Name  string
 	Admin bool  // holds of the administrator and of mounts differ even if their names are equal
 	Until int64 // nanoseconds since 1970; 0: until it is released
+
+	Mirror bool // see MirrorHold
 }
 
 func (h *SnapHold) fields(c *codec.Codec) {
 	c.Str(&h.Name, maxName)
 	c.Bool(&h.Admin)
 	c.I64(&h.Until)
+	c.Bool(&h.Mirror)
 }
 
 // SnapPolicy is the settings of a root. The state only stores them.
@@ -91,6 +96,7 @@ func (r *snapRec) fields(c *codec.Codec) {
 	codec.Uint(c, &r.Root)
 	c.Str(&r.Name, maxName)
 	c.I64(&r.Time)
+	c.Str(&r.Owner, maxName)
 	c.Bool(&r.Scheduled)
 	c.Bool(&r.Admin)
 	c.U64(&r.Request)

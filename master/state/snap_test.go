@@ -30,7 +30,7 @@ func formatScene(t failer) *scene {
 	c.make("/d/g")
 	c.do(&CreateSnap{Root: d, Name: "b", Time: 5, Scheduled: true, Request: 3})
 	c.rm("/d/f")
-	c.do(&HoldSnap{first, SnapHold{"h", true, 6}, false})
+	c.do(&HoldSnap{first, SnapHold{"h", true, 6, false}, false})
 	c.do(&SetSnapPolicy{d, SnapPolicy{7, "24h", true, 8, 9}})
 	c.do(&RemoveSnaps{[]inode.SnapID{first + 1}})
 	c.do(&ReapSnaps{4})

@@ -23,7 +23,7 @@ func (m *Manager) Caller(s *Session, view View, user *wire.Asker) *access.Caller
 	if s.Fenced() {
 		c.Fence, c.Grant = s.rule.Root, m.st.Trash().ViewOf(s.id).Grant
 	}
-	if s.Confined() && !s.rule.Admin {
+	if s.Confined() && !s.rule.Admin && !s.rule.Mirror {
 		c.Dropped |= access.CapSysAdmin
 	}
 	if user != nil && user.Root != 0 {

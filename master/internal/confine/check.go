@@ -24,7 +24,9 @@ type Request struct {
 // that it names. s is not nil, and the scope is open.
 func (s *Session) Admit(scope *Scope, m wire.Message) ([]inode.Ino, error) {
 	switch {
-	case scope.admin && !s.rule.Admin:
+	case s.rule.Mirror && !s.isForMirror(m):
+		return nil, errOnlySnaps
+	case scope.admin && !s.rule.Admin && !s.KeepsSnaps(m):
 		return nil, status.Errorf(status.Perm, "this needs the cluster key, or a credential with --admin")
 	case scope.inodes == nil:
 		return nil, nil
@@ -50,7 +52,7 @@ func (s *Session) Check(q Request) error {
 			return errOutside(ino)
 		}
 	}
-	if s.rule.ReadOnly && !q.Reads { // the rule may have changed while q waited
+	if s.rule.ReadOnly && !q.Reads && !s.KeepsSnaps(q.Message) { // the rule may have changed while q waited
 		return status.ReadOnly
 	}
 	if err := s.checkLimits(q); err != nil {

@@ -1,7 +1,7 @@
 // Package confine is the master's access control: it holds each session that came with a credential to the rule of
 // that credential. Which mounts come in at all is the matter of package credentials.
 //
-//   - What a session reaches: session.go.
+//   - What a session reaches: session.go, and mirror.go for that of a mirror.
 //   - Whether a request is allowed: check.go, by the inodes that it names (scopes.go), the users of the rule
 //     (owners.go) and the limits of an export (limits.go). For whom a tool acts: caller.go.
 //   - How a session loses what it had: moveout.go, sweep.go, rulechange.go and evict.go.

@@ -73,6 +73,9 @@ func (s *Session) Fenced() bool { return s.Confined() && s.rule.Root != inode.Ro
 
 // Reaches reports whether s may use an inode that exists.
 func (s *Session) Reaches(ino inode.Ino) bool {
+	if s.Mirror() && !ino.ReadOnly() {
+		return ino == s.rule.Root
+	}
 	checked := s.Fenced() || s.Confined() && ino.ReadOnly() // a made-up number may find what its snapshot does not have
 	return !checked || s.sweep == swept && s.m.caps.Holds(ino, s.id) != 0 || s.contains(ino)
 }
@@ -90,8 +93,12 @@ func InTree(st *state.State, ino, top inode.Ino) bool {
 	return st.Within(ino, top) || st.Within(ino, st.TrashOf(top))
 }
 
-// Hidden reports whether an inode was removed while s had no right to its place.
+// Hidden reports whether an inode was removed while s had no right to its place. From a mirror all living ones are
+// hidden.
 func (s *Session) Hidden(ino inode.Ino) bool {
+	if s.Mirror() {
+		return !ino.ReadOnly() && ino != s.rule.Root
+	}
 	if !s.Fenced() {
 		return false
 	}
@@ -114,7 +121,7 @@ func (s *Session) Claimable(ino inode.Ino, claimed inode.Rights) inode.Rights {
 
 // mayLock reports whether the rule of a session allows a lock of this type.
 func (s *Session) mayLock(kind uint8) bool {
-	return !s.Confined() || !s.rule.ReadOnly || kind != wire.LockWrite
+	return !s.Confined() || !s.rule.ReadOnly || kind != wire.LockWrite && !s.rule.Mirror
 }
 
 // Shown is state.Trash.Shown for a session: a removed hard link does not lead to a file in the trash of others.
@@ -144,6 +151,8 @@ func (m *Manager) MountRoot(
 	case top == "":
 		return 0, status.Errorf(status.NotFound,
 			"the directory of the credential was removed ('varve client change NAME --path DIR' gives it another)")
+	case rule.Mirror && (root != 0 && root != rule.Root || want != "/" && want != top):
+		return 0, status.Access
 	case root != 0:
 	case want == "/":
 		root = rule.Root

@@ -48,7 +48,7 @@ func (m *Manager) describe(k *state.Credential, mounts []Mount) wire.CredentialI
 	r := &k.Rule
 	info := wire.CredentialInfo{
 		Name: k.Name, Key: k.Key.String(), Added: k.Added, Path: m.st.PathOf(r.Root), Mounts: len(mounts),
-		ReadOnly: r.ReadOnly, Admin: r.Admin, EncryptData: r.EncryptData,
+		ReadOnly: r.ReadOnly, Admin: r.Admin, EncryptData: r.EncryptData, Mirror: r.Mirror,
 		Expires: r.Expires, Expired: r.Expired(m.now()), Expiring: m.expiresSoon(k),
 	}
 	switch {

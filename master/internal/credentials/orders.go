@@ -39,6 +39,9 @@ func (m *Manager) addOp(args *wire.CredentialArgs, root inode.Ino) (*state.AddCr
 	if addr := m.host.OldServer(); addr != "" {
 		return nil, oldServer(addr)
 	}
+	if args.Mirror && !m.host.MastersHave(wire.Mirrors) {
+		return nil, status.Errorf(status.Unsupported, "a master is of a version without mirrors; upgrade it first")
+	}
 	if root == 0 {
 		return nil, status.Errorf(status.Invalid, "a credential needs a directory")
 	}
@@ -46,7 +49,8 @@ func (m *Manager) addOp(args *wire.CredentialArgs, root inode.Ino) (*state.AddCr
 	if err != nil {
 		return nil, err
 	}
-	rule, err := edited(auth.Rule{}, args, root, m.lifetimeFrom(args))
+	rule := auth.Rule{Root: root, Mirror: args.Mirror, ReadOnly: args.Mirror, EncryptData: args.Mirror}
+	rule, err = edited(rule, args, root, m.lifetimeFrom(args))
 	return &state.AddCredential{Name: args.Name, Key: key, Rule: rule}, err
 }
 
@@ -237,7 +241,8 @@ func parseKey(text string) (auth.PublicKey, error) {
 
 // edited is a rule with what the arguments set.
 func edited(r auth.Rule, args *wire.CredentialArgs, root inode.Ino, now int64) (auth.Rule, error) {
-	if root != 0 {
+	moved := root != 0 && root != r.Root
+	if moved {
 		r.Root = root
 	}
 	setFlag(&r.ReadOnly, args.ReadOnly)
@@ -254,6 +259,11 @@ func edited(r auth.Rule, args *wire.CredentialArgs, root inode.Ino, now int64) (
 		default:
 			return r, status.Errorf(status.Invalid, "a mapping of %q", to.Who)
 		}
+	}
+	if args.Mirror && !r.Mirror ||
+		r.Mirror && (moved || !r.ReadOnly || r.Admin || !r.EncryptData || r.MapRoot != nil || r.MapAll != nil) {
+		return r, status.Errorf(status.Invalid, "the directory and the rights of a mirror's credential are fixed, and it "+
+			"takes only --from and --expires; for anything else add another credential")
 	}
 	switch life := args.Lifetime; {
 	case life == nil:

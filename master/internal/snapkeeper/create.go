@@ -40,21 +40,22 @@ func (k *Keeper) Create(q *Request, args *wire.SnapCreateArgs, answer func(*wire
 			return nil, err
 		}
 		for _, s := range k.snaps.OfRoot(q.Dir) {
-			if args.Request != 0 && s.Request == args.Request {
+			if args.Request != 0 && s.Request == args.Request && s.Owner == q.Owner {
 				earlier = s.ID
 				return nil, nil
 			}
 		}
 		op := k.createOp(q.Dir, args.Name, q.admin())
-		op.Request = args.Request
-		return op, cmp.Or(k.checkName(op, args.Name), k.checkRoom(op, q.Proof != Key), k.roomForRoot(q, who))
+		op.Request, op.Owner = args.Request, q.Owner
+		return op, cmp.Or(k.checkName(op, args.Name), k.checkRoom(op, q.Proof != Key && q.Owner == ""),
+			k.roomForRoot(q, who), k.roomForOwner(q, 0))
 	}
 	c.done = func(id inode.SnapID, err error) {
 		s, _ := k.snaps.Get(cmp.Or(id, earlier))
-		if id != 0 {
+		if id != 0 && q.Owner == "" {
 			k.record(wire.EventSnapCreated, q.Dir, q.By, s.Name)
 		}
-		answer(&wire.SnapInfo{ID: s.ID, Name: s.Name, Time: s.Time, Of: ".", Admin: s.Admin, UUID: s.UUID}, err)
+		answer(&wire.SnapInfo{ID: s.ID, Name: s.Name, Time: s.Time, Of: ".", Admin: s.Admin, UUID: s.UUID, Mirror: s.Owner}, err)
 	}
 	if op, err := c.op(); op == nil || err != nil {
 		c.done(0, err)

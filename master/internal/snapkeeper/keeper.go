@@ -3,6 +3,7 @@
 //
 //	create.go     taking them, behind a barrier
 //	orders.go     removals, holds and policies; rights.go says who may
+//	owners.go     what the credentials of mirrors keep
 //	review.go     what is due: snapshots, expiry and reaping
 //	retention.go  which of them a schedule keeps
 //	list.go, diff.go, delta.go, space.go

@@ -80,6 +80,7 @@ func (k *Keeper) list(q *Request, from inode.SnapID, more func() bool) (*wire.Sn
 
 func addOwn(info *wire.SnapInfo, s state.Snap, space map[inode.SnapID]wire.SnapSpace) {
 	info.Scheduled, info.Admin, info.UUID, info.Lost = s.Scheduled, s.Admin, s.UUID, len(s.Lost)
+	info.Mirror = s.Owner
 	for _, h := range s.Holds {
 		info.Holds = append(info.Holds, wire.SnapHold(h))
 	}
@@ -112,7 +113,7 @@ func (k *Keeper) Status() *wire.SnapStatus {
 		return nil
 	}
 	slices.SortFunc(roots, func(a, b *root) int { return cmp.Or(cmp.Compare(b.bytes(), a.bytes()), cmp.Compare(a.dir, b.dir)) })
-	s := &wire.SnapStatus{Roots: len(roots), Frees: k.census.total}
+	s := &wire.SnapStatus{Roots: len(roots), Frees: k.census.total, Mirrors: k.mirrorHolds()}
 	for i, r := range roots {
 		notable := i < maxNotable
 		count := func(n *int, troubled bool) {

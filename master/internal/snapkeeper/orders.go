@@ -72,7 +72,7 @@ func (k *Keeper) order(q *Request, kind wire.EventKind, answer func(*wire.SnapRo
 		}
 		return op, err
 	}, func(err error) {
-		if err == nil && text != "" {
+		if err == nil && text != "" && q.Owner == "" { // a mirror's would crowd out all other events
 			k.record(kind, q.Dir, q.By, text)
 		}
 		answer(new(r.summary), err)
@@ -98,9 +98,13 @@ func (k *Keeper) removable(q *Request, who *access.Caller, asked []inode.SnapID)
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(asked))) {
 		switch s, ok := k.own(who, q.Dir, id); {
 		case !ok:
+		case q.Owner != "" && s.Owner != q.Owner:
+			return nil, nil, status.Errorf(status.Perm, "a mirror removes only the snapshots that it has taken, not %q", s.Name)
 		case len(s.Holds) > 0:
 			return nil, nil, status.Errorf(status.Busy, "snapshot %q has a hold named %q; 'varve snap release' ends that",
 				s.Name, s.Holds[0].Name)
+		case s.Owner != q.Owner && q.Proof != Key:
+			return nil, nil, k.needKey(q, fmt.Sprintf("snapshot %q was taken by the mirror %s", s.Name, s.Owner))
 		case ofAdminSchedule(s) && q.Proof != Key:
 			return nil, nil, k.needKey(q, fmt.Sprintf("snapshot %q was taken by the administrator's schedule", s.Name))
 		default:
@@ -114,7 +118,10 @@ func (k *Keeper) removable(q *Request, who *access.Caller, asked []inode.SnapID)
 func (k *Keeper) Hold(q *Request, args *wire.SnapHoldArgs, answer func(*wire.SnapRoot, error)) {
 	kind, h := wire.EventSnapReleased, state.SnapHold(args.Hold)
 	if !args.Release {
-		kind, h.Admin = wire.EventSnapHeld, q.admin()
+		kind, h.Admin, h.Mirror = wire.EventSnapHeld, q.admin(), false
+	}
+	if q.Owner != "" {
+		h = state.MirrorHold(q.Owner)
 	}
 	k.order(q, kind, answer, func(who *access.Caller) (state.Op, string, error) {
 		s, ok := k.own(who, q.Dir, args.ID)
@@ -125,6 +132,11 @@ func (k *Keeper) Hold(q *Request, args *wire.SnapHoldArgs, answer func(*wire.Sna
 			return nil, "", nil
 		case !ok:
 			return nil, "", errGone
+		case q.Owner != "":
+			op, err := k.holdForOwner(q, s, args.Release)
+			return op, "", err
+		case !args.Release && h.Owner() != "":
+			return nil, "", status.Errorf(status.Invalid, "%q is a name for the hold of a mirror; choose another", h.Name)
 		case i >= 0 && h.Admin && q.Proof != Key && (args.Release || endsBefore(h, s.Holds[i])):
 			return nil, "", k.needKey(q, fmt.Sprintf("snapshot %q has a hold of the administrator", s.Name))
 		case args.Release:

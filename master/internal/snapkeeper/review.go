@@ -146,6 +146,9 @@ func (k *Keeper) expiry(dir inode.Ino) state.Op {
 		}
 	}
 	for _, s := range snaps {
+		if s.Owner == state.RevokedOwner && len(s.Holds) == 0 {
+			return &state.RemoveSnaps{IDs: []inode.SnapID{s.ID}}
+		}
 		for _, h := range s.Holds {
 			if h.Until != 0 && h.Until <= now {
 				return &state.HoldSnap{ID: s.ID, Hold: h, Release: true}

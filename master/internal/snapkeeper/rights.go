@@ -25,6 +25,7 @@ type Request struct {
 	Dir   inode.Ino
 	Proof Proof
 	By    string // for events
+	Owner string // the credential, if it is that of a mirror
 	// Caller returns the process with the rights that it has now, or why its request is no longer allowed.
 	Caller func() (*access.Caller, error)
 }
@@ -127,7 +128,7 @@ func roomForExtra(snaps []state.Snap) error {
 
 // roomForRoot counts the directories that are about to become roots, too.
 func (k *Keeper) roomForRoot(q *Request, who *access.Caller) error {
-	if q.admin() || k.snaps.IsRoot(q.Dir) {
+	if q.admin() || q.Owner != "" || k.snaps.IsRoot(q.Dir) {
 		return nil
 	}
 	dirs, n := k.snaps.Roots(), 0

@@ -68,9 +68,12 @@ func addCommand() *cobra.Command {
 		Long: "Make a credential for the directory DIR of the file system, and write its file. Whoever has the file\n" +
 			"can mount with 'varve mount --credential FILE MOUNTPOINT'. It cannot be written again later.",
 		Example: "  varve client add render --path /projects/film --map-root nobody:nogroup --out render.credential\n" +
-			"  varve client add guest --path /pub --ro --from 10.1.0.0/16 --expires 30d --out guest.credential",
+			"  varve client add guest --path /pub --ro --from 10.1.0.0/16 --expires 30d --out guest.credential\n" +
+			"  varve client add site-b --path /projects --mirror --out site-b.credential",
 	}
 	rule, out := addRuleFlags(c), addOutFlags(c)
+	c.Flags().BoolVar(&rule.args.Mirror, "mirror", false,
+		"for 'varve mirror' at another site: only read, take and hold snapshots of the directory")
 	c.PreRunE = func(_ *cobra.Command, args []string) error {
 		switch {
 		case rule.args.Path == nil:
@@ -89,9 +92,12 @@ func addCommand() *cobra.Command {
 			return err
 		}
 		printRule(out.messages(c), info)
+		next := "the client, and there: varve mount --credential FILE MOUNTPOINT"
+		if info.Mirror {
+			next = "the other site, and there: varve mirror add DIR --from FILE"
+		}
 		if out.name != standardOutput {
-			fmt.Fprintf(c.OutOrStdout(), "copy %s to the client, and there: varve mount --credential FILE MOUNTPOINT\n",
-				output.Printable(out.name))
+			fmt.Fprintf(c.OutOrStdout(), "copy %s to %s\n", output.Printable(out.name), next)
 		}
 		return nil
 	})
@@ -144,6 +150,9 @@ func revokeCommand() *cobra.Command {
 		r, err := cl.RevokeCredential(ctx, args[0])
 		if err == nil {
 			fmt.Fprintf(c.OutOrStdout(), "%s is revoked; mounts locked out: %d\n", args[0], r.Credential.Mounts)
+			if r.Credential.Mirror {
+				fmt.Fprintln(c.OutOrStdout(), "its holds are released; its snapshots are removed once nobody else holds them")
+			}
 			warnOfLosses(c, &r.Credential)
 		}
 		return err

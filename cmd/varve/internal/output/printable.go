@@ -36,7 +36,7 @@ func Message(err error) string {
 }
 
 // explained finds the refusals within err whose detail says it all. The sentence of their code would stand behind
-// the remedy, and mislead: "in use" is about files, and "mounted read-only" is not true of a snapshot.
+// the remedy, and mislead: "in use" is about files, and "read-only file system" is not true of a snapshot.
 func explained(err error) (list []*status.Error) {
 	var joined interface{ Unwrap() []error }
 	if errors.As(err, &joined) {
