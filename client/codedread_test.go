@@ -32,14 +32,21 @@ func stripedFile(t *testing.T, c *Client, code string) (*File, []byte) {
 	ask(wire.AskSetClass, []byte(`{"ino":1,"class":"ec"}`), nil)
 	f, data := create(t, c, "f"), pattern(3*blockSize, 1)
 	t.Cleanup(func() { _ = f.Close() })
-	write(t, f, data, 0)
-	if err := f.Sync(bg, false); err != nil {
-		t.Fatal(err)
+	// A mount writes copies for some seconds after a chunkserver was slow.
+	for tries := 1; ; tries++ {
+		write(t, f, data, 0)
+		if err := f.Sync(bg, false); err != nil {
+			t.Fatal(err)
+		}
+		loc := locationOf(t, f)
+		if loc.Stripe != nil && loc.Bare {
+			return f, data
+		}
+		if _, err := f.SetAttr(bg, wire.SetAttr{Valid: wire.SetSize}); err != nil || tries == 5 {
+			t.Fatalf("the file is not coded: %+v, %v", loc, err)
+		}
+		time.Sleep(3 * time.Second)
 	}
-	if loc := locationOf(t, f); loc.Stripe == nil || !loc.Bare {
-		t.Fatalf("the file is not coded: %+v", loc)
-	}
-	return f, data
 }
 
 func locationOf(t *testing.T, f *File) wire.ChunkLoc {
