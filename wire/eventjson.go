@@ -58,6 +58,13 @@ const (
 	EventSnapPolicy   EventKind = "snapshot-policy" // the schedule or the limit was changed
 	EventSnapFailed   EventKind = "snapshot-failed" // the schedule could take none
 
+	EventMirrorAdded    EventKind = "mirror-added" // these are about its directory
+	EventMirrorChanged  EventKind = "mirror-changed"
+	EventMirrorFailed   EventKind = "mirror-failed" // its receiver has begun to fail, or a snapshot lacks files
+	EventMirrorVerified EventKind = "mirror-verified"
+	EventMirrorSetBack  EventKind = "mirror-set-back" // to an earlier snapshot
+	EventMirrorPromoted EventKind = "mirror-promoted"
+
 	EventClientAdded   EventKind = "client-added" // these are about a credential
 	EventClientChanged EventKind = "client-changed"
 	EventClientRotated EventKind = "client-rotated"
@@ -79,6 +86,7 @@ func EventKinds() []EventKind {
 		EventTLSChanged, EventKeyChanged,
 		EventLimitsChanged, EventLabelsChanged, EventQuotaChanged, EventTrashEvicted, EventSessionEnded,
 		EventSnapCreated, EventSnapRemoved, EventSnapHeld, EventSnapReleased, EventSnapPolicy, EventSnapFailed,
+		EventMirrorAdded, EventMirrorChanged, EventMirrorFailed, EventMirrorVerified, EventMirrorSetBack, EventMirrorPromoted,
 		EventClientAdded, EventClientChanged, EventClientRotated, EventClientRevoked, EventClientExpired,
 		EventClientRefused, EventClientExports,
 	}

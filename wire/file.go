@@ -154,12 +154,17 @@ func (m *ListXattr) Fields(c *codec.Codec) { codec.Uint(c, &m.Ino) }
 type Acquire struct {
 	Ino    inode.Ino
 	Rights inode.Rights
+	// Attempt is set by the receiver of a mirror, which gets W only while that attempt lasts. With the feature Mirrors.
+	Attempt uint64
 }
 
 func (*Acquire) Kind() Kind { return KindAcquire }
 func (m *Acquire) Fields(c *codec.Codec) {
 	codec.Uint(c, &m.Ino)
 	codec.Uint(c, &m.Rights)
+	if has(c, Mirrors) {
+		c.U64(&m.Attempt)
+	}
 }
 
 // Release gives up rights, and the hold on orphans that are no longer open here. Reply: Empty.

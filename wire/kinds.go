@@ -90,6 +90,8 @@ const (
 	KindVerifyStripe
 	KindListDelta
 	KindDeltaPage
+	KindReceive
+	KindReceived
 )
 
 // A chunkserver to the master and back.

@@ -23,7 +23,7 @@ func messages() []Message {
 		&Faults{}, &FaultsReply{},
 		&NextChunk{}, &NextChunkReply{},
 		&HasRoom{}, &SmallFiles{}, &RuleChange{}, &Enrol{}, &NewParts{}, &PartsReply{}, &SealStripe{}, &Hide{},
-		&VerifyStripe{}, &ListDelta{}, &DeltaPage{},
+		&VerifyStripe{}, &ListDelta{}, &DeltaPage{}, &Receive{}, &Received{},
 		&Register{}, &RegisterReply{}, &Report{}, &Beat{}, &Trouble{}, &Delete{}, &SetVersion{}, &Replicate{}, &Digest{}, &DigestReply{}, &Lead{}, &ReadNote{}, &NoteReply{}, &OldNotes{}, &OldNotesReply{}, &Clone{}, &DiskLoad{},
 		&BeatReply{}, &AskOrigins{}, &OriginsReply{}, &Audit{}, &AuditReply{},
 		&ReplicateMany{}, &ReplicateManyReply{}, &MoveCopies{}, &DrainDisks{}, &Revocations{}, &VoidTokens{},

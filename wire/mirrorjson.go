@@ -61,3 +61,82 @@ type Verification struct {
 	Differences uint64  `json:"differences"`
 	First       string  `json:"first,omitempty"` // of the differences
 }
+
+// Questions about mirrors. They need a session with the cluster key, and each may be repeated if its answer is lost.
+const (
+	AskMirrorList     = "mirror-list"     // SnapArgs; MirrorList: all, as in a Status
+	AskMirrorGet      = "mirror-get"      // MirrorGetArgs; MirrorList: the directory, if it is one
+	AskMirrorSet      = "mirror-set"      // MirrorSetArgs; Empty
+	AskMirrorVerified = "mirror-verified" // MirrorVerifiedArgs; Empty
+	AskMirrorClaim    = "mirror-claim"    // MirrorClaimArgs; Empty
+	AskMirrorReport   = "mirror-report"   // MirrorReportArgs; Empty
+	AskMirrorStep     = "mirror-step"     // MirrorStepArgs; MirrorStep
+)
+
+// MirrorList has mirrors in the order of their paths.
+type MirrorList struct {
+	Mirrors []Mirror `json:"mirrors"`
+}
+
+// MirrorGetArgs asks for one mirror.
+type MirrorGetArgs struct {
+	SnapArgs
+	Claimed bool `json:"claimed,omitempty"` // with its credential; fails unless the session has claimed it
+}
+
+// MirrorSetArgs makes a mirror, or replaces its settings. With a Source and no Credential, the old credential stays.
+type MirrorSetArgs struct {
+	SnapArgs
+	Settings MirrorSettings `json:"settings"`
+}
+
+// MirrorVerifiedArgs stores the outcome of a verification. The master sets its Time.
+type MirrorVerifiedArgs struct {
+	SnapArgs
+	Outcome Verification `json:"outcome"`
+}
+
+// MirrorClaimArgs makes the session the receiver of a mirror.
+type MirrorClaimArgs struct {
+	SnapArgs
+	Force   bool `json:"force,omitempty"` // also if another one is connected
+	Release bool `json:"release,omitempty"`
+	// Attempt is a random number with which the receiver begins a run. The answer comes when no earlier run can write.
+	Attempt uint64 `json:"attempt,omitempty"`
+}
+
+// MirrorReportArgs tells the leader what the receiver does.
+type MirrorReportArgs struct {
+	SnapArgs
+	Progress MirrorProgress `json:"progress"`
+}
+
+// MirrorGoal is what steps lead to.
+type MirrorGoal string
+
+// The goals.
+const (
+	MirrorBegin   MirrorGoal = "begin"   // the mirror takes the records of Header
+	MirrorCommit  MirrorGoal = "commit"  // they have become a snapshot
+	MirrorAbort   MirrorGoal = "abort"   // the living tree equals the newest snapshot
+	MirrorPromote MirrorGoal = "promote" // it equals To, and is no mirror any more
+)
+
+// MirrorStepArgs asks for a bounded piece of work. The receiver repeats it until it is Done.
+type MirrorStepArgs struct {
+	SnapArgs
+	Attempt  uint64       `json:"attempt"`
+	Goal     MirrorGoal   `json:"goal"`
+	Header   delta.Header `json:"header,omitzero"`
+	Name     string       `json:"name,omitempty"`     // of the snapshot here; none: as at the source
+	Age      int64        `json:"age,omitempty"`      // of the snapshot, in nanoseconds
+	Rollback bool         `json:"rollback,omitempty"` // the base need not be the newest snapshot
+	To       inode.SnapID `json:"to,omitempty"`       // 0: the newest
+}
+
+// MirrorStep says how far a mirror is.
+type MirrorStep struct {
+	Done    bool      `json:"done,omitempty"`
+	Records uint64    `json:"records,omitempty"` // of the stored position
+	Newest  *SnapInfo `json:"newest,omitempty"`
+}

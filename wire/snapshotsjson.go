@@ -55,7 +55,8 @@ type SnapInfo struct {
 	// mount. The further fields are set only for ".".
 	Of        string     `json:"of"`
 	UUID      delta.UUID `json:"uuid,omitzero"`
-	Lost      int        `json:"lost,omitempty"` // files that its sender could not read
+	Lost      int        `json:"lost,omitempty"`     // files that its sender could not read
+	Received  bool       `json:"received,omitempty"` // by a mirror; Time is that of its arrival
 	Scheduled bool       `json:"scheduled,omitempty"`
 	Admin     bool       `json:"admin,omitempty"`  // it or its schedule is the administrator's
 	Mirror    string     `json:"mirror,omitempty"` // the credential that has taken it, if that is a mirror's

@@ -28,7 +28,7 @@ func (s *State) Check() error {
 	c := &checker{s: s, sums: map[uint32]map[uint8]weight{}, traits: map[uint32]uint32{}}
 	for _, step := range []func() error{
 		c.inodes, c.snaps, c.shared, c.edges, c.chunks, c.stripes, c.xattrs, c.tallies, c.quotas, c.archiveMarks,
-		c.trashV1, c.trash, c.totals, c.space,
+		c.mirrors, c.trashV1, c.trash, c.totals, c.space,
 	} {
 		if err := step(); err != nil {
 			return err

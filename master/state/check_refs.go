@@ -59,6 +59,7 @@ func (s *State) refChecks() (checks []func() error) {
 	add((*refs).stripeLists)
 	each(s.snaps.versions.n, (*refs).version)
 	add((*refs).snaps)
+	add((*refs).mirrors)
 	if s.stripes.recs.n > 0 || s.stripes.reserved.n > 0 {
 		each(s.inodes.n, (*refs).noParts)
 	}

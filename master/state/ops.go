@@ -106,6 +106,15 @@ var ops = [...]func() Op{
 	OpSetSnapPolicy: emptyOp[SetSnapPolicy],
 	OpCloneNames:    emptyOp[CloneNames],
 
+	OpSetMirror:      emptyOp[SetMirror],
+	OpClaimMirror:    emptyOp[ClaimMirror],
+	OpMirrorVerified: emptyOp[MirrorVerified],
+	OpPromoteMirror:  emptyOp[PromoteMirror],
+	OpBeginReceipt:   emptyOp[BeginReceipt],
+	OpReceive:        emptyOp[Receive],
+	OpSweepMirror:    emptyOp[SweepMirror],
+	OpCommitReceipt:  emptyOp[CommitReceipt],
+
 	OpSetQuota:    emptyOp[SetQuota],
 	OpQuotaPassed: emptyOp[QuotaPassed],
 }

@@ -73,7 +73,7 @@ func (t Snaps) rootOf(ino inode.Ino) (uint32, status.Code) {
 // nextID returns the ID of the next snapshot. A Leap leaves eight million behind.
 func (t Snaps) nextID() inode.SnapID { return max(t.s.snaps.last, t.beforeLeap()) + 1 }
 
-// Check returns why the op would fail now, apart from leases.
+// Check returns why the op would fail now, apart from leases and mirrors.
 func (o *CreateSnap) Check(s *State) status.Code {
 	t := SnapsOf(s)
 	_, code := t.rootOf(o.Root)
@@ -91,6 +91,14 @@ func (o *CreateSnap) Check(s *State) status.Code {
 }
 
 func (o *CreateSnap) apply(s *State, _ *Entry, r *Result) {
+	if MirrorsOf(s).Over(o.Root) != 0 {
+		r.Code = status.ReadOnly
+		return
+	}
+	o.take(s, r)
+}
+
+func (o *CreateSnap) take(s *State, r *Result) {
 	root, b := s.slotOf(o.Root), &s.snaps
 	if r.Code = o.Check(s); r.Code == status.OK && s.leasedIn(root) {
 		r.Code = status.Again
@@ -109,8 +117,8 @@ func (o *CreateSnap) apply(s *State, _ *Entry, r *Result) {
 	r.Ino = o.Root.In(b.last)
 }
 
-// RemoveSnaps removes all of some snapshots, or none: it fails with status.Busy if one has a hold. ReapSnaps frees what
-// they had.
+// RemoveSnaps removes all of some snapshots, or none: it fails with status.Busy if one has a hold, or a mirror needs it.
+// ReapSnaps frees what they had.
 type RemoveSnaps struct{ IDs []inode.SnapID }
 
 // Code is OpRemoveSnaps.
@@ -130,7 +138,7 @@ func (o *RemoveSnaps) apply(s *State, _ *Entry, r *Result) {
 		case rec == nil:
 			r.Code = status.NotFound
 			return
-		case len(rec.Holds) > 0:
+		case len(rec.Holds) > 0 || MirrorsOf(s).Needs(id) != "":
 			r.Code = status.Busy
 			return
 		}
@@ -209,6 +217,7 @@ func (o *HoldSnap) apply(s *State, _ *Entry, r *Result) {
 	switch {
 	case o.Release:
 		rec.Holds = others
+		MirrorsOf(s).released(&rec.Snap, o.Hold)
 	case o.Hold.Mirror && s.credentials.Named(o.Hold.Owner()) == nil:
 		r.Code = status.LockedOut
 	case alike >= MaxSnapHolds/2:

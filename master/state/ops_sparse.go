@@ -54,9 +54,13 @@ func (o *SparseSetAttr) apply(s *State, e *Entry, r *Result) {
 		return
 	}
 	was := s.inodes.at(slot).size
-	if o.SetAttr.apply(s, e, r); s.inodes.at(slot).size <= was {
-		return
+	if o.SetAttr.apply(s, e, r); s.inodes.at(slot).size > was {
+		noteHoleFrom(s, slot, was)
 	}
+}
+
+// noteHoleFrom is for a file that has grown from the size was without a write.
+func noteHoleFrom(s *State, slot uint32, was uint64) {
 	old, t := s.weigh(slot), s.chunkTree(s.inodes.at(slot))
 	s.nodes.ascend(&t, was/chunk.Size, maxIndex, func(index uint64, c uint32) bool {
 		if _, partly := s.filledOf(c); !partly {

@@ -22,6 +22,7 @@ type Result struct {
 	More    bool          // Expire, Purge: there is more to do
 	Chunks  []ChunkSlot   // Make, Lease, LeaseFail: the leased chunks; the ops of stripes: what they have made
 	Codes   []status.Code // Commit: one a file when any of them failed, else nil
+	Stop    error         // Receive, SweepMirror: why it has not gone on
 	Repeat  bool          // the request had been executed before; only what Replied knows is filled in
 	Effects Effects
 }

@@ -93,6 +93,7 @@ func sectionsOf(s *State) (list []section) {
 	add(ifUsed, sectionSnaps+".head", single(&s.snaps.snapHead, (*snapHead).fields, func(h *snapHead) bool { return h.last == 0 }))
 	add(ifUsed, sectionSnaps+".roots", s.snaps.rootRecords())
 	tables(ifUsed, withFree(sectionSnaps+".versions", &s.snaps.versions, (*versionRec).fields)...)
+	add(ifUsed, "mirrors", s.snaps.mirrorRecords())
 	add(byField, sectionOrphans, orphanBlocks{s})
 	return list
 }

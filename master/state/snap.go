@@ -42,6 +42,8 @@ type Snap struct {
 	Holds     []SnapHold
 	UUID      delta.UUID
 	Lost      []uint32 // slots of the files that its sender could not read
+	Received  bool     // by a mirror
+	Partial   bool     // the base of a rollback, which no reader is shown
 
 	Request uint64 // by which the leader knows a repeated request
 	Owner   string // the credential of the mirror that has taken it, or RevokedOwner
@@ -101,7 +103,10 @@ func (r *snapRec) fields(c *codec.Codec) {
 	c.Bool(&r.Admin)
 	c.U64(&r.Request)
 	r.UUID.Fields(c)
+	r.Lost = slices.Clone(r.Lost)
 	c.U32s(&r.Lost, delta.MaxLost)
+	c.Bool(&r.Received)
+	c.Bool(&r.Partial)
 	if !c.Decoding() { // Fields may write to what it encodes
 		r.Holds, r.above = slices.Clone(r.Holds), slices.Clone(r.above)
 	}
@@ -111,7 +116,7 @@ func (r *snapRec) fields(c *codec.Codec) {
 	c.Bool(&r.removed)
 }
 
-// rootRec is a directory with snapshots or a policy. It cannot be removed.
+// rootRec is a directory with snapshots or a policy, or a mirror. It cannot be removed.
 type rootRec struct {
 	dir    inode.Ino
 	policy SnapPolicy
@@ -144,6 +149,7 @@ type snapTables struct {
 	list     []snapRec          // by ID
 	roots    map[uint32]rootRec // by inode slot
 	versions slab[versionRec]
+	mirrors  []MirrorInfo // by root
 
 	// Not in images.
 	removed []inode.SnapID            // of list, ascending. Never changed in place
@@ -178,7 +184,7 @@ func (b *snapTables) putRoot(r rootRec) {
 func (b *snapTables) editRoot(dir inode.Ino, change func(*rootRec)) {
 	r := b.roots[uint32(dir)]
 	r.dir = dir
-	if change(&r); len(r.snaps) == 0 && r.policy == (SnapPolicy{}) {
+	if change(&r); len(r.snaps) == 0 && r.policy == (SnapPolicy{}) && b.mirror(dir) == nil {
 		delete(b.roots, uint32(dir))
 	} else {
 		b.putRoot(r)
@@ -277,6 +283,7 @@ func (t Snaps) Having(dir inode.Ino) (list []Snap) {
 			}
 		}
 	}
+	list = slices.DeleteFunc(list, func(s Snap) bool { return s.Partial })
 	slices.SortFunc(list, func(a, b Snap) int { return cmp.Compare(a.ID, b.ID) })
 	return list
 }
