@@ -7,6 +7,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
 )
 
 // foundData is an answer to SeekData. It holds until the file is changed, although the chunkservers may know better
@@ -68,4 +69,22 @@ func nextData(ctx context.Context, n *node, off, size int64) (int64, error) {
 		return 0, status.NoDevice
 	}
 	return max(found, 0), err
+}
+
+// DataRanges says what Seek would find in one chunk of a file in a snapshot, and whether that chunk is erasure-coded.
+func DataRanges(ctx context.Context, f *File, index uint32) (ranges []wire.Range, coded bool, err error) {
+	if err := f.enter(ctx, inode.R); err != nil {
+		return nil, false, err
+	}
+	f.n.mu.Unlock()
+	defer func() {
+		f.n.mu.Lock()
+		defer f.n.mu.Unlock()
+		f.n.leave(inode.R)
+	}()
+	if ranges, err = f.c.reader.Filled(ctx, readFile{f.n}, index); err != nil {
+		return nil, false, err
+	}
+	loc, _, err := readFile{f.n}.Locate(ctx, index)
+	return ranges, loc.Stripe != nil, err
 }
