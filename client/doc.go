@@ -14,7 +14,7 @@
 //	open files        file.go lock.go lostlock.go truncate.go allocate.go copyrange.go share.go
 //	reading           reading.go ranges.go layout.go nextchunk.go seek.go
 //	writing           writeback.go buffers.go send.go parts.go small.go newfiles.go splitwrite.go health.go
-//	fsync and close   sync.go syncorders.go notes.go commit.go deliver.go
+//	fsync and close   sync.go syncorders.go notes.go commit.go deliver.go receive.go
 //	space and quotas  space.go reserve.go statfs.go holes.go quota.go accounts.go bill.go pagemap.go
 //
 // # What is kept here, and by what right

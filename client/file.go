@@ -17,20 +17,21 @@ import (
 // Close the inode lives on, even without a name. After the loss of a lock
 // it fails with ErrLockLost (see Lock).
 type File struct {
-	c      *Client
-	n      *node
-	flags  uint32
-	seen   uint64 // failures of writes already told; guarded by n.mu
-	keep   bool
-	made   bool // by Create
-	late   bool // see WasRemoved
-	used   bool // it was read or written through it, as far as is known here; guarded by n.mu
-	closed atomic.Bool
-	memory *fileMemory
-	stream reader.Stream
-	found  atomic.Pointer[foundData] // by the last Seek for data
-	fence  fence
-	split  splitWrite
+	c        *Client
+	n        *node
+	flags    uint32
+	seen     uint64 // failures of writes already told; guarded by n.mu
+	keep     bool
+	made     bool // by Create
+	received bool // by OpenReceived
+	late     bool // see WasRemoved
+	used     bool // it was read or written through it, as far as is known here; guarded by n.mu
+	closed   atomic.Bool
+	memory   *fileMemory
+	stream   reader.Stream
+	found    atomic.Pointer[foundData] // by the last Seek for data
+	fence    fence
+	split    splitWrite
 }
 
 // OpenFile opens a file. Of the flags of open(2) O_TRUNC is carried out, and
@@ -146,6 +147,9 @@ func (f *File) Close() error {
 	n.mu.Lock()
 	if f.made {
 		f.c.newFiles.closed(f.c.now(), n.attr.Size)
+	}
+	if f.received {
+		n.receiving--
 	}
 	n.opens--
 	n.files.remove(f)

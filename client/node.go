@@ -44,6 +44,9 @@ type node struct {
 	learned int64 // monotonic: when the master last said what attr is
 	read    int64 // the access time by a read here that the master may not know; 0: none
 
+	attempt   uint64 // under which the receiver of a mirror has last written it; see OpenReceived
+	receiving int    // its Files
+
 	target []byte
 	xattrs xattrCache
 

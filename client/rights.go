@@ -123,9 +123,10 @@ func (n *node) leave(r inode.Rights) {
 // fight for a file all get on. mu is held before and after.
 func (n *node) acquire(ctx context.Context, r inode.Rights) (got bool, err error) {
 	n.caps.Ask(r)
+	req := &wire.Acquire{Ino: n.ino, Rights: r, Attempt: n.attemptFor(r)}
 	n.mu.Unlock()
 	var reply wire.AttrReply
-	err = n.ask(ctx, &wire.Acquire{Ino: n.ino, Rights: r}, &reply, func(k *session.Call, err error) {
+	err = n.ask(ctx, req, &reply, func(k *session.Call, err error) {
 		if err != nil {
 			return
 		}

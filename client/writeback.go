@@ -286,11 +286,12 @@ func (d *fileData) dropReplicas(w *writeback.Chunk, s *writeback.Step) {
 // and after.
 func (d *fileData) regain() {
 	n, c := d.n, d.n.c
+	req := &wire.Acquire{Ino: n.ino, Rights: inode.W, Attempt: n.attempt}
 	n.mu.Unlock()
 	var reply wire.AttrReply
 	var call *session.Call
 	losses := 0
-	err := c.ses.Do(c.ctx, &wire.Acquire{Ino: n.ino, Rights: inode.W}, &reply, func(k *session.Call, err error) {
+	err := c.ses.Do(c.ctx, req, &reply, func(k *session.Call, err error) {
 		if err != nil {
 			return
 		}

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/varvefs/varve/chunk"
@@ -192,7 +193,7 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 		if err := l.trash.CheckWritable(c.s.id, m.Ino); err != nil {
 			return nil, err
 		}
-		if err := l.checkVersion(c.s, m.Ino); err != nil {
+		if err := cmp.Or(c.s.checkAttempt(l.st, m), l.checkVersion(c.s, m.Ino)); err != nil {
 			return nil, err
 		}
 		if err := l.chunks.Recovery.MayResize(waitingChange{c}, m.Ino, math.MaxUint64); err != nil {

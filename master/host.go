@@ -34,6 +34,7 @@ func (l *loop) resetParts() {
 	l.classes = classes.New(classHost{quotaHost{h}}, l.st)
 	l.barriers = barrier.NewSet(snapshotHost{h}, l.st)
 	l.snaps = snapkeeper.New(snapHost{snapshotHost{h}}, l.st, l.barriers)
+	l.mirrors = l.snaps.Mirrors(mirrorHost{h})
 	l.snapshots = snapshot.New(snapshotHost{h}, l.st, l.barriers, l.quota, l.slog)
 	l.trash = trashkeeper.New(trashHost{h}, l.st, l.quota, trashkeeper.Config{
 		NoReclaim: l.cfg.KeepTrash, MaxTime: l.cfg.TrashTimeMax, Memory: l.cfg.TrashMemory, Log: l.slog,

@@ -82,6 +82,7 @@ type loop struct {
 	classes   *classes.Manager
 	barriers  *barrier.Set
 	snaps     *snapkeeper.Keeper
+	mirrors   *snapkeeper.Mirrors
 	snapshots *snapshot.Manager // clones
 	trash     *trashkeeper.Keeper
 	events    *events.Recorder

@@ -114,6 +114,7 @@ var requests = map[wire.Kind]*row{
 		handler: message((*loop).nextChunk), allow: mounts | readOnly | inGrace, confined: confine.OfNextChunk,
 	},
 	wire.KindListDelta:  {handler: message((*loop).listDelta), allow: mounts | readOnly, confined: confine.OfListDelta},
+	wire.KindReceive:    {handler: message((*loop).receive), allow: mounts, confined: confine.KeyOnly},
 	wire.KindSmallFiles: {handler: message((*loop).expectSmall), allow: mounts | readOnly, confined: confine.NoInodes},
 	wire.KindLease: {
 		handler: message((*loop).lease), allow: mounts, also: when((*loop).holdsFiles, inGrace), confined: confine.OfLease,
@@ -202,6 +203,17 @@ var questions = map[string]*row{
 	},
 	wire.AskSnapHold: {
 		handler: aboutSnaps((*snapkeeper.Keeper).Hold), allow: modifies, confined: confine.OfSnaps.ForAdmins(),
+	},
+
+	// Mirrors.
+	wire.AskMirrorList:     {handler: aboutMirrors((*snapkeeper.Mirrors).List), allow: inspects, confined: confine.KeyOnly},
+	wire.AskMirrorGet:      {handler: aboutMirrors((*snapkeeper.Mirrors).Get), allow: inspects &^ tools, confined: confine.KeyOnly},
+	wire.AskMirrorVerified: {handler: aboutMirrors((*snapkeeper.Mirrors).Verified), allow: mounts, confined: confine.KeyOnly},
+	wire.AskMirrorClaim:    {handler: aboutMirrors((*snapkeeper.Mirrors).Claim), allow: mounts, confined: confine.KeyOnly},
+	wire.AskMirrorReport:   {handler: aboutMirrors((*snapkeeper.Mirrors).Report), allow: mounts | inGrace, confined: confine.KeyOnly},
+	wire.AskMirrorStep:     {handler: aboutMirrors((*snapkeeper.Mirrors).Step), allow: mounts, confined: confine.KeyOnly},
+	wire.AskMirrorSet: {
+		handler: firstSnap(aboutMirrors((*snapkeeper.Mirrors).Set)), allow: mounts, needs: wire.Mirrors, confined: confine.KeyOnly,
 	},
 
 	// Storage classes.

@@ -57,7 +57,7 @@ func aboutSnaps[Args, Answer any, P interface {
 
 func (l *loop) snapRequest(q *request, dir inode.Ino, user *wire.Asker) *snapkeeper.Request {
 	r := &snapkeeper.Request{
-		Dir: dir, By: q.by(),
+		Dir: dir, By: q.by(), Session: sessionID(q.s),
 		Caller: func() (*access.Caller, error) { return l.caller(q, user), q.check() },
 	}
 	if q.role == tools {

@@ -18,13 +18,15 @@ type Scope struct {
 }
 
 // Open reports whether confined connections may ask at all.
-func (s *Scope) Open() bool { return s != nil }
+func (s *Scope) Open() bool { return s != nil && s != KeyOnly }
 
 var (
 	// NoInodes is for requests that are about nothing but the session and what it holds.
 	NoInodes = &Scope{}
 	// Filtered is for requests whose handler passes over each inode that the session does not reach.
 	Filtered = &Scope{}
+	// KeyOnly is for requests that need the cluster key.
+	KeyOnly = &Scope{}
 )
 
 // names is the scope of a message, given the inodes that it names.

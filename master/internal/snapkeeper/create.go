@@ -47,7 +47,7 @@ func (k *Keeper) Create(q *Request, args *wire.SnapCreateArgs, answer func(*wire
 		}
 		op := k.createOp(q.Dir, args.Name, q.admin())
 		op.Request, op.Owner = args.Request, q.Owner
-		return op, cmp.Or(k.checkName(op, args.Name), k.checkRoom(op, q.Proof != Key && q.Owner == ""),
+		return op, cmp.Or(k.notInMirror(q.Dir), k.checkName(op, args.Name), k.checkRoom(op, q.Proof != Key && q.Owner == ""),
 			k.roomForRoot(q, who), k.roomForOwner(q, 0))
 	}
 	c.done = func(id inode.SnapID, err error) {
@@ -80,13 +80,15 @@ func hasName(snaps []state.Snap, name string) bool {
 	return slices.ContainsFunc(snaps, func(s state.Snap) bool { return s.Name == name })
 }
 
+var errSnapName = status.Errorf(status.Invalid, "the name of a snapshot is that of a directory: give 1 to %d bytes without "+
+	"'/', and neither . nor ..", inode.NameMax)
+
 // checkName refuses a name that a user has given.
 func (k *Keeper) checkName(op *state.CreateSnap, given string) error {
 	at, notTime := time.Parse(wire.SnapTimeName, given)
 	switch code := op.Check(k.st); {
 	case code == status.Invalid || code == status.NameTooLong:
-		return status.Errorf(status.Invalid, "the name of a snapshot is that of a directory: give 1 to %d bytes without "+
-			"'/', and neither . nor ..", inode.NameMax)
+		return errSnapName
 	case notTime == nil && at.After(k.host.Now()):
 		return status.Errorf(status.Invalid, "%q is a time to come, which a schedule may need; choose another name", given)
 	case hasName(k.snaps.Having(op.Root), given):

@@ -6,6 +6,8 @@
 //	owners.go     what the credentials of mirrors keep
 //	review.go     what is due: snapshots, expiry and reaping
 //	retention.go  which of them a schedule keeps
+//	mirrors.go    making, claiming and describing mirrors
+//	receipts.go   receiving into them, rollbacks and promotion
 //	list.go, diff.go, delta.go, space.go
 //
 // The master's loop owns the Keeper: there is no lock. Its state is volatile; a new leader finds in the tree what is due.
@@ -64,6 +66,8 @@ type root struct {
 	space   *rootSpace    // nil: not counted yet
 	failure string        // of the schedule, since its last success
 	heldUp  string        // likewise
+
+	progress wire.MirrorProgress // of a mirror
 }
 
 // New makes a Keeper.

@@ -19,7 +19,7 @@ const (
 
 // describe returns what the state says of a root.
 func (k *Keeper) describe(dir inode.Ino) wire.SnapRoot {
-	p, snaps, now := k.snaps.Policy(dir), k.snaps.OfRoot(dir), k.host.Now()
+	p, snaps, now := k.runningPolicy(dir), k.snaps.OfRoot(dir), k.host.Now()
 	r := wire.SnapRoot{Admin: p.Admin, Count: len(snaps), Limit: cmp.Or(p.Limit, defaultLimit)}
 	r.Every, r.Keep = uint32(p.Every/1e9), p.Keep
 	for _, s := range snaps {
@@ -80,7 +80,7 @@ func (k *Keeper) list(q *Request, from inode.SnapID, more func() bool) (*wire.Sn
 
 func addOwn(info *wire.SnapInfo, s state.Snap, space map[inode.SnapID]wire.SnapSpace) {
 	info.Scheduled, info.Admin, info.UUID, info.Lost = s.Scheduled, s.Admin, s.UUID, len(s.Lost)
-	info.Mirror = s.Owner
+	info.Mirror, info.Received = s.Owner, s.Received
 	for _, h := range s.Holds {
 		info.Holds = append(info.Holds, wire.SnapHold(h))
 	}

@@ -24,23 +24,28 @@ const (
 // change logs an operation on a root after the earlier ones have been applied, so that op judges what it will meet. op
 // is called several times, and returns nil if there is nothing to do.
 func (k *Keeper) change(r *root, op func() (state.Op, error), done func(error)) {
-	end := func(err error) {
+	touch := touchIf(r.dir, func() bool { // mounts cache whether a directory is a root
+		o, err := op()
+		return err == nil && k.rootAfter(r.dir, o) != k.snaps.IsRoot(r.dir)
+	})
+	k.submit(r, touch, func(pipeline.Pending) (state.Op, error) { return op() }, func(_ *state.Result, err error) {
 		r.summary = k.describe(r.dir)
-		if done(err); len(r.orders) > 1 {
+		done(err)
+	})
+}
+
+// submit is change with the Touch and Op of a pipeline.Change.
+func (k *Keeper) submit(r *root, touch func() []inode.Ino, op func(pipeline.Pending) (state.Op, error), done func(*state.Result, error)) {
+	end := func(res *state.Result, err error) {
+		if done(res, pipeline.Err(res, err)); len(r.orders) > 1 {
 			k.host.Later(r.orders[1])
 		}
 		r.orders = r.orders[1:]
 	}
 	c := &pipeline.Change{
-		Touch: func() []inode.Ino { // mounts cache whether a directory is a root
-			if o, err := op(); err == nil && k.rootAfter(r.dir, o) != k.snaps.IsRoot(r.dir) {
-				return []inode.Ino{r.dir}
-			}
-			return nil
-		},
-		Op:   func(pipeline.Pending) (state.Op, error) { return op() },
-		Done: func(res state.Result) { end(pipeline.Err(&res, nil)) },
-		Fail: end,
+		Touch: touch, Op: op,
+		Done: func(res state.Result) { end(&res, res.Stop) },
+		Fail: func(err error) { end(&state.Result{}, err) },
 	}
 	if r.orders = append(r.orders, func() { k.host.Submit(c) }); len(r.orders) == 1 {
 		r.orders[0]()
@@ -100,6 +105,11 @@ func (k *Keeper) removable(q *Request, who *access.Caller, asked []inode.SnapID)
 		case !ok:
 		case q.Owner != "" && s.Owner != q.Owner:
 			return nil, nil, status.Errorf(status.Perm, "a mirror removes only the snapshots that it has taken, not %q", s.Name)
+		case state.MirrorsOf(k.st).Needs(id) != "":
+			return nil, nil, status.Errorf(status.Busy, "snapshot %q %s; wait for a later one, or promote the mirror",
+				s.Name, state.MirrorsOf(k.st).Needs(id))
+		case s.Received && !q.admin():
+			return nil, nil, k.needKey(q, fmt.Sprintf("snapshot %q was received by a mirror", s.Name))
 		case len(s.Holds) > 0:
 			return nil, nil, status.Errorf(status.Busy, "snapshot %q has a hold named %q; 'varve snap release' ends that",
 				s.Name, s.Holds[0].Name)
@@ -196,7 +206,7 @@ func (k *Keeper) reschedule(q *Request, old state.SnapPolicy, to *wire.SnapSched
 	p := state.SnapPolicy{Limit: old.Limit}
 	if every := time.Duration(to.Every) * time.Second; every != 0 {
 		rule, err := parseRetention(to.Keep)
-		switch {
+		switch err = cmp.Or(k.notInMirror(q.Dir), err); {
 		case err != nil:
 			return p, err
 		case every > maxEvery:

@@ -77,7 +77,7 @@ func (k *Keeper) expire(r *root) {
 func (k *Keeper) schedule(r *root) {
 	c := &creation{scheduled: true}
 	c.op = func() (*state.CreateSnap, error) {
-		p := k.snaps.Policy(r.dir)
+		p := k.runningPolicy(r.dir)
 		if dueSince(p, k.snaps.OfRoot(r.dir), k.host.Now()).IsZero() {
 			return nil, nil
 		}
@@ -134,14 +134,14 @@ func (k *Keeper) expiry(dir inode.Ino) state.Op {
 	if !k.host.Current() {
 		return nil
 	}
-	p, snaps, now := k.snaps.Policy(dir), k.snaps.OfRoot(dir), k.host.TrustedTime()
+	snaps, now := k.snaps.OfRoot(dir), k.host.TrustedTime()
 	// A lost history may have held the older snapshots, or kept them by another rule. Newer ones must not pile up meanwhile.
 	if k.host.DeadlineTime() < k.host.ExpiresFrom() {
 		snaps = slices.DeleteFunc(snaps, func(s state.Snap) bool { return s.Time <= state.TermsOf(k.st).Recovered() })
 	}
 	// What was taken after a jump that is not confirmed displaces nothing.
 	if k.host.Now().Sub(time.Unix(0, now)) < clockSlack {
-		if ids := unkept(p, snaps); len(ids) > 0 {
+		if ids := k.unkept(dir, snaps); len(ids) > 0 {
 			return &state.RemoveSnaps{IDs: ids}
 		}
 	}
@@ -158,7 +158,13 @@ func (k *Keeper) expiry(dir inode.Ino) state.Op {
 	return nil
 }
 
-func unkept(p state.SnapPolicy, snaps []state.Snap) (ids []inode.SnapID) {
+// unkept goes by the schedule of a root, or for what a mirror has received by the mirror's rule.
+func (k *Keeper) unkept(dir inode.Ino, snaps []state.Snap) (ids []inode.SnapID) {
+	p, mirrors := k.runningPolicy(dir), state.MirrorsOf(k.st)
+	counts := func(s state.Snap) bool { return governs(p, s) }
+	if m, ok := mirrors.Get(dir); ok {
+		p.Keep, counts = m.Settings.Keep, func(s state.Snap) bool { return s.Received }
+	}
 	rule, err := parseRetention(p.Keep)
 	if err != nil { // there is no schedule, or its rule is of a later version
 		return nil
@@ -166,12 +172,12 @@ func unkept(p state.SnapPolicy, snaps []state.Snap) (ids []inode.SnapID) {
 	var own []*state.Snap
 	var times []int64
 	for i, s := range snaps {
-		if governs(p, s) {
+		if counts(s) {
 			own, times = append(own, &snaps[i]), append(times, s.Time)
 		}
 	}
 	for i, kept := range rule.keeps(times) {
-		if !kept && len(own[i].Holds) == 0 {
+		if !kept && len(own[i].Holds) == 0 && mirrors.Needs(own[i].ID) == "" {
 			ids = append(ids, own[i].ID)
 		}
 	}

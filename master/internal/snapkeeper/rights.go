@@ -22,10 +22,11 @@ const (
 
 // Request is who asks, and about what.
 type Request struct {
-	Dir   inode.Ino
-	Proof Proof
-	By    string // for events
-	Owner string // the credential, if it is that of a mirror
+	Dir     inode.Ino
+	Proof   Proof
+	By      string // for events
+	Session uint64 // 0: a tool has its own connection
+	Owner   string // the credential, if it is that of a mirror
 	// Caller returns the process with the rights that it has now, or why its request is no longer allowed.
 	Caller func() (*access.Caller, error)
 }
@@ -102,7 +103,7 @@ func (k *Keeper) sees(who *access.Caller, dir inode.Ino, id inode.SnapID) bool {
 // own finds a snapshot that was taken of a directory.
 func (k *Keeper) own(who *access.Caller, dir inode.Ino, id inode.SnapID) (state.Snap, bool) {
 	s, _ := k.snaps.Get(id)
-	return s, s.Root == dir && k.sees(who, dir, id)
+	return s, s.Root == dir && !s.Partial && k.sees(who, dir, id)
 }
 
 var errGone = status.Errorf(status.NotFound, "the snapshot has been removed; 'varve snap list' shows the others")
@@ -110,7 +111,7 @@ var errGone = status.Errorf(status.NotFound, "the snapshot has been removed; 'va
 func ofAdminSchedule(s state.Snap) bool { return s.Scheduled && s.Admin }
 
 // isExtra reports whether the administrator's schedule could not remove a snapshot.
-func isExtra(s state.Snap) bool { return !ofAdminSchedule(s) || len(s.Holds) > 0 }
+func isExtra(s state.Snap) bool { return !ofAdminSchedule(s) && !s.Received || len(s.Holds) > 0 }
 
 func roomForExtra(snaps []state.Snap) error {
 	n := 0

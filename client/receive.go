@@ -1,0 +1,91 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"syscall"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
+)
+
+// OpenReceived opens a file of a mirror for its receiver. Once the attempt (see wire.MirrorClaimArgs) is over, writes
+// fail, and what they have buffered is given up.
+func OpenReceived(ctx context.Context, c *Client, ino inode.Ino, attempt uint64) (*File, error) {
+	n := c.table.get(ino)
+	n.mu.Lock()
+	var err error
+	for err == nil && !n.dead && n.data != nil && n.data.Stranded() { // by an earlier attempt
+		err = n.await(ctx)
+	}
+	if err == nil {
+		n.attempt = attempt
+	}
+	n.receiving++
+	n.mu.Unlock()
+	if err == nil {
+		err = n.enter(ctx, inode.W)
+	}
+	if err != nil {
+		n.mu.Lock()
+		n.receiving--
+		n.mu.Unlock()
+		n.unpin()
+		return nil, err
+	}
+	defer n.mu.Unlock()
+	n.leave(inode.W)
+	f := n.open(syscall.O_WRONLY)
+	f.received = true
+	return f, nil
+}
+
+// attemptFor is wire.Acquire.Attempt for a new use of a capability. mu is held.
+func (n *node) attemptFor(r inode.Rights) uint64 {
+	if r != inode.W {
+		return 0
+	}
+	if n.receiving == 0 {
+		n.attempt = 0
+	}
+	return n.attempt
+}
+
+// SyncAll is Sync for many files, which share the requests, and ends their leases. Nobody may write to them meanwhile.
+func SyncAll(ctx context.Context, c *Client, files []*File) error {
+	var nodes []*node
+	for _, f := range files {
+		nodes = append(nodes, f.n.pin())
+	}
+	done := make(chan struct{})
+	go func() { // giveBack knows no context
+		defer close(done)
+		slices.SortFunc(nodes, func(a, b *node) int { return cmp.Compare(a.ino, b.ino) })
+		c.giveBack(slices.Compact(slices.Clone(nodes)))
+		for _, n := range nodes {
+			n.unpin()
+		}
+	}()
+	select {
+	case <-done:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	for _, f := range files {
+		if err := cmp.Or(f.Sync(ctx, false), f.n.checkAlive()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkAlive fails for a file whose writes were dropped because the master has called it stale.
+func (n *node) checkAlive() error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.dead {
+		return status.Errorf(status.Stale, "inode %d", n.ino)
+	}
+	return nil
+}

@@ -1,0 +1,78 @@
+package master
+
+import (
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/pipeline"
+	"github.com/varvefs/varve/master/internal/snapkeeper"
+	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// snapkeeper.Mirrors serves the receivers of mirrors. This file connects it to the loop.
+
+// mirrorHost is the loop as a snapkeeper.MirrorHost.
+type mirrorHost struct{ host }
+
+func (h mirrorHost) Connected(id uint64) bool {
+	s := h.l.sessions[id]
+	return s != nil && s.state <= sessionAttached
+}
+
+func (h mirrorHost) Reserve(c pipeline.Pending, dir inode.Ino, use inode.Usage) error {
+	return h.l.quota.ReserveInDir(c, dir, use)
+}
+
+func (h mirrorHost) RevokeBelow(dir inode.Ino, done func()) {
+	l, table, w := h.l, h.l.caps, h.l.waits.Group(done)
+	scanned := w.Add()
+	var scan func(cursor uint32)
+	scan = func(cursor uint32) {
+		if l.caps != table { // this master was deposed
+			return
+		}
+		held := map[inode.Ino]bool{} // a revocation may change the table
+		next := table.Each(cursor, capsPerTurn, func(ino inode.Ino, _ uint64, _ inode.Rights) {
+			if !ino.ReadOnly() && l.st.Within(ino, dir) {
+				held[ino] = true
+			}
+		})
+		for ino := range held {
+			h.Revoke(w, ino, inode.R|inode.W|inode.D)
+		}
+		if next == 0 {
+			scanned()
+			return
+		}
+		h.Post(func() { scan(next) })
+	}
+	scan(0)
+}
+
+// aboutMirrors is the handler of a question that snapkeeper.Mirrors answers.
+func aboutMirrors[Args, Answer any, P interface {
+	*Args
+	Common() *wire.SnapArgs
+}](f func(*snapkeeper.Mirrors, *snapkeeper.Request, P, func(*Answer, error))) handler {
+	return askLater(func(l *loop, q *request, args *Args) {
+		common := P(args).Common()
+		if common.User != nil {
+			l.refuse(q, status.Errorf(status.Perm, "mirrors are not managed through a mount; use 'varve mirror' with the cluster key"))
+			return
+		}
+		f(l.mirrors, l.snapRequest(q, inode.Ino(common.Ino), nil), args, answerer[Answer](l, q))
+	})
+}
+
+// receive answers wire.Receive.
+func (l *loop) receive(q *request, m *wire.Receive) {
+	l.mirrors.Receive(l.snapRequest(q, m.Root, nil), m, func(reply *wire.Received, err error) { l.respond(q, reply, err) })
+}
+
+// checkAttempt refuses the receiver of a mirror once its attempt is over, also after a promotion.
+func (s *session) checkAttempt(st *state.State, m *wire.Acquire) error {
+	if t := state.MirrorsOf(st); m.Attempt != 0 && !t.Current(state.Attempt{Root: t.Over(m.Ino), Number: m.Attempt}, s.id) {
+		return snapkeeper.ErrFenced
+	}
+	return nil
+}
