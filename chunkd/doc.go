@@ -15,6 +15,7 @@
 //   - transfer: copies chunks from one disk to another, for a master's order or for the rebalancer.
 //   - recoder: gives package recode the disks and the other chunkservers, for one order. The buffers of all such orders
 //     share a budget.
+//   - comparer: does the same for package changes, for one request of a sender of snapshots.
 //   - intake: disks on their way to serving, at the start, after a reload, or when they are put back.
 //   - fence: the locks around the fencing of package replica, and the persisted epoch.
 //   - guests: the mounts that have come with a credential instead of the cluster key, and which of them are revoked.

@@ -27,6 +27,7 @@ type row struct {
 var requests = map[wire.Kind]row{
 	wire.KindWrite:        {(*Server).write, withToken},
 	wire.KindRead:         {(*Server).read, withToken},
+	wire.KindReadChanges:  {(*Server).readChanges, withToken},
 	wire.KindMap:          {(*Server).mapRanges, withToken},
 	wire.KindDiskOf:       {(*Server).diskOf, withToken},
 	wire.KindReserveSpace: {(*Server).reserve, withToken},

@@ -84,6 +84,9 @@ var tokenRequests = map[wire.Kind]struct {
 		return &wire.Read{Chunk: 1, Min: 1, Version: 1, Len: 9, Token: b}
 	}},
 	wire.KindMap: {false, func(b []byte) wire.Message { return &wire.Map{Chunk: 1, Min: 1, Version: 1, Token: b} }},
+	wire.KindReadChanges: {false, func(b []byte) wire.Message {
+		return changesOf(&wire.ChunkLoc{Chunk: 1, Min: 1, Version: 1, Token: b}, nil)
+	}},
 	wire.KindDiskOf: {false, func(b []byte) wire.Message {
 		return &wire.DiskOf{Chunk: 1, Min: 1, Version: 1, Token: b}
 	}},
@@ -109,7 +112,7 @@ func (u *user) expect(what string, m wire.Message, want status.Code) {
 
 func TestEveryKindOfTheDataPortHasARow(t *testing.T) {
 	notRequests := []wire.Kind{
-		wire.KindWriteReply, wire.KindReadReply, wire.KindMapReply, wire.KindPlacesReply, wire.KindLendReply,
+		wire.KindWriteReply, wire.KindReadReply, wire.KindMapReply, wire.KindPlacesReply, wire.KindLendReply, wire.KindChanges,
 		wire.KindProbeReply, wire.KindDiskOfReply, wire.KindCommonReply, wire.KindNotedWrite, // link makes that a Write
 	}
 	for k := wire.KindWrite; k < wire.EndOfDataKinds; k++ {

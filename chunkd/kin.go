@@ -42,17 +42,21 @@ func (s *Server) common(r *link.Request) {
 		return
 	}
 	d.reads.run(func() {
-		with, reply := make([]segment.Ref, len(m.With)), &wire.CommonReply{}
-		for i, k := range m.With {
-			with[i] = refOf(k)
-		}
-		runs := segment.Repair{Store: d.store}.Common(refOf(m.Of), with)
-		for _, run := range runs[:min(len(runs), wire.MaxCommon)] {
-			reply.Runs = append(reply.Runs, wire.CommonRun{Range: wire.Range(run.Range), With: uint32(run.With)})
-		}
-		r.Reply(reply, nil, nil)
+		r.Reply(d.common(&m), nil, nil)
 		s.leave()
 	})
+}
+
+func (d *disk) common(m *wire.Common) *wire.CommonReply {
+	with, reply := make([]segment.Ref, len(m.With)), &wire.CommonReply{}
+	for i, k := range m.With {
+		with[i] = refOf(k)
+	}
+	runs := segment.Repair{Store: d.store}.Common(refOf(m.Of), with)
+	for _, run := range runs[:min(len(runs), wire.MaxCommon)] {
+		reply.Runs = append(reply.Runs, wire.CommonRun{Range: wire.Range(run.Range), With: uint32(run.With)})
+	}
+	return reply
 }
 
 // heir is a copy in the making as a replica.Heir.
@@ -68,8 +72,13 @@ func (h heir) Has(k wire.Copy) bool {
 }
 
 func (h heir) Ask(r wire.Replica, m *wire.Common) []wire.CommonRun {
+	return h.commonAt(h.ctx, r, m)
+}
+
+// commonAt asks another server. It returns nothing after a failure.
+func (f *fetcher) commonAt(ctx context.Context, r wire.Replica, m *wire.Common) []wire.CommonRun {
 	reply := new(wire.CommonReply)
-	err := h.ask(h.ctx, m.Of.Chunk, r, func(ctx context.Context, conn *link.Conn) error {
+	err := f.ask(ctx, m.Of.Chunk, r, func(ctx context.Context, conn *link.Conn) error {
 		if !conn.Has(wire.Families) {
 			return nil
 		}

@@ -49,9 +49,11 @@ type Server struct {
 	copies   lane
 	digests  lane
 	kin      lane
+	changes  lane
 	memory   *buffer.Gate // for what was read and has not left
 	fetched  *buffer.Gate // for what was read from other servers, until a store has it
 	recoding *budget      // for the buffers of Recode orders
+	sending  *budget      // for those of ReadChanges, and its replies until they have left
 
 	ctx     context.Context // over when Close begins
 	stop    context.CancelFunc
@@ -82,7 +84,8 @@ func Start(cfg Config) (*Server, error) {
 	s.tokens, s.backlog = newTokens(cfg.Keys, s.masterTime, s.guests), newBacklog(s.backlogLimit)
 	s.fetched, s.recoding = buffer.NewGate(cfg.Memory), newBudget(s.recodeMemory)
 	s.orders.limit, s.copies.limit, s.digests.limit = orderLane, replicateLane, digestLane
-	s.kin.limit = replicateLane
+	s.kin.limit, s.changes.limit = replicateLane, replicateLane
+	s.sending = newBudget(func() int64 { return s.recodeMemory() / 2 })
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	lc := link.Config{
 		Keys: cfg.Keys, Role: wire.RoleChunkd, Want: wire.RoleMaster, Client: cfg.Version, Log: cfg.Log,

@@ -28,6 +28,14 @@ func newTokens(keys *auth.Keyring, now func() time.Time, g *guests) *tokens {
 	return &tokens{keys: keys, now: now, guests: g}
 }
 
+// signer takes one from the pool.
+func (t *tokens) signer() *wire.Signer {
+	if signer, ok := t.signers.Get().(*wire.Signer); ok {
+		return signer
+	}
+	return wire.NewRingSigner(t.keys)
+}
+
 // pass is a token that was accepted.
 type pass struct {
 	wire.Token
@@ -37,10 +45,7 @@ type pass struct {
 
 // open fills in p from a token that is genuine, in time, for this chunk and for this connection.
 func (t *tokens) open(p *pass, c *link.Conn, b []byte, id chunk.ID) (err error) {
-	signer, ok := t.signers.Get().(*wire.Signer)
-	if !ok {
-		signer = wire.NewRingSigner(t.keys)
-	}
+	signer := t.signer()
 	if p.bound = confined(c) || wire.IsBound(b); p.bound {
 		p.Token, p.to, err = signer.OpenBound(b)
 	} else {
@@ -75,6 +80,25 @@ func (t *tokens) mayRead(c *link.Conn, m *wire.Read, self chunk.Server) error {
 // mayAsk is mayRead for a question about a replica with a version from lowest to v.
 func (t *tokens) mayAsk(c *link.Conn, b []byte, id chunk.ID, lowest, v chunk.Version, self chunk.Server) error {
 	return t.mayRead(c, &wire.Read{Chunk: id, Min: lowest, Version: v, Token: b}, self)
+}
+
+// openLoc returns a location that is the master's, and all of whose replicas the connection may read.
+func (t *tokens) openLoc(c *link.Conn, b wire.SignedLoc, self chunk.Server) (*wire.ChunkLoc, error) {
+	signer := t.signer()
+	loc, err := signer.OpenLoc(b)
+	t.signers.Put(signer)
+	if err == nil && !loc.Bare {
+		err = t.mayAsk(c, loc.Token, loc.Chunk, loc.Min, loc.Version, self)
+	}
+	if err != nil || loc.Stripe == nil {
+		return loc, err
+	}
+	for _, p := range loc.Stripe.Parts {
+		if err == nil && len(p.Replicas) > 0 {
+			err = t.mayAsk(c, p.Token, p.Chunk, wire.PartVersion, wire.PartVersion, self)
+		}
+	}
+	return loc, err
 }
 
 // stillWrites refuses an accepted token whose lease has ended.

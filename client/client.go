@@ -189,6 +189,15 @@ func (c *Client) linkConfig(want wire.Role) link.Config {
 	return cfg
 }
 
+// ChunkserverLink says how to make connections to chunkservers beside those of the client.
+func ChunkserverLink(c *Client) link.Config {
+	cfg := c.linkConfig(wire.RoleChunkd)
+	if rule := c.Rule(); rule != nil && rule.EncryptData {
+		cfg.Encrypt = link.EncryptAll
+	}
+	return cfg
+}
+
 // Root is the inode of Config.Path.
 func (c *Client) Root() inode.Ino { return c.ses.Root() }
 

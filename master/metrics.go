@@ -22,7 +22,7 @@ var kindNames = map[wire.Kind]string{
 	wire.KindNewParts: "new_parts", wire.KindSealStripe: "seal_stripe", wire.KindHide: "hide",
 	wire.KindLayout: "layout", wire.KindLock: "lock", wire.KindLockCancel: "lock_cancel", wire.KindStatFS: "statfs",
 	wire.KindAdmin: "admin", wire.KindRegister: "register", wire.KindReport: "report", wire.KindBeat: "beat",
-	wire.KindTrouble: "trouble", wire.KindWho: "who",
+	wire.KindLocateChunks: "locate_chunks", wire.KindTrouble: "trouble", wire.KindWho: "who",
 	wire.KindBorrow: "borrow", wire.KindStatDir: "statdir", wire.KindActivity: "activity", wire.KindDiskLoad: "diskload",
 	wire.KindFaults:   "faults",
 	wire.KindMakeRoom: "make_room", wire.KindNextChunk: "next_chunk", wire.KindListDelta: "list_delta",

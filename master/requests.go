@@ -110,6 +110,9 @@ var requests = map[wire.Kind]*row{
 
 	// Data.
 	wire.KindLayout: {handler: message((*loop).layout), allow: mounts | readOnly | inGrace, confined: confine.OfLayout},
+	wire.KindLocateChunks: {
+		handler: message((*loop).locateChunks), allow: mounts | readOnly, confined: confine.OfLocateChunks,
+	},
 	wire.KindNextChunk: {
 		handler: message((*loop).nextChunk), allow: mounts | readOnly | inGrace, confined: confine.OfNextChunk,
 	},

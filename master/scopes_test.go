@@ -131,6 +131,7 @@ func aimedAt(at, own side) []wire.Message {
 		&wire.Rename{Parent: at.dir, Name: "out", NewParent: own.dir, NewName: "taken"},
 		&wire.Rename{Parent: own.dir, Name: "in", NewParent: at.dir, NewName: "given"},
 		&wire.Layout{Ino: at.file, Count: 1},
+		&wire.LocateChunks{Chunks: []wire.FileChunk{{Ino: own.file}, {Ino: at.file}}},
 		&wire.NextChunk{Ino: at.file},
 		&wire.ListDelta{Root: at.dir},
 		&wire.Lease{Ino: at.link, Count: 1},

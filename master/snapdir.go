@@ -138,3 +138,26 @@ func peekArgs[Args any](m *wire.Admin) (args Args) {
 	_ = decodeArgs(m.Args, &args) // the handler says what is wrong with them
 	return args
 }
+
+func (l *loop) locateChunks(q *request, m *wire.LocateChunks) {
+	l.load.CountRead()
+	mount, reply := mountOf(q.s, q.conn), &wire.Located{Away: l.chunks.Servers.Missing()}
+	for _, k := range m.Chunks {
+		if _, ok := l.st.Attr(k.Ino); !ok || k.Ino.Snap() == 0 {
+			l.refuse(q, status.Errorf(status.Stale, "inode %d is in no snapshot, or that has been removed", k.Ino))
+			return
+		}
+		if id, open := l.chunks.Recovery.Undecided(k.Ino, k.Index, 1); open {
+			l.chunks.Recovery.Then(id, q.again)
+			return
+		}
+		reply.Locs = append(reply.Locs, l.chunks.Replicas.SignedLoc(mount, k))
+	}
+	if m.Named && len(m.Chunks) > 0 {
+		snaps, ino := state.SnapsOf(l.st), m.Chunks[0].Ino
+		if snap, _ := snaps.Get(ino.Snap()); q.s.access().Reaches(snap.Root) && q.s.access().Reaches(snap.Root.In(snap.ID)) {
+			reply.Path = snaps.ShowPath(ino)
+		}
+	}
+	l.reply(q, reply)
+}

@@ -88,6 +88,8 @@ const (
 	KindSealStripe
 	KindHide
 	KindVerifyStripe
+	KindLocateChunks
+	KindLocated
 	KindListDelta
 	KindDeltaPage
 	KindReceive
@@ -157,6 +159,8 @@ const (
 	KindSignedSync
 	KindCommon
 	KindCommonReply
+	KindReadChanges
+	KindChanges
 
 	EndOfDataKinds // no kind: for the test that each of these has a row at the chunkserver
 )

@@ -21,7 +21,7 @@ func messages() []Message {
 		&Lease{}, &LeaseReply{}, &LeaseFail{}, &Commit{}, &CommitReply{}, &Layout{}, &LayoutReply{}, &Lock{}, &LockReply{},
 		&LockCancel{}, &StatFS{}, &StatFSReply{}, &Admin{}, &AdminReply{}, &Empty{}, &Recall{}, &RecallReply{}, &Who{}, &WhoReply{}, &PingReply{}, &Clock{}, &WasRead{}, &KnowsNotes{}, &Knows{}, &Borrow{}, &BorrowReply{}, &StatDir{}, &StatDirReply{}, &Activity{}, &ActivityReply{}, &MakeRoom{},
 		&Faults{}, &FaultsReply{},
-		&NextChunk{}, &NextChunkReply{},
+		&NextChunk{}, &NextChunkReply{}, &LocateChunks{}, &Located{}, &ReadChanges{}, &Changes{},
 		&HasRoom{}, &SmallFiles{}, &RuleChange{}, &Enrol{}, &NewParts{}, &PartsReply{}, &SealStripe{}, &Hide{},
 		&VerifyStripe{}, &ListDelta{}, &DeltaPage{}, &Receive{}, &Received{},
 		&Register{}, &RegisterReply{}, &Report{}, &Beat{}, &Trouble{}, &Delete{}, &SetVersion{}, &Replicate{}, &Digest{}, &DigestReply{}, &Lead{}, &ReadNote{}, &NoteReply{}, &OldNotes{}, &OldNotesReply{}, &Clone{}, &DiskLoad{},

@@ -87,3 +87,11 @@ func (t *Tokens) tokenToMakePart(m *Mount, ino inode.Ino, p *wire.Part) []byte {
 	}
 	return token
 }
+
+// SignedLoc is Locate for one chunk that a chunkserver is to read for the mount; nil: it is a hole.
+func (r *Replicas) SignedLoc(mount Mount, k wire.FileChunk) wire.SignedLoc {
+	if locs := r.Locate(mount, k.Ino, k.Index, 1); len(locs) > 0 {
+		return r.cfg.Signer.SignLoc(&locs[0])
+	}
+	return nil
+}

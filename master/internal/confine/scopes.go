@@ -64,6 +64,14 @@ func (s Scope) ForAdmins() *Scope {
 
 func inos(list ...inode.Ino) []inode.Ino { return list }
 
+// OfLocateChunks has the file of each chunk.
+var OfLocateChunks = names(func(m *wire.LocateChunks) (list []inode.Ino) {
+	for _, k := range m.Chunks {
+		list = append(list, k.Ino)
+	}
+	return list
+})
+
 // The inodes of messages.
 var (
 	OfAcquire     = names(func(m *wire.Acquire) []inode.Ino { return inos(m.Ino) })

@@ -88,7 +88,7 @@ func (r *masterRole) start(log *slog.Logger) (*master.Master, error) {
 	return master.Start(master.Config{
 		Dir: r.Dir, Key: []byte(Key), ClientAddr: r.ClientAddr, ServerAddr: r.ServerAddr, Name: "m1", Log: log,
 		SessionLease: r.SessionLease, SessionKeep: r.SessionKeep, RepairDelay: r.RepairDelay, TrashTime: r.Trash,
-		Beat: beat,
+		Beat: beat, StripeDelay: r.StripeDelay,
 	})
 }
 
