@@ -22,7 +22,7 @@ const (
 
 // view is a directory as it was in a snapshot, and all below it.
 type view struct {
-	snapDir inode.Ino
+	snapDir inode.Ino // or the root of a mirror, whose own names lead into the snapshot
 	snap    inode.SnapID
 }
 
@@ -102,14 +102,18 @@ func (n nodes) viewFor(from uint64, a *inode.Attr) (view, bool) {
 	if inView(from) {
 		return n.views.of(from)
 	}
-	dir := inode.Ino(from)
+	dir := n.ino(from)
+	if !dir.ReadOnly() {
+		return view{dir, a.Ino.Snap()}, true
+	}
 	return view{dir, a.Ino.Snap()}, dir.IsSnapDir() && a.Flags&inode.SnapRoot == 0 && dir != n.root().SnapDir()
 }
 
 // parent returns ".." of a node, given that of its inode.
 func (n nodes) parent(node uint64, ofInode inode.Ino) inode.Ino {
 	if inView(node) {
-		if v, ok := n.views.of(node); ok && v.top() == inode.Ino(node).In(v.snap) {
+		v, ok := n.views.of(node)
+		if ok && (v.top() == inode.Ino(node).In(v.snap) || v.top() == ofInode && !v.snapDir.ReadOnly()) {
 			return v.snapDir
 		}
 	}

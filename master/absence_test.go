@@ -11,7 +11,7 @@ import (
 )
 
 // ofLoop returns what f finds on the loop of m.
-func ofLoop(m *Master, f func(*loop) bool) (found bool) {
+func ofLoop[T any](m *Master, f func(*loop) T) (found T) {
 	onLoop(m, func(l *loop) { found = f(l) })
 	return found
 }

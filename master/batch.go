@@ -74,6 +74,7 @@ func (l *loop) append(c *change, op state.Op) {
 	if c.s != nil {
 		e.Session, e.Seq, e.Done = c.s.id, c.once.Seq, c.once.Done
 	}
+	l.mirrorGate.logging(c, op)
 	if full := l.batches.add(c, e, l.helm.Life()); full {
 		l.propose()
 	}
@@ -164,6 +165,7 @@ func (l *loop) applyOwn(b *batch) {
 		l.quota.AfterApply(c.claim.Marked(), featuresOf(c.s), b.entries[i].Op, &res)
 		l.effects(&res.Effects)
 		l.snapSweeper.applied(b.entries[i].Op)
+		l.mirrorGate.applied(b.entries[i].Op, &res)
 		l.applied(c, res)
 	}
 	l.met.changes.Add(len(b.entries))

@@ -146,6 +146,11 @@ func (c *change) checkedOp() (state.Op, error) {
 			return nil, err
 		}
 	}
+	if q := c.q; q != nil {
+		if err := q.mirrors.check(q); err != nil {
+			return nil, err
+		}
+	}
 	if err := c.checkOvertaken(); err != nil {
 		return nil, err
 	}

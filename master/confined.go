@@ -128,12 +128,14 @@ func (q *request) forConfine() confine.Request {
 	return confine.Request{Message: q.m, Scope: q.row.confined, Inodes: q.inodes, Reads: q.allowed&readOnly != 0}
 }
 
-// check refuses a request that the rule of its session does not allow now.
+// check refuses a request that the rule of its session or a mirror does not allow now.
 func (q *request) check() error {
-	if !q.s.confined() {
-		return nil
+	if q.s.confined() {
+		if err := q.s.access().Check(q.forConfine()); err != nil {
+			return err
+		}
 	}
-	return q.s.access().Check(q.forConfine())
+	return q.mirrors.check(q)
 }
 
 // caller is the process for which a tool asks, on the mount that the request came through. Without a user it is the

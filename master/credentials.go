@@ -128,6 +128,8 @@ func (l *loop) openConfined(q *request, m *wire.SessionOpen, k *state.Credential
 		done(state.Result{}, l.credentials.Refuse(k.Name, hostOf(addr), status.Access, why))
 	case err != nil:
 		done(state.Result{}, err)
+	case q.s.mirrorRights(l.st, root) == 0:
+		done(state.Result{}, errBelowMirror)
 	default:
 		op := &state.ConfinedOpen{Root: root, SessionOpen: state.SessionOpen{
 			Host: m.Host, Mount: m.Mount, Path: shortPath(l.st.PathOf(root)), ReadOnly: m.ReadOnly || k.Rule.ReadOnly,

@@ -149,7 +149,7 @@ func (q *request) credentialed() bool {
 
 // admit finds the session of a mount's request and the request's permissions, or returns why it is refused.
 func (q *request) admit(l *loop) error {
-	q.allowed = q.row.allow
+	q.allowed, q.mirrors = q.row.allow, l.mirrorGate
 	if q.role == mounts && q.allowed&noSession == 0 {
 		s, _ := q.conn.Value().(*session)
 		if s == nil || s.conn != q.conn || s.state != sessionAttached {

@@ -13,6 +13,7 @@ func (l *loop) attr(ino inode.Ino) inode.Attr {
 		a.Ino = ino
 	}
 	l.quota.FlagOrphan(&a)
+	showMirror(l.st, &a)
 	flagSnapRoot(l.st, &a)
 	return a
 }

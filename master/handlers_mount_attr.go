@@ -95,6 +95,9 @@ func (l *loop) wasRead(q *request, m *wire.WasRead) {
 		if !ok || r.Ino.ReadOnly() || !q.s.access().Reaches(r.Ino) {
 			continue
 		}
+		if state.MirrorsOf(l.st).Over(r.Ino) != 0 {
+			continue
+		}
 		if l.conflicts.Marked(r.Ino) || at <= a.Atime || at <= a.Ctime || !m.Strict && !a.AtimeDue(at) {
 			continue
 		}
@@ -129,7 +132,7 @@ func (l *loop) removeXattr(q *request, m *wire.RemoveXattr) {
 // getXattr answers wire.GetXattr.
 func (l *loop) getXattr(q *request, m *wire.GetXattr) {
 	l.load.CountRead()
-	value, ok := l.st.Xattr(m.Ino, m.Name)
+	value, ok := l.st.Xattr(q.s.shownDir(l.st, m.Ino), m.Name)
 	if !ok {
 		l.refuse(q, l.missing(m.Ino, status.NoAttr))
 		return
@@ -144,7 +147,7 @@ func (l *loop) listXattr(q *request, m *wire.ListXattr) {
 		l.refuse(q, l.missing(m.Ino, status.Stale))
 		return
 	}
-	l.reply(q, &wire.BytesReply{Bytes: l.st.Xattrs(m.Ino), Rights: l.grant(q.s, m.Ino, inode.R)})
+	l.reply(q, &wire.BytesReply{Bytes: l.st.Xattrs(q.s.shownDir(l.st, m.Ino)), Rights: l.grant(q.s, m.Ino, inode.R)})
 }
 
 // acquire answers wire.Acquire. R and D are had as by GetAttr and Lookup. W

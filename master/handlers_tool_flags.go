@@ -25,7 +25,7 @@ func (l *loop) askSetFlags(q *request, text []byte) {
 		return
 	}
 	w := l.newWalk(q, &args.GoalArgs)
-	w.all, w.anyway = true, true
+	w.all, w.anyway, w.mirrored = true, true, true
 	if args.Flags.Guarded {
 		w.who.Dropped |= access.CapImmutable
 	}

@@ -46,7 +46,9 @@ type treeWalk struct {
 	all        bool // symbolic links, devices and the like, too
 	// anyway: the change does no harm to a file of which it is not known yet what its dead writer has synced.
 	anyway bool
-	// refusal says why the last inode was denied, if that was for a class.
+	// mirrored: the change is of something that a mirror has from its source. Others an administrator may make there.
+	mirrored bool
+	// refusal says why the last inode was denied, if that was for a class or a mirror.
 	refusal error
 
 	meet  func(a *inode.Attr) (change bool) // counts it in reply, unless it is to be changed
@@ -277,7 +279,10 @@ func (w *treeWalk) begin(args *wire.GoalArgs) {
 
 // see meets one inode.
 func (w *treeWalk) see(a *inode.Attr) {
-	if w.meet(a) {
+	if w.set != nil && (w.mirrored || !w.who.Capable(access.CapSysAdmin)) && w.q.s.foreignMirror(w.l.st, a.Ino) != 0 {
+		w.refusal = state.ErrInMirror
+		w.reply.Denied++
+	} else if w.meet(a) {
 		w.found = append(w.found, a.Ino)
 		w.span += a.Size / chunk.Size
 	}

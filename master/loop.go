@@ -76,6 +76,7 @@ type loop struct {
 	hangUp     func() // closes all connections of mounts, tools and chunkservers
 
 	snapSweeper *snapSweeper
+	mirrorGate  *mirrorGate
 
 	// Parts that see the loop through a host.
 	quota     *quota.Manager
@@ -340,7 +341,7 @@ func (l *loop) clear() {
 	l.caps, l.contended = caps.New(), caps.NewContended()
 	l.waits = wait.New(l.later)
 	l.conflicts = conflict.New(l.waits, func(session uint64, dir inode.Ino) bool { return l.caps.Held(dir, session)&inode.W != 0 })
-	l.grace, l.snapSweeper = grace{}, newSnapSweeper(l)
+	l.grace, l.snapSweeper, l.mirrorGate = grace{}, newSnapSweeper(l), &mirrorGate{l: l}
 	l.locks = locks.New()
 	l.confine.Reset(l.caps, l.locks)
 	l.resetParts()

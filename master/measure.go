@@ -29,6 +29,7 @@ func (l *loop) measure() {
 	var moves *moveFigures
 	var stripes *stripeFigures
 	var snaps *wire.SnapStatus
+	var mirrors []wire.Mirror
 	if l.helm.Ready() {
 		l.recordChecks()
 		if !l.steps.Downtime() {
@@ -38,7 +39,7 @@ func (l *loop) measure() {
 		all := l.chunks.Moves()
 		p, moves = l.chunks.Census.Counts(), &all
 		stripes = &stripeFigures{p.Stripes, l.chunks.Converter.Stats()}
-		snaps = cmp.Or(l.snaps.Status(), &wire.SnapStatus{})
+		snaps, mirrors = cmp.Or(l.snaps.Status(), &wire.SnapStatus{}), l.mirrors.Status()
 		unmet, full := l.classes.Troubled()
 		held, waiting := l.locks.Len()
 		f.leaderFigures = leaderFigures{
@@ -59,6 +60,7 @@ func (l *loop) measure() {
 	l.met.moves.Store(moves)
 	l.met.stripes.Store(stripes)
 	l.met.snaps.Store(snaps)
+	l.met.mirrors.show(mirrors, snaps, l.now)
 	l.met.hosts.show(l.chunks.Servers.All())
 	l.met.drains.measure(l)
 	if l.history != nil {

@@ -49,6 +49,7 @@ type meters struct {
 	trashGivenUp     *metrics.Counter   // names
 	drains           drainGauges
 	hosts            hostGauges
+	mirrors          mirrorGauges
 	figures          atomic.Pointer[figures]
 	moves            atomic.Pointer[moveFigures]
 	stripes          atomic.Pointer[stripeFigures]
@@ -90,6 +91,7 @@ func newMeters(set *metrics.Set) *meters {
 	m := &meters{
 		set:              set,
 		hosts:            hostGauges{set: set},
+		mirrors:          mirrorGauges{set: set},
 		seconds:          map[wire.Kind]*metrics.Histogram{},
 		recalls:          set.GetOrCreateCounter("varve_master_recalled_items_total"),
 		expelled:         set.GetOrCreateCounter("varve_master_expelled_sessions_total"),

@@ -60,7 +60,14 @@ func aboutMirrors[Args, Answer any, P interface {
 			l.refuse(q, status.Errorf(status.Perm, "mirrors are not managed through a mount; use 'varve mirror' with the cluster key"))
 			return
 		}
-		f(l.mirrors, l.snapRequest(q, inode.Ino(common.Ino), nil), args, answerer[Answer](l, q))
+		dir := inode.Ino(common.Ino)
+		f(l.mirrors, l.snapRequest(q, dir, nil), args, func(answer *Answer, err error) {
+			if err == nil && q.m.(*wire.Admin).What == wire.AskMirrorStep {
+				l.mirrorGate.whenShown(dir, func() { l.answer(q, answer, nil) })
+			} else {
+				l.answer(q, answer, err)
+			}
+		})
 	})
 }
 

@@ -22,6 +22,8 @@ type request struct {
 	allowed allow
 	// inodes are those that the request of a confined session names.
 	inodes []inode.Ino
+	// mirrors is nil on a master that does not lead.
+	mirrors *mirrorGate
 	// paced: it has had its turn under a limit of the rate.
 	paced bool
 	// polled: the chunkservers were asked for news of copies.

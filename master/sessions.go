@@ -226,7 +226,7 @@ func (l *loop) confirm(s *session, m *wire.SessionOpen, returning, late bool) (k
 		h.Rights = s.access().Claimable(h.Ino, h.Rights) & s.snapRights(l.st, h.Ino)
 		have := l.caps.Held(h.Ino, s.id)
 		switch {
-		case late:
+		case late, a.Kind == inode.Dir && h.Rights&inode.W == 0 && mayHaveSwitched(l.st, h.Ino):
 			have = 0
 		case returning:
 			if h.Rights != 0 {
@@ -339,6 +339,9 @@ func (l *loop) walkDir(q *request, path string) (inode.Ino, error) {
 	}
 	if ino.ReadOnly() {
 		return 0, status.Errorf(status.Invalid, "%s is in a snapshot; name a directory of the living tree", path)
+	}
+	if root := state.MirrorsOf(l.st).Over(ino); q != nil && q.role == mounts && root != 0 && root != ino {
+		return 0, errBelowMirror
 	}
 	if l.attr(ino).Kind != inode.Dir {
 		return 0, status.Errorf(status.NotDir, "%s", path)

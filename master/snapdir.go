@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -39,7 +38,8 @@ func (s *session) lookupSnap(st *state.State, dir inode.Ino, name string) (inode
 // readDir is State.ReadDir that also lists a .snapshot. Of snapshots with equal names that has the oldest.
 func (s *session) readDir(st *state.State, dir inode.Ino, cookie uint64, fn func(string, uint64, inode.Ino) bool) bool {
 	if !dir.IsSnapDir() {
-		return st.ReadDir(dir, cookie, 0, fn)
+		shown := s.shownDir(st, dir)
+		return st.ReadDir(shown, cookie, 0, fn) || shown != dir
 	}
 	snaps, taken := state.SnapsOf(st), map[string]bool{}
 	for _, snap := range snaps.Having(snaps.Origin(dir)) {
@@ -72,9 +72,9 @@ func (s *session) snapRights(st *state.State, ino inode.Ino) inode.Rights {
 	case ino.IsSnapDir():
 		return inode.R
 	case ino.ReadOnly(), s.peer != nil && !s.peer.Has(wire.ReadOnlySnapshots) && state.SnapsOf(st).IsRoot(ino):
-		return inode.R | inode.D
+		return (inode.R | inode.D) & s.mirrorRights(st, ino)
 	}
-	return caps.All
+	return s.mirrorRights(st, ino)
 }
 
 // flagSnapRoot sets inode.SnapRoot.
@@ -88,7 +88,7 @@ func flagSnapRoot(st *state.State, a *inode.Attr) {
 	}
 }
 
-var errInSnap = status.Errorf(status.ReadOnly, "a snapshot cannot be changed; restore or copy what you need from it")
+var errInSnap = status.Errorf(status.ReadOnly, "a snapshot cannot be changed, nor can a mirror; restore or copy what you need from it")
 
 // changesSnap reports whether a request would change something in a snapshot. Those that need W get none there.
 func changesSnap(req wire.Message) bool {

@@ -140,6 +140,9 @@ func (l *loop) askCopyTree(q *request, args *wire.CopyArgs) {
 	if q.s.confined() {
 		args.Umask |= q.s.rule().Umask()
 	}
+	if source := inode.Ino(args.Source); state.MirrorsOf(l.st).Newest(source) != 0 {
+		args.Source = uint64(q.s.shownDir(l.st, source))
+	}
 	l.snapshots.Take(args, q.check, answerer[wire.CopyReply](l, q))
 }
 

@@ -117,7 +117,7 @@ func (l *loop) observeCluster() *report.Leader {
 			c.CodingBlocked = errors.New(lacking.Detail)
 		}
 	}
-	c.Key, c.Snaps = l.observeKey(c.Servers), l.snaps.Status()
+	c.Key, c.Snaps, c.Mirrors = l.observeKey(c.Servers), l.snaps.Status(), l.mirrors.Status()
 	c.Access, c.Events = l.credentials.Status(), state.Events(l.st)
 	if l.cfg.Concerns != nil {
 		c.Concerns = l.cfg.Concerns()

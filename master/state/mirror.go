@@ -16,6 +16,7 @@ import (
 //
 //	mirror.go          what is stored
 //	mirror_ops.go      making, claiming and promoting a mirror
+//	mirror_access.go   what others may do with it
 //	mirror_receipt.go  the beginning and the end of a receipt
 //	mirror_records.go  applying records
 
@@ -116,6 +117,7 @@ type MirrorInfo struct {
 	Verified Verification
 
 	session uint64
+	begun   bool     // a receipt has, since the last commit
 	lost    []uint32 // slots of the lost files in the living tree
 	ids     tree     // delta.ID -> slot
 }
@@ -129,6 +131,7 @@ func (m *MirrorInfo) fields(c *codec.Codec) {
 	m.Receipt.fields(c)
 	m.Verified.fields(c)
 	c.U64(&m.session)
+	c.Bool(&m.begun)
 	m.lost = slices.Clone(m.lost) // Fields may write to what it encodes
 	c.U32s(&m.lost, delta.MaxLost)
 	m.ids.fields(c)

@@ -45,7 +45,7 @@ func (o *BeginReceipt) apply(s *State, _ *Entry, r *Result) {
 		r.Code = status.Again
 	}
 	if r.Code == status.OK {
-		m.Receipt = next
+		m.Receipt, m.begun = next, true
 		m.Receipt.Start.Cursor = slices.Clone(next.Start.Cursor)
 	}
 }
@@ -204,5 +204,6 @@ func (o *CommitReceipt) apply(s *State, _ *Entry, r *Result) {
 			MirrorsOf(s).hold(id, HoldWayBack, true)
 		}
 	}
+	m.begun = false
 	m.endReceipt(s)
 }

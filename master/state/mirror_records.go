@@ -228,7 +228,7 @@ func (a *applier) checkInside(slot uint32) (err error) {
 	s.eachName(slot, func(edge uint32) bool {
 		if e := s.edges.at(edge); !a.reaches(e.parent) {
 			err = status.Errorf(status.CrossDevice, "a file that has to change has the hard link %q in %q, outside the mirror; "+
-				"promote the mirror, replace that link by a copy, and add the mirror again", s.nameOf(e), s.PathOf(s.numberOf(e.parent)))
+				"remove that link, or replace it by a copy", s.nameOf(e), s.PathOf(s.numberOf(e.parent)))
 		}
 		return err == nil
 	})

@@ -123,6 +123,8 @@ func (t Trash) restorable(x, uid uint32) status.Code {
 	case e.mirror != 0 && t.restoring():
 		return status.Busy
 	case e.role != RemovedLink:
+	case MirrorsOf(t.s).Over(t.s.numberOf(e.target)) != 0:
+		return status.ReadOnly
 	case !t.mayRelink(x, uid), !t.s.extra(e.target).MayMove():
 		return status.Perm
 	case t.s.traitsOf(t.s.inodes.at(e.target)).nlink >= inode.LinkMax:

@@ -240,3 +240,38 @@ groups:
         annotations:
           summary: "The snapshots of {{ $value }} directories of {{ $labels.job }} have used over half of their limit"
           description: "At the limit no snapshot is taken. 'varve status' names them, 'varve snap limit' raises it."
+      - alert: VarveMirrorLate
+        expr: max by (job, path) (varve_master_mirror_late) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.path }} of {{ $labels.job }} is late"
+          description: "It lacks what its source has changed lately. 'varve mirror status' gives its age and the cause."
+      - alert: VarveMirrorLacksFiles
+        expr: max by (job, path) (varve_master_mirror_lost_files) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.path }} of {{ $labels.job }} lacks {{ $value }} files"
+          description: "Its source could not read them. 'varve mirror status' names them."
+      - alert: VarveMirrorDiffers
+        expr: max by (job, path) (varve_master_mirror_differences) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.path }} of {{ $labels.job }} differs from its source"
+          description: "'varve mirror verify' lists the differences."
+      - alert: VarveMirrorUnverified
+        expr: max by (job, path) (varve_master_mirror_unverified) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.path }} of {{ $labels.job }} has missed two verifications"
+          description: "The log of 'varve mirror run' says why."
+      - alert: VarveMirrorHoldOld
+        expr: max by (job, credential) (varve_master_mirror_hold_age_seconds) > 8 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.credential }} keeps a snapshot of {{ $labels.job }} that is over eight days old"
+          description: "If that mirror is gone for good, 'varve client revoke' frees the space."

@@ -20,6 +20,14 @@ type Scope struct {
 // Open reports whether confined connections may ask at all.
 func (s *Scope) Open() bool { return s != nil && s != KeyOnly }
 
+// Inodes lists those that a request names, if it can be decoded.
+func (s *Scope) Inodes(m wire.Message) (list []inode.Ino) {
+	if s != nil && s.inodes != nil {
+		list, _ = s.inodes(m)
+	}
+	return list
+}
+
 var (
 	// NoInodes is for requests that are about nothing but the session and what it holds.
 	NoInodes = &Scope{}

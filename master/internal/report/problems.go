@@ -87,6 +87,7 @@ func (f *findings) leader() {
 		f.chunks()
 	}
 	f.snaps()
+	f.mirrors()
 	if l.Returning > 0 {
 		f.add(wire.Problem{
 			Kind: "mounts-away", Level: wire.LevelNote,

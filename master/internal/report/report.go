@@ -78,6 +78,8 @@ type Leader struct {
 	Key    *wire.KeyStatus
 	Snaps  *wire.SnapStatus
 
+	Mirrors []wire.Mirror
+
 	Returning    int   // mounts for which changes wait
 	SessionLease int64 // for how long at most
 
@@ -138,7 +140,7 @@ func Status(in *Input) *wire.Status {
 			s.Servers, s.Mounts, s.Space, s.Chunks = last.Servers, last.Mounts, last.Space, last.Chunks
 			s.Failover, s.Classes = last.Failover, last.Classes
 			s.Drains, s.Limits, s.TLS, s.Access = last.Drains, last.Limits, last.TLS, last.Access
-			s.Key, s.Snaps = last.Key, last.Snaps
+			s.Key, s.Snaps, s.Mirrors = last.Key, last.Snaps, last.Mirrors
 		}
 		f.standby()
 	}
@@ -155,7 +157,7 @@ func (l *Leader) describe(s *wire.Status) {
 	if l.Servers != nil {
 		s.Servers = l.Servers
 	}
-	s.Drains, s.Snaps = l.Drains, l.Snaps
+	s.Drains, s.Snaps, s.Mirrors = l.Drains, l.Snaps, l.Mirrors
 	markDrains(s.Servers, s.Drains)
 	for i := range l.Servers {
 		if c := &l.Servers[i]; c.State == "up" {

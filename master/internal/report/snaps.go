@@ -41,6 +41,7 @@ func (f *findings) snaps() {
 			f.add(p)
 		}
 	}
+	f.mirrorHolds(s.Mirrors)
 	if s.Frees.Real > 0 && f.fillsUp() {
 		f.snapSpace(s)
 	}

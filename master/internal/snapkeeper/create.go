@@ -48,7 +48,7 @@ func (k *Keeper) Create(q *Request, args *wire.SnapCreateArgs, answer func(*wire
 		op := k.createOp(q.Dir, args.Name, q.admin())
 		op.Request, op.Owner = args.Request, q.Owner
 		return op, cmp.Or(k.notInMirror(q.Dir), k.checkName(op, args.Name), k.checkRoom(op, q.Proof != Key && q.Owner == ""),
-			k.roomForRoot(q, who), k.roomForOwner(q, 0))
+			k.roomForRoot(q, who), k.roomForOwner(q, 0), state.MirrorsOf(k.st).CheckWhole(q.Dir))
 	}
 	c.done = func(id inode.SnapID, err error) {
 		s, _ := k.snaps.Get(cmp.Or(id, earlier))

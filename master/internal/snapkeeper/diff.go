@@ -69,6 +69,9 @@ func (p *diffPage) admit() (err error) {
 		return errGone
 	}
 	p.listable = map[inode.Ino]bool{0: true}
+	if p.diff.To == state.Living {
+		return state.MirrorsOf(p.k.st).CheckWhole(p.diff.Top)
+	}
 	return nil
 }
 

@@ -56,3 +56,13 @@ func (k *Keeper) mirrorHolds() (list []wire.MirrorHold) {
 	}
 	return list
 }
+
+// disowned lists the snapshots of revoked credentials that nobody holds.
+func disowned(snaps []state.Snap) (ids []inode.SnapID) {
+	for _, s := range snaps {
+		if s.Owner == state.RevokedOwner && len(s.Holds) == 0 {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}

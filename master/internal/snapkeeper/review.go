@@ -83,7 +83,7 @@ func (k *Keeper) schedule(r *root) {
 		}
 		op := k.createOp(r.dir, "", p.Admin)
 		op.Scheduled = true
-		return op, k.checkRoom(op, !p.Admin)
+		return op, cmp.Or(k.checkRoom(op, !p.Admin), state.MirrorsOf(k.st).CheckWhole(r.dir))
 	}
 	c.done = func(id inode.SnapID, err error) {
 		if id != 0 { // by the next review another one may be due
@@ -145,10 +145,10 @@ func (k *Keeper) expiry(dir inode.Ino) state.Op {
 			return &state.RemoveSnaps{IDs: ids}
 		}
 	}
+	if ids := disowned(snaps); len(ids) > 0 {
+		return &state.RemoveSnaps{IDs: ids}
+	}
 	for _, s := range snaps {
-		if s.Owner == state.RevokedOwner && len(s.Holds) == 0 {
-			return &state.RemoveSnaps{IDs: []inode.SnapID{s.ID}}
-		}
 		for _, h := range s.Holds {
 			if h.Until != 0 && h.Until <= now {
 				return &state.HoldSnap{ID: s.ID, Hold: h, Release: true}

@@ -94,6 +94,9 @@ func (k *Keeper) needKey(q *Request, why string) error {
 // sees reports whether a snapshot has a directory, and had it inside the caller's fence.
 func (k *Keeper) sees(who *access.Caller, dir inode.Ino, id inode.SnapID) bool {
 	s, ok := k.snaps.Get(id)
+	if s.Partial {
+		return false
+	}
 	if s.Root == dir && (who.Fence == 0 || who.Fence == dir) { // spares a look at its versions
 		return true
 	}

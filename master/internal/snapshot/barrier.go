@@ -1,6 +1,8 @@
 package snapshot
 
 import (
+	"cmp"
+
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/state"
@@ -11,7 +13,7 @@ import (
 // quiesce starts the copy when nothing is written below the source.
 func (r *request) quiesce() {
 	r.barrier = r.m.barriers.New([]inode.Ino{r.source}, func() {
-		if err := r.check(); err != nil {
+		if err := cmp.Or(r.check(), state.MirrorsOf(r.m.st).CheckWhole(r.source)); err != nil {
 			r.finish(0, err)
 			return
 		}

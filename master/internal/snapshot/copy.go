@@ -164,6 +164,8 @@ func (k *linker) endOp(c pipeline.Pending) (state.Op, error) {
 		return nil, code
 	case !slices.Equal(now.Names, k.landing.Names) || !slices.Equal(now.Restored, k.landing.Restored):
 		return nil, errNamesChanged
+	case m.landsInMirror(&now):
+		return nil, state.ErrInMirror
 	}
 	op, open := &state.SnapshotEnd{}, map[inode.Ino]bool{}
 	for _, ino := range now.Replaced {
@@ -182,6 +184,12 @@ func (k *linker) endOp(c pipeline.Pending) (state.Op, error) {
 		}
 	}
 	return op, nil
+}
+
+func (m *Manager) landsInMirror(at *state.Landing) bool {
+	mirrored := func(dir inode.Ino) bool { return state.MirrorsOf(m.st).Over(dir) != 0 }
+	return slices.ContainsFunc(at.Restored, mirrored) ||
+		slices.ContainsFunc(at.Names, func(n state.NamePlace) bool { return mirrored(n.Dir) })
 }
 
 func (k *linker) done(res state.Result) {

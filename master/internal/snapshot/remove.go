@@ -146,6 +146,9 @@ func (r *removal) remove(at pipeline.Name, ino inode.Ino) {
 			if r.who.Fence != 0 && !m.st.Within(at.Dir, r.who.Fence) {
 				return nil, status.Stale // the directory has been moved meanwhile
 			}
+			if state.MirrorsOf(m.st).Over(at.Dir) != 0 {
+				return nil, state.ErrInMirror
+			}
 			op := state.Remove{Parent: at.Dir, Name: at.Name, Dir: a.Kind == inode.Dir, Hold: m.host.OpenIn(ino)}
 			return &state.DropCopied{Remove: op}, nil
 		},

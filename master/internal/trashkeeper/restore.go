@@ -119,7 +119,9 @@ func (r *restore) op(c pipeline.Pending) (state.Op, error) {
 	}
 	refused := make([]error, len(r.batch))
 	for i := range r.batch {
-		if refused[i] = j.k.reserve(c, r.batch[i].Cost, r.home); errors.Is(refused[i], wait.ErrWaiting) {
+		if state.MirrorsOf(j.k.st).Over(r.home) != 0 {
+			refused[i] = state.ErrInMirror
+		} else if refused[i] = j.k.reserve(c, r.batch[i].Cost, r.home); errors.Is(refused[i], wait.ErrWaiting) {
 			return nil, wait.ErrWaiting
 		}
 	}

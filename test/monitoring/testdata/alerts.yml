@@ -259,3 +259,43 @@ tests:
       - expr: 'ALERTS{alertname="VarveSnapshotNearLimit", alertstate="firing"}'
         eval_time: 12m
         exp_samples: [{labels: 'ALERTS{alertname="VarveSnapshotNearLimit", alertstate="firing", severity="warning", job="varve"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'varve_master_mirror_late{job="varve",instance="m1",path="x"}', values: '0x5 1x30'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveMirrorLate", alertstate="firing"}', eval_time: 6m}
+      - expr: 'ALERTS{alertname="VarveMirrorLate", alertstate="firing"}'
+        eval_time: 12m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveMirrorLate", alertstate="firing", severity="warning", job="varve", path="x"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'varve_master_mirror_lost_files{job="varve",instance="m1",path="x"}', values: '0x5 1x30'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveMirrorLacksFiles", alertstate="firing"}', eval_time: 6m}
+      - expr: 'ALERTS{alertname="VarveMirrorLacksFiles", alertstate="firing"}'
+        eval_time: 12m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveMirrorLacksFiles", alertstate="firing", severity="warning", job="varve", path="x"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'varve_master_mirror_differences{job="varve",instance="m1",path="x"}', values: '0x5 1x30'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveMirrorDiffers", alertstate="firing"}', eval_time: 6m}
+      - expr: 'ALERTS{alertname="VarveMirrorDiffers", alertstate="firing"}'
+        eval_time: 12m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveMirrorDiffers", alertstate="firing", severity="warning", job="varve", path="x"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'varve_master_mirror_unverified{job="varve",instance="m1",path="x"}', values: '0x5 1x30'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveMirrorUnverified", alertstate="firing"}', eval_time: 6m}
+      - expr: 'ALERTS{alertname="VarveMirrorUnverified", alertstate="firing"}'
+        eval_time: 12m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveMirrorUnverified", alertstate="firing", severity="warning", job="varve", path="x"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'varve_master_mirror_hold_age_seconds{job="varve",instance="m1",credential="x"}', values: '0x5 700000x30'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="VarveMirrorHoldOld", alertstate="firing"}', eval_time: 6m}
+      - expr: 'ALERTS{alertname="VarveMirrorHoldOld", alertstate="firing"}'
+        eval_time: 12m
+        exp_samples: [{labels: 'ALERTS{alertname="VarveMirrorHoldOld", alertstate="firing", severity="warning", job="varve", credential="x"}', value: 1}]

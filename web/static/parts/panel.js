@@ -22,7 +22,7 @@ export const facts = (list) => element("dl", { class: "facts" }, list.filter(([,
 const colours = {
   good: ["up", "ok", "leader", "connected", "standby", "metalogger", "yes", "can be removed"],
   warning: ["full", "slow", "opening", "maintenance", "away for maintenance", "unknown", "nearly full", "waits", "draining", "held up", "overdue", "near the limit"],
-  bad: ["down", "failed", "missing", "lost", "no leader", "no", "exceeded", "blocked"],
+  bad: ["down", "failed", "missing", "lost", "no leader", "no", "exceeded", "blocked", "differs", "lacks files"],
 };
 
 const colour = (word) => Object.keys(colours).find((c) => colours[c].includes(word)) ?? "";

@@ -10,6 +10,7 @@ import { bytes, count, duration, name, plural, time } from "../parts/text.js";
 import { advice, known, marks, problems, repair, safety } from "../safety.js";
 import * as columns from "./columns.js";
 import { charts, failovers } from "./history.js";
+import { mirrorTable } from "./mirrors.js";
 import { moves, moveTable } from "./moves.js";
 
 export const title = "Overview";
@@ -32,6 +33,7 @@ function all(s) {
   return [
     problems(advice(s)),
     element("div", { class: "tiles" }, known(s) ? tiles(s) : mastersTile(s)),
+    s.mirrors && section("Mirrors", mirrorTable(s.mirrors)),
     moves(s).some((m) => m.reason !== "repair") && section("What is being copied", moveTable(s)),
     element("section", { "data-key": "charts" }, element("h2", null, "The last hour"), charts("", { span: "hour", chosen: main, marks: failovers(s) })),
     element("div", { class: "pair wide" },

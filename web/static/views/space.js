@@ -10,6 +10,7 @@ import { known } from "../safety.js";
 import { servers } from "./columns.js";
 import { charts, spanChoice } from "./history.js";
 import { inParts } from "./list.js";
+import { holdTable } from "./mirrors.js";
 
 export const title = "Space and quotas";
 
@@ -29,6 +30,7 @@ export const draw = () => answered(ask("status"), (s) => {
       ["shared by clones and snapshots", s.chunks.saved > 0 ? `${plural(s.chunks.saved, "chunk")} more would be needed without` : "nothing"],
     ]),
     s.snapshots && section("Snapshots", snapshots(s.snapshots)),
+    s.snapshots?.mirrors && section("Kept for mirrors", holdTable(s.snapshots.mirrors)),
     section("Quotas", quotas(s)),
     section("Over time", spanChoice("month"), charts("", { first: "month", chosen: ["Space", "Inodes and chunks"] })),
     section("Fullest chunkservers", table({ name: "servers", label: "chunkservers", rows: s.servers, sort: "-used",

@@ -127,6 +127,7 @@ func printStatus(out io.Writer, st *wire.Status) {
 		fmt.Fprintf(out, "trash   %d of the inodes, with %s in all copies\n", t.Inodes, units.Bytes(t.Real))
 	}
 	fmt.Fprint(out, snapsText(st.Snaps))
+	printMirrors(out, st)
 	if known {
 		copies := "copies"
 		if k.Stripes != nil {

@@ -1,0 +1,76 @@
+package report
+
+import (
+	"fmt"
+
+	"github.com/varvefs/varve/wire"
+)
+
+// mirrors reports those of this cluster that are not a current and whole copy of their source.
+func (f *findings) mirrors() {
+	for i := range f.status.Mirrors {
+		m := &f.status.Mirrors[i]
+		add := func(kind, verb, text, remedy string) {
+			f.add(wire.Problem{
+				Kind: kind, Level: wire.LevelWarning, Text: fmt.Sprintf("The mirror %s %s.", m.Path, text), Remedy: remedy,
+				Command: "varve mirror " + verb + " " + quoted("varve:"+m.Path),
+			})
+		}
+		switch age := f.Format.Duration(m.Age * 1e9); {
+		case m.Late && m.Newest == nil:
+			add("mirror-late", "status", "has no complete snapshot after "+age, whyLate(m))
+		case m.Late:
+			add("mirror-late", "status", "is late: its newest snapshot is "+age+" old", whyLate(m))
+		}
+		if m.Newest != nil && len(m.Lost) > 0 {
+			add("mirror-lost", "status", fmt.Sprintf("lacks files that its source could not read: %d, such as %s",
+				m.Newest.Lost, m.Lost[0]), "See 'varve missing' at the source. They arrive once they can be read.")
+		}
+		if v := m.Verified; v != nil && v.Differences > 0 {
+			add("mirror-differs", "verify", fmt.Sprintf("differs from its source: the verification of %s has counted %d, "+
+				"first %s", f.Format.Time(v.Time), v.Differences, v.First),
+				"The command lists the differences. This ends with a verification that finds none.")
+		}
+		if Unverified(m, f.Now) {
+			add("mirror-unverified", "verify", "is overdue for its scheduled verification",
+				"See the log of 'varve mirror run'. If it takes too long, choose a smaller sample or a longer interval.")
+		}
+	}
+}
+
+// Unverified reports whether two scheduled verifications of a mirror have not come, though it is not late.
+func Unverified(m *wire.Mirror, now int64) bool {
+	last := m.Since
+	if m.Verified != nil {
+		last = m.Verified.Time
+	}
+	return m.VerifyEvery != 0 && m.Newest != nil && !m.Late && (now-last)/1e9 > 2*int64(m.VerifyEvery)+int64(m.Every)
+}
+
+func whyLate(m *wire.Mirror) string {
+	switch {
+	case m.Progress != nil && m.Progress.Failure != "":
+		return "The last attempt has failed: " + m.Progress.Failure + "."
+	case m.Worker == "":
+		return "No host works on it; start one with 'systemctl enable --now varve-mirror'."
+	}
+	return m.Worker + " works on it. If it does not catch up, check the link and the mirror's --limit."
+}
+
+// oldHold is the age in seconds from which the snapshot that a mirror keeps here is worth a warning.
+const oldHold = 8 * 24 * 3600
+
+func (f *findings) mirrorHolds(holds []wire.MirrorHold) {
+	for _, h := range holds {
+		if h.Age >= oldHold {
+			f.add(wire.Problem{
+				Kind: "mirror-hold", Level: wire.LevelWarning,
+				Text: fmt.Sprintf("The mirror %s keeps the snapshot %s of %s, which is %d days old.", h.Credential, h.Oldest,
+					h.Path, h.Age/(24*3600)),
+				Remedy: "What was removed or overwritten since takes space. See 'varve mirror status' at the other site. " +
+					"If that is gone for good, the command lets go; a new mirror then has to copy everything.",
+				Command: "varve client revoke " + quoted(h.Credential),
+			})
+		}
+	}
+}

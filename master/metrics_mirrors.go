@@ -1,0 +1,56 @@
+package master
+
+import (
+	"fmt"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"github.com/VictoriaMetrics/metrics"
+
+	"github.com/varvefs/varve/master/internal/report"
+	"github.com/varvefs/varve/wire"
+)
+
+// mirrorGauges has series for each mirror of this cluster, and for each that pulls from it. It belongs to the loop.
+type mirrorGauges struct {
+	set   *metrics.Set
+	shown map[string]bool
+}
+
+// show replaces the series. Only a leader has any.
+func (g *mirrorGauges) show(mirrors []wire.Mirror, snaps *wire.SnapStatus, now time.Time) {
+	shown := map[string]bool{}
+	put := func(name, label, of string, value float64) {
+		if !utf8.ValidString(of) { // the whole scrape would fail
+			of = strconv.Quote(of)
+		}
+		series := fmt.Sprintf(`varve_master_mirror_%s{%s="%s"}`, name, label, labelEscaper.Replace(of))
+		shown[series] = true
+		g.set.GetOrCreateGauge(series, nil).Set(value)
+	}
+	for i := range mirrors {
+		m := &mirrors[i]
+		put("age_seconds", "path", m.Path, float64(m.Age))
+		put("late", "path", m.Path, oneIf(m.Late))
+		if m.Newest != nil {
+			put("lost_files", "path", m.Path, float64(m.Newest.Lost))
+		}
+		if v := m.Verified; v != nil {
+			put("verification_age_seconds", "path", m.Path, float64(max(0, now.UnixNano()-v.Time)/1e9))
+			put("differences", "path", m.Path, float64(v.Differences))
+		}
+		put("unverified", "path", m.Path, oneIf(report.Unverified(m, now.UnixNano())))
+	}
+	if snaps != nil {
+		for _, h := range snaps.Mirrors {
+			put("hold_age_seconds", "credential", h.Credential, float64(h.Age))
+		}
+	}
+	for series := range g.shown {
+		if !shown[series] {
+			g.set.UnregisterMetric(series)
+		}
+	}
+	g.shown = shown
+}
