@@ -7,7 +7,7 @@ import (
 
 // MirrorSettings say how a mirror pulls, and what it keeps. One that only takes streams has at most Keep.
 type MirrorSettings struct {
-	// Credential is the text of the source's credential file. Only the session that has claimed the mirror is told.
+	// Credential is the text of the source's credential file. It is told only on request; see MirrorGetArgs.
 	Credential  string  `json:"credential,omitempty"`
 	Source      string  `json:"source,omitempty"` // to be shown
 	Every       uint32  `json:"every_seconds,omitempty"`
@@ -82,6 +82,8 @@ type MirrorList struct {
 type MirrorGetArgs struct {
 	SnapArgs
 	Claimed bool `json:"claimed,omitempty"` // with its credential; fails unless the session has claimed it
+	// Credential asks for that without a claim, which would interrupt the receiver.
+	Credential bool `json:"credential,omitempty"`
 }
 
 // MirrorSetArgs makes a mirror, or replaces its settings. With a Source and no Credential, the old credential stays.

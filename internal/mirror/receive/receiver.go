@@ -26,7 +26,7 @@ const (
 type Options struct {
 	Name     string        // of the snapshot; "": as at the source. It is made unique
 	Age      time.Duration // of the snapshot at Begin
-	Rollback bool          // the base may be another snapshot than the newest, or none
+	Rollback bool          // the base may be another snapshot than the newest, or none, and the mirror may have the result
 }
 
 // Receiver takes one delta, which it does not trust. Begin fails with status.Exists if the mirror has that snapshot.

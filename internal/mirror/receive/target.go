@@ -29,10 +29,17 @@ func List(ctx context.Context, c *client.Client) ([]wire.Mirror, error) {
 }
 
 // Get returns nil if the directory is no mirror.
-func Get(ctx context.Context, dir mirror.Dir) (*wire.Mirror, error) { return get(ctx, dir, false) }
+func Get(ctx context.Context, dir mirror.Dir) (*wire.Mirror, error) {
+	return get(ctx, dir, wire.MirrorGetArgs{})
+}
 
-func get(ctx context.Context, dir mirror.Dir, claimed bool) (*wire.Mirror, error) {
-	list, err := mirror.Ask[wire.MirrorList](ctx, dir, wire.AskMirrorGet, &wire.MirrorGetArgs{Claimed: claimed})
+// GetWithCredential is Get for whoever reads the source beside the receiver.
+func GetWithCredential(ctx context.Context, dir mirror.Dir) (*wire.Mirror, error) {
+	return get(ctx, dir, wire.MirrorGetArgs{Credential: true})
+}
+
+func get(ctx context.Context, dir mirror.Dir, args wire.MirrorGetArgs) (*wire.Mirror, error) {
+	list, err := mirror.Ask[wire.MirrorList](ctx, dir, wire.AskMirrorGet, &args)
 	if err != nil || len(list.Mirrors) == 0 {
 		return nil, err
 	}
@@ -68,7 +75,9 @@ func Claim(ctx context.Context, dir mirror.Dir, force bool) (*Target, error) {
 }
 
 // Mirror is Get with the credential.
-func (t *Target) Mirror(ctx context.Context) (*wire.Mirror, error) { return get(ctx, t.dir, true) }
+func (t *Target) Mirror(ctx context.Context) (*wire.Mirror, error) {
+	return get(ctx, t.dir, wire.MirrorGetArgs{Claimed: true})
+}
 
 // Release gives up the claim, if the session still has it.
 func (t *Target) Release(ctx context.Context) error {

@@ -155,7 +155,7 @@ func (d *deliverer) lose(id delta.ID, why string, allowed bool) error {
 		}
 		file.Why = printable(why)
 	}
-	if !allowed {
+	if !allowed && !known {
 		return &UnreadableError{file}
 	}
 	if len(d.told) == delta.MaxLost {

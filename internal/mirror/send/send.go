@@ -37,7 +37,7 @@ type Job struct {
 	Base     *wire.SnapInfo // nil: an empty directory
 	Snap     wire.SnapInfo
 	Resume   delta.Position // is ignored if it is of another delta
-	Again    []string       // paths in Base of files that are to be sent whole
+	Again    []string       // paths in Base of files that are to be sent whole; they stay lost also without GiveUp
 	Limit    uint64         // bytes a second; 0: none
 	GiveUp   bool           // an unreadable file is a delta.Lose; else an *UnreadableError
 	Progress *Progress      // may be nil
@@ -163,6 +163,7 @@ func (s *sender) tryAgain(ctx context.Context) error {
 	}
 	dry := &sender{Job: s.Job, listing: s.listing, dryRun: true, conns: s.conns, lost: s.lost}
 	dry.listing.From, dry.Resume, dry.Progress = s.Snap.ID, delta.Position{}, nil
+	dry.GiveUp = true
 	_, err := dry.run(ctx, discard{})
 	return err
 }

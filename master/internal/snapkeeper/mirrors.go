@@ -139,7 +139,7 @@ func (m *Mirrors) Get(q *Request, args *wire.MirrorGetArgs, answer func(*wire.Mi
 		answer(&wire.MirrorList{}, nil)
 	default:
 		x := m.describe(&info, maxLostBytes)
-		if args.Claimed {
+		if args.Claimed || args.Credential {
 			x.Credential = info.Settings.Credential
 		}
 		answer(&wire.MirrorList{Mirrors: []wire.Mirror{x}}, nil)

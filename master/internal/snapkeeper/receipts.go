@@ -135,7 +135,7 @@ func (m *Mirrors) begin(info *state.MirrorInfo, args *wire.MirrorStepArgs) (stat
 			"send it from the start, or with --resume %s", h.Start.Records, h.Snap.Name, stored.Records, stored.Token())
 	case receives(info, h):
 		return nil, nil
-	case same.ID != 0:
+	case same.ID != 0 && !args.Rollback:
 		return nil, status.Errorf(status.Exists, "the mirror has snapshot %q already, as %q", h.Snap.Name, same.Name)
 	case h.Start.Records > 0:
 		return nil, status.Errorf(status.Invalid, "the stream begins in the middle of %q, and the mirror lacks what comes "+
