@@ -25,6 +25,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/clusterkey"
 	"github.com/varvefs/varve/cmd/varve/internal/fileinfo"
 	"github.com/varvefs/varve/cmd/varve/internal/history"
+	"github.com/varvefs/varve/cmd/varve/internal/mirrors"
 	"github.com/varvefs/varve/cmd/varve/internal/moosefs"
 	"github.com/varvefs/varve/cmd/varve/internal/mount"
 	"github.com/varvefs/varve/cmd/varve/internal/offline"
@@ -122,7 +123,8 @@ func root() *cobra.Command {
 		attrs.GoalCommand(), trash.Command(), attrs.TrashTimeCommand(), attrs.FlagsCommand(), quota.Command(),
 		fileinfo.Command(), fileinfo.DirCommand(), fileinfo.CheckCommand(), fileinfo.PathsCommand(),
 		classes.Command(),
-		fileinfo.RepairCommand(), snap.Command(), snapshot.Command(), snapshot.RemoveCommand())
+		fileinfo.RepairCommand(), snap.Command(), snapshot.Command(), snapshot.RemoveCommand(),
+		mirrors.Command(), mirrors.SendCommand(), mirrors.ReceiveCommand())
 	group(c, "look", offline.InspectCommand(), salvage.Command(), bench.Command(), sampleCommand())
 	c.AddCommand(manCommand())
 	return c

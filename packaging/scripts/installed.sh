@@ -25,7 +25,7 @@ fi
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload || true
   if [ -n "$before" ]; then
-    for role in chunkd metalogger master; do
+    for role in chunkd metalogger master mirror; do
       systemctl try-restart "varve-$role.service" || true
     done
   fi

@@ -8,7 +8,6 @@ import (
 	"io"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/admin"
@@ -54,19 +53,11 @@ func dirCommand(use, short, long string, args cobra.PositionalArgs, run func(*ca
 			return run(&call{Target: t, ctx: c.Context(), finder: finder, out: c.OutOrStdout(), dir: dir, args: args[1:]})
 		})
 		if err != nil {
-			return fmt.Errorf("%s: %w", output.Printable(dir), endWithRemedy(target.Reason(err, dir)))
+			return fmt.Errorf("%s: %w", output.Printable(dir), target.EndWithRemedy(target.Reason(err, dir)))
 		}
 		return nil
 	}
 	return c
-}
-
-// endWithRemedy leaves out the "invalid argument" or the like behind a refusal that explains itself.
-func endWithRemedy(err error) error {
-	if e, ok := errors.AsType[*status.Error](err); ok && (strings.Contains(e.Detail, "; ") || e.Code == status.Invalid && e.Detail != "") {
-		return errors.New(strings.Replace(err.Error(), e.Error(), e.Detail, 1))
-	}
-	return err
 }
 
 // order gives an order. If the master wants the cluster key for it, and this process has that, it asks again with it.

@@ -55,6 +55,14 @@ func Reason(err error, path string) error {
 	return err
 }
 
+// EndWithRemedy leaves out the "invalid argument" or the like behind a refusal that explains itself.
+func EndWithRemedy(err error) error {
+	if e, ok := errors.AsType[*status.Error](err); ok && (strings.Contains(e.Detail, "; ") || e.Code == status.Invalid && e.Detail != "") {
+		return errors.New(strings.Replace(err.Error(), e.Error(), e.Detail, 1))
+	}
+	return err
+}
+
 // Await gets an answer, and shows that it is waited for.
 func Await[A any](ctx context.Context, get func(context.Context) (A, error)) (A, error) {
 	defer output.Progress("waiting for an answer", nil)()
