@@ -157,6 +157,12 @@ stripes: needs
 snap-readers: needs
 	$(FULL) VARVE_SNAP_READERS=1 $(GOTEST) -count=1 -timeout 60m -v -run '^TestSnaps(Of|With)' ./test/system
 
+# Mirrors git, PostgreSQL under pgbench and a disk image over 50 ms, switches the first site off, and follows the manual
+# to the second site and back.
+.PHONY: two-sites
+two-sites: needs
+	$(FULL) VARVE_TWO_SITES=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestTwoSites' ./test/system
+
 # Changes the cluster key three times under load, on hosts with files of their own that fail meanwhile.
 rekey: needs
 	$(FULL) VARVE_REKEY=1 $(GOTEST) -count=1 -timeout 15m -v -run '^TestKeyChangeOnManyHosts$$' ./test/system

@@ -23,7 +23,7 @@ var program string
 // slow are the tests that take longest, mostly by waiting.
 var slow = []string{
 	"TestHealthChecks", "TestFull", "TestPrometheus", "TestNeverReached", "TestReleasedTrash", "TestKillWaiting",
-	"TestMaintenance", "TestSick", "TestLittleMemory", "TestPrograms", "TestMooseFSTools",
+	"TestMaintenance", "TestSick", "TestLittleMemory", "TestPrograms", "TestMooseFSTools", "TestMirrorCommands",
 }
 
 // Each test has a process of its own, and may change the environment and the variables of this package.

@@ -27,7 +27,7 @@ func newBackupCase(t *testing.T, tools ...string) backupCase {
 
 // recipe is the block of the manual that has a word.
 func (c backupCase) recipe(word string) string {
-	page, err := os.ReadFile(testbed.Source + "/docs/operating/backups.md")
+	page, err := os.ReadFile(testbed.Source + "/docs/operating/reading-snapshots.md")
 	c.must(err)
 	for i, block := range strings.Split(string(page), "```") {
 		if _, text, _ := strings.Cut(block, "\n"); i%2 == 1 && strings.Contains(text, word) {
