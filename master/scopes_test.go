@@ -265,6 +265,9 @@ func TestEveryRowRefusesWhatIsOutside(t *testing.T) {
 		}
 	})
 	for _, req := range aimedAt(x.own, x.own) {
+		if req.Kind() == wire.KindListDelta || req.Kind() == wire.KindLocateChunks {
+			continue // they need a snapshot: see mirror_credential_test.go
+		}
 		if nameOf(req) == wire.AskSetQuota { // that of its own root is not its to set
 			below := guest.mkdir(x.own.dir, "below").Ino
 			req = asking(wire.AskSetQuota, wire.QuotaArgs{Of: wire.QuotaOfDir, Ino: uint64(below)})
