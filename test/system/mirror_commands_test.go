@@ -16,21 +16,21 @@ func TestMirrorCommands(t *testing.T) {
 	s.follow("mirrors.md", "Set it up")
 	b.run(`mkdir $M/used; touch $M/used/f; rule='--every 1h --keep 9d'
 		refused 'not empty' varve mirror add $M/used --from site-b.credential $rule; touch $M/used/g
-		refused 'keep' varve mirror add $M/new --from site-b.credential --every 1h --keep 9x; test ! -e $M/new
+		refused 'unit x' varve mirror add $M/new --from site-b.credential --every 1h --keep 9x; test ! -e $M/new
 		refused 'mirror set' varve mirror add $P --from site-b.credential $rule
 		refused 'no mirror' varve mirror sync $M/used
 		refused 'no snapshot' varve mirror promote $P --force
 		varve mirror sync $P; fails touch $P/x
 		refused 'of its own' varve mirror add $M/new --from site-b.credential $rule; test ! -e $M/new
 		refused 'mirror demote' varve mirror promote $P`)
-	s.same(".", ".")
+	s.same(".")
 	takeOverMirror(s)
 
 	// A loses its newest snapshot, as if it were set back.
 	const drop = `for s in $names; do varve snap release $P $s --as 'mirror site-b'; varve snap remove varve:/projects $s; done`
 	a.run(`[ $(ls $P/.snapshot | wc -l) -le 4 ]; rm $P/big; names=$(ls $P/.snapshot | tail -1); ` + drop)
 	b.run(`refused --rollback varve mirror sync $P; test -e $P/big; varve mirror sync $P --rollback; ls $P/.snapshot/*/big`)
-	s.same(".", ".")
+	s.same(".")
 	a.run(`mv $P/d $P/e; names=$(ls $P/.snapshot); ` + drop)
 	b.run(`refused --anew varve mirror sync $P --rollback; varve mirror sync $P --anew`)
 	s.follow("mirrors.md", "Verify")
@@ -42,7 +42,7 @@ func TestMirrorCommands(t *testing.T) {
 	s.follow("mirrors.md", "Switch sites")
 	a.run(`grep last $P/only-b; test ! -e $P/only-a; grep a $P/.snapshot/*/only-a; echo again > $P/e/f`)
 	b.run(`varve mirror sync $P`)
-	s.same(".", ".")
+	s.same(".")
 	s.follow("mirrors.md", "End a mirror")
 	a.run(`varve snap list $P > list; fails grep site-b list`)
 	b.run(`touch $P/x`)
@@ -62,7 +62,7 @@ func takeOverMirror(s sites) {
 	b.awaitMirror("the second service reports the link", func(m *wire.Mirror) bool { return m.Progress != nil && m.Progress.Failure != "" })
 	c.must(c.LAN.SetFaults())
 	b.awaitMirror("that snapshot arrives", func(m *wire.Mirror) bool { return m.Newest.UUID == begun })
-	s.same(".", ".")
+	s.same(".")
 	b.run(`varve mirror sync $P; varve mirror set $P --verify-every 1s --sample 50%`)
 	if v := b.awaitMirror("it is verified", func(m *wire.Mirror) bool { return m.Verified != nil }).Verified; v.Differences != 0 {
 		c.t.Errorf("%+v", v)

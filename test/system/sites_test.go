@@ -15,19 +15,19 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// site is a host with a cluster of its own, which it mounts on /mnt/NAME.
-type site struct {
+// siteHost is a host with a cluster of its own, which it mounts on /mnt/NAME.
+type siteHost struct {
 	machine
 	work string // where the scripts of both sites begin
 }
 
 // sites are those of the manual.
-type sites struct{ a, b site }
+type sites struct{ a, b siteHost }
 
 func newSites(t *testing.T) sites {
 	c, work := newCluster(t), t.TempDir()
-	add := func(name string) site {
-		s := site{c.machine(name, "10.77.2.", name, ""), work}
+	add := func(name string) siteHost {
+		s := siteHost{c.machine(name, "10.77.2.", name, ""), work}
 		s.run(fmt.Sprintf(`rm /etc/varve/cluster.key
 			printf '[cluster]\nmasters = ["%[1]s:9421"]\n[chunkd]\nlimit = "4GiB"\nmasters = ["%[1]s:9420"]\n' > /etc/varve/varve.toml
 			varve init`, s.Addr))
@@ -38,7 +38,7 @@ func newSites(t *testing.T) sites {
 	return sites{add("a"), add("b")}
 }
 
-func (s site) boot() {
+func (s siteHost) boot() {
 	s.daemon("master")
 	s.daemon("chunkd")
 	s.await(1)
@@ -53,12 +53,12 @@ pg() { (cd /; PATH=$(ls -d /usr/lib/postgresql/*/bin | tail -1):$PATH PGDATA=$P/
 `
 
 // bash returns the arguments for a script, in which $M is the mount and $P the mirrored directory.
-func (s site) bash(script string) []string {
+func (s siteHost) bash(script string) []string {
 	begin := fmt.Sprintf("varve() { %q \"$@\"; }; M=/mnt/%s; P=$M/projects; cd %q\n", program, s.Name, s.work)
 	return []string{"-euo", "pipefail", "-c", siteWords + begin + script}
 }
 
-func (s site) run(script string) string {
+func (s siteHost) run(script string) string {
 	s.t.Helper()
 	out, err := s.RunFor(latency.Bound(5*time.Minute), "bash", s.bash(script)...)
 	if err != nil {
@@ -67,13 +67,13 @@ func (s site) run(script string) string {
 	return out
 }
 
-func (s site) service(log string) *process.Process {
+func (s siteHost) service(log string) *process.Process {
 	p, err := s.c.Daemon(s.Host, log, "mirror", "run")
 	s.c.must(err)
 	return p
 }
 
-func (s site) awaitMirror(what string, ok func(*wire.Mirror) bool) (m *wire.Mirror) {
+func (s siteHost) awaitMirror(what string, ok func(*wire.Mirror) bool) (m *wire.Mirror) {
 	s.t.Helper()
 	s.c.until(3*time.Minute, what, func() bool {
 		time.Sleep(200 * time.Millisecond) // each look costs a process
@@ -98,17 +98,21 @@ func (s sites) follow(page, heading string) {
 	for _, block := range blocks {
 		block, _, _ = strings.Cut(block, "```")
 		for part := range strings.SplitSeq("A\n"+block, "# at ") {
-			said += map[byte]site{'A': s.a, 'B': s.b}[part[0]].run(part[1:])
+			if script := strings.TrimSpace(part[1:]); script != "" {
+				said += map[byte]siteHost{'A': s.a, 'B': s.b}[part[0]].run(script)
+			}
 		}
 	}
 	t.Logf("%s, in %v:\n%s", heading, time.Since(begin).Round(time.Millisecond), said)
 }
 
-// same has rsync compare two directories, named from the mirrored one.
-func (s sites) same(atA, atB string) {
+// same has rsync compare B's directory with A's, or with one below that.
+func (s sites) same(atA string) {
 	s.a.t.Helper()
-	const compare = `exec 3<%q 4<%q; rsync -naHAXci --delete /proc/$$/fd/3/ /proc/$$/fd/4/; true`
-	if out := s.a.c.sh(fmt.Sprintf(compare, s.a.Root()+"/mnt/a/projects/"+atA, s.b.Root()+"/mnt/b/projects/"+atB)); out != "" {
+	s.a.run(`printf '[p]\npath = %s\nuid = 0\ngid = 0\nuse chroot = yes\nreverse lookup = no\n' $P > /etc/rsyncd.conf
+		rsync --daemon < /dev/null # a second one just ends
+		until rsync 127.0.0.1::; do sleep 0.1; done`)
+	if out := s.b.run(fmt.Sprintf(`rsync -naHAXci --numeric-ids --delete %s::p/%s/ $P/`, s.a.Addr, atA)); out != "" {
 		s.a.t.Fatalf("the sites differ:\n%s", out)
 	}
 }
@@ -128,7 +132,7 @@ const (
 	`
 )
 
-func (s site) transactions() (n int) {
+func (s siteHost) transactions() (n int) {
 	_, err := fmt.Sscan(s.run(countTransactions), &n)
 	s.c.must(err)
 	return n
@@ -159,7 +163,7 @@ func TestTwoSites(t *testing.T) {
 		committed = a.transactions()
 		t.Log(b.run(`varve mirror sync $P`))
 	}
-	s.same(".snapshot/"+strings.TrimSpace(a.run(`ls $P/.snapshot | tail -1`)), ".")
+	s.same(".snapshot/"+strings.TrimSpace(a.run(`ls $P/.snapshot | tail -1`)))
 	s.follow("mirrors.md", "Verify")
 	s.follow("backups.md", "A mirror")
 
@@ -185,13 +189,13 @@ func TestTwoSites(t *testing.T) {
 	committed = b.transactions()
 	b.run(`pg 'pg_ctl stop -t 600'`)
 	s.follow("mirrors.md", "Switch sites")
-	s.same(".", ".")
+	s.same(".")
 	a.run(startPostgres + checkPrograms)
 	if n := a.transactions(); n != committed {
 		t.Errorf("A has %d transactions of %d", n, committed)
 	}
 	a.run(changeGitAndImage + `pg 'pg_ctl stop -t 600; pg_checksums --check'`)
 	b.run(`varve mirror sync $P`)
-	s.same(".", ".")
+	s.same(".")
 	t.Log(committed, " transactions\n", service.Log(), c.sh(fmt.Sprintf("grep VmHWM /proc/%d/status", service.Pid())))
 }
