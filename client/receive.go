@@ -6,9 +6,35 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
 )
+
+// Receive applies records to a mirror, and returns wire.Received.Inos.
+func Receive(ctx context.Context, c *Client, req *wire.Receive) ([]inode.Ino, error) {
+	var reply wire.Received
+	err := c.ses.Do(ctx, req, &reply, func(k *session.Call, err error) {
+		for i := 0; err == nil && i < len(reply.Files); i++ {
+			f := &reply.Files[i]
+			n := c.table.get(f.Attr.Ino)
+			n.mu.Lock()
+			unused := n.data == nil || !n.data.Pending()
+			n.grant(k, f.Rights, inode.W)
+			if n.learn(&f.Attr); unused {
+				n.lease(f)
+			}
+			n.dispatch()
+			n.mu.Unlock()
+			n.unpin()
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return reply.Inos, nil
+}
 
 // OpenReceived opens a file of a mirror for its receiver. Once the attempt (see wire.MirrorClaimArgs) is over, writes
 // fail, and what they have buffered is given up.
@@ -62,6 +88,7 @@ func SyncAll(ctx context.Context, c *Client, files []*File) error {
 	go func() { // giveBack knows no context
 		defer close(done)
 		slices.SortFunc(nodes, func(a, b *node) int { return cmp.Compare(a.ino, b.ino) })
+		c.sendTogether(nodes)
 		c.giveBack(slices.Compact(slices.Clone(nodes)))
 		for _, n := range nodes {
 			n.unpin()

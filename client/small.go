@@ -36,6 +36,14 @@ func (c *Client) sendSmall() {
 	nodes := c.small.nodes
 	c.small.nodes = nil
 	c.small.mu.Unlock()
+	c.sendTogether(nodes)
+	for _, n := range nodes {
+		n.unpin()
+	}
+}
+
+// sendTogether sends what was written to some files, with one system call for each chunkserver.
+func (c *Client) sendTogether(nodes []*node) {
 	used := make(map[*link.Conn]struct{})
 	for _, n := range nodes {
 		n.mu.Lock()
@@ -45,7 +53,6 @@ func (c *Client) sendSmall() {
 			n.dispatch()
 		}
 		n.mu.Unlock()
-		n.unpin()
 	}
 	for conn := range used {
 		conn.Flush()

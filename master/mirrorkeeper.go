@@ -1,11 +1,14 @@
 package master
 
 import (
+	"slices"
+
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/snapkeeper"
 	"github.com/varvefs/varve/master/state"
-	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -55,12 +58,7 @@ func aboutMirrors[Args, Answer any, P interface {
 	Common() *wire.SnapArgs
 }](f func(*snapkeeper.Mirrors, *snapkeeper.Request, P, func(*Answer, error))) handler {
 	return askLater(func(l *loop, q *request, args *Args) {
-		common := P(args).Common()
-		if common.User != nil {
-			l.refuse(q, status.Errorf(status.Perm, "mirrors are not managed through a mount; use 'varve mirror' with the cluster key"))
-			return
-		}
-		dir := inode.Ino(common.Ino)
+		dir := inode.Ino(P(args).Common().Ino)
 		f(l.mirrors, l.snapRequest(q, dir, nil), args, func(answer *Answer, err error) {
 			if err == nil && q.m.(*wire.Admin).What == wire.AskMirrorStep {
 				l.mirrorGate.whenShown(dir, func() { l.answer(q, answer, nil) })
@@ -73,7 +71,54 @@ func aboutMirrors[Args, Answer any, P interface {
 
 // receive answers wire.Receive.
 func (l *loop) receive(q *request, m *wire.Receive) {
-	l.mirrors.Receive(l.snapRequest(q, m.Root, nil), m, func(reply *wire.Received, err error) { l.respond(q, reply, err) })
+	l.mirrors.Receive(l.snapRequest(q, m.Root, nil), m, func(inos, small []inode.Ino, err error) {
+		l.leaseFirstChunks(q.s, small, func(leased []wire.EntryReply) {
+			reply := &wire.Received{Inos: inos}
+			current := state.MirrorsOf(l.st).Current(state.Attempt{Root: m.Root, Number: m.Attempt}, q.s.id) && q.s.conn == q.conn
+			for _, f := range leased {
+				ino := f.Attr.Ino
+				if current && !l.barriers.Behind(ino) {
+					f.Rights = l.grant(q.s, ino, inode.R|inode.W)
+				}
+				if f.Rights&inode.W != 0 {
+					reply.Files = append(reply.Files, f)
+				} else {
+					l.chunks.Recovery.StartFile(q.s.id, ino, true)
+				}
+			}
+			l.respond(q, reply, err)
+		})
+	})
+}
+
+// leaseFirstChunks spares a receiver two requests for each empty file, and keeps their chunks together. It passes over
+// those that it cannot serve at once.
+func (l *loop) leaseFirstChunks(s *session, files []inode.Ino, done func([]wire.EntryReply)) {
+	var leased []wire.EntryReply
+	left := 1
+	count := func() {
+		if left--; left == 0 {
+			done(leased)
+		}
+	}
+	defer count()
+	for _, ino := range slices.Compact(slices.Sorted(slices.Values(files))) {
+		var place chunks.Placed
+		s.small.Expect(l.now, true)
+		if own, ok := l.st.Own(ino); !ok || own.Length+own.Chunks > 0 || l.caps.Held(ino, s.id) != 0 || l.barriers.Behind(ino) ||
+			l.chunks.Placer.First(&place, s.id, state.ClassesOf(l.st).Of(ino).Policy(class.Write), &s.small) != nil {
+			continue
+		}
+		left++
+		l.logFor(s, &state.Lease{Ino: ino, Count: 1}, func(res state.Result, err error) {
+			if pipeline.Err(&res, err) == nil {
+				leased = append(leased, wire.EntryReply{
+					Found: true, Attr: l.attr(ino), Lease: true, Chunks: l.leasesFor(s, ino, 0, 1, &place),
+				})
+			}
+			count()
+		})
+	}
 }
 
 // checkAttempt refuses the receiver of a mirror once its attempt is over, also after a promotion.

@@ -31,7 +31,10 @@ func (m *Receive) Fields(c *codec.Codec) {
 
 // Received has a number for each record that was applied; the others are to be sent again. For a delta.Chunk it is the
 // file, or 0 if the bytes are not wanted.
-type Received struct{ Inos []inode.Ino }
+type Received struct {
+	Inos  []inode.Ino
+	Files []EntryReply // some of those files, with W and a lease as after a Make
+}
 
 // Kind is KindReceived.
 func (*Received) Kind() Kind { return KindReceived }
@@ -39,4 +42,5 @@ func (*Received) Kind() Kind { return KindReceived }
 // Fields encodes and decodes.
 func (m *Received) Fields(c *codec.Codec) {
 	codec.List(c, &m.Inos, MaxReceive, 8, func(c *codec.Codec, ino *inode.Ino) { codec.Uint(c, ino) })
+	codec.List(c, &m.Files, MaxReceive, 8, func(c *codec.Codec, f *EntryReply) { f.Fields(c) })
 }

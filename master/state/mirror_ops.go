@@ -3,7 +3,6 @@ package state
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
@@ -83,7 +82,7 @@ func (t Mirrors) hold(id inode.SnapID, name string, release bool) {
 // released follows the end of a hold. If the mirror at another site has moved it on to a later snapshot, the way back from
 // this one is done.
 func (t Mirrors) released(of *Snap, h SnapHold) {
-	if !strings.HasPrefix(h.Name, "mirror ") {
+	if !h.Mirror {
 		return
 	}
 	movedOn := false

@@ -154,6 +154,7 @@ func (a *applier) apply() (file inode.Ino, err error) {
 		a.set(slot)
 	default:
 		if a.resize(slot, min(a.rec.Size, a.s.inodes.at(slot).size)); a.rec.Size == 0 {
+			SnapsOf(a.s).save(slot) // for Mirrors.Equals, also if it was empty
 			a.m.forgetLoss(slot)
 		}
 	}

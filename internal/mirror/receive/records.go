@@ -53,11 +53,11 @@ func (p *pipeline) sendRecords() error {
 				req.Position = *it.checkpoint
 			}
 		}
-		var reply wire.Received
-		if err := client.Do(p.ctx, p.target.dir.Client, req, &reply); err != nil {
+		inos, err := client.Receive(p.ctx, p.target.dir.Client, req)
+		if err != nil {
 			return err
 		}
-		p.applied(n, reply.Inos)
+		p.applied(n, inos)
 	}
 }
 

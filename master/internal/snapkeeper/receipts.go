@@ -19,6 +19,7 @@ import (
 
 const (
 	sweepStep = 2048
+	smallFile = 256 << 10
 	// spareSnaps is the room that a receipt leaves, so that it can be rolled back and the mirror promoted.
 	spareSnaps = 8
 )
@@ -251,14 +252,14 @@ func (m *Mirrors) listRollback(info *state.MirrorInfo) (state.Op, error) {
 	return op, nil
 }
 
-// Receive answers wire.Receive.
-func (m *Mirrors) Receive(q *Request, req *wire.Receive, answer func(*wire.Received, error)) {
+// Receive serves wire.Receive. inos is that of the reply; small are those of them that are about to get a few bytes.
+func (m *Mirrors) Receive(q *Request, req *wire.Receive, answer func(inos, small []inode.Ino, err error)) {
 	op := &state.Receive{Attempt: state.Attempt{Root: q.Dir, Number: req.Attempt}, Position: req.Position}
 	for rest := req.Records; len(rest) > 0; {
 		var err error
 		op.Records = append(op.Records, delta.Record{})
 		if rest, err = codec.DecodePrefix(rest, &op.Records[len(op.Records)-1]); err != nil || len(op.Records) > wire.MaxReceive {
-			answer(nil, status.Errorf(status.BadMessage, "the records are damaged, or too many"))
+			answer(nil, nil, status.Errorf(status.BadMessage, "the records are damaged, or too many"))
 			return
 		}
 	}
@@ -268,8 +269,13 @@ func (m *Mirrors) Receive(q *Request, req *wire.Receive, answer func(*wire.Recei
 		}
 		return op, m.host.Reserve(c, q.Dir, m.growth(op))
 	}, func(res *state.Result, err error) {
-		reply := &wire.Received{Inos: res.Inos}
-		m.afterLeases(q.Dir, err, func(err error) { answer(reply, err) })
+		var small []inode.Ino
+		for i, ino := range res.Inos {
+			if ino != 0 && op.Records[i].Size <= smallFile && err == nil {
+				small = append(small, ino)
+			}
+		}
+		m.afterLeases(q.Dir, err, func(err error) { answer(res.Inos, small, err) })
 	})
 }
 
