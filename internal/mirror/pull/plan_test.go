@@ -123,3 +123,11 @@ func TestSchedule(t *testing.T) {
 		t.Error("the next unreadable file is given up at once")
 	}
 }
+
+func TestAnotherSampleEndsNoAlert(t *testing.T) {
+	for sample, want := range map[float64]uint64{0.03: 2, 1: 0} {
+		if v := unrefuted(wire.Verification{Sample: sample}, &wire.Verification{Differences: 2}); v.Differences != want {
+			t.Errorf("%+v", v)
+		}
+	}
+}

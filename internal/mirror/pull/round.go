@@ -98,7 +98,7 @@ func (r *Round) Run(ctx context.Context) (res Result, err error) {
 		return res, err
 	}
 	if v, err = r.look(ctx, source); err == nil {
-		err = source.Drop(ctx, v.surplus(source.owned(v.source), plan{snap: p.snap}))
+		err = source.Drop(ctx, v.surplus(source.owned(v.source), p))
 	}
 	if err != nil {
 		err = fmt.Errorf("letting go of older snapshots: %w", err)

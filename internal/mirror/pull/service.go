@@ -214,10 +214,20 @@ func (w *worker) verify(ctx context.Context, m *wire.Mirror) {
 	})
 	if err == nil {
 		w.log.Info("verified", "snapshot", v.Snap, "inodes", v.Inodes, "bytes", v.Bytes, "differences", v.Differences)
-	} else if ctx.Err() == nil {
+		err = receive.Verified(ctx, mirror.Dir{Client: w.Client, Ino: m.Ino}, unrefuted(v, m.Verified))
+	}
+	if err != nil && ctx.Err() == nil {
 		w.log.Warn("a verification has failed, and will be tried again", "err", err)
 		w.verifyFailure.Store(&failure{"verification: " + err.Error(), time.Now()})
 	}
+}
+
+// unrefuted keeps the differences of the last verification if the next has only read another sample.
+func unrefuted(v wire.Verification, last *wire.Verification) wire.Verification {
+	if last != nil && v.Differences == 0 && v.Sample < 1 {
+		v.Differences, v.First = last.Differences, last.First
+	}
+	return v
 }
 
 // verifyDue takes the master's time, which may have gone back.

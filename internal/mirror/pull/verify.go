@@ -1,14 +1,15 @@
 package pull
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/varvefs/varve/internal/mirror"
-	"github.com/varvefs/varve/internal/mirror/receive"
 	"github.com/varvefs/varve/internal/mirror/verify"
 	"github.com/varvefs/varve/wire"
 )
@@ -19,8 +20,10 @@ const (
 	verifyHoldTime = 3 * time.Hour
 )
 
-// Verify compares the newest common snapshot of a mirror, which has its Credential, and stores the outcome. It needs no
-// claim.
+const maxFirst = 900 // bytes of wire.Verification.First
+
+// Verify compares the newest common snapshot of a mirror, which has its Credential. It needs no claim. Files that the
+// mirror is known to lack are no differences.
 func (s *Site) Verify(ctx context.Context, m *wire.Mirror, o verify.Options, found func(verify.Difference)) (v wire.Verification, err error) {
 	source, err := s.Connect(ctx, m.Credential)
 	if err != nil {
@@ -45,11 +48,18 @@ func (s *Site) Verify(ctx context.Context, m *wire.Mirror, o verify.Options, fou
 	o.Seed = rand.Uint64()
 	from, to := source.Dir, dir
 	from.Ino, to.Ino = from.Ino.In(there.ID), to.Ino.In(here.ID)
-	if v, err = verify.Compare(ctx, from, to, o, found); err != nil {
-		return v, err
+	var count uint64
+	var first string
+	v, err = verify.Compare(ctx, from, to, o, func(d verify.Difference) {
+		if here.Lost == 0 || !slices.Contains(m.Lost, d.Path) {
+			count, first = count+1, cmp.Or(first, d.Path+": "+d.What)
+			found(d)
+		}
+	})
+	if v.Snap = here.Name; count != v.Differences {
+		v.Differences, v.First = count, first[:min(len(first), maxFirst)]
 	}
-	v.Snap = here.Name
-	return v, receive.Verified(ctx, dir, v)
+	return v, err
 }
 
 // keep holds a snapshot until release is called, or for some hours after the process has ended.

@@ -25,7 +25,7 @@ const (
 // Options are those of a Receiver.
 type Options struct {
 	Name     string        // of the snapshot; "": as at the source. It is made unique
-	Age      time.Duration // of the snapshot at Begin
+	Age      time.Duration // of the snapshot, now
 	Rollback bool          // the base may be another snapshot than the newest, or none, and the mirror may have the result
 }
 
@@ -38,7 +38,7 @@ type Receiver struct {
 // Receiver makes one. The caller must close it.
 func (t *Target) Receiver(ctx context.Context, o Options) *Receiver {
 	p := &pipeline{
-		target: t, args: wire.MirrorStepArgs{Name: o.Name, Age: int64(o.Age), Rollback: o.Rollback},
+		target: t, made: time.Now(), args: wire.MirrorStepArgs{Name: o.Name, Age: int64(o.Age), Rollback: o.Rollback},
 		open: map[uint32]bool{}, unsynced: map[delta.ID]*file{},
 		queued: newSignal(), freed: newSignal(), written: make(chan *file, maxFiles), buffers: make(chan []byte, writers),
 	}
@@ -66,6 +66,7 @@ func (r *Receiver) Close() {
 // the extents of a file wait until these are durable.
 type pipeline struct {
 	target  *Target
+	made    time.Time
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	args    wire.MirrorStepArgs
@@ -142,6 +143,7 @@ func explain(err error) error {
 
 func (p *pipeline) Begin(h delta.Header) error {
 	p.args.Goal, p.args.Header = wire.MirrorBegin, h
+	p.args.Age = max(p.args.Age, p.args.Age+int64(time.Since(p.made))) // it may overflow
 	step, err := p.target.attempt(p.ctx, &p.args)
 	if err != nil {
 		p.cancel(err)

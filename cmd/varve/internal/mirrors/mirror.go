@@ -103,7 +103,7 @@ func (c *call) sync(t *receive.Target, o pull.Options) error {
 
 // errLacks is nil for a snapshot that has all its files.
 func errLacks(s *wire.SnapInfo) error {
-	if s.Lost == 0 {
+	if s == nil || s.Lost == 0 {
 		return nil
 	}
 	return fmt.Errorf("snapshot %q lacks files that the source could not read: %d; 'varve mirror status DIR' names them", s.Name, s.Lost)
@@ -130,13 +130,16 @@ It prints each difference, and exits with 1 if there is one. Without --limit it 
 			c.say("%s: %s", output.Printable(d.Path), output.Escape(d.What))
 			end = output.Status(line)
 		})
-		if end(); err != nil {
+		if end(); err == nil {
+			err = receive.Verified(c.ctx, c.dir, v)
+		}
+		if err != nil {
 			return err
 		}
 		if c.say("%s: %s", output.Printable(v.Snap), describeCounts(&v)); v.Differences > 0 {
 			return fmt.Errorf("the sites differ in snapshot %q; 'varve mirror sync DIR --anew' copies everything again", v.Snap)
 		}
-		return nil
+		return errLacks(c.found.Newest)
 	})
 	addSampleFlag(c, &sample)
 	addLimitFlag(c, &limit)
