@@ -155,6 +155,7 @@ func TestMirrorsAtRandom(t *testing.T) {
 				for range 20 {
 					y.change()
 				}
+				y.drop(len(y.taken)) // their roots could not move
 				y.close(root)
 				got = y.rollBack(got)
 			}

@@ -161,7 +161,7 @@ func TestResumeAndRollBack(t *testing.T) {
 	later := s.status().Receipt.Header
 	later.Start.Records++
 	s.fails(s.play(begin(later)), status.Invalid, "has only 3")
-	c := begin(header(0, 1)).file(delta.Make, 1, "XXX").write(delta.Make, 2, long)
+	c := begin(header(0, 1)).file(delta.Make, 1, "not").write(delta.Make, 2, long)
 	s.ok(s.play(c.then(s.cluster.KillMaster).then(s.cluster.StartMaster).set(2, 16384).end().end()))
 	s.has("1", "one")
 	s.has("2", long)
