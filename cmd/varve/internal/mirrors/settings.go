@@ -133,12 +133,13 @@ func (c *call) checkSource(text string) (*wire.SnapInfo, error) {
 	if err := cmp.Or(errThere, errHere); err != nil {
 		return nil, err
 	}
+	old := cmp.Or(c.found, &wire.Mirror{}).Source
 	switch here, there := pull.Common(ours, theirs); {
 	case source.Client.Cluster() == c.Client.Cluster():
 		return nil, errors.New("the credential is of this very cluster; run the command at the other site")
-	case here != nil || c.found != nil && c.found.Source != "":
+	case here != nil || strings.HasPrefix(old, source.Name+"@"):
 		return here, source.Hold(c.ctx, there)
-	case used:
+	case used && old == "":
 		return nil, errors.New("the directory is not empty, and has no snapshot in common with the source; name a new one")
 	case slices.ContainsFunc(theirs, source.Holds):
 		return nil, fmt.Errorf("another mirror uses the credential %s, and each needs one of its own; if that mirror is gone, "+
