@@ -10,29 +10,29 @@ import (
 func (f *findings) mirrors() {
 	for i := range f.status.Mirrors {
 		m := &f.status.Mirrors[i]
-		add := func(kind, verb, text, remedy string) {
+		add := func(kind, command, text, remedy string) {
 			f.add(wire.Problem{
 				Kind: kind, Level: wire.LevelWarning, Text: fmt.Sprintf("The mirror %s %s.", m.Path, text), Remedy: remedy,
-				Command: "varve mirror " + verb + " " + quoted("varve:"+m.Path),
+				Command: command + " " + quoted("varve:"+m.Path),
 			})
 		}
 		switch age := f.Format.Duration(m.Age * 1e9); {
 		case m.Late && m.Newest == nil:
-			add("mirror-late", "status", "has no complete snapshot after "+age, whyLate(m))
+			add("mirror-late", "varve mirror status", "has no complete snapshot after "+age, whyLate(m))
 		case m.Late:
-			add("mirror-late", "status", "is late: its newest snapshot is "+age+" old", whyLate(m))
+			add("mirror-late", "varve mirror status", "is late: its newest snapshot is "+age+" old", whyLate(m))
 		}
 		if m.Newest != nil && len(m.Lost) > 0 {
-			add("mirror-lost", "status", fmt.Sprintf("lacks files that its source could not read: %d, such as %s",
+			add("mirror-lost", "varve mirror status", fmt.Sprintf("lacks files that its source could not read: %d, such as %s",
 				m.Newest.Lost, m.Lost[0]), "See 'varve missing' at the source. They arrive once they can be read.")
 		}
 		if v := m.Verified; v != nil && v.Differences > 0 {
-			add("mirror-differs", "verify", fmt.Sprintf("differs from its source: the verification of %s has counted %d, "+
+			add("mirror-differs", "varve mirror verify", fmt.Sprintf("differs from its source: the verification of %s has counted %d, "+
 				"first %s", f.Format.Time(v.Time), v.Differences, v.First),
 				"The command lists the differences. This ends with a verification that finds none.")
 		}
 		if Unverified(m, f.Now) {
-			add("mirror-unverified", "verify", "is overdue for its scheduled verification",
+			add("mirror-unverified", "varve mirror verify", "is overdue for its scheduled verification",
 				"See the log of 'varve mirror run'. If it takes too long, choose a smaller sample or a longer interval.")
 		}
 	}
