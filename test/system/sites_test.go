@@ -163,7 +163,7 @@ func TestTwoSites(t *testing.T) {
 		committed = a.transactions()
 		t.Log(b.run(`varve mirror sync $P`))
 	}
-	s.same(".snapshot/"+strings.TrimSpace(a.run(`ls $P/.snapshot | tail -1`)))
+	s.same(".snapshot/" + strings.TrimSpace(a.run(`ls $P/.snapshot | tail -1`)))
 	s.follow("mirrors.md", "Verify")
 	s.follow("backups.md", "A mirror")
 
