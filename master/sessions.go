@@ -226,7 +226,9 @@ func (l *loop) confirm(s *session, m *wire.SessionOpen, returning, late bool) (k
 		h.Rights = s.access().Claimable(h.Ino, h.Rights) & s.snapRights(l.st, h.Ino)
 		have := l.caps.Held(h.Ino, s.id)
 		switch {
-		case late, a.Kind == inode.Dir && h.Rights&inode.W == 0 && mayHaveSwitched(l.st, h.Ino):
+		case late:
+			have = 0
+		case a.Kind == inode.Dir && h.Rights&inode.W == 0 && mayHaveSwitched(l.st, h.Ino):
 			have = 0
 		case returning:
 			if h.Rights != 0 {

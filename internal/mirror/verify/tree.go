@@ -8,6 +8,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/varvefs/varve/client"
@@ -92,6 +93,9 @@ func (c *comparison) symlink(e *entry) error {
 
 // xattrs compares the extended attributes, and with them the ACLs.
 func (c *comparison) xattrs(e *entry) error {
+	if (e.attrs[source].Flags|e.attrs[target].Flags)&inode.HasXattr == 0 {
+		return nil
+	}
 	names, err := both(c, func(ctx context.Context, site int) ([]string, error) {
 		list, err := c.sites[site].Client.ListXattr(ctx, e.attrs[site].Ino)
 		return slices.Sorted(strings.FieldsFuncSeq(string(list), func(r rune) bool { return r == 0 })), err
@@ -123,32 +127,46 @@ func (c *comparison) xattr(e *entry, name string) error {
 
 // directory looks the names of the source up at the target, which is near. It does the reverse only if that has more.
 func (c *comparison) directory(e *entry) error {
-	unmatched := 0
-	err := c.list(e, target, func(client.DirEntry) error {
-		unmatched++
-		return nil
-	})
+	var unmatched, pending atomic.Int64
+	err := c.list(e, target, func(client.DirEntry) { unmatched.Add(1) }) // then most lookups are cached
 	if err != nil {
 		return err
 	}
-	err = c.list(e, source, func(d client.DirEntry) error {
-		other, err := c.lookup(e, target, d.Name)
-		if other != nil {
-			unmatched--
-			child := &entry{path.Join(e.path, d.Name), pair[inode.Attr]{d.Node.Attr, *other}}
-			c.start(child.path, func() error { return c.inode(child) })
+	done := func() {
+		if pending.Add(-1) == 0 && unmatched.Load() != 0 {
+			c.start(e.path, func() error { return c.surplus(e) })
 		}
-		return err
-	})
-	if err != nil || unmatched == 0 {
-		return err
 	}
-	return c.list(e, target, func(d client.DirEntry) error {
+	pending.Add(1)
+	err = c.list(e, source, func(d client.DirEntry) {
+		pending.Add(1)
+		child := path.Join(e.path, d.Name)
+		c.start(child, func() error {
+			other, err := c.lookup(e, target, d.Name)
+			if err != nil {
+				return err
+			}
+			defer done()
+			if other == nil {
+				return nil
+			}
+			unmatched.Add(-1)
+			return c.inode(&entry{child, pair[inode.Attr]{d.Node.Attr, *other}})
+		})
+	})
+	if err == nil {
+		done()
+	}
+	return err
+}
+
+// surplus reports the names that only the target has.
+func (c *comparison) surplus(e *entry) error {
+	return c.list(e, target, func(d client.DirEntry) {
 		c.start(e.path, func() error {
 			_, err := c.lookup(e, source, d.Name)
 			return err
 		})
-		return nil
 	})
 }
 
@@ -167,7 +185,7 @@ func (c *comparison) lookup(dir *entry, site int, name string) (*inode.Attr, err
 	return &n.Attr, nil
 }
 
-func (c *comparison) list(e *entry, site int, each func(client.DirEntry) error) error {
+func (c *comparison) list(e *entry, site int, each func(client.DirEntry)) error {
 	dir, err := at(c, site, func(ctx context.Context, site int) (*client.Dir, error) {
 		return c.sites[site].Client.OpenDir(ctx, e.attrs[site].Ino)
 	})
@@ -186,8 +204,9 @@ func (c *comparison) list(e *entry, site int, each func(client.DirEntry) error) 
 			})
 			return page, err
 		})
-		for i := 0; i < len(page) && err == nil; i++ {
-			cookie, err = page[i].Cookie, each(page[i])
+		for _, d := range page {
+			each(d)
+			cookie = d.Cookie
 		}
 		if err != nil || len(page) < listPage {
 			return err

@@ -50,8 +50,8 @@ func (k *Keeper) caller(q *Request) (*access.Caller, error) {
 	case err != nil:
 		return nil, err
 	case q.Dir.ReadOnly() || k.st.InTrash(q.Dir):
-		return nil, status.Errorf(status.Invalid, "%s and %s have no snapshots of their own; name a directory outside them",
-			inode.SnapDirName, inode.TrashName)
+		return nil, status.Errorf(status.Invalid, "directories in %s, %s and mirrors have no snapshots of their own; "+
+			"name one outside them, or the mirror itself", inode.SnapDirName, inode.TrashName)
 	case !k.st.Within(q.Dir, inode.Root):
 		return nil, status.NotFound
 	case a.Kind != inode.Dir:
