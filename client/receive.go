@@ -21,9 +21,9 @@ func Receive(ctx context.Context, c *Client, req *wire.Receive) ([]inode.Ino, er
 			n := c.table.get(f.Attr.Ino)
 			n.mu.Lock()
 			unused := n.data == nil || !n.data.Pending()
-			n.grant(k, f.Rights, inode.W)
+			n.grant(k, inode.R|inode.W, inode.W)
 			if n.learn(&f.Attr); unused {
-				n.lease(f)
+				n.lease(&wire.EntryReply{Attr: f.Attr, Lease: true, Chunks: []wire.ChunkLoc{f.Chunk}})
 			}
 			n.dispatch()
 			n.mu.Unlock()

@@ -72,15 +72,12 @@ func aboutMirrors[Args, Answer any, P interface {
 // receive answers wire.Receive.
 func (l *loop) receive(q *request, m *wire.Receive) {
 	l.mirrors.Receive(l.snapRequest(q, m.Root, nil), m, func(inos, small []inode.Ino, err error) {
-		l.leaseFirstChunks(q.s, small, func(leased []wire.EntryReply) {
+		l.leaseFirstChunks(q.s, small, func(leased []wire.LeasedFile) {
 			reply := &wire.Received{Inos: inos}
 			current := state.MirrorsOf(l.st).Current(state.Attempt{Root: m.Root, Number: m.Attempt}, q.s.id) && q.s.conn == q.conn
 			for _, f := range leased {
 				ino := f.Attr.Ino
-				if current && !l.barriers.Behind(ino) {
-					f.Rights = l.grant(q.s, ino, inode.R|inode.W)
-				}
-				if f.Rights&inode.W != 0 {
+				if current && !l.barriers.Behind(ino) && l.grant(q.s, ino, inode.R|inode.W)&inode.W != 0 {
 					reply.Files = append(reply.Files, f)
 				} else {
 					l.chunks.Recovery.StartFile(q.s.id, ino, true)
@@ -93,8 +90,8 @@ func (l *loop) receive(q *request, m *wire.Receive) {
 
 // leaseFirstChunks spares a receiver two requests for each empty file, and keeps their chunks together. It passes over
 // those that it cannot serve at once.
-func (l *loop) leaseFirstChunks(s *session, files []inode.Ino, done func([]wire.EntryReply)) {
-	var leased []wire.EntryReply
+func (l *loop) leaseFirstChunks(s *session, files []inode.Ino, done func([]wire.LeasedFile)) {
+	var leased []wire.LeasedFile
 	left := 1
 	count := func() {
 		if left--; left == 0 {
@@ -112,9 +109,9 @@ func (l *loop) leaseFirstChunks(s *session, files []inode.Ino, done func([]wire.
 		left++
 		l.logFor(s, &state.Lease{Ino: ino, Count: 1}, func(res state.Result, err error) {
 			if pipeline.Err(&res, err) == nil {
-				leased = append(leased, wire.EntryReply{
-					Found: true, Attr: l.attr(ino), Lease: true, Chunks: l.leasesFor(s, ino, 0, 1, &place),
-				})
+				for _, loc := range l.leasesFor(s, ino, 0, 1, &place) {
+					leased = append(leased, wire.LeasedFile{Attr: l.attr(ino), Chunk: loc})
+				}
 			}
 			count()
 		})

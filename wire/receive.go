@@ -33,7 +33,13 @@ func (m *Receive) Fields(c *codec.Codec) {
 // file, or 0 if the bytes are not wanted.
 type Received struct {
 	Inos  []inode.Ino
-	Files []EntryReply // some of those files, with W and a lease as after a Make
+	Files []LeasedFile // some of those files
+}
+
+// LeasedFile is an empty file on which the receiver has got R, W and the lease of the first chunk.
+type LeasedFile struct {
+	Attr  inode.Attr
+	Chunk ChunkLoc
 }
 
 // Kind is KindReceived.
@@ -42,5 +48,8 @@ func (*Received) Kind() Kind { return KindReceived }
 // Fields encodes and decodes.
 func (m *Received) Fields(c *codec.Codec) {
 	codec.List(c, &m.Inos, MaxReceive, 8, func(c *codec.Codec, ino *inode.Ino) { codec.Uint(c, ino) })
-	codec.List(c, &m.Files, MaxReceive, 8, func(c *codec.Codec, f *EntryReply) { f.Fields(c) })
+	codec.List(c, &m.Files, MaxReceive, chunkLocSize, func(c *codec.Codec, f *LeasedFile) {
+		Attr(c, &f.Attr)
+		f.Chunk.Fields(c)
+	})
 }

@@ -155,7 +155,9 @@ func TestMirrorsAtRandom(t *testing.T) {
 				for range 20 {
 					y.change()
 				}
-				y.drop(len(y.taken)) // their roots could not move
+				for ; len(y.taken) > 0; y.taken = y.taken[1:] { // their roots could not move
+					y.must(&RemoveSnaps{[]inode.SnapID{y.taken[0].ID}})
+				}
 				y.close(root)
 				got = y.rollBack(got)
 			}
