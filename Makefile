@@ -207,6 +207,12 @@ bench-hdd: build
 	$(GO) build -trimpath -tags $(TAGS) -ldflags=$(LDFLAGS) -o bin/harddisks ./perf/harddisks
 	bin/harddisks --varve $(BIN) $(ARGS)
 
+# A mirror beside rsync between two clusters; as root. The script lists the settings for its sizes.
+.PHONY: bench-mirror
+bench-mirror: build
+	@packaging/needs.sh fusermount3 ip rsync time
+	DIR=$(DIR) perf/mirror.sh $(BIN)
+
 # The picture of the status page in README.md; as root.
 .PHONY: screenshot
 screenshot: build

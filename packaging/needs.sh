@@ -3,11 +3,11 @@
 # are missing. Names them when it may not install. usage: needs.sh [PROGRAM...]
 set -euo pipefail
 declare -A of=( [fusermount3]=fuse3 [fio]=fio [sqlite3]=sqlite3 [setfacl]=acl [getfattr]=attr [rsync]=rsync
-  [ip]=iproute2 [git]=git [chromium]=chromium [dbench]=dbench [nft]=nftables [prometheus]=prometheus )
+  [ip]=iproute2 [git]=git [chromium]=chromium [dbench]=dbench [nft]=nftables [prometheus]=prometheus [time]=time )
 missing=()
 [ $# -gt 0 ] || set -- "${!of[@]}"
 for tool; do
-  command -v "$tool" >/dev/null || missing+=("${of[$tool]}")
+  type -P "$tool" >/dev/null || missing+=("${of[$tool]}")
 done
 [ ${#missing[@]} -eq 0 ] && exit 0
 if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
