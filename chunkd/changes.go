@@ -50,7 +50,11 @@ func (s *Server) findChanges(r *link.Request, q *changes.Request) {
 		h: &orderHost{fence: s.fence, s: s, ctx: s.ctx}, epoch: s.fence.Epoch(),
 		fetcher: fetcher{s: s, logged: true}, // the sender is told
 	}}
-	changes.Find(c, q, func(m *wire.Changes) { r.Reply(m, nil, func() { s.sending.release(reply) }) })
+	m, data := changes.Find(c, q)
+	r.Reply(m, data, func() {
+		c.Free(data)
+		s.sending.release(reply)
+	})
 }
 
 // comparer is the changes.Cluster of one request.

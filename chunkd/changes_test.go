@@ -38,7 +38,7 @@ func TestChangesBetweenTwoServers(t *testing.T) {
 		}
 	}
 	u, now, old, reply := visit(t, a, key, link.EncryptNone), loc(1, a, 50_000), loc(2, b, chunk.Size), &wire.Changes{}
-	err := u.c.Call(bg, changesOf(now, old), nil, reply)
+	_, err := u.c.CallData(bg, changesOf(now, old), make([]byte, chunk.Block), reply)
 	if e := reply.Extents; err != nil || len(e) != 2 || e[0].Off != chunk.Block || e[0].Len != chunk.Block ||
 		e[0].Sum != chunk.Sum(was[chunk.Block:2*chunk.Block]) || e[1].String() != "hole 0 at 50000 length 15536" {
 		t.Fatalf("%+v, %v", reply, err)

@@ -6,7 +6,7 @@ set -euo pipefail
 [ -n "${MIRROR_PRIVATE:-}" ] || MIRROR_PRIVATE=1 exec unshare --net --mount "$0" "$@"
 : "${TREE=$(go env GOROOT)/src}" "${LARGE_MIB=2048}" "${FILES=100000 1000000}" "${CHANGES:=1000}"
 varve=$(realpath "$1") TREE=${TREE:+$(realpath "$TREE")} work=$(mktemp -d "${DIR:-/var/tmp/varve}-mirror-XXXX")
-trap 'kill $(jobs -p) || true; wait; rm -rf --one-file-system "$work"' EXIT
+trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf --one-file-system "$work"' EXIT
 cd "$work"
 ip link set lo up
 for site in a b; do
@@ -62,9 +62,10 @@ if [ -n "$LARGE_MIB" ]; then
   race large "four files with $LARGE_MIB MiB of random bytes"
 fi
 
-# The large trees, and rsync's first copies of them, are clones of a thousand short files.
+# The large trees, and rsync's first copies of them, are clones of a thousand files. A tenth of those have data.
 mkdir -p a/unit/{0..9}
-for file in a/unit/{0..9}/{0..99}; do echo "$file" >"$file"; done
+touch a/unit/{0..9}/{10..99}
+for file in a/unit/{0..9}/{0..9}; do echo "$file" >"$file"; done
 rsync -aHAX a/unit b
 for files in $FILES; do
   name=n$files units=$((files / 1000))
@@ -75,7 +76,7 @@ for files in $FILES; do
     wait $!
   done >log
   pull "$name"
-  echo "| the first copy of $files short files | $ms | | | $mib |"
+  echo "| the first copy of $files files, most of them empty | $ms | | | $mib |"
   for ((i = 0; i < CHANGES; i++)); do
     n=$((i * 7919 % (units * 1000)))
     echo more >>"a/$name/$((n / 1000))/$((n / 100 % 10))/$((n % 100))"

@@ -90,9 +90,9 @@ func (m *Located) Fields(c *codec.Codec) {
 
 // Bounds of Changes.
 const (
-	ExtentCost = 64                        // what an extent counts for beside its plain bytes
-	MaxChanges = 2*delta.MaxExtent + 4<<10 // of ChangeRange.Cost
-	MaxRest    = 64                        // of the length of Changes.Rest
+	ExtentCost = 64                      // what an extent counts for beside its plain bytes
+	MaxChanges = delta.MaxExtent + 4<<10 // of ChangeRange.Cost
+	MaxRest    = 96                      // of the length of Changes.Rest
 )
 
 // ChangeRange is a range of a chunk, and the most that the extents of one reply count for.
@@ -128,9 +128,11 @@ func (m *ReadChanges) Fields(c *codec.Codec) {
 	c.Bool(&m.DryRun)
 }
 
-// Changes has the first extents, in ascending order, without an ID and with offsets in the chunk.
+// Changes has the first extents, in ascending order, without an ID and with offsets in the chunk. Their Bytes are the
+// data of the reply, one after the other.
 type Changes struct {
 	Extents []delta.Extent
+	Packed  []uint32 // how many each has there
 	// Rest is where there may be more, cut into requests. For a Cost of MaxChanges it begins behind the request's Off.
 	Rest     []ChangeRange
 	Mismatch bool // New has a part that does not fit to the others: see VerifyStripe
@@ -147,6 +149,7 @@ func (*Changes) Kind() Kind { return KindChanges }
 // Fields encodes and decodes.
 func (m *Changes) Fields(c *codec.Codec) {
 	codec.List(c, &m.Extents, MaxChanges/ExtentCost, 25, func(c *codec.Codec, e *delta.Extent) { e.Fields(c) })
+	c.U32s(&m.Packed, MaxChanges/ExtentCost)
 	codec.List(c, &m.Rest, MaxRest, 12, changeRange)
 	c.Bool(&m.Mismatch)
 	c.U16((*uint16)(&m.Code))

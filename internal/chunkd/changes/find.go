@@ -51,13 +51,13 @@ func (q *Request) Check() error {
 	return nil
 }
 
-// Memory is about the most bytes of buffers that Find uses.
+// Memory is about the most bytes of buffers that Find uses, beside the data of the reply.
 func (q *Request) Memory() int64 {
-	windows := int64(2)
+	windows := int64(3) // new, old and compressed
 	if q.NewLoc.Stripe != nil || q.OldLoc != nil && q.OldLoc.Stripe != nil {
 		windows += 4 // overlay, parts, parity and what is decoded
 	}
-	return windows*int64(min(q.Len, window)) + int64(q.Cost)
+	return windows * int64(min(q.Len, window))
 }
 
 // kind is what is known of a span.
@@ -87,21 +87,19 @@ type finder struct {
 	now, old side
 	room     uint32
 	reply    wire.Changes
-	kept     [][]byte // buffers to which the reply refers
+	data     []byte // of the reply
 }
 
-// Find calls answer once, with a reply that is good until that returns.
-func Find(c Cluster, q *Request, answer func(*wire.Changes)) {
+// Find returns the reply and its data, which the caller frees.
+func Find(c Cluster, q *Request) (*wire.Changes, []byte) {
 	f := &finder{c: c, q: q, room: q.Cost}
 	f.now, f.old = side{c: c, self: q.Self, loc: q.NewLoc}, side{c: c, self: q.Self, loc: q.OldLoc}
 	if err := f.run(); err != nil {
 		f.reply = wire.Changes{Code: status.CodeOf(err), Detail: fmt.Sprintf("%.500s", status.DetailOf(err)), OfOld: f.reply.OfOld}
+		f.data = f.data[:0]
 	}
 	f.reply.Mismatch = f.now.mismatch
-	answer(&f.reply)
-	for _, b := range f.kept {
-		c.Free(b)
-	}
+	return &f.reply, f.data
 }
 
 func (f *finder) run() error {
@@ -199,12 +197,16 @@ func (f *finder) take(spans []span) (left []span, err error) {
 		if s.kind != hole {
 			e = zip.Pack(now.cut(s.Range))
 		}
-		if e.Encoding == delta.Plain && len(e.Bytes) == len(now.data) {
-			f.kept, now = append(f.kept, now.data), loaded{}
-		} else if e.Encoding == delta.Plain {
-			e.Bytes = bytes.Clone(e.Bytes)
+		switch f.room -= s.cost(); {
+		case f.data == nil && len(e.Bytes) == window: // it leaves in the buffer that it was read into
+			f.data, f.room, now = now.data, 0, loaded{}
+		case f.data == nil && len(e.Bytes) > 0:
+			f.data = append(f.c.Alloc(int(f.q.Cost))[:0], e.Bytes...)
+		default:
+			f.data = append(f.data, e.Bytes...)
 		}
-		e.Off, f.room = uint64(s.Off), f.room-s.cost()
+		f.reply.Packed = append(f.reply.Packed, uint32(len(e.Bytes)))
+		e.Off, e.Bytes = uint64(s.Off), nil
 		f.reply.Extents = append(f.reply.Extents, e)
 	}
 	return left, nil
@@ -242,7 +244,7 @@ func (f *finder) compare(spans []span, now, old loaded) (found []span) {
 // requestsFor joins spans to ranges that are likely to take one request each.
 func requestsFor(todo []span) (rest []wire.ChangeRange) {
 	for _, s := range todo {
-		if n := len(rest); n == 0 || n < wire.MaxRest && rest[n-1].Cost+s.cost() > wire.MaxChanges {
+		if n := len(rest); n == 0 || n < wire.MaxRest && rest[n-1].Cost+s.cost() > window+wire.ExtentCost {
 			rest = append(rest, wire.ChangeRange{Range: s.Range})
 		}
 		r := &rest[len(rest)-1]

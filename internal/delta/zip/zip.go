@@ -1,5 +1,5 @@
 // Package zip compresses extents and frames with zstd, where that pays. Chunkservers, receivers and streams call it, from
-// any goroutine. It owns one pool of encoders and one of decoders.
+// any goroutine. It owns pools of encoders, decoders and buffers.
 package zip
 
 import (
@@ -83,4 +83,24 @@ func Unpack(e *delta.Extent, buf []byte) ([]byte, error) {
 		return nil, status.Errorf(status.BadMessage, "the extent (%v) does not match its checksum", e)
 	}
 	return plain, nil
+}
+
+// pooled is the capacity of a long Buffer. No other slice happens to have it: the allocator rounds to pages.
+const pooled = delta.MaxExtent + 4<<10 + 1
+
+var buffers = sync.Pool{New: func() any { return new([pooled]byte) }}
+
+// Buffer returns n bytes of any content, for the Bytes of extents.
+func Buffer(n int) []byte {
+	if n < delta.MaxExtent || n > pooled {
+		return make([]byte, n)
+	}
+	return buffers.Get().(*[pooled]byte)[:n]
+}
+
+// Recycle takes bytes back that nobody uses any more, if they are a long Buffer. It need not be called.
+func Recycle(b []byte) {
+	if cap(b) == pooled {
+		buffers.Put((*[pooled]byte)(b[:pooled]))
+	}
 }

@@ -90,6 +90,7 @@ func (p *pipeline) writeFile(f *file, ino inode.Ino) (err error) {
 			}
 			p.mu.Unlock()
 			p.freed.send()
+			zip.Recycle(tasks[i].extent.Bytes)
 			tasks[i] = task{}
 		}
 	}

@@ -122,7 +122,7 @@ func (s *sender) spread(started <-chan *item, next chan<- step) {
 
 // spreadGroup asks for a run of each chunk in turn.
 func (s *sender) spreadGroup(group []*item, next chan<- step) {
-	const perRun = runSize / (2 * delta.MaxExtent)
+	const perRun = runSize / delta.MaxExtent
 	for from, more := 0, true; more; from += perRun {
 		more = false
 		for _, it := range group {

@@ -1,11 +1,13 @@
 package send
 
 import (
+	"bytes"
 	"context"
 	"sync"
 	"time"
 
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/internal/delta/zip"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -66,7 +68,31 @@ func (c *conns) call(ctx context.Context, at wire.Replica, turn uint32, m *wire.
 	} else if !d.conn.Has(wire.Mirrors) {
 		return errOldServer
 	}
-	return d.conn.Call(ctx, m, nil, reply)
+	into := zip.Buffer(int(m.Cost))
+	n, err := d.conn.CallData(ctx, m, into, reply)
+	data := into[:n]
+	if n < len(into)/2 || len(reply.Extents) != 1 { // a Sink counts only the length of what it keeps, and may recycle it
+		data = bytes.Clone(data)
+		zip.Recycle(into)
+	}
+	if err != nil {
+		return err
+	}
+	return attach(reply, data)
+}
+
+// attach gives the extents of a reply their Bytes.
+func attach(reply *wire.Changes, data []byte) error {
+	for i := range reply.Extents {
+		if i >= len(reply.Packed) || uint64(reply.Packed[i]) > uint64(len(data)) {
+			return malformed("extents without their bytes")
+		}
+		reply.Extents[i].Bytes, data = data[:reply.Packed[i]], data[reply.Packed[i]:]
+	}
+	if len(data) > 0 {
+		return malformed("bytes of no extent")
+	}
+	return nil
 }
 
 func (c *conns) get(l lane) *dial {
