@@ -61,7 +61,8 @@ func (f filler) fill(v, mask reflect.Value) {
 		f.fill(v.Elem(), mask.Elem())
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if v.Type().Field(i).Type != reflect.TypeFor[inode.Extra]() {
+			// A rule cannot be both Admin and Mirror.
+			if field := v.Type().Field(i); field.Type != reflect.TypeFor[inode.Extra]() && field.Name != "Mirror" {
 				f.fill(v.Field(i), mask.Field(i))
 			}
 		}
