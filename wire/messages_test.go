@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
 )
 
 // messages has one value of each message, in the order of their kinds. A new
@@ -61,8 +62,7 @@ func (f filler) fill(v, mask reflect.Value) {
 		f.fill(v.Elem(), mask.Elem())
 	case reflect.Struct:
 		for i := range v.NumField() {
-			// A rule cannot be both Admin and Mirror.
-			if field := v.Type().Field(i); field.Type != reflect.TypeFor[inode.Extra]() && field.Name != "Mirror" {
+			if v.Type().Field(i).Type != reflect.TypeFor[inode.Extra]() {
 				f.fill(v.Field(i), mask.Field(i))
 			}
 		}
@@ -103,7 +103,12 @@ func ones(v reflect.Value) {
 		ones(v.Elem())
 	case reflect.Struct:
 		for i := range v.NumField() {
-			ones(v.Field(i))
+			if v.Type().Field(i).Name != "Mirror" { // a rule cannot have both that and Admin
+				ones(v.Field(i))
+			}
+		}
+		if r, ok := v.Addr().Interface().(*auth.Rule); ok {
+			r.Mirror = false // it would hide Admin
 		}
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
