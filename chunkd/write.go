@@ -90,7 +90,14 @@ func (s *Server) write(r *link.Request) {
 }
 
 // keepLater is keep on a goroutine of the backlog.
-func (w *writing) keepLater() { w.keep(false, false) }
+func (w *writing) keepLater() {
+	if w.m.Background {
+		if d, _, err := w.s.shelf.find(w.m.Chunk); err == nil {
+			segment.Repair{Store: d.store}.Yield()
+		}
+	}
+	w.keep(false, false)
+}
 
 // keep has the store take the write. more: see store. here: the answer may be given on the read goroutine, which calls.
 func (w *writing) keep(more, here bool) {
@@ -186,7 +193,7 @@ func (w *writing) store(more bool) (segment.Ticket, error) {
 	o := segment.Write{
 		Chunk: m.Chunk, Version: m.Version, What: m.What, Create: m.Create, Off: m.Off, Len: m.Len, Data: w.r.Data, Sums: m.Sums, More: more,
 		Open:    true,
-		Reclaim: m.Reclaim,
+		Reclaim: m.Reclaim, Background: m.Background,
 	}
 	if m.Note != nil {
 		w.note = replica.EncodeNote(m.Note)

@@ -48,6 +48,9 @@ type Config struct {
 	// Empty: every change waits for the master.
 	Intents string
 
+	// Background has large writes leave a busy hard disk to others, as repair does.
+	Background bool
+
 	// NoShort reads from chunkservers of the same host over the network, too, and not from
 	// their disks.
 	NoShort bool

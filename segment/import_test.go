@@ -115,3 +115,14 @@ func TestReadForRepair(t *testing.T) {
 		t.Error("repair does not give way to a client")
 	}
 }
+
+func TestBackgroundWrites(t *testing.T) {
+	p := newSpindle(t, engine.HDD)
+	p.sched.ticks += 10
+	for i, background := range []bool{true, false} {
+		_, err := p.Write(Write{Chunk: chunk.ID(1 + i), Version: 1, Create: true, Data: make([]byte, spindlePart), Background: background})
+		if p.must(err); (p.sched.queue.Rest(iosched.Repair, p.sched.now()) == 0) != background {
+			t.Errorf("write %d: they give way to themselves, or not to a client", i)
+		}
+	}
+}

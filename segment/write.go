@@ -35,6 +35,9 @@ type Write struct {
 	// chunk.ReclaimRoom.
 	Reclaim bool
 
+	// Background counts the write as repair. The caller calls Repair.Yield first, if it can wait.
+	Background bool
+
 	// More says that other writes follow at once: the frame waits for them, until it is full, a write
 	// without More has joined it, somebody has to wait for the store, Push is called, or a second has passed.
 	More bool
@@ -132,7 +135,9 @@ func (s *Store) take(w *Write) (t Ticket, kept bool, err error) {
 		ownRoom(w)
 	}
 	s.mu.Lock()
-	if s.sched.hdd {
+	if w.Background {
+		s.sched.chargeRepair(s.sched.model.Transfer(len(w.Data)))
+	} else if s.sched.hdd {
 		s.sched.queue.Request(s.sched.now(), false)
 	}
 	t.f, kept, err = s.write(w)

@@ -39,6 +39,8 @@ type Write struct {
 	Strict bool
 	// Reclaim is that of the Recode whose target is written.
 	Reclaim bool
+	// Background says that no program waits for it.
+	Background bool
 }
 
 func (*Write) Kind() Kind { return KindWrite }
@@ -62,6 +64,9 @@ func (m *Write) Fields(c *codec.Codec) {
 	strictDisks(c, &m.Strict)
 	if has(c, Reclaim) {
 		c.Bool(&m.Reclaim)
+	}
+	if has(c, Mirrors) {
+		c.Bool(&m.Background)
 	}
 }
 

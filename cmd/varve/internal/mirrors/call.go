@@ -111,7 +111,7 @@ func (c *call) clientConfig() client.Config {
 	return client.Config{
 		Host: host, Mount: c.cmd.CommandPath(), Version: c.cmd.Root().Version, NoShort: true, Atime: client.Noatime,
 		Machine:    client.Machine{Cores: runtime.GOMAXPROCS(0), Memory: bytes, Files: daemon.FileLimit()},
-		CacheBytes: bytes / 12, Inodes: cachedInodes,
+		CacheBytes: bytes / 12, Inodes: cachedInodes, Background: true,
 	}
 }
 
