@@ -408,7 +408,7 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 			reply.End = false
 			return false
 		}
-		if last = cookie; l.st.Trash().Hides(view, ino) {
+		if last = cookie; l.st.Trash().Hides(view, ino) || hidesHistory(l.st, m.Ino, name) {
 			skipped++
 			return true
 		}

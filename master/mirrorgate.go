@@ -121,6 +121,11 @@ func (s *session) mirrorRights(st *state.State, ino inode.Ino) inode.Rights {
 	return 0
 }
 
+// hidesHistory reports whether a received name would stand in place of the snapshots of a mirror. Only those show it.
+func hidesHistory(st *state.State, dir inode.Ino, name string) bool {
+	return name == inode.SnapDirName && state.MirrorsOf(st).Is(dir)
+}
+
 // mayHaveSwitched reports whether a directory is or was a mirror. A mount that connects again may have missed the
 // revocation that followed a commit or a promotion.
 func mayHaveSwitched(st *state.State, dir inode.Ino) bool {

@@ -9,6 +9,7 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/internal/delta"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -123,4 +124,19 @@ func TestMirrorGaugesComeAndGo(t *testing.T) {
 	if g.show(nil, nil, time.Now()); len(g.set.ListMetricNames()) > 0 {
 		t.Errorf("left: %v", g.set.ListMetricNames())
 	}
+}
+
+func TestNoReceiptWithoutMemory(t *testing.T) {
+	x := newTwoSides(t, nil)
+	onLoop(x.m, func(l *loop) {
+		var h mirrorHost
+		h.l = l
+		for range 3 { // the next poll finds memory again
+			l.published.checks.Trouble(checks.Memory, "little is left")
+			if status.CodeOf(h.checkResources()) == status.Busy {
+				return
+			}
+		}
+		t.Error("records are taken")
+	})
 }

@@ -4,11 +4,13 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/snapkeeper"
 	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -22,7 +24,21 @@ func (h mirrorHost) Connected(id uint64) bool {
 	return s != nil && s.state <= sessionAttached
 }
 
+// checkResources lets no source exhaust this master, also without a quota.
+func (h mirrorHost) checkResources() error {
+	for _, f := range h.l.published.checks.Failures() {
+		if f.Kind == checks.Memory || f.Kind == checks.Space {
+			text, remedy := f.Explain()
+			return status.Errorf(status.Busy, "no mirror receives while the master %s; %s", text, remedy)
+		}
+	}
+	return nil
+}
+
 func (h mirrorHost) Reserve(c pipeline.Pending, dir inode.Ino, use inode.Usage) error {
+	if err := h.checkResources(); err != nil {
+		return err
+	}
 	return h.l.quota.ReserveInDir(c, dir, use)
 }
 

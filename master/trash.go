@@ -45,6 +45,9 @@ func (l *loop) trashSettled(q *request, dir inode.Ino, name string) bool {
 
 // lookup finds a name that is not hidden from s.
 func (s *session) lookup(l *loop, dir inode.Ino, name string) (inode.Ino, bool) {
+	if hidesHistory(l.st, dir, name) {
+		return s.lookupSnap(l.st, dir, name)
+	}
 	if ino, found := l.st.Lookup(s.shownDir(l.st, dir), name); found && !s.access().Hidden(ino) {
 		return ino, true
 	}

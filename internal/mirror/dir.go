@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 
 	"github.com/varvefs/varve/client"
@@ -33,8 +34,8 @@ func Ask[Answer any](ctx context.Context, d Dir, what string, args interface{ Co
 	return &answer, json.Unmarshal(text, &answer)
 }
 
-// maxSnapPages bounds a list: the master may be that of another site.
-const maxSnapPages = 4096
+// These bound a list: the master may be that of another site.
+const maxSnapPages, maxSnapBytes = 2048, 16 << 10
 
 // Snaps lists the snapshots that were taken of the directory, the oldest first.
 func (d Dir) Snaps(ctx context.Context) (own []wire.SnapInfo, err error) {
@@ -45,7 +46,9 @@ func (d Dir) Snaps(ctx context.Context) (own []wire.SnapInfo, err error) {
 			return nil, err
 		}
 		for _, s := range list.Snaps {
-			if s.Of == "." {
+			if s.Of == "." && len(fmt.Sprint(s)) > maxSnapBytes {
+				return nil, status.Errorf(status.BadMessage, "the master lists a snapshot with too long names")
+			} else if s.Of == "." {
 				own = append(own, s)
 			}
 		}

@@ -79,22 +79,6 @@ func (t Mirrors) hold(id inode.SnapID, name string, release bool) {
 	(&HoldSnap{id, SnapHold{Name: name, Admin: true}, release}).apply(t.s, nil, &Result{})
 }
 
-// released follows the end of a hold. If the mirror at another site has moved it on to a later snapshot, the way back from
-// this one is done.
-func (t Mirrors) released(of *Snap, h SnapHold) {
-	if !h.Mirror {
-		return
-	}
-	movedOn := false
-	for _, snap := range slices.Backward(SnapsOf(t.s).OfRoot(of.Root)) {
-		if snap.UUID != of.UUID {
-			movedOn = movedOn || slices.Contains(snap.Holds, h)
-		} else if movedOn {
-			t.hold(snap.ID, HoldWayBack, true)
-		}
-	}
-}
-
 // ClaimMirror makes a session the receiver of a mirror, or none, and ends the last attempt.
 type ClaimMirror struct {
 	Attempt

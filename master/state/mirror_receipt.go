@@ -199,6 +199,8 @@ func (o *CommitReceipt) apply(s *State, _ *Entry, r *Result) {
 	if rec == nil {
 		return
 	}
+	to, _ := SnapsOf(s).Get(m.Receipt.To)
+	rec.CopyOf = to.Original()
 	if rec.Received, m.Newest, m.AsOf = true, rec.ID, m.Receipt.AsOf; m.Receipt.To == 0 {
 		for _, id := range s.snaps.roots[uint32(m.Root)].snaps { // the sites have a later one in common
 			MirrorsOf(s).hold(id, HoldWayBack, true)

@@ -217,7 +217,6 @@ func (o *HoldSnap) apply(s *State, _ *Entry, r *Result) {
 	switch {
 	case o.Release:
 		rec.Holds = others
-		MirrorsOf(s).released(&rec.Snap, o.Hold)
 	case o.Hold.Mirror && s.credentials.Named(o.Hold.Owner()) == nil:
 		r.Code = status.LockedOut
 	case alike >= MaxSnapHolds/2:

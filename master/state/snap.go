@@ -41,13 +41,17 @@ type Snap struct {
 	Admin     bool  // the administrator has taken it, or made that schedule
 	Holds     []SnapHold
 	UUID      delta.UUID
-	Lost      []uint32 // slots of the files that its sender could not read
-	Received  bool     // by a mirror
-	Partial   bool     // the base of a rollback, which no reader is shown
+	Lost      []uint32     // slots of the files that its sender could not read
+	Received  bool         // by a mirror
+	CopyOf    inode.SnapID // the snapshot that a rollback has made it equal to; that is no copy itself
+	Partial   bool         // the base of a rollback, which no reader is shown
 
 	Request uint64 // by which the leader knows a repeated request
 	Owner   string // the credential of the mirror that has taken it, or RevokedOwner
 }
+
+// Original is the same for snapshots that are known to be equal. A UUID proves nothing: another site has chosen it.
+func (s Snap) Original() inode.SnapID { return cmp.Or(s.CopyOf, s.ID) }
 
 // SnapHold keeps a snapshot from being removed.
 type SnapHold struct {
@@ -106,6 +110,7 @@ func (r *snapRec) fields(c *codec.Codec) {
 	r.Lost = slices.Clone(r.Lost)
 	c.U32s(&r.Lost, delta.MaxLost)
 	c.Bool(&r.Received)
+	c.U32((*uint32)(&r.CopyOf))
 	c.Bool(&r.Partial)
 	if !c.Decoding() { // Fields may write to what it encodes
 		r.Holds, r.above = slices.Clone(r.Holds), slices.Clone(r.above)

@@ -106,6 +106,8 @@ func TestSchedule(t *testing.T) {
 	m.Age = 1e6
 	s.succeeded(now, true)
 	next(0, "an old snapshot was resumed")
+	s.succeeded(now, true)
+	next(15*time.Minute, "the source fails in each round")
 	s.succeeded(now, false)
 	next(15*time.Minute, "a closed source has nothing new")
 	for i := range 100 {

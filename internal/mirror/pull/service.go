@@ -21,6 +21,7 @@ import (
 const (
 	pollEvery = time.Second
 	turnTime  = time.Minute // then a round makes way for one that waits
+	maxStalls = 4
 
 	maxBackoff         = time.Minute
 	verifyBackoff      = 10 * time.Minute
@@ -152,6 +153,9 @@ func (w *worker) round(ctx context.Context, t *receive.Target, before *wire.Mirr
 			if w.failure, w.backoff = "", 0; time.Since(*since) > turnTime && w.turns.waiting.Load() > 0 {
 				interrupt()
 			}
+		case since != nil && time.Since(*since) > 4*turnTime<<w.stalls && w.turns.waiting.Load() > 0:
+			w.stalls, w.failure = min(w.stalls+1, maxStalls), "it has not advanced in its turn; raise its --limit, or check its link"
+			interrupt()
 		}
 	})
 	begin := time.Now()
@@ -248,6 +252,8 @@ type schedule struct {
 	failure    string
 	unreadable time.Time // since when rounds have failed for that
 	giveUp     bool
+	hurried    bool // the next round does not wait for its time
+	stalls     uint // rounds that had to make way before they had advanced; the next gets twice the time
 }
 
 func (s *schedule) due(m *wire.Mirror, now time.Time) bool {
@@ -259,7 +265,8 @@ func (s *schedule) due(m *wire.Mirror, now time.Time) bool {
 }
 
 func (s *schedule) succeeded(begin time.Time, resumed bool) {
-	if *s = (schedule{settings: s.settings, last: begin}); !resumed {
+	// A fresh snapshot follows a resumed one at once. But no source can displace older ones by failing again and again.
+	if *s = (schedule{settings: s.settings, last: begin, hurried: resumed && !s.hurried}); !s.hurried {
 		s.notBefore = begin.Add(seconds(s.settings.Every)) // what a closed source has may be old
 	}
 }

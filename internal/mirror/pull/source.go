@@ -22,6 +22,9 @@ const (
 	takePatience    = 150 * time.Second // the master gives up after two minutes, and says why
 )
 
+// ErrSilent is the error of Connect for a source that may be lost.
+var ErrSilent = errors.New("does not answer")
+
 // Source is the directory that a mirror pulls.
 type Source struct {
 	mirror.Dir
@@ -45,7 +48,7 @@ func (s *Site) Connect(ctx context.Context, text string) (*Source, error) {
 	c, err := client.Connect(ctx, cfg)
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return nil, fmt.Errorf("the source %s does not answer (%w); check its masters and the link", masters, err)
+		return nil, fmt.Errorf("the source %s %w (%w); check its masters and the link", masters, ErrSilent, err)
 	case err != nil:
 		return nil, fmt.Errorf("the source %s refuses the credential %s: %w", masters, file.Name, err)
 	case c.Rule() == nil || !c.Rule().Mirror:

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/client/fsys"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/delta"
@@ -230,15 +231,31 @@ func TestLostFilesAndRetention(t *testing.T) {
 	if m := s.status(); !slices.Equal(m.Lost, []string{"1"}) || !m.Late || m.Credential != "" || claimed.Credential != "secret" {
 		t.Errorf("the mirror is %+v", m)
 	}
-	rig.Eventually(t, "only the last whole one and the newest are left", func() bool {
+	rig.Eventually(t, "only the last whole one and the newest two are left", func() bool {
 		snaps, _ := s.other.Snaps(bg)
-		return len(snaps) == 2 && snaps[0].Name == "s1"
+		return len(snaps) == 3 && snaps[0].Name == "s1"
 	})
 	s.fails(order(bg, s.other, wire.AskSnapRemove, &wire.SnapRemoveArgs{IDs: []inode.SnapID{claimed.Newest.ID}}), status.Busy, "newest")
 	_, err = s.other.CreateSnap(bg, "own")
 	s.fails(err, status.ReadOnly, "mirror")
 	s.ok(s.play(again(3, 4).file(delta.Bind, 1, "four").end()))
 	s.has("1", "four")
+}
+
+func TestSourceForgesNoHistory(t *testing.T) {
+	s := newSite(t, rig.Options{Servers: 1})
+	s.ok(s.play(begin(header(0, 1)).file(delta.Make, 1, "good").end()))
+	good, forged := s.status().Newest.ID, delta.Record{Op: delta.Make, ID: 2, Name: inode.SnapDirName, Kind: inode.Dir}
+	s.ok(s.playWith(Options{Rollback: true}, begin(header(1, 1)).file(delta.Bind, 1, "evil").record(forged).end()))
+	dir, err := s.other.Client.OpenDir(bg, s.other.Ino)
+	s.ok(err)
+	defer dir.Close()
+	s.ok(dir.Read(bg, 0, func(client.DirEntry) bool { return true }))
+	if n, err := s.other.Client.Lookup(bg, s.other.Ino, inode.SnapDirName); !n.Attr.Ino.IsSnapDir() {
+		t.Errorf(".snapshot is %+v, %v", n, err)
+	}
+	s.ok(s.Promote(bg, good))
+	s.has("1", "good")
 }
 
 func noise(n int) []byte {

@@ -108,7 +108,7 @@ func (k *Keeper) removable(q *Request, who *access.Caller, asked []inode.SnapID)
 		case state.MirrorsOf(k.st).Needs(id) != "":
 			return nil, nil, status.Errorf(status.Busy, "snapshot %q %s; wait for a later one, or promote the mirror",
 				s.Name, state.MirrorsOf(k.st).Needs(id))
-		case s.Received && !q.admin():
+		case s.Received && q.Proof != Key:
 			return nil, nil, k.needKey(q, fmt.Sprintf("snapshot %q was received by a mirror", s.Name))
 		case len(s.Holds) > 0:
 			return nil, nil, status.Errorf(status.Busy, "snapshot %q has a hold named %q; 'varve snap release' ends that",

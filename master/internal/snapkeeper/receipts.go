@@ -72,7 +72,7 @@ func (m *Mirrors) recordStep(q *Request, op state.Op, before *state.MirrorInfo) 
 		k.root(q.Dir).progress = wire.MirrorProgress{}
 		k.record(wire.EventMirrorPromoted, q.Dir, q.By, old.Name)
 	case *state.CommitReceipt:
-		if s, _ := k.snaps.Get(m.mirrors.Newest(q.Dir)); before.Receipt.To != 0 && s.UUID != old.UUID {
+		if s, _ := k.snaps.Get(m.mirrors.Newest(q.Dir)); before.Receipt.To != 0 && s.Original() != old.Original() {
 			k.record(wire.EventMirrorSetBack, q.Dir, q.By, fmt.Sprintf("from %s to %s", old.Name, before.Receipt.Snap.Name))
 		} else if len(s.Lost) > len(old.Lost) {
 			k.record(wire.EventMirrorFailed, q.Dir, "", fmt.Sprintf("%s; files that the source cannot read: %d", s.Name, len(s.Lost)))
@@ -206,7 +206,7 @@ func (m *Mirrors) rollBack(info *state.MirrorInfo, id inode.SnapID) (state.Op, e
 	if id != 0 && (to.Root != info.Root || to.Partial) {
 		return nil, errGone
 	}
-	if newest, _ := m.k.snaps.Get(info.Newest); id != 0 && newest.UUID == to.UUID {
+	if newest, _ := m.k.snaps.Get(info.Newest); id != 0 && newest.Original() == to.Original() {
 		to, asOf = newest, info.AsOf
 	}
 	switch r := &info.Receipt; {

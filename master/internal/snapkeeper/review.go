@@ -169,16 +169,24 @@ func (k *Keeper) unkept(dir inode.Ino, snaps []state.Snap) (ids []inode.SnapID) 
 	if err != nil { // there is no schedule, or its rule is of a later version
 		return nil
 	}
-	var own []*state.Snap
+	var own, unwanted []*state.Snap
 	var times []int64
 	for i, s := range snaps {
-		if counts(s) {
+		if counts(s) && s.CopyOf != 0 { // a source can cause rollbacks, so they displace nothing
+			unwanted = append(unwanted, &snaps[i])
+		} else if counts(s) {
 			own, times = append(own, &snaps[i]), append(times, s.Time)
 		}
 	}
 	for i, kept := range rule.keeps(times) {
-		if !kept && len(own[i].Holds) == 0 && mirrors.Needs(own[i].ID) == "" {
-			ids = append(ids, own[i].ID)
+		// The readers of a mirror may still be in the last but one.
+		if !kept && (!own[i].Received || i < len(own)-2) {
+			unwanted = append(unwanted, own[i])
+		}
+	}
+	for _, s := range unwanted {
+		if len(s.Holds) == 0 && mirrors.Needs(s.ID) == "" {
+			ids = append(ids, s.ID)
 		}
 	}
 	return ids

@@ -85,7 +85,9 @@ func (p *promotion) run(c *call) (err error) {
 func (c *call) sourceClosed() (closed bool, err error) {
 	var source *pull.Source
 	if err := await("asking the source", func() error { source, err = c.Connect(c.ctx, c.found.Credential); return err }); err != nil {
-		if c.ctx.Err() == nil {
+		if !errors.Is(err, pull.ErrSilent) && c.ctx.Err() == nil {
+			return false, fmt.Errorf("%w; --force promotes without asking the source", err)
+		} else if c.ctx.Err() == nil {
 			c.warn("going on without the source: %v", err)
 		}
 		return false, c.ctx.Err()

@@ -166,7 +166,7 @@ func (r *receiving) drop() error {
 	if err := r.openMirror(); err != nil {
 		return err
 	}
-	t, err := receive.Claim(r.ctx, r.dir, false)
+	t, err := receive.Claim(r.ctx, r.dir, r.found.Source != "") // from the service
 	if err != nil {
 		return err
 	}

@@ -138,6 +138,10 @@ func (c *call) checkSource(text string) (*wire.SnapInfo, error) {
 	case source.Client.Cluster() == c.Client.Cluster():
 		return nil, errors.New("the credential is of this very cluster; run the command at the other site")
 	case here != nil || strings.HasPrefix(old, source.Name+"@"):
+		if there != nil && there.Lost > 0 {
+			c.warn("the source never received %d files of the common snapshot, so they will be empty here, too; copy them to the "+
+				"source from the snapshot %s", there.Lost, output.Printable(here.Name))
+		}
 		return here, source.Hold(c.ctx, there)
 	case used && old == "":
 		return nil, errors.New("the directory is not empty, and has no snapshot in common with the source; name a new one")
