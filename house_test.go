@@ -84,6 +84,16 @@ var rooms = map[string][]string{
 	"perf":             {"..."},
 	"test":             {"..."},
 
+	"fuse/internal/abi":       {"inode", "status"},
+	"fuse/internal/timeout":   {},
+	"fuse/internal/proc":      {"fuse/internal/timeout"},
+	"fuse/internal/options":   {"client", "fuse/internal/abi"},
+	"fuse/internal/notify":    {"fuse/internal/abi", "fuse/internal/timeout"},
+	"fuse/internal/state":     {"inode", "status", "wire", "internal/memtable", "fuse/internal/notify", "fuse/internal/timeout"},
+	"fuse/internal/cache":     {"inode", "client/caller", "fuse/internal/notify", "fuse/internal/state"},
+	"fuse/internal/metafs":    {"inode", "status", "wire", "client", "fuse/internal/abi", "fuse/internal/options", "fuse/internal/state"},
+	"fuse/internal/transport": {"buffer", "client", "fuse/internal/abi", "fuse/internal/options", "fuse/internal/proc", "fuse/internal/state", "fuse/internal/timeout"},
+
 	healthChecks:               {"memory", "internal/units"},
 	stripes:                    {"chunk"},
 	deltas:                     {"chunk", "inode", "status", "codec"},

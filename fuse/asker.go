@@ -9,6 +9,7 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/wire"
@@ -54,9 +55,9 @@ func (q *toolQuestion) may(a *inode.Attr, need uint32) bool {
 
 // groupsOf lists the groups of a process that waits for us, as far as its host's kernel tells them. One that is mapped
 // has one group.
-func groupsOf(ctx *request, who *gofuse.Caller) []uint32 {
+func groupsOf(ctx *transport.Request, who *gofuse.Caller) []uint32 {
 	groups := []uint32{who.Gid}
-	if ctx.as.Uid != 0 {
+	if ctx.As.Uid != 0 {
 		return groups
 	}
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", who.Pid))

@@ -6,6 +6,8 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
 )
 
@@ -54,10 +56,10 @@ func kernelBit(cmd uint32, i int) uint32 {
 }
 
 // tellFlags answers lsattr(1).
-func (f *fileSystem) tellFlags(ctx *request, cmd uint32, ino inode.Ino, out []byte) gofuse.Status {
+func (f *fileSystem) tellFlags(ctx *transport.Request, cmd uint32, ino inode.Ino, out []byte) gofuse.Status {
 	n, err := f.client.GetAttr(ctx, ino)
 	if err != nil {
-		return statusOfInode(err)
+		return abi.StatusOfInode(err)
 	}
 	var bits uint32
 	for i, k := range kernelFlags {
@@ -74,7 +76,7 @@ func (f *fileSystem) tellFlags(ctx *request, cmd uint32, ino inode.Ino, out []by
 }
 
 // takeFlags does what chattr(1) wants. Kernels before 5.13 leave it to us who may.
-func (f *fileSystem) takeFlags(ctx *request, h *gofuse.InHeader, cmd uint32, ino inode.Ino, in []byte) gofuse.Status {
+func (f *fileSystem) takeFlags(ctx *transport.Request, h *gofuse.InHeader, cmd uint32, ino inode.Ino, in []byte) gofuse.Status {
 	if len(in) < flagsSize {
 		return gofuse.EINVAL
 	}
@@ -92,7 +94,7 @@ func (f *fileSystem) takeFlags(ctx *request, h *gofuse.InHeader, cmd uint32, ino
 	}
 	n, err := f.client.GetAttr(ctx, ino)
 	if err != nil {
-		return statusOfInode(err)
+		return abi.StatusOfInode(err)
 	}
 	is := n.Attr.Extra
 	switch becomes := is.Change(set, reset, n.Attr.Kind); {
@@ -102,7 +104,7 @@ func (f *fileSystem) takeFlags(ctx *request, h *gofuse.InHeader, cmd uint32, ino
 		return gofuse.EPERM
 	}
 	f.writeMapped(ctx, ino)
-	return statusOfInode(f.client.SetExtra(ctx, ino, set, reset))
+	return abi.StatusOfInode(f.client.SetExtra(ctx, ino, set, reset))
 }
 
 func allZero(b []byte) bool {

@@ -10,6 +10,7 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/fuse/internal/fusetest"
 	"github.com/varvefs/varve/inode"
 )
 
@@ -45,19 +46,19 @@ func TestSuits(t *testing.T) {
 // drop all that lies below, with the directories that programs work in.
 func TestKernelWithoutExpiry(t *testing.T) {
 	f, dir := mountTree(t)
-	f.n.dirs.names.Store(false)
+	f.n.Dirs.Names.Store(false)
 	sub := filepath.Join(dir, "dir")
-	look := func() { _ = stat(sub) }
+	look := func() { _ = fusetest.Stat(sub) }
 	d, err := unix.Open(sub, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer unix.Close(d)
 	for range 2 {
-		if !f.asks("lookup dir", look) {
+		if !f.Asks("lookup dir", look) {
 			t.Error("the kernel keeps a name")
 		}
-		if pending, _, _ := f.n.dirs.changed(inode.Root, "dir"); pending {
+		if pending, _, _ := f.n.Dirs.Changed(inode.Root, "dir"); pending {
 			t.Error("the kernel is told to expire a name")
 		}
 	}
@@ -70,21 +71,21 @@ func TestKernelWithoutExpiry(t *testing.T) {
 // absent names only then.
 func TestAbsentNames(t *testing.T) {
 	f, dir := mountTree(t)
-	look := func() { _ = stat(filepath.Join(dir, "none")) }
-	found := f.n.dirs.absent.Load()
-	f.n.dirs.absent.Store(true)
+	look := func() { _ = fusetest.Stat(filepath.Join(dir, "none")) }
+	found := f.n.Dirs.Absent.Load()
+	f.n.Dirs.Absent.Store(true)
 	look()
-	if f.asks("lookup none", look) {
+	if f.Asks("lookup none", look) {
 		t.Fatal("the kernel does not keep absent names")
 	}
 	f.n.Entry(inode.Root, "none")
-	if forgets := f.asks("lookup none", look); forgets != found {
+	if forgets := f.Asks("lookup none", look); forgets != found {
 		t.Errorf("the kernel forgets absent names: %t; the mount believes: %t", forgets, found)
 	}
-	f.n.dirs.cool(inode.Root)
-	f.n.dirs.absent.Store(false)
+	f, dir = mountTree(t) // whose root is not hot
+	f.n.Dirs.Absent.Store(false)
 	for range 2 {
-		if found && !f.asks("lookup none", look) {
+		if found && !f.Asks("lookup none", look) {
 			t.Error("the kernel keeps an absent name")
 		}
 	}

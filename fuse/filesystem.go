@@ -9,7 +9,11 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/cache"
 	"github.com/varvefs/varve/fuse/internal/removers"
+	"github.com/varvefs/varve/fuse/internal/state"
+	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
 )
@@ -21,33 +25,33 @@ import (
 // The cancel channel, which go-fuse closes when the kernel interrupts a request (hotOps
 // have none), counts by itself only in SetLkw: Go programs are interrupted all the time, and a program that
 // calls stat(2) does not expect EINTR. All other requests end with their
-// program (see waits) or with ctx, which ends with the mount.
+// program (see transport.Calls) or with ctx, which ends with the mount.
 type fileSystem struct {
 	gofuse.RawFileSystem // ENOSYS for what is not here
 
 	client  *client.Client // behind the gate
-	nodes   nodes          // behind the gate
+	nodes   state.Nodes    // behind the gate
 	gate    gate
 	mapping mapping
 	dir     string                            // the mount point
 	minor   uint32                            // of its device; 0: not known
 	size    atomic.Pointer[wire.StatDirReply] // of the root, as it was told last
-	notify  *Notifier
-	dirs    *dirs   // the Notifier's
-	inodes  *inodes // the Notifier's
-	aliases aliases
+	notify  *cache.Invalidator
+	dirs    *cache.Dirs   // the Invalidator's
+	inodes  *cache.Inodes // the Invalidator's
+	aliases state.Aliases
 	open    handles
-	replies replies
-	turns   turns // of the first loop
-	waits   waits
-	tickets tickets
+	replies cache.Replies
+	calls   transport.Calls
+	tickets state.Tickets
 	meters  *meters
 	log     *slog.Logger
 	ctx     context.Context
 
-	mapsDirect bool // the kernel maps files that go around its page cache; set by INIT
+	mapsDirect bool        // the kernel maps files that go around its page cache; set by INIT
+	probing    atomic.Bool // see probeAbsent
 	removers   removers.Table
-	climbers   climbers
+	climbers   state.Climbers
 }
 
 func (f *fileSystem) String() string { return "varve" }
@@ -58,10 +62,10 @@ func (f *fileSystem) OnUnmount()          {}
 
 // Forget matters for directories only: another inode that is not open costs nothing here.
 func (f *fileSystem) Forget(nodeid, nlookup uint64) {
-	if inView(nodeid) {
-		f.nodes.views.forget(nodeid, nlookup)
+	if state.InView(nodeid) {
+		f.nodes.Views.Forget(nodeid, nlookup)
 	} else {
-		f.aliases.forget(inode.Ino(nodeid), nlookup)
+		f.aliases.Forget(inode.Ino(nodeid), nlookup)
 	}
 }
 
@@ -72,25 +76,25 @@ func (f *fileSystem) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name str
 	if len(name) > inode.NameMax {
 		return nameTooLong
 	}
-	parent := f.nodes.ino(h.NodeId)
+	parent := f.nodes.Ino(h.NodeId)
 	switch {
 	case name == ".", name == "..":
 		return f.lookupDot(f.context(cancel, h), h, parent, name, out)
-	case f.dirs.isProbe(name):
-		out.SetEntryTimeout(maxTTL)
+	case f.isProbe(name):
+		out.SetEntryTimeout(cache.MaxTTL)
 		return gofuse.OK
 	}
 	ctx := f.context(cancel, h)
 	if code = f.permits(ctx, func() wire.Message { return &wire.Lookup{Parent: parent} }); code != gofuse.OK {
 		return code
 	}
-	f.dirs.beginLook(parent)
+	f.dirs.BeginLook(parent)
 	n, err := f.client.Lookup(ctx, parent, name)
-	substitute := err == nil && n.Attr.Kind == inode.Dir && f.foundDir(ctx, &n, entryName{parent, name})
-	cacheable := f.dirs.endLook(parent) && !isStandIn(h)
-	code = statusOf(err)
+	substitute := err == nil && n.Attr.Kind == inode.Dir && f.foundDir(ctx, &n, state.EntryName{Dir: parent, Name: name})
+	cacheable := f.dirs.EndLook(parent) && !isStandIn(h)
+	code = abi.StatusOf(err)
 	switch {
-	case code == gofuse.ENOENT && n.EntryTTL > 0 && cacheable && f.dirs.absent.Load():
+	case code == gofuse.ENOENT && n.EntryTTL > 0 && cacheable && f.dirs.Absent.Load():
 		out.SetEntryTimeout(ttl(n.EntryTTL))
 		return gofuse.OK
 	case code != gofuse.OK:
@@ -98,7 +102,7 @@ func (f *fileSystem) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name str
 	}
 	f.fillEntry(out, h, &n, cacheable)
 	if substitute {
-		out.NodeId = f.aliases.newStandIn(n.Attr.Ino)
+		out.NodeId = f.aliases.NewStandIn(n.Attr.Ino)
 	}
 	return gofuse.OK
 }
@@ -120,9 +124,9 @@ func (f *fileSystem) StatFs(cancel <-chan struct{}, h *gofuse.InHeader, out *gof
 	}
 	ctx, stop := context.WithTimeout(caller, awayPatience)
 	defer stop()
-	r, err := f.client.StatDir(ctx, f.nodes.ino(h.NodeId))
+	r, err := f.client.StatDir(ctx, f.nodes.Ino(h.NodeId))
 	if err != nil && ctx.Err() != context.DeadlineExceeded {
-		return statusOf(err)
+		return abi.StatusOf(err)
 	}
 	if err == nil {
 		last = r
@@ -150,4 +154,14 @@ func fillStatfs(out *gofuse.StatfsOut, r *wire.StatDirReply) {
 		Frsize:  block,
 		NameLen: inode.NameMax,
 	}
+}
+
+// context is what the answer to a request is looked for in. It counts the request.
+func (f *fileSystem) context(cancel <-chan struct{}, h *gofuse.InHeader) *transport.Request {
+	f.count(h)
+	return f.request(cancel, h)
+}
+
+func (f *fileSystem) request(cancel <-chan struct{}, h *gofuse.InHeader) *transport.Request {
+	return f.calls.NewRequest(f.ctx, cancel, h, mappedTo(h))
 }

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/inode"
 )
 
@@ -43,11 +44,14 @@ func (g *gate) passed() bool {
 	}
 }
 
-// enter is called with each request while the gate is not free. Done: it has written the answer to out, of n bytes.
-func (f *fileSystem) enter(in, out []byte) (n int, done bool) {
-	h := header(in)
+// Admit is transport.Handler's.
+func (f *fileSystem) Admit(in, out []byte) (n int, done bool) {
+	if f.gate.free.Load() {
+		return 0, false
+	}
+	h := abi.Header(in)
 	switch h.Opcode {
-	case opcodeInit, opcodeInterrupt, opcodeForget, opcodeForgets, opcodeDestroy:
+	case abi.OpInit, abi.OpInterrupt, abi.OpForget, abi.OpForgets, abi.OpDestroy:
 		return 0, false // it needs no client
 	}
 	if f.gate.passed() && f.client.LockedOut() != nil {
@@ -55,7 +59,7 @@ func (f *fileSystem) enter(in, out []byte) (n int, done bool) {
 	}
 	if f.gate.passed() {
 		// The kernel refuses changes of a read-only mount itself. So it is none any more: see Remount.
-		if f.gate.readOnly.Load() && (changes(in) || h.Opcode == opcodeIoctl && f.writable()) {
+		if f.gate.readOnly.Load() && (changes(in) || h.Opcode == abi.OpIoctl && f.writable()) {
 			if f.client.ReadWrite(); !f.client.ReadOnly() { // the rule of a credential stays
 				f.log.Info("the mount was made writable")
 			}
@@ -70,64 +74,55 @@ func (f *fileSystem) enter(in, out []byte) (n int, done bool) {
 	}
 	switch code := f.awaitClient(h); {
 	case code != gofuse.OK:
-		return refuse(out, h.Unique, code), true
-	case f.waits.over(h.Unique): // its program was killed, and the kernel has an answer
+		return abi.Refuse(out, h.Unique, code), true
+	case f.calls.Over(h.Unique): // its program was killed, and the kernel has an answer
 		return 0, true
 	case byNumber(in):
 		return 0, false
 	}
-	return refuse(out, h.Unique, gofuse.Status(unix.ESTALE)), true // makes the kernel begin the system call again
+	return abi.Refuse(out, h.Unique, gofuse.Status(unix.ESTALE)), true // makes the kernel begin the system call again
 }
 
 // answerUmount answers without a client what umount(8) wants to know.
 func answerUmount(h *gofuse.InHeader, out []byte) (n int, done bool) {
 	switch {
-	case h.Opcode == opcodeGetAttr && ofMount(h.Pid):
+	case h.Opcode == abi.OpGetAttr && ofMount(h.Pid):
 		var root gofuse.AttrOut
-		fillAttr(&root.Attr, &bareRoot)
-		return answerWith(out, h.Unique, &root), true
-	case h.Opcode == opcodeStatFS:
-		return answerWith(out, h.Unique, &gofuse.StatfsOut{}), true
+		abi.FillAttr(&root.Attr, &bareRoot)
+		return abi.AnswerWith(out, h.Unique, &root), true
+	case h.Opcode == abi.OpStatFS:
+		return abi.AnswerWith(out, h.Unique, &gofuse.StatfsOut{}), true
 	}
 	return 0, false
 }
 
 // answerLockedOut refuses all requests but those that close files, and those without which nobody could unmount.
 func answerLockedOut(h *gofuse.InHeader, out []byte) (n int, done bool) {
-	if h.Opcode == opcodeRelease || h.Opcode == opcodeReleaseDir {
+	if h.Opcode == abi.OpRelease || h.Opcode == abi.OpReleaseDir {
 		return 0, false
 	}
 	if n, done = answerUmount(h, out); done && ofMount(h.Pid) {
 		return n, true
 	}
-	return refuse(out, h.Unique, gofuse.EACCES), true
+	return abi.Refuse(out, h.Unique, gofuse.EACCES), true
 }
 
 // byNumber says whether a request may come from an NFS server, which asks for inodes by number and
 // would tell its clients that their files are gone.
 func byNumber(in []byte) bool {
-	switch header(in).Opcode {
-	case opcodeGetAttr:
+	switch abi.Header(in).Opcode {
+	case abi.OpGetAttr:
 		return true
-	case opcodeLookup:
-		name := firstName(in[headerSize:])
+	case abi.OpLookup:
+		name := abi.FirstName(in[abi.HeaderSize:])
 		return name == "." || name == ".."
 	}
 	return false
 }
 
-// answerWith writes an answer with a body, and returns its length.
-func answerWith[Out any](b []byte, unique uint64, body *Out) int {
-	n := refuse(b, unique, gofuse.OK)
-	*(*Out)(unsafe.Pointer(&b[n])) = *body
-	n += int(unsafe.Sizeof(*body))
-	(*gofuse.OutHeader)(unsafe.Pointer(&b[0])).Length = uint32(n)
-	return n
-}
-
 // awaitClient has a request wait for the client, until its program is killed or the mount ends.
 func (f *fileSystem) awaitClient(h *gofuse.InHeader) gofuse.Status {
-	f.waits.hot(h.Unique)
+	f.calls.Hot(h.Unique)
 	r := f.request(nil, h)
 	r.Waits()
 	select {
@@ -171,11 +166,11 @@ func (f *fileSystem) writable() bool {
 
 // changes says whether a request comes only to a mount that is writable.
 func changes(in []byte) bool {
-	switch header(in).Opcode {
-	case opcodeSetAttr, opcodeSymlink, opcodeMknod, opcodeMkdir, opcodeUnlink, opcodeRmdir, opcodeRename, opcodeRename2, opcodeLink, opcodeWrite,
-		opcodeSetXattr, opcodeRemoveXattr, opcodeCreate, opcodeFallocate, opcodeCopyRange:
+	switch abi.Header(in).Opcode {
+	case abi.OpSetAttr, abi.OpSymlink, abi.OpMknod, abi.OpMkdir, abi.OpUnlink, abi.OpRmdir, abi.OpRename, abi.OpRename2, abi.OpLink, abi.OpWrite,
+		abi.OpSetXattr, abi.OpRemoveXattr, abi.OpCreate, abi.OpFallocate, abi.OpCopyRange:
 		return true
-	case opcodeOpen:
+	case abi.OpOpen:
 		return len(in) >= int(unsafe.Sizeof(gofuse.OpenIn{})) && (*gofuse.OpenIn)(unsafe.Pointer(&in[0])).Flags&(unix.O_ACCMODE|unix.O_TRUNC) != 0
 	}
 	return false

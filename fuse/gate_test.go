@@ -7,6 +7,8 @@ import (
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/fuse/internal/abi"
 )
 
 // TestBeforeConnect: what came before there was a client is begun anew by the kernel, but for what an NFS
@@ -16,12 +18,12 @@ func TestBeforeConnect(t *testing.T) {
 		opcode uint32
 		name   string
 		stale  bool
-	}{{opcodeLookup, ".", false}, {opcodeLookup, "..", false}, {opcodeGetAttr, "", false}, {opcodeLookup, ".x", true}, {opcodeMkdir, ".", true}} {
+	}{{abi.OpLookup, ".", false}, {abi.OpLookup, "..", false}, {abi.OpGetAttr, "", false}, {abi.OpLookup, ".x", true}, {abi.OpMkdir, ".", true}} {
 		f := &fileSystem{ctx: t.Context(), gate: gate{connected: make(chan struct{})}}
 		words := make([]uint64, 32)
-		in := unsafe.Slice((*byte)(unsafe.Pointer(&words[0])), headerSize+len(c.name)+1)
-		*header(in) = gofuse.InHeader{Opcode: c.opcode, Unique: 2, NodeId: 7}
-		copy(in[headerSize:], c.name)
+		in := unsafe.Slice((*byte)(unsafe.Pointer(&words[0])), abi.HeaderSize+len(c.name)+1)
+		*abi.Header(in) = gofuse.InHeader{Opcode: c.opcode, Unique: 2, NodeId: 7}
+		copy(in[abi.HeaderSize:], c.name)
 		out := make([]byte, 256)
 		type result struct {
 			n    int
@@ -29,13 +31,11 @@ func TestBeforeConnect(t *testing.T) {
 		}
 		entered := make(chan result)
 		go func() {
-			n, done := f.enter(in, out)
+			n, done := f.Admit(in, out)
 			entered <- result{n, done}
 		}()
-		for waits := false; !waits; runtime.Gosched() {
-			f.waits.mu.Lock()
-			waits = f.waits.m[2] != nil
-			f.waits.mu.Unlock()
+		for f.calls.Idle() {
+			runtime.Gosched()
 		}
 		f.gate.open(false, false)
 		r := <-entered

@@ -1,9 +1,12 @@
 package fuse
 
 import (
+	"context"
 	"sync"
 
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/fuse/internal/cache"
+	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
 )
 
@@ -13,13 +16,19 @@ type handle struct {
 	file *client.File // nil for a directory
 	dir  *client.Dir  // nil for a file
 
-	open     *openInode // of a file
-	direct   bool       // goes around the page cache
+	open     *cache.Inode // of a file
+	direct   bool         // goes around the page cache
 	writable bool
 	mappable bool // pages can be changed through a mapping
 	climbs   bool // the listing has .snapshot: see climbers
 
-	tool toolDesk
+	tool state.ToolState
+}
+
+// WritePages is cache.PageWriter's.
+func (h *handle) WritePages(ctx context.Context, data []byte, off int64) error {
+	_, err := h.file.WriteAt(ctx, data, off, client.WriteFlags{Mapped: true})
+	return err
 }
 
 // handles is the table of what is open. Its numbers are dense and used again.

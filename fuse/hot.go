@@ -7,6 +7,9 @@ import (
 	"unsafe"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/transport"
 )
 
 // The requests that programs make by the thousand are taken apart here, all others by
@@ -21,48 +24,48 @@ type hotOp func(f *fileSystem, in, out []byte) (n int, code gofuse.Status, ok bo
 
 // hotOps are the kinds, by opcode. The layouts are those of linux/fuse.h.
 var hotOps = [...]hotOp{
-	opcodeLookup: fixed(func(f *fileSystem, in *gofuse.InHeader, rest []byte, out *gofuse.EntryOut) gofuse.Status {
-		return f.Lookup(nil, in, firstName(rest), out)
+	abi.OpLookup: fixed(func(f *fileSystem, in *gofuse.InHeader, rest []byte, out *gofuse.EntryOut) gofuse.Status {
+		return f.Lookup(nil, in, abi.FirstName(rest), out)
 	}),
-	opcodeGetAttr: fixed(func(f *fileSystem, in *gofuse.GetAttrIn, _ []byte, out *gofuse.AttrOut) gofuse.Status {
+	abi.OpGetAttr: fixed(func(f *fileSystem, in *gofuse.GetAttrIn, _ []byte, out *gofuse.AttrOut) gofuse.Status {
 		return f.GetAttr(nil, in, out)
 	}),
-	opcodeSetAttr: fixed(func(f *fileSystem, in *gofuse.SetAttrIn, _ []byte, out *gofuse.AttrOut) gofuse.Status {
+	abi.OpSetAttr: fixed(func(f *fileSystem, in *gofuse.SetAttrIn, _ []byte, out *gofuse.AttrOut) gofuse.Status {
 		return f.SetAttr(nil, in, out)
 	}),
-	opcodeMkdir: fixed(func(f *fileSystem, in *gofuse.MkdirIn, rest []byte, out *gofuse.EntryOut) gofuse.Status {
-		return f.Mkdir(nil, in, firstName(rest), out)
+	abi.OpMkdir: fixed(func(f *fileSystem, in *gofuse.MkdirIn, rest []byte, out *gofuse.EntryOut) gofuse.Status {
+		return f.Mkdir(nil, in, abi.FirstName(rest), out)
 	}),
-	opcodeUnlink: fixed(func(f *fileSystem, in *gofuse.InHeader, rest []byte, _ *struct{}) gofuse.Status {
-		return f.Unlink(nil, in, firstName(rest))
+	abi.OpUnlink: fixed(func(f *fileSystem, in *gofuse.InHeader, rest []byte, _ *struct{}) gofuse.Status {
+		return f.Unlink(nil, in, abi.FirstName(rest))
 	}),
-	opcodeRmdir: fixed(func(f *fileSystem, in *gofuse.InHeader, rest []byte, _ *struct{}) gofuse.Status {
-		return f.Rmdir(nil, in, firstName(rest))
+	abi.OpRmdir: fixed(func(f *fileSystem, in *gofuse.InHeader, rest []byte, _ *struct{}) gofuse.Status {
+		return f.Rmdir(nil, in, abi.FirstName(rest))
 	}),
-	opcodeRename: fixed(func(f *fileSystem, in *plainRename, rest []byte, _ *struct{}) gofuse.Status {
-		from := firstName(rest)
-		return f.Rename(nil, &gofuse.RenameIn{InHeader: in.InHeader, Newdir: in.newDir}, from, firstName(rest[min(len(from)+1, len(rest)):]))
+	abi.OpRename: fixed(func(f *fileSystem, in *plainRename, rest []byte, _ *struct{}) gofuse.Status {
+		from := abi.FirstName(rest)
+		return f.Rename(nil, &gofuse.RenameIn{InHeader: in.InHeader, Newdir: in.newDir}, from, abi.FirstName(rest[min(len(from)+1, len(rest)):]))
 	}),
-	opcodeOpen: fixed(func(f *fileSystem, in *gofuse.OpenIn, _ []byte, out *gofuse.OpenOut) gofuse.Status {
+	abi.OpOpen: fixed(func(f *fileSystem, in *gofuse.OpenIn, _ []byte, out *gofuse.OpenOut) gofuse.Status {
 		return f.Open(nil, in, out)
 	}),
-	opcodeRead: hotRead,
-	opcodeWrite: fixed(func(f *fileSystem, in *gofuse.WriteIn, data []byte, out *gofuse.WriteOut) (code gofuse.Status) {
+	abi.OpRead: hotRead,
+	abi.OpWrite: fixed(func(f *fileSystem, in *gofuse.WriteIn, data []byte, out *gofuse.WriteOut) (code gofuse.Status) {
 		out.Size, code = f.Writev(nil, in, [][]byte{data})
 		return code
 	}),
-	opcodeRelease: fixed(func(f *fileSystem, in *gofuse.ReleaseIn, _ []byte, _ *struct{}) gofuse.Status {
+	abi.OpRelease: fixed(func(f *fileSystem, in *gofuse.ReleaseIn, _ []byte, _ *struct{}) gofuse.Status {
 		f.Release(nil, in)
 		return gofuse.OK
 	}),
-	opcodeFsync: fixed(func(f *fileSystem, in *gofuse.FsyncIn, _ []byte, _ *struct{}) gofuse.Status {
+	abi.OpFsync: fixed(func(f *fileSystem, in *gofuse.FsyncIn, _ []byte, _ *struct{}) gofuse.Status {
 		return f.Fsync(nil, in)
 	}),
-	opcodeFlush: fixed(func(f *fileSystem, in *gofuse.FlushIn, _ []byte, _ *struct{}) gofuse.Status {
+	abi.OpFlush: fixed(func(f *fileSystem, in *gofuse.FlushIn, _ []byte, _ *struct{}) gofuse.Status {
 		return f.Flush(nil, in)
 	}),
-	opcodeCreate: fixed(func(f *fileSystem, in *gofuse.CreateIn, rest []byte, out *gofuse.CreateOut) gofuse.Status {
-		return f.Create(nil, in, firstName(rest), out)
+	abi.OpCreate: fixed(func(f *fileSystem, in *gofuse.CreateIn, rest []byte, out *gofuse.CreateOut) gofuse.Status {
+		return f.Create(nil, in, abi.FirstName(rest), out)
 	}),
 }
 
@@ -104,10 +107,10 @@ func readOf(in, out []byte) (q *gofuse.ReadIn, ok bool) {
 	return q, uint64(len(out)) >= uint64(q.Size)
 }
 
-// beginRead is answerHot for a READ. When nothing is left to do but to read a disk of this host, and the tray may do that, it sets
-// b.disk instead; then tookRead and endRead must follow. When one request to a chunkserver is left of a small one it sets b.remote,
-// and endRead must follow. The bytes of a large one may be in b.view.
-func (f *fileSystem) beginRead(b *frame, onTray bool) (n int, ok bool) {
+// BeginRead is AnswerHot for a READ. When nothing is left to do but to read a disk of this host, and the batch may do that, it sets
+// b.Disk instead. When one request to a chunkserver is left of a small one it sets b.Remote.
+// The bytes of a large one may be in b.View.
+func (f *fileSystem) BeginRead(b *transport.Frame, batched bool) (n int, ok bool) {
 	return f.answerBy(func(f *fileSystem, in, out []byte) (n int, code gofuse.Status, ok bool) {
 		q, ok := readOf(in, out)
 		if !ok {
@@ -117,84 +120,63 @@ func (f *fileSystem) beginRead(b *frame, onTray bool) (n int, ok bool) {
 		if code != gofuse.OK {
 			return 0, code, true
 		}
-		if q.Size > inlineMost {
-			n, code = f.finishRead(&r, &b.view)
+		if q.Size > transport.InlineMost {
+			n, code = f.finishRead(&r, &b.View)
 			return n, code, true
 		}
-		if b.remote = r.bytes.Remote(); b.remote == nil && onTray {
-			b.disk = r.bytes.Disk()
+		if b.Remote = r.bytes.Remote(); b.Remote == nil && batched {
+			b.Disk = r.bytes.Disk()
 		}
-		if b.disk != nil || b.remote != nil {
-			b.read = r
-			r.ctx.begin()
+		if b.Disk != nil || b.Remote != nil {
+			if b.Read == nil {
+				b.Read = new(reading) // it stays with the frame
+			}
+			*b.Read.(*reading) = r
+			r.ctx.Begin()
 			return 0, gofuse.OK, true
 		}
 		n, code = f.finishRead(&r, nil)
 		return n, code, true
-	}, b.in[:b.n], b.out)
+	}, b.Request(), b.Out)
 }
 
-// tookRead says that a READ's disk was read, and how much came. It returns whether that is all that was
-// wanted. If not, endRead gets it in another way, and may wait.
-func (f *fileSystem) tookRead(b *frame, n int) bool {
-	b.disk = nil
-	return b.read.took(n)
-}
-
-// endRead makes the answer.
-func (f *fileSystem) endRead(b *frame) {
-	n, code, _ := f.carryOut(func(f *fileSystem, _, _ []byte) (n int, code gofuse.Status, ok bool) {
-		n, code = f.finishRead(&b.read, nil)
+// Finish is transport.PendingRead's.
+func (r *reading) Finish() (n int, code gofuse.Status) {
+	n, code, _ = r.f.carryOut(func(f *fileSystem, _, _ []byte) (n int, code gofuse.Status, ok bool) {
+		n, code = f.finishRead(r, nil)
 		return n, code, true
 	}, nil, nil)
-	b.read = reading{}
-	if !f.waits.over(b.unique) {
-		b.m = seal(b.out, b.unique, n, code)
-	}
+	*r = reading{}
+	return n, code
 }
 
-// firstName is a name that ends with a zero byte.
-func firstName(b []byte) string {
-	if i := bytes.IndexByte(b, 0); i >= 0 {
-		b = b[:i]
-	}
-	return string(b)
-}
+// ReadSent is transport.Handler's.
+func (f *fileSystem) ReadSent(request uint64) { f.replies.Sent(request) }
 
-// answerHot carries out a request, if it is one of hotOps, and writes the answer to out.
+// AnswerHot carries out a request, if it is one of hotOps, and writes the answer to out.
 // It returns the length of the answer. in and out begin at multiples of eight.
-func (f *fileSystem) answerHot(in, out []byte) (n int, ok bool) {
-	h := header(in)
+func (f *fileSystem) AnswerHot(in, out []byte) (n int, ok bool) {
+	h := abi.Header(in)
 	if h.Opcode >= uint32(len(hotOps)) || hotOps[h.Opcode] == nil {
 		return 0, false
 	}
 	return f.answerBy(hotOps[h.Opcode], in, out)
 }
 
-// answerBy is answerHot by a hotOp.
+// answerBy is AnswerHot by a hotOp.
 func (f *fileSystem) answerBy(op hotOp, in, out []byte) (n int, ok bool) {
-	h := header(in)
+	h := abi.Header(in)
 	if h.TotalExtlen != 0 || isPollFile(h, in) {
 		return 0, false
 	}
 	unique := h.Unique
-	f.waits.hot(unique)
-	n, code, ok := f.carryOut(op, in, out[outHeaderSize:])
+	f.calls.Hot(unique)
+	n, code, ok := f.carryOut(op, in, out[abi.OutHeaderSize:])
 	if !ok {
-		f.waits.over(unique)
+		f.calls.Over(unique)
 		return 0, false
 	}
-	return seal(out, unique, n, code), true
-}
-
-// seal writes the header of an answer that has n bytes behind it, and returns the length of all.
-func seal(out []byte, unique uint64, n int, code gofuse.Status) int {
-	if code != gofuse.OK {
-		n = 0
-	}
-	n += outHeaderSize
-	*(*gofuse.OutHeader)(unsafe.Pointer(&out[0])) = gofuse.OutHeader{Length: uint32(n), Status: -int32(code), Unique: unique}
-	return n
+	return abi.Seal(out, unique, n, code), true
 }
 
 // pollFile is a name that go-fuse answers in the root, with the last of all nodes: see Server.refusePoll.
@@ -203,7 +185,7 @@ const pollFile = ".go-fuse-epoll-hack"
 // isPollFile says whether a request is about that.
 func isPollFile(h *gofuse.InHeader, in []byte) bool {
 	return h.NodeId == ^uint64(0) ||
-		h.NodeId == gofuse.FUSE_ROOT_ID && h.Opcode == opcodeLookup && bytes.HasPrefix(in[headerSize:], []byte(pollFile+"\x00"))
+		h.NodeId == gofuse.FUSE_ROOT_ID && h.Opcode == abi.OpLookup && bytes.HasPrefix(in[abi.HeaderSize:], []byte(pollFile+"\x00"))
 }
 
 // carryOut is op, or EIO when it panics.

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/state"
+	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/status"
@@ -90,41 +92,12 @@ const informPatience = 2 * time.Second
 type toolQuestion struct {
 	wire.Tool
 	f    *fileSystem
-	ctx  *request
+	ctx  *transport.Request
 	ino  inode.Ino
 	who  gofuse.Caller // whose process asks, says the kernel
 	sees confinement
-	had  toolAnswer // the last answer to the same tool
-	now  toolAnswer // what is to be kept of this one
-}
-
-// toolAnswer is what an open file or directory keeps for the next ioctl of a tool.
-type toolAnswer struct {
-	id   uint64 // of the tool's frames
-	json []byte
-	rest []wire.DirPlace // where a walk over a tree goes on
-}
-
-// toolDesk is the place for it in a handle.
-type toolDesk struct {
-	mu   sync.Mutex
-	last toolAnswer
-}
-
-// of returns the last answer if it was given to the tool with this id.
-func (d *toolDesk) of(id uint64) toolAnswer {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.last.id != id {
-		return toolAnswer{}
-	}
-	return d.last
-}
-
-func (d *toolDesk) keep(a toolAnswer) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.last = a
+	had  state.ToolAnswer // the last answer to the same tool
+	now  state.ToolAnswer // what is to be kept of this one
 }
 
 // Ioctl answers tools, and chattr(1) and lsattr(1). It knows no other request.
@@ -143,7 +116,7 @@ func (f *fileSystem) Ioctl(cancel <-chan struct{}, in *gofuse.IoctlIn, inbuf []b
 	}
 	head, body, err := wire.DecodeFrame(inbuf)
 	if err != nil {
-		return statusOf(err)
+		return abi.StatusOf(err)
 	}
 	reply, err := f.answerTool(f.context(cancel, &in.InHeader), in.Caller, h, head, body)
 	frame := wire.AppendToolReply(outbuf[:0], head.ID, reply, err)
@@ -152,16 +125,16 @@ func (f *fileSystem) Ioctl(cancel <-chan struct{}, in *gofuse.IoctlIn, inbuf []b
 }
 
 // answerTool answers one frame of a tool.
-func (f *fileSystem) answerTool(ctx *request, who gofuse.Caller, h *handle, head wire.Header, body []byte) (*wire.ToolReply, error) {
-	last := h.tool.of(head.ID)
+func (f *fileSystem) answerTool(ctx *transport.Request, who gofuse.Caller, h *handle, head wire.Header, body []byte) (*wire.ToolReply, error) {
+	last := h.tool.Of(head.ID)
 	if head.Kind == wire.KindToolMore {
 		var more wire.ToolMore
 		if err := wire.DecodeBody(head.Kind, body, &more); err != nil {
 			return nil, err
 		}
-		return wire.ToolPiece(last.json, more.From), nil
+		return wire.ToolPiece(last.JSON, more.From), nil
 	}
-	q := &toolQuestion{f: f, ctx: ctx, ino: h.ino, who: who, had: last, now: toolAnswer{id: head.ID}}
+	q := &toolQuestion{f: f, ctx: ctx, ino: h.ino, who: who, had: last, now: state.ToolAnswer{ID: head.ID}}
 	if err := wire.DecodeBody(head.Kind, body, &q.Tool); err != nil {
 		return nil, err
 	}
@@ -174,13 +147,13 @@ func (f *fileSystem) answerTool(ctx *request, who gofuse.Caller, h *handle, head
 		err = q.findName()
 	}
 	if err == nil {
-		q.now.json, err = row.answer(q)
+		q.now.JSON, err = row.answer(q)
 	}
 	if err != nil {
 		return nil, err
 	}
-	h.tool.keep(q.now)
-	return wire.ToolPiece(q.now.json, 0), nil
+	h.tool.Keep(q.now)
+	return wire.ToolPiece(q.now.JSON, 0), nil
 }
 
 // findName makes the question one about an entry of the open directory, if it names one.
@@ -344,7 +317,7 @@ func (q *toolQuestion) walk(whole any, args *wire.GoalArgs) ([]byte, error) {
 	if len(args.From) == 0 && args.Recursive {
 		q.inform()
 	} else if len(args.From) > 0 {
-		if args.From = q.had.rest; len(args.From) == 0 {
+		if args.From = q.had.Rest; len(args.From) == 0 {
 			return nil, status.Errorf(status.Invalid, "there is nothing left to do")
 		}
 	}
@@ -356,7 +329,7 @@ func (q *toolQuestion) walk(whole any, args *wire.GoalArgs) ([]byte, error) {
 	if err := json.Unmarshal(text, &reply); err != nil || len(reply.Rest) == 0 {
 		return text, err
 	}
-	q.now.rest, reply.Rest = reply.Rest, []wire.DirPlace{{}}
+	q.now.Rest, reply.Rest = reply.Rest, []wire.DirPlace{{}}
 	return json.Marshal(reply)
 }
 
@@ -366,7 +339,7 @@ func (q *toolQuestion) setFlags() ([]byte, error) {
 	if err := json.Unmarshal(q.Args, &args); err != nil || args.Flags == nil {
 		return nil, status.Errorf(status.BadMessage, "arguments: %v", err)
 	}
-	who := gofuse.InHeader{Caller: gofuse.Caller{Owner: gofuse.Owner{Uid: q.who.Uid}, Pid: q.ctx.thread}}
+	who := gofuse.InHeader{Caller: gofuse.Caller{Owner: gofuse.Owner{Uid: q.who.Uid}, Pid: q.ctx.Thread}}
 	args.Flags.Guarded = !capable(&who, unix.CAP_LINUX_IMMUTABLE)
 	var err error
 	if q.Args, err = json.Marshal(args); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/status"
@@ -113,7 +114,7 @@ func (r *route) readOnly() bool { return slices.Contains(strings.Split(r.mount.f
 
 // routeOf looks at a thread that waits in ioctl(2) on an inode of the device with this minor number.
 func routeOf(thread, minor uint32, ino inode.Ino) (r route, err error) {
-	nr, args, ok := parseCall(syscallOf(thread))
+	nr, args, ok := proc.ParseCall(proc.SyscallOf(thread))
 	if !ok || nr != unix.SYS_IOCTL {
 		return r, nil
 	}

@@ -1,8 +1,6 @@
 package fuse
 
-import (
-	"github.com/varvefs/varve/wire"
-)
+import "github.com/varvefs/varve/wire"
 
 // quota answers questions about one quota.
 func (q *toolQuestion) quota() ([]byte, error) {

@@ -4,11 +4,18 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"unsafe"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/cache"
+	"github.com/varvefs/varve/fuse/internal/notify"
+	"github.com/varvefs/varve/fuse/internal/state"
+	"github.com/varvefs/varve/fuse/internal/timeout"
+	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
 )
 
@@ -46,6 +53,21 @@ func suits(flags uint64) (lacks []string, err error) {
 	return lacks, nil
 }
 
+// Negotiate is transport.Handler's.
+func (f *fileSystem) Negotiate(init []byte) error {
+	flags := announced(init)
+	lacks, err := suits(flags)
+	if err != nil {
+		return err
+	}
+	if len(lacks) > 0 {
+		f.log.Info("the mount is slower than with a newer kernel", "linux", release(), "why", strings.Join(lacks, "; "))
+	}
+	f.mapsDirect = flags&gofuse.CAP_DIRECT_IO_ALLOW_MMAP != 0
+	f.notify.Dirs.Names.Store(flags&gofuse.CAP_HAS_EXPIRE_ONLY != 0)
+	return nil
+}
+
 // announced reads the flags of an INIT. Kernels before 5.17 have no second half of them.
 func announced(init []byte) uint64 {
 	var in gofuse.InitIn
@@ -70,55 +92,55 @@ const absentProbe = ".varve-absent"
 // elsewhere would be missing here until the TTL is over. They say that they do not know
 // the name. Unless the kernel passes, it gets no absent names to keep.
 func (s *Server) probeAbsent() {
-	d := s.fs.notify.dirs
-	d.probing.Store(true)
-	n := newNotice(func(*carrier) {
-		defer d.probing.Store(false)
+	d := s.fs.notify.Dirs
+	s.fs.probing.Store(true)
+	n := notify.NewNotice(func(*notify.Sender) {
+		defer s.fs.probing.Store(false)
 		for range 3 { // the kernel may drop a name at any time, for want of memory
 			var st unix.Stat_t
 			if err := unix.Lstat(filepath.Join(s.dir, absentProbe), &st); !errors.Is(err, unix.ENOENT) {
 				return
 			}
-			if s.channel.tell(encodeEntry(gofuse.FUSE_ROOT_ID, absentProbe, expireOnly)) == nil {
-				d.absent.Store(true)
+			if s.channel.Tell(notify.EncodeEntry(gofuse.FUSE_ROOT_ID, absentProbe, notify.ExpireOnly)) == nil {
+				d.Absent.Store(true)
 				return
 			}
 		}
 		s.log.Info("this kernel does not forget that a name was absent: it caches no absent names", "linux", release())
 	})
-	within(patience, n.done) // the root's attributes may have to come from a master
+	timeout.Within(cache.Patience, n.Done) // the root's attributes may have to come from a master
 }
 
 // isProbe says whether a name is looked up for probeAbsent.
-func (d *dirs) isProbe(name string) bool { return name == absentProbe && d.probing.Load() }
+func (f *fileSystem) isProbe(name string) bool { return name == absentProbe && f.probing.Load() }
 
 // lookupDot answers a LOOKUP of "." or "..", with which the kernel asks for an inode, or for the
 // directory of one, of which it knows nothing but the number: somebody has a handle from before
 // a remount, an NFS server for example. Numbers are never used again.
-func (f *fileSystem) lookupDot(ctx *request, h *gofuse.InHeader, ino inode.Ino, name string, out *gofuse.EntryOut) gofuse.Status {
-	if name == ".." && ino != f.nodes.root() {
+func (f *fileSystem) lookupDot(ctx *transport.Request, h *gofuse.InHeader, ino inode.Ino, name string, out *gofuse.EntryOut) gofuse.Status {
+	if name == ".." && ino != f.nodes.Root() {
 		dir, err := f.client.OpenDir(ctx, ino)
 		if err != nil {
-			return statusOfInode(err)
+			return abi.StatusOfInode(err)
 		}
 		defer dir.Close()
 		if ino.IsSnapDir() {
-			f.climbers.add(h.Pid, dir.Parent())
+			f.climbers.Add(h.Pid, dir.Parent())
 		}
-		ino = f.nodes.parent(h.NodeId, dir.Parent())
+		ino = f.nodes.Parent(h.NodeId, dir.Parent())
 	}
-	if ino == inode.Root && f.nodes.root() != inode.Root {
+	if ino == inode.Root && f.nodes.Root() != inode.Root {
 		return gofuse.Status(unix.ESTALE) // above what is mounted
 	}
 	n, err := f.client.GetAttr(ctx, ino)
 	if err != nil {
-		return statusOfInode(err)
+		return abi.StatusOfInode(err)
 	}
 	if n.Attr.Flags&inode.Trashed != 0 {
 		return errStale // see byhandle.go
 	}
 	if n.Attr.Kind == inode.Dir {
-		f.aliases.answered(ino, entryName{}, h.Pid)
+		f.aliases.Answered(ino, state.EntryName{}, h.Pid)
 	}
 	f.fillEntry(out, h, &n, false)
 	return gofuse.OK

@@ -7,9 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -18,79 +16,42 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/cache"
+	"github.com/varvefs/varve/fuse/internal/fusetest"
+	"github.com/varvefs/varve/fuse/internal/notify"
+	"github.com/varvefs/varve/fuse/internal/options"
+	"github.com/varvefs/varve/fuse/internal/proc"
+	"github.com/varvefs/varve/fuse/internal/state"
+	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/test/latency"
 )
 
 // tree is a file system of one directory with files of zeros, for watching what
-// the kernel asks after a notification. It keeps the books that the Notifier
+// the kernel asks after a notification. It keeps the books that the Invalidator
 // needs, as the true file system does.
 type tree struct {
 	gofuse.RawFileSystem
-	n       *Notifier
+	n       *cache.Invalidator
 	server  *Server
-	replies *replies
+	replies *cache.Replies
 
-	mu    sync.Mutex
-	calls map[string]int
-	hold  map[string]chan struct{} // requests wait until it is closed
-	held  chan string              // tells that one waits
+	*fusetest.Recorder
 
 	size atomic.Uint64 // of the file
-	far  farServer     // is asked for names that begin with "far"
 
 	lender treeLender
 }
 
 const treeFile = 100 // node of every name but "dir" and "none"
 
-func (f *tree) enter(what string) {
-	f.mu.Lock()
-	f.calls[what]++
-	hold := f.hold[what]
-	f.mu.Unlock()
-	if hold != nil {
-		f.held <- what
-		<-hold
-	}
-}
-
-func (f *tree) count(what string) int {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.calls[what]
-}
-
-// block makes requests of a kind wait until the returned function is called.
-func (f *tree) block(what string) (release func()) {
-	ch := make(chan struct{})
-	f.mu.Lock()
-	f.hold[what] = ch
-	f.mu.Unlock()
-	return func() {
-		f.mu.Lock()
-		delete(f.hold, what)
-		f.mu.Unlock()
-		close(ch)
-	}
-}
-
-// awaitHeld returns when a blocked request has come.
-func (f *tree) awaitHeld(t *testing.T) {
-	t.Helper()
-	select {
-	case <-f.held:
-	case <-time.After(latency.Bound(10 * time.Second)):
-		t.Fatal("the kernel does not send the request")
-	}
-}
-
 func (f *tree) attr(out *gofuse.Attr, node uint64) {
 	a := inode.Attr{Ino: inode.Ino(node), Kind: inode.File, Mode: 0o644, Nlink: 1, Size: f.size.Load()}
 	if node == 1 || node == 2 {
 		a.Kind, a.Mode = inode.Dir, 0o755
 	}
-	fillAttr(out, &a)
+	abi.FillAttr(out, &a)
 }
 
 func (f *tree) entry(out *gofuse.EntryOut, node uint64, cacheable bool) {
@@ -98,27 +59,22 @@ func (f *tree) entry(out *gofuse.EntryOut, node uint64, cacheable bool) {
 	if cacheable {
 		out.SetEntryTimeout(time.Hour)
 	}
-	out.SetAttrTimeout(f.n.inodes.get(inode.Ino(node)).named(time.Hour))
+	out.SetAttrTimeout(f.n.Inodes.Get(inode.Ino(node)).Named(time.Hour))
 	f.attr(&out.Attr, node)
 }
 
 func (f *tree) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name string, out *gofuse.EntryOut) gofuse.Status {
-	f.n.dirs.beginLook(inode.Ino(h.NodeId))
+	f.n.Dirs.BeginLook(inode.Ino(h.NodeId))
 	ctx := f.server.fs.context(cancel, h)
-	if strings.HasPrefix(name, "far") {
-		f.far.ask(ctx)
-	}
 	ctx.Waits()
-	f.enter("lookup " + name)
-	cacheable := f.n.dirs.endLook(inode.Ino(h.NodeId))
+	f.Enter("lookup " + name)
+	cacheable := f.n.Dirs.EndLook(inode.Ino(h.NodeId))
 	switch {
-	case f.n.dirs.isProbe(name):
+	case f.server.fs.isProbe(name):
 		out.SetEntryTimeout(time.Hour)
-	case strings.HasPrefix(name, "wrong"):
-		return 1000 // no errno
 	case name == "dir":
 		f.entry(out, 2, cacheable)
-	case strings.HasPrefix(name, "none") && cacheable && f.n.dirs.absent.Load():
+	case strings.HasPrefix(name, "none") && cacheable && f.n.Dirs.Absent.Load():
 		out.SetEntryTimeout(time.Hour)
 	case strings.HasPrefix(name, "none"):
 		return gofuse.ENOENT
@@ -131,118 +87,100 @@ func (f *tree) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name string, o
 }
 
 func (f *tree) GetAttr(_ <-chan struct{}, in *gofuse.GetAttrIn, out *gofuse.AttrOut) gofuse.Status {
-	f.n.dirs.awaitExpired(context.Background(), inode.Ino(in.NodeId), func() bool { return onlyLooks(in.Pid) })
-	q := f.n.inodes.question(inode.Ino(in.NodeId))
-	f.enter(fmt.Sprintf("getattr %d", in.NodeId))
-	if !f.n.dirs.pending(inode.Ino(in.NodeId)) {
-		out.SetTimeout(q.answer(time.Hour))
+	f.n.Dirs.AwaitExpired(context.Background(), inode.Ino(in.NodeId), func() bool { return proc.OnlyLooks(in.Pid) })
+	q := f.n.Inodes.Question(inode.Ino(in.NodeId))
+	f.Enter(fmt.Sprintf("getattr %d", in.NodeId))
+	if !f.n.Dirs.Pending(inode.Ino(in.NodeId)) {
+		out.SetTimeout(q.Answer(time.Hour))
 	}
 	f.attr(&out.Attr, in.NodeId)
 	return gofuse.OK
 }
 
 func (f *tree) Mkdir(_ <-chan struct{}, in *gofuse.MkdirIn, name string, out *gofuse.EntryOut) gofuse.Status {
-	f.n.dirs.beginChange(inode.Ino(in.NodeId))
-	f.enter("mkdir " + name)
-	f.n.dirs.endChange(inode.Ino(in.NodeId))
+	f.n.Dirs.BeginChange(inode.Ino(in.NodeId))
+	f.Enter("mkdir " + name)
+	f.n.Dirs.EndChange(inode.Ino(in.NodeId))
 	return gofuse.EACCES
 }
 
 func (f *tree) Rename(_ <-chan struct{}, in *gofuse.RenameIn, name, newName string) gofuse.Status {
-	from, to := entryName{inode.Ino(in.NodeId), name}, entryName{inode.Ino(in.Newdir), newName}
-	r := f.n.beginRename(&f.lender, from, to, in.Flags&unix.RENAME_EXCHANGE != 0)
-	f.enter("rename " + name)
-	r.end(true)
+	from, to := state.EntryName{Dir: inode.Ino(in.NodeId), Name: name}, state.EntryName{Dir: inode.Ino(in.Newdir), Name: newName}
+	r := f.n.BeginRename(&f.lender, from, to, in.Flags&unix.RENAME_EXCHANGE != 0)
+	f.Enter("rename " + name)
+	r.End(true)
 	return gofuse.OK
 }
 
 func (f *tree) Open(_ <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) gofuse.Status {
 	out.OpenFlags = gofuse.FOPEN_KEEP_CACHE
-	f.n.inodes.open(inode.Ino(in.NodeId), true)
+	f.n.Inodes.Open(inode.Ino(in.NodeId), true)
 	return gofuse.OK
 }
 
 func (f *tree) Read(_ <-chan struct{}, in *gofuse.ReadIn, buf []byte) (gofuse.ReadResult, gofuse.Status) {
-	o := f.n.inodes.get(inode.Ino(in.NodeId))
-	io := o.beginRead(span{int64(in.Offset), int64(in.Offset) + int64(len(buf))}, func() {})
-	f.enter("read")
+	o := f.n.Inodes.Get(inode.Ino(in.NodeId))
+	io := o.BeginRead(cache.Span{Off: int64(in.Offset), End: int64(in.Offset) + int64(len(buf))}, func() {})
+	f.Enter("read")
 	buf = buf[:min(len(buf), max(0, int(f.size.Load())-int(in.Offset)))]
 	clear(buf)
 	if len(buf) == 0 {
-		io.arrived()
+		io.Arrived()
 	} else {
-		f.replies.await(in.Unique, io)
+		f.replies.Await(in.Unique, io)
 	}
 	return inPlace(buf), gofuse.OK
 }
 
 func (f *tree) Writev(_ <-chan struct{}, in *gofuse.WriteIn, data [][]byte) (uint32, gofuse.Status) {
-	o := f.n.inodes.get(inode.Ino(in.NodeId))
-	io := o.beginWrite(span{int64(in.Offset), int64(in.Offset) + int64(in.Size)}, in.WriteFlags&gofuse.WRITE_CACHE != 0)
-	f.enter("write")
-	io.carriedOut()
-	io.answered()
+	o := f.n.Inodes.Get(inode.Ino(in.NodeId))
+	io := o.BeginWrite(cache.Span{Off: int64(in.Offset), End: int64(in.Offset) + int64(in.Size)}, in.WriteFlags&gofuse.WRITE_CACHE != 0)
+	f.Enter("write")
+	io.CarriedOut()
+	io.Answered()
 	return in.Size, gofuse.OK
 }
 
 func (f *tree) Release(_ <-chan struct{}, in *gofuse.ReleaseIn) {
-	if o := f.n.inodes.get(inode.Ino(in.NodeId)); o != nil {
-		f.n.inodes.close(o, true)
+	if o := f.n.Inodes.Get(inode.Ino(in.NodeId)); o != nil {
+		f.n.Inodes.Close(o, true)
 	}
-}
-
-// needFuse skips where the kernel cannot be asked.
-func needFuse(t testing.TB) {
-	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("mounting needs root")
-	}
-	fd, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
-	if err != nil {
-		t.Skipf("no /dev/fuse: %v", err)
-	}
-	unix.Close(fd)
 }
 
 // mountTree mounts a tree. The mount is gone when the test ends.
 func mountTree(t testing.TB) (*tree, string) {
 	t.Helper()
-	return mountTreeOn(t, 2)
-}
-
-// mountTreeOn is mountTree with the loops of so many processors.
-func mountTreeOn(t testing.TB, cores int) (*tree, string) {
-	t.Helper()
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(cores))
-	needFuse(t)
+	fusetest.NeedFuse(t)
 	dir := t.TempDir()
-	n := NewNotifier()
+	n := cache.NewInvalidator()
 	ctx, cancel := context.WithCancel(context.Background())
-	fs := &fileSystem{notify: n, ctx: ctx}
+	fs := &fileSystem{notify: n, ctx: ctx, log: slog.Default()}
 	fs.gate.free.Store(true)
 	f := &tree{
 		RawFileSystem: gofuse.NewDefaultRawFileSystem(), n: n, replies: &fs.replies,
-		calls: make(map[string]int), hold: make(map[string]chan struct{}), held: make(chan string, 16),
+		Recorder: fusetest.NewRecorder(),
 	}
 	f.size.Store(1 << 20)
-	o := DefaultOptions()
+	o := options.Default()
 	o.FSName = "varve-test"
-	fd, err := mountDevice(dir, &o, maxRequest)
+	fd, err := transport.Mount(dir, &o, true)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ch, err := newChannel(fd)
+	ch, err := notify.NewChannel(fd)
 	if err != nil {
 		t.Fatal(err)
 	}
-	reqs, err := newRequests(fd, gofuse.NewProtocolServer(f, protocol(&o, slog.Default())), fs, false,
-		time.Duration(o.SpinUS)*time.Microsecond, nil, nil, slog.Default())
+	reqs, err := transport.NewConn(fd, transport.Config{
+		Server: gofuse.NewProtocolServer(f, protocol(&o, true, slog.Default())), Handler: fs, Calls: &fs.calls,
+		Spin: time.Duration(o.SpinUS) * time.Microsecond, Log: slog.Default(),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.attach(ch, func() inode.Ino { return inode.Root }, slog.Default())
+	n.Attach(ch.Tell, func() inode.Ino { return inode.Root }, slog.Default())
 	s := &Server{
-		dir: dir, log: slog.Default(), fs: fs, requests: reqs, channel: ch,
+		dir: dir, log: slog.Default(), fs: fs, conn: reqs, channel: ch,
 		cancel: cancel, ended: make(chan struct{}),
 	}
 	f.server = s
@@ -257,61 +195,28 @@ func mountTreeOn(t testing.TB, cores int) (*tree, string) {
 	return f, dir
 }
 
-// cool makes a directory forget that another mount has changed it.
-func (d *dirs) cool(ino inode.Ino) {
-	s := d.shard(ino)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if e := s.m[ino]; e != nil {
-		e.hotUntil, e.ttlUntil = time.Time{}, time.Time{}
-	}
-}
-
-func stat(path string) error {
-	var st unix.Stat_t
-	return unix.Stat(path, &st)
-}
-
-// eventually polls until cond holds.
-func eventually(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(latency.Bound(10 * time.Second)); !cond(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("not in 10 s: %s", what)
-		}
-	}
-}
-
-// asks says whether calling do makes the kernel send what.
-func (f *tree) asks(what string, do func()) bool {
-	before := f.count(what)
-	do()
-	return f.count(what) > before
-}
-
 func TestEntryMakesTheKernelLookAgain(t *testing.T) {
-	f, dir := mountTree(t)
 	for _, name := range []string{"file", "none"} {
+		f, dir := mountTree(t)
 		path := filepath.Join(dir, name)
-		look := func() { stat(path) }
+		look := func() { fusetest.Stat(path) }
 		look()
-		if name == "none" && !f.n.dirs.absent.Load() {
+		if name == "none" && !f.n.Dirs.Absent.Load() {
 			continue // this kernel keeps none
 		}
-		if f.asks("lookup "+name, look) {
+		if f.Asks("lookup "+name, look) {
 			t.Fatalf("%s: the kernel does not cache at all", name)
 		}
 		f.n.Entry(inode.Root, name)
-		if !f.asks("lookup "+name, look) {
+		if !f.Asks("lookup "+name, look) {
 			t.Errorf("%s: the kernel still believes the old entry", name)
 		}
 		// The directory is hot now: nothing is cached until it cools down.
-		if !f.asks("lookup "+name, look) {
+		if !f.Asks("lookup "+name, look) {
 			t.Errorf("%s: the kernel caches entries of a hot directory", name)
 		}
-		f.n.dirs.cool(inode.Root)
+		f.n.Entry(inode.Root, "never seen")
 	}
-	f.n.Entry(inode.Root, "never seen")
 }
 
 // Expiring the name of a directory must not take it from under the processes
@@ -325,7 +230,7 @@ func TestEntryLeavesTheTreeAlone(t *testing.T) {
 	}
 	defer unix.Close(d)
 	f.n.Entry(inode.Root, "dir")
-	if err := stat(sub); err != nil {
+	if err := fusetest.Stat(sub); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", d)); err != nil || got != sub {
@@ -337,13 +242,13 @@ func TestAttrMakesTheKernelAskAgain(t *testing.T) {
 	f, dir := mountTree(t)
 	path := filepath.Join(dir, "file")
 	what := fmt.Sprintf("getattr %d", treeFile)
-	ask := func() { stat(path) }
+	ask := func() { fusetest.Stat(path) }
 	ask()
-	if f.asks(what, ask) {
+	if f.Asks(what, ask) {
 		t.Fatal("the kernel does not cache at all")
 	}
 	f.n.Attr(treeFile)
-	if !f.asks(what, ask) {
+	if !f.Asks(what, ask) {
 		t.Error("the kernel still believes the old attributes")
 	}
 }
@@ -370,11 +275,11 @@ func TestDataMakesTheKernelReadAgain(t *testing.T) {
 	fd := openFile(t, filepath.Join(dir, "file"))
 	read := func() { readAt(t, fd, 0) }
 	read()
-	if f.asks("read", read) {
+	if f.Asks("read", read) {
 		t.Fatal("the kernel does not cache at all")
 	}
 	f.n.Data(treeFile)
-	if !f.asks("read", read) {
+	if !f.Asks("read", read) {
 		t.Error("the kernel still believes the old bytes")
 	}
 	f.n.Data(inode.Ino(999)) // nobody knows it
@@ -384,26 +289,26 @@ func TestDataMakesTheKernelReadAgain(t *testing.T) {
 // may be waiting for whoever waits for this notification. Entry does not wait,
 // and yet nobody who begins to look for the name gets the old answer.
 func TestEntryDoesNotWaitForAChange(t *testing.T) {
-	f, dir := mountTree(t)
 	for _, name := range []string{"file", "none-such"} {
+		f, dir := mountTree(t)
 		path := filepath.Join(dir, name)
-		stat(path)
-		release := f.block("mkdir none")
+		fusetest.Stat(path)
+		release := f.Block("mkdir none")
 		made := make(chan error, 1)
 		go func() { made <- unix.Mkdir(filepath.Join(dir, "none"), 0o755) }()
-		f.awaitHeld(t)
+		f.AwaitHeld(t)
 
 		begin := time.Now()
 		f.n.Entry(inode.Root, name)
 		if d := time.Since(begin); d > latency.Bound(time.Second) {
 			t.Errorf("the notification took %v", d)
 		}
-		before := f.count("lookup " + name)
+		before := f.Count("lookup " + name)
 		looked := make(chan bool)
-		go func() { stat(path); close(looked) }()
+		go func() { fusetest.Stat(path); close(looked) }()
 		select {
 		case <-looked:
-			if f.count("lookup "+name) == before {
+			if f.Count("lookup "+name) == before {
 				t.Errorf("%s: the kernel still believes the old entry", name)
 			}
 		case <-time.After(20 * time.Millisecond):
@@ -411,10 +316,9 @@ func TestEntryDoesNotWaitForAChange(t *testing.T) {
 		release()
 		<-made
 		<-looked
-		if f.count("lookup "+name) == before {
+		if f.Count("lookup "+name) == before {
 			t.Errorf("%s: the kernel still believes the old entry behind the change", name)
 		}
-		f.n.dirs.cool(inode.Root)
 	}
 }
 
@@ -424,27 +328,27 @@ func TestDataDoesNotWaitForAWrite(t *testing.T) {
 	fd := openFile(t, filepath.Join(dir, "file"))
 	const far = 900 << 10
 	readAt(t, fd, far)
-	release := f.block("write")
+	release := f.Block("write")
 	written := make(chan error, 1)
 	go func() {
 		_, err := unix.Pwrite(fd, []byte("some bytes"), 10)
 		written <- err
 	}()
-	f.awaitHeld(t)
+	f.AwaitHeld(t)
 
 	begin := time.Now()
 	f.n.Data(treeFile)
 	if d := time.Since(begin); d > latency.Bound(time.Second) {
 		t.Errorf("the notification took %v", d)
 	}
-	if !f.asks("read", func() { readAt(t, fd, far) }) {
+	if !f.Asks("read", func() { readAt(t, fd, far) }) {
 		t.Error("pages away from the write are still cached")
 	}
 	release()
 	if err := <-written; err != nil {
 		t.Error(err)
 	}
-	if !f.asks("read", func() { readAt(t, fd, 0) }) {
+	if !f.Asks("read", func() { readAt(t, fd, 0) }) {
 		t.Error("the page of the write is still cached")
 	}
 }
@@ -454,30 +358,30 @@ func TestDataDoesNotWaitForAWrite(t *testing.T) {
 func TestDataDropsWhatIsBeingRead(t *testing.T) {
 	f, dir := mountTree(t)
 	fd := openFile(t, filepath.Join(dir, "file"))
-	release := f.block("read")
+	release := f.Block("read")
 	done := make(chan bool)
 	go func() { readAt(t, fd, 0); close(done) }()
-	f.awaitHeld(t)
+	f.AwaitHeld(t)
 	f.n.Data(treeFile)
 	release()
 	<-done
-	eventually(t, "the pages that were being read are dropped", func() bool {
+	fusetest.Eventually(t, "the pages that were being read are dropped", func() bool {
 		readAt(t, fd, 0)
-		return f.count("read") > 1 // the reader itself may have had to read twice
+		return f.Count("read") > 1 // the reader itself may have had to read twice
 	})
 }
 
 func TestStaleMount(t *testing.T) {
-	needFuse(t)
+	fusetest.NeedFuse(t)
 	dir := t.TempDir()
-	o := DefaultOptions()
+	o := options.Default()
 	o.FSName = "varve-test"
-	fd, err := mountDevice(dir, &o, maxRequest)
+	fd, err := transport.Mount(dir, &o, true)
 	if err != nil {
 		t.Fatal(err)
 	}
 	unix.Close(fd) // as when the process dies
-	err = CheckMountpoint(dir, o)
+	err = CheckMountpoint(dir, Options(o))
 	if err == nil || !strings.Contains(err.Error(), "umount -l "+dir) {
 		t.Errorf("a stale mount is reported as %v", err)
 	}
@@ -487,7 +391,7 @@ func TestStaleMount(t *testing.T) {
 	if err := CleanStale(dir); err != nil {
 		t.Fatal(err)
 	}
-	if err := CheckMountpoint(dir, o); err != nil {
+	if err := CheckMountpoint(dir, Options(o)); err != nil {
 		t.Errorf("after cleaning: %v", err)
 	}
 }
@@ -504,7 +408,7 @@ func TestUnmountEndsCopies(t *testing.T) {
 	defer other.Wait()
 	defer other.Process.Kill()
 	copied := fmt.Sprintf("/proc/%d/root%s/file", other.Process.Pid, dir)
-	if err := stat(copied); err != nil {
+	if err := fusetest.Stat(copied); err != nil {
 		t.Fatalf("the other namespace has no copy: %v", err)
 	}
 	done := make(chan error, 1)
@@ -517,7 +421,7 @@ func TestUnmountEndsCopies(t *testing.T) {
 	case <-time.After(30 * time.Second):
 		t.Fatal("the mount does not end")
 	}
-	if err := stat(copied + "2"); err != unix.ENOTCONN { // a name that the kernel has not asked for yet
+	if err := fusetest.Stat(copied + "2"); err != unix.ENOTCONN { // a name that the kernel has not asked for yet
 		t.Errorf("the copy: %v", err)
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/internal/auth"
@@ -22,7 +24,7 @@ import (
 // everything: for marked requests the handlers check again, at lookup, open and each change.
 //
 // Where everybody is mapped the kernel's checks would keep users from what they have just made. Such a mount is made
-// without them (Options.unchecked), and so has to go on mapping everybody until it ends.
+// without them, and so has to go on mapping everybody until it ends.
 
 // mapping is what the mount knows of that.
 type mapping struct {
@@ -41,7 +43,7 @@ func mappedTo(h *gofuse.InHeader) auth.User {
 
 // mapCaller maps the caller of a request.
 func (f *fileSystem) mapCaller(in []byte) {
-	h, rule := header(in), client.Enforced(f.client)
+	h, rule := abi.Header(in), client.Enforced(f.client)
 	if rule == nil {
 		return
 	}
@@ -63,7 +65,7 @@ func (f *fileSystem) mapCaller(in []byte) {
 		mapChown(in, as)
 	}
 	h.Uid, h.Gid, h.Padding = as.Uid, as.Gid, mark
-	if h.Opcode == opcodeWrite && as.Uid != 0 && len(in) >= int(unsafe.Sizeof(gofuse.WriteIn{})) {
+	if h.Opcode == abi.OpWrite && as.Uid != 0 && len(in) >= int(unsafe.Sizeof(gofuse.WriteIn{})) {
 		// The kernel spares root the loss of suid and sgid. Pages that were changed through a mapping have no caller.
 		if w := (*gofuse.WriteIn)(unsafe.Pointer(&in[0])); w.WriteFlags&gofuse.WRITE_CACHE == 0 {
 			w.WriteFlags |= gofuse.WRITE_KILL_SUIDGID
@@ -79,20 +81,20 @@ func (f *fileSystem) warnOfMapping(text string) {
 
 // judge runs check for a caller who is mapped to a user other than root. It must come before the handler has begun
 // anything that others wait for.
-func (f *fileSystem) judge(ctx *request, check func(*permit.Judge) error) gofuse.Status {
-	if ctx.as.Uid == 0 {
+func (f *fileSystem) judge(ctx *transport.Request, check func(*permit.Judge) error) gofuse.Status {
+	if ctx.As.Uid == 0 {
 		return gofuse.OK
 	}
-	return statusOfInode(client.Judge(ctx, f.client, auth.Actor{User: ctx.as}, check))
+	return abi.StatusOfInode(client.Judge(ctx, f.client, auth.Actor{User: ctx.As}, check))
 }
 
 // permits is judge for the request that req gives.
-func (f *fileSystem) permits(ctx *request, req func() wire.Message) gofuse.Status {
+func (f *fileSystem) permits(ctx *transport.Request, req func() wire.Message) gofuse.Status {
 	return f.judge(ctx, func(j *permit.Judge) error { return j.Check(req()) })
 }
 
 // permitsChange is permits for a change: a read-only rule is named first, as the kernel names a read-only mount.
-func (f *fileSystem) permitsChange(ctx *request, req func() wire.Message) gofuse.Status {
+func (f *fileSystem) permitsChange(ctx *transport.Request, req func() wire.Message) gofuse.Status {
 	return f.judge(ctx, func(j *permit.Judge) error { return cmp.Or(f.writableRule(), j.Check(req())) })
 }
 
@@ -104,7 +106,7 @@ func (f *fileSystem) writableRule() error {
 }
 
 // permitsMake is judge for a new inode, which may lose sgid.
-func (f *fileSystem) permitsMake(ctx *request, m *wire.Make) gofuse.Status {
+func (f *fileSystem) permitsMake(ctx *transport.Request, m *wire.Make) gofuse.Status {
 	return f.judge(ctx, func(j *permit.Judge) error {
 		dir := j.Inode(m.Parent)
 		m.Mode = j.Created(dir, m.What, m.Mode)
@@ -116,7 +118,7 @@ func (f *fileSystem) permitsMake(ctx *request, m *wire.Make) gofuse.Status {
 const openToExecute = 0x20
 
 // permitsOpen is judge for an OPEN or OPENDIR.
-func (f *fileSystem) permitsOpen(ctx *request, in *gofuse.OpenIn) gofuse.Status {
+func (f *fileSystem) permitsOpen(ctx *transport.Request, in *gofuse.OpenIn) gofuse.Status {
 	return f.judge(ctx, func(j *permit.Judge) error {
 		if in.Flags&unix.O_TRUNC != 0 {
 			in.Mode |= gofuse.OPEN_KILL_SUIDGID
@@ -137,7 +139,7 @@ func (f *fileSystem) mayAccess(j *permit.Judge, node uint64, need uint32) error 
 	if err := f.writableRule(); err != nil && need&inode.MayWrite != 0 {
 		return err
 	}
-	return j.May(j.Inode(f.nodes.ino(node)), need)
+	return j.May(j.Inode(f.nodes.Ino(node)), need)
 }
 
 // Access is access(2) and chdir(2). The kernel asks only where it does not check permissions itself.
@@ -147,9 +149,9 @@ func (f *fileSystem) Access(cancel <-chan struct{}, in *gofuse.AccessIn) gofuse.
 }
 
 // permitsSet is judge for a SETATTR. It takes suid and sgid away where the kernel does that for others than root.
-func (f *fileSystem) permitsSet(ctx *request, in *gofuse.SetAttrIn) gofuse.Status {
+func (f *fileSystem) permitsSet(ctx *transport.Request, in *gofuse.SetAttrIn) gofuse.Status {
 	return f.judge(ctx, func(j *permit.Judge) error {
-		n := j.Inode(f.nodes.ino(in.NodeId))
+		n := j.Inode(f.nodes.Ino(in.NodeId))
 		if !j.MayKeepSgid(n.Gid) {
 			in.Mode &^= unix.S_ISGID
 		}
@@ -164,9 +166,9 @@ func (f *fileSystem) permitsSet(ctx *request, in *gofuse.SetAttrIn) gofuse.Statu
 }
 
 // permitsXattr is judge for a SETXATTR. An access list may take sgid away.
-func (f *fileSystem) permitsXattr(ctx *request, in *gofuse.SetXAttrIn, name string) gofuse.Status {
+func (f *fileSystem) permitsXattr(ctx *transport.Request, in *gofuse.SetXAttrIn, name string) gofuse.Status {
 	return f.judge(ctx, func(j *permit.Judge) error {
-		n := j.Inode(f.nodes.ino(in.NodeId))
+		n := j.Inode(f.nodes.Ino(in.NodeId))
 		if name == inode.XattrAccess && !j.MayKeepSgid(n.Gid) {
 			in.SetXAttrFlags |= gofuse.SETXATTR_ACL_KILL_SGID
 		}

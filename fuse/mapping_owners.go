@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
 )
@@ -74,8 +75,8 @@ func (m *mapping) varies(c *client.Client, a *inode.Attr) bool {
 
 // mapChown turns the caller's own user and group in a SETATTR into the mapped ones. The header is not mapped yet.
 func mapChown(in []byte, as auth.User) {
-	h := header(in)
-	if h.Opcode != opcodeSetAttr || len(in) < int(unsafe.Sizeof(gofuse.SetAttrIn{})) {
+	h := abi.Header(in)
+	if h.Opcode != abi.OpSetAttr || len(in) < int(unsafe.Sizeof(gofuse.SetAttrIn{})) {
 		return
 	}
 	to := &(*gofuse.SetAttrIn)(unsafe.Pointer(&in[0])).Owner

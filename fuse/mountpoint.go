@@ -10,10 +10,11 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-)
 
-// fsType is the file system's type in /proc/mounts.
-const fsType = "fuse.varve"
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/timeout"
+	"github.com/varvefs/varve/fuse/internal/transport"
+)
 
 // ErrStale says that the mount point shows a file system whose process is gone
 // ("Transport endpoint is not connected"). CleanStale is the cure.
@@ -37,7 +38,7 @@ func checkMountPoint(dir string, nonEmpty bool) (string, error) {
 		return "", fmt.Errorf("mount point %s: %w", dir, err)
 	}
 	var info os.FileInfo
-	err = inTime(touchPatience, func() error {
+	err = timeout.Run(touchPatience, func() error {
 		var dead unix.Statfs_t // statfs(2), since the kernel may answer stat(2) of a dead mount from its cache
 		if err := unix.Statfs(abs, &dead); errors.Is(err, unix.ENOTCONN) {
 			return err
@@ -51,9 +52,9 @@ func checkMountPoint(dir string, nonEmpty bool) (string, error) {
 	switch {
 	case errors.Is(err, unix.ENOTCONN):
 		return "", fmt.Errorf("mount point %s: %w; remove it with umount -l %s", abs, ErrStale, abs)
-	case errors.Is(err, errSilent):
+	case errors.Is(err, timeout.ErrSilent):
 		switch m, _ := mountedOn(abs); m.fsType {
-		case fsType: // whose masters are away
+		case abi.FSType: // whose masters are away
 			return "", busyError(abs, m)
 		case "autofs":
 			return "", fmt.Errorf("mount point %s belongs to an automounter (%s), which is busy there; it mounts when somebody uses the directory", abs, m.source)
@@ -72,7 +73,7 @@ func checkMountPoint(dir string, nonEmpty bool) (string, error) {
 	// What an automounter keeps there, and any other empty mount, is mounted on like a directory.
 	m, mounted := mountedOn(abs)
 	empty := false
-	if !mounted || m.fsType != fsType {
+	if !mounted || m.fsType != abi.FSType {
 		if empty, err = isEmpty(abs); err != nil {
 			return "", fmt.Errorf("mount point: %w", err)
 		}
@@ -103,14 +104,14 @@ func isEmpty(dir string) (bool, error) {
 // IsVarve says whether path lies on a mount of this kind. It does not touch path.
 func IsVarve(path string) (bool, error) {
 	m, err := mountOf(path)
-	return m.fsType == fsType, err
+	return m.fsType == abi.FSType, err
 }
 
 // MastersOf gives the addresses of the masters that serve the mount on which
 // path lies, as they were given to Mount; "" where it is not one of ours.
 func MastersOf(path string) (string, error) {
 	m, err := mountOf(path)
-	if m.fsType != fsType {
+	if m.fsType != abi.FSType {
 		return "", err
 	}
 	_, masters, _ := strings.Cut(m.source, "#")
@@ -141,7 +142,7 @@ func mountOf(path string) (mountInfo, error) {
 func detach(dir string) error {
 	err := unix.Unmount(dir, unix.MNT_DETACH)
 	if errors.Is(err, unix.EPERM) {
-		err = helperUnmount(dir, true)
+		err = transport.HelperUnmount(dir, true)
 	}
 	if err != nil {
 		return fmt.Errorf("unmount %s: %w", dir, err)
@@ -167,7 +168,7 @@ func Unmount(dir string, lazy, force bool) error {
 	}
 	err := unix.Unmount(dir, flags)
 	if errors.Is(err, unix.EPERM) {
-		err = helperUnmount(dir, lazy)
+		err = transport.HelperUnmount(dir, lazy)
 	}
 	if err != nil {
 		return fmt.Errorf("unmount %s: %w", dir, err)

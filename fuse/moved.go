@@ -6,6 +6,11 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/fuse/internal/cache"
+	"github.com/varvefs/varve/fuse/internal/notify"
+	"github.com/varvefs/varve/fuse/internal/proc"
+	"github.com/varvefs/varve/fuse/internal/state"
+	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
 )
 
@@ -23,33 +28,24 @@ import (
 //     notification reaches it.
 //   - Otherwise the kernel moves it.
 
-// The node id of a stand-in has standIn, a serial number and the inode's number. An earlier stand-in may still
-// have a dentry, too.
-const standInBits = 48 // for the inode's number
-
-// isStandIn says whether a request is about one.
-func isStandIn(h *gofuse.InHeader) bool { return h.NodeId&nodeKind == standIn }
-
-// newStandIn returns the node id of one.
-func (t *aliases) newStandIn(ino inode.Ino) uint64 {
-	return standIn | t.serial.Add(1)<<standInBits&^nodeKind | uint64(ino)
-}
+// isStandIn says whether a request is about a stand-in.
+func isStandIn(h *gofuse.InHeader) bool { return state.StandsIn(h.NodeId) }
 
 // foundDir prepares the answer to a LOOKUP that has found a directory. It returns whether that is to be a stand-in.
 // When it has had to wait it takes n's TTLs: a revocation may have come while the kernel did not know the inode.
-func (f *fileSystem) foundDir(ctx *request, n *client.Node, at entryName) (substitute bool) {
+func (f *fileSystem) foundDir(ctx *transport.Request, n *client.Node, at state.EntryName) (substitute bool) {
 	ino := n.Attr.Ino
-	elsewhere, busy := f.aliases.elsewhere(ino, at.dir, ctx.thread)
+	elsewhere, busy := f.aliases.Elsewhere(ino, at.Dir, ctx.Thread)
 	if elsewhere {
 		n.EntryTTL, n.AttrTTL = 0, 0
 		ctx.Waits()
-		renames, known := renamesAcross(ctx.thread, at.name)
-		if renames && ino < 1<<standInBits {
+		renames, known := proc.RenamesAcross(ctx.Thread, at.Name)
+		if renames && ino < 1<<state.StandInBits {
 			return true
 		}
 		busy = busy || !known
 	}
-	f.aliases.answered(ino, at, ctx.thread)
+	f.aliases.Answered(ino, at, ctx.Thread)
 	if elsewhere && !busy {
 		return false
 	}
@@ -57,8 +53,8 @@ func (f *fileSystem) foundDir(ctx *request, n *client.Node, at entryName) (subst
 	if due {
 		n.EntryTTL, n.AttrTTL = 0, 0
 	}
-	if blocked && ino < 1<<standInBits {
-		f.aliases.forget(ino, 1) // the kernel does not get the entry that was counted
+	if blocked && ino < 1<<state.StandInBits {
+		f.aliases.Forget(ino, 1) // the kernel does not get the entry that was counted
 		return true
 	}
 	return false
@@ -66,17 +62,17 @@ func (f *fileSystem) foundDir(ctx *request, n *client.Node, at entryName) (subst
 
 // evict waits for the eviction of a directory's old dentry, if one is due, unless the kernel is asleep with it: the
 // lock of the old parent may be held by a thread that waits for this LOOKUP.
-func (f *fileSystem) evict(ctx *request, ino inode.Ino, now bool) (due, blocked bool) {
-	evicted, from := f.aliases.eviction(ino, ctx.thread, now, func(by *carrier, from entryName) bool {
-		return f.notify.evict(by, ino, from)
+func (f *fileSystem) evict(ctx *transport.Request, ino inode.Ino, now bool) (due, blocked bool) {
+	evicted, from := f.aliases.Eviction(ino, ctx.Thread, now, func(by *notify.Sender, from state.EntryName) bool {
+		return f.notify.Evict(by, ino, from)
 	})
 	if evicted == nil {
 		return false, false
 	}
 	ctx.Waits()
 	// A change in work has all its locks, and ends without us.
-	for since := time.Now(); !evicted.await(evictPatience); {
-		if !f.dirs.changing(from.dir) || time.Since(since) > patience {
+	for since := time.Now(); !evicted.Await(evictPatience); {
+		if !f.dirs.Changing(from.Dir) || time.Since(since) > cache.Patience {
 			return true, true
 		}
 	}
@@ -86,19 +82,12 @@ func (f *fileSystem) evict(ctx *request, ino inode.Ino, now bool) (due, blocked 
 // evictPatience is after what time of sleep an eviction is believed to wait for the LOOKUP that waits for it.
 const evictPatience = 10 * time.Millisecond
 
-// evict makes the kernel drop the dentry of a directory and all that are not in use below it. It blocks, and returns
-// whether the kernel still has the directory.
-func (n *Notifier) evict(by *carrier, ino inode.Ino, at entryName) (pinned bool) {
-	return n.send(by, encodeEntry(n.nodes.node(at.dir), at.name, 0)) == nil &&
-		n.send(by, encodeInode(n.nodes.node(ino), -1, wholeFile)) == nil
-}
-
 // listDirEntry says whether a READDIRPLUS may give the kernel the entry of a directory, and counts it if so. It gives
 // none for which the dentry would have to be moved: the kernel tells no one when that fails.
-func (f *fileSystem) listDirEntry(ino inode.Ino, at entryName) bool {
-	if elsewhere, _ := f.aliases.elsewhere(ino, at.dir, 0); elsewhere {
+func (f *fileSystem) listDirEntry(ino inode.Ino, at state.EntryName) bool {
+	if elsewhere, _ := f.aliases.Elsewhere(ino, at.Dir, 0); elsewhere {
 		return false
 	}
-	f.aliases.answered(ino, at, 0)
+	f.aliases.Answered(ino, at, 0)
 	return true
 }

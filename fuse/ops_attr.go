@@ -7,6 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/proc"
+	"github.com/varvefs/varve/fuse/internal/transport"
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -18,22 +22,22 @@ const (
 // GetAttr is stat(2) of an inode that the kernel knows.
 func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *gofuse.AttrOut) (code gofuse.Status) {
 	defer f.meters.observe(opGetAttr, time.Now(), &code)
-	q := f.inodes.question(f.nodes.ino(in.NodeId))
+	q := f.inodes.Question(f.nodes.Ino(in.NodeId))
 	n, err := f.getAttr(cancel, &in.InHeader)
 	if err != nil {
-		return statusOfInode(err)
+		return abi.StatusOfInode(err)
 	}
-	out.SetTimeout(q.answer(f.attrTTL(&n)))
-	fillAttr(&out.Attr, f.shown(&in.InHeader, &n.Attr))
+	out.SetTimeout(q.Answer(f.attrTTL(&n)))
+	abi.FillAttr(&out.Attr, f.shown(&in.InHeader, &n.Attr))
 	return gofuse.OK
 }
 
 // getAttr answers only when what the kernel does with a directory's attributes
 // is in order: it follows names in it.
 func (f *fileSystem) getAttr(cancel <-chan struct{}, h *gofuse.InHeader) (client.Node, error) {
-	ino := f.nodes.ino(h.NodeId)
+	ino := f.nodes.Ino(h.NodeId)
 	ctx := f.context(cancel, h)
-	f.dirs.awaitExpired(ctx, ino, func() bool { return onlyLooks(h.Pid) })
+	f.dirs.AwaitExpired(ctx, ino, func() bool { return proc.OnlyLooks(h.Pid) })
 	if h.NodeId == gofuse.FUSE_ROOT_ID && ofMount(h.Pid) {
 		return f.getRoot(ctx, ino)
 	}
@@ -47,33 +51,33 @@ func (f *fileSystem) getAttr(cancel <-chan struct{}, h *gofuse.InHeader) (client
 // Statx is asked for when somebody wants to know the time of birth.
 func (f *fileSystem) Statx(cancel <-chan struct{}, in *gofuse.StatxIn, out *gofuse.StatxOut) (code gofuse.Status) {
 	defer f.meters.observe(opGetAttr, time.Now(), &code)
-	q := f.inodes.question(f.nodes.ino(in.NodeId))
+	q := f.inodes.Question(f.nodes.Ino(in.NodeId))
 	n, err := f.getAttr(cancel, &in.InHeader)
 	if err != nil {
-		return statusOfInode(err)
+		return abi.StatusOfInode(err)
 	}
-	out.SetTimeout(q.answer(f.attrTTL(&n)))
-	fillStatx(&out.Statx, f.shown(&in.InHeader, &n.Attr))
+	out.SetTimeout(q.Answer(f.attrTTL(&n)))
+	abi.FillStatx(&out.Statx, f.shown(&in.InHeader, &n.Attr))
 	return gofuse.OK
 }
 
 // SetAttr is chmod, chown, truncate, utimensat.
 func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *gofuse.AttrOut) (code gofuse.Status) {
 	defer f.meters.observe(opSetAttr, time.Now(), &code)
-	ctx, ino := f.context(cancel, &in.InHeader), f.nodes.ino(in.NodeId)
+	ctx, ino := f.context(cancel, &in.InHeader), f.nodes.Ino(in.NodeId)
 	if code = f.permitsSet(ctx, in); code != gofuse.OK {
 		return code
 	}
 	switch {
 	case in.Valid&gofuse.FATTR_SIZE != 0: // ftruncate(2) sets the time, too, to now
 		f.client.Activity().Also(wire.CallTruncate)
-		f.inodes.settled(ctx, ino)
+		f.inodes.Settled(ctx, ino)
 	case in.Valid&(gofuse.FATTR_MTIME|gofuse.FATTR_MTIME_NOW) != 0:
 		f.writeMapped(ctx, ino)
 	}
 	if in.Valid&(gofuse.FATTR_SIZE|gofuse.FATTR_UID|gofuse.FATTR_GID) != 0 && in.Valid&gofuse.FATTR_MODE == 0 {
 		if err := f.killSgid(ctx, ino, &in.InHeader); err != nil {
-			return statusOfInode(err)
+			return abi.StatusOfInode(err)
 		}
 	}
 	var n client.Node
@@ -83,15 +87,15 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	} else {
 		n, err = f.client.SetAttr(ctx, ino, setAttr(in))
 	}
-	if ctx.killed() {
-		f.forget(ino)
+	if ctx.Killed() {
+		f.notify.Forget(ino)
 	}
 	if err != nil {
-		return statusOfInode(err)
+		return abi.StatusOfInode(err)
 	}
 	// Unlike any other reply, that of a SETATTR would make attributes valid even if they
 	// were invalidated while it was on its way. So it makes none valid.
-	fillAttr(&out.Attr, f.shown(&in.InHeader, &n.Attr))
+	abi.FillAttr(&out.Attr, f.shown(&in.InHeader, &n.Attr))
 	return gofuse.OK
 }
 
@@ -103,8 +107,8 @@ func setAttr(in *gofuse.SetAttrIn) wire.SetAttr {
 		Uid:   in.Uid,
 		Gid:   in.Gid,
 		Size:  in.Size,
-		Atime: join(in.Atime, in.Atimensec),
-		Mtime: join(in.Mtime, in.Mtimensec),
+		Atime: abi.JoinTime(in.Atime, in.Atimensec),
+		Mtime: abi.JoinTime(in.Mtime, in.Mtimensec),
 	}
 	for _, b := range []struct {
 		kernel, ours uint32
@@ -129,4 +133,14 @@ func setAttr(in *gofuse.SetAttrIn) wire.SetAttr {
 		s.Valid = s.Valid&^wire.SetMtime | wire.SetMtimeNow
 	}
 	return s
+}
+
+// writeMapped has pages written that were changed through a mapping: a time that is about to be
+// set is to stay if nobody changes them again. The kernel does not say whether there are any.
+func (f *fileSystem) writeMapped(ctx *transport.Request, ino inode.Ino) {
+	if o := f.inodes.Get(ino); o != nil && o.MayBeMapped() {
+		f.calls.Yield(ctx.Unique)
+		f.notify.Data(ino)
+		o.Settled(ctx)
+	}
 }

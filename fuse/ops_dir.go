@@ -7,6 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
 )
 
@@ -22,16 +24,16 @@ const (
 // OpenDir begins to read a directory.
 func (f *fileSystem) OpenDir(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) (code gofuse.Status) {
 	defer f.meters.observe(opOpen, time.Now(), &code)
-	ino := f.nodes.ino(in.NodeId)
+	ino := f.nodes.Ino(in.NodeId)
 	ctx := f.context(cancel, &in.InHeader)
 	if code = f.permitsOpen(ctx, in); code != gofuse.OK {
 		return code
 	}
 	d, err := f.client.OpenDir(ctx, ino)
 	if err != nil {
-		return statusOfInode(err)
+		return abi.StatusOfInode(err)
 	}
-	if ctx.killed() {
+	if ctx.Killed() {
 		d.Close()
 		return gofuse.EINTR
 	}
@@ -42,7 +44,7 @@ func (f *fileSystem) OpenDir(cancel <-chan struct{}, in *gofuse.OpenIn, out *gof
 	if in.Flags&unix.O_NOATIME != 0 {
 		d.KeepAtime()
 	}
-	out.Fh = f.open.add(&handle{ino: ino, dir: d, climbs: f.climbers.take(in.Pid, ino)})
+	out.Fh = f.open.add(&handle{ino: ino, dir: d, climbs: f.climbers.Take(in.Pid, ino)})
 	return gofuse.OK
 }
 
@@ -55,9 +57,9 @@ func (f *fileSystem) ReadDir(cancel <-chan struct{}, in *gofuse.ReadIn, out *gof
 
 // ReadDirPlus lists names with their inodes, as if each had been looked up.
 func (f *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out *gofuse.DirEntryList) gofuse.Status {
-	dir := f.nodes.ino(in.NodeId)
-	f.dirs.beginLook(dir)
-	// Entries are written while the listing goes on, before endLook can tell
+	dir := f.nodes.Ino(in.NodeId)
+	f.dirs.BeginLook(dir)
+	// Entries are written while the listing goes on, before EndLook can tell
 	// whether they may be cached; their TTLs are taken back then.
 	var outs []*gofuse.EntryOut
 	code := f.readDir(cancel, in, func(e *client.DirEntry, off uint64) bool {
@@ -66,13 +68,13 @@ func (f *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out 
 			return false
 		}
 		// The kernel takes no inodes for "." and "..".
-		if off > behindDotDot && (e.Node.Attr.Kind != inode.Dir || f.listDirEntry(e.Node.Attr.Ino, entryName{dir, e.Name})) {
+		if off > behindDotDot && (e.Node.Attr.Kind != inode.Dir || f.listDirEntry(e.Node.Attr.Ino, state.EntryName{Dir: dir, Name: e.Name})) {
 			f.fillEntry(eo, &in.InHeader, &e.Node, true)
 			outs = append(outs, eo)
 		}
 		return true
 	})
-	if !f.dirs.endLook(dir) {
+	if !f.dirs.EndLook(dir) {
 		for _, eo := range outs {
 			eo.SetEntryTimeout(0)
 		}
@@ -83,7 +85,7 @@ func (f *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out 
 func dirent(e *client.DirEntry, off uint64) gofuse.DirEntry {
 	return gofuse.DirEntry{
 		Name: e.Name,
-		Ino:  uint64(statIno(&e.Node.Attr)),
+		Ino:  uint64(abi.StatIno(&e.Node.Attr)),
 		Mode: e.Node.Attr.Kind.ModeType(),
 		Off:  off,
 	}
@@ -105,7 +107,7 @@ func (f *fileSystem) readDir(cancel <-chan struct{}, in *gofuse.ReadIn, add func
 	err := h.dir.Read(f.context(cancel, &in.InHeader), max(in.Offset, firstEntry)-firstEntry, func(e client.DirEntry) bool {
 		return add(&e, firstEntry+e.Cookie)
 	})
-	return statusOfInode(err)
+	return abi.StatusOfInode(err)
 }
 
 // dot makes the entry of the directory itself or of the one above it. What lies
@@ -114,8 +116,8 @@ func (f *fileSystem) dot(h *handle, node uint64, name string) *client.DirEntry {
 	e := &client.DirEntry{Name: name}
 	e.Node.Attr.Kind = inode.Dir
 	e.Node.Attr.Ino = h.ino
-	if parent := h.dir.Parent(); name == ".." && h.ino != f.nodes.root() && parent != 0 {
-		e.Node.Attr.Ino = f.nodes.parent(node, parent)
+	if parent := h.dir.Parent(); name == ".." && h.ino != f.nodes.Root() && parent != 0 {
+		e.Node.Attr.Ino = f.nodes.Parent(node, parent)
 	}
 	if name == "." && h.climbs {
 		e.Name, e.Node.Attr.Ino = inode.SnapDirName, h.ino.SnapDir()
@@ -125,7 +127,7 @@ func (f *fileSystem) dot(h *handle, node uint64, name string) *client.DirEntry {
 
 // ReleaseDir ends the reading of a directory.
 func (f *fileSystem) ReleaseDir(in *gofuse.ReleaseIn) {
-	f.awaitLeft(&in.InHeader)
+	f.calls.AwaitLeft(f.ctx, &in.InHeader)
 	if h := f.open.remove(in.Fh); h != nil && h.dir != nil {
 		h.dir.Close()
 	}
@@ -138,5 +140,5 @@ func (f *fileSystem) FsyncDir(cancel <-chan struct{}, in *gofuse.FsyncIn) (code 
 	if h == nil || h.dir == nil {
 		return gofuse.EBADF
 	}
-	return statusOf(h.dir.Sync(f.context(cancel, &in.InHeader)))
+	return abi.StatusOf(h.dir.Sync(f.context(cancel, &in.InHeader)))
 }

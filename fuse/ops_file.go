@@ -9,6 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/cache"
+	"github.com/varvefs/varve/fuse/internal/transport"
 )
 
 // read reads into the buffer from which the answer is written.
@@ -22,21 +25,22 @@ func (f *fileSystem) read(in *gofuse.ReadIn, buf []byte) (n int, code gofuse.Sta
 
 // reading is a READ that has begun.
 type reading struct {
+	f     *fileSystem
 	since time.Time
 	head  gofuse.InHeader
-	ctx   *request
+	ctx   *transport.Request
 	h     *handle
 	buf   []byte
 	off   int64
 	bytes client.Reading
-	page  *pageIO // nil: it goes around the page cache
-	fresh bool    // page.fetched has said so
-	owned bool    // a program gets the answer itself: it has O_DIRECT, perhaps by fcntl(2) on a handle that is not direct
+	page  *cache.PageIO // nil: it goes around the page cache
+	fresh bool          // page.fetched has said so
+	owned bool          // a program gets the answer itself: it has O_DIRECT, perhaps by fcntl(2) on a handle that is not direct
 }
 
 // startRead begins a READ. If that is OK finishRead must follow.
 func (f *fileSystem) startRead(in *gofuse.ReadIn, buf []byte) (r reading, code gofuse.Status) {
-	r = reading{since: time.Now(), head: in.InHeader, h: f.open.file(in.Fh), buf: buf, off: int64(in.Offset)}
+	r = reading{f: f, since: time.Now(), head: in.InHeader, h: f.open.file(in.Fh), buf: buf, off: int64(in.Offset)}
 	if r.h == nil {
 		code = gofuse.EBADF
 		f.meters.observe(opRead, r.since, &code)
@@ -45,35 +49,35 @@ func (f *fileSystem) startRead(in *gofuse.ReadIn, buf []byte) (r reading, code g
 	r.ctx = f.context(nil, &in.InHeader)
 	r.owned = in.ReadFlags&gofuse.READ_LOCKOWNER != 0
 	if !r.h.direct || !r.owned { // without an owner it is for a page
-		r.page = r.h.open.beginRead(span{r.off, r.off + int64(len(buf))}, r.ctx.Waits)
+		r.page = r.h.open.BeginRead(cache.Span{Off: r.off, End: r.off + int64(len(buf))}, r.ctx.Waits)
 	}
-	if len(buf) > inlineMost {
-		f.turns.yield(in.Unique)
+	if len(buf) > transport.InlineMost {
+		f.calls.Yield(in.Unique)
 	}
-	r.h.open.settled(r.ctx)
+	r.h.open.Settled(r.ctx)
 	if r.page != nil {
-		r.page.fetching()
+		r.page.Fetching()
 	}
 	var err error
 	if r.bytes, err = r.h.file.BeginRead(r.ctx, buf, r.off); err != nil {
 		if r.page != nil {
-			r.page.arrived()
+			r.page.Arrived()
 		}
-		code = statusOf(err)
+		code = abi.StatusOf(err)
 		f.meters.observe(opRead, r.since, &code)
 	}
 	return r, code
 }
 
-// took says how many bytes a disk has brought, and returns whether finishRead need not wait.
-func (r *reading) took(n int) bool {
-	return r.bytes.Took(n) && r.arrived()
+// Took says how many bytes a disk has brought, and returns whether finishRead need not wait.
+func (r *reading) Took(n int) bool {
+	return r.bytes.Took(n) && r.Arrived()
 }
 
-// arrived says that the bytes are there, and returns whether finishRead need not wait.
-func (r *reading) arrived() bool {
+// Arrived says that the bytes are there, and returns whether finishRead need not wait.
+func (r *reading) Arrived() bool {
 	r.bytes.Arrived()
-	r.fresh = r.page != nil && r.page.fetched()
+	r.fresh = r.page != nil && r.page.Fetched()
 	return r.fresh || r.page == nil
 }
 
@@ -92,30 +96,31 @@ func (f *fileSystem) finishRead(r *reading, view *client.View) (n int, code gofu
 	}
 	if r.page == nil {
 		f.carried(&r.head, n, 0)
-		return n, statusOf(err)
+		return n, abi.StatusOf(err)
 	}
 	for err == nil && !r.fresh {
-		if n == 0 && r.off > 0 && !r.owned { // see shortened.go
-			if r.page.refuse() {
-				r.page.arrived()
+		if n == 0 && r.off > 0 && !r.owned { // see cache/shortened.go
+			if r.page.Refuse() {
+				r.page.Arrived()
 				return 0, gofuse.EAGAIN
 			}
-			r.page.awaitEarlier(r.ctx)
+			f.calls.AwaitBegun(r.ctx.Unique)
+			r.page.AwaitEarlier(r.ctx)
 		}
-		if r.fresh = r.page.fetched(); !r.fresh {
+		if r.fresh = r.page.Fetched(); !r.fresh {
 			if view != nil {
 				view.Release()
 			}
-			r.page.fetching()
+			r.page.Fetching()
 			n, err = r.h.file.ReadAt(r.ctx, r.buf, r.off)
 		}
 	}
 	if err != nil {
-		r.page.arrived() // there are no bytes whose arrival could matter
-		return 0, statusOf(err)
+		r.page.Arrived() // there are no bytes whose arrival could matter
+		return 0, abi.StatusOf(err)
 	}
 	f.carried(&r.head, n, 0)
-	f.replies.await(r.ctx.unique, r.page)
+	f.replies.Await(r.ctx.Unique, r.page)
 	return n, gofuse.OK
 }
 
@@ -137,29 +142,30 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 	}
 	ctx, w := f.context(cancel, &in.InHeader), f.writeFlags(h, in)
 	mapped := in.WriteFlags&gofuse.WRITE_CACHE != 0
-	if mapped && f.postpone(h.open, h.file, data, int64(in.Offset), w) {
+	if mapped && f.notify.Postpone(f.ctx, h.open, h, data, int64(in.Offset)) {
 		f.carried(&in.InHeader, 0, int(in.Size))
 		return in.Size, gofuse.OK
 	}
 	if h.direct && !mapped {
-		h.open.settled(ctx)
+		h.open.Settled(ctx)
 		written, code = f.writePieces(ctx, h, in, data, w)
 		f.wroteAround(h, in, w.Where)
 	} else {
-		io := h.open.beginWrite(span{int64(in.Offset), int64(in.Offset) + int64(in.Size)}, mapped)
-		h.open.settled(ctx)
+		io := h.open.BeginWrite(cache.Span{Off: int64(in.Offset), End: int64(in.Offset) + int64(in.Size)}, mapped)
+		h.open.Settled(ctx)
 		written, code = f.writePieces(ctx, h, in, data, w)
-		stale := io.carriedOut()
+		stale := io.CarriedOut()
 		switch refused := written < in.Size; {
 		case mapped && refused: // the kernel keeps the pages until it has the answer, and then takes them for clean
-			f.notify.drop(h.open, io.rounded(pageSize))
+			f.notify.Drop(h.open, io.Rounded(cache.PageSize))
 		case refused:
-			f.dropRefused(in.Unique, io, data, written)
+			f.calls.Yield(in.Unique)
+			f.notify.DropRefused(io, data, written)
 		}
 		if !mapped {
 			f.wroteThrough(h, in.Unique, io, w.Where, stale)
 		}
-		io.answered()
+		io.Answered()
 	}
 	if !mapped {
 		f.reached(in.Unique, h.open, int64(in.Offset))
@@ -169,21 +175,21 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 			f.log.Warn("a write has left the sgid bit", "inode", h.ino, "err", err)
 		}
 	}
-	if ctx.killed() {
-		f.forget(h.ino)
+	if ctx.Killed() {
+		f.notify.Forget(h.ino)
 	}
 	f.carried(&in.InHeader, 0, int(written))
 	return written, code
 }
 
 // writePieces writes until an error; one behind the first piece is not told.
-func (f *fileSystem) writePieces(ctx *request, h *handle, in *gofuse.WriteIn, data [][]byte, w client.WriteFlags) (written uint32, code gofuse.Status) {
+func (f *fileSystem) writePieces(ctx *transport.Request, h *handle, in *gofuse.WriteIn, data [][]byte, w client.WriteFlags) (written uint32, code gofuse.Status) {
 	for _, p := range data {
 		n, err := h.file.WriteAt(ctx, p, int64(in.Offset)+int64(written), w)
 		w.Where = nil // the first piece's counts
 		written += uint32(n)
 		if err != nil && written == 0 {
-			return 0, statusOf(err)
+			return 0, abi.StatusOf(err)
 		}
 		if n < len(p) {
 			break
@@ -207,8 +213,8 @@ func (f *fileSystem) writeFlags(h *handle, in *gofuse.WriteIn) client.WriteFlags
 		w.Append = true
 		w.Where = new(int64)
 		// Through the page cache, a write that begins inside a page which is not cached is cut at the end of that page.
-		inside := int64(in.Offset) % pageSize
-		w.More = !h.direct && in.Flags&unix.O_DIRECT == 0 && inside > 0 && inside+int64(in.Size) == pageSize
+		inside := int64(in.Offset) % cache.PageSize
+		w.More = !h.direct && in.Flags&unix.O_DIRECT == 0 && inside > 0 && inside+int64(in.Size) == cache.PageSize
 	}
 	return w
 }
@@ -218,14 +224,14 @@ func (f *fileSystem) writeFlags(h *handle, in *gofuse.WriteIn) client.WriteFlags
 // meanwhile. Even one that has failed, in its sync, may have changed the file.
 // appended is where an append went, else nil.
 func (f *fileSystem) wroteAround(h *handle, in *gofuse.WriteIn, appended *int64) {
-	if in.Size == 0 || !h.open.pageCached() {
+	if in.Size == 0 || !h.open.PageCached() {
 		return
 	}
-	s := span{int64(in.Offset), int64(in.Offset) + int64(in.Size)}
+	s := cache.Span{Off: int64(in.Offset), End: int64(in.Offset) + int64(in.Size)}
 	if appended != nil {
-		s = span{min(s.off, *appended), math.MaxInt64}
+		s = cache.Span{Off: min(s.Off, *appended), End: math.MaxInt64}
 	}
-	f.turns.yield(in.Unique)
+	f.calls.Yield(in.Unique)
 	f.notify.Pages(h.open, s)
 }
 
@@ -233,21 +239,21 @@ func (f *fileSystem) wroteAround(h *handle, in *gofuse.WriteIn, appended *int64)
 // hold something else than the file:
 //
 // When a page of the write was dropped before the WRITE was carried out, and was
-// read again without its bytes (see pages.go).
+// read again without its bytes (see cache/pages.go).
 //
 // When an append by a file whose O_APPEND was set after it was opened did not
 // go where the kernel believed the end of the file to be.
 //
 // The kernel may hold the lock of the last page until it has our answer. Then
 // nobody can have read it, and it is dropped behind the answer.
-func (f *fileSystem) wroteThrough(h *handle, request uint64, io *pageIO, appended *int64, stale bool) {
-	s := io.span
-	if appended != nil && *appended != s.off {
-		s = span{min(s.off, *appended), math.MaxInt64}
+func (f *fileSystem) wroteThrough(h *handle, request uint64, io *cache.PageIO, appended *int64, stale bool) {
+	s := io.Span
+	if appended != nil && *appended != s.Off {
+		s = cache.Span{Off: min(s.Off, *appended), End: math.MaxInt64}
 	} else if !stale {
 		return
 	}
-	f.turns.yield(request)
+	f.calls.Yield(request)
 	f.notify.Pages(h.open, s)
 }
 
@@ -262,10 +268,10 @@ func (f *fileSystem) Lseek(cancel <-chan struct{}, in *gofuse.LseekIn, out *gofu
 		return gofuse.EINVAL
 	}
 	ctx := f.context(cancel, &in.InHeader)
-	h.open.settled(ctx)
+	h.open.Settled(ctx)
 	off, err := h.file.Seek(ctx, int64(in.Offset), int(in.Whence))
 	if err != nil {
-		return statusOf(err)
+		return abi.StatusOf(err)
 	}
 	out.Offset = uint64(off)
 	return gofuse.OK
@@ -285,18 +291,18 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRa
 		return 0, gofuse.EINVAL
 	}
 	ctx := f.context(cancel, &in.InHeader)
-	from.open.settled(ctx)
-	to.open.settled(ctx)
+	from.open.Settled(ctx)
+	to.open.Settled(ctx)
 	if err := f.killIDs(ctx, to.ino, &in.InHeader); err != nil {
-		return 0, statusOf(err)
+		return 0, abi.StatusOf(err)
 	}
 	n, err := f.client.CopyRange(ctx, from.file, int64(in.OffIn), to.file, int64(in.OffOut), int64(min(in.Len, copyMost)))
 	f.reached(in.Unique, to.open, int64(in.OffOut))
-	if ctx.killed() {
-		f.forget(to.ino)
+	if ctx.Killed() {
+		f.notify.Forget(to.ino)
 	}
 	if err != nil && n == 0 {
-		return 0, statusOf(err)
+		return 0, abi.StatusOf(err)
 	}
 	return uint32(n), gofuse.OK
 }
@@ -315,18 +321,18 @@ func (f *fileSystem) Fallocate(cancel <-chan struct{}, in *gofuse.FallocateIn) (
 		return gofuse.EINVAL
 	}
 	ctx := f.context(cancel, &in.InHeader)
-	h.open.settled(ctx)
+	h.open.Settled(ctx)
 	if err := f.killIDs(ctx, h.ino, &in.InHeader); err != nil {
-		return statusOf(err)
+		return abi.StatusOf(err)
 	}
-	code = statusOf(h.file.Allocate(ctx, in.Mode, int64(in.Offset), int64(in.Length)))
+	code = abi.StatusOf(h.file.Allocate(ctx, in.Mode, int64(in.Offset), int64(in.Length)))
 	f.reached(in.Unique, h.open, math.MaxInt64) // also within the page
 	if code != gofuse.OK && in.Mode&(client.AllocPunchHole|client.AllocZeroRange) != 0 {
-		f.turns.yield(in.Unique) // some bytes may be zeros by now, but the kernel drops its pages only after a success
+		f.calls.Yield(in.Unique) // some bytes may be zeros by now, but the kernel drops its pages only after a success
 		f.notify.Data(h.ino)
 	}
-	if ctx.killed() {
-		f.forget(h.ino)
+	if ctx.Killed() {
+		f.notify.Forget(h.ino)
 	}
 	return code
 }
@@ -342,6 +348,27 @@ func (f *fileSystem) Fsync(cancel <-chan struct{}, in *gofuse.FsyncIn) (code gof
 		return gofuse.EBADF
 	}
 	ctx := f.context(cancel, &in.InHeader)
-	late := h.open.lateError(ctx)
-	return statusOf(cmp.Or(h.file.Sync(ctx, in.FsyncFlags&fsyncData != 0), late))
+	late := h.open.LateError(ctx)
+	return abi.StatusOf(cmp.Or(h.file.Sync(ctx, in.FsyncFlags&fsyncData != 0), late))
 }
+
+// reached is for a request that may have made the file longer by a change at off, before it is answered.
+func (f *fileSystem) reached(request uint64, o *cache.Inode, off int64) {
+	if s, may := o.Cleared(off); may {
+		f.calls.Yield(request)
+		f.notify.Pages(o, s)
+	}
+}
+
+// inPlace is the result of a READ whose bytes lie in the buffer that go-fuse gave:
+// its answer needs no copy.
+type inPlace []byte
+
+// Size, Bytes and Done make it a gofuse.ReadResult.
+func (b inPlace) Size() int { return len(b) }
+
+// Bytes is gofuse.ReadResult's.
+func (b inPlace) Bytes([]byte) ([]byte, gofuse.Status) { return b, gofuse.OK }
+
+// Done is gofuse.ReadResult's.
+func (inPlace) Done() {}

@@ -8,6 +8,8 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -20,15 +22,15 @@ const lockEnd = 1<<63 - 1
 // GetLk is F_GETLK: who stands in the way of a lock.
 func (f *fileSystem) GetLk(cancel <-chan struct{}, in *gofuse.LkIn, out *gofuse.LkOut) (code gofuse.Status) {
 	defer f.meters.observe(opLock, time.Now(), &code)
-	l, code := lockOf(f.nodes.ino(in.NodeId), in)
+	l, code := lockOf(f.nodes.Ino(in.NodeId), in)
 	if code != gofuse.OK {
 		return code
 	}
 	l.Test = true
-	f.turns.awaitBegun(in.Unique) // a RELEASE frees locks
+	f.calls.AwaitBegun(in.Unique) // a RELEASE frees locks
 	r, err := f.client.Lock(f.context(cancel, &in.InHeader), l)
 	if err != nil {
-		return statusOfInode(err)
+		return abi.StatusOfInode(err)
 	}
 	out.Lk = gofuse.FileLock{Start: r.Start, End: r.End, Typ: kernelLock(r.Type), Pid: r.Pid}
 	return gofuse.OK
@@ -41,10 +43,10 @@ func (f *fileSystem) SetLk(cancel <-chan struct{}, in *gofuse.LkIn) (code gofuse
 	if h == nil {
 		return gofuse.EBADF
 	}
-	ctx, since := f.context(cancel, &in.InHeader), h.open.frees()
+	ctx, since := f.context(cancel, &in.InHeader), h.open.Locks.Frees()
 	code = f.setLock(ctx, h, in, false)
-	who := owner{id: in.Owner, flock: in.LkFlags&gofuse.LK_FLOCK != 0}
-	if code == gofuse.EAGAIN && h.open.awaitFree(ctx, who, since) {
+	who := state.Owner{ID: in.Owner, Flock: in.LkFlags&gofuse.LK_FLOCK != 0}
+	if code == gofuse.EAGAIN && h.open.Locks.AwaitFree(ctx, who, since) {
 		code = f.setLock(ctx, h, in, false)
 	}
 	return code
@@ -78,15 +80,15 @@ func (f *fileSystem) setLock(ctx context.Context, h *handle, in *gofuse.LkIn, wa
 		return code
 	}
 	l.Wait = wait
-	f.turns.awaitBegun(in.Unique) // a RELEASE frees locks, and the next open file may get the same owner
-	who := owner{id: in.Owner, flock: l.Flock}
-	if l.Type == wire.LockFree && !h.open.owns(who) {
+	f.calls.AwaitBegun(in.Unique) // a RELEASE frees locks, and the next open file may get the same owner
+	who := state.Owner{ID: in.Owner, Flock: l.Flock}
+	if l.Type == wire.LockFree && !h.open.Locks.Owns(who) {
 		return gofuse.OK
 	}
 	if l.Type != wire.LockFree {
 		// Before it is had: when the wait is broken off while the lock is
 		// being granted, the close of the file still frees it.
-		if !h.open.own(ctx, who, in.Fh) {
+		if !h.open.Locks.Own(ctx, who, in.Fh) {
 			return gofuse.EINTR
 		}
 	}
@@ -100,12 +102,12 @@ func (f *fileSystem) setLock(ctx context.Context, h *handle, in *gofuse.LkIn, wa
 	if err == nil && !l.Flock {
 		f.removers.Locked(in.Pid, h.ino, l.Type == wire.LockWrite)
 	}
-	return statusOfInode(err)
+	return abi.StatusOfInode(err)
 }
 
 // unlock frees all that an owner has locked in a file.
-func (f *fileSystem) unlock(ctx context.Context, h *handle, who owner) {
-	l := wire.Lock{Owner: who.id, Flock: who.flock, Type: wire.LockFree, End: lockEnd}
+func (f *fileSystem) unlock(ctx context.Context, h *handle, who state.Owner) {
+	l := wire.Lock{Owner: who.ID, Flock: who.Flock, Type: wire.LockFree, End: lockEnd}
 	if _, err := h.file.Lock(ctx, l); err != nil {
 		f.log.Warn("unlock", "inode", h.ino, "err", err)
 	}

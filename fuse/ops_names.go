@@ -6,6 +6,8 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
 )
@@ -16,23 +18,23 @@ func (f *fileSystem) make(cancel <-chan struct{}, h *gofuse.InHeader, m wire.Mak
 	if len(m.Name) > inode.NameMax {
 		return nameTooLong
 	}
-	m.Parent = f.nodes.ino(h.NodeId)
+	m.Parent = f.nodes.Ino(h.NodeId)
 	m.Uid, m.Gid = h.Uid, h.Gid
 	ctx := f.context(cancel, h)
 	if code = f.permitsMake(ctx, &m); code != gofuse.OK {
 		return code
 	}
-	f.dirs.beginChange(m.Parent)
+	f.dirs.BeginChange(m.Parent)
 	n, err := f.client.Make(ctx, m)
-	cacheable := f.dirs.endChange(m.Parent)
-	if ctx.killed() {
-		f.forget(0, entryName{m.Parent, m.Name})
+	cacheable := f.dirs.EndChange(m.Parent)
+	if ctx.Killed() {
+		f.notify.Forget(0, state.EntryName{Dir: m.Parent, Name: m.Name})
 	}
 	if err != nil {
-		return statusOf(err)
+		return abi.StatusOf(err)
 	}
 	if m.What == inode.Dir {
-		f.aliases.answered(n.Attr.Ino, entryName{m.Parent, m.Name}, h.Pid)
+		f.aliases.Answered(n.Attr.Ino, state.EntryName{Dir: m.Parent, Name: m.Name}, h.Pid)
 	}
 	f.removers.Named(h.Pid, m.Parent)
 	f.fillEntry(out, h, &n, cacheable)
@@ -64,8 +66,8 @@ func (f *fileSystem) Symlink(cancel <-chan struct{}, h *gofuse.InHeader, target,
 // Readlink reads a symbolic link. The kernel keeps the answer: it never changes.
 func (f *fileSystem) Readlink(cancel <-chan struct{}, h *gofuse.InHeader) (target []byte, code gofuse.Status) {
 	defer f.meters.observe(opReadlink, time.Now(), &code)
-	target, err := f.client.Readlink(f.context(cancel, h), f.nodes.ino(h.NodeId))
-	return target, statusOfInode(err)
+	target, err := f.client.Readlink(f.context(cancel, h), f.nodes.Ino(h.NodeId))
+	return target, abi.StatusOfInode(err)
 }
 
 // Link gives an inode one more name.
@@ -74,20 +76,20 @@ func (f *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string
 	if len(name) > inode.NameMax {
 		return nameTooLong
 	}
-	parent := f.nodes.ino(in.NodeId)
-	ctx, ino := f.context(cancel, &in.InHeader), f.nodes.ino(in.Oldnodeid)
+	parent := f.nodes.Ino(in.NodeId)
+	ctx, ino := f.context(cancel, &in.InHeader), f.nodes.Ino(in.Oldnodeid)
 	code = f.permitsChange(ctx, func() wire.Message { return &wire.Link{Ino: ino, Parent: parent} })
 	if code != gofuse.OK {
 		return code
 	}
-	f.dirs.beginChange(parent)
+	f.dirs.BeginChange(parent)
 	n, err := f.client.Link(ctx, ino, parent, name)
-	cacheable := f.dirs.endChange(parent)
-	if ctx.killed() {
-		f.forget(ino, entryName{parent, name})
+	cacheable := f.dirs.EndChange(parent)
+	if ctx.Killed() {
+		f.notify.Forget(ino, state.EntryName{Dir: parent, Name: name})
 	}
 	if err != nil {
-		return statusOf(err)
+		return abi.StatusOf(err)
 	}
 	f.removers.Named(in.Pid, parent)
 	f.fillEntry(out, &in.InHeader, &n, cacheable)
@@ -108,18 +110,18 @@ func (f *fileSystem) remove(cancel <-chan struct{}, h *gofuse.InHeader, name str
 	if len(name) > inode.NameMax {
 		return nameTooLong
 	}
-	parent := f.nodes.ino(h.NodeId)
+	parent := f.nodes.Ino(h.NodeId)
 	ctx := f.context(cancel, h)
 	code = f.permitsChange(ctx, func() wire.Message { return &wire.Remove{Parent: parent, Name: name} })
 	if code != gofuse.OK {
 		return code
 	}
-	f.dirs.beginChange(parent)
-	defer f.dirs.endChange(parent)
+	f.dirs.BeginChange(parent)
+	defer f.dirs.EndChange(parent)
 	by := f.removers.Removing(h.Pid, h.Uid, parent, name)
-	code = statusOf(f.client.RemoveBy(ctx, parent, name, dir, &by))
-	if ctx.killed() {
-		f.forget(0, entryName{parent, name})
+	code = abi.StatusOf(f.client.RemoveBy(ctx, parent, name, dir, &by))
+	if ctx.Killed() {
+		f.notify.Forget(0, state.EntryName{Dir: parent, Name: name})
 	}
 	return code
 }
@@ -133,26 +135,26 @@ func (f *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, name, n
 	if in.Flags&^(wire.RenameNoReplace|wire.RenameExchange|wire.RenameWhiteout) != 0 {
 		return gofuse.Status(unix.EINVAL)
 	}
-	from, to := entryName{f.nodes.ino(in.NodeId), name}, entryName{f.nodes.ino(in.Newdir), newName}
+	from, to := state.EntryName{Dir: f.nodes.Ino(in.NodeId), Name: name}, state.EntryName{Dir: f.nodes.Ino(in.Newdir), Name: newName}
 	ctx := f.context(cancel, &in.InHeader)
 	code = f.permitsChange(ctx, func() wire.Message {
-		return &wire.Rename{Parent: from.dir, Name: name, NewParent: to.dir, NewName: newName, Flags: in.Flags}
+		return &wire.Rename{Parent: from.Dir, Name: name, NewParent: to.Dir, NewName: newName, Flags: in.Flags}
 	})
 	if code != gofuse.OK {
 		return code
 	}
 	exchange := in.Flags&wire.RenameExchange != 0
-	r := f.notify.beginRename(f.client, from, to, exchange)
-	f.aliases.beginRename(from, to)
+	r := f.notify.BeginRename(f.client, from, to, exchange)
+	f.aliases.BeginRename(from, to)
 	by := f.removers.Renaming(in.Pid, in.Uid)
-	if code = statusOf(f.client.RenameBy(ctx, from.dir, name, to.dir, newName, in.Flags, &by)); code == gofuse.OK {
-		f.removers.Named(in.Pid, to.dir)
+	if code = abi.StatusOf(f.client.RenameBy(ctx, from.Dir, name, to.Dir, newName, in.Flags, &by)); code == gofuse.OK {
+		f.removers.Named(in.Pid, to.Dir)
 	}
-	r.end(code == gofuse.OK)
-	f.aliases.endRename(from, to, in.Pid, code == gofuse.OK, exchange)
+	r.End(code == gofuse.OK)
+	f.aliases.EndRename(from, to, in.Pid, code == gofuse.OK, exchange)
 	// In these cases the kernel does not change the dentries that it keeps.
-	if ctx.killed() || isStandIn(&in.InHeader) || in.Newdir&nodeKind == standIn {
-		f.forget(0, from, to)
+	if ctx.Killed() || isStandIn(&in.InHeader) || state.StandsIn(in.Newdir) {
+		f.notify.Forget(0, from, to)
 	}
 	return code
 }

@@ -10,6 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/state"
+	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/status"
@@ -21,13 +24,13 @@ const errStale = gofuse.Status(unix.ESTALE)
 // Open opens a file that exists.
 func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) (code gofuse.Status) {
 	defer f.meters.observe(opOpen, time.Now(), &code)
-	ino, flags := f.nodes.ino(in.NodeId), in.Flags
+	ino, flags := f.nodes.Ino(in.NodeId), in.Flags
 	ctx := f.context(cancel, &in.InHeader)
 	if code = cmp.Or(f.permitsOpen(ctx, in), f.permitsExec(ctx, ino, flags)); code != gofuse.OK {
 		return code
 	}
 	if flags&unix.O_TRUNC != 0 {
-		f.inodes.settled(ctx, ino)
+		f.inodes.Settled(ctx, ino)
 	}
 	if flags&unix.O_TRUNC != 0 && in.Mode&gofuse.OPEN_KILL_SUIDGID != 0 {
 		// An unprivileged O_TRUNC takes suid and sgid away; the client's
@@ -38,20 +41,20 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 			err = f.killSgid(ctx, ino, &in.InHeader)
 		}
 		if err != nil {
-			if ctx.killed() {
-				f.forget(ino)
+			if ctx.Killed() {
+				f.notify.Forget(ino)
 			}
 			return f.openFailed(ctx, in, err)
 		}
 		flags &^= unix.O_TRUNC
 	}
 	file, err := f.client.OpenFile(ctx, ino, flags)
-	if ctx.killed() {
+	if ctx.Killed() {
 		if err == nil {
 			file.Close()
 		}
 		if in.Flags&unix.O_TRUNC != 0 {
-			f.forget(ino)
+			f.notify.Forget(ino)
 		}
 		return gofuse.EINTR
 	}
@@ -68,10 +71,10 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 
 // openFailed is the answer to an OPEN that the client has refused.
 func (f *fileSystem) openFailed(ctx context.Context, in *gofuse.OpenIn, err error) gofuse.Status {
-	if errors.Is(err, status.ReadOnly) && f.staleHandle(ctx, f.nodes.ino(in.NodeId), in.Pid) {
+	if errors.Is(err, status.ReadOnly) && f.staleHandle(ctx, f.nodes.Ino(in.NodeId), in.Pid) {
 		return errStale
 	}
-	return statusOfInode(err)
+	return abi.StatusOfInode(err)
 }
 
 // opened puts an open file into the table and tells the kernel how to treat it.
@@ -94,9 +97,9 @@ func (f *fileSystem) opened(file *client.File, thread, flags uint32, out *gofuse
 		writable: flags&unix.O_ACCMODE != unix.O_RDONLY,
 		mappable: flags&unix.O_ACCMODE == unix.O_RDWR,
 	}
-	h.open = f.inodes.open(h.ino, !h.direct)
+	h.open = f.inodes.Open(h.ino, !h.direct)
 	if h.mappable {
-		h.open.mapped(1)
+		h.open.Mapped(1)
 	}
 	switch {
 	case h.direct && flags&unix.O_DIRECT != 0:
@@ -120,21 +123,21 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name st
 	if code = f.permitsMake(ctx, &m); code != gofuse.OK {
 		return code
 	}
-	f.dirs.beginChange(m.Parent)
+	f.dirs.BeginChange(m.Parent)
 	n, file, err := f.client.Create(ctx, m, in.Flags|unix.O_EXCL)
 	if errors.Is(err, status.Exists) && in.Flags&unix.O_EXCL == 0 {
 		n, file, err = f.openExisting(ctx, in, m.Parent, name)
 	}
-	cacheable := f.dirs.endChange(m.Parent)
-	if ctx.killed() {
-		f.forget(n.Attr.Ino, entryName{m.Parent, name})
+	cacheable := f.dirs.EndChange(m.Parent)
+	if ctx.Killed() {
+		f.notify.Forget(n.Attr.Ino, state.EntryName{Dir: m.Parent, Name: name})
 		if err == nil {
 			file.Close()
 			err = status.Interrupted
 		}
 	}
 	if err != nil {
-		return statusOf(err)
+		return abi.StatusOf(err)
 	}
 	f.removers.Created(in.Pid, m.Parent, name, n.Attr.Ino, in.Flags&unix.O_EXCL != 0)
 	f.fillEntry(&out.EntryOut, &in.InHeader, &n, cacheable)
@@ -151,9 +154,9 @@ func (f *fileSystem) Tmpfile(cancel <-chan struct{}, in *gofuse.CreateIn, out *g
 	}
 	n, file, err := f.client.Create(ctx, m, in.Flags)
 	if err != nil {
-		return statusOf(err)
+		return abi.StatusOf(err)
 	}
-	if ctx.killed() {
+	if ctx.Killed() {
 		file.Close()
 		return gofuse.EINTR
 	}
@@ -164,7 +167,7 @@ func (f *fileSystem) Tmpfile(cancel <-chan struct{}, in *gofuse.CreateIn, out *g
 
 func (f *fileSystem) makeFile(in *gofuse.CreateIn, name string) wire.Make {
 	return wire.Make{
-		Parent: f.nodes.ino(in.NodeId), Name: name, What: inode.File,
+		Parent: f.nodes.Ino(in.NodeId), Name: name, What: inode.File,
 		Mode: in.Mode & 0o7777, Umask: in.Umask, Uid: in.Uid, Gid: in.Gid, Open: true,
 	}
 }
@@ -203,16 +206,16 @@ func (f *fileSystem) Flush(cancel <-chan struct{}, in *gofuse.FlushIn) (code gof
 		return gofuse.EBADF
 	}
 	ctx := f.context(cancel, &in.InHeader)
-	ctx.flush = true
+	ctx.Flush = true
 	if h.writable {
-		late := h.open.lateError(ctx)
-		code = statusOf(cmp.Or(h.file.Flush(ctx), late))
+		late := h.open.LateError(ctx)
+		code = abi.StatusOf(cmp.Or(h.file.Flush(ctx), late))
 	}
 	if h.file.ReadUnseen() {
 		f.notify.Attr(h.ino)
 	}
-	if who := (owner{id: in.LockOwner}); h.open.disown(who) {
-		f.unlock(steady{ctx}, h, who)
+	if who := (state.Owner{ID: in.LockOwner}); h.open.Locks.Disown(who) {
+		f.unlock(transport.Steady{Request: ctx}, h, who)
 	}
 	return code
 }
@@ -221,27 +224,27 @@ func (f *fileSystem) Flush(cancel <-chan struct{}, in *gofuse.FlushIn) (code gof
 func (f *fileSystem) Release(_ <-chan struct{}, in *gofuse.ReleaseIn) {
 	code := gofuse.OK
 	defer f.meters.observe(opRelease, time.Now(), &code)
-	f.awaitLeft(&in.InHeader)
+	f.calls.AwaitLeft(f.ctx, &in.InHeader)
 	h := f.open.remove(in.Fh)
 	if h == nil || h.file == nil {
 		return
 	}
-	left, freed := h.open.leftovers(in.Fh)
+	left, freed := h.open.Locks.Leftovers(in.Fh)
 	for _, who := range left {
 		f.unlock(f.context(nil, &in.InHeader), h, who)
 	}
 	freed()
-	h.open.settled(f.context(nil, &in.InHeader))
+	h.open.Settled(f.context(nil, &in.InHeader))
 	code = f.closeFile(h)
 }
 
 // closeFile ends the use of a handle that is no longer in the table.
 func (f *fileSystem) closeFile(h *handle) gofuse.Status {
-	h.open.settled(context.Background())
+	h.open.Settled(context.Background())
 	err := h.file.Close()
 	if h.mappable {
-		h.open.mapped(-1)
+		h.open.Mapped(-1)
 	}
-	f.inodes.close(h.open, !h.direct)
-	return statusOf(err)
+	f.inodes.Close(h.open, !h.direct)
+	return abi.StatusOf(err)
 }

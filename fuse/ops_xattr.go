@@ -7,6 +7,7 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
 )
@@ -39,9 +40,9 @@ func (f *fileSystem) GetXAttr(cancel <-chan struct{}, h *gofuse.InHeader, name s
 	if code = checkXattrName(name); code != gofuse.OK {
 		return 0, code
 	}
-	ino := f.nodes.ino(h.NodeId)
+	ino := f.nodes.Ino(h.NodeId)
 	if inode.IsACL(name) {
-		f.inodes.get(ino).lendACL()
+		f.inodes.Get(ino).GrantACL()
 	}
 	ctx := f.context(cancel, h)
 	code = f.permits(ctx, func() wire.Message { return &wire.GetXattr{Ino: ino, Name: name} })
@@ -50,14 +51,14 @@ func (f *fileSystem) GetXAttr(cancel <-chan struct{}, h *gofuse.InHeader, name s
 	}
 	node, err := f.client.GetAttr(ctx, ino)
 	if err != nil {
-		return 0, statusOfInode(err)
+		return 0, abi.StatusOfInode(err)
 	}
 	if !node.Attr.MayHaveXattr(name) {
 		return 0, gofuse.ENODATA
 	}
 	value, err := f.client.GetXattr(ctx, ino, name)
 	if err != nil {
-		return 0, statusOfInode(err)
+		return 0, abi.StatusOfInode(err)
 	}
 	return fit(dest, value)
 }
@@ -65,18 +66,18 @@ func (f *fileSystem) GetXAttr(cancel <-chan struct{}, h *gofuse.InHeader, name s
 // ListXAttr lists the names, each ended by a zero byte.
 func (f *fileSystem) ListXAttr(cancel <-chan struct{}, h *gofuse.InHeader, dest []byte) (n uint32, code gofuse.Status) {
 	defer f.meters.observe(opXattr, time.Now(), &code)
-	ino := f.nodes.ino(h.NodeId)
+	ino := f.nodes.Ino(h.NodeId)
 	ctx := f.context(cancel, h)
 	node, err := f.client.GetAttr(ctx, ino)
 	if err != nil {
-		return 0, statusOfInode(err)
+		return 0, abi.StatusOfInode(err)
 	}
 	if node.Attr.Flags&(inode.HasXattr|inode.HasACL|inode.HasCaps) == 0 {
 		return 0, gofuse.OK
 	}
 	names, err := f.client.ListXattr(ctx, ino)
 	if err != nil {
-		return 0, statusOfInode(err)
+		return 0, abi.StatusOfInode(err)
 	}
 	// The kernel refuses others than administrators the values, but leaves it to us not to list the names.
 	isTrusted := func(name string) bool { return strings.HasPrefix(name, "trusted.") }
@@ -105,14 +106,14 @@ func (f *fileSystem) SetXAttr(cancel <-chan struct{}, in *gofuse.SetXAttrIn, nam
 		return gofuse.Status(unix.E2BIG)
 	}
 	value := append([]byte(nil), data...) // data is go-fuse's again when this returns
-	ctx, ino := f.context(cancel, &in.InHeader), f.nodes.ino(in.NodeId)
+	ctx, ino := f.context(cancel, &in.InHeader), f.nodes.Ino(in.NodeId)
 	if code = f.permitsXattr(ctx, in, name); code != gofuse.OK {
 		return code
 	}
 	kill := in.SetXAttrFlags&gofuse.SETXATTR_ACL_KILL_SGID != 0
-	code = statusOfInode(f.client.SetXattr(ctx, ino, name, value, in.Flags, kill))
-	if ctx.killed() {
-		f.forget(ino)
+	code = abi.StatusOfInode(f.client.SetXattr(ctx, ino, name, value, in.Flags, kill))
+	if ctx.Killed() {
+		f.notify.Forget(ino)
 	}
 	return code
 }
@@ -123,14 +124,14 @@ func (f *fileSystem) RemoveXAttr(cancel <-chan struct{}, h *gofuse.InHeader, nam
 	if code = checkXattrName(name); code != gofuse.OK {
 		return code
 	}
-	ctx, ino := f.context(cancel, h), f.nodes.ino(h.NodeId)
+	ctx, ino := f.context(cancel, h), f.nodes.Ino(h.NodeId)
 	code = f.permitsChange(ctx, func() wire.Message { return &wire.RemoveXattr{Ino: ino, Name: name} })
 	if code != gofuse.OK {
 		return code
 	}
-	code = statusOfInode(f.client.RemoveXattr(ctx, ino, name))
-	if ctx.killed() {
-		f.forget(ino)
+	code = abi.StatusOfInode(f.client.RemoveXattr(ctx, ino, name))
+	if ctx.Killed() {
+		f.notify.Forget(ino)
 	}
 	return code
 }

@@ -1,62 +1,12 @@
 package fuse
 
 import (
-	"fmt"
-	"os"
-	"slices"
-	"strings"
-	"time"
-
-	gofuse "github.com/hanwen/go-fuse/v2/fuse"
-	"golang.org/x/sys/unix"
-
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/fuse/internal/options"
 )
 
-// Options is what `-o` of a mount command or fstab can say.
-type Options struct {
-	ReadOnly   bool
-	NonEmpty   bool // mount over a directory that has entries or is mounted on
-	AllowOther bool // users other than the mounting one may enter
-	Suid       bool // honour suid and sgid bits
-	Dev        bool // honour device files
-	NoExec     bool
-	Sync       bool // every write is durable when it returns
-	DirSync    bool
-	NoSymlinks bool   // do not follow symbolic links
-	FSName     string // first column of df and /etc/mtab; empty: chosen by Mount
-	Debug      bool   // log every request
-	NoShort    bool   // read from chunkservers of this host over the network, too
-
-	ReadAheadKB   int // of the kernel, KiB
-	MaxBackground int // requests of read-ahead and asynchronous I/O in work
-	SpinUS        int // how long to wait awake for the kernel's next request, us
-
-	LocalPOSIX bool // locks of fcntl(2) hold on this mount only
-	LocalFlock bool // those of flock(2) do
-
-	Atime      Atime
-	NoDirAtime bool // reading a directory does not move its time of access
-
-	Later   bool          // mount before the masters are there
-	Retry   time.Duration // how long to try to reach the masters; negative: as is usual
-	Remount bool          // change the options of what is mounted
-
-	Credential string // its file; empty: as the configuration says
-
-	// The password of an export, in one of these ways.
-	Password, PasswordMD5, PasswordFile string
-	AskPassword                         bool
-
-	unchecked bool // the kernel checks no permissions: see mapping.go
-
-	Meta      bool // the removed files (MountMeta), not the file system
-	FlatTrash bool // all of them in one directory there
-
-	Labels  []string // context=... and the like of SELinux
-	Sloppy  bool     // unknown options are hints
-	Ignored []string // hints that need no effect here, each with the reason
-}
+// Options is what `-o` of a mount command or fstab can say. OptionsHelp describes the words.
+type Options options.Options
 
 // Atime says when reading a file moves its time of access.
 type Atime = client.AtimeMode
@@ -68,177 +18,26 @@ const (
 	StrictAtime = client.Strictatime // always
 )
 
-// Bounds and defaults of the numbers.
-const (
-	defaultReadAheadKB   = 8192
-	defaultMaxBackground = 256
-	maxBackground        = 65535
-	defaultSpinUS        = 50
-	maxSpinUS            = 10000
-)
+// DefaultOptions are those of an empty option string.
+func DefaultOptions() Options { return Options(options.Default()) }
 
-// DefaultOptions are those of an empty option string. As with other network
-// file systems, suid bits and device files count only when asked for; all
-// users may enter when root mounts.
-func DefaultOptions() Options {
-	return Options{
-		AllowOther:    os.Geteuid() == 0,
-		ReadAheadKB:   defaultReadAheadKB,
-		MaxBackground: defaultMaxBackground,
-		SpinUS:        defaultSpinUS,
-		Retry:         -1,
-	}
-}
-
-// ParseOptions reads the comma-separated words behind -o on top of the
-// defaults. Unknown words are an error that lists the known ones.
+// ParseOptions reads the comma-separated words behind -o on top of the defaults. Unknown words are an error that lists
+// the known ones.
 func ParseOptions(words string) (Options, error) {
-	o := DefaultOptions()
-	err := o.Apply(words)
-	return o, err
+	o, err := options.Parse(words)
+	return Options(o), err
 }
 
 // Apply reads more comma-separated words; later ones win.
-func (o *Options) Apply(words string) error {
-	for _, word := range splitWords(words) {
-		if err := o.applyOne(word); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (o *Options) applyOne(word string) error {
-	name, value, hasValue := strings.Cut(word, "=")
-	k := findOption(name)
-	switch {
-	case k == nil && o.Sloppy:
-		o.Ignored = append(o.Ignored, word+": it is unknown")
-		return nil
-	case k == nil:
-		return fmt.Errorf("unknown mount option %q; the known ones are %s", name, strings.Join(knownNames(), ", "))
-	case k.wrong:
-		return fmt.Errorf("mount option %q %s", name, k.help)
-	case k.set == nil:
-		o.Ignored = append(o.Ignored, word+": "+k.help)
-		return nil
-	case k.value == "" && hasValue:
-		return fmt.Errorf("mount option %q takes no value", name)
-	case k.value != "" && !hasValue:
-		return fmt.Errorf("mount option %q needs a value: %s=%s", name, name, k.value)
-	}
-	if err := k.set(o, value); err != nil {
-		return fmt.Errorf("mount option %q %w", name, err)
-	}
-	return nil
-}
-
-// splitWords cuts an option string at its commas. A value may have commas behind backslashes, as
-// fusermount3 reads them, or in double quotes, as mount(8) does.
-func splitWords(words string) (list []string) {
-	var word strings.Builder
-	quoted, escaped := false, false
-	for _, r := range words {
-		switch {
-		case escaped:
-			word.WriteRune(r)
-			escaped = false
-		case r == '\\':
-			escaped = true
-		case r == '"':
-			quoted = !quoted
-		case r == ',' && !quoted:
-			list = append(list, strings.TrimSpace(word.String()))
-			word.Reset()
-		default:
-			word.WriteRune(r)
-		}
-	}
-	return slices.DeleteFunc(append(list, strings.TrimSpace(word.String())), func(w string) bool { return w == "" })
-}
+func (o *Options) Apply(words string) error { return (*options.Options)(o).Apply(words) }
 
 // EscapeOption makes a value one that may stand in an option string.
-func EscapeOption(value string) string {
-	return strings.NewReplacer(`\`, `\\`, `,`, `\,`, `"`, `\"`).Replace(value)
-}
+func EscapeOption(value string) string { return options.Escape(value) }
 
-// mooseWords are the options of mfsmount that say what to mount.
-var mooseWords = []string{"mfsmaster", "mfsport", "mfssubfolder"}
-
-// SplitMooseOptions takes mfsmaster=, mfsport= and mfssubfolder= out of an
-// option string and returns them and the rest.
+// SplitMooseOptions takes mfsmaster=, mfsport= and mfssubfolder= out of an option string and returns them and the rest.
 func SplitMooseOptions(words string) (moose map[string]string, rest string) {
-	moose = make(map[string]string)
-	var others []string
-	for _, word := range splitWords(words) {
-		name, value, ok := strings.Cut(word, "=")
-		if ok && slices.Contains(mooseWords, name) {
-			moose[name] = value
-		} else {
-			others = append(others, EscapeOption(word))
-		}
-	}
-	return moose, strings.Join(others, ",")
+	return options.SplitMoose(words)
 }
 
-// mountFlags are the flags of mount(2).
-func (o *Options) mountFlags() uintptr {
-	var f uintptr
-	for _, b := range []struct {
-		on   bool
-		flag uintptr
-	}{
-		{o.ReadOnly, unix.MS_RDONLY},
-		{!o.Suid, unix.MS_NOSUID},
-		{!o.Dev, unix.MS_NODEV},
-		{o.NoExec, unix.MS_NOEXEC},
-		{o.Sync, unix.MS_SYNCHRONOUS},
-		{o.DirSync, unix.MS_DIRSYNC},
-		{o.NoSymlinks, unix.MS_NOSYMFOLLOW},
-		{o.Atime == NoAtime, unix.MS_NOATIME},
-		{o.Atime == StrictAtime, unix.MS_STRICTATIME},
-		{o.NoDirAtime, unix.MS_NODIRATIME},
-	} {
-		if b.on {
-			f |= b.flag
-		}
-	}
-	return f
-}
-
-// localLocks are the flags of INIT without which the kernel keeps locks to itself.
-func (o *Options) localLocks() (flags uint64) {
-	if o.LocalPOSIX {
-		flags |= gofuse.CAP_POSIX_LOCKS
-	}
-	if o.LocalFlock {
-		flags |= gofuse.CAP_FLOCK_LOCKS
-	}
-	return flags
-}
-
-// helperWords are the same for fusermount3, which takes words.
-func (o *Options) helperWords() []string {
-	pick := func(on bool, yes, no string) string {
-		if on {
-			return yes
-		}
-		return no
-	}
-	words := []string{
-		pick(o.ReadOnly, "ro", "rw"),
-		pick(o.Suid, "suid", "nosuid"),
-		pick(o.Dev, "dev", "nodev"),
-		pick(o.NoExec, "noexec", "exec"),
-	}
-	if o.Sync {
-		words = append(words, "sync")
-	}
-	if o.DirSync {
-		words = append(words, "dirsync")
-	}
-	if o.Atime == NoAtime {
-		words = append(words, "noatime")
-	}
-	return words
-}
+// OptionsHelp is one line for each option, for a command's help.
+func OptionsHelp() string { return options.Help() }

@@ -1,7 +1,9 @@
 package fuse
 
+import "github.com/varvefs/varve/fuse/internal/abi"
+
 // Type is the type of our mounts, as mount(8) shows it.
-const Type = fsType
+const Type = abi.FSType
 
 // PointsOf gives the type of the file system on which path lies and the places where it is mounted,
 // first the one that path leads to. It does not touch path.

@@ -5,6 +5,9 @@ import (
 	"fmt"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/options"
 )
 
 // Remount changes the options of a mount that the kernel minds; what words do not name stays. After
@@ -15,10 +18,10 @@ func Remount(dir, words string) error {
 		return fmt.Errorf("mount point %s: %w", dir, err)
 	}
 	m, ok := mountedOn(abs)
-	if !ok || m.fsType != fsType {
+	if !ok || m.fsType != abi.FSType {
 		return fmt.Errorf("%s is no mount of Varve; leave out remount to mount it", abs)
 	}
-	now := Options{Suid: true, Dev: true, Sloppy: true}
+	now := options.Options{Suid: true, Dev: true, Sloppy: true}
 	if err := now.Apply(m.options); err != nil {
 		return fmt.Errorf("the present options of %s: %w", abs, err)
 	}
@@ -35,7 +38,7 @@ func Remount(dir, words string) error {
 			return fmt.Errorf("%s cannot be changed while %s is mounted; unmount it and mount it again", fixed.name, abs)
 		}
 	}
-	err = unix.Mount("", abs, "", unix.MS_REMOUNT|next.mountFlags(), "")
+	err = unix.Mount("", abs, "", unix.MS_REMOUNT|next.MountFlags(), "")
 	switch {
 	case errors.Is(err, unix.EPERM):
 		return fmt.Errorf("remount %s: %w; only root may do that", abs, err)

@@ -1,12 +1,16 @@
 package fuse
 
 import (
+	"os"
 	"path/filepath"
+	"runtime"
 	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/fuse/internal/fusetest"
+	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/inode"
 )
 
@@ -36,36 +40,53 @@ func TestRenameCarriesNoStaleTTL(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f, dir := mountTree(t)
-			if !f.n.dirs.names.Load() {
+			if !f.n.Dirs.Names.Load() {
 				t.Skip("this kernel caches no names")
 			}
-			release, renamed := f.block("rename file"), make(chan error)
+			release, renamed := f.Block("rename file"), make(chan error)
 			go func() {
 				renamed <- unix.Renameat2(unix.AT_FDCWD, filepath.Join(dir, "file"), unix.AT_FDCWD, filepath.Join(dir, "other"), c.flags)
 			}()
-			f.awaitHeld(t)
+			f.AwaitHeld(t)
 			c.meanwhile(f)
 			release()
 			if err := <-renamed; err != nil {
 				t.Fatal(err)
 			}
-			if asks := f.asks("lookup "+c.look, func() { _ = stat(filepath.Join(dir, c.look)) }); asks != c.stale {
+			if asks := f.Asks("lookup "+c.look, func() { _ = fusetest.Stat(filepath.Join(dir, c.look)) }); asks != c.stale {
 				t.Errorf("the kernel looks the new name up: %v, want %v", asks, c.stale)
 			}
 		})
 	}
 }
 
-// TestEveryNameIsExpiredAgain: a revocation of D brings many names, and a reply on its way may be about any of them.
-func TestEveryNameIsExpiredAgain(t *testing.T) {
-	d := newDirs()
-	d.beginLook(3)
-	d.endLook(3)
-	e := d.shard(3).m[3]
-	e.lastLook = e.lastLook.Add(maxTTL) // however slow this test is
-	for _, name := range []string{"a", "b"} {
-		if _, _, later := d.changed(3, name); !later {
-			t.Errorf("%s is expired only once", name)
+// TestRenamesAcross looks at real calls that wait for a mount.
+func TestRenamesAcross(t *testing.T) {
+	f, dir := mountTree(t)
+	for _, c := range []struct {
+		from, to, name string
+		want           bool
+	}{
+		{"file", "dir/other", "file", true},
+		{"file", "dir/other", "other", true},
+		{"file", "dir/other", "dir", false},
+		{"file", "other", "file", false},
+	} {
+		release, thread, ended := f.Block("rename file"), make(chan int), make(chan error)
+		go func() {
+			runtime.LockOSThread()
+			defer runtime.UnlockOSThread()
+			thread <- unix.Gettid()
+			ended <- os.Rename(filepath.Join(dir, c.from), filepath.Join(dir, c.to))
+		}()
+		caller := uint32(<-thread)
+		f.AwaitHeld(t)
+		if got, known := proc.RenamesAcross(caller, c.name); got != c.want || !known {
+			t.Errorf("%+v: %v, known %v", c, got, known)
+		}
+		release()
+		if err := <-ended; err != nil {
+			t.Error(err)
 		}
 	}
 }

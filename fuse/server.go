@@ -14,12 +14,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/notify"
+	"github.com/varvefs/varve/fuse/internal/options"
+	"github.com/varvefs/varve/fuse/internal/state"
+	"github.com/varvefs/varve/fuse/internal/timeout"
+	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/internal/auth"
 )
-
-// maxRequest is the most data in one READ or WRITE, bytes. The kernel's limit
-// (fs.fuse.max_pages_limit) is usually the same.
-const maxRequest = 1 << 20
 
 // Config says what to mount where. Mountpoint must be set.
 type Config struct {
@@ -39,14 +41,14 @@ type Config struct {
 // Server is one mount. It serves from Mount until it is unmounted, by Unmount,
 // Abort or umount(8).
 type Server struct {
-	dir      string
-	log      *slog.Logger
-	fs       *fileSystem
-	requests *requests
-	channel  *channel
-	cancel   context.CancelFunc
-	minor    uint32        // device number, which is the connection's number too
-	ended    chan struct{} // closed when everything is over
+	dir     string
+	log     *slog.Logger
+	fs      *fileSystem
+	conn    *transport.Conn
+	channel *notify.Channel
+	cancel  context.CancelFunc
+	minor   uint32        // device number, which is the connection's number too
+	ended   chan struct{} // closed when everything is over
 }
 
 // Mount mounts and begins to serve. Errors about the mount point name a remedy.
@@ -66,7 +68,7 @@ func Mount(cfg Config) (*Server, error) {
 			cfg.Client.SetNotifier(cfg.Notifier)
 		}
 	}
-	o := cfg.Options
+	o := options.Options(cfg.Options)
 	if o.FSName == "" {
 		o.FSName = "varve"
 		if cfg.Source != "" {
@@ -74,25 +76,23 @@ func Mount(cfg Config) (*Server, error) {
 		}
 	}
 	if o.MaxBackground == 0 {
-		o.MaxBackground = defaultMaxBackground
+		o.MaxBackground = options.DefaultMaxBackground
 	}
 	if cfg.Memory != nil {
-		o.within(cfg.Memory())
+		o.Within(cfg.Memory())
 	}
 	var all *auth.User
 	if cfg.Client != nil && cfg.Client.Rule() != nil {
 		all = cfg.Client.Rule().MapAll
 	}
-	o.unchecked = all != nil
-	fd, err := mountDevice(dir, &o, maxRequest)
+	fd, err := transport.Mount(dir, &o, all == nil)
 	if err != nil {
 		return nil, err
 	}
-	s, err := newServer(cfg, &o, dir, fd)
+	s, err := newServer(cfg, &o, all, dir, fd)
 	if err != nil {
 		return nil, errors.Join(err, detach(dir))
 	}
-	s.fs.mapping.all = all
 	s.start(&o)
 	if cfg.Client != nil {
 		s.Connect(cfg.Client)
@@ -103,8 +103,8 @@ func Mount(cfg Config) (*Server, error) {
 // Connect gives a mount its client, if Config had none, and lets the programs go on that wait for it. The Notifier
 // must be the client's.
 func (s *Server) Connect(c *client.Client) {
-	s.fs.client, s.fs.nodes = c, nodes{root: c.Root, views: new(views)}
-	s.fs.notify.attach(s.channel, c.Root, s.log)
+	s.fs.client, s.fs.nodes = c, state.Nodes{Root: c.Root, Views: new(state.Views)}
+	s.fs.notify.Attach(s.channel.Tell, c.Root, s.log)
 	s.fs.gate.open(c.ReadOnly(), c.Rule() != nil)
 	s.refusePoll()
 	s.probeAbsent()
@@ -113,18 +113,9 @@ func (s *Server) Connect(c *client.Client) {
 	}
 }
 
-// within lowers what the kernel may ask for ahead of programs to what there is memory for.
-// A READ takes its size twice: where the answer is made, and where the bytes came from.
-func (o *Options) within(memory int64) {
-	o.MaxBackground = int(min(int64(o.MaxBackground), max(memory/(2*maxRequest), backgroundLeast)))
-	o.ReadAheadKB = int(min(int64(o.ReadAheadKB), max(memory/4, maxRequest)>>10))
-}
-
-const backgroundLeast = 4 // requests
-
 // newServer answers the kernel's INIT on fd, which it takes over.
-func newServer(cfg Config, o *Options, dir string, fd int) (*Server, error) {
-	ch, err := newChannel(fd)
+func newServer(cfg Config, o *options.Options, all *auth.User, dir string, fd int) (*Server, error) {
+	ch, err := notify.NewChannel(fd)
 	if err != nil {
 		unix.Close(fd)
 		return nil, err
@@ -134,42 +125,45 @@ func newServer(cfg Config, o *Options, dir string, fd int) (*Server, error) {
 		RawFileSystem: gofuse.NewDefaultRawFileSystem(),
 		gate:          gate{connected: make(chan struct{})},
 		dir:           dir,
-		notify:        cfg.Notifier,
-		dirs:          cfg.Notifier.dirs,
-		inodes:        cfg.Notifier.inodes,
+		mapping:       mapping{all: all},
+		notify:        cfg.Notifier.kernel,
+		dirs:          cfg.Notifier.kernel.Dirs,
+		inodes:        cfg.Notifier.kernel.Inodes,
 		log:           cfg.Log,
 		ctx:           ctx,
 	}
 	fs.meters = newMeters(cfg.Metrics, fs.open.len)
-	reqs, err := newRequests(fd, gofuse.NewProtocolServer(fs, protocol(o, cfg.Log)), fs, !o.Debug,
-		time.Duration(o.SpinUS)*time.Microsecond, cfg.Memory, cfg.Metrics, cfg.Log)
+	reqs, err := transport.NewConn(fd, transport.Config{
+		Server: gofuse.NewProtocolServer(fs, protocol(o, all == nil, cfg.Log)), Handler: fs, Calls: &fs.calls, Hot: !o.Debug,
+		Spin: time.Duration(o.SpinUS) * time.Microsecond, Memory: cfg.Memory, Metrics: cfg.Metrics, Log: cfg.Log,
+	})
 	if err != nil {
 		cancel()
-		ch.close()
+		ch.Close()
 		return nil, fmt.Errorf("mount %s: %w", dir, err)
 	}
 	return &Server{
-		dir: dir, log: cfg.Log, fs: fs, requests: reqs, channel: ch, cancel: cancel,
+		dir: dir, log: cfg.Log, fs: fs, conn: reqs, channel: ch, cancel: cancel,
 		ended: make(chan struct{}),
 	}, nil
 }
 
 // protocol is what is agreed with the kernel.
-func protocol(o *Options, log *slog.Logger) *gofuse.MountOptions {
+func protocol(o *options.Options, checked bool, log *slog.Logger) *gofuse.MountOptions {
 	level := slog.LevelDebug
 	if o.Debug {
 		level = slog.LevelInfo
 	}
 	return &gofuse.MountOptions{
 		Name:                 "varve",
-		MaxWrite:             maxRequest,
+		MaxWrite:             abi.MaxRequest,
 		MaxBackground:        o.MaxBackground,
 		Debug:                o.Debug,
 		Logger:               slog.NewLogLogger(log.Handler(), level),
 		PanicHandler:         func(reason any) gofuse.Status { return panicked(log, reason) },
 		EnableLocks:          true,
-		DisabledCapabilities: o.localLocks(),
-		EnableAcl:            !o.unchecked, // it has the kernel check permissions
+		DisabledCapabilities: o.LocalLocks(),
+		EnableAcl:            checked, // it has the kernel check permissions
 		EnableSymlinkCaching: true,
 		// Pages stay until the Notifier drops them, whatever mtime says.
 		ExplicitDataCacheControl: true,
@@ -187,20 +181,20 @@ func protocol(o *Options, log *slog.Logger) *gofuse.MountOptions {
 }
 
 // start runs the request loops.
-func (s *Server) start(o *Options) {
+func (s *Server) start(o *options.Options) {
 	if m, ok := mountedOn(s.dir); ok {
 		s.minor, s.fs.minor = m.minor, m.minor
 	}
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
-		s.requests.serve()
+		s.conn.Serve()
 	}()
 	go func() {
-		<-s.requests.dead
+		<-s.conn.Dead()
 		s.cancel() // requests that wait for somebody else need not be answered
-		s.fs.waits.end()
-		if within(endPatience, served) {
+		s.fs.calls.End()
+		if timeout.Within(endPatience, served) {
 			s.closeAll()
 		} else {
 			s.log.Warn("requests of an ended mount go on: they write what programs have left", "dir", s.dir)
@@ -225,7 +219,7 @@ func (s *Server) refusePoll() {
 	unix.Close(fd)
 }
 
-func (s *Server) raiseReadAhead(o *Options) {
+func (s *Server) raiseReadAhead(o *options.Options) {
 	if o.ReadAheadKB == 0 {
 		return
 	}
@@ -251,8 +245,8 @@ func (s *Server) closeAll() {
 
 // finish ends the notifications, and the mount.
 func (s *Server) finish() {
-	s.fs.notify.detach()
-	s.channel.close()
+	s.fs.notify.Detach()
+	s.channel.Close()
 	close(s.ended)
 }
 
@@ -298,7 +292,7 @@ func (s *Server) Unmount() error {
 // namespace may have a copy, made when it was (a container's): the copy ends too.
 func (s *Server) endElsewhere() error {
 	select {
-	case <-s.requests.dead:
+	case <-s.conn.Dead():
 		s.Serve()
 		return nil
 	case <-time.After(unmountPatience):
@@ -319,7 +313,7 @@ func (s *Server) unmountOnce() error {
 	}
 	err := unix.Unmount(s.dir, unix.UMOUNT_NOFOLLOW)
 	if errors.Is(err, unix.EPERM) {
-		return helperUnmount(s.dir, false)
+		return transport.HelperUnmount(s.dir, false)
 	}
 	return err
 }
@@ -335,7 +329,7 @@ func (s *Server) Abort() error {
 	// MNT_FORCE breaks the connection, MNT_DETACH takes the mount from the tree.
 	err := unix.Unmount(s.dir, unix.MNT_FORCE|unix.MNT_DETACH)
 	if errors.Is(err, unix.EPERM) {
-		err = helperUnmount(s.dir, true)
+		err = transport.HelperUnmount(s.dir, true)
 	}
 	if errors.Is(err, unix.EINVAL) {
 		err = nil // it is out of the tree already
@@ -350,7 +344,7 @@ func (s *Server) Abort() error {
 // breakConnection ends the connection to the kernel if it still stands.
 func (s *Server) breakConnection() error {
 	select {
-	case <-s.requests.dead:
+	case <-s.conn.Dead():
 		return nil
 	case <-time.After(unmountPause):
 	}

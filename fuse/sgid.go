@@ -7,6 +7,7 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/status"
@@ -15,7 +16,7 @@ import (
 
 // killIDs takes suid and sgid from a file that is about to be changed by a request which, unlike
 // WRITE and SETATTR, has no flag for it. The kernel has taken the file capabilities.
-func (f *fileSystem) killIDs(ctx *request, ino inode.Ino, h *gofuse.InHeader) error {
+func (f *fileSystem) killIDs(ctx *transport.Request, ino inode.Ino, h *gofuse.InHeader) error {
 	n, err := f.client.GetAttr(ctx, ino)
 	if err != nil || n.Attr.Mode&(unix.S_ISUID|unix.S_ISGID) == 0 || capable(h, unix.CAP_FSETID) {
 		return err
@@ -30,7 +31,7 @@ func (f *fileSystem) killIDs(ctx *request, ino inode.Ino, h *gofuse.InHeader) er
 
 // killSgid completes wire.SetKill, which leaves sgid on a file without group-execute. Linux takes that, too, unless the
 // caller is in the file's group, and only the mount knows the caller's groups.
-func (f *fileSystem) killSgid(ctx *request, ino inode.Ino, h *gofuse.InHeader) error {
+func (f *fileSystem) killSgid(ctx *transport.Request, ino inode.Ino, h *gofuse.InHeader) error {
 	if capable(h, unix.CAP_FSETID) {
 		return nil
 	}

@@ -10,6 +10,10 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/timeout"
+	"github.com/varvefs/varve/fuse/internal/transport"
 )
 
 // A mount outlives its process in two ways. Mostly the kernel closes /dev/fuse
@@ -26,9 +30,6 @@ const (
 	touchPatience  = 5 * time.Second
 )
 
-// errSilent says that a mount did not answer in time.
-var errSilent = errors.New("it does not answer")
-
 // CleanStale takes away a mount of ours at dir whose process is gone, also one on
 // which every access hangs. It does nothing when there is none, never touches
 // another file system, and leaves a mount alone whose process lives.
@@ -42,7 +43,7 @@ func CleanStale(dir string) error {
 		if !ok {
 			return nil
 		}
-		if m.fsType != fsType {
+		if m.fsType != abi.FSType {
 			if errors.Is(probe(abs, answerPatience), unix.ENOTCONN) {
 				return fmt.Errorf("mount point %s: %w, but it is not one of varve", abs, ErrStale)
 			}
@@ -64,7 +65,7 @@ func isDead(dir string, minor uint32) bool {
 	switch err := probe(dir, answerPatience); {
 	case errors.Is(err, unix.ENOTCONN):
 		return true
-	case errors.Is(err, errSilent):
+	case errors.Is(err, timeout.ErrSilent):
 		return !served(minor)
 	}
 	return false
@@ -74,24 +75,10 @@ func isDead(dir string, minor uint32) bool {
 // that asks ends when the mount does. It is statfs(2) since the kernel may answer
 // stat(2) of a dead mount from its cache.
 func probe(dir string, patience time.Duration) error {
-	return inTime(patience, func() error {
+	return timeout.Run(patience, func() error {
 		var st unix.Statfs_t
 		return unix.Statfs(dir, &st)
 	})
-}
-
-// inTime runs f, which may hang, and is errSilent when it takes too long.
-func inTime(patience time.Duration, f func() error) error {
-	done := make(chan error, 1)
-	go func() { done <- f() }()
-	t := time.NewTimer(patience)
-	defer t.Stop()
-	select {
-	case err := <-done:
-		return err
-	case <-t.C:
-		return errSilent
-	}
 }
 
 // removeDead breaks the connection of a dead mount, so that all who wait for it
@@ -102,7 +89,7 @@ func removeDead(dir string, minor uint32) error {
 	_ = abortConnection(minor)
 	err := unix.Unmount(dir, unix.MNT_FORCE|unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
 	if errors.Is(err, unix.EPERM) {
-		err = helperUnmount(dir, true)
+		err = transport.HelperUnmount(dir, true)
 	}
 	if err != nil {
 		return fmt.Errorf("remove the dead mount %s: %w; try umount -f %s as root", dir, err, dir)
@@ -223,7 +210,7 @@ func findMountpoint(dir string) (string, error) {
 			return abs, nil
 		}
 		parent := filepath.Dir(abs)
-		err := inTime(touchPatience, func() (err error) {
+		err := timeout.Run(touchPatience, func() (err error) {
 			parent, err = filepath.EvalSymlinks(parent)
 			return err
 		})

@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/fuse/internal/cache"
+	"github.com/varvefs/varve/fuse/internal/fusetest"
+	"github.com/varvefs/varve/fuse/internal/timeout"
 	"github.com/varvefs/varve/test/latency"
 )
 
@@ -21,11 +24,11 @@ const hangVariable = "VARVE_TEST_HANG"
 // waits in the kernel for the page of that READ. It prints the directory.
 func hangingMount(t *testing.T) {
 	f, dir := mountTree(t)
-	f.block("read")
+	f.Block("read")
 	fd := openFile(t, filepath.Join(dir, "file"))
 	go readAt(t, fd, 0)
-	f.awaitHeld(t)
-	f.n.drop(f.n.inodes.get(treeFile), wholeInode)
+	f.AwaitHeld(t)
+	f.n.Drop(f.n.Inodes.Get(treeFile), cache.WholeInode)
 	os.Stdout.WriteString("hanging " + dir + "\n")
 	select {}
 }
@@ -36,7 +39,7 @@ func TestCleanStaleHung(t *testing.T) {
 	if os.Getenv(hangVariable) != "" {
 		hangingMount(t)
 	}
-	needFuse(t)
+	fusetest.NeedFuse(t)
 	if namesConnections() {
 		other, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0) // as of a process that is about to mount
 		if err != nil {
@@ -67,7 +70,7 @@ func TestCleanStaleHung(t *testing.T) {
 	}
 	m, _ := mountedOn(dir)
 	defer removeDead(dir, m.minor)
-	eventually(t, "a thread waits for the page", func() bool { return waitsInKernel(cmd.Process.Pid) })
+	fusetest.Eventually(t, "a thread waits for the page", func() bool { return waitsInKernel(cmd.Process.Pid) })
 	if err := CleanStale(dir); err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +79,7 @@ func TestCleanStaleHung(t *testing.T) {
 	}
 
 	cmd.Process.Kill()
-	eventually(t, "the process is dead", func() bool { return Ended(cmd.Process.Pid) })
+	fusetest.Eventually(t, "the process is dead", func() bool { return Ended(cmd.Process.Pid) })
 	begin := time.Now()
 	if err := CleanStale(dir); err != nil {
 		t.Fatal(err)
@@ -87,7 +90,7 @@ func TestCleanStaleHung(t *testing.T) {
 	if _, ok := mountedOn(dir); ok {
 		t.Error("the dead mount is still there")
 	}
-	if err := inTime(20*time.Second, cmd.Wait); err == errSilent {
+	if err := timeout.Run(20*time.Second, cmd.Wait); err == timeout.ErrSilent {
 		t.Error("the killed process is still there")
 	}
 	if err := CheckMountpoint(dir, DefaultOptions()); err != nil {
@@ -125,7 +128,7 @@ func TestEnded(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "a process that nobody has waited for is over", func() bool { return Ended(cmd.Process.Pid) })
+	fusetest.Eventually(t, "a process that nobody has waited for is over", func() bool { return Ended(cmd.Process.Pid) })
 	cmd.Wait()
 	if !Ended(cmd.Process.Pid) {
 		t.Error("a process that is gone has not ended")

@@ -1,0 +1,36 @@
+// Package cache tracks what the kernel has cached of names, attributes and pages, and invalidates it. The handlers of
+// package fuse report their requests to Dirs and Inodes; the client's recalls reach the Invalidator.
+//
+// To carry out a notification the kernel takes locks, which it may hold for a request that
+// it has sent us, or is about to send:
+//
+//	to forget attributes  nothing, but for an inode that it is about to drop itself
+//	to forget a name      the directory's lock
+//	to drop pages         each page's lock and the end of its write-back; a page that was
+//	                      changed through a mapping it writes first, with a WRITE
+//
+// And this it holds:
+//
+//	READ for the page cache       the locks of the pages
+//	WRITE with WRITE_CACHE        the pages under write-back: they were changed through a
+//	                              mapping, of whatever file the request names
+//	other WRITEs                  the file's lock, perhaps that of the last page
+//	SETATTR of the size           the file's lock; WRITEs with WRITE_CACHE wait behind it
+//	requests with or for a name,  the directory's lock
+//	READDIR
+//
+// The rule that follows: nobody waits without a limit for a notification with which the kernel is
+// asleep, neither a handler nor a recall; for one that is merely slow everybody waits (package notify).
+// Only the Invalidator sends any, and sees to that; it knows which pages are held for what
+// is with us, and drops the others first. A WRITE that a drop has caused is answered before it is
+// carried out (late.go). The pages of a WRITE that is refused are dropped before its answer (refused.go).
+//
+// A rename moves the kernel's entry with its TTL, so that the new name may have to be expired (rename.go).
+//
+// A notification about an open inode is sent only when the kernel has something to forget: one that comes
+// while the kernel asks for the size has a read go by an old one (grants.go). That a file has become shorter
+// the kernel learns from READs, of which the right one has to be answered first (shortened.go). That it has become longer
+// the kernel may not know when it writes (lengthened.go).
+//
+// All its locks are leaves. None is held during a notification.
+package cache

@@ -1,0 +1,262 @@
+package cache
+
+import (
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/fuse/internal/notify"
+	"github.com/varvefs/varve/fuse/internal/state"
+	"github.com/varvefs/varve/inode"
+)
+
+// After what time of sleep in the kernel it is believed of a notification that it waits for a
+// request which is with us. What takes long without sleep is waited for.
+const (
+	// heldPatience is when there is a request that keeps what the notification is about.
+	heldPatience = 400 * time.Microsecond
+	// nearPatience is when there is one that may keep it. A page is also locked for a moment by
+	// threads that are about to go on, but may have to wait for a processor first.
+	nearPatience = 100 * time.Millisecond
+	// Patience is when none is known, and the notification is left to itself with a warning.
+	Patience = 2 * time.Second
+)
+
+// Invalidator tells the kernel what to forget. It exists before the client, which
+// is given it as its client.Notifier, and comes to life with Mount; until then
+// the kernel knows nothing and there is nothing to say.
+//
+// Nothing else in this package notifies, and no method waits for the kernel
+// without a limit: the kernel may hold what the notification needs for a request
+// that is with us (the package comment says which hold what), and that request may
+// be waiting for a mount which waits for this very notification, or be the one
+// whose handler has called. So send, which blocks for as long as the kernel likes,
+// runs in goroutines that nobody has to wait for, and who does looks at whether the
+// kernel has put their thread to sleep (package notify). A machine that is merely slow is
+// waited for: another mount goes on when we return, and must find nobody with old bytes.
+//
+// To expire an entry the kernel needs the directory's lock, which it holds while
+// a CREATE, UNLINK or the like of this mount is in work there. Entry makes the
+// directory's attributes invalid, which needs no lock, and has the entry expired
+// when the lock is free. Until that is done the attributes are held back (see
+// dirs.AwaitExpired), and without them the kernel follows no name in the
+// directory. From then on the directory is "hot": its entries are answered with
+// TTL 0, so that the next change has nothing to expire.
+//
+// Data and Pages need the pages. The kernel drops them in their order, up to the first that
+// it holds. When it sleeps there, they drop all but those that it holds for READs and
+// WRITEs in work, which go when these are done. Nobody reads a locked page; a READ that
+// has fetched its bytes before the drop fetches them again (see PageIO.Fetched).
+type Invalidator struct {
+	log    *slog.Logger
+	nodes  state.Nodes
+	Dirs   *Dirs
+	Inodes *Inodes
+	ch     atomic.Pointer[func([]byte) error] // nil before Mount and after the unmount
+}
+
+// NewInvalidator makes an Invalidator for one mount.
+func NewInvalidator() *Invalidator { return &Invalidator{Dirs: newDirs(), Inodes: newInodes()} }
+
+// Attach brings n to life. tell sends a notification.
+func (n *Invalidator) Attach(tell func([]byte) error, root func() inode.Ino, log *slog.Logger) {
+	n.nodes, n.log = state.Nodes{Root: root}, log
+	n.ch.Store(&tell)
+}
+
+// Detach ends it.
+func (n *Invalidator) Detach() { n.ch.Store(nil) }
+
+// Entry makes the kernel look name up again. It never blocks; when it returns,
+// nobody who begins to look for the name gets the old answer.
+func (n *Invalidator) Entry(parent inode.Ino, name string) {
+	if n.ch.Load() == nil {
+		return
+	}
+	pending, start, later := n.Dirs.Changed(parent, name)
+	n.log.Debug("name changed elsewhere", "dir", parent, "name", name, "cached", pending)
+	if !pending {
+		return
+	}
+	n.Attr(parent)
+	if start {
+		go n.expire(parent)
+	}
+	if later {
+		time.AfterFunc(replyGrace, func() {
+			if n.Dirs.again(parent, name) {
+				n.expire(parent)
+			}
+		})
+	}
+}
+
+// expire empties the queue of a directory.
+func (n *Invalidator) expire(parent inode.Ino) {
+	by := n.Dirs.Expirer(parent)
+	for name, ok := n.Dirs.next(parent, 0); ok; name, ok = n.Dirs.next(parent, 1) {
+		_ = n.send(by, notify.EncodeEntry(n.nodes.Node(parent), name, notify.ExpireOnly))
+	}
+}
+
+// Attr makes the kernel ask for the attributes and access lists again. It takes no
+// time, unless the kernel is about to drop the inode and waits for its pages.
+func (n *Invalidator) Attr(ino inode.Ino) {
+	if n.ch.Load() == nil {
+		return
+	}
+	send := func(by *notify.Sender) { n.sendInode(by, ino, -1, notify.WholeFile) }
+	if o := n.Inodes.Get(ino); o != nil {
+		begun, needed := o.recallAttrs()
+		if !needed {
+			return
+		}
+		send = func(by *notify.Sender) {
+			n.sendInode(by, ino, -1, notify.WholeFile)
+			o.forgot(begun)
+		}
+	}
+	d := notify.NewNotice(send)
+	if !d.Await(Patience) {
+		n.log.Warn("kernel does not take a notification", "inode", ino)
+	}
+}
+
+// Data makes the kernel ask for attributes and bytes again.
+func (n *Invalidator) Data(ino inode.Ino) {
+	if n.ch.Load() == nil {
+		return
+	}
+	o := n.Inodes.Open(ino, false) // until its pages are gone, so that who opens it meanwhile knows of that
+	o.doubtSize()
+	answers := o.refetch()
+	d := o.once(func(by *notify.Sender) { n.dropNow(by, o, WholeInode) })
+	n.await(o, WholeInode, answers, d)
+	d.Then(func() { n.Inodes.Close(o, false) })
+}
+
+// Pages is Data for some bytes of an open inode.
+func (n *Invalidator) Pages(o *Inode, s Span) { n.pages(o, s) }
+
+// pages is Pages. Its result is done when the pages that the kernel holds for requests in work are gone, too.
+func (n *Invalidator) pages(o *Inode, s Span) notify.Notice {
+	s = s.Rounded(PageSize)
+	answers := o.refetch()
+	d := n.Drop(o, s)
+	n.await(o, s, answers, d)
+	return d
+}
+
+// dropLooks are after what time of sleep it is looked for requests in the way of a drop, and how far around them.
+var dropLooks = []struct {
+	patience time.Duration
+	unit     int64
+}{{heldPatience, PageSize}, {nearPatience, hugePage}, {Patience, hugePage}}
+
+// await returns when no old page of s can be read any more. answers are the READs that may
+// bring old bytes; d drops all pages of s.
+func (n *Invalidator) await(o *Inode, s Span, answers []*PageIO, d notify.Notice) {
+	for _, look := range dropLooks {
+		if d.Await(look.patience) {
+			return
+		}
+		for _, r := range answers {
+			<-r.done // its page is unlocked with the answer, and old
+		}
+		if parts, held := o.cut(s, look.unit); held {
+			n.Attr(o.ino) // d may be behind another drop, and not have begun
+			n.dropAll(o, parts)
+			return
+		}
+	}
+	n.log.Warn("kernel does not take a notification", "inode", o.ino)
+}
+
+// dropAll drops pages, each part by itself.
+func (n *Invalidator) dropAll(o *Inode, parts []Span) {
+	var all sync.WaitGroup
+	for _, s := range parts {
+		all.Go(func() { n.await(o, s, nil, n.Drop(o, s)) })
+	}
+	all.Wait()
+}
+
+// Drop begins to drop the pages of s, and the attributes. It is done when they are gone, which
+// may be when a request that is with us has been answered.
+func (n *Invalidator) Drop(o *Inode, s Span) notify.Notice {
+	n.Inodes.hold(o)
+	return notify.NewNotice(func(by *notify.Sender) {
+		defer n.Inodes.Close(o, false)
+		n.dropNow(by, o, s)
+	})
+}
+
+// dropNow is drop, and blocks.
+func (n *Invalidator) dropNow(by *notify.Sender, o *Inode, s Span) {
+	lent, attrs, pages := o.recallAll(s)
+	if pages {
+		begun := o.beginDrop()
+		n.sendInode(by, o.ino, s.Off, s.length())
+		o.endDrop(begun, s)
+	} else if attrs {
+		n.sendInode(by, o.ino, -1, notify.WholeFile)
+	}
+	o.forgotAll(lent, s)
+}
+
+// sendInode makes the kernel ask for an inode's attributes again, and drops pages from off on.
+// An inode that the kernel does not know it may be about to learn of, from an answer that is older
+// than this: then it is told once more.
+func (n *Invalidator) sendInode(by *notify.Sender, ino inode.Ino, off, length int64) {
+	if errors.Is(n.send(by, notify.EncodeInode(n.nodes.Node(ino), off, length)), unix.ENOENT) {
+		time.AfterFunc(10*replyGrace, func() {
+			if o := n.Inodes.Get(ino); o != nil {
+				if _, needed := o.recallAttrs(); !needed {
+					return
+				}
+			}
+			_ = n.send(new(notify.Sender), notify.EncodeInode(n.nodes.Node(ino), -1, notify.WholeFile))
+		})
+	}
+}
+
+// send blocks for as long as the kernel holds what the notification needs. ENOENT: the kernel knows nothing of it.
+func (n *Invalidator) send(by *notify.Sender, b []byte) error {
+	ch := n.ch.Load()
+	if ch == nil {
+		return nil
+	}
+	err := by.Send(*ch, b)
+	if err == nil || errors.Is(err, unix.ENODEV) || errors.Is(err, unix.ENOTCONN) {
+		return nil // an unmounted kernel has nothing to forget
+	}
+	if !errors.Is(err, unix.ENOENT) {
+		n.log.Debug("notification refused by the kernel", "err", err)
+	}
+	return err
+}
+
+// Evict makes the kernel drop the dentry of a directory and all that are not in use below it. It blocks, and returns
+// whether the kernel still has the directory.
+func (n *Invalidator) Evict(by *notify.Sender, ino inode.Ino, at state.EntryName) (pinned bool) {
+	return n.send(by, notify.EncodeEntry(n.nodes.Node(at.Dir), at.Name, 0)) == nil &&
+		n.send(by, notify.EncodeInode(n.nodes.Node(ino), -1, notify.WholeFile)) == nil
+}
+
+// Forget makes the kernel ask again for what a request may have changed whose answer it does not know: an
+// inode and names in directories. Not in the handler: the kernel may want the request answered first.
+func (n *Invalidator) Forget(ino inode.Ino, names ...state.EntryName) {
+	go func() {
+		for _, at := range names {
+			n.Entry(at.Dir, at.Name)
+			n.Attr(at.Dir)
+		}
+		if ino != 0 {
+			n.Data(ino)
+		}
+	}()
+}

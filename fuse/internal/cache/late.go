@@ -1,0 +1,127 @@
+package cache
+
+import (
+	"context"
+	"slices"
+
+	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/inode"
+)
+
+// Before the kernel drops a page that was changed through a mapping it writes it, with a WRITE,
+// and waits for the answer before it looks at the next page. But mostly pages are dropped because
+// another mount wants to write, and may do so when all are gone: our WRITE would have to wait for
+// that one, which waits for the drop, once for each changed page, and those behind them would be
+// there for all this time, old. So such a WRITE is answered first and carried out when its turn
+// comes, and whoever wants something of the same inode waits for it.
+// The kernel bounds how much there can be: it holds up programs that change many mapped pages.
+
+// lateWrite is a WRITE that was answered and has still to be carried out.
+type lateWrite struct {
+	piece
+	file PageWriter
+}
+
+// PageWriter is an open file that takes pages which were changed through a mapping.
+type PageWriter interface {
+	WritePages(ctx context.Context, data []byte, off int64) error
+}
+
+// late are those of an inode. Guarded by Inode.mu.
+type late struct {
+	queue []lateWrite
+	done  chan struct{} // closed when all are carried out; nil: there are none
+	err   error         // of one that failed, until somebody is told
+
+	refused []*piece // bytes of write(2) calls that pages have and the file must not get: see refused.go
+}
+
+// Postpone takes over a WRITE of mapped pages if they are being dropped, or behind others.
+func (n *Invalidator) Postpone(ctx context.Context, o *Inode, file PageWriter, data [][]byte, off int64) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.pages.pending == 0 && o.late.done == nil && len(o.late.refused) == 0 {
+		return false
+	}
+	for _, p := range data {
+		for _, own := range o.unrefused(piece{off, slices.Clone(p)}) {
+			o.late.queue = append(o.late.queue, lateWrite{own, file})
+		}
+		off += int64(len(p))
+	}
+	if o.late.done == nil {
+		o.late.done = make(chan struct{})
+		go n.writeLate(ctx, o)
+	}
+	return true
+}
+
+// writeLate carries out what was postponed.
+func (n *Invalidator) writeLate(ctx context.Context, o *Inode) {
+	for {
+		o.mu.Lock()
+		queue := o.late.queue
+		o.late.queue = nil
+		if len(queue) == 0 {
+			close(o.late.done)
+			o.late.done = nil
+			o.mu.Unlock()
+			return
+		}
+		o.mu.Unlock()
+		for _, w := range queue {
+			if err := w.file.WritePages(ctx, w.data, w.off); err != nil {
+				o.mu.Lock()
+				o.late.err = err
+				o.mu.Unlock()
+				n.Forget(o.ino) // the kernel takes the pages for clean, and may not have been dropping them
+			}
+		}
+	}
+}
+
+// Settled returns when nothing is postponed, or ctx ends.
+func (o *Inode) Settled(ctx context.Context) {
+	o.mu.Lock()
+	done := o.late.done
+	o.mu.Unlock()
+	if done == nil {
+		return
+	}
+	caller.Waits(ctx)
+	select {
+	case <-done:
+	case <-ctx.Done():
+	}
+}
+
+// LateError is settled for those who want to know whether all went well. One of them is told.
+func (o *Inode) LateError(ctx context.Context) error {
+	o.Settled(ctx)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	err := o.late.err
+	o.late.err = nil
+	return err
+}
+
+// Mapped counts handles through which pages can be changed in memory.
+func (o *Inode) Mapped(d int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.mappable += d
+}
+
+// Settled is Inode.settled for an inode that may be open.
+func (t *Inodes) Settled(ctx context.Context, ino inode.Ino) {
+	if o := t.Get(ino); o != nil {
+		o.Settled(ctx)
+	}
+}
+
+// MayBeMapped says whether pages can be changed in memory.
+func (o *Inode) MayBeMapped() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.mappable > 0
+}

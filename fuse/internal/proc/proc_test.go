@@ -1,0 +1,69 @@
+package proc
+
+import (
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// TestPathAt reads a path that ends at the last byte of the memory and begins in the page before.
+func TestPathAt(t *testing.T) {
+	memory := strings.NewReader(strings.Repeat("x", 8191) + "\x00")
+	if got := pathAt(memory, 4097); len(got) != 4094 {
+		t.Errorf("%d bytes, want 4094", len(got))
+	}
+	if got := pathAt(memory, 8192); got != "" {
+		t.Errorf("%q from behind the end", got)
+	}
+	if got := pathAt(strings.NewReader(strings.Repeat("x", 3*unix.PathMax)), 1); got != "" {
+		t.Errorf("%d bytes without an end", len(got))
+	}
+}
+
+func TestLooks(t *testing.T) {
+	for line, want := range map[string]bool{
+		"": false, "running": false, "-1 0x7ffc 0x7f55": false,
+		"332 0xffffff9c 0x7f 0x100 0xfff 0x7f 0x0 0x7ffc1200f000 0x7f5":  true,  // statx
+		"257 0xffffff9c 0x7f 0x80000 0x0 0x0 0x0 0x7ffc1200f000 0x7f5":   true,  // openat
+		"257 0xffffff9c 0x7f 0x80241 0x1a4 0x0 0x0 0x7ffc1200f000 0x7f5": false, // with O_CREAT
+		"258 0xffffff9c 0x7f 0x1ed 0x0 0x0 0x0 0x7ffc1200f000 0x7f5":     false, // mkdirat
+		"2 0x7f00 0x0 0x0 0x0 0x0 0x0 0x7ffc1200f000 0x7f5":              true,  // open
+		"2 0x7f00 0x41 0x1ff 0x0 0x0 0x0 0x7ffc1200f000 0x7f5":           false, // with O_CREAT
+		"xyz 0xffffff9c 0x7f 0x80241 0x1a4 0x0 0x0 0x7ffc11 0x7f":        false,
+	} {
+		if got := looks(line); got != want && runtime.GOARCH == "amd64" {
+			t.Errorf("%q: %v", line, got)
+		}
+	}
+}
+
+func TestFate(t *testing.T) {
+	status := func(memory, pending string) string {
+		return "Name:\tSigPnd:\\nSigPnd:\t0100\nState:\tS (sleeping)\nGroups:\t1 2 3\n" + memory + "Threads:\t1\nSigQ:\t0/96364\nSigPnd:\t" + pending + "\nShdPnd:\t0000000000000100\n"
+	}
+	const memory = "VmPeak:\t    3060 kB\nVmSize:\t    3060 kB\n"
+	for _, c := range []struct {
+		what, status string
+		want         Fate
+	}{
+		{"nothing", status(memory, "0000000000000000"), goesOn},
+		{"SIGUSR1 and SIGTERM, which it handles", status(memory, "0000000000004200"), goesOn},
+		{"SIGKILL", status(memory, "0000000000000100"), Killed},
+		{"SIGKILL and SIGTERM", status(memory, "0000000000004100"), Killed},
+		{"a real-time signal too", status(memory, "8000000000000100"), Killed},
+		{"it ends", status("", "0000000000000000"), Exiting},
+		{"it ends and is killed", status("", "0000000000000100"), Killed},
+		{"not to be seen", "", goesOn},
+		{"something else", "Name:\ta\nSigPnd\n", goesOn},
+	} {
+		if got := fateOf([]byte(c.status)); got != c.want {
+			t.Errorf("%s: %d, want %d", c.what, got, c.want)
+		}
+	}
+	if got := FateOfThread(uint32(syscall.Gettid())); got != goesOn {
+		t.Errorf("this thread: %d", got)
+	}
+}

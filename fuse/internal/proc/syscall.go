@@ -1,0 +1,136 @@
+// Package proc finds out from /proc what a thread does that waits for the mount. It has no state.
+package proc
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/fuse/internal/timeout"
+)
+
+// procPatience is how long the kernel may take to tell what a thread does.
+const procPatience = 2 * time.Second
+
+// lookingCalls are the system calls that follow names and never hold the lock
+// of a directory exclusively while they ask for its attributes, on every
+// architecture; see also legacyLookingCalls.
+var lookingCalls = []int64{
+	unix.SYS_STATX, unix.SYS_FSTAT, unix.SYS_FACCESSAT, unix.SYS_FACCESSAT2, unix.SYS_READLINKAT,
+	unix.SYS_GETXATTR, unix.SYS_LGETXATTR, unix.SYS_LISTXATTR, unix.SYS_LLISTXATTR,
+	unix.SYS_CHDIR, unix.SYS_EXECVE, unix.SYS_EXECVEAT, unix.SYS_STATFS,
+}
+
+// OnlyLooks says whether the thread with this number, which waits for us, is
+// surely in a system call that changes no directory. When the kernel does not
+// tell, it says no.
+func OnlyLooks(thread uint32) bool { return looks(SyscallOf(thread)) }
+
+// SyscallOf is the line of /proc/PID/syscall of a thread that waits for us; "": the kernel does not tell. It does so only
+// for a thread that sleeps, and on a busy machine one that has made a request may need a while to get that far.
+func SyscallOf(thread uint32) string {
+	for pause := 50 * time.Microsecond; pause < procPatience; pause *= 2 {
+		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", thread))
+		if !bytes.HasPrefix(text, []byte("running")) {
+			return string(text)
+		}
+		time.Sleep(pause)
+	}
+	return ""
+}
+
+// ParseCall takes a line of /proc/PID/syscall apart: the number of the call, its
+// arguments, the stack pointer and the program counter in hexadecimal.
+//
+// In 32-bit programs the numbers mean something else: 5 opens a file on i386 and is
+// fstat on amd64. Their stacks lie below 4 GiB, where those of others do not.
+func ParseCall(line string) (nr int64, args [6]uint64, ok bool) {
+	words := strings.Fields(line)
+	if len(words) < 9 {
+		return 0, args, false // not in a system call
+	}
+	if stack, err := hexadecimal(words[7]); err != nil || stack < 1<<32 {
+		return 0, args, false
+	}
+	nr, err := strconv.ParseInt(words[0], 10, 64)
+	for i := 0; i < len(args) && err == nil; i++ {
+		args[i], err = hexadecimal(words[1+i])
+	}
+	return nr, args, err == nil
+}
+
+// looks is OnlyLooks for such a line.
+func looks(line string) bool {
+	switch nr, args, ok := ParseCall(line); {
+	case !ok:
+		return false
+	case nr == unix.SYS_OPENAT:
+		return args[2]&unix.O_CREAT == 0
+	case nr == legacyOpen:
+		return args[1]&unix.O_CREAT == 0
+	default:
+		return slices.Contains(lookingCalls, nr) || slices.Contains(legacyLookingCalls, nr)
+	}
+}
+
+// RenamesAcross says whether a thread that waits for us renames from or to name, with paths that may lead to two
+// directories. known false: the kernel does not tell.
+func RenamesAcross(thread uint32, name string) (renames, known bool) {
+	// Before Linux 5.7 the file cannot be read while the thread is in execve(2).
+	lines := make(chan string, 1)
+	if timeout.Run(procPatience, func() error { lines <- SyscallOf(thread); return nil }) != nil {
+		return false, false
+	}
+	nr, args, ok := ParseCall(<-lines)
+	switch {
+	case !ok:
+		return false, false
+	case nr == legacyRename:
+		args = [6]uint64{0, args[0], 0, args[1]}
+	case nr != unix.SYS_RENAMEAT2 && nr != legacyRenameAt:
+		return false, true
+	}
+	memory, err := os.Open(fmt.Sprintf("/proc/%d/mem", thread))
+	if err != nil {
+		return false, false
+	}
+	defer memory.Close()
+	from, to := pathAt(memory, args[1]), pathAt(memory, args[3])
+	fromDir, fromName := path.Split(strings.TrimRight(from, "/"))
+	toDir, toName := path.Split(strings.TrimRight(to, "/"))
+	across := fromDir != toDir || int32(args[0]) != int32(args[2])
+	return across && (name == fromName || name == toName), from != "" && to != ""
+}
+
+// pathAt reads a path from the memory of a process, and touches no page behind it; "": there is none.
+func pathAt(memory io.ReaderAt, address uint64) string {
+	const page = 4096 // the smallest
+	var text []byte
+	for len(text) < unix.PathMax {
+		at := address&^addressTag + uint64(len(text))
+		piece := make([]byte, page-at%page)
+		if _, err := memory.ReadAt(piece, int64(at)); err != nil {
+			break
+		}
+		piece, _, ended := bytes.Cut(piece, []byte{0})
+		if text = append(text, piece...); ended {
+			return string(text)
+		}
+	}
+	return ""
+}
+
+// addressTag is the byte of a pointer that arm64 ignores.
+const addressTag = 0xff << 56
+
+func hexadecimal(s string) (uint64, error) {
+	return strconv.ParseUint(strings.TrimPrefix(s, "0x"), 16, 64)
+}

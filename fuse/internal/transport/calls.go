@@ -1,0 +1,373 @@
+package transport
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+
+	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/fuse/internal/proc"
+	"github.com/varvefs/varve/internal/auth"
+)
+
+// A program that waits in a system call for us cannot be killed: the kernel lets it go when we
+// have answered, not before. All it does is to tell, with an INTERRUPT, that the program has a
+// signal, once for each request and whatever the signal. Most are of no concern: a handler will
+// run when the call is through, and programs do not expect that a file system breaks off a call
+// (Go's runtime sends its own threads signals all the time). So whoever was interrupted is looked
+// at, then and again and again as long as it waits, and only when a fatal signal is pending its
+// request is given up: its context ends, and when its handler does not return on that, since what
+// it waits for is not the request's own affair or its outcome is open, the kernel gets EINTR
+// and the handler goes on for nobody.
+
+const (
+	lookEvery = 100 * time.Millisecond // between looks at those that were interrupted
+	// exitPatience is how often in a row a FLUSH is found to be of a program that is ending, and
+	// told that by no INTERRUPT, before the program needs to wait no longer: the data is here, and
+	// will be written as that of any closed file.
+	exitPatience = 10
+)
+
+// Calls knows the requests in work that wait for something. The zero value is ready for NewConn.
+type Calls struct {
+	leader leader // of the first loop
+
+	some atomic.Bool // whether m or hots has any, for those who would only look
+	// answer tells the kernel of a request that its caller was interrupted.
+	answer func(request uint64)
+	fate   func(thread uint32) proc.Fate
+
+	mu      sync.Mutex
+	m       map[uint64]*Request // by number
+	hots    map[uint64]bool     // whether a request was interrupted that go-fuse knows nothing of
+	looking bool                // the next look is due
+	ended   bool                // the mount is no more
+	left    int                 // whose handlers go on for nobody
+	moved   chan struct{}       // closed when one of those returns; nil: nobody waits for it
+}
+
+// Request is the context of one request, and the Caller that the client knows. Its context ends with
+// the mount or with the program that has made the request.
+type Request struct {
+	context.Context // the mount's
+	calls           *Calls
+	Unique, node    uint64
+	Thread          uint32 // that waits; 0: not of our namespace of processes, or none
+	Flush           bool
+	As              auth.User       // whom the caller is mapped to; user 0: nobody who needs a check
+	cancel          <-chan struct{} // go-fuse's; closed by an INTERRUPT; nil: it is not with go-fuse
+
+	verdict atomic.Int32 // given once: last, or the look that finds the program killed
+
+	// Guarded by waits.mu.
+	waiting     bool // in waits.m
+	interrupted bool
+	left        bool          // the kernel has an answer
+	exits       int           // looks that found the program ending
+	done        chan struct{} // nil: nobody has asked
+}
+
+// What request.verdict becomes.
+const (
+	toBeHeard int32 = iota + 1
+	unheard
+)
+
+// NewRequest makes the context of a request, within that of the mount.
+func (w *Calls) NewRequest(mount context.Context, cancel <-chan struct{}, h *gofuse.InHeader, as auth.User) *Request {
+	return &Request{Context: mount, calls: w, Unique: h.Unique, node: h.NodeId, Thread: h.Pid, cancel: cancel, As: as}
+}
+
+// Yield lets another goroutine read requests, if the one that answers this request has the right to.
+func (w *Calls) Yield(request uint64) { w.leader.yield(request) }
+
+// AwaitBegun returns when all requests that the kernel has sent before this one are answered, or have yielded.
+func (w *Calls) AwaitBegun(request uint64) { w.leader.awaitBegun(request) }
+
+// Begin makes known that the request waits.
+func (r *Request) Begin() {
+	w := r.calls
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.add(r)
+}
+
+// Waits is client.Caller's.
+func (r *Request) Waits() {
+	r.Begin()
+	r.calls.leader.yield(r.Unique)
+}
+
+// WaitsDisk is client.Caller's.
+func (r *Request) WaitsDisk() {
+	r.Begin()
+	r.calls.leader.beginDisk(r.Unique)
+}
+
+// HasRead is client.Caller's.
+func (r *Request) HasRead() { r.calls.leader.endDisk(r.Unique) }
+
+var _ client.Gatherer = (*Request)(nil) // the client only finds out at run time
+
+// SendsLater is client.Gatherer's.
+func (r *Request) SendsLater(to client.Flusher) bool { return r.calls.leader.sendLater(r.Unique, to) }
+
+// Over ends with the mount.
+func (r *Request) Over() <-chan struct{} { return r.Context.Done() }
+
+// Done is context.Context's.
+func (r *Request) Done() <-chan struct{} {
+	w := r.calls
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.add(r)
+	if r.done == nil {
+		r.done = make(chan struct{})
+		if w.ended || r.verdict.Load() == unheard {
+			close(r.done)
+		}
+	}
+	return r.done
+}
+
+// Err is context.Context's.
+func (r *Request) Err() error {
+	if r.verdict.Load() == unheard {
+		return client.ErrKilled
+	}
+	return r.Context.Err()
+}
+
+// Value is context.Context's.
+func (r *Request) Value(key any) any {
+	if _, mine := key.(client.CallerKey); mine {
+		return r
+	}
+	return r.Context.Value(key)
+}
+
+// Killed is asked by a handler when it has what it will answer. No: then somebody will hear it. Yes: then
+// perhaps nobody, and the kernel, which has been told nothing or an error, must be told what has changed.
+func (r *Request) Killed() bool { return !r.verdict.CompareAndSwap(0, toBeHeard) }
+
+// Steady is a request's context for what has to be done even if its program is being killed.
+type Steady struct{ *Request }
+
+// Done is context.Context's.
+func (r Steady) Done() <-chan struct{} { return r.Request.Context.Done() }
+
+// Err is context.Context's.
+func (r Steady) Err() error { return r.Request.Context.Err() }
+
+// add notes that a request waits. mu is held.
+func (w *Calls) add(r *Request) {
+	if r.waiting || r.left {
+		return
+	}
+	if w.m == nil {
+		w.m = make(map[uint64]*Request)
+	}
+	w.m[r.Unique] = r
+	w.some.Store(true)
+	r.waiting = true
+	select {
+	case <-r.cancel:
+		w.note(r)
+	default:
+		if w.hots[r.Unique] {
+			w.note(r)
+		}
+	}
+	w.watch(r)
+}
+
+// Hot begins a request that go-fuse knows nothing of.
+func (w *Calls) Hot(unique uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.hots == nil {
+		w.hots = make(map[uint64]bool)
+	}
+	w.hots[unique] = false
+	w.some.Store(true)
+}
+
+// interruptHot is called for every INTERRUPT, and says whether it is about such a request.
+func (w *Calls) interruptHot(unique uint64) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if _, ok := w.hots[unique]; !ok {
+		return false
+	}
+	w.hots[unique] = true
+	w.interrupted(unique)
+	return true
+}
+
+// Over ends a request: its handler has returned. left: the kernel has an answer already.
+func (w *Calls) Over(unique uint64) (left bool) {
+	if w.Idle() {
+		return false
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	r := w.m[unique]
+	delete(w.hots, unique)
+	delete(w.m, unique)
+	w.some.Store(len(w.m)+len(w.hots) > 0)
+	if r == nil {
+		return false
+	}
+	if r.left {
+		w.left--
+		if w.moved != nil {
+			close(w.moved)
+			w.moved = nil
+		}
+	}
+	return r.left
+}
+
+// interrupt is called for an INTERRUPT that go-fuse has found the request of.
+func (w *Calls) interrupt(unique uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.interrupted(unique)
+}
+
+// interrupted has a look taken at a request if it waits; else add will see that it was interrupted. mu is held.
+func (w *Calls) interrupted(unique uint64) {
+	if r := w.m[unique]; r != nil {
+		w.note(r)
+		w.watch(r)
+	}
+}
+
+// note notes that a request was interrupted, and has its thread looked at. mu is held.
+func (w *Calls) note(r *Request) {
+	if !r.interrupted && r.Thread != 0 {
+		r.interrupted = true
+		go w.look([]*Request{r})
+	}
+}
+
+// watched says whether a request's thread is to be looked at from time to time. mu is held.
+func (r *Request) watched() bool { return r.Thread != 0 && !r.left && (r.interrupted || r.Flush) }
+
+// watch has a look taken at all that are watched, if r is. mu is held.
+func (w *Calls) watch(r *Request) {
+	if r.watched() && !w.looking {
+		w.looking = true
+		time.AfterFunc(lookEvery, w.lookAround)
+	}
+}
+
+// lookAround looks at all that are watched, as long as there are any.
+func (w *Calls) lookAround() {
+	w.mu.Lock()
+	var list []*Request
+	for _, r := range w.m {
+		if r.watched() {
+			list = append(list, r)
+		}
+	}
+	w.looking = false
+	w.mu.Unlock()
+	w.look(list)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, r := range w.m {
+		w.watch(r)
+	}
+}
+
+// look looks at the threads of requests and gives up those of the killed.
+func (w *Calls) look(list []*Request) {
+	for _, r := range list {
+		fate := w.fate(r.Thread)
+		w.mu.Lock()
+		if w.m[r.Unique] == r && !r.left && r.doomed(fate) {
+			w.giveUp(r)
+		}
+		w.mu.Unlock()
+	}
+}
+
+// doomed says whether a request is to be given up when its thread was found like this. mu is held.
+func (r *Request) doomed(fate proc.Fate) bool {
+	switch fate {
+	case proc.Killed:
+		return true
+	case proc.Exiting:
+		r.exits++
+		return r.interrupted || r.exits > exitPatience
+	}
+	return false
+}
+
+// giveUp ends the context of a request, and when that was in vain tells the kernel. mu is held, so that
+// the handler has not returned when the kernel is told.
+func (w *Calls) giveUp(r *Request) {
+	switch {
+	case r.verdict.CompareAndSwap(0, unheard):
+		if r.done != nil && !w.ended {
+			close(r.done)
+		}
+	case r.verdict.Load() == unheard:
+		r.left = true
+		w.left++
+		w.answer(r.Unique)
+	}
+}
+
+// End gives up all, with the mount.
+func (w *Calls) End() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.ended = true
+	for _, r := range w.m {
+		if r.done != nil && r.verdict.Load() != unheard {
+			close(r.done)
+		}
+	}
+}
+
+// AwaitLeft returns when no handler goes on for nobody that is about the inode of a RELEASE: it
+// may use the open file.
+func (w *Calls) AwaitLeft(mount context.Context, release *gofuse.InHeader) {
+	for moved := w.leftAt(release.NodeId); moved != nil; moved = w.leftAt(release.NodeId) {
+		w.leader.yield(release.Unique)
+		select {
+		case <-moved:
+		case <-mount.Done():
+			return
+		}
+	}
+}
+
+// leftAt returns what is closed when fewer handlers go on for nobody, nil when none does that is about an inode.
+func (w *Calls) leftAt(node uint64) <-chan struct{} {
+	if w.Idle() {
+		return nil
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.left == 0 {
+		return nil
+	}
+	for _, r := range w.m {
+		if r.left && r.node == node {
+			if w.moved == nil {
+				w.moved = make(chan struct{})
+			}
+			return w.moved
+		}
+	}
+	return nil
+}
+
+// Idle says whether no request is known.
+func (w *Calls) Idle() bool { return !w.some.Load() }
