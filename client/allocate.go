@@ -25,7 +25,7 @@ func (f *File) Allocate(ctx context.Context, mode uint32, off, size int64) error
 	case uint64(off)+uint64(size) > inode.SizeMax:
 		return status.TooBig
 	case f.fence.lost.Load():
-		return ErrLockLost
+		return f.fence.err()
 	}
 	grows, err := f.mayAllocate(ctx, mode)
 	if err != nil {

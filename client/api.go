@@ -2,6 +2,7 @@ package client
 
 import (
 	"log/slog"
+	"os"
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
@@ -50,6 +51,11 @@ type Config struct {
 
 	// Background has large writes leave a busy hard disk to others, as repair does.
 	Background bool
+
+	// State is a memfd in which the client keeps its session, open Files and locks. If an earlier process has left
+	// any there, Connect goes on with them; that process must be dead. It stays mapped until the process ends. See
+	// Suspend, CanResume and Inherited. nil: the client has no successor.
+	State *os.File
 
 	// NoShort reads from chunkservers of the same host over the network, too, and not from
 	// their disks.

@@ -124,7 +124,7 @@ func (c *Client) sweep(pressed bool) {
 // look sends what is old and says what else the node needs. n.mu is held.
 func (d *fileData) look(pressed, crowded bool) writeback.Need {
 	n := d.n
-	closing := n.c.closing.Load()
+	closing := n.c.finishing()
 	if n.dead {
 		n.forgetCached()
 		if d.Discard() {
@@ -145,7 +145,7 @@ func (d *fileData) look(pressed, crowded bool) writeback.Need {
 
 // closed says whether nobody writes to the file any more. mu is held.
 func (n *node) closed() bool {
-	return (n.opens == 0 || n.c.closing.Load()) && !n.caps.Used(inode.W)
+	return (n.opens == 0 || n.c.finishing()) && !n.caps.Used(inode.W)
 }
 
 // hardenBatch makes accepted data durable.

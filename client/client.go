@@ -10,6 +10,7 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 
 	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/client/internal/saved"
 	"github.com/varvefs/varve/client/limits"
 	"github.com/varvefs/varve/client/reader"
 	"github.com/varvefs/varve/client/servers"
@@ -73,6 +74,12 @@ type Client struct {
 	atimes     atimes
 	atimeTrust time.Duration // the constant, but in tests
 
+	state         *saved.State // nil: there is no Config.State
+	inherited     map[uint64]*File
+	succession    atomic.Pointer[succession] // nil: none is under way
+	kernelInDoubt atomic.Bool                // it has yet to forget what a crashed process has told it
+	suspending    atomic.Bool
+
 	runMu sync.Mutex
 	wg    sync.WaitGroup // all goroutines
 	over  bool           // no more of them; guarded by runMu
@@ -88,8 +95,23 @@ type Client struct {
 // that cannot be reached are tried until ctx is over; a wrong key, protocol
 // version or path fails at once.
 func Connect(ctx context.Context, cfg Config) (*Client, error) {
+	if cfg.State == nil {
+		return connect(ctx, cfg, nil)
+	}
+	state, err := saved.Open(cfg.State)
+	if err != nil {
+		return nil, err
+	}
+	c, err := connect(ctx, cfg, state)
+	if err != nil {
+		_ = state.Close()
+	}
+	return c, err
+}
+
+func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, error) {
 	cfg = cfg.withDefaults()
-	id, err := openIdentity(ctx, &cfg)
+	id, err := openIdentity(ctx, &cfg, state)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +128,7 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 		budget: newBudget(most.WriteBuffer), batches: make(chan struct{}, most.Commits), surveys: most.Surveys, tasks: make(map[*node]int64), released: make(map[inode.Ino]struct{}),
 		atimes: atimes{m: make(map[inode.Ino]int64)}, atimeTrust: atimeTrust, spares: sparesMost,
 	}
-	c.keys = keys
+	c.keys, c.state = keys, state
 	if c.identity = id; id != nil {
 		id.c = c
 	}
@@ -137,13 +159,14 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	}
 	c.ses = session.New(c.sessionConfig(), sessionOwner{c})
 	c.reporter.Call = c.ses.Try
-	if err := c.openEarly(ctx); err != nil {
-		c.stop()
-		return nil, err
+	if state.Inherited() {
+		err = c.succeed(ctx)
+	} else if err = c.openEarly(ctx); err == nil {
+		err = c.ses.Open(ctx)
 	}
-	if err := c.ses.Open(ctx); err != nil {
+	if err != nil {
 		c.stop()
-		c.early.close(true)
+		c.early.close(!state.Inherited())
 		return nil, err
 	}
 	c.gauges(cfg.Metrics)
@@ -214,6 +237,9 @@ func (c *Client) ReadOnly() bool {
 // ReadWrite ends Config.ReadOnly: from now on changes are made. The master learns of it with the session's next
 // connection, which is made at once; a master of an earlier version goes on refusing.
 func (c *Client) ReadWrite() {
+	if c.state != nil {
+		c.state.Session.Writable.Store(true)
+	}
 	if c.readOnly.Swap(false) {
 		c.ses.Reopen()
 	}

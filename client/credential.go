@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/varvefs/varve/client/internal/saved"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/credential"
 	"github.com/varvefs/varve/status"
@@ -30,7 +31,7 @@ func (f fixed) Reload() *auth.File { return f.file }
 
 // openIdentity reads the file that cfg names, and takes the masters from it if cfg has none; or it has a key enrolled.
 // It is nil for a client with the cluster key.
-func openIdentity(ctx context.Context, cfg *Config) (*identity, error) {
+func openIdentity(ctx context.Context, cfg *Config, state *saved.State) (*identity, error) {
 	given := cfg.Credential != "" || cfg.CredentialText != ""
 	switch keyed := cfg.Key != nil || cfg.KeyFile != ""; {
 	case keyed && given:
@@ -40,7 +41,7 @@ func openIdentity(ctx context.Context, cfg *Config) (*identity, error) {
 	case keyed, !given && len(cfg.Masters) == 0:
 		return nil, nil
 	case !given:
-		e, err := enrol(ctx, cfg)
+		e, err := enrol(ctx, cfg, state)
 		if err != nil {
 			return nil, err
 		}

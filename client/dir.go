@@ -146,7 +146,7 @@ func (d *Dir) ttl(name string, ino inode.Ino) time.Duration {
 	d.n.mu.Lock()
 	defer d.n.mu.Unlock()
 	if have, ok := d.n.dir.look(d.n, name); ok && have == ino {
-		return d.n.dir.ttl(d.n)
+		return d.n.dir.lend(d.n, name)
 	}
 	return 0
 }
@@ -178,7 +178,7 @@ func (d *Dir) fromCache(cookie *uint64, each func(DirEntry) bool) (done bool, er
 		}
 		n.mu.Lock()
 		ok = n.current()
-		out := Node{Attr: n.attr, EntryTTL: ttl, AttrTTL: d.c.ttl()}
+		out := Node{Attr: n.attr, EntryTTL: d.c.lendName(d.n.ino, e.name, ttl), AttrTTL: d.c.ttl()}
 		n.mu.Unlock()
 		n.unpin()
 		if !ok {

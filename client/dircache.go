@@ -23,6 +23,8 @@ type dirState struct {
 	lastLink string      // the name that the last early Link has made; it may mean something else by now
 	byNumber []inode.Ino // see sorted; nil: not made yet
 
+	inherited []string // names that the kernel may have from an earlier process
+
 	quota  inode.Ino // the nearest directory with a quota, from this one upwards; 0: none
 	placed bool      // it is known, and stays so as long as W is held
 }
@@ -118,6 +120,11 @@ func (d *dirState) ttl(n *node) time.Duration {
 	return ttl
 }
 
+// lend is ttl for a name that the kernel is about to get. n.mu is held.
+func (d *dirState) lend(n *node, name string) time.Duration {
+	return n.c.lendName(n.ino, name, d.ttl(n))
+}
+
 // begin returns the node of a directory, pinned for an operation on its names.
 func (c *Client) begin(dir inode.Ino) *node {
 	n := c.table.get(dir)
@@ -141,5 +148,6 @@ func (c *Client) NameLent(parent inode.Ino, name string) (lent, backed bool) {
 		return false, false
 	}
 	_, noted := n.dir.names[name]
-	return noted || len(n.dir.voided) > 0 || n.dir.telling > 0, noted && n.dir.ttl(n) > 0
+	lent = noted || len(n.dir.voided) > 0 || n.dir.telling > 0 || len(n.dir.inherited) > 0
+	return lent, noted && n.dir.lend(n, name) > 0
 }

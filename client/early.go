@@ -70,6 +70,7 @@ func (c *Client) openEarly(ctx context.Context) error {
 		return nil
 	}
 	c.early.file, c.early.queue.Log = log, log.Intents
+	c.ses.SaveIntents(log.path)
 	return nil
 }
 

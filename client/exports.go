@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 
+	"github.com/varvefs/varve/client/internal/saved"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/exports"
@@ -23,8 +24,8 @@ type enrolled struct {
 // Reload returns the credential, which is in no file.
 func (e *enrolled) Reload() *auth.File { return e.file }
 
-// enrol makes up a key, and has it accepted under the exports.
-func enrol(ctx context.Context, cfg *Config) (*enrolled, error) {
+// enrol makes up a key, and has it accepted under the exports. A successor has the key of its session.
+func enrol(ctx context.Context, cfg *Config, state *saved.State) (*enrolled, error) {
 	e := &enrolled{applicant: session.Applicant{Request: wire.Enrol{Path: cfg.Path, Meta: cfg.Meta}}}
 	switch {
 	case cfg.Password != "" && cfg.PasswordMD5 != "":
@@ -38,11 +39,24 @@ func enrol(ctx context.Context, cfg *Config) (*enrolled, error) {
 		}
 		e.applicant.Password = &password
 	}
+	if state.Inherited() {
+		o := state.Origin()
+		if len(o.Seed) != ed25519.SeedSize {
+			return nil, status.Errorf(status.Access, "the mount was made with a key or a credential that is gone; put its file back")
+		}
+		key := auth.KeyFromSeed([ed25519.SeedSize]byte(o.Seed))
+		e.file = &auth.File{Cluster: o.Cluster, Masters: cfg.Masters, Pin: o.Pin, Key: key}
+		return e, nil
+	}
 	var err error
 	e.file, err = e.applicant.Enrol(ctx, cfg.Masters, link.Config{
 		Credential: new(auth.NewKey()), Role: wire.RoleMount, Want: wire.RoleMaster, Client: "varve " + cfg.Version,
 		Log: cfg.Log,
 	})
+	if err == nil && state != nil {
+		seed := e.file.Key.Seed()
+		state.SetOrigin(saved.Origin{Seed: seed[:], Pin: e.file.Pin})
+	}
 	return e, err
 }
 
@@ -72,7 +86,7 @@ func (l leftBehind) Reload() *auth.File { return l.file }
 
 // predecessor is the credential with which to finish the session in the intent log.
 func (id *identity) predecessor(log *intentFile) session.Credential {
-	seed, err := os.ReadFile(log.file.Name() + keySuffix)
+	seed, err := os.ReadFile(log.path + keySuffix)
 	if id.enrolled == nil || err != nil || len(seed) != ed25519.SeedSize {
 		return id
 	}
@@ -87,7 +101,7 @@ func (id *identity) keepKey(log *intentFile) error {
 		return nil
 	}
 	seed := id.enrolled.file.Key.Seed()
-	return os.WriteFile(log.file.Name()+keySuffix, seed[:], 0o600)
+	return os.WriteFile(log.path+keySuffix, seed[:], 0o600)
 }
 
 // dropKey removes what keepKey has left. id may be nil.
@@ -95,7 +109,7 @@ func (id *identity) dropKey(log *intentFile) {
 	if id == nil || id.enrolled == nil {
 		return
 	}
-	if err := os.Remove(log.file.Name() + keySuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := os.Remove(log.path + keySuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
 		id.c.log.Warn("the key of the mount stays on the disk", "err", err)
 	}
 }

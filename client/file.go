@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"sync/atomic"
 	"syscall"
@@ -32,6 +31,7 @@ type File struct {
 	found    atomic.Pointer[foundData] // by the last Seek for data
 	fence    fence
 	split    splitWrite
+	saved    savedFile
 }
 
 // OpenFile opens a file. Of the flags of open(2) O_TRUNC is carried out, and
@@ -95,6 +95,13 @@ func (n *node) enterToOpen(ctx context.Context) error {
 
 // open makes a File, which takes over one pin of n. mu is held.
 func (n *node) open(flags uint32) *File {
+	f := n.newFile(flags)
+	f.saveOpen()
+	return f
+}
+
+// newFile is open without a record for a successor. mu is held.
+func (n *node) newFile(flags uint32) *File {
 	f := &File{c: n.c, n: n, flags: flags, keep: n.keep}
 	f.late = (n.orphan || n.inTrash()) && (n.files.first == nil || n.files.first.late)
 	n.opens++
@@ -153,6 +160,7 @@ func (f *File) Close() error {
 	}
 	n.opens--
 	n.files.remove(f)
+	f.saveClose()
 	f.split.end(n)
 	if n.opens == 0 {
 		if n.data != nil {
@@ -229,7 +237,7 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 		if err := n.fsync(ctx, true); err != nil {
 			return 0, err
 		}
-		if err := cmp.Or(f.fence.err(), f.failure(ctx)); err != nil {
+		if err := f.syncFailure(ctx); err != nil {
 			return 0, err
 		}
 	}
@@ -262,6 +270,7 @@ func (n *node) write(off int64, p []byte, urgent bool) {
 func (n *node) touch(end uint64) {
 	grown := end > n.attr.Size
 	n.file().change(grown)
+	n.data.saved.writes++
 	if grown {
 		n.attr.Size = end
 	}
@@ -345,7 +354,7 @@ func (f *File) Sync(ctx context.Context, datasync bool) error {
 	if err := n.fsync(ctx, datasync); err != nil {
 		return err
 	}
-	return cmp.Or(f.fence.err(), f.failure(ctx))
+	return f.syncFailure(ctx)
 }
 
 // SetAttr is Client.SetAttr through an open file, as ftruncate(2).
@@ -359,8 +368,8 @@ func (f *File) SetAttr(ctx context.Context, set wire.SetAttr) (Node, error) {
 // failure returns the error that a File has not yet seen, and notes that it has. By then the kernel has forgotten what
 // was lost. mu is held before and after.
 func (f *File) failure(ctx context.Context) error {
-	if f.n.data == nil {
-		return nil
+	if err := f.inheritedFailure(); err != nil || f.n.data == nil {
+		return err
 	}
 	err, count := f.n.data.Failure()
 	if count == f.seen {
@@ -372,5 +381,6 @@ func (f *File) failure(ctx context.Context) error {
 			break // the lost write is the worse news
 		}
 	}
+	f.save()
 	return err
 }

@@ -8,11 +8,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client/meta"
+	"github.com/varvefs/varve/wire"
 )
 
 // intentFile is the intent log in a file that is mapped into memory.
 type intentFile struct {
 	*meta.Intents
+	path string
 	file *os.File
 	mem  []byte
 }
@@ -25,7 +27,7 @@ func openIntents(path string) (*intentFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	log := &intentFile{file: f}
+	log := &intentFile{path: path, file: f}
 	if err := log.load(); err != nil {
 		log.close()
 		return nil, fmt.Errorf("intent log %s: %w", path, err)
@@ -33,11 +35,66 @@ func openIntents(path string) (*intentFile, error) {
 	return log, nil
 }
 
-func (l *intentFile) load() (err error) {
-	fd := int(l.file.Fd())
-	if err := unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB); err != nil {
+// seizeIntents opens the intent log of a session whose process was killed. If that lingers with its flock, a copy
+// takes the place of the file.
+func seizeIntents(path string, session uint64) (*intentFile, error) {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	log := &intentFile{path: path, file: f}
+	locked := log.lock()
+	if err := log.mmap(); err != nil {
+		log.close()
+		return nil, fmt.Errorf("intent log %s: %w", path, err)
+	}
+	id, list, damage := log.Pending()
+	if id != session {
+		log.close()
+		return nil, fmt.Errorf("intent log %s: it is that of session %d", path, id)
+	}
+	if !locked && damage == nil {
+		if copied := log.replace(session, list); copied != nil {
+			log.close()
+			return copied, nil
+		}
+	}
+	return log, nil
+}
+
+// replace puts a new file with these changes in the place of the log. It returns nil if it cannot.
+func (l *intentFile) replace(session uint64, list []wire.Message) *intentFile {
+	temporary := l.path + ".new"
+	_ = os.Remove(temporary) // of a successor that was killed, too
+	defer os.Remove(temporary)
+	next, err := openIntents(temporary)
+	if err != nil {
+		return nil
+	}
+	next.Begin(session, l.Cluster())
+	for _, m := range list {
+		next.Add(m)
+	}
+	if next.path = l.path; os.Rename(temporary, l.path) != nil {
+		next.close()
+		return nil
+	}
+	return next
+}
+
+func (l *intentFile) lock() bool {
+	return unix.Flock(int(l.file.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil
+}
+
+func (l *intentFile) load() error {
+	if !l.lock() {
 		return errIntentsBusy
 	}
+	return l.mmap()
+}
+
+func (l *intentFile) mmap() (err error) {
+	fd := int(l.file.Fd())
 	// Without blocks behind it a page of the mapping would kill the process when the disk is full.
 	err = unix.EINTR
 	for err == unix.EINTR { // tmpfs minds every signal, as those of Go's own

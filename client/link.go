@@ -99,7 +99,7 @@ func (c *Client) linkEarly(a *change, p, n *node, name string) (out Node, ok boo
 	p.dir.lastLink = name
 	p.renamed(now, 1, 0)
 	p.pin().begun(1)
-	out.EntryTTL = p.dir.ttl(p)
+	out.EntryTTL = p.dir.lend(p, name)
 	n.pin()
 	c.early.add(a)
 	p.mu.Unlock()

@@ -20,6 +20,7 @@ func (f *File) Lock(ctx context.Context, l wire.Lock) (wire.LockReply, error) {
 	if takes {
 		f.n.mu.Lock()
 		f.fence.add(o)
+		f.save()
 		f.n.mu.Unlock()
 		return f.c.lock(ctx, l, f.fence.err)
 	}
@@ -27,6 +28,7 @@ func (f *File) Lock(ctx context.Context, l wire.Lock) (wire.LockReply, error) {
 	if err == nil && !l.Test && (l.Flock || l.Start == 0 && l.End >= math.MaxInt64) {
 		f.n.mu.Lock()
 		f.fence.remove(o)
+		f.save()
 		f.n.mu.Unlock()
 	}
 	return reply, err

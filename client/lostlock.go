@@ -32,18 +32,27 @@ type fence struct {
 	thread uint32       // that opened it; 0: unknown
 	lost   atomic.Bool
 
+	// Of an inherited File; they do not change.
+	anyOwner   bool // somebody had locked through it
+	lostWrites bool // why it is fenced
+
 	prev, next *File // in openFiles
 }
 
-// err is ErrLockLost or nil.
+// err is ErrLockLost, ErrWritesLost or nil.
 func (x *fence) err() error {
+	if x.lostWrites {
+		return ErrWritesLost
+	}
 	if x.lost.Load() {
 		return ErrLockLost
 	}
 	return nil
 }
 
-func (x *fence) has(o lockOwner) bool { return x.owners != nil && slices.Contains(*x.owners, o) }
+func (x *fence) has(o lockOwner) bool {
+	return x.anyOwner || x.owners != nil && slices.Contains(*x.owners, o)
+}
 
 func (x *fence) add(o lockOwner) {
 	if x.owners == nil {
@@ -111,10 +120,18 @@ func (l *openFiles) lose(lock *wire.HeldLock) {
 	}
 	for f := l.first; f != nil; f = f.fence.next {
 		relies := !known || f.fence.has(o) || !lock.Flock && f.fence.openedIn(lock.Pid)
-		if relies && !f.fence.lost.Swap(true) && f.mappable() {
-			l.fenced++
+		if relies {
+			l.fence(f)
 		}
 	}
+}
+
+// fence makes all I/O through f fail.
+func (l *openFiles) fence(f *File) {
+	if !f.fence.lost.Swap(true) && f.mappable() {
+		l.fenced++
+	}
+	f.save()
 }
 
 // locksLost is session.Config.LocksLost. What was written under a lost lock and has not arrived is given up: the next
@@ -141,6 +158,7 @@ func (f *File) OpenedBy(thread uint32) {
 	f.n.mu.Lock()
 	defer f.n.mu.Unlock()
 	f.fence.thread = thread
+	f.save()
 }
 
 // fenced is a context whose requests to the master are not sent after f was fenced.

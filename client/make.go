@@ -179,7 +179,7 @@ func (c *Client) makeEarly(a *change, p *node, m *wire.Make, flags uint32) (out 
 		links = 1
 	}
 	p.renamed(m.Time, 1, links)
-	out.EntryTTL = p.dir.ttl(p)
+	out.EntryTTL = p.dir.lend(p, m.Name)
 	a.Made, a.Inodes = m.Ino, []inode.Ino{p.ino, m.Ino}
 	a.install = func(k *session.Call, err error) { c.made(k, a, p, n, flags, err) }
 	p.pin().begun(1)

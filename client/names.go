@@ -68,7 +68,7 @@ func (c *Client) lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 func (c *Client) cached(ctx context.Context, p *node, name string) (out Node, ok bool, err error) {
 	p.mu.Lock()
 	ino, ok := p.dir.look(p, name)
-	ttl := p.dir.ttl(p)
+	ttl := p.dir.lend(p, name)
 	if ok && ino == 0 && ttl > 0 {
 		p.dir.put(p, name, 0) // the kernel will have it: void must know the name
 	}
@@ -110,7 +110,7 @@ func (n *node) learnName(k *session.Call, name string, ino inode.Ino, r inode.Ri
 		return 0, false // of a name that is not noted void would not tell the kernel
 	}
 	d.put(n, name, ino)
-	return d.ttl(n), true
+	return d.lend(n, name), true
 }
 
 // installNode takes over the inode that a Lookup has found.

@@ -34,7 +34,9 @@ type node struct {
 	making  bool  // one of them makes it
 	untimed bool  // the master has its own time of one that is logged; see timed
 	used    int64 // monotonic: of the last one, where W is given back for want of them
-	failed  error // the last one that was lost, in this directory; for Dir.Sync
+	failed  error // the last one that was lost, in this directory; for Dir.Sync. Or ErrWritesLost
+
+	saved savedNode
 
 	presence
 	files openFiles

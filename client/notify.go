@@ -53,6 +53,7 @@ func (w *recallWork) tell(t Notifier) {
 
 // tellNames makes the kernel forget the names in a directory that it may have.
 func (n *node) tellNames(t Notifier) {
+	n.tellInherited(t)
 	n.mu.Lock()
 	d := n.dir
 	if d == nil || len(d.voided) == 0 {

@@ -18,7 +18,7 @@ func (c *Client) sessionConfig() session.Config {
 	cfg := session.Config{
 		Masters: c.cfg.Masters, Host: c.cfg.Host, Mount: c.cfg.Mount, Path: c.cfg.Path, Timeout: c.cfg.Timeout,
 		Link: c.linkConfig(wire.RoleMaster), Tell: c.activity.tell, Paths: masterPaths{c.servers.Health()}, LocksLost: c.locksLost,
-		Rule: sessionOwner{c}.Rule,
+		Rule: sessionOwner{c}.Rule, Opened: c.opened, State: c.state,
 	}
 	if c.identity != nil {
 		cfg.Credential = c.identity
@@ -32,6 +32,7 @@ type sessionOwner struct{ c *Client }
 // Describe tells a master what must outlive the connection: what is open or unwritten first,
 // then as many other capabilities as fit.
 func (o sessionOwner) Describe(open *wire.SessionOpen) {
+	o.c.succession.Load().describe(open)
 	open.ReadOnly = o.c.readOnly.Load()
 	var first, rest []wire.Held
 	for _, n := range o.c.table.all() {
@@ -107,6 +108,7 @@ func (o sessionOwner) Woke(alive bool) {
 func (c *Client) forgetAll(t Notifier, pages bool) {
 	all := c.table.all()
 	for _, n := range all { // names lead to everything else
+		n.tellInherited(t)
 		n.mu.Lock()
 		var names []string
 		if n.dir != nil && n.dir.lent > c.now() {
@@ -149,6 +151,9 @@ func (o sessionOwner) Serve(r *link.Request) {
 	r.Free()
 	if err != nil {
 		r.Fail(err)
+		return
+	}
+	if c.succession.Load().postpones(&m) {
 		return
 	}
 	c.met.recalls.Add(len(m.Items))

@@ -87,8 +87,8 @@ func (t *table) evict() {
 		}
 		next := n.Newer
 		t.byUse.Unlink(n)
-		if n.pins.Load() > 0 || n.dir != nil && n.dir.lent > t.c.now() {
-			// It is in use, or a recall must be able to tell the kernel its names.
+		if n.pins.Load() > 0 || n.failed == ErrWritesLost && !n.dead || n.dir != nil && n.dir.lent > t.c.now() {
+			// It is in use, an fsync has to fail, or a recall must be able to tell the kernel its names.
 			t.byUse.Front(n)
 		} else {
 			delete(t.nodes, n.ino)
@@ -96,6 +96,9 @@ func (t *table) evict() {
 				t.names.Add(-int64(len(n.dir.names)))
 			}
 			n.forgetCached()
+			if n.saved.record != nil {
+				t.c.state.Inodes.Remove(n.saved.key)
+			}
 		}
 		n = next
 	}

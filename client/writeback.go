@@ -44,6 +44,7 @@ type fileData struct {
 	queued  bool   // in Client.tasks, which pins the node
 	resting bool   // and passed by for a moment
 	bill    bill
+	saved   savedData
 	memory  fileMemory
 	sending chan struct{} // an element for each stripe that is being sent; made with the first
 
@@ -73,10 +74,13 @@ type nodeLock struct {
 	n *node
 }
 
-// Unlock unlocks. It starts nothing.
+// Unlock saves the node for a successor, and unlocks. It starts nothing.
 func (l *nodeLock) Unlock() {
 	if d := l.n.data; d != nil && len(d.Take()) > 0 {
 		panic("BUG: a node is unlocked before the effects of its write-back were dispatched")
+	}
+	if state := l.n.c.state; state != nil && l.n.pins.Load() > 0 { // else it may have been evicted
+		l.n.save(state)
 	}
 	l.Mutex.Unlock()
 }

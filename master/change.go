@@ -147,6 +147,9 @@ func (c *change) checkedOp() (state.Op, error) {
 		}
 	}
 	if q := c.q; q != nil {
+		if err := q.checkProcess(); err != nil {
+			return nil, err
+		}
 		if err := q.mirrors.check(q); err != nil {
 			return nil, err
 		}

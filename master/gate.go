@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/varvefs/varve/link"
@@ -114,7 +115,7 @@ func (q *request) enter(l *loop) {
 			l.refuse(q, status.Errorf(status.Stale, "session %d has ended", q.s.id))
 			return
 		}
-		if err := q.check(); err != nil {
+		if err := cmp.Or(q.checkProcess(), q.check()); err != nil {
 			l.refuse(q, err)
 			return
 		}
@@ -155,7 +156,7 @@ func (q *request) admit(l *loop) error {
 		if s == nil || s.conn != q.conn || s.state != sessionAttached {
 			return status.Errorf(status.Stale, "there is no session on this connection")
 		}
-		q.s, s.seen = s, l.now
+		q.s, q.process, s.seen = s, s.process, l.now
 		s.ops++
 	}
 	if q.row.also != nil {

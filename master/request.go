@@ -18,6 +18,8 @@ type request struct {
 	s     *session // nil before SessionOpen, and for tools
 	start time.Time
 	over  bool
+	// process is session.process when the request came, or when it has fenced a predecessor.
+	process uint64
 	// allowed is what its row allows this request.
 	allowed allow
 	// inodes are those that the request of a confined session names.

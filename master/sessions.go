@@ -71,6 +71,7 @@ type session struct {
 	activity *activity.Sample    // what it said last of its programs; nil: nothing
 	pending  map[uint64]*change  // changing requests under way, by Seq
 	try      uint64              // of the last SessionOpen
+	process  uint64              // counts the successors that have come
 	codes    map[uint64][]uint32 // of Commits that were refused in part, by Seq; until the mount has them
 
 	unreserved uint64 // bytes that it may accept without a reservation, as it was last told
@@ -167,8 +168,8 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 	case k == nil && s.confined(), k != nil && k.Name != s.credential():
 		err = status.Errorf(status.Perm, "session %d was opened with another credential", m.Session)
 	}
-	if err != nil {
-		l.refuse(q, err)
+	if err != nil || m.Probe {
+		l.respond(q, &wire.SessionReply{}, err)
 		return
 	}
 	if s.conn != nil && s.conn.Err() == nil && !chunks.SameHost(peerOf(s.conn), peerOf(q.conn)) {
@@ -180,6 +181,9 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 	}
 	if m.Try < s.try {
 		l.refuse(q, status.Errorf(status.Again, "session %d was taken up by a later request", m.Session))
+		return
+	}
+	if m.Successor && s.fencePredecessor(l, q, m) {
 		return
 	}
 	if s.logReturn(l, q) {
@@ -208,8 +212,12 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 	l.slog.Info("mount is back", "session", s.id, "host", s.host, "mount", s.mount, "addr", s.addr, "held", len(m.Held), "kept", len(kept))
 	reply := l.sessionReply(s, kept)
 	reply.LocksLost, reply.Unlocked = !locked, unlocked
-	l.reply(q, reply)
-	l.caps.EndAll(s.id, nil) // those who waited ask again if need be
+	if m.Successor {
+		s.welcomeSuccessor(l, q, reply)
+	} else {
+		l.reply(q, reply)
+		l.caps.EndAll(s.id, nil) // those who waited ask again if need be
+	}
 	l.checkGrace()
 }
 
@@ -240,7 +248,7 @@ func (l *loop) confirm(s *session, m *wire.SessionOpen, returning, late bool) (k
 			continue // its last name went while the mount was away
 		}
 		h.Rights &= have
-		if l.caps.Revoking(h.Ino, s.id) {
+		if l.caps.Revoking(h.Ino, s.id) && !m.Successor {
 			h.Rights &^= inode.D // it was to be told of names
 		}
 		if h.Rights != 0 {
@@ -252,7 +260,13 @@ func (l *loop) confirm(s *session, m *wire.SessionOpen, returning, late bool) (k
 		}
 		kept = append(kept, h)
 	}
-	l.caps.KeepOnly(s.id, func(ino inode.Ino, _ inode.Rights) inode.Rights { return claimed[ino] })
+	l.caps.KeepOnly(s.id, func(ino inode.Ino, _ inode.Rights) inode.Rights {
+		rights, named := claimed[ino]
+		if !named && m.Successor && !late {
+			return s.unnamedRights(l, ino)
+		}
+		return rights
+	})
 	for _, c := range l.st.LeasesOf(s.id) {
 		if claimed[c.Ino]&inode.W == 0 {
 			l.chunks.Recovery.Start(c.ID)

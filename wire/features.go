@@ -55,6 +55,7 @@ const (
 	Footprints                             // mounts acknowledge no link or extended attribute that a limit can refuse
 	ReadOnlySnapshots                      // the changelog has read-only snapshots, and mounts take the numbers of the inodes in them
 	Mirrors                                // snapshots can be sent and received
+	Successors                             // another process of a mount can go on with its session
 
 	endOfFeatures
 )

@@ -26,6 +26,11 @@ type SessionOpen struct {
 	Lapsed time.Duration
 	// Root is the mount's root, if it has had a session. With a credential it counts in place of Path.
 	Root inode.Ino
+	// Successor says that the process which had the session is dead. The master gives up its requests, repeats the
+	// revocations that it has not answered, and leaves the session R and D also on what Held does not name.
+	Successor bool
+	// Probe only asks whether the session could be taken up. Nothing changes.
+	Probe bool
 }
 
 // HeldLock is an advisory lock that a process on the mount's host holds: a master
@@ -78,6 +83,10 @@ func (m *SessionOpen) Fields(c *codec.Codec) {
 	if has(c, Credentials) {
 		codec.Uint(c, &m.Root)
 	}
+	if has(c, Successors) {
+		c.Bool(&m.Successor)
+		c.Bool(&m.Probe)
+	}
 }
 
 // SessionReply grants the session. Rights last until LeaseMillis after the last
@@ -96,6 +105,8 @@ type SessionReply struct {
 	Rule *auth.Rule // of the mount's credential; nil: it has the cluster key
 	// Unlocked are claimed locks that the rule has ended, and with them all others of the same owner on the same file.
 	Unlocked []HeldLock
+	// Reserved tells a successor the inode numbers that the session has not used yet.
+	Reserved []inode.Ino
 }
 
 func (*SessionReply) Kind() Kind { return KindSessionReply }
@@ -116,6 +127,9 @@ func (m *SessionReply) Fields(c *codec.Codec) {
 	if has(c, Credentials) {
 		codec.Optional(c, &m.Rule)
 		codec.List(c, &m.Unlocked, maxItems, 38, func(c *codec.Codec, l *HeldLock) { l.Fields(c) })
+	}
+	if has(c, Successors) {
+		codec.List(c, &m.Reserved, maxItems, 8, codec.Uint[inode.Ino])
 	}
 }
 

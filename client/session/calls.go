@@ -11,6 +11,7 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 
 	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/internal/memtable"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -36,6 +37,7 @@ type Call struct {
 	Install func(k *Call, err error)
 
 	fence  func() error // see Fenced; nil: there is none
+	saved  memtable.Key // of a Lock; see savedLocks.ask
 	num    uint64       // order of making
 	conn   *link.Conn   // on which it was last sent; guarded by Session.mu
 	sent   bool         // at least once; guarded by Session.mu
@@ -143,6 +145,7 @@ func (s *Session) begin(k *Call) bool {
 		m.OnceOf().Done = s.doneSeq
 	}
 	s.pending[k.num] = k
+	s.locks.saved.ask(k)
 	conn := s.conn
 	k.conn, k.sent = conn, conn != nil
 	s.mu.Unlock()
@@ -267,6 +270,7 @@ func (s *Session) finish(k *Call) {
 // takeOut is finish with mu held.
 func (s *Session) takeOut(k *Call) {
 	delete(s.pending, k.num)
+	s.locks.saved.end(k)
 	if m, ok := k.Req.(change); ok {
 		delete(s.unanswered, m.OnceOf().Seq)
 		for s.doneSeq < s.lastSeq {

@@ -56,6 +56,7 @@ func (s *Session) reportLostLocks() {
 	if s.cfg.LocksLost != nil {
 		s.cfg.LocksLost(lost)
 	}
+	s.locks.saveAll() // not before their Files are fenced
 	s.failFenced()
 }
 

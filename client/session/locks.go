@@ -19,6 +19,7 @@ type lockBook struct {
 	mu    sync.Mutex
 	locks lockset.Set
 	lost  []wire.HeldLock // of which the Owner has not heard yet
+	saved savedLocks
 }
 
 // lockOf is the lock that a request is about.
@@ -34,7 +35,9 @@ func lockOf(l *wire.Lock) lockset.Lock {
 func (b *lockBook) note(l *wire.Lock) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.locks.Put(lockOf(l))
+	change := b.locks.Plan(lockOf(l))
+	b.locks.Apply(change)
+	b.saved.apply(change)
 }
 
 // answered takes in the master's answer to a request.

@@ -51,6 +51,7 @@ func (s *Session) scoutFor(addr string, used *link.Conn) {
 	if known {
 		return
 	}
+	s.saveMasters()
 	if used != nil {
 		s.stir(+1)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 
 	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/client/internal/saved"
 	"github.com/varvefs/varve/clock"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
@@ -46,6 +47,11 @@ type Config struct {
 	// LocksLost (may be nil) hears of advisory locks that others may have held, with one lock for each owner and
 	// file. It runs behind Owner.Kept, before the lease is renewed and before any request is sent again.
 	LocksLost func([]wire.HeldLock)
+	// Opened (may be nil) hears each SessionReply last of all, on the read goroutine.
+	Opened func(*wire.SessionReply)
+
+	// State (may be nil) keeps the session and its locks for a successor. A session that it has already goes on.
+	State *saved.State
 }
 
 // Paths knows which paths to masters lose large packets.
@@ -135,6 +141,8 @@ func New(cfg Config, owner Owner) *Session {
 		calls:      cfg.Link.Metrics.GetOrCreateHistogram("varve_client_master_call_seconds"),
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
+	s.inherit()
+	s.locks.load(cfg.State)
 	return s
 }
 
@@ -342,7 +350,7 @@ func (s *Session) renew(conn *link.Conn, lease time.Duration) {
 		defer r.Free()
 		late.Stop()
 		if r.Err == nil {
-			s.lease.Store(int64(sent + lease))
+			s.extendLease(sent + lease)
 			s.noteLacking(conn, r)
 			answered(r)
 		} else if conn.Err() == nil && !s.ending.Load() { // else the answer to SessionClose is still to come
@@ -388,7 +396,7 @@ func (s *Session) connect(ctx context.Context) (conn *link.Conn, addr string, er
 		if conn, err = s.dial(ctx, at); err != nil {
 			return nil, err
 		}
-		if addr, err = at, s.openOn(ctx, conn); err != nil {
+		if addr, err = at, s.openFirst(ctx, conn); err != nil {
 			named = append(namedBy(ctx, conn), at)
 			part(conn)
 		}
@@ -497,7 +505,11 @@ func (s *Session) attach(reply *wire.SessionReply, sent time.Duration) {
 	}
 	s.owner.Kept(reply.Kept)
 	s.reportLostLocks()
-	s.lease.Store(int64(sent + lease))
+	s.save()
+	s.extendLease(sent + lease)
+	if s.cfg.Opened != nil {
+		s.cfg.Opened(reply)
+	}
 }
 
 // resend sends what has no reply yet, in the order in which it was made, but for what asks for

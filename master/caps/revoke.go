@@ -1,6 +1,7 @@
 package caps
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/varvefs/varve/inode"
@@ -142,6 +143,16 @@ func (t *Table) EndAll(id uint64, each func(*Revocation)) {
 		}
 	}
 	s.unsent = nil
+}
+
+// Repeat has all that a session has not answered leave with the next Send.
+func (t *Table) Repeat(id uint64) {
+	s := t.sessions[id]
+	s.unsent = nil
+	for _, ino := range slices.Sorted(maps.Keys(s.revoked)) {
+		s.unsent = append(s.unsent, s.revoked[ino]...)
+	}
+	t.unsent = append(t.unsent, s)
 }
 
 // Revoking tells whether a session is being asked for something on ino.

@@ -31,6 +31,14 @@ func (o *Reserve) apply(s *State, e *Entry, r *Result) {
 // ReservedBy reports whether a session has reserved the number of an inode that it has not made yet.
 func ReservedBy(s *State, ino inode.Ino, session uint64) bool { return s.reserved(ino, session) }
 
+// ReservedFor lists the numbers for which ReservedBy holds.
+func ReservedFor(s *State, session uint64) []inode.Ino {
+	if ses := s.session(session); ses != nil {
+		return slices.Clone(ses.numbers)
+	}
+	return nil
+}
+
 // reserved tells whether a session may make an inode with this number.
 func (s *State) reserved(ino inode.Ino, session uint64) bool {
 	ses := s.session(session)

@@ -1,0 +1,171 @@
+package client
+
+import (
+	"maps"
+	"path"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/varvefs/varve/client/internal/saved"
+	"github.com/varvefs/varve/clock"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/internal/memtable"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// Inherited returns the Files that were open in the process before this one, by File.Key. The caller closes them.
+func (c *Client) Inherited() map[uint64]*File { return maps.Clone(c.inherited) }
+
+// inherit makes the nodes and Files of the state, and returns the nodes, pinned. They have capabilities, and know
+// nothing by them. Only parties keep W. Nothing else runs yet.
+func (c *Client) inherit(parties map[inode.Ino]bool) []*node {
+	nodes, now := make(map[inode.Ino]*node), int64(clock.Boot())
+	get := func(ino inode.Ino) *node {
+		if nodes[ino] == nil {
+			nodes[ino] = c.table.get(ino)
+		}
+		return nodes[ino]
+	}
+	c.inherited = make(map[uint64]*File)
+	for key, r := range c.state.Files.All() {
+		c.inherited[uint64(key)] = get(r.Ino).pin().inheritFile(key, r)
+	}
+	for ino, names := range c.state.Names.Cached(now) {
+		get(ino).directory().inherited = names
+	}
+	for key, r := range c.state.Inodes.All() {
+		if r.Flags == 0 && (r.Until < now || r.Rights == 0) && nodes[r.Ino] == nil && !parties[r.Ino] {
+			c.state.Inodes.Remove(key)
+			continue
+		}
+		get(r.Ino).inherit(key, r, parties[r.Ino])
+	}
+	return slices.Collect(maps.Values(nodes))
+}
+
+// inheritFile makes a File of its record. The File takes over one pin of n.
+func (n *node) inheritFile(key memtable.Key, r *saved.File) *File {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.attr.Ino, n.attr.Kind = n.ino, inode.Kind(r.Kind)
+	f := n.newFile(r.Open)
+	f.saved, f.late = savedFile{key, r, status.Code(r.Error)}, r.Flags&saved.Removed != 0
+	f.fence.thread, f.fence.anyOwner, f.fence.lostWrites = r.Thread, r.Flags&saved.Locker != 0, r.Flags&saved.LostWrites != 0
+	if r.Flags&saved.Fenced != 0 {
+		n.files.fence(f)
+	}
+	return f
+}
+
+// inherit takes over the node's record, after those of its Files.
+func (n *node) inherit(key memtable.Key, r *saved.Inode, keepW bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.saved, n.attr.Mode = savedNode{key, r, r.Flags&(saved.Dirty|saved.Unlogged) != 0}, r.Mode
+	if n.caps.Own(inode.Rights(r.Rights)); !keepW {
+		n.caps.Downgrade()
+	}
+	if r.Flags&(saved.Dirty|saved.Failed) != 0 {
+		n.failed = ErrWritesLost
+	}
+	for f := n.files.first; f != nil && r.Flags&saved.Dirty != 0; f = f.fence.next {
+		f.fence.lostWrites = true
+		n.files.fence(f)
+	}
+}
+
+// tidyInherited names the files that have lost writes, and unpins the nodes when what the kernel has cached of them has
+// expired. After a crash the kernel forgets that at once: it may have missed the outcome of a call.
+func (c *Client) tidyInherited(nodes []*node, cached time.Duration) {
+	var logged sync.WaitGroup
+	logged.Go(func() {
+		for _, n := range nodes {
+			n.logLoss()
+		}
+	})
+	if c.kernelInDoubt.Load() {
+		for _, f := range c.inherited {
+			c.forgetInKernel(f.n)
+		}
+		for _, n := range nodes {
+			if t := c.notifier(); t != nil && c.ctx.Err() == nil {
+				n.tellNames(t)
+				t.Attr(n.ino)
+			}
+		}
+		c.kernelInDoubt.Store(false)
+	}
+	logged.Wait()
+	c.sleep(c.ctx, cached)
+	for _, n := range nodes {
+		n.mu.Lock()
+		if n.dir != nil {
+			n.dir.inherited = nil
+		}
+		n.mu.Unlock()
+		n.unpin()
+	}
+}
+
+// logLoss names the file in the log if it has lost writes, unless it is gone anyway.
+func (n *node) logLoss() {
+	c := n.c
+	n.mu.Lock()
+	unlogged, open := n.saved.unlogged, n.opens > 0
+	n.mu.Unlock()
+	if !unlogged {
+		return
+	}
+	name, err := n.path()
+	if open || !gone(err) {
+		c.log.Error("the last writes to a file may have been lost in a crash of the mount",
+			"path", name, "inode", uint64(n.ino), "open", open)
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.saved.unlogged = c.ctx.Err() != nil; gone(err) {
+		n.failed = nil
+	}
+}
+
+// path asks the master where the inode is below the mount point; "": it has no name there.
+func (n *node) path() (string, error) {
+	c := n.c
+	args, err := json.Marshal(wire.PathsArgs{Ino: uint64(n.ino), Below: uint64(c.Root())})
+	if err != nil {
+		return "", err
+	}
+	var answer wire.AdminReply
+	if err := c.ses.Do(c.ctx, &wire.Admin{What: wire.AskPaths, Args: args}, &answer, nil); err != nil {
+		return "", err
+	}
+	var reply wire.PathsReply
+	if err := json.Unmarshal(answer.JSON, &reply); err != nil || len(reply.Paths) == 0 {
+		return "", err
+	}
+	return path.Join(c.cfg.Mount, reply.Paths[0]), nil
+}
+
+// tellInherited makes the kernel forget the names that an earlier process has given it. They stay listed until that is
+// done, so that no revocation is answered before.
+func (n *node) tellInherited(t Notifier) {
+	var names []string
+	n.mu.Lock()
+	if n.dir != nil {
+		names = slices.Clone(n.dir.inherited)
+	}
+	n.mu.Unlock()
+	if len(names) == 0 {
+		return
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		t.Entry(n.ino, name)
+	}
+	n.mu.Lock()
+	n.dir.inherited = nil
+	n.mu.Unlock()
+}

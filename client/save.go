@@ -1,0 +1,166 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"syscall"
+	"time"
+
+	"github.com/varvefs/varve/client/internal/saved"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/memtable"
+	"github.com/varvefs/varve/status"
+)
+
+// With Config.State a client keeps for its successor what it has promised to the kernel and to programs. A node is
+// saved whenever its lock is released, and so before anything is answered that follows from a change.
+
+// ErrWritesLost is the error of a file whose last writes were not durable when an earlier process of the mount died.
+// Files that were open then fail with it until they are closed; of others the next Sync does. Its code is status.IO.
+var ErrWritesLost = status.Errorf(status.IO, "changes were lost in a crash of the mount; close the file and open it again")
+
+// savedNode is a node's place in the state. It is guarded by node.mu.
+type savedNode struct {
+	key      memtable.Key
+	record   *saved.Inode // nil: it needs none
+	unlogged bool         // see saved.Unlogged
+}
+
+// savedData is what a successor's view of a file's bytes follows from. It is guarded by node.mu.
+type savedData struct {
+	writes, durable uint64 // counts of changes
+	failures        uint64 // that the records of its Files have
+}
+
+// savedFile is a File's place in the state. It is guarded by node.mu, but for key.
+type savedFile struct {
+	key    memtable.Key
+	record *saved.File // nil: there is no state, or it is closed
+	owed   status.Code // a failure that an earlier process has not reported
+}
+
+// save brings the node's record up to date. mu is held.
+func (n *node) save(state *saved.State) {
+	var flags saved.InodeFlags
+	if d := n.data; d != nil {
+		d.saveFailures()
+		if d.dirty() {
+			flags |= saved.Dirty
+		}
+	}
+	if n.failed != nil && !n.dead {
+		flags |= saved.Failed
+	}
+	if n.saved.unlogged {
+		flags |= saved.Unlogged
+	}
+	if n.saved.record == nil {
+		if flags == 0 && n.caps.Held() == 0 {
+			return
+		}
+		n.saved.key, n.saved.record = state.Inodes.Add(saved.Inode{Ino: n.ino})
+	}
+	r := n.saved.record
+	r.Flags, r.Rights, r.Mode = flags, uint8(n.caps.Held()), n.attr.Mode
+	if n.known || n.dir != nil && len(n.dir.names) > 0 {
+		r.Until = state.Session.Lease.Load()
+	}
+}
+
+// dirty reports whether the death of this process would lose a write. n.mu is held.
+func (d *fileData) dirty() bool {
+	s := &d.saved
+	if s.durable != s.writes && (d.n.dead || !d.Undelivered() && !d.Stranded() && d.Durable(d.Stamp()) && d.Counted()) {
+		s.durable = s.writes
+	}
+	return s.durable != s.writes
+}
+
+// saveFailures leaves a new failure to the Files that have yet to report it. n.mu is held.
+func (d *fileData) saveFailures() {
+	if _, count := d.Failure(); count != d.saved.failures {
+		d.saved.failures = count
+		for f := d.n.files.first; f != nil; f = f.fence.next {
+			f.save()
+		}
+	}
+}
+
+// lendName returns ttl when a successor would know that the kernel may have a name, and else 0.
+func (c *Client) lendName(dir inode.Ino, name string, ttl time.Duration) time.Duration {
+	if s := c.state; s != nil && ttl > 0 && !s.Names.Add(dir, name, s.Session.Lease.Load()) {
+		return 0
+	}
+	return ttl
+}
+
+// Key names the File in Client.Inherited of a successor. It is 0 without Config.State.
+func (f *File) Key() uint64 { return uint64(f.saved.key) }
+
+// saveOpen gives a new File its record. n.mu is held.
+func (f *File) saveOpen() {
+	if state := f.c.state; state != nil {
+		f.saved.key, f.saved.record = state.Files.Add(saved.File{Ino: f.n.ino, Open: f.flags, Kind: uint8(f.n.attr.Kind)})
+		f.save()
+	}
+}
+
+// saveClose undoes saveOpen. n.mu is held.
+func (f *File) saveClose() {
+	if f.saved.record != nil {
+		f.saved.record = nil
+		f.c.state.Files.Remove(f.saved.key)
+	}
+}
+
+// save brings the File's record up to date. n.mu is held.
+func (f *File) save() {
+	r, x := f.saved.record, &f.fence
+	if r == nil {
+		return
+	}
+	var flags saved.FileFlags
+	if x.lost.Load() {
+		flags |= saved.Fenced
+	}
+	if x.lostWrites {
+		flags |= saved.LostWrites
+	}
+	if x.anyOwner || x.owners != nil && len(*x.owners) > 0 {
+		flags |= saved.Locker
+	}
+	if f.late {
+		flags |= saved.Removed
+	}
+	code := f.saved.owed
+	if d := f.n.data; d != nil {
+		if err, count := d.Failure(); count != f.seen {
+			code = status.CodeOf(err)
+		}
+	}
+	r.Flags, r.Thread, r.Error = flags, x.thread, uint32(code)
+}
+
+// inheritedFailure is File.failure for what has happened under an earlier process. n.mu is held.
+func (f *File) inheritedFailure() error {
+	if f.fence.lostWrites && f.flags&syscall.O_ACCMODE != syscall.O_RDONLY {
+		f.n.failed = nil // a writer has heard of it
+		return ErrWritesLost
+	}
+	code := f.saved.owed
+	if code == status.OK {
+		return nil
+	}
+	f.saved.owed = status.OK
+	f.save()
+	return status.Errorf(code, "an earlier write to inode %d", f.n.ino)
+}
+
+// syncFailure is the error of a sync that has written all that there is. n.mu is held before and after.
+func (f *File) syncFailure(ctx context.Context) error {
+	err := cmp.Or(f.fence.err(), f.failure(ctx))
+	if err == nil && f.n.failed == ErrWritesLost {
+		err, f.n.failed = f.n.failed, nil
+	}
+	return err
+}

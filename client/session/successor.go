@@ -1,0 +1,167 @@
+package session
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/clock"
+	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// A successor counts its tries and request IDs from the nanoseconds since boot. So they are above those of the dead
+// process, which need not save them.
+
+// inherit takes up the session in Config.State, if there is one.
+func (s *Session) inherit() {
+	state := s.cfg.State
+	if !state.Inherited() {
+		return
+	}
+	origin := state.Origin()
+	s.cluster, s.cfg.Masters = origin.Cluster, withMasters(origin.Masters, s.cfg.Masters)
+	s.id.Store(state.Session.ID.Load())
+	s.epoch.Store(state.Session.Epoch.Load())
+	s.root.Store(state.Session.Root.Load())
+	s.lease.Store(state.Session.Lease.Load())
+	s.tries.Store(uint64(clock.Boot()))
+}
+
+// save leaves the session to a successor. It runs when lost locks have been reported: under a new ID or epoch no master
+// would tell a successor of them.
+func (s *Session) save() {
+	if state := s.cfg.State; state != nil {
+		s.saveMasters()
+		state.Session.Root.Store(s.root.Load())
+		state.Session.Epoch.Store(s.Epoch())
+		state.Session.ID.Store(s.ID())
+	}
+}
+
+func (s *Session) saveMasters() {
+	if state := s.cfg.State; state != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		origin, leader := state.Origin(), s.latest.Load().Value().(*handler).addr
+		origin.Cluster, origin.Masters = s.cluster, withMasters([]string{leader}, slices.Concat(s.scouts, s.cfg.Masters))
+		state.SetOrigin(origin)
+	}
+}
+
+// SaveIntents tells a successor where the intent log is.
+func (s *Session) SaveIntents(path string) {
+	if state := s.cfg.State; state != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		origin := state.Origin()
+		origin.Intents = path
+		state.SetOrigin(origin)
+	}
+}
+
+// extendLease notes a new end of the lease.
+func (s *Session) extendLease(end time.Duration) {
+	if state := s.cfg.State; state != nil {
+		state.Session.Lease.Store(int64(end))
+	}
+	s.lease.Store(int64(end))
+}
+
+// openFirst is openOn for the first connection, when an inherited session or its key may have been forgotten.
+func (s *Session) openFirst(ctx context.Context, conn *link.Conn) error {
+	err := s.openOn(ctx, conn)
+	switch code := status.CodeOf(err); {
+	case !s.cfg.State.Inherited():
+	case code == status.Stale && s.ID() != 0:
+		s.lost()
+		return s.openOn(ctx, conn)
+	case code == status.LockedOut && s.cfg.Credential != nil:
+		if err = s.readmit(conn, err); err == nil {
+			return status.Errorf(status.Again, "the key of the mount was enrolled again")
+		}
+	}
+	return err
+}
+
+// Probe reports whether the leader would let a successor go on with the session in cfg.State. It changes nothing.
+func Probe(ctx context.Context, cfg Config) error {
+	s := &Session{cfg: cfg}
+	s.inherit()
+	for wait := backoffMin; ; wait = min(2*wait, backoffMax) {
+		err := tryEach(s.cfg.Masters, func(addr string) ([]string, error) { return s.probe(ctx, addr) })
+		if err == nil || hopeless(err) || !sleep(ctx, wait) {
+			return err
+		}
+	}
+}
+
+func (s *Session) probe(ctx context.Context, addr string) (named []string, _ error) {
+	conn, err := s.dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	defer part(conn)
+	if !conn.Has(wire.Successors) {
+		return nil, status.Errorf(status.Unsupported,
+			"the master at %s cannot pass a session to a new process; upgrade the masters first, or unmount and mount again", addr)
+	}
+	ctx, cancel := context.WithTimeout(ctx, connectTime)
+	defer cancel()
+	err = conn.Call(ctx, &wire.SessionOpen{Session: s.ID(), Path: s.cfg.Path, Root: s.Root(), Probe: true}, nil, nil)
+	if err == nil || status.CodeOf(err) == status.Stale {
+		return nil, nil
+	}
+	return append(namedBy(ctx, conn), addr), err
+}
+
+// within is a fence for calls that mean nothing in another session.
+func (s *Session) within(id uint64) func() error {
+	return func() error {
+		if s.ID() != id {
+			return ErrEnded
+		}
+		return nil
+	}
+}
+
+// Replay sends the changes that the dead process of session id has answered, one batch after the other. refused hears
+// of each that the master does not make. No other change may be sent before it returns.
+func (s *Session) Replay(ctx context.Context, id uint64, batches [][]*Call, refused func(wire.Message, error)) error {
+	first := &s.cfg.State.Session.Replay
+	first.CompareAndSwap(0, uint64(clock.Boot())) // a replay that is repeated has the same numbers
+	seq := first.Load()
+	for _, batch := range batches {
+		for _, k := range batch {
+			if once := k.Req.(change).OnceOf(); once.Seq == 0 {
+				once.Seq = seq
+				seq++
+			}
+			if k.fence, k.done = s.within(id), make(chan error, 1); !s.Queue(k) {
+				k.end(ErrEnded)
+			}
+		}
+		s.Flush()
+		for _, k := range batch {
+			select {
+			case err := <-k.done:
+				if s.ctx.Err() != nil {
+					return caller.Ended(s.ctx)
+				} else if err != nil {
+					refused(k.Req, err)
+				}
+			case <-ctx.Done():
+				return caller.Error(ctx)
+			}
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ID() == id {
+		s.lastSeq = uint64(clock.Boot())
+		s.doneSeq = s.lastSeq
+	}
+	return nil
+}

@@ -1,0 +1,179 @@
+package client
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/client/meta"
+	"github.com/varvefs/varve/client/session"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// A successor takes the session up as after a lost connection, with the capabilities, open files and locks of
+// Config.State. It claims no W, so that the master recovers the dead process's leases.
+//
+// If the intent log has changes, it first claims the W under which they were made, replays them, and then takes the
+// session up again. It must not give that W back in any other way: the master would take the files for committed, and
+// not read their notes. So it leaves such revocations unanswered, and the master repeats them.
+
+// succession is a takeover under way.
+type succession struct {
+	session uint64
+	changes []wire.Message
+	parties map[inode.Ino]bool // of changes
+
+	replayed atomic.Bool
+	last     atomic.Bool   // the latest SessionOpen claims no W
+	done     chan struct{} // closed with its answer
+}
+
+// succeed goes on with the session in the state.
+func (c *Client) succeed(ctx context.Context) error {
+	start, state := time.Now(), c.state.Session
+	s := &succession{session: state.ID.Load(), parties: make(map[inode.Ino]bool), done: make(chan struct{})}
+	crashed := !state.Suspended.Swap(false)
+	c.kernelInDoubt.Store(crashed)
+	c.readOnly.Store(c.cfg.ReadOnly && !state.Writable.Load())
+	if err := c.inheritIntents(ctx, s); err != nil {
+		return err
+	}
+	for _, m := range s.changes {
+		for _, ino := range meta.Kinds[m.Kind()].Parties(m) {
+			s.parties[ino] = true
+		}
+		if m, ok := m.(*wire.Make); ok {
+			s.parties[m.Ino], m.Lease = true, false
+		}
+	}
+	s.replayed.Store(len(s.changes) == 0)
+	cached, nodes := c.ses.Left(), c.inherit(s.parties)
+	c.succession.Store(s)
+	if err := c.ses.Open(ctx); err != nil {
+		return err
+	}
+	if err := s.replay(ctx, c); err != nil {
+		return err
+	}
+	select {
+	case <-s.done:
+	case <-ctx.Done():
+		return caller.Error(ctx)
+	case <-c.ctx.Done():
+		return caller.Ended(c.ctx)
+	}
+	if err := c.ses.SettleLocks(ctx); err != nil {
+		return err
+	}
+	c.log.Info("took over from an earlier process", "session", c.ses.ID(), "crashed", crashed, "changes", len(s.changes),
+		"open files", len(c.inherited), "took", time.Since(start).Round(time.Millisecond))
+	c.spawn(func() { c.tidyInherited(nodes, cached) })
+	return nil
+}
+
+// inheritIntents takes the intent log of the dead process, and reads its changes.
+func (c *Client) inheritIntents(ctx context.Context, s *succession) error {
+	c.early = newEarly(c)
+	origin := c.state.Origin()
+	if origin.Intents == "" {
+		return nil
+	}
+	log, err := seizeIntents(origin.Intents, s.session)
+	if err != nil {
+		c.log.Error("the intent log is gone: changes of the last moment before a crash may be lost", "err", err)
+		return c.openEarly(ctx)
+	}
+	if _, s.changes, err = log.Pending(); err != nil {
+		c.log.Error("the intent log is damaged: changes of the last moment before a crash may be lost", "err", err)
+	}
+	c.early.file, c.early.queue.Log = log, log.Intents
+	return nil
+}
+
+// replay has the changes made, empties the intent log, and gives W up.
+func (s *succession) replay(ctx context.Context, c *Client) error {
+	var batches [][]*session.Call
+	for _, list := range meta.Batches(s.changes) {
+		calls := make([]*session.Call, len(list))
+		for i, m := range list {
+			calls[i] = &session.Call{Req: m, Reply: meta.Kinds[m.Kind()].Reply()}
+		}
+		batches = append(batches, calls)
+	}
+	if err := c.ses.Replay(ctx, s.session, batches, func(m wire.Message, err error) { s.refused(c, m, err) }); err != nil {
+		return err
+	}
+	c.early.mu.Lock()
+	if log := c.early.file; log != nil {
+		log.Begin(c.ses.ID(), c.ses.Cluster())
+	}
+	c.early.mu.Unlock()
+	c.state.Session.Replay.Store(0)
+	for ino := range s.parties {
+		c.withNode(ino, func(n *node) { n.caps.Downgrade() })
+	}
+	if !s.replayed.Swap(true) {
+		c.ses.Reopen()
+	}
+	return nil
+}
+
+// refused has the next fsync report a change that is lost.
+func (s *succession) refused(c *Client, m wire.Message, err error) {
+	kind := meta.Kinds[m.Kind()]
+	if c.ses.ID() == s.session && (status.CodeOf(err) == status.Stale || kind.Attrs && gone(err)) {
+		return // its answer had come before the end, or the file is gone since
+	}
+	c.log.Error("a change of before the crash is lost", "change", m, "err", err)
+	for _, ino := range kind.Parties(m) {
+		c.withNode(ino, func(n *node) { n.failed = ErrWritesLost })
+	}
+}
+
+// withNode calls f with the lock of a node.
+func (c *Client) withNode(ino inode.Ino, f func(*node)) {
+	n := c.table.get(ino)
+	defer n.unpin()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	f(n)
+}
+
+// describe runs before the capabilities of a SessionOpen are listed. s may be nil.
+func (s *succession) describe(open *wire.SessionOpen) {
+	if s != nil {
+		open.Successor = true
+		s.last.Store(s.replayed.Load())
+	}
+}
+
+// postpones reports whether a revocation stays without an answer. s may be nil.
+func (s *succession) postpones(m *wire.Recall) bool {
+	return s != nil && !s.last.Load() && slices.ContainsFunc(m.Items, func(i wire.RecallItem) bool { return s.parties[i.Ino] })
+}
+
+// opened is session.Config.Opened.
+func (c *Client) opened(reply *wire.SessionReply) {
+	s := c.succession.Load()
+	if s == nil || !s.last.Load() {
+		return
+	}
+	unused := slices.DeleteFunc(reply.Reserved, func(ino inode.Ino) bool { // the kernel may know that of a lost Make
+		n := c.table.find(ino)
+		if n != nil {
+			n.unpin()
+		}
+		return n != nil
+	})
+	if reply.Session == s.session {
+		c.early.mu.Lock()
+		c.early.numbers.left, c.early.numbers.lot = unused, lotLeast
+		c.early.mu.Unlock()
+	}
+	c.succession.Store(nil)
+	close(s.done)
+}

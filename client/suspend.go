@@ -1,0 +1,137 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	"github.com/VictoriaMetrics/metrics"
+
+	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/client/internal/saved"
+	"github.com/varvefs/varve/client/session"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+var errNoState = status.Errorf(status.Invalid, "a client without Config.State can have no successor")
+
+// CanResume reports whether Connect could go on with the session in cfg.State, which another process may still have.
+// It changes nothing.
+func CanResume(ctx context.Context, cfg Config) error {
+	if cfg.State == nil {
+		return errNoState
+	}
+	state, err := saved.Inspect(cfg.State)
+	if err != nil {
+		return err
+	}
+	defer state.Close()
+	if !state.Inherited() {
+		return nil
+	}
+	cfg.Metrics = metrics.NewSet()
+	c := &Client{cfg: cfg.withDefaults()}
+	if c.identity, err = openIdentity(ctx, &c.cfg, state); err != nil {
+		return err
+	}
+	if c.keys, err = openKeys(&c.cfg, c.identity); err != nil {
+		return err
+	}
+	c.log = c.cfg.Log
+	probe := session.Config{Masters: c.cfg.Masters, Path: c.cfg.Path, Link: c.linkConfig(wire.RoleMaster), State: state}
+	probe.Link.TLSOnly = nil
+	return session.Probe(ctx, probe)
+}
+
+// Drain makes the bytes durable that were written before it, so that Suspend has little to do. Calls go on meanwhile.
+func (c *Client) Drain(ctx context.Context) error {
+	c.early.push()
+	done := make(chan struct{})
+	c.spawn(func() {
+		defer close(done)
+		nodes := c.hastenAll()
+		defer unpinAll(nodes)
+		for _, n := range nodes {
+			n.mu.Lock()
+			err := n.flush(ctx)
+			n.mu.Unlock()
+			if err != nil {
+				return
+			}
+		}
+		c.syncFiles(nodes)
+	})
+	select {
+	case <-done:
+	case <-ctx.Done():
+	case <-c.ctx.Done():
+	}
+	return c.suspendError(ctx)
+}
+
+// Suspend writes and commits everything, and ends all leases. No calls may be running. If it succeeds, the process can
+// be killed, and a successor finds nothing lost. After an error the client goes on as before.
+func (c *Client) Suspend(ctx context.Context) error {
+	if c.state == nil {
+		return errNoState
+	}
+	if err := c.state.Err(); err != nil {
+		return err
+	}
+	c.suspending.Store(true)
+	defer c.suspending.Store(false)
+	for wait := time.Millisecond / 2; ; wait = min(wait+wait/8, drainLongest) {
+		c.early.push()
+		nodes := c.hastenAll()
+		unpinAll(nodes)
+		if _, changes := c.early.progress(); len(nodes) == 0 && changes == 0 {
+			break
+		}
+		if c.sweep(true); !c.sleep(ctx, wait) {
+			return c.suspendError(ctx)
+		}
+	}
+	times, stop := context.WithTimeout(ctx, deliverPatience)
+	defer stop()
+	c.sendAtimes(times)
+	c.state.Session.Suspended.Store(!c.kernelInDoubt.Load())
+	return nil
+}
+
+func (c *Client) suspendError(ctx context.Context) error {
+	switch {
+	case c.ctx.Err() != nil:
+		return caller.Ended(c.ctx)
+	case ctx.Err() != nil:
+		return status.Errorf(status.CodeOf(caller.Error(ctx)),
+			"what programs have written has not reached the servers yet; see 'varve status', and try again")
+	}
+	return nil
+}
+
+// finishing reports whether open files are written as if they were closed.
+func (c *Client) finishing() bool { return c.closing.Load() || c.suspending.Load() }
+
+// hastenAll begins to send all that is dirty, and returns the files with anything left to do, pinned.
+func (c *Client) hastenAll() (nodes []*node) {
+	c.taskMu.Lock()
+	for n := range c.tasks {
+		nodes = append(nodes, n.pin())
+	}
+	c.taskMu.Unlock()
+	for _, n := range nodes {
+		n.mu.Lock()
+		if !n.dead {
+			n.data.Hasten(c.now())
+		}
+		n.dispatch()
+		n.mu.Unlock()
+	}
+	return nodes
+}
+
+func unpinAll(nodes []*node) {
+	for _, n := range nodes {
+		n.unpin()
+	}
+}
