@@ -41,6 +41,11 @@
 // connection. They are lost when the session is, or when the master says so. Then Config.LocksLost hears of them, and
 // calls that relied on them fail (Fenced).
 //
+// # Successors
+//
+// With Config.State the session and its locks outlive the process. The next one calls Open, Replay and SettleLocks
+// before anything else.
+//
 // # Locks
 //
 // Session.mu is taken before Call.encode; lockBook.mu is a leaf. None of them is held while the
