@@ -106,7 +106,7 @@ func (l *lineage) upgrade(files ...**File) {
 	start := time.Now()
 	noError(l.t, l.Suspend(bg))
 	l.restart(files...)
-	if pause := time.Since(start); pause > latency.Bound(200*time.Millisecond) {
+	if pause := time.Since(start); pause > latency.Bound(time.Second) {
 		l.t.Errorf("an upgrade took %v", pause)
 	}
 }
@@ -366,4 +366,24 @@ func TestSuccessorAtAnyMoment(t *testing.T) {
 			size = len(got)
 		}
 	}
+}
+
+// A truncation of the dead process that waits for another mount must not land behind the successor's back.
+func TestSuccessorFencesWaitingChange(t *testing.T) {
+	c := startCluster(t, 1, false)
+	l, other := c.lineage(t, nil), c.lineage(t, nil)
+	f := create(t, l.Client, "f")
+	write(t, f, []byte("kept"), 0)
+	wantText(t, open(t, other.Client, "f"), "kept")
+	other.proxy.mute.Store(true)
+	var call sync.WaitGroup
+	call.Go(func() { _, _ = f.SetAttr(bg, wire.SetAttr{Valid: wire.SetSize}) })
+	eventually(t, "the other mount is asked", func() bool { return other.heard.has("<inode %d>", f.Ino()) })
+	l.kill()
+	call.Wait()
+	l.begin(&f)
+	other.restart()
+	write(t, f, []byte("!"), 4)
+	noError(t, f.Sync(bg, false))
+	wantText(t, open(t, other.Client, "f"), "kept!")
 }
