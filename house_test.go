@@ -90,8 +90,8 @@ var rooms = map[string][]string{
 	"fuse/internal/proc":      {"fuse/internal/timeout"},
 	"fuse/internal/options":   {"client", "fuse/internal/abi"},
 	"fuse/internal/notify":    {"fuse/internal/abi", "fuse/internal/timeout"},
-	"fuse/internal/state":     {"inode", "status", "wire", "internal/memtable", "fuse/internal/notify", "fuse/internal/timeout"},
-	"fuse/internal/cache":     {"inode", "client/caller", "fuse/internal/notify", "fuse/internal/state"},
+	"fuse/internal/state":     {"inode", "status", "wire", "internal/memtable", "fuse/internal/abi", "fuse/internal/notify", "fuse/internal/timeout"},
+	"fuse/internal/cache":     {"inode", "status", "client/caller", "internal/memtable", "fuse/internal/notify", "fuse/internal/state"},
 	"fuse/internal/metafs":    {"inode", "status", "wire", "client", "fuse/internal/abi", "fuse/internal/options", "fuse/internal/state"},
 	"fuse/internal/transport": {"buffer", "client", "fuse/internal/abi", "fuse/internal/options", "fuse/internal/proc", "fuse/internal/state", "fuse/internal/timeout"},
 

@@ -4,7 +4,7 @@
 // This package has the handlers (ops_*.go) and the life of a mount (server.go). Its parts are below internal:
 //
 //	transport  /dev/fuse, the loops that read it, and requests that wait
-//	state      what the kernel believes: node ids, dentries of directories, views of snapshots, lock owners
+//	state      what the kernel believes: handles, node ids, dentries, views of snapshots, lock owners, requests
 //	cache      what the kernel has cached, and its invalidation
 //	notify     notifications, and whether the kernel is asleep with one
 //	options    the words behind -o
@@ -20,6 +20,8 @@
 // Requests that programs make by the thousand are taken apart in hot.go, the others by go-fuse; both call the methods
 // of fileSystem. What the kernel announces decides what it is given to keep (kernel.go). The rule of a credential may
 // map callers to another user, whom the mount then checks itself (mapping.go). Tools ask a mount by an ioctl (ioctl.go).
+//
+// Another process can take a mount over, at an upgrade (suspend.go) or after a crash (resume.go).
 //
 // A handler that waits for something says so before (client.Waits, or Calls.Yield): the kernel's next request may be
 // what ends the waiting. One whose request may have changed something asks at its end whether anybody hears its answer

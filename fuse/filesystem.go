@@ -30,16 +30,17 @@ type fileSystem struct {
 	gofuse.RawFileSystem // ENOSYS for what is not here
 
 	client  *client.Client // behind the gate
-	nodes   state.Nodes    // behind the gate
+	nodes   state.Nodes    // its Root is behind the gate
 	gate    gate
 	mapping mapping
 	dir     string                            // the mount point
-	minor   uint32                            // of its device; 0: not known
 	size    atomic.Pointer[wire.StatDirReply] // of the root, as it was told last
 	notify  *cache.Invalidator
 	dirs    *cache.Dirs   // the Invalidator's
 	inodes  *cache.Inodes // the Invalidator's
-	aliases state.Aliases
+	store   *state.Store
+	conn    *transport.Conn
+	aliases *state.Aliases
 	open    handles
 	replies cache.Replies
 	calls   transport.Calls

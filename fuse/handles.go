@@ -3,62 +3,111 @@ package fuse
 import (
 	"context"
 	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/cache"
 	"github.com/varvefs/varve/fuse/internal/state"
-	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/memtable"
+	"github.com/varvefs/varve/status"
 )
 
 // handle is what the kernel's fh names: an open file or directory.
 type handle struct {
-	ino  inode.Ino
-	file *client.File // nil for a directory
-	dir  *client.Dir  // nil for a file
-
-	open     *cache.Inode // of a file
-	direct   bool         // goes around the page cache
-	writable bool
-	mappable bool // pages can be changed through a mapping
-	climbs   bool // the listing has .snapshot: see climbers
-
+	state.Handle
+	fh   memtable.Key
 	tool state.ToolState
+
+	dir atomic.Pointer[client.Dir] // see fileSystem.directory
+
+	file      *client.File
+	open      *cache.Inode
+	connected <-chan struct{} // an inherited handle has no file before that
 }
+
+func (h *handle) writable() bool { return h.Flags&unix.O_ACCMODE != unix.O_RDONLY }
+
+// mappable says whether pages can be changed through a mapping.
+func (h *handle) mappable() bool { return h.Flags&unix.O_ACCMODE == unix.O_RDWR }
 
 // WritePages is cache.PageWriter's.
 func (h *handle) WritePages(ctx context.Context, data []byte, off int64) error {
+	select {
+	case <-h.connected:
+	case <-ctx.Done():
+	}
+	if h.file == nil {
+		return status.Closed
+	}
 	_, err := h.file.WriteAt(ctx, data, off, client.WriteFlags{Mapped: true})
 	return err
 }
 
-// handles is the table of what is open. Its numbers are dense and used again.
+// newHandle makes a handle that is not in the table yet.
+func (f *fileSystem) newHandle(saved state.Handle) *handle {
+	h := &handle{Handle: saved, connected: f.gate.connected}
+	if !h.Dir {
+		if h.open = f.inodes.Open(h.Ino, !h.Direct); h.mappable() {
+			h.open.Mapped(1)
+		}
+	}
+	return h
+}
+
+// closeHandle takes a handle out of the table and closes it.
+func (f *fileSystem) closeHandle(h *handle) (err error) {
+	if h.Dir {
+		f.open.remove(h)
+		if d := h.dir.Load(); d != nil {
+			err = d.Close()
+		}
+		return err
+	}
+	h.open.Settled(context.Background())
+	if f.open.remove(h); h.file != nil {
+		err = h.file.Close()
+	}
+	if h.mappable() {
+		h.open.Mapped(-1)
+	}
+	f.inodes.Close(h.open, !h.Direct)
+	return err
+}
+
+// handles is the table of what is open. An fh has a generation, so that a RELEASE can be repeated.
 type handles struct {
+	saved *memtable.Table[state.Handle]
+
 	mu    sync.RWMutex
-	slots []*handle // fh-1 is the index
-	free  []uint64  // fh's that may be given out again
+	slots []*handle // by the index of their fh
 }
 
 func (t *handles) add(h *handle) (fh uint64) {
+	key, _ := t.saved.Add(h.Handle)
+	t.put(key, h)
+	return uint64(key)
+}
+
+// put enters a handle that is saved.
+func (t *handles) put(fh memtable.Key, h *handle) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if n := len(t.free); n > 0 {
-		fh = t.free[n-1]
-		t.free = t.free[:n-1]
-		t.slots[fh-1] = h
-		return fh
+	for len(t.slots) <= fh.Index() {
+		t.slots = append(t.slots, nil)
 	}
-	t.slots = append(t.slots, h)
-	return uint64(len(t.slots))
+	h.fh, t.slots[fh.Index()] = fh, h
 }
 
 // get finds what fh names, nil when it names nothing.
 func (t *handles) get(fh uint64) *handle {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	if fh == 0 || fh > uint64(len(t.slots)) {
-		return nil
+	if i := memtable.Key(fh).Index(); i < len(t.slots) && t.slots[i] != nil && uint64(t.slots[i].fh) == fh {
+		return t.slots[i]
 	}
-	return t.slots[fh-1]
+	return nil
 }
 
 // file is get for an open file.
@@ -69,25 +118,15 @@ func (t *handles) file(fh uint64) *handle {
 	return nil
 }
 
-// remove takes fh out of the table and returns what it named.
-func (t *handles) remove(fh uint64) *handle {
+func (t *handles) remove(h *handle) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if fh == 0 || fh > uint64(len(t.slots)) || t.slots[fh-1] == nil {
-		return nil
-	}
-	h := t.slots[fh-1]
-	t.slots[fh-1] = nil
-	t.free = append(t.free, fh)
-	return h
+	t.slots[h.fh.Index()] = nil
+	t.saved.Remove(h.fh)
 }
 
 // len is the number of open handles.
-func (t *handles) len() int {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return len(t.slots) - len(t.free)
-}
+func (t *handles) len() int { return t.saved.Len() }
 
 // all lists the handles that are open.
 func (t *handles) all() []*handle {

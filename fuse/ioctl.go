@@ -106,9 +106,9 @@ func (f *fileSystem) Ioctl(cancel <-chan struct{}, in *gofuse.IoctlIn, inbuf []b
 	if h != nil {
 		switch in.Cmd {
 		case getFlags, getFileAttr:
-			return f.tellFlags(f.context(cancel, &in.InHeader), in.Cmd, h.ino, outbuf)
+			return f.tellFlags(f.context(cancel, &in.InHeader), in.Cmd, h.Ino, outbuf)
 		case setFlags, setFileAttr:
-			return f.takeFlags(f.context(cancel, &in.InHeader), &in.InHeader, in.Cmd, h.ino, inbuf)
+			return f.takeFlags(f.context(cancel, &in.InHeader), &in.InHeader, in.Cmd, h.Ino, inbuf)
 		}
 	}
 	if h == nil || in.Cmd != wire.ToolIoctl || len(outbuf) != wire.ToolBuffer {
@@ -132,9 +132,12 @@ func (f *fileSystem) answerTool(ctx *transport.Request, who gofuse.Caller, h *ha
 		if err := wire.DecodeBody(head.Kind, body, &more); err != nil {
 			return nil, err
 		}
+		if last.JSON == nil && more.From > 0 {
+			return nil, status.Errorf(status.Stale, "the mount no longer has the rest of its answer: try again")
+		}
 		return wire.ToolPiece(last.JSON, more.From), nil
 	}
-	q := &toolQuestion{f: f, ctx: ctx, ino: h.ino, who: who, had: last, now: state.ToolAnswer{ID: head.ID}}
+	q := &toolQuestion{f: f, ctx: ctx, ino: h.Ino, who: who, had: last, now: state.ToolAnswer{ID: head.ID}}
 	if err := wire.DecodeBody(head.Kind, body, &q.Tool); err != nil {
 		return nil, err
 	}

@@ -34,7 +34,7 @@ func (q *toolQuestion) confine(row toolRow) error {
 	}
 	q.ctx.Waits()
 	changes := !row.reads
-	via, err := routeOf(q.who.Pid, q.f.minor, q.ino)
+	via, err := routeOf(q.who.Pid, q.f.store.Mount.Connection, q.ino)
 	switch {
 	case err != nil:
 		return err

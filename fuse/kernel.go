@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
-	"unsafe"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -70,8 +69,7 @@ func (f *fileSystem) Negotiate(init []byte) error {
 
 // announced reads the flags of an INIT. Kernels before 5.17 have no second half of them.
 func announced(init []byte) uint64 {
-	var in gofuse.InitIn
-	copy(unsafe.Slice((*byte)(unsafe.Pointer(&in)), unsafe.Sizeof(in)), init)
+	in := abi.As[gofuse.InitIn](init)
 	return in.Flags64()
 }
 
@@ -103,6 +101,7 @@ func (s *Server) probeAbsent() {
 			}
 			if s.channel.Tell(notify.EncodeEntry(gofuse.FUSE_ROOT_ID, absentProbe, notify.ExpireOnly)) == nil {
 				d.Absent.Store(true)
+				s.fs.store.Mount.Absent = true
 				return
 			}
 		}

@@ -154,7 +154,8 @@ func mountTree(t testing.TB) (*tree, string) {
 	dir := t.TempDir()
 	n := cache.NewInvalidator()
 	ctx, cancel := context.WithCancel(context.Background())
-	fs := &fileSystem{notify: n, ctx: ctx, log: slog.Default()}
+	store, _ := state.Open(nil)
+	fs := &fileSystem{store: store, notify: n, ctx: ctx, log: slog.Default()}
 	fs.gate.free.Store(true)
 	f := &tree{
 		RawFileSystem: gofuse.NewDefaultRawFileSystem(), n: n, replies: &fs.replies,
@@ -173,7 +174,7 @@ func mountTree(t testing.TB) (*tree, string) {
 	}
 	reqs, err := transport.NewConn(fd, transport.Config{
 		Server: gofuse.NewProtocolServer(f, protocol(&o, true, slog.Default())), Handler: fs, Calls: &fs.calls,
-		Spin: time.Duration(o.SpinUS) * time.Microsecond, Log: slog.Default(),
+		Store: store, Spin: time.Duration(o.SpinUS) * time.Microsecond, Log: slog.Default(),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -184,7 +185,8 @@ func mountTree(t testing.TB) (*tree, string) {
 		cancel: cancel, ended: make(chan struct{}),
 	}
 	f.server = s
-	s.start(&o)
+	s.findDevice(&o)
+	s.start()
 	s.refusePoll()
 	s.probeAbsent()
 	t.Cleanup(func() {

@@ -1,25 +1,46 @@
 package fuse
 
 import (
+	"sync/atomic"
+
 	"github.com/varvefs/varve/fuse/internal/cache"
 	"github.com/varvefs/varve/inode"
 )
 
 // Notifier is the client.Notifier of a mount: it tells the kernel what to forget. It exists before the client, and comes
 // to life with Mount.
-type Notifier struct{ kernel *cache.Invalidator }
+type Notifier struct {
+	kernel *cache.Invalidator
+	calls  atomic.Int32 // in work
+	frozen atomic.Bool  // the mount is suspended
+}
 
 // NewNotifier makes a Notifier for one mount.
-func NewNotifier() *Notifier { return &Notifier{cache.NewInvalidator()} }
+func NewNotifier() *Notifier { return &Notifier{kernel: cache.NewInvalidator()} }
 
 // Entry makes the kernel look a name up again.
-func (n *Notifier) Entry(parent inode.Ino, name string) { n.kernel.Entry(parent, name) }
+func (n *Notifier) Entry(parent inode.Ino, name string) {
+	n.pass(func() { n.kernel.Entry(parent, name) })
+}
 
 // Attr makes the kernel ask for attributes and access lists again.
-func (n *Notifier) Attr(ino inode.Ino) { n.kernel.Attr(ino) }
+func (n *Notifier) Attr(ino inode.Ino) { n.pass(func() { n.kernel.Attr(ino) }) }
 
 // Data makes the kernel ask for attributes and bytes again.
-func (n *Notifier) Data(ino inode.Ino) { n.kernel.Data(ino) }
+func (n *Notifier) Data(ino inode.Ino) { n.pass(func() { n.kernel.Data(ino) }) }
+
+// pass makes a call. In a suspended mount none returns: the client would answer a revocation of which the kernel may
+// never hear. The master repeats it to the next process.
+func (n *Notifier) pass(call func()) {
+	n.calls.Add(1)
+	defer n.calls.Add(-1)
+	if !n.frozen.Load() {
+		call()
+	}
+	if n.frozen.Load() {
+		select {}
+	}
+}
 
 // Pages is Data.
 //

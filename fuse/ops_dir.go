@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"context"
 	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -44,8 +45,32 @@ func (f *fileSystem) OpenDir(cancel <-chan struct{}, in *gofuse.OpenIn, out *gof
 	if in.Flags&unix.O_NOATIME != 0 {
 		d.KeepAtime()
 	}
-	out.Fh = f.open.add(&handle{ino: ino, dir: d, climbs: f.climbers.Take(in.Pid, ino)})
+	h := f.newHandle(state.Handle{Ino: ino, Request: in.Unique, Flags: in.Flags, Dir: true, Climbs: f.climbers.Take(in.Pid, ino)})
+	h.dir.Store(d)
+	out.Fh = f.open.add(h)
 	return gofuse.OK
+}
+
+// directory finds an open directory. One of an earlier process is opened again at its first use.
+func (f *fileSystem) directory(ctx context.Context, fh uint64) (*handle, gofuse.Status) {
+	h := f.open.get(fh)
+	if h == nil || !h.Dir {
+		return nil, gofuse.EBADF
+	}
+	if h.dir.Load() != nil {
+		return h, gofuse.OK
+	}
+	d, err := f.client.OpenDir(ctx, h.Ino)
+	if err != nil {
+		return nil, abi.StatusOfInode(err)
+	}
+	if h.Flags&unix.O_NOATIME != 0 {
+		d.KeepAtime()
+	}
+	if !h.dir.CompareAndSwap(nil, d) {
+		_ = d.Close()
+	}
+	return h, gofuse.OK
 }
 
 // ReadDir lists names.
@@ -94,9 +119,10 @@ func dirent(e *client.DirEntry, off uint64) gofuse.DirEntry {
 // readDir calls add for each entry behind in.Offset until it returns false.
 func (f *fileSystem) readDir(cancel <-chan struct{}, in *gofuse.ReadIn, add func(e *client.DirEntry, off uint64) bool) (code gofuse.Status) {
 	defer f.meters.observe(opReadDir, time.Now(), &code)
-	h := f.open.get(in.Fh)
-	if h == nil || h.dir == nil {
-		return gofuse.EBADF
+	ctx := f.context(cancel, &in.InHeader)
+	h, code := f.directory(ctx, in.Fh)
+	if code != gofuse.OK {
+		return code
 	}
 	if in.Offset < behindDot && !add(f.dot(h, in.NodeId, "."), behindDot) {
 		return gofuse.OK
@@ -104,7 +130,7 @@ func (f *fileSystem) readDir(cancel <-chan struct{}, in *gofuse.ReadIn, add func
 	if in.Offset < behindDotDot && !add(f.dot(h, in.NodeId, ".."), behindDotDot) {
 		return gofuse.OK
 	}
-	err := h.dir.Read(f.context(cancel, &in.InHeader), max(in.Offset, firstEntry)-firstEntry, func(e client.DirEntry) bool {
+	err := h.dir.Load().Read(ctx, max(in.Offset, firstEntry)-firstEntry, func(e client.DirEntry) bool {
 		return add(&e, firstEntry+e.Cookie)
 	})
 	return abi.StatusOfInode(err)
@@ -115,12 +141,12 @@ func (f *fileSystem) readDir(cancel <-chan struct{}, in *gofuse.ReadIn, add func
 func (f *fileSystem) dot(h *handle, node uint64, name string) *client.DirEntry {
 	e := &client.DirEntry{Name: name}
 	e.Node.Attr.Kind = inode.Dir
-	e.Node.Attr.Ino = h.ino
-	if parent := h.dir.Parent(); name == ".." && h.ino != f.nodes.Root() && parent != 0 {
+	e.Node.Attr.Ino = h.Ino
+	if parent := h.dir.Load().Parent(); name == ".." && h.Ino != f.nodes.Root() && parent != 0 {
 		e.Node.Attr.Ino = f.nodes.Parent(node, parent)
 	}
-	if name == "." && h.climbs {
-		e.Name, e.Node.Attr.Ino = inode.SnapDirName, h.ino.SnapDir()
+	if name == "." && h.Climbs {
+		e.Name, e.Node.Attr.Ino = inode.SnapDirName, h.Ino.SnapDir()
 	}
 	return e
 }
@@ -128,17 +154,18 @@ func (f *fileSystem) dot(h *handle, node uint64, name string) *client.DirEntry {
 // ReleaseDir ends the reading of a directory.
 func (f *fileSystem) ReleaseDir(in *gofuse.ReleaseIn) {
 	f.calls.AwaitLeft(f.ctx, &in.InHeader)
-	if h := f.open.remove(in.Fh); h != nil && h.dir != nil {
-		h.dir.Close()
+	if h := f.open.get(in.Fh); h != nil && h.Dir {
+		_ = f.closeHandle(h)
 	}
 }
 
 // FsyncDir returns when all changes of names in the directory are durable.
 func (f *fileSystem) FsyncDir(cancel <-chan struct{}, in *gofuse.FsyncIn) (code gofuse.Status) {
 	defer f.meters.observe(opSync, time.Now(), &code)
-	h := f.open.get(in.Fh)
-	if h == nil || h.dir == nil {
-		return gofuse.EBADF
+	ctx := f.context(cancel, &in.InHeader)
+	h, code := f.directory(ctx, in.Fh)
+	if code != gofuse.OK {
+		return code
 	}
-	return abi.StatusOf(h.dir.Sync(f.context(cancel, &in.InHeader)))
+	return abi.StatusOf(h.dir.Load().Sync(ctx))
 }

@@ -48,7 +48,7 @@ func (f *fileSystem) startRead(in *gofuse.ReadIn, buf []byte) (r reading, code g
 	}
 	r.ctx = f.context(nil, &in.InHeader)
 	r.owned = in.ReadFlags&gofuse.READ_LOCKOWNER != 0
-	if !r.h.direct || !r.owned { // without an owner it is for a page
+	if !r.h.Direct || !r.owned { // without an owner it is for a page
 		r.page = r.h.open.BeginRead(cache.Span{Off: r.off, End: r.off + int64(len(buf))}, r.ctx.Waits)
 	}
 	if len(buf) > transport.InlineMost {
@@ -146,7 +146,7 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 		f.carried(&in.InHeader, 0, int(in.Size))
 		return in.Size, gofuse.OK
 	}
-	if h.direct && !mapped {
+	if h.Direct && !mapped {
 		h.open.Settled(ctx)
 		written, code = f.writePieces(ctx, h, in, data, w)
 		f.wroteAround(h, in, w.Where)
@@ -171,12 +171,12 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 		f.reached(in.Unique, h.open, int64(in.Offset))
 	}
 	if w.Kill && !mapped && written > 0 && h.file.Mode()&unix.S_ISGID != 0 {
-		if err := f.killSgid(ctx, h.ino, &in.InHeader); err != nil {
-			f.log.Warn("a write has left the sgid bit", "inode", h.ino, "err", err)
+		if err := f.killSgid(ctx, h.Ino, &in.InHeader); err != nil {
+			f.log.Warn("a write has left the sgid bit", "inode", h.Ino, "err", err)
 		}
 	}
 	if ctx.Killed() {
-		f.notify.Forget(h.ino)
+		f.notify.Forget(h.Ino)
 	}
 	f.carried(&in.InHeader, 0, int(written))
 	return written, code
@@ -208,13 +208,13 @@ func (f *fileSystem) writeFlags(h *handle, in *gofuse.WriteIn) client.WriteFlags
 		w.Mapped = true
 		return w
 	}
-	w.Sync = h.direct && in.Flags&unix.O_DSYNC != 0
+	w.Sync = h.Direct && in.Flags&unix.O_DSYNC != 0
 	if in.Flags&unix.O_APPEND != 0 {
 		w.Append = true
 		w.Where = new(int64)
 		// Through the page cache, a write that begins inside a page which is not cached is cut at the end of that page.
 		inside := int64(in.Offset) % cache.PageSize
-		w.More = !h.direct && in.Flags&unix.O_DIRECT == 0 && inside > 0 && inside+int64(in.Size) == cache.PageSize
+		w.More = !h.Direct && in.Flags&unix.O_DIRECT == 0 && inside > 0 && inside+int64(in.Size) == cache.PageSize
 	}
 	return w
 }
@@ -293,13 +293,13 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRa
 	ctx := f.context(cancel, &in.InHeader)
 	from.open.Settled(ctx)
 	to.open.Settled(ctx)
-	if err := f.killIDs(ctx, to.ino, &in.InHeader); err != nil {
+	if err := f.killIDs(ctx, to.Ino, &in.InHeader); err != nil {
 		return 0, abi.StatusOf(err)
 	}
 	n, err := f.client.CopyRange(ctx, from.file, int64(in.OffIn), to.file, int64(in.OffOut), int64(min(in.Len, copyMost)))
 	f.reached(in.Unique, to.open, int64(in.OffOut))
 	if ctx.Killed() {
-		f.notify.Forget(to.ino)
+		f.notify.Forget(to.Ino)
 	}
 	if err != nil && n == 0 {
 		return 0, abi.StatusOf(err)
@@ -322,17 +322,17 @@ func (f *fileSystem) Fallocate(cancel <-chan struct{}, in *gofuse.FallocateIn) (
 	}
 	ctx := f.context(cancel, &in.InHeader)
 	h.open.Settled(ctx)
-	if err := f.killIDs(ctx, h.ino, &in.InHeader); err != nil {
+	if err := f.killIDs(ctx, h.Ino, &in.InHeader); err != nil {
 		return abi.StatusOf(err)
 	}
 	code = abi.StatusOf(h.file.Allocate(ctx, in.Mode, int64(in.Offset), int64(in.Length)))
 	f.reached(in.Unique, h.open, math.MaxInt64) // also within the page
 	if code != gofuse.OK && in.Mode&(client.AllocPunchHole|client.AllocZeroRange) != 0 {
 		f.calls.Yield(in.Unique) // some bytes may be zeros by now, but the kernel drops its pages only after a success
-		f.notify.Data(h.ino)
+		f.notify.Data(h.Ino)
 	}
 	if ctx.Killed() {
-		f.notify.Forget(h.ino)
+		f.notify.Forget(h.Ino)
 	}
 	return code
 }

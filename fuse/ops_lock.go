@@ -52,30 +52,38 @@ func (f *fileSystem) SetLk(cancel <-chan struct{}, in *gofuse.LkIn) (code gofuse
 	return code
 }
 
-// SetLkw waits for the lock until it is interrupted.
+// SetLkw waits for the lock until it is interrupted. For a pause it withdraws its request, and then asks again.
 func (f *fileSystem) SetLkw(cancel <-chan struct{}, in *gofuse.LkIn) (code gofuse.Status) {
 	defer f.meters.observe(opLock, time.Now(), &code)
-	ctx, stop := context.WithCancel(f.context(cancel, &in.InHeader))
-	defer stop()
-	done := make(chan struct{})
-	defer close(done)
-	go func() {
-		select {
-		case <-cancel:
-			stop()
-		case <-done:
-		}
-	}()
 	h := f.open.file(in.Fh)
 	if h == nil {
 		return gofuse.EBADF
 	}
-	return f.setLock(ctx, h, in, true)
+	for request := f.context(cancel, &in.InHeader); ; {
+		pause := f.conn.NextPause()
+		ctx, stop := context.WithCancelCause(request)
+		go func() {
+			select {
+			case <-cancel:
+				stop(nil)
+			case <-pause.Begun():
+				stop(errWithdrawn)
+			case <-ctx.Done():
+			}
+		}()
+		code = f.setLock(ctx, h, in, true)
+		if stop(nil); code != gofuse.EINTR || context.Cause(ctx) != errWithdrawn {
+			return code
+		}
+		pause.Rest()
+	}
 }
+
+var errWithdrawn = errors.New("the mount is being suspended")
 
 // setLock asks for the lock.
 func (f *fileSystem) setLock(ctx context.Context, h *handle, in *gofuse.LkIn, wait bool) gofuse.Status {
-	l, code := lockOf(h.ino, in)
+	l, code := lockOf(h.Ino, in)
 	if code != gofuse.OK {
 		return code
 	}
@@ -100,7 +108,7 @@ func (f *fileSystem) setLock(ctx context.Context, h *handle, in *gofuse.LkIn, wa
 		return gofuse.Status(unix.ENOLCK)
 	}
 	if err == nil && !l.Flock {
-		f.removers.Locked(in.Pid, h.ino, l.Type == wire.LockWrite)
+		f.removers.Locked(in.Pid, h.Ino, l.Type == wire.LockWrite)
 	}
 	return abi.StatusOfInode(err)
 }
@@ -109,8 +117,9 @@ func (f *fileSystem) setLock(ctx context.Context, h *handle, in *gofuse.LkIn, wa
 func (f *fileSystem) unlock(ctx context.Context, h *handle, who state.Owner) {
 	l := wire.Lock{Owner: who.ID, Flock: who.Flock, Type: wire.LockFree, End: lockEnd}
 	if _, err := h.file.Lock(ctx, l); err != nil {
-		f.log.Warn("unlock", "inode", h.ino, "err", err)
+		f.log.Warn("unlock", "inode", h.Ino, "err", err)
 	}
+	h.open.Locks.Unlocked(who)
 }
 
 // lockOf translates the kernel's request.

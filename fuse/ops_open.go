@@ -65,7 +65,7 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 		_ = file.Close()
 		return errStale
 	}
-	f.opened(file, in.Pid, in.Flags, out)
+	f.opened(file, &in.InHeader, in.Flags, out)
 	return gofuse.OK
 }
 
@@ -87,24 +87,18 @@ func (f *fileSystem) openFailed(ctx context.Context, in *gofuse.OpenIn, err erro
 //
 // Before Linux 6.6 such a file cannot be mapped. There one that is open for reading is treated like a file whose flags
 // were set by fcntl(2): O_DIRECT is the kernel's business, and an append drops the pages that it has left wrong.
-func (f *fileSystem) opened(file *client.File, thread, flags uint32, out *gofuse.OpenOut) {
-	file.OpenedBy(thread)
+func (f *fileSystem) opened(file *client.File, in *gofuse.InHeader, flags uint32, out *gofuse.OpenOut) {
+	file.OpenedBy(in.Pid)
 	mayGoAround := f.mapsDirect || flags&unix.O_ACCMODE == unix.O_WRONLY
-	h := &handle{
-		ino:      file.Ino(),
-		file:     file,
-		direct:   mayGoAround && flags&(unix.O_DIRECT|unix.O_APPEND) != 0,
-		writable: flags&unix.O_ACCMODE != unix.O_RDONLY,
-		mappable: flags&unix.O_ACCMODE == unix.O_RDWR,
-	}
-	h.open = f.inodes.Open(h.ino, !h.direct)
-	if h.mappable {
-		h.open.Mapped(1)
-	}
+	h := f.newHandle(state.Handle{
+		Ino: file.Ino(), File: file.Key(), Request: in.Unique, Flags: flags,
+		Direct: mayGoAround && flags&(unix.O_DIRECT|unix.O_APPEND) != 0,
+	})
+	h.file = file
 	switch {
-	case h.direct && flags&unix.O_DIRECT != 0:
+	case h.Direct && flags&unix.O_DIRECT != 0:
 		out.OpenFlags = gofuse.FOPEN_DIRECT_IO | gofuse.FOPEN_PARALLEL_DIRECT_WRITES
-	case h.direct:
+	case h.Direct:
 		out.OpenFlags = gofuse.FOPEN_DIRECT_IO
 	case file.KeepCache():
 		out.OpenFlags = gofuse.FOPEN_KEEP_CACHE
@@ -141,7 +135,7 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name st
 	}
 	f.removers.Created(in.Pid, m.Parent, name, n.Attr.Ino, in.Flags&unix.O_EXCL != 0)
 	f.fillEntry(&out.EntryOut, &in.InHeader, &n, cacheable)
-	f.opened(file, in.Pid, in.Flags, &out.OpenOut)
+	f.opened(file, &in.InHeader, in.Flags, &out.OpenOut)
 	return gofuse.OK
 }
 
@@ -161,7 +155,7 @@ func (f *fileSystem) Tmpfile(cancel <-chan struct{}, in *gofuse.CreateIn, out *g
 		return gofuse.EINTR
 	}
 	f.fillEntry(&out.EntryOut, &in.InHeader, &n, false) // there is no name that could be cached
-	f.opened(file, in.Pid, in.Flags, &out.OpenOut)
+	f.opened(file, &in.InHeader, in.Flags, &out.OpenOut)
 	return gofuse.OK
 }
 
@@ -207,12 +201,12 @@ func (f *fileSystem) Flush(cancel <-chan struct{}, in *gofuse.FlushIn) (code gof
 	}
 	ctx := f.context(cancel, &in.InHeader)
 	ctx.Flush = true
-	if h.writable {
+	if h.writable() {
 		late := h.open.LateError(ctx)
 		code = abi.StatusOf(cmp.Or(h.file.Flush(ctx), late))
 	}
 	if h.file.ReadUnseen() {
-		f.notify.Attr(h.ino)
+		f.notify.Attr(h.Ino)
 	}
 	if who := (state.Owner{ID: in.LockOwner}); h.open.Locks.Disown(who) {
 		f.unlock(transport.Steady{Request: ctx}, h, who)
@@ -225,8 +219,8 @@ func (f *fileSystem) Release(_ <-chan struct{}, in *gofuse.ReleaseIn) {
 	code := gofuse.OK
 	defer f.meters.observe(opRelease, time.Now(), &code)
 	f.calls.AwaitLeft(f.ctx, &in.InHeader)
-	h := f.open.remove(in.Fh)
-	if h == nil || h.file == nil {
+	h := f.open.file(in.Fh)
+	if h == nil {
 		return
 	}
 	left, freed := h.open.Locks.Leftovers(in.Fh)
@@ -235,16 +229,5 @@ func (f *fileSystem) Release(_ <-chan struct{}, in *gofuse.ReleaseIn) {
 	}
 	freed()
 	h.open.Settled(f.context(nil, &in.InHeader))
-	code = f.closeFile(h)
-}
-
-// closeFile ends the use of a handle that is no longer in the table.
-func (f *fileSystem) closeFile(h *handle) gofuse.Status {
-	h.open.Settled(context.Background())
-	err := h.file.Close()
-	if h.mappable {
-		h.open.Mapped(-1)
-	}
-	f.inodes.Close(h.open, !h.direct)
-	return abi.StatusOf(err)
+	code = abi.StatusOf(f.closeHandle(h))
 }

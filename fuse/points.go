@@ -1,6 +1,12 @@
 package fuse
 
-import "github.com/varvefs/varve/fuse/internal/abi"
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/varvefs/varve/fuse/internal/abi"
+)
 
 // Type is the type of our mounts, as mount(8) shows it.
 const Type = abi.FSType
@@ -20,4 +26,21 @@ func PointsOf(path string) (fsType string, points []string, err error) {
 		}
 	}
 	return at.fsType, points, err
+}
+
+// ConnectionAt gives the kernel's number for the connection of the mount at dir, and the user who has mounted it. It
+// does not touch the mount.
+func ConnectionAt(dir string) (minor uint32, ownerUID int, err error) {
+	abs, err := findMountpoint(dir)
+	if err != nil {
+		return 0, 0, err
+	}
+	m, ok := mountedOn(abs)
+	if !ok || m.fsType != Type {
+		return 0, 0, fmt.Errorf("it is no mount point of Varve; 'findmnt -t %s' lists them", Type)
+	}
+	_, owner, _ := strings.Cut(m.options, ",user_id=")
+	owner, _, _ = strings.Cut(owner, ",")
+	ownerUID, err = strconv.Atoi(owner)
+	return m.minor, ownerUID, err
 }

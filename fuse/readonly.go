@@ -13,13 +13,13 @@ import (
 // ends. The client and the master refuse changes themselves, so it does no harm if the kernel will not: for a user
 // other than root, or while files are open for writing.
 func (s *Server) followRule(c *client.Client) {
-	byRule := false // it is read-only for no other reason
+	saved := s.fs.store.Mount
 	follow := func() {
 		switch ro := c.Rule().ReadOnly; {
 		case ro && s.fs.writable():
-			byRule = s.reconfigure("ro") == nil
-		case !ro && byRule:
-			byRule = false
+			saved.ReadOnlyByRule = s.reconfigure("ro") == nil
+		case !ro && saved.ReadOnlyByRule:
+			saved.ReadOnlyByRule = false
 			if err := s.reconfigure("rw"); err != nil {
 				s.log.Warn("the credential allows changes now, but the mount stays read-only; mount it again",
 					"dir", s.dir, "err", err)
@@ -41,7 +41,7 @@ func (s *Server) followRule(c *client.Client) {
 
 // reconfigure sets a flag of the superblock. A remount would also set that of the mount, which bind mounts inherit.
 func (s *Server) reconfigure(flag string) error {
-	if m, ok := mountedOn(s.dir); !ok || m.fsType != abi.FSType || m.minor != s.minor {
+	if m, ok := mountedOn(s.dir); !ok || m.fsType != abi.FSType || m.minor != s.fs.store.Mount.Connection {
 		return errors.New("it is no longer the topmost mount at its mount point")
 	}
 	fd, err := unix.Fspick(unix.AT_FDCWD, s.dir, unix.FSPICK_CLOEXEC|unix.FSPICK_NO_AUTOMOUNT)

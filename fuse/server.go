@@ -36,6 +36,10 @@ type Config struct {
 	// Memory says how many bytes the requests in work should have at most; nil: any number.
 	// The kernel's read-ahead follows what it says at first. It is asked often.
 	Memory func() int64
+
+	// State is a memfd in which the mount keeps what the kernel believes, for Resume in another process. It must be empty
+	// for Mount, and stays mapped until the process ends. nil: the mount ends with its process.
+	State *os.File
 }
 
 // Server is one mount. It serves from Mount until it is unmounted, by Unmount,
@@ -47,8 +51,12 @@ type Server struct {
 	conn    *transport.Conn
 	channel *notify.Channel
 	cancel  context.CancelFunc
-	minor   uint32        // device number, which is the connection's number too
 	ended   chan struct{} // closed when everything is over
+
+	notifier  *Notifier
+	connected chan struct{} // closed when Connect returns
+	resumable bool
+	resumed   *resumed // nil: this process has mounted
 }
 
 // Mount mounts and begins to serve. Errors about the mount point name a remedy.
@@ -59,6 +67,39 @@ func Mount(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	o := cfg.complete()
+	store, err := state.Open(cfg.State)
+	if err != nil {
+		return nil, err
+	}
+	store.SetMountpoint(dir)
+	if c, m := cfg.Client, store.Mount; c != nil && c.Rule() != nil {
+		if all := c.Rule().MapAll; all != nil {
+			m.MapsAll, m.MapUid, m.MapGid = true, all.Uid, all.Gid
+		}
+	}
+	fd, err := transport.Mount(dir, o, !store.Mount.MapsAll)
+	if err != nil {
+		return nil, err
+	}
+	s, err := newServer(cfg, store, dir, fd)
+	if err != nil {
+		return nil, errors.Join(err, unix.Close(fd), detach(dir))
+	}
+	if s.conn, err = transport.NewConn(fd, s.connConfig(cfg, protocol(o, !store.Mount.MapsAll, cfg.Log))); err != nil {
+		s.finish()
+		return nil, errors.Join(fmt.Errorf("mount %s: %w", dir, err), detach(dir))
+	}
+	s.findDevice(o)
+	s.start()
+	if cfg.Client != nil {
+		s.Connect(cfg.Client)
+	}
+	return s, nil
+}
+
+// complete fills in the defaults, and returns the options with theirs.
+func (cfg *Config) complete() *options.Options {
 	if cfg.Log == nil {
 		cfg.Log = slog.Default()
 	}
@@ -81,71 +122,58 @@ func Mount(cfg Config) (*Server, error) {
 	if cfg.Memory != nil {
 		o.Within(cfg.Memory())
 	}
-	var all *auth.User
-	if cfg.Client != nil && cfg.Client.Rule() != nil {
-		all = cfg.Client.Rule().MapAll
-	}
-	fd, err := transport.Mount(dir, &o, all == nil)
-	if err != nil {
-		return nil, err
-	}
-	s, err := newServer(cfg, &o, all, dir, fd)
-	if err != nil {
-		return nil, errors.Join(err, detach(dir))
-	}
-	s.start(&o)
-	if cfg.Client != nil {
-		s.Connect(cfg.Client)
-	}
-	return s, nil
+	return &o
 }
 
 // Connect gives a mount its client, if Config had none, and lets the programs go on that wait for it. The Notifier
 // must be the client's.
 func (s *Server) Connect(c *client.Client) {
-	s.fs.client, s.fs.nodes = c, state.Nodes{Root: c.Root, Views: new(state.Views)}
-	s.fs.notify.Attach(s.channel.Tell, c.Root, s.log)
-	s.fs.gate.open(c.ReadOnly(), c.Rule() != nil)
-	s.refusePoll()
-	s.probeAbsent()
+	defer close(s.connected)
+	s.fs.store.Mount.Root.Store(uint64(c.Root()))
+	s.fs.client, s.fs.nodes.Root = c, c.Root
+	if s.resumed != nil {
+		s.conn.Activate(s.resumed.connect)
+	} else {
+		s.fs.notify.Attach(s.channel.Tell, c.Root, s.log)
+		s.fs.gate.open(c.ReadOnly(), c.Rule() != nil)
+		s.refusePoll()
+		s.probeAbsent()
+	}
 	if c.Rule() != nil {
 		s.followRule(c)
 	}
 }
 
-// newServer answers the kernel's INIT on fd, which it takes over.
-func newServer(cfg Config, o *options.Options, all *auth.User, dir string, fd int) (*Server, error) {
+// newServer makes a server that has no transport yet.
+func newServer(cfg Config, store *state.Store, dir string, fd int) (*Server, error) {
 	ch, err := notify.NewChannel(fd)
 	if err != nil {
-		unix.Close(fd)
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
+	kernel := cfg.Notifier.kernel
+	kernel.Inodes.Store = store
 	fs := &fileSystem{
-		RawFileSystem: gofuse.NewDefaultRawFileSystem(),
-		gate:          gate{connected: make(chan struct{})},
-		dir:           dir,
-		mapping:       mapping{all: all},
-		notify:        cfg.Notifier.kernel,
-		dirs:          cfg.Notifier.kernel.Dirs,
-		inodes:        cfg.Notifier.kernel.Inodes,
-		log:           cfg.Log,
-		ctx:           ctx,
+		RawFileSystem: gofuse.NewDefaultRawFileSystem(), gate: gate{connected: make(chan struct{})},
+		dir: dir, log: cfg.Log, ctx: ctx, notify: kernel, dirs: kernel.Dirs, inodes: kernel.Inodes,
+		store: store, open: handles{saved: store.Handles}, aliases: store.LoadAliases(), nodes: state.Nodes{Views: store.LoadViews()},
+	}
+	if m := store.Mount; m.MapsAll {
+		fs.mapping.all = &auth.User{Uid: m.MapUid, Gid: m.MapGid}
 	}
 	fs.meters = newMeters(cfg.Metrics, fs.open.len)
-	reqs, err := transport.NewConn(fd, transport.Config{
-		Server: gofuse.NewProtocolServer(fs, protocol(o, all == nil, cfg.Log)), Handler: fs, Calls: &fs.calls, Hot: !o.Debug,
-		Spin: time.Duration(o.SpinUS) * time.Microsecond, Memory: cfg.Memory, Metrics: cfg.Metrics, Log: cfg.Log,
-	})
-	if err != nil {
-		cancel()
-		ch.Close()
-		return nil, fmt.Errorf("mount %s: %w", dir, err)
-	}
 	return &Server{
-		dir: dir, log: cfg.Log, fs: fs, conn: reqs, channel: ch, cancel: cancel,
-		ended: make(chan struct{}),
+		dir: dir, log: cfg.Log, fs: fs, channel: ch, cancel: cancel, notifier: cfg.Notifier, resumable: cfg.State != nil,
+		connected: make(chan struct{}), ended: make(chan struct{}),
 	}, nil
+}
+
+func (s *Server) connConfig(cfg Config, agreed *gofuse.MountOptions) transport.Config {
+	return transport.Config{
+		Server: gofuse.NewProtocolServer(s.fs, agreed), Handler: s.fs, Calls: &s.fs.calls, Store: s.fs.store,
+		Hot: !cfg.Options.Debug, Spin: time.Duration(cfg.Options.SpinUS) * time.Microsecond,
+		Memory: cfg.Memory, Metrics: cfg.Metrics, Log: cfg.Log,
+	}
 }
 
 // protocol is what is agreed with the kernel.
@@ -181,10 +209,8 @@ func protocol(o *options.Options, checked bool, log *slog.Logger) *gofuse.MountO
 }
 
 // start runs the request loops.
-func (s *Server) start(o *options.Options) {
-	if m, ok := mountedOn(s.dir); ok {
-		s.minor, s.fs.minor = m.minor, m.minor
-	}
+func (s *Server) start() {
+	s.fs.conn = s.conn
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
@@ -201,7 +227,6 @@ func (s *Server) start(o *options.Options) {
 		}
 		s.finish()
 	}()
-	s.raiseReadAhead(o)
 	go s.watchExports(s.fs.ctx)
 }
 
@@ -219,11 +244,15 @@ func (s *Server) refusePoll() {
 	unix.Close(fd)
 }
 
-func (s *Server) raiseReadAhead(o *options.Options) {
+// findDevice notes the device number of a new mount, and raises its read-ahead.
+func (s *Server) findDevice(o *options.Options) {
+	if m, ok := mountedOn(s.dir); ok {
+		s.fs.store.Mount.Connection = m.minor
+	}
 	if o.ReadAheadKB == 0 {
 		return
 	}
-	if err := setReadAhead(s.minor, o.ReadAheadKB); err != nil {
+	if err := setReadAhead(s.fs.store.Mount.Connection, o.ReadAheadKB); err != nil {
 		s.log.Debug("read-ahead of the kernel stays small", "dir", s.dir, "err", err)
 	}
 }
@@ -235,11 +264,7 @@ const endPatience = time.Second
 // closeAll closes what is still open after an abort.
 func (s *Server) closeAll() {
 	for _, h := range s.fs.open.all() {
-		if h.file != nil {
-			s.fs.closeFile(h)
-		} else {
-			h.dir.Close()
-		}
+		_ = s.fs.closeHandle(h) // the client reports what is lost
 	}
 }
 
@@ -348,7 +373,7 @@ func (s *Server) breakConnection() error {
 		return nil
 	case <-time.After(unmountPause):
 	}
-	err := abortConnection(s.minor)
+	err := AbortConnection(s.fs.store.Mount.Connection)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil // it has just ended
 	}

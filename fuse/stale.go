@@ -86,7 +86,7 @@ func probe(dir string, patience time.Duration) error {
 func removeDead(dir string, minor uint32) error {
 	// fusectl first: it needs no path that leads to the mount. Without it MNT_FORCE
 	// must do alone.
-	_ = abortConnection(minor)
+	_ = AbortConnection(minor)
 	err := unix.Unmount(dir, unix.MNT_FORCE|unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
 	if errors.Is(err, unix.EPERM) {
 		err = transport.HelperUnmount(dir, true)
@@ -102,9 +102,9 @@ func connectionFile(minor uint32) string {
 	return fmt.Sprintf("/sys/fs/fuse/connections/%d/abort", minor)
 }
 
-// abortConnection breaks a connection through fusectl, which many machines have not
+// AbortConnection breaks a connection through fusectl, which many machines have not
 // mounted: then it is, for the moment. os.ErrNotExist: there is no such connection.
-func abortConnection(minor uint32) error {
+func AbortConnection(minor uint32) error {
 	err := os.WriteFile(connectionFile(minor), []byte("1"), 0)
 	if !errors.Is(err, os.ErrNotExist) {
 		return err

@@ -5,30 +5,10 @@ import (
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 
+	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
 )
-
-func TestHandles(t *testing.T) {
-	var tab handles
-	a, b := &handle{ino: 1}, &handle{ino: 2}
-	fa, fb := tab.add(a), tab.add(b)
-	if fa == 0 || fa == fb || tab.get(fa) != a || tab.get(fb) != b || tab.get(0) != nil || tab.get(99) != nil {
-		t.Fatal("handles get mixed up")
-	}
-	if tab.file(fa) != nil {
-		t.Error("a handle without a file is taken for a file")
-	}
-	if tab.remove(fa) != a || tab.remove(fa) != nil || tab.get(fa) != nil || tab.remove(1<<40) != nil {
-		t.Error("a removed handle is still there")
-	}
-	if got := tab.add(a); got != fa {
-		t.Errorf("number %d is not used again, but %d", fa, got)
-	}
-	if tab.len() != 2 || len(tab.all()) != 2 {
-		t.Errorf("%d handles instead of 2", tab.len())
-	}
-}
 
 func TestSetAttrTranslation(t *testing.T) {
 	var in gofuse.SetAttrIn
@@ -75,4 +55,24 @@ func TestMayOpen(t *testing.T) {
 	f(11, rdonly, false)
 	a.Kind = inode.Symlink
 	f(0, rdonly, false)
+}
+
+// TestHandles: a RELEASE that is repeated must not close the next file in the same slot.
+func TestHandles(t *testing.T) {
+	store, _ := state.Open(nil)
+	tab := handles{saved: store.Handles}
+	a, b := new(handle), new(handle)
+	fa, fb := tab.add(a), tab.add(b)
+	if fa == 0 || fa == fb || tab.get(fa) != a || tab.get(fb) != b || tab.get(0) != nil || tab.get(99) != nil {
+		t.Fatal("handles get mixed up")
+	}
+	if tab.file(fa) != nil {
+		t.Error("a handle without a file is taken for a file")
+	}
+	if tab.remove(a); tab.add(new(handle)) == fa || tab.get(fa) != nil {
+		t.Error("a removed handle is still there")
+	}
+	if tab.len() != 2 || len(tab.all()) != 2 || len(tab.slots) != 2 {
+		t.Errorf("%d handles in %d slots instead of 2", tab.len(), len(tab.slots))
+	}
 }

@@ -36,16 +36,19 @@ const (
 	OpRemoveXattr = 24
 	OpFlush       = 25
 	OpInit        = 26
+	OpOpenDir     = 27
 	OpReadDir     = 28
 	OpReleaseDir  = 29
 	OpFsyncDir    = 30
 	OpGetLk       = 31
 	OpSetLk       = 32
 	OpSetLkw      = 33
+	OpAccess      = 34
 	OpCreate      = 35
 	OpInterrupt   = 36
 	OpDestroy     = 38
 	OpIoctl       = 39
+	OpPoll        = 40
 	OpForgets     = 42
 	OpFallocate   = 43
 	OpReadDirPlus = 44
@@ -61,6 +64,12 @@ const HeaderSize = int(unsafe.Sizeof(gofuse.InHeader{}))
 
 // Header is the beginning of a request of at least HeaderSize bytes.
 func Header(in []byte) *gofuse.InHeader { return (*gofuse.InHeader)(unsafe.Pointer(&in[0])) }
+
+// As returns a copy of the fixed part of a message. What the message lacks of it is zero.
+func As[T any](message []byte) (fixed T) {
+	copy(unsafe.Slice((*byte)(unsafe.Pointer(&fixed)), unsafe.Sizeof(fixed)), message)
+	return fixed
+}
 
 // Refuse makes an answer that is only an error, and returns its length.
 func Refuse(b []byte, unique uint64, code gofuse.Status) int {

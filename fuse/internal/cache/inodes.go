@@ -2,6 +2,7 @@ package cache
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/varvefs/varve/fuse/internal/notify"
 	"github.com/varvefs/varve/fuse/internal/state"
@@ -13,6 +14,8 @@ const inodeShards = 32
 // Inodes holds what must be known of each inode that is open in this mount.
 // Shared by the request handlers and the Invalidator.
 type Inodes struct {
+	Store *state.Store // set before the first one is opened
+
 	shards [inodeShards]inodeShard
 }
 
@@ -26,7 +29,8 @@ type Inode struct {
 	ino  inode.Ino
 	refs int // handles and drops; guarded by the shard's mu
 
-	Locks state.LockOwners
+	Locks    state.LockOwners
+	dropping atomic.Int32 // calls of Invalidator.Drop that are not done
 
 	mu       sync.Mutex
 	grants   grants
@@ -54,7 +58,7 @@ func (t *Inodes) Open(ino inode.Ino, cached bool) *Inode {
 	s.mu.Lock()
 	o := s.m[ino]
 	if o == nil {
-		o = &Inode{ino: ino, grants: anything()}
+		o = &Inode{ino: ino, grants: anything(), Locks: state.LockOwners{Store: t.Store, Ino: ino}}
 		s.m[ino] = o
 	}
 	o.refs++
@@ -87,6 +91,9 @@ func (t *Inodes) Close(o *Inode, cached bool) {
 	defer s.mu.Unlock()
 	if o.refs--; o.refs == 0 {
 		delete(s.m, o.ino)
+		if o.late.saved != nil {
+			t.Store.LateWrites.Remove(o.late.key)
+		}
 	}
 }
 

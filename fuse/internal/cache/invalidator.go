@@ -57,10 +57,18 @@ type Invalidator struct {
 	Dirs   *Dirs
 	Inodes *Inodes
 	ch     atomic.Pointer[func([]byte) error] // nil before Mount and after the unmount
+
+	background atomic.Int32  // goroutines that finish the work of answered requests
+	pauses     atomic.Uint32 // counts beginnings and ends: see Pause
+
+	mu    sync.Mutex
+	again map[inode.Ino]int // of which sendInode will tell once more
 }
 
 // NewInvalidator makes an Invalidator for one mount.
-func NewInvalidator() *Invalidator { return &Invalidator{Dirs: newDirs(), Inodes: newInodes()} }
+func NewInvalidator() *Invalidator {
+	return &Invalidator{Dirs: newDirs(), Inodes: newInodes(), again: map[inode.Ino]int{}}
+}
 
 // Attach brings n to life. tell sends a notification.
 func (n *Invalidator) Attach(tell func([]byte) error, root func() inode.Ino, log *slog.Logger) {
@@ -160,6 +168,7 @@ var dropLooks = []struct {
 // await returns when no old page of s can be read any more. answers are the READs that may
 // bring old bytes; d drops all pages of s.
 func (n *Invalidator) await(o *Inode, s Span, answers []*PageIO, d notify.Notice) {
+	pauses := n.pauses.Load()
 	for _, look := range dropLooks {
 		if d.Await(look.patience) {
 			return
@@ -172,6 +181,10 @@ func (n *Invalidator) await(o *Inode, s Span, answers []*PageIO, d notify.Notice
 			n.dropAll(o, parts)
 			return
 		}
+	}
+	if pauses%2 == 1 || pauses != n.pauses.Load() {
+		n.await(o, s, nil, d)
+		return
 	}
 	n.log.Warn("kernel does not take a notification", "inode", o.ino)
 }
@@ -189,8 +202,10 @@ func (n *Invalidator) dropAll(o *Inode, parts []Span) {
 // may be when a request that is with us has been answered.
 func (n *Invalidator) Drop(o *Inode, s Span) notify.Notice {
 	n.Inodes.hold(o)
+	o.dropping.Add(1)
 	return notify.NewNotice(func(by *notify.Sender) {
 		defer n.Inodes.Close(o, false)
+		defer o.dropping.Add(-1)
 		n.dropNow(by, o, s)
 	})
 }
@@ -213,7 +228,9 @@ func (n *Invalidator) dropNow(by *notify.Sender, o *Inode, s Span) {
 // than this: then it is told once more.
 func (n *Invalidator) sendInode(by *notify.Sender, ino inode.Ino, off, length int64) {
 	if errors.Is(n.send(by, notify.EncodeInode(n.nodes.Node(ino), off, length)), unix.ENOENT) {
+		n.countAgain(ino, 1)
 		time.AfterFunc(10*replyGrace, func() {
+			defer n.countAgain(ino, -1)
 			if o := n.Inodes.Get(ino); o != nil {
 				if _, needed := o.recallAttrs(); !needed {
 					return
@@ -221,6 +238,14 @@ func (n *Invalidator) sendInode(by *notify.Sender, ino inode.Ino, off, length in
 			}
 			_ = n.send(new(notify.Sender), notify.EncodeInode(n.nodes.Node(ino), -1, notify.WholeFile))
 		})
+	}
+}
+
+func (n *Invalidator) countAgain(ino inode.Ino, d int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.again[ino] += d; n.again[ino] == 0 {
+		delete(n.again, ino)
 	}
 }
 
@@ -250,7 +275,9 @@ func (n *Invalidator) Evict(by *notify.Sender, ino inode.Ino, at state.EntryName
 // Forget makes the kernel ask again for what a request may have changed whose answer it does not know: an
 // inode and names in directories. Not in the handler: the kernel may want the request answered first.
 func (n *Invalidator) Forget(ino inode.Ino, names ...state.EntryName) {
+	n.background.Add(1)
 	go func() {
+		defer n.background.Add(-1)
 		for _, at := range names {
 			n.Entry(at.Dir, at.Name)
 			n.Attr(at.Dir)

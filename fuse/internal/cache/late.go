@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/memtable"
 )
 
 // Before the kernel drops a page that was changed through a mapping it writes it, with a WRITE,
@@ -33,6 +35,9 @@ type late struct {
 	done  chan struct{} // closed when all are carried out; nil: there are none
 	err   error         // of one that failed, until somebody is told
 
+	key   memtable.Key
+	saved *state.LateWrites // nil: there never were any
+
 	refused []*piece // bytes of write(2) calls that pages have and the file must not get: see refused.go
 }
 
@@ -49,7 +54,12 @@ func (n *Invalidator) Postpone(ctx context.Context, o *Inode, file PageWriter, d
 		}
 		off += int64(len(p))
 	}
+	if o.late.saved == nil {
+		o.late.key, o.late.saved = n.Inodes.Store.LateWrites.Add(state.LateWrites{Ino: o.ino})
+	}
 	if o.late.done == nil {
+		o.late.saved.Pending = true
+		n.background.Add(1)
 		o.late.done = make(chan struct{})
 		go n.writeLate(ctx, o)
 	}
@@ -58,11 +68,13 @@ func (n *Invalidator) Postpone(ctx context.Context, o *Inode, file PageWriter, d
 
 // writeLate carries out what was postponed.
 func (n *Invalidator) writeLate(ctx context.Context, o *Inode) {
+	defer n.background.Add(-1)
 	for {
 		o.mu.Lock()
 		queue := o.late.queue
 		o.late.queue = nil
 		if len(queue) == 0 {
+			o.late.saved.Pending = false
 			close(o.late.done)
 			o.late.done = nil
 			o.mu.Unlock()
@@ -72,7 +84,7 @@ func (n *Invalidator) writeLate(ctx context.Context, o *Inode) {
 		for _, w := range queue {
 			if err := w.file.WritePages(ctx, w.data, w.off); err != nil {
 				o.mu.Lock()
-				o.late.err = err
+				o.late.err, o.late.saved.Failed, o.late.saved.Unreported = err, true, true
 				o.mu.Unlock()
 				n.Forget(o.ino) // the kernel takes the pages for clean, and may not have been dropping them
 			}
@@ -95,13 +107,15 @@ func (o *Inode) Settled(ctx context.Context) {
 	}
 }
 
-// LateError is settled for those who want to know whether all went well. One of them is told.
+// LateError is Settled for those who want to know whether all went well. One of them is told.
 func (o *Inode) LateError(ctx context.Context) error {
 	o.Settled(ctx)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	err := o.late.err
-	o.late.err = nil
+	if err != nil {
+		o.late.err, o.late.saved.Unreported = nil, false
+	}
 	return err
 }
 
@@ -112,7 +126,7 @@ func (o *Inode) Mapped(d int) {
 	o.mappable += d
 }
 
-// Settled is Inode.settled for an inode that may be open.
+// Settled is Inode.Settled for an inode that may be open.
 func (t *Inodes) Settled(ctx context.Context, ino inode.Ino) {
 	if o := t.Get(ino); o != nil {
 		o.Settled(ctx)

@@ -60,6 +60,7 @@ type pages struct {
 	used   bool      // some READ or WRITE did: a file opened with O_DIRECT may be mapped
 	reads  []*PageIO // in work
 	writes []*PageIO
+	parked []Span // held for requests that wait for a client
 	drops  uint64 // raised when READs in work have to fetch again
 
 	seq     uint64 // counts what follows
@@ -275,6 +276,7 @@ func without(list []*PageIO, io *PageIO) []*PageIO {
 // page, if that was not cached and is written to in part.
 func (o *Inode) gaps(s Span, unit int64) (free, held []Span) {
 	o.mu.Lock()
+	held = slices.Clone(o.pages.parked)
 	for _, r := range o.pages.reads {
 		held = append(held, r.Span)
 	}

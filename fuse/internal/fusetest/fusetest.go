@@ -101,3 +101,15 @@ func Eventually(t *testing.T, what string, cond func() bool) {
 		}
 	}
 }
+
+// Memfd makes an empty file in memory, until the test ends.
+func Memfd(t testing.TB) *os.File {
+	t.Helper()
+	fd, err := unix.MemfdCreate("test", unix.MFD_CLOEXEC)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := os.NewFile(uintptr(fd), "memfd")
+	t.Cleanup(func() { _ = file.Close() })
+	return file
+}

@@ -10,7 +10,7 @@ import (
 type Fate uint8
 
 const (
-	goesOn  Fate = iota // as far as is known
+	GoesOn  Fate = iota // as far as is known
 	Exiting             // it ends, of itself or killed, and is closing its files
 	Killed              // a fatal signal is pending: it never gets back to its program
 )
@@ -26,7 +26,7 @@ const sigKill = 1 << (9 - 1) // SIGKILL in a mask of signals
 func fateOf(status []byte) Fate {
 	_, pending, found := bytes.Cut(status, []byte("\nSigPnd:\t"))
 	if !found {
-		return goesOn
+		return GoesOn
 	}
 	pending, _, _ = bytes.Cut(pending, []byte("\n"))
 	if mask, _ := strconv.ParseUint(string(pending), 16, 64); mask&sigKill != 0 {
@@ -35,7 +35,7 @@ func fateOf(status []byte) Fate {
 	if !bytes.Contains(status, []byte("\nVmSize:")) {
 		return Exiting
 	}
-	return goesOn
+	return GoesOn
 }
 
 // FateOfThread asks the kernel; of a thread that cannot be seen nothing is known. Unlike
@@ -43,7 +43,7 @@ func fateOf(status []byte) Fate {
 func FateOfThread(thread uint32) Fate {
 	status, err := os.ReadFile("/proc/" + strconv.FormatUint(uint64(thread), 10) + "/status")
 	if err != nil {
-		return goesOn
+		return GoesOn
 	}
 	return fateOf(status)
 }

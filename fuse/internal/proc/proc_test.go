@@ -49,21 +49,21 @@ func TestFate(t *testing.T) {
 		what, status string
 		want         Fate
 	}{
-		{"nothing", status(memory, "0000000000000000"), goesOn},
-		{"SIGUSR1 and SIGTERM, which it handles", status(memory, "0000000000004200"), goesOn},
+		{"nothing", status(memory, "0000000000000000"), GoesOn},
+		{"SIGUSR1 and SIGTERM, which it handles", status(memory, "0000000000004200"), GoesOn},
 		{"SIGKILL", status(memory, "0000000000000100"), Killed},
 		{"SIGKILL and SIGTERM", status(memory, "0000000000004100"), Killed},
 		{"a real-time signal too", status(memory, "8000000000000100"), Killed},
 		{"it ends", status("", "0000000000000000"), Exiting},
 		{"it ends and is killed", status("", "0000000000000100"), Killed},
-		{"not to be seen", "", goesOn},
-		{"something else", "Name:\ta\nSigPnd\n", goesOn},
+		{"not to be seen", "", GoesOn},
+		{"something else", "Name:\ta\nSigPnd\n", GoesOn},
 	} {
 		if got := fateOf([]byte(c.status)); got != c.want {
 			t.Errorf("%s: %d, want %d", c.what, got, c.want)
 		}
 	}
-	if got := FateOfThread(uint32(syscall.Gettid())); got != goesOn {
+	if got := FateOfThread(uint32(syscall.Gettid())); got != GoesOn {
 		t.Errorf("this thread: %d", got)
 	}
 }

@@ -2,20 +2,20 @@ package state
 
 import (
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/varvefs/varve/fuse/internal/notify"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/memtable"
 )
 
 // movingFor is how long after a rename between directories another one is expected.
 const movingFor = 200 * time.Millisecond
 
 // Aliases knows where the kernel has the dentry of each directory that it has not forgotten; see fuse/moved.go. That takes
-// about 200 bytes for each, a sixth of what the kernel needs for it. The zero value is empty.
+// about 300 bytes for each, a quarter of what the kernel needs for it.
 type Aliases struct {
-	serial atomic.Uint64 // of the last stand-in
+	store *Store
 
 	mu     sync.Mutex
 	dirs   map[inode.Ino]*alias
@@ -28,9 +28,31 @@ type Aliases struct {
 
 // alias is the dentry of one directory.
 type alias struct {
-	lookups uint64    // the kernel's count, which FORGETs bring down
-	at      EntryName // where it was answered last; zero: only by its number
-	move    *aliasMove
+	*aliasRecord
+	key  memtable.Key
+	at   EntryName // where it was answered last; zero: only by its number
+	move *aliasMove
+}
+
+type aliasRecord struct {
+	ino     inode.Ino
+	lookups uint64 // the kernel's count, which FORGETs bring down
+	parent  inode.Ino
+	name    memtable.Key
+}
+
+// LoadAliases returns the table that s keeps. Call it once.
+func (s *Store) LoadAliases() *Aliases {
+	n := s.aliases.Len()
+	t := &Aliases{store: s, dirs: make(map[inode.Ino]*alias, n), byName: make(map[EntryName]inode.Ino, n)}
+	for key, r := range s.aliases.All() {
+		a := &alias{aliasRecord: r, key: key}
+		if t.dirs[r.ino] = a; r.parent != 0 {
+			a.at = EntryName{r.parent, string(s.text(r.name))}
+			t.byName[a.at] = r.ino
+		}
+	}
+	return t
 }
 
 // aliasMove is an answer that the kernel may have failed to move the dentry for.
@@ -50,10 +72,8 @@ func (t *Aliases) Answered(ino inode.Ino, at EntryName, thread uint32) {
 	defer t.mu.Unlock()
 	a := t.dirs[ino]
 	if a == nil {
-		if t.dirs == nil {
-			t.dirs, t.byName = make(map[inode.Ino]*alias), make(map[EntryName]inode.Ino)
-		}
 		a = &alias{}
+		a.key, a.aliasRecord = t.store.aliases.Add(aliasRecord{ino: ino})
 		t.dirs[ino] = a
 	}
 	a.lookups++
@@ -74,6 +94,11 @@ func (t *Aliases) place(ino inode.Ino, a *alias, at EntryName) {
 	if a.at != at && t.byName[a.at] == ino {
 		delete(t.byName, a.at)
 	}
+	if a.at != at {
+		a.parent = 0 // so that no name is ever taken for one of another directory
+		t.store.setText(&a.name, at.Name)
+		a.parent = at.Dir
+	}
 	if a.at = at; at.Dir != 0 {
 		t.byName[at] = ino
 	}
@@ -89,6 +114,7 @@ func (t *Aliases) Forget(ino inode.Ino, lookups uint64) {
 	}
 	if a.lookups -= min(lookups, a.lookups); a.lookups == 0 {
 		t.place(ino, a, EntryName{})
+		t.store.aliases.Remove(a.key)
 		delete(t.dirs, ino)
 	}
 }
@@ -173,5 +199,5 @@ func (t *Aliases) Eviction(
 
 // NewStandIn returns the node id of a stand-in.
 func (t *Aliases) NewStandIn(ino inode.Ino) uint64 {
-	return standIn | t.serial.Add(1)<<StandInBits&^nodeKind | uint64(ino)
+	return standIn | t.store.Mount.standIns.Add(1)<<StandInBits&^nodeKind | uint64(ino)
 }

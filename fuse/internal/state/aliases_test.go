@@ -8,7 +8,7 @@ import (
 
 // TestAliasesAreForgotten: the table has no more than the kernel.
 func TestAliasesAreForgotten(t *testing.T) {
-	var table Aliases
+	table := open(t, nil).LoadAliases()
 	todo, running, done := EntryName{2, "job"}, EntryName{3, "job"}, EntryName{4, "job"}
 	table.Answered(9, todo, 1)
 	table.Answered(9, EntryName{}, 1)
@@ -23,14 +23,14 @@ func TestAliasesAreForgotten(t *testing.T) {
 		t.Error("a directory is forgotten of which the kernel has a reference")
 	}
 	table.Forget(9, 1)
-	if len(table.dirs)+len(table.byName) > 0 {
+	if table.store.aliases.Len()+table.store.pieces.Len()+len(table.dirs)+len(table.byName) > 0 {
 		t.Errorf("left: %v, %v", table.dirs, table.byName)
 	}
 }
 
 // TestEvictionIsSparing: it detaches mounts and drops pages, so it is for calls that may fail or have failed.
 func TestEvictionIsSparing(t *testing.T) {
-	var table Aliases
+	table := open(t, nil).LoadAliases()
 	todo, running := EntryName{2, "job"}, EntryName{3, "job"}
 	evicts := func(thread uint32, now, pinned bool) bool {
 		n, from := table.Eviction(9, thread, now, func(*notify.Sender, EntryName) bool { return pinned })

@@ -21,6 +21,7 @@ const (
 	viewNode = 0b101 << 61
 )
 
+// Node is the node id of an inode, outside of views.
 func (n Nodes) Node(ino inode.Ino) uint64 {
 	if ino == n.Root() {
 		return gofuse.FUSE_ROOT_ID
@@ -28,6 +29,7 @@ func (n Nodes) Node(ino inode.Ino) uint64 {
 	return uint64(ino)
 }
 
+// Ino is the inode of a node.
 func (n Nodes) Ino(node uint64) inode.Ino {
 	if node == gofuse.FUSE_ROOT_ID {
 		return n.Root()

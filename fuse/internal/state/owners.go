@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/fuse/internal/timeout"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/memtable"
 )
 
 // Owner is a lock owner as the kernel names it. The flock of an open file and
@@ -15,10 +17,14 @@ type Owner struct {
 	Flock bool
 }
 
-// LockOwners are those who may hold locks on one open inode. The zero value is empty.
+// LockOwners are those who may hold locks on one open inode.
 type LockOwners struct {
+	Store *Store
+	Ino   inode.Ino
+
 	mu        sync.Mutex
 	owners    map[Owner]uint64        // lock owners and the handle they locked through last
+	saved     map[Owner]memtable.Key  // those, and the ones whose locks are being freed
 	freeing   int                     // RELEASEs that free locks
 	freeings  uint64                  // those that have done so
 	releasing map[Owner]chan struct{} // closed when a RELEASE has freed their locks
@@ -39,11 +45,49 @@ func (o *LockOwners) Own(ctx context.Context, who Owner, fh uint64) bool {
 		o.mu.Lock()
 	}
 	defer o.mu.Unlock()
-	if o.owners == nil {
-		o.owners = make(map[Owner]uint64)
+	key := o.saved[who]
+	if r := o.Store.owners.Get(key); r != nil {
+		r.handle = fh
+	} else {
+		key, _ = o.Store.owners.Add(ownerRecord{o.Ino, fh, who})
 	}
-	o.owners[who] = fh
+	o.set(who, fh, key)
 	return true
+}
+
+func (o *LockOwners) set(who Owner, fh uint64, key memtable.Key) {
+	if o.owners == nil {
+		o.owners, o.saved = make(map[Owner]uint64), make(map[Owner]memtable.Key)
+	}
+	o.owners[who], o.saved[who] = fh, key
+}
+
+// Unlocked says that the locks of an owner are free whom Disown or Leftovers has named. Until then the next process
+// would free them.
+func (o *LockOwners) Unlocked(who Owner) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if _, again := o.owners[who]; !again {
+		o.Store.owners.Remove(o.saved[who])
+		delete(o.saved, who)
+	}
+}
+
+type ownerRecord struct {
+	ino    inode.Ino
+	handle uint64
+	who    Owner
+}
+
+// LoadOwners puts the saved owners into the tables of their inodes. of returns nil for an inode that is not open.
+func (s *Store) LoadOwners(of func(inode.Ino) *LockOwners) {
+	for key, r := range s.owners.All() {
+		if o := of(r.ino); o != nil {
+			o.set(r.who, r.handle, key)
+		} else {
+			s.owners.Remove(key)
+		}
+	}
 }
 
 // Frees is the number of times that locks of closed files were freed.

@@ -10,7 +10,7 @@ import (
 func TestOwnerWaitsForItsForerunner(t *testing.T) {
 	noWait, cancel := context.WithCancel(t.Context())
 	cancel()
-	o, who := new(LockOwners), Owner{ID: 7, Flock: true}
+	o, who := &LockOwners{Store: open(t, nil)}, Owner{ID: 7, Flock: true}
 	o.Own(noWait, who, 1)
 	_, freed := o.Leftovers(1)
 	if o.Own(noWait, who, 2) {
@@ -26,7 +26,7 @@ func TestOwnerWaitsForItsForerunner(t *testing.T) {
 }
 
 func TestOwners(t *testing.T) {
-	o := &LockOwners{}
+	o := &LockOwners{Store: open(t, nil)}
 	process, file := Owner{ID: 1}, Owner{ID: 2, Flock: true}
 	o.Own(t.Context(), process, 7)
 	if !o.Owns(process) || o.Owns(file) {

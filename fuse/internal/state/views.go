@@ -1,10 +1,10 @@
 package state
 
 import (
-	"maps"
 	"sync"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/memtable"
 )
 
 // a/.snapshot/s/b and a/b/.snapshot/s are one inode, but the kernel gives a directory one dentry, and would move it to
@@ -28,19 +28,32 @@ type View struct {
 
 func (v View) top() inode.Ino { return v.snapDir.In(v.Snap) }
 
-type countedView struct {
+type viewRecord struct {
 	View
 	lookups uint64 // the kernel's, of all its nodes
+	number  uint32
 }
 
-// Views numbers the views. The zero value is empty.
+// Views numbers the views.
 type Views struct {
+	saved *memtable.Table[viewRecord]
+
 	mu      sync.Mutex
 	numbers map[View]uint32
-	all     map[uint32]*countedView
+	all     map[uint32]*viewRecord
 	limit   int // of all, beyond idleViews
 }
 
+// LoadViews returns the table that s keeps. Call it once.
+func (s *Store) LoadViews() *Views {
+	t := &Views{saved: s.views, all: map[uint32]*viewRecord{}, numbers: map[View]uint32{}}
+	for _, r := range s.views.All() {
+		t.all[r.number], t.numbers[r.View] = r, r.number
+	}
+	return t
+}
+
+// InView says whether a node is a directory in a view.
 func InView(node uint64) bool       { return node&nodeKind == viewNode }
 func viewNumber(node uint64) uint32 { return uint32(node>>32) % viewNumbers }
 
@@ -68,12 +81,14 @@ func (t *Views) Answered(v View, dir inode.Ino) uint64 {
 
 // add numbers a view by a hash, so that old handles are good again once their view is entered. mu is held.
 func (t *Views) add(v View) uint32 {
-	if t.all == nil {
-		t.all, t.numbers = map[uint32]*countedView{}, map[View]uint32{}
-	}
 	if len(t.all) >= t.limit+idleViews {
-		maps.DeleteFunc(t.all, func(_ uint32, v *countedView) bool { return v.lookups == 0 })
-		maps.DeleteFunc(t.numbers, func(_ View, number uint32) bool { return t.all[number] == nil })
+		for key, r := range t.saved.All() {
+			if r.lookups == 0 {
+				delete(t.all, r.number)
+				delete(t.numbers, r.View)
+				t.saved.Remove(key)
+			}
+		}
 		t.limit = 2 * len(t.all)
 	}
 	const goldenRatio = 0x9e3779b97f4a7c15
@@ -81,7 +96,8 @@ func (t *Views) add(v View) uint32 {
 	for t.all[number] != nil {
 		number = (number + 1) % viewNumbers
 	}
-	t.all[number], t.numbers[v] = &countedView{View: v}, number
+	_, r := t.saved.Add(viewRecord{View: v, number: number})
+	t.all[number], t.numbers[v] = r, number
 	return number
 }
 

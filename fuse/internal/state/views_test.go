@@ -7,7 +7,7 @@ import (
 )
 
 func TestViewsInUseOutliveIdleOnes(t *testing.T) {
-	n := Nodes{Root: func() inode.Ino { return inode.Root }, Views: new(Views)}
+	n := Nodes{Root: func() inode.Ino { return inode.Root }, Views: open(t, nil).LoadViews()}
 	used := map[uint64]inode.Ino{}
 	for i := range inode.Ino(3 * idleViews) {
 		v := View{(i / 100).SnapDir(), inode.MaxSnapID - inode.SnapID(i%100)}
@@ -25,8 +25,8 @@ func TestViewsInUseOutliveIdleOnes(t *testing.T) {
 			t.Errorf("node %x is inode %d, want %d", node, n.Ino(node), ino)
 		}
 	}
-	var a Aliases
-	a.serial.Store(1<<16 - 2)
+	a := open(t, nil).LoadAliases()
+	a.store.Mount.standIns.Store(1<<16 - 2)
 	if ino := n.Ino(a.NewStandIn(7)); ino != 7 {
 		t.Errorf("a stand-in with a high serial number is inode %d", ino)
 	}

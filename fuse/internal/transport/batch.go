@@ -83,10 +83,17 @@ func (r *loop) next(awake bool) (*Frame, error) {
 			continue
 		}
 		r.sendDone()
+		if len(r.backlog) > 0 {
+			return r.nextParked(), nil
+		}
 		b := r.frames.next()
 		fd, n, err := r.read(b.in, awake)
 		if err != nil {
 			r.frames.large.Put(b)
+			if err == errPaused && !r.isSpare() {
+				r.pause.Load().restReader()
+				continue
+			}
 			return nil, err
 		}
 		b = r.take(b, fd, n)
@@ -104,8 +111,7 @@ func (r *loop) next(awake bool) (*Frame, error) {
 
 // take puts a request of n bytes in the batch that was read into b.
 func (r *loop) take(b *Frame, fd, n int) *Frame {
-	b = r.frames.fit(b, n)
-	b.begin(fd, n)
+	b = r.received(b, fd, n)
 	r.batch.todo = append(r.batch.todo, b)
 	return b
 }
@@ -124,7 +130,7 @@ func (r *loop) gather() {
 		}
 		r.frames.large.Put(b)
 		if !passing(err) {
-			t.over = err != unix.EAGAIN
+			t.over = err != unix.EAGAIN && err != errPaused
 			return
 		}
 	}
@@ -149,7 +155,7 @@ func (r *loop) submit() {
 	requests := reading
 	if t.with > 0 && len(t.done) == 0 {
 		device := r.fd
-		if t.over {
+		if t.over || r.pausing() {
 			device = -1
 		}
 		requests = t.aio.await(device)
@@ -235,6 +241,11 @@ func (b *Frame) send() error {
 func (r *Conn) sent(b *Frame) {
 	if b.opcode == abi.OpRead {
 		r.handler.ReadSent(b.unique)
+	}
+	if b.saved != nil {
+		r.store.Requests.Put(b.saved)
+		b.saved = nil
+		r.inWork.Add(-1)
 	}
 	r.frames.put(b)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/proc"
+	"github.com/varvefs/varve/fuse/internal/state"
 )
 
 // Conn carries the kernel's requests from /dev/fuse to the file system, the rarer ones
@@ -28,6 +29,7 @@ type Conn struct {
 	server  *gofuse.ProtocolServer
 	handler Handler
 	calls   *Calls
+	store   *state.Store
 	hot     bool
 	log     *slog.Logger
 	fd      int // reading it sleeps; owned
@@ -42,19 +44,22 @@ type Conn struct {
 
 	frames frames
 
+	inWork  atomic.Int32          // requests that were read and are not answered
+	pause   atomic.Pointer[Pause] // the one that is under way, or the next
+	standby *standby              // nil: this process has mounted
+
 	gathered  *metrics.Counter // requests that were read together with another one
 	recruited *metrics.Counter // starts of a spare loop
 	remotes   atomic.Int32     // READs that wait for a chunkserver without a goroutine
 }
 
-// NewConn takes over fd and answers INIT.
-func NewConn(fd int, cfg Config) (*Conn, error) {
+func newConn(fd int, cfg Config) *Conn {
 	set, log := cfg.Metrics, cfg.Log
 	if set == nil {
 		set = metrics.NewSet()
 	}
 	r := &Conn{
-		server: cfg.Server, handler: cfg.Handler, calls: cfg.Calls, hot: cfg.Hot,
+		server: cfg.Server, handler: cfg.Handler, calls: cfg.Calls, store: cfg.Store, hot: cfg.Hot,
 		log: log, fd: fd, awake: -1, dead: make(chan struct{}),
 		gathered:  set.GetOrCreateCounter("varve_fuse_gathered_requests_total"),
 		recruited: set.GetOrCreateCounter("varve_fuse_loop_starts_total"),
@@ -64,22 +69,35 @@ func NewConn(fd int, cfg Config) (*Conn, error) {
 	first.spinner.init(cfg.Spin, set)
 	r.affinities = newAffinities(set)
 	r.calls.fate, r.calls.answer = proc.FateOfThread, r.answerInterrupted
+	r.pause.Store(newPause(r))
+	return r
+}
+
+// NewConn takes over fd and answers INIT.
+func NewConn(fd int, cfg Config) (*Conn, error) {
+	r := newConn(fd, cfg)
 	err := r.initialize()
 	if err != nil {
 		unix.Close(fd)
 		return nil, err
 	}
 	if cfg.Spin > 0 && runtime.GOMAXPROCS(0) > 1 {
-		if r.awake, err = cloneDevice(fd); err != nil {
-			log.Debug("requests are not awaited awake", "err", err)
-		} else if err = first.openAIO(); err != nil {
-			log.Info("requests are answered one by one, which is slower for many programs at once", "err", err)
+		if clone, err := cloneDevice(fd); err != nil {
+			r.log.Debug("requests are not awaited awake", "err", err)
+		} else {
+			r.useClone(clone)
 		}
 	}
-	if r.awake >= 0 {
-		r.addSpares(min(runtime.GOMAXPROCS(0)/coresPerLoop, loopsMost) - 1)
-	}
 	return r, nil
+}
+
+// useClone takes over a descriptor that never sleeps.
+func (r *Conn) useClone(fd int) {
+	r.awake = fd
+	if err := r.loops[0].openAIO(); err != nil {
+		r.log.Info("requests are answered one by one, which is slower for many programs at once", "err", err)
+	}
+	r.addSpares(min(runtime.GOMAXPROCS(0)/coresPerLoop, loopsMost) - 1)
 }
 
 // initialize answers the first request, INIT.
@@ -96,6 +114,9 @@ func (r *Conn) initialize() error {
 		return err
 	}
 	if err = r.answer(b, false); err == nil {
+		m, agreed := r.store.Mount, abi.As[gofuse.InitOut](b.Out[abi.OutHeaderSize:max(b.m, abi.OutHeaderSize)])
+		copy(m.Init[:], b.Request())
+		m.Flags, m.Protocol, m.MaxWrite = agreed.Flags64(), agreed.Minor, agreed.MaxWrite
 		err = sendAnswer(r.fd, b.Out[:b.m])
 	}
 	if err != nil {
@@ -122,7 +143,9 @@ const devClone = 0x8004e500
 
 // Serve answers until the connection ends and all requests are answered.
 func (r *Conn) Serve() {
-	r.loops[0].admit()
+	if r.standby == nil || r.standby.run() {
+		r.loops[0].admit()
+	}
 	r.running.Wait()
 	for _, l := range r.loops {
 		l.close()
@@ -135,6 +158,22 @@ func (r *Conn) Serve() {
 
 // Dead is closed when the connection to the kernel is: unmounted or aborted.
 func (r *Conn) Dead() <-chan struct{} { return r.dead }
+
+// end notes that no more requests can be read.
+func (r *Conn) end(err error) {
+	r.ending.Do(func() { close(r.dead) })
+	if !errors.Is(err, unix.ENODEV) { // which is the end of the mount
+		r.log.Error("requests of the kernel cannot be read", "err", err)
+	}
+}
+
+// Devices are the descriptors from which requests are read. While they are open, another process can answer those.
+func (r *Conn) Devices() []int {
+	if r.awake < 0 {
+		return []int{r.fd}
+	}
+	return []int{r.fd, r.awake}
+}
 
 // pending says whether the kernel has another request.
 func (r *Conn) pending() bool {
@@ -165,7 +204,14 @@ func (r *Conn) answer(b *Frame, later bool) error {
 		return fmt.Errorf("a request of %d bytes", b.n)
 	}
 	interrupt := b.opcode == abi.OpInterrupt && b.n >= int(unsafe.Sizeof(gofuse.InterruptIn{}))
+	if b.lost {
+		b.m = abi.Refuse(b.Out, b.unique, gofuse.EIO)
+		return nil
+	}
 	m, done := r.handler.Admit(b.Request(), b.Out)
+	if b.saved != nil { // INIT is not
+		b.saved.Begin()
+	}
 	switch {
 	case done:
 	case interrupt:

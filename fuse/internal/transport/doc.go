@@ -8,5 +8,7 @@
 // chunkserver is answered by the goroutine that reads the connection (remote.go). When one loop falls behind, further
 // ones join it (spares.go). A program that waits is let go when it is killed (calls.go).
 //
+// Reading can stop (pause.go), and another process can go on with the requests that are not answered (standby.go).
+//
 // leader.mu and Calls.mu may be taken under locks of the client.
 package transport

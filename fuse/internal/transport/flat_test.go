@@ -15,6 +15,7 @@ import (
 
 	"github.com/varvefs/varve/fuse/internal/fusetest"
 	"github.com/varvefs/varve/fuse/internal/options"
+	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/internal/auth"
 )
 
@@ -65,9 +66,10 @@ func mountFlatOn(t *testing.T, cores int) (*flat, string) {
 		t.Fatal(err)
 	}
 	f := &flat{RawFileSystem: gofuse.NewDefaultRawFileSystem(), Recorder: fusetest.NewRecorder(), ctx: t.Context()}
+	store, _ := state.Open(nil)
 	f.conn, err = NewConn(fd, Config{
 		Server: gofuse.NewProtocolServer(f, &gofuse.MountOptions{}), Handler: f, Calls: new(Calls),
-		Spin: 50 * time.Microsecond, Log: slog.Default(),
+		Store: store, Spin: 50 * time.Microsecond, Log: slog.Default(),
 	})
 	if err != nil {
 		t.Fatal(err, unix.Unmount(dir, unix.MNT_DETACH))

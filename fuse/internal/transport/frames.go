@@ -9,6 +9,7 @@ import (
 	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/state"
 )
 
 const (
@@ -28,6 +29,8 @@ type Frame struct {
 	unique uint64
 	thread uint32
 	opcode uint32
+	saved  *state.Request
+	lost   bool // an earlier process has read it, and it cannot be repeated
 
 	m      int                // length of the answer; 0: there is none
 	Read   PendingRead        // of a READ that waits for a disk or a chunkserver
@@ -41,7 +44,7 @@ func (b *Frame) Request() []byte { return b.in[:b.n] }
 
 // begin takes note of a request of n bytes.
 func (b *Frame) begin(fd, n int) {
-	b.fd, b.n, b.m = fd, n, 0
+	b.fd, b.n, b.m, b.lost = fd, n, 0, false
 	b.unique, b.thread, b.opcode = 0, 0, 0
 	if n >= abi.HeaderSize {
 		h := abi.Header(b.in)

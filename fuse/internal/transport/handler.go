@@ -8,12 +8,14 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 
 	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/state"
 )
 
 // Config says who answers the requests of a connection.
 type Config struct {
 	Server  *gofuse.ProtocolServer // answers what Handler does not
 	Handler Handler
+	Store   *state.Store
 	Calls   *Calls        // from which the handlers take their contexts
 	Hot     bool          // AnswerHot and BeginRead are used; only Server can log requests
 	Spin    time.Duration // how long to wait awake for a request

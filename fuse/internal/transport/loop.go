@@ -1,13 +1,14 @@
 package transport
 
 import (
-	"errors"
 	"sync"
 	"sync/atomic"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/state"
 )
 
 // loop reads requests and answers them. One of its goroutines at a time reads; see leader. When there are several
@@ -24,7 +25,9 @@ type loop struct {
 	batch   batch
 	spinner spin
 	polling polling
-	holds   bool // leader.inHand
+	holds   bool           // leader.inHand
+	place   *state.Request // of the next request; nil: none is taken yet
+	backlog []*Frame       // came before there was a client, and precede all that are read
 }
 
 // addLoop makes a loop that does not run yet.
@@ -98,10 +101,7 @@ func (r *loop) work() {
 			return
 		}
 		if err != nil {
-			r.ending.Do(func() { close(r.dead) })
-			if !errors.Is(err, unix.ENODEV) { // which is the end of the mount
-				r.log.Error("requests of the kernel cannot be read", "err", err)
-			}
+			r.end(err)
 			return
 		}
 		keep, later := inline(b.Request()), r.batch.mayRead()
@@ -179,11 +179,47 @@ func (r *loop) read(b []byte, answered bool) (fd, n int, err error) {
 		_, _ = unix.Ppoll([]unix.PollFd{{Fd: int32(r.awake), Events: unix.POLLIN}}, nil, nil) // the read tells
 	}
 	for {
-		if n, err = unix.Read(r.fd, b); !passing(err) {
+		if n, err = r.receive(r.fd, b, true); !passing(err) {
 			if err == nil {
 				r.hold()
 			}
 			return r.fd, n, err
 		}
 	}
+}
+
+// receive reads a request: its beginning into the Store, and the rest to where it belongs in b. received must follow.
+func (r *loop) receive(fd int, b []byte, maySleep bool) (int, error) {
+	if r.pausing() {
+		return 0, errPaused
+	}
+	if r.place == nil {
+		r.place = r.store.Requests.Take()
+	}
+	parts := [2]unix.Iovec{{Base: &r.place.Bytes[0], Len: state.RequestSize}, {Base: &b[state.RequestSize]}}
+	parts[1].SetLen(len(b) - state.RequestSize)
+	var n uintptr
+	var e unix.Errno
+	if maySleep {
+		n, _, e = unix.Syscall(unix.SYS_READV, uintptr(fd), uintptr(unsafe.Pointer(&parts)), uintptr(len(parts)))
+	} else {
+		n, _, e = unix.RawSyscall(unix.SYS_READV, uintptr(fd), uintptr(unsafe.Pointer(&parts)), uintptr(len(parts)))
+	}
+	switch {
+	case e == 0:
+		return int(n), nil
+	case e == unix.EAGAIN && maySleep: // see Pause.wake
+		return 0, errPaused
+	}
+	return 0, e
+}
+
+// received returns the frame of a request of n bytes that was read with b.
+func (r *loop) received(b *Frame, fd, n int) *Frame {
+	copy(b.in[:n], r.place.Bytes[:])
+	b = r.frames.fit(b, n)
+	b.begin(fd, n)
+	b.saved, r.place = r.place, nil
+	r.inWork.Add(1)
+	return b
 }

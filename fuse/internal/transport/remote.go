@@ -3,7 +3,9 @@ package transport
 import (
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -98,6 +100,7 @@ type polling struct {
 	score  int
 	file   *os.File // a duplicate of the descriptor that never sleeps; nil: no polling
 	raw    syscall.RawConn
+	latest atomic.Pointer[os.File] // file, for wake
 
 	try func(fd uintptr) bool // attempt, bound once so that a read makes no garbage
 	buf []byte
@@ -127,6 +130,7 @@ func (p *polling) begin(awake int) {
 		return
 	}
 	p.file, p.try = os.NewFile(uintptr(fd), "/dev/fuse"), p.attempt
+	p.latest.Store(p.file)
 	if p.raw, err = p.file.SyscallConn(); err != nil {
 		p.end()
 	}
@@ -152,6 +156,13 @@ func (p *polling) read(b []byte) (n int, ok bool) {
 		return 0, false
 	}
 	return p.n, true
+}
+
+// wake ends a read. Any goroutine may call it.
+func (p *polling) wake() {
+	if file := p.latest.Load(); file != nil {
+		_ = file.SetReadDeadline(time.Unix(1, 0)) // it may be closed
+	}
 }
 
 // attempt returns false when the device has to be waited for.

@@ -46,7 +46,7 @@ func (r *Conn) recruit() {
 // tryRead reads a request if there is one.
 func (r *loop) tryRead(b []byte) (int, error) {
 	r.hold()
-	n, err := tryRead(r.awake, b)
+	n, err := r.receive(r.awake, b, false)
 	if err != nil && len(r.batch.todo) == 0 {
 		r.release()
 	}

@@ -1,0 +1,92 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/internal/memtable"
+)
+
+// RequestSize is how much of a request is kept: all, but for long values and the data of most WRITEs.
+const RequestSize = 1008
+
+// Request is the place of a request until it is answered. The kernel itself writes it there, within read(2): so a
+// process cannot be killed with a request of which the next one knows nothing.
+type Request struct {
+	begun uint64
+	Bytes [RequestSize]byte
+}
+
+// Header is that of the request. Its number is 0 if there is none.
+func (r *Request) Header() *gofuse.InHeader { return abi.Header(r.Bytes[:]) }
+
+// Begin must be called before the request has any effect.
+func (r *Request) Begin() { r.begun = r.Header().Unique }
+
+// Begun says whether it may have had one.
+func (r *Request) Begun() bool { return r.begun == r.Header().Unique }
+
+// Repeatable says whether a later process may carry the request out. A change that was begun is not: it may have been
+// made, and another mount may have changed the same since.
+func (r *Request) Repeatable() bool {
+	if r.Header().Length > RequestSize {
+		return false
+	}
+	switch r.Header().Opcode {
+	case abi.OpLookup, abi.OpGetAttr, abi.OpStatx, abi.OpReadlink, abi.OpAccess, abi.OpStatFS, abi.OpGetXattr, abi.OpListXattr,
+		abi.OpOpenDir, abi.OpReadDir, abi.OpReadDirPlus, abi.OpFsyncDir, abi.OpReleaseDir,
+		abi.OpTmpfile, abi.OpRead, abi.OpLseek, abi.OpPoll, abi.OpFlush, abi.OpFsync, abi.OpRelease,
+		abi.OpGetLk, abi.OpSetLk, abi.OpSetLkw:
+		return true
+	case abi.OpOpen:
+		return !r.Begun() || abi.As[gofuse.OpenIn](r.Bytes[:]).Flags&unix.O_TRUNC == 0
+	}
+	return !r.Begun()
+}
+
+// Requests are all such places.
+type Requests struct {
+	table *memtable.Table[Request]
+
+	mu   sync.Mutex
+	free []*Request
+}
+
+// Take returns an empty place.
+func (t *Requests) Take() (r *Request) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if n := len(t.free); n > 0 {
+		r, t.free = t.free[n-1], t.free[:n-1]
+	} else {
+		_, r = t.table.Add(Request{})
+	}
+	return r
+}
+
+// Put takes a place back whose request is answered.
+func (t *Requests) Put(r *Request) {
+	r.Header().Unique = 0
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.free = append(t.free, r)
+}
+
+// Inherit returns the requests of earlier processes that may want an answer, the oldest first. It must precede Take.
+func (t *Requests) Inherit() (list []*Request) {
+	for key, r := range t.table.All() {
+		switch h := r.Header(); {
+		case h.Unique == 0, h.Opcode == abi.OpInterrupt, h.Opcode == abi.OpForget, h.Opcode == abi.OpForgets:
+			t.table.Remove(key)
+		default:
+			list = append(list, r)
+		}
+	}
+	slices.SortFunc(list, func(a, b *Request) int { return cmp.Compare(a.Header().Unique, b.Header().Unique) })
+	return list
+}

@@ -1,0 +1,106 @@
+package fuse
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/varvefs/varve/fuse/internal/state"
+	"github.com/varvefs/varve/fuse/internal/timeout"
+)
+
+// How long a pause waits for the requests in work. One of them may wait for another that is not read, by way of a
+// notification. Then the mount serves for a moment and tries again, twice as long.
+const (
+	firstPause   = 100 * time.Millisecond
+	longestPause = 4 * time.Second
+)
+
+var (
+	errNoState = errors.New("a mount without Config.State can have no successor")
+	errBusy    = errors.New("calls of programs do not end; see 'varve status' for what they wait for, and try again")
+)
+
+// Devices are the descriptors of /dev/fuse. Another process must keep them open, for Resume.
+func (s *Server) Devices() []int { return s.conn.Devices() }
+
+// Suspend writes what is dirty and stops serving. Then the process must be killed, and programs wait for Resume in
+// another one. After an error the mount serves on. One goroutine at a time may call it.
+func (s *Server) Suspend(ctx context.Context) error {
+	if !s.resumable {
+		return errNoState
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	defer context.AfterFunc(s.fs.ctx, stop)()
+	select {
+	case <-s.connected:
+	case <-ctx.Done():
+		return errors.New("the mount has not reached a master yet; see its log, and try again")
+	}
+	for limit := firstPause; ; limit = min(2*limit, longestPause) {
+		if err := cmp.Or(s.fs.store.Err(), s.fs.client.Drain(ctx)); err != nil {
+			return err
+		}
+		if err := s.trySuspend(ctx, limit); err != errBusy || timeout.Within(limit/2, ctx.Done()) {
+			return err
+		}
+	}
+}
+
+func (s *Server) trySuspend(ctx context.Context, limit time.Duration) (err error) {
+	pause, endPause := s.conn.NextPause(), s.fs.notify.Pause()
+	pause.Begin()
+	defer func() {
+		if err != nil {
+			pause.End()
+			endPause()
+		}
+	}()
+	for begin := time.Now(); !pause.Quiet() || !s.fs.notify.Idle(); {
+		if time.Since(begin) > limit || timeout.Within(time.Millisecond, ctx.Done()) {
+			return errBusy
+		}
+	}
+	if err := s.suspendClient(ctx, 2*limit); err != nil {
+		return err
+	}
+	s.notifier.frozen.Store(true)
+	s.handOver()
+	return nil
+}
+
+// suspendClient gives up after limit only while a notification is in work: another mount waits for that.
+func (s *Server) suspendClient(ctx context.Context, limit time.Duration) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	go func() {
+		for !timeout.Within(limit, ctx.Done()) {
+			if s.notifier.calls.Load() > 0 {
+				stop(errBusy)
+			}
+		}
+	}()
+	err := s.fs.client.Suspend(ctx)
+	if err != nil && context.Cause(ctx) == errBusy {
+		return errBusy
+	}
+	return err
+}
+
+// handOver saves what is not kept up to date in the Store.
+func (s *Server) handOver() {
+	f := s.fs
+	left := f.notify.Export()
+	left.Tickets, left.Tools = f.tickets.All(), map[uint64]state.ToolAnswer{}
+	for _, h := range f.open.all() {
+		if last := h.tool.Last(); last.JSON != nil {
+			left.Tools[uint64(h.fh)] = last
+		}
+	}
+	f.store.Mount.Root.Store(uint64(f.client.Root()))
+	if err := f.store.SetHandover(left); err != nil {
+		panic("BUG: " + err.Error())
+	}
+}
