@@ -28,6 +28,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/mirrors"
 	"github.com/varvefs/varve/cmd/varve/internal/moosefs"
 	"github.com/varvefs/varve/cmd/varve/internal/mount"
+	"github.com/varvefs/varve/cmd/varve/internal/mount/parent"
 	"github.com/varvefs/varve/cmd/varve/internal/offline"
 	"github.com/varvefs/varve/cmd/varve/internal/operator"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
@@ -40,6 +41,13 @@ import (
 )
 
 func main() {
+	if parent.IsWorker() {
+		if err := mount.Work(version); err != nil {
+			fmt.Fprintln(os.Stderr, "varve:", err)
+			os.Exit(1)
+		}
+		return
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	name := filepath.Base(os.Args[0])
 	if name == "varve" && mount.ByMountFuse(os.Args[1:]) {

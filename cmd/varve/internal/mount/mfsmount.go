@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
+	"github.com/varvefs/varve/cmd/varve/internal/monitor"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/fuse"
 )
@@ -72,27 +75,30 @@ func (m *mounting) serveMeta(ctx context.Context) error {
 	if os.Geteuid() != 0 {
 		return errors.New("only root may mount the removed files of all users; everybody finds his own in .trash of the mounted file system")
 	}
-	m.a.path, m.intents = "/", ""
-	if m.opts.Later { // the mount appears when a master is there
+	m.Path, m.Mount.State = "/", ""
+	mon, err := monitor.Start(string(m.Mount.HTTP), m.set, m.ready)
+	if err != nil {
+		return err
+	}
+	defer mon.Close()
+	if m.Options.Later { // the mount appears when a master is there
 		daemon.Detach()
 		daemon.NotifyParent("", nil)
 	}
 	if err := m.connect(ctx); err != nil {
 		return err
 	}
-	server, err := fuse.MountMeta(m.client.Load(), m.dir, "varvemeta#"+strings.Join(m.f.Cluster.Masters, ","), m.opts, m.log)
+	server, err := fuse.MountMeta(m.client.Load(), m.Dir, "varvemeta#"+strings.Join(m.Cluster.Masters, ","), m.Options, m.log)
 	if err != nil {
 		return errors.Join(err, m.close())
 	}
-	m.log.Info("removed files are mounted", "dir", m.dir, "masters", m.f.Cluster.Masters)
-	daemon.Detach()
-	daemon.NotifyParent("", nil)
-	if err := daemon.NotifySystemd(); err != nil {
-		m.log.Warn("a service that waits for this mount does not start", "err", err)
-	}
+	m.log.Info("removed files are mounted", "dir", m.Dir, "masters", m.Cluster.Masters)
+	announce("", m.log)
 	go func() {
 		<-ctx.Done()
-		unmount(server, m.log)
+		again := make(chan os.Signal, 1)
+		signal.Notify(again, syscall.SIGINT, syscall.SIGTERM)
+		unmount(server, again, m.log)
 	}()
 	server.Serve()
 	return m.close()

@@ -5,6 +5,7 @@ package mount
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path"
@@ -40,6 +41,7 @@ type arguments struct {
 func Command() *cobra.Command {
 	var a arguments
 	var sub string
+	var reloads bool
 	c := &cobra.Command{
 		Use:   "mount [HOST:PORT[:/SUBDIR]] DIR",
 		Short: "mount the file system on a directory",
@@ -48,8 +50,14 @@ func Command() *cobra.Command {
 			"A host with neither comes in under the exports ('varve exports'), as does a mount with a password.\n\n" +
 			"Mount options:\n" + fuse.OptionsHelp(),
 		Example: "  varve mount --credential render.credential /mnt/varve\n" +
-			"  varve mount 192.0.2.1:9421 /mnt/varve\n  varve mount 192.0.2.1:9421:/projects /mnt/projects -o ro\n  varve mount /mnt/varve -o remount,ro",
-		Args: cobra.RangeArgs(1, 2),
+			"  varve mount 192.0.2.1:9421 /mnt/varve\n  varve mount 192.0.2.1:9421:/projects /mnt/projects -o ro\n  varve mount /mnt/varve -o remount,ro\n" +
+			"  varve mount --reload /mnt/varve",
+		Args: func(c *cobra.Command, args []string) error {
+			if reloads {
+				return cobra.MinimumNArgs(1)(c, args)
+			}
+			return cobra.RangeArgs(1, 2)(c, args)
+		},
 	}
 	s := settings.Add(c, "mount")
 	c.Flags().StringVar(&a.keyFile, "key-file", "", "file with the cluster key (default: cluster.key-file of the configuration)")
@@ -60,7 +68,13 @@ func Command() *cobra.Command {
 	c.Flags().StringVar(&a.logFile, "log-file", "",
 		"append messages to this file (default: standard error with -f); "+
 			"without -f the system's log gets warnings and errors")
+	c.Flags().BoolVar(&reloads, "reload", false, "have this program take over the mounts on DIR..., under the programs that use them")
 	c.RunE = daemon.Reporting(func(c *cobra.Command, args []string) error {
+		if reloads && c.Flags().NFlag() > 1 {
+			return errors.New("--reload takes no other flag: a mount keeps its settings until it is mounted again")
+		} else if reloads {
+			return reload(c.Context(), args, c.Root().Version)
+		}
 		a.configured = !c.Flags().Changed("option")
 		if err := a.readArgs(args, "", "", sub); err != nil {
 			return err
@@ -161,5 +175,9 @@ func mountNow(ctx context.Context, f *conf.File, a arguments, opts fuse.Options)
 	if !a.foreground {
 		return daemon.Background("--foreground")
 	}
-	return serveMount(ctx, f, a, opts, keys)
+	j, err := newJob(f, &a, opts, keys)
+	if err != nil {
+		return err
+	}
+	return j.run(ctx, a.version)
 }

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -20,23 +19,20 @@ import (
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
 	"github.com/varvefs/varve/cmd/varve/internal/discovery"
-	"github.com/varvefs/varve/cmd/varve/internal/monitor"
-	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/fuse"
 	"github.com/varvefs/varve/gossip"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/keyfile"
 )
 
-// mounting is the process of one mount.
+// mounting is the client of one mount.
 type mounting struct {
-	f       *conf.File
-	a       arguments
-	opts    fuse.Options
-	keys    *auth.Keyring // nil: the mount has a credential, or comes in under the exports
-	dir     string        // absolute
-	intents string        // file for the intent log; empty: none
+	*job
+	version string
+	state   *os.File // client.Config.State
+	checked []string // masters that have just answered
 	log     *slog.Logger
 	set     *metrics.Set
 	notify  *fuse.Notifier
@@ -44,72 +40,15 @@ type mounting struct {
 	may     func() int64                  // bytes of memory
 }
 
-// serveMount mounts, and returns when it is unmounted and all is written.
-func serveMount(ctx context.Context, f *conf.File, a arguments, opts fuse.Options, keys *auth.Keyring) error {
-	if a.logFile != "" { // Detach leaves the working directory
-		a.logFile, _ = filepath.Abs(a.logFile)
-	}
-	if err := logTo(a.logFile); err != nil {
-		return err
-	}
-	dir, err := filepath.Abs(a.dir)
-	if err != nil {
-		return err
-	}
-	log, flush := daemon.WithSystemLog(output.Logger(f.Cluster.Log), slog.String("mount", dir))
-	defer flush()
-	daemon.OnHangup(ctx, func() {
-		if err := logTo(a.logFile); err != nil {
-			log.Error("the log stays where it was", "err", err)
-		}
-		log.Info("reload: changed settings take effect at the next mount")
-	})
-	m := &mounting{
-		f: f, a: a, opts: opts, keys: keys, dir: dir, log: log, set: metrics.NewSet(),
-		notify: fuse.NewNotifier(),
-	}
-	m.intents = intentLog(f.Mount.State, dir, opts, m.log)
+func newMounting(ctx context.Context, j *job, version string, log *slog.Logger) *mounting {
+	m := &mounting{job: j, version: version, log: log, set: metrics.NewSet(), notify: fuse.NewNotifier()}
 	m.may = daemon.KeepMemory(ctx, func(bytes int64) {
 		if cl := m.client.Load(); cl != nil {
 			cl.SetMemory(bytes)
 		}
 	})
-	daemon.LowerOOMScore()
 	go buffer.Settle(ctx)
-	mon, err := monitor.Start(string(f.Mount.HTTP), m.set, m.ready)
-	if err != nil {
-		return err
-	}
-	defer mon.Close()
-	if opts.Meta {
-		return m.serveMeta(ctx)
-	}
-	if err := m.connectFirst(ctx); err != nil {
-		return err
-	}
-	server, err := fuse.Mount(fuse.Config{
-		Client: m.client.Load(), Mountpoint: dir, Options: opts, Source: strings.Join(f.Cluster.Masters, ","), Notifier: m.notify, Log: m.log, Metrics: m.set,
-		Memory: func() int64 { return m.may() / requestShare },
-	})
-	if err != nil {
-		return errors.Join(err, m.close())
-	}
-	m.log.Info("mounted", "dir", dir, "masters", f.Cluster.Masters, "path", a.path)
-	daemon.Detach()
-	daemon.NotifyParent(mon.Addr, nil)
-	if err := daemon.NotifySystemd(); err != nil {
-		m.log.Warn("a service that waits for this mount does not start", "err", err)
-	}
-	go func() {
-		<-ctx.Done()
-		unmount(server, m.log)
-	}()
-	if m.client.Load() == nil {
-		err = m.connectLater(ctx, server)
-	}
-	server.Serve()
-	m.log.Info("unmounted", "dir", dir)
-	return errors.Join(err, m.close())
+	return m
 }
 
 // ready is what the monitor reports.
@@ -130,10 +69,10 @@ const rulePatience = 2 * time.Second
 // connectFirst opens the session before the mount is made, unless that may come later. A mount without the cluster key
 // tries all the same: whether the kernel is to check permissions depends on its rule, and cannot be changed afterwards.
 func (m *mounting) connectFirst(ctx context.Context) error {
-	if !m.opts.Later {
+	if !m.Options.Later {
 		return m.connect(ctx)
 	}
-	if m.keys != nil {
+	if m.Key != nil || m.KeyFile != "" {
 		return nil
 	}
 	briefly, cancel := context.WithTimeout(ctx, rulePatience)
@@ -146,53 +85,79 @@ func (m *mounting) connectFirst(ctx context.Context) error {
 
 // connect opens the session.
 func (m *mounting) connect(ctx context.Context) error {
-	patience := m.opts.Retry
+	patience := m.Options.Retry
 	switch {
-	case patience < 0 && m.opts.Later:
+	case patience < 0 && m.Options.Later:
 		patience = 1 << 62
 	case patience < 0:
 		patience = connectPatience
 	}
-	host, _ := os.Hostname()
-	key, keyFile := settings.ClientKey(m.keys)
 	for begin := time.Now(); ; {
-		masters := m.f.Cluster.Masters
-		if m.keys != nil {
-			port := func(m gossip.Meta) uint16 { return m.Clients }
-			masters = discovery.Masters(ctx, m.f, m.keys, masters, port, m.log)
+		cfg, err := m.clientConfig(ctx)
+		if err != nil {
+			return err
 		}
 		try, cancel := context.WithTimeout(ctx, max(min(patience-time.Since(begin), connectPatience), time.Second))
-		cl, err := client.Connect(try, client.Config{
-			Masters: masters, Key: key, KeyFile: keyFile, Path: m.a.path, Host: host, Mount: m.dir,
-			Version: m.a.version, ReadOnly: m.opts.ReadOnly, NoShort: m.opts.NoShort,
-			Atime: m.opts.Atime, NoDirAtime: m.opts.NoDirAtime,
-			Notify: m.notify, Log: m.log, Metrics: m.set,
-			Machine:     client.Machine{Cores: runtime.GOMAXPROCS(0), Memory: m.may(), Files: daemon.FileLimit()},
-			WriteBuffer: int64(m.f.Mount.WriteBuffer), ReadAhead: int64(m.f.Mount.ReadAhead), CacheBytes: int64(m.f.Mount.Cache),
-			MaxDirty: time.Duration(m.f.Mount.MaxDirty), Timeout: time.Duration(m.f.Mount.Timeout),
-			Intents: m.intents, EncryptData: m.f.Mount.EncryptData == "all", Credential: m.f.Mount.Credential,
-			PasswordMD5: m.a.passwordMD5, Meta: m.opts.Meta,
-		})
+		cl, err := client.Connect(try, cfg)
 		silent := try.Err() != nil
 		cancel()
 		if err == nil {
-			m.f.Cluster.Masters = masters
+			m.Cluster.Masters = cfg.Masters
 			m.client.Store(cl)
 			cl.SetMemory(m.may())
 			return nil
 		}
 		if !silent || ctx.Err() != nil || time.Since(begin) >= patience {
-			return fmt.Errorf("connect to %s%s: %w", strings.Join(masters, ", "), m.without(), settings.Unreachable(err))
+			return m.explain(cfg.Masters, err)
 		}
 	}
 }
 
-// without says in an error what the mount lacks, if it has not chosen the exports itself.
-func (m *mounting) without() string {
-	if !m.a.keyless || m.a.passwordMD5 != "" {
-		return ""
+// masters asks the seeds for them, if the mount has the cluster key.
+func (m *mounting) masters(ctx context.Context) (list []string, err error) {
+	var keys *auth.Keyring
+	switch list, m.checked = m.checked, nil; {
+	case list != nil:
+		return list, nil
+	case m.Key != nil:
+		keys = auth.NewKeyring(m.Key)
+	case m.KeyFile == "":
+		return m.Cluster.Masters, nil
+	default:
+		if keys, err = keyfile.Open(m.KeyFile); err != nil {
+			return nil, err
+		}
 	}
-	return " without the cluster key " + m.f.Cluster.KeyFile
+	port := func(m gossip.Meta) uint16 { return m.Clients }
+	return discovery.Masters(ctx, &conf.File{Cluster: m.Cluster}, keys, m.Cluster.Masters, port, m.log), nil
+}
+
+func (m *mounting) clientConfig(ctx context.Context) (client.Config, error) {
+	host, _ := os.Hostname()
+	masters, err := m.masters(ctx)
+	return client.Config{
+		Masters: masters, Key: m.Key, KeyFile: m.KeyFile, Path: m.Path, Host: host, Mount: m.Dir,
+		Version: m.version, ReadOnly: m.Options.ReadOnly, NoShort: m.Options.NoShort,
+		Atime: m.Options.Atime, NoDirAtime: m.Options.NoDirAtime,
+		Notify: m.notify, Log: m.log, Metrics: m.set,
+		Machine:     client.Machine{Cores: runtime.GOMAXPROCS(0), Memory: m.may(), Files: daemon.FileLimit()},
+		WriteBuffer: int64(m.Mount.WriteBuffer), ReadAhead: int64(m.Mount.ReadAhead), CacheBytes: int64(m.Mount.Cache),
+		MaxDirty: time.Duration(m.Mount.MaxDirty), Timeout: time.Duration(m.Mount.Timeout),
+		Intents: intentLog(m.Mount.State, m.Dir, m.Options, m.log), State: m.state,
+		EncryptData: m.Mount.EncryptData == "all", Credential: m.Mount.Credential,
+		PasswordMD5: m.PasswordMD5, Meta: m.Options.Meta,
+	}, err
+}
+
+// explain says what a mount lacks that cannot connect, if it has not chosen the exports itself.
+func (m *mounting) explain(masters []string, err error) error {
+	var without string
+	if err == nil {
+		return nil
+	} else if m.Keyless && m.PasswordMD5 == "" {
+		without = " without the cluster key " + m.Cluster.KeyFile
+	}
+	return fmt.Errorf("connect to %s%s: %w", strings.Join(masters, ", "), without, settings.Unreachable(err))
 }
 
 // connectLater gives a mount its client when a master was reached. If none will have it, the mount ends, and
@@ -206,13 +171,13 @@ func (m *mounting) connectLater(ctx context.Context, server *fuse.Server) error 
 	err := m.connect(ctx)
 	switch {
 	case err == nil:
-		m.log.Info("connected", "dir", m.dir)
+		m.log.Info("connected", "dir", m.Dir)
 		server.Connect(m.client.Load())
 		return nil
 	case ctx.Err() != nil:
 		return nil
 	}
-	m.log.Error("the mount ends", "dir", m.dir, "err", err)
+	m.log.Error("the mount ends", "dir", m.Dir, "err", err)
 	return errors.Join(err, server.Abort())
 }
 
@@ -253,10 +218,7 @@ type mounted interface {
 
 // unmount ends a mount on a signal. Programs that still use it after a while, or
 // at a second signal, get an error: they may be waiting for masters that are away.
-func unmount(server mounted, log *slog.Logger) {
-	again := make(chan os.Signal, 1)
-	signal.Notify(again, syscall.SIGINT, syscall.SIGTERM)
-	defer signal.Stop(again)
+func unmount(server mounted, again <-chan os.Signal, log *slog.Logger) {
 	done := make(chan error, 1)
 	go func() {
 		err := server.Unmount()
@@ -288,11 +250,7 @@ func intentLog(state, dir string, opts fuse.Options, log *slog.Logger) string {
 	if state == "" || opts.Sync || opts.DirSync || opts.ReadOnly {
 		return ""
 	}
-	state, err := filepath.Abs(state)
-	if err == nil {
-		err = os.MkdirAll(state, 0o700)
-	}
-	if err != nil {
+	if err := os.MkdirAll(state, 0o700); err != nil {
 		log.Warn("changes of names will wait for the master; set mount.state to a directory of your own", "err", err)
 		return ""
 	}

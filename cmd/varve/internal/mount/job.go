@@ -1,0 +1,120 @@
+package mount
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/varvefs/varve/cmd/varve/internal/daemon"
+	"github.com/varvefs/varve/cmd/varve/internal/mount/parent"
+	"github.com/varvefs/varve/cmd/varve/internal/output"
+	"github.com/varvefs/varve/cmd/varve/internal/settings"
+	"github.com/varvefs/varve/conf"
+	"github.com/varvefs/varve/fuse"
+	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/json"
+)
+
+// job is what a parent tells each of its workers, in JSON. So no edit of the configuration keeps a mount from coming
+// back. Later versions must understand it. Its names of files are absolute.
+type job struct {
+	Cluster conf.Cluster
+	Mount   conf.Mount
+	Options fuse.Options
+
+	Dir, Path, LogFile string
+	KeyFile            string
+	Key                []byte // that has come through a pipe
+	Keyless            bool
+	PasswordMD5        string
+}
+
+func newJob(f *conf.File, a *arguments, opts fuse.Options, keys *auth.Keyring) (j *job, err error) {
+	j = &job{
+		Cluster: f.Cluster, Mount: f.Mount, Options: opts, Dir: a.dir, Path: a.path, LogFile: a.logFile,
+		Keyless: a.keyless, PasswordMD5: a.passwordMD5,
+	}
+	j.Key, j.KeyFile = settings.ClientKey(keys)
+	for _, name := range []*string{&j.Dir, &j.LogFile, &j.Mount.Credential, &j.Mount.State} {
+		if *name != "" && err == nil {
+			*name, err = filepath.Abs(*name)
+		}
+	}
+	return j, err
+}
+
+// parseJob has defaults for what an earlier version does not say.
+func parseJob(text string) (*job, error) {
+	f := conf.Default()
+	j := &job{Cluster: f.Cluster, Mount: f.Mount, Options: fuse.DefaultOptions()}
+	return j, json.Unmarshal([]byte(text), j)
+}
+
+// openLog makes a log that follows a rotation at each SIGHUP.
+func (j *job) openLog(ctx context.Context) (log *slog.Logger, flush func(), err error) {
+	err = logTo(j.LogFile)
+	log, flush = daemon.WithSystemLog(output.Logger(j.Cluster.Log), slog.String("mount", j.Dir))
+	daemon.OnHangup(ctx, func() {
+		if err := logTo(j.LogFile); err != nil {
+			log.Error("the log stays where it was", "err", err)
+		}
+		if parent.IsWorker() || j.Options.Meta {
+			log.Info("reload: changed settings take effect at the next mount")
+		}
+	})
+	return log, flush, err
+}
+
+// run mounts, and returns when it is unmounted and all is written.
+func (j *job) run(ctx context.Context, version string) error {
+	log, flush, err := j.openLog(ctx)
+	defer flush()
+	text, jsonErr := json.Marshal(j)
+	if err = cmp.Or(err, jsonErr); err != nil {
+		return err
+	}
+	if daemon.LowerOOMScore(); j.Options.Meta {
+		return newMounting(ctx, j, version, log).serveMeta(ctx)
+	}
+	return parent.Run(ctx, parent.Config{
+		Settings: string(text), Log: log, Abort: fuse.AbortConnection,
+		Mounted: func(monitor string) { announce(monitor, log) },
+		Env:     slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, daemon.ReadyEnv+"=") }),
+	})
+}
+
+// announce tells whoever has started the mount that it is there.
+func announce(monitor string, log *slog.Logger) {
+	daemon.Detach()
+	daemon.NotifyParent(monitor, nil)
+	if err := daemon.NotifySystemd(); err != nil {
+		log.Warn("a service that waits for this mount does not start", "err", err)
+	}
+}
+
+// reload has this program take over some mounts.
+func reload(ctx context.Context, dirs []string, version string) (errs error) {
+	program, err := os.Open("/proc/self/exe")
+	if err != nil {
+		return err
+	}
+	defer program.Close()
+	for _, dir := range dirs {
+		connection, owner, err := fuse.ConnectionAt(dir)
+		if err == nil {
+			err = parent.Reload(ctx, connection, owner, program)
+		}
+		if err != nil {
+			errs = errors.Join(errs, fmt.Errorf("%s was not reloaded: %w", dir, err))
+		} else {
+			fmt.Printf("%s is now served by version %s\n", output.Printable(dir), version)
+		}
+	}
+	return errs
+}

@@ -1,0 +1,108 @@
+package parent
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// A parent listens on an abstract socket, so a tool reaches it also if the worker hangs. The name ends at random, so
+// that no other user can take it first.
+func socketPrefix(connection uint32) string { return fmt.Sprintf("@varve-mount/%d/", connection) }
+
+// request asks for a reload.
+type request struct {
+	program *os.File
+	done    chan error
+}
+
+// isPeer reports whether the other end is of root, or of a user.
+func isPeer(c *net.UnixConn, uid int) (ok bool) {
+	if raw, err := c.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { // ok tells
+			cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
+			ok = err == nil && (cred.Uid == 0 || int(cred.Uid) == uid)
+		})
+	}
+	return ok
+}
+
+func listen(connection uint32) (_ <-chan request, stop func() error, _ error) {
+	l, err := net.ListenUnix("unixpacket", &net.UnixAddr{Name: socketPrefix(connection) + rand.Text()})
+	if err != nil {
+		return nil, nil, err
+	}
+	requests := make(chan request)
+	go func() {
+		for {
+			c, err := l.AcceptUnix()
+			switch {
+			case errors.Is(err, net.ErrClosed):
+				return
+			case err != nil:
+				time.Sleep(time.Second)
+			case isPeer(c, os.Geteuid()):
+				go serveTool(c, requests)
+			default:
+				_ = c.Close()
+			}
+		}
+	}()
+	return requests, l.Close, nil
+}
+
+func serveTool(c *net.UnixConn, requests chan<- request) {
+	defer c.Close()
+	m, err := receive(c, make([]byte, maxMessage))
+	if err != nil || m.Verb != reload || len(m.Files) != 1 {
+		closeAll(m.Files)
+		return
+	}
+	r := request{os.NewFile(uintptr(m.Files[0]), "program"), make(chan error)}
+	requests <- r
+	_ = send(c, Message{Verb: answer}.failing(<-r.done)) // the tool may be gone
+}
+
+// Reload has a program take over the mount of a connection, which belongs to a user.
+func Reload(ctx context.Context, connection uint32, owner int, program *os.File) error {
+	if uid := os.Geteuid(); uid != 0 && uid != owner {
+		return errors.New("only root and the user who has mounted it can reload it")
+	}
+	sockets, err := os.ReadFile("/proc/net/unix")
+	for name := range strings.FieldsSeq(string(sockets)) {
+		if !strings.HasPrefix(name, socketPrefix(connection)) {
+			continue
+		}
+		if c, err := net.DialUnix("unixpacket", nil, &net.UnixAddr{Name: name}); err == nil {
+			if isPeer(c, owner) {
+				return ask(ctx, c, program)
+			}
+			_ = c.Close()
+		}
+	}
+	return cmp.Or(err, errors.New("its process is dead, of version 0.3.0 or earlier, or in another network namespace, or "+
+		"serves removed files; unmount it and mount it again"))
+}
+
+func ask(ctx context.Context, c *net.UnixConn, program *os.File) error {
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+	if err := send(c, Message{Verb: reload, Files: []int{int(program.Fd())}}); err != nil {
+		return err
+	}
+	switch m, err := receive(c, make([]byte, maxMessage)); {
+	case err == nil:
+		return m.err()
+	case ctx.Err() != nil:
+		return errors.New("interrupted; the reload goes on, and 'varve status' shows its outcome")
+	}
+	return over{}
+}

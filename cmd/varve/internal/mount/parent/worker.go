@@ -1,0 +1,84 @@
+package parent
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+)
+
+const (
+	workerEnv = "VARVE_MOUNT_WORKER"
+	socketFD  = 3
+	programFD = 4
+)
+
+// IsWorker reports whether a parent has started this process.
+func IsWorker() bool { return os.Getenv(workerEnv) != "" }
+
+// Worker is a worker's end of the connection to its parent.
+type Worker struct {
+	Orders <-chan Message
+	// Stops has a value for each time that the mount is asked to end. A signal to both processes counts once.
+	Stops <-chan os.Signal
+
+	conn *net.UnixConn
+}
+
+// NewWorker must be called once, by a process that catches SIGHUP.
+func NewWorker() (*Worker, error) {
+	conn, err := connOf(socketFD)
+	if err != nil {
+		return nil, fmt.Errorf("%s is set, but no mount has started this process: %w", workerEnv, err)
+	}
+	closeAll([]int{programFD})
+	if name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", os.Getppid())); err == nil { // for ps(1)
+		_ = os.WriteFile("/proc/self/comm", []byte(strings.TrimSpace(string(name))), 0)
+	}
+	orders, stops := make(chan Message, 1), make(chan os.Signal, 2)
+	own, forwarded := make(chan os.Signal, 2), make(chan os.Signal)
+	signal.Notify(own, syscall.SIGINT, syscall.SIGTERM)
+	go mergeStops(own, forwarded, stops)
+	go func() {
+		for buf := make([]byte, maxMessage); ; {
+			switch m, err := receive(conn, buf); {
+			case err != nil:
+				os.Exit(1) // the parent was killed
+			case m.Verb == stop:
+				forwarded <- syscall.SIGTERM
+			case m.Verb == hangup:
+				_ = syscall.Kill(os.Getpid(), syscall.SIGHUP)
+			default:
+				orders <- m
+			}
+		}
+	}()
+	return &Worker{orders, stops, conn}, nil
+}
+
+// mergeStops passes on the signals of whichever source has had more.
+func mergeStops(own, forwarded <-chan os.Signal, stops chan<- os.Signal) {
+	for a, b := 0, 0; ; {
+		before := max(a, b)
+		select {
+		case <-own:
+			a++
+		case <-forwarded:
+			b++
+		}
+		if max(a, b) > before && before < cap(stops) {
+			stops <- syscall.SIGTERM
+		}
+	}
+}
+
+// Answer answers the last order.
+func (w *Worker) Answer(m Message, err error) {
+	m.Verb = answer
+	_ = send(w.conn, m.failing(err)) // without a parent this process ends
+}
+
+// End tells the parent that the mount is over. It then kills this process.
+func (w *Worker) End(err error) { _ = send(w.conn, Message{Verb: ended}.failing(err)) }

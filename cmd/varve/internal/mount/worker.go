@@ -1,0 +1,178 @@
+package mount
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/cmd/varve/internal/daemon"
+	"github.com/varvefs/varve/cmd/varve/internal/monitor"
+	"github.com/varvefs/varve/cmd/varve/internal/mount/parent"
+	"github.com/varvefs/varve/fuse"
+)
+
+const (
+	checkPatience   = 10 * time.Second
+	suspendPatience = time.Minute
+)
+
+// The places of the descriptors that the parent keeps.
+const (
+	keptClient = iota
+	keptKernel
+	keptDevices // and all behind it
+)
+
+// worker is the process that serves a mount, under a parent.
+type worker struct {
+	*mounting
+	parent *parent.Worker
+	server *fuse.Server
+	kernel *os.File // fuse.Config.State
+}
+
+// Work is all that a process does for which parent.IsWorker holds.
+func Work(version string) error {
+	daemon.OutliveTerminal()
+	p, err := parent.NewWorker()
+	if err != nil {
+		return err
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	go func() {
+		<-p.Stops
+		stop()
+	}()
+	order := <-p.Orders
+	j, err := parseJob(order.Settings)
+	if err != nil {
+		p.Answer(parent.Message{}, fmt.Errorf("this version does not understand the settings of the mount: %w", err))
+		return nil
+	}
+	log, flush, _ := j.openLog(ctx) // else it is the parent's
+	w := &worker{mounting: newMounting(ctx, j, version, log), parent: p}
+	if order.Verb != parent.Mount {
+		daemon.Detach()
+	}
+	if order.Verb == parent.Check {
+		p.Answer(parent.Message{}, w.check(ctx, order.Files))
+		order = <-p.Orders
+	}
+	var answer parent.Message
+	if order.Verb == parent.Mount {
+		answer, err = w.mount(ctx)
+	} else {
+		err = w.resume(ctx, order.Files)
+	}
+	if p.Answer(answer, err); err == nil {
+		err = w.serve(ctx)
+		flush()
+		p.End(err)
+	}
+	return nil
+}
+
+func (w *worker) fuseConfig() fuse.Config {
+	return fuse.Config{
+		Client: w.client.Load(), Mountpoint: w.Dir, Options: w.Options, Source: strings.Join(w.Cluster.Masters, ","),
+		Notifier: w.notify, Log: w.log, Metrics: w.set, Memory: func() int64 { return w.may() / requestShare }, State: w.kernel,
+	}
+}
+
+func (w *worker) mount(ctx context.Context) (answer parent.Message, err error) {
+	for range keptDevices {
+		fd, err := unix.MemfdCreate("varve-mount", unix.MFD_CLOEXEC)
+		if err != nil {
+			return answer, fmt.Errorf("memfd_create: %w", err)
+		}
+		answer.Files = append(answer.Files, fd)
+	}
+	w.adopt(answer.Files)
+	mon, err := monitor.Start(string(w.Mount.HTTP), w.set, w.ready)
+	if err == nil {
+		err = w.connectFirst(ctx)
+	}
+	if err == nil {
+		w.server, err = fuse.Mount(w.fuseConfig())
+	}
+	if err != nil {
+		return answer, errors.Join(err, w.close())
+	}
+	w.log.Info("mounted", "dir", w.Dir, "masters", w.Cluster.Masters, "path", w.Path)
+	daemon.Detach()
+	answer.Files, answer.Monitor = append(answer.Files, w.server.Devices()...), mon.Addr
+	answer.Connection, _, _ = fuse.ConnectionAt(w.Dir) // it may be gone already
+	return answer, nil
+}
+
+func (w *worker) adopt(kept []int) {
+	w.state, w.kernel = os.NewFile(uintptr(kept[keptClient]), "client state"), os.NewFile(uintptr(kept[keptKernel]), "kernel state")
+}
+
+func (w *worker) check(ctx context.Context, kept []int) error {
+	w.adopt(kept)
+	for _, fd := range kept[keptDevices:] {
+		_ = syscall.Close(fd) // they come again
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkPatience)
+	defer cancel()
+	if err := fuse.CanResume(w.fuseConfig()); err != nil {
+		return err
+	}
+	cfg, err := w.clientConfig(ctx)
+	if err != nil {
+		return err
+	}
+	w.checked = cfg.Masters
+	return w.explain(cfg.Masters, client.CanResume(ctx, cfg))
+}
+
+// resume answers the kernel before there is a client, so that programs can be killed while the masters are away.
+func (w *worker) resume(ctx context.Context, kept []int) (err error) {
+	w.adopt(kept)
+	if w.server, err = fuse.Resume(w.fuseConfig(), kept[keptDevices:]); err != nil {
+		return err
+	}
+	w.Options.Later, w.Options.Retry = true, -1
+	w.log.Info("resumed", "dir", w.Dir, "version", w.version)
+	go func() { // the last worker may still have the port
+		for pause := 50 * time.Millisecond; ctx.Err() == nil; pause = min(2*pause, time.Minute) {
+			_, err := monitor.Start(string(w.Mount.HTTP), w.set, w.ready)
+			if err == nil {
+				return
+			}
+			if time.Sleep(pause); pause > time.Second {
+				w.log.Warn("the mount has no metrics", "err", err)
+			}
+		}
+	}()
+	return nil
+}
+
+// serve returns when it is unmounted and all is written.
+func (w *worker) serve(ctx context.Context) (err error) {
+	go func() {
+		<-ctx.Done()
+		unmount(w.server, w.parent.Stops, w.log)
+	}()
+	go func() {
+		for range w.parent.Orders {
+			limited, cancel := context.WithTimeout(ctx, suspendPatience)
+			w.parent.Answer(parent.Message{}, w.server.Suspend(limited))
+			cancel()
+		}
+	}()
+	if w.client.Load() == nil {
+		err = w.connectLater(ctx, w.server)
+	}
+	w.server.Serve()
+	w.log.Info("unmounted", "dir", w.Dir)
+	return errors.Join(err, w.close())
+}
