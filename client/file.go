@@ -375,6 +375,7 @@ func (f *File) failure(ctx context.Context) error {
 	if count == f.seen {
 		return nil
 	}
+	f.saved.reporting()
 	f.seen = count
 	for f.n.data.invalidations > 0 {
 		if f.n.await(ctx) != nil {

@@ -19,6 +19,34 @@ import (
 // Inherited returns the Files that were open in the process before this one, by File.Key. The caller closes them.
 func (c *Client) Inherited() map[uint64]*File { return maps.Clone(c.inherited) }
 
+// HasFailed reports whether an inherited File has ever returned the failure of an earlier write. If a Sync was under
+// way at a crash, its repetition would not return that again.
+func (f *File) HasFailed() bool {
+	f.n.mu.Lock()
+	defer f.n.mu.Unlock()
+	return f.saved.record != nil && f.saved.record.Flags&saved.Reported != 0
+}
+
+// MarkLost makes an inherited File fail with ErrWritesLost, and names it in the log. It is for a caller that has lost
+// writes itself, and must precede all I/O through the File.
+func (f *File) MarkLost() {
+	n := f.n
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if f.fence.lostWrites {
+		return
+	}
+	f.fence.lostWrites = true
+	if n.files.fence(f); n.saved.unlogged {
+		return
+	}
+	n.saved.unlogged = true
+	n.pin()
+	if !f.c.spawn(func() { defer n.unpin(); n.logLoss() }) {
+		n.unpin()
+	}
+}
+
 // inherit makes the nodes and Files of the state, and returns the nodes, pinned. They have capabilities, and know
 // nothing by them. Only parties keep W. Nothing else runs yet.
 func (c *Client) inherit(parties map[inode.Ino]bool) []*node {

@@ -119,7 +119,7 @@ func (f *File) save() {
 	if r == nil {
 		return
 	}
-	var flags saved.FileFlags
+	flags := r.Flags & saved.Reported
 	if x.lost.Load() {
 		flags |= saved.Fenced
 	}
@@ -141,6 +141,13 @@ func (f *File) save() {
 	r.Flags, r.Thread, r.Error = flags, x.thread, uint32(code)
 }
 
+// reporting must precede the clearing of a failure.
+func (s *savedFile) reporting() {
+	if s.record != nil {
+		s.record.Flags |= saved.Reported
+	}
+}
+
 // inheritedFailure is File.failure for what has happened under an earlier process. n.mu is held.
 func (f *File) inheritedFailure() error {
 	if f.fence.lostWrites && f.flags&syscall.O_ACCMODE != syscall.O_RDONLY {
@@ -151,6 +158,7 @@ func (f *File) inheritedFailure() error {
 	if code == status.OK {
 		return nil
 	}
+	f.saved.reporting()
 	f.saved.owed = status.OK
 	f.save()
 	return status.Errorf(code, "an earlier write to inode %d", f.n.ino)
@@ -160,6 +168,7 @@ func (f *File) inheritedFailure() error {
 func (f *File) syncFailure(ctx context.Context) error {
 	err := cmp.Or(f.fence.err(), f.failure(ctx))
 	if err == nil && f.n.failed == ErrWritesLost {
+		f.saved.reporting()
 		err, f.n.failed = f.n.failed, nil
 	}
 	return err

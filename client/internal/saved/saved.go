@@ -83,6 +83,7 @@ const (
 	LostWrites                       // for this reason, and not for a lost lock
 	Locker                           // a lock was taken through it
 	Removed                          // it was opened without a name
+	Reported                         // it has returned a failure, which its program may not have heard
 )
 
 // Open takes up the state in a file, which may be empty.
