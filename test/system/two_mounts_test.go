@@ -1,6 +1,7 @@
 package system
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/conf"
+	"github.com/varvefs/varve/test/process"
 )
 
 // second mounts the cluster once more, until unmount is called or the test ends.
@@ -24,14 +26,17 @@ func (c *cluster) unmount(dir string) {
 	c.must(c.Unmount(dir))
 }
 
-// mountOf is the process that serves dir.
+// mountOf is the worker that serves dir.
 func (c *cluster) mountOf(dir string) int {
 	c.t.Helper()
-	pids := c.Processes(dir)
-	if len(pids) == 0 {
-		c.t.Fatalf("no process serves %s", dir)
+	for _, pid := range c.Processes(dir) {
+		env, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
+		if bytes.Contains(env, []byte("VARVE_MOUNT_WORKER=")) && !process.Ended(pid) {
+			return pid
+		}
 	}
-	return pids[0]
+	c.t.Fatalf("no process serves %s", dir)
+	return 0
 }
 
 // TestTwoMounts: what is done on one mount is seen on the other at once.

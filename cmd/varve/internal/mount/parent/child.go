@@ -1,11 +1,16 @@
 package parent
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -69,11 +74,35 @@ func (c *child) listen() {
 	}
 }
 
-// kill returns how the worker has ended, when it runs no more code.
-func (c *child) kill() error {
-	_ = c.process.Kill() // it may have ended
+// halt kills the worker, and returns when it runs no more code. Its exit takes longer, and may need its successor.
+func (c *child) halt() {
+	for c.process.Kill() == nil && runs(c.process.Pid) {
+		time.Sleep(time.Millisecond)
+	}
+	_ = c.conn.Close() // listen may have
 	for range c.messages {
 	}
+}
+
+// runs reports whether a thread of a killed process has neither begun to exit nor sleeps in the kernel. It may be
+// reading a request, or answering one.
+func runs(pid int) bool {
+	const flagsField, exiting = 6, 0x4 // behind the name in proc_pid_stat(5); PF_EXITING
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
+	return slices.ContainsFunc(threads, func(name string) bool {
+		line, _ := os.ReadFile(name)
+		fields := strings.Fields(string(line[bytes.LastIndexByte(line, ')')+1:]))
+		if len(fields) <= flagsField {
+			return false
+		}
+		flags, _ := strconv.ParseUint(fields[flagsField], 10, 64)
+		return fields[0] == "R" && flags&exiting == 0
+	})
+}
+
+// kill is halt, and returns how the worker has ended.
+func (c *child) kill() error {
+	c.halt()
 	select {
 	case err := <-c.exit:
 		c.exit <- err

@@ -175,7 +175,7 @@ func (p *parent) restart() error {
 
 // replace never lets two workers serve at once.
 func (p *parent) replace(next *child) error {
-	_ = p.worker.kill() // it is dead or suspended
+	p.worker.halt() // it is dead or suspended
 	if p.worker = next; p.stopping {
 		p.forward(syscall.SIGTERM)
 	}
