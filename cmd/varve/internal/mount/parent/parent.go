@@ -80,7 +80,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 }
 
 func (p *parent) supervise(mounted *Message) error {
-	requests, stopListening, err := listen(mounted.Connection)
+	requests, stopListening, err := listen(mounted.Connection, mounted.Files)
 	if err != nil {
 		p.Log.Warn("the mount cannot be reloaded", "err", err)
 	} else {

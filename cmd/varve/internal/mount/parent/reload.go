@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,7 +36,16 @@ func isPeer(c *net.UnixConn, uid int) (ok bool) {
 	return ok
 }
 
-func listen(connection uint32) (_ <-chan request, stop func() error, _ error) {
+// unmounted reports whether the kernel has ended the connection of one of the descriptors. Then another mount may have
+// its number, while the worker still writes what is left.
+func unmounted(kept []int) bool {
+	return slices.ContainsFunc(kept, func(fd int) bool {
+		n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd)}}, 0) // it reports only errors
+		return n > 0
+	})
+}
+
+func listen(connection uint32, kept []int) (_ <-chan request, stop func() error, _ error) {
 	l, err := net.ListenUnix("unixpacket", &net.UnixAddr{Name: socketPrefix(connection) + rand.Text()})
 	if err != nil {
 		return nil, nil, err
@@ -49,7 +59,7 @@ func listen(connection uint32) (_ <-chan request, stop func() error, _ error) {
 				return
 			case err != nil:
 				time.Sleep(time.Second)
-			case isPeer(c, os.Geteuid()):
+			case isPeer(c, os.Geteuid()) && !unmounted(kept):
 				go serveTool(c, requests)
 			default:
 				_ = c.Close()
@@ -83,7 +93,9 @@ func Reload(ctx context.Context, connection uint32, owner int, program *os.File)
 		}
 		if c, err := net.DialUnix("unixpacket", nil, &net.UnixAddr{Name: name}); err == nil {
 			if isPeer(c, owner) {
-				return ask(ctx, c, program)
+				if err := ask(ctx, c, program); err != errHungUp {
+					return err
+				}
 			}
 			_ = c.Close()
 		}
@@ -92,10 +104,14 @@ func Reload(ctx context.Context, connection uint32, owner int, program *os.File)
 		"serves removed files; unmount it and mount it again"))
 }
 
+var errHungUp = errors.New("the parent has closed the connection")
+
 func ask(ctx context.Context, c *net.UnixConn, program *os.File) error {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-	if err := send(c, Message{Verb: reload, Files: []int{int(program.Fd())}}); err != nil {
+	if err := send(c, Message{Verb: reload, Files: []int{int(program.Fd())}}); errors.Is(err, unix.EPIPE) {
+		return errHungUp
+	} else if err != nil {
 		return err
 	}
 	switch m, err := receive(c, make([]byte, maxMessage)); {
@@ -104,5 +120,5 @@ func ask(ctx context.Context, c *net.UnixConn, program *os.File) error {
 	case ctx.Err() != nil:
 		return errors.New("interrupted; the reload goes on, and 'varve status' shows its outcome")
 	}
-	return over{}
+	return errHungUp
 }
