@@ -130,9 +130,10 @@ test-ha: needs build
 
 # Tests that depend on the kernel, and exports by NFS, under Debian's kernel in qemu. KERNEL=linux-image-... takes
 # another one of apt's, RUN=TestIO/Mmap other tests.
-test-vm:
+test-vm: build
 	mkdir -p $(DIR)-vm
-	$(GOTEST) -c -o $(DIR)-vm/ ./test/posix ./test/vm
+	$(GOTEST) -c -o $(DIR)-vm/ ./test/posix ./test/vm ./test/restarts
+	cp $(BIN) $(DIR)-vm/varve
 	test/vm/run.sh $(DIR)-vm
 
 # Looks for wrong bytes in files for the time TORMENT, on a cluster of its own whose processes it kills;
@@ -142,6 +143,15 @@ TORMENT ?= 2h
 ON      ?=
 torment: needs build
 	go run ./test/torment -for $(TORMENT) -log $(DIR)-torment.log -class '$(CLASS)' $(ON)
+
+# Reloads and kills the workers of mounts every few seconds, for the time RESTARTS under torment, SQLite and other
+# programs, and once under the tests of two mounts. Prints the pauses.
+RESTARTS ?= 30m
+.PHONY: restarts
+restarts: needs build
+	VARVE_RESTARTS=$(RESTARTS) $(GOTEST) -count=1 -timeout 0 -v ./test/restarts
+	VARVE_RELOAD=$(abspath $(BIN)) $(GOTEST) -count=1 -run '^TestTwoMounts$$' ./test/posix
+	go run ./test/torment -for $(RESTARTS) -faults reload,worker
 
 # Drains a disk and a chunkserver under torment's load, with a failover and a restart, with goals 2 and 1.
 drains: needs

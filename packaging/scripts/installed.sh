@@ -21,7 +21,7 @@ fi
 [ -d /etc/varve ] || install -d -g varve -m 2755 /etc/varve
 [ -e /etc/varve/varve.toml ] || install -m 644 /usr/share/varve/varve.toml /etc/varve/varve.toml
 
-# Only what runs is restarted. A mount goes on as it is, with its open files, until it is mounted again.
+# Only what runs is restarted.
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload || true
   if [ -n "$before" ]; then
@@ -29,4 +29,11 @@ if [ -d /run/systemd/system ]; then
       systemctl try-restart "varve-$role.service" || true
     done
   fi
+fi
+
+# Mounts go on with the old program, unless the operator has made this file.
+if [ -n "$before" ] && [ -e /etc/varve/reload-mounts ]; then
+  awk '/ - fuse\.varve / && !seen[$3]++ { print $5 }' /proc/self/mountinfo | sed 's/\\/\\0/g' | while IFS= read -r dir; do
+    /usr/bin/varve mount --reload "$(printf %b "$dir")" || true
+  done
 fi

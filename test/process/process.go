@@ -141,6 +141,18 @@ func (p *Process) Children() (pids []int) {
 	return pids
 }
 
+// KillChildren kills those of a supervisor, and waits until they are gone.
+func (p *Process) KillChildren() error {
+	children := p.Children()
+	if len(children) == 0 {
+		return fmt.Errorf("%s has no child", p.cmd)
+	}
+	for _, pid := range children {
+		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
+	}
+	return AwaitEnd(children...)
+}
+
 // Child is the process below a supervisor, 0 if there is none now.
 func (p *Process) Child() int { return append(p.Children(), 0)[0] }
 

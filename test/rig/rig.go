@@ -1,6 +1,7 @@
 package rig
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -61,6 +62,7 @@ type MountOptions struct {
 	Timeout time.Duration // of a request; 0 waits for ever
 
 	Credential string // a file of AddCredential, in place of the cluster key
+	Program    string // of Varve, to serve the mount with a parent and a worker
 }
 
 // MountWith mounts.
@@ -76,16 +78,23 @@ func (c *Cluster) MountWith(t testing.TB, o MountOptions) *Mount {
 	if err := os.Chmod(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
+	o.Program = cmp.Or(os.Getenv(reloadVariable), o.Program)
 	m := &Mount{Dir: dir, c: c, role: mountRole{o, dir, c.ClientAddr, name}}
 	c.mounts = append(c.mounts, m)
-	m.Start()
+	if m.Start(); os.Getenv(reloadVariable) != "" {
+		m.keepReloading()
+	}
 	return m
 }
 
 // Start mounts again after Stop or Kill.
 func (m *Mount) Start() {
 	m.c.t.Helper()
-	m.Process = m.c.Launch(m.role.Name, &m.role)
+	if m.role.Program == "" {
+		m.Process = m.c.Launch(m.role.Name, &m.role)
+	} else if err := m.startProgram(); err != nil {
+		m.c.t.Fatal(err)
+	}
 }
 
 // Stop unmounts; all is written when it returns.

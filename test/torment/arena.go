@@ -125,8 +125,10 @@ func (a *arena) each(do func(f *file) error) {
 	wg.Wait()
 }
 
-// disturb kills chunkservers, the master and mounts, and mounts anew, until the time is over.
-func (a *arena) disturb(ctx context.Context, c *testbed.Cluster, rnd *rand.Rand) error {
+const allFaults = "mount,worker,remount,reload,master,chunkd,chunkd,chunkd,chunkd"
+
+// disturb kills processes, reloads mounts and mounts anew, until the time is over.
+func (a *arena) disturb(ctx context.Context, c *testbed.Cluster, faults []string, rnd *rand.Rand) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -135,15 +137,19 @@ func (a *arena) disturb(ctx context.Context, c *testbed.Cluster, rnd *rand.Rand)
 		}
 		var err error
 		on := rnd.IntN(len(a.mounts))
-		switch rnd.IntN(8) {
-		case 0:
-			err = a.killMount(on)
-		case 1:
+		switch fault := faults[rnd.IntN(len(faults))]; fault {
+		case "mount":
+			err = a.killMount(on, (*mount).kill)
+		case "worker":
+			err = a.killMount(on, (*mount).crash)
+		case "remount":
 			err = a.remount(on)
-		case 2:
-			err = a.killDaemon(c, "master", rnd)
+		case "reload":
+			err = a.mounts[on].reload()
+		case "master", "chunkd":
+			err = a.killDaemon(c, fault, rnd)
 		default:
-			err = a.killDaemon(c, "chunkd", rnd)
+			err = fmt.Errorf("-faults has %q, which is none of %s", fault, allFaults)
 		}
 		if err != nil {
 			return err
@@ -167,7 +173,7 @@ func (a *arena) killDaemon(c *testbed.Cluster, role string, rnd *rand.Rand) erro
 }
 
 // killMount kills a mount's process in the midst of the files' steps.
-func (a *arena) killMount(on int) error {
+func (a *arena) killMount(on int, kill func(*mount) error) error {
 	a.names.Lock()
 	defer a.names.Unlock()
 	locked := make(chan struct{})
@@ -177,7 +183,7 @@ func (a *arena) killMount(on int) error {
 	}()
 	m := a.mounts[on]
 	m.dying.Store(true)
-	err := m.kill()
+	err := kill(m)
 	<-locked
 	defer a.gate.Unlock()
 	m.dying.Store(false)

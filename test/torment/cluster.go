@@ -71,7 +71,8 @@ type mount struct {
 	dir string
 	c   *testbed.Cluster // nil: somebody else's
 	*process.Process
-	dying atomic.Bool // its process is being killed
+	dying   atomic.Bool // its process is being killed
+	crashes int
 }
 
 func (m *mount) start() error {
@@ -103,6 +104,24 @@ func (m *mount) kill() error {
 	return errors.Join(err, m.start())
 }
 
+// crash kills its worker, and waits for the next one.
+func (m *mount) crash() error {
+	if m.crashes++; m.crashes%4 == 0 { // else the parent may give up
+		time.Sleep(4 * time.Second)
+	}
+	return errors.Join(m.KillChildren(), unix.Statfs(m.dir, new(unix.Statfs_t)))
+}
+
+// reload may be refused while the master is away. Programs must notice nothing either way.
+func (m *mount) reload() error {
+	var refusal error
+	err := m.Await("reload "+m.dir, func() bool {
+		_, refusal = m.c.Tool(nil, "mount", "--reload", m.dir)
+		return refusal == nil
+	})
+	return errors.Join(err, refusal)
+}
+
 // again unmounts and mounts. Where somebody has made a mount namespace since it was mounted, that has
 // a copy, which only the process itself can end.
 func (m *mount) again() error {
@@ -119,6 +138,8 @@ func (m *mount) again() error {
 // free has the kernel give up a mount of the cluster: who waits for it gets an error. Its
 // process leaves in its log what each of its goroutines was waiting for.
 func (m *mount) free() {
-	_ = m.Signal(syscall.SIGQUIT)
+	for _, worker := range m.Children() {
+		_ = syscall.Kill(worker, syscall.SIGQUIT)
+	}
 	_ = unix.Unmount(m.dir, unix.MNT_FORCE|unix.MNT_DETACH)
 }

@@ -11,6 +11,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -35,6 +36,7 @@ type options struct {
 	files   int
 	only    string
 	class   string
+	faults  string
 	program string
 	state   string
 	log     string
@@ -47,6 +49,7 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", 0, "of the first file, the next has the next number; 0: any")
 	flag.IntVar(&o.files, "files", 4, "files at a time")
 	flag.StringVar(&o.only, "only", "", "use only these steps and reads, such as write,ftruncate,fsync")
+	flag.StringVar(&o.faults, "faults", allFaults, "what is killed or done every few seconds")
 	flag.StringVar(&o.class, "class", "", "rule of a storage class for the files, such as ec(4,2); makes them longer")
 	flag.StringVar(&o.program, "varve", "bin/varve", "program that runs the cluster")
 	flag.StringVar(&o.state, "state", "", "new directory for the cluster; empty: a temporary one")
@@ -110,7 +113,8 @@ func (a *arena) torment(ctx context.Context, c *testbed.Cluster, o options) erro
 	go a.progress(ctx)
 	work := []func() error{func() error { a.run(ctx, o.seed, o.files); return nil }}
 	if c != nil {
-		work = append(work, func() error { return a.disturb(ctx, c, rand.New(rand.NewPCG(o.seed, 0))) })
+		faults := strings.Split(cmp.Or(o.faults, allFaults), ",")
+		work = append(work, func() error { return a.disturb(ctx, c, faults, rand.New(rand.NewPCG(o.seed, 0))) })
 	}
 	ends := make(chan error, len(work))
 	for _, do := range work {

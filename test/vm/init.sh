@@ -27,6 +27,7 @@ echo "Linux $(uname -r)"
 only=$(cat /run-only)
 failed=
 /bin/posix.test -test.v -test.short -test.run "${only:-^Test(IO|TwoMounts|UnusualCalls|FileHandles|SnapDir|LostLocks|LocalLocks)$}" || failed=1
+VARVE_PROGRAM=/bin/varve VARVE_RESTARTS=1m /bin/restarts.test -test.v -test.run "$only" || failed=1
 /bin/vm.test -test.v -test.run "$only" || failed=1
 [ -n "$failed" ] || echo 'all tests have passed'
 poweroff -f

@@ -1,7 +1,7 @@
 #!/bin/bash
-# Runs tests under a kernel of Debian, in qemu without a network: those of test/posix that depend on the kernel, and
-# the NFS exports of test/vm. The packages that it needs are unpacked into DIR; nothing is installed.
-# usage: run.sh DIR, which has the test programs posix.test and vm.test ("make test-vm" builds them)
+# Runs tests under a kernel of Debian, in qemu without a network: those of test/posix that depend on the kernel,
+# test/restarts, and the NFS exports of test/vm. The packages that it needs are unpacked into DIR; nothing is installed.
+# usage: run.sh DIR, which has varve, posix.test, restarts.test and vm.test ("make test-vm" builds them)
 # KERNEL: a package linux-image-*, by default the distribution's. RUN: other tests than the usual ones, as for -test.run.
 set -euo pipefail
 here=$(dirname "$(readlink -f "$0")")
@@ -44,7 +44,7 @@ rm -rf root; mkdir -p root/{bin,etc,docs/operating,lib/modules/"$release"}
 for program in rpcbind rpc.statd rpc.mountd rpc.nfsd exportfs mount.nfs ganesha.nfsd; do add $program /usr/sbin; done
 add libfsalvfs.so /usr/lib/x86_64-linux-gnu/ganesha
 add nsswitch.so /usr/lib/x86_64-linux-gnu/libnfsidmap
-cp "$busybox" posix.test vm.test root/bin/
+cp "$busybox" posix.test vm.test restarts.test varve root/bin/
 cp "$here/init.sh" root/init
 cp "$here/../../docs/operating/nfs.md" root/docs/operating/
 cp /etc/{netconfig,services,protocols,rpc} root/etc/

@@ -1,0 +1,39 @@
+package restarts
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/varvefs/varve/test/rig"
+)
+
+func TestFailingWorkers(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1})
+	m := c.MountWith(t, rig.MountOptions{Program: program(t)})
+	t.Parallel()
+	worker, key := m.Child(), filepath.Join(c.Dir(), "cluster.key")
+	refused := func(cause string) {
+		t.Helper()
+		if err := m.Reload(); err == nil || !strings.Contains(err.Error(), cause) || m.Child() != worker {
+			t.Errorf("want %q, got %v; worker %d became %d", cause, err, worker, m.Child())
+		}
+	}
+	err := os.Rename(key, key+".away")
+	refused("cluster.key")
+	err = errors.Join(err, os.Rename(key+".away", key))
+	c.StopMaster()
+	refused("connect to")
+	c.StartMaster()
+	if err := errors.Join(err, os.Mkdir(m.Dir+"/d", 0o755)); err != nil {
+		t.Fatal(err)
+	}
+
+	rig.Eventually(t, "a mount that keeps crashing ends", func() bool { return m.Crash() != nil && !m.Running() })
+	if err := os.Mkdir(m.Dir+"/e", 0o755); !errors.Is(err, syscall.ENOTCONN) || !strings.Contains(m.Log(), "keeps crashing") {
+		t.Errorf("%v after\n%s", err, m.Log())
+	}
+}
