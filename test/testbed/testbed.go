@@ -167,7 +167,22 @@ func ServersUp(s *wire.Status) (n int) {
 
 // Processes lists those of the program that name the cluster's directory. The role is a command (master, chunkd,
 // mount), a chunkserver of 'varve up' (chunkd1), a mount point, or "" for all.
-func (c *Cluster) Processes(role string) (pids []int) {
+//
+// The worker of a mount stands for its parent.
+func (c *Cluster) Processes(role string) []int {
+	pids, parents := c.withParents(role), map[int]bool{}
+	for _, pid := range pids {
+		if env, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid)); strings.Contains(string(env), "VARVE_MOUNT_WORKER=") {
+			text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+			_, rest, _ := strings.Cut(string(text), "PPid:")
+			_, _ = fmt.Sscan(rest, &pid) // else it has ended
+			parents[pid] = true
+		}
+	}
+	return slices.DeleteFunc(pids, func(pid int) bool { return parents[pid] })
+}
+
+func (c *Cluster) withParents(role string) (pids []int) {
 	entries, _ := os.ReadDir("/proc")
 	for _, e := range entries {
 		pid, err := strconv.Atoi(e.Name())
@@ -193,7 +208,7 @@ func (c *Cluster) Kill(role string) error {
 	if role == "" && c.Supervisor != nil {
 		_ = c.Supervisor.Signal(syscall.SIGSTOP) // see Process.Kill
 	}
-	pids := c.Processes(role)
+	pids := c.withParents(role)
 	for _, pid := range pids {
 		if c.Supervisor == nil || pid != c.Supervisor.Pid() {
 			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/test/lan"
 	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/test/testbed"
 )
@@ -116,7 +117,7 @@ func (m *mount) crash() error {
 func (m *mount) reload() error {
 	var refusal error
 	err := m.Await("reload "+m.dir, func() bool {
-		_, refusal = m.c.Tool(nil, "mount", "--reload", m.dir)
+		_, refusal = (*lan.Host)(nil).RunFor(process.Patience, m.c.Program, "mount", "--reload", m.dir)
 		return refusal == nil
 	})
 	return errors.Join(err, refusal)
