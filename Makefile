@@ -31,6 +31,11 @@ HA      ?= 30m
 build:
 	$(GO) build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/varve
 
+# The driver for Kubernetes, which is a module of its own.
+.PHONY: csi test-csi test-kubernetes
+csi:
+	$(GO) -C csi build -trimpath -tags $(TAGS) -ldflags='$(LDFLAGS) -s -w -X main.version=$(VERSION)' -o ../bin/ ./cmd/varve-csi
+
 # Debian and RPM packages and plain archives, in dist/. Needs Go only.
 ARCHS   ?= amd64 arm64
 package:
@@ -65,6 +70,15 @@ ALL     := ./test/system ./segment ./master ./client ./test/ha ./test/posix ./te
 test: needs build lint
 	$(GORACE) -vet=off -short $(PURE)
 	$(GOTEST) -vet=off -count=1 -p 4 -parallel 4 -timeout 40m $(ALL)
+	$(MAKE) test-csi
+
+# csi-test refuses the flag -parallel.
+test-csi:
+	cd csi && $(GOTEST) -vet=off -count=1 ./...
+
+# The manifests on a real API server, with the real external-provisioner. The first run installs and builds them.
+test-kubernetes: needs build
+	cd csi && go mod download && test/kubernetes.sh $(GOTEST) -vet=off -count=1 -v -run '^TestKubernetes$$' ./test
 
 test-race: needs build
 	$(GORACE) -p $(shell nproc) -parallel 4 -timeout 25m ./...
@@ -200,6 +214,7 @@ lint:
 	@test -z "$$(gofmt -l .)" || { gofmt -l .; echo 'run gofmt -w on these files'; exit 1; }
 	$(GO) vet -trimpath ./...
 	$(GO) vet -trimpath -unsafeptr=false -tags $(TAGS) ./...
+	$(GO) -C csi vet -trimpath -unsafeptr=false -tags $(TAGS) ./...
 
 # The performance suite; BENCHMARKS.md tells what the figures mean.
 bench: needs build
@@ -230,4 +245,4 @@ screenshot: build
 	packaging/screenshot.sh $(BIN) docs/status.png
 
 clean:
-	rm -rf bin dist
+	rm -rf bin csi/bin dist

@@ -147,6 +147,14 @@ var rooms = map[string][]string{
 	"internal/access":           {"inode", "status"},
 	"segment/internal/iosched":  {},
 
+	"csi/cmd/varve-csi":    {"conf", "internal/keyfile", "csi/internal/..."},
+	"csi/internal/driver":  {"status", "csi/internal/volume", "csi/internal/store", "csi/internal/node"},
+	"csi/internal/store":   {"inode", "status", "wire", "admin", "client", "client/fsys", "internal/keyfile", "csi/internal/volume"},
+	"csi/internal/node":    {"status", "csi/internal/volume", "csi/internal/mounter"},
+	"csi/internal/volume":  {"status", "conf", "internal/credential"},
+	"csi/internal/mounter": {},
+	"csi/test":             {"..."},
+
 	"master/internal/barrier":     {"inode", "status", "wire", "master/state", "master/internal/pipeline", "master/internal/wait"},
 	"master/internal/snapkeeper":  {"codec", "inode", "status", "wire", "master/state", "master/internal/pipeline", "internal/access", "master/internal/barrier", "master/internal/wait"},
 	"master/internal/keys":        {"status", "wire", "master/state"},

@@ -1,0 +1,27 @@
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: varve
+  labels:
+    pod-security.kubernetes.io/enforce: privileged
+---
+apiVersion: storage.k8s.io/v1
+kind: CSIDriver
+metadata:
+  name: csi.varvefs.github.io
+spec:
+  attachRequired: false
+  fsGroupPolicy: None # or the kubelet would change every file at each start of a pod
+  volumeLifecycleModes: [Persistent]
+---
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata:
+  name: varve
+provisioner: csi.varvefs.github.io
+allowVolumeExpansion: true
+parameters:
+  csi.storage.k8s.io/provisioner-secret-name: varve-volumes
+  csi.storage.k8s.io/provisioner-secret-namespace: varve
+  csi.storage.k8s.io/node-stage-secret-name: varve-volumes
+  csi.storage.k8s.io/node-stage-secret-namespace: varve
