@@ -64,11 +64,11 @@ var rooms = map[string][]string{
 	"master":              {"chunk", "inode", "status", "codec", "wire", "link", "owner", "master/...", "internal/units", "internal/health", "internal/class", "internal/access"},
 	"client/caller":       {"status"},
 	"client/caps":         {"inode"},
-	"client/session":      {"inode", "status", "wire", "link", "clock", "client/caller", "internal/lockset", "internal/memtable", "client/internal/saved"},
+	"client/session":      {"inode", "status", "wire", "link", "clock", "client/caller", "internal/lockset", "internal/memtable", "client/internal/saved", "internal/reconnect"},
 	"client": {
 		"chunk", "inode", "status", "codec", "wire", "link", "buffer", "engine", "handover", "clock",
 		"internal/health", "internal/class", "internal/layout", "internal/credential", "internal/permit",
-		"internal/keyfile", "internal/memtable",
+		"internal/keyfile", "internal/memtable", "internal/reconnect", "internal/revoke",
 	},
 	"client/writeback":      {"chunk", "inode", "status", "wire", "internal/layout", "internal/stripe"},
 	"client/internal/saved": {"inode", "codec", "clock", "internal/lockset", "internal/memtable"},
@@ -106,6 +106,8 @@ var rooms = map[string][]string{
 	"internal/class":           {},
 	"internal/permit":          {"inode", "status", "wire", "internal/access"},
 	"internal/units":           {},
+	"internal/reconnect":       {"inode", "status", "wire"},
+	"internal/revoke":          {"inode", "wire", "client/caps", "client/writeback"},
 	"internal/lockset":         {"inode"},
 	"internal/topology":        {},
 	"internal/layout":          {"chunk", "wire"},
@@ -206,6 +208,7 @@ var pure = []string{
 	"internal/class",
 	"internal/hdd",
 	"internal/lockset",
+	"internal/reconnect", "internal/revoke",
 	"internal/readplan",
 	"internal/topology",
 	"segment/internal/iosched",
@@ -215,6 +218,9 @@ var pure = []string{
 var impure = map[string]string{
 	"master/state/pages.go":  "sync/atomic: a frozen view is released by the goroutine that saved it",
 	"client/meta/intents.go": "sync/atomic: the process may be killed between any two words that it writes",
+
+	"internal/reconnect/reconnect.go": "sync/atomic: every system call of a mount reads the lease, without a lock",
+	"internal/reconnect/times.go":     "time: only for Duration, which messages have",
 }
 
 // room finds the table's entry for a package: itself or the nearest house around it.

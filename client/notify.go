@@ -28,26 +28,18 @@ func (c *Client) notifyRecall(work []*recallWork) {
 		return
 	}
 	for _, w := range work {
-		w.tell(t)
-	}
-}
-
-// tell says what goes with this item. When only W goes, what the kernel has is
-// what we wrote.
-func (w *recallWork) tell(t Notifier) {
-	for _, name := range w.names {
-		t.Entry(w.n.ino, name)
-	}
-	if w.Gone&inode.D != 0 {
-		w.n.tellNames(t)
-	}
-	if w.Gone&inode.R == 0 {
-		return
-	}
-	if w.paged {
-		t.Data(w.n.ino)
-	} else {
-		t.Attr(w.n.ino)
+		for _, name := range w.Names {
+			t.Entry(w.Ino, name)
+		}
+		contents, names := w.Stale()
+		if names {
+			w.Node.tellNames(t)
+		}
+		if contents && w.Node.paged {
+			t.Data(w.Ino)
+		} else if contents {
+			t.Attr(w.Ino)
+		}
 	}
 }
 

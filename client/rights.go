@@ -7,6 +7,7 @@ import (
 	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/revoke"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -183,29 +184,23 @@ func (n *node) reportLeft() {
 }
 
 // confirm keeps of the capabilities only those in r, after a new connection was made.
-// It tells whether any were lost.
+// It tells whether the kernel has to forget the inode.
 func (n *node) confirm(r inode.Rights) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.making {
-		return false // the answer to its Make will say
-	}
-	gone := n.caps.Confirm(r)
-	if gone == 0 {
+	loss := revoke.Confirm(n.revokeView(), r)
+	if loss.Gone == 0 {
 		return false
 	}
-	if gone&inode.W != 0 && n.data != nil {
-		n.data.LostW()
-	}
-	if n.caps.Held()&(inode.R|inode.W) == 0 {
+	if loss.Forget {
 		n.dropR()
 	}
-	if gone&inode.D != 0 && n.dir != nil {
+	if loss.Gone&inode.D != 0 && n.dir != nil {
 		n.dir.void(n)
 	}
 	n.dispatch()
 	n.cond.Broadcast()
-	return true
+	return loss.Invalidate
 }
 
 // dropR forgets all that only R made good. mu is held.

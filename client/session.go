@@ -7,12 +7,13 @@ import (
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/reconnect"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
-const maxHeld = 65000 // inodes named in one SessionOpen
+const maxHeld = reconnect.MaxHeld
 
 func (c *Client) sessionConfig() session.Config {
 	cfg := session.Config{
@@ -29,29 +30,22 @@ func (c *Client) sessionConfig() session.Config {
 // sessionOwner is the client as its session sees it: see session.Owner.
 type sessionOwner struct{ c *Client }
 
-// Describe tells a master what must outlive the connection: what is open or unwritten first,
-// then as many other capabilities as fit.
+// Describe tells a master what must outlive the connection.
 func (o sessionOwner) Describe(open *wire.SessionOpen) {
 	o.c.succession.Load().describe(open)
 	open.ReadOnly = o.c.readOnly.Load()
-	var first, rest []wire.Held
+	var claims reconnect.Claims
 	for _, n := range o.c.table.all() {
 		n.mu.Lock()
 		h := wire.Held{Ino: n.ino, Rights: n.caps.Held(), Open: n.opens > 0 || n.told}
-		busy := h.Open || n.holdsW()
 		if h.Open {
 			n.told = true
 		}
 		n.mu.Unlock()
 		n.unpin()
-		if busy {
-			first = append(first, h)
-		} else if h.Rights != 0 {
-			rest = append(rest, h)
-		}
+		claims.Add(h)
 	}
-	all := append(first, rest...)
-	open.Held = all[:min(len(all), maxHeld)]
+	open.Held = claims.List()
 }
 
 // Began starts the intent log of a new session.

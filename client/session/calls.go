@@ -12,13 +12,11 @@ import (
 
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/internal/memtable"
+	"github.com/varvefs/varve/internal/reconnect"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
-
-// change is a request that a master executes at most once.
-type change interface{ OnceOf() *wire.Once }
 
 // States of a call, for the race between its reply and its caller's patience.
 const (
@@ -27,7 +25,7 @@ const (
 	callAbandoned
 )
 
-// Call is one request to the master. It stays in Session.pending, and is sent
+// Call is one request to the master. It stays pending, and is sent
 // again after every reconnect, until its reply has been installed.
 type Call struct {
 	Req, Reply wire.Message
@@ -36,19 +34,16 @@ type Call struct {
 	// It also runs when the caller has given up.
 	Install func(k *Call, err error)
 
-	fence  func() error // see Fenced; nil: there is none
-	saved  memtable.Key // of a Lock; see savedLocks.ask
-	num    uint64       // order of making
-	conn   *link.Conn   // on which it was last sent; guarded by Session.mu
-	sent   bool         // at least once; guarded by Session.mu
-	queued bool         // by Queue
-	encode sync.Mutex   // held while Req is encoded or its Once changed
+	fence  func() error                      // see Fenced; nil: there is none
+	saved  memtable.Key                      // of a Lock; see savedLocks.ask
+	entry  reconnect.Call[*Call, *link.Conn] // guarded by Session.mu
+	encode sync.Mutex                        // held while Req is encoded
 	state  atomic.Int32
 	done   chan error // one element
 }
 
 // Num is greater than that of every call made before; see Mark.
-func (k *Call) Num() uint64 { return k.num }
+func (k *Call) Num() uint64 { return k.entry.Num }
 
 // Abandoned tells Install that nobody waits for its result.
 func (k *Call) Abandoned() bool { return k.state.Load() == callAbandoned }
@@ -101,7 +96,7 @@ func (s *Session) Do(ctx context.Context, req, reply wire.Message, install func(
 		if s.withdraw(k) {
 			return status.Errorf(status.Interrupted, "%T", req)
 		}
-		if _, ok := req.(change); ok {
+		if _, ok := req.(reconnect.Change); ok {
 			select {
 			case err := <-k.done:
 				return err
@@ -134,20 +129,9 @@ func (s *Session) begin(k *Call) bool {
 		s.mu.Unlock()
 		return false
 	}
-	s.nextCall++
-	k.num = s.nextCall
-	if m, ok := k.Req.(change); ok {
-		if !k.queued {
-			s.lastSeq++
-			s.unanswered[s.lastSeq] = struct{}{}
-			m.OnceOf().Seq = s.lastSeq
-		}
-		m.OnceOf().Done = s.doneSeq
-	}
-	s.pending[k.num] = k
+	k.entry.Owner, k.entry.Req = k, k.Req
+	conn := s.core.Begin(&k.entry)
 	s.locks.saved.ask(k)
-	conn := s.conn
-	k.conn, k.sent = conn, conn != nil
 	s.mu.Unlock()
 	if conn != nil {
 		s.send(conn, k)
@@ -158,7 +142,7 @@ func (s *Session) begin(k *Call) bool {
 // Queue sends a change that has its request ID from Number already, together with the next ones, or at
 // Flush. Nobody waits for it but Install. false: the session is closed.
 func (s *Session) Queue(k *Call) bool {
-	k.queued = true
+	k.entry.Queued = true
 	return s.begin(k)
 }
 
@@ -166,9 +150,7 @@ func (s *Session) Queue(k *Call) bool {
 func (s *Session) Number(m wire.Message) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.lastSeq++
-	s.unanswered[s.lastSeq] = struct{}{}
-	*m.(change).OnceOf() = wire.Once{Seq: s.lastSeq}
+	s.core.Number(m.(reconnect.Change))
 }
 
 // Mark returns a number greater than that of every call made so far: the reply
@@ -176,8 +158,7 @@ func (s *Session) Number(m wire.Message) {
 func (s *Session) Mark() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.nextCall++
-	return s.nextCall
+	return s.core.Mark()
 }
 
 // send queues a call, which leaves at Flush.
@@ -201,8 +182,7 @@ func (s *Session) answered(conn *link.Conn, k *Call, r *link.Reply) {
 		err = r.Decode(k.Reply)
 	}
 	r.Free()
-	if err != nil && (conn.Err() != nil || again(err)) {
-		s.unsent(conn, k)
+	if err != nil && (conn.Err() != nil || reconnect.Elsewhere(err)) {
 		if conn.Err() == nil {
 			conn.Close() // another master may lead; the loop looks for it
 		}
@@ -226,34 +206,17 @@ func (k *Call) install(err error) {
 	}
 }
 
-// again says whether an error means that another master should be asked.
-func again(err error) bool {
-	switch status.CodeOf(err) {
-	case status.NotLeader, status.OldEpoch, status.Closed:
-		return true
-	}
-	return false
-}
-
-func (s *Session) unsent(conn *link.Conn, k *Call) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if k.conn == conn {
-		k.conn = nil
-	}
-}
-
 func (s *Session) mine(conn *link.Conn, k *Call) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return k.conn == conn && s.pending[k.num] == k
+	return s.core.Awaits(&k.entry, conn)
 }
 
 // withdraw takes a call out that no master can know of; false: it was sent, or ended.
 func (s *Session) withdraw(k *Call) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if k.sent || s.pending[k.num] != k {
+	if !s.core.Awaits(&k.entry, nil) {
 		return false
 	}
 	s.takeOut(k)
@@ -269,15 +232,6 @@ func (s *Session) finish(k *Call) {
 
 // takeOut is finish with mu held.
 func (s *Session) takeOut(k *Call) {
-	delete(s.pending, k.num)
+	s.core.End(&k.entry)
 	s.locks.saved.end(k)
-	if m, ok := k.Req.(change); ok {
-		delete(s.unanswered, m.OnceOf().Seq)
-		for s.doneSeq < s.lastSeq {
-			if _, waits := s.unanswered[s.doneSeq+1]; waits {
-				break
-			}
-			s.doneSeq++
-		}
-	}
 }

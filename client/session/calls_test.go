@@ -122,10 +122,9 @@ func TestKilledProgram(t *testing.T) {
 	if err := <-last; err != nil {
 		t.Error(err)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.unanswered) > 0 || s.doneSeq != s.lastSeq {
-		t.Errorf("%d changes have no answer, %d of %d are done", len(s.unanswered), s.doneSeq, s.lastSeq)
+	next := &wire.Make{}
+	if s.begin(&Call{Req: next}); next.OnceOf().Done != next.OnceOf().Seq-1 {
+		t.Errorf("changes have no answer: the next one is %+v", next.OnceOf())
 	}
 }
 

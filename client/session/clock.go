@@ -17,7 +17,7 @@ import (
 func (s *Session) watch(alarm *clock.Alarm, slept func() time.Duration) {
 	for last := slept(); ; {
 		// What was answered until now is good until the end of the present lease at most.
-		if alarm.Wait(max(time.Duration(s.lease.Load()), clock.Boot()+time.Second)) != nil {
+		if alarm.Wait(max(time.Duration(s.core.Lease.Load()), clock.Boot()+time.Second)) != nil {
 			return
 		}
 		if now := slept(); now-last > time.Millisecond {

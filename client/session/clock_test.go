@@ -24,7 +24,7 @@ func TestWake(t *testing.T) {
 	eventually(t, "the owner learns that the host has slept", func() bool { return slices.Contains(o.all(), "woke") })
 	conn := s.connected()
 	eventually(t, "the lease has run out in the sleep", func() bool { // unless an answer was being read
-		s.lease.Store(int64(clock.Boot() - time.Hour))
+		s.core.Lease.Store(int64(clock.Boot() - time.Hour))
 		s.woke()
 		return slices.Contains(o.all(), "woke without a lease")
 	})

@@ -61,7 +61,7 @@ func (s *Session) LockOut(err error) {
 		if conn := s.latest.Load(); conn != nil {
 			part(conn) // so that no late reply renews the lease
 		}
-		s.lease.Store(0)
+		s.core.Lease.Store(0)
 		s.cfg.Credential.LockedOut(err)
 		s.shut()
 	})

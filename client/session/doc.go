@@ -2,7 +2,8 @@
 // leads, the session's number and its lease, and the requests that wait for an answer.
 //
 // Package client calls it. It knows nothing of inodes. What a master has to be told of them,
-// and what it says of them by itself, goes through Owner.
+// and what it says of them by itself, goes through Owner. Package internal/reconnect decides; here are the
+// connections, goroutines and clocks.
 //
 // # At most once
 //
@@ -48,6 +49,6 @@
 //
 // # Locks
 //
-// Session.mu is taken before Call.encode; lockBook.mu is a leaf. None of them is held while the
+// The locks are Session.mu, Call.encode and lockBook.mu. None of them is held while the
 // Owner or an Install is called, nor while waiting for anything.
 package session

@@ -2,8 +2,6 @@ package session
 
 import (
 	"context"
-	"maps"
-	"slices"
 
 	"github.com/varvefs/varve/wire"
 )
@@ -64,8 +62,8 @@ func (s *Session) reportLostLocks() {
 func (s *Session) failFenced() {
 	var failed []*Call
 	s.mu.Lock()
-	for _, num := range slices.Sorted(maps.Keys(s.pending)) {
-		if k := s.pending[num]; k.fenced() != nil {
+	for _, entry := range s.core.Pending() {
+		if k := entry.Owner; k.fenced() != nil {
 			s.takeOut(k)
 			failed = append(failed, k)
 		}

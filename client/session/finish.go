@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/varvefs/varve/internal/reconnect"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -69,12 +70,12 @@ func finishOn(ctx context.Context, cfg Config, conn *link.Conn, left *Left, refu
 		return err
 	}
 	for i, m := range left.Changes {
-		once := m.(change).OnceOf()
+		once := m.(reconnect.Change).OnceOf()
 		if once.Done = 0; once.Seq == 0 {
 			once.Seq = unnumbered + uint64(i)
 		}
 		err := conn.Call(ctx, m, nil, nil)
-		if err != nil && (conn.Err() != nil || again(err) || ctx.Err() != nil) {
+		if err != nil && (conn.Err() != nil || reconnect.Elsewhere(err) || ctx.Err() != nil) {
 			return err
 		}
 		if err != nil {

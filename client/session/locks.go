@@ -126,8 +126,8 @@ func (b *lockBook) takeLost() []wire.HeldLock {
 func (s *Session) lockClaims() (all, left []wire.HeldLock) {
 	var unanswered []*wire.Lock
 	s.mu.Lock()
-	for _, k := range s.pending {
-		if l, ok := k.Req.(*wire.Lock); ok && k.sent {
+	for _, k := range s.core.Pending() {
+		if l, ok := k.Req.(*wire.Lock); ok && k.Sent() {
 			unanswered = append(unanswered, l)
 		}
 	}

@@ -6,17 +6,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varvefs/varve/internal/reconnect"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
 const (
-	whoWait      = 5 * time.Second        // how long a master may hold the question who leads
-	scoutLongest = 250 * time.Millisecond // between two attempts to reach a master
-	scoutWeary   = time.Minute            // without news of any master, after which the pauses grow
-	scoutSlow    = time.Second            // how long
-	scoutPause   = time.Second            // before a leader that was not wanted is asked again
+	whoWait    = 5 * time.Second // how long a master may hold the question who leads
+	scoutPause = time.Second     // before a leader that was not wanted is asked again
 
 	electionTime = 250 * time.Millisecond // in which a leader that has hung up is replaced
 	takeUpTime   = 400 * time.Millisecond // in which a new leader takes up all sessions
@@ -68,7 +66,7 @@ func (sc *scout) run(conn *link.Conn) {
 		s.stir(-1)
 		lost = time.Now()
 	}
-	var p pace
+	var p reconnect.Pace
 	said := ""
 	for s.ctx.Err() == nil {
 		sc.giveWay(lost)
@@ -90,14 +88,14 @@ func (sc *scout) run(conn *link.Conn) {
 			s.log.Info("master is not connected", "addr", sc.addr, "err", err, "unanswered", s.Waiting())
 		}
 		quiet, stirs := s.quiet()
-		wait := p.next(lived, quiet)
-		if !p.slow() {
+		wait := p.Next(lived, quiet)
+		if !p.Slow() {
 			stirs = nil
 		}
 		select {
 		case <-time.After(wait):
 		case <-stirs:
-			p = pace{}
+			p = reconnect.Pace{}
 		case <-s.ctx.Done():
 			return
 		}
@@ -128,30 +126,6 @@ func (sc *scout) giveWay(lost time.Time) {
 		}
 	}
 }
-
-// pace is how long a scout rests between two attempts. They follow each other
-// closely at first: a master that was lost is replaced in a moment. After a long time in
-// which no master was heard of they may cost next to nothing.
-type pace struct{ wait time.Duration }
-
-// next is the pause after an attempt. The connection lived for so long, 0 if there was
-// none, and no master was reached or lost for quiet.
-func (p *pace) next(lived, quiet time.Duration) time.Duration {
-	longest := scoutLongest
-	if quiet > scoutWeary {
-		longest = scoutSlow
-	}
-	switch {
-	case p.wait == 0, lived > scoutPause:
-		p.wait = backoffMin
-	default:
-		p.wait = min(2*p.wait, longest)
-	}
-	return p.wait
-}
-
-// slow tells whether the pause is one of those after a long time.
-func (p *pace) slow() bool { return p.wait > scoutLongest }
 
 // stir tells all scouts that a master was reached (+1) or lost (-1): the others are likely to
 // follow, so that nobody shall rest for long.
@@ -254,17 +228,17 @@ func (s *Session) next(first *offer) *link.Conn {
 				return nil
 			}
 		}
-		if o.epoch < s.epoch.Load() {
-			o.taken <- false // it was deposed and does not know yet
+		if !s.wants(o) {
+			o.taken <- false
 			continue
 		}
-		if o.epoch > s.epoch.Load() {
+		if o.epoch > s.Epoch() {
 			s.mu.Lock()
 			s.failedOver, s.newLeader = time.Now(), o.conn.Value().(*handler).addr
 			s.mu.Unlock()
 		}
 		err := s.openOn(s.ctx, o.conn)
-		if status.CodeOf(err) == status.Stale && o.conn.Err() == nil {
+		if reconnect.Expired(err) && o.conn.Err() == nil {
 			if s.ending.Load() {
 				s.ended.Store(true)
 				o.taken <- false

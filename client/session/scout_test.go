@@ -5,40 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/internal/reconnect"
 	"github.com/varvefs/varve/test/latency"
 	"github.com/varvefs/varve/test/ports"
 )
-
-// Attempts to reach a master are close together at first, and far apart after long
-// in which none was heard of; a connection that lived, or news, begins anew.
-func TestPace(t *testing.T) {
-	var p pace
-	sum, n := time.Duration(0), 0
-	for sum < scoutWeary {
-		sum += p.next(0, sum)
-		if n++; n == 3 && sum > 200*time.Millisecond {
-			t.Errorf("the first three pauses are %v", sum)
-		}
-	}
-	if p.slow() {
-		t.Errorf("pauses of %v in the first minute", p.wait)
-	}
-	for range 3 {
-		p.next(0, scoutWeary+time.Second)
-	}
-	if p.wait != scoutSlow || !p.slow() {
-		t.Errorf("pauses of %v after a minute", p.wait)
-	}
-	if p.next(0, 0); p.wait != scoutLongest {
-		t.Errorf("a pause of %v after news", p.wait)
-	}
-	if p.next(time.Hour, 0); p.wait != backoffMin {
-		t.Errorf("a pause of %v after a connection", p.wait)
-	}
-	if p.next(time.Millisecond, 0); p.wait != 2*backoffMin {
-		t.Errorf("a pause of %v after a connection that ended at once", p.wait)
-	}
-}
 
 // A scout that has rested for long is called when another master is reached.
 func TestStir(t *testing.T) {
@@ -62,12 +32,12 @@ func TestStir(t *testing.T) {
 	startMaster(t, addr, 7)
 	s, _ := connect(t, addr)
 	s.mu.Lock()
-	s.stirred = s.stirred.Add(-2 * scoutWeary)
+	s.stirred = s.stirred.Add(-2 * reconnect.Weary)
 	s.mu.Unlock()
 	s.scoutFor(l.Addr().String(), nil)
 	last := <-tries
 	for at := range tries {
-		if at.Sub(last) > scoutSlow-50*time.Millisecond {
+		if at.Sub(last) > reconnect.Slowest-50*time.Millisecond {
 			break
 		}
 		last = at
@@ -80,7 +50,7 @@ func TestStir(t *testing.T) {
 		t.Fatal("nobody was called")
 	}
 	<-tries
-	if quiet, _ := s.quiet(); quiet > scoutWeary {
+	if quiet, _ := s.quiet(); quiet > reconnect.Weary {
 		t.Errorf("no news for %v", quiet)
 	}
 }

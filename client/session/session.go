@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,13 +15,14 @@ import (
 	"github.com/varvefs/varve/clock"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/reconnect"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
 const (
-	backoffMin  = 20 * time.Millisecond
+	backoffMin  = reconnect.Shortest
 	backoffMax  = time.Second
 	connectTime = 3 * time.Second // for connection, handshake and SessionOpen
 	doubtAfter  = time.Second     // a ping that takes longer may be stuck behind a large packet
@@ -91,12 +90,11 @@ type Session struct {
 	cancel context.CancelCauseFunc
 	wg     sync.WaitGroup
 
-	lease   atomic.Int64 // clock.Boot at which all capabilities end: they do so while the host sleeps, too
-	time    clock.Remote // the master's
-	epoch   atomic.Uint64
-	root    atomic.Uint64
-	id      atomic.Uint64
-	tries   atomic.Uint64 // SessionOpens sent
+	// core decides. It is guarded by mu, but for its atomic fields. Its clock is clock.Boot, so that the lease runs out
+	// while the host sleeps, too.
+	core reconnect.Machine[*Call, *link.Conn]
+
+	time    clock.Remote  // the master's
 	reopens atomic.Uint64 // calls of Reopen
 	ending  atomic.Bool   // End was called
 	ended   atomic.Bool   // and the master no longer knows the session
@@ -107,14 +105,8 @@ type Session struct {
 
 	mu         sync.Mutex
 	closed     bool
-	cluster    string     // whose session it is; "" before the first
-	conn       *link.Conn // nil while there is none
+	cluster    string // whose session it is; "" before the first
 	leaseTime  time.Duration
-	nextCall   uint64
-	pending    map[uint64]*Call
-	lastSeq    uint64
-	doneSeq    uint64
-	unanswered map[uint64]struct{}
 	waits      map[wire.Kind]*metrics.Counter
 	scouts     []string      // addresses of masters that are asked who leads
 	reached    int           // connections that they have
@@ -135,7 +127,7 @@ type Session struct {
 func New(cfg Config, owner Owner) *Session {
 	s := &Session{
 		cfg: cfg, owner: owner, log: cfg.Link.Log,
-		pending: make(map[uint64]*Call), unanswered: make(map[uint64]struct{}), waits: make(map[wire.Kind]*metrics.Counter),
+		waits:  make(map[wire.Kind]*metrics.Counter),
 		offers: make(chan offer), stirs: make(chan struct{}), stirred: time.Now(),
 		reconnects: cfg.Link.Metrics.GetOrCreateCounter("varve_client_master_reconnects_total"),
 		calls:      cfg.Link.Metrics.GetOrCreateHistogram("varve_client_master_call_seconds"),
@@ -147,13 +139,13 @@ func New(cfg Config, owner Owner) *Session {
 }
 
 // ID is the number of the session.
-func (s *Session) ID() uint64 { return s.id.Load() }
+func (s *Session) ID() uint64 { return s.core.ID.Load() }
 
 // Epoch is the term of the master that leads.
-func (s *Session) Epoch() uint64 { return s.epoch.Load() }
+func (s *Session) Epoch() uint64 { return s.core.Epoch.Load() }
 
 // Root is the inode of Config.Path.
-func (s *Session) Root() inode.Ino { return inode.Ino(s.root.Load()) }
+func (s *Session) Root() inode.Ino { return inode.Ino(s.core.Root.Load()) }
 
 // Features are those of the connection on which the session is open, or is being opened.
 func (s *Session) Features() wire.Features { return s.latest.Load().Features() }
@@ -166,7 +158,7 @@ func (s *Session) Cluster() string {
 }
 
 // Left is how long capabilities are still good.
-func (s *Session) Left() time.Duration { return time.Duration(s.lease.Load()) - clock.Boot() }
+func (s *Session) Left() time.Duration { return s.core.Left(clock.Boot()) }
 
 // Alive says whether capabilities are good now.
 func (s *Session) Alive() bool { return s.Left() > 0 }
@@ -175,7 +167,7 @@ func (s *Session) Alive() bool { return s.Left() > 0 }
 func (s *Session) Waiting() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.pending)
+	return s.core.Waiting()
 }
 
 // Open makes the first connection, so that a wrong key or path is an error of its caller.
@@ -231,29 +223,34 @@ func hopeless(err error) bool {
 func (s *Session) run(conn *link.Conn) {
 	for {
 		o := s.ping(conn)
-		s.detach(conn)
+		s.detach()
 		part(conn)
 		if conn = s.next(o); conn == nil {
 			return
 		}
 		s.reconnects.Inc()
-		s.log.Info("connected to the master again", slog.Uint64("session", s.id.Load()))
+		s.log.Info("connected to the master again", slog.Uint64("session", s.ID()))
 	}
 }
 
-func (s *Session) detach(conn *link.Conn) {
+func (s *Session) detach() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.conn == conn {
-		s.conn = nil
-	}
+	s.core.Detach()
+}
+
+// wants reports whether the session is to go to the master of an offer.
+func (s *Session) wants(o offer) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.core.Wants(o.epoch)
 }
 
 // connected returns the connection to the master that leads, or nil.
 func (s *Session) connected() *link.Conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.conn
+	return s.core.Conn()
 }
 
 // hangUp has the session taken up again on another connection.
@@ -330,7 +327,7 @@ func (s *Session) ping(conn *link.Conn) *offer {
 		case <-s.ctx.Done():
 			return nil
 		case o := <-s.offers:
-			if o.epoch > s.epoch.Load() {
+			if s.wants(o) {
 				s.log.Info("another master leads", "epoch", o.epoch)
 				return &o
 			}
@@ -350,7 +347,7 @@ func (s *Session) renew(conn *link.Conn, lease time.Duration) {
 		defer r.Free()
 		late.Stop()
 		if r.Err == nil {
-			s.extendLease(sent + lease)
+			s.extendLease(sent, lease)
 			s.noteLacking(conn, r)
 			answered(r)
 		} else if conn.Err() == nil && !s.ending.Load() { // else the answer to SessionClose is still to come
@@ -437,31 +434,26 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
 	s.latest.Store(conn)
 	reopens := s.reopens.Load()
 	locks, unclaimed := s.lockClaims()
-	open := &wire.SessionOpen{
-		Session: s.id.Load(), Try: s.tries.Add(1), Host: s.cfg.Host, Mount: s.cfg.Mount, Path: s.cfg.Path, Locks: locks,
-		Root: s.Root(),
-	}
+	open := s.core.Open()
+	open.Host, open.Mount, open.Path, open.Locks = s.cfg.Host, s.cfg.Mount, s.cfg.Path, locks
 	s.owner.Describe(open)
-	if left := s.Left(); open.Session != 0 && left <= 0 {
-		open.Lapsed = max(-left, 1)
-	}
 	sent := clock.Boot()
+	open.Lapsed = s.core.Lapsed(sent)
 	done, refused := make(chan error, 1), false
 	conn.Start(open, nil, func(r *link.Reply) {
 		var reply wire.SessionReply
 		err := r.Decode(&reply)
 		r.Free()
 		if err == nil {
-			if refused = reply.LocksLost; refused {
+			o := s.core.Opened(&reply, unclaimed)
+			if refused = o.Reopen; refused {
 				s.locks.loseAll()
-			} else if reply.Epoch != s.epoch.Load() {
-				s.locks.lose(unclaimed)
 			}
-			s.locks.lose(reply.Unlocked)
+			s.locks.lose(o.LostLocks)
 			if f := conn.Value().(*handler).file; f != nil {
 				s.cfg.Credential.Accepted(f)
 			}
-			s.attach(&reply, sent)
+			s.attach(&reply, o, sent)
 		}
 		done <- err
 	})
@@ -474,7 +466,7 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
 		err = <-done
 	}
 	if refused {
-		conn.Close() // the next SessionOpen claims no locks, and the master frees what it has kept of them
+		conn.Close()
 	} else if err == nil {
 		conn.ExchangeFeatures()
 		s.failFenced()
@@ -487,10 +479,7 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
 }
 
 // attach runs on the read goroutine, before the new connection brings any revocation.
-func (s *Session) attach(reply *wire.SessionReply, sent time.Duration) {
-	fresh := s.id.Swap(reply.Session) != reply.Session
-	s.root.Store(uint64(reply.Root))
-	s.epoch.Store(reply.Epoch)
+func (s *Session) attach(reply *wire.SessionReply, o reconnect.Outcome, sent time.Duration) {
 	s.notes.Store(false) // until this master says so
 	lease := time.Duration(reply.LeaseMillis) * time.Millisecond
 	s.mu.Lock()
@@ -499,47 +488,34 @@ func (s *Session) attach(reply *wire.SessionReply, sent time.Duration) {
 	if s.cfg.Rule != nil {
 		s.cfg.Rule(reply.Rule)
 	}
-	if fresh {
-		reply.Kept = nil
+	reply.Kept = o.Kept
+	if o.Began {
 		s.owner.Began(reply.Session, reply.Cluster)
 	}
 	s.owner.Kept(reply.Kept)
 	s.reportLostLocks()
 	s.save()
-	s.extendLease(sent + lease)
+	s.extendLease(sent, lease)
 	if s.cfg.Opened != nil {
 		s.cfg.Opened(reply)
 	}
 }
 
-// resend sends what has no reply yet, in the order in which it was made, but for what asks for
-// capabilities: that comes last. Or a Commit that was made under W which is lost would find it there
-// again, and tell the master of a file that others have changed since. Only then is the connection open
-// for new calls, so that the order stays.
+// resend sends what has no reply yet, and opens the connection for new calls.
 func (s *Session) resend(conn *link.Conn) {
 	for {
 		s.mu.Lock()
-		var again, acquires []*Call
-		for _, num := range slices.Sorted(maps.Keys(s.pending)) {
-			if k := s.pending[num]; k.conn != conn {
-				k.conn, k.sent = conn, true
-				if _, ok := k.Req.(*wire.Acquire); ok {
-					acquires = append(acquires, k)
-				} else {
-					again = append(again, k)
-				}
-			}
-		}
-		again = append(again, acquires...)
+		again := s.core.Resend(conn)
 		if s.closed {
 			conn.Close()
 		}
-		if len(again) == 0 || conn.Err() != nil {
-			s.conn = conn
-			s.mu.Unlock()
+		s.mu.Unlock()
+		if len(again) == 0 {
 			return
 		}
-		s.mu.Unlock()
+		if conn.Err() != nil {
+			continue // they go on the next one
+		}
 		for _, k := range again {
 			s.send(conn, k)
 		}
@@ -548,55 +524,22 @@ func (s *Session) resend(conn *link.Conn) {
 }
 
 // lost begins anew after the master said that the session no longer exists.
-// Whether a change that was sent has been made, nobody can tell any more: it
-// fails with NoLease, since what it was made under has gone with the session; the inode
-// need not have. The others get numbers of the new session.
 func (s *Session) lost() {
 	s.log.Error("the master has ended this session: locks and unwritten data may be lost",
-		"session", s.id.Load())
-	s.id.Store(0)
+		"session", s.ID())
+	s.core.Expire()
 	s.locks.loseAll()
 	s.owner.Lost()
-	for _, k := range s.orphans() {
-		code := status.NoLease
-		if k.queued {
-			code = status.Stale
-		}
-		err := status.Errorf(code, "%T: its session was ended before the reply came", k.Req)
-		k.install(err)
-		k.end(err)
+	s.mu.Lock()
+	orphans := s.core.Orphans()
+	s.mu.Unlock()
+	for _, k := range orphans {
+		k.Owner.install(k.Err)
+		k.Owner.end(k.Err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.lastSeq, s.doneSeq = 0, 0
-	clear(s.unanswered)
-	for _, num := range slices.Sorted(maps.Keys(s.pending)) {
-		k := s.pending[num]
-		m, ok := k.Req.(change)
-		if !ok {
-			continue
-		}
-		s.lastSeq++
-		s.unanswered[s.lastSeq] = struct{}{}
-		k.encode.Lock()
-		*m.OnceOf() = wire.Once{Seq: s.lastSeq}
-		k.encode.Unlock()
-	}
-}
-
-// orphans takes out the changes that were sent, and the queued ones: they have numbers of inodes and of their
-// own that mean nothing in another session.
-func (s *Session) orphans() (list []*Call) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, num := range slices.Sorted(maps.Keys(s.pending)) {
-		k := s.pending[num]
-		if _, ok := k.Req.(change); ok && (k.sent || k.queued) {
-			list = append(list, k)
-			delete(s.pending, num)
-		}
-	}
-	return list
+	s.core.Renumber()
 }
 
 // endPatience is how long End waits for a connection: as long as a change of the leader takes.
@@ -613,7 +556,7 @@ func (s *Session) End(ctx context.Context) error {
 		err := status.Errorf(status.Closed, "no master is connected")
 		if conn := s.connected(); conn != nil {
 			err = conn.Call(ctx, &wire.SessionClose{}, nil, nil)
-			if err == nil || conn.Err() == nil && !again(err) && status.CodeOf(err) != status.Stale {
+			if err == nil || conn.Err() == nil && !reconnect.Elsewhere(err) && status.CodeOf(err) != status.Stale {
 				return err
 			}
 			conn.Close() // the next SessionOpen tells whether it has ended
@@ -646,14 +589,15 @@ func (s *Session) Close() {
 func (s *Session) shut() {
 	s.mu.Lock()
 	s.closed = true
-	conn := s.conn
-	pending := s.pending
-	s.pending = make(map[uint64]*Call)
+	conn, pending := s.core.Conn(), s.core.Pending()
+	for _, k := range pending {
+		s.core.End(k)
+	}
 	s.mu.Unlock()
 	if conn != nil {
 		conn.Close()
 	}
 	for _, k := range pending {
-		k.end(caller.Ended(s.ctx))
+		k.Owner.end(caller.Ended(s.ctx))
 	}
 }

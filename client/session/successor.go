@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/clock"
+	"github.com/varvefs/varve/internal/reconnect"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -23,11 +24,11 @@ func (s *Session) inherit() {
 	}
 	origin := state.Origin()
 	s.cluster, s.cfg.Masters = origin.Cluster, withMasters(origin.Masters, s.cfg.Masters)
-	s.id.Store(state.Session.ID.Load())
-	s.epoch.Store(state.Session.Epoch.Load())
-	s.root.Store(state.Session.Root.Load())
-	s.lease.Store(state.Session.Lease.Load())
-	s.tries.Store(uint64(clock.Boot()))
+	s.core.ID.Store(state.Session.ID.Load())
+	s.core.Epoch.Store(state.Session.Epoch.Load())
+	s.core.Root.Store(state.Session.Root.Load())
+	s.core.Lease.Store(state.Session.Lease.Load())
+	s.core.Tries.Store(uint64(clock.Boot()))
 }
 
 // save leaves the session to a successor. It runs when lost locks have been reported: under a new ID or epoch no master
@@ -35,7 +36,7 @@ func (s *Session) inherit() {
 func (s *Session) save() {
 	if state := s.cfg.State; state != nil {
 		s.saveMasters()
-		state.Session.Root.Store(s.root.Load())
+		state.Session.Root.Store(s.core.Root.Load())
 		state.Session.Epoch.Store(s.Epoch())
 		state.Session.ID.Store(s.ID())
 	}
@@ -63,11 +64,11 @@ func (s *Session) SaveIntents(path string) {
 }
 
 // extendLease notes a new end of the lease.
-func (s *Session) extendLease(end time.Duration) {
+func (s *Session) extendLease(sent, lease time.Duration) {
 	if state := s.cfg.State; state != nil {
-		state.Session.Lease.Store(int64(end))
+		state.Session.Lease.Store(int64(sent + lease))
 	}
-	s.lease.Store(int64(end))
+	s.core.Renew(sent, lease)
 }
 
 // openFirst is openOn for the first connection, when an inherited session or its key may have been forgotten.
@@ -75,7 +76,7 @@ func (s *Session) openFirst(ctx context.Context, conn *link.Conn) error {
 	err := s.openOn(ctx, conn)
 	switch code := status.CodeOf(err); {
 	case !s.cfg.State.Inherited():
-	case code == status.Stale && s.ID() != 0:
+	case reconnect.Expired(err) && s.ID() != 0:
 		s.lost()
 		return s.openOn(ctx, conn)
 	case code == status.LockedOut && s.cfg.Credential != nil:
@@ -135,7 +136,7 @@ func (s *Session) Replay(ctx context.Context, id uint64, batches [][]*Call, refu
 	seq := first.Load()
 	for _, batch := range batches {
 		for _, k := range batch {
-			if once := k.Req.(change).OnceOf(); once.Seq == 0 {
+			if once := k.Req.(reconnect.Change).OnceOf(); once.Seq == 0 {
 				once.Seq = seq
 				seq++
 			}
@@ -160,8 +161,7 @@ func (s *Session) Replay(ctx context.Context, id uint64, batches [][]*Call, refu
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ID() == id {
-		s.lastSeq = uint64(clock.Boot())
-		s.doneSeq = s.lastSeq
+		s.core.SkipTo(uint64(clock.Boot()))
 	}
 	return nil
 }

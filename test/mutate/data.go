@@ -69,7 +69,7 @@ var dataMutations = []aimed{
 	{mutation{"data-note-not-raised", "a synced size is lost when a replica is dropped", "internal/chunkd/replica/notes.go",
 		"return d.SetVersion(NoteOf(m.Chunk), m.Version)", "return nil"}, slices.Concat(data, rules)},
 	{mutation{"data-stale-after-revocation", "a mount keeps what it knew by R", "client/recall.go",
-		"			w.n.dropR()\n", ""}, [][]string{{"./client", "-run", "TestAttributes|TestTwoClients"}}},
+		"		n.dropR()\n", ""}, [][]string{{"./client", "-run", "TestAttributes|TestTwoClients"}}},
 	{mutation{"data-claims-what-is-gone", "a new master gives back what its predecessor may have given to others", "master/sessions.go",
 		"case late:", "case late && false:"}, slices.Concat(restarts, data)},
 	{mutation{"data-same-version-again", "a master gives copies a version that those of its predecessor may have", "master/reconcile/reconcile.go",
@@ -93,6 +93,6 @@ var dataMutations = []aimed{
 		"client/writeback/chunk.go", "	w.leaveBehind()\n", ""}, lives},
 	{mutation{"data-silent-copy-equal", "a copy whose raise was not confirmed has the version of those that go on", "master/reconcile/raise.go",
 		"	case len(good) > 0 && len(unsure) > 0:\n", "	case false:\n"}, choice},
-	{mutation{"data-acquired-first", "a mount that comes back asks for capabilities before it tells what it did under lost ones", "client/session/session.go",
+	{mutation{"data-acquired-first", "a mount that comes back asks for capabilities before it tells what it did under lost ones", "internal/reconnect/calls.go",
 		"if _, ok := k.Req.(*wire.Acquire); ok {", "if false {"}, [][]string{{"./client/session"}}},
 }

@@ -193,9 +193,9 @@ func (a *access) anyGuest() *mount { return pick(a.w, a.w.mounts[1:]) }
 
 // hangUp has a mount take its session up on a new connection.
 func (a *access) hangUp() {
-	if m := a.anyGuest(); !m.Dead() && m.conn != nil {
+	if m := a.anyGuest(); !m.Dead() && m.ses.Conn() != nil {
 		a.w.Notef("%s loses its connection", m.host)
-		m.conn.Close()
+		m.ses.Conn().Close()
 	}
 }
 

@@ -107,7 +107,7 @@ func (f *file) claim() bool {
 		_ = f.m.do(&wire.Acquire{Ino: f.ino, Rights: all}, &reply, func(k *request, err error) { // or it waits
 			if err == nil {
 				f.dead = false
-				f.caps.Grant(k.num, reply.Rights, inode.W)
+				f.caps.Grant(k.Num, reply.Rights, inode.W)
 				f.learn(&reply.Attr)
 			}
 		})
@@ -214,7 +214,7 @@ func (f *file) made(k *request, reply *wire.EntryReply, err error) {
 		return
 	}
 	lost := f.caps.Held() &^ reply.Rights
-	f.caps.Grant(k.num, reply.Rights, inode.W)
+	f.caps.Grant(k.Num, reply.Rights, inode.W)
 	f.learn(&reply.Attr)
 	switch {
 	case lost != 0:
@@ -230,7 +230,7 @@ func (f *file) made(k *request, reply *wire.EntryReply, err error) {
 // changed takes the answer to an async operation in the directory.
 func (f *file) changed(k *request, rights inode.Rights, a *inode.Attr, err error) {
 	if f.early--; err == nil {
-		f.caps.Grant(k.num, rights, inode.W)
+		f.caps.Grant(k.Num, rights, inode.W)
 		f.learn(a)
 	} else {
 		f.known = false
@@ -295,7 +295,7 @@ func (m *mount) sendAsync(after seed.Nanos) {
 	m.After(after, func() {
 		a.leaving = false
 		for o, ok := a.queue.Next(); ok; o, ok = a.queue.Next() {
-			m.start(o.Req, o.Reply, func(k *request, err error) { m.finishAsync(o, k, err) }).queued = true
+			m.start(o.Req, o.Reply, func(k *request, err error) { m.finishAsync(o, k, err) }).Queued = true
 		}
 	})
 }

@@ -180,37 +180,6 @@ func (f *file) fsyncOnce(datasync bool) error {
 	return nil
 }
 
-// giveBack tells the master everything that was done under W, which was recalled: nothing
-// new can be written meanwhile.
-func (f *file) giveBack() {
-	for !f.dead && f.caps.Holds(inode.W) && !f.data.Stranded() && f.data.Pending() {
-		f.data.Push()
-		stamp := f.data.Stamp()
-		f.awaitWithW(func() bool { return f.data.Settled(stamp) })
-		f.harden()
-		if f.awaitWithW(func() bool { return !f.data.Claimed() }) && f.data.AtRest() {
-			f.data.Claim()
-			if _ = f.commit(writeback.CommitAll); f.making { // it is looked at again
-				f.wait()
-			}
-		} else {
-			f.begin()
-			f.m.w.Sleep(1 * seed.Ms)
-		}
-	}
-}
-
-// awaitWithW waits for ok; false: W was lost meanwhile.
-func (f *file) awaitWithW(ok func() bool) bool {
-	for !f.dead && !f.data.Stranded() {
-		if ok() {
-			return true
-		}
-		f.wait()
-	}
-	return false
-}
-
 // set is ftruncate(2) or utimensat(2). What lies behind a new size is dropped, and nothing is
 // in flight while the master cuts.
 func (f *file) set(m wire.SetAttr) error {
@@ -266,9 +235,10 @@ func (f *file) set(m wire.SetAttr) error {
 
 // wasSet takes the master's answer.
 func (f *file) wasSet(k *request, m *wire.SetAttr, reply *wire.AttrReply) {
-	f.caps.Grant(k.num, reply.Rights, 0)
+	f.caps.Grant(k.Num, reply.Rights, 0)
 	f.attr.Mtime = reply.Attr.Mtime
 	if m.Valid&wire.SetSize != 0 {
+		f.cache.empty()
 		f.data.Resized(m.Size)
 		f.attr.Size = m.Size
 		f.data.WasCut(f.m.now(), m.Size, reply.Attr.Size, reply.Attr.Mtime)

@@ -41,7 +41,7 @@ func (r *masterRun) checkHoldings() {
 // awaitRest waits until the operator and all programs have ended.
 func (a *access) awaitRest() {
 	w := a.w
-	works := func(m *mount) bool { return m.Dead() || m.busy > 0 || len(m.pending) > 0 || m.conn == nil }
+	works := func(m *mount) bool { return m.Dead() || m.busy > 0 || m.ses.Waiting() > 0 || m.ses.Conn() == nil }
 	for end := w.Now + 60_000*seed.Ms; !a.done || slices.ContainsFunc(w.mounts, works); w.Pass(100*seed.Ms, nil) {
 		a.stirred.Broadcast()
 		if w.Now > end {

@@ -61,6 +61,7 @@ func TestSeeds(t *testing.T) {
 func (s *Stats) add(o *Stats) {
 	s.Ops, s.Reads, s.Errors, s.Doubts, s.Recalls = s.Ops+o.Ops, s.Reads+o.Reads, s.Errors+o.Errors, s.Doubts+o.Doubts, s.Recalls+o.Recalls
 	s.Batched, s.Snaps, s.SnapReads = s.Batched+o.Batched, s.Snaps+o.Snaps, s.SnapReads+o.SnapReads
+	s.Pages, s.Laundered = s.Pages+o.Pages, s.Laundered+o.Laundered
 	s.Drains, s.Removed = s.Drains+o.Drains, s.Removed+o.Removed
 	s.Classes, s.Trimmed = s.Classes+o.Classes, s.Trimmed+o.Trimmed
 	s.Recoveries, s.Copies, s.Resent, s.Lost, s.Regained = s.Recoveries+o.Recoveries, s.Copies+o.Copies, s.Resent+o.Resent, s.Lost+o.Lost, s.Regained+o.Regained

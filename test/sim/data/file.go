@@ -24,6 +24,7 @@ type file struct {
 
 	data    writeback.File // what was written, and what becomes of it
 	layout  layout.Cache
+	cache   pageCache
 	opens   int  // by programs
 	timing  int  // so many programs set the time of writing beside others that use the file
 	half    bool // a truncation was begun that nobody has answered
@@ -119,7 +120,7 @@ func (f *file) acquire(r inode.Rights) (got bool, err error) {
 		if err != nil {
 			return
 		}
-		f.caps.Grant(k.num, reply.Rights, r)
+		f.caps.Grant(k.Num, reply.Rights, r)
 		f.learn(&reply.Attr)
 		if !f.dead && f.phase(r) == caps.Lent {
 			f.caps.Use(r)
@@ -148,52 +149,14 @@ func (f *file) lookUp() {
 		if err != nil {
 			return
 		}
-		f.caps.Grant(k.num, reply.Rights, 0)
+		f.caps.Grant(k.Num, reply.Rights, 0)
 		f.learn(&reply.Attr)
-		if f.can(inode.R) && f.caps.Fresh(k.num) {
+		if f.can(inode.R) && f.caps.Fresh(k.Num) {
 			for _, loc := range reply.Chunks {
 				f.layout.Learn(loc)
 			}
 		}
 	})
-}
-
-// surrender waits for the uses of what is revoked, and tells the master what was done under it.
-func (f *file) surrender(r caps.Revocation) {
-	for f.caps.Used(r.Gone) || r.Gone&inode.W != 0 && f.dir && f.early > 0 {
-		f.wait()
-	}
-	if r.Wrote && r.Gone&inode.W != 0 {
-		f.giveBack()
-	}
-	if r.Gone&inode.R != 0 {
-		f.forget()
-	}
-}
-
-// forget drops what only R made good.
-func (f *file) forget() {
-	f.known = false
-	f.layout.Clear()
-}
-
-// confirm keeps of the capabilities only those that a master has confirmed.
-func (f *file) confirm(r inode.Rights) {
-	if f.making {
-		return // the answer to its Make will say
-	}
-	gone := f.caps.Confirm(r)
-	if gone&inode.W != 0 {
-		if f.data.Claimed() { // what a Commit in flight tells may come too late
-			f.m.w.truth.doubted(f.m, f.ino)
-		}
-		f.data.LostW()
-	}
-	if gone != 0 && f.caps.Held()&(inode.R|inode.W) == 0 {
-		f.forget()
-	}
-	f.begin()
-	f.cond.Broadcast()
 }
 
 // put takes a write, or zeros, under W.

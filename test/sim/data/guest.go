@@ -6,6 +6,7 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/permit"
+	"github.com/varvefs/varve/internal/reconnect"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -42,15 +43,14 @@ func (m *mount) awaitKey() {
 }
 
 // ruled takes over what a SessionReply says of the credential.
-func (m *mount) ruled(reply *wire.SessionReply) {
+func (m *mount) ruled(reply *wire.SessionReply, o reconnect.Outcome) {
 	g := m.guest
-	fresh := m.session != reply.Session
 	g.root, g.rule, g.announced = reply.Root, reply.Rule, nil
-	g.evicted = g.evicted || !fresh && !m.alive()
-	if fresh {
+	g.evicted = g.evicted || !o.Began && !m.alive()
+	if o.Began {
 		g.async.begin(reply.Session)
 	}
-	g.locks.confirm(m, reply)
+	g.locks.confirm(m, o)
 }
 
 // enforced is the rule that the mount goes by.
@@ -187,7 +187,7 @@ func (m *mount) loses(what string, why error) {
 // recovered ends the excuse of an eviction, when nothing of before it is left.
 func (m *mount) recovered() {
 	g := m.guest
-	if g == nil || !g.evicted || m.conn == nil || !m.alive() || g.async.queue.Open() > 0 {
+	if g == nil || !g.evicted || m.ses.Conn() == nil || !m.alive() || g.async.queue.Open() > 0 {
 		return
 	}
 	for _, f := range m.files {
@@ -215,6 +215,7 @@ func (f *file) bury(why error) {
 	f.dead, f.known = true, false
 	f.caps.Drop(inode.R | inode.W | inode.D)
 	f.data.Discard()
+	f.cache.empty() // programs get no further than ESTALE
 	f.cond.Broadcast()
 }
 

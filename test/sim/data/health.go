@@ -115,7 +115,7 @@ func (h *health) report() {
 		}
 	}
 	var reply wire.FaultsReply
-	if c := h.m.conn; c != nil && h.m.call(c, &m, &reply) == nil {
+	if c := h.m.ses.Conn(); c != nil && h.m.call(c, &m, &reply) == nil {
 		h.healthy = int(reply.Healthy)
 	}
 }

@@ -3,6 +3,7 @@ package data
 import (
 	"slices"
 
+	"github.com/varvefs/varve/internal/reconnect"
 	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
 )
@@ -26,7 +27,7 @@ func (m *mount) locker() {
 		}
 		req := &wire.Lock{
 			Ino: pick(w, w.files), Owner: 1, Flock: true, Type: pick(w, []uint8{wire.LockRead, wire.LockWrite}),
-			Wait: w.One(2), Token: m.nextNum,
+			Wait: w.One(2), Token: m.ses.Mark(),
 		}
 		rivals := w.locksAgainst(req)
 		err := m.do(req, &wire.LockReply{}, func(_ *request, err error) {
@@ -68,8 +69,8 @@ func (l *locker) claims() []wire.HeldLock {
 }
 
 // confirm takes over what a SessionReply says of the lock.
-func (l *locker) confirm(m *mount, reply *wire.SessionReply) {
-	if l.held != nil && (reply.LocksLost || slices.Contains(reply.Unlocked, l.held.HeldLock)) {
+func (l *locker) confirm(m *mount, o reconnect.Outcome) {
+	if l.held != nil && (o.Reopen || slices.Contains(o.LostLocks, l.held.HeldLock)) {
 		m.w.Notef("%s: has lost its lock on file %d", m.host, l.held.Ino)
 		m.w.stats.Unlocked++
 		l.held = nil

@@ -56,6 +56,7 @@ func (m *mount) program() {
 		}
 		what := w.Rng.IntN(100)
 		err := f.work(what)
+		w.checkCaches(ino)
 		if what >= 87 && what < 92 || f.dead {
 			f.close()
 			delete(opened, ino)
@@ -96,7 +97,7 @@ func (f *open) work(what int) error {
 	case what < 68:
 		return f.write(0, w.size(), true)
 	case what < 74:
-		return f.writePages()
+		return f.store()
 	case what < 79:
 		return f.punch(f.place(), w.size())
 	case what < 87:
@@ -211,23 +212,14 @@ func (f *file) write1(off uint64, p []byte) {
 		c.blanks(p)
 	}
 	f.put(off, uint64(len(p)), p)
-	f.m.w.truth.wrote(f.m, f.ino, off, p, f.attr.Mtime)
+	f.wrote(off, p)
 }
 
-// writePages is what the kernel does with pages that a mapping has changed: whole pages,
-// and never behind the end.
-func (f *open) writePages() error {
-	if err := f.enterToWrite(); err != nil {
-		return err
-	}
-	defer f.leaveWritten()
-	f.check()
-	off := f.place() &^ (pageSize - 1)
-	if off >= f.attr.Size {
-		return nil
-	}
-	f.write1(off, f.m.w.bytes(int(min(f.attr.Size-off, pageSize))))
-	return f.complaint()
+// wrote tells the kernel and the truth of a write.
+func (f *file) wrote(off uint64, p []byte) {
+	f.cache.write(off, p, f.attr.Size)
+	f.m.w.truth.wrote(f.m, f.ino, off, p, f.attr.Mtime)
+	f.m.w.checkCaches(f.ino)
 }
 
 // punch is fallocate(2) that makes a hole.
@@ -243,7 +235,7 @@ func (f *open) punch(off uint64, n int) error {
 	n = int(min(uint64(n), f.attr.Size-off))
 	f.m.w.Notef("%s: punches %d bytes at %d of file %d", f.m.host, n, off, f.ino)
 	f.put(off, uint64(n), nil)
-	f.m.w.truth.wrote(f.m, f.ino, off, make([]byte, n), f.attr.Mtime)
+	f.wrote(off, make([]byte, n))
 	return f.complaint()
 }
 
@@ -282,12 +274,15 @@ func (f *file) look(off uint64, n int) error {
 		return err
 	}
 	defer f.leave(inode.R)
-	w, a := f.m.w, f.shown()
+	w, a, version := f.m.w, f.shown(), f.cache.version
 	changes, losses, own := w.truth.files[f.ino].changes, f.data.Losses(), f.data.Stranded()
 	p := borrow(int(min(uint64(n), max(a.Size, off)-off)))
 	defer buffer.Put(p)
 	if err := f.read(off, p); err != nil {
 		return err
+	}
+	if f.cache.version == version {
+		f.cacheRead(off, p, a.Size)
 	}
 	if own || w.truth.files[f.ino].changes != changes || f.data.Stranded() || f.data.Losses() != losses {
 		return nil // a program on this mount has written, or its view was its own at some time during the read

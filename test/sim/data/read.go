@@ -137,7 +137,7 @@ func (f *file) locate(index uint32) (loc wire.ChunkLoc, hole bool, err error) {
 	}
 	var reply wire.LayoutReply
 	err = f.m.do(&wire.Layout{Ino: f.ino, First: index, Count: 1}, &reply, func(k *request, err error) {
-		if err != nil || !f.can(inode.R) || !f.caps.Fresh(k.num) {
+		if err != nil || !f.can(inode.R) || !f.caps.Fresh(k.Num) {
 			return
 		}
 		f.layout.Learn(wire.ChunkLoc{Index: index})

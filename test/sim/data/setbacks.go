@@ -84,7 +84,7 @@ func (s *site) startMasters() {
 	for _, h := range s.masters {
 		h.start()
 	}
-	s.mount.session = 0
+	s.mount.ses.Expire()
 	s.remount()
 	s.leader()
 	s.Sleep(noticed)

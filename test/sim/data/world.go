@@ -96,6 +96,7 @@ type Stats struct {
 	Drains, Removed, Classes                                       int // Classes: changes of them
 	Trimmed                                                        int // current copies that were deleted
 	Async, MovedOut, Narrowed, Revoked, Failovers, Unlocked        int // with credentials
+	Pages, Laundered                                               int // cached pages that were checked; dirty ones that an invalidation wrote
 	Snaps, SnapReads                                               int // read-only ones
 	Stripes                                                        StripeStats
 	Disasters                                                      DisasterStats
@@ -312,8 +313,8 @@ func (m *mount) readAll() {
 // waiting says what mounts wait for.
 func (w *world) waiting() (text string) {
 	for _, m := range w.mounts {
-		for _, k := range m.pending {
-			text += fmt.Sprintf("; %s: %T %+v", m.host, k.req, k.req)
+		for _, k := range m.ses.Pending() {
+			text += fmt.Sprintf("; %s: %T %+v", m.host, k.Req, k.Req)
 		}
 		for _, f := range m.sorted() {
 			text += fmt.Sprintf("; %s: file %d: %+v, claimed %v, stranded %v", m.host, f.ino, f.caps, f.data.Claimed(), f.data.Stranded())

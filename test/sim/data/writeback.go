@@ -94,6 +94,8 @@ func (f *file) effect(e *writeback.Effect) {
 		if e.Err != f.forfeit && !w.plan.ruinous { // mounts have all the patience here, and disks keep what they have
 			w.Failf("%s: file %d: what was written is given up: %v", f.m.host, f.ino, e.Err)
 		}
+	case writeback.Invalidate:
+		f.invalidateLater()
 	case writeback.Bury:
 		f.bury(status.Stale)
 	}
@@ -164,7 +166,7 @@ func (f *file) send(c *writeback.Chunk, s *writeback.Step) {
 	}
 	c.Connected(s, known, !slices.Contains(conns, nil))
 	f.begin()
-	m := &wire.Write{Chunk: s.Loc.Chunk, Min: s.Loc.Min, Version: s.Loc.Version, Epoch: f.m.epoch, Create: s.Create, Token: s.Loc.Token}
+	m := &wire.Write{Chunk: s.Loc.Chunk, Min: s.Loc.Min, Version: s.Loc.Version, Epoch: f.m.ses.Epoch.Load(), Create: s.Create, Token: s.Loc.Token}
 	for _, e := range s.Extents {
 		m.Off, m.Len, m.Sync, m.What, m.Sums, m.Chain = e.Off, e.Len, e.Sync, e.What(), m.Sums[:0], nil
 		if m.What == wire.WriteData {
@@ -212,8 +214,8 @@ func (f *file) regain() {
 	losses := 0
 	err := f.m.do(&wire.Acquire{Ino: f.ino, Rights: inode.W}, &reply, func(k *request, err error) {
 		if err == nil {
-			f.caps.Grant(k.num, reply.Rights, inode.W)
-			num, losses = k.num, f.data.Losses()
+			f.caps.Grant(k.Num, reply.Rights, inode.W)
+			num, losses = k.Num, f.data.Losses()
 		}
 	})
 	there := true

@@ -60,7 +60,7 @@ func (p *partWriter) run() []error {
 		}
 		for i := range b.Writes {
 			w := &b.Writes[i]
-			w.Write.Epoch = p.m.epoch
+			w.Write.Epoch = p.m.ses.Epoch.Load()
 			p.start(w.Part, &w.Write, w.Data)
 		}
 		p.await()

@@ -1,0 +1,116 @@
+// Package reconnect decides how a mount's session goes on over lost connections and failovers: which master is wanted,
+// what is claimed there, what is kept or lost with its reply, how long the lease lasts, and which requests are sent
+// again, failed or renumbered.
+//
+// It is pure: the methods of Machine are events, and return effects. Package client/session and the simulation dial,
+// send, wait and read the clock.
+//
+// # The way of a connection
+//
+// A master says that it leads (Wants). It is sent a SessionOpen (Open), which it grants (Opened) or refuses. If the
+// session has Expired, a new one is opened (Expire, Orphans, Renumber). Unanswered requests go first (Resend); then the
+// connection takes new ones (Begin) until it is lost (Detach).
+package reconnect
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// MaxHeld is how many inodes one message names.
+const MaxHeld = 65000
+
+// Machine is the state of one mount's session. K is the owner's type for requests, and C that for connections. The zero
+// Machine has no session. Calls and the connection need the owner's lock. The atomic fields need none, nor do the
+// methods that use only them: Open, Opened, Expire, Renew, Left and Lapsed.
+type Machine[K any, C comparable] struct {
+	ID    atomic.Uint64 // of the session; 0: there is none
+	Epoch atomic.Uint64 // of the master that last granted it
+	Root  atomic.Uint64
+	Tries atomic.Uint64 // SessionOpens made
+	Lease atomic.Int64  // when all capabilities end, on the owner's clock
+
+	conn       C // that takes new requests; zero: none
+	lastNum    uint64
+	pending    map[uint64]*Call[K, C]
+	lastSeq    uint64
+	doneSeq    uint64 // up to which all changes are answered
+	unanswered map[uint64]struct{}
+}
+
+// Conn returns the connection that takes new requests, or the zero C.
+func (m *Machine[K, C]) Conn() C { return m.conn }
+
+func (m *Machine[K, C]) connected() bool {
+	var none C
+	return m.conn != none
+}
+
+// Detach notes that the connection is lost or given up.
+func (m *Machine[K, C]) Detach() {
+	var none C
+	m.conn = none
+}
+
+// Wants reports whether the session is to be opened at a master that says it leads in epoch. One of an earlier epoch
+// was deposed and does not know yet.
+func (m *Machine[K, C]) Wants(epoch uint64) bool {
+	return epoch > m.Epoch.Load() || epoch == m.Epoch.Load() && !m.connected()
+}
+
+// Claims gathers SessionOpen.Held.
+type Claims struct{ first, rest []wire.Held }
+
+// Add notes what the mount has of an inode.
+func (c *Claims) Add(h wire.Held) {
+	if h.Open || h.Rights&inode.W != 0 {
+		c.first = append(c.first, h)
+	} else if h.Rights != 0 {
+		c.rest = append(c.rest, h)
+	}
+}
+
+// List returns what is open or may be unwritten, and then as many other capabilities as fit.
+func (c *Claims) List() []wire.Held {
+	all := slices.Concat(c.first, c.rest)
+	return all[:min(len(all), MaxHeld)]
+}
+
+// Outcome is what a SessionReply means. The owner acts on it before it renews the lease or looks at a later frame.
+type Outcome struct {
+	Began     bool            // the session is a new one
+	Kept      []wire.Held     // all other capabilities are lost
+	LostLocks []wire.HeldLock // with the other locks of the same owners on the same files
+	// Reopen says that all locks are lost, and the connection is to be closed. The next SessionOpen claims none, so
+	// that the master frees what it has kept of them.
+	Reopen bool
+}
+
+// Opened takes the reply to a SessionOpen. unclaimed are the locks for which that had no room.
+func (m *Machine[K, C]) Opened(reply *wire.SessionReply, unclaimed []wire.HeldLock) Outcome {
+	o := Outcome{Began: m.ID.Swap(reply.Session) != reply.Session, LostLocks: reply.Unlocked, Reopen: reply.LocksLost}
+	m.Root.Store(uint64(reply.Root))
+	if failover := m.Epoch.Swap(reply.Epoch) != reply.Epoch; failover && !o.Reopen {
+		o.LostLocks = slices.Concat(unclaimed, o.LostLocks)
+	}
+	if !o.Began {
+		o.Kept = reply.Kept
+	}
+	return o
+}
+
+// Expired reports whether the refusal of a SessionOpen says that the master has ended the session.
+func Expired(err error) bool { return status.CodeOf(err) == status.Stale }
+
+// Expire has the next SessionOpen ask for a new session. All locks are lost.
+func (m *Machine[K, C]) Expire() { m.ID.Store(0) }
+
+// Elsewhere reports whether an error means that another master should be asked.
+func Elsewhere(err error) bool {
+	code := status.CodeOf(err)
+	return code == status.NotLeader || code == status.OldEpoch || code == status.Closed
+}
