@@ -40,7 +40,11 @@ func bothWays(t *testing.T, test func(c *takeover, replace func(), crashes bool)
 	t.Run("crash", func(t *testing.T) { c := newTakeover(t); test(c, c.crash, true) })
 }
 
-func (c *takeover) reload() { c.sh(c.Program + " mount --reload " + c.dir) }
+func (c *takeover) reload() {
+	if out, err := exec.Command(c.Program, "mount", "--reload", c.dir).CombinedOutput(); err != nil {
+		c.t.Fatalf("reload: %v: %s", err, out)
+	}
+}
 
 func (c *takeover) logged(text string) int {
 	log, _ := os.ReadFile(filepath.Join(c.Dir, "mount-replaced.log"))
