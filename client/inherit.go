@@ -105,6 +105,19 @@ func (n *node) inherit(key memtable.Key, r *saved.Inode, keepW bool) {
 	}
 }
 
+// dropUnbacked has the kernel drop, after a crash, the pages that no capability backs or that have lost writes. It
+// precedes all calls, and spares other files: the kernel ignores the size in an answer that a notification overtakes.
+func (c *Client) dropUnbacked() {
+	for _, f := range c.inherited {
+		f.n.mu.Lock()
+		backed := f.n.caps.Held()&inode.R != 0 && f.n.failed == nil && f.fence.err() == nil && f.saved.owed == status.OK
+		f.n.mu.Unlock()
+		if !backed {
+			c.forgetInKernel(f.n)
+		}
+	}
+}
+
 // tidyInherited names the files that have lost writes, and unpins the nodes when what the kernel has cached of them has
 // expired. After a crash the kernel forgets that at once: it may have missed the outcome of a call.
 func (c *Client) tidyInherited(nodes []*node, cached time.Duration) {
@@ -115,9 +128,6 @@ func (c *Client) tidyInherited(nodes []*node, cached time.Duration) {
 		}
 	})
 	if c.kernelInDoubt.Load() {
-		for _, f := range c.inherited {
-			c.forgetInKernel(f.n)
-		}
 		for _, n := range nodes {
 			if t := c.notifier(); t != nil && c.ctx.Err() == nil {
 				n.tellNames(t)

@@ -69,6 +69,9 @@ func (c *Client) succeed(ctx context.Context) error {
 	if err := c.ses.SettleLocks(ctx); err != nil {
 		return err
 	}
+	if crashed {
+		c.dropUnbacked()
+	}
 	c.log.Info("took over from an earlier process", "session", c.ses.ID(), "crashed", crashed, "changes", len(s.changes),
 		"open files", len(c.inherited), "took", time.Since(start).Round(time.Millisecond))
 	c.spawn(func() { c.tidyInherited(nodes, cached) })

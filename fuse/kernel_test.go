@@ -155,6 +155,7 @@ func mountTree(t testing.TB) (*tree, string) {
 	n := cache.NewInvalidator()
 	ctx, cancel := context.WithCancel(context.Background())
 	store, _ := state.Open(nil)
+	n.Inodes.Store = store
 	fs := &fileSystem{store: store, notify: n, ctx: ctx, log: slog.Default()}
 	fs.gate.free.Store(true)
 	f := &tree{

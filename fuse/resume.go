@@ -15,8 +15,8 @@ import (
 	"github.com/varvefs/varve/inode"
 )
 
-// The kernel's caches outlive a process, too. The next client inherits the capabilities that back them, and after a
-// crash has the kernel forget everything.
+// The kernel's caches outlive a process, too. The next client inherits the capabilities that back them. After a
+// crash it has the kernel forget all names and attributes; for pages see cache/handover.go.
 
 // CanResume reports whether Resume could go on with cfg.State, which another process may still have. It changes nothing.
 func CanResume(cfg Config) error {
@@ -60,16 +60,35 @@ func Resume(cfg Config, devices []int) (*Server, error) {
 		return nil, err
 	}
 	s.resumed = &resumed{f: s.fs, lost: map[inode.Ino]bool{}}
+	read := store.Requests.Inherit()
+	changed := changedBy(read)
 	var unanswered []*state.Request
-	if s.conn, unanswered, err = transport.Resume(devices, s.connConfig(cfg, agreed), s.resumed); err != nil {
+	if s.conn, unanswered, err = transport.Resume(devices, read, s.connConfig(cfg, agreed), s.resumed); err != nil {
 		s.finish()
 		return nil, err
 	}
 	s.resumed.load(left, unanswered)
+	for _, ino := range changed {
+		s.fs.inodes.Outdate(ino)
+	}
 	s.fs.notify.Attach(s.channel.Tell, s.resumed.root, s.log)
 	s.start()
 	s.fs.notify.Finish(left)
 	return s, nil
+}
+
+// changedBy lists the files of which requests may have changed more than the kernel knows, or less.
+func changedBy(requests []*state.Request) (files []inode.Ino) {
+	for _, q := range requests {
+		switch h := q.Header(); {
+		case q.Repeatable():
+		case h.Opcode == abi.OpCopyRange:
+			files = append(files, inode.Ino(abi.As[gofuse.CopyFileRangeIn](q.Bytes[:]).NodeIdOut))
+		default:
+			files = append(files, inode.Ino(h.NodeId))
+		}
+	}
+	return files
 }
 
 // resumed is the file system from Resume until it has a client.
@@ -108,9 +127,11 @@ func (r *resumed) load(left *state.Handover, unanswered []*state.Request) {
 	}
 	f.tickets.Load(left.Tickets)
 	f.dirs.Absent.Store(f.store.Mount.Absent)
-	late := f.inodes.Import(left)
+	late := f.inodes.Import()
 	for ino, writes := range late {
-		r.lost[ino] = writes.Pending
+		if r.lost[ino] = writes.Pending; writes.Pending || writes.Unreported {
+			f.inodes.Outdate(ino)
+		}
 	}
 	for _, q := range unanswered {
 		if op := q.Header().Opcode; q.Begun() && (op == abi.OpFsync || op == abi.OpFlush) {

@@ -103,7 +103,7 @@ func (c *takeover) blocked(call func() error) <-chan error {
 func (c *takeover) awaitRequest(thread int) {
 	c.until(time.Minute, "the call waits for the mount", func() bool {
 		where, _ := os.ReadFile(fmt.Sprintf("/proc/%d/wchan", thread))
-		return bytes.Contains(where, []byte("request"))
+		return bytes.Contains(where, []byte("request")) || bytes.Contains(where, []byte("folio_wait"))
 	})
 }
 
@@ -165,6 +165,31 @@ func TestTakeoverKeepsLocksAndWaiters(t *testing.T) {
 		c.must(errors.Join(held.Close(), holder.Close(), <-waiter))
 		c.until(time.Minute, "the lock of the closed file is free", func() bool { return take(rival) == nil })
 	})
+}
+
+// TestCrashDuringReads: the kernel learns the size that another mount has set from a request that outlives the worker.
+func TestCrashDuringReads(t *testing.T) {
+	c := newTakeover(t)
+	const old = 20000
+	files := map[int]*os.File{}
+	for _, size := range []int{10, 2 * old} {
+		files[size] = c.synced(fmt.Sprint(size), unix.O_CREAT, strings.Repeat("x", old))
+		c.must(os.Truncate(fmt.Sprint(c.mnt, "/", size), int64(size)))
+	}
+	worker := c.mountOf(c.dir)
+	c.must(unix.Kill(worker, unix.SIGSTOP))
+	c.until(time.Minute, "the worker stands still", func() bool { return standsStill(worker) })
+	var reads []<-chan error
+	for size, f := range files {
+		reads = append(reads, c.blocked(func() error {
+			if n, err := unix.Pread(int(f.Fd()), make([]byte, size+100), 0); n != size {
+				return fmt.Errorf("read %d bytes (%v), want %d", n, err, size)
+			}
+			return nil
+		}))
+	}
+	c.crash()
+	c.must(errors.Join(<-reads[0], <-reads[1]))
 }
 
 // TestCrashWithCallsUnderWay has them wait for a master that stands still.

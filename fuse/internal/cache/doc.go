@@ -32,5 +32,5 @@
 // the kernel learns from READs, of which the right one has to be answered first (shortened.go). That it has become longer
 // the kernel may not know when it writes (lengthened.go).
 //
-// All its locks are leaves. None is held during a notification.
+// Locks: inodeShard.mu, then Inode.mu, then those of package state. None is held during a notification.
 package cache

@@ -79,6 +79,7 @@ func (q Question) Answer(ttl time.Duration) time.Duration {
 		return 0
 	}
 	l.grant(&l.attrs)
+	q.o.save()
 	return ttl
 }
 
@@ -101,6 +102,7 @@ func (o *Inode) GrantACL() {
 	if o != nil {
 		o.mu.Lock()
 		o.grants.grant(&o.grants.attrs)
+		o.save()
 		o.mu.Unlock()
 	}
 }
@@ -125,10 +127,13 @@ func (o *Inode) forgotAll(begun uint64, s Span) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.grants.forgotten(begun, s == WholeInode)
+	o.saved.empty = o.saved.empty || o.grants.pages == 0
+	o.save()
 }
 
 func (o *Inode) forgot(begun uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.grants.forgotten(begun, false)
+	o.save()
 }

@@ -6,8 +6,100 @@ import (
 
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/memtable"
 	"github.com/varvefs/varve/status"
 )
+
+// A successor cannot just have the kernel forget everything. The kernel takes no size from the answer to a request that
+// is older than a notification (grants.go), and many requests wait for a successor. So for each file that another
+// mount may have changed, the Store knows whether there is anything to forget.
+
+// savedInode is an inode's place in the Store. Guarded by Inode.mu.
+type savedInode struct {
+	key      memtable.Key
+	record   *state.Cached // nil: a successor drops its pages
+	empty    bool          // no READ was answered and no WRITE has come since all pages were dropped
+	drops    int           // that are due or in work
+	outdated bool          // as an earlier process has left it
+}
+
+// keep gives an inode a record.
+func (t *Inodes) keep(o *Inode) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.saved.record == nil {
+		o.saved.key, o.saved.record = t.Store.Cached.Add(o.cached())
+	}
+	o.save()
+}
+
+// release removes the records of an inode that is closed. A notification may still know it.
+func (t *Inodes) release(o *Inode) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.saved.record != nil {
+		o.saved.record = nil
+		t.Store.Cached.Remove(o.saved.key)
+	}
+	if o.late.saved != nil {
+		t.Store.LateWrites.Remove(o.late.key)
+	}
+}
+
+func (o *Inode) cached() state.Cached {
+	p, s := &o.pages, &o.saved
+	c := state.Cached{
+		Ino: o.ino, Doubted: p.last.doubted, Attrs: o.grants.attrs != 0, Pages: !s.empty, Used: p.used,
+		Dropping: s.drops > 0 || s.outdated,
+	}
+	if p.last.cached {
+		c.LastPage = p.last.end
+	}
+	return c
+}
+
+// save brings the record up to date, field by field: a copy of the whole may clear it first. mu is held.
+func (o *Inode) save() {
+	if r := o.saved.record; r != nil {
+		c := o.cached()
+		r.Attrs, r.Pages, r.Used, r.Doubted, r.LastPage, r.Dropping = c.Attrs, c.Pages, c.Used, c.Doubted, c.LastPage, c.Dropping
+	}
+}
+
+// savePages is save when the kernel gets pages.
+func (o *Inode) savePages() {
+	o.saved.empty = false
+	o.save()
+}
+
+func (o *Inode) dropping(d int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.saved.drops += d
+	o.save()
+}
+
+// Outdate has Finish drop the pages of an inode whose change a crash has interrupted. Nothing else runs yet.
+func (t *Inodes) Outdate(ino inode.Ino) {
+	if o := t.Get(ino); o != nil {
+		o.saved.outdated, o.grants = true, anything()
+		o.savePages()
+	}
+}
+
+func (o *Inode) load(key memtable.Key, r *state.Cached) {
+	p := &o.pages
+	o.saved = savedInode{key: key, record: r, empty: !r.Pages, outdated: r.Dropping}
+	if !r.Attrs {
+		o.grants.attrs, o.grants.asked = 0, false
+	}
+	if r.Pages { // the page of the next WRITE may have been dropped and read again
+		p.seq, p.dropped, p.fills = 1, 1, []fill{{WholeInode, 1}}
+	} else {
+		o.grants.pages = 0
+	}
+	p.used, p.last = r.Used, lastPage{r.Doubted, r.LastPage, r.LastPage != 0}
+}
 
 // Pause says that no requests are read until end is called. Meanwhile the kernel holds pages for requests of which
 // nothing is known, and so no drop is given up.
@@ -19,9 +111,9 @@ func (n *Invalidator) Pause() (end func()) {
 // Idle says whether nothing is left to do for answered requests but what Export passes on.
 func (n *Invalidator) Idle() bool { return n.background.Load() == 0 }
 
-// Export returns what the kernel has cached, and has yet to forget. No request may be in work.
+// Export saves what the kernel has cached, and returns what else it has yet to forget. No request may be in work.
 func (n *Invalidator) Export() *state.Handover {
-	h := &state.Handover{Cached: map[inode.Ino]state.Cached{}, Names: map[inode.Ino][]string{}}
+	h := &state.Handover{Names: map[inode.Ino][]string{}}
 	for i := range n.Dirs.shards {
 		s := &n.Dirs.shards[i]
 		s.mu.Lock()
@@ -33,28 +125,12 @@ func (n *Invalidator) Export() *state.Handover {
 		s.mu.Unlock()
 	}
 	for _, o := range n.Inodes.all() {
-		o.export(h)
+		n.Inodes.keep(o)
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	h.Attrs = slices.Collect(maps.Keys(n.again))
 	return h
-}
-
-func (o *Inode) export(h *state.Handover) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	p := &o.pages
-	c := state.Cached{NoAttrs: o.grants.attrs == 0, NoPages: o.grants.pages == 0, Mapped: p.used && p.cached == 0, Doubted: p.last.doubted}
-	if p.last.cached {
-		c.LastPage = p.last.end
-	}
-	if c != (state.Cached{}) {
-		h.Cached[o.ino] = c
-	}
-	if o.running.Done != nil || o.dropping.Load() > 0 {
-		h.Pages = append(h.Pages, o.ino)
-	}
 }
 
 func (t *Inodes) all() (list []*Inode) {
@@ -69,18 +145,16 @@ func (t *Inodes) all() (list []*Inode) {
 
 // Import takes over what an earlier process knew of the inodes, which have been opened again. Nothing else runs yet.
 // It returns their late writes, as that process has left them.
-func (t *Inodes) Import(h *state.Handover) map[inode.Ino]state.LateWrites {
+func (t *Inodes) Import() map[inode.Ino]state.LateWrites {
 	for _, o := range t.all() {
-		c, p := h.Cached[o.ino], &o.pages
-		if c.NoAttrs {
-			o.grants.attrs, o.grants.asked = 0, false
+		o.saved.outdated = true
+	}
+	for key, r := range t.Store.Cached.All() {
+		if o := t.Get(r.Ino); o != nil {
+			o.load(key, r)
+		} else {
+			t.Store.Cached.Remove(key)
 		}
-		if c.NoPages {
-			o.grants.pages = 0
-		} else { // the page of the next WRITE may have been dropped and read again
-			p.seq, p.dropped, p.fills = 1, 1, []fill{{WholeInode, 1}}
-		}
-		p.used, p.last = c.Mapped || p.cached > 0, lastPage{c.Doubted, c.LastPage, c.LastPage != 0}
 	}
 	t.Store.LoadOwners(func(ino inode.Ino) *state.LockOwners {
 		if o := t.Get(ino); o != nil {
@@ -102,7 +176,7 @@ func (t *Inodes) Import(h *state.Handover) map[inode.Ino]state.LateWrites {
 	return left
 }
 
-// Finish sends the notifications that an earlier process had begun.
+// Finish sends the notifications that an earlier process had begun, and drops the pages that may be outdated.
 func (n *Invalidator) Finish(h *state.Handover) {
 	for dir, names := range h.Names {
 		for _, name := range names {
@@ -112,8 +186,17 @@ func (n *Invalidator) Finish(h *state.Handover) {
 	for _, ino := range h.Attrs {
 		n.Attr(ino)
 	}
-	for _, ino := range h.Pages {
-		n.Data(ino)
+	for _, o := range n.Inodes.all() {
+		o.mu.Lock()
+		outdated := o.saved.outdated
+		o.mu.Unlock()
+		if outdated {
+			n.Data(o.ino)
+			o.mu.Lock()
+			o.saved.outdated = false
+			o.save()
+			o.mu.Unlock()
+		}
 	}
 }
 

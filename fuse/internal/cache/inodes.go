@@ -2,7 +2,6 @@ package cache
 
 import (
 	"sync"
-	"sync/atomic"
 
 	"github.com/varvefs/varve/fuse/internal/notify"
 	"github.com/varvefs/varve/fuse/internal/state"
@@ -29,13 +28,13 @@ type Inode struct {
 	ino  inode.Ino
 	refs int // handles and drops; guarded by the shard's mu
 
-	Locks    state.LockOwners
-	dropping atomic.Int32 // calls of Invalidator.Drop that are not done
+	Locks state.LockOwners
 
 	mu       sync.Mutex
 	grants   grants
 	pages    pages
 	late     late
+	saved    savedInode
 	mappable int // handles through which pages can be changed in memory
 
 	running notify.Notice // an invalidation of the whole inode that is in work; done is nil: none is
@@ -91,9 +90,7 @@ func (t *Inodes) Close(o *Inode, cached bool) {
 	defer s.mu.Unlock()
 	if o.refs--; o.refs == 0 {
 		delete(s.m, o.ino)
-		if o.late.saved != nil {
-			t.Store.LateWrites.Remove(o.late.key)
-		}
+		t.release(o)
 	}
 }
 

@@ -140,11 +140,16 @@ func (n *Invalidator) Data(ino inode.Ino) {
 		return
 	}
 	o := n.Inodes.Open(ino, false) // until its pages are gone, so that who opens it meanwhile knows of that
+	o.dropping(1)
 	o.doubtSize()
+	n.Inodes.keep(o)
 	answers := o.refetch()
 	d := o.once(func(by *notify.Sender) { n.dropNow(by, o, WholeInode) })
 	n.await(o, WholeInode, answers, d)
-	d.Then(func() { n.Inodes.Close(o, false) })
+	d.Then(func() {
+		o.dropping(-1)
+		n.Inodes.Close(o, false)
+	})
 }
 
 // Pages is Data for some bytes of an open inode.
@@ -202,10 +207,10 @@ func (n *Invalidator) dropAll(o *Inode, parts []Span) {
 // may be when a request that is with us has been answered.
 func (n *Invalidator) Drop(o *Inode, s Span) notify.Notice {
 	n.Inodes.hold(o)
-	o.dropping.Add(1)
+	o.dropping(1)
 	return notify.NewNotice(func(by *notify.Sender) {
 		defer n.Inodes.Close(o, false)
-		defer o.dropping.Add(-1)
+		defer o.dropping(-1)
 		n.dropNow(by, o, s)
 	})
 }

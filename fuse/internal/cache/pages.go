@@ -136,6 +136,7 @@ func (io *PageIO) Fetched() bool {
 	defer io.open.mu.Unlock()
 	if io.final = io.drops == io.open.pages.drops; io.final {
 		io.open.pages.last.filled(io.Span) // now: the program's next WRITE may come before arrived
+		io.open.savePages()
 	}
 	return io.final
 }
@@ -176,6 +177,7 @@ func (o *Inode) BeginWrite(s Span, mapped bool) *PageIO {
 	defer o.mu.Unlock()
 	o.pages.used = true
 	o.grants.grant(&o.grants.pages)
+	o.savePages()
 	o.pages.writes = append(o.pages.writes, io)
 	return io
 }

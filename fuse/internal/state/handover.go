@@ -10,23 +10,12 @@ import (
 
 // Handover is what a process adds to the Store when it is suspended. After a crash the next one does without.
 type Handover struct {
-	Cached  map[inode.Ino]Cached  `json:"cached,omitempty"` // of open inodes
-	Tools   map[uint64]ToolAnswer `json:"tools,omitempty"`  // by handle
+	Tools   map[uint64]ToolAnswer `json:"tools,omitempty"` // by handle
 	Tickets map[uint64]Ticket     `json:"tickets,omitempty"`
 
 	// What the kernel has yet to forget.
 	Names map[inode.Ino][]string `json:"names,omitempty"`
 	Attrs []inode.Ino            `json:"attrs,omitempty"`
-	Pages []inode.Ino            `json:"pages,omitempty"`
-}
-
-// Cached is what the kernel has of an open inode. The zero value is that of one which was just opened.
-type Cached struct {
-	NoAttrs  bool  `json:"no_attrs,omitempty"`
-	NoPages  bool  `json:"no_pages,omitempty"`
-	Mapped   bool  `json:"mapped,omitempty"`    // it has had pages, though all its handles are direct
-	Doubted  bool  `json:"doubted,omitempty"`   // its size may be an old one
-	LastPage int64 `json:"last_page,omitempty"` // the end of the page in which that may end
 }
 
 // SetHandover stores h; nil removes it.

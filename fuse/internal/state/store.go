@@ -17,6 +17,7 @@ type Store struct {
 	Mount      *Mount
 	Handles    *memtable.Table[Handle]
 	LateWrites *memtable.Table[LateWrites]
+	Cached     *memtable.Table[Cached]
 	Requests   Requests
 
 	owners  *memtable.Table[ownerRecord]
@@ -63,6 +64,17 @@ type LateWrites struct {
 	Unreported bool
 }
 
+// Cached is what the kernel has of an open inode. Without a record it may have anything, but its size is right.
+type Cached struct {
+	Ino      inode.Ino
+	LastPage int64 // the end of a cached page in which an old size may end
+	Doubted  bool  // its size may be an old one
+	Attrs    bool
+	Pages    bool
+	Used     bool // it has ever had pages
+	Dropping bool // some are outdated
+}
+
 // Open takes up the state in a file, which may be empty. With a nil file it is kept for this process only.
 func Open(file *os.File) (*Store, error) { return load(memtable.Open(file, format)) }
 
@@ -76,7 +88,8 @@ func load(f *memtable.File, err error) (*Store, error) {
 	s := &Store{File: f}
 	var mounts *memtable.Table[Mount]
 	err = errors.Join(table(f, 1, &mounts), table(f, 2, &s.Handles), table(f, 3, &s.LateWrites), table(f, 4, &s.Requests.table),
-		table(f, 5, &s.owners), table(f, 6, &s.aliases), table(f, 7, &s.views), table(f, 8, &s.pieces))
+		table(f, 5, &s.owners), table(f, 6, &s.aliases), table(f, 7, &s.views), table(f, 8, &s.pieces),
+		table(f, 9, &s.Cached))
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}

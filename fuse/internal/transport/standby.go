@@ -58,9 +58,9 @@ func Agree(server *gofuse.ProtocolServer, m *state.Mount) error {
 	return nil
 }
 
-// Resume takes over the Devices of a process that runs no more. Serve parks requests until Activate. Resume also
-// returns those that the process has left unanswered; they are valid until Serve.
-func Resume(devices []int, cfg Config, parker Parker) (_ *Conn, unanswered []*state.Request, _ error) {
+// Resume takes over the Devices of a process that runs no more. Serve parks requests until Activate. Of those
+// that the process has read, Resume returns the unanswered ones; they are valid until Serve.
+func Resume(devices []int, read []*state.Request, cfg Config, parker Parker) (_ *Conn, unanswered []*state.Request, _ error) {
 	if err := cmp.Or(Agree(cfg.Server, cfg.Store.Mount), cfg.Handler.Negotiate(cfg.Store.Mount.Init[:])); err != nil {
 		return nil, nil, err
 	}
@@ -69,7 +69,7 @@ func Resume(devices []int, cfg Config, parker Parker) (_ *Conn, unanswered []*st
 		r.useClone(devices[1])
 	}
 	s := &standby{loop: r.loops[0], parker: parker, stop: make(chan struct{}), stopped: make(chan struct{}), start: make(chan struct{})}
-	for _, q := range r.store.Requests.Inherit() {
+	for _, q := range read {
 		h := q.Header()
 		i := slices.IndexFunc(devices, func(fd int) bool { return answerInterrupt(fd, h.Unique, gofuse.OK) == nil })
 		if i < 0 {
