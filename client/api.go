@@ -49,7 +49,7 @@ type Config struct {
 	// Empty: every change waits for the master.
 	Intents string
 
-	// Background has large writes leave a busy hard disk to others, as repair does.
+	// Background has large writes leave a busy hard disk to others, as repair does, and allows for far chunkservers.
 	Background bool
 
 	// State is a memfd in which the client keeps its session, open Files and locks. If an earlier process has left

@@ -26,6 +26,7 @@ import (
 
 const (
 	dialTimeout = 500 * time.Millisecond // a chunkserver that takes longer is skipped
+	patientDial = 5 * time.Second        // by a client that may be at another site
 	dialAgain   = 200 * time.Millisecond // after a failure the next ones fail at once for so long
 	idle        = 2 * time.Second        // of silence, after which a chunkserver is dead
 )
@@ -61,6 +62,9 @@ type Set struct {
 	dialErrors *metrics.Counter
 	health     *health.Monitor
 	closed     atomic.Bool
+
+	// Patient gives connections more time to come about. It is set before the first.
+	Patient bool
 
 	mu      sync.Mutex
 	all     map[wire.Replica]*Server
@@ -283,7 +287,11 @@ func (v *Server) dial(ctx context.Context, p *lane) (*link.Conn, error) {
 	if v.set.closed.Load() {
 		return nil, status.Errorf(status.Closed, "the client is closed")
 	}
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	limit := dialTimeout
+	if v.set.Patient {
+		limit = patientDial
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	made := v.set.cfg.Load()
 	cfg := *made
