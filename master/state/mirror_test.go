@@ -240,7 +240,7 @@ func TestRecordsAreRefusedWithTheCause(t *testing.T) {
 	}
 }
 
-func TestWayBackIsHeldUntilAMirrorHasTakenIt(t *testing.T) {
+func TestNoMirrorReleasesTheWayBack(t *testing.T) {
 	y := &mirrorMachine{snapMachine: newSnapMachine(t, 1)}
 	y.close(y.at("/b"))
 	if code := y.try(&Remove{Parent: inode.Root, Name: "b", Dir: true}).Code; code != status.NotEmpty {
@@ -251,10 +251,10 @@ func TestWayBackIsHeldUntilAMirrorHasTakenIt(t *testing.T) {
 	common, hold := y.end(), MirrorHold("a")
 	y.must(&PromoteMirror{y.attempt})
 	later := y.must(&CreateSnap{Root: y.at("/b"), Name: "later", UUID: delta.UUID{1}}).Ino.Snap()
-	for _, want := range []status.Code{status.Busy, status.OK} {
+	for range 2 {
 		y.must(&HoldSnap{common, hold, false})
 		y.must(&HoldSnap{common, hold, true})
-		if code := y.try(&RemoveSnaps{[]inode.SnapID{common}}).Code; code != want {
+		if code := y.try(&RemoveSnaps{[]inode.SnapID{common}}).Code; code != status.Busy {
 			t.Fatalf("its removal: %v", code)
 		}
 		y.must(&HoldSnap{later, hold, false})
