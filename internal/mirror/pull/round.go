@@ -3,9 +3,14 @@ package pull
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/delta"
 	"github.com/varvefs/varve/internal/mirror"
 	"github.com/varvefs/varve/internal/mirror/receive"
 	"github.com/varvefs/varve/internal/mirror/send"
@@ -36,7 +41,8 @@ type Round struct {
 	Site   *Site
 	Target *receive.Target
 
-	turns    *turns // nil: it is alone in its process
+	damaged  []string // paths
+	turns    *turns   // nil: it is alone in its process
 	waiting  atomic.Bool
 	sending  atomic.Pointer[time.Time] // since when
 	progress send.Progress
@@ -63,11 +69,42 @@ func (r *Round) Sync(ctx context.Context, arrived func(Result)) error {
 		if err == nil || res.Snap != nil {
 			arrived(res)
 		}
-		if err != nil || !res.Resumed {
+		if err == nil && !res.Resumed {
+			err = r.findDamaged(ctx)
+		}
+		if err != nil || !res.Resumed && len(r.damaged) == 0 {
 			return err
 		}
 		r.Anew = false
 	}
+}
+
+// findDamaged has the next round fetch the files whose chunks this cluster has lost. No delta would bring them.
+func (r *Round) findDamaged(ctx context.Context) error {
+	m, err := r.Target.Mirror(ctx)
+	if err != nil {
+		return err
+	}
+	tool, err := r.Site.Tool(ctx)
+	if err != nil {
+		return err
+	}
+	defer tool.Close()
+	chunks, err := tool.Missing(ctx)
+	paths := map[uint64]string{}
+	for _, c := range chunks {
+		for _, p := range c.Paths {
+			if p, in := strings.CutPrefix(p, strings.TrimSuffix(m.Path, "/")+"/"); in && !inode.Ino(c.Ino).ReadOnly() &&
+				!strings.HasPrefix(p, inode.SnapDirName+"/") && !strings.HasPrefix(p, inode.TrashName+"/") {
+				if c.Server != "" || slices.Contains(r.damaged, p) || len(m.Lost) == delta.MaxLost {
+					return fmt.Errorf("%q cannot be read at this site; see 'varve missing'", p)
+				}
+				paths[c.Ino] = p
+			}
+		}
+	}
+	r.damaged = slices.Sorted(maps.Values(paths))[:min(len(paths), delta.MaxLost-len(m.Lost))]
+	return err
 }
 
 // Reporting tells the master the progress of a receiver, until stop is called.
@@ -91,7 +128,7 @@ func (r *Round) Run(ctx context.Context) (res Result, err error) {
 		return res, err
 	}
 	p, err := r.prepare(ctx, source, v)
-	if err != nil || v.isNewest(p.base) && v.isNewest(p.snap) && len(v.Lost) == 0 {
+	if err != nil || v.isNewest(p.base) && v.isNewest(p.snap) && len(v.Lost)+len(r.damaged) == 0 {
 		return res, err
 	}
 	if res, err = r.transfer(ctx, source, v, p); err != nil {
@@ -155,7 +192,7 @@ func (r *Round) transfer(ctx context.Context, source *Source, v *view, p plan) (
 		Dir: source.Dir, Base: p.base, Snap: *p.snap, Resume: p.resume, Limit: v.Limit, GiveUp: r.GiveUp, Progress: &r.progress,
 	}
 	if v.isNewest(p.base) {
-		job.Again = v.Lost
+		job.Again = slices.Concat(v.Lost, r.damaged)
 	} else if v.Newest != nil && v.Newest.Received {
 		res.Held = v.Newest
 		if err := r.Site.Hold(ctx, v.Mirror, wire.SnapHoldArgs{ID: v.Newest.ID, Hold: wire.SnapHold{Name: rollbackHold}}); err != nil {

@@ -17,6 +17,8 @@ func (f *findings) mirrors() {
 			})
 		}
 		switch age := f.Format.Duration(m.Age * 1e9); {
+		case m.Late && m.Age == 0:
+			add("mirror-late", "varve mirror sync", "has an unknown age, since the master's clock was set back", "The next snapshot ends this.")
 		case m.Late && m.Newest == nil:
 			add("mirror-late", "varve mirror status", "has no complete snapshot after "+age, whyLate(m))
 		case m.Late:
@@ -54,7 +56,7 @@ func whyLate(m *wire.Mirror) string {
 	case m.Worker == "":
 		return "No host works on it; start one with 'systemctl enable --now varve-mirror'."
 	}
-	return m.Worker + " works on it. If it does not catch up, check the link and the mirror's --limit."
+	return m.Worker + " works on it. If it does not catch up, check the link and the --limit of each mirror: they take turns."
 }
 
 // oldHold is the age in seconds from which the snapshot that a mirror keeps here is worth a warning.

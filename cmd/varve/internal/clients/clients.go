@@ -198,6 +198,9 @@ func rotateCommand() *cobra.Command {
 		if err == nil {
 			fmt.Fprintf(out.messages(c), "%s has two keys; replace its file on every client, "+
 				"then run: varve client rotate %[1]s --finish\n", info.Name)
+			if info.Mirror {
+				fmt.Fprintln(out.messages(c), "the other site takes the file by 'varve mirror set DIR --from FILE'")
+			}
 			warnOfLosses(c, info)
 		}
 		return err

@@ -137,7 +137,8 @@ It prints each difference, and exits with 1 if there is one. Without --limit it 
 			return err
 		}
 		if c.say("%s: %s", output.Printable(v.Snap), describeCounts(&v)); v.Differences > 0 {
-			return fmt.Errorf("the sites differ in snapshot %q; 'varve mirror sync DIR --anew' copies everything again", v.Snap)
+			return fmt.Errorf("the sites differ in snapshot %q. If 'varve missing' at the source lists files, first copy those back "+
+				"from here; then 'varve mirror sync DIR --anew' copies everything again", v.Snap)
 		}
 		return errLacks(c.found.Newest)
 	})

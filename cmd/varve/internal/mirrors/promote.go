@@ -100,7 +100,12 @@ func (c *call) sourceClosed() (closed bool, err error) {
 		return false, fmt.Errorf("the source runs and is writable, so its changes of the last %s would be missing here; "+
 			"first run 'varve mirror demote' there, or give --force", span(c.found.Age))
 	}
-	return true, nil
+	snaps, err := source.Snaps(c.ctx)
+	if n := len(snaps); n > 0 && snaps[n-1].Received {
+		return false, errors.New("the source is a mirror itself, whose own source may be writable and have more; " +
+			"run 'varve mirror sync' there and here, and then give --force")
+	}
+	return err == nil, err
 }
 
 func (p *promotion) choose(c *call, m *wire.Mirror) (*wire.SnapInfo, error) {

@@ -152,6 +152,7 @@ func (r *receiving) failed(cause error) error {
 		if err != nil {
 			return fmt.Errorf("%w\nwhat has arrived is left (%v); 'varve receive DIR --abort' drops it", cause, err)
 		}
+		return fmt.Errorf("%w\nnothing of it is kept", cause)
 	case m.Receipt != nil:
 		return fmt.Errorf("%w\nsnapshot %q has arrived in part, which readers do not see; 'varve receive DIR --abort' drops that"+
 			"\nto go on, give its stream again, or %s", cause, m.Receipt.Snap.Name, resumeHint(m.Receipt))
