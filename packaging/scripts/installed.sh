@@ -34,6 +34,6 @@ fi
 # Mounts go on with the old program, unless the operator has made this file.
 if [ -n "$before" ] && [ -e /etc/varve/reload-mounts ]; then
   awk '/ - fuse\.varve / && !seen[$3]++ { print $5 }' /proc/self/mountinfo | sed 's/\\/\\0/g' | while IFS= read -r dir; do
-    /usr/bin/varve mount --reload "$(printf %b "$dir")" || true
+    timeout 90 /usr/bin/varve mount --reload "$(printf %b "$dir")" || true
   done
 fi

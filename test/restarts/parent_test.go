@@ -24,7 +24,8 @@ func TestFailingWorkers(t *testing.T) {
 	}
 	err := os.Rename(key, key+".away")
 	refused("cluster.key")
-	err = errors.Join(err, os.Rename(key+".away", key))
+	err = errors.Join(err, m.Crash(), m.AwaitLog("took over"), os.Rename(key+".away", key)) // a crash needs no file
+	worker = m.Child()
 	c.StopMaster()
 	refused("connect to")
 	c.StartMaster()
@@ -35,5 +36,19 @@ func TestFailingWorkers(t *testing.T) {
 	rig.Eventually(t, "a mount that keeps crashing ends", func() bool { return m.Crash() != nil && !m.Running() })
 	if err := os.Mkdir(m.Dir+"/e", 0o755); !errors.Is(err, syscall.ENOTCONN) || !strings.Contains(m.Log(), "keeps crashing") {
 		t.Errorf("%v after\n%s", err, m.Log())
+	}
+}
+
+func TestCrashAfterUnmount(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1})
+	m := c.MountWith(t, rig.MountOptions{Program: program(t)})
+	t.Parallel()
+	if err := m.Reload(); err != nil || !strings.Contains(m.Log(), "took over") {
+		t.Errorf("a reload has returned %v before its worker had connected", err)
+	}
+	err := errors.Join(syscall.Kill(m.Child(), syscall.SIGSTOP), syscall.Unmount(m.Dir, syscall.MNT_FORCE|syscall.MNT_DETACH), m.Crash())
+	rig.Eventually(t, "the mount ends", func() bool { return !m.Running() })
+	if err != nil || !strings.Contains(m.Log(), "crashed=true") {
+		t.Errorf("nobody has finished the session (%v):\n%s", err, m.Log())
 	}
 }

@@ -18,7 +18,9 @@ import (
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/fuse"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/credential"
 	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/internal/keyfile"
 )
 
 // job is what a parent tells each of its workers, in JSON. So no edit of the configuration keeps a mount from coming
@@ -33,6 +35,11 @@ type job struct {
 	Key                []byte // that has come through a pipe
 	Keyless            bool
 	PasswordMD5        string
+
+	// What the files had at first; see useSpare.
+	SpareKey        []byte
+	SpareCredential string
+	credentialText  string // in place of the file
 }
 
 func newJob(f *conf.File, a *arguments, opts fuse.Options, keys *auth.Keyring) (j *job, err error) {
@@ -41,12 +48,48 @@ func newJob(f *conf.File, a *arguments, opts fuse.Options, keys *auth.Keyring) (
 		Keyless: a.keyless, PasswordMD5: a.passwordMD5,
 	}
 	j.Key, j.KeyFile = settings.ClientKey(keys)
-	for _, name := range []*string{&j.Dir, &j.LogFile, &j.Mount.Credential, &j.Mount.State} {
+	for _, name := range []*string{&j.Dir, &j.LogFile, &j.KeyFile, &j.Mount.Credential, &j.Mount.State} {
 		if *name != "" && err == nil {
-			*name, err = filepath.Abs(*name)
+			*name, err = pathForWorker(*name)
 		}
 	}
+	if keys != nil {
+		j.SpareKey = keys.Now().InUse().Secret()
+	} else if j.Mount.Credential != "" {
+		j.SpareCredential, _ = conf.ReadText(j.Mount.Credential) // the worker says what is wrong
+	}
 	return j, err
+}
+
+// pathForWorker names a file for a process with another working directory, and other descriptors.
+func pathForWorker(name string) (string, error) {
+	if fd := slices.Index([]string{"/dev/stdin", "/dev/stdout", "/dev/stderr"}, name); fd >= 0 {
+		name = fmt.Sprint("/dev/fd/", fd)
+	}
+	for _, own := range []string{"/dev/fd/", "/proc/self/fd/"} {
+		if rest, ok := strings.CutPrefix(name, own); ok {
+			return fmt.Sprintf("/proc/%d/fd/%s", os.Getpid(), rest), nil
+		}
+	}
+	return filepath.Abs(name)
+}
+
+// useSpare lets a successor do without a key file or credential file that is gone, as its predecessor has done.
+func (j *job) useSpare(log *slog.Logger) {
+	var err error
+	if j.KeyFile != "" {
+		if _, err = keyfile.Open(j.KeyFile); err != nil {
+			j.KeyFile, j.Key = "", j.SpareKey
+		}
+	} else if j.SpareCredential != "" {
+		if _, err = credential.Read(j.Mount.Credential); err != nil {
+			j.Mount.Credential, j.credentialText = "", j.SpareCredential
+		}
+	}
+	if err != nil {
+		log.Warn("the mount uses the key with which it was made, and follows no change of it; "+
+			"put the file back, and run 'varve mount --reload'", "err", err)
+	}
 }
 
 // parseJob has defaults for what an earlier version does not say.

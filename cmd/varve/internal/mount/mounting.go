@@ -144,7 +144,7 @@ func (m *mounting) clientConfig(ctx context.Context) (client.Config, error) {
 		WriteBuffer: int64(m.Mount.WriteBuffer), ReadAhead: int64(m.Mount.ReadAhead), CacheBytes: int64(m.Mount.Cache),
 		MaxDirty: time.Duration(m.Mount.MaxDirty), Timeout: time.Duration(m.Mount.Timeout),
 		Intents: intentLog(m.Mount.State, m.Dir, m.Options, m.log), State: m.state,
-		EncryptData: m.Mount.EncryptData == "all", Credential: m.Mount.Credential,
+		EncryptData: m.Mount.EncryptData == "all", Credential: m.Mount.Credential, CredentialText: m.credentialText,
 		PasswordMD5: m.PasswordMD5, Meta: m.Options.Meta,
 	}, err
 }

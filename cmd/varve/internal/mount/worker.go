@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -21,6 +23,7 @@ import (
 const (
 	checkPatience   = 10 * time.Second
 	suspendPatience = time.Minute
+	endedPatience   = 5 * time.Second
 )
 
 // The places of the descriptors that the parent keeps.
@@ -61,21 +64,69 @@ func Work(version string) error {
 	if order.Verb != parent.Mount {
 		daemon.Detach()
 	}
+	var patience time.Duration
 	if order.Verb == parent.Check {
 		p.Answer(parent.Message{}, w.check(ctx, order.Files))
-		order = <-p.Orders
+		order, patience = <-p.Orders, checkPatience
 	}
-	var answer parent.Message
 	if order.Verb == parent.Mount {
-		answer, err = w.mount(ctx)
-	} else {
-		err = w.resume(ctx, order.Files)
+		err = w.serveNew(ctx)
+	} else if err = w.takeOver(ctx, order.Files, patience); err == nil {
+		err = w.finish()
+	} else if !errors.Is(err, errUnknownLosses) {
+		p.Answer(parent.Message{}, err) // the parent tries another worker
+		return nil
 	}
-	if p.Answer(answer, err); err == nil {
-		err = w.serve(ctx)
-		flush()
-		p.End(err)
+	flush()
+	p.End(err)
+	return nil
+}
+
+// serveNew mounts, and returns at the end of the mount.
+func (w *worker) serveNew(ctx context.Context) error {
+	answer, err := w.mount(ctx)
+	if err != nil {
+		return err
 	}
+	w.parent.Answer(answer, nil)
+	if w.obey(ctx); w.client.Load() == nil {
+		err = w.connectLater(ctx, w.server)
+	}
+	return errors.Join(err, w.finish())
+}
+
+var errUnknownLosses = errors.New("it was unmounted before its new process had reached a master; " +
+	"after a crash, writes that were not synced may be lost")
+
+// takeOver resumes and connects. It answers the parent then, or after patience: until the answer, a failure brings the
+// earlier program back. It connects even if the mount has ended, to name what was lost and to close the session.
+func (w *worker) takeOver(ctx context.Context, kept []int, patience time.Duration) error {
+	if err := w.resume(ctx, kept); err != nil {
+		return err
+	}
+	answer := sync.OnceFunc(func() { w.parent.Answer(parent.Message{}, nil) })
+	defer time.AfterFunc(patience, answer).Stop()
+	w.obey(ctx)
+	connecting, giveUp := context.WithCancel(context.WithoutCancel(ctx))
+	defer giveUp()
+	var ended atomic.Bool
+	go func() {
+		w.server.Serve()
+		ended.Store(true)
+		time.AfterFunc(endedPatience, giveUp)
+	}()
+	w.useSpare(w.log)
+	switch err := w.connect(connecting); {
+	case err != nil && ended.Load():
+		w.log.Error("the mount ends", "dir", w.Dir, "err", errUnknownLosses)
+		return errUnknownLosses
+	case err != nil:
+		return err
+	case !ended.Load():
+		w.log.Info("connected", "dir", w.Dir)
+		w.server.Connect(w.client.Load())
+	}
+	answer()
 	return nil
 }
 
@@ -156,8 +207,8 @@ func (w *worker) resume(ctx context.Context, kept []int) (err error) {
 	return nil
 }
 
-// serve returns when it is unmounted and all is written.
-func (w *worker) serve(ctx context.Context) (err error) {
+// obey begins to carry out signals, and the order to suspend.
+func (w *worker) obey(ctx context.Context) {
 	go func() {
 		<-ctx.Done()
 		unmount(w.server, w.parent.Stops, w.log)
@@ -169,10 +220,11 @@ func (w *worker) serve(ctx context.Context) (err error) {
 			cancel()
 		}
 	}()
-	if w.client.Load() == nil {
-		err = w.connectLater(ctx, w.server)
-	}
+}
+
+// finish returns when it is unmounted and all is written.
+func (w *worker) finish() error {
 	w.server.Serve()
 	w.log.Info("unmounted", "dir", w.Dir)
-	return errors.Join(err, w.close())
+	return w.close()
 }

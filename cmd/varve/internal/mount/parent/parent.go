@@ -101,9 +101,12 @@ func (p *parent) supervise(mounted *Message) error {
 			if errors.As(err, &over{}) {
 				return err
 			}
-			if p.keepsCrashing() {
+			if p.keepsCrashing(err) {
 				p.Log.Error("the mount keeps crashing, and is ended: programs get errors until it is mounted again", "err", err)
-				return errors.Join(fmt.Errorf("the mount keeps crashing: %w", err), p.Abort(mounted.Connection))
+				if !unmounted(p.kept) { // else the number may be another mount's
+					err = errors.Join(err, p.Abort(mounted.Connection))
+				}
+				return fmt.Errorf("the mount keeps crashing: %w", err)
 			}
 			p.Log.Error("the mount is started again", "why", err)
 			if err = p.restart(); err == nil {
@@ -156,8 +159,9 @@ func (p *parent) order(c *child, verb Verb) (Message, error) {
 	}
 }
 
-func (p *parent) keepsCrashing() bool {
-	if !p.serving.IsZero() && time.Since(p.serving) > settleTime {
+// keepsCrashing counts the end of a worker. One that has given up by itself has never served.
+func (p *parent) keepsCrashing(why error) bool {
+	if errors.Is(why, errDied) && !p.serving.IsZero() && time.Since(p.serving) > settleTime {
 		p.crashes = 0
 	}
 	p.crashes, p.serving = p.crashes+1, time.Time{}

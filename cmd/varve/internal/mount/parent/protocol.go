@@ -6,7 +6,7 @@
 //	mount     connects and mounts                                     the descriptors to keep
 //	check     proves that it could resume, and changes nothing
 //	suspend   writes what is dirty, and stops; after an error it serves on
-//	resume    goes on where the last one has stopped or died
+//	resume    goes on where the last one has stopped or died; a second answer, with an error, gives up
 //
 // One goroutine owns the state of the parent. Package mount calls both sides.
 package parent
