@@ -38,3 +38,25 @@ func TestSteps(t *testing.T) {
 		}
 	}
 }
+
+func TestDrain(t *testing.T) {
+	for name, c := range map[string]struct {
+		keep, used inode.Rights
+		view       View
+		drained    bool
+	}{
+		"read":             {used: inode.R},
+		"read that stays":  {keep: inode.R, used: inode.R, drained: true},
+		"write":            {keep: inode.R, used: inode.W},
+		"async attributes": {keep: inode.R, used: inode.R, view: View{Setting: true}},
+		"async names":      {keep: inode.R, used: inode.R, view: View{Naming: true}},
+	} {
+		s := new(caps.State)
+		s.Own(caps.All)
+		s.Use(c.used)
+		c.view.Caps = s
+		if got := Begin(0, s, &wire.RecallItem{Keep: c.keep}).Advance(Drain, c.view); got != c.drained {
+			t.Errorf("%s: drained is %v", name, got)
+		}
+	}
+}

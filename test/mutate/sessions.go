@@ -17,7 +17,7 @@ var sessionMutations = []aimed{
 	{mutation{"pages-of-lost-write", "the kernel shows what a failed write has left", "client/writeback/file.go",
 		"	f.say(Invalidate)\n", ""}, data},
 	{mutation{"revoke-undrained", "a revocation does not wait for reads and writes", revocation,
-		"!v.Caps.Used(it.Gone) && !async", "!async"}, data},
+		"!v.Caps.Used(it.Gone) && !async", "!async"}, [][]string{{"./internal/revoke"}}},
 	{mutation{"revoke-unflushed", "W goes back before the master has what was written", revocation,
 		"it.dirty = it.Wrote && it.Gone&inode.W != 0", "it.dirty = false"}, data},
 	{mutation{"revoke-unforgotten", "attributes and locations outlive R", revocation,

@@ -28,7 +28,7 @@ var worlds = []struct {
 }{
 	{"keys", 200, Run, nil},
 	{"credentials", 100, RunWithCredentials, nil},
-	{"stripes", 100, RunWithStripes, []uint64{224}},
+	{"stripes", 100, RunWithStripes, []uint64{106}},
 	{"disasters", 60, RunWithDisasters, []uint64{62, 76, 110}},
 	{"snapshots", 36, RunWithSnaps, nil},
 }
