@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -79,6 +80,33 @@ func TestControllerIsInterrupted(t *testing.T) {
 	s.awaitNothingLeft()
 }
 
+// TestControllersOverlap has a new controller finish a volume at each step of an old one, as on a node that was cut off.
+func TestControllersOverlap(t *testing.T) {
+	s := newSite(t)
+	cfg := store.Config{Masters: s.settings.Masters, KeyFile: s.settings.KeyFile, Dir: "/kubernetes", Log: slog.New(slog.DiscardHandler)}
+	for steps := int32(0); ; steps += int32(seeds.Count(4, 1)) {
+		id := fmt.Sprint("n", steps)
+		var made os.FileInfo
+		c := &countdown{Context: s.ctx, end: sync.OnceFunc(func() {
+			if errOf(s.CreateVolume(s.ctx, request(id, 0))) == nil {
+				made = must(os.Stat(s.data(id)))
+			}
+		})}
+		c.left.Store(steps)
+		old := cfg.With(s.ctx, func(st *store.Store) error {
+			_, _, err := st.CreateVolume(c, id, store.Spec{}, store.Range{}, secrets)
+			return err
+		})
+		if c.left.Load() >= 0 {
+			return
+		}
+		c.end()
+		if now, err := os.Stat(s.data(id)); made != nil && !os.SameFile(made, now) {
+			t.Errorf("%s is gone or replaced (%v); the old controller: %v", id, err, old)
+		}
+	}
+}
+
 func TestNodeIsKilled(t *testing.T) {
 	h := newSite(t).newHost("node")
 	v := h.create(request("v", 0))
@@ -116,5 +144,13 @@ func TestNodeIsKilled(t *testing.T) {
 	check(agent.AwaitLog("up"))
 	check(h.unpublish(v, late))
 	h.release(v)
+	h.wantClean()
+
+	// Nor does it after a driver has died right behind its umount(2).
+	check(h.stage(v, secrets))
+	agent = must(h.Background(nil, "agent2", exec.Command("unshare", "--mount", "sh", "-c", "echo up; exec sleep 1000")))
+	check(agent.AwaitLog("up"))
+	check(syscall.Unmount(h.staging(v), 0))
+	check(h.unstage(v))
 	h.wantClean()
 }

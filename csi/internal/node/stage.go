@@ -158,7 +158,9 @@ func (v Volume) Unstage(ctx context.Context, path string) error {
 		if s.Path != path {
 			return nil
 		}
-		if m, _ := v.mountOn(path); m != nil { // a dead mount may have left changes in its intent log
+		if m, err := v.mountOn(path); m == nil && err == nil {
+			_ = dropCopies(path) // a kill may have cut stop short; else there are none
+		} else if m != nil { // a dead mount may have left changes in its intent log
 			if _, err := v.mounted(ctx, s); err != nil {
 				v.node.log.Warn("the last changes of names of a dead mount may be lost", "volume", v.id, "err", err)
 			}
@@ -198,6 +200,13 @@ func (v Volume) stop(m *mount) error {
 	if err := v.unmount(m.point, 0); err != nil {
 		return err
 	}
-	// A container that has the host's root may have a private copy of the mount. Only rmdir takes that away.
-	return cmp.Or(pathError("rmdir", m.point, unix.Rmdir(m.point)), os.Mkdir(m.point, 0o750))
+	return dropCopies(m.point)
+}
+
+// dropCopies ends the private copies of a mount in containers that have the host's root. Only rmdir does that.
+func dropCopies(point string) error {
+	if err := unix.Rmdir(point); err != nil {
+		return pathError("rmdir", point, err)
+	}
+	return os.Mkdir(point, 0o750)
 }

@@ -57,6 +57,9 @@ func (s *Store) CreateSnapshot(ctx context.Context, id, of string) (Snapshot, er
 		return snap, err
 	}
 	if err = s.take(ctx, id, of); refused(err) {
+		if snap, err := s.Snapshot(ctx, id); !missing(err) { // see unfinished
+			return snap, err
+		}
 		err = cmp.Or(s.DeleteSnapshot(ctx, id), err)
 	}
 	if err != nil {

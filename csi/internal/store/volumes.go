@@ -84,10 +84,26 @@ func (s *Store) CreateVolume(
 		a, err = s.grant(ctx, s.path(volumes, id)+"/data", &r, secrets)
 	default:
 		if a, err = s.build(ctx, s.path(volumes, id), &r, secrets); refused(err) {
-			err = cmp.Or(s.DeleteVolume(ctx, id), err)
+			err = cmp.Or(s.abandon(ctx, id), err)
 		}
 	}
 	return r.Size, a, err
+}
+
+// unfinished fails if a volume is there after all. Two controllers overlap when the node of one is cut off.
+func (s *Store) unfinished(ctx context.Context, dir string) error {
+	if _, err := s.admin.Path(ctx, "/"+dir+"/data"); err != nil {
+		return unlessMissing(err)
+	}
+	return cmp.Or(s.root.RemoveAll(ctx, dir+"/new"), errors.New("another call has finished the volume meanwhile; ask again"))
+}
+
+// abandon deletes a volume that could not be made.
+func (s *Store) abandon(ctx context.Context, id string) error {
+	if err := s.unfinished(ctx, s.path(volumes, id)); err != nil {
+		return err
+	}
+	return s.DeleteVolume(ctx, id)
 }
 
 func (s *Store) begin(ctx context.Context, id string, spec Spec, size Range) (volumeRecord, error) {
@@ -121,6 +137,9 @@ func (s *Store) build(ctx context.Context, dir string, r *volumeRecord, secrets 
 		if err = s.fill(ctx, draft, r); err == nil {
 			ino, err = s.admin.Path(ctx, "/"+draft)
 		}
+	}
+	if err == nil {
+		err = s.unfinished(ctx, dir) // or a second draft would replace it
 	}
 	if err == nil {
 		err = configure(ctx, s.admin.Target(ino), r)
