@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -25,6 +26,8 @@ type handle struct {
 	file      *client.File
 	open      *cache.Inode
 	connected <-chan struct{} // an inherited handle has no file before that
+
+	split atomic.Pointer[time.Time] // of its last append, if that may be half of one
 }
 
 func (h *handle) writable() bool { return h.Flags&unix.O_ACCMODE != unix.O_RDONLY }

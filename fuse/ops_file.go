@@ -215,6 +215,9 @@ func (f *fileSystem) writeFlags(h *handle, in *gofuse.WriteIn) client.WriteFlags
 		// Through the page cache, a write that begins inside a page which is not cached is cut at the end of that page.
 		inside := int64(in.Offset) % cache.PageSize
 		w.More = !h.Direct && in.Flags&unix.O_DIRECT == 0 && inside > 0 && inside+int64(in.Size) == cache.PageSize
+		if h.split.Store(nil); w.More {
+			h.split.Store(new(time.Now()))
+		}
 	}
 	return w
 }

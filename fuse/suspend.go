@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/varvefs/varve/fuse/internal/state"
@@ -16,6 +17,9 @@ const (
 	firstPause   = 100 * time.Millisecond
 	longestPause = 4 * time.Second
 )
+
+// splitTime is after how long an append is taken to have no second half: see client.WriteFlags.More.
+const splitTime = time.Second
 
 var (
 	errNoState = errors.New("a mount without Config.State can have no successor")
@@ -58,8 +62,18 @@ func (s *Server) trySuspend(ctx context.Context, limit time.Duration) (err error
 			endPause()
 		}
 	}()
-	for begin := time.Now(); !pause.Quiet() || !s.fs.notify.Idle(); {
-		if time.Since(begin) > limit || timeout.Within(time.Millisecond, ctx.Done()) {
+	// The successor would not keep other mounts from appending between the two halves of a write.
+	begin := time.Now()
+	halfWritten := func(h *handle) bool {
+		at := h.split.Load()
+		return at != nil && begin.Sub(*at) < splitTime
+	}
+	for quiet := false; !quiet; {
+		quiet = pause.Quiet() && s.fs.notify.Idle()
+		if (quiet || time.Since(begin) > firstPause) && slices.ContainsFunc(s.fs.open.all(), halfWritten) {
+			return errBusy
+		}
+		if !quiet && (time.Since(begin) > limit || timeout.Within(time.Millisecond, ctx.Done())) {
 			return errBusy
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -47,6 +48,31 @@ func (b *bed) appends() (check func()) {
 			}
 		}
 	}
+}
+
+// cachedAppends are cut in two by the kernel. The other mount's must not come between the halves.
+func (b *bed) cachedAppends() {
+	const size, records = 3001, 4
+	b.repeat([]string{b.path(0, "halves"), b.path(1, "halves")}, os.O_WRONLY, func(_ int, files []*os.File) error {
+		errs := make(chan error)
+		for on, f := range files {
+			go func() {
+				_, err := unix.FcntlInt(f.Fd(), unix.F_SETFL, unix.O_APPEND)
+				for i := 0; i < records && err == nil; i++ {
+					_, err = f.Write(bytes.Repeat([]byte{byte(on)}, size))
+				}
+				errs <- err
+			}()
+		}
+		failure := cmp.Or(<-errs, <-errs)
+		text, err := os.ReadFile(files[0].Name())
+		for record := range slices.Chunk(text, size) {
+			if bytes.Count(record, record[:1]) != size {
+				err = errors.New("an append is torn")
+			}
+		}
+		return cmp.Or(failure, err, files[0].Truncate(0))
+	})
 }
 
 func (b *bed) locks(on int, holders *atomic.Int32) {

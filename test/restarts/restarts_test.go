@@ -48,6 +48,9 @@ func run(t *testing.T, crashes bool, disturb func(*rig.Mount) error) {
 	defer stop()
 	b := &bed{t: t, ctx: ctx, mounts: [2]*rig.Mount{c.MountWith(t, o), c.MountWith(t, o)}, crashes: crashes}
 	checks := []func(){b.appends(), b.database()}
+	if !crashes {
+		b.cachedAppends()
+	}
 	var holders atomic.Int32
 	for on := range b.mounts {
 		b.locks(on, &holders)

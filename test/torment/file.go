@@ -300,6 +300,9 @@ func (f *file) survive(on int) error {
 	unsure := f.unsure
 	f.unsure = false
 	_ = f.on[on].close() // of a dead mount: whatever that says
+	if fd, err := unix.Open(f.on[on].path, unix.O_RDONLY|unix.O_CLOEXEC, 0); err == nil {
+		_, _ = unix.Fsync(fd), unix.Close(fd) // the next worker reports a loss once
+	}
 	if err := f.settle(on); err != nil {
 		return err
 	}
