@@ -155,6 +155,7 @@ func TestOrdinaryUser(t *testing.T) {
 		} else if want == "" && !strings.HasPrefix(out, "größe") {
 			t.Errorf("mounted as %s", out)
 		}
+		b.sh(as + "./varve mount --reload 'mnt, 1'")
 		b.sh(as + "fusermount3 -u 'mnt, 1'")
 	}
 }
