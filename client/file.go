@@ -317,7 +317,6 @@ func (f *File) Flush(ctx context.Context) error {
 	n := f.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	f.split.end(n)
 	news := n.unflushed()
 	if news {
 		n.shut = n.data.Stamp()

@@ -12,7 +12,8 @@ import (
 const splitPatience = time.Second
 
 // splitWrite keeps W from one part of a write to the next (WriteFlags.More): it is one use of W, which a revocation
-// waits for. Changed under node.mu.
+// waits for. Flush does not end it: a child that closes its copy of the descriptor may come between the parts.
+// Changed under node.mu.
 type splitWrite struct {
 	timer atomic.Pointer[time.Timer] // ends the use; nil: there is none
 }

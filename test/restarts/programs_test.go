@@ -59,7 +59,7 @@ func (b *bed) cachedAppends() {
 			go func() {
 				_, err := unix.FcntlInt(f.Fd(), unix.F_SETFL, unix.O_APPEND)
 				for i := 0; i < records && err == nil; i++ {
-					_, err = f.Write(bytes.Repeat([]byte{byte(on)}, size))
+					_, err = f.Write(bytes.Repeat([]byte{byte(1 + on*records + i)}, size))
 				}
 				errs <- err
 			}()
@@ -68,7 +68,10 @@ func (b *bed) cachedAppends() {
 		text, err := os.ReadFile(files[0].Name())
 		for record := range slices.Chunk(text, size) {
 			if bytes.Count(record, record[:1]) != size {
-				err = errors.New("an append is torn")
+				again, _ := os.ReadFile(files[0].Name())
+				other, _ := os.ReadFile(files[1].Name())
+				return fmt.Errorf("an append is torn in %d bytes, %v; then %v, and on the other mount %v",
+					len(text), slices.Compact(text), slices.Compact(again), slices.Compact(other))
 			}
 		}
 		return cmp.Or(failure, err, files[0].Truncate(0))
