@@ -69,6 +69,7 @@ type Set struct {
 	mu      sync.Mutex
 	all     map[wire.Replica]*Server
 	reached map[chunk.Server]struct{} // at whatever address
+	save    func(chunk.Server)        // see Inherit; may be nil
 }
 
 // Server is one chunkserver at one address of its data port.
@@ -205,6 +206,25 @@ func (s *Set) Never(list []wire.Replica) bool {
 	})
 }
 
+// Inherit takes the servers that earlier processes have reached, and has save called for each further one.
+func (s *Set) Inherit(reached []chunk.Server, save func(chunk.Server)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, id := range reached {
+		s.reached[id] = struct{}{}
+	}
+	s.save = save
+}
+
+func (s *Set) markReached(id chunk.Server) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, known := s.reached[id]; !known && s.save != nil {
+		s.save(id)
+	}
+	s.reached[id] = struct{}{}
+}
+
 // Takes says whether a small write to a chunk can be sent without waiting: there are connections to all its copies, and
 // none is backed up.
 func (s *Set) Takes(loc wire.ChunkLoc) bool {
@@ -304,9 +324,7 @@ func (v *Server) dial(ctx context.Context, p *lane) (*link.Conn, error) {
 		return nil, err
 	}
 	p.err = nil
-	v.set.mu.Lock()
-	v.set.reached[v.id] = struct{}{}
-	v.set.mu.Unlock()
+	v.set.markReached(v.id)
 	p.conn.Store(conn)
 	conn.ExchangeFeatures()
 	if v.set.closed.Load() || v.set.cfg.Load() != made {
