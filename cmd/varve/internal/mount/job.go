@@ -153,6 +153,9 @@ func reload(ctx context.Context, dirs []string, version string) (errs error) {
 		if err == nil {
 			err = parent.Reload(ctx, connection, owner, program)
 		}
+		if errors.Is(err, parent.ErrInterrupted) {
+			return errors.Join(errs, fmt.Errorf("%s: %w", dir, err))
+		}
 		if err != nil {
 			errs = errors.Join(errs, fmt.Errorf("%s was not reloaded: %w", dir, err))
 		} else {

@@ -104,6 +104,9 @@ func Reload(ctx context.Context, connection uint32, owner int, program *os.File)
 		"serves removed files; unmount it and mount it again"))
 }
 
+// ErrInterrupted says that Reload has not waited for the outcome.
+var ErrInterrupted = errors.New("interrupted; the reload goes on, and 'varve status' shows its outcome")
+
 var errHungUp = errors.New("the parent has closed the connection")
 
 func ask(ctx context.Context, c *net.UnixConn, program *os.File) error {
@@ -118,7 +121,7 @@ func ask(ctx context.Context, c *net.UnixConn, program *os.File) error {
 	case err == nil:
 		return m.err()
 	case ctx.Err() != nil:
-		return errors.New("interrupted; the reload goes on, and 'varve status' shows its outcome")
+		return ErrInterrupted
 	}
 	return errHungUp
 }
