@@ -16,8 +16,9 @@ import (
 // saved whenever its lock is released, and so before anything is answered that follows from a change.
 
 // ErrWritesLost is the error of a file whose last writes were not durable when an earlier process of the mount died.
-// Files that were open then fail with it until they are closed; of others the next Sync does. Its code is status.IO.
-var ErrWritesLost = status.Errorf(status.IO, "changes were lost in a crash of the mount; close the file and open it again")
+// Files that were open then fail with it until they are closed; of others the next Sync does. So it does if writes
+// were given up after the last Close. Its code is status.IO.
+var ErrWritesLost = status.Errorf(status.IO, "changes were lost in an outage or a crash of the mount; close the file and open it again")
 
 // savedNode is a node's place in the state. It is guarded by node.mu.
 type savedNode struct {

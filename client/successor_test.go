@@ -191,6 +191,23 @@ func TestSuccessorKnowsReachedServers(t *testing.T) {
 	}
 }
 
+func TestLossAfterCloseFailsNextSync(t *testing.T) {
+	c := startCluster(t, 1, false)
+	for _, reload := range []bool{false, true} {
+		l, name := c.lineage(t, nil), fmt.Sprint(reload)
+		f := create(t, l.Client, name)
+		write(t, f, []byte("a"), 0)
+		noError(t, f.Sync(bg, false), f.Close())
+		l.withNode(f.Ino(), func(n *node) { n.file().DeniedW(status.ReadOnly); n.dispatch() })
+		if reload {
+			l.upgrade()
+		}
+		f = open(t, l.Client, name)
+		wantError(t, ErrWritesLost, f.Sync(bg, false))
+		noError(t, f.Sync(bg, false))
+	}
+}
+
 // eachLeader runs a test with the master that knew the dead process, and with a new one.
 func eachLeader(t *testing.T, test func(t *testing.T, c *cluster, meanwhile func())) {
 	t.Parallel()
