@@ -71,7 +71,8 @@ func (n *node) save(state *saved.State) {
 // dirty reports whether the death of this process would lose a write. n.mu is held.
 func (d *fileData) dirty() bool {
 	s := &d.saved
-	if s.durable != s.writes && (d.n.dead || !d.Undelivered() && !d.Stranded() && d.Durable(d.Stamp()) && d.Counted()) {
+	if s.durable != s.writes && (d.n.dead || !d.Undelivered() && !d.Stranded() && d.Durable(d.Stamp()) && d.Counted()) &&
+		d.n.c.ctx.Err() == nil { // a client that ends drops its unanswered commits
 		s.durable = s.writes
 	}
 	return s.durable != s.writes

@@ -202,7 +202,7 @@ func TestEntryMakesTheKernelLookAgain(t *testing.T) {
 	for _, name := range []string{"file", "none"} {
 		f, dir := mountTree(t)
 		path := filepath.Join(dir, name)
-		look := func() { fusetest.Stat(path) }
+		look := func() { _ = fusetest.Stat(path) }
 		look()
 		if name == "none" && !f.n.Dirs.Absent.Load() {
 			continue // this kernel keeps none
@@ -245,7 +245,7 @@ func TestAttrMakesTheKernelAskAgain(t *testing.T) {
 	f, dir := mountTree(t)
 	path := filepath.Join(dir, "file")
 	what := fmt.Sprintf("getattr %d", treeFile)
-	ask := func() { fusetest.Stat(path) }
+	ask := func() { _ = fusetest.Stat(path) }
 	ask()
 	if f.Asks(what, ask) {
 		t.Fatal("the kernel does not cache at all")
@@ -295,7 +295,7 @@ func TestEntryDoesNotWaitForAChange(t *testing.T) {
 	for _, name := range []string{"file", "none-such"} {
 		f, dir := mountTree(t)
 		path := filepath.Join(dir, name)
-		fusetest.Stat(path)
+		_ = fusetest.Stat(path)
 		release := f.Block("mkdir none")
 		made := make(chan error, 1)
 		go func() { made <- unix.Mkdir(filepath.Join(dir, "none"), 0o755) }()
@@ -308,7 +308,7 @@ func TestEntryDoesNotWaitForAChange(t *testing.T) {
 		}
 		before := f.Count("lookup " + name)
 		looked := make(chan bool)
-		go func() { fusetest.Stat(path); close(looked) }()
+		go func() { _ = fusetest.Stat(path); close(looked) }()
 		select {
 		case <-looked:
 			if f.Count("lookup "+name) == before {

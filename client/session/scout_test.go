@@ -24,7 +24,7 @@ func TestStir(t *testing.T) {
 			if err != nil {
 				return
 			}
-			nc.Close()
+			_ = nc.Close()
 			tries <- time.Now()
 		}
 	}()

@@ -186,7 +186,7 @@ func (x *snapMachine) nextDelta(from inode.SnapID) (to inode.SnapID, records []d
 	x.do(&SetExtra{Inos: guarded, Set: inode.Immutable})
 	to = x.do(&CreateSnap{Root: inode.Root, Name: fmt.Sprint("s", x.next())}).Ino.Snap()
 	x.do(&SetExtra{Inos: guarded, Clear: inode.Immutable})
-	x.snaps().StepDelta(&Delta{From: from, To: to}, func() bool { return true }, func(r delta.Record) { records = append(records, r) })
+	_, _ = x.snaps().StepDelta(&Delta{From: from, To: to}, func() bool { return true }, func(r delta.Record) { records = append(records, r) })
 	return to, records
 }
 

@@ -83,7 +83,7 @@ func NeedFuse(t testing.TB) {
 	if err != nil {
 		t.Skipf("no /dev/fuse: %v", err)
 	}
-	unix.Close(fd)
+	_ = unix.Close(fd)
 }
 
 // Stat is the error of stat(2).

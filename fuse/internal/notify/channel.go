@@ -51,7 +51,7 @@ func NewChannel(fd int) (*Channel, error) {
 	return &Channel{file: file, conn: conn}, nil
 }
 
-func (c *Channel) Close() { c.file.Close() }
+func (c *Channel) Close() { _ = c.file.Close() }
 
 // Tell writes one notification. It may block while the kernel holds what the notification
 // is about. ENOENT: the kernel does not know the inode or the name.

@@ -78,7 +78,7 @@ func NewConn(fd int, cfg Config) (*Conn, error) {
 	r := newConn(fd, cfg)
 	err := r.initialize()
 	if err != nil {
-		unix.Close(fd)
+		_ = unix.Close(fd)
 		return nil, err
 	}
 	if cfg.Spin > 0 && runtime.GOMAXPROCS(0) > 1 {
@@ -132,7 +132,7 @@ func cloneDevice(fd int) (int, error) {
 		return -1, deviceError(err)
 	}
 	if err := unix.IoctlSetPointerInt(clone, devClone, fd); err != nil {
-		unix.Close(clone)
+		_ = unix.Close(clone)
 		return -1, fmt.Errorf("FUSE_DEV_IOC_CLONE: %w", err)
 	}
 	return clone, nil
@@ -150,9 +150,9 @@ func (r *Conn) Serve() {
 	for _, l := range r.loops {
 		l.close()
 	}
-	unix.Close(r.fd)
+	_ = unix.Close(r.fd)
 	if r.awake >= 0 {
-		unix.Close(r.awake)
+		_ = unix.Close(r.awake)
 	}
 }
 
