@@ -1,11 +1,12 @@
 package rig
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"time"
+	"strings"
 
 	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/test/rig/servers"
@@ -46,15 +47,18 @@ func (m *Mount) Reload() error {
 // Crash kills the worker of a mount with a program.
 func (m *Mount) Crash() error { return m.KillChildren() }
 
+// keepReloading leaves that to a shell: each child of the test would keep its files, and their locks, for a moment.
 func (m *Mount) keepReloading() {
-	t, done := m.c.t, make(chan struct{})
-	t.Cleanup(func() { <-done })
-	go func() {
-		defer close(done)
-		for time.Sleep(time.Second); t.Context().Err() == nil; time.Sleep(2 * time.Second) {
-			if err := m.Reload(); err != nil {
-				t.Error(err)
-			}
+	t, log := m.c.t, new(strings.Builder)
+	cmd := exec.Command("bash", "-c", `while read -t 2; [ $? -gt 128 ]; do "$0" mount --reload "$1" || exit; done`, m.role.Program, m.Dir)
+	cmd.Stderr = log
+	input, err := cmd.StdinPipe()
+	if err = errors.Join(err, cmd.Start()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := errors.Join(input.Close(), cmd.Wait()); err != nil {
+			t.Error(err, ": ", log)
 		}
-	}()
+	})
 }

@@ -73,7 +73,7 @@ type mount struct {
 	c   *testbed.Cluster // nil: somebody else's
 	*process.Process
 	dying   atomic.Bool // its process is being killed
-	crashes int
+	crashes atomic.Int32
 }
 
 func (m *mount) start() error {
@@ -107,7 +107,7 @@ func (m *mount) kill() error {
 
 // crash kills its worker, and waits for the next one.
 func (m *mount) crash() error {
-	if m.crashes++; m.crashes%4 == 0 { // else the parent may give up
+	if m.crashes.Add(1)%4 == 0 { // else the parent may give up
 		time.Sleep(4 * time.Second)
 	}
 	return errors.Join(m.KillChildren(), unix.Statfs(m.dir, new(unix.Statfs_t)))

@@ -152,6 +152,9 @@ func (f *file) do(s model.Step) (err error) {
 		} else {
 			err = h.hint(s)
 		}
+		if s.Op == model.Syncfs && err == unix.EIO && f.a.mounts[s.On].crashes.Load() > 0 {
+			err = h.hint(s) // the kernel reports once that pages of any file could not be written
+		}
 	}
 	if _, ok := fallocModes[s.Op]; ok && errors.Is(err, unix.EOPNOTSUPP) && f.a.mounts[s.On].c == nil {
 		return nil // not each file system has all modes
