@@ -50,7 +50,8 @@ needs:
 
 # Pure packages, formats and simulations.
 QUICK   := $(PURE) ./elect ./client/caps ./client/meta ./client/writeback ./client/limits ./master/caps ./master/helm \
-           ./master/past ./master/reconcile ./master/internal/... ./internal/... ./test/sim/... ./test/seeds ./test/mutate
+           ./master/past ./master/reconcile ./master/internal/... ./test/sim/... ./test/seeds ./test/mutate \
+           $(addsuffix /...,$(filter-out %/mirror,$(wildcard ./internal/*))) $(addprefix ./internal/mirror/,stream extract pull)
 quick:
 	$(GOTEST) -vet=off $(QUICK)
 
