@@ -264,8 +264,8 @@ func TestRandomBytes(t *testing.T) {
 		}
 	}
 	c.sh(`echo alive > $M/x && grep -qx alive $M/x`)
-	if n := len(c.Processes("")); n != 7 {
-		t.Errorf("%d processes run, want 7", n)
+	if n := len(c.Processes("")); n != 6 {
+		t.Errorf("%d processes run, want 6", n)
 	}
 }
 
@@ -276,7 +276,7 @@ func TestRestartOfEach(t *testing.T) {
 	for _, role := range []string{"chunkd1", "master", "mount"} {
 		c.kill(role)
 		c.until(30*time.Second, role+" is back and the mount works", func() bool {
-			return len(c.Processes(role)) > 0 && exec.Command("timeout", "5", "grep", "-qx", "one", filepath.Join(c.mnt, "x")).Run() == nil
+			return len(c.Processes(role)) == 1 && exec.Command("timeout", "5", "grep", "-qx", "one", filepath.Join(c.mnt, "x")).Run() == nil
 		})
 	}
 	c.sh(`echo two > $M/y; sync $M/y; grep -qx two $M/y`)

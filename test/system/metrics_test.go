@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -53,6 +54,16 @@ func unexported(query, scraped string) (list []string) {
 	return list
 }
 
+// shippedQueries returns those about mirrors, which have series only where there is one, or the others.
+func shippedQueries(t testing.TB, ofMirrors bool) []string {
+	rules, err := os.ReadFile("../../packaging/monitoring/varve-rules.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	queries := append(regexp.MustCompile(`- (?:alert|record):`).Split(string(rules), -1)[1:], monitoring.Queries("varve", "1m")...)
+	return slices.DeleteFunc(queries, func(q string) bool { return strings.Contains(q, "varve_master_mirror_") != ofMirrors })
+}
+
 // TestRulesHaveTheirMetrics: the daemons of a cluster on three hosts export every metric and label that an alert or the
 // dashboard asks for. The counter of VarveAddressClaimed, which is the supervisor's, rises when another host takes the address.
 func TestRulesHaveTheirMetrics(t *testing.T) {
@@ -67,11 +78,7 @@ func TestRulesHaveTheirMetrics(t *testing.T) {
 	a.mount()
 	a.sh("md5sum /mnt/varve/f") // histograms have no series before their first value
 
-	rules, err := os.ReadFile("../../packaging/monitoring/varve-rules.yml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	queries := append(regexp.MustCompile(`- (?:alert|record):`).Split(string(rules), -1)[1:], monitoring.Queries("varve", "1m")...)
+	queries := shippedQueries(t, false)
 	await := func(problems func() []string) {
 		t.Helper()
 		for end := time.Now().Add(latency.Bound(time.Minute)); ; time.Sleep(time.Second) {

@@ -3,6 +3,7 @@ package system
 import (
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/varvefs/varve/test/lan"
 	"github.com/varvefs/varve/wire"
@@ -66,6 +67,9 @@ func takeOverMirror(s sites) {
 	b.run(`varve mirror sync $P; varve mirror set $P --verify-every 1s --sample 50%`)
 	if v := b.awaitMirror("it is verified", func(m *wire.Mirror) bool { return m.Verified != nil }).Verified; v.Differences != 0 {
 		c.t.Errorf("%+v", v)
+	}
+	for _, query := range shippedQueries(c.t, true) {
+		c.until(time.Minute, "the masters export all of "+query, func() bool { return unexported(query, a.scrape("9425")+b.scrape("9425")) == nil })
 	}
 	c.must(second.Stop(syscall.SIGTERM))
 	b.run(`varve mirror sync $P`)
