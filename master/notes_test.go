@@ -59,7 +59,7 @@ func TestSyncedSizeOfADeadWriter(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, servers := cluster(t, shortLease(t), 2)
-			a, b := newMount(t, m), newMount(t, m).keepAlive()
+			a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 			ino, loc := a.create("f")
 			noted(servers, loc, "synced", wire.Note{Size: 6, Mtime: then + 70})
 			a.conn.Close()
@@ -83,7 +83,7 @@ func TestSyncedSizeOfADeadWriter(t *testing.T) {
 func TestSyncedSizeKeepsAllChunks(t *testing.T) {
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
-	a, b := newMount(t, m), newMount(t, m).keepAlive()
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, first := a.create("f")
 	var l wire.LeaseReply
 	a.must(&wire.Lease{Ino: ino, Count: 3}, &l)
@@ -165,7 +165,7 @@ func TestCutIsNotUndone(t *testing.T) {
 	cfg := shortLease(t)
 	cfg.ServerWait = 500 * time.Millisecond
 	m, servers := cluster(t, cfg, 2)
-	a, b := newMount(t, m), newMount(t, m).keepAlive()
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	noted(servers, loc, "synced", wire.Note{Size: 6, Mtime: then + 70})
 	mute := func(err error) {
@@ -267,7 +267,7 @@ func TestNotesOfALivingWriter(t *testing.T) {
 func TestNewestNoteCounts(t *testing.T) {
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
-	a, b := newMount(t, m), newMount(t, m).keepAlive()
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	noted(servers, loc, "synced", wire.Note{Size: 6, Mtime: then + 70})
 	on(servers, loc.Replicas[1]).noted(loc, " more", wire.Note{Size: 11, Mtime: then + 80})
@@ -284,7 +284,7 @@ func TestNewestNoteCounts(t *testing.T) {
 func TestCommitBehindANote(t *testing.T) {
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
-	a, b := newMount(t, m), newMount(t, m).keepAlive()
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	noted(servers, loc, "synced", wire.Note{Size: 6, Mtime: 70})
 	a.must(&wire.Commit{Files: []wire.CommitFile{{Ino: ino, Size: 9, Mtime: 90}}}, &wire.CommitReply{})
@@ -296,7 +296,7 @@ func TestCommitBehindANote(t *testing.T) {
 func TestNoteOutlivesAFailedCopy(t *testing.T) {
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
-	a, b := newMount(t, m), newMount(t, m).keepAlive()
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	noted(servers, loc, "synced", wire.Note{Size: 6, Mtime: then + 70})
 	a.must(&wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: 1, Failed: []chunk.Server{loc.Replicas[0].Server}}, &wire.LeaseReply{})
@@ -341,7 +341,7 @@ func TestNotesAmongOlderServers(t *testing.T) {
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
 	servers[0].old = true
-	a, b := newMount(t, m), newMount(t, m).keepAlive()
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	write(servers, loc, "accepted")
 	a.conn.Close()
@@ -359,7 +359,7 @@ func TestNotesThatCannotBeHad(t *testing.T) {
 	cfg := shortLease(t)
 	cfg.ServerWait = 500 * time.Millisecond
 	m, servers := cluster(t, cfg, 2)
-	a, b := newMount(t, m), newMount(t, m).keepAlive()
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	a.must(&wire.Commit{Files: []wire.CommitFile{{Ino: ino, Size: 2, Mtime: 20}}}, &wire.CommitReply{})
 	noted(servers, loc, "synced", wire.Note{Size: 6, Mtime: 70})
@@ -392,7 +392,7 @@ func TestEmptyingWhatCannotBeHad(t *testing.T) {
 	cfg := shortLease(t)
 	cfg.ServerWait = 500 * time.Millisecond
 	m, servers := cluster(t, cfg, 2)
-	a, b := newMount(t, m), newMount(t, m).keepAlive()
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	noted(servers, loc, "synced", wire.Note{Size: 6, Mtime: 70})
 	for _, s := range servers {

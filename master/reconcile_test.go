@@ -19,7 +19,7 @@ func shortLease(t *testing.T) Config {
 func TestDeadWritersChunkIsReconciled(t *testing.T) {
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
-	a, b := newMount(t, m), newMount(t, m).keepAlive()
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	write(servers, loc, "both ")
 	more := on(servers, loc.Replicas[1])
@@ -46,7 +46,7 @@ func TestDeadWritersChunkIsReconciled(t *testing.T) {
 func TestNothingComesBackWithAGrowingFile(t *testing.T) {
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
-	a, b := newMount(t, m), newMount(t, m).keepAlive()
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	write(servers, loc, "both and more")
 	a.must(&wire.Commit{Files: []wire.CommitFile{{Ino: ino, Size: 4, Mtime: 1}}}, &wire.CommitReply{})
@@ -65,7 +65,7 @@ func TestNothingComesBackWithAGrowingFile(t *testing.T) {
 func TestReconcileChoosesTheCopyThatHasMost(t *testing.T) {
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
-	a, b := newMount(t, m), newMount(t, m).keepAlive()
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	write(servers, loc, "both ")
 	a.must(&wire.Commit{Files: []wire.CommitFile{{Ino: ino, Size: 5, Mtime: 1}}}, &wire.CommitReply{})
@@ -95,7 +95,7 @@ func TestReconcileChoosesTheCopyThatHasMost(t *testing.T) {
 func TestEqualCopiesAreBothKept(t *testing.T) {
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
-	a, b := newMount(t, m), newMount(t, m).keepAlive()
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	write(servers, loc, "same")
 	a.must(&wire.Commit{Files: []wire.CommitFile{{Ino: ino, Size: 4, Mtime: 1}}}, &wire.CommitReply{})
@@ -117,7 +117,7 @@ func TestEqualCopiesAreBothKept(t *testing.T) {
 func TestLookupNamesNoCopiesThatMayDiffer(t *testing.T) {
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
-	a, b := newMount(t, m), newMount(t, m).keepAlive()
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	write(servers, loc, "data")
 	a.finish(ino, loc, 4)
@@ -140,7 +140,7 @@ func TestLookupNamesNoCopiesThatMayDiffer(t *testing.T) {
 func TestReconcileWaitsForTheServersOfTheLease(t *testing.T) {
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
-	a, b := newMount(t, m), newMount(t, m).keepAlive()
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	write(servers, loc, "data")
 	a.finish(ino, loc, 4)
@@ -188,7 +188,7 @@ func TestWithdrawnWriterThatKeepsALease(t *testing.T) {
 func TestLostTailFirst(t *testing.T) {
 	slow(t)
 	m, servers := cluster(t, shortLease(t), 2)
-	a, b := newMount(t, m), newMount(t, m).keepAlive()
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	write(servers, loc, "behind the end")
 	a.must(&wire.Commit{Files: []wire.CommitFile{{Ino: ino, Size: 1, Mtime: 1}}}, &wire.CommitReply{})

@@ -34,8 +34,8 @@ var serialStages = []struct {
 	functions []string
 	large     []string // in their place for large requests, if those are handed on sooner
 }{
-	{"mount: a loop on /dev/fuse", inMount, []string{"fuse.(*loop).work"},
-		[]string{"fuse.(*loop).next", "fuse.(*loop).admit"}},
+	{"mount: a loop on /dev/fuse", inMount, []string{"fuse/internal/transport.(*loop).work"},
+		[]string{"fuse/internal/transport.(*loop).next", "fuse/internal/transport.(*loop).admit"}},
 	{"mount: reading a connection", inMount, connReading, nil},
 	{"mount: writing a connection", inMount, connWriting, nil},
 	{"chunkserver: reading a connection", inChunkserver, connReading, nil},

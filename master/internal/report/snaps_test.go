@@ -47,11 +47,12 @@ func (noon) Duration(int64) string { return "1h" }
 func TestMirrorProblems(t *testing.T) {
 	whole := &wire.SnapInfo{}
 	for want, m := range map[string]wire.Mirror{
-		"no complete snapshot after 1h. No host works":  {Late: true},
-		"is 1h old. The last attempt has failed: full.": {Late: true, Newest: whole, Progress: &wire.MirrorProgress{Failure: "full"}},
+		"no complete snapshot after 1h. No host works":  {Late: true, Age: 3600},
+		"is 1h old. The last attempt has failed: full.": {Late: true, Age: 3600, Newest: whole, Progress: &wire.MirrorProgress{Failure: "full"}},
 		"could not read: 7, such as f.":                 {Newest: &wire.SnapInfo{Lost: 7}, Lost: []string{"f"}},
 		"has counted 2, first f: size.":                 {Newest: whole, Verified: &wire.Verification{Differences: 2, First: "f: size"}},
 		"overdue for its scheduled":                     {Newest: whole, MirrorSettings: wire.MirrorSettings{VerifyEvery: 1}},
+		"clock was set back":                            {Late: true, Newest: whole},
 	} {
 		f := &findings{Input: &Input{Format: noon{}, Now: 3e9}, status: &wire.Status{Mirrors: []wire.Mirror{m, {Newest: whole}}}}
 		if f.mirrors(); len(f.problems) != 1 || !strings.Contains(f.problems[0].Text+" "+f.problems[0].Remedy, want) {
