@@ -2,8 +2,10 @@ package restarts
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -46,7 +48,17 @@ func TestCrashAfterUnmount(t *testing.T) {
 	if err := m.Reload(); err != nil || !strings.Contains(m.Log(), "took over") {
 		t.Errorf("a reload has returned %v before its worker had connected", err)
 	}
-	err := errors.Join(syscall.Kill(m.Child(), syscall.SIGSTOP), syscall.Unmount(m.Dir, syscall.MNT_FORCE|syscall.MNT_DETACH), m.Crash())
+	rig.Eventually(t, "the old worker is gone", func() bool { return len(m.Children()) == 1 })
+	worker := m.Child()
+	err := syscall.Kill(worker, syscall.SIGSTOP)
+	rig.Eventually(t, "all threads of the worker stop", func() bool {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", worker))
+		return !slices.ContainsFunc(threads, func(name string) bool {
+			text, _ := os.ReadFile(name)
+			return !strings.Contains(string(text), "(stopped)")
+		})
+	})
+	err = errors.Join(err, syscall.Unmount(m.Dir, syscall.MNT_FORCE|syscall.MNT_DETACH), m.Crash())
 	rig.Eventually(t, "the mount ends", func() bool { return !m.Running() })
 	if err != nil || !strings.Contains(m.Log(), "crashed=true") {
 		t.Errorf("nobody has finished the session (%v):\n%s", err, m.Log())
