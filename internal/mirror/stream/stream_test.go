@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/varvefs/varve/chunk"
@@ -163,6 +164,26 @@ func TestParts(t *testing.T) {
 	}
 	if _, err := io.WriteString(&splitter{prefix: prefix, size: 4, parts: 9998}, want); !errors.Is(err, os.ErrExist) {
 		t.Errorf("over old parts: %v", err)
+	}
+}
+
+// Read is that of a tape, with a block for each frame.
+func (f *frames) Read(b []byte) (n int, err error) {
+	switch {
+	case len(*f) == 0:
+		return 0, io.EOF
+	case len(b) < len((*f)[0]):
+		return 0, io.ErrShortBuffer
+	}
+	n, *f = copy(b, (*f)[0]), (*f)[1:]
+	return n, nil
+}
+
+func TestTape(t *testing.T) {
+	tape, count := encode(example...), new(atomic.Int64)
+	size := len(slices.Concat(tape...))
+	if err := Read(Input(t.Context(), &tape, count), &Summary{}); err != nil || count.Load() != int64(size) {
+		t.Errorf("%v after %d of %d bytes", err, count.Load(), size)
 	}
 }
 

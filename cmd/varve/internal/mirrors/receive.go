@@ -76,11 +76,7 @@ func (r *receiving) run(c *call) error {
 	}
 	r.size, r.began = size, time.Now()
 	end := output.Status(func() string { return describeProgress(r.progress()) })
-	err = stream.Read(interruptible{r.ctx, func(b []byte) (int, error) {
-		n, err := in.Read(b)
-		r.read.Add(int64(n))
-		return n, err
-	}}, &lateSink{open: r.begin})
+	err = stream.Read(stream.Input(r.ctx, in, &r.read), &lateSink{open: r.begin})
 	if end(); r.receiver == nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package mirrors
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -128,7 +127,7 @@ func (s *sending) run(c *call) error {
 		if out, err = s.create(); err != nil {
 			return nil, err
 		}
-		return stream.NewWriter(interruptible{c.ctx, out.Write}), nil
+		return stream.NewWriter(stream.Output(c.ctx, out)), nil
 	}}
 	begin, end := time.Now(), output.Status(func() string {
 		p := job.Progress.Read()
@@ -193,30 +192,4 @@ func (s *lateSink) Begin(h delta.Header) (err error) {
 		return err
 	}
 	return s.Sink.Begin(h)
-}
-
-// interruptible reads or writes until ctx ends, even if a pipe stands still. The last call may then go on with its buffer.
-type interruptible struct {
-	ctx  context.Context
-	move func([]byte) (int, error)
-}
-
-func (f interruptible) Write(b []byte) (int, error) { return f.Read(b) }
-
-func (f interruptible) Read(b []byte) (int, error) {
-	var n int
-	done := make(chan error, 1)
-	if f.ctx.Err() == nil {
-		go func() {
-			var err error
-			n, err = f.move(b)
-			done <- err
-		}()
-	}
-	select {
-	case err := <-done:
-		return n, err
-	case <-f.ctx.Done():
-		return 0, f.ctx.Err()
-	}
 }

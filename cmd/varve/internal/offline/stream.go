@@ -62,14 +62,6 @@ func streamCommand() *cobra.Command {
 	return c
 }
 
-// meter counts what is written to it.
-type meter struct{ atomic.Uint64 }
-
-func (m *meter) Write(b []byte) (int, error) {
-	m.Add(uint64(len(b)))
-	return len(b), nil
-}
-
 // read shows progress unless doing is empty. It ends with ctx, also while it waits for a pipe.
 func (s *inspection) read(ctx context.Context, doing string, sink delta.Sink) (err error) {
 	in, size := io.NopCloser(os.Stdin), int64(0)
@@ -78,31 +70,21 @@ func (s *inspection) read(ctx context.Context, doing string, sink delta.Sink) (e
 			return err
 		}
 	}
-	var done meter
-	r, w := io.Pipe()
-	defer r.Close()
-	defer context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })()
-	go func() {
-		_, err := io.CopyBuffer(w, io.TeeReader(in, &done), make([]byte, 8<<20)) // a tape gives only whole blocks
-		w.CloseWithError(cmp.Or(err, in.Close()))
+	defer func() {
+		if ctx.Err() == nil { // else a read may still be under way
+			_ = in.Close()
+		}
 	}()
+	var done atomic.Int64
 	if doing != "" {
 		defer output.Status(func() string {
 			if size == 0 {
-				return doing + " " + units.Bytes(done.Load())
+				return doing + " " + units.Bytes(uint64(done.Load()))
 			}
-			return doing + " " + output.Bar(min(done.Load(), uint64(size)), uint64(size))
+			return doing + " " + output.Bar(uint64(min(done.Load(), size)), uint64(size))
 		})()
 	}
-	return stream.Read(r, sink)
-}
-
-func printJSON[T stream.Summary | extract.Entry](out io.Writer, v *T) error {
-	text, err := json.Marshal(v)
-	if err == nil {
-		_, err = out.Write(append(text, '\n'))
-	}
-	return err
+	return stream.Read(stream.Input(ctx, in, &done), sink)
 }
 
 func utc(nanos int64) string { return time.Unix(0, nanos).UTC().Format(time.RFC3339) }
@@ -127,7 +109,7 @@ func (s *inspection) check(ctx context.Context) error {
 		err = fmt.Errorf("files that the sender could not read: %d; --list shows them as lost", sum.Lost)
 	}
 	if s.asJSON {
-		return cmp.Or(printJSON(s.out, &sum), err)
+		return cmp.Or(json.NewEncoder(s.out).Encode(&sum), err)
 	}
 	fmt.Fprintf(s.out, "snapshot  %s\nbase      %s\n", describe(sum.Snap), describe(sum.Base))
 	if sum.Start.Records > 0 {
@@ -157,7 +139,7 @@ func (s *inspection) printList(ctx context.Context) error {
 		name, detail := output.Printable(e.Path), fmt.Sprint(e.Size, " ", utc(e.Mtime))
 		switch {
 		case s.asJSON:
-			return printJSON(s.out, &e)
+			return json.NewEncoder(s.out).Encode(&e)
 		case e.Dir:
 			name += "/"
 		case e.What == extract.Linked:
