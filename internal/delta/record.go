@@ -85,11 +85,8 @@ type Record struct {
 	Attr         Attr
 }
 
-// Bounds of an encoded record.
-const (
-	MinRecord = 9
-	MaxRecord = 64 + inode.NameMax + inode.XattrMax
-)
+// MinRecord is the length of the shortest encoded record.
+const MinRecord = 9
 
 // Bytes is at least the length of the encoded record.
 func (r *Record) Bytes() int { return 64 + len(r.Name) + len(r.Value) }

@@ -2,7 +2,6 @@ package state
 
 import (
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/varvefs/varve/codec"
@@ -112,7 +111,7 @@ func (o *SweepMirror) apply(s *State, _ *Entry, r *Result) {
 		m.endReceipt(s)
 	}
 	for left := int(o.Most) * idsPerName; left > 0 && m.ids.count > 0; left-- {
-		s.nodes.remove(&m.ids, s.nodes.lowest(m.ids).key)
+		s.nodes.remove(&m.ids, s.nodes.ceiling(&m.ids, 0).key)
 	}
 	a := applier{s: s, m: m, res: r}
 	top := a.holding()
@@ -124,15 +123,6 @@ func (o *SweepMirror) apply(s *State, _ *Entry, r *Result) {
 	}
 }
 
-// lowest returns the first item of a tree, or the zero value.
-func (f *forest) lowest(t tree) (first item) {
-	f.ascend(&t, 0, math.MaxUint64, func(key uint64, value uint32) bool {
-		first = item{key, value}
-		return false
-	})
-	return first
-}
-
 // purge removes what is below top, and then top unless that is the root. It changes no time.
 func (a *applier) purge(top uint32, effort int) error {
 	s := a.s
@@ -140,7 +130,7 @@ func (a *applier) purge(top uint32, effort int) error {
 		return err
 	}
 	for dir := top; a.effort < effort; {
-		edge := s.nodes.lowest(s.entriesOf(dir)).value
+		edge := s.nodes.ceiling(new(s.entriesOf(dir)), 0).value
 		slot := s.edges.at(edge).child
 		switch {
 		case edge == 0 && dir == uint32(a.m.Root):
