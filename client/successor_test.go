@@ -35,21 +35,10 @@ type lineage struct {
 }
 
 // transcript has the log of a lineage, and what its kernel was told.
-type transcript struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (r *transcript) Write(p []byte) (int, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.text.Write(p)
-}
+type transcript struct{ logLines }
 
 func (r *transcript) has(format string, args ...any) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return strings.Contains(r.text.String(), fmt.Sprintf(format, args...))
+	return strings.Contains(r.String(), fmt.Sprintf(format, args...))
 }
 
 func (r *transcript) Entry(_ inode.Ino, name string) { fmt.Fprintf(r, "<entry %s>", name) }

@@ -13,6 +13,11 @@ import (
 	"github.com/varvefs/varve/test/rig"
 )
 
+func onlyWorker(t *testing.T, m *rig.Mount) int {
+	rig.Eventually(t, "the old worker is gone", func() bool { return len(m.Children()) == 1 })
+	return m.Child()
+}
+
 func TestFailingWorkers(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	m := c.MountWith(t, rig.MountOptions{Program: program(t)})
@@ -27,7 +32,7 @@ func TestFailingWorkers(t *testing.T) {
 	err := os.Rename(key, key+".away")
 	refused("cluster.key")
 	err = errors.Join(err, m.Crash(), m.AwaitLog("took over"), os.Rename(key+".away", key)) // a crash needs no file
-	worker = m.Child()
+	worker = onlyWorker(t, m)
 	c.StopMaster()
 	refused("connect to")
 	c.StartMaster()
@@ -48,8 +53,7 @@ func TestCrashAfterUnmount(t *testing.T) {
 	if err := m.Reload(); err != nil || !strings.Contains(m.Log(), "took over") {
 		t.Errorf("a reload has returned %v before its worker had connected", err)
 	}
-	rig.Eventually(t, "the old worker is gone", func() bool { return len(m.Children()) == 1 })
-	worker := m.Child()
+	worker := onlyWorker(t, m)
 	err := syscall.Kill(worker, syscall.SIGSTOP)
 	rig.Eventually(t, "all threads of the worker stop", func() bool {
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", worker))
