@@ -19,6 +19,9 @@ const (
 	maxCrashes = 5
 	settleTime = 3 * time.Second
 
+	// For so long after a reload, it goes back to the earlier program instead.
+	rollbackTime = 10 * time.Minute
+
 	// patience is for an answer. Workers give up sooner by themselves.
 	patience = 2 * time.Minute
 )
@@ -43,6 +46,8 @@ type Config struct {
 type parent struct {
 	Config
 	program  *os.File // of the worker: its name may be another file's by now
+	earlier  *os.File // the program before the last reload; nil: there is none
+	reloaded time.Time
 	worker   *child
 	kept     []int
 	signals  chan os.Signal
@@ -101,7 +106,7 @@ func (p *parent) supervise(mounted *Message) error {
 			if errors.As(err, &over{}) {
 				return err
 			}
-			if p.keepsCrashing(err) {
+			if p.keepsCrashing(err) && !p.rollBack() {
 				p.Log.Error("the mount keeps crashing, and is ended: programs get errors until it is mounted again", "err", err)
 				if !unmounted(p.kept) { // else the number may be another mount's
 					err = errors.Join(err, p.Abort(mounted.Connection))
@@ -168,6 +173,17 @@ func (p *parent) keepsCrashing(why error) bool {
 	return p.crashes > maxCrashes
 }
 
+// rollBack undoes a recent reload.
+func (p *parent) rollBack() bool {
+	if p.earlier == nil || time.Since(p.reloaded) > rollbackTime {
+		return false
+	}
+	p.Log.Error("the program of the last reload keeps failing, and the one before it takes over again")
+	_ = p.program.Close()
+	p.program, p.earlier, p.crashes = p.earlier, nil, 0
+	return true
+}
+
 func (p *parent) restart() error {
 	next, err := start(p.program, p.Env)
 	if err != nil {
@@ -203,11 +219,11 @@ func (p *parent) reload(r request) (fatal error) {
 		}
 	}
 	if err = cmp.Or(err, fatal); err == nil {
-		p.program, r.program = r.program, p.program
+		p.program, p.earlier, r.program, p.reloaded = r.program, p.program, p.earlier, time.Now()
 	} else {
 		p.Log.Warn("the mount was not reloaded", "err", err)
 	}
-	_ = r.program.Close()
+	_ = r.program.Close() // it may be nil
 	r.done <- err
 	return fatal
 }

@@ -107,6 +107,9 @@ func Reload(ctx context.Context, connection uint32, owner int, program *os.File)
 // ErrInterrupted says that Reload has not waited for the outcome.
 var ErrInterrupted = errors.New("interrupted; the reload goes on, and 'varve status' shows its outcome")
 
+// toolPatience outlasts a parent that waits for a hung worker.
+const toolPatience = patience + time.Minute
+
 var errHungUp = errors.New("the parent has closed the connection")
 
 func ask(ctx context.Context, c *net.UnixConn, program *os.File) error {
@@ -117,11 +120,14 @@ func ask(ctx context.Context, c *net.UnixConn, program *os.File) error {
 	} else if err != nil {
 		return err
 	}
+	_ = c.SetReadDeadline(time.Now().Add(toolPatience)) // the read tells
 	switch m, err := receive(c, make([]byte, maxMessage)); {
 	case err == nil:
 		return m.err()
 	case ctx.Err() != nil:
 		return ErrInterrupted
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return fmt.Errorf("its parent process has not answered in %v; see with ps(1) whether that is stopped", toolPatience)
 	}
 	return errHungUp
 }
