@@ -116,7 +116,6 @@ func (d *fileData) committed(m *wire.CommitFile, reply *wire.CommitReply, i int,
 		return err
 	case err != nil:
 		d.Fail(err)
-		n.failNextSync()
 		n.c.log.Error("the master refused a commit", "inode", uint64(n.ino), "err", err)
 		if m.DropW {
 			n.caps.Drop(inode.R)

@@ -375,7 +375,7 @@ func (f *File) failure(ctx context.Context) error {
 		return nil
 	}
 	f.saved.reporting()
-	f.seen = count
+	f.seen, f.n.failed = count, nil
 	for f.n.data.invalidations > 0 {
 		if f.n.await(ctx) != nil {
 			break // the lost write is the worse news

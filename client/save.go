@@ -17,7 +17,7 @@ import (
 
 // ErrWritesLost is the error of a file whose last writes were not durable when an earlier process of the mount died.
 // Files that were open then fail with it until they are closed; of others the next Sync does. So it does if writes
-// were given up after the last Close. Its code is status.IO.
+// were given up and no File has reported that. Its code is status.IO.
 var ErrWritesLost = status.Errorf(status.IO, "changes were lost in an outage or a crash of the mount; close the file and open it again")
 
 // savedNode is a node's place in the state. It is guarded by node.mu.
@@ -161,7 +161,7 @@ func (f *File) inheritedFailure() error {
 		return nil
 	}
 	f.saved.reporting()
-	f.saved.owed = status.OK
+	f.saved.owed, f.n.failed = status.OK, nil
 	f.save()
 	return status.Errorf(code, "an earlier write to inode %d", f.n.ino)
 }
@@ -169,7 +169,7 @@ func (f *File) inheritedFailure() error {
 // syncFailure is the error of a sync that has written all that there is. n.mu is held before and after.
 func (f *File) syncFailure(ctx context.Context) error {
 	err := cmp.Or(f.fence.err(), f.failure(ctx))
-	if err == nil && f.n.failed == ErrWritesLost {
+	if err == nil && f.n.failed != nil {
 		f.saved.reporting()
 		err, f.n.failed = f.n.failed, nil
 	}

@@ -119,13 +119,12 @@ func (d *fileData) effect(e *writeback.Effect) {
 		d.keep(e.Buf.Bytes[:e.Len])
 		e.Buf.Release()
 	case writeback.Lost:
-		n.failNextSync()
 		n.c.met.lost.Add(int(e.Bytes))
 		log.Error("unwritten data is lost", "inode", uint64(n.ino), "chunk", e.Chunk.Index(), "bytes", e.Bytes, "err", e.Err)
 	case writeback.Forfeit:
-		n.failNextSync()
 		log.Error("what was written is lost", "inode", uint64(n.ino), "err", e.Err)
 	case writeback.Invalidate:
+		n.failed = ErrWritesLost // the Files that are open may all be closed without asking
 		d.invalidate()
 	case writeback.Refused:
 		if n.c.servers.Get(e.Replica).Complains() {
@@ -135,13 +134,6 @@ func (d *fileData) effect(e *writeback.Effect) {
 		log.Info("a stream cannot be coded, and is written as copies", "inode", uint64(n.ino), "err", e.Err)
 	case writeback.Waiting:
 		log.Info("waiting for a chunkserver", "inode", uint64(n.ino), "chunk", e.Chunk.Loc().Chunk.String(), "err", e.Err)
-	}
-}
-
-// failNextSync keeps a loss that no File is open to report. mu is held.
-func (n *node) failNextSync() {
-	if n.opens == 0 {
-		n.failed = ErrWritesLost
 	}
 }
 
