@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/varvefs/varve/client/session"
@@ -18,6 +19,7 @@ const dirPage = 1024 // entries of one ReadDir
 type Dir struct {
 	c      *Client
 	n      *node
+	file   *File // keeps it open
 	parent inode.Ino
 	quiet  bool // reading does not move the access time
 
@@ -43,12 +45,10 @@ func (c *Client) OpenDir(ctx context.Context, ino inode.Ino) (*Dir, error) {
 		n.unpin()
 		return nil, err
 	}
-	n.opens++
-	d := &Dir{c: c, n: n}
-	parent := n.directory().parent
+	f := n.open(syscall.O_RDONLY)
 	n.mu.Unlock()
-	d.parent = parent
-	if parent == 0 && c.policy.enabled(auth.Readdir) == nil { // tools open directories that they do not read
+	d := f.Dir()
+	if d.parent == 0 && c.policy.enabled(auth.Readdir) == nil { // tools open directories that they do not read
 		if err := d.fetch(ctx, 0); err != nil {
 			d.Close()
 			return nil, err
@@ -56,6 +56,16 @@ func (c *Client) OpenDir(ctx context.Context, ino inode.Ino) (*Dir, error) {
 	}
 	return d, nil
 }
+
+// Dir makes a Dir of an inherited File that was one. Its Parent is 0 until it is read.
+func (f *File) Dir() *Dir {
+	f.n.mu.Lock()
+	defer f.n.mu.Unlock()
+	return &Dir{c: f.c, n: f.n, file: f, parent: f.n.directory().parent}
+}
+
+// Key names the Dir in Client.Inherited of a successor.
+func (d *Dir) Key() uint64 { return d.file.Key() }
 
 // KeepAtime has the Dir read without moving the access time, as O_NOATIME wants it.
 func (d *Dir) KeepAtime() { d.quiet = true }
@@ -78,20 +88,7 @@ func (c *Client) movedTo(ino, parent inode.Ino) {
 }
 
 // Close ends the use of the Dir.
-func (d *Dir) Close() error {
-	if d.n == nil {
-		return nil
-	}
-	d.n.mu.Lock()
-	d.n.opens--
-	if d.n.opens == 0 && d.n.told {
-		d.c.releaseLater(d.n)
-	}
-	d.n.mu.Unlock()
-	d.n.unpin()
-	d.n = nil
-	return nil
-}
+func (d *Dir) Close() error { return d.file.Close() }
 
 // Read calls each with the entries behind cookie (0: from the start) until it
 // returns false or none is left. "." and ".." are not among them.
@@ -156,7 +153,7 @@ func (d *Dir) ttl(name string, ino inode.Ino) time.Duration {
 func (d *Dir) fromCache(cookie *uint64, each func(DirEntry) bool) (done bool, err error) {
 	d.n.mu.Lock()
 	var list []listed
-	if d.n.can(inode.D) {
+	if d.n.can(inode.D) && d.parent != 0 {
 		list = d.n.dir.list
 	}
 	if !d.quiet {
@@ -257,9 +254,7 @@ func (d *Dir) Sync(ctx context.Context) error {
 	}
 	d.n.mu.Lock()
 	defer d.n.mu.Unlock()
-	err := d.n.failed
-	d.n.failed = nil
-	return err
+	return d.file.syncFailure(ctx)
 }
 
 // install takes over a page of the listing, on the read goroutine.

@@ -49,8 +49,9 @@ func (f *File) MarkLost() {
 }
 
 // inherit makes the nodes and Files of the state, and returns the nodes, pinned. They have capabilities, and know
-// nothing by them. Only parties keep W. Nothing else runs yet.
-func (c *Client) inherit(parties map[inode.Ino]bool) []*node {
+// nothing by them. Only parties keep W. Inodes that only the kernel has cached get no node if a SessionOpen has no room
+// to claim them. Nothing else runs yet.
+func (c *Client) inherit(parties map[inode.Ino]bool) (_ []*node, unclaimed []inode.Ino) {
 	nodes, now := make(map[inode.Ino]*node), int64(clock.Boot())
 	get := func(ino inode.Ino) *node {
 		if nodes[ino] == nil {
@@ -66,13 +67,17 @@ func (c *Client) inherit(parties map[inode.Ino]bool) []*node {
 		get(ino).directory().inherited = names
 	}
 	for key, r := range c.state.Inodes.All() {
-		if r.Flags == 0 && (r.Until < now || r.Rights == 0) && nodes[r.Ino] == nil && !parties[r.Ino] {
-			c.state.Inodes.Remove(key)
+		cached := r.Until >= now && r.Rights != 0
+		if r.Flags != 0 || cached && len(nodes) < maxHeld || nodes[r.Ino] != nil || parties[r.Ino] {
+			get(r.Ino).inherit(key, r, parties[r.Ino])
 			continue
 		}
-		get(r.Ino).inherit(key, r, parties[r.Ino])
+		if cached {
+			unclaimed = append(unclaimed, r.Ino)
+		}
+		c.state.Inodes.Remove(key)
 	}
-	return slices.Collect(maps.Values(nodes))
+	return slices.Collect(maps.Values(nodes)), unclaimed
 }
 
 // inheritServers keeps a successor waiting for the chunkservers that its mount has ever reached; see servers.Set.Never.
@@ -132,14 +137,20 @@ func (c *Client) dropUnbacked() {
 }
 
 // tidyInherited names the files that have lost writes, and unpins the nodes when what the kernel has cached of them has
-// expired. After a crash the kernel forgets that at once: it may have missed the outcome of a call.
-func (c *Client) tidyInherited(nodes []*node, cached time.Duration) {
+// expired. After a crash the kernel forgets that at once: it may have missed the outcome of a call. So it does
+// what is unclaimed, which a new leader would never revoke.
+func (c *Client) tidyInherited(nodes []*node, unclaimed []inode.Ino, cached time.Duration) {
 	var logged sync.WaitGroup
 	logged.Go(func() {
 		for _, n := range nodes {
 			n.logLoss()
 		}
 	})
+	for _, ino := range unclaimed {
+		if t := c.notifier(); t != nil && c.ctx.Err() == nil {
+			t.Attr(ino)
+		}
+	}
 	if c.kernelInDoubt.Load() {
 		for _, n := range nodes {
 			if t := c.notifier(); t != nil && c.ctx.Err() == nil {

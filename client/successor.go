@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/client/internal/saved"
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
@@ -51,7 +52,8 @@ func (c *Client) succeed(ctx context.Context) error {
 		}
 	}
 	s.replayed.Store(len(s.changes) == 0)
-	cached, nodes := c.ses.Left(), c.inherit(s.parties)
+	cached := c.ses.Left()
+	nodes, unclaimed := c.inherit(s.parties)
 	c.succession.Store(s)
 	if err := c.ses.Open(ctx); err != nil {
 		return err
@@ -74,7 +76,7 @@ func (c *Client) succeed(ctx context.Context) error {
 	}
 	c.log.Info("took over from an earlier process", "session", c.ses.ID(), "crashed", crashed, "changes", len(s.changes),
 		"open files", len(c.inherited), "took", time.Since(start).Round(time.Millisecond))
-	c.spawn(func() { c.tidyInherited(nodes, cached) })
+	c.spawn(func() { c.tidyInherited(nodes, unclaimed, cached) })
 	return nil
 }
 
@@ -87,14 +89,27 @@ func (c *Client) inheritIntents(ctx context.Context, s *succession) error {
 	}
 	log, err := seizeIntents(origin.Intents, s.session)
 	if err != nil {
-		c.log.Error("the intent log is gone: changes of the last moment before a crash may be lost", "err", err)
+		c.intentsLost(err)
 		return c.openEarly(ctx)
 	}
 	if _, s.changes, err = log.Pending(); err != nil {
-		c.log.Error("the intent log is damaged: changes of the last moment before a crash may be lost", "err", err)
+		c.intentsLost(err)
 	}
 	c.early.file, c.early.queue.Log = log, log.Intents
 	return nil
+}
+
+// intentsLost fails the next fsync of all that the dead process could change without the master.
+func (c *Client) intentsLost(why error) {
+	if !c.kernelInDoubt.Load() {
+		return // it has sent everything
+	}
+	c.log.Error("the intent log is gone or damaged: changes of the last moment before a crash may be lost", "err", why)
+	for _, r := range c.state.Inodes.All() {
+		if inode.Rights(r.Rights)&inode.W != 0 {
+			r.Flags |= saved.Failed | saved.Unlogged
+		}
+	}
 }
 
 // replay has the changes made, empties the intent log, and gives W up.

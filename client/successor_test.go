@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/client/internal/saved"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/latency"
@@ -180,21 +182,61 @@ func TestSuccessorKnowsReachedServers(t *testing.T) {
 	}
 }
 
-func TestLossAfterCloseFailsNextSync(t *testing.T) {
-	c := startCluster(t, 1, false)
-	for _, reload := range []bool{false, true} {
-		l, name := c.lineage(t, nil), fmt.Sprint(reload)
-		f := create(t, l.Client, name)
+// A loss waits for an fsync, whoever has had the file open, and no longer than that.
+func TestUnheardLossFailsNextSync(t *testing.T) {
+	l := startCluster(t, 1, false).lineage(t, nil)
+	for i := range 6 {
+		reload, stillOpen, heard := i%2 == 1, i >= 2, i >= 4
+		f := create(t, l.Client, fmt.Sprint(i))
 		write(t, f, []byte("a"), 0)
-		noError(t, f.Sync(bg, false), f.Close())
+		if noError(t, f.Sync(bg, false)); !stillOpen {
+			noError(t, f.Close())
+		}
 		l.withNode(f.Ino(), func(n *node) { n.file().DeniedW(status.ReadOnly); n.dispatch() })
-		if reload {
+		if reload && stillOpen {
+			l.upgrade(&f)
+		} else if reload {
 			l.upgrade()
 		}
-		f = open(t, l.Client, name)
-		wantError(t, ErrWritesLost, f.Sync(bg, false))
+		var want error = ErrWritesLost
+		if heard {
+			wantError(t, status.IO, f.Flush(bg))
+			want = nil
+		}
+		noError(t, f.Close())
+		f = open(t, l.Client, fmt.Sprint(i))
+		wantError(t, want, f.Sync(bg, false))
 		noError(t, f.Sync(bg, false))
 	}
+}
+
+func TestSuccessorWithoutIntentLog(t *testing.T) {
+	l := startCluster(t, 1, false).lineage(t, nil)
+	d, err := l.OpenDir(bg, alone(t, l.Client, "d"))
+	noError(t, err)
+	l.proxy.mute.Store(true)
+	mkdir(t, l.Client, d.Ino(), "unsure")
+	noError(t, os.Remove(l.config.Intents))
+	f := d.file
+	l.restart(&f)
+	wantError(t, ErrWritesLost, f.Dir().Sync(bg))
+	eventually(t, "the directory is logged", func() bool { return l.heard.has("path=/mnt/d ") })
+	if l.restart(&f); !f.HasFailed() {
+		t.Error("the error would be lost with the answer to its fsync")
+	}
+	noError(t, f.Dir().Sync(bg))
+}
+
+func TestSuccessorOfLargeCache(t *testing.T) {
+	l := startCluster(t, 1, false).lineage(t, nil)
+	const first, last = 1 << 30, 1<<30 + maxHeld + 1000
+	for ino := inode.Ino(first); ino <= last; ino++ {
+		l.state.Inodes.Add(saved.Inode{Ino: ino, Until: math.MaxInt64, Rights: uint8(inode.R)})
+	}
+	if l.restart(); l.table.size() > maxHeld+1 {
+		t.Errorf("%d nodes were made", l.table.size())
+	}
+	eventually(t, "the kernel forgets what is not claimed", func() bool { return l.heard.has("<inode %d>", last) })
 }
 
 // eachLeader runs a test with the master that knew the dead process, and with a new one.

@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"io"
+	"os"
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
@@ -42,6 +44,9 @@ func CanResume(ctx context.Context, cfg Config) error {
 	probe.Link.TLSOnly = nil
 	return session.Probe(ctx, probe)
 }
+
+// DumpState prints a Config.State, which another process may have.
+func DumpState(w io.Writer, state *os.File) error { return saved.Dump(w, state) }
 
 // Drain makes the bytes durable that were written before it, so that Suspend has little to do. Calls go on meanwhile.
 func (c *Client) Drain(ctx context.Context) error {

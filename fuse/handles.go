@@ -21,13 +21,19 @@ type handle struct {
 	fh   memtable.Key
 	tool state.ToolState
 
-	dir atomic.Pointer[client.Dir] // see fileSystem.directory
+	dir *client.Dir
 
 	file      *client.File
 	open      *cache.Inode
 	connected <-chan struct{} // an inherited handle has no file before that
 
 	split atomic.Pointer[time.Time] // of its last append, if that may be half of one
+}
+
+func (h *handle) setDir(d *client.Dir) {
+	if h.dir = d; h.Flags&unix.O_NOATIME != 0 {
+		d.KeepAtime()
+	}
 }
 
 func (h *handle) writable() bool { return h.Flags&unix.O_ACCMODE != unix.O_RDONLY }
@@ -62,9 +68,8 @@ func (f *fileSystem) newHandle(saved state.Handle) *handle {
 // closeHandle takes a handle out of the table and closes it.
 func (f *fileSystem) closeHandle(h *handle) (err error) {
 	if h.Dir {
-		f.open.remove(h)
-		if d := h.dir.Load(); d != nil {
-			err = d.Close()
+		if f.open.remove(h); h.dir != nil {
+			err = h.dir.Close()
 		}
 		return err
 	}
@@ -116,6 +121,14 @@ func (t *handles) get(fh uint64) *handle {
 // file is get for an open file.
 func (t *handles) file(fh uint64) *handle {
 	if h := t.get(fh); h != nil && h.file != nil {
+		return h
+	}
+	return nil
+}
+
+// dir is get for an open directory.
+func (t *handles) dir(fh uint64) *handle {
+	if h := t.get(fh); h != nil && h.dir != nil {
 		return h
 	}
 	return nil

@@ -1,11 +1,9 @@
 package fuse
 
 import (
-	"context"
 	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
-	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/abi"
@@ -42,35 +40,12 @@ func (f *fileSystem) OpenDir(cancel <-chan struct{}, in *gofuse.OpenIn, out *gof
 		_ = d.Close()
 		return errStale
 	}
-	if in.Flags&unix.O_NOATIME != 0 {
-		d.KeepAtime()
-	}
-	h := f.newHandle(state.Handle{Ino: ino, Request: in.Unique, Flags: in.Flags, Dir: true, Climbs: f.climbers.Take(in.Pid, ino)})
-	h.dir.Store(d)
+	h := f.newHandle(state.Handle{
+		Ino: ino, File: d.Key(), Request: in.Unique, Flags: in.Flags, Dir: true, Climbs: f.climbers.Take(in.Pid, ino),
+	})
+	h.setDir(d)
 	out.Fh = f.open.add(h)
 	return gofuse.OK
-}
-
-// directory finds an open directory. One of an earlier process is opened again at its first use.
-func (f *fileSystem) directory(ctx context.Context, fh uint64) (*handle, gofuse.Status) {
-	h := f.open.get(fh)
-	if h == nil || !h.Dir {
-		return nil, gofuse.EBADF
-	}
-	if h.dir.Load() != nil {
-		return h, gofuse.OK
-	}
-	d, err := f.client.OpenDir(ctx, h.Ino)
-	if err != nil {
-		return nil, abi.StatusOfInode(err)
-	}
-	if h.Flags&unix.O_NOATIME != 0 {
-		d.KeepAtime()
-	}
-	if !h.dir.CompareAndSwap(nil, d) {
-		_ = d.Close()
-	}
-	return h, gofuse.OK
 }
 
 // ReadDir lists names.
@@ -120,9 +95,14 @@ func dirent(e *client.DirEntry, off uint64) gofuse.DirEntry {
 func (f *fileSystem) readDir(cancel <-chan struct{}, in *gofuse.ReadIn, add func(e *client.DirEntry, off uint64) bool) (code gofuse.Status) {
 	defer f.meters.observe(opReadDir, time.Now(), &code)
 	ctx := f.context(cancel, &in.InHeader)
-	h, code := f.directory(ctx, in.Fh)
-	if code != gofuse.OK {
-		return code
+	h := f.open.dir(in.Fh)
+	if h == nil {
+		return gofuse.EBADF
+	}
+	if in.Offset < behindDotDot && h.dir.Parent() == 0 { // an earlier process has opened it
+		if err := h.dir.Read(ctx, 0, func(client.DirEntry) bool { return false }); err != nil {
+			return abi.StatusOfInode(err)
+		}
 	}
 	if in.Offset < behindDot && !add(f.dot(h, in.NodeId, "."), behindDot) {
 		return gofuse.OK
@@ -130,7 +110,7 @@ func (f *fileSystem) readDir(cancel <-chan struct{}, in *gofuse.ReadIn, add func
 	if in.Offset < behindDotDot && !add(f.dot(h, in.NodeId, ".."), behindDotDot) {
 		return gofuse.OK
 	}
-	err := h.dir.Load().Read(ctx, max(in.Offset, firstEntry)-firstEntry, func(e client.DirEntry) bool {
+	err := h.dir.Read(ctx, max(in.Offset, firstEntry)-firstEntry, func(e client.DirEntry) bool {
 		return add(&e, firstEntry+e.Cookie)
 	})
 	return abi.StatusOfInode(err)
@@ -142,7 +122,7 @@ func (f *fileSystem) dot(h *handle, node uint64, name string) *client.DirEntry {
 	e := &client.DirEntry{Name: name}
 	e.Node.Attr.Kind = inode.Dir
 	e.Node.Attr.Ino = h.Ino
-	if parent := h.dir.Load().Parent(); name == ".." && h.Ino != f.nodes.Root() && parent != 0 {
+	if parent := h.dir.Parent(); name == ".." && h.Ino != f.nodes.Root() && parent != 0 {
 		e.Node.Attr.Ino = f.nodes.Parent(node, parent)
 	}
 	if name == "." && h.Climbs {
@@ -163,9 +143,9 @@ func (f *fileSystem) ReleaseDir(in *gofuse.ReleaseIn) {
 func (f *fileSystem) FsyncDir(cancel <-chan struct{}, in *gofuse.FsyncIn) (code gofuse.Status) {
 	defer f.meters.observe(opSync, time.Now(), &code)
 	ctx := f.context(cancel, &in.InHeader)
-	h, code := f.directory(ctx, in.Fh)
-	if code != gofuse.OK {
-		return code
+	h := f.open.dir(in.Fh)
+	if h == nil {
+		return gofuse.EBADF
 	}
-	return abi.StatusOf(h.dir.Load().Sync(ctx))
+	return abi.StatusOf(h.dir.Sync(ctx))
 }

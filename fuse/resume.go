@@ -2,6 +2,9 @@ package fuse
 
 import (
 	"cmp"
+	"fmt"
+	"maps"
+	"sync"
 	"time"
 	"unsafe"
 
@@ -17,6 +20,9 @@ import (
 
 // The kernel's caches outlive a process, too. The next client inherits the capabilities that back them. After a
 // crash it has the kernel forget all names and attributes; for pages see cache/handover.go.
+
+// maxTakeovers ends a mount in which a program would hang for ever, however long each process lives.
+const maxTakeovers = 10
 
 // CanResume reports whether Resume could go on with cfg.State, which another process may still have. It changes nothing.
 func CanResume(cfg Config) error {
@@ -59,11 +65,15 @@ func Resume(cfg Config, devices []int) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.resumed = &resumed{f: s.fs, lost: map[inode.Ino]bool{}}
+	s.resumed = &resumed{f: s.fs, lost: map[inode.Ino]bool{}, syncing: map[*handle]bool{}, sizing: map[*cache.Inode]bool{}}
 	read := store.Requests.Inherit()
 	changed := changedBy(read)
 	var unanswered []*state.Request
-	if s.conn, unanswered, err = transport.Resume(devices, read, s.connConfig(cfg, agreed), s.resumed); err != nil {
+	s.conn, unanswered, err = transport.Resume(devices, read, s.connConfig(cfg, agreed), s.resumed)
+	if store.CountTakeover(unanswered) >= maxTakeovers {
+		err = fmt.Errorf("a call has waited through %d crashes", maxTakeovers)
+	}
+	if err != nil {
 		s.finish()
 		return nil, err
 	}
@@ -95,7 +105,10 @@ func changedBy(requests []*state.Request) (files []inode.Ino) {
 type resumed struct {
 	f       *fileSystem
 	lost    map[inode.Ino]bool // have lost pages that were changed through a mapping
-	syncing []*handle          // an FSYNC or FLUSH may have consumed their error
+	syncing map[*handle]bool   // an FSYNC, FSYNCDIR or FLUSH may have consumed their error
+
+	mu     sync.Mutex
+	sizing map[*cache.Inode]bool // a read or seek waits for their size
 }
 
 func (r *resumed) root() inode.Ino {
@@ -134,17 +147,17 @@ func (r *resumed) load(left *state.Handover, unanswered []*state.Request) {
 		}
 	}
 	for _, q := range unanswered {
-		if op := q.Header().Opcode; q.Begun() && (op == abi.OpFsync || op == abi.OpFlush) {
-			if h := r.fileOf(q.Bytes[:]); h != nil {
-				r.syncing, r.lost[h.Ino] = append(r.syncing, h), r.lost[h.Ino] || late[h.Ino].Failed
+		if op := q.Header().Opcode; q.Begun() && (op == abi.OpFsync || op == abi.OpFsyncDir || op == abi.OpFlush) {
+			if h := f.open.get(abi.As[gofuse.FsyncIn](q.Bytes[:]).Fh); h != nil {
+				r.syncing[h], r.lost[h.Ino] = true, r.lost[h.Ino] || late[h.Ino].Failed
 			}
 		}
 	}
 }
 
-// fileOf returns the handle of a READ, WRITE, FSYNC or FLUSH, which all have it first; or nil.
+// fileOf returns the handle of a READ or WRITE, or nil.
 func (r *resumed) fileOf(in []byte) *handle {
-	if h := r.f.open.get(abi.As[gofuse.FsyncIn](in).Fh); h != nil && !h.Dir {
+	if h := r.f.open.get(abi.As[gofuse.ReadIn](in).Fh); h != nil && !h.Dir {
 		return h
 	}
 	return nil
@@ -152,6 +165,13 @@ func (r *resumed) fileOf(in []byte) *handle {
 
 // Park is transport.Parker's. It lets the client drop pages while it connects.
 func (r *resumed) Park(in, out []byte, lost bool) (n int, done bool) {
+	if q := abi.As[gofuse.GetAttrIn](in); q.Opcode == abi.OpGetAttr && q.Flags()&gofuse.FUSE_GETATTR_FH != 0 {
+		if h := r.f.open.get(q.Fh()); h != nil && !h.Dir {
+			r.mu.Lock()
+			r.sizing[h.open] = true
+			r.mu.Unlock()
+		}
+	}
 	q, h := abi.As[gofuse.WriteIn](in), r.fileOf(in) // a READ has the same layout
 	if h == nil || q.Opcode != abi.OpRead && q.Opcode != abi.OpWrite {
 		return 0, false
@@ -185,22 +205,44 @@ func (r *resumed) Abandon(in []byte) {
 	}
 }
 
+// raiseSizes serves the reads that wait for a size. A notification may have overtaken them, and then the kernel takes
+// none from the answer. Requests are still parked.
+func (r *resumed) raiseSizes() {
+	r.mu.Lock()
+	sizing := maps.Clone(r.sizing)
+	r.mu.Unlock()
+	var all sync.WaitGroup
+	for o := range sizing {
+		all.Go(func() {
+			r.f.notify.RaiseSize(o, func(ino inode.Ino) uint64 {
+				n, _ := r.f.client.GetAttr(r.f.ctx, ino) // the request will get the error
+				return n.Attr.Size
+			})
+		})
+	}
+	all.Wait()
+}
+
 // connect gives the handles the files of the client, and opens the gate.
 func (r *resumed) connect() {
 	f, files := r.f, r.f.client.Inherited()
 	for _, h := range f.open.all() {
-		if h.file = files[h.File]; h.file != nil && r.lost[h.Ino] {
-			h.file.MarkLost()
+		file := files[h.File]
+		if file == nil {
+			continue
 		}
 		delete(files, h.File)
+		if r.lost[h.Ino] || r.syncing[h] && file.HasFailed() {
+			file.MarkLost()
+		}
+		if h.Dir {
+			h.setDir(file.Dir())
+		} else {
+			h.file = file
+		}
 	}
 	for _, file := range files {
 		_ = file.Close() // nobody is left to hear of an error
-	}
-	for _, h := range r.syncing {
-		if h.file != nil && h.file.HasFailed() {
-			h.file.MarkLost()
-		}
 	}
 	f.inodes.Connected()
 	_ = f.store.SetHandover(nil) // the next answer outdates it

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
+	"os"
 	"slices"
 	"time"
 
@@ -28,6 +30,9 @@ var (
 
 // Devices are the descriptors of /dev/fuse. Another process must keep them open, for Resume.
 func (s *Server) Devices() []int { return s.conn.Devices() }
+
+// DumpState prints a Config.State, which another process may have.
+func DumpState(w io.Writer, file *os.File) error { return state.Dump(w, file) }
 
 // Suspend writes what is dirty and stops serving. Then the process must be killed, and programs wait for Resume in
 // another one. After an error the mount serves on. One goroutine at a time may call it.

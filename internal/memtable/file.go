@@ -62,13 +62,13 @@ type File struct {
 	mappings [][]byte
 }
 
-// Check reports whether Open would take a file. It changes nothing, and another process may have the file open.
-func Check(file *os.File, format Format) error {
-	f, err := Inspect(file, format)
-	if err != nil {
-		return err
+// NameOf returns the Format.Name of a file, or "".
+func NameOf(file *os.File) string {
+	var h header
+	if _, err := file.ReadAt(h.bytes(), 0); err != nil || string(h.magic[:]) != magic {
+		return ""
 	}
-	return f.Close()
+	return string(bytes.TrimRight(h.name[:], "\x00"))
 }
 
 // Open maps a file, which may be empty and must stay open. With a nil file the tables are on the heap.

@@ -2,6 +2,7 @@ package memtable
 
 import (
 	"fmt"
+	"io"
 	"iter"
 	"reflect"
 	"slices"
@@ -152,6 +153,13 @@ func (t *Table[T]) All() iter.Seq2[Key, *T] {
 				return
 			}
 		}
+	}
+}
+
+// Dump prints the records, a line each.
+func (t *Table[T]) Dump(w io.Writer, name string) {
+	for key, record := range t.All() {
+		fmt.Fprintf(w, "%s %d: %+v\n", name, key, *record)
 	}
 }
 

@@ -45,7 +45,7 @@ func TestGolden(t *testing.T) {
 			t.Errorf("at %d: %x, want %s", off, got, want)
 		}
 	}
-	if Check(file, Format{"test", 4}) == nil || Check(file, Format{"other", 3}) == nil {
+	if check(file, Format{"test", 4}) == nil || check(file, Format{"other", 3}) == nil {
 		t.Error("another format is taken")
 	}
 	if _, err := NewTable[[2]uint64](must(Open(file, testFormat)), 7); !errors.Is(err, ErrDamaged) {
@@ -87,7 +87,7 @@ func TestFileThatCannotGrow(t *testing.T) {
 	f := must(Open(file, testFormat))
 	must(unix.FcntlInt(file.Fd(), unix.F_ADD_SEALS, unix.F_SEAL_GROW))
 	table := must(NewTable[uint64](f, 1))
-	if k, _ := table.Add(5); *table.Get(k) != 5 || f.Err() == nil || Check(file, testFormat) == nil {
+	if k, _ := table.Add(5); *table.Get(k) != 5 || f.Err() == nil || check(file, testFormat) == nil {
 		t.Error("the record is lost, or the file passes for complete")
 	}
 }
@@ -110,4 +110,12 @@ func FuzzOpen(f *testing.F) {
 			}
 		}
 	})
+}
+
+func check(file *os.File, format Format) error {
+	f, err := Inspect(file, format)
+	if err != nil {
+		return err
+	}
+	return f.Close()
 }

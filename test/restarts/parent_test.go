@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/varvefs/varve/test/rig"
 )
@@ -16,6 +18,58 @@ import (
 func onlyWorker(t *testing.T, m *rig.Mount) int {
 	rig.Eventually(t, "the old worker is gone", func() bool { return len(m.Children()) == 1 })
 	return m.Child()
+}
+
+func stopWorker(t *testing.T, m *rig.Mount) {
+	worker := onlyWorker(t, m)
+	must(t, syscall.Kill(worker, syscall.SIGSTOP))
+	rig.Eventually(t, "all threads of the worker stop", func() bool {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", worker))
+		return !slices.ContainsFunc(threads, func(name string) bool {
+			text, _ := os.ReadFile(name)
+			return !strings.Contains(string(text), "(stopped)")
+		})
+	})
+}
+
+func TestRollback(t *testing.T) {
+	c, old := rig.Start(t, rig.Options{Servers: 1}), program(t)
+	m, next := c.MountWith(t, rig.MountOptions{Program: old}), filepath.Join(t.TempDir(), "varve")
+	t.Parallel()
+	must(t, exec.Command("cp", old, next).Run(), exec.Command(next, "mount", "--reload", m.Dir).Run())
+	rig.Eventually(t, "the earlier program is back", func() bool {
+		worker := m.Child()
+		if name, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", worker)); name == next {
+			_ = syscall.Kill(worker, syscall.SIGKILL)
+		}
+		return strings.Contains(m.Log(), "takes over again")
+	})
+	must(t, os.Mkdir(m.Dir+"/d", 0o755))
+	if name, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", onlyWorker(t, m))); name == next || err != nil {
+		t.Errorf("%s serves: %v", name, err)
+	}
+}
+
+// No worker dies so soon that the parent would give up by itself.
+func TestSlowCrashes(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1})
+	m := c.MountWith(t, rig.MountOptions{Program: program(t)})
+	t.Parallel()
+	c.StopMaster()
+	result := waiting(t, func() error { return syscall.Access(m.Dir+"/f", 0) })
+	rig.Eventually(t, "the mount has the call", func() bool { return strings.Contains(dump(t, m), "\nrequest ") })
+	for i := 1; i < 10; i++ {
+		must(t, m.Crash())
+		rig.Eventually(t, "the next worker is there", func() bool { return strings.Count(m.Log(), "msg=resumed") == i })
+		if i%3 == 0 {
+			time.Sleep(4 * time.Second)
+		}
+	}
+	must(t, m.Crash())
+	rig.Eventually(t, "the mount ends", func() bool { return !m.Running() })
+	if err := <-result; err == nil || !strings.Contains(m.Log(), "waited through 10 crashes") {
+		t.Errorf("%v after\n%s", err, m.Log())
+	}
 }
 
 func TestFailingWorkers(t *testing.T) {
@@ -53,16 +107,8 @@ func TestCrashAfterUnmount(t *testing.T) {
 	if err := m.Reload(); err != nil || !strings.Contains(m.Log(), "took over") {
 		t.Errorf("a reload has returned %v before its worker had connected", err)
 	}
-	worker := onlyWorker(t, m)
-	err := syscall.Kill(worker, syscall.SIGSTOP)
-	rig.Eventually(t, "all threads of the worker stop", func() bool {
-		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", worker))
-		return !slices.ContainsFunc(threads, func(name string) bool {
-			text, _ := os.ReadFile(name)
-			return !strings.Contains(string(text), "(stopped)")
-		})
-	})
-	err = errors.Join(err, syscall.Unmount(m.Dir, syscall.MNT_FORCE|syscall.MNT_DETACH), m.Crash())
+	stopWorker(t, m)
+	err := errors.Join(syscall.Unmount(m.Dir, syscall.MNT_FORCE|syscall.MNT_DETACH), m.Crash())
 	rig.Eventually(t, "the mount ends", func() bool { return !m.Running() })
 	if err != nil || !strings.Contains(m.Log(), "crashed=true") {
 		t.Errorf("nobody has finished the session (%v):\n%s", err, m.Log())

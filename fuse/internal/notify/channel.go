@@ -4,6 +4,7 @@ package notify
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"os"
 	"syscall"
@@ -19,6 +20,7 @@ import (
 const (
 	notifyInode = 2 // FUSE_NOTIFY_INVAL_INODE
 	notifyEntry = 3 // FUSE_NOTIFY_INVAL_ENTRY
+	notifyStore = 4 // FUSE_NOTIFY_STORE
 
 	// ExpireOnly ends an entry's TTL and leaves the rest alone: without it the
 	// kernel drops the whole tree below, evicts inodes with their pages, takes
@@ -98,4 +100,25 @@ func EncodeEntry(parent uint64, name string, flags uint32) []byte {
 	b = binary.NativeEndian.AppendUint32(b, flags)
 	b = append(b, name...)
 	return append(b, 0)
+}
+
+// WithSize calls send with a notification that a file has at least size bytes, which must not be 0. Only a store into
+// the page cache raises the size, and even the file's true last byte could overwrite what a program has put there. So
+// that byte lies in memory which nobody can read: the kernel raises the size, stores nothing, and says EFAULT.
+func WithSize(node, size uint64, send func([]byte)) error {
+	const body = 24
+	page := os.Getpagesize()
+	memory, err := unix.Mmap(-1, 0, 2*page, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+	if err != nil {
+		return err
+	}
+	if err = unix.Mprotect(memory[page:], unix.PROT_NONE); err == nil {
+		message := memory[page-abi.OutHeaderSize-body : page+1]
+		b := appendHeader(message[:0], notifyStore, body+1)
+		b = binary.NativeEndian.AppendUint64(b, node)
+		b = binary.NativeEndian.AppendUint64(b, size-1)
+		binary.NativeEndian.PutUint32(message[len(b):], 1)
+		send(message)
+	}
+	return errors.Join(err, unix.Munmap(memory))
 }

@@ -90,3 +90,21 @@ func (t *Requests) Inherit() (list []*Request) {
 	slices.SortFunc(list, func(a, b *Request) int { return cmp.Compare(a.Header().Unique, b.Header().Unique) })
 	return list
 }
+
+// oldestRecord is the request that has waited longest at a takeover.
+type oldestRecord struct{ request, takeovers uint64 }
+
+// CountTakeover returns through how many takeovers the oldest of the unanswered requests has waited, with this one.
+// Those that wait for a lock do not count.
+func (s *Store) CountTakeover(unanswered []*Request) uint64 {
+	i := slices.IndexFunc(unanswered, func(q *Request) bool { return q.Header().Opcode != abi.OpSetLkw })
+	if i < 0 {
+		return 0
+	}
+	r := s.oldest.Only()
+	if request := unanswered[i].Header().Unique; r.request != request {
+		r.takeovers, r.request = 0, request
+	}
+	r.takeovers++
+	return r.takeovers
+}

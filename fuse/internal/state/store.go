@@ -24,6 +24,7 @@ type Store struct {
 	aliases *memtable.Table[aliasRecord]
 	views   *memtable.Table[viewRecord]
 	pieces  *memtable.Table[piece]
+	oldest  *memtable.Table[oldestRecord]
 }
 
 // Mount is what holds for the whole mount.
@@ -89,7 +90,7 @@ func load(f *memtable.File, err error) (*Store, error) {
 	var mounts *memtable.Table[Mount]
 	err = errors.Join(table(f, 1, &mounts), table(f, 2, &s.Handles), table(f, 3, &s.LateWrites), table(f, 4, &s.Requests.table),
 		table(f, 5, &s.owners), table(f, 6, &s.aliases), table(f, 7, &s.views), table(f, 8, &s.pieces),
-		table(f, 9, &s.Cached))
+		table(f, 9, &s.Cached), table(f, 10, &s.oldest))
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}

@@ -104,7 +104,7 @@ func TestGolden(t *testing.T) {
 	doc, err := os.ReadFile("FORMAT.md")
 	for i, fields := range []string{
 		layout[Mount](), layout[Handle](), layout[LateWrites](), layout[Request](),
-		layout[ownerRecord](), layout[aliasRecord](), layout[viewRecord](), layout[piece](), layout[Cached](),
+		layout[ownerRecord](), layout[aliasRecord](), layout[viewRecord](), layout[piece](), layout[Cached](), layout[oldestRecord](),
 	} {
 		if row := fmt.Sprintf("| %d %s", i+1, fields); !strings.Contains(string(doc), row) {
 			t.Errorf("FORMAT.md lacks %s (%v)", row, err)

@@ -21,7 +21,7 @@ import (
 
 // InspectCommand is 'varve inspect'.
 func InspectCommand() *cobra.Command {
-	c := &cobra.Command{Use: "inspect", Short: "print what is in a stream or in the files of a stopped daemon"}
+	c := &cobra.Command{Use: "inspect", Short: "print what is in a stream, a mount's state or the files of a stopped daemon"}
 	var asJSON, verify bool
 	seg := &cobra.Command{
 		Use:   "segment DIR",
@@ -51,7 +51,7 @@ func InspectCommand() *cobra.Command {
 	}
 	index.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	index.Flags().StringVar(&one, "chunk", "", "print this chunk only")
-	c.AddCommand(seg, index, streamCommand(),
+	c.AddCommand(seg, index, streamCommand(), mountCommand(),
 		&cobra.Command{
 			Use:   "changelog DIR",
 			Short: "print the changelog of a master's or metalogger's directory, a line an operation",
