@@ -21,6 +21,7 @@ metadata:
 provisioner: csi.varvefs.github.io
 allowVolumeExpansion: true
 parameters:
+  inodes: "1000000" # empty files count in no size, but take memory of the masters
   csi.storage.k8s.io/provisioner-secret-name: varve-volumes
   csi.storage.k8s.io/provisioner-secret-namespace: varve
   csi.storage.k8s.io/node-stage-secret-name: varve-volumes

@@ -13,4 +13,4 @@ configMapGenerator:
       - MASTERS=mfsmaster # yours: HOST[:PORT],...
       - DIR=/kubernetes # of Varve, for the volumes
       - MEMORY=512Mi # of each mount
-      - MAX_VOLUMES=0 # on a node; 0: any number
+      - MAX_VOLUMES=16 # on a node; 0: any number

@@ -4,6 +4,7 @@ kind: DaemonSet
 metadata:
   name: varve-node
 spec:
+  minReadySeconds: 60
   selector:
     matchLabels: {app.kubernetes.io/name: varve-node}
   template:
@@ -31,6 +32,9 @@ spec:
             - {name: metrics, containerPort: 9431}
           livenessProbe:
             httpGet: {path: /healthz, port: metrics}
+            timeoutSeconds: 10
+          readinessProbe: # fails while a mount is outdated, which stops a rollout
+            httpGet: {path: /readyz, port: metrics}
             timeoutSeconds: 10
           resources:
             requests: {cpu: 10m, memory: 32Mi}

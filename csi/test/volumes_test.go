@@ -131,7 +131,7 @@ func static(h *host) {
 
 func refusals(h *host) {
 	r := request("refused", 1<<20)
-	for name, value := range map[string]string{"clas": "2", "inodes": "-1", "trashTime": "soon", "memory": "512"} {
+	for name, value := range map[string]string{"clas": "2", "inodes": "-1", "length": "long", "trashTime": "soon", "memory": "512"} {
 		r.Parameters = map[string]string{name: value}
 		h.wantError(errOf(h.CreateVolume(h.ctx, r)), codes.InvalidArgument, name)
 	}

@@ -43,7 +43,7 @@ func main() {
 func serverFlags(c *cobra.Command, masters *[]string, log *slog.Logger) *driver.Server {
 	s := &driver.Server{Version: version, Log: log}
 	c.Flags().StringVar(&s.Endpoint, "endpoint", "/csi/csi.sock", "`socket` to serve")
-	c.Flags().StringVar(&s.HTTP, "http", "", "`address` of /metrics and /healthz (default: none)")
+	c.Flags().StringVar(&s.HTTP, "http", "", "`address` of /metrics, /healthz and /readyz (default: none)")
 	text := c.Flags().String("masters", "", "`HOST[:PORT],...` of the masters (required)")
 	c.PreRunE = func(*cobra.Command, []string) (err error) {
 		if *text == "" {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math/bits"
 	"path/filepath"
 	"time"
 
@@ -40,14 +41,26 @@ func (s *Server) Node(ctx context.Context, host *node.Node, cfg NodeConfig) erro
 	for _, state := range []node.State{node.Current, node.Outdated, node.Dead} {
 		metrics.NewGauge(fmt.Sprintf("varve_csi_mounts{state=%q}", state), func() float64 { return float64(len(host.Staged(state))) })
 	}
-	return s.serve(ctx, func(g *grpc.Server) { csi.RegisterNodeServer(g, n) }, n.upgrader)
+	s.outdated = func() []string { return host.Staged(node.Outdated) }
+	upgrader := func(ctx context.Context) { keepUpgrading(ctx, s.outdated, n.upgrade) }
+	return s.serve(ctx, func(g *grpc.Server) { csi.RegisterNodeServer(g, n) }, upgrader)
 }
 
-func (n *nodeService) upgrader(ctx context.Context) {
+func (n *nodeService) upgrade(ctx context.Context, id string) {
+	if err := n.changes.with(ctx, func() error { return n.host.Volume(id).Upgrade(ctx) }, id); err != nil {
+		n.log.Warn("a mount keeps its version for now", "volume", id, "err", err)
+	}
+}
+
+// keepUpgrading doubles the time between the attempts for a volume, since each may pause its mount.
+func keepUpgrading(ctx context.Context, outdated func() []string, upgrade func(context.Context, string)) {
+	var rounds map[string]uint // for how many a volume has been outdated
 	for ctx.Err() == nil {
-		for _, id := range n.host.Staged(node.Outdated) {
-			if err := n.changes.with(ctx, func() error { return n.host.Volume(id).Upgrade(ctx) }, id); err != nil {
-				n.log.Warn("a mount keeps its version for now", "volume", id, "err", err)
+		before := rounds
+		rounds = map[string]uint{}
+		for _, id := range outdated() {
+			if rounds[id] = before[id] + 1; bits.OnesCount(rounds[id]) == 1 {
+				upgrade(ctx, id)
 			}
 		}
 		select {

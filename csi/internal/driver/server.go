@@ -37,6 +37,8 @@ type Server struct {
 	HTTP     string // address of the metrics; empty: none
 	Version  string
 	Log      *slog.Logger
+
+	outdated func() []string // volumes that keep it from being ready; may be nil
 }
 
 // serve answers calls, and runs background, until ctx ends.
@@ -48,7 +50,7 @@ func (s *Server) serve(ctx context.Context, register func(*grpc.Server), backgro
 		}
 		defer l.Close()
 		s.Log.Info("metrics", "url", fmt.Sprintf("http://%s/metrics", l.Addr()))
-		go serveHTTP(l)
+		go s.serveHTTP(l)
 	}
 	socket := strings.TrimPrefix(s.Endpoint, "unix://")
 	if info, err := os.Lstat(socket); err == nil && info.Mode().Type() == fs.ModeSocket {
@@ -80,9 +82,16 @@ func (s *Server) serve(ctx context.Context, register func(*grpc.Server), backgro
 	return err
 }
 
-func serveHTTP(l net.Listener) {
+func (s *Server) serveHTTP(l net.Listener) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+		if s.outdated != nil && len(s.outdated()) > 0 {
+			http.Error(w, "mounts are not upgraded yet; see the log", http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, "ok")
+	})
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
 		metrics.WritePrometheus(w, true)

@@ -4,7 +4,8 @@
 //	volumes/ID/             the intent log; the mounter holds a flock on it while the mount's process lives
 //	volumes/ID/credential
 //	volumes/ID/stage.json   how to mount it again
-//	volumes/ID/program      the SHA-256 of the program that serves it
+//	volumes/ID/program      the SHA-256 of the program that it was given last; one that it gives up is not given again
+//	volumes/ID/replay       is as old as Unstage's first attempt to replay the intent log
 //	binds/ID                a mount point, for a moment
 //
 // Mount points are only ever removed by rmdir(2). Callers keep changes of one volume apart.

@@ -26,6 +26,14 @@ type Staging struct {
 	Memory  int64    `json:"memory"`
 }
 
+func (s Staging) readOnly() (ro bool) {
+	for option := range strings.SplitSeq(strings.Join(s.Options, ","), ",") {
+		option = strings.TrimSpace(option)
+		ro = option == "ro" || ro && option != "rw"
+	}
+	return ro
+}
+
 func (v Volume) staging() (s Staging, err error) {
 	text, err := os.ReadFile(v.dir + "/stage.json")
 	if err == nil {
@@ -77,9 +85,9 @@ func (v Volume) settled(ctx context.Context, path string) (*mount, error) {
 	}
 }
 
-// Stage mounts the volume, unless it is mounted.
+// Stage mounts the volume, unless it is mounted. Then changed options are kept for the next mount.
 func (v Volume) Stage(ctx context.Context, s Staging, credential *auth.File) error {
-	if old, err := v.staging(); err == nil && v.state() != Dead && (old.Path != s.Path || !slices.Equal(old.Options, s.Options)) {
+	if old, err := v.staging(); err == nil && v.state() != Dead && (old.Path != s.Path || old.readOnly() != s.readOnly()) {
 		return status.Errorf(status.Exists, "the volume %s is mounted on %s with the options %q; end its pods on this node first",
 			v.id, old.Path, old.Options)
 	}
@@ -97,8 +105,21 @@ func (v Volume) Stage(ctx context.Context, s Staging, credential *auth.File) err
 	return err
 }
 
-// mounted returns the live mount, which it makes if there is none.
+// mounted returns a mount for pods. That of an interrupted replay lacks their options.
 func (v Volume) mounted(ctx context.Context, s Staging) (*mount, error) {
+	if _, err := os.Stat(v.dir + "/replay"); err == nil {
+		if err := v.end(ctx, s.Path); err != nil {
+			return nil, err
+		}
+		if err := os.Remove(v.dir + "/replay"); err != nil {
+			return nil, err
+		}
+	}
+	return v.live(ctx, s)
+}
+
+// live returns the live mount, which it makes if there is none.
+func (v Volume) live(ctx context.Context, s Staging) (*mount, error) {
 	if m, err := v.settled(ctx, s.Path); m != nil || err != nil {
 		return m, err
 	}
@@ -154,17 +175,24 @@ func (v Volume) start(s Staging) (*os.File, error) {
 
 // Unstage unmounts the volume, and returns when its process has written what it can, and has ended.
 func (v Volume) Unstage(ctx context.Context, path string) error {
-	if s, err := v.staging(); err == nil {
-		if s.Path != path {
-			return nil
-		}
-		if m, err := v.mountOn(path); m == nil && err == nil {
-			_ = dropCopies(path) // a kill may have cut stop short; else there are none
-		} else if m != nil { // a dead mount may have left changes in its intent log
-			if _, err := v.mounted(ctx, s); err != nil {
-				v.node.log.Warn("the last changes of names of a dead mount may be lost", "volume", v.id, "err", err)
-			}
-		}
+	s, unknown := v.staging()
+	if unknown == nil && s.Path != path {
+		return nil
+	}
+	err := v.end(ctx, path)
+	if err == nil && unknown == nil {
+		err = v.replay(ctx, s)
+	}
+	if err != nil {
+		return err
+	}
+	return os.RemoveAll(v.dir)
+}
+
+// end leaves neither a mount nor a process.
+func (v Volume) end(ctx context.Context, path string) error {
+	if m, err := v.mountOn(path); m == nil && err == nil && v.state() != Dead {
+		_ = dropCopies(path) // a kill may have cut stop short; else there are none
 	}
 	for {
 		m, err := v.settled(ctx, path)
@@ -178,10 +206,7 @@ func (v Volume) Unstage(ctx context.Context, path string) error {
 			return err
 		}
 	}
-	if err := v.unmount(path, unix.MNT_FORCE|unix.MNT_DETACH); err != nil {
-		return err
-	}
-	return os.RemoveAll(v.dir)
+	return v.unmount(path, unix.MNT_FORCE|unix.MNT_DETACH)
 }
 
 // stop unmounts a live mount that no pod has.

@@ -21,6 +21,9 @@ import (
 // defaultSize is that of a volume for which none is asked.
 const defaultSize = 1 << 30
 
+// maxCredentials is the masters' limit.
+const maxCredentials = 10_000
+
 // Spec is what a volume is made of.
 type Spec struct {
 	volume.Parameters
@@ -109,6 +112,9 @@ func (s *Store) abandon(ctx context.Context, id string) error {
 func (s *Store) begin(ctx context.Context, id string, spec Spec, size Range) (volumeRecord, error) {
 	r := volumeRecord{Spec: spec, Credential: volume.ID(id) + "@" + rand.Text()[:6], Salt: rand.Text(), Time: time.Now().UnixNano()}
 	from, err := s.source(ctx, spec)
+	if err == nil && from.ino != 0 {
+		err = s.checkClone(ctx, spec)
+	}
 	if err != nil {
 		return r, err
 	}
@@ -116,6 +122,20 @@ func (s *Store) begin(ctx context.Context, id string, spec Spec, size Range) (vo
 		return r, status.Errorf(status.TooBig, "the source has %d bytes; allow at least as many", from.Size)
 	}
 	return r, write(ctx, s, s.path(volumes, id)+"/record", r)
+}
+
+// checkClone refuses what would fail only after the copy, and so have the tree copied at each retry.
+func (s *Store) checkClone(ctx context.Context, spec Spec) error {
+	if spec.Class != "" {
+		if _, err := s.admin.Target(inode.Root).PlanClass(ctx, wire.ClassTreeArgs{Class: spec.Class}, nil); err != nil {
+			return fmt.Errorf("the parameter 'class' of the StorageClass: %w", err)
+		}
+	}
+	list, err := s.admin.Credentials(ctx)
+	if err == nil && len(list.Credentials) >= maxCredentials {
+		err = status.Errorf(status.Invalid, "there are %d credentials, which is the limit; delete a volume first", maxCredentials)
+	}
+	return err
 }
 
 // source is zero for a volume that begins empty.
@@ -185,7 +205,10 @@ func configure(ctx context.Context, dir *admin.Target, r *volumeRecord) error {
 			return err
 		}
 	}
-	hard := map[string]*uint64{"size": new(uint64(r.Size)), "inodes": nil}
+	hard := map[string]*uint64{"size": new(uint64(r.Size)), "inodes": nil, "length": nil}
+	if r.Spec.Length != 0 {
+		hard["length"] = new(uint64(r.Spec.Length))
+	}
 	if r.Spec.Inodes != 0 {
 		hard["inodes"] = &r.Spec.Inodes
 	}

@@ -16,6 +16,7 @@ import (
 type Parameters struct {
 	Class     string  `json:"class,omitempty"`
 	Inodes    uint64  `json:"inodes,omitempty"`
+	Length    int64   `json:"length,omitempty"`
 	TrashTime *uint32 `json:"trash_seconds,omitempty"`
 	Memory    int64   `json:"memory,omitempty"`
 }
@@ -30,6 +31,8 @@ func ParseParameters(given map[string]string) (p Parameters, err error) {
 			if p.Inodes, err = strconv.ParseUint(value, 10, 63); err != nil {
 				err = fmt.Errorf("%q is not a number; write for example 1000000", value)
 			}
+		case "length":
+			p.Length, err = parseSize(value)
 		case "trashTime":
 			var d conf.Duration
 			d, err = conf.ParseDuration(value)
@@ -38,7 +41,7 @@ func ParseParameters(given map[string]string) (p Parameters, err error) {
 			p.Memory, err = ParseMemory(value)
 		default:
 			if !strings.HasPrefix(name, "csi.storage.k8s.io/") {
-				err = errors.New("it is unknown; there are class, inodes, trashTime and memory")
+				err = errors.New("it is unknown; there are class, inodes, length, trashTime and memory")
 			}
 		}
 		if err != nil {
@@ -48,14 +51,20 @@ func ParseParameters(given map[string]string) (p Parameters, err error) {
 	return p, nil
 }
 
-// ParseMemory reads the memory of a mount, in the units of Varve or Kubernetes.
-func ParseMemory(text string) (int64, error) {
+// parseSize reads bytes in the units of Varve or Kubernetes.
+func parseSize(text string) (int64, error) {
 	if text = strings.TrimSpace(text); strings.HasSuffix(text, "i") {
 		text += "B"
 	}
 	size, err := conf.ParseSize(text)
+	return int64(size), err
+}
+
+// ParseMemory reads the memory of a mount.
+func ParseMemory(text string) (int64, error) {
+	size, err := parseSize(text)
 	if err == nil && size < 64<<20 {
 		err = fmt.Errorf("%q is too little memory for a mount; give at least 64Mi", text)
 	}
-	return int64(size), err
+	return size, err
 }
