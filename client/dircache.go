@@ -112,10 +112,10 @@ func (d *dirState) void(n *node) {
 
 // ttl is how long the kernel may keep a name of this directory. n.mu is held.
 func (d *dirState) ttl(n *node) time.Duration {
-	if !n.can(inode.D) || n.attr.Extra&inode.NoEntryCache != 0 {
+	ttl := n.c.ttl()
+	if ttl == 0 || !n.caps.May(inode.D) || n.attr.Extra&inode.NoEntryCache != 0 {
 		return 0
 	}
-	ttl := n.c.ttl()
 	d.lent = max(d.lent, n.c.now()+int64(ttl))
 	return ttl
 }

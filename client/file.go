@@ -270,7 +270,7 @@ func (n *node) write(off int64, p []byte, urgent bool) {
 func (n *node) touch(end uint64) {
 	grown := end > n.attr.Size
 	n.file().change(grown)
-	n.data.saved.writes++
+	n.saved.writes++
 	if grown {
 		n.attr.Size = end
 	}

@@ -110,7 +110,7 @@ func (n *node) inheritFile(key memtable.Key, r *saved.File) *File {
 func (n *node) inherit(key memtable.Key, r *saved.Inode, keepW bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.saved, n.attr.Mode = savedNode{key, r, r.Flags&(saved.Dirty|saved.Unlogged) != 0}, r.Mode
+	n.saved, n.attr.Mode = savedNode{key: key, record: r, unlogged: r.Flags&(saved.Dirty|saved.Unlogged) != 0}, r.Mode
 	if n.caps.Own(inode.Rights(r.Rights)); !keepW {
 		n.caps.Downgrade()
 	}

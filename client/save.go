@@ -25,12 +25,8 @@ type savedNode struct {
 	key      memtable.Key
 	record   *saved.Inode // nil: it needs none
 	unlogged bool         // see saved.Unlogged
-}
 
-// savedData is what a successor's view of a file's bytes follows from. It is guarded by node.mu.
-type savedData struct {
-	writes, durable uint64 // counts of changes
-	failures        uint64 // that the records of its Files have
+	writes, durable uint64 // counts of changes of its bytes
 }
 
 // savedFile is a File's place in the state. It is guarded by node.mu, but for key.
@@ -43,11 +39,8 @@ type savedFile struct {
 // save brings the node's record up to date. mu is held.
 func (n *node) save(state *saved.State) {
 	var flags saved.InodeFlags
-	if d := n.data; d != nil {
-		d.saveFailures()
-		if d.dirty() {
-			flags |= saved.Dirty
-		}
+	if n.dirty() {
+		flags |= saved.Dirty
 	}
 	if n.failed != nil && !n.dead {
 		flags |= saved.Failed
@@ -68,23 +61,22 @@ func (n *node) save(state *saved.State) {
 	}
 }
 
-// dirty reports whether the death of this process would lose a write. n.mu is held.
-func (d *fileData) dirty() bool {
-	s := &d.saved
-	if s.durable != s.writes && (d.n.dead || !d.Undelivered() && !d.Stranded() && d.Durable(d.Stamp()) && d.Counted()) &&
-		d.n.c.ctx.Err() == nil { // a client that ends drops its unanswered commits
+// dirty reports whether the death of this process would lose a write. mu is held.
+func (n *node) dirty() bool {
+	s, d := &n.saved, n.data
+	if s.durable != s.writes && (n.dead || !d.Undelivered() && !d.Stranded() && d.Durable(d.Stamp()) && d.Counted()) &&
+		n.c.ctx.Err() == nil { // a client that ends drops its unanswered commits
 		s.durable = s.writes
 	}
 	return s.durable != s.writes
 }
 
-// saveFailures leaves a new failure to the Files that have yet to report it. n.mu is held.
-func (d *fileData) saveFailures() {
-	if _, count := d.Failure(); count != d.saved.failures {
-		d.saved.failures = count
-		for f := d.n.files.first; f != nil; f = f.fence.next {
-			f.save()
-		}
+// keepFailure keeps a new failure for the Files that are open, and for the next Sync in case none of them reports it.
+// mu is held.
+func (n *node) keepFailure() {
+	n.failed = ErrWritesLost
+	for f := n.files.first; f != nil; f = f.fence.next {
+		f.save()
 	}
 }
 

@@ -33,7 +33,7 @@ func (n *node) fsyncOnce(ctx context.Context, datasync bool) error {
 
 	// 3. Piggyback size and mtime on the last write. Where that is impossible and only mtime has changed, commit it in
 	// parallel with the next two steps.
-	current, stamp, writes := n.is(), d.Stamp(), d.saved.writes
+	current, stamp, writes := n.is(), d.Stamp(), n.saved.writes
 	var times <-chan error
 	if piggybacked := d.SyncLast(current, n.noteCopies()); !piggybacked && !datasync {
 		times = d.startTimesCommit()
@@ -68,7 +68,7 @@ func (n *node) fsyncOnce(ctx context.Context, datasync bool) error {
 	case d.Young() && !n.c.ses.Alive():
 		return cmp.Or[error](d.pingMaster(ctx), errSessionInDoubt)
 	}
-	d.saved.durable = max(d.saved.durable, writes)
+	n.saved.durable = max(n.saved.durable, writes)
 	return nil
 }
 

@@ -44,7 +44,6 @@ type fileData struct {
 	queued  bool   // in Client.tasks, which pins the node
 	resting bool   // and passed by for a moment
 	bill    bill
-	saved   savedData
 	memory  fileMemory
 	sending chan struct{} // an element for each stripe that is being sent; made with the first
 
@@ -124,7 +123,7 @@ func (d *fileData) effect(e *writeback.Effect) {
 	case writeback.Forfeit:
 		log.Error("what was written is lost", "inode", uint64(n.ino), "err", e.Err)
 	case writeback.Invalidate:
-		n.failed = ErrWritesLost // the Files that are open may all be closed without asking
+		n.keepFailure()
 		d.invalidate()
 	case writeback.Refused:
 		if n.c.servers.Get(e.Replica).Complains() {

@@ -49,7 +49,8 @@ var hotOps = [...]hotOp{
 	abi.OpOpen: fixed(func(f *fileSystem, in *gofuse.OpenIn, _ []byte, out *gofuse.OpenOut) gofuse.Status {
 		return f.Open(nil, in, out)
 	}),
-	abi.OpRead: hotRead,
+	abi.OpRead:     hotRead,
+	abi.OpGetXattr: hotGetXattr,
 	abi.OpWrite: fixed(func(f *fileSystem, in *gofuse.WriteIn, data []byte, out *gofuse.WriteOut) (code gofuse.Status) {
 		out.Size, code = f.Writev(nil, in, [][]byte{data})
 		return code
@@ -86,6 +87,21 @@ func fixed[In, Out any](do func(f *fileSystem, in *In, rest []byte, out *Out) go
 		code := do(f, (*In)(unsafe.Pointer(&in[0])), in[inSize:], (*Out)(unsafe.Pointer(&out[0])))
 		return outSize, code, true
 	}
+}
+
+// hotGetXattr is a GETXATTR, with which the kernel asks for a file's capabilities before it is written. One without room
+// for the value asks for its length.
+func hotGetXattr(f *fileSystem, in, out []byte) (n int, code gofuse.Status, ok bool) {
+	q := abi.As[gofuse.GetXAttrIn](in)
+	if len(in) < int(unsafe.Sizeof(q)) || uint64(len(out)) < uint64(q.Size) {
+		return 0, 0, false
+	}
+	size, code := f.GetXAttr(nil, abi.Header(in), abi.FirstName(in[unsafe.Sizeof(q):]), out[:q.Size])
+	if q.Size > 0 || size == 0 && code != gofuse.OK {
+		return int(size), code, true
+	}
+	*(*gofuse.GetXAttrOut)(unsafe.Pointer(&out[0])) = gofuse.GetXAttrOut{Size: size}
+	return int(unsafe.Sizeof(gofuse.GetXAttrOut{})), gofuse.OK, true
 }
 
 // hotRead is a READ, whose answer are the bytes.

@@ -41,6 +41,8 @@ const (
 	followEvery = 32 // requests in a row between looks at where the caller is
 	followMost  = 4  // looks in vain that end it
 	followRest  = 64 // looks left out then
+
+	followSteady = 3 // looks left out while the caller stays: each costs as much as a request
 )
 
 // newAffinities is for this process.
@@ -105,6 +107,9 @@ func (f *affinity) look() {
 	f.looks.Inc()
 	cpu := f.where(f.caller)
 	if cpu >= 0 && cpu == f.cpu {
+		if f.credit == followMost {
+			f.rest = followSteady
+		}
 		f.credit = min(f.credit+1, followMost)
 		return
 	}

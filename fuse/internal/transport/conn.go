@@ -216,6 +216,10 @@ func (r *Conn) answer(b *Frame, later bool) error {
 	case done:
 	case interrupt:
 		done = r.calls.interruptHot((*gofuse.InterruptIn)(unsafe.Pointer(&b.in[0])).Unique)
+	case r.hot && b.opcode == abi.OpForget:
+		q := abi.As[gofuse.ForgetIn](b.Request())
+		r.handler.Forget(q.NodeId, q.Nlookup)
+		return nil
 	case r.hot && b.opcode == abi.OpRead:
 		if m, done = r.handler.BeginRead(b, later); b.Disk != nil || b.Remote != nil {
 			return nil
