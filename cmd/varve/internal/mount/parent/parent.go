@@ -19,7 +19,7 @@ const (
 	maxCrashes = 5
 	settleTime = 3 * time.Second
 
-	// For so long after a reload, it goes back to the earlier program instead.
+	// For so long after a reload all crashes count, and it goes back to the earlier program instead.
 	rollbackTime = 10 * time.Minute
 
 	// patience is for an answer. Workers give up sooner by themselves.
@@ -166,16 +166,18 @@ func (p *parent) order(c *child, verb Verb) (Message, error) {
 
 // keepsCrashing counts the end of a worker. One that has given up by itself has never served.
 func (p *parent) keepsCrashing(why error) bool {
-	if errors.Is(why, errDied) && !p.serving.IsZero() && time.Since(p.serving) > settleTime {
+	if errors.Is(why, errDied) && !p.mayRollBack() && !p.serving.IsZero() && time.Since(p.serving) > settleTime {
 		p.crashes = 0
 	}
 	p.crashes, p.serving = p.crashes+1, time.Time{}
 	return p.crashes > maxCrashes
 }
 
+func (p *parent) mayRollBack() bool { return p.earlier != nil && time.Since(p.reloaded) < rollbackTime }
+
 // rollBack undoes a recent reload.
 func (p *parent) rollBack() bool {
-	if p.earlier == nil || time.Since(p.reloaded) > rollbackTime {
+	if !p.mayRollBack() {
 		return false
 	}
 	p.Log.Error("the program of the last reload keeps failing, and the one before it takes over again")
