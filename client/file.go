@@ -312,7 +312,8 @@ func (d *fileData) leaseAhead(index uint32) {
 // has accepted it; the size may be told to the master later. For a few bytes it
 // does not wait where all is well: they leave in a moment, any other mount that
 // wants to see them waits until they have arrived, and only an fsync could tell
-// that they survive a loss of power. It reports a failed write once to each File.
+// that they survive a loss of power. It reports a failed write once to each File, and leaves it to the
+// next Sync as well: nobody hears of the close(2) of a process that ends.
 func (f *File) Flush(ctx context.Context) error {
 	n := f.n
 	n.mu.Lock()
@@ -364,6 +365,15 @@ func (f *File) SetAttr(ctx context.Context, set wire.SetAttr) (Node, error) {
 	return f.c.SetAttr(f.fenced(ctx), f.n.ino, set)
 }
 
+// heardFailure is failure for a call whose result a program sees. mu is held before and after.
+func (f *File) heardFailure(ctx context.Context) error {
+	err := f.failure(ctx)
+	if err != nil {
+		f.n.failed = nil
+	}
+	return err
+}
+
 // failure returns the error that a File has not yet seen, and notes that it has. By then the kernel has forgotten what
 // was lost. mu is held before and after.
 func (f *File) failure(ctx context.Context) error {
@@ -375,7 +385,7 @@ func (f *File) failure(ctx context.Context) error {
 		return nil
 	}
 	f.saved.reporting()
-	f.seen, f.n.failed = count, nil
+	f.seen = count
 	for f.n.data.invalidations > 0 {
 		if f.n.await(ctx) != nil {
 			break // the lost write is the worse news

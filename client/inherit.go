@@ -188,7 +188,7 @@ func (n *node) logLoss() {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.saved.unlogged = c.ctx.Err() != nil; gone(err) {
+	if n.saved.unlogged = c.ctx.Err() != nil; gone(err) && !open {
 		n.failed = nil
 	}
 }

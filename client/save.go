@@ -17,7 +17,7 @@ import (
 
 // ErrWritesLost is the error of a file whose last writes were not durable when an earlier process of the mount died.
 // Files that were open then fail with it until they are closed; of others the next Sync does. So it does if writes
-// were given up and no File has reported that. Its code is status.IO.
+// were given up and no write or Sync has reported that. Its code is status.IO.
 var ErrWritesLost = status.Errorf(status.IO, "changes were lost in an outage or a crash of the mount; close the file and open it again")
 
 // savedNode is a node's place in the state. It is guarded by node.mu.
@@ -145,7 +145,6 @@ func (s *savedFile) reporting() {
 // inheritedFailure is File.failure for what has happened under an earlier process. n.mu is held.
 func (f *File) inheritedFailure() error {
 	if f.fence.lostWrites && f.flags&syscall.O_ACCMODE != syscall.O_RDONLY {
-		f.n.failed = nil // a writer has heard of it
 		return ErrWritesLost
 	}
 	code := f.saved.owed
@@ -153,14 +152,14 @@ func (f *File) inheritedFailure() error {
 		return nil
 	}
 	f.saved.reporting()
-	f.saved.owed, f.n.failed = status.OK, nil
+	f.saved.owed = status.OK
 	f.save()
 	return status.Errorf(code, "an earlier write to inode %d", f.n.ino)
 }
 
 // syncFailure is the error of a sync that has written all that there is. n.mu is held before and after.
 func (f *File) syncFailure(ctx context.Context) error {
-	err := cmp.Or(f.fence.err(), f.failure(ctx))
+	err := cmp.Or(f.fence.err(), f.heardFailure(ctx))
 	if err == nil && f.n.failed != nil {
 		f.saved.reporting()
 		err, f.n.failed = f.n.failed, nil

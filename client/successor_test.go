@@ -182,31 +182,33 @@ func TestSuccessorKnowsReachedServers(t *testing.T) {
 	}
 }
 
-// A loss waits for an fsync, whoever has had the file open, and no longer than that.
+// A loss waits for an fsync, until a program has surely heard of it.
 func TestUnheardLossFailsNextSync(t *testing.T) {
 	l := startCluster(t, 1, false).lineage(t, nil)
-	for i := range 6 {
-		reload, stillOpen, heard := i%2 == 1, i >= 2, i >= 4
-		f := create(t, l.Client, fmt.Sprint(i))
-		write(t, f, []byte("a"), 0)
-		if noError(t, f.Sync(bg, false)); !stillOpen {
+	for name, c := range map[string]struct {
+		call       func(*File) error
+		want, then error
+	}{
+		"close": {(*File).Close, nil, ErrWritesLost},
+		"flush": {func(f *File) error { return f.Flush(bg) }, status.IO, ErrWritesLost},
+		"sync":  {func(f *File) error { return f.Sync(bg, true) }, status.IO, nil},
+		"write": {func(f *File) error { _, err := f.WriteAt(bg, []byte("a"), 0, WriteFlags{}); return err }, status.IO, nil},
+		"empty": {func(f *File) error { _, err := f.SetAttr(bg, wire.SetAttr{Valid: wire.SetSize}); return err }, nil, nil},
+	} {
+		for i, meanwhile := range []func(...**File){func(...**File) {}, l.upgrade} {
+			t.Log(name, i)
+			f := create(t, l.Client, fmt.Sprint(name, i))
+			write(t, f, []byte("a"), 0)
+			noError(t, f.Sync(bg, false))
+			l.withNode(f.Ino(), func(n *node) { n.file().DeniedW(status.ReadOnly); n.dispatch() })
+			meanwhile(&f)
+			wantError(t, c.want, c.call(f))
 			noError(t, f.Close())
+			meanwhile()
+			f = open(t, l.Client, fmt.Sprint(name, i))
+			wantError(t, c.then, f.Sync(bg, false))
+			noError(t, f.Sync(bg, false))
 		}
-		l.withNode(f.Ino(), func(n *node) { n.file().DeniedW(status.ReadOnly); n.dispatch() })
-		if reload && stillOpen {
-			l.upgrade(&f)
-		} else if reload {
-			l.upgrade()
-		}
-		var want error = ErrWritesLost
-		if heard {
-			wantError(t, status.IO, f.Flush(bg))
-			want = nil
-		}
-		noError(t, f.Close())
-		f = open(t, l.Client, fmt.Sprint(i))
-		wantError(t, want, f.Sync(bg, false))
-		noError(t, f.Sync(bg, false))
 	}
 }
 
@@ -215,12 +217,12 @@ func TestSuccessorWithoutIntentLog(t *testing.T) {
 	d, err := l.OpenDir(bg, alone(t, l.Client, "d"))
 	noError(t, err)
 	l.proxy.mute.Store(true)
-	mkdir(t, l.Client, d.Ino(), "unsure")
-	noError(t, os.Remove(l.config.Intents))
-	f := d.file
-	l.restart(&f)
-	wantError(t, ErrWritesLost, f.Dir().Sync(bg))
-	eventually(t, "the directory is logged", func() bool { return l.heard.has("path=/mnt/d ") })
+	made, err := l.OpenDir(bg, mkdir(t, l.Client, d.Ino(), "made"))
+	noError(t, err, os.Remove(l.config.Intents))
+	f, lost := d.file, made.file
+	l.restart(&f, &lost)
+	eventually(t, "both are logged", func() bool { return l.heard.has("path=/mnt/d ") && l.heard.has("inode=%d ", made.Ino()) })
+	wantError(t, ErrWritesLost, f.Dir().Sync(bg), lost.Dir().Sync(bg))
 	if l.restart(&f); !f.HasFailed() {
 		t.Error("the error would be lost with the answer to its fsync")
 	}

@@ -351,7 +351,7 @@ func (f *fileSystem) Fsync(cancel <-chan struct{}, in *gofuse.FsyncIn) (code gof
 		return gofuse.EBADF
 	}
 	ctx := f.context(cancel, &in.InHeader)
-	late := h.open.LateError(ctx)
+	late := h.open.LateError(ctx, true)
 	return abi.StatusOf(cmp.Or(h.file.Sync(ctx, in.FsyncFlags&fsyncData != 0), late))
 }
 

@@ -202,7 +202,7 @@ func (f *fileSystem) Flush(cancel <-chan struct{}, in *gofuse.FlushIn) (code gof
 	ctx := f.context(cancel, &in.InHeader)
 	ctx.Flush = true
 	if h.writable() {
-		late := h.open.LateError(ctx)
+		late := h.open.LateError(ctx, false)
 		code = abi.StatusOf(cmp.Or(h.file.Flush(ctx), late))
 	}
 	if h.file.ReadUnseen() {

@@ -2,6 +2,7 @@ package fuse
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"sync"
@@ -206,8 +207,10 @@ func (r *resumed) Abandon(in []byte) {
 }
 
 // raiseSizes serves the reads that wait for a size. A notification may have overtaken them, and then the kernel takes
-// none from the answer. Requests are still parked.
+// none from the answer. All requests are still parked, so it does not wait long for a mount that is writing the file.
 func (r *resumed) raiseSizes() {
+	ctx, stop := context.WithTimeout(r.f.ctx, cache.Patience)
+	defer stop()
 	r.mu.Lock()
 	sizing := maps.Clone(r.sizing)
 	r.mu.Unlock()
@@ -215,7 +218,7 @@ func (r *resumed) raiseSizes() {
 	for o := range sizing {
 		all.Go(func() {
 			r.f.notify.RaiseSize(o, func(ino inode.Ino) uint64 {
-				n, _ := r.f.client.GetAttr(r.f.ctx, ino) // the request will get the error
+				n, _ := r.f.client.GetAttr(ctx, ino) // size 0 raises nothing
 				return n.Attr.Size
 			})
 		})

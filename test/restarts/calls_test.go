@@ -66,23 +66,26 @@ func dump(t *testing.T, m *rig.Mount) string {
 	return string(out)
 }
 
-// The kernel has an old size and a page, and asks for the size. The successor has to drop the page before it answers.
+// The kernel has an old size and a page, and asks for the size. The successor raises it, and must not harm the page. If
+// another mount has written meanwhile, it has to drop the page first.
 func TestSizeAcrossCrash(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
-	m := c.MountWith(t, rig.MountOptions{Program: program(t)})
-	there := open(t, c.Mount(t)+"/f", os.O_CREATE|os.O_WRONLY)
-	must(t, write(there, "a"))
-	here, got := open(t, m.Dir+"/f", os.O_RDONLY), make([]byte, 2)
-	must(t, write(there, "b"))
-	_, err := here.Read(got[:1])
-	stopWorker(t, m)
-	read := waiting(t, func() error {
-		_, err := here.Read(got[1:])
-		return err
-	})
-	must(t, err, write(there, "c")) // when the lease of the stopped mount is over
-	if must(t, m.Crash(), <-read); string(got) != "ab" {
-		t.Errorf("read %q", got)
+	m, other := c.MountWith(t, rig.MountOptions{Program: program(t)}), c.Mount(t)
+	for _, meanwhile := range []string{"", "c"} {
+		there := open(t, other+"/f"+meanwhile, os.O_CREATE|os.O_WRONLY|os.O_SYNC)
+		must(t, write(there, "a"))
+		here, got := open(t, m.Dir+"/f"+meanwhile, os.O_RDONLY), make([]byte, 2)
+		must(t, write(there, "b"))
+		_, err := here.Read(got[:1])
+		stopWorker(t, m)
+		read := waiting(t, func() error {
+			_, err := here.Read(got[1:])
+			return err
+		})
+		must(t, err, write(there, meanwhile)) // when the lease of the stopped mount is over
+		if must(t, m.Crash(), <-read); string(got) != "ab" {
+			t.Errorf("read %q", got)
+		}
 	}
 }
 

@@ -107,13 +107,13 @@ func (o *Inode) Settled(ctx context.Context) {
 	}
 }
 
-// LateError is Settled for those who want to know whether all went well. One of them is told.
-func (o *Inode) LateError(ctx context.Context) error {
+// LateError is Settled for those who want to know whether all went well. It tells until a program has heard it.
+func (o *Inode) LateError(ctx context.Context, heard bool) error {
 	o.Settled(ctx)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	err := o.late.err
-	if err != nil {
+	if err != nil && heard {
 		o.late.err, o.late.saved.Unreported = nil, false
 	}
 	return err

@@ -9,7 +9,7 @@ import (
 	"github.com/varvefs/varve/internal/memtable"
 )
 
-var format = memtable.Format{Name: "kernel", Version: 1}
+var format = memtable.Format{Name: "kernel", Version: 2}
 
 // Store is the kernel's view of a mount, in a memfd that outlives the process.
 type Store struct {
