@@ -11,16 +11,18 @@ kernel=${KERNEL:-$(apt-cache depends linux-image-amd64 | awk '/Depends: linux-im
 release=${kernel#linux-image-}
 cd "$1"
 
-# unpack DIR PACKAGE... unpacks packages, unless DIR is there.
+# unpack DIR PACKAGE... unpacks packages, unless DIR has them.
 unpack() {
   local dir=$1 deb; shift
-  [ -d "$dir" ] && return
-  rm -rf debs unpacking; mkdir debs unpacking
+  [ "$(cat "$dir/packages" 2>/dev/null)" = "$*" ] && return
+  rm -rf "$dir" debs unpacking; mkdir debs unpacking
   (cd debs; apt-get download -qq "$@")
   for deb in debs/*.deb; do dpkg -x "$deb" unpacking; done
+  echo "$*" >unpacking/packages
   mv unpacking "$dir"; rm -r debs
 }
-wanted=(qemu-system-x86 qemu-system-data seabios busybox-static rpcbind libnfsidmap1 nfs-common nfs-kernel-server nfs-ganesha nfs-ganesha-vfs)
+wanted=(qemu-system-x86 qemu-system-data seabios busybox-static rpcbind libnfsidmap1 nfs-common nfs-kernel-server nfs-ganesha nfs-ganesha-vfs
+  sqlite3)
 mapfile -t lacking < <(apt-get install -s --no-install-recommends "${wanted[@]}" | awk '/^Inst/ { print $2 }')
 unpack tools "${wanted[@]}" "${lacking[@]}"
 unpack "$kernel" "$kernel"
@@ -41,7 +43,7 @@ add() {
   done
 }
 rm -rf root; mkdir -p root/{bin,etc,docs/operating,lib/modules/"$release"}
-for program in rpcbind rpc.statd rpc.mountd rpc.nfsd exportfs mount.nfs ganesha.nfsd; do add $program /usr/sbin; done
+for program in rpcbind rpc.statd rpc.mountd rpc.nfsd exportfs mount.nfs ganesha.nfsd sqlite3; do add $program /usr/sbin; done
 add libfsalvfs.so /usr/lib/x86_64-linux-gnu/ganesha
 add nsswitch.so /usr/lib/x86_64-linux-gnu/libnfsidmap
 cp "$busybox" posix.test vm.test restarts.test varve root/bin/
