@@ -59,7 +59,7 @@ func waiting(t *testing.T, call func() error) <-chan error {
 }
 
 func dump(t *testing.T, m *rig.Mount) string {
-	out, err := exec.Command(program(t), "inspect", "mount", fmt.Sprint(m.Pid())).CombinedOutput()
+	out, err := exec.Command(program(t), "inspect", "mount", m.Dir).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

@@ -20,6 +20,12 @@ func onlyWorker(t *testing.T, m *rig.Mount) int {
 	return m.Child()
 }
 
+func oomScore(pid int) (score int) {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid))
+	_, _ = fmt.Sscan(string(text), &score)
+	return score
+}
+
 func stopWorker(t *testing.T, m *rig.Mount) {
 	worker := onlyWorker(t, m)
 	must(t, syscall.Kill(worker, syscall.SIGSTOP))
@@ -87,6 +93,9 @@ func TestFailingWorkers(t *testing.T) {
 	refused("cluster.key")
 	err = errors.Join(err, m.Crash(), m.AwaitLog("took over"), os.Rename(key+".away", key)) // a crash needs no file
 	worker = onlyWorker(t, m)
+	if p, w := oomScore(m.Pid()), oomScore(worker); p != oomScore(os.Getpid()) && p >= w { // else it may not lower it
+		t.Errorf("the OOM score of the parent is %d, and of its worker %d", p, w)
+	}
 	c.StopMaster()
 	refused("connect to")
 	c.StartMaster()

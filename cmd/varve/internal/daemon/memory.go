@@ -29,17 +29,19 @@ func KeepMemory(ctx context.Context, changed func(bytes int64)) (may func() int6
 
 // LowerOOMScore has the kernel, where memory is short, end other processes than this one, unless it
 // has most of the memory: with a mount go the bytes that programs have written and not synced.
-// Only root may do that; for others it stays as it is.
-func LowerOOMScore() {
-	const file, score = "/proc/self/oom_score_adj", -500
-	b, err := os.ReadFile(file)
-	if err != nil {
-		return
-	}
-	if now, err := strconv.Atoi(strings.TrimSpace(string(b))); err == nil && now > score {
-		_ = os.WriteFile(file, []byte(strconv.Itoa(score)), 0)
-	}
+// Only root may do that; for others it stays as it is. It returns the score that it has asked for.
+func LowerOOMScore() int {
+	b, _ := os.ReadFile(oomScoreFile) // then it cannot be written either
+	now, _ := strconv.Atoi(strings.TrimSpace(string(b)))
+	score := min(now, -500)
+	SetOOMScore(score)
+	return score
 }
+
+const oomScoreFile = "/proc/self/oom_score_adj"
+
+// SetOOMScore sets it, if this process may.
+func SetOOMScore(score int) { _ = os.WriteFile(oomScoreFile, []byte(strconv.Itoa(score)), 0) }
 
 // FileLimit is how many descriptors this process may have; 0: it is not known.
 func FileLimit() int64 {

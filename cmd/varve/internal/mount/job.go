@@ -40,6 +40,8 @@ type job struct {
 	SpareKey        []byte
 	SpareCredential string
 	credentialText  string // in place of the file
+
+	OOMScore int // of a worker
 }
 
 func newJob(f *conf.File, a *arguments, opts fuse.Options, keys *auth.Keyring) (j *job, err error) {
@@ -118,13 +120,15 @@ func (j *job) openLog(ctx context.Context) (log *slog.Logger, flush func(), err 
 func (j *job) run(ctx context.Context, version string) error {
 	log, flush, err := j.openLog(ctx)
 	defer flush()
+	j.OOMScore = daemon.LowerOOMScore()
 	text, jsonErr := json.Marshal(j)
 	if err = cmp.Or(err, jsonErr); err != nil {
 		return err
 	}
-	if daemon.LowerOOMScore(); j.Options.Meta {
+	if j.Options.Meta {
 		return newMounting(ctx, j, version, log).serveMeta(ctx)
 	}
+	daemon.SetOOMScore(min(j.OOMScore, -999)) // an idle worker is no larger, and can be replaced
 	return parent.Run(ctx, parent.Config{
 		Settings: string(text), Log: log, Abort: fuse.AbortConnection,
 		Mounted: func(monitor string) { announce(monitor, log) },
@@ -149,10 +153,7 @@ func reload(ctx context.Context, dirs []string, version string) (errs error) {
 	}
 	defer program.Close()
 	for _, dir := range dirs {
-		connection, owner, err := fuse.ConnectionAt(dir)
-		if err == nil {
-			err = parent.Reload(ctx, connection, owner, program)
-		}
+		err := parent.Reload(ctx, dir, program)
 		if errors.Is(err, parent.ErrInterrupted) {
 			return errors.Join(errs, fmt.Errorf("%s: %w", dir, err))
 		}

@@ -59,6 +59,7 @@ func Work(version string) error {
 		p.Answer(parent.Message{}, fmt.Errorf("this version does not understand the settings of the mount: %w", err))
 		return nil
 	}
+	daemon.SetOOMScore(j.OOMScore)
 	log, flush, _ := j.openLog(ctx) // else it is the parent's
 	w := &worker{mounting: newMounting(ctx, j, version, log), parent: p}
 	if order.Verb != parent.Mount {

@@ -7,21 +7,21 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/cmd/varve/internal/mount/parent"
 	"github.com/varvefs/varve/fuse"
 	"github.com/varvefs/varve/internal/memtable"
 )
 
 func mountCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:   "mount PID",
+		Use:   "mount DIR",
 		Short: "print what a mount keeps for its next worker: waiting calls, open files and locks",
-		Long: "Print what a mount keeps for its next worker. PID is its parent or its worker, which may hang or be stopped.\n" +
+		Long: "Print what the mount on DIR keeps for its next worker, even if it hangs.\n" +
 			"The lines of a busy mount are not of one moment.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -31,14 +31,13 @@ func mountCommand() *cobra.Command {
 	}
 }
 
-func dumpMount(w io.Writer, pid string) error {
-	unknown := fmt.Errorf("%q is not the number of a mount's process; pgrep -af 'varve mount' lists them", pid)
-	number, _ := strconv.Atoi(strings.TrimSpace(pid)) // there is no process 0
-	dir := fmt.Sprintf("/proc/%d/fd", number)
-	fds, err := os.ReadDir(dir)
-	if os.IsPermission(err) {
-		return fmt.Errorf("%w; run this as root", err)
+func dumpMount(w io.Writer, mountpoint string) error {
+	pid, err := parent.Find(mountpoint)
+	if err != nil {
+		return fmt.Errorf("%s: %w", mountpoint, err)
 	}
+	dir := fmt.Sprintf("/proc/%d/fd", pid)
+	fds, _ := os.ReadDir(dir) // then there is no state
 	states := map[string]*os.File{}
 	for _, fd := range fds {
 		name := filepath.Join(dir, fd.Name())
@@ -51,7 +50,7 @@ func dumpMount(w io.Writer, pid string) error {
 		}
 	}
 	if states["kernel"] == nil {
-		return unknown
+		return fmt.Errorf("%s: its process cannot be read; run this as root, where the mount was started", mountpoint)
 	}
 	if err := fuse.DumpState(w, states["kernel"]); err != nil || states["client"] == nil { // it has never connected
 		return err

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/fuse"
 )
 
 // A parent listens on an abstract socket, so a tool reaches it also if the worker hangs. The name ends at random, so
@@ -25,15 +27,16 @@ type request struct {
 	done    chan error
 }
 
-// isPeer reports whether the other end is of root, or of a user.
-func isPeer(c *net.UnixConn, uid int) (ok bool) {
+// peer returns the process at the other end, and whether it is of root, or of a user.
+func peer(c *net.UnixConn, uid int) (pid int32, trusted bool) {
 	if raw, err := c.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { // ok tells
-			cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
-			ok = err == nil && (cred.Uid == 0 || int(cred.Uid) == uid)
+		_ = raw.Control(func(fd uintptr) { // trusted tells
+			if cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
+				pid, trusted = cred.Pid, cred.Uid == 0 || int(cred.Uid) == uid
+			}
 		})
 	}
-	return ok
+	return pid, trusted
 }
 
 // unmounted reports whether the kernel has ended the connection of one of the descriptors. Then another mount may have
@@ -54,14 +57,14 @@ func listen(connection uint32, kept []int) (_ <-chan request, stop func() error,
 	go func() {
 		for {
 			c, err := l.AcceptUnix()
-			switch {
-			case errors.Is(err, net.ErrClosed):
+			if errors.Is(err, net.ErrClosed) {
 				return
-			case err != nil:
+			}
+			if err != nil {
 				time.Sleep(time.Second)
-			case isPeer(c, os.Geteuid()) && !unmounted(kept):
+			} else if _, trusted := peer(c, os.Geteuid()); trusted && !unmounted(kept) {
 				go serveTool(c, requests)
-			default:
+			} else {
 				_ = c.Close()
 			}
 		}
@@ -81,10 +84,28 @@ func serveTool(c *net.UnixConn, requests chan<- request) {
 	_ = send(c, Message{Verb: answer}.failing(<-r.done)) // the tool may be gone
 }
 
-// Reload has a program take over the mount of a connection, which belongs to a user.
-func Reload(ctx context.Context, connection uint32, owner int, program *os.File) error {
+// Reload has a program take over the mount on a directory.
+func Reload(ctx context.Context, dir string, program *os.File) error {
+	return reach(dir, func(c *net.UnixConn, _ int32) error { return ask(ctx, c, program) })
+}
+
+// Find returns the process that is the parent of the mount on a directory. It may be stopped.
+func Find(dir string) (pid int32, err error) {
+	err = reach(dir, func(_ *net.UnixConn, found int32) error {
+		pid = found
+		return nil
+	})
+	return pid, err
+}
+
+// reach calls use for the parents that have the number of a mount's connection, until one does not hang up.
+func reach(dir string, use func(c *net.UnixConn, pid int32) error) error {
+	connection, owner, err := fuse.ConnectionAt(dir)
+	if err != nil {
+		return err
+	}
 	if uid := os.Geteuid(); uid != 0 && uid != owner {
-		return errors.New("only root and the user who has mounted it can reload it")
+		return errors.New("only root and the user who has mounted it may do this")
 	}
 	sockets, err := os.ReadFile("/proc/net/unix")
 	for name := range strings.FieldsSeq(string(sockets)) {
@@ -92,12 +113,12 @@ func Reload(ctx context.Context, connection uint32, owner int, program *os.File)
 			continue
 		}
 		if c, err := net.DialUnix("unixpacket", nil, &net.UnixAddr{Name: name}); err == nil {
-			if isPeer(c, owner) {
-				if err := ask(ctx, c, program); err != errHungUp {
+			defer c.Close()
+			if pid, trusted := peer(c, owner); trusted {
+				if err := use(c, pid); err != errHungUp {
 					return err
 				}
 			}
-			_ = c.Close()
 		}
 	}
 	return cmp.Or(err, errors.New("its process is dead, of version 0.3.0 or earlier, or in another network namespace, or "+
@@ -113,7 +134,6 @@ const toolPatience = patience + time.Minute
 var errHungUp = errors.New("the parent has closed the connection")
 
 func ask(ctx context.Context, c *net.UnixConn, program *os.File) error {
-	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	if err := send(c, Message{Verb: reload, Files: []int{int(program.Fd())}}); errors.Is(err, unix.EPIPE) {
 		return errHungUp
