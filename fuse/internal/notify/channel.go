@@ -47,7 +47,7 @@ func NewChannel(fd int) (*Channel, error) {
 	file := os.NewFile(uintptr(dup), "/dev/fuse")
 	conn, err := file.SyscallConn()
 	if err != nil {
-		file.Close()
+		_ = file.Close()
 		return nil, fmt.Errorf("duplicate /dev/fuse: %w", err)
 	}
 	return &Channel{file: file, conn: conn}, nil
