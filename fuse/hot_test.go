@@ -55,7 +55,7 @@ var hotMessages = map[string][]byte{
 	"read":    message(abi.OpRead, gofuse.ReadIn{Size: 100, Fh: 3}, ""),
 	"write":   message(abi.OpWrite, gofuse.WriteIn{Size: 4, Fh: 3}, "data"),
 	"xattr":   message(abi.OpGetXattr, gofuse.GetXAttrIn{Size: 8}, long),
-	"length":  message(abi.OpGetXattr, gofuse.GetXAttrIn{}, long),
+	"length":  message(abi.OpGetXattr, gofuse.GetXAttrIn{}, "no.namespace\x00"),
 	"flush":   message(abi.OpFlush, gofuse.FlushIn{Fh: 3}, ""),
 	"release": message(abi.OpRelease, gofuse.ReleaseIn{Fh: 3}, ""),
 }
