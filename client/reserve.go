@@ -98,7 +98,7 @@ func (f *File) enterToWrite(ctx context.Context, off int64, size int, appends bo
 		if appends {
 			off = int64(n.attr.Size)
 		}
-		if err = cmp.Or(f.mayWrite(off), f.heardFailure(ctx)); err == nil && uint64(off)+uint64(size) > inode.SizeMax {
+		if err = cmp.Or(f.heardFailure(ctx), f.mayWrite(off)); err == nil && uint64(off)+uint64(size) > inode.SizeMax {
 			err = status.TooBig
 		}
 		if err == nil {

@@ -182,6 +182,37 @@ func TestSuccessorKnowsReachedServers(t *testing.T) {
 	}
 }
 
+func TestLossAfterCloseFailsNextSync(t *testing.T) {
+	c := startCluster(t, 1, false)
+	for _, reload := range []bool{false, true} {
+		l, name := c.lineage(t, nil), fmt.Sprint(reload)
+		f := create(t, l.Client, name)
+		write(t, f, []byte("a"), 0)
+		noError(t, f.Sync(bg, false), f.Close())
+		l.withNode(f.Ino(), func(n *node) { n.file().DeniedW(status.ReadOnly); n.dispatch() })
+		if reload {
+			l.upgrade()
+		}
+		f = open(t, l.Client, name)
+		wantError(t, ErrWritesLost, f.Sync(bg, false))
+		noError(t, f.Sync(bg, false))
+	}
+}
+
+func TestRefusalDoesNotHideLoss(t *testing.T) {
+	l := startCluster(t, 1, false).lineage(t, nil)
+	f := create(t, l.Client, "f")
+	write(t, f, []byte("a"), 0)
+	noError(t, f.Sync(bg, false))
+	l.withNode(f.Ino(), func(n *node) {
+		n.attr.Extra |= inode.Immutable
+		n.data.Fail(status.NoSpace)
+		n.dispatch()
+	})
+	_, err := f.WriteAt(bg, []byte("b"), 1, WriteFlags{})
+	wantError(t, status.NoSpace, err)
+}
+
 // A loss waits for an fsync, until a program has surely heard of it.
 func TestUnheardLossFailsNextSync(t *testing.T) {
 	l := startCluster(t, 1, false).lineage(t, nil)
