@@ -159,7 +159,7 @@ func (d *Dir) fromCache(cookie *uint64, each func(DirEntry) bool) (done bool, er
 	if !d.quiet {
 		d.n.wasRead()
 	}
-	ttl, attrTTL := d.n.dir.ttl(d.n), d.c.ttl()
+	ttl := d.n.dir.ttl(d.n)
 	d.n.mu.Unlock()
 	if list == nil {
 		return false, nil
@@ -175,7 +175,7 @@ func (d *Dir) fromCache(cookie *uint64, each func(DirEntry) bool) (done bool, er
 		}
 		n.mu.Lock()
 		ok = n.current()
-		out := Node{Attr: n.attr, EntryTTL: d.c.lendName(d.n.ino, e.name, ttl), AttrTTL: attrTTL}
+		out := Node{Attr: n.attr, EntryTTL: d.c.lendName(d.n.ino, e.name, ttl), AttrTTL: d.c.ttl()}
 		n.mu.Unlock()
 		n.unpin()
 		if !ok {
