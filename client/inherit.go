@@ -137,8 +137,8 @@ func (c *Client) dropUnbacked() {
 }
 
 // tidyInherited names the files that have lost writes, and unpins the nodes when what the kernel has cached of them has
-// expired. After a crash the kernel forgets that at once: it may have missed the outcome of a call. So it does
-// what is unclaimed, which a new leader would never revoke.
+// expired. After a crash the kernel forgets that at once: it may have missed the outcome of a call. It always
+// forgets what is unclaimed, which a new leader would never revoke.
 func (c *Client) tidyInherited(nodes []*node, unclaimed []inode.Ino, cached time.Duration) {
 	var logged sync.WaitGroup
 	logged.Go(func() {
@@ -146,11 +146,6 @@ func (c *Client) tidyInherited(nodes []*node, unclaimed []inode.Ino, cached time
 			n.logLoss()
 		}
 	})
-	for _, ino := range unclaimed {
-		if t := c.notifier(); t != nil && c.ctx.Err() == nil {
-			t.Attr(ino)
-		}
-	}
 	if c.kernelInDoubt.Load() {
 		for _, n := range nodes {
 			if t := c.notifier(); t != nil && c.ctx.Err() == nil {
@@ -159,6 +154,11 @@ func (c *Client) tidyInherited(nodes []*node, unclaimed []inode.Ino, cached time
 			}
 		}
 		c.kernelInDoubt.Store(false)
+	}
+	for _, ino := range unclaimed {
+		if t := c.notifier(); t != nil && c.ctx.Err() == nil {
+			t.Attr(ino)
+		}
 	}
 	logged.Wait()
 	c.sleep(c.ctx, cached)
