@@ -11,7 +11,7 @@
 //	capabilities      rights.go recall.go notify.go claim.go linkclaims.go idle.go
 //	names             names.go dir.go dircache.go make.go link.go remove.go rename.go trash.go snapdir.go
 //	async operations  early.go unlogged.go numbers.go intentfile.go resume.go
-//	open files        file.go lock.go lostlock.go truncate.go allocate.go copyrange.go share.go
+//	open files        file.go failure.go lock.go lostlock.go truncate.go allocate.go copyrange.go share.go
 //	successors        save.go suspend.go successor.go inherit.go
 //	reading           reading.go ranges.go layout.go nextchunk.go seek.go
 //	writing           writeback.go buffers.go send.go parts.go small.go newfiles.go splitwrite.go health.go

@@ -19,7 +19,8 @@ type File struct {
 	c        *Client
 	n        *node
 	flags    uint32
-	seen     uint64 // failures of writes already told; guarded by n.mu
+	seen     uint64 // failures of writes that a sync has reported; guarded by n.mu
+	warned   bool   // a write has reported the last one; guarded by n.mu
 	keep     bool
 	made     bool // by Create
 	received bool // by OpenReceived
@@ -187,7 +188,7 @@ func (f *File) Close() error {
 // WriteAt writes p at off. When it returns the bytes are here, in this client,
 // and every reader of every mount will see them; they are sent to the
 // chunkservers within Config.MaxDirty, by Flush or by Sync. A failure of an
-// earlier write may be reported here.
+// earlier write may be reported here, once, and is left to Sync as well.
 func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlags) (int, error) {
 	admitted, err := f.c.policy.admit(ctx, nil)
 	if err != nil {
@@ -201,7 +202,7 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 		return 0, err
 	}
 	n := f.n
-	off, room, err := f.enterToWrite(ctx, off, len(p), flags.Append)
+	off, room, err := f.enterToWrite(ctx, off, len(p), flags)
 	if err != nil {
 		return 0, err
 	}
@@ -223,6 +224,7 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 	if flags.More && len(p) > 0 {
 		f.split.begin(n)
 	}
+	_, failures := n.file().Failure()
 	urgent := !flags.Sync && n.file().AwaitsSync(len(p))
 	n.write(off, p, urgent)
 	room.end()
@@ -234,10 +236,7 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 	}
 	n.dispatch()
 	if flags.Sync {
-		if err := n.fsync(ctx, true); err != nil {
-			return 0, err
-		}
-		if err := f.syncFailure(ctx); err != nil {
+		if err := f.syncWrite(ctx, failures); err != nil {
 			return 0, err
 		}
 	}
@@ -312,8 +311,7 @@ func (d *fileData) leaseAhead(index uint32) {
 // has accepted it; the size may be told to the master later. For a few bytes it
 // does not wait where all is well: they leave in a moment, any other mount that
 // wants to see them waits until they have arrived, and only an fsync could tell
-// that they survive a loss of power. It reports a failed write once to each File, and leaves it to the
-// next Sync as well: nobody hears of the close(2) of a process that ends.
+// that they survive a loss of power. It reports a failed write until a Sync of the File has.
 func (f *File) Flush(ctx context.Context) error {
 	n := f.n
 	n.mu.Lock()
@@ -363,34 +361,4 @@ func (f *File) SetAttr(ctx context.Context, set wire.SetAttr) (Node, error) {
 		return Node{}, err
 	}
 	return f.c.SetAttr(f.fenced(ctx), f.n.ino, set)
-}
-
-// heardFailure is failure for a call whose result a program sees. mu is held before and after.
-func (f *File) heardFailure(ctx context.Context) error {
-	err := f.failure(ctx)
-	if err != nil {
-		f.n.failed = nil
-	}
-	return err
-}
-
-// failure returns the error that a File has not yet seen, and notes that it has. By then the kernel has forgotten what
-// was lost. mu is held before and after.
-func (f *File) failure(ctx context.Context) error {
-	if err := f.inheritedFailure(); err != nil || f.n.data == nil {
-		return err
-	}
-	err, count := f.n.data.Failure()
-	if count == f.seen {
-		return nil
-	}
-	f.saved.reporting()
-	f.seen = count
-	for f.n.data.invalidations > 0 {
-		if f.n.await(ctx) != nil {
-			break // the lost write is the worse news
-		}
-	}
-	f.save()
-	return err
 }

@@ -34,7 +34,7 @@ func (f *File) MarkLost() {
 	n := f.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if f.fence.lostWrites {
+	if n.failed = ErrWritesLost; f.fence.lostWrites {
 		return
 	}
 	f.fence.lostWrites = true
@@ -100,6 +100,7 @@ func (n *node) inheritFile(key memtable.Key, r *saved.File) *File {
 	f := n.newFile(r.Open)
 	f.saved, f.late = savedFile{key, r, status.Code(r.Error)}, r.Flags&saved.Removed != 0
 	f.fence.thread, f.fence.anyOwner, f.fence.lostWrites = r.Thread, r.Flags&saved.Locker != 0, r.Flags&saved.LostWrites != 0
+	f.warned = r.Flags&saved.Warned != 0
 	if r.Flags&saved.Fenced != 0 {
 		n.files.fence(f)
 	}

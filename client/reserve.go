@@ -87,18 +87,21 @@ func (r *reservation) end() {
 }
 
 // enterToWrite returns with mu held when size bytes may be written at off, or at the end of
-// the file with appends: W is held, nothing has failed that f does not know of, and the
+// the file with Append: W is held, nothing has failed that f does not know of, and the
 // chunkservers have space. The caller ends r when it has written.
-func (f *File) enterToWrite(ctx context.Context, off int64, size int, appends bool) (at int64, r reservation, err error) {
+func (f *File) enterToWrite(ctx context.Context, off int64, size int, flags WriteFlags) (at int64, r reservation, err error) {
 	n, plenty := f.n, f.c.space.take(size)
 	for {
 		if err := f.awaitW(ctx); err != nil {
 			return 0, r, err
 		}
-		if appends {
+		if flags.Append {
 			off = int64(n.attr.Size)
 		}
-		if err = cmp.Or(f.heardFailure(ctx), f.mayWrite(off)); err == nil && uint64(off)+uint64(size) > inode.SizeMax {
+		if !flags.Mapped {
+			err = f.writeFailure(ctx)
+		}
+		if err = cmp.Or(err, f.mayWrite(off)); err == nil && uint64(off)+uint64(size) > inode.SizeMax {
 			err = status.TooBig
 		}
 		if err == nil {

@@ -1,9 +1,6 @@
 package client
 
 import (
-	"cmp"
-	"context"
-	"syscall"
 	"time"
 
 	"github.com/varvefs/varve/client/internal/saved"
@@ -17,7 +14,7 @@ import (
 
 // ErrWritesLost is the error of a file whose last writes were not durable when an earlier process of the mount died.
 // Files that were open then fail with it until they are closed; of others the next Sync does. So it does if writes
-// were given up and no write or Sync has reported that. Its code is status.IO.
+// were given up and no Sync has reported that. Its code is status.IO.
 var ErrWritesLost = status.Errorf(status.IO, "changes were lost in an outage or a crash of the mount; close the file and open it again")
 
 // savedNode is a node's place in the state. It is guarded by node.mu.
@@ -71,15 +68,6 @@ func (n *node) dirty() bool {
 	return s.durable != s.writes
 }
 
-// keepFailure keeps a new failure for the Files that are open, and for the next Sync in case none of them reports it.
-// mu is held.
-func (n *node) keepFailure() {
-	n.failed = ErrWritesLost
-	for f := n.files.first; f != nil; f = f.fence.next {
-		f.save()
-	}
-}
-
 // lendName returns ttl when a successor would know that the kernel may have a name, and else 0.
 func (c *Client) lendName(dir inode.Ino, name string, ttl time.Duration) time.Duration {
 	if s := c.state; s != nil && ttl > 0 && !s.Names.Add(dir, name, s.Session.Lease.Load()) {
@@ -123,6 +111,9 @@ func (f *File) save() {
 	if x.anyOwner || x.owners != nil && len(*x.owners) > 0 {
 		flags |= saved.Locker
 	}
+	if f.warned {
+		flags |= saved.Warned
+	}
 	if f.late {
 		flags |= saved.Removed
 	}
@@ -140,29 +131,4 @@ func (s *savedFile) reporting() {
 	if s.record != nil {
 		s.record.Flags |= saved.Reported
 	}
-}
-
-// inheritedFailure is File.failure for what has happened under an earlier process. n.mu is held.
-func (f *File) inheritedFailure() error {
-	if f.fence.lostWrites && f.flags&syscall.O_ACCMODE != syscall.O_RDONLY {
-		return ErrWritesLost
-	}
-	code := f.saved.owed
-	if code == status.OK {
-		return nil
-	}
-	f.saved.reporting()
-	f.saved.owed = status.OK
-	f.save()
-	return status.Errorf(code, "an earlier write to inode %d", f.n.ino)
-}
-
-// syncFailure is the error of a sync that has written all that there is. n.mu is held before and after.
-func (f *File) syncFailure(ctx context.Context) error {
-	err := cmp.Or(f.fence.err(), f.heardFailure(ctx))
-	if err == nil && f.n.failed != nil {
-		f.saved.reporting()
-		err, f.n.failed = f.n.failed, nil
-	}
-	return err
 }

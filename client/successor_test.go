@@ -223,7 +223,7 @@ func TestUnheardLossFailsNextSync(t *testing.T) {
 		"close": {(*File).Close, nil, ErrWritesLost},
 		"flush": {func(f *File) error { return f.Flush(bg) }, status.IO, ErrWritesLost},
 		"sync":  {func(f *File) error { return f.Sync(bg, true) }, status.IO, nil},
-		"write": {func(f *File) error { _, err := f.WriteAt(bg, []byte("a"), 0, WriteFlags{}); return err }, status.IO, nil},
+		"write": {func(f *File) error { _, err := f.WriteAt(bg, []byte("a"), 0, WriteFlags{}); return err }, status.IO, ErrWritesLost},
 		"empty": {func(f *File) error { _, err := f.SetAttr(bg, wire.SetAttr{Valid: wire.SetSize}); return err }, nil, nil},
 	} {
 		for i, meanwhile := range []func(...**File){func(...**File) {}, l.upgrade} {
@@ -485,4 +485,45 @@ func TestSuccessorFencesWaitingChange(t *testing.T) {
 	write(t, f, []byte("!"), 4)
 	noError(t, f.Sync(bg, false))
 	wantText(t, open(t, other.Client, "f"), "kept!")
+}
+
+// The kernel may keep the error of any other call from the program.
+func TestOnlySyncClearsFailure(t *testing.T) {
+	l := startCluster(t, 1, false).lineage(t, nil)
+	for i, meanwhile := range []func(...**File){func(...**File) {}, l.upgrade} {
+		f := create(t, l.Client, fmt.Sprint(i))
+		other := open(t, l.Client, fmt.Sprint(i))
+		put := func(flags WriteFlags) error {
+			_, err := f.WriteAt(bg, []byte("a"), 0, flags)
+			return err
+		}
+		for range 2 {
+			f.Fail(status.NoSpace)
+			noError(t, put(WriteFlags{Mapped: true}))
+			wantError(t, status.NoSpace, f.Flush(bg))
+			wantError(t, status.NoSpace, put(WriteFlags{}))
+			noError(t, put(WriteFlags{}))
+			wantError(t, status.NoSpace, other.Sync(bg, false))
+			meanwhile(&f, &other)
+			noError(t, put(WriteFlags{Sync: true}))
+			killed, kill := context.WithCancel(bg)
+			kill()
+			_ = f.Sync(killed, true) // nobody hears it
+			wantError(t, status.NoSpace, f.Flush(bg))
+			wantError(t, status.NoSpace, f.Sync(bg, false))
+			noError(t, put(WriteFlags{}), f.Flush(bg), f.Sync(bg, false), other.Sync(bg, false))
+		}
+		noError(t, f.Close(), other.Close())
+	}
+}
+
+func TestMarkedLossOutlivesItsFile(t *testing.T) {
+	l := startCluster(t, 1, false).lineage(t, nil)
+	f := create(t, l.Client, "f")
+	l.upgrade(&f)
+	f.MarkLost()
+	noError(t, f.Close())
+	f = open(t, l.Client, "f")
+	wantError(t, ErrWritesLost, f.Sync(bg, false))
+	noError(t, f.Sync(bg, false))
 }

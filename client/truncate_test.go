@@ -8,6 +8,7 @@ import (
 
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -258,4 +259,16 @@ func TestBehindTruncation(t *testing.T) {
 	if !bytes.Equal(got, make([]byte, len(got))) {
 		t.Error("bytes are left after a write behind the truncation")
 	}
+}
+
+// A truncation drops unwritten bytes before the master refuses it. Their writer has closed the file.
+func TestFailedCutFailsNextSync(t *testing.T) {
+	l := startCluster(t, 1, false).lineage(t, nil)
+	f := create(t, l.Client, "f")
+	noError(t, f.Sync(bg, false))
+	write(t, f, []byte("abc"), 0)
+	_, err := l.SetAttr(bg, f.Ino(), wire.SetAttr{Valid: wire.SetSize | 1<<15, Size: 1})
+	wantError(t, status.Invalid, err)
+	noError(t, f.Close())
+	wantError(t, ErrWritesLost, open(t, l.Client, "f").Sync(bg, false))
 }

@@ -54,6 +54,13 @@ func (h *handle) WritePages(ctx context.Context, data []byte, off int64) error {
 	return err
 }
 
+// Fail is cache.PageWriter's.
+func (h *handle) Fail(err error) {
+	if h.file != nil {
+		h.file.Fail(err)
+	}
+}
+
 // newHandle makes a handle that is not in the table yet.
 func (f *fileSystem) newHandle(saved state.Handle) *handle {
 	h := &handle{Handle: saved, connected: f.gate.connected}

@@ -1,7 +1,6 @@
 package fuse
 
 import (
-	"cmp"
 	"math"
 	"time"
 
@@ -351,8 +350,8 @@ func (f *fileSystem) Fsync(cancel <-chan struct{}, in *gofuse.FsyncIn) (code gof
 		return gofuse.EBADF
 	}
 	ctx := f.context(cancel, &in.InHeader)
-	late := h.open.LateError(ctx, true)
-	return abi.StatusOf(cmp.Or(h.file.Sync(ctx, in.FsyncFlags&fsyncData != 0), late))
+	h.open.Settled(ctx)
+	return abi.StatusOf(h.file.Sync(ctx, in.FsyncFlags&fsyncData != 0))
 }
 
 // reached is for a request that may have made the file longer by a change at off, before it is answered.

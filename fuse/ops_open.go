@@ -202,8 +202,8 @@ func (f *fileSystem) Flush(cancel <-chan struct{}, in *gofuse.FlushIn) (code gof
 	ctx := f.context(cancel, &in.InHeader)
 	ctx.Flush = true
 	if h.writable() {
-		late := h.open.LateError(ctx, false)
-		code = abi.StatusOf(cmp.Or(h.file.Flush(ctx), late))
+		h.open.Settled(ctx)
+		code = abi.StatusOf(h.file.Flush(ctx))
 	}
 	if h.file.ReadUnseen() {
 		f.notify.Attr(h.Ino)

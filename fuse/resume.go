@@ -106,7 +106,7 @@ func changedBy(requests []*state.Request) (files []inode.Ino) {
 type resumed struct {
 	f       *fileSystem
 	lost    map[inode.Ino]bool // have lost pages that were changed through a mapping
-	syncing map[*handle]bool   // an FSYNC, FSYNCDIR or FLUSH may have consumed their error
+	syncing map[*handle]bool   // an FSYNC or FSYNCDIR may have consumed their error
 
 	mu     sync.Mutex
 	sizing map[*cache.Inode]bool // a read or seek waits for their size
@@ -141,16 +141,14 @@ func (r *resumed) load(left *state.Handover, unanswered []*state.Request) {
 	}
 	f.tickets.Load(left.Tickets)
 	f.dirs.Absent.Store(f.store.Mount.Absent)
-	late := f.inodes.Import()
-	for ino, writes := range late {
-		if r.lost[ino] = writes.Pending; writes.Pending || writes.Unreported {
-			f.inodes.Outdate(ino)
-		}
+	for _, ino := range f.inodes.Import() {
+		r.lost[ino] = true
+		f.inodes.Outdate(ino)
 	}
 	for _, q := range unanswered {
-		if op := q.Header().Opcode; q.Begun() && (op == abi.OpFsync || op == abi.OpFsyncDir || op == abi.OpFlush) {
+		if op := q.Header().Opcode; q.Begun() && (op == abi.OpFsync || op == abi.OpFsyncDir) {
 			if h := f.open.get(abi.As[gofuse.FsyncIn](q.Bytes[:]).Fh); h != nil {
-				r.syncing[h], r.lost[h.Ino] = true, r.lost[h.Ino] || late[h.Ino].Failed
+				r.syncing[h] = true
 			}
 		}
 	}

@@ -120,3 +120,37 @@ func TestRefusedWriteLeavesThePageCache(t *testing.T) {
 		})
 	}
 }
+
+// Another mount's write makes the kernel give up a changed page, which a quota refuses after the kernel has its answer.
+func TestPostponedPageFailsFsync(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1})
+	a, b := c.Mount(t), c.Mount(t)
+	lose := func(dir string) (f, second *os.File) {
+		must(t, os.Mkdir(a+dir, 0o755))
+		write(t, a+dir+"/f", "old")
+		f, second = open(t, a+dir+"/f", os.O_RDWR), open(t, a+dir+"/f", os.O_WRONLY)
+		must(t, errors.Join(f.Truncate(2<<20), f.Sync()))
+		args := wire.QuotaArgs{Of: wire.QuotaOfDir, Hard: map[string]*uint64{"size": new(uint64(4096))}}
+		must(t, askMount(open(t, a+dir, os.O_RDONLY), wire.Tool{What: wire.AskSetQuota}, args, &wire.QuotaInfo{}))
+		page, err := unix.Mmap(int(f.Fd()), 1<<20, 4096, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+		must(t, err)
+		copy(page, "new")
+		_, err = open(t, b+dir+"/f", os.O_WRONLY).WriteString("O")
+		must(t, errors.Join(err, unix.Munmap(page)))
+		return f, second
+	}
+	failsOnce := func(f *os.File) {
+		t.Helper()
+		if f.Sync() == nil {
+			t.Errorf("fsync of %s succeeds", f.Name())
+		}
+		must(t, f.Sync())
+	}
+	f, second := lose("/open")
+	failsOnce(second)
+	failsOnce(f)
+
+	f, second = lose("/closed")
+	_, _ = f.Close(), second.Close() // as in a process that ends
+	failsOnce(open(t, f.Name(), os.O_WRONLY))
+}

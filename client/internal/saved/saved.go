@@ -86,6 +86,7 @@ const (
 	Locker                           // a lock was taken through it
 	Removed                          // it was opened without a name
 	Reported                         // it has returned a failure, which its program may not have heard
+	Warned                           // a write has returned Error
 )
 
 // Open takes up the state in a file, which may be empty.

@@ -8,7 +8,6 @@ import (
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/memtable"
-	"github.com/varvefs/varve/status"
 )
 
 // A successor cannot just have the kernel forget everything. The kernel takes no size from the answer to a request that
@@ -145,8 +144,8 @@ func (t *Inodes) all() (list []*Inode) {
 }
 
 // Import takes over what an earlier process knew of the inodes, which have been opened again. Nothing else runs yet.
-// It returns their late writes, as that process has left them.
-func (t *Inodes) Import() map[inode.Ino]state.LateWrites {
+// It returns those whose postponed writes were lost with that process.
+func (t *Inodes) Import() (lost []inode.Ino) {
 	for _, o := range t.all() {
 		o.saved.outdated = true
 	}
@@ -163,18 +162,17 @@ func (t *Inodes) Import() map[inode.Ino]state.LateWrites {
 		}
 		return nil
 	})
-	left := map[inode.Ino]state.LateWrites{}
 	for key, r := range t.Store.LateWrites.All() {
 		o := t.Get(r.Ino)
 		if o == nil {
 			t.Store.LateWrites.Remove(key)
 			continue
 		}
-		if o.late.key, o.late.saved, left[r.Ino] = key, r, *r; r.Unreported {
-			o.late.err = status.IO
+		if o.late.key, o.late.saved = key, r; r.Pending {
+			lost = append(lost, r.Ino)
 		}
 	}
-	return left
+	return lost
 }
 
 // Finish sends the notifications that an earlier process had begun, and drops the pages that may be outdated.

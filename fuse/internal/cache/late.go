@@ -27,13 +27,13 @@ type lateWrite struct {
 // PageWriter is an open file that takes pages which were changed through a mapping.
 type PageWriter interface {
 	WritePages(ctx context.Context, data []byte, off int64) error
+	Fail(err error) // has the programs told that such pages are lost
 }
 
 // late are those of an inode. Guarded by Inode.mu.
 type late struct {
 	queue []lateWrite
 	done  chan struct{} // closed when all are carried out; nil: there are none
-	err   error         // of one that failed, until somebody is told
 
 	key   memtable.Key
 	saved *state.LateWrites // nil: there never were any
@@ -74,20 +74,22 @@ func (n *Invalidator) writeLate(ctx context.Context, o *Inode) {
 		queue := o.late.queue
 		o.late.queue = nil
 		if len(queue) == 0 {
-			o.late.saved.Pending = false
+			o.late.saved.Pending = ctx.Err() != nil // there may be no client to keep a failure
 			close(o.late.done)
 			o.late.done = nil
 			o.mu.Unlock()
 			return
 		}
 		o.mu.Unlock()
+		var lost error
 		for _, w := range queue {
 			if err := w.file.WritePages(ctx, w.data, w.off); err != nil {
-				o.mu.Lock()
-				o.late.err, o.late.saved.Failed, o.late.saved.Unreported = err, true, true
-				o.mu.Unlock()
+				lost = err
 				n.Forget(o.ino) // the kernel takes the pages for clean, and may not have been dropping them
 			}
+		}
+		if lost != nil {
+			queue[0].file.Fail(lost)
 		}
 	}
 }
@@ -105,18 +107,6 @@ func (o *Inode) Settled(ctx context.Context) {
 	case <-done:
 	case <-ctx.Done():
 	}
-}
-
-// LateError is Settled for those who want to know whether all went well. It tells until a program has heard it.
-func (o *Inode) LateError(ctx context.Context, heard bool) error {
-	o.Settled(ctx)
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	err := o.late.err
-	if err != nil && heard {
-		o.late.err, o.late.saved.Unreported = nil, false
-	}
-	return err
 }
 
 // Mapped counts handles through which pages can be changed in memory.

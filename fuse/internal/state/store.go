@@ -9,7 +9,7 @@ import (
 	"github.com/varvefs/varve/internal/memtable"
 )
 
-var format = memtable.Format{Name: "kernel", Version: 2}
+var format = memtable.Format{Name: "kernel", Version: 3}
 
 // Store is the kernel's view of a mount, in a memfd that outlives the process.
 type Store struct {
@@ -59,10 +59,8 @@ type Handle struct {
 
 // LateWrites are the WRITEs of an open inode that were answered before they were carried out.
 type LateWrites struct {
-	Ino        inode.Ino
-	Pending    bool
-	Failed     bool // ever
-	Unreported bool
+	Ino     inode.Ino
+	Pending bool
 }
 
 // Cached is what the kernel has of an open inode. Without a record it may have anything, but its size is right.
