@@ -144,10 +144,11 @@ test-ha: needs build
 	$(FULL) VARVE_HA=$(HA) $(GOTEST) -count=1 -v -timeout 24h -run TestLong ./test/ha
 
 # Tests that depend on the kernel, and exports by NFS, under Debian's kernel in qemu. KERNEL=linux-image-... takes
-# another one of apt's, RUN=TestIO/Mmap other tests.
+# another one of apt's, RUN=TestIO/Mmap or RUN=Torment other tests; test/vm/run.sh has more.
 test-vm: build
 	mkdir -p $(DIR)-vm
 	$(GOTEST) -c -o $(DIR)-vm/ ./test/posix ./test/vm ./test/restarts
+	CGO_ENABLED=0 go build -trimpath -o $(DIR)-vm/ ./test/torment
 	cp $(BIN) $(DIR)-vm/varve
 	test/vm/run.sh $(DIR)-vm
 

@@ -8,7 +8,7 @@ ln -s /proc/self/mounts /etc/mtab
 mount -t proc proc /proc
 mount -t sysfs sys /sys
 mount -t devtmpfs dev /dev
-mount -t tmpfs -o size=2g tmp /tmp
+mount -t tmpfs -o size=6g tmp /tmp
 for module in fuse nfsd nfsv3 nfsv4; do modprobe $module; done
 mount -t fusectl fusectl /sys/fs/fuse/connections
 mount -t nfsd nfsd /proc/fs/nfsd
@@ -27,7 +27,10 @@ echo "Linux $(uname -r)"
 only=$(cat /run-only)
 failed=
 /bin/posix.test -test.v -test.short -test.run "${only:-^Test(IO|TwoMounts|UnusualCalls|FileHandles|SnapDir|LostLocks|LocalLocks)$}" || failed=1
-VARVE_PROGRAM=/bin/varve VARVE_RESTARTS=1m /bin/restarts.test -test.v -test.run "$only" || failed=1
+VARVE_PROGRAM=/bin/varve VARVE_RESTARTS=$(cat /restarts) /bin/restarts.test -test.v -test.run "$only" || failed=1
+if echo Torment | grep -Eq "$only"; then
+  torment -varve /bin/varve -state /tmp/torment -for "$(cat /restarts)" -files 2 -faults reload,worker || failed=1
+fi
 /bin/vm.test -test.v -test.run "$only" || failed=1
 [ -n "$failed" ] || echo 'all tests have passed'
 poweroff -f
