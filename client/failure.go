@@ -76,11 +76,13 @@ func (f *File) syncWrite(ctx context.Context, before uint64) error {
 	if err := f.n.fsync(ctx, true); err != nil {
 		return err
 	}
-	err, count := f.n.data.Failure()
-	if count == before {
-		return f.fence.err()
+	if err, count := f.n.data.Failure(); count != before {
+		return cmp.Or(f.fence.err(), f.writeFailure(ctx), err)
 	}
-	return cmp.Or(f.fence.err(), f.writeFailure(ctx), err)
+	if f.unreported() != nil {
+		return f.fence.err() // an earlier write has returned it
+	}
+	return f.syncFailure(ctx) // a loss before the open meets the first part of a write(2), whose error is seen
 }
 
 // syncFailure is the error of a sync that has written all that there is. mu is held before and after.

@@ -20,7 +20,7 @@ import (
 // Inherited returns the Files that were open in the process before this one, by File.Key. The caller closes them.
 func (c *Client) Inherited() map[uint64]*File { return maps.Clone(c.inherited) }
 
-// HasFailed reports whether an inherited File has ever returned the failure of an earlier write. If a Sync was under
+// HasFailed reports whether a Sync of an inherited File has ever returned a failed write. If one was under
 // way at a crash, its repetition would not return that again.
 func (f *File) HasFailed() bool {
 	f.n.mu.Lock()
@@ -28,8 +28,8 @@ func (f *File) HasFailed() bool {
 	return f.saved.record != nil && f.saved.record.Flags&saved.Reported != 0
 }
 
-// MarkLost makes an inherited File fail with ErrWritesLost, and names it in the log. It is for a caller that has lost
-// writes itself, and must precede all I/O through the File.
+// MarkLost makes an inherited File and the file's next Sync fail with ErrWritesLost, and names it in the log. It is for
+// a caller that has lost writes itself, and must precede all I/O through the File.
 func (f *File) MarkLost() {
 	n := f.n
 	n.mu.Lock()

@@ -87,7 +87,7 @@ func (r *reservation) end() {
 }
 
 // enterToWrite returns with mu held when size bytes may be written at off, or at the end of
-// the file with Append: W is held, nothing has failed that f does not know of, and the
+// the file with Append: W is held, f knows of all failures unless it is Mapped, and the
 // chunkservers have space. The caller ends r when it has written.
 func (f *File) enterToWrite(ctx context.Context, off int64, size int, flags WriteFlags) (at int64, r reservation, err error) {
 	n, plenty := f.n, f.c.space.take(size)

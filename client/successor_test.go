@@ -527,3 +527,15 @@ func TestMarkedLossOutlivesItsFile(t *testing.T) {
 	wantError(t, ErrWritesLost, f.Sync(bg, false))
 	noError(t, f.Sync(bg, false))
 }
+
+func TestEarlierLossFailsOneSyncWrite(t *testing.T) {
+	l := startCluster(t, 1, false).lineage(t, nil)
+	f := create(t, l.Client, "f")
+	f.Fail(status.NoSpace)
+	for _, want := range []error{ErrWritesLost, nil} {
+		noError(t, f.Close())
+		f = open(t, l.Client, "f")
+		_, err := f.WriteAt(bg, []byte("a"), 0, WriteFlags{Sync: true})
+		wantError(t, want, err)
+	}
+}
