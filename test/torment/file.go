@@ -304,7 +304,10 @@ func (f *file) survive(on int) error {
 	f.unsure = false
 	_ = f.on[on].close() // of a dead mount: whatever that says
 	if fd, err := unix.Open(f.on[on].path, unix.O_RDONLY|unix.O_CLOEXEC, 0); err == nil {
-		_, _ = unix.Fsync(fd), unix.Close(fd) // the next worker reports a loss once
+		if unix.Fsync(fd) != nil { // the kernel reports lost pages once, without asking the worker
+			_ = unix.Fsync(fd) // which reports a loss once, too
+		}
+		_ = unix.Close(fd)
 	}
 	if err := f.settle(on); err != nil {
 		return err
