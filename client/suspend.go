@@ -11,6 +11,7 @@ import (
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/internal/saved"
 	"github.com/varvefs/varve/client/session"
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -47,6 +48,20 @@ func CanResume(ctx context.Context, cfg Config) error {
 
 // DumpState prints a Config.State, which another process may have.
 func DumpState(w io.Writer, state *os.File) error { return saved.Dump(w, state) }
+
+// Unsynced lists the inodes that may have lost changes if the dead client of a Config.State gets no successor.
+func Unsynced(file *os.File) (list []inode.Ino, _ error) {
+	state, err := saved.Inspect(file)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range state.Inodes.All() {
+		if r.Flags&(saved.Dirty|saved.Failed|saved.Unlogged) != 0 {
+			list = append(list, r.Ino)
+		}
+	}
+	return list, state.Close()
+}
 
 // Drain makes the bytes durable that were written before it, so that Suspend has little to do. Calls go on meanwhile.
 func (c *Client) Drain(ctx context.Context) error {

@@ -123,3 +123,18 @@ func TestCrashAfterUnmount(t *testing.T) {
 		t.Errorf("nobody has finished the session (%v):\n%s", err, m.Log())
 	}
 }
+
+func TestGivingUpNamesLosses(t *testing.T) {
+	c := rig.Start(t, rig.Options{Servers: 1})
+	m := c.MountWith(t, rig.MountOptions{Program: program(t)})
+	lost, kept := open(t, m.Dir+"/lost", os.O_CREATE|os.O_WRONLY), open(t, m.Dir+"/kept", os.O_CREATE|os.O_WRONLY)
+	var st syscall.Stat_t
+	must(t, write(kept, "a"), kept.Sync(), write(lost, "a"), lost.Sync(), syscall.Stat(lost.Name(), &st))
+	c.KillServer(0)
+	must(t, write(lost, "b"))
+	rig.Eventually(t, "the mount ends", func() bool { return m.Crash() != nil && !m.Running() })
+	_, last, _ := strings.Cut(m.Log(), "keeps crashing")
+	if strings.Count(last, "inode=") != 1 || !strings.Contains(last, fmt.Sprintf("inode=%d\n", st.Ino)) {
+		t.Errorf("want inode %d alone in%s", st.Ino, last)
+	}
+}

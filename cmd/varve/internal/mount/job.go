@@ -11,12 +11,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
 	"github.com/varvefs/varve/cmd/varve/internal/mount/parent"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/fuse"
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/credential"
 	"github.com/varvefs/varve/internal/json"
@@ -132,8 +134,25 @@ func (j *job) run(ctx context.Context, version string) error {
 	return parent.Run(ctx, parent.Config{
 		Settings: string(text), Log: log, Abort: fuse.AbortConnection,
 		Mounted: func(monitor string) { announce(monitor, log) },
+		GaveUp:  func(kept []int) { logLosses(kept[keptClient], log.With("dir", j.Dir)) },
 		Env:     slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, daemon.ReadyEnv+"=") }),
 	})
+}
+
+// logLosses names what the last worker has lost, by number: only a client could ask for paths.
+func logLosses(state int, log *slog.Logger) {
+	var lost []inode.Ino
+	file, err := os.Open(fmt.Sprint("/proc/self/fd/", state))
+	if err == nil {
+		defer file.Close()
+		lost, err = client.Unsynced(file)
+	}
+	if err != nil {
+		log.Error("any write that was not synced may have been lost", "err", err)
+	}
+	for _, ino := range lost {
+		log.Error("the last writes to a file may have been lost in a crash of the mount", "inode", uint64(ino))
+	}
 }
 
 // announce tells whoever has started the mount that it is there.

@@ -41,6 +41,8 @@ type Config struct {
 	Mounted  func(monitor string)
 	// Abort breaks a connection to the kernel, for which a dead worker may be waiting.
 	Abort func(connection uint32) error
+	// GaveUp sees the descriptors that were kept for the next worker, when there will be none.
+	GaveUp func(kept []int)
 }
 
 type parent struct {
@@ -111,6 +113,7 @@ func (p *parent) supervise(mounted *Message) error {
 				if !unmounted(p.kept) { // else the number may be another mount's
 					err = errors.Join(err, p.Abort(mounted.Connection))
 				}
+				p.GaveUp(p.kept)
 				return fmt.Errorf("the mount keeps crashing: %w", err)
 			}
 			p.Log.Error("the mount is started again", "why", err)
