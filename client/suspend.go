@@ -49,7 +49,7 @@ func CanResume(ctx context.Context, cfg Config) error {
 // DumpState prints a Config.State, which another process may have.
 func DumpState(w io.Writer, state *os.File) error { return saved.Dump(w, state) }
 
-// Unsynced lists the inodes that may have lost changes if the dead client of a Config.State gets no successor.
+// Unsynced lists the inodes that may have lost writes if the dead client of a Config.State gets no successor.
 func Unsynced(file *os.File) (list []inode.Ino, _ error) {
 	state, err := saved.Inspect(file)
 	if err != nil {

@@ -147,6 +147,7 @@ func logLosses(state int, log *slog.Logger) {
 		defer file.Close()
 		lost, err = client.Unsynced(file)
 	}
+	log.Error("what programs have stored into mappings and not synced may have been lost")
 	if err != nil {
 		log.Error("any write that was not synced may have been lost", "err", err)
 	}
