@@ -112,7 +112,8 @@ func (a *arena) upgrade(version, next, active, standby string) error {
 		}
 		a.active()
 		if err := a.Await(2*time.Minute, "no chunk is under goal after the upgrade of "+s.host, a.whole); err != nil {
-			return err
+			last, statusErr := a.Status(a.Hosts[plan.Operator])
+			return errors.Join(fmt.Errorf("%w; status: %+v", err, last), statusErr)
 		}
 	}
 	return nil
