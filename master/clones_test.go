@@ -74,7 +74,7 @@ func (w *rewriter) once(servers []*fakeChunkd, text string) (wrote bool, err err
 	var r wire.LeaseReply
 	if err := w.call(&wire.Lease{Ino: w.ino, Count: 1}, &r); status.CodeOf(err) == status.NoLease {
 		return false, nil // W has been revoked since
-	} else if err != nil {
+	} else if err != nil || len(r.Chunks) == 0 { // or while the lease was logged
 		return false, err
 	}
 	write(servers, r.Chunks[0], text)

@@ -74,10 +74,19 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 		if res.Repeat && m.Count == 1 {
 			l.chunks.Leases.Repeated(c.s.id, m.Once.Seq, m.Ino, m.First)
 		}
-		locs := l.leasesFor(c.s, m.Ino, m.First, m.Count, place)
+		locs := c.s.keepLeases(l, m.Ino, l.leasesFor(c.s, m.Ino, m.First, m.Count, place))
 		return &wire.LeaseReply{Chunks: locs, Blocks: l.attr(m.Ino).Blocks}
 	})
 	l.begin(c)
+}
+
+// keepLeases returns new leases if s holds W, and else has them ended: no revocation would.
+func (s *session) keepLeases(l *loop, ino inode.Ino, locs []wire.ChunkLoc) []wire.ChunkLoc {
+	if l.caps.Held(ino, s.id)&inode.W != 0 {
+		return locs
+	}
+	l.chunks.Recovery.StartFile(s.id, ino, false)
+	return nil
 }
 
 // leaseFail answers wire.LeaseFail.

@@ -149,7 +149,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		if res.Repeat && m.Lease {
 			l.chunks.Leases.Repeated(c.s.id, m.Once.Seq, res.Ino, 0)
 		}
-		reply.Chunks = l.leasesFor(c.s, res.Ino, 0, 1, &place)
+		reply.Chunks = c.s.keepLeases(l, res.Ino, l.leasesFor(c.s, res.Ino, 0, 1, &place))
 		reply.Lease = len(reply.Chunks) > 0
 		return reply
 	})

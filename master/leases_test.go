@@ -358,3 +358,24 @@ func TestWriterOfAShortChunkIsAskedToPause(t *testing.T) {
 	a.must(&wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: 1, Failed: []chunk.Server{bad}}, &l)
 	eventually(t, "W is recalled", func() bool { return a.recalled(ino) > 0 })
 }
+
+// A mount returns W while its lease is being logged. No revocation could end that lease, and no repair copy the chunk.
+func TestLeaseEndsIfWIsLostMeanwhile(t *testing.T) {
+	m, servers := cluster(t, testConfig(t, t.TempDir()), 2)
+	a := newMount(t, m).keepAlive()
+	for _, name := range []string{"a", "b", "c", "d", "e"} {
+		ino, loc := a.create(name)
+		write(servers, loc, "hello")
+		a.finish(ino, loc, 5)
+		leased := a.start(&wire.Lease{Ino: ino, Count: 2}, &wire.LeaseReply{})
+		a.must(&wire.Release{Rights: []wire.Held{{Ino: ino, Rights: inode.W}}}, &wire.Empty{})
+		_ = result(t, "the lease", leased) // it may be refused
+		eventually(t, "the leases end", func() bool {
+			return ofLoop(m, func(l *loop) bool { return len(l.st.LeasesOf(a.session.Session)) == 0 })
+		})
+		var layout wire.LayoutReply
+		if a.must(&wire.Layout{Ino: ino, Count: 2}, &layout); len(layout.Chunks) != 1 || len(layout.Chunks[0].Replicas) != 2 {
+			t.Errorf("the file has %+v", layout.Chunks)
+		}
+	}
+}
