@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/placement"
+	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -163,5 +164,22 @@ func TestForgetDisk(t *testing.T) {
 	}
 	if c.must(forget()); c.Disks.Away() != 0 || len(c.Census.Servers()[0].Disks) != 0 {
 		t.Errorf("the forgotten disk stays: %+v", c.Census.Servers())
+	}
+}
+
+// A copy that was away at the grant looks valid when it is back, but gets none of the writes.
+func TestWriterIsPreemptedForACopyOutsideItsSet(t *testing.T) {
+	c := newCluster(t, 2)
+	ino, loc := c.store()
+	c.server(1).die()
+	c.host.LogFor(session, &state.Lease{Ino: ino, Count: 1}, func(_ state.Result, err error) {
+		c.must(err)
+		c.Leases.Granted(session, Mount{}, ino, 0, 1, new(Placed))
+	})
+	c.pass(tick)
+	c.server(1).join()
+	c.pass(preemptEvery + tick)
+	if n := c.Census.Counts().UnderGoal; n != 1 || !slices.Contains(c.host.preempted, ino) {
+		t.Errorf("%d under goal; preempted: %v; copies: %+v", n, c.host.preempted, c.Replicas.plan.Copies(loc.Chunk))
 	}
 }

@@ -157,6 +157,17 @@ func (r *Replicas) Valid(id chunk.ID) (list []chunk.Server) {
 
 func isValid(k placement.CopyInfo) bool { return k.State == placement.Valid && k.Up && !k.Deleting }
 
+// current counts the valid copies, without those that miss the writes of an open lease.
+func (r *Replicas) current(id chunk.ID) (n int) {
+	anywhere := len(r.plan.LeaseSet(id)) == 0
+	for _, k := range r.plan.Copies(id) {
+		if isValid(k) && (anywhere || k.InLease) {
+			n++
+		}
+	}
+	return n
+}
+
 // damaged reports whether a connected chunkserver has a damaged copy of a chunk.
 func (r *Replicas) damaged(id chunk.ID) bool {
 	return slices.ContainsFunc(r.plan.Copies(id), func(k placement.CopyInfo) bool { return k.Up && k.State == placement.Damaged })

@@ -241,7 +241,7 @@ func (r *Replicator) preemptWriters() {
 	maps.DeleteFunc(r.preempted, func(_ chunk.ID, p *preemption) bool { return now.Sub(p.at) > copyRetry })
 	ready, n := r.servers.count((*server).ready), 0
 	r.host.State().Leases(func(c state.ChunkInfo) bool {
-		valid := len(r.replicas.Valid(c.ID))
+		valid := r.replicas.current(c.ID)
 		short := valid < ready && class.Of(c.Goal).Need(valid).Repairable() || c.Coded && c.Fresh && valid == 0
 		short = short || valid == 0 && r.replicas.damaged(c.ID)
 		if !short && !r.replicas.plan.MustMove(c.ID) {
