@@ -75,7 +75,7 @@ func changeMember(log *journal.Log, k journal.Member, gone bool) error {
 			return err
 		}
 	case <-time.After(changeWait):
-		return status.Errorf(status.Timeout, "the changelog does not take the change")
+		return status.Errorf(status.Timeout, "the changelog is slow, and may still take the change; see 'varve status'")
 	}
 	for end := time.Now().Add(changeWait); ; time.Sleep(changePoll) {
 		m := log.Members()

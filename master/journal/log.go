@@ -69,7 +69,7 @@ type Log struct {
 	ticks    uint64                     // since Open
 	since    uint64                     // term from which on entries end the amnesia
 	heir     uint64                     // with amnesia: for whom it may vote; 0: nobody
-	changing uint64                     // tick when a change of the membership was proposed that is not carried out yet, 0: none
+	changing uint64                     // term in which a change of the membership was proposed that is not carried out yet, 0: none
 	asked    []askedChange              // changes of the membership that raft would not take yet
 	snaps    map[uint64]uint64          // followers that were told that they need an image, and when
 	held     map[uint64]*raftpb.Message // by voter; see holdBack

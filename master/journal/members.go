@@ -291,8 +291,8 @@ func changeOf(k Member, gone bool) *raftpb.ConfChangeV2 {
 
 // Change proposes to add a member, change what is known of it, or remove it. A
 // new one is added as a learner, and becomes a voter by itself when it has the
-// log. The change has happened when Members says so; done is told, on the driver,
-// whether it was proposed.
+// log. Changes take turns, also with those promotions. One has happened when Members
+// says so; done is told, on the driver, whether it was proposed.
 func (l *Log) Change(k Member, gone bool, done func(error)) {
 	l.order(func() {
 		l.asked = append(l.asked, askedChange{k, gone, done})
@@ -307,36 +307,31 @@ type askedChange struct {
 	done   func(error)
 }
 
-// proposeAsked answers the calls of Change, unless raft would drop a change without a word.
+// proposeAsked answers the calls of Change in their order, until raft would drop a change without a word.
 func (l *Log) proposeAsked() {
-	if len(l.asked) == 0 || l.dropsChanges() {
-		return
-	}
-	for _, c := range l.asked {
+	for len(l.asked) > 0 && !l.dropsChanges() {
+		c := l.asked[0]
+		l.asked = l.asked[1:]
 		if err := l.proposeChange(c.member, c.gone); c.done != nil {
 			c.done(err)
 		}
 	}
-	l.asked = nil
 }
 
 // dropsChanges tells whether this is a leader whose reader of Committed has yet to take the entries of earlier terms,
-// or the last change of the membership. Until then raft puts an empty entry in the place of another change.
+// or the change that was proposed last. Until then raft puts an empty entry in the place of another change.
 func (l *Log) dropsChanges() bool {
 	s := l.rn.BasicStatus()
 	if s.RaftState != raft.StateLeader {
 		return false
 	}
 	term, err := l.st.Term(s.Applied)
-	return s.Applied < l.identity.Index || err == nil && term < l.term()
+	return err != nil || term < s.GetTerm() || l.changing == s.GetTerm() || s.Applied < l.identity.Index
 }
 
 func (l *Log) proposeChange(k Member, gone bool) error {
 	if l.soft.RaftState != raft.StateLeader {
 		return status.NotLeader
-	}
-	if l.changing > 0 && l.ticks < l.changing+changeTicks {
-		return status.Errorf(status.Busy, "another change of the membership is under way")
 	}
 	if _, known := l.identity.Find(k.ID); !known && !gone && len(l.identity.List) >= maxVoters {
 		return status.Errorf(status.Invalid, "there are %d voters, which is the limit; remove one first", maxVoters)
@@ -344,7 +339,7 @@ func (l *Log) proposeChange(k Member, gone bool) error {
 	if err := l.rn.ProposeConfChange(changeOf(k, gone)); err != nil {
 		return fmt.Errorf("change of the membership: %w", err)
 	}
-	l.changing = max(l.ticks, 1)
+	l.changing = l.rn.BasicStatus().GetTerm()
 	return nil
 }
 
@@ -372,10 +367,6 @@ func (l *Log) changed(e *raftpb.Entry) error {
 	return nil
 }
 
-// changeTicks is how long a change of the membership is waited for before it is
-// taken for lost, with a leader that was deposed.
-const changeTicks = 4 * electionTicks
-
 // promoteLag is how many entries a learner may lack when it becomes a voter.
 const promoteLag = 1000
 
@@ -385,7 +376,7 @@ func (l *Log) promote(peers []Peer) {
 		return
 	}
 	for _, p := range peers {
-		if k, ok := l.identity.Find(p.ID); ok && k.Learner && p.Learner && p.Active && p.Match > 0 && p.Lag < promoteLag && l.changing+changeTicks < l.ticks {
+		if k, ok := l.identity.Find(p.ID); ok && k.Learner && p.Learner && p.Active && p.Match > 0 && p.Lag < promoteLag {
 			k.Learner = false
 			if err := l.proposeChange(k, false); err != nil {
 				l.cfg.Log.Warn("journal: a learner is not promoted", "voter", p.ID, "err", err)

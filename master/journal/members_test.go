@@ -3,8 +3,10 @@ package journal
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/sim/disk"
 )
 
@@ -120,7 +122,6 @@ func TestChangeAwaitsReader(t *testing.T) {
 	l.Campaign()
 	add(7)
 	caughtUp := []Peer{{ID: 7, Learner: true, Active: true, Match: 1}}
-	l.ticks += 2 * changeTicks
 	l.promote(caughtUp)
 	work()
 	_, err = l.Take()
@@ -131,5 +132,59 @@ func TestChangeAwaitsReader(t *testing.T) {
 	if k, _ := l.identity.Find(7); k.Learner {
 		t.Error("the promotion is lost")
 	}
+	must(l.End())
+}
+
+// A change waits for the one that is under way, however long that takes, and is refused if the term ends first.
+func TestChangesTakeTurns(t *testing.T) {
+	cfg := config("")
+	cfg.ID, cfg.Peers, cfg.Transport, cfg.Files, cfg.FileSize = 1, []uint64{1}, new(outbox), disk.New(1), 64*page
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	l, err := OpenManual(cfg)
+	must(err)
+	work := func() {
+		for range 30 {
+			_, err := l.Take()
+			must(errors.Join(err, l.Turn(), l.Write()))
+		}
+	}
+	var answers []error
+	ask := func(id uint64, gone bool) {
+		l.Change(Member{ID: id, Learner: true, Founder: id}, gone, func(err error) { answers = append(answers, err) })
+		must(l.Turn())
+	}
+	expect := func(when string, learners []uint64, want ...error) {
+		t.Helper()
+		work()
+		if got := l.identity.conf().GetLearners(); !slices.Equal(got, learners) || !slices.EqualFunc(answers, want, errors.Is) {
+			t.Fatalf("%s: learners %v, answers %v; want %v, %v", when, got, answers, learners, want)
+		}
+		answers = nil
+	}
+	work()
+	ask(2, false)
+	ask(3, false)
+	for range 10 * electionTicks {
+		l.tick()
+	}
+	ask(2, true)
+	expect("on a slow disk", []uint64{3}, nil, nil, nil)
+
+	ask(4, false)
+	ask(5, false)
+	l.Leave(3, l.Status().Term+1)
+	must(l.Turn())
+	l.tick()
+	l.Campaign()
+	expect("deposed", []uint64{3, 4}, nil, status.NotLeader)
+
+	l.promote([]Peer{{ID: 3, Learner: true, Active: true, Match: 1}})
+	ask(5, false)
+	expect("behind a promotion", []uint64{4}, nil) // proposed; to commit it takes voter 3
 	must(l.End())
 }
