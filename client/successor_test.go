@@ -243,6 +243,24 @@ func TestUnheardLossFailsNextSync(t *testing.T) {
 	}
 }
 
+// A write with O_SYNC fails if it is lost before its sync, and leaves the error for the next sync: the kernel may have
+// made a short write of it.
+func TestLossDuringSyncWrite(t *testing.T) {
+	l := startCluster(t, 1, false).lineage(t, nil)
+	f := create(t, l.Client, "f")
+	noError(t, f.Sync(bg, false))
+	var err error
+	l.withNode(f.Ino(), func(n *node) {
+		_, before := n.file().Failure()
+		n.write(0, []byte("a"), false)
+		n.file().DeniedW(status.ReadOnly)
+		n.dispatch()
+		err = f.syncWrite(bg, before)
+	})
+	wantError(t, status.IO, err, f.Sync(bg, false))
+	noError(t, f.Sync(bg, false))
+}
+
 func TestSuccessorWithoutIntentLog(t *testing.T) {
 	l := startCluster(t, 1, false).lineage(t, nil)
 	d, err := l.OpenDir(bg, alone(t, l.Client, "d"))
