@@ -139,7 +139,7 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 		return err
 	}
 	if el != nil {
-		m.SetElections(el.Runner)
+		m.SetElections(el)
 	}
 	servePage(mon, m, token, log)
 	log.Info("master is ready", "clients", m.ClientAddr(), "chunkservers", m.ServerAddr(), "http", mon.Addr, "dir", f.Master.Dir)

@@ -92,7 +92,7 @@ func Start(cfg Config) *Runner {
 	}
 	ns := func(d time.Duration) elect.Nanos { return elect.Nanos(d) }
 	r := &Runner{
-		cfg: cfg, deaths: make(chan elect.Obituary, 16), masters: make(chan []uint64, 1), orders: make(chan uint64, 1), leave: make(chan chan struct{}),
+		cfg: cfg, deaths: make(chan elect.Obituary, 16), masters: make(chan []uint64), orders: make(chan uint64, 1), leave: make(chan chan struct{}),
 		stop: make(chan struct{}), done: make(chan struct{}),
 		m: elect.New(elect.Config{
 			Self: cfg.Self, Masters: cfg.Masters, Timeout: ns(cfg.Timeout), Holdback: ns(300 * time.Millisecond),
@@ -123,7 +123,7 @@ func (r *Runner) Died(voter, term uint64) {
 	}
 }
 
-// SetMasters says which voters can serve; any goroutine.
+// SetMasters says which voters can serve, which holds for the next Handover; any goroutine.
 func (r *Runner) SetMasters(ids []uint64) {
 	select {
 	case r.masters <- ids:

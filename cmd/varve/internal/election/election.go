@@ -10,6 +10,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
@@ -44,6 +45,9 @@ type Voter struct {
 	node   *gossip.Node // nil without gossip
 	stop   chan struct{}
 	ended  chan struct{}
+
+	mu   sync.Mutex
+	told []uint64 // the masters, as Runner knows them
 }
 
 // leavePatience bounds the hand-over before a stop.
@@ -192,13 +196,9 @@ func (e *Voter) watch() {
 	if e.node != nil {
 		events = e.node.Events()
 	}
-	var masters []uint64
 	var others []string
 	for {
-		if now := e.masters(e.known()); !slices.Equal(now, masters) {
-			masters = now
-			e.Runner.SetMasters(now)
-		}
+		e.tellMasters()
 		if e.node != nil && !slices.Equal(e.node.OtherVoters(), others) {
 			others = e.node.OtherVoters()
 			if err := e.cfg.Line.Others(others); err != nil {
@@ -225,6 +225,26 @@ func (e *Voter) watch() {
 		}
 	}
 }
+
+func (e *Voter) tellMasters() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if now := e.masters(e.known()); !slices.Equal(now, e.told) {
+		e.told = now
+		e.Runner.SetMasters(now)
+	}
+}
+
+// Handover is the runner's, but also to a master that has only just become a voter. It does not wait.
+func (e *Voter) Handover(to uint64) {
+	go func() {
+		e.tellMasters()
+		e.Runner.Handover(to)
+	}()
+}
+
+// Holds tells whether this host has the virtual addresses.
+func (e *Voter) Holds() bool { return e.Runner.Holds() }
 
 // Leave hands leadership over before a stop.
 func (e *Voter) Leave() {
