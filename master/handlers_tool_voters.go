@@ -100,6 +100,11 @@ func (l *loop) askRemove(q *request, text []byte) {
 		err = status.Errorf(status.Invalid, "voter %d leads; hand over first", args.ID)
 	case !known:
 		err = status.Errorf(status.NotKnown, "voter %d", args.ID)
+	default:
+		if answer, all := voters.Remaining(m, l.cfg.ID, args.ID, l.net.Beats(), l.now); answer <= all/2 {
+			err = status.Errorf(status.Busy, "without voter %d only %d of %d voters would answer, and the cluster would stop; "+
+				"first start or remove those that 'varve status' shows as down", args.ID, answer, all)
+		}
 	}
 	if err != nil {
 		l.refuse(q, err)

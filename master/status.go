@@ -75,7 +75,7 @@ func observeQuorum(log *journal.Status, members journal.Members, net *voters.Net
 	for _, b := range net.Beats() {
 		v := report.Voter{
 			VoterBeat: b.VoterBeat, Heard: !b.At.IsZero(), Age: int64(now.Sub(b.At)), ClockAhead: int64(b.Ahead),
-			Due: b.Due, Trouble: b.Trouble, Usurped: b.Usurped,
+			Due: b.Due, Trouble: b.Trouble, Usurped: b.Usurped, Disagrees: voters.Disagrees(members, log.Applied, &b.VoterBeat),
 		}
 		for _, p := range log.Peers {
 			if p.ID == b.ID {

@@ -68,7 +68,7 @@ func (l *Log) Campaign() {
 
 // Install says that an image of entry index, which has term, is durable here: the
 // log goes on behind it. Committed tells when that is so. It does nothing if the
-// log has the entry by itself meanwhile, or nobody leads.
+// log has the entry by itself meanwhile, or nobody leads. Learn comes first.
 func (l *Log) Install(index, term uint64) {
 	l.order(func() {
 		lead, now := l.soft.Lead, l.term()

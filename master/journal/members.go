@@ -245,15 +245,53 @@ func (l *Log) Found(m Members) {
 		if len(l.identity.List) > 0 {
 			return
 		}
-		if err := l.setMembers(m); err != nil {
-			l.fail(err)
+		if l.replaceMembers(m) != nil {
 			return
-		}
-		for _, k := range m.List {
-			l.rn.ApplyConfChange(changeOf(k, false))
 		}
 		l.cfg.Log.Info("journal: founded", "members", m.conf().GetVoters(), "learners", m.conf().GetLearners())
 	})
+}
+
+// Learn takes another voter's membership, if that is the newer one. It must be done before an image that is ahead of
+// the log is put in place: images have no membership, and the entries that changed it will never come. It may be newer
+// than the image, too: each of its majorities has a voter with its entry, who does not elect a log without. done is
+// called on the driver.
+func (l *Log) Learn(m Members, done func(error)) {
+	l.order(func() {
+		switch {
+		case m.Index <= l.identity.Index:
+			done(nil)
+		case !m.Has(l.cfg.ID, l.identity.Self):
+			done(fmt.Errorf("voter %d was removed", l.cfg.ID))
+		case l.rn.BasicStatus().RaftState == raft.StateLeader:
+			done(errors.New("this voter leads"))
+		default:
+			l.cfg.Log.Info("journal: taking a newer membership", "voters", m.conf().GetVoters(), "learners", m.conf().GetLearners())
+			done(l.replaceMembers(m))
+		}
+	})
+}
+
+// replaceMembers gives a follower a whole membership. An error ends the log.
+func (l *Log) replaceMembers(m Members) error {
+	old := l.identity.List
+	if err := l.setMembers(m); err != nil {
+		l.fail(err)
+		return err
+	}
+	for _, learners := range []bool{false, true} { // raft wants a voter after each step
+		for _, k := range m.List {
+			if k.Learner == learners {
+				l.rn.ApplyConfChange(changeOf(k, false))
+			}
+		}
+	}
+	for _, k := range old {
+		if _, stays := m.Find(k.ID); !stays {
+			l.rn.ApplyConfChange(changeOf(k, true))
+		}
+	}
+	return nil
 }
 
 // setMembers makes a membership durable and known. The driver calls it.
@@ -295,7 +333,7 @@ func changeOf(k Member, gone bool) *raftpb.ConfChangeV2 {
 // says so; done is told, on the driver, whether it was proposed.
 func (l *Log) Change(k Member, gone bool, done func(error)) {
 	l.order(func() {
-		l.asked = append(l.asked, askedChange{k, gone, done})
+		l.asked = append(l.asked, askedChange{member: k, gone: gone, done: done})
 		l.proposeAsked()
 	})
 }
@@ -304,6 +342,7 @@ func (l *Log) Change(k Member, gone bool, done func(error)) {
 type askedChange struct {
 	member Member
 	gone   bool
+	stale  bool // a removal that has waited for another: its caller has counted on that voter
 	done   func(error)
 }
 
@@ -312,21 +351,29 @@ func (l *Log) proposeAsked() {
 	for len(l.asked) > 0 && !l.dropsChanges() {
 		c := l.asked[0]
 		l.asked = l.asked[1:]
-		if err := l.proposeChange(c.member, c.gone); c.done != nil {
+		var err error
+		if c.stale {
+			err = status.Errorf(status.Busy, "another voter was removed meanwhile; see 'varve status', and try again")
+		} else {
+			err = l.proposeChange(c.member, c.gone)
+		}
+		if c.done != nil {
 			c.done(err)
 		}
 	}
 }
 
 // dropsChanges tells whether this is a leader whose reader of Committed has yet to take the entries of earlier terms,
-// or the change that was proposed last. Until then raft puts an empty entry in the place of another change.
+// or the change that was proposed last. Until then raft puts an empty entry in the place of another change. It takes
+// none during a handover, either.
 func (l *Log) dropsChanges() bool {
 	s := l.rn.BasicStatus()
 	if s.RaftState != raft.StateLeader {
 		return false
 	}
 	term, err := l.st.Term(s.Applied)
-	return err != nil || term < s.GetTerm() || l.changing == s.GetTerm() || s.Applied < l.identity.Index
+	return err != nil || term < s.GetTerm() || l.changing == s.GetTerm() || s.Applied < l.identity.Index ||
+		s.LeadTransferee != raft.None
 }
 
 func (l *Log) proposeChange(k Member, gone bool) error {
@@ -362,6 +409,10 @@ func (l *Log) changed(e *raftpb.Entry) error {
 	}
 	l.rn.ApplyConfChange(&cc)
 	l.changing = 0
+	for i := range l.asked {
+		l.asked[i].stale = l.asked[i].stale || gone && l.asked[i].gone
+	}
+	l.progress() // a handover to a new voter goes by Status.Peers
 	l.lease.again()
 	l.cfg.Log.Info("journal: membership changed", "voters", l.identity.conf().GetVoters(), "learners", l.identity.conf().GetLearners())
 	return nil

@@ -173,7 +173,8 @@ func TestChangesTakeTurns(t *testing.T) {
 		l.tick()
 	}
 	ask(2, true)
-	expect("on a slow disk", []uint64{3}, nil, nil, nil)
+	ask(3, true)
+	expect("on a slow disk", []uint64{3}, nil, nil, nil, status.Busy)
 
 	ask(4, false)
 	ask(5, false)
@@ -187,4 +188,20 @@ func TestChangesTakeTurns(t *testing.T) {
 	ask(5, false)
 	expect("behind a promotion", []uint64{4}, nil) // proposed; to commit it takes voter 3
 	must(l.End())
+}
+
+// Raft wants a voter at all times, also when the member with the lowest number is a learner.
+func TestLowestNumberJoins(t *testing.T) {
+	w := &wires{logs: map[uint64]*Log{}}
+	join := func(id uint64) *voter {
+		return w.startWith(t, id, t.TempDir(), func(c *Config) { c.Peers, c.Await = []uint64{id}, id == 4 })
+	}
+	lead, v := join(11), join(4)
+	eventually(t, "the only voter leads", lead.isLeader)
+	lead.Change(Member{ID: 4, Learner: true, Founder: v.Self()}, false, nil)
+	eventually(t, "it is a member", func() bool { return len(lead.Members().List) == 2 })
+	v.Found(lead.Members())
+	eventually(t, "it votes", func() bool { return v.Err() != nil || len(v.st.voters()) == 2 })
+	mustClose(t, v.Log)
+	mustClose(t, lead.Log)
 }

@@ -250,6 +250,9 @@ func (m *Metalogger) fetch(addr string, index uint64) error {
 	if err != nil {
 		return err
 	}
+	if offer.Index > m.index.Load() {
+		return nil // later: a start on it would skip entries, and their changes of the membership
+	}
 	file, _, err := image.Adopt(m.cfg.Dir, path)
 	if err != nil {
 		return err

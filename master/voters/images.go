@@ -206,7 +206,10 @@ func (f *Fetcher) Fetch(from, index uint64) {
 	n.wg.Go(func() {
 		defer f.busy.Store(false)
 		n.cfg.Log.Info("voters: fetching an image", "from", addr, "index", index)
-		_, path, err := n.Fetch(n.ctx, addr, index, f.Dir)
+		offer, path, err := n.Fetch(n.ctx, addr, index, f.Dir)
+		if err == nil {
+			err = n.learn(from, offer.Index)
+		}
 		if err == nil {
 			var at, term uint64
 			if at, term, err = f.Adopt(f.Dir, path); err == nil {

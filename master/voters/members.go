@@ -1,6 +1,7 @@
 package voters
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"time"
@@ -25,7 +26,7 @@ func (n *Net) attached() *journal.Log {
 	return n.log
 }
 
-// self is what the others are told.
+// self is what the others are told. Members is read after Applied, so that it has all changes up to there.
 func (n *Net) self() wire.VoterBeat {
 	b := n.cfg.Self()
 	if log := n.attached(); log != nil {
@@ -97,6 +98,32 @@ func (n *Net) found() {
 	if ok {
 		log.Found(members)
 		n.Tell()
+	}
+}
+
+// learn gives the log the membership of voter from, by a beat that is not older than entry index.
+func (n *Net) learn(from, index uint64) error {
+	ctx, cancel := context.WithTimeout(n.ctx, beatLife)
+	defer cancel()
+	b := n.heard()[from]
+	for ; b.Applied < index || len(b.Members) == 0; b = n.heard()[from] {
+		select {
+		case <-time.After(beatEvery / 20):
+		case <-ctx.Done():
+			return fmt.Errorf("voter %d has not said who the members are as of entry %d", from, index)
+		}
+	}
+	members, err := journal.DecodeMembers(b.Members)
+	if err != nil {
+		return fmt.Errorf("the membership of voter %d: %w", from, err)
+	}
+	done := make(chan error, 1)
+	n.attached().Learn(members, func(err error) { done <- err })
+	select {
+	case err := <-done:
+		return err
+	case <-n.ctx.Done():
+		return n.ctx.Err()
 	}
 }
 

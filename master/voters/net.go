@@ -472,7 +472,8 @@ func (n *Net) noteBeat(b wire.VoterBeat, from *link.Conn) {
 		committed = log.Status().Commit
 	}
 	n.mu.Lock()
-	if _, known := n.peers[b.ID]; known {
+	_, known := n.peers[b.ID]
+	if known {
 		now, last := Beat{VoterBeat: b, At: time.Now()}, n.beats[b.ID]
 		now.owe(&last, committed)
 		if now.At.Sub(last.troubled) < troubleLasts {
@@ -487,6 +488,9 @@ func (n *Net) noteBeat(b wire.VoterBeat, from *link.Conn) {
 	n.mu.Unlock()
 	n.found()
 	if log != nil && n.admits(log, &b) {
+		if !known { // it was added while this one was away, and may lead
+			n.Add(b.ID, b.Raft)
+		}
 		n.compare(log, &b)
 		if b.ID == b.Leader {
 			n.leaderTLSOnly.Store(b.TLSOnly)

@@ -79,7 +79,33 @@ func named(m journal.Members, id uint64) bool {
 	return k.Founder != 0
 }
 
-// beatLife is how long the word of a voter counts in Heir.
+// Disagrees tells whether a member has other voters than mine, though neither side has a change yet to apply: this one
+// has applied the entries up to applied. Up to 0.3.0 a voter that caught up by an image missed the changes before it.
+func Disagrees(mine journal.Members, applied uint64, b *wire.VoterBeat) bool {
+	theirs, err := journal.DecodeMembers(b.Members)
+	if err != nil || len(theirs.List) == 0 || !mine.Has(b.ID, b.Founder) || b.Applied < mine.Index || applied < theirs.Index {
+		return false
+	}
+	return !slices.EqualFunc(mine.List, theirs.List, func(a, b journal.Member) bool { return a.ID == b.ID && a.Learner == b.Learner })
+}
+
+// Remaining counts the voters of m other than gone, and those of them that answer. self is the one that has heard beats.
+func Remaining(m journal.Members, self, gone uint64, beats []Beat, now time.Time) (answer, all int) {
+	for _, k := range m.List {
+		if k.Learner || k.ID == gone {
+			continue
+		}
+		all++
+		if k.ID == self || slices.ContainsFunc(beats, func(b Beat) bool {
+			return b.ID == k.ID && b.Connected && now.Sub(b.At) <= beatLife && m.Has(b.ID, b.Founder)
+		}) {
+			answer++
+		}
+	}
+	return answer, all
+}
+
+// beatLife is how long the word of a voter counts.
 const beatLife = 3 * beatEvery
 
 // Heir tells a voter with amnesia, whose status is s, which voter of m has the

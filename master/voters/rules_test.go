@@ -123,3 +123,47 @@ func TestDue(t *testing.T) {
 		last = b
 	}
 }
+
+func TestDisagrees(t *testing.T) {
+	two := func(index uint64) journal.Members { return journal.Members{Index: index, List: trio.List[:2]} }
+	for what, c := range map[string]struct {
+		theirs  journal.Members
+		applied uint64
+		want    bool
+	}{
+		"the same":                  {trio, 20, false},
+		"it lags":                   {two(5), 8, false},
+		"this one lags":             {two(21), 21, false},
+		"it has missed a change":    {two(5), 9, true},
+		"and has got the next":      {two(9), 20, true},
+		"this one has missed one":   {two(20), 20, true},
+		"it has not opened its log": {journal.Members{}, 20, false},
+	} {
+		if Disagrees(trio, 20, &wire.VoterBeat{ID: 2, Founder: 22, Applied: c.applied, Members: c.theirs.Encode()}) != c.want {
+			t.Errorf("%s: want %v", what, c.want)
+		}
+	}
+}
+
+func TestRemaining(t *testing.T) {
+	now, m := time.Now(), trio
+	m.List = append(m.List[:3:3], journal.Member{ID: 4, Founder: 44, Learner: true})
+	for what, c := range map[string]struct {
+		change func(*Beat)
+		want   int
+	}{
+		"there":       {func(*Beat) {}, 2},
+		"silent":      {func(b *Beat) { b.At = now.Add(-time.Minute) }, 1},
+		"not reached": {func(b *Beat) { b.Connected = false }, 1},
+		"emptied":     {func(b *Beat) { b.Founder++ }, 1},
+	} {
+		var beats []Beat
+		for _, k := range m.List[1:] {
+			beats = append(beats, Beat{VoterBeat: wire.VoterBeat{ID: k.ID, Founder: k.Founder}, At: now, Connected: true})
+		}
+		c.change(&beats[0])
+		if answer, all := Remaining(m, 1, 3, beats, now); answer != c.want || all != 2 {
+			t.Errorf("voter 2 is %s: %d of %d, want %d of 2", what, answer, all, c.want)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/master/image"
+	"github.com/varvefs/varve/master/journal"
 )
 
 // Images: who takes them, and how they get to those who need them.
@@ -84,14 +85,21 @@ func (p *process) fetch(from, index uint64) {
 		return
 	}
 	p.fetching = true
-	p.transfer(from, index, func(at position) {
-		p.log.Install(at.index, at.term)
+	p.transfer(from, index, func(at position, b []byte, members journal.Members) {
+		p.log.Learn(members, func(err error) {
+			p.w.After(1, func() {
+				if err == nil && !p.dead && p.adoptImage(at, b) {
+					p.log.Install(at.index, at.term)
+					p.wakeDriver()
+				}
+			})
+		})
 		p.wakeDriver()
 	})
 }
 
 // transfer gets the newest image of a voter, if it holds entry index.
-func (p *process) transfer(from, index uint64, done func(position)) {
+func (p *process) transfer(from, index uint64, done func(position, []byte, journal.Members)) {
 	w := p.w
 	w.After(w.Between(1*ms, 300*ms), func() {
 		p.fetching = false
@@ -114,9 +122,7 @@ func (p *process) transfer(from, index uint64, done func(position)) {
 		w.stats.Fetched++
 		w.Notef("%v has fetched the image of %d from %v", p.h, meta.Index, h)
 		at := position{meta.Index, meta.Term}
-		if p.adoptImage(at, b) {
-			done(at)
-		}
+		done(at, b, q.log.Members())
 	})
 }
 
@@ -132,7 +138,11 @@ func (p *process) collect() {
 	for _, h := range p.w.hosts {
 		if b := p.beats[h.id]; b.ImageAt > p.newestImage() && b.ImageAt <= p.index {
 			p.fetching = true
-			p.transfer(b.ID, b.ImageAt, func(position) {})
+			p.transfer(b.ID, b.ImageAt, func(at position, data []byte, _ journal.Members) {
+				if at.index <= p.index {
+					p.adoptImage(at, data)
+				}
+			})
 			return
 		}
 	}

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -131,6 +132,11 @@ func (w *world) finish() {
 			w.Failf("the voters and clients do not come to rest within a minute of peace:\n%s", w.describe())
 		}
 		w.run(200 * ms)
+	}
+	for _, h := range w.hosts {
+		if !slices.Equal(h.proc.log.Members().List, w.hosts[0].proc.log.Members().List) {
+			w.Failf("the voters disagree about the membership:\n%s", w.describe())
+		}
 	}
 	w.ledger.atEnd()
 }

@@ -35,6 +35,7 @@ type Voter struct {
 	Due        uint64 // the index that it has applied if it keeps up; 0: unknown
 	Trouble    string // that it reports
 	Usurped    string // another voter answers at its address
+	Disagrees  bool   // about who the voters are
 
 	// Known to the leader only:
 	Match    uint64
@@ -159,6 +160,7 @@ func (f *findings) voters() {
 				"voter has had, and add it with 'varve master add NUMBER HOST:9419'.",
 		})
 	}
+	f.disagreements()
 	var down []string
 	there, voters := 0, 0
 	for _, m := range s.Masters {
@@ -195,4 +197,18 @@ func (f *findings) voters() {
 		p.Level = wire.LevelRisk
 	}
 	f.add(p)
+}
+
+// disagreements reports the voters that count other majorities than this one.
+func (f *findings) disagreements() {
+	for i := range f.Quorum.Voters {
+		if v := &f.Quorum.Voters[i]; v.Disagrees {
+			f.add(wire.Problem{
+				Kind: "voter-disagrees", Level: wire.LevelRisk,
+				Text: fmt.Sprintf("Voter %d (%s) and this master disagree about who the voters are.", v.ID, v.Raft),
+				Remedy: "Compare the file log/members in each voter's directory with cluster.voters. Hand over to a master " +
+					"that has it right, and replace the wrong ones in turn: 'varve master remove NUMBER', 'varve master add'.",
+			})
+		}
+	}
 }
