@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/caps"
+	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/test/latency"
 	"github.com/varvefs/varve/wire"
 )
@@ -277,7 +278,7 @@ func TestAnswerBehindTheEnd(t *testing.T) {
 		m.in.post(func(l *loop) {
 			for _, s := range l.sessions {
 				if conn, before := s.conn, l.caps; before.Revoking(inode.Root, s.id) {
-					l.depose()
+					l.leadership(journal.Leadership{})
 					n := 0
 					before.EndAll(s.id, func(r *caps.Revocation) {
 						l.revoked(s, conn, []*caps.Revocation{r}, nil, nil)
@@ -305,7 +306,7 @@ func TestReportBehindTheEnd(t *testing.T) {
 	served := make(chan bool)
 	m.in.post(func(l *loop) {
 		conn := registerMute(t, l, 1, nil)
-		l.depose()
+		l.leadership(journal.Leadership{})
 		l.chunks.Registry.Report(conn, &wire.Report{}, func(err error) { served <- err == nil })
 	})
 	if <-served {
