@@ -2,6 +2,7 @@ package master
 
 import (
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/confine"
 	"github.com/varvefs/varve/master/internal/pipeline"
@@ -265,17 +266,23 @@ func (l *loop) holdsOrphan(s *session, ino inode.Ino) bool {
 // forgets all about one that is gone, or in the trash and open nowhere.
 func (l *loop) lostName(s *session, ino inode.Ino) inode.Rights {
 	a, exists := l.st.Attr(ino)
-	if exists && (a.Flags&inode.Trashed == 0 || len(l.st.Holds(ino)) > 0 || l.trash.StillWritten(s.id, ino)) {
-		return l.caps.Holds(ino, s.id)
+	if !exists || a.Flags&inode.Trashed != 0 && len(l.st.Holds(ino)) == 0 {
+		l.goneInode(ino)
 	}
-	l.goneInode(ino)
-	return 0
+	return l.caps.Holds(ino, s.id)
 }
 
-// goneInode forgets what the loop knows of an inode that no longer exists.
+// goneInode forgets what the loop knows of an inode that no longer exists, or only in the trash. But a mount that still
+// has a lease there needs W to commit, and can be asked to end the lease only while it has W.
 func (l *loop) goneInode(ino inode.Ino) {
 	if ino == 0 {
 		return
+	}
+	var few [1]caps.Holder
+	for _, h := range l.caps.Holders(few[:0], ino, 0, inode.W) {
+		if l.trash.StillWritten(h.Session, ino) {
+			return
+		}
 	}
 	l.caps.Forget(ino)
 	l.wakeLocks(l.locks.Forget(ino))

@@ -209,3 +209,25 @@ func TestListDeepTrash(t *testing.T) {
 		t.Errorf("%+v, then %+v", first, second)
 	}
 }
+
+// A removed file is open on two mounts. The reader closes it last, while the writer still has a lease: without W that one
+// could neither commit its last writes nor be asked to end the lease.
+func TestLastCloseInTrashSparesWriter(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	cfg.TrashTime = time.Hour
+	m, servers := cluster(t, cfg, 2)
+	writer, reader := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
+	ino, loc := writer.create("f")
+	onLoop(m, func(l *loop) { l.openers.add(l.sessions[reader.session.Session], ino) })
+	write(servers, loc, "hello")
+	writer.must(&wire.Remove{Parent: inode.Root, Name: "f", Ino: ino, Open: true}, &wire.RemoveReply{})
+	for _, mt := range []*mount{writer, reader} {
+		mt.must(&wire.Release{Rights: []wire.Held{{Ino: ino, Open: true}}}, &wire.Empty{})
+	}
+	writer.finish(ino, loc, 5)
+	onLoop(m, func(l *loop) {
+		if size, leases := l.attr(ino).Size, l.st.LeasesOf(writer.session.Session); size != 5 || len(leases) > 0 {
+			t.Errorf("size %d, leases %+v", size, leases)
+		}
+	})
+}
