@@ -77,12 +77,12 @@ func TestMembershipGrows(t *testing.T) {
 	mustClose(t, again)
 }
 
-// A change is not lost when it is asked for before the reader of Committed has taken the change before it, or what a
-// new leader has of earlier terms. Nor is a promotion.
-func TestChangeAwaitsReader(t *testing.T) {
+// loneVoter opens a log that the test drives, and that can take in other voters. must ends the test at an error.
+func loneVoter(t *testing.T) (l *Manual, must func(error)) {
+	t.Helper()
 	cfg := config("")
 	cfg.ID, cfg.Peers, cfg.Transport, cfg.Files, cfg.FileSize = 1, []uint64{1}, new(outbox), disk.New(1), 64*page
-	must := func(err error) {
+	must = func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
@@ -90,6 +90,13 @@ func TestChangeAwaitsReader(t *testing.T) {
 	}
 	l, err := OpenManual(cfg)
 	must(err)
+	return l, must
+}
+
+// A change is not lost when it is asked for before the reader of Committed has taken the change before it, or what a
+// new leader has of earlier terms. Nor is a promotion.
+func TestChangeAwaitsReader(t *testing.T) {
+	l, must := loneVoter(t)
 	work := func() {
 		for range 10 {
 			must(errors.Join(l.Turn(), l.Write()))
@@ -109,7 +116,7 @@ func TestChangeAwaitsReader(t *testing.T) {
 		}
 	}
 	work()
-	_, err = l.Take()
+	_, err := l.Take()
 	must(err)
 	l.Change(Member{ID: 5, Learner: true, Founder: 5}, false, must)
 	add(6)
@@ -137,16 +144,7 @@ func TestChangeAwaitsReader(t *testing.T) {
 
 // A change waits for the one that is under way, however long that takes, and is refused if the term ends first.
 func TestChangesTakeTurns(t *testing.T) {
-	cfg := config("")
-	cfg.ID, cfg.Peers, cfg.Transport, cfg.Files, cfg.FileSize = 1, []uint64{1}, new(outbox), disk.New(1), 64*page
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	l, err := OpenManual(cfg)
-	must(err)
+	l, must := loneVoter(t)
 	work := func() {
 		for range 30 {
 			_, err := l.Take()
@@ -201,7 +199,7 @@ func TestLowestNumberJoins(t *testing.T) {
 	lead.Change(Member{ID: 4, Learner: true, Founder: v.Self()}, false, nil)
 	eventually(t, "it is a member", func() bool { return len(lead.Members().List) == 2 })
 	v.Found(lead.Members())
-	eventually(t, "it votes", func() bool { return v.Err() != nil || len(v.st.voters()) == 2 })
+	eventually(t, "it votes", func() bool { return len(v.st.voters()) == 2 })
 	mustClose(t, v.Log)
 	mustClose(t, lead.Log)
 }
