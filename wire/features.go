@@ -57,6 +57,10 @@ const (
 	Mirrors                                // snapshots can be sent and received
 	Successors                             // another process of a mount can go on with its session
 
+	// From here on each release has one feature for all that it adds, since the bits are few.
+
+	Release5 // what came with 0.5.0
+
 	endOfFeatures
 )
 
