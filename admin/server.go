@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/varvefs/varve/internal/resolve"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -20,11 +21,11 @@ const mostCandidates = 12
 // Case does not count. It is an error if none fits.
 func FindServers(ctx context.Context, st *wire.Status, name string) ([]*wire.ServerStatus, error) {
 	return findServers(st, name, func(host string) ([]string, error) {
-		return net.DefaultResolver.LookupHost(ctx, host)
+		return resolve.Host(ctx, host)
 	})
 }
 
-func findServers(st *wire.Status, name string, resolve func(string) ([]string, error)) ([]*wire.ServerStatus, error) {
+func findServers(st *wire.Status, name string, lookup func(string) ([]string, error)) ([]*wire.ServerStatus, error) {
 	host, port := splitHost(name)
 	var found []*wire.ServerStatus
 	search := func(fits func(s *wire.ServerStatus, at string) bool) bool {
@@ -45,7 +46,7 @@ func findServers(st *wire.Status, name string, resolve func(string) ([]string, e
 			return found, nil
 		}
 		if port != "" {
-			ips, _ := resolve(host) // a name that it does not know is one that the cluster does not have
+			ips, _ := lookup(host) // a name that it does not know is one that the cluster does not have
 			if search(func(_ *wire.ServerStatus, at string) bool { return slices.Contains(ips, at) }) {
 				return found, nil
 			}

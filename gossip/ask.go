@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/internal/resolve"
 )
 
 // A question is random bytes and a tag, by which a node with two keys knows the asker's; the answer is the members as
@@ -75,8 +76,7 @@ func Ask(ctx context.Context, addr, cluster string, clusterKey []byte) ([]Member
 }
 
 func ask(ctx context.Context, addr, cluster string, key []byte) ([]Member, error) {
-	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", addr)
+	c, err := resolve.Dial(ctx, net.Dialer{}, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}

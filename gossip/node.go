@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,6 +15,7 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 	"github.com/hashicorp/memberlist"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/resolve"
 )
 
 // Config says who this node is and whom to look for.
@@ -157,7 +159,7 @@ func (n *Node) ownAddress() (netip.Addr, error) {
 		}
 	}
 	for _, seed := range n.cfg.Seeds {
-		c, err := net.Dial("udp", seed) // sends nothing; asks the kernel for the route
+		c, err := resolve.Dial(context.Background(), net.Dialer{}, "udp", seed) // sends nothing; asks the kernel for the route
 		if err != nil {
 			continue
 		}

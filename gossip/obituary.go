@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/varvefs/varve/internal/resolve"
 )
 
 // An obituary is voter and term, 8 bytes each, sealed by AES-GCM with a key of
@@ -32,8 +34,7 @@ func obituarySealer(clusterKey []byte) cipher.AEAD {
 // SendObituary tells the node at addr that the process which led term as voter is
 // dead. To be called only by who has waited for that process.
 func SendObituary(ctx context.Context, addr, cluster string, clusterKey []byte, voter, term uint64) error {
-	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", addr)
+	c, err := resolve.Dial(ctx, net.Dialer{}, "tcp", addr)
 	if err != nil {
 		return err
 	}

@@ -2,9 +2,11 @@ package gossip
 
 import (
 	"bytes"
+	"context"
 	"log"
 	"log/slog"
 	"maps"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -12,6 +14,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/varvefs/varve/internal/resolve"
 )
 
 // goodbye is how long a node waits until others have heard that it leaves or changed.
@@ -101,12 +105,29 @@ func (p *pool) join(seeds []string) {
 		if a, err := netip.ParseAddrPort(seed); err != nil && len(known) > 1 || err == nil && a == p.self() {
 			continue // a name leads to some member, and this node has found its way in
 		}
-		if n, err := p.list.Join([]string{seed}); err != nil {
+		if n, err := p.joinSeed(seed); err != nil {
 			p.n.cfg.Log.Debug("gossip: a seed does not answer", "seed", seed, "err", err)
 		} else if n > 0 {
 			p.n.joins.Inc()
 		}
 	}
+}
+
+// joinSeed resolves the name itself, since memberlist would wait for a silent name server.
+func (p *pool) joinSeed(seed string) (int, error) {
+	host, port, err := net.SplitHostPort(seed)
+	if err != nil {
+		return p.list.Join([]string{seed}) // which adds the default port
+	}
+	ips, err := resolve.Host(context.Background(), host)
+	if err != nil {
+		return 0, err
+	}
+	var addrs []string
+	for _, ip := range ips {
+		addrs = append(addrs, net.JoinHostPort(ip, port))
+	}
+	return p.list.Join(addrs)
 }
 
 func (p *pool) self() netip.AddrPort {

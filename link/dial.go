@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/varvefs/varve/internal/resolve"
 	"github.com/varvefs/varve/status"
 )
 
@@ -21,7 +22,7 @@ func Dial(ctx context.Context, network, addr string, cfg Config, h Handler) (*Co
 	if cfg.SmallPackets {
 		d.Control = announceSmall
 	}
-	nc, err := d.DialContext(ctx, network, addr)
+	nc, err := resolve.Dial(ctx, d, network, addr)
 	if err != nil {
 		code := status.Closed
 		if ctx.Err() != nil || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {

@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/clock"
 	"github.com/varvefs/varve/internal/reconnect"
+	"github.com/varvefs/varve/internal/resolve"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -23,6 +24,7 @@ func (s *Session) inherit() {
 		return
 	}
 	origin := state.Origin()
+	resolve.Learn(origin.Hosts)
 	s.cluster, s.cfg.Masters = origin.Cluster, withMasters(origin.Masters, s.cfg.Masters)
 	s.core.ID.Store(state.Session.ID.Load())
 	s.core.Epoch.Store(state.Session.Epoch.Load())
@@ -48,6 +50,7 @@ func (s *Session) saveMasters() {
 		defer s.mu.Unlock()
 		origin, leader := state.Origin(), s.latest.Load().Value().(*handler).addr
 		origin.Cluster, origin.Masters = s.cluster, withMasters([]string{leader}, slices.Concat(s.scouts, s.cfg.Masters))
+		origin.Hosts = resolve.Known(origin.Masters)
 		state.SetOrigin(origin)
 	}
 }

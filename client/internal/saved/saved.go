@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"sync/atomic"
 
 	"github.com/varvefs/varve/chunk"
@@ -127,6 +128,7 @@ func (s *State) Inherited() bool { return s != nil && s.Session.ID.Load() != 0 }
 type Origin struct {
 	Cluster string
 	Masters []string // the leader first
+	Hosts   string   // their addresses, as of resolve.Known
 	Intents string   // the path of the intent log; "": there is none
 
 	// Of a client under the exports.
@@ -135,6 +137,9 @@ type Origin struct {
 }
 
 const originSize = 16 << 10
+
+// hostsMark tells Origin.Hosts from the bytes of an earlier origin, which 0.4.0 leaves in that place.
+const hostsMark = "\x00hosts\n"
 
 // Fields implements codec.Fields.
 func (o *Origin) Fields(c *codec.Codec) {
@@ -153,8 +158,12 @@ type originRecord struct {
 
 func (r *originRecord) read() (o Origin, err error) {
 	text := r.copies[r.writes.Load()%2]
-	if _, err := codec.DecodePrefix(text[:], &o); err != nil {
+	rest, err := codec.DecodePrefix(text[:], &o)
+	if err != nil {
 		return Origin{}, fmt.Errorf("%w: %w", memtable.ErrDamaged, err)
+	}
+	if hosts, ok := strings.CutPrefix(string(rest), hostsMark); ok {
+		o.Hosts, _, _ = strings.Cut(hosts, "\x00")
 	}
 	return o, nil
 }
@@ -171,6 +180,9 @@ func (s *State) SetOrigin(o Origin) {
 	for len(text) > originSize && len(o.Masters) > 0 {
 		o.Masters = o.Masters[:len(o.Masters)-1]
 		text = codec.Append(nil, &o)
+	}
+	if hosts := hostsMark + o.Hosts + "\x00"; len(text)+len(hosts) <= originSize {
+		text = append(text, hosts...)
 	}
 	copy(s.origin.copies[(s.origin.writes.Load()+1)%2][:], text)
 	s.origin.writes.Add(1)

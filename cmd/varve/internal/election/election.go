@@ -19,6 +19,7 @@ import (
 	"github.com/varvefs/varve/gossip"
 	"github.com/varvefs/varve/guard"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/resolve"
 	"github.com/varvefs/varve/master/journal"
 )
 
@@ -110,7 +111,7 @@ func ownHost(q Quorum) string {
 	if net.ParseIP(host) != nil {
 		return host
 	}
-	ips, err := net.LookupHost(host)
+	ips, err := resolve.Host(context.Background(), host)
 	if err != nil || len(ips) == 0 {
 		return ""
 	}

@@ -1,11 +1,13 @@
 package election
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"strings"
 
 	"github.com/varvefs/varve/conf"
+	"github.com/varvefs/varve/internal/resolve"
 )
 
 // Quorum is what a master or metalogger knows of the voters from its settings: its own number,
@@ -62,7 +64,7 @@ func ownVoter(voters map[uint64]string) (uint64, error) {
 	var found []uint64
 	for id, addr := range voters {
 		host, _, _ := net.SplitHostPort(addr)
-		ips, err := net.LookupHost(host)
+		ips, err := resolve.Host(context.Background(), host)
 		if err != nil {
 			continue // another host, whose name is not known here now
 		}
