@@ -1,5 +1,6 @@
-// Package extract lists a delta by paths, and writes its files to a local directory, for 'varve inspect stream'. Both
-// read the delta twice, since a record may give a name to what came long before it. One goroutine owns an Index.
+// Package extract lists a delta by paths, and writes the files of a chain of deltas to a local directory, for 'varve
+// inspect stream'. Both read everything twice: the first pass fills an Index with the final names, so that the second
+// writes each file in its final place. Deltas may have gaps. One goroutine owns an Index.
 package extract
 
 import (
@@ -13,87 +14,101 @@ import (
 )
 
 const (
-	maxMemory = 1 << 30
-	nameCost  = 128 // what the tables take for a name, beside its bytes
+	maxMemory = 4 << 30
+	nameCost  = 320 // what the tables take for a name, beside its bytes
 	maxPath   = 64 << 10
 
-	remedy = "use 'varve receive'; 'varve up' makes a cluster for that on any machine"
+	// Remedy is the way for streams that this package cannot take.
+	Remedy = "use 'varve receive'; 'varve up' makes a cluster for that on any machine"
+	// LostFound is the directory for what has lost its name in a gap.
+	LostFound = "lost+found"
 )
 
 // place is a name in a directory.
 type place struct {
-	dir  delta.ID
+	dir  *node
 	name string
 }
 
-// records is a Sink that looks only at those.
-type records func(delta.Record) error
-
-func (f records) Record(r delta.Record) error   { return f(r) }
-func (records) Extent(delta.Extent) error       { return nil }
-func (records) Checkpoint(delta.Position) error { return nil }
-func (records) End(uint64) error                { return nil }
-
-func (records) Begin(h delta.Header) error {
-	if h.Start.Records > 0 {
-		return errors.New("this stream continues another one, and lacks the names of that; " + remedy)
-	}
-	return nil
+// node is an inode, through all deltas.
+type node struct {
+	places []place // that it has had; Index.names says which of them still hold
+	base   place   // where a Bind has found it
+	last   int     // the last delta that changes it
+	named  bool    // by a Make or a Link, so it is missed if it cannot be written
+	out    *local
 }
 
-// Index has the names that a reader cannot know when it comes to an inode. It has none of a new file with one link.
+// step is what the Index keeps of one delta.
+type step struct {
+	ids     map[delta.ID]*node
+	damaged bool
+}
+
+// Index has the tree at the end of a chain. Most of that is files which the first delta makes with one name, and which no
+// other mentions. They have no node, so that memory goes by the directories, the hard links and the changes.
 type Index struct {
-	old    map[delta.ID]place   // in the base
-	now    map[delta.ID]place   // of new directories, and of what was moved or linked
-	links  map[delta.ID][]place // of new files, but for the one that their records follow
-	last   delta.Record
-	memory int
+	root      *node
+	names     map[place]*node
+	mentioned map[place]*node // the files without a node that later deltas mention, by their first places
+	steps     []*step
+	memory    int
 }
 
-// NewIndex returns an Index, and the Sink that fills it.
-func NewIndex() (*Index, delta.Sink) {
-	x := &Index{old: map[delta.ID]place{}, now: map[delta.ID]place{}, links: map[delta.ID][]place{}}
-	return x, records(x.add)
+// NewIndex returns that of an empty chain.
+func NewIndex() *Index {
+	return &Index{root: &node{}, names: map[place]*node{}, mentioned: map[place]*node{}}
+}
+
+// Reader gives one delta to a sink, the same each time.
+type Reader func(Sink) error
+
+// Sink is a stream.Salvager.
+type Sink interface {
+	Record(delta.Record) error
+	Extent(delta.Extent) error
+	Gap(why error)
+}
+
+// Add appends a delta to the chain.
+func (x *Index) Add(read Reader) error {
+	s := &step{ids: map[delta.ID]*node{delta.Root: x.root}}
+	in := &indexer{Index: x, step: s, number: len(x.steps), removed: map[place]*node{}}
+	x.steps = append(x.steps, s)
+	err := read(in)
+	if s.damaged {
+		in.adoptOrphans()
+	}
+	return err
 }
 
 func (x *Index) spend(bytes int) error {
 	if x.memory += bytes; x.memory > maxMemory {
-		return errors.New("the directories, hard links and changed files of the stream need more than 1 GiB of memory; " + remedy)
+		return errors.New("the directories, hard links and changed files need more than 4 GiB of memory; " + Remedy)
 	}
 	return nil
 }
 
-func (x *Index) add(r delta.Record) error {
-	last, at := x.last, place{r.Dir, r.Name}
-	switch x.last = r; {
-	case r.Op == delta.Bind && x.old[r.ID].name == "":
-		x.old[r.ID] = at
-	case r.Op == delta.Link, r.Op == delta.Make && r.Kind == inode.Dir:
-		x.now[r.ID] = at
-	case r.Op == delta.Make:
-		x.links[r.ID] = append(x.links[r.ID], at)
-	case r.Op > delta.Make && last.Op == delta.Make && last.ID == r.ID && last.Kind != inode.Dir:
-		list := x.links[r.ID]
-		if x.links[r.ID] = list[:len(list)-1]; len(list) == 1 {
-			delete(x.links, r.ID)
+// placeOf returns the newest name of a node, if it has one left.
+func (x *Index) placeOf(n *node) (place, bool) {
+	for _, at := range slices.Backward(n.places) {
+		if x.names[at] == n {
+			return at, true
 		}
-		return x.spend(-nameCost - len(last.Name))
-	default:
-		return nil
 	}
-	return x.spend(nameCost + len(r.Name))
+	return place{}, false
 }
 
-// path returns that of a place in the base or in the snapshot. A place without a name stands for the inode itself.
-func (x *Index) path(at place, base bool) (string, error) {
+func placeInBase(n *node) (place, bool) { return n.base, n.base.dir != nil }
+
+// path returns that of a place, or "" if a directory above it has no name.
+func (x *Index) path(at place, placeOf func(*node) (place, bool)) (string, error) {
 	names := []string{at.name}
-	for size := 0; at.dir != delta.Root; size += len(at.name) + 1 {
-		id, known := at.dir, false
-		if at, known = x.now[id]; base || !known {
-			at, known = x.old[id]
-		}
-		if !known || size > maxPath {
-			return "", fmt.Errorf("the stream has no path of up to 64 KiB to its inode %d; %s", id, remedy)
+	for size, named := 0, true; at.dir != x.root; size += len(at.name) + 1 {
+		if at.dir == nil || size > maxPath {
+			return "", fmt.Errorf("the stream has no path of up to 64 KiB to %q; %s", names[0], Remedy)
+		} else if at, named = placeOf(at.dir); !named {
+			return "", nil
 		}
 		names = append(names, at.name)
 	}
@@ -101,20 +116,52 @@ func (x *Index) path(at place, base bool) (string, error) {
 	return path.Join(append(names, ".")...), nil
 }
 
-// paths returns those of an inode in the snapshot. made is the last Make.
-func (x *Index) paths(id delta.ID, made *delta.Record) (list []string, err error) {
-	places, size := []place{{dir: id}}, 0
-	if made.ID == id {
-		places = append([]place{{made.Dir, made.Name}}, x.links[id]...)
+// inodeNames is what the Index knows of an inode in the second pass. The first pass cannot tell that a mentioned file
+// has further hard links, so there may be two nodes.
+type inodeNames struct {
+	nodes []*node
+	plain []place // the name that has no node
+}
+
+// find returns the names of an inode of a delta. made is the last Make.
+func (x *Index) find(number int, id delta.ID, made *delta.Record) (found inodeNames) {
+	ids := x.steps[number].ids
+	if n := ids[id]; n != nil {
+		found.nodes = []*node{n}
+	}
+	if number == 0 && made.Op == delta.Make && made.ID == id && made.Kind != inode.Dir {
+		if at := (place{ids[made.Dir], made.Name}); x.mentioned[at] != nil {
+			found.nodes = append(found.nodes, x.mentioned[at])
+		} else if x.names[at] == nil {
+			found.plain = []place{at}
+		}
+	}
+	return found
+}
+
+// paths returns those that an inode has at the end of the chain, sorted.
+func (x *Index) paths(of inodeNames) (list []string, _ error) {
+	places, size := of.plain, 0
+	for _, n := range of.nodes {
+		if n == x.root {
+			return []string{"."}, nil
+		}
+		for _, at := range n.places {
+			if x.names[at] == n {
+				places = append(places, at)
+			}
+		}
 	}
 	for _, at := range places {
-		p, err := x.path(at, false)
-		if err != nil {
+		p, err := x.path(at, x.placeOf)
+		if size += len(p); err != nil {
 			return nil, err
-		}
-		if list, size = append(list, p), size+len(p); x.memory+size > maxMemory {
+		} else if x.memory+size > maxMemory {
 			return nil, x.spend(size)
+		} else if p != "" {
+			list = append(list, p)
 		}
 	}
-	return list, nil
+	slices.Sort(list)
+	return slices.Compact(list), nil
 }

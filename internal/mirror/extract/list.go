@@ -13,7 +13,7 @@ const (
 	Changed = "changed"
 	Removed = "removed" // with all below it that is not Linked
 	Linked  = "linked"
-	Lost    = "lost" // the sender could not read it
+	Lost    = "lost" // the sender could not read it, or it is damaged
 )
 
 // Entry is a line of a listing.
@@ -26,45 +26,73 @@ type Entry struct {
 	Mtime int64  `json:"mtime,omitempty"` // nanoseconds since 1970
 }
 
-// List returns a Sink that lists the delta of the index.
-func (x *Index) List(each func(Entry) error) delta.Sink {
-	var made, lost delta.Record
-	return records(func(r delta.Record) error {
-		switch r.Op {
-		case delta.Make:
-			made = r
-		case delta.Lose:
-			lost = r
-		case delta.Remove:
-			p, err := x.path(place{r.Dir, r.Name}, true)
-			if err != nil {
-				return err
-			}
-			return each(Entry{What: Removed, Path: p})
-		case delta.Link:
-			to, err1 := x.path(place{r.Dir, r.Name}, false)
-			from, err2 := x.path(place{dir: r.ID}, true)
-			if err := cmp.Or(err1, err2); err != nil {
-				return err
-			}
-			return each(Entry{What: Linked, Path: to, From: from})
-		case delta.Set:
-			e := Entry{What: Changed, Size: r.Size, Mtime: r.Attr.Mtime}
-			switch r.ID {
-			case delta.Root:
-				return nil
-			case lost.ID:
-				e.What = Lost
-			case made.ID:
-				e.What, e.Dir = Added, made.Kind == inode.Dir
-			}
-			paths, err := x.paths(r.ID, &made)
-			for i := 0; i < len(paths) && err == nil; i++ {
-				e.Path = paths[i]
-				err = each(e)
-			}
+// List reads the only delta of the index again.
+func (x *Index) List(read Reader, each func(Entry) error, gap func(why error)) error {
+	return read(&lister{index: x, each: each, gap: gap})
+}
+
+type lister struct {
+	index      *Index
+	each       func(Entry) error
+	gap        func(error)
+	made, lost delta.Record
+	open       delta.Record // the last one of an inode that has had no Set yet
+}
+
+func (l *lister) Extent(delta.Extent) error { return nil }
+
+func (l *lister) Gap(why error) {
+	if l.open.Op != 0 {
+		l.lost = l.open
+		_ = l.changed(&l.open) // the listing fails anyway
+	}
+	l.made, l.open = delta.Record{}, delta.Record{}
+	l.gap(why)
+}
+
+func (l *lister) Record(r delta.Record) error {
+	x, ids := l.index, l.index.steps[0].ids
+	switch at := (place{ids[r.Dir], r.Name}); r.Op {
+	case delta.Make:
+		l.made = r
+	case delta.Truncate, delta.Chunk:
+		l.open = r
+	case delta.Lose:
+		l.lost = r
+	case delta.Remove:
+		p, err := x.path(at, placeInBase)
+		if p == "" {
 			return err
 		}
+		return l.each(Entry{What: Removed, Path: p})
+	case delta.Link:
+		to, err1 := x.path(at, x.placeOf)
+		from, err2 := x.path(place{dir: ids[r.ID]}, placeInBase)
+		if err := cmp.Or(err1, err2); err != nil {
+			return err
+		}
+		return l.each(Entry{What: Linked, Path: to, From: from})
+	case delta.Set:
+		l.open = delta.Record{}
+		return l.changed(&r)
+	}
+	return nil
+}
+
+func (l *lister) changed(r *delta.Record) error {
+	e := Entry{What: Changed, Size: r.Size, Mtime: r.Attr.Mtime}
+	switch r.ID {
+	case delta.Root:
 		return nil
-	})
+	case l.lost.ID:
+		e.What = Lost
+	case l.made.ID:
+		e.What, e.Dir = Added, l.made.Kind == inode.Dir
+	}
+	paths, err := l.index.paths(l.index.find(0, r.ID, &l.made))
+	for i := 0; i < len(paths) && err == nil; i++ {
+		e.Path = paths[i]
+		err = l.each(e)
+	}
+	return err
 }

@@ -12,16 +12,23 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/delta/zip"
 )
 
 // local is an inode that is being extracted.
 type local struct {
-	id     delta.ID
-	kind   inode.Kind // 0: it is passed over
-	paths  []string
-	file   *os.File
-	set    delta.Record
-	xattrs []delta.Record
+	kind     inode.Kind
+	paths    []string // it has only the first one until it is finished
+	at, last int      // the delta that has changed it last so far, and the last one that will
+	waits    bool     // to be finished at the end of the chain
+
+	exists    bool // as a regular file
+	file      *os.File
+	size      uint64 // of the bytes of earlier deltas
+	set       delta.Record
+	xattrs    []delta.Record
+	cutXattrs bool // by a gap
+
 	memory int
 	err    error
 }
@@ -44,6 +51,7 @@ func (l *local) create(root *os.Root, r *delta.Record) {
 		l.err = root.MkdirAll(p, 0o700) // a hard link into it may have come before
 	case r.Kind == inode.File:
 		l.file, l.err = root.OpenFile(p, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+		l.exists = l.err == nil
 	case r.Kind == inode.Symlink:
 		l.err = root.Symlink(r.Value, p)
 	default:
@@ -51,18 +59,57 @@ func (l *local) create(root *os.Root, r *delta.Record) {
 	}
 }
 
+// open prepares a file for the changes of another delta.
+func (l *local) open(root *os.Root, flags int) {
+	if l.exists {
+		l.file, l.err = root.OpenFile(l.paths[0], os.O_WRONLY|flags, 0)
+	} else {
+		l.create(root, &delta.Record{Kind: inode.File})
+	}
+}
+
+func (l *local) truncate(size uint64) {
+	if l.file != nil && l.err == nil {
+		l.size, l.err = size, l.file.Truncate(int64(size))
+	}
+}
+
+func (l *local) write(x *delta.Extent, buf []byte) {
+	var plain []byte
+	switch {
+	case l.file == nil || l.err != nil:
+		return
+	case x.Encoding != delta.Hole:
+		plain, l.err = zip.Unpack(x, buf)
+	case x.Off >= l.size:
+	case unix.Fallocate(int(l.file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(x.Off), int64(x.Len)) != nil:
+		plain = make([]byte, x.Len)
+	}
+	if l.err == nil {
+		_, l.err = l.file.WriteAt(plain, int64(x.Off))
+	}
+}
+
+// close ends the records of one delta.
+func (l *local) close() {
+	if l.set.Op == 0 {
+		l.err = cmp.Or(l.err, errUnread)
+	}
+	if l.truncate(l.set.Size); l.file != nil {
+		l.file, l.err = nil, cmp.Or(l.err, l.file.Close())
+	}
+}
+
 // finish leaves no file with wrong bytes.
 func (l *local) finish(root *os.Root) error {
-	if l.set.Op == 0 {
-		l.err = cmp.Or(l.err, errors.New("it was not read to its end"))
-	}
-	if l.file != nil {
-		if err := cmp.Or(l.err, l.file.Truncate(int64(l.set.Size)), l.file.Close()); err != nil {
-			return errors.Join(err, root.Remove(l.paths[0]))
-		}
-	}
-	if l.err != nil {
+	switch {
+	case l.err != nil && l.exists:
+		return errors.Join(l.err, root.Remove(l.paths[0]))
+	case l.err != nil:
 		return l.err
+	case l.cutXattrs: // without its ACL, the mode may allow more
+		l.set.Attr.Mode &^= 0o077
+		l.err = errors.New("it was written, but may lack extended attributes or its ACL, so only its owner has access")
 	}
 	for _, p := range l.paths[1:] {
 		l.err = cmp.Or(l.err, root.MkdirAll(path.Dir(p), 0o700), root.Link(l.paths[0], p))

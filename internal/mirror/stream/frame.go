@@ -26,8 +26,9 @@ const (
 
 // Why a stream is refused.
 var (
-	ErrCut     = errors.New("the stream is cut short")
-	ErrDamaged = errors.New("the stream is damaged")
+	ErrCut      = errors.New("the stream is cut short")
+	ErrDamaged  = errors.New("the stream is damaged")
+	ErrTrailing = errors.New("something follows the end of the stream; give one stream at a time")
 )
 
 var le = binary.LittleEndian
@@ -132,10 +133,9 @@ func (r *frameReader) next() ([]byte, error) {
 
 // end allows only the zeros that fill the last block of a tape.
 func (r *frameReader) end() error {
-	r.start = r.off
 	rest, err := io.ReadAll(io.LimitReader(r.in, maxPadding+1))
 	if len(rest) > maxPadding || len(bytes.TrimLeft(rest, "\x00")) > 0 {
-		return r.damaged("something follows its end; give one stream at a time")
+		return ErrTrailing
 	}
 	return err
 }

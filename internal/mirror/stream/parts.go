@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 // Split writes to the new files PREFIX.0001 and so on, each of a size. They are on disk when Close has returned.
@@ -54,6 +55,35 @@ func (s *splitter) Close() error {
 
 // Join reads files one after the other. If only the numbers at the ends of their names differ, it goes by those.
 func Join(names []string) (in io.ReadCloser, size int64, err error) {
+	return join(withoutSidecars(names), false)
+}
+
+// prefixOfPart is "" for a name that Split has not made.
+func prefixOfPart(name string) string {
+	if prefix := strings.TrimRight(name, "0123456789"); len(name)-len(prefix) >= 4 && strings.HasSuffix(prefix, ".") {
+		return prefix
+	}
+	return ""
+}
+
+// withoutSidecars drops what else the pattern PREFIX.* finds beside parts, such as their checksums.
+func withoutSidecars(names []string) []string {
+	prefixes := map[string]bool{}
+	for _, name := range names {
+		prefixes[prefixOfPart(name)] = true
+	}
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		for prefix := range prefixes {
+			if prefix != "" && strings.HasPrefix(name, prefix) && prefixOfPart(name) == "" {
+				_, begins := headerOf([]string{name})
+				return !begins
+			}
+		}
+		return false
+	})
+}
+
+func join(names []string, zeroBadSectors bool) (in io.ReadCloser, size int64, err error) {
 	numbered := true
 	for _, name := range names {
 		info, err := os.Stat(name)
@@ -66,12 +96,24 @@ func Join(names []string) (in io.ReadCloser, size int64, err error) {
 	if numbered {
 		names = slices.SortedFunc(slices.Values(names), func(a, b string) int { return cmp.Or(len(a)-len(b), cmp.Compare(a, b)) })
 	}
-	return &joiner{names: names}, size, nil
+	return &joiner{names: names, zeroBadSectors: zeroBadSectors}, size, nil
 }
 
 type joiner struct {
-	names []string
-	file  *os.File
+	names          []string
+	file           *os.File
+	zeroBadSectors bool
+}
+
+// skipSector reads zeros in place of a sector.
+func (j *joiner) skipSector(b []byte) (int, error) {
+	b = b[:min(len(b), 4096)]
+	clear(b)
+	off, err := j.file.Seek(int64(len(b)), io.SeekCurrent)
+	if info, gone := j.file.Stat(); gone != nil || off >= info.Size() { // a file system that is gone never reports an end
+		err = j.Close()
+	}
+	return len(b), err
 }
 
 func (j *joiner) Read(b []byte) (n int, err error) {
@@ -80,6 +122,8 @@ func (j *joiner) Read(b []byte) (n int, err error) {
 		case j.file != nil:
 			if n, err = j.file.Read(b); err == io.EOF {
 				err = j.Close()
+			} else if j.zeroBadSectors && errors.Is(err, syscall.EIO) {
+				n, err = j.skipSector(b)
 			}
 		case len(j.names) == 0:
 			err = io.EOF

@@ -211,7 +211,12 @@ func FuzzRead(f *testing.F) {
 	f.Add(codec.Append([]byte{tagHeader}, &header))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, b := range [][]byte{b, new(chain).appendFrame(nil, b)} {
+			var saved salvaged
+			failure := Salvage(bytes.NewReader(b), &saved)
 			if want, err := dump(b); err == nil {
+				if failure != nil || slices.Contains(saved, "gap") {
+					t.Fatalf("a sound stream gives %v, %v", saved, failure)
+				}
 				var again frames
 				err := Read(bytes.NewReader(b), NewWriter(&again))
 				if got, _ := dump(again...); got != want {

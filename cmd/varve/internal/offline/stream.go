@@ -17,7 +17,6 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/internal/delta"
 	"github.com/varvefs/varve/internal/json"
-	"github.com/varvefs/varve/internal/mirror/extract"
 	"github.com/varvefs/varve/internal/mirror/stream"
 	"github.com/varvefs/varve/internal/units"
 )
@@ -28,6 +27,7 @@ type inspection struct {
 	list, records, asJSON bool
 	path, to              string
 	out                   *bufio.Writer
+	damages               int // that were reported
 }
 
 func streamCommand() *cobra.Command {
@@ -37,8 +37,9 @@ func streamCommand() *cobra.Command {
 		Short: "check, list or extract a stream of 'varve send', without a cluster",
 		Long: "Read all of a stream of 'varve send', check it, and say what it has. Give its parts, or - for standard input.\n" +
 			"--list and --extract read it twice, so they need files. Extracted files have no flags, and new ctimes and btimes.\n" +
-			"Of a stream with a base, only the files that are new since then can be extracted.",
-		Example: "  varve inspect stream monday.varve.*\n  varve inspect stream monday.varve --extract film/cut.edl --to restored",
+			"--extract takes a full stream together with the differences since. Of damaged streams it gives each file that is\n" +
+			"whole, reports the rest, and exits with 1.",
+		Example: "  varve inspect stream monday.varve.*\n  varve inspect stream sunday.varve.* monday.varve --extract film/cut.edl --to restored",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			s.files, s.out = args, bufio.NewWriter(c.OutOrStdout())
@@ -62,7 +63,7 @@ func streamCommand() *cobra.Command {
 	return c
 }
 
-// read shows progress unless doing is empty. It ends with ctx, also while it waits for a pipe.
+// read refuses any damage.
 func (s *inspection) read(ctx context.Context, doing string, sink delta.Sink) (err error) {
 	in, size := io.NopCloser(os.Stdin), int64(0)
 	if !slices.Equal(s.files, []string{"-"}) {
@@ -70,6 +71,15 @@ func (s *inspection) read(ctx context.Context, doing string, sink delta.Sink) (e
 			return err
 		}
 	}
+	err = withProgress(ctx, doing, in, size, func(in io.Reader) error { return stream.Read(in, sink) })
+	if errors.Is(err, stream.ErrCut) || errors.Is(err, stream.ErrDamaged) {
+		err = fmt.Errorf("%w\n--extract gives the files that are whole", err)
+	}
+	return err
+}
+
+// withProgress shows none if doing is empty. Reads end with ctx, also while they wait for a pipe.
+func withProgress(ctx context.Context, doing string, in io.ReadCloser, size int64, read func(io.Reader) error) error {
 	defer func() {
 		if ctx.Err() == nil { // else a read may still be under way
 			_ = in.Close()
@@ -84,7 +94,7 @@ func (s *inspection) read(ctx context.Context, doing string, sink delta.Sink) (e
 			return doing + " " + output.Bar(uint64(min(done.Load(), size)), uint64(size))
 		})()
 	}
-	return stream.Read(stream.Input(ctx, in, &done), sink)
+	return read(stream.Input(ctx, in, &done))
 }
 
 func utc(nanos int64) string { return time.Unix(0, nanos).UTC().Format(time.RFC3339) }
@@ -118,70 +128,4 @@ func (s *inspection) check(ctx context.Context) error {
 	fmt.Fprintf(s.out, "names     %d added, %d removed\ninodes    %d new or changed\ndata      %s\nchecksums all match\n",
 		sum.Added, sum.Removed, sum.Inodes, units.Bytes(sum.Bytes))
 	return err
-}
-
-func (s *inspection) index(ctx context.Context) (*extract.Index, error) {
-	for _, name := range s.files {
-		if info, err := os.Stat(name); name == "-" || err == nil && !info.Mode().IsRegular() {
-			return nil, fmt.Errorf("%s is no file, and --list and --extract read a stream twice; copy it to one", name)
-		}
-	}
-	x, sink := extract.NewIndex()
-	return x, s.read(ctx, "checking", sink)
-}
-
-func (s *inspection) printList(ctx context.Context) error {
-	x, err := s.index(ctx)
-	if err != nil {
-		return err
-	}
-	return s.read(ctx, "", x.List(func(e extract.Entry) error {
-		name, detail := output.Printable(e.Path), fmt.Sprint(e.Size, " ", utc(e.Mtime))
-		switch {
-		case s.asJSON:
-			return json.NewEncoder(s.out).Encode(&e)
-		case e.Dir:
-			name += "/"
-		case e.What == extract.Linked:
-			name, detail = name+" <- "+output.Printable(e.From), ""
-		case e.What == extract.Removed:
-			detail = ""
-		}
-		_, err := fmt.Fprintf(s.out, "%-7s %34s %s\n", e.What, detail, name)
-		return err
-	}))
-}
-
-func (s *inspection) extract(ctx context.Context) error {
-	if names, err := os.ReadDir(s.to); len(names) > 0 || err != nil && !errors.Is(err, os.ErrNotExist) {
-		return cmp.Or(err, fmt.Errorf("%s is not empty; give --to a new directory", s.to))
-	}
-	x, err := s.index(ctx)
-	if err == nil {
-		err = os.MkdirAll(s.to, 0o700)
-	}
-	if err != nil {
-		return err
-	}
-	root, err := os.OpenRoot(s.to)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
-	failed := 0
-	e := x.Extract(s.path, root, func(path string, why error) {
-		failed++
-		fmt.Fprintf(os.Stderr, "%s: %s\n", output.Printable(path), output.Message(why))
-	})
-	defer e.Close()
-	switch err := s.read(ctx, "extracting", e); {
-	case err != nil:
-		return err
-	case failed > 0:
-		return fmt.Errorf("%d extracted, %d failed", e.Written, failed)
-	case e.Written == 0:
-		return fmt.Errorf("the stream adds nothing at %q; --list shows its paths", s.path)
-	}
-	fmt.Fprintf(s.out, "%d extracted\n", e.Written)
-	return nil
 }
