@@ -44,7 +44,7 @@ func TestStorm(t *testing.T) {
 	var sum tally
 	began := time.Now()
 	defer func() { sum.log(t, time.Since(began)) }()
-	for seed := range seeds.Of(t, seeds.Count(20, 70)) {
+	for seed := range seeds.Of(t, 120) {
 		sum.add(storm(t, seed))
 	}
 	for seed := uint64(time.Now().UnixNano()) >> 10; time.Since(began) < tortureTime(); seed++ {

@@ -394,7 +394,7 @@ func testPermissionsElsewhere(t *testing.T, p pair) {
 // lost or torn, and every line is where its writer was told.
 func testAppenders(t *testing.T, p pair) {
 	const writers = 8
-	lines := seeds.Count(50, 300)
+	const lines = 300
 	a, b := p.at("log")
 	write(t, a, "")
 	var all sync.WaitGroup
