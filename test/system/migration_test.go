@@ -23,7 +23,11 @@ func TestMigration(t *testing.T) {
 	if os.Getenv("VARVE_MIGRATIONS") == "" {
 		t.Skip("it builds the releases; run 'make migration'")
 	}
-	for release, copyFile := range map[string]string{"0.1.0": "cp", "0.2.0": "varve snapshot"} {
+	for release := range testbed.Releases {
+		copyFile := "varve snapshot"
+		if release == "0.1.0" {
+			copyFile = "cp"
+		}
 		t.Run(release, func(t *testing.T) {
 			seeds.Run(t, func(t *testing.T, seed uint64) { testMigration(t, release, copyFile, seed) })
 		})
@@ -52,7 +56,7 @@ func testMigration(t *testing.T, release, copyFile string, seed uint64) {
 	c.until(10*time.Minute, "the chunkserver has written two checkpoints", func() bool {
 		change()
 		_, err := os.Stat(filepath.Join(c.Dir, "chunkd1/checkpoint-0"))
-		return err == nil && step >= 3
+		return (err == nil || release >= "0.3.0") && step >= 3 // later releases write none
 	})
 
 	proc := fmt.Sprintf("/proc/%d/", c.Processes("chunkd1")[0])

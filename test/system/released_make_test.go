@@ -31,7 +31,7 @@ mkdir -p gone/inner; echo kept > gone/file; ln gone/file gone/inner/other; echo 
 	gone := inTrash + c.listingOf("gone")
 	c.tools(`rm -r gone
 varve snapshot rewritten empty/snapshot; echo changed | dd of=empty/snapshot bs=4096 seek=2 conv=notrunc,fsync status=none`)
-	trash := c.fillImageAndChangelog()
+	trash := c.fillImageAndChangelog(start(t, releasedArgs...))
 	late := filepath.Join(c.mnt, "made while the master was away")
 	open, err := os.OpenFile(filepath.Join(c.mnt, "open when it was killed"), os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
@@ -81,7 +81,7 @@ const removalGap = 2 * time.Minute
 
 // fillImageAndChangelog makes settings and removals that the master's image has, and the same again in the changelog
 // behind it. The chunks of the first settings are in the chunkserver's checkpoint, too.
-func (c *cluster) fillImageAndChangelog() *releasedTrash {
+func (c *cluster) fillImageAndChangelog(far *cluster) *releasedTrash {
 	trash := &releasedTrash{Trees: map[string][]string{}}
 	in := func(dir, script string) { c.tools("mkdir -p " + dir + "; cd " + dir + "\n" + script + "\nsync .") }
 	early := func(where string) {
@@ -90,6 +90,7 @@ func (c *cluster) fillImageAndChangelog() *releasedTrash {
 		in("trash/"+where, removeEarly)
 	}
 	in("set/image", "id=2001"+fillSettings)
+	c.tools(c.inSnaps("image", far) + fillSnaps)
 	c.tools(`touch filler; varve trashtime set 0 filler; head -c 24M /dev/zero > filler; sync filler; rm filler`)
 	c.until(time.Minute, "the chunkserver has written a checkpoint", func() bool {
 		found, _ := filepath.Glob(filepath.Join(c.Dir, "chunkd1/checkpoint-*"))
@@ -107,6 +108,10 @@ func (c *cluster) fillImageAndChangelog() *releasedTrash {
 	c.down()
 	c.up()
 	in("set/changelog", "id=2002"+fillSettings)
+	c.tools(c.inSnaps("changelog", far) + fillSnaps)
+	far.down()
+	c.sh("cp -a " + far.Dir + " " + filepath.Join(c.Dir, farSite))
+	far.up() // for what ends the test
 	early("changelog")
 	time.Sleep(removalGap)
 	in("trash/changelog", removeLate)

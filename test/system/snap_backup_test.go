@@ -102,7 +102,8 @@ func TestSnapsWithReleasedMounts(t *testing.T) {
 		c.Program = program
 		c.sh(fmt.Sprintf(`mkdir -p %[1]s/%[2]s/root; cd %[1]s/%[2]s; R=$M/%[2]s/root
 			exec 3> root/file; echo old >&3; %[3]s snap create $R s; echo new >&3; exec 3>&-
-			test ! -e root/.snapshot; [ "$(cat $R/.snapshot/s/file $R/file)" = $'old\nold\nnew' ]; rm root/file
+			if [[ %[2]s < 0.4 ]]; then test ! -e root/.snapshot; else grep old root/.snapshot/s/file; fi
+			[ "$(cat $R/.snapshot/s/file $R/file)" = $'old\nold\nnew' ]; rm root/file
 			for i in $(seq 8); do mkdir x root/x; rmdir x root/x; fails rmdir root; done`, old, release, program))
 	}
 }

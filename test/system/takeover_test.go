@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/test/testbed"
 )
 
 // takeover has a mount whose worker is replaced. The cluster's own mount is the other one.
@@ -23,9 +25,14 @@ type takeover struct {
 	dir string
 }
 
-func newTakeover(t *testing.T) *takeover {
+func newTakeover(t *testing.T) *takeover { return newTakeoverFrom(t, program) }
+
+// newTakeoverFrom mounts with another program.
+func newTakeoverFrom(t *testing.T, first string) *takeover {
 	c := &takeover{start(t), filepath.Join(t.TempDir(), "replaced")}
+	c.Program = first
 	c.must(c.Mount(nil, c.dir))
+	c.Program = program
 	t.Cleanup(func() {
 		if err := c.Unmount(c.dir); err != nil {
 			t.Error(err, unix.Unmount(c.dir, unix.MNT_FORCE|unix.MNT_DETACH))
@@ -34,10 +41,19 @@ func newTakeover(t *testing.T) *takeover {
 	return c
 }
 
-// bothWays runs a test for a reload and for a crash.
+// bothWays runs a test for a reload, also from each release that has one, and for a crash.
 func bothWays(t *testing.T, test func(c *takeover, replace func(), crashes bool)) {
 	t.Run("reload", func(t *testing.T) { c := newTakeover(t); test(c, c.reload, false) })
 	t.Run("crash", func(t *testing.T) { c := newTakeover(t); test(c, c.crash, true) })
+	for release := range testbed.Releases {
+		if release >= "0.4.0" {
+			t.Run("reload from "+release, func(t *testing.T) {
+				_, old := testbed.Released(t, release)
+				c := newTakeoverFrom(t, old)
+				test(c, c.reload, false)
+			})
+		}
+	}
 }
 
 func (c *takeover) reload() {
