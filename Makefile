@@ -69,7 +69,7 @@ soak: needs build
 # result is cached: the tests in test/ build the binary, so Go cannot tell whether one still holds.
 ALL     := ./test/system ./segment ./master ./client ./test/ha ./test/posix ./test/page ./test/sim/data ./vip ./...
 test: needs build lint
-	$(GORACE) -vet=off -short $(PURE)
+	$(GORACE) -vet=off -short $(PURE) ./client ./fuse/internal/...
 	$(GOTEST) -vet=off -count=1 -p 4 -parallel 4 -timeout 40m $(ALL)
 	$(MAKE) test-csi
 
@@ -80,6 +80,12 @@ test-csi:
 # The manifests on a real API server, with the real external-provisioner. The first run installs and builds them.
 test-kubernetes: needs build
 	cd csi && go mod download && test/kubernetes.sh $(GOTEST) -vet=off -count=1 -v -run '^TestKubernetes$$' ./test
+
+# The driver and pods with a claim under a real kubelet, in qemu. csi-node-driver-registrar must be on the PATH, linked statically.
+.PHONY: test-kubelet
+test-kubelet: needs build
+	mkdir -p $(DIR)-kubelet && test/vm/node.sh $(DIR)-kubelet
+	cd csi && go mod download && VARVE_GUEST=$(DIR)-kubelet test/kubernetes.sh $(GOTEST) -vet=off -count=1 -timeout 1h -v -run '^TestKubelet$$' ./test
 
 test-race: needs build
 	$(GORACE) -p $(shell nproc) -parallel 4 -timeout 25m ./...

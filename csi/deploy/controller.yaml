@@ -49,6 +49,7 @@ spec:
           volumeMounts:
             - {name: socket, mountPath: /csi}
             - {name: key, mountPath: /etc/varve, readOnly: true}
+            - {name: hosts, mountPath: /etc/hosts, readOnly: true}
         - name: provisioner
           image: registry.k8s.io/sig-storage/csi-provisioner:v6.4.1
           args: [--csi-address=/csi/csi.sock, --leader-election, --timeout=150s, --worker-threads=8]
@@ -70,5 +71,7 @@ spec:
       volumes:
         - name: socket
           emptyDir: {}
+        - name: hosts # so that it finds the masters as the mounts do
+          hostPath: {path: /etc/hosts, type: File}
         - name: key
           secret: {secretName: varve-cluster-key, defaultMode: 0440}

@@ -4,6 +4,18 @@ metadata:
   name: varve
   labels:
     pod-security.kubernetes.io/enforce: privileged
+    varvefs.github.io/keep: "true" # it has the secret of the volumes
+---
+# Some clusters, such as GKE, admit these priorities only where a quota names them.
+apiVersion: v1
+kind: ResourceQuota
+metadata:
+  name: varve-critical-pods
+spec:
+  hard: {pods: 1M}
+  scopeSelector:
+    matchExpressions:
+      - {scopeName: PriorityClass, operator: In, values: [system-node-critical, system-cluster-critical]}
 ---
 apiVersion: storage.k8s.io/v1
 kind: CSIDriver

@@ -23,7 +23,7 @@ spec:
       containers:
         - name: mounter
           image: varve-csi
-          args: [mounter]
+          args: [mounter, --no-oom-group]
           resources:
             requests: {cpu: 250m, memory: 1Gi} # for two busy mounts
           securityContext: {privileged: true}

@@ -48,6 +48,7 @@ spec:
           args:
             - --csi-address=/csi/csi.sock
             - --kubelet-registration-path=/var/lib/kubelet/plugins/csi.varvefs.github.io/csi.sock
+          securityContext: {privileged: true} # under SELinux no other container may use the socket of a privileged one
           volumeMounts:
             - {name: socket, mountPath: /csi}
             - {name: registration, mountPath: /registration}

@@ -131,6 +131,9 @@ func TestNodeIsKilled(t *testing.T) {
 	check(h.mounter.Signal(syscall.SIGKILL))
 	check(process.AwaitEnd(mounts...))
 	h.awaitMetric(h.driver, `varve_csi_mounts{state="dead"} 1`)
+	h.await("a restarted kubelet can make the staging path", func() bool {
+		return syscall.Statfs(h.staging(v), new(syscall.Statfs_t)) == nil
+	})
 	late, err := h.publish(v, "late", false)
 	if h.wantError(err, codes.Unavailable, "varve-mounter"); errOf(os.Stat(late)) == nil || put(dir+"/f", "") == nil {
 		t.Error("a pod has an empty directory")

@@ -4,9 +4,9 @@ set -euo pipefail
 version=$(sed -n 's/.*csi-provisioner://p' "$(dirname "$0")/../deploy/controller.yaml")
 tools=${XDG_CACHE_HOME:-$HOME/.cache}/varve-kubernetes
 PATH=$tools/servers/bin:$tools/$version:$PATH
-if ! hash etcd kube-apiserver kube-controller-manager kubectl 2>/dev/null; then
-  hash micromamba || { echo "install etcd, kube-apiserver, kube-controller-manager and kubectl, or micromamba" >&2; exit 1; }
-  micromamba create -y -q -p "$tools/servers" -c conda-forge kubernetes-server kubernetes-client etcd
+if ! hash etcd kube-apiserver kube-controller-manager kube-scheduler kubelet kubectl 2>/dev/null; then
+  hash micromamba || { echo "install etcd and Kubernetes' programs, or micromamba" >&2; exit 1; }
+  micromamba create -y -q -p "$tools/servers" -c conda-forge kubernetes-server kubernetes-node kubernetes-client etcd
 fi
 if ! hash csi-provisioner 2>/dev/null; then # 'go install' refuses a module that replaces others
   module=github.com/kubernetes-csi/external-provisioner/${version%%.*}@$version

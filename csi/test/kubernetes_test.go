@@ -31,7 +31,7 @@ func kube(line string) string { return must(kubectl("", strings.Fields(line)...)
 
 func (s *site) kubeconfig(name, token string) string {
 	check(put(s.dir+"/"+name, fmt.Sprintf(`{apiVersion: v1, kind: Config, current-context: c,
- clusters: [{name: c, cluster: {server: "https://127.0.0.1:6443", certificate-authority: apiserver.crt}}],
+ clusters: [{name: c, cluster: {server: "https://192.0.2.1:6443", certificate-authority: apiserver.crt}}],
  users: [{name: u, user: {token: %q}}], contexts: [{name: c, context: {cluster: c, user: u}}]}`, token)))
 	return s.dir + "/" + name
 }
@@ -56,12 +56,12 @@ func (s *site) startKubernetes() {
 	check(put(s.dir+"/tokens", token+",admin,admin,system:masters\n"))
 	s.t.Setenv("KUBECONFIG", s.kubeconfig("admin", token))
 	s.run("etcd --data-dir=etcd --listen-client-urls=http://127.0.0.1:2379 --advertise-client-urls=http://127.0.0.1:2379")
-	s.run(`kube-apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=. --bind-address=127.0.0.1 --advertise-address=192.0.2.1
+	s.run(`kube-apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=. --kubelet-preferred-address-types=InternalIP --advertise-address=192.0.2.1
 		--token-auth-file=tokens --authorization-mode=RBAC --allow-privileged --service-cluster-ip-range=192.0.2.128/25
 		--service-account-issuer=test --service-account-key-file=apiserver.key --service-account-signing-key-file=apiserver.key`)
 	s.awaitSlowly("the API server is ready", func() bool { return errOf(kubectl("", "get", "--raw", "/readyz")) == nil })
-	s.run(`kube-controller-manager --kubeconfig=admin --leader-elect=false --secure-port=0
-		--controllers=persistentvolume-binder,pvc-protection,pv-protection,serviceaccount,deployment,replicaset,daemonset`)
+	s.run(`kube-controller-manager --kubeconfig=admin --leader-elect=false --secure-port=0 --root-ca-file=apiserver.crt
+		--controllers=persistentvolume-binder,pvc-protection,pv-protection,serviceaccount,deployment,replicaset,daemonset,resourcequota,root-ca-cert-publisher,namespace,garbagecollector`)
 }
 
 // useClaim does what the kubelet would for a pod with a claim.
@@ -84,6 +84,17 @@ func (h *host) useClaim(name string) (*csi.Volume, string) {
 	return v, must(h.publish(v, "pod-"+v.VolumeId, false))
 }
 
+// manualExample returns the manual's YAML that has a text.
+func manualExample(with string) string {
+	page := string(must(os.ReadFile("../../docs/operating/kubernetes.md")))
+	for _, e := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(page, -1) {
+		if strings.Contains(e[1], with) {
+			return e[1]
+		}
+	}
+	panic("no example has " + with)
+}
+
 // TestKubernetes applies the manifests and the manual's examples. The provisioner has the manifests' flags and rights.
 func TestKubernetes(t *testing.T) {
 	if os.Getenv("VARVE_KUBERNETES") == "" {
@@ -99,20 +110,11 @@ func TestKubernetes(t *testing.T) {
 		args := kube("-n varve get -o jsonpath={.spec.template.spec.containers[0].args[*]} " + owner)
 		check(exec.Command(h.program, strings.Fields(strings.ReplaceAll(args, "$(MAX_VOLUMES)", "0")+" --help")...).Run())
 	}
-	examples := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(must(os.ReadFile("../../docs/operating/kubernetes.md"))), -1)
-	example := func(with string) string {
-		for _, e := range examples {
-			if strings.Contains(e[1], with) {
-				return e[1]
-			}
-		}
-		panic("no example has " + with)
-	}
 
 	check(os.Mkdir(h.all+"/film", 0o755))
 	must(h.Tool(nil, "client", "add", "film", "--path", "/film", "--out", h.dir+"/credential"))
 	kube("-n varve create secret generic film --from-file=" + h.dir + "/credential")
-	must(kubectl(example("volumeHandle"), "apply", "-f", "-"))
+	must(kubectl(manualExample("volumeHandle"), "apply", "-f", "-"))
 	film, dir := h.useClaim("film")
 	check(put(dir+"/f", "reel"))
 	h.release(film)
@@ -122,7 +124,7 @@ func TestKubernetes(t *testing.T) {
 	h.kubeconfig("sidecar", kube("-n varve create token varve-controller"))
 	h.run("csi-provisioner " + kube("-n varve get deployment/varve-controller -o jsonpath={.spec.template.spec.containers[1].args[*]}") +
 		" --kubeconfig=sidecar --leader-election-namespace=varve --csi-address=" + h.dir + "/controller.sock")
-	claim := example("{name: data}")
+	claim := manualExample("{name: data}")
 	must(kubectl(claim, "apply", "-f", "-"))
 	v, dir := h.useClaim("data")
 	check(put(dir+"/f", "claimed"))

@@ -31,9 +31,11 @@ if [ -d /run/systemd/system ]; then
   fi
 fi
 
-# Mounts go on with the old program, unless the operator has made this file.
+# Mounts go on with the old program, unless the operator has made this file. Those that the kubelet has staged follow the
+# version of the CSI driver.
 if [ -n "$before" ] && [ -e /etc/varve/reload-mounts ]; then
-  awk '/ - fuse\.varve / && !seen[$3]++ { print $5 }' /proc/self/mountinfo | sed 's/\\/\\0/g' | while IFS= read -r dir; do
+  awk '/ - fuse\.varve / && !seen[$3]++ && !index($5, "/kubernetes.io/csi/") { print $5 }' /proc/self/mountinfo |
+    sed 's/\\/\\0/g' | while IFS= read -r dir; do
     deadline=$(($(date +%s) + 120))
     for _ in 1 2 3; do # a master on this host may still be starting
       /usr/bin/varve mount --reload "$(printf %b "$dir")" && break

@@ -101,6 +101,14 @@ func nodeCommand(log *slog.Logger) *cobra.Command {
 func mounterCommand(log *slog.Logger) *cobra.Command {
 	c := &cobra.Command{Use: "mounter", Short: "run the mounts of this host, which end with it", Args: cobra.NoArgs}
 	state := stateFlag(c)
-	c.RunE = func(c *cobra.Command, _ []string) error { return mounter.Serve(c.Context(), *state, log) }
+	ungroup := c.Flags().Bool("no-oom-group", false, "clear memory.oom.group of this container, so that one victim of the OOM killer does not end all mounts")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if *ungroup {
+			if err := mounter.ClearOOMGroup(); err != nil {
+				log.Warn("the OOM killer may end all mounts at once; set singleProcessOOMKill in the kubelet", "err", err)
+			}
+		}
+		return mounter.Serve(c.Context(), *state, log)
+	}
 	return c
 }

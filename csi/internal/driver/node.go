@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/bits"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
@@ -42,8 +43,27 @@ func (s *Server) Node(ctx context.Context, host *node.Node, cfg NodeConfig) erro
 		metrics.NewGauge(fmt.Sprintf("varve_csi_mounts{state=%q}", state), func() float64 { return float64(len(host.Staged(state))) })
 	}
 	s.outdated = func() []string { return host.Staged(node.Outdated) }
-	upgrader := func(ctx context.Context) { keepUpgrading(ctx, s.outdated, n.upgrade) }
-	return s.serve(ctx, func(g *grpc.Server) { csi.RegisterNodeServer(g, n) }, upgrader)
+	return s.serve(ctx, func(g *grpc.Server) { csi.RegisterNodeServer(g, n) }, func(ctx context.Context) {
+		var wg sync.WaitGroup
+		wg.Go(func() { keepUpgrading(ctx, s.outdated, n.upgrade) })
+		wg.Go(func() { n.keepRemovingDead(ctx) })
+		wg.Wait()
+	})
+}
+
+func (n *nodeService) keepRemovingDead(ctx context.Context) {
+	const every = 5 * time.Second
+	for ctx.Err() == nil {
+		for _, id := range n.host.Staged(node.Dead) {
+			if err := n.changes.with(ctx, n.host.Volume(id).RemoveDead, id); err != nil {
+				n.log.Warn("a dead mount stays for now", "volume", id, "err", err)
+			}
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(every):
+		}
+	}
 }
 
 func (n *nodeService) upgrade(ctx context.Context, id string) {

@@ -146,6 +146,16 @@ func (v Volume) live(ctx context.Context, s Staging) (*mount, error) {
 	return m, err
 }
 
+// RemoveDead takes a Dead mount from the staging path. A restarted kubelet makes that directory before it calls the
+// driver, and would fail there for ever. The next Stage or Publish mounts again.
+func (v Volume) RemoveDead() error {
+	s, unstaged := v.staging()
+	if runs, err := v.runs(); runs || err != nil || unstaged != nil {
+		return err
+	}
+	return v.unmount(s.Path, unix.MNT_FORCE|unix.MNT_DETACH)
+}
+
 // start returns the pipe on which the new process reports.
 func (v Volume) start(s Staging) (*os.File, error) {
 	lock, err := v.lock(unix.LOCK_EX)
