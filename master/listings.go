@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/listing"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -41,13 +42,17 @@ func askInSteps[Args, Reply any](start func(*loop, Args) (listing.Job[Reply], er
 // listMissing answers wire.AskMissing.
 func (l *loop) listMissing(args wire.PartArgs) (listing.Job[wire.MissingList], error) {
 	census := l.chunks.Census
-	step := listing.Missing(l.st, census.MissingFrom, args.From)
-	return func() *wire.MissingList {
-		if census.Loading() { // the list would lack the chunks that are not loaded yet
+	return whenLoaded(census, listing.Missing(l.st, census.MissingFrom, args.From)), nil
+}
+
+// whenLoaded holds a job back whose list would lack the chunks that are not loaded yet.
+func whenLoaded[Reply any](census *chunks.Census, step listing.Job[Reply]) listing.Job[Reply] {
+	return func() *Reply {
+		if census.Loading() {
 			return nil
 		}
 		return step()
-	}, nil
+	}
 }
 
 // listLocks answers wire.AskLocks.

@@ -83,16 +83,16 @@ func (s *session) shownDir(st *state.State, ino inode.Ino) inode.Ino {
 	if mirrors := state.MirrorsOf(st); mirrors.Is(ino) && s.foreignMirror(st, ino) != 0 {
 		return ino.In(mirrors.Newest(ino))
 	}
-	return ino
+	return state.SnapsOf(st).ShownDir(ino)
 }
 
-// showMirror gives the root of a mirror the attributes that it has in the newest snapshot.
+// showMirror gives the root of a mirror the attributes that it has in the snapshot that it shows.
 func showMirror(st *state.State, a *inode.Attr) {
-	mirrors := state.MirrorsOf(st)
-	if !mirrors.Is(a.Ino) {
+	dir := (*session)(nil).shownDir(st, a.Ino)
+	if dir == a.Ino {
 		return
 	}
-	shown, ok := st.Attr(a.Ino.In(mirrors.Newest(a.Ino)))
+	shown, ok := st.Attr(dir)
 	if !ok {
 		a.Size, a.Nlink = 0, 2
 		return
@@ -161,7 +161,8 @@ func (g *mirrorGate) check(q *request) error {
 func (g *mirrorGate) checkSeen(q *request, ino inode.Ino) error {
 	st, lists := g.l.st, q.m.Kind() == wire.KindLookup || q.m.Kind() == wire.KindReadDir
 	switch snap, _ := state.SnapsOf(st).Get(ino.Snap()); {
-	case snap.Partial, q.s != nil && q.s.mirrorRights(st, ino) == 0 && g.l.caps.Held(ino, q.s.id)&inode.W == 0:
+	case snap.Partial, state.SnapsOf(st).Covered(ino),
+		q.s != nil && q.s.mirrorRights(st, ino) == 0 && g.l.caps.Held(ino, q.s.id)&inode.W == 0:
 		return status.Errorf(status.Stale, "inode %d is in a mirror now; open it again by its path", ino)
 	case lists && g.mirrors().Is(ino) && !q.s.peer.Has(wire.ReadOnlySnapshots):
 		return errOldMount

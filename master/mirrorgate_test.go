@@ -73,7 +73,7 @@ func TestNoChangeFollowsTheClosingOfAMirror(t *testing.T) {
 
 func TestNothingPartialIsShown(t *testing.T) {
 	x := newTwoSides(t, nil)
-	mt, root, above := x.keyed, x.own.dir, wire.SnapArgs{Ino: uint64(inode.Root)}
+	mt, root := x.keyed, x.own.dir
 	below, was := mt.mkdir(root, "below").Ino, mt.getattr(root).Attr
 	a := x.mirrorOwn(t)
 	x.logged(t, &state.BeginReceipt{Attempt: a, Receipt: state.Receipt{From: 1, Holding: "h"}})
@@ -91,11 +91,8 @@ func TestNothingPartialIsShown(t *testing.T) {
 	newHolder(t, x.m, "/own/below", wire.CredentialArgs{}).dial(x.m).fails(&wire.SessionOpen{}, status.Invalid)
 
 	x.logged(t, &state.SweepMirror{Attempt: a, Most: 100}) // the receipt is given up, and its part stays
-	clone := wire.CopyArgs{Source: above.Ino, Parent: uint64(x.secret.dir), Name: "clone", Time: 1}
-	mt.fails(asking(wire.AskCopyTree, clone), status.Busy)
-	mt.fails(asking(wire.AskSnapCreate, above), status.Busy)
+	clone := wire.CopyArgs{Source: uint64(root), Parent: uint64(x.secret.dir), Name: "clone", Time: 1}
 	mt.fails(asking(wire.AskSnapDiff, wire.SnapDiffArgs{SnapArgs: wire.SnapArgs{Ino: uint64(root)}, From: 1}), status.Busy)
-	clone.Source = uint64(root)
 	if mt.must(asking(wire.AskCopyTree, clone), nil); mt.lookup(x.secret.dir, "clone").Attr.Size != was.Size {
 		t.Error("a clone of the mirror is not one of its newest snapshot")
 	}

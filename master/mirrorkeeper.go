@@ -7,6 +7,7 @@ import (
 	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/master/internal/chunks"
+	"github.com/varvefs/varve/master/internal/listing"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/snapkeeper"
 	"github.com/varvefs/varve/master/state"
@@ -41,6 +42,8 @@ func (h mirrorHost) Reserve(c pipeline.Pending, dir inode.Ino, use inode.Usage) 
 	}
 	return h.l.quota.ReserveInDir(c, dir, use)
 }
+
+func (h mirrorHost) CheckQuota(dir inode.Ino) error { return h.l.quota.CheckMirror(dir) }
 
 func (h mirrorHost) RevokeBelow(dir inode.Ino, done func()) {
 	l, table, w := h.l, h.l.caps, h.l.waits.Group(done)
@@ -83,6 +86,17 @@ func aboutMirrors[Args, Answer any, P interface {
 			}
 		})
 	})
+}
+
+// listLost answers wire.AskLostChunks.
+func (l *loop) listLost(args wire.LostChunksArgs) (listing.Job[wire.LostChunks], error) {
+	census := l.chunks.Census
+	return whenLoaded(census, listing.Lost(l.st, census.MissingFrom, args)), nil
+}
+
+// askHeal answers wire.AskHealChunk.
+func (l *loop) askHeal(q *request, args *wire.HealChunkArgs) {
+	l.chunks.Salvage.Heal(args, func(err error) { l.answer(q, &wire.Empty{}, err) })
 }
 
 // receive answers wire.Receive.

@@ -215,6 +215,8 @@ var questions = map[string]*row{
 	wire.AskMirrorClaim:    {handler: aboutMirrors((*snapkeeper.Mirrors).Claim), allow: mounts, confined: confine.KeyOnly},
 	wire.AskMirrorReport:   {handler: aboutMirrors((*snapkeeper.Mirrors).Report), allow: mounts | inGrace, confined: confine.KeyOnly},
 	wire.AskMirrorStep:     {handler: aboutMirrors((*snapkeeper.Mirrors).Step), allow: mounts, confined: confine.KeyOnly},
+	wire.AskLostChunks:     {handler: askInSteps((*loop).listLost), allow: tools | readOnly},
+	wire.AskHealChunk:      {handler: askLater((*loop).askHeal), allow: tools, needs: wire.Release5},
 	wire.AskMirrorSet: {
 		handler: firstSnap(aboutMirrors((*snapkeeper.Mirrors).Set)), allow: mounts, needs: wire.Mirrors, confined: confine.KeyOnly,
 	},

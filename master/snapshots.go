@@ -140,8 +140,8 @@ func (l *loop) askCopyTree(q *request, args *wire.CopyArgs) {
 	if q.s.confined() {
 		args.Umask |= q.s.rule().Umask()
 	}
-	if source := inode.Ino(args.Source); state.MirrorsOf(l.st).Newest(source) != 0 {
-		args.Source = uint64(q.s.shownDir(l.st, source))
+	if shown := q.s.shownDir(l.st, inode.Ino(args.Source)); shown.Snap() != 0 {
+		args.Source = uint64(shown)
 	}
 	l.snapshots.Take(args, q.check, answerer[wire.CopyReply](l, q))
 }

@@ -13,6 +13,7 @@ type ListDelta struct {
 	From, To inode.SnapID // From 0: an empty directory
 	Again    []uint32     // files that are to be sent whole: the low halves of their numbers
 	Cursor   []byte       // of the last page
+	Shares   bool         // the target takes delta.Share
 }
 
 // Kind is KindListDelta.
@@ -25,6 +26,9 @@ func (m *ListDelta) Fields(c *codec.Codec) {
 	codec.Uint(c, &m.To)
 	c.U32s(&m.Again, delta.MaxLost)
 	c.Bytes(&m.Cursor, delta.MaxCursor)
+	if has(c, Release5) {
+		c.Bool(&m.Shares)
+	}
 }
 
 // DeltaPage ends anywhere, and may be empty.

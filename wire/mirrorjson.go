@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/delta"
 )
@@ -9,7 +10,7 @@ import (
 type MirrorSettings struct {
 	// Credential is the text of the source's credential file. It is told only on request; see MirrorGetArgs.
 	Credential  string  `json:"credential,omitempty"`
-	Source      string  `json:"source,omitempty"` // to be shown
+	Source      string  `json:"source,omitempty"` // CREDENTIAL@MASTERS, and :/PATH once that is known
 	Every       uint32  `json:"every_seconds,omitempty"`
 	Keep        string  `json:"keep,omitempty"`  // as in SnapSchedule; none: all
 	Limit       uint64  `json:"limit,omitempty"` // bytes a second
@@ -34,6 +35,9 @@ type Mirror struct {
 	Worker   string          `json:"worker,omitempty"` // the host that has claimed it
 	Progress *MirrorProgress `json:"progress,omitempty"`
 	Verified *Verification   `json:"verified,omitempty"` // the last one
+
+	// Upgraded says to the receiver that all masters have Release5, and so take delta.Share and AskHealChunk.
+	Upgraded bool `json:"upgraded,omitempty"`
 }
 
 // Receipt is a snapshot that has arrived in part. Its Start is where the sender can go on.
@@ -48,7 +52,8 @@ type MirrorProgress struct {
 	Done    uint64 `json:"bytes_done"`
 	Left    uint64 `json:"bytes_left"` // at most: a changed chunk counts in full
 	Rate    uint64 `json:"bytes_per_second"`
-	Failure string `json:"failure,omitempty"` // of the last attempt
+	Failure string `json:"failure,omitempty"`  // of the last attempt
+	Moved   string `json:"moved_to,omitempty"` // the path of the source, if that is not the one in MirrorSettings.Source
 }
 
 // Verification is the outcome of comparing a snapshot at both sites.
@@ -141,4 +146,46 @@ type MirrorStep struct {
 	Done    bool      `json:"done,omitempty"`
 	Records uint64    `json:"records,omitempty"` // of the stored position
 	Newest  *SnapInfo `json:"newest,omitempty"`
+}
+
+// Questions with which a tool gives lost chunks the bytes that another site has.
+const (
+	AskLostChunks = "lost-chunks" // LostChunksArgs; LostChunks
+	AskHealChunk  = "heal-chunk"  // HealChunkArgs; Empty
+)
+
+// LostChunksArgs asks for the chunks that cannot be read in a directory, and in some of its snapshots.
+type LostChunksArgs struct {
+	Dir   inode.Ino      `json:"dir"`
+	Snaps []inode.SnapID `json:"snapshots"`
+	From  uint64         `json:"from,omitempty"` // Next of the last answer
+}
+
+// LostChunks is a part of that list.
+type LostChunks struct {
+	Chunks []LostChunk `json:"chunks"`
+	Next   uint64      `json:"next,omitempty"` // 0: that was the end
+}
+
+// LostChunk is a chunk with some of the files that have it.
+type LostChunk struct {
+	ID     chunk.ID    `json:"id"`
+	Away   bool        `json:"away,omitempty"` // a chunkserver or disk that is away may have it
+	Places []LostPlace `json:"places"`
+}
+
+// LostPlace is where a file has a LostChunk.
+type LostPlace struct {
+	Ino   inode.Ino `json:"ino"` // living, or in a snapshot
+	Index uint32    `json:"index"`
+	Path  string    `json:"path"` // in a snapshot, from the directory on
+}
+
+// HealChunkArgs replaces a lost chunk, which a file in a snapshot has at Index, by the only chunk of Donor. That is a
+// file without a name, and no longer than the lost chunk is there.
+type HealChunkArgs struct {
+	Chunk chunk.ID  `json:"chunk"`
+	Ino   inode.Ino `json:"ino"`
+	Index uint32    `json:"index"`
+	Donor inode.Ino `json:"donor"`
 }

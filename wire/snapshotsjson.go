@@ -44,6 +44,7 @@ type SnapList struct {
 	Root  *SnapRoot    `json:"root,omitempty"`  // none: the directory itself has neither snapshots nor a policy
 	Admin bool         `json:"admin,omitempty"` // the holds that the asker sets are the administrator's
 	Next  inode.SnapID `json:"next,omitempty"`  // 0: that was the end
+	Path  string       `json:"path,omitempty"`  // of the directory, for the credential of a mirror
 }
 
 // SnapInfo is a snapshot.

@@ -37,7 +37,7 @@ func (c *checked) Record(r Record) error {
 	}
 	switch {
 	case r.Op == Bind:
-	case len(c.open) > 0 && (r.ID != c.file || r.Op != Chunk && r.Op != Set && r.Op != Lose):
+	case len(c.open) > 0 && (r.ID != c.file || r.Op != Chunk && r.Op != Set && r.Op != Lose && r.Op != Share):
 		return wrong("the record (%v) lies among the chunks of file %d", &r, c.file)
 	case r.Op != Chunk:
 		clear(c.open)

@@ -28,6 +28,19 @@ func (u UUID) String() string { return hex.EncodeToString(u[:]) }
 // IsZero reports whether it stands for no snapshot.
 func (u UUID) IsZero() bool { return u == UUID{} }
 
+// repairedMark begins the UUID of a snapshot whose bytes a repair has changed.
+const repairedMark = "repaired"
+
+// Repaired returns the UUID that a snapshot has after a repair. No two repairs may have the same salt.
+func (u UUID) Repaired(salt uint64) UUID {
+	n := copy(u[:], repairedMark)
+	binary.LittleEndian.PutUint64(u[n:], binary.LittleEndian.Uint64(u[n:])+salt)
+	return u
+}
+
+// IsRepaired reports whether Repaired has made it.
+func (u UUID) IsRepaired() bool { return string(u[:len(repairedMark)]) == repairedMark }
+
 // MarshalText is for JSON.
 func (u UUID) MarshalText() ([]byte, error) { return []byte(u.String()), nil }
 
@@ -110,8 +123,8 @@ func ParseToken(text string) (p Position, err error) {
 type Sink interface {
 	Begin(Header) error
 	Record(Record) error
-	// Extent comes after the record of its Chunk, and before the next Checkpoint and the file's Set or Lose. Extents of up to
-	// MaxOpen chunks may be mixed.
+	// Extent comes after the record of its Chunk, and before the next Checkpoint and the file's Set, Share or Lose.
+	// Extents of up to MaxOpen chunks may be mixed.
 	Extent(Extent) error
 	// Checkpoint says that all before a position has been passed. It need not wait until that is durable.
 	Checkpoint(Position) error

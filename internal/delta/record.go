@@ -48,6 +48,9 @@ const (
 	// Lose says that the sender cannot read a file; Value is why. The file is then empty and has mode 0, whatever Chunk
 	// and Set say, in this and in later snapshots.
 	Lose
+	// Share stands in place of a Chunk and its extents: the target has these bytes already, as the chunk that From names.
+	// Streams have none, so that each of their files can be extracted alone.
+	Share
 
 	endOfOps
 )
@@ -55,7 +58,7 @@ const (
 // MaxLost is how many lost files a snapshot can have.
 const MaxLost = 1000
 
-var opNames = [endOfOps]string{"", "bind", "remove", "link", "make", "truncate", "chunk", "set", "xattr", "lose"}
+var opNames = [endOfOps]string{"", "bind", "remove", "link", "make", "truncate", "chunk", "set", "xattr", "lose", "share"}
 
 func (o Op) String() string {
 	if o == 0 || o >= endOfOps {
@@ -64,7 +67,8 @@ func (o Op) String() string {
 	return opNames[o]
 }
 
-// Counts reports whether a record counts in a Position. Those that do are the same whenever a delta is sent.
+// Counts reports whether a record counts in a Position. Those that do are the same whenever a delta is sent, except
+// that a Share and a Chunk can stand for each other.
 func (o Op) Counts() bool { return o != Bind && o != Lose }
 
 // Attr is what Set sets. Storage class, trash time and quotas do not travel.
@@ -83,6 +87,14 @@ type Record struct {
 	Rdev, Index  uint32
 	Size, Common uint64
 	Attr         Attr
+	From         Origin
+}
+
+// Origin is the chunk that a Share takes. It is as long as the one that it replaces.
+type Origin struct {
+	ID    ID
+	Index uint32
+	New   bool // as the file is after its Set in this delta; otherwise as it is in the base
 }
 
 // MinRecord is the length of the shortest encoded record.
@@ -109,6 +121,12 @@ func (r *Record) Fields(c *codec.Codec) {
 		c.U32(&r.Index)
 		c.U64(&r.Size)
 		c.U64(&r.Common)
+	case Share:
+		c.U32(&r.Index)
+		c.U64(&r.Size)
+		c.U32((*uint32)(&r.From.ID))
+		c.U32(&r.From.Index)
+		c.Bool(&r.From.New)
 	case Set:
 		c.U64(&r.Size)
 		r.Attr.fields(c)
@@ -154,7 +172,7 @@ func (r *Record) fault() string {
 		return "has an unknown type of file"
 	case r.Op == Make && ((r.Kind == inode.Symlink) == (r.Value == "") || strings.Contains(r.Value, "\x00")):
 		return "has a wrong target"
-	case r.Size > inode.SizeMax, r.Op == Chunk && (uint64(r.Index)*chunk.Size >= r.Size || r.Common > r.Size):
+	case r.Size > inode.SizeMax, (r.Op == Chunk || r.Op == Share) && (uint64(r.Index)*chunk.Size >= r.Size || r.Common > r.Size):
 		return "lies beyond the end of a file"
 	case r.Attr.Mode > 0o7777:
 		return "has a wrong mode"
@@ -181,6 +199,8 @@ func (r *Record) String() string {
 		more = fmt.Sprint(r.Size)
 	case Chunk:
 		more = fmt.Sprintf("index %d size %d common %d", r.Index, r.Size, r.Common)
+	case Share:
+		more = fmt.Sprintf("index %d size %d from %d index %d new %t", r.Index, r.Size, r.From.ID, r.From.Index, r.From.New)
 	case Set:
 		more = fmt.Sprintf("size %d mode %04o owner %d:%d flags %d times %d %d %d %d",
 			r.Size, a.Mode, a.Uid, a.Gid, a.Extra, a.Atime, a.Mtime, a.Ctime, a.Btime)

@@ -18,11 +18,11 @@ type copying struct {
 	op     *Snapshot
 	now    int64 // of the entry that began it
 	view   *View
-	from   side   // of view
-	only   []item // the names of the source that are copied; nil: all
-	source uint32 // in view
-	parent uint32 // in view: gives goal and trash time with CopyPlain
-	all    bool   // who wants it may read everything, and keep all owners
+	from   shownSide // of view
+	only   []item    // the names of the source that are copied; nil: all
+	source uint32    // in view
+	parent uint32    // in view: gives goal and trash time with CopyPlain
+	all    bool      // who wants it may read everything, and keep all owners
 
 	who     *access.Caller // of a CheckedSnapshot, on the view; nil: the rules are those of the released op
 	leftOut uint64         // inodes that the user may not read or make
@@ -165,7 +165,7 @@ func (o *Snapshot) begin(s *State, who *access.Caller, only []item, e *Entry, r 
 		links: map[uint32]uint32{}, kept: map[filePlace]filePlace{}, done: make([]uint64, s.inodes.n/64+1),
 		who: who, hidden: newOwners(), only: only,
 	}
-	c.from = side{c.view.s, o.Source.Snap()}
+	c.from = o.shownSide(c.view.s)
 	if who != nil {
 		who.Tree = c.view.s
 	}
@@ -216,7 +216,7 @@ func (c *copying) names(s *State, l *level, most uint32, r *Result) {
 		child := v.edges.at(edge).child
 		c.count++
 		switch n := c.from.inode(child); {
-		case n.kind() == inode.Dir || c.from.large(n) && c.links[child] == 0:
+		case n.kind() == inode.Dir || c.from.of(child).large(n) && c.links[child] == 0:
 			deeper = edge
 		default:
 			c.leaf(s, l.to, child, edge, r)
@@ -358,7 +358,7 @@ func (c *copying) inode(s *State, source uint32) uint32 {
 		})
 	}
 	recount(s, slot)
-	if c.from.linked(&src) && c.links[source] == 0 {
+	if c.from.of(source).linked(&src) && c.links[source] == 0 {
 		c.links[source] = slot
 	}
 	return slot

@@ -140,7 +140,7 @@ func (c *copying) eachName(dir uint32, first uint64, fn func(place uint64, edge 
 
 // takeChunk gives a file of the copy a chunk of the snapshot. Unless it was repaired, that is as in the view.
 func (c *copying) takeChunk(s *State, at filePlace, to uint32) {
-	if slot := (side{s, c.from.id}).chunkAt(at.file, uint64(at.index)); slot != 0 {
+	if slot := (side{s, c.from.of(at.file).id}).chunkAt(at.file, uint64(at.index)); slot != 0 {
 		p, of := s.lookAt(slot), s.chunkFor(slot)
 		p.owner = to
 		s.addChunk(s.newAlias(of, p))

@@ -111,7 +111,7 @@ func (o *Keep) apply(s *State, _ *Entry, r *Result) {
 // chunk gives a file of the copy the chunk that another one had at a place when the copy began: was, in the view. first is
 // the copy that there is of the same file already, 0: none.
 func (c *copying) chunk(s *State, at filePlace, was, to, first uint32, r *Result) {
-	if c.from.id != 0 {
+	if c.from.of(at.file).id != 0 {
 		c.takeChunk(s, at, to)
 		return
 	}

@@ -19,6 +19,8 @@ import (
 //	mirror_access.go   what others may do with it
 //	mirror_receipt.go  the beginning and the end of a receipt
 //	mirror_records.go  applying records
+//	mirror_heal.go     chunks that a site has lost
+//	mirror_above.go    snapshots and clones of a directory above
 
 // MaxMirrorText bounds each text of MirrorSettings and of a Verification.
 const MaxMirrorText = 16 << 10
@@ -257,17 +259,20 @@ func (t Mirrors) Bound(root inode.Ino, id delta.ID) inode.Ino {
 	return 0
 }
 
-// Needs returns why a mirror cannot do without a snapshot, or "".
+// Needs returns why a mirror cannot do without a snapshot and what to do, or "".
 func (t Mirrors) Needs(id inode.SnapID) string {
+	const wait = "; wait for a later one, or promote the mirror"
 	b := &t.s.snaps
 	snap, _ := SnapsOf(t.s).Get(id)
 	switch m := b.mirror(snap.Root); {
+	case t.shownAbove(id):
+		return "is part of a snapshot or a clone of a directory above; remove that snapshot first"
 	case m == nil:
 		return ""
 	case id == m.Newest:
-		return "is the newest of a mirror"
+		return "is the newest of a mirror" + wait
 	case id == m.Receipt.From || id == m.Receipt.To:
-		return "is needed by what the mirror is receiving"
+		return "is needed by what the mirror is receiving" + wait
 	}
 	var whole inode.SnapID
 	for ids := b.roots[uint32(snap.Root)].snaps; whole == 0 && len(ids) > 0; ids = ids[:len(ids)-1] {
@@ -276,7 +281,7 @@ func (t Mirrors) Needs(id inode.SnapID) string {
 		}
 	}
 	if id == whole {
-		return "is the newest of a mirror that lacks no file"
+		return "is the newest of a mirror that lacks no file" + wait
 	}
 	return ""
 }
@@ -287,6 +292,11 @@ func (b *snapTables) mirrorRecords() content {
 
 func (c *refs) mirrors() {
 	b := &c.s.snaps
+	for _, m := range b.submirrors {
+		if b.find(m.In) == nil || m.Shown != 0 && b.find(m.Shown) == nil {
+			c.fail("snapshot %d shows snapshot %d, and one of them is missing", m.In, m.Shown)
+		}
+	}
 	for _, m := range b.mirrors {
 		if c.tree(m.ids, c.s.inodes.n, "IDs", uint32(m.Root)); !b.isRoot(uint32(m.Root)) {
 			c.fail("mirror %d is no root of snapshots", m.Root)

@@ -199,3 +199,14 @@ func (o *CommitReceipt) apply(s *State, _ *Entry, r *Result) {
 	m.begun = false
 	m.endReceipt(s)
 }
+
+// Removed returns what the receipts of the mirrors in a directory have removed, and not yet freed.
+func (t Mirrors) Removed(dir inode.Ino) (sum inode.Usage) {
+	for i := range t.s.snaps.mirrors {
+		if m := &t.s.snaps.mirrors[i]; m.Receipt.Open() && t.s.Below(m.Root, dir) {
+			holding, _ := t.s.Lookup(m.Root, m.Receipt.Holding)
+			sum.Add(new(t.s.UseOf(holding)))
+		}
+	}
+	return sum
+}

@@ -147,7 +147,9 @@ func (a *applier) apply() (file inode.Ino, err error) {
 	case a.leased(slot):
 		return 0, status.Again
 	case op == delta.Chunk:
-		a.share(slot)
+		a.rollBackChunk(slot)
+	case op == delta.Share:
+		return 0, a.share(slot)
 	case op == delta.Lose:
 		return 0, a.lose(slot)
 	case op == delta.Set:
@@ -341,7 +343,7 @@ func (a *applier) make(dir uint32, r *delta.Record) uint32 {
 // leased reports whether a chunk that the record is about has a lease.
 func (a *applier) leased(slot uint32) bool {
 	first, last := uint64(0), uint64(maxIndex)
-	if a.rec.Op == delta.Chunk {
+	if a.rec.Op == delta.Chunk || a.rec.Op == delta.Share {
 		first, last = uint64(a.rec.Index), uint64(a.rec.Index)
 	}
 	return a.kind(slot) == inode.File && !(side{s: a.s}).ascend(slot, first, last, func(_ uint64, c uint32) bool {
@@ -361,17 +363,49 @@ func (a *applier) open(slot uint32) inode.Ino {
 	return a.s.numberOf(slot)
 }
 
-// share gives a file the chunk that it has in the snapshot of a rollback, whose IDs are slots.
-func (a *applier) share(slot uint32) {
-	s, r := a.s, a.rec
-	in, from, code := s.sourceFile(inode.Ino(r.ID).In(a.m.Receipt.To))
-	if code != status.OK {
-		return
+// rollBackChunk gives a file the chunk that it has in the snapshot of a rollback, whose IDs are slots.
+func (a *applier) rollBackChunk(slot uint32) {
+	if in, from, code := a.s.sourceFile(inode.Ino(a.rec.ID).In(a.m.Receipt.To)); code == status.OK {
+		a.takeChunk(slot, in, from, a.rec.Index)
 	}
-	a.resize(slot, r.Size)
-	old := s.weigh(slot)
-	in.shareOne(from, r.Index, slot, r.Index, a.res)
-	s.reweigh(slot, old)
+}
+
+// share applies a delta.Share. A file that would get the chunk of a lost one is lost, too, so the next delta has it whole.
+func (a *applier) share(slot uint32) error {
+	s, r := a.s, a.rec
+	from, lost := a.slot(r.From.ID), a.m.lost
+	ino := s.numberOf(from)
+	if !r.From.New {
+		base, _ := SnapsOf(s).Get(a.m.Receipt.From)
+		ino, lost = ino.In(base.ID), base.Lost
+	}
+	in, _, code := s.sourceFile(ino)
+	switch {
+	case code != status.OK || r.From.New && from == slot:
+		return a.refuse("names no file to take the chunk from")
+	case slices.Contains(a.m.lost, slot):
+		return nil
+	case slices.Contains(lost, from) && s.leasedIn(slot):
+		return status.Again
+	case slices.Contains(lost, from):
+		return a.lose(slot)
+	case within(in.inode(from).size, r.From.Index) != within(r.Size, r.Index) || r.Size < s.inodes.at(slot).size:
+		return a.refuse("does not fit the sizes of its files")
+	}
+	if c := in.chunkAt(from, uint64(r.From.Index)); c != 0 && s.leaseOf(c) != 0 {
+		return status.Again
+	}
+	a.takeChunk(slot, in, from, r.From.Index)
+	s.touch(slot)
+	return nil
+}
+
+// takeChunk gives a file the record's size, and at the record's index a chunk of another one.
+func (a *applier) takeChunk(slot uint32, in side, from, index uint32) {
+	a.resize(slot, a.rec.Size)
+	old := a.s.weigh(slot)
+	in.shareOne(from, index, slot, a.rec.Index, a.res)
+	a.s.reweigh(slot, old)
 }
 
 func (a *applier) resize(slot uint32, size uint64) {

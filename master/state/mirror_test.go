@@ -104,8 +104,9 @@ func (y *mirrorMachine) garble(records []delta.Record) {
 	x := y.snapMachine
 	for range 20 {
 		r := oneOf(x, records...)
-		r.Op = oneOf(x, r.Op, delta.Link, delta.Bind+delta.Op(y.rng.IntN(int(delta.Lose))))
+		r.Op = oneOf(x, r.Op, delta.Link, delta.Bind+delta.Op(y.rng.IntN(int(delta.Share))))
 		r.ID, r.Dir = oneOf(x, records...).ID, oneOf(x, r.Dir, oneOf(x, records...).ID)
+		r.From = delta.Origin{ID: oneOf(x, records...).ID, Index: r.From.Index, New: y.one(2)}
 		r.Name = oneOf(x, r.Name, y.name(), y.name(), y.info().Receipt.Holding, "..")
 		e, _, err := DecodeEntry(AppendEntry(nil, &Entry{Op: &Receive{Attempt: y.attempt, Records: []delta.Record{r}}}))
 		if err == nil {
@@ -186,7 +187,7 @@ func (x *snapMachine) nextDelta(from inode.SnapID) (to inode.SnapID, records []d
 	x.do(&SetExtra{Inos: guarded, Set: inode.Immutable})
 	to = x.do(&CreateSnap{Root: inode.Root, Name: fmt.Sprint("s", x.next())}).Ino.Snap()
 	x.do(&SetExtra{Inos: guarded, Clear: inode.Immutable})
-	_, _ = x.snaps().StepDelta(&Delta{From: from, To: to}, func() bool { return true }, func(r delta.Record) { records = append(records, r) })
+	_, _ = x.snaps().StepDelta(&Delta{From: from, To: to, Shares: true}, func() bool { return true }, func(r delta.Record) { records = append(records, r) })
 	return to, records
 }
 
@@ -258,5 +259,41 @@ func TestNoMirrorReleasesTheWayBack(t *testing.T) {
 			t.Fatalf("its removal: %v", code)
 		}
 		y.must(&HoldSnap{later, hold, false})
+	}
+}
+
+// TestHealingAtRandom replaces chunks of snapshots by equal ones. No tree may change, and none keep a chunk that it needs.
+func TestHealingAtRandom(t *testing.T) {
+	for seed := range seeds.Of(t, seeds.Count(10, 300)) {
+		y := &mirrorMachine{snapMachine: newSnapMachine(t, seed)}
+		y.trusted = true
+		want := map[inode.SnapID][]string{}
+		for range 4 {
+			id, records := y.nextDelta(0)
+			want[id] = y.travelling(inode.Root.In(id))
+			for _, r := range records {
+				if r.Op == delta.Chunk && y.one(2) {
+					y.heal(inode.Ino(r.ID).In(id), r.Index)
+				}
+			}
+			for id, lines := range want {
+				if !slices.Equal(y.travelling(inode.Root.In(id)), lines) {
+					t.Fatalf("snapshot %d has changed", id)
+				}
+			}
+		}
+	}
+}
+
+func (y *mirrorMachine) heal(file inode.Ino, index uint32) {
+	lost, donor := y.slot(file, index), y.must(&Make{Parent: inode.Root, What: inode.File, Hold: true}).Ino
+	k := y.must(&Lease{donor, 0, 1}).Chunks[0]
+	y.contents[k.ID] = y.content(lost.ID)
+	y.must(&Commit{[]CommitFile{{Ino: donor, Size: 1, Ended: []LeaseEnd{{0, k.ID, k.Version, true}}}}})
+	y.must(&HealChunk{lost.ID, file, index, donor})
+	for ino, left := range FilesWith(y.kept, lost.ID) {
+		if ino != donor && left.Valid <= lost.Valid {
+			y.t.Fatalf("inode %d keeps chunk %v", ino, lost.ID)
+		}
 	}
 }

@@ -114,6 +114,9 @@ var ops = [...]func() Op{
 	OpReceive:        emptyOp[Receive],
 	OpSweepMirror:    emptyOp[SweepMirror],
 	OpCommitReceipt:  emptyOp[CommitReceipt],
+	OpHealChunk:      emptyOp[HealChunk],
+	OpRepairSnap:     emptyOp[RepairSnap],
+	OpSnapAbove:      emptyOp[SnapAbove],
 
 	OpSetQuota:    emptyOp[SetQuota],
 	OpQuotaPassed: emptyOp[QuotaPassed],

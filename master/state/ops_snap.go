@@ -151,6 +151,7 @@ func (o *RemoveSnaps) apply(s *State, _ *Entry, r *Result) {
 			root.snaps = slices.Concat(root.snaps[:i], root.snaps[i+1:])
 		})
 	}
+	b.submirrors = slices.DeleteFunc(b.submirrors, func(m Submirror) bool { return b.find(m.In) == nil })
 	b.removed = slices.Concat(b.removed, ids)
 	slices.Sort(b.removed)
 }

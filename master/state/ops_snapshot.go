@@ -30,6 +30,7 @@ const (
 	CopyLinks               // what has several names in the source has them in the copy
 	CopyReplace             // files that are in the way are replaced
 	CopyDiscard             // those go to the trash, if they have a trash time
+	CopyMirrors             // a mirror that is receiving is copied as its readers see it
 )
 
 // maxGroups is how many groups a process can have on Linux.
@@ -54,7 +55,8 @@ func (o *Snapshot) Fields(c *codec.Codec) {
 
 func (o *Snapshot) String() string {
 	return fmt.Sprintf("SNAPSHOT(%d,%d,%s,%s,%04o,%d,%d,%s,%d,%d)", o.Source, o.Parent, escape(o.Name),
-		flags("plrt", o.How&CopyPlain != 0, o.How&CopyLinks != 0, o.How&CopyReplace != 0, o.How&CopyDiscard != 0), o.Umask, o.Uid, o.Gid, list(o.Groups), o.Time, o.Most)
+		flags("plrtm", o.How&CopyPlain != 0, o.How&CopyLinks != 0, o.How&CopyReplace != 0, o.How&CopyDiscard != 0, o.How&CopyMirrors != 0),
+		o.Umask, o.Uid, o.Gid, list(o.Groups), o.Time, o.Most)
 }
 
 // SnapshotStep goes on with the copy, or with removing what there is of one that was given up, by Most inodes and chunks.

@@ -15,13 +15,18 @@ func (t Snaps) Ever() bool { return t.s.snaps.last != 0 }
 // IsVersion reports whether a number is that of the own inode of a version.
 func (t Snaps) IsVersion(ino inode.Ino) bool { return t.versionIn(t.s.anySlotOf(ino)) != 0 }
 
+// originOf returns the slot by which snapshots know an inode, which may be the own one of a version.
+func (t Snaps) originOf(slot uint32) uint32 {
+	if v := t.versionIn(slot); v != 0 {
+		return t.at(v).origin
+	}
+	return slot
+}
+
 // Readers lists the files in snapshots that read the chunk at a place which FilesWith names, the newest first.
 func (t Snaps) Readers(ino inode.Ino, index uint32) []inode.Ino {
 	owner := t.s.anySlotOf(ino)
-	file := owner
-	if v := t.versionIn(owner); v != 0 {
-		file = t.at(v).origin
-	}
+	file := t.originOf(owner)
 	var ids idRange
 	for r := range t.records(file) {
 		if r.inode == owner {

@@ -94,6 +94,7 @@ func sectionsOf(s *State) (list []section) {
 	add(ifUsed, sectionSnaps+".roots", s.snaps.rootRecords())
 	tables(ifUsed, withFree(sectionSnaps+".versions", &s.snaps.versions, (*versionRec).fields)...)
 	add(ifUsed, "mirrors", s.snaps.mirrorRecords())
+	add(ifUsed, "mirrors.shown", listOf(&s.snaps.submirrors, (*Submirror).fields, func(a, b Submirror) bool { return a.In <= b.In }))
 	add(byField, sectionOrphans, orphanBlocks{s})
 	return list
 }

@@ -156,6 +156,8 @@ type snapTables struct {
 	versions slab[versionRec]
 	mirrors  []MirrorInfo // by root
 
+	submirrors []Submirror // by In
+
 	// Not in images.
 	removed []inode.SnapID            // of list, ascending. Never changed in place
 	classes [len(classTable{})]uint32 // versions
@@ -288,7 +290,7 @@ func (t Snaps) Having(dir inode.Ino) (list []Snap) {
 			}
 		}
 	}
-	list = slices.DeleteFunc(list, func(s Snap) bool { return s.Partial })
+	list = slices.DeleteFunc(list, func(s Snap) bool { return s.Partial || t.Covered(dir.In(s.ID)) })
 	slices.SortFunc(list, func(a, b Snap) int { return cmp.Compare(a.ID, b.ID) })
 	return list
 }

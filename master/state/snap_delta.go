@@ -18,6 +18,7 @@ import (
 type Delta struct {
 	From, To inode.SnapID // of one root, in either order. From 0: an empty directory
 	Again    []uint32     // slots of files that are to be sent whole
+	Shares   bool         // a chunk that the base has in any file is a delta.Share
 	Cursor   DeltaCursor
 
 	bound map[uint32]bool // what it has listed a delta.Bind for
@@ -261,7 +262,7 @@ func (l *lister) listContent(size uint64) bool {
 	var common uint64
 	var cut bool
 	if l.has(l.From, slot) {
-		if _, cut = slices.BinarySearch(l.whole, slot); !cut {
+		if cut = l.sentWhole(slot); !cut {
 			was := l.inodeAt(l.From, slot).size
 			old, common, cut = t.layersAt(l.From, slot), min(was, size), size < was
 		}
@@ -284,12 +285,39 @@ func (l *lister) listContent(size uint64) bool {
 			had = old.entry(t, index)
 		}
 		if grown := common < min(size, (index+1)*chunk.Size); had != has || has != 0 && grown {
-			l.emit(delta.Record{Op: delta.Chunk, ID: id, Index: uint32(index), Size: size, Common: common})
+			l.listChunk(delta.Record{Op: delta.Chunk, ID: id, Index: uint32(index), Size: size, Common: common}, has)
 		}
 		at.index = index + 1
 		return true
 	}
 	return false
+}
+
+// maxSharersTried bounds the search for a chunk in the base. It may have any number of clones elsewhere.
+const maxSharersTried = 256
+
+// listChunk lists the delta.Chunk for a chunk slot, which is 0 for a hole, or a delta.Share in its place.
+func (l *lister) listChunk(r delta.Record, slot uint32) {
+	s, tried := l.t.s, 0
+	search := func(other uint32) (more bool) {
+		file, index := l.t.originOf(s.chunks.at(other).owner), s.detailOf(other).index
+		if tried++; !l.has(l.From, file) || l.sentWhole(file) || (side{s, l.From}).chunkAt(file, uint64(index)) != other ||
+			s.detailOf(other).valid != s.detailOf(slot).valid || within(l.inodeAt(l.From, file).size, index) != within(r.Size, r.Index) {
+			return tried < maxSharersTried
+		}
+		l.bind(file)
+		r.Op, r.Common, r.From = delta.Share, 0, delta.Origin{ID: l.id(file), Index: index}
+		return false
+	}
+	if l.Shares && l.From != 0 && slot != 0 && !l.sentWhole(l.Cursor.inode) && s.sharers.count > 0 && search(s.chunkFor(slot)) {
+		s.eachAlias(s.chunkFor(slot), search)
+	}
+	l.emit(r)
+}
+
+func (l *lister) sentWhole(slot uint32) bool {
+	_, found := slices.BinarySearch(l.whole, slot)
+	return found
 }
 
 // listXattr goes by name, since a version need not have them in the order of its inode.

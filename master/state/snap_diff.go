@@ -65,11 +65,14 @@ type differ struct {
 	early, later inode.SnapID
 	more         func() bool
 	report       func(Difference)
+	mirrors      []Submirror // of both sides. What is in them is not compared
 }
 
 // StepDiff goes on with a diff, and asks more after each small piece of work. Neither function may change the state.
 func (t Snaps) StepDiff(of *Diff, more func() bool, report func(Difference)) (done bool, code status.Code) {
-	d := differ{of, t, uint32(of.Top), min(of.From, of.To), max(of.From, of.To), more, report}
+	d := differ{of, t, uint32(of.Top), min(of.From, of.To), max(of.From, of.To), more, report, nil}
+	d.mirrors = slices.Concat(t.Submirrors(d.later, of.Top), t.Submirrors(d.early, of.Top))
+	d.mirrors = slices.DeleteFunc(d.mirrors, func(m Submirror) bool { return m.Root == of.Top }) // see CheckWhole
 	early, later := t.s.snaps.find(d.early), t.s.snaps.find(d.later)
 	switch {
 	case early == nil || later == nil && d.later != Living:
@@ -90,7 +93,28 @@ func (t Snaps) StepDiff(of *Diff, more func() bool, report func(Difference)) (do
 			return false, status.OK
 		}
 	}
+	d.compareMirrors()
 	return true, status.OK
+}
+
+// compareMirrors reports each Submirror as replaced, unless both sides show the same snapshot of it.
+func (d *differ) compareMirrors() {
+	for i, m := range d.mirrors {
+		root, first := uint32(m.Root), slices.IndexFunc(d.mirrors, func(other Submirror) bool { return other.Root == m.Root })
+		if i == first && (m.In == d.early || m.Shown > d.early) && d.has(d.early, root) && d.has(d.later, root) {
+			d.emit(Removed, root, d.namesOf(d.early, root)[0], dirName{}, false)
+			d.emit(Added, root, dirName{}, d.namesOf(d.later, root)[0], false)
+		}
+	}
+}
+
+func (d *differ) isMirror(slot uint32) bool {
+	return slices.ContainsFunc(d.mirrors, func(m Submirror) bool { return uint32(m.Root) == slot })
+}
+
+// inMirror reports whether a directory is in a Submirror, or its root.
+func (d *differ) inMirror(id inode.SnapID, dir uint32) bool {
+	return slices.ContainsFunc(d.mirrors, func(m Submirror) bool { return d.t.under(id, dir, uint32(m.Root)) })
 }
 
 func (d *differ) has(id inode.SnapID, slot uint32) bool { return d.t.under(id, slot, d.top) }
@@ -118,6 +142,15 @@ func (d *differ) describe(id inode.SnapID, slot uint32, at dirName) DiffName {
 
 // emit reports a difference between the names of an inode on the early side and on the later one. One may be zero.
 func (d *differ) emit(what DiffKind, slot uint32, early, later dirName, data bool) {
+	hidesOld, hidesNew := what == Added || d.inMirror(d.early, early.dir), what == Removed || d.inMirror(d.later, later.dir)
+	switch {
+	case hidesOld && hidesNew, what == Changed && (hidesOld || hidesNew || d.isMirror(slot)):
+		return
+	case hidesOld:
+		what = Added
+	case hidesNew:
+		what = Removed
+	}
 	x := Difference{What: what, Data: data}
 	if what != Added {
 		x.Old = d.describe(d.early, slot, early)

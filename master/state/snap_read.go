@@ -100,6 +100,7 @@ func (t Snaps) snapDirAttr(ino inode.Ino) (inode.Attr, bool) {
 
 // lookup is State.Lookup.
 func (t Snaps) lookup(dir inode.Ino, name string) (inode.Ino, bool) {
+	dir = t.ShownDir(dir)
 	edge := t.layersOf(dir, inode.Dir).lookup(t, name)
 	if edge == 0 {
 		return 0, false

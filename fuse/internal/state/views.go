@@ -115,12 +115,12 @@ func (n Nodes) ViewFor(from uint64, a *inode.Attr) (View, bool) {
 	if a.Kind != inode.Dir || a.Ino.Snap() == 0 {
 		return View{}, false
 	}
-	if InView(from) {
-		return n.Views.of(from)
-	}
 	dir := n.Ino(from)
-	if !dir.ReadOnly() {
+	if !dir.ReadOnly() || dir.Snap() > a.Ino.Snap() { // the root of a mirror, also in a later snapshot of a directory above
 		return View{dir, a.Ino.Snap()}, true
+	}
+	if InView(from) && dir.Snap() == a.Ino.Snap() {
+		return n.Views.of(from)
 	}
 	return View{dir, a.Ino.Snap()}, dir.IsSnapDir() && a.Flags&inode.SnapRoot == 0 && dir != n.Root().SnapDir()
 }
@@ -129,7 +129,7 @@ func (n Nodes) ViewFor(from uint64, a *inode.Attr) (View, bool) {
 func (n Nodes) Parent(node uint64, ofInode inode.Ino) inode.Ino {
 	if InView(node) {
 		v, ok := n.Views.of(node)
-		if ok && (v.top() == inode.Ino(node).In(v.Snap) || v.top() == ofInode && !v.snapDir.ReadOnly()) {
+		if ok && (v.top() == inode.Ino(node).In(v.Snap) || v.top() == ofInode && !v.snapDir.IsSnapDir()) {
 			return v.snapDir
 		}
 	}

@@ -36,7 +36,7 @@ func (j *salvageJob) substitute(k *state.ChunkSlot, op *state.Substitute, inPlac
 		return nil, changed(k)
 	case j.host.MastersHave(wire.Substitutes):
 		op.Ino, op.Index, op.Chunk, op.Version = j.ino, k.Index, k.ID, k.Version
-		return op, nil
+		return j.inSnaps(op)
 	case inPlace == nil || j.shares(k):
 		return nil, errOldMaster
 	}

@@ -87,6 +87,7 @@ func (m *Manager) room(quotas ...state.Quota) (left, most inode.Usage) {
 		used, taken, open := m.st.Used(q.Of), m.promised[q.Of], m.orphans.sums[q.Of]
 		taken.Add(&open)
 		m.resetGrace(q, &used)
+		used = m.lessReceipts(q, used)
 		for what := range left {
 			if limit, limited := q.Most(what, now); limited {
 				rest := limit - min(limit, used[what])

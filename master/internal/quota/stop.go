@@ -51,7 +51,7 @@ func (m *Manager) StopChunk(ino inode.Ino) error {
 
 func (m *Manager) stop(quotas []state.Quota, measures ...int) error {
 	for i, q := range quotas {
-		used, former := m.orphans.used(q.Of), m.former[q.Of]
+		used, former := m.lessReceipts(&q, m.orphans.used(q.Of)), m.former[q.Of]
 		for _, what := range measures {
 			above := func(q *state.Quota) bool {
 				return q.Limits&state.HardLimit(what) != 0 && used[what] > q.Hard[what]

@@ -17,6 +17,9 @@ func (f *findings) mirrors() {
 			})
 		}
 		switch age := f.Format.Duration(m.Age * 1e9); {
+		case m.Progress != nil && m.Progress.Moved != "":
+			add("mirror-late", "varve mirror set --moved", fmt.Sprintf("follows a directory that was moved to %q at the source", m.Progress.Moved),
+				"What is under its old path is not mirrored. Move it back there, or accept the move with the command.")
 		case m.Late && m.Age == 0:
 			add("mirror-late", "varve mirror sync", "has an unknown age, since the master's clock was set back", "The next snapshot ends this.")
 		case m.Late && m.Newest == nil:

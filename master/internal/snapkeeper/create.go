@@ -48,7 +48,7 @@ func (k *Keeper) Create(q *Request, args *wire.SnapCreateArgs, answer func(*wire
 		op := k.createOp(q.Dir, args.Name, q.admin())
 		op.Request, op.Owner = args.Request, q.Owner
 		return op, cmp.Or(k.notInMirror(q.Dir), k.checkName(op, args.Name), k.checkRoom(op, q.Proof != Key && q.Owner == ""),
-			k.roomForRoot(q, who), k.roomForOwner(q, 0), state.MirrorsOf(k.st).CheckWhole(q.Dir))
+			k.roomForRoot(q, who), k.roomForOwner(q, 0), k.checkMirrors(op))
 	}
 	c.done = func(id inode.SnapID, err error) {
 		s, _ := k.snaps.Get(cmp.Or(id, earlier))
@@ -215,7 +215,7 @@ func (a *attempt) atRest() {
 		case op.Scheduled && op.Check(k.st) == status.Exists, !op.Scheduled && hasName(k.snaps.Having(r.dir), op.Name):
 		default:
 			done := logged.Add()
-			k.host.Log(op, func(res state.Result, err error) {
+			k.host.Log(k.aboveMirrors(op), func(res state.Result, err error) {
 				if done(); res.Code != status.Again {
 					a.finish(r, res.Ino.Snap(), pipeline.Err(&res, err))
 				}

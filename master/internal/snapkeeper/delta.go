@@ -16,7 +16,7 @@ const (
 
 // Delta answers wire.ListDelta.
 func (k *Keeper) Delta(q *Request, m *wire.ListDelta, answer func(*wire.DeltaPage, error)) {
-	d, page, steps := state.Delta{From: m.From, To: m.To, Again: m.Again}, &wire.DeltaPage{}, 0
+	d, page, steps := state.Delta{From: m.From, To: m.To, Again: m.Again, Shares: m.Shares}, &wire.DeltaPage{}, 0
 	if len(m.Cursor) > 0 && codec.Decode(m.Cursor, &d.Cursor) != nil {
 		answer(nil, errCursor)
 		return
@@ -57,6 +57,9 @@ func (k *Keeper) maySend(q *Request, m *wire.ListDelta) error {
 		return status.Errorf(status.Perm, "sending a snapshot needs the cluster key, or a credential with --mirror or --admin")
 	case !found || m.From != 0 && !based:
 		return errGone
+	case len(k.snaps.Submirrors(m.From, q.Dir))+len(k.snaps.Submirrors(m.To, q.Dir)) > 0:
+		return status.Errorf(status.Invalid, "the snapshot was taken while a mirror below it was receiving; send another "+
+			"one, or the snapshots of that mirror")
 	}
 	return nil
 }

@@ -68,9 +68,14 @@ func (p *diffPage) admit() (err error) {
 	if d := &p.diff; !p.k.sees(p.who, d.Top, d.From) || d.To != state.Living && !p.k.sees(p.who, d.Top, d.To) {
 		return errGone
 	}
+	for _, id := range []inode.SnapID{p.diff.From, p.diff.To} {
+		if top := p.diff.Top.In(id); id != state.Living && p.k.snaps.ShownDir(top) != top {
+			return status.Errorf(status.Invalid, "that snapshot of a directory above shows one of the mirror's own; name that one")
+		}
+	}
 	p.listable = map[inode.Ino]bool{0: true}
 	if p.diff.To == state.Living {
-		return state.MirrorsOf(p.k.st).CheckWhole(p.diff.Top)
+		return state.MirrorsOf(p.k.st).CheckWhole(p.diff.Top, true)
 	}
 	return nil
 }

@@ -50,6 +50,9 @@ func (k *Keeper) list(q *Request, from inode.SnapID, more func() bool) (*wire.Sn
 		return nil, err
 	}
 	list := &wire.SnapList{Snaps: []wire.SnapInfo{}, Admin: q.admin()}
+	if q.Owner != "" {
+		list.Path = k.st.PathOf(q.Dir)
+	}
 	var each map[inode.SnapID]wire.SnapSpace
 	if k.snaps.IsRoot(q.Dir) {
 		list.Root = new(k.describe(q.Dir))

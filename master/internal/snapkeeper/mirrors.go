@@ -24,6 +24,7 @@ const (
 
 	// A mirror is late after so many of its intervals, but not before overdueAfter.
 	lateIntervals = 3
+	lateIfStuck   = time.Hour // after its round was due
 )
 
 // MirrorHost is what Mirrors need of the master's loop beside Host.
@@ -34,6 +35,8 @@ type MirrorHost interface {
 	RevokeBelow(dir inode.Ino, done func())
 	// Reserve is quota.Manager.ReserveInDir.
 	Reserve(c pipeline.Pending, dir inode.Ino, use inode.Usage) error
+	// CheckQuota is quota.Manager.CheckMirror.
+	CheckQuota(dir inode.Ino) error
 }
 
 // Mirrors is the part of a Keeper that answers the questions about mirrors. Only sessions with the cluster key may ask.
@@ -75,8 +78,6 @@ func (m *Mirrors) describe(info *state.MirrorInfo, mostLost int) wire.Mirror {
 		Newest: m.snapInfo(info.Newest), Age: int64(max(0, age) / time.Second), Lost: m.lostPaths(info.Newest, mostLost),
 	}
 	x.Credential = ""
-	// After the clock was set back the age is unknown.
-	x.Late = x.Every != 0 && age.Abs() > max(lateIntervals*time.Duration(x.Every)*time.Second, overdueAfter)
 	if r := info.Receipt; r.Open() && r.To == 0 {
 		x.Receipt = &wire.Receipt{Header: r.Header, Since: r.Since}
 	}
@@ -84,13 +85,31 @@ func (m *Mirrors) describe(info *state.MirrorInfo, mostLost int) wire.Mirror {
 		x.Verified = new(wire.Verification(info.Verified))
 	}
 	progress := k.root(info.Root).progress
+	if strings.HasSuffix(x.Source, ":"+progress.Moved) { // the operator has accepted it
+		progress.Moved = ""
+	}
 	if x.Worker = m.worker(info.Root); x.Worker == "" {
-		progress = wire.MirrorProgress{Failure: progress.Failure}
+		progress = wire.MirrorProgress{Failure: progress.Failure, Moved: progress.Moved}
 	}
 	if progress != (wire.MirrorProgress{}) {
 		x.Progress = &progress
 	}
+	x.Late = isLate(&x, age.Abs()) // after the clock was set back the age is unknown
 	return x
+}
+
+// isLate gives a transfer time, but not a mirror that fails or has no worker. One whose source was moved does not get
+// what is written under the old path.
+func isLate(m *wire.Mirror, age time.Duration) bool {
+	every, progress := time.Duration(m.Every)*time.Second, cmp.Or(m.Progress, &wire.MirrorProgress{})
+	limit := lateIntervals * every
+	switch stuck := m.Worker == "" || progress.Failure != ""; {
+	case stuck && m.Newest == nil:
+		limit = min(limit, lateIfStuck)
+	case stuck:
+		limit = min(limit, every+lateIfStuck)
+	}
+	return every != 0 && (age > max(limit, overdueAfter) || progress.Moved != "")
 }
 
 // worker names the host of the receiver; "": none is connected.
@@ -142,6 +161,7 @@ func (m *Mirrors) Get(q *Request, args *wire.MirrorGetArgs, answer func(*wire.Mi
 		if args.Claimed || args.Credential {
 			x.Credential = info.Settings.Credential
 		}
+		x.Upgraded = args.Claimed && m.k.host.MastersHave(wire.Release5)
 		answer(&wire.MirrorList{Mirrors: []wire.Mirror{x}}, nil)
 	}
 }
@@ -180,7 +200,7 @@ func settingsText(s *wire.MirrorSettings) string {
 
 func checkSettings(s *state.MirrorSettings) error {
 	switch {
-	case len(s.Credential) > state.MaxMirrorText || len(s.Source) > maxReported:
+	case len(s.Credential) > state.MaxMirrorText || len(s.Source) > state.MaxMirrorText/2:
 		return status.Errorf(status.Invalid, "the credential is too long; give the file that 'varve client add' has written")
 	case time.Duration(max(s.Every, s.VerifyEvery))*time.Second > maxEvery:
 		return status.Errorf(status.Invalid, "give an interval of at most a year")
@@ -322,6 +342,7 @@ func (m *Mirrors) Report(q *Request, args *wire.MirrorReportArgs, answer func(*w
 	if p.Doing, p.Failure = clip(p.Doing), clip(p.Failure); p.Failure != "" && r.progress.Failure == "" {
 		m.k.record(wire.EventMirrorFailed, q.Dir, "", p.Failure)
 	}
+	p.Moved = clip(p.Moved)
 	r.progress = p
 	answer(&wire.Empty{}, nil)
 }
@@ -345,6 +366,24 @@ func (k *Keeper) notInMirror(dir inode.Ino) error {
 		return status.Errorf(status.ReadOnly, "a mirror has only the snapshots that it receives; take them at its source")
 	}
 	return nil
+}
+
+// takesSubmirrors is false for the snapshot of another site, since no delta leads to one that has a state.Submirror.
+func (k *Keeper) takesSubmirrors(op *state.CreateSnap) bool {
+	return op.Owner == "" && k.host.MastersHave(wire.Release5)
+}
+
+// checkMirrors refuses a snapshot that would show a part of a delta.
+func (k *Keeper) checkMirrors(op *state.CreateSnap) error {
+	return state.MirrorsOf(k.st).CheckWhole(op.Root, k.takesSubmirrors(op))
+}
+
+// aboveMirrors returns the entry for a snapshot.
+func (k *Keeper) aboveMirrors(op *state.CreateSnap) state.Op {
+	if k.takesSubmirrors(op) && state.MirrorsOf(k.st).Overlapping(op.Root) != 0 {
+		return &state.SnapAbove{CreateSnap: *op}
+	}
+	return op
 }
 
 // runningPolicy is the policy of a root, whose schedule pauses in a mirror.

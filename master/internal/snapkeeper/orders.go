@@ -106,8 +106,7 @@ func (k *Keeper) removable(q *Request, who *access.Caller, asked []inode.SnapID)
 		case q.Owner != "" && s.Owner != q.Owner:
 			return nil, nil, status.Errorf(status.Perm, "a mirror removes only the snapshots that it has taken, not %q", s.Name)
 		case state.MirrorsOf(k.st).Needs(id) != "":
-			return nil, nil, status.Errorf(status.Busy, "snapshot %q %s; wait for a later one, or promote the mirror",
-				s.Name, state.MirrorsOf(k.st).Needs(id))
+			return nil, nil, status.Errorf(status.Busy, "snapshot %q %s", s.Name, state.MirrorsOf(k.st).Needs(id))
 		case s.Received && q.Proof != Key:
 			return nil, nil, k.needKey(q, fmt.Sprintf("snapshot %q was received by a mirror", s.Name))
 		case len(s.Holds) > 0:

@@ -93,7 +93,10 @@ func (m *Mirrors) nextStep(q *Request, args *wire.MirrorStepArgs) (state.Op, err
 	case args.Goal == wire.MirrorBegin:
 		return m.begin(info, args)
 	case args.Goal == wire.MirrorCommit && receives(info, &args.Header):
-		return m.commit(info, args.Name), nil
+		if m.mirrors.Swept(info) {
+			err = m.host.CheckQuota(q.Dir)
+		}
+		return m.commit(info, args.Name), err
 	case args.Goal == wire.MirrorCommit && newest.UUID == args.Header.Snap.UUID:
 		return nil, nil
 	case args.Goal == wire.MirrorAbort:
@@ -267,6 +270,9 @@ func (m *Mirrors) Receive(q *Request, req *wire.Receive, answer func(inos, small
 		if info, err := m.attempted(q, req.Attempt); err != nil || !info.Receipt.Open() || info.Receipt.To != 0 {
 			return nil, ErrFenced
 		}
+		if !m.k.host.MastersHave(wire.Release5) && slices.ContainsFunc(op.Records, func(r delta.Record) bool { return r.Op == delta.Share }) {
+			return nil, status.Errorf(status.Unsupported, "a master is older than 0.5.0, or has not been heard of")
+		}
 		return op, m.host.Reserve(c, q.Dir, m.growth(op))
 	}, func(res *state.Result, err error) {
 		var small []inode.Ino
@@ -282,7 +288,7 @@ func (m *Mirrors) Receive(q *Request, req *wire.Receive, answer func(inos, small
 // rewritten lists the inodes that records change and the receiver may have written.
 func (m *Mirrors) rewritten(op *state.Receive) (inos []inode.Ino) {
 	for i := range op.Records {
-		if r := &op.Records[i]; r.Op == delta.Set || r.Op == delta.Lose || r.Op == delta.Truncate {
+		if r := &op.Records[i]; r.Op == delta.Set || r.Op == delta.Lose || r.Op == delta.Truncate || r.Op == delta.Share {
 			if ino := m.mirrors.Bound(op.Root, r.ID); ino != 0 {
 				inos = append(inos, ino)
 			}

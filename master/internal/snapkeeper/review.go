@@ -83,7 +83,7 @@ func (k *Keeper) schedule(r *root) {
 		}
 		op := k.createOp(r.dir, "", p.Admin)
 		op.Scheduled = true
-		return op, cmp.Or(k.checkRoom(op, !p.Admin), state.MirrorsOf(k.st).CheckWhole(r.dir))
+		return op, cmp.Or(k.checkRoom(op, !p.Admin), k.checkMirrors(op))
 	}
 	c.done = func(id inode.SnapID, err error) {
 		if id != 0 { // by the next review another one may be due
@@ -184,8 +184,9 @@ func (k *Keeper) unkept(dir inode.Ino, snaps []state.Snap) (ids []inode.SnapID) 
 			unwanted = append(unwanted, own[i])
 		}
 	}
+	clone, _ := k.st.Copying()
 	for _, s := range unwanted {
-		if len(s.Holds) == 0 && mirrors.Needs(s.ID) == "" {
+		if len(s.Holds) == 0 && mirrors.Needs(s.ID) == "" && s.ID != clone.Source.Snap() {
 			ids = append(ids, s.ID)
 		}
 	}

@@ -94,7 +94,7 @@ func (k *Keeper) needKey(q *Request, why string) error {
 // sees reports whether a snapshot has a directory, and had it inside the caller's fence.
 func (k *Keeper) sees(who *access.Caller, dir inode.Ino, id inode.SnapID) bool {
 	s, ok := k.snaps.Get(id)
-	if s.Partial {
+	if s.Partial || k.snaps.Covered(dir.In(id)) {
 		return false
 	}
 	if s.Root == dir && (who.Fence == 0 || who.Fence == dir) { // spares a look at its versions
