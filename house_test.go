@@ -100,7 +100,7 @@ var rooms = map[string][]string{
 	stripes:                    {"chunk"},
 	deltas:                     {"chunk", "inode", "status", "codec"},
 	"internal/mirror":          {"chunk", "inode", "status", "codec", "wire", "link", "buffer", "client/...", "internal/units", "internal/credential"},
-	"internal/mirror/pull":     {"inode", "status", "wire", "client", "admin", "internal/credential", "internal/mirror/..."},
+	"internal/mirror/pull":     {"chunk", "inode", "status", "wire", "client", "admin", "internal/credential", "internal/mirror/..."},
 	"internal/hdd":             {},
 	"internal/memtable":        {},
 	"engine/sim":               {"engine", "internal/hdd"},

@@ -35,6 +35,11 @@ func TestMirrorCommands(t *testing.T) {
 	a.run(`mv $P/d $P/e; names=$(ls $P/.snapshot); ` + drop)
 	b.run(`refused --anew varve mirror sync $P --rollback; varve mirror sync $P --anew`)
 	s.follow("mirrors.md", "Verify")
+	s.follow("mirrors.md", "A site has lost chunks")
+	a.run(`mv $P $P.old; mkdir $P`)
+	b.run(`varve mirror sync $P; varve mirror status > status; grep LATE status; grep 'moved to "/projects.old"' status
+		varve mirror set $P --moved; varve mirror status > status; fails grep LATE status`)
+	a.run(`rmdir $P; mv $P.old $P`)
 
 	a.run(`echo a > $P/only-a`)
 	b.run(`varve mirror promote $P --force; echo b > $P/only-b`)
@@ -44,6 +49,8 @@ func TestMirrorCommands(t *testing.T) {
 	a.run(`grep last $P/only-b; test ! -e $P/only-a; grep a $P/.snapshot/*/only-a; echo again > $P/e/f`)
 	b.run(`varve mirror sync $P`)
 	s.same(".")
+	s.follow("mirrors.md", "Clean up")
+	b.run(`varve snap list $P > list; fails grep before- list`)
 	s.follow("mirrors.md", "End a mirror")
 	a.run(`varve snap list $P > list; fails grep site-b list`)
 	b.run(`touch $P/x`)
@@ -84,6 +91,12 @@ func TestStreamCommands(t *testing.T) {
 	s.a.run(`varve client add tape --path /projects --mirror --out tape.credential
 		head -c 3M /dev/urandom | tee new > $P/new; varve snap create $P tuesday
 		refused 'no snapshot' varve send $P friday
+		for path in d/f ./d/f $P/d/f; do [ $(varve send $P monday --since sunday --again $path | wc -c) -gt 3000000 ]; done
+		for path in d d/g /d/f ../d/f; do refused 'no such file' varve send $P monday --since sunday --again $path; done
+		for with in '' --credential=tape.credential; do
+			varve send $with $P sunday | { head -c 1 > /dev/null; refused hold varve snap remove $P sunday; cat > /dev/null; }
+		done
+		varve snap list $P > list; fails grep -e send- -e tape list
 		refused --out varve send $P sunday --split 1MB
 		refused exists varve send $P sunday --out monday.varve
 		varve send $P tuesday --since monday --split 1MiB --out tuesday`)

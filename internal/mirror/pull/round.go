@@ -1,24 +1,21 @@
 package pull
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/internal/delta"
 	"github.com/varvefs/varve/internal/mirror"
 	"github.com/varvefs/varve/internal/mirror/receive"
 	"github.com/varvefs/varve/internal/mirror/send"
 	"github.com/varvefs/varve/wire"
 )
 
-// rollbackHold is on the snapshot that a mirror has shown before it was told to go back.
-const rollbackHold = "before-rollback"
+// RollbackHold is on the snapshot that a mirror has shown before it was told to go back.
+const RollbackHold = "before-rollback"
 
 // Options say what a round may do that loses something.
 type Options struct {
@@ -32,7 +29,7 @@ type Result struct {
 	send.Result
 	Snap    *wire.SnapInfo // that has arrived; nil: the source is closed, and has nothing new
 	Held    *wire.SnapInfo // from which the mirror has gone back, if it has
-	Resumed bool           // the snapshot was taken by an earlier round
+	Resumed bool           // another round should follow: an earlier one has taken the snapshot, or this site has given up files
 }
 
 // Round brings one snapshot to a mirror.
@@ -41,8 +38,12 @@ type Round struct {
 	Site   *Site
 	Target *receive.Target
 
-	damaged  []string // paths
-	turns    *turns   // nil: it is alone in its process
+	Healed Healed // by the last round, but its Chunks are those of all
+	Moved  string // see wire.MirrorProgress
+
+	checked  bool // Moved is known
+	healing  atomic.Bool
+	turns    *turns // nil: it is alone in its process
 	waiting  atomic.Bool
 	sending  atomic.Pointer[time.Time] // since when
 	progress send.Progress
@@ -52,6 +53,9 @@ type Round struct {
 func (r *Round) Progress() wire.MirrorProgress {
 	if r.waiting.Load() {
 		return wire.MirrorProgress{Doing: "waiting for another mirror"}
+	}
+	if r.healing.Load() {
+		return wire.MirrorProgress{Doing: "fetching lost chunks"}
 	}
 	if r.sending.Load() == nil {
 		return wire.MirrorProgress{Doing: "asking the source"}
@@ -69,41 +73,61 @@ func (r *Round) Sync(ctx context.Context, arrived func(Result)) error {
 		if err == nil || res.Snap != nil {
 			arrived(res)
 		}
-		if err == nil && !res.Resumed {
-			err = r.findDamaged(ctx)
-		}
-		if err != nil || !res.Resumed && len(r.damaged) == 0 {
+		if err != nil {
 			return err
 		}
-		r.Anew = false
+		if r.Anew = false; !res.Resumed {
+			break
+		}
 	}
+	// The new snapshot may have chunks that were lost before it was common, or no longer have those that are left.
+	for healed := -1; healed != r.Healed.Chunks && r.Healed.Chunks+len(r.Healed.Left) > 0; {
+		healed = r.Healed.Chunks
+		if err := r.Check(ctx); err != nil {
+			return err
+		}
+	}
+	return r.Healed.Err()
 }
 
-// findDamaged has the next round fetch the files whose chunks this cluster has lost. No delta would bring them.
-func (r *Round) findDamaged(ctx context.Context) error {
+// Check is the part of a round that takes no snapshot.
+func (r *Round) Check(ctx context.Context) error {
 	m, err := r.Target.Mirror(ctx)
 	if err != nil {
 		return err
 	}
-	tool, err := r.Site.Tool(ctx)
+	source, err := r.Site.Connect(ctx, m.Credential)
 	if err != nil {
 		return err
 	}
-	defer tool.Close()
-	chunks, err := tool.Missing(ctx)
-	paths := map[uint64]string{}
-	for _, c := range chunks {
-		for _, p := range c.Paths {
-			if p, in := strings.CutPrefix(p, strings.TrimSuffix(m.Path, "/")+"/"); in && !inode.Ino(c.Ino).ReadOnly() &&
-				!strings.HasPrefix(p, inode.SnapDirName+"/") && !strings.HasPrefix(p, inode.TrashName+"/") {
-				if c.Server != "" || slices.Contains(r.damaged, p) || len(m.Lost) == delta.MaxLost {
-					return fmt.Errorf("%q cannot be read at this site; see 'varve missing'", p)
-				}
-				paths[c.Ino] = p
-			}
+	defer source.Close()
+	return r.check(ctx, source, m)
+}
+
+// check notices that the source was moved, and heals for one turn, so that much damage does not hold up the changes.
+func (r *Round) check(ctx context.Context, source *Source, m *wire.Mirror) error {
+	path, err := source.Path(ctx)
+	if err != nil || !m.Upgraded {
+		return err
+	}
+	switch r.Moved, r.checked = "", true; {
+	case path == "" || WithPath(m.Source, path) == m.Source:
+	case WithPath(m.Source, "") != m.Source:
+		r.Moved = path
+	default: // the first round that learns it
+		if m, err = r.Target.Mirror(ctx); err == nil { // the operator may just have changed a setting
+			m.Source = WithPath(m.Source, path)
+			err = receive.Set(ctx, mirror.Dir{Client: r.Site.Client, Ino: m.Ino}, m.MirrorSettings)
+		}
+		if err != nil {
+			return err
 		}
 	}
-	r.damaged = slices.Sorted(maps.Values(paths))[:min(len(paths), delta.MaxLost-len(m.Lost))]
+	r.healing.Store(true)
+	defer r.healing.Store(false)
+	before := r.Healed.Chunks
+	r.Healed, err = r.Site.Heal(ctx, m.Ino, source, HealOptions{Limit: m.Limit, Time: turnTime, turns: r.turns})
+	r.Healed.Chunks += before
 	return err
 }
 
@@ -123,12 +147,15 @@ func (r *Round) Run(ctx context.Context) (res Result, err error) {
 		return res, err
 	}
 	defer source.Close()
+	if err := r.check(ctx, source, m); err != nil {
+		return res, err
+	}
 	v, err := r.look(ctx, source)
 	if err != nil {
 		return res, err
 	}
 	p, err := r.prepare(ctx, source, v)
-	if err != nil || v.isNewest(p.base) && v.isNewest(p.snap) && len(v.Lost)+len(r.damaged) == 0 {
+	if err != nil || v.isNewest(p.base) && v.isNewest(p.snap) && len(v.Lost) == 0 {
 		return res, err
 	}
 	if res, err = r.transfer(ctx, source, v, p); err != nil {
@@ -190,25 +217,31 @@ func (r *Round) transfer(ctx context.Context, source *Source, v *view, p plan) (
 	}
 	job := send.Job{
 		Dir: source.Dir, Base: p.base, Snap: *p.snap, Resume: p.resume, Limit: v.Limit, GiveUp: r.GiveUp, Progress: &r.progress,
+		Shares: v.Upgraded,
 	}
 	if v.isNewest(p.base) {
-		job.Again = slices.Concat(v.Lost, r.damaged)
+		job.Again = v.Lost
 	} else if v.Newest != nil && v.Newest.Received {
 		res.Held = v.Newest
-		if err := r.Site.Hold(ctx, v.Mirror, wire.SnapHoldArgs{ID: v.Newest.ID, Hold: wire.SnapHold{Name: rollbackHold}}); err != nil {
+		if err := r.Site.Hold(ctx, v.Ino, wire.SnapHoldArgs{ID: v.Newest.ID, Hold: wire.SnapHold{Name: RollbackHold}}); err != nil {
 			return res, err
 		}
+	}
+	var base inode.SnapID
+	if here := Find(v.target, cmp.Or(p.base, &wire.SnapInfo{}).UUID); here != nil {
+		base = here.ID
 	}
 	receiver := r.Target.Receiver(ctx, receive.Options{
 		Name:     r.Site.Client.Now().UTC().Format(wire.SnapTimeName),
 		Age:      max(0, source.Client.Now().Sub(time.Unix(0, p.snap.Time))), // both by the source's clock
 		Rollback: true,                                                       // the plan has judged that
+		Missing:  r.Healed.missing(base),
 	})
 	defer receiver.Close()
 	r.sending.Store(new(time.Now()))
 	defer r.sending.Store(nil)
 	if res.Result, err = send.Send(ctx, job, receiver); err == nil {
-		res.Snap, res.Resumed = receiver.Snap(), !p.resume.Delta.IsZero()
+		res.Snap, res.Resumed = receiver.Snap(), !p.resume.Delta.IsZero() || receiver.GaveUp()
 	}
 	return res, err
 }

@@ -23,6 +23,7 @@ const (
 	turnTime  = time.Minute // then a round makes way for one that waits
 	maxStalls = 4
 
+	checkEvery         = 10 * time.Minute // between rounds, for lost chunks and a source that was moved
 	maxBackoff         = time.Minute
 	verifyBackoff      = 10 * time.Minute
 	unreadablePatience = time.Hour // a chunkserver may come back
@@ -71,6 +72,8 @@ type worker struct {
 	*service
 	log *slog.Logger
 	schedule
+	nextCheck     time.Time
+	moved         string // see wire.MirrorProgress
 	verifyFailure atomic.Pointer[failure]
 }
 
@@ -107,14 +110,19 @@ func (w *worker) serve(ctx context.Context, t *receive.Target) error {
 		defer cancel()
 		_ = t.Release(ctx) // another process may have it
 	}()
-	w.schedule = schedule{last: time.Now()}
+	w.schedule, w.nextCheck = schedule{last: time.Now()}, time.Time{}
 	for {
 		m, err := w.poll(ctx, t, wire.MirrorProgress{})
+		if err == nil && m.Source != w.settings.Source { // the operator may have accepted a move
+			w.nextCheck = time.Time{}
+		}
 		switch {
 		case err != nil:
 			return err
 		case w.due(m, time.Now()):
 			w.round(ctx, t, m)
+		case time.Now().After(w.nextCheck):
+			w.check(ctx, t)
 		default:
 			sleep(ctx, pollEvery)
 		}
@@ -135,7 +143,7 @@ func (w *worker) poll(ctx context.Context, t *receive.Target, p wire.MirrorProgr
 			w.running.Go(func() { w.verify(ctx, m) })
 		}
 	}
-	p.Failure = cmp.Or(w.failure, p.Failure)
+	p.Failure, p.Moved = cmp.Or(w.failure, p.Failure), w.moved
 	return m, t.Report(ctx, p)
 }
 
@@ -160,7 +168,8 @@ func (w *worker) round(ctx context.Context, t *receive.Target, before *wire.Mirr
 	})
 	begin := time.Now()
 	res, err := r.Run(work)
-	if stop(); res.Snap != nil {
+	stop()
+	if w.checked(r); res.Snap != nil {
 		w.log.Info("a snapshot has arrived", "name", res.Snap.Name, "records", res.Records, "bytes", res.Bytes,
 			"travelled", res.Packed, "took", time.Since(begin).Round(time.Millisecond))
 	}
@@ -175,6 +184,30 @@ func (w *worker) round(ctx context.Context, t *receive.Target, before *wire.Mirr
 			w.log.Warn("a round has failed, and will be tried again", "err", err)
 		}
 		w.failed(err, time.Now())
+	}
+}
+
+// check runs between rounds. A source that fails is left for the next round to report.
+func (w *worker) check(ctx context.Context, t *receive.Target) {
+	r := &Round{Site: w.Site, Target: t, turns: &w.turns}
+	stop := repeat(ctx, pollEvery, func(ctx context.Context) { _, _ = w.poll(ctx, t, r.Progress()) }) // serve meets the same error
+	if err := r.Check(ctx); err != nil && ctx.Err() == nil {
+		w.log.Warn("a search for lost chunks has failed, and will be tried again", "err", err)
+	}
+	stop()
+	w.checked(r)
+}
+
+// checked takes the outcome of a check. The next one follows at once for as long as chunks arrive.
+func (w *worker) checked(r *Round) {
+	if r.checked {
+		w.moved = r.Moved
+	}
+	if w.nextCheck = time.Now().Add(checkEvery); r.Healed.Chunks > 0 {
+		w.nextCheck = time.Time{}
+		w.log.Info("lost chunks have come from the source", "chunks", r.Healed.Chunks, "left", len(r.Healed.Left))
+	} else if err := r.Healed.Err(); err != nil {
+		w.log.Warn("lost chunks are left", "chunks", len(r.Healed.Left), "err", err)
 	}
 }
 
@@ -272,11 +305,11 @@ func (s *schedule) succeeded(begin time.Time, resumed bool) {
 }
 
 func (s *schedule) failed(err error, now time.Time) {
-	if _, ok := errors.AsType[*send.UnreadableError](err); ok {
+	if file, ok := errors.AsType[*send.UnreadableError](err); ok {
 		if s.unreadable.IsZero() || s.failure == "" { // the last such file has been read after all
 			s.unreadable = now
 		}
-		s.giveUp = now.Sub(s.unreadable) >= unreadablePatience
+		s.giveUp = file.Final || now.Sub(s.unreadable) >= unreadablePatience
 	}
 	s.backoff = min(max(2*s.backoff, pollEvery), maxBackoff)
 	s.failure, s.notBefore = err.Error(), now.Add(s.backoff)

@@ -22,6 +22,8 @@ const (
 	takePatience    = 150 * time.Second // the master gives up after two minutes, and says why
 )
 
+const maxPath = 4096 // bytes of a source's path that are compared
+
 // ErrSilent is the error of Connect for a source that may be lost.
 var ErrSilent = errors.New("does not answer")
 
@@ -81,6 +83,25 @@ func within[T any](ctx context.Context, patience time.Duration, ask func(context
 func (s *Source) Snaps(ctx context.Context) ([]wire.SnapInfo, error) {
 	all, err := within(ctx, askPatience, s.Dir.Snaps)
 	return slices.DeleteFunc(all, func(x wire.SnapInfo) bool { return x.UUID.IsZero() }), err
+}
+
+// Path returns where the directory is now; "": its master is too old to say.
+func (s *Source) Path(ctx context.Context) (string, error) {
+	list, err := within(ctx, askPatience, func(ctx context.Context) (*wire.SnapList, error) {
+		return mirror.Ask[wire.SnapList](ctx, s.Dir, wire.AskSnapList, &wire.SnapListArgs{From: inode.MaxSnapID})
+	})
+	if err != nil || !strings.HasPrefix(list.Path, "/") {
+		return "", err
+	}
+	return list.Path[:min(len(list.Path), maxPath)], nil
+}
+
+// WithPath returns wire.MirrorSettings.Source with another path, or without one.
+func WithPath(source, path string) string {
+	if source, _, _ = strings.Cut(source, ":/"); path != "" {
+		return source + ":" + path
+	}
+	return source
 }
 
 // take takes a snapshot; nil: the source is itself a mirror.

@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"slices"
-	"time"
 
 	"github.com/varvefs/varve/internal/mirror"
 	"github.com/varvefs/varve/internal/mirror/verify"
@@ -15,10 +13,7 @@ import (
 )
 
 // A verification holds its snapshot at the target. Rounds on any host see that, and keep it at the source.
-const (
-	verifyHold     = "verify-" // and a random number
-	verifyHoldTime = 3 * time.Hour
-)
+const verifyHold = "verify-"
 
 const maxFirst = 900 // bytes of wire.Verification.First
 
@@ -40,11 +35,12 @@ func (s *Site) Verify(ctx context.Context, m *wire.Mirror, o verify.Options, fou
 	if here == nil {
 		return v, errors.New("the sites have no snapshot in common; run 'varve mirror sync' first")
 	}
-	release, err := s.keep(ctx, m, here)
+	release, err := s.Keep(ctx, m.Ino, here, verifyHold)
 	if err != nil {
 		return v, err
 	}
 	defer release()
+	_ = source.Hold(ctx, there) // a later round releases it; a source that takes no changes removes nothing either
 	o.Seed = rand.Uint64()
 	from, to := source.Dir, dir
 	from.Ino, to.Ino = from.Ino.In(there.ID), to.Ino.In(here.ID)
@@ -60,23 +56,4 @@ func (s *Site) Verify(ctx context.Context, m *wire.Mirror, o verify.Options, fou
 		v.Differences, v.First = count, first[:min(len(first), maxFirst)]
 	}
 	return v, err
-}
-
-// keep holds a snapshot until release is called, or for some hours after the process has ended.
-func (s *Site) keep(ctx context.Context, m *wire.Mirror, snap *wire.SnapInfo) (release func(), err error) {
-	name := fmt.Sprintf("%s%08x", verifyHold, rand.Uint32())
-	set := func(ctx context.Context, release bool) error {
-		hold := wire.SnapHold{Name: name, Until: s.Client.Now().Add(verifyHoldTime).UnixNano()}
-		return s.Hold(ctx, m, wire.SnapHoldArgs{ID: snap.ID, Hold: hold, Release: release})
-	}
-	if err := set(ctx, false); err != nil {
-		return nil, err
-	}
-	stop := repeat(ctx, verifyHoldTime/4, func(ctx context.Context) { _ = set(ctx, false) }) // there are two more tries
-	return func() {
-		stop()
-		ctx, cancel := Cleanup(ctx)
-		defer cancel()
-		_ = set(ctx, true) // else it expires
-	}, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/delta"
@@ -16,6 +17,7 @@ type file struct {
 	common   uint64
 	lastSync time.Time    // for the goroutine that calls the Sink
 	open     *client.File // for its writer, and then its syncer
+	ino      inode.Ino    // for its writer; 0: it drops the tasks
 	fed      signal
 
 	// Under pipeline.mu.
@@ -69,7 +71,7 @@ func (p *pipeline) endFile() {
 
 // writeFile does the tasks of a file. Without an inode it drops them.
 func (p *pipeline) writeFile(f *file, ino inode.Ino) (err error) {
-	if ino != 0 {
+	if f.ino = ino; ino != 0 {
 		if f.open, err = client.OpenReceived(p.ctx, p.target.dir.Client, ino, p.args.Attempt); err != nil {
 			return err
 		}
@@ -101,10 +103,12 @@ func (p *pipeline) writeFile(f *file, ino inode.Ino) (err error) {
 func (p *pipeline) do(f *file, t *task) error {
 	e := &t.extent
 	switch {
-	case f.open == nil || p.ctx.Err() != nil:
+	case f.ino == 0 || p.ctx.Err() != nil:
 		return context.Cause(p.ctx)
 	case t.checkpoint != nil:
 		return client.SyncAll(p.ctx, p.target.dir.Client, []*client.File{f.open})
+	case p.meetsMissing(f, e):
+		return p.lose(f)
 	case e.Encoding == delta.Hole:
 		return f.open.Allocate(p.ctx, client.AllocPunchHole|client.AllocKeepSize, int64(e.Off), int64(e.Len))
 	}
@@ -120,6 +124,27 @@ func (p *pipeline) do(f *file, t *task) error {
 		_, err = f.open.WriteAt(p.ctx, plain, int64(e.Off), client.WriteFlags{})
 	}
 	return err
+}
+
+// meetsMissing reports whether an extent lies in a missing chunk: one that is left of the base, or one that an earlier
+// attempt has begun.
+func (p *pipeline) meetsMissing(f *file, e *delta.Extent) bool {
+	index := e.Off / chunk.Size
+	inBase, missing := p.missing[Place{uint32(f.ino), uint32(index)}]
+	return missing && (!inBase || index*chunk.Size < f.common)
+}
+
+// lose gives a file up. Its later checkpoints are queued behind the record that says so.
+func (p *pipeline) lose(f *file) error {
+	if err := client.SyncAll(p.ctx, p.target.dir.Client, []*client.File{f.open}); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	it := item{record: &delta.Record{Op: delta.Lose, ID: f.id, Value: "the target has lost a chunk of it"}}
+	f.ino, p.gaveUp, p.bytes = 0, true, p.bytes+it.bytes()
+	p.enqueue(it)
+	return nil
 }
 
 // syncFiles makes the files durable that have been written, many at a time.

@@ -27,6 +27,16 @@ type Options struct {
 	Name     string        // of the snapshot; "": as at the source. It is made unique
 	Age      time.Duration // of the snapshot, now
 	Rollback bool          // the base may be another snapshot than the newest, or none, and the mirror may have the result
+
+	// Missing has the chunks that this cluster cannot read, and so cannot change. A file with changes in one is lost, so
+	// that the others go on and the next delta has it whole. The value says whether the chunk is that of a snapshot.
+	Missing map[Place]bool
+}
+
+// Place is where a file has a chunk.
+type Place struct {
+	Slot  uint32 // the low half of the file's number, which is the same in all snapshots
+	Index uint32
 }
 
 // Receiver takes one delta, which it does not trust. Begin fails with status.Exists if the mirror has that snapshot.
@@ -39,7 +49,7 @@ type Receiver struct {
 func (t *Target) Receiver(ctx context.Context, o Options) *Receiver {
 	p := &pipeline{
 		target: t, made: time.Now(), args: wire.MirrorStepArgs{Name: o.Name, Age: int64(o.Age), Rollback: o.Rollback},
-		open: map[uint32]bool{}, unsynced: map[delta.ID]*file{},
+		open: map[uint32]bool{}, unsynced: map[delta.ID]*file{}, missing: o.Missing,
 		queued: newSignal(), freed: newSignal(), written: make(chan *file, maxFiles), buffers: make(chan []byte, writers),
 	}
 	p.ctx, p.cancel = context.WithCancelCause(ctx)
@@ -48,6 +58,9 @@ func (t *Target) Receiver(ctx context.Context, o Options) *Receiver {
 
 // Snap returns the snapshot once End has succeeded.
 func (r *Receiver) Snap() *wire.SnapInfo { return r.p.snap }
+
+// GaveUp reports, once End has succeeded, whether a file was lost for Options.Missing.
+func (r *Receiver) GaveUp() bool { return r.p.gaveUp }
 
 // Close stops the work. Unless that has failed or its context has ended, it first tries to store the last checkpoint.
 func (r *Receiver) Close() {
@@ -71,6 +84,7 @@ type pipeline struct {
 	cancel  context.CancelCauseFunc
 	args    wire.MirrorStepArgs
 	workers sync.WaitGroup
+	missing map[Place]bool
 
 	// Only for the goroutine that calls the Sink.
 	seen, stored uint64          // counted records: that it has passed, and that the mirror had at Begin
@@ -85,6 +99,7 @@ type pipeline struct {
 	mu       sync.Mutex
 	bytes    int // see maxQueued
 	queue    []item
+	gaveUp   bool
 	files    []*file // from the oldest unsynced one on
 	unsynced map[delta.ID]*file
 }
@@ -178,7 +193,8 @@ func (p *pipeline) Record(r delta.Record) error {
 		p.open[r.Index] = true
 		return nil
 	}
-	return p.when(p.freed, p.hasRoom, func() {
+	ready := func() bool { return p.hasRoom() && (!r.From.New || p.unsynced[r.From.ID] == nil) }
+	return p.when(p.freed, ready, func() {
 		it := item{record: &r}
 		p.bytes += it.bytes()
 		if f := p.unsynced[r.ID]; f != nil && r.Op > delta.Make {
@@ -233,5 +249,5 @@ func (p *pipeline) End(records uint64) error {
 	if err == nil {
 		p.snap = step.Newest
 	}
-	return err
+	return explain(err)
 }

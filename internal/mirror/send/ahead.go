@@ -64,6 +64,7 @@ func (b *budget) release(n int64) {
 // start is the second stage.
 func (s *sender) start(listed <-chan *item, next chan<- *item) {
 	defer close(next)
+	seen := twins{}
 	for it := range listed {
 		if it.Op == delta.Chunk {
 			r := wire.ChangeRange{Range: wire.Range{Len: it.within(it.Size)}}
@@ -71,7 +72,9 @@ func (s *sender) start(listed <-chan *item, next chan<- *item) {
 				r.Cost = firstCost
 			}
 			<-it.located
-			if it.first = s.launch(it, r, &s.first); it.first == nil {
+			if twin, found := seen.find(it); found && s.Shares {
+				it.twin = twin
+			} else if it.first = s.launch(it, r, &s.first); it.first == nil {
 				return
 			}
 		}
@@ -104,11 +107,11 @@ func (s *sender) spread(started <-chan *item, next chan<- step) {
 	defer close(next)
 	var group []*item
 	for it := range started {
-		if len(group) > 0 && (it.Op != delta.Chunk || it.ID != group[0].ID) {
+		if len(group) > 0 && (it.first == nil || it.ID != group[0].ID) {
 			s.spreadGroup(group, next)
 			group = nil
 		}
-		if put(s.ctx, next, step{item: it}); it.Op != delta.Chunk {
+		if put(s.ctx, next, step{item: it}); it.first == nil {
 			continue
 		}
 		put(s.ctx, next, step{fetch: it.first})

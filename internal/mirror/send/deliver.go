@@ -68,9 +68,13 @@ func (d *deliverer) await(wait func()) error {
 func (d *deliverer) record(it *item) error {
 	defer d.listed.release(it.cost())
 	if it.Op == delta.Lose {
-		return d.lose(it.ID, it.Value, true)
+		return d.lose(it.ID, it.Value, true, true)
 	}
-	if err := d.sink.Record(it.Record); err != nil {
+	r := it.Record
+	if it.twin.New && !d.told[it.twin.ID] {
+		r.Op, r.Common, r.From = delta.Share, 0, it.twin
+	}
+	if err := d.sink.Record(r); err != nil {
 		return err
 	}
 	d.pace(it.Bytes())
@@ -79,11 +83,22 @@ func (d *deliverer) record(it *item) error {
 		d.result.Records++
 		d.records++
 	}
-	if d.at.Cursor, d.at.Skip = it.cursor, it.skip; it.Op == delta.Chunk {
+	if d.at.Cursor, d.at.Skip = it.cursor, it.skip; r.Op == delta.Chunk {
 		d.open++
-		return nil
-	} else if it.Op == delta.Set {
+	} else if r.Op == delta.Set {
 		d.open = 0
+	}
+	if it.first != nil {
+		return nil
+	}
+	if r.Op == delta.Chunk { // the file of its twin is lost, perhaps for another chunk
+		all := wire.ChangeRange{Range: wire.Range{Len: it.within(it.Size)}}
+		if err := d.fetchRest(&fetch{item: it, asked: all, rest: []wire.ChangeRange{all}}); err != nil {
+			return err
+		}
+	}
+	if it.twin.New {
+		d.Progress.done.Add(uint64(it.within(it.Size)))
 	}
 	return d.checkpoint()
 }
@@ -108,15 +123,22 @@ func (d *deliverer) fetched(f *fetch) error {
 		for _, r := range f.rest {
 			covered -= r.Len
 		}
+	} else if err == nil {
+		err = d.fetchRest(f) // the chunkserver was late, or has found more than another
 	}
-	for err == nil && f != f.item.first && len(f.rest) > 0 { // the chunkserver was late, or has found more than another
+	d.Progress.done.Add(uint64(covered))
+	return err
+}
+
+// fetchRest asks for what a request has left, and passes it on.
+func (d *deliverer) fetchRest(f *fetch) (err error) {
+	for err == nil && len(f.rest) > 0 {
 		rest := wire.Range{Off: f.rest[0].Off, Len: f.asked.Off + f.asked.Len - f.rest[0].Off}
 		f = &fetch{item: f.item, asked: wire.ChangeRange{Range: rest, Cost: wire.MaxChanges}}
 		if err = d.await(func() { d.fetch(f) }); err == nil {
 			err = d.extents(f)
 		}
 	}
-	d.Progress.done.Add(uint64(covered))
 	return err
 }
 
@@ -124,7 +146,7 @@ func (d *deliverer) fetched(f *fetch) error {
 func (d *deliverer) extents(f *fetch) error {
 	list := f.extents
 	if f.extents = nil; f.unreadable != "" || d.told[f.item.ID] {
-		return d.lose(f.item.ID, f.unreadable, d.GiveUp)
+		return d.lose(f.item.ID, f.unreadable, d.GiveUp, f.final)
 	}
 	for _, e := range list {
 		e.ID, e.Off = f.item.ID, f.item.offset()+e.Off
@@ -141,7 +163,7 @@ func (d *deliverer) extents(f *fetch) error {
 	return nil
 }
 
-func (d *deliverer) lose(id delta.ID, why string, allowed bool) error {
+func (d *deliverer) lose(id delta.ID, why string, allowed, final bool) error {
 	if d.told[id] {
 		return nil
 	}
@@ -156,10 +178,10 @@ func (d *deliverer) lose(id delta.ID, why string, allowed bool) error {
 		file.Why = printable(why)
 	}
 	if !allowed && !known {
-		return &UnreadableError{file}
+		return &UnreadableError{file, final}
 	}
 	if len(d.told) == delta.MaxLost {
-		return status.Errorf(status.IO, "more than %d files are unreadable: %v", delta.MaxLost, &UnreadableError{file})
+		return status.Errorf(status.IO, "more than %d files are unreadable: %v", delta.MaxLost, &UnreadableError{file, final})
 	}
 	d.lost.add(id, file)
 	d.told[id], d.result.Lost = true, append(d.result.Lost, file)

@@ -32,6 +32,7 @@ type fetch struct {
 	extents    []delta.Extent
 	rest       []wire.ChangeRange
 	unreadable string // why
+	final      bool   // see chunkError
 }
 
 func (f *fetch) cost() int64 { return fetchCost + int64(f.asked.Cost) }
@@ -82,7 +83,7 @@ func (s *sender) fetch(f *fetch) {
 			continue
 		}
 		if !bad.old {
-			f.unreadable = fmt.Sprintf("its chunk %d %v", it.Index, bad)
+			f.unreadable, f.final = fmt.Sprintf("its chunk %d %v", it.Index, bad), bad.final
 			return
 		}
 		it.whole.Store(true)

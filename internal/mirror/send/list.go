@@ -28,8 +28,9 @@ type item struct {
 	// Of a delta.Chunk.
 	located <-chan struct{} // closed when place is set, or the sender has failed
 	place   atomic.Pointer[place]
-	whole   atomic.Bool // the old chunk is unreadable
-	first   *fetch
+	whole   atomic.Bool  // the old chunk is unreadable
+	first   *fetch       // nil: it has a twin
+	twin    delta.Origin // where an earlier file of the delta has the same chunk
 }
 
 // place is what the master has said of a chunk in both snapshots.

@@ -40,6 +40,7 @@ type Job struct {
 	Again    []string       // paths in Base of files that are to be sent whole; they stay lost also without GiveUp
 	Limit    uint64         // bytes a second; 0: none
 	GiveUp   bool           // an unreadable file is a delta.Lose; else an *UnreadableError
+	Shares   bool           // the Sink takes delta.Share
 	Progress *Progress      // may be nil
 
 	Patience   time.Duration // with a chunkserver that is away; 0: a minute
@@ -58,7 +59,10 @@ type Result struct {
 type LostFile struct{ Path, Why string }
 
 // UnreadableError ends a Job without GiveUp.
-type UnreadableError struct{ LostFile }
+type UnreadableError struct {
+	LostFile
+	Final bool // no chunkserver or disk is away that could bring the file back
+}
 
 func (e *UnreadableError) Error() string {
 	return fmt.Sprintf("%q cannot be read at the source: %s; see 'varve status' there", e.Path, e.Why)
@@ -105,7 +109,7 @@ func Send(ctx context.Context, job Job, sink delta.Sink) (Result, error) {
 	}
 	s := &sender{Job: job, conns: newConns(ctx, job.Dir.Client), lost: &lostFiles{}}
 	defer s.conns.close()
-	s.listing = wire.ListDelta{Root: job.Dir.Ino, From: base.ID, To: job.Snap.ID, Again: again}
+	s.listing = wire.ListDelta{Root: job.Dir.Ino, From: base.ID, To: job.Snap.ID, Again: again, Shares: job.Shares}
 	if err := s.tryAgain(ctx); err != nil {
 		return Result{}, err
 	}
@@ -127,7 +131,7 @@ func (j *Job) findAgain(ctx context.Context) ([]uint32, error) {
 	for first := 0; first < len(slots); first += lookups {
 		var wg sync.WaitGroup
 		for i := first; i < min(first+lookups, len(slots)); i++ {
-			wg.Go(func() { slots[i], errs[i] = j.find(ctx, j.Again[i]) })
+			wg.Go(func() { slots[i], errs[i] = j.Find(ctx, j.Again[i]) })
 		}
 		wg.Wait()
 		if err := cmp.Or(errs...); err != nil {
@@ -138,11 +142,11 @@ func (j *Job) findAgain(ctx context.Context) ([]uint32, error) {
 	return slices.DeleteFunc(slices.Compact(slots), func(slot uint32) bool { return slot == 0 }), nil
 }
 
-// find returns 0 for a path that the base does not have.
-func (j *Job) find(ctx context.Context, path string) (uint32, error) {
+// Find returns the slot of a regular file in the base, or 0 if that has none at the path.
+func (j *Job) Find(ctx context.Context, path string) (uint32, error) {
 	ctx, cancel := context.WithTimeout(ctx, j.Patience+silence)
 	defer cancel()
-	ino := j.Dir.Ino.In(j.Base.ID)
+	ino, kind := j.Dir.Ino.In(j.Base.ID), inode.Dir
 	for name := range strings.SplitSeq(strings.Trim(path, "/"), "/") {
 		n, err := j.Dir.Client.Lookup(ctx, ino, name)
 		if errors.Is(err, status.NotFound) || err == nil && n.Attr.Ino == 0 {
@@ -150,7 +154,10 @@ func (j *Job) find(ctx context.Context, path string) (uint32, error) {
 		} else if err != nil {
 			return 0, fmt.Errorf("looking for %q at the source: %w", path, err)
 		}
-		ino = n.Attr.Ino
+		ino, kind = n.Attr.Ino, n.Attr.Kind
+	}
+	if kind != inode.File {
+		return 0, nil
 	}
 	return uint32(ino), nil
 }
@@ -163,7 +170,7 @@ func (s *sender) tryAgain(ctx context.Context) error {
 	}
 	dry := &sender{Job: s.Job, listing: s.listing, dryRun: true, conns: s.conns, lost: s.lost}
 	dry.listing.From, dry.Resume, dry.Progress = s.Snap.ID, delta.Position{}, nil
-	dry.GiveUp = true
+	dry.GiveUp, dry.Shares = true, false
 	_, err := dry.run(ctx, discard{})
 	return err
 }

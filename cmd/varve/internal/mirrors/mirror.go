@@ -23,7 +23,7 @@ func Command() *cobra.Command {
 		`A mirror pulls snapshots from its source, and shows the newest complete one. Run these commands at the mirror's site,
 and demote at the source. See docs/operating/mirrors.md.`}
 	c.AddCommand(addCommand(), setCommand(), runCommand(), syncCommand(), statusCommand(), verifyCommand())
-	c.AddCommand(promoteCommand(), demoteCommand(), removeCommand())
+	c.AddCommand(promoteCommand(), demoteCommand(), removeCommand(), healCommand(), pruneCommand())
 	return c
 }
 
@@ -78,12 +78,18 @@ func (c *call) sync(t *receive.Target, o pull.Options) error {
 	begin, end := time.Now(), output.Status(func() string { return describeProgress(r.Progress()) })
 	err := r.Sync(c.ctx, func(res pull.Result) { results = append(results, res) })
 	end()
-	var outcome wire.MirrorProgress
+	outcome := wire.MirrorProgress{Moved: r.Moved}
 	if err != nil && c.found.Source != "" {
 		outcome.Failure = c.explain(err).Error()
 	}
 	if c.ctx.Err() == nil {
 		_ = t.Report(c.ctx, outcome) // the claim may be what has failed
+	}
+	if r.Healed.Chunks > 0 {
+		c.say("lost chunks that have come from the source: %d", r.Healed.Chunks)
+	}
+	if r.Moved != "" {
+		c.warn("%s", describeMove(r.Moved))
 	}
 	var lacks error
 	for _, res := range results {
@@ -137,8 +143,9 @@ It prints each difference, and exits with 1 if there is one. Without --limit it 
 			return err
 		}
 		if c.say("%s: %s", output.Printable(v.Snap), describeCounts(&v)); v.Differences > 0 {
-			return fmt.Errorf("the sites differ in snapshot %q. If 'varve missing' at the source lists files, first copy those back "+
-				"from here; then 'varve mirror sync DIR --anew' copies everything again", v.Snap)
+			return fmt.Errorf("the sites differ in snapshot %q, and either may have the good file. Hold that snapshot here. Where a "+
+				"site cannot read a file, run 'varve mirror heal' there. Look at other files at both sites, and copy the good one "+
+				"into the source under a new name, from where it travels whole", v.Snap)
 		}
 		return errLacks(c.found.Newest)
 	})

@@ -191,7 +191,7 @@ func (c *call) end(t *receive.Target) error {
 		return err
 	}
 	last := snaps[len(snaps)-1].ID
-	return c.Hold(c.ctx, c.found, wire.SnapHoldArgs{ID: last, Hold: wire.SnapHold{Name: state.HoldWayBack}, Release: true})
+	return c.Hold(c.ctx, c.dir.Ino, wire.SnapHoldArgs{ID: last, Hold: wire.SnapHold{Name: state.HoldWayBack}, Release: true})
 }
 
 func (c *call) letGo() error {

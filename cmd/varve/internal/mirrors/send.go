@@ -8,15 +8,20 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/conf"
+	"github.com/varvefs/varve/internal/credential"
 	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/mirror/pull"
 	"github.com/varvefs/varve/internal/mirror/send"
 	"github.com/varvefs/varve/internal/mirror/stream"
+	"github.com/varvefs/varve/wire"
 )
 
 const minPart = 1e6
@@ -89,7 +94,7 @@ func (s *sending) open(c *call) error {
 }
 
 func (s *sending) job(c *call) (job send.Job, err error) {
-	job = send.Job{Dir: c.dir, Again: s.again, Limit: valueOr(s.limit, 0), GiveUp: true, Progress: new(send.Progress)}
+	job = send.Job{Dir: c.dir, Limit: valueOr(s.limit, 0), GiveUp: true, Progress: new(send.Progress)}
 	snaps, err := c.dir.Snaps(c.ctx)
 	if err != nil {
 		return job, err
@@ -104,7 +109,55 @@ func (s *sending) job(c *call) (job send.Job, err error) {
 	if err == nil && c.cmd.Flags().Changed("resume") {
 		job.Resume, err = delta.ParseToken(s.token)
 	}
+	if err != nil || job.Base == nil {
+		return job, err
+	}
+	if job.Base.UUID.IsRepaired() {
+		return job, fmt.Errorf("'varve filerepair' has changed snapshot %q, so it is unlike its earlier streams; give an older "+
+			"one as --since, or send a new snapshot in full", s.since)
+	}
+	job.Again = make([]string, len(s.again))
+	for i := 0; err == nil && i < len(s.again); i++ {
+		job.Again[i], err = againPath(c, &job, s.again[i])
+	}
 	return job, err
+}
+
+// againPath returns the path within the base of a file that was given from the directory on, or with the directory.
+func againPath(c *call, job *send.Job, given string) (string, error) {
+	unquoted, _ := strconv.Unquote(given) // as output.Printable writes it
+	for _, path := range []string{given, unquoted} {
+		if filepath.IsAbs(path) {
+			dir, _ := filepath.Abs(strings.TrimPrefix(c.path, "varve:"))
+			path, _ = filepath.Rel(dir, path)
+		}
+		if path = filepath.Clean(path); path == "." || !filepath.IsLocal(path) {
+			continue
+		}
+		if slot, err := job.Find(c.ctx, path); slot != 0 || err != nil {
+			return path, err
+		}
+	}
+	return "", fmt.Errorf("--again %q: snapshot %q has no such file; give the path that it had then within the directory, as "+
+		"'varve send' has printed it", given, job.Base.Name)
+}
+
+// hold keeps a snapshot, which may be nil, from expiring until release is called. A master that takes no changes can
+// still send.
+func (s *sending) hold(c *call, snap *wire.SnapInfo) (release func()) {
+	if snap == nil {
+		return func() {}
+	}
+	// The credential of a mirror has one hold, which its service may need for longer.
+	if file, err := credential.Read(s.credential); err == nil && (&pull.Source{Name: file.Name}).Holds(*snap) {
+		return func() {}
+	}
+	release, err := c.Keep(c.ctx, c.dir.Ino, snap, "send-")
+	if err != nil {
+		c.warn("snapshot %q is not held while it is sent: %v", snap.Name, c.explain(err))
+		return func() {}
+	}
+	return release
 }
 
 func (s *sending) run(c *call) error {
@@ -118,6 +171,8 @@ func (s *sending) run(c *call) error {
 	if err != nil {
 		return err
 	}
+	defer s.hold(c, job.Base)()
+	defer s.hold(c, &job.Snap)()
 	signal.Ignore(syscall.SIGPIPE) // the session is to be closed
 	var out io.WriteCloser
 	sink := &lateSink{open: func(h delta.Header) (_ delta.Sink, err error) {

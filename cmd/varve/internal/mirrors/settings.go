@@ -78,6 +78,7 @@ func addSampleFlag(c *cobra.Command, to **float64) {
 // changes are the flags of add and set.
 type changes struct {
 	from, keep         string
+	moved              bool
 	every, verifyEvery *uint32
 	limit              *uint64
 	sample             *float64
@@ -120,19 +121,21 @@ func (f *changes) apply(s wire.MirrorSettings) (wire.MirrorSettings, error) {
 }
 
 // checkSource refuses a source that the directory cannot follow. It holds and returns the snapshot that they have in
-// common, if any.
-func (c *call) checkSource(text string) (*wire.SnapInfo, error) {
+// common, if any, and notes the source's path.
+func (c *call) checkSource(s *wire.MirrorSettings) (*wire.SnapInfo, error) {
 	defer output.Progress("asking the source", nil)()
-	source, err := c.Connect(c.ctx, text)
+	source, err := c.Connect(c.ctx, s.Credential)
 	if err != nil {
 		return nil, err
 	}
 	defer source.Close()
 	theirs, errThere := source.Snaps(c.ctx)
 	ours, used, errHere := c.contents()
-	if err := cmp.Or(errThere, errHere); err != nil {
+	path, errPath := source.Path(c.ctx)
+	if err := cmp.Or(errThere, errHere, errPath); err != nil {
 		return nil, err
 	}
+	s.Source = pull.WithPath(s.Source, path)
 	old := cmp.Or(c.found, &wire.Mirror{}).Source
 	switch here, there := pull.Common(ours, theirs); {
 	case source.Client.Cluster() == c.Client.Cluster():
@@ -179,7 +182,7 @@ func (f *changes) add(c *call) error {
 	if c.found != nil && c.found.Source != "" {
 		return errors.New("it is a mirror already; 'varve mirror set' changes it")
 	}
-	common, err := c.checkSource(s.Credential)
+	common, err := c.checkSource(&s)
 	if err != nil {
 		return err
 	}
@@ -192,7 +195,7 @@ func (f *changes) add(c *call) error {
 		c.say("the sites have the snapshot %s in common; only the changes since then will travel", output.Printable(common.Name))
 	}
 	if m.Newest != nil && !m.Newest.Received {
-		c.say("what the directory has now stays in %s, until you release and remove that snapshot", c.snapPath(m.Newest))
+		c.say("what the directory has now stays in %s, until 'varve mirror prune' removes that snapshot", c.snapPath(m.Newest))
 	}
 	c.say("the service varve-mirror pulls it; 'varve mirror sync' does so now")
 	return nil
@@ -219,6 +222,7 @@ func setCommand() *cobra.Command {
 	var f changes
 	c := dirCommand("set DIR", "change the settings of a mirror", long+dirHelp, cobra.ExactArgs(1), f.set)
 	c.SuggestFor = []string{"change"}
+	c.Flags().BoolVar(&f.moved, "moved", false, "accept that the directory has another path at the source")
 	f.addTo(c)
 	return c
 }
@@ -234,8 +238,8 @@ func (f *changes) set(c *call) error {
 		return errors.New("a mirror without a source has only --keep; 'varve mirror add' gives it one")
 	}
 	s, err := f.apply(c.found.MirrorSettings)
-	if err == nil && f.from != "" {
-		_, err = c.checkSource(s.Credential)
+	if err == nil && (f.from != "" || f.moved) {
+		_, err = c.checkSource(&s)
 	}
 	if err == nil {
 		err = receive.Set(c.ctx, c.dir, s)

@@ -87,6 +87,9 @@ func (c *call) print(m *shown) {
 	} else if m.Source != "" {
 		row("worker", "none; start one with 'systemctl enable --now varve-mirror'")
 	}
+	if p.Moved != "" {
+		row("moved", describeMove(p.Moved))
+	}
 	if p.Failure != "" {
 		row("failure", p.Failure)
 	}
@@ -136,6 +139,11 @@ func describeSettings(s *wire.MirrorSettings) string {
 		text += fmt.Sprintf(", verify %.4g%% every %s", 100*s.Sample, span(int64(s.VerifyEvery)))
 	}
 	return text
+}
+
+func describeMove(to string) string {
+	return fmt.Sprintf("the source was moved to %q, so what is under its old path is not mirrored; move it back, or accept that "+
+		"with 'varve mirror set DIR --moved'", to)
 }
 
 func describeProgress(p wire.MirrorProgress) string {
