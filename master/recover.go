@@ -31,6 +31,9 @@ func Verify(dir string, log *slog.Logger) (*Recovery, error) {
 	if s.NoFiles {
 		return nil, fmt.Errorf("%s has no changelog; copy all of the directory %s, too", dir, logDir)
 	}
+	if s.LostEnd {
+		return nil, fmt.Errorf("%s lacks the newest files of its changelog, behind entry %d; make another backup", dir, s.Last)
+	}
 	list, err := image.List(dir)
 	if err != nil {
 		return nil, err

@@ -228,6 +228,9 @@ func TestWriteError(t *testing.T) {
 	var f *flaky
 	l, err := openHooked(cfg, func(path string, direct bool) (files.File, error) {
 		inner, err := openFile(path, direct)
+		if filepath.Ext(path) != suffix {
+			return inner, err
+		}
 		f = &flaky{File: inner, err: broken}
 		return f, err
 	})

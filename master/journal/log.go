@@ -195,6 +195,12 @@ func (l *Log) Compact(index uint64) error { return l.CompactOld(index, 0) }
 // index. Frames are padded: it is far more than the entries have.
 func (l *Log) Behind(index uint64) uint64 { return l.st.behind(index) }
 
+// Holds reports whether the log has entry index with that term.
+func (l *Log) Holds(index, term uint64) bool {
+	have, err := l.st.Term(index)
+	return err == nil && have == term
+}
+
 // Oldest is when the oldest file that is kept was begun.
 func (l *Log) Oldest() time.Time { return time.Unix(0, l.st.oldest()) }
 

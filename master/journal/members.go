@@ -146,12 +146,15 @@ func loadIdentity(dir files.Dir) (id identity, found bool, err error) {
 	return id, true, nil
 }
 
-// identify finds out who this voter is and who the others are. A log without
+// identify finds out who this voter is and who the others are. A single voter's log without
 // the file has its voters in the header of its newest file; one that is new is
 // founded by Config.Peers, at once or, with Config.Await, by Found.
 func (l *Log) identify(r *recovery) error {
 	id, found, err := loadIdentity(l.dir)
 	if err != nil {
+		return err
+	}
+	if err := l.checkLoss(r, &id); err != nil {
 		return err
 	}
 	if !found {
@@ -404,6 +407,9 @@ func (l *Log) changed(e *raftpb.Entry) error {
 		return fmt.Errorf("journal: entry %d: %w", e.GetIndex(), err)
 	}
 	gone := cc.GetChanges()[0].GetType() == raftpb.ConfChangeRemoveNode
+	if err := l.w.sync(); err != nil { // in quorum mode the membership could outlive its entry
+		return err
+	}
 	if err := l.setMembers(l.identity.with(k, gone, e.GetIndex())); err != nil {
 		return err
 	}

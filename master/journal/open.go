@@ -123,7 +123,7 @@ func (l *Log) start() error {
 	begun := time.Now()
 	r, err := recoverDir(l.dir, position{Index: l.cfg.Applied, Term: l.cfg.AppliedTerm}, false, l.cfg.Log)
 	if err != nil {
-		return err
+		return l.advise(err)
 	}
 	l.st = r.store
 	if l.single { // nobody lags
@@ -170,11 +170,7 @@ func (l *Log) start() error {
 
 // resume continues the newest file, or begins the first one.
 func (l *Log) resume(r *recovery) error {
-	next := uint64(1)
-	if r.tail != nil {
-		next = r.tail.head.Number + 1
-	}
-	ready := false
+	next, ready := r.next(), false
 	for _, n := range r.spares {
 		if n == next && r.size(n) == l.cfg.FileSize {
 			ready = true
@@ -196,8 +192,11 @@ func (l *Log) resume(r *recovery) error {
 	}
 	l.w.adopt(f, &r.tail.head, r.tail.size, r.tail.end, r.tail.sum)
 	l.w.hard, l.w.written = r.store.hard, r.tail.hard
+	if err := noteNewest(l.dir, r.tail.head); err != nil {
+		return err
+	}
 	if r.last.Index < l.cfg.Applied {
-		// The image was on disk before the end of the log: quorum mode and a power cut.
+		// The image was on disk first: it was fetched, or the power failed in quorum mode.
 		l.cfg.Log.Warn("journal: the log ends before the image", "last", r.last.Index, "applied", l.cfg.Applied)
 		return l.w.mark(r.store.base)
 	}
@@ -216,6 +215,7 @@ func (l *Log) found(number uint64, ready bool) error {
 	}
 	l.w.spares = l.prepare(number+1, false)
 	l.w.hard = hard{Term: l.cfg.AppliedTerm, Commit: l.cfg.Applied}
+	l.w.written = l.w.hard
 	l.st.setHard(l.w.hard)
 	return l.w.begin(number, header{})
 }

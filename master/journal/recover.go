@@ -312,7 +312,12 @@ func (r *recovery) check() error {
 		return fmt.Errorf("%s: the changelog goes on behind an image of entry %d, but the image ends with entry %d", r.dir.Path(""), s.base.Index, r.applied.Index)
 	}
 	if r.applied.Term != 0 && r.applied.Index <= r.last.Index && s.base.Term != r.applied.Term {
-		return fmt.Errorf("%s: entry %d has term %d here and term %d in the image: they do not belong together", r.dir.Path(""), r.applied.Index, s.base.Term, r.applied.Term)
+		if hs.Commit >= r.applied.Index {
+			return fmt.Errorf("%s: entry %d has term %d here and term %d in the image: they do not belong together", r.dir.Path(""), r.applied.Index, s.base.Term, r.applied.Term)
+		}
+		// The image replaces entries that were never committed, and the voter ended before its log said so.
+		s.rebase(r.applied)
+		r.last = position{Index: hs.Commit}
 	}
 	if hs.Commit > max(r.last.Index, r.applied.Index) {
 		return &CorruptError{File: r.path(r.tail.head.Number), Offset: r.tail.end, Why: fmt.Sprintf("the log ends with entry %d, but entry %d was committed", r.last.Index, hs.Commit)}

@@ -25,11 +25,12 @@ type Survivor struct {
 	Term      uint64 // that it is in
 	NewTerm   uint64 // that it will lead
 	NoFiles   bool   // the log has no file with entries: an image is all that is left
+	LostEnd   bool   // the log once had later files
 }
 
 // Survey says what Survive would do to the log in cfg.Dir, and changes nothing.
 func Survey(cfg Config, term uint64) (*Survivor, error) {
-	s, _, err := survey(files.Host(cfg.Dir), cfg, term)
+	s, _, _, err := survey(files.Host(cfg.Dir), cfg, term)
 	return s, err
 }
 
@@ -88,30 +89,33 @@ func decide(dir files.Dir, cfg Config, term uint64) (*Survivor, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, id, err := survey(dir, cfg, term)
+	s, id, r, err := survey(dir, cfg, term)
 	if err == nil {
 		id.Members = Members{Index: s.Last, List: []Member{{ID: s.ID, Founder: id.Self}}}
 		id.Term = s.NewTerm - 1
 		err = id.save(dir)
 	}
+	if err == nil && s.LostEnd {
+		err = r.giveUpEnd()
+	}
 	return s, errors.Join(err, lock.Close())
 }
 
 // survey reads all that Open would read.
-func survey(dir files.Dir, cfg Config, term uint64) (*Survivor, *identity, error) {
+func survey(dir files.Dir, cfg Config, term uint64) (*Survivor, *identity, *recovery, error) {
 	id, found, err := loadIdentity(dir)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, nil, err
 	}
 	applied := position{Index: cfg.Applied, Term: cfg.AppliedTerm}
 	r, err := recoverDir(dir, applied, true, cfg.Log)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, nil, err
 	}
 	s := &Survivor{Number: id.number(), Members: id.Members, NoFiles: r.tail == nil}
 	if !found {
 		if id.Self, err = newFounder(); err != nil {
-			return nil, nil, err
+			return nil, nil, nil, err
 		}
 		if r.tail != nil {
 			for _, v := range r.tail.head.Voters {
@@ -129,7 +133,8 @@ func survey(dir files.Dir, cfg Config, term uint64) (*Survivor, *identity, error
 	s.Last, s.LastTerm = last.Index, last.Term
 	s.Committed, s.Term = max(r.store.hard.Commit, applied.Index), max(r.store.hard.Term, last.Term, id.Term)
 	s.NewTerm = max(s.Term+epochGap, term) + 1
-	return s, &id, nil
+	s.LostEnd, err = r.lostEnd()
+	return s, &id, r, err
 }
 
 // Survived is the term in which this log began anew, a single voter's, when Survive had

@@ -81,12 +81,6 @@ func (w *writer) append(msgs []*raftpb.Message) error {
 	urgent := false
 	var ents []*raftpb.Entry // of several messages: they share a frame
 	for _, m := range msgs {
-		if m.Term != nil && m.Vote != nil {
-			h := hard{Term: m.GetTerm(), Vote: m.GetVote(), Commit: m.GetCommit()}
-			urgent = urgent || h.Term != w.hard.Term || h.Vote != w.hard.Vote
-			w.hard = h
-			w.store.setHard(h)
-		}
 		next := m.GetEntries()
 		s := m.GetSnapshot()
 		if len(ents) > 0 && (!raft.IsEmptySnap(s) || len(next) > 0 && next[0].GetIndex() != ents[len(ents)-1].GetIndex()+1) {
@@ -94,6 +88,13 @@ func (w *writer) append(msgs []*raftpb.Message) error {
 				return err
 			}
 			ents = nil
+		}
+		// Only now: the commit index of m would make committed entries of those that m replaces.
+		if m.Term != nil && m.Vote != nil {
+			h := hard{Term: m.GetTerm(), Vote: m.GetVote(), Commit: m.GetCommit()}
+			urgent = urgent || h.Term != w.hard.Term || h.Vote != w.hard.Vote
+			w.hard = h
+			w.store.setHard(h)
 		}
 		if !raft.IsEmptySnap(s) {
 			at := position{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
@@ -308,7 +309,8 @@ func (w *writer) begin(number uint64, prev header) error {
 	h.Nonce = binary.LittleEndian.Uint64(nonce[:])
 	h.Created = time.Now().UnixNano()
 	_, h.Before = w.store.bounds()
-	h.Hard.Commit = min(h.Hard.Commit, h.Before.Index)
+	// The frame that did not fit may replace entries, so its commit index does not hold for the log as it is.
+	h.Hard.Commit = min(w.written.Commit, h.Before.Index)
 	f, err := w.dir.Open(fileName(number), !w.lazy)
 	if err != nil {
 		return err
@@ -321,7 +323,7 @@ func (w *writer) begin(number uint64, prev header) error {
 	}
 	w.adopt(f, &h, w.fresh, page, h.sum)
 	w.store.opened(logFile{number: number, size: w.size, before: h.Before, nonce: h.Nonce, begun: h.Created})
-	return nil
+	return noteNewest(w.dir, h)
 }
 
 // adopt makes f the newest file, to be continued at off behind the frame with
