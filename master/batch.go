@@ -148,6 +148,7 @@ func (l *loop) committed(list []journal.Committed) {
 			}
 		}
 		l.index, l.term = c.Index, c.Term
+		l.published.digests.Add(c.Index, c.Term, c.Data, l.treeDigest())
 		if c.Data == nil {
 			l.helm.CaughtUp(c.Term)
 			l.lead()

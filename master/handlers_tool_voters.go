@@ -46,13 +46,19 @@ func (l *loop) askAdd(q *request, text []byte) {
 // addMember waits until the new voter is heard and a member.
 func addMember(net *voters.Net, log *journal.Log, args wire.VoterArgs) error {
 	k := journal.Member{ID: args.ID, Addr: args.Addr, Learner: true}
-	for end := time.Now().Add(changeWait); k.Founder == 0; time.Sleep(changePoll) {
+	for begun := time.Now(); k.Founder == 0; time.Sleep(changePoll) {
 		for _, b := range net.Beats() {
-			if b.ID == args.ID {
-				k.Founder = b.Founder
+			if b.ID != args.ID || b.At.Before(begun) { // an older heartbeat may be of another directory
+				continue
 			}
+			if voters.Foreign(log.Members(), &b.VoterBeat) {
+				return status.Errorf(status.Invalid, "voter %d at %s has a changelog of its own, up to entry %d: it has run alone, "+
+					"belongs to another cluster, or was removed. If it is the right host, stop it, move its directory away, "+
+					"start it on an empty one, and add it again", args.ID, args.Addr, b.Last)
+			}
+			k.Founder = b.Founder
 		}
-		if time.Now().After(end) {
+		if time.Since(begun) > changeWait {
 			return status.Errorf(status.Timeout, "voter %d does not answer at %s; start it first", args.ID, args.Addr)
 		}
 	}

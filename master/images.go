@@ -129,7 +129,7 @@ func (l *loop) saveImage(done func(image.File, error)) {
 	im.asked = nil
 	im.active, im.at, im.index = true, l.now, l.index
 	view := l.st.Freeze()
-	meta := image.Meta{Index: l.index, Term: l.term, Time: l.now.UnixNano()}
+	meta := image.Meta{Index: l.index, Term: l.term, Time: l.now.UnixNano(), Digest: l.published.digests.Last().Entries}
 	cfg, in, log, met := l.cfg, l.in, l.log, l.met
 	l.exit.background.Go(func() {
 		begun := time.Now()
@@ -190,7 +190,7 @@ func (l *loop) finalImage() {
 		return
 	}
 	view := l.st.Freeze()
-	meta := image.Meta{Index: l.index, Term: l.term, Time: time.Now().UnixNano()}
+	meta := image.Meta{Index: l.index, Term: l.term, Time: time.Now().UnixNano(), Digest: l.published.digests.Last().Entries}
 	if _, err := writeImage(l.cfg, view, meta, l.log, nil); err != nil && status.CodeOf(err) != status.Closed {
 		l.slog.Error("no image could be written at the end; the changelog has everything", "err", err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/digest"
 	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/helm"
 	"github.com/varvefs/varve/master/internal/activity"
@@ -111,6 +112,7 @@ type published struct {
 	elections atomic.Pointer[Elections] // nil: the changelog decides alone
 	memory    atomic.Uint64             // bytes that the process has
 	checks    checks.Set
+	digests   digest.History
 }
 
 // publish shows other goroutines the state at an index.
@@ -221,6 +223,7 @@ func (l *loop) tick() {
 	}
 	l.waits.Expire(l.nanos())
 	if l.helm.Ready() {
+		l.beginDigest()
 		l.tickClock()
 		l.credentials.Tick()
 		l.checkSessions()

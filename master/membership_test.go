@@ -89,3 +89,30 @@ func TestRemovalKeepsMajority(t *testing.T) {
 		return status.CodeOf(c.ask(c.leader(), wire.AskDropVoter, wire.VoterArgs{ID: down.cfg.ID})) == status.NotKnown
 	})
 }
+
+// A master that has run alone has other entries under the same indexes and terms.
+func TestAddRefusesUsedDirectory(t *testing.T) {
+	c := newTrio(t, nil)
+	cfg := testConfig(t, t.TempDir())
+	cfg.ID = 4
+	c.cfg[4] = cfg
+	lead := c.leader()
+	c.start(4)
+	c.kill(c.masters[4])
+	cfg.Peers, cfg.RaftAddr = maps.Clone(c.peers), ports.Free(t)
+	cfg.Peers[4] = cfg.RaftAddr
+	used, err := Start(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer kill(used)
+	eventually(t, "it is refused", func() bool {
+		lead = c.leader()
+		err := c.ask(lead, wire.AskAddVoter, wire.VoterArgs{ID: 4, Addr: cfg.RaftAddr})
+		if err == nil {
+			t.Fatal("it is a member")
+		}
+		return status.CodeOf(err) == status.Invalid
+	})
+	problem(t, lead, "a changelog of its own")
+}

@@ -18,6 +18,7 @@ import (
 // join opens the changelog, alone or with the other voters.
 func (m *Master) join(meta image.Meta) (err error) {
 	cfg, l := m.cfg, m.loop
+	l.resetDigest(meta)
 	jc := journal.Config{
 		Dir: filepath.Join(cfg.Dir, logDir), ID: cfg.ID, Applied: meta.Index, AppliedTerm: meta.Term,
 		SyncMode: cfg.Sync, Log: cfg.Log, Metrics: cfg.Metrics,
@@ -31,6 +32,7 @@ func (m *Master) join(meta image.Meta) (err error) {
 		m.net, err = voters.Start(voters.Config{
 			ID: cfg.ID, Own: cfg.Peers[cfg.ID], Listen: cfg.RaftAddr, Peers: cfg.Peers, Keys: cfg.Keys,
 			Version: cfg.Version, Self: m.beat, Images: &imageShelf{cfg.Dir}, Log: cfg.Log, Metrics: cfg.Metrics,
+			Digests: &l.published.digests,
 		})
 		if err != nil {
 			return err
@@ -70,6 +72,7 @@ func (l *loop) reload(index uint64) error {
 		return err
 	}
 	l.st, l.index, l.term = st, meta.Index, meta.Term
+	l.resetDigest(meta)
 	l.resetParts()
 	l.images.last, l.images.at, l.images.index = file, l.now, meta.Index
 	l.slog.Info("state taken over from an image", "file", file.Path, "index", index, "took", time.Since(begun).Round(time.Millisecond))
@@ -108,16 +111,7 @@ func (s *imageShelf) Newest() (voters.Image, error) {
 
 // Open opens an image.
 func (s *imageShelf) Open(index uint64) (*os.File, error) {
-	list, err := image.List(s.dir)
-	if err != nil {
-		return nil, err
-	}
-	for _, f := range list {
-		if f.Index == index {
-			return os.Open(f.Path)
-		}
-	}
-	return nil, fs.ErrNotExist
+	return os.Open(image.At(s.dir, index).Path)
 }
 
 // describeSelf publishes what other voters and their tools are told of this one.
@@ -168,11 +162,22 @@ func (l *loop) masters() []string {
 	}
 	list := []string{l.cfg.reachable(l.cfg.ClientAddr)}
 	for _, b := range l.net.Beats() {
-		if b.What == wire.VoterMaster && b.Clients != "" {
+		if b.What == wire.VoterMaster && b.Clients != "" && !l.foreign(&b.VoterBeat) {
 			list = append(list, b.Clients)
 		}
 	}
 	return list
+}
+
+// foreign reports whether a voter of the settings has a tree that is not this cluster's. One that was removed, or
+// added without this master's knowledge, counts this master as a member.
+func (l *loop) foreign(b *wire.VoterBeat) bool {
+	members := l.log.Members()
+	if len(members.List) == 0 || !voters.Foreign(members, b) {
+		return false
+	}
+	theirs, err := journal.DecodeMembers(b.Members)
+	return err != nil || !theirs.Has(l.cfg.ID, l.log.Self())
 }
 
 // leaderAddr is where another master that leads serves tools; "" if none is known.

@@ -21,7 +21,7 @@ func (l *loop) status() *wire.Status {
 	log := l.log.Status()
 	in := &report.Input{
 		Now: l.now.UnixNano(), Format: localTime{}, Cluster: l.st.Cluster(), Self: l.observeSelf(&log),
-		Quorum: observeQuorum(&log, l.log.Members(), l.net, l.now), Rates: l.load.Rates(), Tree: l.st.Totals(),
+		Quorum: l.observeQuorum(&log), Rates: l.load.Rates(), Tree: l.st.Totals(),
 		Trash: l.trash.Status(), Elected: l.helm.Leading(), Failures: l.published.checks.Failures(),
 	}
 	in.Quotas, in.QuotaProblems = l.quota.Status()
@@ -63,9 +63,10 @@ func (l *loop) observeSelf(log *journal.Status) wire.MasterStatus {
 	return m
 }
 
-// observeQuorum collects what is known of the other voters. net is nil for the only voter.
-func observeQuorum(log *journal.Status, members journal.Members, net *voters.Net, now time.Time) report.Quorum {
-	q := report.Quorum{Networked: net != nil, Term: log.Term, Leader: log.Leader}
+// observeQuorum collects what is known of the other voters.
+func (l *loop) observeQuorum(log *journal.Status) report.Quorum {
+	members, net, now, digests := l.log.Members(), l.net, l.now, &l.published.digests
+	q := report.Quorum{Networked: net != nil, Term: log.Term, Leader: log.Leader, Margin: digests.Margin(now)}
 	for _, m := range members.List {
 		q.Members = append(q.Members, report.Member{ID: m.ID, Addr: m.Addr, Learner: m.Learner})
 	}
@@ -76,6 +77,7 @@ func observeQuorum(log *journal.Status, members journal.Members, net *voters.Net
 		v := report.Voter{
 			VoterBeat: b.VoterBeat, Heard: !b.At.IsZero(), Age: int64(now.Sub(b.At)), ClockAhead: int64(b.Ahead),
 			Due: b.Due, Trouble: b.Trouble, Usurped: b.Usurped, Disagrees: voters.Disagrees(members, log.Applied, &b.VoterBeat),
+			Diverged: digests.Differs(b.ID), Foreign: l.foreign(&b.VoterBeat),
 		}
 		for _, p := range log.Peers {
 			if p.ID == b.ID {

@@ -63,6 +63,14 @@ type VoterBeat struct {
 	TLSOnly bool   // its state says that the handshake without TLS is ended
 
 	Failures []checks.Failure
+	Digest   VoterDigest
+}
+
+// VoterDigest stands for all that a voter has applied up to an entry.
+type VoterDigest struct {
+	Index   uint64 // 0: there is none
+	Entries uint64 // the hash chain of the changelog; 0: it has not begun
+	Tree    uint64 // the hash of a master's totals; 0 from a metalogger
 }
 
 func (*VoterBeat) Kind() Kind { return KindVoterBeat }
@@ -95,6 +103,11 @@ func (m *VoterBeat) Fields(c *codec.Codec) {
 		c.Bool(&m.TLSOnly)
 	}
 	failureFields(c, &m.Failures)
+	if has(c, Release5) {
+		c.U64(&m.Digest.Index)
+		c.U64(&m.Digest.Entries)
+		c.U64(&m.Digest.Tree)
+	}
 }
 
 // VoterTrouble follows a VoterBeat while there is something that an operator should

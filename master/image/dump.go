@@ -24,6 +24,9 @@ func Dump(w io.Writer, r io.Reader) error {
 	out := bufio.NewWriter(w)
 	fmt.Fprintf(out, "image index=%d term=%d written=%s state=%s cluster=%s\n",
 		m.Index, m.Term, stamp(m.Time), stamp(s.Time()), s.Cluster())
+	if m.Digest != 0 {
+		fmt.Fprintf(out, "digest %016x\n", m.Digest)
+	}
 	for _, i := range s.Servers() {
 		fmt.Fprintf(out, "server %s addr=%s labels=%q seen=%s\n", i.ID, i.Addr, i.Labels, stamp(i.Seen))
 	}

@@ -31,12 +31,17 @@ type File struct {
 	Size  int64 // bytes
 }
 
+// At names the image of an entry, whether it exists or not. Size is 0.
+func At(dir string, index uint64) File {
+	return File{Path: filepath.Join(dir, fmt.Sprintf("%s%016x", prefix, index)), Index: index}
+}
+
 // Save writes an image into dir, atomically and durably, and removes all but the
 // keep newest (at least one). A failed Save leaves the older images alone. rest,
 // unless nil, is called again and again with the time that was worked since the last
 // call, and may wait: whoever serves on the same processors and disk needs them too.
 func Save(dir string, v *state.View, m Meta, keep int, rest func(worked time.Duration)) (File, error) {
-	out := File{Path: filepath.Join(dir, fmt.Sprintf("%s%016x", prefix, m.Index)), Index: m.Index}
+	out := At(dir, m.Index)
 	tmp := out.Path + tmpSuffix
 	f, err := createDirect(tmp)
 	if err != nil {
@@ -179,7 +184,8 @@ func Adopt(dir, path string) (File, Meta, error) {
 		_ = os.Remove(path) // the error that matters is the first one
 		return File{}, m, fmt.Errorf("adopt image %s: %w", path, err)
 	}
-	out := File{Path: filepath.Join(dir, fmt.Sprintf("%s%016x", prefix, m.Index)), Index: m.Index, Size: info.Size()}
+	out := At(dir, m.Index)
+	out.Size = info.Size()
 	if err := os.Rename(path, out.Path); err != nil {
 		return out, m, fmt.Errorf("adopt image: %w", err)
 	}
@@ -217,6 +223,11 @@ func MetaOf(f File) (Meta, error) {
 	_, payload, err := d.block()
 	if err == nil {
 		err = codec.Decode(payload, &m)
+	}
+	if err == nil {
+		var section string
+		section, payload, err = d.block()
+		m.takeDigest(section, payload)
 	}
 	if err != nil {
 		return m, fmt.Errorf("%s: %w", f.Path, err)

@@ -25,6 +25,10 @@ type Meta struct {
 	Index uint64 // of the last entry of the changelog that is in it
 	Term  uint64 // of that entry
 	Time  int64  // when it was written, nanoseconds since 1970
+
+	// Digest is the hash chain of the changelog up to Index; 0: it has not begun. It has a block of its own, which the
+	// metaloggers of older releases pass over.
+	Digest uint64
 }
 
 // Fields encodes and decodes.
@@ -34,15 +38,25 @@ func (m *Meta) Fields(c *codec.Codec) {
 	c.I64(&m.Time)
 }
 
+// takeDigest reports whether a block is the digest.
+func (m *Meta) takeDigest(section string, payload []byte) bool {
+	if section != sectionDigest || len(payload) != 8 {
+		return false
+	}
+	m.Digest = binary.LittleEndian.Uint64(payload)
+	return true
+}
+
 // What an image is made of; see FORMAT.md.
 const (
-	magic       = "VARVEIMG"
-	version     = 1
-	headerSize  = len(magic) + 4
-	sectionMeta = "meta"
-	sectionEnd  = "end"
-	maxBlock    = 1 << 30 // bytes of one block's payload
-	bufferSize  = 128 << 10
+	magic         = "VARVEIMG"
+	version       = 1
+	headerSize    = len(magic) + 4
+	sectionMeta   = "meta"
+	sectionDigest = "digest"
+	sectionEnd    = "end"
+	maxBlock      = 1 << 30 // bytes of one block's payload
+	bufferSize    = 128 << 10
 )
 
 // DamageError says where an image is damaged.
@@ -111,6 +125,11 @@ func Write(w io.Writer, v *state.View, m Meta) error {
 	}
 	if err := e.block(sectionMeta, codec.Append(nil, &m)); err != nil {
 		return err
+	}
+	if m.Digest != 0 {
+		if err := e.block(sectionDigest, binary.LittleEndian.AppendUint64(nil, m.Digest)); err != nil {
+			return err
+		}
 	}
 	if err := v.Save(e.block); err != nil {
 		return err
@@ -254,6 +273,9 @@ func (d *decoder) walk(visit func(section string, payload []byte) error) (m Meta
 		}
 		if section == sectionEnd {
 			return m, d.last(payload, before)
+		}
+		if m.takeDigest(section, payload) {
+			continue
 		}
 		if err := visit(section, payload); err != nil {
 			return m, d.damaged("%v", err)

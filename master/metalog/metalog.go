@@ -28,6 +28,7 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/checks"
+	"github.com/varvefs/varve/internal/digest"
 	"github.com/varvefs/varve/master/image"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/voters"
@@ -61,23 +62,24 @@ const (
 
 // Metalogger is a running metalogger. Its methods may be called from any goroutine.
 type Metalogger struct {
-	cfg    Config
-	begun  time.Time
-	net    *voters.Net
-	log    *journal.Log
-	opened atomic.Pointer[journal.Log]
-	ctx    context.Context
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
-	short  bool          // the disk is nearly full; of collect, as the next one
-	kept   time.Duration // while it is, how long things are kept
-	image  atomic.Uint64 // index of the newest image
-	index  atomic.Uint64 // of the last entry that was committed
-	checks checks.Set
-	memory atomic.Uint64 // bytes that the process has
-	done   chan struct{}
-	once   sync.Once
-	err    error // read after done
+	cfg     Config
+	begun   time.Time
+	net     *voters.Net
+	log     *journal.Log
+	opened  atomic.Pointer[journal.Log]
+	ctx     context.Context
+	cancel  context.CancelFunc
+	wg      sync.WaitGroup
+	short   bool              // the disk is nearly full; of collect, as the next one
+	kept    time.Duration     // while it is, how long things are kept
+	image   atomic.Uint64     // index of the newest image
+	digests digest.History    // of the entries that were committed
+	refused map[uint64]uint64 // by master, its image that is not of this log; of collect
+	checks  checks.Set
+	memory  atomic.Uint64 // bytes that the process has
+	done    chan struct{}
+	once    sync.Once
+	err     error // read after done
 }
 
 // Start opens the log and joins the other voters.
@@ -94,7 +96,7 @@ func Start(cfg Config) (*Metalogger, error) {
 	if cfg.Metrics == nil {
 		cfg.Metrics = metrics.NewSet()
 	}
-	m := &Metalogger{cfg: cfg, begun: time.Now(), done: make(chan struct{})}
+	m := &Metalogger{cfg: cfg, begun: time.Now(), done: make(chan struct{}), refused: map[uint64]uint64{}}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	if err := m.open(); err != nil {
 		m.cancel()
@@ -124,7 +126,7 @@ func (m *Metalogger) open() error {
 		}
 		jc.Applied, jc.AppliedTerm = meta.Index, meta.Term
 		m.image.Store(meta.Index)
-		m.index.Store(meta.Index)
+		m.digests.Reset(wire.VoterDigest{Index: meta.Index, Entries: meta.Digest})
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -134,7 +136,7 @@ func (m *Metalogger) open() error {
 	slices.Sort(jc.Peers)
 	m.net, err = voters.Start(voters.Config{
 		ID: cfg.ID, Own: cfg.Peers[cfg.ID], Listen: cfg.RaftAddr, Peers: cfg.Peers, Key: cfg.Key, Version: cfg.Version,
-		Keys: cfg.Keys, Self: m.beat, Images: m, Log: cfg.Log, Metrics: cfg.Metrics,
+		Keys: cfg.Keys, Self: m.beat, Images: m, Digests: &m.digests, Log: cfg.Log, Metrics: cfg.Metrics,
 	})
 	if err != nil {
 		return err
@@ -173,8 +175,8 @@ func (m *Metalogger) run() {
 				return
 			}
 			for i := range list {
-				if list[i].Index > 0 {
-					m.index.Store(list[i].Index)
+				if m.err = m.apply(&list[i]); m.err != nil {
+					return
 				}
 			}
 		case lead := <-m.log.Leading():
@@ -186,6 +188,21 @@ func (m *Metalogger) run() {
 			m.handOver()
 		}
 	}
+}
+
+// apply takes what the log has committed into the digest.
+func (m *Metalogger) apply(c *journal.Committed) error {
+	switch {
+	case c.Image:
+		meta, err := image.MetaOf(image.At(m.cfg.Dir, c.Index))
+		if err != nil {
+			return err
+		}
+		m.digests.Reset(wire.VoterDigest{Index: meta.Index, Entries: meta.Digest})
+	case c.Index > 0:
+		m.digests.Add(c.Index, c.Term, c.Data, 0)
+	}
+	return nil
 }
 
 // handOver gives leadership to the master that has most of the log.
@@ -221,10 +238,10 @@ func (m *Metalogger) collect() {
 		case <-t.C:
 		}
 		for _, b := range m.net.Beats() {
-			if b.What != wire.VoterMaster || b.ImageAt <= m.image.Load() || b.ImageAt > m.index.Load() {
+			if !m.wants(&b.VoterBeat) {
 				continue
 			}
-			err := m.fetch(b.Raft, b.ImageAt)
+			err := m.fetch(b.ID, b.Raft, b.ImageAt)
 			m.checks.Report(checks.ImageFetch, err)
 			if err != nil && m.ctx.Err() == nil {
 				m.cfg.Log.Warn("metalogger: no image", "from", b.Raft, "err", err)
@@ -245,13 +262,28 @@ func (m *Metalogger) checkResources() {
 	m.checks.Voter(m.cfg.Dir, uint64(newest.Size))
 }
 
-func (m *Metalogger) fetch(addr string, index uint64) error {
+// wants reports whether to fetch the newest image of a voter.
+func (m *Metalogger) wants(b *wire.VoterBeat) bool {
+	members := m.log.Members()
+	return b.What == wire.VoterMaster && members.Has(b.ID, b.Founder) && !m.digests.Differs(b.ID) &&
+		b.ImageAt > max(m.image.Load(), m.refused[b.ID]) && b.ImageAt <= m.digests.Last().Index
+}
+
+func (m *Metalogger) fetch(from uint64, addr string, index uint64) error {
 	offer, path, err := m.net.Fetch(m.ctx, addr, index, m.cfg.Dir)
 	if err != nil {
 		return err
 	}
-	if offer.Index > m.index.Load() {
+	if offer.Index > m.digests.Last().Index {
 		return nil // later: a start on it would skip entries, and their changes of the membership
+	}
+	meta, err := image.MetaOf(image.File{Path: path})
+	if err == nil && (!m.log.Holds(meta.Index, meta.Term) || m.digests.Contradicts(meta.Index, meta.Digest)) {
+		m.refused[from] = meta.Index
+		err = fmt.Errorf("the image of voter %d, at entry %d of term %d, is not of this changelog", from, meta.Index, meta.Term)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(path))
 	}
 	file, _, err := image.Adopt(m.cfg.Dir, path)
 	if err != nil {
@@ -276,23 +308,14 @@ func (m *Metalogger) Newest() (voters.Image, error) {
 
 // Open implements voters.Images.
 func (m *Metalogger) Open(index uint64) (*os.File, error) {
-	list, err := image.List(m.cfg.Dir)
-	if err != nil {
-		return nil, err
-	}
-	for _, f := range list {
-		if f.Index == index {
-			return os.Open(f.Path)
-		}
-	}
-	return nil, fs.ErrNotExist
+	return os.Open(image.At(m.cfg.Dir, index).Path)
 }
 
 // beat is what other voters hear of this one.
 func (m *Metalogger) beat() wire.VoterBeat {
 	b := wire.VoterBeat{
 		ID: m.cfg.ID, What: wire.VoterMetalogger, Name: m.cfg.Name, Version: m.cfg.Version, Pid: uint32(os.Getpid()),
-		Raft: m.cfg.Peers[m.cfg.ID], HTTP: m.cfg.HTTP, Applied: m.index.Load(), ImageAt: m.image.Load(), Uptime: uint64(time.Since(m.begun)),
+		Raft: m.cfg.Peers[m.cfg.ID], HTTP: m.cfg.HTTP, Applied: m.digests.Last().Index, ImageAt: m.image.Load(), Uptime: uint64(time.Since(m.begun)),
 		Memory: m.memory.Load(), Failures: m.checks.Failures(),
 	}
 	if log := m.opened.Load(); log != nil {
@@ -336,6 +359,6 @@ func (m *Metalogger) end() {
 	m.cancel()
 	m.net.Close()
 	m.wg.Wait()
-	m.err = m.log.Close()
+	m.err = errors.Join(m.err, m.log.Close())
 	close(m.done)
 }

@@ -83,6 +83,7 @@ var ops = [...]func() Op{
 	OpFillLink:     emptyOp[FillLink],
 
 	OpBeginTerm:      emptyOp[BeginTerm],
+	OpBeginDigest:    emptyOp[BeginDigest],
 	OpStepClock:      emptyOp[StepClock],
 	OpForgetUnknown:  emptyOp[ForgetUnknown],
 	OpAdoptSuccessor: emptyOp[AdoptSuccessor],

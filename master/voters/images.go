@@ -71,6 +71,10 @@ func (n *Net) serveImage(r *link.Request) {
 }
 
 func (n *Net) offer(r *link.Request, ask wire.ImageAsk) {
+	if n.cfg.Digests.Margin(time.Now()) <= 0 { // a voter that needs an image has nothing to check it against
+		r.Fail(status.Errorf(status.Again, "voter %d gives no image while its digest is in dispute; see 'varve status'", n.cfg.ID))
+		return
+	}
 	im, err := n.cfg.Images.Newest()
 	if err != nil || im.Index < ask.Index {
 		r.Fail(status.Errorf(status.NotFound, "the newest image holds entry %d, %d is wanted", im.Index, ask.Index))

@@ -29,6 +29,7 @@ func (n *Net) attached() *journal.Log {
 // self is what the others are told. Members is read after Applied, so that it has all changes up to there.
 func (n *Net) self() wire.VoterBeat {
 	b := n.cfg.Self()
+	b.Digest = n.cfg.Digests.Last()
 	if log := n.attached(); log != nil {
 		m := log.Members()
 		s := log.Status()
@@ -142,6 +143,7 @@ func outside(own uint64, members []byte) string {
 // where the configuration has none, and leaves those that were removed. It is
 // journal.Config's Changed.
 func (n *Net) Follow(m journal.Members) {
+	n.cfg.Digests.Retain(func(id uint64) bool { _, ok := m.Find(id); return ok })
 	for _, k := range m.List {
 		if n.cfg.Peers[k.ID] == "" {
 			n.Add(k.ID, k.Addr)

@@ -29,6 +29,7 @@ import (
 
 	"github.com/VictoriaMetrics/metrics"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/digest"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/status"
@@ -66,6 +67,8 @@ type Config struct {
 
 	// Keys takes the place of Key, and follows a change of the cluster key.
 	Keys *auth.Keyring
+	// Digests is what this voter has applied; nil: it compares nothing.
+	Digests *digest.History
 }
 
 // Beat is what another voter last said, and when.
@@ -129,6 +132,7 @@ func Start(cfg Config) (*Net, error) {
 	if cfg.Metrics == nil {
 		cfg.Metrics = metrics.NewSet()
 	}
+	cfg.Digests = cmp.Or(cfg.Digests, new(digest.History))
 	cfg.Keys = auth.KeyringOf(cfg.Keys, cfg.Key)
 	n := &Net{cfg: cfg, peers: map[uint64]*peer{}, beats: map[uint64]Beat{}, said: map[uint64]string{}, guests: map[uint64]int{}}
 	n.dropped = cfg.Metrics.GetOrCreateCounter("varve_voters_dropped_messages_total")
@@ -492,6 +496,9 @@ func (n *Net) noteBeat(b wire.VoterBeat, from *link.Conn) {
 			n.Add(b.ID, b.Raft)
 		}
 		n.compare(log, &b)
+		if n.cfg.Digests.Hear(b.ID, b.Digest, time.Now()); n.cfg.Digests.Differs(b.ID) {
+			n.once(b.ID, "voters: a voter has applied other changes than this one; see 'varve status'", "voter", b.ID, "name", b.Name)
+		}
 		if b.ID == b.Leader {
 			n.leaderTLSOnly.Store(b.TLSOnly)
 		}

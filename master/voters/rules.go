@@ -79,6 +79,16 @@ func named(m journal.Members, id uint64) bool {
 	return k.Founder != 0
 }
 
+// Foreign tells whether a voter has a history without being a member: it has run alone, belongs to another cluster, or
+// was removed. Raft takes entries of equal index and term for the same, so it must never become one.
+func Foreign(mine journal.Members, b *wire.VoterBeat) bool {
+	if mine.Has(b.ID, b.Founder) {
+		return false
+	}
+	theirs, err := journal.DecodeMembers(b.Members)
+	return err != nil || len(theirs.List) > 0 || b.Last > 0
+}
+
 // Disagrees tells whether a member has other voters than mine, though neither side has a change yet to apply: this one
 // has applied the entries up to applied. Up to 0.3.0 a voter that caught up by an image missed the changes before it.
 func Disagrees(mine journal.Members, applied uint64, b *wire.VoterBeat) bool {

@@ -66,7 +66,7 @@ const views = {
   "stripes-degraded": ["chunks", "See the stripes"], "stripes-weak": ["chunks", "See the stripes"], "stripes-uneven": ["chunks", "See the stripes"],
   "misplaced-parts": ["chunks", "See the stripes"], "coding-blocked": ["chunks", "See the stripes"],
   "no-leader": ["masters", "See the masters"], "few-voters": ["masters", "See the masters"], "voter-trouble": ["masters", "See the masters"], "voter-down": ["masters", "See the masters"],
-  "voter-disagrees": ["masters", "See the masters"],
+  "voter-disagrees": ["masters", "See the masters"], "voter-diverged": ["masters", "See the masters"], "voter-foreign": ["masters", "See the masters"],
 };
 
 // more is the link to what a problem is about; null: there is none.

@@ -112,6 +112,8 @@ func TestProblems(t *testing.T) {
 		{"diverged", "refused: a:9422", func(_ *Input, l *Leader) { l.Rollback.Diverged = []string{"a:9422"} }},
 		{"voter-down", "2 (m2:9419) of the changelog", func(in *Input, _ *Leader) { in.Quorum.Voters[0].Age = 4 * second }},
 		{"voter-down", "2 of 3 voters", func(in *Input, _ *Leader) { in.Quorum.Voters[0].Inactive = true }},
+		{"voter-diverged", "has diverged", func(in *Input, _ *Leader) { in.Quorum.Voters[0].Diverged = true }},
+		{"voter-foreign", "of its own", func(in *Input, _ *Leader) { in.Elected, in.Quorum.Voters[0].Foreign = true, true }},
 		{"voter-disagrees", "who the voters are", func(in *Input, _ *Leader) { in.Quorum.Voters[0].Disagrees = true }},
 		{"few-voters voter-new", "does not vote yet", func(in *Input, _ *Leader) { in.Quorum.Members[2].Learner = true }},
 		{"", "", func(in *Input, _ *Leader) { // it was removed

@@ -17,6 +17,7 @@ type Quorum struct {
 	Term, Leader uint64
 	Members      []Member // empty: the changelog is not founded
 	Voters       []Voter  // the others, of the changelog or of the settings
+	Margin       int      // how many more voters have this master's digest than another
 }
 
 // Member is a voter that the changelog has.
@@ -36,6 +37,8 @@ type Voter struct {
 	Trouble    string // that it reports
 	Usurped    string // another voter answers at its address
 	Disagrees  bool   // about who the voters are
+	Diverged   bool   // its digest is not this master's
+	Foreign    bool   // its changelog is not this cluster's
 
 	// Known to the leader only:
 	Match    uint64
@@ -161,6 +164,8 @@ func (f *findings) voters() {
 		})
 	}
 	f.disagreements()
+	f.divergence()
+	f.foreigners()
 	var down []string
 	there, voters := 0, 0
 	for _, m := range s.Masters {
@@ -208,6 +213,53 @@ func (f *findings) disagreements() {
 				Text: fmt.Sprintf("Voter %d (%s) and this master disagree about who the voters are.", v.ID, v.Raft),
 				Remedy: "Compare the file log/members in each voter's directory with cluster.voters. Hand over to a master " +
 					"that has it right, and replace the wrong ones in turn: 'varve master remove NUMBER', 'varve master add'.",
+			})
+		}
+	}
+}
+
+// replaceVoter is the end of a remedy.
+const replaceVoter = "stop it, run 'varve master remove NUMBER', move its directory away, give it a number in " +
+	"cluster.voters that no voter has had, start it, and run 'varve master add NUMBER HOST:9419'."
+
+// divergence reports the voters that have applied something else than this master, and which side is outvoted.
+func (f *findings) divergence() {
+	var others []string
+	for i := range f.Quorum.Voters {
+		if v := &f.Quorum.Voters[i]; v.Diverged {
+			others = append(others, fmt.Sprintf("voter %d (%s)", v.ID, v.Raft))
+		}
+	}
+	if len(others) == 0 {
+		return
+	}
+	names := strings.Join(others, " and ")
+	p := wire.Problem{
+		Kind: "voter-diverged", Level: wire.LevelRisk,
+		Text: fmt.Sprintf("The metadata of %s has diverged from that of this master, voter %d.", names, f.Self.ID),
+	}
+	switch {
+	case f.Quorum.Margin > 0:
+		p.Remedy = fmt.Sprintf("Replace %s before it leads: %s", names, replaceVoter)
+	case f.Quorum.Margin < 0:
+		p.Remedy = fmt.Sprintf("Voter %d is outvoted. Replace it now: %s", f.Self.ID, replaceVoter)
+	default:
+		p.Remedy = "No third voter decides; start any that is down. Otherwise keep the leader if its files look right, and " +
+			"replace the other: " + replaceVoter
+	}
+	f.add(p)
+}
+
+// foreigners reports the voters of the settings that run on another changelog.
+func (f *findings) foreigners() {
+	for i := range f.Quorum.Voters {
+		if v := &f.Quorum.Voters[i]; v.Foreign && !v.silent() && f.Elected {
+			f.add(wire.Problem{
+				Kind: "voter-foreign", Level: wire.LevelWarning,
+				Text: fmt.Sprintf("Voter %d (%s) runs on a changelog of its own: it has run alone, or belongs to "+
+					"another cluster.", v.ID, v.Raft),
+				Remedy: "Stop it, or new mounts may get its tree. To make it a voter, start it on an empty directory, and run " +
+					"'varve master add NUMBER HOST:9419'.",
 			})
 		}
 	}
