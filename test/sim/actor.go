@@ -1,12 +1,15 @@
 package sim
 
+import "slices"
+
 // actor is one goroutine of a process: it does one thing at a time, in the order
 // in which it is asked to, and may be kept from running for a while.
 type actor struct {
 	p     *life
 	until nanos // it does not run before
 	todo  []func()
-	woken nanos // when it will look for something to do; 0: never
+	run   func() // turn, bound once
+	woken nanos  // when it will look for something to do; 0: never
 }
 
 // post asks the actor to do something, a moment from now.
@@ -21,7 +24,7 @@ func (a *actor) wake(d nanos) {
 		return
 	}
 	a.woken = at
-	a.p.w.After(d, a.turn)
+	a.p.w.After(d, a.run)
 }
 
 func (a *actor) turn() {
@@ -39,7 +42,7 @@ func (a *actor) turn() {
 	}
 	for len(a.todo) > 0 && !a.p.dead && max(a.until, a.p.stopped) <= w.Now {
 		do := a.todo[0]
-		a.todo = a.todo[1:]
+		a.todo = slices.Delete(a.todo, 0, 1)
 		do()
 	}
 	if len(a.todo) > 0 && !a.p.dead {
@@ -63,4 +66,8 @@ type life struct {
 	stopped nanos // until then
 }
 
-func (l *life) actor() *actor { return &actor{p: l} }
+func (l *life) actor() *actor {
+	a := &actor{p: l}
+	a.run = a.turn
+	return a
+}

@@ -180,7 +180,7 @@ func (c *client) send(do func(*process, func(reply)), answer func(reply)) {
 		w.After(w.Rare(200*us), f)
 	}
 	travel(func() {
-		p := w.hosts[at].proc
+		p := w.hosts[at%len(w.hosts)].proc
 		if p == nil || p.stopped > w.Now && w.One(2) {
 			return
 		}

@@ -15,5 +15,8 @@
 // this is an actor, which may be delayed on its own; a process that is stopped
 // delays all of its actors.
 //
+// Writes of the changelog hang and fail in the midst of a batch, voters lose files, and an operator adds, removes and
+// replaces voters while others are away (nemesis.go, members.go).
+//
 // ledger.go holds what must be true at every step.
 package sim

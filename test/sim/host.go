@@ -18,12 +18,15 @@ type host struct {
 	id     uint64 // of the voter on it
 	master bool   // it can serve
 
-	disk  *disk.Disk
-	power bool
-	boots int
-	wiped bool // its voter is not counted in yet
-	lost  bool // it has lost power, and may not have what it acknowledged
-	slow  nanos
+	disk    *disk.Disk
+	power   bool
+	boots   int
+	damaged bool // it has lost files, so its voter may refuse to start
+	retired bool // it never boots again
+	lost    bool // it has lost power, and may not have what it acknowledged
+	slow    nanos
+	hung    nanos // until then no write of the changelog ends
+	doomed  int   // after that, the write with this number fails; 0: none
 
 	// The clock counts from the start of the kernel, fast or slow by ppm.
 	started nanos
@@ -67,6 +70,9 @@ func (h *host) wallClock() int64 { return int64(1_700_000_000*1000*ms + h.w.Now 
 
 // boot starts the machine.
 func (h *host) boot() {
+	if h.retired {
+		return
+	}
 	h.power, h.started, h.vipUntil = true, h.w.Now, 0
 	h.boots++
 	h.w.Notef("%v boots", h)
@@ -88,10 +94,17 @@ func (h *host) powerCut() {
 }
 
 // fate decides about one write.
-func (h *host) fate(engine.Kind) disk.Fate {
+func (h *host) fate(kind engine.Kind) disk.Fate {
 	w := h.w
+	if p := h.proc; p != nil && kind != engine.Sync { // the writer holds a lock over a sync
+		p.awaitDisk()
+	}
 	switch {
 	case w.Calm:
+	case h.doomed > 0 && h.hung <= w.Now:
+		if h.doomed--; h.doomed == 0 {
+			return disk.Error
+		}
 	case w.One(20_000):
 		return disk.Error
 	case w.One(4000) && h.mayForget():
@@ -145,7 +158,7 @@ func (h *host) endProcess() {
 
 // heal ends all faults of the host.
 func (h *host) heal() {
-	h.slow, h.wall = 0, 0
+	h.slow, h.wall, h.hung = 0, 0, 0
 	if h.proc != nil {
 		h.proc.stopped = 0
 		h.proc.resume()

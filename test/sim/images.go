@@ -14,7 +14,7 @@ import (
 // maySave takes an image now and then, and lets go of the log behind it when it
 // is on the disk.
 func (p *process) maySave() {
-	due := uint64(imageEntries)
+	due := p.w.plan.imageEntries
 	if p.helm.Leading() {
 		due *= 2 // a leader leaves it to a standby, unless none does it
 	}
@@ -25,7 +25,7 @@ func (p *process) maySave() {
 	at := position{p.index, p.term}
 	view := p.st.Freeze()
 	var b bytes.Buffer
-	err := image.Write(&b, view, image.Meta{Index: at.index, Term: at.term})
+	err := image.Write(&b, view, image.Meta{Index: at.index, Term: at.term, Digest: p.digests.Last().Entries})
 	view.Release()
 	if err != nil {
 		p.w.Failf("%v: image: %v", p.h, err)
@@ -62,7 +62,7 @@ func (p *process) keepImage(at position, b []byte) bool {
 			p.fail(err)
 			return false
 		}
-		p.images = p.images[:2]
+		p.images = slices.Delete(p.images, 2, 3)
 	}
 	if oldest := p.images[len(p.images)-1].index; oldest <= p.log.Status().Applied {
 		if err := p.log.Compact(oldest); err != nil {
@@ -104,7 +104,7 @@ func (p *process) transfer(from, index uint64, done func(position, []byte, journ
 	w.After(w.Between(1*ms, 300*ms), func() {
 		p.fetching = false
 		h := w.voter(from)
-		if p.dead || h == nil || h.proc == nil || w.net.cut[[2]int{h.n, p.h.n}] || w.net.cut[[2]int{p.h.n, h.n}] {
+		if p.dead || h == nil || h.proc == nil || w.net.blocked(h.n, p.h.n) || w.net.blocked(p.h.n, h.n) {
 			return
 		}
 		q := h.proc
@@ -140,7 +140,7 @@ func (p *process) collect() {
 			p.fetching = true
 			p.transfer(b.ID, b.ImageAt, func(at position, data []byte, _ journal.Members) {
 				if at.index <= p.index {
-					p.adoptImage(at, data)
+					p.keepImage(at, data)
 				}
 			})
 			return

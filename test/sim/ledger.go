@@ -3,19 +3,23 @@ package sim
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/varvefs/varve/master/image"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/test/sim/seed"
+	"go.etcd.io/raft/v3/raftpb"
 )
 
 // ledger is what the world knows and no host does: what was committed, by whom
 // it was served, what was acknowledged. It holds that
 //
 //   - what was committed at an index is the same on all voters and for ever, and does the
-//     same to every tree: equal results at each entry, equal images at every 16th;
+//     same to every tree: equal results at each entry, equal images at every 64th;
+//   - a voter knows every change of the membership up to the entry that it has applied, also by an image;
+//   - a voter starts with the term and the committed entries that it has acknowledged, or knows that it may lack some;
 //   - a change, known by session and number, takes effect once;
 //   - no term has two leaders, and no epoch two masters that answer;
 //   - no two processes have a lease at the same moment, each by its own clock;
@@ -34,7 +38,10 @@ type ledger struct {
 	newest  uint64 // entry acknowledged to a client
 	last    nanos  // when that was
 	both    nanos  // since when two hosts have the address
-	times   map[uint64]int64
+
+	changes  []uint64                    // the entries that have changed the membership
+	members  map[uint64][]journal.Member // as of such an entry
+	promises map[uint64]position         // by founder: the last entry that a log has delivered, and its last term in an answer
 }
 
 type effect struct {
@@ -44,6 +51,7 @@ type effect struct {
 
 func (l *ledger) begin() {
 	l.chosen, l.results, l.digests = map[uint64]uint64{}, map[effect]uint64{}, map[uint64]uint64{}
+	l.members, l.promises = map[uint64][]journal.Member{}, map[uint64]position{}
 	l.once = map[once]uint64{}
 	if l.leaders == nil {
 		l.leaders, l.served = map[uint64]*host{}, map[uint64]*host{}
@@ -61,6 +69,45 @@ func (l *ledger) committed(p *process, c *journal.Committed) {
 	}
 	l.chosen[c.Index] = sum
 	l.w.Mix(sum)
+	l.promised(p, position{index: c.Index})
+	if c.Members && !slices.Contains(l.changes, c.Index) {
+		l.changes = append(l.changes, c.Index)
+	}
+}
+
+// membership looks at the voters that a process counts.
+func (l *ledger) membership(p *process) {
+	m := p.log.Members()
+	for _, index := range l.changes {
+		if m.Index < index && index <= p.index {
+			l.w.Failf("%v is at entry %d, and has missed the change of the membership in entry %d", p.h, p.index, index)
+		}
+	}
+	if have, ok := l.members[m.Index]; ok && !slices.Equal(have, m.List) {
+		l.w.Failf("%v has the members %v as of entry %d, and another voter %v", p.h, m.List, m.Index, have)
+	}
+	l.members[m.Index] = m.List
+}
+
+// sent is told of a message to another voter.
+func (l *ledger) sent(p *process, m *raftpb.Message) {
+	if t := m.GetType(); (t == raftpb.MsgVoteResp || t == raftpb.MsgAppResp) && !m.GetReject() {
+		l.promised(p, position{term: m.GetTerm()})
+	}
+}
+
+func (l *ledger) promised(p *process, at position) {
+	founder := p.beat().Founder
+	was := l.promises[founder]
+	l.promises[founder] = position{max(was.index, at.index), max(was.term, at.term)}
+}
+
+// started compares a log that was opened with what it has promised.
+func (l *ledger) started(p *process) {
+	s, was := p.log.Status(), l.promises[p.log.Self()]
+	if s.Term < was.term || s.Last < was.index && !s.Amnesia {
+		l.w.Failf("%v starts as a voter with entry %d in term %d, but it had entry %d in term %d", p.h, s.Last, s.Term, was.index, was.term)
+	}
 }
 
 // applied is told what an entry did.
@@ -89,7 +136,7 @@ func (l *ledger) applied(p *process, index uint64, nth int, e *state.Entry, r *s
 
 // digest compares the whole tree with those of other masters, now and then.
 func (l *ledger) digest(p *process) {
-	if p.st == nil || p.index%16 != 0 {
+	if p.st == nil || p.index%64 != 0 {
 		return
 	}
 	l.compare(p)

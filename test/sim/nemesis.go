@@ -53,6 +53,10 @@ var faults = []struct {
 	{3, (*world).leave},
 	{2, (*world).campaign},
 	{2, (*world).wipe},
+	{4, (*world).loseFiles},
+	{5, (*world).resize},
+	{3, (*world).hangDisk},
+	{5, (*world).cutOffAndHang},
 }
 
 func (w *world) kill(h *host) {
@@ -186,6 +190,23 @@ func (w *world) slowDisk(h *host) {
 	w.After(w.Between(100*ms, 2000*ms), func() { h.slow = 0 })
 }
 
+// hangDisk keeps a write from ending, so that what follows gathers in one batch. One of the next writes may fail.
+func (w *world) hangDisk(h *host) { w.hang(h, w.span()) }
+
+func (w *world) hang(h *host, d nanos) {
+	w.stats.Hangs++
+	h.hung, h.doomed = w.Now+d, w.Rng.IntN(6)
+	w.Notef("%v: the disk hangs for %v, and then fails write %d", h, d, h.doomed)
+}
+
+// cutOffAndHang lets a leader take entries that the next one replaces, before or after they are written.
+func (w *world) cutOffAndHang(h *host) {
+	d := w.Between(800*ms, 1500*ms)
+	w.cutOff(h)
+	w.After(w.Between(0, w.plan.think), func() { w.hang(h, d+300*ms) })
+	w.After(d, func() { w.mend(h) })
+}
+
 // order is an operator's hand-over.
 func (w *world) order(*host) {
 	for _, h := range w.hosts {
@@ -225,7 +246,7 @@ func (w *world) leave(h *host) {
 			return
 		}
 		s := p.log.Status()
-		if p.stopped <= w.Now && (s.Leader != p.id && !(p.mach.Leaving() && s.Leader != 0) || w.Now > end) {
+		if p.stopped <= w.Now && s.Writing == 0 && (s.Leader != p.id && !(p.mach.Leaving() && s.Leader != 0) || w.Now > end) {
 			p.dead = true
 			w.Notef("%v: the master ends", h)
 			if err := p.log.End(); err != nil {
@@ -248,78 +269,4 @@ func (w *world) campaign(h *host) {
 		p.log.Campaign()
 		p.wakeDriver()
 	}
-}
-
-// wipe loses a host's disk. It comes back with an empty directory under its old
-// number, which must harm nobody, and then an operator replaces it by a new voter.
-func (w *world) wipe(h *host) {
-	if w.mode != journal.SyncFsync || h.proc == nil {
-		return
-	}
-	for _, o := range w.hosts {
-		if o.wiped || o.proc == nil || o != h && len(o.proc.log.Members().List) != 3 || o.proc.log.Status().Leader == 0 {
-			return
-		}
-		for _, k := range o.proc.log.Members().List {
-			if k.Learner || w.voter(k.ID) == nil {
-				return
-			}
-		}
-	}
-	w.stats.Wiped++
-	w.Notef("%v: the disk is replaced by an empty one", h)
-	h.wiped = true
-	h.powerCut()
-	h.newDisk()
-	w.After(w.Between(50*ms, 500*ms), func() {
-		if !h.power {
-			h.boot()
-		}
-	})
-	w.After(w.Between(300*ms, 1500*ms), func() { w.replace(h, h.id) })
-}
-
-// replace is the operator's: remove the old voter, start a new one, add it.
-func (w *world) replace(h *host, old uint64) {
-	again := func() { w.After(60*ms, func() { w.replace(h, old) }) }
-	var p *process // who leads
-	for _, o := range w.hosts {
-		if o.proc != nil && o.proc.helm.Ready() && o.proc.stopped <= w.Now {
-			p = o.proc
-		}
-	}
-	if p == nil {
-		again()
-		return
-	}
-	m := p.log.Members()
-	if k, ok := m.Find(old); ok {
-		p.log.Change(journal.Member{ID: k.ID}, true, nil)
-		p.wakeDriver()
-		again()
-		return
-	}
-	if h.id == old {
-		w.newID++
-		w.Notef("%v is replaced by voter %d", h, w.newID)
-		h.powerCut()
-		h.id = w.newID
-		h.newDisk()
-		h.bootLater()
-		again()
-		return
-	}
-	k, ok := m.Find(h.id)
-	switch b := p.beats[h.id]; {
-	case ok && !k.Learner:
-		if h.proc != nil && len(h.proc.log.Members().List) == 3 {
-			w.Notef("%v votes", h)
-			h.wiped = false
-			return
-		}
-	case !ok && h.proc != nil && b.Founder != 0 && b.Founder == h.proc.log.Self():
-		p.log.Change(journal.Member{ID: h.id, Addr: "anew", Learner: true, Founder: b.Founder}, false, nil)
-		p.wakeDriver()
-	}
-	again()
 }

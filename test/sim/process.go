@@ -4,12 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/varvefs/varve/elect"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/voters"
 	"github.com/varvefs/varve/test/sim/disk"
+	"github.com/varvefs/varve/test/sim/seed"
 	"github.com/varvefs/varve/wire"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -29,6 +31,8 @@ type process struct {
 	mach *elect.Machine
 
 	driver, writer, loop, runner *actor
+	fibers                       *seed.Life // for a round of the writer that waits for the disk
+	mayWait                      bool       // such a round is running
 
 	ticked, poked, writing bool
 	commitSeen             uint64
@@ -53,15 +57,18 @@ type process struct {
 func startProcess(s *supervisor) *process {
 	h, w := s.h, s.w
 	p := &process{h: h, id: h.id, sup: s, beats: map[uint64]voters.Beat{}}
-	p.life = life{w: w}
+	p.life, p.fibers = life{w: w}, w.NewLife()
 	p.driver, p.writer, p.loop, p.runner = p.actor(), p.actor(), p.actor(), p.actor()
 	if err := p.open(); err != nil {
 		h.disk.Die()
 		p.dead = true
-		p.diskFailed(err)
+		if !h.damaged || errors.Is(err, disk.ErrPower) || !strings.Contains(err.Error(), "varve master remove") {
+			p.diskFailed(err)
+		}
 		return nil
 	}
 	h.proc = p
+	w.ledger.started(p)
 	p.newMachine()
 	w.Notef("%v starts: entry %d of term %d, the image holds %d", h, p.log.Status().Last, p.log.Status().Term, p.index)
 	w.After(h.real(w.Between(0, tick)), p.tick)
@@ -87,7 +94,7 @@ func (p *process) open() error {
 	}
 	cfg := journal.Config{
 		ID: p.id, Addrs: map[uint64]string{}, Await: true, Applied: at.index, AppliedTerm: at.term,
-		SyncMode: w.mode, FileSize: 48 * 4096, BackLogs: -1, Transport: p, Tick: time.Duration(tick),
+		SyncMode: w.mode, FileSize: w.plan.pages * 4096, BackLogs: -1, Transport: p, Tick: time.Duration(tick),
 		Fetch: p.fetch, Reluctant: !h.master, Clock: func() int64 { return int64(h.clock()) },
 		Files: h.disk, Boot: func() string { return fmt.Sprint("boot ", h.boots) },
 		Log: w.Log.With("host", fmt.Sprintf("voter %d", p.id)), Metrics: set,
@@ -129,6 +136,7 @@ func (p *process) die(why string) {
 
 // buried is what follows when the process has ended.
 func (p *process) buried() {
+	p.fibers.Kill()
 	p.h.disk.Die()
 	p.h.proc = nil
 	if !p.sup.dead {
@@ -207,13 +215,39 @@ func (p *process) drive(step func() error) {
 	}
 	if p.log.Writing() && !p.writing {
 		p.writing = true
-		p.w.After(p.w.Rare(150*us)+p.h.slow, func() { p.writer.post(p.write) })
+		p.w.After(p.w.Rare(150*us), func() { p.writer.post(p.write) })
 	}
 }
 
+// write is one round of the writer. On a slow disk it waits before each write, while the driver goes on and faults happen.
 func (p *process) write() {
+	if p.h.slow == 0 && p.h.hung <= p.w.Now {
+		p.written(p.log.Write())
+		return
+	}
+	p.fibers.Go(func() {
+		p.mayWait = true
+		err := p.log.Write()
+		p.mayWait = false
+		p.written(err)
+	})
+}
+
+func (p *process) awaitDisk() {
+	if !p.mayWait {
+		return
+	}
+	p.mayWait = false
+	p.w.Sleep(max(p.h.slow, p.h.hung-p.w.Now))
+	for p.stopped > p.w.Now {
+		p.w.Sleep(p.stopped - p.w.Now)
+	}
+	p.mayWait = true
+}
+
+func (p *process) written(err error) {
 	p.writing = false
-	if err := p.log.Write(); err != nil {
+	if err != nil {
 		p.fail(err)
 		return
 	}
@@ -240,6 +274,7 @@ func (p *process) syncLog() {
 func (p *process) Send(msgs []*raftpb.Message) {
 	from := p.beat()
 	for _, m := range msgs {
+		p.w.ledger.sent(p, m)
 		to := p.w.voter(m.GetTo())
 		if to == nil || to == p.h {
 			continue
@@ -311,11 +346,11 @@ func (p *process) tell() {
 	}
 	b.Term, b.Leader, b.Commit, b.Last, b.LastOf = s.Term, s.Leader, s.Commit, s.Last, s.LastTerm
 	b.Amnesia = s.Amnesia
-	b.ImageAt = p.newestImage()
+	b.ImageAt, b.Digest = p.newestImage(), p.digests.Last()
 	for _, o := range p.w.hosts {
-		if o != p.h {
+		if boots := o.boots; o != p.h {
 			p.w.net.send(p.h.n, o.n, func() {
-				if o.proc != nil && o.proc.stopped <= p.w.Now {
+				if o.proc != nil && o.boots == boots && o.proc.stopped <= p.w.Now {
 					o.proc.noteBeat(b)
 				}
 			})
@@ -347,6 +382,9 @@ func (p *process) noteBeat(b wire.VoterBeat) {
 	}
 	if voters.Judge(p.id, p.log.Self(), p.log.Members(), &b) != voters.Member {
 		return
+	}
+	if p.digests.Hear(b.ID, b.Digest, now); p.digests.Differs(b.ID) {
+		p.w.Failf("%v finds that voter %d has diverged", p.h, b.ID)
 	}
 	s := p.log.Status()
 	if b.Amnesia && b.Term > s.Term {
@@ -382,9 +420,9 @@ func (p *process) handOver() {
 	}
 }
 
-// masters are those that this process knows, as elect wants them.
-func (p *process) masters() (ids []uint64) {
-	for _, h := range p.w.hosts {
+// masters are the voters that can serve, as elect wants them.
+func (w *world) masters() (ids []uint64) {
+	for _, h := range w.hosts {
 		if h.master {
 			ids = append(ids, h.id)
 		}

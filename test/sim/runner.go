@@ -14,7 +14,7 @@ const (
 
 func (p *process) newMachine() {
 	p.mach = elect.New(elect.Config{
-		Self: p.id, Masters: p.masters(), Timeout: elect.Nanos(p.log.ElectionTimeout()), Holdback: elect.Nanos(300 * ms),
+		Self: p.id, Masters: p.w.masters(), Timeout: elect.Nanos(p.log.ElectionTimeout()), Holdback: elect.Nanos(300 * ms),
 		Retry: elect.Nanos(20 * ms), Voting: elect.Nanos(200 * ms), Stall: elect.Nanos(1000 * ms), Patience: elect.Nanos(patience),
 	})
 }
@@ -44,7 +44,7 @@ func (p *process) stepRunner() {
 }
 
 func (p *process) lookAtLog() nanos {
-	p.mach.SetMasters(p.masters())
+	p.mach.SetMasters(p.w.masters())
 	s := p.log.Status()
 	now := elect.Nanos(p.h.clock())
 	v := elect.View{

@@ -7,20 +7,23 @@ import (
 	"strings"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/digest"
 	"github.com/varvefs/varve/master/helm"
 	"github.com/varvefs/varve/master/image"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
 )
 
 // server is what the loop of package master is to the changelog and to mounts; of
 // what it does for them only changes, one kind of read, and memory of requests.
 type server struct {
-	helm  *helm.Helm
-	st    *state.State // nil: a metalogger
-	index uint64       // of the last entry applied
-	term  uint64
+	helm    *helm.Helm
+	st      *state.State // nil: a metalogger
+	index   uint64       // of the last entry applied
+	term    uint64
+	digests digest.History
 
 	inbox    []func()
 	looked   bool
@@ -62,10 +65,7 @@ type reply struct {
 	ino   inode.Ino
 }
 
-const (
-	maxInFlight  = 2  // as in package master
-	imageEntries = 60 // between two images
-)
+const maxInFlight = 2 // as in package master
 
 // loadState reads the newest image.
 func (p *process) loadState() (at position, err error) {
@@ -108,6 +108,7 @@ func (p *process) readImage(index uint64) (at position, err error) {
 		p.w.Failf("%v: image %d: %v", p.h, index, err)
 	}
 	p.st = st
+	p.digests.Reset(wire.VoterDigest{Index: meta.Index, Entries: meta.Digest})
 	return position{meta.Index, meta.Term}, nil
 }
 
@@ -206,6 +207,7 @@ func (p *process) commit(c *journal.Committed) {
 	}
 	p.w.ledger.committed(p, c)
 	p.index, p.term = c.Index, c.Term
+	p.digests.Add(c.Index, c.Term, c.Data, 0)
 	if p.st != nil {
 		switch {
 		case own:
@@ -226,6 +228,7 @@ func (p *process) commit(c *journal.Committed) {
 		}
 	}
 	p.w.ledger.digest(p)
+	p.w.ledger.membership(p)
 	if c.Data == nil && !c.Members {
 		p.helm.CaughtUp(c.Term)
 		p.lead()
@@ -246,6 +249,7 @@ func (p *process) reload(at position) {
 	if !p.h.master {
 		p.st = nil
 	}
+	p.w.ledger.membership(p)
 	p.w.ledger.digest(p)
 }
 
@@ -267,6 +271,9 @@ func (p *process) lead() {
 	p.helm.Serve()
 	p.ready = true
 	p.w.ledger.serves(p)
+	if p.digests.Last().Entries == 0 && p.w.One(2) { // else some master is not upgraded yet
+		p.begin(state.Entry{Op: &state.BeginDigest{}}, func(reply) {})
+	}
 	for _, f := range p.early {
 		p.inbox = append(p.inbox, f)
 	}

@@ -23,6 +23,7 @@ func (s *Stats) add(o *Stats) {
 	s.Elections, s.Kills, s.PowerCuts, s.Pauses, s.Cuts = s.Elections+o.Elections, s.Kills+o.Kills, s.PowerCuts+o.PowerCuts, s.Pauses+o.Pauses, s.Cuts+o.Cuts
 	s.Wiped, s.Handovers, s.Images, s.Fetched = s.Wiped+o.Wiped, s.Handovers+o.Handovers, s.Images+o.Images, s.Fetched+o.Fetched
 	s.Acked, s.Reads, s.Resent, s.Withheld = s.Acked+o.Acked, s.Reads+o.Reads, s.Resent+o.Resent, s.Withheld+o.Withheld
+	s.Hangs, s.Damaged, s.Refused, s.Added, s.Removed = s.Hangs+o.Hangs, s.Damaged+o.Damaged, s.Refused+o.Refused, s.Added+o.Added, s.Removed+o.Removed
 	s.Overlap, s.Gap, s.Virtual = max(s.Overlap, o.Overlap), max(s.Gap, o.Gap), s.Virtual+o.Virtual
 }
 

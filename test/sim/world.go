@@ -29,6 +29,7 @@ type Options struct {
 // Stats are what a run went through.
 type Stats struct {
 	Elections, Kills, PowerCuts, Pauses, Cuts, Wiped, Handovers, Images, Fetched int
+	Hangs, Damaged, Refused, Added, Removed                                      int
 	Acked, Reads, Resent, Withheld                                               int
 	Overlap                                                                      time.Duration // longest with two holders of the address
 	Gap                                                                          time.Duration // longest without any acknowledgement
@@ -39,23 +40,26 @@ type Stats struct {
 // world is one run.
 type world struct {
 	*seed.Run
-	mode   string
-	plan   plan
-	hosts  []*host
-	net    network
-	client []*client
-	newID  uint64 // of the voter that was made last
-	ledger ledger
-	stats  Stats
+	mode     string
+	plan     plan
+	hosts    []*host
+	net      network
+	client   []*client
+	newID    uint64 // of the voter that was made last
+	changing bool   // the operator is changing the membership
+	ledger   ledger
+	stats    Stats
 }
 
 // plan is what a seed makes of a run.
 type plan struct {
-	length  nanos // of the time with faults
-	pause   nanos // between two faults, on average
-	think   nanos // of a client between two requests
-	loss    int   // of so many messages one is lost
-	masters int
+	length       nanos // of the time with faults
+	pause        nanos // between two faults, on average
+	think        nanos // of a client between two requests
+	loss         int   // of so many messages one is lost
+	masters      int
+	pages        int64  // of a file of the changelog
+	imageEntries uint64 // between two images
 }
 
 // set is for all logs: a set of each of them would never be collected.
@@ -66,6 +70,7 @@ func Run(o Options) (Stats, error) {
 	w := &world{}
 	r, err := seed.Play(o.Seed, o.Trace, func(r *seed.Run) {
 		w.Run = r
+		defer w.release()
 		w.build()
 		w.run(w.plan.length)
 		w.finish()
@@ -80,6 +85,7 @@ func (w *world) build() {
 	w.plan = plan{
 		length: w.Between(4000*ms, 9000*ms), pause: w.Between(60*ms, 900*ms), think: w.Between(2*ms, 40*ms),
 		loss: []int{20, 100, 1000, 100000}[r.IntN(4)], masters: 2,
+		pages: []int64{4, 12, 48}[r.IntN(3)], imageEntries: []uint64{10, 60, 60}[r.IntN(3)],
 	}
 	w.mode = journal.SyncFsync
 	switch r.IntN(10) {
@@ -111,6 +117,15 @@ func (w *world) build() {
 	}
 }
 
+// release frees what the processes hold at the end of a run.
+func (w *world) release() {
+	for _, h := range w.hosts {
+		if h.proc != nil {
+			h.proc.fibers.Kill()
+		}
+	}
+}
+
 // run lets time pass.
 func (w *world) run(d nanos) { w.Pass(d, w.ledger.check) }
 
@@ -119,6 +134,7 @@ func (w *world) finish() {
 	w.Calm = true
 	w.Notef("peace")
 	clear(w.net.cut)
+	w.net.away = nil
 	for _, h := range w.hosts {
 		h.heal()
 	}
@@ -126,7 +142,7 @@ func (w *world) finish() {
 		c.stop = true
 	}
 	end := w.Now + 60_000*ms
-	w.run(3000 * ms)
+	w.run(1200 * ms)
 	for !w.level() {
 		if w.Now > end {
 			w.Failf("the voters and clients do not come to rest within a minute of peace:\n%s", w.describe())
@@ -151,7 +167,7 @@ func (w *world) level() bool {
 	first := w.hosts[0].proc
 	for _, h := range w.hosts {
 		p := h.proc
-		if p == nil || h.wiped || p.index != first.index || p.log.Status().Last != p.index || p.log.Status().Leader == 0 || p.index == 0 {
+		if p == nil || w.changing || p.index != first.index || p.log.Status().Last != p.index || p.log.Status().Leader == 0 || p.index == 0 {
 			return false
 		}
 	}
