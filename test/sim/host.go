@@ -21,9 +21,10 @@ type host struct {
 	disk    *disk.Disk
 	power   bool
 	boots   int
-	damaged bool // it has lost files, so its voter may refuse to start
-	retired bool // it never boots again
-	lost    bool // it has lost power, and may not have what it acknowledged
+	damaged bool   // it has lost files, so its voter may refuse to start
+	removed uint64 // the last voter here that the operator has begun to remove
+	retired bool   // it never boots again
+	lost    bool   // it has lost power, and may not have what it acknowledged
 	slow    nanos
 	hung    nanos // until then no write of the changelog ends
 	doomed  int   // after that, the write with this number fails; 0: none

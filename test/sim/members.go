@@ -73,6 +73,12 @@ func (w *world) loseFiles(h *host) {
 	w.After(w.Between(300*ms, 1500*ms), func() { w.replace(h) })
 }
 
+// mayRefuse tells whether an error is a right reason for a voter not to start.
+func (h *host) mayRefuse(err error) bool {
+	return h.damaged && strings.Contains(err.Error(), "varve master remove") ||
+		h.removed == h.id && strings.Contains(err.Error(), "was it removed")
+}
+
 // replace removes the voter of a host, and adds a new one there.
 func (w *world) replace(h *host) {
 	w.remove(h, func() {
@@ -127,6 +133,7 @@ func (w *world) withLeader(step func(*process) (done bool)) {
 
 // remove is 'varve master remove'.
 func (w *world) remove(h *host, then func()) {
+	h.removed = h.id
 	w.withLeader(func(p *process) bool {
 		m := p.log.Members()
 		_, member := m.Find(h.id)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/varvefs/varve/elect"
@@ -62,7 +61,7 @@ func startProcess(s *supervisor) *process {
 	if err := p.open(); err != nil {
 		h.disk.Die()
 		p.dead = true
-		if !h.damaged || errors.Is(err, disk.ErrPower) || !strings.Contains(err.Error(), "varve master remove") {
+		if errors.Is(err, disk.ErrPower) || !h.mayRefuse(err) {
 			p.diskFailed(err)
 		}
 		return nil
