@@ -180,7 +180,7 @@ func (f *findings) voters() {
 					"one fails.",
 			})
 		}
-		if !learner[m.ID] {
+		if learns, member := learner[m.ID]; member && !learns || len(learner) == 0 {
 			voters++
 			if !m.Down {
 				there++
@@ -211,8 +211,8 @@ func (f *findings) disagreements() {
 			f.add(wire.Problem{
 				Kind: "voter-disagrees", Level: wire.LevelRisk,
 				Text: fmt.Sprintf("Voter %d (%s) and this master disagree about who the voters are.", v.ID, v.Raft),
-				Remedy: "Compare the file log/members in each voter's directory with cluster.voters. Hand over to a master " +
-					"that has it right, and replace the wrong ones in turn: 'varve master remove NUMBER', 'varve master add'.",
+				Remedy: "Compare the file log/members in each voter's directory with cluster.voters. Replace the wrong " +
+					"voter, which may be this master: " + replaceVoter,
 			})
 		}
 	}
