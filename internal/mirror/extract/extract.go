@@ -21,6 +21,12 @@ var (
 	errUnread  = errors.New("it was not read to its end")
 )
 
+// Why one that is written may be wrong.
+var (
+	errBase  = errors.New("it was written, but is right only if no stream was left out, which a damaged header keeps from being checked")
+	errOwner = errors.New("it keeps its earlier owner and mode, since a damaged part may have given its name to another")
+)
+
 // Extraction writes the files that a chain has whole, at or below one path. It replaces nothing, and goes on after a file
 // that has failed.
 type Extraction struct {

@@ -57,7 +57,7 @@ func (s script) play(sink Sink) (err error) {
 func (s script) extract(t *testing.T, top string, later ...script) string {
 	x, chain := NewIndex(), []Reader{}
 	for _, s := range append([]script{s}, later...) {
-		if err := x.Add(s.play); err != nil {
+		if err := x.Add(s.play, true); err != nil {
 			t.Fatal(err)
 		}
 		chain = append(chain, s.play)
@@ -98,7 +98,7 @@ var changes = slices.Concat(
 func TestList(t *testing.T) {
 	x := NewIndex()
 	var got []string
-	err := cmp.Or(x.Add(changes.play), x.List(changes.play, func(e Entry) error {
+	err := cmp.Or(x.Add(changes.play, true), x.List(changes.play, func(e Entry) error {
 		got = append(got, strings.TrimSpace(e.What+" "+e.Path+" "+e.From))
 		return nil
 	}, nil))
@@ -148,6 +148,13 @@ func TestChains(t *testing.T) {
 		{"move in a gap", "lost+found/2-1-d/f", "gap after , lost+found/2-1-d/f _ab_ 1", []script{full, slices.Concat(move[:2], gap)}},
 		{"first chunks in a gap", "g", "gap after , failed g", []script{full, slices.Concat(gap, patched(9, 0, "g", "xy"))}},
 		{"changed behind a gap", "g", "gap after , failed g", []script{full, gap, patched(9, 0, "g", "xy")}},
+		{"rotated behind a gap", "old", "gap after , old _axy 1",
+			[]script{full, patched(9, 0, "g", "xy"), slices.Concat(gap, file(4, 0, "g"), named(delta.Bind, 5, 0, "g"), named(delta.Link, 5, 0, "old"))}},
+		{"rotated without a node", "", "gap after , g _ab_ 1, old _ab_ 1",
+			[]script{file(3, 0, "g"), slices.Concat(gap, file(4, 0, "g"), named(delta.Bind, 5, 0, "g"), named(delta.Link, 5, 0, "old"))}},
+		{"hard link perhaps replaced in a gap", "d/link", "gap after , failed d/link", []script{full, gap, rewritten}},
+		{"directory perhaps replaced in a gap", "", "gap after , failed d",
+			[]script{full[:2], gap, slices.Concat(bindDir, script{{Op: delta.Set, ID: 1, Attr: delta.Attr{Mode: 0o777}}})}},
 		{"rewritten behind a gap", "g", "gap after g, g __zz 1", []script{slices.Concat(full[:7], gap), rewritten}},
 	} {
 		text := strings.NewReplacer(`\x00`, "_", `"`, "", " links", "").Replace(c.chain[0].extract(t, c.top, c.chain[1:]...))

@@ -41,8 +41,9 @@ type node struct {
 
 // step is what the Index keeps of one delta.
 type step struct {
-	ids     map[delta.ID]*node
-	damaged bool
+	ids       map[delta.ID]*node
+	damaged   bool
+	unchecked bool // that its base is the delta before
 }
 
 // Index has the tree at the end of a chain. Most of that is files which the first delta makes with one name, and which no
@@ -70,10 +71,10 @@ type Sink interface {
 	Gap(why error)
 }
 
-// Add appends a delta to the chain.
-func (x *Index) Add(read Reader) error {
-	s := &step{ids: map[delta.ID]*node{delta.Root: x.root}}
-	in := &indexer{Index: x, step: s, number: len(x.steps), removed: map[place]*node{}}
+// Add appends a delta to the chain. checked says that the one before is known to be its base.
+func (x *Index) Add(read Reader, checked bool) error {
+	s := &step{ids: map[delta.ID]*node{delta.Root: x.root}, unchecked: !checked}
+	in := &indexer{Index: x, step: s, number: len(x.steps), removed: map[place]*node{}, given: map[place]bool{}}
 	x.steps = append(x.steps, s)
 	err := read(in)
 	if s.damaged {

@@ -13,6 +13,7 @@ type indexer struct {
 	*step
 	number   int
 	removed  map[place]*node // Bind still finds them
+	given    map[place]bool  // the names that it has made behind a gap, in which their removal may lie
 	orphans  []*node         // that have been without a name
 	previous delta.Record
 }
@@ -44,7 +45,9 @@ func (in *indexer) Record(r delta.Record) error {
 		if old := in.names[at]; old != nil && old != n { // its removal lies in a gap
 			in.remove(at, old)
 		}
-		n.named = true
+		if n.named = true; in.damaged {
+			in.given[at] = true
+		}
 		in.name(at, n)
 	}
 	in.previous = r
@@ -75,12 +78,19 @@ func (in *indexer) inBase(at place) *node {
 	if n := in.removed[at]; n != nil {
 		return n
 	}
-	if in.names[at] == nil {
-		if in.name(at, &node{}); in.number > 0 && in.mentioned[at] == nil {
-			in.mentioned[at] = in.names[at]
-		}
+	n := &node{}
+	switch {
+	case in.given[at]:
+		in.removed[at] = n
+	case in.names[at] == nil:
+		in.name(at, n)
+	default:
+		return in.names[at]
 	}
-	return in.names[at]
+	if in.number > 0 && in.mentioned[at] == nil {
+		in.mentioned[at] = n
+	}
+	return n
 }
 
 // changed notes a record with bytes or attributes. In the first delta it forgets the name that these follow, which the
@@ -93,7 +103,9 @@ func (in *indexer) changed(id delta.ID) {
 	if n.last = in.number; in.number > 0 || made.Op != delta.Make || made.ID != id || made.Kind == inode.Dir {
 		return
 	}
-	delete(in.names, place{in.ids[made.Dir], made.Name})
+	at := place{in.ids[made.Dir], made.Name}
+	delete(in.names, at)
+	delete(in.given, at)
 	in.memory -= nameCost + len(made.Name)
 	if len(n.places) == 1 {
 		delete(in.ids, id)

@@ -29,6 +29,8 @@ type local struct {
 	xattrs    []delta.Record
 	cutXattrs bool // by a gap
 
+	doubt  error
+	places int // that it has had
 	memory int
 	err    error
 }
@@ -114,7 +116,7 @@ func (l *local) finish(root *os.Root) error {
 	for _, p := range l.paths[1:] {
 		l.err = cmp.Or(l.err, root.MkdirAll(path.Dir(p), 0o700), root.Link(l.paths[0], p))
 	}
-	return cmp.Or(l.err, inParent(root, l.paths[0], l.setAttrs))
+	return cmp.Or(l.err, inParent(root, l.paths[0], l.setAttrs), l.doubt)
 }
 
 // setAttrs gives files away only as root, like tar. It follows no symbolic link.

@@ -81,7 +81,7 @@ func (w *writer) enter(r *delta.Record) error {
 	if len(paths) > 0 {
 		w.lastPath = paths[0]
 	}
-	l := &local{paths: slices.DeleteFunc(paths, w.unwanted), at: w.number}
+	l := &local{paths: slices.DeleteFunc(paths, w.unwanted), at: w.number, places: len(names.plain)}
 	switch {
 	case len(l.paths) == 0:
 		return err
@@ -97,7 +97,7 @@ func (w *writer) enter(r *delta.Record) error {
 		l.kind, l.err = inode.File, w.whyUnknown()
 	}
 	for _, n := range names.nodes {
-		n.out, l.last = l, max(l.last, n.last)
+		n.out, l.last, l.places = l, max(l.last, n.last), l.places+len(n.places)
 	}
 	if w.current = l; l.kind == inode.Dir || len(names.nodes) > 0 {
 		l.waits, w.waiting = true, append(w.waiting, l)
@@ -118,17 +118,26 @@ func (w *writer) rewrites(r *delta.Record) bool {
 // resume goes on with an inode that was written before.
 func (w *writer) resume(l *local, r *delta.Record) {
 	w.lastPath = l.paths[0]
-	switch {
-	case l.at == w.number: // a gap has interrupted it
+	if l.at == w.number { // a gap has interrupted it
 		return
+	}
+	unsure, was := damaged(w.index.steps[l.at+1:w.number]), l.set.Attr // even that this is the same inode
+	if slices.ContainsFunc(w.index.steps[l.at+1:w.number+1], func(s *step) bool { return s.unchecked }) {
+		l.doubt = errBase
+	}
+	switch {
 	case l.kind != inode.File:
-	case w.rewrites(r):
-		l.err = nil
+		if unsure && r.ID != delta.Root && (r.Attr.Mode != was.Mode || r.Attr.Uid != was.Uid || r.Attr.Gid != was.Gid) {
+			l.doubt, l.last = errOwner, l.at
+			return
+		}
+	case w.rewrites(r) && (!unsure || l.places == 1):
+		l.err, l.doubt = nil, nil
 		l.open(w.Root, os.O_TRUNC)
 	case l.err != nil:
 	case w.headless(r):
 		l.err = errGap
-	case damaged(w.index.steps[l.at+1 : w.number]):
+	case unsure:
 		l.err = errUnsure
 	default:
 		l.open(w.Root, 0)

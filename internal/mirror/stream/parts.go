@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -66,20 +67,31 @@ func prefixOfPart(name string) string {
 	return ""
 }
 
-// withoutSidecars drops what else the pattern PREFIX.* finds beside parts, such as their checksums.
+// sidecar matches the checksums, signatures and notes that the pattern PREFIX.* finds beside parts.
+var sidecar = regexp.MustCompile(`(?i)\.((sha\d*|md5|b[23]|check)?(sums?)?|par2|sig|asc|txt|log|list|json)$`)
+
 func withoutSidecars(names []string) []string {
-	prefixes := map[string]bool{}
-	for _, name := range names {
-		prefixes[prefixOfPart(name)] = true
+	if !slices.ContainsFunc(names, func(name string) bool { return prefixOfPart(name) != "" }) {
+		return names
 	}
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		for prefix := range prefixes {
-			if prefix != "" && strings.HasPrefix(name, prefix) && prefixOfPart(name) == "" {
-				_, begins := headerOf([]string{name})
-				return !begins
-			}
+		if !sidecar.MatchString(name) {
+			return false
 		}
-		return false
+		_, begins := headerOf([]string{name})
+		return !begins
+	})
+}
+
+// byNumbers sorts the names that differ only in the numbers at their ends, and keeps the order otherwise.
+func byNumbers(names []string) []string {
+	stem := func(name string) string { return strings.TrimRight(name, "0123456789") }
+	first := map[string]int{}
+	for i, name := range slices.Backward(names) {
+		first[stem(name)] = i
+	}
+	return slices.SortedFunc(slices.Values(names), func(a, b string) int {
+		return cmp.Or(first[stem(a)]-first[stem(b)], len(a)-len(b), cmp.Compare(a, b))
 	})
 }
 
@@ -94,7 +106,7 @@ func join(names []string, zeroBadSectors bool) (in io.ReadCloser, size int64, er
 		numbered = numbered && strings.TrimRight(name, "0123456789") == strings.TrimRight(names[0], "0123456789")
 	}
 	if numbered {
-		names = slices.SortedFunc(slices.Values(names), func(a, b string) int { return cmp.Or(len(a)-len(b), cmp.Compare(a, b)) })
+		names = byNumbers(names)
 	}
 	return &joiner{names: names, zeroBadSectors: zeroBadSectors}, size, nil
 }

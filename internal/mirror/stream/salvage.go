@@ -26,7 +26,11 @@ const (
 	maxSearch = 64 << 20
 )
 
-// Salvage reads a stream like Read, but passes over the frames that are damaged or missing.
+// ErrBeginning is about the bytes before the first frame.
+var ErrBeginning = errors.New("the first bytes of the stream are damaged or missing, or it needs a later Varve")
+
+// Salvage reads a stream like Read, but passes over the frames that are damaged or missing. It returns ErrBeginning and
+// ErrTrailing only when the sink has had all items.
 func Salvage(in io.Reader, sink Salvager) error {
 	s := salvage{in: bufio.NewReaderSize(in, 8*frameSpan), sink: sink}
 	s.frames.in = s.in
@@ -61,6 +65,9 @@ func Salvage(in io.Reader, sink Salvager) error {
 		}
 	}
 	s.frames.in = s.in
+	if beginning != nil {
+		return errors.Join(ErrBeginning, s.frames.end())
+	}
 	return s.frames.end()
 }
 

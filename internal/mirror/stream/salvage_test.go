@@ -61,7 +61,7 @@ func TestSalvage(t *testing.T) {
 		"[1 2 3 gap]":                slices.Concat(whole[:at(4)], whole),
 	} {
 		var got salvaged
-		if err := Salvage(bytes.NewReader(b), &got); err != nil || fmt.Sprint(got) != want {
+		if err := Salvage(bytes.NewReader(b), &got); (err == nil) != bytes.HasPrefix(b, whole[:12]) || fmt.Sprint(got) != want {
 			t.Errorf("got %v, %v, want %s", got, err, want)
 		}
 	}
@@ -76,15 +76,18 @@ func TestChain(t *testing.T) {
 		return encode(delta.Header{Base: delta.Snap{UUID: delta.UUID{n - 1}}, Snap: delta.Snap{UUID: delta.UUID{n}}})[0]
 	}
 	for name, b := range map[string][]byte{
-		"sun.0001": day(1)[:30], "sun.0002": day(1)[30:], "sun.sha256": []byte("sums"), "mon": day(2), "xaa": day(3)[:30], "xab": day(3)[30:],
+		"sun.0001": day(1)[:30], "sun.0002": day(1)[30:], "sun.sha256": nil, "sun.bad": nil, "mon": day(2), "xaa": day(3)[:30], "xab": day(3)[30:],
 	} {
 		if err := os.WriteFile(name, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	chain, err := Chain([]string{"xaa", "xab", "mon", "sun.0001", "sun.0002", "sun.sha256"})
+	chain, err := Chain([]string{"xaa", "xab", "sun.0002", "mon", "sun.0001", "sun.sha256"})
 	if len(chain) != 3 || fmt.Sprint(chain[0].Parts, chain[1].Parts, chain[2].Parts) != "[sun.0001 sun.0002] [mon] [xaa xab]" {
 		t.Error(chain, err)
+	}
+	if chain, err := Chain([]string{"sun.0001", "sun.0002", "sun.bad"}); len(chain) != 2 {
+		t.Error("a damaged stream is taken for a sidecar:", chain, err)
 	}
 	if _, err := Chain([]string{"sun.0001", "sun.0002", "xaa", "xab"}); err == nil {
 		t.Error("a chain without its second stream is taken")

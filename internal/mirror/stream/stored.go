@@ -21,7 +21,7 @@ func (s Stored) Open() (io.ReadCloser, int64, error) { return join(s.Parts, true
 // Chain sorts files into streams, of which each builds on the one before. If a header is damaged, it keeps their order.
 func Chain(names []string) ([]Stored, error) {
 	var streams []Stored
-	names = withoutSidecars(names)
+	names = byNumbers(withoutSidecars(names))
 	for i, name := range names {
 		if _, begins := headerOf([]string{name}); i == 0 || begins || ofTwoSplits(names[i-1], name) {
 			streams = append(streams, Stored{})

@@ -25,16 +25,16 @@ func (s *inspection) chain() ([]stream.Stored, error) {
 	return stream.Chain(s.files)
 }
 
-// salvaging reads what is whole of a stream. It calls trailing if more follows its end.
-func salvaging(ctx context.Context, doing string, stored stream.Stored, trailing func()) extract.Reader {
+// salvaging reads what is whole of a stream. It calls outside for a fault before or behind the frames.
+func salvaging(ctx context.Context, doing string, stored stream.Stored, outside func(error)) extract.Reader {
 	return func(sink extract.Sink) error {
 		in, size, err := stored.Open()
 		if err != nil {
 			return err
 		}
 		err = withProgress(ctx, doing, in, size, func(in io.Reader) error { return stream.Salvage(in, sink) })
-		if errors.Is(err, stream.ErrTrailing) {
-			trailing()
+		if errors.Is(err, stream.ErrTrailing) || errors.Is(err, stream.ErrBeginning) {
+			outside(err)
 		} else if err != nil {
 			return fmt.Errorf("%s: %w", output.Printable(stored.Parts[0]), err)
 		}
@@ -54,14 +54,15 @@ func (s *inspection) damaged(stored stream.Stored, why error) {
 // index makes the first pass, and returns the readers for the second.
 func (s *inspection) index(ctx context.Context, chain []stream.Stored, doing string) (x *extract.Index, again []extract.Reader, _ error) {
 	x = extract.NewIndex()
-	for _, stored := range chain {
+	for i, stored := range chain {
 		if stored.Header.Start.Records > 0 {
 			return nil, nil, errors.New("this stream continues another one, and lacks the names of that; " + extract.Remedy)
 		}
-		if err := x.Add(salvaging(ctx, "checking", stored, func() { s.damaged(stored, stream.ErrTrailing) })); err != nil {
+		checked := i == 0 || !stored.Header.Base.UUID.IsZero() && stored.Header.Base.UUID == chain[i-1].Header.Snap.UUID
+		if err := x.Add(salvaging(ctx, "checking", stored, func(why error) { s.damaged(stored, why) }), checked); err != nil {
 			return nil, nil, err
 		}
-		again = append(again, salvaging(ctx, doing, stored, func() {}))
+		again = append(again, salvaging(ctx, doing, stored, func(error) {}))
 	}
 	return x, again, nil
 }
