@@ -90,6 +90,9 @@ func pass[T any, P interface {
 	if r.items, err = codec.DecodePrefix(r.items[1:], P(&item)); err != nil {
 		return r.frames.damaged("%v", err)
 	}
+	if record, ok := codec.Fields(P(&item)).(*delta.Record); ok && record.Op == delta.Share {
+		return r.frames.damaged("it has a record that is only for mirrors")
+	}
 	return to(item)
 }
 
