@@ -43,6 +43,9 @@ type Config struct {
 	// each has its default.
 	IndexCache func() int64
 
+	// State is a directory outside the disks, in which the server notes their mount points; empty: it does not.
+	State string
+
 	// Encrypt says which connections with mounts and other chunkservers are encrypted, beside those that they ask for.
 	Encrypt link.Encryption
 

@@ -167,6 +167,9 @@ func (s *Server) arrived(d *disk) {
 	if err := d.setCluster(s.cluster()); err != nil {
 		s.log.Warn("disk has not joined the cluster", "err", err)
 	}
+	if err := mountPoints(s.cfg.State).note(d.path); err != nil {
+		s.log.Warn("the disk's mount point is not recorded; make chunkd.state writable", "dir", d.path, "err", err)
+	}
 	s.removeDuplicatesOf(d)
 	go d.watch()
 	s.startAudit(d)

@@ -35,8 +35,10 @@ func (s *Server) examine(dir string) (*disk, error) {
 	d := &disk{path: dir, log: s.cfg.Log, owner: s, marked: s.shelf.marked(dir), audits: make(chan chan struct{})}
 	d.reads.limit, d.copyReads.limit, d.syncs.limit = readLane, readLane, orderLane
 	if vacant(dir) {
-		d.label.announced = saidNew(dir)
-		return d, nil
+		if d.label.announced = saidNew(dir); d.label.announced {
+			return d, nil
+		}
+		return d, mountPoints(s.cfg.State).check(dir)
 	}
 	return d, d.openEngine(&s.cfg)
 }

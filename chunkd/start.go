@@ -125,7 +125,8 @@ func (s *Server) identify(found []*examination) error {
 	c := cmp.Or(claimantOf(writable), claimantOf(labels))
 	if c == nil {
 		for _, e := range found {
-			if e.err != nil && hasSuperblock(e.dir) { // the empty directories may be mount points that only it knows
+			// Such a disk has the identity, and the empty directories may be mount points that only it knows.
+			if e.err != nil && hasSuperblock(e.dir) || errors.Is(e.err, errNotMounted) {
 				return fmt.Errorf("%w: disk %s: %w", ErrNoDisk, e.dir, e.err)
 			}
 		}

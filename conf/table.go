@@ -78,6 +78,7 @@ type Chunkd struct {
 	SegmentSize Size     `toml:"segment-size" default:"0" check:"0,4MiB..64MiB" help:"size of the segments of new stores, from 4MiB to 64MiB and rounded down to MiB; a store needs room for 16 of them; 0: 64MiB, less under a limit below 4GiB"`
 	Scrub       Duration `toml:"scrub" default:"168h" check:"0,1s.." help:"time in which everything stored is read and checked, again and again; 0s: never"`
 	Rebalance   int      `toml:"rebalance" default:"20" check:"0..100" help:"percent of their time for which disks with equal labels move chunks to even out; 0: never"`
+	State       string   `toml:"state" default:"/var/lib/varve/chunkd" help:"directory in which the mount points of the disks are noted, so that none is filled while its disk is not mounted; empty: none"`
 	AwaitDisks  bool     `toml:"await-disks" default:"false" help:"wait for a disk instead of exiting when none can be used; the systemd unit sets it"`
 	Lend        bool     `toml:"lend" default:"true" help:"let mounts on this host read the disks themselves: they get descriptors for reading"`
 	EncryptData string   `toml:"encrypt-data" default:"off" check:"off|remote|all" help:"encrypt chunk data for mounts and other chunkservers: on other hosts (remote), on this one too (all), or only for those that ask (off)"`

@@ -97,7 +97,7 @@ func runChunkd(c *cobra.Command, f *conf.File, load func() (*conf.File, error), 
 		IndexCache: func() int64 { return cmp.Or(int64(f.Chunkd.IndexCache), may()/indexShare) },
 		DiskKind:   f.Chunkd.DiskKind, StartWait: startWait, SegmentSize: uint32(f.Chunkd.SegmentSize) &^ (1<<20 - 1),
 		Host: f.Chunkd.Host, Name: machine, Rack: f.Chunkd.Rack, Rebalance: f.Chunkd.Rebalance,
-		Encrypt: encryption[f.Chunkd.EncryptData],
+		Encrypt: encryption[f.Chunkd.EncryptData], State: f.Chunkd.State,
 	})
 	if err != nil {
 		return err

@@ -1,0 +1,78 @@
+package chunkd
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"net/url"
+	"os"
+	"path/filepath"
+	"syscall"
+)
+
+// mountPoints is a directory with an empty file for each mount point below which a disk has served; "": there is none.
+// It is on the system's disk, since the list on the disks themselves (known.go) is of no use while none is mounted.
+// The chunkservers of a host can share it.
+type mountPoints string
+
+var errNotMounted = errors.New("is it mounted?")
+
+func (m mountPoints) file(point string) string {
+	return filepath.Join(string(m), url.PathEscape(point))
+}
+
+// ancestors yields a directory, which need not exist, and those above it but the root, without symbolic links.
+func ancestors(dir string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		at, err := filepath.Abs(dir)
+		for ; err == nil; at = filepath.Dir(at) {
+			if real, err := filepath.EvalSymlinks(at); err == nil {
+				at = real
+			}
+			if at == "/" || !yield(at) {
+				return
+			}
+		}
+	}
+}
+
+func isMountPoint(dir string) bool {
+	var own, above syscall.Stat_t
+	return syscall.Stat(dir, &own) == nil && syscall.Stat(filepath.Dir(dir), &above) == nil && own.Dev != above.Dev
+}
+
+// note records where a disk that serves is mounted, and forgets the mount points on the way there that are none now.
+func (m mountPoints) note(dir string) error {
+	if m == "" {
+		return nil
+	}
+	for at := range ancestors(dir) {
+		_, err := os.Stat(m.file(at))
+		switch mounted := isMountPoint(at); {
+		case mounted && errors.Is(err, fs.ErrNotExist):
+			return errors.Join(os.MkdirAll(string(m), 0o755), os.WriteFile(m.file(at), nil, 0o644))
+		case mounted:
+			return err
+		case err == nil:
+			if err := os.Remove(m.file(at)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// check refuses an empty directory that lies where a disk used to be mounted.
+func (m mountPoints) check(dir string) error {
+	for at := range ancestors(dir) {
+		if m == "" || isMountPoint(at) {
+			break
+		}
+		if _, err := os.Stat(m.file(at)); err == nil {
+			return fmt.Errorf("there is nothing in it, and a disk belongs on %s: %w If it is lost, take it out of chunkd.dirs; "+
+				"to store chunks there all the same, create the file %s", at, errNotMounted, filepath.Join(dir, newDiskName))
+		}
+	}
+	return nil
+}
