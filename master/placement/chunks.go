@@ -151,6 +151,9 @@ func (p *Placement) revisit(ref uint32, judge bool) {
 	if valid >= s.goal() {
 		s.flags &^= slotLoss
 	}
+	if valid == s.n {
+		s.flags &^= slotReplaced
+	}
 	if s.flags&slotPart != 0 {
 		if judge || valid != 1 || unsure || bad || s.flaws() != 0 {
 			p.Stripes().review(ref)

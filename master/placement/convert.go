@@ -89,7 +89,7 @@ func (t Stripes) Restarting(now int64) bool {
 
 // supersede reports whether a stripe is about to make the repair of a chunk needless. When files of goal 2 get a class
 // with a code, a third copy of each would take the very space that they are coded for. That holds while a server
-// restarts, too, as long as the chunk has two copies or is waiting for the second. One that is known to have lost a copy,
+// restarts, too, but the copy on that server is replaced after the usual delay. A chunk that is known to have lost a copy,
 // or has two on one host, is repaired all the same.
 func (t Stripes) supersede(now int64, ref uint32, w *Want) bool {
 	p, s := t.p, t.p.table.at(ref)
@@ -104,12 +104,15 @@ func (t Stripes) supersede(now int64, ref uint32, w *Want) bool {
 		}
 	}
 	v := p.survey(now, s)
+	if givenUp := v.known - len(v.valid) - v.coming; givenUp > 1 || givenUp == 1 && s.flags&slotReplaced == 0 {
+		return false
+	}
 	if len(v.valid)+v.coming < 2 || !t.Possible(w.Rule) && !(t.Restarting(now) && t.Attainable(w.Rule, w.Rule.Code())) ||
 		!view.AwaitsCoding(p.table.id(ref)) {
 		return false
 	}
-	if len(v.valid) == 1 {
-		p.postpone(ref, min(v.until, now+keptLook), true)
+	if v.coming > 0 {
+		p.postpone(ref, min(v.until, now+keptLook), len(v.valid) == 1)
 	} else if len(v.valid) < v.known {
 		p.postpone(ref, now+keptLook, false)
 	}

@@ -21,6 +21,18 @@ func (p *Placement) Healing() Healing { return Healing{p} }
 // Incomplete reports whether the valid copies of a chunk have blocks that are lost.
 func (h Healing) Incomplete(id chunk.ID) bool { return h.p.incomplete[id] }
 
+// Pending reports whether an order to Heal may yet help a chunk whose copies are all damaged. It cannot if no disk has
+// room for repairs, or if the last one has failed for a cause that is not known to pass.
+func (h Healing) Pending(id chunk.ID) bool {
+	ref, ok := h.p.table.find(id)
+	if !ok {
+		return false
+	}
+	s := h.p.table.at(ref)
+	r, failed := h.p.retries[id]
+	return h.p.hold != 0 || s.flags&slotBusy != 0 || s.place != placeNone && (!failed || r.passing)
+}
+
 // SetLost reports whether the set of a lease was known, and all its servers are forgotten or have lost their copies.
 func (h Healing) SetLost(id chunk.ID) bool {
 	ref, ok := h.p.table.find(id)

@@ -39,8 +39,9 @@ type order struct {
 
 // retry is the back-off of a chunk whose order has failed.
 type retry struct {
-	until int64
-	fails uint8
+	until   int64
+	fails   uint8
+	passing bool // a source has said that its error may pass
 }
 
 // verdict is what became of a slot whose turn it was.
@@ -506,6 +507,10 @@ func (p *Placement) doneReplicate(now int64, o *order, code status.Code) {
 			srv.rest = now + p.cfg.RetryMin
 			p.again(now, o.chunk)
 		}
+		if r, ok := p.retries[o.chunk]; ok {
+			r.passing = code == status.Again
+			p.retries[o.chunk] = r
+		}
 		return
 	}
 	delete(p.retries, o.chunk)
@@ -520,6 +525,7 @@ func (p *Placement) doneReplicate(now int64, o *order, code status.Code) {
 	if st == Valid {
 		st = p.Healing().made(p.table.at(ref), o)
 	}
+	p.table.at(ref).flags |= slotReplaced
 	p.putCopy(p.table.at(ref), o.server, st, false)
 	p.Disks().locate(p.table.at(ref), o.server, o.disk)
 }

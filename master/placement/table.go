@@ -78,6 +78,8 @@ const (
 
 	slotPart uint16 = 1 << 12 // it is a part of a stripe, and not in the matrix; the bits between are its flaws
 	slotLoss uint16 = 1 << 13 // it has lost a copy since it last had its goal
+
+	slotReplaced uint16 = 1 << 15 // it has got a copy since all its copies were last valid
 )
 
 const (

@@ -406,6 +406,21 @@ func TestLostCopyIsReplacedWhileItsChunkWaitsToBeCoded(t *testing.T) {
 	c.wantCopies(ino, 3)
 }
 
+// Too few hosts are left for a stripe, so it would stay one copy short for as long as its chunkserver may be restarting.
+func TestAbsentCopyIsReplacedWhileItsChunkWaitsToBeCoded(t *testing.T) {
+	for _, code := range []string{"ec(4,2)", "ec(3,3)"} {
+		c := codingCluster(t, 6, "", "3")
+		ino := c.written(fileSize)
+		c.pass(2 * stripeDelay)
+		c.defineRoot("", code)
+		c.server(c.first(ino).Replicas[0].Server).die()
+		c.pass(repairDelay + 2*time.Second)
+		if n := len(c.first(ino).Replicas); n != 3 {
+			t.Errorf("%s: %d copies, and it had 3", code, n)
+		}
+	}
+}
+
 func TestBacklogIsBounded(t *testing.T) {
 	const files, size = 100, 4
 	c := codingCluster(t, 6, "", "3")
