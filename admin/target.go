@@ -65,14 +65,6 @@ func (t *Target) Paths(ctx context.Context, ino inode.Ino) (*wire.PathsReply, er
 	return ask[wire.PathsReply](ctx, t.put, wire.AskPaths, wire.PathsArgs{Ino: uint64(cmp.Or(ino, t.ino))})
 }
 
-// Repair makes a file readable that has lost chunks: see wire.RepairArgs.
-func (t *Target) Repair(ctx context.Context) (*wire.RepairReply, error) {
-	if t.readOnly {
-		return nil, status.ReadOnly
-	}
-	return ask[wire.RepairReply](ctx, t.put, wire.AskRepair, wire.RepairArgs{Ino: uint64(t.ino)})
-}
-
 // Sustained lists files of the whole cluster that were removed and are open; owner: only this user's, nil: all that the caller may see.
 func (t *Target) Sustained(ctx context.Context, owner *uint32) (*wire.SustainedReply, error) {
 	return ask[wire.SustainedReply](ctx, t.put, wire.AskSustained, wire.SustainedArgs{Owner: owner})

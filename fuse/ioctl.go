@@ -270,7 +270,11 @@ func (q *toolQuestion) sustained() ([]byte, error) {
 
 func (q *toolQuestion) repair() ([]byte, error) {
 	q.inform()
-	args := wire.RepairArgs{Ino: uint64(q.ino), User: q.asker()}
+	var args wire.RepairArgs
+	if err := q.read(&args); err != nil {
+		return nil, err
+	}
+	args.Ino, args.User, args.Owner = uint64(q.ino), q.asker(), nil
 	if q.who.Uid != 0 {
 		args.Owner = &q.who.Uid
 	}

@@ -76,7 +76,14 @@ func (l *loop) askRepair(q *request, args *wire.RepairArgs) {
 		l.refuse(q, status.Access)
 	case !a.Ino.ReadOnly() && !a.Extra.MayOpen(false, false):
 		l.refuse(q, status.Errorf(status.Perm, "the file is immutable or append-only; root must clear that flag first"))
+	case args.Scrub:
+		l.chunks.Salvage.Scrub(a.Ino, args.From, answerer[wire.RepairReply](l, q))
 	default:
-		l.chunks.Salvage.File(a.Ino, answerer[wire.RepairReply](l, q))
+		l.chunks.Salvage.File(a.Ino, func(r *wire.RepairReply, err error) {
+			if args.Partial && status.CodeOf(err) == status.Again && r.Erased+r.Repaired > 0 {
+				r.Waits, err = err.Error(), nil
+			}
+			l.answer(q, r, err)
+		})
 	}
 }

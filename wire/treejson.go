@@ -52,6 +52,12 @@ type RepairArgs struct {
 	Ino   uint64  `json:"ino"`
 	Owner *uint32 `json:"owner,omitempty"` // only if it is this user's; a mount puts in who asks
 	User  *Asker  `json:"user,omitempty"`  // who asks; a mount puts it in
+
+	// Scrub asks only to read a chunk that has one copy, the first from the index From on, to find its bad blocks. Masters
+	// and mounts before 0.5.0 repair the file instead.
+	Scrub   bool   `json:"scrub,omitempty"`
+	From    uint32 `json:"from,omitempty"`
+	Partial bool   `json:"partial,omitempty"` // the tool knows RepairReply.Waits
 }
 
 // RepairReply counts chunks, and holes before the last of them.
@@ -61,6 +67,11 @@ type RepairReply struct {
 	Repaired  uint64 `json:"repaired"`  // an older copy counts, or all of a stripe could be computed
 	// ZeroedBytes is how much reads as zeros now of the erased chunks that could be read in part. Their rest is kept.
 	ZeroedBytes uint64 `json:"zeroed_bytes,omitempty"`
+	// Waits stands for status.Again after some chunks were changed: it says why the tool has to ask again for the rest.
+	Waits string `json:"waits,omitempty"`
+
+	Scrubbed bool   `json:"scrubbed,omitempty"` // this answers RepairArgs.Scrub
+	Next     uint32 `json:"next,omitempty"`     // then the next From; 0: no such chunk was left
 }
 
 // SustainedArgs asks for files without a name that mounts have open still.

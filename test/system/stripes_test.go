@@ -287,12 +287,7 @@ func TestErasureCodingWithBadBlocks(t *testing.T) {
 	other := w.second()
 	w.sh(fmt.Sprintf(`! cat %s/cold/lost > /dev/null 2>&1`, other))
 	w.await("the stripe is lost", func(_ *wire.ChunkStatus, s *wire.StripeStatus) bool { return s.Lost == 1 })
-	var out string
-	var err error
-	w.until(time.Minute, "filerepair comes between two attempts of the master at the stripe", func() bool {
-		out, err = w.try("filerepair", w.mnt+"/cold/lost")
-		return !strings.Contains(out, "is being converted; run the command again")
-	})
+	out, err := w.try("filerepair", w.mnt+"/cold/lost")
 	w.must(err)
 	got, err := os.ReadFile(other + "/cold/lost")
 	w.must(err)

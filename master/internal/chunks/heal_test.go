@@ -242,3 +242,24 @@ func TestUnknownCopyMayHaveLostBlock(t *testing.T) {
 		t.Error("the chunk can be written")
 	}
 }
+
+// The last copy has a bad block that nobody has read. Healing goes first, unless the disks are too full for it.
+func TestSalvageOfTheLastCopy(t *testing.T) {
+	for _, percent := range []uint64{10, 96} {
+		c := newCluster(t, 1).healing()
+		c.host.applied = func(e *state.Effects) { c.Applied(e) }
+		c.recode = func(_ *wire.Recode, reply *wire.RecodeReply) { reply.Zeroed = chunk.Block }
+		ino, loc := c.store()
+		c.fillAll(percent)
+		c.server(1).copies[loc.Chunk].bad = 1
+		c.Salvage.Scrub(ino, 0, func(*wire.RepairReply, error) {})
+		c.host.Run()
+		_, err := c.salvage(ino)
+		wantCode(t, "before the master has tried to heal it", err, status.Again)
+		c.pass(time.Second)
+		if reply, err := c.salvage(ino); err != nil || *reply != (wire.RepairReply{Erased: 1, ZeroedBytes: chunk.Block}) {
+			t.Fatalf("%d %% full: %+v, %v", percent, reply, err)
+		}
+		c.wantBlocks(c.first(ino).Chunk, 1, 0)
+	}
+}

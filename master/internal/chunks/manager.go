@@ -105,6 +105,7 @@ func assemble(t *term, own ownAddress) *Manager {
 		},
 		Salvage: &Salvage{
 			term: t, servers: servers, orders: orders, replicas: replicas, disks: disks, converter: converter, adopter: adopter,
+			comparer: audits.comparer,
 		},
 		Adopter: adopter, Unknown: &Unknown{census: census, Adopter: adopter},
 		Topology: topology,

@@ -28,9 +28,11 @@ type Salvage struct {
 
 	converter *Converter
 	adopter   *Adopter
+	comparer  *comparer
 }
 
-// File salvages a file, one chunk after the other. The caller has checked that the user may.
+// File salvages a file, one chunk after the other. The caller has checked that the user may. With an error, done gets
+// what was changed before it.
 func (s *Salvage) File(ino inode.Ino, done func(*wire.RepairReply, error)) {
 	j := &salvageJob{Salvage: s, ino: ino, done: done}
 	switch err := j.find(); {
@@ -42,6 +44,31 @@ func (s *Salvage) File(ino inode.Ino, done func(*wire.RepairReply, error)) {
 		j.fail(status.Errorf(status.Again, "the master still searches the unknown chunks for those that files lack; nothing was changed"))
 	default:
 		s.orders.poll(j.next) // a disk may have come back since the last heartbeat
+	}
+}
+
+// Scrub answers wire.RepairArgs.Scrub. The master knows of a bad block only if it was read since its chunkserver started.
+func (s *Salvage) Scrub(ino inode.Ino, from uint32, done func(*wire.RepairReply, error)) {
+	var k state.ChunkSlot
+	var valid []chunk.Server
+	found, reply := false, &wire.RepairReply{Scrubbed: true}
+	s.host.State().FileChunks(ino, from, ^from, func(next state.ChunkSlot) bool {
+		k, valid = next, s.replicas.Valid(next.ID)
+		found = k.Lease == 0 && len(valid) == 1 && !s.damaged(k.ID)
+		return !found
+	})
+	if !found {
+		done(reply, nil)
+		return
+	}
+	reply.Next = k.Index + 1
+	if !s.comparer.start(k.ID, valid, func(answers digests) {
+		if a := &answers[0]; a.Err == nil && a.Reply.Damaged && a.Reply.Version == k.Version {
+			s.replicas.plan.Damaged(a.Server, []chunk.ID{k.ID})
+		}
+		done(reply, nil)
+	}) {
+		done(nil, status.Errorf(status.Again, "chunk %d: other checks of copies are under way", k.Index))
 	}
 }
 
@@ -100,7 +127,7 @@ func (s *Salvage) stillLost(k *state.ChunkSlot) error {
 	readable, err := s.whole(k)
 	switch {
 	case readable:
-		return status.Errorf(status.Again, "chunk %d: a copy has come back; run the command again", k.Index)
+		return status.Errorf(status.Again, "chunk %d: a copy has come back", k.Index)
 	case err != nil:
 		return err
 	}
@@ -110,19 +137,24 @@ func (s *Salvage) stillLost(k *state.ChunkSlot) error {
 // salvageJob is the work on one file.
 type salvageJob struct {
 	*Salvage
-	ino   inode.Ino
-	lost  []state.ChunkSlot // still to be salvaged
-	reply wire.RepairReply
-	done  func(*wire.RepairReply, error)
+	ino    inode.Ino
+	lost   []state.ChunkSlot // still to be salvaged
+	chunks uint64            // of the file, with the holes before the last
+	reply  wire.RepairReply
+	done   func(*wire.RepairReply, error)
 }
 
-func (j *salvageJob) fail(err error) { j.done(nil, err) }
+func (j *salvageJob) fail(err error) { j.done(j.result(), err) }
+
+func (j *salvageJob) result() *wire.RepairReply {
+	j.reply.Unchanged = j.chunks - j.reply.Erased - j.reply.Repaired
+	return &j.reply
+}
 
 // find lists the chunks that cannot be read.
 func (j *salvageJob) find() (err error) {
-	end := uint64(0)
 	j.host.State().FileChunks(j.ino, 0, ^uint32(0), func(k state.ChunkSlot) bool {
-		end = uint64(k.Index) + 1
+		j.chunks = uint64(k.Index) + 1
 		if k.Lease != 0 {
 			return true
 		}
@@ -134,13 +166,12 @@ func (j *salvageJob) find() (err error) {
 		}
 		return err == nil
 	})
-	j.reply.Unchanged = end - uint64(len(j.lost))
 	return err
 }
 
 func (j *salvageJob) next() {
 	if len(j.lost) == 0 {
-		j.done(&j.reply, nil)
+		j.done(j.result(), nil)
 		return
 	}
 	k := j.lost[0]
@@ -148,7 +179,7 @@ func (j *salvageJob) next() {
 		j.coded(&k)
 		return
 	}
-	if j.replicas.plan.Healing().Incomplete(k.ID) {
+	if j.damaged(k.ID) {
 		j.keepRest(&k)
 		return
 	}

@@ -14,7 +14,7 @@ import (
 // lost one: their owners have not asked for older bytes or zeros, and a copy may yet come back.
 
 func changed(k *state.ChunkSlot) error {
-	return status.Errorf(status.Again, "chunk %d has changed; run the command again", k.Index)
+	return status.Errorf(status.Again, "chunk %d has changed", k.Index)
 }
 
 // shares reports whether another file, or another place of this one, has a chunk now.

@@ -19,7 +19,7 @@ import (
 
 // whole reports whether all of a chunk is readable.
 func (s *Salvage) whole(k *state.ChunkSlot) (bool, error) {
-	if s.replicas.plan.Healing().Incomplete(k.ID) {
+	if s.damaged(k.ID) {
 		return false, nil
 	}
 	if !k.Bare {
@@ -28,6 +28,12 @@ func (s *Salvage) whole(k *state.ChunkSlot) (bool, error) {
 		}
 	}
 	return s.stripeReadable(k.ID)
+}
+
+// damaged reports whether a chunk has copies of its present version, and each has bad blocks.
+func (s *Salvage) damaged(id chunk.ID) bool {
+	readable, _ := s.readable(id)
+	return readable && len(s.replicas.Valid(id)) == 0 || s.replicas.plan.Healing().Incomplete(id)
 }
 
 // stripeReadable reports whether enough parts of a coded chunk are valid. Damaged ones do not count: whether they
@@ -92,7 +98,7 @@ func (j *salvageJob) dropOverlay(k *state.ChunkSlot) {
 	op := &state.DropOverlay{Chunk: k.ID, Version: k.Version}
 	j.submit(func(pipeline.Pending) (state.Op, error) {
 		if readable, _ := j.readable(k.ID); readable {
-			return nil, status.Errorf(status.Again, "chunk %d: a copy has come back; run the command again", k.Index)
+			return nil, status.Errorf(status.Again, "chunk %d: a copy has come back", k.Index)
 		}
 		if err := j.stillLost(k); err != nil {
 			return nil, err
@@ -105,7 +111,7 @@ func (j *salvageJob) dropOverlay(k *state.ChunkSlot) {
 	})
 }
 
-// keepRest makes copies of what is left of a chunk whose stripe is lost, or that is incomplete.
+// keepRest makes copies of what is left of a chunk whose stripe is lost, or that is damaged.
 func (j *salvageJob) keepRest(k *state.ChunkSlot) {
 	info, _ := j.host.State().Chunk(k.ID)
 	order, err := j.place(&info)
@@ -147,7 +153,7 @@ func (j *salvageJob) keepRest(k *state.ChunkSlot) {
 			return nil, err
 		}
 		if lost = reply.Zeroed; lost > 0 && j.hasMore(k.ID, read) {
-			return nil, status.Errorf(status.Again, "a part has come back; run the command again")
+			return nil, status.Errorf(status.Again, "a part has come back")
 		}
 		op, err := entry(set, reply)
 		switch {
@@ -166,8 +172,11 @@ func (j *salvageJob) place(c *state.ChunkInfo) (*placement.Order, error) {
 	if err := j.stillLost(&c.ChunkSlot); err != nil {
 		return nil, err
 	}
+	if len(j.replicas.Valid(c.ID)) == 0 && j.damaged(c.ID) && j.replicas.plan.Healing().Pending(c.ID) {
+		return nil, status.Errorf(status.Again, "chunk %d: the master still tries to read its bad blocks", c.Index)
+	}
 	if j.converter.running[c.ID] != nil {
-		return nil, status.Errorf(status.Again, "chunk %d is being converted; run the command again", c.Index)
+		return nil, status.Errorf(status.Again, "chunk %d is being converted", c.Index)
 	}
 	set := j.replicas.plan.Draw(j.nanos(), placement.Request{Copies: int(c.Goal), Rule: c.Rule})
 	if len(set) == 0 {
