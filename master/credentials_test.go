@@ -2,6 +2,8 @@ package master
 
 import (
 	"errors"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/varvefs/varve/inode"
@@ -138,4 +140,18 @@ func TestConfinedTakeUp(t *testing.T) {
 	if err := dialConfined(t, m, key).call(&wire.SessionOpen{Session: own}, nil); !errors.Is(err, status.LockedOut) {
 		t.Errorf("after the revocation: %v", err)
 	}
+}
+
+func TestCredentialWithoutDirectoryIsAProblem(t *testing.T) {
+	x := newTwoSides(t, nil)
+	dir := x.keyed.mkdir(inode.Root, "d").Ino
+	h := newHolder(t, x.m, "/d", wire.CredentialArgs{})
+	reported := func() bool {
+		return slices.ContainsFunc(x.m.Status().Problems, func(p string) bool { return strings.Contains(p, h.name+" was removed") })
+	}
+	x.keyed.must(&wire.Remove{Parent: inode.Root, Name: "d", Dir: true, Ino: dir}, nil)
+	x.keyed.mkdir(inode.Root, "d")
+	eventually(t, "it is a problem", reported)
+	newTool(t, x.m).must(wire.AskChangeCredential, wire.CredentialArgs{Name: h.name, Path: new("/d")}, &wire.CredentialReply{})
+	eventually(t, "it is mended", func() bool { return !reported() })
 }

@@ -3,6 +3,7 @@ package credentials
 import (
 	"slices"
 
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -13,8 +14,8 @@ const revokedInStatus = 16
 // List describes all credentials, and who was locked out.
 func (m *Manager) List() *wire.CredentialList { return m.list(true, len(m.table().Retired())) }
 
-// Status is List with only the credentials that are in use or expire soon, and the latest revocations; nil if that
-// is empty.
+// Status is List with only the credentials that are in use, expire soon or have lost their directory, and the latest
+// revocations; nil if that is empty.
 func (m *Manager) Status() *wire.CredentialList {
 	list := m.list(false, revokedInStatus)
 	if len(list.Credentials)+len(list.Revoked)+len(list.Refusals)+list.Enrolled == 0 {
@@ -32,7 +33,7 @@ func (m *Manager) list(unused bool, retired int) *wire.CredentialList {
 	for _, k := range m.table().All() {
 		if k.Export != nil {
 			list.Enrolled += len(mounts[k.Name])
-		} else if unused || len(mounts[k.Name]) > 0 || m.expiresSoon(k) {
+		} else if unused || len(mounts[k.Name]) > 0 || m.expiresSoon(k) || !m.st.Within(k.Rule.Root, inode.Root) {
 			list.Credentials = append(list.Credentials, m.describe(k, mounts[k.Name]))
 		}
 	}

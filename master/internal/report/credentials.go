@@ -44,3 +44,29 @@ func (f *findings) expiry(list []wire.CredentialInfo, level, effect string) wire
 		Command: fmt.Sprintf("varve client change %s --expires 90d", quoted(k.Name)),
 	}
 }
+
+// removedRoots reports the credentials whose directories were removed. A new one of the same name does not count.
+func (f *findings) removedRoots() {
+	if f.status.Access == nil {
+		return
+	}
+	var names []string
+	for _, k := range f.status.Access.Credentials {
+		if k.Path == "" && !k.Expired {
+			names = append(names, k.Name)
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+	text := fmt.Sprintf("The directory of the credential %s was removed; no mount can use it.", names[0])
+	if len(names) > 1 {
+		text += fmt.Sprintf(" Others without a directory: %d ('varve client list' has them).", len(names)-1)
+	}
+	f.add(wire.Problem{
+		Kind: "credential-without-directory", Level: wire.LevelWarning, Text: text,
+		Remedy: "Restore the directory from the trash, or give the credential one with 'varve client change NAME --path DIR'. " +
+			"If it is no longer needed, the command ends it.",
+		Command: "varve client revoke " + quoted(names[0]),
+	})
+}

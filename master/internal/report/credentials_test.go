@@ -10,10 +10,10 @@ import (
 func TestExpiringCredentials(t *testing.T) {
 	in := healthy()
 	in.Leader.Access = &wire.CredentialList{Credentials: []wire.CredentialInfo{
-		{Name: "lasting", Mounts: 1},
-		{Name: "later", Mounts: 1, Expiring: true, Expires: in.Now + 3*second},
-		{Name: "next", Mounts: 1, Expiring: true, Expires: in.Now + 2*second},
-		{Name: "unused", Expiring: true, Expires: in.Now + second},
+		{Name: "lasting", Path: "/d", Mounts: 1},
+		{Name: "later", Path: "/d", Mounts: 1, Expiring: true, Expires: in.Now + 3*second},
+		{Name: "next", Path: "/d", Mounts: 1, Expiring: true, Expires: in.Now + 2*second},
+		{Name: "unused", Path: "/d", Expiring: true, Expires: in.Now + second},
 	}}
 	s := Status(in)
 	if len(s.Problems) != 1 || len(s.Advice) != 2 || !strings.Contains(s.Advice[0].Command, "change next") ||

@@ -83,6 +83,7 @@ func (f *findings) leader() {
 	f.suspects()
 	f.clocks()
 	f.expiries()
+	f.removedRoots()
 	if !l.Rollback.Behind { // else the counts are those of an old tree, and nothing is repaired
 		f.chunks()
 	}
