@@ -123,7 +123,7 @@ func (l *loop) openConfined(q *request, m *wire.SessionOpen, k *state.Credential
 	root, err := l.confine.MountRoot(m, &k.Rule, func(path string) (inode.Ino, error) { return l.walkDir(q, path) })
 	switch {
 	case err == wait.ErrWaiting:
-	case err == status.Access:
+	case err == status.Access, state.SnapsOf(l.st).Hides(k.Name, root.Snap()):
 		why := fmt.Sprintf("does not cover this path, %.200q; without a path it mounts its own directory", m.Path)
 		done(state.Result{}, l.credentials.Refuse(k.Name, hostOf(addr), status.Access, why))
 	case err != nil:

@@ -28,7 +28,7 @@ var limitRows = []struct {
 	try        func(*limitRig)
 }{
 	{"values", "size, name, target, xattr value, goal, times, code, rule, label, class name, credential", tryValues},
-	{"merge-xattrs", "a clone lands on 14 directories with 256 attributes", tryMergeOfXattrs},
+	{"merge-xattrs", "a clone lands on 15 directories with 256 attributes", tryMergeOfXattrs},
 	{"links", "65,000 hard links; clone, remove, purge", tryLinks},
 	{"xattrs", "1,000 files with 256 attributes of 128 KiB in all; clone, remove, purge", tryXattrs},
 	{"depth", "10,000 directories within each other (no limit); clone", tryDepth},
@@ -37,7 +37,7 @@ var limitRows = []struct {
 	{"locks-ranges", "4,096 overlapping ranges are waited for", tryLockRanges},
 	{"locks-tenant", "262,144 of one credential on 65,536 files; revoke", tryLocksOfTenant},
 	{"locks-all", "3,145,728 of 13 credentials, up to the reserve", tryAllLocks},
-	{"merge", "a clone lands on 16,384 names", tryMerge},
+	{"merge", "a clone lands on 16,384 names at once, and on more in steps", tryMerge},
 	{"snapshots", "512 of a tenant, 1,024 in all, 32 holds, 256 roots; list, remove", trySnaps},
 	{"open", "65,000 open files over a reconnect", tryOpenFiles},
 	{"numbers", "32,768 reserved inode numbers", tryNumbers},
@@ -243,7 +243,7 @@ func tryMerge(x *limitRig) {
 	x.files("target", 16_384)
 	x.must(x.clone(source, "target"))
 	x.own.mkfile(source, "more")
-	x.twice(func() { x.refused(x.clone(source, "target"), status.Invalid) })
+	x.must(x.clone(source, "target"))
 }
 
 func tryMergeOfXattrs(x *limitRig) {
@@ -254,8 +254,6 @@ func tryMergeOfXattrs(x *limitRig) {
 	x.fillXattrs(dirs)
 	x.must(x.clone(source, "target"))
 	x.each(len(dirs), func(i int) error { return x.own.do(xattrOfSize(dirs[i], "user.0", 100)) })
-	x.twice(func() { x.refused(x.clone(source, "target"), status.Invalid) })
-	x.must(x.own.do(&wire.Remove{Parent: source, Name: "0", Dir: true, Ino: dirs[0]}))
 	x.must(x.clone(source, "target"))
 }
 

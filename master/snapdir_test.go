@@ -171,3 +171,30 @@ func TestSnapDirVersionsHaveNoNumberForCredentials(t *testing.T) {
 	guest.fails(&wire.Layout{Ino: version, Count: 1}, status.Stale)
 	guest.fails(&wire.Acquire{Ino: version, Rights: inode.R | inode.W}, status.Stale)
 }
+
+func TestSnapsOfTheFormerTenant(t *testing.T) {
+	x := newTwoSides(t, nil)
+	former := x.guest(t, wire.CredentialArgs{})
+	above, own := x.snapOf(t, inode.Root, "former-above"), x.snapOf(t, x.own.dir, "former-own")
+	eventually(t, "the rules are new", func() bool { return ofLoop(x.m, func(l *loop) bool { return state.SnapsOf(l.st).Upgraded() }) })
+	h := newHolder(t, x.m, "/own", wire.CredentialArgs{Admin: new(true)})
+	guest, since := h.mount(x.m), x.snapOf(t, x.own.dir, "since")
+	guest.wantSnapDir(x.own.dir, since)
+	for _, at := range []side{x.own.in(above), x.own.in(own)} {
+		h.dial(x.m).fails(&wire.SessionOpen{Root: at.dir}, status.Access)
+		for _, req := range aimedAt(at, x.own) {
+			if err := guest.call(req, nil); status.CodeOf(err) != status.Stale && !changesSnap(req) {
+				t.Errorf("%s %+v: %v", nameOf(req), req, err)
+			}
+		}
+	}
+	var list wire.SnapList
+	dir := wire.SnapArgs{Ino: uint64(x.own.dir)}
+	if guest.ask(wire.AskSnapList, wire.SnapListArgs{SnapArgs: dir}, &list); len(list.Snaps) != 1 {
+		t.Errorf("it lists %+v", list.Snaps)
+	}
+	guest.fails(asking(wire.AskSnapDiff, wire.SnapDiffArgs{SnapArgs: dir, From: own}), status.NotFound)
+	guest.ask(wire.AskSnapRemove, wire.SnapRemoveArgs{SnapArgs: dir, IDs: []inode.SnapID{own}}, &wire.SnapRoot{})
+	former.wantSnapDir(x.own.dir, above, own, since)
+	x.guest(t, wire.CredentialArgs{OldSnaps: true}).wantSnapDir(x.own.dir, above, own, since)
+}

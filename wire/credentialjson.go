@@ -27,6 +27,8 @@ type CredentialArgs struct {
 	Lifetime    *int64    `json:"lifetime,omitempty"` // nanoseconds from now, by the leader's clock; 0: for ever
 	Clock       int64     `json:"clock,omitempty"`    // the tool's time; it counts only after a jump of the leader's
 	Mirror      bool      `json:"mirror,omitempty"`   // a new one is that of a mirror
+
+	OldSnaps bool `json:"old_snapshots,omitempty"` // it also sees the snapshots from before it had its directory
 }
 
 // Mapping says whom the users of a mount count as.

@@ -29,6 +29,8 @@ type Caller struct {
 	Fence inode.Ino
 	// Grant is the number under which the trash knows the right to Fence; 0: it does not keep tenants apart.
 	Grant uint32
+	// Hides reports whether a snapshot is older than that right; nil: none is.
+	Hides func(inode.SnapID) bool
 }
 
 // Top is the root directory of the caller's mount.

@@ -10,6 +10,9 @@ import (
 // nearEntrances is how many of the ways into a snapshot are tried beside the outermost. Each takes a walk up the tree.
 const nearEntrances = 32
 
+// Sees reports whether the mount's credential covers a snapshot.
+func (c *Caller) Sees(id inode.SnapID) bool { return c.Hides == nil || !c.Hides(id) }
+
 // enterSnap is Enter for a directory in a snapshot. Its own .snapshot leads to it, and that of each directory above:
 // today's rights count on the way there, and those of the snapshot from there on.
 func (c *Caller) enterSnap(dir inode.Ino) error {
@@ -30,7 +33,7 @@ func (c *Caller) enterSnap(dir inode.Ino) error {
 // enterSnapDir is Enter for the .snapshot that has a directory of a snapshot.
 func (c *Caller) enterSnapDir(dir inode.Ino) error {
 	living := c.Tree.Entrance(dir, max(c.Fence, inode.Root))
-	if living == 0 {
+	if living == 0 || !c.Sees(dir.Snap()) {
 		return status.NotFound
 	}
 	return c.Enter(living.SnapDir())

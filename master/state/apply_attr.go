@@ -87,6 +87,7 @@ func (s *State) setGoal(slot uint32, goal uint8, r *Result) bool {
 	}
 	n.goal = goal
 	if n.kind() == inode.File {
+		SnapsOf(s).keepClass(slot)
 		if !s.classes.get(goal).Defines(class.Archive) {
 			ClassesOf(s).mark(slot, false, false)
 		}

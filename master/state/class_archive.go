@@ -47,6 +47,7 @@ func (o *Archive) apply(s *State, e *Entry, r *Result) {
 		if slot == 0 || !c.archiveChanges(slot, o.Action, e.Time) {
 			continue
 		}
+		c.protectSnaps(slot, o.Action == ArchiveByAge)
 		c.mark(slot, s.inodes.at(slot).flags&archived == 0, o.Action == ArchiveClear)
 		if o.Action == ArchiveClear {
 			s.changed(slot, e.Time)
@@ -88,6 +89,23 @@ func (c Classes) old(n *inodeRec, k *StorageClass, now int64) bool {
 		(by&ByAtime == 0 || n.atime <= before)
 }
 
+// protectSnaps is for a file that is about to enter or leave the archive. If it survives fewer losses then, its snapshots
+// keep their state. Only those that have the file as it is age with it: a user can make a file old by its times.
+func (c Classes) protectSnaps(slot uint32, byAge bool) {
+	t, k := SnapsOf(c.s), c.of(slot)
+	from, to := k.Policy(class.Keep), k.Policy(class.Archive)
+	if c.s.inodes.at(slot).flags&archived != 0 {
+		from, to = to, from
+	}
+	if !t.Upgraded() || to.Goal() >= from.Goal() {
+		return
+	}
+	if !byAge {
+		t.save(slot)
+	}
+	t.keepClass(slot)
+}
+
 // mark sets both marks of a file.
 func (c Classes) mark(slot uint32, isArchived, isRecalled bool) {
 	s := c.s
@@ -107,6 +125,7 @@ func (c Classes) mark(slot uint32, isArchived, isRecalled bool) {
 // written takes a file whose bytes change out of the archive.
 func (c Classes) written(slot uint32) {
 	if c.s.inodes.at(slot).flags&archived != 0 {
+		c.protectSnaps(slot, false)
 		c.mark(slot, false, false)
 	}
 }

@@ -39,6 +39,9 @@ type copying struct {
 	spares  [len(classTable{})]uint32 // by class
 	done    []uint64                  // bit by inode of view: the copy has its chunks
 
+	quotas  []Quota  // for directories of the copy that have not landed yet
+	merging *merging // nil: there was no MergeStep
+
 	hollow  bool        // it has met a RemovedLink, whose copy would be a file of zeros
 	failed  status.Code // it was given up
 	rubbish []uint32    // then: inodes without a name whose contents are to be removed
@@ -67,6 +70,7 @@ type Copying struct {
 	Gid    uint32
 	Failed status.Code // it is being removed
 
+	Landing   bool   // a merge in steps has begun to change its destination
 	LeftOut   uint64 // files, devices and contents of directories that the user may not read or make
 	GivesAway bool   // the user may give inodes to other users and groups, whatever their quotas say
 }
@@ -79,6 +83,7 @@ func (s *State) Copying() (Copying, bool) {
 	}
 	k := Copying{
 		Parent: c.op.Parent, Name: c.op.Name, Source: c.op.Source, Time: c.op.Time, Uid: c.op.Uid, Gid: c.op.Gid, Whole: c.top != 0, Failed: c.failed,
+		Landing: c.merging.landing(),
 		LeftOut: c.leftOut, GivesAway: c.all && (c.who == nil || c.who.Capable(access.CapChown)),
 	}
 	if k.Whole {
@@ -323,6 +328,7 @@ func (c *copying) inode(s *State, source uint32) uint32 {
 	t.high, t.nlink = 0, 1
 	if src.kind() == inode.Dir {
 		t.nlink = 2
+		c.noteQuota(s, source, slot)
 	}
 	t.setExtra(v.traitsOf(&src).extra())
 	kept := (c.all || t.uid == o.Uid) && o.How&CopyPlain == 0
@@ -384,6 +390,7 @@ func (o *SnapshotEnd) apply(s *State, e *Entry, r *Result) {
 		c.fail(s, r.Code)
 		return
 	}
+	c.giveQuotas(s)
 	c.close(s, r)
 }
 
@@ -428,6 +435,10 @@ func (c *copying) remove(s *State, most uint32, r *Result) {
 			continue
 		}
 		child := s.edges.at(edge).child
+		if c.merging.landing() && s.inodes.at(child).kind() != inode.Dir { // another name of it may have landed
+			s.loseName(edge, nil, s.head.time, r)
+			continue
+		}
 		s.dropName(edge)
 		if s.inodes.at(child).name == 0 {
 			c.rubbish = append(c.rubbish, child)

@@ -157,6 +157,9 @@ func (s *State) alike(slot uint32, in *State, other uint32) bool {
 // unchanged tells whether an inode that is in the way can stay: it is like the copy, or like the original, of which
 // the user may have got less. Both are of one kind, and no directories.
 func (c *copying) unchanged(s *State, m meeting) bool {
+	if c.merging != nil && c.merging.pass != pruning { // it has been compared, and another name of it may have landed
+		return false
+	}
 	made, old := s.inodes.at(m.copy), s.inodes.at(m.old)
 	same := side{s: s}.sameContents(m.copy, m.old)
 	if c.who == nil {

@@ -128,6 +128,7 @@ func (o *LoadExports) String() string {
 
 func (o *LoadExports) apply(s *State, _ *Entry, _ *Result) {
 	t := &s.credentials
+	SnapsOf(s).exportsLoaded(t.exports, o.Table)
 	t.exports, t.list = slices.Clone(o.Table), slices.Clone(t.list)
 	chosen := map[exports.Request]exports.Choice{} // a choice looks at all lines, and a host has many keys
 	choose := func(r exports.Request) exports.Choice {

@@ -79,6 +79,7 @@ func someOps() []Op {
 		&SnapshotStep{1},
 		&SnapshotEnd{true, []Opened{{1, 2}}},
 		&Keep{1, 2},
+		&UpgradeSnaps{}, &ShowOldSnaps{"a"}, &MergeStep{Most: 1, Plan: 2, Open: []Opened{{3, 4}}},
 		&CheckedSnapshot{Snapshot{Source: 2, Parent: 1, Name: ".", Groups: []uint32{3}}, 1 << 27},
 		&CloneNames{CheckedSnapshot{Snapshot{Source: 2, Groups: []uint32{3}}, 1}, []string{"a", "b"}},
 		&SparseLease{Lease{Ino: 2, First: 1, Count: 2}}, &SparseSetAttr{SetAttr{Ino: 2, Valid: inode.SetSize, Size: 9}},

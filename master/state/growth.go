@@ -20,20 +20,27 @@ type growing struct {
 	s          *State
 	open       func(inode.Ino) bool
 	more, less map[QuotaOf]inode.Usage
-	gone       map[uint32]uint32 // inodes with several names -> how many of them go
-	linked     map[uint32]uint32 // inodes of the copy with several names -> a directory in which one may come to count
+	gone       map[uint32]uint32    // inodes with several names -> how many of them go
+	linked     map[uint32]inode.Ino // inodes of the copy with several names -> a directory in which one may come to count
 }
 
 // SnapshotGrowth lists the quotas that count more after the end of the snapshot that is being made, which Landing must
-// allow. What it replaces makes room, unless open says that it stays in use.
+// allow. What it replaces makes room, unless open says that it stays in use. Of a merge in steps that has begun to land,
+// it lists nothing: MergePlan.Growth had all.
 func (s *State) SnapshotGrowth(open func(inode.Ino) bool) (list []Growth) {
 	c := s.copying
-	if c == nil || c.top == 0 || !s.HasQuotas() {
+	if c == nil || c.top == 0 || !s.HasQuotas() || c.merging.landing() {
 		return nil
 	}
+	g := c.newGrowing(s, open)
+	_ = (&landing{s: s, c: c, growth: g}).find() // a copy that cannot land is refused for that reason
+	return g.total()
+}
+
+func (c *copying) newGrowing(s *State, open func(inode.Ino) bool) *growing {
 	g := &growing{
 		s: s, open: open, more: map[QuotaOf]inode.Usage{}, less: map[QuotaOf]inode.Usage{},
-		gone: map[uint32]uint32{}, linked: map[uint32]uint32{},
+		gone: map[uint32]uint32{}, linked: map[uint32]inode.Ino{},
 	}
 	for id := range c.hidden.users {
 		of := QuotaOf{UserQuota, uint64(id)}
@@ -44,9 +51,14 @@ func (s *State) SnapshotGrowth(open func(inode.Ino) bool) (list []Growth) {
 		g.more[of] = c.hidden.of(of, s.classes)
 	}
 	g.forOwners(g.more, c.top)
-	_ = (&landing{s: s, c: c, growth: g}).find() // a copy that cannot land is refused for that reason
+	return g
+}
+
+// total ends the sums.
+func (g *growing) total() (list []Growth) {
+	s := g.s
 	for slot, dir := range g.linked {
-		g.forDirs(g.more, dir, s.useAlone(slot))
+		g.forDirs(g.more, s.slotOf(dir), s.useAlone(slot))
 	}
 	for _, of := range slices.SortedFunc(maps.Keys(g.more), QuotaOf.compare) {
 		more, less := g.more[of], g.less[of]
@@ -111,7 +123,7 @@ func (g *growing) dropped(m meeting) {
 		delete(g.linked, m.copy)
 		g.forOwners(g.less, m.copy)
 	case g.counted(m):
-		g.linked[m.copy] = m.dir
+		g.linked[m.copy] = g.s.numberOf(m.dir)
 	}
 }
 

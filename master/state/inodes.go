@@ -96,6 +96,7 @@ func (s *State) freeInodeSlot(slot uint32) {
 	if _, version := SnapsOf(s).note(slot); version != 0 {
 		return
 	}
+	SnapsOf(s).dropQuota(slot)
 	if SnapsOf(s).setNote(slot, 0); n.uses != maxUses {
 		s.inodes.release(slot, inodeRec{uses: n.uses + 1})
 	}

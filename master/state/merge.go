@@ -7,9 +7,10 @@ import (
 )
 
 // Where a snapshot is to be made a directory that exists, what is in it is merged: directories with directories, and files
-// that are in the way are replaced, or keep the snapshot from being made at all. It happens in one entry.
+// that are in the way are replaced, or keep the snapshot from being made at all. It happens in one entry, unless that
+// would take too long (merge_steps.go).
 
-// maxMerged bounds the names that are compared: others wait for it.
+// maxMerged bounds the names that one entry compares: others wait for it.
 const maxMerged = 1 << 14
 
 // Landing is what the end of a snapshot changes of what others know.
@@ -67,7 +68,7 @@ func (c *copying) first(s *State) (m meeting, code status.Code) {
 func (c *copying) inside(s *State, up meeting, edge uint32, place *uint64) meeting {
 	e, v := s.edges.at(edge), c.view.s
 	m := meeting{copy: e.child, edge: edge, dir: up.old, name: string(s.nameOf(e))}
-	if c.eachName(up.from, *place, func(at uint64, source uint32) bool {
+	if m.from = c.merging.sourceOf(edge); m.from == 0 && c.eachName(up.from, *place, func(at uint64, source uint32) bool {
 		*place, m.from = at+1, v.edges.at(source).child
 		return string(v.nameOf(v.edges.at(source))) != m.name
 	}) {
@@ -116,16 +117,27 @@ func findLanding(s *State, bounded bool) (Landing, status.Code) {
 
 // find looks at all of the copy that meets what there is.
 func (l *landing) find() status.Code {
-	m, code := l.c.first(l.s)
+	m, code := l.first()
 	if code != status.OK {
 		return code
 	}
-	if l.c.who != nil && m.dir != 0 {
-		if err := l.user().Search(l.number(m.dir)); err != nil {
-			return status.CodeOf(err)
-		}
-	}
 	return l.meet(m)
+}
+
+// first is copying.first, if the user may look there.
+func (l *landing) first() (meeting, status.Code) {
+	m, code := l.c.first(l.s)
+	if code == status.OK && m.dir != 0 {
+		code = l.search(m.dir)
+	}
+	return m, code
+}
+
+func (l *landing) search(dir uint32) status.Code {
+	if l.c.who == nil {
+		return status.OK
+	}
+	return status.CodeOf(l.user().Search(l.number(dir)))
 }
 
 func (l *landing) number(slot uint32) inode.Ino { return l.s.inodes.at(slot).number(slot) }
@@ -201,19 +213,12 @@ func (s *State) mayChange(dir, old uint32, who *inode.Cred) status.Code {
 func (l *landing) merge(m meeting) (code status.Code) {
 	s := l.s
 	t := s.dirs.at(s.inodes.at(m.copy).ext).names
-	if l.c.who != nil && t.count > 0 {
-		if err := l.user().Search(l.number(m.old)); err != nil {
-			return status.CodeOf(err)
+	if t.count > 0 {
+		if code = l.search(m.old); code != status.OK {
+			return code
 		}
 	}
-	set := l.c.restoration(s, m)
-	if set != nil {
-		l.Restored = append(l.Restored, set.Ino)
-	} else {
-		l.Kept = append(l.Kept, l.number(m.old))
-	}
-	l.growth.dropped(m)
-	l.growth.restored(m, set)
+	l.merged(m)
 	var place uint64
 	s.nodes.ascend(&t, 0, maxPlace, func(_ uint64, edge uint32) bool {
 		if l.met++; l.met > maxMerged {
@@ -224,6 +229,18 @@ func (l *landing) merge(m meeting) (code status.Code) {
 		return code == status.OK
 	})
 	return code
+}
+
+// merged notes what becomes of a directory itself with which one of the copy is merged.
+func (l *landing) merged(m meeting) {
+	set := l.c.restoration(l.s, m)
+	if set != nil {
+		l.Restored = append(l.Restored, set.Ino)
+	} else {
+		l.Kept = append(l.Kept, l.number(m.old))
+	}
+	l.growth.dropped(m)
+	l.growth.restored(m, set)
 }
 
 // land puts a whole copy in its place, if nothing is in the way.
@@ -294,11 +311,7 @@ func (o *SnapshotEnd) merge(s *State, up meeting, now int64, r *Result) {
 				o.merge(s, m, now, r)
 			}
 			if isDir || c.unchanged(s, m) {
-				s.dropName(edge)
-				if isDir {
-					s.addLinks(from, -1)
-				}
-				s.letGo(m.copy, r)
+				s.letGo(edge, r)
 				continue
 			}
 			o.replace(s, m.there, now, r)
@@ -313,8 +326,12 @@ func (o *SnapshotEnd) merge(s *State, up meeting, now int64, r *Result) {
 	c.restore(s, up, now)
 }
 
-// letGo frees an inode of a copy that has lost a name, unless it has others.
-func (s *State) letGo(slot uint32, r *Result) {
+// letGo takes a name out of a copy, and frees its inode unless that has others.
+func (s *State) letGo(edge uint32, r *Result) {
+	dir, slot := s.edges.at(edge).parent, s.edges.at(edge).child
+	if s.dropName(edge); s.inodes.at(slot).kind() == inode.Dir {
+		s.addLinks(dir, -1)
+	}
 	if s.inodes.at(slot).name != 0 {
 		s.addLinks(slot, -1)
 		return

@@ -106,6 +106,9 @@ var ops = [...]func() Op{
 	OpHoldSnap:      emptyOp[HoldSnap],
 	OpSetSnapPolicy: emptyOp[SetSnapPolicy],
 	OpCloneNames:    emptyOp[CloneNames],
+	OpUpgradeSnaps:  emptyOp[UpgradeSnaps],
+	OpShowOldSnaps:  emptyOp[ShowOldSnaps],
+	OpMergeStep:     emptyOp[MergeStep],
 
 	OpSetMirror:      emptyOp[SetMirror],
 	OpClaimMirror:    emptyOp[ClaimMirror],

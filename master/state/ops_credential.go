@@ -75,6 +75,9 @@ func (o *AddCredential) apply(s *State, e *Entry, r *Result) {
 		r.Code = status.Busy
 	default:
 		t.put(Credential{Name: o.Name, Key: o.Key, Added: e.Time, Rule: o.Rule})
+		if !o.Rule.Mirror {
+			SnapsOf(s).granted(o.Name, s.PathOf(o.Rule.Root))
+		}
 	}
 }
 
@@ -109,6 +112,9 @@ func (o *SetRule) String() string {
 
 func (o *SetRule) apply(s *State, _ *Entry, r *Result) {
 	if k, ok := credentialNamed(s, o.Name, r); ok {
+		if o.Rule.Root != k.Rule.Root {
+			SnapsOf(s).granted(o.Name, s.PathOf(o.Rule.Root))
+		}
 		next := k.Rule.Generation + 1
 		k.Rule = o.Rule
 		k.Rule.Generation = next
@@ -193,6 +199,7 @@ func (o *RevokeCredential) apply(s *State, e *Entry, r *Result) {
 		s.credentials.retire(RetiredKey{Key: k.OldKey, Name: k.Name, Time: e.Time}, UnconfirmedStep(s))
 	}
 	s.credentials.retire(RetiredKey{Key: k.Key, Name: k.Name, Time: e.Time}, UnconfirmedStep(s))
+	s.snaps.dropCutoff(k.Name)
 	if s.credentials.remove(k.Name); k.Rule.Mirror {
 		s.snaps.disown(k.Rule.Root, k.Name)
 	}

@@ -89,7 +89,11 @@ func (*SnapshotEnd) Code() OpCode { return OpSnapshotEnd }
 // Fields encodes and decodes.
 func (o *SnapshotEnd) Fields(c *codec.Codec) {
 	c.Bool(&o.Drop)
-	codec.List(c, &o.Open, maxItems, 16, func(c *codec.Codec, h *Opened) {
+	openedFields(c, &o.Open)
+}
+
+func openedFields(c *codec.Codec, list *[]Opened) {
+	codec.List(c, list, maxItems, 16, func(c *codec.Codec, h *Opened) {
 		codec.Uint(c, &h.Ino)
 		c.U64(&h.Session)
 	})

@@ -259,6 +259,7 @@ func (o *QuotaPassed) apply(s *State, e *Entry, _ *Result) {
 // dropQuota forgets the quota of a directory that is no more.
 func (s *State) dropQuota(slot uint32) {
 	if _, ok := s.quotas.dirs[slot]; ok {
+		SnapsOf(s).keepQuota(slot)
 		s.quotas.drop(QuotaOf{DirQuota, uint64(s.inodes.at(slot).number(slot))})
 	}
 }

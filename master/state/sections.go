@@ -67,7 +67,7 @@ func sectionsOf(s *State) (list []section) {
 	tables(ifUsed, named{tableQuotas, &quotaTable{&s.quotas}})
 	tables(ifUsed, named{tableMaintained, &maintainedTable{&s.maintained}})
 	add(ifUsed, tableLimits, single(&s.limits, (*Limits).Fields, func(l *Limits) bool { return *l == Limits{} }))
-	add(ifUsed, tableTLS, single(&s.tlsOnly, func(on *bool, c *codec.Codec) { c.Bool(on) }, func(on *bool) bool { return !*on }))
+	add(ifUsed, tableTLS, switchOf(&s.tlsOnly))
 	tables(ifUsed, withFree(tableSteps, &s.steps, (*stepsRec).fields)...)
 	tables(ifUsed, withFree(tableAliases, &s.aliases, (*aliasRec).fields)...)
 	tables(ifUsed, named{indexAliases, &indexTable{&s.sharers}})
@@ -93,10 +93,18 @@ func sectionsOf(s *State) (list []section) {
 	add(ifUsed, sectionSnaps+".head", single(&s.snaps.snapHead, (*snapHead).fields, func(h *snapHead) bool { return h.last == 0 }))
 	add(ifUsed, sectionSnaps+".roots", s.snaps.rootRecords())
 	tables(ifUsed, withFree(sectionSnaps+".versions", &s.snaps.versions, (*versionRec).fields)...)
+	add(ifUsed, sectionSnaps+".upgraded", switchOf(&s.snaps.upgraded))
+	add(ifUsed, sectionSnaps+".cutoffs", listOf(&s.snaps.cutoffs, (*cutoff).fields, func(a, b cutoff) bool { return a.grant < b.grant }))
+	tables(ifUsed, named{sectionSnaps + ".quotas", &quotaTable{&s.snaps.quotas}})
 	add(ifUsed, "mirrors", s.snaps.mirrorRecords())
 	add(ifUsed, "mirrors.shown", listOf(&s.snaps.submirrors, (*Submirror).fields, func(a, b Submirror) bool { return a.In <= b.In }))
 	add(byField, sectionOrphans, orphanBlocks{s})
 	return list
+}
+
+// switchOf is a section that has one record while a switch is on.
+func switchOf(on *bool) content {
+	return single(on, func(on *bool, c *codec.Codec) { c.Bool(on) }, func(on *bool) bool { return !*on })
 }
 
 // withFree is a slab and the stack of its free slots.

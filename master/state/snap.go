@@ -16,6 +16,8 @@ import (
 //
 //	snap.go, ops_snap.go  the snapshots, their roots, holds and schedules
 //	snap_owner.go         those that the credential of a mirror keeps
+//	snap_tenant.go        those that a credential does not see
+//	snap_quota.go         the quotas of restored directories
 //	snap_version.go       what a version is
 //	snap_seen.go          which snapshots have an inode
 //	snap_save.go          saving, before a change
@@ -155,6 +157,9 @@ type snapTables struct {
 	roots    map[uint32]rootRec // by inode slot
 	versions slab[versionRec]
 	mirrors  []MirrorInfo // by root
+	upgraded bool         // see UpgradeSnaps
+	cutoffs  []cutoff     // by grant
+	quotas   quotas       // of removed directories that have versions; only the list is used
 
 	submirrors []Submirror // by In
 

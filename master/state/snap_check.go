@@ -89,6 +89,11 @@ func (c *checker) snaps() error {
 			return fmt.Errorf("directory %s has snapshots, and is gone", r.dir)
 		}
 	}
+	for _, q := range b.quotas.list {
+		if _, v := t.note(uint32(q.Of.ID)); v == 0 {
+			return fmt.Errorf("quota %s is kept for a directory that no snapshot has", q.Of)
+		}
+	}
 	reached := uint32(0)
 	for slot := range c.s.nodes.ascendAll([]tree{b.notes}, 0) {
 		for r := range t.records(uint32(slot)) {

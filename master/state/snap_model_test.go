@@ -48,6 +48,9 @@ func newSnapMachine(t *testing.T, seed uint64) *snapMachine {
 		scene: newScene(t, true), rng: rand.New(rand.NewPCG(seed, 0)), contents: map[chunk.ID]int{}, stored: map[chunk.ID]bool{},
 		acl: aclBytes(t, "u::rwx,u:7:r--,g::r--,m::r-x,o::---"),
 	}
+	if seed%4 != 0 {
+		x.do(&UpgradeSnaps{})
+	}
 	x.do(&SetClass{codedClass})
 	x.make("/a/", "/a/a/", "/b/", "/a/b", "/a/a/b")
 	x.changes = []func(){x.create, x.create, x.move, x.overwrite}

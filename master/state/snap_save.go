@@ -138,12 +138,16 @@ func (t Snaps) wants(slot uint32) bool {
 
 // keepChunk saves a file, and gives its version an alias of a chunk that it wants.
 func (t Snaps) keepChunk(slot uint32) {
-	s := t.s
-	if len(s.snaps.list) == 0 {
-		return
+	if len(t.s.snaps.list) > 0 {
+		t.save(t.s.chunks.at(slot).owner)
+		t.aliasForHeir(slot)
 	}
+}
+
+// aliasForHeir gives an alias of a chunk to the version that reads it in the living file, if there is one.
+func (t Snaps) aliasForHeir(slot uint32) {
+	s := t.s
 	p := s.lookAt(slot)
-	t.save(p.owner)
 	if v := t.heir(p.owner, uint64(p.index)); v != 0 {
 		p.owner = t.at(v).inode
 		s.addChunk(s.newAlias(s.chunkFor(slot), p))
@@ -156,6 +160,16 @@ func (t Snaps) keepChunks(file uint32) {
 	if len(t.s.snaps.list) > 0 {
 		for _, slot := range t.s.nodes.ascendAll([]tree{t.s.entriesOf(file)}, 0) {
 			t.keepChunk(slot)
+		}
+	}
+}
+
+// keepClass is for a file whose class or state changes. Those of its versions count only for chunks of which they have
+// aliases.
+func (t Snaps) keepClass(file uint32) {
+	if _, v := t.note(file); v != 0 && t.Upgraded() {
+		for _, slot := range t.s.nodes.ascendAll([]tree{t.s.entriesOf(file)}, 0) {
+			t.aliasForHeir(slot)
 		}
 	}
 }

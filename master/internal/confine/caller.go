@@ -21,7 +21,7 @@ func (m *Manager) Caller(s *Session, view View, user *wire.Asker) *access.Caller
 		c.Cred, c.Dropped = *user.Cred(), access.Capabilities(user.Dropped)
 	}
 	if s.Fenced() {
-		c.Fence, c.Grant = s.rule.Root, m.st.Trash().ViewOf(s.id).Grant
+		c.Fence, c.Grant, c.Hides = s.rule.Root, m.st.Trash().ViewOf(s.id).Grant, s.hidesSnap
 	}
 	if s.Confined() && !s.rule.Admin && !s.rule.Mirror {
 		c.Dropped |= access.CapSysAdmin

@@ -18,7 +18,8 @@ import (
 //   - the root, and what has a name below it, whatever other names that has;
 //   - what was removed below the root while the credential had it (state.TrashView);
 //   - files that have lost their last name there while the session had them open;
-//   - what a snapshot has that was below the root at its time (state.State.Within).
+//   - what a snapshot has that was below the root at its time (state.State.Within), if the credential had the root
+//     by then (state.Snaps.Hides).
 //
 // All else is status.Stale, like an inode that does not exist. A session gets capabilities only on what it reaches, and
 // loses them when that leaves the root (moveout.go). So a capability stands for the walk up the tree.
@@ -83,9 +84,13 @@ func (s *Session) Reaches(ino inode.Ino) bool {
 // contains is Reaches by the changelog alone, for a fenced session.
 func (s *Session) contains(ino inode.Ino) bool {
 	if ino.ReadOnly() {
-		return s.m.st.Within(ino, s.rule.Root)
+		return s.m.st.Within(ino, s.rule.Root) && !s.hidesSnap(ino.Snap())
 	}
 	return InTree(s.m.st, ino, s.rule.Root) && !s.Hidden(ino) || s.holdsOrphan(ino)
+}
+
+func (s *Session) hidesSnap(id inode.SnapID) bool {
+	return state.SnapsOf(s.m.st).Hides(s.credential, id)
 }
 
 // InTree reports whether an inode is top, or has a name below top or in its trash.

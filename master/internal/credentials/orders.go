@@ -29,7 +29,20 @@ func (m *Manager) Add(args *wire.CredentialArgs, root inode.Ino, o Order) {
 		o.Done(nil, err)
 		return
 	}
-	m.log(args.Name, op, wire.EventClientAdded, "", o)
+	m.log(args.Name, op, wire.EventClientAdded, "", m.withOldSnaps(args, o))
+}
+
+// withOldSnaps returns an order that also carries out wire.CredentialArgs.OldSnaps, once it has succeeded.
+func (m *Manager) withOldSnaps(args *wire.CredentialArgs, o Order) Order {
+	first := o
+	first.Done = func(info *wire.CredentialInfo, err error) {
+		if err != nil || !args.OldSnaps || !state.SnapsOf(m.st).Upgraded() {
+			o.Done(info, err)
+			return
+		}
+		m.log(args.Name, &state.ShowOldSnaps{Name: args.Name}, wire.EventClientChanged, "it sees older snapshots, too", o)
+	}
+	return first
 }
 
 func (m *Manager) addOp(args *wire.CredentialArgs, root inode.Ino) (*state.AddCredential, error) {
@@ -78,7 +91,7 @@ func (m *Manager) Change(args *wire.CredentialArgs, root inode.Ino, o Order) {
 			rule.Expires += min(m.elapsed()-asked, math.MaxInt64-rule.Expires)
 		}
 		o.unwritten = late
-		m.log(k.Name, &state.SetRule{Name: k.Name, Rule: rule}, wire.EventClientChanged, "", o)
+		m.log(k.Name, &state.SetRule{Name: k.Name, Rule: rule}, wire.EventClientChanged, "", m.withOldSnaps(args, o))
 	})
 }
 

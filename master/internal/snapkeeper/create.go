@@ -61,6 +61,7 @@ func (k *Keeper) Create(q *Request, args *wire.SnapCreateArgs, answer func(*wire
 		c.done(0, err)
 		return
 	}
+	k.upgrade()
 	r := k.root(q.Dir)
 	r.wanted = append(r.wanted, c)
 	k.next(r)

@@ -51,6 +51,7 @@ type Keeper struct {
 	reviewed  int64 // the second in which the last review began
 	reviewing bool
 	reaping   bool
+	upgrading bool
 	reapStep  uint32
 	closed    bool
 }
@@ -85,11 +86,20 @@ func (k *Keeper) Tick() {
 	if !k.snaps.Used() && len(k.roots) == 0 {
 		return
 	}
+	k.upgrade()
 	k.reap()
 	k.countSome()
 	if second := k.host.Now().Unix(); second != k.reviewed && !k.reviewing {
 		k.reviewed = second
 		k.reviewAll()
+	}
+}
+
+// upgrade logs state.UpgradeSnaps as soon as all masters know it.
+func (k *Keeper) upgrade() {
+	if !k.upgrading && !k.snaps.Upgraded() && k.host.MastersHave(wire.Release5) && k.host.CanSnap() == nil {
+		k.upgrading = true
+		k.host.Log(&state.UpgradeSnaps{}, func(state.Result, error) { k.upgrading = false })
 	}
 }
 

@@ -74,7 +74,7 @@ func (k *Keeper) manager(q *Request) (*access.Caller, error) {
 	who, err := k.caller(q)
 	if err == nil && !who.Capable(access.CapSysAdmin) {
 		err = status.Errorf(status.Perm, "only root (with CAP_SYS_ADMIN) manages snapshots, on a mount with the cluster "+
-			"key or a credential with --admin; ask an administrator, or make a clone with 'varve snapshot'")
+			"key or a credential with --admin; ask an administrator, or make a clone with 'varve clone'")
 	}
 	return who, err
 }
@@ -94,7 +94,7 @@ func (k *Keeper) needKey(q *Request, why string) error {
 // sees reports whether a snapshot has a directory, and had it inside the caller's fence.
 func (k *Keeper) sees(who *access.Caller, dir inode.Ino, id inode.SnapID) bool {
 	s, ok := k.snaps.Get(id)
-	if s.Partial || k.snaps.Covered(dir.In(id)) {
+	if s.Partial || !who.Sees(id) || k.snaps.Covered(dir.In(id)) {
 		return false
 	}
 	if s.Root == dir && (who.Fence == 0 || who.Fence == dir) { // spares a look at its versions

@@ -10,6 +10,7 @@ import (
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
 )
 
 // A step of a copy has as many items, which are inodes and chunks, as take about stepTime.
@@ -99,12 +100,12 @@ func (m *Manager) continueCopy() {
 var errNamesChanged = status.Errorf(status.Again, "names have changed")
 
 // linker is the change that links a complete copy into the tree: under its own name, and into the directories that
-// exist already.
+// exist already. A large merge takes one for each of its steps.
 type linker struct {
 	m       *Manager
 	copied  *state.Copying
-	landing state.Landing
-	flushed bool  // W was revoked on landing.Kept
+	landing state.MergePlan
+	flushed bool  // W was revoked on what is only compared
 	refused error // why the copy is discarded instead
 }
 
@@ -116,23 +117,49 @@ func (m *Manager) link(copied *state.Copying) {
 	}
 	m.linking = true
 	k := &linker{m: m, copied: copied}
-	if landing, code := state.BoundedLanding(m.st); code == status.OK {
+	if landing, code := m.plan(); code == status.OK {
 		k.landing = landing
 	}
 	c := &pipeline.Change{Touch: k.touch, Op: k.op, Done: k.done, Fail: k.fail}
-	for _, n := range k.landing.Names {
-		c.Names = append(c.Names, pipeline.Name{Dir: n.Dir, Name: n.Name})
+	if !k.landing.Dry {
+		for _, n := range k.landing.Names {
+			c.Names = append(c.Names, pipeline.Name{Dir: n.Dir, Name: n.Name})
+		}
 	}
 	m.host.Submit(c)
 }
 
-func (k *linker) touch() []inode.Ino { return slices.Concat(k.landing.Replaced, k.landing.Restored) }
+// mergeStep is how many names a step of a merge looks at.
+const mergeStep = 1024
+
+// plan finds what the next entry of a complete copy changes.
+func (m *Manager) plan() (state.MergePlan, status.Code) {
+	if m.host.MastersHave(wire.Release5) {
+		return state.PlanMerge(m.st, mergeStep)
+	}
+	all, code := state.BoundedLanding(m.st)
+	return state.MergePlan{Landing: all}, code
+}
+
+// touch looks the names up again: they may have got other inodes before they were locked.
+func (k *linker) touch() []inode.Ino {
+	if k.landing.Dry {
+		return nil
+	}
+	list := slices.Clone(k.landing.Restored)
+	for _, n := range k.landing.Names {
+		if ino, found := k.m.st.Lookup(n.Dir, n.Name); found {
+			list = append(list, ino)
+		}
+	}
+	return list
+}
 
 func (k *linker) op(c pipeline.Pending) (state.Op, error) {
 	if !k.flushed { // a file that stays because it is unchanged may have dirty data in a mount
 		k.flushed = true
 		w := k.m.host.Waits().Group(c.Retry)
-		for _, ino := range k.landing.Kept {
+		for _, ino := range slices.Concat(k.landing.Kept, k.landing.Restored) {
 			k.m.host.Revoke(w, ino, inode.W)
 		}
 		if w.Waiting() {
@@ -155,35 +182,65 @@ func (k *linker) endOp(c pipeline.Pending) (state.Op, error) {
 			return nil, err
 		}
 	}
-	now, code := state.BoundedLanding(m.st)
+	now, code := m.plan()
 	switch {
+	case code == status.TooBig && m.host.MastersHave(wire.Release5):
+		return nil, status.Errorf(status.Invalid, "the directories are nested too deeply to be merged; copy to a new name")
 	case code == status.TooBig:
 		return nil, status.Errorf(status.Invalid, "too many names or extended attributes to merge with the directory "+
-			"that exists; copy to a new name, or one subdirectory at a time")
+			"that exists while a master is older than 0.5.0; upgrade it, or merge one subdirectory at a time")
 	case code != status.OK:
 		return nil, code
-	case !slices.Equal(now.Names, k.landing.Names) || !slices.Equal(now.Restored, k.landing.Restored):
+	case !slices.Equal(now.Names, k.landing.Names) || !slices.Equal(now.Restored, k.landing.Restored),
+		now.Dry != k.landing.Dry, now.Dry && !slices.Equal(now.Kept, k.landing.Kept):
 		return nil, errNamesChanged
-	case m.landsInMirror(&now):
+	case m.landsInMirror(&now.Landing):
 		return nil, state.ErrInMirror
 	}
+	k.landing = now
 	op, open := &state.SnapshotEnd{}, map[inode.Ino]bool{}
 	for _, ino := range now.Replaced {
 		for _, id := range m.host.OpenIn(ino) {
 			op.Open, open[ino] = append(op.Open, state.Opened{Ino: ino, Session: id}), true
 		}
 	}
-	for _, g := range m.st.SnapshotGrowth(func(ino inode.Ino) bool { return open[ino] }) {
+	if now.Step == nil {
+		return op, k.reserve(c, m.st.SnapshotGrowth(func(ino inode.Ino) bool { return open[ino] }))
+	}
+	if now.Step.Open = op.Open; !k.copied.Landing {
+		m.releaseRoom() // of an earlier attempt
+	}
+	return now.Step, k.reserve(wholeMerge{c, m}, now.Growth)
+}
+
+// wholeMerge is a step whose reservations last until its merge has ended.
+type wholeMerge struct {
+	pipeline.Pending
+	m *Manager
+}
+
+func (c wholeMerge) Defer(release func()) { c.m.room = append(c.m.room, release) }
+
+func (m *Manager) releaseRoom() {
+	room := m.room
+	m.room = nil
+	for _, release := range room {
+		release()
+	}
+}
+
+func (k *linker) reserve(c pipeline.Pending, growth []state.Growth) error {
+	for _, g := range growth {
 		own := g.Of == state.QuotaOf{Kind: state.UserQuota, ID: uint64(k.copied.Uid)} ||
 			g.Of == state.QuotaOf{Kind: state.GroupQuota, ID: uint64(k.copied.Gid)}
 		if g.Of.Kind != state.DirQuota && !own && k.copied.GivesAway {
 			continue // as with chown by root
 		}
-		if err := m.quotas.Reserve(c, g.Of, g.More); err != nil {
-			return nil, err
+		if err := k.m.quotas.Reserve(c, g.Of, g.More); err != nil {
+			return err
 		}
 	}
-	return op, nil
+	return nil
 }
 
 func (m *Manager) landsInMirror(at *state.Landing) bool {
@@ -194,7 +251,14 @@ func (m *Manager) landsInMirror(at *state.Landing) bool {
 
 func (k *linker) done(res state.Result) {
 	m := k.m
+	if k.refused == nil && k.landing.Step != nil && (res.Code != status.OK || k.landing.Dry) {
+		k.next()
+		return
+	}
 	if err := pipeline.Err(&res, k.refused); err != nil {
+		if k.copied.Landing {
+			err = status.Errorf(status.CodeOf(err), "only a part was merged, since the destination or your rights have changed meanwhile")
+		}
 		k.end(0, err)
 		return
 	}
@@ -203,6 +267,10 @@ func (k *linker) done(res state.Result) {
 		if a, exists := m.st.Attr(ino); !exists || a.Flags&inode.Trashed != 0 && len(m.st.Holds(ino)) == 0 {
 			m.host.Forget(ino)
 		}
+	}
+	if k.landing.Step != nil {
+		k.next()
+		return
 	}
 	if m.current == nil || !m.current.args.Some { // a restore makes thousands
 		m.log.Info("snapshot made", "source", k.copied.Source, "copy", res.Ino)
@@ -214,11 +282,14 @@ func (k *linker) fail(err error) { k.end(0, err) }
 
 // end answers the tool, unless another linker has to try again.
 func (k *linker) end(ino inode.Ino, err error) {
-	m := k.m
-	m.linking = false
-	if r := m.current; r != nil && !errors.Is(err, errNamesChanged) {
+	if r := k.m.current; r != nil && !errors.Is(err, errNamesChanged) {
 		r.leftOut = k.copied.LeftOut
 		r.finish(ino, err)
 	}
-	m.host.Later(m.continueCopy)
+	k.next()
+}
+
+func (k *linker) next() {
+	k.m.linking = false
+	k.m.host.Later(k.m.continueCopy)
 }

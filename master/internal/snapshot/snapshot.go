@@ -59,6 +59,8 @@ type Manager struct {
 	inFlight int  // steps of the copy in the changelog
 	linking  bool // the copy is complete, and the change that links it has begun
 	closed   bool
+
+	room []func() // releases what a merge in steps has reserved in quotas
 }
 
 // request is one wire.AskCopyTree.
@@ -107,7 +109,7 @@ func (m *Manager) Resume() {
 		m.continueCopy()
 		return
 	}
-	if m.current != nil || len(m.queue) == 0 {
+	if m.releaseRoom(); m.current != nil || len(m.queue) == 0 {
 		return
 	}
 	m.host.StartImage()

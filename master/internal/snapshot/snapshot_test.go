@@ -278,3 +278,48 @@ func TestShare(t *testing.T) {
 }
 
 func allowed() error { return nil }
+
+func TestLargeMerge(t *testing.T) {
+	const files = 17_000
+	f, stamp := newFixture(t), int64(100)
+	for i := range files {
+		f.Create(fmt.Sprint("src/", i), 0, 0)
+	}
+	last := fmt.Sprint("dst/", files-1)
+	f.Apply(&state.SetQuota{Of: state.QuotaOf{Kind: state.DirQuota, ID: uint64(f.Mkdir("dst"))}, Limits: state.HardLimit(inode.UsedInodes)})
+	inTheWay := f.Create(last, 0, 1)
+	merge := func(replace bool) *outcome[wire.CopyReply] {
+		o := expect[wire.CopyReply](f)
+		f.m.Take(&wire.CopyArgs{Source: uint64(f.At("src")), Parent: uint64(f.At("dst")), Name: ".", Time: stamp, Replace: replace}, allowed, o.answer)
+		return o
+	}
+	merge(false).want(status.Exists)
+	f.Lacks = wire.Release5
+	merge(true).want(status.Invalid)
+	f.Lacks, f.quotaErr = 0, status.QuotaExceeded
+	if merge(true).want(status.QuotaExceeded); f.At("dst/0") != 0 {
+		t.Fatal("a refused merge has changed its destination")
+	}
+
+	f.quotaErr, f.Caps[inTheWay] = nil, inode.R
+	merge(true)
+	f.stepUntil("the first names have landed", func() bool { return f.At("dst/0") != 0 })
+	f.m.Close()
+	f.Depose()
+	f.lead()
+	f.m.Resume()
+	if merge(true).want(nil); f.At(last) == inTheWay || f.Caps[inTheWay] != 0 || f.State.UseOf(f.At("dst")) != f.State.UseOf(f.At("src")) {
+		t.Fatalf("after a failover the destination has %v", f.State.UseOf(f.At("dst")))
+	}
+
+	changed, same := f.At("dst/0"), f.At(last)
+	f.Apply(&state.SetAttr{Ino: changed, Valid: inode.SetSize, Size: 1})
+	f.Caps[same] = inode.W
+	o := merge(true)
+	if f.stepUntil("it is replaced", func() bool { return f.At("dst/0") != changed }); f.copying() {
+		t.Error("a small difference has landed in steps")
+	}
+	if o.want(nil); f.At(last) != same || f.Caps[same] != 0 {
+		t.Errorf("an unchanged file was replaced, or compared under %v", f.Caps[same])
+	}
+}
