@@ -116,31 +116,36 @@ func root() *cobra.Command {
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return fmt.Errorf("%w; see '%s --help'", err, c.CommandPath())
 	})
-	c.AddGroup(
-		&cobra.Group{ID: "run", Title: "Run a cluster:"},
-		&cobra.Group{ID: "ask", Title: "Ask and order:"},
-		&cobra.Group{ID: "look", Title: "Look inside and measure:"},
-	)
-	group(c, "run", up.Command(), initCommand(), masterCommand(), metaloggerCommand(), chunkdCommand(), mount.Command())
-	group(c, "ask",
-		operator.StatusCommand(), operator.TopCommand(), history.Command(), operator.MissingCommand(),
-		operator.EventsCommand(), operator.TopologyCommand(),
-		operator.ServerCommand(), operator.DiskCommand(), operator.EndSessionCommand(),
-		operator.LimitsCommand(), operator.UnknownCommand(),
-		operator.TLSCommand(), clusterkey.Command(), clients.Command(), clients.ExportsCommand(),
-		attrs.GoalCommand(), trash.Command(), attrs.TrashTimeCommand(), attrs.FlagsCommand(), quota.Command(),
-		fileinfo.Command(), fileinfo.DirCommand(), fileinfo.CheckCommand(), fileinfo.PathsCommand(),
-		classes.Command(),
-		fileinfo.RepairCommand(), snap.Command(), snapshot.Command(), snapshot.RemoveCommand(),
-		mirrors.Command(), mirrors.SendCommand(), mirrors.ReceiveCommand())
-	group(c, "look", offline.InspectCommand(), salvage.Command(), bench.Command(), sampleCommand())
+	group(c, "Run a cluster:", up.Command(), initCommand(), masterCommand(), metaloggerCommand(), chunkdCommand(), mount.Command())
+	group(c, "Watch it:",
+		operator.StatusCommand(), operator.TopCommand(), history.Command(), operator.EventsCommand())
+	group(c, "Servers and disks:",
+		operator.ServerCommand(), operator.DiskCommand(), operator.TopologyCommand(), operator.LimitsCommand())
+	group(c, "Access:",
+		clients.Command(), clients.ExportsCommand(), clusterkey.Command(), operator.TLSCommand(), operator.EndSessionCommand())
+	group(c, "Files and directories:",
+		classes.Command(), attrs.GoalCommand(), attrs.FlagsCommand(), quota.Command(),
+		fileinfo.Command(), fileinfo.DirCommand(), fileinfo.PathsCommand(), snapshot.Command(), snapshot.RemoveCommand())
+	group(c, "Trash, snapshots and backups:",
+		trash.Command(), attrs.TrashTimeCommand(), snap.Command(), mirrors.Command(), mirrors.SendCommand(), mirrors.ReceiveCommand())
+	group(c, "Lost and damaged data:",
+		operator.MissingCommand(), fileinfo.CheckCommand(), fileinfo.RepairCommand(), operator.UnknownCommand(), salvage.Command())
+	group(c, "Look inside and measure:", offline.InspectCommand(), bench.Command(), sampleCommand())
+	c.AddCommand(formerly("snapshot", snapshot.Command()), formerly("rmsnapshot", snapshot.RemoveCommand()))
 	c.AddCommand(manCommand())
 	return c
 }
 
-func group(parent *cobra.Command, id string, children ...*cobra.Command) {
+// formerly gives a command the name that it had in a release. The help does not list it.
+func formerly(name string, c *cobra.Command) *cobra.Command {
+	c.Use, c.Hidden = name+strings.TrimPrefix(c.Use, c.Name()), true
+	return c
+}
+
+func group(parent *cobra.Command, title string, children ...*cobra.Command) {
+	parent.AddGroup(&cobra.Group{ID: title, Title: title})
 	for _, c := range children {
-		c.GroupID = id
+		c.GroupID = title
 		parent.AddCommand(c)
 	}
 }

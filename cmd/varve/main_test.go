@@ -28,3 +28,17 @@ func TestHelperFlags(t *testing.T) {
 		t.Error("an unknown option is not refused")
 	}
 }
+
+func TestHelpHasShortGroups(t *testing.T) {
+	groups := map[string][]string{}
+	for _, c := range root().Commands() {
+		if !c.Hidden {
+			groups[c.GroupID] = append(groups[c.GroupID], c.Name())
+		}
+	}
+	for title, names := range groups {
+		if title == "" || len(names) > 10 {
+			t.Errorf("the group %q has %v", title, names)
+		}
+	}
+}

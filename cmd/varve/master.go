@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
 	"github.com/varvefs/varve/cmd/varve/internal/election"
+	"github.com/varvefs/varve/cmd/varve/internal/moment"
 	"github.com/varvefs/varve/cmd/varve/internal/monitor"
 	"github.com/varvefs/varve/cmd/varve/internal/offline"
 	"github.com/varvefs/varve/cmd/varve/internal/operator"
@@ -102,6 +103,8 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 	set := metrics.NewSet()
 	set.RegisterMetricsWriter(line.WriteMetrics)
 	log := output.Logger(f.Cluster.Log)
+	moment.LogMinutes(log, "master.trash-time", f.Master.TrashTime)
+	moment.LogMinutes(log, "master.trash-time-max", f.Master.TrashTimeMax)
 	go keyfile.Watch(c.Context(), keys, log)
 	m, err := master.Start(master.Config{
 		Dir: f.Master.Dir, Keys: keys, Name: name, Version: version,

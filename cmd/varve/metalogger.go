@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
 	"github.com/varvefs/varve/cmd/varve/internal/election"
+	"github.com/varvefs/varve/cmd/varve/internal/moment"
 	"github.com/varvefs/varve/cmd/varve/internal/monitor"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
@@ -57,6 +58,7 @@ func runMetalogger(c *cobra.Command, f *conf.File) error {
 	daemon.KeepMemory(c.Context(), nil)
 	set := metrics.NewSet()
 	log := output.Logger(f.Cluster.Log)
+	moment.LogMinutes(log, "metalogger.keep", f.Metalog.Keep)
 	go keyfile.Watch(c.Context(), keys, log)
 	m, err := metalog.Start(metalog.Config{
 		Dir: f.Metalog.Dir, Keys: keys, ID: q.ID, Peers: q.Voters, RaftAddr: q.Listen, Name: name, Version: version,

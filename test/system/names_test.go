@@ -12,9 +12,9 @@ func TestNamesNotUTF8(t *testing.T) {
 	c := start(t, "--servers", "1", "--goal", "1")
 	c.tools(`a=$'M\xfcller' b=$'M\xf6ller'
 mkdir src dst "$a"; echo one > "src/$a"; echo two > "src/$b"
-varve snapshot -o src/* dst; diff -r src dst
+varve clone -o src/* dst; diff -r src dst
 varve snapshot "src/$a" "$a/$b"; cmp "src/$a" "$a/$b"
-varve rmsnapshot "dst/$a"; [ "$(echo dst/*)" = "dst/$b" ]
+varve rmclone "dst/$a"; [ "$(echo dst/*)" = "dst/$b" ]
 varve goal get --json "$a" | grep -F '"name":"M\udcfcller"'
 varve filepaths "$a/$b" | grep -Fx "$a/$b"
 rm "src/$a" "src/$b"

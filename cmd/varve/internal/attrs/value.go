@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/admin"
+	"github.com/varvefs/varve/cmd/varve/internal/moment"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
-	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
 )
@@ -161,7 +161,7 @@ func parseTrashTime(text string, unit time.Duration) (uint32, error) {
 	if n, err := strconv.ParseFloat(text, 64); err == nil && n >= 0 {
 		d = time.Duration(min(n*float64(unit), math.MaxInt64/2))
 	} else {
-		parsed, err := conf.ParseDuration(text)
+		parsed, err := moment.ParseSpan(text)
 		if err != nil {
 			return 0, fmt.Errorf("trash time: %w; 2d+ raises what has less, 2d- lowers what has more", err)
 		}

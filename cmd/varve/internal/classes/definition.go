@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+	"github.com/varvefs/varve/cmd/varve/internal/moment"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/wire"
@@ -131,7 +132,7 @@ func Seconds(unit time.Duration) func(string) (uint32, error) {
 		n, err := strconv.ParseFloat(text, 64)
 		seconds := n * unit.Seconds()
 		if err != nil || !(n >= 0) {
-			d, err := conf.ParseDuration(text)
+			d, err := moment.ParseSpan(text)
 			if err != nil {
 				return 0, err
 			}

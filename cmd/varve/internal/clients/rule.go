@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/varvefs/varve/cmd/varve/internal/accounts"
-	"github.com/varvefs/varve/conf"
+	"github.com/varvefs/varve/cmd/varve/internal/moment"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/wire"
 )
@@ -32,6 +32,7 @@ func addRuleFlags(c *cobra.Command) *ruleFlags {
 		r.setExpiry)
 	f.BoolFunc("admin", "let root of a mount set quotas and protecting flags", setSwitch(&r.args.Admin, true))
 	f.BoolFunc("encrypt-data", "encrypt its connections to chunkservers, too", setSwitch(&r.args.EncryptData, true))
+	f.BoolVar(&r.args.OldSnaps, "old-snapshots", false, "also show the snapshots from before it had this directory; cannot be taken back")
 	c.MarkFlagsMutuallyExclusive("map-root", "map-all")
 	return r
 }
@@ -139,7 +140,7 @@ func parseLifetime(text string, now time.Time) (time.Duration, error) {
 	if _, err := strconv.ParseFloat(text, 64); err == nil {
 		return 0, errors.New("it needs a unit, as in 30d or 12h; or write never")
 	}
-	d, err := conf.ParseDuration(text)
+	d, err := moment.ParseSpan(text)
 	life := time.Duration(d)
 	for _, layout := range []string{time.DateOnly, "2006-01-02 15:04", time.DateTime, time.RFC3339} {
 		if end, notSo := time.ParseInLocation(layout, text, now.Location()); notSo == nil {

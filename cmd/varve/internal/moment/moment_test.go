@@ -37,3 +37,12 @@ func TestParse(t *testing.T) {
 		}
 	}
 }
+
+func TestMinutesNote(t *testing.T) {
+	const six = "varve: note: 6m means 6 minutes, not months; write 6min to say so, or 180d for months\n"
+	for text, want := range map[string]string{"6m": six, " 6 m": six, "1y6m": six, "6min": "", "1h6m": "", "6ms": "", "6": "", "0m": ""} {
+		if got := minutesNote(text); got != want {
+			t.Errorf("%q: %q, want %q", text, got, want)
+		}
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/varvefs/varve/admin"
 	"github.com/varvefs/varve/cmd/varve/internal/accounts"
+	"github.com/varvefs/varve/cmd/varve/internal/moment"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/cmd/varve/internal/target"
@@ -130,7 +131,7 @@ func setCommand() *cobra.Command {
 		c.Flags().VarP(LimitFlag{name, &change.Soft, ParseLimit}, "soft-"+name, letter, "soft limit; none: no limit")
 	}
 	grace := conf.Duration(-1)
-	c.Flags().VarP(&grace, "grace", "p", "for how long soft limits may be passed, or 0: a week")
+	c.Flags().VarP(moment.SpanFlag{Duration: &grace}, "grace", "p", "for how long soft limits may be passed, or 0: a week")
 	c.Flags().Lookup("grace").DefValue = ""
 	owner.flags(c)
 	s := settings.Add(c, "cluster")

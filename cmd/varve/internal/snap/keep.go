@@ -38,7 +38,7 @@ administrator's: to change it, this command must be able to read that key.`
 		}
 	})
 	c.Example = "  varve snap schedule /mnt/varve/projects --every 1h --keep 36h,30d,12w"
-	c.Flags().Var(&every, "every", "time between two snapshots, such as 15min, 1h, 1d or 1w")
+	c.Flags().Var(moment.SpanFlag{Duration: &every}, "every", "time between two snapshots, such as 15min, 1h, 1d or 1w")
 	c.Flags().Lookup("every").DefValue = ""
 	c.Flags().StringVar(&keep, "keep", "", "which of them to keep; a new rule applies at once to those already taken")
 	c.Flags().BoolVar(&off, "off", false, "end the schedule; its snapshots stay")
@@ -105,7 +105,7 @@ func holdCommand() *cobra.Command {
 func parseUntil(text string, now time.Time) (int64, error) {
 	end, err := moment.Parse(text, now, true)
 	_, notNumber := strconv.Atoi(strings.TrimSpace(text)) // 2030 is not meant as seconds
-	if d, notDuration := conf.ParseDuration(text); notDuration == nil && notNumber != nil {
+	if d, notDuration := moment.ParseSpan(text); notDuration == nil && notNumber != nil {
 		end = now.Add(time.Duration(d))
 	}
 	switch {

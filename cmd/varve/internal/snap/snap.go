@@ -26,7 +26,7 @@ func Command() *cobra.Command {
 	const short = "take and keep read-only snapshots of directories"
 	c := &cobra.Command{Use: "snap", Short: short, Long: output.Sentence(short) +
 		`A snapshot has a directory as it was at one moment. Read it in .snapshot/NAME, in that directory or any below it.
-For a copy that you can change, make a clone with 'varve snapshot'.`}
+For a copy that you can change, make a clone with 'varve clone'.`}
 	c.AddCommand(createCommand(), listCommand(), diffCommand(), restoreCommand(), removeCommand())
 	c.AddCommand(scheduleCommand(), limitCommand(), holdCommand(), releaseCommand())
 	return c

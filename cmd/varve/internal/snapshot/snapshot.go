@@ -1,4 +1,4 @@
-// Package snapshot implements 'varve snapshot' and 'varve rmsnapshot'. Package moosefs shares their operations.
+// Package snapshot implements 'varve clone' and 'varve rmclone'. Package moosefs shares their operations.
 package snapshot
 
 import (
@@ -162,18 +162,19 @@ func AddFlags(c *cobra.Command, args *wire.CopyArgs, replace, plain, links strin
 	c.Flags().BoolVarP(&args.Links, links, "p", false, "keep hard links between files of a source")
 }
 
-// Command is 'varve snapshot'.
+// Command is 'varve clone'.
 func Command() *cobra.Command {
 	var args wire.CopyArgs
 	c := &cobra.Command{
-		Use:   "snapshot SOURCE... DESTINATION",
-		Short: "clone files and directories: copy them without copying their data",
+		Use:   "clone SOURCE... DESTINATION",
+		Short: "copy files and directories without copying their data",
 		Long: `Copy files and directories without copying their data: both share it until one of them is written.
 
 The copy of each source is of one moment, and appears as a whole. If DESTINATION is a directory, the copy is made in it; a
-SOURCE with a slash at its end is merged with it.
+SOURCE with a slash at its end is merged with it. A merge that changes more than about 16,000 names appears in steps.
 
-Such a copy is a clone: you can change it. For read-only snapshots and their schedules, see 'varve snap'.`,
+Such a copy is a clone: you can change it. For read-only snapshots and their schedules, see 'varve snap'.
+'varve snapshot' is the former name of this command.`,
 		Args: cobra.MinimumNArgs(2),
 	}
 	AddFlags(c, &args, "replace", "plain", "links")
@@ -218,12 +219,12 @@ func Remove(ctx context.Context, path string, part bool) error {
 	return err
 }
 
-// RemoveCommand is 'varve rmsnapshot'.
+// RemoveCommand is 'varve rmclone'.
 func RemoveCommand() *cobra.Command {
 	var part bool
 	c := &cobra.Command{
-		Use:   "rmsnapshot PATH...",
-		Short: "remove clones that 'varve snapshot' has made, if nobody has changed them",
+		Use:   "rmclone PATH...",
+		Short: "remove clones that 'varve clone' has made, if nobody has changed them",
 		Args:  cobra.MinimumNArgs(1),
 	}
 	c.Flags().BoolVarP(&part, "part", "f", false, "leave what has been changed, and remove the rest")

@@ -133,6 +133,7 @@ func (f *Filter) Args(now time.Time) (wire.TrashListArgs, error) {
 		if m.text == "" {
 			continue
 		}
+		moment.NoteMinutes(m.text)
 		t, err := moment.Parse(m.text, now, m.end)
 		if err != nil {
 			return args, err
