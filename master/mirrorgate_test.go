@@ -20,6 +20,7 @@ import (
 func (x *twoSides) mirrorOwn(t *testing.T) state.Attempt {
 	t.Helper()
 	onLoop(x.m, func(l *loop) { l.trash.Enabled() })
+	x.logged(t, &state.UpgradeSnaps{})
 	x.logged(t, &state.SetMirror{Own: state.CreateSnap{Root: x.own.dir, Name: "own"}})
 	a := state.Attempt{Root: x.own.dir, Number: 1}
 	x.logged(t, &state.ClaimMirror{Attempt: a, Session: newMount(t, x.m).session.Session})

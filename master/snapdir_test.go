@@ -25,6 +25,7 @@ func (x *twoSides) logged(t *testing.T, op state.Op) inode.Ino {
 func (x *twoSides) snapOf(t *testing.T, root inode.Ino, name string) inode.SnapID {
 	t.Helper()
 	onLoop(x.m, func(l *loop) { l.trash.Enabled() }) // it logs the upgrade that snapshots need
+	x.logged(t, &state.UpgradeSnaps{})
 	return x.logged(t, &state.CreateSnap{Root: root, Name: name}).Snap()
 }
 
@@ -176,7 +177,6 @@ func TestSnapsOfTheFormerTenant(t *testing.T) {
 	x := newTwoSides(t, nil)
 	former := x.guest(t, wire.CredentialArgs{})
 	above, own := x.snapOf(t, inode.Root, "former-above"), x.snapOf(t, x.own.dir, "former-own")
-	eventually(t, "the rules are new", func() bool { return ofLoop(x.m, func(l *loop) bool { return state.SnapsOf(l.st).Upgraded() }) })
 	h := newHolder(t, x.m, "/own", wire.CredentialArgs{Admin: new(true)})
 	guest, since := h.mount(x.m), x.snapOf(t, x.own.dir, "since")
 	guest.wantSnapDir(x.own.dir, since)

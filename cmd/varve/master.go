@@ -102,9 +102,7 @@ func runMaster(c *cobra.Command, f *conf.File) error {
 	memory.Keep(c.Context(), offheap.Used, nil)
 	set := metrics.NewSet()
 	set.RegisterMetricsWriter(line.WriteMetrics)
-	log := output.Logger(f.Cluster.Log)
-	moment.LogMinutes(log, "master.trash-time", f.Master.TrashTime)
-	moment.LogMinutes(log, "master.trash-time-max", f.Master.TrashTimeMax)
+	log := masterLog(f)
 	go keyfile.Watch(c.Context(), keys, log)
 	m, err := master.Start(master.Config{
 		Dir: f.Master.Dir, Keys: keys, Name: name, Version: version,
@@ -179,4 +177,12 @@ func nameOr(configured string) (string, error) {
 		return configured, nil
 	}
 	return os.Hostname()
+}
+
+// masterLog begins a master's log, with the settings that may not mean what they seem to.
+func masterLog(f *conf.File) *slog.Logger {
+	log := output.Logger(f.Cluster.Log)
+	moment.LogMinutes(log, "master.trash-time", f.Master.TrashTime)
+	moment.LogMinutes(log, "master.trash-time-max", f.Master.TrashTimeMax)
+	return log
 }
