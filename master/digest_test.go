@@ -1,6 +1,9 @@
 package master
 
 import (
+	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -85,4 +88,25 @@ func TestDivergence(t *testing.T) {
 	})
 	newMount(t, c.leader())
 	blames(good, "No third voter")
+}
+
+// A master of an older release sends no digest, so the metalogger also compares the term of an image with its log.
+func TestMetaloggerRefusesOtherTerm(t *testing.T) {
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	c := newTrio(t, func(cfg *Config) { cfg.Log = slog.New(slog.NewTextHandler(log, nil)) })
+	c.leader().in.post(func(l *loop) {
+		l.term++
+		l.saveImage(nil)
+	})
+	eventually(t, "the image is refused", func() bool {
+		if im, err := c.logger.Newest(); err == nil {
+			t.Fatalf("the metalogger has taken %s", im.Path)
+		}
+		said, _ := os.ReadFile(log.Name())
+		return strings.Contains(string(said), "is not of this changelog")
+	})
 }
