@@ -72,7 +72,7 @@ var rooms = map[string][]string{
 		"internal/keyfile", "internal/memtable", "internal/reconnect", "internal/revoke",
 	},
 	"client/writeback":      {"chunk", "inode", "status", "wire", "internal/layout", "internal/stripe"},
-	"client/internal/saved": {"inode", "chunk", "codec", "clock", "internal/lockset", "internal/memtable"},
+	"client/internal/saved": {"inode", "codec", "clock", "internal/lockset", "internal/memtable"},
 	"client/fsys":           {"inode", "status", "wire", "client", "client/internal/noasync", "internal/access"},
 	"client/lru":            {},
 	"client/limits":         {},

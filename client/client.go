@@ -144,7 +144,6 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 	c.table, c.accounts = newTable(c, most.Inodes), newAccounts(c)
 	c.servers = servers.New(c.linkConfig(wire.RoleChunkd), servers.Conns{Reads: int(most.ReadConns), Writes: int(most.WriteConns)})
 	c.servers.Patient = cfg.Background
-	c.inheritServers()
 	c.writeback.Routes = c.servers.Health()
 	c.reporter = &health.Reporter{Monitor: c.servers.Health()}
 	c.watchdog = health.NewWatchdog(c.reporter, c.servers.Abort)

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/internal/saved"
 	"github.com/varvefs/varve/clock"
 	"github.com/varvefs/varve/inode"
@@ -78,18 +77,6 @@ func (c *Client) inherit(parties map[inode.Ino]bool) (_ []*node, unclaimed []ino
 		c.state.Inodes.Remove(key)
 	}
 	return slices.Collect(maps.Values(nodes)), unclaimed
-}
-
-// inheritServers keeps a successor waiting for the chunkservers that its mount has ever reached; see servers.Set.Never.
-func (c *Client) inheritServers() {
-	if c.state == nil {
-		return
-	}
-	var reached []chunk.Server
-	for _, id := range c.state.Reached.All() {
-		reached = append(reached, *id)
-	}
-	c.servers.Inherit(reached, func(id chunk.Server) { c.state.Reached.Add(id) })
 }
 
 // inheritFile makes a File of its record. The File takes over one pin of n.

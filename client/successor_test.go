@@ -164,24 +164,6 @@ func TestSuccessorNotNeededAfterFailedSuspend(t *testing.T) {
 	wantText(t, f, "ab")
 }
 
-// In an outage, writes to chunkservers that count as never reached would be given up.
-func TestSuccessorKnowsReachedServers(t *testing.T) {
-	l := startCluster(t, 1, false).lineage(t, nil)
-	for range 2 {
-		f := create(t, l.Client, "")
-		write(t, f, []byte("a"), 0)
-		noError(t, f.Sync(bg, false))
-		l.upgrade()
-	}
-	if n := l.state.Reached.Len(); n != 1 {
-		t.Fatalf("%d servers are saved", n)
-	}
-	id := *l.state.Reached.Only()
-	if l.servers.Never([]wire.Replica{{Server: id}}) || !l.servers.Never([]wire.Replica{{Server: id + 1}}) {
-		t.Error("the successor does not know which server was reached")
-	}
-}
-
 func TestLossAfterCloseFailsNextSync(t *testing.T) {
 	c := startCluster(t, 1, false)
 	for _, reload := range []bool{false, true} {

@@ -225,7 +225,7 @@ func (d *fileData) step(w *writeback.Chunk, flush func(*link.Conn)) bool {
 		c.identity.refused(s.Loc.Token, s.LockedOut())
 		unreached := c.probe(&s.Loc, s.Replicas)
 		n.mu.Lock()
-		w.Probed(c.now(), &s, unreached, c.servers.Never(s.Loc.Replicas))
+		w.Probed(c.now(), &s, unreached, false)
 	case writeback.Drop:
 		d.dropReplicas(w, &s)
 	case writeback.Hide, writeback.AskParts, writeback.WriteParts, writeback.Seal:

@@ -278,20 +278,6 @@ func (r *Reader) directPart(loc *wire.ChunkLoc, off, n uint32) (part wire.ChunkL
 	return loc.Stripe.Parts[i].Loc(), at, true
 }
 
-// outOfReach reports whether a chunk cannot be read without chunkservers that were never reached from this host.
-func outOfReach(set *servers.Set, loc *wire.ChunkLoc) bool {
-	if loc.Stripe == nil {
-		return set.Never(loc.Replicas)
-	}
-	left := 0
-	for i := range loc.Stripe.Parts {
-		if !set.Never(loc.Stripe.Parts[i].Replicas) {
-			left++
-		}
-	}
-	return left < int(loc.Stripe.K) || !loc.Bare && set.Never(loc.Replicas)
-}
-
 // disksOfParts lists a disk for each part that a stream reads and whose chunkserver answers, and says whether a hard
 // disk is among them. Parity stands in for the data parts that are avoided.
 func (r *Reader) disksOfParts(loc *wire.ChunkLoc, s *Stream) (disks []diskID, hdd bool) {

@@ -87,7 +87,7 @@ func (r *Reader) fetch(ctx context.Context, f File, via route, index, off, m uin
 			late = next.wait > 2*backoffMin // all copies are: waiting does not help
 		case readplan.Lost(&loc) && loc.Stripe != nil && off%stripe.Unit+m > stripe.Unit:
 			late = failed.Chunk != 0 // the kernel may have read ahead into a lost part, and then asks for less
-		case readplan.Lost(&loc), outOfReach(r.cfg.Servers, &loc):
+		case readplan.Lost(&loc):
 			late = late || r.now()-began > layout.GoneFor
 		}
 		if failed = loc; late || r.ctx.Err() != nil {

@@ -107,7 +107,7 @@ func (r *Reader) ranges(ctx context.Context, f File, index uint32) ([]wire.Range
 		next.after(err)
 		r.misplaced(f, loc, m.token, err)
 		waited := r.now() - began
-		late := waited > r.patience() || waited > layout.GoneFor && (readplan.Lost(&loc) || outOfReach(r.cfg.Servers, &loc))
+		late := waited > r.patience() || waited > layout.GoneFor && readplan.Lost(&loc)
 		if late || loc.Stripe != nil && widthOf(&loc) == 0 || r.ctx.Err() != nil {
 			return nil, loc, status.Errorf(status.IO, "inode %d chunk %v: %v", f.Ino(), loc.Chunk, err)
 		}

@@ -195,8 +195,9 @@ func (s *Set) Get(r wire.Replica) *Server {
 	return v
 }
 
-// Never says whether there are servers in a list and none of them was ever reached from
-// here: they are not restarting, but out of reach for this host.
+// Never says whether there are servers in a list and none of them was ever reached from here.
+//
+// Deprecated: they may be restarting like any others, so a client waits for them.
 func (s *Set) Never(list []wire.Replica) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -207,6 +208,8 @@ func (s *Set) Never(list []wire.Replica) bool {
 }
 
 // Inherit takes the servers that earlier processes have reached, and has save called for each further one.
+//
+// Deprecated: see Never.
 func (s *Set) Inherit(reached []chunk.Server, save func(chunk.Server)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -194,6 +194,21 @@ func TestLateWrites(t *testing.T) {
 	}
 }
 
+// A mount that starts while the chunkservers restart has never reached them, and waits like any other.
+func TestWritesWaitForUnreachedServers(t *testing.T) {
+	f, w := leased(100)
+	f.cfg.Patience = 3600e9
+	f.Flush()
+	sent := sendNext(t, w, &conn{}, &conn{})
+	w.Answered(1, sent.Extents[0], sent.Round, 1, status.Closed)
+	w.Answered(1, sent.Extents[0], sent.Round, 2, status.Closed)
+	s := w.Next(1)
+	w.Probed(600e9, &s, map[chunk.Server]error{1: status.Closed, 2: status.Closed}, true)
+	if err, _ := f.Failure(); err != nil || !f.Covers(0, 0, 100) {
+		t.Errorf("the write was given up: %v", err)
+	}
+}
+
 // TestFailedDropIsRepeated: the master may have raised copies that did not answer it. The lease goes on, and ends, only
 // with a version above theirs, even if all replicas are back.
 func TestFailedDropIsRepeated(t *testing.T) {

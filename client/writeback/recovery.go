@@ -21,8 +21,9 @@ const (
 	// maxRecoveries is how often a replica that answers again after a lost connection is
 	// given everything once more, before the master is asked to drop it.
 	maxRecoveries = 3
-	// GoneFor is how long a chunk is looked for whose chunkservers were never
-	// reached from here, although the master has them, in nanoseconds.
+	// GoneFor is 30 s in nanoseconds.
+	//
+	// Deprecated: only Config.Patience bounds the wait for chunkservers.
 	GoneFor = layout.GoneFor
 	// maxDenied bounds how often in a row a master denies a lease for lack of the W that it has just granted. It is no
 	// time, since the network may be down for any part of that.
@@ -159,9 +160,9 @@ func (w *Chunk) trim(now int64) *Extent {
 	return &Extent{Off: w.loc.Valid, Len: chunk.Size - w.loc.Valid, kind: trim, stamp: w.f.stamp, born: now}
 }
 
-// Probed takes what has come of a Probe: why replicas could not be reached or are to be left, and whether none
-// of the chunk's servers was ever reached from here. It may name any replica of Loc.
-func (w *Chunk) Probed(now int64, s *Step, unreached map[chunk.Server]error, never bool) {
+// Probed takes what has come of a Probe: why replicas could not be reached or are to be left. It may name any replica
+// of Loc. The last argument has no effect.
+func (w *Chunk) Probed(now int64, s *Step, unreached map[chunk.Server]error, _ bool) {
 	r := &w.recovery
 	if s.Round != w.round {
 		return // the lease was lost meanwhile
@@ -197,8 +198,6 @@ func (w *Chunk) Probed(now int64, s *Step, unreached map[chunk.Server]error, nev
 		r.stage, r.failed = dropping, failed
 	case s.readOnly(): // waiting is of no use: the master has the chunk copied elsewhere
 		r.stage, r.failed = dropping, failed
-	case now-r.since > GoneFor && never:
-		w.fail(neverReached(s))
 	case r.wait == PauseMax: // they may have other addresses by now
 		w.askAnew()
 	default: // nobody can be reached: they may all be restarting
@@ -294,13 +293,6 @@ func (w *Chunk) verdict(s *Step, unreached map[chunk.Server]error) (failed []chu
 		}
 	}
 	return failed, false
-}
-
-// neverReached is the error when a master knows where the copies of a chunk are, and nothing on
-// this host has ever reached those servers.
-func neverReached(s *Step) error {
-	to := s.Loc.Replicas[0]
-	return status.Errorf(status.IO, "chunk %v: its chunkserver at %s was never reached from this host: %v", s.Loc.Chunk, to.Addr, s.broken[to.Server])
 }
 
 // allFull returns the error to report when every replica is out of space.

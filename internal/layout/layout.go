@@ -14,8 +14,7 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// GoneFor is how long readers and writers keep trying a chunk that has no replica left, or whose chunkservers this
-// host has never reached, in nanoseconds.
+// GoneFor is how long readers keep trying a chunk that has no replica left, in nanoseconds.
 const GoneFor = 30e9
 
 // Writer is the write-back state of the same file.

@@ -137,22 +137,24 @@ func TestChunkserverBesideMaster(t *testing.T) {
 	b.sh("ls -l /mnt/varve/g")
 }
 
-// TestNeverReached: a chunkserver that is announced at an address where nobody is holds up a
-// writer for a while, and not for ever; others are not held up by the writer.
+// TestNeverReached: a write waits for a chunkserver that is announced at a wrong address, until that is put right.
 func TestNeverReached(t *testing.T) {
 	a, b, c := machines(t)
 	a.daemon("master")
-	a.daemon("chunkd", "--advertise", "10.77.2.1:1")
+	kill := a.daemon("chunkd", "--advertise", "10.77.2.1:1")
 	a.await(1)
 	b.mount()
 	c.mount()
-	if out := c.sh("cd /mnt/varve; timeout 60 dd if=/dev/zero of=f bs=4k count=1 conv=fsync && echo done || true"); strings.Contains(out, "done") {
+	if out := c.sh("cd /mnt/varve; echo kept | timeout 5 dd of=f conv=fsync && echo done || true"); strings.Contains(out, "done") {
 		t.Error("a file is durable on a chunkserver that nobody reaches")
 	}
-	b.sh("ls -l /mnt/varve/f")
 	a.status("what is wrong", func(s *wire.Status) bool {
 		return strings.Contains(strings.Join(s.Problems, "\n"), "others do not reach it at 10.77.2.1:1")
 	})
+	kill()
+	a.daemon("chunkd")
+	c.sh("sync /mnt/varve/f")
+	b.sh("grep kept /mnt/varve/f")
 }
 
 // TestOnlyChunkserverBesideMaster: with no other chunkserver a mount has the address by which it

@@ -28,8 +28,5 @@ func Dump(w io.Writer, file *os.File) error {
 	for _, dir := range slices.Sorted(maps.Keys(names)) {
 		fmt.Fprintf(w, "names in %d: %q\n", dir, names[dir])
 	}
-	for _, id := range s.Reached.All() {
-		fmt.Fprintf(w, "reached: %v\n", *id)
-	}
 	return s.Close()
 }

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
@@ -31,7 +30,6 @@ type State struct {
 	Locks   *memtable.Table[lockset.Lock] // that are held
 	Asked   *memtable.Table[lockset.Lock] // requests without an answer
 	Names   Names
-	Reached *memtable.Table[chunk.Server] // to which there ever was a connection
 
 	origin *originRecord
 }
@@ -104,7 +102,7 @@ func load(f *memtable.File, err error) (*State, error) {
 	var sessions *memtable.Table[Session]
 	var origins *memtable.Table[originRecord]
 	err = errors.Join(table(f, 1, &sessions), table(f, 2, &origins), table(f, 3, &s.Inodes), table(f, 4, &s.Files),
-		table(f, 5, &s.Locks), table(f, 6, &s.Asked), table(f, 7, &s.Names.table), table(f, 8, &s.Reached))
+		table(f, 5, &s.Locks), table(f, 6, &s.Asked), table(f, 7, &s.Names.table))
 	if err == nil {
 		s.Session, s.origin = sessions.Only(), origins.Only()
 		_, err = s.origin.read()

@@ -41,7 +41,6 @@ func example(t *testing.T) (*State, *os.File) {
 	s.Locks.Add(lockset.Lock{Ino: 1, Owner: 2, Start: 3, End: 4, Pid: 5, Type: lockset.Free, Flock: true})
 	s.Asked.Add(lockset.Lock{Ino: 9})
 	s.Names.Add(2, "n", 1)
-	s.Reached.Add(7)
 	return s, file
 }
 
@@ -55,7 +54,6 @@ func TestGolden(t *testing.T) {
 		"05000000 30000000 0100000000000000 0200000000000000 0300000000000000 0400000000000000 05000000 02 01",
 		"06000000 30000000 09",
 		"07000000 f80f0000 0100000000000000 0a000000 0200000000000000 01 6e",
-		"08000000 10000000 0700000000000000",
 	} {
 		b := make([]byte, 80)
 		_, err := file.ReadAt(b, int64(i+1)*extent)
@@ -79,12 +77,12 @@ func TestNamesExpire(t *testing.T) {
 }
 
 func FuzzOpen(f *testing.F) {
-	for table := range uint8(9) {
+	for table := range uint8(8) {
 		f.Add(table, uint8(32), []byte{255, 255, 255, 255})
 	}
 	f.Fuzz(func(t *testing.T, table, off uint8, damage []byte) {
 		_, file := example(t)
-		if _, err := file.WriteAt(damage, int64(table%9)*extent+int64(off)); err != nil {
+		if _, err := file.WriteAt(damage, int64(table%8)*extent+int64(off)); err != nil {
 			t.Fatal(err)
 		}
 		if s, err := Open(file); err == nil {
