@@ -78,3 +78,31 @@ func TestMissedGracePeriod(t *testing.T) {
 		t.Errorf("a lock that nobody has wanted meanwhile is not held: %v", err)
 	}
 }
+
+// A new master hears of more locks than one message has room for.
+func TestManyLocksOutliveTheMaster(t *testing.T) {
+	const owners, each = 64, wire.MaxHeldLocks/64 + 1
+	cl := startCluster(t, 1, false)
+	f, errs := create(t, cl.connect(nil), "f"), make(chan error)
+	lock := func(f *File, at uint64) error {
+		_, err := f.Lock(bg, wire.Lock{Owner: at / each, Type: wire.LockWrite, Start: 2 * at, End: 2 * at})
+		return err
+	}
+	for owner := range uint64(owners) {
+		go func() {
+			var err error
+			for i := uint64(0); i < each && err == nil; i++ {
+				err = lock(f, owner*each+i)
+			}
+			errs <- err
+		}()
+	}
+	for range owners {
+		noError(t, <-errs)
+	}
+	cl.StopMaster()
+	cl.StartMaster()
+	noError(t, lock(f, 0))
+	rival := open(t, cl.connect(nil), "f")
+	wantError(t, status.NotWaited, lock(rival, 1), lock(rival, owners*each-1))
+}

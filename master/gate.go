@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/locks"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -18,6 +19,8 @@ type gate struct {
 
 	vetted  bool // a credential has the key of the connection
 	applied bool // a wire.Enrol has come
+
+	claims []wire.HeldLock // for the next SessionOpen
 }
 
 // vet has the loop look at the key of a credential until that is known. So nothing of a stranger's is decoded or queued,
@@ -71,12 +74,29 @@ func (g *gate) Serve(c *link.Conn, r *link.Request) {
 	}
 	err := r.Decode(q.m)
 	r.Free()
+	if open, ok := q.m.(*wire.SessionOpen); ok && err == nil {
+		if err = g.gather(open); err == nil && open.More {
+			r.Reply(&wire.Empty{}, nil, nil)
+			return
+		}
+	}
 	if err == nil && !g.in.put(q.enter) {
 		err = status.Errorf(status.Closed, "the master stops")
 	}
 	if err != nil {
 		r.Fail(err)
 	}
+}
+
+// gather joins the locks that a mount claims in several messages, so that the loop decides on all of them at once.
+func (g *gate) gather(m *wire.SessionOpen) error {
+	if len(g.claims)+len(m.Locks) > locks.MaxClaims {
+		return status.Errorf(status.Invalid, "a session claims more than %d locks", locks.MaxClaims)
+	}
+	if g.claims = append(g.claims, m.Locks...); !m.More {
+		m.Locks, g.claims = g.claims, nil
+	}
+	return nil
 }
 
 // Pause has the loop serve what has come.

@@ -117,6 +117,10 @@ func (l *loop) takeUpLocks(s *session, m *wire.SessionOpen) (kept bool, unlocked
 	}
 	kept, woken := l.locks.Reclaim(s.id, claims, s.mayHaveLost(l, m.Lapsed, state.LostLock))
 	l.wakeLocks(woken)
+	if len(unlocked) > wire.MaxHeldLocks { // no reply could name them
+		l.locks.Lose(s.id)
+		kept, unlocked = false, nil
+	}
 	if !kept && s.gone() {
 		for _, h := range m.Locks {
 			l.seize(s, h.Ino, 0) // see yieldsLock

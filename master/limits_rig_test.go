@@ -159,7 +159,13 @@ func (x *limitRig) failover() {
 	begun := time.Now()
 	x.each(len(x.mounts), func(i int) error {
 		mt := x.mounts[i]
-		err := <-mt.start(&mt.claims, &mt.session)
+		open := mt.claims
+		for ; len(open.Locks) > wire.MaxHeldLocks; open.Locks = open.Locks[wire.MaxHeldLocks:] {
+			if err := <-mt.start(&wire.SessionOpen{Locks: open.Locks[:wire.MaxHeldLocks], More: true}, &wire.Empty{}); err != nil {
+				return err
+			}
+		}
+		err := <-mt.start(&open, &mt.session)
 		if r := &mt.session; err == nil && (r.LocksLost || len(r.Unlocked) > 0 || len(r.Kept) != len(mt.claims.Held)) {
 			return fmt.Errorf("session %d has lost locks or capabilities", r.Session)
 		}

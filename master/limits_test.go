@@ -32,7 +32,7 @@ var limitRows = []struct {
 	{"links", "65,000 hard links; clone, remove, purge", tryLinks},
 	{"xattrs", "1,000 files with 256 attributes of 128 KiB in all; clone, remove, purge", tryXattrs},
 	{"depth", "10,000 directories within each other (no limit); clone", tryDepth},
-	{"locks-file", "65,536 on one file, 60,000 of one mount; list, unmount", tryLocksOfFile},
+	{"locks-file", "65,536 on one file; list, unmount", tryLocksOfFile},
 	{"locks-queue", "65,535 wait for one range, and get it in turn", tryLockQueue},
 	{"locks-ranges", "4,096 overlapping ranges are waited for", tryLockRanges},
 	{"locks-tenant", "262,144 of one credential on 65,536 files; revoke", tryLocksOfTenant},
@@ -172,25 +172,19 @@ func tryDepth(x *limitRig) {
 	x.removeAll(dir, 1, func(int) inode.Ino { return file })
 }
 
-// locksPerMount is how many locks a mount keeps over a failover.
-const locksPerMount = 60_000
-
-// locker returns a function that takes the i-th of up to n+1 locks of a tenant, on as few mounts as keep them.
-func (x *limitRig) locker(h *holder, n int, files []inode.Ino) func(i int) error {
-	mounts := make([]*tenantMount, n/locksPerMount+1)
-	for i := range mounts {
-		mounts[i] = x.mount(h)
-	}
+// locker returns a function that takes the i-th lock of a new mount of a tenant.
+func (x *limitRig) locker(h *holder, files []inode.Ino) func(i int) error {
+	mt := x.mount(h)
 	return func(i int) error {
 		at := uint64(2 * i)
-		return mounts[i/locksPerMount].take(
+		return mt.take(
 			wire.HeldLock{Ino: files[i%len(files)], Owner: uint64(i % 16), Type: wire.LockWrite, Start: at, End: at})
 	}
 }
 
 func tryLocksOfFile(x *limitRig) {
 	first := len(x.mounts)
-	x.fill(65_536, status.NoSpace, x.locker(x.tenant, 65_536, []inode.Ino{x.file}))
+	x.fill(65_536, status.NoSpace, x.locker(x.tenant, []inode.Ino{x.file}))
 	x.must(x.operate(asking(wire.AskLocks, struct{}{})))
 	x.must(x.mounts[first].do(&wire.SessionClose{}))
 }
@@ -218,7 +212,7 @@ func (x *limitRig) queueUp(n uint64, end func(owner uint64) uint64) {
 
 func tryLocksOfTenant(x *limitRig) {
 	_, files := x.files("locks", 65_536)
-	x.fill(262_144, status.NoSpace, x.locker(x.tenant, 262_144, files))
+	x.fill(262_144, status.NoSpace, x.locker(x.tenant, files))
 	x.must(x.operate(asking(wire.AskLocks, struct{}{})))
 	x.must(x.revoke(x.tenant.name))
 }
@@ -228,7 +222,7 @@ func tryAllLocks(x *limitRig) {
 	var lockers []func(int) error
 	for i := range all/share + 1 {
 		_, files := x.files(fmt.Sprint(i), 64)
-		lockers = append(lockers, x.locker(newHolder(x.t, x.m, "/own", wire.CredentialArgs{}), share, files))
+		lockers = append(lockers, x.locker(newHolder(x.t, x.m, "/own", wire.CredentialArgs{}), files))
 	}
 	lock := func(i int) error { return lockers[i/share](i % share) }
 	x.each(all-1, lock)

@@ -31,7 +31,12 @@ type SessionOpen struct {
 	Successor bool
 	// Probe only asks whether the session could be taken up. Nothing changes.
 	Probe bool
+	// More says that the message has only Locks, which belong to the next SessionOpen on the connection. Reply: Empty.
+	More bool
 }
+
+// MaxHeldLocks is how many locks a SessionOpen or its reply has room for, beside the rest.
+const MaxHeldLocks = 60_000
 
 // HeldLock is an advisory lock that a process on the mount's host holds: a master
 // that begins to lead knows of none.
@@ -86,6 +91,9 @@ func (m *SessionOpen) Fields(c *codec.Codec) {
 	if has(c, Successors) {
 		c.Bool(&m.Successor)
 		c.Bool(&m.Probe)
+	}
+	if has(c, Release5) {
+		c.Bool(&m.More)
 	}
 }
 

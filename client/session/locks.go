@@ -1,15 +1,17 @@
 package session
 
 import (
+	"context"
 	"slices"
 	"sync"
 
 	"github.com/varvefs/varve/internal/lockset"
+	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
-const maxLocks = 60_000 // named in one SessionOpen
+const maxLocks = wire.MaxHeldLocks // named in one SessionOpen
 
 // lockBook knows the advisory locks that processes here hold, because a master
 // that begins to lead has to be told. It is written on the read goroutine of the
@@ -133,4 +135,20 @@ func (s *Session) lockClaims() (all, left []wire.HeldLock) {
 	}
 	s.mu.Unlock()
 	return s.locks.claims(unanswered)
+}
+
+// claimAhead sends the locks for which a SessionOpen has no room, and returns those that the master is too old to take.
+func claimAhead(ctx context.Context, conn *link.Conn, locks []wire.HeldLock) (unclaimed []wire.HeldLock, _ error) {
+	if !conn.Has(wire.Release5) {
+		return locks, nil
+	}
+	for part := range slices.Chunk(locks, maxLocks) {
+		limited, cancel := context.WithTimeout(ctx, connectTime)
+		err := conn.Call(limited, &wire.SessionOpen{Locks: part, More: true}, nil, nil)
+		if cancel(); err != nil {
+			conn.Close() // the master would add the earlier parts to the next attempt
+			return nil, err
+		}
+	}
+	return nil, nil
 }

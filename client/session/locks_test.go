@@ -84,7 +84,7 @@ func TestClaimsLeaveOutWhatIsGivenUp(t *testing.T) {
 	}
 }
 
-func TestLocksBeyondOneMessageAreLost(t *testing.T) {
+func TestUnclaimedLocksAreLost(t *testing.T) {
 	var b lockBook
 	for owner := range uint64(maxLocks + 2) {
 		b.note(&wire.Lock{Owner: owner, Flock: true})

@@ -429,11 +429,15 @@ func tryEach(masters []string, try func(addr string) (named []string, err error)
 
 // openOn opens the session, or takes it up, on a connection to the master that leads.
 func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
-	ctx, cancel := context.WithTimeout(ctx, connectTime)
-	defer cancel()
 	s.latest.Store(conn)
 	reopens := s.reopens.Load()
-	locks, unclaimed := s.lockClaims()
+	locks, more := s.lockClaims()
+	unclaimed, err := claimAhead(ctx, conn, more)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, connectTime)
+	defer cancel()
 	open := s.core.Open()
 	open.Host, open.Mount, open.Path, open.Locks = s.cfg.Host, s.cfg.Mount, s.cfg.Path, locks
 	s.owner.Describe(open)
@@ -457,7 +461,6 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
 		}
 		done <- err
 	})
-	var err error
 	select {
 	case err = <-done:
 	case <-ctx.Done():

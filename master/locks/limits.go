@@ -12,6 +12,9 @@ const (
 	maxQueues = 1 << 12
 )
 
+// MaxClaims is more locks than one session can have; see mayReclaim.
+const MaxClaims = 2 * maxPerTenant
+
 // usage counts the locks of a file, of a tenant and of the table.
 type usage struct{ file, tenant, all int }
 
@@ -24,7 +27,7 @@ func mayRequest(u usage) bool {
 // mayReclaim is the limit for a lock that a former master has granted. It is wider, because a request that counted
 // once while it waited may have split a lock of its owner.
 func mayReclaim(u usage) bool {
-	return u.file <= 2*maxPerFile && u.tenant <= 2*maxPerTenant && u.all <= 2*maxLocks
+	return u.file <= 2*maxPerFile && u.tenant <= MaxClaims && u.all <= 2*maxLocks
 }
 
 // usageWith is the usage if a session gets more locks on a file.

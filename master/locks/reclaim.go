@@ -52,12 +52,17 @@ func (t *Table) Reclaim(session uint64, claims []Request, late bool) (kept bool,
 	}
 	r.forget(session)
 	if !kept {
-		if r.lost == nil {
-			r.lost = map[uint64]struct{}{}
-		}
-		r.lost[session] = struct{}{}
+		t.Lose(session)
 	}
 	return kept, woken
+}
+
+// Lose has Reclaim answer that a session has lost its locks.
+func (t *Table) Lose(session uint64) {
+	if t.recovery.lost == nil {
+		t.recovery.lost = map[uint64]struct{}{}
+	}
+	t.recovery.lost[session] = struct{}{}
 }
 
 // note remembers a request that may conflict with a lock of a missing session.
