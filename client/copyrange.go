@@ -19,7 +19,11 @@ func (c *Client) CopyRange(ctx context.Context, in *File, offIn int64, out *File
 	if in.wasRead() {
 		in.n.tellAttr() // the kernel takes no copy for a read
 	}
+	err := in.readFailure()
 	in.n.mu.Unlock()
+	if err != nil {
+		return 0, err
+	}
 	if n := c.shareRange(ctx, in, offIn, out, offOut, size); n > 0 {
 		return n, nil
 	}

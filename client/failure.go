@@ -12,6 +12,12 @@ import (
 // No other call uses it up, since no program may see its error: the kernel closes the descriptors of a child that ends,
 // and makes a short count of an error in the middle of a large write(2).
 
+// loss is what an inode has lost, until a Sync has reported it. It is guarded by node.mu.
+type loss struct {
+	failed     error // a lost change or write, for the next Sync
+	failsReads bool  // see readFailure
+}
+
 // Fail is for a caller that has acknowledged a write which then failed with err. It is reported like any lost write.
 func (f *File) Fail(err error) {
 	f.n.mu.Lock()
@@ -23,9 +29,9 @@ func (f *File) Fail(err error) {
 // keepFailure keeps a new failure for the Files that are open, and for the next Sync in case none of them reports it.
 // mu is held.
 func (n *node) keepFailure() {
-	n.failed = ErrWritesLost
+	n.failed, n.failsReads = ErrWritesLost, true
 	for f := n.files.first; f != nil; f = f.fence.next {
-		f.warned = false
+		f.warned, f.readFailed = false, false
 		f.save()
 	}
 }
@@ -70,6 +76,18 @@ func (f *File) writeFailure(ctx context.Context) error {
 	return err
 }
 
+// readFailure keeps a program from taking old bytes or zeros for those that were given up. One error is not enough,
+// since the kernel ignores that of a read-ahead. So reads fail until a sync has reported the loss, or a File that they
+// have failed is closed; those of a writer fail until it has had the error itself. mu is held.
+func (f *File) readFailure() error {
+	writer := f.flags&syscall.O_ACCMODE != syscall.O_RDONLY
+	if f.warned || !f.n.failsReads && (!writer || f.unreported() == nil) {
+		return nil
+	}
+	f.readFailed = true
+	return ErrWritesLost
+}
+
 // syncWrite ends a write with WriteFlags.Sync. It fails if there were more failures than before the write, even if
 // another call has reported them. mu is held before and after.
 func (f *File) syncWrite(ctx context.Context, before uint64) error {
@@ -93,7 +111,7 @@ func (f *File) syncFailure(ctx context.Context) error {
 	}
 	if err != nil && ctx.Err() == nil { // else the program is being killed
 		f.saved.reporting()
-		f.saved.owed, f.n.failed = status.OK, nil
+		f.saved.owed, f.n.loss = status.OK, loss{}
 		if d := f.n.data; d != nil {
 			_, f.seen = d.Failure()
 		}

@@ -33,6 +33,8 @@ type File struct {
 	fence    fence
 	split    splitWrite
 	saved    savedFile
+
+	readFailed bool // a read has reported the last failure of a write; guarded by n.mu
 }
 
 // OpenFile opens a file. Of the flags of open(2) O_TRUNC is carried out, and
@@ -159,6 +161,7 @@ func (f *File) Close() error {
 	if f.received {
 		n.receiving--
 	}
+	n.failsReads = n.failsReads && !f.readFailed
 	n.opens--
 	n.files.remove(f)
 	f.saveClose()

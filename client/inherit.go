@@ -103,7 +103,7 @@ func (n *node) inherit(key memtable.Key, r *saved.Inode, keepW bool) {
 		n.caps.Downgrade()
 	}
 	if r.Flags&(saved.Dirty|saved.Failed) != 0 {
-		n.failed = ErrWritesLost
+		n.loss = loss{failed: ErrWritesLost, failsReads: r.Flags&saved.FailsReads != 0}
 	}
 	for f := n.files.first; f != nil && r.Flags&saved.Dirty != 0; f = f.fence.next {
 		f.fence.lostWrites = true

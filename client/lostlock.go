@@ -173,6 +173,9 @@ func (f *File) enter(ctx context.Context, r inode.Rights) error {
 		return err
 	}
 	err := f.fence.err()
+	if err == nil && r == inode.R {
+		err = f.readFailure()
+	}
 	if err != nil {
 		f.n.leave(r)
 		f.n.mu.Unlock()

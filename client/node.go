@@ -34,8 +34,8 @@ type node struct {
 	making  bool  // one of them makes it
 	untimed bool  // the master has its own time of one that is logged; see timed
 	used    int64 // monotonic: of the last one, where W is given back for want of them
-	failed  error // a lost change or write that no Sync has reported; for the next one
 
+	loss
 	saved savedNode
 
 	presence

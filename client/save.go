@@ -14,7 +14,7 @@ import (
 
 // ErrWritesLost is the error of a file whose last writes were not durable when an earlier process of the mount died.
 // Files that were open then fail with it until they are closed; of others the next Sync does. So it does if writes
-// were given up and no Sync has reported that. Its code is status.IO.
+// were given up and no Sync has reported that; then reads fail, too. Its code is status.IO.
 var ErrWritesLost = status.Errorf(status.IO, "changes were lost in an outage or a crash of the mount; close the file and open it again")
 
 // savedNode is a node's place in the state. It is guarded by node.mu.
@@ -41,6 +41,9 @@ func (n *node) save(state *saved.State) {
 	}
 	if n.failed != nil && !n.dead {
 		flags |= saved.Failed
+	}
+	if n.failsReads {
+		flags |= saved.FailsReads
 	}
 	if n.saved.unlogged {
 		flags |= saved.Unlogged

@@ -60,9 +60,10 @@ type InodeFlags uint8
 
 // The flags of an Inode.
 const (
-	Dirty    InodeFlags = 1 << iota // a write may have been answered that is not durable
-	Failed                          // its next fsync fails
-	Unlogged                        // the log has yet to name it
+	Dirty      InodeFlags = 1 << iota // a write may have been answered that is not durable
+	Failed                            // its next fsync fails
+	Unlogged                          // the log has yet to name it
+	FailsReads                        // writes were given up, and no program has heard of it
 )
 
 // File is an open file.
