@@ -56,6 +56,9 @@ type Config struct {
 	// any there, Connect goes on with them; that process must be dead. It stays mapped until the process ends. See
 	// Suspend, CanResume and Inherited. nil: the client has no successor.
 	State *os.File
+	// StateDir is where a client with State marks the files that have unsynced writes. If it ends without a successor,
+	// their next Sync fails in the next client with the same Mount. "": that one knows nothing of them.
+	StateDir string
 
 	// NoShort reads from chunkservers of the same host over the network, too, and not from
 	// their disks.

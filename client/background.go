@@ -7,6 +7,7 @@ import (
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
 )
 
 const (
@@ -204,37 +205,16 @@ func (c *Client) alone(n *node, flush bool) {
 
 // quiesce writes and commits everything, for Close.
 func (c *Client) quiesce(ctx context.Context) error {
-	var first error
-	failed := c.met.lost.Get()
-	if err := c.early.drain(ctx); err != nil {
-		return err
+	settled := c.writeAll(ctx)
+	switch _, changes := c.early.progress(); {
+	case c.closeErr.Load() != nil: // what failed before was for Sync and Flush to tell
+		return *c.closeErr.Load()
+	case c.ctx.Err() != nil:
+		return caller.Ended(c.ctx)
+	case settled:
+		return nil
+	case changes > 0:
+		return status.Errorf(status.Timeout, "%d changes have not reached a master", changes)
 	}
-	for c.ctx.Err() == nil {
-		c.taskMu.Lock()
-		var n *node
-		for n = range c.tasks {
-			break
-		}
-		busy := len(c.tasks)
-		c.taskMu.Unlock()
-		if busy == 0 {
-			return first
-		}
-		n.mu.Lock()
-		err := n.flush(ctx)
-		n.data.Closed(0)
-		if err == nil && c.met.lost.Get() != failed {
-			err, _ = n.data.Failure() // what failed before was for Sync and Flush to tell
-		}
-		n.mu.Unlock()
-		if err != nil && first == nil {
-			first = err
-		}
-		if ctx.Err() != nil {
-			return caller.Error(ctx)
-		}
-		c.sweep(true)
-		c.sleep(ctx, 2*time.Millisecond)
-	}
-	return caller.Ended(c.ctx)
+	return caller.Error(ctx)
 }

@@ -74,11 +74,15 @@ type Client struct {
 	atimes     atimes
 	atimeTrust time.Duration // the constant, but in tests
 
-	state         *saved.State // nil: there is no Config.State
+	state         *saved.State                // nil: there is no Config.State
+	marks         atomic.Pointer[saved.Marks] // nil: there are none
 	inherited     map[uint64]*File
 	succession    atomic.Pointer[succession] // nil: none is under way
 	kernelInDoubt atomic.Bool                // it has yet to forget what a crashed process has told it
 	suspending    atomic.Bool
+
+	closeErr  atomic.Pointer[error] // the first failure of a write during Close
+	lostFiles atomic.Int64
 
 	runMu sync.Mutex
 	wg    sync.WaitGroup // all goroutines
@@ -170,6 +174,7 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 		c.early.close(!state.Inherited())
 		return nil, err
 	}
+	c.openMarks()
 	c.gauges(cfg.Metrics)
 	c.spawn(c.background)
 	c.spawn(func() { watchKeys(c.ctx, c) })
@@ -254,6 +259,7 @@ func (c *Client) Close(ctx context.Context) error {
 		return nil
 	}
 	err := c.quiesce(ctx)
+	c.nameLosses()
 	if c.LockedOut() != nil {
 		return c.identity.close()
 	}
@@ -280,6 +286,9 @@ func (c *Client) stop() {
 	c.ses.Close()
 	halt(c, nil)
 	c.wg.Wait()
+	if marks := c.marks.Swap(nil); marks != nil {
+		_ = marks.Close() // the next mount removes what is left
+	}
 }
 
 // halt ends all work and wakes all who wait. why is their error; nil: that the client is closed.

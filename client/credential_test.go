@@ -132,7 +132,8 @@ func TestLockedOut(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "credential a was revoked") {
+	if text := log.String(); strings.Count(text, "\n") != 2 || !strings.Contains(text, "may have been lost") ||
+		!strings.Contains(text, "credential a was revoked") {
 		t.Errorf("the log has:\n%s", text)
 	}
 }

@@ -16,6 +16,7 @@ import (
 type loss struct {
 	failed     error // a lost change or write, for the next Sync
 	failsReads bool  // see readFailure
+	earlier    bool  // it is that of an earlier mount on the same directory
 }
 
 // Fail is for a caller that has acknowledged a write which then failed with err. It is reported like any lost write.
@@ -29,7 +30,10 @@ func (f *File) Fail(err error) {
 // keepFailure keeps a new failure for the Files that are open, and for the next Sync in case none of them reports it.
 // mu is held.
 func (n *node) keepFailure() {
-	n.failed, n.failsReads = ErrWritesLost, true
+	n.loss = loss{failed: ErrWritesLost, failsReads: true}
+	if err, _ := n.data.Failure(); n.c.closing.Load() {
+		n.c.closeErr.CompareAndSwap(nil, &err)
+	}
 	for f := n.files.first; f != nil; f = f.fence.next {
 		f.warned, f.readFailed = false, false
 		f.save()

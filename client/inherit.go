@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"maps"
 	"path"
 	"slices"
@@ -33,7 +34,7 @@ func (f *File) MarkLost() {
 	n := f.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.failed = ErrWritesLost; f.fence.lostWrites {
+	if n.failed, n.earlier = ErrWritesLost, false; f.fence.lostWrites {
 		return
 	}
 	f.fence.lostWrites = true
@@ -104,6 +105,7 @@ func (n *node) inherit(key memtable.Key, r *saved.Inode, keepW bool) {
 	}
 	if r.Flags&(saved.Dirty|saved.Failed) != 0 {
 		n.loss = loss{failed: ErrWritesLost, failsReads: r.Flags&saved.FailsReads != 0}
+		n.earlier = r.Flags&(saved.Dirty|saved.Earlier) == saved.Earlier
 	}
 	for f := n.files.first; f != nil && r.Flags&saved.Dirty != 0; f = f.fence.next {
 		f.fence.lostWrites = true
@@ -169,7 +171,10 @@ func (n *node) logLoss() {
 	if !unlogged {
 		return
 	}
-	name, err := n.path()
+	name, err := n.path(c.ctx)
+	if c.closing.Load() {
+		return // Close names it, and err may only say that the session has ended
+	}
 	if open || !gone(err) {
 		c.log.Error("the last writes to a file may have been lost in a crash of the mount",
 			"path", name, "inode", uint64(n.ino), "open", open)
@@ -177,19 +182,19 @@ func (n *node) logLoss() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.saved.unlogged = c.ctx.Err() != nil; gone(err) && !open {
-		n.failed = nil
+		n.loss = loss{}
 	}
 }
 
 // path asks the master where the inode is below the mount point; "": it has no name there.
-func (n *node) path() (string, error) {
+func (n *node) path(ctx context.Context) (string, error) {
 	c := n.c
 	args, err := json.Marshal(wire.PathsArgs{Ino: uint64(n.ino), Below: uint64(c.Root())})
 	if err != nil {
 		return "", err
 	}
 	var answer wire.AdminReply
-	if err := c.ses.Do(c.ctx, &wire.Admin{What: wire.AskPaths, Args: args}, &answer, nil); err != nil {
+	if err := c.ses.Do(ctx, &wire.Admin{What: wire.AskPaths, Args: args}, &answer, nil); err != nil {
 		return "", err
 	}
 	var reply wire.PathsReply

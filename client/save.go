@@ -21,6 +21,7 @@ var ErrWritesLost = status.Errorf(status.IO, "changes were lost in an outage or 
 type savedNode struct {
 	key      memtable.Key
 	record   *saved.Inode // nil: it needs none
+	mark     *inode.Ino   // in Client.marks; nil: it has none
 	unlogged bool         // see saved.Unlogged
 
 	writes, durable uint64 // counts of changes of its bytes
@@ -48,6 +49,10 @@ func (n *node) save(state *saved.State) {
 	if n.saved.unlogged {
 		flags |= saved.Unlogged
 	}
+	if n.earlier {
+		flags |= saved.Earlier
+	}
+	n.setMark(flags&(saved.Dirty|saved.Failed) != 0)
 	if n.saved.record == nil {
 		if flags == 0 && n.caps.Held() == 0 {
 			return

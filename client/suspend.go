@@ -100,22 +100,30 @@ func (c *Client) Suspend(ctx context.Context) error {
 	}
 	c.suspending.Store(true)
 	defer c.suspending.Store(false)
-	for wait := time.Millisecond / 2; ; wait = min(wait+wait/8, drainLongest) {
-		c.early.push()
-		nodes := c.hastenAll()
-		unpinAll(nodes)
-		if _, changes := c.early.progress(); len(nodes) == 0 && changes == 0 {
-			break
-		}
-		if c.sweep(true); !c.sleep(ctx, wait) {
-			return c.suspendError(ctx)
-		}
+	if !c.writeAll(ctx) {
+		return c.suspendError(ctx)
 	}
 	times, stop := context.WithTimeout(ctx, deliverPatience)
 	defer stop()
 	c.sendAtimes(times)
 	c.state.Session.Suspended.Store(!c.kernelInDoubt.Load())
 	return nil
+}
+
+// writeAll has everything written and committed, and returns false if ctx or the client is over first. It sends nothing
+// itself, so that a file whose chunkservers are away holds up neither the others nor the caller.
+func (c *Client) writeAll(ctx context.Context) bool {
+	for wait := time.Millisecond / 2; ; wait = min(wait+wait/8, drainLongest) {
+		c.early.push()
+		nodes := c.hastenAll()
+		unpinAll(nodes)
+		if _, changes := c.early.progress(); len(nodes) == 0 && changes == 0 {
+			return true
+		}
+		if c.sweep(true); !c.sleep(ctx, wait) {
+			return false
+		}
+	}
 }
 
 func (c *Client) suspendError(ctx context.Context) error {

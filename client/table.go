@@ -96,6 +96,7 @@ func (t *table) evict() {
 				t.names.Add(-int64(len(n.dir.names)))
 			}
 			n.forgetCached()
+			n.setMark(false)
 			if n.saved.record != nil {
 				t.c.state.Inodes.Remove(n.saved.key)
 			}

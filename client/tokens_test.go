@@ -283,7 +283,8 @@ func TestChunkserversLockOutAWriter(t *testing.T) {
 	if err := guest.Close(bg); status.CodeOf(err) != status.LockedOut {
 		t.Errorf("close: %v", err)
 	}
-	if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "locked out") {
+	if text := log.String(); strings.Count(text, "\n") != 2 || !strings.Contains(text, "may have been lost") ||
+		!strings.Contains(text, "locked out") {
 		t.Errorf("the log has:\n%s", text)
 	}
 }

@@ -64,6 +64,7 @@ const (
 	Failed                            // its next fsync fails
 	Unlogged                          // the log has yet to name it
 	FailsReads                        // writes were given up, and no program has heard of it
+	Earlier                           // it has Failed only in an earlier mount on the same directory
 )
 
 // File is an open file.

@@ -1,0 +1,104 @@
+package client
+
+import (
+	"context"
+	"errors"
+
+	"github.com/varvefs/varve/client/internal/saved"
+	"github.com/varvefs/varve/inode"
+)
+
+// After the end of a mount no fsync of it can report a loss. So Close names the files in the log, and marks in
+// Config.StateDir pass them on to the next mount, also if all processes are killed.
+
+// openMarks begins the marks of this process, and takes over those of earlier mounts. Nothing is written yet.
+func (c *Client) openMarks() {
+	if c.state == nil || c.cfg.StateDir == "" {
+		return
+	}
+	marks, err := saved.NewMarks(c.cfg.StateDir, c.ses.Cluster(), c.cfg.Mount, c.cfg.State)
+	if err == nil {
+		err = c.fillMarks(marks)
+	}
+	if err != nil {
+		c.log.Warn("fsync may not report what an earlier mount has lost; see the setting mount.state", "err", err)
+	}
+}
+
+func (c *Client) fillMarks(marks *saved.Marks) error {
+	c.marks.Store(marks)
+	for _, n := range c.table.all() {
+		n.mu.Lock()
+		n.save(c.state)
+		n.mu.Unlock()
+		n.unpin()
+	}
+	earlier, err := marks.Earlier()
+	for _, ino := range earlier {
+		c.withNode(ino, func(n *node) {
+			if n.failed == nil {
+				n.loss, n.saved.unlogged = loss{failed: ErrWritesLost, earlier: true}, true
+			}
+		})
+	}
+	c.spawn(func() {
+		for _, ino := range earlier {
+			n := c.table.get(ino)
+			n.logLoss()
+			n.unpin()
+		}
+	})
+	return errors.Join(err, marks.Publish())
+}
+
+// setMark says whether the next mount would have to report a loss. mu is held, or the node is being evicted.
+func (n *node) setMark(on bool) {
+	switch marks := n.c.marks.Load(); {
+	case marks == nil:
+	case on && n.saved.mark == nil:
+		n.saved.mark = marks.Add(n.ino)
+	case !on && n.saved.mark != nil:
+		marks.Remove(n.saved.mark)
+		n.saved.mark = nil
+	}
+}
+
+// NoteLoss is for a caller that has lost changes of a file which it has no longer open. They count as lost writes.
+func (c *Client) NoteLoss(ino inode.Ino) {
+	c.withNode(ino, func(n *node) { n.failed, n.earlier = ErrWritesLost, false })
+}
+
+// LostFiles counts the files that Close has left unwritten, or with a loss that no Sync has reported. The log names them.
+func (c *Client) LostFiles() int { return int(c.lostFiles.Load()) }
+
+// nameLosses logs the files of LostFiles, with their paths for as long as a master answers. The losses of an earlier
+// mount end here: no fsync may ever come for them.
+func (c *Client) nameLosses() {
+	ctx, cancel := context.WithTimeout(c.ctx, deliverPatience)
+	defer cancel()
+	nodes := c.table.all()
+	defer unpinAll(nodes)
+	for _, n := range nodes {
+		n.mu.Lock()
+		if n.earlier {
+			n.loss = loss{}
+		}
+		lost := !n.dead && !n.orphan && (n.failed != nil || n.dirty() && n.data.Pending())
+		unlogged, making := n.saved.unlogged, n.making
+		n.mu.Unlock()
+		if !lost && !unlogged {
+			continue
+		}
+		name, err := "", ctx.Err()
+		if err == nil && !making {
+			name, err = n.path(ctx)
+		}
+		if gone(err) {
+			continue
+		}
+		if lost {
+			c.lostFiles.Add(1)
+		}
+		c.log.Error("the mount ends, and the last writes to a file may have been lost", "path", name, "inode", uint64(n.ino))
+	}
+}
