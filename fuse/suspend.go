@@ -48,14 +48,34 @@ func (s *Server) Suspend(ctx context.Context) error {
 	case <-ctx.Done():
 		return errors.New("the mount has not reached a master yet; see its log, and try again")
 	}
-	for limit := firstPause; ; limit = min(2*limit, longestPause) {
+	for limit := firstPause; ; {
 		if err := cmp.Or(s.fs.store.Err(), s.fs.client.Drain(ctx)); err != nil {
 			return err
 		}
-		if err := s.trySuspend(ctx, limit); err != errBusy || timeout.Within(limit/2, ctx.Done()) {
+		if err := s.trySuspend(ctx, limit); err != errBusy {
 			return err
 		}
+		if s.serveBlockers(ctx, limit/2) {
+			limit = min(2*limit, longestPause)
+		} else {
+			limit = firstPause
+		}
+		if ctx.Err() != nil {
+			return errBusy
+		}
 	}
+}
+
+// serveBlockers waits between two pauses, and reports whether the requests that have outlasted the last one are
+// answered. If not, they wait for something else, such as an absent server, and a long pause would stall all in vain.
+func (s *Server) serveBlockers(ctx context.Context, step time.Duration) bool {
+	remain := s.fs.calls.Blockers()
+	for begin := time.Now(); time.Since(begin) < longestPause && !timeout.Within(step, ctx.Done()); {
+		if !remain() {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *Server) trySuspend(ctx context.Context, limit time.Duration) (err error) {

@@ -138,3 +138,14 @@ func TestGivingUpNamesLosses(t *testing.T) {
 		t.Errorf("want inode %d alone in%s", st.Ino, last)
 	}
 }
+
+func TestReloadFromTheMountItself(t *testing.T) {
+	m := rig.Start(t, rig.Options{Servers: 1}).MountWith(t, rig.MountOptions{Program: program(t)})
+	t.Parallel()
+	next := m.Dir + "/varve"
+	must(t, exec.Command("cp", program(t), next).Run(), exec.Command(next, "mount", "--reload", m.Dir).Run())
+	if name, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", onlyWorker(t, m))); name == next {
+		t.Fatal("the worker needs its own mount")
+	}
+	must(t, m.Crash(), syscall.Statfs(m.Dir, new(syscall.Statfs_t)))
+}

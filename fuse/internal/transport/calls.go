@@ -2,6 +2,8 @@ package transport
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -9,6 +11,7 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/internal/auth"
 )
@@ -57,6 +60,7 @@ type Request struct {
 	Unique, node    uint64
 	Thread          uint32 // that waits; 0: not of our namespace of processes, or none
 	Flush           bool
+	opcode          uint32
 	As              auth.User       // whom the caller is mapped to; user 0: nobody who needs a check
 	cancel          <-chan struct{} // go-fuse's; closed by an INTERRUPT; nil: it is not with go-fuse
 
@@ -78,7 +82,7 @@ const (
 
 // NewRequest makes the context of a request, within that of the mount.
 func (w *Calls) NewRequest(mount context.Context, cancel <-chan struct{}, h *gofuse.InHeader, as auth.User) *Request {
-	return &Request{Context: mount, calls: w, Unique: h.Unique, node: h.NodeId, Thread: h.Pid, cancel: cancel, As: as}
+	return &Request{Context: mount, calls: w, Unique: h.Unique, node: h.NodeId, opcode: h.Opcode, Thread: h.Pid, cancel: cancel, As: as}
 }
 
 // Yield lets another goroutine read requests, if the one that answers this request has the right to.
@@ -371,3 +375,16 @@ func (w *Calls) leftAt(node uint64) <-chan struct{} {
 
 // Idle says whether no request is known.
 func (w *Calls) Idle() bool { return !w.some.Load() }
+
+// Blockers returns a function that reports whether any of the requests that wait now is still in work. Those that wait
+// for a lock do not count, since a pause withdraws them.
+func (w *Calls) Blockers() (remain func() bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	list := slices.Collect(maps.Values(w.m))
+	return func() bool {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		return slices.ContainsFunc(list, func(r *Request) bool { return r.opcode != abi.OpSetLkw && w.m[r.Unique] != nil })
+	}
+}

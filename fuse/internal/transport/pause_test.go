@@ -5,8 +5,28 @@ import (
 	"path/filepath"
 	"testing"
 
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+
+	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/fusetest"
+	"github.com/varvefs/varve/internal/auth"
 )
+
+func TestBlockers(t *testing.T) {
+	var w Calls
+	begin := func(request uint64, opcode uint32) {
+		w.NewRequest(t.Context(), nil, &gofuse.InHeader{Unique: request, Opcode: opcode}, auth.User{}).Begin()
+	}
+	begin(2, abi.OpRead)
+	begin(4, abi.OpSetLkw)
+	remain := w.Blockers()
+	if begin(6, abi.OpRead); !remain() {
+		t.Error("a read that waits does not count")
+	}
+	if w.Over(2); remain() {
+		t.Error("a wait for a lock or a later request counts")
+	}
+}
 
 // TestPause: it waits for what was read, wakes a reader that sleeps, and leaves new requests to the kernel.
 func TestPause(t *testing.T) {

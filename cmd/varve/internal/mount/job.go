@@ -5,11 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
@@ -167,7 +170,7 @@ func announce(monitor string, log *slog.Logger) {
 
 // reload has this program take over some mounts.
 func reload(ctx context.Context, dirs []string, version string) (errs error) {
-	program, err := os.Open("/proc/self/exe")
+	program, err := ownProgram()
 	if err != nil {
 		return err
 	}
@@ -184,4 +187,24 @@ func reload(ctx context.Context, dirs []string, version string) (errs error) {
 		}
 	}
 	return errs
+}
+
+// ownProgram opens this program, or a copy in memory if it lies on a FUSE mount. That may be the one to reload, or
+// depend on it, and a worker cannot wait for its own mount to bring its code.
+func ownProgram() (*os.File, error) {
+	program, err := os.Open("/proc/self/exe")
+	var fs unix.Statfs_t
+	if err != nil || unix.Fstatfs(int(program.Fd()), &fs) == nil && fs.Type != unix.FUSE_SUPER_MAGIC {
+		return program, err
+	}
+	defer program.Close()
+	fd, err := unix.MemfdCreate("varve", unix.MFD_CLOEXEC)
+	if err != nil {
+		return nil, fmt.Errorf("memfd_create: %w; run a copy of the program on a local disk", err)
+	}
+	copied := os.NewFile(uintptr(fd), "copy of the program")
+	if _, err := io.Copy(copied, program); err != nil {
+		return nil, errors.Join(err, copied.Close())
+	}
+	return copied, nil
 }
