@@ -161,7 +161,7 @@ func (f *fileSystem) getRoot(ctx context.Context, ino inode.Ino) (client.Node, e
 // read-only mount, too, go by that as well.
 func (f *fileSystem) writable() bool {
 	m, ok := mountedOn(f.dir)
-	return ok && !slices.Contains(strings.Split(m.options, ","), "ro")
+	return ok && m.minor == f.store.Mount.Connection && !slices.Contains(strings.Split(m.options, ","), "ro")
 }
 
 // changes says whether a request comes only to a mount that is writable.

@@ -13,8 +13,9 @@ import (
 
 // MetaServer serves a meta mount.
 type MetaServer struct {
-	server *gofuse.Server
-	dir    string
+	server     *gofuse.Server
+	dir        string
+	connection uint32
 }
 
 // Dir is the mount point.
@@ -24,16 +25,31 @@ func (s *MetaServer) Dir() string { return s.dir }
 func (s *MetaServer) Serve() { s.server.Wait() }
 
 // Unmount unmounts if nobody uses it.
-func (s *MetaServer) Unmount() error { return unix.Unmount(s.dir, unix.UMOUNT_NOFOLLOW) }
+func (s *MetaServer) Unmount() error {
+	if !isMountedOn(s.dir, s.connection) { // a program keeps it after umount -l
+		return unix.EBUSY
+	}
+	return unix.Unmount(s.dir, unix.UMOUNT_NOFOLLOW)
+}
 
 // Abort takes it away from those who use it.
-func (s *MetaServer) Abort() error { return unix.Unmount(s.dir, unix.MNT_FORCE|unix.MNT_DETACH) }
+func (s *MetaServer) Abort() error {
+	if !isMountedOn(s.dir, s.connection) {
+		return AbortConnection(s.connection)
+	}
+	return unix.Unmount(s.dir, unix.MNT_FORCE|unix.MNT_DETACH)
+}
 
 // MountMeta mounts the removed files of a cluster on a directory. source is the first column of df.
 func MountMeta(cl *client.Client, dir, source string, o Options, log *slog.Logger) (*MetaServer, error) {
+	dir, err := findMountpoint(dir)
+	if err != nil {
+		return nil, err
+	}
 	server, err := metafs.Mount(cl, dir, source, options.Options(o), log)
 	if err != nil {
 		return nil, err
 	}
-	return &MetaServer{server, dir}, nil
+	m, _ := mountedOn(dir)
+	return &MetaServer{server, dir, m.minor}, nil
 }

@@ -198,6 +198,13 @@ func mountedOn(dir string) (found mountInfo, ok bool) {
 	return found, ok
 }
 
+// isMountedOn reports whether the topmost mount at dir is that of a connection. Without /proc its number is 0, and it is
+// taken to be there.
+func isMountedOn(dir string, connection uint32) bool {
+	m, _ := mountedOn(dir)
+	return connection == 0 || m.minor == connection && strings.HasPrefix(m.fsType, "fuse")
+}
+
 func readMountInfo() ([]mountInfo, error) {
 	data, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client"
-	"github.com/varvefs/varve/fuse/internal/abi"
 )
 
 // followRule has the kernel show the mount as read-only while the rule of its credential is, from now until the mount
@@ -41,7 +40,7 @@ func (s *Server) followRule(c *client.Client) {
 
 // reconfigure sets a flag of the superblock. A remount would also set that of the mount, which bind mounts inherit.
 func (s *Server) reconfigure(flag string) error {
-	if m, ok := mountedOn(s.dir); !ok || m.fsType != abi.FSType || m.minor != s.fs.store.Mount.Connection {
+	if !isMountedOn(s.dir, s.fs.store.Mount.Connection) {
 		return errors.New("it is no longer the topmost mount at its mount point")
 	}
 	fd, err := unix.Fspick(unix.AT_FDCWD, s.dir, unix.FSPICK_CLOEXEC|unix.FSPICK_NO_AUTOMOUNT)

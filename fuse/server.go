@@ -20,6 +20,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/timeout"
 	"github.com/varvefs/varve/fuse/internal/transport"
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
 )
 
@@ -57,6 +58,8 @@ type Server struct {
 	connected chan struct{} // closed when Connect returns
 	resumable bool
 	resumed   *resumed // nil: this process has mounted
+
+	unwritten []inode.Ino // set before ended is closed
 }
 
 // Mount mounts and begins to serve. Errors about the mount point name a remedy.
@@ -219,6 +222,7 @@ func (s *Server) start() {
 	}()
 	go func() {
 		<-s.conn.Dead()
+		s.findUnwritten()
 		s.cancel() // requests that wait for somebody else need not be answered
 		s.fs.calls.End()
 		if timeout.Within(endPatience, served) {
@@ -282,101 +286,3 @@ func (s *Server) Serve() { <-s.ended }
 
 // Dir is the mount point.
 func (s *Server) Dir() string { return s.dir }
-
-// How long Unmount waits for the last close.
-const (
-	unmountPatience = 2 * time.Second
-	unmountPause    = 5 * time.Millisecond
-)
-
-// Unmount unmounts and waits for the end of all requests. When the mount is
-// still in use after a moment it stays, and the error says so.
-func (s *Server) Unmount() error {
-	pause := unmountPause
-	for begin := time.Now(); ; pause *= 2 {
-		err := s.unmountOnce()
-		switch {
-		case err == nil:
-			return s.endElsewhere()
-		case errors.Is(err, unix.EBUSY), errors.Is(err, unix.EINVAL):
-			// EINVAL: taken from the tree by umount -l, but still open somewhere.
-		default:
-			return fmt.Errorf("unmount %s: %w", s.dir, err)
-		}
-		if time.Since(begin) > unmountPatience {
-			return fmt.Errorf("unmount %s: %w; end the programs that use it (fuser -m %s shows them)", s.dir, unix.EBUSY, s.dir)
-		}
-		select {
-		case <-s.ended:
-			return nil
-		case <-time.After(pause):
-		}
-	}
-}
-
-// endElsewhere waits for the end after the mount was taken away here. Another mount
-// namespace may have a copy, made when it was (a container's): the copy ends too.
-func (s *Server) endElsewhere() error {
-	select {
-	case <-s.conn.Dead():
-		s.Serve()
-		return nil
-	case <-time.After(unmountPatience):
-	}
-	s.log.Warn("unmounted, but another mount namespace still has it; ending it there", "dir", s.dir)
-	if err := s.breakConnection(); err != nil {
-		return fmt.Errorf("unmount %s: another mount namespace still has it: %w", s.dir, err)
-	}
-	s.Serve()
-	return nil
-}
-
-func (s *Server) unmountOnce() error {
-	select {
-	case <-s.ended:
-		return nil // somebody else has
-	default:
-	}
-	err := unix.Unmount(s.dir, unix.UMOUNT_NOFOLLOW)
-	if errors.Is(err, unix.EPERM) {
-		return transport.HelperUnmount(s.dir, false)
-	}
-	return err
-}
-
-// Abort takes the mount away at once. Programs that use it get ENOTCONN or
-// ECONNABORTED; data that the client has accepted is its to keep.
-func (s *Server) Abort() error {
-	select {
-	case <-s.ended:
-		return nil
-	default:
-	}
-	// MNT_FORCE breaks the connection, MNT_DETACH takes the mount from the tree.
-	err := unix.Unmount(s.dir, unix.MNT_FORCE|unix.MNT_DETACH)
-	if errors.Is(err, unix.EPERM) {
-		err = transport.HelperUnmount(s.dir, true)
-	}
-	if errors.Is(err, unix.EINVAL) {
-		err = nil // it is out of the tree already
-	}
-	if err = errors.Join(err, s.breakConnection()); err != nil {
-		return fmt.Errorf("abort %s: %w", s.dir, err)
-	}
-	s.Serve()
-	return nil
-}
-
-// breakConnection ends the connection to the kernel if it still stands.
-func (s *Server) breakConnection() error {
-	select {
-	case <-s.conn.Dead():
-		return nil
-	case <-time.After(unmountPause):
-	}
-	err := AbortConnection(s.fs.store.Mount.Connection)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil // it has just ended
-	}
-	return err
-}

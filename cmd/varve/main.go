@@ -62,7 +62,7 @@ func main() {
 		if !errors.Is(err, moosefs.ErrReported) {
 			fmt.Fprintln(os.Stderr, speaker(name)+":", output.Message(err))
 		}
-		os.Exit(1)
+		os.Exit(mount.ExitStatus(err))
 	}
 }
 

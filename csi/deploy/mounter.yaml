@@ -16,7 +16,7 @@ spec:
       dnsPolicy: ClusterFirstWithHostNet
       automountServiceAccountToken: false
       priorityClassName: system-node-critical
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 100
       nodeSelector: {kubernetes.io/os: linux}
       tolerations:
         - operator: Exists

@@ -119,17 +119,7 @@ func TestOpenDirectories(t *testing.T) {
 func TestMappingsAcrossCrash(t *testing.T) {
 	c := rig.Start(t, rig.Options{Servers: 1})
 	m := c.MountWith(t, rig.MountOptions{Program: program(t)})
-	changed := func(name string) *os.File {
-		f := open(t, m.Dir+name, os.O_CREATE|os.O_RDWR)
-		must(t, write(f, "old"), f.Sync())
-		mapped, err := unix.Mmap(int(f.Fd()), 0, 3, unix.PROT_WRITE, unix.MAP_SHARED)
-		must(t, err)
-		t.Cleanup(func() { _ = unix.Munmap(mapped) })
-		_, err = io.ReadFull(open(t, "/dev/zero", os.O_RDONLY), mapped) // a fault outside of a system call can stop the runtime
-		must(t, err)
-		return f
-	}
-	taken := changed("/taken")
+	taken := stored(t, m.Dir+"/taken")
 	c.KillServer(0)
 	must(t, unix.SyncFileRange(int(taken.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT), m.Crash())
 	c.StartServer(0)
@@ -138,7 +128,7 @@ func TestMappingsAcrossCrash(t *testing.T) {
 			t.Errorf("fsync over a lost page: %v", err)
 		}
 	}
-	kept := changed("/kept")
+	kept := stored(t, m.Dir+"/kept")
 	must(t, m.AwaitLog(m.Dir+"/taken"), m.Crash(), kept.Sync())
 	if got, err := os.ReadFile(c.Mount(t) + "/kept"); string(got) != "\x00\x00\x00" {
 		t.Errorf("another mount reads %q: %v", got, err)

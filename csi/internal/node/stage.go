@@ -171,7 +171,8 @@ func (v Volume) start(s Staging) (*os.File, error) {
 		return nil, err
 	}
 	defer w.Close()
-	options := strings.Join(append(slices.Clone(s.Options), "fsname="+v.id), ",")
+	// A reboot without a drain signals mounts and pods together, and pods have 30 s to stop by default.
+	options := strings.Join(slices.Concat([]string{"stop_delay=30"}, s.Options, []string{"fsname=" + v.id}), ",")
 	settings := slices.DeleteFunc(os.Environ(), func(e string) bool { return !strings.HasPrefix(e, "VARVE_MOUNT_") })
 	c := mounter.Command{
 		Label: v.id, Args: []string{"mount", s.Path, "--foreground", "--credential", v.dir + "/credential", "-o", options},

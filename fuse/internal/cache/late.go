@@ -129,3 +129,10 @@ func (o *Inode) MayBeMapped() bool {
 	defer o.mu.Unlock()
 	return o.mappable > 0
 }
+
+// Unwritten says whether the kernel may have pages, and whether it has written some that the client does not have.
+func (o *Inode) Unwritten() (pages, postponed bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return !o.saved.empty, o.late.saved != nil && o.late.saved.Pending
+}

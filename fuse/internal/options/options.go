@@ -44,6 +44,8 @@ type Options struct {
 	Retry   time.Duration // how long to try to reach the masters; negative: as is usual
 	Remount bool          // change the options of what is mounted
 
+	StopDelay time.Duration // for how long a mount serves on after a signal to end
+
 	Credential string // its file; empty: as the configuration says
 
 	// The password of an export, in one of these ways.

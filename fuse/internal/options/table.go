@@ -98,6 +98,8 @@ var effects = []option{
 	flag("fg", "connect to the masters, then mount (default)", func(o *Options) { o.Later = false }),
 	number("retry", "MINUTES", "how long to try to reach the masters (default: 30 seconds, with bg without end)", 0, 1e6,
 		func(o *Options, n int) { o.Retry = time.Duration(n) * time.Minute }),
+	number("stop_delay", "SECONDS", "serve for so long after SIGTERM, for programs that are stopped at the same time", 0, 3600,
+		func(o *Options, n int) { o.StopDelay = time.Duration(n) * time.Second }),
 	text("fsname", "NAME", "first column of df", func(o *Options) *string { return &o.FSName }),
 	flag("noshortcircuit", "read from chunkservers of this host through a connection, not from their disks", func(o *Options) { o.NoShort = true }),
 	{name: "local_lock", value: "KIND", help: "posix, flock or all: these locks hold on this mount only; none is the default", set: setLocalLock},

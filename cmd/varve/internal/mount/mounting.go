@@ -15,10 +15,13 @@ import (
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
+	"golang.org/x/sys/unix"
+
 	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/cmd/varve/internal/daemon"
 	"github.com/varvefs/varve/cmd/varve/internal/discovery"
+	"github.com/varvefs/varve/cmd/varve/internal/mount/parent"
 	"github.com/varvefs/varve/cmd/varve/internal/settings"
 	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/fuse"
@@ -143,7 +146,7 @@ func (m *mounting) clientConfig(ctx context.Context) (client.Config, error) {
 		Machine:     client.Machine{Cores: runtime.GOMAXPROCS(0), Memory: m.may(), Files: daemon.FileLimit()},
 		WriteBuffer: int64(m.Mount.WriteBuffer), ReadAhead: int64(m.Mount.ReadAhead), CacheBytes: int64(m.Mount.Cache),
 		MaxDirty: time.Duration(m.Mount.MaxDirty), Timeout: time.Duration(m.Mount.Timeout),
-		Intents: intentLog(m.Mount.State, m.Dir, m.Options, m.log), State: m.state,
+		Intents: intentLog(m.Mount.State, m.Dir, m.Options, m.log), State: m.state, StateDir: stateDir(m.Mount.State),
 		EncryptData: m.Mount.EncryptData == "all", Credential: m.Mount.Credential, CredentialText: m.credentialText,
 		PasswordMD5: m.PasswordMD5, Meta: m.Options.Meta,
 	}, err
@@ -190,10 +193,23 @@ func (m *mounting) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closePatience)
 	defer cancel()
 	err := cl.Close(ctx)
-	if err != nil {
-		m.log.Error("the mount ends without having written all that it had accepted", "err", err)
+	if n := cl.LostFiles(); n > 0 {
+		err = errors.Join(fmt.Errorf("files that may lack their last writes: %d; the log names them", n), err)
 	}
-	return err
+	if err == nil {
+		return nil
+	}
+	m.log.Error("the mount ends without having written all that it had accepted", "err", err)
+	return parent.Lost{Err: err}
+}
+
+// ExitStatus is that of a command that has failed. A mount that was ended and has lost writes has one of its own, so
+// that systemd can tell it from one that it should start again.
+func ExitStatus(err error) int {
+	if errors.As(err, &parent.Lost{}) {
+		return 3
+	}
+	return 1
 }
 
 // requestShare is the part of the memory, as its divisor, that the kernel's requests in work have.
@@ -206,8 +222,9 @@ const (
 	closePatience = 30 * time.Second
 )
 
-// LongestStop bounds the time from a signal to the end of a mount's process.
-const LongestStop = 2*busyPatience + closePatience
+// LongestStop bounds the time from a signal to the end of a mount's process, beyond its stop_delay. An abort may
+// take another busyPatience for mapped pages.
+const LongestStop = 3*busyPatience + closePatience
 
 // mounted is a file system that this process serves.
 type mounted interface {
@@ -242,6 +259,14 @@ func unmount(server mounted, again <-chan os.Signal, log *slog.Logger) {
 	if err := server.Abort(); err != nil {
 		log.Error("unmount", "dir", server.Dir(), "err", err)
 	}
+}
+
+// stateDir is dir, or empty if it cannot be written. Then intentLog or the client warns.
+func stateDir(dir string) string {
+	if os.MkdirAll(dir, 0o700) != nil || unix.Access(dir, unix.W_OK) != nil {
+		return ""
+	}
+	return dir
 }
 
 // intentLog names the intent log of a mount point, each has its own; empty: there

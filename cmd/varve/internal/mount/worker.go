@@ -120,7 +120,8 @@ func (w *worker) takeOver(ctx context.Context, kept []int, patience time.Duratio
 	switch err := w.connect(connecting); {
 	case err != nil && ended.Load():
 		w.log.Error("the mount ends", "dir", w.Dir, "err", errUnknownLosses)
-		return errUnknownLosses
+		logLosses(kept[keptClient], w.log.With("dir", w.Dir))
+		return parent.Lost{Err: errUnknownLosses}
 	case err != nil:
 		return err
 	case !ended.Load():
@@ -212,7 +213,13 @@ func (w *worker) resume(ctx context.Context, kept []int) (err error) {
 func (w *worker) obey(ctx context.Context) {
 	go func() {
 		<-ctx.Done()
-		unmount(w.server, w.parent.Stops, w.log)
+		again := w.parent.Stops
+		if delay := w.Options.StopDelay; delay > 0 {
+			w.log.Info("the mount is asked to end, and serves on for its stop_delay", "dir", w.Dir, "delay", delay)
+			time.Sleep(delay)
+			again = nil // at a shutdown both systemd and the process that has started the mount send a signal
+		}
+		unmount(w.server, again, w.log)
 	}()
 	go func() {
 		for range w.parent.Orders {
@@ -227,5 +234,10 @@ func (w *worker) obey(ctx context.Context) {
 func (w *worker) finish() error {
 	w.server.Serve()
 	w.log.Info("unmounted", "dir", w.Dir)
+	if cl := w.client.Load(); cl != nil {
+		for _, ino := range w.server.Unwritten() {
+			cl.NoteLoss(ino)
+		}
+	}
 	return w.close()
 }

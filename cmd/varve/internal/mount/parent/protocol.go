@@ -44,6 +44,7 @@ const (
 type Message struct {
 	Verb       Verb   `json:"verb"`
 	Error      string `json:"error,omitempty"`
+	Lost       bool   `json:"lost,omitempty"`       // Error is a Lost
 	Settings   string `json:"settings,omitempty"`   // of an order: Config.Settings
 	Connection uint32 `json:"connection,omitempty"` // of the answer to Mount: the kernel's number for it
 	Monitor    string `json:"monitor,omitempty"`    // likewise: the address of its metrics
@@ -54,7 +55,7 @@ type Message struct {
 
 func (m Message) failing(err error) Message {
 	if err != nil {
-		m.Error = err.Error()
+		m.Error, m.Lost = err.Error(), errors.As(err, &Lost{})
 	}
 	return m
 }
@@ -63,8 +64,17 @@ func (m Message) err() error {
 	if m.Error == "" {
 		return nil
 	}
+	if m.Lost {
+		return Lost{errors.New(m.Error)}
+	}
 	return errors.New(m.Error)
 }
+
+// Lost is the error of a mount that was asked to end, and could not write everything.
+type Lost struct{ Err error }
+
+func (e Lost) Error() string { return e.Err.Error() }
+func (e Lost) Unwrap() error { return e.Err }
 
 const (
 	maxMessage = 128 << 10
