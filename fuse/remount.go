@@ -21,7 +21,7 @@ func Remount(dir, words string) error {
 	if !ok || m.fsType != abi.FSType {
 		return fmt.Errorf("%s is no mount of Varve; leave out remount to mount it", abs)
 	}
-	now := options.Options{Suid: true, Dev: true, Sloppy: true}
+	now := options.Options{Suid: true, Dev: true, Atime: StrictAtime, Sloppy: true} // for these the kernel has no word
 	if err := now.Apply(m.options); err != nil {
 		return fmt.Errorf("the present options of %s: %w", abs, err)
 	}
@@ -30,13 +30,8 @@ func Remount(dir, words string) error {
 	if err := next.Apply(words); err != nil {
 		return err
 	}
-	for _, fixed := range []struct {
-		name      string
-		now, next bool
-	}{{"sync", now.Sync, next.Sync}, {"dirsync", now.DirSync, next.DirSync}, {"allow_other", now.AllowOther, next.AllowOther}} {
-		if fixed.now != fixed.next {
-			return fmt.Errorf("%s cannot be changed while %s is mounted; unmount it and mount it again", fixed.name, abs)
-		}
+	if err := refuseFixed(abs, now.ShownChange(&next)); err != nil {
+		return err
 	}
 	err = unix.Mount("", abs, "", unix.MS_REMOUNT|next.MountFlags(), "")
 	switch {
@@ -51,4 +46,21 @@ func Remount(dir, words string) error {
 		return probe(abs, deliveryPatience)
 	}
 	return nil
+}
+
+// CheckRemount fails if words would change one of the options o of the mount on dir that Remount does not see, because
+// only the mount's process has them.
+func (o Options) CheckRemount(dir, words string) error {
+	next := options.Options(o)
+	if err := next.Apply(words); err != nil {
+		return err
+	}
+	return refuseFixed(dir, (*options.Options)(&o).HiddenChange(&next))
+}
+
+func refuseFixed(dir, option string) error {
+	if option == "" {
+		return nil
+	}
+	return fmt.Errorf("%s cannot be changed while %s is mounted; unmount it and mount it again", option, dir)
 }

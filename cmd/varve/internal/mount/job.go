@@ -127,7 +127,8 @@ func (j *job) run(ctx context.Context, version string) error {
 	defer flush()
 	j.OOMScore = daemon.LowerOOMScore()
 	text, jsonErr := json.Marshal(j)
-	if err = cmp.Or(err, jsonErr); err != nil {
+	options, optionsErr := j.shownOptions()
+	if err = cmp.Or(err, jsonErr, optionsErr); err != nil {
 		return err
 	}
 	if j.Options.Meta {
@@ -135,7 +136,7 @@ func (j *job) run(ctx context.Context, version string) error {
 	}
 	daemon.SetOOMScore(min(j.OOMScore, -999)) // an idle worker is no larger, and can be replaced
 	return parent.Run(ctx, parent.Config{
-		Settings: string(text), Log: log, Abort: fuse.AbortConnection,
+		Settings: string(text), Options: string(options), Log: log, Abort: fuse.AbortConnection,
 		Mounted: func(monitor string) { announce(monitor, log) },
 		GaveUp:  func(kept []int) { logLosses(kept[keptClient], log.With("dir", j.Dir)) },
 		Env:     slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, daemon.ReadyEnv+"=") }),

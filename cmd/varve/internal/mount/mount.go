@@ -114,7 +114,7 @@ func (a arguments) mount(c *cobra.Command, s *settings.Flags) error {
 		return err
 	}
 	if opts.Remount {
-		return fuse.Remount(a.dir, a.options)
+		return remount(a.dir, a.options)
 	}
 	f, err := a.configuration(c, s, &opts)
 	if err != nil {

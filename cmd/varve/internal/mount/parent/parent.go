@@ -37,6 +37,7 @@ func (over) Error() string { return "the mount has ended" }
 type Config struct {
 	Settings string   // for each worker
 	Env      []string // likewise
+	Options  string   // for tools
 	Log      *slog.Logger
 	Mounted  func(monitor string)
 	// Abort breaks a connection to the kernel, for which a dead worker may be waiting.
@@ -87,7 +88,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 }
 
 func (p *parent) supervise(mounted *Message) error {
-	requests, stopListening, err := listen(mounted.Connection, mounted.Files)
+	requests, stopListening, err := listen(mounted.Connection, mounted.Files, p.Options)
 	if err != nil {
 		p.Log.Warn("the mount cannot be reloaded", "err", err)
 	} else {

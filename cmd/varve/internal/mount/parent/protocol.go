@@ -38,6 +38,7 @@ const (
 	answer Verb = "answer" // to an order, or to reload
 	ended  Verb = "ended"  // of the worker: the mount is over
 	reload Verb = "reload" // of a tool, with the descriptor of a program
+	show   Verb = "show"   // of a tool; the answer has Config.Options as its settings. A parent of 0.4.0 hangs up
 )
 
 // Message is one packet, in JSON.

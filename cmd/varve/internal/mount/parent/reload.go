@@ -48,7 +48,7 @@ func unmounted(kept []int) bool {
 	})
 }
 
-func listen(connection uint32, kept []int) (_ <-chan request, stop func() error, _ error) {
+func listen(connection uint32, kept []int, options string) (_ <-chan request, stop func() error, _ error) {
 	l, err := net.ListenUnix("unixpacket", &net.UnixAddr{Name: socketPrefix(connection) + rand.Text()})
 	if err != nil {
 		return nil, nil, err
@@ -63,7 +63,7 @@ func listen(connection uint32, kept []int) (_ <-chan request, stop func() error,
 			if err != nil {
 				time.Sleep(time.Second)
 			} else if _, trusted := peer(c, os.Geteuid()); trusted && !unmounted(kept) {
-				go serveTool(c, requests)
+				go serveTool(c, requests, options)
 			} else {
 				_ = c.Close()
 			}
@@ -72,9 +72,12 @@ func listen(connection uint32, kept []int) (_ <-chan request, stop func() error,
 	return requests, l.Close, nil
 }
 
-func serveTool(c *net.UnixConn, requests chan<- request) {
+func serveTool(c *net.UnixConn, requests chan<- request, options string) {
 	defer c.Close()
 	m, err := receive(c, make([]byte, maxMessage))
+	if err == nil && m.Verb == show {
+		_ = send(c, Message{Verb: answer, Settings: options}) // the tool may be gone
+	}
 	if err != nil || m.Verb != reload || len(m.Files) != 1 {
 		closeAll(m.Files)
 		return
@@ -87,6 +90,22 @@ func serveTool(c *net.UnixConn, requests chan<- request) {
 // Reload has a program take over the mount on a directory.
 func Reload(ctx context.Context, dir string, program *os.File) error {
 	return reach(dir, func(c *net.UnixConn, _ int32) error { return ask(ctx, c, program) })
+}
+
+// showPatience is for an answer that waits for nothing, unless the parent is stopped.
+const showPatience = 10 * time.Second
+
+// Options returns Config.Options of the mount on a directory.
+func Options(dir string) (options string, err error) {
+	err = reach(dir, func(c *net.UnixConn, _ int32) error {
+		_, _ = c.SetReadDeadline(time.Now().Add(showPatience)), send(c, Message{Verb: show}) // the read tells
+		m, err := receive(c, make([]byte, maxMessage))
+		if options = m.Settings; err != nil {
+			return errHungUp
+		}
+		return nil
+	})
+	return options, err
 }
 
 // Find returns the process that is the parent of the mount on a directory. It may be stopped.
