@@ -36,8 +36,13 @@ func (b *bed) appends() (check func()) {
 	return func() {
 		text, err := os.ReadFile(b.path(0, "log"))
 		b.check(err)
+		if b.crashes { // a lost append may leave a hole
+			text = bytes.ReplaceAll(text, []byte{0}, nil)
+		} else if at := bytes.IndexByte(text, 0); at >= 0 {
+			b.t.Errorf("reloads have left zeros at %d", at)
+		}
 		times := map[string]int{}
-		for line := range strings.Lines(strings.ReplaceAll(string(text), "\x00", "")) {
+		for line := range strings.Lines(string(text)) {
 			if times[line]++; times[line] > 1 {
 				b.t.Errorf("%q is doubled", line)
 			}

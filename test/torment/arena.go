@@ -182,6 +182,7 @@ func (a *arena) killMount(on int, kill func(*mount) error) error {
 		close(locked)
 	}()
 	m := a.mounts[on]
+	parent := m.Process
 	m.dying.Store(true)
 	err := kill(m)
 	<-locked
@@ -192,7 +193,7 @@ func (a *arena) killMount(on int, kill func(*mount) error) error {
 	}
 	a.each(func(f *file) error {
 		f.note(fmt.Sprintf("mount %d was killed", on+1))
-		return f.survive(on)
+		return f.survive(on, m.Process != parent)
 	})
 	return nil
 }

@@ -2,8 +2,10 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"sync/atomic"
 	"time"
@@ -27,6 +29,7 @@ type file struct {
 	made    []done     // all steps
 	failure error      // found while the gate was locked
 	unsure  bool       // an append may have gone where a killed mount's changes had been
+	warned  bool       // a step has failed on a mount that was being killed, and may have reported a loss
 }
 
 // done is a step that was made.
@@ -88,6 +91,7 @@ func (f *file) next() error {
 		case err != nil && f.a.mounts[s.On].dying.Load() && !(differs && d.off >= 0):
 			f.note("the mount was killed meanwhile: " + err.Error())
 			f.history.Cut(s)
+			f.warned = true
 			return nil
 		}
 		return err
@@ -298,23 +302,44 @@ func (f *file) remove() error {
 	return errors.Join(append(errs, unix.Unlink(f.on[0].path))...)
 }
 
-// survive takes over what the file holds after the process of a mount was killed, if that can be.
-func (f *file) survive(on int) error {
-	unsure := f.unsure
-	f.unsure = false
-	_ = f.on[on].close() // of a dead mount: whatever that says
-	if fd, err := unix.Open(f.on[on].path, unix.O_RDONLY|unix.O_CLOEXEC, 0); err == nil {
-		if unix.Fsync(fd) != nil { // the kernel reports lost pages once, without asking the worker
-			_ = unix.Fsync(fd) // which reports a loss once, too
-		}
-		_ = unix.Close(fd)
+// reportsLoss reports whether fsync of a new descriptor fails. The kernel reports lost pages once without asking the
+// worker, which reports a loss once, too. So the third fsync must succeed.
+func (f *file) reportsLoss(on int) (bool, error) {
+	fd, err := openFile(f.on[on].path, unix.O_RDONLY)
+	if err != nil {
+		return false, err
 	}
+	defer unix.Close(fd)
+	for failures := 0; ; failures++ {
+		if err := unix.Fsync(fd); err != unix.EIO || failures == 2 {
+			return failures > 0, os.NewSyscallError("fsync after the death of the mount", err)
+		}
+	}
+}
+
+// survive takes over what the file holds after the process of a mount was killed, if that can be. Unless a call has
+// reported a loss, nothing may be missing but the pages of mappings that went with the kernel's mount.
+func (f *file) survive(on int, remounted bool) error {
+	unsure, excused := f.unsure, f.unsure || f.warned || remounted && f.history.Stored(on)
+	f.unsure, f.warned = false, false
+	if err := f.on[on].close(); err != nil && f.history.Stored(on) {
+		excused = true // the kernel has reported lost pages
+	}
+	reported, err := f.reportsLoss(on)
+	if err != nil {
+		return err
+	}
+	f.note(fmt.Sprintf("fsync has reported a loss: %v", reported))
 	if err := f.settle(on); err != nil {
 		return err
 	}
 	size := f.history.Now().Size()
 	if !f.history.MayLose(on) {
 		return f.whole(on, model.Plain)
+	}
+	if !reported && !excused {
+		f.history.Do(model.Step{Op: model.Fsync, On: on})
+		return cmp.Or(f.stat(on), f.every(on))
 	}
 	var st unix.Stat_t
 	if err := again(func() error { return unix.Stat(f.on[on].path, &st) }); err != nil {

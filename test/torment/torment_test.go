@@ -72,6 +72,17 @@ func TestNotices(t *testing.T) {
 	}
 }
 
+// A write that is gone although fsync succeeds is found.
+func TestNoticesUnreportedLoss(t *testing.T) {
+	f, err := (&arena{files: map[*file]bool{}, mounts: []*mount{{dir: local(t)}}}).newFile(1)
+	if err = errors.Join(err, f.do(model.Step{Op: model.Write, N: 1, Data: []byte{1}}), os.Truncate(f.on[0].path, 0)); err != nil {
+		t.Fatal(err)
+	}
+	if err := f.survive(0, true); !errors.As(err, new(*difference)) {
+		t.Errorf("want a difference, got %v", err)
+	}
+}
+
 // What is found fails the run and is reported. Here two directories are not the same.
 func TestReports(t *testing.T) {
 	out := new(strings.Builder)

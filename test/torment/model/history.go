@@ -11,10 +11,13 @@ type History struct {
 	now      Image
 	past     []Image // since all was durable, without now
 	unsynced []bool  // by mount: whether it has changes that may go with its process
+	stored   []bool  // and whether only its kernel may have some of them
 }
 
 // NewHistory is that of an empty file that is durable.
-func NewHistory(mounts int) *History { return &History{unsynced: make([]bool, mounts)} }
+func NewHistory(mounts int) *History {
+	return &History{unsynced: make([]bool, mounts), stored: make([]bool, mounts)}
+}
 
 // Now is what the file must hold.
 func (h *History) Now() Image { return h.now }
@@ -38,11 +41,15 @@ func (h *History) Cut(s Step) {
 		h.past = append(h.past, h.now)
 		h.now = s.Apply(h.now)
 		h.unsynced[s.On] = true
+		h.stored[s.On] = h.stored[s.On] || s.Op == Store && !s.Msync
 	}
 }
 
 // MayLose says whether the death of a mount's process may change the file.
 func (h *History) MayLose(on int) bool { return h.unsynced[on] }
+
+// Stored says whether a mount has unsynced stores into a mapping.
+func (h *History) Stored(on int) bool { return h.stored[on] }
 
 // Sizes are the least and the greatest that the file may have after the death of a mount's process.
 func (h *History) Sizes() (least, most int64) {
@@ -94,7 +101,7 @@ func (h *History) Adopt(on int, found Image) {
 
 // synced forgets the past when no mount has anything left that may go with its process.
 func (h *History) synced(on int) {
-	h.unsynced[on] = false
+	h.unsynced[on], h.stored[on] = false, false
 	if !slices.Contains(h.unsynced, true) {
 		h.past = nil
 	}
