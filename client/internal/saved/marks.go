@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/procstatus"
 )
 
 const (
@@ -52,6 +53,7 @@ func NewMarks(dir, cluster, mountpoint string, state *os.File) (*Marks, error) {
 	if err := errors.Join(unix.Flock(int(m.file.Fd()), unix.LOCK_EX), m.grow()); err != nil {
 		return nil, errors.Join(err, os.Remove(m.file.Name()), m.file.Close())
 	}
+	m.Add(inode.Ino(os.Getpid())) // in the first slot
 	return m, nil
 }
 
@@ -76,14 +78,17 @@ func (m *Marks) Earlier() (list []inode.Ino, _ error) {
 	return list, errs
 }
 
-// readMarks fails with EWOULDBLOCK while a process has the list.
+// readMarks fails with EWOULDBLOCK while a living process has the list.
 func readMarks(path string) (list []inode.Ino, _ error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	if err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB); err != nil {
+	var owner uint64
+	_ = binary.Read(f, binary.NativeEndian, &owner) // the file may be empty
+	dying, _ := procstatus.Dying(int(owner))
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB); err != nil && !dying {
 		return nil, err
 	}
 	b, err := io.ReadAll(f)
@@ -145,7 +150,7 @@ func (m *Marks) Remove(mark *inode.Ino) {
 func (m *Marks) Close() (err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.free)*markSize == len(m.mapped)*marksStep {
+	if (len(m.free)+1)*markSize == len(m.mapped)*marksStep {
 		err = os.Remove(filepath.Join(m.dir, m.name))
 	}
 	for _, mem := range m.mapped {

@@ -1,0 +1,36 @@
+// Package procstatus reads proc_pid_status(5), for the parts of a mount that take over from a dead process. It has no
+// state.
+package procstatus
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// Dying reports whether a process has exited or was killed, and still exists. While one of its threads waits in the
+// kernel, it keeps its descriptors and their locks.
+func Dying(pid int) (bool, error) {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		return false, err
+	}
+	for line := range strings.Lines(string(b)) {
+		name, value, _ := strings.Cut(line, ":")
+		value = strings.TrimSpace(value)
+		switch name {
+		case "State":
+			if value != "" && strings.ContainsRune("ZX", rune(value[0])) {
+				return true, nil
+			}
+		case "SigPnd", "ShdPnd": // a first thread that waits in the kernel has not taken its SIGKILL
+			if set, err := strconv.ParseUint(value, 16, 64); err == nil && set&(1<<(unix.SIGKILL-1)) != 0 {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}
