@@ -12,7 +12,7 @@
 //	names             names.go dir.go dircache.go make.go link.go remove.go rename.go trash.go snapdir.go
 //	async operations  early.go unlogged.go numbers.go intentfile.go resume.go
 //	open files        file.go failure.go lock.go lostlock.go truncate.go allocate.go copyrange.go share.go
-//	successors        save.go suspend.go successor.go inherit.go
+//	successors        save.go suspend.go successor.go inherit.go losses.go
 //	reading           reading.go ranges.go layout.go nextchunk.go seek.go
 //	writing           writeback.go buffers.go send.go parts.go small.go newfiles.go splitwrite.go health.go
 //	fsync and close   sync.go syncorders.go notes.go commit.go deliver.go receive.go

@@ -156,7 +156,7 @@ func mountTree(t testing.TB) (*tree, string) {
 	ctx, cancel := context.WithCancel(context.Background())
 	store, _ := state.Open(nil)
 	n.Inodes.Store = store
-	fs := &fileSystem{store: store, notify: n, ctx: ctx, log: slog.Default()}
+	fs := &fileSystem{store: store, open: handles{saved: store.Handles}, notify: n, ctx: ctx, log: slog.Default()}
 	fs.gate.free.Store(true)
 	f := &tree{
 		RawFileSystem: gofuse.NewDefaultRawFileSystem(), n: n, replies: &fs.replies,
