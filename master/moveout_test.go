@@ -9,6 +9,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/confine"
+	"github.com/varvefs/varve/master/locks"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -267,4 +268,25 @@ func TestRequestsRepeatedAroundAMoveOut(t *testing.T) {
 	guest.letGo()
 	comes(t, "the rename", moved)
 	guest.must(commit, nil)
+}
+
+// Neither the claims of a connection nor the lost locks in a reply grow without a bound.
+func TestTooManyLockClaims(t *testing.T) {
+	x := newTwoSides(t, nil)
+	h := newHolder(t, x.m, "/own", wire.CredentialArgs{})
+	guest, claims := h.mount(x.m), make([]wire.HeldLock, wire.MaxHeldLocks+1)
+	for i := range claims {
+		claims[i] = wire.HeldLock{Ino: x.own.file, Owner: uint64(i)}
+	}
+	if got := h.again(x.m, guest, wire.SessionOpen{Locks: claims}).session; !got.LocksLost || len(got.Unlocked) > 0 {
+		t.Errorf("it has lost all: %v, or %d", got.LocksLost, len(got.Unlocked))
+	}
+	if h.again(x.m, guest, wire.SessionOpen{}).session.LocksLost {
+		t.Error("it has lost locks that it does not claim")
+	}
+	greedy, part := h.dial(x.m), &wire.SessionOpen{Locks: claims, More: true}
+	for range locks.MaxClaims / len(claims) {
+		greedy.must(part, nil)
+	}
+	greedy.fails(part, status.Invalid)
 }
