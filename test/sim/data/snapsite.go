@@ -26,7 +26,7 @@ func (s *site) takeSnap(root inode.Ino) {
 	}
 	for _, r := range s.ledger.clone() {
 		if s.truth.st.Within(r.ino, root) {
-			r.ino, r.kept, r.class = r.ino.In(id), nil, safeties[0] // its class may change with that of the living file
+			r.ino, r.kept = r.ino.In(id), nil
 			s.frozen = append(s.frozen, r)
 		}
 	}
