@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"syscall"
 
 	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/master/journal/files"
@@ -19,7 +20,11 @@ const newestName = "newest"
 // needs neither room nor a journal commit of the host's file system.
 func noteNewest(dir files.Dir, h header) error {
 	if size, err := dir.Size(newestName); err != nil || size != page {
-		if err := errors.Join(dir.Fill(newestName, page), dir.Sync()); err != nil {
+		err = dir.Fill(newestName, page)
+		if errors.Is(err, syscall.ENOSPC) {
+			return nil // a voter that is upgraded on a full disk must start; it tries again with its next file
+		}
+		if err = errors.Join(err, dir.Sync()); err != nil {
 			return err
 		}
 	}

@@ -2,7 +2,9 @@ package journal
 
 import (
 	"errors"
+	"io/fs"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/varvefs/varve/test/sim/disk"
@@ -60,5 +62,42 @@ func TestLostFiles(t *testing.T) {
 				t.Errorf("recovered without %v: %v", c.lost, err)
 			}
 		}
+	}
+}
+
+// noRoom is a disk on which no file can be made.
+type noRoom struct{ *disk.Disk }
+
+func (d noRoom) Fill(name string, _ int64) error {
+	return &fs.PathError{Op: "write", Path: d.Path(name), Err: syscall.ENOSPC}
+}
+
+// Older releases do not keep the file newest. A voter starts after one has run, also on a full disk.
+func TestNewestAfterOlderRelease(t *testing.T) {
+	d := disk.New(1)
+	l, _ := voterOnDisk(t, d, SyncQuorum)
+	first, err := (&recovery{dir: d}).readHeader(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for at := (position{}); l.w.number < 2; at = (position{at.Index + 1, 2}) {
+		give(t, l, 2, at, at.Index, "entry")
+		mustWrite(t, l)
+	}
+	if err := errors.Join(l.End(), noteNewest(d, first)); err != nil {
+		t.Fatal(err)
+	}
+	without := d.Copy()
+	if err := without.Remove(newestName); err != nil {
+		t.Fatal(err)
+	}
+	for what, d := range map[string]*disk.Disk{"outdated": d, "missing": without} {
+		cfg := l.cfg
+		cfg.Files, cfg.Await = noRoom{d}, true
+		v, err := OpenManual(cfg)
+		if err != nil {
+			t.Fatalf("with the file %s: %v", what, err)
+		}
+		v.Kill()
 	}
 }
