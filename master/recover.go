@@ -31,9 +31,6 @@ func Verify(dir string, log *slog.Logger) (*Recovery, error) {
 	if s.NoFiles {
 		return nil, fmt.Errorf("%s has no changelog; copy all of the directory %s, too", dir, logDir)
 	}
-	if s.LostEnd {
-		return nil, fmt.Errorf("%s lacks the newest files of its changelog, behind entry %d; make another backup", dir, s.Last)
-	}
 	list, err := image.List(dir)
 	if err != nil {
 		return nil, err
@@ -70,6 +67,10 @@ func recovery(dir string, id, epoch uint64, log *slog.Logger, change bool) (*Rec
 	s, err := do(cfg, epoch)
 	if err != nil {
 		return nil, err
+	}
+	if s.LostEnd { // no damage: a busy voter begins new files while its directory is copied
+		log.Warn("the changelog had later files, which were begun during the copy or are lost; their changes are not here",
+			"dir", dir, "last", s.Last)
 	}
 	return &Recovery{Survivor: *s, Image: meta}, nil
 }

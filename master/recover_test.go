@@ -1,13 +1,18 @@
 package master
 
 import (
+	"log/slog"
+	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -152,6 +157,51 @@ func TestRecoverYoungMetalogger(t *testing.T) {
 	}
 	if _, err := Recover(t.TempDir(), 0, 0, cfg.Log); err == nil {
 		t.Error("an empty directory was recovered")
+	}
+}
+
+// TestBackupWithoutLaterFiles: a master begins a new file while its directory is copied, and log/newest is copied last.
+// That is a good backup of an earlier moment. It looks like a directory that has lost its end, and so needs Recover.
+func TestBackupWithoutLaterFiles(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	if _, _, _, err := firstImage(cfg.Dir, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	small, err := journal.Open(journal.Config{Dir: filepath.Join(cfg.Dir, logDir), ID: 1, FileSize: 128 << 10, Log: cfg.Log})
+	if err == nil {
+		err = small.Close()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := startMaster(t, cfg)
+	a := newMount(t, m).keepAlive()
+	a.mkfile(inode.Root, "early")
+	backup := testConfig(t, crashCopy(t, cfg.Dir))
+	for i := range 32 { // each takes a page of the first file
+		a.mkfile(inode.Root, strconv.Itoa(i))
+	}
+	kill(m)
+	if err := os.Rename(filepath.Join(cfg.Dir, logDir, "newest"), filepath.Join(backup.Dir, logDir, "newest")); err != nil {
+		t.Fatal(err)
+	}
+
+	var said strings.Builder
+	_, err = Verify(backup.Dir, slog.New(slog.NewTextHandler(&said, nil)))
+	if err != nil || !strings.Contains(said.String(), "had later files") {
+		t.Errorf("Verify says %q: %v", said.String(), err)
+	}
+	if _, err := Start(backup); err == nil || !strings.Contains(err.Error(), "varve master recover") {
+		t.Fatalf("a start without the end: %v", err)
+	}
+	if _, err := Recover(backup.Dir, 0, 0, cfg.Log); err != nil {
+		t.Fatal(err)
+	}
+	if a, err = a.again(startMaster(t, backup)); err != nil {
+		t.Fatal(err)
+	}
+	if !a.lookup(inode.Root, "early").Found {
+		t.Error("the backup lacks what was made before it")
 	}
 }
 
