@@ -199,6 +199,7 @@ func TestLivingWriterOnAMissingDisk(t *testing.T) {
 	fail := func(ino inode.Ino, loc wire.ChunkLoc) error {
 		return a.call(&wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version, Failed: []chunk.Server{1}}, &wire.LeaseReply{})
 	}
+	a.keepWriting()
 	putBack := servers[0].restartWith(m, otherDisk("/e"))
 	newChunkd(t, m, 2)
 	if err := fail(ino, loc); status.CodeOf(err) != status.NoServers {

@@ -231,6 +231,10 @@ func (mt *mount) set(f func()) {
 	f()
 }
 
+// keepWriting holds recalls back, as a real mount does until it has committed. The master may at any tick recall W
+// from the writer of a chunk that has too few copies.
+func (mt *mount) keepWriting() { mt.set(func() { mt.hold = true }) }
+
 // letGo answers the recalls that were held back.
 func (mt *mount) letGo() {
 	mt.mu.Lock()

@@ -122,8 +122,6 @@ func TestCommitWithoutRightIsRefused(t *testing.T) {
 
 func TestLeaseFail(t *testing.T) {
 	m, servers := cluster(t, testConfig(t, t.TempDir()), 2)
-	// The first look for writers of chunks with too few copies comes with the first tick, and would take W away.
-	m.in.post(func(l *loop) { l.chunks.Replicator.Postpone() })
 	a := newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	write(servers, loc, "hello")
@@ -134,6 +132,7 @@ func TestLeaseFail(t *testing.T) {
 	bad, good := on(servers, loc.Replicas[0]), on(servers, loc.Replicas[1])
 	good.wrote(loc, " world")
 	fail := &wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version, Failed: []chunk.Server{bad.id}}
+	a.keepWriting()
 	a.must(fail, &l)
 	next := l.Chunks[0]
 	if next.Version != loc.Version+1 || next.Min != next.Version || len(next.Replicas) != 1 || next.Replicas[0].Server != good.id {
@@ -145,6 +144,7 @@ func TestLeaseFail(t *testing.T) {
 	a.fails(&wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version, Failed: []chunk.Server{good.id}}, status.StaleVersion)
 	good.wrote(next, "!")
 	a.finish(ino, next, 12)
+	a.letGo()
 	// Without the lease the chunk is copied again, over the stale copy.
 	eventually(t, "there are two good copies", func() bool {
 		c, _ := bad.copyOf(loc.Chunk)
@@ -178,6 +178,7 @@ func TestNoVersionTwice(t *testing.T) {
 	a := newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	write(servers, loc, "x")
+	a.keepWriting()
 	first, other, orders := on(servers, loc.Replicas[0]), on(servers, loc.Replicas[1]), 0
 	fail := func(s *fakeChunkd, f func(wire.Message) error) {
 		s.mu.Lock()

@@ -137,9 +137,7 @@ func TestNotesOnTheOnlyCopyLeft(t *testing.T) {
 	ino, loc := a.create("f")
 	noted(servers, loc, "synced", wire.Note{Size: 6, Mtime: then + 70})
 	dropped, left := on(servers, loc.Replicas[0]), on(servers, loc.Replicas[1])
-	a.mu.Lock()
-	a.hold = true // it is asked to give the file back, so that there can be two copies again
-	a.mu.Unlock()
+	a.keepWriting()
 	a.must(&wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: 1, Failed: []chunk.Server{dropped.id}}, &wire.LeaseReply{})
 	cfg.Dir = crashCopy(t, cfg.Dir)
 	kill(m)
@@ -299,6 +297,7 @@ func TestNoteOutlivesAFailedCopy(t *testing.T) {
 	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, loc := a.create("f")
 	noted(servers, loc, "synced", wire.Note{Size: 6, Mtime: then + 70})
+	a.keepWriting()
 	a.must(&wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: 1, Failed: []chunk.Server{loc.Replicas[0].Server}}, &wire.LeaseReply{})
 	a.conn.Close()
 	b.wantSize("after a failed copy", ino, 6, then+70)
@@ -326,6 +325,7 @@ func TestNotesWhenVersionsAreLeftOut(t *testing.T) {
 					s.mu.Unlock()
 				}
 			}
+			a.keepWriting()
 			answer(status.Timeout)
 			a.fails(&wire.LeaseFail{Ino: ino, Chunk: loc.Chunk, Version: loc.Version}, status.NoServers)
 			answer(nil)

@@ -65,6 +65,7 @@ func TestCloneBeforeWrite(t *testing.T) {
 		return nil
 	}
 	servers[0].mu.Unlock()
+	a.keepWriting()
 	loc := lease(ino)
 	if loc.Chunk == old.Chunk || len(loc.Replicas) != 1 || loc.Replicas[0].Server != servers[1].id {
 		t.Fatalf("the chunk was %v, and the lease is on %+v", old.Chunk, loc)
@@ -74,6 +75,7 @@ func TestCloneBeforeWrite(t *testing.T) {
 	}
 	write(servers, loc, "other")
 	a.finish(ino, loc, 5)
+	a.letGo()
 	eventually(t, "the clone is copied to the other server", func() bool { _, ok := servers[0].copyOf(loc.Chunk); return ok })
 
 	// A backup may give the old number to both files.

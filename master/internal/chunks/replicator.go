@@ -226,9 +226,6 @@ func (r *Replicator) message(o *placement.Order) wire.Message {
 	panic("BUG: an order of unknown kind")
 }
 
-// Postpone puts off the next round of preemption by a whole period.
-func (r *Replicator) Postpone() { r.lastPreempt = r.host.Now() }
-
 // preemptWriters revokes W, once in a period, from mounts that write to chunks which could have more copies, or
 // one on a second host, or must be healed, or leave a server or disk that drains. An overlay without copies hides its stripe,
 // though it may never have been written: the end of its lease tells.
@@ -237,7 +234,7 @@ func (r *Replicator) preemptWriters() {
 	if now.Sub(r.lastPreempt) <= preemptEvery {
 		return
 	}
-	r.Postpone()
+	r.lastPreempt = now
 	maps.DeleteFunc(r.preempted, func(_ chunk.ID, p *preemption) bool { return now.Sub(p.at) > copyRetry })
 	ready, n := r.servers.count((*server).ready), 0
 	r.host.State().Leases(func(c state.ChunkInfo) bool {
