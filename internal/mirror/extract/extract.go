@@ -24,6 +24,7 @@ var (
 // Why one that is written may be wrong.
 var (
 	errBase  = errors.New("it was written, but is right only if no stream was left out, which a damaged header keeps from being checked")
+	errOlder = errors.New("it was written, but lacks a later change, which was made under a name that lies in a damaged part")
 	errOwner = errors.New("it keeps its earlier owner and mode, since a damaged part may have given its name to another")
 )
 
@@ -74,6 +75,8 @@ func (e *Extraction) unwanted(p string) bool {
 func (e *Extraction) finish(l *local) {
 	if e.index.memory -= l.memory; l.at < l.last {
 		l.err = cmp.Or(l.err, errUnread)
+	} else if l.kind == inode.File && writes(e.index.steps[l.at+1:], l.id) {
+		l.doubt = errOlder
 	}
 	if err := l.finish(e.Root); err != nil {
 		for _, p := range l.paths {
@@ -108,6 +111,12 @@ func (e *Extraction) whyUnknown() error {
 		return errGap
 	}
 	return errPartial
+}
+
+// writes finds the changes that whole deltas make to a file under a name which an earlier gap has hidden. A file has the
+// same ID in all deltas of one cluster.
+func writes(steps []*step, id delta.ID) bool {
+	return slices.ContainsFunc(steps, func(s *step) bool { return s.written[id] })
 }
 
 func damaged(steps []*step) bool {

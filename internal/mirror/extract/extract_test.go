@@ -155,6 +155,12 @@ func TestChains(t *testing.T) {
 		{"hard link perhaps replaced in a gap", "d/link", "gap after , failed d/link", []script{full, gap, rewritten}},
 		{"directory perhaps replaced in a gap", "", "gap after , failed d",
 			[]script{full[:2], gap, slices.Concat(bindDir, script{{Op: delta.Set, ID: 1, Attr: delta.Attr{Mode: 0o777}}})}},
+		{"changed under a lost name, and then under a known one", "g", "gap after g, failed g",
+			[]script{slices.Concat(file(3, 0, "g"), full[:1], gap), patched(3, 0, "link", "xy"), patched(3, 0, "g", "z")}},
+		{"last changed under a lost name", "g", "failed g, gap after g, g _ab_ 1",
+			[]script{slices.Concat(file(3, 0, "g"), full[:1], gap), patched(3, 0, "link", "xy")}},
+		{"changed and replaced in one damaged delta", "g", "gap after g, failed g",
+			[]script{full, slices.Concat(patched(3, 0, "g", "xy"), gap), patched(4, 0, "g", "z")}},
 		{"rewritten behind a gap", "g", "gap after g, g __zz 1", []script{slices.Concat(full[:7], gap), rewritten}},
 	} {
 		text := strings.NewReplacer(`\x00`, "_", `"`, "", " links", "").Replace(c.chain[0].extract(t, c.top, c.chain[1:]...))

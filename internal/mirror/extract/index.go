@@ -42,6 +42,7 @@ type node struct {
 // step is what the Index keeps of one delta.
 type step struct {
 	ids       map[delta.ID]*node
+	written   map[delta.ID]bool // the files of its base whose bytes it changes; nil unless it follows a damaged delta
 	damaged   bool
 	unchecked bool // that its base is the delta before
 }
@@ -75,6 +76,9 @@ type Sink interface {
 func (x *Index) Add(read Reader, checked bool) error {
 	s := &step{ids: map[delta.ID]*node{delta.Root: x.root}, unchecked: !checked}
 	in := &indexer{Index: x, step: s, number: len(x.steps), removed: map[place]*node{}, given: map[place]bool{}}
+	if damaged(x.steps) {
+		s.written = map[delta.ID]bool{}
+	}
 	x.steps = append(x.steps, s)
 	err := read(in)
 	if s.damaged {

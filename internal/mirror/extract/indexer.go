@@ -24,6 +24,9 @@ func (in *indexer) Gap(error) { in.damaged, in.previous = true, delta.Record{} }
 
 func (in *indexer) Record(r delta.Record) error {
 	if r.Op > delta.Make {
+		if n := in.ids[r.ID]; in.written != nil && n != nil && n.base.dir != nil && r.Op != delta.Set && r.Op != delta.Xattr {
+			in.written[r.ID] = true
+		}
 		in.changed(r.ID)
 		in.previous = r
 		return nil

@@ -17,6 +17,7 @@ import (
 
 // local is an inode that is being extracted.
 type local struct {
+	id       delta.ID // in the last delta that has changed it
 	kind     inode.Kind
 	paths    []string // it has only the first one until it is finished
 	at, last int      // the delta that has changed it last so far, and the last one that will

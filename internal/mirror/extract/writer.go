@@ -81,7 +81,7 @@ func (w *writer) enter(r *delta.Record) error {
 	if len(paths) > 0 {
 		w.lastPath = paths[0]
 	}
-	l := &local{paths: slices.DeleteFunc(paths, w.unwanted), at: w.number, places: len(names.plain)}
+	l := &local{id: r.ID, paths: slices.DeleteFunc(paths, w.unwanted), at: w.number, places: len(names.plain)}
 	switch {
 	case len(l.paths) == 0:
 		return err
@@ -115,13 +115,19 @@ func (w *writer) rewrites(r *delta.Record) bool {
 	return !w.headless(r) && (r.Op == delta.Truncate && r.Size == 0 || r.Op == delta.Chunk && r.Common == 0)
 }
 
+// unsure reports whether an inode may have missed a change, or may have lost its name to the one with that ID.
+func (w *writer) unsure(l *local, id delta.ID) bool {
+	between := w.index.steps[l.at+1 : w.number]
+	return damaged(between) || writes(between, l.id) || writes(between, id) || l.at > 0 && w.index.steps[l.at].damaged && l.id != id
+}
+
 // resume goes on with an inode that was written before.
 func (w *writer) resume(l *local, r *delta.Record) {
 	w.lastPath = l.paths[0]
 	if l.at == w.number { // a gap has interrupted it
 		return
 	}
-	unsure, was := damaged(w.index.steps[l.at+1:w.number]), l.set.Attr // even that this is the same inode
+	unsure, was := w.unsure(l, r.ID), l.set.Attr
 	if slices.ContainsFunc(w.index.steps[l.at+1:w.number+1], func(s *step) bool { return s.unchecked }) {
 		l.doubt = errBase
 	}
@@ -142,7 +148,7 @@ func (w *writer) resume(l *local, r *delta.Record) {
 	default:
 		l.open(w.Root, 0)
 	}
-	w.current, l.at, l.set = l, w.number, delta.Record{}
+	w.current, l.id, l.at, l.set = l, r.ID, w.number, delta.Record{}
 }
 
 func (w *writer) leave() {
