@@ -188,4 +188,7 @@ type HealChunkArgs struct {
 	Ino   inode.Ino `json:"ino"`
 	Index uint32    `json:"index"`
 	Donor inode.Ino `json:"donor"`
+
+	// Outside also heals the clones outside the directory of that snapshot.
+	Outside bool `json:"outside,omitempty"`
 }

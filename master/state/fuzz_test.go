@@ -48,7 +48,7 @@ func someOps() []Op {
 		&BeginReceipt{Attempt{1, 2}, Receipt{Holding: "h"}}, &Receive{Attempt: Attempt{1, 2}, Last: true},
 		&SweepMirror{Attempt{1, 2}, SweepRemoved, 3}, &CommitReceipt{Attempt{1, 2}, "a", 3},
 		&MirrorVerified{1, Verification{1, "a", 0.5, 2, 3, 4, "f"}}, &PromoteMirror{Attempt{1, 2}},
-		&HealChunk{1, 2, 3, 4}, &RepairSnap{Substitute{Ino: 1}, 2}, &SnapAbove{CreateSnap{Root: 1, Name: "a"}},
+		&HealChunk{1, 2, 3, 4, true}, &RepairSnap{Substitute{Ino: 1}, 2}, &SnapAbove{CreateSnap{Root: 1, Name: "a"}},
 		&RequireTLS{true}, &BeginTerm{3, 17, true}, &ForgetUnknown{}, &StepClock{-5, 7}, &BeginDigest{},
 		&SeparateTrash{}, &RecoverFor{Recover{Entries: []TrashPlace{{2, 3}}}, TrashView{4, 5}}, &EvictOldest{[]inode.Ino{2}, 9, 3},
 		&AdoptSuccessor{1, 2, 3, 4, 5, true, NewStripe{2, 7, []chunk.ID{8, 9, 10}}},

@@ -19,13 +19,15 @@ const (
 	OpRepairSnap OpCode = 311
 )
 
-// HealChunk is wire.HealChunkArgs. All files and versions that have the lost chunk get the donor's, unless more of it
+// HealChunk is wire.HealChunkArgs. The files and versions that have the lost chunk get the donor's, unless more of it
 // counts for them than for Ino. Their bytes stay the same, so no snapshot saves anything.
 type HealChunk struct {
 	Chunk chunk.ID
 	Ino   inode.Ino
 	Index uint32
 	Donor inode.Ino
+
+	Outside bool
 }
 
 // Code is OpHealChunk.
@@ -37,10 +39,11 @@ func (o *HealChunk) Fields(c *codec.Codec) {
 	codec.Uint(c, &o.Ino)
 	c.U32(&o.Index)
 	codec.Uint(c, &o.Donor)
+	c.Bool(&o.Outside)
 }
 
 func (o *HealChunk) String() string {
-	return fmt.Sprintf("HEALCHUNK(%s,%d,%d,%d)", o.Chunk, o.Ino, o.Index, o.Donor)
+	return fmt.Sprintf("HEALCHUNK(%s,%d,%d,%d,%s)", o.Chunk, o.Ino, o.Index, o.Donor, flags("o", o.Outside))
 }
 
 // check finds the file's slot for the lost chunk, and the donor's chunk.
@@ -63,6 +66,15 @@ func (o *HealChunk) check(s *State) (at, good uint32, code status.Code) {
 	return at, good, code
 }
 
+// heals reports whether a place of the lost chunk gets the donor's. Nothing can check the other site's bytes, so without
+// Outside they reach only what the directory has, now or in a snapshot.
+func (o *HealChunk) heals(s *State, slot, valid uint32) bool {
+	t, root, owner := SnapsOf(s), s.snaps.find(o.Ino.Snap()).Root, s.numberOf(s.chunks.at(slot).owner)
+	inside := func(reader inode.Ino) bool { return t.under(reader.Snap(), uint32(reader), uint32(root)) }
+	return s.detailOf(slot).valid <= valid && (o.Outside || !t.IsVersion(owner) && s.Within(owner, root) ||
+		slices.ContainsFunc(t.Readers(owner, s.detailOf(slot).index), inside))
+}
+
 func (o *HealChunk) apply(s *State, _ *Entry, r *Result) {
 	at, good, code := o.check(s)
 	if r.Code = code; code != status.OK {
@@ -71,12 +83,12 @@ func (o *HealChunk) apply(s *State, _ *Entry, r *Result) {
 	lost, valid := s.chunkFor(at), s.detailOf(at).valid
 	var aliases []uint32
 	s.eachAlias(lost, func(alias uint32) bool {
-		if s.detailOf(alias).valid <= valid {
+		if o.heals(s, alias, valid) {
 			aliases = append(aliases, alias)
 		}
 		return true
 	})
-	if s.detailOf(lost).valid <= valid {
+	if o.heals(s, lost, valid) {
 		s.exchange(lost, good) // the lost chunk ends with the donor
 	}
 	for _, alias := range aliases {

@@ -290,9 +290,13 @@ func (y *mirrorMachine) heal(file inode.Ino, index uint32) {
 	k := y.must(&Lease{donor, 0, 1}).Chunks[0]
 	y.contents[k.ID] = y.content(lost.ID)
 	y.must(&Commit{[]CommitFile{{Ino: donor, Size: 1, Ended: []LeaseEnd{{0, k.ID, k.Version, true}}}}})
-	y.must(&HealChunk{lost.ID, file, index, donor})
+	outside := y.one(2)
+	y.must(&HealChunk{lost.ID, file, index, donor, outside})
+	if y.slot(file, index).ID == lost.ID {
+		y.t.Fatalf("inode %d is not healed", file)
+	}
 	for ino, left := range FilesWith(y.kept, lost.ID) {
-		if ino != donor && left.Valid <= lost.Valid {
+		if outside && ino != donor && left.Valid <= lost.Valid {
 			y.t.Fatalf("inode %d keeps chunk %v", ino, lost.ID)
 		}
 	}

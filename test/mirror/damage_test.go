@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/varvefs/varve/admin"
@@ -15,6 +16,7 @@ import (
 	"github.com/varvefs/varve/internal/mirror/send"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/rig"
+	"github.com/varvefs/varve/wire"
 )
 
 func (s site) tool(t *testing.T) *admin.Client {
@@ -109,6 +111,33 @@ func TestASourceIsHealedInUse(t *testing.T) {
 	a.write(t, "f", 0, 1, 2)
 	b.catchUp(t, a, chunk.Block)
 	a.awaitWhole(t)
+}
+
+func TestHealingStaysInItsDirectory(t *testing.T) {
+	t.Parallel()
+	ctx, top, b := t.Context(), newSite(t), newSite(t).mkdir(t, "p")
+	a := top.mkdir(t, "p")
+	kill, forget := a.fragile(t)
+	b.follow(t, a)
+	deep := a // its path is too long to be shown in full
+	for range 10 {
+		deep = deep.mkdir(t, strings.Repeat("d", inode.NameMax))
+	}
+	deep.write(t, "f", 0, 1, 1)
+	top.clone(t, deep.ino(t, "f"), "outside")
+	b.catchUp(t, a, chunk.Block)
+	kill()
+	forget()
+	other, err := a.puller().Connect(ctx, b.credential(t))
+	check(t, err)
+	defer other.Close()
+	healed, err := a.puller().Heal(ctx, a.Ino, other, pull.HealOptions{})
+	check(t, err, healed.Err())
+	equal(t, a.path, describe(t, b.path))
+	left, err := a.tool(t).LostChunks(ctx, wire.LostChunksArgs{Dir: inode.Root})
+	if err != nil || len(left) != 1 || len(left[0].Places) != 1 || left[0].Places[0].Path != "/outside" {
+		t.Errorf("lost are %+v: %v", left, err)
+	}
 }
 
 func TestTheWayBackAfterARepair(t *testing.T) {

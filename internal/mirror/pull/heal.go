@@ -30,9 +30,10 @@ const (
 
 // HealOptions bound a Heal.
 type HealOptions struct {
-	Limit uint64        // bytes a second; 0: none
-	Time  time.Duration // after which it begins no more chunks; 0: none
-	turns *turns        // nil: it is alone in its process
+	Limit   uint64        // bytes a second; 0: none
+	Time    time.Duration // after which it begins no more chunks; 0: none
+	Outside bool          // see wire.HealChunkArgs
+	turns   *turns        // nil: it is alone in its process
 }
 
 // Healed is what a Heal has done.
@@ -103,7 +104,7 @@ type healer struct {
 }
 
 // Heal fetches the chunks that a directory has lost from the snapshots that it has in common with the other site. They
-// return to all files and snapshots that had them. In a mirror the session must be the receiver.
+// return to its files and snapshots that had them. In a mirror the session must be the receiver.
 func (s *Site) Heal(ctx context.Context, dir inode.Ino, other *Source, o HealOptions) (Healed, error) {
 	h := &healer{HealOptions: o, dir: mirror.Dir{Client: s.Client, Ino: dir}, other: other, common: map[inode.SnapID]inode.SnapID{}}
 	ours, errHere := h.dir.Snaps(ctx)
@@ -226,7 +227,7 @@ func (h *healer) fetch(ctx context.Context, id chunk.ID, p wire.LostPlace) error
 	if err := client.SyncAll(ctx, c, []*client.File{to}); err != nil {
 		return err
 	}
-	return h.tool.HealChunk(ctx, wire.HealChunkArgs{Chunk: id, Ino: p.Ino, Index: p.Index, Donor: donor.Attr.Ino})
+	return h.tool.HealChunk(ctx, wire.HealChunkArgs{Chunk: id, Ino: p.Ino, Index: p.Index, Donor: donor.Attr.Ino, Outside: h.Outside})
 }
 
 // copy copies a range of the chunk that begins at an offset of from.

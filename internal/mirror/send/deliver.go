@@ -181,7 +181,8 @@ func (d *deliverer) lose(id delta.ID, why string, allowed, final bool) error {
 		return &UnreadableError{file, final}
 	}
 	if len(d.told) == delta.MaxLost {
-		return status.Errorf(status.IO, "more than %d files are unreadable: %v", delta.MaxLost, &UnreadableError{file, final})
+		return status.Errorf(status.IO, "more than %d files are unreadable; heal or repair them at the source, or move them out of "+
+			"the directory. The last one: %v", delta.MaxLost, &UnreadableError{file, final})
 	}
 	d.lost.add(id, file)
 	d.told[id], d.result.Lost = true, append(d.result.Lost, file)

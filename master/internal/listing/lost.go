@@ -2,6 +2,7 @@ package listing
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/master/state"
@@ -12,7 +13,7 @@ const (
 	lostPerStep   = 256       // files that are looked at, about
 	lostPageBytes = 256 << 10 // about
 	lostFiles     = 5000      // of one chunk that are looked at
-	lostPlaces    = 64        // of one chunk that are listed, about
+	lostPlaces    = 64        // of one chunk that are listed, about: so many in snapshots, and so many living
 	placeBytes    = 128       // beside the path
 )
 
@@ -40,17 +41,19 @@ func Lost(st *state.State, scan MissingScan, args wire.LostChunksArgs) Job[wire.
 
 // placesOf also returns at how many files it has looked.
 func placesOf(st *state.State, id chunk.ID, args *wire.LostChunksArgs) (places []wire.LostPlace, files int) {
-	snaps := state.SnapsOf(st)
+	snaps, living := state.SnapsOf(st), 0
 	for ino, k := range state.FilesWith(st, id) {
-		if !snaps.IsVersion(ino) && st.Within(ino, args.Dir) && !st.InTrash(ino) {
+		if living < lostPlaces && !snaps.IsVersion(ino) && st.Within(ino, args.Dir) && !st.InTrash(ino) {
+			living++
 			places = append(places, wire.LostPlace{Ino: ino, Index: k.Index, Path: st.PathOf(ino)})
 		}
 		for _, reader := range snaps.Readers(ino, k.Index) {
 			if slices.Contains(args.Snaps, reader.Snap()) {
-				places = append(places, wire.LostPlace{Ino: reader, Index: k.Index, Path: snaps.ShowPath(reader)})
+				path := strings.TrimPrefix(st.PathOf(reader), st.PathOf(args.Dir.In(reader.Snap()))+"/") // ShowPath would shorten it
+				places = append(places, wire.LostPlace{Ino: reader, Index: k.Index, Path: path})
 			}
 		}
-		if files++; files == lostFiles || len(places) >= lostPlaces {
+		if files++; files == lostFiles || len(places)-living >= lostPlaces {
 			break
 		}
 	}

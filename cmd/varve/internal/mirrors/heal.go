@@ -20,6 +20,7 @@ files that are left, and then exits with 1.
 
 `
 	var from string
+	var inside bool
 	var limit *uint64
 	c := dirCommand("heal DIR", "fetch lost chunks from the other site", long+dirHelp, cobra.ExactArgs(1), func(c *call) error {
 		if err := c.openDir(); err != nil {
@@ -35,9 +36,10 @@ files that are left, and then exits with 1.
 		} else if s.Credential == "" {
 			return errors.New("run 'varve client add NAME --path DIR --mirror' at the other site, and give its file as --from")
 		}
-		return c.heal(s.Credential, pull.HealOptions{Limit: valueOr(limit, s.Limit)})
+		return c.heal(s.Credential, pull.HealOptions{Limit: valueOr(limit, s.Limit), Outside: !inside})
 	})
 	c.Flags().StringVar(&from, "from", "", "`file` that 'varve client add --mirror' has written at the other site")
+	c.Flags().BoolVar(&inside, "inside", false, "give the other site's bytes to no clone outside DIR, like the service")
 	addLimitFlag(c, &limit)
 	return c
 }
@@ -48,6 +50,9 @@ func (c *call) heal(credential string, o pull.HealOptions) error {
 		return err
 	}
 	defer other.Close()
+	if other.Client.Cluster() == c.Client.Cluster() {
+		return errors.New("the credential is of this cluster; give one that 'varve client add --mirror' has written at the other site")
+	}
 	if c.found != nil {
 		_, err = receive.Claim(c.ctx, c.dir, c.found.Source != "") // from the service, until the session ends
 	}
