@@ -96,7 +96,12 @@ func TestStreamCommands(t *testing.T) {
 		for with in '' --credential=tape.credential; do
 			varve send $with $P sunday | { head -c 1 > /dev/null; refused hold varve snap remove $P sunday; cat > /dev/null; }
 		done
-		varve snap list $P > list; fails grep -e send- -e tape list
+		varve snap hold varve:/projects sunday --as stream-lacks-1
+		refused 'not given as --again: 1' varve send $P monday --since sunday --out forgot
+		refused 'not given as --again: 1' varve send $P tuesday --since monday --out forgot-again
+		varve snap create varve:/projects before-mirror; varve mirror prune $P --yes
+		varve send $P before-mirror --since tuesday --again d/f > /dev/null; varve snap remove varve:/projects before-mirror
+		varve snap list $P > list; fails grep -e stream-lacks -e send- -e tape list
 		refused --out varve send $P sunday --split 1MB
 		refused exists varve send $P sunday --out monday.varve
 		varve send $P tuesday --since monday --split 1MiB --out tuesday`)

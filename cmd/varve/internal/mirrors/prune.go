@@ -1,8 +1,8 @@
 package mirrors
 
 import (
+	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -10,6 +10,7 @@ import (
 	"github.com/varvefs/varve/cmd/varve/internal/output"
 	"github.com/varvefs/varve/internal/mirror/pull"
 	"github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -40,14 +41,22 @@ func (c *call) unruled(s *wire.SnapInfo) bool {
 	if s.Received {
 		return c.found == nil
 	}
-	name, _, _ := strings.Cut(s.Name, ".")
-	return s.Admin && name == state.HoldOwn
+	return hasHold(s, state.HoldOwn) // an operator may have given that name to another snapshot
+}
+
+func hasHold(s *wire.SnapInfo, name string) bool {
+	return slices.ContainsFunc(s.Holds, func(h wire.SnapHold) bool { return h.Admin && h.Name == name })
 }
 
 func (c *call) prune(yes bool) error {
 	snaps, err := c.dir.Snaps(c.ctx)
 	if err != nil {
 		return err
+	}
+	snaps = slices.DeleteFunc(snaps, func(s wire.SnapInfo) bool { return !c.unruled(&s) && !slices.ContainsFunc(s.Holds, ofRoleChange) })
+	if len(snaps) == 0 {
+		c.say("no snapshot is left of a change of roles")
+		return nil
 	}
 	tool, err := c.Tool(c.ctx)
 	if err != nil {
@@ -61,15 +70,19 @@ func (c *call) prune(yes bool) error {
 			verb = "remove"
 		}
 		switch others := slices.DeleteFunc(slices.Clone(s.Holds), ofRoleChange); {
-		case !remove && len(others) == len(s.Holds):
 		case c.found != nil && (c.found.Newest == nil || !c.found.Newest.Received):
 			c.say("%s stays until the mirror has received a snapshot", what)
 		case len(others) > 0:
 			c.say("%s stays while it has the hold %q; run this again afterwards", what, others[0].Name)
+		case !yes && hasHold(&s, state.HoldWayBack):
+			c.say("--yes would %s %s; unless the other site has caught up, the way back needs it", verb, what)
 		case !yes:
 			c.say("--yes would %s %s", verb, what)
 		default:
-			if err := c.dropSnap(tool.Target(c.dir.Ino), &s, remove); err != nil {
+			if err := c.dropSnap(tool.Target(c.dir.Ino), &s, remove); errors.Is(err, status.Busy) {
+				c.say("%s stays: %v", what, c.explain(err))
+				continue
+			} else if err != nil {
 				return err
 			}
 			c.say("%sd %s", verb, what)
@@ -88,5 +101,11 @@ func (c *call) dropSnap(dir *admin.Target, s *wire.SnapInfo, remove bool) error 
 	if !remove {
 		return nil
 	}
-	return dir.RemoveSnaps(c.ctx, s.ID)
+	err := dir.RemoveSnaps(c.ctx, s.ID)
+	if err != nil {
+		for _, h := range s.Holds { // by which the next run finds it
+			_ = dir.HoldSnap(c.ctx, wire.SnapHoldArgs{ID: s.ID, Hold: h})
+		}
+	}
+	return err
 }

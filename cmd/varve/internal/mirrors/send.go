@@ -197,13 +197,12 @@ func (s *sending) run(c *call) error {
 	switch c.nameLost(res.Lost); {
 	case err != nil && res.Records > 0:
 		return fmt.Errorf("the stream is not complete: %w", c.explain(err))
-	case len(res.Lost) > 0 && err == nil:
-		return fmt.Errorf("the stream is complete, but lacks files: %d; see 'varve missing', and give them to the next "+
-			"'varve send' with --again", len(res.Lost))
-	case err == nil && output.IsTerminal(os.Stderr):
+	case err != nil:
+		return err
+	case output.IsTerminal(os.Stderr):
 		c.warn("sent %s", describeResult(&res, time.Since(begin)))
 	}
-	return err
+	return c.noteLacking(&job, len(res.Lost))
 }
 
 func (s *sending) create() (io.WriteCloser, error) {
