@@ -37,6 +37,10 @@ spec:
             - configMapRef: {name: varve-csi}
           ports:
             - {name: metrics, containerPort: 9431}
+          startupProbe: # on a busy node the start can take longer than the next probe allows
+            httpGet: {path: /healthz, port: metrics}
+            timeoutSeconds: 10
+            failureThreshold: 30
           livenessProbe:
             httpGet: {path: /healthz, port: metrics}
             timeoutSeconds: 10

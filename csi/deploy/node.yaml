@@ -30,6 +30,10 @@ spec:
             - configMapRef: {name: varve-csi}
           ports:
             - {name: metrics, containerPort: 9431}
+          startupProbe: # on a busy node the start can take longer than the next probe allows
+            httpGet: {path: /healthz, port: metrics}
+            timeoutSeconds: 10
+            failureThreshold: 30
           livenessProbe:
             httpGet: {path: /healthz, port: metrics}
             timeoutSeconds: 10
@@ -37,7 +41,7 @@ spec:
             httpGet: {path: /readyz, port: metrics}
             timeoutSeconds: 10
           resources:
-            requests: {cpu: 10m, memory: 32Mi}
+            requests: {cpu: 100m, memory: 32Mi}
           securityContext: {privileged: true}
           volumeMounts:
             - {name: socket, mountPath: /csi}

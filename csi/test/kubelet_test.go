@@ -46,7 +46,7 @@ func newGuestSite(t *testing.T, guest string) *site {
 	check(os.Mkdir(dir+"/disk", 0o700))
 	check(os.WriteFile(dir+"/cluster.key", []byte(testbed.Key), 0o600))
 	check(put(s.Config(), fmt.Sprintf(`cluster = {key-file = "%s/cluster.key", masters = ["192.0.2.1"]}
-		master = {dir = "%[1]s/master", goal = 1}
+		master = {dir = "%[1]s/master"}
 		chunkd = {dirs = ["%[1]s/disk"], limit = "1GiB", masters = ["192.0.2.1"]}
 		mount = {state = "%[1]s/mount"}`, dir)))
 	for _, role := range []string{"master", "chunkd"} {
@@ -61,6 +61,7 @@ func newGuestSite(t *testing.T, guest string) *site {
 
 // awaitGuest has the patience for an emulated machine.
 func (s *site) awaitGuest(what string, cond func() bool) {
+	s.t.Helper()
 	s.t.Log(what)
 	check(process.Await(20*time.Minute, what, func() bool {
 		time.Sleep(2 * time.Second)

@@ -49,4 +49,4 @@ containerd --log-level warn &
 for image in /images/*; do
   until ctr -n k8s.io images import "$image"; do sleep 1; done
 done
-while sleep 1; do kubelet --config /etc/kubelet.yaml --kubeconfig /etc/admin --node-ip 192.0.2.2; done
+while sleep 1; do kubelet --config /etc/kubelet.yaml --kubeconfig /etc/admin --node-ip 192.0.2.2 --housekeeping-interval 1m; done
