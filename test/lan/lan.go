@@ -115,6 +115,7 @@ func (h *Host) PowerOn() error {
 		}
 		fmt.Fprintf(&script, "mount -t overlay overlay -o lowerdir=%s,upperdir=%s/upper,workdir=%s/work %s\n", d, upper, upper, d)
 	}
+	fmt.Fprintf(&script, "cat %[1]s/uuid >%[2]s/boot; mount --bind %[2]s/boot %[1]s/boot_id\n", "/proc/sys/kernel/random", h.dir)
 	s, err := newSpace("--net --mount --uts --pid --fork --kill-child", script.String())
 	if err != nil {
 		return fmt.Errorf("switch on %s: %w", h.Name, err)

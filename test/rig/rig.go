@@ -122,7 +122,7 @@ func (m *Mount) Freeze() (thaw func()) {
 func (c *Cluster) unmountAll() {
 	for _, m := range slices.Backward(c.mounts) {
 		c.End(m.Process)
-		_ = unix.Unmount(m.Dir, unix.MNT_DETACH) // a mount that was killed, or could not be ended, must not stay
+		_ = unix.Unmount(m.Dir, unix.MNT_FORCE|unix.MNT_DETACH) // a mount that was killed, or could not be ended, must not stay
 		_ = os.Remove(m.Dir)
 		if err := os.Remove(m.Dir + ".intents"); err != nil && !os.IsNotExist(err) {
 			c.t.Error(err)

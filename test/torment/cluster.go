@@ -93,15 +93,12 @@ func (m *mount) end() error {
 	return m.Wait(process.Patience)
 }
 
-// kill has its process die, and mounts again. A thread that had the kernel drop a page may keep the process
+// kill has its process die, and mounts again. A thread that had the kernel drop a page may keep the worker
 // until the mount is taken away by force: it waits for a request that nobody answers any more.
 func (m *mount) kill() error {
 	_ = m.Signal(syscall.SIGKILL)
-	if m.Wait(moment) != nil {
-		_ = unix.Unmount(m.dir, unix.MNT_FORCE)
-	}
 	err := m.Wait(process.Patience)
-	_ = unix.Unmount(m.dir, unix.MNT_DETACH) // else it may still look alive
+	_ = unix.Unmount(m.dir, unix.MNT_FORCE|unix.MNT_DETACH)
 	return errors.Join(err, m.start())
 }
 
