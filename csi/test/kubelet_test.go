@@ -101,7 +101,7 @@ func TestKubelet(t *testing.T) {
 	kube("-n varve delete pod -l app.kubernetes.io/name=varve-node")
 	writes("first", "after the node's driver was deleted")
 
-	const mounter = "$(pgrep -f '^/bin/varve-csi mounter')"
+	const mounter = "$(ps | awk '/varve-csi [m]ounter/ { print $1 }')"
 	onNode := func(script string) (string, error) {
 		return kubectl("", "exec", "shell", "--", "busybox", "sh", "-c", script)
 	}
