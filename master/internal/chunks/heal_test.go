@@ -263,3 +263,15 @@ func TestSalvageOfTheLastCopy(t *testing.T) {
 		c.wantBlocks(c.first(ino).Chunk, 1, 0)
 	}
 }
+
+func TestSalvageNoticesACopyThatItHasNotRead(t *testing.T) {
+	c := newCluster(t, 2).healing()
+	_, loc := c.store()
+	told := &wire.ChunkLoc{Replicas: loc.Replicas}
+	if c.Salvage.hasMore(loc.Chunk, told) {
+		t.Error("all copies were read")
+	}
+	if told.Replicas = told.Replicas[1:]; !c.Salvage.hasMore(loc.Chunk, told) {
+		t.Error("blocks would be zeroed that the other copy may have")
+	}
+}

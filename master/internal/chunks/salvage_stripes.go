@@ -120,7 +120,7 @@ func (j *salvageJob) keepRest(k *state.ChunkSlot) {
 		return
 	}
 	var lost uint32
-	var read *wire.Stripe
+	var read *wire.ChunkLoc
 	job := j.converter.begin(info, stripe.Geometry{}, order, func(_ uint32, err error, _ chunk.Server) {
 		if err != nil {
 			if status.CodeOf(err) != status.Unsupported {
@@ -144,7 +144,7 @@ func (j *salvageJob) keepRest(k *state.ChunkSlot) {
 	job.order = func(set *reservation) (*wire.Recode, error) {
 		m, err := recode(set)
 		if err == nil {
-			m.Salvage, read = true, m.From.Stripe
+			m.Salvage, read = true, &m.From
 		}
 		return m, err
 	}
@@ -153,7 +153,7 @@ func (j *salvageJob) keepRest(k *state.ChunkSlot) {
 			return nil, err
 		}
 		if lost = reply.Zeroed; lost > 0 && j.hasMore(k.ID, read) {
-			return nil, status.Errorf(status.Again, "a part has come back")
+			return nil, status.Errorf(status.Again, "a copy or a part has come back")
 		}
 		op, err := entry(set, reply)
 		switch {
@@ -189,17 +189,23 @@ func (j *salvageJob) place(c *state.ChunkInfo) (*placement.Order, error) {
 	return order, nil
 }
 
-// hasMore reports whether the stripe of a chunk has a copy of a part that an order was not told of.
-func (s *Salvage) hasMore(id chunk.ID, told *wire.Stripe) bool {
+// hasMore reports whether a chunk or a part of its stripe has a copy that an order was not told of. Even a damaged one
+// may have the blocks that the others lack.
+func (s *Salvage) hasMore(id chunk.ID, told *wire.ChunkLoc) bool {
+	beyond := func(id chunk.ID, replicas []wire.Replica) bool {
+		return slices.ContainsFunc(s.replicas.plan.Usable(id), func(server chunk.Server) bool {
+			return !slices.ContainsFunc(replicas, func(r wire.Replica) bool { return r.Server == server })
+		})
+	}
 	t, _ := s.stripes().Of(id)
 	for _, part := range t.List() {
-		i := slices.IndexFunc(told.Parts, func(p wire.Part) bool { return p.Chunk == part })
-		for _, server := range s.replicas.plan.Usable(part) {
-			on := func(r wire.Replica) bool { return r.Server == server }
-			if i < 0 || !slices.ContainsFunc(told.Parts[i].Replicas, on) {
-				return true
-			}
+		var replicas []wire.Replica
+		if i := slices.IndexFunc(told.Stripe.Parts, func(p wire.Part) bool { return p.Chunk == part }); i >= 0 {
+			replicas = told.Stripe.Parts[i].Replicas
+		}
+		if beyond(part, replicas) {
+			return true
 		}
 	}
-	return false
+	return !told.Bare && beyond(id, told.Replicas)
 }
