@@ -436,6 +436,7 @@ func (c *copying) remove(s *State, most uint32, r *Result) {
 		}
 		child := s.edges.at(edge).child
 		if c.merging.landing() && s.inodes.at(child).kind() != inode.Dir { // another name of it may have landed
+			r.Inos = append(r.Inos, s.numberOf(child))
 			s.loseName(edge, nil, s.head.time, r)
 			continue
 		}

@@ -106,3 +106,14 @@ func TestMergeInStepsWhileItsDestinationChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestDroppedMergeNamesFilesThatLoseLinks(t *testing.T) {
+	c := mergeScene(t)
+	for old := c.at("/dst/linked"); c.at("/dst/linked") == old; {
+		c.do(c.mergeStep(1))
+	}
+	c.do(&SnapshotEnd{Drop: true})
+	if r := c.do(&SnapshotStep{Most: 99}); !slices.Contains(r.Inos, c.at("/dst/linked")) {
+		t.Errorf("the leader is told of %v", r.Inos)
+	}
+}

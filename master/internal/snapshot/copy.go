@@ -82,6 +82,9 @@ func (m *Manager) continueCopy() {
 			if res.Code == status.Stale && m.current != nil {
 				m.current.finish(0, errSnapRemoved)
 			}
+			for _, ino := range res.Inos { // mounts may have cached their link counts
+				m.host.Revoke(nil, ino, inode.R|inode.W)
+			}
 			m.pace.observe(m.host.TurnTime(), res.Count)
 			m.host.Later(m.continueCopy)
 		})
