@@ -88,7 +88,7 @@ func (f *Filter) flags(c *cobra.Command, at bool) {
 	c.Flags().StringVarP(&f.Name, "name", "n", "", "only names that match this pattern, as in '*.c'")
 	c.Flags().StringVarP(&f.Owner, "user", "u", "", "only what belongs to this user, by name or number")
 	c.Flags().StringVar(&f.Since, "since", "", "only what was removed then or later: 2026-12-23, '2026-12-23 15:04', 15:04, or 3h for three hours ago")
-	c.Flags().StringVar(&f.Until, "until", "", "only what was removed by then")
+	c.Flags().StringVar(&f.Until, "until", "", "only what was removed by then, written as for --since; 6m is six minutes, 180d half a year")
 	if at {
 		c.Flags().StringVar(&f.at, "at", "", "only what was there at this time: the directory as it was then")
 	}
