@@ -92,7 +92,7 @@ func checkEveryRowForAMirror(t *testing.T, path string) {
 func TestMirrorKeepsOnlyItsOwnSnapshots(t *testing.T) {
 	x := newTwoSides(t, nil)
 	foreign, dir := x.snapOf(t, x.own.dir, "foreign"), wire.SnapArgs{Ino: uint64(x.own.dir)}
-	b, c, tenant := x.puller(t, "b", "/own"), x.puller(t, "c", "/own"), x.guest(t, wire.CredentialArgs{Admin: new(true), OldSnaps: true})
+	b, c, tenant := x.puller(t, "b", "/own"), x.puller(t, "c", "/own"), x.guest(t, wire.CredentialArgs{Admin: new(true)})
 	remove := func(id inode.SnapID) *wire.Admin {
 		return asking(wire.AskSnapRemove, wire.SnapRemoveArgs{SnapArgs: dir, IDs: []inode.SnapID{id}})
 	}

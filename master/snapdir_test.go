@@ -175,7 +175,8 @@ func TestSnapDirVersionsHaveNoNumberForCredentials(t *testing.T) {
 
 func TestSnapsOfTheFormerTenant(t *testing.T) {
 	x := newTwoSides(t, nil)
-	former := x.guest(t, wire.CredentialArgs{})
+	backup, former := x.guest(t, wire.CredentialArgs{ReadOnly: new(true)}), newHolder(t, x.m, "/own", wire.CredentialArgs{})
+	order(t, x.m, wire.AskRevokeCredential, wire.CredentialArgs{Name: former.name})
 	above, own := x.snapOf(t, inode.Root, "former-above"), x.snapOf(t, x.own.dir, "former-own")
 	h := newHolder(t, x.m, "/own", wire.CredentialArgs{Admin: new(true)})
 	guest, since := h.mount(x.m), x.snapOf(t, x.own.dir, "since")
@@ -195,6 +196,6 @@ func TestSnapsOfTheFormerTenant(t *testing.T) {
 	}
 	guest.fails(asking(wire.AskSnapDiff, wire.SnapDiffArgs{SnapArgs: dir, From: own}), status.NotFound)
 	guest.ask(wire.AskSnapRemove, wire.SnapRemoveArgs{SnapArgs: dir, IDs: []inode.SnapID{own}}, &wire.SnapRoot{})
-	former.wantSnapDir(x.own.dir, above, own, since)
+	backup.wantSnapDir(x.own.dir, above, own, since)
 	x.guest(t, wire.CredentialArgs{OldSnaps: true}).wantSnapDir(x.own.dir, above, own, since)
 }

@@ -29,7 +29,7 @@ type Caller struct {
 	Fence inode.Ino
 	// Grant is the number under which the trash knows the right to Fence; 0: it does not keep tenants apart.
 	Grant uint32
-	// Hides reports whether a snapshot is older than that right; nil: none is.
+	// Hides reports whether a snapshot is a former tenant's; nil: none is.
 	Hides func(inode.SnapID) bool
 }
 

@@ -126,9 +126,11 @@ func (o *LoadExports) String() string {
 	return fmt.Sprintf("EXPORTS(%s)", strings.Join(lines, ";"))
 }
 
-func (o *LoadExports) apply(s *State, _ *Entry, _ *Result) {
+func (o *LoadExports) apply(s *State, e *Entry, _ *Result) {
 	t := &s.credentials
-	SnapsOf(s).exportsLoaded(t.exports, o.Table)
+	g := SnapsOf(s).beginRegrant(e.Time)
+	defer g.end()
+	g.exportsLoaded(t.exports, o.Table)
 	t.exports, t.list = slices.Clone(o.Table), slices.Clone(t.list)
 	chosen := map[exports.Request]exports.Choice{} // a choice looks at all lines, and a host has many keys
 	choose := func(r exports.Request) exports.Choice {

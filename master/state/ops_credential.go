@@ -74,9 +74,11 @@ func (o *AddCredential) apply(s *State, e *Entry, r *Result) {
 	case slices.ContainsFunc(s.sessions, func(ses *session) bool { return ses.info.Credential == o.Name }):
 		r.Code = status.Busy
 	default:
+		g := SnapsOf(s).beginRegrant(e.Time)
+		defer g.end()
 		t.put(Credential{Name: o.Name, Key: o.Key, Added: e.Time, Rule: o.Rule})
 		if !o.Rule.Mirror {
-			SnapsOf(s).granted(o.Name, s.PathOf(o.Rule.Root))
+			g.granted(o.Name, o.Rule.Root)
 		}
 	}
 }
@@ -110,10 +112,12 @@ func (o *SetRule) String() string {
 	return fmt.Sprintf("CREDRULE(%s,%s)", escape(o.Name), RuleText(&o.Rule))
 }
 
-func (o *SetRule) apply(s *State, _ *Entry, r *Result) {
+func (o *SetRule) apply(s *State, e *Entry, r *Result) {
 	if k, ok := credentialNamed(s, o.Name, r); ok {
+		g := SnapsOf(s).beginRegrant(e.Time)
+		defer g.end()
 		if o.Rule.Root != k.Rule.Root {
-			SnapsOf(s).granted(o.Name, s.PathOf(o.Rule.Root))
+			g.granted(o.Name, o.Rule.Root)
 		}
 		next := k.Rule.Generation + 1
 		k.Rule = o.Rule
@@ -199,6 +203,8 @@ func (o *RevokeCredential) apply(s *State, e *Entry, r *Result) {
 		s.credentials.retire(RetiredKey{Key: k.OldKey, Name: k.Name, Time: e.Time}, UnconfirmedStep(s))
 	}
 	s.credentials.retire(RetiredKey{Key: k.Key, Name: k.Name, Time: e.Time}, UnconfirmedStep(s))
+	g := SnapsOf(s).beginRegrant(e.Time)
+	defer g.end()
 	s.snaps.dropCutoff(k.Name)
 	if s.credentials.remove(k.Name); k.Rule.Mirror {
 		s.snaps.disown(k.Rule.Root, k.Name)

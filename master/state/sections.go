@@ -95,6 +95,7 @@ func sectionsOf(s *State) (list []section) {
 	tables(ifUsed, withFree(sectionSnaps+".versions", &s.snaps.versions, (*versionRec).fields)...)
 	add(ifUsed, sectionSnaps+".upgraded", switchOf(&s.snaps.upgraded))
 	add(ifUsed, sectionSnaps+".cutoffs", listOf(&s.snaps.cutoffs, (*cutoff).fields, func(a, b cutoff) bool { return a.grant < b.grant }))
+	tables(ifUsed, named{sectionSnaps + ".tenants", &s.snaps.tenants})
 	tables(ifUsed, named{sectionSnaps + ".quotas", &quotaTable{&s.snaps.quotas}})
 	add(ifUsed, "mirrors", s.snaps.mirrorRecords())
 	add(ifUsed, "mirrors.shown", listOf(&s.snaps.submirrors, (*Submirror).fields, func(a, b Submirror) bool { return a.In <= b.In }))

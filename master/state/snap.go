@@ -161,6 +161,8 @@ type snapTables struct {
 	cutoffs  []cutoff     // by grant
 	quotas   quotas       // of removed directories that have versions; only the list is used
 
+	tenants pairs[inode.Ino, uint64] // directories that were ever occupied -> regrant.lastOfFormer when that last began
+
 	submirrors []Submirror // by In
 
 	// Not in images.

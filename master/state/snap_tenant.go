@@ -11,8 +11,9 @@ import (
 	"github.com/varvefs/varve/internal/exports"
 )
 
-// What a directory had before a credential or a line of the exports was granted it may be a former tenant's. So a grant
-// does not cover the snapshots that exist when it is made, unless it is for the whole file system or for a mirror.
+// A directory is occupied while a credential or a line of the exports may write to it. Once the last of them has ended,
+// it may hold the former tenant's files until the next tenant comes. A later grant of it, or of a directory below it,
+// does not cover the snapshots up to then. Grants of the whole file system and those of mirrors cover all.
 
 // cutoff says which snapshots a grant does not cover. It is immutable.
 type cutoff struct {
@@ -45,15 +46,97 @@ func (b *snapTables) dropCutoff(grant string) {
 	}
 }
 
-// granted notes a new grant of the directory at a path.
-func (t Snaps) granted(grant, dir string) {
-	b := &t.s.snaps
-	if b.dropCutoff(grant); !b.upgraded || b.none() || dir == "/" || dir == exports.MetaPath {
+// dirAt finds the directory of a line of the exports; 0: there is none.
+func (t Snaps) dirAt(path string) inode.Ino {
+	dir := inode.Root
+	for name := range strings.SplitSeq(path, "/") {
+		if name != "" {
+			dir, _ = t.s.Lookup(dir, name)
+		}
+	}
+	return dir
+}
+
+// occupied has the directories of the grants that allow writing; false: all such grants have expired.
+func (t Snaps) occupied(now int64) map[inode.Ino]bool {
+	dirs := map[inode.Ino]bool{}
+	for _, k := range t.s.credentials.list {
+		if r := &k.Rule; !r.ReadOnly {
+			dirs[r.Root] = dirs[r.Root] || !r.Expired(now-UnconfirmedStep(t.s))
+		}
+	}
+	for _, line := range t.s.credentials.exports {
+		if !line.ReadOnly {
+			dirs[t.dirAt(line.Path)] = true
+		}
+	}
+	delete(dirs, inode.Root)
+	return dirs
+}
+
+// regrant is the work of an entry that changes credentials or exports.
+type regrant struct {
+	Snaps
+	now    int64
+	before map[inode.Ino]bool // see occupied
+}
+
+// beginRegrant comes before the change, and end after it.
+func (t Snaps) beginRegrant(now int64) regrant {
+	g := regrant{Snaps: t, now: now}
+	if !t.Upgraded() {
+		return g
+	}
+	g.before = t.occupied(now)
+	for dir := range g.before { // it may be from before UpgradeSnaps, or newer than its export
+		t.s.snaps.tenants.put(dir, t.s.snaps.tenants.get(dir))
+	}
+	return g
+}
+
+// end records the directories that have got a tenant, and forgets those that were removed.
+func (g regrant) end() {
+	if !g.Upgraded() {
 		return
 	}
-	k := cutoff{grant: grant, last: b.last}
+	known, taken := &g.s.snaps.tenants, map[inode.Ino]inode.SnapID{}
+	for dir, occupied := range g.occupied(g.now) {
+		if occupied && !g.before[dir] {
+			taken[dir] = g.lastOfFormer(dir)
+		}
+	}
+	for dir, last := range taken { // only now, so that the order of the map does not matter
+		known.put(dir, uint64(last))
+	}
+	known.list = slices.DeleteFunc(known.list, func(p pair[inode.Ino, uint64]) bool { return g.s.slotOf(p.key) == 0 })
+}
+
+// lastOfFormer returns the last snapshot that may have a former tenant's files in a directory; 0: none does.
+func (g regrant) lastOfFormer(dir inode.Ino) inode.SnapID {
+	b, slot := &g.s.snaps, g.s.slotOf(dir)
+	if slot == 0 { // any directory may yet be moved to the path of this export
+		return b.last
+	}
+	for ; slot != 0; slot = g.s.above(slot) {
+		at := g.s.numberOf(slot)
+		if g.before[at] {
+			return inode.SnapID(b.tenants.get(at))
+		}
+		if _, left := b.tenants.find(at); left {
+			return b.last
+		}
+	}
+	return 0
+}
+
+// granted notes a new grant of a directory.
+func (g regrant) granted(grant string, dir inode.Ino) {
+	b, k := &g.s.snaps, cutoff{grant: grant, last: g.lastOfFormer(dir)}
+	if b.dropCutoff(grant); !b.upgraded || b.none() || k.last == 0 {
+		return
+	}
 	for i := range b.mirrors {
-		if m := &b.mirrors[i]; strings.HasPrefix(t.s.PathOf(m.Root)+"/", dir+"/") {
+		if m := &b.mirrors[i]; g.s.Below(m.Root, dir) {
 			k.shown = append(k.shown, uint32(m.Newest))
 		}
 	}
@@ -62,24 +145,24 @@ func (t Snaps) granted(grant, dir string) {
 }
 
 // exportsLoaded notes the grants that begin and end with a new table of exports.
-func (t Snaps) exportsLoaded(old, table exports.Table) {
+func (g regrant) exportsLoaded(old, table exports.Table) {
 	stays := map[string]bool{}
 	for _, line := range old {
 		stays[lineGrant(line)] = false
 	}
 	for _, line := range table {
 		grant := lineGrant(line)
-		if _, known := stays[grant]; !known {
-			t.granted(grant, line.Path)
+		if _, known := stays[grant]; !known && line.Path != exports.MetaPath {
+			g.granted(grant, g.dirAt(line.Path))
 		}
 		stays[grant] = true
 	}
-	t.s.snaps.cutoffs = slices.DeleteFunc(t.s.snaps.cutoffs, func(k cutoff) bool {
+	g.s.snaps.cutoffs = slices.DeleteFunc(g.s.snaps.cutoffs, func(k cutoff) bool {
 		return strings.HasPrefix(k.grant, lineGrantPrefix) && !stays[k.grant]
 	})
 }
 
-// Hides reports whether a snapshot was taken before a credential had the right to its directory.
+// Hides reports whether a snapshot is of a tenant who had left the directory before a credential got it.
 func (t Snaps) Hides(credential string, id inode.SnapID) bool {
 	b, table := &t.s.snaps, t.s.credentials
 	if len(b.cutoffs) == 0 || b.find(id) == nil {

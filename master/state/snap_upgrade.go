@@ -12,7 +12,7 @@ const (
 // UpgradeSnaps switches on the rules that 0.4.0 did not have, whose entries must replay as they were applied:
 //
 //   - Snapshots keep their class when a living file gets another (Snaps.keepClass).
-//   - A new tenant does not see older snapshots (snap_tenant.go).
+//   - A new tenant does not see a former one's snapshots (snap_tenant.go).
 //   - A restored directory gets its quota back (snap_quota.go).
 type UpgradeSnaps struct{}
 

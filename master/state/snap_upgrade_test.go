@@ -41,7 +41,7 @@ func TestSnapKeepsItsCopies(t *testing.T) {
 	}
 }
 
-func TestGrantsCoverNoOlderSnaps(t *testing.T) {
+func TestGrantsCoverNoSnapsOfFormerTenants(t *testing.T) {
 	c := newScene(t, true)
 	c.make("/a/", "/b/")
 	old := c.takeSnap("/")
@@ -52,7 +52,10 @@ func TestGrantsCoverNoOlderSnaps(t *testing.T) {
 		}
 	}
 	c.admit('e', "/a")
+	c.admit('b', "/b")
 	c.do(&UpgradeSnaps{})
+	c.do(&SetRule{"e", auth.Rule{Root: c.at("/a"), ReadOnly: true}})
+	c.do(&RevokeCredential{"b"})
 	c.admit('n', "/a")
 	c.admit('r', "/")
 	c.do(&AddCredential{"m", auth.PublicKey{'m'}, auth.Rule{Root: c.at("/a"), Mirror: true}})
@@ -75,6 +78,48 @@ func TestGrantsCoverNoOlderSnaps(t *testing.T) {
 	}
 }
 
+func TestGrantsOnlyLoseSnapsWhenTheTenantChanges(t *testing.T) {
+	add := func(c *scene, rule auth.Rule) {
+		rule.Root = c.at("/h/a")
+		c.do(&AddCredential{"o", auth.PublicKey{'o'}, rule})
+	}
+	revoke := func(c *scene) { c.do(&RevokeCredential{"o"}) }
+	leave := func(c *scene) { add(c, auth.Rule{}); revoke(c) }
+	export := func(c *scene) { c.do(&LoadExports{exports.Table{{Number: 1, Path: "/h/a"}}}) }
+	for name, k := range map[string]struct {
+		before func(*scene)
+		dir    string
+		hidden bool
+	}{
+		"first tenant":     {func(*scene) {}, "/h/a", false},
+		"second host":      {func(c *scene) { add(c, auth.Rule{}) }, "/h/a", false},
+		"one host left":    {func(c *scene) { c.admit('p', "/h/a"); leave(c) }, "/h/a", false},
+		"a reader left":    {func(c *scene) { add(c, auth.Rule{ReadOnly: true}); revoke(c) }, "/h/a", false},
+		"of the successor": {func(c *scene) { leave(c); c.takeSnap("/"); c.admit('p', "/h/a") }, "/h/a", false},
+		"edited export":    {export, "/h/a", false},
+		"above":            {leave, "/h", false},
+		"revoked":          {leave, "/h/a", true},
+		"below":            {leave, "/h/a/d", true},
+		"renamed":          {func(c *scene) { leave(c); c.mv("/h/a", "/h/b") }, "/h/b", true},
+		"expired":          {func(c *scene) { add(c, auth.Rule{Expires: 1}) }, "/h/a", true},
+		"removed export":   {func(c *scene) { export(c); c.do(&LoadExports{}) }, "/h/a", true},
+	} {
+		c := newScene(t, true)
+		c.do(&UpgradeSnaps{})
+		c.make("/h/", "/h/a/", "/h/a/d/")
+		k.before(c)
+		id, origin := c.takeSnap("/"), Origin{Password: exports.Verifier{1}}
+		c.do(&LoadExports{exports.Table{{Number: 1, Path: k.dir, Password: origin.Password}}})
+		c.do(&Enrol{Key: auth.PublicKey{1}, Root: c.at(k.dir), Origin: origin})
+		c.admit('n', k.dir)
+		for _, grant := range []string{"n", enrolledName(auth.PublicKey{1})} {
+			if SnapsOf(loaded(t, saved(t, c.kept))).Hides(grant, id) != k.hidden {
+				t.Errorf("%s: the snapshot is hidden from %s: %t", name, grant, !k.hidden)
+			}
+		}
+	}
+}
+
 func TestNewGrantSeesWhatAMirrorShows(t *testing.T) {
 	c := newScene(t, true)
 	c.do(&UpgradeSnaps{})
@@ -83,7 +128,8 @@ func TestNewGrantSeesWhatAMirrorShows(t *testing.T) {
 	c.kept.snaps.mirrors = make([]MirrorInfo, 1)
 	m := &c.kept.snaps.mirrors[0]
 	m.Root, m.Newest = c.at("/m"), shown
-	snaps.granted("n", "/m")
+	c.kept.snaps.tenants.put(m.Root, 0)
+	snaps.beginRegrant(0).granted("n", m.Root)
 	if m.Newest++; !snaps.Hides("n", old) || snaps.Hides("n", shown) {
 		t.Errorf("%+v", c.kept.snaps.cutoffs)
 	}

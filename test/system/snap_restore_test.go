@@ -73,7 +73,7 @@ func TestSnapRestore(t *testing.T) {
 
 	// A credential for a directory below the snapshot's root.
 	credential, mnt := path.Join(t.TempDir(), "bob"), t.TempDir()
-	c.varve("client", "add", "bob", "--path", "/home/bob", "--old-snapshots", "--out", credential)
+	c.varve("client", "add", "bob", "--path", "/home/bob", "--out", credential)
 	c.must(c.Mount(nil, mnt, "--credential", credential))
 	defer func() { c.must(c.Unmount(mnt)) }()
 	c.sh(words + "cd " + mnt + `; mkdir new; $V snap restore . h; equal .snapshot/h .; grep -qx new .trash/f

@@ -18,8 +18,8 @@ import (
 //   - the root, and what has a name below it, whatever other names that has;
 //   - what was removed below the root while the credential had it (state.TrashView);
 //   - files that have lost their last name there while the session had them open;
-//   - what a snapshot has that was below the root at its time (state.State.Within), if the credential had the root
-//     by then (state.Snaps.Hides).
+//   - what a snapshot has that was below the root at its time (state.State.Within), unless it is a former
+//     tenant's (state.Snaps.Hides).
 //
 // All else is status.Stale, like an inode that does not exist. A session gets capabilities only on what it reaches, and
 // loses them when that leaves the root (moveout.go). So a capability stands for the walk up the tree.

@@ -164,6 +164,7 @@ func (m *Manager) Load(table exports.Table, by string, done func(*wire.LoadExpor
 	m.loading = true
 	m.host.Drain(m.rulesUnder(table), func(late []string) {
 		before := m.table()
+		m.trackTenants()
 		m.host.Log(&state.LoadExports{Table: table}, func(res state.Result, err error) {
 			m.loading = false
 			if err = pipeline.Err(&res, err); err != nil {

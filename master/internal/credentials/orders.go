@@ -91,6 +91,7 @@ func (m *Manager) Change(args *wire.CredentialArgs, root inode.Ino, o Order) {
 			rule.Expires += min(m.elapsed()-asked, math.MaxInt64-rule.Expires)
 		}
 		o.unwritten = late
+		m.trackTenants()
 		m.log(k.Name, &state.SetRule{Name: k.Name, Rule: rule}, wire.EventClientChanged, "", m.withOldSnaps(args, o))
 	})
 }
@@ -112,7 +113,16 @@ func (m *Manager) Revoke(name string, o Order) {
 	mounts := m.mountsOf(name)
 	text := fmt.Sprintf("mounts locked out: %d", len(mounts))
 	o.unwritten = writers(mounts)
+	m.trackTenants()
 	m.log(name, &state.RevokeCredential{Name: name}, wire.EventClientRevoked, text, o)
+}
+
+// trackTenants comes before an entry that may end a grant. The cluster's first snapshot may be taken after that, and
+// still have the tenant's files.
+func (m *Manager) trackTenants() {
+	if !state.SnapsOf(m.st).Upgraded() && m.host.MastersHave(wire.Release5) {
+		m.host.Log(&state.UpgradeSnaps{}, func(state.Result, error) {}) // if it fails, so does the next entry
+	}
 }
 
 // writers names the mounts whose rule lets them accept changes.

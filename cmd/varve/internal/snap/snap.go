@@ -75,7 +75,7 @@ func (c *call) list(count bool) (*wire.SnapList, error) {
 
 var errNoSnaps = errors.New("the directory has no snapshots; 'varve snap create' takes one. " +
 	"If it was restored or moved here, ask the directory that was above it. " +
-	"A credential sees those from before its time only after 'varve client change NAME --old-snapshots'")
+	"A credential sees those of a former tenant only after 'varve client change NAME --old-snapshots'")
 
 // named finds the snapshot that .snapshot shows under a name.
 func named(list *wire.SnapList, name string) (*wire.SnapInfo, error) {
