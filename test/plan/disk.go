@@ -53,6 +53,9 @@ func (p *Plan) mountDisk(h *lan.Host, unit string) error {
 // Rewrite changes a text in varve.toml on all machines; daemons read it when they start.
 func (p *Plan) Rewrite(from, to string) error {
 	for _, h := range p.Hosts {
+		if h.Name == "client" && !p.o.KeyOnClient { // it has only a credential
+			continue
+		}
 		name := h.Path("/etc/varve/varve.toml")
 		if root := h.Root(); root != "" {
 			name = root + "/etc/varve/varve.toml"
