@@ -29,6 +29,19 @@ func TestReadOfAbandonedWrite(t *testing.T) {
 	noError(t, reader.Close())
 	wantError(t, ErrWritesLost, readError(f))
 	cl.StartServer(0)
+	if f.Sync(bg, false) == nil {
+		t.Error("fsync reports no loss")
+	}
+	eventually(t, "the mount leaves the lease behind", func() bool {
+		f.n.mu.Lock()
+		defer f.n.mu.Unlock()
+		f.n.data.GiveUp(c.now())
+		return !f.n.data.Pending()
+	})
+	wantText(t, f, "\x00\x00\x00")
+	write(t, f, []byte("new"), 0)
+	noError(t, f.Sync(bg, false))
+	wantText(t, open(t, cl.connect(nil), "f"), "new")
 }
 
 func TestReadsFailUntilTheLossIsKnown(t *testing.T) {

@@ -73,6 +73,10 @@ func (n *node) idle(crowded bool) bool {
 	if !n.holdsW() || n.early > 0 || n.caps.Used(inode.W) || n.caps.Revocations() > 0 {
 		return false
 	}
+	if d := n.data; d != nil && d.gaveUp {
+		// The chunk may be unreadable until the master has recovered its lease, which it does when W is back.
+		return !d.Pending()
+	}
 	if n.attr.Kind == inode.File && (n.opens > 0 || n.data != nil && n.data.Pending()) {
 		return false
 	}

@@ -20,6 +20,7 @@ func (n *node) grant(k *session.Call, r inode.Rights, asked inode.Rights) {
 				n.recounted()
 				if n.data != nil { // other mounts may have written
 					n.data.bill.forgetPages()
+					n.data.gaveUp = false
 				}
 			}
 		}()

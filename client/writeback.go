@@ -43,6 +43,7 @@ type fileData struct {
 	ahead   uint32 // index of the last chunk leased ahead
 	queued  bool   // in Client.tasks, which pins the node
 	resting bool   // and passed by for a moment
+	gaveUp  bool   // a write, since W was granted; see node.idle
 	bill    bill
 	memory  fileMemory
 	sending chan struct{} // an element for each stripe that is being sent; made with the first
@@ -118,6 +119,8 @@ func (d *fileData) effect(e *writeback.Effect) {
 		d.keep(e.Buf.Bytes[:e.Len])
 		e.Buf.Release()
 	case writeback.Lost:
+		d.gaveUp = true
+		n.c.early.watch(n)
 		n.c.met.lost.Add(int(e.Bytes))
 		log.Error("unwritten data is lost", "inode", uint64(n.ino), "chunk", e.Chunk.Index(), "bytes", e.Bytes, "err", e.Err)
 	case writeback.Forfeit:
