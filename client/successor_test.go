@@ -539,3 +539,14 @@ func TestEarlierLossFailsOneSyncWrite(t *testing.T) {
 		wantError(t, want, err)
 	}
 }
+
+// Programs go on during Drain, but not during Suspend.
+func TestDrainWaitsForMaster(t *testing.T) {
+	l := startCluster(t, 1, false).lineage(t, nil)
+	l.proxy.part(true)
+	ctx, cancel := context.WithTimeout(bg, 50*time.Millisecond)
+	defer cancel()
+	wantError(t, status.Timeout, l.Drain(ctx))
+	l.proxy.part(false)
+	noError(t, l.Drain(bg))
+}

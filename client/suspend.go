@@ -63,7 +63,8 @@ func Unsynced(file *os.File) (list []inode.Ino, _ error) {
 	return list, state.Close()
 }
 
-// Drain makes the bytes durable that were written before it, so that Suspend has little to do. Calls go on meanwhile.
+// Drain makes the bytes durable that were written before it and waits for a master, so that Suspend has little to do.
+// Calls go on meanwhile.
 func (c *Client) Drain(ctx context.Context) error {
 	c.early.push()
 	done := make(chan struct{})
@@ -80,6 +81,7 @@ func (c *Client) Drain(ctx context.Context) error {
 			}
 		}
 		c.syncFiles(nodes)
+		_ = c.ses.Do(ctx, &wire.Release{}, nil, nil) // any answer shows that a master is there
 	})
 	select {
 	case <-done:
@@ -108,6 +110,15 @@ func (c *Client) Suspend(ctx context.Context) error {
 	c.sendAtimes(times)
 	c.state.Session.Suspended.Store(!c.kernelInDoubt.Load())
 	return nil
+}
+
+// Backlog is a number that changes for as long as Suspend makes progress.
+func Backlog(c *Client) int64 {
+	_, changes := c.early.progress()
+	bytes := c.budget.inUse()
+	c.taskMu.Lock()
+	defer c.taskMu.Unlock()
+	return bytes + int64(changes) + int64(len(c.tasks))
 }
 
 // writeAll has everything written and committed, and returns false if ctx or the client is over first. It sends nothing

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/timeout"
 )
@@ -110,7 +111,8 @@ func (s *Server) trySuspend(ctx context.Context, limit time.Duration) (err error
 	return nil
 }
 
-// suspendClient gives up after limit only while a notification is in work: another mount waits for that.
+// suspendClient gives up after limit only while a notification is in work: another mount waits for that. It also gives
+// up without progress: a server has gone since Drain, which waits for it while the mount serves.
 func (s *Server) suspendClient(ctx context.Context, limit time.Duration) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -121,11 +123,24 @@ func (s *Server) suspendClient(ctx context.Context, limit time.Duration) error {
 			}
 		}
 	}()
+	go func() {
+		awaitStall(ctx, func() int64 { return client.Backlog(s.fs.client) })
+		stop(errBusy)
+	}()
 	err := s.fs.client.Suspend(ctx)
 	if err != nil && context.Cause(ctx) == errBusy {
 		return errBusy
 	}
 	return err
+}
+
+// awaitStall returns when backlog has stopped changing, within longestPause, or when ctx ends.
+func awaitStall(ctx context.Context, backlog func() int64) {
+	for {
+		if before := backlog(); timeout.Within(longestPause/2, ctx.Done()) || backlog() == before {
+			return
+		}
+	}
 }
 
 // handOver saves what is not kept up to date in the Store.
