@@ -69,7 +69,7 @@ var rooms = map[string][]string{
 	"client": {
 		"chunk", "inode", "status", "codec", "wire", "link", "buffer", "engine", "handover", "clock",
 		"internal/health", "internal/class", "internal/layout", "internal/credential", "internal/permit",
-		"internal/keyfile", "internal/memtable", "internal/reconnect", "internal/revoke",
+		"internal/keyfile", "internal/memtable", "internal/procstatus", "internal/reconnect", "internal/revoke",
 	},
 	"client/writeback":      {"chunk", "inode", "status", "wire", "internal/layout", "internal/stripe"},
 	"internal/procstatus":   {},

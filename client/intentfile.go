@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/client/meta"
+	"github.com/varvefs/varve/internal/procstatus"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -35,8 +36,20 @@ func openIntents(path string) (*intentFile, error) {
 	return log, nil
 }
 
+// claimIntents is openIntents that a killed process does not keep out.
+func claimIntents(path string) (*intentFile, error) {
+	log, err := openIntents(path)
+	switch {
+	case !errors.Is(err, errIntentsBusy):
+		return log, err
+	case procstatus.LockedByDying(path):
+		return seizeIntents(path, 0)
+	}
+	return openIntents(path) // it may just have ended
+}
+
 // seizeIntents opens the intent log of a session whose process was killed. If that lingers with its flock, a copy
-// takes the place of the file.
+// takes the place of the file. Session 0 stands for any.
 func seizeIntents(path string, session uint64) (*intentFile, error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -49,12 +62,12 @@ func seizeIntents(path string, session uint64) (*intentFile, error) {
 		return nil, fmt.Errorf("intent log %s: %w", path, err)
 	}
 	id, list, damage := log.Pending()
-	if id != session {
+	if session != 0 && id != session {
 		log.close()
 		return nil, fmt.Errorf("intent log %s: it is that of session %d", path, id)
 	}
 	if !locked && damage == nil {
-		if copied := log.replace(session, list); copied != nil {
+		if copied := log.replace(id, list); copied != nil {
 			log.close()
 			return copied, nil
 		}

@@ -20,8 +20,8 @@ var errForeign = errors.New("it has changes of a killed process that was a mount
 // mostIntentLogs bounds the intent logs of one mount point. It needs several when a container keeps an old mount alive.
 const mostIntentLogs = 64
 
-// takeIntents finishes all intent logs of the mount point that no process has, and returns the first of them, or a new
-// one. It returns nil without an error if the mount has to do without.
+// takeIntents finishes all intent logs of the mount point that no living process has, and returns the first of them,
+// or a new one. It returns nil without an error if the mount has to do without.
 func (c *Client) takeIntents(ctx context.Context) (own *intentFile, _ error) {
 	for i := range mostIntentLogs {
 		path := c.cfg.Intents
@@ -32,7 +32,7 @@ func (c *Client) takeIntents(ctx context.Context) (own *intentFile, _ error) {
 		if own != nil && missing != nil {
 			continue
 		}
-		log, err := openIntents(path)
+		log, err := claimIntents(path)
 		if err != nil {
 			if !errors.Is(err, errIntentsBusy) {
 				c.log.Warn("an intent log cannot be used", "err", err)

@@ -1,5 +1,5 @@
-// Package procstatus reads proc_pid_status(5), for the parts of a mount that take over from a dead process. It has no
-// state.
+// Package procstatus reads proc_pid_status(5) and proc_locks(5), for the parts of a mount that take over from a dead
+// process. It has no state.
 package procstatus
 
 import (
@@ -33,4 +33,25 @@ func Dying(pid int) (bool, error) {
 		}
 	}
 	return false, nil
+}
+
+// LockedByDying reports whether a process that is Dying has the exclusive flock of a file.
+func LockedByDying(path string) (dying bool) {
+	const class, mode, owner, file = 1, 3, 4, 5 // fields of a line
+	var st unix.Stat_t
+	locks, err := os.ReadFile("/proc/locks")
+	if err != nil || unix.Stat(path, &st) != nil {
+		return false
+	}
+	// On btrfs stat(2) gives another device than this list, so all locks with the inode number count.
+	number := fmt.Sprintf(":%d", st.Ino)
+	for line := range strings.Lines(string(locks)) {
+		if f := strings.Fields(line); len(f) > file && f[class] == "FLOCK" && f[mode] == "WRITE" && strings.HasSuffix(f[file], number) {
+			pid, _ := strconv.Atoi(f[owner])
+			if dying, _ = Dying(pid); !dying {
+				return false
+			}
+		}
+	}
+	return dying
 }

@@ -53,7 +53,6 @@ func NewMarks(dir, cluster, mountpoint string, state *os.File) (*Marks, error) {
 	if err := errors.Join(unix.Flock(int(m.file.Fd()), unix.LOCK_EX), m.grow()); err != nil {
 		return nil, errors.Join(err, os.Remove(m.file.Name()), m.file.Close())
 	}
-	m.Add(inode.Ino(os.Getpid())) // in the first slot
 	return m, nil
 }
 
@@ -85,9 +84,7 @@ func readMarks(path string) (list []inode.Ino, _ error) {
 		return nil, err
 	}
 	defer f.Close()
-	var owner uint64
-	_ = binary.Read(f, binary.NativeEndian, &owner) // the file may be empty
-	dying, _ := procstatus.Dying(int(owner))
+	dying := procstatus.LockedByDying(path) // first, since it may end at any moment
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB); err != nil && !dying {
 		return nil, err
 	}
@@ -150,7 +147,7 @@ func (m *Marks) Remove(mark *inode.Ino) {
 func (m *Marks) Close() (err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if (len(m.free)+1)*markSize == len(m.mapped)*marksStep {
+	if len(m.free)*markSize == len(m.mapped)*marksStep {
 		err = os.Remove(filepath.Join(m.dir, m.name))
 	}
 	for _, mem := range m.mapped {
