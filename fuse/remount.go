@@ -25,6 +25,7 @@ func Remount(dir, words string) error {
 	if err := now.Apply(m.options); err != nil {
 		return fmt.Errorf("the present options of %s: %w", abs, err)
 	}
+	now.FSName = m.source
 	next := now
 	next.Sloppy = false
 	if err := next.Apply(words); err != nil {

@@ -151,12 +151,13 @@ func TestReloadFromTheMountItself(t *testing.T) {
 }
 
 func TestRemountRefusesWhatItCannotChange(t *testing.T) {
-	const given = "local_lock=flock,strictatime"
+	const given = "local_lock=flock,strictatime,fsname=a b"
 	m := rig.Start(t, rig.Options{Servers: 1}).MountWith(t, rig.MountOptions{Program: program(t), Options: given})
 	t.Parallel()
 	rig.Eventually(t, "the parent listens", func() bool { return m.Reload() == nil })
 	for words, works := range map[string]bool{
 		"noexec": true, "ro," + given: true, "relatime": false, "nodiratime": false, "local_lock=none": false, "spin_us=1": false,
+		"fsname=other": false, "mfspassword=new": false,
 	} {
 		if out, err := exec.Command(program(t), "mount", m.Dir, "-o", "remount,"+words).CombinedOutput(); works != (err == nil) {
 			t.Errorf("%s: %v: %s", words, err, out)

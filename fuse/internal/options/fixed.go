@@ -5,6 +5,7 @@ import "cmp"
 // ShownChange names an option that differs in next and that no remount changes, among those of /proc/mounts; or is "".
 func (o *Options) ShownChange(next *Options) string {
 	return cmp.Or(
+		changed("fsname", o.FSName, next.FSName),
 		changed("sync", o.Sync, next.Sync),
 		changed("dirsync", o.DirSync, next.DirSync),
 		changed("allow_other", o.AllowOther, next.AllowOther),

@@ -77,6 +77,9 @@ func (a *arguments) readHelper(args []string) error {
 	if err := a.readArgs(args, "", "", ""); err != nil {
 		return err
 	}
+	if o, _ := fuse.ParseOptions(a.options); o.Remount { // which ignores the source, as mount(2) does
+		return nil
+	}
 	a.options = strings.TrimSuffix("fsname="+fuse.EscapeOption(a.source)+","+a.options, ",")
 	return nil
 }

@@ -114,7 +114,7 @@ func (a arguments) mount(c *cobra.Command, s *settings.Flags) error {
 		return err
 	}
 	if opts.Remount {
-		return remount(a.dir, a.options)
+		return remount(c.Context(), a.dir, a.options, &opts)
 	}
 	f, err := a.configuration(c, s, &opts)
 	if err != nil {
