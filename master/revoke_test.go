@@ -2,6 +2,7 @@ package master
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -211,6 +212,9 @@ func TestLivingMountIsNeverExpelled(t *testing.T) {
 		t.Fatal("the mount was thrown out")
 	case <-time.After(2 * cfg.SessionLease):
 	}
+	eventually(t, "the status names the mount", func() bool {
+		return slices.ContainsFunc(m.Status().Advice, func(p wire.Problem) bool { return p.Kind == "mount-blocks" })
+	})
 	b.conn.Close() // now it dies
 	<-done
 }

@@ -133,7 +133,11 @@ func (l *loop) observeCluster() *report.Leader {
 	}
 	c.Mounts = make([]report.Mount, 0, len(l.sessions))
 	for _, s := range l.sortedSessions() {
-		c.Mounts = append(c.Mounts, s.observe(l.now, l.caps.LenOf(s.id), state.CredentialsOf(l.st)))
+		m := s.observe(l.now, l.caps.LenOf(s.id), state.CredentialsOf(l.st))
+		if _, waited := l.caps.Longest(s.id, l.nanos()); time.Duration(waited) > l.cfg.RecallLimit/4 { // well before an eviction
+			m.Awaited = waited
+		}
+		c.Mounts = append(c.Mounts, m)
 	}
 	return c
 }

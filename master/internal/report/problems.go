@@ -81,6 +81,7 @@ func (f *findings) leader() {
 	f.addresses()
 	f.sites()
 	f.suspects()
+	f.blockingMounts()
 	f.clocks()
 	f.expiries()
 	f.removedRoots()
@@ -106,6 +107,21 @@ func (f *findings) leader() {
 			p.Remedy = "Some may wait until the chunkservers and disks that are away are back, or forgotten."
 		}
 		f.add(p)
+	}
+}
+
+// blockingMounts names the mounts for which others wait.
+func (f *findings) blockingMounts() {
+	for i := range f.Leader.Mounts {
+		if m := &f.Leader.Mounts[i]; m.Awaited > 0 {
+			f.add(wire.Problem{
+				Kind: "mount-blocks", Level: wire.LevelWarning,
+				Text: fmt.Sprintf("Others have waited %s for the mount %s:%s to give a file back.",
+					f.Format.Duration(m.Awaited/second*second), m.Host, m.Mount),
+				Remedy: fmt.Sprintf("Mostly it cannot reach the file's chunkservers, which its log names. If that cannot be "+
+					"mended, run varve endsession --force %d: it loses its locks and what it has not written.", m.ID),
+			})
+		}
 	}
 }
 

@@ -118,6 +118,7 @@ type Mount struct {
 	ID         uint64
 	IP         string
 	ClockAhead int64
+	Awaited    int64 // for how long it has left a revocation unanswered; 0: not for long
 }
 
 // Status describes the whole cluster, as far as the master knows it.
