@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 )
 
 // A restore leaves a directory that still exists its present quota. So one that it makes anew gets the quota that its
@@ -36,9 +37,14 @@ func (t Snaps) lastQuota(slot uint32) (Quota, bool) {
 	return t.s.Quota(QuotaOf{DirQuota, uint64(t.s.numberOf(slot))})
 }
 
+// quotaCaps mark a user who may set quotas. The root of a credential without the admin right keeps CapSysAdmin in a
+// clone, but not CapImmutable.
+const quotaCaps = access.CapSysAdmin | access.CapImmutable
+
 // noteQuota is for a directory that was copied. A clone that replaces from a snapshot is a restore.
+// Only a user who may set quotas gets them: any other could double their number with each clone.
 func (c *copying) noteQuota(s *State, source, made uint32) {
-	if c.from.id == 0 || c.op.How&CopyReplace == 0 || !s.snaps.upgraded {
+	if c.from.id == 0 || c.op.How&CopyReplace == 0 || !s.snaps.upgraded || c.who == nil || !c.who.Capable(quotaCaps) {
 		return
 	}
 	if q, ok := SnapsOf(s).lastQuota(source); ok {

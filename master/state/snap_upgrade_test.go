@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/access"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/internal/exports"
 )
@@ -162,5 +163,25 @@ func TestDirectoryFromSnapHasItsQuota(t *testing.T) {
 	c.do(&RemoveSnaps{[]inode.SnapID{id}})
 	if c.do(&ReapSnaps{math.MaxUint32}); len(c.kept.Quotas()) != len(dirs)+1 || len(c.kept.snaps.quotas.list) > 0 {
 		t.Errorf("there are %v, and kept are %v", c.kept.Quotas(), c.kept.snaps.quotas.list)
+	}
+}
+
+func TestOnlyAdminsCopyQuotas(t *testing.T) {
+	for _, clone := range []*CheckedSnapshot{
+		{Snapshot: Snapshot{Uid: 1000}}, {Dropped: uint64(access.CapSysAdmin)}, {Dropped: uint64(access.CapImmutable)},
+	} {
+		c := newScene(t, true)
+		c.do(&UpgradeSnaps{})
+		c.make("/h/")
+		for _, dir := range []inode.Ino{inode.Root, c.at("/h")} {
+			c.do(&SetAttr{Ino: dir, Valid: inode.SetMode, Mode: 0o777})
+		}
+		c.do(&SetQuota{Of: QuotaOf{DirQuota, uint64(c.at("/h"))}, Limits: HardLimit(inode.UsedInodes)})
+		clone.Source, clone.Parent, clone.Name = c.at("/h").In(c.takeSnap("/h")), inode.Root, "clone"
+		clone.How, clone.Most = CopyReplace, 99
+		c.do(clone)
+		if c.do(&SnapshotEnd{}); len(c.kept.Quotas()) != 1 {
+			t.Errorf("after %s there are %v", clone, c.kept.Quotas())
+		}
 	}
 }
