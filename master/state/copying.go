@@ -189,7 +189,7 @@ func (o *SnapshotStep) apply(s *State, _ *Entry, r *Result) {
 	}
 	switch {
 	case c.failed != status.OK:
-		c.remove(s, o.Most, r)
+		c.remove(s, o.Most, &SnapshotEnd{}, r)
 	case c.top == 0 && c.from.id != 0 && s.snaps.find(c.from.id) == nil:
 		r.Code = status.Stale
 		c.fail(s, r.Code)
@@ -419,7 +419,7 @@ func (c *copying) fail(s *State, code status.Code) {
 }
 
 // remove frees up to most inodes of a copy that was given up.
-func (c *copying) remove(s *State, most uint32, r *Result) {
+func (c *copying) remove(s *State, most uint32, end *SnapshotEnd, r *Result) {
 	c.working = true
 	defer func() { c.working = false }()
 	for c.count = 0; c.count < most && len(c.rubbish) > 0; c.count++ {
@@ -436,8 +436,7 @@ func (c *copying) remove(s *State, most uint32, r *Result) {
 		}
 		child := s.edges.at(edge).child
 		if c.merging.landing() && s.inodes.at(child).kind() != inode.Dir { // another name of it may have landed
-			r.Inos = append(r.Inos, s.numberOf(child))
-			s.loseName(edge, nil, s.head.time, r)
+			s.loseName(edge, end.holds(s.numberOf(child)), s.head.time, r)
 			continue
 		}
 		s.dropName(edge)

@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/varvefs/varve/codec"
 	"github.com/varvefs/varve/inode"
@@ -65,6 +66,31 @@ func PlanMerge(s *State, most uint32) (MergePlan, status.Code) {
 	w, code := c.walk(s, most, nil)
 	step := &MergeStep{Most: most, Plan: w.sum}
 	return MergePlan{Landing: w.Landing, Step: step, Dry: w.from.pass < moving, Growth: w.from.growth}, code
+}
+
+// Leftovers lists the files among the next most names that copying.remove takes from a copy that was given up.
+// Nothing else changes those names, so the list holds until that step.
+func Leftovers(s *State, most int) (files []inode.Ino) {
+	var visit func(slot uint32) bool
+	visit = func(slot uint32) bool {
+		if s.inodes.at(slot).kind() != inode.Dir {
+			files = append(files, s.numberOf(slot))
+			return true
+		}
+		names := s.entriesOf(slot)
+		s.nodes.ascend(&names, 0, maxPlace, func(_ uint64, edge uint32) bool {
+			most--
+			return most >= 0 && visit(s.edges.at(edge).child)
+		})
+		return most > 0
+	}
+	for _, slot := range slices.Backward(s.copying.rubbish) {
+		if !visit(slot) {
+			break
+		}
+	}
+	slices.Sort(files)
+	return slices.Compact(files)
 }
 
 // mergeWalk finds the meetings of one step. It changes nothing.
@@ -145,11 +171,11 @@ func (w *mergeWalk) descend(m meeting, depth int) (code status.Code) {
 }
 
 // MergeStep goes on with such a merge by Most names. If it fails it changes nothing, and the leader plans anew.
-// Result: Inos.
+// If the merge was given up after it had begun to land, it removes Most names of the rest. Result: Inos.
 type MergeStep struct {
 	Most uint32
 	Plan uint64   // a hash of what the leader has locked and revoked. If the step meets other names, it is status.Again
-	Open []Opened // of the files that are replaced
+	Open []Opened // of the files that are replaced, or of Leftovers
 }
 
 // Code is OpMergeStep.
@@ -168,6 +194,10 @@ func (o *MergeStep) String() string {
 
 func (o *MergeStep) apply(s *State, e *Entry, r *Result) {
 	c, end := s.copying, &SnapshotEnd{Open: o.Open}
+	if c != nil && c.failed != status.OK && c.merging.landing() {
+		c.remove(s, o.Most, end, r)
+		return
+	}
 	if c == nil || c.top == 0 || c.hollow || c.merging != nil && c.merging.pass == moved {
 		r.Code = status.NotFound
 		return

@@ -107,13 +107,31 @@ func TestMergeInStepsWhileItsDestinationChanges(t *testing.T) {
 	}
 }
 
-func TestDroppedMergeNamesFilesThatLoseLinks(t *testing.T) {
-	c := mergeScene(t)
-	for old := c.at("/dst/linked"); c.at("/dst/linked") == old; {
-		c.do(c.mergeStep(1))
-	}
-	c.do(&SnapshotEnd{Drop: true})
-	if r := c.do(&SnapshotStep{Most: 99}); !slices.Contains(r.Inos, c.at("/dst/linked")) {
-		t.Errorf("the leader is told of %v", r.Inos)
+func TestDroppedMergeKeepsOpenFile(t *testing.T) {
+	for _, trash := range []uint32{0, 3600} {
+		for _, most := range []int{1, 2, 3, 99} {
+			c := mergeScene(t)
+			session := c.admit(1, "/")
+			for old := c.at("/dst/linked"); c.at("/dst/linked") == old; {
+				c.do(c.mergeStep(1))
+			}
+			file := c.at("/dst/linked")
+			c.do(&SetAttr{Ino: file, Valid: inode.SetTrash, Trash: trash})
+			c.rm("/dst/linked")
+			c.trusted = true // the link counts of hidden directories are wrong until all of them are removed
+			for c.do(&SnapshotEnd{Drop: true}); c.kept.copying != nil; {
+				step := &MergeStep{Most: uint32(most)}
+				if slices.Contains(Leftovers(c.kept, most), file) {
+					step.Open = []Opened{{file, session}}
+				}
+				c.do(step)
+			}
+			if err := c.kept.Check(); err != nil {
+				t.Fatal(err)
+			}
+			if holds := c.kept.Holds(file); !slices.Equal(holds, []uint64{session}) {
+				t.Errorf("trash time %d, steps of %d: the file is held by %v", trash, most, holds)
+			}
+		}
 	}
 }

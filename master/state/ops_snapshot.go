@@ -60,7 +60,7 @@ func (o *Snapshot) String() string {
 }
 
 // SnapshotStep goes on with the copy, or with removing what there is of one that was given up, by Most inodes and chunks.
-// Result: Count, and in Inos the files of a half-done merge that have lost a link. What is left to do is in Copying.
+// Result: Count, what is left to do is in Copying.
 type SnapshotStep struct{ Most uint32 }
 
 // Code is OpSnapshotStep.

@@ -71,6 +71,9 @@ func (m *Manager) continueCopy() {
 	case c.Whole && c.Failed == status.OK:
 		m.link(&c)
 		return
+	case c.Landing:
+		m.dropLeftovers()
+		return
 	}
 	if m.inFlight < maxInFlight {
 		m.inFlight++
@@ -81,9 +84,6 @@ func (m *Manager) continueCopy() {
 			}
 			if res.Code == status.Stale && m.current != nil {
 				m.current.finish(0, errSnapRemoved)
-			}
-			for _, ino := range res.Inos { // mounts may have cached their link counts
-				m.host.Revoke(nil, ino, inode.R|inode.W)
 			}
 			m.pace.observe(m.host.TurnTime(), res.Count)
 			m.host.Later(m.continueCopy)
@@ -96,6 +96,46 @@ func (m *Manager) continueCopy() {
 				m.continueCopy()
 			}
 		})
+	}
+}
+
+// dropLeftovers goes on discarding a merge of which a part has landed. Mounts may have its files open or cached by
+// other links, so each step revokes them first, like an unlink, and none runs while a mount has not returned.
+func (m *Manager) dropLeftovers() {
+	if m.linking || m.host.InGrace() {
+		return
+	}
+	m.linking = true
+	files := state.Leftovers(m.st, mergeStep)
+	m.host.Submit(&pipeline.Change{
+		Touch: func() []inode.Ino { return files },
+		Op: func(pipeline.Pending) (state.Op, error) {
+			return &state.MergeStep{Most: mergeStep, Open: m.opened(files)}, nil
+		},
+		Done: func(res state.Result) {
+			m.unlinked(files, &res)
+			m.nextChange()
+		},
+		Fail: func(error) { m.nextChange() },
+	})
+}
+
+func (m *Manager) opened(files []inode.Ino) (list []state.Opened) {
+	for _, ino := range files {
+		for _, id := range m.host.OpenIn(ino) {
+			list = append(list, state.Opened{Ino: ino, Session: id})
+		}
+	}
+	return list
+}
+
+// unlinked follows an entry in which files have lost names. It forgets those that have no other and are not open.
+func (m *Manager) unlinked(files []inode.Ino, res *state.Result) {
+	m.host.TrashChanged(res)
+	for _, ino := range files {
+		if a, exists := m.st.Attr(ino); !exists || a.Flags&inode.Trashed != 0 && len(m.st.Holds(ino)) == 0 {
+			m.host.Forget(ino)
+		}
 	}
 }
 
@@ -201,11 +241,9 @@ func (k *linker) endOp(c pipeline.Pending) (state.Op, error) {
 		return nil, state.ErrInMirror
 	}
 	k.landing = now
-	op, open := &state.SnapshotEnd{}, map[inode.Ino]bool{}
-	for _, ino := range now.Replaced {
-		for _, id := range m.host.OpenIn(ino) {
-			op.Open, open[ino] = append(op.Open, state.Opened{Ino: ino, Session: id}), true
-		}
+	op, open := &state.SnapshotEnd{Open: m.opened(now.Replaced)}, map[inode.Ino]bool{}
+	for _, o := range op.Open {
+		open[o.Ino] = true
 	}
 	if now.Step == nil {
 		return op, k.reserve(c, m.st.SnapshotGrowth(func(ino inode.Ino) bool { return open[ino] }))
@@ -255,7 +293,7 @@ func (m *Manager) landsInMirror(at *state.Landing) bool {
 func (k *linker) done(res state.Result) {
 	m := k.m
 	if k.refused == nil && k.landing.Step != nil && (res.Code != status.OK || k.landing.Dry) {
-		k.next()
+		m.nextChange()
 		return
 	}
 	if err := pipeline.Err(&res, k.refused); err != nil {
@@ -265,14 +303,9 @@ func (k *linker) done(res state.Result) {
 		k.end(0, err)
 		return
 	}
-	m.host.TrashChanged(&res)
-	for _, ino := range k.landing.Replaced { // unless it has other names, or is open
-		if a, exists := m.st.Attr(ino); !exists || a.Flags&inode.Trashed != 0 && len(m.st.Holds(ino)) == 0 {
-			m.host.Forget(ino)
-		}
-	}
+	m.unlinked(k.landing.Replaced, &res)
 	if k.landing.Step != nil {
-		k.next()
+		m.nextChange()
 		return
 	}
 	if m.current == nil || !m.current.args.Some { // a restore makes thousands
@@ -289,10 +322,10 @@ func (k *linker) end(ino inode.Ino, err error) {
 		r.leftOut = k.copied.LeftOut
 		r.finish(ino, err)
 	}
-	k.next()
+	k.m.nextChange()
 }
 
-func (k *linker) next() {
-	k.m.linking = false
-	k.m.host.Later(k.m.continueCopy)
+func (m *Manager) nextChange() {
+	m.linking = false
+	m.host.Later(m.continueCopy)
 }

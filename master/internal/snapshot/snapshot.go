@@ -57,7 +57,7 @@ type Manager struct {
 
 	pace     pacer
 	inFlight int  // steps of the copy in the changelog
-	linking  bool // the copy is complete, and the change that links it has begun
+	linking  bool // a change has begun that links the complete copy, or drops its leftovers
 	closed   bool
 
 	room []func() // releases what a merge in steps has reserved in quotas

@@ -31,6 +31,7 @@ type fixture struct {
 	quotaErr  error
 	recovered []chunk.ID
 	forgotten []inode.Ino
+	open      map[inode.Ino][]uint64
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -52,7 +53,7 @@ func (f *fixture) TurnTime() time.Duration         { return stepTime }
 func (f *fixture) InGrace() bool                   { return f.grace }
 func (f *fixture) RecoverLease(c *state.ChunkInfo) { f.recovered = append(f.recovered, c.ID) }
 func (f *fixture) StartImage()                     {}
-func (f *fixture) OpenIn(inode.Ino) []uint64       { return nil }
+func (f *fixture) OpenIn(ino inode.Ino) []uint64   { return f.open[ino] }
 func (f *fixture) Forget(ino inode.Ino)            { f.forgotten = append(f.forgotten, ino) }
 func (f *fixture) TrashChanged(*state.Result)      {}
 
@@ -321,5 +322,25 @@ func TestLargeMerge(t *testing.T) {
 	}
 	if o.want(nil); f.At(last) != same || f.Caps[same] != 0 {
 		t.Errorf("an unchanged file was replaced, or compared under %v", f.Caps[same])
+	}
+}
+
+func TestDroppedMergeAsksWhoHasItsFilesOpen(t *testing.T) {
+	f := newFixture(t)
+	for i := range 17_000 {
+		f.Create(fmt.Sprint("src/", i), 0, 0)
+	}
+	f.Apply(&state.Link{Ino: f.file, Parent: f.At("src"), Name: "link"})
+	dst, o := f.Mkdir("dst"), expect[wire.CopyReply](f)
+	f.m.Take(&wire.CopyArgs{Source: uint64(f.At("src")), Parent: uint64(dst), Name: ".", Time: 42, Links: true}, allowed, o.answer)
+	f.stepUntil("the first link has landed", func() bool { return f.At("dst/f") != 0 })
+	file := f.At("dst/f")
+	f.Apply(&state.Remove{Parent: dst, Name: "f"})
+	f.Mkdir("dst/link")
+	f.Caps[file], f.Stalled = inode.R, true
+	o.want(status.Perm)
+	f.open, f.Stalled = map[inode.Ino][]uint64{file: {pipelinetest.Session}}, false // the mount says so in its answer
+	if f.Run(); f.copying() || len(f.State.Holds(file)) != 1 || slices.Contains(f.forgotten, file) {
+		t.Errorf("still copying: %v; the file is held by %v", f.copying(), f.State.Holds(file))
 	}
 }
