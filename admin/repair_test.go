@@ -2,6 +2,8 @@ package admin
 
 import (
 	"context"
+	"errors"
+	"strings"
 	"testing"
 
 	"github.com/varvefs/varve/status"
@@ -30,5 +32,14 @@ func TestRepairWaitsAndAddsUp(t *testing.T) {
 	}}
 	if r, err := file.Repair(t.Context()); err != nil || *r != (wire.RepairReply{Unchanged: 3, Erased: 1, Repaired: 1, ZeroedBytes: 4096}) {
 		t.Errorf("%+v, %v", r, err)
+	}
+}
+
+func TestLostChunksOfOldMaster(t *testing.T) {
+	_, err := lostChunks(t.Context(), func(_ context.Context, what string, _ []byte) ([]byte, error) {
+		return nil, status.Errorf(status.Unsupported, "question %q", what)
+	}, wire.LostChunksArgs{})
+	if !errors.Is(err, status.Unsupported) || !strings.Contains(err.Error(), "upgrade all masters") {
+		t.Error(err)
 	}
 }

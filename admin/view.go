@@ -19,11 +19,15 @@ func (c *Client) Missing(ctx context.Context) (all []wire.MissingChunk, err erro
 
 // LostChunks lists the chunks that cannot be read in a directory, and in some of its snapshots.
 func (c *Client) LostChunks(ctx context.Context, args wire.LostChunksArgs) ([]wire.LostChunk, error) {
+	return lostChunks(ctx, c.put, args)
+}
+
+func lostChunks(ctx context.Context, put put, args wire.LostChunksArgs) ([]wire.LostChunk, error) {
 	return allParts(func(from uint64) ([]wire.LostChunk, uint64, error) {
 		args.From = from
-		r, err := ask[wire.LostChunks](ctx, c.put, wire.AskLostChunks, args)
+		r, err := ask[wire.LostChunks](ctx, put, wire.AskLostChunks, args)
 		if err != nil {
-			return nil, 0, err
+			return nil, 0, explainUnknown(err, wire.AskLostChunks)
 		}
 		return r.Chunks, r.Next, nil
 	})
@@ -32,7 +36,7 @@ func (c *Client) LostChunks(ctx context.Context, args wire.LostChunksArgs) ([]wi
 // HealChunk gives such a chunk its bytes back, in all files and snapshots that have it.
 func (c *Client) HealChunk(ctx context.Context, args wire.HealChunkArgs) error {
 	_, err := ask[wire.Empty](ctx, c.put, wire.AskHealChunk, args)
-	return err
+	return explainUnknown(err, wire.AskHealChunk)
 }
 
 // OpenFiles lists the files that a mount has open, by its session, or those of all mounts ("").
