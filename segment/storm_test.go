@@ -44,7 +44,11 @@ func TestStorm(t *testing.T) {
 	var sum tally
 	began := time.Now()
 	defer func() { sum.log(t, time.Since(began)) }()
-	for seed := range seeds.Of(t, 120) {
+	runs := 120
+	if testing.Short() {
+		runs = 20
+	}
+	for seed := range seeds.Of(t, runs) {
 		sum.add(storm(t, seed))
 	}
 	for seed := uint64(time.Now().UnixNano()) >> 10; time.Since(began) < tortureTime(); seed++ {
