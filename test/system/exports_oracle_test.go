@@ -21,11 +21,13 @@ const (
 		mkdir -p $d; chmod 777 $d; echo text >$d/all; echo text >$d/own; chmod 644 $d/all; chmod 600 $d/own; done`
 )
 
-// oracleProbe tries what exports allow and forbid, on names that begin with $n, and prints what has worked. Two
-// things differ, and are left out: here a mapped root makes no devices, and under mapall only root sets access lists.
+// oracleProbe tries what exports allow and forbid, on names that begin with $n, and prints what has worked. Three
+// things differ, and are left out: here a mapped root makes no devices, under mapall only root sets access lists, and
+// O_TRUNC of an empty file is no truncation.
 const oracleProbe = `umask 002; try() { if (eval "$1") >/dev/null 2>&1; then echo "$1"; fi; }
 for what in 'ls' 'cat all' 'cat own' ': >>all' \
-	'touch $n.f $n.g $n.h $n.i $n.j' 'mkdir $n.d $n.e' 'echo text | dd of=$n.f conv=fsync' \
+	'touch $n.f $n.g $n.h $n.i $n.j' 'mkdir $n.d $n.e' 'echo text | dd of=$n.f conv=notrunc,fsync' \
+	'test -s $n.f && echo text | dd of=$n.f conv=fsync' \
 	'truncate -cs 9 $n.g && test -s $n.g' 'truncate -cs 1 $n.g && test -s $n.g' 'chmod 660 $n.f' 'chown 7:7 $n.g' \
 	'ln -s x $n.s' 'ln $n.f $n.l' 'mkfifo $n.p' 'cat own && mknod $n.c c 1 3' \
 	'mv $n.h $n.m' 'mv $n.i $n.d/' 'mv $n.j $n.m' \
