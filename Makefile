@@ -18,6 +18,8 @@ MNT     ?= /mnt/varve
 SEGMENT ?= 4MiB
 # Packages without real disks, sockets or mounts: cheap enough for the race detector in every run.
 PURE    := . ./chunk ./inode ./status ./codec ./conf ./wire ./master/state ./master/image ./master/placement ./master/locks
+# The tests of the client in which most goroutines meet. All of them would take the race detector ten minutes.
+RACING  := Storm|Early|Appenders|Beside|Between|ManyMakers|Loss|AtAnyMoment|SuccessorReplays|MasterRestart|NamesAreCoherent|TestLocks
 TIME    ?= 30s
 
 # Long runs have fresh seeds, full sizes and bounds on latency.
@@ -69,7 +71,8 @@ soak: needs build
 # result is cached: the tests in test/ build the binary, so Go cannot tell whether one still holds.
 ALL     := ./test/system ./segment ./master ./client ./test/ha ./test/posix ./test/page ./test/sim/data ./vip ./...
 test: needs build lint
-	$(GORACE) -vet=off -short $(PURE) ./client ./fuse/internal/...
+	$(GORACE) -vet=off -short $(PURE) ./fuse/internal/...
+	$(GORACE) -vet=off -short -run '$(RACING)' ./client
 	$(GOTEST) -vet=off -count=1 -p 4 -parallel 4 -timeout 40m $(ALL)
 	$(MAKE) test-csi
 
