@@ -16,6 +16,7 @@ import (
 	"github.com/varvefs/varve/admin"
 	"github.com/varvefs/varve/cmd/varve/internal/moment"
 	"github.com/varvefs/varve/cmd/varve/internal/output"
+	"github.com/varvefs/varve/conf"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
 )
@@ -45,10 +46,14 @@ var Goal = Value{
 
 // TrashTime is how long removed files are kept, in seconds.
 var TrashTime = Value{
-	Noun:  "trash time",
-	Text:  shortTime,
-	Parse: func(text string) (wire.TreeArgs, error) { return TrashArgs(text, time.Second) },
-	Args:  setTrash,
+	Noun: "trash time",
+	Text: shortTime,
+	Parse: func(text string) (wire.TreeArgs, error) {
+		span, _ := cutCondition(text)
+		moment.NoteMinutes(span)
+		return TrashArgs(text, time.Second)
+	},
+	Args: setTrash,
 	Get: func(ctx context.Context, t *admin.Target, recursive bool, progress func(uint64)) (*wire.GoalReply, error) {
 		return CountListable(ctx, t, wire.CountTrash, recursive, progress)
 	},
@@ -161,7 +166,7 @@ func parseTrashTime(text string, unit time.Duration) (uint32, error) {
 	if n, err := strconv.ParseFloat(text, 64); err == nil && n >= 0 {
 		d = time.Duration(min(n*float64(unit), math.MaxInt64/2))
 	} else {
-		parsed, err := moment.ParseSpan(text)
+		parsed, err := conf.ParseDuration(text)
 		if err != nil {
 			return 0, fmt.Errorf("trash time: %w; 2d+ raises what has less, 2d- lowers what has more", err)
 		}
