@@ -46,7 +46,7 @@ func parseTrashTime(text string) (wire.TreeArgs, error) {
 	if inYears.MatchString(text) {
 		return wire.TreeArgs{}, fmt.Errorf("trash time %q: the longest unit of this tool is the week, as in 52w", text)
 	}
-	return attrs.TrashTime.Parse(text)
+	return attrs.TrashArgs(text, time.Second)
 }
 
 // retentionAttribute is the trash time as MooseFS 4 has it, in hours.
