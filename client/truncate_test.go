@@ -272,3 +272,17 @@ func TestFailedCutFailsNextSync(t *testing.T) {
 	noError(t, f.Close())
 	wantError(t, ErrWritesLost, open(t, l.Client, "f").Sync(bg, false))
 }
+
+func TestRefusedCutOfDurableBytesLosesNothing(t *testing.T) {
+	c := startCluster(t, 1, false).connect(nil)
+	f := create(t, c, "f")
+	write(t, f, []byte("abc"), 0)
+	noError(t, f.Sync(bg, false))
+	noError(t, f.Close())
+	_, err := c.SetAttr(bg, f.Ino(), wire.SetAttr{Valid: wire.SetSize | 1<<15, Size: 1})
+	wantError(t, status.Invalid, err)
+	f = open(t, c, "f")
+	_, err = f.ReadAt(bg, make([]byte, 3), 0)
+	noError(t, err)
+	noError(t, f.Sync(bg, false))
+}
