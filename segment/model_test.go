@@ -509,7 +509,7 @@ func (w *world) recoverFrom(d *sim.Disk, depth int) map[chunk.ID]int {
 	steps := 0
 	cfg := w.config(func() bool {
 		steps++
-		if depth > 0 && w.rnd.IntN(3) == 0 {
+		if depth > 0 && w.rnd.IntN(max(3, steps-20)) == 0 { // or a long recovery would cost the cube of its steps
 			w.recoverFrom(d.CrashClone(sim.Random(w.rnd.Uint64())), depth-1)
 		}
 		return d.Step()
