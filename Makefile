@@ -215,10 +215,8 @@ limits:
 
 # Runs every fuzz target for TIME each.
 fuzz:
-	@for pkg in $$(go list ./...); do \
-	  for target in $$($(GOTEST) -list '^Fuzz' $$pkg | grep '^Fuzz'); do \
-	    echo "$$pkg $$target"; $(GOTEST) -run '^$$' -fuzz "^$$target\$$" -fuzztime $(TIME) $$pkg || exit 1; \
-	  done; \
+	@grep -r --include='*_test.go' -o '^func Fuzz\w*' . | sort | sed 's|/[^/]*:func | |' | while read -r pkg target; do \
+	  echo "$$pkg $$target"; $(GOTEST) -vet=off -run '^$$' -fuzz "^$$target\$$" -fuzztime $(TIME) $$pkg || exit 1; \
 	done
 
 lint:
