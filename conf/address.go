@@ -28,9 +28,10 @@ func ParseAddress(text, port string) (string, error) {
 			host = host[1 : len(host)-1]
 		}
 	}
-	_, err := netip.ParseAddr(host)
+	ip, err := netip.ParseAddr(host)
+	literal := err == nil && !strings.ContainsAny(ip.Zone(), "[]")
 	named := host != "" && !strings.ContainsAny(host, ":%[]/#=,; \t\n")
-	if number, portErr := net.LookupPort("tcp", port); err != nil && !named || portErr != nil || number == 0 {
+	if number, portErr := net.LookupPort("tcp", port); !literal && !named || portErr != nil || number == 0 {
 		return "", fmt.Errorf("%q is not HOST:PORT; write for example 192.0.2.1:9421 or [2001:db8::1]:9421", text)
 	}
 	return net.JoinHostPort(host, port), nil

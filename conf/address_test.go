@@ -58,6 +58,7 @@ func TestParseSource(t *testing.T) {
 func FuzzParseAddress(f *testing.F) {
 	f.Add("[fe80::1%eth0]:7")
 	f.Add("a:1")
+	f.Add("::%]0")
 	f.Fuzz(func(t *testing.T, text string) {
 		addr, err := ParseAddress(text, ClientPort)
 		if err != nil {
