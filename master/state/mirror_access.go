@@ -22,9 +22,11 @@ func (t Mirrors) Partial(root inode.Ino) bool {
 	return m != nil && m.begun && (m.Receipt.Open() || !t.Equals(root, m.Newest))
 }
 
-// CheckWhole refuses to copy or compare a living tree that is in a Partial mirror. Unless the caller takes
-// care of Submirrors, it also refuses one that has such a mirror.
-func (t Mirrors) CheckWhole(top inode.Ino, submirrors bool) error {
+// CheckWhole refuses to copy or compare a living tree that is in a Partial mirror, or has one.
+func (t Mirrors) CheckWhole(top inode.Ino) error { return t.CheckCopyable(top, false) }
+
+// CheckCopyable is CheckWhole, but allows such mirrors below top if the caller takes care of Submirrors.
+func (t Mirrors) CheckCopyable(top inode.Ino, submirrors bool) error {
 	over := t.Over(top)
 	for i := range t.s.snaps.mirrors {
 		if root := t.s.snaps.mirrors[i].Root; t.Partial(root) && (root == over || !submirrors && t.s.Within(root, top)) {

@@ -72,7 +72,7 @@ type differ struct {
 func (t Snaps) StepDiff(of *Diff, more func() bool, report func(Difference)) (done bool, code status.Code) {
 	d := differ{of, t, uint32(of.Top), min(of.From, of.To), max(of.From, of.To), more, report, nil}
 	d.mirrors = slices.Concat(t.Submirrors(d.later, of.Top), t.Submirrors(d.early, of.Top))
-	d.mirrors = slices.DeleteFunc(d.mirrors, func(m Submirror) bool { return m.Root == of.Top }) // see CheckWhole
+	d.mirrors = slices.DeleteFunc(d.mirrors, func(m Submirror) bool { return m.Root == of.Top }) // see CheckCopyable
 	early, later := t.s.snaps.find(d.early), t.s.snaps.find(d.later)
 	switch {
 	case early == nil || later == nil && d.later != Living:

@@ -75,7 +75,7 @@ func (p *diffPage) admit() (err error) {
 	}
 	p.listable = map[inode.Ino]bool{0: true}
 	if p.diff.To == state.Living {
-		return state.MirrorsOf(p.k.st).CheckWhole(p.diff.Top, true)
+		return state.MirrorsOf(p.k.st).CheckCopyable(p.diff.Top, true)
 	}
 	return nil
 }

@@ -375,7 +375,7 @@ func (k *Keeper) takesSubmirrors(op *state.CreateSnap) bool {
 
 // checkMirrors refuses a snapshot that would show a part of a delta.
 func (k *Keeper) checkMirrors(op *state.CreateSnap) error {
-	return state.MirrorsOf(k.st).CheckWhole(op.Root, k.takesSubmirrors(op))
+	return state.MirrorsOf(k.st).CheckCopyable(op.Root, k.takesSubmirrors(op))
 }
 
 // aboveMirrors returns the entry for a snapshot.

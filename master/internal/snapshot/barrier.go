@@ -13,7 +13,7 @@ import (
 // quiesce starts the copy when nothing is written below the source.
 func (r *request) quiesce() {
 	r.barrier = r.m.barriers.New([]inode.Ino{r.source}, func() {
-		if err := cmp.Or(r.check(), state.MirrorsOf(r.m.st).CheckWhole(r.source, r.m.host.MastersHave(wire.Release5))); err != nil {
+		if err := cmp.Or(r.check(), state.MirrorsOf(r.m.st).CheckCopyable(r.source, r.m.host.MastersHave(wire.Release5))); err != nil {
 			r.finish(0, err)
 			return
 		}

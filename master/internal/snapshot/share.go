@@ -82,7 +82,7 @@ func (s *share) check(who *access.Caller, ino inode.Ino) error {
 		if s.m.st.Trash().Hollow(ino) {
 			return trash.ErrRemovedLink
 		}
-		if err := state.MirrorsOf(s.m.st).CheckWhole(ino, false); err != nil {
+		if err := state.MirrorsOf(s.m.st).CheckWhole(ino); err != nil {
 			return err
 		}
 		if err := who.Read(ino); err != nil {
