@@ -216,7 +216,7 @@ func (o *MergeStep) apply(s *State, e *Entry, r *Result) {
 		c.prune(s, w.meetings, r)
 	case counting:
 		g.growing.open = func(ino inode.Ino) bool { return len(end.holds(ino)) > 0 }
-		c.walk(s, o.Most, g.growing)
+		_, _ = c.walk(s, o.Most, g.growing) // the same walk has just succeeded
 	default:
 		g.growth = nil
 		c.move(s, w.meetings, end, e.Time, r)

@@ -109,7 +109,8 @@ func placeInBase(n *node) (place, bool) { return n.base, n.base.dir != nil }
 // path returns that of a place, or "" if a directory above it has no name.
 func (x *Index) path(at place, placeOf func(*node) (place, bool)) (string, error) {
 	names := []string{at.name}
-	for size, named := 0, true; at.dir != x.root; size += len(at.name) + 1 {
+	var named bool
+	for size := 0; at.dir != x.root; size += len(at.name) + 1 {
 		if at.dir == nil || size > maxPath {
 			return "", fmt.Errorf("the stream has no path of up to 64 KiB to %q; %s", names[0], Remedy)
 		} else if at, named = placeOf(at.dir); !named {
