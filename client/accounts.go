@@ -77,10 +77,8 @@ func (b *accounts) over(a *account) bool {
 	return a.closed
 }
 
-// take accepts a use, if there is room.
-func (b *accounts) take(a *account, use *inode.Usage) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+// fits says whether there is room for a use. mu is held.
+func (b *accounts) fits(a *account, use *inode.Usage) bool {
 	if a.closed || a.lender != b.c.ses.Epoch() {
 		return false
 	}
@@ -88,6 +86,16 @@ func (b *accounts) take(a *account, use *inode.Usage) bool {
 		if use[i] > 0 && use[i] > a.room[i] {
 			return false
 		}
+	}
+	return true
+}
+
+// take accepts a use, if there is room.
+func (b *accounts) take(a *account, use *inode.Usage) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.fits(a, use) {
+		return false
 	}
 	for i := range use {
 		if a.room[i] < wire.NoLimit {
@@ -113,36 +121,46 @@ func (b *accounts) settle(a *account, use *inode.Usage) {
 	b.mu.Unlock()
 }
 
-// borrow makes room for a use, of which the master says how much it is where the question is about a write.
-func (b *accounts) borrow(ctx context.Context, a *account, ask wire.Borrow) (need inode.Usage, err error) {
+// borrow makes room for a use. There is none while a request is under way, so most callers need only wait for its
+// answer. If the master has to be asked after all, borrow first calls short, which may be nil.
+func (b *accounts) borrow(ctx context.Context, a *account, need inode.Usage, short func()) error {
 	Waits(ctx)
 	select {
 	case a.turn <- struct{}{}:
 	case <-ctx.Done():
-		return need, caller.Error(ctx)
+		return caller.Error(ctx)
 	}
 	defer func() { <-a.turn }()
+	b.mu.Lock()
+	fits := b.fits(a, &need)
+	b.mu.Unlock()
+	if fits {
+		return nil
+	}
+	if short != nil {
+		short()
+	}
 	until, told := b.c.now()+int64(quotaPatience), false
 	for wait := time.Millisecond; ; wait = min(2*wait, quotaAgain) {
-		reply, err := b.ask(ctx, a, ask)
+		err := b.ask(ctx, a, wire.Borrow{Need: need})
 		switch {
 		case err == nil:
-			return reply.Need, nil
+			return nil
 		case status.CodeOf(err) == status.QuotaExceeded && !told:
 			told = true
 			b.c.tellRemovals(ctx) // they make room
 		case status.CodeOf(err) != status.Busy:
-			return need, err
+			return err
 		case b.c.now() > until:
-			return need, status.QuotaExceeded
+			return status.QuotaExceeded
 		case !b.c.sleep(ctx, wait):
-			return need, caller.Error(ctx)
+			return caller.Error(ctx)
 		}
 	}
 }
 
 // ask asks the master once. Until the answer comes there is no room: what is accepted meanwhile would not be counted. The turn is the caller's.
-func (b *accounts) ask(ctx context.Context, a *account, ask wire.Borrow) (reply wire.BorrowReply, err error) {
+func (b *accounts) ask(ctx context.Context, a *account, ask wire.Borrow) error {
 	b.mu.Lock()
 	for i := range a.room {
 		if a.room[i] < wire.NoLimit {
@@ -155,7 +173,8 @@ func (b *accounts) ask(ctx context.Context, a *account, ask wire.Borrow) (reply 
 		ask.Ino = max(a.dir, inode.Root)
 	}
 	epoch := b.c.ses.Epoch()
-	err = b.c.ses.Do(ctx, &ask, &reply, nil)
+	var reply wire.BorrowReply
+	err := b.c.ses.Do(ctx, &ask, &reply, nil)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch status.CodeOf(err) {
@@ -165,11 +184,11 @@ func (b *accounts) ask(ctx context.Context, a *account, ask wire.Borrow) (reply 
 	case status.Stale, status.NotFound:
 		reply.Dir = 0 // the directory is gone
 	default:
-		return reply, err
+		return err
 	}
 	if reply.Dir != a.dir {
 		b.close(a)
-		return reply, nil
+		return nil
 	}
 	a.lender = epoch
 	for i := range a.room {
@@ -177,7 +196,7 @@ func (b *accounts) ask(ctx context.Context, a *account, ask wire.Borrow) (reply 
 			a.room[i] += reply.Need[i]
 		}
 	}
-	return reply, nil
+	return nil
 }
 
 // keep compares the accounts with the master's from time to time, as long as there are any: what was lent and is not
@@ -210,7 +229,7 @@ func (b *accounts) compare(a *account) {
 		b.close(a)
 	}
 	b.mu.Unlock()
-	if _, err := b.ask(b.c.ctx, a, wire.Borrow{}); err != nil && b.c.ctx.Err() == nil {
+	if err := b.ask(b.c.ctx, a, wire.Borrow{}); err != nil && b.c.ctx.Err() == nil {
 		b.c.log.Debug("what is held for a quota was not told", "directory", uint64(a.dir), "err", err)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/class"
 	"github.com/varvefs/varve/internal/layout"
-	"github.com/varvefs/varve/wire"
 )
 
 // bill is what of the account a file has, guarded by its node's mu.
@@ -83,8 +82,6 @@ func (n *node) borrow(ctx context.Context, off int64, size int) error {
 		return n.loadPages(ctx, from, end)
 	}
 	a, uid, gid := n.file().bill.account, n.attr.Uid, n.attr.Gid
-	n.data.HastenSize(n.c.now()) // what the master knows is counted once
-	n.dispatch()
 	n.mu.Unlock()
 	defer n.mu.Lock()
 	if a == nil || n.c.accounts.over(a) {
@@ -96,8 +93,12 @@ func (n *node) borrow(ctx context.Context, off int64, size int) error {
 		n.data.bill.assign(n.c.accounts, a)
 		n.mu.Unlock()
 	}
-	_, err := n.c.accounts.borrow(ctx, a, wire.Borrow{Need: use})
-	return err
+	return n.c.accounts.borrow(ctx, a, use, func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.data.HastenSize(n.c.now()) // what the master knows is counted once
+		n.dispatch()
+	})
 }
 
 // assign gives the file another account, with all that it owes.

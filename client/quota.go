@@ -67,7 +67,7 @@ func (c *Client) payForName(ctx context.Context, p *node, m *wire.Make) (*accoun
 	if c.accounts.take(a, &oneInode) {
 		return a, true
 	}
-	if _, err := c.accounts.borrow(ctx, a, wire.Borrow{Need: oneInode}); err != nil {
+	if err := c.accounts.borrow(ctx, a, oneInode, nil); err != nil {
 		return nil, false
 	}
 	return a, c.accounts.take(a, &oneInode)

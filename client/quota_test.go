@@ -121,6 +121,28 @@ func TestQuotaIsKept(t *testing.T) {
 	}
 }
 
+// TestQuotaFarFromItsLimit: writers that meet a request for room share its answer, and make none of their own.
+func TestQuotaFarFromItsLimit(t *testing.T) {
+	c := startCluster(t, 1, false).connect(nil)
+	d := mkdir(t, c, c.Root(), "d")
+	limit(t, c, d, wire.QuotaOfDir, 0, map[string]uint64{"length": 1 << 40})
+	a := c.accounts.open(accountOf{dir: d})
+	c.accounts.add(a, &oneInode) // so that it is never idle
+	var asked atomic.Int32
+	var wg sync.WaitGroup
+	for range 16 {
+		wg.Go(func() {
+			if err := c.accounts.borrow(bg, a, inode.Usage{inode.UsedLength: 188}, func() { asked.Add(1) }); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	wg.Wait()
+	if asked.Load() > 1 {
+		t.Errorf("16 writers have asked the master for room %d times", asked.Load())
+	}
+}
+
 // TestQuotaOfNames: files are made without the master as long as there is room, and never more than that.
 func TestQuotaOfNames(t *testing.T) {
 	cl := startCluster(t, 1, false)
