@@ -127,6 +127,7 @@ var rooms = map[string][]string{
 	},
 	"master/internal/confine": {
 		"inode", "status", "wire", "internal/access", "internal/permit", "master/state", "master/caps", "master/locks",
+		"master/internal/grants",
 		"master/internal/classes", "master/internal/pipeline", "master/internal/wait",
 	},
 	"master/internal/classes": {
@@ -144,6 +145,7 @@ var rooms = map[string][]string{
 	"master/internal/events":    {"status", "wire", "master/state"},
 	"master/internal/relay":     {"status", "wire"},
 	"master/internal/conflict":  {"inode", "master/internal/pipeline", "master/internal/wait"},
+	"master/internal/grants":    {"chunk", "inode", "wire", "master/state", "master/caps", "master/internal/wait"},
 	"master/internal/walltime":  {},
 	"master/internal/wait":      {"status"},
 	"master/internal/pipeline":  {"inode", "status", "wire", "master/state", "master/internal/wait"},
@@ -206,6 +208,7 @@ var pure = []string{
 	"master/internal/wait",
 	"master/internal/walltime",
 	"master/internal/conflict",
+	"master/internal/grants",
 	"master/internal/trash",
 	"master/internal/inventory",
 	"internal/class",

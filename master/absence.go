@@ -91,7 +91,7 @@ func (l *loop) yieldsLock(w *wait.Group) func(uint64, inode.Ino) bool {
 				"session", s.id, "host", s.host, "mount", s.mount, "first", l.st.PathOf(ino))
 		}
 		s.yielded[ino] = true
-		l.seize(s, ino, 0)
+		l.caps.Seize(s.id, ino, 0)
 		return true
 	}
 }
@@ -127,7 +127,7 @@ func (s *session) noteOvertaken(l *loop, claims []wire.Held) {
 	for _, h := range claims {
 		note(h.Ino)
 	}
-	for ino := range s.open {
+	for ino := range l.caps.Opened(s.id) {
 		note(ino)
 	}
 }

@@ -192,7 +192,7 @@ func (l *loop) applyOther(c *journal.Committed) error {
 // effects passes on what an entry did.
 func (l *loop) effects(e *state.Effects) {
 	for _, ino := range e.Trashed {
-		l.revokeAll(nil, nil, ino, inode.R)
+		l.caps.RevokeOthers(nil, 0, ino, inode.R)
 	}
 	l.chunks.Applied(e)
 }

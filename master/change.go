@@ -108,7 +108,7 @@ func (l *loop) step(c *change) {
 	if !c.namesRevoked {
 		c.namesRevoked = true
 		for _, k := range c.claim.Names {
-			l.revokeName(w, c.s, k)
+			l.caps.RevokeName(w, sessionID(c.s), k.Dir, k.Name)
 		}
 	}
 	if c.touch != nil {
@@ -117,7 +117,7 @@ func (l *loop) step(c *change) {
 		}
 	}
 	for _, ino := range c.claim.Marked() {
-		l.revokeAll(w, c.s, ino, inode.R|inode.W)
+		l.caps.RevokeOthers(w, sessionID(c.s), ino, inode.R|inode.W)
 	}
 	if w.Waiting() {
 		return

@@ -9,6 +9,7 @@ import (
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/internal/confine"
+	"github.com/varvefs/varve/master/internal/grants"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/locks"
 	"github.com/varvefs/varve/master/state"
@@ -20,7 +21,7 @@ import (
 
 func newConfineManager(l *loop) *confine.Manager {
 	return confine.New(confineHost{host{l}}, confine.Config{
-		RecallLimit: l.cfg.RecallLimit, MaxRevoked: maxRevoked, Log: l.slog, KindNames: kindNames,
+		RecallLimit: l.cfg.RecallLimit, MaxRevoked: grants.MaxRevoked, Log: l.slog, KindNames: kindNames,
 	})
 }
 
@@ -64,10 +65,12 @@ func (m confinedMount) LogLostLock()     { m.s.logLoss(m.l, nil, state.LostLock)
 func (m confinedMount) Disconnect()      { m.l.disconnect(m.s) }
 func (m confinedMount) Evict(why string) { m.l.evict(m.s, why, nil) }
 
-func (m confinedMount) Seize(ino inode.Ino, keep inode.Rights) { m.l.seize(m.s, ino, keep) }
+func (m confinedMount) Seize(ino inode.Ino, keep inode.Rights) { m.l.caps.Seize(m.s.id, ino, keep) }
+
+func (m confinedMount) Drop(ino inode.Ino) { m.l.caps.Release(m.s.id, ino, 0) }
 
 func (m confinedMount) Revoke(w *wait.Group, ino inode.Ino, keep inode.Rights) {
-	m.l.revoke(w, m.s, ino, keep)
+	m.l.caps.Revoke(w, m.s.id, ino, keep)
 }
 
 // confinedConn is a connection as a confine.Conn.

@@ -407,7 +407,7 @@ func TestChangeBehindANarrowedRoot(t *testing.T) {
 	guest := x.guest(t, wire.CredentialArgs{})
 	onLoop(x.m, func(l *loop) {
 		s := l.sessions[guest.session.Session]
-		grant := func(state.Result) { l.grant(s, x.secret.dir, inode.R) }
+		grant := func(state.Result) { l.caps.Grant(s.id, x.secret.dir, inode.R) }
 		l.applied(&change{s: s, confined: &request{s: s, row: noRow}, done: grant}, state.Result{Ino: x.secret.dir})
 	})
 	guest.cutOff(x.secret.dir)

@@ -5,7 +5,7 @@
 // # Ownership
 //
 // One goroutine, the loop (loop.go), owns everything that changes. This package keeps the pipeline of changes and the
-// sessions with their capabilities and locks. Access control, chunks, quotas, snapshots, the trash, status and history
+// sessions with their locks. Capabilities, access control, chunks, quotas, snapshots, the trash, status and history
 // are packages below internal, which run on the loop and see it through pipeline.Host (host.go). Goroutines beside the
 // loop, such as the one that writes an image, work on a frozen view and post their result to its inbox. Nothing is
 // called while the inbox's mutex is held. The only others are those of each session's queue of replies (replies.go).
@@ -16,7 +16,7 @@
 // table of requests (requests.go). The row's handler replies, or names the condition that the request waits for
 // (package wait), or makes a change of it.
 //
-// A change (change.go) locks its names, has the capabilities of other mounts in its way revoked (revoke.go), and joins
+// A change (change.go) locks its names, has the capabilities of other mounts in its way revoked (package grants), and joins
 // the batch (batch.go). A batch is one entry of the changelog (package journal). Only when the log has committed it are
 // its operations applied to the tree, and each request answered from the tree as it is right after its own. What was
 // answered is therefore never lost, and nothing needs to be undone.

@@ -23,9 +23,7 @@ func (l *loop) attr(ino inode.Ino) inode.Attr {
 func (l *loop) settled(q *request, inos ...inode.Ino) bool {
 	w := l.waits.Group(q.again)
 	for _, ino := range inos {
-		if l.caps.Others(ino, sessionID(q.s))&inode.W != 0 {
-			l.revokeAll(w, q.s, ino, inode.W)
-		}
+		l.caps.RevokeOthers(w, sessionID(q.s), ino, inode.W)
 		l.trash.AwaitRestore(w, ino)
 	}
 	if !w.Waiting() {

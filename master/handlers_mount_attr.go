@@ -28,7 +28,7 @@ func (l *loop) getAttr(q *request, m *wire.GetAttr) {
 
 // attrReply describes an inode and grants R on it.
 func (l *loop) attrReply(s *session, ino inode.Ino) *wire.AttrReply {
-	reply := &wire.AttrReply{Attr: l.attr(ino), Rights: l.grant(s, ino, inode.R)}
+	reply := &wire.AttrReply{Attr: l.attr(ino), Rights: l.caps.Grant(s.id, ino, inode.R)}
 	if reply.Attr.Kind == inode.Symlink {
 		target, _ := l.st.Target(ino)
 		reply.Target = []byte(target)
@@ -137,7 +137,7 @@ func (l *loop) getXattr(q *request, m *wire.GetXattr) {
 		l.refuse(q, l.missing(m.Ino, status.NoAttr))
 		return
 	}
-	l.reply(q, &wire.BytesReply{Bytes: value, Rights: l.grant(q.s, m.Ino, inode.R)})
+	l.reply(q, &wire.BytesReply{Bytes: value, Rights: l.caps.Grant(q.s.id, m.Ino, inode.R)})
 }
 
 // listXattr answers wire.ListXattr.
@@ -147,7 +147,7 @@ func (l *loop) listXattr(q *request, m *wire.ListXattr) {
 		l.refuse(q, l.missing(m.Ino, status.Stale))
 		return
 	}
-	l.reply(q, &wire.BytesReply{Bytes: l.st.Xattrs(q.s.shownDir(l.st, m.Ino)), Rights: l.grant(q.s, m.Ino, inode.R)})
+	l.reply(q, &wire.BytesReply{Bytes: l.st.Xattrs(q.s.shownDir(l.st, m.Ino)), Rights: l.caps.Grant(q.s.id, m.Ino, inode.R)})
 }
 
 // acquire answers wire.Acquire. R and D are had as by GetAttr and Lookup. W
@@ -170,10 +170,10 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 	if acquiresNoWrite(l, q) {
 		if l.settled(q, m.Ino) {
 			// Not before: the async operations of the mount that had W would wait for this D, and overtake each other.
-			if m.Rights&inode.D != 0 && !l.contended.Is(m.Ino, l.nanos()) {
-				l.grantNames(q.s, m.Ino)
+			if m.Rights&inode.D != 0 && !l.caps.Contended(m.Ino) {
+				l.caps.GrantNames(q.s.id, m.Ino)
 			}
-			l.grantAlone(q.s, m.Ino, m.Rights&inode.W != 0)
+			l.caps.GrantAlone(q.s.id, m.Ino, m.Rights&inode.W != 0)
 			l.reply(q, l.attrReply(q.s, m.Ino))
 		}
 		return
@@ -208,11 +208,7 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 		return nil, nil
 	}
 	c.done = c.finish(l, func(state.Result) wire.Message {
-		if l.barriers.Behind(m.Ino) || c.s.access().Barred(m.Ino) { // since it began to wait: it will ask again
-			l.grant(c.s, m.Ino, inode.R)
-		} else {
-			l.grant(c.s, m.Ino, inode.R|inode.W)
-		}
+		l.caps.Grant(c.s.id, m.Ino, inode.R|inode.W)
 		return l.attrReply(c.s, m.Ino)
 	})
 	l.begin(c)
@@ -224,14 +220,9 @@ func acquiresNoWrite(_ *loop, q *request) bool { return confine.AcquiresNoWrite(
 func (l *loop) release(q *request, m *wire.Release) {
 	var orphans []inode.Ino
 	for _, h := range m.Rights {
-		if had := l.caps.Held(h.Ino, q.s.id); had&h.Rights != 0 {
-			l.caps.Keep(h.Ino, q.s.id, had&^h.Rights)
-			if had&h.Rights&inode.W != 0 {
-				l.chunks.Recovery.StartFile(q.s.id, h.Ino, true)
-			}
-		}
+		l.caps.Release(q.s.id, h.Ino, ^h.Rights)
 		if h.Open {
-			l.openers.remove(q.s, h.Ino)
+			l.caps.Closed(q.s.id, h.Ino)
 			if l.holdsOrphan(q.s, h.Ino) {
 				orphans = append(orphans, h.Ino)
 			}

@@ -74,19 +74,19 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 		if res.Repeat && m.Count == 1 {
 			l.chunks.Leases.Repeated(c.s.id, m.Once.Seq, m.Ino, m.First)
 		}
-		locs := c.s.keepLeases(l, m.Ino, l.leasesFor(c.s, m.Ino, m.First, m.Count, place))
+		locs := l.leasesFor(c.s, m.Ino, m.First, m.Count, place)
 		return &wire.LeaseReply{Chunks: locs, Blocks: l.attr(m.Ino).Blocks}
 	})
 	l.begin(c)
 }
 
-// keepLeases returns new leases if s holds W, and else has them ended: no revocation would.
-func (s *session) keepLeases(l *loop, ino inode.Ino, locs []wire.ChunkLoc) []wire.ChunkLoc {
-	if l.caps.Held(ino, s.id)&inode.W != 0 {
-		return locs
+// leasesFor is chunks.Leases.Granted for a session. One that has lost W while its leases were logged gets no location.
+func (l *loop) leasesFor(s *session, ino inode.Ino, first, count uint32, placed *chunks.Placed) []wire.ChunkLoc {
+	locs := l.chunks.Leases.Granted(s.id, mountOf(s, s.conn), ino, first, count, placed)
+	if !l.caps.KeepsLeases(s.id, ino) {
+		return nil
 	}
-	l.chunks.Recovery.StartFile(s.id, ino, false)
-	return nil
+	return locs
 }
 
 // leaseFail answers wire.LeaseFail.
@@ -225,8 +225,7 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 				reply.Attrs[i] = l.attr(f.Ino)
 			}
 			if f.DropW && status.Code(reply.Codes[i]) != status.NoLease {
-				l.caps.Keep(f.Ino, c.s.id, inode.R|inode.D)
-				l.chunks.Recovery.StartFile(c.s.id, f.Ino, true) // leases that the mount has not ended
+				l.caps.Release(c.s.id, f.Ino, inode.R|inode.D)
 			}
 		}
 		return reply

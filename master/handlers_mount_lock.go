@@ -123,7 +123,7 @@ func (l *loop) takeUpLocks(s *session, m *wire.SessionOpen) (kept bool, unlocked
 	}
 	if !kept && s.gone() {
 		for _, h := range m.Locks {
-			l.seize(s, h.Ino, 0) // see yieldsLock
+			l.caps.Seize(s.id, h.Ino, 0) // see yieldsLock
 		}
 	}
 	if !kept {

@@ -1,8 +1,9 @@
 package master
 
 import (
+	"slices"
+
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/confine"
 	"github.com/varvefs/varve/master/internal/pipeline"
@@ -49,11 +50,11 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 	}
 	reply := &wire.EntryReply{Found: found}
 	if ino.IsSnapDir() || l.conflicts.LockedByOthers(pipeline.Name{Dir: m.Parent, Name: m.Name}, q.s.id) ||
-		l.contended.Is(m.Parent, l.nanos()) {
+		l.caps.Contended(m.Parent) {
 		// What is held already stays; this answer may not be kept.
 		reply.DirRights = l.caps.Holds(m.Parent, q.s.id) &^ inode.D
 	} else {
-		reply.DirRights = l.grantNames(q.s, m.Parent)
+		reply.DirRights = l.caps.GrantNames(q.s.id, m.Parent)
 	}
 	if found {
 		l.describe(q.s, ino, reply)
@@ -61,20 +62,11 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 	l.reply(q, reply)
 }
 
-// grantNames grants D on a directory. Marks on the directory do not matter: they
-// are about its attributes and about names that are locked one by one.
-func (l *loop) grantNames(s *session, dir inode.Ino) inode.Rights {
-	if !l.caps.Revoking(dir, s.id) && !l.inGrace() && l.trash.Grantable(s.id, dir, inode.D)&s.snapRights(l.st, dir) != 0 {
-		l.caps.Add(dir, s.id, inode.D)
-	}
-	return l.caps.Holds(dir, s.id)
-}
-
 // describe fills in what a mount wants to know of an inode that it has found:
 // attributes with right R, a link's target, where the first chunk is.
 func (l *loop) describe(s *session, ino inode.Ino, reply *wire.EntryReply) {
 	reply.Attr = l.attr(ino)
-	reply.Rights = l.grant(s, ino, inode.R)
+	reply.Rights = l.caps.Grant(s.id, ino, inode.R)
 	switch reply.Attr.Kind {
 	case inode.Symlink:
 		target, _ := l.st.Target(ino)
@@ -134,13 +126,13 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 	}
 	c.done = c.finish(l, func(res state.Result) wire.Message {
 		reply := &wire.EntryReply{Found: true, Changed: true, Parent: l.attr(m.Parent)}
-		reply.DirRights = l.grantAlone(c.s, m.Parent, m.Want)
+		reply.DirRights = l.caps.GrantAlone(c.s.id, m.Parent, m.Want)
 		reply.Attr = l.attr(res.Ino)
-		rights := rightsOfMade(m) &^ l.quota.Ungrantable(c.s.peer.Features(), res.Ino)
+		rights := rightsOfMade(m)
 		if l.barriers.MadeBehind(m) || c.s.access().MadeBarred(m) {
 			rights &^= inode.W
 		}
-		reply.Rights = l.grant(c.s, res.Ino, rights)
+		reply.Rights = l.caps.GrantMade(c.s.id, res.Ino, rights)
 		if res.Repeat && m.Time != 0 { // also what is being revoked: the mount has to write what it did under that
 			reply.Rights |= l.caps.Held(res.Ino, c.s.id)
 		}
@@ -150,7 +142,7 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		if res.Repeat && m.Lease {
 			l.chunks.Leases.Repeated(c.s.id, m.Once.Seq, res.Ino, 0)
 		}
-		reply.Chunks = c.s.keepLeases(l, res.Ino, l.leasesFor(c.s, res.Ino, 0, 1, &place))
+		reply.Chunks = l.leasesFor(c.s, res.Ino, 0, 1, &place)
 		reply.Lease = len(reply.Chunks) > 0
 		return reply
 	})
@@ -204,7 +196,7 @@ func (l *loop) remove(q *request, m *wire.Remove) {
 		reply := &wire.RemoveReply{Attr: l.last(&res, res.Ino), Orphan: res.Orphan && l.holdsOrphan(c.s, res.Ino), Parent: l.attr(m.Parent)}
 		l.confine.Unlinked(c.s.access(), res.Ino)
 		reply.Rights = l.lostName(c.s, res.Ino)
-		reply.DirRights = l.grantAlone(c.s, m.Parent, m.Want)
+		reply.DirRights = l.caps.GrantAlone(c.s.id, m.Parent, m.Want)
 		return reply
 	})
 	l.begin(c)
@@ -227,13 +219,15 @@ func (l *loop) openIn(ino inode.Ino, asks *session, believed inode.Ino, open boo
 	if ino == 0 {
 		return nil
 	}
-	for _, id := range l.openers[ino] {
+	for id := range l.caps.Openers(ino) {
 		if l.sessions[id].access().Reaches(ino) {
 			hold = append(hold, id)
 		}
 	}
 	if open || believed != ino {
-		hold = withSession(hold, asks.id)
+		if i, found := slices.BinarySearch(hold, asks.id); !found {
+			hold = slices.Insert(hold, i, asks.id)
+		}
 	}
 	return hold
 }
@@ -272,20 +266,11 @@ func (l *loop) lostName(s *session, ino inode.Ino) inode.Rights {
 	return l.caps.Holds(ino, s.id)
 }
 
-// goneInode forgets what the loop knows of an inode that no longer exists, or only in the trash. But a mount that still
-// has a lease there needs W to commit, and can be asked to end the lease only while it has W.
+// goneInode forgets what the loop knows of an inode that no longer exists, or only in the trash.
 func (l *loop) goneInode(ino inode.Ino) {
-	if ino == 0 {
-		return
+	if ino != 0 && l.caps.Forget(ino) {
+		l.wakeLocks(l.locks.Forget(ino))
 	}
-	var few [1]caps.Holder
-	for _, h := range l.caps.Holders(few[:0], ino, 0, inode.W) {
-		if l.trash.StillWritten(h.Session, ino) {
-			return
-		}
-	}
-	l.caps.Forget(ino)
-	l.wakeLocks(l.locks.Forget(ino))
 }
 
 // rename answers wire.Rename.
@@ -333,7 +318,7 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 		l.quota.Renamed(res.Ino, m)
 		l.trash.Changed(&res)
 		reply := &wire.RenameReply{Moved: l.attr(res.Ino), Parent: l.attr(m.Parent), NewParent: l.attr(m.NewParent)}
-		reply.Rights = l.grant(c.s, res.Ino, inode.R)
+		reply.Rights = l.caps.Grant(c.s.id, res.Ino, inode.R)
 		if res.Gone != 0 {
 			reply.Replaced = true
 			reply.Gone = l.last(&res, res.Gone)
@@ -341,8 +326,8 @@ func (l *loop) rename(q *request, m *wire.Rename) {
 			l.confine.Unlinked(c.s.access(), res.Gone)
 			l.lostName(c.s, res.Gone)
 		}
-		reply.DirRights = l.grantAlone(c.s, m.Parent, m.Want)
-		reply.NewDirRights = l.grantAlone(c.s, m.NewParent, m.Want)
+		reply.DirRights = l.caps.GrantAlone(c.s.id, m.Parent, m.Want)
+		reply.NewDirRights = l.caps.GrantAlone(c.s.id, m.NewParent, m.Want)
 		return reply
 	})
 	l.begin(c)
@@ -366,7 +351,7 @@ func (l *loop) link(q *request, m *wire.Link) {
 	c.done = c.finish(l, func(res state.Result) wire.Message {
 		reply := &wire.EntryReply{Found: true, Changed: true, Parent: l.attr(m.Parent), DirRights: l.caps.Holds(m.Parent, c.s.id)}
 		reply.Attr = l.attr(res.Ino)
-		reply.Rights = l.grant(c.s, res.Ino, inode.R)
+		reply.Rights = l.caps.Grant(c.s.id, res.Ino, inode.R)
 		return reply
 	})
 	l.begin(c)
@@ -380,7 +365,7 @@ func (l *loop) readlink(q *request, m *wire.Readlink) {
 		l.refuse(q, l.missing(m.Ino, status.Invalid))
 		return
 	}
-	l.reply(q, &wire.BytesReply{Bytes: []byte(target), Rights: l.grant(q.s, m.Ino, inode.R)})
+	l.reply(q, &wire.BytesReply{Bytes: []byte(target), Rights: l.caps.Grant(q.s.id, m.Ino, inode.R)})
 }
 
 // missing is Stale for an inode that does not exist and code for one that does.
@@ -434,7 +419,7 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 		return
 	}
 	for i := range reply.Entries {
-		l.revokeAll(w, q.s, reply.Entries[i].Attr.Ino, inode.W)
+		l.caps.RevokeOthers(w, q.s.id, reply.Entries[i].Attr.Ino, inode.W)
 	}
 	if !w.Waiting() {
 		for i := range reply.Entries {
@@ -444,15 +429,15 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 	if w.Waiting() {
 		return
 	}
-	if l.conflicts.MarkedByOthers(m.Ino, q.s.id) || l.contended.Is(m.Ino, l.nanos()) {
+	if l.conflicts.MarkedByOthers(m.Ino, q.s.id) || l.caps.Contended(m.Ino) {
 		reply.DirRights = l.caps.Holds(m.Ino, q.s.id) &^ inode.D // the listing may not be kept
 	} else {
-		reply.DirRights = l.grantNames(q.s, m.Ino)
+		reply.DirRights = l.caps.GrantNames(q.s.id, m.Ino)
 	}
 	for i := range reply.Entries {
 		e := &reply.Entries[i]
 		e.Attr = l.attr(e.Attr.Ino)
-		e.Rights = l.grant(q.s, e.Attr.Ino, inode.R)
+		e.Rights = l.caps.Grant(q.s.id, e.Attr.Ino, inode.R)
 	}
 	l.reply(q, reply)
 }

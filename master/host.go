@@ -67,7 +67,7 @@ func (h host) Record(e wire.Event) {
 func (h host) Log(op state.Op, done func(state.Result, error)) { h.l.log1(op, done) }
 
 func (h host) Revoke(w *wait.Group, ino inode.Ino, drop inode.Rights) {
-	h.l.revokeAll(w, nil, ino, drop)
+	h.l.caps.RevokeOthers(w, 0, ino, drop)
 }
 
 func (h host) Submit(d *pipeline.Change) {

@@ -3,7 +3,6 @@ package master
 import (
 	"time"
 
-	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 )
@@ -60,30 +59,6 @@ func (l *loop) inheritExpired() {
 	for _, s := range l.sortedSessions() {
 		if state.ExpiredAt(l.st, s.id) != 0 {
 			l.expire(s)
-		}
-	}
-}
-
-// inheritWrites gives a session that has missed the grace period W on the files in which it has leases. So these are
-// recovered, and cut to the committed size, only when others need them.
-func (s *session) inheritWrites(l *loop) {
-	intact := s.tracked(l) && s.inherited.Lost&state.LostWrite == 0
-	for _, c := range l.st.LeasesOf(s.id) {
-		if intact && l.caps.Others(c.Ino, s.id) == 0 && s.access().Reaches(c.Ino) &&
-			s.access().Claimable(c.Ino, inode.W) != 0 {
-			l.caps.Add(c.Ino, s.id, inode.R|inode.W)
-			continue
-		}
-		s.logLoss(l, nil, state.LostWrite)
-		l.chunks.Recovery.Start(c.ID)
-	}
-}
-
-// disinherit undoes inheritWrites for a file that another mount claims: a lease may outlast W.
-func (l *loop) disinherit(ino inode.Ino) {
-	for _, h := range l.caps.Holders(nil, ino, 0, inode.W) {
-		if s := l.sessions[h.Session]; s.gone() && s.peer == nil {
-			l.seize(s, ino, 0)
 		}
 	}
 }

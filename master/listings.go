@@ -1,8 +1,6 @@
 package master
 
 import (
-	"maps"
-
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/listing"
@@ -73,7 +71,7 @@ func (l *loop) listOpenFiles(args wire.OpenFilesArgs) (listing.Job[wire.OpenFile
 	var sessions []listing.Session
 	for _, s := range l.sortedSessions() {
 		if only == 0 || s.id == only {
-			sessions = append(sessions, listing.Session{ID: s.id, Open: maps.Keys(s.open)})
+			sessions = append(sessions, listing.Session{ID: s.id, Open: l.caps.Opened(s.id)})
 		}
 	}
 	return listing.OpenFiles(l.st, sessions, only, inode.Ino(args.From)), nil

@@ -9,7 +9,6 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/checks"
 	"github.com/varvefs/varve/internal/digest"
-	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/helm"
 	"github.com/varvefs/varve/master/internal/activity"
 	"github.com/varvefs/varve/master/internal/barrier"
@@ -19,6 +18,7 @@ import (
 	"github.com/varvefs/varve/master/internal/conflict"
 	"github.com/varvefs/varve/master/internal/credentials"
 	"github.com/varvefs/varve/master/internal/events"
+	"github.com/varvefs/varve/master/internal/grants"
 	"github.com/varvefs/varve/master/internal/history"
 	"github.com/varvefs/varve/master/internal/quota"
 	"github.com/varvefs/varve/master/internal/relay"
@@ -67,11 +67,9 @@ type loop struct {
 	// Mounts.
 	sessions   map[uint64]*session
 	ordered    []*session // the same, by number
-	openers    openers
-	unreserved uint64 // the sum of session.unreserved
-	caps       *caps.Table
+	unreserved uint64     // the sum of session.unreserved
+	caps       *grants.Manager
 	conflicts  *conflict.Table
-	contended  *caps.Contended
 	grace      grace
 	locks      *locks.Table
 	hangUp     func() // closes all connections of mounts, tools and chunkservers
@@ -340,8 +338,8 @@ func (l *loop) depose() {
 
 // clear makes all volatile tables empty.
 func (l *loop) clear() {
-	l.sessions, l.ordered, l.openers, l.unreserved = map[uint64]*session{}, nil, openers{}, 0
-	l.caps, l.contended = caps.New(), caps.NewContended()
+	l.sessions, l.ordered, l.unreserved = map[uint64]*session{}, nil, 0
+	l.caps = grants.New(grantHost{host{l}})
 	l.waits = wait.New(l.later)
 	l.conflicts = conflict.New(l.waits, func(session uint64, dir inode.Ino) bool { return l.caps.Held(dir, session)&inode.W != 0 })
 	l.grace, l.snapSweeper, l.mirrorGate = grace{}, newSnapSweeper(l), &mirrorGate{l: l}

@@ -96,6 +96,14 @@ func (m *Manual) Status() *wire.Status {
 // State is the tree. It is only to be read, between two turns.
 func (m *Manual) State() *state.State { return m.l.st }
 
+// Check returns an error if the master, which must be between two turns, has a lease with neither W nor a recovery.
+func (m *Manual) Check() error {
+	if !m.Ready() {
+		return nil
+	}
+	return m.l.caps.Check()
+}
+
 // Holding is a capability or a lock of a session.
 type Holding struct {
 	Ino           inode.Ino

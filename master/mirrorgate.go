@@ -51,7 +51,7 @@ func (g *mirrorGate) applied(op state.Op, res *state.Result) {
 		root = op.Root
 	}
 	if root != 0 && res.Code == status.OK {
-		g.l.revokeAll(nil, nil, root, caps.All)
+		g.l.caps.RevokeOthers(nil, 0, root, caps.All)
 	}
 }
 
@@ -60,7 +60,7 @@ func (g *mirrorGate) whenShown(root inode.Ino, f func()) {
 	l, w := g.l, g.l.waits.Group(f)
 	for _, h := range l.caps.Holders(nil, root, 0, caps.All) {
 		if l.caps.Revoking(root, h.Session) {
-			l.revoke(w, l.sessions[h.Session], root, 0)
+			l.caps.Revoke(w, h.Session, root, 0)
 		}
 	}
 	if !w.Waiting() {

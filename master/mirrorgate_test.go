@@ -30,7 +30,7 @@ func (x *twoSides) mirrorOwn(t *testing.T) state.Attempt {
 func (x *twoSides) wantUnchangedMirror(t *testing.T, after wire.Message) {
 	t.Helper()
 	if x.logged(t, &state.Nop{}); !ofLoop(x.m, func(l *loop) bool {
-		return state.MirrorsOf(l.st).Equals(x.own.dir, 1) && len(l.caps.With(inode.W)) == 0
+		return state.MirrorsOf(l.st).Equals(x.own.dir, 1) && len((quotaHost{host{l}}).Writable()) == 0
 	}) {
 		t.Fatalf("%s %+v has changed the mirror, or got W", nameOf(after), after)
 	}

@@ -107,10 +107,11 @@ func (l *loop) receive(q *request, m *wire.Receive) {
 			current := state.MirrorsOf(l.st).Current(state.Attempt{Root: m.Root, Number: m.Attempt}, q.s.id) && q.s.conn == q.conn
 			for _, f := range leased {
 				ino := f.Attr.Ino
-				if current && !l.barriers.Behind(ino) && l.grant(q.s, ino, inode.R|inode.W)&inode.W != 0 {
+				if current {
+					l.caps.Grant(q.s.id, ino, inode.R|inode.W)
+				}
+				if l.caps.KeepsLeases(q.s.id, ino) && current {
 					reply.Files = append(reply.Files, f)
-				} else {
-					l.chunks.Recovery.StartFile(q.s.id, ino, true)
 				}
 			}
 			l.respond(q, reply, err)
@@ -119,7 +120,7 @@ func (l *loop) receive(q *request, m *wire.Receive) {
 }
 
 // leaseFirstChunks spares a receiver two requests for each empty file, and keeps their chunks together. It passes over
-// those that it cannot serve at once.
+// those that it cannot serve at once. done must grant W, or have the leases recovered.
 func (l *loop) leaseFirstChunks(s *session, files []inode.Ino, done func([]wire.LeasedFile)) {
 	var leased []wire.LeasedFile
 	left := 1
@@ -139,7 +140,7 @@ func (l *loop) leaseFirstChunks(s *session, files []inode.Ino, done func([]wire.
 		left++
 		l.logFor(s, &state.Lease{Ino: ino, Count: 1}, func(res state.Result, err error) {
 			if pipeline.Err(&res, err) == nil {
-				for _, loc := range l.leasesFor(s, ino, 0, 1, &place) {
+				for _, loc := range l.chunks.Leases.Granted(s.id, mountOf(s, s.conn), ino, 0, 1, &place) {
 					leased = append(leased, wire.LeasedFile{Attr: l.attr(ino), Chunk: loc})
 				}
 			}

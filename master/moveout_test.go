@@ -222,7 +222,7 @@ func TestMoveOutWorksInSteps(t *testing.T) {
 		s, last := l.sessions[guest.session.Session], inode.Ino(0)
 		for i := range files {
 			last = apply(&state.Make{Parent: dir, Name: fmt.Sprint(i), What: inode.File})
-			l.caps.Add(last, s.id, inode.R)
+			l.caps.Grant(s.id, last, inode.R)
 		}
 		apply(&state.Rename{Parent: x.own.dir, Name: "d", NewParent: x.secret.dir, NewName: "d"})
 		began := time.Now()

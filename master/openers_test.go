@@ -26,7 +26,7 @@ func TestTablesOfSessionsFollow(t *testing.T) {
 	}
 	openIn := func(ino inode.Ino, want ...uint64) {
 		onLoop(m, func(l *loop) {
-			if got := l.openers[ino]; !slices.Equal(got, want) {
+			if got := slices.Collect(l.caps.Openers(ino)); !slices.Equal(got, want) {
 				t.Errorf("inode %d is open in %v, want %v", ino, got, want)
 			}
 		})
@@ -39,8 +39,9 @@ func TestTablesOfSessionsFollow(t *testing.T) {
 	a.must(&wire.SessionClose{}, &wire.Empty{})
 	b.must(&wire.SessionClose{}, &wire.Empty{})
 	onLoop(m, func(l *loop) {
-		if len(l.openers) > 0 || len(l.ordered) > 0 || l.unreserved > 0 {
-			t.Errorf("without sessions: open %v, %d in order, %d bytes", l.openers, len(l.ordered), l.unreserved)
+		if open := slices.Concat(slices.Collect(l.caps.Openers(f)), slices.Collect(l.caps.Openers(g))); len(open) > 0 ||
+			len(l.ordered) > 0 || l.unreserved > 0 {
+			t.Errorf("without sessions: open %v, %d in order, %d bytes", open, len(l.ordered), l.unreserved)
 		}
 	})
 }

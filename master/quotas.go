@@ -13,7 +13,10 @@ import (
 type quotaHost struct{ host }
 
 func (h quotaHost) Writable() []inode.Ino {
-	list := h.l.caps.With(inode.W)
+	var list []inode.Ino
+	for _, s := range h.l.ordered {
+		list = slices.AppendSeq(list, h.l.caps.Written(s.id))
+	}
 	slices.Sort(list)
 	return slices.Compact(list)
 }

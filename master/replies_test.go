@@ -13,7 +13,7 @@ import (
 // TestNothingOvertakesQueuedReplies has the loop grant R in a busy turn, and send something itself before that ends.
 func TestNothingOvertakesQueuedReplies(t *testing.T) {
 	for name, follow := range map[string]func(l *loop, s *session){
-		"revocation": func(l *loop, s *session) { l.revoke(nil, s, inode.Root, 0) },
+		"revocation": func(l *loop, s *session) { l.caps.Revoke(nil, s.id, inode.Root, 0) },
 		"reply":      nil,
 		"rule": func(l *loop, s *session) {
 			confinedMount{l, s}.Conn().Tell(&wire.RuleChange{}, nil)

@@ -282,14 +282,12 @@ func TestAnswerBehindTheEnd(t *testing.T) {
 		m.in.post(func(l *loop) {
 			for _, s := range l.sessions {
 				if conn, before := s.conn, l.caps; before.Revoking(inode.Root, s.id) {
+					var asked []*caps.Revocation
+					before.Resume(s.id, true)
+					before.Send(func(_ uint64, list []*caps.Revocation) bool { asked = list; return true })
 					l.leadership(journal.Leadership{})
-					n := 0
-					before.EndAll(s.id, func(r *caps.Revocation) {
-						l.revoked(s, conn, []*caps.Revocation{r}, nil, nil)
-						n += len(l.soon)
-					})
-					l.soon = nil // that was EndAll
-					goOn <- n
+					l.revoked(s, conn, asked, nil, nil)
+					goOn <- len(l.soon)
 					return
 				}
 			}

@@ -299,7 +299,7 @@ func TestEveryRowRefusesAReadOnlyCredential(t *testing.T) {
 	guest.fails(&wire.Lock{Ino: x.own.file, Type: wire.LockWrite, End: 1}, status.ReadOnly)
 	guest.fails(&wire.Borrow{Ino: x.own.dir, Need: inode.Usage{1}}, status.ReadOnly)
 	onLoop(x.m, func(l *loop) {
-		if held := l.caps.With(inode.W); len(held) != 0 || l.index != before {
+		if held := (quotaHost{host{l}}).Writable(); len(held) != 0 || l.index != before {
 			t.Errorf("W is held on %v, and the changelog went from entry %d to %d", held, before, l.index)
 		}
 	})

@@ -10,10 +10,10 @@ import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/link"
-	"github.com/varvefs/varve/master/caps"
 	"github.com/varvefs/varve/master/internal/activity"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/confine"
+	"github.com/varvefs/varve/master/internal/grants"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
@@ -77,8 +77,7 @@ type session struct {
 	unreserved uint64 // bytes that it may accept without a reservation, as it was last told
 	small      chunks.SmallFiles
 
-	named time.Time              // when the log last named it for being slow
-	open  map[inode.Ino]struct{} // open there although it holds no R; changed by openers
+	named time.Time // when the log last named it for being slow
 }
 
 // gone tells whether the session can no longer be asked for anything.
@@ -96,14 +95,14 @@ func (l *loop) newSession(info state.SessionInfo) *session {
 	s := &session{
 		id: info.ID, host: info.Host, mount: info.Mount, path: info.Path, readOnly: info.ReadOnly,
 		seen: l.now, root: state.RootOf(l.st, info.ID),
-		pending: map[uint64]*change{}, open: map[inode.Ino]struct{}{},
+		pending: map[uint64]*change{},
 	}
 	s.inherited = state.OutageOf(l.st, s.id)
 	s.expiredAt = s.inherited.Expired
 	if info.Credential != "" {
 		s.root, s.confinement = info.Root, l.confine.Join(s.id, info.Credential, confinedMount{l, s})
 	}
-	l.caps.Join(s.id)
+	l.caps.Join(s.id, grantee{l, s})
 	l.sessions[s.id] = s
 	at, _ := slices.BinarySearchFunc(l.ordered, s, func(a, b *session) int { return cmp.Compare(a.id, b.id) })
 	l.ordered = slices.Insert(l.ordered, at, s)
@@ -216,86 +215,23 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 		s.welcomeSuccessor(l, q, reply)
 	} else {
 		l.reply(q, reply)
-		l.caps.EndAll(s.id, nil) // those who waited ask again if need be
 	}
+	l.caps.Resume(s.id, m.Successor)
 	l.checkGrace()
 }
 
 // confirm makes s hold and have open just what it claims and may have. late: no capability.
-func (l *loop) confirm(s *session, m *wire.SessionOpen, returning, late bool) (kept []wire.Held) {
-	claims := m.Held
-	claimed := make(map[inode.Ino]inode.Rights, len(claims))
-	opened := make(map[inode.Ino]struct{})
-	for _, h := range claims {
-		a, ok := l.st.Attr(h.Ino)
-		if !ok || !s.access().Reaches(h.Ino) {
-			continue
-		}
-		h.Rights = s.access().Claimable(h.Ino, h.Rights) & s.snapRights(l.st, h.Ino)
-		have := l.caps.Held(h.Ino, s.id)
-		switch {
-		case late:
-			have = 0
-		case a.Kind == inode.Dir && h.Rights&inode.W == 0 && mayHaveSwitched(l.st, h.Ino):
-			have = 0
-		case returning:
-			if h.Rights != 0 {
-				l.disinherit(h.Ino)
-			}
-			have = l.unclaimed(s, h.Ino)
-		}
-		if a.Nlink == 0 && !slices.Contains(l.st.Holds(h.Ino), s.id) {
-			continue // its last name went while the mount was away
-		}
-		h.Rights &= have
-		if l.caps.Revoking(h.Ino, s.id) && !m.Successor {
-			h.Rights &^= inode.D // it was to be told of names
-		}
-		if h.Rights != 0 {
-			l.caps.Add(h.Ino, s.id, h.Rights)
-		}
-		claimed[h.Ino] = h.Rights
-		if h.Open {
-			opened[h.Ino] = struct{}{}
-		}
-		kept = append(kept, h)
-	}
-	l.caps.KeepOnly(s.id, func(ino inode.Ino, _ inode.Rights) inode.Rights {
-		rights, named := claimed[ino]
-		if !named && m.Successor && !late {
-			return s.unnamedRights(l, ino)
-		}
-		return rights
-	})
-	for _, c := range l.st.LeasesOf(s.id) {
-		if claimed[c.Ino]&inode.W == 0 {
-			l.chunks.Recovery.Start(c.ID)
-		}
-	}
-	l.openers.replace(s, opened)
-	l.releaseStale(s, opened)
+func (l *loop) confirm(s *session, m *wire.SessionOpen, returning, late bool) []wire.Held {
+	kept := l.caps.Confirm(s.id, grants.Claims{Held: m.Held, Returning: returning, Late: late, Successor: m.Successor})
+	l.releaseStale(s)
 	return kept
 }
 
-// unclaimed is what a mount that comes back after a restart of the master may
-// claim: whatever no other has claimed before. During the grace time nobody was
-// given anything that could be in its way.
-func (l *loop) unclaimed(s *session, ino inode.Ino) inode.Rights {
-	others := l.caps.Others(ino, s.id)
-	switch {
-	case others&inode.W != 0:
-		return 0
-	case others&(inode.R|inode.D) != 0:
-		return inode.R | inode.D
-	}
-	return caps.All
-}
-
 // releaseStale gives up holds on orphans that the mount no longer has open.
-func (l *loop) releaseStale(s *session, opened map[inode.Ino]struct{}) {
+func (l *loop) releaseStale(s *session) {
 	var stale []inode.Ino
 	l.st.Orphans(func(ino inode.Ino, holds []uint64) bool {
-		if _, still := opened[ino]; !still && slices.Contains(holds, s.id) {
+		if slices.Contains(holds, s.id) && !l.caps.IsOpen(s.id, ino) {
 			stale = append(stale, ino)
 		}
 		return true
@@ -395,7 +331,7 @@ func (l *loop) sessionClose(q *request, _ *wire.SessionClose) {
 // closeSession takes all rights from a session and logs its end.
 func (l *loop) closeSession(s *session, why string, done func(error)) {
 	s.state = sessionClosing
-	l.caps.EndAll(s.id, func(r *caps.Revocation) { l.seize(s, r.Ino, r.Keep) })
+	l.caps.SeizeRevoked(s.id)
 	l.checkGrace()
 	l.log1(&state.SessionClose{ID: s.id}, func(_ state.Result, err error) {
 		if err == nil {
@@ -411,18 +347,13 @@ func (l *loop) closeSession(s *session, why string, done func(error)) {
 // ended forgets a session that the state no longer has. Its leases are reconciled.
 func (l *loop) ended(s *session) {
 	s.state = sessionClosed
-	l.caps.EndAll(s.id, nil)
 	l.caps.Leave(s.id)
 	l.quota.EndSession(s.id)
 	l.confine.Leave(s.id)
-	l.openers.replace(s, nil)
 	s.setUnreserved(l, 0)
 	delete(l.sessions, s.id)
 	l.ordered = slices.DeleteFunc(l.ordered, func(other *session) bool { return other == s })
 	l.wakeLocks(l.locks.CloseSession(s.id))
-	for _, c := range l.st.LeasesOf(s.id) {
-		l.chunks.Recovery.Start(c.ID)
-	}
 	if s.conn != nil {
 		s.conn.SetValue((*session)(nil))
 	}
@@ -451,7 +382,7 @@ func (l *loop) checkSessions() {
 		switch s.state {
 		case sessionAttached:
 			l.nameSlow(s)
-			l.trim(s)
+			l.caps.Trim(s.id, l.cfg.RightsLimit)
 			s.recordRoot(l)
 			if anyAbsent {
 				s.yieldToWaiters(l)
@@ -497,11 +428,11 @@ func (l *loop) logExpiry(s *session) {
 func (l *loop) expire(s *session) {
 	l.slog.Warn("mount has not been heard of; others may take its capabilities", "session", s.id, "host", s.host, "mount", s.mount)
 	if s.state == sessionReturning {
-		s.inheritWrites(l)
+		l.caps.Inherit(s.id, s.tracked(l) && s.inherited.Lost&state.LostWrite == 0)
 	}
 	s.state, s.conn, s.expiredAt = sessionExpired, nil, cmp.Or(state.ExpiredAt(l.st, s.id), l.wall())
 	l.quota.EndSession(s.id)
-	l.caps.EndAll(s.id, func(r *caps.Revocation) { l.seize(s, r.Ino, r.Keep) })
+	l.caps.SeizeRevoked(s.id)
 	l.checkGrace()
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/grants"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
@@ -138,8 +139,8 @@ func TestSnapDirRemovalRevokesBeforeTrims(t *testing.T) {
 	x := newTwoSides(t, nil)
 	gone, stays := x.snapOf(t, x.own.dir, "gone"), x.snapOf(t, x.own.dir, "stays")
 	onLoop(x.m, func(l *loop) {
-		for i := range inode.Ino(2 * maxRevoked) { // so that it takes several steps
-			l.caps.Add(1000+i, x.keyed.session.Session, inode.R)
+		for i := range inode.Ino(2 * grants.MaxRevoked) { // so that it takes several steps
+			l.caps.Grant(x.keyed.session.Session, 1000+i, inode.R)
 		}
 	})
 	x.keyed.getattr(x.own.file.In(gone))

@@ -38,7 +38,7 @@ func (h snapshotHost) RevokeWrites(w *wait.Group, cursor uint32, match func(inod
 		}
 	})
 	for _, x := range writers {
-		h.l.revoke(w, h.l.sessions[x.session], x.ino, x.keep)
+		h.l.caps.Revoke(w, x.session, x.ino, x.keep)
 	}
 	if next == 0 {
 		h.l.chunks.Tokens.Await(w, func(file, _ inode.Ino) bool { return match(file) })
@@ -46,11 +46,7 @@ func (h snapshotHost) RevokeWrites(w *wait.Group, cursor uint32, match func(inod
 	return next, len(writers) > 0
 }
 
-func (h snapshotHost) RecoverLease(c *state.ChunkInfo) {
-	if writer := h.l.sessions[c.Lease]; writer == nil || writer.gone() {
-		h.l.chunks.Recovery.Start(c.ID)
-	}
-}
+func (h snapshotHost) RecoverLease(c *state.ChunkInfo) { h.l.caps.RecoverLease(c) }
 
 func (h snapshotHost) Owing(ino inode.Ino) uint64 {
 	for _, holder := range h.l.caps.Holders(nil, ino, 0, inode.R|inode.W) {

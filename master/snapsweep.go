@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/grants"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 )
@@ -47,7 +48,7 @@ func (w *snapSweeper) step() {
 		return
 	}
 	var pause time.Duration
-	w.at = l.caps.Each(w.at, maxRevoked, func(ino inode.Ino, session uint64, _ inode.Rights) {
+	w.at = l.caps.Each(w.at, grants.MaxRevoked, func(ino inode.Ino, session uint64, _ inode.Rights) {
 		if ino.Snap() == 0 {
 			return
 		}
@@ -55,9 +56,9 @@ func (w *snapSweeper) step() {
 			return
 		}
 		if s := l.sessions[session]; s.gone() {
-			l.caps.Keep(ino, session, 0)
+			l.caps.Release(session, ino, 0)
 		} else {
-			l.revoke(w.answers, s, ino, 0)
+			l.caps.Revoke(w.answers, s.id, ino, 0)
 			pause += snapSweepPace
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/grants"
 	"github.com/varvefs/varve/master/internal/report"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/state"
@@ -133,7 +134,7 @@ func (l *loop) observeCluster() *report.Leader {
 	}
 	c.Mounts = make([]report.Mount, 0, len(l.sessions))
 	for _, s := range l.sortedSessions() {
-		m := s.observe(l.now, l.caps.LenOf(s.id), state.CredentialsOf(l.st))
+		m := s.observe(l.now, l.caps, state.CredentialsOf(l.st))
 		if _, waited := l.caps.Longest(s.id, l.nanos()); time.Duration(waited) > l.cfg.RecallLimit/4 { // well before an eviction
 			m.Awaited = waited
 		}
@@ -153,12 +154,12 @@ func (l *loop) observeClasses() (list []report.Class) {
 	return list
 }
 
-// observe describes a session that holds so many capabilities.
-func (s *session) observe(now time.Time, capabilities int, table state.Credentials) report.Mount {
+// observe describes a session.
+func (s *session) observe(now time.Time, held *grants.Manager, table state.Credentials) report.Mount {
 	m := report.Mount{ID: s.id, IP: hostOf(s.addr).String(), ClockAhead: int64(s.ahead), MountStatus: wire.MountStatus{
 		Session: strconv.FormatUint(s.id, 10), Host: s.host, Addr: s.addr, Version: s.version, State: "lost",
 		Mount: s.mount, Path: s.path, ReadOnly: s.readOnly, Credential: s.credential(),
-		Open: len(s.open), Rights: capabilities, Seen: now.Sub(s.seen).Seconds(), Ops: s.ops,
+		Open: held.CountOpened(s.id), Rights: held.LenOf(s.id), Seen: now.Sub(s.seen).Seconds(), Ops: s.ops,
 	}}
 	if k := table.Named(s.credential()); k != nil && k.Export != nil {
 		m.Credential, m.Export = wire.ByExports, k.Export.Line

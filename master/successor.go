@@ -1,6 +1,8 @@
 package master
 
 import (
+	"slices"
+
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -43,31 +45,11 @@ func (q *request) checkProcess() error {
 	return nil
 }
 
-// unnamedRights is what a successor may keep of an inode that it does not claim. Its kernel may rely on them.
-func (s *session) unnamedRights(l *loop, ino inode.Ino) inode.Rights {
-	if !s.access().Reaches(ino) {
-		return 0
-	}
-	return s.access().Claimable(ino, inode.R|inode.D) & s.snapRights(l.st, ino)
-}
-
 // welcomeSuccessor completes and sends the reply to its SessionOpen.
 func (s *session) welcomeSuccessor(l *loop, q *request, reply *wire.SessionReply) {
-	for _, c := range l.st.LeasesOf(s.id) {
-		if l.caps.Held(c.Ino, s.id)&inode.W == 0 {
-			l.caps.Keep(c.Ino, s.id, 0) // its size is not known before the notes are read
-		}
-	}
-	replays := false
-	for i := range reply.Kept {
-		h := &reply.Kept[i]
-		h.Rights &= l.caps.Held(h.Ino, s.id)
-		replays = replays || h.Rights&inode.W != 0
-	}
-	if !replays {
+	if replays := func(h wire.Held) bool { return h.Rights&inode.W != 0 }; !slices.ContainsFunc(reply.Kept, replays) {
 		l.quota.EndSession(s.id)
 	}
 	reply.Reserved = state.ReservedFor(l.st, s.id)
 	l.reply(q, reply)
-	l.caps.Repeat(s.id)
 }

@@ -2,11 +2,9 @@ package master
 
 import (
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/confine"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
-	"github.com/varvefs/varve/wire"
 )
 
 // The tokens of a confined session must not outlast its rights. chunks.Tokens voids them; here it is told when.
@@ -15,17 +13,6 @@ import (
 //     brings about. A move out of the root, and a snapshot, wait until the chunkservers have confirmed that.
 //   - A token for reading is given only while nobody else has W. So what others write later has a higher version than
 //     the token allows. For the bytes that were there it is voided soon after the file has left the root.
-
-// leasesFor is chunks.Leases.Granted for a session. A confined one that has lost W while its leases were logged gets no
-// location.
-func (l *loop) leasesFor(s *session, ino inode.Ino, first, count uint32, placed *chunks.Placed) []wire.ChunkLoc {
-	locs := l.chunks.Leases.Granted(s.id, mountOf(s, s.conn), ino, first, count, placed)
-	if s.confined() && len(locs) > 0 && l.caps.Held(ino, s.id)&inode.W == 0 {
-		l.chunks.Recovery.StartFile(s.id, ino, true)
-		return nil
-	}
-	return locs
-}
 
 // awaitVoided calls retry, and returns wait.ErrWaiting, if tokens of ended leases may still write at or below top.
 // If top goes to a directory, those of the roots that contain it are left out: their mounts may go on for ever.

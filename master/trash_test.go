@@ -218,7 +218,7 @@ func TestLastCloseInTrashSparesWriter(t *testing.T) {
 	m, servers := cluster(t, cfg, 2)
 	writer, reader := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
 	ino, loc := writer.create("f")
-	onLoop(m, func(l *loop) { l.openers.add(l.sessions[reader.session.Session], ino) })
+	onLoop(m, func(l *loop) { l.caps.Answered(reader.session.Session, nil, []inode.Ino{ino}) })
 	write(servers, loc, "hello")
 	writer.must(&wire.Remove{Parent: inode.Root, Name: "f", Ino: ino, Open: true}, &wire.RemoveReply{})
 	for _, mt := range []*mount{writer, reader} {

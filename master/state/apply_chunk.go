@@ -115,7 +115,9 @@ func (o *ReassignLease) apply(s *State, _ *Entry, r *Result) {
 	default:
 		owner := s.chunks.at(c).owner
 		r.Ino = s.inodes.at(owner).number(owner)
+		s.unindexLease(s.leaseOf(c))
 		s.leases.mut(s.leaseOf(c)).session = MasterLease
+		s.indexLease(&s.leased, s.leaseOf(c))
 	}
 }
 

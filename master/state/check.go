@@ -285,6 +285,9 @@ func (c *checker) chunks() error {
 	if err := c.aliases(); err != nil {
 		return err
 	}
+	if err := s.checkLeaseIndex(); err != nil {
+		return err
+	}
 	if sums := s.sumMissing(); !maps.Equal(sums, s.missing) {
 		return fmt.Errorf("of files with holes these pages are missing: %v, not %v", sums, s.missing)
 	}

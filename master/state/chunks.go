@@ -123,6 +123,7 @@ func (s *State) lease(slot uint32, session uint64, low uint32, fresh bool) {
 	TermsOf(s).grant()
 	l := s.leases.alloc()
 	*s.leases.mut(l) = leaseRec{session: session, chunk: slot, min: low, fresh: fresh}
+	s.indexLease(&s.leased, l)
 	d := s.detailOf(slot)
 	d.lease = l
 	s.setDetail(slot, d)
@@ -131,6 +132,7 @@ func (s *State) lease(slot uint32, session uint64, low uint32, fresh bool) {
 // unlease ends the lease of a chunk.
 func (s *State) unlease(slot uint32) {
 	d := s.detailOf(slot)
+	s.unindexLease(d.lease)
 	s.leases.release(d.lease, leaseRec{})
 	d.lease = 0
 	s.setDetail(slot, d)
@@ -151,6 +153,7 @@ func (s *State) freeChunk(slot uint32, r *Result) {
 	StripesOf(s).freeCopies(slot, r)
 	StripesOf(s).drop(slot, r)
 	if lease := s.leaseOf(slot); lease != 0 {
+		s.unindexLease(lease)
 		s.leases.release(lease, leaseRec{})
 	}
 	s.setFilled(slot, chunkPages)

@@ -88,7 +88,7 @@ func (l *Loader) Done(run func(checks []func() error) error) (*State, error) {
 		return nil, err
 	}
 	l.s.stripes.parts = StripesOf(l.s).countParts()
-	l.s.missing = l.s.sumMissing()
+	l.s.missing, l.s.leased = l.s.sumMissing(), l.s.indexLeases()
 	if err := l.s.loadHoles(); err != nil {
 		return nil, err
 	}

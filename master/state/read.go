@@ -337,19 +337,6 @@ func (s *State) Leases(fn func(ChunkInfo) bool) {
 	}
 }
 
-// LeasesOf lists the chunks that a session has leased; the session may be closed
-// already.
-func (s *State) LeasesOf(session uint64) []ChunkInfo {
-	var list []ChunkInfo
-	s.Leases(func(c ChunkInfo) bool {
-		if c.Lease == session {
-			list = append(list, c)
-		}
-		return true
-	})
-	return list
-}
-
 // Servers lists the chunkservers by number.
 func (s *State) Servers() []ServerInfo { return slices.Clone(s.servers) }
 

@@ -61,7 +61,8 @@ type State struct {
 	scratch     Result                         // of the entry being applied
 	missing     map[uint32]uint64              // inode slot -> pages that are not filled in its chunks, summed up from filled
 	extraInodes map[uint32]uint64              // by inode slot; see footprint.go
-	copying     *copying                       // a snapshot that is being made, nil: there is none
+	leased      leaseIndex
+	copying     *copying // a snapshot that is being made, nil: there is none
 }
 
 // header is the part of a State that is a handful of numbers.

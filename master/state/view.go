@@ -22,6 +22,7 @@ func (s *State) Freeze() *View {
 	}
 	s.clk.views.Add(1)
 	v := *s
+	v.leased = leaseIndex{}
 	v.scratch, v.missing, v.quotas.owners, v.trash.named = Result{}, nil, owners{}, nil
 	v.extraInodes = nil
 	v.joins = nil

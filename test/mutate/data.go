@@ -11,6 +11,9 @@ var choice = [][]string{{"./master/reconcile"}}
 // recoveries are the tests of a master that carries that out.
 var recoveries = [][]string{{"./master/internal/chunks", "-run", "Recovery"}}
 
+// owners are the tests of the rule that each lease has W or a recovery.
+var owners = [][]string{{"./master/internal/grants"}}
+
 // rules are the tests of the chunkserver's rules by themselves.
 var rules = [][]string{{"./internal/chunkd/replica"}}
 
@@ -30,7 +33,11 @@ var dataMutations = []aimed{
 	{mutation{"data-regained-blindly", "a mount that lost W writes over what others have written since", "client/writeback/capability.go",
 		"case size != f.baseSize || mtime != f.baseTime:", "case false:"}, data},
 	{mutation{"data-readers-not-asked", "a writer gets W while others read from what they know", "master/change.go",
-		"l.revokeAll(w, c.s, ino, inode.R|inode.W)", "l.revokeAll(w, c.s, ino, inode.W)"}, data},
+		"sessionID(c.s), ino, inode.R|inode.W)", "sessionID(c.s), ino, inode.W)"}, data},
+	{mutation{"data-lease-without-w", "a lease stays whose mount has lost W while it was logged", "master/internal/grants/grants.go",
+		"	m.host.Recovery().StartFile(id, ino, false)\n", ""}, slices.Concat(owners, data)},
+	{mutation{"data-trash-takes-w", "the writer of a removed file loses W when another mount closes it", "master/internal/grants/revoke.go",
+		"ino), written) {", "ino), written) && false {"}, slices.Concat(owners, data)},
 	{mutation{"data-wrong-copy", "of a dead writer's copies the one that has seen least counts", "master/reconcile/reconcile.go",
 		"compare(a, best) > 0", "compare(a, best) < 0"}, choice},
 	{mutation{"data-unequal-copies", "copies that differ are raised together", "master/reconcile/reconcile.go",
@@ -70,8 +77,8 @@ var dataMutations = []aimed{
 		"return d.SetVersion(NoteOf(m.Chunk), m.Version)", "return nil"}, slices.Concat(data, rules)},
 	{mutation{"data-stale-after-revocation", "a mount keeps what it knew by R", "client/recall.go",
 		"		n.dropR()\n", ""}, [][]string{{"./client", "-run", "TestAttributes|TestTwoClients"}}},
-	{mutation{"data-claims-what-is-gone", "a new master gives back what its predecessor may have given to others", "master/sessions.go",
-		"case late:", "case late && false:"}, slices.Concat(restarts, data)},
+	{mutation{"data-claims-what-is-gone", "a new master gives back what its predecessor may have given to others", "master/internal/grants/claims.go",
+		"case claimed == 0, c.Late,", "case claimed == 0,"}, slices.Concat(restarts, data)},
 	{mutation{"data-same-version-again", "a master gives copies a version that those of its predecessor may have", "master/reconcile/reconcile.go",
 		"return chunk.Version(1+epoch%strides) * stride", "return 0"}, choice},
 	{mutation{"data-late-writes", "old writes may still come to a chunkserver that was silent", "client/writeback/recovery.go",

@@ -62,15 +62,11 @@ func (r *Recovery) start(id chunk.ID) *reconcile.Lost {
 // StartFile recovers all chunks of a file that a session has leased. committed: the mount lives and has committed all
 // that it did, so that its notes say nothing new.
 func (r *Recovery) StartFile(session uint64, ino inode.Ino, committed bool) {
-	var ids []chunk.ID
-	r.host.State().FileChunks(ino, 0, ^uint32(0), func(k state.ChunkSlot) bool {
-		if k.Lease == session {
-			ids = append(ids, k.ID)
+	for _, k := range state.LeasesIn(r.host.State(), ino) {
+		if k.Lease != session {
+			continue
 		}
-		return true
-	})
-	for _, id := range ids {
-		if lost := r.start(id); committed {
+		if lost := r.start(k.ID); committed {
 			lost.NotesKnown()
 		}
 	}

@@ -1,8 +1,6 @@
 package chunks
 
 import (
-	"math"
-
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/wait"
@@ -136,19 +134,18 @@ func (r *Recovery) MayResize(w Waiter, ino inode.Ino, cut uint64) error {
 // MayRewind is MayResize for a request after which size or time may be less than what a dead writer has synced. It
 // waits until the leases have ended: if this master dies before, the next one reads the notes again, and would undo
 // the change.
-func (r *Recovery) MayRewind(w Waiter, ino inode.Ino, cut uint64) (err error) {
-	r.host.State().FileChunks(ino, 0, uint32(min(cut, math.MaxUint32)), func(k state.ChunkSlot) bool {
-		if k.Lease == 0 || !r.Has(k.ID) {
-			return true
+func (r *Recovery) MayRewind(w Waiter, ino inode.Ino, cut uint64) error {
+	for _, k := range state.LeasesIn(r.host.State(), ino) {
+		if uint64(k.Index) >= cut || !r.Has(k.ID) {
+			continue
 		}
-		if err = wait.ErrWaiting; r.patient(w) {
-			r.Then(k.ID, w.Retry)
-		} else {
-			err = errUnrecovered(ino)
+		if !r.patient(w) {
+			return errUnrecovered(ino)
 		}
-		return false
-	})
-	return err
+		r.Then(k.ID, w.Retry)
+		return wait.ErrWaiting
+	}
+	return nil
 }
 
 func errUnrecovered(ino inode.Ino) error {

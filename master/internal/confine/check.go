@@ -119,7 +119,7 @@ func (s *Session) Repeat(q Request, res state.Result, done func(state.Result), f
 	done(res)
 	for _, ino := range q.Inodes {
 		if !s.m.exists(ino) { // another mount may make it yet
-			s.m.caps.Keep(ino, s.id, 0)
+			s.mount.Drop(ino)
 		}
 	}
 }

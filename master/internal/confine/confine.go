@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/caps"
+	"github.com/varvefs/varve/master/internal/grants"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/locks"
@@ -61,6 +61,8 @@ type Mount interface {
 
 	// Revoke asks it to keep no more than keep on ino. w, which may be nil, waits for the answer.
 	Revoke(w *wait.Group, ino inode.Ino, keep inode.Rights)
+	// Drop forgets what it holds on an inode that does not exist.
+	Drop(ino inode.Ino)
 	// Seize is Revoke without asking.
 	Seize(ino inode.Ino, keep inode.Rights)
 	// LogLostLock has the changelog say that it has lost a lock.
@@ -114,7 +116,7 @@ type Manager struct {
 	host  Host
 	cfg   Config
 	st    *state.State
-	caps  *caps.Table
+	caps  grants.View
 	locks *locks.Table
 
 	sessions map[uint64]*Session
@@ -128,7 +130,7 @@ type Manager struct {
 func New(host Host, cfg Config) *Manager { return &Manager{host: host, cfg: cfg} }
 
 // Reset forgets all sessions and changes, and takes the tables of the next term.
-func (m *Manager) Reset(c *caps.Table, k *locks.Table) {
+func (m *Manager) Reset(c grants.View, k *locks.Table) {
 	*m = Manager{host: m.host, cfg: m.cfg, st: m.st, caps: c, locks: k, sessions: map[uint64]*Session{}}
 }
 

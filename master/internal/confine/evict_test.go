@@ -17,7 +17,7 @@ func TestEviction(t *testing.T) {
 		evicted   bool
 	}{
 		"silent":         {func(*mount) {}, true},
-		"connects again": {func(mt *mount) { mt.m.caps.EndAll(mt.id, nil) }, true},
+		"connects again": {func(mt *mount) { mt.f.caps.EndAll(mt.id, nil) }, true},
 		"answers":        {(*mount).answer, false},
 		"expires":        {func(mt *mount) { mt.gone = true }, false},
 	} {

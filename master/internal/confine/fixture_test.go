@@ -28,6 +28,7 @@ const (
 
 // fixture is a Manager over the tree /own/d/f, /own/g and /other/secret.
 type fixture struct {
+	caps *caps.Table
 	*pipelinetest.Host
 	m      *Manager
 	woken  []locks.Woken
@@ -39,7 +40,8 @@ type fixture struct {
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{Host: pipelinetest.New(t)}
 	f.m = New(f, Config{RecallLimit: recallLimit, MaxRevoked: 4, Log: slog.New(slog.DiscardHandler)})
-	f.m.Reset(caps.New(), locks.New())
+	f.caps = caps.New()
+	f.m.Reset(f.caps, locks.New())
 	f.m.SetState(f.State)
 	f.own, f.dir, f.other = f.Mkdir("/own"), f.Mkdir("/own/d"), f.Mkdir("/other")
 	f.file, f.kept, f.secret = f.Create("/own/d/f", 0, 10), f.Create("/own/g", 0, 0), f.Create("/other/secret", 0, 0)
@@ -101,7 +103,7 @@ func (f *fixture) mount(rule auth.Rule) *mount {
 	id := f.Apply(&state.ConfinedOpen{Key: key, Root: rule.Root}).Session
 	mt := &mount{f: f, root: rule.Root, conn: &conn{}}
 	mt.Session = f.m.Join(id, name, mt)
-	f.m.caps.Join(id)
+	f.caps.Join(id)
 	return mt
 }
 
@@ -123,7 +125,7 @@ func (mt *mount) Conn() Conn {
 
 func (mt *mount) Seize(ino inode.Ino, keep inode.Rights) {
 	mt.seized = append(mt.seized, ino)
-	mt.m.caps.Keep(ino, mt.id, keep)
+	mt.f.caps.Keep(ino, mt.id, keep)
 }
 
 func (mt *mount) Revoke(w *wait.Group, ino inode.Ino, keep inode.Rights) {
@@ -131,8 +133,8 @@ func (mt *mount) Revoke(w *wait.Group, ino inode.Ino, keep inode.Rights) {
 		mt.Seize(ino, keep)
 		return
 	}
-	mt.m.caps.Revoke(ino, mt.id, keep, mt.f.Nanos(), w.Add())
-	mt.m.caps.Send(1, mt.f.Nanos(), func(_ uint64, list []*caps.Revocation) bool {
+	mt.f.caps.Revoke(ino, mt.id, keep, mt.f.Nanos(), w.Add())
+	mt.f.caps.Send(1, mt.f.Nanos(), func(_ uint64, list []*caps.Revocation) bool {
 		mt.asked = append(mt.asked, list...)
 		return true
 	})
@@ -142,19 +144,21 @@ func (mt *mount) Revoke(w *wait.Group, ino inode.Ino, keep inode.Rights) {
 func (mt *mount) answer() {
 	for _, r := range mt.asked {
 		mt.Answered(r.Ino)
-		mt.m.caps.Answered(mt.id, r)
+		mt.f.caps.Answered(mt.id, r)
 	}
 	mt.asked = nil
 }
 
 func (mt *mount) take(rights inode.Rights, list ...inode.Ino) {
 	for _, ino := range list {
-		mt.m.caps.Add(ino, mt.id, rights)
+		mt.f.caps.Add(ino, mt.id, rights)
 	}
 }
 
 // holds is what the mount has, and is not being asked for.
-func (mt *mount) holds(ino inode.Ino) inode.Rights { return mt.m.caps.Holds(ino, mt.id) }
+func (mt *mount) Drop(ino inode.Ino) { mt.f.caps.Keep(ino, mt.id, 0) }
+
+func (mt *mount) holds(ino inode.Ino) inode.Rights { return mt.f.caps.Holds(ino, mt.id) }
 
 func (mt *mount) lock(ino inode.Ino, kind locks.Type) status.Code {
 	k := locks.Lock{Owner: locks.Owner{Session: mt.id}, Type: kind, End: 9}

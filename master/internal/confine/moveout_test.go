@@ -130,7 +130,7 @@ func TestSweepInSteps(t *testing.T) {
 		is(t, "a file is reached", slices.ContainsFunc(files, mt.Reaches), false)
 	}
 	mt.answer()
-	is(t, "capabilities left", f.m.caps.LenOf(mt.id), 1)
+	is(t, "capabilities left", f.caps.LenOf(mt.id), 1)
 	is(t, "the sweep", mt.sweep, swept)
 }
 

@@ -134,9 +134,10 @@ func TestRevokedCredential(t *testing.T) {
 	f := newFixture(t)
 	mt := f.mount(auth.Rule{Root: inode.Root})
 	f.Apply(&state.RevokeCredential{Name: mt.credential})
-	f.m.Reset(caps.New(), locks.New())
+	f.caps = caps.New()
+	f.m.Reset(f.caps, locks.New())
 	mt.Session = f.m.Join(mt.id, mt.credential, mt)
-	f.m.caps.Join(mt.id)
+	f.caps.Join(mt.id)
 	is(t, "anything is reached", slices.ContainsFunc(inos(inode.Root, f.own, f.file), mt.Reaches), false)
 	mt.changes(NoInodes, &wire.Reserve{}, status.ReadOnly)
 }

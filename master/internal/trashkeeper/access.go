@@ -1,7 +1,6 @@
 package trashkeeper
 
 import (
-	"math"
 	"slices"
 
 	"github.com/varvefs/varve/inode"
@@ -46,18 +45,6 @@ func (k *Keeper) CheckWritable(session uint64, ino inode.Ino) error {
 // frozen reports whether an inode is in the trash, and neither open in the session nor being written by it.
 func (k *Keeper) frozen(session uint64, ino inode.Ino) bool {
 	return k.st.InTrash(ino) && !slices.Contains(k.st.Holds(ino), session) && k.host.Held(ino, session)&inode.W == 0
-}
-
-// StillWritten reports whether a session may have dirty data for a removed file, and so has to keep its capabilities.
-func (k *Keeper) StillWritten(session uint64, ino inode.Ino) (leased bool) {
-	if k.host.Held(ino, session)&inode.W == 0 {
-		return false
-	}
-	k.st.FileChunks(ino, 0, math.MaxUint32, func(c state.ChunkSlot) bool {
-		leased = c.Lease == session
-		return !leased
-	})
-	return leased
 }
 
 // LinkTarget returns the file that gets a name when ino is restored, if ino is a removed hard link; else 0.

@@ -238,6 +238,7 @@ func (r *masterRun) turn() {
 	}
 	if len(ready) > 0 {
 		r.fail(ready[r.w.Rng.IntN(len(ready))]())
+		r.fail(r.m.Check())
 	}
 	r.wakeDriver()
 	if len(r.taken) > 0 || len(r.log.Leading()) > 0 || r.m.Waiting() {
@@ -250,6 +251,7 @@ func (r *masterRun) turn() {
 func (r *masterRun) tickMaster() {
 	r.After(seed.Nanos(master.TickTime), r.tickMaster)
 	r.fail(r.m.Tick())
+	r.fail(r.m.Check())
 	r.wakeDriver()
 	if r.m.Waiting() {
 		r.wake()

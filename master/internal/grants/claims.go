@@ -1,0 +1,118 @@
+package grants
+
+import (
+	"slices"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
+)
+
+// Claims is what a mount says that it holds when it opens its session on a new connection.
+type Claims struct {
+	Held      []wire.Held
+	Returning bool // it is the first connection to this leader, and within the grace time
+	Late      bool // a former leader may have granted its capabilities to others
+	Successor bool // a new process of the mount, which does not know all that its kernel relies on
+}
+
+// Confirm makes a session hold and have open just what it claims and may have, and returns that. Resume follows the
+// reply.
+func (m *Manager) Confirm(id uint64, c Claims) (kept []wire.Held) {
+	s, st := m.sessions[id], m.host.State()
+	claimed := make(map[inode.Ino]inode.Rights, len(c.Held))
+	opened := make(map[inode.Ino]struct{})
+	for _, h := range c.Held {
+		a, ok := st.Attr(h.Ino)
+		if !ok || !s.Reaches(h.Ino) {
+			continue
+		}
+		h.Rights = m.confirmed(s, &a, claimable(s, h.Ino, h.Rights), &c)
+		if a.Nlink == 0 && !slices.Contains(st.Holds(h.Ino), id) {
+			continue // its last name went while the mount was away
+		}
+		if h.Rights != 0 {
+			m.table.Add(h.Ino, id, h.Rights)
+		}
+		claimed[h.Ino] = h.Rights
+		if h.Open {
+			opened[h.Ino] = struct{}{}
+		}
+		kept = append(kept, h)
+	}
+	m.table.KeepOnly(id, func(ino inode.Ino, _ inode.Rights) inode.Rights {
+		rights, named := claimed[ino]
+		if !named && c.Successor && !c.Late {
+			return claimable(s, ino, inode.R|inode.D)
+		}
+		return rights
+	})
+	m.recoverUnheld(id)
+	m.openers.replace(s, opened)
+	if c.Successor {
+		m.dropUnsized(id, kept)
+	}
+	return kept
+}
+
+// confirmed returns the part of one claim that no other session may have got meanwhile.
+func (m *Manager) confirmed(s *session, a *inode.Attr, claimed inode.Rights, c *Claims) inode.Rights {
+	switch {
+	case claimed == 0, c.Late, a.Kind == inode.Dir && claimed&inode.W == 0 && m.host.MayHaveSwitched(a.Ino):
+		return 0
+	case c.Returning:
+		m.disinherit(a.Ino)
+		claimed &= m.unclaimed(s, a.Ino)
+	default:
+		claimed &= m.table.Held(a.Ino, s.id)
+	}
+	if m.table.Revoking(a.Ino, s.id) && !c.Successor {
+		claimed &^= inode.D // it was to be told of names
+	}
+	return claimed
+}
+
+// dropUnsized takes from a successor the files that its predecessor was writing, and corrects kept. Their sizes are not
+// known before the notes are read.
+func (m *Manager) dropUnsized(id uint64, kept []wire.Held) {
+	for _, c := range m.host.State().LeasesOf(id) {
+		if !m.writes(id, c.Ino) {
+			m.table.Keep(c.Ino, id, 0)
+		}
+	}
+	for i := range kept {
+		kept[i].Rights &= m.table.Held(kept[i].Ino, id)
+	}
+}
+
+// Resume deals with the revocations that a session had not answered on its old connection. A successor gets them again.
+// Otherwise they end, and the requests that waited revoke again if need be.
+func (m *Manager) Resume(id uint64, successor bool) {
+	if successor {
+		m.table.Repeat(id)
+	} else {
+		m.table.EndAll(id, nil)
+	}
+}
+
+// Inherit gives a session that has missed the grace time W on the files in which it has leases. So these are recovered,
+// and cut to the committed size, only when others need them. intact: it has lost no W under a former leader.
+func (m *Manager) Inherit(id uint64, intact bool) {
+	s := m.sessions[id]
+	for _, c := range m.host.State().LeasesOf(id) {
+		if intact && m.table.Others(c.Ino, id) == 0 && s.Reaches(c.Ino) && s.Claimable(c.Ino, inode.W) != 0 {
+			m.table.Add(c.Ino, id, inode.R|inode.W)
+			continue
+		}
+		s.LogLostWrite()
+		m.host.Recovery().Start(c.ID)
+	}
+}
+
+// disinherit undoes Inherit for a file that another mount claims: a lease may outlast W.
+func (m *Manager) disinherit(ino inode.Ino) {
+	for _, h := range m.table.Holders(nil, ino, 0, inode.W) {
+		if s := m.sessions[h.Session]; s.Gone() && !s.Seen() {
+			m.Seize(s.id, ino, 0)
+		}
+	}
+}

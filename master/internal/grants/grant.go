@@ -1,0 +1,60 @@
+package grants
+
+import (
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/caps"
+)
+
+// Grant gives a session as much of want on ino as it may have and as stands in no other's way. It returns what the
+// session holds then.
+func (m *Manager) Grant(id uint64, ino inode.Ino, want inode.Rights) inode.Rights {
+	if s := m.sessions[id]; s != nil && want&inode.W != 0 && m.paused(s, ino) {
+		want &^= inode.W
+	}
+	return m.GrantMade(id, ino, want)
+}
+
+// GrantMade is Grant for an inode that the session has just made. Barriers have their own rule for those, since the
+// mount may have written already: the caller applies it.
+func (m *Manager) GrantMade(id uint64, ino inode.Ino, want inode.Rights) inode.Rights {
+	s := m.sessions[id]
+	if s == nil || m.frozen(s, ino) || m.host.MarkedByOthers(ino, id) {
+		return m.table.Holds(ino, id)
+	}
+	if got := m.table.Grant(ino, id, m.allowed(s, ino, want)); got&inode.R != 0 {
+		m.openers.remove(s, ino)
+	}
+	return m.table.Held(ino, id)
+}
+
+// GrantNames grants D on a directory. Marks on the directory do not matter: they are about its attributes, and about
+// names that are locked one by one.
+func (m *Manager) GrantNames(id uint64, dir inode.Ino) inode.Rights {
+	if s := m.sessions[id]; s != nil && !m.frozen(s, dir) && m.allowed(s, dir, inode.D) != 0 {
+		m.table.Add(dir, id, inode.D)
+	}
+	return m.table.Holds(dir, id)
+}
+
+// aloneAfter is how many changes in a row a mount must have made in a directory before others lose what they hold on
+// it, so that the next ones can be async.
+const aloneAfter = 4
+
+// GrantAlone grants W on a directory that a session has just changed, or is about to, if that is wanted and no other
+// mount is interested. R and D come with it. It returns what the session holds on the directory.
+//
+// The mount then answers changes of the names itself, and sends them a moment later. No other mount can see the
+// directory, or have a name of it in its cache, before W was revoked and all changes have come.
+func (m *Manager) GrantAlone(id uint64, dir inode.Ino, want bool) inode.Rights {
+	s := m.sessions[id]
+	if !want || s == nil || m.writes(id, dir) || s.TooOld(dir) || m.paused(s, dir) || m.Contended(dir) {
+		return m.table.Holds(dir, id)
+	}
+	if m.table.Others(dir, id) != 0 {
+		if m.contended.InRow(dir, id) >= aloneAfter {
+			m.RevokeOthers(nil, id, dir, caps.All)
+		}
+		return m.table.Holds(dir, id)
+	}
+	return m.Grant(id, dir, caps.All)
+}

@@ -1,0 +1,123 @@
+package grants
+
+import (
+	"slices"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/caps"
+	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/master/state"
+)
+
+// MaxRevoked bounds the items of one wire.Recall.
+const MaxRevoked = 4096
+
+// RevokeOthers revokes the capabilities in drop on ino from all sessions but one. w, which may be nil, waits for the
+// answers.
+func (m *Manager) RevokeOthers(w *wait.Group, but uint64, ino inode.Ino, drop inode.Rights) {
+	var few [4]caps.Holder
+	for _, h := range m.table.Holders(few[:0], ino, but, drop) {
+		m.Revoke(w, h.Session, ino, h.Held&^drop)
+	}
+}
+
+// Revoke asks a session to keep no more than keep on ino. w may be nil. A session that is gone is not asked.
+func (m *Manager) Revoke(w *wait.Group, id uint64, ino inode.Ino, keep inode.Rights) {
+	switch s := m.sessions[id]; {
+	case s == nil:
+	case s.Gone():
+		m.Seize(id, ino, keep)
+	case m.table.Revoke(ino, id, keep, m.host.Nanos(), w.Add()):
+		m.host.Asked(ino)
+	}
+}
+
+// RevokeName tells the other sessions that hold D on a directory that a session is about to change a name there. In a
+// contended directory they lose D altogether: a revocation for each name would cost more than asking for a name again.
+func (m *Manager) RevokeName(w *wait.Group, by uint64, dir inode.Ino, name string) {
+	contended := m.contended.Changed(dir, by, m.host.Nanos())
+	var few [4]caps.Holder
+	for _, h := range m.table.Holders(few[:0], dir, by, inode.D) {
+		switch {
+		case contended || m.sessions[h.Session].Gone():
+			m.Revoke(w, h.Session, dir, 0)
+		case m.table.RevokeName(dir, name, h.Session, m.host.Nanos(), w.Add()):
+			m.host.Asked(dir)
+		}
+	}
+}
+
+// Trim revokes what a session was granted longest ago, if it holds more than limit. Nothing waits for the answers.
+func (m *Manager) Trim(id uint64, limit int) {
+	for _, ino := range m.table.Surplus(id, limit, MaxRevoked) {
+		m.Revoke(nil, id, ino, 0)
+	}
+}
+
+// Send hands out the revocations that have gathered. send reports whether the session can be reached.
+func (m *Manager) Send(send func(id uint64, list []*caps.Revocation) bool) {
+	m.table.Send(MaxRevoked, m.host.Nanos(), send)
+}
+
+// Answered takes a mount's answer to a list of Send. open has the inodes that are still open there.
+func (m *Manager) Answered(id uint64, list []*caps.Revocation, open []inode.Ino) {
+	s := m.sessions[id]
+	if s == nil { // it has ended meanwhile
+		return
+	}
+	for _, r := range list {
+		if m.keep(id, r.Ino, r.Keep, true); r.Keep&inode.R == 0 {
+			m.openers.remove(s, r.Ino)
+		}
+		m.table.Answered(id, r)
+	}
+	for _, ino := range open {
+		if m.table.Held(ino, id)&inode.R == 0 {
+			m.openers.add(s, ino)
+		}
+	}
+}
+
+// Release takes back all but keep from a session that needs no revocation: it has given that up itself, and committed
+// what it did, or the inode is of no use to it.
+func (m *Manager) Release(id uint64, ino inode.Ino, keep inode.Rights) { m.keep(id, ino, keep, true) }
+
+// Seize takes all but keep from a session without asking it. What it may have had open counts as open.
+func (m *Manager) Seize(id uint64, ino inode.Ino, keep inode.Rights) {
+	s, lost := m.sessions[id], m.table.Held(ino, id)&^keep
+	if lost&inode.R != 0 {
+		m.openers.add(s, ino)
+	}
+	if lost&inode.W != 0 {
+		if a, _ := m.host.State().Attr(ino); !s.Gone() || a.Kind == inode.File { // an expired session inherits no directory
+			s.LogLostWrite()
+		}
+	}
+	m.keep(id, ino, keep, false)
+}
+
+// SeizeRevoked seizes what a session that is gone has been asked for, so that nothing waits for it any more.
+func (m *Manager) SeizeRevoked(id uint64) {
+	m.table.EndAll(id, func(r *caps.Revocation) { m.Seize(id, r.Ino, r.Keep) })
+}
+
+// keep leaves a session no more than mask on ino. The leases that it has not ended go into recovery with W. committed:
+// the mount has committed all that it did.
+func (m *Manager) keep(id uint64, ino inode.Ino, mask inode.Rights, committed bool) {
+	lost := m.table.Held(ino, id) &^ mask
+	m.table.Keep(ino, id, mask)
+	if lost&inode.W != 0 {
+		m.host.Recovery().StartFile(id, ino, committed)
+	}
+}
+
+// Forget drops all capabilities on an inode that no longer exists, or only in the trash, and reports whether it has.
+// It does not while a mount has a lease there: that needs W to commit, and can be asked to end the lease only under W.
+func (m *Manager) Forget(ino inode.Ino) bool {
+	written := func(k state.ChunkSlot) bool { return m.writes(k.Lease, ino) }
+	if slices.ContainsFunc(state.LeasesIn(m.host.State(), ino), written) {
+		return false
+	}
+	m.table.Forget(ino)
+	return true
+}

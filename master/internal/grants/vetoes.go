@@ -1,0 +1,56 @@
+package grants
+
+import (
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/caps"
+)
+
+// These are all reasons not to grant a capability, apart from those that other sessions hold.
+
+// frozen reports whether a session is granted nothing new on ino for the moment.
+func (m *Manager) frozen(s *session, ino inode.Ino) bool {
+	return m.table.Revoking(ino, s.id) || m.host.InGrace()
+}
+
+// allowed returns the part of want that the inode's state and the session's rights allow.
+func (m *Manager) allowed(s *session, ino inode.Ino, want inode.Rights) inode.Rights {
+	if want&inode.W != 0 && (!m.host.State().Exclusive(ino) || !s.MayWrite(ino) || s.TooOld(ino)) {
+		want &^= inode.W
+	}
+	if recovery := m.host.Recovery(); recovery.Unread(ino) {
+		if want &^= inode.W; recovery.Sizeless(ino) {
+			want &^= inode.R
+		}
+	}
+	return m.host.TrashAllows(s.id, ino, want) & s.SnapRights(ino)
+}
+
+// paused reports whether a barrier withholds W on ino from a session.
+func (m *Manager) paused(s *session, ino inode.Ino) bool {
+	return m.host.BehindBarrier(ino) || s.Barred(ino)
+}
+
+// Contended reports whether several sessions are changing the names in a directory. They get neither D nor W there.
+func (m *Manager) Contended(dir inode.Ino) bool { return m.contended.Is(dir, m.host.Nanos()) }
+
+// claimable returns the part of claimed that a session may keep on a new connection. It has been granted that before,
+// so only what may have changed since counts.
+func claimable(s *session, ino inode.Ino, claimed inode.Rights) inode.Rights {
+	if !s.Reaches(ino) {
+		return 0
+	}
+	return s.Claimable(ino, claimed) & s.SnapRights(ino)
+}
+
+// unclaimed is what a mount may claim from a new leader: whatever no other has claimed before. During the grace time
+// the leader has granted nothing that could be in its way.
+func (m *Manager) unclaimed(s *session, ino inode.Ino) inode.Rights {
+	others := m.table.Others(ino, s.id)
+	switch {
+	case others&inode.W != 0:
+		return 0
+	case others&(inode.R|inode.D) != 0:
+		return inode.R | inode.D
+	}
+	return caps.All
+}
