@@ -69,7 +69,7 @@ var rooms = map[string][]string{
 	"client": {
 		"chunk", "inode", "status", "codec", "wire", "link", "buffer", "engine", "handover", "clock",
 		"internal/health", "internal/class", "internal/layout", "internal/credential", "internal/permit",
-		"internal/keyfile", "internal/memtable", "internal/procstatus", "internal/reconnect", "internal/revoke",
+		"internal/keyfile", "internal/memtable", "internal/procstatus", "internal/reconnect", "internal/fileproto",
 	},
 	"client/writeback":      {"chunk", "inode", "status", "wire", "internal/layout", "internal/stripe"},
 	"internal/procstatus":   {},
@@ -111,6 +111,7 @@ var rooms = map[string][]string{
 	"internal/units":           {},
 	"internal/reconnect":       {"inode", "status", "wire"},
 	"internal/revoke":          {"inode", "wire", "client/caps", "client/writeback"},
+	"internal/fileproto":       {"inode", "status", "wire", "client/caller", "client/caps", "client/writeback", "internal/revoke"},
 	"internal/lockset":         {"inode"},
 	"internal/topology":        {},
 	"internal/layout":          {"chunk", "wire"},

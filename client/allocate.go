@@ -149,7 +149,6 @@ func (f *File) zero(ctx context.Context, off, size int64) error {
 		n.attr.Blocks -= min(n.attr.Blocks, (to-from)*(holePage/unit))
 	}
 	n.touch(uint64(end))
-	n.dispatch()
 	return nil
 }
 

@@ -44,7 +44,6 @@ func (n *node) missing(err error) {
 	if status.CodeOf(err) == status.Stale {
 		n.mu.Lock()
 		n.bury()
-		n.dispatch()
 		n.mu.Unlock()
 	}
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/writeback"
-	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
 )
 
@@ -106,7 +105,6 @@ func (c *Client) sweep(pressed bool) {
 			n.data.Claim()
 			c.alone(n, false)
 		}
-		n.dispatch()
 		n.mu.Unlock()
 	}
 	if len(weak) > 0 {
@@ -139,14 +137,9 @@ func (d *fileData) look(pressed, crowded bool) writeback.Need {
 	now := n.c.now()
 	d.Waiting(now, n.c.waiting)
 	return d.Look(now, writeback.View{
-		W: n.holdsW(), Frozen: n.caps.Barred(), Doomed: n.limbo && !closing, Closed: n.closed() && n.caps.Revocations() == 0,
+		W: n.holdsW(), Frozen: n.caps.Barred(), Doomed: n.limbo && !closing, Closed: n.proto.Closed() && n.caps.Revocations() == 0,
 		Pressed: pressed, Hurried: crowded || closing || n.inTrash(),
 	})
-}
-
-// closed says whether nobody writes to the file any more. mu is held.
-func (n *node) closed() bool {
-	return (n.opens == 0 || n.c.finishing()) && !n.caps.Used(inode.W)
 }
 
 // hardenBatch makes accepted data durable.
@@ -155,7 +148,6 @@ func (c *Client) hardenBatch(nodes []*node) {
 	for _, n := range nodes {
 		n.mu.Lock()
 		n.data.Hardening(false)
-		n.dispatch()
 		n.mu.Unlock()
 	}
 }
@@ -165,9 +157,7 @@ func (c *Client) hardenBatch(nodes []*node) {
 func (c *Client) commitBatch(nodes []*node) {
 	c.batches <- struct{}{}
 	defer func() { <-c.batches }()
-	c.syncFiles(nodes)
-	c.survey(nodes, writeback.CommitIdle)
-	c.commit(c.ctx, nodes, writeback.CommitIdle)
+	c.proto.CommitIdle(protosOf(nodes))
 }
 
 // alone commits one node that is never at rest, or asks for its lost W. The
@@ -177,25 +167,8 @@ func (c *Client) alone(n *node, flush bool) {
 	ok := c.spawn(func() {
 		defer n.unpin()
 		n.mu.Lock()
-		if n.data.Stranded() {
-			n.data.regain()
-			n.data.Unclaim()
-			n.dispatch()
-			n.mu.Unlock()
-			return
-		}
-		var err error
-		if flush {
-			err = n.data.flushDurable(c.ctx)
-		}
-		if err != nil || n.dead {
-			n.data.Unclaim()
-			n.dispatch()
-			n.mu.Unlock()
-			return
-		}
-		n.mu.Unlock()
-		c.commit(c.ctx, []*node{n}, writeback.CommitNews)
+		defer n.mu.Unlock()
+		n.proto.Tend(flush)
 	})
 	if !ok {
 		n.data.Unclaim()

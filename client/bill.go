@@ -97,7 +97,6 @@ func (n *node) borrow(ctx context.Context, off int64, size int) error {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.data.HastenSize(n.c.now()) // what the master knows is counted once
-		n.dispatch()
 	})
 }
 

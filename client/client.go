@@ -18,6 +18,7 @@ import (
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/fileproto"
 	"github.com/varvefs/varve/internal/health"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
@@ -48,6 +49,7 @@ type Client struct {
 	keys      *auth.Keyring
 	policy    policy
 	ses       *session.Session
+	proto     fileproto.Mount
 	table     *table
 	activity  *Activity
 	servers   *servers.Set
@@ -137,6 +139,7 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 		id.c = c
 	}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
+	c.proto = fileproto.Mount{Host: host{c}, Life: c.ctx, Log: c.log, Patience: c.patience()}
 	c.readOnly.Store(cfg.ReadOnly)
 	c.policy.init(c)
 	c.budget.over, c.newFiles.changed = c.ctx.Done(), make(chan struct{}, 1)

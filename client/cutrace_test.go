@@ -35,7 +35,6 @@ func TestSendingWaitsForACut(t *testing.T) {
 					default:
 						g.n.mu.Lock()
 						g.n.data.Push()
-						g.n.dispatch()
 						g.n.mu.Unlock()
 					}
 				}

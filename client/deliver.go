@@ -117,7 +117,6 @@ func (n *node) hasten(leases bool) bool {
 		return false
 	}
 	d.Hasten(n.c.now())
-	n.dispatch()
 	if leases {
 		d.GiveUp(n.c.now())
 		n.c.queue(n)

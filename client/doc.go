@@ -7,15 +7,15 @@
 //
 //	the client        api.go client.go session.go background.go waits.go ask.go memory.go metrics.go activity.go
 //	access control    credential.go keys.go exports.go rule.go extra.go
-//	inodes            node.go cond.go table.go release.go attrs.go sets.go atime.go xattr*.go
+//	inodes            node.go cond.go table.go host.go owner.go release.go attrs.go sets.go atime.go xattr*.go
 //	capabilities      rights.go recall.go notify.go claim.go linkclaims.go idle.go
 //	names             names.go dir.go dircache.go make.go link.go remove.go rename.go trash.go snapdir.go
 //	async operations  early.go unlogged.go numbers.go intentfile.go resume.go
-//	open files        file.go failure.go lock.go lostlock.go truncate.go allocate.go copyrange.go share.go
+//	open files        file.go failure.go lock.go lostlock.go allocate.go copyrange.go share.go
 //	successors        save.go suspend.go successor.go inherit.go losses.go
 //	reading           reading.go ranges.go layout.go nextchunk.go seek.go
 //	writing           writeback.go buffers.go send.go parts.go small.go newfiles.go splitwrite.go health.go
-//	fsync and close   sync.go syncorders.go notes.go commit.go deliver.go receive.go
+//	fsync and close   syncorders.go deliver.go receive.go
 //	space and quotas  space.go reserve.go statfs.go holes.go quota.go accounts.go bill.go pagemap.go
 //
 // # What is kept here, and by what right
@@ -29,7 +29,8 @@
 //
 // Grants and revocations are noted in the order in which the master sent them. For each
 // revocation a goroutine then waits for the uses that have begun, sends and commits what was written under W,
-// makes the kernel forget, and answers (recall.go).
+// makes the kernel forget, and answers. These sequences, and those of acquiring, committing, fsync and truncation, stand
+// in package internal/fileproto, which the simulation runs too; host.go and owner.go connect it.
 //
 // What the kernel keeps is taken back through Notifier. The kernel may want a request
 // answered first that waits for a capability, and so for another mount, which may wait for our
@@ -43,7 +44,6 @@
 // old, when memory is short, and by Flush, Sync and recalls. What is sent when, under which lease, and once
 // more when a replica fails, is decided by package writeback; writeback.go carries that out, on the
 // goroutine of whoever waits for it where there is one. Small files that are closed within a moment leave together (small.go).
-// The steps of an fsync stand in order in node.fsyncOnce (sync.go).
 // Streams share the memory for written data (buffers.go), and the master is told when new files tend to be small (newfiles.go).
 // Size, mtime and the end of leases are told by Commits, many files in one. Deliver has
 // all of this done at once for files that are closed. Where space is short, a write reserves
@@ -69,6 +69,5 @@
 // None of them is held while waiting for the network, for memory or for the
 // kernel; node.await releases node.mu. Read goroutines of connections take them.
 //
-// Releasing a lock starts nothing. Code that changes the state of write-back calls node.dispatch before it releases
-// node.mu; nodeLock asserts that.
+// Releasing node.mu starts the effects that package writeback has asked for meanwhile (nodeLock).
 package client

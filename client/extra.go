@@ -51,15 +51,6 @@ func (f *File) mayWrite(off int64) error {
 	return nil
 }
 
-// maySet says whether the flags, as far as they are known, allow a SetAttr: the master would say so when what lies
-// behind a new size is gone, though it was not sent yet. mu is held.
-func (n *node) maySet(set *wire.SetAttr) error {
-	if n.known && !n.attr.Extra.MaySet(set.Valid) {
-		return status.Perm
-	}
-	return nil
-}
-
 // mayAllocate says whether the flags allow an fallocate(2); grows: the file only ever gets longer.
 func (f *File) mayAllocate(ctx context.Context, mode uint32) (grows bool, err error) {
 	a, err := f.c.GetAttr(ctx, f.n.ino)

@@ -24,7 +24,6 @@ func (f *File) Fail(err error) {
 	f.n.mu.Lock()
 	defer f.n.mu.Unlock()
 	f.n.file().Fail(err)
-	f.n.dispatch()
 }
 
 // keepFailure keeps a new failure for the Files that are open, and for the next Sync in case none of them reports it.

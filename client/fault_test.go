@@ -574,7 +574,6 @@ func TestLostWhileGivenBack(t *testing.T) {
 	f.n.mu.Lock()
 	f.n.caps.Drop(inode.W)
 	f.n.data.LostW()
-	f.n.dispatch()
 	f.n.mu.Unlock()
 	for _, d := range cl.Servers {
 		d.Start()

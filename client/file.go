@@ -181,7 +181,6 @@ func (f *File) Close() error {
 			f.c.releaseLater(n)
 		}
 	}
-	n.dispatch()
 	n.cond.Broadcast()
 	n.mu.Unlock()
 	n.unpin()
@@ -237,7 +236,6 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 	if urgent {
 		n.data.workHere(withOthers(ctx)) // a goroutine would begin only when the writer has asked for the sync
 	}
-	n.dispatch()
 	if flags.Sync {
 		if err := f.syncWrite(ctx, failures); err != nil {
 			return 0, err
@@ -263,21 +261,16 @@ func (n *node) write(off int64, p []byte, urgent bool) {
 	n.fill(uint64(off), end)
 	n.touch(end)
 	if urgent {
-		d.Note(n.is(), n.noteCopies())
+		d.Note(n.proto.Is(), n.proto.NoteCopies())
 	}
 }
 
 // touch notes that bytes before end have changed, to which the file reaches at
 // least. mu and W are held.
 func (n *node) touch(end uint64) {
-	grown := end > n.attr.Size
-	n.file().change(grown)
+	n.file()
 	n.saved.writes++
-	if grown {
-		n.attr.Size = end
-	}
-	n.attr.Mtime = n.moment()
-	n.attr.Ctime = max(n.attr.Ctime, n.attr.Mtime)
+	n.proto.Touch(end)
 }
 
 // kill clears what a change of content clears: file capabilities, and suid and sgid with

@@ -114,7 +114,6 @@ func TestReadRenewsTheTokenOfALease(t *testing.T) {
 	locked := func(do func() bool) bool {
 		f.n.mu.Lock()
 		defer f.n.mu.Unlock()
-		defer f.n.dispatch()
 		return do()
 	}
 	eventually(t, "the file is claimed", func() bool { return locked(f.n.data.Claim) })

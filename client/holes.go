@@ -57,7 +57,6 @@ func (n *node) fill(off, end uint64) {
 // resized adapts the blocks to a new size, before n has it. mu is held.
 func (n *node) resized(size uint64) {
 	d, old := n.file(), n.attr.Size
-	d.Resized(size)
 	d.bill.punched(size, inode.SizeMax)
 	if n.holdsW() && n.opensHole(size) {
 		d.mayHole(min(old, size))
@@ -79,13 +78,6 @@ func (n *node) opensHole(size uint64) bool {
 	return n.attr.Blocks > 0 && old%chunk.Size != 0
 }
 
-// keepBlocks goes on with the estimate while the master does not know better. mu is held.
-func (n *node) keepBlocks(local *inode.Attr) {
-	if n.data.MayHoleAny() {
-		n.attr.Blocks = local.Blocks
-	}
-}
-
 // survey asks how much of the chunks is filled that may have holes, for a Commit that ends
 // their leases. The caller has claimed the nodes.
 func (c *Client) survey(nodes []*node, how writeback.How) {
@@ -94,7 +86,7 @@ func (c *Client) survey(nodes []*node, how writeback.How) {
 	for _, n := range nodes {
 		n.mu.Lock()
 		d := n.data
-		list := d.Survey(c.now(), how, n.closed())
+		list := d.Survey(c.now(), how, n.proto.Closed())
 		n.mu.Unlock()
 		if len(list) > 0 {
 			wg.Go(func() { d.survey(list) })

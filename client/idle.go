@@ -95,7 +95,9 @@ func (e *early) giveBack(list []returning) {
 	err := e.c.ses.Do(e.c.ctx, req, nil, func(*session.Call, error) {
 		mark := e.c.ses.Mark()
 		for _, r := range list {
-			r.n.endRevocation(r.Revocation, mark)
+			r.n.mu.Lock()
+			r.n.proto.EndRevocation(r.Revocation, mark)
+			r.n.mu.Unlock()
 			r.n.unpin()
 		}
 	})

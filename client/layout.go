@@ -93,7 +93,6 @@ func (f readFile) renew(index uint32, token []byte) {
 	}
 	if w := n.data.Chunk(index); w != nil {
 		w.Renew(token)
-		n.dispatch()
 	}
 }
 

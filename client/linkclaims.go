@@ -107,7 +107,7 @@ func (n *node) claimW(ctx context.Context) {
 		}
 		return
 	}
-	if got, _ := n.acquire(ctx, inode.W); got { // an error comes again with the removal
+	if got, _ := n.proto.Acquire(ctx, inode.W); got { // an error comes again with the removal
 		n.c.early.watch(n)
 		n.leave(inode.W)
 	}

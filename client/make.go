@@ -171,7 +171,6 @@ func (c *Client) makeEarly(a *change, p *node, m *wire.Make, flags uint32) (out 
 		n.data.bill.account = a.account
 	}
 	out = Node{Attr: n.attr, AttrTTL: c.ttl()}
-	n.dispatch()
 	n.mu.Unlock()
 	p.dir.put(p, m.Name, m.Ino)
 	links := 0
@@ -253,7 +252,6 @@ func (c *Client) made(k *session.Call, a *change, p, n *node, flags uint32, err 
 			f = n.firstSeen(m, r, flags)
 		}
 		if lost != 0 {
-			n.dispatch()
 			n.mu.Unlock()
 			n.confirm(r.Rights)
 			n.mu.Lock()
@@ -262,7 +260,6 @@ func (c *Client) made(k *session.Call, a *change, p, n *node, flags uint32, err 
 			n.sendSoon()
 		}
 	}
-	n.dispatch()
 	n.cond.Broadcast()
 	n.mu.Unlock()
 	out.EntryTTL = p.take(k, a, outcome{r.DirRights, &r.Parent, m.Name, r.Attr.Ino}, err).EntryTTL
@@ -293,7 +290,7 @@ func (n *node) firstSeen(m *wire.Make, r *wire.EntryReply, flags uint32) *File {
 // giveBackLater has W given back when the attributes of a new inode are not changed any more. mu is held.
 func (n *node) giveBackLater() {
 	if n.attr.Kind == inode.File {
-		n.file().change(false)
+		n.file().Changed(n.c.now(), false)
 		n.data.Closed(n.c.now())
 	} else {
 		n.c.early.watch(n)

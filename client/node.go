@@ -4,11 +4,11 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/client/lru"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/fileproto"
 )
 
 // node is what the client knows of one inode. It stays in the table while it is
@@ -24,6 +24,8 @@ type node struct {
 
 	mu   nodeLock
 	cond cond // anything below has changed
+
+	proto fileproto.Inode // runs the protocol on caps, known, attr, dead and data
 
 	caps  caps.State
 	known bool       // attr was filled under a capability that is still held
@@ -41,6 +43,7 @@ type node struct {
 	presence
 	files openFiles
 	shut  uint64 // data.stamp at the last close(2)
+	paged bool   // for the revocations in work: the kernel may have pages
 	keep  bool   // the kernel's pages are as good as what is read now
 
 	learned int64 // monotonic: when the master last said what attr is
@@ -54,6 +57,13 @@ type node struct {
 
 	dir  *dirState // of a directory
 	data *fileData // of a file that was read or written
+}
+
+func newNode(c *Client, ino inode.Ino) *node {
+	n := &node{c: c, ino: ino}
+	n.mu.n = n
+	n.proto.Init(&c.proto, nodeOwner{n}, ino, fileproto.State{Caps: &n.caps, Attr: &n.attr, Known: &n.known, Dead: &n.dead})
+	return n
 }
 
 // can says whether capability r may be used now. mu is held.
@@ -77,14 +87,4 @@ func (n *node) unpin() {
 }
 
 // await releases mu until something has changed or ctx is over. mu is held.
-func (n *node) await(ctx context.Context) error {
-	if err := n.c.ctx.Err(); err != nil {
-		return caller.Ended(n.c.ctx)
-	}
-	Waits(ctx)
-	n.cond.Wait(&n.mu, ctx.Done())
-	if ctx.Err() != nil {
-		return caller.Error(ctx)
-	}
-	return nil
-}
+func (n *node) await(ctx context.Context) error { return n.proto.Wait(ctx) }

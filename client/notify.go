@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/fileproto"
 )
 
 // notifier returns who keeps copies of what this client answers, or nil.
@@ -22,7 +23,7 @@ func (c *Client) SetNotifier(n Notifier) { c.notify.Store(&notifierBox{n}) }
 // notifyRecall makes the kernel forget what was recalled. It returns when that
 // is done. The kernel may be waiting for a request that in turn waits for the
 // answer to this recall; a Notifier does not wait for such a request.
-func (c *Client) notifyRecall(work []*recallWork) {
+func (c *Client) notifyRecall(work []*fileproto.Revocation) {
 	t := c.notifier()
 	if t == nil {
 		return
@@ -31,11 +32,15 @@ func (c *Client) notifyRecall(work []*recallWork) {
 		for _, name := range w.Names {
 			t.Entry(w.Ino, name)
 		}
+		n := nodeOf(w.Node)
+		n.mu.Lock()
+		paged := n.paged
+		n.mu.Unlock()
 		contents, names := w.Stale()
 		if names {
-			w.Node.tellNames(t)
+			n.tellNames(t)
 		}
-		if contents && w.Node.paged {
+		if contents && paged {
 			t.Data(w.Ino)
 		} else if contents {
 			t.Attr(w.Ino)

@@ -39,7 +39,7 @@ func TestLongOutage(t *testing.T) {
 	}
 	n := files["grown"].n // its new bytes are durable, and not committed
 	n.mu.Lock()
-	err := n.data.flushDurable(bg)
+	err := n.proto.FlushDurable(bg)
 	n.mu.Unlock()
 	noError(t, err)
 	p.part(true)

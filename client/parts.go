@@ -56,7 +56,7 @@ func (d *fileData) stripeStep(w *writeback.Chunk, s *writeback.Step) {
 		}
 		n.mu.Lock()
 		w.Sealed(c.now(), s, chunks, err)
-		if n.dispatch(); err == nil && s.Reserved && w.Holds() {
+		if err == nil && s.Reserved && w.Holds() {
 			_, _ = n.askSpace(c.ctx, w) // what the replicas have reserved for these bytes is for others
 		}
 	}

@@ -106,7 +106,7 @@ func (n *node) tellSize(ctx context.Context) error {
 		if d == nil || n.dead || n.attr.Size <= d.Known() || d.Stranded() {
 			return nil
 		}
-		if err := d.flushDurable(ctx); err != nil {
+		if err := n.proto.FlushDurable(ctx); err != nil {
 			return err
 		}
 		if d.Claimed() {
@@ -117,9 +117,7 @@ func (n *node) tellSize(ctx context.Context) error {
 		}
 		d.Claim()
 		d.Owe(n.attr.Size)
-		n.mu.Unlock()
-		err := n.c.commit(ctx, []*node{n}, writeback.CommitNews)[0]
-		n.mu.Lock()
+		err := n.proto.Commit(ctx, writeback.CommitNews)
 		if err != nil && status.CodeOf(err) != status.NoLease {
 			return err
 		}

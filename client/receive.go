@@ -25,7 +25,6 @@ func Receive(ctx context.Context, c *Client, req *wire.Receive) ([]inode.Ino, er
 			if n.learn(&f.Attr); unused {
 				n.lease(&wire.EntryReply{Attr: f.Attr, Lease: true, Chunks: []wire.ChunkLoc{f.Chunk}})
 			}
-			n.dispatch()
 			n.mu.Unlock()
 			n.unpin()
 		}
@@ -67,17 +66,6 @@ func OpenReceived(ctx context.Context, c *Client, ino inode.Ino, attempt uint64)
 	return f, nil
 }
 
-// attemptFor is wire.Acquire.Attempt for a new use of a capability. mu is held.
-func (n *node) attemptFor(r inode.Rights) uint64 {
-	if r != inode.W {
-		return 0
-	}
-	if n.receiving == 0 {
-		n.attempt = 0
-	}
-	return n.attempt
-}
-
 // SyncAll is Sync for many files, which share the requests, and ends their leases. Nobody may write to them meanwhile.
 func SyncAll(ctx context.Context, c *Client, files []*File) error {
 	var nodes []*node
@@ -85,11 +73,11 @@ func SyncAll(ctx context.Context, c *Client, files []*File) error {
 		nodes = append(nodes, f.n.pin())
 	}
 	done := make(chan struct{})
-	go func() { // giveBack knows no context
+	go func() { // Deliver knows no context
 		defer close(done)
 		slices.SortFunc(nodes, func(a, b *node) int { return cmp.Compare(a.ino, b.ino) })
 		c.sendTogether(nodes)
-		c.giveBack(slices.Compact(slices.Clone(nodes)))
+		c.proto.Deliver(slices.Compact(protosOf(nodes)))
 		for _, n := range nodes {
 			n.unpin()
 		}

@@ -57,7 +57,6 @@ func (c *Client) leaveLimbo(n *node) {
 	n.limbo = false
 	if gone(err) {
 		n.bury()
-		n.dispatch()
 	}
 }
 
@@ -112,7 +111,6 @@ func (c *Client) releaseAll() {
 		if n.inTrash() && n.opens == 0 && !limbo && !n.dead && !n.undelivered() {
 			n.forgo()
 		}
-		n.dispatch()
 		n.mu.Unlock()
 		if limbo {
 			c.leaveLimbo(n)

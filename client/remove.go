@@ -281,7 +281,6 @@ func (c *Client) installGone(a *inode.Attr, orphan bool) {
 	defer n.unpin()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	defer n.dispatch()
 	n.learn(a)
 	if a.Nlink > 0 && a.Kind != inode.Dir {
 		return

@@ -238,7 +238,6 @@ func (n *node) leaseFor(ctx context.Context, index uint32) (*writeback.Chunk, er
 		w.Offered(reply.Chunks)
 	}
 	w.Leave()
-	n.dispatch()
 	if code := status.CodeOf(err); code != status.NoSpace && code != status.Interrupted {
 		err = nil
 	}

@@ -244,12 +244,6 @@ func (p *policy) writeMapped() {
 	}
 }
 
-// forbidden says whether the master has refused a change for good.
-func forbidden(err error) bool {
-	code := status.CodeOf(err)
-	return code == status.Perm || code == status.Access || code == status.ReadOnly
-}
-
 // Judge calls check with a judge for an actor in the file system as a client sees it. It returns what check
 // returns, or why an inode could not be read.
 func Judge(ctx context.Context, c *Client, who auth.Actor, check func(*permit.Judge) error) error {

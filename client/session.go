@@ -150,12 +150,5 @@ func (o sessionOwner) Serve(r *link.Request) {
 	if c.succession.Load().postpones(&m) {
 		return
 	}
-	c.met.recalls.Add(len(m.Items))
-	work := make([]*recallWork, len(m.Items))
-	for i := range m.Items {
-		work[i] = c.beginRecall(&m.Items[i])
-	}
-	if !c.spawn(func() { c.recall(r, work) }) {
-		r.Fail(status.Errorf(status.Closed, "the client is closed"))
-	}
+	c.recall(r, &m)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/varvefs/varve/client/meta"
 	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/fileproto"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -27,7 +28,7 @@ func (n *node) settable() bool {
 	}
 	switch n.attr.Kind {
 	case inode.File:
-		return !n.caps.Barred() && (n.data == nil || !n.data.Sealed() && !n.data.Stranded())
+		return n.proto.W() == fileproto.WLent
 	case inode.Dir:
 		return n.changeable()
 	}
@@ -45,11 +46,10 @@ func (c *Client) setEarly(n *node, set *wire.SetAttr) (out Node, ok bool) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.settable() || n.data != nil && n.data.Outgrown(n.becomes(set)) {
+	if !n.settable() || n.data != nil && n.data.Outgrown(n.proto.Becomes(set)) {
 		return Node{}, false
 	}
 	n.set(set)
-	n.dispatch()
 	return Node{Attr: n.attr, AttrTTL: c.ttl()}, true
 }
 
@@ -147,7 +147,7 @@ func (n *node) resolve(set *wire.SetAttr) {
 		set.Valid, set.Atime = set.Valid&^wire.SetAtimeNow|wire.SetAtime, now
 	}
 	if set.Valid&wire.SetMtimeNow != 0 {
-		set.Valid, set.Mtime = set.Valid&^wire.SetMtimeNow|wire.SetMtime, n.moment()
+		set.Valid, set.Mtime = set.Valid&^wire.SetMtimeNow|wire.SetMtime, n.proto.Moment()
 	}
 }
 

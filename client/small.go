@@ -50,7 +50,6 @@ func (c *Client) sendTogether(nodes []*node) {
 		if n.data != nil && !n.dead && !n.limbo {
 			n.data.Push()
 			n.data.workHere(func(conn *link.Conn) { used[conn] = struct{}{} })
-			n.dispatch()
 		}
 		n.mu.Unlock()
 	}

@@ -49,7 +49,7 @@ func (f *File) awaitW(ctx context.Context) error {
 	n := f.n
 	if f.split.timer.Load() != nil {
 		n.mu.Lock()
-		if f.split.end(n) && n.holdsW() && n.c.ses.Alive() && !n.data.Stranded() && !n.data.Sealed() && f.fence.err() == nil {
+		if f.split.end(n) && n.proto.MayFinish() && f.fence.err() == nil {
 			return nil
 		}
 		n.mu.Unlock()

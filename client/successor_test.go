@@ -171,7 +171,7 @@ func TestLossAfterCloseFailsNextSync(t *testing.T) {
 		f := create(t, l.Client, name)
 		write(t, f, []byte("a"), 0)
 		noError(t, f.Sync(bg, false), f.Close())
-		l.withNode(f.Ino(), func(n *node) { n.file().DeniedW(status.ReadOnly); n.dispatch() })
+		l.withNode(f.Ino(), func(n *node) { n.file().DeniedW(status.ReadOnly) })
 		if reload {
 			l.upgrade()
 		}
@@ -189,7 +189,6 @@ func TestRefusalDoesNotHideLoss(t *testing.T) {
 	l.withNode(f.Ino(), func(n *node) {
 		n.attr.Extra |= inode.Immutable
 		n.data.Fail(status.NoSpace)
-		n.dispatch()
 	})
 	_, err := f.WriteAt(bg, []byte("b"), 1, WriteFlags{})
 	wantError(t, status.NoSpace, err)
@@ -213,7 +212,7 @@ func TestUnheardLossFailsNextSync(t *testing.T) {
 			f := create(t, l.Client, fmt.Sprint(name, i))
 			write(t, f, []byte("a"), 0)
 			noError(t, f.Sync(bg, false))
-			l.withNode(f.Ino(), func(n *node) { n.file().DeniedW(status.ReadOnly); n.dispatch() })
+			l.withNode(f.Ino(), func(n *node) { n.file().DeniedW(status.ReadOnly) })
 			meanwhile(&f)
 			wantError(t, c.want, c.call(f))
 			noError(t, f.Close())
@@ -236,7 +235,7 @@ func TestLossDuringSyncWrite(t *testing.T) {
 		_, before := n.file().Failure()
 		n.write(0, []byte("a"), false)
 		n.file().DeniedW(status.ReadOnly)
-		n.dispatch()
+		n.proto.Dispatch()
 		err = f.syncWrite(bg, before)
 	})
 	wantError(t, status.IO, err, f.Sync(bg, false))
@@ -292,7 +291,7 @@ func TestSuccessorReportsLostWrites(t *testing.T) {
 			write(t, f, []byte("kept"), 0)
 			noError(t, f.Sync(bg, true))
 		}
-		l.withNode(failed.Ino(), func(n *node) { n.data.Fail(status.NoSpace); n.dispatch() })
+		l.withNode(failed.Ino(), func(n *node) { n.data.Fail(status.NoSpace) })
 		l.proxy.mute.Store(true)
 		write(t, dirty, []byte("lost"), 4)
 		write(t, closed, []byte("lost"), 4)

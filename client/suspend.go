@@ -163,7 +163,6 @@ func (c *Client) hastenAll() (nodes []*node) {
 		if !n.dead {
 			n.data.Hasten(c.now())
 		}
-		n.dispatch()
 		n.mu.Unlock()
 	}
 	return nodes

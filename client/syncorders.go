@@ -187,7 +187,6 @@ func (c *Client) syncChunks(list []hardening) {
 		}
 		h.n.mu.Lock()
 		h.Hardened(errs)
-		h.n.dispatch()
 		h.n.mu.Unlock()
 	}
 }

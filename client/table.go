@@ -44,8 +44,7 @@ func (t *table) get(ino inode.Ino) *node {
 	defer t.mu.Unlock()
 	n := t.nodes[ino]
 	if n == nil {
-		n = &node{c: t.c, ino: ino}
-		n.mu.n = n
+		n = newNode(t.c, ino)
 		t.nodes[ino] = n
 		t.byUse.Front(n)
 	} else if n != t.byUse.Newest {

@@ -34,7 +34,6 @@ func TestStatBesideUtimes(t *testing.T) {
 	}
 	f.n.mu.Lock()
 	f.n.data.Unclaim()
-	f.n.dispatch()
 	f.n.mu.Unlock()
 }
 

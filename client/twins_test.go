@@ -84,14 +84,13 @@ func commitSlowly(t *testing.T, n *node, done *sync.WaitGroup) {
 	t.Helper()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	defer n.dispatch()
-	if err := errors.Join(n.awaitLogged(bg), n.data.flushDurable(bg)); err != nil {
+	if err := errors.Join(n.awaitLogged(bg), n.proto.FlushDurable(bg)); err != nil {
 		t.Fatal(err)
 	}
 	if !n.data.Claim() {
 		return
 	}
-	m, useful := n.data.compose(writeback.CommitNews)
+	m, useful := n.proto.Compose(writeback.CommitNews)
 	if !useful {
 		n.data.Unclaim()
 		return
@@ -100,7 +99,9 @@ func commitSlowly(t *testing.T, n *node, done *sync.WaitGroup) {
 		time.Sleep(2 * gatherTime)
 		var reply wire.CommitReply
 		_ = n.c.ses.Do(bg, &wire.Commit{Files: []wire.CommitFile{m}}, &reply, func(_ *session.Call, err error) {
-			if err = n.data.committed(&m, &reply, 0, err); err != nil && !errors.Is(err, status.NoLease) { // the file may be removed by now
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			if err = n.proto.Committed(&m, &reply, 0, err); err != nil && !errors.Is(err, status.NoLease) { // the file may be removed by now
 				t.Error(err)
 			}
 		})

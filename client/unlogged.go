@@ -75,30 +75,16 @@ func (c *Client) settle(ctx context.Context, n *node) error {
 
 // awaitLogged waits until the master knows all early changes that speak of n. mu
 // is held before and after.
-func (n *node) awaitLogged(ctx context.Context) error {
-	if n.early > 0 {
-		n.c.met.waits(ctx)
-	}
-	for n.early > 0 {
-		n.c.early.push()
-		if err := n.await(ctx); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+func (n *node) awaitLogged(ctx context.Context) error { return n.proto.AwaitLogged(ctx) }
 
 // ask is session.do about an inode that the master must know already.
 func (n *node) ask(ctx context.Context, req, reply wire.Message, install func(*session.Call, error)) error {
 	n.mu.Lock()
-	for n.making {
-		n.c.early.push()
-		if err := n.await(ctx); err != nil {
-			n.mu.Unlock()
-			return err
-		}
-	}
+	err := n.proto.AwaitMade(ctx)
 	n.mu.Unlock()
+	if err != nil {
+		return err
+	}
 	return n.c.ses.Do(ctx, req, reply, install)
 }
 
@@ -131,7 +117,6 @@ func (n *node) spoilt(what wire.Message, err error) {
 	n.xattrs.clear()
 	if d := n.data; d != nil {
 		d.Fail(err)
-		n.dispatch()
 	} else {
 		n.failed = err
 		n.caps.Drop(caps.All)

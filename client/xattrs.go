@@ -170,7 +170,6 @@ func (c *Client) xattrEarly(n *node, req wire.Message) bool {
 		return false
 	case !keep && !has && isSet: // a list that says what the mode can say
 		n.set(&wire.SetAttr{Valid: wire.SetMode, Mode: a.Mode})
-		n.dispatch()
 		return true
 	case !keep && !has:
 		return true

@@ -107,8 +107,8 @@ func (f *file) claim() bool {
 		_ = f.m.do(&wire.Acquire{Ino: f.ino, Rights: all}, &reply, func(k *request, err error) { // or it waits
 			if err == nil {
 				f.dead = false
-				f.caps.Grant(k.Num, reply.Rights, inode.W)
-				f.learn(&reply.Attr)
+				f.proto.Grant(k.Num, reply.Rights, inode.W)
+				f.proto.Learn(&reply.Attr)
 			}
 		})
 	}
@@ -117,7 +117,7 @@ func (f *file) claim() bool {
 
 func (f *file) changeable() bool {
 	g := f.m.guest
-	return f.can(inode.W|inode.D) && f.known && g.announced == nil && g.async.queue.Ready()
+	return f.proto.Can(inode.W|inode.D) && f.known && g.announced == nil && g.async.queue.Ready()
 }
 
 // create is mkdir(2), or creat(2) with a write.
@@ -208,14 +208,14 @@ func (f *file) made(k *request, reply *wire.EntryReply, err error) {
 	f.making = false
 	f.early--
 	defer f.cond.Broadcast()
-	defer f.begin()
+	defer f.unlock()
 	if err != nil {
-		f.bury(err)
+		f.proto.Bury()
 		return
 	}
 	lost := f.caps.Held() &^ reply.Rights
-	f.caps.Grant(k.Num, reply.Rights, inode.W)
-	f.learn(&reply.Attr)
+	f.proto.Grant(k.Num, reply.Rights, inode.W)
+	f.proto.Learn(&reply.Attr)
 	switch {
 	case lost != 0:
 		f.confirm(reply.Rights)
@@ -230,8 +230,8 @@ func (f *file) made(k *request, reply *wire.EntryReply, err error) {
 // changed takes the answer to an async operation in the directory.
 func (f *file) changed(k *request, rights inode.Rights, a *inode.Attr, err error) {
 	if f.early--; err == nil {
-		f.caps.Grant(k.Num, rights, inode.W)
-		f.learn(a)
+		f.proto.Grant(k.Num, rights, inode.W)
+		f.proto.Learn(a)
 	} else {
 		f.known = false
 		f.caps.Drop(inode.R | inode.W | inode.D)
@@ -249,7 +249,7 @@ func (m *mount) rename(e *entry, to *file) {
 		return
 	}
 	defer m.endChange()
-	if !from.claim() || !to.claim() || !from.changeable() || !e.can(inode.R) || !e.known || e.unsure {
+	if !from.claim() || !to.claim() || !from.changeable() || !e.proto.Can(inode.R) || !e.known || e.unsure {
 		return
 	}
 	reply := &wire.RenameReply{}
@@ -325,12 +325,5 @@ func (m *mount) dropAsync() {
 func (m *mount) drainAsync() {
 	for m.guest.async.queue.Open() > 0 {
 		m.w.Sleep(1 * seed.Ms)
-	}
-}
-
-// awaitMade waits until the master knows the inode.
-func (f *file) awaitMade() {
-	for f.making {
-		f.wait()
 	}
 }

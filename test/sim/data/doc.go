@@ -10,14 +10,14 @@
 // changelog (journal.Manual), the segment stores (segment.Manual) on engine/sim, connections but
 // for sockets (link.Manual), the chunkserver's rules and orders (internal/chunkd/replica), and of the mount the
 // packages that decide about written data, capabilities and locations (client/writeback, client/caps, internal/layout),
-// and about reconnection and revocation (internal/reconnect, internal/revoke).
+// and about reconnection (internal/reconnect), and the protocol of a file (internal/fileproto, internal/revoke).
 //
 // What is modelled is the code around those that consists of goroutines, locks, timers and sockets:
 //   - Of package chunkd: dispatching requests, joining the answers of disk and chain to a write, the hop timeout,
 //     connections to peers, the loop that registers and beats, and the reads behind a copy or a digest. A server has
 //     one disk, so failing, arriving and duplicate disks are left to the tests of chunkd, as are space reservations,
 //     the write backlog, short-circuit reads and the expiry of notes.
-//   - Of package client: dialing and pings, the book of locks, reads, and the sequences of fsync and truncate.
+//   - Of package client: dialing and pings, the book of locks, reads, and the sending of writes and syncs.
 //   - Of the kernel and package fuse: cached and mapped pages, sizes, and their invalidation (pagecache.go).
 //
 // Elections, virtual addresses and images are the business of package sim; here a master that dies is replaced by

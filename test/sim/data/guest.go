@@ -197,33 +197,3 @@ func (m *mount) recovered() {
 	}
 	g.evicted = false
 }
-
-// bury notes that the master calls the inode stale: it has left the mount's root.
-func (f *file) bury(why error) {
-	m := f.m
-	if m.guest == nil {
-		m.w.Failf("%s: file %d is taken for gone: %v", m.host, f.ino, why)
-	}
-	if f.data.Undelivered() && !f.data.Claimed() || f.data.Stranded() && f.data.Undelivered() {
-		m.loses(f.writes(), why)
-		m.w.stats.Lost++
-	}
-	if f.data.Undelivered() || f.data.Stranded() {
-		m.w.truth.forfeited(m, f.ino)
-		f.data.Fail(why)
-	}
-	f.dead, f.known = true, false
-	f.caps.Drop(inode.R | inode.W | inode.D)
-	f.data.Discard()
-	f.cache.empty() // programs get no further than ESTALE
-	f.cond.Broadcast()
-}
-
-func gone(err error) bool {
-	return status.CodeOf(err) == status.Stale || status.CodeOf(err) == status.NotFound
-}
-
-func forbidden(err error) bool {
-	code := status.CodeOf(err)
-	return code == status.Perm || code == status.Access || code == status.ReadOnly
-}

@@ -114,7 +114,7 @@ func (s *site) readFile(f *file, r *record) error {
 		return err
 	}
 	size := int(max(f.attr.Size, r.base) - r.base)
-	f.leave(inode.R)
+	f.proto.Leave(inode.R)
 	if size != len(r.data) && !r.vague {
 		s.Failf("%v has %d bytes, and must have %d", r, size, len(r.data))
 	}
@@ -143,7 +143,7 @@ func (f *file) fetchOnce(at uint64, p []byte) error {
 	if err := f.enter(inode.R); err != nil {
 		return err
 	}
-	defer f.leave(inode.R)
+	defer f.proto.Leave(inode.R)
 	index, off := uint32(at/chunk.Size), uint32(at%chunk.Size)
 	for range 2 {
 		loc, hole, err := f.locate(index)

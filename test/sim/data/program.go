@@ -110,7 +110,7 @@ func (f *open) work(what int) error {
 	}
 	switch {
 	case what < 92: // close(2)
-		f.flush()
+		_ = f.proto.Flush(forever) // it fails only with its context
 		return f.complaint()
 	case what < 94:
 		at := w.wall().Add(time.Duration(w.Between(-3000*seed.Ms, 3000*seed.Ms))).UnixNano()
@@ -193,7 +193,7 @@ func (f *file) enterToWrite() error {
 }
 
 func (f *file) leaveWritten() {
-	f.leave(inode.W)
+	f.proto.Leave(inode.W)
 	f.m.endChange()
 }
 
@@ -273,7 +273,7 @@ func (f *file) look(off uint64, n int) error {
 	if err := f.enter(inode.R); err != nil {
 		return err
 	}
-	defer f.leave(inode.R)
+	defer f.proto.Leave(inode.R)
 	w, a, version := f.m.w, f.shown(), f.cache.version
 	changes, losses, own := w.truth.files[f.ino].changes, f.data.Losses(), f.data.Stranded()
 	p := borrow(int(min(uint64(n), max(a.Size, off)-off)))

@@ -123,7 +123,7 @@ func (f *file) fetchCopy(loc *wire.ChunkLoc, off uint32, p []byte) bool {
 func (f *file) refused(index uint32, token []byte, err error) {
 	if c := f.data.Chunk(index); c != nil && !f.dead && status.CodeOf(err) == status.BadToken {
 		c.Renew(token)
-		f.begin()
+		f.unlock()
 	}
 }
 
@@ -137,7 +137,7 @@ func (f *file) locate(index uint32) (loc wire.ChunkLoc, hole bool, err error) {
 	}
 	var reply wire.LayoutReply
 	err = f.m.do(&wire.Layout{Ino: f.ino, First: index, Count: 1}, &reply, func(k *request, err error) {
-		if err != nil || !f.can(inode.R) || !f.caps.Fresh(k.Num) {
+		if err != nil || !f.proto.Can(inode.R) || !f.caps.Fresh(k.Num) {
 			return
 		}
 		f.layout.Learn(wire.ChunkLoc{Index: index})

@@ -2,6 +2,7 @@ package data
 
 import (
 	"cmp"
+	"log/slog"
 	"math"
 	"slices"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/fileproto"
 	"github.com/varvefs/varve/internal/reconnect"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
@@ -26,6 +28,7 @@ type mount struct {
 	closed seed.Cond // a connection to a master has ended
 	at     int       // master that is tried next
 	cfg    writeback.Config
+	proto  fileproto.Mount
 	files  map[inode.Ino]*file
 	writes map[string]*lane // to chunkservers, by address
 	reads  map[string]*lane
@@ -49,6 +52,7 @@ func (h *host) startMount(n int) *mount {
 		process: h.newProcess(wire.RoleMount), n: n, at: h.w.Rng.IntN(len(h.w.masters)),
 		files: map[inode.Ino]*file{}, writes: map[string]*lane{}, reads: map[string]*lane{},
 	}
+	m.proto = fileproto.Mount{Host: mountHost{m}, Life: forever, Log: slog.New(slog.DiscardHandler), Patience: math.MaxInt64}
 	m.health = &health{m: m, leave: map[chunk.Server]seed.Nanos{}, faults: map[chunk.Server]wire.FaultKind{}}
 	m.cfg = writeback.Config{Memory: memory{}, Routes: m.health, Patience: math.MaxInt64, MaxDirty: int64(h.w.plan.age)}
 	m.cfg.StripeMin, m.cfg.Retention = h.w.plan.shortest, writeback.FixedRetention(256<<10)

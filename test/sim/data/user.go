@@ -6,6 +6,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/fileproto"
 	"github.com/varvefs/varve/internal/stripe"
 	"github.com/varvefs/varve/wire"
 )
@@ -184,7 +185,7 @@ func (s *site) remove(r *record) {
 	}
 	s.ledger = slices.DeleteFunc(s.ledger, func(o *record) bool { return o == r })
 	s.must("remove", s.try(patience, func(m *mount) error {
-		m.file(r.ino).giveBack() // the model of a mount cannot commit what is removed
+		m.proto.Deliver([]*fileproto.Inode{&m.file(r.ino).proto}) // the model of a mount cannot commit what is removed
 		var reply wire.RemoveReply
 		if err := m.do(&wire.Remove{Parent: inode.Root, Name: r.name, Ino: r.ino}, &reply, nil); err != nil || !reply.Orphan {
 			return err

@@ -1,14 +1,13 @@
 package data
 
 import (
-	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/fileproto"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/sim/seed"
@@ -16,7 +15,7 @@ import (
 )
 
 // What becomes of written bytes is decided by package writeback, as it is in the product.
-// Here its effects are begun and its steps carried out, as package client does.
+// Here are the effects and steps that involve chunkservers.
 
 // memory lends buffers, and spoils what comes back.
 type memory struct{}
@@ -38,41 +37,11 @@ func spoilt(p []byte) []byte {
 // now is the time as the machine counts it.
 func (m *mount) now() int64 { return int64(m.w.Now) }
 
-// wait gives control up until something about the file has changed.
-func (f *file) wait() {
-	f.begin()
-	f.cond.Wait(f.m.w.Run)
-}
-
-// begin begins the effects of what has happened to the file's data.
-func (f *file) begin() {
-	if was := f.weak; was != f.data.Stranded() {
-		if f.weak = !was; f.weak {
-			f.m.w.truth.doubted(f.m, f.ino)
-		}
-	}
-	for list := f.data.Take(); len(list) > 0; list = f.data.Take() {
-		list = slices.Clone(list)
-		slices.SortStableFunc(list, func(a, b writeback.Effect) int { return cmp.Compare(index(a.Chunk), index(b.Chunk)) })
-		for i := range list {
-			f.effect(&list[i])
-		}
-	}
-}
-
-func index(w *writeback.Chunk) int {
-	if w == nil {
-		return -1
-	}
-	return int(w.Index())
-}
-
 func (f *file) effect(e *writeback.Effect) {
 	switch w := f.m.w; e.Do {
-	case writeback.Wake:
-		f.cond.Broadcast()
 	case writeback.Work:
-		f.m.Go(func() { f.carryOut(e.Chunk) })
+		c := e.Chunk
+		f.m.Go(func() { f.carryOut(c) })
 	case writeback.Harden:
 		if h, ok := e.Chunk.Accepted(); ok {
 			f.m.Go(func() { f.hardenChunk(h) })
@@ -96,63 +65,25 @@ func (f *file) effect(e *writeback.Effect) {
 		}
 	case writeback.Invalidate:
 		f.invalidateLater()
-	case writeback.Bury:
-		f.bury(status.Stale)
 	}
 }
 
 // carryOut does the steps of a chunk until there is none for now.
 func (f *file) carryOut(c *writeback.Chunk) {
-	for {
-		if f.begin(); f.dead {
-			c.Stop()
-			return
-		}
-		s := c.Next(f.m.now())
-		f.begin()
+	for s := new(writeback.Step); f.proto.Step(c, s); {
+		f.unlock()
 		switch s.Do {
-		case writeback.Rest:
-			return
-		case writeback.Pause:
-			f.m.w.Sleep(seed.Nanos(s.For))
-		case writeback.AskLease:
-			if f.making {
-				f.wait() // the answer brings the lease
-				continue
-			}
-			var reply wire.LeaseReply
-			req := &wire.Lease{Ino: f.ino, First: c.Index(), Count: 1, Refused: string(s.Loc.Token)}
-			err := f.m.do(req, &reply, nil)
-			if err != nil {
-				f.m.w.Notef("%s: file %d: no lease on chunk %d: %v", f.m.host, f.ino, c.Index(), err)
-			}
-			if !f.dead {
-				c.Granted(f.m.now(), &s, reply.Chunks, err)
-			}
-		case writeback.Regain:
-			f.regain()
 		case writeback.Send:
-			f.send(c, &s)
+			f.send(c, s)
 		case writeback.Probe:
 			unreached := f.m.health.unusable(s.Replicas, s.Loc.Replicas)
-			c.Probed(f.m.now(), &s, unreached, false)
-		case writeback.Drop:
-			f.m.w.stats.Recoveries++
-			f.m.w.crisis()
-			var reply wire.LeaseReply
-			fail := wire.LeaseFail{Ino: f.ino, Index: c.Index(), Chunk: s.Loc.Chunk, Version: s.Loc.Version, Failed: s.Failed}
-			if fail.Refill, fail.Durable = s.Whole, s.Durable; s.Whole {
-				f.m.w.stats.Refills++
-			}
-			f.m.w.Notef("%s: LeaseFail %+v", f.m.host, fail)
-			err := f.m.do(&fail, &reply, nil)
-			if !f.dead {
-				c.Dropped(f.m.now(), &s, reply.Chunks, err)
-			}
+			c.Probed(f.m.now(), s, unreached, false)
 		case writeback.Hide, writeback.AskParts, writeback.WriteParts, writeback.Seal:
-			f.stripeStep(c, &s)
+			f.stripeStep(c, s)
 		}
+		s = new(writeback.Step) // answers to a Send still refer to the last one
 	}
+	f.unlock()
 }
 
 // send sends the extents of a step.
@@ -165,7 +96,7 @@ func (f *file) send(c *writeback.Chunk, s *writeback.Step) {
 		}
 	}
 	c.Connected(s, known, !slices.Contains(conns, nil))
-	f.begin()
+	f.unlock()
 	m := &wire.Write{Chunk: s.Loc.Chunk, Min: s.Loc.Min, Version: s.Loc.Version, Epoch: f.m.ses.Epoch.Load(), Create: s.Create, Token: s.Loc.Token}
 	for _, e := range s.Extents {
 		m.Off, m.Len, m.Sync, m.What, m.Sums, m.Chain = e.Off, e.Len, e.Sync, e.What(), m.Sums[:0], nil
@@ -182,7 +113,7 @@ func (f *file) send(c *writeback.Chunk, s *writeback.Step) {
 		for i, r := range replicas {
 			answered := func(by chunk.Server, err error) {
 				c.Answered(f.m.now(), e, s.Round, by, err)
-				f.begin()
+				f.unlock()
 			}
 			if errs[i] != nil {
 				answered(r.Server, errs[i])
@@ -206,60 +137,9 @@ func (f *file) send(c *writeback.Chunk, s *writeback.Step) {
 	}
 }
 
-// regain asks for W again after it was lost with unwritten data.
-func (f *file) regain() {
-	f.m.w.crisis()
-	var reply wire.AttrReply
-	var num uint64
-	losses := 0
-	err := f.m.do(&wire.Acquire{Ino: f.ino, Rights: inode.W}, &reply, func(k *request, err error) {
-		if err == nil {
-			f.caps.Grant(k.Num, reply.Rights, inode.W)
-			num, losses = k.Num, f.data.Losses()
-		}
-	})
-	there := true
-	if err == nil && f.data.Stranded() {
-		for _, index := range slices.Sorted(maps.Keys(f.data.Left())) {
-			var locs wire.LayoutReply
-			if err = f.m.do(&wire.Layout{Ino: f.ino, First: index, Count: 1}, &locs, nil); err != nil {
-				break
-			}
-			there = there && len(locs.Chunks) == 1 && f.data.Survives(locs.Chunks[0])
-		}
-	}
-	w := f.m.w
-	f.undelivered = f.data.Undelivered()
-	switch {
-	case !f.data.Stranded():
-	case gone(err):
-		f.bury(err)
-	case forbidden(err):
-		f.data.DeniedW(err)
-		f.known = false
-	case err != nil:
-		w.Sleep(500 * seed.Ms)
-	case !f.caps.May(inode.W): // whoever answers the recall does not wait for a file without W
-		w.Sleep(20 * seed.Ms)
-	case reply.Rights&inode.W == 0 || !f.caps.Fresh(num) || losses != f.data.Losses(): // W came with another reply
-		w.Sleep(20 * seed.Ms)
-	case f.known && reply.Attr.Gen < f.attr.Gen: // the answer to another change has come since
-		w.Sleep(20 * seed.Ms)
-	case f.data.RegainedW(reply.Attr.Size, reply.Attr.Mtime, there):
-		w.Notef("%s: file %d: unwritten data is written after all", f.m.host, f.ino)
-		w.stats.Regained++
-		w.truth.regained(f.m, &f.attr)
-	default:
-		f.known, f.attr = true, reply.Attr
-	}
-	f.begin()
-}
-
 // harden makes what the replicas have accepted durable, once.
 func (f *file) harden() {
-	list := f.data.Accepted()
-	slices.SortFunc(list, func(a, b writeback.Hardening) int { return cmp.Compare(index(a.Chunk), index(b.Chunk)) })
-	for _, h := range list {
+	for _, h := range f.data.Accepted() {
 		f.hardenChunk(h)
 	}
 }
@@ -285,7 +165,7 @@ func (f *file) hardenChunk(h writeback.Hardening) {
 		cond.Wait(f.m.w.Run)
 	}
 	h.Hardened(errs)
-	f.begin()
+	f.unlock()
 }
 
 // syncOf is the request that makes a chunk durable.
@@ -294,4 +174,46 @@ func syncOf(id chunk.ID, token []byte) wire.Message {
 		return &wire.SignedSync{Chunks: []wire.SignedChunk{{Chunk: id, Token: token}}}
 	}
 	return &wire.Sync{Chunks: []chunk.ID{id}}
+}
+
+// background looks after what was written, as the client does.
+func (m *mount) background() {
+	for {
+		m.w.Sleep(100 * seed.Ms)
+		m.recovered()
+		for _, f := range m.sorted() {
+			if f.dir || f.dead || f.making {
+				continue
+			}
+			need := f.data.Look(m.now(), writeback.View{
+				W: f.caps.Holds(inode.W), Frozen: f.caps.Barred(), Closed: f.proto.Closed() && f.caps.Revocations() == 0,
+				Pressed: m.w.plan.pressed && m.w.One(3),
+			})
+			f.unlock()
+			switch need {
+			case writeback.NeedDurable:
+				f.data.Hardening(true)
+				m.Go(func() {
+					f.harden()
+					f.data.Hardening(false)
+					f.unlock()
+				})
+			case writeback.NeedCommit:
+				f.data.Claim()
+				m.Go(func() { m.proto.CommitIdle([]*fileproto.Inode{&f.proto}) })
+			case writeback.NeedOwn, writeback.NeedW:
+				f.data.Claim()
+				m.Go(func() { f.tend(true) })
+			case writeback.NeedSize:
+				m.w.stats.Stripes[streamSizes]++
+				f.data.Claim()
+				m.Go(func() { f.tend(false) })
+			}
+		}
+	}
+}
+
+func (f *file) tend(flush bool) {
+	f.proto.Tend(flush)
+	f.unlock()
 }

@@ -1,0 +1,159 @@
+package client
+
+import (
+	"context"
+
+	"github.com/varvefs/varve/client/writeback"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/class"
+	"github.com/varvefs/varve/internal/fileproto"
+	"github.com/varvefs/varve/wire"
+)
+
+// nodeOwner is a node as package fileproto sees it. The methods are described at fileproto.Owner.
+type nodeOwner struct{ *node }
+
+func nodeOf(f *fileproto.Inode) *node { return f.Owner().(nodeOwner).node }
+
+func (n nodeOwner) Lock()                     { n.mu.Lock() }
+func (n nodeOwner) Unlock()                   { n.mu.Unlock() }
+func (n nodeOwner) Wait(done <-chan struct{}) { n.cond.Wait(&n.mu, done) }
+func (n nodeOwner) Wake()                     { n.cond.Broadcast() }
+
+func (n nodeOwner) Presence() fileproto.Presence {
+	return fileproto.Presence{
+		Making: n.making, Async: n.early > 0, Setting: n.setting > 0, Dir: n.dir != nil,
+		Closed: n.opens == 0 || n.c.finishing(),
+	}
+}
+
+func (n nodeOwner) Observe(fileproto.Event, error) {}
+
+func (n nodeOwner) Start(e *writeback.Effect) { n.data.effect(e) }
+
+func (n nodeOwner) Work(ctx context.Context, w *writeback.Chunk) {
+	if n.data.workPromptly(w, withOthers(ctx)) {
+		Waits(ctx)
+		n.data.work(w)
+	}
+}
+
+func (n nodeOwner) Notes() int {
+	if !n.c.ses.Notes() {
+		return 0
+	}
+	return class.Of(n.attr.Goal).Quorum(wire.NoteReplicas)
+}
+
+func (n nodeOwner) Attempt(again bool) uint64 {
+	if !again && n.receiving == 0 {
+		n.attempt = 0
+	}
+	return n.attempt
+}
+
+func (n nodeOwner) Owes() bool { return n.data.bill.owes() }
+
+func (n nodeOwner) Composing() {
+	if n.setting > 0 {
+		n.enqueueSets() // this Commit may overtake the line
+	}
+}
+
+func (n nodeOwner) Composed(m wire.CommitFile) wire.CommitFile {
+	n.data.bill.reportPages(&m)
+	return m
+}
+
+func (n nodeOwner) Committed() {
+	n.data.bill.pagesCommitted()
+	n.settle()
+}
+
+func (n nodeOwner) Granted(taken, gained inode.Rights) {
+	if taken&(inode.W|inode.D) == inode.W|inode.D {
+		n.c.early.watch(n.node)
+		n.directory().refused = false
+	}
+	if gained&inode.W == 0 {
+		return
+	}
+	n.recounted()
+	if n.data != nil { // other mounts may have written
+		n.data.bill.forgetPages()
+		n.data.gaveUp = false
+	}
+}
+
+func (n nodeOwner) Learned(changed bool) {
+	n.learned = n.c.now()
+	if n.read != 0 {
+		n.attr.Atime = max(n.attr.Atime, n.read)
+	}
+	if changed {
+		n.xattrs.clear() // an access list follows the mode, and capabilities go with a change of owner
+	}
+	n.orphan = n.attr.Nlink == 0 && !n.inTrash()
+}
+
+func (n nodeOwner) Recounted() { n.tellAttr() }
+
+func (n nodeOwner) Revoking(it *fileproto.Revocation) {
+	n.paged = n.paged && n.caps.Revocations() > 1 || n.data != nil || n.dir == nil && !n.known
+	switch {
+	case n.dir == nil:
+	case len(it.Names) > 0:
+		n.dir.changed(n.node, it.Names)
+	case it.Gone&inode.D != 0:
+		n.dir.void(n.node)
+	}
+}
+
+func (n nodeOwner) Forget() { n.dropR() }
+
+func (n nodeOwner) Burying() {
+	if n.data != nil {
+		n.reportLeft()
+	}
+}
+
+func (n nodeOwner) Buried() {
+	n.xattrs.clear()
+	if n.dir != nil {
+		n.dir.void(n.node)
+	}
+	if n.data != nil {
+		n.data.bill.forgetPages()
+		n.forgetCached()
+		n.settle()
+	}
+}
+
+func (n nodeOwner) Cutting(size uint64) { n.data.dropCached(size, ^uint64(0)) }
+
+func (n nodeOwner) Resizing(size uint64) { n.resized(size) }
+
+func (n nodeOwner) WasSet(set *wire.SetAttr) {
+	if set.Valid&wire.SetSize == 0 {
+		return
+	}
+	n.settle()
+	if n.data.ahead = 0; set.Size == 0 && n.failed == ErrWritesLost {
+		n.loss = loss{} // nothing is missing any more
+	}
+}
+
+// CutFailed tells the open Files that the bytes behind the new size are gone, perhaps with the file as long as it was.
+// Later ones need to know only if unwritten data may have been dropped.
+func (n nodeOwner) CutFailed(err error, dropped bool) {
+	earlier := n.loss
+	n.data.Fail(err)
+	if n.proto.Dispatch(); !dropped {
+		n.loss = earlier
+	}
+}
+
+func (n nodeOwner) ReportOpen() bool {
+	n.told = n.told || n.opens > 0
+	return n.opens > 0
+}

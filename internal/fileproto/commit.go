@@ -1,0 +1,156 @@
+package fileproto
+
+import (
+	"context"
+
+	"github.com/varvefs/varve/client/writeback"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// commit is one wire.Commit in flight.
+type commit struct {
+	req   wire.Commit
+	reply wire.CommitReply
+	files []*Inode // of req.Files
+	last  error    // the result of the last of them
+}
+
+// Commit sends one Commit for files that the caller has claimed, and unclaims them. What it reports as written must be
+// durable already. Each file acts on its own result; the error is that of the call, or else of the last file.
+func (m *Mount) Commit(ctx context.Context, files []*Inode, how writeback.How) error {
+	c := &commit{files: make([]*Inode, 0, len(files))}
+	for _, f := range files {
+		f.owner.Lock()
+		if file, ok := f.Compose(how); ok {
+			c.req.Files, c.files = append(c.req.Files, file), append(c.files, f)
+		} else {
+			if !*f.dead && !f.owner.Presence().Making && (!f.holdsW() || f.data.Stranded()) {
+				c.last = status.Errorf(status.NoLease, "inode %d: capability W was lost", f.ino)
+			}
+			f.data.Unclaim()
+		}
+		f.owner.Unlock()
+	}
+	if len(c.files) == 0 {
+		return c.last
+	}
+	err := m.Host.Call(context.WithoutCancel(ctx), &c.req, &c.reply, c.install)
+	if err == nil {
+		return c.last
+	}
+	// No answer is installed once the mount has ended. One may still be when only the caller's patience is over.
+	if m.ended() {
+		for _, f := range c.files {
+			f.owner.Lock()
+			f.data.Unclaim()
+			f.owner.Unlock()
+		}
+	}
+	return err
+}
+
+func (c *commit) install(_ Call, err error) {
+	for i, f := range c.files {
+		f.owner.Lock()
+		c.last = f.Committed(&c.req.Files[i], &c.reply, i, err)
+		f.owner.Unlock()
+	}
+}
+
+// Commit is Mount.Commit for this file alone.
+func (f *Inode) Commit(ctx context.Context, how writeback.How) error {
+	f.owner.Unlock()
+	defer f.owner.Lock()
+	return f.m.Commit(ctx, f.alone[:], how)
+}
+
+// CommitIdle syncs and commits files that the background has claimed. Those that do not become durable are left for its
+// next round.
+func (m *Mount) CommitIdle(files []*Inode) {
+	m.Host.Sync(files)
+	m.Host.Survey(files, writeback.CommitIdle)
+	_ = m.Commit(m.Life, files, writeback.CommitIdle)
+}
+
+// Tend commits a file that is never at rest, or asks for its lost W. It ends the claim of the background. flush: all that
+// was written is made durable first.
+func (f *Inode) Tend(flush bool) {
+	switch {
+	case f.data.Stranded():
+		f.regain()
+	case flush && f.FlushDurable(f.m.Life) != nil, *f.dead:
+	default:
+		_ = f.Commit(f.m.Life, writeback.CommitNews)
+		return
+	}
+	f.data.Unclaim()
+}
+
+// Compose returns what a Commit tells the master of a claimed file; false: nothing.
+func (f *Inode) Compose(how writeback.How) (wire.CommitFile, bool) {
+	f.owner.Composing()
+	p := f.owner.Presence()
+	if *f.dead || p.Making || !f.holdsW() {
+		return wire.CommitFile{}, false
+	}
+	a, closed := f.attr, f.Closed()
+	m := wire.CommitFile{
+		Ino: f.ino, Size: a.Size, Mtime: a.Mtime, Ctime: a.Ctime, Mode: a.Mode, Uid: a.Uid, Gid: a.Gid, Atime: a.Atime,
+		DropW: how == writeback.CommitIdle && closed && !f.caps.Revoking(inode.W) && !p.Setting,
+	}
+	if !f.data.Compose(f.m.Host.Now(), how, closed, &m) {
+		return m, false
+	}
+	return f.owner.Composed(m), true
+}
+
+// Committed takes the master's answer about file i of a Commit, and ends the claim.
+func (f *Inode) Committed(m *wire.CommitFile, reply *wire.CommitReply, i int, err error) error {
+	if err == nil {
+		if i >= len(reply.Codes) || i >= len(reply.Attrs) {
+			err = status.Errorf(status.BadMessage, "commit of inode %d was not answered", f.ino)
+		} else if code := status.Code(reply.Codes[i]); code != status.OK {
+			err = status.Errorf(code, "commit of inode %d", f.ino)
+		}
+	}
+	d := f.data
+	defer d.Unclaim()
+	if *f.dead && err != nil {
+		err = status.Stale // whatever the answer was
+	}
+	if m.DropW { // if it did not go with a connection meanwhile
+		f.caps.Downgrade()
+	}
+	if status.CodeOf(err) == status.NoLease {
+		f.caps.Drop(inode.W)
+	}
+	d.Committed(f.m.Host.Now(), m, err)
+	switch {
+	case *f.dead:
+		return nil
+	case Gone(err):
+		f.Bury()
+		return nil // nothing is left that could be told
+	case status.CodeOf(err) == status.NoLease:
+		return err
+	case err != nil:
+		f.m.Log.Error("the master refused a commit", "inode", uint64(f.ino), "err", err)
+		f.owner.Observe(CommitRefused, err)
+		if d.Fail(err); m.DropW {
+			f.caps.Drop(inode.R)
+			f.forget()
+		}
+		return err
+	}
+	a := &reply.Attrs[i]
+	d.Told(m, a.Size, a.Mtime, f.attr.Size)
+	f.owner.Committed()
+	d.Unclaim() // the master's view is the newer one, but for what has changed since
+	blocks := f.attr.Blocks
+	if f.Learn(a); f.attr.Blocks != blocks {
+		f.owner.Recounted() // a chunk that was made ahead is gone
+	}
+	return nil
+}

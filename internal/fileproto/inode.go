@@ -1,0 +1,125 @@
+package fileproto
+
+import (
+	"context"
+	"errors"
+
+	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/client/caps"
+	"github.com/varvefs/varve/client/writeback"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// State points to what the protocol shares with the Owner, under the Owner's lock.
+type State struct {
+	Caps  *caps.State
+	Attr  *inode.Attr // with the local changes that W allows
+	Known *bool       // Attr was filled under a capability that is still held
+	Dead  *bool       // the inode exists no more
+}
+
+// Inode runs the protocol of one inode.
+type Inode struct {
+	m     *Mount
+	owner Owner
+	ino   inode.Ino
+	caps  *caps.State
+	attr  *inode.Attr
+	known *bool
+	dead  *bool
+	data  *writeback.File // nil: it was neither read nor written
+	alone [1]*Inode       // itself, for the calls that take a list
+}
+
+// Init prepares a zero Inode, which must not be copied afterwards.
+func (f *Inode) Init(m *Mount, owner Owner, ino inode.Ino, s State) {
+	*f = Inode{m: m, owner: owner, ino: ino, caps: s.Caps, attr: s.Attr, known: s.Known, dead: s.Dead, alone: [1]*Inode{f}}
+}
+
+// Attach gives a file its write-back.
+func (f *Inode) Attach(data *writeback.File) { f.data = data }
+
+// Owner returns the owner of Init. It needs no lock.
+func (f *Inode) Owner() Owner { return f.owner }
+
+// Dispatch starts what package writeback has asked for since the last call.
+func (f *Inode) Dispatch() {
+	if f.data == nil {
+		return
+	}
+	for list := f.data.Take(); len(list) > 0; list = f.data.Take() {
+		for i := range list {
+			switch e := &list[i]; e.Do {
+			case writeback.Wake:
+				f.owner.Wake()
+			case writeback.Bury:
+				f.Bury()
+			default:
+				f.owner.Start(e)
+			}
+		}
+	}
+}
+
+// Wait releases the lock until the inode has changed. It fails when ctx or the mount is over.
+func (f *Inode) Wait(ctx context.Context) error {
+	if f.m.ended() {
+		return caller.Ended(f.m.Life)
+	}
+	caller.Waits(ctx)
+	f.block(ctx.Done())
+	if ctx.Err() != nil {
+		return caller.Error(ctx)
+	}
+	return nil
+}
+
+// block is Wait that only done can interrupt. The caller is not woken for its own changes.
+func (f *Inode) block(done <-chan struct{}) {
+	f.Dispatch()
+	f.owner.Wait(done)
+}
+
+// call is Host.Call without the lock.
+func (f *Inode) call(ctx context.Context, req, reply wire.Message, install func(Call, error)) error {
+	f.owner.Unlock()
+	defer f.owner.Lock()
+	return f.m.Host.Call(ctx, req, reply, install)
+}
+
+// AwaitMade waits until the master knows the inode.
+func (f *Inode) AwaitMade(ctx context.Context) error {
+	for f.owner.Presence().Making {
+		f.m.Host.SendAsync()
+		if err := f.Wait(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Bury notes that the inode exists no more.
+func (f *Inode) Bury() {
+	f.owner.Burying()
+	*f.dead, *f.known = true, false
+	f.caps.Drop(caps.All)
+	if f.data != nil {
+		f.data.Discard()
+	}
+	f.owner.Buried()
+	f.owner.Wake()
+}
+
+// Closed reports whether no program writes to the file any more.
+func (f *Inode) Closed() bool { return f.owner.Presence().Closed && !f.caps.Used(inode.W) }
+
+// Gone reports whether an error means that the inode or the session is no more.
+func Gone(err error) bool { return errors.Is(err, status.Stale) || errors.Is(err, status.NotFound) }
+
+// Forbidden reports whether the master has refused a change for good.
+func Forbidden(err error) bool {
+	code := status.CodeOf(err)
+	return code == status.Perm || code == status.Access || code == status.ReadOnly
+}

@@ -1,0 +1,145 @@
+package fileproto
+
+import (
+	"time"
+
+	"github.com/varvefs/varve/client/caps"
+	"github.com/varvefs/varve/client/writeback"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/revoke"
+	"github.com/varvefs/varve/wire"
+)
+
+// Recall begins to serve a wire.Recall, before any later message of the master is looked at: what it revokes is
+// unusable from here on. files are the inodes of its items. The caller runs finish concurrently. That delivers what was
+// done under the capabilities, calls answer, and returns when the inodes are usable again.
+func (m *Mount) Recall(msg *wire.Recall, files []*Inode, answer func(*wire.RecallReply)) (finish func()) {
+	items := make([]*Revocation, len(files))
+	for i, f := range files {
+		f.owner.Lock()
+		items[i] = revoke.Begin(f, f.caps, &msg.Items[i])
+		f.owner.Revoking(items[i])
+		f.owner.Wake()
+		f.owner.Unlock()
+	}
+	return func() { m.run(revoke.New(items), answer) }
+}
+
+// Deliver tells the master everything that was done under W. Nothing new is written meanwhile.
+func (m *Mount) Deliver(files []*Inode) {
+	items := make([]*Revocation, len(files))
+	for i, f := range files {
+		items[i] = &Revocation{Node: f, Ino: f.ino}
+	}
+	m.run(revoke.Deliver(items), nil)
+}
+
+// run carries out the steps of a machine.
+func (m *Mount) run(machine *revoke.Machine[*Inode], answer func(*wire.RecallReply)) {
+	for step, items := machine.Next(); step != revoke.Done; step, items = machine.Next() {
+		switch step {
+		case revoke.Sync:
+			m.Host.Sync(filesOf(items))
+		case revoke.Commit:
+			m.commitAll(filesOf(items))
+		case revoke.Pause:
+			m.Host.Sleep(m.Life, time.Millisecond)
+		case revoke.Invalidate:
+			m.Host.Invalidate(items)
+		case revoke.Answer:
+			m.answer(items, answer)
+		default:
+			for _, it := range items {
+				it.Node.advance(step, it)
+			}
+		}
+	}
+}
+
+func filesOf(items []*Revocation) []*Inode {
+	files := make([]*Inode, len(items))
+	for i, it := range items {
+		files[i] = it.Node
+	}
+	return files
+}
+
+// commitAll commits claimed files and ends their leases. The next round sees what is left.
+func (m *Mount) commitAll(files []*Inode) {
+	m.Host.Survey(files, writeback.CommitAll)
+	_ = m.Commit(m.Life, files, writeback.CommitAll)
+	for _, f := range files {
+		f.owner.Lock()
+		_ = f.AwaitMade(m.Life) // until then no Commit can name it
+		f.owner.Unlock()
+	}
+}
+
+// advance carries out a step that needs the lock, which is not held.
+func (f *Inode) advance(step revoke.Step, it *Revocation) {
+	f.owner.Lock()
+	defer f.owner.Unlock()
+	for !it.Advance(step, f.view()) {
+		if step == revoke.Drain {
+			f.m.Host.SendAsync()
+			f.block(nil)
+		} else {
+			_ = f.Wait(f.m.Life) // the view tells that the mount has ended
+		}
+	}
+	if step == revoke.Forget {
+		f.forget()
+	}
+}
+
+// view describes the inode to package revoke.
+func (f *Inode) view() revoke.View {
+	p := f.owner.Presence()
+	return revoke.View{
+		Caps: f.caps, Data: f.data, Dead: f.over(), Making: p.Making, Setting: p.Setting, Naming: p.Dir && p.Async,
+	}
+}
+
+func (m *Mount) answer(items []*Revocation, answer func(*wire.RecallReply)) {
+	reply := &wire.RecallReply{}
+	for _, it := range items {
+		f := it.Node
+		f.owner.Lock()
+		f.caps.Surrender(it.Revocation)
+		if f.owner.ReportOpen() {
+			reply.Open = append(reply.Open, f.ino)
+		}
+		f.owner.Unlock()
+	}
+	answer(reply)
+	mark := m.Host.Mark()
+	for _, it := range items {
+		it.Node.owner.Lock()
+		it.Node.EndRevocation(it.Revocation, mark)
+		it.Node.owner.Unlock()
+	}
+}
+
+// EndRevocation makes the inode usable again, for the calls from number mark on.
+func (f *Inode) EndRevocation(r caps.Revocation, mark uint64) {
+	f.caps.Answered(r, mark)
+	f.owner.Wake()
+}
+
+// Confirm keeps of the capabilities only those that the master has confirmed on a new connection.
+func (f *Inode) Confirm(kept inode.Rights) revoke.Loss {
+	loss := revoke.Confirm(f.view(), kept)
+	if loss.Forget {
+		f.forget()
+	}
+	if loss.Gone != 0 {
+		f.owner.Wake()
+	}
+	return loss
+}
+
+// forget drops all that only R made good.
+func (f *Inode) forget() {
+	*f.known = false
+	f.owner.Forget()
+}

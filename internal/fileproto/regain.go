@@ -1,0 +1,79 @@
+package fileproto
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
+)
+
+const (
+	raceBackoff  = 20 * time.Millisecond
+	errorBackoff = time.Second
+)
+
+// regain asks for W again after it was lost with dirty data, and decides whether that is written or given up.
+func (f *Inode) regain() {
+	d, life := f.data, f.m.Life
+	f.owner.Observe(Regaining, nil)
+	var reply wire.AttrReply
+	var num uint64
+	losses := 0
+	req := &wire.Acquire{Ino: f.ino, Rights: inode.W, Attempt: f.owner.Attempt(true)}
+	err := f.call(life, req, &reply, func(k Call, err error) {
+		if err != nil {
+			return
+		}
+		f.owner.Lock()
+		defer f.owner.Unlock()
+		num, losses = k.Num(), d.Losses()
+		f.Grant(num, reply.Rights, inode.W)
+	})
+	there := true
+	if err == nil && d.Stranded() {
+		there, err = f.stillThere()
+	}
+	if !d.Stranded() || f.m.ended() {
+		return
+	}
+	f.owner.Observe(Deciding, err)
+	switch {
+	case Gone(err):
+		f.Bury()
+	case Forbidden(err): // it was made immutable meanwhile, or the rule of the credential has changed
+		d.DeniedW(err)
+		*f.known = false // a reader may have kept the size and time of what is given up
+	case err != nil:
+		f.m.Log.Info("waiting for the capability to write", "inode", uint64(f.ino), "err", err)
+		f.sleep(life, errorBackoff)
+	case !f.caps.May(inode.W): // the answer to a revocation does not wait for a file without W
+		f.sleep(life, raceBackoff)
+	case reply.Rights&inode.W == 0 || !f.caps.Fresh(num) || losses != d.Losses():
+		f.sleep(life, raceBackoff) // W came with another reply, and other mounts may have changed the file before
+	case *f.known && reply.Attr.Gen < f.attr.Gen: // the answer to another change has come since
+		f.sleep(life, raceBackoff)
+	case d.RegainedW(reply.Attr.Size, reply.Attr.Mtime, there):
+		f.m.Log.Info("unwritten data is written after all", "inode", uint64(f.ino))
+		f.owner.Observe(Regained, nil)
+	default:
+		*f.known, *f.attr = true, reply.Attr
+	}
+}
+
+// stillThere asks whether the file still has the chunks that were written under lost leases.
+func (f *Inode) stillThere() (bool, error) {
+	left := f.data.Left()
+	for _, index := range slices.Sorted(maps.Keys(left)) {
+		var reply wire.LayoutReply
+		if err := f.call(f.m.Life, &wire.Layout{Ino: f.ino, First: index, Count: 1}, &reply, nil); err != nil {
+			return false, err
+		}
+		if len(reply.Chunks) == 0 || reply.Chunks[0].Chunk == 0 || !f.data.Survives(reply.Chunks[0]) {
+			f.m.Log.Warn("a chunk went with its lease", "inode", uint64(f.ino), "chunk", left[index].String())
+			return false, nil
+		}
+	}
+	return true, nil
+}

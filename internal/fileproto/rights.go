@@ -1,0 +1,178 @@
+package fileproto
+
+import (
+	"context"
+	"time"
+
+	"github.com/varvefs/varve/client/caps"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// WState is how far the capability W is.
+type WState uint8
+
+// The states of W. A write begins at once in WLent, asks the master in WAbsent and WLapsed, and else waits.
+const (
+	WAbsent    WState = iota
+	WAsked            // an Acquire is in flight
+	WLent             // it may be used
+	WLapsed           // it is held, but the session's lease has run out or the attributes are unknown
+	WRevoked          // the master waits for it: uses that have begun go on, and what they wrote is delivered
+	WBarred           // a truncation has the file for itself
+	WReturning        // a Commit in flight gives it back
+	WStranded         // it was lost with dirty data, which Regain writes after all or gives up
+)
+
+// W returns the state of W.
+func (f *Inode) W() WState {
+	switch d := f.data; {
+	case d == nil:
+	case d.Stranded():
+		return WStranded
+	case d.Sealed():
+		return WReturning
+	}
+	switch f.caps.Phase(inode.W, *f.known && f.m.Host.Alive()) {
+	case caps.Lent:
+		return WLent
+	case caps.Asked:
+		return WAsked
+	case caps.Revoked:
+		return WRevoked
+	case caps.Barred:
+		return WBarred
+	}
+	if f.holdsW() {
+		return WLapsed
+	}
+	return WAbsent
+}
+
+var phaseOfW = [...]caps.Phase{
+	WAbsent: caps.Absent, WAsked: caps.Asked, WLent: caps.Lent, WLapsed: caps.Absent, WRevoked: caps.Revoked,
+	WBarred: caps.Barred, WReturning: caps.Revoked, WStranded: caps.Revoked,
+}
+
+// Phase is how far capability r is for a caller that wants to use it.
+func (f *Inode) Phase(r inode.Rights) caps.Phase {
+	if r == inode.W {
+		return phaseOfW[f.W()]
+	}
+	return f.caps.Phase(r, *f.known && f.m.Host.Alive())
+}
+
+// MayFinish reports whether a use of W that has begun may still write.
+func (f *Inode) MayFinish() bool {
+	w := f.W()
+	return w == WLent || (w == WRevoked || w == WBarred) && f.holdsW() && f.m.Host.Alive()
+}
+
+// Can reports whether capability r may be used now.
+func (f *Inode) Can(r inode.Rights) bool { return f.caps.May(r) && f.m.Host.Alive() }
+
+// holdsW reports whether W is there for work that began under it.
+func (f *Inode) holdsW() bool { return f.caps.Holds(inode.W) }
+
+// Grant takes the capabilities that the reply to call number num has brought.
+func (f *Inode) Grant(num uint64, lent, asked inode.Rights) {
+	had := f.caps.Held()
+	taken := f.caps.Grant(num, lent, asked)
+	f.owner.Granted(taken, taken&^had)
+}
+
+// Learn takes over attributes that the master has sent, but for what was changed here.
+func (f *Inode) Learn(a *inode.Attr) {
+	if !f.Can(inode.R) || *f.known && (a.Gen < f.attr.Gen || f.owner.Presence().Async) {
+		return
+	}
+	local, shown, attr := *f.attr, *f.known, f.attr
+	*f.known, *attr = true, *a
+	if d := f.data; d != nil {
+		if !d.Learn(a.Size, a.Mtime, shown) {
+			attr.Size, attr.Mtime = local.Size, local.Mtime
+			attr.Ctime, attr.Blocks = max(local.Ctime, a.Ctime), max(local.Blocks, a.Blocks)
+			sets, kill := d.Local()
+			if kill {
+				attr.Mode, attr.Flags = local.Mode, local.Flags
+			}
+			attr.Take(sets, &local)
+		}
+		if d.MayHoleAny() { // the master does not know better than the estimate
+			attr.Blocks = local.Blocks
+		}
+	}
+	f.owner.Learned(attr.Mode != local.Mode || attr.Flags != local.Flags)
+}
+
+// Enter waits until capability r (R or W) is held, and counts one use of it. A revocation waits for Leave.
+func (f *Inode) Enter(ctx context.Context, r inode.Rights) error {
+	for {
+		switch phase := f.Phase(r); {
+		case *f.dead:
+			return status.Errorf(status.Stale, "inode %d", f.ino)
+		case phase == caps.Lent:
+			f.caps.Use(r)
+			return nil
+		case phase == caps.Absent:
+			if got, err := f.Acquire(ctx, r); got || err != nil {
+				return err
+			}
+		default:
+			if err := f.Wait(ctx); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// Leave ends a use of Enter.
+func (f *Inode) Leave(r inode.Rights) {
+	f.caps.Unuse(r)
+	f.owner.Wake()
+}
+
+// Acquire asks the master for r once. When it is granted, a use is counted before a revocation that follows at once
+// can take it away again, so that all mounts that contend for a file get on.
+func (f *Inode) Acquire(ctx context.Context, r inode.Rights) (got bool, err error) {
+	f.caps.Ask(r)
+	var reply wire.AttrReply
+	if err = f.AwaitMade(ctx); err == nil {
+		err = f.call(ctx, &wire.Acquire{Ino: f.ino, Rights: r, Attempt: f.attempt(r)}, &reply, func(k Call, err error) {
+			if err != nil {
+				return
+			}
+			f.owner.Lock()
+			defer f.owner.Unlock()
+			f.Grant(k.Num(), reply.Rights, r)
+			f.Learn(&reply.Attr)
+			if !*f.dead && f.Phase(r) == caps.Lent && !k.Abandoned() {
+				f.caps.Use(r)
+				got = true
+			}
+		})
+	}
+	if err == nil && !got {
+		f.sleep(ctx, 2*time.Millisecond) // it raced with a revocation
+	}
+	f.caps.Told(r)
+	f.owner.Wake()
+	if Gone(err) {
+		f.Bury()
+	}
+	return got, err
+}
+
+func (f *Inode) sleep(ctx context.Context, d time.Duration) {
+	f.owner.Unlock()
+	defer f.owner.Lock()
+	f.m.Host.Sleep(ctx, d)
+}
+
+func (f *Inode) attempt(r inode.Rights) uint64 {
+	if r != inode.W {
+		return 0
+	}
+	return f.owner.Attempt(false)
+}
