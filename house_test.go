@@ -88,6 +88,7 @@ var rooms = map[string][]string{
 	"test":                  {"..."},
 
 	"fuse/internal/abi":       {"inode", "status"},
+	"fuse/internal/retry":     {"inode"},
 	"fuse/internal/timeout":   {},
 	"fuse/internal/proc":      {"fuse/internal/timeout"},
 	"fuse/internal/options":   {"client", "fuse/internal/abi"},

@@ -33,7 +33,7 @@ func (n *node) guarded() bool { return n.attr.Extra&inode.Guards != 0 }
 func (n *node) mayOpen(flags uint32) error {
 	cuts := flags&syscall.O_TRUNC != 0
 	switch changes := cuts || flags&syscall.O_ACCMODE != syscall.O_RDONLY; {
-	case changes && (n.ino.ReadOnly() || n.inTrash() && n.opens == 0):
+	case changes && (n.ino.ReadOnly() || n.inTrash() && !n.keptOpen()):
 		return status.ReadOnly
 	case changes && n.guarded() && !n.attr.Extra.MayOpen(flags&syscall.O_APPEND != 0, cuts):
 		return status.Perm

@@ -106,7 +106,7 @@ func (n *node) open(flags uint32) *File {
 // newFile is open without a record for a successor. mu is held.
 func (n *node) newFile(flags uint32) *File {
 	f := &File{c: n.c, n: n, flags: flags, keep: n.keep}
-	f.late = (n.orphan || n.inTrash()) && (n.files.first == nil || n.files.first.late)
+	f.late = (n.orphan || n.inTrash()) && !n.keptOpen()
 	n.opens++
 	n.files.add(f)
 	n.limbo = false
@@ -162,29 +162,33 @@ func (f *File) Close() error {
 		n.receiving--
 	}
 	n.failsReads = n.failsReads && !f.readFailed
-	n.opens--
 	n.files.remove(f)
 	f.saveClose()
 	f.split.end(n)
-	if n.opens == 0 {
+	n.dropOpen()
+	n.mu.Unlock()
+	n.unpin()
+	return nil
+}
+
+// dropOpen takes back one count of opens. mu is held.
+func (n *node) dropOpen() {
+	if n.opens--; n.opens == 0 {
 		if n.data != nil {
 			n.data.Closed(n.c.now())
 		}
 		if n.orphan {
-			f.c.spaceFreed()
+			n.c.spaceFreed()
 			n.linger = 0
 			n.toLimbo()
 		} else if n.unflushed() {
 			n.data.Push()
 		}
 		if n.told {
-			f.c.releaseLater(n)
+			n.c.releaseLater(n)
 		}
 	}
 	n.cond.Broadcast()
-	n.mu.Unlock()
-	n.unpin()
-	return nil
 }
 
 // WriteAt writes p at off. When it returns the bytes are here, in this client,

@@ -51,9 +51,11 @@ func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (
 		}
 	}
 	err = c.early.ask(ctx, a)
-	if errors.Is(err, status.Stale) {
+	n.mu.Lock()
+	if errors.Is(err, status.Stale) || errors.Is(err, status.CrossDevice) && n.keptOpen() { // not reached through the trash
 		err = status.NotFound
 	}
+	n.mu.Unlock()
 	if err != nil {
 		return Node{}, err
 	}

@@ -18,7 +18,7 @@ func (n *node) inTrash() bool { return n.attr.Flags&inode.Trashed != 0 }
 func (n *node) frozen() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.ino.ReadOnly() || n.inTrash() && n.opens == 0
+	return n.ino.ReadOnly() || n.inTrash() && !n.keptOpen()
 }
 
 // outlives says whether an inode that is about to lose its last name will need what is not written yet. mu is held.

@@ -15,13 +15,12 @@ import (
 )
 
 // A file handle is an inode number, and a removed file keeps its number in the trash. Its handle must be stale all the
-// same, while its path below the trash opens it, and so does a path that led to it a moment ago. For an inode that the
-// kernel has cached the OPEN is the same in all cases, so the mount looks at the calling thread.
+// same, while its path below the trash opens it. For an inode that the kernel has cached the OPEN is the same in
+// both cases, so the mount looks at the calling thread.
 
 // staleHandle says whether an open of an inode must fail with ESTALE because it is in the trash.
 func (f *fileSystem) staleHandle(ctx context.Context, ino inode.Ino, thread uint32) bool {
-	n, err := f.client.GetAttr(ctx, ino)
-	return err == nil && n.Attr.Flags&inode.Trashed != 0 && opensByHandle(ctx, thread)
+	return f.inTrash(ctx, ino) && opensByHandle(ctx, thread)
 }
 
 // opensByHandle says whether a thread that waits for the mount is one of the kernel's NFS server, or is in

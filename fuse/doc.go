@@ -11,11 +11,12 @@
 //	metafs     the virtual directories of the mount of removed files
 //	abi        the kernel's numbers and layouts
 //	proc       what /proc tells of a calling thread
+//	retry      which threads repeat a system call after ESTALE
 //	removers   which process removes a name, for the trash
 //
 // It keeps no truth of its own. A node id is an inode number (the mount's root is node 1 whatever directory it shows),
 // so that a file which was merely looked up costs nothing here. Directories that another mount moves (moved.go) and
-// those of snapshots (snapdir.go) are special.
+// those of snapshots (snapdir.go) are special, and so is an inode that is removed during a call (removed.go).
 //
 // Requests that programs make by the thousand are taken apart in hot.go, the others by go-fuse; both call the methods
 // of fileSystem. What the kernel announces decides what it is given to keep (kernel.go). The rule of a credential may

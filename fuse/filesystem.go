@@ -12,6 +12,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/cache"
 	"github.com/varvefs/varve/fuse/internal/removers"
+	"github.com/varvefs/varve/fuse/internal/retry"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
@@ -52,6 +53,7 @@ type fileSystem struct {
 	mapsDirect bool        // the kernel maps files that go around its page cache; set by INIT
 	probing    atomic.Bool // see probeAbsent
 	removers   removers.Table
+	retries    retry.Table
 	climbers   state.Climbers
 }
 
@@ -90,7 +92,7 @@ func (f *fileSystem) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name str
 		return code
 	}
 	f.dirs.BeginLook(parent)
-	n, err := f.client.Lookup(ctx, parent, name)
+	n, err := f.lookup(ctx, parent, name)
 	substitute := err == nil && n.Attr.Kind == inode.Dir && f.foundDir(ctx, &n, state.EntryName{Dir: parent, Name: name})
 	cacheable := f.dirs.EndLook(parent) && !isStandIn(h)
 	code = abi.StatusOf(err)

@@ -77,7 +77,7 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	}
 	if in.Valid&(gofuse.FATTR_SIZE|gofuse.FATTR_UID|gofuse.FATTR_GID) != 0 && in.Valid&gofuse.FATTR_MODE == 0 {
 		if err := f.killSgid(ctx, ino, &in.InHeader); err != nil {
-			return abi.StatusOfInode(err)
+			return f.changeFailed(ctx, ino, err)
 		}
 	}
 	var n client.Node
@@ -91,7 +91,7 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 		f.notify.Forget(ino)
 	}
 	if err != nil {
-		return abi.StatusOfInode(err)
+		return f.changeFailed(ctx, ino, err)
 	}
 	// Unlike any other reply, that of a SETATTR would make attributes valid even if they
 	// were invalidated while it was on its way. So it makes none valid.

@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"errors"
 	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -9,6 +10,7 @@ import (
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -87,6 +89,9 @@ func (f *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string
 	cacheable := f.dirs.EndChange(parent)
 	if ctx.Killed() {
 		f.notify.Forget(ino, state.EntryName{Dir: parent, Name: name})
+	}
+	if errors.Is(err, status.CrossDevice) && f.justRemoved(ctx, ino) {
+		return errStale
 	}
 	if err != nil {
 		return abi.StatusOf(err)

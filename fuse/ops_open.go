@@ -2,7 +2,6 @@ package fuse
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"time"
 
@@ -61,7 +60,7 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 	if err != nil {
 		return f.openFailed(ctx, in, err)
 	}
-	if file.WasRemoved() && opensByHandle(ctx, in.Pid) {
+	if file.WasRemoved() && (f.justRemoved(ctx, ino) || opensByHandle(ctx, in.Pid)) {
 		_ = file.Close()
 		return errStale
 	}
@@ -70,8 +69,9 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 }
 
 // openFailed is the answer to an OPEN that the client has refused.
-func (f *fileSystem) openFailed(ctx context.Context, in *gofuse.OpenIn, err error) gofuse.Status {
-	if errors.Is(err, status.ReadOnly) && f.staleHandle(ctx, f.nodes.Ino(in.NodeId), in.Pid) {
+func (f *fileSystem) openFailed(ctx *transport.Request, in *gofuse.OpenIn, err error) gofuse.Status {
+	ino := f.nodes.Ino(in.NodeId)
+	if errors.Is(err, status.ReadOnly) && (f.justRemoved(ctx, ino) || f.staleHandle(ctx, ino, in.Pid)) {
 		return errStale
 	}
 	return abi.StatusOfInode(err)
@@ -119,8 +119,10 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name st
 	}
 	f.dirs.BeginChange(m.Parent)
 	n, file, err := f.client.Create(ctx, m, in.Flags|unix.O_EXCL)
-	if errors.Is(err, status.Exists) && in.Flags&unix.O_EXCL == 0 {
-		n, file, err = f.openExisting(ctx, in, m.Parent, name)
+	for errors.Is(err, status.Exists) && in.Flags&unix.O_EXCL == 0 {
+		if n, file, err = f.openExisting(ctx, in, m.Parent, name); errors.Is(err, status.NotFound) {
+			n, file, err = f.client.Create(ctx, m, in.Flags|unix.O_EXCL)
+		}
 	}
 	cacheable := f.dirs.EndChange(m.Parent)
 	if ctx.Killed() {
@@ -169,25 +171,29 @@ func (f *fileSystem) makeFile(in *gofuse.CreateIn, name string) wire.Make {
 // openExisting opens what another mount has made since the kernel last looked.
 // The kernel has checked the right to make the file, not the right to open this
 // one. Where that is not beyond doubt the answer is ESTALE: the kernel walks the
-// path again, finds the file and checks everything itself.
-func (f *fileSystem) openExisting(ctx context.Context, in *gofuse.CreateIn, parent inode.Ino, name string) (client.Node, *client.File, error) {
-	n, err := f.client.Lookup(ctx, parent, name)
-	if err != nil || !mayOpen(&n.Attr, in.Uid, in.Flags) {
+// path again, finds the file and checks everything itself. In the second attempt the mount has to judge.
+func (f *fileSystem) openExisting(
+	ctx *transport.Request, in *gofuse.CreateIn, parent inode.Ino, name string,
+) (client.Node, *client.File, error) {
+	n, release, err := client.LookupAndHold(ctx, f.client, parent, name)
+	if err != nil {
+		return client.Node{}, nil, err
+	}
+	defer release()
+	switch need := needToOpen(in.Flags); {
+	case n.Attr.Kind != inode.File:
 		return client.Node{}, nil, status.Stale
+	case access.Surely(&n.Attr, in.Uid, need):
+	case !f.retries.Repeats(in.Pid):
+		return client.Node{}, nil, status.Stale
+	case !(&toolQuestion{f: f, ctx: ctx, who: in.Caller}).may(&n.Attr, need):
+		return client.Node{}, nil, status.Access
 	}
 	file, err := f.client.OpenFile(ctx, n.Attr.Ino, in.Flags&^unix.O_EXCL)
 	if err != nil {
 		return client.Node{}, nil, err
 	}
 	return n, file, nil
-}
-
-// mayOpen says whether uid may surely open a file with these flags.
-func mayOpen(a *inode.Attr, uid, flags uint32) bool {
-	if a.Kind != inode.File {
-		return false
-	}
-	return access.Surely(a, uid, needToOpen(flags))
 }
 
 // Flush is close(2) of one descriptor: its process's record locks go, and

@@ -111,7 +111,7 @@ func (f *fileSystem) SetXAttr(cancel <-chan struct{}, in *gofuse.SetXAttrIn, nam
 		return code
 	}
 	kill := in.SetXAttrFlags&gofuse.SETXATTR_ACL_KILL_SGID != 0
-	code = abi.StatusOfInode(f.client.SetXattr(ctx, ino, name, value, in.Flags, kill))
+	code = f.changeFailed(ctx, ino, f.client.SetXattr(ctx, ino, name, value, in.Flags, kill))
 	if ctx.Killed() {
 		f.notify.Forget(ino)
 	}
@@ -129,7 +129,7 @@ func (f *fileSystem) RemoveXAttr(cancel <-chan struct{}, h *gofuse.InHeader, nam
 	if code != gofuse.OK {
 		return code
 	}
-	code = abi.StatusOfInode(f.client.RemoveXattr(ctx, ino, name))
+	code = f.changeFailed(ctx, ino, f.client.RemoveXattr(ctx, ino, name))
 	if ctx.Killed() {
 		f.notify.Forget(ino)
 	}

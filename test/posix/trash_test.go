@@ -236,6 +236,16 @@ func testTrashFrozen(t *testing.T, p pair) {
 			}
 		}
 		wantText(t, f, "x")
+		reader := open(t, f, os.O_RDONLY)
+		wantErrno(t, "fchmod", reader.Chmod(0o777), unix.EROFS)
+		wantErrno(t, "write beside a reader", os.WriteFile(f, nil, 0o644), unix.EROFS)
+		if err := os.Link(f, a); !errors.Is(err, unix.EXDEV) && !errors.Is(err, unix.ENOENT) { // no links while a has it open
+			t.Errorf("link: %v", err)
+		}
+		must(t, reader.Close())
+		byPath := open(t, f, unix.O_PATH)
+		wantText(t, fmt.Sprint("/proc/self/fd/", byPath.Fd()), "x")
+		wantErrno(t, "chmod by O_PATH", os.Chmod(fmt.Sprint("/proc/self/fd/", byPath.Fd()), 0o777), unix.EROFS)
 	}
 	must(t, os.RemoveAll(trashOf(b)))
 	exists(t, trashOf(a), false)

@@ -233,6 +233,9 @@ func (r *Conn) answer(b *Frame, later bool) error {
 			m = abi.Refuse(b.Out, b.unique, code)
 		}
 	}
+	if m >= abi.OutHeaderSize && b.opcode != abi.OpRead {
+		r.handler.Answered(abi.Header(b.Request()), gofuse.Status(-abi.As[gofuse.OutHeader](b.Out).Status))
+	}
 	left := r.calls.Over(b.unique)
 	switch {
 	case interrupt && m > 0:

@@ -35,6 +35,8 @@ func (*flat) Forget(_, _ uint64)            {}
 func (*flat) Negotiate([]byte) error        { return nil }
 func (*flat) Admit(_, _ []byte) (int, bool) { return 0, false }
 
+func (*flat) Answered(*gofuse.InHeader, gofuse.Status) {}
+
 func (f *flat) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name string, out *gofuse.EntryOut) gofuse.Status {
 	ctx := f.conn.calls.NewRequest(f.ctx, cancel, h, auth.User{})
 	if strings.HasPrefix(name, "far") {

@@ -1,0 +1,114 @@
+// Package retry knows which threads repeat a system call. After ESTALE the kernel looks the whole path up again, but only
+// once, so the handlers of package fuse must not let the second attempt fail. Table.mu is its only lock, and is not held
+// during a callback.
+package retry
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+)
+
+// The kernel does not report the end of a system call, so all that is known of one also ends by time.
+const (
+	attemptFor = 5 * time.Second
+	refusedFor = time.Minute
+)
+
+// Table has the threads of one mount; the zero value is empty. Thread 0 stands for all that the mount cannot see.
+type Table struct {
+	count atomic.Int32 // of attempts
+
+	mu       sync.Mutex
+	attempts map[uint32]*attempt
+	refused  map[refusal]struct{}
+}
+
+// attempt is the second attempt of a system call.
+type attempt struct {
+	releases []func()
+}
+
+type refusal struct {
+	thread uint32
+	ino    inode.Ino
+}
+
+// Begin notes that a thread gets ESTALE.
+func (t *Table) Begin(thread uint32) { t.begin(thread, &attempt{}) }
+
+func (t *Table) begin(thread uint32, a *attempt) {
+	t.End(thread)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.attempts == nil {
+		t.attempts = map[uint32]*attempt{}
+	}
+	t.attempts[thread] = a
+	t.count.Store(int32(len(t.attempts)))
+	time.AfterFunc(attemptFor, func() { t.end(thread, a) })
+}
+
+// End notes that a thread's system call is over.
+func (t *Table) End(thread uint32) {
+	if a := t.attempt(thread); a != nil && thread != 0 {
+		t.end(thread, a)
+		for _, release := range a.releases {
+			release()
+		}
+	}
+}
+
+func (t *Table) end(thread uint32, a *attempt) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.attempts[thread] == a {
+		delete(t.attempts, thread)
+		t.count.Store(int32(len(t.attempts)))
+	}
+}
+
+func (t *Table) attempt(thread uint32) *attempt {
+	if t.count.Load() == 0 {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.attempts[thread]
+}
+
+// Repeats reports whether a thread may be in its second attempt.
+func (t *Table) Repeats(thread uint32) bool { return t.attempt(thread) != nil }
+
+// AtEnd calls release once, when a thread's system call is over.
+func (t *Table) AtEnd(thread uint32, release func()) {
+	release = sync.OnceFunc(release)
+	time.AfterFunc(attemptFor, release)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if a := t.attempts[thread]; a != nil && thread != 0 {
+		a.releases = append(a.releases, release)
+	}
+}
+
+// First reports whether this is the first time of late that a thread arrives at an inode.
+func (t *Table) First(thread uint32, ino inode.Ino) bool {
+	key := refusal{thread, ino}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if _, again := t.refused[key]; again {
+		return false
+	}
+	if t.refused == nil {
+		t.refused = map[refusal]struct{}{}
+	}
+	t.refused[key] = struct{}{}
+	time.AfterFunc(refusedFor, func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		delete(t.refused, key)
+	})
+	return true
+}
