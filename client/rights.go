@@ -28,6 +28,9 @@ func (n *node) seen(a *inode.Attr) Node {
 	if n.known && n.can(inode.R) {
 		return Node{Attr: n.attr, AttrTTL: n.c.ttl()}
 	}
+	if n.proto.Ahead() {
+		return Node{Attr: n.attr}
+	}
 	return Node{Attr: *a}
 }
 

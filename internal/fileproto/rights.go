@@ -82,9 +82,12 @@ func (f *Inode) Grant(num uint64, lent, asked inode.Rights) {
 	f.owner.Granted(taken, taken&^had)
 }
 
+// Ahead reports whether the attributes here may be newer than the master's, as until a revocation of W is answered.
+func (f *Inode) Ahead() bool { return *f.known && f.data != nil && f.holdsW() && f.m.Host.Alive() }
+
 // Learn takes over attributes that the master has sent, but for what was changed here.
 func (f *Inode) Learn(a *inode.Attr) {
-	if !f.Can(inode.R) || *f.known && (a.Gen < f.attr.Gen || f.owner.Presence().Async) {
+	if !f.Can(inode.R) && !f.Ahead() || *f.known && (a.Gen < f.attr.Gen || f.owner.Presence().Async) {
 		return
 	}
 	local, shown, attr := *f.attr, *f.known, f.attr
