@@ -29,8 +29,14 @@ func (f *fileSystem) fillEntry(out *gofuse.EntryOut, h *gofuse.InHeader, n *clie
 	if cacheable && !isStandIn(h) {
 		out.SetEntryTimeout(ttl(n.EntryTTL))
 	}
+	f.uncover(h, &n.Attr)
 	out.SetAttrTimeout(f.inodes.Get(n.Attr.Ino).Named(f.attrTTL(n)))
 	abi.FillAttr(&out.Attr, f.shown(h, &n.Attr))
+}
+
+// uncover precedes an answer from which the kernel may take a larger size.
+func (f *fileSystem) uncover(h *gofuse.InHeader, a *inode.Attr) {
+	f.notify.Uncover(f.inodes.Get(a.Ino), int64(a.Size), func() { f.calls.Yield(h.Unique) })
 }
 
 // attrTTL is how long the kernel may keep attributes. Those of a directory are

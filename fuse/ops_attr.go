@@ -22,21 +22,27 @@ const (
 // GetAttr is stat(2) of an inode that the kernel knows.
 func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *gofuse.AttrOut) (code gofuse.Status) {
 	defer f.meters.observe(opGetAttr, time.Now(), &code)
-	q := f.inodes.Question(f.nodes.Ino(in.NodeId))
-	n, err := f.getAttr(cancel, &in.InHeader)
-	if err != nil {
-		return abi.StatusOfInode(err)
+	// Only reads and seeks name their file. A raise makes the kernel discard the answer, which a check of
+	// permissions needs.
+	ctx, raise := f.context(cancel, &in.InHeader), in.Flags()&gofuse.FUSE_GETATTR_FH != 0
+	for {
+		q := f.inodes.Question(f.nodes.Ino(in.NodeId))
+		n, err := f.getAttr(ctx, &in.InHeader)
+		if err != nil {
+			return abi.StatusOfInode(err)
+		}
+		if !raise || f.notify.Raise(ctx, q, int64(n.Attr.Size), n.AttrTTL > 0) {
+			out.SetTimeout(q.Answer(f.attrTTL(&n)))
+			abi.FillAttr(&out.Attr, f.shown(&in.InHeader, &n.Attr))
+			return gofuse.OK
+		}
 	}
-	out.SetTimeout(q.Answer(f.attrTTL(&n)))
-	abi.FillAttr(&out.Attr, f.shown(&in.InHeader, &n.Attr))
-	return gofuse.OK
 }
 
 // getAttr answers only when what the kernel does with a directory's attributes
 // is in order: it follows names in it.
-func (f *fileSystem) getAttr(cancel <-chan struct{}, h *gofuse.InHeader) (client.Node, error) {
+func (f *fileSystem) getAttr(ctx *transport.Request, h *gofuse.InHeader) (client.Node, error) {
 	ino := f.nodes.Ino(h.NodeId)
-	ctx := f.context(cancel, h)
 	f.dirs.AwaitExpired(ctx, ino, func() bool { return proc.OnlyLooks(h.Pid) })
 	if h.NodeId == gofuse.FUSE_ROOT_ID && ofMount(h.Pid) {
 		return f.getRoot(ctx, ino)
@@ -45,6 +51,7 @@ func (f *fileSystem) getAttr(cancel <-chan struct{}, h *gofuse.InHeader) (client
 	if isStandIn(h) {
 		n.AttrTTL = 0
 	}
+	f.uncover(h, &n.Attr)
 	return n, err
 }
 
@@ -52,7 +59,7 @@ func (f *fileSystem) getAttr(cancel <-chan struct{}, h *gofuse.InHeader) (client
 func (f *fileSystem) Statx(cancel <-chan struct{}, in *gofuse.StatxIn, out *gofuse.StatxOut) (code gofuse.Status) {
 	defer f.meters.observe(opGetAttr, time.Now(), &code)
 	q := f.inodes.Question(f.nodes.Ino(in.NodeId))
-	n, err := f.getAttr(cancel, &in.InHeader)
+	n, err := f.getAttr(f.context(cancel, &in.InHeader), &in.InHeader)
 	if err != nil {
 		return abi.StatusOfInode(err)
 	}
@@ -92,6 +99,9 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	}
 	if err != nil {
 		return f.changeFailed(ctx, ino, err)
+	}
+	if in.Valid&gofuse.FATTR_SIZE != 0 {
+		f.inodes.Get(ino).Truncated(int64(n.Attr.Size))
 	}
 	// Unlike any other reply, that of a SETATTR would make attributes valid even if they
 	// were invalidated while it was on its way. So it makes none valid.

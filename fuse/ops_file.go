@@ -118,6 +118,9 @@ func (f *fileSystem) finishRead(r *reading, view *client.View) (n int, code gofu
 		r.page.Arrived() // there are no bytes whose arrival could matter
 		return 0, abi.StatusOf(err)
 	}
+	if n < len(r.buf) {
+		r.h.open.Ends(r.off + int64(n))
+	}
 	f.carried(&r.head, n, 0)
 	f.replies.Await(r.ctx.Unique, r.page)
 	return n, gofuse.OK
@@ -144,6 +147,10 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 	if mapped && f.notify.Postpone(f.ctx, h.open, h, data, int64(in.Offset)) {
 		f.carried(&in.InHeader, 0, int(in.Size))
 		return in.Size, gofuse.OK
+	}
+	if !mapped && (h.Direct || in.Flags&(unix.O_APPEND|unix.O_DIRECT) != 0) {
+		h.open.Bypass(int64(in.Size))
+		defer h.open.Bypass(-int64(in.Size))
 	}
 	if h.Direct && !mapped {
 		h.open.Settled(ctx)
@@ -298,7 +305,13 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRa
 	if err := f.killIDs(ctx, to.Ino, &in.InHeader); err != nil {
 		return 0, abi.StatusOf(err)
 	}
-	n, err := f.client.CopyRange(ctx, from.file, int64(in.OffIn), to.file, int64(in.OffOut), int64(min(in.Len, copyMost)))
+	most := int64(min(in.Len, copyMost))
+	to.open.Bypass(most)
+	defer to.open.Bypass(-most)
+	n, err := f.client.CopyRange(ctx, from.file, int64(in.OffIn), to.file, int64(in.OffOut), most)
+	if n > 0 && to.open.PageCached() { // the kernel drops them only after the answer, and a read may raise the size first
+		f.notify.Pages(to.open, cache.Span{Off: int64(in.OffOut), End: int64(in.OffOut) + int64(n)})
+	}
 	f.reached(in.Unique, to.open, int64(in.OffOut))
 	if ctx.Killed() {
 		f.notify.Forget(to.Ino)

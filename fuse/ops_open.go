@@ -95,6 +95,9 @@ func (f *fileSystem) opened(file *client.File, in *gofuse.InHeader, flags uint32
 		Direct: mayGoAround && flags&(unix.O_DIRECT|unix.O_APPEND) != 0,
 	})
 	h.file = file
+	if flags&unix.O_TRUNC != 0 {
+		h.open.Truncated(0)
+	}
 	switch {
 	case h.Direct && flags&unix.O_DIRECT != 0:
 		out.OpenFlags = gofuse.FOPEN_DIRECT_IO | gofuse.FOPEN_PARALLEL_DIRECT_WRITES

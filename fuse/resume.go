@@ -2,10 +2,7 @@ package fuse
 
 import (
 	"cmp"
-	"context"
 	"fmt"
-	"maps"
-	"sync"
 	"time"
 	"unsafe"
 
@@ -66,7 +63,7 @@ func Resume(cfg Config, devices []int) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.resumed = &resumed{f: s.fs, lost: map[inode.Ino]bool{}, syncing: map[*handle]bool{}, sizing: map[*cache.Inode]bool{}}
+	s.resumed = &resumed{f: s.fs, lost: map[inode.Ino]bool{}, syncing: map[*handle]bool{}}
 	read := store.Requests.Inherit()
 	changed := changedBy(read)
 	var unanswered []*state.Request
@@ -107,9 +104,6 @@ type resumed struct {
 	f       *fileSystem
 	lost    map[inode.Ino]bool // have lost pages that were changed through a mapping
 	syncing map[*handle]bool   // an FSYNC or FSYNCDIR may have consumed their error
-
-	mu     sync.Mutex
-	sizing map[*cache.Inode]bool // a read or seek waits for their size
 }
 
 func (r *resumed) root() inode.Ino {
@@ -164,13 +158,6 @@ func (r *resumed) fileOf(in []byte) *handle {
 
 // Park is transport.Parker's. It lets the client drop pages while it connects.
 func (r *resumed) Park(in, out []byte, lost bool) (n int, done bool) {
-	if q := abi.As[gofuse.GetAttrIn](in); q.Opcode == abi.OpGetAttr && q.Flags()&gofuse.FUSE_GETATTR_FH != 0 {
-		if h := r.f.open.get(q.Fh()); h != nil && !h.Dir {
-			r.mu.Lock()
-			r.sizing[h.open] = true
-			r.mu.Unlock()
-		}
-	}
 	q, h := abi.As[gofuse.WriteIn](in), r.fileOf(in) // a READ has the same layout
 	if h == nil || q.Opcode != abi.OpRead && q.Opcode != abi.OpWrite {
 		return 0, false
@@ -202,26 +189,6 @@ func (r *resumed) Abandon(in []byte) {
 	if h := r.fileOf(in); h != nil && abi.Header(in).Opcode == abi.OpWrite {
 		r.f.notify.Forget(h.Ino)
 	}
-}
-
-// raiseSizes serves the reads that wait for a size. A notification may have overtaken them, and then the kernel takes
-// none from the answer. All requests are still parked, so it does not wait long for a mount that is writing the file.
-func (r *resumed) raiseSizes() {
-	ctx, stop := context.WithTimeout(r.f.ctx, cache.Patience)
-	defer stop()
-	r.mu.Lock()
-	sizing := maps.Clone(r.sizing)
-	r.mu.Unlock()
-	var all sync.WaitGroup
-	for o := range sizing {
-		all.Go(func() {
-			r.f.notify.RaiseSize(o, func(ino inode.Ino) uint64 {
-				n, _ := r.f.client.GetAttr(ctx, ino) // size 0 raises nothing
-				return n.Attr.Size
-			})
-		})
-	}
-	all.Wait()
 }
 
 // connect gives the handles the files of the client, and opens the gate.

@@ -135,7 +135,6 @@ func (s *Server) Connect(c *client.Client) {
 	s.fs.store.Mount.Root.Store(uint64(c.Root()))
 	s.fs.client, s.fs.nodes.Root = c, c.Root
 	if s.resumed != nil {
-		s.resumed.raiseSizes()
 		s.conn.Activate(s.resumed.connect)
 	} else {
 		s.fs.notify.Attach(s.channel.Tell, c.Root, s.log)

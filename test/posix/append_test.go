@@ -2,9 +2,12 @@ package posix_test
 
 import (
 	"bytes"
+	"io"
 	"os"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -39,4 +42,63 @@ func testCachedAppenders(t *testing.T, p pair) {
 			}
 		}
 	}
+}
+
+// Each write of a mount makes its kernel discard the sizes that it has asked for. Reads and SEEK_END still see every
+// append that has returned.
+func testFinishedAppends(t *testing.T, p pair) {
+	a, b := p.at("log")
+	followAppends(t, 40, []string{a, b}, []string{a, a, b, b})
+}
+
+// An append goes around the page cache, whose last page lacks it for a moment.
+func testFollowedAppends(t *testing.T, p pair) {
+	a, _ := p.at("log")
+	followAppends(t, 500, []string{a}, []string{a, a})
+}
+
+// followAppends has each writer append so many records, while each reader looks at the end of the file.
+func followAppends(t *testing.T, records int, writers, readers []string) {
+	record := []byte("a record\n")
+	write(t, writers[0], "")
+	var writing, reading sync.WaitGroup
+	var finished atomic.Int64
+	var over atomic.Bool
+	for _, path := range readers {
+		f, buf := open(t, path, os.O_RDONLY), make([]byte, 1<<16)
+		reading.Go(func() {
+			for !over.Load() && !t.Failed() {
+				least := finished.Load()
+				if end, err := f.Seek(0, io.SeekEnd); end < least {
+					t.Errorf("SEEK_END gives %d (%v) after appends up to %d", end, err, least)
+				}
+				least = finished.Load()
+				var st unix.Stat_t
+				if err := unix.Fstat(int(f.Fd()), &st); st.Size < least {
+					t.Errorf("fstat gives %d (%v) after appends up to %d", st.Size, err, least)
+				}
+				least = finished.Load()
+				from := max(least-100, 0)
+				n, err := unix.Pread(int(f.Fd()), buf, from)
+				if err != nil || from+int64(n) < least || bytes.IndexByte(buf[:n], 0) >= 0 {
+					t.Errorf("a read at %d gives %q (%v) after appends up to %d", from, buf[:max(n, 0)], err, least)
+				}
+			}
+		})
+	}
+	for _, path := range writers {
+		f := open(t, path, os.O_WRONLY|os.O_APPEND)
+		writing.Go(func() {
+			for range records {
+				if _, err := f.Write(record); err != nil {
+					t.Error(err)
+				}
+				finished.Add(int64(len(record)))
+				time.Sleep(20 * time.Microsecond) // the others take a turn
+			}
+		})
+	}
+	writing.Wait()
+	over.Store(true)
+	reading.Wait()
 }

@@ -48,6 +48,8 @@ func TestTwoMounts(t *testing.T) {
 		"Permissions":        testPermissionsElsewhere,
 		"Appenders":          testAppenders,
 		"CachedAppenders":    testCachedAppenders,
+		"FinishedAppends":    testFinishedAppends,
+		"FollowedAppends":    testFollowedAppends,
 		"SameDirectory":      testSameDirectory,
 		"MovedIntoContended": testMovedIntoContended,
 		"MovedDirectory":     testMovedDirectory,

@@ -16,21 +16,21 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/varvefs/varve/test/latency"
 	"github.com/varvefs/varve/test/testbed"
 )
 
 // takeover has a mount whose worker is replaced. The cluster's own mount is the other one.
 type takeover struct {
 	*cluster
-	dir string
+	dir      string
+	released bool // the first worker is of a release
 }
 
 func newTakeover(t *testing.T) *takeover { return newTakeoverFrom(t, program) }
 
 // newTakeoverFrom mounts with another program.
 func newTakeoverFrom(t *testing.T, first string) *takeover {
-	c := &takeover{start(t), filepath.Join(t.TempDir(), "replaced")}
+	c := &takeover{start(t), filepath.Join(t.TempDir(), "replaced"), first != program}
 	c.Program = first
 	c.must(c.Mount(nil, c.dir))
 	c.Program = program
@@ -255,21 +255,22 @@ func TestCrashWithCallsUnderWay(t *testing.T) {
 	c.until(time.Minute, "the lock of the closed file is free", func() bool { return unix.Flock(int(rival.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil })
 }
 
-// TestTakeoverUnderLoad has both mounts append to one file and read it, so that revocations are under way.
+// TestTakeoverUnderLoad has both mounts append to one file and read it, so that revocations are under way. A worker of
+// 0.4.0 may end a read before a finished append, and so may a read that has begun with one. No other read may.
 func TestTakeoverUnderLoad(t *testing.T) {
 	bothWays(t, func(c *takeover, replace func(), crashes bool) {
-		if strings.Contains(c.t.Name(), "reload_from") && !latency.Enforced() {
-			c.t.Skip("a read can end before a finished append, which fails one run in six; 'make soak' runs it")
-		}
 		var programs sync.WaitGroup
 		var serial, served atomic.Int64
-		var stop atomic.Bool
+		var stop, released atomic.Bool
+		released.Store(c.released)
 		defer programs.Wait()
 		defer stop.Store(true)
 		for _, dir := range []string{c.dir, c.dir, c.mnt} {
+			mayEndEarly := func() bool { return dir == c.dir && released.Load() }
 			programs.Go(func() {
 				for !stop.Load() {
-					if err := appendAndFind(dir+"/log", fmt.Sprintf("<%d>", serial.Add(1))); err != nil && !(crashes && dir == c.dir && errors.Is(err, unix.EIO)) {
+					err := appendAndFind(dir+"/log", fmt.Sprintf("<%d>", serial.Add(1)), mayEndEarly)
+					if err != nil && !(crashes && dir == c.dir && errors.Is(err, unix.EIO)) {
 						c.t.Error(err)
 					}
 					if dir == c.dir {
@@ -280,24 +281,30 @@ func TestTakeoverUnderLoad(t *testing.T) {
 		}
 		for range 4 {
 			replace()
+			released.Store(false)
 			before := served.Load()
 			c.until(time.Minute, "programs go on", func() bool { return served.Load() > before+10 })
 		}
 	})
 }
 
-func appendAndFind(name, record string) error {
+func appendAndFind(name, record string, mayEndEarly func() bool) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
 	if err != nil {
 		return err
 	}
 	_, err = f.WriteString(record)
 	err = errors.Join(err, f.Sync(), f.Close())
-	text, readErr := os.ReadFile(name)
-	if n := strings.Count(string(text), record); n > 1 || n == 0 && err == nil && readErr == nil {
-		again, _ := os.ReadFile(name) // tells a short read from a lost append
-		return fmt.Errorf("%s has %s %d times in %d bytes; a second read finds it at %d of %d",
-			name, record, n, len(text), bytes.Index(again, []byte(record)), len(again))
+	for {
+		excused := mayEndEarly()
+		text, readErr := os.ReadFile(name)
+		switch n := strings.Count(string(text), record); {
+		case n == 1, n == 0 && (err != nil || readErr != nil):
+			return errors.Join(err, readErr)
+		case n > 1 || !excused:
+			again, _ := os.ReadFile(name) // tells a short read from a lost append
+			return fmt.Errorf("%s has %s %d times in %d bytes; a second read finds it at %d of %d",
+				name, record, n, len(text), bytes.Index(again, []byte(record)), len(again))
+		}
 	}
-	return errors.Join(err, readErr)
 }

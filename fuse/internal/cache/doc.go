@@ -27,10 +27,11 @@
 //
 // A rename moves the kernel's entry with its TTL, so that the new name may have to be expired (rename.go).
 //
-// A notification about an open inode is sent only when the kernel has something to forget: one that comes
-// while the kernel asks for the size has a read go by an old one (grants.go). That a file has become shorter
+// The kernel may discard the size that it has asked for, so the mount raises it before it answers (size.go). A notification
+// about an open inode is sent only when the kernel has something to forget (grants.go). That a file has become shorter
 // the kernel learns from READs, of which the right one has to be answered first (shortened.go). That it has become longer
 // the kernel may not know when it writes (lengthened.go).
 //
-// Locks: inodeShard.mu, then Inode.mu, then those of package state. None is held during a notification.
+// Locks: size.raising, then inodeShard.mu, then Inode.mu, then those of package state. Only the first is held during a
+// notification.
 package cache

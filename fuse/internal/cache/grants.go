@@ -8,7 +8,7 @@ import (
 
 // The kernel goes by a file's size when it reads, and asks for it when its attributes are not valid. Of the
 // answer it takes nothing if a notification about the inode has come since it asked: then the read
-// goes by the size of before, which may be older than changes that were over long ago. So a notification about an open
+// goes by the size of before, which may be larger than the file has been for long. So a notification about an open
 // inode is sent only if the kernel has something that it must forget, and attributes are granted to it only from
 // the second answer after one on: while mounts take turns at a file there is nothing to forget, but for pages.
 
@@ -50,6 +50,8 @@ func (l *grants) forgotten(begun uint64, pages bool) {
 type Question struct {
 	o       *Inode // nil: it is not open
 	notices uint64
+	doubts  uint64 // of Inode.size
+	ends    uint64 // likewise
 }
 
 // Question notes that the attributes of an inode are about to be read for the kernel.
@@ -60,7 +62,7 @@ func (t *Inodes) Question(ino inode.Ino) Question {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return Question{o, o.grants.notices}
+	return Question{o, o.grants.notices, o.size.doubts, o.size.ends}
 }
 
 // Answer is how long the kernel may believe the attributes, which are good for ttl.

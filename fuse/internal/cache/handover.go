@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/varvefs/varve/fuse/internal/notify"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/memtable"
@@ -204,26 +203,6 @@ func (o *Inode) Park(s Span) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.pages.parked = append(o.pages.parked, s)
-}
-
-// RaiseSize gives the kernel the size of an inode that it was told to forget, if that is larger than the one it has.
-// No request may be answered meanwhile: the kernel might learn of a later truncation first.
-func (n *Invalidator) RaiseSize(o *Inode, sizeOf func(inode.Ino) uint64) {
-	o.mu.Lock()
-	doubted := o.pages.last.doubted
-	o.mu.Unlock()
-	if !doubted {
-		return
-	}
-	size := sizeOf(o.ino)
-	if size == 0 {
-		return
-	}
-	notify.NewNotice(func(by *notify.Sender) {
-		if err := notify.WithSize(n.nodes.Node(o.ino), size, func(b []byte) { _ = n.send(by, b) }); err != nil {
-			n.log.Warn("a read may end at an earlier size of its file", "inode", o.ino, "err", err)
-		}
-	}).Await(nearPatience) // it sets the size before it waits for the last page
 }
 
 // Connected says that there is a client, which knows of the late writes that an earlier process has lost.

@@ -33,6 +33,7 @@ type Inode struct {
 	mu       sync.Mutex
 	grants   grants
 	pages    pages
+	size     size
 	late     late
 	saved    savedInode
 	mappable int // handles through which pages can be changed in memory

@@ -26,6 +26,8 @@ func (o *Inode) doubtSize() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.pages.last = lastPage{doubted: true}
+	o.size.raised = 0
+	o.size.doubts++
 }
 
 // Cleared returns the page of which the kernel may clear a part when it writes at off.

@@ -1,0 +1,155 @@
+package cache
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/varvefs/varve/client/caller"
+	"github.com/varvefs/varve/fuse/internal/notify"
+)
+
+// The kernel asks for a file's size before SEEK_END, and before a read that reaches behind the size that it has. It
+// discards the answer if it has had a notification, another answer or a write in the meantime, or is extending the
+// file. Then the call goes by the old size. So the mount raises the kernel's size before it answers. It has no such
+// means to lower it: see shortened.go.
+//
+// A larger size uncovers the rest of the page in which the old one ended. The mount drops that page first if it may
+// lack the bytes of a write in work, or if the kernel may have cleared them (lengthened.go).
+
+// size is what the mount knows of the kernel's size of an open file. Inode.mu guards all but raising.
+type size struct {
+	raising sync.RWMutex // a truncation is answered only when no size from before it is on its way
+
+	raised   int64  // the kernel's size is no smaller; 0 if another mount may have changed the file since
+	doubts   uint64 // counts how often another mount may have
+	end      int64  // where the kernel was last told that the file ends
+	ends     uint64 // counts how often it was told
+	bypassed int64  // bytes of the writes in work that do not go to their place in the page cache
+}
+
+// Bypass counts the bytes of a write that the kernel's pages lack until the mount has dropped them.
+func (o *Inode) Bypass(bytes int64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.size.bypassed += bytes
+}
+
+// Ends notes that a short READ is about to tell the kernel where the file ends.
+func (o *Inode) Ends(at int64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.size.tell(at)
+}
+
+func (s *size) tell(end int64) {
+	s.ends++
+	s.end, s.raised = end, min(s.raised, end)
+}
+
+// Truncated notes that a truncation is about to be answered. The inode is nil if it is not open.
+func (o *Inode) Truncated(to int64) {
+	if o != nil {
+		o.size.raising.Lock()
+		defer o.size.raising.Unlock()
+		o.Ends(to)
+	}
+}
+
+// Uncover must precede an answer that has a file's size. The inode is nil if it is not open.
+func (n *Invalidator) Uncover(o *Inode, size int64, waits func()) {
+	if o == nil {
+		return
+	}
+	if lacking := o.lacking(); lacking > 0 && size > 0 {
+		waits()
+		n.Pages(o, Span{max(size-lacking, 0), size}) // the kernel sends one extending write at a time
+	}
+}
+
+// lacking is how many bytes the writes in work have that may be missing in pages.
+func (o *Inode) lacking() int64 {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	p := &o.pages
+	if p.cached == 0 && !p.used {
+		return 0
+	}
+	bytes := o.size.bypassed
+	if p.stirred() && len(p.fills)+len(p.reads) > 0 {
+		for _, w := range p.writes {
+			bytes += w.End - w.Off
+		}
+	}
+	return bytes
+}
+
+// Raise makes the kernel's size no smaller than the one that was read for q. If stable, no other mount can change
+// the file without a revocation. It returns false if a truncation may have overtaken q: the size must be read again.
+func (n *Invalidator) Raise(ctx context.Context, q Question, size int64, stable bool) bool {
+	o := q.o
+	if o == nil {
+		return true
+	}
+	needed, doubted := o.needsRaise(size, stable)
+	if !needed {
+		return true
+	}
+	caller.Waits(ctx)
+	if doubted {
+		n.dropLastPage(ctx, o)
+	}
+	o.size.raising.RLock()
+	defer o.size.raising.RUnlock()
+	if q.overtaken(size) {
+		return false
+	}
+	notify.NewNotice(func(by *notify.Sender) {
+		if err := notify.WithSize(n.nodes.Node(o.ino), uint64(size), func(b []byte) { _ = n.send(by, b) }); err != nil {
+			n.log.Warn("a read may end at an earlier size of its file", "inode", o.ino, "err", err)
+		}
+	}).Await(heldPatience) // the kernel sets the size before it waits for the last page
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if stable && o.size.doubts == q.doubts {
+		o.size.raised = max(o.size.raised, size)
+	}
+	return true
+}
+
+// needsRaise says whether the kernel's size may be smaller, and whether another mount may be the cause.
+func (o *Inode) needsRaise(size int64, stable bool) (needed, doubted bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !stable {
+		o.size.raised, o.pages.last.doubted = 0, true
+	}
+	return size > o.size.raised, o.size.raised == 0 && o.pages.last.doubted
+}
+
+// overtaken says whether the kernel was told of an earlier end since q was asked.
+func (q Question) overtaken(size int64) bool {
+	q.o.mu.Lock()
+	defer q.o.mu.Unlock()
+	return q.o.size.ends != q.ends && q.o.size.end < size
+}
+
+// dropLastPage drops the page that the kernel may clear for a write of which the mount has not heard yet. Such a write
+// may be waiting for a page that a request in work holds, so those come first.
+func (n *Invalidator) dropLastPage(ctx context.Context, o *Inode) {
+	o.mu.Lock()
+	inWork := slices.Concat(o.pages.reads, o.pages.writes)
+	o.mu.Unlock()
+	for _, io := range inWork {
+		select {
+		case <-io.done:
+		case <-ctx.Done():
+		}
+	}
+	o.mu.Lock()
+	end := o.pages.last.end
+	o.mu.Unlock()
+	if end > 0 {
+		n.Pages(o, Span{end - PageSize, end})
+	}
+}
