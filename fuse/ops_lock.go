@@ -9,6 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/fuse/internal/abi"
+	"github.com/varvefs/varve/fuse/internal/cache"
+	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
@@ -100,7 +102,16 @@ func (f *fileSystem) setLock(ctx context.Context, h *handle, in *gofuse.LkIn, wa
 			return gofuse.EINTR
 		}
 	}
+	locked := state.Range{First: l.Start, Last: l.End}
+	if l.Type != wire.LockWrite && h.open.Locks.Exclusive(who, locked) {
+		f.writeStores(ctx, h, in.Pid)
+	}
 	_, err := h.file.Lock(ctx, l)
+	if err == nil && l.Type == wire.LockWrite {
+		h.open.Locks.Excludes(who, locked)
+	} else if err == nil {
+		h.open.Locks.Shares(who, locked)
+	}
 	if errors.Is(err, status.Interrupted) {
 		return gofuse.EINTR
 	}
@@ -113,8 +124,26 @@ func (f *fileSystem) setLock(ctx context.Context, h *handle, in *gofuse.LkIn, wa
 	return abi.StatusOfInode(err)
 }
 
-// unlock frees all that an owner has locked in a file.
+// writeStores hands what a thread's process has stored into its mappings of a file to the client, where the next holder
+// of its lock finds it. The kernel writes such pages only when it drops them, and does not say whether a file is mapped.
+func (f *fileSystem) writeStores(ctx context.Context, h *handle, thread uint32) {
+	if h.open.MayBeMapped() {
+		mappings, err := proc.Mappings(thread, f.store.Mount.Connection)
+		if err != nil { // as in another namespace of processes
+			f.notify.Pages(h.open, cache.WholeInode)
+		}
+		for _, m := range mappings {
+			if m.Ino == uint64(h.Ino) {
+				f.notify.Pages(h.open, cache.Span{Off: m.Off, End: m.End})
+			}
+		}
+	}
+	h.open.Stored(ctx)
+}
+
+// unlock frees all that an owner has locked in a file that is closed, for which the kernel has written its pages.
 func (f *fileSystem) unlock(ctx context.Context, h *handle, who state.Owner) {
+	h.open.Stored(ctx)
 	l := wire.Lock{Owner: who.ID, Flock: who.Flock, Type: wire.LockFree, End: lockEnd}
 	if _, err := h.file.Lock(ctx, l); err != nil {
 		f.log.Warn("unlock", "inode", h.Ino, "err", err)

@@ -63,6 +63,8 @@ func TestTwoMounts(t *testing.T) {
 		"LockCounter":        testLockCounter,
 		"LockWait":           testLockWait,
 		"MappedElsewhere":    testMappedElsewhere,
+		"MappedUnderLock":    testMappedUnderLock,
+		"UnlockKeepsPages":   testUnlockKeepsPages,
 		"MappedAndChanged":   testMappedAndChanged,
 		"WorkingDirectory":   testWorkingDirectory,
 	} {

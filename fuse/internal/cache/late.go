@@ -109,6 +109,15 @@ func (o *Inode) Settled(ctx context.Context) {
 	}
 }
 
+// Stored returns when the client has all mapped pages that the kernel has sent, or ctx ends.
+func (o *Inode) Stored(ctx context.Context) {
+	o.mu.Lock()
+	inWork := slices.DeleteFunc(slices.Clone(o.pages.writes), func(w *PageIO) bool { return !w.mapped })
+	o.mu.Unlock()
+	awaitAll(ctx, inWork)
+	o.Settled(ctx)
+}
+
 // Mapped counts handles through which pages can be changed in memory.
 func (o *Inode) Mapped(d int) {
 	o.mu.Lock()

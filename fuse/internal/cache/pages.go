@@ -2,10 +2,12 @@ package cache
 
 import (
 	"cmp"
+	"context"
 	"math"
 	"os"
 	"slices"
 
+	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/fuse/internal/notify"
 )
 
@@ -87,6 +89,17 @@ type PageIO struct {
 	drops  uint64        // of a READ: pages.drops when its bytes were fetched
 	final  bool          // of a READ: its bytes are on their way to the kernel
 	done   chan struct{} // closed when a READ's answer has arrived, a WRITE was carried out
+}
+
+// awaitAll returns when some READs have arrived and WRITEs were carried out, or ctx ends.
+func awaitAll(ctx context.Context, list []*PageIO) {
+	for _, io := range list {
+		caller.Waits(ctx)
+		select {
+		case <-io.done:
+		case <-ctx.Done():
+		}
+	}
 }
 
 // PageCached says whether the page cache may have something of this inode.

@@ -140,12 +140,7 @@ func (n *Invalidator) dropLastPage(ctx context.Context, o *Inode) {
 	o.mu.Lock()
 	inWork := slices.Concat(o.pages.reads, o.pages.writes)
 	o.mu.Unlock()
-	for _, io := range inWork {
-		select {
-		case <-io.done:
-		case <-ctx.Done():
-		}
-	}
+	awaitAll(ctx, inWork)
 	o.mu.Lock()
 	end := o.pages.last.end
 	o.mu.Unlock()

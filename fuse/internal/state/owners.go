@@ -25,6 +25,7 @@ type LockOwners struct {
 	mu        sync.Mutex
 	owners    map[Owner]uint64        // lock owners and the handle they locked through last
 	saved     map[Owner]memtable.Key  // those, and the ones whose locks are being freed
+	exclusive map[Owner][]Range       // what they may hold write locks on
 	freeing   int                     // RELEASEs that free locks
 	freeings  uint64                  // those that have done so
 	releasing map[Owner]chan struct{} // closed when a RELEASE has freed their locks
@@ -70,6 +71,7 @@ func (o *LockOwners) Unlocked(who Owner) {
 	if _, again := o.owners[who]; !again {
 		o.Store.owners.Remove(o.saved[who])
 		delete(o.saved, who)
+		delete(o.exclusive, who)
 	}
 }
 
@@ -84,6 +86,7 @@ func (s *Store) LoadOwners(of func(inode.Ino) *LockOwners) {
 	for key, r := range s.owners.All() {
 		if o := of(r.ino); o != nil {
 			o.set(r.who, r.handle, key)
+			o.setExclusive(r.who, []Range{EveryByte})
 		} else {
 			s.owners.Remove(key)
 		}
