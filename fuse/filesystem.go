@@ -50,6 +50,8 @@ type fileSystem struct {
 	log     *slog.Logger
 	ctx     context.Context
 
+	replaceable bool // another process can go on from Config.State
+
 	mapsDirect bool        // the kernel maps files that go around its page cache; set by INIT
 	probing    atomic.Bool // see probeAbsent
 	removers   removers.Table

@@ -2,7 +2,6 @@ package fuse
 
 import (
 	"bytes"
-	"log/slog"
 	"runtime/debug"
 	"unsafe"
 
@@ -204,18 +203,22 @@ func isPollFile(h *gofuse.InHeader, in []byte) bool {
 		h.NodeId == gofuse.FUSE_ROOT_ID && h.Opcode == abi.OpLookup && bytes.HasPrefix(in[abi.HeaderSize:], []byte(pollFile+"\x00"))
 }
 
-// carryOut is op, or EIO when it panics.
+// carryOut is op; for a panic see panicked.
 func (f *fileSystem) carryOut(op hotOp, in, out []byte) (n int, code gofuse.Status, ok bool) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			n, code, ok = 0, panicked(f.log, reason), true
+			n, code, ok = 0, f.panicked(reason), true
 		}
 	}()
 	return op(f, in, out)
 }
 
-// panicked is the answer to a request whose handler has panicked.
-func panicked(log *slog.Logger, reason any) gofuse.Status {
-	log.Error("BUG: panic while answering the kernel", "reason", reason, "stack", string(debug.Stack()))
+// panicked is the answer to a request whose handler has panicked. The handler may have left an inode locked. So a worker
+// that can have a successor dies instead, and its parent starts another one.
+func (f *fileSystem) panicked(reason any) gofuse.Status {
+	f.log.Error("BUG: panic while answering the kernel", "reason", reason, "stack", string(debug.Stack()))
+	if f.replaceable {
+		panic(reason)
+	}
 	return gofuse.EIO
 }

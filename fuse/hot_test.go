@@ -118,6 +118,17 @@ func TestNotHot(t *testing.T) {
 	}
 }
 
+func TestPanicEndsAWorkerWithAParent(t *testing.T) {
+	f := withoutClient()
+	f.replaceable = true
+	defer func() {
+		if recover() == nil {
+			t.Error("the worker goes on, perhaps with a locked inode")
+		}
+	}()
+	f.AnswerHot(message(abi.OpGetAttr, gofuse.GetAttrIn{}, ""), make([]byte, 4096))
+}
+
 // FuzzHot: whatever comes is answered with a whole answer, or left to go-fuse.
 func FuzzHot(f *testing.F) {
 	for _, in := range hotMessages {

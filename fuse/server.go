@@ -161,6 +161,7 @@ func newServer(cfg Config, store *state.Store, dir string, fd int) (*Server, err
 		dir: dir, log: cfg.Log, ctx: ctx, notify: kernel, dirs: kernel.Dirs, inodes: kernel.Inodes,
 		store: store, open: handles{saved: store.Handles}, aliases: store.LoadAliases(), nodes: state.Nodes{Views: store.LoadViews()},
 	}
+	fs.replaceable = cfg.State != nil
 	if m := store.Mount; m.MapsAll {
 		fs.mapping.all = &auth.User{Uid: m.MapUid, Gid: m.MapGid}
 	}
@@ -172,6 +173,7 @@ func newServer(cfg Config, store *state.Store, dir string, fd int) (*Server, err
 }
 
 func (s *Server) connConfig(cfg Config, agreed *gofuse.MountOptions) transport.Config {
+	agreed.PanicHandler = s.fs.panicked
 	return transport.Config{
 		Server: gofuse.NewProtocolServer(s.fs, agreed), Handler: s.fs, Calls: &s.fs.calls, Store: s.fs.store,
 		Hot: !cfg.Options.Debug, Spin: time.Duration(cfg.Options.SpinUS) * time.Microsecond,
@@ -191,7 +193,6 @@ func protocol(o *options.Options, checked bool, log *slog.Logger) *gofuse.MountO
 		MaxBackground:        o.MaxBackground,
 		Debug:                o.Debug,
 		Logger:               slog.NewLogLogger(log.Handler(), level),
-		PanicHandler:         func(reason any) gofuse.Status { return panicked(log, reason) },
 		EnableLocks:          true,
 		DisabledCapabilities: o.LocalLocks(),
 		EnableAcl:            checked, // it has the kernel check permissions
