@@ -4,19 +4,39 @@ import (
 	"cmp"
 	"context"
 	"syscall"
-
-	"github.com/varvefs/varve/status"
 )
 
 // A write can fail after it has returned. Each File that is open then has the failure until a sync returns it.
 // No other call uses it up, since no program may see its error: the kernel closes the descriptors of a child that ends,
 // and makes a short count of an error in the middle of a large write(2).
 
-// loss is what an inode has lost, until a Sync has reported it. It is guarded by node.mu.
-type loss struct {
-	failed     error // a lost change or write, for the next Sync
-	failsReads bool  // see readFailure
-	earlier    bool  // it is that of an earlier mount on the same directory
+// lossRecord is what an inode has lost. As with Linux's errseq, each failure raises a counter, and each File has a cursor
+// that shows how far it has reported them. Both are guarded by node.mu.
+type lossRecord struct {
+	seq   uint64
+	err   error     // the last failure
+	state lossState // for Files that are opened after it
+}
+
+// lossState is what a loss does to a File that was not open when it happened. Each state includes those before it.
+type lossState uint8
+
+const (
+	lossReported   lossState = iota // nothing: a Sync has reported it, or there was none
+	lossOfEarlier                   // the next Sync fails; an earlier mount on the same directory has lost the writes
+	lossFailsSync                   // the next Sync fails
+	lossFailsReads                  // reads fail, too; see readFailure
+)
+
+func (l *lossRecord) unreported() bool { return l.state != lossReported }
+
+func (l *lossRecord) raise(s lossState) { l.state = max(l.state, s) }
+
+// lossCursor is how far a File has reported the failures of its inode.
+type lossCursor struct {
+	seq     uint64 // of the last one that a sync has reported
+	toWrite bool   // a write has returned the last failure
+	toRead  bool   // a read has
 }
 
 // Fail is for a caller that has acknowledged a write which then failed with err. It is reported like any lost write.
@@ -26,17 +46,23 @@ func (f *File) Fail(err error) {
 	f.n.file().Fail(err)
 }
 
-// keepFailure keeps a new failure for the Files that are open, and for the next Sync in case none of them reports it.
-// mu is held.
-func (n *node) keepFailure() {
-	n.loss = loss{failed: ErrWritesLost, failsReads: true}
-	if err, _ := n.data.Failure(); n.c.closing.Load() {
-		n.c.closeErr.CompareAndSwap(nil, &err)
-	}
+// keepFailure keeps a new failure for the Files that are open, and for later ones in case none of them reports it. mu is
+// held.
+func (n *node) keepFailure(err error, later lossState) {
+	n.loss.seq, n.loss.err = n.loss.seq+1, err
+	n.loss.raise(later)
 	for f := n.files.first; f != nil; f = f.fence.next {
-		f.warned, f.readFailed = false, false
+		f.cursor.toWrite, f.cursor.toRead = false, false
 		f.save()
 	}
+}
+
+// behind returns the failure that no sync of the File has reported, or nil. mu is held.
+func (f *File) behind() error {
+	if f.cursor.seq == f.n.loss.seq {
+		return nil
+	}
+	return f.n.loss.err
 }
 
 // unreported returns the failure that the File has, or nil. mu is held.
@@ -44,15 +70,7 @@ func (f *File) unreported() error {
 	if f.fence.lostWrites && f.flags&syscall.O_ACCMODE != syscall.O_RDONLY {
 		return ErrWritesLost
 	}
-	if d := f.n.data; d != nil {
-		if err, count := d.Failure(); count != f.seen {
-			return err
-		}
-	}
-	if f.saved.owed != status.OK {
-		return status.Errorf(f.saved.owed, "an earlier write to inode %d", f.n.ino)
-	}
-	return nil
+	return f.behind()
 }
 
 // failure is unreported, but returns an error only when the kernel has forgotten what was lost. mu is held before and
@@ -69,11 +87,11 @@ func (f *File) failure(ctx context.Context) error {
 
 // writeFailure is failure, once: it stops a writer early, and lets it write again.
 func (f *File) writeFailure(ctx context.Context) error {
-	if f.warned {
+	if f.cursor.toWrite {
 		return nil
 	}
 	err := f.failure(ctx)
-	if f.warned = err != nil; f.warned {
+	if f.cursor.toWrite = err != nil; f.cursor.toWrite {
 		f.save()
 	}
 	return err
@@ -84,10 +102,10 @@ func (f *File) writeFailure(ctx context.Context) error {
 // have failed is closed; those of a writer fail until it has had the error itself. mu is held.
 func (f *File) readFailure() error {
 	writer := f.flags&syscall.O_ACCMODE != syscall.O_RDONLY
-	if f.warned || !f.n.failsReads && (!writer || f.unreported() == nil) {
+	if f.cursor.toWrite || f.n.loss.state != lossFailsReads && (!writer || f.unreported() == nil) {
 		return nil
 	}
-	f.readFailed = true
+	f.cursor.toRead = true
 	return ErrWritesLost
 }
 
@@ -97,8 +115,8 @@ func (f *File) syncWrite(ctx context.Context, before uint64) error {
 	if err := f.n.fsync(ctx, true); err != nil {
 		return err
 	}
-	if err, count := f.n.data.Failure(); count != before {
-		return cmp.Or(f.fence.err(), f.writeFailure(ctx), err)
+	if l := f.n.loss; l.seq != before {
+		return cmp.Or(f.fence.err(), f.writeFailure(ctx), l.err)
 	}
 	if f.unreported() != nil {
 		return f.fence.err() // an earlier write has returned it
@@ -109,15 +127,12 @@ func (f *File) syncWrite(ctx context.Context, before uint64) error {
 // syncFailure is the error of a sync that has written all that there is. mu is held before and after.
 func (f *File) syncFailure(ctx context.Context) error {
 	fenced, err := f.fence.err(), f.failure(ctx)
-	if err == nil && fenced == nil {
-		err = f.n.failed
+	if err == nil && fenced == nil && f.n.loss.unreported() {
+		err = ErrWritesLost
 	}
 	if err != nil && ctx.Err() == nil { // else the program is being killed
 		f.saved.reporting()
-		f.saved.owed, f.n.loss = status.OK, loss{}
-		if d := f.n.data; d != nil {
-			_, f.seen = d.Failure()
-		}
+		f.cursor.seq, f.n.loss.state = f.n.loss.seq, lossReported
 		f.save()
 	}
 	return cmp.Or(fenced, err)

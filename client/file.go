@@ -19,8 +19,7 @@ type File struct {
 	c        *Client
 	n        *node
 	flags    uint32
-	seen     uint64 // failures of writes that a sync has reported; guarded by n.mu
-	warned   bool   // a write has reported the last one; guarded by n.mu
+	cursor   lossCursor
 	keep     bool
 	made     bool // by Create
 	received bool // by OpenReceived
@@ -33,8 +32,6 @@ type File struct {
 	fence    fence
 	split    splitWrite
 	saved    savedFile
-
-	readFailed bool // a read has reported the last failure of a write; guarded by n.mu
 }
 
 // OpenFile opens a file. Of the flags of open(2) O_TRUNC is carried out, and
@@ -105,15 +102,14 @@ func (n *node) open(flags uint32) *File {
 
 // newFile is open without a record for a successor. mu is held.
 func (n *node) newFile(flags uint32) *File {
-	f := &File{c: n.c, n: n, flags: flags, keep: n.keep}
+	f := &File{c: n.c, n: n, flags: flags, keep: n.keep, cursor: lossCursor{seq: n.loss.seq}}
 	f.late = (n.orphan || n.inTrash()) && !n.keptOpen()
 	n.opens++
 	n.files.add(f)
 	n.limbo = false
 	if n.attr.Kind == inode.File {
 		n.keep = n.can(inode.R) && n.attr.Extra&inode.NoDataCache == 0
-		_, f.seen = n.file().Failure()
-		f.memory = &n.data.memory
+		f.memory = &n.file().memory
 	} else {
 		f.memory = &fileMemory{budget: n.c.budget}
 	}
@@ -161,7 +157,9 @@ func (f *File) Close() error {
 	if f.received {
 		n.receiving--
 	}
-	n.failsReads = n.failsReads && !f.readFailed
+	if f.cursor.toRead {
+		n.loss.state = min(n.loss.state, lossFailsSync)
+	}
 	n.files.remove(f)
 	f.saveClose()
 	f.split.end(n)
@@ -230,7 +228,7 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 	if flags.More && len(p) > 0 {
 		f.split.begin(n)
 	}
-	_, failures := n.file().Failure()
+	failures := n.loss.seq
 	urgent := !flags.Sync && n.file().AwaitsSync(len(p))
 	n.write(off, p, urgent)
 	room.end()

@@ -34,7 +34,7 @@ func (f *File) MarkLost() {
 	n := f.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.failed, n.earlier = ErrWritesLost, false; f.fence.lostWrites {
+	if n.loss.raise(lossFailsSync); f.fence.lostWrites {
 		return
 	}
 	f.fence.lostWrites = true
@@ -86,9 +86,13 @@ func (n *node) inheritFile(key memtable.Key, r *saved.File) *File {
 	defer n.mu.Unlock()
 	n.attr.Ino, n.attr.Kind = n.ino, inode.Kind(r.Kind)
 	f := n.newFile(r.Open)
-	f.saved, f.late = savedFile{key, r, status.Code(r.Error)}, r.Flags&saved.Removed != 0
+	f.saved, f.late = savedFile{key, r}, r.Flags&saved.Removed != 0
 	f.fence.thread, f.fence.anyOwner, f.fence.lostWrites = r.Thread, r.Flags&saved.Locker != 0, r.Flags&saved.LostWrites != 0
-	f.warned = r.Flags&saved.Warned != 0
+	if code := status.Code(r.Error); code != status.OK { // the earlier process has not reported it
+		n.loss.err = status.Errorf(code, "an earlier write to inode %d", n.ino)
+		f.cursor.seq--
+	}
+	f.cursor.toWrite = r.Flags&saved.Warned != 0
 	if r.Flags&saved.Fenced != 0 {
 		n.files.fence(f)
 	}
@@ -103,9 +107,14 @@ func (n *node) inherit(key memtable.Key, r *saved.Inode, keepW bool) {
 	if n.caps.Own(inode.Rights(r.Rights)); !keepW {
 		n.caps.Downgrade()
 	}
-	if r.Flags&(saved.Dirty|saved.Failed) != 0 {
-		n.loss = loss{failed: ErrWritesLost, failsReads: r.Flags&saved.FailsReads != 0}
-		n.earlier = r.Flags&(saved.Dirty|saved.Earlier) == saved.Earlier
+	switch {
+	case r.Flags&(saved.Dirty|saved.Failed) == 0:
+	case r.Flags&saved.FailsReads != 0:
+		n.loss.state = lossFailsReads
+	case r.Flags&(saved.Dirty|saved.Earlier) == saved.Earlier:
+		n.loss.state = lossOfEarlier
+	default:
+		n.loss.state = lossFailsSync
 	}
 	for f := n.files.first; f != nil && r.Flags&saved.Dirty != 0; f = f.fence.next {
 		f.fence.lostWrites = true
@@ -118,7 +127,7 @@ func (n *node) inherit(key memtable.Key, r *saved.Inode, keepW bool) {
 func (c *Client) dropUnbacked() {
 	for _, f := range c.inherited {
 		f.n.mu.Lock()
-		backed := f.n.caps.Held()&inode.R != 0 && f.n.failed == nil && f.fence.err() == nil && f.saved.owed == status.OK
+		backed := f.n.caps.Held()&inode.R != 0 && !f.n.loss.unreported() && f.fence.err() == nil && f.behind() == nil
 		f.n.mu.Unlock()
 		if !backed {
 			c.forgetInKernel(f.n)
@@ -182,7 +191,7 @@ func (n *node) logLoss() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.saved.unlogged = c.ctx.Err() != nil; gone(err) && !open {
-		n.loss = loss{}
+		n.loss.state = lossReported
 	}
 }
 

@@ -36,8 +36,8 @@ func (c *Client) fillMarks(marks *saved.Marks) error {
 	earlier, err := marks.Earlier()
 	for _, ino := range earlier {
 		c.withNode(ino, func(n *node) {
-			if n.failed == nil {
-				n.loss, n.saved.unlogged = loss{failed: ErrWritesLost, earlier: true}, true
+			if !n.loss.unreported() {
+				n.loss.state, n.saved.unlogged = lossOfEarlier, true
 			}
 		})
 	}
@@ -65,7 +65,7 @@ func (n *node) setMark(on bool) {
 
 // NoteLoss is for a caller that has lost changes of a file which it has no longer open. They count as lost writes.
 func (c *Client) NoteLoss(ino inode.Ino) {
-	c.withNode(ino, func(n *node) { n.failed, n.earlier = ErrWritesLost, false })
+	c.withNode(ino, func(n *node) { n.loss.raise(lossFailsSync) })
 }
 
 // LostFiles counts the files that Close has left unwritten, or with a loss that no Sync has reported. The log names them.
@@ -80,10 +80,10 @@ func (c *Client) nameLosses() {
 	defer unpinAll(nodes)
 	for _, n := range nodes {
 		n.mu.Lock()
-		if n.earlier {
-			n.loss = loss{}
+		if n.loss.state == lossOfEarlier {
+			n.loss.state = lossReported
 		}
-		lost := !n.dead && !n.orphan && (n.failed != nil || n.dirty() && n.data.Pending())
+		lost := !n.dead && !n.orphan && (n.loss.unreported() || n.dirty() && n.data.Pending())
 		unlogged, making := n.saved.unlogged, n.making
 		n.mu.Unlock()
 		if !lost && !unlogged {

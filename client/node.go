@@ -37,7 +37,7 @@ type node struct {
 	untimed bool  // the master has its own time of one that is logged; see timed
 	used    int64 // monotonic: of the last one, where W is given back for want of them
 
-	loss
+	loss  lossRecord
 	saved savedNode
 
 	presence

@@ -138,18 +138,18 @@ func (n nodeOwner) WasSet(set *wire.SetAttr) {
 		return
 	}
 	n.settle()
-	if n.data.ahead = 0; set.Size == 0 && n.failed == ErrWritesLost {
-		n.loss = loss{} // nothing is missing any more
+	if n.data.ahead = 0; set.Size == 0 {
+		n.loss.state = lossReported // nothing is missing any more
 	}
 }
 
 // CutFailed tells the open Files that the bytes behind the new size are gone, perhaps with the file as long as it was.
 // Later ones need to know only if unwritten data may have been dropped.
 func (n nodeOwner) CutFailed(err error, dropped bool) {
-	earlier := n.loss
+	earlier := n.loss.state
 	n.data.Fail(err)
 	if n.proto.Dispatch(); !dropped {
-		n.loss = earlier
+		n.loss.state = earlier
 	}
 }
 

@@ -31,7 +31,6 @@ type savedNode struct {
 type savedFile struct {
 	key    memtable.Key
 	record *saved.File // nil: there is no state, or it is closed
-	owed   status.Code // a failure that an earlier process has not reported
 }
 
 // save brings the node's record up to date. mu is held.
@@ -40,16 +39,16 @@ func (n *node) save(state *saved.State) {
 	if n.dirty() {
 		flags |= saved.Dirty
 	}
-	if n.failed != nil && !n.dead {
+	if n.loss.unreported() && !n.dead {
 		flags |= saved.Failed
 	}
-	if n.failsReads {
+	if n.loss.state == lossFailsReads {
 		flags |= saved.FailsReads
 	}
 	if n.saved.unlogged {
 		flags |= saved.Unlogged
 	}
-	if n.earlier {
+	if n.loss.state == lossOfEarlier {
 		flags |= saved.Earlier
 	}
 	n.setMark(flags&(saved.Dirty|saved.Failed) != 0)
@@ -119,19 +118,13 @@ func (f *File) save() {
 	if x.anyOwner || x.owners != nil && len(*x.owners) > 0 {
 		flags |= saved.Locker
 	}
-	if f.warned {
+	if f.cursor.toWrite {
 		flags |= saved.Warned
 	}
 	if f.late {
 		flags |= saved.Removed
 	}
-	code := f.saved.owed
-	if d := f.n.data; d != nil {
-		if err, count := d.Failure(); count != f.seen {
-			code = status.CodeOf(err)
-		}
-	}
-	r.Flags, r.Thread, r.Error = flags, x.thread, uint32(code)
+	r.Flags, r.Thread, r.Error = flags, x.thread, uint32(status.CodeOf(f.behind()))
 }
 
 // reporting must precede the clearing of a failure.

@@ -148,7 +148,7 @@ func (s *succession) refused(c *Client, m wire.Message, err error) {
 	}
 	c.log.Error("a change of before the crash is lost", "change", m, "err", err)
 	for _, ino := range kind.Parties(m) {
-		c.withNode(ino, func(n *node) { n.failed = ErrWritesLost })
+		c.withNode(ino, func(n *node) { n.loss.raise(lossFailsSync) })
 	}
 }
 

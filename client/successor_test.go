@@ -232,7 +232,7 @@ func TestLossDuringSyncWrite(t *testing.T) {
 	noError(t, f.Sync(bg, false))
 	var err error
 	l.withNode(f.Ino(), func(n *node) {
-		_, before := n.file().Failure()
+		before := n.loss.seq
 		n.write(0, []byte("a"), false)
 		n.file().DeniedW(status.ReadOnly)
 		n.proto.Dispatch()

@@ -118,7 +118,7 @@ func (n *node) spoilt(what wire.Message, err error) {
 	if d := n.data; d != nil {
 		d.Fail(err)
 	} else {
-		n.failed = err
+		n.keepFailure(err, lossFailsSync)
 		n.caps.Drop(caps.All)
 	}
 	if n.dir != nil {

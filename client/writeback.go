@@ -101,7 +101,10 @@ func (d *fileData) effect(e *writeback.Effect) {
 	case writeback.Forfeit:
 		log.Error("what was written is lost", "inode", uint64(n.ino), "err", e.Err)
 	case writeback.Invalidate:
-		n.keepFailure()
+		err, _ := d.Failure()
+		if n.keepFailure(err, lossFailsReads); n.c.closing.Load() {
+			n.c.closeErr.CompareAndSwap(nil, &err)
+		}
 		d.invalidate()
 	case writeback.Refused:
 		if n.c.servers.Get(e.Replica).Complains() {
