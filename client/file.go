@@ -160,6 +160,7 @@ func (f *File) Close() error {
 	if f.cursor.toRead {
 		n.loss.state = min(n.loss.state, lossFailsSync)
 	}
+	n.proto.EndHold()
 	n.files.remove(f)
 	f.saveClose()
 	f.split.end(n)
@@ -262,6 +263,7 @@ func (n *node) write(off int64, p []byte, urgent bool) {
 	}
 	n.fill(uint64(off), end)
 	n.touch(end)
+	n.proto.Wrote(uint32(off/chunk.Size), len(p))
 	if urgent {
 		d.Note(n.proto.Is(), n.proto.NoteCopies())
 	}
@@ -314,6 +316,7 @@ func (f *File) Flush(ctx context.Context) error {
 	n := f.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.proto.EndHold()
 	news := n.unflushed()
 	if news {
 		n.shut = n.data.Stamp()

@@ -30,6 +30,7 @@ func (h host) Call(ctx context.Context, req, reply wire.Message, install func(fi
 
 func (h host) Mark() uint64                               { return h.c.ses.Mark() }
 func (h host) Alive() bool                                { return h.c.ses.Alive() }
+func (h host) Renew(ctx context.Context) error            { return h.c.ses.Renew(ctx) }
 func (h host) SendAsync()                                 { h.c.early.push() }
 func (h host) AwaitsAsync(ctx context.Context)            { h.c.met.waits(ctx) }
 func (h host) Go(do func()) bool                          { return h.c.spawn(do) }

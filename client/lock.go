@@ -47,6 +47,9 @@ func (c *Client) Lock(ctx context.Context, l wire.Lock) (wire.LockReply, error) 
 // lock is Lock with the fence of a File, or nil.
 func (c *Client) lock(ctx context.Context, l wire.Lock, lost func() error) (wire.LockReply, error) {
 	if n := c.table.find(l.Ino); n != nil {
+		if l.Type == wire.LockFree {
+			n.endHold() // the next holder of the lock will want the file
+		}
 		err := c.settle(ctx, n)
 		n.unpin()
 		if err != nil {

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"time"
 
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
@@ -15,10 +16,13 @@ type nodeOwner struct{ *node }
 
 func nodeOf(f *fileproto.Inode) *node { return f.Owner().(nodeOwner).node }
 
-func (n nodeOwner) Lock()                     { n.mu.Lock() }
-func (n nodeOwner) Unlock()                   { n.mu.Unlock() }
-func (n nodeOwner) Wait(done <-chan struct{}) { n.cond.Wait(&n.mu, done) }
-func (n nodeOwner) Wake()                     { n.cond.Broadcast() }
+func (n nodeOwner) Lock()   { n.mu.Lock() }
+func (n nodeOwner) Unlock() { n.mu.Unlock() }
+func (n nodeOwner) Wake()   { n.cond.Broadcast() }
+
+func (n nodeOwner) Wait(done <-chan struct{}, limit time.Duration) {
+	n.cond.Wait(&n.mu, done, limit)
+}
 
 func (n nodeOwner) Presence() fileproto.Presence {
 	return fileproto.Presence{

@@ -54,6 +54,13 @@ func (n *node) phase(r inode.Rights) caps.Phase { return n.proto.Phase(r) }
 // leave ends a use of enter. mu is held.
 func (n *node) leave(r inode.Rights) { n.proto.Leave(r) }
 
+// endHold is fileproto.Inode.EndHold. mu is not held.
+func (n *node) endHold() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.proto.EndHold()
+}
+
 // bury notes that the inode exists no more. mu is held.
 func (n *node) bury() { n.proto.Bury() }
 

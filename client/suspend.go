@@ -160,6 +160,7 @@ func (c *Client) hastenAll() (nodes []*node) {
 	c.taskMu.Unlock()
 	for _, n := range nodes {
 		n.mu.Lock()
+		n.proto.EndHold()
 		if !n.dead {
 			n.data.Hasten(c.now())
 		}

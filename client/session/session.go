@@ -361,6 +361,19 @@ func (s *Session) renew(conn *link.Conn, lease time.Duration) {
 	}
 }
 
+// Renew pings the master now, and returns when the answer has renewed the lease.
+func (s *Session) Renew(ctx context.Context) error {
+	sent := clock.Boot()
+	return s.Do(ctx, &wire.Ping{}, &wire.PingReply{}, func(_ *Call, err error) {
+		if err == nil && !s.Alive() { // else a later Ping or SessionOpen has renewed it for longer
+			s.mu.Lock()
+			lease := s.leaseTime
+			s.mu.Unlock()
+			s.extendLease(sent, lease)
+		}
+	})
+}
+
 // noteLacking learns from the answer to a Ping whether all masters have notes, and whether TLS is required. An
 // older master has to be asked.
 func (s *Session) noteLacking(conn *link.Conn, r *link.Reply) {

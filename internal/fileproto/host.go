@@ -31,6 +31,8 @@ type Host interface {
 	Mark() uint64
 	// Alive reports whether the session's lease lasts.
 	Alive() bool
+	// Renew pings the master, and renews the lease with the answer.
+	Renew(ctx context.Context) error
 	// SendAsync has the queued async metadata operations sent now.
 	SendAsync()
 	// AwaitsAsync precedes a wait for them on behalf of ctx.
@@ -38,6 +40,7 @@ type Host interface {
 
 	// Go runs do concurrently; false: the mount has ended.
 	Go(do func()) bool
+	// Sleep is for the pause after an error.
 	Sleep(ctx context.Context, d time.Duration)
 	// Now is monotonic, and Wall is what files are stamped with; both in nanoseconds.
 	Now() int64
@@ -74,8 +77,8 @@ type Owner interface {
 type Monitor interface {
 	// Unlock calls Inode.Dispatch first.
 	sync.Locker
-	// Wait releases the lock until Wake is called or done is closed. done may be nil.
-	Wait(done <-chan struct{})
+	// Wait releases the lock until Wake is called, done is closed or limit has passed. done may be nil, and limit 0.
+	Wait(done <-chan struct{}, limit time.Duration)
 	Wake()
 }
 

@@ -3,6 +3,7 @@ package fileproto
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/caps"
@@ -31,6 +32,9 @@ type Inode struct {
 	dead  *bool
 	data  *writeback.File // nil: it was neither read nor written
 	alone [1]*Inode       // itself, for the calls that take a list
+
+	hold    hold
+	answers uint32 // counts the revocations that have ended
 }
 
 // Init prepares a zero Inode, which must not be copied afterwards.
@@ -69,17 +73,17 @@ func (f *Inode) Wait(ctx context.Context) error {
 		return caller.Ended(f.m.Life)
 	}
 	caller.Waits(ctx)
-	f.block(ctx.Done())
+	f.block(ctx.Done(), 0)
 	if ctx.Err() != nil {
 		return caller.Error(ctx)
 	}
 	return nil
 }
 
-// block is Wait that only done can interrupt. The caller is not woken for its own changes.
-func (f *Inode) block(done <-chan struct{}) {
+// block is Wait that only done can interrupt, and a limit other than 0. The caller is not woken for its own changes.
+func (f *Inode) block(done <-chan struct{}, limit time.Duration) {
 	f.Dispatch()
-	f.owner.Wait(done)
+	f.owner.Wait(done, limit)
 }
 
 // call is Host.Call without the lock.

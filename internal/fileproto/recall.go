@@ -1,8 +1,6 @@
 package fileproto
 
 import (
-	"time"
-
 	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
@@ -11,18 +9,47 @@ import (
 )
 
 // Recall begins to serve a wire.Recall, before any later message of the master is looked at: what it revokes is
-// unusable from here on. files are the inodes of its items. The caller runs finish concurrently. That delivers what was
-// done under the capabilities, calls answer, and returns when the inodes are usable again.
+// unusable from here on, or from the end of a minimum hold time. files are the inodes of its items. The caller runs finish
+// concurrently. That delivers what was done under the capabilities, calls answer, and returns when the inodes are usable
+// again.
 func (m *Mount) Recall(msg *wire.Recall, files []*Inode, answer func(*wire.RecallReply)) (finish func()) {
-	items := make([]*Revocation, len(files))
+	held := delayer(msg, files)
+	if held == nil {
+		return m.revoke(msg, files, answer)
+	}
+	return func() {
+		held.awaitHold()
+		m.revoke(msg, files, answer)()
+	}
+}
+
+// revoke is Recall without a hold.
+func (m *Mount) revoke(msg *wire.Recall, files []*Inode, answer func(*wire.RecallReply)) (finish func()) {
+	began, items := m.Host.Now(), make([]*Revocation, len(files))
 	for i, f := range files {
 		f.owner.Lock()
-		items[i] = revoke.Begin(f, f.caps, &msg.Items[i])
-		f.owner.Revoking(items[i])
-		f.owner.Wake()
+		items[i] = f.beginRevocation(&msg.Items[i], len(files) == 1)
 		f.owner.Unlock()
 	}
-	return func() { m.run(revoke.New(items), answer) }
+	return func() {
+		m.run(revoke.New(items), func() { m.answer(items, began, answer) })
+	}
+}
+
+// beginRevocation stops new uses, and starts the write-back, so that the files of one wire.Recall are sent while the uses
+// of others end. alone: there are no others to share a Sync with, so the last writes carry the flag instead.
+func (f *Inode) beginRevocation(item *wire.RecallItem, alone bool) *Revocation {
+	f.EndHold()
+	it := revoke.Begin(f, f.caps, item)
+	f.owner.Revoking(it)
+	f.owner.Wake()
+	if d := f.data; d != nil && it.Wrote && it.Gone&inode.W != 0 && !f.over() && !d.Stranded() && !f.caps.Used(inode.W) {
+		if alone {
+			d.SyncLast(f.Is(), 0)
+		}
+		d.Push()
+	}
+	return it
 }
 
 // Deliver tells the master everything that was done under W. Nothing new is written meanwhile.
@@ -35,19 +62,17 @@ func (m *Mount) Deliver(files []*Inode) {
 }
 
 // run carries out the steps of a machine.
-func (m *Mount) run(machine *revoke.Machine[*Inode], answer func(*wire.RecallReply)) {
+func (m *Mount) run(machine *revoke.Machine[*Inode], answer func()) {
 	for step, items := machine.Next(); step != revoke.Done; step, items = machine.Next() {
 		switch step {
 		case revoke.Sync:
 			m.Host.Sync(filesOf(items))
 		case revoke.Commit:
 			m.commitAll(filesOf(items))
-		case revoke.Pause:
-			m.Host.Sleep(m.Life, time.Millisecond)
 		case revoke.Invalidate:
 			m.Host.Invalidate(items)
 		case revoke.Answer:
-			m.answer(items, answer)
+			answer()
 		default:
 			for _, it := range items {
 				it.Node.advance(step, it)
@@ -82,7 +107,7 @@ func (f *Inode) advance(step revoke.Step, it *Revocation) {
 	for !it.Advance(step, f.view()) {
 		if step == revoke.Drain {
 			f.m.Host.SendAsync()
-			f.block(nil)
+			f.block(nil, 0)
 		} else {
 			_ = f.Wait(f.m.Life) // the view tells that the mount has ended
 		}
@@ -100,11 +125,14 @@ func (f *Inode) view() revoke.View {
 	}
 }
 
-func (m *Mount) answer(items []*Revocation, answer func(*wire.RecallReply)) {
-	reply := &wire.RecallReply{}
+func (m *Mount) answer(items []*Revocation, began int64, answer func(*wire.RecallReply)) {
+	reply, took := &wire.RecallReply{}, max(1, m.Host.Now()-began)
 	for _, it := range items {
 		f := it.Node
 		f.owner.Lock()
+		if it.Wrote || f.hold.right != inode.W { // a writer's hold goes by what it takes to give W back
+			f.hold.handOver = took
+		}
 		f.caps.Surrender(it.Revocation)
 		if f.owner.ReportOpen() {
 			reply.Open = append(reply.Open, f.ino)
@@ -123,11 +151,13 @@ func (m *Mount) answer(items []*Revocation, answer func(*wire.RecallReply)) {
 // EndRevocation makes the inode usable again, for the calls from number mark on.
 func (f *Inode) EndRevocation(r caps.Revocation, mark uint64) {
 	f.caps.Answered(r, mark)
+	f.answers++
 	f.owner.Wake()
 }
 
 // Confirm keeps of the capabilities only those that the master has confirmed on a new connection.
 func (f *Inode) Confirm(kept inode.Rights) revoke.Loss {
+	f.EndHold()
 	loss := revoke.Confirm(f.view(), kept)
 	if loss.Forget {
 		f.forget()

@@ -9,14 +9,11 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-const (
-	raceBackoff  = 20 * time.Millisecond
-	errorBackoff = time.Second
-)
+const errorBackoff = time.Second
 
 // regain asks for W again after it was lost with dirty data, and decides whether that is written or given up.
 func (f *Inode) regain() {
-	d, life := f.data, f.m.Life
+	d, life, answers := f.data, f.m.Life, f.answers
 	f.owner.Observe(Regaining, nil)
 	var reply wire.AttrReply
 	var num uint64
@@ -48,12 +45,11 @@ func (f *Inode) regain() {
 	case err != nil:
 		f.m.Log.Info("waiting for the capability to write", "inode", uint64(f.ino), "err", err)
 		f.sleep(life, errorBackoff)
-	case !f.caps.May(inode.W): // the answer to a revocation does not wait for a file without W
-		f.sleep(life, raceBackoff)
-	case reply.Rights&inode.W == 0 || !f.caps.Fresh(num) || losses != d.Losses():
-		f.sleep(life, raceBackoff) // W came with another reply, and other mounts may have changed the file before
+	case !f.caps.May(inode.W) || reply.Rights&inode.W == 0: // the answer to a revocation does not wait for this file
+		f.awaitRetry(life, answers, retryMost)
+	case !f.caps.Fresh(num) || losses != d.Losses(): // W came with another reply: other mounts may have written before
 	case *f.known && reply.Attr.Gen < f.attr.Gen: // the answer to another change has come since
-		f.sleep(life, raceBackoff)
+		f.awaitRetry(life, answers, retryMost)
 	case d.RegainedW(reply.Attr.Size, reply.Attr.Mtime, there):
 		f.m.Log.Info("unwritten data is written after all", "inode", uint64(f.ino))
 		f.owner.Observe(Regained, nil)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
@@ -111,7 +112,7 @@ func (f *Inode) Learn(a *inode.Attr) {
 
 // Enter waits until capability r (R or W) is held, and counts one use of it. A revocation waits for Leave.
 func (f *Inode) Enter(ctx context.Context, r inode.Rights) error {
-	for {
+	for limit := retryLeast; ; {
 		switch phase := f.Phase(r); {
 		case *f.dead:
 			return status.Errorf(status.Stale, "inode %d", f.ino)
@@ -119,8 +120,16 @@ func (f *Inode) Enter(ctx context.Context, r inode.Rights) error {
 			f.caps.Use(r)
 			return nil
 		case phase == caps.Absent:
+			answers := f.answers
 			if got, err := f.Acquire(ctx, r); got || err != nil {
 				return err
+			}
+			if f.Phase(r) == caps.Absent {
+				f.awaitRetry(ctx, answers, limit)
+				limit = min(2*limit, retryMost)
+			}
+			if ctx.Err() != nil {
+				return caller.Error(ctx)
 			}
 		default:
 			if err := f.Wait(ctx); err != nil {
@@ -133,12 +142,49 @@ func (f *Inode) Enter(ctx context.Context, r inode.Rights) error {
 // Leave ends a use of Enter.
 func (f *Inode) Leave(r inode.Rights) {
 	f.caps.Unuse(r)
-	f.owner.Wake()
+	if f.hold.until != 0 {
+		f.usedInHold()
+	}
+	if !f.hold.wanted { // else only the delayed revocation waits, and it has a timer
+		f.owner.Wake()
+	}
+}
+
+// Limits of the wait after an Acquire that has brought nothing.
+const (
+	retryLeast = 2 * time.Millisecond
+	retryMost  = 32 * time.Millisecond
+)
+
+// awaitRetry waits until it makes sense to repeat an Acquire that has brought nothing. The master answers so while it
+// waits for this mount's answer to a revocation, which may not have arrived yet. answers is the count from before the
+// Acquire. A master of 0.4.0 has other reasons, whose end it does not announce; for those there is the limit.
+func (f *Inode) awaitRetry(ctx context.Context, answers uint32, limit time.Duration) {
+	host := f.m.Host
+	if !host.Alive() && f.renew(ctx) == nil && host.Alive() {
+		return
+	}
+	for end := host.Now() + int64(limit); f.answers == answers && !f.over() && ctx.Err() == nil; {
+		left := end - host.Now()
+		if left <= 0 {
+			return
+		}
+		caller.Waits(ctx)
+		f.block(ctx.Done(), time.Duration(left))
+	}
+}
+
+// renew is Host.Renew without the lock.
+func (f *Inode) renew(ctx context.Context) error {
+	f.owner.Unlock()
+	defer f.owner.Lock()
+	return f.m.Host.Renew(ctx)
 }
 
 // Acquire asks the master for r once. When it is granted, a use is counted before a revocation that follows at once
 // can take it away again, so that all mounts that contend for a file get on.
 func (f *Inode) Acquire(ctx context.Context, r inode.Rights) (got bool, err error) {
+	f.EndHold() // the master grants nothing before a revocation is answered
 	f.caps.Ask(r)
 	var reply wire.AttrReply
 	if err = f.AwaitMade(ctx); err == nil {
@@ -152,12 +198,10 @@ func (f *Inode) Acquire(ctx context.Context, r inode.Rights) (got bool, err erro
 			f.Learn(&reply.Attr)
 			if !*f.dead && f.Phase(r) == caps.Lent && !k.Abandoned() {
 				f.caps.Use(r)
+				f.beginHold(r)
 				got = true
 			}
 		})
-	}
-	if err == nil && !got {
-		f.sleep(ctx, 2*time.Millisecond) // it raced with a revocation
 	}
 	f.caps.Told(r)
 	f.owner.Wake()

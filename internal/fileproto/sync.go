@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"time"
 
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/writeback"
@@ -68,7 +67,7 @@ func (f *Inode) fsyncOnce(ctx context.Context, datasync bool) error {
 	case losses != d.Losses():
 		return errLostW
 	case d.Young() && !f.m.Host.Alive():
-		return cmp.Or[error](f.pingMaster(ctx), errSessionInDoubt)
+		return cmp.Or[error](f.renew(ctx), errSessionInDoubt)
 	}
 	return nil
 }
@@ -213,7 +212,7 @@ func (f *Inode) awaitTimesCommit(t *timesCommit) error {
 		return nil
 	}
 	for !t.done {
-		f.block(nil)
+		f.block(nil, 0)
 	}
 	return t.err
 }
@@ -235,13 +234,4 @@ func (f *Inode) commitAttrs(ctx context.Context, datasync bool, current wire.Not
 		}
 	}
 	return nil
-}
-
-// pingMaster waits until the master has answered whether the session goes on.
-func (f *Inode) pingMaster(ctx context.Context) error {
-	err := f.call(ctx, &wire.Ping{}, &wire.PingReply{}, nil)
-	if err == nil && !f.m.Host.Alive() {
-		f.sleep(ctx, 2*time.Millisecond) // the session's lease is being renewed
-	}
-	return err
 }

@@ -25,6 +25,7 @@ func (f *Inode) Set(ctx context.Context, set *wire.SetAttr, answered func(Call, 
 		return status.Perm
 	}
 	if cuts(set) || f.holdsW() { // what is written meanwhile may leave notes
+		f.EndHold()
 		f.caps.Bar()
 		defer func() {
 			f.caps.Unbar()

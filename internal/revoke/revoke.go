@@ -1,5 +1,5 @@
 // Package revoke decides how a mount gives capabilities back: what the answer to a wire.Recall waits for, and in which
-// order. It is pure. Package client and the simulation carry its steps out.
+// order. It is pure. Package fileproto carries its steps out.
 //
 // Begin stops new uses of an inode. Machine.Next names one step after the other, each for a list of inodes: a listing
 // by another mount revokes W on all files that were just made, and they are written and committed together. In the
@@ -27,7 +27,7 @@ const (
 	Sync                   // have the replicas make it durable
 	Claim                  // Advance: other commits end
 	Commit                 // commit the files, which are claimed
-	Pause                  // wait a moment
+	Pause                  // Advance: work on the chunks ends, or there is something to send or sync again
 	Forget                 // drop what the mount has cached under R
 	Invalidate             // have the kernel drop what Item.Stale and Item.Names say, and wait for that
 	Answer                 // caps.State.Surrender, reply, and then caps.State.Answered, which bars late grants
@@ -90,6 +90,8 @@ func (it *Item[N]) Advance(step Step, v View) bool {
 			return false
 		}
 		it.claimed = v.writable() && v.Data.AtRest() && v.Data.Claim()
+	case Pause:
+		return !v.writable() || v.Data.AtRest() || !v.Data.Durable(v.Data.Stamp())
 	}
 	return true
 }

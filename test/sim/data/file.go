@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
@@ -97,6 +98,7 @@ func (f *file) put(off uint64, n uint64, p []byte) {
 		f.data.Zero(now, int64(off), int64(n), func(uint32) bool { return true })
 	}
 	f.proto.Touch(end)
+	f.proto.Wrote(uint32(off/chunk.Size), len(p))
 	if urgent {
 		f.data.Note(f.proto.Is(), f.proto.NoteCopies())
 	}

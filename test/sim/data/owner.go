@@ -63,6 +63,15 @@ func (m mountHost) AwaitsAsync(context.Context) {}
 func (m mountHost) Now() int64                  { return m.now() }
 func (m mountHost) Wall() int64                 { return m.w.wall().UnixNano() }
 
+func (m mountHost) Renew(context.Context) error {
+	sent := time.Duration(m.w.Now)
+	return m.do(&wire.Ping{}, &wire.PingReply{}, func(_ *request, err error) {
+		if err == nil && m.ses.Left(time.Duration(m.w.Now)) <= 0 {
+			m.ses.Renew(sent, time.Duration(sessionLease))
+		}
+	})
+}
+
 func (m mountHost) Go(do func()) bool {
 	m.mount.Go(do)
 	return true
@@ -115,9 +124,15 @@ func (f *file) doubt() {
 	}
 }
 
-func (f fileOwner) Lock()                {}
-func (f fileOwner) Unlock()              { f.unlock() }
-func (f fileOwner) Wait(<-chan struct{}) { f.cond.Wait(f.m.w.Run) }
+func (f fileOwner) Lock()   {}
+func (f fileOwner) Unlock() { f.unlock() }
+
+func (f fileOwner) Wait(_ <-chan struct{}, limit time.Duration) {
+	if limit > 0 {
+		f.m.After(seed.Nanos(limit), f.cond.Broadcast)
+	}
+	f.cond.Wait(f.m.w.Run)
+}
 
 func (f fileOwner) Wake() {
 	f.doubt()

@@ -78,6 +78,7 @@ func (m *mount) openFile(ino inode.Ino) *open {
 
 // close ends the use of an open file.
 func (f *open) close() {
+	f.proto.EndHold()
 	if f.opens--; f.opens == 0 {
 		f.data.Closed(f.m.now())
 	}

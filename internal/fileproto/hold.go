@@ -1,0 +1,146 @@
+package fileproto
+
+import (
+	"time"
+
+	"github.com/varvefs/varve/client/writeback"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
+)
+
+// A hand-over of a file costs round trips and syncs, and a call under the capability only microseconds. So a mount that
+// had to ask for R or W keeps it for a minimum hold time, as GFS2 keeps a busy lock: a revocation begins only when that
+// time is over, or when the programs have stopped using the file. To the master this is a slow network.
+
+const (
+	holdFactor = 4 // times the duration of the last hand-over
+	holdLeast  = int64(5 * time.Millisecond)
+	holdMost   = int64(50 * time.Millisecond) // a call waits this long for each mount that is ahead of it
+	holdBytes  = 8 << 20                      // written under one hold; the hand-over has to flush them
+
+	idleLeast = int64(time.Millisecond) // without a use, after which a hold ends
+	idleShare = 16                      // a long hold waits this fraction of its length instead
+)
+
+// hold is the minimum hold time of a file. Times are monotonic.
+type hold struct {
+	until    int64 // 0: there is none
+	used     int64 // when the last use ended
+	handOver int64 // how long the last revocation took, at least 1; 0: there has been none
+	bytes    int32 // written so far
+	right    inode.Rights
+	wanted   bool // a revocation waits for its end
+}
+
+func (h *hold) length() int64 { return min(max(holdFactor*h.handOver, holdLeast), holdMost) }
+
+// beginHold follows the grant of r to a program that has waited for it.
+func (f *Inode) beginHold(r inode.Rights) {
+	if f.attr.Kind != inode.File {
+		return
+	}
+	f.EndHold()
+	h, now := &f.hold, f.m.Host.Now()
+	h.until, h.used, h.bytes, h.right = now+h.length(), now, 0, r
+}
+
+// EndHold lets a revocation begin at once. It is for a program that closes or unlocks the file, and a mount that ends.
+func (f *Inode) EndHold() {
+	if f.hold.wanted {
+		f.owner.Wake()
+	}
+	f.hold.until, f.hold.wanted = 0, false
+}
+
+// usedInHold notes the end of a use.
+func (f *Inode) usedInHold() {
+	if f.hold.used = f.m.Host.Now(); f.hold.used >= f.hold.until {
+		f.EndHold()
+	}
+}
+
+// Wrote notes that a program has written n bytes to the chunk at index.
+func (f *Inode) Wrote(index uint32, n int) {
+	h := &f.hold
+	if h.until == 0 {
+		return
+	}
+	if h.bytes == 0 && h.handOver != 0 {
+		f.leaseEarly(f.data.Chunk(index))
+	}
+	if h.bytes += int32(min(n, holdBytes)); h.bytes >= holdBytes {
+		f.EndHold()
+	}
+}
+
+// leaseEarly asks for the lease of a chunk of a contended file while programs write, so that the hand-over need not wait
+// for it. w may be nil. An error comes again when the bytes are sent.
+func (f *Inode) leaseEarly(w *writeback.Chunk) {
+	d := f.data
+	if w == nil || w.Holds() || !d.Free(w.Index()) || f.W() != WLent || f.owner.Presence().Making {
+		return
+	}
+	w.Occupy()
+	req, losses := &wire.Lease{Ino: f.ino, First: w.Index(), Count: 1}, d.Losses()
+	started := f.m.Host.Go(func() {
+		var reply wire.LeaseReply
+		err := f.m.Host.Call(f.m.Life, req, &reply, nil)
+		f.owner.Lock()
+		defer f.owner.Unlock()
+		if err == nil && !*f.dead && losses == d.Losses() {
+			w.Offered(reply.Chunks)
+		}
+		w.Leave()
+	})
+	if !started {
+		w.Stop()
+	}
+}
+
+// holdLeft is how long the hold lasts at least, if nothing ends it; it is not positive when it is over.
+func (f *Inode) holdLeft() int64 {
+	h := &f.hold
+	if h.until == 0 || f.over() || !f.caps.May(h.right) {
+		return 0
+	}
+	now := f.m.Host.Now()
+	used := h.used
+	if f.caps.Used(inode.R | inode.W) {
+		used = now
+	}
+	return min(h.until, used+max(idleLeast, h.length()/idleShare)) - now
+}
+
+// delayer returns the file whose hold a wire.Recall waits for, or nil. It has one answer, so it waits only if all its items
+// are held, and then for the hold that ends first.
+func delayer(msg *wire.Recall, files []*Inode) (first *Inode) {
+	var soonest int64
+	for i, f := range files {
+		item := &msg.Items[i]
+		f.owner.Lock()
+		held, until := len(item.Names) == 0 && item.Keep&f.hold.right == 0 && f.holdLeft() > 0, f.hold.until
+		f.owner.Unlock()
+		if !held {
+			return nil
+		}
+		if first == nil || until < soonest {
+			first, soonest = f, until
+		}
+	}
+	return first
+}
+
+// awaitHold waits for the end of the hold. The lock is not held.
+func (f *Inode) awaitHold() {
+	f.owner.Lock()
+	defer f.owner.Unlock()
+	for until := f.hold.until; f.hold.until == until; {
+		left := f.holdLeft()
+		if left <= 0 {
+			f.EndHold()
+			return
+		}
+		f.hold.wanted = true
+		f.block(f.m.Life.Done(), time.Duration(left))
+	}
+}
