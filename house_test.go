@@ -129,7 +129,7 @@ var rooms = map[string][]string{
 	},
 	"master/internal/confine": {
 		"inode", "status", "wire", "internal/access", "internal/permit", "master/state", "master/caps", "master/locks",
-		"master/internal/grants",
+		"master/internal/grants", "master/internal/glimpse", "master/internal/turns",
 		"master/internal/classes", "master/internal/pipeline", "master/internal/wait",
 	},
 	"master/internal/classes": {
@@ -147,6 +147,8 @@ var rooms = map[string][]string{
 	"master/internal/events":    {"status", "wire", "master/state"},
 	"master/internal/relay":     {"status", "wire"},
 	"master/internal/conflict":  {"inode", "master/internal/pipeline", "master/internal/wait"},
+	"master/internal/turns":     {"inode", "master/locks"},
+	"master/internal/glimpse":   {"inode", "wire"},
 	"master/internal/grants":    {"chunk", "inode", "wire", "master/state", "master/caps", "master/internal/wait"},
 	"master/internal/walltime":  {},
 	"master/internal/wait":      {"status"},
@@ -210,7 +212,7 @@ var pure = []string{
 	"master/internal/wait",
 	"master/internal/walltime",
 	"master/internal/conflict",
-	"master/internal/grants",
+	"master/internal/grants", "master/internal/glimpse", "master/internal/turns",
 	"master/internal/trash",
 	"master/internal/inventory",
 	"internal/class",

@@ -101,7 +101,8 @@ func (s *Server) serveOrder(a *agent, b *orderBook, c *link.Conn, r *link.Reques
 		}
 		if err != nil {
 			// The master asks every server of a lease, also about a chunk that its writer has never written.
-			if asks := r.Kind == wire.KindDigest || r.Kind == wire.KindReadNote; !asks || status.CodeOf(err) != status.NoChunk {
+			asks := r.Kind == wire.KindDigest || r.Kind == wire.KindReadNote || r.Kind == wire.KindPeekNote
+			if !asks || status.CodeOf(err) != status.NoChunk {
 				s.log.Warn("order failed", "order", fmt.Sprintf("%T", o.Message), "master", addrOf(c), "err", err)
 			}
 			s.refuse(r, err)

@@ -21,6 +21,7 @@ type Dir struct {
 	n      *node
 	file   *File // keeps it open
 	parent inode.Ino
+	ahead  bool // it reads for no program: see statahead.go
 	quiet  bool // reading does not move the access time
 
 	// What the master sent last and was not yet read: entries behind cookie at.
@@ -216,7 +217,11 @@ func (d *Dir) fetch(ctx context.Context, cookie uint64) error {
 		d.c.tellRemovals(ctx)
 	}
 	var reply wire.ReadDirReply
-	err := d.c.ses.Do(ctx, &wire.ReadDir{Ino: d.n.ino, Cookie: cookie, Max: dirPage}, &reply, func(k *session.Call, err error) {
+	req := &wire.ReadDir{Ino: d.n.ino, Cookie: cookie, Max: dirPage, Locate: d.ahead}
+	if d.ahead {
+		req.Max = walkPage
+	}
+	err := d.c.ses.Do(ctx, req, &reply, func(k *session.Call, err error) {
 		if err == nil && !k.Abandoned() {
 			d.install(k, cookie, &reply)
 		}
@@ -260,8 +265,11 @@ func (d *Dir) Sync(ctx context.Context) error {
 // install takes over a page of the listing, on the read goroutine.
 func (d *Dir) install(k *session.Call, cookie uint64, r *wire.ReadDirReply) {
 	for i := range r.Entries {
-		e := &r.Entries[i]
-		d.c.installAttr(k, e.Attr.Ino, &wire.AttrReply{Attr: e.Attr, Rights: e.Rights})
+		e := wire.EntryReply{Attr: r.Entries[i].Attr, Rights: r.Entries[i].Rights &^ inode.D}
+		if i < len(r.Chunks) && r.Chunks[i].Chunk != 0 {
+			e.Chunks = r.Chunks[i : i+1]
+		}
+		d.c.installNode(k, &e)
 	}
 	d.loaded, d.page, d.at, d.end, d.parent = true, r.Entries, cookie, r.End, r.Parent
 	n := d.n

@@ -23,6 +23,8 @@ type dirState struct {
 	lastLink string      // the name that the last early Link has made; it may mean something else by now
 	byNumber []inode.Ino // see sorted; nil: not made yet
 
+	walk walk
+
 	inherited []string // names that the kernel may have from an earlier process
 
 	quota  inode.Ino // the nearest directory with a quota, from this one upwards; 0: none

@@ -8,13 +8,13 @@
 //	the client        api.go client.go session.go background.go waits.go ask.go memory.go metrics.go activity.go
 //	access control    credential.go keys.go exports.go rule.go extra.go
 //	inodes            node.go cond.go table.go host.go owner.go release.go attrs.go sets.go atime.go xattr*.go
-//	capabilities      rights.go recall.go notify.go claim.go linkclaims.go idle.go
-//	names             names.go dir.go dircache.go make.go link.go remove.go rename.go trash.go snapdir.go
+//	capabilities      rights.go recall.go glimpse.go notify.go claim.go linkclaims.go idle.go
+//	names             names.go dir.go dircache.go statahead.go make.go link.go remove.go rename.go trash.go snapdir.go
 //	async operations  early.go unlogged.go numbers.go intentfile.go resume.go
 //	open files        file.go hold.go failure.go lock.go lostlock.go allocate.go copyrange.go share.go
 //	successors        save.go suspend.go successor.go inherit.go losses.go
 //	reading           reading.go ranges.go layout.go nextchunk.go seek.go
-//	writing           writeback.go buffers.go pacing.go send.go parts.go small.go newfiles.go splitwrite.go health.go
+//	writing           writeback.go buffers.go send.go parts.go small.go newfiles.go splitwrite.go health.go
 //	fsync and close   syncorders.go deliver.go receive.go
 //	space and quotas  space.go reserve.go statfs.go holes.go quota.go accounts.go bill.go pagemap.go
 //

@@ -32,6 +32,9 @@ type File struct {
 	fence    fence
 	split    splitWrite
 	saved    savedFile
+
+	besideWriter bool // see BesideWriter
+
 }
 
 // OpenFile opens a file. Of the flags of open(2) O_TRUNC is carried out, and
@@ -46,6 +49,11 @@ func (c *Client) OpenFile(ctx context.Context, ino inode.Ino, flags uint32) (*Fi
 		defer admitted.end()
 	}
 	n := c.table.get(ino)
+	if flags&syscall.O_TRUNC == 0 {
+		if f := n.openBesideWriter(ctx, flags); f != nil {
+			return f, nil
+		}
+	}
 	if err := n.enterToOpen(ctx); err != nil {
 		n.unpin()
 		return nil, err

@@ -25,7 +25,7 @@ func (c *Client) gauges(s *metrics.Set) {
 // counters are the client's metrics.
 type counters struct {
 	set                   *metrics.Set
-	recalls               *metrics.Counter
+	recalls, glimpses     *metrics.Counter
 	early, spoilt         *metrics.Counter
 	writes, writeBytes    *metrics.Counter
 	syncs, commits        *metrics.Counter
@@ -39,7 +39,7 @@ type counters struct {
 func newCounters(s *metrics.Set) *counters {
 	c := func(name string) *metrics.Counter { return s.GetOrCreateCounter("varve_client_" + name) }
 	return &counters{
-		set: s, recalls: c("recalled_rights_total"),
+		set: s, recalls: c("recalled_rights_total"), glimpses: c("glimpses_total"),
 		writes: c("chunk_writes_total"), writeBytes: c("chunk_written_bytes_total"),
 		syncs: c("chunk_syncs_total"), commits: c("commits_total"), committed: c("committed_files_total"),
 		early: c("early_changes_total"), spoilt: c("lost_early_changes_total"),

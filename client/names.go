@@ -55,6 +55,7 @@ func (c *Client) lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 	if err != nil {
 		return Node{}, err
 	}
+	p.missed()
 	if !reply.Found {
 		if c.unlisted(parent, name) {
 			out.EntryTTL = 0

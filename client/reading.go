@@ -88,7 +88,7 @@ func (r *Reading) Arrived() { r.there = true }
 // End waits for the bytes and returns their number.
 func (r *Reading) End(ctx context.Context) (int, error) {
 	if r.n == nil {
-		return 0, nil
+		return r.bytes, nil
 	}
 	var err error
 	if !r.there {

@@ -127,12 +127,19 @@ func (c *Client) forgetAll(t Notifier, pages bool) {
 	}
 }
 
-// Serve takes a revocation, or a change of the rule. A revoked capability is unusable from here on; what must be done
+// Serve takes a request of the master. A revoked capability is unusable from here on; what must be done
 // before the answer is done elsewhere.
 func (o sessionOwner) Serve(r *link.Request) {
 	c := o.c
-	if r.Kind == wire.KindRuleChange {
+	switch r.Kind {
+	case wire.KindRuleChange:
 		c.policy.serve(r)
+		return
+	case wire.KindGlimpse:
+		c.serveGlimpse(r)
+		return
+	case wire.KindReadTail:
+		c.serveTail(r)
 		return
 	}
 	var m wire.Recall

@@ -57,8 +57,12 @@ func (f *fileSystem) startRead(in *gofuse.ReadIn, buf []byte) (r reading, code g
 	if r.page != nil {
 		r.page.Fetching()
 	}
+	begin := r.h.file.BeginRead
+	if r.page == nil {
+		begin = r.h.file.BeginUncachedRead
+	}
 	var err error
-	if r.bytes, err = r.h.file.BeginRead(r.ctx, buf, r.off); err != nil {
+	if r.bytes, err = begin(r.ctx, buf, r.off); err != nil {
 		if r.page != nil {
 			r.page.Arrived()
 		}

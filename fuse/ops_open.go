@@ -83,16 +83,18 @@ func (f *fileSystem) openFailed(ctx *transport.Request, in *gofuse.OpenIn, err e
 // writers work in one file at once. For O_APPEND it is a must: the kernel
 // chooses the offset by the size it last saw, and when another mount has
 // appended meanwhile the true offset is another one; in the page cache our bytes
-// would then hide the other mount's.
+// would then hide the other mount's. So does a file that is opened for reading while another mount writes it: its end
+// can then be read from that mount, which goes on writing.
 //
 // Before Linux 6.6 such a file cannot be mapped. There one that is open for reading is treated like a file whose flags
 // were set by fcntl(2): O_DIRECT is the kernel's business, and an append drops the pages that it has left wrong.
 func (f *fileSystem) opened(file *client.File, in *gofuse.InHeader, flags uint32, out *gofuse.OpenOut) {
 	file.OpenedBy(in.Pid)
 	mayGoAround := f.mapsDirect || flags&unix.O_ACCMODE == unix.O_WRONLY
+	follows := file.BesideWriter() && flags&unix.O_ACCMODE == unix.O_RDONLY
 	h := f.newHandle(state.Handle{
 		Ino: file.Ino(), File: file.Key(), Request: in.Unique, Flags: flags,
-		Direct: mayGoAround && flags&(unix.O_DIRECT|unix.O_APPEND) != 0,
+		Direct: mayGoAround && (flags&(unix.O_DIRECT|unix.O_APPEND) != 0 || follows),
 	})
 	h.file = file
 	if flags&unix.O_TRUNC != 0 {

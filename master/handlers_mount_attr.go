@@ -21,9 +21,19 @@ func (l *loop) getAttr(q *request, m *wire.GetAttr) {
 		l.refuse(q, status.Errorf(status.Stale, "inode %d", m.Ino))
 		return
 	}
-	if l.settled(q, m.Ino) {
-		l.reply(q, l.attrReply(q.s, m.Ino))
+	if !l.glimpsed(q, m.Ino) {
+		return
 	}
+	var opened, waits bool
+	if m.Open {
+		if opened, waits = l.openBeside(q, m.Ino); waits {
+			return
+		}
+	}
+	reply := l.attrReply(q.s, m.Ino)
+	l.show(q, &reply.Attr)
+	reply.Opened = opened
+	l.reply(q, reply)
 }
 
 // attrReply describes an inode and grants R on it.

@@ -2,6 +2,7 @@ package master
 
 import (
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/turns"
 	"github.com/varvefs/varve/master/locks"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -17,12 +18,13 @@ func (l *loop) lock(q *request, m *wire.Lock) {
 		l.refuse(q, status.Errorf(status.Stale, "inode %d", m.Ino))
 		return
 	}
-	r := locks.Request{
-		Ino: m.Ino, Flock: m.Flock, Wait: m.Wait, Token: m.Token, Tag: q, Tenant: q.s.lockTenant(l),
-		Lock: locks.Lock{
-			Owner: locks.Owner{Session: q.s.id, Number: m.Owner}, Pid: m.Pid,
-			Type: locks.Type(m.Type), Start: m.Start, End: m.End,
-		},
+	r := l.lockRequest(q, m)
+	if m.Test {
+		l.turns.Clear(&r)
+	} else if l.turns.Take(&r, l.nanos()) {
+		l.expireTurn(q.s.id, m)
+		l.reply(q, &wire.LockReply{Type: m.Type, Start: m.Start, End: m.End, Pid: m.Pid})
+		return
 	}
 	if m.Type != wire.LockFree {
 		w := l.waits.Group(func() {
@@ -51,6 +53,23 @@ func (l *loop) lock(q *request, m *wire.Lock) {
 		l.refuse(q, status.Limitf(code, "too many locks on this file, of this client or in the cluster; release some"))
 	default:
 		l.refuse(q, code)
+	}
+}
+
+func (l *loop) lockRequest(q *request, m *wire.Lock) locks.Request {
+	return locks.Request{
+		Ino: m.Ino, Flock: m.Flock, Wait: m.Wait, Token: m.Token, Tag: q, Tenant: q.s.lockTenant(l),
+		Lock: locks.Lock{
+			Owner: locks.Owner{Session: q.s.id, Number: m.Owner}, Pid: m.Pid,
+			Type: locks.Type(m.Type), Start: m.Start, End: m.End,
+		},
+	}
+}
+
+// expireTurn has an unlock in a session's turn carried out if the session stays away.
+func (l *loop) expireTurn(id uint64, m *wire.Lock) {
+	if m.Type == wire.LockFree {
+		host{l}.After(turns.Gap, func() { l.turns.Expire(id, l.nanos()) })
 	}
 }
 
@@ -84,6 +103,7 @@ func (l *loop) wakeLocks(woken []locks.Woken) {
 			l.refuse(q, w.Code)
 			continue
 		}
+		l.turns.Granted(new(l.lockRequest(q, q.m.(*wire.Lock))), l.nanos())
 		l.reply(q, &wire.LockReply{})
 	}
 }

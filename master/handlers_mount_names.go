@@ -14,8 +14,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// maxReadDir bounds the entries of one ReadDirReply.
-const maxReadDir = 4096
+// maxReadDir bounds the entries of one ReadDirReply, and maxLocated its chunks.
+const maxReadDir, maxLocated = 4096, 256
 
 var errTooManyNumbers = status.Limitf(status.Invalid,
 	"a session reserves at most %d inode numbers; use those first", state.MaxReserved)
@@ -45,7 +45,7 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 	if parent.Flags&inode.Trashed != 0 {
 		ino = l.confine.Shown(q.s.access(), ino)
 	}
-	if found && !l.settled(q, ino) {
+	if found && !l.glimpsed(q, ino) {
 		return
 	}
 	reply := &wire.EntryReply{Found: found}
@@ -58,6 +58,7 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 	}
 	if found {
 		l.describe(q.s, ino, reply)
+		l.show(q, &reply.Attr)
 	}
 	l.reply(q, reply)
 }
@@ -72,12 +73,21 @@ func (l *loop) describe(s *session, ino inode.Ino, reply *wire.EntryReply) {
 		target, _ := l.st.Target(ino)
 		reply.Target = []byte(target)
 	case inode.File:
-		_, open := l.chunks.Recovery.Undecided(ino, 0, 1)
-		mount, replicas := mountOf(s, s.conn), l.chunks.Replicas
-		if reply.Attr.Size > 0 && !open && s.access().MayFetch(ino) == nil && replicas.CheckMount(mount, ino, 0, 1) == nil {
-			reply.Chunks = replicas.Locate(mount, ino, 0, 1)
-		}
+		reply.Chunks = l.firstChunk(s, &reply.Attr, reply.Rights)
 	}
+}
+
+// firstChunk locates the beginning of a file for a mount that has got these capabilities, if it may read there.
+func (l *loop) firstChunk(s *session, a *inode.Attr, held inode.Rights) []wire.ChunkLoc {
+	if a.Size == 0 || held&inode.R == 0 {
+		return nil
+	}
+	_, open := l.chunks.Recovery.Undecided(a.Ino, 0, 1)
+	mount, replicas := mountOf(s, s.conn), l.chunks.Replicas
+	if open || s.access().MayFetch(a.Ino) != nil || replicas.CheckMount(mount, a.Ino, 0, 1) != nil {
+		return nil
+	}
+	return replicas.Locate(mount, a.Ino, 0, 1)
 }
 
 // reserve answers wire.Reserve.
@@ -393,7 +403,6 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 	if q.s.fenced() && (m.Ino == q.s.rule().Root || l.st.Mirrors(m.Ino) == q.s.rule().Root) {
 		reply.Parent = q.s.rule().Root
 	}
-	w := l.waits.Group(q.again)
 	view, skipped, last := l.st.Trash().ViewOf(sessionID(q.s)), 0, m.Cookie
 	ok := q.s.readDir(l.st, m.Ino, m.Cookie, func(name string, cookie uint64, ino inode.Ino) bool {
 		if len(reply.Entries) == limit || skipped == maxReadDir {
@@ -418,28 +427,30 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 		}
 		return
 	}
-	for i := range reply.Entries {
-		l.caps.RevokeOthers(w, q.s.id, reply.Entries[i].Attr.Ino, inode.W)
+	if l.pageGlimpsed(q, reply.Entries) {
+		l.describePage(q, m, reply)
+		l.reply(q, reply)
 	}
-	if !w.Waiting() {
-		for i := range reply.Entries {
-			l.chunks.Recovery.AwaitSize(w, reply.Entries[i].Attr.Ino)
-		}
-	}
-	if w.Waiting() {
-		return
-	}
+}
+
+// describePage fills in the attributes of a page of names, and grants capabilities.
+func (l *loop) describePage(q *request, m *wire.ReadDir, reply *wire.ReadDirReply) {
 	if l.conflicts.MarkedByOthers(m.Ino, q.s.id) || l.caps.Contended(m.Ino) {
 		reply.DirRights = l.caps.Holds(m.Ino, q.s.id) &^ inode.D // the listing may not be kept
 	} else {
 		reply.DirRights = l.caps.GrantNames(q.s.id, m.Ino)
 	}
+	if m.Locate {
+		reply.Chunks = make([]wire.ChunkLoc, min(len(reply.Entries), maxLocated))
+	}
 	for i := range reply.Entries {
 		e := &reply.Entries[i]
 		e.Attr = l.attr(e.Attr.Ino)
 		e.Rights = l.caps.Grant(q.s.id, e.Attr.Ino, inode.R)
+		if l.show(q, &e.Attr); i < len(reply.Chunks) && e.Attr.Kind == inode.File {
+			copy(reply.Chunks[i:i+1], l.firstChunk(q.s, &e.Attr, e.Rights))
+		}
 	}
-	l.reply(q, reply)
 }
 
 // explain has the change fail with err where the state answers with a bare code. It follows the setting of done.

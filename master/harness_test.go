@@ -115,6 +115,7 @@ type mount struct {
 	recalls []wire.RecallItem
 	held    []*link.Request // recalls not answered
 	hold    bool            // do not answer recalls
+	shows   []wire.Glimpsed // its answer to a glimpse
 	open    map[inode.Ino]bool
 	before  func(wire.RecallItem) // runs before an answer, in a goroutine of its own
 
@@ -186,6 +187,11 @@ func (mt *mount) serve(_ *link.Conn, r *link.Request) {
 		}
 		r.Free()
 		r.Reply(&wire.Empty{}, nil, nil)
+		return
+	}
+	if r.Kind == wire.KindGlimpse {
+		r.Free()
+		mt.set(func() { r.Reply(&wire.GlimpseReply{Files: mt.shows}, nil, nil) })
 		return
 	}
 	var m wire.Recall
@@ -551,7 +557,7 @@ func (s *fakeChunkd) serve(_ *link.Conn, r *link.Request) {
 	m := map[wire.Kind]wire.Message{
 		wire.KindDelete: &wire.Delete{}, wire.KindSetVersion: &wire.SetVersion{},
 		wire.KindReplicate: &wire.Replicate{}, wire.KindDigest: &wire.Digest{}, wire.KindLead: &wire.Lead{}, wire.KindReadNote: &wire.ReadNote{},
-		wire.KindClone: &wire.Clone{},
+		wire.KindClone: &wire.Clone{}, wire.KindPeekNote: &wire.PeekNote{},
 	}[r.Kind]
 	if m == nil {
 		s.t.Errorf("order of kind %#x", uint16(r.Kind))
@@ -637,6 +643,8 @@ func (s *fakeChunkd) obey(m wire.Message) (wire.Message, error) {
 		from.cloned = from.version
 		s.copies[m.To] = &fakeCopy{version: m.ToVersion, bytes: from.bytes}
 		s.news = append(s.news, m.To)
+	case *wire.PeekNote:
+		return s.obey(&wire.ReadNote{Chunk: m.Chunk})
 	case *wire.ReadNote:
 		c := s.copies[m.Chunk]
 		switch {

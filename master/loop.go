@@ -18,6 +18,7 @@ import (
 	"github.com/varvefs/varve/master/internal/conflict"
 	"github.com/varvefs/varve/master/internal/credentials"
 	"github.com/varvefs/varve/master/internal/events"
+	"github.com/varvefs/varve/master/internal/glimpse"
 	"github.com/varvefs/varve/master/internal/grants"
 	"github.com/varvefs/varve/master/internal/history"
 	"github.com/varvefs/varve/master/internal/quota"
@@ -25,6 +26,7 @@ import (
 	"github.com/varvefs/varve/master/internal/snapkeeper"
 	"github.com/varvefs/varve/master/internal/snapshot"
 	"github.com/varvefs/varve/master/internal/trashkeeper"
+	"github.com/varvefs/varve/master/internal/turns"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/journal"
 	"github.com/varvefs/varve/master/locks"
@@ -69,9 +71,11 @@ type loop struct {
 	ordered    []*session // the same, by number
 	unreserved uint64     // the sum of session.unreserved
 	caps       *grants.Manager
+	glimpses   *glimpse.Table
 	conflicts  *conflict.Table
 	grace      grace
 	locks      *locks.Table
+	turns      *turns.Table
 	hangUp     func() // closes all connections of mounts, tools and chunkservers
 
 	snapSweeper *snapSweeper
@@ -209,6 +213,7 @@ func (l *loop) finish() {
 		l.propose()
 	}
 	if l.helm.LetGo() {
+		l.sendGlimpses() // first: a mount that cannot be asked gets a revocation
 		l.sendRevocations()
 	}
 	l.unsent.start(l.met, &l.exit.background)
@@ -339,11 +344,12 @@ func (l *loop) depose() {
 // clear makes all volatile tables empty.
 func (l *loop) clear() {
 	l.sessions, l.ordered, l.unreserved = map[uint64]*session{}, nil, 0
-	l.caps = grants.New(grantHost{host{l}})
+	l.caps, l.glimpses = grants.New(grantHost{host{l}}), glimpse.New()
 	l.waits = wait.New(l.later)
 	l.conflicts = conflict.New(l.waits, func(session uint64, dir inode.Ino) bool { return l.caps.Held(dir, session)&inode.W != 0 })
 	l.grace, l.snapSweeper, l.mirrorGate = grace{}, newSnapSweeper(l), &mirrorGate{l: l}
 	l.locks = locks.New()
+	l.turns = turns.New(l.locks, l.wakeLocks)
 	l.confine.Reset(l.caps, l.locks)
 	l.resetParts()
 }

@@ -30,6 +30,9 @@ type request struct {
 	paced bool
 	// polled: the chunkservers were asked for news of copies.
 	polled bool
+	// looks has what writers have said of the files that it shows; listed: it has asked those of a page of names.
+	looks  looks
+	listed bool
 	// patience is when to give up waiting for chunkservers; zero: it has not waited.
 	patience time.Time
 	// again serves the request from the start, when what it waited for has come.

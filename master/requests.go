@@ -113,6 +113,7 @@ var requests = map[wire.Kind]*row{
 	wire.KindLocateChunks: {
 		handler: message((*loop).locateChunks), allow: mounts | readOnly, confined: confine.OfLocateChunks,
 	},
+	wire.KindReadTail: {handler: message((*loop).readTail), allow: mounts | readOnly, confined: confine.OfReadTail},
 	wire.KindNextChunk: {
 		handler: message((*loop).nextChunk), allow: mounts | readOnly | inGrace, confined: confine.OfNextChunk,
 	},

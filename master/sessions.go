@@ -53,6 +53,7 @@ type session struct {
 
 	rootLogged bool // see recordRoot
 	absence
+	tailReads int // that it serves now
 
 	// A mount that came with a credential is confined by its rule.
 	confinement *confine.Session // nil: the mount has the cluster key
@@ -311,6 +312,7 @@ func (l *loop) detach(c *link.Conn) {
 	for _, tag := range l.locks.DropWaits(s.id) {
 		l.refuse(tag.(*request), status.Closed)
 	}
+	l.turns.Leave(s.id)
 	if s.state == sessionAttached {
 		s.state = sessionLost
 		l.slog.Info("mount lost", "session", s.id, "host", s.host, "mount", s.mount, "err", c.Err())
@@ -354,6 +356,7 @@ func (l *loop) ended(s *session) {
 	delete(l.sessions, s.id)
 	l.ordered = slices.DeleteFunc(l.ordered, func(other *session) bool { return other == s })
 	l.wakeLocks(l.locks.CloseSession(s.id))
+	l.turns.Leave(s.id)
 	if s.conn != nil {
 		s.conn.SetValue((*session)(nil))
 	}

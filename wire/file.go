@@ -7,16 +7,27 @@ import (
 )
 
 // GetAttr asks for attributes and right R. Reply: AttrReply.
-type GetAttr struct{ Ino inode.Ino }
+type GetAttr struct {
+	Ino inode.Ino
+	// Open: the mount is about to open the file, and would do so without R beside a writer. With the feature Release5.
+	Open bool
+}
 
-func (*GetAttr) Kind() Kind              { return KindGetAttr }
-func (m *GetAttr) Fields(c *codec.Codec) { codec.Uint(c, &m.Ino) }
+func (*GetAttr) Kind() Kind { return KindGetAttr }
+func (m *GetAttr) Fields(c *codec.Codec) {
+	codec.Uint(c, &m.Ino)
+	if has(c, Release5) {
+		c.Bool(&m.Open)
+	}
+}
 
 // AttrReply: Rights are now held on the inode. Target is a symlink's.
 type AttrReply struct {
 	Attr   inode.Attr
 	Rights inode.Rights
 	Target []byte
+	// Opened answers GetAttr.Open: the master keeps the file until Release. With the feature Release5.
+	Opened bool
 }
 
 func (*AttrReply) Kind() Kind { return KindAttrReply }
@@ -24,6 +35,9 @@ func (m *AttrReply) Fields(c *codec.Codec) {
 	Attr(c, &m.Attr)
 	codec.Uint(c, &m.Rights)
 	c.Bytes(&m.Target, maxText)
+	if has(c, Release5) {
+		c.Bool(&m.Opened)
+	}
 }
 
 // What a SetAttr sets: see package inode. SetSubtree goes with SetGoal and SetTrash: everything below, too.

@@ -94,6 +94,10 @@ const (
 	KindDeltaPage
 	KindReceive
 	KindReceived
+	KindGlimpse // master to mount
+	KindGlimpseReply
+	KindReadTail // the master sends it to a mount, too
+	KindTailReply
 )
 
 // A chunkserver to the master and back.
@@ -134,6 +138,7 @@ const (
 	KindOriginsReply
 	KindFindKin
 	KindKinReply
+	KindPeekNote
 )
 
 // A mount or chunkserver to a chunkserver.

@@ -295,6 +295,7 @@ type ReadDir struct {
 	Ino    inode.Ino
 	Cookie uint64
 	Max    uint32 // entries
+	Locate bool   // the reply is to have Chunks. With the feature Release5
 }
 
 func (*ReadDir) Kind() Kind { return KindReadDir }
@@ -302,6 +303,9 @@ func (m *ReadDir) Fields(c *codec.Codec) {
 	codec.Uint(c, &m.Ino)
 	c.U64(&m.Cookie)
 	c.U32(&m.Max)
+	if has(c, Release5) {
+		c.Bool(&m.Locate)
+	}
 }
 
 // DirEntry is one name with its inode. Cookie continues behind it and stays
@@ -319,6 +323,7 @@ type ReadDirReply struct {
 	Parent    inode.Ino // of the directory, for ".."
 	End       bool
 	Entries   []DirEntry
+	Chunks    []ChunkLoc // the first one of each entry, or the zero value. With the feature Release5
 }
 
 func (*ReadDirReply) Kind() Kind { return KindReadDirReply }
@@ -332,4 +337,7 @@ func (m *ReadDirReply) Fields(c *codec.Codec) {
 		Attr(c, &e.Attr)
 		codec.Uint(c, &e.Rights)
 	})
+	if has(c, Release5) {
+		codec.List(c, &m.Chunks, maxEntries, chunkLocSize, func(c *codec.Codec, l *ChunkLoc) { l.Fields(c) })
+	}
 }

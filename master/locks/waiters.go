@@ -189,3 +189,11 @@ func (f *file) addGrantable(due []*waiter, bytes span) []*waiter {
 	slices.SortFunc(due, byArrival)
 	return slices.Compact(due)
 }
+
+// OnlyOthersWait reports whether requests wait for locks of r's kind on its file, and its owner waits for none there,
+// nor for any record lock.
+func (t *Table) OnlyOthersWait(r *Request) bool {
+	f := t.file(r.key())
+	own := func(q *queue) bool { return q.owners[r.Owner].first != nil }
+	return f != nil && len(f.queues) > 0 && t.waits[r.Owner].first == nil && !slices.ContainsFunc(f.queues, own)
+}

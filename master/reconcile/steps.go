@@ -106,12 +106,7 @@ func (r *Lost) Noted(f *Facts) Step {
 		r.PutOff(f.Now)
 		return Step{}
 	}
-	var note wire.Note
-	for i := range r.Notes {
-		if a := &r.Notes[i]; a.Err == nil && a.Reply.Noted >= f.Chunk.Version {
-			note.Size, note.Mtime = max(note.Size, a.Reply.Note.Size), max(note.Mtime, a.Reply.Note.Mtime)
-		}
-	}
+	note := r.newestNote(f)
 	switch {
 	case r.cut:
 		r.cut = false
@@ -120,6 +115,22 @@ func (r *Lost) Noted(f *Facts) Step {
 		return r.NoteLogged(f)
 	}
 	return Step{Action: LogNote, Note: note}
+}
+
+// Peeked is the note of a lease that goes on, by the answers of f.Up, and whether these are enough to tell.
+func Peeked(f *Facts, notes []Answer[wire.NoteReply]) (note wire.Note, enough bool) {
+	r := Lost{Notes: notes, asked: f.Up, since: f.Now}
+	return r.newestNote(f), r.enoughNotes(f)
+}
+
+// newestNote merges the Notes that belong to the lease.
+func (r *Lost) newestNote(f *Facts) (note wire.Note) {
+	for i := range r.Notes {
+		if a := &r.Notes[i]; a.Err == nil && a.Reply.Noted >= f.Chunk.Version {
+			note.Size, note.Mtime = max(note.Size, a.Reply.Note.Size), max(note.Mtime, a.Reply.Note.Mtime)
+		}
+	}
+	return note
 }
 
 // enoughNotes tells whether no fsync can have been answered of which the notes say nothing.

@@ -41,7 +41,22 @@ func readNote(h Host, id chunk.ID) (wire.Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	reply := &wire.NoteReply{Version: info.Version}
+	return noteBeside(d, id, info.Version)
+}
+
+// peekNote answers wire.PeekNote.
+func peekNote(h Host, id chunk.ID) (wire.Message, error) {
+	defer pin(h, id)()
+	d, info, err := h.Find(id)
+	if err != nil {
+		return nil, err
+	}
+	return noteBeside(d, id, info.Version)
+}
+
+// noteBeside reads the note of a replica of some version.
+func noteBeside(d Disk, id chunk.ID, version chunk.Version) (wire.Message, error) {
+	reply := &wire.NoteReply{Version: version}
 	note, ok := d.Stat(NoteOf(id))
 	if !ok {
 		return reply, nil

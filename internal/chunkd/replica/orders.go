@@ -71,6 +71,9 @@ func NewOrder(k wire.Kind) (Order, error) {
 	case wire.KindReadNote:
 		m := new(wire.ReadNote)
 		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { return readNote(h, m.Chunk) }}, nil
+	case wire.KindPeekNote:
+		m := new(wire.PeekNote)
+		return Order{m, false, &m.Epoch, func(h Host) (wire.Message, error) { return peekNote(h, m.Chunk) }}, nil
 	}
 	return Order{}, status.Errorf(status.Unsupported, "order of kind %#x", uint16(k))
 }

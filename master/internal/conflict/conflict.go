@@ -181,6 +181,14 @@ func Unmarked(ino inode.Ino) wait.Condition {
 // Marked reports whether any change is about to change ino.
 func (t *Table) Marked(ino inode.Ino) bool { return t.marks[ino].all != 0 }
 
+// MarkedBy reports whether a change of this session is about to change ino.
+func (t *Table) MarkedBy(ino inode.Ino, session uint64) bool {
+	if m := t.marks[ino]; session == m.first {
+		return m.byFirst != 0
+	}
+	return t.marksBy[sessionInode{session, ino}] != 0
+}
+
 // MarkedByOthers reports whether a change that is not of this session is about to change ino.
 func (t *Table) MarkedByOthers(ino inode.Ino, session uint64) bool {
 	switch m := t.marks[ino]; {

@@ -27,6 +27,16 @@ func (m *Manager) IsOpen(id uint64, ino inode.Ino) bool {
 	return open
 }
 
+// Open enters a session among the Openers of ino, unless it holds or is being asked for a capability there: the answer
+// to a revocation says anew whether the inode is open.
+func (m *Manager) Open(id uint64, ino inode.Ino) bool {
+	if m.table.Held(ino, id) != 0 || m.table.Revoking(ino, id) {
+		return false
+	}
+	m.openers.add(m.sessions[id], ino)
+	return true
+}
+
 // Closed notes that ino is open in a session no more.
 func (m *Manager) Closed(id uint64, ino inode.Ino) { m.openers.remove(m.sessions[id], ino) }
 

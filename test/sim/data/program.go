@@ -91,6 +91,8 @@ func (f *open) work(what int) error {
 	case what < 35:
 		if what < 12 {
 			f.lookUp()
+		} else if what < 20 {
+			f.stat()
 		}
 		return f.look(f.place(), w.size())
 	case what < 60:

@@ -23,6 +23,10 @@ func (d *recallDesk) Serve(_ *link.Conn, r *link.Request) {
 		m.changeRule(r)
 		return
 	}
+	if r.Kind == wire.KindGlimpse {
+		m.serveGlimpse(r)
+		return
+	}
 	var msg wire.Recall
 	err := r.Decode(&msg)
 	r.Free()

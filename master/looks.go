@@ -1,0 +1,170 @@
+package master
+
+import (
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/master/caps"
+	"github.com/varvefs/varve/master/internal/conflict"
+	"github.com/varvefs/varve/master/internal/glimpse"
+	"github.com/varvefs/varve/master/internal/wait"
+	"github.com/varvefs/varve/wire"
+)
+
+// A request that only looks at a file asks its writer, and is answered without R. It waits for one answer and at most
+// one revocation: whatever the master knows afterwards was true at some moment since the request came.
+
+// looks has the files for whose writers a request has waited; nil: the master's attributes will do.
+type looks map[inode.Ino]*wire.Glimpsed
+
+// maxTailReads bounds the wire.ReadTail that one mount has to serve at a time. Further readers acquire R.
+const maxTailReads = 16
+
+// writerOf returns the session besides that of q that holds W on an inode, or nil.
+func (l *loop) writerOf(q *request, ino inode.Ino) *session {
+	var few [1]caps.Holder
+	if list := l.caps.Holders(few[:0], ino, sessionID(q.s), inode.W); len(list) > 0 {
+		return l.sessions[list[0].Session]
+	}
+	return nil
+}
+
+// glimpsed is settled for a request that only shows the inode.
+func (l *loop) glimpsed(q *request, ino inode.Ino) bool {
+	if l.attr(ino).Kind != inode.File {
+		return l.settled(q, ino)
+	}
+	w := l.waits.Group(q.again)
+	l.look(q, w, ino)
+	if l.trash.AwaitRestore(w, ino); !w.Waiting() {
+		l.chunks.Recovery.AwaitSize(w, ino)
+	}
+	return !w.Waiting()
+}
+
+// pageGlimpsed is glimpsed for a page of a listing. Writers that come while it waits are not asked.
+func (l *loop) pageGlimpsed(q *request, page []wire.DirEntry) bool {
+	w := l.waits.Group(q.again)
+	for i := 0; i < len(page) && !q.listed; i++ {
+		l.look(q, w, page[i].Attr.Ino)
+	}
+	if q.listed = true; !w.Waiting() {
+		for i := range page {
+			l.chunks.Recovery.AwaitSize(w, page[i].Attr.Ino)
+		}
+	}
+	return !w.Waiting()
+}
+
+// look makes w wait for the mount that holds W on an inode, unless q has done so before.
+func (l *loop) look(q *request, w *wait.Group, ino inode.Ino) {
+	s := l.writerOf(q, ino)
+	if _, asked := q.looks[ino]; asked || s == nil {
+		return
+	}
+	if q.looks == nil {
+		q.looks = looks{}
+	}
+	done := w.Add()
+	take := func(g *wire.Glimpsed) {
+		if q.looks[ino] = g; g == nil && l.caps.Held(ino, s.id)&inode.W != 0 {
+			l.caps.Revoke(w, s.id, ino, caps.All&^inode.W)
+		}
+		done()
+	}
+	if l.attr(ino).Kind != inode.File {
+		take(nil)
+		return
+	}
+	l.glimpses.Ask(s.id, ino, func(g *wire.Glimpsed) {
+		if g == nil && s.gone() && s.state < sessionClosing {
+			l.chunks.Recovery.Peek(ino, take) // it may only be cut off: recovery would cost it a stream
+			return
+		}
+		take(g)
+	})
+}
+
+// openBeside enters q's mount among the openers of a file that another mount writes. Then it needs no R to keep the
+// file from being freed. Others cannot log a removal while the writer has W; its own changes are waited for.
+func (l *loop) openBeside(q *request, ino inode.Ino) (opened, waits bool) {
+	s, a := l.writerOf(q, ino), l.attr(ino)
+	if s == nil || a.Kind != inode.File || a.Nlink == 0 || a.Flags&inode.Trashed != 0 {
+		return false, false
+	}
+	if l.conflicts.MarkedBy(ino, s.id) {
+		l.waits.Until(conflict.Unmarked(ino), q.again)
+		return false, true
+	}
+	return l.caps.Open(q.s.id, ino), false
+}
+
+// show completes attributes with what their writer has said, while there is one.
+func (l *loop) show(q *request, a *inode.Attr) {
+	if g := q.looks[a.Ino]; g != nil && l.writerOf(q, a.Ino) != nil {
+		glimpse.Apply(a, g)
+	}
+}
+
+// sendGlimpses sends the questions that have gathered.
+func (l *loop) sendGlimpses() {
+	table := l.glimpses
+	table.Send(func(id uint64, m *wire.Glimpse) glimpse.Reach {
+		s := l.sessions[id]
+		switch {
+		case s == nil || s.gone():
+			return glimpse.Never
+		case s.conn == nil || s.conn.Err() != nil:
+			return glimpse.Later
+		case !s.conn.Has(wire.Release5):
+			return glimpse.Never
+		}
+		conn, reply := s.conn, new(wire.GlimpseReply)
+		l.callMount(s, m, reply, func(err error) {
+			switch {
+			case table != l.glimpses: // this master was deposed
+			case err == nil:
+				table.Answered(id, reply.Files)
+			case conn.Err() != nil:
+				table.Lost(id)
+			default:
+				table.Answered(id, nil)
+			}
+		})
+		return glimpse.Sent
+	})
+}
+
+// callMount sends a request to a connected mount, behind all replies to it. done runs on the loop.
+func (l *loop) callMount(s *session, m, reply wire.Message, done func(error)) {
+	in := l.in
+	s.replies.flush(l.met, true)
+	s.conn.Start(m, nil, func(r *link.Reply) {
+		err := r.Decode(reply)
+		r.Free()
+		in.post(func(*loop) { done(err) })
+	})
+}
+
+// readTail answers wire.ReadTail. The writer of a file that flags guard is not believed: it could make up the past.
+func (l *loop) readTail(q *request, m *wire.ReadTail) {
+	l.load.CountRead()
+	s := l.writerOf(q, m.Ino)
+	if s == nil || s.conn == nil || !s.conn.Has(wire.Release5) || s.tailReads == maxTailReads ||
+		l.st.Extra(m.Ino)&inode.Guards != 0 || q.s.access().MayFetch(m.Ino) != nil {
+		l.reply(q, &wire.TailReply{})
+		return
+	}
+	s.tailReads++
+	reply, table := new(wire.TailReply), l.glimpses
+	l.callMount(s, m, reply, func(err error) {
+		s.tailReads--
+		switch {
+		case table != l.glimpses:
+			l.refuse(q, notLeading)
+		case err != nil || q.check() != nil || q.s.access().MayFetch(m.Ino) != nil:
+			l.reply(q, &wire.TailReply{})
+		default:
+			l.reply(q, reply)
+		}
+	})
+}

@@ -1,0 +1,83 @@
+package master
+
+import (
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
+)
+
+// lookers show a file "f" in the root in each way that revokes nothing.
+var lookers = map[string]func(*mount, inode.Ino) (inode.Attr, inode.Rights){
+	"getattr": func(b *mount, ino inode.Ino) (inode.Attr, inode.Rights) {
+		r := b.getattr(ino)
+		return r.Attr, r.Rights
+	},
+	"lookup": func(b *mount, _ inode.Ino) (inode.Attr, inode.Rights) {
+		r := b.lookup(inode.Root, "f")
+		if len(r.Chunks) > 0 && r.Rights == 0 {
+			b.t.Error("a token for reading beside a writer")
+		}
+		return r.Attr, r.Rights
+	},
+	"readdir": func(b *mount, _ inode.Ino) (inode.Attr, inode.Rights) {
+		var d wire.ReadDirReply
+		b.must(&wire.ReadDir{Ino: inode.Root}, &d)
+		return d.Entries[0].Attr, d.Entries[0].Rights
+	},
+}
+
+func TestLookingAsksTheWriter(t *testing.T) {
+	m, _ := cluster(t, testConfig(t, t.TempDir()), 2)
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
+	ino, _ := a.create("f")
+	a.must(&wire.Commit{Files: []wire.CommitFile{{Ino: ino, Size: 10}}}, &wire.CommitReply{})
+	for shown, want := range map[uint64]uint64{100: 100, 5: 10, 1<<64 - 1: inode.SizeMax} {
+		a.set(func() { a.shows = []wire.Glimpsed{{Ino: ino, Size: shown, Mtime: then}} })
+		for how, look := range lookers {
+			if got, rights := look(b, ino); got.Size != want || got.Mtime != then || rights != 0 || a.recalled(ino) != 0 {
+				t.Errorf("%s: size %d for %d, capabilities %v, %d revocations", how, got.Size, shown, rights, a.recalled(ino))
+			}
+		}
+	}
+	a.set(func() { a.shows = nil })
+	if got := b.getattr(ino); got.Attr.Size != 10 || got.Rights != inode.R || a.recalled(ino) != 1 {
+		t.Errorf("when the writer declines: %+v after %d revocations", got, a.recalled(ino))
+	}
+}
+
+func TestLookingRevokesFromAnOldWriter(t *testing.T) {
+	m, _ := cluster(t, testConfig(t, t.TempDir()), 2)
+	a, b := dialMountWithout(t, m, wire.Release5), newMount(t, m).keepAlive()
+	a.must(&wire.SessionOpen{Host: "old", Mount: "/mnt"}, &a.session)
+	ino, _ := a.keepAlive().create("f")
+	a.set(func() { a.shows = []wire.Glimpsed{{Ino: ino, Size: 100}} })
+	if got := b.getattr(ino); got.Attr.Size != 0 || got.Rights != inode.R || a.recalled(ino) != 1 {
+		t.Errorf("%+v after %d revocations", got, a.recalled(ino))
+	}
+}
+
+// Others see what a writer without network has synced, and it comes back to its capability and its lease.
+func TestLookingLeavesASilentWriterItsLeases(t *testing.T) {
+	slow(t)
+	cfg := shortLease(t)
+	cfg.SessionKeep = time.Hour
+	m, servers := cluster(t, cfg, 2)
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
+	ino, loc := a.create("f")
+	noted(servers, loc, "synced", wire.Note{Size: 6, Mtime: then})
+	a.conn.Close()
+	for how, look := range lookers {
+		if got, rights := look(b, ino); got.Size != 6 || got.Mtime != then || rights != 0 {
+			t.Errorf("%s: size %d of %d, capabilities %v", how, got.Size, got.Mtime, rights)
+		}
+	}
+	a, err := a.again(m, wire.Held{Ino: ino, Rights: inode.R | inode.W})
+	if err != nil || len(a.session.Kept) != 1 || a.session.Kept[0].Rights&inode.W == 0 {
+		t.Fatalf("the writer keeps %+v: %v", a.session.Kept, err)
+	}
+	if again := a.leased(ino); again.Version != loc.Version || servers[0].ordered(wire.KindReadNote) != 0 {
+		t.Errorf("the lease has version %d, not %d, or the copies were closed", again.Version, loc.Version)
+	}
+}

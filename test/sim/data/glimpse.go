@@ -1,0 +1,51 @@
+package data
+
+import (
+	"slices"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/wire"
+)
+
+// serveGlimpse answers wire.Glimpse.
+func (m *mount) serveGlimpse(r *link.Request) {
+	var msg wire.Glimpse
+	err := r.Decode(&msg)
+	if r.Free(); err != nil {
+		r.Fail(err)
+		return
+	}
+	reply := &wire.GlimpseReply{}
+	for _, ino := range msg.Inos {
+		if g, ok := m.file(ino).proto.Glimpse(); ok {
+			reply.Files = append(reply.Files, g)
+		}
+	}
+	r.Reply(reply, nil, nil)
+}
+
+// stat is stat(2) without a capability. It must show what a writer that is well has written, and what any has synced.
+func (f *file) stat() {
+	w, truth := f.m.w, f.m.w.truth.files[f.ino]
+	if f.caps.Held() != 0 || f.data.Pending() || f.making || f.dead {
+		return
+	}
+	changes, open := truth.changes, slices.Clone(truth.open)
+	var reply wire.AttrReply
+	err := f.m.do(&wire.GetAttr{Ino: f.ino}, &reply, func(k *request, err error) {
+		if err == nil {
+			f.proto.Grant(k.Num, reply.Rights, 0)
+			f.proto.Learn(&reply.Attr)
+		}
+	})
+	if err != nil || truth.changes != changes || f.caps.Holds(inode.W) {
+		return
+	}
+	// A writer that is cut off may not have noticed yet.
+	doubt := slices.ContainsFunc(open, func(c *change) bool { return c.doubtful() || !c.by.proto.Host.Alive() })
+	before := content{size: truth.size, open: open}
+	if size := reply.Attr.Size; !before.sizeMayBe(size, doubt) {
+		w.Failf("%s: stat shows file %d with size %d; it is %d (in doubt: %v)%s", f.m.host, f.ino, size, truth.size, doubt, truth.unsecured())
+	}
+}
