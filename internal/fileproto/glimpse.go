@@ -13,6 +13,9 @@ func (f *Inode) Glimpse() (g wire.Glimpsed, ok bool) {
 	if !f.MayFinish() || f.W() == WBarred || f.caps.Used(inode.W) || p.Closed || p.Async || d == nil || !d.Pending() {
 		return g, false
 	}
+	if d.MayHoleAny() { // Blocks is an estimate until a Commit has counted the holes
+		return g, false
+	}
 	sets, kill := d.Local()
 	a := f.attr
 	return wire.Glimpsed{Ino: f.ino, Size: a.Size, Blocks: a.Blocks, Mtime: a.Mtime, Ctime: a.Ctime}, *f.known && sets == 0 && !kill
