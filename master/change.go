@@ -14,7 +14,7 @@ import (
 // A change is a request, or work of the master itself, that ends as an entry of the changelog. It passes these stages,
 // all on the loop:
 //
-//  1. lockNames: its names are locked (package conflict).
+//  1. giveWay, lockNames: it lets earlier requests for capabilities go first, and locks its names (package conflict).
 //  2. step: the inodes that it touches are marked, so that no other session is granted capabilities on them. Those
 //     that other sessions hold are revoked, and the change waits for the answers.
 //  3. op makes its operation, or refuses, or waits for something else, after which step runs again.
@@ -68,7 +68,7 @@ func (l *loop) begin(c *change) {
 	if c.s != nil && c.once.Seq != 0 && l.repeated(c) {
 		return
 	}
-	l.lockNames(c)
+	l.giveWay(c, l.queuesAhead(c))
 }
 
 // repeated deals with a request that was sent before: it was executed, or it is

@@ -2,6 +2,7 @@ package master
 
 import (
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/master/internal/grants"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -18,12 +19,26 @@ func (l *loop) attr(ino inode.Ino) inode.Attr {
 	return a
 }
 
-// settled makes sure that no other mount has changes of ino which the master
-// does not know, nor has left any. If one may have, q is served again when it has told them.
+// settled makes sure that the master knows all that other mounts had done to some inodes when q arrived. If it may not,
+// q is served again when they have committed that. Another mount may hold W again by then: q does not wait for that one,
+// and is answered without R.
 func (l *loop) settled(q *request, inos ...inode.Ino) bool {
+	return l.flushed(q, l.arrival(q), inos...)
+}
+
+func (l *loop) arrival(q *request) grants.Moment {
+	if q.arrived == 0 {
+		q.arrived = l.caps.Now()
+	}
+	return q.arrived
+}
+
+// flushed reports whether no other mount holds W on some inodes since before a moment, nor has left changes behind. If
+// one does, its W is revoked, and q is served again.
+func (l *loop) flushed(q *request, before grants.Moment, inos ...inode.Ino) bool {
 	w := l.waits.Group(q.again)
 	for _, ino := range inos {
-		l.caps.RevokeOthers(w, sessionID(q.s), ino, inode.W)
+		l.caps.Flush(w, sessionID(q.s), ino, before)
 		l.trash.AwaitRestore(w, ino)
 	}
 	if !w.Waiting() {

@@ -1,13 +1,10 @@
 package master
 
 import (
-	"cmp"
 	"math"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/internal/confine"
-	"github.com/varvefs/varve/master/internal/conflict"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -159,72 +156,6 @@ func (l *loop) listXattr(q *request, m *wire.ListXattr) {
 	}
 	l.reply(q, &wire.BytesReply{Bytes: l.st.Xattrs(q.s.shownDir(l.st, m.Ino)), Rights: l.caps.Grant(q.s.id, m.Ino, inode.R)})
 }
-
-// acquire answers wire.Acquire. R and D are had as by GetAttr and Lookup. W
-// recalls what others hold, but for W with D, on a directory: that is had as after a change of
-// a name there. A mount that is itself asked for rights on the inode
-// is answered at once with what it has: its answer to the recall may wait for this.
-func (l *loop) acquire(q *request, m *wire.Acquire) {
-	if _, ok := l.st.Attr(m.Ino); !ok {
-		l.refuse(q, status.Errorf(status.Stale, "inode %d", m.Ino))
-		return
-	}
-	switch {
-	case m.Rights&(inode.W|inode.D) == inode.W && !l.st.Exclusive(m.Ino):
-		l.refuse(q, status.Errorf(status.Perm, "inode %d is %v", m.Ino, l.st.Extra(m.Ino)))
-		return
-	case l.caps.Revoking(m.Ino, q.s.id):
-		l.reply(q, l.attrReply(q.s, m.Ino))
-		return
-	}
-	if acquiresNoWrite(l, q) {
-		if l.settled(q, m.Ino) {
-			// Not before: the async operations of the mount that had W would wait for this D, and overtake each other.
-			if m.Rights&inode.D != 0 && !l.caps.Contended(m.Ino) {
-				l.caps.GrantNames(q.s.id, m.Ino)
-			}
-			l.caps.GrantAlone(q.s.id, m.Ino, m.Rights&inode.W != 0)
-			l.reply(q, l.attrReply(q.s, m.Ino))
-		}
-		return
-	}
-	if l.barriers.Behind(m.Ino) {
-		l.waits.Until(wait.For(wait.SnapshotTaken), q.again)
-		return
-	}
-	if q.s.access().Barred(m.Ino) {
-		l.waits.UntilDeadline(wait.For(wait.BarrierLifted), l.nanos()+int64(confine.BarrierPoll), q.again)
-		return
-	}
-	if l.conflicts.MarkedByOthers(m.Ino, q.s.id) {
-		l.waits.Until(conflict.Unmarked(m.Ino), q.again)
-		return
-	}
-	c := l.change(q, wire.Once{})
-	c.touch = func() []inode.Ino { return []inode.Ino{m.Ino} }
-	c.op = func() (state.Op, error) {
-		if err := l.trash.CheckWritable(c.s.id, m.Ino); err != nil {
-			return nil, err
-		}
-		if err := cmp.Or(c.s.checkAttempt(l.st, m), l.checkVersion(c.s, m.Ino)); err != nil {
-			return nil, err
-		}
-		if err := l.chunks.Recovery.MayResize(waitingChange{c}, m.Ino, math.MaxUint64); err != nil {
-			return nil, err
-		}
-		if l.chunks.Recovery.AwaitTail(waitingChange{c}, m.Ino) {
-			return nil, wait.ErrWaiting
-		}
-		return nil, nil
-	}
-	c.done = c.finish(l, func(state.Result) wire.Message {
-		l.caps.Grant(c.s.id, m.Ino, inode.R|inode.W)
-		return l.attrReply(c.s, m.Ino)
-	})
-	l.begin(c)
-}
-
-func acquiresNoWrite(_ *loop, q *request) bool { return confine.AcquiresNoWrite(q.m.(*wire.Acquire)) }
 
 // release answers wire.Release.
 func (l *loop) release(q *request, m *wire.Release) {

@@ -4,6 +4,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/chunks"
+	"github.com/varvefs/varve/master/internal/grants"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -124,8 +125,12 @@ func (l *loop) layout(q *request, m *wire.Layout) {
 	if !l.hasChunks(q, m.Ino) {
 		return
 	}
-	if q.s.fenced() && l.caps.Others(m.Ino, q.s.id)&inode.W != 0 && !l.settled(q, m.Ino) {
-		return
+	if q.turn != nil || q.s.fenced() && l.caps.Others(m.Ino, q.s.id)&inode.W != 0 {
+		if !l.inTurn(q, m.Ino, true) || !l.flushed(q, grants.Latest, m.Ino) {
+			return
+		}
+		q.turn.End() // no writer is to wait for the chunkservers with it
+		q.turn = nil
 	}
 	count := min(m.Count, maxChunks)
 	if id, open := l.chunks.Recovery.Undecided(m.Ino, m.First, count); open {

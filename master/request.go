@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/master/internal/grants"
 	"github.com/varvefs/varve/wire"
 )
 
@@ -35,6 +36,10 @@ type request struct {
 	listed bool
 	// patience is when to give up waiting for chunkservers; zero: it has not waited.
 	patience time.Time
+	// turn is its place in the queue of an inode; nil: it has none.
+	turn *grants.Turn
+	// arrived is when it first looked at an inode; see settled.
+	arrived grants.Moment
 	// again serves the request from the start, when what it waited for has come.
 	again func()
 	// local gets the answer or the error of a question that this process puts; r and conn are nil then.
@@ -49,6 +54,7 @@ func (l *loop) reply(q *request, m wire.Message) {
 		panic("BUG: a request is answered twice")
 	}
 	q.over = true
+	q.turn.End()
 	l.send(outcome{q: q, m: m})
 }
 
@@ -58,6 +64,7 @@ func (l *loop) refuse(q *request, err error) {
 		return // the request was sent again and this one given up
 	}
 	q.over, err = true, q.s.access().Censor(err)
+	q.turn.End()
 	l.send(outcome{q: q, err: err})
 }
 

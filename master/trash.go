@@ -40,7 +40,12 @@ func (h trashHost) Disks() iter.Seq2[chunk.Server, []wire.Disk] {
 
 // trashSettled is settled for a directory that may be in the trash, and for a name in it.
 func (l *loop) trashSettled(q *request, dir inode.Ino, name string) bool {
-	return l.trash.Settled(dir, name, q.again, func(ino inode.Ino) bool { return l.settled(q, ino) })
+	committed := func(ino inode.Ino) bool {
+		w := l.waits.Group(q.again)
+		l.caps.Flush(w, 0, ino, l.arrival(q))
+		return !w.Waiting()
+	}
+	return l.trash.Settled(dir, name, committed, func(ino inode.Ino) bool { return l.settled(q, ino) })
 }
 
 // lookup finds a name that is not hidden from s.

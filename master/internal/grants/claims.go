@@ -39,10 +39,13 @@ func (m *Manager) Confirm(id uint64, c Claims) (kept []wire.Held) {
 		}
 		kept = append(kept, h)
 	}
-	m.table.KeepOnly(id, func(ino inode.Ino, _ inode.Rights) inode.Rights {
+	m.table.KeepOnly(id, func(ino inode.Ino, held inode.Rights) inode.Rights {
 		rights, named := claimed[ino]
 		if !named && c.Successor && !c.Late {
-			return claimable(s, ino, inode.R|inode.D)
+			rights = claimable(s, ino, inode.R|inode.D)
+		}
+		if held&^rights&inode.W != 0 {
+			delete(m.tenures, ino)
 		}
 		return rights
 	})

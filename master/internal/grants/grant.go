@@ -3,6 +3,7 @@ package grants
 import (
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/caps"
+	"github.com/varvefs/varve/wire"
 )
 
 // Grant gives a session as much of want on ino as it may have and as stands in no other's way. It returns what the
@@ -11,18 +12,33 @@ func (m *Manager) Grant(id uint64, ino inode.Ino, want inode.Rights) inode.Right
 	if s := m.sessions[id]; s != nil && want&inode.W != 0 && m.paused(s, ino) {
 		want &^= inode.W
 	}
-	return m.GrantMade(id, ino, want)
+	return m.grant(id, ino, want, m.Now())
 }
 
 // GrantMade is Grant for an inode that the session has just made. Barriers have their own rule for those, since the
-// mount may have written already: the caller applies it.
-func (m *Manager) GrantMade(id uint64, ino inode.Ino, want inode.Rights) inode.Rights {
+// mount may have written already: the caller applies it. The W of an async create is as old as that on its directory.
+func (m *Manager) GrantMade(id uint64, ino inode.Ino, want inode.Rights, req *wire.Make) inode.Rights {
+	switch {
+	case req.Time == 0:
+		return m.grant(id, ino, want, m.Now())
+	case m.writes(id, req.Parent):
+		return m.grant(id, ino, want, m.tenures[req.Parent])
+	}
+	return m.grant(id, ino, want, 0)
+}
+
+func (m *Manager) grant(id uint64, ino inode.Ino, want inode.Rights, tenure Moment) inode.Rights {
 	s := m.sessions[id]
 	if s == nil || m.frozen(s, ino) || m.host.MarkedByOthers(ino, id) {
 		return m.table.Holds(ino, id)
 	}
-	if got := m.table.Grant(ino, id, m.allowed(s, ino, want)); got&inode.R != 0 {
+	wrote := want&inode.W != 0 && m.writes(id, ino)
+	got := m.table.Grant(ino, id, m.allowed(s, ino, want))
+	if got&inode.R != 0 {
 		m.openers.remove(s, ino)
+	}
+	if got&inode.W != 0 && !wrote {
+		m.tenures[ino] = tenure
 	}
 	return m.table.Held(ino, id)
 }
@@ -30,7 +46,8 @@ func (m *Manager) GrantMade(id uint64, ino inode.Ino, want inode.Rights) inode.R
 // GrantNames grants D on a directory. Marks on the directory do not matter: they are about its attributes, and about
 // names that are locked one by one.
 func (m *Manager) GrantNames(id uint64, dir inode.Ino) inode.Rights {
-	if s := m.sessions[id]; s != nil && !m.frozen(s, dir) && m.allowed(s, dir, inode.D) != 0 {
+	s := m.sessions[id]
+	if s != nil && !m.frozen(s, dir) && m.table.Others(dir, id)&inode.W == 0 && m.allowed(s, dir, inode.D) != 0 {
 		m.table.Add(dir, id, inode.D)
 	}
 	return m.table.Holds(dir, id)
@@ -47,7 +64,7 @@ const aloneAfter = 4
 // directory, or have a name of it in its cache, before W was revoked and all changes have come.
 func (m *Manager) GrantAlone(id uint64, dir inode.Ino, want bool) inode.Rights {
 	s := m.sessions[id]
-	if !want || s == nil || m.writes(id, dir) || s.TooOld(dir) || m.paused(s, dir) || m.Contended(dir) {
+	if !want || s == nil || m.writes(id, dir) || s.TooOld(dir) || m.paused(s, dir) || m.Contended(dir) || m.Queued(dir) {
 		return m.table.Holds(dir, id)
 	}
 	if m.table.Others(dir, id) != 0 {

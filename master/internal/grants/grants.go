@@ -4,6 +4,7 @@
 //
 //   - grant.go grants, and vetoes.go has all reasons not to.
 //   - revoke.go takes capabilities away, with the mount's answer or without.
+//   - queue.go has the order in which waiting requests are served.
 //   - claims.go decides what a mount keeps on a new connection.
 //   - openers.go knows where a file is open without R.
 //
@@ -14,6 +15,7 @@ package grants
 import (
 	"fmt"
 	"iter"
+	"math"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
@@ -25,6 +27,8 @@ import (
 type Host interface {
 	State() *state.State
 	Recovery() Recovery
+	// Later runs f in this turn of the loop, after the current step.
+	Later(f func())
 	// Nanos is the monotonic clock.
 	Nanos() int64
 	// InGrace reports whether some mount has not yet told this leader what it holds.
@@ -101,6 +105,23 @@ type Manager struct {
 	contended *caps.Contended
 	sessions  map[uint64]*session
 	openers   openers
+	queues    map[inode.Ino]*queue
+	clock     uint64               // counts grants of W and requests that queue
+	tenures   map[inode.Ino]Moment // when the W that is held was granted; 0: it is not known
+}
+
+// Moment orders a request among the grants of W. None is 0.
+type Moment uint64
+
+// Latest is behind all grants.
+const Latest Moment = math.MaxUint64
+
+// Now is behind the grants so far, and before those to come.
+func (m *Manager) Now() Moment { return Moment(m.next()) }
+
+func (m *Manager) next() uint64 {
+	m.clock++
+	return m.clock
 }
 
 type session struct {
@@ -116,6 +137,7 @@ func New(host Host) *Manager {
 	return &Manager{
 		View: table, host: host, table: table, contended: caps.NewContended(),
 		sessions: map[uint64]*session{}, openers: openers{},
+		queues: map[inode.Ino]*queue{}, tenures: map[inode.Ino]Moment{},
 	}
 }
 
@@ -132,6 +154,9 @@ func (m *Manager) Leave(id uint64) {
 		return
 	}
 	m.table.EndAll(id, nil)
+	for ino := range m.table.Written(id) {
+		delete(m.tenures, ino)
+	}
 	m.table.Leave(id)
 	m.openers.replace(s, nil)
 	delete(m.sessions, id)

@@ -21,6 +21,19 @@ func (m *Manager) RevokeOthers(w *wait.Group, but uint64, ino inode.Ino, drop in
 	}
 }
 
+// Flush revokes W on ino from another session that has held it since before a moment. What was done under a later W
+// came after the moment, so a request that has arrived then need not see it.
+func (m *Manager) Flush(w *wait.Group, but uint64, ino inode.Ino, before Moment) {
+	if m.WrittenBefore(but, ino, before) {
+		m.RevokeOthers(w, but, ino, inode.W)
+	}
+}
+
+// WrittenBefore reports whether Flush would revoke.
+func (m *Manager) WrittenBefore(but uint64, ino inode.Ino, before Moment) bool {
+	return m.table.Others(ino, but)&inode.W != 0 && m.tenures[ino] < before
+}
+
 // Revoke asks a session to keep no more than keep on ino. w may be nil. A session that is gone is not asked.
 func (m *Manager) Revoke(w *wait.Group, id uint64, ino inode.Ino, keep inode.Rights) {
 	switch s := m.sessions[id]; {
@@ -28,7 +41,7 @@ func (m *Manager) Revoke(w *wait.Group, id uint64, ino inode.Ino, keep inode.Rig
 	case s.Gone():
 		m.Seize(id, ino, keep)
 	case m.table.Revoke(ino, id, keep, m.host.Nanos(), w.Add()):
-		m.host.Asked(ino)
+		m.asked(id, ino)
 	}
 }
 
@@ -42,7 +55,7 @@ func (m *Manager) RevokeName(w *wait.Group, by uint64, dir inode.Ino, name strin
 		case contended || m.sessions[h.Session].Gone():
 			m.Revoke(w, h.Session, dir, 0)
 		case m.table.RevokeName(dir, name, h.Session, m.host.Nanos(), w.Add()):
-			m.host.Asked(dir)
+			m.asked(h.Session, dir)
 		}
 	}
 }
@@ -107,6 +120,7 @@ func (m *Manager) keep(id uint64, ino inode.Ino, mask inode.Rights, committed bo
 	lost := m.table.Held(ino, id) &^ mask
 	m.table.Keep(ino, id, mask)
 	if lost&inode.W != 0 {
+		delete(m.tenures, ino)
 		m.host.Recovery().StartFile(id, ino, committed)
 	}
 }
@@ -119,5 +133,6 @@ func (m *Manager) Forget(ino inode.Ino) bool {
 		return false
 	}
 	m.table.Forget(ino)
+	delete(m.tenures, ino)
 	return true
 }

@@ -84,22 +84,20 @@ func appendPresent(list []inode.Ino, inos ...inode.Ino) []inode.Ino {
 	return list
 }
 
-// Settled reports whether a mount may look at a directory of the trash, and at a name in it; if not, retry is called
-// later. Other mounts first flush what they have removed from the directory that this one mirrors, and from its
-// subdirectory of that name. Deeper removals they flush by themselves within a few milliseconds.
+// Settled reports whether a mount may look at a directory of the trash, and at a name in it. Other mounts first flush
+// what they have removed from the directory that this one mirrors, and from its subdirectory of that name. Deeper
+// removals they flush by themselves within a few milliseconds.
 //
-// settled has other mounts flush their changes of one inode, and reports and retries in the same way.
-func (k *Keeper) Settled(dir inode.Ino, name string, retry func(), settled func(inode.Ino) bool) bool {
+// settled has other mounts flush their changes of one inode, and committed all mounts. If they report false, so does
+// Settled, and they see to it that the request is served again.
+func (k *Keeper) Settled(dir inode.Ino, name string, committed, settled func(inode.Ino) bool) bool {
 	if !k.st.InTrash(dir) {
 		return true
 	}
 	ino, _ := k.st.Lookup(dir, name)
 	e, _ := k.st.Trash().Entry(ino)
-	if e.Role == state.RemovedLink && k.host.Now().UnixNano()-e.Removed < state.LinkCatchUp {
-		w := k.host.Waits().Group(retry) // the mount that asks may not have flushed the size of the file either
-		if k.host.Revoke(w, e.Target, inode.W); w.Waiting() {
-			return false
-		}
+	if e.Role == state.RemovedLink && k.host.Now().UnixNano()-e.Removed < state.LinkCatchUp && !committed(e.Target) {
+		return false // the mount that asks may not have flushed the size of the file either
 	}
 	mirrored := k.st.Mirrors(dir)
 	if mirrored == 0 {
