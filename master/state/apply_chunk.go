@@ -47,7 +47,7 @@ func (o *Lease) check(s *State, e *Entry) (uint32, status.Code) {
 		case s.shares(c) || SnapsOf(s).wants(c):
 			code = status.Again // the file gets one of its own first: Unshare
 		case d.version == math.MaxUint32:
-			code = status.IO // worn out: it would take a grant a second for a century
+			code = status.IO // worn out: the master renumbers a chunk long before
 		}
 		return code == status.OK
 	})

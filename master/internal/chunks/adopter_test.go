@@ -1,6 +1,7 @@
 package chunks
 
 import (
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -244,6 +245,26 @@ func TestRenumberingWithCopiesThatFail(t *testing.T) {
 		if (loc.Chunk != was.Chunk) != renumbered || renumbered && len(loc.Replicas) != 2 {
 			t.Errorf("%d fail: %v became %+v", failing, was.Chunk, loc)
 		}
+	}
+}
+
+func TestWornChunkIsRenumbered(t *testing.T) {
+	c := originCluster(t, 2, "2", "2")
+	ino := c.written(fileSize)
+	worn := c.lease(newMount, ino)
+	worn.Version = math.MaxUint32 - 1
+	c.host.Apply(&state.LeaseFail{Ino: ino, Chunk: worn.Chunk, Version: worn.Version})
+	for _, r := range worn.Replicas {
+		c.server(r.Server).copies[worn.Chunk].version = worn.Version
+	}
+	end := state.LeaseEnd{Chunk: worn.Chunk, Version: worn.Version, Written: true}
+	c.host.Apply(&state.Commit{Files: []state.CommitFile{{Ino: ino, Size: fileSize, Ended: []state.LeaseEnd{end}}}})
+	c.Leases.Ended([]state.LeaseEnd{end})
+	for range 3 {
+		c.overwrite(ino, 4096)
+	}
+	if now := c.first(ino); now.Chunk == worn.Chunk || now.Version > 4 || len(now.Replicas) != 2 {
+		t.Errorf("%v became %+v", worn.Chunk, now)
 	}
 }
 

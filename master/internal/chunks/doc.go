@@ -32,7 +32,7 @@
 //	Replicator    copies that are made, verified and deleted in the background, and parts that are rebuilt
 //	Recovery      lease recovery: ends the leases of dead writers
 //	clones        copy-on-write of chunks that files share
-//	renumberer    the same for a chunk that files have shared
+//	renumberer    the same for a chunk that files have shared, or whose versions run out
 //	versions      replica recovery: a new version for the copies of a lease, after one has failed
 //	Converter     codes chunks, folds overlays, and makes copies of stripes again
 //	Streams       the parts that mounts write themselves

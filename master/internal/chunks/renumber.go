@@ -15,6 +15,8 @@ import (
 // renumberer gives a chunk that other files have had a new number before it is written. A backup of the metadata may
 // still give the old one to those files, and after a restore they would read what this one has written.
 //
+// So it does for a worn chunk, since the new number begins at the first version.
+//
 // The chunkservers clone it, as if it were still shared. If too few of them can, it is written in place: on a full
 // disk, for example, an overwrite must still work.
 type renumberer struct {
@@ -28,6 +30,10 @@ type renumberer struct {
 // renumberPause is for how long a chunk that could not be cloned is leased as it is.
 const renumberPause = time.Minute
 
+// wornVersion is the version from which a chunk is worn. Each lease takes one, and the other half of the range is left
+// for attempts that fail.
+const wornVersion chunk.Version = 1 << 31
+
 func newRenumberer(o *origins, r *reservations) *renumberer {
 	return &renumberer{origins: o, reservations: r, running: map[chunk.ID][]func(){}, failed: map[chunk.ID]bool{}}
 }
@@ -39,8 +45,8 @@ func (r *renumberer) await(w Waiter, at position, k state.ChunkSlot) bool {
 		r.running[k.ID] = append(waiters, w.Retry)
 		return true
 	}
-	if r.failed[k.ID] || !state.WasShared(o.host.State(), k.ID) || !o.host.MastersHave(wire.Substitutes) ||
-		o.replicas.plan.Healing().Incomplete(k.ID) {
+	needed := k.Version >= wornVersion || state.WasShared(o.host.State(), k.ID)
+	if !needed || r.failed[k.ID] || !o.host.MastersHave(wire.Substitutes) || o.replicas.plan.Healing().Incomplete(k.ID) {
 		return false
 	}
 	r.running[k.ID] = []func(){w.Retry}
@@ -93,7 +99,7 @@ func (r *renumberer) enter(at position, k *state.ChunkSlot, set *reservation, se
 
 func (r *renumberer) end(id chunk.ID, err error) {
 	if _, exists := r.origins.host.State().Chunk(id); err != nil && exists {
-		r.origins.log.Warn("a chunk that was shared gets no new number, and is written in place", "chunk", id, "err", err)
+		r.origins.log.Warn("a worn or once shared chunk gets no new number, and is written in place", "chunk", id, "err", err)
 		r.failed[id] = true
 		r.origins.host.After(renumberPause, func() { delete(r.failed, id) })
 	}
