@@ -21,7 +21,8 @@ type Activity struct {
 	calls   [wire.CallKinds]atomic.Uint64
 	read    atomic.Uint64
 	written atomic.Uint64
-	until   atomic.Int64 // of watching, since start; 0: nobody does
+	flushed atomic.Uint64 // wire.Activity.Flushed
+	until   atomic.Int64  // of watching, since start; 0: nobody does
 
 	start time.Time
 
@@ -164,7 +165,8 @@ func (a *Activity) take(now time.Time) *wire.Activity {
 	m.Last = a.last
 	m.Did = wire.Usage{Ops: sum.Ops - a.told.Ops, Read: sum.Read - a.told.Read, Written: sum.Written - a.told.Written}
 	a.at, a.told = now, sum
-	nothing := m.Did == wire.Usage{}
+	m.Flushed = a.flushed.Swap(0)
+	nothing := m.Did == wire.Usage{} && m.Flushed == 0
 	if a.until.Load() != 0 {
 		m.Watched, m.Users, m.Files = a.busy(now)
 	} else if nothing && a.quiet {

@@ -14,6 +14,9 @@ import (
 // activity answers wire.Activity.
 func (l *loop) activity(q *request, m *wire.Activity) {
 	q.s.activity = activity.NewSample(l.now, m)
+	if m.Flushed > 0 {
+		q.s.access().Flushing()
+	}
 	l.reply(q, &wire.ActivityReply{WatchMillis: uint32(l.load.WatchLeft(l.now).Milliseconds())})
 }
 

@@ -55,6 +55,8 @@ type Activity struct {
 	Watched uint64  // nanoseconds for which they were counted; 0: they were not
 	Users   []Usage // by user
 	Files   []Usage // by inode
+	// Flushed counts the bytes that chunkservers have accepted of files whose W was being revoked. Release5.
+	Flushed uint64
 }
 
 // Usage is what somebody did, or what was done with a file.
@@ -78,6 +80,9 @@ func (m *Activity) Fields(c *codec.Codec) {
 	c.U64(&m.Watched)
 	for _, list := range []*[]Usage{&m.Users, &m.Files} {
 		codec.List(c, list, MaxBusy, 32, func(c *codec.Codec, u *Usage) { u.fields(c) })
+	}
+	if has(c, Release5) {
+		c.U64(&m.Flushed)
 	}
 }
 

@@ -22,7 +22,25 @@ func (s *Session) Answered(ino inode.Ino) {
 	}
 }
 
-// CheckOverdue evicts a confined session that has not answered a revocation for Config.RecallLimit.
+// sendingLimit is how many times Config.RecallLimit a session has that reports progress. Only the mount says so, and
+// it is not trusted to hold others up for ever.
+const sendingLimit = 15
+
+// Flushing notes that chunkservers have accepted data of files that the mount is giving back. s may be nil.
+func (s *Session) Flushing() {
+	if s.Confined() {
+		s.flushed = s.m.host.Now()
+	}
+}
+
+// isOverdue reports whether others have waited too long for the session, if they have since a moment.
+func (s *Session) isOverdue(since time.Time) bool {
+	now, limit := s.m.host.Now(), s.m.cfg.RecallLimit
+	return now.Sub(since) > limit && (now.Sub(s.flushed) > limit || now.Sub(since) > sendingLimit*limit)
+}
+
+// CheckOverdue evicts a confined session that has neither answered a revocation nor made progress for
+// Config.RecallLimit.
 func (s *Session) CheckOverdue() {
 	if !s.Confined() || s.mount.Gone() {
 		return
@@ -31,7 +49,7 @@ func (s *Session) CheckOverdue() {
 		ino, waited := s.m.caps.Longest(s.id, s.m.host.Nanos())
 		o.ino, o.since = ino, s.m.host.Now().Add(-time.Duration(waited))
 	}
-	if s.overdue.ino != 0 && s.m.host.Now().Sub(s.overdue.since) > s.m.cfg.RecallLimit {
+	if s.overdue.ino != 0 && s.isOverdue(s.overdue.since) {
 		s.evictOverdue(s.overdue.ino)
 	}
 }

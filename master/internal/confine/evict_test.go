@@ -19,6 +19,9 @@ func TestEviction(t *testing.T) {
 		"silent":         {func(*mount) {}, true},
 		"connects again": {func(mt *mount) { mt.f.caps.EndAll(mt.id, nil) }, true},
 		"answers":        {(*mount).answer, false},
+		"is sending":     {func(mt *mount) { mt.Flushing() }, false},
+		"has stopped":    {func(mt *mount) { mt.Flushing(); mt.f.Advance(recallLimit) }, true},
+		"sends for ever": {func(mt *mount) { mt.f.Advance(sendingLimit * recallLimit); mt.Flushing() }, true},
 		"expires":        {func(mt *mount) { mt.gone = true }, false},
 	} {
 		t.Run(name, func(t *testing.T) {

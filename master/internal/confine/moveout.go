@@ -117,7 +117,7 @@ func (s *Session) MadeBarred(m *wire.Make) bool {
 }
 
 // drainWriters is the last thing that a change's op does. It returns wait.ErrWaiting until the sessions hold W on
-// nothing at or below top. One that still does after Config.RecallLimit is evicted.
+// nothing at or below top. One that is overdue is evicted.
 func (m *Manager) drainWriters(c Change, sessions []*Session, top inode.Ino) error {
 	if len(sessions) == 0 {
 		return nil
@@ -133,7 +133,7 @@ func (m *Manager) drainWriters(c Change, sessions []*Session, top inode.Ino) err
 	w, left := m.host.Waits().Group(c.Retry), m.cfg.MaxRevoked
 	for _, s := range sessions {
 		written := s.writtenBehind(b, max(left, 1))
-		if left -= len(written); len(written) > 0 && late {
+		if left -= len(written); len(written) > 0 && s.isOverdue(c.DrainingSince(now)) {
 			s.evictOverdue(written[0])
 		}
 		for _, ino := range written {
