@@ -3,6 +3,7 @@ package master
 import (
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/varvefs/varve/inode"
@@ -25,28 +26,35 @@ func (h snapshotHost) TurnTime() time.Duration        { return h.l.time().Sub(h.
 func (h snapshotHost) OpenIn(ino inode.Ino) []uint64  { return h.l.openIn(ino, nil, ino, false) }
 func (h snapshotHost) TrashChanged(res *state.Result) { h.l.trash.Changed(res) }
 
-func (h snapshotHost) RevokeWrites(w *wait.Group, cursor uint32, match func(inode.Ino) bool) (uint32, bool) {
-	type writer struct {
-		session uint64
-		ino     inode.Ino
-		keep    inode.Rights
-	}
-	var writers []writer // a revocation may change the table
-	next := h.l.caps.Each(cursor, capsPerTurn, func(ino inode.Ino, id uint64, held inode.Rights) {
-		if held&inode.W != 0 && match(ino) {
-			writers = append(writers, writer{id, ino, held &^ inode.W})
+// RevokeWrites goes through the sessions in the order of their numbers, which are its cursor.
+func (h snapshotHost) RevokeWrites(w *wait.Group, cursor uint64, spare bool, match func(inode.Ino) bool) (uint64, bool) {
+	l, seen, revoked := h.l, 0, false
+	for _, s := range l.ordered {
+		if s.id < cursor {
+			continue
 		}
-	})
-	for _, x := range writers {
-		h.l.caps.Revoke(w, x.session, x.ino, x.keep)
+		if seen >= capsPerTurn {
+			return s.id, revoked
+		}
+		for _, ino := range slices.Collect(l.caps.Written(s.id)) { // a revocation may change the table
+			if seen++; !match(ino) {
+				continue
+			}
+			if keep := l.caps.Held(ino, s.id) &^ inode.W; spare {
+				revoked = l.caps.RevokeSparing(w, s.id, ino, keep) || revoked
+			} else {
+				l.caps.Revoke(w, s.id, ino, keep)
+				revoked = true
+			}
+		}
 	}
-	if next == 0 {
-		h.l.chunks.Tokens.Await(w, func(file, _ inode.Ino) bool { return match(file) })
-	}
-	return next, len(writers) > 0
+	l.chunks.Tokens.Await(w, func(file, _ inode.Ino) bool { return match(file) })
+	return 0, revoked
 }
 
-func (h snapshotHost) RecoverLease(c *state.ChunkInfo) { h.l.caps.RecoverLease(c) }
+func (h snapshotHost) SilentWriter(match func(inode.Ino) bool) uint64 {
+	return h.l.caps.SilentWriter(match)
+}
 
 func (h snapshotHost) Owing(ino inode.Ino) uint64 {
 	for _, holder := range h.l.caps.Holders(nil, ino, 0, inode.R|inode.W) {

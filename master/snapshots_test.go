@@ -176,3 +176,34 @@ func TestSnapshotGoesOnAfterCrash(t *testing.T) {
 		}
 	}
 }
+
+// A snapshot that falls due takes nothing from a writer that is cut off: it is taken when that is back.
+func TestRoutineSnapshotWaitsForSilentWriter(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	cfg.SessionLease, cfg.SessionKeep = 1<<40, 1<<50
+	m, servers := cluster(t, cfg, 2)
+	writer, other := newMount(t, m), newMount(t, m)
+	ino, loc := writer.create("f")
+	write(servers, loc, "hello")
+	writer.keepWriting()
+	taken := other.admin(wire.AskSnapCreate, wire.SnapCreateArgs{SnapArgs: wire.SnapArgs{Ino: uint64(inode.Root)}, Routine: true})
+	eventually(t, "W is revoked", func() bool { return writer.recalled(ino) > 0 })
+	onLoop(m, func(l *loop) {
+		s := l.sessions[writer.session.Session]
+		l.disconnect(s)
+		l.logExpiry(s)
+	})
+	eventually(t, "the writer expires", func() (gone bool) {
+		onLoop(m, func(l *loop) { gone = l.sessions[writer.session.Session].gone() })
+		return gone
+	})
+	waits(t, "the snapshot", taken)
+	writer.before = func(wire.RecallItem) { <-t.Context().Done() }
+	back, err := writer.again(m, wire.Held{Ino: ino, Rights: inode.R | inode.W})
+	if err != nil || back.session.Kept[0].Rights&inode.W == 0 {
+		t.Fatalf("it has kept %+v: %v", back.session.Kept, err)
+	}
+	back.finish(ino, loc, 5)
+	back.must(&wire.SessionClose{}, &wire.Empty{})
+	comes(t, "the snapshot", taken)
+}

@@ -139,6 +139,7 @@ type SnapCreateArgs struct {
 	SnapArgs
 	Name    string `json:"name,omitempty"`    // none: the time
 	Request uint64 `json:"request,omitempty"` // random; the same if the question is repeated
+	Routine bool   `json:"routine,omitempty"` // wait for a silent mount that was writing, as a schedule does
 }
 
 // SnapRemoveArgs names snapshots that were taken of the directory. Others are passed over.

@@ -59,7 +59,8 @@ func (d Dir) Snaps(ctx context.Context) (own []wire.SnapInfo, err error) {
 	return nil, status.Errorf(status.BadMessage, "the master lists more snapshots than a directory can have")
 }
 
-// CreateSnap takes a snapshot.
+// CreateSnap takes a snapshot for a round of a mirror.
 func (d Dir) CreateSnap(ctx context.Context, name string) (*wire.SnapInfo, error) {
-	return Ask[wire.SnapInfo](ctx, d, wire.AskSnapCreate, &wire.SnapCreateArgs{Name: name, Request: rand.Uint64()})
+	args := &wire.SnapCreateArgs{Name: name, Request: rand.Uint64(), Routine: true}
+	return Ask[wire.SnapInfo](ctx, d, wire.AskSnapCreate, args)
 }

@@ -3,7 +3,9 @@
 //
 //  1. Without a barrier: a mount may acquire W again at once. Most dirty data leaves the mounts in this round.
 //  2. Behind the barrier, until a round finds no writer: no mount is granted W there, or brings it in by a rename or
-//     link. The barrier is lifted after Stretch, and raised again when the round is over.
+//     link. So that a mount that hangs does not stop the others, the barrier is lifted after twice the time that the
+//     rounds before it took, or after Stretch if that is longer. It is raised again when the round is over. As that time
+//     doubles, it soon suffices, however fast the writers refill their buffers.
 //
 // A program that writes meanwhile waits, as it does when another mount reads its file. Whatever it did before anything
 // that the tree has at that instant is in there, too.
@@ -26,8 +28,9 @@ import (
 
 // The times of a barrier.
 const (
-	Stretch = time.Second           // how long writers wait at a stretch
+	Stretch = time.Second           // for which a barrier stays up at least
 	Pause   = 50 * time.Millisecond // of Again
+	Poll    = time.Second           // between two looks for a silent writer
 	Limit   = 2 * time.Minute       // after which it fails
 )
 
@@ -37,11 +40,11 @@ var errUnrest = status.Errorf(status.Busy, "what is written there does not come 
 // Host is the master's loop.
 type Host interface {
 	pipeline.Host
-	// RevokeWrites looks at a slice of all capabilities, from a cursor that begins at 0, and revokes W on the inodes
-	// that match. w waits for the answers. next is 0 after the last slice.
-	RevokeWrites(w *wait.Group, cursor uint32, match func(inode.Ino) bool) (next uint32, revoked bool)
-	// RecoverLease starts the recovery of a leased chunk, if its writer is gone.
-	RecoverLease(c *state.ChunkInfo)
+	// RevokeWrites looks at a slice of the inodes with W, from a cursor that begins at 0, and revokes it on those that
+	// match. w waits for the answers. next is 0 after the last slice. spare: a mount that is or falls silent keeps W.
+	RevokeWrites(w *wait.Group, cursor uint64, spare bool, match func(inode.Ino) bool) (next uint64, revoked bool)
+	// SilentWriter returns an expired session that has W and a lease on a file that matches, or 0.
+	SilentWriter(match func(inode.Ino) bool) (session uint64)
 	// Owing returns a session that has yet to answer a revocation on an inode, or 0.
 	Owing(ino inode.Ino) (session uint64)
 	// MountName names the mount of a session for people.
@@ -111,10 +114,15 @@ func (s *Set) disturb(m move) {
 
 // Barrier is one attempt to find some trees at rest.
 type Barrier struct {
+	// Spare, if it is set, is asked in each round whether to wait for silent mounts that were writing. Otherwise they
+	// lose W, and with it what they cannot write again.
+	Spare func() bool
+
 	set     *Set
 	tops    []inode.Ino // ascending
 	atRest  func()
 	raises  int         // counts them, for the timer that lifts the last
+	since   time.Time   // of the last raise, or of the first round
 	dirty   bool        // this round has found a writer, or may have missed one
 	resting bool        // atRest has been called
 	asked   []inode.Ino // that mounts may still have to give back
@@ -182,8 +190,10 @@ func (b *Barrier) covers(ino inode.Ino) bool {
 func (b *Barrier) raise() {
 	b.set.raised = append(b.set.raised, b)
 	b.raises++
-	this := b.raises
-	b.set.host.After(Stretch, func() {
+	this, now := b.raises, b.set.host.Now()
+	stretch := max(Stretch, 2*now.Sub(b.since))
+	b.since = now
+	b.set.host.After(stretch, func() {
 		if b.raises == this && !b.resting && !b.over() { // at rest, a writer would wait for the changelog anyway
 			b.lift()
 		}
@@ -197,19 +207,38 @@ func (b *Barrier) lift() {
 	}
 }
 
-// Start begins a round, which revokes W once.
+func (b *Barrier) spares() bool { return b.Spare != nil && b.Spare() }
+
+// Start begins the first round.
 func (b *Barrier) Start() {
+	b.since = b.set.host.Now()
+	b.round()
+}
+
+// round revokes W once. While it would have to wait for a silent mount, it leaves the others alone.
+func (b *Barrier) round() {
+	if b.over() {
+		return
+	}
+	if b.spares() {
+		if silent := b.set.host.SilentWriter(b.covers); silent != 0 {
+			b.holder, b.asked = silent, nil
+			b.lift()
+			b.set.host.After(Poll, b.Start)
+			return
+		}
+	}
 	b.dirty, b.asked = false, nil
 	w := b.set.host.Waits().Group(b.flushed)
 	b.scan(w, 0, w.Add())
 }
 
 // scan does the part of a round that fits into one turn of the loop. It calls done after the last part.
-func (b *Barrier) scan(w *wait.Group, cursor uint32, done func()) {
+func (b *Barrier) scan(w *wait.Group, cursor uint64, done func()) {
 	if b.over() {
 		return
 	}
-	next, revoked := b.set.host.RevokeWrites(w, cursor, func(ino inode.Ino) bool {
+	next, revoked := b.set.host.RevokeWrites(w, cursor, b.spares(), func(ino inode.Ino) bool {
 		covered := b.covers(ino)
 		if covered {
 			b.asked = append(b.asked, ino)
@@ -234,9 +263,9 @@ func (b *Barrier) flushed() {
 	case b.over():
 	case !slices.Contains(b.set.raised, b):
 		b.raise()
-		b.Start()
+		b.round()
 	case b.dirty:
-		b.Start()
+		b.round()
 	default:
 		b.resting = true
 		b.atRest()
@@ -251,7 +280,6 @@ func (b *Barrier) Again(tops ...inode.Ino) {
 	b.set.st.Leases(func(c state.ChunkInfo) bool {
 		if b.covers(c.Ino) {
 			b.holder = c.Lease
-			b.set.host.RecoverLease(&c)
 		}
 		return true
 	})

@@ -2,6 +2,7 @@ package barrier
 
 import (
 	"testing"
+	"time"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/pipeline"
@@ -30,10 +31,8 @@ func newFixture(t *testing.T) *fixture {
 	return f
 }
 
-func (f *fixture) RecoverLease(*state.ChunkInfo) {}
-
-func (f *fixture) RevokeWrites(w *wait.Group, cursor uint32, match func(inode.Ino) bool) (uint32, bool) {
-	next, revoked := f.Host.RevokeWrites(w, cursor, match)
+func (f *fixture) RevokeWrites(w *wait.Group, cursor uint64, spare bool, match func(inode.Ino) bool) (uint64, bool) {
+	next, revoked := f.Host.RevokeWrites(w, cursor, spare, match)
 	if next == 0 && f.scanned != nil && f.set.Behind(f.At("a")) {
 		f.scanned()
 		f.scanned = nil
@@ -88,4 +87,45 @@ func TestCreateBehindTheScan(t *testing.T) {
 		f.Caps[f.file] = inode.W
 	}
 	f.wantRest(0)
+}
+
+// Two writers take W again whenever they may, and need 5 and 7 s to give it back.
+func TestWritersThatRefill(t *testing.T) {
+	f := newFixture(t)
+	h := &refilling{Host: f.Host, flush: map[inode.Ino]time.Duration{
+		f.Create("a/quick", 0, 0): 5 * time.Second, f.Create("a/slow", 0, 0): 7 * time.Second,
+	}}
+	for ino := range h.flush {
+		f.Caps[ino] = inode.W
+	}
+	set := NewSet(h, f.State)
+	set.New([]inode.Ino{f.At("a")}, func() { f.rested = true }, func(err error) { t.Fatal(err) }).Start()
+	for start := f.Now(); !f.rested; f.Advance(Stretch) {
+		if f.Now().Sub(start) > 20*time.Second {
+			t.Fatal("it takes more than two rounds")
+		}
+		for ino := range h.flush {
+			if !set.Behind(ino) {
+				f.Caps[ino] = inode.W
+			}
+		}
+	}
+}
+
+// refilling is a Host whose mount needs some time for each file.
+type refilling struct {
+	*pipelinetest.Host
+
+	flush map[inode.Ino]time.Duration
+}
+
+func (h *refilling) RevokeWrites(w *wait.Group, _ uint64, _ bool, _ func(inode.Ino) bool) (next uint64, revoked bool) {
+	for ino, d := range h.flush {
+		if h.Caps[ino] != 0 {
+			done := w.Add()
+			h.After(d, func() { h.Caps[ino] = 0; done() })
+			revoked = true
+		}
+	}
+	return 0, revoked
 }

@@ -94,6 +94,7 @@ func (m *Manager) Resume(id uint64, successor bool) {
 		m.table.Repeat(id)
 	} else {
 		m.table.EndAll(id, nil)
+		clear(m.sessions[id].spared)
 	}
 }
 

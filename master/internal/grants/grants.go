@@ -127,8 +127,9 @@ func (m *Manager) next() uint64 {
 type session struct {
 	Mount
 
-	id   uint64
-	open map[inode.Ino]struct{} // see openers
+	id     uint64
+	open   map[inode.Ino]struct{} // see openers
+	spared map[inode.Ino]struct{} // of its revocations, those that only RevokeSparing waits for
 }
 
 // New makes a Manager without sessions.
@@ -143,7 +144,7 @@ func New(host Host) *Manager {
 
 // Join takes a session in.
 func (m *Manager) Join(id uint64, mount Mount) {
-	m.sessions[id] = &session{Mount: mount, id: id, open: map[inode.Ino]struct{}{}}
+	m.sessions[id] = &session{Mount: mount, id: id, open: map[inode.Ino]struct{}{}, spared: map[inode.Ino]struct{}{}}
 	m.table.Join(id)
 }
 
@@ -182,13 +183,6 @@ func (m *Manager) KeepsLeases(id uint64, ino inode.Ino) bool {
 	}
 	m.host.Recovery().StartFile(id, ino, false)
 	return false
-}
-
-// RecoverLease starts the recovery of a leased chunk, if its writer is gone.
-func (m *Manager) RecoverLease(c *state.ChunkInfo) {
-	if s := m.sessions[c.Lease]; s == nil || s.Gone() {
-		m.host.Recovery().Start(c.ID)
-	}
 }
 
 // Check returns an error for a lease that has neither W nor a recovery. It looks at all leases.

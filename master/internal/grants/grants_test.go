@@ -75,3 +75,27 @@ func TestVetoes(t *testing.T) {
 		}
 	}
 }
+
+func TestSparedMountKeepsW(t *testing.T) {
+	for name, tc := range map[string]struct {
+		before, after, keeps bool
+	}{"alone": {keeps: true}, "behind another revocation": {before: true}, "before another": {after: true}} {
+		f := newFixture(t)
+		f.m.Grant(a, f.file, rw)
+		f.Apply(&state.Lease{Ino: f.file, Count: 1})
+		if tc.before {
+			f.m.Revoke(nil, a, f.file, inode.R)
+		}
+		w := f.Waits().Group(func() {})
+		if f.m.RevokeSparing(w, a, f.file, inode.R); tc.after {
+			f.m.Revoke(nil, a, f.file, inode.R)
+		}
+		f.mounts[a].gone = true
+		f.m.SeizeRevoked(a)
+		f.m.RevokeSparing(w, a, f.file, inode.R)
+		silent := f.m.SilentWriter(func(inode.Ino) bool { return true })
+		if w.Waiting() || silent == a != tc.keeps || len(f.recovering) == 0 != tc.keeps {
+			t.Errorf("%s: waits: %v; the silent writer is %d; in recovery: %v", name, w.Waiting(), silent, f.recovering)
+		}
+	}
+}

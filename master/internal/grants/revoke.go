@@ -36,13 +36,42 @@ func (m *Manager) WrittenBefore(but uint64, ino inode.Ino, before Moment) bool {
 
 // Revoke asks a session to keep no more than keep on ino. w may be nil. A session that is gone is not asked.
 func (m *Manager) Revoke(w *wait.Group, id uint64, ino inode.Ino, keep inode.Rights) {
-	switch s := m.sessions[id]; {
-	case s == nil:
-	case s.Gone():
+	s := m.sessions[id]
+	if s == nil {
+		return
+	}
+	delete(s.spared, ino)
+	if s.Gone() {
 		m.Seize(id, ino, keep)
-	case m.table.Revoke(ino, id, keep, m.host.Nanos(), w.Add()):
+	} else if m.table.Revoke(ino, id, keep, m.host.Nanos(), w.Add()) {
 		m.asked(id, ino)
 	}
+}
+
+// RevokeSparing is Revoke for a caller that can wait for a silent mount. A session that is gone, or expires instead of
+// answering, keeps what it holds, and so loses nothing that it has written. It reports whether the session was asked.
+func (m *Manager) RevokeSparing(w *wait.Group, id uint64, ino inode.Ino, keep inode.Rights) bool {
+	s := m.sessions[id]
+	if s.Gone() {
+		return false
+	}
+	_, spared := s.spared[ino]
+	spared = spared || !m.table.Revoking(ino, id)
+	if m.Revoke(w, id, ino, keep); spared {
+		s.spared[ino] = struct{}{}
+	}
+	return true
+}
+
+// SilentWriter returns a session that is gone, and still has W and a lease on a file that matches; 0: there is none.
+func (m *Manager) SilentWriter(match func(inode.Ino) bool) (found uint64) {
+	for id, s := range m.sessions {
+		written := func(c state.ChunkInfo) bool { return m.writes(id, c.Ino) && match(c.Ino) }
+		if id > found && s.Gone() && slices.ContainsFunc(m.host.State().LeasesOf(id), written) {
+			found = id
+		}
+	}
+	return found
 }
 
 // RevokeName tells the other sessions that hold D on a directory that a session is about to change a name there. In a
@@ -82,6 +111,7 @@ func (m *Manager) Answered(id uint64, list []*caps.Revocation, open []inode.Ino)
 		if m.keep(id, r.Ino, r.Keep, true); r.Keep&inode.R == 0 {
 			m.openers.remove(s, r.Ino)
 		}
+		delete(s.spared, r.Ino)
 		m.table.Answered(id, r)
 	}
 	for _, ino := range open {
@@ -111,7 +141,16 @@ func (m *Manager) Seize(id uint64, ino inode.Ino, keep inode.Rights) {
 
 // SeizeRevoked seizes what a session that is gone has been asked for, so that nothing waits for it any more.
 func (m *Manager) SeizeRevoked(id uint64) {
-	m.table.EndAll(id, func(r *caps.Revocation) { m.Seize(id, r.Ino, r.Keep) })
+	s := m.sessions[id]
+	if s == nil {
+		return
+	}
+	m.table.EndAll(id, func(r *caps.Revocation) {
+		if _, spared := s.spared[r.Ino]; !spared {
+			m.Seize(id, r.Ino, r.Keep)
+		}
+	})
+	clear(s.spared)
 }
 
 // keep leaves a session no more than mask on ino. The leases that it has not ended go into recovery with W. committed:

@@ -24,6 +24,7 @@ const (
 // creation is a snapshot that a tool or a schedule wants.
 type creation struct {
 	scheduled bool
+	routine   bool // of a schedule or a mirror: it waits for a silent mount rather than cost that its writes
 	confined  bool // its tool may not learn of other mounts
 	// op makes the operation for this instant, or nil if the snapshot is no longer wanted.
 	op   func() (*state.CreateSnap, error)
@@ -33,7 +34,7 @@ type creation struct {
 // Create answers wire.AskSnapCreate.
 func (k *Keeper) Create(q *Request, args *wire.SnapCreateArgs, answer func(*wire.SnapInfo, error)) {
 	var earlier inode.SnapID
-	c := &creation{confined: !q.admin()}
+	c := &creation{confined: !q.admin(), routine: args.Routine || q.Owner != ""}
 	c.op = func() (*state.CreateSnap, error) {
 		who, err := k.manager(q)
 		if err != nil {
@@ -145,6 +146,7 @@ func (k *Keeper) start(roots []*root) {
 		r.attempt = a
 	}
 	a.barrier = k.barriers.New(dirsOf(roots), a.atRest, a.fail)
+	a.barrier.Spare = a.routine
 	if len(roots) > 1 {
 		k.host.After(splitAfter, a.split)
 	}
@@ -165,6 +167,13 @@ func (k *Keeper) start(roots []*root) {
 		},
 		Done: func(state.Result) {},
 		Fail: func(error) {},
+	})
+}
+
+// routine reports whether no snapshot waits for this attempt that a user has asked for.
+func (a *attempt) routine() bool {
+	return !slices.ContainsFunc(a.roots, func(r *root) bool {
+		return slices.ContainsFunc(r.wanted, func(c *creation) bool { return !c.routine })
 	})
 }
 

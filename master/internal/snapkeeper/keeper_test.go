@@ -51,16 +51,14 @@ func (f *fixture) failover() {
 	f.k = New(f, f.State, barrier.NewSet(f, f.State))
 }
 
-func (f *fixture) TurnTime() time.Duration       { return 0 }
-func (f *fixture) InGrace() bool                 { return f.grace }
-func (f *fixture) CanSnap() error                { return f.lacking }
-func (f *fixture) Current() bool                 { return !f.behind }
-func (f *fixture) ExpiresFrom() int64            { return f.paused }
-func (f *fixture) RecoverLease(*state.ChunkInfo) {}
-
-func (f *fixture) RevokeWrites(w *wait.Group, cursor uint32, match func(inode.Ino) bool) (uint32, bool) {
+func (f *fixture) TurnTime() time.Duration { return 0 }
+func (f *fixture) InGrace() bool           { return f.grace }
+func (f *fixture) CanSnap() error          { return f.lacking }
+func (f *fixture) Current() bool           { return !f.behind }
+func (f *fixture) ExpiresFrom() int64      { return f.paused }
+func (f *fixture) RevokeWrites(w *wait.Group, cursor uint64, spare bool, match func(inode.Ino) bool) (uint64, bool) {
 	f.rounds += int(cursor)
-	return f.Host.RevokeWrites(w, cursor, match)
+	return f.Host.RevokeWrites(w, cursor, spare, match)
 }
 
 func (f *fixture) Submit(c *pipeline.Change) {

@@ -75,7 +75,7 @@ func (k *Keeper) expire(r *root) {
 
 // schedule makes a root want the snapshot that is due, if there is one and it has room for it.
 func (k *Keeper) schedule(r *root) {
-	c := &creation{scheduled: true}
+	c := &creation{scheduled: true, routine: true}
 	c.op = func() (*state.CreateSnap, error) {
 		p := k.runningPolicy(r.dir)
 		if dueSince(p, k.snaps.OfRoot(r.dir), k.host.Now()).IsZero() {

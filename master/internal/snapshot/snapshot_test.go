@@ -29,7 +29,6 @@ type fixture struct {
 	log       func(state.Op, func(state.Result, error))
 	grace     bool
 	quotaErr  error
-	recovered []chunk.ID
 	forgotten []inode.Ino
 	open      map[inode.Ino][]uint64
 }
@@ -49,13 +48,12 @@ func (f *fixture) lead() {
 
 func (f *fixture) Log(op state.Op, done func(state.Result, error)) { f.log(op, done) }
 
-func (f *fixture) TurnTime() time.Duration         { return stepTime }
-func (f *fixture) InGrace() bool                   { return f.grace }
-func (f *fixture) RecoverLease(c *state.ChunkInfo) { f.recovered = append(f.recovered, c.ID) }
-func (f *fixture) StartImage()                     {}
-func (f *fixture) OpenIn(ino inode.Ino) []uint64   { return f.open[ino] }
-func (f *fixture) Forget(ino inode.Ino)            { f.forgotten = append(f.forgotten, ino) }
-func (f *fixture) TrashChanged(*state.Result)      {}
+func (f *fixture) TurnTime() time.Duration       { return stepTime }
+func (f *fixture) InGrace() bool                 { return f.grace }
+func (f *fixture) StartImage()                   {}
+func (f *fixture) OpenIn(ino inode.Ino) []uint64 { return f.open[ino] }
+func (f *fixture) Forget(ino inode.Ino)          { f.forgotten = append(f.forgotten, ino) }
+func (f *fixture) TrashChanged(*state.Result)    {}
 
 func (f *fixture) Reserve(pipeline.Pending, state.QuotaOf, inode.Usage) error   { return f.quotaErr }
 func (f *fixture) ReserveGrowth(pipeline.Pending, inode.Ino, inode.Usage) error { return f.quotaErr }
@@ -169,8 +167,8 @@ func TestLeaseDelaysSnapshot(t *testing.T) {
 	f := newFixture(t)
 	ino := f.Apply(&state.Make{Parent: f.At("src"), Name: "g", What: inode.File, Lease: true}).Ino
 	o := f.take("copy")
-	if o.want(wait.ErrWaiting); len(f.recovered) != 1 || f.m.barriers.Behind(ino) {
-		t.Fatalf("recovered %v; the barrier is up: %v", f.recovered, f.m.barriers.Behind(f.file))
+	if o.want(wait.ErrWaiting); f.m.barriers.Behind(ino) {
+		t.Fatal("the barrier is up")
 	}
 	f.Finish(ino, 1)
 	f.Advance(barrier.Pause)

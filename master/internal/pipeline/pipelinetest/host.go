@@ -120,7 +120,7 @@ func (h *Host) Revoke(w *wait.Group, ino inode.Ino, drop inode.Rights) {
 }
 
 // RevokeWrites implements barrier.Host. It has two slices, and all capabilities are in the second.
-func (h *Host) RevokeWrites(w *wait.Group, cursor uint32, match func(inode.Ino) bool) (next uint32, revoked bool) {
+func (h *Host) RevokeWrites(w *wait.Group, cursor uint64, _ bool, match func(inode.Ino) bool) (next uint64, revoked bool) {
 	if cursor == 0 {
 		return 1, false
 	}
@@ -132,6 +132,9 @@ func (h *Host) RevokeWrites(w *wait.Group, cursor uint32, match func(inode.Ino) 
 	}
 	return 0, revoked
 }
+
+// SilentWriter implements barrier.Host.
+func (h *Host) SilentWriter(func(inode.Ino) bool) uint64 { return 0 }
 
 // Owing implements barrier.Host.
 func (h *Host) Owing(ino inode.Ino) uint64 {
