@@ -55,8 +55,12 @@ func (l *loop) acquireDir(q *request, m *wire.Acquire) {
 
 func (l *loop) acquireR(q *request, m *wire.Acquire) {
 	lacks := l.caps.Held(m.Ino, q.s.id)&(inode.R|inode.W) == 0
+	if lacks && !l.inTurn(q, m.Ino, true) {
+		return
+	}
+	l.caps.RevokeWriter(nil, q.s.id, m.Ino)
 	switch {
-	case lacks && !l.inTurn(q, m.Ino, true), !l.flushed(q, grants.Latest, m.Ino):
+	case !l.flushed(q, grants.Latest, m.Ino):
 	case lacks && l.conflicts.MarkedByOthers(m.Ino, q.s.id):
 		l.waits.Until(conflict.Unmarked(m.Ino), q.again)
 	default:

@@ -39,6 +39,7 @@ func (m *Manager) grant(id uint64, ino inode.Ino, want inode.Rights, tenure Mome
 	}
 	if got&inode.W != 0 && !wrote {
 		m.tenures[ino] = tenure
+		m.noteWriter(id, ino)
 	}
 	return m.table.Held(ino, id)
 }

@@ -5,6 +5,7 @@
 //   - grant.go grants, and vetoes.go has all reasons not to.
 //   - revoke.go takes capabilities away, with the mount's answer or without.
 //   - queue.go has the order in which waiting requests are served.
+//   - patterns.go saves revocations where it knows how an inode is used.
 //   - claims.go decides what a mount keeps on a new connection.
 //   - openers.go knows where a file is open without R.
 //
@@ -99,6 +100,7 @@ type View interface {
 // Manager has the capabilities of all sessions.
 type Manager struct {
 	View
+	patterns
 
 	host      Host
 	table     *caps.Table
@@ -139,6 +141,7 @@ func New(host Host) *Manager {
 		View: table, host: host, table: table, contended: caps.NewContended(),
 		sessions: map[uint64]*session{}, openers: openers{},
 		queues: map[inode.Ino]*queue{}, tenures: map[inode.Ino]Moment{},
+		patterns: patterns{crowds: map[inode.Ino]int64{}, migrations: map[inode.Ino]migration{}},
 	}
 }
 

@@ -17,6 +17,9 @@ func (m *Manager) allowed(s *session, ino inode.Ino, want inode.Rights) inode.Ri
 	if want&inode.W != 0 && (!m.host.State().Exclusive(ino) || !s.MayWrite(ino) || s.TooOld(ino)) {
 		want &^= inode.W
 	}
+	if m.crowded(ino) && !m.Queued(ino) { // an Acquire gets what it has waited for
+		want &^= inode.R | inode.W
+	}
 	if recovery := m.host.Recovery(); recovery.Unread(ino) {
 		if want &^= inode.W; recovery.Sizeless(ino) {
 			want &^= inode.R
