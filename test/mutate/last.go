@@ -16,7 +16,7 @@ var lastMutations = []aimed{
 	{mutation{"last-no-origins", "what a conversion makes does not say which chunk it replaces",
 		"master/internal/chunks/origins.go", "if keeper(i, origin.K) && o.known(r.Server) {", "if i < 0 {"}, disasters},
 	{mutation{"last-shared-in-place", "the last file that has a shared chunk writes it under the old number",
-		"master/internal/chunks/renumber.go", "if r.failed[k.ID] ||", "if true ||"}, disasters},
+		"master/internal/chunks/renumber.go", "if !needed ||", "if true || !needed ||"}, disasters},
 	{mutation{"last-unknown-deleted", "a recovered master deletes the chunks that it does not know",
 		"master/internal/chunks/rollback.go", "return !r.kept(id) && (", "return ("}, disasters},
 	{mutation{"last-old-part-ignored", "a rebuilt part gets a new number, and the old one is of no use",
