@@ -93,6 +93,7 @@ func TestListingRevokesOnce(t *testing.T) {
 	slow.keepWriting()
 	var listing wire.ReadDirReply
 	done := lister.arrive(&wire.ReadDir{Ino: inode.Root}, &listing)
+	eventually(t, "W is revoked", func() bool { return fast.recalled(f) == 1 })
 	eventually(t, "the fast writer is back", func() bool { return fast.acquire(f, inode.W)&inode.W != 0 })
 	fast.keepWriting()
 	slow.letGo()
@@ -123,5 +124,30 @@ func TestLookupRevokesOnce(t *testing.T) {
 	commit <- struct{}{}
 	if comes(t, "the lookup", done); !found.Found || found.DirRights != 0 {
 		t.Errorf("found: %v, with %v on the directory", found.Found, found.DirRights)
+	}
+}
+
+// A new connection ends the revocations of the old one, but the writer still has W and what it wrote.
+func TestLookOutlastsReconnection(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	cfg.SessionLease = 1 << 40
+	m := startMaster(t, cfg)
+	writer, looker := newMount(t, m), newMount(t, m)
+	f := writer.mkfile(inode.Root, "f").Ino
+	writer.acquire(f, inode.W)
+	writer.keepWriting()
+	var seen wire.AttrReply
+	done := looker.arrive(&wire.GetAttr{Ino: f}, &seen)
+	eventually(t, "W is revoked", func() bool { return writer.recalled(f) == 1 })
+	committed := make(chan struct{})
+	writer.set(func() { writer.before = func(wire.RecallItem) { <-committed } })
+	back, err := writer.again(m, wire.Held{Ino: f, Rights: inode.R | inode.W})
+	if err != nil {
+		t.Fatal(err)
+	}
+	back.must(&wire.Commit{Files: []wire.CommitFile{{Ino: f, Size: 5, Mtime: 1}}}, &wire.CommitReply{})
+	close(committed)
+	if comes(t, "the stat", done); seen.Attr.Size != 5 {
+		t.Errorf("the size is %d", seen.Attr.Size)
 	}
 }

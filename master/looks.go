@@ -10,8 +10,8 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// A request that only looks at a file asks its writer, and is answered without R. It waits for one answer and at most
-// one revocation: whatever the master knows afterwards was true at some moment since the request came.
+// A request that only looks at a file asks its writer, and is answered without R. It waits only for a W that was granted
+// before it arrived: whatever the master knows afterwards was true at some moment since.
 
 // looks has the files for whose writers a request has waited; nil: the master's attributes will do.
 type looks map[inode.Ino]*wire.Glimpsed
@@ -41,13 +41,13 @@ func (l *loop) glimpsed(q *request, ino inode.Ino) bool {
 	return !w.Waiting()
 }
 
-// pageGlimpsed is glimpsed for a page of a listing. Writers that come while it waits are not asked.
+// pageGlimpsed is glimpsed for a page of a listing.
 func (l *loop) pageGlimpsed(q *request, page []wire.DirEntry) bool {
 	w := l.waits.Group(q.again)
-	for i := 0; i < len(page) && !q.listed; i++ {
+	for i := range page {
 		l.look(q, w, page[i].Attr.Ino)
 	}
-	if q.listed = true; !w.Waiting() {
+	if !w.Waiting() {
 		for i := range page {
 			l.chunks.Recovery.AwaitSize(w, page[i].Attr.Ino)
 		}
@@ -55,12 +55,12 @@ func (l *loop) pageGlimpsed(q *request, page []wire.DirEntry) bool {
 	return !w.Waiting()
 }
 
-// look makes w wait for the mount that holds W on an inode, unless q has done so before.
+// look makes w wait for the mount that holds W on an inode, unless that has shown it to q or came later.
 func (l *loop) look(q *request, w *wait.Group, ino inode.Ino) {
-	s := l.writerOf(q, ino)
-	if _, asked := q.looks[ino]; asked || s == nil {
+	if !l.caps.WrittenBefore(sessionID(q.s), ino, l.arrival(q)) || q.looks[ino] != nil {
 		return
 	}
+	s := l.writerOf(q, ino)
 	if q.looks == nil {
 		q.looks = looks{}
 	}

@@ -31,9 +31,8 @@ type request struct {
 	paced bool
 	// polled: the chunkservers were asked for news of copies.
 	polled bool
-	// looks has what writers have said of the files that it shows; listed: it has asked those of a page of names.
-	looks  looks
-	listed bool
+	// looks has what writers have said of the files that it shows.
+	looks looks
 	// patience is when to give up waiting for chunkservers; zero: it has not waited.
 	patience time.Time
 	// turn is its place in the queue of an inode; nil: it has none.
