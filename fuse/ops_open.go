@@ -185,13 +185,11 @@ func (f *fileSystem) openExisting(
 		return client.Node{}, nil, err
 	}
 	defer release()
-	switch need := needToOpen(in.Flags); {
-	case n.Attr.Kind != inode.File:
+	switch {
+	case mayOpen(&n.Attr, in.Uid, in.Flags):
+	case n.Attr.Kind != inode.File || !f.retries.Repeats(in.Pid):
 		return client.Node{}, nil, status.Stale
-	case access.Surely(&n.Attr, in.Uid, need):
-	case !f.retries.Repeats(in.Pid):
-		return client.Node{}, nil, status.Stale
-	case !(&toolQuestion{f: f, ctx: ctx, who: in.Caller}).may(&n.Attr, need):
+	case !(&toolQuestion{f: f, ctx: ctx, who: in.Caller}).may(&n.Attr, needToOpen(in.Flags)):
 		return client.Node{}, nil, status.Access
 	}
 	file, err := f.client.OpenFile(ctx, n.Attr.Ino, in.Flags&^unix.O_EXCL)
@@ -199,6 +197,11 @@ func (f *fileSystem) openExisting(
 		return client.Node{}, nil, err
 	}
 	return n, file, nil
+}
+
+// mayOpen says whether uid may surely open a file with these flags.
+func mayOpen(a *inode.Attr, uid, flags uint32) bool {
+	return a.Kind == inode.File && access.Surely(a, uid, needToOpen(flags))
 }
 
 // Flush is close(2) of one descriptor: its process's record locks go, and
