@@ -28,6 +28,11 @@ type Reading struct {
 	read  reader.Read
 	disk  *DiskRead
 	there bool // the bytes are
+
+	f    *File
+	p    []byte // all that was asked for
+	off  int64
+	ends bool // the file still ended behind the bytes when they were there
 }
 
 // DiskRead is a read of a disk of this host: Buf is to be filled from Off on of the file FD.
@@ -49,9 +54,34 @@ func (f *File) BeginRead(ctx context.Context, p []byte, off int64) (Reading, err
 		n.leave(inode.R)
 		return Reading{}, nil
 	}
-	p = p[:min(int64(len(p)), size-off)]
 	n.file() // forgetCached looks for it
-	return Reading{n: n, bytes: len(p), read: f.c.reader.Plan(readFile{n}, &f.stream, p, off)}, nil
+	r := Reading{n: n, f: f, p: p, off: off}
+	r.plan()
+	return r, nil
+}
+
+// rest is the part of p that the file has by now, and that is not planned yet. n.mu is held.
+func (r *Reading) rest() []byte {
+	return r.p[r.bytes:max(min(int64(len(r.p)), int64(r.n.attr.Size)-r.off), int64(r.bytes))]
+}
+
+// plan begins to read the rest. n.mu is held.
+func (r *Reading) plan() {
+	rest := r.rest()
+	r.read = r.f.c.reader.Plan(readFile{r.n}, &r.f.stream, rest, r.off+int64(r.bytes))
+	r.bytes += len(rest)
+}
+
+// Whole says, when the bytes are there, whether End need not wait. Writes of this mount may have overtaken a read that
+// reaches behind the end. It may have their bytes, and so must go on to their size.
+func (r *Reading) Whole() bool {
+	if r.n == nil || r.bytes == len(r.p) || r.ends {
+		return true
+	}
+	r.n.mu.Lock()
+	defer r.n.mu.Unlock()
+	r.ends = len(r.rest()) == 0
+	return r.ends
 }
 
 // Disk returns the read of a disk of this host which is all that is left to be done, or nil. Whoever asks
@@ -94,7 +124,7 @@ func (r *Reading) End(ctx context.Context) (int, error) {
 	if !r.there {
 		err = r.read.Do(ctx)
 	}
-	return r.end(err)
+	return r.end(ctx, err)
 }
 
 // View is bytes of a file in the client's cache. It must be released.
@@ -107,13 +137,26 @@ func (r *Reading) EndInView(ctx context.Context) (int, View, error) {
 		return n, View{}, err
 	}
 	v, err := r.read.View(ctx)
-	n, err := r.end(err)
+	if err == nil && !r.Whole() {
+		p := r.p
+		for _, part := range v.Parts {
+			p = p[copy(p, part):]
+		}
+		v.Release()
+	}
+	n, err := r.end(ctx, err)
 	return n, v, err
 }
 
-// end gives the use of R back.
-func (r *Reading) end(err error) (int, error) {
+// end reads what this mount has appended meanwhile, and gives the use of R back.
+func (r *Reading) end(ctx context.Context, err error) (int, error) {
 	r.n.mu.Lock()
+	for err == nil && !r.ends && len(r.rest()) > 0 {
+		r.plan()
+		r.n.mu.Unlock()
+		err = r.read.Do(ctx)
+		r.n.mu.Lock()
+	}
 	r.n.leave(inode.R)
 	r.n.mu.Unlock()
 	if err != nil {

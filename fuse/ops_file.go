@@ -79,7 +79,9 @@ func (r *reading) Took(n int) bool {
 
 // Arrived says that the bytes are there, and returns whether finishRead need not wait.
 func (r *reading) Arrived() bool {
-	r.bytes.Arrived()
+	if r.bytes.Arrived(); !r.bytes.Whole() {
+		return false
+	}
 	r.fresh = r.page != nil && r.page.Fetched()
 	return r.fresh || r.page == nil
 }
