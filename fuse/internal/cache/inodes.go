@@ -59,6 +59,7 @@ func (t *Inodes) Open(ino inode.Ino, cached bool) *Inode {
 	o := s.m[ino]
 	if o == nil {
 		o = &Inode{ino: ino, grants: anything(), Locks: state.LockOwners{Store: t.Store, Ino: ino}}
+		o.pages.readable = []fill{{Span: WholeInode}}
 		s.m[ino] = o
 	}
 	o.refs++

@@ -173,6 +173,14 @@ var dropLooks = []struct {
 // await returns when no old page of s can be read any more. answers are the READs that may
 // bring old bytes; d drops all pages of s.
 func (n *Invalidator) await(o *Inode, s Span, answers []*PageIO, d notify.Notice) {
+	if parts, some := o.aroundUnfilled(s); some {
+		for _, r := range answers {
+			<-r.done
+		}
+		n.Attr(o.ino)
+		n.dropAll(o, parts)
+		return
+	}
 	pauses := n.pauses.Load()
 	for _, look := range dropLooks {
 		if d.Await(look.patience) {

@@ -71,8 +71,9 @@ type pages struct {
 	wrote   uint64 // seq at the end of the last WRITE
 	fills   []fill // READs that were answered since then and may be in pages
 
-	refused []fill // READs that were refused, and whose pages may still be there, empty
-	last    lastPage
+	readable []fill // READs and WRITEs that may have left whole pages: see unfilled.go
+	refused  []fill // READs that were refused, and whose pages may still be there, empty
+	last     lastPage
 }
 
 // fill is an answered READ.
@@ -149,6 +150,7 @@ func (io *PageIO) Fetched() bool {
 	defer io.open.mu.Unlock()
 	if io.final = io.drops == io.open.pages.drops; io.final {
 		io.open.pages.last.filled(io.Span) // now: the program's next WRITE may come before arrived
+		io.open.pages.mayFill(io.Span.Rounded(PageSize))
 		io.open.savePages()
 	}
 	return io.final
@@ -191,6 +193,7 @@ func (o *Inode) BeginWrite(s Span, mapped bool) *PageIO {
 	o.pages.used = true
 	o.grants.grant(&o.grants.pages)
 	o.savePages()
+	o.pages.mayFill(s.wholePages())
 	o.pages.writes = append(o.pages.writes, io)
 	return io
 }
@@ -278,6 +281,7 @@ func (o *Inode) endDrop(begun uint64, s Span) {
 	gone := func(f fill) bool { return f.seq < begun && s.Off <= f.Off && f.End <= s.End }
 	p.fills = slices.DeleteFunc(p.fills, gone)
 	p.refused = slices.DeleteFunc(p.refused, gone)
+	p.readable = slices.DeleteFunc(p.readable, gone)
 }
 
 func without(list []*PageIO, io *PageIO) []*PageIO {
@@ -285,24 +289,34 @@ func without(list []*PageIO, io *PageIO) []*PageIO {
 	return slices.Delete(list, i, i+1)
 }
 
-// gaps returns the ranges of s in which the kernel holds no page for I/O in work, and
-// those in which it may, both in units of unit bytes. A READ locks all its pages. A WRITE
+// held lists the bytes whose pages the kernel may hold for I/O in work. A READ locks all its pages. A WRITE
 // of mapped pages has them all under write-back; another one locks only its last
-// page, if that was not cached and is written to in part.
-func (o *Inode) gaps(s Span, unit int64) (free, held []Span) {
-	o.mu.Lock()
-	held = slices.Clone(o.pages.parked)
-	for _, r := range o.pages.reads {
+// page, if that was not cached and is written to in part. mu is held.
+func (p *pages) held() []Span {
+	held := slices.Clone(p.parked)
+	for _, r := range p.reads {
 		held = append(held, r.Span)
 	}
-	for _, w := range o.pages.writes {
+	for _, w := range p.writes {
 		if w.mapped {
 			held = append(held, w.Span)
 		} else {
 			held = append(held, Span{max(w.End-1, w.Off), w.End})
 		}
 	}
-	o.mu.Unlock()
+	return held
+}
+
+// gaps returns the ranges of s in which the kernel holds no page for I/O in work, and
+// those in which it may, both in units of unit bytes.
+func (o *Inode) gaps(s Span, unit int64) (free, held []Span) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return s.around(o.pages.held(), unit)
+}
+
+// around returns the ranges of s outside of held, and those of held that overlap it, both in units of unit bytes.
+func (s Span) around(held []Span, unit int64) (free, near []Span) {
 	for i, h := range held {
 		held[i] = h.Rounded(unit)
 	}
