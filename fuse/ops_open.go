@@ -99,6 +99,8 @@ func (f *fileSystem) opened(file *client.File, in *gofuse.InHeader, flags uint32
 	h.file = file
 	if flags&unix.O_TRUNC != 0 {
 		h.open.Truncated(0)
+	} else if h.writable() && !h.Direct && !file.KeepCache() && flags&unix.O_CREAT == 0 {
+		h.open.Outgrown()
 	}
 	switch {
 	case h.Direct && flags&unix.O_DIRECT != 0:

@@ -102,3 +102,22 @@ func followAppends(t *testing.T, records int, writers, readers []string) {
 	over.Store(true)
 	reading.Wait()
 }
+
+// The file grows without a revocation, so the kernel keeps the size from the open. A write behind that must not clear
+// the appended bytes in its page.
+func testOpenedBesideWriter(t *testing.T, p pair) {
+	a, b := p.at("log")
+	writer, got := open(t, a, os.O_WRONLY|os.O_CREATE), make([]byte, 2)
+	_, err := writer.WriteString("a")
+	must(t, err)
+	f := open(t, b, os.O_RDWR)
+	_, err = writer.WriteString("b")
+	must(t, err)
+	_, err = f.ReadAt(got[:1], 0)
+	must(t, err)
+	_, err = f.WriteAt([]byte("c"), 1<<20)
+	must(t, err)
+	_, err = f.ReadAt(got, 0)
+	must(t, err)
+	want(t, "the first bytes", string(got), "ab")
+}

@@ -50,6 +50,7 @@ func TestTwoMounts(t *testing.T) {
 		"CachedAppenders":    testCachedAppenders,
 		"FinishedAppends":    testFinishedAppends,
 		"FollowedAppends":    testFollowedAppends,
+		"OpenedBesideWriter": testOpenedBesideWriter,
 		"SameDirectory":      testSameDirectory,
 		"MovedIntoContended": testMovedIntoContended,
 		"MovedDirectory":     testMovedDirectory,

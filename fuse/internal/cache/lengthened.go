@@ -30,6 +30,13 @@ func (o *Inode) doubtSize() {
 	o.size.doubts++
 }
 
+// Outgrown notes that another mount may have lengthened a file since the kernel got its size, before it was opened here.
+func (o *Inode) Outgrown() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.pages.last.doubted = true
+}
+
 // Cleared returns the page of which the kernel may clear a part when it writes at off.
 func (o *Inode) Cleared(off int64) (s Span, may bool) {
 	o.mu.Lock()
