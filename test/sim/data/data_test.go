@@ -31,6 +31,7 @@ var worlds = []struct {
 	{"stripes", 100, RunWithStripes, []uint64{106}},
 	{"disasters", 60, RunWithDisasters, []uint64{62, 76, 110}},
 	{"snapshots", 36, RunWithSnaps, nil},
+	{"sharing", 15, RunWithSharing, nil},
 }
 
 // enoughRuns reach every path of erasure coding, also the rarest, which about one seed in 50 takes.

@@ -60,4 +60,7 @@
 // when status is good, and all that they may have at rest.
 //
 // TestSeeds/snapshots has worlds of the first, third and fourth kind under read-only snapshots (snaps.go, snapsite.go).
+//
+// TestSeeds/sharing has worlds without faults in which mounts contend all the time (sharing.go). Each call must end within
+// a bounded number of hand-overs.
 package data

@@ -41,6 +41,7 @@ func (d *recallDesk) Serve(_ *link.Conn, r *link.Request) {
 	}
 	m.Go(m.proto.Recall(&msg, files, func(reply *wire.RecallReply) {
 		r.Reply(reply, nil, nil)
+		m.w.sharing.handedOver(&msg)
 		m.w.moment()
 	}))
 }

@@ -49,6 +49,7 @@ type world struct {
 	cold     []inode.Ino // see cold.go
 	access   *access     // nil: all mounts have the cluster key
 	coding   *coding     // nil: no class has an erasure code
+	sharing  *sharing    // nil: no calls are bounded
 	snapper  *snapper    // nil: it has no read-only snapshots
 
 	kinAsked func(*serverHost, chunk.ID) // told when the source of a copy is asked for its relatives; may be nil

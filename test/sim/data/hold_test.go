@@ -1,0 +1,56 @@
+package data
+
+import (
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/test/sim/seed"
+)
+
+// Busy appenders hand a file over once in many appends.
+func TestHoldMakesHandOversRare(t *testing.T) {
+	s, err := playSharing(1, nil, func(w *world) { w.plan.mounts, w.plan.think = 4, 200*seed.Us })
+	if t.Logf("%d calls, %d revocations", s.Ops, s.Recalls); err != nil || s.Ops < 20*s.Recalls {
+		t.Errorf("want 20 calls for each revocation; error: %v", err)
+	}
+}
+
+// A hold ends with the use of the file, and otherwise with its time.
+func TestHoldEnds(t *testing.T) {
+	const handOver = 3 * seed.Ms
+	keepBusy := func(f *open) {
+		for range 100 {
+			_ = f.look(0, 0) // it has W
+			f.m.w.Sleep(200 * seed.Us)
+		}
+	}
+	for name, c := range map[string]struct {
+		then        func(*open)
+		least, most seed.Nanos
+	}{
+		"busy":   {keepBusy, 4 * seed.Ms, 5*seed.Ms + handOver},
+		"idle":   {func(*open) {}, 0, seed.Ms + handOver},
+		"closed": {func(f *open) { f.close(); keepBusy(f) }, 0, handOver},
+	} {
+		waited := seed.Nanos(-1)
+		_, err := playSharing(1, nil, func(w *world) {
+			w.plan.mounts, w.plan.think = 2, 100*seed.Ms
+			w.After(1400*seed.Ms, func() {
+				holder, other := w.mounts[0], w.mounts[1]
+				holder.Go(func() {
+					f := holder.openFile(w.files[0])
+					_ = f.write(0, 1, false) // the truth checks what becomes of it
+					other.Go(func() {
+						began := w.Now
+						_ = other.file(w.files[0]).look(0, 0)
+						waited = w.Now - began
+					})
+					c.then(f)
+				})
+			})
+		})
+		if t.Log(name, time.Duration(waited)); err != nil || waited < c.least || waited > c.most {
+			t.Errorf("%s: want %v to %v; error: %v", name, time.Duration(c.least), time.Duration(c.most), err)
+		}
+	}
+}
