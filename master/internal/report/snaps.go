@@ -22,7 +22,7 @@ func (f *findings) snaps() {
 				Kind: "snapshot-held-up", Level: wire.LevelWarning,
 				Text: fmt.Sprintf("A snapshot of %s is held up by %s.", r.Path, r.HeldUp),
 				Remedy: "What was written there must reach the chunkservers first. Check that they have room, and the " +
-					"mount's log and network.",
+					"mount's log and network. If its host is gone for good, run 'varve endsession'.",
 			})
 		}
 		if r.Overdue != 0 {
