@@ -148,7 +148,7 @@ func TestLapsedAcrossFailovers(t *testing.T) {
 		w, lock bool
 	}{
 		{"rests", 0, true, true},
-		{"looks", 0, false, true}, {"looks", 1, false, true}, {"looks", 2, false, true},
+		{"reads", 0, false, true}, {"reads", 1, false, true}, {"reads", 2, false, true},
 		{"locks", 0, false, false}, {"locks", 1, false, false}, {"locks", 2, false, false},
 		{"locks, and the answer to the return is lost", 1, false, false},
 	} {
@@ -175,8 +175,8 @@ func TestLapsedAcrossFailovers(t *testing.T) {
 			b := newMount(t, m)
 			switch c.other {
 			case "rests":
-			case "looks":
-				b.getattr(ino)
+			case "reads":
+				b.acquire(ino, inode.R)
 			case "locks":
 				b.must(&lock, nil)
 			default:
