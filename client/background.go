@@ -135,6 +135,7 @@ func (d *fileData) look(pressed, crowded bool) writeback.Need {
 		return writeback.NeedTime
 	}
 	now := n.c.now()
+	d.memory.setCoded(d.Codes()) // the lease may have come after the last write
 	d.Waiting(now, n.c.waiting)
 	return d.Look(now, writeback.View{
 		W: n.holdsW(), Frozen: n.caps.Barred(), Doomed: n.limbo && !closing, Closed: n.proto.Closed() && n.caps.Revocations() == 0,

@@ -25,6 +25,7 @@ var buffers = sync.Pool{New: func() any { return new(writeback.Buffer) }}
 type fileMemory struct {
 	budget *budget
 	used   int64 // guarded by budget.mu
+	coded  bool  // see setCoded; changed under that and the node's mu
 }
 
 // Get returns a buffer of at least n bytes, n <= blockSize.
@@ -65,6 +66,7 @@ type budget struct {
 	retained int64         // of used: durable, and not committed
 	streams  int64         // files that have a block or more
 	free     chan struct{} // closed when memory comes free while somebody waits
+	pacing
 }
 
 // share is what each stream may have when memory is short. mu is held.
@@ -127,10 +129,20 @@ func (b *budget) admit() {
 	}
 }
 
+// freed returns the channel that admit closes. mu is held.
+func (b *budget) freed() <-chan struct{} {
+	if b.free == nil {
+		b.free = make(chan struct{})
+	}
+	return b.free
+}
+
 func (b *budget) add(m *fileMemory, n int64) {
 	b.mu.Lock()
 	b.streams -= m.streams()
+	b.coded -= m.uncounted()
 	b.used, m.used = b.used+n, m.used+n
+	b.coded += m.uncounted()
 	b.streams += m.streams()
 	if n < 0 {
 		b.admit()
@@ -171,10 +183,7 @@ func (m *fileMemory) wait(ctx context.Context) error {
 			b.mu.Unlock()
 			return nil
 		}
-		if b.free == nil {
-			b.free = make(chan struct{})
-		}
-		free := b.free
+		free := b.freed()
 		b.mu.Unlock()
 		b.press()
 		Waits(ctx)

@@ -1,6 +1,11 @@
 package client
 
-import "testing"
+import (
+	"context"
+	"testing"
+
+	"github.com/varvefs/varve/client/internal/backlog"
+)
 
 // TestStreamsShareMemory: a stream whose disks take nothing leaves the others their share, and all leave room for small
 // writes.
@@ -37,5 +42,50 @@ func TestStreamsShareMemory(t *testing.T) {
 	}
 	if !b.admits(new(fileMemory)) || b.Run() != files[0].used/2 {
 		t.Errorf("%d MiB are in use, a run has %d", b.used/mib, b.Run()/mib)
+	}
+}
+
+// TestSlowLineBoundsTheBuffer: large writes wait for the line from the start. Small ones do not, nor the chunk of a
+// stream that is coded.
+func TestSlowLineBoundsTheBuffer(t *testing.T) {
+	b := newBudget(512 << 20)
+	fill := func(m *fileMemory) int64 {
+		ctx, cancel := context.WithCancel(bg)
+		cancel()
+		for m.used < 256<<20 && m.pace(ctx, blockSize) == nil {
+			b.add(m, blockSize)
+			m.paced(blockSize)
+		}
+		return m.used
+	}
+	stream, second, coded := &fileMemory{budget: b}, &fileMemory{budget: b}, &fileMemory{budget: b}
+	coded.setCoded(true)
+	if fill(stream) != backlog.Least || fill(second) != 0 || fill(coded) != codedBytes || !b.carries(second, 4096) {
+		t.Errorf("before the first answer: %d, %d and %d bytes", stream.used, second.used, coded.used)
+	}
+	b.sent(0)
+	if b.answered(1e9, 0, blockSize, nil); fill(stream) != backlog.Least {
+		t.Errorf("%d bytes at 1 MiB/s", stream.used)
+	}
+	b.sent(2e9)
+	if b.answered(2e9+1e6, 2e9, blockSize, nil); fill(stream) < 128<<20 || fill(second) < 32<<20 {
+		t.Errorf("%d and %d bytes on a fast line", stream.used, second.used)
+	}
+}
+
+// TestWritesMeasureTheLine: the answers of chunkservers reach the gauge, each once.
+func TestWritesMeasureTheLine(t *testing.T) {
+	c := startCluster(t, 2, false).connect(nil)
+	f := create(t, c, "f")
+	defer f.Close()
+	write(t, f, make([]byte, 2*backlog.Least+100), 0)
+	if err := f.Sync(bg, false); err != nil {
+		t.Fatal(err)
+	}
+	b := c.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.answers == 0 || !b.gauge.Idle() || b.admitted != 0 {
+		t.Errorf("%+v", b.pacing)
 	}
 }

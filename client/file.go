@@ -214,6 +214,12 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 	if err := f.memory.wait(ctx); err != nil {
 		return 0, err
 	}
+	if f.split.timer.Load() == nil { // the second part of a write follows the first at once
+		if err := f.memory.pace(ctx, int64(len(p))); err != nil {
+			return 0, err
+		}
+		defer f.memory.paced(int64(len(p)))
+	}
 	n := f.n
 	off, room, err := f.enterToWrite(ctx, off, len(p), flags)
 	if err != nil {
@@ -269,6 +275,7 @@ func (n *node) write(off int64, p []byte, urgent bool) {
 	for index := uint32(off / chunk.Size); uint64(index)*chunk.Size+chunk.Size/2 < end; index++ {
 		d.leaseAhead(index + 1)
 	}
+	d.memory.setCoded(d.Codes())
 	n.fill(uint64(off), end)
 	n.touch(end)
 	n.proto.Wrote(uint32(off/chunk.Size), len(p))
@@ -347,7 +354,8 @@ func (n *node) unflushed() bool { return n.data != nil && n.shut != n.data.Stamp
 // light says whether close(2) need not wait for what was written: it is little,
 // nothing has failed, and there is room in the file system. mu is held.
 func (n *node) light() bool {
-	return n.data != nil && !n.dead && n.c.early.wanted() && !n.c.space.scarce() && !n.c.budget.fuller(4) && n.data.Light()
+	return n.data != nil && !n.dead && n.c.early.wanted() && !n.c.space.scarce() && !n.c.budget.fuller(4) &&
+		!n.c.budget.backedUp() && n.data.Light()
 }
 
 // Sync returns when all that was written to the file is on the disks of every

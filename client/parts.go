@@ -129,6 +129,8 @@ func (p *partWriter) send(b *writeback.Batch) {
 		w.Write.Epoch, w.Write.Background = p.c.ses.Epoch(), p.c.cfg.Background
 		p.c.met.writes.Inc()
 		p.c.met.writeBytes.Add(len(w.Data))
+		now, bytes := p.c.now(), len(w.Data)
+		p.c.budget.sent(now)
 		p.conns[w.Part].Start(&w.Write, w.Data, func(r *link.Reply) {
 			var m wire.WriteReply
 			err := r.Decode(&m)
@@ -136,6 +138,7 @@ func (p *partWriter) send(b *writeback.Batch) {
 			if err == nil && m.Failed != 0 {
 				err = &status.Error{Code: status.Code(m.Code), Detail: m.Detail}
 			}
+			p.c.budget.answered(p.c.now(), now, bytes, err)
 			p.answers <- partAnswer{sent, w.Part, err}
 		})
 	}

@@ -129,6 +129,11 @@ func (f *File) streaming() bool {
 	return f.streams.coding > 0 || slices.ContainsFunc(f.chunks, (*Chunk).holdsBack)
 }
 
+// Codes reports whether the file has a lease under which the mount may make a stripe.
+func (f *File) Codes() bool {
+	return slices.ContainsFunc(f.chunks, func(w *Chunk) bool { return w.loc.Codable })
+}
+
 // Owe has the next Commit tell at least this size, for a caller who has made the bytes below it durable. Otherwise the
 // Commit of a stream may tell less.
 func (f *File) Owe(size uint64) { f.streams.owed = max(f.streams.owed, size) }
