@@ -99,9 +99,12 @@ func (d *dirState) changed(n *node, names []string) {
 	d.version++
 }
 
+// lentSlack is by how many ns the TTL of a name may begin later in the kernel than here.
+const lentSlack = 5e9
+
 // void forgets all names. n.mu is held.
 func (d *dirState) void(n *node) {
-	if n.c.notifier() != nil {
+	if n.c.notifier() != nil && n.c.now() < d.lent+lentSlack {
 		for name := range d.names {
 			d.voided = append(d.voided, name)
 		}

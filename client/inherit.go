@@ -226,9 +226,7 @@ func (n *node) tellInherited(t Notifier) {
 		return
 	}
 	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
-		t.Entry(n.ino, name)
-	}
+	tellEntries(t, n.ino, slices.Compact(names))
 	n.mu.Lock()
 	n.dir.inherited = nil
 	n.mu.Unlock()

@@ -61,12 +61,21 @@ func (n *node) tellNames(t Notifier) {
 	d.voided = nil
 	d.telling++
 	n.mu.Unlock()
-	for _, name := range names {
-		t.Entry(n.ino, name)
-	}
+	tellEntries(t, n.ino, names)
 	n.mu.Lock()
 	d.telling--
 	n.mu.Unlock()
+}
+
+// tellEntries calls Notifier.Entry for each name, or once for all where the Notifier can do that.
+func tellEntries(t Notifier, dir inode.Ino, names []string) {
+	if all, ok := t.(interface{ Entries(inode.Ino, []string) }); ok {
+		all.Entries(dir, names)
+		return
+	}
+	for _, name := range names {
+		t.Entry(dir, name)
+	}
 }
 
 // tellAttr makes the kernel ask for the attributes again. mu is held.

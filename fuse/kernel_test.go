@@ -222,6 +222,17 @@ func TestEntryMakesTheKernelLookAgain(t *testing.T) {
 	}
 }
 
+// TestManyEntries: no name of a batch is followed, though the kernel has yet to go through them.
+func TestManyEntries(t *testing.T) {
+	f, dir := mountTree(t)
+	look := func() { _ = fusetest.Stat(filepath.Join(dir, "file")) }
+	look()
+	f.n.Entry(inode.Root, append(strings.Fields(strings.Repeat("name ", 5000)), "file")...)
+	if !f.Asks("lookup file", look) {
+		t.Error("the kernel still believes the old entry")
+	}
+}
+
 // Expiring the name of a directory must not take it from under the processes
 // that work in it.
 func TestEntryLeavesTheTreeAlone(t *testing.T) {

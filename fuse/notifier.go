@@ -23,6 +23,11 @@ func (n *Notifier) Entry(parent inode.Ino, name string) {
 	n.pass(func() { n.kernel.Entry(parent, name) })
 }
 
+// Entries is Entry for many names. It does not wait for the kernel to go through them.
+func (n *Notifier) Entries(parent inode.Ino, names []string) {
+	n.pass(func() { n.kernel.Entry(parent, names...) })
+}
+
 // Attr makes the kernel ask for attributes and access lists again.
 func (n *Notifier) Attr(ino inode.Ino) { n.pass(func() { n.kernel.Attr(ino) }) }
 

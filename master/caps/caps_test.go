@@ -367,3 +367,16 @@ func TestContended(t *testing.T) {
 		t.Errorf("%d directories are watched", len(c.dirs))
 	}
 }
+
+// TestFewChangesInALargeDirectory do not cost the holders of D all its names.
+func TestFewChangesInALargeDirectory(t *testing.T) {
+	c := NewContended()
+	for _, began := range []int64{0, 10 * inode.ContendedFor} {
+		c.Changed(1, 1, began)
+		for i := range uint64(20) {
+			if !c.Changed(1, 2+i%2, began+1) || !c.Outweighs(1, 10) || c.Outweighs(1, 1000) != (i >= 15) {
+				t.Errorf("change %d", i)
+			}
+		}
+	}
+}

@@ -21,11 +21,15 @@ type changes struct {
 	at    int64  // of the last change
 	until int64  // contended until then
 	row   uint32 // changes by last alone
+	since uint32 // changes since it became contended
 }
 
 // Changed notes that a session changes a name in dir and tells whether dir is contended.
 func (c *Contended) Changed(dir inode.Ino, session uint64, now int64) bool {
 	d, known := c.dirs[dir]
+	if d.since++; now >= d.until {
+		d.since = 0
+	}
 	if known && d.last != session && now-d.at < inode.ContendedFor {
 		d.until = now + inode.ContendedFor
 	}
@@ -38,6 +42,15 @@ func (c *Contended) Changed(dir inode.Ino, session uint64, now int64) bool {
 	d.last, d.at = session, now
 	c.dirs[dir] = d
 	return now < d.until
+}
+
+// namesPerChange is how many names a mount expires in its kernel in the time of one revocation of a name.
+const namesPerChange = 64
+
+// Outweighs tells whether the changes in a contended directory of so many names have cost as much, in revocations of
+// single names, as it costs a holder to give up all.
+func (c *Contended) Outweighs(dir inode.Ino, names uint64) bool {
+	return uint64(c.dirs[dir].since) >= names/namesPerChange
 }
 
 // InRow is how many changes session has made since another made one.

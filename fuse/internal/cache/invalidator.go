@@ -79,25 +79,34 @@ func (n *Invalidator) Attach(tell func([]byte) error, root func() inode.Ino, log
 // Detach ends it.
 func (n *Invalidator) Detach() { n.ch.Store(nil) }
 
-// Entry makes the kernel look name up again. It never blocks; when it returns,
-// nobody who begins to look for the name gets the old answer.
-func (n *Invalidator) Entry(parent inode.Ino, name string) {
+// Entry makes the kernel look names up again. It never blocks; when it returns,
+// nobody who begins to look for one of them gets the old answer.
+func (n *Invalidator) Entry(parent inode.Ino, names ...string) {
 	if n.ch.Load() == nil {
 		return
 	}
-	pending, start, later := n.Dirs.Changed(parent, name)
-	n.log.Debug("name changed elsewhere", "dir", parent, "name", name, "cached", pending)
-	if !pending {
+	var cached, start bool
+	var again []string
+	for _, name := range names {
+		pending, first, later := n.Dirs.Changed(parent, name)
+		if cached, start = cached || pending, start || first; later {
+			again = append(again, name)
+		}
+	}
+	n.log.Debug("names changed elsewhere", "dir", parent, "names", names[:min(len(names), 1)], "count", len(names), "cached", cached)
+	if !cached {
 		return
 	}
 	n.Attr(parent)
 	if start {
 		go n.expire(parent)
 	}
-	if later {
+	if len(again) > 0 {
 		time.AfterFunc(replyGrace, func() {
-			if n.Dirs.again(parent, name) {
-				n.expire(parent)
+			for _, name := range again {
+				if n.Dirs.again(parent, name) {
+					go n.expire(parent)
+				}
 			}
 		})
 	}

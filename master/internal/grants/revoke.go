@@ -76,11 +76,17 @@ func (m *Manager) SilentWriter(match func(inode.Ino) bool) (found uint64) {
 
 // RevokeName tells the other sessions that hold D on a directory that a session is about to change a name there. In a
 // contended directory they lose D altogether: a revocation for each name would cost more than asking for a name again.
+// In a large one a few changes are not worth that.
 func (m *Manager) RevokeName(w *wait.Group, by uint64, dir inode.Ino, name string) {
 	m.noteCrowd(by, dir)
 	contended := m.contended.Changed(dir, by, m.host.Nanos())
 	var few [4]caps.Holder
-	for _, h := range m.table.Holders(few[:0], dir, by, inode.D) {
+	holders := m.table.Holders(few[:0], dir, by, inode.D)
+	if contended && len(holders) > 0 {
+		a, _ := m.host.State().Attr(dir)
+		contended = m.contended.Outweighs(dir, a.Size)
+	}
+	for _, h := range holders {
 		switch {
 		case contended || m.sessions[h.Session].Gone():
 			m.Revoke(w, h.Session, dir, 0)
