@@ -2,10 +2,12 @@ package reader
 
 import (
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/test/latency"
 	"github.com/varvefs/varve/wire"
 )
@@ -266,4 +268,29 @@ func TestSmallFilesFromOneReplica(t *testing.T) {
 			t.Errorf("%s has %d of 200", addr, n)
 		}
 	}
+}
+
+// TestReadsPassReadAhead: while a stream's blocks are on their way, other reads get another connection.
+func TestReadsPassReadAhead(t *testing.T) {
+	at := startServer(t, random(16*blockSize))
+	r, f := newTestReader(t, func(cfg *Config) { cfg.NoShort = true }, at)
+	v, s := r.cfg.Servers.Get(f.loc.Replicas[0]), new(Stream)
+	defer s.Close()
+	release := sync.OnceFunc(at.holdReads())
+	defer release()
+	var reads sync.WaitGroup
+	for off := range int64(2) {
+		f.Lock()
+		rd := r.Plan(f, s, make([]byte, blockSize), off*blockSize)
+		f.Unlock()
+		reads.Go(func() { _ = rd.Do(bg) })
+	}
+	eventually(t, "the stream reads ahead", func() bool { return v.Prompt() != servers.Read })
+	lane := v.Begin(1)
+	if v.End(lane, 1); lane != v.Prompt() {
+		t.Errorf("a read goes to lane %d", lane)
+	}
+	release()
+	reads.Wait()
+	eventually(t, "reads share the first connection again", func() bool { return v.Prompt() == servers.Read })
 }

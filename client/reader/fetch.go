@@ -208,6 +208,7 @@ type attempt struct {
 	stream  *Stream // not nil: it is part of this one
 	remote  *Remote // not nil: it takes the answers
 
+	ahead     bool         // its stream reads ahead, so other reads pass it
 	sparse    bool         // it is for an overlay
 	part      bool         // it is for a part of a stripe
 	exhausted func()       // not nil: is called when patience has run out with the last replica
@@ -227,7 +228,10 @@ func (r *Reader) attempt(loc *wire.ChunkLoc, s *Stream, order []*servers.Server,
 
 // newAttempt is attempt that leaves the first askNext to its caller.
 func (r *Reader) newAttempt(loc *wire.ChunkLoc, s *Stream, order []*servers.Server, off, m uint32) *attempt {
-	return &attempt{r: r, loc: loc, stream: s, off: off, m: m, order: order, answers: make(chan answer, len(order))}
+	return &attempt{
+		r: r, loc: loc, stream: s, ahead: s != nil && s.ahead.Load(), off: off, m: m, order: order,
+		answers: make(chan answer, len(order)),
+	}
 }
 
 // askNext asks another replica; false: there is none.
@@ -324,9 +328,9 @@ func hedgeAfter(v *servers.Server) time.Duration {
 
 // ask queues one read, and returns the connection that is to be flushed; nil: one is being made.
 func (t *attempt) ask(v *servers.Server) *link.Conn {
-	r, m := t.r, int64(t.m)
+	r := t.r
 	r.met.requests.Inc()
-	lane := v.Begin(m)
+	lane := t.begin(v)
 	if conn := v.Alive(lane); conn != nil {
 		t.queue(v, lane, conn)
 		return conn
@@ -337,7 +341,7 @@ func (t *attempt) ask(v *servers.Server) *link.Conn {
 			conn, err = v.Dial(r.ctx, servers.Read)
 		}
 		if err != nil {
-			v.End(lane, m)
+			t.end(v, lane)
 			t.deliver(answer{err: err})
 			return
 		}
@@ -345,10 +349,26 @@ func (t *attempt) ask(v *servers.Server) *link.Conn {
 		conn.Flush()
 	})
 	if !ok {
-		v.End(lane, m)
+		t.end(v, lane)
 		t.deliver(answer{err: caller.Closed()})
 	}
 	return nil
+}
+
+// begin chooses the lane of a request, which end must follow.
+func (t *attempt) begin(v *servers.Server) servers.Lane {
+	if t.ahead {
+		return v.BeginAhead(int64(t.m))
+	}
+	return v.Begin(int64(t.m))
+}
+
+func (t *attempt) end(v *servers.Server, lane servers.Lane) {
+	if t.ahead {
+		v.EndAhead(lane, int64(t.m))
+	} else {
+		v.End(lane, int64(t.m))
+	}
 }
 
 // queue is ask with a connection.
@@ -358,7 +378,7 @@ func (t *attempt) queue(v *servers.Server, lane servers.Lane, conn *link.Conn) {
 		Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Off: t.off, Len: t.m, Token: loc.Token, Sparse: t.sparse,
 	}
 	conn.Queue(m, nil, func(got *link.Reply) {
-		v.End(lane, int64(t.m))
+		t.end(v, lane)
 		filled, err := t.check(m, got)
 		if err != nil {
 			got.Free()

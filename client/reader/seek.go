@@ -6,7 +6,6 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/caller"
-	"github.com/varvefs/varve/client/servers"
 	"github.com/varvefs/varve/internal/layout"
 	"github.com/varvefs/varve/internal/readplan"
 	"github.com/varvefs/varve/status"
@@ -128,7 +127,8 @@ func (r *Reader) mapOf(ctx context.Context, loc *wire.ChunkLoc) chunkMap {
 	}
 	m := chunkMap{token: loc.Token}
 	for _, at := range loc.Replicas {
-		conn, err := r.cfg.Servers.Get(at).Dial(ctx, servers.Read)
+		v := r.cfg.Servers.Get(at)
+		conn, err := v.Dial(ctx, v.Prompt())
 		if err == nil {
 			var reply wire.MapReply
 			req := &wire.Map{Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Token: loc.Token}

@@ -29,6 +29,7 @@ const (
 // for use.
 type Stream struct {
 	hdd      atomic.Bool  // the chunk that was surveyed last has a replica on a hard disk
+	ahead    atomic.Bool  // this sequence has begun to read ahead
 	width    atomic.Int64 // data parts of the chunk that was located last; 0: it has copies
 	transfer atomic.Int64 // nanoseconds that a block takes on its connection, smoothed
 	waited   atomic.Int64 // bytes of this sequence that were not there when the program asked for them
@@ -96,6 +97,7 @@ func (s *Stream) see(off, n, size, most int64) (blocks bool, from, to int64) {
 		return true, 0, 0
 	}
 	s.upto = to
+	s.ahead.Store(to > blockSize)
 	return true, from, to
 }
 
@@ -134,6 +136,7 @@ func (s *Stream) restart(off int64) {
 	}
 	s.first, s.run, s.upto = off, 0, 0
 	s.waited.Store(0)
+	s.ahead.Store(false)
 }
 
 // Close ends reading ahead: the program has done with the file.

@@ -49,6 +49,7 @@ const (
 type Conns struct{ Reads, Writes int }
 
 // Lane is one of the connections to a chunkserver for reads. Others are made when there is much to read.
+// The second half of the lanes is for reads that pass read-ahead: a connection answers in order.
 type Lane int
 
 // Read is the first lane: that of all that is no read of data, and of reads when there are few.
@@ -78,6 +79,7 @@ type Server struct {
 	id       chunk.Server
 	addr     string
 	load     atomic.Int64 // bytes of reads in work
+	ahead    atomic.Int64 // those of them that are read-ahead
 	latency  atomic.Int64 // of reads, smoothed, in nanoseconds
 	answered atomic.Int64 // when the last read was, see Silence; ns since epoch
 	logged   atomic.Int64 // see Complains; ns since 1970
@@ -188,8 +190,9 @@ func (s *Set) Get(r wire.Replica) *Server {
 	defer s.mu.Unlock()
 	v := s.all[r]
 	if v == nil {
-		share := func(most int) []lane { return make([]lane, max(1, min(most, most*wideServers/(len(s.all)+1)))) }
-		v = &Server{set: s, id: r.Server, addr: r.Addr, reads: share(s.most.Reads), writes: share(s.most.Writes)}
+		share := func(most int) int { return max(1, min(most, most*wideServers/(len(s.all)+1))) }
+		v = &Server{set: s, id: r.Server, addr: r.Addr}
+		v.reads, v.writes = make([]lane, 2*share(s.most.Reads)), make([]lane, share(s.most.Writes))
 		s.all[r] = v
 	}
 	return v
@@ -351,13 +354,35 @@ func (p *lane) alive() *link.Conn {
 	return nil
 }
 
-// Begin notes that n bytes are to be read, and returns the lane for them: the first that is not busy, or
-// the one with the least to do.
-func (v *Server) Begin(n int64) Lane {
-	best := Read
-	for i := 1; i < len(v.reads) && v.reads[best].work.Load() >= laneBusy; i++ {
-		if v.reads[i].work.Load() < v.reads[best].work.Load() {
-			best = Lane(i)
+// Prompt returns the first lane without read-ahead.
+func (v *Server) Prompt() Lane {
+	if v.ahead.Load() > 0 {
+		return Lane(len(v.reads) / 2)
+	}
+	return Read
+}
+
+// Begin notes that a program waits for n bytes, and returns the lane for them: of those without read-ahead the first
+// that is not busy, or the one with the least to do.
+func (v *Server) Begin(n int64) Lane { return v.begin(v.Prompt(), n) }
+
+// BeginAhead is Begin for read-ahead. EndAhead must follow.
+func (v *Server) BeginAhead(n int64) Lane {
+	v.ahead.Add(n)
+	return v.begin(Read, n)
+}
+
+// EndAhead is End for read-ahead.
+func (v *Server) EndAhead(l Lane, n int64) {
+	v.ahead.Add(-n)
+	v.End(l, n)
+}
+
+func (v *Server) begin(first Lane, n int64) Lane {
+	best, end := first, first+Lane(len(v.reads)/2)
+	for l := first + 1; l < end && v.reads[best].work.Load() >= laneBusy; l++ {
+		if v.reads[l].work.Load() < v.reads[best].work.Load() {
+			best = l
 		}
 	}
 	v.load.Add(n)
