@@ -95,7 +95,7 @@ func (f *fileSystem) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name str
 	}
 	f.dirs.BeginLook(parent)
 	n, err := f.lookup(ctx, parent, name)
-	substitute := err == nil && n.Attr.Kind == inode.Dir && f.foundDir(ctx, &n, state.EntryName{Dir: parent, Name: name})
+	substitute := err == nil && n.Attr.Kind == inode.Dir && f.foundDir(ctx, h, &n, name)
 	cacheable := f.dirs.EndLook(parent) && !isStandIn(h)
 	code = abi.StatusOf(err)
 	switch {

@@ -139,7 +139,7 @@ func (f *fileSystem) lookupDot(ctx *transport.Request, h *gofuse.InHeader, ino i
 		return errStale // see byhandle.go
 	}
 	if n.Attr.Kind == inode.Dir {
-		f.aliases.Answered(ino, state.EntryName{}, h.Pid)
+		f.aliases.Answered(ino, state.EntryName{})
 	}
 	f.fillEntry(out, h, &n, false)
 	return gofuse.OK

@@ -68,7 +68,7 @@ func (f *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out 
 			return false
 		}
 		// The kernel takes no inodes for "." and "..".
-		if off > behindDotDot && (e.Node.Attr.Kind != inode.Dir || f.listDirEntry(e.Node.Attr.Ino, state.EntryName{Dir: dir, Name: e.Name})) {
+		if off > behindDotDot && (e.Node.Attr.Kind != inode.Dir || f.listDirEntry(&in.InHeader, e.Node.Attr.Ino, e.Name)) {
 			f.fillEntry(eo, &in.InHeader, &e.Node, true)
 			outs = append(outs, eo)
 		}

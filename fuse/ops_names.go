@@ -35,11 +35,11 @@ func (f *fileSystem) make(cancel <-chan struct{}, h *gofuse.InHeader, m wire.Mak
 	if err != nil {
 		return abi.StatusOf(err)
 	}
-	if m.What == inode.Dir {
-		f.aliases.Answered(n.Attr.Ino, state.EntryName{Dir: m.Parent, Name: m.Name}, h.Pid)
-	}
+	substitute := m.What == inode.Dir && f.foundDir(ctx, h, &n, m.Name)
 	f.removers.Named(h.Pid, m.Parent)
-	f.fillEntry(out, h, &n, cacheable)
+	if f.fillEntry(out, h, &n, cacheable); substitute {
+		out.NodeId = f.aliases.NewStandIn(n.Attr.Ino)
+	}
 	return gofuse.OK
 }
 
@@ -150,15 +150,15 @@ func (f *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, name, n
 	}
 	exchange := in.Flags&wire.RenameExchange != 0
 	r := f.notify.BeginRename(f.client, from, to, exchange)
-	f.aliases.BeginRename(from, to)
+	standIn := isStandIn(&in.InHeader) || state.StandsIn(in.Newdir)
 	by := f.removers.Renaming(in.Pid, in.Uid)
 	if code = abi.StatusOf(f.client.RenameBy(ctx, from.Dir, name, to.Dir, newName, in.Flags, &by)); code == gofuse.OK {
 		f.removers.Named(in.Pid, to.Dir)
+		f.aliases.Renamed(from, to, exchange, standIn)
 	}
 	r.End(code == gofuse.OK)
-	f.aliases.EndRename(from, to, in.Pid, code == gofuse.OK, exchange)
 	// In these cases the kernel does not change the dentries that it keeps.
-	if ctx.Killed() || isStandIn(&in.InHeader) || state.StandsIn(in.Newdir) {
+	if ctx.Killed() || standIn {
 		f.notify.Forget(0, from, to)
 	}
 	return code

@@ -1,16 +1,13 @@
 package fuse
 
 import (
-	"os"
 	"path/filepath"
-	"runtime"
 	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/varvefs/varve/fuse/internal/fusetest"
-	"github.com/varvefs/varve/fuse/internal/proc"
 	"github.com/varvefs/varve/inode"
 )
 
@@ -57,36 +54,5 @@ func TestRenameCarriesNoStaleTTL(t *testing.T) {
 				t.Errorf("the kernel looks the new name up: %v, want %v", asks, c.stale)
 			}
 		})
-	}
-}
-
-// TestRenamesAcross looks at real calls that wait for a mount.
-func TestRenamesAcross(t *testing.T) {
-	f, dir := mountTree(t)
-	for _, c := range []struct {
-		from, to, name string
-		want           bool
-	}{
-		{"file", "dir/other", "file", true},
-		{"file", "dir/other", "other", true},
-		{"file", "dir/other", "dir", false},
-		{"file", "other", "file", false},
-	} {
-		release, thread, ended := f.Block("rename file"), make(chan int), make(chan error)
-		go func() {
-			runtime.LockOSThread()
-			defer runtime.UnlockOSThread()
-			thread <- unix.Gettid()
-			ended <- os.Rename(filepath.Join(dir, c.from), filepath.Join(dir, c.to))
-		}()
-		caller := uint32(<-thread)
-		f.AwaitHeld(t)
-		if got, known := proc.RenamesAcross(caller, c.name); got != c.want || !known {
-			t.Errorf("%+v: %v, known %v", c, got, known)
-		}
-		release()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
 	}
 }

@@ -1,14 +1,18 @@
 package posix_test
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/varvefs/varve/test/rig"
 )
 
 // testMovedIntoContended: a name that the kernel caches is moved to where the master revokes no names.
@@ -140,6 +144,51 @@ func testMovedWhileInUse(t *testing.T, p pair) {
 	path, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", cwd))
 	must(t, err)
 	want(t, "working directory", path, doneA)
+}
+
+// testMovedBesideRename: the kernel cannot move the dentry of a directory in use while other threads rename.
+func testMovedBesideRename(t *testing.T, p pair) {
+	at := stages(t, p)
+	_, watched := at("done", "")
+	there, _ := at("done", "other")
+	back, _ := at("archive", "other")
+	write(t, there, "")
+	var over atomic.Bool
+	var renamer sync.WaitGroup
+	renamer.Go(func() {
+		for ; !over.Load(); there, back = back, there {
+			_, err := os.ReadDir(watched) // so that the rename waits for the master, and holds the kernel's mutex meanwhile
+			if err := cmp.Or(err, unix.Rename(there, back)); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+	stop := func() { over.Store(true); renamer.Wait() }
+	defer stop()
+	inUse := map[string]uintptr{}
+	for i := range 8 {
+		todoA, todoB := at("todo", fmt.Sprint(i))
+		runningA, runningB := at("running", fmt.Sprint(i))
+		must(t, os.MkdirAll(todoA+"/sub", 0o755))
+		inUse[runningA+"/sub"] = open(t, todoA+"/sub", os.O_RDONLY).Fd()
+		must(t, unix.Rename(todoB, runningB))
+		if i%2 == 0 {
+			exists(t, todoA, false) // the dentry loses its name, and stays
+		}
+		write(t, runningA+"/sub/file", "text")
+		must(t, unix.Mkdir(runningA+"/sub/new", 0o755))
+		must(t, unix.Rename(runningA+"/sub/file", runningA+"/sub/new/file"))
+		wantText(t, runningA+"/sub/new/file", "text")
+	}
+	stop()
+	for path, fd := range inUse {
+		rig.Eventually(t, "the working directory is "+path, func() bool {
+			_ = openAnd(path, os.O_RDONLY, func(*os.File) error { return nil })
+			got, _ := os.Readlink(fmt.Sprint("/proc/self/fd/", fd))
+			return got == path
+		})
+	}
 }
 
 // testJobQueue: several workers of one mount take what the other has moved, and are in each other's way in the kernel.

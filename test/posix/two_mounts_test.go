@@ -55,6 +55,7 @@ func TestTwoMounts(t *testing.T) {
 		"MovedIntoContended": testMovedIntoContended,
 		"MovedDirectory":     testMovedDirectory,
 		"MovedWhileInUse":    testMovedWhileInUse,
+		"MovedBesideRename":  testMovedBesideRename,
 		"JobQueue":           testJobQueue,
 		"SamePages":          testSamePages,
 		"CreateRace":         testCreateRace,

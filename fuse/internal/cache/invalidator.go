@@ -287,13 +287,6 @@ func (n *Invalidator) send(by *notify.Sender, b []byte) error {
 	return err
 }
 
-// Evict makes the kernel drop the dentry of a directory and all that are not in use below it. It blocks, and returns
-// whether the kernel still has the directory.
-func (n *Invalidator) Evict(by *notify.Sender, ino inode.Ino, at state.EntryName) (pinned bool) {
-	return n.send(by, notify.EncodeEntry(n.nodes.Node(at.Dir), at.Name, 0)) == nil &&
-		n.send(by, notify.EncodeInode(n.nodes.Node(ino), -1, notify.WholeFile)) == nil
-}
-
 // Forget makes the kernel ask again for what a request may have changed whose answer it does not know: an
 // inode and names in directories. Not in the handler: the kernel may want the request answered first.
 func (n *Invalidator) Forget(ino inode.Ino, names ...state.EntryName) {

@@ -2,26 +2,9 @@ package proc
 
 import (
 	"runtime"
-	"strings"
 	"syscall"
 	"testing"
-
-	"golang.org/x/sys/unix"
 )
-
-// TestPathAt reads a path that ends at the last byte of the memory and begins in the page before.
-func TestPathAt(t *testing.T) {
-	memory := strings.NewReader(strings.Repeat("x", 8191) + "\x00")
-	if got := pathAt(memory, 4097); len(got) != 4094 {
-		t.Errorf("%d bytes, want 4094", len(got))
-	}
-	if got := pathAt(memory, 8192); got != "" {
-		t.Errorf("%q from behind the end", got)
-	}
-	if got := pathAt(strings.NewReader(strings.Repeat("x", 3*unix.PathMax)), 1); got != "" {
-		t.Errorf("%d bytes without an end", len(got))
-	}
-}
 
 func TestLooks(t *testing.T) {
 	for line, want := range map[string]bool{

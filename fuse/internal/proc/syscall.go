@@ -4,17 +4,13 @@ package proc
 import (
 	"bytes"
 	"fmt"
-	"io"
 	"os"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/varvefs/varve/fuse/internal/timeout"
 )
 
 // procPatience is how long the kernel may take to tell what a thread does.
@@ -80,56 +76,6 @@ func looks(line string) bool {
 		return slices.Contains(lookingCalls, nr) || slices.Contains(legacyLookingCalls, nr)
 	}
 }
-
-// RenamesAcross says whether a thread that waits for us renames from or to name, with paths that may lead to two
-// directories. known false: the kernel does not tell.
-func RenamesAcross(thread uint32, name string) (renames, known bool) {
-	// Before Linux 5.7 the file cannot be read while the thread is in execve(2).
-	lines := make(chan string, 1)
-	if timeout.Run(procPatience, func() error { lines <- SyscallOf(thread); return nil }) != nil {
-		return false, false
-	}
-	nr, args, ok := ParseCall(<-lines)
-	switch {
-	case !ok:
-		return false, false
-	case nr == legacyRename:
-		args = [6]uint64{0, args[0], 0, args[1]}
-	case nr != unix.SYS_RENAMEAT2 && nr != legacyRenameAt:
-		return false, true
-	}
-	memory, err := os.Open(fmt.Sprintf("/proc/%d/mem", thread))
-	if err != nil {
-		return false, false
-	}
-	defer memory.Close()
-	from, to := pathAt(memory, args[1]), pathAt(memory, args[3])
-	fromDir, fromName := path.Split(strings.TrimRight(from, "/"))
-	toDir, toName := path.Split(strings.TrimRight(to, "/"))
-	across := fromDir != toDir || int32(args[0]) != int32(args[2])
-	return across && (name == fromName || name == toName), from != "" && to != ""
-}
-
-// pathAt reads a path from the memory of a process, and touches no page behind it; "": there is none.
-func pathAt(memory io.ReaderAt, address uint64) string {
-	const page = 4096 // the smallest
-	var text []byte
-	for len(text) < unix.PathMax {
-		at := address&^addressTag + uint64(len(text))
-		piece := make([]byte, page-at%page)
-		if _, err := memory.ReadAt(piece, int64(at)); err != nil {
-			break
-		}
-		piece, _, ended := bytes.Cut(piece, []byte{0})
-		if text = append(text, piece...); ended {
-			return string(text)
-		}
-	}
-	return ""
-}
-
-// addressTag is the byte of a pointer that arm64 ignores.
-const addressTag = 0xff << 56
 
 func hexadecimal(s string) (uint64, error) {
 	return strconv.ParseUint(strings.TrimPrefix(s, "0x"), 16, 64)

@@ -7,9 +7,5 @@ import "golang.org/x/sys/unix"
 // legacyLookingCalls are those of lookingCalls whose name differs here.
 var legacyLookingCalls = []int64{unix.SYS_FSTATAT}
 
-// The numbers of open(2) and rename(2), which this architecture lacks, and that of renameat(2) in the generic table.
-const (
-	legacyOpen     = -1
-	legacyRename   = -2
-	legacyRenameAt = 38
-)
+// legacyOpen stands for open(2), which this architecture lacks.
+const legacyOpen = -1

@@ -29,6 +29,7 @@ type Table struct {
 // attempt is the second attempt of a system call.
 type attempt struct {
 	releases []func()
+	failed   func() bool // see MayFail; nil: the first attempt has
 }
 
 type refusal struct {
@@ -38,6 +39,18 @@ type refusal struct {
 
 // Begin notes that a thread gets ESTALE.
 func (t *Table) Begin(thread uint32) { t.begin(thread, &attempt{}) }
+
+// MayFail is Begin for a thread that gets an answer of which the kernel may make ESTALE. failed tells later.
+func (t *Table) MayFail(thread uint32, failed func() bool) { t.begin(thread, &attempt{failed: failed}) }
+
+// Failed is Repeats that first settles a MayFail.
+func (t *Table) Failed(thread uint32) bool {
+	a := t.attempt(thread)
+	if a != nil && a.failed != nil && !a.failed() {
+		t.end(thread, a)
+	}
+	return t.Repeats(thread)
+}
 
 func (t *Table) begin(thread uint32, a *attempt) {
 	t.End(thread)

@@ -1,16 +1,12 @@
 package state
 
 import (
+	"slices"
 	"sync"
-	"time"
 
-	"github.com/varvefs/varve/fuse/internal/notify"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/memtable"
 )
-
-// movingFor is how long after a rename between directories another one is expected.
-const movingFor = 200 * time.Millisecond
 
 // Aliases knows where the kernel has the dentry of each directory that it has not forgotten; see fuse/moved.go. That takes
 // about 300 bytes for each, a quarter of what the kernel needs for it.
@@ -20,10 +16,6 @@ type Aliases struct {
 	mu     sync.Mutex
 	dirs   map[inode.Ino]*alias
 	byName map[EntryName]inode.Ino // by alias.at
-
-	moves     int // renames between directories in work
-	lastMove  time.Time
-	lastMover uint32 // thread
 }
 
 // alias is the dentry of one directory.
@@ -31,7 +23,7 @@ type alias struct {
 	*aliasRecord
 	key  memtable.Key
 	at   EntryName // where it was answered last; zero: only by its number
-	move *aliasMove
+	move *Move     // nil: it is there
 }
 
 type aliasRecord struct {
@@ -55,21 +47,41 @@ func (s *Store) LoadAliases() *Aliases {
 	return t
 }
 
-// aliasMove is an answer that the kernel may have failed to move the dentry for.
-type aliasMove struct {
-	from    EntryName
-	thread  uint32         // that has asked; the kernel repeats its call once after a failure
-	evicted *notify.Notice // nil: the dentry at from was left alone
-	pinned  bool           // it is in use and has outlived that
+// Move says that the kernel may have the dentry of a directory at an old name. It does not change.
+type Move struct {
+	From    []EntryName // the last of those names
+	Offered EntryName   // where the kernel was last given the directory; zero: it has had a stand-in since
+}
+
+// moveNames is how many old names a Move has at most.
+const moveNames = 4
+
+// doubt gives the alias a new Move, in which its last name is an old one. mu is held.
+func (a *alias) doubt(offered EntryName) {
+	var from []EntryName
+	if a.move != nil {
+		from = a.move.From
+	}
+	if a.at != offered && !slices.Contains(from, a.at) {
+		from = slices.Concat(from[max(len(from)+1-moveNames, 0):], []EntryName{a.at})
+	}
+	a.move = &Move{From: from, Offered: offered}
 }
 
 // Answered counts an entry of a directory that the kernel is given. at is zero for one without a name.
-func (t *Aliases) Answered(ino inode.Ino, at EntryName, thread uint32) {
+func (t *Aliases) Answered(ino inode.Ino, at EntryName) {
 	if ino.ReadOnly() {
 		return // it never moves
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if a := t.count(ino); at.Dir != 0 {
+		t.place(ino, a, at)
+	}
+}
+
+// count counts an entry. mu is held.
+func (t *Aliases) count(ino inode.Ino) *alias {
 	a := t.dirs[ino]
 	if a == nil {
 		a = &alias{}
@@ -77,16 +89,7 @@ func (t *Aliases) Answered(ino inode.Ino, at EntryName, thread uint32) {
 		t.dirs[ino] = a
 	}
 	a.lookups++
-	if at.Dir == 0 {
-		return
-	}
-	switch {
-	case a.at.Dir != 0 && a.at.Dir != at.Dir:
-		a.move = &aliasMove{from: a.at, thread: thread}
-	case a.move != nil && a.move.pinned && !t.moving(thread):
-		a.move = nil // nothing is in the way this time
-	}
-	t.place(ino, a, at)
+	return a
 }
 
 // place notes where a dentry is. mu is held.
@@ -119,85 +122,73 @@ func (t *Aliases) Forget(ino inode.Ino, lookups uint64) {
 	}
 }
 
-// Elsewhere says whether the kernel may have a directory's dentry in another one than parent, and whether another
-// thread may hold the locks that it needs to move it.
-func (t *Aliases) Elsewhere(ino, parent inode.Ino, thread uint32) (elsewhere, busy bool) {
+// Moved returns nil if the kernel can take a directory at a name without moving its dentry from another parent.
+func (t *Aliases) Moved(ino inode.Ino, at EntryName) *Move {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	a := t.dirs[ino]
-	if a == nil || a.at.Dir == 0 || a.at.Dir == parent && (a.move == nil || !a.move.pinned) {
-		return false, false
+	if a == nil || a.at.Dir == 0 {
+		return nil
 	}
-	return true, t.moving(thread)
+	if a.at.Dir != at.Dir && (a.move == nil || a.move.Offered.Dir != 0) {
+		a.doubt(EntryName{})
+	}
+	return a.move
 }
 
-// moving says whether another thread is likely to be in a rename between directories. mu is held.
-func (t *Aliases) moving(thread uint32) bool {
-	return t.moves > 0 || t.lastMover != thread && time.Since(t.lastMove) < movingFor
-}
-
-// BeginRename and EndRename note a RENAME.
-func (t *Aliases) BeginRename(from, to EntryName) {
-	if from.Dir == to.Dir {
-		return
-	}
+// Offer is Answered for an entry to which the kernel may fail to move the dentry.
+func (t *Aliases) Offer(ino inode.Ino, at EntryName) *Move {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.moves++
+	a := t.count(ino)
+	a.doubt(at)
+	t.place(ino, a, at)
+	return a.move
 }
 
-func (t *Aliases) EndRename(from, to EntryName, thread uint32, moved, exchange bool) {
+// Arrived ends a move of which the dentry was seen at the offered name; false: the kernel has had other answers since.
+func (t *Aliases) Arrived(ino inode.Ino, m *Move) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if from.Dir != to.Dir {
-		t.moves--
-		t.lastMove, t.lastMover = time.Now(), thread
+	a := t.dirs[ino]
+	if a != nil && a.move == m {
+		a.move = nil
 	}
-	if !moved {
-		return
+	return a == nil || a.move == nil
+}
+
+// MayEvict reports whether an old name of a directory has not become that of another one.
+func (t *Aliases) MayEvict(ino inode.Ino, from EntryName) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	has := t.byName[from]
+	return from.Dir != 0 && (has == 0 || has == ino)
+}
+
+// Renamed notes a RENAME that has succeeded. standIn: one of the two parents was a stand-in.
+func (t *Aliases) Renamed(from, to EntryName, exchange, standIn bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	rename := func(ino inode.Ino, to EntryName) {
+		if a := t.dirs[ino]; a != nil {
+			if standIn || a.move != nil {
+				a.doubt(EntryName{})
+			}
+			t.place(ino, a, to)
+		}
 	}
 	source, target := t.byName[from], t.byName[to]
-	if a := t.dirs[source]; a != nil {
-		t.place(source, a, to)
+	if rename(source, to); exchange {
+		rename(target, from)
 	}
-	if a := t.dirs[target]; a != nil && exchange {
-		t.place(target, a, from)
-	}
-}
-
-// Eviction returns the notification that takes a directory's dentry from where it was, and begins it by send if need
-// be; nil: none is due. It is due now, or when the thread asks again for which the dentry was to be moved. send returns
-// whether the dentry is still there.
-func (t *Aliases) Eviction(
-	ino inode.Ino, thread uint32, now bool, send func(by *notify.Sender, from EntryName) (pinned bool),
-) (n *notify.Notice, from EntryName) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	a := t.dirs[ino]
-	if a == nil || a.move == nil || a.move.pinned {
-		return nil, from
-	}
-	m := a.move
-	if m.evicted != nil || !now && m.thread != thread {
-		return m.evicted, m.from
-	}
-	if t.byName[m.from] != 0 { // the kernel has dropped that dentry for another directory's
-		a.move = nil
-		return nil, from
-	}
-	evicted := notify.NewNotice(func(by *notify.Sender) {
-		pinned := send(by, m.from)
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		if m.pinned = pinned; !pinned && a.move == m {
-			a.move = nil
-		}
-	})
-	m.evicted = &evicted
-	return m.evicted, m.from
 }
 
 // NewStandIn returns the node id of a stand-in.
 func (t *Aliases) NewStandIn(ino inode.Ino) uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if a := t.dirs[ino]; a != nil && a.move != nil {
+		a.doubt(EntryName{})
+	}
 	return standIn | t.store.Mount.standIns.Add(1)<<StandInBits&^nodeKind | uint64(ino)
 }

@@ -1,25 +1,23 @@
 package state
 
 import (
+	"slices"
 	"testing"
-
-	"github.com/varvefs/varve/fuse/internal/notify"
 )
 
 // TestAliasesAreForgotten: the table has no more than the kernel.
 func TestAliasesAreForgotten(t *testing.T) {
 	table := open(t, nil).LoadAliases()
 	todo, running, done := EntryName{2, "job"}, EntryName{3, "job"}, EntryName{4, "job"}
-	table.Answered(9, todo, 1)
-	table.Answered(9, EntryName{}, 1)
-	table.Answered(9, running, 1)
-	table.BeginRename(running, done)
-	table.EndRename(running, done, 1, true, false)
+	table.Answered(9, todo)
+	table.Answered(9, EntryName{})
+	table.Arrived(9, table.Offer(9, running))
+	table.Renamed(running, done, false, false)
 	table.Forget(9, 2)
-	if elsewhere, _ := table.Elsewhere(9, done.Dir, 1); elsewhere {
+	if table.Moved(9, done) != nil {
 		t.Error("a rename of this mount has not moved the dentry")
 	}
-	if elsewhere, _ := table.Elsewhere(9, running.Dir, 1); !elsewhere {
+	if table.Moved(9, running) == nil {
 		t.Error("a directory is forgotten of which the kernel has a reference")
 	}
 	table.Forget(9, 1)
@@ -28,38 +26,22 @@ func TestAliasesAreForgotten(t *testing.T) {
 	}
 }
 
-// TestEvictionIsSparing: it detaches mounts and drops pages, so it is for calls that may fail or have failed.
-func TestEvictionIsSparing(t *testing.T) {
+// TestMoveEndsWhenSeen: an answer does not end a move, and a dentry that may be a stand-in's does not either.
+func TestMoveEndsWhenSeen(t *testing.T) {
 	table := open(t, nil).LoadAliases()
 	todo, running := EntryName{2, "job"}, EntryName{3, "job"}
-	evicts := func(thread uint32, now, pinned bool) bool {
-		n, from := table.Eviction(9, thread, now, func(*notify.Sender, EntryName) bool { return pinned })
-		if n != nil {
-			<-n.Done
-		}
-		return n != nil && from == todo
+	table.Answered(9, todo)
+	offer := table.Offer(9, running)
+	if m := table.Moved(9, running); m == nil || m.Offered != running || !slices.Equal(m.From, []EntryName{todo}) {
+		t.Errorf("after an offer: %+v", m)
 	}
-	move := func() {
-		table.Answered(9, todo, 1)
-		table.Answered(9, running, 1)
+	if table.NewStandIn(9); table.Arrived(9, offer) || table.Moved(9, running).Offered == running {
+		t.Error("a stand-in counts as the directory")
 	}
-	move()
-	if evicts(2, false, false) {
-		t.Error("another thread's LOOKUP counts as the repetition")
-	}
-	if !evicts(1, false, false) || evicts(1, true, false) {
-		t.Error("the repetition does not evict exactly once")
-	}
-	move()
-	if !evicts(2, true, true) {
-		t.Error("no eviction while others rename")
-	}
-	if elsewhere, _ := table.Elsewhere(9, running.Dir, 1); !elsewhere {
-		t.Error("a dentry that is in use counts as moved")
-	}
-	move()
-	table.Answered(10, todo, 1)
-	if evicts(1, true, false) {
+	if table.Answered(10, todo); table.MayEvict(9, todo) {
 		t.Error("the directory is evicted that has the old name now")
+	}
+	if !table.Arrived(9, table.Offer(9, running)) || table.Moved(9, running) != nil {
+		t.Error("the move does not end")
 	}
 }

@@ -44,7 +44,7 @@ func example(t testing.TB) (*os.File, uint64) {
 		o.Disown(Owner{ID: id})
 	}
 	o.Unlocked(Owner{ID: 0})
-	s.LoadAliases().Answered(9, EntryName{2, longName}, 1)
+	s.LoadAliases().Answered(9, EntryName{2, longName})
 	if err := s.SetHandover(&Handover{Names: map[inode.Ino][]string{2: {longName}}}); err != nil {
 		t.Fatal(err)
 	}

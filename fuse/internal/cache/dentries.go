@@ -1,0 +1,70 @@
+package cache
+
+import (
+	"sync/atomic"
+
+	"github.com/varvefs/varve/fuse/internal/notify"
+	"github.com/varvefs/varve/fuse/internal/state"
+	"github.com/varvefs/varve/inode"
+)
+
+// Evict begins to make the kernel drop a dentry, and all that are not in use below it.
+func (n *Invalidator) Evict(at state.EntryName) notify.Notice {
+	return notify.NewNotice(func(by *notify.Sender) {
+		_ = n.send(by, notify.EncodeEntry(n.nodes.Node(at.Dir), at.Name, 0))
+	})
+}
+
+// Forgotten reports whether the kernel has no inode for a directory.
+func (n *Invalidator) Forgotten(dir inode.Ino) bool {
+	return n.send(new(notify.Sender), notify.EncodeInode(n.nodes.Node(dir), -1, notify.WholeFile)) != nil
+}
+
+// Probe finds out whether the kernel has a dentry, by expiring it. The answer is ENOENT if there is none. Linux takes
+// the directory's lock first, or in later versions only for a dentry that it has found.
+type Probe struct {
+	n     *Invalidator
+	at    state.EntryName
+	sent  notify.Notice
+	found atomic.Bool
+}
+
+// noName is expired to see whether that waits for a directory's lock.
+const noName = ".varve-probe"
+
+// Probe begins one. A kernel that cannot expire a name without dropping it is asked only for its lock.
+func (n *Invalidator) Probe(at state.EntryName) *Probe {
+	if !n.Dirs.Names.Load() {
+		at.Name = noName
+	}
+	p := &Probe{n: n, at: at}
+	p.sent = notify.NewNotice(func(by *notify.Sender) {
+		p.found.Store(n.send(by, notify.EncodeEntry(n.nodes.Node(at.Dir), at.Name, notify.ExpireOnly)) == nil)
+	})
+	return p
+}
+
+// Revalidates is for a LOOKUP of the name that is in work. It reports whether that surely is about a dentry that the
+// kernel has: for a new one it holds the directory's lock.
+func (p *Probe) Revalidates() bool {
+	if p.at.Name == noName {
+		return p.sent.Await(heldPatience)
+	}
+	return p.finds()
+}
+
+// finds reports whether the probe surely meets a dentry.
+func (p *Probe) finds() bool {
+	if !p.sent.Await(heldPatience) {
+		lockless := p.n.Probe(state.EntryName{Dir: p.at.Dir, Name: noName}).sent.Await(heldPatience)
+		if !p.sent.Await(heldPatience) {
+			return lockless
+		}
+	}
+	return p.found.Load()
+}
+
+// Exists reports whether the kernel has surely made the dentry, after that LOOKUP has been answered.
+func (p *Probe) Exists() bool {
+	return p.at.Name != noName && (p.finds() || p.n.Probe(p.at).finds())
+}
