@@ -52,7 +52,7 @@ var dataMutations = []aimed{
 		"lost != nil && (lost.Busy() || len(r.replicas.plan.Usable(k.ID)) > 0)", "lost != nil && lost.Busy()"},
 		slices.Concat(restarts, data)},
 	{mutation{"data-lookup-names-any-copy", "a lookup tells where a dead writer's copies are before they are compared", "master/handlers_mount_names.go",
-		"reply.Attr.Size > 0 && !open &&", "reply.Attr.Size > 0 && (open || !open) &&"}, [][]string{{"./master", "-run", "LookupNamesNoCopies"}}},
+		"if open || s.access()", "if open && false || s.access()"}, [][]string{{"./master", "-run", "LookupNamesNoCopies"}}},
 	{mutation{"data-returned-w-comes-again", "an answer brings W again that is on its way back to the master", "client/idle.go",
 		"n.caps.Revoke(inode.R | inode.D)", "n.caps.RevokeNames()"}, [][]string{{"./client", "-run", "QuestionBeforeRelease"}}},
 	{mutation{"data-replaced-not-awaited", "a sync does not wait for what has taken the place of bytes before it", "client/writeback/extent.go",

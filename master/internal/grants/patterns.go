@@ -1,8 +1,6 @@
 package grants
 
 import (
-	"time"
-
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/wait"
 )
@@ -14,7 +12,7 @@ import (
 const maxWatched = 1 << 16
 
 // crowdedFor is how long a directory counts as crowded after changes of two sessions have overlapped there.
-const crowdedFor = 100 * time.Millisecond
+const crowdedFor = 100e6 // nanoseconds
 
 // patterns is what the Manager remembers of how inodes were used.
 type patterns struct {
@@ -39,7 +37,7 @@ func remember[V int64 | migration](table map[inode.Ino]V, ino inode.Ino, v V) {
 // noteCrowd precedes a session's change of a name.
 func (m *Manager) noteCrowd(by uint64, dir inode.Ino) {
 	if by != 0 && m.host.MarkedByOthers(dir, by) {
-		remember(m.crowds, dir, m.host.Nanos()+int64(crowdedFor))
+		remember(m.crowds, dir, m.host.Nanos()+crowdedFor)
 	}
 }
 
