@@ -34,7 +34,8 @@ type Row struct {
 
 	FioSmallPages bool `json:"fio_small_pages,omitempty"` // in a round, fio's buffers were not seen in huge pages
 
-	Beside []Beside `json:"beside,omitempty"` // the same row in other directories
+	Beside  []Beside `json:"beside,omitempty"`  // the same row in other directories
+	Slowest *Slowest `json:"slowest,omitempty"` // of several hosts, whose sum Value is
 
 	Series string  `json:"series,omitempty"` // line of the plot that the row is a point of; "": none
 	X      float64 `json:"x,omitempty"`

@@ -66,7 +66,7 @@ func Command() *cobra.Command {
 		workload("meta", "names and attributes through system calls in a mounted directory", func(c *cobra.Command, f *workloadFlags, o perf.Options) (*perf.Report, error) {
 			return perf.Meta(c.Context(), o, f.files)
 		}),
-		filesCommand(), stagesCommand(), masterCommand(), failoverCommand())
+		filesCommand(), clusterCommand(), stagesCommand(), masterCommand(), failoverCommand())
 	return c
 }
 
