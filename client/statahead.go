@@ -32,7 +32,7 @@ func (n *node) missed() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	c, d, now := n.c, n.dir, n.c.now()
-	if !n.can(inode.D) || n.holdsW() || n.inTrash() || n.ino.IsSnapDir() || n.attr.Size > uint64(c.table.limit.Load()/walkMostDir) {
+	if !n.can(inode.D) || n.inTrash() || n.ino.IsSnapDir() || n.attr.Size > uint64(c.table.limit.Load()/walkMostDir) {
 		return
 	}
 	w := &d.walk

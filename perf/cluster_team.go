@@ -3,6 +3,7 @@ package perf
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -223,5 +224,13 @@ func (t *team) leave(ctx context.Context, err error) error {
 			_, _ = t.await(context.WithoutCancel(ctx), rank, t.file("left", rank), teamGoodbye)
 		}
 	}
-	return cmp.Or(err, os.RemoveAll(t.top))
+	over := t.top + "-" + rand.Text()[:8] // a host that comes just now must not make files while they are removed
+	if moved := os.Rename(t.top, over); moved != nil {
+		return cmp.Or(err, moved)
+	}
+	if os.RemoveAll(over) == nil {
+		return err
+	}
+	time.Sleep(teamBeat) // for a call that was under way
+	return cmp.Or(err, os.RemoveAll(over))
 }

@@ -3,6 +3,7 @@
 # three chunkservers and two copies, on this machine and one disk.
 # OPTIONS=noshortcircuit: Varve reads through connections too, as from another host.
 # OLD=path: another build of varve, as a further column.
+# MOUNTS=4: 'varve perf cluster' instead, with so many mounts of each; it prints a table for each system.
 # usage: perf/moosefs.sh [flags of 'varve perf files']
 set -euo pipefail
 OLD=${OLD:+$(realpath -e "$OLD")}
@@ -13,12 +14,12 @@ make -s build
 dir=$(mktemp -d "${TMPDIR:-/var/tmp}/varve-bench-XXXXXX")
 net=${dir##*/}
 inside=(nsenter --net="/run/netns/$net")
-nets=() varves=()
+nets=() varves=() mounts=()
 
 stop() {
   [ $? = 0 ] || cat "$dir"/*.log >&2
   {
-    umount "$dir/MooseFS"
+    umount "${mounts[@]}" "$dir/MooseFS"
     for c in "$dir"/chunk?.cfg; do "${inside[@]}" mfschunkserver -c "$c" stop; done
     "${inside[@]}" mfsmaster -c "$dir/master.cfg" stop
   } >/dev/null 2>&1 || true
@@ -44,6 +45,28 @@ up() {
     kill -0 $!
     sleep 0.2
   done
+}
+
+# together COLUMN FLAGS...: runs the suite on MOUNTS mounts of one system.
+together() {
+  local column=$1 hosts=() point
+  shift
+  for i in $(seq 2 "$MOUNTS"); do
+    point=$dir/$column.$i
+    mkdir "$point"
+    if [ "$column" = MooseFS ]; then
+      "${inside[@]}" mfsmount "$point" -H 10.77.0.1
+    else
+      nsenter --net="/run/netns/$net-$column" "$([ "$column" = Old ] && echo "$OLD" || echo bin/varve)" \
+        mount --config "$dir/$column.state/client.toml" ${OPTIONS:+-o "$OPTIONS"} "$point"
+    fi >>"$dir/$column.log" 2>&1
+    mounts+=("$point")
+    bin/varve perf cluster --of "$MOUNTS" --dir "$point" --name "mount $i" "$@" >/dev/null 2>&1 &
+    hosts+=($!)
+  done
+  echo "$column"
+  bin/varve perf cluster --of "$MOUNTS" --dir "$dir/$column" --name "mount 1" "$@"
+  wait "${hosts[@]}"
 }
 
 trap stop EXIT
@@ -75,4 +98,8 @@ until [ "$("${inside[@]}" ss -Htn state established sport = :9420 | wc -l)" = 3 
 
 echo "MooseFS $(mfsmaster -v 2>&1 | sed -n 's/.*version: \([^ ]*\).*/\1/p') beside Varve $(bin/varve --version | cut -d' ' -f3)${OPTIONS:+ with $OPTIONS}" >&2
 [ -z "$OLD" ] || echo "Old is $("$OLD" --version)" >&2
-bin/varve perf files "$@" "$dir/Varve" "$dir/MooseFS" ${OLD:+"$dir/Old"}
+if [ -z "${MOUNTS:-}" ]; then
+  bin/varve perf files "$@" "$dir/Varve" "$dir/MooseFS" ${OLD:+"$dir/Old"}
+else
+  for column in Varve MooseFS ${OLD:+Old}; do together "$column" "$@"; done
+fi
