@@ -217,7 +217,7 @@ func (d *Dir) fetch(ctx context.Context, cookie uint64) error {
 		d.c.tellRemovals(ctx)
 	}
 	var reply wire.ReadDirReply
-	req := &wire.ReadDir{Ino: d.n.ino, Cookie: cookie, Max: dirPage, Locate: d.ahead}
+	req := &wire.ReadDir{Ino: d.n.ino, Cookie: cookie, Max: dirPage, Ahead: d.ahead}
 	if d.ahead {
 		req.Max = walkPage
 	}

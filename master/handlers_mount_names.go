@@ -427,7 +427,7 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 		}
 		return
 	}
-	if l.pageGlimpsed(q, reply.Entries) {
+	if l.pageGlimpsed(q, reply.Entries, m.Ahead) {
 		l.describePage(q, m, reply)
 		l.reply(q, reply)
 	}
@@ -440,7 +440,7 @@ func (l *loop) describePage(q *request, m *wire.ReadDir, reply *wire.ReadDirRepl
 	} else {
 		reply.DirRights = l.caps.GrantNames(q.s.id, m.Ino)
 	}
-	if m.Locate {
+	if m.Ahead {
 		reply.Chunks = make([]wire.ChunkLoc, min(len(reply.Entries), maxLocated))
 	}
 	for i := range reply.Entries {

@@ -41,11 +41,13 @@ func (l *loop) glimpsed(q *request, ino inode.Ino) bool {
 	return !w.Waiting()
 }
 
-// pageGlimpsed is glimpsed for a page of a listing.
-func (l *loop) pageGlimpsed(q *request, page []wire.DirEntry) bool {
+// pageGlimpsed is glimpsed for a page of a listing. One that is fetched ahead leaves other mounts their directories.
+func (l *loop) pageGlimpsed(q *request, page []wire.DirEntry, ahead bool) bool {
 	w := l.waits.Group(q.again)
 	for i := range page {
-		l.look(q, w, page[i].Attr.Ino)
+		if ino := page[i].Attr.Ino; !ahead || l.attr(ino).Kind == inode.File {
+			l.look(q, w, ino)
+		}
 	}
 	if !w.Waiting() {
 		for i := range page {

@@ -81,3 +81,15 @@ func TestLookingLeavesASilentWriterItsLeases(t *testing.T) {
 		t.Errorf("the lease has version %d, not %d, or the copies were closed", again.Version, loc.Version)
 	}
 }
+
+func TestFetchingAheadLeavesOthersTheirDirectories(t *testing.T) {
+	m := startMaster(t, testConfig(t, t.TempDir()))
+	a, b := newMount(t, m).keepAlive(), newMount(t, m).keepAlive()
+	var dir wire.EntryReply
+	a.must(&wire.Make{Parent: inode.Root, Name: "d", What: inode.Dir, Early: wire.Early{Want: true}}, &dir)
+	var page wire.ReadDirReply
+	b.must(&wire.ReadDir{Ino: inode.Root, Ahead: true}, &page)
+	if dir.Rights&inode.W == 0 || page.Entries[0].Rights != 0 || a.recalled(dir.Attr.Ino) != 0 {
+		t.Errorf("%v and %v are held after %d revocations", dir.Rights, page.Entries[0].Rights, a.recalled(dir.Attr.Ino))
+	}
+}

@@ -295,7 +295,9 @@ type ReadDir struct {
 	Ino    inode.Ino
 	Cookie uint64
 	Max    uint32 // entries
-	Locate bool   // the reply is to have Chunks. With the feature Release5
+	// Ahead: no program waits for it. The reply has Chunks, and only the attributes that come with R count. With the
+	// feature Release5.
+	Ahead bool
 }
 
 func (*ReadDir) Kind() Kind { return KindReadDir }
@@ -304,7 +306,7 @@ func (m *ReadDir) Fields(c *codec.Codec) {
 	c.U64(&m.Cookie)
 	c.U32(&m.Max)
 	if has(c, Release5) {
-		c.Bool(&m.Locate)
+		c.Bool(&m.Ahead)
 	}
 }
 
