@@ -153,7 +153,7 @@ func create(t testing.TB, c *Client, name string) *File {
 	return f
 }
 
-// open opens a file by name.
+// open opens a file by name, and takes R from its writer.
 func open(t testing.TB, c *Client, name string) *File {
 	t.Helper()
 	node, err := c.Lookup(bg, c.Root(), name)
@@ -161,6 +161,9 @@ func open(t testing.TB, c *Client, name string) *File {
 		t.Fatalf("lookup %s: %v", name, err)
 	}
 	f, err := c.OpenFile(bg, node.Attr.Ino, syscall.O_RDWR)
+	if err == nil && f.BesideWriter() {
+		_, err = f.ReadAt(bg, nil, 0)
+	}
 	if err != nil {
 		t.Fatalf("open %s: %v", name, err)
 	}

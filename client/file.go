@@ -369,6 +369,9 @@ func (f *File) Sync(ctx context.Context, datasync bool) error {
 	if err := n.fsync(ctx, datasync); err != nil {
 		return err
 	}
+	if err := f.syncOthers(ctx); err != nil {
+		return err
+	}
 	return f.syncFailure(ctx)
 }
 

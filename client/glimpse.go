@@ -16,6 +16,13 @@ import (
 
 // Other mounts look at a file that is being written, open it and read its end, while W and the leases stay with the writer.
 
+// glimpse is fileproto.Inode.Glimpse. A file counts as closed from close(2) on, which has sent its bytes: the kernel
+// reports the end of the descriptor only later. mu is held.
+func (n *node) glimpse() (wire.Glimpsed, bool) {
+	g, ok := n.proto.Glimpse()
+	return g, ok && n.unflushed()
+}
+
 // serveGlimpse answers wire.Glimpse, on the read goroutine.
 func (c *Client) serveGlimpse(r *link.Request) {
 	var m wire.Glimpse
@@ -31,7 +38,7 @@ func (c *Client) serveGlimpse(r *link.Request) {
 			continue
 		}
 		n.mu.Lock()
-		if g, ok := n.proto.Glimpse(); ok {
+		if g, ok := n.glimpse(); ok {
 			reply.Files = append(reply.Files, g)
 		}
 		n.mu.Unlock()
@@ -59,7 +66,7 @@ func (c *Client) tail(m *wire.ReadTail) *wire.TailReply {
 	n := c.table.get(m.Ino)
 	defer n.unpin()
 	n.mu.Lock()
-	g, serves := n.proto.Glimpse()
+	g, serves := n.glimpse()
 	serves = serves && n.can(inode.R) && m.Off <= inode.SizeMax && g.Size < m.Off+wire.MaxTail
 	n.mu.Unlock()
 	if !serves {
@@ -110,6 +117,21 @@ func (n *node) openBesideWriter(ctx context.Context, flags uint32) (f *File) {
 		n.c.releaseLater(n)
 	})
 	return f
+}
+
+// syncOthers has what another mount has written made durable: this one may have seen it. mu is held before and after.
+func (f *File) syncOthers(ctx context.Context) error {
+	n := f.n
+	if n.caps.Held() != 0 || n.attr.Kind != inode.File || f.fence.err() != nil || f.unreported() != nil {
+		return nil
+	}
+	err := n.proto.Enter(ctx, inode.R)
+	if err == nil {
+		n.proto.Leave(inode.R)
+	} else if gone(err) {
+		return nil
+	}
+	return err
 }
 
 // BesideWriter reports whether another mount was writing the file when it was opened.

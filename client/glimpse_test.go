@@ -131,3 +131,26 @@ func TestFileOpenedBesideItsWriterOutlivesItsName(t *testing.T) {
 		return status.CodeOf(Do(bg, writer, &wire.GetAttr{Ino: f.Ino()}, &wire.AttrReply{})) == status.Stale
 	})
 }
+
+func TestSyncCoversWhatAnotherMountHasWritten(t *testing.T) {
+	_, looker, f := besideWriter(t)
+	other, err := looker.OpenFile(bg, f.Ino(), syscall.O_RDONLY)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+	noError(t, other.Sync(bg, false))
+	f.n.mu.Lock()
+	defer f.n.mu.Unlock()
+	if f.n.holdsW() || f.n.data.Pending() {
+		t.Error("the writer has not made its bytes durable")
+	}
+}
+
+func TestFileIsHandedOverAfterClose(t *testing.T) {
+	_, looker, f := besideWriter(t)
+	noError(t, f.Flush(bg))
+	if got, err := looker.GetAttr(bg, f.Ino()); err != nil || got.Attr.Size != 6 || got.AttrTTL == 0 {
+		t.Errorf("%+v: %v", got, err)
+	}
+}

@@ -124,7 +124,7 @@ func TestUnusedTokenIsNotThatOfTheNextLease(t *testing.T) {
 	guest, keyed := c.confined(c.credentialFor("a"), synchronous), c.connect(synchronous)
 	f := create(t, guest, "f")
 	writeSynced(t, f, pattern(100, 1), 0)
-	attr(t, keyed, f.Ino()) // ends that lease
+	noError(t, Do(bg, keyed, &wire.Acquire{Ino: f.Ino(), Rights: inode.R}, &wire.AttrReply{})) // ends that lease
 	if err := f.awaitW(bg); err != nil {
 		t.Fatal(err)
 	}
