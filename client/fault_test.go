@@ -563,8 +563,7 @@ func TestLostWhileGivenBack(t *testing.T) {
 	go func() {
 		ctx, cancel := contextFor(20 * time.Second)
 		defer cancel()
-		_, err := b.GetAttr(ctx, f.Ino())
-		seen <- err
+		seen <- Do(ctx, b, &wire.Acquire{Ino: f.Ino(), Rights: inode.R}, &wire.AttrReply{})
 	}()
 	eventually(t, "the file is recalled", func() bool {
 		f.n.mu.Lock()
