@@ -178,6 +178,13 @@ restarts: needs build
 	VARVE_RELOAD=$(abspath $(BIN)) $(GOTEST) -count=1 -run '^TestTwoMounts$$' ./test/posix
 	go run ./test/torment -for $(RESTARTS) -faults reload,worker
 
+# Checks histories of four mounts for linearizability, for the time LINEAR each: without faults, with a mount of 0.4.0,
+# and while leaders are killed.
+LINEAR  ?= 10m
+.PHONY: linear
+linear: needs
+	$(FULL) VARVE_LINEAR=$(LINEAR) $(GOTEST) -count=1 -timeout 0 -v -run '^TestLinearizable$$' ./test/system
+
 # Drains a disk and a chunkserver under torment's load, with a failover and a restart, with goals 2 and 1.
 drains: needs
 	$(FULL) VARVE_DRAINS=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestDrainsUnderTorment$$' ./test/system

@@ -1,0 +1,99 @@
+package linear
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+)
+
+// ErrUndecided says that the checker has run out of time.
+var ErrUndecided = errors.New("the check is undecided")
+
+// History is what programs have called and got.
+type History struct {
+	start state
+	calls []call
+}
+
+// Check checks the file and the names, each for at most the time given. Any error but ErrUndecided has the history.
+func (h History) Check(patience time.Duration) error {
+	var undecided error
+	for _, names := range []bool{false, true} {
+		part := slices.DeleteFunc(located(h.calls), func(c call) bool { return c.kind.ofNames() != names })
+		slices.SortStableFunc(part, func(a, b call) int { return cmp.Compare(a.begun, b.begun) })
+		switch result, info := porcupine.CheckOperationsVerbose(h.model(), operations(part), patience); result {
+		case porcupine.Unknown:
+			undecided = ErrUndecided
+		case porcupine.Illegal:
+			return errors.New(h.explain(part, info.PartialLinearizations()[0]))
+		}
+	}
+	return undecided
+}
+
+// located spares the checker the orders of changes that make no difference. A record never moves, so an append took
+// place where a read has found it. Records that no read has found are all alike.
+func located(calls []call) []call {
+	found := map[mark]int{}
+	for _, c := range calls {
+		if c.kind == read || c.kind == readDirect {
+			found[c.mark] = c.at
+		}
+	}
+	calls = slices.Clone(calls)
+	for i := range calls {
+		c := &calls[i]
+		switch at, ok := found[c.mark]; {
+		case c.kind == appendCall && ok:
+			c.at = at
+		case (c.kind == appendCall || c.kind == write) && !ok:
+			c.mark = unread
+		}
+	}
+	return calls
+}
+
+func (h History) model() porcupine.Model {
+	return porcupine.Model{
+		Init: func() any { return h.start },
+		Step: func(s, c, _ any) (bool, any) { return s.(state).step(c.(call)) },
+	}
+}
+
+// operations extends each cached call over the changes of its own mount that it has met.
+func operations(calls []call) (ops []porcupine.Operation) {
+	for _, c := range calls {
+		op := porcupine.Operation{Input: c, Call: c.begun, Return: c.end}
+		for _, met := range calls {
+			if c.kind.cached() && met.kind.changes() && met.mount == c.mount && met.begun <= c.end && c.begun <= met.end {
+				op.Call, op.Return = min(op.Call, met.begun), max(op.Return, met.end)
+			}
+		}
+		ops = append(ops, op)
+	}
+	return ops
+}
+
+// explain lists the calls, with their places in the longest of the orders that the checker has found.
+func (h History) explain(calls []call, orders [][]int) string {
+	var longest []int
+	if len(orders) > 0 {
+		longest = slices.MaxFunc(orders, func(a, b []int) int { return len(a) - len(b) })
+	}
+	places, s := map[int]string{}, h.start
+	for place, i := range longest {
+		_, s = s.step(calls[i])
+		places[i] = fmt.Sprint(place + 1)
+	}
+	var text strings.Builder
+	fmt.Fprintf(&text, "not linearizable: no call can follow number %d, with %v\n", len(longest), s)
+	for i, c := range calls {
+		fmt.Fprintf(&text, "%4s %8d..%-8d µs  mount %d  %v\n", places[i], c.begun/1e3, c.end/1e3, c.mount, c)
+	}
+	return text.String()
+}

@@ -1,0 +1,16 @@
+// Package linear makes calls on one file and a few names through several mounts at once, and checks with porcupine that
+// the history is linearizable. Tests of real mounts call it. It has no state of its own and no locks.
+//
+// # The model
+//
+// A file is a list of records, each inside one page. The model promises what a local ext4 does: a read is not atomic
+// against writes and truncations, only each of its records is. So of a read the check takes its last record and the
+// end of the file, separately if it was cached and as one if it was direct. A cached record that is torn counts as unread.
+//
+// The kernel answers from its caches without asking the mount. It changes them before it sends a write, or after the
+// answer. So while a change is under way, a cached call on the same mount may see the state from before it or after it.
+//
+// The model has two exceptions. Once the file was shortened, cached reads and SEEK_END may go by a larger size, as
+// docs/reference/guarantees.md says. And a mount of 0.4.0 may go by a smaller one, behind which its kernel clears
+// the page; it gets a single program, since with more it has further faults.
+package linear

@@ -1,0 +1,59 @@
+package linear
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/test/seeds"
+)
+
+// TestLocalFileSystem: the model asks for nothing that a local disk does not give.
+func TestLocalFileSystem(t *testing.T) {
+	m := Mount{Dir: t.TempDir()}
+	for seed := range seeds.Of(t, 20) {
+		h, err := Record([]Mount{m}, fmt.Sprint(seed), Mix{Truncations: seed%2 == 0, Names: true}, seed)
+		if err == nil {
+			err = h.Check(time.Second)
+		}
+		if err != nil && !errors.Is(err, ErrUndecided) {
+			t.Error(err)
+		}
+	}
+}
+
+func TestVerdicts(t *testing.T) {
+	// Each history begins with two records that mount 0 has appended.
+	overwrite := call{kind: write, mark: 3, begun: 10, end: 20}
+	cut := call{kind: truncate, at: 1, begun: 10, end: 11}
+	at := func(time int64, mount int, c call) call { c.begun, c.end, c.mount = time, time, mount; return c }
+	newThenOld := func(k kind, mount int) []call {
+		return []call{overwrite, at(12, 1, call{kind: read, mark: 3}), at(14, mount, call{kind: k, mark: 1})}
+	}
+	for name, c := range map[string]struct {
+		legal bool
+		calls []call
+	}{
+		"an early end":               {false, []call{at(9, 1, call{kind: read, at: 1, mark: behind})}},
+		"an early end in a release":  {true, []call{at(9, 1, call{kind: read, at: 1, mark: behind, released: true})}},
+		"other bytes in a release":   {false, []call{at(9, 1, call{kind: read, at: 1, mark: 1, released: true})}},
+		"an old size":                {false, []call{at(9, 1, call{kind: seekEnd, at: 1})}},
+		"zeros behind the end":       {false, []call{at(9, 1, call{kind: read, at: 2})}},
+		"zeros behind a new end":     {true, []call{cut, at(12, 1, call{kind: read, at: 1})}},
+		"old bytes behind a new end": {false, []call{cut, at(12, 1, call{kind: read, at: 1, mark: 2})}},
+		"stat of an old size":        {false, []call{cut, at(12, 1, call{kind: stat, at: 2})}},
+		"new, then old":              {false, newThenOld(read, 2)},
+		"old beside the writer":      {true, newThenOld(read, 0)},
+		"direct beside the writer":   {false, newThenOld(readDirect, 0)},
+		"a name twice":               {false, []call{at(9, 1, call{kind: list, listed: directory{1, 1}})}},
+		"moved twice": {false, []call{
+			at(9, 1, call{kind: rename, to: 1, outcome: moved}), at(9, 2, call{kind: rename, to: 2, outcome: moved}),
+		}},
+	} {
+		h := History{start: state{records: "\x01\x02", names: directory{1}}, calls: c.calls}
+		if err := h.Check(0); (err == nil) != c.legal {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

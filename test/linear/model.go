@@ -1,0 +1,144 @@
+package linear
+
+import (
+	"fmt"
+	"strings"
+)
+
+// kind is a kind of call.
+type kind string
+
+const (
+	appendCall kind = "append"
+	write      kind = "write"
+	truncate   kind = "truncate"
+	read       kind = "read"
+	readDirect kind = "direct read"
+	stat       kind = "stat"
+	seekEnd    kind = "seek"
+	rename     kind = "rename"
+	lookup     kind = "lookup"
+	list       kind = "list"
+)
+
+func (k kind) changes() bool { return k == appendCall || k == write || k == truncate || k == rename }
+func (k kind) ofNames() bool { return k == rename || k == lookup || k == list }
+func (k kind) cached() bool  { return k == read || k == stat || k == seekEnd || k == lookup }
+
+// mark tells records apart, and the files that are renamed. Every byte of a record is its mark.
+type mark byte
+
+const (
+	hole   mark = 0    // a record of zeros; a name without a file
+	unread mark = 0xfe // any record that no read has found
+	behind mark = 0xff // what a read finds behind the end
+)
+
+// outcome is how a rename has ended. It never replaces a name.
+type outcome string
+
+const (
+	moved  outcome = "moved"
+	absent outcome = "ENOENT"
+	taken  outcome = "EEXIST"
+)
+
+// directory has the file of each name.
+type directory [4]mark
+
+// call is a call with its result.
+type call struct {
+	kind       kind
+	mount      int
+	begun, end int64 // ns
+	released   bool  // by a mount of 0.4.0
+
+	at      int // a record, a size in records, or a name
+	mark    mark
+	last    bool // a direct read has met the end behind this record
+	to      int
+	outcome outcome
+	listed  directory
+}
+
+func (c call) String() string {
+	switch c.kind {
+	case appendCall:
+		return fmt.Sprintf("append %d", c.mark)
+	case truncate, stat, seekEnd:
+		return fmt.Sprintf("%s %d", c.kind, c.at)
+	case rename:
+		return fmt.Sprintf("rename %d to %d: %s", c.at, c.to, c.outcome)
+	case list:
+		return fmt.Sprintf("list %v", c.listed)
+	}
+	if c.last {
+		return fmt.Sprintf("%s [%d] = %d, the last", c.kind, c.at, c.mark)
+	}
+	return fmt.Sprintf("%s [%d] = %d", c.kind, c.at, c.mark)
+}
+
+// state is comparable.
+type state struct {
+	records   string // a mark for each
+	shortened bool
+	names     directory
+}
+
+func (s state) String() string {
+	return fmt.Sprintf("records %v, names %v", []byte(s.records), s.names)
+}
+
+func (s state) record(at int) mark {
+	if at >= len(s.records) {
+		return behind
+	}
+	return mark(s.records[at])
+}
+
+// padded are the records, with holes up to n.
+func (s state) padded(n int) string {
+	return s.records + strings.Repeat("\x00", max(n-len(s.records), 0))
+}
+
+// step says whether c can take effect in s, and what follows.
+func (s state) step(c call) (ok bool, next state) {
+	size := len(s.records)
+	switch c.kind {
+	case appendCall:
+		s.records += string([]byte{byte(c.mark)})
+		return c.mark == unread || c.at == size, s
+	case write:
+		records := []byte(s.padded(c.at + 1))
+		records[c.at] = byte(c.mark)
+		s.records = string(records)
+	case truncate:
+		s.records, s.shortened = s.padded(c.at)[:c.at], s.shortened || c.at < size
+	case read:
+		has, early := s.record(c.at), c.released && (c.mark == behind || c.mark == hole)
+		return c.mark == has || s.shortened && has == behind && c.mark == hole || early, s
+	case readDirect:
+		return c.mark == s.record(c.at) && (!c.last || c.at == size-1), s
+	case stat, seekEnd:
+		return c.at == size || c.kind == seekEnd && s.shortened && c.at > size || c.released && c.at < size, s
+	case rename:
+		return s.rename(c)
+	case lookup:
+		return c.mark == s.names[c.at], s
+	case list:
+		return c.listed == s.names, s
+	}
+	return true, s
+}
+
+func (s state) rename(c call) (ok bool, next state) {
+	from, to := s.names[c.at], s.names[c.to]
+	switch c.outcome {
+	case absent:
+		return from == hole, s
+	case taken:
+		return to != hole, s
+	}
+	s.names[c.at], s.names[c.to] = hole, from
+	return from != hole && to == hole, s
+}

@@ -1,0 +1,87 @@
+package linear
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Mount is one of the mounts of a file system.
+type Mount struct {
+	Dir      string
+	Released bool // it is of 0.4.0
+}
+
+// Mix says what a history has besides appends, writes, reads and questions for the size.
+type Mix struct{ Truncations, Names bool }
+
+// callsEach keeps a history short, and its marks within a byte.
+const callsEach = 14
+
+// scene is what the programs of a history share. It does not change while they run.
+type scene struct {
+	Mix
+	begun time.Time
+	files map[uint64]mark // those that are renamed, by inode
+}
+
+// Record makes a directory, and runs two programs in it on each mount.
+func Record(mounts []Mount, name string, mix Mix, seed uint64) (History, error) {
+	s := &scene{Mix: mix, begun: time.Now(), files: map[uint64]mark{}}
+	start, err := s.prepare(filepath.Join(mounts[0].Dir, name))
+	var programs []*program
+	for i, m := range mounts {
+		for nth := 0; err == nil && (nth == 0 || nth == 1 && !m.Released); nth++ {
+			p := &program{
+				scene: s, dir: filepath.Join(m.Dir, name), mount: i, released: m.Released,
+				marks: mark(len(programs) * callsEach), random: rand.New(rand.NewPCG(seed, uint64(len(programs)))),
+			}
+			programs, err = append(programs, p), p.open()
+		}
+	}
+	if err == nil {
+		err = runAll(programs)
+	}
+	h := History{start: start}
+	for i, p := range programs {
+		if err == nil && (i == 0 || programs[i-1].mount != p.mount) {
+			err = p.lookAtAll()
+		}
+		h.calls, err = append(h.calls, p.calls...), errors.Join(err, p.close())
+	}
+	return h, err
+}
+
+// prepare makes the empty file, and files under half of the names.
+func (s *scene) prepare(dir string) (start state, err error) {
+	names := filepath.Join(dir, "names")
+	err = errors.Join(os.MkdirAll(names, 0o755), unix.Mknod(filepath.Join(dir, "file"), unix.S_IFREG|0o644, 0))
+	for i := range len(start.names) / 2 {
+		var st unix.Stat_t
+		path := filepath.Join(names, strconv.Itoa(i))
+		err = errors.Join(err, os.WriteFile(path, nil, 0o644), unix.Stat(path, &st))
+		start.names[i], s.files[st.Ino] = mark(i+1), mark(i+1)
+	}
+	return start, err
+}
+
+func runAll(programs []*program) error {
+	var all sync.WaitGroup
+	errs := make([]error, len(programs))
+	for i, p := range programs {
+		all.Go(func() {
+			if err := p.run(); err != nil {
+				errs[i] = fmt.Errorf("mount %d: %w", p.mount, err)
+			}
+		})
+	}
+	all.Wait()
+	return errors.Join(errs...)
+}
