@@ -50,7 +50,7 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 	}
 	reply := &wire.EntryReply{Found: found}
 	if ino.IsSnapDir() || l.conflicts.LockedByOthers(pipeline.Name{Dir: m.Parent, Name: m.Name}, q.s.id) ||
-		l.caps.Contended(m.Parent) {
+		l.caps.ContendedForLookup(q.s.id, m.Parent) {
 		// What is held already stays; this answer may not be kept.
 		reply.DirRights = l.caps.Holds(m.Parent, q.s.id) &^ inode.D
 	} else {

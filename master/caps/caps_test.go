@@ -380,3 +380,25 @@ func TestFewChangesInALargeDirectory(t *testing.T) {
 		}
 	}
 }
+
+func TestLookupsEndContention(t *testing.T) {
+	c := NewContended()
+	c.Changed(7, 1, 1)
+	for range 3 {
+		c.Changed(7, 2, 2)
+		for session := range uint64(10 * quietAfter) { // a crowd in which each looks once
+			if !c.Looked(7, session, 3) {
+				t.Fatal("the contention has ended")
+			}
+		}
+	}
+	c.Changed(7, 1, 4)
+	for i := 1; i <= quietAfter; i++ {
+		if c.Looked(7, 3, 5) != (i < quietAfter) {
+			t.Fatalf("lookup %d is misjudged", i)
+		}
+	}
+	if c.Is(7, 6) || !c.Changed(7, 2, 7) {
+		t.Error("it is still contended, or not again")
+	}
+}

@@ -22,6 +22,9 @@ type changes struct {
 	until int64  // contended until then
 	row   uint32 // changes by last alone
 	since uint32 // changes since it became contended
+
+	looker uint64 // the first session that has looked up a name since the last change
+	looks  uint32 // how often it has
 }
 
 // Changed notes that a session changes a name in dir and tells whether dir is contended.
@@ -39,8 +42,26 @@ func (c *Contended) Changed(dir inode.Ino, session uint64, now int64) bool {
 	if d.row++; d.last != session {
 		d.row = 1
 	}
-	d.last, d.at = session, now
+	d.last, d.at, d.looks = session, now, 0
 	c.dirs[dir] = d
+	return now < d.until
+}
+
+// quietAfter is how many lookups of one session without a change between them show that D would pay again.
+const quietAfter = 32
+
+// Looked notes a lookup, which may end the contention of dir before its time. It tells whether dir is contended.
+func (c *Contended) Looked(dir inode.Ino, session uint64, now int64) bool {
+	d := c.dirs[dir]
+	if now >= d.until {
+		return false
+	}
+	if d.looks == 0 || d.looker == session {
+		if d.looker, d.looks = session, d.looks+1; d.looks == quietAfter {
+			d.until = now
+		}
+		c.dirs[dir] = d
+	}
 	return now < d.until
 }
 

@@ -36,6 +36,11 @@ func (m *Manager) paused(s *session, ino inode.Ino) bool {
 // Contended reports whether several sessions are changing the names in a directory. They get neither D nor W there.
 func (m *Manager) Contended(dir inode.Ino) bool { return m.contended.Is(dir, m.host.Nanos()) }
 
+// ContendedForLookup is Contended for a session's lookup. Many of those in a row end the contention.
+func (m *Manager) ContendedForLookup(id uint64, dir inode.Ino) bool {
+	return m.contended.Looked(dir, id, m.host.Nanos())
+}
+
 // claimable returns the part of claimed that a session may keep on a new connection. It has been granted that before,
 // so only what may have changed since counts.
 func claimable(s *session, ino inode.Ino, claimed inode.Rights) inode.Rights {
