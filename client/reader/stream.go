@@ -41,6 +41,7 @@ type Stream struct {
 	first int64 // where the sequence began
 	next  int64 // end of what was read
 	run   int   // reads in sequence
+	got   int64 // bytes that they have read
 	upto  int64 // end of what was asked for ahead
 	late  int64 // bytes that were read far behind next since it moved
 	over  bool
@@ -66,7 +67,7 @@ func (s *Stream) see(off, n, size, most int64) (blocks bool, from, to int64) {
 	case off >= s.next-seqSlack && off <= s.next+seqSlack && n >= 4096 && (off == s.next || n >= startsFrom):
 		s.run++
 	case s.run >= lateFrom && n >= startsFrom && off < s.next && off >= s.next-lateSlack && s.late < lateSlack:
-		s.late += n
+		s.late, s.got = s.late+n, s.got+n
 		return true, 0, 0
 	default:
 		s.restart(off)
@@ -75,7 +76,7 @@ func (s *Stream) see(off, n, size, most int64) (blocks bool, from, to int64) {
 	if end > s.next || s.run == 0 {
 		s.next, s.late = end, 0
 	}
-	if s.run == 0 || s.run < 3 && n < startsFrom {
+	if s.got += n; s.run == 0 || s.run < 3 && n < startsFrom || s.strided() {
 		return false, 0, 0
 	}
 	if s.run < 2 {
@@ -100,6 +101,10 @@ func (s *Stream) see(off, n, size, most int64) (blocks bool, from, to int64) {
 	s.ahead.Store(to > blockSize)
 	return true, from, to
 }
+
+// strided reports whether the program skips most bytes, as when each host reads its share of a file: the gaps are
+// those of others. mu is held.
+func (s *Stream) strided() bool { return s.run >= lateFrom && 3*s.got < s.next-s.first }
 
 // runFor is the length of the stream's runs on hard disks.
 func (s *Stream) runFor(window int64) int64 {
@@ -134,7 +139,7 @@ func (s *Stream) restart(off int64) {
 		s.r.cache.release(s.f, s)
 		s.r, s.f, s.survey = nil, nil, nil
 	}
-	s.first, s.run, s.upto = off, 0, 0
+	s.first, s.run, s.upto, s.got = off, 0, 0, 0
 	s.waited.Store(0)
 	s.ahead.Store(false)
 }

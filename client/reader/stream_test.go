@@ -42,3 +42,17 @@ func TestStripesOnHardDisksAreReadInSpans(t *testing.T) {
 		t.Errorf("read ahead up to %d", s.upto)
 	}
 }
+
+func TestStridedReaderFetchesOnlyItsShare(t *testing.T) {
+	for _, n := range []int64{47008, 1 << 20} {
+		for _, hosts := range []int64{1, 2, 4, 5} {
+			var s Stream
+			for i := range int64(100) {
+				blocks, from, to := s.see((i*hosts+hosts-1)*n, n, 1<<40, 16<<20)
+				if i > lateFrom && (blocks != (hosts <= 2) || to > from && !blocks) {
+					t.Fatalf("read %d of %d bytes by one of %d hosts: whole blocks: %v, ahead: %d", i, n, hosts, blocks, to-from)
+				}
+			}
+		}
+	}
+}
