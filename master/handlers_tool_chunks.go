@@ -62,7 +62,7 @@ func (l *loop) askLimits(q *request, args *wire.LimitsArgs) {
 
 // askRepair answers wire.AskRepair.
 func (l *loop) askRepair(q *request, args *wire.RepairArgs) {
-	if args.Owner != nil && !l.settled(q, inode.Ino(args.Ino)) {
+	if ino := inode.Ino(args.Ino); args.Owner != nil && !l.settled(q, ino) || !l.openedSettled(q, ino) {
 		return
 	}
 	a, err := l.tree().File(args.Ino)

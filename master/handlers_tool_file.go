@@ -16,13 +16,24 @@ func (l *loop) tree() inspect.Tree { return inspect.Tree{State: l.st, Replicas: 
 
 // aboutInode is the handler of a question that package inspect answers.
 func aboutInode[Answer any](f func(inspect.Tree, *access.Caller, wire.InoArgs) (*Answer, error)) handler {
-	return askFor(func(l *loop, q *request, args wire.InoArgs) (*Answer, error) {
-		return f(l.tree(), l.caller(q, args.User), args)
+	return askLater(func(l *loop, q *request, args *wire.InoArgs) {
+		if l.openedSettled(q, inode.Ino(args.Ino)) {
+			answer, err := f(l.tree(), l.caller(q, args.User), *args)
+			l.answer(q, answer, err)
+		}
 	})
+}
+
+// openedSettled is settled for a file that a tool has opened on a mount: the open has left a writer its W.
+func (l *loop) openedSettled(q *request, ino inode.Ino) bool {
+	return q.s == nil || l.attr(ino).Kind != inode.File || l.settled(q, ino)
 }
 
 // askDirInfo answers wire.AskDirInfo. It walks a directory in a snapshot, as far as the caller may list it.
 func (l *loop) askDirInfo(q *request, args *wire.InoArgs) {
+	if !l.openedSettled(q, inode.Ino(args.Ino)) {
+		return
+	}
 	info, err := l.tree().DirInfo(l.caller(q, args.User), *args)
 	if err != nil || info.File || !inode.Ino(args.Ino).ReadOnly() {
 		l.answer(q, info, err)

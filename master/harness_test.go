@@ -116,6 +116,7 @@ type mount struct {
 	held    []*link.Request // recalls not answered
 	hold    bool            // do not answer recalls
 	shows   []wire.Glimpsed // its answer to a glimpse
+	mute    bool            // do not answer glimpses and tail reads
 	open    map[inode.Ino]bool
 	before  func(wire.RecallItem) // runs before an answer, in a goroutine of its own
 
@@ -189,9 +190,13 @@ func (mt *mount) serve(_ *link.Conn, r *link.Request) {
 		r.Reply(&wire.Empty{}, nil, nil)
 		return
 	}
-	if r.Kind == wire.KindGlimpse {
+	if r.Kind == wire.KindGlimpse || r.Kind == wire.KindReadTail {
 		r.Free()
-		mt.set(func() { r.Reply(&wire.GlimpseReply{Files: mt.shows}, nil, nil) })
+		mt.set(func() {
+			if !mt.mute {
+				r.Reply(&wire.GlimpseReply{Files: mt.shows}, nil, nil)
+			}
+		})
 		return
 	}
 	var m wire.Recall

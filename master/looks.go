@@ -1,6 +1,8 @@
 package master
 
 import (
+	"slices"
+
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/master/caps"
@@ -62,6 +64,10 @@ func (l *loop) look(q *request, w *wait.Group, ino inode.Ino) {
 	if !l.caps.WrittenBefore(sessionID(q.s), ino, l.arrival(q)) || q.looks[ino] != nil {
 		return
 	}
+	if l.attr(ino).Kind != inode.File {
+		l.caps.RevokeOthers(w, sessionID(q.s), ino, inode.W)
+		return
+	}
 	s := l.writerOf(q, ino)
 	if q.looks == nil {
 		q.looks = looks{}
@@ -73,16 +79,20 @@ func (l *loop) look(q *request, w *wait.Group, ino inode.Ino) {
 		}
 		done()
 	}
-	if l.attr(ino).Kind != inode.File {
-		take(nil)
+	peeks := func() bool {
+		silent := s.gone() && s.state < sessionClosing
+		if silent {
+			l.chunks.Recovery.Peek(ino, take) // it may only be cut off: recovery would cost it a stream
+		}
+		return silent
+	}
+	if peeks() {
 		return
 	}
 	l.glimpses.Ask(s.id, ino, func(g *wire.Glimpsed) {
-		if g == nil && s.gone() && s.state < sessionClosing {
-			l.chunks.Recovery.Peek(ino, take) // it may only be cut off: recovery would cost it a stream
-			return
+		if g != nil || !peeks() {
+			take(g)
 		}
-		take(g)
 	})
 }
 
@@ -118,17 +128,21 @@ func (l *loop) sendGlimpses() {
 		case s.conn == nil || s.conn.Err() != nil:
 			return glimpse.Later
 		case !s.conn.Has(wire.Release5):
+			s.access().Shown()
 			return glimpse.Never
 		}
+		s.access().AskedToShow(m.Inos[0])
 		conn, reply := s.conn, new(wire.GlimpseReply)
 		l.callMount(s, m, reply, func(err error) {
 			switch {
 			case table != l.glimpses: // this master was deposed
 			case err == nil:
+				s.access().Shown()
 				table.Answered(id, reply.Files)
 			case conn.Err() != nil:
 				table.Lost(id)
 			default:
+				s.access().Shown()
 				table.Answered(id, nil)
 			}
 		})
@@ -151,16 +165,17 @@ func (l *loop) callMount(s *session, m, reply wire.Message, done func(error)) {
 func (l *loop) readTail(q *request, m *wire.ReadTail) {
 	l.load.CountRead()
 	s := l.writerOf(q, m.Ino)
-	if s == nil || s.conn == nil || !s.conn.Has(wire.Release5) || s.tailReads == maxTailReads ||
+	if s == nil || s.conn == nil || !s.conn.Has(wire.Release5) || len(s.tailReads) == maxTailReads ||
 		l.st.Extra(m.Ino)&inode.Guards != 0 || q.s.access().MayFetch(m.Ino) != nil {
 		l.reply(q, &wire.TailReply{})
 		return
 	}
-	s.tailReads++
+	s.tailReads, q.patience = append(s.tailReads, q), l.now.Add(l.cfg.RecallLimit/4)
 	reply, table := new(wire.TailReply), l.glimpses
 	l.callMount(s, m, reply, func(err error) {
-		s.tailReads--
+		s.tailReads = slices.DeleteFunc(s.tailReads, func(other *request) bool { return other == q })
 		switch {
+		case q.over:
 		case table != l.glimpses:
 			l.refuse(q, notLeading)
 		case err != nil || q.check() != nil || q.s.access().MayFetch(m.Ino) != nil:
@@ -169,4 +184,13 @@ func (l *loop) readTail(q *request, m *wire.ReadTail) {
 			l.reply(q, reply)
 		}
 	})
+}
+
+// endSlowTailReads has the readers acquire R that have waited too long for a writer.
+func (l *loop) endSlowTailReads(s *session) {
+	for _, q := range s.tailReads {
+		if !q.over && l.now.After(q.patience) {
+			l.reply(q, &wire.TailReply{})
+		}
+	}
 }

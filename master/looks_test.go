@@ -93,3 +93,77 @@ func TestFetchingAheadLeavesOthersTheirDirectories(t *testing.T) {
 		t.Errorf("%v and %v are held after %d revocations", dir.Rights, page.Entries[0].Rights, a.recalled(dir.Attr.Ino))
 	}
 }
+
+// expire ends a mount's connection, and has its session expire.
+func (mt *mount) expire(m *Master) {
+	mt.conn.Close()
+	eventually(mt.t, "the session expires", func() bool {
+		return ofLoop(m, func(l *loop) bool {
+			s := l.sessions[mt.session.Session]
+			if s.state == sessionLost {
+				l.logExpiry(s)
+			}
+			return s.gone()
+		})
+	})
+}
+
+func TestListingTakesADirectoryFromASilentMount(t *testing.T) {
+	x := newTwoSides(t, nil)
+	silent := newMount(t, x.m)
+	var dir wire.EntryReply
+	silent.must(&wire.Make{Parent: x.own.dir, Name: "alone", What: inode.Dir, Early: wire.Early{Want: true}}, &dir)
+	if dir.Rights&inode.W == 0 {
+		t.Fatalf("it holds %v", dir.Rights)
+	}
+	silent.expire(x.m)
+	x.keyed.must(&wire.ReadDir{Ino: x.own.dir}, &wire.ReadDirReply{})
+	if got := x.keyed.getattr(dir.Attr.Ino); got.Rights&inode.R == 0 {
+		t.Errorf("the other mount gets %v", got.Rights)
+	}
+}
+
+// What is left over from a turn of the loop waits for the next tick.
+func TestLookAtASilentWritersFileEndsInItsTurn(t *testing.T) {
+	x := newTwoSides(t, nil)
+	silent := newMount(t, x.m)
+	f := silent.mkfile(x.own.dir, "closed").Ino
+	silent.acquire(f, inode.W)
+	silent.expire(x.m)
+	for range 20 {
+		done := x.keyed.start(&wire.GetAttr{Ino: f}, &wire.AttrReply{})
+		eventually(t, "the stat is answered", func() bool {
+			if left := ofLoop(x.m, func(l *loop) int { return len(l.soon) }); left > 0 {
+				t.Fatalf("%d steps are left over", left)
+			}
+			return len(done) > 0
+		})
+	}
+}
+
+// A confined mount that pings, and answers nothing, holds up no reader for ever.
+func TestMuteWriterIsEvicted(t *testing.T) {
+	x := newTwoSides(t, func(cfg *Config) { cfg.RecallLimit = 500 * time.Millisecond })
+	mute := x.guest(t, wire.CredentialArgs{})
+	mute.acquire(x.own.file, inode.W)
+	mute.set(func() { mute.mute = true })
+	var tail wire.TailReply
+	if comes(t, "the read", x.keyed.start(&wire.ReadTail{Ino: x.own.file, Len: 1}, &tail)); tail.Served {
+		t.Error("the read was served")
+	}
+	comes(t, "the stat", x.keyed.start(&wire.GetAttr{Ino: x.own.file}, &wire.AttrReply{}))
+}
+
+// A tool opens its file beside the writer, and is to see what that has written.
+func TestToolsRevokeFromTheWriter(t *testing.T) {
+	x := newTwoSides(t, nil)
+	writer := newMount(t, x.m)
+	for _, what := range []string{wire.AskFileInfo, wire.AskCheckFile, wire.AskDirInfo, wire.AskRepair} {
+		f := writer.mkfile(x.own.dir, what).Ino
+		writer.acquire(f, inode.W)
+		x.keyed.must(&wire.Admin{What: what, Args: []byte(`{"ino":` + f.String() + `}`)}, &wire.AdminReply{})
+		if writer.recalled(f) != 1 {
+			t.Errorf("%s: %d revocations", what, writer.recalled(f))
+		}
+	}
+}

@@ -53,7 +53,7 @@ type session struct {
 
 	rootLogged bool // see recordRoot
 	absence
-	tailReads int // that it serves now
+	tailReads []*request // that it serves now
 
 	// A mount that came with a credential is confined by its rule.
 	confinement *confine.Session // nil: the mount has the cluster key
@@ -385,6 +385,7 @@ func (l *loop) checkSessions() {
 		switch s.state {
 		case sessionAttached:
 			l.nameSlow(s)
+			l.endSlowTailReads(s)
 			l.caps.Trim(s.id, l.cfg.RightsLimit)
 			s.recordRoot(l)
 			if anyAbsent {

@@ -22,6 +22,20 @@ func (s *Session) Answered(ino inode.Ino) {
 	}
 }
 
+// AskedToShow notes that a wire.Glimpse leaves. One that is sent again on a new connection keeps its time. s may be nil.
+func (s *Session) AskedToShow(ino inode.Ino) {
+	if s.Confined() && s.unshown.ino == 0 {
+		s.unshown = overdue{ino, s.m.host.Now()}
+	}
+}
+
+// Shown notes the end of a wire.Glimpse. s may be nil.
+func (s *Session) Shown() {
+	if s.Confined() {
+		s.unshown = overdue{}
+	}
+}
+
 // sendingLimit is how many times Config.RecallLimit a session has that reports progress. Only the mount says so, and
 // it is not trusted to hold others up for ever.
 const sendingLimit = 15
@@ -39,10 +53,11 @@ func (s *Session) isOverdue(since time.Time) bool {
 	return now.Sub(since) > limit && (now.Sub(s.flushed) > limit || now.Sub(since) > sendingLimit*limit)
 }
 
-// CheckOverdue evicts a confined session that has neither answered a revocation nor made progress for
+// CheckOverdue evicts a confined session that has neither answered a revocation or a glimpse nor made progress for
 // Config.RecallLimit.
 func (s *Session) CheckOverdue() {
 	if !s.Confined() || s.mount.Gone() {
+		s.Shown()
 		return
 	}
 	if o := &s.overdue; !s.m.caps.Revoking(o.ino, s.id) {
@@ -51,6 +66,8 @@ func (s *Session) CheckOverdue() {
 	}
 	if s.overdue.ino != 0 && s.isOverdue(s.overdue.since) {
 		s.evictOverdue(s.overdue.ino)
+	} else if s.unshown.ino != 0 && s.isOverdue(s.unshown.since) {
+		s.evictOverdue(s.unshown.ino)
 	}
 }
 

@@ -36,6 +36,7 @@ type Session struct {
 	barriers   []*barrier
 	sweep      sweepState
 	overdue    overdue
+	unshown    overdue   // the glimpse that it has not answered
 	flushed    time.Time // see Flushing
 	leaseFails bucket
 	announced  *announcement // of a change of the rule; nil: there was none
