@@ -138,7 +138,7 @@ func (f *fileSystem) writeStores(ctx context.Context, h *handle, thread uint32) 
 			}
 		}
 	}
-	h.open.Stored(ctx)
+	h.open.Stored(context.WithoutCancel(ctx)) // an interrupted SETLKW gives the lock up all the same
 }
 
 // unlock frees all that an owner has locked in a file that is closed, for which the kernel has written its pages.
