@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"time"
 
@@ -237,7 +238,7 @@ func (p *program) list() error {
 		return os.NewSyscallError("open", err)
 	}
 	buf, c := make([]byte, 4096), call{kind: list}
-	n, err := unix.Getdents(fd, buf)
+	n, err := getdentsWhole(fd, buf)
 	const lengthAt, nameAt = 16, 19 // in a struct linux_dirent64, which begins with the inode
 	for rest := buf[:max(n, 0)]; len(rest) > 0; rest = rest[binary.NativeEndian.Uint16(rest[lengthAt:]):] {
 		if rest[nameAt] != '.' {
@@ -246,4 +247,20 @@ func (p *program) list() error {
 	}
 	p.note(c)
 	return errors.Join(os.NewSyscallError("getdents", err), unix.Close(fd))
+}
+
+// getdentsWhole is getdents(2) with signals blocked. The kernel ends a listing early for a pending one, and the runtime
+// sends SIGURG at any time.
+func getdentsWhole(fd int, buf []byte) (int, error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	var all, before unix.Sigset_t
+	for i := range all.Val {
+		all.Val[i] = ^all.Val[i]
+	}
+	if err := unix.PthreadSigmask(unix.SIG_BLOCK, &all, &before); err != nil {
+		return 0, err
+	}
+	n, err := unix.Getdents(fd, buf)
+	return n, errors.Join(err, unix.PthreadSigmask(unix.SIG_SETMASK, &before, nil))
 }
