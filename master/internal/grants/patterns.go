@@ -34,9 +34,9 @@ func remember[V int64 | migration](table map[inode.Ino]V, ino inode.Ino, v V) {
 	table[ino] = v
 }
 
-// noteCrowd precedes a session's change of a name.
+// noteCrowd precedes a session's change of a name. The holder of W only sends what another's change waits for.
 func (m *Manager) noteCrowd(by uint64, dir inode.Ino) {
-	if by != 0 && m.host.MarkedByOthers(dir, by) {
+	if by != 0 && !m.writes(by, dir) && m.host.MarkedByOthers(dir, by) {
 		remember(m.crowds, dir, m.host.Nanos()+crowdedFor)
 	}
 }
