@@ -27,8 +27,8 @@ import (
 // waiterEnv makes this test's program one that makes a single system call in a mount: "CALL DIR".
 const waiterEnv = "VARVE_SYSTEM_WAITER"
 
-// much is more than a close leaves unsent.
-const much = 2 << 20
+// much is more than a close leaves unsent. All waiters together stay below the bound at which a write waits for the line.
+const much = 512 << 10
 
 // waiterCalls are what a waiter does before the masters are stopped, and then.
 var waiterCalls = map[string]struct{ before, call func(w *waiter) error }{
