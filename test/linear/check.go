@@ -24,7 +24,7 @@ type History struct {
 func (h History) Check(patience time.Duration) error {
 	var undecided error
 	for _, names := range []bool{false, true} {
-		part := slices.DeleteFunc(located(h.calls), func(c call) bool { return c.kind.ofNames() != names })
+		part := slices.DeleteFunc(located(h.calls), func(c call) bool { return c.kind.ofNames() != names || h.meetsTruncation(c) })
 		slices.SortStableFunc(part, func(a, b call) int { return cmp.Compare(a.begun, b.begun) })
 		switch result, info := porcupine.CheckOperationsVerbose(h.model(), operations(part), patience); result {
 		case porcupine.Unknown:
@@ -34,6 +34,11 @@ func (h History) Check(patience time.Duration) error {
 		}
 	}
 	return undecided
+}
+
+// meetsTruncation says whether c is a stat for which the kernel may have put its own size into the mount's answer.
+func (h History) meetsTruncation(c call) bool {
+	return c.kind == stat && slices.ContainsFunc(h.calls, func(met call) bool { return met.kind == truncate && c.meets(met) })
 }
 
 // located spares the checker the orders of changes that make no difference. A record never moves, so an append took
@@ -70,7 +75,7 @@ func operations(calls []call) (ops []porcupine.Operation) {
 	for _, c := range calls {
 		op := porcupine.Operation{Input: c, Call: c.begun, Return: c.end}
 		for _, met := range calls {
-			if c.kind.cached() && met.kind.changes() && met.mount == c.mount && met.begun <= c.end && c.begun <= met.end {
+			if c.kind.cached() && met.kind.changes() && c.meets(met) {
 				op.Call, op.Return = min(op.Call, met.begun), max(op.Return, met.end)
 			}
 		}

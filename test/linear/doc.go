@@ -10,7 +10,8 @@
 // The kernel answers from its caches without asking the mount. It changes them before it sends a write, or after the
 // answer. So while a change is under way, a cached call on the same mount may see the state from before it or after it.
 //
-// The model has two exceptions. Once the file was shortened, cached reads and SEEK_END may go by a larger size, as
-// docs/reference/guarantees.md says. And a mount of 0.4.0 may go by a smaller one, behind which its kernel clears
-// the page; it gets a single program, since with more it has further faults.
+// The model has the two exceptions of docs/reference/guarantees.md. Once the file was shortened, cached reads and
+// SEEK_END may go by a larger size. And a stat during a truncation on the same mount is not judged. Besides, a mount of
+// 0.4.0 may go by a smaller size, behind which its kernel clears the page; it gets a single program, since with more it
+// has further faults.
 package linear

@@ -43,6 +43,8 @@ func TestVerdicts(t *testing.T) {
 		"zeros behind a new end":     {true, []call{cut, at(12, 1, call{kind: read, at: 1})}},
 		"old bytes behind a new end": {false, []call{cut, at(12, 1, call{kind: read, at: 1, mark: 2})}},
 		"stat of an old size":        {false, []call{cut, at(12, 1, call{kind: stat, at: 2})}},
+		"stat during a truncation":   {true, []call{cut, at(10, 0, call{kind: stat, at: 7})}},
+		"stat during one elsewhere":  {false, []call{cut, at(10, 1, call{kind: stat, at: 7})}},
 		"new, then old":              {false, newThenOld(read, 2)},
 		"old beside the writer":      {true, newThenOld(read, 0)},
 		"direct beside the writer":   {false, newThenOld(readDirect, 0)},

@@ -61,6 +61,9 @@ type call struct {
 	listed  directory
 }
 
+// meets says whether two calls were under way on one mount at the same time.
+func (c call) meets(o call) bool { return o.mount == c.mount && o.begun <= c.end && c.begun <= o.end }
+
 func (c call) String() string {
 	switch c.kind {
 	case appendCall:

@@ -59,8 +59,7 @@ func testLinearizable(t *testing.T, seed uint64) {
 
 // checkHistories checks one history of each mix, and then goes on while more are wanted.
 func checkHistories(t *testing.T, mounts []linear.Mount, seed *uint64, more func() bool) {
-	// Only a long run truncates: one such history in a hundred has shown stat the size of its mount's previous
-	// truncation during the next one, although other mounts had lengthened the file. That is not mended.
+	// Only a long run truncates: the checker needs longest for such histories.
 	mixes := []linear.Mix{{}, {Truncations: os.Getenv("VARVE_LINEAR") != ""}, {Names: true}}
 	n, undecided := 0, 0
 	for ; !t.Failed() && (n < len(mixes) || more()); n++ {
