@@ -118,6 +118,10 @@ func TestTrashAdoptsNothingFromOutside(t *testing.T) {
 	x := newTwoSides(t, nil)
 	guest, keyed, root := x.guest(t, wire.CredentialArgs{}), x.keyed, x.own.dir
 	sub := keyed.mkdir(root, "sub").Ino
+	// An empty trash would expire between the guest's two lookups.
+	other := keyed.mkfile(root, "other").Ino
+	keyed.must(&wire.SetAttr{Ino: other, Valid: inode.SetSize, Size: 1}, nil)
+	keyed.unlink(root, "other", other)
 	for _, c := range []struct {
 		name          string
 		dir           inode.Ino
