@@ -183,7 +183,7 @@ restarts: needs build
 LINEAR  ?= 10m
 .PHONY: linear
 linear: needs
-	$(FULL) VARVE_LINEAR=$(LINEAR) $(GOTEST) -count=1 -timeout 0 -v -run '^TestLinearizable$$' ./test/system
+	$(FULL) VARVE_LINEAR=$(LINEAR) $(GOTEST) -count=1 -timeout 0 -v -run '^(TestLinearizable|TestTailBesideStat)$$' ./test/system
 
 # Drains a disk and a chunkserver under torment's load, with a failover and a restart, with goals 2 and 1.
 drains: needs

@@ -76,3 +76,29 @@ func checkHistories(t *testing.T, mounts []linear.Mount, seed *uint64, more func
 	}
 	t.Logf("%d histories, %d of them undecided", n, undecided)
 }
+
+// TestTailBesideStat follows logs of two other mounts with tail, while another program on its mount looks at them.
+func TestTailBesideStat(t *testing.T) {
+	long, err := time.ParseDuration(os.Getenv("VARVE_LINEAR"))
+	if err != nil {
+		t.Skip("'make linear' runs it")
+	}
+	c := start(t)
+	other, follower := c.second(), filepath.Join(t.TempDir(), "follower")
+	c.must(c.Mount(nil, follower))
+	t.Cleanup(func() { c.unmount(follower) })
+	for begun := time.Now(); time.Since(begun) < long && !t.Failed(); {
+		c.sh(fmt.Sprintf(`O=%q F=%q; cd %q
+			repeat() { while ((SECONDS < 10)); do "$@"; sleep 0.04; done; }
+			for log in 1 2 3 4 5 6; do (
+				: > $M/$log
+				{ repeat printf '%%099d\n' 1 >> $M/$log & repeat printf '%%099d\n' 2 >> $O/$log; wait; } &
+				writers=$!
+				repeat test -e $F/$log &
+				tail -n +1 -s 0.05 --pid $writers -f $F/$log > $log
+				wait
+			) & done
+			wait
+			for log in 1 2 3 4 5 6; do cmp $log $M/$log; done`, other, follower, t.TempDir()))
+	}
+}

@@ -6,8 +6,12 @@ package cache
 //
 // Which size the kernel has is not known here. But it reads nothing behind it, so the page at stake is the highest one that
 // it has read since the other mount's turn. That one is dropped.
+//
+// The kernel also clears the rest of a page when it takes a new size from an answer, a larger one too. A READ may have
+// brought later bytes by then. So that page is dropped before the next larger size. And the answer waits for the READs
+// at the end: the kernel would wait for their page, and clear it after that drop.
 
-// lastPage is that page. Guarded by Inode.mu.
+// lastPage is the highest page that was read. Guarded by Inode.mu.
 type lastPage struct {
 	doubted bool  // the file may have been changed elsewhere since it was opened
 	end     int64 // of the page
@@ -35,6 +39,32 @@ func (o *Inode) Outgrown() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.pages.last.doubted = true
+}
+
+// readsAtEnd returns the READs in work for whose pages the kernel may wait after this size or the one before.
+func (o *Inode) readsAtEnd(size int64) (reads []*PageIO) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.pages.last.doubted || size <= o.size.answered {
+		return nil
+	}
+	ends := Span{o.size.answered, size + 1}
+	for _, r := range o.pages.reads {
+		if r.overlaps(ends) {
+			reads = append(reads, r)
+		}
+	}
+	return reads
+}
+
+// answer notes a size that is about to be answered. It returns the page that the kernel may have cleared for the one
+// before, if this one uncovers that.
+func (o *Inode) answer(size int64) (s Span, may bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	before := o.size.answered
+	o.size.answered = size
+	return Span{before, before + 1}.Rounded(PageSize), 0 < before && before < min(size, o.pages.last.end)
 }
 
 // Cleared returns the page of which the kernel may clear a part when it writes at off.

@@ -25,6 +25,7 @@ type size struct {
 	doubts   uint64 // counts how often another mount may have
 	end      int64  // where the kernel was last told that the file ends
 	ends     uint64 // counts how often it was told
+	answered int64  // the size in the last answer with attributes
 	bypassed int64  // bytes of the writes in work that do not go to their place in the page cache
 }
 
@@ -64,6 +65,16 @@ func (n *Invalidator) Uncover(o *Inode, size int64, waits func()) {
 	if lacking := o.lacking(); lacking > 0 && size > 0 {
 		waits()
 		n.Pages(o, Span{max(size-lacking, 0), size}) // the kernel sends one extending write at a time
+	}
+	if reads := o.readsAtEnd(size); len(reads) > 0 {
+		waits()
+		ctx, cancel := context.WithTimeout(context.Background(), Patience) // they may wait for a mount that waits for us
+		awaitAll(ctx, reads)
+		cancel()
+	}
+	if s, may := o.answer(size); may {
+		waits()
+		n.Pages(o, s)
 	}
 }
 
