@@ -179,7 +179,7 @@ restarts: needs build
 	go run ./test/torment -for $(RESTARTS) -faults reload,worker
 
 # Checks histories of four mounts for linearizability, for the time LINEAR each: without faults, with a mount of 0.4.0,
-# and while leaders are killed.
+# and while leaders are killed. Then follows logs with tail for as long.
 LINEAR  ?= 10m
 .PHONY: linear
 linear: needs

@@ -26,17 +26,20 @@ func (f *fileSystem) fillEntry(out *gofuse.EntryOut, h *gofuse.InHeader, n *clie
 	if v, ok := f.nodes.ViewFor(h.NodeId, &n.Attr); ok { // an earlier mount may have given its number to another
 		out.NodeId, out.Generation = f.nodes.Views.Answered(v, n.Attr.Ino), uint64(v.Snap)
 	}
-	if cacheable && !isStandIn(h) {
+	if waited := f.uncover(h, &n.Attr, false); cacheable && !waited && !isStandIn(h) { // the name may have changed meanwhile
 		out.SetEntryTimeout(ttl(n.EntryTTL))
 	}
-	f.uncover(h, &n.Attr)
 	out.SetAttrTimeout(f.inodes.Get(n.Attr.Ino).Named(f.attrTTL(n)))
 	abi.FillAttr(&out.Attr, f.shown(h, &n.Attr))
 }
 
-// uncover precedes an answer from which the kernel may take a larger size.
-func (f *fileSystem) uncover(h *gofuse.InHeader, a *inode.Attr) {
-	f.notify.Uncover(f.inodes.Get(a.Ino), int64(a.Size), func() { f.calls.Yield(h.Unique) })
+// uncover precedes an answer from which the kernel may take a larger size. forRead: the kernel wants only that.
+func (f *fileSystem) uncover(h *gofuse.InHeader, a *inode.Attr, forRead bool) (waited bool) {
+	f.notify.Uncover(f.inodes.Get(a.Ino), a, forRead, func() {
+		waited = true
+		f.calls.Yield(h.Unique)
+	})
+	return waited
 }
 
 // attrTTL is how long the kernel may keep attributes. Those of a directory are

@@ -27,7 +27,7 @@ func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *
 	ctx, raise := f.context(cancel, &in.InHeader), in.Flags()&gofuse.FUSE_GETATTR_FH != 0
 	for {
 		q := f.inodes.Question(f.nodes.Ino(in.NodeId))
-		n, err := f.getAttr(ctx, &in.InHeader)
+		n, err := f.getAttr(ctx, &in.InHeader, raise)
 		if err != nil {
 			return abi.StatusOfInode(err)
 		}
@@ -41,7 +41,7 @@ func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *
 
 // getAttr answers only when what the kernel does with a directory's attributes
 // is in order: it follows names in it.
-func (f *fileSystem) getAttr(ctx *transport.Request, h *gofuse.InHeader) (client.Node, error) {
+func (f *fileSystem) getAttr(ctx *transport.Request, h *gofuse.InHeader, forRead bool) (client.Node, error) {
 	ino := f.nodes.Ino(h.NodeId)
 	f.dirs.AwaitExpired(ctx, ino, func() bool { return proc.OnlyLooks(h.Pid) })
 	if h.NodeId == gofuse.FUSE_ROOT_ID && ofMount(h.Pid) {
@@ -51,7 +51,9 @@ func (f *fileSystem) getAttr(ctx *transport.Request, h *gofuse.InHeader) (client
 	if isStandIn(h) {
 		n.AttrTTL = 0
 	}
-	f.uncover(h, &n.Attr)
+	if err == nil {
+		f.uncover(h, &n.Attr, forRead)
+	}
 	return n, err
 }
 
@@ -59,7 +61,7 @@ func (f *fileSystem) getAttr(ctx *transport.Request, h *gofuse.InHeader) (client
 func (f *fileSystem) Statx(cancel <-chan struct{}, in *gofuse.StatxIn, out *gofuse.StatxOut) (code gofuse.Status) {
 	defer f.meters.observe(opGetAttr, time.Now(), &code)
 	q := f.inodes.Question(f.nodes.Ino(in.NodeId))
-	n, err := f.getAttr(f.context(cancel, &in.InHeader), &in.InHeader)
+	n, err := f.getAttr(f.context(cancel, &in.InHeader), &in.InHeader, false)
 	if err != nil {
 		return abi.StatusOfInode(err)
 	}

@@ -45,26 +45,43 @@ func (o *Inode) Outgrown() {
 func (o *Inode) readsAtEnd(size int64) (reads []*PageIO) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if !o.pages.last.doubted || size <= o.size.answered {
+	before := o.size.answered
+	if !o.pages.last.doubted || size <= before {
 		return nil
 	}
-	ends := Span{o.size.answered, size + 1}
 	for _, r := range o.pages.reads {
-		if r.overlaps(ends) {
+		if r.Off < size && size < r.End || r.Off < before && before < r.End {
 			reads = append(reads, r)
 		}
 	}
 	return reads
 }
 
-// answer notes a size that is about to be answered. It returns the page that the kernel may have cleared for the one
-// before, if this one uncovers that.
-func (o *Inode) answer(size int64) (s Span, may bool) {
+// uncovered returns the bytes below size that the kernel may have cleared for an earlier answer.
+func (o *Inode) uncovered(size int64) (s Span, may bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	before := o.size.answered
+	s = Span{o.size.answered, min(size, o.pages.last.end)}
+	return s, 0 < s.Off && s.Off < s.End
+}
+
+// answer notes a size that is about to be answered, when what it uncovers has been dropped.
+func (o *Inode) answer(size int64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	o.size.answered = size
-	return Span{before, before + 1}.Rounded(PageSize), 0 < before && before < min(size, o.pages.last.end)
+}
+
+// access is what the kernel checks permissions by.
+type access struct{ mode, uid, gid uint32 }
+
+// newAccess notes those of an answer, and says whether they differ from the last.
+func (o *Inode) newAccess(a access) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	before := o.size.access
+	o.size.access = a
+	return a != before
 }
 
 // Cleared returns the page of which the kernel may clear a part when it writes at off.

@@ -30,14 +30,14 @@ func TestPageOfAnEarlierSizeIsDropped(t *testing.T) {
 	read.Fetched()
 	read.Arrived()
 	o.answer(PageSize + 200)
-	if _, may := o.answer(PageSize + 200); may {
+	if _, may := o.uncovered(PageSize + 200); may {
 		t.Error("the same size uncovers something")
 	}
-	if s, may := o.answer(PageSize + 300); !may || s != page {
+	if s, may := o.uncovered(PageSize + 300); !may || s.Rounded(PageSize) != page {
 		t.Errorf("a larger size drops %v, %v", s, may)
 	}
 	o.doubtSize()
-	if _, may := o.answer(PageSize + 400); may {
+	if _, may := o.uncovered(PageSize + 400); may {
 		t.Error("a page is dropped that was not read")
 	}
 }

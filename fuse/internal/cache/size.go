@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/fuse/internal/notify"
+	"github.com/varvefs/varve/inode"
 )
 
 // The kernel asks for a file's size before SEEK_END, and before a read that reaches behind the size that it has. It
@@ -25,8 +26,10 @@ type size struct {
 	doubts   uint64 // counts how often another mount may have
 	end      int64  // where the kernel was last told that the file ends
 	ends     uint64 // counts how often it was told
-	answered int64  // the size in the last answer with attributes
 	bypassed int64  // bytes of the writes in work that do not go to their place in the page cache
+
+	answered int64  // the size behind which the kernel may have cleared a page: see lengthened.go
+	access   access // in the last answer that a check of permissions may have taken
 }
 
 // Bypass counts the bytes of a write that the kernel's pages lack until the mount has dropped them.
@@ -57,11 +60,13 @@ func (o *Inode) Truncated(to int64) {
 	}
 }
 
-// Uncover must precede an answer that has a file's size. The inode is nil if it is not open.
-func (n *Invalidator) Uncover(o *Inode, size int64, waits func()) {
+// Uncover must precede an answer that has a file's size. The inode is nil if it is not open. forRead says that the
+// answer serves no check of permissions.
+func (n *Invalidator) Uncover(o *Inode, a *inode.Attr, forRead bool, waits func()) {
 	if o == nil {
 		return
 	}
+	size := int64(a.Size)
 	if lacking := o.lacking(); lacking > 0 && size > 0 {
 		waits()
 		n.Pages(o, Span{max(size-lacking, 0), size}) // the kernel sends one extending write at a time
@@ -72,10 +77,15 @@ func (n *Invalidator) Uncover(o *Inode, size int64, waits func()) {
 		awaitAll(ctx, reads)
 		cancel()
 	}
-	if s, may := o.answer(size); may {
+	urgent := !forRead && o.newAccess(access{a.Mode, a.Uid, a.Gid})
+	if s, may := o.uncovered(size); may {
+		if urgent {
+			return // a drop would make the kernel discard this answer, so the next one does it
+		}
 		waits()
 		n.Pages(o, s)
 	}
+	o.answer(size)
 }
 
 // lacking is how many bytes the writes in work have that may be missing in pages.
