@@ -14,11 +14,12 @@ make -s build
 dir=$(mktemp -d "${TMPDIR:-/var/tmp}/varve-bench-XXXXXX")
 net=${dir##*/}
 inside=(nsenter --net="/run/netns/$net")
-nets=() varves=() mounts=()
+nets=() varves=() mounts=() hosts=()
 
 stop() {
   [ $? = 0 ] || cat "$dir"/*.log >&2
   {
+    for p in "${hosts[@]}"; do kill "$p" && wait "$p"; done
     umount "${mounts[@]}" "$dir/MooseFS"
     for c in "$dir"/chunk?.cfg; do "${inside[@]}" mfschunkserver -c "$c" stop; done
     "${inside[@]}" mfsmaster -c "$dir/master.cfg" stop
@@ -49,7 +50,7 @@ up() {
 
 # together COLUMN FLAGS...: runs the suite on MOUNTS mounts of one system.
 together() {
-  local column=$1 hosts=() point
+  local column=$1 point
   shift
   for i in $(seq 2 "$MOUNTS"); do
     point=$dir/$column.$i
@@ -61,12 +62,13 @@ together() {
         mount --config "$dir/$column.state/client.toml" ${OPTIONS:+-o "$OPTIONS"} "$point"
     fi >>"$dir/$column.log" 2>&1
     mounts+=("$point")
-    bin/varve perf cluster --of "$MOUNTS" --dir "$point" --name "mount $i" "$@" >/dev/null 2>&1 &
+    bin/varve perf cluster --of "$MOUNTS" --dir "$point" --name "mount $i" "$@" >>"$dir/$column.log" 2>&1 &
     hosts+=($!)
   done
   echo "$column"
   bin/varve perf cluster --of "$MOUNTS" --dir "$dir/$column" --name "mount 1" "$@"
-  wait "${hosts[@]}"
+  for p in "${hosts[@]}"; do wait "$p"; done
+  hosts=()
 }
 
 trap stop EXIT
