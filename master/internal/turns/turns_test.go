@@ -41,7 +41,10 @@ func (x *rig) acquired(id uint64) {
 	x.holder = id
 }
 
-func (x *rig) ask(id uint64, kind locks.Type, wait bool) (code status.Code) {
+// ask is answer for a test that looks only at who holds the lock.
+func (x *rig) ask(id uint64, kind locks.Type, wait bool) { _ = x.answer(id, kind, wait) }
+
+func (x *rig) answer(id uint64, kind locks.Type, wait bool) (code status.Code) {
 	x.tokens++
 	r := &locks.Request{Ino: 7, Wait: wait, Token: x.tokens, Lock: locks.Lock{Owner: locks.Owner{Session: id}, Type: kind, End: 9}}
 	if r.Tag = r; kind == locks.Free {
@@ -149,7 +152,7 @@ func randomPrograms(t *testing.T, seed uint64) {
 				x.locks.DropWaits(id)
 				delete(x.waiting, id)
 			}
-		case x.ask(id, locks.Write, random.IntN(8) > 0) == status.NotWaited && x.holder == 0:
+		case x.answer(id, locks.Write, random.IntN(8) > 0) == status.NotWaited && x.holder == 0:
 			t.Fatal("a free lock is refused")
 		}
 		if random.IntN(30) == 0 {
