@@ -59,7 +59,7 @@ func testLinearizable(t *testing.T, seed uint64) {
 
 // checkHistories checks one history of each mix, and then goes on while more are wanted.
 func checkHistories(t *testing.T, mounts []linear.Mount, seed *uint64, more func() bool) {
-	// Only a long run truncates: the checker needs longest for such histories.
+	// Only a long run truncates: the kernel makes the exceptions of the model there, and it may have further ones.
 	mixes := []linear.Mix{{}, {Truncations: os.Getenv("VARVE_LINEAR") != ""}, {Names: true}}
 	n, undecided := 0, 0
 	for ; !t.Failed() && (n < len(mixes) || more()); n++ {
