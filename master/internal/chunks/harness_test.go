@@ -312,6 +312,7 @@ type fakeCopy struct {
 	disk     uint64 // 0: it is not reported
 	readOnly bool   // its disk
 	bad      uint8  // a bit for each block that cannot be read
+	latent   bool   // it cannot be copied, and nobody has been told why
 	doubted  bool
 }
 
@@ -372,12 +373,18 @@ func (s *fakeServer) serve(m, reply wire.Message) error {
 			return nil
 		}
 		source := *s.c.server(m.Loc.Replicas[0].Server).copies[m.Loc.Chunk]
+		if source.latent {
+			return status.Corrupt
+		}
 		source.version, source.readOnly = m.Version, false
 		s.copies[m.Loc.Chunk] = &source
 	case *wire.ReplicateMany:
 		results := reply.(*wire.ReplicateManyReply)
 		for _, k := range m.Copies {
 			err := s.c.server(m.From[0].Server).with(k.Chunk, func(source *fakeCopy) error {
+				if source.latent {
+					return status.Corrupt
+				}
 				s.copies[k.Chunk] = &fakeCopy{version: source.version, writes: source.writes}
 				return nil
 			})

@@ -72,6 +72,22 @@ func TestCopiesHealEachOther(t *testing.T) {
 	c.wantBlocks(loc.Chunk, 2, 0)
 }
 
+// TestWriteWaitsForReplacementOfDamagedCopy: the damage of the other copy is not known yet.
+func TestWriteWaitsForReplacementOfDamagedCopy(t *testing.T) {
+	c := newCluster(t, 3).healing()
+	ino, loc := c.store()
+	c.server(loc.Replicas[1].Server).copies[loc.Chunk].latent = true
+	c.rot(loc, 0b01)
+	r := c.prepare(ino)
+	if c.pass(copyWait / 3); !r.waiting() {
+		t.Fatalf("the lease does not wait for the repair: %v", r.err)
+	}
+	c.rot(loc, 0, 0b10)
+	c.pass(copyWait)
+	c.wantBlocks(loc.Chunk, 2, 0)
+	c.must(r.err)
+}
+
 // TestStandbyKeepsDamage: chunkservers report it once.
 func TestStandbyKeepsDamage(t *testing.T) {
 	c := newCluster(t, 2).healing()

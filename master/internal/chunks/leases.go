@@ -65,6 +65,8 @@ func (l *Leases) Prepare(c Change, ino inode.Ino, first, count uint32) (have Exi
 		case l.replicas.plan.Healing().Incomplete(k.ID) && (l.servers.Missing() || l.disks.Away() > 0):
 			// A copy there may have the lost blocks, and would be stale.
 			err = l.awaitCopies(c, k.ID)
+		case l.replicator.awaitCopy(c, k.ID):
+			err = wait.ErrWaiting
 		case k.Shared && k.Bare:
 			err = l.unshareBare(c, position{ino, k.Index})
 		case k.Shared:
@@ -73,7 +75,7 @@ func (l *Leases) Prepare(c Change, ino inode.Ino, first, count uint32) (have Exi
 			have.Bare++
 		case len(l.replicas.Valid(k.ID)) < l.writeQuorum(ino):
 			err = l.awaitCopies(c, k.ID)
-		case l.replicator.awaitCopy(c, k.ID), l.renumberer.await(c, position{ino, k.Index}, k):
+		case l.renumberer.await(c, position{ino, k.Index}, k):
 			err = wait.ErrWaiting
 		}
 		return err == nil

@@ -260,8 +260,15 @@ func (r *Replicator) preempt(c *state.ChunkInfo) {
 
 // awaitCopy makes a request for the lease of a preempted chunk wait while the missing copy is being made, and reports
 // whether it waits.
+//
+// It also waits for the replacement of a damaged copy. A write would make that one stale, and it may have the only good
+// bytes of a block that is bad on the others. The repair finds that out by failing, some time before they are reported.
 func (r *Replicator) awaitCopy(w Waiter, id chunk.ID) bool {
-	p, now := r.preempted[id], r.host.Now()
+	p, now, unreplaced := r.preempted[id], r.host.Now(), r.unreplaced(id)
+	if p == nil && unreplaced {
+		p = &preemption{at: now}
+		r.preempted[id] = p
+	}
 	if p == nil {
 		return false
 	}
@@ -273,12 +280,21 @@ func (r *Replicator) awaitCopy(w Waiter, id chunk.ID) bool {
 	}
 	orders, copying := r.replicas.plan.Hasten(r.nanos(), id)
 	r.sendAll(orders)
-	if !copying {
+	if !copying && !unreplaced {
 		delete(r.preempted, id)
 		return false
 	}
 	r.host.Waits().UntilDeadline(wait.For(wait.ServerBack), r.nanos(), w.Retry) // until the next tick at most
 	return true
+}
+
+// unreplaced reports whether a chunk has a damaged copy, and too few valid ones.
+func (r *Replicator) unreplaced(id chunk.ID) bool {
+	if !r.replicas.damaged(id) {
+		return false
+	}
+	c, _ := r.host.State().Chunk(id)
+	return len(r.replicas.Valid(id)) < class.Of(c.Goal).Copies()
 }
 
 // Measure ends an interval of about a second for Speed and for the log.
