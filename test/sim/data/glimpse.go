@@ -31,7 +31,7 @@ func (f *file) stat() {
 	if f.caps.Held() != 0 || f.data.Pending() || f.making || f.dead {
 		return
 	}
-	changes, open := truth.changes, slices.Clone(truth.open)
+	changes, open, early := truth.changes, slices.Clone(truth.open), w.truth.shown < w.truth.index
 	var reply wire.AttrReply
 	err := f.m.do(&wire.GetAttr{Ino: f.ino}, &reply, func(k *request, err error) {
 		if err == nil {
@@ -39,7 +39,7 @@ func (f *file) stat() {
 			f.proto.Learn(&reply.Attr)
 		}
 	})
-	if err != nil || truth.changes != changes || f.caps.Holds(inode.W) {
+	if err != nil || early || truth.changes != changes || f.caps.Holds(inode.W) {
 		return
 	}
 	// A writer that is cut off may not have noticed yet.

@@ -226,7 +226,7 @@ func (r *masterRun) turn() {
 		ready = append(ready, func() error {
 			list := r.taken[0]
 			r.taken = r.taken[1:]
-			r.w.truth.committed(list)
+			r.w.truth.committed(list, r.m.Ready())
 			return r.m.Committed(list)
 		})
 	}

@@ -23,6 +23,7 @@ type truth struct {
 	w     *world
 	st    *state.State
 	index uint64 // of the last entry applied
+	shown uint64 // of the last one that a leader has applied: nobody can know of those that only standbys have
 	files map[inode.Ino]*content
 	taken *content // what the snapshot has that is being made
 }
@@ -64,9 +65,12 @@ func (t *truth) begin(w *world) {
 }
 
 // committed is told of entries that a master is about to apply.
-func (t *truth) committed(list []journal.Committed) {
+func (t *truth) committed(list []journal.Committed, leads bool) {
 	for i := range list {
 		c := &list[i]
+		if leads {
+			t.shown = max(t.shown, c.Index)
+		}
 		if c.Err != nil || c.Index <= t.index {
 			continue
 		}
