@@ -86,7 +86,10 @@ func (f *File) Survives(loc wire.ChunkLoc) bool {
 // the chunks of Left are.
 func (f *File) RegainedW(size uint64, mtime int64, there bool) (kept bool) {
 	why := ""
-	if slices.Contains(f.found, wire.Note{Size: size, Mtime: mtime}) { // it is this mount that has changed it
+	explains := func(n wire.Note) bool { // a Commit sets both; of a note the master takes what says more
+		return n.Size == size && n.Mtime == mtime || max(n.Size, f.baseSize) == size && max(n.Mtime, f.baseTime) == mtime
+	}
+	if slices.ContainsFunc(f.found, explains) { // it is this mount that has changed it
 		f.knows(size, mtime)
 	}
 	switch {

@@ -45,6 +45,18 @@ func TestOwnNote(t *testing.T) {
 	}
 }
 
+// TestOwnNoteUnderLaterTime: the master joins the size of the note with a time that was set since.
+func TestOwnNoteUnderLaterTime(t *testing.T) {
+	f, w := leased(100)
+	syncNoted(t, f, w, wire.Note{Size: 100, Mtime: 5})
+	f.Timed(9)
+	f.Write(2, 50, make([]byte, 100), false)
+	f.Changed(2, true)
+	if f.LostW(); !f.RegainedW(100, 9, true) {
+		t.Error("what was written since is given up")
+	}
+}
+
 // TestOutgrown: notes that say more than the file is to become are known, but for those of chunks that go.
 func TestOutgrown(t *testing.T) {
 	f, w := leased(100)

@@ -58,7 +58,7 @@ var writebackMutations = []aimed{
 	{mutation{"wb-read-untold", "readers ask the master while a lease is asked for anew", "client/writeback/layout.go",
 		"w.Holds() || w.lease == renewing", "w.Holds()"}, lives},
 	{mutation{"wb-own-note", "a mount takes what it has noted for another one's change", "client/writeback/capability.go",
-		"if slices.Contains(f.found, ", "if false && slices.Contains(f.found, "}, lives},
+		"if slices.ContainsFunc(f.found, ", "if false && slices.ContainsFunc(f.found, "}, lives},
 	{mutation{"wb-hole-over-stripe", "a hole is punched into an overlay, and the stripe shows", "client/writeback/send.go",
 		"if s := w.hide((*[]*Extent)(&w.dirty)); s.Do != Rest {", "if s := (Step{}); s.Do != Rest {"}, lives},
 	{mutation{"wb-hole-again-over-stripe", "a hole is sent again as it was, though the chunk was coded since", "client/writeback/recovery.go",
