@@ -79,17 +79,22 @@ func (c *Client) OpenFile(ctx context.Context, ino inode.Ino, flags uint32) (*Fi
 // held, so that the master asks here before it frees an inode without names,
 // and nothing is on its way that tells the master it is not open.
 func (n *node) enterToOpen(ctx context.Context) error {
+	err := n.enterSettled(ctx)
+	if err == nil && n.orphan && n.opens == 0 && !n.held { // it lives for other mounts
+		n.mu.Unlock()
+		return status.Errorf(status.Stale, "inode %d", n.ino)
+	}
+	return err
+}
+
+// enterSettled is enterToOpen that accepts an orphan of other mounts, too.
+func (n *node) enterSettled(ctx context.Context) error {
 	for {
 		if err := n.enter(ctx, inode.R); err != nil {
 			return err
 		}
 		n.leave(inode.R)
 		if n.leaving == 0 {
-			if n.orphan && n.opens == 0 && n.c.now() >= n.linger {
-				// It lives for those who had it open when its last name went.
-				n.mu.Unlock()
-				return status.Errorf(status.Stale, "inode %d", n.ino)
-			}
 			return nil
 		}
 		n.c.early.push() // the removal of another of its names may be in the line
@@ -186,7 +191,7 @@ func (n *node) dropOpen() {
 		}
 		if n.orphan {
 			n.c.spaceFreed()
-			n.linger = 0
+			n.held = n.told && !n.dead && n.c.kernel() != nil
 			n.toLimbo()
 		} else if n.unflushed() {
 			n.data.Push()

@@ -107,6 +107,10 @@ func (n *node) inherit(key memtable.Key, r *saved.Inode, keepW bool) {
 	if n.caps.Own(inode.Rights(r.Rights)); !keepW {
 		n.caps.Downgrade()
 	}
+	if r.Flags&saved.Held != 0 {
+		n.held, n.told, n.linger = true, true, n.c.now()+lingerTime
+		n.c.releaseLater(n)
+	}
 	switch {
 	case r.Flags&(saved.Dirty|saved.Failed) == 0:
 	case r.Flags&saved.FailsReads != 0:

@@ -19,7 +19,8 @@ type presence struct {
 	leaving int   // requests in work that say it is not: nobody opens it before the answer
 	orphan  bool  // no name is left
 	limbo   bool  // without a name and not open here: it is asked whether it still exists
-	linger  int64 // monotonic: until then an inode without a name can be opened
+	held    bool  // it has no name outside the trash, and the master keeps it for this client even if it is not open
+	linger  int64 // monotonic: until then it stays held if the kernel cannot tell whether it is in use
 	dead    bool  // it exists no more
 }
 
@@ -35,12 +36,11 @@ func (c *Client) releaseLater(n *node) {
 // may be open in another mount, which then has to see what was written here; but
 // mostly it is gone, and nothing should be sent for it. mu is held.
 func (n *node) toLimbo() {
-	if n.data == nil || !n.data.Pending() {
+	if n.limbo = n.data != nil && n.data.Pending(); n.limbo || n.held {
+		n.c.releaseLater(n)
+	} else {
 		n.bury()
-		return
 	}
-	n.limbo = true
-	n.c.releaseLater(n)
 }
 
 // leaveLimbo asks whether an inode in limbo still exists: then its unwritten
@@ -79,9 +79,11 @@ func (c *Client) releaseAll() {
 	for ino := range list {
 		n := c.table.get(ino)
 		n.mu.Lock()
-		ok := n.opens == 0 && n.leaving == 0 && n.early == 0 && (c.now() >= n.linger && !n.undelivered() || c.closing.Load())
+		closing := c.closing.Load()
+		wanted := !closing && (n.usedByKernel() || n.undelivered())
+		ok := !wanted && n.opens == 0 && n.leaving == 0 && n.early == 0
 		if ok {
-			n.told = false
+			n.told, n.held = false, false
 			n.leaving++
 			req.Rights = append(req.Rights, wire.Held{Ino: ino, Open: true})
 			nodes = append(nodes, n)

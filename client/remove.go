@@ -212,6 +212,9 @@ func (n *node) nameless(now int64) {
 		n.attr.Nlink = 0
 	}
 	n.orphan = n.orphan || n.attr.Nlink == 0
+	if n.orphan && n.told && n.leaving == 0 {
+		n.keepForKernel()
+	}
 }
 
 // gone takes over what the master says of the inode, on the read goroutine.
@@ -224,7 +227,7 @@ func (v victim) gone(c *Client, a *change, attr *inode.Attr, orphan bool, err er
 		}
 		v.n.begun(-1)
 		if err != nil {
-			v.n.known, v.n.orphan = false, false
+			v.n.known, v.n.orphan, v.n.held = false, false, false
 		}
 		v.n.mu.Unlock()
 	}
@@ -262,19 +265,6 @@ func (v victim) parted() {
 	n.unpin()
 }
 
-const (
-	lingerTime = 1e9     // ns for which a file without names can still be opened
-	lingerSize = 1 << 20 // bytes above which its space is freed at once instead
-)
-
-// lingers says whether the master is to keep the inode for a moment although it
-// is not open here. The kernel may have found the name before it was removed, or
-// before another file took it, and is about to open what it found. mu is held.
-func (n *node) lingers() bool {
-	return n.attr.Kind == inode.File && n.known && n.attr.Nlink <= 1 && n.attr.Size <= lingerSize &&
-		n.c.notifier() != nil && !n.c.space.scarce() && (n.attr.Trash == 0 || !n.c.bins.Load()) // else it can be opened in the trash
-}
-
 // installGone takes over what became of an inode that lost a name, on the read goroutine.
 func (c *Client) installGone(a *inode.Attr, orphan bool) {
 	n := c.table.get(a.Ino)
@@ -286,20 +276,17 @@ func (c *Client) installGone(a *inode.Attr, orphan bool) {
 		return
 	}
 	if a.Flags&inode.Trashed != 0 {
-		n.orphan = false
+		n.orphan, n.held = false, false
 		n.attr.Flags |= inode.Trashed
 		n.binned(orphan)
 		return
 	}
 	n.orphan = true
 	n.told = n.told || orphan || n.opens > 0
-	if n.opens > 0 {
-		return
-	}
 	if orphan {
-		n.linger = c.now() + lingerTime
-		n.limbo = n.data != nil && n.data.Pending()
-		c.releaseLater(n)
+		n.keepForKernel()
+	}
+	if n.opens > 0 {
 		return
 	}
 	n.toLimbo()

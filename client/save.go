@@ -51,6 +51,9 @@ func (n *node) save(state *saved.State) {
 	if n.loss.state == lossOfEarlier {
 		flags |= saved.Earlier
 	}
+	if n.held {
+		flags |= saved.Held
+	}
 	n.setMark(flags&(saved.Dirty|saved.Failed) != 0)
 	if n.saved.record == nil {
 		if flags == 0 && n.caps.Held() == 0 {

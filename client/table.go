@@ -86,7 +86,7 @@ func (t *table) evict() {
 		}
 		next := n.Newer
 		t.byUse.Unlink(n)
-		if n.pins.Load() > 0 || n.loss.unreported() && !n.dead || n.dir != nil && n.dir.lent > t.c.now() {
+		if n.pins.Load() > 0 || n.held || n.loss.unreported() && !n.dead || n.dir != nil && n.dir.lent > t.c.now() {
 			// It is in use, an fsync has to fail, or a recall must be able to tell the kernel its names.
 			t.byUse.Front(n)
 		} else {

@@ -48,6 +48,7 @@ func (n *node) binned(held bool) {
 // forgo forgets what is known of an inode in the trash, with its capabilities. It can be looked up and opened there. mu is held.
 func (n *node) forgo() {
 	n.bury()
+	n.dropR()
 	n.dead = false
 }
 

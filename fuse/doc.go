@@ -16,7 +16,7 @@
 //
 // It keeps no truth of its own. A node id is an inode number (the mount's root is node 1 whatever directory it shows),
 // so that a file which was merely looked up costs nothing here. Directories that another mount moves (moved.go) and
-// those of snapshots (snapdir.go) are special, and so is an inode that is removed during a call (removed.go).
+// those of snapshots (snapdir.go) are special, and so is an inode that has lost its last name (removed.go).
 //
 // Requests that programs make by the thousand are taken apart in hot.go, the others by go-fuse; both call the methods
 // of fileSystem. What the kernel announces decides what it is given to keep (kernel.go). The rule of a credential may

@@ -105,7 +105,7 @@ func (f *fileSystem) Lookup(cancel <-chan struct{}, h *gofuse.InHeader, name str
 	case code != gofuse.OK:
 		return code
 	}
-	f.fillEntry(out, h, &n, cacheable)
+	f.fillFound(ctx, out, h, &n, cacheable)
 	if substitute {
 		out.NodeId = f.aliases.NewStandIn(n.Attr.Ino)
 	}

@@ -2,7 +2,6 @@ package fuse
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/cache"
 	"github.com/varvefs/varve/fuse/internal/state"
-	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/memtable"
 	"github.com/varvefs/varve/status"
 )
@@ -105,13 +103,6 @@ func (t *handles) add(h *handle) (fh uint64) {
 	key, _ := t.saved.Add(h.Handle)
 	t.put(key, h)
 	return uint64(key)
-}
-
-// has reports whether an inode is open. It looks at all handles.
-func (t *handles) has(ino inode.Ino) bool {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return slices.ContainsFunc(t.slots, func(h *handle) bool { return h != nil && h.Ino == ino })
 }
 
 // put enters a handle that is saved.

@@ -135,7 +135,7 @@ func (f *fileSystem) lookupDot(ctx *transport.Request, h *gofuse.InHeader, ino i
 	if err != nil {
 		return abi.StatusOfInode(err)
 	}
-	if n.Attr.Flags&inode.Trashed != 0 {
+	if n.Attr.Flags&inode.Trashed != 0 || n.Attr.Nlink == 0 || state.InTrash(h.NodeId) {
 		return errStale // see byhandle.go
 	}
 	if n.Attr.Kind == inode.Dir {

@@ -34,6 +34,12 @@ func (n *Notifier) Attr(ino inode.Ino) { n.pass(func() { n.kernel.Attr(ino) }) }
 // Data makes the kernel ask for attributes and bytes again.
 func (n *Notifier) Data(ino inode.Ino) { n.pass(func() { n.kernel.Data(ino) }) }
 
+// Uses reports whether programs may refer to an inode that is not open. Unless it is sure, the kernel may only cache it.
+func (n *Notifier) Uses(ino inode.Ino) (uses, sure bool) {
+	n.pass(func() { uses, sure = n.kernel.Uses(ino) })
+	return uses, sure
+}
+
 // pass makes a call. In a suspended mount none returns: the client would answer a revocation of which the kernel may
 // never hear. The master repeats it to the next process.
 func (n *Notifier) pass(call func()) {

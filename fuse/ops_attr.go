@@ -9,6 +9,7 @@ import (
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/proc"
+	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/wire"
@@ -24,7 +25,7 @@ func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *
 	defer f.meters.observe(opGetAttr, time.Now(), &code)
 	// Only reads and seeks name their file. A raise makes the kernel discard the answer, which a check of
 	// permissions needs.
-	ctx, raise := f.context(cancel, &in.InHeader), in.Flags()&gofuse.FUSE_GETATTR_FH != 0
+	ctx, raise := f.context(cancel, &in.InHeader), in.Flags()&gofuse.FUSE_GETATTR_FH != 0 && !state.InTrash(in.NodeId)
 	for {
 		q := f.inodes.Question(f.nodes.Ino(in.NodeId))
 		n, err := f.getAttr(ctx, &in.InHeader, raise)
@@ -48,7 +49,13 @@ func (f *fileSystem) getAttr(ctx *transport.Request, h *gofuse.InHeader, forRead
 		return f.getRoot(ctx, ino)
 	}
 	n, err := f.client.GetAttr(ctx, ino)
-	if isStandIn(h) {
+	switch {
+	case state.InTrash(h.NodeId):
+		n.AttrTTL = 0
+		return n, err
+	case removedFile(&n.Attr): // a restore on this mount changes only its other node
+		n.Attr.Nlink, n.AttrTTL = 0, 0
+	case isStandIn(h), n.Attr.Nlink == 0 && f.inodes.Get(ino) == nil: // the trash ends capabilities without a revocation
 		n.AttrTTL = 0
 	}
 	if err == nil {
@@ -84,31 +91,38 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	case in.Valid&(gofuse.FATTR_MTIME|gofuse.FATTR_MTIME_NOW) != 0:
 		f.writeMapped(ctx, ino)
 	}
-	if in.Valid&(gofuse.FATTR_SIZE|gofuse.FATTR_UID|gofuse.FATTR_GID) != 0 && in.Valid&gofuse.FATTR_MODE == 0 {
-		if err := f.killSgid(ctx, ino, &in.InHeader); err != nil {
-			return f.changeFailed(ctx, ino, err)
-		}
-	}
 	var n client.Node
-	var err error
-	if h := f.open.file(in.Fh); h != nil && in.Valid&gofuse.FATTR_FH != 0 {
-		n, err = h.file.SetAttr(ctx, setAttr(in))
-	} else {
-		n, err = f.client.SetAttr(ctx, ino, setAttr(in))
-	}
+	err := f.change(ctx, in.NodeId, func() (err error) {
+		n, err = f.applySetAttr(ctx, ino, in)
+		return err
+	})
 	if ctx.Killed() {
 		f.notify.Forget(ino)
 	}
 	if err != nil {
-		return f.changeFailed(ctx, ino, err)
+		return abi.StatusOfInode(err)
 	}
 	if in.Valid&gofuse.FATTR_SIZE != 0 {
-		f.inodes.Get(ino).Truncated(int64(n.Attr.Size))
+		o := f.inodes.Get(ino)
+		o.Truncated(int64(n.Attr.Size))
+		f.wroteBesideTrash(ctx, o)
 	}
 	// Unlike any other reply, that of a SETATTR would make attributes valid even if they
 	// were invalidated while it was on its way. So it makes none valid.
 	abi.FillAttr(&out.Attr, f.shown(&in.InHeader, &n.Attr))
 	return gofuse.OK
+}
+
+func (f *fileSystem) applySetAttr(ctx *transport.Request, ino inode.Ino, in *gofuse.SetAttrIn) (client.Node, error) {
+	if in.Valid&(gofuse.FATTR_SIZE|gofuse.FATTR_UID|gofuse.FATTR_GID) != 0 && in.Valid&gofuse.FATTR_MODE == 0 {
+		if err := f.killSgid(ctx, ino, &in.InHeader); err != nil {
+			return client.Node{}, err
+		}
+	}
+	if h := f.open.file(in.Fh); h != nil && in.Valid&gofuse.FATTR_FH != 0 {
+		return h.file.SetAttr(ctx, setAttr(in))
+	}
+	return f.client.SetAttr(ctx, ino, setAttr(in))
 }
 
 // setAttr translates the kernel's request. FATTR_CTIME is not looked at: it

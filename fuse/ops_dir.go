@@ -28,7 +28,11 @@ func (f *fileSystem) OpenDir(cancel <-chan struct{}, in *gofuse.OpenIn, out *gof
 	if code = f.permitsOpen(ctx, in); code != gofuse.OK {
 		return code
 	}
-	d, err := f.client.OpenDir(ctx, ino)
+	var d *client.Dir
+	err := f.use(ctx, in.NodeId, func() (err error) {
+		d, err = f.client.OpenDir(ctx, ino)
+		return err
+	})
 	if err != nil {
 		return abi.StatusOfInode(err)
 	}
@@ -57,7 +61,7 @@ func (f *fileSystem) ReadDir(cancel <-chan struct{}, in *gofuse.ReadIn, out *gof
 
 // ReadDirPlus lists names with their inodes, as if each had been looked up.
 func (f *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out *gofuse.DirEntryList) gofuse.Status {
-	dir := f.nodes.Ino(in.NodeId)
+	ctx, dir := f.request(cancel, &in.InHeader), f.nodes.Ino(in.NodeId)
 	f.dirs.BeginLook(dir)
 	// Entries are written while the listing goes on, before EndLook can tell
 	// whether they may be cached; their TTLs are taken back then.
@@ -69,7 +73,7 @@ func (f *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out 
 		}
 		// The kernel takes no inodes for "." and "..".
 		if off > behindDotDot && (e.Node.Attr.Kind != inode.Dir || f.listDirEntry(&in.InHeader, e.Node.Attr.Ino, e.Name)) {
-			f.fillEntry(eo, &in.InHeader, &e.Node, true)
+			f.fillFound(ctx, eo, &in.InHeader, &e.Node, true)
 			outs = append(outs, eo)
 		}
 		return true

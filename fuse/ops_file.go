@@ -10,6 +10,7 @@ import (
 	"github.com/varvefs/varve/client"
 	"github.com/varvefs/varve/fuse/internal/abi"
 	"github.com/varvefs/varve/fuse/internal/cache"
+	"github.com/varvefs/varve/fuse/internal/state"
 	"github.com/varvefs/varve/fuse/internal/transport"
 )
 
@@ -49,6 +50,9 @@ func (f *fileSystem) startRead(in *gofuse.ReadIn, buf []byte) (r reading, code g
 	r.owned = in.ReadFlags&gofuse.READ_LOCKOWNER != 0
 	if !r.h.Direct || !r.owned { // without an owner it is for a page
 		r.page = r.h.open.BeginRead(cache.Span{Off: r.off, End: r.off + int64(len(buf))}, r.ctx.Waits)
+		if state.InTrash(in.NodeId) {
+			r.h.open.ReadInTrash()
+		}
 	}
 	if len(buf) > transport.InlineMost {
 		f.calls.Yield(in.Unique)
@@ -190,6 +194,7 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *gofuse.WriteIn, data [][
 	if ctx.Killed() {
 		f.notify.Forget(h.Ino)
 	}
+	f.wroteBesideTrash(ctx, h.open)
 	f.carried(&in.InHeader, 0, int(written))
 	return written, code
 }
@@ -319,6 +324,7 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRa
 		f.notify.Pages(to.open, cache.Span{Off: int64(in.OffOut), End: int64(in.OffOut) + int64(n)})
 	}
 	f.reached(in.Unique, to.open, int64(in.OffOut))
+	f.wroteBesideTrash(ctx, to.open)
 	if ctx.Killed() {
 		f.notify.Forget(to.Ino)
 	}
@@ -348,6 +354,7 @@ func (f *fileSystem) Fallocate(cancel <-chan struct{}, in *gofuse.FallocateIn) (
 	}
 	code = abi.StatusOf(h.file.Allocate(ctx, in.Mode, int64(in.Offset), int64(in.Length)))
 	f.reached(in.Unique, h.open, math.MaxInt64) // also within the page
+	f.wroteBesideTrash(ctx, h.open)
 	if code != gofuse.OK && in.Mode&(client.AllocPunchHole|client.AllocZeroRange) != 0 {
 		f.calls.Yield(in.Unique) // some bytes may be zeros by now, but the kernel drops its pages only after a success
 		f.notify.Data(h.Ino)

@@ -90,8 +90,8 @@ func (f *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string
 	if ctx.Killed() {
 		f.notify.Forget(ino, state.EntryName{Dir: parent, Name: name})
 	}
-	if errors.Is(err, status.CrossDevice) && f.justRemoved(ctx, ino) {
-		return errStale
+	if errors.Is(err, status.CrossDevice) && !state.InTrash(in.Oldnodeid) && f.inTrash(ctx, ino) {
+		return gofuse.ENOENT
 	}
 	if err != nil {
 		return abi.StatusOf(err)

@@ -31,50 +31,50 @@ func (f *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 	if flags&unix.O_TRUNC != 0 {
 		f.inodes.Settled(ctx, ino)
 	}
-	if flags&unix.O_TRUNC != 0 && in.Mode&gofuse.OPEN_KILL_SUIDGID != 0 {
-		// An unprivileged O_TRUNC takes suid and sgid away; the client's
-		// open has no word for it.
-		cut := wire.SetAttr{Valid: wire.SetSize | wire.SetKill}
-		_, err := f.client.SetAttr(ctx, ino, cut)
-		if err == nil {
-			err = f.killSgid(ctx, ino, &in.InHeader)
-		}
-		if err != nil {
-			if ctx.Killed() {
-				f.notify.Forget(ino)
-			}
-			return f.openFailed(ctx, in, err)
-		}
-		flags &^= unix.O_TRUNC
+	reach := f.use
+	if flags&(unix.O_TRUNC|unix.O_ACCMODE) != unix.O_RDONLY {
+		reach = f.change
 	}
-	file, err := f.client.OpenFile(ctx, ino, flags)
+	var file *client.File
+	err := reach(ctx, in.NodeId, func() (err error) {
+		file, err = f.openFile(ctx, ino, in)
+		return err
+	})
 	if ctx.Killed() {
 		if err == nil {
 			file.Close()
 		}
-		if in.Flags&unix.O_TRUNC != 0 {
+		if flags&unix.O_TRUNC != 0 {
 			f.notify.Forget(ino)
 		}
 		return gofuse.EINTR
 	}
 	if err != nil {
-		return f.openFailed(ctx, in, err)
+		return abi.StatusOfInode(err)
 	}
-	if file.WasRemoved() && (f.justRemoved(ctx, ino) || opensByHandle(ctx, in.Pid)) {
+	if file.WasRemoved() && opensByHandle(ctx, in.Pid) {
 		_ = file.Close()
 		return errStale
 	}
-	f.opened(file, &in.InHeader, in.Flags, out)
+	f.opened(file, &in.InHeader, flags, out)
+	if flags&unix.O_TRUNC != 0 {
+		f.wroteBesideTrash(ctx, f.inodes.Get(ino))
+	}
 	return gofuse.OK
 }
 
-// openFailed is the answer to an OPEN that the client has refused.
-func (f *fileSystem) openFailed(ctx *transport.Request, in *gofuse.OpenIn, err error) gofuse.Status {
-	ino := f.nodes.Ino(in.NodeId)
-	if errors.Is(err, status.ReadOnly) && (f.justRemoved(ctx, ino) || f.staleHandle(ctx, ino, in.Pid)) {
-		return errStale
+func (f *fileSystem) openFile(ctx *transport.Request, ino inode.Ino, in *gofuse.OpenIn) (*client.File, error) {
+	if in.Flags&unix.O_TRUNC == 0 || in.Mode&gofuse.OPEN_KILL_SUIDGID == 0 {
+		return f.client.OpenFile(ctx, ino, in.Flags)
 	}
-	return abi.StatusOfInode(err)
+	// An unprivileged O_TRUNC takes suid and sgid away; the client's open has no word for it.
+	if _, err := f.client.SetAttr(ctx, ino, wire.SetAttr{Valid: wire.SetSize | wire.SetKill}); err != nil {
+		return nil, err
+	}
+	if err := f.killSgid(ctx, ino, &in.InHeader); err != nil {
+		return nil, err
+	}
+	return f.client.OpenFile(ctx, ino, in.Flags&^unix.O_TRUNC)
 }
 
 // opened puts an open file into the table and tells the kernel how to treat it.
@@ -84,14 +84,15 @@ func (f *fileSystem) openFailed(ctx *transport.Request, in *gofuse.OpenIn, err e
 // chooses the offset by the size it last saw, and when another mount has
 // appended meanwhile the true offset is another one; in the page cache our bytes
 // would then hide the other mount's. So does a file that is opened for reading while another mount writes it: its end
-// can then be read from that mount, which goes on writing.
+// can then be read from that mount, which goes on writing. And so does one that is opened in the trash.
 //
 // Before Linux 6.6 such a file cannot be mapped. There one that is open for reading is treated like a file whose flags
 // were set by fcntl(2): O_DIRECT is the kernel's business, and an append drops the pages that it has left wrong.
 func (f *fileSystem) opened(file *client.File, in *gofuse.InHeader, flags uint32, out *gofuse.OpenOut) {
 	file.OpenedBy(in.Pid)
 	mayGoAround := f.mapsDirect || flags&unix.O_ACCMODE == unix.O_WRONLY
-	follows := file.BesideWriter() && flags&unix.O_ACCMODE == unix.O_RDONLY
+	inTrash := state.InTrash(in.NodeId)
+	follows := file.BesideWriter() && flags&unix.O_ACCMODE == unix.O_RDONLY || inTrash
 	h := f.newHandle(state.Handle{
 		Ino: file.Ino(), File: file.Key(), Request: in.Unique, Flags: flags,
 		Direct: mayGoAround && (flags&(unix.O_DIRECT|unix.O_APPEND) != 0 || follows),
@@ -107,7 +108,7 @@ func (f *fileSystem) opened(file *client.File, in *gofuse.InHeader, flags uint32
 		out.OpenFlags = gofuse.FOPEN_DIRECT_IO | gofuse.FOPEN_PARALLEL_DIRECT_WRITES
 	case h.Direct:
 		out.OpenFlags = gofuse.FOPEN_DIRECT_IO
-	case file.KeepCache():
+	case file.KeepCache() && !inTrash:
 		out.OpenFlags = gofuse.FOPEN_KEEP_CACHE
 	}
 	out.Fh = f.open.add(h)

@@ -111,7 +111,8 @@ func (f *fileSystem) SetXAttr(cancel <-chan struct{}, in *gofuse.SetXAttrIn, nam
 		return code
 	}
 	kill := in.SetXAttrFlags&gofuse.SETXATTR_ACL_KILL_SGID != 0
-	code = f.changeFailed(ctx, ino, f.client.SetXattr(ctx, ino, name, value, in.Flags, kill))
+	set := func() error { return f.client.SetXattr(ctx, ino, name, value, in.Flags, kill) }
+	code = abi.StatusOfInode(f.change(ctx, in.NodeId, set))
 	if ctx.Killed() {
 		f.notify.Forget(ino)
 	}
@@ -129,7 +130,7 @@ func (f *fileSystem) RemoveXAttr(cancel <-chan struct{}, h *gofuse.InHeader, nam
 	if code != gofuse.OK {
 		return code
 	}
-	code = f.changeFailed(ctx, ino, f.client.RemoveXattr(ctx, ino, name))
+	code = abi.StatusOfInode(f.change(ctx, h.NodeId, func() error { return f.client.RemoveXattr(ctx, ino, name) }))
 	if ctx.Killed() {
 		f.notify.Forget(ino)
 	}

@@ -157,6 +157,18 @@ func (l *loop) listXattr(q *request, m *wire.ListXattr) {
 	l.reply(q, &wire.BytesReply{Bytes: l.st.Xattrs(q.s.shownDir(l.st, m.Ino)), Rights: l.caps.Grant(q.s.id, m.Ino, inode.R)})
 }
 
+// hold answers wire.Hold.
+func (l *loop) hold(q *request, m *wire.Hold) {
+	c := l.changeAttr(q, wire.Once{}, m.Ino, nil)
+	c.op = func() (state.Op, error) {
+		if !l.st.Trash().Upgraded() && l.st.InTrash(m.Ino) {
+			return nil, status.Unsupported
+		}
+		return &state.Hold{Ino: m.Ino}, nil
+	}
+	l.begin(c)
+}
+
 // release answers wire.Release.
 func (l *loop) release(q *request, m *wire.Release) {
 	var orphans []inode.Ino
@@ -179,8 +191,20 @@ func (l *loop) release(q *request, m *wire.Release) {
 			return
 		}
 		for _, ino := range orphans {
-			l.lostName(q.s, ino)
+			l.released(q.s, ino)
 		}
 		l.reply(q, &wire.Empty{})
 	})
+}
+
+// released follows the end of a session's hold. If that was the last one, other mounts may have cached an inode that is
+// freed now, or that has a link again in the trash.
+func (l *loop) released(s *session, ino inode.Ino) {
+	if len(l.st.Holds(ino)) > 0 {
+		return
+	}
+	l.caps.RevokeOthers(nil, s.id, ino, inode.R|inode.D)
+	if !l.st.InTrash(ino) || l.caps.Others(ino, s.id) == 0 {
+		l.lostName(s, ino)
+	}
 }

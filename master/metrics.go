@@ -26,7 +26,7 @@ var kindNames = map[wire.Kind]string{
 	wire.KindBorrow: "borrow", wire.KindStatDir: "statdir", wire.KindActivity: "activity", wire.KindDiskLoad: "diskload",
 	wire.KindFaults:   "faults",
 	wire.KindMakeRoom: "make_room", wire.KindNextChunk: "next_chunk", wire.KindListDelta: "list_delta",
-	wire.KindReceive: "receive", wire.KindReadTail: "read_tail",
+	wire.KindReceive: "receive", wire.KindReadTail: "read_tail", wire.KindHold: "hold",
 }
 
 // meters are the master's metrics. Counters and histograms may be used from any

@@ -19,7 +19,7 @@ var (
 	mirrorsRead    = strings.Fields(`Acquire Lookup ReadDir Readlink GetAttr GetXattr ListXattr Layout NextChunk
 		VerifyStripe LocateChunks`)
 	mirrorsKeep = []string{"ListDelta", wire.AskSnapList, wire.AskSnapCreate, wire.AskSnapHold, wire.AskSnapRemove}
-	mirrorsLack = append(strings.Fields(`Lock LockCancel Reserve Make Link SetAttr WasRead SetXattr RemoveXattr Remove
+	mirrorsLack = append(strings.Fields(`Hold Lock LockCancel Reserve Make Link SetAttr WasRead SetXattr RemoveXattr Remove
 		Rename ReadTail SmallFiles Lease LeaseFail NewParts SealStripe Hide Commit StatFS StatDir Borrow HasRoom MakeRoom`),
 		wire.AskFileInfo, wire.AskDirInfo, wire.AskCheckFile, wire.AskGetGoal, wire.AskCount, wire.AskPaths,
 		wire.AskSustained, wire.AskSetGoal, wire.AskSet, wire.AskSetFlags, wire.AskRepair, wire.AskCopyTree, wire.AskCompare,

@@ -270,3 +270,28 @@ func TestQuotaAndTrash(t *testing.T) {
 		t.Errorf("with room: %+v", r)
 	}
 }
+
+// TestQuotaCountsHeldFile: a file that a mount begins to hold in the trash can grow, and so counts where it was.
+func TestQuotaCountsHeldFile(t *testing.T) {
+	m := startMaster(t, testConfig(t, t.TempDir()))
+	a := quotaMount(t, m)
+	a.must(&wire.SetAttr{Ino: inode.Root, Valid: wire.SetTrash, Trash: 3600}, &wire.AttrReply{})
+	d, limit := a.mkdir(inode.Root, "d").Ino, uint64(1000)
+	sub := a.mkdir(d, "sub").Ino
+	a.ask(wire.AskSetQuota, wire.QuotaArgs{Of: wire.QuotaOfDir, Ino: uint64(d), Hard: map[string]*uint64{"length": &limit}},
+		&wire.QuotaInfo{})
+	var made wire.EntryReply
+	a.must(&wire.Make{Parent: sub, Name: "f", What: inode.File, Mode: 0o644}, &made)
+	f := made.Attr.Ino
+	a.must(&wire.Remove{Parent: sub, Name: "f", Ino: f}, &wire.RemoveReply{})
+	a.must(&wire.Remove{Parent: d, Name: "sub", Dir: true, Ino: sub}, &wire.RemoveReply{})
+	grow := func(size uint64) *wire.SetAttr { return &wire.SetAttr{Ino: f, Valid: wire.SetSize, Size: size} }
+	a.fails(grow(limit), status.ReadOnly)
+	a.must(&wire.Hold{Ino: f}, &wire.AttrReply{})
+	a.must(grow(limit), &wire.AttrReply{})
+	if used := a.limit(d, map[string]int64{"length": 2000}).Used["length"]; used != limit {
+		t.Errorf("%d bytes in use", used)
+	}
+	a.must(&wire.Release{Rights: []wire.Held{{Ino: f, Open: true}}}, &wire.Empty{})
+	a.fails(grow(1), status.ReadOnly)
+}

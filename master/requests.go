@@ -78,6 +78,7 @@ var requests = map[wire.Kind]*row{
 	wire.KindRelease: {
 		handler: message((*loop).release), allow: mounts | readOnly | inGrace, confined: confine.NoInodes,
 	},
+	wire.KindHold: {handler: message((*loop).hold), allow: mounts, needs: wire.Release5, confined: confine.OfHold},
 	wire.KindLock: {
 		handler: message((*loop).lock),
 		allow:   mounts | readOnly, also: when(unlocks, inGrace), confined: confine.OfLock,

@@ -105,6 +105,8 @@ func changesSnap(req wire.Message) bool {
 		return m.Ino.ReadOnly() && m.Rights&inode.W != 0
 	case *wire.SetAttr:
 		return m.Ino.ReadOnly()
+	case *wire.Hold:
+		return m.Ino.ReadOnly()
 	case *wire.SetXattr:
 		return m.Ino.ReadOnly()
 	case *wire.RemoveXattr:

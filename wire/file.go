@@ -181,6 +181,13 @@ func (m *Acquire) Fields(c *codec.Codec) {
 	}
 }
 
+// Hold has the master keep an inode without a name outside the trash for this session until Release, as if it had been
+// open here when it lost its last name. It needs Release5. Reply: AttrReply.
+type Hold struct{ Ino inode.Ino }
+
+func (*Hold) Kind() Kind              { return KindHold }
+func (m *Hold) Fields(c *codec.Codec) { codec.Uint(c, &m.Ino) }
+
 // Release gives up rights, and the hold on orphans that are no longer open here. Reply: Empty.
 type Release struct {
 	Rights []Held // Rights: what is given up; Open true: no longer open here

@@ -98,6 +98,7 @@ const (
 	KindGlimpseReply
 	KindReadTail // the master sends it to a mount, too
 	KindTailReply
+	KindHold
 )
 
 // A chunkserver to the master and back.

@@ -68,7 +68,7 @@ func someOps() []Op {
 		&Purge{1, "name", 3},
 		&Expire{1, 2},
 		&UpgradeTrash{},
-		&FillLink{1},
+		&FillLink{1}, &Hold{1},
 		&DiscardBy{Remove{1, "name", true, []uint64{1, 2}, 3}, Remover{true, 4, 5, 6, "rm", inode.Journal, true}},
 		&ReplaceBy{Rename{Parent: 1, Name: "a", NewParent: 2, NewName: "b", Hold: []uint64{1}}, Remover{true, 4, 5, 6, "mv", inode.Replaced, true}},
 		&Recover{[]TrashPlace{{1, 2}}, 3, Selection{4, true}, 5},

@@ -81,6 +81,7 @@ var ops = [...]func() Op{
 	OpRecover:      emptyOp[Recover],
 	OpPurgeEntries: emptyOp[PurgeEntries],
 	OpFillLink:     emptyOp[FillLink],
+	OpHold:         emptyOp[Hold],
 
 	OpBeginTerm:      emptyOp[BeginTerm],
 	OpBeginDigest:    emptyOp[BeginDigest],

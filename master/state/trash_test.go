@@ -446,6 +446,10 @@ func TestTrashAtRandom(t *testing.T) {
 				e, _ := c.kept.Trash().At(place(t))
 				c.try(&FillLink{e.Ino})
 			},
+			"hold": func(t *rapid.T) {
+				e, _ := c.kept.Trash().At(place(t))
+				c.tryAs(1, &Hold{e.Ino})
+			},
 			"purge": func(t *rapid.T) { c.try(&PurgeEntries{[]TrashPlace{place(t)}}) },
 			"expire": func(t *rapid.T) {
 				c.now += rapid.Int64Range(0, 20).Draw(t, "seconds") * 1e9

@@ -128,6 +128,7 @@ func TestTakeoverKeepsWhatIsOpen(t *testing.T) {
 	bothWays(t, func(c *takeover, replace func(), _ bool) {
 		const names = 400
 		c.must(errors.Join(os.MkdirAll(c.dir+"/a/b/c", 0o755), os.MkdirAll(c.dir+"/list", 0o755), os.MkdirAll(c.dir+"/from/job", 0o755)))
+		c.must(os.Mkdir(c.dir+"/removed", 0o755))
 		for i := range names {
 			c.must(os.Symlink("x", fmt.Sprintf("%s/list/%0100d", c.dir, i)))
 		}
@@ -144,6 +145,8 @@ func TestTakeoverKeepsWhatIsOpen(t *testing.T) {
 		c.must(err)
 		defer unix.Munmap(memory)
 		copy(memory, "dirty")
+		removed := c.open(c.dir+"/removed", unix.O_PATH)
+		c.must(os.Remove(removed.Name()))
 
 		replace()
 
@@ -161,6 +164,9 @@ func TestTakeoverKeepsWhatIsOpen(t *testing.T) {
 		c.must(unix.Msync(memory, unix.MS_SYNC))
 		c.wantText(c.open(c.mnt+"/mapped", 0), "dirty")
 		c.wantText(c.open(fmt.Sprintf("/proc/self/fd/%d/f", view.Fd()), 0), "past") // as from a working directory
+		if !c.released {
+			c.must(os.Chmod(fmt.Sprint("/proc/self/fd/", removed.Fd()), 0o700))
+		}
 		if rest, err := list.Readdirnames(0); len(head)+len(rest) != names {
 			c.t.Errorf("the listing has %d names (%v), want %d", len(head)+len(rest), err, names)
 		}

@@ -65,6 +65,7 @@ const (
 	Unlogged                          // the log has yet to name it
 	FailsReads                        // writes were given up, and no program has heard of it
 	Earlier                           // it has Failed only in an earlier mount on the same directory
+	Held                              // it has no name, and the master keeps it for the kernel
 )
 
 // File is an open file.

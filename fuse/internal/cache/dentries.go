@@ -15,9 +15,25 @@ func (n *Invalidator) Evict(at state.EntryName) notify.Notice {
 	})
 }
 
-// Forgotten reports whether the kernel has no inode for a directory.
-func (n *Invalidator) Forgotten(dir inode.Ino) bool {
-	return n.send(new(notify.Sender), notify.EncodeInode(n.nodes.Node(dir), -1, notify.WholeFile)) != nil
+// Forgotten reports whether the kernel has no inode of that number.
+func (n *Invalidator) Forgotten(ino inode.Ino) bool {
+	return n.send(new(notify.Sender), notify.EncodeInode(n.nodes.Node(ino), -1, notify.WholeFile)) != nil
+}
+
+// Uses reports whether the kernel keeps an inode after it was told to drop the dentries that are not in use. It is not
+// sure if the kernel cannot do that.
+func (n *Invalidator) Uses(ino inode.Ino) (uses, sure bool) {
+	if n.ch.Load() == nil { // a successor has not mounted yet
+		return true, true
+	}
+	if n.Forgotten(ino) {
+		return false, true
+	}
+	var refused atomic.Bool
+	pruned := notify.NewNotice(func(by *notify.Sender) {
+		refused.Store(n.send(by, notify.EncodePrune(n.nodes.Node(ino))) != nil)
+	}).Await(nearPatience)
+	return !pruned || !n.Forgotten(ino), !refused.Load()
 }
 
 // Probe finds out whether the kernel has a dentry, by expiring it. The answer is ENOENT if there is none. Linux takes

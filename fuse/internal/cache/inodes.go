@@ -2,6 +2,7 @@ package cache
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/varvefs/varve/fuse/internal/notify"
 	"github.com/varvefs/varve/fuse/internal/state"
@@ -29,6 +30,8 @@ type Inode struct {
 	refs int // handles and drops; guarded by the shard's mu
 
 	Locks state.LockOwners
+
+	trashPages atomic.Bool // see trash.go
 
 	mu       sync.Mutex
 	grants   grants

@@ -155,6 +155,7 @@ func (n *Invalidator) Data(ino inode.Ino) {
 	answers := o.refetch()
 	d := o.once(func(by *notify.Sender) { n.dropNow(by, o, WholeInode) })
 	n.await(o, WholeInode, answers, d)
+	n.DropTrashPages(o)
 	d.Then(func() {
 		o.dropping(-1)
 		n.Inodes.Close(o, false)

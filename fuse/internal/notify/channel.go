@@ -21,6 +21,7 @@ const (
 	notifyInode = 2 // FUSE_NOTIFY_INVAL_INODE
 	notifyEntry = 3 // FUSE_NOTIFY_INVAL_ENTRY
 	notifyStore = 4 // FUSE_NOTIFY_STORE
+	notifyPrune = 9 // FUSE_NOTIFY_PRUNE
 
 	// ExpireOnly ends an entry's TTL and leaves the rest alone: without it the
 	// kernel drops the whole tree below, evicts inodes with their pages, takes
@@ -100,6 +101,14 @@ func EncodeEntry(parent uint64, name string, flags uint32) []byte {
 	b = binary.NativeEndian.AppendUint32(b, flags)
 	b = append(b, name...)
 	return append(b, 0)
+}
+
+// EncodePrune makes a notification that drops those dentries of a node that are not in use. Linux refuses it before 6.18.
+func EncodePrune(node uint64) []byte {
+	const body = 24
+	b := appendHeader(make([]byte, 0, abi.OutHeaderSize+body), notifyPrune, body)
+	b = binary.NativeEndian.AppendUint32(b, 1) // nodes
+	return binary.NativeEndian.AppendUint64(append(b, make([]byte, 12)...), node)
 }
 
 // WithSize calls send with a notification that a file has at least size bytes, which must not be 0. Only a store into

@@ -7,15 +7,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/varvefs/varve/inode"
 )
 
 // The kernel does not report the end of a system call, so all that is known of one also ends by time.
-const (
-	attemptFor = 5 * time.Second
-	refusedFor = time.Minute
-)
+const attemptFor = 5 * time.Second
 
 // Table has the threads of one mount; the zero value is empty. Thread 0 stands for all that the mount cannot see.
 type Table struct {
@@ -23,18 +18,12 @@ type Table struct {
 
 	mu       sync.Mutex
 	attempts map[uint32]*attempt
-	refused  map[refusal]struct{}
 }
 
 // attempt is the second attempt of a system call.
 type attempt struct {
 	releases []func()
 	failed   func() bool // see MayFail; nil: the first attempt has
-}
-
-type refusal struct {
-	thread uint32
-	ino    inode.Ino
 }
 
 // Begin notes that a thread gets ESTALE.
@@ -104,24 +93,4 @@ func (t *Table) AtEnd(thread uint32, release func()) {
 	if a := t.attempts[thread]; a != nil && thread != 0 {
 		a.releases = append(a.releases, release)
 	}
-}
-
-// First reports whether this is the first time of late that a thread arrives at an inode.
-func (t *Table) First(thread uint32, ino inode.Ino) bool {
-	key := refusal{thread, ino}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if _, again := t.refused[key]; again {
-		return false
-	}
-	if t.refused == nil {
-		t.refused = map[refusal]struct{}{}
-	}
-	t.refused[key] = struct{}{}
-	time.AfterFunc(refusedFor, func() {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		delete(t.refused, key)
-	})
-	return true
 }

@@ -190,5 +190,5 @@ func (t *Aliases) NewStandIn(ino inode.Ino) uint64 {
 	if a := t.dirs[ino]; a != nil && a.move != nil {
 		a.doubt(EntryName{})
 	}
-	return standIn | t.store.Mount.standIns.Add(1)<<StandInBits&^nodeKind | uint64(ino)
+	return standIn | t.store.Mount.standIns.Add(1)<<StandInBits&^trashKind | uint64(ino)
 }

@@ -7,7 +7,8 @@ import (
 )
 
 // Nodes maps inode numbers to the kernel's node ids. They are the same but for
-// the mount's root, which the kernel always calls 1, for stand-ins (fuse/moved.go) and in views (views.go).
+// the mount's root, which the kernel always calls 1, for stand-ins (fuse/moved.go), in views (views.go) and for
+// files that were found in the trash (fuse/removed.go).
 // The root gets another number when it is restored from the trash.
 type Nodes struct {
 	Root  func() inode.Ino
@@ -19,7 +20,20 @@ const (
 	nodeKind = 0b111 << 61
 	standIn  = 0b100 << 61
 	viewNode = 0b101 << 61
+
+	trashKind = 0b1111 << 60 // stand-ins and trash nodes divide their kind by one more bit
+	trashNode = 0b1001 << 60
 )
+
+// TrashNode is the node id of a file that was found by a path through the trash. No notification reaches it but those
+// of cache.Invalidator.DropTrashPages.
+func TrashNode(ino inode.Ino) uint64 { return trashNode | uint64(ino) }
+
+// HasTrashNode reports whether an inode's number fits into a TrashNode.
+func HasTrashNode(ino inode.Ino) bool { return ino&trashKind == 0 }
+
+// InTrash reports whether a node is a TrashNode.
+func InTrash(node uint64) bool { return node&trashKind == trashNode }
 
 // Node is the node id of an inode, outside of views.
 func (n Nodes) Node(ino inode.Ino) uint64 {
@@ -33,6 +47,9 @@ func (n Nodes) Node(ino inode.Ino) uint64 {
 func (n Nodes) Ino(node uint64) inode.Ino {
 	if node == gofuse.FUSE_ROOT_ID {
 		return n.Root()
+	}
+	if InTrash(node) {
+		return inode.Ino(node &^ trashKind)
 	}
 	switch node & nodeKind {
 	case standIn:
@@ -55,4 +72,4 @@ type EntryName struct {
 const StandInBits = 48 // for the inode's number
 
 // StandsIn says whether a node is a stand-in.
-func StandsIn(node uint64) bool { return node&nodeKind == standIn }
+func StandsIn(node uint64) bool { return node&trashKind == standIn }

@@ -47,6 +47,9 @@ func (m *Manager) AfterApply(touched []inode.Ino, mount wire.Features, op state.
 	if !o.st.HasQuotas() && len(o.files) == 0 {
 		return
 	}
+	if op, ok := op.(*state.Hold); ok {
+		o.update(op.Ino, o.removedFrom(op.Ino))
+	}
 	for i, dir := range o.parents {
 		o.update(touched[i], dir)
 	}
@@ -124,6 +127,16 @@ func (o *orphans) update(ino, from inode.Ino) {
 	f.charge = o.sums.add(o.st.QuotasFor(nil, o.countedIn(ino), a.Uid, a.Gid), &use)
 }
 
+// removedFrom is the nearest living directory above the former name of a file in the trash; 0: there is none.
+func (o *orphans) removedFrom(ino inode.Ino) inode.Ino {
+	for dir := o.st.ParentOf(ino); o.st.InTrash(dir); dir = o.st.ParentOf(dir) {
+		if living := o.st.Mirrors(dir); living != 0 {
+			return living
+		}
+	}
+	return 0
+}
+
 // countedIn is the directory whose quotas count an inode; 0: none.
 func (o *orphans) countedIn(ino inode.Ino) inode.Ino {
 	f := o.files[ino]
@@ -147,8 +160,8 @@ func (o *orphans) uncounted(ino inode.Ino, quotas []state.Quota) ([]state.Quota,
 	return slices.DeleteFunc(quotas, func(q state.Quota) bool { return slices.Contains(f.charge.of, q.Of) }), true
 }
 
-// used is the usage that tools show: with the bytes of orphans, but not their inodes. Mounts hold every small file for
-// a second after its removal, and a user who has removed one expects to see one less.
+// used is the usage that tools show: with the bytes of orphans, but not their inodes. Mounts hold a file for
+// a moment after its removal, and a user who has removed one expects to see one less.
 func (o *orphans) used(of state.QuotaOf) inode.Usage {
 	use, open := o.st.Used(of), o.sums[of]
 	open[inode.UsedInodes] = 0
