@@ -28,23 +28,32 @@ func (c *Client) notifyRecall(work []*fileproto.Revocation) {
 	if t == nil {
 		return
 	}
+	all, batches := t.(interface{ Closed([]inode.Ino) })
+	var closed []inode.Ino
 	for _, w := range work {
 		for _, name := range w.Names {
 			t.Entry(w.Ino, name)
 		}
 		n := nodeOf(w.Node)
 		n.mu.Lock()
-		paged := n.paged
+		paged, idle := n.paged, n.dir == nil && n.opens == 0
 		n.mu.Unlock()
 		contents, names := w.Stale()
 		if names {
 			n.tellNames(t)
 		}
-		if contents && paged {
+		switch {
+		case !contents:
+		case batches && idle && len(work) > 1:
+			closed = append(closed, w.Ino)
+		case paged:
 			t.Data(w.Ino)
-		} else if contents {
+		default:
 			t.Attr(w.Ino)
 		}
+	}
+	if len(closed) > 0 {
+		all.Closed(closed)
 	}
 }
 

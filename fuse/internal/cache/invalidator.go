@@ -162,6 +162,34 @@ func (n *Invalidator) Data(ino inode.Ino) {
 	})
 }
 
+// Closed is Data for many inodes that are not open. The kernel holds none of their pages, so one goroutine sends all
+// notifications: to start one and wait for it costs more than a notification.
+func (n *Invalidator) Closed(inos []inode.Ino) {
+	if n.ch.Load() == nil {
+		return
+	}
+	var idle []inode.Ino
+	for _, ino := range inos {
+		if n.Inodes.Get(ino) == nil {
+			idle = append(idle, ino)
+		} else { // a RELEASE or a drop is in work
+			n.Data(ino)
+		}
+	}
+	var sent atomic.Int64
+	if notify.NewNotice(func(by *notify.Sender) {
+		for _, ino := range idle {
+			n.sendInode(by, ino, 0, notify.WholeFile)
+			sent.Add(1)
+		}
+	}).Await(nearPatience) {
+		return
+	}
+	for _, ino := range idle[sent.Load():] {
+		n.Data(ino)
+	}
+}
+
 // Pages is Data for some bytes of an open inode.
 func (n *Invalidator) Pages(o *Inode, s Span) { n.pages(o, s) }
 
