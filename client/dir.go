@@ -262,15 +262,20 @@ func (d *Dir) Sync(ctx context.Context) error {
 	return d.file.syncFailure(ctx)
 }
 
-// install takes over a page of the listing, on the read goroutine.
-func (d *Dir) install(k *session.Call, cookie uint64, r *wire.ReadDirReply) {
+// installEntries takes over the inodes of a page, on the read goroutine.
+func (c *Client) installEntries(k *session.Call, r *wire.ReadDirReply) {
 	for i := range r.Entries {
 		e := wire.EntryReply{Attr: r.Entries[i].Attr, Rights: r.Entries[i].Rights &^ inode.D}
 		if i < len(r.Chunks) && r.Chunks[i].Chunk != 0 {
 			e.Chunks = r.Chunks[i : i+1]
 		}
-		d.c.installNode(k, &e)
+		c.installNode(k, &e)
 	}
+}
+
+// install takes over a page of the listing, on the read goroutine.
+func (d *Dir) install(k *session.Call, cookie uint64, r *wire.ReadDirReply) {
+	d.c.installEntries(k, r)
 	d.loaded, d.page, d.at, d.end, d.parent = true, r.Entries, cookie, r.End, r.Parent
 	n := d.n
 	n.mu.Lock()

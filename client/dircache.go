@@ -23,7 +23,8 @@ type dirState struct {
 	lastLink string      // the name that the last early Link has made; it may mean something else by now
 	byNumber []inode.Ino // see sorted; nil: not made yet
 
-	walk walk
+	walk     walk
+	numbered numbered
 
 	inherited []string // names that the kernel may have from an earlier process
 

@@ -9,7 +9,8 @@
 //	access control    credential.go keys.go exports.go rule.go extra.go
 //	inodes            node.go cond.go table.go host.go owner.go release.go attrs.go sets.go atime.go xattr*.go
 //	capabilities      rights.go recall.go glimpse.go notify.go claim.go linkclaims.go idle.go
-//	names             names.go dir.go dircache.go statahead.go make.go link.go remove.go rename.go trash.go snapdir.go
+//	names             names.go dir.go dircache.go statahead.go series.go make.go link.go remove.go rename.go trash.go
+//	                  snapdir.go
 //	async operations  early.go unlogged.go numbers.go intentfile.go resume.go
 //	open files        file.go hold.go failure.go lock.go lostlock.go allocate.go copyrange.go share.go
 //	successors        save.go suspend.go successor.go inherit.go losses.go

@@ -55,7 +55,7 @@ func (c *Client) lookup(ctx context.Context, parent inode.Ino, name string) (Nod
 	if err != nil {
 		return Node{}, err
 	}
-	p.missed()
+	p.missed(name, reply.Found)
 	if !reply.Found {
 		if c.unlisted(parent, name) {
 			out.EntryTTL = 0
@@ -72,6 +72,9 @@ func (c *Client) cached(ctx context.Context, p *node, name string) (out Node, ok
 	ttl := p.dir.lend(p, name)
 	if ok && ino == 0 && ttl > 0 {
 		p.dir.put(p, name, 0) // the kernel will have it: void must know the name
+	}
+	if ino != 0 {
+		p.found(name, false)
 	}
 	p.mu.Unlock()
 	if !ok {

@@ -55,6 +55,8 @@ type node struct {
 	target []byte
 	xattrs xattrCache
 
+	reads readWindow
+
 	dir  *dirState // of a directory
 	data *fileData // of a file that was read or written
 }

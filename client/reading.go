@@ -44,6 +44,9 @@ func (f *File) BeginRead(ctx context.Context, p []byte, off int64) (Reading, err
 	if err := f.c.policy.enabled(auth.Read); err != nil {
 		return Reading{}, err
 	}
+	if off == 0 {
+		n.readOn()
+	}
 	if err := f.enter(ctx, inode.R); err != nil {
 		return Reading{}, err
 	}

@@ -10,7 +10,7 @@ import (
 
 // A program that walks through files by their names, without a listing, would ask the master for each. So lookups that
 // miss in quick succession have the directory read in the background, with attributes and the places of small files.
-// What is fetched in vain is bounded by a multiple of the misses.
+// What is fetched in vain is bounded by a multiple of the misses. Numbered names are left to series.go.
 
 const (
 	walkGap     = 50 * time.Millisecond // between two misses of one walk
@@ -28,9 +28,12 @@ type walk struct {
 }
 
 // missed notes that the master has answered a lookup in the directory, and begins to fetch its entries if that pays.
-func (n *node) missed() {
+func (n *node) missed(name string, found bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if found && n.found(name, true) {
+		return
+	}
 	c, d, now := n.c, n.dir, n.c.now()
 	if !n.can(inode.D) || n.inTrash() || n.ino.IsSnapDir() || n.attr.Size > uint64(c.table.limit.Load()/walkMostDir) {
 		return

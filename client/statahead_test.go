@@ -10,7 +10,7 @@ func TestWalkFetchesEntriesInBatches(t *testing.T) {
 	maker, walker := c.connect(nil), c.connect(nil)
 	const files = 3 * walkPage
 	for i := range files {
-		f := create(t, maker, fmt.Sprint(i))
+		f := create(t, maker, fmt.Sprint(2*i)) // no series
 		write(t, f, []byte("small"), 0)
 		_ = f.Close()
 	}
@@ -26,7 +26,7 @@ func TestWalkFetchesEntriesInBatches(t *testing.T) {
 		}
 		root.dir.walk.last = walker.now() + 1e12 // a busy machine is no pause of the program
 		root.mu.Unlock()
-		found, err := walker.Lookup(bg, walker.Root(), fmt.Sprint(i))
+		found, err := walker.Lookup(bg, walker.Root(), fmt.Sprint(2*i))
 		if err != nil || found.Attr.Size != 5 {
 			t.Fatalf("file %d: size %d, %v", i, found.Attr.Size, err)
 		}

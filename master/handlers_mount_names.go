@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/series"
 	"github.com/varvefs/varve/master/internal/chunks"
 	"github.com/varvefs/varve/master/internal/confine"
 	"github.com/varvefs/varve/master/internal/pipeline"
@@ -404,7 +405,7 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 		reply.Parent = q.s.rule().Root
 	}
 	view, skipped, last := l.st.Trash().ViewOf(sessionID(q.s)), 0, m.Cookie
-	ok := q.s.readDir(l.st, m.Ino, m.Cookie, func(name string, cookie uint64, ino inode.Ino) bool {
+	ok := l.eachEntry(q.s, m, func(name string, cookie uint64, ino inode.Ino) bool {
 		if len(reply.Entries) == limit || skipped == maxReadDir {
 			reply.End = false
 			return false
@@ -431,6 +432,20 @@ func (l *loop) readDir(q *request, m *wire.ReadDir) {
 		l.describePage(q, m, reply)
 		l.reply(q, reply)
 	}
+}
+
+// eachEntry calls fn with the names that m asks for, until it returns false. It reports whether m is about a directory.
+func (l *loop) eachEntry(s *session, m *wire.ReadDir, fn func(name string, cookie uint64, ino inode.Ino) bool) bool {
+	if m.After == "" {
+		return s.readDir(l.st, m.Ino, m.Cookie, fn)
+	}
+	for name := m.After; !l.st.InTrash(m.Ino); {
+		name = series.Next(name, int(m.Suffix))
+		if ino, found := s.lookup(l, m.Ino, name); name == "" || !found || !fn(name, 0, ino) {
+			break
+		}
+	}
+	return l.attr(m.Ino).Kind == inode.Dir
 }
 
 // describePage fills in the attributes of a page of names, and grants capabilities.

@@ -298,6 +298,10 @@ type ReadDir struct {
 	// Ahead: no program waits for it. The reply has Chunks, and only the attributes that come with R count. With the
 	// feature Release5.
 	Ahead bool
+	// After, with Ahead and in place of Cookie, asks for the numbered names that follow this one, up to the first that
+	// does not exist. Their numbers end Suffix bytes before their ends. The entries have no cookies.
+	After  string
+	Suffix uint8
 }
 
 func (*ReadDir) Kind() Kind { return KindReadDir }
@@ -307,6 +311,8 @@ func (m *ReadDir) Fields(c *codec.Codec) {
 	c.U32(&m.Max)
 	if has(c, Release5) {
 		c.Bool(&m.Ahead)
+		c.Str(&m.After, inode.NameMax)
+		c.U8(&m.Suffix)
 	}
 }
 
