@@ -294,4 +294,9 @@ func TestQuotaCountsHeldFile(t *testing.T) {
 	}
 	a.must(&wire.Release{Rights: []wire.Held{{Ino: f, Open: true}}}, &wire.Empty{})
 	a.fails(grow(1), status.ReadOnly)
+	a.must(&wire.Remove{Parent: inode.Root, Name: "d", Dir: true, Ino: d, Open: true}, &wire.RemoveReply{})
+	var list wire.QuotaList
+	if a.ask(wire.AskListQuotas, wire.QuotaListArgs{}, &list); len(list.Quotas) > 0 {
+		t.Errorf("the quota of a removed directory is listed: %+v", list)
+	}
 }

@@ -227,7 +227,8 @@ func (m *Manager) List(mount *access.Caller, args *wire.QuotaListArgs) *wire.Quo
 			reply.Next = i
 			break
 		}
-		if of := all[i].Of; of.Kind == state.DirQuota && !everywhere && who.Reach(inode.Ino(of.ID)) != nil {
+		dir := inode.Ino(all[i].Of.ID) // a mount may still hold one that was removed
+		if all[i].Of.Kind == state.DirQuota && (m.attr(dir).Nlink == 0 || !everywhere && who.Reach(dir) != nil) {
 			continue
 		}
 		if all[i].Of.Kind != state.DirQuota && args.User == nil && hidesOwners(mount) {
