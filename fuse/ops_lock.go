@@ -61,7 +61,11 @@ func (f *fileSystem) SetLkw(cancel <-chan struct{}, in *gofuse.LkIn) (code gofus
 	if h == nil {
 		return gofuse.EBADF
 	}
-	for request := f.context(cancel, &in.InHeader); ; {
+	request := f.context(cancel, &in.InHeader)
+	if in.Lk.Typ == unix.F_UNLCK { // it waits for no lock
+		return f.setLock(request, h, in, false)
+	}
+	for {
 		pause := f.conn.NextPause()
 		ctx, stop := context.WithCancelCause(request)
 		go func() {

@@ -38,10 +38,24 @@ func Mappings(thread, minor uint32) ([]Mapping, error) {
 	return readMappings(fmt.Sprintf("/proc/%d/maps", thread), minor)
 }
 
-func readMappings(name string, minor uint32) (list []Mapping, err error) {
+func readMappings(name string, minor uint32) ([]Mapping, error) {
+	var list []Mapping
+	err := timeout.Run(mapsPatience, func() (err error) {
+		if list, err = queryMappings(name, minor); err != nil {
+			list, err = parseMappings(name, minor)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return list, nil
+}
+
+func parseMappings(name string, minor uint32) (list []Mapping, err error) {
 	const addresses, rights, offset, device, number = 0, 1, 2, 3, 4 // fields in proc_pid_maps(5)
-	var text []byte
-	if err := timeout.Run(mapsPatience, func() (err error) { text, err = os.ReadFile(name); return err }); err != nil {
+	text, err := os.ReadFile(name)
+	if err != nil {
 		return nil, err
 	}
 	own := fmt.Sprintf("00:%02x", minor)

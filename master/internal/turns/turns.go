@@ -15,7 +15,7 @@ const (
 	// Gap is the time within which an owner that locks again comes back at once.
 	Gap = 2e6
 	// A turn lasts factor times its first hold, which has the hand-over of the file in it.
-	factor            = 4
+	factor            = 8
 	shortest, longest = 5e6, 100e6
 )
 
