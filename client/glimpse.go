@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"slices"
 	"syscall"
 
 	"github.com/varvefs/varve/chunk"
@@ -67,7 +68,7 @@ func (c *Client) tail(m *wire.ReadTail) *wire.TailReply {
 	defer n.unpin()
 	n.mu.Lock()
 	g, serves := n.glimpse()
-	serves = serves && n.can(inode.R) && m.Off <= inode.SizeMax && g.Size < m.Off+wire.MaxTail
+	serves = serves && n.can(inode.R) && m.Off <= inode.SizeMax && g.Size < m.Off+wire.TailWindow
 	n.mu.Unlock()
 	if !serves {
 		return &wire.TailReply{}
@@ -75,7 +76,7 @@ func (c *Client) tail(m *wire.ReadTail) *wire.TailReply {
 	f, p := &File{c: c, n: n, flags: syscall.O_NOATIME}, make([]byte, min(m.Len, wire.MaxTail))
 	f.stream.Close() // nothing is read ahead
 	got, err := f.ReadAt(c.ctx, p, int64(m.Off))
-	if err != nil || got == wire.MaxTail { // the file has grown meanwhile, and the reader may want more
+	if err != nil {
 		return &wire.TailReply{}
 	}
 	c.met.glimpses.Inc()
@@ -153,10 +154,18 @@ func (f *File) readTail(ctx context.Context, p []byte, off int64) (n int, served
 	f.n.mu.Lock()
 	asks := f.n.caps.Held() == 0 && !f.n.data.Pending() && f.readFailure() == nil
 	f.n.mu.Unlock()
-	var reply wire.TailReply
-	req := &wire.ReadTail{Ino: f.n.ino, Off: uint64(off), Len: uint32(min(len(p), wire.MaxTail))}
-	if !asks || f.c.ses.Do(ctx, req, &reply, nil) != nil || !reply.Served || chunk.Sum(reply.Bytes) != reply.Sum {
+	if !asks {
 		return 0, false
 	}
-	return copy(p, reply.Bytes), f.fence.err() == nil
+	for piece := range slices.Chunk(p, wire.MaxTail) {
+		var reply wire.TailReply
+		req := &wire.ReadTail{Ino: f.n.ino, Off: uint64(off) + uint64(n), Len: uint32(len(piece))}
+		if f.c.ses.Do(ctx, req, &reply, nil) != nil || !reply.Served || chunk.Sum(reply.Bytes) != reply.Sum {
+			return 0, false
+		}
+		if n += copy(piece, reply.Bytes); len(reply.Bytes) < len(piece) {
+			break
+		}
+	}
+	return n, f.fence.err() == nil
 }

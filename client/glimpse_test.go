@@ -85,16 +85,35 @@ func TestLookingTakesNothingFromTheWriter(t *testing.T) {
 	}
 }
 
+func TestFollowerOfAFastLogRevokesNothing(t *testing.T) {
+	writer, looker, f := besideWriter(t)
+	data := bytes.Repeat([]byte("0123456789abcde"), wire.MaxTail/4)
+	write(t, f, data, 0)
+	follower, err := looker.OpenFile(bg, f.Ino(), syscall.O_RDONLY)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer follower.Close()
+	for _, room := range []int{wire.MaxTail, wire.MaxTail + 1, 2 * len(data)} {
+		if got, want := readUncached(t, follower, 7, room), data[7:min(7+room, len(data))]; !bytes.Equal(got, want) {
+			t.Errorf("%d bytes of %d, or others", len(got), len(want))
+		}
+	}
+	if n := writer.met.recalls.Get(); !holds(f.n, inode.W) || holds(follower.n, inode.R) {
+		t.Errorf("the writer has lost W, after %d revocations", n)
+	}
+}
+
 func TestReadFarFromTheEndAcquiresR(t *testing.T) {
 	_, looker, f := besideWriter(t)
-	data := bytes.Repeat([]byte("0123456789abcdef"), wire.MaxTail/8)
+	data := bytes.Repeat([]byte("0123456789abcdef"), wire.TailWindow/16)
 	write(t, f, data, 0)
 	reader, err := looker.OpenFile(bg, f.Ino(), syscall.O_RDONLY)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer reader.Close()
-	if got := readUncached(t, reader, 0, 1<<20); !bytes.Equal(got, data) || !holds(reader.n, inode.R) {
+	if got := readUncached(t, reader, 0, 2*len(data)); !bytes.Equal(got, data) || !holds(reader.n, inode.R) {
 		t.Errorf("%d bytes of %d; R is held: %v", len(got), len(data), holds(reader.n, inode.R))
 	}
 }

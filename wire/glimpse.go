@@ -38,8 +38,12 @@ func (m *GlimpseReply) Fields(c *codec.Codec) {
 	})
 }
 
-// MaxTail is how far before the end of a file a ReadTail may begin.
-const MaxTail = 256 << 10
+const (
+	// MaxTail is the most that one ReadTail brings, so that it does not hold up a slow connection.
+	MaxTail = 256 << 10
+	// TailWindow is how far before the end of a file it may begin.
+	TailWindow = 2 << 20
+)
 
 // ReadTail reads near the end of a file that another mount writes. The master passes it on to that mount, and the
 // answer back. Reply: TailReply.
