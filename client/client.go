@@ -95,6 +95,10 @@ type Client struct {
 
 	laterMu  sync.Mutex
 	released map[inode.Ino]struct{} // no longer open here, to be told
+
+	// removals is read-locked by each call that may take the last name of a file. An async link, which the master would
+	// then refuse, only tries to lock it.
+	removals sync.RWMutex
 }
 
 // Connect opens a session and returns when a master has granted it. Masters

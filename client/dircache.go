@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
 )
 
 // dirState is what is known of the names in one directory. It is guarded by
@@ -11,6 +12,7 @@ import (
 type dirState struct {
 	names    map[string]inode.Ino // 0: the name does not exist
 	complete bool                 // what is not in names does not exist
+	filter   wire.NameFilter      // nor does what is not in names, and what this lacks
 	list     []listed             // the whole listing in the master's order; nil: not known
 	parent   inode.Ino
 	version  uint64      // raised by every change of names that was not in a reply to ReadDir
@@ -18,6 +20,8 @@ type dirState struct {
 	telling  int         // goroutines that have taken names from voided and pass them to the Notifier
 	refused  bool        // W was asked for in vain, and has not come since
 	lent     int64       // monotonic: until then the kernel may have names
+	lost     int64       // monotonic: when D was last revoked; 0: never
+	locked   []string    // names that calls are changing: see namelock.go
 	listing  int         // ReadDirs under way: no name may change early
 	changes  uint64      // early changes so far
 	lastLink string      // the name that the last early Link has made; it may mean something else by now
@@ -72,7 +76,7 @@ func (d *dirState) full(n *node, name string) bool {
 	if _, known := d.names[name]; known || !n.c.table.crowded() {
 		return false
 	}
-	d.complete, d.list = false, nil
+	d.complete, d.filter, d.list = false, nil, nil
 	d.version++
 	return true
 }
@@ -85,7 +89,7 @@ func (d *dirState) look(n *node, name string) (ino inode.Ino, ok bool) {
 	if ino, ok = d.names[name]; ok {
 		return ino, true
 	}
-	return 0, d.complete
+	return 0, d.complete || d.filter.Lacks(name)
 }
 
 // changed forgets names that another mount has changed. n.mu is held.
@@ -96,7 +100,7 @@ func (d *dirState) changed(n *node, names []string) {
 			n.c.table.names.Add(-1)
 		}
 	}
-	d.complete, d.list = false, nil
+	d.complete, d.filter, d.list = false, nil, nil
 	d.version++
 }
 
@@ -112,7 +116,7 @@ func (d *dirState) void(n *node) {
 	}
 	n.c.table.names.Add(-int64(len(d.names)))
 	clear(d.names)
-	d.complete, d.list, d.byNumber = false, nil, nil
+	d.complete, d.filter, d.list, d.byNumber = false, nil, nil, nil
 	d.version++
 }
 

@@ -10,7 +10,7 @@
 //	inodes            node.go cond.go table.go host.go owner.go release.go attrs.go sets.go atime.go xattr*.go
 //	capabilities      rights.go recall.go glimpse.go notify.go claim.go linkclaims.go idle.go
 //	names             names.go dir.go dircache.go statahead.go series.go make.go link.go remove.go rename.go trash.go
-//	                  snapdir.go
+//	                  snapdir.go namelock.go
 //	async operations  early.go unlogged.go numbers.go intentfile.go resume.go
 //	open files        file.go hold.go failure.go lock.go lostlock.go allocate.go copyrange.go share.go
 //	successors        save.go suspend.go successor.go inherit.go losses.go
@@ -63,11 +63,12 @@
 //
 // # Locks
 //
-// Order: node.mu, then one of table.mu, budget.mu, newFiles.mu, Client.taskMu, Client.laterMu, smallFiles.mu, Client.runMu and the
+// Order: names (namelock.go) and Client.removals, which last for a call. Then
+// node.mu, then one of table.mu, budget.mu, newFiles.mu, Client.taskMu, Client.laterMu, smallFiles.mu, Client.runMu and the
 // locks of packages session, reader and servers, none of which is held while another of them is taken, but
 // for table.mu before cache.mu of reader, and what the comment of reader says: lenders.mu before the lock of
 // servers, and lender.mu before Client.runMu. No two nodes' mu are held together.
-// None of them is held while waiting for the network, for memory or for the
+// From node.mu on, none is held while waiting for the network, for memory or for the
 // kernel; node.await releases node.mu. Read goroutines of connections take them.
 //
 // Releasing node.mu starts the effects that package writeback has asked for meanwhile (nodeLock).

@@ -27,6 +27,10 @@ func (c *Client) Link(ctx context.Context, ino, parent inode.Ino, name string) (
 		return Node{}, err
 	}
 	defer admitted.end()
+	if err := p.lockName(ctx, name); err != nil {
+		return Node{}, err
+	}
+	defer p.unlockName(name)
 	c.claim(ctx, p, name)
 	n := c.table.get(ino)
 	defer n.unpin()
@@ -74,9 +78,10 @@ func fewLinks(n *node) bool {
 // linkEarly gives an inode another name before the master knows of it. It needs W on the inode, too: with
 // the only name that the master knows another mount could remove the inode before the master hears of this one.
 func (c *Client) linkEarly(a *change, p, n *node, name string) (out Node, ok bool) {
-	if !c.early.ready() || c.early.concerns(p, name) {
+	if !c.early.ready() || c.early.concerns(p, name) || !c.removals.TryLock() {
 		return Node{}, false
 	}
+	defer c.removals.Unlock()
 	n.mu.Lock()
 	ok = n.attr.Kind != inode.Dir && n.queueable() && !n.orphan && fewLinks(n)
 	if ok {

@@ -115,6 +115,10 @@ func (c *Client) make(ctx context.Context, p *node, m wire.Make, flags uint32) (
 		return Node{}, nil, err
 	}
 	defer admitted.end()
+	if err := p.lockName(ctx, m.Name); err != nil {
+		return Node{}, nil, err
+	}
+	defer p.unlockName(m.Name)
 	c.claim(ctx, p, m.Name)
 	c.learnACL(ctx, p)
 	m.Want = c.early.wanted()

@@ -102,7 +102,10 @@ func (c *Client) installEntry(k *session.Call, parent inode.Ino, name string, r 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.grant(k, r.DirRights, inode.W)
-	out.EntryTTL, _ = p.learnName(k, name, r.Attr.Ino, r.DirRights)
+	var backed bool
+	if out.EntryTTL, backed = p.learnName(k, name, r.Attr.Ino, r.DirRights); backed && r.Names != nil && p.can(inode.D) {
+		p.dir.filter = r.Names
+	}
 	return out
 }
 

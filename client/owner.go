@@ -110,6 +110,7 @@ func (n nodeOwner) Revoking(it *fileproto.Revocation) {
 		n.dir.changed(n.node, it.Names)
 	case it.Gone&inode.D != 0:
 		n.dir.void(n.node)
+		n.dir.lost = n.c.now()
 	}
 }
 

@@ -27,6 +27,12 @@ func (c *Client) RemoveBy(ctx context.Context, parent inode.Ino, name string, di
 		return err
 	}
 	defer admitted.end()
+	if err := p.lockName(ctx, name); err != nil {
+		return err
+	}
+	defer p.unlockName(name)
+	c.removals.RLock()
+	defer c.removals.RUnlock()
 	c.claim(ctx, p, name)
 	if !dir {
 		c.claimLinked(ctx, p, name)
@@ -188,7 +194,7 @@ func (n *node) removable(dir bool) bool {
 	if n.attr.Flags&inode.SnapRoot != 0 {
 		return false
 	}
-	return !dir || n.can(inode.W) && n.attr.Size == 0 && n.opens == 0 && n.directory().listing == 0
+	return !dir || n.can(inode.W) && n.attr.Size == 0 && n.opens == 0 && n.directory().listing == 0 && len(n.dir.locked) == 0
 }
 
 // namedElsewhere says whether the inode has more names than so many in one directory. Other mounts can then see it

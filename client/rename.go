@@ -48,6 +48,13 @@ func (c *Client) RenameBy(ctx context.Context, parent inode.Ino, name string, ne
 		return err
 	}
 	defer admitted.end()
+	unlock, err := lockNames(ctx, p, name, q, newName)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	c.removals.RLock()
+	defer c.removals.RUnlock()
 	c.claim(ctx, p, name)
 	c.claim(ctx, q, newName)
 	r := &renaming{

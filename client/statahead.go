@@ -13,10 +13,11 @@ import (
 // What is fetched in vain is bounded by a multiple of the misses. Numbered names are left to series.go.
 
 const (
-	walkGap     = 50 * time.Millisecond // between two misses of one walk
-	walkMisses  = 8                     // that earn a page
-	walkPage    = 256                   // entries
-	walkMostDir = 8                     // a directory with more than this part of the table of inodes would displace it
+	walkGap       = 50 * time.Millisecond // between two misses of one walk
+	walkAfterLoss = time.Second           // in which a mount that has lost D and has W again fetches nothing
+	walkMisses    = 8                     // that earn a page
+	walkPage      = 256                   // entries
+	walkMostDir   = 8                     // a directory with more than this part of the table of inodes would displace it
 )
 
 // walk is the run of misses in one directory. Guarded by node.mu.
@@ -36,6 +37,9 @@ func (n *node) missed(name string, found bool) {
 	}
 	c, d, now := n.c, n.dir, n.c.now()
 	if !n.can(inode.D) || n.inTrash() || n.ino.IsSnapDir() || n.attr.Size > uint64(c.table.limit.Load()/walkMostDir) {
+		return
+	}
+	if n.can(inode.W) && d.lost != 0 && now < d.lost+int64(walkAfterLoss) { // the next turn would void the page
 		return
 	}
 	w := &d.walk

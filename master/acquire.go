@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/confine"
@@ -46,7 +47,7 @@ func (l *loop) acquireDir(q *request, m *wire.Acquire) {
 	if !l.settled(q, m.Ino) {
 		return
 	}
-	if !l.caps.Contended(m.Ino) {
+	if !l.caps.Contended(q.s.id, m.Ino) {
 		l.caps.GrantNames(q.s.id, m.Ino)
 	}
 	l.caps.GrantAlone(q.s.id, m.Ino, m.Rights&inode.W != 0)
@@ -141,6 +142,24 @@ func (l *loop) inTurn(q *request, ino inode.Ino, shared bool) bool {
 		q.turn = l.caps.Queue(q.s.id, ino, shared, q.again)
 	}
 	return q.turn.Due()
+}
+
+// inDirTurn reports whether q may look at a directory now. If it has to wait for its mount's turn there, it is served
+// again. One that has gone on before does not wait a second time.
+func (l *loop) inDirTurn(q *request, dir inode.Ino) bool {
+	if q.arrived != 0 {
+		return true
+	}
+	left := l.caps.AwaitTurn(q.s.id, dir)
+	if left == 0 {
+		return true
+	}
+	over := wait.Condition{Event: wait.TurnOver, Key: uint64(dir)}
+	if l.waits.Count(over) == 0 {
+		host{l}.After(time.Duration(left), func() { l.waits.Wake(over) })
+	}
+	l.waits.Until(over, q.again)
+	return false
 }
 
 func (q *request) yieldTurn() {

@@ -36,7 +36,7 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 		l.refuse(q, status.NameTooLong)
 		return
 	}
-	if !l.settled(q, m.Parent) || !l.trashSettled(q, m.Parent, m.Name) {
+	if !l.inDirTurn(q, m.Parent) || !l.settled(q, m.Parent) || !l.trashSettled(q, m.Parent, m.Name) {
 		return // its names are being changed by another mount that alone knows them
 	}
 	if l.lookupTrash(q, m) {
@@ -60,8 +60,24 @@ func (l *loop) lookup(q *request, m *wire.Lookup) {
 	if found {
 		l.describe(q.s, ino, reply)
 		l.show(q, &reply.Attr)
+	} else if reply.DirRights&inode.D != 0 {
+		reply.Names = l.filterNames(q, &parent)
 	}
 	l.reply(q, reply)
+}
+
+// filterNames spares a mount the lookups of the names that it makes in its turn. A credential may not allow listings.
+func (l *loop) filterNames(q *request, dir *inode.Attr) wire.NameFilter {
+	if dir.Size > wire.MaxFiltered || !q.conn.Has(wire.Release5) || q.s.confined() ||
+		l.conflicts.MarkedByOthers(dir.Ino, q.s.id) || !l.caps.FirstMisses(q.s.id, dir.Ino) {
+		return nil
+	}
+	filter := wire.NewNameFilter(int(dir.Size))
+	q.s.readDir(l.st, dir.Ino, 0, func(name string, _ uint64, _ inode.Ino) bool {
+		filter.Add(name)
+		return true
+	})
+	return filter
 }
 
 // describe fills in what a mount wants to know of an inode that it has found:
@@ -450,7 +466,7 @@ func (l *loop) eachEntry(s *session, m *wire.ReadDir, fn func(name string, cooki
 
 // describePage fills in the attributes of a page of names, and grants capabilities.
 func (l *loop) describePage(q *request, m *wire.ReadDir, reply *wire.ReadDirReply) {
-	if l.conflicts.MarkedByOthers(m.Ino, q.s.id) || l.caps.Contended(m.Ino) {
+	if l.conflicts.MarkedByOthers(m.Ino, q.s.id) || l.caps.Contended(q.s.id, m.Ino) {
 		reply.DirRights = l.caps.Holds(m.Ino, q.s.id) &^ inode.D // the listing may not be kept
 	} else {
 		reply.DirRights = l.caps.GrantNames(q.s.id, m.Ino)

@@ -86,6 +86,8 @@ type EntryReply struct {
 	Lease     bool
 	Chunks    []ChunkLoc
 	Target    []byte // of a symbolic link
+	// Names may come with D for a name that was not found. What it lacks is absent, too. With the feature Release5.
+	Names NameFilter
 }
 
 func (*EntryReply) Kind() Kind { return KindEntryReply }
@@ -103,6 +105,9 @@ func (m *EntryReply) Fields(c *codec.Codec) {
 	c.Bool(&m.Lease)
 	codec.List(c, &m.Chunks, maxItems, chunkLocSize, func(c *codec.Codec, l *ChunkLoc) { l.Fields(c) })
 	c.Bytes(&m.Target, maxText)
+	if has(c, Release5) {
+		c.Bytes((*[]byte)(&m.Names), filterBytes*MaxFiltered)
+	}
 }
 
 // Make creates an inode of any kind under Name; an empty Name makes a file

@@ -65,7 +65,7 @@ const aloneAfter = 4
 // directory, or have a name of it in its cache, before W was revoked and all changes have come.
 func (m *Manager) GrantAlone(id uint64, dir inode.Ino, want bool) inode.Rights {
 	s := m.sessions[id]
-	if !want || s == nil || m.writes(id, dir) || s.TooOld(dir) || m.paused(s, dir) || m.Contended(dir) || m.Queued(dir) {
+	if !want || s == nil || m.writes(id, dir) || s.TooOld(dir) || m.paused(s, dir) || m.Contended(id, dir) || m.Queued(dir) {
 		return m.table.Holds(dir, id)
 	}
 	if m.table.Others(dir, id) != 0 {

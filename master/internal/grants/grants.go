@@ -6,6 +6,7 @@
 //   - revoke.go takes capabilities away, with the mount's answer or without.
 //   - queue.go has the order in which waiting requests are served.
 //   - patterns.go saves revocations where it knows how an inode is used.
+//   - dirturns.go lets a few mounts take turns in a directory that they all keep changing.
 //   - claims.go decides what a mount keeps on a new connection.
 //   - openers.go knows where a file is open without R.
 //
@@ -141,7 +142,9 @@ func New(host Host) *Manager {
 		View: table, host: host, table: table, contended: caps.NewContended(),
 		sessions: map[uint64]*session{}, openers: openers{},
 		queues: map[inode.Ino]*queue{}, tenures: map[inode.Ino]Moment{},
-		patterns: patterns{crowds: map[inode.Ino]int64{}, migrations: map[inode.Ino]migration{}},
+		patterns: patterns{
+			crowds: map[inode.Ino]int64{}, migrations: map[inode.Ino]migration{}, turns: map[inode.Ino]*dirTurns{},
+		},
 	}
 }
 

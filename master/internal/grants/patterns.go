@@ -18,6 +18,7 @@ const crowdedFor = 100e6 // nanoseconds
 type patterns struct {
 	crowds     map[inode.Ino]int64 // until when
 	migrations map[inode.Ino]migration
+	turns      map[inode.Ino]*dirTurns
 }
 
 // A file is migratory if the last mount that took it from a writer to read it went on to write it, as with a counter

@@ -79,6 +79,7 @@ func (m *Manager) SilentWriter(match func(inode.Ino) bool) (found uint64) {
 // In a large one a few changes are not worth that.
 func (m *Manager) RevokeName(w *wait.Group, by uint64, dir inode.Ino, name string) {
 	m.noteCrowd(by, dir)
+	m.countChange(by, dir)
 	contended := m.contended.Changed(dir, by, m.host.Nanos())
 	var few [4]caps.Holder
 	holders := m.table.Holders(few[:0], dir, by, inode.D)
