@@ -6,14 +6,28 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
 )
+
+// connectTwo makes two clients whose root is a new directory. In the cluster's root the probe has changed names, so the
+// next change makes it contended, and for a while nobody gets D there.
+func (c *cluster) connectTwo() (a, b *Client) {
+	c.t.Helper()
+	first := c.connect(nil)
+	_, err := first.Make(bg, wire.Make{Parent: first.Root(), Name: "new", What: inode.Dir, Mode: 0o755})
+	if err = errors.Join(err, first.Close(bg)); err != nil {
+		c.t.Fatal(err)
+	}
+	inside := func(cfg *Config) { cfg.Path = "/new" }
+	return c.connect(inside), c.connect(inside)
+}
 
 // walkSeries has a mount read the first files of a series that another has made, and returns both. Each step waits for
 // the entries that are being fetched.
 func walkSeries(t *testing.T, files, read int) (maker, walker *Client) {
-	c := startCluster(t, 2, false)
-	maker, walker = c.connect(nil), c.connect(nil)
+	maker, walker = startCluster(t, 2, false).connectTwo()
 	for i := range files {
 		f := create(t, maker, fmt.Sprint("f", i, ".h5"))
 		write(t, f, fmt.Append(nil, "text ", i), 0)

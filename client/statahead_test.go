@@ -6,8 +6,7 @@ import (
 )
 
 func TestWalkFetchesEntriesInBatches(t *testing.T) {
-	c := startCluster(t, 2, false)
-	maker, walker := c.connect(nil), c.connect(nil)
+	maker, walker := startCluster(t, 2, false).connectTwo()
 	const files = 3 * walkPage
 	for i := range files {
 		f := create(t, maker, fmt.Sprint(2*i)) // no series
