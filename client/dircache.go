@@ -21,6 +21,7 @@ type dirState struct {
 	refused  bool        // W was asked for in vain, and has not come since
 	lent     int64       // monotonic: until then the kernel may have names
 	lost     int64       // monotonic: when D was last revoked; 0: never
+	forgot   bool        // names were voided beside async operations, and some are still queued
 	locked   []string    // names that calls are changing: see namelock.go
 	listing  int         // ReadDirs under way: no name may change early
 	changes  uint64      // early changes so far
@@ -116,6 +117,7 @@ func (d *dirState) void(n *node) {
 	}
 	n.c.table.names.Add(-int64(len(d.names)))
 	clear(d.names)
+	d.forgot = n.early > 0
 	d.complete, d.filter, d.list, d.byNumber = false, nil, nil, nil
 	d.version++
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varvefs/varve/client/session"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/test/latency"
@@ -29,7 +30,7 @@ func makeExclusive(c *Client, name string) error {
 }
 
 // Mounts fill one directory until each has made names in a turn without a request. Each also tries the name that
-// another has made last, which no filter may deny.
+// another has made last, which no filter may deny. Whether there are turns depends on the speed of the machine.
 func TestMountsTakeTurnsInADirectory(t *testing.T) {
 	const mounts, unasked = 3, 10
 	cluster := startCluster(t, 2, false)
@@ -40,14 +41,14 @@ func TestMountsTakeTurnsInADirectory(t *testing.T) {
 	var all sync.WaitGroup
 	var made, served atomic.Int64
 	var last [mounts]atomic.Pointer[string]
-	end := time.Now().Add(latency.Bound(10 * time.Second))
+	end := time.Now().Add(10 * time.Second)
 	for rank, c := range clients {
 		all.Go(func() {
 			root := c.begin(c.Root())
 			defer root.unpin()
-			for i, local := 0, 0; served.Load() < mounts && !t.Failed(); i++ {
+			for i, local := 0, 0; served.Load() < mounts && !t.Failed() && time.Now().Before(end); i++ {
 				name, misses, early := fmt.Sprint(rank, ".", i), c.met.entryMiss.Get(), c.met.early.Get()
-				if err := makeExclusive(c, name); err != nil || time.Now().After(end) {
+				if err := makeExclusive(c, name); err != nil {
 					t.Errorf("mount %d has made %d names, %d without a request: %v", rank, i, local, err)
 				}
 				made.Add(1)
@@ -74,11 +75,13 @@ func TestMountsTakeTurnsInADirectory(t *testing.T) {
 			t.Errorf("%d names, size %d; %d were made, and %d refused later", names, size, made.Load(), c.met.spoilt.Get())
 		}
 	}
+	if served.Load() < mounts && latency.Enforced() {
+		t.Errorf("only %d mounts have made names without a request", served.Load())
+	}
 }
 
 func TestFilterEndsWithAnotherMountsChange(t *testing.T) {
-	cluster := startCluster(t, 2, false)
-	looker, maker := cluster.connect(nil), cluster.connect(nil)
+	looker, maker := startCluster(t, 2, false).connectTwo()
 	root := looker.begin(looker.Root())
 	defer root.unpin()
 	if _, err := looker.Lookup(bg, looker.Root(), "other"); !errors.Is(err, status.NotFound) {
@@ -90,6 +93,35 @@ func TestFilterEndsWithAnotherMountsChange(t *testing.T) {
 	noError(t, makeExclusive(maker, "new"))
 	if _, err := looker.Lookup(bg, looker.Root(), "new"); err != nil {
 		t.Error(err)
+	}
+}
+
+// A refused async operation voids the cached names while others are still queued. The master knows nothing of those, so
+// neither its filter nor its series may stand for them.
+func TestNoNamesAheadBesideForgottenChanges(t *testing.T) {
+	c, _ := startCluster(t, 1, false).connectTwo()
+	root := c.begin(c.Root())
+	defer root.unpin()
+	if _, err := c.Lookup(bg, c.Root(), "other"); !errors.Is(err, status.NotFound) {
+		t.Fatal(err)
+	}
+	for _, queued := range []int{1, 0} {
+		root.mu.Lock()
+		root.begun(1)
+		root.dir.void(root)
+		root.begun(queued - 1)
+		root.mu.Unlock()
+		c.installEntry(&session.Call{}, root.ino, "other", &wire.EntryReply{DirRights: inode.D, Names: wire.NewNameFilter(0)})
+		root.mu.Lock()
+		page := []wire.DirEntry{{Name: "removed", Attr: inode.Attr{Ino: root.ino + 1}}}
+		learned := root.learnSeries(&session.Call{}, &wire.ReadDirReply{DirRights: inode.D, Entries: page})
+		_, denied := root.dir.look(root, "made")
+		backed := root.can(inode.D)
+		root.begun(-queued)
+		root.mu.Unlock()
+		if want := queued == 0; backed && (learned != want || denied != want) {
+			t.Errorf("%d queued: the series is taken: %v, the filter: %v", queued, learned, denied)
+		}
 	}
 }
 

@@ -103,7 +103,8 @@ func (c *Client) installEntry(k *session.Call, parent inode.Ino, name string, r 
 	defer p.mu.Unlock()
 	p.grant(k, r.DirRights, inode.W)
 	var backed bool
-	if out.EntryTTL, backed = p.learnName(k, name, r.Attr.Ino, r.DirRights); backed && r.Names != nil && p.can(inode.D) {
+	out.EntryTTL, backed = p.learnName(k, name, r.Attr.Ino, r.DirRights)
+	if backed && r.Names != nil && p.can(inode.D) && !p.dir.forgot { // it lacks the names of queued operations
 		p.dir.filter = r.Names
 	}
 	return out

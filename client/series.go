@@ -105,9 +105,9 @@ func (n *node) fetchSeries(ctx context.Context, w *entryWindow, req *wire.ReadDi
 }
 
 // learnSeries notes the names that are not known; false: they cannot be relied on. The answer may be older than an async
-// operation, but the name of each of those is known. mu is held.
+// operation, so the name of each of those must be known. mu is held.
 func (n *node) learnSeries(k *session.Call, r *wire.ReadDirReply) bool {
-	if !n.can(inode.D) || !n.fresh(k) || r.DirRights&inode.D == 0 {
+	if !n.can(inode.D) || !n.fresh(k) || r.DirRights&inode.D == 0 || n.dir.forgot {
 		return false
 	}
 	for i := range r.Entries {

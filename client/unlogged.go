@@ -60,6 +60,9 @@ func (n *node) take(k *session.Call, a *change, r outcome, err error) (out Node)
 // begun adds to or takes from the count of early changes that speak of n. mu is held.
 func (n *node) begun(d int) {
 	n.early += d
+	if n.early == 0 && n.dir != nil {
+		n.dir.forgot = false
+	}
 	if d < 0 {
 		n.timed()
 		n.cond.Broadcast()
