@@ -111,6 +111,9 @@ func testRemovedReferences(t *testing.T, p observed, there string) {
 	for _, name := range []string{"symlink", "closed", "large", "removed"} {
 		must(t, os.Remove(filepath.Join(there, name)))
 	}
+	if there != here { // the other mount may have got the directory, and then removes async
+		must(t, open(t, there, os.O_RDONLY).Sync())
+	}
 	useRemoved(t, refs["removed"], "old", here)
 	texts["removed"] = "new"
 	must(t, reader.Close())
@@ -144,6 +147,7 @@ func testRemovedOpenElsewhere(t *testing.T, p observed) {
 	write(t, a, "old")
 	ref, reader := open(t, a, unix.O_PATH), open(t, b, os.O_RDONLY)
 	must(t, os.Remove(b))
+	must(t, open(t, p.b, os.O_RDONLY).Sync())
 	useRemoved(t, ref, "old", p.a)
 	wantText(t, viaProc(reader), "new")
 	must(t, reader.Close())
