@@ -36,12 +36,6 @@ func TestBurst(t *testing.T) {
 
 // TestSettle lets many buffers go back to the pools: the memory is free again though nobody allocates.
 func TestSettle(t *testing.T) {
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		Settle(ctx)
-	}()
 	var bs [][]byte
 	for range 300 {
 		bs = append(bs, Get(1<<20))
@@ -51,6 +45,12 @@ func TestSettle(t *testing.T) {
 		Put(b)
 	}
 	bs = nil
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		Settle(ctx)
+	}()
 	var m runtime.MemStats
 	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) {
 		if runtime.ReadMemStats(&m); m.HeapAlloc < 100<<20 {
