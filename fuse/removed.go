@@ -105,7 +105,7 @@ func (f *fileSystem) use(ctx *transport.Request, node uint64, do func() error) e
 		return do()
 	case errors.Is(err, status.ReadOnly):
 		return refused
-	case errors.Is(err, status.Unsupported): // a master of an earlier version
+	case errors.Is(err, status.Unsupported): // a master of an earlier version, or an export that forbids it
 		return status.Stale
 	}
 	return err

@@ -53,6 +53,35 @@ func TestCommitUnderLimits(t *testing.T) {
 	})
 }
 
+// A mount that may not purge the trash cannot change a file there either.
+func TestHoldUnderLimits(t *testing.T) {
+	t.Run("chmod", func(t *testing.T) { testHoldUnderLimits(t, auth.Chmod, true) })
+	t.Run("unlink", func(t *testing.T) { testHoldUnderLimits(t, auth.Unlink, false) })
+}
+
+func testHoldUnderLimits(t *testing.T, disabled auth.Operations, allowed bool) {
+	x, limits := newTwoSides(t, nil), auth.NoLimits
+	limits.Disabled = disabled
+	loadExport(t, x.m, exports.Line{Limits: limits})
+	owner := quotaMount(t, x.m)
+	var made wire.EntryReply
+	owner.must(&wire.Make{Parent: inode.Root, Name: "f", What: inode.File, Mode: 0o666}, &made)
+	ino := made.Attr.Ino
+	owner.must(&wire.SetAttr{Ino: ino, Valid: wire.SetTrash, Trash: 3600}, &wire.AttrReply{})
+	owner.must(&wire.Remove{Parent: inode.Root, Name: "f", Ino: ino}, &wire.RemoveReply{})
+	mt := dialConfined(t, x.m, new(auth.NewKey()))
+	mt.must(&wire.Enrol{}, &wire.WhoReply{})
+	mt.must(&wire.SessionOpen{}, &mt.session)
+	grow := &wire.SetAttr{Ino: ino, Valid: wire.SetSize, Size: 1}
+	if allowed {
+		mt.must(&wire.Hold{Ino: ino}, &wire.AttrReply{})
+		mt.must(grow, &wire.AttrReply{})
+	} else {
+		mt.fails(&wire.Hold{Ino: ino}, status.Unsupported)
+		mt.fails(grow, status.ReadOnly)
+	}
+}
+
 // The root in an Enrol only confirms what the path leads to, also for a key that is enrolled already.
 func TestEnrolNamesNoOtherInode(t *testing.T) {
 	x, key := newTwoSides(t, nil), new(auth.NewKey())

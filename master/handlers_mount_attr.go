@@ -5,6 +5,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/status"
@@ -157,11 +158,11 @@ func (l *loop) listXattr(q *request, m *wire.ListXattr) {
 	l.reply(q, &wire.BytesReply{Bytes: l.st.Xattrs(q.s.shownDir(l.st, m.Ino)), Rights: l.caps.Grant(q.s.id, m.Ino, inode.R)})
 }
 
-// hold answers wire.Hold.
+// hold answers wire.Hold. Who holds a file in the trash can empty it, so that is not for a mount that may not purge.
 func (l *loop) hold(q *request, m *wire.Hold) {
 	c := l.changeAttr(q, wire.Once{}, m.Ino, nil)
 	c.op = func() (state.Op, error) {
-		if !l.st.Trash().Upgraded() && l.st.InTrash(m.Ino) {
+		if l.st.InTrash(m.Ino) && (!l.st.Trash().Upgraded() || c.s.access().Rule().Disables(auth.Unlink)) {
 			return nil, status.Unsupported
 		}
 		return &state.Hold{Ino: m.Ino}, nil
