@@ -45,6 +45,8 @@ type doubt struct {
 	asked  time.Time // last
 	since  time.Time // when it came up, or its writer was last preempted
 	queued bool
+
+	preempted chunk.Version // the lease whose writer was
 }
 
 type doubtedCopy struct {
@@ -156,6 +158,11 @@ func (a *Audits) decide(id chunk.ID, d *doubt) {
 			others = append(others, k.Server)
 		}
 	}
+	// A writer reads only the set of its lease, and cannot end the lease while such a read waits for the verdict.
+	set := a.replicas.plan.LeaseSet(id)
+	if len(set) > 0 {
+		others = slices.DeleteFunc(others, func(s chunk.Server) bool { return !slices.Contains(set, s) })
+	}
 	now := a.host.Now()
 	switch {
 	case !exists || c.Reserved:
@@ -168,8 +175,11 @@ func (a *Audits) decide(id chunk.ID, d *doubt) {
 		d.trust()
 	case c.Lease == 0:
 		a.compare(&c, d, slices.Concat(asking, others))
-	case now.Sub(d.since) >= preemptEvery:
-		d.since = now
+	case now.Sub(d.since) < preemptEvery:
+	case len(set) == 0 && d.preempted == c.Version: // under an earlier leader's lease this may be all the set
+		d.trust()
+	default:
+		d.since, d.preempted = now, c.Version
 		a.host.RevokeWrite(c.Ino)
 	}
 }
