@@ -23,7 +23,14 @@ func (m *Manager) Confirm(id uint64, c Claims) (kept []wire.Held) {
 	opened := make(map[inode.Ino]struct{})
 	for _, h := range c.Held {
 		a, ok := st.Attr(h.Ino)
-		if !ok || !s.Reaches(h.Ino) {
+		if !ok {
+			continue
+		}
+		if !s.Reaches(h.Ino) {
+			// The mount uses its cache until the reply has arrived, so others must wait for a revocation behind that.
+			if held := m.table.Held(h.Ino, id) &^ inode.W; held != 0 && !c.Late && !c.Successor {
+				claimed[h.Ino], s.outside = held, append(s.outside, h.Ino)
+			}
 			continue
 		}
 		h.Rights = m.confirmed(s, &a, claimable(s, h.Ino, h.Rights), &c)
@@ -92,10 +99,15 @@ func (m *Manager) dropUnsized(id uint64, kept []wire.Held) {
 func (m *Manager) Resume(id uint64, successor bool) {
 	if successor {
 		m.table.Repeat(id)
-	} else {
-		m.table.EndAll(id, nil)
-		clear(m.sessions[id].spared)
+		return
 	}
+	s := m.sessions[id]
+	m.table.EndAll(id, nil)
+	clear(s.spared)
+	for _, ino := range s.outside {
+		m.Revoke(nil, id, ino, 0)
+	}
+	s.outside = nil
 }
 
 // Inherit gives a session that has missed the grace time W on the files in which it has leases. So these are recovered,

@@ -133,6 +133,8 @@ type session struct {
 	id     uint64
 	open   map[inode.Ino]struct{} // see openers
 	spared map[inode.Ino]struct{} // of its revocations, those that only RevokeSparing waits for
+
+	outside []inode.Ino // between Confirm and Resume: what it still holds, but no longer reaches
 }
 
 // New makes a Manager without sessions.
