@@ -82,15 +82,21 @@ func (s *site) fillWithOverlays() {
 	}
 }
 
-// fillAndTruncate fills the disks with coded files, and then cuts most of them off.
+// fillAndTruncate fills the disks with coded files, and then cuts most of them off. A file that has copies stays long
+// enough to be coded: repair would want room for a whole chunk, which is more than these disks have.
 func (s *site) fillAndTruncate() {
 	s.fill(smallCode, 70)
 	s.awaitSafe()
 	s.fill(smallCode, 100)
 	for _, r := range s.ledger {
-		if !r.vague {
-			s.truncate(r, 1+s.Rng.IntN(4*pageSize))
+		if r.vague {
+			continue
 		}
+		size := 1 + s.Rng.IntN(4*pageSize)
+		if !s.stored(r).Coded {
+			size = max(size, int(s.plan.shortest))
+		}
+		s.truncate(r, size)
 	}
 }
 
