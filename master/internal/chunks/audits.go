@@ -45,8 +45,6 @@ type doubt struct {
 	asked  time.Time // last
 	since  time.Time // when it came up, or its writer was last preempted
 	queued bool
-
-	preempted chunk.Version // the lease whose writer was
 }
 
 type doubtedCopy struct {
@@ -160,7 +158,7 @@ func (a *Audits) decide(id chunk.ID, d *doubt) {
 	}
 	// A writer reads only the set of its lease, and cannot end the lease while such a read waits for the verdict.
 	set := a.replicas.plan.LeaseSet(id)
-	if len(set) > 0 {
+	if slices.ContainsFunc(asking, func(s chunk.Server) bool { return slices.Contains(set, s) }) {
 		others = slices.DeleteFunc(others, func(s chunk.Server) bool { return !slices.Contains(set, s) })
 	}
 	now := a.host.Now()
@@ -175,13 +173,28 @@ func (a *Audits) decide(id chunk.ID, d *doubt) {
 		d.trust()
 	case c.Lease == 0:
 		a.compare(&c, d, slices.Concat(asking, others))
-	case now.Sub(d.since) < preemptEvery:
-	case len(set) == 0 && d.preempted == c.Version: // under an earlier leader's lease this may be all the set
-		d.trust()
-	default:
-		d.since, d.preempted = now, c.Version
-		a.host.RevokeWrite(c.Ino)
+	case now.Sub(d.since) >= preemptEvery:
+		d.since = now
+		if a.host.RevokeWrite(c.Ino); len(set) == 0 {
+			a.trustIfAlone(&c, d, asking, others)
+		}
 	}
+}
+
+// trustIfAlone is for the lease of an earlier leader, whose set is not known. It trusts the copies of the asking
+// chunkservers if only they were written under it.
+func (a *Audits) trustIfAlone(c *state.ChunkInfo, d *doubt, asking, others []chunk.Server) {
+	doubted, m := doubt{copies: slices.Clone(d.copies)}, &wire.PeekNote{Epoch: a.host.Epoch(), Chunk: c.ID}
+	broadcast(a.comparer.orders, slices.Concat(asking, others), noteLimit, m, func(answers notes) {
+		now, _ := a.host.State().Chunk(c.ID)
+		alone := now.Lease == c.Lease && now.Version == c.Version
+		for _, k := range answers {
+			alone = alone && k.Err == nil && (k.Reply.Version >= c.Version) == slices.Contains(asking, k.Server)
+		}
+		if alone {
+			doubted.trust()
+		}
+	})
 }
 
 func (d *doubt) trust() {
