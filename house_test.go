@@ -114,7 +114,7 @@ var rooms = map[string][]string{
 	"internal/series":          {},
 	"internal/reconnect":       {"inode", "status", "wire"},
 	"internal/revoke":          {"inode", "wire", "client/caps", "client/writeback"},
-	"internal/fileproto":       {"inode", "status", "wire", "client/caller", "client/caps", "client/writeback", "internal/revoke"},
+	"internal/fileproto":       {"inode", "status", "wire", "chunk", "client/caller", "client/caps", "client/writeback", "internal/revoke"},
 	"internal/lockset":         {"inode"},
 	"internal/topology":        {},
 	"internal/layout":          {"chunk", "wire"},

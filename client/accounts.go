@@ -123,7 +123,7 @@ func (b *accounts) settle(a *account, use *inode.Usage) {
 
 // borrow makes room for a use. There is none while a request is under way, so most callers need only wait for its
 // answer. If the master has to be asked after all, borrow first calls short, which may be nil.
-func (b *accounts) borrow(ctx context.Context, a *account, need inode.Usage, short func()) error {
+func (b *accounts) borrow(ctx context.Context, a *account, need inode.Usage, patience time.Duration, short func()) error {
 	Waits(ctx)
 	select {
 	case a.turn <- struct{}{}:
@@ -140,7 +140,7 @@ func (b *accounts) borrow(ctx context.Context, a *account, need inode.Usage, sho
 	if short != nil {
 		short()
 	}
-	until, told := b.c.now()+int64(quotaPatience), false
+	until, told := b.c.now()+int64(patience), false
 	for wait := time.Millisecond; ; wait = min(2*wait, quotaAgain) {
 		err := b.ask(ctx, a, wire.Borrow{Need: need})
 		switch {

@@ -18,6 +18,7 @@ type bill struct {
 	account *account
 	owed    inode.Usage // of account.held
 	pages   pageMaps
+	shared  bool   // so is W: the maps have only the pages that were written here, which all count as new
 	age     uint32 // raised when pages change behind the back of loadPages
 }
 
@@ -33,7 +34,7 @@ func (b *bill) needs(attr *inode.Attr, off, end uint64) (use inode.Usage, known 
 	stored := grown
 	if b.sparse(attr, off) {
 		stored = 0
-		for _, index := range mapsFor(attr.Size, off, end) {
+		for _, index := range b.mapsFor(attr.Size, off, end) {
 			m := b.pageMap(attr, index)
 			if m == nil {
 				return use, false
@@ -81,7 +82,10 @@ func (n *node) borrow(ctx context.Context, off int64, size int) error {
 	if !known {
 		return n.loadPages(ctx, from, end)
 	}
-	a, uid, gid := n.file().bill.account, n.attr.Uid, n.attr.Gid
+	a, uid, gid, patience := n.file().bill.account, n.attr.Uid, n.attr.Gid, quotaPatience
+	if n.caps.Shared() {
+		patience = 0 // to take W alone frees what the writers have counted too much
+	}
 	n.mu.Unlock()
 	defer n.mu.Lock()
 	if a == nil || n.c.accounts.over(a) {
@@ -93,7 +97,7 @@ func (n *node) borrow(ctx context.Context, off int64, size int) error {
 		n.data.bill.assign(n.c.accounts, a)
 		n.mu.Unlock()
 	}
-	return n.c.accounts.borrow(ctx, a, use, func() {
+	return n.c.accounts.borrow(ctx, a, use, patience, func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.data.HastenSize(n.c.now()) // what the master knows is counted once

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/client/caller"
@@ -26,6 +27,8 @@ type fileMemory struct {
 	budget *budget
 	used   int64 // guarded by budget.mu
 	coded  bool  // see setCoded; changed under that and the node's mu
+
+	waiting atomic.Int32 // writes that wait for memory, or for the line
 }
 
 // Get returns a buffer of at least n bytes, n <= blockSize.
@@ -177,7 +180,7 @@ func (b *budget) fuller(parts int64) bool {
 
 // wait returns when there is memory for the file. The caller holds no lock and no use of a right.
 func (m *fileMemory) wait(ctx context.Context) error {
-	for b := m.budget; ; {
+	for b, waited := m.budget, false; ; {
 		b.mu.Lock()
 		if b.admits(m) {
 			b.mu.Unlock()
@@ -186,6 +189,11 @@ func (m *fileMemory) wait(ctx context.Context) error {
 		free := b.freed()
 		b.mu.Unlock()
 		b.press()
+		if !waited {
+			waited = true
+			m.waiting.Add(1)
+			defer m.waiting.Add(-1)
+		}
 		Waits(ctx)
 		select {
 		case <-free:

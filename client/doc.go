@@ -24,7 +24,8 @@
 // The master lends capabilities on inodes (inode.Rights): under R attributes,
 // extended attributes, symlink targets, chunk locations and blocks of data are
 // kept, under D the names in a directory and their absence, under W the size,
-// the times and unwritten bytes are this client's alone. Everything hangs at a
+// the times and unwritten bytes are this client's alone, and under a shared W the bytes of the chunks that it has
+// acquired. Everything hangs at a
 // node of the table. A capability is good while the session's lease lasts (package
 // client/session); it goes when the master revokes it (package client/caps).
 //

@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/client/caps"
 	"github.com/varvefs/varve/client/reader"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
@@ -90,10 +91,14 @@ func (n *node) enterToOpen(ctx context.Context) error {
 // enterSettled is enterToOpen that accepts an orphan of other mounts, too.
 func (n *node) enterSettled(ctx context.Context) error {
 	for {
-		if err := n.enter(ctx, inode.R); err != nil {
-			return err
+		n.mu.Lock()
+		if !n.caps.Shared() || n.phase(inode.S) != caps.Lent { // R would end a shared W, which does as well
+			if err := n.proto.Enter(ctx, inode.R); err != nil {
+				n.mu.Unlock()
+				return err
+			}
+			n.leave(inode.R)
 		}
-		n.leave(inode.R)
 		if n.leaving == 0 {
 			return nil
 		}
@@ -196,7 +201,7 @@ func (n *node) dropOpen() {
 		} else if n.unflushed() {
 			n.data.Push()
 		}
-		if n.told {
+		if n.told || n.caps.Shared() {
 			n.c.releaseLater(n)
 		}
 	}
@@ -225,11 +230,22 @@ func (f *File) WriteAt(ctx context.Context, p []byte, off int64, flags WriteFlag
 		}
 		defer f.memory.paced(int64(len(p)))
 	}
+	for done := 0; ; flags.Where = nil {
+		n, err := f.writePart(ctx, p[done:], off+int64(done), flags)
+		if done += n; err != nil || done == len(p) {
+			return done, err
+		}
+	}
+}
+
+// writePart writes all of p, or under a shared W what lies in its first chunk.
+func (f *File) writePart(ctx context.Context, p []byte, off int64, flags WriteFlags) (int, error) {
 	n := f.n
-	off, room, err := f.enterToWrite(ctx, off, len(p), flags)
+	off, size, room, err := f.enterToWrite(ctx, off, len(p), flags)
 	if err != nil {
 		return 0, err
 	}
+	p = p[:size]
 	killed := false
 	defer func() {
 		if t := f.c.notifier(); killed && t != nil {
@@ -312,7 +328,7 @@ func (n *node) kill(ids bool) bool {
 // leaseAhead asks for the lease of a chunk that a sequential writer will soon
 // reach. n.mu is held.
 func (d *fileData) leaseAhead(index uint32) {
-	if d.ahead >= index || d.Chunk(index) != nil || uint64(index)*chunk.Size < d.n.attr.Size {
+	if d.ahead >= index || d.n.caps.Shared() || d.Chunk(index) != nil || uint64(index)*chunk.Size < d.n.attr.Size {
 		return
 	}
 	d.ahead = index

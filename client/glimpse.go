@@ -32,6 +32,10 @@ func (c *Client) serveGlimpse(r *link.Request) {
 		r.Fail(err)
 		return
 	}
+	if m.Sync {
+		c.serveSync(r, m.Inos)
+		return
+	}
 	reply := &wire.GlimpseReply{}
 	for _, ino := range m.Inos {
 		n := c.table.find(ino)
@@ -47,6 +51,17 @@ func (c *Client) serveGlimpse(r *link.Request) {
 	}
 	c.met.glimpses.Add(len(reply.Files))
 	r.Reply(reply, nil, nil)
+}
+
+// serveSync answers a wire.Glimpse with Sync.
+func (c *Client) serveSync(r *link.Request, inos []inode.Ino) {
+	nodes := make([]*node, len(inos))
+	for i, ino := range inos {
+		nodes[i] = c.table.get(ino)
+	}
+	if !c.spawn(func() { r.Reply(c.proto.Synced(protosOf(nodes)), nil, nil); unpinAll(nodes) }) {
+		r.Fail(status.Closed)
+	}
 }
 
 // serveTail answers wire.ReadTail.
@@ -123,13 +138,11 @@ func (n *node) openBesideWriter(ctx context.Context, flags uint32) (f *File) {
 // syncOthers has what another mount has written made durable: this one may have seen it. mu is held before and after.
 func (f *File) syncOthers(ctx context.Context) error {
 	n := f.n
-	if n.caps.Held() != 0 || n.attr.Kind != inode.File || f.fence.err() != nil || f.unreported() != nil {
+	if n.attr.Kind != inode.File || f.fence.err() != nil || f.unreported() != nil {
 		return nil
 	}
-	err := n.proto.Enter(ctx, inode.R)
-	if err == nil {
-		n.proto.Leave(inode.R)
-	} else if gone(err) {
+	err := n.proto.SyncOthers(ctx)
+	if gone(err) {
 		return nil
 	}
 	return err

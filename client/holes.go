@@ -34,12 +34,13 @@ func (d *fileData) mayHole(off uint64) { d.MayHole(d.n.c.now(), off) }
 // fill counts what a write of off..end fills, before the file grows by it. mu and W are held.
 func (n *node) fill(off, end uint64) {
 	size, all := n.attr.Size, blocksFor(max(n.attr.Size, end))
-	if off <= size && dense(&n.attr) {
+	shared := n.caps.Shared() // other mounts may leave holes before off, and each reports the chunks that it writes
+	if off <= size && dense(&n.attr) && !shared {
 		n.attr.Blocks = all
 		return
 	}
 	d := n.file()
-	if off > size && size%chunk.Size != 0 {
+	if off > size && size%chunk.Size != 0 && !shared {
 		d.mayHole(size)
 	}
 	for at := off / chunk.Size * chunk.Size; at < end; at += chunk.Size {
@@ -118,6 +119,13 @@ func (d *fileData) survey(maybe []uint32) {
 // filledPages is how many pages of a chunk have bytes; chunkPages when nobody says.
 func (d *fileData) filledPages(ctx context.Context, index uint32) uint32 {
 	n := d.n
+	n.mu.Lock()
+	w := d.Chunk(index)
+	unleased := n.caps.Shared() && (w == nil || !w.Holds())
+	n.mu.Unlock()
+	if unleased { // a mount with a credential would get its location only when the other writers have stopped
+		return chunkPages
+	}
 	ranges, err := n.c.reader.Filled(ctx, readFile{n}, index)
 	if err != nil {
 		n.c.log.Warn("it is not known how much of a chunk is filled; it counts as full", "inode", uint64(n.ino), "chunk", index, "err", err)

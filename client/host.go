@@ -39,6 +39,10 @@ func (h host) Now() int64                                 { return h.c.now() }
 func (h host) Wall() int64                                { return h.c.wallTime() }
 func (h host) Invalidate(items []*fileproto.Revocation)   { h.c.notifyRecall(items) }
 
+func (h host) InvalidateChunk(f *fileproto.Inode, index uint32) {
+	h.c.notifyChunk(nodeOf(f).ino, index)
+}
+
 func (h host) Sync(files []*fileproto.Inode) { h.c.syncFiles(appendNodes(make([]*node, 0, 1), files)) }
 
 func (h host) Survey(files []*fileproto.Inode, how writeback.How) {

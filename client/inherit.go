@@ -104,7 +104,7 @@ func (n *node) inherit(key memtable.Key, r *saved.Inode, keepW bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.saved, n.attr.Mode = savedNode{key: key, record: r, unlogged: r.Flags&(saved.Dirty|saved.Unlogged) != 0}, r.Mode
-	if n.caps.Own(inode.Rights(r.Rights)); !keepW {
+	if n.caps.Own(inode.Rights(r.Rights)); !keepW || n.caps.Shared() {
 		n.caps.Downgrade()
 	}
 	if r.Flags&saved.Held != 0 {
@@ -124,6 +124,16 @@ func (n *node) inherit(key memtable.Key, r *saved.Inode, keepW bool) {
 		f.fence.lostWrites = true
 		n.files.fence(f)
 	}
+}
+
+// sharedFiles lists the files on which the process before this one has shared W.
+func (c *Client) sharedFiles() (list []inode.Ino) {
+	for _, r := range c.state.Inodes.All() {
+		if inode.Rights(r.Rights)&inode.S != 0 {
+			list = append(list, r.Ino)
+		}
+	}
+	return list
 }
 
 // dropUnbacked has the kernel drop, after a crash, the pages that no capability backs or that have lost writes. It

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/internal/fileproto"
 )
@@ -54,6 +55,17 @@ func (c *Client) notifyRecall(work []*fileproto.Revocation) {
 	}
 	if len(closed) > 0 {
 		all.Closed(closed)
+	}
+}
+
+// notifyChunk makes the kernel forget the pages of one chunk, or of the file where the Notifier can do no less.
+func (c *Client) notifyChunk(ino inode.Ino, index uint32) {
+	switch t := c.notifier().(type) {
+	case nil:
+	case interface{ Range(inode.Ino, int64, int64) }:
+		t.Range(ino, int64(index)*chunk.Size, int64(index+1)*chunk.Size)
+	default:
+		t.Data(ino)
 	}
 }
 

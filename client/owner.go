@@ -27,7 +27,7 @@ func (n nodeOwner) Wait(done <-chan struct{}, limit time.Duration) {
 func (n nodeOwner) Presence() fileproto.Presence {
 	return fileproto.Presence{
 		Making: n.making, Async: n.early > 0, Setting: n.setting > 0, Dir: n.dir != nil,
-		Closed: n.opens == 0 || n.c.finishing(),
+		Closed: n.opens == 0 || n.c.finishing(), Paced: n.data != nil && n.data.memory.waiting.Load() > 0,
 	}
 }
 
@@ -85,7 +85,7 @@ func (n nodeOwner) Granted(taken, gained inode.Rights) {
 	n.recounted()
 	if n.data != nil { // other mounts may have written
 		n.data.bill.forgetPages()
-		n.data.gaveUp = false
+		n.data.gaveUp, n.data.bill.shared = false, gained&inode.S != 0
 	}
 }
 

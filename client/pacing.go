@@ -92,6 +92,8 @@ func (m *fileMemory) pace(ctx context.Context, size int64) error {
 // awaitLine is pace for a write that has to wait. budget.mu is held before and after.
 func (m *fileMemory) awaitLine(ctx context.Context, size int64) (err error) {
 	b := m.budget
+	m.waiting.Add(1)
+	defer m.waiting.Add(-1)
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	for idle, silent, answers := 0, 0, b.answers; err == nil && !b.carries(m, size); {

@@ -76,14 +76,14 @@ func (b *bill) punched(off, end uint64) {
 
 // sparse says whether a write at off needs page maps.
 func (b *bill) sparse(attr *inode.Attr, off uint64) bool {
-	return off > attr.Size || !dense(attr) || b.file.MayHoleAny() || len(b.pages) > 0
+	return b.shared || off > attr.Size || !dense(attr) || b.file.MayHoleAny() || len(b.pages) > 0
 }
 
 // mapsFor lists the chunks whose maps a write of off..end needs. Where it leaves a hole behind the end of the file,
 // that includes the chunk there and the one leased ahead, which the master would take for full.
-func mapsFor(size, off, end uint64) (list []uint32) {
+func (b *bill) mapsFor(size, off, end uint64) (list []uint32) {
 	first := uint32(off / chunk.Size)
-	if tail := uint32(size / chunk.Size); off > size {
+	if tail := uint32(size / chunk.Size); off > size && !b.shared {
 		for index := tail; index < min(tail+2, first); index++ {
 			list = append(list, index)
 		}
@@ -102,7 +102,7 @@ func (b *bill) pageMap(attr *inode.Attr, index uint32) *pageMap {
 	var filled []wire.Range
 	_, placed, exists := b.layout.Lookup(index)
 	switch start := uint64(index) * chunk.Size; {
-	case start >= attr.Size, placed && !exists && b.file.Chunk(index) == nil:
+	case b.shared, start >= attr.Size, placed && !exists && b.file.Chunk(index) == nil:
 	case dense(attr) && !b.file.MayHoleAny():
 		filled = []wire.Range{{Len: uint32(min(attr.Size-start, chunk.Size))}}
 	default:
@@ -129,7 +129,7 @@ func (b *bill) addPages(index uint32, filled []wire.Range) *pageMap {
 // loadPages asks chunkservers for the maps that a write needs. mu is held before and after, and W may be gone.
 func (n *node) loadPages(ctx context.Context, off, end uint64) error {
 	d := n.file()
-	for _, index := range mapsFor(n.attr.Size, off, end) {
+	for _, index := range d.bill.mapsFor(n.attr.Size, off, end) {
 		if !n.holdsW() || d.bill.pageMap(&n.attr, index) != nil {
 			continue
 		}
@@ -157,7 +157,7 @@ const tellMost = 4096
 
 // reportPages adds the counts that the master does not have to a Commit. They go first: a survey knows better.
 func (b *bill) reportPages(m *wire.CommitFile) {
-	if len(b.pages) == 0 {
+	if len(b.pages) == 0 || b.shared {
 		return
 	}
 	var list []wire.PageCount
@@ -178,7 +178,7 @@ func (b *bill) pagesCommitted() {
 		if p.telling {
 			p.telling, p.told, p.known = false, true, p.sent
 		}
-		if b.file.Chunk(index) == nil && p.count == p.sent {
+		if b.file.Chunk(index) == nil && (p.count == p.sent || b.shared) {
 			delete(b.pages, index)
 		}
 	}

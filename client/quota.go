@@ -67,7 +67,7 @@ func (c *Client) payForName(ctx context.Context, p *node, m *wire.Make) (*accoun
 	if c.accounts.take(a, &oneInode) {
 		return a, true
 	}
-	if err := c.accounts.borrow(ctx, a, oneInode, nil); err != nil {
+	if err := c.accounts.borrow(ctx, a, oneInode, quotaPatience, nil); err != nil {
 		return nil, false
 	}
 	return a, c.accounts.take(a, &oneInode)

@@ -132,7 +132,7 @@ func TestQuotaFarFromItsLimit(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 16 {
 		wg.Go(func() {
-			if err := c.accounts.borrow(bg, a, inode.Usage{inode.UsedLength: 188}, func() { asked.Add(1) }); err != nil {
+			if err := c.accounts.borrow(bg, a, inode.Usage{inode.UsedLength: 188}, quotaPatience, func() { asked.Add(1) }); err != nil {
 				t.Error(err)
 			}
 		})

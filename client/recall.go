@@ -18,3 +18,23 @@ func (c *Client) recall(r *link.Request, m *wire.Recall) {
 		r.Fail(status.Errorf(status.Closed, "the client is closed"))
 	}
 }
+
+// recallChunk serves a wire.RecallChunk.
+func (c *Client) recallChunk(r *link.Request) {
+	var m wire.RecallChunk
+	err := r.Decode(&m)
+	if r.Free(); err != nil {
+		r.Fail(err)
+		return
+	}
+	c.met.chunkRecalls.Inc()
+	n := c.table.get(m.Ino)
+	started := c.spawn(func() {
+		defer n.unpin()
+		n.proto.YieldChunk(m.Index)
+		r.Reply(&wire.Empty{}, nil, nil)
+	})
+	if !started {
+		r.Fail(status.Errorf(status.Closed, "the client is closed"))
+	}
+}

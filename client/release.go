@@ -85,7 +85,7 @@ func (c *Client) releaseAll() {
 		if ok {
 			n.told, n.held = false, false
 			n.leaving++
-			req.Rights = append(req.Rights, wire.Held{Ino: ino, Open: true})
+			req.Rights = append(req.Rights, wire.Held{Ino: ino, Rights: n.caps.Held() & inode.S, Open: true})
 			nodes = append(nodes, n)
 		} else if n.opens == 0 {
 			c.releaseLater(n)

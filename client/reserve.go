@@ -86,14 +86,23 @@ func (r *reservation) end() {
 	*r = reservation{}
 }
 
-// enterToWrite returns with mu held when size bytes may be written at off, or at the end of
-// the file with Append: W is held, f knows of all failures unless it is Mapped, and the
-// chunkservers have space. The caller ends r when it has written.
-func (f *File) enterToWrite(ctx context.Context, off int64, size int, flags WriteFlags) (at int64, r reservation, err error) {
+// enterToWrite returns with mu held when part of the size bytes may be written at off, or at the end of the file with
+// Append: W is held, f knows of all failures unless it is Mapped, and the chunkservers have space. The part is less than
+// all only under a shared W. The caller ends r when it has written.
+func (f *File) enterToWrite(
+	ctx context.Context, off int64, size int, flags WriteFlags,
+) (at int64, part int, r reservation, err error) {
 	n, plenty := f.n, f.c.space.take(size)
-	for {
-		if err := f.awaitW(ctx); err != nil {
-			return 0, r, err
+	for alone := flags.Append || flags.Mapped || size == 0; ; n.mu.Unlock() { // W may be gone, and the end of the file elsewhere
+		if err := f.awaitW(ctx, off, alone); err != nil {
+			return 0, 0, r, err
+		}
+		shared := n.caps.Shared()
+		if shared {
+			if alone = n.writesAlone(flags.Kill); alone {
+				continue
+			}
+			size = min(size, int(chunk.Size-off%chunk.Size))
 		}
 		if flags.Append {
 			off = int64(n.attr.Size)
@@ -108,9 +117,12 @@ func (f *File) enterToWrite(ctx context.Context, off int64, size int, flags Writ
 			plenty = plenty && n.c.space.roomIn(n.attr.Class)
 			switch roomy := size == 0 || r.covers(off, size) || plenty && !n.nearlyFull(off, size); {
 			case roomy && n.pay(off, size):
-				return off, r, nil
+				return off, size, r, nil
 			case roomy:
 				err = n.borrow(ctx, off, size)
+				if shared && status.CodeOf(err) == status.QuotaExceeded { // each writer counts too much
+					alone, err = true, nil
+				}
 			default:
 				r.end()
 				r, err = n.reserve(ctx, off, size)
@@ -119,10 +131,16 @@ func (f *File) enterToWrite(ctx context.Context, off int64, size int, flags Writ
 		if err != nil {
 			r.end()
 			n.mu.Unlock()
-			return 0, r, err
+			return 0, 0, r, err
 		}
-		n.mu.Unlock() // W may be gone, and the end of the file elsewhere
 	}
+}
+
+// writesAlone reports whether a write would clear privileges, or flags make it depend on the size. mu is held.
+func (n *node) writesAlone(ids bool) bool {
+	a := n.attr
+	a.Kill(ids)
+	return a != n.attr || a.Extra&inode.Guards != 0
 }
 
 // nearlyFull says whether a write goes, or may go, to a chunkserver that is nearly full. The
@@ -214,7 +232,7 @@ func (n *node) reservePart(ctx context.Context, index uint32, bytes int64) (p re
 func (n *node) leaseFor(ctx context.Context, index uint32) (*writeback.Chunk, error) {
 	d := n.file()
 	for {
-		if n.dead || !n.can(inode.W) { // nothing may begin that whoever gives W back does not see
+		if n.dead || !n.proto.MayWrite(index) { // nothing may begin that whoever gives W back does not see
 			return nil, nil
 		}
 		if !n.making && d.Free(index) {

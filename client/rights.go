@@ -29,7 +29,7 @@ func (n *node) seen(a *inode.Attr) Node {
 		return Node{Attr: n.attr, AttrTTL: n.c.ttl()}
 	}
 	if n.proto.Ahead() {
-		return Node{Attr: n.attr}
+		return Node{Attr: n.proto.Shown(a)}
 	}
 	return Node{Attr: *a}
 }

@@ -138,6 +138,9 @@ func (o sessionOwner) Serve(r *link.Request) {
 	case wire.KindGlimpse:
 		c.serveGlimpse(r)
 		return
+	case wire.KindRecallChunk:
+		c.recallChunk(r)
+		return
 	case wire.KindReadTail:
 		c.serveTail(r)
 		return

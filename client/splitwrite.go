@@ -44,8 +44,9 @@ func (s *splitWrite) end(n *node) bool {
 }
 
 // awaitW returns with mu held when f may be written until mu is released. The second part of a write goes on under
-// the use of the first, though W may be revoked already. After an error mu is not held.
-func (f *File) awaitW(ctx context.Context) error {
+// the use of the first, though W may be revoked already. Unless alone is set W may be shared, and is then good for the
+// chunk at off. After an error mu is not held.
+func (f *File) awaitW(ctx context.Context, off int64, alone bool) error {
 	n := f.n
 	if f.split.timer.Load() != nil {
 		n.mu.Lock()
@@ -54,9 +55,22 @@ func (f *File) awaitW(ctx context.Context) error {
 		}
 		n.mu.Unlock()
 	}
-	if err := f.enter(ctx, inode.W); err != nil {
+	err := f.fence.err() // without taking the capability from the new holder of the lock
+	if err != nil {
 		return err
 	}
-	n.leave(inode.W)
-	return nil
+	n.mu.Lock()
+	if alone {
+		err = n.proto.Enter(ctx, inode.W)
+	} else {
+		err = n.proto.EnterAt(ctx, uint64(off))
+	}
+	if err == nil {
+		n.leave(inode.W)
+		err = f.fence.err()
+	}
+	if err != nil {
+		n.mu.Unlock()
+	}
+	return err
 }

@@ -53,6 +53,11 @@ func (c *Client) succeed(ctx context.Context) error {
 	}
 	s.replayed.Store(len(s.changes) == 0)
 	cached := c.ses.Left()
+	if t := c.notifier(); t != nil {
+		for _, ino := range c.sharedFiles() { // no R stays, so other mounts get the chunks without a revocation
+			t.Data(ino)
+		}
+	}
 	nodes, unclaimed := c.inherit(s.parties)
 	c.succession.Store(s)
 	if err := c.ses.Open(ctx); err != nil {

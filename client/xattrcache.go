@@ -38,7 +38,7 @@ func (x *xattrCache) fits(a *inode.Attr, more int) bool {
 
 // xattr returns what is known of an attribute; a nil value: it does not exist. mu is held.
 func (n *node) xattr(name string) (value []byte, known bool) {
-	if !n.known || !n.can(inode.R) {
+	if !n.known || !n.can(inode.R) && !n.can(inode.S) { // the kernel asks for capabilities before a write
 		return nil, false
 	}
 	return n.xattrs.get(&n.attr, name)

@@ -43,6 +43,11 @@ func (n *Notifier) Uses(ino inode.Ino) (uses, sure bool) {
 	return uses, sure
 }
 
+// Range is Data for the bytes off..end.
+func (n *Notifier) Range(ino inode.Ino, off, end int64) {
+	n.pass(func() { n.kernel.Range(ino, cache.Span{Off: off, End: end}) })
+}
+
 // pass makes a call. In a suspended mount none returns: the client would answer a revocation of which the kernel may
 // never hear. The master repeats it to the next process.
 func (n *Notifier) pass(call func()) {

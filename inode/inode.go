@@ -156,10 +156,12 @@ type Rights uint8
 // R: attributes, extended attributes, symlink target and pages may be cached.
 // W: exclusive; size, mtime and bytes may be changed locally and told later. W includes R.
 // D: names in this directory and their absence may be cached.
+// S: makes the W of a file shared. It is held with W and without R, and goes when W goes; see modes.
 const (
 	R Rights = 1 << iota
 	W
 	D
+	S
 )
 
 // ContendedFor is for how long, in ns, a change of a name by one mount keeps others from caching names in that
@@ -168,7 +170,7 @@ const ContendedFor = 1e9
 
 func (r Rights) String() string {
 	s := ""
-	for i, c := range "RWD" {
+	for i, c := range "RWDS" {
 		if r&(1<<i) != 0 {
 			s += string(c)
 		}

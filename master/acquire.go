@@ -31,6 +31,11 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 		l.refuse(q, status.Errorf(status.Perm, "inode %d is %v", m.Ino, l.st.Extra(m.Ino)))
 	case l.caps.Revoking(m.Ino, q.s.id):
 		l.acquired(q, m)
+	case l.caps.Shares(q.s.id, m.Ino):
+		if m.Rights&inode.S == 0 {
+			l.caps.Revoke(nil, q.s.id, m.Ino, 0) // no other capability is held beside it
+		}
+		l.acquired(q, m)
 	case writes:
 		l.acquireW(q, m)
 	case m.Rights&inode.D != 0:
@@ -73,8 +78,18 @@ func (l *loop) acquireW(q *request, m *wire.Acquire) {
 	if l.awaitBarrier(q, m.Ino) || !l.inTurn(q, m.Ino, false) {
 		return
 	}
-	c := l.change(q, wire.Once{})
-	c.touch = func() []inode.Ino { return []inode.Ino{m.Ino} }
+	c, rivalry := l.change(q, wire.Once{}), grants.Alone
+	if m.Rights&inode.S != 0 {
+		rivalry = l.caps.Rivalry(c.s.id, m.Ino)
+	}
+	shares := func() bool { return rivalry == grants.Contested && l.mayShare(c.s, m) }
+	joins := func() bool { return shares() && l.caps.Joinable(m.Ino) }
+	c.touch = func() []inode.Ino {
+		if joins() {
+			return nil
+		}
+		return []inode.Ino{m.Ino}
+	}
 	c.op = func() (state.Op, error) {
 		if err := l.trash.CheckWritable(c.s.id, m.Ino); err != nil {
 			return nil, err
@@ -88,10 +103,10 @@ func (l *loop) acquireW(q *request, m *wire.Acquire) {
 		if err := l.chunks.Recovery.MayResize(waitingChange{c}, m.Ino, math.MaxUint64); err != nil {
 			return nil, err
 		}
-		if l.chunks.Recovery.AwaitTail(waitingChange{c}, m.Ino) {
+		if !joins() && l.chunks.Recovery.AwaitTail(waitingChange{c}, m.Ino) { // else the leases there have writers
 			return nil, wait.ErrWaiting
 		}
-		if l.conflicts.MarkedByOthers(m.Ino, c.s.id) {
+		if l.conflicts.MarkedByOthers(m.Ino, c.s.id) && (!shares() || l.conflicts.MarkedForSharer(m.Ino, c.s.id)) {
 			l.waits.Until(conflict.Unmarked(m.Ino), c.Retry)
 			return nil, wait.ErrWaiting
 		}
@@ -101,11 +116,43 @@ func (l *loop) acquireW(q *request, m *wire.Acquire) {
 		if _, exists := l.st.Attr(m.Ino); !exists || !l.st.Exclusive(m.Ino) {
 			q.again() // which refuses it
 		} else if l.caps.Revoking(m.Ino, c.s.id) || !l.awaitBarrier(q, m.Ino) {
-			l.caps.Grant(c.s.id, m.Ino, inode.R|inode.W)
+			switch {
+			case shares():
+				l.caps.GrantShared(c.s.id, m.Ino)
+			case rivalry == grants.Alone:
+				l.caps.Grant(c.s.id, m.Ino, inode.R|inode.W)
+			default:
+				l.caps.GrantTaken(c.s.id, m.Ino)
+			}
 			l.acquired(q, m)
 		}
 	}
 	l.begin(c)
+}
+
+// mayShare reports whether a session can be granted inode.SharedW on a file. Under it no write could take back an mtime
+// that was set to the future, and no mount knows the size by which flags allow a write.
+func (l *loop) mayShare(s *session, m *wire.Acquire) bool {
+	a := l.attr(m.Ino)
+	return a.Kind == inode.File && a.Mtime <= a.Ctime && a.Extra&inode.Guards == 0 && m.Attempt == 0 &&
+		l.caps.Held(m.Ino, s.id) == 0 && l.mastersHave(wire.Release5)
+}
+
+// acquireChunk answers wire.AcquireChunk.
+func (l *loop) acquireChunk(q *request, m *wire.AcquireChunk) {
+	if m.Ino.ReadOnly() {
+		l.refuse(q, errInSnap)
+		return
+	}
+	l.caps.LockChunk(q.s.id, m.Ino, m.Index, func(granted bool) {
+		reply := &wire.ChunkReply{Granted: granted}
+		if granted {
+			reply.Mtime = l.attr(m.Ino).Mtime
+		}
+		if !q.over {
+			l.reply(q, reply)
+		}
+	})
 }
 
 // awaitBarrier reports whether q has to wait because a barrier withholds W. Other requests pass it meanwhile.

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/varvefs/varve/inode"
@@ -61,7 +62,7 @@ type change struct {
 
 // begin sets a change going.
 func (l *loop) begin(c *change) {
-	c.loop, c.claim.Session = l, sessionID(c.s)
+	c.loop, c.claim.Session = l, cmp.Or(c.claim.Session, sessionID(c.s))
 	if c.q != nil && c.q.s.confined() {
 		c.confined = c.q
 	}
@@ -117,7 +118,9 @@ func (l *loop) step(c *change) {
 		}
 	}
 	for _, ino := range c.claim.Marked() {
-		l.caps.RevokeOthers(w, sessionID(c.s), ino, inode.R|inode.W)
+		if c.claim.Session != conflict.Sharers {
+			l.caps.RevokeOthers(w, sessionID(c.s), ino, inode.R|inode.W)
+		}
 	}
 	if w.Waiting() {
 		return

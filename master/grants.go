@@ -70,6 +70,11 @@ func (l *loop) sendRevocations() {
 		if s.conn == nil {
 			return false
 		}
+		if slices.ContainsFunc(list, ofChunk) {
+			if list = l.recallChunks(s, list); len(list) == 0 {
+				return true
+			}
+		}
 		m := &wire.Recall{Items: make([]wire.RecallItem, len(list))}
 		for i, r := range list {
 			m.Items[i] = wire.RecallItem{Ino: r.Ino, Keep: r.Keep, Names: r.Names}
@@ -84,6 +89,23 @@ func (l *loop) sendRevocations() {
 		})
 		return true
 	})
+}
+
+func ofChunk(r *caps.Revocation) bool { return r.OfChunk }
+
+// recallChunks sends the revocations of chunks, and returns the others. Each has a message, and so an answer, of its own.
+func (l *loop) recallChunks(s *session, list []*caps.Revocation) (others []*caps.Revocation) {
+	conn := s.conn
+	for i, r := range list {
+		if !r.OfChunk {
+			others = append(others, r)
+			continue
+		}
+		l.callMount(s, &wire.RecallChunk{Ino: r.Ino, Index: r.Index}, &wire.Empty{}, func(err error) {
+			l.revoked(s, conn, list[i:i+1], nil, err)
+		})
+	}
+	return others
 }
 
 // revoked takes a mount's answer. A mount that answers with an error cannot be

@@ -22,6 +22,10 @@ func (l *loop) getAttr(q *request, m *wire.GetAttr) {
 	if !l.inDirTurn(q, m.Ino) || !l.glimpsed(q, m.Ino) {
 		return
 	}
+	if m.Sync {
+		l.reply(q, &wire.AttrReply{Attr: l.attr(m.Ino)})
+		return
+	}
 	var opened, waits bool
 	if m.Open {
 		if opened, waits = l.openBeside(q, m.Ino); waits {

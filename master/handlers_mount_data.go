@@ -4,6 +4,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/chunks"
+	"github.com/varvefs/varve/master/internal/conflict"
 	"github.com/varvefs/varve/master/internal/grants"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
@@ -32,6 +33,9 @@ func (l *loop) lease(q *request, m *wire.Lease) {
 	c.op = func() (state.Op, error) {
 		if err := l.checkW(c.s, m.Ino); err != nil {
 			return nil, err
+		}
+		if !l.caps.MayLease(c.s.id, m.Ino, m.First, m.Count) {
+			return nil, status.Errorf(status.NoLease, "inode %d: chunk %d was not acquired", m.Ino, m.First)
 		}
 		if err := l.chunks.Replicas.CheckMount(mountOf(c.s, nil), m.Ino, m.First, m.Count); err != nil {
 			return nil, err
@@ -180,6 +184,10 @@ func (l *loop) nextChunk(q *request, m *wire.NextChunk) {
 // itself; the others go on.
 func (l *loop) commit(q *request, m *wire.Commit) {
 	c := l.change(q, m.Once)
+	under := inode.W
+	if m.Shared {
+		under, c.claim.Session = inode.SharedW, conflict.Sharers
+	}
 	taken := make([]bool, len(m.Files))
 	for i := range taken {
 		taken[i] = true
@@ -189,7 +197,7 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 		for i := range m.Files {
 			f := &m.Files[i]
 			// Where W was missing once it counts for nothing that the mount has got it since.
-			taken[i] = taken[i] && l.caps.Held(f.Ino, c.s.id)&inode.W != 0 && l.chunks.Leases.MayEnd(c.s.id, f.Ended)
+			taken[i] = taken[i] && l.caps.Held(f.Ino, c.s.id)&inode.SharedW == under && l.chunks.Leases.MayEnd(c.s.id, f.Ended)
 			if taken[i] {
 				inos = append(inos, f.Ino)
 			}
@@ -212,6 +220,9 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 		}
 		if len(op.Files) == 0 {
 			return nil, nil
+		}
+		if m.Shared {
+			return &state.SharedCommit{Commit: *op}, nil
 		}
 		return op, nil
 	}

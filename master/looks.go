@@ -15,13 +15,18 @@ import (
 // A request that only looks at a file asks its writer, and is answered without R. It waits only for a W that was granted
 // before it arrived: whatever the master knows afterwards was true at some moment since.
 
-// looks has the files for whose writers a request has waited; nil: the master's attributes will do.
-type looks map[inode.Ino]*wire.Glimpsed
+// looks has what the writers have said for which a request has waited; nil: the master's attributes will do.
+type looks map[writerOfFile]*wire.Glimpsed
+
+type writerOfFile struct {
+	ino inode.Ino
+	by  uint64
+}
 
 // maxTailReads bounds the wire.ReadTail that one mount has to serve at a time. Further readers acquire R.
 const maxTailReads = 16
 
-// writerOf returns the session besides that of q that holds W on an inode, or nil.
+// writerOf returns a session besides that of q that holds W on an inode, or nil.
 func (l *loop) writerOf(q *request, ino inode.Ino) *session {
 	var few [1]caps.Holder
 	if list := l.caps.Holders(few[:0], ino, sessionID(q.s), inode.W); len(list) > 0 {
@@ -59,32 +64,44 @@ func (l *loop) pageGlimpsed(q *request, page []wire.DirEntry, ahead bool) bool {
 	return !w.Waiting()
 }
 
-// look makes w wait for the mount that holds W on an inode, unless that has shown it to q or came later.
+// look makes w wait for the mounts that hold W on an inode, but for those that have shown it to q or came later.
 func (l *loop) look(q *request, w *wait.Group, ino inode.Ino) {
-	if !l.caps.WrittenBefore(sessionID(q.s), ino, l.arrival(q)) || q.looks[ino] != nil {
-		return
+	for _, h := range l.caps.WritersBefore(sessionID(q.s), ino, l.arrival(q)) {
+		switch {
+		case l.attr(ino).Kind != inode.File:
+			l.caps.Revoke(w, h.Session, ino, h.Held&^inode.W)
+		case q.looks[writerOfFile{ino, h.Session}] == nil:
+			l.lookAtWriter(q, w, ino, l.sessions[h.Session])
+		}
 	}
-	if l.attr(ino).Kind != inode.File {
-		l.caps.RevokeOthers(w, sessionID(q.s), ino, inode.W)
-		return
-	}
-	s := l.writerOf(q, ino)
+}
+
+// lookAtWriter is look for one writer of a file. If that shows nothing, it loses W.
+func (l *loop) lookAtWriter(q *request, w *wait.Group, ino inode.Ino, s *session) {
 	if q.looks == nil {
 		q.looks = looks{}
 	}
 	done := w.Add()
 	take := func(g *wire.Glimpsed) {
-		if q.looks[ino] = g; g == nil && l.caps.Held(ino, s.id)&inode.W != 0 {
+		if q.looks[writerOfFile{ino, s.id}] = g; g == nil && l.caps.Held(ino, s.id)&inode.W != 0 {
 			l.caps.Revoke(w, s.id, ino, caps.All&^inode.W)
 		}
 		done()
 	}
-	peeks := func() bool {
-		silent := s.gone() && s.state < sessionClosing
-		if silent {
-			l.chunks.Recovery.Peek(ino, take) // it may only be cut off: recovery would cost it a stream
+	if m, ok := q.m.(*wire.GetAttr); ok && m.Sync {
+		l.syncs.Ask(s.id, ino, take)
+		return
+	}
+	peeks := func() bool { // a silent mount may only be cut off: recovery would cost it a stream
+		switch {
+		case !s.gone() || s.state >= sessionClosing:
+			return false
+		case l.caps.Shares(s.id, ino): // it has committed all that it has synced
+			l.later(func() { take(&wire.Glimpsed{Ino: ino}) })
+		default:
+			l.chunks.Recovery.Peek(ino, take)
 		}
-		return silent
+		return true
 	}
 	if peeks() {
 		return
@@ -110,16 +127,30 @@ func (l *loop) openBeside(q *request, ino inode.Ino) (opened, waits bool) {
 	return l.caps.Open(q.s.id, ino), false
 }
 
-// show completes attributes with what their writer has said, while there is one.
+// show completes attributes with what their writers have said, while these hold W.
 func (l *loop) show(q *request, a *inode.Attr) {
-	if g := q.looks[a.Ino]; g != nil && l.writerOf(q, a.Ino) != nil {
-		glimpse.Apply(a, g)
+	if q.looks == nil {
+		return
+	}
+	for _, h := range l.caps.Holders(nil, a.Ino, sessionID(q.s), inode.W) {
+		switch g := q.looks[writerOfFile{a.Ino, h.Session}]; {
+		case g == nil:
+		case h.Held&inode.S != 0:
+			glimpse.Merge(a, g)
+		default:
+			glimpse.Apply(a, g)
+		}
 	}
 }
 
 // sendGlimpses sends the questions that have gathered.
 func (l *loop) sendGlimpses() {
-	table := l.glimpses
+	l.sendQuestions(l.glimpses, false)
+	l.sendQuestions(l.syncs, true)
+}
+
+// sendQuestions sends those of one table. sync is wire.Glimpse.Sync.
+func (l *loop) sendQuestions(table *glimpse.Table, sync bool) {
 	table.Send(func(id uint64, m *wire.Glimpse) glimpse.Reach {
 		s := l.sessions[id]
 		switch {
@@ -131,22 +162,39 @@ func (l *loop) sendGlimpses() {
 			s.access().Shown()
 			return glimpse.Never
 		}
-		s.access().AskedToShow(m.Inos[0])
-		conn, reply := s.conn, new(wire.GlimpseReply)
+		m.Sync = sync
+		conn, reply, ended := s.conn, new(wire.GlimpseReply), l.watchQuestion(s, m)
 		l.callMount(s, m, reply, func(err error) {
 			switch {
-			case table != l.glimpses: // this master was deposed
+			case table != l.glimpses && table != l.syncs: // this master was deposed
 			case err == nil:
-				s.access().Shown()
+				ended()
 				table.Answered(id, reply.Files)
 			case conn.Err() != nil:
 				table.Lost(id)
 			default:
-				s.access().Shown()
+				ended()
 				table.Answered(id, nil)
 			}
 		})
 		return glimpse.Sent
+	})
+}
+
+// watchQuestion keeps a mount from leaving a question unanswered for ever. A sync may take long, so the mount gets a
+// revocation at last, which has limits of its own.
+func (l *loop) watchQuestion(s *session, m *wire.Glimpse) (ended func()) {
+	if !m.Sync {
+		s.access().AskedToShow(m.Inos[0])
+		return s.access().Shown
+	}
+	table := l.syncs
+	return chunkHost{host{l}}.Timer(l.cfg.RecallLimit/4, func() {
+		for _, ino := range m.Inos {
+			if table == l.syncs && l.caps.Held(ino, s.id)&inode.W != 0 {
+				l.caps.Revoke(nil, s.id, ino, caps.All&^inode.W)
+			}
+		}
 	})
 }
 

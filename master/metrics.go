@@ -27,6 +27,7 @@ var kindNames = map[wire.Kind]string{
 	wire.KindFaults:   "faults",
 	wire.KindMakeRoom: "make_room", wire.KindNextChunk: "next_chunk", wire.KindListDelta: "list_delta",
 	wire.KindReceive: "receive", wire.KindReadTail: "read_tail", wire.KindHold: "hold",
+	wire.KindAcquireChunk: "acquire_chunk",
 }
 
 // meters are the master's metrics. Counters and histograms may be used from any

@@ -75,6 +75,7 @@ var requests = map[wire.Kind]*row{
 		handler: message((*loop).acquire),
 		allow:   mounts, also: when(acquiresNoWrite, readOnly), confined: confine.OfAcquire,
 	},
+	wire.KindAcquireChunk: {handler: message((*loop).acquireChunk), allow: mounts, confined: confine.OfChunk},
 	wire.KindRelease: {
 		handler: message((*loop).release), allow: mounts | readOnly | inGrace, confined: confine.NoInodes,
 	},

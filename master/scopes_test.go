@@ -134,6 +134,7 @@ func aimedAt(at, own side) []wire.Message {
 		&wire.LocateChunks{Chunks: []wire.FileChunk{{Ino: own.file}, {Ino: at.file}}},
 		&wire.NextChunk{Ino: at.file},
 		&wire.ReadTail{Ino: at.file},
+		&wire.AcquireChunk{Ino: at.file},
 		&wire.Hold{Ino: at.file},
 		&wire.ListDelta{Root: at.dir},
 		&wire.Lease{Ino: at.link, Count: 1},

@@ -11,6 +11,8 @@ type GetAttr struct {
 	Ino inode.Ino
 	// Open: the mount is about to open the file, and would do so without R beside a writer. With the feature Release5.
 	Open bool
+	// Sync: other mounts first make durable what they have written, and nothing is granted. With the feature Release5.
+	Sync bool
 }
 
 func (*GetAttr) Kind() Kind { return KindGetAttr }
@@ -18,6 +20,7 @@ func (m *GetAttr) Fields(c *codec.Codec) {
 	codec.Uint(c, &m.Ino)
 	if has(c, Release5) {
 		c.Bool(&m.Open)
+		c.Bool(&m.Sync)
 	}
 }
 
@@ -280,6 +283,8 @@ func (m *LeaseFail) Fields(c *codec.Codec) {
 type Commit struct {
 	Once
 	Files []CommitFile
+	// Shared: the mount holds inode.SharedW on all of them, so sizes and times only grow. With the feature Release5.
+	Shared bool
 }
 
 // CommitFile: new size and mtime of one file, the chunks whose trim to Valid was
@@ -325,6 +330,9 @@ func (*Commit) Kind() Kind { return KindCommit }
 func (m *Commit) Fields(c *codec.Codec) {
 	m.Once.fields(c)
 	codec.List(c, &m.Files, maxItems, 66, func(c *codec.Codec, f *CommitFile) { f.Fields(c) })
+	if has(c, Release5) {
+		c.Bool(&m.Shared)
+	}
 }
 
 func (f *CommitFile) Fields(c *codec.Codec) {

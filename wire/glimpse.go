@@ -9,12 +9,16 @@ import (
 // The messages by which a mount looks at a file on which another one holds W, and revokes nothing. They came with
 // Release5.
 
-// Glimpse asks the holder of W for the attributes that its writes have changed. It answers at once. Reply: GlimpseReply.
-type Glimpse struct{ Inos []inode.Ino }
+// Glimpse asks a holder of W for the attributes that its writes have changed. Reply: GlimpseReply.
+type Glimpse struct {
+	Inos []inode.Ino
+	Sync bool // it makes those writes durable first; else it answers at once
+}
 
 func (*Glimpse) Kind() Kind { return KindGlimpse }
 func (m *Glimpse) Fields(c *codec.Codec) {
 	codec.List(c, &m.Inos, maxItems, 8, func(c *codec.Codec, i *inode.Ino) { codec.Uint(c, i) })
+	c.Bool(&m.Sync)
 }
 
 // Glimpsed is a file as its writer has it.

@@ -99,6 +99,9 @@ const (
 	KindReadTail // the master sends it to a mount, too
 	KindTailReply
 	KindHold
+	KindAcquireChunk
+	KindChunkReply
+	KindRecallChunk // master to mount
 )
 
 // A chunkserver to the master and back.

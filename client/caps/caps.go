@@ -51,13 +51,18 @@ func (s *State) Held() inode.Rights { return s.held }
 // Holds says whether r is here, though it may be on its way out.
 func (s *State) Holds(r inode.Rights) bool { return s.held&r == r }
 
-// May says whether r may be used.
-func (s *State) May(r inode.Rights) bool {
-	have := s.held &^ s.revoked
-	if have&inode.W != 0 {
-		have |= inode.R
+// May says whether r may be used: inode.S under any W, and inode.W only if that is not shared.
+func (s *State) May(r inode.Rights) bool { return s.held.Keep(^s.revoked).Allows()&r == r }
+
+// Shared says whether inode.SharedW is here, though it may be on its way out.
+func (s *State) Shared() bool { return s.held&inode.S != 0 }
+
+// carrier is the capability that is asked for, used and revoked in place of r.
+func carrier(r inode.Rights) inode.Rights {
+	if r == inode.S {
+		return inode.W
 	}
-	return have&r == r
+	return r
 }
 
 // Phase tells what somebody who wants to use r has to do. good: the lease lasts, and what is known under
@@ -68,27 +73,30 @@ func (s *State) Phase(r inode.Rights, good bool) Phase {
 		return Barred
 	case good && s.May(r):
 		return Lent
-	case s.revoked&r != 0:
+	case s.revoked&carrier(r) != 0:
 		return Revoked
-	case s.asked&r != 0:
+	case s.Asking(r):
 		return Asked
 	}
 	return Absent
 }
 
 // Ask notes that the master is being asked for r, and Told that it has answered.
-func (s *State) Ask(r inode.Rights) { s.asked |= r }
+func (s *State) Ask(r inode.Rights) { s.asked |= carrier(r) }
+
+// Asking says whether Told has yet to follow Ask.
+func (s *State) Asking(r inode.Rights) bool { return s.asked&carrier(r) != 0 }
 
 // Told ends Ask.
-func (s *State) Told(r inode.Rights) { s.asked &^= r }
+func (s *State) Told(r inode.Rights) { s.asked &^= carrier(r) }
 
 // Grant takes what a reply lends and returns what is taken. W comes only to those who asked for it, for it is
-// in everybody else's way. request is the number of the call.
+// in everybody else's way, and a shared one only to those who asked for inode.S. request is the number of the call.
 func (s *State) Grant(request uint64, lent, asked inode.Rights) inode.Rights {
-	if !s.Fresh(request) {
+	if !s.Fresh(request) || lent&inode.S != 0 && (asked != inode.S || s.held&inode.R != 0) || s.Shared() && lent&inode.S == 0 {
 		return 0
 	}
-	lent &= (inode.R | inode.D | asked) &^ s.revoked
+	lent = lent.Keep((inode.R | inode.D | carrier(asked)) &^ s.revoked)
 	s.held |= lent
 	return lent
 }
@@ -111,7 +119,7 @@ func (s *State) Unuse(r inode.Rights) {
 }
 
 func (s *State) uses(r inode.Rights) *int {
-	if r == inode.W {
+	if carrier(r) == inode.W {
 		return &s.writers
 	}
 	return &s.readers
@@ -140,7 +148,7 @@ type Revocation struct {
 // Revoke notes that the master wants all but keep.
 func (s *State) Revoke(keep inode.Rights) Revocation {
 	s.revocations++
-	if s.held&inode.W != 0 && keep&inode.R != 0 {
+	if s.held&inode.SharedW == inode.W && keep&inode.R != 0 {
 		s.held |= inode.R // W included it
 	}
 	r := Revocation{Gone: All &^ keep, Wrote: s.held&inode.W != 0}
@@ -161,7 +169,7 @@ func (s *State) Revoking(r inode.Rights) bool { return s.revoked&r != 0 }
 func (s *State) Revocations() int { return s.revocations }
 
 // Surrender gives up what a revocation is about, just before it is answered.
-func (s *State) Surrender(r Revocation) { s.held &^= r.Gone }
+func (s *State) Surrender(r Revocation) { s.Drop(r.Gone) }
 
 // Answered ends a revocation. mark is a number that is greater than that of each request that was
 // made before the answer.
@@ -175,24 +183,28 @@ func (s *State) Answered(r Revocation, mark uint64) {
 }
 
 // Drop gives up capabilities of which the master knows that they are not here.
-func (s *State) Drop(r inode.Rights) { s.held &^= r }
+func (s *State) Drop(r inode.Rights) { s.held = s.held.Keep(^r) }
 
-// Downgrade leaves R of W, when the master has taken W back unasked.
+// Downgrade leaves R of a W that is not shared, when the master has taken W back unasked.
 func (s *State) Downgrade() {
-	if s.held&inode.W != 0 {
-		s.held = s.held&^inode.W | inode.R
+	if s.held&inode.SharedW == inode.W {
+		s.held |= inode.R
 	}
+	s.Drop(inode.W)
 }
 
 // Return gives W back unasked. mark is as in Answered: a reply that is on its way may still lend it. If other requests
 // can leave before the one that tells the master, Revoke comes first, and Answered with its answer.
 func (s *State) Return(mark uint64) {
-	s.held &^= inode.W
+	s.Drop(inode.W)
 	s.fence = mark
 }
 
 // Confirm keeps only what the master has confirmed after a lost connection, and returns what is lost.
 func (s *State) Confirm(r inode.Rights) (lost inode.Rights) {
+	if s.Shared() != (r&inode.S != 0) {
+		r &^= inode.SharedW
+	}
 	lost = s.held &^ r
 	s.held &= r
 	return lost

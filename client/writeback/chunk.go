@@ -46,6 +46,7 @@ type Chunk struct {
 	told    uint32        // the master's Valid: between this and loc.Valid others would read zeros
 	telling bool          // the Commit in work tells it of the whole chunk
 	torn    bool          // a write was given up: the copies may differ
+	yielded bool          // another mount waits for the end of its lease
 	round   uint32        // raised with every new loc
 
 	dirty   extents
@@ -59,10 +60,11 @@ type Chunk struct {
 	syncSeen  int64 // when Waiting first saw one of them; 0: it has not
 	busyUntil int64 // until then the replicas' progress explains a wait
 
-	working  bool // somebody carries out its steps
-	more     bool // he rests because too much is in flight
-	direct   bool // the chain is broken: large writes go to each replica, too
-	again    bool // everything in sent must be sent again
+	working  bool   // somebody carries out its steps
+	more     bool   // he rests because too much is in flight
+	fanOut   uint32 // in place of FanOut; 0: that
+	direct   bool   // the chain is broken: large writes go to each replica, too
+	again    bool   // everything in sent must be sent again
 	recovery recovery
 	asking   asking
 	hiding   asking

@@ -12,9 +12,10 @@ import (
 type How uint8
 
 const (
-	CommitNews How = iota // what the master does not know
-	CommitIdle            // and end the leases of chunks that are not in use; W goes when the file is closed
-	CommitAll             // and end all leases: W is revoked
+	CommitNews    How = iota // what the master does not know
+	CommitIdle               // and end the leases of chunks that are not in use; W goes when the file is closed
+	CommitAll                // and end all leases: W is revoked
+	CommitYielded            // and end the leases of the chunks that are yielded
 )
 
 // commit is what a Commit has taken from its File, until the master has answered.
@@ -116,7 +117,7 @@ func (f *File) Compose(now int64, how How, closed bool, m *wire.CommitFile) (use
 
 // ends says whether a Commit gives back the lease of a chunk that is idle.
 func (w *Chunk) ends(now int64, how How, closed bool) bool {
-	return how == CommitAll || how == CommitIdle && (closed || now-w.used >= leaseIdle)
+	return how == CommitAll || how == CommitYielded && w.yielded || how == CommitIdle && (closed || now-w.used >= leaseIdle)
 }
 
 // Committed takes the master's answer to a Commit. When it is good, Told follows.

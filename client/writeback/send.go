@@ -206,7 +206,7 @@ func (w *Chunk) collides(e *Extent) bool {
 
 // chains says whether an extent travels down the chain of replicas.
 func (w *Chunk) chains(e *Extent) bool {
-	return e.kind == written && e.Len > FanOut && len(w.loc.Replicas) > 1 && !w.direct
+	return e.kind == written && e.Len > cmp.Or(w.fanOut, FanOut) && len(w.loc.Replicas) > 1 && !w.direct
 }
 
 // launch puts an extent into sent. Its bytes must not change any more.

@@ -1,6 +1,7 @@
 package fileproto
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/varvefs/varve/client/writeback"
@@ -21,11 +22,16 @@ type commit struct {
 // durable already. Each file acts on its own result; the error is that of the call, or else of the last file.
 func (m *Mount) Commit(ctx context.Context, files []*Inode, how writeback.How) error {
 	c := &commit{files: make([]*Inode, 0, len(files))}
+	var shared *commit // a request is for one kind of W
 	for _, f := range files {
 		f.owner.Lock()
-		if file, ok := f.Compose(how); ok {
+		switch file, ok := f.Compose(how); {
+		case ok && f.caps.Shared():
+			shared = cmp.Or(shared, &commit{req: wire.Commit{Shared: true}})
+			shared.req.Files, shared.files = append(shared.req.Files, file), append(shared.files, f)
+		case ok:
 			c.req.Files, c.files = append(c.req.Files, file), append(c.files, f)
-		} else {
+		default:
 			if !*f.dead && !f.owner.Presence().Making && (!f.holdsW() || f.data.Stranded()) {
 				c.last = status.Errorf(status.NoLease, "inode %d: capability W was lost", f.ino)
 			}
@@ -33,6 +39,21 @@ func (m *Mount) Commit(ctx context.Context, files []*Inode, how writeback.How) e
 		}
 		f.owner.Unlock()
 	}
+	if shared != nil {
+		return m.sendBoth(ctx, c, shared)
+	}
+	return m.send(ctx, c)
+}
+
+// sendBoth sends two commits at once: one that waited for the other could meet a W that was lost and granted anew.
+func (m *Mount) sendBoth(ctx context.Context, c, shared *commit) error {
+	if len(c.files) > 0 && !m.Host.Go(func() { _ = m.send(m.Life, c) }) {
+		_ = m.send(ctx, c) // which fails, and ends the claims
+	}
+	return m.send(ctx, shared)
+}
+
+func (m *Mount) send(ctx context.Context, c *commit) error {
 	if len(c.files) == 0 {
 		return c.last
 	}
@@ -98,7 +119,7 @@ func (f *Inode) Compose(how writeback.How) (wire.CommitFile, bool) {
 	a, closed := f.attr, f.Closed()
 	m := wire.CommitFile{
 		Ino: f.ino, Size: a.Size, Mtime: a.Mtime, Ctime: a.Ctime, Mode: a.Mode, Uid: a.Uid, Gid: a.Gid, Atime: a.Atime,
-		DropW: how == writeback.CommitIdle && closed && !f.caps.Revoking(inode.W) && !p.Setting,
+		DropW: how == writeback.CommitIdle && closed && f.caps.May(inode.W) && !p.Setting,
 	}
 	if !f.data.Compose(f.m.Host.Now(), how, closed, &m) {
 		return m, false
@@ -124,7 +145,7 @@ func (f *Inode) Committed(m *wire.CommitFile, reply *wire.CommitReply, i int, er
 		f.caps.Downgrade()
 	}
 	if status.CodeOf(err) == status.NoLease {
-		f.caps.Drop(inode.W)
+		f.dropW()
 	}
 	d.Committed(f.m.Host.Now(), m, err)
 	switch {
@@ -145,6 +166,9 @@ func (f *Inode) Committed(m *wire.CommitFile, reply *wire.CommitReply, i int, er
 		return err
 	}
 	a := &reply.Attrs[i]
+	if f.caps.Shared() {
+		*f.attr = f.Shown(a) // if W is lost and regained alone, no Commit may tell less than the master had
+	}
 	d.Told(m, a.Size, a.Mtime, f.attr.Size)
 	f.owner.Committed()
 	d.Unclaim() // the master's view is the newer one, but for what has changed since

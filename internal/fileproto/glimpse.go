@@ -10,13 +10,37 @@ import (
 // that is closed or at rest, and lets the others cache it.
 func (f *Inode) Glimpse() (g wire.Glimpsed, ok bool) {
 	p, d := f.owner.Presence(), f.data
-	if !f.MayFinish() || f.W() == WBarred || f.caps.Used(inode.W) || p.Closed || p.Async || d == nil || !d.Pending() {
+	if !f.writing() || f.caps.Barred() || f.caps.Used(inode.W) || p.Closed || p.Async || d == nil {
 		return g, false
 	}
-	if d.MayHoleAny() { // Blocks is an estimate until a Commit has counted the holes
+	// Blocks is an estimate until a Commit has counted the holes. Mounts that share W always have some, and wait for chunks.
+	if !f.caps.Shared() && (!d.Pending() || d.MayHoleAny()) {
 		return g, false
 	}
 	sets, kill := d.Local()
 	a := f.attr
 	return wire.Glimpsed{Ino: f.ino, Size: a.Size, Blocks: a.Blocks, Mtime: a.Mtime, Ctime: a.Ctime}, *f.known && sets == 0 && !kill
+}
+
+// Synced answers a wire.Glimpse with Sync. After a failure the master revokes W, which waits for the data in any case.
+func (m *Mount) Synced(files []*Inode) *wire.GlimpseReply {
+	reply := &wire.GlimpseReply{}
+	for _, f := range files {
+		f.owner.Lock()
+		if f.holdsW() && f.Fsync(m.Life, false) == nil {
+			reply.Files = append(reply.Files, wire.Glimpsed{Ino: f.ino})
+		}
+		f.owner.Unlock()
+	}
+	return reply
+}
+
+// Shown returns the attributes of a reply with what has been written here, if Ahead.
+func (f *Inode) Shown(a *inode.Attr) inode.Attr {
+	shown := *f.attr
+	if f.caps.Shared() {
+		shown.Size, shown.Blocks = max(shown.Size, a.Size), max(shown.Blocks, a.Blocks)
+		shown.Mtime, shown.Ctime = max(shown.Mtime, a.Mtime), max(shown.Ctime, a.Ctime)
+	}
+	return shown
 }

@@ -39,13 +39,23 @@ func (f *Inode) beginHold(r inode.Rights) {
 	if f.attr.Kind != inode.File {
 		return
 	}
-	f.EndHold()
+	if r == inode.S && !f.caps.Shared() {
+		r = inode.W
+	}
+	f.endHold()
 	h, now := &f.hold, f.m.Host.Now()
 	h.until, h.used, h.bytes, h.right = now+h.length(), now, 0, r
 }
 
 // EndHold lets a revocation begin at once. It is for a program that closes or unlocks the file, and a mount that ends.
 func (f *Inode) EndHold() {
+	if f.endHold(); f.share != nil {
+		f.share.rested = f.m.Host.Now()
+	}
+}
+
+// endHold is EndHold that leaves the holds of chunks.
+func (f *Inode) endHold() {
 	if f.hold.wanted {
 		f.owner.Wake()
 	}
@@ -55,13 +65,18 @@ func (f *Inode) EndHold() {
 // usedInHold notes the end of a use.
 func (f *Inode) usedInHold() {
 	if f.hold.used = f.m.Host.Now(); f.hold.used >= f.hold.until {
-		f.EndHold()
+		f.endHold()
 	}
 }
 
 // Wrote notes that a program has written n bytes to the chunk at index.
 func (f *Inode) Wrote(index uint32, n int) {
 	h := &f.hold
+	if f.caps.Shared() {
+		w := f.data.Chunk(index)
+		w.Interleave()
+		f.leaseEarly(w)
+	}
 	if h.until == 0 {
 		return
 	}
@@ -69,7 +84,7 @@ func (f *Inode) Wrote(index uint32, n int) {
 		f.leaseEarly(f.data.Chunk(index))
 	}
 	if h.bytes += int32(min(n, holdBytes)); h.bytes >= holdBytes {
-		f.EndHold()
+		f.endHold()
 	}
 }
 
@@ -77,7 +92,7 @@ func (f *Inode) Wrote(index uint32, n int) {
 // for it. w may be nil. An error comes again when the bytes are sent.
 func (f *Inode) leaseEarly(w *writeback.Chunk) {
 	d := f.data
-	if w == nil || w.Holds() || !d.Free(w.Index()) || f.W() != WLent || f.owner.Presence().Making {
+	if w == nil || w.Holds() || !d.Free(w.Index()) || f.stateFor(inode.S) != WLent || f.owner.Presence().Making {
 		return
 	}
 	w.Occupy()

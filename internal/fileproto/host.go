@@ -52,6 +52,8 @@ type Host interface {
 	Survey(files []*Inode, how writeback.How)
 	// Invalidate has the kernel drop what revocations make stale, and waits for that.
 	Invalidate(items []*Revocation)
+	// InvalidateChunk has the kernel drop the pages of one chunk of a file, and waits for that.
+	InvalidateChunk(f *Inode, index uint32)
 }
 
 // Call is a request whose reply is being installed.
@@ -133,6 +135,7 @@ type Presence struct {
 	Setting bool // some of them change its attributes
 	Dir     bool
 	Closed  bool // no program has it open
+	Paced   bool // a write to it waits for room in the write buffer
 }
 
 // Event is a step that an Owner may want to count or check.

@@ -35,6 +35,8 @@ type Inode struct {
 
 	hold    hold
 	answers uint32 // counts the revocations that have ended
+	demands uint32 // calls in work for which a shared W would not do
+	share   *share // nil: it has never had one
 }
 
 // Init prepares a zero Inode, which must not be copied afterwards.
@@ -109,6 +111,7 @@ func (f *Inode) Bury() {
 	f.owner.Burying()
 	*f.dead, *f.known = true, false
 	f.caps.Drop(caps.All)
+	f.share.end()
 	if f.data != nil {
 		f.data.Discard()
 	}

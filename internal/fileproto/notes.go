@@ -44,6 +44,9 @@ func (f *Inode) Moment() int64 {
 	if f.data != nil {
 		now = max(now, f.data.NotedTime())
 	}
+	if f.caps.Shared() {
+		now = max(now, f.attr.Mtime, f.share.earliest)
+	}
 	return now
 }
 

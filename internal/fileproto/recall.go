@@ -171,5 +171,6 @@ func (f *Inode) Confirm(kept inode.Rights) revoke.Loss {
 // forget drops all that only R made good.
 func (f *Inode) forget() {
 	*f.known = false
+	f.share.end()
 	f.owner.Forget()
 }

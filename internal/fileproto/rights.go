@@ -26,8 +26,11 @@ const (
 	WStranded         // it was lost with dirty data, which Regain writes after all or gives up
 )
 
-// W returns the state of W.
-func (f *Inode) W() WState {
+// W returns the state of W for a caller that needs it alone. A shared one is WLapsed.
+func (f *Inode) W() WState { return f.stateFor(inode.W) }
+
+// stateFor returns the state of W for a use as inode.W or as inode.S.
+func (f *Inode) stateFor(use inode.Rights) WState {
 	switch d := f.data; {
 	case d == nil:
 	case d.Stranded():
@@ -35,7 +38,7 @@ func (f *Inode) W() WState {
 	case d.Sealed():
 		return WReturning
 	}
-	switch f.caps.Phase(inode.W, *f.known && f.m.Host.Alive()) {
+	switch f.caps.Phase(use, *f.known && f.m.Host.Alive()) {
 	case caps.Lent:
 		return WLent
 	case caps.Asked:
@@ -58,15 +61,18 @@ var phaseOfW = [...]caps.Phase{
 
 // Phase is how far capability r is for a caller that wants to use it.
 func (f *Inode) Phase(r inode.Rights) caps.Phase {
-	if r == inode.W {
-		return phaseOfW[f.W()]
+	if r == inode.W || r == inode.S {
+		return phaseOfW[f.stateFor(r)]
 	}
 	return f.caps.Phase(r, *f.known && f.m.Host.Alive())
 }
 
 // MayFinish reports whether a use of W that has begun may still write.
-func (f *Inode) MayFinish() bool {
-	w := f.W()
+func (f *Inode) MayFinish() bool { return !f.caps.Shared() && f.writing() }
+
+// writing is MayFinish for a W that may be shared.
+func (f *Inode) writing() bool {
+	w := f.stateFor(inode.S)
 	return w == WLent || (w == WRevoked || w == WBarred) && f.holdsW() && f.m.Host.Alive()
 }
 
@@ -78,9 +84,22 @@ func (f *Inode) holdsW() bool { return f.caps.Holds(inode.W) }
 
 // Grant takes the capabilities that the reply to call number num has brought.
 func (f *Inode) Grant(num uint64, lent, asked inode.Rights) {
+	if f.caps.Shared() && lent&inode.SharedW == inode.W && asked != 0 && f.caps.Fresh(num) {
+		if f.dropW(); !f.data.Stranded() { // the master has ended it without a revocation
+			f.data.LostW()
+		}
+	}
 	had := f.caps.Held()
 	taken := f.caps.Grant(num, lent, asked)
 	f.owner.Granted(taken, taken&^had)
+}
+
+// dropW gives up a W that the master does not count. A shared one leaves no R.
+func (f *Inode) dropW() {
+	shared := f.caps.Shared()
+	if f.caps.Drop(inode.W); shared {
+		f.forget()
+	}
 }
 
 // Ahead reports whether the attributes here may be newer than the master's, as until a revocation of W is answered.
@@ -88,13 +107,18 @@ func (f *Inode) Ahead() bool { return *f.known && f.data != nil && f.holdsW() &&
 
 // Learn takes over attributes that the master has sent, but for what was changed here.
 func (f *Inode) Learn(a *inode.Attr) {
-	if !f.Can(inode.R) && !f.Ahead() || *f.known && (a.Gen < f.attr.Gen || f.owner.Presence().Async) {
-		return
+	if (f.Can(inode.R) || f.Ahead()) && (!*f.known || a.Gen >= f.attr.Gen && !f.owner.Presence().Async) {
+		f.learn(a)
 	}
+}
+
+// learn is Learn for attributes that count. Under a shared W they may have sizes and times that other writers have only
+// shown, and this mount must not commit.
+func (f *Inode) learn(a *inode.Attr) {
 	local, shown, attr := *f.attr, *f.known, f.attr
 	*f.known, *attr = true, *a
 	if d := f.data; d != nil {
-		if !d.Learn(a.Size, a.Mtime, shown) {
+		if shown && f.caps.Shared() || !d.Learn(a.Size, a.Mtime, shown) {
 			attr.Size, attr.Mtime = local.Size, local.Mtime
 			attr.Ctime, attr.Blocks = max(local.Ctime, a.Ctime), max(local.Blocks, a.Blocks)
 			sets, kill := d.Local()
@@ -110,8 +134,12 @@ func (f *Inode) Learn(a *inode.Attr) {
 	f.owner.Learned(attr.Mode != local.Mode || attr.Flags != local.Flags)
 }
 
-// Enter waits until capability r (R or W) is held, and counts one use of it. A revocation waits for Leave.
+// Enter waits until capability r (R, W or S) may be used, and counts one use of it. A revocation waits for Leave.
 func (f *Inode) Enter(ctx context.Context, r inode.Rights) error {
+	if r != inode.S {
+		f.demands++
+		defer func() { f.demands-- }()
+	}
 	for limit := retryLeast; ; {
 		switch phase := f.Phase(r); {
 		case *f.dead:
@@ -126,7 +154,9 @@ func (f *Inode) Enter(ctx context.Context, r inode.Rights) error {
 			}
 			if f.Phase(r) == caps.Absent {
 				f.awaitRetry(ctx, answers, limit)
-				limit = min(2*limit, retryMost)
+				if limit = min(2*limit, retryMost); limit == retryMost && r == inode.S {
+					r = inode.W // the master may count a shared W that this mount cannot take
+				}
 			}
 			if ctx.Err() != nil {
 				return caller.Error(ctx)
@@ -188,13 +218,16 @@ func (f *Inode) Acquire(ctx context.Context, r inode.Rights) (got bool, err erro
 	f.caps.Ask(r)
 	var reply wire.AttrReply
 	if err = f.AwaitMade(ctx); err == nil {
-		err = f.call(ctx, &wire.Acquire{Ino: f.ino, Rights: r, Attempt: f.attempt(r)}, &reply, func(k Call, err error) {
+		asked, req := f.request(r)
+		err = f.call(ctx, req, &reply, func(k Call, err error) {
 			if err != nil {
 				return
 			}
 			f.owner.Lock()
 			defer f.owner.Unlock()
-			f.Grant(k.Num(), reply.Rights, r)
+			if f.Grant(k.Num(), reply.Rights, asked); f.caps.Shared() && reply.Rights&inode.S != 0 {
+				f.beginShare(&reply.Attr)
+			}
 			f.Learn(&reply.Attr)
 			if !*f.dead && f.Phase(r) == caps.Lent && !k.Abandoned() {
 				f.caps.Use(r)
@@ -217,9 +250,14 @@ func (f *Inode) sleep(ctx context.Context, d time.Duration) {
 	f.m.Host.Sleep(ctx, d)
 }
 
-func (f *Inode) attempt(r inode.Rights) uint64 {
-	if r != inode.W {
-		return 0
+// request returns the Acquire for a use as r, and what it asks for. While another call needs more, a shared W would
+// only be revoked again.
+func (f *Inode) request(r inode.Rights) (inode.Rights, *wire.Acquire) {
+	switch {
+	case r == inode.R:
+		return r, &wire.Acquire{Ino: f.ino, Rights: r}
+	case r == inode.S && f.demands == 0:
+		return r, &wire.Acquire{Ino: f.ino, Rights: inode.SharedW, Attempt: f.owner.Attempt(false)}
 	}
-	return f.owner.Attempt(false)
+	return inode.W, &wire.Acquire{Ino: f.ino, Rights: inode.W, Attempt: f.owner.Attempt(false)}
 }

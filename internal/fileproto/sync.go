@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/client/caller"
 	"github.com/varvefs/varve/client/writeback"
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/status"
 	"github.com/varvefs/varve/wire"
 )
@@ -115,6 +116,21 @@ func (f *Inode) Fsync(ctx context.Context, datasync bool) error {
 			m.Log.Warn("fsync keeps retrying", "inode", uint64(f.ino), "passes", pass, "err", err)
 		}
 	}
+}
+
+// SyncOthers follows Fsync, and has other mounts make durable what they have written. Those that share W go on.
+func (f *Inode) SyncOthers(ctx context.Context) error {
+	switch {
+	case f.caps.Shared(), f.caps.Held() == 0 && f.share != nil:
+		return f.call(ctx, &wire.GetAttr{Ino: f.ino, Sync: true}, &wire.AttrReply{}, nil)
+	case f.caps.Held() != 0:
+		return nil
+	}
+	err := f.Enter(ctx, inode.R)
+	if err == nil {
+		f.Leave(inode.R)
+	}
+	return err
 }
 
 // AwaitLogged waits until the master has answered the async metadata operations that name the inode.

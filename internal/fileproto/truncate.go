@@ -13,12 +13,10 @@ import (
 // gets the master's attributes with the lock held, and passes them to Learn.
 func (f *Inode) Set(ctx context.Context, set *wire.SetAttr, answered func(Call, *inode.Attr)) error {
 	d := f.data
-	// Stranded data is decided about first: size and time at the master tell whether another mount has changed the file.
-	for f.caps.Barred() || f.owner.Presence().Async || d.Stranded() || !d.Claim() {
-		f.m.Host.SendAsync()
-		if err := f.Wait(ctx); err != nil {
-			return err
-		}
+	f.demands++
+	defer func() { f.demands-- }()
+	if err := f.claimToSet(ctx); err != nil {
+		return err
 	}
 	if *f.known && !f.attr.Extra.MaySet(set.Valid) {
 		d.Unclaim()
@@ -48,6 +46,28 @@ func (f *Inode) Set(ctx context.Context, set *wire.SetAttr, answered func(Call, 
 		}
 	}
 	return f.sendSet(ctx, set, answered)
+}
+
+// claimToSet claims a file whose W is not shared, nor about to be. Stranded data is decided about first: size and time at
+// the master tell whether another mount has changed the file.
+func (f *Inode) claimToSet(ctx context.Context) error {
+	for d := f.data; ; {
+		busy := f.caps.Barred() || f.owner.Presence().Async || d.Stranded() || f.caps.Asking(inode.W)
+		switch {
+		case !busy && f.caps.Shared():
+			if err := f.Enter(ctx, inode.W); err != nil {
+				return err
+			}
+			f.Leave(inode.W)
+		case !busy && d.Claim():
+			return nil
+		default:
+			f.m.Host.SendAsync()
+			if err := f.Wait(ctx); err != nil {
+				return err
+			}
+		}
+	}
 }
 
 func cuts(set *wire.SetAttr) bool { return set.Valid&wire.SetSize != 0 }

@@ -5,19 +5,22 @@ import "github.com/varvefs/varve/inode"
 // maxWalk is the longest chain that is searched. A longer one has a crowd.
 const maxWalk = 8
 
+// every has all bits that a record can hold.
+const every = All | inode.S
+
 // chain is the records of one inode, the newest first.
 type chain struct{ first, length uint32 }
 
 // crowd is the index of a long chain, such as that of a directory which all mounts use.
 type crowd struct {
 	records map[uint32]uint32 // by session.slot
-	holding [All + 1]int32    // how many records have each combination of capabilities
+	holding [every + 1]int32  // how many records have each combination of capabilities
 }
 
 // besides is what the records of a crowd hold together, but for that of s.
 func (t *Table) besides(ino inode.Ino, s *session) (sum inode.Rights) {
 	for i, n := range t.crowds[ino].holding {
-		if held := inode.Rights(i); n > 1 || n == 1 && held != t.held(ino, s)&All {
+		if held := inode.Rights(i); n > 1 || n == 1 && held != t.held(ino, s)&every {
 			sum |= held
 		}
 	}
@@ -55,7 +58,7 @@ func (t *Table) insert(c chain, slot uint32) {
 	}
 	for all := t.crowds[r.ino]; slot != indexed; slot = t.at(slot).next {
 		all.records[t.at(slot).sess] = slot
-		all.holding[t.at(slot).held&All]++
+		all.holding[t.at(slot).held&every]++
 	}
 }
 
@@ -63,8 +66,8 @@ func (t *Table) insert(c chain, slot uint32) {
 func (t *Table) set(c chain, r *record, held inode.Rights) {
 	if c.length > maxWalk && held != r.held {
 		all := t.crowds[r.ino]
-		all.holding[r.held&All]--
-		all.holding[held&All]++
+		all.holding[r.held&every]--
+		all.holding[held&every]++
 	}
 	r.held = held
 }
@@ -88,7 +91,7 @@ func (t *Table) remove(c chain, r *record) {
 	case c.length > maxWalk:
 		all := t.crowds[r.ino]
 		delete(all.records, r.sess)
-		all.holding[r.held&All]--
+		all.holding[r.held&every]--
 	}
 	t.chains[r.ino] = c
 }

@@ -12,9 +12,23 @@ type Revocation struct {
 	Ino   inode.Ino
 	Keep  inode.Rights
 	Names []string // not empty: only these names of the directory, and Keep is everything
-	since int64    // when it left; before, when it was made
-	sent  bool
-	after []func()
+
+	// OfChunk: it is only about the chunk with this Index, of a file with inode.SharedW, and Keep is everything.
+	OfChunk bool
+	Index   uint32
+
+	since    int64 // when it left; before, when it was made
+	sent     bool
+	answered bool
+	after    []func()
+}
+
+// key is where its session has it. Those of chunks are under no inode, since they withhold no capability.
+func (r *Revocation) key() inode.Ino {
+	if r.OfChunk {
+		return 0
+	}
+	return r.Ino
 }
 
 // All capabilities.
@@ -61,6 +75,12 @@ func (t *Table) RevokeName(dir inode.Ino, name string, id uint64, now int64, aft
 	return true
 }
 
+// RevokeChunk asks a session for one chunk of a file. after runs when that has ended, with the answer or without.
+func (t *Table) RevokeChunk(ino inode.Ino, index uint32, id uint64, now int64, after func(answered bool)) {
+	r := &Revocation{Ino: ino, Keep: All, OfChunk: true, Index: index, since: now}
+	t.ask(t.sessions[id], r, func() { after(r.answered) })
+}
+
 func (r *Revocation) wait(after func()) {
 	if after != nil {
 		r.after = append(r.after, after)
@@ -69,7 +89,7 @@ func (r *Revocation) wait(after func()) {
 
 // ask queues a revocation until Send.
 func (t *Table) ask(s *session, r *Revocation, after func()) {
-	s.revoked[r.Ino] = append(s.revoked[r.Ino], r)
+	s.revoked[r.key()] = append(s.revoked[r.key()], r)
 	if len(s.unsent) == 0 {
 		t.unsent = append(t.unsent, s)
 	}
@@ -102,18 +122,19 @@ func (t *Table) Send(most int, now int64, send func(id uint64, list []*Revocatio
 func (t *Table) Answered(id uint64, r *Revocation) {
 	if s := t.sessions[id]; s != nil { // else it has left meanwhile
 		t.keep(r.Ino, s, r.Keep)
+		r.answered = true
 		s.end(r)
 	}
 }
 
 // end ends a revocation.
 func (s *session) end(r *Revocation) {
-	list := s.revoked[r.Ino]
+	list := s.revoked[r.key()]
 	if i := slices.Index(list, r); i >= 0 {
 		if list = slices.Delete(list, i, i+1); len(list) == 0 {
-			delete(s.revoked, r.Ino)
+			delete(s.revoked, r.key())
 		} else {
-			s.revoked[r.Ino] = list
+			s.revoked[r.key()] = list
 		}
 	}
 	for _, f := range r.after {
@@ -173,7 +194,7 @@ func (t *Table) Holds(ino inode.Ino, id uint64) inode.Rights {
 	held := t.held(ino, s)
 	if held != 0 {
 		for _, r := range s.revoked[ino] {
-			held &= r.Keep
+			held = held.Keep(r.Keep)
 		}
 	}
 	return held

@@ -61,7 +61,7 @@ type session struct {
 	written list   // and those with W
 	cursor  uint32 // the record of cached that Scan gives next; 0: none
 	count   int
-	revoked map[inode.Ino][]*Revocation // not answered yet
+	revoked map[inode.Ino][]*Revocation // not answered yet; see Revocation.key
 	unsent  []*Revocation               // those of them that have not left
 }
 
@@ -173,14 +173,7 @@ func (t *Table) Each(at, n uint32, fn func(ino inode.Ino, id uint64, held inode.
 
 // Grant gives a session as much of want on ino as stands in no other's way, and tells how much that is.
 func (t *Table) Grant(ino inode.Ino, id uint64, want inode.Rights) inode.Rights {
-	others := t.Others(ino, id)
-	if others&inode.W != 0 {
-		want &^= inode.R | inode.W
-	}
-	if others&(inode.R|inode.D) != 0 {
-		want &^= inode.W
-	}
-	if want != 0 {
+	if want = want.Beside(t.Others(ino, id)) | want&inode.D; want != 0 {
 		t.Add(ino, id, want)
 	}
 	return want
@@ -217,7 +210,7 @@ func (t *Table) keep(ino inode.Ino, s *session, mask inode.Rights) {
 		return
 	}
 	r := t.at(slot)
-	left := r.held & mask
+	left := r.held.Keep(mask)
 	if left != 0 && s.listFor(left) == s.listFor(r.held) {
 		t.set(c, r, left)
 		return

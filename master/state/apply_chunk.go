@@ -166,9 +166,12 @@ func (s *State) noteWeight(slot uint32, old weight) {
 	}
 }
 
-func (o *Commit) apply(s *State, e *Entry, r *Result) {
+func (o *Commit) apply(s *State, e *Entry, r *Result) { o.each(s, e, r, (*CommitFile).apply) }
+
+// each applies the files one by one.
+func (o *Commit) each(s *State, e *Entry, r *Result, apply func(*CommitFile, *State, *Entry, *Result) status.Code) {
 	for i := range o.Files {
-		code := o.Files[i].apply(s, e, r)
+		code := apply(&o.Files[i], s, e, r)
 		if code != status.OK && r.Codes == nil {
 			r.Codes = make([]status.Code, len(o.Files))
 		}

@@ -82,6 +82,7 @@ func someOps() []Op {
 		&UpgradeSnaps{}, &ShowOldSnaps{"a"}, &MergeStep{Most: 1, Plan: 2, Open: []Opened{{3, 4}}},
 		&CheckedSnapshot{Snapshot{Source: 2, Parent: 1, Name: ".", Groups: []uint32{3}}, 1 << 27},
 		&CloneNames{CheckedSnapshot{Snapshot{Source: 2, Groups: []uint32{3}}, 1}, []string{"a", "b"}},
+		&SharedCommit{Commit{Files: []CommitFile{{Ino: 2, Size: 9, Mtime: 3, Ended: []LeaseEnd{{Chunk: 1, Version: 1}}}}}},
 		&SparseLease{Lease{Ino: 2, First: 1, Count: 2}}, &SparseSetAttr{SetAttr{Ino: 2, Valid: inode.SetSize, Size: 9}},
 		&DropCopied{Remove{1, "name", true, []uint64{1}, 2}},
 		&ReserveParts{3}, &DropParts{[]chunk.ID{1, 2}}, &SetStripe{1, 2, NewStripe{2, 3, []chunk.ID{4, 5, 6}}},

@@ -14,6 +14,7 @@ var ops = [...]func() Op{
 	OpLease:           emptyOp[Lease],
 	OpLeaseFail:       emptyOp[LeaseFail],
 	OpCommit:          emptyOp[Commit],
+	OpSharedCommit:    emptyOp[SharedCommit],
 	OpLeaseDrop:       emptyOp[LeaseDrop],
 	OpReassignLease:   emptyOp[ReassignLease],
 	OpSessionOpen:     emptyOp[SessionOpen],

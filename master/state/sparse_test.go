@@ -42,6 +42,9 @@ func sparseOp(s *State, rng *rand.Rand, dir inode.Ino) Op {
 			}
 			return true
 		})
+		if commit := (Commit{Files: []CommitFile{f}}); index == 0 {
+			return &SharedCommit{commit}
+		}
 		return &Commit{Files: []CommitFile{f}}
 	case 8:
 		own := &Substitute{Ino: ino, Index: there.Index, Chunk: there.ID, Version: there.Version}

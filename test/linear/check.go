@@ -25,6 +25,7 @@ func (h History) Check(patience time.Duration) error {
 	var undecided error
 	for _, names := range []bool{false, true} {
 		part := slices.DeleteFunc(located(h.calls), func(c call) bool { return c.kind.ofNames() != names || h.meetsTruncation(c) })
+		part = bounded(part)
 		slices.SortStableFunc(part, func(a, b call) int { return cmp.Compare(a.begun, b.begun) })
 		switch result, info := porcupine.CheckOperationsVerbose(h.model(), operations(part), patience); result {
 		case porcupine.Unknown:
@@ -39,6 +40,25 @@ func (h History) Check(patience time.Duration) error {
 // meetsTruncation says whether c is a stat for which the kernel may have put its own size into the mount's answer.
 func (h History) meetsTruncation(c call) bool {
 	return c.kind == stat && slices.ContainsFunc(h.calls, func(met call) bool { return met.kind == truncate && c.meets(met) })
+}
+
+// bounded makes two calls of a question for the size whose answer is the end of a write that it has met, if it has also
+// met one that reaches further. Mounts that share W are asked one by one, so the size need only lie between two true ones.
+func bounded(calls []call) []call {
+	for i, c := range calls {
+		met := func(reaches func(int) bool) bool {
+			return slices.ContainsFunc(calls, func(w call) bool { return w.kind == write && c.overlaps(w) && reaches(w.reach()) })
+		}
+		asks := (c.kind == stat || c.kind == seekEnd) && !c.released
+		if asks && met(func(n int) bool { return n == c.at }) && met(func(n int) bool { return n > c.at }) {
+			lower := c
+			calls[i].kind, lower.kind = atMost, atLeast
+			if c.kind == stat || !slices.ContainsFunc(calls, func(o call) bool { return o.kind == truncate }) {
+				calls = append(calls, lower) // else it may go by the size before a truncation
+			}
+		}
+	}
+	return calls
 }
 
 // located spares the checker the orders of changes that make no difference. A record never moves, so an append took

@@ -10,8 +10,9 @@
 // The kernel answers from its caches without asking the mount. It changes them before it sends a write, or after the
 // answer. So while a change is under way, a cached call on the same mount may see the state from before it or after it.
 //
-// The model has the two exceptions of docs/reference/guarantees.md. Once the file was shortened, cached reads and
-// SEEK_END may go by a larger size. And a stat during a truncation on the same mount is not judged. Besides, a mount of
+// The model has the three exceptions of docs/reference/guarantees.md. Once the file was shortened, cached reads and
+// SEEK_END may go by a larger size. A stat during a truncation on the same mount is not judged. And a size that is asked
+// for during several writes may be the end of one that another has passed. Besides, a mount of
 // 0.4.0 may go by a smaller size, behind which its kernel clears the page; it gets a single program, since with more it
 // has further faults.
 package linear

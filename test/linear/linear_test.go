@@ -13,7 +13,7 @@ import (
 func TestLocalFileSystem(t *testing.T) {
 	m := Mount{Dir: t.TempDir()}
 	for seed := range seeds.Of(t, 20) {
-		h, err := Record([]Mount{m}, fmt.Sprint(seed), Mix{Truncations: seed%2 == 0, Names: true}, seed)
+		h, err := Record([]Mount{m}, fmt.Sprint(seed), Mix{Truncations: seed%2 == 0, Names: true, Parallel: seed%3 == 0}, seed)
 		if err == nil {
 			err = h.Check(time.Second)
 		}
@@ -27,6 +27,7 @@ func TestVerdicts(t *testing.T) {
 	// Each history begins with two records that mount 0 has appended.
 	overwrite := call{kind: write, mark: 3, begun: 10, end: 20}
 	cut := call{kind: truncate, at: 1, begun: 10, end: 11}
+	far, nearer := call{kind: write, at: 5, mark: 3, begun: 10, end: 11}, call{kind: write, at: 3, mark: 4, mount: 1, begun: 12, end: 13}
 	at := func(time int64, mount int, c call) call { c.begun, c.end, c.mount = time, time, mount; return c }
 	newThenOld := func(k kind, mount int) []call {
 		return []call{overwrite, at(12, 1, call{kind: read, mark: 3}), at(14, mount, call{kind: k, mark: 1})}
@@ -45,6 +46,8 @@ func TestVerdicts(t *testing.T) {
 		"stat of an old size":        {false, []call{cut, at(12, 1, call{kind: stat, at: 2})}},
 		"stat during a truncation":   {true, []call{cut, at(10, 0, call{kind: stat, at: 7})}},
 		"stat during one elsewhere":  {false, []call{cut, at(10, 1, call{kind: stat, at: 7})}},
+		"the end of a passed write":  {true, []call{far, nearer, {kind: stat, at: 4, mount: 2, begun: 9, end: 20}}},
+		"the same after the writes":  {false, []call{far, nearer, at(20, 2, call{kind: stat, at: 4})}},
 		"new, then old":              {false, newThenOld(read, 2)},
 		"old beside the writer":      {true, newThenOld(read, 0)},
 		"direct beside the writer":   {false, newThenOld(readDirect, 0)},

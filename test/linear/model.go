@@ -1,6 +1,7 @@
 package linear
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 )
@@ -16,6 +17,8 @@ const (
 	readDirect kind = "direct read"
 	stat       kind = "stat"
 	seekEnd    kind = "seek"
+	atLeast    kind = "size at least"
+	atMost     kind = "size at most"
 	rename     kind = "rename"
 	lookup     kind = "lookup"
 	list       kind = "list"
@@ -23,7 +26,9 @@ const (
 
 func (k kind) changes() bool { return k == appendCall || k == write || k == truncate || k == rename }
 func (k kind) ofNames() bool { return k == rename || k == lookup || k == list }
-func (k kind) cached() bool  { return k == read || k == stat || k == seekEnd || k == lookup }
+func (k kind) cached() bool {
+	return k == read || k == stat || k == seekEnd || k == lookup || k == atLeast || k == atMost
+}
 
 // mark tells records apart, and the files that are renamed. Every byte of a record is its mark.
 type mark byte
@@ -54,6 +59,7 @@ type call struct {
 	released   bool  // by a mount of 0.4.0
 
 	at      int // a record, a size in records, or a name
+	more    int // further records that a write has covered
 	mark    mark
 	last    bool // a direct read has met the end behind this record
 	to      int
@@ -61,14 +67,19 @@ type call struct {
 	listed  directory
 }
 
+// reach is the size that a write leaves at least.
+func (c call) reach() int { return c.at + c.more + 1 }
+
+func (c call) overlaps(o call) bool { return o.begun <= c.end && c.begun <= o.end }
+
 // meets says whether two calls were under way on one mount at the same time.
-func (c call) meets(o call) bool { return o.mount == c.mount && o.begun <= c.end && c.begun <= o.end }
+func (c call) meets(o call) bool { return o.mount == c.mount && c.overlaps(o) }
 
 func (c call) String() string {
 	switch c.kind {
 	case appendCall:
 		return fmt.Sprintf("append %d", c.mark)
-	case truncate, stat, seekEnd:
+	case truncate, stat, seekEnd, atLeast, atMost:
 		return fmt.Sprintf("%s %d", c.kind, c.at)
 	case rename:
 		return fmt.Sprintf("rename %d to %d: %s", c.at, c.to, c.outcome)
@@ -112,8 +123,8 @@ func (s state) step(c call) (ok bool, next state) {
 		s.records += string([]byte{byte(c.mark)})
 		return c.mark == unread || c.at == size, s
 	case write:
-		records := []byte(s.padded(c.at + 1))
-		records[c.at] = byte(c.mark)
+		records := []byte(s.padded(c.reach()))
+		copy(records[c.at:], bytes.Repeat([]byte{byte(c.mark)}, c.more+1))
 		s.records = string(records)
 	case truncate:
 		s.records, s.shortened = s.padded(c.at)[:c.at], s.shortened || c.at < size
@@ -124,6 +135,10 @@ func (s state) step(c call) (ok bool, next state) {
 		return c.mark == s.record(c.at) && (!c.last || c.at == size-1), s
 	case stat, seekEnd:
 		return c.at == size || c.kind == seekEnd && s.shortened && c.at > size || c.released && c.at < size, s
+	case atLeast:
+		return size >= c.at, s
+	case atMost:
+		return size <= c.at, s
 	case rename:
 		return s.rename(c)
 	case lookup:

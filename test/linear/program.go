@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 const (
 	recordSize = 1024
 	readMost   = 8 // records
+	chunkSize  = 64 << 20
 )
 
 // program makes calls on one mount, one after the other, and notes them.
@@ -29,6 +31,7 @@ type program struct {
 	released bool
 	random   *rand.Rand
 	marks    mark // the last one used
+	written  int  // the record that it has written last
 	size     int  // the last one seen, near which it reads and writes
 
 	cached, direct, appending int // descriptors of the file
@@ -62,6 +65,13 @@ func (p *program) run() error {
 		func() error { return p.read(p.cached, p.near(), 1) },
 		func() error { return p.read(p.cached, p.near(), readMost) },
 		func() error { return p.read(p.direct, p.near(), readMost) },
+	}
+	if p.Parallel {
+		steps = append(steps, slices.Repeat([]func() error{
+			p.fstat, p.seekEnd,
+			func() error { return p.write(p.cached) }, func() error { return p.write(p.direct) },
+			p.writePage, func() error { return p.read(p.cached, p.written, 1) },
+		}, 6)...)
 	}
 	if p.Truncations {
 		steps = append(steps, p.truncate)
@@ -109,6 +119,8 @@ func (p *program) note(c call) {
 // near is a record near the end of the file.
 func (p *program) near() int { return max(p.size+2-p.random.IntN(7), 0) }
 
+func (p *program) offset(record int) int64 { return p.base() + int64(record)*recordSize }
+
 func (p *program) nextRecord() []byte {
 	p.marks++
 	return bytes.Repeat([]byte{byte(p.marks)}, recordSize)
@@ -130,21 +142,30 @@ func (p *program) append() error {
 
 func (p *program) write(fd int) error {
 	at := p.near()
-	err := wrote(unix.Pwrite(fd, p.nextRecord(), int64(at)*recordSize))
+	err := wrote(unix.Pwrite(fd, p.nextRecord(), p.offset(at)))
 	p.note(call{kind: write, at: at, mark: p.marks})
 	return err
 }
 
+// writePage writes all records of a page, which the kernel then keeps.
+func (p *program) writePage() error {
+	const records = 4096 / recordSize
+	p.written = p.near() / records * records
+	n, err := unix.Pwrite(p.cached, bytes.Repeat(p.nextRecord(), records), p.offset(p.written))
+	p.note(call{kind: write, at: p.written, more: records - 1, mark: p.marks})
+	return wrote(n/records, err)
+}
+
 func (p *program) truncate() error {
 	p.size = p.near()
-	err := unix.Ftruncate(p.cached, int64(p.size)*recordSize)
+	err := unix.Ftruncate(p.cached, p.offset(p.size))
 	p.note(call{kind: truncate, at: p.size})
 	return os.NewSyscallError("ftruncate", err)
 }
 
 func (p *program) read(fd, at, records int) error {
 	buf := make([]byte, records*recordSize)
-	n, err := unix.Pread(fd, buf, int64(at)*recordSize)
+	n, err := unix.Pread(fd, buf, p.offset(at))
 	if err != nil || n%recordSize != 0 {
 		return errors.Join(fmt.Errorf("a read at record %d gives %d bytes", at, n), err)
 	}
@@ -178,7 +199,7 @@ func (p *program) reopen() error {
 }
 
 func (p *program) sized(k kind, size int64, err error) error {
-	if err != nil || size%recordSize != 0 {
+	if size -= p.base(); err != nil || size%recordSize != 0 {
 		return errors.Join(fmt.Errorf("%s gives %d bytes", k, size), err)
 	}
 	p.size = int(size / recordSize)

@@ -20,7 +20,19 @@ type Mount struct {
 }
 
 // Mix says what a history has besides appends, writes, reads and questions for the size.
-type Mix struct{ Truncations, Names bool }
+type Mix struct {
+	Truncations, Names bool
+	// Parallel: most calls are writes, on both sides of the end of a chunk, so that the mounts share W.
+	Parallel bool
+}
+
+// base is the offset of the first record.
+func (m Mix) base() int64 {
+	if m.Parallel {
+		return chunkSize - 4*recordSize
+	}
+	return 0
+}
 
 // callsEach keeps a history short, and its marks within a byte.
 const callsEach = 14
@@ -63,6 +75,9 @@ func Record(mounts []Mount, name string, mix Mix, seed uint64) (History, error) 
 func (s *scene) prepare(dir string) (start state, err error) {
 	names := filepath.Join(dir, "names")
 	err = errors.Join(os.MkdirAll(names, 0o755), unix.Mknod(filepath.Join(dir, "file"), unix.S_IFREG|0o644, 0))
+	if s.base() > 0 {
+		err = errors.Join(err, os.Truncate(filepath.Join(dir, "file"), s.base()))
+	}
 	for i := range len(start.names) / 2 {
 		var st unix.Stat_t
 		path := filepath.Join(names, strconv.Itoa(i))

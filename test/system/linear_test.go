@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/test/linear"
+	"github.com/varvefs/varve/test/ports"
 	"github.com/varvefs/varve/test/seeds"
 	"github.com/varvefs/varve/test/testbed"
 )
@@ -25,7 +27,9 @@ func testLinearizable(t *testing.T, seed uint64) {
 	_, released := testbed.Released(t, "0.4.0")
 	c := start(t, "--ha")
 	mounts := []linear.Mount{{Dir: c.mnt}}
+	metrics := ports.Free(t)
 	for i, with := range []string{program, program, program, released} {
+		t.Setenv("VARVE_MOUNT_HTTP", map[int]string{0: metrics}[i])
 		m := linear.Mount{Dir: filepath.Join(t.TempDir(), fmt.Sprint(i+1)), Released: with == released}
 		c.Program = with
 		c.must(c.Mount(nil, m.Dir))
@@ -39,6 +43,17 @@ func testLinearizable(t *testing.T, seed uint64) {
 			checkHistories(t, mounts, &seed, func() bool { return time.Since(begun) < long })
 		})
 	}
+	t.Run("sharing W", func(t *testing.T) {
+		none := func() bool {
+			return strings.Contains(get(t, "http://"+metrics+"/metrics"), "varve_client_recalled_chunks_total 0\n")
+		}
+		for tries := 0; none() && !t.Failed(); tries++ {
+			if tries == 20 {
+				t.Fatal("a mount has never handed a chunk over")
+			}
+			checkHistories(t, mounts[:4], &seed, func() bool { return false })
+		}
+	})
 	t.Run("failovers", func(t *testing.T) {
 		var histories sync.WaitGroup
 		var over atomic.Bool
@@ -60,7 +75,10 @@ func testLinearizable(t *testing.T, seed uint64) {
 // checkHistories checks one history of each mix, and then goes on while more are wanted.
 func checkHistories(t *testing.T, mounts []linear.Mount, seed *uint64, more func() bool) {
 	// Only a long run truncates: the kernel makes the exceptions of the model there, and it may have further ones.
-	mixes := []linear.Mix{{}, {Truncations: os.Getenv("VARVE_LINEAR") != ""}, {Names: true}}
+	mixes := []linear.Mix{{}, {Parallel: true}, {Names: true}}
+	if os.Getenv("VARVE_LINEAR") != "" {
+		mixes = append(mixes, linear.Mix{Truncations: true}, linear.Mix{Parallel: true, Truncations: true})
+	}
 	n, undecided := 0, 0
 	for ; !t.Failed() && (n < len(mixes) || more()); n++ {
 		*seed++

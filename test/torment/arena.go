@@ -36,6 +36,7 @@ type arena struct {
 	hung atomic.Bool // a step does not end
 
 	doneFiles, doneSteps atomic.Int64
+	sharedChunks         atomic.Int64 // that mounts have acquired from masters that were counted
 }
 
 // kill is the death of a daemon, of which the files' steps must notice nothing.
@@ -164,6 +165,9 @@ func (a *arena) killDaemon(c *testbed.Cluster, role string, rnd *rand.Rand) erro
 	a.mu.Unlock()
 	if !c.Supervisor.Running() {
 		return errors.New("'varve up' has ended")
+	}
+	if role == "master" {
+		a.countShared(c)
 	}
 	victim := rnd.IntN(a.daemons[role]) // drawn in any case, so that a seed repeats the faults that follow
 	if pids := c.Processes(role); len(pids) == a.daemons[role] {

@@ -3,8 +3,11 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"sync/atomic"
 	"syscall"
@@ -12,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/test/lan"
 	"github.com/varvefs/varve/test/process"
 	"github.com/varvefs/varve/test/testbed"
@@ -45,6 +49,28 @@ func (a *arena) ownCluster(c *testbed.Cluster, class string) error {
 		_, err = c.Tool(nil, "class", "set", "torment", a.mounts[0].dir)
 	}
 	return err
+}
+
+var acquiredChunks = regexp.MustCompile(`varve_master_op_seconds_count\{op="acquire_chunk"\} (\d+)`)
+
+// countShared adds the chunks that mounts have acquired from the running master, if that answers.
+func (a *arena) countShared(c *testbed.Cluster) {
+	var ports struct {
+		HTTP string `json:"http"`
+	}
+	if text, err := os.ReadFile(filepath.Join(c.Dir, "ports.json")); err != nil || json.Unmarshal(text, &ports) != nil {
+		return
+	}
+	answer, err := (&http.Client{Timeout: moment}).Get("http://" + ports.HTTP + "/metrics")
+	if err != nil {
+		return
+	}
+	defer answer.Body.Close()
+	text, _ := io.ReadAll(answer.Body) // what has come will do
+	if m := acquiredChunks.FindSubmatch(text); m != nil {
+		n, _ := strconv.ParseInt(string(m[1]), 10, 64)
+		a.sharedChunks.Add(n)
+	}
 }
 
 // takeDown ends the cluster, by force what does not end, and removes its directory. After a failure the logs stay.

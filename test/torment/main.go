@@ -100,6 +100,10 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	defer cancel()
 	err = a.torment(ctx, c, o)
 	fmt.Fprintln(out, a.summary())
+	if c != nil {
+		a.countShared(c)
+		fmt.Fprintf(out, "mounts that shared a file have acquired %d chunks\n", a.sharedChunks.Load())
+	}
 	if a.differences() > 0 {
 		err = errors.Join(err, errFound)
 	}

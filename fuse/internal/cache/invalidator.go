@@ -190,6 +190,16 @@ func (n *Invalidator) Closed(inos []inode.Ino) {
 	}
 }
 
+// Range is Data for some bytes.
+func (n *Invalidator) Range(ino inode.Ino, s Span) {
+	if n.ch.Load() == nil {
+		return
+	}
+	o := n.Inodes.Open(ino, false)
+	defer n.Inodes.Close(o, false)
+	n.pages(o, s)
+}
+
 // Pages is Data for some bytes of an open inode.
 func (n *Invalidator) Pages(o *Inode, s Span) { n.pages(o, s) }
 

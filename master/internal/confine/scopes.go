@@ -83,6 +83,7 @@ var OfLocateChunks = names(func(m *wire.LocateChunks) (list []inode.Ino) {
 // The inodes of messages.
 var (
 	OfAcquire     = names(func(m *wire.Acquire) []inode.Ino { return inos(m.Ino) })
+	OfChunk       = names(func(m *wire.AcquireChunk) []inode.Ino { return inos(m.Ino) })
 	OfHold        = names(func(m *wire.Hold) []inode.Ino { return inos(m.Ino) })
 	OfLookup      = names(func(m *wire.Lookup) []inode.Ino { return inos(m.Parent) })
 	OfReadDir     = names(func(m *wire.ReadDir) []inode.Ino { return inos(m.Ino) })

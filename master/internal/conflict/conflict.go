@@ -6,12 +6,16 @@
 package conflict
 
 import (
+	"math"
 	"slices"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/pipeline"
 	"github.com/varvefs/varve/master/internal/wait"
 )
+
+// Sharers is the Claim.Session of the commits of mounts that share W on a file. They are not in each other's way.
+const Sharers uint64 = math.MaxUint64
 
 // Claim is what one change has in the Table.
 type Claim struct {
@@ -182,11 +186,18 @@ func Unmarked(ino inode.Ino) wait.Condition {
 func (t *Table) Marked(ino inode.Ino) bool { return t.marks[ino].all != 0 }
 
 // MarkedBy reports whether a change of this session is about to change ino.
-func (t *Table) MarkedBy(ino inode.Ino, session uint64) bool {
+func (t *Table) MarkedBy(ino inode.Ino, session uint64) bool { return t.marksOf(ino, session) != 0 }
+
+func (t *Table) marksOf(ino inode.Ino, session uint64) int32 {
 	if m := t.marks[ino]; session == m.first {
-		return m.byFirst != 0
+		return m.byFirst
 	}
-	return t.marksBy[sessionInode{session, ino}] != 0
+	return t.marksBy[sessionInode{session, ino}]
+}
+
+// MarkedForSharer is MarkedByOthers for a session that is to share W.
+func (t *Table) MarkedForSharer(ino inode.Ino, session uint64) bool {
+	return t.marks[ino].all != t.marksOf(ino, session)+t.marksOf(ino, Sharers)
 }
 
 // MarkedByOthers reports whether a change that is not of this session is about to change ino.

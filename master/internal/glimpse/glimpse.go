@@ -142,3 +142,9 @@ func Apply(a *inode.Attr, g *wire.Glimpsed) {
 	a.Size = max(a.Size, min(g.Size, inode.SizeMax))
 	a.Blocks, a.Mtime, a.Ctime = g.Blocks, g.Mtime, max(a.Ctime, g.Ctime)
 }
+
+// Merge is Apply for one of several writers.
+func Merge(a *inode.Attr, g *wire.Glimpsed) {
+	a.Size, a.Blocks = max(a.Size, min(g.Size, inode.SizeMax)), max(a.Blocks, g.Blocks)
+	a.Mtime, a.Ctime = max(a.Mtime, g.Mtime), max(a.Ctime, g.Ctime)
+}

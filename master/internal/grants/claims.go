@@ -40,22 +40,29 @@ func (m *Manager) Confirm(id uint64, c Claims) (kept []wire.Held) {
 		if h.Rights != 0 {
 			m.table.Add(h.Ino, id, h.Rights)
 		}
+		if _, known := m.shared[h.Ino]; h.Rights&inode.S != 0 && !known {
+			m.shared[h.Ino] = nil
+		}
 		claimed[h.Ino] = h.Rights
 		if h.Open {
 			opened[h.Ino] = struct{}{}
 		}
 		kept = append(kept, h)
 	}
+	var ended []inode.Ino
 	m.table.KeepOnly(id, func(ino inode.Ino, held inode.Rights) inode.Rights {
 		rights, named := claimed[ino]
 		if !named && c.Successor && !c.Late {
 			rights = claimable(s, ino, inode.R|inode.D)
 		}
 		if held&^rights&inode.W != 0 {
-			delete(m.tenures, ino)
+			ended = append(ended, ino)
 		}
 		return rights
 	})
+	for _, ino := range ended {
+		m.endTenure(id, ino)
+	}
 	m.recoverUnheld(id)
 	m.openers.replace(s, opened)
 	if c.Successor {
@@ -66,14 +73,21 @@ func (m *Manager) Confirm(id uint64, c Claims) (kept []wire.Held) {
 
 // confirmed returns the part of one claim that no other session may have got meanwhile.
 func (m *Manager) confirmed(s *session, a *inode.Attr, claimed inode.Rights, c *Claims) inode.Rights {
+	if claimed&inode.S != 0 {
+		claimed &= inode.SharedW
+	}
 	switch {
+	case claimed&inode.S != 0 && a.Kind != inode.File:
+		return 0
 	case claimed == 0, c.Late, a.Kind == inode.Dir && claimed&inode.W == 0 && m.host.MayHaveSwitched(a.Ino):
 		return 0
 	case c.Returning:
 		m.disinherit(a.Ino)
-		claimed &= m.unclaimed(s, a.Ino)
+		claimed = claimed.Beside(m.table.Others(a.Ino, s.id)) // in the grace time the leader has granted nothing
+	case m.Shares(s.id, a.Ino) && claimed&inode.S == 0:
+		return 0
 	default:
-		claimed &= m.table.Held(a.Ino, s.id)
+		claimed = claimed.Keep(m.table.Held(a.Ino, s.id)) // Inherit cannot know that a W was shared
 	}
 	if m.table.Revoking(a.Ino, s.id) && !c.Successor {
 		claimed &^= inode.D // it was to be told of names

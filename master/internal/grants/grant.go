@@ -22,14 +22,14 @@ func (m *Manager) GrantMade(id uint64, ino inode.Ino, want inode.Rights, req *wi
 	case req.Time == 0:
 		return m.grant(id, ino, want, m.Now())
 	case m.writes(id, req.Parent):
-		return m.grant(id, ino, want, m.tenures[req.Parent])
+		return m.grant(id, ino, want, m.tenures[writer{id, req.Parent}].since)
 	}
 	return m.grant(id, ino, want, 0)
 }
 
-func (m *Manager) grant(id uint64, ino inode.Ino, want inode.Rights, tenure Moment) inode.Rights {
+func (m *Manager) grant(id uint64, ino inode.Ino, want inode.Rights, since Moment) inode.Rights {
 	s := m.sessions[id]
-	if s == nil || m.frozen(s, ino) || m.host.MarkedByOthers(ino, id) {
+	if s == nil || m.frozen(s, ino) || m.host.MarkedByOthers(ino, id) || m.Shares(id, ino) {
 		return m.table.Holds(ino, id)
 	}
 	wrote := want&inode.W != 0 && m.writes(id, ino)
@@ -38,7 +38,7 @@ func (m *Manager) grant(id uint64, ino inode.Ino, want inode.Rights, tenure Mome
 		m.openers.remove(s, ino)
 	}
 	if got&inode.W != 0 && !wrote {
-		m.tenures[ino] = tenure
+		m.tenures[writer{id, ino}] = tenure{since: since}
 		m.noteWriter(id, ino)
 	}
 	return m.table.Held(ino, id)

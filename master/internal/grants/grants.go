@@ -4,6 +4,7 @@
 //
 //   - grant.go grants, and vetoes.go has all reasons not to.
 //   - revoke.go takes capabilities away, with the mount's answer or without.
+//   - shared.go decides when W is shared, and divides the chunks of such a file among its writers.
 //   - queue.go has the order in which waiting requests are served.
 //   - patterns.go saves revocations where it knows how an inode is used.
 //   - dirturns.go lets a few mounts take turns in a directory that they all keep changing.
@@ -18,6 +19,7 @@ import (
 	"fmt"
 	"iter"
 	"math"
+	"slices"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
@@ -109,8 +111,29 @@ type Manager struct {
 	sessions  map[uint64]*session
 	openers   openers
 	queues    map[inode.Ino]*queue
-	clock     uint64               // counts grants of W and requests that queue
-	tenures   map[inode.Ino]Moment // when the W that is held was granted; 0: it is not known
+	clock     uint64 // counts grants of W and requests that queue
+	tenures   map[writer]tenure
+	shared    map[inode.Ino]chunkLocks // has each file on which a session holds inode.SharedW
+}
+
+// writer is a session that holds W on an inode.
+type writer struct {
+	session uint64
+	ino     inode.Ino
+}
+
+// tenure is how a writer has come by W. It is zero if an earlier leader has granted that.
+type tenure struct {
+	since Moment
+	taken bool // from another writer, by a session that would have shared it
+}
+
+// endTenure follows the loss of W.
+func (m *Manager) endTenure(id uint64, ino inode.Ino) {
+	delete(m.tenures, writer{id, ino})
+	if _, shared := m.shared[ino]; shared && m.table.Others(ino, 0)&inode.S == 0 {
+		delete(m.shared, ino)
+	}
 }
 
 // Moment orders a request among the grants of W. None is 0.
@@ -143,7 +166,7 @@ func New(host Host) *Manager {
 	return &Manager{
 		View: table, host: host, table: table, contended: caps.NewContended(),
 		sessions: map[uint64]*session{}, openers: openers{},
-		queues: map[inode.Ino]*queue{}, tenures: map[inode.Ino]Moment{},
+		queues: map[inode.Ino]*queue{}, tenures: map[writer]tenure{}, shared: map[inode.Ino]chunkLocks{},
 		patterns: patterns{
 			crowds: map[inode.Ino]int64{}, migrations: map[inode.Ino]migration{}, turns: map[inode.Ino]*dirTurns{},
 		},
@@ -163,10 +186,11 @@ func (m *Manager) Leave(id uint64) {
 		return
 	}
 	m.table.EndAll(id, nil)
-	for ino := range m.table.Written(id) {
-		delete(m.tenures, ino)
-	}
+	written := slices.Collect(m.table.Written(id))
 	m.table.Leave(id)
+	for _, ino := range written {
+		m.endTenure(id, ino)
+	}
 	m.openers.replace(s, nil)
 	delete(m.sessions, id)
 	m.recoverUnheld(id)

@@ -21,17 +21,19 @@ func (m *Manager) RevokeOthers(w *wait.Group, but uint64, ino inode.Ino, drop in
 	}
 }
 
-// Flush revokes W on ino from another session that has held it since before a moment. What was done under a later W
+// Flush revokes W on ino from the other sessions that have held it since before a moment. What was done under a later W
 // came after the moment, so a request that has arrived then need not see it.
 func (m *Manager) Flush(w *wait.Group, but uint64, ino inode.Ino, before Moment) {
-	if m.WrittenBefore(but, ino, before) {
-		m.RevokeOthers(w, but, ino, inode.W)
+	for _, h := range m.WritersBefore(but, ino, before) {
+		m.Revoke(w, h.Session, ino, h.Held&^inode.W)
 	}
 }
 
-// WrittenBefore reports whether Flush would revoke.
-func (m *Manager) WrittenBefore(but uint64, ino inode.Ino, before Moment) bool {
-	return m.table.Others(ino, but)&inode.W != 0 && m.tenures[ino] < before
+// WritersBefore lists the sessions from which Flush would revoke.
+func (m *Manager) WritersBefore(but uint64, ino inode.Ino, before Moment) []caps.Holder {
+	return slices.DeleteFunc(m.table.Holders(nil, ino, but, inode.W), func(h caps.Holder) bool {
+		return m.tenures[writer{h.Session, ino}].since >= before
+	})
 }
 
 // Revoke asks a session to keep no more than keep on ino. w may be nil. A session that is gone is not asked.
@@ -39,6 +41,9 @@ func (m *Manager) Revoke(w *wait.Group, id uint64, ino inode.Ino, keep inode.Rig
 	s := m.sessions[id]
 	if s == nil {
 		return
+	}
+	if keep&inode.W == 0 && m.Shares(id, ino) {
+		keep = 0 // its kernel has pages, though it has no R
 	}
 	delete(s.spared, ino)
 	if s.Gone() {
@@ -116,6 +121,10 @@ func (m *Manager) Answered(id uint64, list []*caps.Revocation, open []inode.Ino)
 		return
 	}
 	for _, r := range list {
+		if r.OfChunk {
+			m.table.Answered(id, r)
+			continue
+		}
 		if m.keep(id, r.Ino, r.Keep, true); r.Keep&inode.R == 0 {
 			m.openers.remove(s, r.Ino)
 		}
@@ -130,13 +139,19 @@ func (m *Manager) Answered(id uint64, list []*caps.Revocation, open []inode.Ino)
 }
 
 // Release takes back all but keep from a session that needs no revocation: it has given that up itself, and committed
-// what it did, or the inode is of no use to it.
-func (m *Manager) Release(id uint64, ino inode.Ino, keep inode.Rights) { m.keep(id, ino, keep, true) }
+// what it did, or the inode is of no use to it. A shared W is revoked instead, so that the kernel drops its pages first.
+func (m *Manager) Release(id uint64, ino inode.Ino, keep inode.Rights) {
+	if keep&inode.SharedW != inode.SharedW && m.Shares(id, ino) {
+		m.Revoke(nil, id, ino, 0)
+		return
+	}
+	m.keep(id, ino, keep, true)
+}
 
 // Seize takes all but keep from a session without asking it. What it may have had open counts as open.
 func (m *Manager) Seize(id uint64, ino inode.Ino, keep inode.Rights) {
 	s, lost := m.sessions[id], m.table.Held(ino, id)&^keep
-	if lost&inode.R != 0 {
+	if lost&(inode.R|inode.W) != 0 && m.table.Held(ino, id).Keep(keep)&inode.R == 0 {
 		m.openers.add(s, ino)
 	}
 	if lost&inode.W != 0 {
@@ -154,7 +169,7 @@ func (m *Manager) SeizeRevoked(id uint64) {
 		return
 	}
 	m.table.EndAll(id, func(r *caps.Revocation) {
-		if _, spared := s.spared[r.Ino]; !spared {
+		if _, spared := s.spared[r.Ino]; !spared && !r.OfChunk { // the queue of a chunk goes on by itself
 			m.Seize(id, r.Ino, r.Keep)
 		}
 	})
@@ -167,7 +182,7 @@ func (m *Manager) keep(id uint64, ino inode.Ino, mask inode.Rights, committed bo
 	lost := m.table.Held(ino, id) &^ mask
 	m.table.Keep(ino, id, mask)
 	if lost&inode.W != 0 {
-		delete(m.tenures, ino)
+		m.endTenure(id, ino)
 		m.host.Recovery().StartFile(id, ino, committed)
 	}
 }
@@ -179,7 +194,10 @@ func (m *Manager) Forget(ino inode.Ino) bool {
 	if slices.ContainsFunc(state.LeasesIn(m.host.State(), ino), written) {
 		return false
 	}
+	writers := m.table.Holders(nil, ino, 0, inode.W)
 	m.table.Forget(ino)
-	delete(m.tenures, ino)
+	for _, h := range writers {
+		m.endTenure(h.Session, ino)
+	}
 	return true
 }

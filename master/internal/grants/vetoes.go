@@ -1,9 +1,6 @@
 package grants
 
-import (
-	"github.com/varvefs/varve/inode"
-	"github.com/varvefs/varve/master/caps"
-)
+import "github.com/varvefs/varve/inode"
 
 // These are all reasons not to grant a capability, apart from those that other sessions hold.
 
@@ -50,18 +47,5 @@ func claimable(s *session, ino inode.Ino, claimed inode.Rights) inode.Rights {
 	if !s.Reaches(ino) {
 		return 0
 	}
-	return s.Claimable(ino, claimed) & s.SnapRights(ino)
-}
-
-// unclaimed is what a mount may claim from a new leader: whatever no other has claimed before. During the grace time
-// the leader has granted nothing that could be in its way.
-func (m *Manager) unclaimed(s *session, ino inode.Ino) inode.Rights {
-	others := m.table.Others(ino, s.id)
-	switch {
-	case others&inode.W != 0:
-		return 0
-	case others&(inode.R|inode.D) != 0:
-		return inode.R | inode.D
-	}
-	return caps.All
+	return claimed.Keep(s.Claimable(ino, claimed&^inode.S) & s.SnapRights(ino))
 }

@@ -32,6 +32,7 @@ var worlds = []struct {
 	{"disasters", 60, RunWithDisasters, []uint64{62, 76, 110, 456, 1123}},
 	{"snapshots", 36, RunWithSnaps, nil},
 	{"sharing", 15, RunWithSharing, nil},
+	{"parallel", 48, RunInParallel, nil},
 }
 
 // enoughRuns reach every path of erasure coding, also the rarest, which about one seed in 50 takes.
@@ -50,6 +51,9 @@ func TestSeeds(t *testing.T) {
 				return err
 			}, kind.failed...)
 			t.Logf("%+v", sum)
+			if s := sum.Shared; kind.name == "parallel" && runs >= kind.seeds && min(s.Beside, s.Yields, s.Syncs) < 3*runs {
+				t.Errorf("%d seeds have shared W too rarely: %+v", runs, s)
+			}
 			for path, n := range sum.Stripes {
 				if n == 0 && kind.name == "stripes" && runs >= enoughRuns {
 					t.Errorf("%d seeds without any of these: %s", runs, stripePaths[path])
@@ -71,6 +75,9 @@ func (s *Stats) add(o *Stats) {
 	s.Sick, s.Left, s.Refills = s.Sick+o.Sick, s.Left+o.Left, s.Refills+o.Refills
 	s.Async, s.MovedOut, s.Narrowed = s.Async+o.Async, s.MovedOut+o.MovedOut, s.Narrowed+o.Narrowed
 	s.Revoked, s.Failovers, s.Unlocked = s.Revoked+o.Revoked, s.Failovers+o.Failovers, s.Unlocked+o.Unlocked
+	a, b := &s.Shared, &o.Shared
+	a.Writes, a.Syncs, a.Stats, a.Yields, a.Beside = a.Writes+b.Writes, a.Syncs+b.Syncs, a.Stats+b.Stats, a.Yields+b.Yields, a.Beside+b.Beside
+	a.Killed, a.Lost, a.Regained = a.Killed+b.Killed, a.Lost+b.Lost, a.Regained+b.Regained
 	for path, n := range o.Stripes {
 		s.Stripes[path] += n
 	}

@@ -63,4 +63,7 @@
 //
 // TestSeeds/sharing has worlds without faults in which mounts contend all the time (sharing.go). Each call must end within
 // a bounded number of hand-overs.
+//
+// TestSeeds/parallel has worlds of the first three kinds, also under snapshots, in which mounts mostly write the same files
+// and so share W (parallel.go).
 package data

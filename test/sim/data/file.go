@@ -32,6 +32,7 @@ type file struct {
 	timing  int  // so many programs set the time of writing beside others that use the file
 	half    bool // a truncation was begun that nobody has answered
 	forfeit error
+	shared  bool // its last write was under a shared W
 	weak    bool // what is not secured may be lost with W
 
 	// With a credential.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/fileproto"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/wire"
 )
@@ -16,6 +17,14 @@ func (m *mount) serveGlimpse(r *link.Request) {
 		r.Fail(err)
 		return
 	}
+	if msg.Sync {
+		var files []*fileproto.Inode
+		for _, ino := range msg.Inos {
+			files = append(files, &m.file(ino).proto)
+		}
+		m.Go(func() { r.Reply(m.proto.Synced(files), nil, nil) })
+		return
+	}
 	reply := &wire.GlimpseReply{}
 	for _, ino := range msg.Inos {
 		if g, ok := m.file(ino).proto.Glimpse(); ok {
@@ -25,10 +34,10 @@ func (m *mount) serveGlimpse(r *link.Request) {
 	r.Reply(reply, nil, nil)
 }
 
-// stat is stat(2) without a capability. It must show what a writer that is well has written, and what any has synced.
+// stat is stat(2) without R. It must show what a writer that is well has written, and what any has synced.
 func (f *file) stat() {
 	w, truth := f.m.w, f.m.w.truth.files[f.ino]
-	if f.caps.Held() != 0 || f.data.Pending() || f.making || f.dead {
+	if !f.caps.Shared() && (f.caps.Held() != 0 || f.data.Pending()) || f.data.Stranded() || f.making || f.dead {
 		return
 	}
 	changes, open, early := truth.changes, slices.Clone(truth.open), w.truth.shown < w.truth.index
@@ -36,10 +45,13 @@ func (f *file) stat() {
 	err := f.m.do(&wire.GetAttr{Ino: f.ino}, &reply, func(k *request, err error) {
 		if err == nil {
 			f.proto.Grant(k.Num, reply.Rights, 0)
-			f.proto.Learn(&reply.Attr)
+			if f.proto.Learn(&reply.Attr); f.caps.Shared() && f.proto.Ahead() {
+				w.stats.Shared.Stats++
+				reply.Attr = f.proto.Shown(&reply.Attr)
+			}
 		}
 	})
-	if err != nil || early || truth.changes != changes || f.caps.Holds(inode.W) {
+	if err != nil || early || truth.changes != changes || f.caps.Holds(inode.W) && !f.caps.Shared() || f.data.Stranded() {
 		return
 	}
 	// A writer that is cut off may not have noticed yet.

@@ -1,6 +1,8 @@
 package data
 
 import (
+	"slices"
+
 	"github.com/varvefs/varve/engine/sim"
 	"github.com/varvefs/varve/test/sim/seed"
 )
@@ -128,6 +130,9 @@ func (w *world) killMount() {
 	if !m.Dead() && len(w.files) > 0 {
 		w.stats.Kills++
 		w.Notef("%s is killed", m.host)
+		if slices.ContainsFunc(m.sorted(), func(f *file) bool { return f.caps.Shared() }) {
+			w.stats.Shared.Killed++
+		}
 		m.kill()
 		w.later(func() { w.mounts[i] = w.newMount(m.host, i) })
 	}

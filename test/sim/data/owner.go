@@ -102,6 +102,8 @@ func (m mountHost) Invalidate(items []*fileproto.Revocation) {
 	}
 }
 
+func (mountHost) InvalidateChunk(f *fileproto.Inode, index uint32) { fileOf(f).invalidateChunk(index) }
+
 // fileOwner is a file as package fileproto sees it. Fibers need no lock.
 type fileOwner struct{ *file }
 
@@ -120,6 +122,9 @@ func (f *file) doubt() {
 	if was := f.weak; was != f.data.Stranded() {
 		if f.weak = !was; f.weak {
 			f.m.w.truth.doubted(f.m, f.ino)
+			if f.shared {
+				f.m.w.stats.Shared.Lost++
+			}
 		}
 	}
 }
@@ -151,7 +156,9 @@ func (f fileOwner) Observe(e fileproto.Event, err error) {
 		f.undelivered = f.data.Undelivered()
 	case fileproto.Regained:
 		w.Notef("%s: file %d: unwritten data is written after all", m.host, f.ino)
-		w.stats.Regained++
+		if w.stats.Regained++; f.shared {
+			w.stats.Shared.Regained++
+		}
 		w.truth.regained(m, &f.attr)
 	case fileproto.CommitRefused:
 		if !fileproto.Forbidden(err) || m.guest == nil {

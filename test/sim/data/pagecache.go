@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/test/sim/seed"
 )
@@ -17,8 +18,9 @@ type pageCache struct {
 	pages   []*cachedPage // the oldest first
 	size    uint64
 	sized   bool
-	version int // rises with each write and invalidation: a read that one of them overtakes leaves nothing
-	late    int // invalidations under way for what is stale already
+	shared  bool // the size is only how far the file reaches at least, and the kernel asks before it goes by it
+	version int  // rises with each write and invalidation: a read that one of them overtakes leaves nothing
+	late    int  // invalidations under way for what is stale already
 }
 
 type cachedPage struct {
@@ -41,7 +43,7 @@ func (c *pageCache) find(off uint64) *cachedPage {
 
 // fill takes in the size of the file, and the pages that p covers.
 func (c *pageCache) fill(off uint64, p []byte, size uint64) {
-	c.size, c.sized = size, true
+	c.size, c.sized, c.shared = size, true, false
 	end := off + uint64(len(p))
 	for at := (off + pageSize - 1) &^ (pageSize - 1); at < end && min(at+pageSize, size) <= end; at += pageSize {
 		if len(c.pages) < mostPages && c.find(at) == nil {
@@ -74,7 +76,24 @@ func (f *file) invalidate() {
 		m.w.Sleep(m.w.Rare(seed.Ms / 2))
 		m.w.Notef("%s: the kernel drops %d pages of file %d", m.host, len(c.pages), f.ino)
 	}
-	for _, g := range c.pages {
+	f.launder(c.pages)
+	c.empty()
+}
+
+// invalidateChunk is invalidate for the pages of one chunk.
+func (f *file) invalidateChunk(index uint32) {
+	c := &f.cache
+	f.m.w.Sleep(f.m.w.Rare(seed.Ms / 2))
+	outside := func(g *cachedPage) bool { return g.off/chunk.Size != uint64(index) }
+	f.launder(slices.DeleteFunc(slices.Clone(c.pages), outside))
+	c.pages = slices.DeleteFunc(c.pages, func(g *cachedPage) bool { return !outside(g) })
+	c.version++
+}
+
+// launder has the dirty ones of some pages written.
+func (f *file) launder(pages []*cachedPage) {
+	m := f.m
+	for _, g := range pages {
 		if g.dirty {
 			g.dirty = false
 			m.w.stats.Laundered++
@@ -85,7 +104,6 @@ func (f *file) invalidate() {
 			})
 		}
 	}
-	c.empty()
 }
 
 // invalidateLater is for capabilities or writes that are lost. Nobody waits for it.
@@ -154,7 +172,7 @@ func (w *world) checkCaches(ino inode.Ino) {
 			continue
 		}
 		doubt := slices.ContainsFunc(t.open, (*change).doubtful)
-		if !t.sizeMayBe(f.cache.size, doubt) {
+		if !f.cache.shared && !t.sizeMayBe(f.cache.size, doubt) {
 			w.Failf("%s: stale size: the kernel has %d for file %d, not %d", m.host, f.cache.size, ino, t.size)
 		}
 		for _, g := range f.cache.pages {
@@ -174,7 +192,7 @@ func (w *world) checkCaches(ino inode.Ino) {
 // cacheRead takes in what the mount has read. What the kernel has must agree with it, also where the truth is in doubt.
 func (f *file) cacheRead(off uint64, p []byte, size uint64) {
 	if c := &f.cache; f.coherent() {
-		if c.size != size {
+		if c.size != size && !c.shared {
 			f.m.w.Failf("%s: stale size: the kernel has %d for file %d, the mount %d", f.m.host, c.size, f.ino, size)
 		}
 		for _, g := range c.pages {

@@ -48,6 +48,13 @@ func (m *mount) program() {
 			opened[ino] = f
 		}
 		w.stats.Ops++
+		if w.plan.others > 0 && !w.One(w.plan.others) && !f.dead {
+			if err := f.workInParallel(); err != nil {
+				w.stats.Errors++
+				w.Notef("%s: file %d: %v", m.host, f.ino, err)
+			}
+			continue
+		}
 		if w.One(w.plan.copy) {
 			if err := m.copyWork(ino); err != nil {
 				w.Notef("%s: %v", m.host, err)
@@ -81,6 +88,9 @@ func (f *open) close() {
 	f.proto.EndHold()
 	if f.opens--; f.opens == 0 {
 		f.data.Closed(f.m.now())
+		if m, req := f.m, (&wire.Release{Rights: []wire.Held{{Ino: f.ino, Rights: inode.S}}}); f.caps.Shared() && !m.Dead() {
+			m.Go(func() { _ = m.do(req, &wire.Empty{}, nil) }) // else it stays until another mount asks
+		}
 	}
 }
 
@@ -169,15 +179,16 @@ func (w *world) bytes(n int) []byte {
 
 // write is write(2); with end, to a file that is open for appending.
 func (f *open) write(off uint64, n int, end bool) error {
+	if !end {
+		return f.writeAt(off, f.m.w.bytes(n))
+	}
 	if err := f.enterToWrite(); err != nil {
 		return err
 	}
 	defer f.leaveWritten()
 	f.check()
-	if end {
-		if off = f.attr.Size; off > chunk.Size+window {
-			return nil
-		}
+	if off = f.attr.Size; off > chunk.Size+window {
+		return nil
 	}
 	f.write1(off, f.m.w.bytes(n))
 	return f.complaint()
@@ -220,7 +231,13 @@ func (f *file) write1(off uint64, p []byte) {
 
 // wrote tells the kernel and the truth of a write.
 func (f *file) wrote(off uint64, p []byte) {
-	f.cache.write(off, p, f.attr.Size)
+	if f.shared = f.caps.Shared(); f.shared {
+		f.cache.write(off, p, inode.SizeMax) // the kernel fills no page with zeros behind the end
+		f.cache.shared = true
+		f.m.w.truth.wroteShared(f.m, f.ino, off)
+	} else {
+		f.cache.write(off, p, f.attr.Size)
+	}
 	f.m.w.truth.wrote(f.m, f.ino, off, p, f.attr.Mtime)
 	f.m.w.checkCaches(f.ino)
 }
@@ -259,6 +276,13 @@ func (f *open) fsync(datasync bool) error {
 	if err := f.sync(datasync); err != nil {
 		return err
 	}
+	shared := f.caps.Shared()
+	if shared {
+		w.stats.Shared.Syncs++
+		if err := f.proto.SyncOthers(forever); err != nil {
+			return err
+		}
+	}
 	if err := f.complaint(); err != nil {
 		return err
 	}
@@ -266,6 +290,9 @@ func (f *open) fsync(datasync bool) error {
 		return status.Stale
 	}
 	w.Notef("%s: file %d is synced", f.m.host, f.ino)
+	if shared {
+		w.truth.files[f.ino].settle(func(c *change) bool { return c.shared && c.serial <= changes && !c.doubtful() })
+	}
 	w.truth.synced(f.m, f.ino, changes, datasync)
 	w.moment()
 	return nil

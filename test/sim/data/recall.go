@@ -27,6 +27,15 @@ func (d *recallDesk) Serve(_ *link.Conn, r *link.Request) {
 		m.serveGlimpse(r)
 		return
 	}
+	if r.Kind == wire.KindRecallChunk {
+		var msg wire.RecallChunk
+		err := r.Decode(&msg)
+		if r.Free(); err != nil {
+			m.w.Failf("%s: %v", m.host, err)
+		}
+		m.yieldChunk(&msg, func() { r.Reply(&wire.Empty{}, nil, nil) })
+		return
+	}
 	var msg wire.Recall
 	err := r.Decode(&msg)
 	r.Free()

@@ -206,7 +206,7 @@ func (m *mount) attach(reply *wire.SessionReply, sent seed.Nanos) reconnect.Outc
 		f.confirm(kept[f.ino])
 		// Others may have seen the file without what the mount goes on with. What the answer to a change of
 		// size or time says comes later.
-		writes := !f.dir && !f.making && f.caps.Holds(inode.W)
+		writes := !f.dir && !f.making && f.caps.Holds(inode.W) && !f.caps.Shared()
 		if lapsed && writes && !f.data.Stranded() && f.known && !f.half && f.timing == 0 {
 			m.w.truth.regained(m, &f.attr)
 		}

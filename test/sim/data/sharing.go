@@ -62,22 +62,27 @@ func playSharing(n uint64, trace io.Writer, draw func(*world)) (Stats, error) {
 	r, err := seed.Play(n, trace, func(r *seed.Run) {
 		w.Run, w.sharing = r, &sharing{w: w}
 		defer w.end()
-		const never = 1 << 30
-		w.plan = plan{
-			age: 1000 * seed.Ms, masters: 1, servers: 2, files: 1, goal: 2, notes: true,
-			hiccup: never, moment: never, crisis: never, pairs: never, copy: never, wrong: never,
-		}
-		draw(w)
-		w.startServers()
-		for i := range w.plan.mounts {
-			w.mounts = append(w.mounts, w.newHost(fmt.Sprint("mount ", i+1)).startMount(i))
-		}
-		w.mounts[0].Go(w.makeFiles)
-		w.Pass(1500*seed.Ms, nil)
+		w.startCalm(draw)
 		w.sharing.run()
 		w.finish()
 	})
 	return w.outcome(r), err
+}
+
+// startCalm starts a cluster without faults and programs, whose plan draw completes.
+func (w *world) startCalm(draw func(*world)) {
+	const never = 1 << 30
+	w.plan = plan{
+		age: 1000 * seed.Ms, masters: 1, servers: 2, files: 1, goal: 2, notes: true,
+		hiccup: never, moment: never, crisis: never, pairs: never, copy: never, wrong: never,
+	}
+	draw(w)
+	w.startServers()
+	for i := range w.plan.mounts {
+		w.mounts = append(w.mounts, w.newHost(fmt.Sprint("mount ", i+1)).startMount(i))
+	}
+	w.mounts[0].Go(w.makeFiles)
+	w.Pass(1500*seed.Ms, nil)
 }
 
 // run lets the programs work, and waits for their last calls.

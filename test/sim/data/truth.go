@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/inode"
@@ -34,8 +35,7 @@ type content struct {
 	size    uint64
 	mtime   int64
 	times   []int64 // mtimes that it may have: what is secured, then those of all writes since
-	writer  *mount  // that has written last
-	last    *mount  // the same, unless the changelog has set size or time since
+	last    *mount  // that has written last, unless the changelog has set size or time since
 	shaky   bool    // and may have lost the mtime
 	given   bool    // and has given it up
 	pages   map[uint64]*page
@@ -57,6 +57,8 @@ type change struct {
 	size     uint64 // of the file before it
 	lost     bool   // its mount may have lost it
 	given    bool   // and will not write it any more
+	shared   bool   // it was made under a shared W
+	passed   bool   // another mount has written the file since, or the chunk if that is shared
 	remnant  bool   // but for what a failed truncation has left of it
 }
 
@@ -203,20 +205,24 @@ func (f *content) cut(size uint64) {
 // wrote is told of a write, or of zeros, at the moment when it
 // counts for the mount's programs.
 func (t *truth) wrote(m *mount, ino inode.Ino, off uint64, p []byte, mtime int64) {
-	f := t.files[ino]
+	f, shared := t.files[ino], m.file(ino).caps.Shared()
 	for _, c := range f.open {
 		// A mount writes only when it has decided about what was stranded. What is in doubt still was told by a Commit
 		// whose answer came late, and is not written again.
 		c.given = c.given || c.by == m && c.lost
-		if c.by == m && !c.lost && f.writer != m { // it was delivered before the other one wrote
+		if c.by == m && !c.lost && c.passed { // it was delivered before the other one wrote
 			c.whole = nil
 		}
+		c.passed = c.passed || c.by != m && (!shared || !c.shared || c.sameChunk(off))
 	}
-	c := &change{by: m, off: off, old: make([]byte, len(p)), new: append([]byte(nil), p...), whole: p, size: f.size}
+	c := &change{by: m, off: off, old: make([]byte, len(p)), new: append([]byte(nil), p...), whole: p, size: f.size, shared: shared}
+	if shared && f.last != nil && f.mtime-mtime < int64(time.Microsecond) { // each writer adds a nanosecond
+		mtime = max(mtime, f.mtime)
+	}
 	f.read(off, c.old)
 	f.write(off, p)
 	f.size, f.mtime, f.last, f.shaky, f.given = max(f.size, off+uint64(len(p))), mtime, m, false, false
-	f.times, f.writer = append(f.times, mtime), m
+	f.times = append(f.times, mtime)
 	f.changes++
 	c.serial = f.changes
 	f.open = append(f.open, c)
@@ -227,7 +233,8 @@ func (t *truth) wrote(m *mount, ino inode.Ino, off uint64, p []byte, mtime int64
 // before, or it has opened the file since.
 func (t *truth) synced(m *mount, ino inode.Ino, changes uint64, datasync bool) {
 	f := t.files[ino]
-	if a := t.attr(ino); !t.w.plan.notes && f.last == m && !f.shaky && f.changes == changes && (a.Size != f.size || a.Mtime != f.mtime && !datasync) {
+	alone := !slices.ContainsFunc(f.open, func(c *change) bool { return c.by != m && (c.shared || m.file(ino).shared) })
+	if a := t.attr(ino); !t.w.plan.notes && alone && f.last == m && !f.shaky && f.changes == changes && (a.Size != f.size || a.Mtime != f.mtime && !datasync) {
 		t.w.Failf("%s: fsync of file %d has returned, but its size in the changelog is %d, mtime %d, not %d, %d", m.host, ino, a.Size, a.Mtime, f.size, f.mtime)
 	}
 	if f.last == m && f.changes == changes && !datasync && !f.given {
@@ -245,7 +252,9 @@ func (f *content) settle(which func(*change) bool) {
 			continue
 		}
 		for _, o := range kept {
-			o.hide(c.off, c.new)
+			if o.hide(c.off, c.new); c.shared && len(c.whole) > 0 {
+				o.size = max(o.size, c.off+uint64(len(c.whole)))
+			}
 		}
 	}
 	clear(f.open[len(kept):])
@@ -310,11 +319,12 @@ func (t *truth) cutFailed(m *mount, ino inode.Ino) {
 func (t *truth) regained(m *mount, a *inode.Attr) {
 	f := t.files[a.Ino]
 	for _, c := range f.open {
+		c.passed = c.passed || c.by != m
 		if c.by == m && c.remnant { // it may come once more, over whatever was seen meanwhile
 			f.open = append(f.open, &change{by: m, off: c.off, old: slices.Clone(c.whole), new: slices.Clone(c.whole), size: c.size, lost: true, given: true})
 		}
 		if c.by == m && !c.given {
-			c.lost = false
+			c.lost, c.passed = false, false
 			f.write(c.off, c.whole)
 			// What lay behind a size that was seen meanwhile is in doubt again, over zeros.
 			c.old, c.new = append(c.old, make([]byte, max(len(c.whole)-len(c.old), 0))...),
@@ -323,7 +333,6 @@ func (t *truth) regained(m *mount, a *inode.Attr) {
 	}
 	f.cut(a.Size)
 	f.size, f.mtime, f.last, f.shaky, f.given = a.Size, a.Mtime, m, false, false
-	f.writer = m
 	f.times = append(f.times, a.Mtime) // as for any write: a reader may have secured the time before it
 	f.changes++
 }

@@ -52,6 +52,8 @@ type world struct {
 	sharing  *sharing    // nil: no calls are bounded
 	snapper  *snapper    // nil: it has no read-only snapshots
 
+	pausedUntil seed.Nanos // see workInParallel
+
 	kinAsked func(*serverHost, chunk.ID) // told when the source of a copy is asked for its relatives; may be nil
 }
 
@@ -77,6 +79,7 @@ type plan struct {
 	notes    bool       // chunkservers keep what a sync would tell the master
 	copy     int        // of so many calls one copies a file
 	trash    bool       // removed files are kept
+	others   int        // of so many calls one is not of workInParallel; 0: none is
 	chores   int        // a bit for each of the operator's chores that this run has
 
 	credentials int        // that the mounts but the first share; 0: they have the cluster key
@@ -99,6 +102,7 @@ type Stats struct {
 	Async, MovedOut, Narrowed, Revoked, Failovers, Unlocked        int // with credentials
 	Pages, Laundered                                               int // cached pages that were checked; dirty ones that an invalidation wrote
 	Snaps, SnapReads                                               int // read-only ones
+	Shared                                                         SharedStats
 	Stripes                                                        StripeStats
 	Disasters                                                      DisasterStats
 	Virtual                                                        time.Duration
@@ -201,7 +205,7 @@ func (w *world) start() {
 func (w *world) newMount(h *host, n int) *mount {
 	m := h.startMount(n)
 	for range 1 + w.Rng.IntN(2) {
-		if w.coding != nil && !w.One(4) {
+		if w.coding != nil && w.plan.others == 0 && !w.One(4) {
 			m.Go(m.visitor)
 		} else {
 			m.Go(m.program)
@@ -386,7 +390,10 @@ func (f *file) all() {
 }
 
 func (f *file) lookAtAll() error {
-	for _, off := range []uint64{0, chunk.Size - window/2} {
+	for _, off := range []uint64{0, chunk.Size - window/2, 2 * chunk.Size} {
+		if off == 2*chunk.Size && f.m.w.plan.others == 0 {
+			break
+		}
 		for range 4 {
 			if err := f.look(off, window/2); err != nil {
 				return err

@@ -53,7 +53,7 @@ func (f *file) effect(e *writeback.Effect) {
 		if f.undelivered {
 			f.m.loses(f.writes(), e.Err)
 		}
-		if w.truth.files[f.ino].last == f.m && strings.Contains(e.Err.Error(), "changed by another mount") {
+		if w.truth.files[f.ino].last == f.m && !f.shared && strings.Contains(e.Err.Error(), "changed by another mount") {
 			w.Failf("%s has made the last change, and yet: %v", f.m.host, e.Err)
 		}
 		w.truth.forfeited(f.m, f.ino)

@@ -56,6 +56,7 @@ func kinds() []kind {
 		{3, (*Planner).writeDirect, []Op{Write}},
 		{6, (*Planner).sync, []Op{Fsync, Fdatasync, Syncfs}},
 		{6, (*Planner).turns, []Op{Write, Fsync}},
+		{10, (*Planner).together, []Op{Write, Fsync}},
 		{2, (*Planner).hint, []Op{SyncRange, Forget, WillNeed}},
 		{6, (*Planner).pause, []Op{Pause}},
 		{2, (*Planner).close, []Op{Close}},
@@ -397,6 +398,26 @@ func (p *Planner) turns() {
 		}
 		p.do(Step{Op: Fsync, On: on})
 	}
+}
+
+// together has the mounts write in turn without reading, so that they share the file. Each mostly keeps to its half of the
+// window, which may be a chunk of its own.
+func (p *Planner) together() {
+	for i := range 4 + p.rnd.IntN(12) {
+		on, half := i%p.mounts, int64(i%2)
+		if p.alone >= 0 {
+			on = p.alone
+		}
+		if p.rnd.IntN(4) == 0 {
+			half = 1 - half
+		}
+		off := p.base + half*window/2 + p.rnd.Int64N(window/2)
+		p.do(Step{Op: Write, On: on, Off: off, Data: p.data(p.upTo(min(most, p.top()-off)))})
+		if p.rnd.IntN(6) == 0 {
+			p.do(Step{Op: []Op{Stat, Stat, Fsync}[p.rnd.IntN(3)], On: p.turn()})
+		}
+	}
+	p.readAll()
 }
 
 func (p *Planner) hint() {

@@ -1,0 +1,31 @@
+package writeback
+
+import "slices"
+
+// Where mounts share W on a file, one chunk goes to another mount while the others are written as before.
+
+// Push is File.Push for one chunk. It asks for nothing if all is on its way already.
+func (w *Chunk) Push() {
+	if w.holdsBack() || slices.ContainsFunc(w.dirty, func(e *Extent) bool { return !e.ready }) {
+		w.allReady()
+		w.start()
+	}
+}
+
+// Yield asks for the next step that makes the chunk durable, and reports whether it is Idle. A Commit for CommitYielded
+// then ends its lease. The caller writes nothing to the chunk any more, and calls again whenever the file has changed.
+func (w *Chunk) Yield() bool {
+	w.yielded = true
+	w.Push()
+	if w.Calm() && len(w.sent) > 0 && w.syncs == 0 {
+		w.f.out = append(w.f.out, Effect{Do: Harden, Chunk: w})
+	}
+	return w.Idle()
+}
+
+// interleavedFanOut is FanOut for a chunk whose blocks alternate with those of other mounts.
+const interleavedFanOut = 16 << 10
+
+// Interleave notes that other mounts write the file, too. Their blocks keep those of this one from growing into large
+// extents, so that smaller ones have to go down the chain, or a stream would cross this host's link once for each replica.
+func (w *Chunk) Interleave() { w.fanOut = interleavedFanOut }

@@ -1,0 +1,46 @@
+package wire
+
+import (
+	"github.com/varvefs/varve/codec"
+	"github.com/varvefs/varve/inode"
+)
+
+// The messages by which the holders of inode.SharedW divide a file. They came with Release5.
+
+// AcquireChunk asks for the sole right to write one chunk, and to keep its pages. The mount has that until it has
+// answered a RecallChunk, or loses inode.SharedW. Reply: ChunkReply.
+type AcquireChunk struct {
+	Ino   inode.Ino
+	Index uint32
+}
+
+func (*AcquireChunk) Kind() Kind { return KindAcquireChunk }
+func (m *AcquireChunk) Fields(c *codec.Codec) {
+	codec.Uint(c, &m.Ino)
+	c.U32(&m.Index)
+}
+
+// ChunkReply grants nothing to a session that has lost inode.SharedW, or is about to.
+type ChunkReply struct {
+	Granted bool
+	Mtime   int64 // of the file; writes to the chunk must have a later one
+}
+
+func (*ChunkReply) Kind() Kind { return KindChunkReply }
+func (m *ChunkReply) Fields(c *codec.Codec) {
+	c.Bool(&m.Granted)
+	c.I64(&m.Mtime)
+}
+
+// RecallChunk takes back what AcquireChunk has granted. The mount answers when it has ended the chunk's lease, and its
+// kernel has dropped the pages. Reply: Empty.
+type RecallChunk struct {
+	Ino   inode.Ino
+	Index uint32
+}
+
+func (*RecallChunk) Kind() Kind { return KindRecallChunk }
+func (m *RecallChunk) Fields(c *codec.Codec) {
+	codec.Uint(c, &m.Ino)
+	c.U32(&m.Index)
+}
