@@ -55,7 +55,7 @@ var rooms = map[string][]string{
 	"master/image":        {"chunk", "inode", "status", "codec", "owner", "master/state"},
 	"master/placement":    {"chunk", "status", "master/offheap", "internal/class"},
 	"master/locks":        {"inode", "status", "internal/lockset"},
-	"master/caps":         {"inode"},
+	"master/caps":         {"inode", "wire"},
 	"master/reconcile":    {"chunk", "inode", "status", "wire", "master/state", "internal/class"},
 	"master/helm":         {"master/journal"},
 	"master/past":         {},

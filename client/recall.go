@@ -31,7 +31,7 @@ func (c *Client) recallChunk(r *link.Request) {
 	n := c.table.get(m.Ino)
 	started := c.spawn(func() {
 		defer n.unpin()
-		n.proto.YieldChunk(m.Index)
+		n.proto.YieldChunk(&m)
 		r.Reply(&wire.Empty{}, nil, nil)
 	})
 	if !started {

@@ -205,7 +205,7 @@ func (f *fileSystem) writePieces(ctx *transport.Request, h *handle, in *gofuse.W
 		n, err := h.file.WriteAt(ctx, p, int64(in.Offset)+int64(written), w)
 		w.Where = nil // the first piece's counts
 		written += uint32(n)
-		if err != nil && written == 0 {
+		if err != nil && (written == 0 || w.Sync) { // a sync reports its failure only once
 			return 0, abi.StatusOf(err)
 		}
 		if n < len(p) {

@@ -180,6 +180,7 @@ func (l *loop) acquired(q *request, m *wire.Acquire) {
 			return
 		}
 	}
+	reply.Unchanged = l.caps.Unchanged(q.s.id, &reply.Attr)
 	l.reply(q, reply)
 }
 

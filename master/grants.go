@@ -91,17 +91,17 @@ func (l *loop) sendRevocations() {
 	})
 }
 
-func ofChunk(r *caps.Revocation) bool { return r.OfChunk }
+func ofChunk(r *caps.Revocation) bool { return r.Chunk != nil }
 
 // recallChunks sends the revocations of chunks, and returns the others. Each has a message, and so an answer, of its own.
 func (l *loop) recallChunks(s *session, list []*caps.Revocation) (others []*caps.Revocation) {
 	conn := s.conn
 	for i, r := range list {
-		if !r.OfChunk {
+		if r.Chunk == nil {
 			others = append(others, r)
 			continue
 		}
-		l.callMount(s, &wire.RecallChunk{Ino: r.Ino, Index: r.Index}, &wire.Empty{}, func(err error) {
+		l.callMount(s, r.Chunk, &wire.Empty{}, func(err error) {
 			l.revoked(s, conn, list[i:i+1], nil, err)
 		})
 	}

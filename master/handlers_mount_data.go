@@ -1,6 +1,8 @@
 package master
 
 import (
+	"slices"
+
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/chunks"
@@ -185,6 +187,10 @@ func (l *loop) nextChunk(q *request, m *wire.NextChunk) {
 func (l *loop) commit(q *request, m *wire.Commit) {
 	c := l.change(q, m.Once)
 	under := inode.W
+	if m.Shared && l.oldMasterKnown(wire.Release5) { // no leader has granted what the mount has claimed
+		l.refuse(q, status.Errorf(status.NoLease, "W is not shared before all masters are upgraded"))
+		return
+	}
 	if m.Shared {
 		under, c.claim.Session = inode.SharedW, conflict.Sharers
 	}
@@ -197,7 +203,8 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 		for i := range m.Files {
 			f := &m.Files[i]
 			// Where W was missing once it counts for nothing that the mount has got it since.
-			taken[i] = taken[i] && l.caps.Held(f.Ino, c.s.id)&inode.SharedW == under && l.chunks.Leases.MayEnd(c.s.id, f.Ended)
+			taken[i] = taken[i] && l.caps.Held(f.Ino, c.s.id)&inode.SharedW == under
+			taken[i] = taken[i] && (m.Shared || l.chunks.Leases.MayEnd(c.s.id, f.Ended))
 			if taken[i] {
 				inos = append(inos, f.Ino)
 			}
@@ -212,6 +219,9 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 				continue
 			}
 			f := commitFile(&m.Files[i])
+			if m.Shared {
+				f = commitFile(l.sharedPart(c.s, m.Files[i]))
+			}
 			if filled := m.Files[i].Filled; len(filled) > 0 && l.mastersHave(wire.Holes) {
 				f.Ended = appendFilled(f.Ended, filled)
 			}
@@ -247,6 +257,16 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 		return reply
 	})
 	l.begin(c)
+}
+
+// sharedPart is what counts of a sharer's Commit. It revokes nothing, so it must not change what the others cache. A lease
+// that it may not end is left to its recovery: a refusal would cost the mount its writes to all other chunks.
+func (l *loop) sharedPart(s *session, f wire.CommitFile) *wire.CommitFile {
+	f.Sets, f.Kill = 0, false
+	f.Ended = slices.DeleteFunc(slices.Clone(f.Ended), func(e wire.LeaseEnd) bool {
+		return !l.chunks.Leases.MayEnd(s.id, []wire.LeaseEnd{e})
+	})
+	return &f
 }
 
 // commitCodes makes the codes of a CommitReply of which files the master took

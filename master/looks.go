@@ -88,16 +88,16 @@ func (l *loop) lookAtWriter(q *request, w *wait.Group, ino inode.Ino, s *session
 		}
 		done()
 	}
-	if m, ok := q.m.(*wire.GetAttr); ok && m.Sync {
-		l.syncs.Ask(s.id, ino, take)
-		return
-	}
+	m, _ := q.m.(*wire.GetAttr)
+	sync := m != nil && m.Sync
 	peeks := func() bool { // a silent mount may only be cut off: recovery would cost it a stream
 		switch {
 		case !s.gone() || s.state >= sessionClosing:
 			return false
 		case l.caps.Shares(s.id, ino): // it has committed all that it has synced
 			l.later(func() { take(&wire.Glimpsed{Ino: ino}) })
+		case sync:
+			return false
 		default:
 			l.chunks.Recovery.Peek(ino, take)
 		}
@@ -106,7 +106,7 @@ func (l *loop) lookAtWriter(q *request, w *wait.Group, ino inode.Ino, s *session
 	if peeks() {
 		return
 	}
-	l.glimpses.Ask(s.id, ino, func(g *wire.Glimpsed) {
+	l.glimpses.Ask(s.id, ino, sync, func(g *wire.Glimpsed) {
 		if g != nil || !peeks() {
 			take(g)
 		}
@@ -145,12 +145,7 @@ func (l *loop) show(q *request, a *inode.Attr) {
 
 // sendGlimpses sends the questions that have gathered.
 func (l *loop) sendGlimpses() {
-	l.sendQuestions(l.glimpses, false)
-	l.sendQuestions(l.syncs, true)
-}
-
-// sendQuestions sends those of one table. sync is wire.Glimpse.Sync.
-func (l *loop) sendQuestions(table *glimpse.Table, sync bool) {
+	table := l.glimpses
 	table.Send(func(id uint64, m *wire.Glimpse) glimpse.Reach {
 		s := l.sessions[id]
 		switch {
@@ -162,19 +157,18 @@ func (l *loop) sendQuestions(table *glimpse.Table, sync bool) {
 			s.access().Shown()
 			return glimpse.Never
 		}
-		m.Sync = sync
 		conn, reply, ended := s.conn, new(wire.GlimpseReply), l.watchQuestion(s, m)
 		l.callMount(s, m, reply, func(err error) {
 			switch {
-			case table != l.glimpses && table != l.syncs: // this master was deposed
+			case table != l.glimpses: // this master was deposed
 			case err == nil:
 				ended()
-				table.Answered(id, reply.Files)
+				table.Answered(id, m, reply.Files)
 			case conn.Err() != nil:
-				table.Lost(id)
+				table.Lost(id, m)
 			default:
 				ended()
-				table.Answered(id, nil)
+				table.Answered(id, m, nil)
 			}
 		})
 		return glimpse.Sent
@@ -188,12 +182,10 @@ func (l *loop) watchQuestion(s *session, m *wire.Glimpse) (ended func()) {
 		s.access().AskedToShow(m.Inos[0])
 		return s.access().Shown
 	}
-	table := l.syncs
+	table, ino := l.glimpses, m.Inos[0]
 	return chunkHost{host{l}}.Timer(l.cfg.RecallLimit/4, func() {
-		for _, ino := range m.Inos {
-			if table == l.syncs && l.caps.Held(ino, s.id)&inode.W != 0 {
-				l.caps.Revoke(nil, s.id, ino, caps.All&^inode.W)
-			}
+		if table == l.glimpses && l.caps.Held(ino, s.id)&inode.W != 0 {
+			l.caps.Revoke(nil, s.id, ino, caps.All&^inode.W)
 		}
 	})
 }

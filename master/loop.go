@@ -72,7 +72,6 @@ type loop struct {
 	unreserved uint64     // the sum of session.unreserved
 	caps       *grants.Manager
 	glimpses   *glimpse.Table
-	syncs      *glimpse.Table // with wire.Glimpse.Sync, so that no stat waits behind them
 	conflicts  *conflict.Table
 	grace      grace
 	locks      *locks.Table
@@ -345,7 +344,7 @@ func (l *loop) depose() {
 // clear makes all volatile tables empty.
 func (l *loop) clear() {
 	l.sessions, l.ordered, l.unreserved = map[uint64]*session{}, nil, 0
-	l.caps, l.glimpses, l.syncs = grants.New(grantHost{host{l}}), glimpse.New(), glimpse.New()
+	l.caps, l.glimpses = grants.New(grantHost{host{l}}), glimpse.New()
 	l.waits = wait.New(l.later)
 	l.conflicts = conflict.New(l.waits, func(session uint64, dir inode.Ino) bool { return l.caps.Held(dir, session)&inode.W != 0 })
 	l.grace, l.snapSweeper, l.mirrorGate = grace{}, newSnapSweeper(l), &mirrorGate{l: l}

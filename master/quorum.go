@@ -204,6 +204,13 @@ func (p *published) holdsVIP() bool {
 // of an older version could not go on.
 func (l *loop) mastersHave(f wire.Features) bool { return l.masterFeatures().Has(f) }
 
+// oldMasterKnown reports whether a master has said that it lacks some features. One that has said nothing does not count.
+func (l *loop) oldMasterKnown(f wire.Features) bool {
+	return !l.mastersHave(f) && slices.ContainsFunc(l.net.Beats(), func(b voters.Beat) bool {
+		return b.What != wire.VoterMetalogger && b.Features != 0 && !b.Features.Has(f)
+	})
+}
+
 // masterFeatures are the features that every master is known to have that may come to lead.
 func (l *loop) masterFeatures() wire.Features {
 	all := wire.Supported

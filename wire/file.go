@@ -31,6 +31,8 @@ type AttrReply struct {
 	Target []byte
 	// Opened answers GetAttr.Open: the master keeps the file until Release. With the feature Release5.
 	Opened bool
+	// Unchanged answers Acquire: no mount has changed the file since this one lost inode.SharedW. With Release5, too.
+	Unchanged bool
 }
 
 func (*AttrReply) Kind() Kind { return KindAttrReply }
@@ -40,6 +42,7 @@ func (m *AttrReply) Fields(c *codec.Codec) {
 	c.Bytes(&m.Target, maxText)
 	if has(c, Release5) {
 		c.Bool(&m.Opened)
+		c.Bool(&m.Unchanged)
 	}
 }
 

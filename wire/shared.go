@@ -37,10 +37,13 @@ func (m *ChunkReply) Fields(c *codec.Codec) {
 type RecallChunk struct {
 	Ino   inode.Ino
 	Index uint32
+	// Patience is how many ns a mount whose program moves on through the chunk may keep it beyond the minimum hold time.
+	Patience int64
 }
 
 func (*RecallChunk) Kind() Kind { return KindRecallChunk }
 func (m *RecallChunk) Fields(c *codec.Codec) {
 	codec.Uint(c, &m.Ino)
 	c.U32(&m.Index)
+	c.I64(&m.Patience)
 }

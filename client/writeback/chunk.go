@@ -47,6 +47,7 @@ type Chunk struct {
 	telling bool          // the Commit in work tells it of the whole chunk
 	torn    bool          // a write was given up: the copies may differ
 	yielded bool          // another mount waits for the end of its lease
+	end     uint32        // of what was written
 	round   uint32        // raised with every new loc
 
 	dirty   extents

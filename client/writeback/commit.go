@@ -56,7 +56,7 @@ func (f *File) Unclaim() {
 
 // Compose completes what a Commit tells the master of the file, which the caller has claimed; false:
 // nothing. What it reports as written is durable already. closed: nobody writes to the file; m.DropW:
-// W may be given back, if nothing stands in the way here. m.Size is lowered for a stream that is being coded.
+// W may be given back, if nothing stands in the way here. m.Size may be lowered to what is durable.
 func (f *File) Compose(now int64, how How, closed bool, m *wire.CommitFile) (useful bool) {
 	drop := m.DropW
 	m.DropW, m.Kill, m.Sets = false, f.kill, f.sets
@@ -65,7 +65,7 @@ func (f *File) Compose(now int64, how How, closed bool, m *wire.CommitFile) (use
 	}
 	useful = f.news != none || f.kill || f.sets != 0
 	local := m.Size
-	if how == CommitNews && f.streaming() {
+	if how == CommitNews && f.streaming() || how == CommitYielded {
 		m.Size = f.durableSize(local)
 	}
 	for _, w := range f.chunks {
@@ -284,5 +284,5 @@ func (f *File) knows(size uint64, mtime int64) {
 // Known is the size that the master knows.
 func (f *File) Known() uint64 { return f.baseSize }
 
-// Base sets what the master knows of a file that it has just made.
+// Base sets what the master knows, when no other mount can have changed that.
 func (f *File) Base(known uint64, mtime int64) { f.baseSize, f.baseTime = known, mtime }

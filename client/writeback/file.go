@@ -183,6 +183,7 @@ func (f *File) Write(now, off int64, p []byte, urgent bool) {
 	f.stamp++
 	Pieces(off, int64(len(p)), func(index uint32, in, m uint32) {
 		w := f.Use(now, index)
+		w.end = max(w.end, in+m)
 		w.coding.asked = urgent || w.coding.asked && len(w.dirty)+len(w.coding.frozen) > 0
 		for m > 0 {
 			k := min(m, BlockSize-in%BlockSize)

@@ -138,10 +138,15 @@ func (f *File) Codes() bool {
 // Commit of a stream may tell less.
 func (f *File) Owe(size uint64) { f.streams.owed = max(f.streams.owed, size) }
 
-// durableSize is as much of a size as a Commit tells while a stream is being coded: after a crash the file must not end
-// in the zeros of whole chunks that were held back.
+// durableSize is as much of a size as a Commit tells while a stream is being coded, or a chunk is handed over: after a
+// crash the file must not end in the zeros of whole chunks that were not sent.
 func (f *File) durableSize(size uint64) uint64 {
 	least := max(f.baseSize, f.streams.owed)
+	for _, w := range f.chunks {
+		if w.yielded && w.end > 0 && w.Idle() {
+			least = max(least, uint64(w.index)*chunk.Size+uint64(w.end))
+		}
+	}
 	for _, w := range f.chunks {
 		base := uint64(w.index) * chunk.Size
 		for _, list := range [][]*Extent{w.dirty, w.coding.frozen, w.sent} {

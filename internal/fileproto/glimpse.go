@@ -37,10 +37,15 @@ func (m *Mount) Synced(files []*Inode) *wire.GlimpseReply {
 
 // Shown returns the attributes of a reply with what has been written here, if Ahead.
 func (f *Inode) Shown(a *inode.Attr) inode.Attr {
-	shown := *f.attr
 	if f.caps.Shared() {
-		shown.Size, shown.Blocks = max(shown.Size, a.Size), max(shown.Blocks, a.Blocks)
-		shown.Mtime, shown.Ctime = max(shown.Mtime, a.Mtime), max(shown.Ctime, a.Ctime)
+		return merged(*f.attr, a)
 	}
-	return shown
+	return *f.attr
+}
+
+// merged raises the size and times of one writer to what the master has of the others.
+func merged(own inode.Attr, a *inode.Attr) inode.Attr {
+	own.Size, own.Blocks = max(own.Size, a.Size), max(own.Blocks, a.Blocks)
+	own.Mtime, own.Ctime = max(own.Mtime, a.Mtime), max(own.Ctime, a.Ctime)
+	return own
 }

@@ -45,7 +45,7 @@ func (f *Inode) Moment() int64 {
 		now = max(now, f.data.NotedTime())
 	}
 	if f.caps.Shared() {
-		now = max(now, f.attr.Mtime, f.share.earliest)
+		now = max(now, f.attr.Mtime+1, f.share.earliest)
 	}
 	return now
 }

@@ -50,12 +50,23 @@ func (f *Inode) regain() {
 	case !f.caps.Fresh(num) || losses != d.Losses(): // W came with another reply: other mounts may have written before
 	case *f.known && reply.Attr.Gen < f.attr.Gen: // the answer to another change has come since
 		f.awaitRetry(life, answers, retryMost)
-	case d.RegainedW(reply.Attr.Size, reply.Attr.Mtime, there):
+	case f.regained(&reply, there):
 		f.m.Log.Info("unwritten data is written after all", "inode", uint64(f.ino))
 		f.owner.Observe(Regained, nil)
 	default:
 		*f.known, *f.attr = true, reply.Attr
 	}
+}
+
+// regained decides about stranded data, and reports whether it is written. A sharer has not seen all that others had
+// written before it lost W, so the master says whether the file has changed since.
+func (f *Inode) regained(reply *wire.AttrReply, there bool) bool {
+	a := &reply.Attr
+	if reply.Unchanged && f.share != nil && !f.share.undelivered {
+		*f.attr = merged(*f.attr, a)
+		f.data.Base(a.Size, a.Mtime)
+	}
+	return f.data.RegainedW(a.Size, a.Mtime, there)
 }
 
 // stillThere asks whether the file still has the chunks that were written under lost leases.

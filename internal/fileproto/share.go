@@ -22,6 +22,8 @@ type share struct {
 	last   uint32                // the chunk that a program has come to last
 	rested int64                 // when EndHold was called
 
+	undelivered bool // a chunk was handed over while data was stranded, of which wire.AttrReply.Unchanged knows nothing
+
 	// earliest is the least mtime of a write. So each one shows in the file's mtime, whatever the clocks say, and a former
 	// owner of the chunk cannot take the file for unchanged.
 	earliest int64
@@ -73,7 +75,8 @@ func (f *Inode) sharing() *share {
 
 // beginShare follows the answer to an Acquire, which has the master's own attributes. It may have granted W anew.
 func (f *Inode) beginShare(a *inode.Attr) {
-	if f.sharing().end(); !*f.known {
+	f.sharing().end()
+	if f.share.undelivered = false; !*f.known {
 		f.learn(a)
 	}
 }
@@ -149,16 +152,18 @@ func (f *Inode) acquireChunk(ctx context.Context, index uint32, k *chunkLock) (g
 }
 
 // YieldChunk serves a wire.RecallChunk, and returns when that can be answered. The lock is not held.
-func (f *Inode) YieldChunk(index uint32) {
+func (f *Inode) YieldChunk(m *wire.RecallChunk) {
+	index := m.Index
 	f.owner.Lock()
 	s := f.sharing()
 	if k := s.chunks[index]; k != nil {
-		f.holdChunk(index, k)
+		f.holdChunk(index, k, m.Patience)
 	}
 	k := s.lock(index)
 	k.owned = false
 	k.yielding++
 	f.deliverChunk(index)
+	s.undelivered = s.undelivered || f.data != nil && f.data.Stranded()
 	f.owner.Unlock()
 	f.m.Host.InvalidateChunk(f, index)
 	f.owner.Lock()
@@ -170,11 +175,11 @@ func (f *Inode) YieldChunk(index uint32) {
 
 // Mounts that write interleaved blocks get on only if each writes all its blocks of a chunk in one turn, and the next
 // chunk while another mount has this one. So beyond holdMost a hold lasts while the writes move on through the chunk, at a
-// pace at which they would cross it in holdCrossing, or wait for the line. It never lasts longer than that.
+// pace at which they would cross it in holdCrossing, or wait for the line, until the waiter's patience ends.
 const holdCrossing = int64(10 * time.Second)
 
 // holdChunk is the minimum hold time of a chunk. What is written meanwhile is sent at once.
-func (f *Inode) holdChunk(index uint32, k *chunkLock) {
+func (f *Inode) holdChunk(index uint32, k *chunkLock, patience int64) {
 	s, began, from := f.share, f.m.Host.Now(), k.at
 	looked, paced := began, int64(0)
 	for ; k.owned && !f.over(); f.sleep(f.m.Life, time.Duration(idleLeast)) {
@@ -191,7 +196,7 @@ func (f *Inode) holdChunk(index uint32, k *chunkLock) {
 			idle = now-k.used >= holdMost/idleShare && (w == nil || w.Calm())
 		}
 		earned := int64(max(k.at, from)-from) * (holdCrossing / chunk.Size)
-		if idle || k.used <= s.rested || now-began >= min(holdMost+earned+paced, holdCrossing) {
+		if idle || k.used <= s.rested || now-began >= holdMost+min(earned+paced, patience) {
 			return
 		}
 		if w != nil {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
 )
 
 // Revocation is one item that a session was or will be asked to give back.
@@ -13,9 +14,7 @@ type Revocation struct {
 	Keep  inode.Rights
 	Names []string // not empty: only these names of the directory, and Keep is everything
 
-	// OfChunk: it is only about the chunk with this Index, of a file with inode.SharedW, and Keep is everything.
-	OfChunk bool
-	Index   uint32
+	Chunk *wire.RecallChunk // not nil: it is only about that chunk, and Keep is everything
 
 	since    int64 // when it left; before, when it was made
 	sent     bool
@@ -25,7 +24,7 @@ type Revocation struct {
 
 // key is where its session has it. Those of chunks are under no inode, since they withhold no capability.
 func (r *Revocation) key() inode.Ino {
-	if r.OfChunk {
+	if r.Chunk != nil {
 		return 0
 	}
 	return r.Ino
@@ -76,8 +75,8 @@ func (t *Table) RevokeName(dir inode.Ino, name string, id uint64, now int64, aft
 }
 
 // RevokeChunk asks a session for one chunk of a file. after runs when that has ended, with the answer or without.
-func (t *Table) RevokeChunk(ino inode.Ino, index uint32, id uint64, now int64, after func(answered bool)) {
-	r := &Revocation{Ino: ino, Keep: All, OfChunk: true, Index: index, since: now}
+func (t *Table) RevokeChunk(m *wire.RecallChunk, id uint64, now int64, after func(answered bool)) {
+	r := &Revocation{Ino: m.Ino, Keep: All, Chunk: m, since: now}
 	t.ask(t.sessions[id], r, func() { after(r.answered) })
 }
 

@@ -58,7 +58,7 @@ var dataMutations = []aimed{
 	{mutation{"data-replaced-not-awaited", "a sync does not wait for what has taken the place of bytes before it", "client/writeback/extent.go",
 		"if from.stamp != 0 && (e.stamp == 0 || from.stamp < e.stamp) {", "if false {"}, slices.Concat(lives, data)},
 	{mutation{"data-commit-without-w", "a mount that has lost W may still tell size and time", "master/handlers_mount_data.go",
-		"taken[i] = taken[i] && l.caps.Held(f.Ino, c.s.id)&inode.SharedW == under && l.chunks.Leases.MayEnd(c.s.id, f.Ended)", "taken[i] = true"},
+		"taken[i] = taken[i] && l.caps.Held(f.Ino, c.s.id)&inode.SharedW == under", "_ = under"},
 		[][]string{{"./master", "-run", "CommitWithoutRightIsRefused"}}},
 	{mutation{"data-cut-not-noted", "the master does not note what a truncation leaves of the last chunk", "master/state/apply_attr.go",
 		"		if cut {\n", "		if cut && false {\n"}, data},

@@ -5,7 +5,7 @@ var (
 	holds   = [][]string{{"./test/sim/data", "-run", "^TestHold"}}
 
 	parallel = [][]string{{"./test/sim/data", "-run", "^TestSeeds$/parallel"}}
-	scripted = [][]string{{"./test/sim/data", "-run", "^TestWritersRunInParallel$|^TestSharerRegainsW$"}}
+	scripted = [][]string{{"./test/sim/data", "-run", "^TestWritersRunInParallel$|^TestSharerRegainsW$|^TestSilentSharer|^TestHandOver"}}
 )
 
 // sharingMutations break what lets the calls of contending mounts end, and end soon.
@@ -22,17 +22,17 @@ var sharingMutations = []aimed{
 	{mutation{"shared-commit-cuts", "a writer's Commit takes back what others have added", "master/state/shared_commit.go",
 		"max(f.Size, n.size), max(f.Mtime, n.mtime)", "f.Size, max(f.Mtime, n.mtime)"}, parallel},
 	{mutation{"shared-chunk-not-revoked", "a chunk is granted while another mount has it", "master/internal/grants/shared.go",
-		"next.sharer == k.owner || !m.lasts(k.owner, ino):", "next.sharer == k.owner || true:"}, parallel},
+		"k.owner == nil || k.owner.id == next.session:", "true:"}, parallel},
 	{mutation{"shared-chunk-not-delivered", "a mount hands a chunk over with unwritten data", "internal/fileproto/share.go",
 		"	f.deliverChunk(index)\n", ""}, parallel},
 	{mutation{"shared-pages-stay", "the kernel keeps the pages of a chunk that is handed over", "internal/fileproto/share.go",
 		"	f.m.Host.InvalidateChunk(f, index)\n", ""}, parallel},
 	{mutation{"shared-locks-forgotten", "a new leader grants chunks that mounts still have", "master/internal/grants/claims.go",
-		"m.shared[h.Ino] = nil", "m.shared[h.Ino], m.tenures[writer{id, h.Ino}] = chunkLocks{}, tenure{since: m.Now()}"}, parallel},
+		"m.shared[h.Ino] = nil", "m.shared[h.Ino] = &chunkLocks{at: map[uint32]*chunkLock{}}"}, parallel},
 	{mutation{"shared-stat-of-one", "stat shows the size of whichever writer is last", "master/internal/glimpse/glimpse.go",
 		"a.Size, a.Blocks = max(a.Size, min(g.Size, inode.SizeMax)),", "a.Size, a.Blocks = min(g.Size, inode.SizeMax),"}, parallel},
 	{mutation{"shared-regain-cuts", "a mount that regains W commits the size that it has written to", "internal/fileproto/commit.go",
 		"		*f.attr = f.Shown(a) //", "		//"}, scripted},
 	{mutation{"shared-no-pipeline", "interleaved writers take turns of 50 ms in one chunk", "internal/fileproto/share.go",
-		"min(holdMost+earned+paced, holdCrossing)", "holdMost+0*earned"}, scripted},
+		"min(earned+paced, patience)", "0*earned"}, scripted},
 }

@@ -2,7 +2,8 @@
 // So a stat or a listing ends no lease and forces no sync.
 //
 // A mount has one wire.Glimpse at a time. The questions that come meanwhile share the next one, never one that has left:
-// its answer may be older than a write that had returned before they were asked.
+// its answer may be older than a write that had returned before they were asked. A sync may take long, so
+// for that each file has a queue of its own.
 //
 // The loop of package master owns a Table and is its only caller. The package is pure.
 package glimpse
@@ -31,13 +32,26 @@ const (
 
 // Table has the questions of all mounts.
 type Table struct {
-	queues map[uint64]*queue
+	queues map[key]*queue
 	due    []*queue // with questions that can leave
 }
 
-// queue has the questions to one session. It is in the Table while it has any.
+// key names a queue.
+type key struct {
+	session uint64
+	synced  inode.Ino // 0: it has the questions without wire.Glimpse.Sync
+}
+
+func keyOf(session uint64, ino inode.Ino, sync bool) key {
+	if !sync {
+		ino = 0
+	}
+	return key{session, ino}
+}
+
+// queue has questions to one session. It is in the Table while it has any.
 type queue struct {
-	session    uint64
+	key
 	sent, next batch
 }
 
@@ -85,14 +99,15 @@ func (b batch) end(files []wire.Glimpsed) {
 }
 
 // New makes an empty table.
-func New() *Table { return &Table{queues: map[uint64]*queue{}} }
+func New() *Table { return &Table{queues: map[key]*queue{}} }
 
 // Ask asks a session about a file, with the next Send that finds it without another question in flight.
-func (t *Table) Ask(session uint64, ino inode.Ino, answer Answer) {
-	q := t.queues[session]
+func (t *Table) Ask(session uint64, ino inode.Ino, sync bool, answer Answer) {
+	k := keyOf(session, ino, sync)
+	q := t.queues[k]
 	if q == nil {
-		q = &queue{session: session}
-		t.queues[session], t.due = q, append(t.due, q)
+		q = &queue{key: k}
+		t.queues[k], t.due = q, append(t.due, q)
 	}
 	q.next.add(ino, answer)
 }
@@ -103,24 +118,24 @@ func (t *Table) Send(send func(session uint64, m *wire.Glimpse) Reach) {
 	t.due = nil
 	for _, q := range due {
 		n := min(len(q.next.inos), maxFiles)
-		switch send(q.session, &wire.Glimpse{Inos: slices.Clip(q.next.inos[:n])}) {
+		switch send(q.session, &wire.Glimpse{Inos: slices.Clip(q.next.inos[:n]), Sync: q.synced != 0}) {
 		case Sent:
 			q.sent = q.next.take(n)
 		case Later:
 			t.due = append(t.due, q)
 		case Never:
-			delete(t.queues, q.session)
+			delete(t.queues, q.key)
 			q.next.end(nil)
 		}
 	}
 }
 
 // Answered takes the reply to what was sent to a session.
-func (t *Table) Answered(session uint64, files []wire.Glimpsed) {
-	q := t.queues[session]
+func (t *Table) Answered(session uint64, m *wire.Glimpse, files []wire.Glimpsed) {
+	q := t.queues[keyOf(session, m.Inos[0], m.Sync)]
 	sent := q.sent.take(maxFiles)
 	if len(q.next.inos) == 0 {
-		delete(t.queues, session)
+		delete(t.queues, q.key)
 	} else {
 		t.due = append(t.due, q)
 	}
@@ -128,8 +143,8 @@ func (t *Table) Answered(session uint64, files []wire.Glimpsed) {
 }
 
 // Lost has the questions leave again whose connection has ended.
-func (t *Table) Lost(session uint64) {
-	q := t.queues[session]
+func (t *Table) Lost(session uint64, m *wire.Glimpse) {
+	q := t.queues[keyOf(session, m.Inos[0], m.Sync)]
 	sent := q.sent.take(maxFiles)
 	for _, ino := range sent.inos {
 		q.next.add(ino, sent.answers[ino]...)

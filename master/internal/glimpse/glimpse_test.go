@@ -12,10 +12,12 @@ import (
 type rig struct {
 	*Table
 	sizes []int
+	sync  bool
+	last  *wire.Glimpse // that was sent
 }
 
 func (r *rig) ask(ino inode.Ino) {
-	r.Ask(1, ino, func(g *wire.Glimpsed) {
+	r.Ask(1, ino, r.sync, func(g *wire.Glimpsed) {
 		if g == nil {
 			r.sizes = append(r.sizes, -1)
 			return
@@ -25,7 +27,7 @@ func (r *rig) ask(ino inode.Ino) {
 }
 
 func (r *rig) send(reach Reach) (inos []inode.Ino) {
-	r.Send(func(_ uint64, m *wire.Glimpse) Reach { inos = m.Inos; return reach })
+	r.Send(func(_ uint64, m *wire.Glimpse) Reach { inos, r.last = m.Inos, m; return reach })
 	return inos
 }
 
@@ -45,10 +47,10 @@ func TestQuestionsShareTheNextGlimpse(t *testing.T) {
 	r.ask(7)
 	r.ask(7)
 	want(t, "a glimpse beside the first", r.send(Sent))
-	r.Answered(1, []wire.Glimpsed{{Ino: 9, Size: 1}, {Ino: 7, Size: 10}})
+	r.Answered(1, r.last, []wire.Glimpsed{{Ino: 9, Size: 1}, {Ino: 7, Size: 10}})
 	want(t, "its answers", r.sizes, 10, 10, -1)
 	want(t, "the second glimpse", r.send(Sent), 7)
-	r.Answered(1, []wire.Glimpsed{{Ino: 7, Size: 20}})
+	r.Answered(1, r.last, []wire.Glimpsed{{Ino: 7, Size: 20}})
 	want(t, "all answers", r.sizes, 10, 10, -1, 20, 20)
 	if len(r.queues)+len(r.due) != 0 {
 		t.Error("an idle session is remembered")
@@ -60,7 +62,7 @@ func TestQuestionsOutlastAConnection(t *testing.T) {
 	r.ask(7)
 	r.send(Sent)
 	r.ask(8)
-	r.Lost(1)
+	r.Lost(1, r.last)
 	want(t, "without a connection", r.send(Later), 8, 7)
 	want(t, "answers", r.sizes)
 	want(t, "when the session has expired", r.send(Never), 8, 7)
@@ -76,9 +78,28 @@ func TestManyFilesTakeSeveralGlimpses(t *testing.T) {
 	if n := len(r.send(Sent)); n != maxFiles {
 		t.Fatalf("%d files in one glimpse", n)
 	}
-	r.Answered(1, nil)
+	r.Answered(1, r.last, nil)
 	want(t, "the rest", r.send(Sent), maxFiles)
-	if r.Answered(1, nil); len(r.sizes) != maxFiles+1 {
+	if r.Answered(1, r.last, nil); len(r.sizes) != maxFiles+1 {
 		t.Errorf("%d answers", len(r.sizes))
 	}
+}
+
+func TestASyncHoldsUpOnlyItsFile(t *testing.T) {
+	r := &rig{Table: New(), sync: true}
+	r.ask(7)
+	want(t, "the first sync", r.send(Sent), 7)
+	slow := r.last
+	r.ask(7)
+	r.ask(8)
+	want(t, "a sync beside it", r.send(Sent), 8)
+	r.Answered(1, r.last, []wire.Glimpsed{{Ino: 8, Size: 8}})
+	r.sync = false
+	r.ask(7)
+	if want(t, "a glimpse beside it", r.send(Sent), 7); r.last.Sync || !slow.Sync {
+		t.Errorf("the questions are %+v and %+v", slow, r.last)
+	}
+	r.Answered(1, slow, []wire.Glimpsed{{Ino: 7, Size: 7}})
+	want(t, "answers", r.sizes, 8, 7)
+	want(t, "the second sync", r.send(Sent), 7)
 }

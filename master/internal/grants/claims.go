@@ -84,10 +84,10 @@ func (m *Manager) confirmed(s *session, a *inode.Attr, claimed inode.Rights, c *
 	case c.Returning:
 		m.disinherit(a.Ino)
 		claimed = claimed.Beside(m.table.Others(a.Ino, s.id)) // in the grace time the leader has granted nothing
-	case m.Shares(s.id, a.Ino) && claimed&inode.S == 0:
-		return 0
+	case m.Shares(s.id, a.Ino) != (claimed&inode.S != 0):
+		return 0 // after Inherit, a former leader may have granted its chunks to others before it had logged the loss
 	default:
-		claimed = claimed.Keep(m.table.Held(a.Ino, s.id)) // Inherit cannot know that a W was shared
+		claimed &= m.table.Held(a.Ino, s.id)
 	}
 	if m.table.Revoking(a.Ino, s.id) && !c.Successor {
 		claimed &^= inode.D // it was to be told of names

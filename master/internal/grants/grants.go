@@ -113,7 +113,7 @@ type Manager struct {
 	queues    map[inode.Ino]*queue
 	clock     uint64 // counts grants of W and requests that queue
 	tenures   map[writer]tenure
-	shared    map[inode.Ino]chunkLocks // has each file on which a session holds inode.SharedW
+	shared    map[inode.Ino]*chunkLocks // has each file with inode.SharedW; nil: an earlier leader has granted that
 }
 
 // writer is a session that holds W on an inode.
@@ -131,8 +131,8 @@ type tenure struct {
 // endTenure follows the loss of W.
 func (m *Manager) endTenure(id uint64, ino inode.Ino) {
 	delete(m.tenures, writer{id, ino})
-	if _, shared := m.shared[ino]; shared && m.table.Others(ino, 0)&inode.S == 0 {
-		delete(m.shared, ino)
+	if _, shared := m.shared[ino]; shared {
+		m.endShare(m.sessions[id], ino)
 	}
 }
 
@@ -152,6 +152,7 @@ func (m *Manager) next() uint64 {
 
 type session struct {
 	Mount
+	sharer
 
 	id     uint64
 	open   map[inode.Ino]struct{} // see openers
@@ -166,7 +167,7 @@ func New(host Host) *Manager {
 	return &Manager{
 		View: table, host: host, table: table, contended: caps.NewContended(),
 		sessions: map[uint64]*session{}, openers: openers{},
-		queues: map[inode.Ino]*queue{}, tenures: map[writer]tenure{}, shared: map[inode.Ino]chunkLocks{},
+		queues: map[inode.Ino]*queue{}, tenures: map[writer]tenure{}, shared: map[inode.Ino]*chunkLocks{},
 		patterns: patterns{
 			crowds: map[inode.Ino]int64{}, migrations: map[inode.Ino]migration{}, turns: map[inode.Ino]*dirTurns{},
 		},

@@ -121,7 +121,7 @@ func (m *Manager) Answered(id uint64, list []*caps.Revocation, open []inode.Ino)
 		return
 	}
 	for _, r := range list {
-		if r.OfChunk {
+		if r.Chunk != nil {
 			m.table.Answered(id, r)
 			continue
 		}
@@ -158,6 +158,9 @@ func (m *Manager) Seize(id uint64, ino inode.Ino, keep inode.Rights) {
 		if a, _ := m.host.State().Attr(ino); !s.Gone() || a.Kind == inode.File { // an expired session inherits no directory
 			s.LogLostWrite()
 		}
+		if m.Shares(id, ino) {
+			m.noteSeized(s, ino)
+		}
 	}
 	m.keep(id, ino, keep, false)
 }
@@ -169,7 +172,7 @@ func (m *Manager) SeizeRevoked(id uint64) {
 		return
 	}
 	m.table.EndAll(id, func(r *caps.Revocation) {
-		if _, spared := s.spared[r.Ino]; !spared && !r.OfChunk { // the queue of a chunk goes on by itself
+		if _, spared := s.spared[r.Ino]; !spared && r.Chunk == nil { // the queue of a chunk goes on by itself
 			m.Seize(id, r.Ino, r.Keep)
 		}
 	})
@@ -194,10 +197,9 @@ func (m *Manager) Forget(ino inode.Ino) bool {
 	if slices.ContainsFunc(state.LeasesIn(m.host.State(), ino), written) {
 		return false
 	}
-	writers := m.table.Holders(nil, ino, 0, inode.W)
-	m.table.Forget(ino)
-	for _, h := range writers {
-		m.endTenure(h.Session, ino)
+	for _, h := range m.table.Holders(nil, ino, 0, inode.W) {
+		m.keep(h.Session, ino, 0, true)
 	}
+	m.table.Forget(ino)
 	return true
 }

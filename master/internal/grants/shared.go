@@ -1,9 +1,11 @@
 package grants
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
 )
 
 // Sessions that keep taking W on a file from each other get inode.SharedW instead, if they only write at given offsets.
@@ -13,32 +15,37 @@ import (
 // Locks are not in the changelog. A new leader lets the writers go on with the chunks that they have, and revokes the
 // capability from all when one needs another chunk.
 
-// chunkLocks are those of one file, by index; nil: an earlier leader has granted them.
-type chunkLocks map[uint32]*chunkLock
+const (
+	// chunkPatience is how many ns the owners of a chunk together may keep a waiter beyond their minimum hold times.
+	chunkPatience int64 = 2e9
+
+	// maxChunkLocks bounds what one session owns. With more it has to flush, and begin anew.
+	maxChunkLocks = 4096
+)
+
+// chunkLocks are those of one file that have an owner or a waiter.
+type chunkLocks struct{ at map[uint32]*chunkLock }
 
 type chunkLock struct {
-	owner    sharer // it is free if that has ended
+	ino      inode.Ino
+	index    uint32
+	of       *chunkLocks // it counts only while the file has these
+	owner    *session    // nil: it is free
 	revoking bool
 	waiters  []chunkWaiter // in the order of their arrival
 }
 
-// sharer is one tenure of inode.SharedW.
-type sharer struct {
-	session uint64
-	since   Moment
-}
-
 type chunkWaiter struct {
-	sharer
-	done func(granted bool)
+	session uint64
+	since   int64
+	done    func(granted bool)
 }
 
-func (m *Manager) sharerOf(id uint64, ino inode.Ino) sharer {
-	return sharer{id, m.tenures[writer{id, ino}].since}
-}
-
-func (m *Manager) lasts(s sharer, ino inode.Ino) bool {
-	return s.since != 0 && s == m.sharerOf(s.session, ino)
+// sharer is what a session has of shared files.
+type sharer struct {
+	chunks map[inode.Ino]map[uint32]*chunkLock // that it owns
+	owned  int                                 // their number
+	left   map[inode.Ino]wire.Note             // how files were when inode.SharedW was seized
 }
 
 // Shares reports whether a session holds inode.SharedW.
@@ -93,61 +100,134 @@ func (m *Manager) GrantShared(id uint64, ino inode.Ino) {
 		return
 	}
 	if m.tenures[writer{id, ino}] = (tenure{since: m.Now()}); !shared {
-		m.shared[ino] = chunkLocks{}
+		m.shared[ino] = &chunkLocks{at: map[uint32]*chunkLock{}}
 	}
 	m.noteWriter(id, ino)
+}
+
+// endShare follows the end of a session's W on a file that is shared, and frees its chunks.
+func (m *Manager) endShare(s *session, ino inode.Ino) {
+	m.host.Recovery().StartFile(s.id, ino, true) // a sharer leaves no notes
+	for _, index := range slices.Sorted(maps.Keys(s.chunks[ino])) {
+		k := s.chunks[ino][index]
+		k.free()
+		m.host.Later(func() { m.serveChunk(k) })
+	}
+	if m.table.Others(ino, 0)&inode.S == 0 {
+		delete(m.shared, ino)
+	}
+}
+
+// noteSeized precedes the seizure of inode.SharedW. The mount knows size and mtime only as lower bounds, so it could not
+// tell by itself whether the file changes afterwards.
+func (m *Manager) noteSeized(s *session, ino inode.Ino) {
+	if s.left == nil {
+		s.left = map[inode.Ino]wire.Note{}
+	}
+	a, _ := m.host.State().Attr(ino)
+	s.left[ino] = wire.Note{Size: a.Size, Mtime: a.Mtime}
+}
+
+// Unchanged reports whether a file is as it was when inode.SharedW was seized from a session.
+func (m *Manager) Unchanged(id uint64, a *inode.Attr) bool {
+	s := m.sessions[id]
+	if s == nil {
+		return false
+	}
+	if left, seized := s.left[a.Ino]; seized && left == (wire.Note{Size: a.Size, Mtime: a.Mtime}) {
+		return true
+	}
+	delete(s.left, a.Ino)
+	return false
 }
 
 // LockChunk makes a session the owner of a chunk when those before it have had their turns. It grants nothing if the
 // session's inode.SharedW has ended by then, or is being revoked.
 func (m *Manager) LockChunk(id uint64, ino inode.Ino, index uint32, done func(granted bool)) {
-	locks := m.shared[ino]
-	if shares := m.Shares(id, ino); !shares || locks == nil {
-		if shares {
-			m.RevokeOthers(nil, 0, ino, inode.W)
+	switch s, locks := m.sessions[id], m.shared[ino]; {
+	case !m.Shares(id, ino):
+	case locks == nil:
+		m.RevokeOthers(nil, 0, ino, inode.W)
+	case s.owned >= maxChunkLocks:
+		for _, file := range slices.Sorted(maps.Keys(s.chunks)) {
+			m.Revoke(nil, id, file, 0)
 		}
-		done(false)
+	default:
+		k := locks.at[index]
+		if k == nil {
+			k = &chunkLock{ino: ino, index: index, of: locks}
+			locks.at[index] = k
+		}
+		k.waiters = append(k.waiters, chunkWaiter{id, m.host.Nanos(), done})
+		m.serveChunk(k)
 		return
 	}
-	k := locks[index]
-	if k == nil {
-		k = &chunkLock{}
-		locks[index] = k
-	}
-	k.waiters = append(k.waiters, chunkWaiter{m.sharerOf(id, ino), done})
-	m.serveChunk(k, ino, index)
+	done(false)
 }
 
 // serveChunk answers the waiters of a lock, up to the first for which it has to revoke.
-func (m *Manager) serveChunk(k *chunkLock, ino inode.Ino, index uint32) {
+func (m *Manager) serveChunk(k *chunkLock) {
 	for len(k.waiters) > 0 && !k.revoking {
-		next, owner := k.waiters[0], k.owner.session
-		wants := m.lasts(next.sharer, ino) && m.table.Holds(ino, next.session)&inode.S != 0
+		next := k.waiters[0]
+		wants := m.shared[k.ino] == k.of && m.table.Holds(k.ino, next.session)&inode.S != 0
 		switch {
-		case !wants || next.sharer == k.owner || !m.lasts(k.owner, ino):
+		case !wants || k.owner == nil || k.owner.id == next.session:
 			if k.waiters = k.waiters[1:]; wants {
-				k.owner = next.sharer
+				k.give(m.sessions[next.session])
 			}
 			next.done(wants)
-		case m.sessions[owner].Gone():
-			m.Seize(owner, ino, 0)
+		case k.owner.Gone():
+			m.Seize(k.owner.id, k.ino, 0)
 		default:
-			k.revoking = true
-			m.table.RevokeChunk(ino, index, owner, m.host.Nanos(), func(answered bool) {
-				if k.revoking = false; answered {
-					k.owner = sharer{}
-				}
-				m.host.Later(func() { m.serveChunk(k, ino, index) })
-			})
+			m.revokeChunk(k, next.since)
 		}
 	}
+	if k.owner == nil && !k.revoking && k.of.at[k.index] == k {
+		delete(k.of.at, k.index)
+	}
+}
+
+// revokeChunk asks the owner for a chunk that has been wanted since some time.
+func (m *Manager) revokeChunk(k *chunkLock, since int64) {
+	now := m.host.Nanos()
+	k.revoking = true
+	recall := &wire.RecallChunk{Ino: k.ino, Index: k.index, Patience: max(0, since+chunkPatience-now)}
+	m.table.RevokeChunk(recall, k.owner.id, now, func(answered bool) {
+		if k.revoking = false; answered {
+			k.free()
+		}
+		m.host.Later(func() { m.serveChunk(k) })
+	})
+}
+
+func (k *chunkLock) give(s *session) {
+	k.free()
+	if s.chunks == nil {
+		s.chunks = map[inode.Ino]map[uint32]*chunkLock{}
+	}
+	if s.chunks[k.ino] == nil {
+		s.chunks[k.ino] = map[uint32]*chunkLock{}
+	}
+	k.owner, s.chunks[k.ino][k.index] = s, k
+	s.owned++
+}
+
+func (k *chunkLock) free() {
+	s := k.owner
+	if s == nil {
+		return
+	}
+	if delete(s.chunks[k.ino], k.index); len(s.chunks[k.ino]) == 0 {
+		delete(s.chunks, k.ino)
+	}
+	k.owner = nil
+	s.owned--
 }
 
 // MayLease reports whether a session that holds W may lease some chunks of a file.
 func (m *Manager) MayLease(id uint64, ino inode.Ino, first, count uint32) bool {
-	locks := m.shared[ino]
-	for i := uint32(0); i < count && locks != nil; i++ {
-		if k := locks[first+i]; k == nil || k.owner != m.sharerOf(id, ino) {
+	for i := uint32(0); i < count && m.shared[ino] != nil; i++ {
+		if m.sessions[id].chunks[ino][first+i] == nil {
 			return false
 		}
 	}

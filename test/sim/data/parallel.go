@@ -108,7 +108,7 @@ func (f *open) writeAt(off uint64, p []byte) error {
 // yieldChunk answers wire.RecallChunk.
 func (m *mount) yieldChunk(msg *wire.RecallChunk, answer func()) {
 	m.Go(func() {
-		m.file(msg.Ino).proto.YieldChunk(msg.Index)
+		m.file(msg.Ino).proto.YieldChunk(msg)
 		m.w.stats.Shared.Yields++
 		answer()
 		m.w.moment()

@@ -78,10 +78,11 @@ func TestWritersRunInParallel(t *testing.T) {
 	}
 }
 
-// A mount that is cut off writes its bytes after all if the others have only read. It knew less of the size than they
-// had written, and must not cut the file.
-func TestSharerRegainsW(t *testing.T) {
-	s := playScript(t, 2, func(w *world, files []*open, start func(int, func())) {
+// playCutOff lets two mounts share W, each with a chunk. The first is cut off with unsynced bytes, after the second has
+// written more than it knows of. meanwhile runs on the second.
+func playCutOff(t *testing.T, meanwhile func(other *open)) Stats {
+	t.Helper()
+	return playScript(t, 2, func(w *world, files []*open, start func(int, func())) {
 		cutOff, other := files[0], files[1]
 		step := func(mount int, do func()) {
 			start(mount, do)
@@ -90,16 +91,50 @@ func TestSharerRegainsW(t *testing.T) {
 		for i := range 4 {
 			step(i%2, func() { files[i%2].mustWrite(uint64(i%2) * chunk.Size) })
 		}
+		step(0, func() { cutOff.mustWrite(100); _ = cutOff.fsync(false) }) // the truth checks what becomes of the bytes
 		step(1, func() { other.mustWrite(2 * chunk.Size) })
-		step(0, func() { _ = cutOff.fsync(false) }) // the truth checks what becomes of the bytes
-		step(0, func() { cutOff.mustWrite(100); _ = cutOff.fsync(false); cutOff.mustWrite(200) })
+		step(0, func() { cutOff.mustWrite(200) })
 		w.isolate(cutOff.m.host, w.masters[0].host)
-		step(1, func() { _ = other.look(0, pageSize) })
+		step(1, func() { _ = other.fsync(false); meanwhile(other) })
 		w.Pass(3*sessionLease, nil)
 		w.mend()
 		w.Pass(2*sessionLease, nil)
 	})
-	if s.Shared.Regained != 1 || s.Lost != 0 {
+}
+
+// A mount that is cut off writes its bytes after all if the others have only read. It knew less of the size than they
+// had written, and must not cut the file.
+func TestSharerRegainsW(t *testing.T) {
+	if s := playCutOff(t, func(other *open) { _ = other.look(0, pageSize) }); s.Shared.Regained != 1 || s.Lost != 0 {
 		t.Errorf("want W regained once, and nothing lost: %+v, %d lost", s.Shared, s.Lost)
 	}
+}
+
+func TestSilentSharerKeepsItsChunks(t *testing.T) {
+	s := playCutOff(t, func(other *open) { other.mustWrite(3 * chunk.Size); other.stat(); _ = other.fsync(false) })
+	if s.Shared.Lost != 0 || s.Lost != 0 {
+		t.Errorf("writes to other chunks, stat or fsync have cost it W: %+v, %d lost", s.Shared, s.Lost)
+	}
+	if s = playCutOff(t, func(other *open) { other.mustWrite(200) }); s.Lost != 1 {
+		t.Errorf("its bytes have overwritten newer ones: %+v, %d lost", s.Shared, s.Lost)
+	}
+}
+
+// If the mount died after a hand-over, a greater size would make the file end in zeros.
+func TestHandOverCommitsOnlyDurableBytes(t *testing.T) {
+	playScript(t, 2, func(w *world, files []*open, start func(int, func())) {
+		step := func(mount int, off uint64) {
+			start(mount, func() { files[mount].mustWrite(off) })
+			w.Pass(50*seed.Ms, nil)
+		}
+		for i := range 4 {
+			step(i%2, uint64(i%2)*chunk.Size)
+		}
+		step(0, 2*chunk.Size)
+		step(0, 5*chunk.Size)
+		step(1, 2*chunk.Size)
+		if size := w.truth.attr(w.files[0]).Size; size < 2*chunk.Size+100 || size > 5*chunk.Size {
+			w.Failf("the changelog has size %d", size)
+		}
+	})
 }
