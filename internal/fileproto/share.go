@@ -174,9 +174,12 @@ func (f *Inode) YieldChunk(m *wire.RecallChunk) {
 }
 
 // Mounts that write interleaved blocks get on only if each writes all its blocks of a chunk in one turn, and the next
-// chunk while another mount has this one. So beyond holdMost a hold lasts while the writes move on through the chunk, at a
-// pace at which they would cross it in holdCrossing, or wait for the line, until the waiter's patience ends.
-const holdCrossing = int64(10 * time.Second)
+// chunk while another mount has this one. So beyond holdMost a hold lasts while the writes move on through the chunk, for
+// as long as the master has patience, and while they wait for the line.
+const (
+	holdCrossing = int64(10 * time.Second) // in which they would cross the chunk, at the least pace that counts
+	holdPaced    = int64(3 * time.Second)  // the most for the line, which then takes as long for any hand-over
+)
 
 // holdChunk is the minimum hold time of a chunk. What is written meanwhile is sent at once.
 func (f *Inode) holdChunk(index uint32, k *chunkLock, patience int64) {
@@ -196,7 +199,7 @@ func (f *Inode) holdChunk(index uint32, k *chunkLock, patience int64) {
 			idle = now-k.used >= holdMost/idleShare && (w == nil || w.Calm())
 		}
 		earned := int64(max(k.at, from)-from) * (holdCrossing / chunk.Size)
-		if idle || k.used <= s.rested || now-began >= holdMost+min(earned+paced, patience) {
+		if idle || k.used <= s.rested || now-began >= holdMost+min(earned, patience)+min(paced, holdPaced) {
 			return
 		}
 		if w != nil {

@@ -34,5 +34,5 @@ var sharingMutations = []aimed{
 	{mutation{"shared-regain-cuts", "a mount that regains W commits the size that it has written to", "internal/fileproto/commit.go",
 		"		*f.attr = f.Shown(a) //", "		//"}, scripted},
 	{mutation{"shared-no-pipeline", "interleaved writers take turns of 50 ms in one chunk", "internal/fileproto/share.go",
-		"min(earned+paced, patience)", "0*earned"}, scripted},
+		"min(earned, patience)", "0*earned"}, scripted},
 }

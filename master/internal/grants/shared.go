@@ -16,15 +16,19 @@ import (
 // capability from all when one needs another chunk.
 
 const (
-	// chunkPatience is how many ns the owners of a chunk together may keep a waiter beyond their minimum hold times.
-	chunkPatience int64 = 2e9
+	// How many ns an owner of a chunk may keep a waiter beyond its minimum hold time, and all of them together.
+	ownerPatience int64 = 2e9
+	chunkPatience int64 = 8e9
 
 	// maxChunkLocks bounds what one session owns. With more it has to flush, and begin anew.
 	maxChunkLocks = 4096
 )
 
-// chunkLocks are those of one file that have an owner or a waiter.
-type chunkLocks struct{ at map[uint32]*chunkLock }
+// chunkLocks are those of one file.
+type chunkLocks struct {
+	at      map[uint32]*chunkLock // that have an owner or a waiter
+	sharers int64
+}
 
 type chunkLock struct {
 	ino      inode.Ino
@@ -37,7 +41,6 @@ type chunkLock struct {
 
 type chunkWaiter struct {
 	session uint64
-	since   int64
 	done    func(granted bool)
 }
 
@@ -102,6 +105,7 @@ func (m *Manager) GrantShared(id uint64, ino inode.Ino) {
 	if m.tenures[writer{id, ino}] = (tenure{since: m.Now()}); !shared {
 		m.shared[ino] = &chunkLocks{at: map[uint32]*chunkLock{}}
 	}
+	m.shared[ino].sharers++
 	m.noteWriter(id, ino)
 }
 
@@ -115,6 +119,8 @@ func (m *Manager) endShare(s *session, ino inode.Ino) {
 	}
 	if m.table.Others(ino, 0)&inode.S == 0 {
 		delete(m.shared, ino)
+	} else if locks := m.shared[ino]; locks != nil {
+		locks.sharers--
 	}
 }
 
@@ -158,7 +164,7 @@ func (m *Manager) LockChunk(id uint64, ino inode.Ino, index uint32, done func(gr
 			k = &chunkLock{ino: ino, index: index, of: locks}
 			locks.at[index] = k
 		}
-		k.waiters = append(k.waiters, chunkWaiter{id, m.host.Nanos(), done})
+		k.waiters = append(k.waiters, chunkWaiter{id, done})
 		m.serveChunk(k)
 		return
 	}
@@ -179,7 +185,7 @@ func (m *Manager) serveChunk(k *chunkLock) {
 		case k.owner.Gone():
 			m.Seize(k.owner.id, k.ino, 0)
 		default:
-			m.revokeChunk(k, next.since)
+			m.revokeChunk(k)
 		}
 	}
 	if k.owner == nil && !k.revoking && k.of.at[k.index] == k {
@@ -187,12 +193,12 @@ func (m *Manager) serveChunk(k *chunkLock) {
 	}
 }
 
-// revokeChunk asks the owner for a chunk that has been wanted since some time.
-func (m *Manager) revokeChunk(k *chunkLock, since int64) {
-	now := m.host.Nanos()
+// revokeChunk asks the owner for a chunk. The more mounts write a file, the smaller is the part that each has of one.
+func (m *Manager) revokeChunk(k *chunkLock) {
 	k.revoking = true
-	recall := &wire.RecallChunk{Ino: k.ino, Index: k.index, Patience: max(0, since+chunkPatience-now)}
-	m.table.RevokeChunk(recall, k.owner.id, now, func(answered bool) {
+	patience := min(ownerPatience, chunkPatience/max(1, k.of.sharers-1))
+	recall := &wire.RecallChunk{Ino: k.ino, Index: k.index, Patience: patience}
+	m.table.RevokeChunk(recall, k.owner.id, m.host.Nanos(), func(answered bool) {
 		if k.revoking = false; answered {
 			k.free()
 		}

@@ -3,7 +3,6 @@ package grants
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/caps"
@@ -29,8 +28,11 @@ func (f *fixture) lockChunk(id uint64, index uint32) *bool {
 }
 
 func TestOwnersShareAWaitersPatience(t *testing.T) {
-	const step = chunkPatience * 3 / 4
 	f := newShared(t, a, b, c, d)
+	for id := d + 1; id < a+11; id++ {
+		f.m.Join(id, &mount{})
+		f.m.GrantShared(id, f.file)
+	}
 	var owns []*bool
 	for _, id := range []uint64{a, b, c, d} {
 		owns = append(owns, f.lockChunk(id, 0))
@@ -42,13 +44,12 @@ func TestOwnersShareAWaitersPatience(t *testing.T) {
 		}
 		f.m.Send(func(id uint64, list []*caps.Revocation) bool {
 			patience = append(patience, list[0].Chunk.Patience)
-			f.Advance(time.Duration(step))
 			f.Later(func() { f.m.Answered(id, list, nil) })
 			return true
 		})
 		f.Run()
 	}
-	if want := []int64{chunkPatience, chunkPatience - step, 0}; !slices.Equal(patience, want) {
+	if want := slices.Repeat([]int64{chunkPatience / 10}, 3); !slices.Equal(patience, want) {
 		t.Errorf("the owners may keep the chunk for %v, want %v", patience, want)
 	}
 }
