@@ -118,6 +118,8 @@ func (r *Registry) enroll(q *registration) {
 	addr, known := r.servers.advertised(q.conn, q.Register), r.host.State().Servers()
 	i := slices.IndexFunc(known, func(s state.ServerInfo) bool { return s.ID == q.Server })
 	switch {
+	case q.conn.Err() != nil: // it has waited, and the operator may have forgotten the chunkserver since it died
+		q.refuse(q.conn.Err())
 	case i >= 0 && known[i].Addr == addr && known[i].Labels == q.Labels:
 		r.admit(q)
 	case i < 0 && len(known) >= placement.MaxServers:
