@@ -227,6 +227,7 @@ func TestBadInput(t *testing.T) {
 		{busy.Addr().String(), []string{"master", "--key-file", key, "--dir", filepath.Join(dir, "m"), "--clients", busy.Addr().String(), "--chunkservers", "127.0.0.1:0", "--http", ""}},
 		{"required flag(s) \"dir\"", []string{"up"}},
 		{"--goal 3 needs at least as many --servers", []string{"up", "--dir", dir, "--goal", "3", "--servers", "2"}},
+		{"choose a directory without one", []string{"up", "--dir", dir + "/a,b"}},
 		{"unknown mount option", []string{"mount", "--key-file", key, "-o", "wonder", "127.0.0.1:1", dir}},
 		{"not exist", []string{"mount", "--key-file", key, "127.0.0.1:1", filepath.Join(dir, "nowhere")}},
 		{"goal \"x\": want 1 to 9", []string{"goal", "set", "x", dir}},

@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"syscall"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -83,6 +84,9 @@ func (a *arguments) check() (opts fuse.Options, err error) {
 	}
 	if a.dir, err = filepath.Abs(a.dir); err != nil {
 		return opts, err
+	}
+	if strings.Contains(a.dir, ",") {
+		return opts, fmt.Errorf("--dir %q: chunkservers take a comma for the end of a path; choose a directory without one", a.dir)
 	}
 	if a.mount != "" {
 		if a.mount, err = filepath.Abs(a.mount); err != nil {
