@@ -163,11 +163,12 @@ test-vm: build
 
 # Looks for wrong bytes in files for the time TORMENT, on a cluster of its own whose processes it kills;
 # or ON="DIR [OTHERDIR]", a directory or two mounts of one file system. CLASS='ec(4,2)' has the files coded, and
-# folded as soon as they rest.
+# folded as soon as they rest. FAULTS=leader,snapshot,worker chooses what strikes.
 TORMENT ?= 2h
 ON      ?=
+FAULTS  ?=
 torment: needs build
-	go run ./test/torment -for $(TORMENT) -log $(DIR)-torment.log -class '$(CLASS)' $(ON)
+	go run ./test/torment -for $(TORMENT) -log $(DIR)-torment.log -class '$(CLASS)' -faults '$(FAULTS)' $(ON)
 
 # Reloads and kills the workers of mounts every few seconds, for the time RESTARTS under torment, SQLite and other
 # programs, and once under the tests of two mounts. Prints the pauses.
@@ -179,11 +180,11 @@ restarts: needs build
 	go run ./test/torment -for $(RESTARTS) -faults reload,worker
 
 # Checks histories of four mounts for linearizability, for the time LINEAR each: without faults, with a mount of 0.4.0,
-# and while leaders are killed. Then follows logs with tail for as long.
+# while leaders are killed, and with writers of one file under all faults. Then follows logs with tail for as long.
 LINEAR  ?= 10m
 .PHONY: linear
 linear: needs
-	$(FULL) VARVE_LINEAR=$(LINEAR) $(GOTEST) -count=1 -timeout 0 -v -run '^(TestLinearizable|TestTailBesideStat)$$' ./test/system
+	$(FULL) VARVE_LINEAR=$(LINEAR) $(GOTEST) -count=1 -timeout 0 -v -run '^(TestLinearizable|TestLinearizableWriters|TestTailBesideStat)$$' ./test/system
 
 # Drains a disk and a chunkserver under torment's load, with a failover and a restart, with goals 2 and 1.
 drains: needs

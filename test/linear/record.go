@@ -17,6 +17,7 @@ import (
 type Mount struct {
 	Dir      string
 	Released bool // it is of 0.4.0
+	Mortal   bool // it only writes beside the records of a Parallel file, and its calls may fail
 }
 
 // Mix says what a history has besides appends, writes, reads and questions for the size.
@@ -24,12 +25,17 @@ type Mix struct {
 	Truncations, Names bool
 	// Parallel: most calls are writes, on both sides of the end of a chunk, so that the mounts share W.
 	Parallel bool
+	// Make makes a Parallel file with Base bytes; nil: they are a hole.
+	Make func(path string) error
 }
+
+// Base is the offset of the first record in a Parallel file.
+const Base = chunkSize - 4*recordSize
 
 // base is the offset of the first record.
 func (m Mix) base() int64 {
 	if m.Parallel {
-		return chunkSize - 4*recordSize
+		return Base
 	}
 	return 0
 }
@@ -49,7 +55,13 @@ func Record(mounts []Mount, name string, mix Mix, seed uint64) (History, error) 
 	s := &scene{Mix: mix, begun: time.Now(), files: map[uint64]mark{}}
 	start, err := s.prepare(filepath.Join(mounts[0].Dir, name))
 	var programs []*program
+	var mortals sync.WaitGroup
+	stop := make(chan struct{})
 	for i, m := range mounts {
+		if m.Mortal {
+			mortals.Go(func() { scribble(filepath.Join(m.Dir, name, "file"), rand.New(rand.NewPCG(seed, seed)), stop) })
+			continue
+		}
 		for nth := 0; err == nil && (nth == 0 || nth == 1 && !m.Released); nth++ {
 			p := &program{
 				scene: s, dir: filepath.Join(m.Dir, name), mount: i, released: m.Released,
@@ -61,6 +73,8 @@ func Record(mounts []Mount, name string, mix Mix, seed uint64) (History, error) 
 	if err == nil {
 		err = runAll(programs)
 	}
+	close(stop)
+	mortals.Wait()
 	h := History{start: start}
 	for i, p := range programs {
 		if err == nil && (i == 0 || programs[i-1].mount != p.mount) {
@@ -74,10 +88,7 @@ func Record(mounts []Mount, name string, mix Mix, seed uint64) (History, error) 
 // prepare makes the empty file, and files under half of the names.
 func (s *scene) prepare(dir string) (start state, err error) {
 	names := filepath.Join(dir, "names")
-	err = errors.Join(os.MkdirAll(names, 0o755), unix.Mknod(filepath.Join(dir, "file"), unix.S_IFREG|0o644, 0))
-	if s.base() > 0 {
-		err = errors.Join(err, os.Truncate(filepath.Join(dir, "file"), s.base()))
-	}
+	err = errors.Join(os.MkdirAll(names, 0o755), s.makeFile(filepath.Join(dir, "file")))
 	for i := range len(start.names) / 2 {
 		var st unix.Stat_t
 		path := filepath.Join(names, strconv.Itoa(i))
@@ -85,6 +96,17 @@ func (s *scene) prepare(dir string) (start state, err error) {
 		start.names[i], s.files[st.Ino] = mark(i+1), mark(i+1)
 	}
 	return start, err
+}
+
+func (s *scene) makeFile(path string) error {
+	if s.Make != nil {
+		return s.Make(path)
+	}
+	err := unix.Mknod(path, unix.S_IFREG|0o644, 0)
+	if err == nil && s.base() > 0 {
+		err = os.Truncate(path, s.base())
+	}
+	return err
 }
 
 func runAll(programs []*program) error {

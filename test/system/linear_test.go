@@ -79,6 +79,10 @@ func checkHistories(t *testing.T, mounts []linear.Mount, seed *uint64, more func
 	if os.Getenv("VARVE_LINEAR") != "" {
 		mixes = append(mixes, linear.Mix{Truncations: true}, linear.Mix{Parallel: true, Truncations: true})
 	}
+	checkMixes(t, mounts, mixes, seed, more)
+}
+
+func checkMixes(t *testing.T, mounts []linear.Mount, mixes []linear.Mix, seed *uint64, more func() bool) {
 	n, undecided := 0, 0
 	for ; !t.Failed() && (n < len(mixes) || more()); n++ {
 		*seed++

@@ -126,7 +126,7 @@ func (a *arena) each(do func(f *file) error) {
 	wg.Wait()
 }
 
-const allFaults = "mount,worker,remount,reload,master,chunkd,chunkd,chunkd,chunkd"
+const allFaults = "mount,worker,remount,reload,snapshot,master,chunkd,chunkd,chunkd,chunkd"
 
 // disturb kills processes, reloads mounts and mounts anew, until the time is over.
 func (a *arena) disturb(ctx context.Context, c *testbed.Cluster, faults []string, rnd *rand.Rand) error {
@@ -147,10 +147,14 @@ func (a *arena) disturb(ctx context.Context, c *testbed.Cluster, faults []string
 			err = a.remount(on)
 		case "reload":
 			err = a.mounts[on].reload()
+		case "snapshot":
+			err = a.snapshot(c, on)
+		case "leader":
+			err = a.killLeader(c)
 		case "master", "chunkd":
 			err = a.killDaemon(c, fault, rnd)
 		default:
-			err = fmt.Errorf("-faults has %q, which is none of %s", fault, allFaults)
+			err = fmt.Errorf("-faults has %q, which is none of leader,%s", fault, allFaults)
 		}
 		if err != nil {
 			return err
@@ -172,6 +176,20 @@ func (a *arena) killDaemon(c *testbed.Cluster, role string, rnd *rand.Rand) erro
 	victim := rnd.IntN(a.daemons[role]) // drawn in any case, so that a seed repeats the faults that follow
 	if pids := c.Processes(role); len(pids) == a.daemons[role] {
 		_ = syscall.Kill(pids[victim], syscall.SIGKILL)
+	}
+	return nil
+}
+
+// killLeader kills the leading master of several, if one answers.
+func (a *arena) killLeader(c *testbed.Cluster) error {
+	s, _ := c.Status(nil) // else it lists none
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, m := range s.Masters {
+		if m.Role == "leader" && m.Pid != 0 {
+			a.kills = append(a.kills, kill{time.Now(), "leader"})
+			_ = syscall.Kill(int(m.Pid), syscall.SIGKILL)
+		}
 	}
 	return nil
 }

@@ -26,12 +26,12 @@ const moment = 10 * time.Second
 
 // ownCluster starts a 'varve up', which starts daemons again that were killed, and two mounts. For a class it has room
 // for ec(4,2) while a chunkserver is away, and codes what has rested for a moment.
-func (a *arena) ownCluster(c *testbed.Cluster, class string) error {
+func (a *arena) ownCluster(c *testbed.Cluster, class string, ha bool) error {
 	a.daemons = map[string]int{"chunkd": 3, "master": 1}
 	if class != "" {
 		a.daemons["chunkd"], c.Env = 7, []string{"VARVE_MASTER_STRIPE_DELAY=10ms"}
 	}
-	if err := c.Up("--limit", "8GiB", "--servers", strconv.Itoa(a.daemons["chunkd"])); err != nil {
+	if err := c.Up("--limit", "8GiB", "--servers", strconv.Itoa(a.daemons["chunkd"]), fmt.Sprint("--ha=", ha)); err != nil {
 		return err
 	}
 	for _, name := range []string{"mount1", "mount2"} {
@@ -84,6 +84,11 @@ func (a *arena) takeDown(c *testbed.Cluster, err error) error {
 	}
 	dir := filepath.Dir(c.Dir)
 	if err = errors.Join(err, c.Down()); err == nil {
+		var compared int
+		compared, err = c.CompareCopies()
+		fmt.Fprintf(a.log, "the copies of %d chunks were compared\n", compared)
+	}
+	if err == nil {
 		return os.RemoveAll(dir)
 	}
 	names, _ := filepath.Glob(filepath.Join(c.Dir, "*.log"))

@@ -28,6 +28,7 @@ type file struct {
 	on      []*handles // by mount
 	made    []done     // all steps
 	failure error      // found while the gate was locked
+	over    bool       // it is removed
 	unsure  bool       // an append may have gone where a killed mount's changes had been
 	warned  bool       // a step has failed on a mount that was being killed, and may have reported a loss
 }
@@ -295,6 +296,7 @@ func (f *file) last() error {
 }
 
 func (f *file) remove() error {
+	f.over = true
 	var errs []error
 	for _, h := range f.on {
 		errs = append(errs, h.close())

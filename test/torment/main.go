@@ -49,7 +49,7 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", 0, "of the first file, the next has the next number; 0: any")
 	flag.IntVar(&o.files, "files", 4, "files at a time")
 	flag.StringVar(&o.only, "only", "", "use only these steps and reads, such as write,ftruncate,fsync")
-	flag.StringVar(&o.faults, "faults", allFaults, "what is killed or done every few seconds")
+	flag.StringVar(&o.faults, "faults", allFaults, "what is killed or done every few seconds; leader, in place of master, has several run")
 	flag.StringVar(&o.class, "class", "", "rule of a storage class for the files, such as ec(4,2); makes them longer")
 	flag.StringVar(&o.program, "varve", "bin/varve", "program that runs the cluster")
 	flag.StringVar(&o.state, "state", "", "new directory for the cluster; empty: a temporary one")
@@ -91,7 +91,7 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 		}
 		c = &testbed.Cluster{Program: o.program, Dir: filepath.Join(o.state, "state")}
 		defer func() { err = a.takeDown(c, err) }()
-		if err := a.ownCluster(c, o.class); err != nil {
+		if err := a.ownCluster(c, o.class, strings.Contains(o.faults, "leader")); err != nil {
 			return err
 		}
 	}
