@@ -1,8 +1,6 @@
 package master
 
 import (
-	"slices"
-
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/chunks"
@@ -187,16 +185,13 @@ func (l *loop) nextChunk(q *request, m *wire.NextChunk) {
 func (l *loop) commit(q *request, m *wire.Commit) {
 	c := l.change(q, m.Once)
 	under := inode.W
-	if m.Shared && l.oldMasterKnown(wire.Release5) { // no leader has granted what the mount has claimed
-		l.refuse(q, status.Errorf(status.NoLease, "W is not shared before all masters are upgraded"))
-		return
-	}
 	if m.Shared {
 		under, c.claim.Session = inode.SharedW, conflict.Sharers
 	}
 	taken := make([]bool, len(m.Files))
 	for i := range taken {
-		taken[i] = true
+		// A claim after a failover does not prove that a leader has granted what an old voter could not apply.
+		taken[i] = !m.Shared || l.caps.Joinable(m.Files[i].Ino) || !l.oldMasterKnown(wire.Release5)
 	}
 	c.touch = func() []inode.Ino {
 		inos := make([]inode.Ino, 0, len(m.Files))
@@ -263,9 +258,7 @@ func (l *loop) commit(q *request, m *wire.Commit) {
 // that it may not end is left to its recovery: a refusal would cost the mount its writes to all other chunks.
 func (l *loop) sharedPart(s *session, f wire.CommitFile) *wire.CommitFile {
 	f.Sets, f.Kill = 0, false
-	f.Ended = slices.DeleteFunc(slices.Clone(f.Ended), func(e wire.LeaseEnd) bool {
-		return !l.chunks.Leases.MayEnd(s.id, []wire.LeaseEnd{e})
-	})
+	f.Ended = l.chunks.Leases.Endable(s.id, f.Ended)
 	return &f
 }
 

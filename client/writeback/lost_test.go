@@ -361,3 +361,19 @@ func TestRetainedBytes(t *testing.T) {
 		}
 	}
 }
+
+// Bytes that are retained for another reason must not be sent again to a chunk that another mount has had since.
+func TestYieldedChunkIsNotRetained(t *testing.T) {
+	f := fileForTest()
+	f.cfg.Retention = FixedRetention(chunk.Size)
+	for index := range uint32(2) {
+		f.Write(1, int64(index)*chunk.Size, make([]byte, 100), false)
+		if w := f.Chunk(index); !w.retain(w.dirty[0]) {
+			t.Fatal("nothing is retained")
+		}
+	}
+	both := f.retained.bytes
+	if f.Yielded(0); len(f.retained.chunks) != 1 || len(f.retained.chunks[1]) != 1 || f.retained.bytes != both/2 {
+		t.Errorf("it retains %+v", f.retained)
+	}
+}

@@ -95,10 +95,29 @@ func (f *File) releaseCommitted() {
 	if r.off, r.untold = false, r.untold && f.untold(); r.untold || r.bytes == 0 {
 		return
 	}
+	f.releaseBefore(func(index uint32) uint32 {
+		base := uint64(index) * chunk.Size
+		return uint32(min(max(f.baseSize, base)-base, chunk.Size))
+	})
+}
+
+// Yielded drops what is retained of a chunk that goes to another mount: sent again, it would overwrite newer bytes.
+func (f *File) Yielded(yielded uint32) {
+	f.releaseBefore(func(index uint32) uint32 {
+		if index == yielded {
+			return chunk.Size
+		}
+		return 0
+	})
+}
+
+// releaseBefore drops the retained bytes of each chunk up to some offset.
+func (f *File) releaseBefore(end func(index uint32) uint32) {
+	r := &f.retained
 	freed := r.bytes
 	for index, list := range r.chunks {
-		if base := uint64(index) * chunk.Size; base < f.baseSize {
-			list.cut(0, uint32(min(f.baseSize-base, chunk.Size)))
+		if n := end(index); n > 0 {
+			list.cut(0, n)
 		}
 		if r.chunks[index] = list; len(list) == 0 {
 			delete(r.chunks, index)

@@ -29,3 +29,7 @@ const interleavedFanOut = 16 << 10
 // Interleave notes that other mounts write the file, too. Their blocks keep those of this one from growing into large
 // extents, so that smaller ones have to go down the chain, or a stream would cross this host's link once for each replica.
 func (w *Chunk) Interleave() { w.fanOut = interleavedFanOut }
+
+// Disown follows Committed under a shared W. A size and mtime that this mount has told are no sign that it has made the
+// last change: the mtimes of sharers count up from the same one while a clock is ahead.
+func (f *File) Disown() { f.found = nil }

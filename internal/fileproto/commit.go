@@ -144,10 +144,13 @@ func (f *Inode) Committed(m *wire.CommitFile, reply *wire.CommitReply, i int, er
 	if m.DropW { // if it did not go with a connection meanwhile
 		f.caps.Downgrade()
 	}
+	shared := f.caps.Shared()
 	if status.CodeOf(err) == status.NoLease {
 		f.dropW()
 	}
-	d.Committed(f.m.Host.Now(), m, err)
+	if d.Committed(f.m.Host.Now(), m, err); shared {
+		d.Disown()
+	}
 	switch {
 	case *f.dead:
 		return nil

@@ -62,11 +62,18 @@ func (f *Inode) regain() {
 // written before it lost W, so the master says whether the file has changed since.
 func (f *Inode) regained(reply *wire.AttrReply, there bool) bool {
 	a := &reply.Attr
-	if reply.Unchanged && f.share != nil && !f.share.undelivered {
-		*f.attr = merged(*f.attr, a)
+	shared := reply.Unchanged && f.share != nil && !f.share.undelivered
+	if shared {
 		f.data.Base(a.Size, a.Mtime)
 	}
-	return f.data.RegainedW(a.Size, a.Mtime, there)
+	kept := f.data.RegainedW(a.Size, a.Mtime, there)
+	if kept && shared { // a backup may have read the file with the mtime of a later write
+		*f.attr = merged(*f.attr, a)
+		f.attr.Mtime = max(f.attr.Mtime, a.Mtime+1)
+		f.attr.Ctime = max(f.attr.Ctime, f.attr.Mtime)
+		f.data.Changed(f.m.Host.Now(), false)
+	}
+	return kept
 }
 
 // stillThere asks whether the file still has the chunks that were written under lost leases.

@@ -215,6 +215,7 @@ func (f *Inode) deliverChunk(index uint32) {
 	for committed := false; d != nil && f.caps.Shared() && !f.over() && !d.Stranded(); {
 		switch w := d.Chunk(index); {
 		case w == nil && committed:
+			d.Yielded(index)
 			return
 		case w != nil && !w.Yield(), !d.Claim():
 			_ = f.Wait(f.m.Life) // over tells that the mount has ended

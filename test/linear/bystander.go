@@ -3,26 +3,29 @@ package linear
 import (
 	"bytes"
 	"math/rand/v2"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
 
 // scribble writes unaligned blocks before the first record of a Parallel file, until it is stopped. So its mount takes
 // turns at the chunk of the records, and may be killed: no call of the history depends on what it loses.
-func scribble(path string, random *rand.Rand, stop <-chan struct{}) {
+func scribble(path string, random *rand.Rand, stop <-chan struct{}) (writes int64) {
 	const most, span = 50_000, 1 << 20
 	block := bytes.Repeat([]byte{0xff}, most)
 	fd, err := unix.Open(path, unix.O_CLOEXEC|unix.O_WRONLY, 0)
 	if err != nil {
-		return
+		return 0
 	}
 	defer func() { _ = unix.Close(fd) }()
-	for err == nil {
+	for ; ; writes++ {
+		if _, err := unix.Pwrite(fd, block[:1+random.IntN(most)], Base-most-random.Int64N(span)); err != nil {
+			return writes
+		}
 		select {
 		case <-stop:
-			return
-		default:
-			_, err = unix.Pwrite(fd, block[:1+random.IntN(most)], Base-most-random.Int64N(span))
+			return writes + 1
+		case <-time.After(time.Duration(random.IntN(4000)) * time.Microsecond):
 		}
 	}
 }

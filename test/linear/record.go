@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -17,7 +18,8 @@ import (
 type Mount struct {
 	Dir      string
 	Released bool // it is of 0.4.0
-	Mortal   bool // it only writes beside the records of a Parallel file, and its calls may fail
+	// Mortal is set for one that only writes beside the records of a Parallel file. It counts the writes that succeed.
+	Mortal *atomic.Int64
 }
 
 // Mix says what a history has besides appends, writes, reads and questions for the size.
@@ -58,8 +60,9 @@ func Record(mounts []Mount, name string, mix Mix, seed uint64) (History, error) 
 	var mortals sync.WaitGroup
 	stop := make(chan struct{})
 	for i, m := range mounts {
-		if m.Mortal {
-			mortals.Go(func() { scribble(filepath.Join(m.Dir, name, "file"), rand.New(rand.NewPCG(seed, seed)), stop) })
+		if m.Mortal != nil {
+			path := filepath.Join(m.Dir, name, "file")
+			mortals.Go(func() { m.Mortal.Add(scribble(path, rand.New(rand.NewPCG(seed, seed)), stop)) })
 			continue
 		}
 		for nth := 0; err == nil && (nth == 0 || nth == 1 && !m.Released); nth++ {

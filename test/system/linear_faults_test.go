@@ -37,11 +37,12 @@ func testLinearizableWriters(t *testing.T, seed uint64, rule, servers string, lo
 	c := start(t, "--ha", "--servers", servers)
 	mounts := []linear.Mount{{Dir: c.mnt}}
 	for i := range 4 {
-		m := linear.Mount{Dir: filepath.Join(t.TempDir(), fmt.Sprint(i+1)), Mortal: i == 3}
+		m := linear.Mount{Dir: filepath.Join(t.TempDir(), fmt.Sprint(i+1))}
 		c.must(c.Mount(nil, m.Dir))
 		t.Cleanup(func() { _ = c.Unmount(m.Dir) }) // after a failure
 		mounts = append(mounts, m)
 	}
+	mounts[4].Mortal = new(atomic.Int64)
 	c.varve("class", "create", "tested", rule)
 	c.varve("class", "set", "tested", c.mnt)
 	template := filepath.Join(c.mnt, "template")
@@ -67,13 +68,16 @@ func testLinearizableWriters(t *testing.T, seed uint64, rule, servers string, lo
 			c.strike(n, mounts[4].Dir, random)
 		}
 	}()
+	if mounts[4].Mortal.Load() == 0 {
+		t.Error("the mount that is killed has never written")
+	}
 	for _, m := range mounts[1:] {
 		c.unmount(m.Dir)
 	}
 	c.down()
 	compared, err := c.CompareCopies()
 	if t.Logf("%d chunks have several copies", compared); err != nil || compared == 0 {
-		t.Error(err)
+		t.Error("the copies are not equal, or there are none:", err)
 	}
 }
 

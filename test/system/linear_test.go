@@ -88,7 +88,7 @@ func checkMixes(t *testing.T, mounts []linear.Mount, mixes []linear.Mix, seed *u
 		*seed++
 		h, err := linear.Record(mounts, fmt.Sprint(*seed), mixes[n%len(mixes)], *seed)
 		if err == nil {
-			err = h.Check(time.Second)
+			err = h.Check(time.Duration(seeds.Count(1, 5)) * time.Second)
 		}
 		if errors.Is(err, linear.ErrUndecided) {
 			undecided++

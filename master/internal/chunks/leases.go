@@ -273,6 +273,21 @@ func (l *Leases) MayEnd(session uint64, ending []wire.LeaseEnd) bool {
 	return may
 }
 
+// Endable returns those of a sharer's leases that it MayEnd. The recovery of the others learns what the Commit would
+// have said.
+func (l *Leases) Endable(session uint64, ending []wire.LeaseEnd) (list []wire.LeaseEnd) {
+	for i, e := range ending {
+		if l.MayEnd(session, ending[i:i+1]) {
+			list = append(list, e)
+		} else if k, _ := l.host.State().Chunk(e.Chunk); k.Lease == session {
+			lost := l.recovery.start(e.Chunk)
+			lost.Written = lost.Written || e.Written
+			lost.NotesKnown()
+		}
+	}
+	return list
+}
+
 // Ending precedes an entry that ends leases, and picks those that the session has. They are not raised any more.
 func (l *Leases) Ending(session uint64, ending []state.LeaseEnd) (list []state.LeaseEnd) {
 	for _, e := range ending {

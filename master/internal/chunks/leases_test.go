@@ -339,6 +339,9 @@ func TestLeaseEndsBehindRaise(t *testing.T) {
 		if c.Leases.MayEnd(session, end) {
 			t.Errorf("the lease may end behind a raise that is %s", name)
 		}
+		if left := c.Leases.Endable(session, end); len(left) > 0 || c.Recovery.Unread(ino) || !c.Recovery.table.Get(loc.Chunk).Written {
+			t.Errorf("raise %s: a sharer ends %v, or the recovery lacks its word", name, left)
+		}
 		s.late = 0
 		s.answerLate()
 		c.pass(time.Second)

@@ -105,8 +105,14 @@ func playCutOff(t *testing.T, meanwhile func(other *open)) Stats {
 // A mount that is cut off writes its bytes after all if the others have only read. It knew less of the size than they
 // had written, and must not cut the file.
 func TestSharerRegainsW(t *testing.T) {
-	if s := playCutOff(t, func(other *open) { _ = other.look(0, pageSize) }); s.Shared.Regained != 1 || s.Lost != 0 {
+	var reader *open
+	var seen int64
+	s := playCutOff(t, func(other *open) { _ = other.look(0, pageSize); reader, seen = other, other.attr.Mtime })
+	if s.Shared.Regained != 1 || s.Lost != 0 {
 		t.Errorf("want W regained once, and nothing lost: %+v, %d lost", s.Shared, s.Lost)
+	}
+	if reader.m.w.truth.attr(reader.ino).Mtime == seen {
+		t.Error("the bytes have changed under the mtime that a reader has seen")
 	}
 }
 
