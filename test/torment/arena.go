@@ -187,7 +187,9 @@ func (a *arena) killLeader(c *testbed.Cluster) error {
 	defer a.mu.Unlock()
 	for _, m := range s.Masters {
 		if m.Role == "leader" && m.Pid != 0 {
-			a.kills = append(a.kills, kill{time.Now(), "leader"})
+			if a.kills = append(a.kills, kill{time.Now(), "leader"}); m.ID == 1 {
+				a.countShared(c) // only the first master's metrics are known
+			}
 			_ = syscall.Kill(int(m.Pid), syscall.SIGKILL)
 		}
 	}
