@@ -54,6 +54,9 @@ func (u *run) start() (index, off uint32) { return u.blocks[0].start() }
 // start is where a block of data begins: the index of the chunk, and the offset in it.
 func (b *block) start() (index, off uint32) {
 	at := b.index * blockSize
+	if b.isSlice() {
+		at = b.index &^ sliceKey * pageSize
+	}
 	return uint32(at / chunk.Size), uint32(at % chunk.Size)
 }
 
@@ -136,6 +139,10 @@ func (r *Reader) loaded(u *run, b *block, p piece, err error) {
 
 // loadRun reads a run: from a disk of this host if one has it, else from a chunkserver.
 func (r *Reader) loadRun(u *run) {
+	if u.blocks[0].isSlice() {
+		r.loadEach(u, u.blocks)
+		return
+	}
 	index, off := u.start()
 	var loc wire.ChunkLoc
 	var ok bool

@@ -35,13 +35,14 @@ type cache struct {
 	unread lru.List[block] // instead, if they wait for their stream
 
 	streams int64 // that have unread blocks, or wait for some
+	slices  int   // blocks in files that are slices
 }
 
 // block is unit bytes of a file, or up to its end. What it holds is their data, or the
 // places where a chunkserver of this host has them.
 type block struct {
 	file  File
-	index uint64 // file offset / unit
+	index uint64 // file offset / unit; but see sliceKey
 	size  int64  // bytes that count against the limit
 
 	// Guarded by cache.mu.
@@ -125,7 +126,9 @@ func (c *cache) create(f File, index uint64, size int64) *block {
 		c.files[f] = make(map[uint64]*block)
 	}
 	c.files[f][index] = b
-	c.bytes += size
+	if c.bytes += size; b.isSlice() {
+		c.slices++
+	}
 	return b
 }
 
@@ -268,10 +271,11 @@ func (c *cache) put(b *block) {
 
 // consume notes that n bytes were read of a block that is in use. Of a file that is larger than the cache a block goes when all of
 // it was read: it would be gone before the next pass, and meanwhile displace others. Its buffer serves the next one.
+// A slice is read once.
 func (c *cache) consume(b *block, n, fileSize int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if b.taken += n; b.taken >= b.size && fileSize > c.limit && !b.dropped {
+	if b.taken += n; (b.isSlice() || b.taken >= b.size && fileSize > c.limit) && !b.dropped {
 		c.remove(b)
 	}
 }
@@ -303,7 +307,14 @@ func (c *cache) drop(f File, off, end uint64) {
 	if len(blocks) == 0 || end <= off {
 		return
 	}
-	first, last := off/c.unit, (end-1)/c.unit
+	c.dropAll(blocks, off/c.unit, (end-1)/c.unit)
+	if c.slices > 0 {
+		c.dropAll(blocks, sliceKey|(off-off%blockSize)/pageSize, sliceKey|(end-1)/pageSize)
+	}
+}
+
+// dropAll removes the blocks of a file with an index from first to last. mu is held.
+func (c *cache) dropAll(blocks map[uint64]*block, first, last uint64) {
 	if last-first > uint64(len(blocks)) {
 		for i, b := range blocks {
 			if i >= first && i <= last {
@@ -335,7 +346,9 @@ func (c *cache) remove(b *block) {
 	if len(blocks) == 0 {
 		delete(c.files, b.file)
 	}
-	b.dropped = true
+	if b.dropped = true; b.isSlice() {
+		c.slices--
+	}
 	if b.users == 0 {
 		c.listOf(b).Unlink(b)
 		c.free(b)

@@ -40,6 +40,7 @@ func (r *Reader) Plan(f File, s *Stream, p []byte, off int64) Read {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	through, from, to := s.see(off, int64(len(p)), size, r.mostAhead(s))
+	records := s.stride.see(off, int64(len(p)), r.mostAhead(s))
 	rd := Read{r: r, f: f, bytes: len(p), stream: s, size: size}
 	for len(p) > 0 {
 		index, in := uint32(off/chunk.Size), uint32(off%chunk.Size)
@@ -52,6 +53,8 @@ func (r *Reader) Plan(f File, s *Stream, p []byte, off int64) Read {
 	rd.wants = joinWants(rd.wants)
 	if from < to {
 		rd.readAhead(from, to)
+	} else if records != nil && !through && !s.over {
+		rd.readRecords(records)
 	}
 	return rd
 }
@@ -78,6 +81,9 @@ func (rd *Read) fetch(index, off uint32, dst []byte, through bool) {
 		if made {
 			r.cache.hold(w.block) // one use for the load, one for this reader
 			rd.add(w.block, runShort)
+		}
+		if w.block == nil && rd.stream.stride.known() {
+			w.block = r.slice(rd.f, index, off, m)
 		}
 		if w.block == nil {
 			w.where, w.load = r.window(rd.f, index, off, nil)
@@ -238,7 +244,7 @@ func (rd *Read) one(ctx context.Context, w want) error {
 	if b := w.block; b != nil {
 		err := rd.await(ctx, w)
 		if err == nil {
-			b.piece.copyTo(w.dst, w.off%blockSize)
+			b.piece.copyTo(w.dst, b.within(w.off))
 		}
 		if r.cache.put(b); err == nil || ctx.Err() != nil || r.ctx.Err() != nil {
 			return err

@@ -1,5 +1,5 @@
 // Package reader reads the bytes of files for package client: from blocks that are kept (cache.go)
-// or were read ahead (stream.go decides how far, ahead.go reads, scheduler.go spreads that over hard disks), from the disks of this host where a chunkserver has lent its files
+// or were read ahead (stream.go and stride.go decide how far, ahead.go reads, scheduler.go spreads that over hard disks), from the disks of this host where a chunkserver has lent its files
 // (short.go says why such bytes are right), and else from whichever chunkserver is quickest
 // (fetch.go). Where an answer can't be had it goes on trying as long as there is hope.
 //

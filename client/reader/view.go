@@ -45,7 +45,7 @@ func (rd *Read) View(ctx context.Context) (View, error) {
 			return View{}, rd.finish(ctx)
 		}
 		var zeros int
-		if v.Parts, zeros = w.block.piece.appendTo(v.Parts, int(w.off%blockSize), len(w.dst)); zeros > 0 {
+		if v.Parts, zeros = w.block.piece.appendTo(v.Parts, int(w.block.within(w.off)), len(w.dst)); zeros > 0 {
 			clear(w.dst[:zeros])
 			v.Parts = append(v.Parts, w.dst[:zeros])
 		}
