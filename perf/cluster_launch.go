@@ -40,7 +40,7 @@ func LaunchCluster(parent context.Context, l Launch) (*Report, error) {
 	run, ready := "-"+rand.Text()[:8], make(chan struct{})
 	joined := sync.OnceFunc(func() { close(ready) })
 	for rank, host := range l.Hosts {
-		out, heard := io.Discard, func(string) {}
+		out, heard := new(bytes.Buffer), func(string) {}
 		if rank == 0 {
 			out, heard = &report, func(line string) {
 				if l.Progress(line); strings.Contains(line, " is host 1 of ") {
@@ -52,6 +52,8 @@ func LaunchCluster(parent context.Context, l Launch) (*Report, error) {
 			args := []string{"--run=" + run, "--rank=" + strconv.Itoa(rank), "--name=" + host}
 			if err := l.run(ctx, host, args, out, heard); err != nil {
 				fail(fmt.Errorf("%s: %w", host, err))
+			} else if out.Len() == 0 {
+				fail(fmt.Errorf("%s: the command has ended without a report; is %s the program varve there?", host, l.Command[0]))
 			}
 		})
 		select {

@@ -65,9 +65,7 @@ func joinTeam(ctx context.Context, o ClusterOptions) (*team, context.Context, er
 	o.Progress(fmt.Sprintf("%s is host %d of %d", o.Name, t.rank+1, o.Hosts))
 	all, err := t.exchange(ctx, share{Load: &o.ClusterLoad})
 	for i := 0; err == nil && i < len(all); i++ {
-		if t.names[i] = all[i].Host; !reflect.DeepEqual(all[i].Load, &o.ClusterLoad) {
-			err = fmt.Errorf("%s and %s were started with different options", all[i].Host, o.Name)
-		}
+		t.names[i] = all[i].Host
 	}
 	if err != nil {
 		return nil, nil, t.leave(ctx, err)
@@ -198,7 +196,9 @@ func (t *team) exchange(ctx context.Context, own share) (all []share, err error)
 		if err = cmp.Or(err, json.Unmarshal(b, &all[rank])); err != nil {
 			return nil, err
 		}
-		t.names[rank] = all[rank].Host
+		if t.names[rank] = all[rank].Host; !reflect.DeepEqual(all[rank].Load, own.Load) {
+			return nil, fmt.Errorf("%s and %s were started with different options", all[rank].Host, own.Host)
+		}
 	}
 	b, err := json.Marshal(all)
 	return all, cmp.Or(err, t.publish(t.file("step", t.step), b))

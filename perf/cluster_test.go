@@ -79,6 +79,8 @@ func TestClusterEndsEverywhereWhenOneHostDoes(t *testing.T) {
 func TestClusterRefusesHostsThatDiffer(t *testing.T) {
 	_, errs := onHosts(t, 2, func(i int, o *ClusterOptions) context.Context { o.Files += i; return t.Context() })
 	wantErrors(t, errs, "different options")
+	_, errs = onHosts(t, 2, func(i int, o *ClusterOptions) context.Context { o.Hosts = 3 + i; return t.Context() })
+	wantErrors(t, errs, "different options")
 	_, errs = onHosts(t, 1, func(_ int, o *ClusterOptions) context.Context { o.Hosts, o.Wait = 2, 1; return t.Context() })
 	wantErrors(t, errs, "only a came")
 	_, errs = onHosts(t, 1, func(_ int, o *ClusterOptions) context.Context {
@@ -116,6 +118,10 @@ func TestCheckOfTheLog(t *testing.T) {
 
 func TestLaunchNamesTheHostThatFails(t *testing.T) {
 	script := `case $0 in a) echo "a is host 1 of 2" >&2; cat;; *) echo "no route to host" >&2; exit 255;; esac`
-	_, err := LaunchCluster(t.Context(), Launch{Hosts: []string{"a", "b"}, Shell: []string{"sh", "-c", script}, Progress: func(string) {}})
+	l := Launch{Hosts: []string{"a", "b"}, Shell: []string{"sh", "-c", script}, Command: []string{"varve"}, Progress: func(string) {}}
+	_, err := LaunchCluster(t.Context(), l)
 	wantErrors(t, []error{err}, "b: no route to host")
+	l.Shell = []string{"true"}
+	_, err = LaunchCluster(t.Context(), l)
+	wantErrors(t, []error{err}, "a: the command has ended without a report")
 }

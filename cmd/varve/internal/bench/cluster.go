@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -78,6 +79,10 @@ func (f *clusterFlags) check() error {
 	switch f.Hosts, f.Size = max(f.Hosts, len(f.hosts)), int64(f.size); {
 	case f.Hosts < 1 || strings.TrimSpace(f.ssh) == "":
 		return errors.New("name the hosts with --hosts A,B,... and an --ssh that reaches them, or their number with --of N")
+	case f.Parts != nil && len(f.Parts) == 0:
+		return fmt.Errorf("--part is empty: there are %s", strings.Join(perf.ClusterParts, ", "))
+	case len(f.hosts) > 0 && !filepath.IsAbs(f.Dir):
+		return fmt.Errorf("--dir %s: give the whole path, since the hosts begin in another directory", f.Dir)
 	case f.size < 1<<20 || f.Duration <= 0 || f.Wait <= 0 || f.Files < 1 || f.Rounds < 1:
 		return errors.New("--size wants at least 1MiB, --duration, --wait, --files and --rounds more than 0")
 	}
