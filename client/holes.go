@@ -8,6 +8,7 @@ import (
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/client/writeback"
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/wire"
 )
 
 // What stat(2) shows as blocks. The master takes a chunk for filled as far as the file
@@ -17,7 +18,7 @@ import (
 
 const (
 	unit       = 512 // bytes of a block of stat(2)
-	holePage   = 4096
+	holePage   = wire.PageSize
 	chunkPages = chunk.Size / holePage
 
 	surveyWait = 5 * time.Second // for the answers of chunkservers; what they do not tell counts as filled
@@ -131,13 +132,7 @@ func (d *fileData) filledPages(ctx context.Context, index uint32) uint32 {
 		n.c.log.Warn("it is not known how much of a chunk is filled; it counts as full", "inode", uint64(n.ino), "chunk", index, "err", err)
 		return chunkPages
 	}
-	pages, next := uint32(0), uint32(0) // the first page that is not counted
-	for _, r := range ranges {
-		from, to := max(r.Off/holePage, next), (r.Off+r.Len+holePage-1)/holePage
-		pages += to - min(from, to)
-		next = max(next, to)
-	}
-	return pages
+	return wire.PagesOf(ranges)
 }
 
 // holdForHoles gets W where only its holder can find out how a new size leaves the chunks.

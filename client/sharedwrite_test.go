@@ -185,3 +185,22 @@ func TestSuccessorOfASharer(t *testing.T) {
 	}
 	noError(t, f.Sync(bg, false), f.Close())
 }
+
+// Otherwise the death of one writer could use up the quota of all.
+func TestDeadSharersChunkCountsItsPages(t *testing.T) {
+	cl := startCluster(t, 2, false)
+	l, other := cl.lineage(t, nil), cl.connect(nil)
+	ino := emptyFile(t, other)
+	f, err := l.OpenFile(bg, ino, syscall.O_RDWR)
+	noError(t, err)
+	beside := shareW(t, ino, other, cl.connect(nil))[0]
+	write(t, f, []byte("last"), 2*chunk.Size-4)
+	noError(t, f.Sync(bg, false))
+	l.kill()
+	l.begin(&f)
+	if got := string(read(t, beside, 2*chunk.Size-4, 4)); got != "last" {
+		t.Errorf("the file has %q", got)
+	}
+	eventually(t, "the file has two pages", func() bool { return attr(t, cl.connect(nil), ino).Blocks == 2*holePage/unit })
+	noError(t, f.Close())
+}

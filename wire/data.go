@@ -173,6 +173,20 @@ func (m *Map) Fields(c *codec.Codec) {
 // Range is a run of bytes of a chunk.
 type Range struct{ Off, Len uint32 }
 
+// PageSize is the unit of a PageCount, in bytes.
+const PageSize = 4096
+
+// PagesOf counts the pages that some ascending ranges touch.
+func PagesOf(ranges []Range) (pages uint32) {
+	next := uint32(0) // the first page that is not counted
+	for _, r := range ranges {
+		from, to := max(r.Off/PageSize, next), (r.Off+r.Len+PageSize-1)/PageSize
+		pages += to - min(from, to)
+		next = max(next, to)
+	}
+	return pages
+}
+
 // MapReply lists the runs of data in ascending order, neighbours joined.
 type MapReply struct {
 	Version chunk.Version

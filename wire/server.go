@@ -405,6 +405,8 @@ type DigestReply struct {
 	// With the feature Healing:
 	Damaged bool // not all of it can be read, so there are no Blocks and Runs
 	Doubted bool // see Audit.Doubted
+
+	Pages uint32 // see PagesOf; 0: it is not known. With the feature Release5.
 }
 
 func (*DigestReply) Kind() Kind { return KindDigestReply }
@@ -419,5 +421,8 @@ func (m *DigestReply) Fields(c *codec.Codec) {
 	if has(c, Healing) {
 		c.Bool(&m.Damaged)
 		c.Bool(&m.Doubted)
+	}
+	if has(c, Release5) {
+		c.U32(&m.Pages)
 	}
 }

@@ -240,7 +240,7 @@ func digest(h Host, m *wire.Digest) (wire.Message, error) {
 		if err != nil {
 			return nil, err
 		}
-		reply.Runs = SumOfRuns(filled)
+		reply.Runs, reply.Pages = SumOfRuns(filled), wire.PagesOf(filled)
 	}
 	return reply, nil
 }

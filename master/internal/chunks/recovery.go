@@ -1,6 +1,7 @@
 package chunks
 
 import (
+	"math"
 	"slices"
 
 	"github.com/varvefs/varve/chunk"
@@ -194,6 +195,7 @@ func (r *Recovery) step(lost *reconcile.Lost, next func(*reconcile.Facts) reconc
 			if good := reconcile.Good(answers); len(good) > 0 {
 				r.markDamaged(lost)
 				r.endLease(lost, step.Next, good)
+				r.logPages(lost, good[0])
 			} else {
 				lost.PutOff(r.nanos())
 			}
@@ -203,6 +205,21 @@ func (r *Recovery) step(lost *reconcile.Lost, next func(*reconcile.Facts) reconc
 	case reconcile.Abandon:
 		r.abandon(lost, f)
 	}
+}
+
+// logPages follows endLease, by which a chunk counts as full. If it has holes, it gets the count of one of its copies.
+func (r *Recovery) logPages(lost *reconcile.Lost, of chunk.Server) {
+	c, _ := r.host.State().Chunk(lost.ID)
+	i := slices.IndexFunc(lost.Digests, func(a reconcile.Answer[wire.DigestReply]) bool { return a.Server == of })
+	if i < 0 || c.Lease == 0 || c.Coded || !r.host.MastersHave(wire.Release5) {
+		return
+	}
+	pages, begins := lost.Digests[i].Reply.Pages, uint64(c.Index)*chunk.Size
+	if pages == 0 || begins+uint64(pages)*wire.PageSize >= min(r.attr(c.Ino).Size, begins+chunk.Size) {
+		return
+	}
+	file := state.CommitFile{Ino: c.Ino, Mtime: math.MinInt64, Ended: []state.LeaseEnd{{Index: c.Index, Version: chunk.Version(pages)}}}
+	r.host.Log(&state.SharedCommit{Commit: state.Commit{Files: []state.CommitFile{file}}}, nil) // which keeps size and mtime
 }
 
 // markDamaged has the copies healed that could not be compared. That makes them equal.
