@@ -49,7 +49,7 @@ func (t *tester) try(ctx context.Context, m *aimed) (by string, err error) {
 		if failed == nil {
 			continue
 		}
-		if failed.test != "" {
+		if failed.test != "" && !strings.Contains(tests[len(tests)-1], "$/") { // else it names a subtest already
 			tests = slices.Concat(tests, []string{"-run", "^" + failed.test + "$"})
 		}
 		return failed.text, t.control(ctx, tests)
