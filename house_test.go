@@ -61,7 +61,7 @@ var rooms = map[string][]string{
 	"master/past":         {},
 	"master/voters":       {"status", "wire", "link", "master/journal", "internal/digest"},
 	"master/metalog":      {"wire", "master/image", "master/journal", "master/voters", "internal/digest"},
-	"chunkd":              {"buffer", "chunk", "inode", "status", "wire", "link", "engine/...", "segment", "handover", "clock", "internal/datadir", "internal/health", "internal/chunkd/replica", "internal/chunkd/recode", "internal/chunkd/changes", "internal/class", "internal/topology"},
+	"chunkd":              {"buffer", "chunk", "inode", "status", "wire", "link", "engine/...", "segment", "handover", "clock", "internal/fair", "internal/datadir", "internal/health", "internal/chunkd/replica", "internal/chunkd/recode", "internal/chunkd/changes", "internal/class", "internal/topology"},
 	"master":              {"chunk", "inode", "status", "codec", "wire", "link", "owner", "master/...", "internal/series", "internal/digest", "internal/units", "internal/health", "internal/class", "internal/access"},
 	"client/caller":       {"status"},
 	"client/caps":         {"inode"},
@@ -105,6 +105,7 @@ var rooms = map[string][]string{
 	"internal/mirror":          {"chunk", "inode", "status", "codec", "wire", "link", "buffer", "client/...", "internal/units", "internal/credential"},
 	"internal/mirror/pull":     {"chunk", "inode", "status", "wire", "client", "admin", "internal/credential", "internal/mirror/..."},
 	"internal/digest":          {"chunk", "wire"},
+	"internal/fair":            {},
 	"internal/hdd":             {},
 	"internal/memtable":        {},
 	"engine/sim":               {"engine", "internal/hdd"},
@@ -218,7 +219,7 @@ var pure = []string{
 	"master/internal/trash",
 	"master/internal/inventory",
 	"internal/class",
-	"internal/hdd",
+	"internal/hdd", "internal/fair",
 	"internal/lockset", "internal/series",
 	"internal/reconnect", "internal/revoke",
 	"internal/readplan",
@@ -233,6 +234,7 @@ var impure = map[string]string{
 
 	"internal/reconnect/reconnect.go": "sync/atomic: every system call of a mount reads the lease, without a lock",
 	"internal/reconnect/times.go":     "time: only for Duration, which messages have",
+	"internal/fair/lane.go":           "time: only for Duration",
 }
 
 // room finds the table's entry for a package: itself or the nearest house around it.

@@ -30,7 +30,7 @@ func (s *Server) readChanges(r *link.Request) {
 		s.refuse(r, err)
 		return
 	}
-	s.changes.run(func() { s.findChanges(r, q) })
+	s.changes.runFor(flowOf(r.Conn(), 0), false, func() { s.findChanges(r, q) })
 }
 
 // findChanges takes all its memory first, like Recode.

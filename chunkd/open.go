@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/engine/open"
 	"github.com/varvefs/varve/internal/datadir"
 	"github.com/varvefs/varve/segment"
@@ -33,7 +34,7 @@ func (l *label) fresh() bool { return l.Disk == 0 }
 // files is left as it is, and gets no engine: it may be the mount point of a disk that is not mounted.
 func (s *Server) examine(dir string) (*disk, error) {
 	d := &disk{path: dir, log: s.cfg.Log, owner: s, marked: s.shelf.marked(dir), audits: make(chan chan struct{})}
-	d.reads.limit, d.copyReads.limit, d.syncs.limit = readLane, readLane, orderLane
+	d.reads.Places, d.copyReads.Places, d.syncs.Places = readLane, readLane, orderLane
 	if vacant(dir) {
 		if d.label.announced = saidNew(dir); d.label.announced {
 			return d, nil
@@ -142,6 +143,9 @@ func (d *disk) openStore(cfg *Config, server segment.Identity, disks int) error 
 		return datadir.Explain(err, d.path)
 	}
 	d.store, d.id, d.medium = store, store.Identity().Disk, medium
+	if medium == engine.HDD {
+		d.reads.Shallow = shallowLane
+	}
 	return nil
 }
 

@@ -15,6 +15,9 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
+// smallRead is the length from which on a read is taken for a part of a stream.
+const smallRead = 256 << 10
+
 // reading is one Read under way. It is used again and again.
 type reading struct {
 	s     *Server
@@ -67,7 +70,7 @@ func (g *reading) queue() {
 		g.disk.copyReads.run(g.now)
 		return
 	}
-	g.disk.reads.run(g.now)
+	g.disk.reads.runFor(flowOf(g.r.Conn(), g.m.Session), g.m.Len < smallRead, g.now)
 }
 
 // readNow reads and replies. g goes back when the reply has left.
@@ -200,7 +203,7 @@ func (s *Server) mapRanges(r *link.Request) {
 		s.refuse(r, err)
 		return
 	}
-	d.reads.run(func() {
+	d.reads.runFor(flowOf(r.Conn(), 0), false, func() {
 		ranges, err := d.store.Map(m.Chunk)
 		for moved := s.shelf.follow(d, m.Chunk, err); moved != nil; moved = s.shelf.follow(d, m.Chunk, err) {
 			d = moved

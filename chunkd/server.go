@@ -83,8 +83,8 @@ func Start(cfg Config) (*Server, error) {
 	s.guests = newGuests(cfg.strangerTime, cfg.Log)
 	s.tokens, s.backlog = newTokens(cfg.Keys, s.masterTime, s.guests), newBacklog(s.backlogLimit)
 	s.fetched, s.recoding = buffer.NewGate(cfg.Memory), newBudget(s.recodeMemory)
-	s.orders.limit, s.copies.limit, s.digests.limit = orderLane, replicateLane, digestLane
-	s.kin.limit, s.changes.limit = replicateLane, replicateLane
+	s.orders.Places, s.copies.Places, s.digests.Places = orderLane, replicateLane, digestLane
+	s.kin.Places, s.changes.Places = replicateLane, replicateLane
 	s.sending = newBudget(func() int64 { return s.recodeMemory() / 2 })
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	lc := link.Config{

@@ -163,6 +163,7 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 		Mismatch: func(f reader.File, index uint32) { f.(readFile).reportMismatch(index) },
 		Refused:  func(token []byte, err error) { c.identity.refused(token, err) },
 		Void:     func(f reader.File, index uint32, token []byte) { f.(readFile).renew(index, token) },
+		Session:  func() uint64 { return c.ses.ID() },
 		NoShort:  cfg.NoShort || id != nil, // chunkservers lend their files to key holders only
 	})
 	c.reader.Limit(readerLimits(&most))

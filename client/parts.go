@@ -126,7 +126,7 @@ func (p *partWriter) send(b *writeback.Batch) {
 	p.flying++
 	for i := range b.Writes {
 		w := &b.Writes[i]
-		w.Write.Epoch, w.Write.Background = p.c.ses.Epoch(), p.c.cfg.Background
+		w.Write.Epoch, w.Write.Session, w.Write.Background = p.c.ses.Epoch(), p.c.ses.ID(), p.c.cfg.Background
 		p.c.met.writes.Inc()
 		p.c.met.writeBytes.Add(len(w.Data))
 		now, bytes := p.c.now(), len(w.Data)

@@ -16,6 +16,8 @@ import (
 type gate struct {
 	in   *inbox
 	role allow // mounts, tools or chunkservers
+	// share is that of a mount's connection; nil: the gate never waits for the loop.
+	share *share
 
 	vetted  bool // a credential has the key of the connection
 	applied bool // a wire.Enrol has come
@@ -80,7 +82,7 @@ func (g *gate) Serve(c *link.Conn, r *link.Request) {
 			return
 		}
 	}
-	if err == nil && !g.in.put(q.enter) {
+	if err == nil && !g.in.put(g.share, q.enter) {
 		err = status.Errorf(status.Closed, "the master stops")
 	}
 	if err != nil {

@@ -111,7 +111,7 @@ func (m *Master) listen() (err error) {
 	m.clients, err = link.Listen(m.cfg.ClientAddr, forClients, func(r wire.Role) (link.Handler, error) {
 		switch r {
 		case wire.RoleMount:
-			return &gate{in: m.in, role: mounts}, nil
+			return &gate{in: m.in, role: mounts, share: new(share)}, nil
 		case wire.RoleAdmin:
 			return &gate{in: m.in, role: tools}, nil
 		}

@@ -186,6 +186,9 @@ func (s *Store) planRead(id chunk.ID, r *reader) {
 func (s *Store) readParts(r *reader, b *body, parts uint8, spans []span) bool {
 	spans = slices.Clone(spans)
 	first := r.off - r.off%(runParts*s.partMax)
+	if s.sched.queue.Interactive(s.sched.now()) { // small reads wait for this job: it ends with r's half of the run
+		parts &= (1<<(runParts/2) - 1) << ((r.off - first) / s.partMax &^ (runParts/2 - 1))
+	}
 	for i := range uint32(runParts) {
 		if parts&(1<<i) != 0 {
 			spans = s.uncached(b, first+i*s.partMax, first+(i+1)*s.partMax, spans)

@@ -41,6 +41,8 @@ type Write struct {
 	Reclaim bool
 	// Background says that no program waits for it.
 	Background bool
+	// Session is as in Read.
+	Session uint64
 }
 
 func (*Write) Kind() Kind { return KindWrite }
@@ -67,6 +69,9 @@ func (m *Write) Fields(c *codec.Codec) {
 	}
 	if has(c, Mirrors) {
 		c.Bool(&m.Background)
+	}
+	if has(c, Release5) {
+		c.U64(&m.Session)
 	}
 }
 
@@ -110,6 +115,8 @@ type Read struct {
 	// Strict: the reader takes status.Corrupt of a block for final. So a disk's error is status.Again until it has lasted.
 	// With the feature Healing.
 	Strict bool
+	// Session is that of the mount, by which disks take turns; 0: none. With the feature Release5.
+	Session uint64
 }
 
 func (*Read) Kind() Kind { return KindRead }
@@ -128,6 +135,9 @@ func (m *Read) Fields(c *codec.Codec) {
 	}
 	if has(c, Healing) {
 		c.Bool(&m.Strict)
+	}
+	if has(c, Release5) {
+		c.U64(&m.Session)
 	}
 }
 

@@ -377,6 +377,9 @@ func (t *attempt) queue(v *servers.Server, lane servers.Lane, conn *link.Conn) {
 	m := &wire.Read{
 		Chunk: loc.Chunk, Min: loc.Min, Version: loc.Version, Off: t.off, Len: t.m, Token: loc.Token, Sparse: t.sparse,
 	}
+	if session := t.r.cfg.Session; session != nil {
+		m.Session = session()
+	}
 	conn.Queue(m, nil, func(got *link.Reply) {
 		t.end(v, lane)
 		filled, err := t.check(m, got)

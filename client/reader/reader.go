@@ -90,6 +90,7 @@ type Config struct {
 	NoShort  bool                // no short-circuit reads
 	Watchdog *health.Watchdog    // is told of reads that wait; may be nil
 	Go       func(f func()) bool // runs f in a goroutine of the owner; false: that is closed
+	Session  func() uint64       // of the owner, for wire.Read; may be nil
 
 	// Refused is told of a token with which a read has failed for good, since its key is locked out. It may be nil.
 	Refused func(token []byte, err error)

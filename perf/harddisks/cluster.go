@@ -39,7 +39,7 @@ func newCluster(j job) (*cluster, error) {
 	if j.System == moosefsName {
 		c.system = moosefs{j.Dir}
 	}
-	for _, dir := range []string{"mnt", "log", "master"} {
+	for _, dir := range []string{"mnt", "second", "log", "master"} {
 		if err := os.Mkdir(filepath.Join(j.Dir, dir), 0o755); err != nil {
 			return nil, err
 		}
@@ -73,7 +73,7 @@ func (c *cluster) start() error {
 		err = c.awaitDisks(len(c.disks))
 	}
 	if err == nil {
-		err = c.mount()
+		err = c.mount(c.mnt)
 	}
 	if err == nil {
 		_, err = output(c.system.twoCopies(c.mnt))
@@ -133,8 +133,8 @@ func (c *cluster) await(what string, holds func() (bool, error)) error {
 	}
 }
 
-func (c *cluster) mount() error {
-	cmd := c.system.mount(c.mnt)
+func (c *cluster) mount(dir string) error {
+	cmd := c.system.mount(dir)
 	if err := c.launch("mount", cmd); err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func (c *cluster) remountCold() error {
 	if err := errors.Join(c.flush(), dropCaches()); err != nil {
 		return err
 	}
-	return c.mount()
+	return c.mount(c.mnt)
 }
 
 func dropCaches() error { return os.WriteFile("/proc/sys/vm/drop_caches", []byte("3"), 0) }

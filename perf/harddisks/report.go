@@ -20,6 +20,7 @@ import (
 type figure struct {
 	Name  string     `json:"name"`
 	Value float64    `json:"value"`
+	P99   float64    `json:"p99,omitempty"` // where Value is a median
 	Unit  string     `json:"unit"`
 	Total hdd.Work   `json:"total"`
 	Disks []hdd.Work `json:"disks"`
@@ -89,14 +90,21 @@ func (r *report) markdown() string {
 func (r *report) cells(of row) []string {
 	n := len(r.Systems)
 	values, seeks, seconds := make([]string, n), make([]string, n), make([]string, n)
+	tails := make([]string, n)
 	for i, c := range r.Systems {
 		if k := slices.IndexFunc(c.Rows, func(f figure) bool { return f.Name == of.name }); k >= 0 {
 			f := c.Rows[k]
 			values[i], seeks[i], seconds[i] = perf.Figure(f.Value), fmt.Sprint(f.Total.Seeks), fmt.Sprintf("%.1f", f.Total.Seconds)
+			if f.P99 > 0 {
+				tails[i] = " (p99 " + perf.Figure(f.P99) + ")"
+			}
 		}
 	}
 	if n == 2 {
 		values = append(values, perf.Quotient(values[0], values[1]))
+	}
+	for i, tail := range tails {
+		values[i] += tail
 	}
 	return slices.Concat([]string{of.title, of.unit}, values, seeks, seconds)
 }

@@ -33,7 +33,7 @@ type row struct {
 	varveOnly         bool
 
 	before func(*bench) error            // not measured
-	load   func(*bench) (float64, error) // returns the amount that the unit counts; for the unit s, nothing
+	load   func(*bench) (float64, error) // returns the amount that the unit counts; for s and ms, nothing
 	after  func(*bench) error            // not measured
 }
 
@@ -63,6 +63,16 @@ var rows = []row{
 		load: func(b *bench) (float64, error) { return b.entries, discard("tar", "cf", "-", "-C", b.mnt, "tree") }},
 	{name: "read_beside_write", title: "random reads of 4 KiB, 1 caller beside 4 writers", unit: "IOPS", needs: "write_1", cold: true,
 		before: (*bench).startWriters, load: func(b *bench) (float64, error) { return b.fio(randomReads) }, after: (*bench).awaitWriters},
+	{name: "wait_alone", title: "a read of 4 KiB on a second mount (less is better)", unit: "ms", needs: "write_8",
+		cold: true, load: smallReads},
+	{name: "wait_beside_256", title: "beside 256 random reads of the first", unit: "ms", needs: "write_8", cold: true,
+		before: beside(eightFiles + "--bs=4k --rw=randread --norandommap --ioengine=libaio --iodepth=32"),
+		load:   smallReads, after: (*bench).awaitWriters},
+	{name: "wait_beside_reads", title: "beside its eight streams that read", unit: "ms", needs: "write_8", cold: true,
+		before: beside(eightFiles + "--bs=1m --rw=read"), load: smallReads, after: (*bench).awaitWriters},
+	{name: "wait_beside_writes", title: "beside its eight streams that write", unit: "ms", needs: "write_8", cold: true,
+		before: beside("--name=more --numjobs=8 --size=1g --bs=1m --rw=write --create_on_open=1"),
+		load:   smallReads, after: (*bench).awaitWriters},
 	{name: "restart", title: "start of a chunkserver (less is better)", unit: "s", cold: true,
 		before: (*bench).stopServer, load: (*bench).restartServer},
 	{name: "repair", title: "repair after the loss of a chunkserver", unit: "MB/s", needs: "write_8", varveOnly: true,
@@ -128,9 +138,10 @@ func withNeeds(chosen []string, system string) (run []row) {
 type bench struct {
 	*cluster
 	work    func() ([]hdd.Work, error)
-	entries float64    // of the source tree
-	writers chan error // in the background
-	lost    bool       // the first chunkserver is down
+	entries float64         // of the source tree
+	writers chan error      // in the background
+	waits   []time.Duration // of the row's small reads
+	lost    bool            // the first chunkserver is down
 }
 
 func (b *bench) run() (c column, err error) {
@@ -177,6 +188,8 @@ func (b *bench) measure(r row) (f figure, err error) {
 	f = figure{Name: r.name, Unit: r.unit, Value: amount / seconds}
 	if r.unit == "s" {
 		f.Value = seconds
+	} else if r.unit == "ms" {
+		f.Value, f.P99 = b.wait(0.5), b.wait(0.99)
 	}
 	if f.Disks, err = b.work(); err != nil {
 		return f, err

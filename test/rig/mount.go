@@ -31,9 +31,13 @@ func (r *mountRole) Run(life context.Context, log *slog.Logger, ready func()) er
 	if r.Credential != "" {
 		key = nil
 	}
+	intents := r.Dir + ".intents"
+	if opts.DirSync {
+		intents = ""
+	}
 	c, err := client.Connect(ctx, client.Config{
 		Masters: []string{r.Master}, Key: key, Credential: r.Credential, Path: r.Path, Host: r.Name, Mount: r.Dir,
-		ReadOnly: opts.ReadOnly, NoShort: opts.NoShort, Atime: opts.Atime, NoDirAtime: opts.NoDirAtime, Notify: notify, Log: log, Timeout: r.Timeout, Intents: r.Dir + ".intents",
+		ReadOnly: opts.ReadOnly, NoShort: opts.NoShort, Atime: opts.Atime, NoDirAtime: opts.NoDirAtime, Notify: notify, Log: log, Timeout: r.Timeout, Intents: intents,
 	})
 	if err != nil {
 		return err
