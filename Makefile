@@ -57,14 +57,15 @@ QUICK   := $(PURE) ./elect ./client/caps ./client/meta ./client/writeback ./clie
 quick:
 	$(GOTEST) -vet=off $(QUICK)
 
-# Takes turns at all tests with fresh seeds and bounds on latency, at torment and at the mutations, until one fails. No
-# turn begins after MINUTES, but each has one. The machine must be idle.
+# Takes turns at all tests with fresh seeds and bounds on latency, at torment, at the mutations and at a site, until
+# one fails. No turn begins after MINUTES, but each has one. The machine must be idle.
 MINUTES ?= 60
 soak: needs build
-	set -e; for ((turn = 0; turn < 3 || SECONDS < 60 * $(MINUTES); turn++)); do case $$((turn % 3)) in \
+	set -e; for ((turn = 0; turn < 4 || SECONDS < 60 * $(MINUTES); turn++)); do case $$((turn % 4)) in \
 	  0) $(FULL) $(GOTEST) -vet=off -count=1 -timeout 1h $(ALL);; \
 	  1) $(MAKE) torment TORMENT=10m;; \
 	  2) ((turn > 2)) || $(MAKE) mutate;; \
+	  3) $(MAKE) site;; \
 	esac; done
 
 # The longest packages begin first. They mostly wait, so more of them run at once than a small machine has cores. No
@@ -170,6 +171,14 @@ FAULTS  ?=
 torment: needs build
 	go run ./test/torment -for $(TORMENT) -log $(DIR)-torment.log -class '$(CLASS)' -faults '$(FAULTS)' $(ON)
 
+# The time SITE in the life of a site, as root: eight mounts with builds, logs, a database, shared checkpoints and
+# torment; quotas, limits, trash, snapshots and a mirror; a failover, a reload or a lost disk every three minutes. It
+# allows no wrong byte, no error and no call over 15 s, and from 40m on no process that grows in the second half.
+SITE    ?= 2h
+.PHONY: site
+site: needs build
+	go run ./test/torment -site -for $(SITE) -log $(DIR)-site.log
+
 # Reloads and kills the workers of mounts every few seconds, for the time RESTARTS under torment, SQLite and other
 # programs, and once under the tests of two mounts. Prints the pauses.
 RESTARTS ?= 30m
@@ -220,6 +229,12 @@ twins: needs
 ROWS    ?=
 limits:
 	VARVE_LATENCY=1 VARVE_LIMITS=1 $(GOTEST) -count=1 -p 1 -timeout 30m -v -run '^TestLimits$$/$(ROWS)' ./master ./chunkd
+
+# Measures what twenty busy mounts cost another, and how closely the limits of a credential are met. The rows wait_* of
+# bench-hdd do the former for disks.
+.PHONY: fairness
+fairness: needs
+	VARVE_LATENCY=1 VARVE_FAIRNESS=1 $(GOTEST) -count=1 -timeout 20m -v ./test/fairness
 
 # Runs every fuzz target for TIME each.
 fuzz:

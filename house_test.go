@@ -171,6 +171,7 @@ var rooms = map[string][]string{
 
 	"master/internal/barrier":     {"inode", "status", "wire", "master/state", "master/internal/pipeline", "master/internal/wait"},
 	"master/internal/snapkeeper":  {"codec", "inode", "status", "wire", "master/state", "master/internal/pipeline", "internal/access", "master/internal/barrier", "master/internal/wait"},
+	"master/internal/throttle":    {"wire", "master/state", "internal/fair"},
 	"master/internal/keys":        {"status", "wire", "master/state"},
 	"master/internal/credentials": {"inode", "status", "wire", "master/state", "master/internal/pipeline"},
 	"master/internal/trashkeeper": {"chunk", "inode", "status", "wire", "master/state", "master/internal/pipeline", "internal/access", "master/internal/trash", "master/internal/wait"},
@@ -234,6 +235,8 @@ var impure = map[string]string{
 
 	"internal/reconnect/reconnect.go": "sync/atomic: every system call of a mount reads the lease, without a lock",
 	"internal/reconnect/times.go":     "time: only for Duration, which messages have",
+	"internal/fair/bucket.go":         "time: only for Duration",
+	"internal/fair/account.go":        "time: only for Duration",
 	"internal/fair/lane.go":           "time: only for Duration",
 }
 

@@ -15,6 +15,9 @@ func (c *Client) Credentials(ctx context.Context) (*wire.CredentialList, error) 
 // AddCredential makes a credential for the public key in args.
 func (c *Client) AddCredential(ctx context.Context, args wire.CredentialArgs) (*wire.CredentialReply, error) {
 	args.Clock = time.Now().UnixNano()
+	if args.SetsLimits() {
+		return ask[wire.CredentialReply](ctx, c.put, wire.AskAddLimitedCredential, args)
+	}
 	if args.Mirror {
 		return ask[wire.CredentialReply](ctx, c.put, wire.AskAddMirrorCredential, args)
 	}
@@ -24,6 +27,9 @@ func (c *Client) AddCredential(ctx context.Context, args wire.CredentialArgs) (*
 // ChangeCredential changes those parts of a credential's rule that args names, also for the mounts that use it.
 func (c *Client) ChangeCredential(ctx context.Context, args wire.CredentialArgs) (*wire.CredentialReply, error) {
 	args.Clock = time.Now().UnixNano()
+	if args.SetsLimits() {
+		return ask[wire.CredentialReply](ctx, c.put, wire.AskLimitCredential, args)
+	}
 	return ask[wire.CredentialReply](ctx, c.put, wire.AskChangeCredential, args)
 }
 

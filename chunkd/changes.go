@@ -30,7 +30,11 @@ func (s *Server) readChanges(r *link.Request) {
 		s.refuse(r, err)
 		return
 	}
-	s.changes.runFor(flowOf(r.Conn(), 0), false, func() { s.findChanges(r, q) })
+	who := flowOf(r.Conn(), 0)
+	queue := func() { s.changes.runFor(who, false, func() { s.findChanges(r, q) }) }
+	if a := s.throttle.of(r.Conn(), false); a == nil || !a.holds(who, 0, queue) {
+		queue()
+	}
 }
 
 // findChanges takes all its memory first, like Recode.
@@ -51,6 +55,7 @@ func (s *Server) findChanges(r *link.Request, q *changes.Request) {
 		fetcher: fetcher{s: s, logged: true}, // the sender is told
 	}}
 	m, data := changes.Find(c, q)
+	s.throttle.of(r.Conn(), false).owe(flowOf(r.Conn(), 0), len(data))
 	r.Reply(m, data, func() {
 		c.Free(data)
 		s.sending.release(reply)

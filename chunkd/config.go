@@ -72,6 +72,7 @@ type Config struct {
 const (
 	readLane      = 64  // reads under way on one disk
 	shallowLane   = 3   // instead on a hard disk, while a mount waits there for one small read after the other
+	writeLane     = 2   // large writes that wait in the store of a hard disk, where nothing takes turns
 	orderLane     = 64  // deletions and version changes under way
 	digestLane    = 16  // checksums of whole chunks being computed
 	replicateLane = 256 // orders for copies under way; the master limits them further

@@ -34,6 +34,7 @@ type disk struct {
 	medium     engine.Medium
 	store      *segment.Store // nil: it stands in the place of a disk that is not open
 	reads      lane
+	writes     lane // large ones, on a hard disk
 	small      smallReads
 	copyReads  lane // for other servers' copies
 	syncs      lane

@@ -19,10 +19,11 @@
 //   - intake: disks on their way to serving, at the start, after a reload, or when they are put back.
 //   - fence: the locks around the fencing of package replica, and the persisted epoch.
 //   - guests: the mounts that have come with a credential instead of the cluster key, and which of them are revoked.
+//   - throttle: the limits of credentials, for which it pays the leader.
 //   - gate: requests of mounts and of other chunkservers, and which of them guests may make. A write is handed to
 //     the store on the connection's read goroutine, so that writes of one
 //     connection keep their order; everything that waits for a disk runs in a
-//     lane, a bounded crew of goroutines.
+//     lane, a bounded crew of goroutines, at which mounts take turns.
 //   - backlog: a queue for each chunk with large writes, which keeps their order without holding up the connection.
 //   - reservations: space for what mounts have accepted and not yet sent, where a disk is
 //     nearly full.

@@ -203,7 +203,7 @@ func TestReadFollowsMove(t *testing.T) {
 	eventually(t, "the read waits", func() bool {
 		c.from.reads.mu.Lock()
 		defer c.from.reads.mu.Unlock()
-		return len(c.from.reads.queue) == 1
+		return c.from.reads.Queued()
 	})
 	c.order(c.to, 1)
 	if close(moved); !bytes.Equal(<-read, c.bytes) {

@@ -144,7 +144,7 @@ func (d *disk) openStore(cfg *Config, server segment.Identity, disks int) error 
 	}
 	d.store, d.id, d.medium = store, store.Identity().Disk, medium
 	if medium == engine.HDD {
-		d.reads.Shallow = shallowLane
+		d.reads.Shallow, d.writes.Places = shallowLane, writeLane
 	}
 	return nil
 }

@@ -50,6 +50,10 @@ func (s *Server) serveOrder(a *agent, b *orderBook, c *link.Conn, r *link.Reques
 		r.Free()
 		return
 	}
+	if r.Kind == wire.KindExempt {
+		s.throttle.exempt(r)
+		return
+	}
 	if !s.enter(r) {
 		return
 	}
@@ -125,6 +129,7 @@ func (s *Server) revoke(r *link.Request) {
 		s.refuse(r, err)
 		return
 	}
+	s.throttle.set(r.Conn(), m.Epoch, m.Limited)
 	r.Reply(nil, nil, nil)
 	s.leave()
 }

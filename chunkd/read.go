@@ -58,6 +58,9 @@ func (s *Server) read(r *link.Request) {
 		return
 	}
 	m.Background = m.Background && !wire.IsBound(m.Token) // a guest must not fill the lane of repairs
+	if a := s.throttle.of(r.Conn(), false); a != nil && a.holds(g.flow(), g.price(), g.queue) {
+		return
+	}
 	if g.batches() {
 		g.disk.addRead(g)
 	} else {
@@ -65,12 +68,22 @@ func (s *Server) read(r *link.Request) {
 	}
 }
 
+func (g *reading) flow() flow { return flowOf(g.r.Conn(), g.m.Session) }
+
+// price is what a read counts against a limit before it is carried out. Of a sparse one that is not known yet.
+func (g *reading) price() int {
+	if g.m.Sparse {
+		return 0
+	}
+	return int(g.m.Len)
+}
+
 func (g *reading) queue() {
 	if g.m.Background { // in a lane of its own: it may have to wait
 		g.disk.copyReads.run(g.now)
 		return
 	}
-	g.disk.reads.runFor(flowOf(g.r.Conn(), g.m.Session), g.m.Len < smallRead, g.now)
+	g.disk.reads.runFor(g.flow(), g.m.Len < smallRead, g.now)
 }
 
 // readNow reads and replies. g goes back when the reply has left.
@@ -95,6 +108,9 @@ func (g *reading) readNow() {
 // answer replies with what was read.
 func (g *reading) answer() {
 	s := g.s
+	if g.m.Sparse {
+		s.throttle.of(g.r.Conn(), false).owe(g.flow(), len(g.buf))
+	}
 	s.met.reads.Add(1)
 	s.met.readBytes.Add(len(g.buf))
 	since(s.met.read, g.begin)

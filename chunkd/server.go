@@ -36,6 +36,7 @@ type Server struct {
 	leader   atomic.Pointer[link.Conn] // the last connection on which a master has said that it leads
 	tokens   *tokens
 	guests   *guests
+	throttle throttle
 	reserved reservations
 	backlog  *backlog
 	peers    *peers
@@ -154,6 +155,7 @@ func (s *Server) Ready() error {
 func (s *Server) Close() error {
 	s.once.Do(func() {
 		s.closing.Store(true)
+		s.throttle.set(nil, 0, nil)
 		for end := time.Now().Add(s.cfg.StopTimeout); s.met.queue.Load() > 0 && time.Now().Before(end); {
 			time.Sleep(2 * time.Millisecond)
 		}

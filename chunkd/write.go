@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varvefs/varve/chunk"
+	"github.com/varvefs/varve/engine"
 	"github.com/varvefs/varve/internal/chunkd/replica"
 	"github.com/varvefs/varve/link"
 	"github.com/varvefs/varve/segment"
@@ -82,21 +83,37 @@ func (s *Server) write(r *link.Request) {
 		w.refs.Store(3)
 		w.forward()
 	}
+	held := false
+	if a := s.throttle.of(r.Conn(), true); a != nil {
+		var answered chan struct{}
+		if answered, held = w.holdAnswer(a); answered != nil {
+			more = false
+			defer s.readNoFurther(r.Conn(), answered)
+		}
+	}
 	if s.backlog.concerns(w.size) && s.backlog.add(w.m.Chunk, w.size, w.keepLater) {
 		return
 	}
 	w.mayDefer = true
-	w.keep(more, !chained)
+	w.keep(more, !chained && !held)
 }
 
-// keepLater is keep on a goroutine of the backlog.
+// keepLater is keep on a goroutine of the backlog. At a hard disk mounts take turns, however many chunks each writes.
 func (w *writing) keepLater() {
-	if w.m.Background {
-		if d, _, err := w.s.shelf.find(w.m.Chunk); err == nil {
-			segment.Repair{Store: d.store}.Yield()
-		}
+	d, _, err := w.s.shelf.find(w.m.Chunk)
+	if err == nil && w.m.Background {
+		segment.Repair{Store: d.store}.Yield()
 	}
-	w.keep(false, false)
+	if err != nil || d.medium != engine.HDD {
+		w.keep(false, false)
+		return
+	}
+	kept := make(chan struct{})
+	d.writes.runFor(flow{session: w.m.Session}, false, func() {
+		w.keep(false, false)
+		close(kept)
+	})
+	<-kept
 }
 
 // keep has the store take the write. more: see store. here: the answer may be given on the read goroutine, which calls.

@@ -48,6 +48,7 @@ type Client struct {
 	identity  *identity // nil: it has the cluster key
 	keys      *auth.Keyring
 	policy    policy
+	throttle  throttle
 	ses       *session.Session
 	proto     fileproto.Mount
 	table     *table
@@ -72,9 +73,10 @@ type Client struct {
 	spares    int64        // sparesMost, but in tests
 	bins      atomic.Bool  // the master has put something into the trash
 
-	shareNot   atomic.Int64 // until then the cluster is not asked to share chunks
-	atimes     atimes
-	atimeTrust time.Duration // the constant, but in tests
+	asyncWindow atomic.Int64 // operations that may be open under a limit; 0: there is none
+	shareNot    atomic.Int64 // until then the cluster is not asked to share chunks
+	atimes      atimes
+	atimeTrust  time.Duration // the constant, but in tests
 
 	state         *saved.State                // nil: there is no Config.State
 	marks         atomic.Pointer[saved.Marks] // nil: there are none
@@ -167,6 +169,7 @@ func connect(ctx context.Context, cfg Config, state *saved.State) (*Client, erro
 		NoShort:  cfg.NoShort || id != nil, // chunkservers lend their files to key holders only
 	})
 	c.reader.Limit(readerLimits(&most))
+	c.throttle.machine = most
 	if cfg.Notify != nil {
 		c.SetNotifier(cfg.Notify)
 	}

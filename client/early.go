@@ -96,7 +96,8 @@ func (e *early) ready() bool {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.queue.Ready()
+	window := e.c.asyncWindow.Load()
+	return e.queue.Ready() && (window == 0 || int64(e.queue.Open()) < window)
 }
 
 // add puts a change that has been made here behind the others. The mu of the

@@ -12,8 +12,10 @@ func (c *Client) SetMemory(bytes int64) {
 	m := c.cfg.Machine
 	m.Memory = bytes
 	most := limits.For(m, c.cfg.limits())
-	c.reader.Limit(readerLimits(&most))
-	c.budget.resize(most.WriteBuffer)
+	c.throttle.mu.Lock()
+	defer c.throttle.mu.Unlock()
+	c.throttle.machine = most
+	c.resizeBuffers()
 	c.table.limit.Store(most.Inodes)
 }
 

@@ -29,6 +29,7 @@ type pacing struct {
 	gauge    backlog.Gauge
 	coded    int64 // of used, what does not count
 	admitted int64 // bytes of writes that have passed, and may not be in the buffer yet
+	window   int64 // the bound under a limit of the credential; 0: it has none
 	down     bool  // until the next answer
 	answers  uint64
 }
@@ -57,7 +58,8 @@ func (m *fileMemory) setCoded(coded bool) {
 
 // overBound says whether more is dirty than the line carries in a few seconds. mu is held.
 func (b *budget) overBound() bool {
-	return !b.down && b.used+b.admitted-b.retained-b.coded >= b.gauge.Bound()
+	dirty := b.used + b.admitted - b.retained - b.coded
+	return !b.down && (dirty >= b.gauge.Bound() || b.window > 0 && dirty >= b.window)
 }
 
 // backedUp is overBound for a caller without mu.
@@ -70,8 +72,8 @@ func (b *budget) backedUp() bool {
 // carries says whether the line has room for a write. While answers are prompt it is some disks that are behind, and
 // files on the others keep their share. mu is held.
 func (b *budget) carries(m *fileMemory, size int64) bool {
-	return !b.overBound() || m.used+size <= smallWrites || m.coded && m.used < codedBytes ||
-		b.gauge.Prompt() && m.used < b.gauge.Bound()/(b.streams+1)
+	return !b.overBound() || m.coded && m.used < codedBytes ||
+		b.window == 0 && (m.used+size <= smallWrites || b.gauge.Prompt() && m.used < b.gauge.Bound()/(b.streams+1))
 }
 
 // pace returns when the line has room for a write, which paced must follow. The caller holds no lock and no use of a

@@ -135,6 +135,9 @@ func (o sessionOwner) Serve(r *link.Request) {
 	case wire.KindRuleChange:
 		c.policy.serve(r)
 		return
+	case wire.KindThrottle:
+		c.serveThrottle(r)
+		return
 	case wire.KindGlimpse:
 		c.serveGlimpse(r)
 		return

@@ -31,6 +31,7 @@ func (l *loop) acquire(q *request, m *wire.Acquire) {
 		l.refuse(q, status.Errorf(status.Perm, "inode %d is %v", m.Ino, l.st.Extra(m.Ino)))
 	case l.caps.Revoking(m.Ino, q.s.id):
 		l.acquired(q, m)
+	case l.repaying(q, m.Ino):
 	case l.caps.Shares(q.s.id, m.Ino):
 		if m.Rights&inode.S == 0 {
 			l.caps.Revoke(nil, q.s.id, m.Ino, 0) // no other capability is held beside it
@@ -142,6 +143,9 @@ func (l *loop) mayShare(s *session, m *wire.Acquire) bool {
 func (l *loop) acquireChunk(q *request, m *wire.AcquireChunk) {
 	if m.Ino.ReadOnly() {
 		l.refuse(q, errInSnap)
+		return
+	}
+	if l.repaying(q, m.Ino) {
 		return
 	}
 	l.caps.LockChunk(q.s.id, m.Ino, m.Index, func(granted bool) {

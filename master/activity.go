@@ -61,6 +61,7 @@ func (l *loop) askTop(q *request, _ []byte) {
 				f := &top.Files[i]
 				f.Name = cmp.Or(l.st.PathOf(inode.Ino(f.Ino)), "inode "+strconv.FormatUint(f.Ino, 10))
 			}
+			top.Limited = l.limited()
 			l.answer(q, top, nil)
 		})
 	})

@@ -46,11 +46,22 @@ func (h credentialHost) WriteOut(id uint64) { h.l.sessions[id].access().WriteOut
 
 func (h credentialHost) UpcomingTime() int64 { return h.l.steps.Upcoming(h.l.wall()) }
 
-func (h credentialHost) Changed() { h.l.chunks.Revocations.Update() }
+func (h credentialHost) Changed() {
+	h.l.throttle.Update(state.CredentialsOf(h.l.st))
+	h.l.chunks.Revocations.Update()
+}
 
-func (h credentialHost) OldServer() string {
+func (h credentialHost) Limits(credential string) *wire.RateLimits {
+	limits := h.l.throttle.Describe(credential)
+	if limits != nil && (limits.Read != nil || limits.Write != nil) {
+		limits.Unenforced = h.OldServer(wire.Release5)
+	}
+	return limits
+}
+
+func (h credentialHost) OldServer(f wire.Features) string {
 	for _, s := range h.l.chunks.Servers.Sorted() {
-		if s.Connected && !s.Features.Has(wire.Credentials) {
+		if s.Connected && !s.Features.Has(f) {
 			return s.Addr
 		}
 	}

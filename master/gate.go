@@ -151,9 +151,16 @@ func (q *request) enter(l *loop) {
 		l.waits.Until(wait.For(wait.Ready), func() { q.enter(l) })
 		return
 	}
-	switch err := q.admit(l); {
-	case err != nil:
+	if err := q.admit(l); err != nil {
 		l.refuse(q, err)
+	} else if !q.throttled(l) {
+		q.proceed(l)
+	}
+}
+
+// proceed serves an admitted request, or lets it wait for the mounts that have not returned.
+func (q *request) proceed(l *loop) {
+	switch {
 	case l.inGrace() && q.allowed&inGrace == 0 && (q.row.also != nil || !l.repeats(q)):
 		l.waits.Until(wait.For(wait.GraceOver), q.again)
 	default:

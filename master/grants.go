@@ -42,12 +42,15 @@ type grantee struct {
 	s *session
 }
 
-func (g grantee) Gone() bool                  { return g.s.gone() }
-func (g grantee) Seen() bool                  { return g.s.peer != nil }
-func (g grantee) LogLostWrite()               { g.s.logLoss(g.l, nil, state.LostWrite) }
-func (g grantee) Reaches(ino inode.Ino) bool  { return g.s.access().Reaches(ino) }
-func (g grantee) Barred(ino inode.Ino) bool   { return g.s.access().Barred(ino) }
-func (g grantee) MayWrite(ino inode.Ino) bool { return !g.s.readOnly && g.s.access().MayWrite(ino) }
+func (g grantee) Gone() bool                 { return g.s.gone() }
+func (g grantee) Seen() bool                 { return g.s.peer != nil }
+func (g grantee) LogLostWrite()              { g.s.logLoss(g.l, nil, state.LostWrite) }
+func (g grantee) Reaches(ino inode.Ino) bool { return g.s.access().Reaches(ino) }
+func (g grantee) Barred(ino inode.Ino) bool  { return g.s.access().Barred(ino) }
+
+func (g grantee) MayWrite(ino inode.Ino) bool {
+	return !g.s.readOnly && g.s.access().MayWrite(ino) && g.l.mayRunAhead(g.s, ino)
+}
 
 func (g grantee) Unknown() bool {
 	return g.s.state == sessionReturning || g.s.state == sessionClosing && !g.Seen()
@@ -79,14 +82,8 @@ func (l *loop) sendRevocations() {
 		for i, r := range list {
 			m.Items[i] = wire.RecallItem{Ino: r.Ino, Keep: r.Keep, Names: r.Names}
 		}
-		conn, in := s.conn, l.in
-		s.replies.flush(l.met, true)
-		conn.Start(m, nil, func(reply *link.Reply) {
-			var answer wire.RecallReply
-			err := reply.Decode(&answer)
-			reply.Free()
-			in.post(func(l *loop) { l.revoked(s, conn, list, answer.Open, err) })
-		})
+		conn, answer := s.conn, new(wire.RecallReply)
+		l.callMount(s, m, answer, func(err error) { l.revoked(s, conn, list, answer.Open, err) })
 		return true
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/varvefs/varve/master/internal/quota"
 	"github.com/varvefs/varve/master/internal/snapkeeper"
 	"github.com/varvefs/varve/master/internal/snapshot"
+	"github.com/varvefs/varve/master/internal/throttle"
 	"github.com/varvefs/varve/master/internal/trashkeeper"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/master/state"
@@ -25,11 +26,13 @@ func (l *loop) resetParts() {
 		l.snaps.Close()
 		l.snapshots.Close()
 		l.trash.Close()
+		l.throttle.Close()
 	}
 	l.confine.SetState(l.st)
 	h := host{l}
 	l.events = events.New(h, l.st)
 	l.credentials = credentials.New(credentialHost{h}, l.st)
+	l.throttle = throttle.New(throttleHost{h})
 	l.quota = quota.New(quotaHost{h}, l.st)
 	l.classes = classes.New(classHost{quotaHost{h}}, l.st)
 	l.barriers = barrier.NewSet(snapshotHost{h}, l.st)

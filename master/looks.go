@@ -192,12 +192,15 @@ func (l *loop) watchQuestion(s *session, m *wire.Glimpse) (ended func()) {
 
 // callMount sends a request to a connected mount, behind all replies to it. done runs on the loop.
 func (l *loop) callMount(s *session, m, reply wire.Message, done func(error)) {
-	in := l.in
+	in, answered := l.in, l.throttle.Await(s.forThrottle())
 	s.replies.flush(l.met, true)
 	s.conn.Start(m, nil, func(r *link.Reply) {
 		err := r.Decode(reply)
 		r.Free()
-		in.post(func(*loop) { done(err) })
+		in.post(func(*loop) {
+			answered()
+			done(err)
+		})
 	})
 }
 

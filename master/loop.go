@@ -25,6 +25,7 @@ import (
 	"github.com/varvefs/varve/master/internal/relay"
 	"github.com/varvefs/varve/master/internal/snapkeeper"
 	"github.com/varvefs/varve/master/internal/snapshot"
+	"github.com/varvefs/varve/master/internal/throttle"
 	"github.com/varvefs/varve/master/internal/trashkeeper"
 	"github.com/varvefs/varve/master/internal/turns"
 	"github.com/varvefs/varve/master/internal/wait"
@@ -94,6 +95,7 @@ type loop struct {
 
 	credentials *credentials.Manager
 	confine     *confine.Manager
+	throttle    *throttle.Manager
 
 	relay   *relay.Relay      // has the status of the last leader
 	history *history.Recorder // nil where the loop is driven by hand
@@ -229,6 +231,7 @@ func (l *loop) tick() {
 		l.beginDigest()
 		l.tickClock()
 		l.credentials.Tick()
+		l.throttle.Tick()
 		l.checkSessions()
 		l.quota.Tick()
 		if !l.chunks.Rollback.Behind() {
@@ -275,6 +278,7 @@ func (l *loop) lead() {
 	l.caughtUp()
 	l.guardClock()
 	l.events = events.New(host{l}, l.st)
+	l.throttle.Update(state.CredentialsOf(l.st))
 	if l.log.Survived() > l.st.Leapt() {
 		l.chunks.Rollback.Recover()
 	}

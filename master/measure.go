@@ -60,7 +60,8 @@ func (l *loop) measure() {
 	l.met.moves.Store(moves)
 	l.met.stripes.Store(stripes)
 	l.met.snaps.Store(snaps)
-	l.met.mirrors.show(mirrors, snaps, l.now)
+	l.met.mirrors.showMirrors(mirrors, snaps, l.now)
+	l.met.limits.showLimits(l.limited())
 	l.met.hosts.show(l.chunks.Servers.All())
 	l.met.drains.measure(l)
 	if l.history != nil {

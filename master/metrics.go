@@ -24,7 +24,7 @@ var kindNames = map[wire.Kind]string{
 	wire.KindAdmin: "admin", wire.KindRegister: "register", wire.KindReport: "report", wire.KindBeat: "beat",
 	wire.KindLocateChunks: "locate_chunks", wire.KindTrouble: "trouble", wire.KindWho: "who",
 	wire.KindBorrow: "borrow", wire.KindStatDir: "statdir", wire.KindActivity: "activity", wire.KindDiskLoad: "diskload",
-	wire.KindFaults:   "faults",
+	wire.KindCharge: "charge", wire.KindFaults: "faults",
 	wire.KindMakeRoom: "make_room", wire.KindNextChunk: "next_chunk", wire.KindListDelta: "list_delta",
 	wire.KindReceive: "receive", wire.KindReadTail: "read_tail", wire.KindHold: "hold",
 	wire.KindAcquireChunk: "acquire_chunk",
@@ -50,7 +50,7 @@ type meters struct {
 	trashGivenUp     *metrics.Counter   // names
 	drains           drainGauges
 	hosts            hostGauges
-	mirrors          mirrorGauges
+	mirrors, limits  gaugeSet
 	figures          atomic.Pointer[figures]
 	moves            atomic.Pointer[moveFigures]
 	stripes          atomic.Pointer[stripeFigures]
@@ -90,9 +90,9 @@ func notLeaderFigures() leaderFigures {
 
 func newMeters(set *metrics.Set) *meters {
 	m := &meters{
-		set:              set,
-		hosts:            hostGauges{set: set},
-		mirrors:          mirrorGauges{set: set},
+		set:     set,
+		hosts:   hostGauges{set: set},
+		mirrors: gaugeSet{set: set}, limits: gaugeSet{set: set},
 		seconds:          map[wire.Kind]*metrics.Histogram{},
 		recalls:          set.GetOrCreateCounter("varve_master_recalled_items_total"),
 		expelled:         set.GetOrCreateCounter("varve_master_expelled_sessions_total"),

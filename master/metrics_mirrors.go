@@ -12,22 +12,34 @@ import (
 	"github.com/varvefs/varve/wire"
 )
 
-// mirrorGauges has series for each mirror of this cluster, and for each that pulls from it. It belongs to the loop.
-type mirrorGauges struct {
+// gaugeSet has series that come and go. It belongs to the loop.
+type gaugeSet struct {
 	set   *metrics.Set
-	shown map[string]bool
+	shown map[string]float64
 }
 
-// show replaces the series. Only a leader has any.
-func (g *mirrorGauges) show(mirrors []wire.Mirror, snaps *wire.SnapStatus, now time.Time) {
-	shown := map[string]bool{}
+// replace shows these series, and no others.
+func (g *gaugeSet) replace(values map[string]float64) {
+	for series, value := range values {
+		g.set.GetOrCreateGauge(series, nil).Set(value)
+	}
+	for series := range g.shown {
+		if _, stays := values[series]; !stays {
+			g.set.UnregisterMetric(series)
+		}
+	}
+	g.shown = values
+}
+
+// showMirrors has series for each mirror of this cluster, and for each that pulls from it. Only a leader has any.
+func (g *gaugeSet) showMirrors(mirrors []wire.Mirror, snaps *wire.SnapStatus, now time.Time) {
+	values := map[string]float64{}
 	put := func(name, label, of string, value float64) {
 		if !utf8.ValidString(of) { // the whole scrape would fail
 			of = strconv.Quote(of)
 		}
 		series := fmt.Sprintf(`varve_master_mirror_%s{%s="%s"}`, name, label, labelEscaper.Replace(of))
-		shown[series] = true
-		g.set.GetOrCreateGauge(series, nil).Set(value)
+		values[series] = value
 	}
 	for i := range mirrors {
 		m := &mirrors[i]
@@ -47,10 +59,5 @@ func (g *mirrorGauges) show(mirrors []wire.Mirror, snaps *wire.SnapStatus, now t
 			put("hold_age_seconds", "credential", h.Credential, float64(h.Age))
 		}
 	}
-	for series := range g.shown {
-		if !shown[series] {
-			g.set.UnregisterMetric(series)
-		}
-	}
-	g.shown = shown
+	g.replace(values)
 }

@@ -113,13 +113,13 @@ func TestNothingPartialIsShown(t *testing.T) {
 }
 
 func TestMirrorGaugesComeAndGo(t *testing.T) {
-	g := mirrorGauges{set: metrics.NewSet()}
-	g.show([]wire.Mirror{{Path: "/\xff", Age: 7}}, nil, time.Now())
+	g := gaugeSet{set: metrics.NewSet()}
+	g.showMirrors([]wire.Mirror{{Path: "/\xff", Age: 7}}, nil, time.Now())
 	var text strings.Builder
 	if g.set.WritePrometheus(&text); !strings.Contains(text.String(), `mirror_age_seconds{path="\"/\\xff\""} 7`) {
 		t.Error(text.String())
 	}
-	if g.show(nil, nil, time.Now()); len(g.set.ListMetricNames()) > 0 {
+	if g.showMirrors(nil, nil, time.Now()); len(g.set.ListMetricNames()) > 0 {
 		t.Errorf("left: %v", g.set.ListMetricNames())
 	}
 }

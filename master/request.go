@@ -29,6 +29,8 @@ type request struct {
 	mirrors *mirrorGate
 	// paced: it has had its turn under a limit of the rate.
 	paced bool
+	// repaid is until when it waits for what was exempt from a limit; see repaying.
+	repaid int64
 	// polled: the chunkservers were asked for news of copies.
 	polled bool
 	// looks has what writers have said of the files that it shows.

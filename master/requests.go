@@ -160,6 +160,7 @@ var requests = map[wire.Kind]*row{
 	wire.KindBeat:     {handler: message((*loop).beat), allow: chunkservers | inGrace | anyMaster},
 	wire.KindTrouble:  {handler: message((*loop).trouble), allow: chunkservers | inGrace | anyMaster},
 	wire.KindDiskLoad: {handler: message((*loop).diskLoad), allow: chunkservers | inGrace | anyMaster},
+	wire.KindCharge:   {handler: message((*loop).charge), allow: chunkservers | inGrace},
 	wire.KindAudit:    {handler: message((*loop).audit), allow: chunkservers | inGrace},
 	wire.KindOldNotes: {handler: message((*loop).oldNotes), allow: chunkservers | inGrace},
 }
@@ -295,7 +296,9 @@ var questions = map[string]*row{
 	wire.AskLoadExports:      {handler: askLater((*loop).askLoadExports), allow: tools, needs: wire.Credentials},
 	wire.AskCheckExports:     {handler: askLater((*loop).askCheckExports), allow: tools},
 
-	wire.AskAddMirrorCredential: {handler: withRoot((*credentials.Manager).Add), allow: tools, needs: wire.Mirrors},
+	wire.AskAddMirrorCredential:  {handler: withRoot((*credentials.Manager).Add), allow: tools, needs: wire.Mirrors},
+	wire.AskAddLimitedCredential: {handler: withRoot((*credentials.Manager).Add), allow: tools, needs: wire.Release5},
+	wire.AskLimitCredential:      {handler: withRoot((*credentials.Manager).Change), allow: tools, needs: wire.Release5},
 
 	// Changes of the cluster.
 	wire.AskForget:     {handler: askLater((*loop).askForget), allow: operates},

@@ -250,6 +250,7 @@ func (l *loop) attach(s *session, q *request) {
 	s.version = strings.TrimPrefix(q.conn.PeerVersion(), "varve ")
 	q.conn.SetValue(s)
 	q.s = s
+	l.later(func() { l.throttleAttached(s) }) // behind the reply
 	s.recordRoot(l)
 	l.chunks.Servers.MountConnected(peerOf(q.conn))
 }

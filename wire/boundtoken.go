@@ -106,6 +106,12 @@ func TargetsOf(loc *ChunkLoc) Targets {
 	return t
 }
 
+// Len is the number of replicas.
+func (t Targets) Len() (n int) {
+	t.scan(func(chunk.Server, []byte) { n++ })
+	return n
+}
+
 // Addr returns the address of a chunkserver; false: it is none of the replicas.
 func (t Targets) Addr(of chunk.Server) (addr []byte, ok bool) {
 	t.scan(func(server chunk.Server, at []byte) {
@@ -184,6 +190,8 @@ const MaxRevocations = maxItems
 type Revocations struct {
 	Epoch uint64
 	List  []Revocation
+	// Limited are the keys with limits for reads or writes. With the feature Release5.
+	Limited []LimitedKey
 }
 
 // Kind implements Message.
@@ -196,4 +204,10 @@ func (m *Revocations) Fields(c *codec.Codec) {
 		r.Key.Fields(c)
 		c.U32(&r.Floor)
 	})
+	if has(c, Release5) {
+		codec.List(c, &m.Limited, MaxRevocations, len(auth.PublicKey{})+24, func(c *codec.Codec, k *LimitedKey) {
+			k.Key.Fields(c)
+			k.Rates.Fields(c)
+		})
+	}
 }

@@ -12,6 +12,9 @@ const (
 
 	// AskAddMirrorCredential is AskAddCredential with Mirror, which an earlier master would overlook.
 	AskAddMirrorCredential = "addmirrorcredential"
+	// These are AskAddCredential and AskChangeCredential with limits, for the same reason.
+	AskAddLimitedCredential = "addlimitedcredential"
+	AskLimitCredential      = "limitcredential"
 )
 
 // CredentialArgs names a credential, and those parts of its rule that are to be set. What is nil stays as it is.
@@ -29,6 +32,11 @@ type CredentialArgs struct {
 	Mirror      bool      `json:"mirror,omitempty"`   // a new one is that of a mirror
 
 	OldSnaps bool `json:"old_snapshots,omitempty"` // it also sees the snapshots from before it had its directory
+
+	// What all its mounts together may use in a second; 0: no limit.
+	ReadLimit  *uint64 `json:"read_limit,omitempty"` // bytes
+	WriteLimit *uint64 `json:"write_limit,omitempty"`
+	OpsLimit   *uint64 `json:"ops_limit,omitempty"`
 }
 
 // Mapping says whom the users of a mount count as.
@@ -70,6 +78,8 @@ type CredentialInfo struct {
 	Expiring    bool     `json:"expiring,omitempty"`       // it expires within a week
 	Mounts      int      `json:"mounts"`                   // its sessions
 	OldKeyUsers []string `json:"old_key_mounts,omitempty"` // HOST:MOUNTPOINT of those that have not shown Key
+
+	Limits *RateLimits `json:"limits,omitempty"`
 
 	// Unwritten is set in the answer to an order. It has HOST:MOUNTPOINT of the mounts that may have lost changes by
 	// it: they were locked out at once, or have not written out in time.

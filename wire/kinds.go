@@ -102,6 +102,7 @@ const (
 	KindAcquireChunk
 	KindChunkReply
 	KindRecallChunk // master to mount
+	KindThrottle    // master to mount
 )
 
 // A chunkserver to the master and back.
@@ -143,6 +144,9 @@ const (
 	KindFindKin
 	KindKinReply
 	KindPeekNote
+	KindCharge // of the chunkserver
+	KindChargeReply
+	KindExempt
 )
 
 // A mount or chunkserver to a chunkserver.

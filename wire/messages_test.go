@@ -29,7 +29,7 @@ func messages() []Message {
 		&AcquireChunk{}, &ChunkReply{}, &RecallChunk{},
 		&Register{}, &RegisterReply{}, &Report{}, &Beat{}, &Trouble{}, &Delete{}, &SetVersion{}, &Replicate{}, &Digest{}, &DigestReply{}, &Lead{}, &ReadNote{}, &NoteReply{}, &OldNotes{}, &OldNotesReply{}, &Clone{}, &DiskLoad{},
 		&BeatReply{}, &AskOrigins{}, &OriginsReply{}, &Audit{}, &AuditReply{},
-		&ReplicateMany{}, &ReplicateManyReply{}, &MoveCopies{}, &DrainDisks{}, &Revocations{}, &VoidTokens{},
+		&ReplicateMany{}, &ReplicateManyReply{}, &MoveCopies{}, &DrainDisks{}, &Revocations{}, &Charge{}, &ChargeReply{}, &Exempt{}, &Throttle{}, &VoidTokens{},
 		&Trim{}, &TrimMany{}, &FindKin{}, &KinReply{}, &Common{}, &CommonReply{}, &Recode{}, &RecodeReply{}, &Measure{}, &MeasureReply{},
 		&Write{}, &WriteReply{}, &Sync{}, &Read{}, &ReadReply{}, &Map{}, &MapReply{}, &Places{}, &PlacesReply{}, &Lend{}, &LendReply{}, &ReserveSpace{}, &NotedWrite{},
 		&Probe{}, &ProbeReply{}, &SlowDisk{}, &DiskOf{}, &DiskOfReply{}, &SignedSync{}, &ReadChanges{}, &Changes{},

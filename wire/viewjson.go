@@ -187,6 +187,7 @@ type Top struct {
 	Users   []TopEntry `json:"users"`
 	Servers []TopEntry `json:"servers"`
 	Files   []TopEntry `json:"files"`
+	Limited []Limited  `json:"limited,omitempty"` // all credentials with limits, by name
 }
 
 // TopEntry has rates of one second.

@@ -66,6 +66,8 @@ type Set struct {
 
 	// Patient gives connections more time to come about. It is set before the first.
 	Patient bool
+	// Throttled says that chunkservers hold reads back for a limit.
+	Throttled atomic.Bool
 
 	mu      sync.Mutex
 	all     map[wire.Replica]*Server
@@ -410,6 +412,9 @@ var epoch = time.Now()
 
 // Silence is how long ago the server has last answered a read.
 func (v *Server) Silence() time.Duration { return time.Since(epoch) - time.Duration(v.answered.Load()) }
+
+// Throttled says whether the server may hold reads back for a limit.
+func (v *Server) Throttled() bool { return v.set.Throttled.Load() }
 
 // Latency is how long a read takes these days.
 func (v *Server) Latency() time.Duration { return time.Duration(v.latency.Load()) }

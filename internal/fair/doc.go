@@ -1,5 +1,6 @@
-// Package fair divides the work of a server among flows, such as mounts: a [Queue] takes turns, and a [Lane] also
-// bounds what is under way. Package chunkd calls it.
+// Package fair divides the work of servers among flows, such as mounts, and holds it to a rate. A [Queue] takes turns,
+// and a [Lane] also bounds what is under way. A [Bucket] is a limit, and an [Account] one server's part of it. Packages
+// chunkd and master/internal/throttle call it.
 //
-// It is pure: times come in as arguments, and the caller holds the lock.
+// It is pure: times come in as arguments, from any beginning, and the caller holds the lock.
 package fair

@@ -88,6 +88,9 @@ func (l *Lane[Flow, Item]) count(flow Flow, n int) {
 	}
 }
 
+// Queued reports whether a request waits.
+func (l *Lane[Flow, Item]) Queued() bool { return !l.queue.Empty() }
+
 // Done ends a request. The caller then calls Next until that has none.
 func (l *Lane[Flow, Item]) Done(flow Flow) { l.count(flow, -1) }
 

@@ -32,6 +32,7 @@ type Credential struct {
 	Added  int64
 	Rule   auth.Rule
 	Export *Enrolment // nil: an operator has added it
+	Rates  auth.Rates // not among its Fields; see sectionRates
 }
 
 // Fields encodes and decodes.
@@ -46,6 +47,14 @@ func (k *Credential) Fields(c *codec.Codec) {
 
 // Rotating reports whether it has two keys.
 func (k *Credential) Rotating() bool { return k.OldKey != auth.PublicKey{} }
+
+// Keys are those that it accepts.
+func (k *Credential) Keys() []auth.PublicKey {
+	if k.Rotating() {
+		return []auth.PublicKey{k.Key, k.OldKey}
+	}
+	return []auth.PublicKey{k.Key}
+}
 
 // Accepts reports whether key is one of its keys.
 func (k *Credential) Accepts(key auth.PublicKey) bool {

@@ -37,6 +37,8 @@ func TestCredentials(t *testing.T) {
 		{&ConfinedOpen{Key: key('1'), Root: 7}, status.OK, "1", ""},
 		{&SetRule{"a", auth.Rule{Root: 1}}, status.OK, "1", ""},
 		{&SetRule{"b", auth.Rule{Root: 1}}, status.NotFound, "1", ""},
+		{&SetRates{"b", auth.Rates{Ops: 1}}, status.NotFound, "1", ""},
+		{&SetRates{"a", auth.Rates{Read: 1, Write: 2, Ops: 3}}, status.OK, "1", ""},
 		{&RetireKey{"a"}, status.Invalid, "1", ""},
 		{&AddKey{"a", key('2')}, status.OK, "12", ""},
 		{&AddKey{"a", key('3')}, status.OK, "13", "2"},

@@ -54,7 +54,7 @@ func someOps() []Op {
 		&AdoptSuccessor{1, 2, 3, 4, 5, true, NewStripe{2, 7, []chunk.ID{8, 9, 10}}},
 		&ChangeKey{Step: KeyInstall, Old: auth.PublicKey{1}, New: auth.PublicKey{2}, Certificate: []byte{3}},
 		&AddCredential{"render", auth.PublicKey{1}, someRule}, &SetRule{"render", someRule}, &RetireKey{"render"},
-		&AddKey{"render", auth.PublicKey{2}}, &RevokeCredential{"render"},
+		&AddKey{"render", auth.PublicKey{2}}, &SetRates{"render", auth.Rates{Read: 1, Ops: 2}}, &RevokeCredential{"render"},
 		&ConfinedOpen{SessionOpen{"host", "/mnt", "/", true}, auth.PublicKey{1}, 2},
 		&LoadExports{someExports}, &someEnrol, &ForgetEnrolled{[]string{"exports:01"}},
 		&SetLimits{AllLimits, Limits{1, 2, 3, 4, true}},

@@ -66,6 +66,7 @@ var ops = [...]func() Op{
 	OpSetRule:          emptyOp[SetRule],
 	OpAddKey:           emptyOp[AddKey],
 	OpRetireKey:        emptyOp[RetireKey],
+	OpSetRates:         emptyOp[SetRates],
 	OpRevokeCredential: emptyOp[RevokeCredential],
 	OpConfinedOpen:     emptyOp[ConfinedOpen],
 

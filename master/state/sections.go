@@ -86,6 +86,7 @@ func sectionsOf(s *State) (list []section) {
 	add(ifUsed, sectionKeys, single(&s.keys, keyFields, func(k **ClusterKeys) bool { return *k == nil }))
 	add(ifUsed, sectionTerms, single(&s.terms, (*termTable).imageFields, (*termTable).zero))
 	add(ifUsed, sectionCredentials, listOf(&s.credentials.list, credentialFields, func(a, b *Credential) bool { return a.Name < b.Name }))
+	add(ifUsed, sectionRates, rateRecords(s))
 	add(ifUsed, sectionRetiredKeys, listOf(&s.credentials.retired, (*RetiredKey).Fields, nil))
 	add(ifUsed, sectionConfined, confinementRecords(s))
 	add(ifUsed, sectionExports, listOf(&s.credentials.exports, (*exports.Line).Fields, nil))

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -17,10 +18,11 @@ import (
 // These rows measure how long one mount waits for disks that another keeps busy. Times are those of disks at full speed.
 
 const (
-	eightFiles = "--name=eight --numjobs=8 --direct=1 "
-	leadTime   = 3 * time.Second  // in which the first mount fills the queues
-	readTime   = 10 * time.Second // of the second
-	readPause  = 10 * time.Millisecond
+	eightFiles   = "--name=eight --numjobs=8 --direct=1 "
+	eightWriters = "--name=more --numjobs=8 --size=1g --bs=1m --rw=write --create_on_open=1"
+	leadTime     = 3 * time.Second  // in which the first mount fills the queues
+	readTime     = 10 * time.Second // of the second
+	readPause    = 10 * time.Millisecond
 )
 
 // beside starts a job of fio that lasts a little longer than smallReads.
@@ -64,6 +66,25 @@ func smallReads(b *bench) (_ float64, err error) {
 	}
 	slices.Sort(b.waits)
 	return 0, nil
+}
+
+// secondStream writes through a second mount for half of readTime, syncs, and returns the megabytes.
+func secondStream(b *bench) (megabytes float64, err error) {
+	dir := filepath.Join(b.Dir, "second")
+	if err := b.mount(dir); err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, unix.Unmount(dir, 0)) }()
+	f, err := os.Create(dir + "/stream")
+	if err != nil {
+		return 0, err
+	}
+	block := bytes.Repeat([]byte{1}, 1<<20)
+	for end := time.Now().Add(b.stretched(readTime / 2)); err == nil && time.Now().Before(end); {
+		_, err = f.Write(block)
+		megabytes += float64(len(block)) / 1e6
+	}
+	return megabytes, errors.Join(err, f.Sync(), f.Close())
 }
 
 // wait is a quantile of the last smallReads, in milliseconds.

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/varvefs/varve/internal/auth"
 	"github.com/varvefs/varve/master/state"
 	"github.com/varvefs/varve/wire"
 )
@@ -16,7 +15,8 @@ const (
 	listRetired = 12 * boundToken
 )
 
-// Revocations tells chunkservers which tokens of credentials are void. A cluster without credentials sends nothing.
+// Revocations tells chunkservers which tokens of credentials are void, and which keys have limits. A cluster without
+// credentials sends nothing.
 type Revocations struct {
 	*term
 	servers *Servers
@@ -28,7 +28,7 @@ type Revocations struct {
 // Update is called on the leader when the table of credentials may have changed.
 func (r *Revocations) Update() {
 	m := r.current()
-	if m == nil || r.last != nil && slices.Equal(m.List, r.last.List) {
+	if m == nil || r.last != nil && slices.Equal(m.List, r.last.List) && slices.Equal(m.Limited, r.last.Limited) {
 		return
 	}
 	r.last = m
@@ -45,9 +45,12 @@ func (r *Revocations) current() *wire.Revocations {
 	}
 	m := &wire.Revocations{Epoch: r.host.Epoch()}
 	for _, k := range table.All() {
-		for _, key := range []auth.PublicKey{k.Key, k.OldKey} {
-			if k.Rule.Generation > 0 && k.Accepts(key) {
+		for _, key := range k.Keys() {
+			if k.Rule.Generation > 0 {
 				m.List = append(m.List, wire.Revocation{Key: key, Floor: k.Rule.Generation})
+			}
+			if k.Rates.Read > 0 || k.Rates.Write > 0 {
+				m.Limited = append(m.Limited, wire.LimitedKey{Key: key, Rates: k.Rates})
 			}
 		}
 	}

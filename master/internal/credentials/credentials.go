@@ -44,8 +44,10 @@ type Host interface {
 	UpcomingTime() int64
 	// Changed says that the table of credentials has.
 	Changed()
-	// OldServer names a chunkserver that knows no credentials; "": none is connected.
-	OldServer() string
+	// OldServer names a chunkserver that lacks a feature; "": none is connected.
+	OldServer(f wire.Features) string
+	// Limits returns those of a credential, and what it uses of them; nil: it has none.
+	Limits(credential string) *wire.RateLimits
 }
 
 // Mount is a session with a credential, or a mount that asks for one.

@@ -30,9 +30,11 @@ type fixture struct {
 	old     string
 }
 
-func (f *fixture) Mounts() []Mount   { return slices.Clone(f.mounts) }
-func (f *fixture) Changed()          {}
-func (f *fixture) OldServer() string { return f.old }
+func (f *fixture) Mounts() []Mount { return slices.Clone(f.mounts) }
+func (f *fixture) Changed()        {}
+
+func (f *fixture) OldServer(wire.Features) string { return f.old }
+func (f *fixture) Limits(string) *wire.RateLimits { return nil }
 
 func (f *fixture) Drain(next func(string) *auth.Rule, done func([]string)) {
 	f.next, f.drained = next, func() { done(f.late) }

@@ -153,7 +153,7 @@ func (m *Manager) sweep() {
 
 // Load replaces the exports, when the mounts that get another rule by it are ready for that.
 func (m *Manager) Load(table exports.Table, by string, done func(*wire.LoadExportsReply, error)) {
-	if addr := m.host.OldServer(); addr != "" && len(table) > 0 {
+	if addr := m.host.OldServer(wire.Credentials); addr != "" && len(table) > 0 {
 		done(nil, oldServer(addr))
 		return
 	}

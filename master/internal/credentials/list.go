@@ -50,7 +50,7 @@ func (m *Manager) describe(k *state.Credential, mounts []Mount) wire.CredentialI
 	info := wire.CredentialInfo{
 		Name: k.Name, Key: k.Key.String(), Added: k.Added, Path: m.st.PathOf(r.Root), Mounts: len(mounts),
 		ReadOnly: r.ReadOnly, Admin: r.Admin, EncryptData: r.EncryptData, Mirror: r.Mirror,
-		Expires: r.Expires, Expired: r.Expired(m.now()), Expiring: m.expiresSoon(k),
+		Expires: r.Expires, Expired: r.Expired(m.now()), Expiring: m.expiresSoon(k), Limits: m.host.Limits(k.Name),
 	}
 	switch {
 	case r.MapAll != nil:

@@ -1,6 +1,7 @@
 package credentials
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -25,11 +26,11 @@ type Order struct {
 // Add makes a credential for the directory root.
 func (m *Manager) Add(args *wire.CredentialArgs, root inode.Ino, o Order) {
 	op, err := m.addOp(args, root)
-	if err != nil {
+	if err = cmp.Or(err, m.checkRates(args)); err != nil {
 		o.Done(nil, err)
 		return
 	}
-	m.log(args.Name, op, wire.EventClientAdded, "", m.withOldSnaps(args, o))
+	m.log(args.Name, op, wire.EventClientAdded, "", m.withOldSnaps(args, m.withRates(args, o)))
 }
 
 // withOldSnaps returns an order that also carries out wire.CredentialArgs.OldSnaps, once it has succeeded.
@@ -49,7 +50,7 @@ func (m *Manager) addOp(args *wire.CredentialArgs, root inode.Ino) (*state.AddCr
 	if err := auth.CheckName(args.Name); err != nil {
 		return nil, status.Errorf(status.Invalid, "%v", err)
 	}
-	if addr := m.host.OldServer(); addr != "" {
+	if addr := m.host.OldServer(wire.Credentials); addr != "" {
 		return nil, oldServer(addr)
 	}
 	if args.Mirror && !m.host.MastersHave(wire.Mirrors) {
@@ -74,8 +75,12 @@ func (m *Manager) Change(args *wire.CredentialArgs, root inode.Ino, o Order) {
 		return
 	}
 	rule, err := edited(k.Rule, args, root, m.lifetimeFrom(args))
-	if err != nil {
+	if err = cmp.Or(err, m.checkRates(args)); err != nil {
 		o.Done(nil, err)
+		return
+	}
+	if onlyRates(args) {
+		m.logRates(args, o)
 		return
 	}
 	next, asked := map[string]*auth.Rule{k.Name: &rule}, m.elapsed()
@@ -92,7 +97,7 @@ func (m *Manager) Change(args *wire.CredentialArgs, root inode.Ino, o Order) {
 		}
 		o.unwritten = late
 		m.trackTenants()
-		m.log(k.Name, &state.SetRule{Name: k.Name, Rule: rule}, wire.EventClientChanged, "", m.withOldSnaps(args, o))
+		m.log(k.Name, &state.SetRule{Name: k.Name, Rule: rule}, wire.EventClientChanged, "", m.withOldSnaps(args, m.withRates(args, o)))
 	})
 }
 
@@ -210,6 +215,7 @@ func (m *Manager) log(name string, op state.Op, kind wire.EventKind, text string
 		if k == nil {
 			k = before
 		}
+		m.host.Changed()
 		info := m.describe(k, m.mountsOf(name))
 		if text == "" {
 			text = ruleText(&info)
@@ -218,7 +224,6 @@ func (m *Manager) log(name string, op state.Op, kind wire.EventKind, text string
 			text += "; " + mayHaveLost(o.unwritten)
 		}
 		m.host.Record(wire.Event{Kind: kind, Subject: name, Text: text, By: o.By})
-		m.host.Changed()
 		m.enforce()
 		o.Done(&info, nil)
 	})

@@ -5,7 +5,7 @@ import { ask } from "../ask.js";
 import { most } from "../figures.js";
 import { answered, section } from "../parts/panel.js";
 import { table } from "../parts/table.js";
-import { count, name, time } from "../parts/text.js";
+import { bytesRate, count, name, rate, time } from "../parts/text.js";
 import { figure, mounts } from "./columns.js";
 
 export const title = "Mounts";
@@ -32,9 +32,12 @@ const proven = [
   text("address", (m) => m.addr.replace(/:\d+$/, ""), { minor: true }),
 ];
 
+const limit = (of, l) => `${of}-limit ${(of === "ops" ? rate : bytesRate)(l.limit)}${l.throttled ? " (throttled)" : ""}`;
+
 const rights = (k) => [
   k.read_only ? "ro" : "rw", k.mapping && `map-${k.mapping.who} ${k.mapping.uid}:${k.mapping.gid}`,
   k.admin && "admin", k.encrypt_data && "encrypt-data",
+  ...["read", "write", "ops"].map((of) => k.limits?.[of] && limit(of, k.limits[of])),
 ].filter(Boolean).join(", ");
 
 const credentials = [

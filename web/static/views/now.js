@@ -12,6 +12,7 @@ export const title = "Who uses it now";
 
 export const draw = () => answered(ask("top"), (t) => [
   element("p", { class: "sentence" }, t.seconds === 0 ? "The mounts are being asked for users and files …" : `Rates of the last ${duration(t.seconds)}.`),
+  ...t.limited ? [section("Limits", limitTable(t.limited))] : [],
   element("div", { class: "pair" },
     section("Mounts", list("mounts", t.mounts, (x) => x.session ? mountLink(x.session, x.name) : name(x.name))),
     section("Users", list("users", t.users, (x) => name(x.user || x.name), t.seconds === 0)),
@@ -30,3 +31,15 @@ const list = (label, rows, cell, early) => table({ name: label, label, rows, sor
   { name: "written", value: (x) => x.write_bytes_rate, cell: (x) => bytesRate(x.write_bytes_rate), figure: true },
   { name: "operations", value: (x) => x.ops_rate, cell: (x) => rate(x.ops_rate), figure: true },
 ] });
+
+// limitTable has a row for each limit of each credential, those first for which requests wait.
+function limitTable(credentials) {
+  const rows = credentials.flatMap((k) => ["read", "write", "ops"].filter((of) => k[of]).map((of) => ({ credential: k.credential, of, ...k[of] })));
+  const figure = (key) => ({ name: key, value: (x) => x[key], cell: (x) => (x.of === "ops" ? rate : bytesRate)(x[key]), figure: true });
+  return table({ name: "limits", label: "limits", rows, sort: "-state", columns: [
+    { name: "credential", value: (x) => x.credential, cell: (x) => name(x.credential) },
+    { name: "of", value: (x) => ({ read: "reads", write: "writes", ops: "operations" })[x.of] },
+    figure("limit"), figure("rate"),
+    { name: "state", value: (x) => x.throttled ? "throttled" : "below" },
+  ] });
+}

@@ -55,7 +55,7 @@ func withCluster(c *cobra.Command, run func(ctx context.Context, cl cluster, arg
 		defer cl.Close()
 		err = run(c.Context(), cluster{cl, f.Cluster.Masters}, args)
 		if status.CodeOf(err) == status.Unsupported {
-			return fmt.Errorf("credentials and exports need this version on all masters and chunkservers: %w", err)
+			return fmt.Errorf("credentials, exports and limits need this version on all masters and chunkservers: %w", err)
 		}
 		return err
 	}
@@ -108,8 +108,10 @@ func changeCommand() *cobra.Command {
 		Use: "change NAME", Short: "change what a credential allows", Args: cobra.ExactArgs(1),
 		Long: "Change what a credential allows; what no flag names stays, and so does its file. Mounts first write\n" +
 			"what they have accepted, and then go on under the new rule. Those whose directory or address it no\n" +
-			"longer covers are locked out. After --map-all was set or taken back, mount again.",
-		Example: "  varve client change render --ro\n  varve client change guest --rw --from any --expires never",
+			"longer covers are locked out. After --map-all was set or taken back, mount again.\n\n" +
+			"Limits hold for all its mounts together, at once; none takes one back.",
+		Example: "  varve client change render --ro\n  varve client change guest --rw --from any --expires never\n" +
+			"  varve client change render --read-limit 2GB/s --write-limit 500MB/s --ops-limit 5000",
 	}
 	rule := addRuleFlags(c)
 	rule.addOpposites(c)

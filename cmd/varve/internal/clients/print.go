@@ -14,7 +14,7 @@ import (
 // printRule prints a credential in one line.
 func printRule(out io.Writer, k *wire.CredentialInfo) {
 	fmt.Fprintf(out, "%s: %s, %s, from %s, expires %s\n",
-		k.Name, directory(k), strings.Join(k.Rights(), ", "), networks(k), expiry(k))
+		k.Name, directory(k), rights(k), networks(k), expiry(k))
 }
 
 func printList(out io.Writer, list *wire.CredentialList) error {
@@ -26,7 +26,7 @@ func printList(out io.Writer, list *wire.CredentialList) error {
 	}
 	for i := range list.Credentials {
 		k := &list.Credentials[i]
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d", k.Name, directory(k), strings.Join(k.Rights(), ", "), networks(k),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d", k.Name, directory(k), rights(k), networks(k),
 			expiry(k), k.Mounts)
 		if k.OldKey != "" {
 			fmt.Fprintf(w, " (two keys; %d with the old one)", len(k.OldKeyUsers))
@@ -60,6 +60,15 @@ func PrintLockedOut(out io.Writer, list *wire.CredentialList) error {
 			output.Printable(r.Reason))
 	}
 	return w.Flush()
+}
+
+// rights are those of a credential, and its limits.
+func rights(k *wire.CredentialInfo) string {
+	words := append(k.Rights(), k.Limits.Words()...)
+	if k.Limits != nil && k.Limits.Unenforced != "" {
+		words = append(words, "not enforced by the old chunkserver "+output.Printable(k.Limits.Unenforced))
+	}
+	return strings.Join(words, ", ")
 }
 
 func directory(k *wire.CredentialInfo) string { return output.Printable(cmp.Or(k.Path, "(removed)")) }

@@ -33,6 +33,7 @@ func addRuleFlags(c *cobra.Command) *ruleFlags {
 	f.BoolFunc("admin", "let root of a mount set quotas and protecting flags", setSwitch(&r.args.Admin, true))
 	f.BoolFunc("encrypt-data", "encrypt its connections to chunkservers, too", setSwitch(&r.args.EncryptData, true))
 	f.BoolVar(&r.args.OldSnaps, "old-snapshots", false, "also show the snapshots of the directory's former tenants; cannot be taken back")
+	r.addLimits(c)
 	c.MarkFlagsMutuallyExclusive("map-root", "map-all")
 	return r
 }

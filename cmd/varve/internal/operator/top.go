@@ -218,6 +218,32 @@ func (s *topScreen) table(top *wire.Top) string {
 		fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", e.Ops, units.Bytes(e.Read), units.Bytes(e.Written), name)
 	}
 	_ = w.Flush() // to memory
+	return limitTable(top.Limited) + b.String()
+}
+
+// limitTable shows the limits that are in use, if there are any.
+func limitTable(list []wire.Limited) string {
+	var b strings.Builder
+	w, head := output.Table(&b), "LIMIT\tUSED/s\tSTATE\tCREDENTIAL\n"
+	for _, k := range list {
+		for name, l := range k.All() {
+			used, state := units.Bytes(l.Rate), "below"
+			if name == "ops" {
+				used = fmt.Sprint(l.Rate)
+			}
+			if l.Throttled {
+				state = "THROTTLED"
+			} else if l.Rate == 0 {
+				continue
+			}
+			fmt.Fprintf(w, "%s%s %s\t%s\t%s\t%s\n", head, name, wire.LimitText(name, l.Limit), used, state,
+				output.Printable(k.Credential))
+			head = ""
+		}
+	}
+	if _ = w.Flush(); head == "" { // to memory
+		b.WriteString("\n")
+	}
 	return b.String()
 }
 

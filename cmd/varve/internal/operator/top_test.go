@@ -44,3 +44,14 @@ func TestTopTable(t *testing.T) {
 		t.Errorf("before the mounts have told:\n%q", empty)
 	}
 }
+
+func TestTopShowsLimitsInUse(t *testing.T) {
+	limits := wire.RateLimits{
+		Read: &wire.RateLimit{Limit: 2e9, Rate: 1 << 30}, Write: &wire.RateLimit{Limit: 1 << 20},
+		Ops: &wire.RateLimit{Limit: 5000, Rate: 4990, Throttled: true},
+	}
+	got := strings.Join(strings.Fields(limitTable([]wire.Limited{{Credential: "a", RateLimits: limits}})), " ")
+	if got != "LIMIT USED/s STATE CREDENTIAL read 2GB/s 1.0 GiB below a ops 5000/s 4990 THROTTLED a" {
+		t.Error(got)
+	}
+}

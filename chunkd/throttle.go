@@ -1,0 +1,207 @@
+package chunkd
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/internal/fair"
+	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/wire"
+)
+
+// A credential's limits for reads and writes hold for all chunkservers together, so each pays the leader for what it
+// serves (fair.Account). A read waits before it has memory or a place at a disk. A write is stored and passed on at
+// once, and only its answer waits: so it keeps no memory, and no connection that a chain shares with other mounts.
+
+const (
+	// chargePatience is how long the leader may take to answer. Without it the server keeps to its part of the limit.
+	chargePatience = 500 * time.Millisecond
+	// unansweredMost is how many bytes of writes may wait for their answers, or a second of the limit if that is more.
+	// Mounts stop long before. One that does not is read no further.
+	unansweredMost = 256 << 20
+)
+
+// throttle has the accounts of the limited keys.
+type throttle struct {
+	mu       sync.Mutex // held by set, before account.mu
+	accounts atomic.Pointer[map[accountKey]*account]
+}
+
+type accountKey struct {
+	key   auth.PublicKey
+	write bool
+}
+
+// account is one limit of one key.
+type account struct {
+	accountKey
+
+	mu          sync.Mutex // a leaf
+	core        fair.Account[flow, func()]
+	leader      *link.Conn
+	epoch       uint64
+	resets      int // so that the answer to an older charge does not count
+	exempt      []uint64
+	exemptUntil time.Duration
+}
+
+// set puts the limits of a leader in force, in place of all others.
+func (t *throttle) set(leader *link.Conn, epoch uint64, list []wire.LimitedKey) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	old, next := t.all(), map[accountKey]*account{}
+	for _, k := range list {
+		for i, rate := range [...]uint64{k.Rates.Read, k.Rates.Write} {
+			if key := (accountKey{k.Key, i == 1}); rate > 0 {
+				if next[key] = old[key]; next[key] == nil {
+					next[key] = &account{accountKey: key}
+				}
+				next[key].reset(leader, epoch, rate)
+			}
+		}
+	}
+	t.accounts.Store(&next)
+	for key, a := range old {
+		if next[key] == nil {
+			a.reset(nil, 0, 0)
+		}
+	}
+}
+
+func (t *throttle) all() map[accountKey]*account {
+	if all := t.accounts.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// of is the account for the reads or writes that come on a connection; nil: they have no limit. What a chunkserver
+// passes on has been paid at the head of its chain.
+func (t *throttle) of(c *link.Conn, write bool) *account {
+	key, confined := c.Credential()
+	if !confined {
+		return nil
+	}
+	return t.all()[accountKey{key, write}]
+}
+
+// exempt takes a wire.Exempt.
+func (t *throttle) exempt(r *link.Request) {
+	var m wire.Exempt
+	err := r.Decode(&m)
+	r.Free()
+	for _, write := range [...]bool{false, true} {
+		if a := t.all()[accountKey{m.Key, write}]; a != nil && err == nil {
+			a.mu.Lock()
+			a.exempt, a.exemptUntil = m.Sessions, time.Since(processStart)+wire.ExemptMillis*time.Millisecond
+			a.settle()
+		}
+	}
+}
+
+// reset follows a new list. Another leader knows of no payment, so it could not end a wait for it.
+func (a *account) reset(leader *link.Conn, epoch, rate uint64) {
+	a.mu.Lock()
+	if leader != a.leader || epoch != a.epoch || rate != a.core.Rate() {
+		a.leader, a.epoch, a.resets = leader, epoch, a.resets+1
+		a.core.Reset(rate)
+	}
+	a.settle()
+}
+
+// holds reports whether a request has to wait. Then resume is called, perhaps before holds returns, and must not block.
+func (a *account) holds(who flow, bytes int, resume func()) bool {
+	a.mu.Lock()
+	passes := a.core.Add(who, resume, int64(bytes), time.Since(processStart))
+	a.settle()
+	return !passes
+}
+
+// owe counts bytes that were not known beforehand. Later requests wait for them. a may be nil.
+func (a *account) owe(who flow, bytes int) {
+	if a != nil {
+		a.holds(who, bytes, func() {})
+	}
+}
+
+// overrun reports whether more writes wait for their answers than a mount has in flight.
+func (a *account) overrun() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return uint64(a.core.Waiting()) > max(unansweredMost, a.core.Rate())
+}
+
+// settle resumes the requests that may go on, and pays what is due. mu is held, and released.
+func (a *account) settle() {
+	var ready []func()
+	now := time.Since(processStart)
+	for f, ok := a.core.Next(now); ok; f, ok = a.core.Next(now) {
+		ready = append(ready, f)
+	}
+	if now < a.exemptUntil && len(a.exempt) > 0 {
+		is := func(who flow) bool { return slices.Contains(a.exempt, who.session) }
+		for f, ok := a.core.Exempt(is); ok; f, ok = a.core.Exempt(is) {
+			ready = append(ready, f)
+		}
+	}
+	if c, ok := a.core.Due(now); ok {
+		go a.pay(a.leader, c, a.core.Alone(c), a.resets)
+	}
+	a.mu.Unlock()
+	for _, f := range ready {
+		f()
+	}
+}
+
+// pay makes a charge, and ends it when the leader says, or without an answer after the time alone.
+func (a *account) pay(leader *link.Conn, c fair.Charge, alone time.Duration, resets int) {
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(context.Background(), chargePatience)
+	defer cancel()
+	reply := new(wire.ChargeReply)
+	if leader.Call(ctx, &wire.Charge{Key: a.key, Write: a.write, Bytes: c.Bytes, Exempted: c.Exempted}, nil, reply) != nil {
+		reply = &wire.ChargeReply{Wait: int64(alone - time.Since(began))}
+	}
+	time.AfterFunc(time.Duration(reply.Wait), func() {
+		if a.mu.Lock(); a.resets == resets {
+			a.core.Paid(int(reply.Servers), time.Since(processStart))
+		}
+		a.settle()
+	})
+}
+
+// holdAnswer makes the answer to a write wait for its account, and reports whether it does. Each byte counts once,
+// whether it goes along a chain or to each replica by itself. answered is nil unless the account is overrun.
+func (w *writing) holdAnswer(a *account) (answered chan struct{}, held bool) {
+	bytes := w.size * (1 + len(w.m.Chain)) / max(w.pass.to.Targets.Len(), 1+len(w.m.Chain))
+	if a.overrun() {
+		answered = make(chan struct{})
+	}
+	w.answers.Add(1)
+	w.refs.Add(1)
+	resume := func() {
+		w.step()
+		w.drop()
+		if answered != nil {
+			close(answered)
+		}
+	}
+	if held = a.holds(flowOf(w.r.Conn(), w.m.Session), bytes, resume); !held {
+		resume()
+	}
+	return answered, held
+}
+
+// readNoFurther keeps the read goroutine of a connection until a write is answered.
+func (s *Server) readNoFurther(c *link.Conn, answered <-chan struct{}) {
+	s.shelf.push()
+	c.Flush()
+	select {
+	case <-answered:
+	case <-c.Done():
+	}
+}

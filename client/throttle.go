@@ -1,0 +1,118 @@
+package client
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/varvefs/varve/client/limits"
+	"github.com/varvefs/varve/internal/auth"
+	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// The servers enforce the limits of a credential. A mount that knows them only keeps its buffers to a fraction of a
+// second of each: so programs run at an even rate, and little has to be written when another mount wants a file.
+
+const (
+	throttledParts = 4 // of a second
+	// settlePatience is how long the answer to new limits waits for what was buffered before.
+	settlePatience = 2 * time.Second
+)
+
+// throttle has what bounds the buffers. Its mu is taken before their locks.
+type throttle struct {
+	mu      sync.Mutex
+	machine limits.Limits
+	rates   auth.Rates
+	conn    *link.Conn // on which they have come, and with which they end
+}
+
+// serveThrottle answers wire.Throttle.
+func (c *Client) serveThrottle(r *link.Request) {
+	var m wire.Throttle
+	err := r.Decode(&m)
+	r.Free()
+	if err != nil {
+		r.Fail(err)
+		return
+	}
+	t, conn := &c.throttle, r.Conn()
+	t.mu.Lock()
+	first := t.conn != conn
+	t.rates, t.conn = m.Rates, conn
+	c.resizeBuffers()
+	t.mu.Unlock()
+	if !c.spawn(func() {
+		c.shrinkBuffers(m.Rates)
+		if r.Reply(nil, nil, nil); first {
+			c.unthrottleAfter(conn)
+		}
+	}) {
+		r.Fail(status.Errorf(status.Closed, "the client is closed"))
+	}
+}
+
+// shrinkBuffers waits until the buffers have no more than new limits allow.
+func (c *Client) shrinkBuffers(r auth.Rates) {
+	ctx, cancel := context.WithTimeout(c.ctx, settlePatience)
+	defer cancel()
+	for r.Write > 0 && c.budget.overWindow() || r.Ops > 0 && c.early.overWindow() {
+		c.budget.press()
+		if c.early.push(); !c.sleep(ctx, time.Millisecond) {
+			return
+		}
+	}
+}
+
+func (c *Client) unthrottleAfter(conn *link.Conn) {
+	select {
+	case <-conn.Done():
+	case <-c.ctx.Done():
+	}
+	t := &c.throttle
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.conn == conn {
+		t.rates, t.conn = auth.Rates{}, nil
+		c.resizeBuffers()
+	}
+}
+
+// resizeBuffers applies the limits of the machine and of the credential. throttle.mu is held.
+func (c *Client) resizeBuffers() {
+	most, r := c.throttle.machine, c.throttle.rates
+	window := func(rate uint64) int64 { return int64(min(rate/throttledParts+min(rate, 1), 1<<50)) }
+	if r.Read > 0 {
+		ahead := max(window(r.Read), 2*blockSize)
+		most.ReadAhead, most.ReadAheadHDD = min(most.ReadAhead, ahead), min(most.ReadAheadHDD, ahead)
+	}
+	c.reader.Limit(readerLimits(&most))
+	c.servers.Throttled.Store(r.Read > 0)
+	c.budget.resize(most.WriteBuffer)
+	c.budget.setWindow(2 * window(r.Write)) // one half fills while the other is made durable
+	c.asyncWindow.Store(window(r.Ops))
+}
+
+// setWindow bounds dirty data; 0: only the line does.
+func (b *budget) setWindow(bytes int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.window = bytes
+	b.admit()
+}
+
+// overWindow says whether more is dirty than the window and one write.
+func (b *budget) overWindow() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.window > 0 && b.used-b.retained-b.coded > b.window+2*blockSize
+}
+
+// overWindow says whether more async operations are open than the window allows.
+func (e *early) overWindow() bool {
+	_, open := e.progress()
+	window := e.c.asyncWindow.Load()
+	return window > 0 && int64(open) > window
+}

@@ -1,0 +1,125 @@
+package fair
+
+import "time"
+
+const (
+	// An Account may use up to windowMost of the whole rate before it has paid, and all together windowsMost. So each
+	// pays 40 times a second at most, and four times where there are many.
+	windowMost  = 50 * time.Millisecond
+	windowsMost = 500 * time.Millisecond
+	// WindowLife is how long after a payment its window is valid, and so how long the payer counts among the servers.
+	WindowLife = 2 * time.Second
+)
+
+// Account is one server's part of a limit that holds for many servers together. The limit is one Bucket elsewhere, to
+// which the server pays for what it serves, one Charge at a time. So nothing is divided beforehand: the whole rate is
+// where the requests are, however quickly they move. Requests wait here, and flows take turns.
+//
+// The zero Account has no limit.
+type Account[Flow comparable, Item any] struct {
+	rate    uint64 // bytes a second
+	servers int    // that have paid lately
+	until   time.Duration
+
+	balance  int64 // paid, and not used
+	exempted uint64
+	paying   int64
+	busy     bool // a Charge is under way
+
+	queue   Queue[Flow, priced[Item]]
+	waiting int64
+}
+
+type priced[Item any] struct {
+	item  Item
+	bytes int64
+}
+
+// Charge is a payment: for Bucket.Take, and for Bucket.Overdraw.
+type Charge struct{ Bytes, Exempted uint64 }
+
+// Reset sets the rate, and forgets what is owed and the Charge under way. What waits stays.
+func (a *Account[Flow, Item]) Reset(rate uint64) {
+	*a = Account[Flow, Item]{rate: rate, queue: a.queue, waiting: a.waiting}
+}
+
+// Rate is the limit.
+func (a *Account[Flow, Item]) Rate() uint64 { return a.rate }
+
+// Waiting is the bytes of the requests that wait.
+func (a *Account[Flow, Item]) Waiting() int64 { return a.waiting }
+
+// window is how far the balance may fall below 0.
+func (a *Account[Flow, Item]) window(now time.Duration) int64 {
+	if now >= a.until {
+		return 0
+	}
+	return int64(float64(a.rate) * min(windowMost, windowsMost/time.Duration(a.servers)).Seconds())
+}
+
+func (a *Account[Flow, Item]) spend(bytes int64, now time.Duration) bool {
+	if a.rate == 0 {
+		return true
+	}
+	if a.balance-bytes < -a.window(now) {
+		return false
+	}
+	a.balance -= bytes
+	return true
+}
+
+// Add reports whether a request may go on at once. Otherwise Next or Exempt returns it later.
+func (a *Account[Flow, Item]) Add(flow Flow, item Item, bytes int64, now time.Duration) bool {
+	if a.queue.Empty() && a.spend(bytes, now) {
+		return true
+	}
+	a.queue.Push(flow, priced[Item]{item, bytes})
+	a.waiting += bytes
+	return false
+}
+
+// Next returns a waiting request that may go on now.
+func (a *Account[Flow, Item]) Next(now time.Duration) (item Item, ok bool) {
+	if a.queue.Empty() || !a.spend(a.queue.Peek().bytes, now) {
+		return item, false
+	}
+	_, p, _ := a.queue.Pop(nil)
+	a.waiting -= p.bytes
+	return p.item, true
+}
+
+// Exempt returns a waiting request of a flow that must not wait. It is paid for afterwards.
+func (a *Account[Flow, Item]) Exempt(is func(Flow) bool) (Item, bool) {
+	_, p, ok := a.queue.Pop(is)
+	a.waiting, a.exempted = a.waiting-p.bytes, a.exempted+uint64(p.bytes)
+	return p.item, ok
+}
+
+// Due returns a Charge that is to be made now. Paid must follow, when the Bucket has earned it.
+func (a *Account[Flow, Item]) Due(now time.Duration) (c Charge, ok bool) {
+	window := a.window(now)
+	if a.rate == 0 || a.busy || a.queue.Empty() && a.exempted == 0 && a.balance >= -window/2 {
+		return c, false
+	}
+	need := int64(0)
+	if !a.queue.Empty() {
+		need = max(0, a.queue.Peek().bytes-window)
+	}
+	a.paying, a.busy = max(0, need-a.balance), true
+	c, a.exempted = Charge{uint64(a.paying), a.exempted}, 0
+	return c, true
+}
+
+// Paid ends a Charge. So many servers use the limit; 0: that is not known.
+func (a *Account[Flow, Item]) Paid(servers int, now time.Duration) {
+	if servers > 0 {
+		a.servers = servers
+	}
+	a.balance, a.busy = a.balance+a.paying, false
+	a.servers, a.until = max(a.servers, 1), now+WindowLife
+}
+
+// Alone is how long a Charge takes while the Bucket cannot be reached: each server goes on with an equal part.
+func (a *Account[Flow, Item]) Alone(c Charge) time.Duration {
+	return timeFor(c.Bytes*uint64(max(a.servers, 1)), max(a.rate, 1))
+}

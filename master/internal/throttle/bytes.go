@@ -1,0 +1,48 @@
+package throttle
+
+import (
+	"time"
+
+	"github.com/varvefs/varve/internal/fair"
+	"github.com/varvefs/varve/wire"
+)
+
+// Server is the connection of a chunkserver. Values are equal if it is the same.
+type Server interface{ Notify(m wire.Message) }
+
+// Charge takes a chunkserver's payment.
+func (m *Manager) Charge(from Server, c *wire.Charge) *wire.ChargeReply {
+	t, now := m.byKey[c.Key], m.now()
+	if t == nil { // the news is on its way
+		return &wire.ChargeReply{}
+	}
+	limit, wait := &t.read, time.Duration(0)
+	if c.Write {
+		limit = &t.write
+	}
+	if t.settling == 0 {
+		limit.Overdraw(c.Exempted, debtMost, now)
+		if wait = limit.Take(c.Bytes, now); c.Exempted > 0 {
+			t.repaid = max(t.repaid, now+wait)
+		}
+		limit.used += c.Bytes + c.Exempted
+		limit.delays(wait, now)
+	}
+	if _, known := limit.payers[from]; !known && len(t.exempt) > 0 {
+		t.sendExempt(from)
+	}
+	if limit.payers == nil {
+		limit.payers = map[Server]time.Duration{}
+	}
+	limit.payers[from] = now + wait + fair.WindowLife
+	return &wire.ChargeReply{Wait: int64(wait), Servers: uint32(len(limit.payers))}
+}
+
+// Repaid is when, by Host.Nanos, a credential will have earned the bytes that were exempt. Until then its mounts acquire
+// no file: else two of them could take one from each other, and be exempt for ever.
+func (m *Manager) Repaid(credential string) int64 {
+	if t := m.tenants[credential]; t != nil {
+		return int64(t.repaid)
+	}
+	return 0
+}

@@ -1,0 +1,251 @@
+package fairness
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/buffer"
+	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/test/latency"
+	"github.com/varvefs/varve/test/rig"
+	"github.com/varvefs/varve/test/testbed"
+	"github.com/varvefs/varve/wire"
+)
+
+const mib = 1 << 20
+
+// tenant is a cluster with the credential "t".
+type tenant struct {
+	*rig.Cluster
+	file string
+}
+
+func startTenant(t *testing.T, o rig.Options) tenant {
+	o.SessionLease = latency.Bound(10 * time.Second)
+	c := rig.Start(t, o)
+	return tenant{c, c.AddCredential(t, wire.CredentialArgs{Name: "t", Path: new("/")})}
+}
+
+// limit sets one of the limits, and takes the others back.
+func (c tenant) limit(t *testing.T, name string, limit uint64) {
+	limits := map[string]uint64{name: limit}
+	c.ChangeCredential(t, wire.CredentialArgs{
+		Name: "t", ReadLimit: new(limits["read"]), WriteLimit: new(limits["write"]), OpsLimit: new(limits["ops"]),
+	})
+}
+
+// throttled reports whether 'varve top' says so of a limit.
+func (c tenant) throttled(t *testing.T, name string) bool {
+	a, err := c.Admin()
+	must(t, err)
+	defer a.Close()
+	top, err := a.Top(t.Context())
+	must(t, err)
+	for _, k := range top.Limited {
+		for of, limit := range k.All() {
+			if of == name {
+				return limit.Throttled
+			}
+		}
+	}
+	return false
+}
+
+// connect makes a client of the tenant in this process.
+func (c tenant) connect(t *testing.T) *client.Client {
+	cl, err := client.Connect(t.Context(), client.Config{
+		Masters: c.Masters(), Credential: c.file, Host: "tenant", Intents: filepath.Join(t.TempDir(), "intents"),
+	})
+	must(t, err)
+	t.Cleanup(func() {
+		c.ChangeCredential(cleaning{t}, wire.CredentialArgs{Name: "t", WriteLimit: new(uint64(0)), OpsLimit: new(uint64(0))})
+		must(t, cl.Close(context.Background()))
+	})
+	return cl
+}
+
+// cleaning is a test whose context has ended.
+type cleaning struct{ *testing.T }
+
+func (cleaning) Context() context.Context { return context.Background() }
+
+func open(t *testing.T, cl *client.Client, name string) *client.File {
+	_, f, err := cl.Create(t.Context(), wire.Make{Parent: cl.Root(), Name: name, Mode: 0o644}, syscall.O_RDWR)
+	must(t, err)
+	t.Cleanup(func() { f.Close() })
+	return f
+}
+
+// Two clients together need a second for what a limit allows in one, under the master after the one that has set it.
+func TestLimitsHold(t *testing.T) {
+	const size, files = 2 * mib, 50
+	c, ctx := startTenant(t, rig.Options{LocalServers: true}), t.Context()
+	takes := func(name string, limit uint64, work func(cl *client.Client, i int) error) {
+		c.limit(t, name, limit)
+		c.StopMaster()
+		c.StartMaster()
+		c.AwaitServers(3)
+		clients, errs, began := []*client.Client{c.connect(t), c.connect(t)}, make(chan error), time.Now()
+		for i, cl := range clients {
+			go func() { errs <- work(cl, 1+i) }()
+		}
+		must(t, errors.Join(<-errs, <-errs))
+		if took := time.Since(began); took < time.Second/2 || took > latency.Bound(2*time.Second) {
+			t.Errorf("what the limit of %s allows in a second takes %v", name, took)
+		}
+	}
+	data := bytes.Repeat([]byte("12345678"), size/8)
+	write := func(cl *client.Client, i int) error {
+		f := open(t, cl, fmt.Sprint(i))
+		_, err := f.WriteAt(ctx, data, 0, client.WriteFlags{Sync: true})
+		return err
+	}
+	must(t, write(c.Client(t), 0))
+	takes("write", 2*size, write)
+	takes("read", 2*size, func(cl *client.Client, _ int) error {
+		got := make([]byte, size)
+		if _, err := open(t, cl, "0").ReadAt(ctx, got, 0); err != nil || !bytes.Equal(got, data) {
+			return cmp.Or(err, errors.New("wrong bytes"))
+		}
+		return nil
+	})
+	takes("ops", 2*files, func(cl *client.Client, i int) error {
+		for n := range files {
+			open(t, cl, fmt.Sprint(i, "-", n))
+		}
+		return nil
+	})
+}
+
+// Under its limit the tenant would need minutes to give each file back.
+func TestLimitDelaysNoRevocation(t *testing.T) {
+	c, ctx := startTenant(t, rig.Options{LocalMaster: true, LocalServers: true}), t.Context()
+	data, other := bytes.Repeat([]byte("12345678"), 3*mib), c.Client(t)
+	promptly := func(what string, do func(ctx context.Context) error) {
+		ctx, cancel := context.WithTimeout(ctx, latency.Bound(time.Second))
+		defer cancel()
+		if err := do(ctx); err != nil {
+			t.Fatalf("%s: %v", what, err)
+		}
+	}
+	c.limit(t, "write", wire.LeastByteRate)
+	written := open(t, c.connect(t), "file")
+	_, err := written.WriteAt(ctx, data, 0, client.WriteFlags{})
+	must(t, err)
+	rig.Eventually(t, "writes are throttled", func() bool { return c.throttled(t, "write") })
+	file := open(t, other, "file")
+	promptly("a read of what the tenant has written", func(ctx context.Context) error {
+		got := make([]byte, len(data))
+		if _, err := file.ReadAt(ctx, got, 0); err != nil || !bytes.Equal(got, data) {
+			return cmp.Or(err, errors.New("wrong bytes"))
+		}
+		return nil
+	})
+
+	c.limit(t, "read", wire.LeastByteRate)
+	read, done := open(t, c.connect(t), "file"), make(chan error)
+	go func() { _, err := read.ReadAt(ctx, make([]byte, len(data)), 0); done <- err }()
+	rig.Eventually(t, "reads are throttled", func() bool { return c.throttled(t, "read") })
+	promptly("a write to what the tenant reads", func(ctx context.Context) error {
+		_, err := file.WriteAt(ctx, data[:1], 0, client.WriteFlags{Sync: true})
+		return err
+	})
+	c.limit(t, "read", 0)
+	must(t, <-done)
+}
+
+// A job is what the programs of a mount do against a limit.
+type job struct {
+	name, limit string
+	rate        uint64
+	step        func(t *testing.T, path string) func(int) (int, error)
+}
+
+var jobs = []job{
+	{"streams that write", "write", 20e6, stream(os.O_WRONLY, mib)},
+	{"streams that read", "read", 20e6, stream(os.O_RDONLY, mib)},
+	{"small synced writes", "write", 1e6, stream(os.O_WRONLY|os.O_SYNC, 16<<10)},
+	{"small reads", "read", 1e6, stream(os.O_RDONLY|syscall.O_DIRECT, 4096)},
+	{"creates", "ops", 500, func(t *testing.T, path string) func(int) (int, error) { return creates(t, path+".d") }},
+}
+
+// streamLength is more than a stream gets through under its limit.
+const streamLength = 256 * mib
+
+// stream goes through a file, or with O_DIRECT anywhere in it.
+func stream(flags, size int) func(*testing.T, string) func(int) (int, error) {
+	return func(t *testing.T, path string) func(int) (int, error) {
+		f, err := os.OpenFile(path, flags|os.O_CREATE, 0o644)
+		must(t, err)
+		t.Cleanup(func() { must(t, f.Close()) })
+		block := buffer.Get(size)
+		if flags&os.O_WRONLY != 0 {
+			return func(n int) (int, error) { return f.WriteAt(block, int64(n*size%streamLength)) }
+		}
+		return func(n int) (int, error) {
+			if flags&syscall.O_DIRECT != 0 {
+				n = rand.N(streamLength / size)
+			}
+			return f.ReadAt(block, int64(n*size%streamLength))
+		}
+	}
+}
+
+// Three mounts work on three chunkservers. The rates are those that programs see, in the ten seconds that begin one
+// after the limit was set. Meanwhile another tenant reads what the first mount writes, and lists its directory.
+func TestLimitsAreMet(t *testing.T) {
+	if !measuring {
+		t.Skip("make fairness")
+	}
+	_, released := testbed.Released(t, "0.4.0")
+	for version, program := range map[string]string{"this version": "", "0.4.0": released} {
+		t.Run(version, func(t *testing.T) {
+			c := startTenant(t, rig.Options{Limit: 4 << 30})
+			other := c.Mount(t)
+			for i := range 3 {
+				must(t, os.WriteFile(fmt.Sprint(other, "/", i), bytes.Repeat([]byte{1}, streamLength), 0o644))
+			}
+			for _, j := range jobs {
+				t.Run(j.name, func(t *testing.T) { j.measure(t, c, program, other) })
+			}
+		})
+	}
+}
+
+func (j job) measure(t *testing.T, c tenant, program, other string) {
+	c.limit(t, j.limit, j.rate)
+	var steps []func(int) (int, error)
+	for i := range 3 {
+		m := c.MountWith(t, rig.MountOptions{Credential: c.file, Program: program})
+		t.Cleanup(m.Stop)
+		steps = append(steps, j.step(t, fmt.Sprint(m.Dir, "/", i)))
+	}
+	l := startLoad(t, steps...)
+	time.Sleep(time.Second)
+	part := l.rate(10*time.Second) / float64(j.rate)
+	shown, began := c.throttled(t, j.limit), time.Now()
+	if j.limit == "ops" {
+		must(t, os.WriteFile(other+"/0.d/other", nil, 0o644))
+	} else {
+		f, err := os.OpenFile(other+"/0", os.O_WRONLY, 0)
+		must(t, err)
+		_, err = f.Write([]byte{1})
+		must(t, errors.Join(err, f.Close()))
+	}
+	took := time.Since(began)
+	t.Logf("%.2f of the limit; a change there by another tenant takes %v", part, took.Round(time.Millisecond))
+	c.limit(t, j.limit, 0)
+	// A mount of 0.4.0 does not know its limits. Its programs fill buffers first, and it asks for slow reads twice.
+	if program == "" && (part > 1.2 || part < 0.8 && latency.Enforced()) || !shown || took > latency.Bound(time.Second) {
+		t.Errorf("that is off; shown as throttled: %v", shown)
+	}
+}
