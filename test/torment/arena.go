@@ -36,6 +36,7 @@ type arena struct {
 	hung atomic.Bool // a step does not end
 
 	doneFiles, doneSteps atomic.Int64
+	slowest              atomic.Int64 // nanoseconds of a step
 	sharedChunks         atomic.Int64 // that mounts have acquired from masters that were counted
 }
 

@@ -167,8 +167,13 @@ func (m *mount) again() error {
 // free has the kernel give up a mount of the cluster: who waits for it gets an error. Its
 // process leaves in its log what each of its goroutines was waiting for.
 func (m *mount) free() {
-	for _, worker := range m.Children() {
+	dumpWorkers(m.Process)
+	_ = unix.Unmount(m.dir, unix.MNT_FORCE|unix.MNT_DETACH)
+}
+
+// dumpWorkers ends the worker of a mount with its goroutines in the log.
+func dumpWorkers(parent *process.Process) {
+	for _, worker := range parent.Children() {
 		_ = syscall.Kill(worker, syscall.SIGQUIT)
 	}
-	_ = unix.Unmount(m.dir, unix.MNT_FORCE|unix.MNT_DETACH)
 }

@@ -122,7 +122,12 @@ func (f *file) choose() model.Step {
 // timed lets the arena see for how long something runs.
 func (f *file) timed(do func() error) error {
 	f.began.Store(time.Now().UnixNano())
-	defer f.began.Store(0)
+	defer func() {
+		took := time.Now().UnixNano() - f.began.Swap(0)
+		for most := f.a.slowest.Load(); took > most && !f.a.slowest.CompareAndSwap(most, took); {
+			most = f.a.slowest.Load()
+		}
+	}()
 	return do()
 }
 

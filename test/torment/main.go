@@ -5,6 +5,7 @@
 //	go run ./test/torment [-for 2h] [-varve bin/varve]    # on a cluster of its own with two mounts
 //	go run ./test/torment [-for 2h] DIR [OTHERDIR]        # in a directory, or two mounts of one file system
 //	go run ./test/torment -class 'ec(4,2)'                # on seven chunkservers that code and fold at once
+//	go run ./test/torment -site -for 2h                   # as one of the jobs of a site with eight mounts; see site.go
 //
 // A failure names the seed of its file; -seed SEED -files 1 begins with the same steps again, as far
 // as time and the kills do not matter. "make test" runs it briefly, "make torment" for hours.
@@ -41,6 +42,10 @@ type options struct {
 	state   string
 	log     string
 	dirs    []string // of somebody else's mounts
+
+	site           bool
+	every, slowest time.Duration
+	packaging      string
 }
 
 func main() {
@@ -54,6 +59,10 @@ func main() {
 	flag.StringVar(&o.program, "varve", "bin/varve", "program that runs the cluster")
 	flag.StringVar(&o.state, "state", "", "new directory for the cluster; empty: a temporary one")
 	flag.StringVar(&o.log, "log", "", "append reports to this file, too")
+	flag.BoolVar(&o.site, "site", false, "run a whole site on hosts of its own, as root, and watch the sizes of its processes")
+	flag.DurationVar(&o.every, "every", 3*time.Minute, "with -site: between two faults; an eighth of a short run")
+	flag.DurationVar(&o.slowest, "slowest", 15*time.Second, "with -site: how long a call may take")
+	flag.StringVar(&o.packaging, "packaging", "packaging", "with -site: the directory with the files of the hosts")
 	flag.Parse()
 	o.dirs = flag.Args()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -79,6 +88,9 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	a := &arena{log: out, files: map[*file]bool{}, long: o.class != ""}
 	for _, name := range strings.FieldsFunc(o.only, func(r rune) bool { return r == ',' }) {
 		a.only = append(a.only, model.Op(name))
+	}
+	if o.site {
+		return a.runSite(ctx, o)
 	}
 	var c *testbed.Cluster
 	if len(o.dirs) > 0 {

@@ -120,3 +120,24 @@ func flip(t *testing.T, path string, off int64) {
 		t.Fatal(err)
 	}
 }
+
+// A steady growth is found under the sawtooth of garbage. Neither that alone counts, nor a process that was restarted.
+func TestNoticesGrowth(t *testing.T) {
+	for name, c := range map[string]struct {
+		at    func(n int) (pid, mib int)
+		grows bool
+	}{
+		"level":     {func(n int) (int, int) { return 1, min(n, 100) + n%7*10 }, false},
+		"restarted": {func(n int) (int, int) { return 1 + n/110, 10 + n%110 }, false},
+		"growing":   {func(n int) (int, int) { return 1, 100 + n/3 + n%7*10 }, true},
+	} {
+		quarters := new([4][]size)
+		for n := range sampleCount {
+			pid, mib := c.at(n)
+			quarters[4*n/sampleCount] = append(quarters[4*n/sampleCount], size{pid, [3]float64{float64(mib)}})
+		}
+		if err := (history{name: quarters}).judge(t.Output(), true); (err != nil) != c.grows {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

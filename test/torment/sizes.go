@@ -1,0 +1,156 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	sampleCount = 240 // of a run
+	// levelAfter is the shortest run in which sizes are judged: before its half, caches and the trash fill.
+	levelAfter = 40 * time.Minute
+)
+
+// quantities are what is measured of a process. It is level if it grows by no more than a twentieth and its slack.
+var quantities = [...]struct {
+	name  string
+	slack float64
+}{{"MiB", 4}, {"descriptors", 4}, {"goroutines", 8}}
+
+// size is one sample of a process.
+type size struct {
+	pid int
+	of  [len(quantities)]float64 // 0: not known
+}
+
+// history has the samples of each process by its name, in the quarters of a run.
+type history map[string]*[4][]size
+
+// sample notes the sizes of all processes until the end.
+func (s *site) sample(ctx context.Context, every time.Duration, h history) {
+	end, _ := ctx.Deadline()
+	for began := time.Now(); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(max(every, 2*time.Second)):
+		}
+		s.mu.Lock()
+		all := maps.Clone(s.watched)
+		s.mu.Unlock()
+		quarter := min(3, 4*time.Since(began)/end.Sub(began))
+		for name, w := range all {
+			for name, now := range w.sizes(name) {
+				if h[name] == nil {
+					h[name] = new([4][]size)
+				}
+				h[name][quarter] = append(h[name][quarter], now)
+			}
+		}
+	}
+}
+
+// sizes measures a daemon and its children.
+func (w watched) sizes(name string) map[string]size {
+	all, serves := map[string]size{name: sizeOf(w.Pid())}, name
+	for _, pid := range w.Children() {
+		line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // it may have ended
+		if args := strings.Split(string(line), "\x00"); len(args) > 1 {
+			child := name + "/" + args[1]
+			if all[child] = sizeOf(pid); args[1] == "master" || args[1] == "mount" {
+				serves = child
+			}
+		}
+	}
+	now := all[serves]
+	now.of[2] = w.goroutines()
+	all[serves] = now
+	return all
+}
+
+var ownMemory = regexp.MustCompile(`Rss(?:Anon|Shmem):\s*(\d+) kB`)
+
+func sizeOf(pid int) size {
+	now := size{pid: pid}
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // it may have ended
+	for _, m := range ownMemory.FindAllSubmatch(status, -1) {
+		kib, _ := strconv.ParseFloat(string(m[1]), 64)
+		now.of[0] += kib / 1024
+	}
+	open, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
+	now.of[1] = float64(len(open))
+	return now
+}
+
+// goroutines asks the metrics; 0: they do not answer.
+func (w watched) goroutines() (n float64) {
+	var conn net.Conn
+	if w.http == "" || w.host.Do(func() (err error) { conn, err = net.DialTimeout("tcp", w.http, moment); return err }) != nil {
+		return 0
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(moment)) // what has come until then will do
+	fmt.Fprintf(conn, "GET /metrics HTTP/1.0\r\nHost: %s\r\n\r\n", w.http)
+	for lines := bufio.NewScanner(conn); lines.Scan(); {
+		if text, ok := strings.CutPrefix(lines.Text(), "go_goroutines "); ok {
+			n, _ = strconv.ParseFloat(text, 64)
+		}
+	}
+	return n
+}
+
+// quantile is that of one quantity in some samples; 0: none has it.
+func quantile(samples []size, quantity int, q float64) float64 {
+	var values []float64
+	for _, s := range samples {
+		if v := s.of[quantity]; v > 0 {
+			values = append(values, v)
+		}
+	}
+	if slices.Sort(values); len(values) == 0 {
+		return 0
+	}
+	return values[int(q*float64(len(values)-1))]
+}
+
+// judge prints the lower quartile of each quarter, which work in progress and garbage hardly move. If strict, it fails
+// where that has grown from the third quarter to the fourth. A process that was restarted meanwhile grows from nothing,
+// and must only stay below the greatest size that it has had.
+func (h history) judge(log io.Writer, strict bool) error {
+	var grown []string
+	for _, name := range slices.Sorted(maps.Keys(h)) {
+		quarters := h[name]
+		half := slices.Concat(quarters[2], quarters[3])
+		restarted := len(half) == 0 ||
+			slices.ContainsFunc(slices.Concat(quarters[1], half), func(s size) bool { return s.pid != half[0].pid })
+		fmt.Fprintf(log, "%-16s", name)
+		for i, q := range quantities {
+			before, after := quantile(quarters[2], i, 0.25), quantile(quarters[3], i, 0.25)
+			if after > 0 {
+				fmt.Fprintf(log, "  %4.0f %4.0f %4.0f %4.0f %s",
+					quantile(quarters[0], i, 0.25), quantile(quarters[1], i, 0.25), before, after, q.name)
+			}
+			if restarted {
+				before = quantile(slices.Concat(quarters[:3]...), i, 1)
+			}
+			if before > 0 && after > before*1.05+q.slack {
+				grown = append(grown, fmt.Sprintf("%s from %.0f to %.0f %s", name, before, after, q.name))
+			}
+		}
+		fmt.Fprintln(log)
+	}
+	if strict && len(grown) > 0 {
+		return fmt.Errorf("processes have grown in the second half: %s", strings.Join(grown, "; "))
+	}
+	return nil
+}
