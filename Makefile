@@ -53,7 +53,8 @@ needs:
 # Pure packages, formats and simulations.
 QUICK   := $(PURE) ./elect ./client/caps ./client/meta ./client/writeback ./client/limits ./master/caps ./master/helm \
            ./master/past ./master/reconcile ./master/internal/... ./test/sim/... ./test/seeds ./test/mutate \
-           $(addsuffix /...,$(filter-out %/mirror,$(wildcard ./internal/*))) $(addprefix ./internal/mirror/,stream extract pull)
+           $(addsuffix /...,$(filter-out %/mirror %/moosefs,$(wildcard ./internal/*))) \
+           $(addprefix ./internal/mirror/,stream extract pull) $(addprefix ./internal/moosefs/,metadata diff plan source verify)
 quick:
 	$(GOTEST) -vet=off $(QUICK)
 
@@ -134,6 +135,12 @@ test-balance: needs
 # Compares the exports with those of a real MooseFS 3, whose packages must be installed. REWRITE=1 records its answers.
 test-exports: needs
 	VARVE_MOOSEFS=1 $(GOTEST) -count=1 -timeout 30m -v -run '^TestExportsAsMooseFS$$' ./test/system
+
+# Moves a real MooseFS 3, whose packages must be installed, while it changes and the importer is killed; as root.
+.PHONY: test-import
+test-import: needs build
+	VARVE_MOOSEFS=1 VARVE_PROGRAM=$(abspath $(BIN)) unshare --net --pid --mount-proc --kill-child sh -c \
+	  'ip link set lo up && ip address add 10.77.0.1/24 dev lo && $(GOTEST) -count=1 -timeout 0 ./test/moosefs'
 
 # Every sequence of three changes in all variants, some subsets of what is in flight at each
 # moment, in PIECES parts; more subsets of them, for as long as one likes, is "make torture".
@@ -269,6 +276,12 @@ bench-hdd: build
 bench-mirror: build
 	@packaging/needs.sh fusermount3 ip rsync time
 	DIR=$(DIR) perf/mirror.sh $(BIN)
+
+# 'varve import' beside rsync from a real MooseFS 3; as root. The script lists the settings for its sizes.
+.PHONY: bench-import
+bench-import: build
+	@packaging/needs.sh fusermount3 ip rsync time
+	DIR=$(DIR) perf/import.sh $(BIN)
 
 # The picture of the status page in README.md; as root.
 .PHONY: screenshot

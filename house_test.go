@@ -161,6 +161,9 @@ var rooms = map[string][]string{
 	"internal/access":           {"inode", "status"},
 	"segment/internal/iosched":  {},
 
+	"internal/moosefs":          {"inode", "status"},
+	"internal/moosefs/transfer": {"chunk", "inode", "status", "wire", "admin", "master/state", "internal/mirror/...", "internal/moosefs/..."},
+
 	"csi/cmd/varve-csi":    {"conf", "internal/keyfile", "csi/internal/..."},
 	"csi/internal/driver":  {"status", "csi/internal/volume", "csi/internal/store", "csi/internal/node"},
 	"csi/internal/store":   {"inode", "status", "wire", "admin", "client", "client/fsys", "internal/keyfile", "csi/internal/volume"},
@@ -224,6 +227,7 @@ var pure = []string{
 	"internal/lockset", "internal/series",
 	"internal/reconnect", "internal/revoke",
 	"internal/readplan",
+	"internal/moosefs/metadata", "internal/moosefs/manifest", "internal/moosefs/diff", "internal/moosefs/plan",
 	"internal/topology",
 	"segment/internal/iosched",
 }

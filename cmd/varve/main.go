@@ -128,6 +128,7 @@ func root() *cobra.Command {
 		fileinfo.Command(), fileinfo.DirCommand(), fileinfo.PathsCommand(), snapshot.Command(), snapshot.RemoveCommand())
 	group(c, "Trash, snapshots and backups:",
 		trash.Command(), attrs.TrashTimeCommand(), snap.Command(), mirrors.Command(), mirrors.SendCommand(), mirrors.ReceiveCommand())
+	group(c, "Move in from MooseFS:", mirrors.ImportCommand())
 	group(c, "Lost and damaged data:",
 		operator.MissingCommand(), fileinfo.CheckCommand(), fileinfo.RepairCommand(), operator.UnknownCommand(), salvage.Command())
 	group(c, "Look inside and measure:", offline.InspectCommand(), bench.Command(), sampleCommand())

@@ -59,6 +59,9 @@ func (t *Target) Receiver(ctx context.Context, o Options) *Receiver {
 // Snap returns the snapshot once End has succeeded.
 func (r *Receiver) Snap() *wire.SnapInfo { return r.p.snap }
 
+// Flush returns when the master has applied all records so far. The chunks of a file must not be open.
+func (r *Receiver) Flush() error { return r.p.drain() }
+
 // GaveUp reports, once End has succeeded, whether a file was lost for Options.Missing.
 func (r *Receiver) GaveUp() bool { return r.p.gaveUp }
 

@@ -101,6 +101,16 @@ func ReadEntries(name string) ([]Entry, error) {
 	return entries, nil
 }
 
+// OfMooseFS3 returns a class of which definition is the rest of its line in 'mfslistsclass -l'.
+func OfMooseFS3(name, definition string) Entry {
+	entries, err := parseListing("class : " + definition) // a name may have any bytes
+	if err != nil {
+		return Entry{Name: name, Err: err}
+	}
+	entries[0].Name = name
+	return entries[0]
+}
+
 func parseEntries(text string) (entries []Entry, err error) {
 	if strings.HasPrefix(strings.TrimSpace(text), "[") {
 		entries, err = parseJSON(text)

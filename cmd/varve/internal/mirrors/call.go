@@ -281,14 +281,18 @@ func (c *call) contents() (snaps []wire.SnapInfo, used bool, err error) {
 	return nil, used, err
 }
 
+func (c *call) makeDir() error {
+	n, err := c.Client.Make(c.ctx, wire.Make{Parent: c.parent, Name: c.name, What: inode.Dir, Mode: 0o755})
+	c.dir.Ino = n.Attr.Ino
+	return err
+}
+
 // makeMirror makes the directory if need be, and gives it settings.
 func (c *call) makeMirror(s wire.MirrorSettings) error {
 	if c.dir.Ino == 0 {
-		n, err := c.Client.Make(c.ctx, wire.Make{Parent: c.parent, Name: c.name, What: inode.Dir, Mode: 0o755})
-		if err != nil {
+		if err := c.makeDir(); err != nil {
 			return err
 		}
-		c.dir.Ino = n.Attr.Ino
 	}
 	if err := receive.Set(c.ctx, c.dir, s); err != nil {
 		return errors.Join(err, c.unmake())

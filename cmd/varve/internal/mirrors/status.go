@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,6 +12,7 @@ import (
 	"github.com/varvefs/varve/internal/json"
 	"github.com/varvefs/varve/internal/mirror/receive"
 	"github.com/varvefs/varve/internal/mirror/send"
+	"github.com/varvefs/varve/internal/moosefs/transfer"
 	"github.com/varvefs/varve/internal/units"
 	"github.com/varvefs/varve/wire"
 )
@@ -110,6 +112,9 @@ func (c *call) print(m *shown) {
 
 // resumeHint leaves out the names, which a stream has chosen, and a shell must not get.
 func resumeHint(r *wire.Receipt) string {
+	if strings.HasPrefix(r.Snap.Name, transfer.SnapPrefix) {
+		return "repeat 'varve import run'"
+	}
 	return "repeat its 'varve send' with --resume " + r.Start.Token()
 }
 
@@ -128,7 +133,7 @@ func span(seconds int64) string {
 }
 
 func describeSettings(s *wire.MirrorSettings) string {
-	text := "none (demoted, or made by 'varve receive')"
+	text := "none (demoted, or made by 'varve receive' or 'varve import')"
 	if s.Source != "" {
 		text = s.Source + ", every " + span(int64(s.Every))
 	}

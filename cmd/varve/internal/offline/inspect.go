@@ -51,7 +51,7 @@ func InspectCommand() *cobra.Command {
 	}
 	index.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	index.Flags().StringVar(&one, "chunk", "", "print this chunk only")
-	c.AddCommand(seg, index, streamCommand(), mountCommand(),
+	c.AddCommand(seg, index, streamCommand(), mountCommand(), mooseFSCommand(),
 		&cobra.Command{
 			Use:   "changelog DIR",
 			Short: "print the changelog of a master's or metalogger's directory, a line an operation",

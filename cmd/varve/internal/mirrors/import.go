@@ -1,0 +1,290 @@
+package mirrors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+	"runtime/debug"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/varvefs/varve/cmd/varve/internal/classes"
+	"github.com/varvefs/varve/cmd/varve/internal/output"
+	"github.com/varvefs/varve/conf"
+	"github.com/varvefs/varve/internal/mirror/pull"
+	"github.com/varvefs/varve/internal/mirror/receive"
+	"github.com/varvefs/varve/internal/moosefs/manifest"
+	"github.com/varvefs/varve/internal/moosefs/plan"
+	"github.com/varvefs/varve/internal/moosefs/source"
+	"github.com/varvefs/varve/internal/moosefs/transfer"
+	"github.com/varvefs/varve/internal/units"
+	"github.com/varvefs/varve/memory"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+const (
+	metadataHelp = "`directory` of MooseFS's master or metalogger, with its image and changelogs"
+	fromHelp     = "`directory` to move, on a mount of MooseFS"
+
+	defaultReadAhead = 512 << 20
+)
+
+var errInUse = errors.New("the directory is writable and not empty; name a new or empty one. Once an import is finished, " +
+	"no pass may follow: it would undo what users have written")
+
+// ImportCommand is 'varve import'.
+func ImportCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use: "import", Short: "move in from a MooseFS that is in use",
+		Long: `Move in from a MooseFS 3 that is in use. Names and attributes come from the image and the changelogs of its master, and
+bytes through a mount. MooseFS is only read.`,
+		Example: `  varve import plan   --metadata /var/lib/mfs
+  varve import run    --metadata /var/lib/mfs --from /mnt/mfs /mnt/varve   # again and again
+  varve import finish --metadata /var/lib/mfs --from /mnt/mfs /mnt/varve   # after the last writer has stopped
+  varve import verify --from /mnt/mfs /mnt/varve`,
+	}
+	c.AddCommand(importPlanCommand(), importRunCommand(), importFinishCommand(), importVerifyCommand())
+	return c
+}
+
+// importing is a run of 'import run' or 'import finish'.
+type importing struct {
+	*call
+	metadata, from, state string
+	limit, readAhead      *uint64
+	anew                  bool
+	ending                transfer.Ending
+
+	last       *transfer.Result
+	showStatus func() (end func())
+	endStatus  func()
+}
+
+func (im *importing) command(use, short, long string, run func() error) *cobra.Command {
+	c := dirCommand(use, short, long+dirHelp, cobra.ExactArgs(1), func(c *call) error {
+		im.call = c
+		return run()
+	})
+	c.Flags().StringVar(&im.metadata, "metadata", "", metadataHelp)
+	c.Flags().StringVar(&im.from, "from", "", fromHelp)
+	c.Flags().StringVar(&im.state, "state", "/var/lib/varve/import", "local `directory` for what one pass leaves to the next")
+	c.Flags().BoolVar(&im.anew, "anew", false, "if that state is lost, copy everything again")
+	addLimitFlag(c, &im.limit)
+	optional(c, &im.readAhead, "read-ahead", "`size` of what is read ahead; each 64MiB keep one more disk busy (default 512MiB)", parseReadAhead)
+	require(c, "metadata", "from")
+	return c
+}
+
+func require(c *cobra.Command, flags ...string) {
+	c.PreRunE = func(*cobra.Command, []string) error {
+		for _, name := range flags {
+			if f := c.Flag(name); f.Value.String() == "" {
+				return fmt.Errorf("give --%s, the %s", name, strings.ReplaceAll(f.Usage, "`", ""))
+			}
+		}
+		return nil
+	}
+}
+
+func parseReadAhead(text string) (uint64, error) {
+	size, err := conf.ParseSize(text)
+	if err == nil && (size < transfer.MinReadAhead || int64(size) > memory.Available()/2) {
+		err = errors.New("give at least 64MiB, and at most half of this host's memory")
+	}
+	return uint64(size), err
+}
+
+func importRunCommand() *cobra.Command {
+	const long = `The first pass copies everything into a new or empty directory, and each later one what has changed. A pass that was
+interrupted goes on where it stopped. Until 'varve import finish' the directory is a read-only mirror, which shows the
+last complete pass.
+
+`
+	var im importing
+	return im.command("run DIR", "copy what has changed in MooseFS since the last pass", long, func() error {
+		err := im.with(func(imp *transfer.Import) error {
+			return im.claimed(func(t *receive.Target) error { return imp.Run(im.ctx, t) })
+		})
+		if err == nil && len(im.last.Unreadable) > 0 {
+			return errors.New("MooseFS cannot read the files above, so they are empty and have mode 0; each pass tries them again")
+		}
+		return err
+	})
+}
+
+func importFinishCommand() *cobra.Command {
+	const long = `It refuses if MooseFS changes meanwhile, and names the files and mounts. Otherwise it makes the directory writable, and
+sets the quotas. --metadata must be the directory of a master or metalogger that runs, and no copy.
+
+`
+	var im importing
+	c := im.command("finish DIR", "make the last pass, and end the import", long, im.finish)
+	c.Flags().DurationVar(&im.ending.Quiet, "quiet", 15*time.Second, "`time` for which MooseFS must not change")
+	c.Flags().BoolVar(&im.ending.SkipUnreadable, "skip-unreadable", false, "leave files that MooseFS cannot read empty, with mode 0")
+	return c
+}
+
+func (im *importing) finish() error {
+	err := im.with(func(imp *transfer.Import) error {
+		if im.found == nil {
+			if err := imp.Complete(im.ctx); !errors.Is(err, transfer.ErrNotBegun) {
+				return err
+			}
+		}
+		return im.claimed(func(t *receive.Target) error { return imp.Finish(im.ctx, t, im.ending) })
+	})
+	if errors.Is(err, transfer.ErrUnreadable) {
+		return errors.New("MooseFS cannot read the files above; bring their chunkservers back, mend them with mfsfilerepair, " +
+			"remove them, or give --skip-unreadable")
+	}
+	if err == nil {
+		im.say("the import is finished, and %s is writable; 'varve import verify' compares it with MooseFS", output.Printable(im.path))
+	}
+	return err
+}
+
+// with opens both sides and the state. It removes a directory that it has made, unless a pass has begun there.
+func (im *importing) with(work func(*transfer.Import) error) (err error) {
+	mount, err := source.OpenMount(im.from)
+	if err != nil {
+		return err
+	}
+	defer mount.Close()
+	if debug.SetMemoryLimit(-1) == math.MaxInt64 { // the metadata takes what it needs
+		debug.SetMemoryLimit(memory.Available() / 4 * 3)
+	}
+	if err := im.open(); err != nil {
+		return err
+	}
+	if im.dir.Ino == 0 {
+		if err := im.makeDir(); err != nil {
+			return err
+		}
+		defer func() {
+			if err != nil && im.found == nil {
+				_ = im.unmake() // an empty directory does no harm
+			}
+		}()
+	}
+	imp, err := transfer.Open(transfer.Config{
+		Metadata: source.Directory(im.metadata), Source: mount, Site: &im.Site, Dir: im.dir, Anew: im.anew,
+		State: filepath.Join(im.state, fmt.Sprintf("%s-%d", im.Client.Cluster(), im.dir.Ino)),
+		Limit: valueOr(im.limit, 0), ReadAhead: valueOr(im.readAhead, uint64(min(defaultReadAhead, memory.Available()/8))),
+		DefineClass: im.defineClass, Passed: im.passed, Planned: func(p *plan.Plan) {
+			defer im.hideStatus()()
+			if printLosses(im.out, p); mount.WaitsForLostChunks() {
+				im.warn("each lost chunk will hold the pass up for minutes; mount MooseFS with -o mfserroronlostchunk")
+			}
+		},
+	})
+	if err != nil {
+		return err
+	}
+	defer imp.Close()
+	im.showStatus = func() func() { return output.Status(func() string { return describeProgress(imp.Progress()) }) }
+	im.endStatus = im.showStatus()
+	defer func() { im.endStatus() }()
+	return work(imp)
+}
+
+// hideStatus clears the last line of the terminal for messages.
+func (im *importing) hideStatus() (show func()) {
+	im.endStatus()
+	return func() { im.endStatus = im.showStatus() }
+}
+
+// claimed makes the directory a mirror, if it is none yet, and claims that.
+func (im *importing) claimed(work func(*receive.Target) error) error {
+	ours := func(name string) bool { return strings.HasPrefix(name, transfer.SnapPrefix) }
+	if m := im.found; m == nil {
+		if _, used, err := im.contents(); err != nil {
+			return err
+		} else if used {
+			return errInUse
+		}
+		if err := receive.Set(im.ctx, im.dir, wire.MirrorSettings{}); err != nil {
+			return err
+		}
+	} else if m.Source != "" || m.Newest != nil && !ours(m.Newest.Name) || m.Receipt != nil && !ours(m.Receipt.Snap.Name) {
+		return errors.New("the directory is a mirror of something else; name a new or empty one")
+	}
+	t, err := receive.Claim(im.ctx, im.dir, false)
+	if err != nil {
+		return err
+	}
+	if m, err := t.Mirror(im.ctx); err != nil {
+		return err
+	} else if m.Upgraded {
+		return im.failedPass(t, work(t))
+	}
+	return im.failedPass(t, errors.New("a master is older than 0.5.0, or has not been heard of; upgrade all masters first"))
+}
+
+// failedPass ends a new mirror to which nothing was sent, or says how to go on. cause may be nil.
+func (im *importing) failedPass(t *receive.Target, cause error) error {
+	if cause == nil {
+		return nil
+	}
+	full := status.CodeOf(cause) == status.NoSpace
+	if cause = im.explain(cause); full {
+		cause = fmt.Errorf("%w\na strict class that cannot be met also causes this; see 'varve class list'", cause)
+	}
+	ctx, cancel := pull.Cleanup(im.ctx)
+	defer cancel()
+	m, err := t.Mirror(ctx)
+	switch {
+	case err != nil:
+	case m.Receipt != nil:
+		im.found = m
+		return fmt.Errorf("%w\nthe same command resumes this pass", cause)
+	case m.Newest != nil:
+		im.found = m
+	case im.found == nil:
+		return errors.Join(cause, t.Promote(ctx, 0))
+	}
+	return cause
+}
+
+func (im *importing) defineClass(ctx context.Context, c manifest.Class, replace bool) error {
+	defer im.hideStatus()()
+	tool, err := im.Tool(ctx)
+	if err != nil {
+		return err
+	}
+	defer tool.Close()
+	entry := classes.OfMooseFS3(c.Name, c.Definition)
+	switch outcome, err := entry.Import(ctx, tool.Target(im.Client.Root()), replace); {
+	case err != nil:
+		return fmt.Errorf("class %s cannot be imported: %w; rename or change it with mfsscadmin", output.Printable(c.Name), err)
+	case outcome == classes.Skipped:
+		im.say("class %s exists in Varve, and stays as it is", output.Printable(c.Name))
+	default:
+		im.say("class %s is %s", output.Printable(c.Name), outcome)
+	}
+	return nil
+}
+
+func (im *importing) passed(r *transfer.Result) {
+	defer im.hideStatus()()
+	im.last = r
+	if r.Gap {
+		im.warn("the changelogs did not reach back to the last pass, so each file with a new ctime was copied whole; raise " +
+			"BACK_LOGS in mfsmaster.cfg")
+	}
+	for _, path := range r.Unreadable {
+		im.warn("%s cannot be read in MooseFS", output.Printable(path))
+	}
+	what := "the pass"
+	if r.Resumed {
+		what = "the rest of the pass"
+	}
+	im.say("%s took %v: %d inodes new or changed, %d names removed, %s read, %s shared", what, r.Took.Round(10*time.Millisecond),
+		r.Changed, r.Removed, units.Bytes(r.Read), units.Bytes(r.Shared))
+	if im.say("the copy is as of %s", r.Time.Format(time.DateTime)); r.Again > 0 {
+		im.say("%d files were moved or replaced before they had been read; the next pass sees to them", r.Again)
+	}
+}

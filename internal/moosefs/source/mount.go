@@ -1,0 +1,199 @@
+package source
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/delta/zip"
+	"github.com/varvefs/varve/internal/moosefs/metadata"
+	"golang.org/x/sys/unix"
+)
+
+// With these errors Read says that only this file is concerned.
+var (
+	ErrGone       = errors.New("it was moved or removed")
+	ErrReplaced   = errors.New("the chunk was replaced or cut")
+	ErrUnreadable = errors.New("MooseFS cannot read it")
+)
+
+const (
+	sessionMapAll = 0x80
+	maxIdle       = 64
+)
+
+// Mount is a directory on a mount of MooseFS.
+type Mount struct {
+	root   string // the mount point
+	path   string
+	master string
+	dir    *os.File
+	device uint64
+	idle   chan net.Conn
+	waits  bool
+}
+
+// OpenMount refuses a mount through which root cannot read all files as they are.
+func OpenMount(dir string) (m *Mount, err error) {
+	abs, err := filepath.Abs(dir)
+	if err == nil {
+		abs, err = filepath.EvalSymlinks(abs)
+	}
+	var st, up unix.Stat_t
+	if err == nil {
+		err = unix.Stat(abs, &st)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("--from %s: %w; name a directory on a mount of MooseFS", dir, err)
+	}
+	m = &Mount{root: abs, device: st.Dev, idle: make(chan net.Conn, maxIdle)}
+	for m.root != "/" && unix.Stat(filepath.Dir(m.root), &up) == nil && up.Dev == st.Dev {
+		m.root = filepath.Dir(m.root)
+	}
+	if err = m.readParams(strings.TrimPrefix(abs, m.root)); err == nil {
+		m.dir, err = os.OpenFile(abs, unix.O_PATH|unix.O_DIRECTORY, 0)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("--from %s: %w", dir, err)
+	}
+	return m, nil
+}
+
+func (m *Mount) readParams(below string) error {
+	text, err := os.ReadFile(filepath.Join(m.root, ".params"))
+	if errors.Is(err, os.ErrPermission) {
+		return errors.New("only root can read all files; run the command as root")
+	}
+	params := map[string]string{}
+	for line := range strings.Lines(string(text)) {
+		key, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ": ")
+		params[key] = value
+	}
+	flags, err := strconv.ParseUint(params["master_sesflags"], 10, 8)
+	switch {
+	case err != nil:
+		return errors.New("it is not on a mount of MooseFS 3.0.117; mount that with mfsmount, and use no bind mount")
+	case flags&sessionMapAll != 0 || !strings.HasPrefix(params["master_maproot"], "0:"):
+		return errors.New("its export maps root to another user, who cannot read all files; give this host a line with " +
+			"maproot=0 and without mapall in mfsexports.cfg, and mount again")
+	}
+	m.master, m.path = net.JoinHostPort(params["mfsmaster"], params["mfsport"]), filepath.Join("/", params["mfssubfolder"], below)
+	m.waits = params["mfserroronlostchunk"] == "(not defined)"
+	return nil
+}
+
+// Close ends the use of the mount.
+func (m *Mount) Close() {
+	_ = m.dir.Close()
+	for len(m.idle) > 0 {
+		_ = (<-m.idle).Close()
+	}
+}
+
+// Path is that of the directory in MooseFS.
+func (m *Mount) Path() string { return m.path }
+
+// WaitsForLostChunks reports whether the mount tries for minutes before it gives a chunk up.
+func (m *Mount) WaitsForLostChunks() bool { return m.waits }
+
+// open follows no symbolic link, since users may put one in place of a directory. Paths may have any length.
+func (m *Mount) open(path []string, flags int) (fd int, st unix.Stat_t, err error) {
+	fd, err = unix.FcntlInt(m.dir.Fd(), unix.F_DUPFD_CLOEXEC, 0)
+	for i := 0; i < len(path) && err == nil; i++ {
+		dir, how := fd, unix.O_PATH|unix.O_DIRECTORY
+		if i == len(path)-1 {
+			how = flags
+		}
+		for err = unix.EINTR; errors.Is(err, unix.EINTR); {
+			fd, err = unix.Openat(dir, path[i], how|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+		}
+		_ = unix.Close(dir)
+	}
+	if err != nil {
+		return -1, st, err
+	}
+	for err = unix.EINTR; errors.Is(err, unix.EINTR); {
+		err = unix.Fstat(fd, &st)
+	}
+	if err != nil {
+		_ = unix.Close(fd)
+	}
+	return fd, st, err
+}
+
+// Stat returns the number and the ctime of what a path names now. The number of a mount point is always 1.
+func (m *Mount) Stat(path []string) (ino metadata.Ino, ctime uint32, err error) {
+	fd, st, err := m.open(path, unix.O_PATH)
+	if err != nil {
+		return 0, 0, err
+	}
+	_ = unix.Close(fd)
+	return metadata.Ino(st.Ino), uint32(st.Ctim.Sec), nil
+}
+
+// Chunk is one of a file, as the metadata has it.
+type Chunk struct {
+	Path   []string
+	Ino    metadata.Ino
+	ID     metadata.ChunkID
+	Index  uint32
+	Length uint32
+}
+
+// Read passes the bytes of a chunk on in pieces of zip.Buffer. Without an error they are those of the chunk's ID,
+// though a writer may have changed them in place.
+func (m *Mount) Read(ctx context.Context, c *Chunk, piece func([]byte)) error {
+	// The kernel's cache goes by the mtime, which can be put back.
+	fd, st, err := m.open(c.Path, unix.O_RDONLY|unix.O_DIRECT|unix.O_NONBLOCK|unix.O_NOCTTY)
+	if err != nil {
+		return m.classify(ctx, err, true)
+	}
+	defer unix.Close(fd)
+	if st.Dev != m.device || st.Ino != uint64(c.Ino) || st.Mode&unix.S_IFMT != unix.S_IFREG {
+		return ErrGone
+	}
+	for done := 0; done < int(c.Length); {
+		b := zip.Buffer(min(int(c.Length)-done, delta.MaxExtent))
+		n, err := unix.Pread(fd, b, int64(c.Index)*metadata.ChunkSize+int64(done))
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case errors.Is(err, unix.EINTR):
+		case err != nil:
+			return m.classify(ctx, err, false)
+		case n == 0:
+			return ErrReplaced
+		default:
+			piece(b[:n])
+			done += n
+		}
+	}
+	id, err := m.chunkAt(c.Ino, c.Index)
+	if err != nil {
+		return fmt.Errorf("the mount %s does not answer tools (%w); see whether mfsfileinfo works there", m.root, err)
+	} else if id != c.ID {
+		return ErrReplaced
+	}
+	return nil
+}
+
+// classify tells the trouble of one file from that of the whole mount.
+func (m *Mount) classify(ctx context.Context, err error, opening bool) error {
+	switch errno, _ := errors.AsType[unix.Errno](err); {
+	case errno == unix.ENOENT, errno == unix.ENOTDIR, errno == unix.ELOOP, errno == unix.ESTALE, errno == unix.EBADF,
+		opening && (errno == unix.ENXIO || errno == unix.EINVAL || errno == unix.EACCES || errno == unix.EPERM): // no file by now
+		return ErrGone
+	case errno == unix.EIO, errno == unix.ENXIO:
+		if _, err := m.Version(ctx); err != nil {
+			return err
+		}
+		return fmt.Errorf("%w: %w", ErrUnreadable, err)
+	}
+	return fmt.Errorf("reading from %s: %w; see to that mount, and run the command again", m.root, err)
+}

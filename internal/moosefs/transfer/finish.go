@@ -1,0 +1,218 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/mirror/pull"
+	"github.com/varvefs/varve/internal/mirror/receive"
+	"github.com/varvefs/varve/internal/moosefs/diff"
+	"github.com/varvefs/varve/internal/moosefs/manifest"
+	"github.com/varvefs/varve/internal/moosefs/metadata"
+	masterstate "github.com/varvefs/varve/master/state"
+	"github.com/varvefs/varve/wire"
+)
+
+const (
+	lastPasses = 3 // a mount's caches may hide a file from the first
+	maxNamed   = 10
+)
+
+// ErrUnreadable is for a last pass with Result.Unreadable.
+var ErrUnreadable = errors.New("MooseFS cannot read some files")
+
+// ErrNotBegun is for a directory that is no mirror, and has no pass of this state.
+var ErrNotBegun = errors.New("no import into it is under way")
+
+// Ending are the options of Finish.
+type Ending struct {
+	Quiet          time.Duration // for how long the source must not change
+	SkipUnreadable bool
+}
+
+// Finish makes a last pass, and then an ordinary directory of the mirror.
+func (im *Import) Finish(ctx context.Context, t *receive.Target, o Ending) error {
+	if err := im.attach(ctx, t); err != nil {
+		return err
+	}
+	stopReporting := pull.Reporting(ctx, t, im.Progress)
+	err := im.lastPass(ctx, o)
+	if stopReporting(); err != nil {
+		return err
+	}
+	im.do("making the directory writable")
+	if err := t.Promote(ctx, 0); err != nil {
+		return err
+	}
+	return im.Complete(ctx)
+}
+
+func (im *Import) lastPass(ctx context.Context, o Ending) error {
+	if im.next != nil {
+		if _, err := im.pass(ctx, false); err != nil {
+			return err
+		}
+	}
+	for try := 1; ; try++ {
+		res, err := im.pass(ctx, true)
+		if err != nil {
+			return err
+		}
+		im.do("watching for changes")
+		sleepUntil(ctx, im.prepared.Add(o.Quiet))
+		switch err := im.checkQuiet(ctx); {
+		case err != nil:
+			return err
+		case len(res.Unreadable) > 0 && !o.SkipUnreadable:
+			return ErrUnreadable
+		case res.Again == 0:
+			return nil
+		case try == lastPasses:
+			return fmt.Errorf("the mount does not show %d files as the metadata has them; mount it again", res.Again)
+		}
+	}
+}
+
+// checkQuiet fails if the directory has changed since the last pass. Mostly the changelog alone shows that it has not.
+func (im *Import) checkQuiet(ctx context.Context) error {
+	live, err := im.Source.Version(ctx)
+	if err != nil {
+		return err
+	}
+	quiet := len(im.base.Locked) == 0
+	log := im.Metadata.Log(im.base.Version, func(l metadata.Line) error {
+		if ino, mtime, ctime := l.Times(); ino == 0 {
+			quiet = quiet && l.Inert()
+		} else if i, has := im.base.Find(ino); has {
+			quiet = quiet && im.base.Entry(i).Mtime == mtime && im.base.Entry(i).Ctime == ctime
+		}
+		return nil
+	})
+	if err := log.Await(ctx, live, longPatience); err != nil {
+		return err
+	} else if log.Version() < live {
+		return im.errBehind(log.Version(), live, "the master")
+	} else if quiet {
+		return nil
+	}
+	var mounts metadata.Mounts
+	if err := im.prepare(ctx, true, func(t *metadata.Tree) { mounts = t.Mounts }); err != nil {
+		return err
+	}
+	changing := im.changes(mounts)
+	im.next.close()
+	im.next = nil
+	if err := im.state.keepOnly(im.base.Snap.UUID); err != nil || changing == nil {
+		return err
+	}
+	return changing
+}
+
+// ChangingError says who still changes the source.
+type ChangingError struct {
+	Count    int      // of names
+	Paths    []string // some of them
+	Mounts   []string // that have one of them open; if there are none, all that may write
+	HaveOpen bool
+}
+
+func (e *ChangingError) Error() string {
+	who := "these mounts may write"
+	if e.HaveOpen {
+		who = "these mounts have them open"
+	}
+	return fmt.Sprintf("MooseFS still changes, at %d names such as %s\n%s: %s\nstop their programs or make the exports "+
+		"read-only, and run the command again", e.Count, strings.Join(e.Paths, ", "), who, strings.Join(e.Mounts, ", "))
+}
+
+// changes returns nil if im.next equals the base.
+func (im *Import) changes(t metadata.Mounts) *ChangingError {
+	e, openers := &ChangingError{}, map[uint32]bool{}
+	old, next := diff.Pass{Manifest: im.base.Manifest, Flaws: diff.NoFlaws{}}, im.next.forDiff()
+	note := func(p *pass, i manifest.Index) {
+		if e.Count++; e.Count <= maxNamed {
+			e.Paths = append(e.Paths, fmt.Sprintf("%q (user %d)", p.pathOf(i), p.Entry(i).Uid))
+		}
+		for _, id := range t.OpenBy(p.Entry(i).Ino) {
+			openers[id] = openers[id] || p.Entry(i).Kind == metadata.File
+		}
+	}
+	for s := range diff.Steps(old, next) {
+		switch s.Op {
+		case delta.Remove:
+			note(im.base, s.Entry)
+		case delta.Set, delta.Link:
+			note(im.next, s.Entry)
+		}
+	}
+	for dir, q := range im.next.Quotas {
+		if i, _ := im.next.Find(dir); q != im.base.Quotas[dir] {
+			note(im.next, i)
+		}
+	}
+	if e.Count == 0 {
+		return nil
+	}
+	writers := slices.DeleteFunc(slices.Sorted(maps.Keys(t.Sessions)), func(id uint32) bool {
+		return t.Sessions[id].ReadOnly || !t.Sessions[id].Connected
+	})
+	e.HaveOpen = slices.ContainsFunc(writers, func(id uint32) bool { return openers[id] })
+	for _, id := range writers {
+		if s := t.Sessions[id]; openers[id] || !e.HaveOpen {
+			ip := netip.AddrFrom4([4]byte{byte(s.IP >> 24), byte(s.IP >> 16), byte(s.IP >> 8), byte(s.IP)})
+			e.Mounts = append(e.Mounts, fmt.Sprintf("%v %q", ip, s.MountPoint))
+		}
+	}
+	if n := len(e.Mounts); n > maxNamed {
+		e.Mounts = append(e.Mounts[:maxNamed], fmt.Sprintf("and %d more", n-maxNamed))
+	}
+	return e
+}
+
+// Complete does what follows the promotion, also after a Finish that was interrupted there.
+func (im *Import) Complete(ctx context.Context) error {
+	snaps, err := im.Dir.Snaps(ctx)
+	if err != nil {
+		return err
+	}
+	var last *wire.SnapInfo
+	for i, s := range snaps {
+		if s.Received && strings.HasPrefix(s.Name, SnapPrefix) {
+			last = &snaps[i]
+		}
+	}
+	if last == nil {
+		return ErrNotBegun
+	}
+	if im.base.Len() == 0 {
+		base, err := im.state.open(last.UUID)
+		if err != nil {
+			return ErrNotBegun
+		}
+		im.base = base
+	}
+	im.do("setting the quotas")
+	tool, err := im.Site.Tool(ctx)
+	if err != nil {
+		return err
+	}
+	defer tool.Close()
+	if err := im.setQuotas(ctx, tool); err != nil {
+		return err
+	}
+	release := wire.SnapHoldArgs{ID: last.ID, Hold: wire.SnapHold{Name: masterstate.HoldWayBack, Admin: true}, Release: true}
+	if err := tool.Target(im.Dir.Ino).HoldSnap(ctx, release); err != nil {
+		return err
+	}
+	if err := im.dropSnaps(ctx, delta.UUID{}); err != nil {
+		return err
+	}
+	return im.state.keepOnly()
+}

@@ -1,0 +1,192 @@
+package transfer
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"github.com/varvefs/varve/internal/delta"
+	"github.com/varvefs/varve/internal/moosefs/manifest"
+	"github.com/varvefs/varve/internal/moosefs/metadata"
+)
+
+// The master writes its changelog in the background, and a metalogger a little later.
+var shortPatience, longPatience = time.Second, 10 * time.Second
+
+const (
+	blindSeconds = 60 // see manifest.Writes
+	sampleSize   = 64
+)
+
+// watcher gathers manifest.Writes.
+type watcher struct {
+	base   *manifest.Header
+	next   uint64
+	gap    bool
+	from   uint32 // the time of the first line behind the last gap
+	chunks map[metadata.ChunkID]bool
+	files  map[metadata.Ino]bool
+}
+
+func (w *watcher) see(l metadata.Line) {
+	if l.Version != w.next {
+		w.gap, w.from = true, l.Time
+	}
+	w.next = l.Version + 1
+	if id := l.Overwritten(); id != 0 && id <= w.base.Highest {
+		w.chunks[id] = true
+	} else if ino := l.Repaired(); ino != 0 {
+		w.files[ino] = true
+	}
+}
+
+func (w *watcher) writes(t *metadata.Tree) manifest.Writes {
+	if w.next != t.Version {
+		w.gap, w.from = true, t.Time
+	}
+	return manifest.Writes{
+		Chunks: slices.Sorted(maps.Keys(w.chunks)), Files: slices.Sorted(maps.Keys(w.files)),
+		Gap: w.gap, Blind: w.gap && w.from+blindSeconds > t.Time,
+	}
+}
+
+func (im *Import) errBehind(has, needs uint64, what string) error {
+	return fmt.Errorf("the metadata in %s ends at version %d, but %s is at %d; name the directory of the master or of a "+
+		"metalogger that runs, or copy it again", im.Metadata, has, what, needs)
+}
+
+func (im *Import) errOtherCluster(why string) error {
+	return fmt.Errorf("the metadata in %s is of another cluster than the mount, or far too old: %s; check --metadata and --from",
+		im.Metadata, why)
+}
+
+// load returns a tree that is not older than any byte of the copy. So a chunk that has not changed in it is right there.
+func (im *Import) load(ctx context.Context, current bool) (*metadata.Tree, manifest.Writes, error) {
+	w := watcher{base: &im.base.Header, next: im.base.Version, chunks: map[metadata.ChunkID]bool{}, files: map[metadata.Ino]bool{}}
+	first := im.base.Len() == 0
+	if first {
+		w.next = math.MaxUint64
+	}
+	live, err := im.Source.Version(ctx)
+	if err != nil {
+		return nil, manifest.Writes{}, err
+	}
+	tree, log, err := im.Metadata.Load(ctx, w.next, w.see)
+	if earlier := cmp.Or(im.next, im.base); err == nil && earlier.Len() > 0 && tree.Cluster != earlier.Cluster {
+		err = fmt.Errorf("the metadata in %s is of cluster %016X, but the earlier passes were of %016X; check --metadata",
+			im.Metadata, tree.Cluster, earlier.Cluster)
+	}
+	if err == nil && log.Version() < live {
+		patience := shortPatience
+		if current {
+			patience = longPatience
+		}
+		err = log.Await(ctx, live, patience)
+	}
+	if err == nil && tree.Version > live {
+		live, err = im.Source.Version(ctx)
+		current = false
+	}
+	switch {
+	case err != nil:
+	case tree.Version > live:
+		err = im.errOtherCluster(fmt.Sprintf("it has version %d, and the mount's master only %d", tree.Version, live))
+	case live < im.base.until:
+		err = fmt.Errorf("the mount's master is at version %d, but was at %d in the last pass; check --from. If MooseFS "+
+			"was set back, remove %s and copy everything again with --anew", live, im.base.until, im.State)
+	case tree.Version < im.base.until:
+		err = im.errBehind(tree.Version, im.base.until, "what the last pass has read")
+	case tree.Version < live && current:
+		err = im.errBehind(tree.Version, live, "the master")
+	case !first:
+		return tree, w.writes(tree), nil
+	}
+	return tree, manifest.Writes{}, err
+}
+
+// prepare makes im.next, in place of any other. inspect gets the tree, which is freed before the manifest is mapped.
+func (im *Import) prepare(ctx context.Context, current bool, inspect func(*metadata.Tree)) error {
+	var id delta.UUID
+	rand.Read(id[:])
+	err := im.store(ctx, id, current, inspect)
+	debug.FreeOSMemory()
+	var next *pass
+	if err == nil {
+		next, err = im.state.open(id)
+	}
+	if err == nil {
+		err = im.checkMount(next)
+	}
+	if err != nil {
+		next.close()
+		im.state.remove(id)
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	im.next.close()
+	im.next, im.start = next, delta.Position{Delta: id}
+	return nil
+}
+
+func (im *Import) store(ctx context.Context, id delta.UUID, current bool, inspect func(*metadata.Tree)) error {
+	im.do("reading the metadata")
+	defer debug.SetGCPercent(debug.SetGCPercent(20)) // a tree has few pointers, so collections are cheap
+	im.base.unload()
+	tree, writes, err := im.load(ctx, current)
+	if err != nil {
+		return err
+	}
+	im.prepared = time.Now()
+	top := tree.Resolve(im.Source.Path())
+	if tree.Attr(top).Kind != metadata.Dir {
+		return im.errOtherCluster(fmt.Sprintf("it has no directory %q", im.Source.Path()))
+	}
+	if earlier := cmp.Or(im.next, im.base); earlier.Len() > 0 && earlier.Entry(0).Ino != top {
+		return fmt.Errorf("the earlier passes were of another directory of MooseFS than %q; check --from", im.Source.Path())
+	}
+	inspect(tree)
+	im.do("storing the manifest")
+	asOf := time.Unix(int64(tree.Time), 0)
+	h := manifest.Header{Writes: writes, Snap: delta.Snap{UUID: id, Name: SnapPrefix + asOf.UTC().Format("20060102-150405"), Time: asOf.UnixNano()}}
+	return im.state.create(id, func(w io.Writer) error { return manifest.Write(interruptible{ctx, w}, tree, top, h) })
+}
+
+// interruptible is a writer that ends with its context.
+type interruptible struct {
+	ctx context.Context
+	io.Writer
+}
+
+func (w interruptible) Write(b []byte) (int, error) {
+	if w.ctx.Err() != nil {
+		return 0, context.Cause(w.ctx)
+	}
+	return w.Writer.Write(b)
+}
+
+// checkMount compares some entries with the mount, which does not tell the ID of its cluster. One that differs proves
+// nothing if it has changed since the manifest.
+func (im *Import) checkMount(p *pass) error {
+	var agree, contradict, tried int
+	for i := uint64(0); i < uint64(p.Len()); i += uint64(p.Len())/sampleSize + 1 {
+		e := p.Entry(manifest.Index(i))
+		ino, ctime, err := im.Source.Stat(p.Path(manifest.Index(i)))
+		switch tried++; {
+		case err != nil:
+		case ctime == e.Ctime && (i == 0 || ino == e.Ino):
+			agree++
+		case ctime+blindSeconds < p.Time:
+			contradict++
+		}
+	}
+	if agree <= contradict {
+		return im.errOtherCluster(fmt.Sprintf("of %d names that were tried, %d have the same inode and ctime", tried, agree))
+	}
+	return nil
+}

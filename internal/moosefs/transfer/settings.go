@@ -1,0 +1,113 @@
+package transfer
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/varvefs/varve/admin"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/json"
+	"github.com/varvefs/varve/internal/moosefs/manifest"
+	"github.com/varvefs/varve/wire"
+)
+
+// setters share the syncs of the master's changelog.
+const setters = 64
+
+// defineClasses leaves a class of Varve as it is, unless that of MooseFS has changed since the last pass.
+func (im *Import) defineClasses(ctx context.Context) error {
+	before := map[string]string{}
+	for _, c := range im.base.Classes {
+		before[c.Name] = c.Definition
+	}
+	for _, id := range slices.Sorted(maps.Keys(im.next.Classes)) {
+		c := im.next.Classes[id]
+		if old, known := before[c.Name]; c.Definition != old {
+			if err := im.DefineClass(ctx, c, known); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// resolve finds an entry in the living tree, which only the session of the receiver sees.
+func (im *Import) resolve(ctx context.Context, p *pass, i manifest.Index) (inode.Ino, error) {
+	ino := im.Dir.Ino
+	for _, name := range p.Path(i) {
+		n, err := im.Dir.Client.Lookup(ctx, ino, name)
+		if err != nil {
+			return 0, err
+		}
+		ino = n.Attr.Ino
+	}
+	return ino, nil
+}
+
+func (im *Import) applySettings(ctx context.Context, entries []manifest.Index) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var next atomic.Int64
+	var group sync.WaitGroup
+	for range min(setters, len(entries)) {
+		group.Go(func() {
+			for i := next.Add(1) - 1; i < int64(len(entries)) && ctx.Err() == nil; i = next.Add(1) - 1 {
+				if err := im.applySetting(ctx, entries[i]); err != nil {
+					fail(fmt.Errorf("setting the class and trash time of %q: %w", im.next.pathOf(entries[i]), err))
+				}
+			}
+		})
+	}
+	group.Wait()
+	return context.Cause(ctx)
+}
+
+func (im *Import) applySetting(ctx context.Context, i manifest.Index) error {
+	ino, err := im.resolve(ctx, im.next, i)
+	if err != nil {
+		return err
+	}
+	e, of := im.next.Entry(i), wire.GoalArgs{Ino: uint64(ino)}
+	if err := order(ctx, im, ino, wire.AskSetClass, wire.ClassTreeArgs{GoalArgs: of, Class: im.next.Classes[e.Class].Name}); err != nil {
+		return err
+	}
+	return order(ctx, im, ino, wire.AskSet, wire.TreeArgs{GoalArgs: of, Trash: new(3600 * uint32(e.TrashHours))})
+}
+
+func order[Args wire.ClassTreeArgs | wire.TreeArgs](ctx context.Context, im *Import, ino inode.Ino, what string, args Args) error {
+	text, err := json.Marshal(args)
+	if err == nil {
+		_, err = im.Dir.Client.Ask(ctx, ino, what, text)
+	}
+	return err
+}
+
+// setQuotas comes last, since no pass must fail for a quota that MooseFS has let be exceeded.
+func (im *Import) setQuotas(ctx context.Context, tool *admin.Client) error {
+	for _, dir := range slices.Sorted(maps.Keys(im.base.Quotas)) {
+		q := im.base.Quotas[dir]
+		args := wire.QuotaArgs{Soft: map[string]*uint64{}, Hard: map[string]*uint64{}, Grace: &q.Grace}
+		for i, name := range inode.UsageNames {
+			if q.Flags&(1<<i) != 0 {
+				args.Soft[name] = &q.Soft[i]
+			}
+			if q.Flags&(16<<i) != 0 {
+				args.Hard[name] = &q.Hard[i]
+			}
+		}
+		i, _ := im.base.Find(dir)
+		ino, err := im.resolve(ctx, im.base, i)
+		if err == nil {
+			_, err = tool.Target(ino).SetQuota(ctx, admin.QuotaOf{}, args)
+		}
+		if err != nil {
+			return fmt.Errorf("the directory is writable, but setting the quota of %q has failed: %w; run the command again",
+				im.base.pathOf(i), err)
+		}
+	}
+	return nil
+}

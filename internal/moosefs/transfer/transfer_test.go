@@ -1,0 +1,301 @@
+package transfer
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/varvefs/varve/admin"
+	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/mirror"
+	"github.com/varvefs/varve/internal/mirror/pull"
+	"github.com/varvefs/varve/internal/mirror/receive"
+	"github.com/varvefs/varve/internal/moosefs/manifest"
+	"github.com/varvefs/varve/internal/moosefs/metadata"
+	"github.com/varvefs/varve/internal/moosefs/plan"
+	"github.com/varvefs/varve/internal/moosefs/recorded"
+	"github.com/varvefs/varve/internal/moosefs/source"
+	"github.com/varvefs/varve/test/rig"
+	"github.com/varvefs/varve/test/seeds"
+	"github.com/varvefs/varve/wire"
+)
+
+func TestMain(m *testing.M) {
+	shortPatience, longPatience = 0, 0 // moose logs at once
+	rig.Main(m)
+}
+
+var bg = context.Background()
+
+// move is an import into the top directory of a cluster.
+type move struct {
+	*moose
+	cluster *rig.Cluster
+	tool    *admin.Client
+	config  Config
+	last    *Result
+}
+
+func newMove(t *testing.T, seed uint64) *move {
+	m := &move{moose: newMoose(t, seed), cluster: rig.Start(t, rig.Options{LocalMaster: true, LocalServers: true})}
+	var err error
+	m.tool, err = m.cluster.Admin()
+	ok(t, err)
+	t.Cleanup(m.tool.Close)
+	ok(t, receive.Set(bg, mirror.Dir{Client: m.cluster.Client(t), Ino: inode.Root}, wire.MirrorSettings{}))
+	m.config = Config{
+		Metadata: source.Directory(m.dir), Source: m.moose, State: t.TempDir(), Planned: func(*plan.Plan) {},
+		Passed: func(r *Result) { m.last = r },
+		DefineClass: func(ctx context.Context, c manifest.Class, _ bool) error {
+			args := wire.EditClassArgs{Action: wire.ClassCreate, Name: c.Name, Update: wire.ClassUpdate{Keep: new("1")}}
+			_, _ = m.tool.Target(inode.Root).EditClass(ctx, args) // it may exist
+			return nil
+		},
+	}
+	return m
+}
+
+// with is one run of the command, which has a session of its own.
+func (m *move) with(work func(*Import, *receive.Target) error) error {
+	c, cfg := m.cluster.Client(m.T), m.config
+	defer pull.Disconnect(c)
+	cfg.Dir = mirror.Dir{Client: c, Ino: inode.Root}
+	cfg.Site = &pull.Site{Client: c, Tool: func(context.Context) (*admin.Client, error) { return m.cluster.Admin() }}
+	t, err := receive.Claim(bg, cfg.Dir, true)
+	ok(m.T, err)
+	im, err := Open(cfg)
+	ok(m.T, err)
+	defer im.Close()
+	return work(im, t)
+}
+
+func (m *move) run(ctx context.Context) error {
+	return m.with(func(im *Import, t *receive.Target) error { return im.Run(ctx, t) })
+}
+
+func (m *move) finish(o Ending) error {
+	return m.with(func(im *Import, t *receive.Target) error { return im.Finish(bg, t, o) })
+}
+
+func (m *move) setOnRead(f func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.onRead = f
+}
+
+// busyPass is a pass during which the source changes, and which is interrupted up to twice.
+func (m *move) busyPass() {
+	for attempt := 0; ; attempt++ {
+		ctx, cancel := context.WithCancel(bg)
+		m.setOnRead(func() {
+			if m.playLocked(m.rand.IntN(8)); attempt < 2 && m.rand.IntN(40) == 0 {
+				cancel()
+			}
+		})
+		err := m.run(ctx)
+		m.setOnRead(func() {})
+		interrupted := ctx.Err() != nil
+		if cancel(); err == nil || !interrupted {
+			ok(m.T, err)
+			return
+		}
+	}
+}
+
+// wantSame compares the tree of the source with what a new client sees.
+func (m *move) wantSame(finished bool) {
+	c, twins := m.cluster.Client(m.T), map[metadata.Ino]inode.Ino{}
+	defer pull.Disconnect(c)
+	classes, err := m.tool.Target(inode.Root).Classes(bg)
+	ok(m.T, err)
+	classNames := map[uint8]string{}
+	for _, class := range classes {
+		classNames[class.Number] = class.Name
+	}
+	var walk func(path string, from metadata.Ino, to inode.Attr)
+	walk = func(path string, from metadata.Ino, to inode.Attr) {
+		a, kind := m.tree.Attr(from), manifest.KindOf(m.tree.Attr(from).Kind)
+		if first, seen := twins[from]; seen && first != to.Ino || kind != inode.Dir && int(to.Nlink) != m.tree.Links(from) {
+			m.Fatalf("%q has other links", path)
+		}
+		twins[from] = to.Ino
+		want := fmt.Sprint(kind, m.tree.Mode(from), a.Uid, a.Gid, a.Flags.Of(kind), a.Mtime, m.tree.Rdev(from))
+		got := fmt.Sprint(to.Kind, to.Mode, to.Uid, to.Gid, to.Extra, to.Mtime/1e9, to.Rdev)
+		if a.Kind.HasClass() {
+			name := classNames[to.Class]
+			if to.Class == 0 {
+				name = fmt.Sprint(to.Goal)
+			}
+			want, got = fmt.Sprintln(want, m.tree.Classes[a.Class].Name, 3600*uint32(a.TrashHours)), fmt.Sprintln(got, name, to.Trash)
+		}
+		if got != want {
+			m.Fatalf("%q is %s, want %s", path, got, want)
+		}
+		m.wantContent(c, path, from, &to)
+		if q, has := m.tree.Quotas[from]; has && finished {
+			info, err := m.tool.Target(to.Ino).Quota(bg, admin.QuotaOf{})
+			if err != nil || info.Soft["length"] != q.Soft[1] || info.Hard["inodes"] != q.Hard[0] || info.Grace != q.Grace {
+				m.Fatalf("%q has the quota %+v, %v", path, info, err)
+			}
+		}
+		names := uint64(0)
+		for name, child := range m.tree.Children(from) {
+			n, err := c.Lookup(bg, to.Ino, string(name))
+			ok(m.T, err)
+			walk(path+"/"+string(name), child, n.Attr)
+			names++
+		}
+		if kind == inode.Dir && to.Size != names {
+			m.Fatalf("%q has %d names, want %d", path, to.Size, names)
+		}
+	}
+	top, err := c.GetAttr(bg, inode.Root)
+	ok(m.T, err)
+	walk("", metadata.Root, top.Attr)
+}
+
+func (m *move) wantContent(c *client.Client, path string, from metadata.Ino, to *inode.Attr) {
+	xattrs := m.tree.Xattrs(from)
+	if list, err := c.ListXattr(bg, to.Ino); err != nil || bytes.Count(list, []byte{0}) != len(xattrs) {
+		m.Fatalf("%q has the attributes %q, %v", path, list, err)
+	}
+	for _, x := range xattrs {
+		if value, err := c.GetXattr(bg, to.Ino, x.Name); err != nil || string(value) != x.Value {
+			m.Fatalf("%q has another %s: %v", path, x.Name, err)
+		}
+	}
+	if to.Kind == inode.Symlink {
+		if target, err := c.Readlink(bg, to.Ino); err != nil || string(target) != m.tree.Target(from) {
+			m.Fatalf("%q has another target: %v", path, err)
+		}
+	}
+	if to.Kind != inode.File {
+		return
+	}
+	f, err := c.OpenFile(bg, to.Ino, uint32(os.O_RDONLY))
+	ok(m.T, err)
+	defer f.Close()
+	size, chunks := m.tree.Attr(from).Size, m.tree.AppendChunks(nil, from)
+	for index := uint32(0); manifest.Within(size, index) > 0; index++ {
+		chunks = append(chunks, 0)
+		want := m.head(chunks[index])[:min(headBytes, manifest.Within(size, index))]
+		got := make([]byte, len(want))
+		if _, err := f.ReadAt(bg, got, int64(index)*metadata.ChunkSize); err != nil && !errors.Is(err, io.EOF) || !bytes.Equal(got, want) {
+			m.Fatalf("chunk %d of %q has %q, want %q: %v", index, path, got, want, err)
+		}
+	}
+	if to.Size != size {
+		m.Fatalf("%q has %d bytes, want %d", path, to.Size, size)
+	}
+}
+
+// TestRecordedUsers has passes at random points of the recorded changelog, which goes on while they read.
+func TestRecordedUsers(t *testing.T) {
+	for seed := range seeds.Of(t, 1) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			m := newMove(t, seed)
+			for i, r := range recorded.Rounds() {
+				m.restart(r.Before, r.Log, uint64(i)%2 == seed%2)
+				for range 2 {
+					m.play(1 + m.rand.IntN(bytes.Count(r.Log, []byte("\n"))/2))
+					m.busyPass()
+				}
+				if i == 1 {
+					ok(t, m.run(bg))
+					m.wantSame(false)
+				}
+				m.play(math.MaxInt)
+			}
+			ok(t, m.finish(Ending{}))
+			m.wantSame(true)
+			if snaps, err := m.tool.Target(inode.Root).Snaps(bg, false); err != nil || len(snaps.Snaps) > 0 {
+				t.Error("snapshots are left:", snaps, err)
+			}
+		})
+	}
+}
+
+// newSmallMove has the file f with chunk 1, which a mount has open, and its snapshot g.
+func newSmallMove(t *testing.T) *move {
+	m := newMove(t, 1)
+	m.restart([]byte("MFSM NEW"), nil, false)
+	m.do("SETMETAID(1)", "SESADD(#1,1,8,0000,0,0,999,999,1,9,0,4294967295,0x00000000,167772161,/mnt/work):1",
+		"CREATE(1,f,1,438,18,7,7,0):2", "ACQUIRE(1,2)", "WRITE(2,0,1,0):1", "LENGTH(2,100,0)", "UNLOCK(1)",
+		"SNAPSHOT(2,1,g,0,72,0,[0],18):3,0,0,0,0,1")
+	return m
+}
+
+func (m *move) fails(err error, want string) {
+	if m.Helper(); err == nil || !strings.Contains(err.Error(), want) {
+		m.Fatalf("got %v, want %q", err, want)
+	}
+}
+
+func TestSharedChunkIsReadOnce(t *testing.T) {
+	m := newSmallMove(t)
+	ok(t, m.run(bg))
+	m.do("SNAPSHOT(2,1,h,0,72,0,[0],18):4,0,0,0,0,1")
+	if ok(t, m.run(bg)); m.reads[1] != 1 || m.last.Shared != 100 {
+		t.Error(m.reads, m.last)
+	}
+	m.wantSame(false)
+}
+
+// The snapshot g never changes, so no later pass would mend it.
+func TestOverwrittenOriginIsNotShared(t *testing.T) {
+	m := newSmallMove(t)
+	m.setOnRead(func() { m.do("WRITE(2,0,1,0):2", "UNLOCK(2)") })
+	ok(t, m.run(bg))
+	m.setOnRead(func() {})
+	ok(t, m.finish(Ending{}))
+	m.wantSame(true)
+}
+
+func TestFinishRefuses(t *testing.T) {
+	m := newSmallMove(t)
+	m.lost = 1
+	if err := m.finish(Ending{}); !errors.Is(err, ErrUnreadable) || fmt.Sprint(m.last.Unreadable) != "[f g]" {
+		t.Fatal(err, m.last)
+	}
+	if n, err := m.cluster.Client(t).Lookup(bg, inode.Root, "g"); err != nil || n.Attr.Size != 0 || n.Attr.Mode != 0 {
+		t.Fatal(n.Attr, err)
+	}
+	m.lost = 0
+	m.setOnRead(func() { m.do("WRITE(2,0,0,0):1", "UNLOCK(1)") })
+	m.fails(m.finish(Ending{}), `"f" (user 7), "g" (user 7)`+"\n"+`these mounts have them open: 10.0.0.1 "/mnt/work"`)
+	m.setOnRead(func() { m.do("ACCESS(1)", "AMTIME(2,99,3,3)") })
+	ok(t, m.finish(Ending{}))
+	m.wantSame(true)
+}
+
+func TestWrongMetadataAndLostState(t *testing.T) {
+	m, other := newSmallMove(t), newMoose(t, 1)
+	other.restart([]byte("MFSM NEW"), nil, false)
+	other.tree.Time = 500
+	other.do("SETMETAID(2)", "CREATE(1,f,1,438,18,7,7,0):2")
+	m.config.Metadata = source.Directory(other.dir)
+	m.fails(m.run(bg), "another cluster than the mount")
+
+	m.config.Metadata = source.Directory(m.dir)
+	stale := t.TempDir()
+	ok(t, os.CopyFS(stale, os.DirFS(m.dir)))
+	m.do("ACCESS(1)")
+	ok(t, m.run(bg))
+	m.config.Metadata = source.Directory(other.dir)
+	m.fails(m.run(bg), "is of cluster 0000000000000002")
+	m.config.Metadata = source.Directory(stale)
+	m.fails(m.run(bg), "copy it again")
+
+	m.config.Metadata, m.config.State = source.Directory(m.dir), t.TempDir()
+	m.fails(m.run(bg), "--anew")
+	m.config.Anew = true
+	ok(t, m.run(bg))
+	m.wantSame(false)
+}

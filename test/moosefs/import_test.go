@@ -1,0 +1,234 @@
+package moosefs
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/varvefs/varve/test/seeds"
+)
+
+// varve is a cluster with a mount.
+type varve struct {
+	*cluster
+	program, home, mount string
+}
+
+func startVarve(c *cluster) *varve {
+	v := &varve{cluster: c, program: os.Getenv("VARVE_PROGRAM"), home: c.dir + "/varve", mount: c.dir + "/varve.mount"}
+	up := exec.Command(v.program, "up", "--dir", v.home, "--mount", v.mount)
+	up.Env = append(os.Environ(), "VARVE_CHUNKD_SEGMENT_SIZE=4MiB")
+	ok(c, up.Start())
+	c.Cleanup(func() {
+		_ = up.Process.Signal(os.Interrupt)
+		_ = up.Wait()
+	})
+	eventually(c, "the mount of Varve", func() bool { return exec.Command("mountpoint", "-q", v.mount).Run() == nil })
+	return v
+}
+
+// pass runs 'import run' or 'import finish', and kills it after a time.
+func (v *varve) pass(limit time.Duration, verb, dir string, more ...string) (out string, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	b, err := exec.CommandContext(ctx, v.program, slices.Concat([]string{"import", verb, "--config", v.home + "/client.toml",
+		"--state", v.dir + "/state", "--metadata", v.metadata, "--from", v.from + dir, v.mount + dir}, more)...).CombinedOutput()
+	v.Logf("%s: %v\n%s", verb, err, b)
+	if err != nil && ctx.Err() != nil {
+		err = ctx.Err()
+	}
+	return string(b), err
+}
+
+// killedPass repeats a command, which it kills ever later, until that ends by itself.
+func (v *varve) killedPass(r *rand.Rand, verb, dir string, more ...string) (out string, err error) {
+	for limit := 100 * time.Millisecond; ; limit += limit / 2 {
+		if out, err = v.pass(limit+time.Duration(r.Int64N(int64(limit))), verb, dir, more...); err != context.DeadlineExceeded {
+			return out, err
+		}
+	}
+}
+
+func (v *varve) refuses(want, verb, dir string, more ...string) {
+	v.Helper()
+	if out, err := v.pass(time.Minute, verb, dir, more...); err == nil || !strings.Contains(out, want) {
+		v.Fatalf("%s: got %v, want %q", verb, err, want)
+	}
+}
+
+// TestImport moves all of a MooseFS, and a directory, while users change them. Between two of the passes the master
+// restarts, and the changelogs are lost.
+func TestImport(t *testing.T) {
+	for seed := range seeds.Of(t, 1) {
+		t.Run(fmt.Sprint("all/", seed), func(t *testing.T) { move(t, seed, "") })
+		t.Run(fmt.Sprint("part/", seed), func(t *testing.T) { move(t, seed+1000, "/part") })
+	}
+}
+
+func move(t *testing.T, seed uint64, dir string) {
+	c := startMooseFS(t)
+	v, r := startVarve(c), rand.New(rand.NewPCG(seed, 1))
+	defer func() {
+		if keep := os.Getenv("VARVE_KEEP"); t.Failed() && keep != "" {
+			must(t, "cp", "-r", c.metadata, fmt.Sprintf("%s/master-%d", keep, seed))
+		}
+	}()
+	ok(t, os.MkdirAll(c.users+dir, 0o777))
+	u := newUsers(c, c.users+dir, seed)
+	if u.run(400); dir == "" {
+		u.corners(t)
+	}
+	busy := func(work func()) {
+		var group sync.WaitGroup
+		ctx, stop := context.WithCancel(context.Background())
+		defer group.Wait()
+		defer stop()
+		group.Go(func() {
+			for ctx.Err() == nil {
+				u.run(30)
+			}
+		})
+		work()
+	}
+	for round := range 4 {
+		busy(func() {
+			_, err := v.killedPass(r, "run", dir)
+			ok(t, err)
+		})
+		if u.run(100); round == 1 {
+			c.restart(func(image string) {
+				c.age(image)
+				must(t, "sh", "-c", "rm "+c.metadata+"/changelog.*")
+			})
+		}
+	}
+	busy(func() { v.refuses(c.users, "finish", dir, "--quiet", "3s") })
+	time.Sleep(3 * time.Second) // until the mount has sent its last times
+	if out, err := v.killedPass(r, "finish", dir, "--quiet", "1s"); err != nil && !strings.Contains(out, "import is finished") {
+		t.Fatal(err)
+	}
+	v.wantSame(dir)
+	t.Log(must(t, v.program, "import", "verify", "--from", c.from+dir, v.mount+dir))
+	v.refuses("no pass may follow", "run", dir)
+	if left := must(t, "find", c.dir+"/state", "-mindepth", "1"); left != "" {
+		t.Error("the import has left ", left)
+	}
+}
+
+// wantSame asks the programs of the system, and the tools of either side.
+func (v *varve) wantSame(dir string) {
+	var all, objects, dirs []string
+	ok(v, fs.WalkDir(rawFS(v.from+dir), ".", func(path string, d fs.DirEntry, err error) error {
+		if all = append(all, "./"+path); err == nil && d.IsDir() {
+			dirs = append(dirs, "./"+path)
+		}
+		if err == nil && (d.IsDir() || d.Type().IsRegular()) {
+			objects = append(objects, "./"+path)
+		}
+		return err
+	}))
+	same := func(filter func(string) string, paths []string, tool string, args ...string) {
+		var outs [2][]string
+		for side, root := range []string{v.from, v.mount} {
+			cmd := exec.Command(tool, append(args, paths...)...)
+			if cmd.Dir = root + dir; strings.HasPrefix(tool, "mfs") { // Varve's quote odd names, so they get links
+				cmd.Dir = v.TempDir()
+				for i, path := range paths {
+					link := fmt.Sprint(i, "-", strings.Map(plain, path[max(0, len(path)-40):]))
+					ok(v, os.Symlink(root+dir+"/"+path, cmd.Dir+"/"+link))
+					cmd.Args[1+len(args)+i] = link
+				}
+				cmd.Path = []string{cmd.Path, v.program}[side]
+			}
+			out, err := cmd.Output()
+			if err != nil {
+				v.Fatalf("%s in %s: %v", tool, root, err)
+			}
+			outs[side] = strings.Split(filter(string(out)), "\n")
+		}
+		for i, line := range outs[0] {
+			if i >= len(outs[1]) || line != outs[1][i] {
+				v.Errorf("%s: MooseFS has\n%q\nand Varve\n%q", tool, outs[0][max(0, i-3):i+1], outs[1][min(i, len(outs[1])-1)])
+				break
+			}
+		}
+	}
+	whole := func(s string) string { return s }
+	same(whole, all, "stat", "-c", "%N %f %u:%g %Y %t:%T")
+	same(whole, slices.DeleteFunc(slices.Clone(all), func(p string) bool { return slices.Contains(dirs, p) }), "stat", "-c", "%n %s %Z")
+	same(strings.NewReplacer("default:mask::rwx\n", "").Replace, objects, "getfacl", "-n") // MooseFS shows that for none, too
+	same(whole, all, "getfattr", "-h", "-d", "-e", "hex", "-m", `^(user|trusted|security)\.`)
+	same(whole, objects, "mfsgetsclass")
+	same(whole, objects, "mfsgettrashtime")
+	same(whole, objects, "mfsgeteattr")
+	usage := regexp.MustCompile(`(?m)^( \w+ *)\|[^|\n]*`) // is counted otherwise
+	same(func(s string) string { return usage.ReplaceAllString(s, "$1") }, dirs, "mfsgetquota", "-n")
+	var length, stored int64
+	for _, path := range objects {
+		var st syscall.Stat_t
+		if ok(v, syscall.Stat(v.mount+dir+"/"+path, &st)); st.Mode&syscall.S_IFMT != syscall.S_IFREG {
+			continue
+		}
+		if length, stored = length+st.Size, stored+512*st.Blocks; !bytes.Equal(sum(v, v.from+dir+"/"+path), sum(v, v.mount+dir+"/"+path)) {
+			v.Errorf("%q has other bytes", path)
+		}
+	}
+	v.Logf("compared %d names; the files have %d bytes, and take %d", len(all), length, stored)
+}
+
+func plain(r rune) rune {
+	if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' {
+		return r
+	}
+	return '_'
+}
+
+// rawFS is os.DirFS for names that are not UTF-8.
+type rawFS string
+
+func (r rawFS) Open(name string) (fs.File, error) { return os.Open(filepath.Join(string(r), name)) }
+
+func sum(t testing.TB, path string) []byte {
+	f, err := os.OpenFile(path, syscall.O_DIRECT, 0)
+	ok(t, err)
+	defer f.Close()
+	h := sha256.New()
+	_, err = io.CopyBuffer(h, struct{ io.Reader }{f}, make([]byte, 1<<20))
+	ok(t, err)
+	return h.Sum(nil)
+}
+
+func TestLostChunk(t *testing.T) {
+	c := startMooseFS(t)
+	v := startVarve(c)
+	must(t, "sh", "-c", "cd "+c.users+"; echo lost > lost; echo fine > fine")
+	for _, name := range []string{"cs1", "cs2"} {
+		c.daemon(name, "stop")
+		must(t, "find", c.dir+"/"+name, "(", "-name", "chunk_0000000000000001_*", "-o", "-name", ".chunkdb", ")", "-delete")
+		c.daemon(name, "start")
+	}
+	c.awaitServers()
+	v.refuses("lost cannot be read", "run", "")
+	if got := must(t, "stat", "-c", "%s %a", v.mount+"/lost", v.mount+"/fine"); got != "0 0\n5 644\n" {
+		t.Fatal(got)
+	}
+	v.refuses("--skip-unreadable", "finish", "", "--quiet", "0s")
+	must(t, "mfsfilerepair", c.users+"/lost")
+	_, err := v.pass(time.Minute, "finish", "", "--quiet", "0s")
+	ok(t, err)
+	v.wantSame("")
+}
