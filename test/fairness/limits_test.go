@@ -15,6 +15,7 @@ import (
 
 	"github.com/varvefs/varve/buffer"
 	"github.com/varvefs/varve/client"
+	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/test/latency"
 	"github.com/varvefs/varve/test/rig"
 	"github.com/varvefs/varve/test/testbed"
@@ -78,89 +79,89 @@ type cleaning struct{ *testing.T }
 
 func (cleaning) Context() context.Context { return context.Background() }
 
-func open(t *testing.T, cl *client.Client, name string) *client.File {
-	_, f, err := cl.Create(t.Context(), wire.Make{Parent: cl.Root(), Name: name, Mode: 0o644}, syscall.O_RDWR)
+func open(t *testing.T, cl *client.Client, dir inode.Ino, name string) *client.File {
+	_, f, err := cl.Create(t.Context(), wire.Make{Parent: dir, Name: name, Mode: 0o644}, syscall.O_RDWR)
 	must(t, err)
 	t.Cleanup(func() { f.Close() })
 	return f
 }
 
+func write(ctx context.Context, f *client.File, data []byte, sync bool) error {
+	_, err := f.WriteAt(ctx, data, 0, client.WriteFlags{Sync: sync})
+	return err
+}
+
+func expect(ctx context.Context, f *client.File, data []byte) error {
+	got := make([]byte, len(data))
+	if _, err := f.ReadAt(ctx, got, 0); err != nil || !bytes.Equal(got, data) {
+		return cmp.Or(err, errors.New("wrong bytes"))
+	}
+	return nil
+}
+
 // Two clients together need a second for what a limit allows in one, under the master after the one that has set it.
+// Each has a directory of its own, since a revocation could exempt it.
 func TestLimitsHold(t *testing.T) {
 	const size, files = 2 * mib, 50
 	c, ctx := startTenant(t, rig.Options{LocalServers: true}), t.Context()
-	takes := func(name string, limit uint64, work func(cl *client.Client, i int) error) {
+	data, other := bytes.Repeat([]byte("12345678"), size/8), c.Client(t)
+	takes := func(name string, limit uint64, work func(cl *client.Client, dir inode.Ino) error) {
 		c.limit(t, name, limit)
 		c.StopMaster()
 		c.StartMaster()
 		c.AwaitServers(3)
-		clients, errs, began := []*client.Client{c.connect(t), c.connect(t)}, make(chan error), time.Now()
-		for i, cl := range clients {
-			go func() { errs <- work(cl, 1+i) }()
+		dirs, errs := map[*client.Client]inode.Ino{}, make(chan error)
+		for i := range 2 {
+			dir, err := other.Make(ctx, wire.Make{Parent: other.Root(), Name: fmt.Sprint(name, i), What: inode.Dir, Mode: 0o755})
+			must(t, err)
+			must(t, write(ctx, open(t, other, dir.Attr.Ino, "old"), data, true))
+			dirs[c.connect(t)] = dir.Attr.Ino
+		}
+		began := time.Now()
+		for cl, dir := range dirs {
+			go func() { errs <- work(cl, dir) }()
 		}
 		must(t, errors.Join(<-errs, <-errs))
 		if took := time.Since(began); took < time.Second/2 || took > latency.Bound(2*time.Second) {
 			t.Errorf("what the limit of %s allows in a second takes %v", name, took)
 		}
 	}
-	data := bytes.Repeat([]byte("12345678"), size/8)
-	write := func(cl *client.Client, i int) error {
-		f := open(t, cl, fmt.Sprint(i))
-		_, err := f.WriteAt(ctx, data, 0, client.WriteFlags{Sync: true})
-		return err
-	}
-	must(t, write(c.Client(t), 0))
-	takes("write", 2*size, write)
-	takes("read", 2*size, func(cl *client.Client, _ int) error {
-		got := make([]byte, size)
-		if _, err := open(t, cl, "0").ReadAt(ctx, got, 0); err != nil || !bytes.Equal(got, data) {
-			return cmp.Or(err, errors.New("wrong bytes"))
-		}
-		return nil
-	})
-	takes("ops", 2*files, func(cl *client.Client, i int) error {
+	takes("write", 2*size, func(cl *client.Client, dir inode.Ino) error { return write(ctx, open(t, cl, dir, "new"), data, true) })
+	takes("read", 2*size, func(cl *client.Client, dir inode.Ino) error { return expect(ctx, open(t, cl, dir, "old"), data) })
+	takes("ops", 2*files, func(cl *client.Client, dir inode.Ino) error {
 		for n := range files {
-			open(t, cl, fmt.Sprint(i, "-", n))
+			open(t, cl, dir, fmt.Sprint(n))
 		}
-		return nil
+		return write(ctx, open(t, cl, dir, "last"), data[:1], true)
 	})
 }
 
-// Under its limit the tenant would need minutes to give each file back.
+// Under its limit the tenant would need minutes to give the file back.
 func TestLimitDelaysNoRevocation(t *testing.T) {
-	c, ctx := startTenant(t, rig.Options{LocalMaster: true, LocalServers: true}), t.Context()
-	data, other := bytes.Repeat([]byte("12345678"), 3*mib), c.Client(t)
-	promptly := func(what string, do func(ctx context.Context) error) {
-		ctx, cancel := context.WithTimeout(ctx, latency.Bound(time.Second))
-		defer cancel()
-		if err := do(ctx); err != nil {
-			t.Fatalf("%s: %v", what, err)
-		}
+	data := bytes.Repeat([]byte("12345678"), 3*mib)
+	for _, name := range []string{"write", "read"} {
+		t.Run(name, func(t *testing.T) {
+			c, ctx := startTenant(t, rig.Options{LocalMaster: true, LocalServers: true}), t.Context()
+			c.limit(t, name, wire.LeastByteRate)
+			ours, done := open(t, c.Client(t), inode.Root, "file"), make(chan error, 1)
+			if name == "read" {
+				must(t, write(ctx, ours, data, true))
+			}
+			theirs := open(t, c.connect(t), inode.Root, "file")
+			if name == "read" {
+				go func() { done <- expect(ctx, theirs, data) }()
+			} else {
+				done <- write(ctx, theirs, data, false)
+			}
+			rig.Eventually(t, "the tenant is throttled", func() bool { return c.throttled(t, name) })
+			prompt, cancel := context.WithTimeout(ctx, latency.Bound(time.Second))
+			defer cancel()
+			must(t, write(prompt, ours, data[:1], true))
+			must(t, expect(ctx, ours, data))
+			c.limit(t, name, 0)
+			must(t, <-done)
+		})
 	}
-	c.limit(t, "write", wire.LeastByteRate)
-	written := open(t, c.connect(t), "file")
-	_, err := written.WriteAt(ctx, data, 0, client.WriteFlags{})
-	must(t, err)
-	rig.Eventually(t, "writes are throttled", func() bool { return c.throttled(t, "write") })
-	file := open(t, other, "file")
-	promptly("a read of what the tenant has written", func(ctx context.Context) error {
-		got := make([]byte, len(data))
-		if _, err := file.ReadAt(ctx, got, 0); err != nil || !bytes.Equal(got, data) {
-			return cmp.Or(err, errors.New("wrong bytes"))
-		}
-		return nil
-	})
-
-	c.limit(t, "read", wire.LeastByteRate)
-	read, done := open(t, c.connect(t), "file"), make(chan error)
-	go func() { _, err := read.ReadAt(ctx, make([]byte, len(data)), 0); done <- err }()
-	rig.Eventually(t, "reads are throttled", func() bool { return c.throttled(t, "read") })
-	promptly("a write to what the tenant reads", func(ctx context.Context) error {
-		_, err := file.WriteAt(ctx, data[:1], 0, client.WriteFlags{Sync: true})
-		return err
-	})
-	c.limit(t, "read", 0)
-	must(t, <-done)
 }
 
 // A job is what the programs of a mount do against a limit.
@@ -174,7 +175,7 @@ var jobs = []job{
 	{"streams that write", "write", 20e6, stream(os.O_WRONLY, mib)},
 	{"streams that read", "read", 20e6, stream(os.O_RDONLY, mib)},
 	{"small synced writes", "write", 1e6, stream(os.O_WRONLY|os.O_SYNC, 16<<10)},
-	{"small reads", "read", 1e6, stream(os.O_RDONLY|syscall.O_DIRECT, 4096)},
+	{"small reads", "read", 400e3, stream(os.O_RDONLY|syscall.O_DIRECT, 4096)},
 	{"creates", "ops", 500, func(t *testing.T, path string) func(int) (int, error) { return creates(t, path+".d") }},
 }
 
@@ -245,7 +246,10 @@ func (j job) measure(t *testing.T, c tenant, program, other string) {
 	t.Logf("%.2f of the limit; a change there by another tenant takes %v", part, took.Round(time.Millisecond))
 	c.limit(t, j.limit, 0)
 	// A mount of 0.4.0 does not know its limits. Its programs fill buffers first, and it asks for slow reads twice.
-	if program == "" && (part > 1.2 || part < 0.8 && latency.Enforced()) || !shown || took > latency.Bound(time.Second) {
-		t.Errorf("that is off; shown as throttled: %v", shown)
+	if program == "" && (part > 1.2 || took > latency.Bound(time.Second) || part < 0.8 && latency.Enforced()) {
+		t.Error("that is off")
+	}
+	if !shown && latency.Enforced() {
+		t.Error("the tenant is not shown as throttled")
 	}
 }
