@@ -32,7 +32,7 @@ func (s *Server) readChanges(r *link.Request) {
 	}
 	who := flowOf(r.Conn(), 0)
 	queue := func() { s.changes.runFor(who, false, func() { s.findChanges(r, q) }) }
-	if a := s.throttle.of(r.Conn(), false); a == nil || !a.holds(who, 0, queue) {
+	if a := s.throttle.of(r.Conn(), false); a == nil || !s.holdRead(a, r.Conn(), who, 0, queue) {
 		queue()
 	}
 }

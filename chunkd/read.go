@@ -58,7 +58,7 @@ func (s *Server) read(r *link.Request) {
 		return
 	}
 	m.Background = m.Background && !wire.IsBound(m.Token) // a guest must not fill the lane of repairs
-	if a := s.throttle.of(r.Conn(), false); a != nil && a.holds(g.flow(), g.price(), g.queue) {
+	if a := s.throttle.of(r.Conn(), false); a != nil && s.holdRead(a, r.Conn(), g.flow(), g.price(), g.queue) {
 		return
 	}
 	if g.batches() {

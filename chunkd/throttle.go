@@ -20,9 +20,11 @@ import (
 const (
 	// chargePatience is how long the leader may take to answer. Without it the server keeps to its part of the limit.
 	chargePatience = 500 * time.Millisecond
-	// unansweredMost is how many bytes of writes may wait for their answers, or a second of the limit if that is more.
+	// unansweredMost is how many bytes of requests may wait for their answers, or a second of the limit if that is more.
 	// Mounts stop long before. One that does not is read no further.
 	unansweredMost = 256 << 20
+	// leastPrice is what the shortest read counts for, so that the above bounds their number.
+	leastPrice = 512
 )
 
 // throttle has the accounts of the limited keys.
@@ -128,7 +130,7 @@ func (a *account) owe(who flow, bytes int) {
 	}
 }
 
-// overrun reports whether more writes wait for their answers than a mount has in flight.
+// overrun reports whether more requests wait for their answers than a mount has in flight.
 func (a *account) overrun() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -174,29 +176,52 @@ func (a *account) pay(leader *link.Conn, c fair.Charge, alone time.Duration, res
 	})
 }
 
-// holdAnswer makes the answer to a write wait for its account, and reports whether it does. Each byte counts once,
-// whether it goes along a chain or to each replica by itself. answered is nil unless the account is overrun.
-func (w *writing) holdAnswer(a *account) (answered chan struct{}, held bool) {
-	bytes := w.size * (1 + len(w.m.Chain)) / max(w.pass.to.Targets.Len(), 1+len(w.m.Chain))
+// hold is account.holds for a request that is under way. While it waits it does not count as load of this server. If the
+// account is overrun, passed is closed when the wait is over; else it is nil.
+func (s *Server) hold(a *account, who flow, bytes int, resume func()) (passed chan struct{}, held bool) {
+	var over chan struct{}
 	if a.overrun() {
-		answered = make(chan struct{})
+		over = make(chan struct{})
 	}
+	s.met.queue.Add(-1)
+	if held = a.holds(who, bytes, func() {
+		s.met.queue.Add(1)
+		if resume(); over != nil {
+			close(over)
+		}
+	}); !held {
+		s.met.queue.Add(1)
+		return nil, false
+	}
+	return over, true
+}
+
+// holdRead reports whether a read has to wait for its account. It runs on the read goroutine.
+func (s *Server) holdRead(a *account, c *link.Conn, who flow, bytes int, resume func()) bool {
+	passed, held := s.hold(a, who, max(bytes, leastPrice), resume)
+	if passed != nil {
+		s.readNoFurther(c, passed)
+	}
+	return held
+}
+
+// holdAnswer is hold for the answer to a write. Each byte counts once, whether it goes along a chain or to each replica by
+// itself.
+func (w *writing) holdAnswer(a *account) (passed chan struct{}, held bool) {
+	bytes := w.size * (1 + len(w.m.Chain)) / max(w.pass.to.Targets.Len(), 1+len(w.m.Chain))
 	w.answers.Add(1)
 	w.refs.Add(1)
 	resume := func() {
 		w.step()
 		w.drop()
-		if answered != nil {
-			close(answered)
-		}
 	}
-	if held = a.holds(flowOf(w.r.Conn(), w.m.Session), bytes, resume); !held {
+	if passed, held = w.s.hold(a, flowOf(w.r.Conn(), w.m.Session), bytes, resume); !held {
 		resume()
 	}
-	return answered, held
+	return passed, held
 }
 
-// readNoFurther keeps the read goroutine of a connection until a write is answered.
+// readNoFurther keeps the read goroutine of a connection until a request has passed its account.
 func (s *Server) readNoFurther(c *link.Conn, answered <-chan struct{}) {
 	s.shelf.push()
 	c.Flush()

@@ -104,7 +104,7 @@ func (w *writing) keepLater() {
 	if err == nil && w.m.Background {
 		segment.Repair{Store: d.store}.Yield()
 	}
-	if err != nil || d.medium != engine.HDD {
+	if err != nil || d.medium != engine.HDD || w.size < backlogFrom {
 		w.keep(false, false)
 		return
 	}

@@ -264,11 +264,14 @@ func (c *Client) ReadWrite() {
 
 // Close writes and commits what is unwritten, ends the session and waits for
 // every goroutine. Its error is the first that lost data, or that ctx was over
-// before all was written. Files that are still open are of no use afterwards.
+// before all was written. Files that are still open are of no use afterwards. Under a limit of its credential it
+// outlasts the deadline of ctx for as long as the servers take what is left.
 func (c *Client) Close(ctx context.Context) error {
 	if c.closing.Swap(true) {
 		return nil
 	}
+	ctx, done := c.outlastLimits(ctx)
+	defer done()
 	err := c.quiesce(ctx)
 	c.nameLosses()
 	if c.LockedOut() != nil {

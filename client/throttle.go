@@ -19,6 +19,9 @@ const (
 	throttledParts = 4 // of a second
 	// settlePatience is how long the answer to new limits waits for what was buffered before.
 	settlePatience = 2 * time.Second
+	// stalledAfter is how long a limit may hold all that is left to write: a large write takes 10 s under the lowest,
+	// and the credential may have to pay for an exemption, or share the limit among many mounts.
+	stalledAfter = 2 * time.Minute
 )
 
 // throttle has what bounds the buffers. Its mu is taken before their locks.
@@ -78,6 +81,35 @@ func (c *Client) unthrottleAfter(conn *link.Conn) {
 		t.rates, t.conn = auth.Rates{}, nil
 		c.resizeBuffers()
 	}
+}
+
+// outlastLimits returns a context that ends with ctx. Under a limit for writes or operations a deadline of ctx ends it
+// only when nothing gets on any more: a limit must not cost accepted writes.
+func (c *Client) outlastLimits(ctx context.Context) (context.Context, context.CancelFunc) {
+	c.throttle.mu.Lock()
+	r := c.throttle.rates
+	c.throttle.mu.Unlock()
+	if r.Write == 0 && r.Ops == 0 {
+		return ctx, func() {}
+	}
+	progress := func() uint64 {
+		ended, _ := c.early.progress()
+		c.budget.mu.Lock()
+		defer c.budget.mu.Unlock()
+		return ended + c.budget.answers
+	}
+	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		defer cancel()
+		last, moved := progress(), time.Now()
+		for ctx.Err() == context.DeadlineExceeded && c.ses.Alive() && time.Since(moved) < stalledAfter &&
+			c.sleep(longer, time.Second) {
+			if now := progress(); now != last {
+				last, moved = now, time.Now()
+			}
+		}
+	})
+	return longer, func() { stop(); cancel() }
 }
 
 // resizeBuffers applies the limits of the machine and of the credential. throttle.mu is held.

@@ -192,7 +192,10 @@ func (l *loop) watchQuestion(s *session, m *wire.Glimpse) (ended func()) {
 
 // callMount sends a request to a connected mount, behind all replies to it. done runs on the loop.
 func (l *loop) callMount(s *session, m, reply wire.Message, done func(error)) {
-	in, answered := l.in, l.throttle.Await(s.forThrottle())
+	in, answered := l.in, func() {}
+	if look, ok := m.(*wire.Glimpse); !ok || look.Sync { // else the mount answers from memory, whatever a limit holds
+		answered = l.throttle.Await(s.forThrottle())
+	}
 	s.replies.flush(l.met, true)
 	s.conn.Start(m, nil, func(r *link.Reply) {
 		err := r.Decode(reply)

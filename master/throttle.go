@@ -3,6 +3,7 @@ package master
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/varvefs/varve/inode"
@@ -87,13 +88,14 @@ func (l *loop) repaying(q *request, ino inode.Ino) bool {
 		return false
 	}
 	if q.repaid == 0 {
-		q.repaid = max(l.throttle.Repaid(q.s.credential()), 1)
+		q.repaid = math.MaxInt64
 	}
+	q.repaid = max(min(q.repaid, l.throttle.Repaid(q.s.forThrottle())), 1) // a later debt is not this request's
 	if q.repaid <= max(l.nanos(), 1) || l.caps.Revoking(ino, q.s.id) || l.attr(ino).Kind != inode.File {
 		q.repaid = 1
 		return false
 	}
-	l.waits.UntilDeadline(conflict.Unmarked(ino), q.repaid, q.again)
+	l.waits.UntilDeadline(conflict.Unmarked(ino), l.nanos(), q.again) // the next tick may find the mount exempt
 	return true
 }
 

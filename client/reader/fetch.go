@@ -23,10 +23,10 @@ const (
 	hedgeMin    = 30 * time.Millisecond
 	hedgeMax    = 300 * time.Millisecond
 
-	// Under a limit a second request would wait as long, and count, too. So it is made only when the server has
-	// answered no read for throttledSilence, or after throttledMost.
-	throttledSilence = 3 * time.Second
-	throttledMost    = 12 * time.Second
+	// Under a limit a second request would wait as long, and count, too. So the watchdog hears of a read after
+	// throttledLate, and another replica is asked only if the server is then known to be sick, or after throttledMost.
+	throttledLate = 3 * time.Second
+	throttledMost = 30 * time.Second
 )
 
 // tellAfter is how long a read may be tried in silence; the pause doubles with each line in the log.
@@ -256,8 +256,11 @@ func (t *attempt) askNext() bool {
 // taken for busy. To ask a second disk for a stream's bytes because the first is busy makes both busier.
 // A stream's request for a Coded chunk waits so on any disk, since all of a run's are timed from its beginning.
 func (t *attempt) queueTime(waited time.Duration) time.Duration {
-	if v := t.order[0]; v.Throttled() && t.asked == 1 {
-		return min(throttledSilence-min(waited, v.Silence()), throttledMost-waited)
+	if v := t.order[t.asked-1]; v.Throttled() && !v.Suspect() {
+		if w := t.r.cfg.Watchdog; w != nil {
+			w.Waits(health.Wait{Chunk: t.loc.Chunk, Replicas: t.loc.Replicas, For: waited})
+		}
+		return min(throttledLate, time.Duration(t.asked)*throttledMost-waited)
 	}
 	if t.stream == nil || t.asked > 1 {
 		return 0
@@ -332,7 +335,7 @@ func (r *Reader) dropAnswers(answers <-chan answer, n int) {
 // hedgeAfter is how long to wait for a read before another replica is asked.
 func hedgeAfter(v *servers.Server) time.Duration {
 	if v.Throttled() {
-		return throttledSilence
+		return throttledLate
 	}
 	return min(max(hedgeFactor*v.Latency(), hedgeMin), hedgeMax)
 }

@@ -164,6 +164,19 @@ func TestLimitDelaysNoRevocation(t *testing.T) {
 	}
 }
 
+// A client that is closed writes what it has accepted, however long its limit makes that take.
+func TestLimitLosesNothingAtClose(t *testing.T) {
+	c, data := startTenant(t, rig.Options{LocalMaster: true, LocalServers: true}), bytes.Repeat([]byte("12345678"), mib/4)
+	c.limit(t, "write", mib)
+	cl := c.connect(t)
+	f := open(t, cl, inode.Root, "file")
+	must(t, write(t.Context(), f, data, false))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+	defer cancel()
+	must(t, cl.Close(ctx))
+	must(t, expect(t.Context(), open(t, c.Client(t), inode.Root, "file"), data))
+}
+
 // A job is what the programs of a mount do against a limit.
 type job struct {
 	name, limit string

@@ -38,10 +38,11 @@ func (m *Manager) Charge(from Server, c *wire.Charge) *wire.ChargeReply {
 	return &wire.ChargeReply{Wait: int64(wait), Servers: uint32(len(limit.payers))}
 }
 
-// Repaid is when, by Host.Nanos, a credential will have earned the bytes that were exempt. Until then its mounts acquire
-// no file: else two of them could take one from each other, and be exempt for ever.
-func (m *Manager) Repaid(credential string) int64 {
-	if t := m.tenants[credential]; t != nil {
+// Repaid is when, by Host.Nanos, the credential of a mount will have earned the bytes that were exempt.
+// Until then its mounts acquire no file: else two of them could take one from each other, and be exempt for ever. It is 0
+// while the mount is exempt.
+func (m *Manager) Repaid(who Mount) int64 {
+	if t := m.tenants[who.Credential]; t != nil && !t.exempts(who.Session) {
 		return int64(t.repaid)
 	}
 	return 0

@@ -35,7 +35,7 @@ func counts(kind wire.Kind) bool {
 // Limits reports whether Hold concerns the mounts of a credential.
 func (m *Manager) Limits(credential string) bool {
 	t := m.tenants[credential]
-	return t != nil && t.ops.Rate > 0
+	return t != nil && (t.ops.Rate > 0 || t.repaid > m.now() || !t.held.Empty())
 }
 
 // Hold reports whether a request has to wait. Then it calls serve later. The requests of a mount keep their order, but
@@ -43,7 +43,7 @@ func (m *Manager) Limits(credential string) bool {
 func (m *Manager) Hold(who Mount, kind wire.Kind, overtakes bool, serve func()) bool {
 	t, q := m.tenants[who.Credential], request{counts(kind), serve}
 	switch {
-	case t == nil || t.ops.Rate == 0 || !q.counts && (overtakes || t.held.Len(who.Session) == 0):
+	case t == nil || !q.counts && (overtakes || t.held.Len(who.Session) == 0):
 		return false
 	case t.exempts(who.Session) || t.held.Empty() && t.opsWait(m.now()) == 0:
 		m.pay(t, q)
@@ -74,11 +74,13 @@ func (t *tenant) exempts(session uint64) bool {
 	return slices.ContainsFunc(t.exempt, func(who Mount) bool { return who.Session == session })
 }
 
+// opsWait is how long operations wait. They do so for bytes that were exempt, too: a new file comes with W, and so with the
+// next exemption.
 func (t *tenant) opsWait(now time.Duration) time.Duration {
 	if t.settling > 0 {
 		return 0
 	}
-	return t.ops.Debt(now)
+	return max(t.ops.Debt(now), t.repaid-now)
 }
 
 func (m *Manager) pay(t *tenant, q request) {
@@ -122,5 +124,5 @@ func (m *Manager) wakeLater(t *tenant) {
 // a revocation would exempt.
 func (m *Manager) MayRunAhead(credential string) bool {
 	t := m.tenants[credential]
-	return t == nil || t.opsWait(m.now()) <= time.Second/time.Duration(max(t.ops.Rate, 1))+wakeEvery
+	return t == nil || t.repaid <= m.now() && t.opsWait(m.now()) <= time.Second/time.Duration(max(t.ops.Rate, 1))+wakeEvery
 }

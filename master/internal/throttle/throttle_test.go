@@ -159,11 +159,18 @@ func TestAwaitedMountIsExempt(t *testing.T) {
 func TestExemptBytesAreRepaid(t *testing.T) {
 	f := newFixture(auth.Rates{Read: 1e6, Write: 1e6})
 	reply := f.Charge(new(server), &wire.Charge{Key: key, Write: true, Exempted: 3.25e6})
-	if want := int64(3 * time.Second); reply.Wait != want || f.Repaid("a") != f.Nanos()+want {
-		t.Errorf("it waits %v, and acquires from %v on", time.Duration(reply.Wait), time.Duration(f.Repaid("a")-f.Nanos()))
+	if want := int64(3 * time.Second); reply.Wait != want || f.Repaid(one) != f.Nanos()+want {
+		t.Errorf("it waits %v, and acquires from %v on", time.Duration(reply.Wait), time.Duration(f.Repaid(one)-f.Nanos()))
 	}
 	if f.Charge(new(server), &wire.Charge{Key: key, Bytes: 1000}).Wait != 0 {
 		t.Error("reads wait for writes")
+	}
+	f.ask(one, wire.KindMake, false, "make", 1)
+	if f.pass(2 * time.Second); !f.Limits("a") || f.count("make") > 0 || f.MayRunAhead("a") {
+		t.Error("the credential gets new files before it has paid for the last")
+	}
+	if f.pass(2 * time.Second); f.Limits("a") || f.count("make") != 1 {
+		t.Error("operations still wait when it has paid")
 	}
 }
 
