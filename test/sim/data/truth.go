@@ -318,6 +318,9 @@ func (t *truth) cutFailed(m *mount, ino inode.Ino) {
 // regained is told that a mount goes on with all that was in doubt.
 func (t *truth) regained(m *mount, a *inode.Attr) {
 	f := t.files[a.Ino]
+	if logged := t.attr(a.Ino).Size; a.Size < logged && m.file(a.Ino).shared {
+		t.w.Failf("%s has regained W on file %d with size %d, and would cut it from %d", m.host, a.Ino, a.Size, logged)
+	}
 	for _, c := range f.open {
 		c.passed = c.passed || c.by != m
 		if c.by == m && c.remnant { // it may come once more, over whatever was seen meanwhile
