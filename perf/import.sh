@@ -3,10 +3,14 @@
 # waits until all is durable. Prints tables. An empty setting leaves its rows out.
 # usage: [TREE=GOROOT/src] [LARGE_MIB=2048] [FILES=200000] [CHANGES=100] [MEMORY='200000 1000000'] perf/import.sh VARVE
 set -euo pipefail
-[ -n "${IMPORT_PRIVATE:-}" ] || IMPORT_PRIVATE=1 exec unshare --net --pid --mount-proc --kill-child "$0" "$@"
+if [ -z "${IMPORT_WORK:-}" ]; then # all daemons and mounts end with the namespaces
+  IMPORT_WORK=$(mktemp -d "${DIR:-/var/tmp/varve}-import-XXXX")
+  trap 'rm -rf --one-file-system "$IMPORT_WORK"' EXIT
+  IMPORT_WORK=$IMPORT_WORK unshare --net --pid --mount-proc --kill-child "$0" "$@"
+  exit
+fi
 : "${TREE=$(go env GOROOT)/src}" "${LARGE_MIB=2048}" "${FILES=200000}" "${CHANGES:=100}" "${MEMORY=200000 1000000}"
-varve=$(realpath "$1") TREE=${TREE:+$(realpath "$TREE")} work=$(mktemp -d "${DIR:-/var/tmp/varve}-import-XXXX")
-trap 'cd /; umount -l "$work"/{mfs,from,varve} 2>/dev/null; kill -9 $(jobs -p) 2>/dev/null; rm -rf --one-file-system "$work"' EXIT
+varve=$(realpath "$1") TREE=${TREE:+$(realpath "$TREE")} work=$(realpath "$IMPORT_WORK")
 cd "$work"
 ip link set lo up
 ip address add 10.77.0.1/24 dev lo # MooseFS refuses 127.0.0.1
@@ -101,6 +105,6 @@ for files in $MEMORY; do
   pass many
   first=$kib
   pass many
-  master=$(awk '/^VmRSS/ { print $2 }' "/proc/$(pidof -s mfsmaster)/status")
+  master=$(ps -o rss= -C mfsmaster | sort -n | tail -1) # the other one writes the changelog
   echo "| $files | $(((first > kib ? first : kib) / 1024)) | $ms | $((master / 1024)) |"
 done

@@ -121,6 +121,8 @@ func move(t *testing.T, seed uint64, dir string) {
 	if out, err := v.killedPass(r, "finish", dir, "--quiet", "1s"); err != nil && !strings.Contains(out, "import is finished") {
 		t.Fatal(err)
 	}
+	must(t, "umount", c.from) // a mount shows the bytes that it has read of a file that was cut and extended since
+	c.mount(c.from, "-o", "ro")
 	v.wantSame(dir)
 	t.Log(must(t, v.program, "import", "verify", "--from", c.from+dir, v.mount+dir))
 	v.refuses("no pass may follow", "run", dir)

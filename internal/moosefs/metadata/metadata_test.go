@@ -67,6 +67,13 @@ func TestRemovalOfGuardedSnapshot(t *testing.T) {
 	}
 }
 
+func TestGrowthKeepsLaterChunks(t *testing.T) {
+	tree := recorded.Tree("CREATE(1,f,1,438,0,0,0,0):2", "WRITE(2,0,1,0):1", "WRITE(2,1,1,0):2", "LENGTH(2,5,0)", "LENGTH(2,67108865,0)")
+	if chunks := tree.AppendChunks(nil, 2); len(chunks) != 2 {
+		t.Error(chunks)
+	}
+}
+
 func TestRefusals(t *testing.T) {
 	r := recorded.Rounds()[0]
 	replace := func(old, new string) []byte { return bytes.Replace(r.After, []byte(old), []byte(new), 1) }

@@ -211,8 +211,12 @@ func (t *Tree) setChunk(n *node, index uint32, id ChunkID) {
 	*t.chunks.at(n.ext + index) = id
 }
 
+// resize keeps the chunks of a file that grows: a mount may have begun one behind the length that it reports.
 func (t *Tree) resize(n *node, size uint64) {
-	n.Size, n.count = size, uint32(min(uint64(n.count), chunksIn(size)))
+	if size < n.Size || size == 0 {
+		n.count = uint32(min(uint64(n.count), chunksIn(size)))
+	}
+	n.Size = size
 }
 
 // Removed lists the files that are in the trash or sustained, in no order, with the paths that they had.

@@ -73,7 +73,7 @@ func (im *Import) lastPass(ctx context.Context, o Ending) error {
 		case len(res.Unreadable) > 0 && !o.SkipUnreadable:
 			return ErrUnreadable
 		case res.Again == 0:
-			return nil
+			return im.base.add(final, 0, 0)
 		case try == lastPasses:
 			return fmt.Errorf("the mount does not show %d files as the metadata has them; mount it again", res.Again)
 		}
@@ -152,9 +152,11 @@ func (im *Import) changes(t metadata.Mounts) *ChangingError {
 			note(im.next, s.Entry)
 		}
 	}
-	for dir, q := range im.next.Quotas {
-		if i, _ := im.next.Find(dir); q != im.base.Quotas[dir] {
-			note(im.next, i)
+	for _, p := range []*pass{im.base, im.next} {
+		for dir := range p.Quotas {
+			if i, _ := p.Find(dir); im.next.Quotas[dir] != im.base.Quotas[dir] {
+				note(p, i)
+			}
 		}
 	}
 	if e.Count == 0 {
@@ -197,6 +199,10 @@ func (im *Import) Complete(ctx context.Context) error {
 			return ErrNotBegun
 		}
 		im.base = base
+	}
+	if !im.base.isFinal {
+		return fmt.Errorf("the directory was made writable without a last pass, so it lacks what MooseFS has changed since %s, "+
+			"and the quotas; import into a new directory, or copy the rest with rsync", time.Unix(int64(im.base.Time), 0).Format(time.DateTime))
 	}
 	im.do("setting the quotas")
 	tool, err := im.Site.Tool(ctx)

@@ -30,7 +30,8 @@ const MinReadAhead = metadata.ChunkSize
 // read is a chunk on its way from a reader to the receiver.
 type read struct {
 	source.Chunk
-	pieces chan []byte // closed after the last one
+	pieces  chan []byte // closed after the last one
+	partial bool        // the copy has other chunks of the file, which stay
 }
 
 func (r *read) tokens() int { return int(r.Length+delta.MaxExtent-1) / delta.MaxExtent }
@@ -113,7 +114,7 @@ func (s *sender) newRead(st *diff.Step) *read {
 	r := &read{Chunk: source.Chunk{
 		Path: s.pass.Path(st.Entry), Ino: s.pass.Entry(st.Entry).Ino, ID: st.Chunk, Index: st.Index, Length: manifest.Within(st.Size, st.Index),
 	}}
-	r.pieces = make(chan []byte, r.tokens())
+	r.pieces, r.partial = make(chan []byte, r.tokens()), st.Common > 0
 	return r
 }
 
@@ -156,7 +157,7 @@ func (s *sender) read(r *read) {
 	})
 	switch {
 	case s.ctx.Err() != nil:
-	case errors.Is(err, source.ErrReplaced):
+	case errors.Is(err, source.ErrReplaced), errors.Is(err, source.ErrGone) && r.partial:
 		err = s.flaws.add(flawStale, uint64(r.Ino), uint64(r.Index))
 	case errors.Is(err, source.ErrGone):
 		err = s.flaws.add(flawGone, uint64(r.Ino), 0)

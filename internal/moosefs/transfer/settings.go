@@ -18,7 +18,7 @@ import (
 // setters share the syncs of the master's changelog.
 const setters = 64
 
-// defineClasses leaves a class of Varve as it is, unless that of MooseFS has changed since the last pass.
+// defineClasses is for those that are new or changed since the last pass.
 func (im *Import) defineClasses(ctx context.Context) error {
 	before := map[string]string{}
 	for _, c := range im.base.Classes {

@@ -138,6 +138,7 @@ const (
 	flawGone       flaw = "gone"       // inode, 0
 	flawUnreadable flaw = "unreadable" // inode, 0
 	flawStale      flaw = "stale"      // inode, index
+	final          flaw = "final"      // 0, 0: the source had not changed after this pass
 	readUntil      flaw = "read"       // the master's version after the last read, 0
 )
 
@@ -155,6 +156,7 @@ type flaws struct {
 	emptied map[metadata.Ino]flaw
 	stale   map[place]bool
 	until   uint64
+	isFinal bool
 }
 
 // load drops a last line that a crash has cut.
@@ -183,6 +185,8 @@ func (f *flaws) note(what flaw, a, b uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch what {
+	case final:
+		f.isFinal = true
 	case readUntil:
 		f.until = max(f.until, a)
 	case flawStale:

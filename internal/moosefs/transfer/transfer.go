@@ -56,8 +56,8 @@ type Config struct {
 	ReadAhead uint64 // bytes
 	Anew      bool   // without the manifest of the newest snapshot, all is copied again
 
-	// DefineClass creates a class. With replace, it changes one that exists.
-	DefineClass func(ctx context.Context, c manifest.Class, replace bool) error
+	// DefineClass creates a class. changed says that it had another definition in the last pass.
+	DefineClass func(ctx context.Context, c manifest.Class, changed bool) error
 	Planned     func(*plan.Plan) // is called before the first pass, and before the last
 	Passed      func(*Result)
 }

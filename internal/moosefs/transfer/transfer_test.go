@@ -275,6 +275,15 @@ func TestFinishRefuses(t *testing.T) {
 	m.wantSame(true)
 }
 
+func TestPromotionIsNoFinish(t *testing.T) {
+	m := newSmallMove(t)
+	ok(t, m.run(bg))
+	m.fails(m.with(func(im *Import, target *receive.Target) error {
+		ok(t, target.Promote(bg, 0))
+		return im.Complete(bg)
+	}), "without a last pass")
+}
+
 func TestWrongMetadataAndLostState(t *testing.T) {
 	m, other := newSmallMove(t), newMoose(t, 1)
 	other.restart([]byte("MFSM NEW"), nil, false)

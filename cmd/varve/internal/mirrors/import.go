@@ -249,7 +249,8 @@ func (im *importing) failedPass(t *receive.Target, cause error) error {
 	return cause
 }
 
-func (im *importing) defineClass(ctx context.Context, c manifest.Class, replace bool) error {
+// defineClass replaces no class: the operator may have given it another rule.
+func (im *importing) defineClass(ctx context.Context, c manifest.Class, changed bool) error {
 	defer im.hideStatus()()
 	tool, err := im.Tool(ctx)
 	if err != nil {
@@ -257,9 +258,11 @@ func (im *importing) defineClass(ctx context.Context, c manifest.Class, replace 
 	}
 	defer tool.Close()
 	entry := classes.OfMooseFS3(c.Name, c.Definition)
-	switch outcome, err := entry.Import(ctx, tool.Target(im.Client.Root()), replace); {
+	switch outcome, err := entry.Import(ctx, tool.Target(im.Client.Root()), false); {
 	case err != nil:
 		return fmt.Errorf("class %s cannot be imported: %w; rename or change it with mfsscadmin", output.Printable(c.Name), err)
+	case outcome == classes.Skipped && changed:
+		im.warn("class %s has changed in MooseFS, but stays as it is in Varve; follow with 'varve class change'", output.Printable(c.Name))
 	case outcome == classes.Skipped:
 		im.say("class %s exists in Varve, and stays as it is", output.Printable(c.Name))
 	default:
