@@ -82,7 +82,7 @@ func (cleaning) Context() context.Context { return context.Background() }
 func open(t *testing.T, cl *client.Client, dir inode.Ino, name string) *client.File {
 	_, f, err := cl.Create(t.Context(), wire.Make{Parent: dir, Name: name, Mode: 0o644}, syscall.O_RDWR)
 	must(t, err)
-	t.Cleanup(func() { f.Close() })
+	t.Cleanup(func() { _ = f.Close() }) // its client may be closed
 	return f
 }
 
