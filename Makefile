@@ -98,7 +98,7 @@ test-race: needs build
 # Cuts the power, breaks disks and lets them lie: every short sequence of changes with far more
 # crash states than "make test", and random runs for TIME. A failure prints how to replay it.
 torture:
-	VARVE_TORTURE=$(TIME) GOGC=300 $(GOTEST) -count=1 -timeout 0 -v -run '^(TestCrashEverywhere|TestStorm)$$' ./segment
+	VARVE_TORTURE=$(TIME) GOGC=300 $(GOTEST) -count=1 -timeout 0 -v -run '^(TestCrashEverywhere|TestCrashDuringReuse|TestStorm)$$' ./segment
 
 # Runs whole clusters in simulation, one from each seed: masters that are elected, and clusters with
 # user data, in turn with credentials, erasure codes and disasters. A failure prints how to replay it.
@@ -115,6 +115,13 @@ SIZE    ?= 100GiB
 CHUNKS  ?= 1000000
 scale:
 	VARVE_SCALE_SIZE=$(SIZE) VARVE_SCALE_CHUNKS=$(CHUNKS) $(GOTEST) -count=1 -timeout 0 -v ./test/scale
+
+# Writes simulated disks of AGED over in four ways, and prints what that costs at each fill. LIVES=hdd/mixed chooses some;
+# VARVE_AGED_SEGMENT=64MiB gives the store the segments of releases up to 0.4.0.
+AGED    ?= 16GiB
+.PHONY: aged
+aged:
+	VARVE_AGED_SIZE=$(AGED) $(GOTEST) -count=1 -timeout 0 -v -run '^TestLives$$/$(LIVES)' ./test/scale
 
 # Placement alone, with 1,000 chunkservers of 12 disks in 25 racks and PLACED chunks: they register, and a rack is lost
 # and repaired. Prints decisions a second, the longest call and memory. 100 million chunks need 3 GiB.
@@ -172,11 +179,12 @@ test-vm: build
 # Looks for wrong bytes in files for the time TORMENT, on a cluster of its own whose processes it kills;
 # or ON="DIR [OTHERDIR]", a directory or two mounts of one file system. CLASS='ec(4,2)' has the files coded, and
 # folded as soon as they rest. FAULTS=leader,snapshot,worker chooses what strikes.
+# FILLED=85 fills the disks to so many percent, and loses one every few minutes.
 TORMENT ?= 2h
 ON      ?=
 FAULTS  ?=
 torment: needs build
-	go run ./test/torment -for $(TORMENT) -log $(DIR)-torment.log -class '$(CLASS)' -faults '$(FAULTS)' $(ON)
+	go run ./test/torment -for $(TORMENT) -log $(DIR)-torment.log -class '$(CLASS)' -faults '$(FAULTS)' -full $(or $(FILLED),0) $(ON)
 
 # The time SITE in the life of a site, as root: eight mounts with builds, logs, a database, shared checkpoints and
 # torment; quotas, limits, trash, snapshots and a mirror; a failover, a reload or a lost disk every three minutes. It

@@ -206,6 +206,8 @@ func (d *disk) state() wire.Disk {
 	if why, slow := d.slow(); slow {
 		w.Slow, w.Error = true, why
 	}
+	cleaning := d.store.Cleaning()
+	w.Amplification, w.Held = uint32(min(100*cleaning.Amplification, 1e9)), cleaning.Holding
 	sc := d.store.Scrubbed()
 	w.Scrub = wire.Scrub{Passes: sc.Passes, Done: sc.Segment, All: sc.Segments, Found: sc.Found, Behind: int64(sc.Behind)}
 	if !sc.Finished.IsZero() {

@@ -52,18 +52,20 @@ func newMeters(set *metrics.Set) *meters {
 
 // diskGauges are what each disk has a gauge of.
 var diskGauges = map[string]func(*disk) float64{
-	"total_bytes":       func(d *disk) float64 { return float64(d.state().Total) },
-	"used_bytes":        func(d *disk) float64 { return float64(d.state().Used) },
-	"free_bytes":        func(d *disk) float64 { return float64(d.state().Free) },
-	"chunks":            func(d *disk) float64 { return float64(d.state().Chunks) },
-	"damaged_chunks":    func(d *disk) float64 { return float64(d.bad.Load()) },
-	"draining":          func(d *disk) float64 { return oneIf(d.admission.get().draining()) },
-	"failed":            func(d *disk) float64 { return oneIf(!d.ok() && !d.opening()) },
-	"slow":              func(d *disk) float64 { return oneIf(d.state().Slow) },
-	"scrub_passes":      func(d *disk) float64 { return float64(d.state().Scrub.Passes) },
-	"scrub_ratio":       func(d *disk) float64 { sc := d.state().Scrub; return float64(sc.Done) / max(1, float64(sc.All)) },
-	"scrub_damages":     func(d *disk) float64 { return float64(d.state().Scrub.Found) },
-	"scrub_end_seconds": func(d *disk) float64 { return float64(d.state().Scrub.Finished) / 1e9 },
+	"total_bytes":         func(d *disk) float64 { return float64(d.state().Total) },
+	"used_bytes":          func(d *disk) float64 { return float64(d.state().Used) },
+	"free_bytes":          func(d *disk) float64 { return float64(d.state().Free) },
+	"chunks":              func(d *disk) float64 { return float64(d.state().Chunks) },
+	"damaged_chunks":      func(d *disk) float64 { return float64(d.bad.Load()) },
+	"draining":            func(d *disk) float64 { return oneIf(d.admission.get().draining()) },
+	"failed":              func(d *disk) float64 { return oneIf(!d.ok() && !d.opening()) },
+	"slow":                func(d *disk) float64 { return oneIf(d.state().Slow) },
+	"amplification_ratio": func(d *disk) float64 { return float64(d.state().Amplification) / 100 },
+	"held_by_cleaning":    func(d *disk) float64 { return oneIf(d.state().Held) },
+	"scrub_passes":        func(d *disk) float64 { return float64(d.state().Scrub.Passes) },
+	"scrub_ratio":         func(d *disk) float64 { sc := d.state().Scrub; return float64(sc.Done) / max(1, float64(sc.All)) },
+	"scrub_damages":       func(d *disk) float64 { return float64(d.state().Scrub.Found) },
+	"scrub_end_seconds":   func(d *disk) float64 { return float64(d.state().Scrub.Finished) / 1e9 },
 }
 
 func oneIf(b bool) float64 {

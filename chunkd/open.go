@@ -164,13 +164,14 @@ func random() uint64 {
 // there are enough of them to clean one while others fill.
 const (
 	minSegment  = 4 << 20
-	maxSegment  = 64 << 20
+	maxSegment  = 16 << 20
 	segmentsMin = 64
+	usualFrom   = 4 << 30 // bytes of a store that gets the segments and containers of package segment
 )
 
 // segmentSize chooses the size of the segments of a new store, in bytes.
 func segmentSize(cfg *Config) uint32 {
-	if cfg.SegmentSize != 0 || cfg.Limit == 0 {
+	if cfg.SegmentSize != 0 || cfg.Limit == 0 || cfg.Limit >= usualFrom {
 		return cfg.SegmentSize
 	}
 	size := uint32(maxSegment)

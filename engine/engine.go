@@ -123,6 +123,13 @@ type Discarder interface {
 	Discard(off, n int64) error
 }
 
+// Trimmer is a [File] that can tell an SSD which bytes are not needed.
+type Trimmer interface {
+	// Trim does so for [off, off+n), which reads as before or as zero from then on. Its space stays reserved, unless
+	// the error is syscall.ENOSPC. On a file system it reaches the device if that is mounted with "discard".
+	Trim(off, n int64) error
+}
+
 // Disk is a set of files on one device. All methods may be called from several
 // goroutines.
 type Disk interface {

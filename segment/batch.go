@@ -21,6 +21,9 @@ const (
 	padBelow    = 64 << 10  // bytes of a frame that zeros are written behind
 )
 
+// promptMost is how soon after a write a program syncs it.
+const promptMost = iosched.Nanos(10 * time.Millisecond)
+
 var errDoubtful = errors.New("another write to the file failed before the flush")
 
 // batcher is the state of the batches. Guarded by Store.mu.
@@ -47,14 +50,21 @@ type flushBatch struct {
 }
 
 // flightMost is how many frames a head may have in flight.
-// They span two segments at most, but for the smallest: a failed flush costs each of them.
+// They span four segments at most, but for the smallest: a failed flush costs each of them.
 func (fl *frameLog) flightMost(h *head) int {
 	s := fl.s
 	frames := fl.batches.frames
-	if h.n != headBulk {
+	switch h.n {
+	case headSmall:
 		frames /= 3
+	case headClean:
+		frames -= frames / 3
 	}
-	return max(maxFlight, min(frames, int(s.segSize/s.frameMax)))
+	most := int(s.segSize / s.partMax)
+	if s.segSize >= largeSegment {
+		most *= 3
+	}
+	return max(maxFlight, min(frames, most))
 }
 
 // full reports whether a head takes no further frame now. mu is held.
@@ -115,7 +125,7 @@ func (fl *frameLog) sendDirectly(h *head) {
 		}
 		fl.carry(f, engine.WriteSync)
 		s.sched.submit = append(s.sched.submit, submission{f.seg.file, &f.io.op})
-		if f.data && h.n != headClean {
+		if f.data && f.prompt && h.n != headClean {
 			s.sched.queue.Request(s.sched.now(), true)
 			fl.pad(f)
 		}

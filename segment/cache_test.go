@@ -78,7 +78,7 @@ func (w *world) spoilMaps() {
 		spoil(r.place)
 	}
 	for _, g := range w.s.segs {
-		spoil(g.list)
+		spoil(g.place())
 	}
 }
 
@@ -128,8 +128,8 @@ func TestMapLost(t *testing.T) {
 		w.must(w.s.checkpoints.take(false))
 		place := w.s.index.find(2).place
 		w.disk.Poke(blobs.Name(place.File), int64(place.Off), []byte("???"))
-		was := w.disk.Peek(told.file.Name(), told.base, int(w.s.segSize))
-		w.disk.Poke(told.file.Name(), told.base, make([]byte, w.s.segSize))
+		was := w.disk.Peek(told.file.Name(), told.base(), int(w.s.segSize))
+		w.disk.Poke(told.file.Name(), told.base(), make([]byte, w.s.segSize))
 		if _, err := w.s.Read(2, 0, 99, 0, make([]byte, 100), nil); !errors.Is(err, status.Corrupt) || !slices.Equal(events(w.s), []chunk.ID{2}) {
 			t.Fatalf("read: %v; or it was not announced", err)
 		}
@@ -139,9 +139,9 @@ func TestMapLost(t *testing.T) {
 			w.delete(2)
 		}
 		w.disk.Drain()
-		w.disk.Poke(told.file.Name(), told.base, was)
+		w.disk.Poke(told.file.Name(), told.base(), was)
 		for _, g := range []*segment{source, told} {
-			if g.evict = true; !w.s.cleaner.clean() || g.state != segFree || g.live != 0 {
+			if w.s.picker.evict(g); !w.s.cleaner.clean() || g.state != segFree || g.live != 0 {
 				t.Fatalf("segment %d is %v with %d live bytes", g.n, g.state, g.live)
 			}
 		}

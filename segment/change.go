@@ -20,7 +20,11 @@ func (s *Store) Sync(ids []chunk.ID) error {
 	var frames []*frame
 	for _, id := range ids {
 		if r := s.index.find(id); r != nil {
-			if f := s.frames.frameOf(r); f != nil && (len(frames) == 0 || frames[len(frames)-1] != f) {
+			f := s.frames.frameOf(r)
+			if f != nil && f.lastChunk == id && s.sched.now()-f.lastWrite < promptMost {
+				f.prompt = true
+			}
+			if f != nil && (len(frames) == 0 || frames[len(frames)-1] != f) {
 				s.frames.want(f)
 				frames = append(frames, f)
 			}
@@ -32,7 +36,7 @@ func (s *Store) Sync(ids []chunk.ID) error {
 		return err
 	}
 	for _, f := range frames {
-		if err := (Ticket{f}).Wait(); err != nil {
+		if err := (Ticket{f}).wait(false); err != nil {
 			return err
 		}
 	}
@@ -123,7 +127,7 @@ func (s *Store) Delete(ids []chunk.ID) error {
 	}
 	s.unlock()
 	for f := range frames {
-		if err := (Ticket{f}).Wait(); err != nil {
+		if err := (Ticket{f}).wait(false); err != nil {
 			return err
 		}
 	}
@@ -171,6 +175,7 @@ func (s *Store) delete(id chunk.ID, most chunk.Version) (*frame, error) {
 	}
 	s.log1(f, &entry{kind: kindDelete, chunk: id, lsn: s.nextLSN()}, nil)
 	s.dropStream(streamKey{chunk: id})
+	delete(s.defrag.noted, id)
 	s.frames.want(f)
 	return f, nil
 }

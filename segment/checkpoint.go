@@ -22,8 +22,9 @@ import (
 type checkpointer struct {
 	s        *Store
 	resident resident
-	maps     *blobs.Writer // of the goroutine that is taking one
-	paced    bool          // the same
+	maps     *blobs.Writer          // of the goroutine that is taking one
+	paced    bool                   // the same
+	ahead    map[blobs.Place][]byte // the same: maps that it moves
 
 	// Guarded by Store.mu.
 	taking  bool
@@ -47,12 +48,13 @@ type resident struct {
 var usualResident = resident{segments: 32, ids: 12, atStart: 8 << 20}
 
 const (
-	closeAfter  = 8       // segments that must have been opened for Close to take the first checkpoint
-	tailMost    = 128     // segments that are opened between two checkpoints
-	seeksMost   = 800     // that a start needs beside those
-	changedHigh = 1 << 20 // records
-	retryAfter  = 30 * time.Second
-	compactMost = 256 << 20 // bytes of maps that one checkpoint moves
+	closeAfter    = 8       // segments that must have been opened for Close to take the first checkpoint
+	tailMost      = 128     // segments that are opened between two checkpoints
+	seeksMost     = 800     // that a start needs beside those
+	changedHigh   = 1 << 20 // records
+	retryAfter    = 30 * time.Second
+	compactMost   = 256 << 20 // bytes of maps that one checkpoint moves
+	readAheadMost = 32 << 20  // of those that it reads before it begins
 )
 
 // due says whether it is time for a checkpoint: when the cache needs one, or a start would take long. mu is held.
@@ -61,11 +63,23 @@ func (c *checkpointer) due() bool {
 	if c.taking || s.short.on || s.usable() != nil || now.Before(c.retry) {
 		return false
 	}
-	least := max(4, int(s.segSize>>21)) // 2 GiB of log are worth the flushes
+	least := 4
+	if s.segSize >= largeSegment {
+		least = max(least, 2<<30/int(s.segSize)) // 2 GiB of log are worth the flushes
+	}
 	return c.urgent || c.opened >= min(max(least, len(s.segs)/16), tailMost) ||
 		x.cache.dirty.len > 0 && x.dirtyBytes() > x.cache.budget/2 ||
 		x.changes.records.len+len(x.changes.gone) >= changedHigh ||
 		c.seeks+len(x.changes.regions) >= seeksMost && !now.Before(c.rest)
+}
+
+// crowded reports whether the superblock's list of changed segments is about to overflow, after which a start would look
+// at all segments. A checkpoint is due then. mu is held.
+func (c *checkpointer) crowded() bool {
+	n := len(c.s.super.root.changed)
+	crowded := n > changedMost-4*passMost && n < changedMost && !c.s.short.on && !time.Now().Before(c.retry)
+	c.urgent = c.urgent || crowded && !c.taking
+	return crowded
 }
 
 // dueAtClose says whether Close takes one. mu is held.
@@ -152,6 +166,7 @@ func (c *checkpointer) take(paced bool) error {
 	return c.exclusively(func() error {
 		began := time.Now()
 		c.paced = paced
+		defer func() { c.ahead = nil }()
 		file, err := c.openDirectory()
 		if err != nil {
 			return err
@@ -169,6 +184,7 @@ func (c *checkpointer) take(paced bool) error {
 			return err
 		}
 		c.s.stat.checkpoints.Inc()
+		c.s.wakeKeeper() // see crowded
 		c.s.log.Debug("checkpoint", "disk", fmt.Sprintf("%016x", c.s.diskID), "directory", a.pages.generation, "whole", a.whole,
 			"bytes", a.pages.off-start, "maps", len(a.saved), "took", time.Since(began))
 		return c.removeUnused(a)
@@ -213,15 +229,22 @@ func (c *checkpointer) markSparse() []uint32 {
 	if len(sparse) == 0 {
 		return nil
 	}
+	moving, bytes := make(map[blobs.Place]uint64), 0
 	for n := range x.dir.used.all() {
-		if slices.Contains(sparse, x.dir.at(n).place.File) {
+		if r := x.dir.at(n); slices.Contains(sparse, r.place.File) {
 			x.changes.records.add(n)
+			if bytes += int(r.place.Size) + 64; s.sched.hdd && bytes <= readAheadMost {
+				moving[r.place] = uint64(r.id)
+			}
 		}
 		if n%(4*directoryPage) == 0 {
 			s.unlock()
 			s.mu.Lock()
 		}
 	}
+	s.unlock()
+	c.ahead = x.files.ReadMany(moving) // in the order of their records each would cost a seek
+	s.mu.Lock()
 	return sparse
 }
 
@@ -266,7 +289,7 @@ func (c *checkpointer) saveSegments(p *snapshot) {
 	}
 	p.segments = p.segments[:0]
 	for _, g := range s.segs {
-		if !g.dirty && !p.whole && !slices.Contains(p.sparse, g.list.File) {
+		if !g.dirty && !p.whole && !slices.Contains(p.sparse, g.place().File) {
 			continue
 		}
 		v := g.saved(spare.has(g.n))
@@ -331,7 +354,7 @@ func (c *checkpointer) writeSegment(a *attempt, g *savedSegment) (err error) {
 			g.chunks, g.list = ids, blobs.Place{}
 		}
 	}
-	if g.was == wasSealed && !g.bad && len(g.chunks) > c.resident.ids {
+	if _, few := packList(g.chunks); g.was == wasSealed && !g.bad && (!few || len(g.chunks) > c.resident.ids) {
 		if g.list, err = c.maps.Append(listKey(g.n), appendIDs(nil, g.chunks)); err != nil {
 			return err
 		}
@@ -347,8 +370,10 @@ func (c *checkpointer) writeRecord(a *attempt, t *takenRecord) (err error) {
 	if t.saved != nil {
 		if t.saved.changed {
 			t.place = blobs.Place{}
-		} else if t.extents, err = s.index.files.Read(t.place, uint64(t.id)); err != nil {
-			s.resave(t.id)
+		} else if t.extents = c.ahead[t.place]; t.extents == nil {
+			if t.extents, err = s.index.files.Read(t.place, uint64(t.id)); err != nil {
+				s.resave(t.id)
+			}
 		}
 		if t.extents != nil {
 			if t.place, err = c.maps.Append(uint64(t.id), t.extents); err != nil {
@@ -410,12 +435,13 @@ func (c *checkpointer) finish(a *attempt, ok bool) {
 	x.snap = nil
 	for i := range a.segments {
 		v := &a.segments[i]
-		if g := s.segs[v.n]; !ok {
+		g := s.segs[v.n]
+		if !ok {
 			g.dirty = true
 		} else if v.moved && g.inLog() && g.lsn == v.lsn {
-			s.relist(g, v.list)
-			g.chunks = nil
+			s.relist(g, v.list, nil)
 		}
+		g.rest()
 	}
 	if !ok {
 		x.keepChanges(&a.changes)

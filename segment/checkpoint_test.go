@@ -242,12 +242,12 @@ func checkpointed(t *testing.T) *world {
 func TestSealDamagedBehindCheckpoint(t *testing.T) {
 	w := checkpointed(t)
 	file := func(g *segment, off uint32) {
-		w.disk.Poke(g.file.Name(), g.base+int64(off), []byte("varve!!!"))
+		w.disk.Poke(g.file.Name(), g.base()+int64(off), []byte("varve!!!"))
 	}
 	file(w.one(segOpen), 100)
 	for _, g := range w.s.segs {
 		if g.state == segSealed {
-			tr, err := decodeTrailer(w.disk.Peek(g.file.Name(), g.base+int64(w.s.segSize)-blockSize, blockSize), w.s.segSize)
+			tr, err := decodeTrailer(w.disk.Peek(g.file.Name(), g.base()+int64(w.s.segSize)-blockSize, blockSize), w.s.segSize)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -27,7 +27,9 @@ func TestFailingWorkIsReported(t *testing.T) {
 		checks.Prepare:    func(s *Store) { s.prepareOne() },
 		checks.Clean: func(s *Store) {
 			for _, g := range s.segs {
-				g.evict = g.emptiable()
+				if g.emptiable() {
+					s.picker.evict(g)
+				}
 			}
 			s.cleaner.clean()
 		},

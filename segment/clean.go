@@ -1,9 +1,9 @@
 package segment
 
 import (
+	"cmp"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
@@ -12,99 +12,229 @@ import (
 	"github.com/varvefs/varve/status"
 )
 
-// The cleaner makes free segments out of sealed ones: what is alive in the victim is
-// logged again through the clean head, with the sums it was stored with, and the victim
-// is marked free when that, and everything that made the rest of it dead, is durable.
-// A moved entry tells only which bytes lie where now. It is logged when the index still
-// names the old place, under the same mu, so that no write in between is undone.
+// The cleaner makes free segments out of sealed ones. A pass takes several victims, which share its flushes. What is
+// alive in them is logged again through the clean head, chunk after chunk and with the sums it was stored with
+// (move.go). So the pieces of a chunk come together, and later die together. The victims are marked free when that, and
+// everything that made the rest of them dead, is durable.
 
 // cleaner is the state of the keeper's cleaning. Guarded by Store.mu.
 type cleaner struct {
 	s *Store
 
-	plan  []*segment // to be emptied next, for want of room
-	dead  []*segment // with next to nothing alive, as the last search found them
-	moves []move     // of shared bytes out of the segment that is being emptied
-
-	stuck     bool  // it found nothing that gives room
-	futile    int   // segments emptied since there was progress
-	mostFree  int   // free segments when there was
-	leastLive int64 // live bytes when there was
+	from  bitset   // the segments that bytes are moved out of
+	only  chunk.ID // not 0: they are not emptied, and only the bytes of this chunk are moved
+	moves []move   // of shared bytes
+	runs  []span   // what a hard disk has yet to read of them
+	claim int      // free segments that others must leave for this pass, beyond the usual
 }
 
-// clean empties one segment if that is worth while, and tells whether it did.
+// victim is a segment of a pass.
+type victim struct {
+	g   *segment
+	ids []chunk.ID // that it has entries of
+}
+
+// yieldEvery is after how many chunks a pass lets others have Store.mu.
+const yieldEvery = 256
+
+// clean makes a pass if that is worth while, and tells whether it did.
 func (c *cleaner) clean() bool {
 	s := c.s
 	s.mu.Lock()
 	defer s.unlock()
-	g := c.victim()
-	if g == nil || c.announce(g) != nil {
+	picked := s.picker.pick()
+	if len(picked) == 0 {
 		return false
 	}
-	g.state = segCleaning
-	s.emptying(g)
-	defer s.rested()
-	ids, err := s.chunksOf(g)
-	if err == nil {
-		err = c.empty(g, ids)
-	}
-	if errors.Is(err, status.Busy) || noDescriptors(err) {
-		g.state = segSealed // it is tried again
+	defer func() {
+		c.runs, c.claim = nil, 0
+		s.rested()
+	}()
+	pass, err := c.prepare(picked)
+	from := victimSegments(pass)
+	if c.announce(from) != nil {
 		return false
 	}
-	if err == nil {
-		s.unlock()
-		err = s.markFree(g, !g.unsealed || !g.begun)
-		s.mu.Lock()
-		if err != nil && !g.retired {
-			g.retired = true
-			s.frames.retired++
-		}
-		if err != nil && g.list.Size != 0 { // the mark may be there, and then the list cannot be made again
-			g.chunks, g.dirty = ids, true
-			s.relist(g, blobs.Place{})
-		}
+	for _, g := range from {
+		g.state = segCleaning
 	}
-	s.checks.Report(checks.Clean, err)
+	if err == nil {
+		err = c.empty(pass)
+	}
 	if err != nil {
-		g.state = segBad
-		if s.usable() == nil {
-			s.log.Error("segment cannot be emptied", "disk", s.diskID, "segment", g.n, "error", err)
-		}
-		return s.usable() == nil
+		return c.failed(from, err)
 	}
-	c.emptied(g, ids)
-	s.stat.cleaned.Inc()
-	if g.retired {
-		g.state = segBad
-		return true
+	s.unlock()
+	errs := s.markAllFree(from)
+	s.mu.Lock()
+	s.checks.Report(checks.Clean, errors.Join(errs...))
+	// The highest first, so that a head takes neighbours in their order.
+	for _, i := range highestFirst(from) {
+		c.release(pass[i], errs[i])
+		s.unlock()
+		s.mu.Lock()
 	}
-	g.state = segFree
-	s.free.put(g)
-	if c.futile++; s.freeSegments() > c.mostFree || s.index.live < c.leastLive {
-		c.progress()
-	}
-	s.changed.Broadcast()
-	return true
+	return s.usable() == nil
 }
 
-// announce lists the segment that is to be emptied in the superblock, with those that are likely to follow. mu is held;
-// it is given up.
-func (c *cleaner) announce(victim *segment) error {
-	if victim.announced {
+func victimSegments(pass []victim) (list []*segment) {
+	for _, v := range pass {
+		list = append(list, v.g)
+	}
+	return list
+}
+
+// highestFirst returns the indexes of segments by their falling numbers.
+func highestFirst(list []*segment) []int {
+	order := make([]int, len(list))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortFunc(order, func(a, b int) int { return cmp.Compare(list[b].n, list[a].n) })
+	return order
+}
+
+// prepare returns as many of the picked segments as there is room and memory for. An error is that of the only one.
+// mu is held; it is given up.
+func (c *cleaner) prepare(picked []*segment) (pass []victim, err error) {
+	s := c.s
+	live, cached := int64(0), 0
+	for _, g := range picked {
+		live += g.live
+	}
+	s.emptying(len(picked), live)
+	live = 0
+	for _, g := range picked {
+		ids, err := s.chunksOf(g)
+		if err != nil && len(pass) == 0 {
+			return []victim{{g: g}}, err
+		}
+		if c.outlives(g, ids, pass) {
+			break
+		}
+		runs, bytes := c.runsOf(g, ids)
+		claim := int(max(live+g.live-1, 0) / s.payload())
+		if len(pass) > 0 && (err != nil || cached+bytes > s.ahead.cache.budget/8*7 ||
+			claim > c.claim && s.free.atHand() < dataFloor+claim) {
+			break
+		}
+		if len(pass) > 0 {
+			c.claim = claim
+		}
+		pass, c.runs = append(pass, victim{g, ids}), append(c.runs, runs...)
+		live, cached = live+g.live, cached+bytes
+	}
+	s.emptying(len(pass), live)
+	return pass, nil
+}
+
+// outlives reports whether g has the deletion of a chunk that only the last victim has other entries of. The next pass
+// can drop that; this one would have to move it. mu is held.
+func (c *cleaner) outlives(g *segment, ids []chunk.ID, pass []victim) bool {
+	if len(pass) == 0 || g.head != headSmall {
+		return false
+	}
+	return slices.ContainsFunc(ids, func(id chunk.ID) bool {
+		r := c.s.index.find(id)
+		_, there := slices.BinarySearch(pass[len(pass)-1].ids, id)
+		return there && r != nil && !r.alive() && r.state == g.n && r.refs == 2
+	})
+}
+
+// runsOf returns the reads with which a hard disk gets what is alive in a segment. mu is held; it is given up.
+func (c *cleaner) runsOf(g *segment, ids []chunk.ID) (runs []span, bytes int) {
+	s := c.s
+	if !s.sched.hdd || g.live == 0 {
+		return nil, 0
+	}
+	for i, id := range append(s.index.sharers(g.n), ids...) {
+		if i%yieldEvery == yieldEvery-1 {
+			s.unlock()
+			s.mu.Lock()
+		}
+		if s.load(id) != nil || s.index.find(id) == nil { // moveAll meets the error again
+			continue
+		}
+		l := s.index.all(s.index.find(id).extents())
+		for k := range l {
+			if l[k].seg != g.n {
+				continue
+			}
+			if e := s.index.unpack(&l[k]); !e.zero() {
+				runs = append(runs, (&source{extent: e, g: g}).span())
+			}
+		}
+	}
+	return join(runs, s.frameMax+headerSize, min((runParts+1)*s.partMax, uint32(s.ahead.cache.budget/3)))
+}
+
+// announce lists the segments that are to be emptied in the superblock. mu is held; it is given up.
+func (c *cleaner) announce(victims []*segment) error {
+	list := slices.DeleteFunc(slices.Clone(victims), func(g *segment) bool { return g.announced })
+	if len(list) == 0 {
 		return nil
 	}
-	var list []*segment
-	for _, g := range slices.Concat([]*segment{victim}, c.plan, c.dead) {
-		if !g.announced && g.emptiable() {
-			g.announced, list = true, append(list, g)
-		}
+	for _, g := range list {
+		g.announced = true
 	}
 	err := c.s.announceSegments(list)
 	for _, g := range list {
 		g.announced = err == nil
 	}
 	return err
+}
+
+// failed ends a pass whose victims could not be emptied, and tells whether the keeper may go on. mu is held.
+func (c *cleaner) failed(victims []*segment, err error) bool {
+	s := c.s
+	again := errors.Is(err, status.Busy) || noDescriptors(err)
+	if !again && len(victims) == 1 {
+		s.checks.Report(checks.Clean, err)
+		c.spoil(victims[0], err)
+		return s.usable() == nil
+	}
+	for _, g := range victims {
+		g.state = segSealed
+		if s.picker.note(g); !again {
+			s.picker.evict(g) // that shows which of them is to blame
+		}
+	}
+	return !again && s.usable() == nil
+}
+
+// spoil sets a segment aside that could not be emptied. mu is held.
+func (c *cleaner) spoil(g *segment, err error) {
+	s := c.s
+	if g.state = segBad; s.usable() == nil {
+		s.log.Error("segment cannot be emptied", "disk", s.diskID, "segment", g.n, "error", err)
+	}
+}
+
+// release makes an empty victim a free segment, unless the writing of its marks has failed with err. mu is held.
+func (c *cleaner) release(v victim, err error) {
+	s, g := c.s, v.g
+	if err != nil {
+		if !g.retired {
+			g.retired = true
+			s.frames.retired++
+		}
+		if g.list[0] == listSaved { // the mark may be there, and then the list cannot be made again
+			g.dirty = true
+			s.relist(g, blobs.Place{}, v.ids)
+		}
+		c.spoil(g, err)
+		return
+	}
+	c.emptied(g, v.ids)
+	s.stat.cleaned.Inc()
+	if g.retired {
+		g.state = segBad
+		return
+	}
+	g.state, s.pacing.promised = segFree, max(0, s.pacing.promised-1)
+	s.free.put(g)
+	s.picker.freed(g)
+	s.changed.Broadcast()
 }
 
 // emptied takes a segment that was marked free out of the books. A deletion that it told
@@ -122,75 +252,75 @@ func (c *cleaner) emptied(g *segment, ids []chunk.ID) {
 		s.unmention(g, id)
 	}
 	s.forgetLive(g)
-	s.relist(g, blobs.Place{})
-	g.chunks, g.unsealed, g.evict, g.announced = nil, false, false, false
+	s.relist(g, blobs.Place{}, nil)
+	s.ahead.cache.forget(g)
+	g.writing, g.unsealed, g.evict, g.announced = nil, false, false, false
 }
 
-// progress notes that cleaning is not in vain. mu is held.
-func (c *cleaner) progress() {
-	s := c.s
-	c.futile, c.mostFree, c.leastLive = 0, s.freeSegments(), s.index.live
-}
-
-// emptiable tells whether the cleaner may take a segment: one that is sealed and all
-// durable, or one that damage kept from being emptied, when nothing in it is alive.
-func (g *segment) emptiable() bool {
-	full := g.state == segSealed || g.state == segBad && !g.retired && g.live == 0 && g.inLog()
-	return full && g.pending == 0 && len(g.flight) == 0
-}
-
-// follows tells whether g has frames that were written again, or follow the last frame,
-// of a segment that is not sealed on disk: without them recovery would take that one's
-// end for a loss.
-func (g *segment) follows(unsealed []*segment) bool {
-	for _, o := range unsealed {
-		if o != g && o.head == g.head && g.first <= o.last+1 && g.last >= o.first {
-			return true
-		}
-	}
-	return false
-}
-
-// empty takes all that is alive out of g, which has entries of the given chunks, and returns when g holds nothing any more that
-// a crash could need. mu is held; it is given up for I/O and to wait.
-func (c *cleaner) empty(g *segment, ids []chunk.ID) error {
-	s := c.s
-	c.forgetMoves(g)
+// empty takes all that is alive out of the victims, and returns when they hold nothing any more that a crash could need.
+// mu is held; it is given up for I/O and to wait.
+func (c *cleaner) empty(pass []victim) error {
+	s, from := c.s, victimSegments(pass)
+	c.begin(from, 0)
 	for {
-		left, err := c.moveAll(g, ids)
+		left, err := c.moveAll(c.chunksIn(pass))
 		if err != nil {
 			return err
 		}
 		if !left && s.index.inexact {
-			delete(s.index.shares, g.n) // a map that was lost is still counted
+			for _, g := range from {
+				delete(s.index.shares, g.n) // a map that was lost is still counted
+			}
 		}
-		if s.index.shares[g.n] == nil {
+		if !slices.ContainsFunc(from, func(g *segment) bool { return s.index.shares[g.n] != nil }) {
 			break
 		}
 		if err := s.frames.settle(); err != nil { // then others may be told where bytes are that they share
 			return err
 		}
 	}
-	// What is dead in g may be so by entries that are not durable yet.
+	// What is dead in them may be so by entries that are not durable yet.
 	if err := s.frames.settle(); err != nil {
 		return err
 	}
-	for g.pins > 0 {
-		s.wait()
+	for _, g := range from {
+		for g.pins > 0 {
+			s.wait()
+		}
 	}
 	return s.testify()
 }
 
-// moveAll moves what all chunks have in g, and tells whether some wait for shared bytes that others have taken along.
-// mu is held; it is given up.
-func (c *cleaner) moveAll(g *segment, ids []chunk.ID) (left bool, err error) {
+// chunksIn returns the chunks that may have something in the victims, in the order in which they are moved. Of those that
+// share bytes the youngest takes them along: it is the one that programs read. mu is held; it is given up.
+func (c *cleaner) chunksIn(pass []victim) []chunk.ID {
+	var sharers, ids []chunk.ID
+	for _, v := range pass {
+		sharers, ids = append(sharers, c.s.index.sharers(v.g.n)...), append(ids, v.ids...)
+	}
+	c.s.unlock()
+	defer c.s.mu.Lock()
+	slices.SortFunc(sharers, func(a, b chunk.ID) int { return cmp.Compare(b, a) })
+	slices.Sort(ids)
+	return append(slices.Compact(sharers), slices.Compact(ids)...)
+}
+
+// moveAll moves what some chunks have in the victims, and tells whether some wait for shared bytes that others have
+// taken along. mu is held; it is given up.
+func (c *cleaner) moveAll(ids []chunk.ID) (left bool, err error) {
 	s := c.s
 	var errs []error
-	for _, id := range append(s.index.sharers(g.n), ids...) {
+	for i, id := range ids {
+		if i%yieldEvery == yieldEvery-1 {
+			s.unlock()
+			s.mu.Lock()
+		}
 		err := s.pin(id)
 		if err == nil {
-			err = c.moveChunk(g, id)
-			left = left || s.index.inexact && c.holdsIn(g, id)
+			if err = c.moveChunk(id); err == nil && c.only == 0 {
+				err = c.moveState(id)
+			}
+			left = left || s.index.inexact && c.holdsIn(id)
 			s.index.unpin(id)
 		}
 		if err != nil {
@@ -202,11 +332,11 @@ func (c *cleaner) moveAll(g *segment, ids []chunk.ID) (left bool, err error) {
 	return left, errors.Join(errs...)
 }
 
-// holdsIn tells whether a chunk, or a copy of it in the making, has an extent in g. mu is held.
-func (c *cleaner) holdsIn(g *segment, id chunk.ID) bool {
+// holdsIn tells whether a chunk, or a copy of it in the making, has an extent in the victims. mu is held.
+func (c *cleaner) holdsIn(id chunk.ID) bool {
 	s := c.s
 	in := func(b *body) bool {
-		return b != nil && slices.ContainsFunc(s.index.all(b), func(p packed) bool { return p.seg == g.n })
+		return b != nil && slices.ContainsFunc(s.index.all(b), func(p packed) bool { return c.from.has(p.seg) })
 	}
 	for _, imp := range s.imports {
 		if imp.id == id && in(&imp.body) {
@@ -216,8 +346,8 @@ func (c *cleaner) holdsIn(g *segment, id chunk.ID) bool {
 	return in(s.bodyOf(id, nil))
 }
 
-// testify makes sure that a frame outside of the victim says how far all heads are
-// durable now. Else recovery could count on frames of the victim to know that those
+// testify makes sure that a frame outside of the victims says how far all heads are
+// durable now. Else recovery could count on frames of theirs to know that those
 // behind them are no torn tail. mu is held; it is given up to wait.
 func (s *Store) testify() error {
 	for {
@@ -238,306 +368,13 @@ func (s *Store) testify() error {
 				f.lsn = s.nextLSN()
 			}
 			s.frames.close(h)
-			for !f.finished {
-				s.wait()
+			for s.frames.want(f); !f.finished; {
+				s.await()
 			}
 			return f.err
 		}
 		if !s.frames.roll(&s.frames.heads[headClean], 0) {
 			s.wait()
 		}
-	}
-}
-
-// moveChunk moves what a chunk has in g. mu is held; it is given up.
-func (c *cleaner) moveChunk(g *segment, id chunk.ID) error {
-	s := c.s
-	r := readers.Get().(*reader)
-	defer r.recycle()
-	r.alone = s.step != nil
-	for {
-		began := time.Now()
-		imp, more, err := c.collect(g, id, r)
-		if err != nil {
-			return err
-		}
-		if !more {
-			return c.moveState(g, id)
-		}
-		s.planMove(r)
-		s.unlock()
-		err = r.run()
-		s.letGo(r)
-		if err != nil {
-			s.damaged(id, err)
-		}
-		s.mu.Lock()
-		if err != nil {
-			return status.Errorf(status.Corrupt, "chunk %v: %v", id, err)
-		}
-		if err := c.waitSwitch(id); err != nil {
-			return err
-		}
-		for i := range r.list {
-			if err := c.moveData(g, id, imp, &r.list[i]); err != nil {
-				return err
-			}
-		}
-		r.reset()
-		s.unlock()
-		s.ease(began)
-		s.mu.Lock()
-	}
-}
-
-// waitSwitch waits until a chunk that was replaced by an import is so durably: a moved
-// part of the new content must not end up in the old one. mu is held; it is given up.
-func (c *cleaner) waitSwitch(id chunk.ID) error {
-	s := c.s
-	for {
-		r := s.index.find(id)
-		if r == nil || r.flags&recSwitch == 0 {
-			return nil
-		}
-		if err := s.usable(); err != nil {
-			return err
-		}
-		s.wait()
-	}
-}
-
-// moveBatch is how many bytes of a chunk are read at once to be moved.
-const moveBatch = 1 << 20
-
-// collect gathers extents of a chunk, or of a copy of it in the making, whose bytes must be moved out
-// of g. What takes only an entry it logs at once. mu is held; it is given up.
-func (c *cleaner) collect(g *segment, id chunk.ID, r *reader) (*Import, bool, error) {
-	s := c.s
-	var imp *Import
-	for b := c.bodyIn(g, id, &imp); b != nil; b = c.bodyIn(g, id, &imp) {
-		total := uint32(0)
-		for off := uint32(0); b != nil && total < moveBatch; b = s.bodyOf(id, imp) {
-			l := s.index.all(b)
-			i := s.index.search(l, off)
-			for ; i < len(l) && total < moveBatch; i++ {
-				todo := c.chore(g, &l[i])
-				if todo == choreEntry {
-					break
-				}
-				if todo == choreBytes {
-					e := s.index.unpack(&l[i])
-					r.add(s, &e, e.off, e.end())
-					total += e.len
-				}
-			}
-			if i == len(l) || total >= moveBatch {
-				break
-			}
-			off = l[i].off()
-			if err := c.moveEntry(g, id, imp, off); err != nil {
-				return nil, false, err
-			}
-		}
-		if len(r.list) > 0 {
-			return imp, true, nil
-		}
-	}
-	return nil, false, nil
-}
-
-// bodyIn returns a body of a chunk that has something to be moved out of g, and the import it belongs to,
-// nil if there is none. mu is held.
-func (c *cleaner) bodyIn(g *segment, id chunk.ID, imp **Import) *body {
-	s := c.s
-	has := func(b *body) bool {
-		l := s.index.all(b)
-		for i := range l {
-			if c.chore(g, &l[i]) != choreNone {
-				return true
-			}
-		}
-		return false
-	}
-	*imp = nil
-	if r := s.index.find(id); r != nil && has(r.extents()) {
-		return &r.body
-	}
-	for _, i := range s.imports {
-		if i.id == id && has(&i.body) {
-			*imp = i
-			return &i.body
-		}
-	}
-	return nil
-}
-
-// moveEntry logs again what the first extent of a chunk behind off has in g, if that takes no bytes: zeros, or where shared
-// bytes are. mu is held; it is given up to wait.
-func (c *cleaner) moveEntry(g *segment, id chunk.ID, imp *Import, off uint32) error {
-	s := c.s
-	if err := c.waitSwitch(id); err != nil {
-		return err
-	}
-	f, _, err := s.reserveClean(0, 0, 0)
-	if err != nil {
-		return err
-	}
-	var cur extent
-	todo := choreNone
-	if b := s.bodyOf(id, imp); b != nil {
-		l := s.index.all(b)
-		if i := s.index.search(l, off); i < len(l) {
-			cur = s.index.unpack(&l[i])
-			todo = c.chore(g, &l[i])
-		}
-	}
-	if r := s.index.find(id); todo != choreEntry || r != nil && r.flags&recSwitch != 0 {
-		f.undo(0, 0, 0)
-		return nil
-	}
-	m := entry{kind: kindZero, flags: flagMoved, chunk: id, lsn: s.nextLSN(), off: cur.off, len: cur.len}
-	if cur.zero() {
-		s.logMoved(f, &m, imp, nil)
-		return nil
-	}
-	sums := s.index.sumsOf(&cur)
-	if cur.seg == g.n {
-		part, first, _ := c.rehoused(g, &cur)
-		cur, sums = part, sums[first:][:part.pieces()]
-	}
-	m.kind = kindShare
-	m.name(&cur)
-	s.logMoved(f, &m, imp, slices.Clone(sums))
-	return nil
-}
-
-// moveData logs what is left of an extent that was read. mu is held; it is given up.
-func (c *cleaner) moveData(g *segment, id chunk.ID, imp *Import, p *source) error {
-	s := c.s
-	for {
-		cur, ok := s.index.still(s.bodyOf(id, imp), &p.extent, g.n)
-		if !ok {
-			return nil
-		}
-		n, pieces := cur.pre()+cur.len+cur.post(), int(cur.pieces())
-		f, pos, err := s.reserveClean(cur.off-cur.pre(), n, pieces)
-		if err != nil {
-			return err
-		}
-		again, ok := s.index.still(s.bodyOf(id, imp), &p.extent, g.n)
-		if r := s.index.find(id); !ok || again != cur || r != nil && r.flags&recSwitch != 0 {
-			f.undo(pos, n, pieces)
-			if err := c.waitSwitch(id); err != nil {
-				return err
-			}
-			continue
-		}
-		skip := (cur.pos - cur.pre()) - (p.pos - p.pre())
-		first := (cur.off-cur.pre())/blockSize - (p.off-p.pre())/blockSize
-		m := entry{kind: kindData, flags: flagMoved, chunk: id, lsn: s.nextLSN(), off: cur.off, len: cur.len,
-			pos: pos + cur.pre(), pre: uint16(cur.pre()), post: uint16(cur.post())}
-		f.seg.inherit(g, n)
-		s.earn(n)
-		s.logMoved(f, &m, imp, p.sums[first:][:pieces])
-		c.rehouse(g, &cur, f.seg, f.off+m.pos, id, imp)
-		s.stat.moved.Add(int(n))
-		s.copyIn(f, pos, p.buf[skip:][:n], false)
-	}
-}
-
-// still finds the first extent of b that is what is left of e in segment seg. Extents of
-// one segment that overlap in the chunk and lie at the same distance come from one entry.
-func (x *index) still(b *body, e *extent, seg uint32) (extent, bool) {
-	if b == nil {
-		return extent{}, false
-	}
-	l := x.all(b)
-	for i := x.search(l, e.off); i < len(l) && l[i].off() < e.end(); i++ {
-		if l[i].seg != seg {
-			continue
-		}
-		if c := x.unpack(&l[i]); c.zero() == e.zero() && (c.zero() || c.pos-c.off == e.pos-e.off) {
-			return c, true
-		}
-	}
-	return extent{}, false
-}
-
-// bodyOf is the body of a chunk, or that of an import. mu is held.
-func (s *Store) bodyOf(id chunk.ID, imp *Import) *body {
-	if imp != nil && !imp.ended {
-		return &imp.body
-	}
-	if r := s.index.find(id); r != nil {
-		return r.extents()
-	}
-	return nil
-}
-
-// logMoved logs an entry of the cleaner; its payload must be copied before the frame can
-// leave. mu is held.
-func (s *Store) logMoved(f *frame, e *entry, imp *Import, sums []uint32) {
-	if imp != nil && !imp.ended {
-		e.imp, e.version = imp.number, imp.version
-	} else if r := s.index.find(e.chunk); r != nil {
-		e.version, e.writes = r.version, r.writes
-	}
-	s.log1(f, e, sums)
-}
-
-// reserveClean finds a place in the clean head. mu is held; it is given up to wait.
-func (s *Store) reserveClean(off, n uint32, pieces int) (*frame, uint32, error) {
-	for {
-		if err := s.usable(); err != nil {
-			return nil, 0, err
-		}
-		if f, pos, ok := s.tryReserve(&s.frames.heads[headClean], &part{off: off}, true, n, pieces); ok {
-			return f, pos, nil
-		}
-		s.wait()
-	}
-}
-
-// moveState logs anew what is known of a chunk, or that it is gone, if the entry that
-// told it lies in g and may be needed. mu is held; it is given up to wait.
-func (c *cleaner) moveState(g *segment, id chunk.ID) error {
-	s := c.s
-	needed := func() (*record, bool) {
-		r := s.index.find(id)
-		switch {
-		case r == nil:
-			return nil, false
-		case r.alive():
-			return r, r.attest == g.n || r.state == g.n
-		}
-		return r, r.state == g.n && r.refs > 1 // other segments may have older entries
-	}
-	for {
-		r, ok := needed()
-		if !ok {
-			return nil
-		}
-		if r.seq > s.frames.heads[r.head].durable.seq { // stays behind what is on its way
-			if err := s.usable(); err != nil {
-				return err
-			}
-			s.frames.want(s.frames.frameOf(r))
-			s.wait()
-			continue
-		}
-		f, _, err := s.reserveClean(0, 0, 0)
-		if err != nil {
-			return err
-		}
-		if r, ok = needed(); !ok || r.seq > s.frames.heads[r.head].durable.seq {
-			f.undo(0, 0, 0)
-			continue
-		}
-		e := entry{kind: kindState, chunk: id, lsn: s.nextLSN(), version: r.version, writes: r.writes, hide: r.hide, base: r.base}
-		if !r.alive() {
-			e = entry{kind: kindDelete, chunk: id, lsn: e.lsn}
-		}
-		s.log1(f, &e, nil)
-		return nil
 	}
 }

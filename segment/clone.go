@@ -124,6 +124,7 @@ func (s *Store) beginClone(
 		imp.writes = r.writes & flagIncomplete
 		s.imports[imp.number] = imp
 		s.index.lend(to, &imp.body, r.extents())
+		s.defrag.cloned(from, to)
 		return imp, nil
 	}
 }
@@ -132,7 +133,7 @@ func (s *Store) beginClone(
 func (s *Store) flying(b *body) *frame {
 	l := s.index.all(b)
 	for i := range l {
-		if g := s.segs[l[i].seg]; len(g.flight) > 0 {
+		if g := s.segs[l[i].seg]; len(g.flying()) > 0 {
 			if e := s.index.unpack(&l[i]); !e.zero() {
 				if f := g.frameAt(e.pos); f != nil {
 					return f

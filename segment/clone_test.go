@@ -256,7 +256,7 @@ func (s *Store) evictAll() {
 	}
 	for _, g := range old {
 		for incarnation := g.incarnation; g.incarnation == incarnation && g.live > 0 && s.usable() == nil; {
-			g.evict = true
+			s.picker.evict(g)
 			s.wakeKeeper()
 			s.wait()
 		}

@@ -30,7 +30,7 @@
 // streams, shares flushes and reads ahead, and a scheduler gives these jobs the disk in turn: see sched.go.
 //
 // Parts. The index (index.go), the writing end of the log (log.go), the free segments (pool.go), the
-// scheduler (sched.go), the cleaner, the merger, the scrubber and the checkpointer each have their own state.
+// scheduler (sched.go), the picker of victims, the cleaner, the merger, the defragmenter, the scrubber and the checkpointer each have their own state.
 //
 // State and locks. Store.mu guards everything that is not said to be constant:
 // index, segment table, heads, open frames. It is held for memory work only, never
@@ -39,7 +39,7 @@
 // taken before mu. What must happen outside of mu (handing frames to the engine,
 // calling back those who wait, giving back buffers that were on loan) is queued and done by Store.unlock.
 //
-// Goroutines. keeper grows the store, cleans and erases segments; preparer fills new
+// Goroutines. keeper grows the store, cleans, defragments and trims; preparer fills new
 // segments of an SSD with zeros; the checkpointer saves the index; scrubLoop checks what
 // is stored; watch looks how quick the disk is, and sends off what has waited
 // long enough for company. Everything else runs in the callers'
@@ -51,13 +51,13 @@
 //	operations   write.go read.go readmany.go change.go places.go maprange.go ledger.go import.go repair.go lost.go
 //	the format   format.go super.go mark.go seal.go pages.go saved.go legacy.go
 //	the log      log.go frame.go batch.go gather.go
-//	segments     segs.go pool.go spare.go containers.go room.go
+//	segments     segs.go chunklist.go pool.go free.go spare.go containers.go room.go
 //	the index    index.go directory.go extent.go packed.go cache.go load.go rebuild.go slab.go bitset.go
 //	checkpoints  checkpoint.go snapshot.go
 //	recovery     recover.go start.go restore.go replay.go walk.go spill.go
 //	clones       clone.go share.go reshare.go rehouse.go kin.go
 //	disk time    sched.go readahead.go readcache.go
-//	cleaning     keep.go clean.go victim.go pace.go merge.go
+//	cleaning     keep.go victim.go clean.go move.go pace.go wear.go merge.go defrag.go
 //	disk health  scrub.go sweep.go health.go fault.go
 //	tools        check.go inspect*.go origin.go overlay.go
 package segment

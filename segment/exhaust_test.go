@@ -82,7 +82,7 @@ func (w *world) cleanOne() {
 		}
 	}
 	if best != nil {
-		best.evict = true
+		w.s.picker.evict(best)
 	}
 	w.s.unlock()
 	w.s.cleaner.clean()

@@ -72,7 +72,8 @@ func (fl *frameLog) retire(h *head) {
 	for _, f := range again {
 		if f.seal { // it cannot be written elsewhere, and recovery can do without
 			h.flight = slices.Delete(h.flight, slices.Index(h.flight, f), slices.Index(h.flight, f)+1)
-			g.pending, g.unsealed = 0, true
+			g.sealing, g.unsealed = false, true
+			s.picker.note(g)
 			fl.finish(f, nil)
 			continue
 		}
@@ -111,6 +112,7 @@ func (fl *frameLog) leave(g *segment) {
 		return
 	}
 	g.unsealed = true
+	fl.s.picker.note(g)
 	if !g.begun {
 		g.close()
 		return

@@ -59,6 +59,11 @@ type frame struct {
 
 	gathered chunk.ID // without a head: it stands for the writes of this chunk that are not logged yet
 
+	// On a hard disk. A caller that waits for a write as soon as it has made it is a program; a mount syncs later.
+	lastChunk chunk.ID
+	lastWrite iosched.Nanos
+	prompt    bool
+
 	tick  uint64        // of the scheduler when it was begun
 	cost  iosched.Nanos // its part of what is pending
 	ahead iosched.Nanos // what was pending when the engine got it
@@ -171,7 +176,10 @@ func (fl *frameLog) close(h *head) {
 	if f.cost = s.sched.model.Transfer(int(size)); len(h.flight) == 0 || !s.sched.hdd {
 		f.cost += s.sched.model.Access
 	}
-	s.sched.pending += f.cost
+	if s.sched.pending += f.cost; h.n != headClean {
+		s.sched.demand += f.cost
+	}
+	s.pacing.wear.written += uint64(size)
 	h.flight = append(h.flight, f)
 	s.stat.frames.Inc()
 	s.stat.entries.Add(int(f.count))
@@ -207,7 +215,7 @@ func (fl *frameLog) carry(f *frame, kind engine.Kind) {
 	if f.io = carriers.Get().(*carrier); f.io.op.Done == nil {
 		f.io.op.Done = f.io.completed
 	}
-	f.io.f, f.io.op.Kind, f.io.op.Buf, f.io.op.Off = f, kind, f.buf[:f.size], f.seg.base+int64(f.off)
+	f.io.f, f.io.op.Kind, f.io.op.Buf, f.io.op.Off = f, kind, f.buf[:f.size], f.seg.base()+int64(f.off)
 	f.queued, f.launched, f.began, f.ahead = false, true, time.Now(), fl.s.sched.pending
 }
 
@@ -336,6 +344,7 @@ func (fl *frameLog) finish(f *frame, err error) {
 	s.sched.pending, f.cost = s.sched.pending-f.cost, 0
 	fl.answer(f, err)
 	if f.seal && err == nil {
+		s.picker.note(f.seg)
 		s.wakeKeeper()
 	}
 	f.release()
@@ -375,7 +384,10 @@ func (f *frame) release() {
 type Ticket struct{ f *frame }
 
 // Wait returns when the write is durable, or the error that keeps it from becoming so.
-func (t Ticket) Wait() error {
+func (t Ticket) Wait() error { return t.wait(true) }
+
+// wait is Wait. prompt: see frame.
+func (t Ticket) wait(prompt bool) error {
 	t, err := t.logged()
 	if t.f == nil {
 		return err
@@ -388,7 +400,7 @@ func (t Ticket) Wait() error {
 		return err
 	}
 	w := waiters.Get().(*waiter)
-	w.next, t.f.waits = t.f.waits, w
+	w.next, t.f.waits, t.f.prompt = t.f.waits, w, t.f.prompt || prompt
 	s.frames.want(t.f)
 	s.unlock()
 	if s.step != nil {
@@ -421,7 +433,7 @@ func (t Ticket) then(fn func(error), more bool) {
 	s := t.f.store
 	s.mu.Lock()
 	if !t.f.finished {
-		t.f.then = append(t.f.then, fn)
+		t.f.then, t.f.prompt = append(t.f.then, fn), true
 		if more && !s.sched.hdd {
 			s.frames.gathering.Store(true)
 		} else {
@@ -524,7 +536,7 @@ func (s *Store) stepOn() {
 	}
 	s.inKeep = true
 	defer func() { s.inKeep = false }()
-	if !s.keepOnce() && !s.cleaner.stuck && s.usable() == nil {
+	if !s.keepOnce() && !s.picker.stuck && s.usable() == nil {
 		panic("BUG: somebody waits for something that nobody does")
 	}
 }

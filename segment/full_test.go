@@ -258,7 +258,7 @@ func TestCleanerOutrun(t *testing.T) {
 	r := s.index.find(1)
 	r.flags |= recSwitch
 	g := s.segs[s.index.all(&r.body)[0].seg]
-	g.evict = true
+	s.picker.evict(g)
 	s.unlock()
 	s.wakeKeeper()
 	until := func(what string, done func() bool) {

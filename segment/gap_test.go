@@ -32,7 +32,7 @@ func TestTrimOutlivesCheckpoint(t *testing.T) {
 	clean := func(n uint32) {
 		t.Helper()
 		w.s.mu.Lock()
-		w.s.segs[n].evict = true
+		w.s.picker.evict(w.s.segs[n])
 		w.s.unlock()
 		for range 20 {
 			w.s.cleaner.clean()

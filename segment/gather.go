@@ -105,12 +105,37 @@ func ownRoom(w *Write) {
 	}
 }
 
+// mayGather reports whether a write may be kept back, as far as the store is concerned. mu is held.
+func (s *Store) mayGather(w *Write) bool {
+	g := &s.gathered
+	return g.budget > 0 && !w.gathered && s.gatherable(w) && w.Done != nil && g.bytes <= g.budget+g.budget/4 &&
+		s.still[w.Chunk] == 0 && !s.short.on &&
+		s.freeSegments()+s.pacing.promised > dataFloor+3+g.bytes/int(s.segSize) // what is accepted must find room
+}
+
+// createAhead logs that a chunk exists, without any write, if a stream begins it beside others. Only the writes of a
+// chunk that exists are gathered, and the first one would lie apart from the rest. mu is held; it is given up.
+func (s *Store) createAhead(w *Write) error {
+	if w.Len != s.partMax || len(s.gathered.streams) == 0 || !s.mayGather(w) || s.index.find(w.Chunk) != nil {
+		return nil
+	}
+	f, _, err := s.reserve(&part{chunk: w.Chunk, bulk: true}, false, 0, 0)
+	if err != nil {
+		return err
+	}
+	if s.index.find(w.Chunk) != nil {
+		f.undo(0, 0, 0)
+		return s.fits(s.index.find(w.Chunk), w)
+	}
+	s.log1(f, &entry{kind: kindState, chunk: w.Chunk, lsn: s.nextLSN(), version: w.Version, writes: writesAfter(nil, w, 1) & writeFlags}, nil)
+	return nil
+}
+
 // gatherWrite takes an admitted write into its stream and returns what stands for its frame; nil: it is to be logged at
 // once. imp is nil, or the copy that it belongs to. mu is held; it is given up to log a stream.
 func (s *Store) gatherWrite(w *Write, imp *Import) *frame {
 	g, key := &s.gathered, streamKey{w.Chunk, imp}
-	if g.budget == 0 || w.gathered || !s.gatherable(w) || w.Done == nil || g.bytes > g.budget+g.budget/4 || s.still[w.Chunk] > 0 ||
-		s.short.on || s.freeSegments() <= s.pressed()+1+g.bytes/int(s.segSize) { // what is accepted must find room
+	if !s.mayGather(w) {
 		return nil
 	}
 	st, r := g.streams[key], s.index.find(w.Chunk)
@@ -134,9 +159,13 @@ func (s *Store) gatherWrite(w *Write, imp *Import) *frame {
 	st.from, st.to, st.last = min(st.from, w.Off), max(st.to, end), s.sched.ticks
 	st.info.Writes, st.info.Length = st.info.Writes+1, max(st.info.Length, end)
 	st.bytes, g.bytes = st.bytes+int(w.Len), g.bytes+int(w.Len)
+	least := int(run)
+	if len(g.streams) > 1 { // the fewer chunks share a segment, the less is copied when one of them is deleted
+		least *= 3
+	}
 	// A stream that cannot be logged stays, and the next call that needs it gets the error.
 	switch {
-	case st.bytes >= int(run) && end%run < w.Len, st.bytes >= 2*int(run), end == chunk.Size: // runs end where readers' begin
+	case st.bytes >= least && end%run < w.Len, st.bytes >= least+int(run), end == chunk.Size: // runs end where readers' begin
 		_ = s.logStream(st)
 	case g.bytes > g.budget:
 		_ = s.logStream(g.largest())

@@ -302,7 +302,7 @@ func TestCleanerReadsRuns(t *testing.T) {
 	for id := chunk.ID(1); id <= 1500; id += 2 {
 		p.must(p.Expire(id, 1))
 	}
-	p.segs[0].evict = true
+	p.picker.evict(p.segs[0])
 	if n := p.ops(func() { p.cleaner.clean() }); p.stat.cleaned.Get() != 1 || n.Reads > 12 {
 		t.Errorf("%d segments are emptied with %+v", p.stat.cleaned.Get(), n)
 	}

@@ -59,6 +59,7 @@ func (s *Store) readBegins(r *reader) {
 		r.cost = s.sched.model.Cost(len(r.buf))
 	}
 	s.sched.pending += r.cost
+	s.sched.demand += s.sched.model.Cost(len(r.buf))
 	r.ahead = s.sched.pending
 	h.reads = append(h.reads, r)
 	r.queue = s.queues && len(h.reads) > readsAlone

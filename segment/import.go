@@ -2,6 +2,7 @@ package segment
 
 import (
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"github.com/varvefs/varve/chunk"
@@ -207,10 +208,20 @@ func (fl *frameLog) waitDurable(want [heads]uint64) error {
 			if s.failed != nil {
 				return s.failed
 			}
-			s.wait()
+			fl.wantUpTo(&fl.heads[i], want[i])
+			s.await()
 		}
 	}
 	return nil
+}
+
+// wantUpTo lets the frames of a head leave up to the one with a number, and no later ones before their time. mu is held.
+func (fl *frameLog) wantUpTo(h *head, seq uint64) {
+	if i := slices.IndexFunc(h.flight, func(f *frame) bool { return f.seq >= seq }); i >= 0 {
+		fl.want(h.flight[i])
+	} else if h.open != nil {
+		fl.want(h.open)
+	}
 }
 
 func (imp *Import) String() string { return fmt.Sprintf("import %d of chunk %v", imp.number, imp.id) }

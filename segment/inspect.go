@@ -236,8 +236,9 @@ func (p *inspector) container(src *origin, n uint32) error {
 	if want := int64(p.super.perFile) * int64(p.super.segment); f.Size() != want {
 		return fmt.Errorf("%s: %d bytes, %d expected", f.Name(), f.Size(), want)
 	}
+	in := &container{f, n * p.super.perFile, p.super.segment}
 	for i := range p.super.perFile {
-		g := &segment{n: n*p.super.perFile + i, file: f, base: int64(i) * int64(p.super.segment)}
+		g := &segment{container: in, n: in.start + i}
 		if err := p.segment(look(g, p.super.segment, p.super.id.Disk)); err != nil {
 			return err
 		}
@@ -306,7 +307,7 @@ func (p *inspector) frame(g *segment, f *foundFrame) (frameView, error) {
 	}
 	if p.verify {
 		buf := engine.Alloc(int(f.size))
-		if err = g.file.ReadAt(buf, g.base+int64(f.off)); err == nil {
+		if err = g.file.ReadAt(buf, g.base()+int64(f.off)); err == nil {
 			err = verifyPayload(buf, f)
 		}
 		engine.Free(buf)

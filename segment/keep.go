@@ -39,7 +39,7 @@ func (s *Store) keep() {
 		case <-s.keeper:
 		case <-tick.C:
 			if s.tick(n); s.activity() == seen && !seen.waiting && n%restingTicks != 0 {
-				continue // to look for a victim takes milliseconds on a large disk
+				continue
 			}
 		}
 		seen = s.activity()
@@ -55,13 +55,15 @@ const restingTicks = 300
 type activity struct {
 	lsn     uint64
 	free    int
+	idle    bool
 	waiting bool // for the time to come, or for the host
 }
 
 func (s *Store) activity() activity {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return activity{s.lsn, s.freeSegments(), len(s.merger.crowded) > 0 || s.merger.tidying.chunk != 0 || s.starved != nil || s.short.on}
+	waiting := len(s.merger.crowded) > 0 || s.merger.tidying.chunk != 0 || len(s.defrag.noted) > 0 || s.picker.dead.len > 0
+	return activity{s.lsn, s.freeSegments(), s.sched.idle(), waiting || s.starved != nil || s.short.on}
 }
 
 // tick does what is due every second.
@@ -73,7 +75,7 @@ func (s *Store) tick(n int) {
 	if s.sched.manual && s.age() { // else the watcher does
 		s.logRested()
 	}
-	if s.usable() == nil {
+	if s.picker.due = s.picker.dead.len > 0; s.usable() == nil {
 		s.frames.mark()
 		if s.index.live <= s.level(fillWarn) {
 			s.warned = false
@@ -95,10 +97,6 @@ func (s *Store) tick(n int) {
 func (s *Store) keepOnce() bool {
 	s.mu.Lock()
 	short := s.short.on
-	grow := !short && s.free.atHand() < growAhead && len(s.free.spare) == 0 && len(s.segs) < s.maxSegments
-	if !grow {
-		s.starved = nil // no container is wanted
-	}
 	lsn := s.lsn >= s.super.lsn-lsnSlack
 	ok := s.usable() == nil
 	s.unlock()
@@ -111,21 +109,33 @@ func (s *Store) keepOnce() bool {
 			return false
 		}
 	}
-	if s.takeSpare() || grow && s.grow() == nil {
-		return true
-	}
-	return s.cleaner.clean() || !short && s.merger.merge() || s.step != nil && s.checkpoints.takeIfDue()
+	return s.provide() || s.cleaner.clean() || !short && (s.merger.merge() || s.defrag.step() || s.trimOne()) ||
+		s.step != nil && s.checkpoints.takeIfDue()
 }
 
-// growAhead is how many segments the keeper has ready to be opened at any time.
-const growAhead = dataFloor + 8
+// provide brings spare or new segments to hand if there are too few, and tells whether it did. mu is not held.
+func (s *Store) provide() bool {
+	s.mu.Lock()
+	grow := !s.short.on && s.free.atHand() < s.growAhead() && len(s.free.spare) == 0 && len(s.segs) < s.maxSegments
+	if !grow {
+		s.starved = nil // no container is wanted
+	}
+	s.unlock()
+	return s.takeSpare() || grow && s.grow() == nil
+}
 
-// lowWater is the number of free segments, made or not, below which the keeper cleans. mu
-// is held.
-func (s *Store) lowWater() int { return dataFloor + max(2, s.maxSegments/100) }
+// growAhead is how many segments the keeper has ready to be opened at any time: enough while it makes a container.
+func (s *Store) growAhead() int { return dataFloor + max(8, min(int(s.perFile)*3/4, 24)) }
+
+// highWater is the number of free segments, made or not, that an idle hard disk cleans for: a burst of a twentieth of
+// the disk then needs no cleaning. mu is held.
+func (s *Store) highWater() int { return s.lowWater() + s.maxSegments/18 }
+
+// lowWater is the number of free segments below which the keeper cleans. mu is held.
+func (s *Store) lowWater() int { return dataFloor + max(2, min(s.maxSegments/64, 256)) }
 
 // pressed is the number of free segments up to which it cleans in haste. mu is held.
-func (s *Store) pressed() int { return dataFloor + max(2, s.maxSegments/256) }
+func (s *Store) pressed() int { return dataFloor + max(2, min(s.maxSegments/100, 64)) }
 
 // cheap is the number of live bytes below which a segment is emptied even if there is
 // no need. mu is held.
@@ -143,7 +153,7 @@ func (s *Store) measure() error {
 		own := uint64(len(s.segs)-s.free.hollow) * uint64(s.segSize)
 		s.unlock()
 		limit = own
-		if keep := total / 100 * 3; free > keep {
+		if keep := s.leftToHost(total); free > keep {
 			limit += (free - keep) / s.share
 		}
 	}
@@ -159,6 +169,15 @@ func (s *Store) measure() error {
 			limit, minSegments, s.segSize)
 	}
 	return nil
+}
+
+// leftToHost is the bytes of a file system that containers do not take: the files of the index need some, most of all
+// where small blocks are written at random, and that is on SSDs.
+func (s *Store) leftToHost(total uint64) uint64 {
+	if s.sched.hdd {
+		return max(total/100, min(total/100*3, 256<<20))
+	}
+	return total / 100 * 3
 }
 
 // grow adds a container. A full file system lowers the limit instead.
@@ -193,41 +212,6 @@ func (s *Store) grow() error {
 	s.free.putLast(s.addContainer(s.containers.adopt(f, n)))
 	s.changed.Broadcast()
 	s.wakePreparer()
-	return nil
-}
-
-// markFree makes a segment one that was emptied, durably: nothing it holds can count
-// any more. One end is written after the other, so that at any moment the other one
-// tells what the segment is. endTells says that its last block does: that is a seal, or
-// the free mark from before a life that has not begun. Else its first frame tells. mu is
-// not held.
-func (s *Store) markFree(g *segment, endTells bool) error {
-	s.mu.Lock()
-	lsn := s.nextLSN()
-	for i := range s.frames.heads {
-		if d := &s.frames.heads[i].durable; d.seg == g.n { // from here on no frame says that g has it
-			d.seg, d.end = noSegment, 0
-		}
-	}
-	s.unlock()
-	if endTells {
-		return s.markEnds(g, lsn, 0, s.segSize-blockSize)
-	}
-	return s.markEnds(g, lsn, s.segSize-blockSize, 0)
-}
-
-// markEnds writes free marks to the given blocks of a segment, one after the other. mu
-// is not held.
-func (s *Store) markEnds(g *segment, lsn uint64, ends ...uint32) error {
-	b := engine.Alloc(blockSize)
-	defer engine.Free(b)
-	m := free{disk: s.diskID, seg: g.n, lsn: lsn}
-	m.put(b)
-	for _, off := range ends {
-		if err := s.persist(g.file, b, g.base+int64(off)); err != nil {
-			return err
-		}
-	}
 	return nil
 }
 
@@ -272,9 +256,10 @@ func (s *Store) prepareOne() bool {
 		s.unlock()
 		return false
 	}
+	state := s.free.blank[n-1].state
 	g := s.free.lend(&s.free.blank, n-1)
 	s.unlock()
-	err := s.zeroFill(g)
+	err := s.zeroFill(g, state == segFree)
 	s.checks.Report(checks.Prepare, err)
 	s.mu.Lock()
 	defer s.unlock()
@@ -283,22 +268,27 @@ func (s *Store) prepareOne() bool {
 		if s.usable() == nil {
 			s.log.Warn("segment not prepared", "segment", g.n, "error", err)
 		}
-		s.free.giveBack(g, segBlank, &s.free.blank, len(s.free.blank))
+		s.free.giveBack(g, state, &s.free.blank, len(s.free.blank))
 		return false
 	}
+	g.trimmed = false
 	s.free.giveBack(g, segFree, &s.free.written, len(s.free.written))
 	return true
 }
 
 // zeroFill writes zeros over a segment, at half of the speed that the disk has at the
-// time: nobody waits for it.
-func (s *Store) zeroFill(g *segment) error {
+// time: nobody waits for it. marked: it has free marks, which must stay, since old frames may lie between them.
+func (s *Store) zeroFill(g *segment, marked bool) error {
 	const step = 1 << 20
+	from, to := int64(0), int64(s.segSize)
+	if marked {
+		from, to = blockSize, to-blockSize
+	}
 	rest := time.NewTimer(0)
 	defer rest.Stop()
-	for off := int64(0); off < int64(s.segSize); off += step {
+	for off := from; off < to; off += step {
 		began := time.Now()
-		if err := g.file.Zero(g.base+off, min(step, int64(s.segSize)-off)); err != nil {
+		if err := g.file.Zero(g.base()+off, min(step, to-off)); err != nil {
 			return err
 		}
 		rest.Reset(time.Since(began))
@@ -308,7 +298,7 @@ func (s *Store) zeroFill(g *segment) error {
 		case <-rest.C:
 		}
 	}
-	if err := s.do(g.file, engine.Sync, nil, 0); err != nil {
+	if err := s.do(g.file, engine.Sync, nil, 0); err != nil || marked {
 		return err
 	}
 	return s.markFree(g, false)

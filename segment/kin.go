@@ -35,8 +35,19 @@ func (r Repair) Kin(id chunk.ID, late func() bool) []Relative {
 	s := r.Store
 	s.mu.Lock()
 	defer s.unlock()
-	if len(s.index.shares) == 0 || s.pin(id) != nil {
-		return nil
+	if found, _ := s.kinOf(id, late); len(found) > 1 {
+		return found
+	}
+	return nil
+}
+
+// kinOf is Kin, and reports whether it has found all. mu is held; it is given up.
+func (s *Store) kinOf(id chunk.ID, late func() bool) (found []Relative, all bool) {
+	if len(s.index.shares) == 0 {
+		return nil, true
+	}
+	if s.pin(id) != nil {
+		return nil, false
 	}
 	defer s.index.unpin(id)
 	k := &kinSearch{s: s, of: id, late: late, open: map[uint32]int64{}, seen: map[chunk.ID]bool{id: true}}
@@ -49,10 +60,8 @@ func (r Repair) Kin(id chunk.ID, late func() bool) []Relative {
 	for _, seg := range slices.SortedFunc(maps.Keys(k.open), fewest) {
 		k.searchIn(seg)
 	}
-	if len(k.found) < 2 {
-		return nil
-	}
-	return k.found
+	maps.DeleteFunc(k.open, func(_ uint32, bytes int64) bool { return bytes <= 0 })
+	return k.found, len(k.open) == 0
 }
 
 // relative weighs a chunk whose map is cached. It adds to others, if that is not nil, how many of its bytes other chunks

@@ -7,6 +7,7 @@ import (
 
 	"github.com/varvefs/varve/chunk"
 	"github.com/varvefs/varve/engine"
+	"github.com/varvefs/varve/segment/internal/blobs"
 )
 
 // Releases up to 57f912e wrote the whole index, with all maps, to one of two files that took turns. A store that has no
@@ -130,7 +131,8 @@ func (r *recovery) restoreLegacy(l *legacy) error {
 	}
 	for _, fd := range r.found {
 		if g := l.sealed[fd.g.n]; g != nil && r.same[g.n] && fd.sealedAs(g.frames, g.end) {
-			fd.known, fd.g.chunks = true, g.chunks
+			fd.known = true
+			fd.g.setList(blobs.Place{}, g.chunks)
 			for _, id := range g.chunks {
 				x.make(id).refs++
 			}

@@ -165,13 +165,13 @@ func readList(files *blobs.Files, p blobs.Place, seg uint32) ([]chunk.ID, error)
 // chunksOf returns the chunks that a segment has entries of, in order. The slice must not be changed. mu is held; it
 // is given up to read.
 func (s *Store) chunksOf(g *segment) ([]chunk.ID, error) {
-	for g.chunks == nil && g.list.Size != 0 {
-		place, files := g.list, s.index.files
+	for g.list[0] == listSaved {
+		place, files := g.place(), s.index.files
 		s.unlock()
 		ids, err := readList(files, place, g.n)
 		s.mu.Lock()
 		switch {
-		case g.list != place:
+		case g.place() != place:
 		case err == nil || noDescriptors(err):
 			return ids, err
 		default:
@@ -181,15 +181,8 @@ func (s *Store) chunksOf(g *segment) ([]chunk.ID, error) {
 			}
 		}
 	}
-	if g.set != nil {
-		return sortedIDs(g.set), nil
+	if set := g.opened(); set != nil {
+		return sortedIDs(set), nil
 	}
-	return g.chunks, nil
-}
-
-// relist notes where the list of a segment's chunks was saved. mu is held.
-func (s *Store) relist(g *segment, p blobs.Place) {
-	s.index.files.Keep(p)
-	s.index.files.Release(g.list)
-	g.list = p
+	return g.chunks(), nil
 }

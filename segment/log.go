@@ -10,8 +10,9 @@ type frameLog struct {
 
 	heads   [heads]head
 	batches batcher
-	faults  int // failed writes
-	retired int // segments that are never used again
+	faults  int    // failed writes
+	retired int    // segments that are never used again
+	clock   uint32 // counts the segments that are opened
 
 	gathering atomic.Bool // an open frame may wait for more writes; set with mu held
 }

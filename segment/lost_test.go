@@ -57,7 +57,7 @@ func TestLostPiece(t *testing.T) {
 	s.mu.Lock()
 	g := s.segs[s.index.all(s.index.find(1).extents())[0].seg]
 	s.scrub.leaveHead(g)
-	g.evict = true
+	s.picker.evict(g)
 	s.unlock()
 	for d.Step() || s.Keep() {
 	}

@@ -74,7 +74,9 @@ func TestHolesAreExact(t *testing.T) {
 				w.disk.Drain()
 				w.s.mu.Lock()
 				for _, g := range w.s.segs {
-					g.evict = g.emptiable()
+					if g.emptiable() {
+						w.s.picker.evict(g)
+					}
 				}
 				w.s.unlock()
 				for range 20 {

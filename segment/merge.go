@@ -100,7 +100,7 @@ func (mg *merger) tidy() bool {
 	}
 	t.from = next
 	mg.mergeExtents(t.chunk, run)
-	if s.step == nil {
+	if s.step == nil && !(s.sched.hdd && s.sched.idle()) {
 		pause := restMost * time.Since(began)
 		t.after = time.Now().Add(pause)
 		time.AfterFunc(pause, s.wakeKeeper)

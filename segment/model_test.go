@@ -163,7 +163,7 @@ func (w *world) config(step func() bool) Config {
 	if w.cache > 0 {
 		cfg.IndexCache, cfg.resident = w.cache, resident{segments: dataFloor + 2, ids: 2, atStart: 2000}
 		if cfg.Medium == engine.HDD { // a failed flush costs several of these small segments
-			cfg.resident.segments = growAhead
+			cfg.resident.segments = dataFloor + 8
 		}
 	}
 	return cfg
@@ -250,7 +250,9 @@ func (w *world) write(wr Write) error {
 	h := w.history(wr.Chunk)
 	next := *h.last()
 	if !next.exists {
-		next = state{exists: true, version: wr.Version}
+		if next = (state{exists: true, version: wr.Version}); w.medium == engine.HDD && len(wr.Data) == int(w.s.partMax) {
+			h.add(next) // see createAhead
+		}
 	} else if next.version != wr.Version {
 		next.version, next.writes = wr.Version, 0
 	}
@@ -566,7 +568,7 @@ func mapOf(t testing.TB, s *Store, r *record) *extentMap {
 // listOf returns the chunks that a sealed segment has entries of. mu is held.
 func listOf(t testing.TB, s *Store, g *segment) []chunk.ID {
 	t.Helper()
-	if g.set != nil {
+	if g.opened() != nil {
 		return nil
 	}
 	ids, err := s.chunksOf(g)
@@ -596,7 +598,7 @@ func checkCache(t testing.TB, name string, s *Store) {
 		all += x.weigh(&imp.body)
 	}
 	for _, g := range s.segs {
-		used[g.list.File] = true
+		used[g.place().File] = true
 	}
 	if all != x.cachedBytes() || clean != x.cache.cleanBytes {
 		t.Fatalf("%s: maps of %d bytes, %d clean; the books say %d and %d", name, all, clean, x.cachedBytes(), x.cache.cleanBytes)
@@ -641,7 +643,7 @@ func checkBooks(t testing.TB, name string, s *Store) {
 		return length
 	}
 	for _, g := range s.segs {
-		for id := range g.set {
+		for id := range g.opened() {
 			refs[id]++
 		}
 		for _, id := range listOf(t, s, g) {

@@ -36,7 +36,7 @@ func TestTornFrameIsCovered(t *testing.T) {
 	w.disk.Drain()
 	g := w.s.frames.heads[headSmall].seg
 	end := g.end
-	at := g.base + int64(end)
+	at := g.base() + int64(end)
 	w.disk.Poke(containerName(0), at+2048, []byte("left from an earlier life"))
 	w.must(w.write(Write{Chunk: 1, Version: 1, Data: w.fill(100)}))
 	grain := 0
@@ -164,7 +164,7 @@ func TestCleanerAwaitsImport(t *testing.T) {
 	w.must(w.s.Sync([]chunk.ID{1, 2}))
 	w.disk.Drain()
 	small := w.s.frames.heads[headSmall].seg
-	held := w.disk.Inject(sim.Fault{Effect: sim.Stall, Kinds: []engine.Kind{engine.WriteSync}, File: small.file.Name(), Off: small.base + int64(small.end), Len: blockSize})
+	held := w.disk.Inject(sim.Fault{Effect: sim.Stall, Kinds: []engine.Kind{engine.WriteSync}, File: small.file.Name(), Off: small.base() + int64(small.end), Len: blockSize})
 	h := w.history(1)
 	n := h.add(next)
 	tk, err := imp.commit()
@@ -188,7 +188,7 @@ func TestCleanerAwaitsImport(t *testing.T) {
 		held.Lift() // nothing goes on without the commit
 	}
 	w.s.mu.Lock()
-	g.evict = true
+	w.s.picker.evict(g)
 	w.s.unlock()
 	for g.state != segFree && w.s.cleaner.clean() {
 	}
@@ -217,7 +217,7 @@ func TestPins(t *testing.T) {
 	r.alone, r.buf = true, make([]byte, 9000)
 	w.s.mu.Lock()
 	w.s.gather(&w.s.index.find(1).body, 0, 9000, r)
-	g.evict = true
+	w.s.picker.evict(g)
 	w.s.unlock()
 	if g.pins == 0 {
 		t.Fatal("the read is of another segment")
@@ -263,7 +263,7 @@ func TestCleanerSeesOverwrite(t *testing.T) {
 			clean.broken = nil
 		}
 	}
-	g.evict = true
+	w.s.picker.evict(g)
 	for g.state != segFree && w.s.cleaner.clean() {
 	}
 	if !overwritten || g.state != segFree {
@@ -280,7 +280,7 @@ func TestFrameElsewhere(t *testing.T) {
 	w.tiny(0)
 	w.disk.Drain()
 	g := w.s.frames.heads[headSmall].seg
-	b := w.disk.Peek(g.file.Name(), g.base, headerSize)
+	b := w.disk.Peek(g.file.Name(), g.base(), headerSize)
 	var other *segment
 	for _, o := range w.s.segs {
 		if o.state == segBlank {
@@ -288,11 +288,11 @@ func TestFrameElsewhere(t *testing.T) {
 			break
 		}
 	}
-	w.disk.Poke(other.file.Name(), other.base, b)
+	w.disk.Poke(other.file.Name(), other.base(), b)
 	if fd := look(other, w.s.segSize, w.s.diskID); len(fd.frames) > 0 || fd.stop == nil {
 		t.Errorf("a frame of segment %d counts in segment %d", g.n, other.n)
 	}
-	w.disk.Poke(g.file.Name(), g.base+headerSize, b)
+	w.disk.Poke(g.file.Name(), g.base()+headerSize, b)
 	if fd := look(g, w.s.segSize, w.s.diskID); len(fd.frames)+len(fd.late) != 1 {
 		t.Errorf("a frame counts %d times in its segment", len(fd.frames)+len(fd.late))
 	}

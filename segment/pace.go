@@ -13,7 +13,10 @@ import (
 
 // pacing is guarded by Store.mu.
 type pacing struct {
-	cleaning bool          // a segment is being emptied
+	cleaning bool // a segment is being emptied
+	promised int  // free segments that this will add
+	held     bool // a write has waited for the cleaner in this tick
+	wear     wear
 	credit   int64         // bytes of data that may come in while room is short
 	gain     float64       // bytes of room that a moved byte gives
 	latency  time.Duration // of a frame with small writes, lately
@@ -24,47 +27,60 @@ type pacing struct {
 }
 
 const (
-	creditMost = 4 << 20                // bytes
-	gainLeast  = 1.0 / 20               // from the fullest segment that is worth emptying
-	gainMost   = 64                     // from one that is nearly dead
-	restMost   = 16                     // times
-	restLong   = 50 * time.Millisecond  // at a time, at most
-	idleAfter  = 100 * time.Millisecond // without a frame nobody is disturbed
+	gainShare = 15.0 / 16              // of the room that goes to writers, so that it grows
+	gainLeast = 1.0 / 20               // from the fullest segment that is worth emptying
+	gainMost  = 64                     // from one that is nearly dead
+	restMost  = 16                     // times
+	restLong  = 50 * time.Millisecond  // at a time, at most
+	idleAfter = 100 * time.Millisecond // without a frame nobody is disturbed
 )
 
-// emptying notes that a segment begins to be emptied. mu is held.
-func (s *Store) emptying(g *segment) {
-	p := &s.pacing
-	p.cleaning = true
-	p.gain = max(gainLeast, min(gainMost, float64(s.payload()-g.live)/float64(max(g.live, 1))))
-	p.credit = max(0, min(p.credit, creditMost))
+// emptying notes that some segments begin to be emptied, in which so much is alive. mu is held.
+func (s *Store) emptying(victims int, live int64) {
+	p, freed := &s.pacing, int64(victims)*s.payload()-live
+	p.cleaning, p.promised = true, int(freed/s.payload())
+	p.gain = max(gainLeast, min(gainMost, float64(freed)/float64(max(live, 1))*gainShare))
+	p.credit = max(0, p.credit)
 }
 
 // rested notes that no segment is being emptied. mu is held.
 func (s *Store) rested() {
-	s.pacing.cleaning = false
+	s.pacing.cleaning, s.pacing.promised = false, 0
 	s.changed.Broadcast()
+}
+
+// creditMost is the bytes that may come in at a time. On a hard disk writers and cleaner take long turns.
+func (s *Store) creditMost() int64 {
+	if s.sched.hdd {
+		return 32 << 20
+	}
+	return 4 << 20
 }
 
 // earn lets data in for n bytes that were moved. mu is held.
 func (s *Store) earn(n uint32) {
 	p := &s.pacing
 	poor := p.credit <= 0
-	p.credit = min(p.credit+int64(float64(n)*p.gain), creditMost)
+	p.credit = min(p.credit+int64(float64(n)*p.gain), s.creditMost())
 	if poor && p.credit > 0 {
 		s.changed.Broadcast()
 	}
 }
 
-// mayEnter tells whether data may come in now: always, unless room is short and the cleaner
-// at work. mu is held.
-func (s *Store) mayEnter() bool {
-	p := &s.pacing
-	return !p.cleaning || s.step != nil || p.credit > 0 || s.freeSegments() > s.pressed()
+// paced tells whether room is short and the cleaner at work. mu is held.
+func (s *Store) paced() bool {
+	return s.pacing.cleaning && s.step == nil && s.freeSegments() <= s.pressed()
 }
 
+// mayEnter tells whether data may come in now. mu is held.
+func (s *Store) mayEnter() bool { return s.pacing.credit > 0 || !s.paced() }
+
 // enter takes n bytes of data into account. mu is held.
-func (s *Store) enter(n uint32) { s.pacing.credit = max(s.pacing.credit-int64(n), -creditMost) }
+func (s *Store) enter(n uint32) {
+	if s.paced() {
+		s.pacing.credit -= int64(n)
+	}
+}
 
 // timed notes how long a frame of small writes took. mu is held.
 func (s *Store) timed(f *frame) {
@@ -92,6 +108,7 @@ func (s *Store) ease(began time.Time) {
 		return
 	}
 	took := time.Since(began)
+	s.provide() // writers may use up what is at hand during a pass
 	s.mu.Lock()
 	if s.sched.hdd {
 		pressed := s.freeSegments() <= s.pressed()

@@ -53,7 +53,7 @@ func (s *Store) Places(id chunk.ID, lowest, highest chunk.Version, off, n uint32
 		p, first := e.cut(max(off, e.off), min(off+n, e.end()))
 		sums = append(sums, s.index.sumsOf(&e)[first:first+p.pieces()]...)
 		list = append(list, Place{Off: p.off, Len: p.len, Pre: uint16(p.pre()), Post: uint16(p.post()),
-			File: g.file, At: g.base + int64(p.pos-p.pre())})
+			File: g.file, At: g.base() + int64(p.pos-p.pre())})
 	}
 	return list, sums, nil
 }

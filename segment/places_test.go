@@ -150,7 +150,9 @@ func fillToBrim(t testing.TB, s *Store, size int) (ids []chunk.ID) {
 		if round%10 == 0 {
 			s.mu.Lock()
 			for _, g := range s.segs {
-				g.evict = g.emptiable()
+				if g.emptiable() {
+					s.picker.evict(g)
+				}
 			}
 			s.unlock()
 			s.wakeKeeper()

@@ -6,12 +6,14 @@ import "slices"
 // said so (spare.go). Each list is taken from its end. Guarded by Store.mu.
 type freePool struct {
 	written []*segment // at hand, and written before
-	blank   []*segment // at hand, and never written
+	blank   []*segment // at hand, and never written or trimmed since
 	spare   []*segment
 
-	lent       int // taken out for I/O that leaves them free; they count as at hand
-	announcing int // spare ones on their way to hand
-	hollow     int // whose space is the host's
+	lent       int  // taken out for I/O that leaves them free; they count as at hand
+	announcing int  // spare ones on their way to hand
+	hollow     int  // whose space is the host's
+	trimmedTo  int  // the spare ones before this need no trim
+	noTrim     bool // the disk cannot be trimmed
 }
 
 // atHand is how many segments can be opened at once.
@@ -22,7 +24,7 @@ func (p *freePool) len() int { return p.atHand() + len(p.spare) + p.announcing }
 
 // listOf returns where a segment at hand belongs.
 func (p *freePool) listOf(g *segment) *[]*segment {
-	if g.state == segBlank {
+	if g.state == segBlank || g.trimmed {
 		return &p.blank
 	}
 	return &p.written
@@ -48,7 +50,7 @@ func (p *freePool) pick(stream bool) *segment {
 	for _, l := range lists {
 		if n := len(*l); n > 0 {
 			g := (*l)[n-1]
-			if *l = (*l)[:n-1]; g.hollow {
+			if *l, g.trimmed = (*l)[:n-1], false; g.hollow {
 				g.hollow, p.hollow = false, p.hollow-1
 			}
 			return g
@@ -88,7 +90,7 @@ func (p *freePool) takeSpare(most int) []*segment {
 	rest := max(0, len(p.spare)-most)
 	list := slices.Clone(p.spare[rest:])
 	slices.Reverse(list)
-	p.spare, p.announcing = p.spare[:rest], len(list)
+	p.spare, p.announcing, p.trimmedTo = p.spare[:rest], len(list), min(p.trimmedTo, rest)
 	return list
 }
 

@@ -284,7 +284,7 @@ func (p *source) readPieces() error {
 		from := p.start() + at
 		block := from &^ edgeMask
 		span := (from + n - block + edgeMask) &^ edgeMask
-		err := p.g.file.ReadAt(b[:span], p.g.base+int64(block))
+		err := p.g.file.ReadAt(b[:span], p.g.base()+int64(block))
 		piece := b[from-block:][:n]
 		if err != nil {
 			err = fmt.Errorf("%w: %s", ErrUnreadable, err.Error())
@@ -331,7 +331,7 @@ func (r *reader) fetch() {
 			q.buf = target[q.start()-first:][:q.stored()]
 			q.copied, q.lead = p.mem != nil, i
 		}
-		p.op = engine.Op{Kind: engine.Read, Buf: target, Off: p.g.base + int64(first)}
+		p.op = engine.Op{Kind: engine.Read, Buf: target, Off: p.g.base() + int64(first)}
 		i = last
 	}
 	r.start()

@@ -264,26 +264,7 @@ func (s *Store) readNeighbours(r *reader, spans []span) bool {
 	return true
 }
 
-// planMove lets the cleaner read the segment that it empties in runs, whichever chunks it takes one after the other,
-// unless little of it is alive. mu is held.
-func (s *Store) planMove(r *reader) {
-	if !s.sched.hdd {
-		return
-	}
-	run := runParts * s.partMax
-	for _, p := range s.attach(r) {
-		if p.g.live < s.cheap() || s.ahead.cache.find(p.g, p.from, p.to) != nil {
-			continue
-		}
-		p.from, p.to = p.from-p.from%run, min(p.from-p.from%run+run+s.frameMax, p.g.durableEnd())
-		if p.to > p.from && s.ahead.cache.makeRoom(int(p.to-p.from), s.sched.ticks) {
-			s.prefetch(r, p, iosched.Clean)
-		}
-	}
-	s.attach(r)
-}
-
-// planMerge sorts the reads of a merge, which finds the next ones in the same gaps. mu is held.
+// planMerge sorts the reads of a merge or a move, which finds the next ones in the same gaps. mu is held.
 func (s *Store) planMerge(r *reader) {
 	if !s.sched.hdd {
 		return
@@ -295,8 +276,8 @@ func (s *Store) planMerge(r *reader) {
 
 // durableEnd is the byte of g up to which its frames are on the disk.
 func (g *segment) durableEnd() uint32 {
-	if len(g.flight) > 0 {
-		return g.flight[0].off
+	if flying := g.flying(); len(flying) > 0 {
+		return flying[0].off
 	}
 	return g.end
 }

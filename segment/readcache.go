@@ -131,10 +131,17 @@ func (c *readCache) expire(now uint64) {
 	}
 }
 
+// forget drops what it has of a segment.
+func (c *readCache) forget(g *segment) {
+	for len(c.bySegment[g]) > 0 {
+		c.drop(c.bySegment[g][0])
+	}
+}
+
 // begin hands the read of p to the disk. mu is held.
 func (p *prefetch) begin(s *Store) {
 	p.began, p.ahead = time.Now(), s.sched.pending
-	p.op = engine.Op{Kind: engine.Read, Buf: p.buf, Off: p.g.base + int64(p.off), Done: func(*engine.Op) { s.prefetched(p) }}
+	p.op = engine.Op{Kind: engine.Read, Buf: p.buf, Off: p.g.base() + int64(p.off), Done: func(*engine.Op) { s.prefetched(p) }}
 	if !s.sched.manual { // else its first reader reads it
 		s.sched.submit = append(s.sched.submit, submission{p.g.file, &p.op})
 	}

@@ -19,7 +19,7 @@ func (s *Store) durableFrames(g *segment) ([]*foundFrame, error) {
 		return nil, nil
 	}
 	lsn, head, first, last, want := g.lsn, g.head, g.first, g.last, int(g.frames)
-	for _, f := range g.flight {
+	for _, f := range g.flying() {
 		if f.closed {
 			want, last = want-1, min(last, f.seq-1)
 		}
@@ -43,9 +43,9 @@ func (s *Store) durableFrames(g *segment) ([]*foundFrame, error) {
 
 // rebuildList makes the list of a sealed segment's chunks again. mu is held; it is given up.
 func (s *Store) rebuildList(g *segment) error {
-	place := g.list
+	place := g.place()
 	frames, err := s.durableFrames(g)
-	if err != nil || g.list != place {
+	if err != nil || g.place() != place {
 		return err
 	}
 	set := make(map[chunk.ID]struct{})
@@ -61,8 +61,8 @@ func (s *Store) rebuildList(g *segment) error {
 	if len(set) == 0 {
 		return fmt.Errorf("segment %d has no entries", g.n)
 	}
-	g.chunks, g.dirty = sortedIDs(set), true
-	s.relist(g, blobs.Place{})
+	g.dirty = true
+	s.relist(g, blobs.Place{}, sortedIDs(set))
 	return nil
 }
 
@@ -79,7 +79,7 @@ func (s *Store) segmentsOf(r *record) ([]*segment, error) {
 	var found []*segment
 	for _, likely := range []bool{true, false} {
 		for _, g := range s.segs {
-			if _, seen := lives[g]; seen || !g.inLog() || likely && g.list.Size != 0 && g.n != r.attest && g.n != r.state {
+			if _, seen := lives[g]; seen || !g.inLog() || likely && g.list[0] == listSaved && g.n != r.attest && g.n != r.state {
 				continue
 			}
 			ids, err := s.chunksOf(g)

@@ -334,7 +334,7 @@ func (r *recovery) announceLosses() {
 func (r *recovery) whole(b beyondMark) bool {
 	buf := engine.Alloc(int(b.f.size))
 	defer engine.Free(buf)
-	if err := b.fd.g.file.ReadAt(buf, b.fd.g.base+int64(b.f.off)); err != nil {
+	if err := b.fd.g.file.ReadAt(buf, b.fd.g.base()+int64(b.f.off)); err != nil {
 		r.s.log.Warn("cannot read the end of the log", "error", err)
 		return false
 	}
@@ -497,7 +497,7 @@ func (r *recovery) cover(h *head) {
 	}
 	b := engine.Alloc(headerSize)
 	defer engine.Free(b)
-	if err := g.file.ReadAt(b, g.base+int64(g.end)); err == nil && blank(b) {
+	if err := g.file.ReadAt(b, g.base()+int64(g.end)); err == nil && blank(b) {
 		return
 	}
 	clear(b)
@@ -509,7 +509,7 @@ func (r *recovery) cover(h *head) {
 	}
 	putNames(b, h.names)
 	hd.put(b)
-	if err := do(g.file, engine.WriteSync, b, g.base+int64(g.end), s.step); err != nil {
+	if err := do(g.file, engine.WriteSync, b, g.base()+int64(g.end), s.step); err != nil {
 		s.log.Warn("segment left", "disk", s.diskID, "segment", g.n, "error", err)
 		h.seg = nil
 		r.reseal(g)
@@ -545,6 +545,7 @@ func (g *segment) adoptSeal(t *trailer) {
 // continued, another gets its seal.
 func (r *recovery) reopen(fd *found, newest bool) error {
 	s, g := r.s, fd.g
+	g.wake()
 	for _, f := range fd.frames {
 		g.note(&f.header, f.bytes)
 	}
@@ -575,7 +576,7 @@ func (r *recovery) reseal(g *segment) {
 	buf, _ := s.frames.sealOf(g, noSegment)
 	defer engine.Free(buf)
 	g.state = segSealed
-	if err := do(g.file, engine.WriteSync, buf, g.base+int64(s.segSize)-int64(len(buf)), s.step); err != nil {
+	if err := do(g.file, engine.WriteSync, buf, g.base()+int64(s.segSize)-int64(len(buf)), s.step); err != nil {
 		s.log.Warn("seal not written", "disk", s.diskID, "segment", g.n, "error", err)
 		g.unsealed = true
 	}

@@ -6,7 +6,7 @@ import "github.com/varvefs/varve/chunk"
 // it is takes them along, as if they were its own. The others wait until that is durable, and then get an entry that
 // names the new place. So it takes a second round over the chunks, but no byte is written twice.
 
-// move is where bytes of the segment that is being emptied have gone, which others have, too.
+// move is where bytes of a segment that is being emptied have gone, which others have, too.
 type move struct {
 	pos     uint32 // the first of them, in the old segment
 	seg, to uint32 // ...and now
@@ -23,34 +23,38 @@ const (
 	choreBytes              // its bytes are to be moved
 )
 
-// chore tells what is to be done for an extent before g is empty. mu is held.
-func (c *cleaner) chore(g *segment, p *packed) chore {
+// chore tells what is to be done for an extent of a chunk. mu is held.
+func (c *cleaner) chore(id chunk.ID, p *packed) chore {
 	x := c.s.index
-	if p.seg != g.n {
-		if len(x.shares) > 0 && p.at&packedOdd != 0 {
-			if e := x.unpack(p); e.shared() && e.told == g.n {
+	if !c.from.has(p.seg) {
+		if len(x.shares) > 0 && p.at&packedOdd != 0 && c.only == 0 {
+			if e := x.unpack(p); e.shared() && c.from.has(e.told) {
 				return choreEntry
 			}
 		}
 		return choreNone
 	}
-	if p.at&packedOdd == 0 && x.shares[g.n] == nil {
-		return choreBytes
+	todo := choreBytes
+	if p.at&packedOdd != 0 || x.shares[p.seg] != nil {
+		switch e := x.unpack(p); {
+		case !e.zero():
+			_, _, todo = c.rehoused(&e)
+		case c.only == 0:
+			return choreEntry
+		default:
+			return choreNone
+		}
 	}
-	e := x.unpack(p)
-	if e.zero() {
-		return choreEntry
+	if todo == choreBytes && c.only != 0 && c.only != id {
+		return choreNone
 	}
-	if _, _, todo := c.rehoused(g, &e); todo != choreBytes {
-		return todo
-	}
-	return choreBytes
+	return todo
 }
 
-// rehouse notes that the bytes of e, which lay in g, are at a place of another segment now, if others
-// have them, too. mu is held.
-func (c *cleaner) rehouse(g *segment, e *extent, to *segment, pos uint32, id chunk.ID, imp *Import) {
-	h := c.s.index.shares[g.n]
+// rehouse notes that the bytes of e are at a place of another segment now, if others have them, too.
+// mu is held.
+func (c *cleaner) rehouse(e *extent, to *segment, pos uint32, id chunk.ID, imp *Import) {
+	h := c.s.index.shares[e.seg]
 	if h == nil {
 		return
 	}
@@ -67,11 +71,11 @@ func (c *cleaner) rehouse(g *segment, e *extent, to *segment, pos uint32, id chu
 	}
 }
 
-// rehoused looks whether some of the bytes of e, which is in g, are elsewhere already. choreEntry: part, whose
+// rehoused looks whether some of the bytes of e are elsewhere already. choreEntry: part, whose
 // sums are those of e from the given one on, is the first that are. choreNone: they are on their way. mu is held.
-func (c *cleaner) rehoused(g *segment, e *extent) (part extent, first uint32, todo chore) {
+func (c *cleaner) rehoused(e *extent) (part extent, first uint32, todo chore) {
 	s := c.s
-	h := s.index.shares[g.n]
+	h := s.index.shares[e.seg]
 	if h == nil {
 		return part, 0, choreBytes
 	}
@@ -128,12 +132,16 @@ func (c *cleaner) has(m *move, e *extent) bool {
 	return next >= e.end()
 }
 
-// forgetMoves begins to empty a segment. mu is held.
-func (c *cleaner) forgetMoves(g *segment) {
-	c.moves = c.moves[:0]
-	if h := c.s.index.shares[g.n]; h != nil {
-		for i := range h.runs {
-			h.runs[i].moved = 0
+// begin notes the segments that bytes are moved out of; only: see cleaner. mu is held.
+func (c *cleaner) begin(from []*segment, only chunk.ID) {
+	clear(c.from.words)
+	c.from.len, c.only, c.moves = 0, only, c.moves[:0]
+	for _, g := range from {
+		c.from.add(g.n)
+		if h := c.s.index.shares[g.n]; h != nil {
+			for i := range h.runs {
+				h.runs[i].moved = 0
+			}
 		}
 	}
 }

@@ -202,7 +202,7 @@ func (r *recovery) replay() error {
 	s := r.s
 	for _, fd := range r.found {
 		if st := fd.g.state; (st == segSealed || st == segOpen) && !fd.known {
-			fd.g.set = make(map[chunk.ID]struct{})
+			fd.g.wake().set = make(map[chunk.ID]struct{})
 			s.checkpoints.opened++
 		}
 	}
@@ -298,11 +298,15 @@ var errLogLost = errors.New("part of the log is lost")
 // listSegments makes the lists of the free segments, and ends the books of those that were replayed.
 func (r *recovery) listSegments() {
 	s := r.s
+	s.frames.clock = uint32(len(s.segs))        // what is there counts as one filling of the disk old
 	for _, g := range slices.Backward(s.segs) { // pick takes from the end: fill the first container first
 		believed := r.believed.has(g.n)
 		switch g.dirty = g.dirty || !believed; {
-		case g.state == segSealed && g.set != nil:
-			g.close()
+		case g.state == segSealed:
+			if g.opened() != nil {
+				g.close()
+			}
+			s.picker.note(g)
 		case g.state != segBlank && g.state != segFree:
 		case believed:
 			s.free.spare = append(s.free.spare, g)

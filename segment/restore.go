@@ -31,10 +31,11 @@ func (d *restoring) segment(v *savedSegment) {
 	g := d.s.segs[v.n]
 	g.state = [...]segState{wasUnknown: segBad, wasBlank: segBlank, wasFree: segFree, wasSealed: segSealed, wasOpen: segOpen}[v.was]
 	g.head, g.begun, g.frames, g.end, g.live = v.head, v.was == wasSealed, v.frames, v.end, v.live
-	g.first, g.last, g.lsn, g.incarnation, g.list, g.chunks = v.first, v.last, v.lsn, v.incarnation, v.list, v.chunks
-	if len(g.chunks) == 0 && (g.list.Size != 0 || v.was != wasSealed) {
-		g.chunks = nil
+	g.first, g.last, g.lsn, g.incarnation = v.first, v.last, v.lsn, v.incarnation
+	if g.writing = nil; len(v.chunks) == 0 && v.was != wasSealed {
+		v.chunks = nil
 	}
+	g.setList(v.list, v.chunks)
 	d.saved.add(v.n)
 	if d.look.remove(v.n); v.look {
 		d.look.add(v.n)
@@ -88,7 +89,7 @@ func (r *recovery) readDirectory() error {
 	}
 	all := slices.Contains(of.changed, anySegment)
 	for _, g := range s.segs {
-		x.files.Keep(g.list)
+		x.files.Keep(g.place())
 		if x.live += g.live; !all && d.saved.has(g.n) && !d.look.has(g.n) {
 			r.believed.add(g.n)
 		}
@@ -166,7 +167,7 @@ func (r *recovery) restore() error {
 				s.forgetLive(g)
 				delete(r.shares, g.n)
 			}
-			*g = segment{n: g.n, file: g.file, base: g.base, live: g.live, list: g.list, chunks: g.chunks}
+			*g = segment{container: g.container, writing: g.writing, n: g.n, live: g.live, list: g.list}
 		}
 	}
 	return nil
@@ -179,10 +180,10 @@ func (r *recovery) unmention(fd *found, stale *bitset) error {
 	if fd.known = fd.believed || g.state == segSealed && r.same[g.n] && fd.sealedAs(g.frames, g.end); fd.known {
 		return nil
 	}
-	ids := g.chunks
-	if g.list.Size != 0 {
+	ids := g.chunks()
+	if g.list[0] == listSaved {
 		var err error
-		if ids, err = readList(x.files, g.list, g.n); err != nil {
+		if ids, err = readList(x.files, g.place(), g.n); err != nil {
 			return err
 		}
 	}
@@ -203,8 +204,8 @@ func (r *recovery) unmention(fd *found, stale *bitset) error {
 			}
 		}
 	}
-	g.chunks = nil
-	r.s.relist(g, blobs.Place{})
+	r.s.relist(g, blobs.Place{}, nil)
+	g.writing = nil
 	return nil
 }
 

@@ -110,11 +110,10 @@ func (s *Store) writeAgain(room bool) bool {
 	return len(frames) > 0
 }
 
-// persist writes b durably. When the host has no space for it, it is written again until the
+// persist takes the error of a durable write of b. When the host has no space for it, it is written again until the
 // host has, the store closes or, while it opens, nothing more can be done. mu is not held.
-func (s *Store) persist(f engine.File, b []byte, off int64) error {
-	for {
-		err := s.do(f, engine.WriteSync, b, off)
+func (s *Store) persist(f engine.File, b []byte, off int64, err error) error {
+	for ; ; err = s.do(f, engine.WriteSync, b, off) {
 		if !noRoom(err) {
 			return err
 		}
@@ -218,7 +217,7 @@ func (s *Store) discardOne() bool {
 		state := g.state
 		s.free.lend(list, i)
 		s.unlock()
-		err := d.Discard(g.base+blockSize, int64(s.segSize)-2*blockSize)
+		err := d.Discard(g.base()+blockSize, int64(s.segSize)-2*blockSize)
 		s.mu.Lock()
 		g.hollow, s.free.hollow = true, s.free.hollow+1 // after an error, too: it would only fail again
 		s.free.giveBack(g, state, list, 0)

@@ -40,6 +40,8 @@ type scheduler struct {
 	queue   iosched.Queue[job]
 	ticks   uint64        // of about a second
 	pending iosched.Nanos // disk time of the frames that are closed and of the reads under way
+	demand  iosched.Nanos // disk time that callers have asked for in this tick
+	calm    int           // ticks in a row with little demand
 	stale   bool          // something has changed since dispatch looked
 	submit  []submission  // to be handed to the engine by unlock
 }
@@ -71,6 +73,22 @@ func (d *scheduler) now() iosched.Nanos {
 	return iosched.Nanos(time.Since(d.epoch))
 }
 
+// A disk is idle when its callers have used less than a tenth of its time for some ticks.
+const (
+	idleDemand = iosched.Nanos(100 * time.Millisecond)
+	idleTicks  = 5
+)
+
+func (d *scheduler) tick() {
+	if d.ticks, d.calm = d.ticks+1, d.calm+1; d.demand > idleDemand {
+		d.calm = 0
+	}
+	d.demand = 0
+}
+
+// idle reports whether the disk has time for work that can wait.
+func (d *scheduler) idle() bool { return d.calm >= idleTicks && d.demand <= idleDemand }
+
 // done ends the job that has the disk.
 func (d *scheduler) done() {
 	d.queue.Done(d.now())
@@ -94,10 +112,10 @@ func (s *Store) dispatch() {
 // age lets a tick pass: what has waited for company since the tick before goes to the disk. It reports whether
 // logRested has work. mu is held.
 func (s *Store) age() bool {
-	if !s.sched.hdd {
+	s.sched.tick()
+	if s.pacing.tick(); !s.sched.hdd {
 		return false
 	}
-	s.sched.ticks++
 	s.frames.hurryOld()
 	s.ahead.cache.expire(s.sched.ticks)
 	return s.gathered.rested(s.sched.ticks) != nil

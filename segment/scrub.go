@@ -384,7 +384,7 @@ func (sc *scrubber) scrubLog(g *segment) {
 	s := sc.s
 	s.mu.Lock()
 	state, incarnation, first, last := g.state, g.incarnation, g.first, g.last
-	sealed := state == segSealed && g.pending == 0 && len(g.flight) == 0 && !g.unsealed
+	sealed := state == segSealed && g.durablySealed()
 	if sealed {
 		g.pins++ // it is not freed meanwhile
 	}
@@ -397,8 +397,7 @@ func (sc *scrubber) scrubLog(g *segment) {
 			s.changed.Broadcast()
 		}
 		if err != nil {
-			g.evict = true
-			s.wakeKeeper()
+			s.picker.evict(g)
 		}
 		s.unlock()
 		if err != nil {
@@ -416,7 +415,7 @@ func (sc *scrubber) checkSeal(g *segment, incarnation, first, last uint64) error
 	s := sc.s
 	b := engine.Alloc(blockSize)
 	defer engine.Free(b)
-	if err := g.file.ReadAt(b, g.base+int64(s.segSize)-blockSize); err != nil {
+	if err := g.file.ReadAt(b, g.base()+int64(s.segSize)-blockSize); err != nil {
 		return err
 	}
 	t, err := decodeTrailer(b, s.segSize)
@@ -442,7 +441,11 @@ func (sc *scrubber) scrubOpen(g *segment) {
 	}
 	var list []place
 	s.mu.Lock()
-	for b := g.body; g.state == segOpen && len(b) > 0; {
+	var b []byte
+	if g.state == segOpen {
+		b = g.body
+	}
+	for len(b) > 0 {
 		n := le.Uint32(b)
 		var h header
 		h.get(b[4:])
@@ -499,7 +502,7 @@ func (sc *scrubber) leaveHead(g *segment) {
 		}
 	}
 	if h.seg == g && h.open == nil && h.broken == nil && s.usable() == nil {
-		s.frames.roll(h, metaFloor)
+		s.frames.roll(h, metaFloor+s.cleaner.claim)
 	}
 }
 
@@ -541,7 +544,7 @@ func (sc *scrubber) checkMarks(g *segment) error {
 	b := engine.Alloc(blockSize)
 	defer engine.Free(b)
 	for _, off := range []int64{0, int64(s.segSize) - blockSize} {
-		if err := g.file.ReadAt(b, g.base+off); err != nil {
+		if err := g.file.ReadAt(b, g.base()+off); err != nil {
 			return err
 		}
 		m, err := decodeFree(b)

@@ -45,21 +45,21 @@ func TestScrubFindsFlips(t *testing.T) {
 		"data": func(w *world) (string, int64) {
 			e := w.s.index.unpacked(&w.s.index.find(2).body)[0]
 			g := w.s.segs[e.seg]
-			return g.file.Name(), g.base + int64(e.pos) + 10
+			return g.file.Name(), g.base() + int64(e.pos) + 10
 		},
-		"header of an open segment": func(w *world) (string, int64) { g := w.one(segOpen); return g.file.Name(), g.base + 100 },
+		"header of an open segment": func(w *world) (string, int64) { g := w.one(segOpen); return g.file.Name(), g.base() + 100 },
 		"body of a seal": func(w *world) (string, int64) {
 			g := w.one(segSealed)
-			return g.file.Name(), g.base + int64(w.s.segSize) - 2*blockSize + 7
+			return g.file.Name(), g.base() + int64(w.s.segSize) - 2*blockSize + 7
 		},
 		"trailer": func(w *world) (string, int64) {
 			g := w.one(segSealed)
-			return g.file.Name(), g.base + int64(w.s.segSize) - 50
+			return g.file.Name(), g.base() + int64(w.s.segSize) - 50
 		},
-		"free mark at the start": func(w *world) (string, int64) { g := w.one(segFree); return g.file.Name(), g.base + 20 },
+		"free mark at the start": func(w *world) (string, int64) { g := w.one(segFree); return g.file.Name(), g.base() + 20 },
 		"free mark at the end": func(w *world) (string, int64) {
 			g := w.one(segFree)
-			return g.file.Name(), g.base + int64(w.s.segSize) - 4000
+			return g.file.Name(), g.base() + int64(w.s.segSize) - 4000
 		},
 		"superblock": func(w *world) (string, int64) { return superName, superStride + 60 },
 	}
@@ -175,7 +175,7 @@ func TestScrubPace(t *testing.T) {
 	s.mu.Lock()
 	e := s.index.unpacked(&s.index.find(5).body)[0]
 	s.unlock()
-	d.Flip(s.segs[e.seg].file.Name(), s.segs[e.seg].base+int64(e.pos)+5, 1)
+	d.Flip(s.segs[e.seg].file.Name(), s.segs[e.seg].base()+int64(e.pos)+5, 1)
 	select {
 	case e := <-s.Events():
 		if e.Kind != Damaged || e.Chunk != 5 {
@@ -206,7 +206,7 @@ func TestReadAround(t *testing.T) {
 	w.must(w.s.Sync([]chunk.ID{1}))
 	l := w.s.index.unpacked(&w.s.index.find(1).body)
 	g := w.s.segs[l[0].seg]
-	bad := w.disk.Inject(sim.Fault{Effect: sim.Fail, Kinds: []engine.Kind{engine.Read}, File: g.file.Name(), Off: g.base + int64(l[0].pos) + 8192, Len: 1})
+	bad := w.disk.Inject(sim.Fault{Effect: sim.Fail, Kinds: []engine.Kind{engine.Read}, File: g.file.Name(), Off: g.base() + int64(l[0].pos) + 8192, Len: 1})
 	if _, err := w.s.Read(1, 1, 1, 0, make([]byte, 13192), nil); err != nil {
 		t.Fatalf("read around a block that nobody needs: %v", err)
 	}

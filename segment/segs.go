@@ -29,40 +29,91 @@ func (s segState) String() string {
 	return [...]string{"blank", "free", "prepare", "open", "sealed", "cleaning", "bad"}[s]
 }
 
-// segment is one row of the segment table. Guarded by Store.mu; n, file and base are
-// constant.
+// segment is one row of the segment table, of which a disk of 20 TB has more than a million: what only some need is in
+// writing. Guarded by Store.mu; n and container are constant.
 type segment struct {
-	n    uint32
-	file engine.File
-	base int64 // byte of the file where it starts
+	*container
+	*writing // nil from the checkpoint on that finds it sealed durably, and while it is free
 
-	state       segState
-	head        uint8
-	retired     bool    // the disk failed to write to it: never used again
-	unsealed    bool    // its seal is not on disk: recovery looks for what follows its last frame
-	evict       bool    // to be emptied soon, whatever it holds: its log is damaged
-	begun       bool    // its first frame is durable
-	hollow      bool    // free, and its space was given back to the host
-	reserve     bool    // was opened for what must always find room, not for data
-	dirty       bool    // the next checkpoint saves it
-	announced   bool    // a start looks at it, so that it may be emptied
-	incarnation uint64  // LSN drawn when writing to it began
-	end         uint32  // bytes filled by frames, also those not yet durable
-	previous    uint32  // sum of the last header
-	live        int64   // cost of its live extents in bytes
-	inherited   int64   // bytes of what the cleaner moved here...
-	ages        float64 // ...and the sum over them of the LSNs at which they were born
-	pins        int     // reads that rely on its contents
-	pending     int     // 1 while its seal is not durable
-	first, last uint64  // numbers of its first and last frame
-	lsn         uint64  // of its first entry
+	incarnation uint64 // LSN drawn when writing to it began
+	first, last uint64 // numbers of its first and last frame
+	lsn         uint64 // of its first entry
+	live        int64  // cost of its live extents in bytes
+	list        chunkList
+	n           uint32
+	end         uint32 // bytes filled by frames, also those not yet durable
 	frames      uint32
-	list        blobs.Place           // of chunks, if that is on the disk only
-	body        []byte                // seal body so far; nil when sealed
-	set         map[chunk.ID]struct{} // chunks that it has entries of; nil when sealed
-	chunks      []chunk.ID            // the same, sorted; nil when open, or on the disk: see Store.chunksOf
-	flight      []*frame              // its frames that are not durable, in order
-	held        []*frame              // frames, and its seal, that wait for its first frame
+	born        uint32 // frameLog.clock when its contents were written, before any cleaning
+	pins        int32  // reads that rely on its contents
+
+	state     segState
+	head      uint8
+	retired   bool // the disk failed to write to it: never used again
+	unsealed  bool // its seal is not on disk: recovery looks for what follows its last frame
+	evict     bool // see picker.evict
+	begun     bool // its first frame is durable
+	hollow    bool // free, and its space was given back to the host
+	trimmed   bool // free, and the device was told so
+	dirty     bool // the next checkpoint saves it
+	announced bool // a start looks at it, so that it may be emptied
+}
+
+// container is a file of segments.
+type container struct {
+	file    engine.File
+	start   uint32 // number of its first segment
+	segSize uint32
+}
+
+// base is the byte of the file where a segment starts.
+func (g *segment) base() int64 { return int64(g.n-g.start) * int64(g.segSize) }
+
+// writing is the state of a segment that is being written, or was a moment ago.
+type writing struct {
+	reserve   bool                  // was opened for what must always find room, not for data
+	sealing   bool                  // its seal is not durable yet
+	previous  uint32                // sum of the last header
+	inherited int64                 // bytes of what the cleaner moved here...
+	ages      float64               // ...and the sum over them of when they were born
+	body      []byte                // seal body so far; nil when sealed
+	set       map[chunk.ID]struct{} // chunks that it has entries of; nil when sealed
+	many      []chunk.ID            // the same when it is sealed: see chunkList
+	flight    []*frame              // its frames that are not durable, in order
+	held      []*frame              // frames, and its seal, that wait for its first frame
+}
+
+// wake returns the writing of a segment, which gets one if it has none.
+func (g *segment) wake() *writing {
+	if g.writing == nil {
+		g.writing = new(writing)
+	}
+	return g.writing
+}
+
+// rest drops the writing of a segment that has no more use for it.
+func (g *segment) rest() {
+	if g.state == segSealed && g.durablySealed() && g.list[0] != listMany {
+		g.writing = nil
+	}
+}
+
+// flying returns the frames of a segment that are not durable, in order.
+func (g *segment) flying() []*frame {
+	if g.writing == nil {
+		return nil
+	}
+	return g.flight
+}
+
+// settled reports whether neither a frame nor a seal is on its way to the segment.
+func (g *segment) settled() bool { return g.writing == nil || !g.sealing && len(g.flight) == 0 }
+
+// opened returns the chunks that an open segment has entries of; nil for others.
+func (g *segment) opened() map[chunk.ID]struct{} {
+	if g.writing == nil {
+		return nil
+	}
+	return g.set
 }
 
 // note takes the finished header of the next frame into the books.
@@ -84,10 +135,7 @@ func (g *segment) note(h *header, used []byte) {
 // landed takes a durable frame out of what is in flight.
 func (g *segment) landed(f *frame) {
 	if f.seal {
-		g.pending = 0
-		if len(g.flight) == 0 {
-			g.flight = nil // its capacity would stay resident for every sealed segment
-		}
+		g.sealing = false
 		return
 	}
 	if i := slices.Index(g.flight, f); i >= 0 {
@@ -105,7 +153,7 @@ func (g *segment) landed(f *frame) {
 
 // frameAt returns the frame that is not yet durable and holds a byte of the segment.
 func (g *segment) frameAt(pos uint32) *frame {
-	for _, f := range g.flight {
+	for _, f := range g.flying() {
 		if pos >= f.off && pos-f.off < f.size {
 			return f
 		}
@@ -132,12 +180,12 @@ func (fl *frameLog) start(g *segment, h *head) {
 	s := fl.s
 	g.state, g.head, g.begun = segOpen, h.n, false
 	g.incarnation = s.nextLSN()
-	g.end, g.previous, g.frames, g.first, g.last, g.lsn = 0, 0, 0, 0, 0, 0
+	g.end, g.frames, g.first, g.last, g.lsn = 0, 0, 0, 0, 0
 	if g.live != 0 {
 		panic(fmt.Sprintf("BUG: segment %d has %d live bytes before it is written", g.n, g.live))
 	}
-	g.body, g.chunks, g.inherited, g.ages = nil, nil, 0, 0
-	g.set = make(map[chunk.ID]struct{})
+	g.writing, g.born = &writing{set: make(map[chunk.ID]struct{})}, fl.clock
+	fl.clock++
 	h.seg = g
 	s.checkpoints.opened++
 }
@@ -158,7 +206,7 @@ func (fl *frameLog) sealOf(g *segment, next uint32) (buf []byte, at uint32) {
 
 // close ends the books of an open segment.
 func (g *segment) close() {
-	g.chunks = sortedIDs(g.set)
+	g.setList(blobs.Place{}, sortedIDs(g.set))
 	g.state, g.set, g.body = segSealed, nil, nil
 }
 
@@ -174,22 +222,22 @@ func (fl *frameLog) sealFrame(g *segment, next uint32) *frame {
 	s := fl.s
 	buf, at := fl.sealOf(g, next)
 	g.close()
-	g.pending = 1
+	g.sealing = true
 	return &frame{store: s, head: &fl.heads[g.head], seg: g, buf: buf, off: at, size: uint32(len(buf)), seal: true, closed: true}
 }
 
 // floor says how many segments at hand an opening must leave for those who come before:
 // the cleaner always finds one, then what frees space or changes no data, then data.
 // Segments that are not made yet do not count: it is the keeper who makes them, and while
-// it cleans it would wait for itself.
-func floor(h *head, urgent bool) int {
+// it cleans it would wait for itself. mu is held.
+func (s *Store) floor(h *head, urgent bool) int {
 	switch {
 	case h.n == headClean:
 		return 0
 	case urgent:
-		return metaFloor
+		return metaFloor + s.cleaner.claim
 	}
-	return dataFloor
+	return dataFloor + s.cleaner.claim
 }
 
 // roll moves a head on to a free segment, if there are more than least, and seals the
@@ -214,10 +262,12 @@ func (fl *frameLog) roll(h *head, least int) bool {
 	}
 	fl.start(g, h)
 	if h.n != headClean {
-		s.cleaner.progress()
+		s.picker.progress()
+	} else if s.cleaner.claim > 0 {
+		s.cleaner.claim--
 	}
 	g.reserve = s.free.atHand() < dataFloor
-	if s.free.atHand() < growAhead || s.freeSegments() < s.lowWater() {
+	if s.free.atHand() < s.growAhead() || s.freeSegments() < s.lowWater() {
 		s.wakeKeeper()
 	}
 	s.wakePreparer()
@@ -230,8 +280,7 @@ func (fl *frameLog) putBack(g *segment) {
 	for id := range g.set {
 		s.unmention(g, id)
 	}
-	g.set, g.body, g.chunks, g.flight = nil, nil, nil, nil
-	g.state = segFree
+	g.writing, g.state = nil, segFree
 	s.free.put(g)
 }
 
@@ -260,9 +309,8 @@ func (s *Store) touched(seg uint32, cost int64) {
 	g := s.segs[seg]
 	g.live, g.dirty = g.live+cost, true
 	if cost < 0 {
-		s.cleaner.stuck = false
-		if g.state == segSealed && g.live < s.cheap() {
-			s.wakeKeeper()
+		if s.picker.stuck = false; g.state == segSealed || g.state == segBad {
+			s.picker.note(g)
 		}
 	}
 }
@@ -276,7 +324,7 @@ func (s *Store) forgetLive(g *segment) {
 }
 
 // inLog tells whether a segment has frames that count.
-func (g *segment) inLog() bool { return g.set != nil || g.chunks != nil || g.list.Size != 0 }
+func (g *segment) inLog() bool { return g.list[0] != listNone || g.opened() != nil }
 
 // containerName is the file of container n.
 func containerName(n uint32) string { return fmt.Sprintf("segments-%05d", n) }
@@ -292,9 +340,10 @@ func containerNumber(name string) (uint32, bool) {
 // store is not yet open.
 func (s *Store) addContainer(f engine.File) []*segment {
 	first := len(s.segs)
-	for i := range int(s.perFile) {
-		g := &segment{n: uint32(first + i), file: f, base: int64(i) * int64(s.segSize), dirty: true}
-		s.segs = append(s.segs, g)
+	in, rows := &container{f, uint32(first), s.segSize}, make([]segment, s.perFile)
+	for i := range rows {
+		rows[i] = segment{container: in, n: uint32(first + i), dirty: true}
+		s.segs = append(s.segs, &rows[i])
 	}
 	return s.segs[first:]
 }

@@ -111,7 +111,7 @@ func TestSharedDecay(t *testing.T) {
 	w.disk.Drain()
 	e := w.s.index.unpacked(&w.s.index.find(3).body)[0]
 	g := w.s.segs[e.seg]
-	if !w.disk.Flip(g.file.Name(), g.base+int64(e.pos)+5000, 1) {
+	if !w.disk.Flip(g.file.Name(), g.base()+int64(e.pos)+5000, 1) {
 		t.Fatal("nothing is there")
 	}
 	w.s.Scrub()
@@ -131,7 +131,7 @@ func TestSharedLost(t *testing.T) {
 	w.disk.Drain()
 	e := w.s.index.unpacked(&w.s.index.find(1).body)[0]
 	g := w.s.segs[e.seg]
-	w.disk.Flip(g.file.Name(), g.base+int64(e.pos)-headerSize+70, 1)
+	w.disk.Flip(g.file.Name(), g.base()+int64(e.pos)-headerSize+70, 1)
 	d := w.disk.CrashClone(sim.Newest)
 	cfg := w.config(d.Step)
 	cfg.Disk = d
@@ -171,7 +171,7 @@ func (w *world) empty(g *segment) {
 	w.t.Helper()
 	for range 4 { // a segment in which a write has failed goes first
 		if g.emptiable() {
-			g.evict = true
+			w.s.picker.evict(g)
 			w.s.cleaner.clean()
 		}
 	}
@@ -198,7 +198,7 @@ func TestShareEntryMoves(t *testing.T) {
 		w.leaveHeads()
 		emptied := 0
 		for _, g := range w.s.segs {
-			if slices.Contains(g.chunks, 2) && g.emptiable() {
+			if slices.Contains(g.chunks(), 2) && g.emptiable() {
 				w.empty(g)
 				emptied++
 			}

@@ -118,13 +118,13 @@ func (x *index) keepChanges(c *changes) {
 
 // durablySealed tells whether all of a segment is on the disk, with its seal.
 func (g *segment) durablySealed() bool {
-	return (g.state == segSealed || g.state == segCleaning) && g.pending == 0 && !g.unsealed && len(g.flight) == 0
+	return (g.state == segSealed || g.state == segCleaning) && g.settled() && !g.unsealed
 }
 
 // saved returns a segment as a checkpoint has it. spare: it is free and not at hand.
 func (g *segment) saved(spare bool) savedSegment {
 	v := savedSegment{n: g.n, head: g.head, look: true, frames: g.frames, end: g.end, first: g.first, last: g.last, lsn: g.lsn,
-		incarnation: g.incarnation, live: g.live, list: g.list, chunks: g.chunks, bad: g.state == segBad}
+		incarnation: g.incarnation, live: g.live, list: g.place(), chunks: g.chunks(), bad: g.state == segBad}
 	switch {
 	case g.durablySealed():
 		v.was, v.look = wasSealed, g.state != segSealed || g.announced || g.retired

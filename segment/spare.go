@@ -42,7 +42,7 @@ func (s *Store) announceSegments(list []*segment) error {
 func (s *Store) takeSpare() bool {
 	s.mu.Lock()
 	defer s.unlock()
-	if s.free.atHand() >= growAhead || len(s.free.spare) == 0 {
+	if s.free.atHand() >= s.growAhead() || len(s.free.spare) == 0 {
 		return false
 	}
 	list := s.free.takeSpare(min(announceMost, s.checkpoints.resident.segments)) // a checkpoint that begins now says to look at them

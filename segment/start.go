@@ -54,7 +54,7 @@ func (s *Store) recover(budget int64, offline bool) error {
 // newRecovery makes the store forget all that an earlier attempt has found.
 func (s *Store) newRecovery(budget int64, offline bool) *recovery {
 	for _, g := range s.segs {
-		*g = segment{n: g.n, file: g.file, base: g.base}
+		*g = segment{container: g.container, n: g.n}
 	}
 	for i := range s.frames.heads {
 		h := &s.frames.heads[i]
@@ -210,7 +210,7 @@ func (r *recovery) look(g *segment) *found {
 	if frames > 0 && r.base != nil {
 		b := engine.Alloc(blockSize)
 		defer engine.Free(b)
-		if err := g.file.ReadAt(b, g.base+int64(s.segSize-blockSize)); err == nil {
+		if err := g.file.ReadAt(b, g.base()+int64(s.segSize-blockSize)); err == nil {
 			t, err := decodeTrailer(b, s.segSize)
 			if err == nil && t.disk == s.diskID && t.seg == g.n && t.frames == frames && t.end == end && t.lsn <= r.base.lsn {
 				return &found{g: g, sealed: &t}

@@ -24,8 +24,8 @@ type Config struct {
 	Disk              engine.Disk
 	Limit             uint64 // bytes to use at most; 0: what the file system has, less a reserve
 	Share             int    // stores on that file system, each of which takes its part of what is free; 0: 1
-	SegmentSize       uint32 // bytes, of a new store; 64 MiB
-	ContainerSegments uint32 // segments in one file, of a new store; 8
+	SegmentSize       uint32 // bytes, of a new store; 16 MiB and 128 KiB
+	ContainerSegments uint32 // segments in one file, of a new store; 32, or 8 if SegmentSize is set
 	Metrics           *metrics.Set
 	Log               *slog.Logger
 	Create            *Identity // make a store if the disk has none; nil: refuse
@@ -71,6 +71,13 @@ const (
 	metaFloor   = 2  // free segments that only the cleaner touches
 	reserved    = 10 // segments that are no room for data: open ones, and those above
 	lsnSlack    = 1 << 32
+)
+
+// The smaller a segment, the fewer files share it, and the less is copied to reuse the space of one. But each costs a
+// hard disk four seeks, and the table a row. The usual one holds sixteen of the largest frames and their seal.
+const (
+	largeSegment = 16<<20 + blockSize // bytes; smaller ones are for small stores
+	usualSegment = 16<<20 + 128<<10
 )
 
 // Store is the segment store of one disk. All methods may be called from several
@@ -137,7 +144,9 @@ type Store struct {
 	inKeep bool     // with step: the keeper's work is being done
 
 	merger      merger
+	picker      picker
 	cleaner     cleaner
+	defrag      defragmenter
 	checkpoints checkpointer
 
 	events  chan Event
@@ -192,11 +201,9 @@ type Event struct {
 
 func (c *Config) defaults() {
 	if c.SegmentSize == 0 {
-		c.SegmentSize = 64 << 20
+		c.SegmentSize, c.ContainerSegments = usualSegment, cmp.Or(c.ContainerSegments, 32)
 	}
-	if c.ContainerSegments == 0 {
-		c.ContainerSegments = 8
-	}
+	c.ContainerSegments = cmp.Or(c.ContainerSegments, 8)
 	c.SlowAfter, c.FailAfter = cmp.Or(c.SlowAfter, slowAfter), cmp.Or(c.FailAfter, failAfter)
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
@@ -220,7 +227,8 @@ func Open(cfg Config) (*Store, error) {
 	s.changed, s.checks = sync.NewCond(&s.mu), cfg.Checks
 	s.schedule(&cfg)
 	s.short.began = make(chan struct{}, 1)
-	s.frames.s, s.cleaner.s, s.scrub.s = s, s, s
+	s.frames.s, s.picker.s, s.cleaner.s, s.scrub.s = s, s, s, s
+	s.defrag = defragmenter{s: s, seeks: defragSeeks}
 	s.merger = merger{s: s, mergeable: make(map[chunk.ID]struct{}), crowded: make(map[chunk.ID]time.Time)}
 	s.checkpoints, s.loading = checkpointer{s: s, resident: cmp.Or(cfg.resident, usualResident)}, make(map[chunk.ID]bool)
 	s.health.enter, s.health.giveUp = cfg.SlowAfter, cfg.FailAfter
@@ -540,21 +548,30 @@ const (
 )
 
 // capacity is the cost of live extents that the store takes, in bytes. mu is held.
-func (s *Store) capacity() int64 { return s.level(fillWrite) }
+func (s *Store) capacity() int64 {
+	return max(s.level(fillWrite), s.level(fillWrite+1)-1<<30) // a large store can spare a further percent
+}
 
 // level is the cost of live extents at which the store is full to the given percentage. mu
 // is held.
 func (s *Store) level(percent int64) int64 {
-	n := s.maxSegments - s.frames.retired
-	n -= max(reserved, n*3/100)
-	return max(0, int64(n)) * s.payload() / 100 * percent
+	return int64(s.dataSegments()) * s.payload() / 100 * percent
+}
+
+// dataSegments is the segments without the reserve. mu is held.
+func (s *Store) dataSegments() int {
+	return max(0, s.maxSegments-s.frames.retired-max(reserved, s.lowWater()+heads))
 }
 
 // payload is the cost of extents that a segment is sure to hold: what frame headers, the
 // seal and the end that is too short for another frame leave.
 func (s *Store) payload() int64 {
 	part := int64(s.partMax)
-	usable := int64(s.segSize) - part*3/4 - 2*blockSize
+	end := part * 3 / 4
+	if s.segSize >= largeSegment { // the cleaner fills them up to the end; for small ones that is too much work
+		end = int64(s.splitLeast())
+	}
+	usable := int64(s.segSize) - end - 2*blockSize
 	return usable * part / (part + headerSize)
 }
 

@@ -81,9 +81,9 @@ func (w *window) block(off uint32) ([]byte, error) {
 			w.buf = engine.Alloc(int(min(windowSize, w.size)))
 		}
 		n := min(uint32(len(w.buf)), w.size-off)
-		if err := w.g.file.ReadAt(w.buf[:n], w.g.base+int64(off)); err != nil {
+		if err := w.g.file.ReadAt(w.buf[:n], w.g.base()+int64(off)); err != nil {
 			w.have = 0
-			if err := w.g.file.ReadAt(w.buf[:blockSize], w.g.base+int64(off)); err != nil {
+			if err := w.g.file.ReadAt(w.buf[:blockSize], w.g.base()+int64(off)); err != nil {
 				return nil, err
 			}
 			n = blockSize
@@ -99,7 +99,7 @@ func (w *window) has(off uint32) bool { return off >= w.at && off+blockSize <= w
 // single returns the block at off without reading more.
 func (w *window) single(off uint32) ([]byte, error) {
 	w.at, w.have = off, 0
-	if err := w.g.file.ReadAt(w.buf[:blockSize], w.g.base+int64(off)); err != nil {
+	if err := w.g.file.ReadAt(w.buf[:blockSize], w.g.base()+int64(off)); err != nil {
 		return nil, err
 	}
 	w.have = blockSize
@@ -193,7 +193,7 @@ func (fd *found) lookEnd(w *window, disk uint64) {
 // from engine.Alloc.
 func loadBody(g *segment, t *trailer) (frames []*foundFrame, body []byte, err error) {
 	body = engine.Alloc(int(t.bodySize))
-	if err := g.file.ReadAt(body, g.base+int64(t.body)); err != nil {
+	if err := g.file.ReadAt(body, g.base()+int64(t.body)); err != nil {
 		engine.Free(body)
 		return nil, nil, err
 	}

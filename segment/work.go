@@ -125,7 +125,7 @@ func (s *Store) do(f engine.File, kind engine.Kind, buf []byte, off int64) error
 // readAt reads a segment from a byte on in this goroutine. mu is not held.
 func (s *Store) readAt(g *segment, buf []byte, off uint32) error {
 	began := time.Now()
-	err := g.file.ReadAt(buf, g.base+int64(off))
+	err := g.file.ReadAt(buf, g.base()+int64(off))
 	s.work.did(engine.Read, len(buf), began, time.Since(began), err)
 	return err
 }

@@ -164,6 +164,9 @@ func (s *Store) write(w *Write) (f *frame, kept bool, err error) {
 		f, err = s.writeZero(w)
 		return f, false, err
 	}
+	if err := s.createAhead(w); err != nil {
+		return nil, false, err
+	}
 	if f := s.gatherWrite(w, nil); f != nil {
 		return f, true, nil
 	}
@@ -244,6 +247,7 @@ func (s *Store) writeParts(p *part, fill func(entry) (entry, error)) (*frame, er
 		switch {
 		case s.sched.hdd && p.kept: // it leaves when a caller waits, or with others
 		case s.sched.hdd:
+			f.lastChunk, f.lastWrite = p.chunk, s.sched.now()
 			s.copyIn(f, pos, p.data[:n], false)
 		case p.kept:
 			s.frames.want(f)
@@ -397,14 +401,15 @@ func (s *Store) reserve(p *part, urgent bool, n uint32, pieces int) (*frame, uin
 			}
 			continue
 		}
-		full := false
-		if urgent || s.mayEnter() && (p.gathered || !s.short.on && s.still[p.chunk] == 0) {
+		full, held := false, !urgent && !s.mayEnter()
+		if urgent || !held && (p.gathered || !s.short.on && s.still[p.chunk] == 0) {
 			if h := s.frames.headFor(p, h); h != nil {
 				if f, pos, ok := s.tryReserve(h, p, urgent, n, pieces); ok {
 					s.enter(n)
 					return f, pos, nil
 				}
-				full = s.sched.hdd && s.frames.full(h)
+				full = s.frames.full(h)
+				held = !full && s.pacing.cleaning
 			}
 		}
 		if s.short.refuses() && (!urgent || s.short.hopeless) {
@@ -414,13 +419,13 @@ func (s *Store) reserve(p *part, urgent bool, n uint32, pieces int) (*frame, uin
 			return nil, 0, errStarved
 		}
 		idle := !s.frames.full(h) && h.broken == nil
-		if s.starved != nil && idle && s.free.atHand() <= floor(h, urgent) {
+		if s.starved != nil && idle && s.free.atHand() <= s.floor(h, urgent) {
 			return nil, 0, status.Errorf(status.Busy, "disk %016x: %v; raise the chunkserver's limit of open files", s.diskID, s.starved)
 		}
-		if s.cleaner.stuck && (!urgent || idle && s.freeSegments() <= metaFloor) {
+		if s.picker.stuck && (!urgent || idle && s.freeSegments() <= metaFloor) {
 			return nil, 0, status.Errorf(status.NoSpace, "disk %016x: nothing left to clean", s.diskID)
 		}
-		if full { // a batch is on its way
+		if s.pacing.held = s.pacing.held || held; s.sched.hdd && (full || held) { // a batch is on its way, or the cleaner
 			s.await()
 		} else {
 			s.wait()
@@ -482,7 +487,7 @@ func (s *Store) tryReserve(h *head, p *part, urgent bool, n uint32, pieces int) 
 			need = headerSize
 		}
 		if h.seg == nil || s.frames.room(h.seg) < need {
-			if !s.frames.roll(h, floor(h, urgent)) {
+			if !s.frames.roll(h, s.floor(h, urgent)) {
 				return nil, 0, false
 			}
 			continue
@@ -523,7 +528,12 @@ func (s *Store) log1(f *frame, e *entry, sums []uint32) {
 	if e.flags&flagMoved == 0 {
 		r.head, r.seq = f.head.n, f.head.seq+1
 	}
+	overwrites := e.off < r.length
 	s.apply(r, e, f.seg, f.off+e.pos, sums)
+	if e.kind == kindData && e.flags&flagMoved == 0 {
+		s.pacing.wear.taken += uint64(e.len)
+		s.defrag.written(r, e, overwrites)
+	}
 	if e.kind == kindData {
 		s.merger.fragmented(r, e.len)
 	}

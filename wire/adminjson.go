@@ -286,6 +286,9 @@ type DiskStatus struct {
 	Drain    string `json:"drain,omitempty"`     // the state of its drain, or of its chunkserver's
 	ReadOnly bool   `json:"read_only,omitempty"` // it cannot be written, and serves only to be drained
 
+	Amplification float64 `json:"write_amplification,omitempty"` // bytes lately written for one of data; 0: not known
+	Held          bool    `json:"held_by_cleaning,omitempty"`    // writes wait for its cleaner
+
 	LastError int64       `json:"last_error,omitempty"` // when it had one, as far as its chunkserver knows; 0: none
 	Load      *LoadStatus `json:"load,omitempty"`       // none: its chunkserver does not tell
 }

@@ -30,6 +30,9 @@ type Disk struct {
 	Draining bool   // it takes no new copies, as it is Marked or by DrainDisks, and none is on its way there
 	Pinned   bool   // by DrainDisks
 	ReadOnly bool   // it is Marked and cannot be written: its copies can only be read
+
+	Amplification uint32 // bytes that it has lately written for a hundred of data; 0: not known. Release5
+	Held          bool   // writes wait for its cleaner. Release5
 }
 
 // Scrub is how far a disk has been read and checked.
@@ -77,6 +80,10 @@ func (d *Disk) Fields(c *codec.Codec) {
 	}
 	if has(c, ReadOnlyDisks) {
 		c.Bool(&d.ReadOnly)
+	}
+	if has(c, Release5) {
+		c.U32(&d.Amplification)
+		c.Bool(&d.Held)
 	}
 }
 

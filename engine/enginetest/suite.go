@@ -50,6 +50,7 @@ func Run(t *testing.T, fresh func(t testing.TB) Place) {
 		{"Space", testSpace},
 		{"Lend", testLend},
 		{"Discard", testDiscard},
+		{"Trim", testTrim},
 		{"NoAllocs", testNoAllocs},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(t, fresh(t)) })

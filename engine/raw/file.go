@@ -71,6 +71,25 @@ func (f *File) Zero(off, n int64) error {
 	return nil
 }
 
+// Trim passes a range on to the device; see [engine.Trimmer].
+func (f *File) Trim(off, n int64) error {
+	if !f.gate.Enter(1) {
+		return f.fail(engine.Write, 0, off, engine.ErrClosed)
+	}
+	defer f.gate.Leave()
+	dev, ok := f.dev.(engine.Trimmer)
+	switch {
+	case !ok:
+		return f.fail(engine.Write, 0, off, errors.ErrUnsupported)
+	case off < 0 || n < 0 || off > f.size-n:
+		return f.fail(engine.Write, 0, off, engine.ErrRange)
+	}
+	if err := dev.Trim(f.base+off, n); err != nil {
+		return f.fail(engine.Write, int(n), off, bare(err))
+	}
+	return nil
+}
+
 // Submit passes ops on to the device, with its offsets; see [engine.File].
 func (f *File) Submit(ops ...*engine.Op) {
 	if len(ops) == 0 {

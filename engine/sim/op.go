@@ -62,6 +62,9 @@ func (f *File) Discard(off, n int64) error {
 	return f.zero(off, n, false)
 }
 
+// Trim is Discard, which takes no space away here.
+func (f *File) Trim(off, n int64) error { return f.Discard(off, n) }
+
 // direct carries out one operation in the calling goroutine, which may stall. Unless it is
 // metered, it costs the hard disk nothing.
 func (f *File) direct(kind engine.Kind, buf []byte, off int64, metered bool) error {

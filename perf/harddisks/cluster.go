@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -95,7 +96,11 @@ func (c *cluster) launch(name string, cmd *exec.Cmd) error {
 }
 
 func (c *cluster) startServer(n int) (err error) {
-	if c.servers[n], err = c.system.chunkserver(n, c.disks[n*c.Options.Disks:][:c.Options.Disks]); err != nil {
+	disks := slices.Clone(c.disks[n*c.Options.Disks:][:c.Options.Disks])
+	if c.Options.SSD {
+		disks = append(disks, filepath.Join(c.Dir, fmt.Sprintf("ssd%d [ssd]", n+1)))
+	}
+	if c.servers[n], err = c.system.chunkserver(n, disks); err != nil {
 		return err
 	}
 	return c.launch(fmt.Sprintf("chunkserver%d", n+1), c.servers[n])

@@ -47,12 +47,18 @@ var rows = []row{
 		load: cat("eight.3.0", eightLength)},
 	{name: "read_8", title: "all eight read", unit: "MB/s", needs: "write_8", cold: true,
 		load: streams(8, eightLength, "--name=eight --rw=read")},
+	{name: "write_64", title: "64 streams of 32 MiB written", unit: "MB/s",
+		load: flushed(manyStreams("--rw=write --end_fsync=1 --create_on_open=1"))},
+	{name: "read_64", title: "all 64 read", unit: "MB/s", needs: "write_64", cold: true, load: manyStreams("--rw=read")},
 	{name: "rand_read_16", title: "random reads of 4 KiB, 16 callers", unit: "IOPS", needs: "write_1", cold: true,
 		load: func(b *bench) (float64, error) { return b.fio(randomReads + "--numjobs=16") }},
 	{name: "fsync_1", title: "append of 4 KiB with fsync, 1 caller", unit: "IOPS",
 		load: written(appends + "--name=sync1")},
 	{name: "fsync_16", title: "append of 4 KiB with fsync, 16 callers", unit: "IOPS",
 		load: written(appends + "--name=sync16 --numjobs=16")},
+	{name: "fsync_overwrite", title: "overwrite of 4 KiB with fsync, 1 caller", unit: "IOPS", needs: "write_1",
+		before: (*bench).awaitKept,
+		load:   written("--name=log --filename=one --size=64m --bs=4k --rw=write --fsync=1 --time_based --runtime=8")},
 	{name: "overwrite", title: "random overwrites of 4 KiB, a tenth of a file", unit: "IOPS", needs: "write_8",
 		load: written("--name=overwrite --filename=eight.0.0 --size=128m --io_size=12m " +
 			"--bs=4k --rw=randwrite --end_fsync=1")},
@@ -256,6 +262,26 @@ func streams(n, length int, args string) func(*bench) (float64, error) {
 		_, err := b.fio(fmt.Sprintf("%s --bs=1m --numjobs=%d --size=%d", args, n, b.streamBytes(length)))
 		return float64(b.streamBytes(n*length)) / 1e6, err
 	}
+}
+
+// manyStreams is a job of fio with 64 files of 32 MiB.
+func manyStreams(args string) func(*bench) (float64, error) {
+	return func(b *bench) (float64, error) {
+		_, err := b.fio("--name=many --numjobs=64 --thread --size=32m --bs=256k " + args)
+		return 64 * 32 << 20 / 1e6, err
+	}
+}
+
+// awaitKept waits until the chunks have left the disks that their class has only for writing.
+func (b *bench) awaitKept() error {
+	v, ok := b.system.(varve)
+	if !ok || !b.Options.SSD || !strings.Contains(b.Options.Class, "--write") {
+		return nil
+	}
+	return b.await("the file has left the SSDs", func() (bool, error) {
+		out, err := output(v.command("fileinfo", filepath.Join(b.mnt, "one")))
+		return !strings.Contains(out, "ssd"), err
+	})
 }
 
 func cat(name string, length int) func(*bench) (float64, error) {

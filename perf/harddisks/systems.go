@@ -43,9 +43,13 @@ func (v varve) chunkserver(n int, disks []string) (*exec.Cmd, error) {
 func (v varve) mount(dir string) *exec.Cmd     { return v.command("mount", "-o", "noshortcircuit", dir) }
 func (v varve) twoCopies(dir string) *exec.Cmd { return v.command("goal", "set", "-r", "2", dir) }
 
-// setClass gives a directory a new class with a rule.
+// setClass gives a directory a new class with a rule, or with options.
 func (v varve) setClass(dir, rule string) error {
-	_, err := output(v.command("class", "create", "measured", rule))
+	args := []string{rule}
+	if strings.HasPrefix(rule, "--") {
+		args = strings.Fields(rule)
+	}
+	_, err := output(v.command(append([]string{"class", "create", "measured"}, args...)...))
 	if err == nil {
 		_, err = output(v.command("class", "set", "-r", "measured", dir))
 	}
@@ -65,7 +69,7 @@ func (v varve) readyDisks() (n int, err error) {
 	s, err := v.status()
 	for _, server := range s.Servers {
 		for _, disk := range server.Disks {
-			if server.State == "up" && (disk.State == "ok" || disk.State == "slow") {
+			if server.State == "up" && (disk.State == "ok" || disk.State == "slow") && !strings.HasPrefix(filepath.Base(disk.Path), "ssd") {
 				n++
 			}
 		}

@@ -17,7 +17,7 @@ var indexMutations = []aimed{
 	{mutation{"index-map-unsynced", "a checkpoint counts before its maps are durable", "segment/checkpoint.go",
 		"errors.Join(c.maps.Sync(), w.flush())", "errors.Join(c.maps.Flush(), w.flush())"}, indexTests},
 	{mutation{"index-victim-unannounced", "a segment is emptied that a start will not look at", "segment/clean.go",
-		"if victim.announced {", "if victim.announced || !victim.evict {"}, indexTests},
+		"{ return g.announced })", "{ return g.announced || !g.evict })"}, indexTests},
 	{mutation{"index-spare-unannounced", "a segment is written that a start will not look at", "segment/spare.go",
 		"err := s.announceSegments(list)", "err := s.announceSegments(nil)"}, indexTests},
 	{mutation{"index-changes-dropped", "what a failed checkpoint was to save is not saved by the next", "segment/checkpoint.go",

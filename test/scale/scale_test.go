@@ -29,9 +29,9 @@ const (
 
 // What a store may cost.
 const (
-	residentPerTiB   = 8 * mib // bytes, of large files
-	residentPerChunk = 100     // bytes, of a small one
-	residentFixed    = mib     // bytes, whatever the size: open segments, pages that are partly used
+	residentPerTiB   = 10 * mib // bytes, of large files
+	residentPerChunk = 100      // bytes, of a small one
+	residentFixed    = mib      // bytes, whatever the size: open segments, pages that are partly used
 
 	cleanStartSeeks = 500
 	crashStartSeeks = 2000

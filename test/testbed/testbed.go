@@ -42,7 +42,7 @@ type Cluster struct {
 	started []*process.Process
 }
 
-// SmallSegments is the Env for a test. A soak keeps the default, with which each store prepares 1 GiB.
+// SmallSegments is the Env for a test. A soak keeps the default, with which each store prepares 516 MiB.
 func SmallSegments() []string {
 	return []string{fmt.Sprint("VARVE_CHUNKD_SEGMENT_SIZE=", seeds.Count(4<<20, 0))}
 }

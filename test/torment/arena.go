@@ -19,6 +19,11 @@ import (
 
 // arena is where files are tested: one mount, or two of the same file system.
 type arena struct {
+	// With -full.
+	ballast  *ballast
+	beside   *mount // of the ballast
+	nextLoss time.Time
+
 	mounts []*mount
 	only   []model.Op
 	long   bool      // files are long enough to be erasure-coded
@@ -156,6 +161,9 @@ func (a *arena) disturb(ctx context.Context, c *testbed.Cluster, faults []string
 			err = a.killDaemon(c, fault, rnd)
 		default:
 			err = fmt.Errorf("-faults has %q, which is none of leader,%s", fault, allFaults)
+		}
+		if err == nil {
+			err = a.loseDisk(ctx, c, rnd)
 		}
 		if err != nil {
 			return err

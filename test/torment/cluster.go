@@ -8,7 +8,9 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -26,12 +28,18 @@ const moment = 10 * time.Second
 
 // ownCluster starts a 'varve up', which starts daemons again that were killed, and two mounts. For a class it has room
 // for ec(4,2) while a chunkserver is away, and codes what has rested for a moment.
-func (a *arena) ownCluster(c *testbed.Cluster, class string, ha bool) error {
+func (a *arena) ownCluster(c *testbed.Cluster, o options) error {
+	class, limit, ha := o.class, "8GiB", strings.Contains(o.faults, "leader")
 	a.daemons = map[string]int{"chunkd": 3, "master": 1}
-	if class != "" {
+	switch {
+	case o.full != 0 && (class != "" || o.full < 1 || o.full > 90):
+		return errors.New("-full wants 1 to 90, and no -class")
+	case o.full != 0:
+		a.daemons["chunkd"], c.Env, limit = fullServers, []string{"VARVE_MASTER_REPAIR_DELAY=10s"}, fullLimit
+	case class != "":
 		a.daemons["chunkd"], c.Env = 7, []string{"VARVE_MASTER_STRIPE_DELAY=10ms"}
 	}
-	if err := c.Up("--limit", "8GiB", "--servers", strconv.Itoa(a.daemons["chunkd"]), fmt.Sprint("--ha=", ha)); err != nil {
+	if err := c.Up("--limit", limit, "--servers", strconv.Itoa(a.daemons["chunkd"]), fmt.Sprint("--ha=", ha)); err != nil {
 		return err
 	}
 	for _, name := range []string{"mount1", "mount2"} {
@@ -40,6 +48,9 @@ func (a *arena) ownCluster(c *testbed.Cluster, class string, ha bool) error {
 			return err
 		}
 		a.mounts = append(a.mounts, m)
+	}
+	if o.full != 0 {
+		return a.fillDisks(c, o.full)
 	}
 	if class == "" {
 		return nil
@@ -75,7 +86,11 @@ func (a *arena) countShared(c *testbed.Cluster) {
 
 // takeDown ends the cluster, by force what does not end, and removes its directory. After a failure the logs stay.
 func (a *arena) takeDown(c *testbed.Cluster, err error) error {
-	for _, m := range a.mounts {
+	mounts := a.mounts
+	if a.beside != nil && a.beside.Process != nil {
+		mounts = append(slices.Clone(mounts), a.beside)
+	}
+	for _, m := range mounts {
 		_ = unix.Unmount(m.dir, 0)
 		if stuck := m.end(); stuck != nil {
 			m.free()

@@ -6,6 +6,7 @@
 //	go run ./test/torment [-for 2h] DIR [OTHERDIR]        # in a directory, or two mounts of one file system
 //	go run ./test/torment -class 'ec(4,2)'                # on seven chunkservers that code and fold at once
 //	go run ./test/torment -site -for 2h                   # as one of the jobs of a site with eight mounts; see site.go
+//	go run ./test/torment -full 85                        # on disks that are 85 % full, and are lost one at a time
 //
 // A failure names the seed of its file; -seed SEED -files 1 begins with the same steps again, as far
 // as time and the kills do not matter. "make test" runs it briefly, "make torment" for hours.
@@ -35,6 +36,7 @@ type options struct {
 	length  time.Duration
 	seed    uint64
 	files   int
+	full    int
 	only    string
 	class   string
 	faults  string
@@ -56,6 +58,7 @@ func main() {
 	flag.StringVar(&o.only, "only", "", "use only these steps and reads, such as write,ftruncate,fsync")
 	flag.StringVar(&o.faults, "faults", allFaults, "what is killed or done every few seconds; leader, in place of master, has several run")
 	flag.StringVar(&o.class, "class", "", "rule of a storage class for the files, such as ec(4,2); makes them longer")
+	flag.IntVar(&o.full, "full", 0, "fill the disks to this percentage, and lose one every few minutes; needs 9 GB")
 	flag.StringVar(&o.program, "varve", "bin/varve", "program that runs the cluster")
 	flag.StringVar(&o.state, "state", "", "new directory for the cluster; empty: a temporary one")
 	flag.StringVar(&o.log, "log", "", "append reports to this file, too")
@@ -103,7 +106,7 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 		}
 		c = &testbed.Cluster{Program: o.program, Dir: filepath.Join(o.state, "state")}
 		defer func() { err = a.takeDown(c, err) }()
-		if err := a.ownCluster(c, o.class, strings.Contains(o.faults, "leader")); err != nil {
+		if err := a.ownCluster(c, o); err != nil {
 			return err
 		}
 	}
@@ -111,6 +114,9 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, o.length)
 	defer cancel()
 	err = a.torment(ctx, c, o)
+	if err == nil && a.ballast != nil {
+		err = a.ballast.checkAll()
+	}
 	fmt.Fprintln(out, a.summary())
 	if c != nil {
 		a.countShared(c)
@@ -131,6 +137,9 @@ func (a *arena) torment(ctx context.Context, c *testbed.Cluster, o options) erro
 	if c != nil {
 		faults := strings.Split(cmp.Or(o.faults, allFaults), ",")
 		work = append(work, func() error { return a.disturb(ctx, c, faults, rand.New(rand.NewPCG(o.seed, 0))) })
+	}
+	if a.ballast != nil {
+		work = append(work, func() error { return a.ballast.churn(ctx, rand.New(rand.NewPCG(o.seed, 1))) })
 	}
 	ends := make(chan error, len(work))
 	for _, do := range work {

@@ -234,3 +234,12 @@ func TestLateScrubberIsAProblem(t *testing.T) {
 		t.Errorf("problems %+v", f.problems)
 	}
 }
+
+func TestCostlyCleaningIsAProblem(t *testing.T) {
+	var f findings
+	f.server(&wire.ServerStatus{State: "up", Disks: []wire.DiskStatus{{State: "ok", Amplification: 3},
+		{State: "ok", Held: true, Amplification: 1.2}, {State: "ok", Path: "/c", Held: true, Amplification: 3}}}, nil)
+	if len(f.problems) != 1 || f.problems[0].Kind != "disk-cleaning" || f.problems[0].Disk != "/c" {
+		t.Errorf("problems %+v", f.problems)
+	}
+}

@@ -67,6 +67,11 @@ func (f *findings) server(s *wire.ServerStatus, all []wire.ServerStatus) {
 				at(s), d.Error)
 			p.Remedy = "Look at the disk on its host (smartctl, the kernel's log). It is used as before when it has " +
 				"been quick for half a minute; if this comes again, replace it."
+		case d.State == "ok" && d.Held && d.Amplification >= heldAmplification:
+			p.Kind = "disk-cleaning"
+			p.Text = fmt.Sprintf("Writes to disk %s of chunkserver %s wait for its cleaning: it writes %.1f bytes for each "+
+				"byte of data.", d.Path, at(s), d.Amplification)
+			p.Remedy = "The fuller a disk is, the more it must copy to reuse space. Add disks, or delete files or snapshots."
 		case d.State == "ok" && d.ScrubBehind > 0:
 			p.Kind = "disk-scrub-late"
 			p.Text = fmt.Sprintf("Disk %s of chunkserver %s is not checked as often as it should be: its scrubber is "+
@@ -147,3 +152,6 @@ func (f *findings) addresses() {
 		})
 	}
 }
+
+// heldAmplification is from where on cleaning that holds writers up is a problem: it takes two thirds of the disk's time.
+const heldAmplification = 2

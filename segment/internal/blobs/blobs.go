@@ -201,6 +201,28 @@ func (f *Files) Read(p Place, key uint64) ([]byte, error) {
 	return nil, err
 }
 
+// ReadMany returns blobs, given with their keys, with one read for each file. It leaves out those that Read may fail on.
+func (f *Files) ReadMany(keys map[Place]uint64) map[Place][]byte {
+	found := make(map[Place][]byte, len(keys))
+	for rest := slices.SortedFunc(maps.Keys(keys), Place.Compare); len(rest) > 0; {
+		all, n := rest[0], 0
+		for ; n < len(rest) && rest[n].File == all.File; n++ {
+			all.Size = max(all.Size, rest[n].Off+rest[n].Size-all.Off)
+		}
+		bytes, err := f.read(all)
+		for _, p := range rest[:n] {
+			if err != nil || p.Size < sumSize || uint64(p.Off-all.Off)+uint64(p.Size) > uint64(len(bytes)) {
+				continue
+			}
+			if b := bytes[p.Off-all.Off:][:p.Size]; binary.LittleEndian.Uint32(b) == f.sum(p, keys[p], b[sumSize:]) {
+				found[p] = slices.Clone(b[sumSize:])
+			}
+		}
+		rest = rest[n:]
+	}
+	return found
+}
+
 // read reads the blocks of a blob. The file is open for that time only: a disk of 20 TB has hundreds.
 func (f *Files) read(p Place) ([]byte, error) {
 	file, err := f.disk.Open(Name(p.File))

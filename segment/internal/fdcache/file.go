@@ -80,6 +80,16 @@ func (f *File) Discard(off, n int64) error {
 	})
 }
 
+// Trim passes a range on to the device; see [engine.Trimmer].
+func (f *File) Trim(off, n int64) error {
+	return f.with(engine.Write, off, int(n), func(o engine.File) error {
+		if t, ok := o.(engine.Trimmer); ok {
+			return t.Trim(off, n)
+		}
+		return errors.ErrUnsupported
+	})
+}
+
 // Lend opens the file once more; see [engine.Lender].
 func (f *File) Lend() (fd int, base int64, err error) {
 	fd = -1

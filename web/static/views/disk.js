@@ -30,6 +30,7 @@ export const draw = ({ server, path, id }) => answered(ask("status"), (s) => {
       ["used", fill(share(d.used_bytes, d.total_bytes), `${bytes(d.used_bytes)} of ${bytes(d.total_bytes)}`)],
       ["chunks", count(d.chunks)],
       ["labels", d.labels && name(d.labels)],
+      ["write amplification", d.write_amplification && `${d.write_amplification.toFixed(2)}${d.held_by_cleaning ? "; writes wait for cleaning" : ""}`],
       ["damaged copies", count(d.damaged)],
       ["scrub", `${percent(d.scrub_progress)} of pass ${count(d.scrub_passes + 1)}`],
       ["last scrub ended", time(d.scrub_finished)],

@@ -68,7 +68,7 @@ func diskListCommand() *cobra.Command {
 // printDisks shows the disks of all chunkservers.
 func printDisks(out io.Writer, st *wire.Status) error {
 	w := output.Table(out)
-	fmt.Fprintln(w, "DISK\tOF\tSTATE\tENGINE\tCHUNKS\tUSED\tFREE\tDAMAGED\tID\tSCRUB\tLABELS")
+	fmt.Fprintln(w, "DISK\tOF\tSTATE\tENGINE\tCHUNKS\tUSED\tFREE\tDAMAGED\tID\tSCRUB\tLABELS\tAMPLIFICATION")
 	names := map[string]string{}
 	for i := range st.Servers {
 		names[st.Servers[i].ID] = output.Printable(st.Servers[i].Where())
@@ -92,10 +92,21 @@ func printDisks(out io.Writer, st *wire.Status) error {
 			figures = fmt.Sprintf("%d\t%s\t%s\t%d", d.Chunks, units.Bytes(d.Used), units.Bytes(d.Free), d.Damaged)
 			scrub = scrubText(&d.DiskStatus)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", output.Printable(d.Path), names[d.Server], state,
-			cmp.Or(d.Backend, "-"), figures, cmp.Or(d.ID, "-"), scrub, output.Printable(cmp.Or(d.Labels, "-")))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", output.Printable(d.Path), names[d.Server], state,
+			cmp.Or(d.Backend, "-"), figures, cmp.Or(d.ID, "-"), scrub, output.Printable(cmp.Or(d.Labels, "-")), amplificationText(&d.DiskStatus))
 	}
 	return w.Flush()
+}
+
+// amplificationText is the bytes that a disk has lately written for each byte of data.
+func amplificationText(d *wire.DiskStatus) string {
+	switch {
+	case d.Amplification == 0:
+		return "-"
+	case d.Held:
+		return fmt.Sprintf("%.2f (writes wait)", d.Amplification)
+	}
+	return fmt.Sprintf("%.2f", d.Amplification)
 }
 
 func diskForgetCommand() *cobra.Command {
