@@ -104,6 +104,7 @@ func (c *cleaner) prepare(picked []*segment) (pass []victim, err error) {
 	}
 	s.emptying(len(picked), live)
 	live = 0
+	cost := int64(0)
 	for _, g := range picked {
 		ids, err := s.chunksOf(g)
 		if err != nil && len(pass) == 0 {
@@ -113,14 +114,13 @@ func (c *cleaner) prepare(picked []*segment) (pass []victim, err error) {
 			break
 		}
 		runs, bytes := c.runsOf(g, ids)
-		claim := int(max(live+g.live-1, 0) / s.payload())
+		cost += s.moveCost(g)
+		claim := int(max(cost-1, 0) / s.payload())
 		if len(pass) > 0 && (err != nil || cached+bytes > s.ahead.cache.budget/8*7 ||
 			claim > c.claim && s.free.atHand() < dataFloor+claim) {
 			break
 		}
-		if len(pass) > 0 {
-			c.claim = claim
-		}
+		c.claim = claim
 		pass, c.runs = append(pass, victim{g, ids}), append(c.runs, runs...)
 		live, cached = live+g.live, cached+bytes
 	}

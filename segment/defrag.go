@@ -13,14 +13,16 @@ const (
 	defragRest    = 60  // ticks without a write until a chunk is looked at
 	defragExtents = 128 // of a chunk that is only appended to, from which on it is
 	defragSeeks   = 8
+	defragBudget  = 16 // bytes that may be moved for each one that scatters
 	defragKin     = 64 // chunks that may share its bytes: each needs entries for them
 )
 
 // defragmenter knows the chunks that may be scattered. It forgets them when the store closes. Guarded by Store.mu.
 type defragmenter struct {
-	s     *Store
-	seeks int                 // that any chunk may cost
-	noted map[chunk.ID]uint64 // with the tick of the last write
+	s      *Store
+	seeks  int                 // that any chunk may cost
+	credit int64               // bytes that it may move
+	noted  map[chunk.ID]uint64 // with the tick of the last write
 }
 
 // written is told of the data entries of callers. mu is held.
@@ -29,7 +31,7 @@ func (d *defragmenter) written(r *record, e *entry, overwrites bool) {
 		if d.noted == nil {
 			d.noted = make(map[chunk.ID]uint64)
 		}
-		d.noted[r.id] = s.sched.ticks
+		d.noted[r.id], d.credit = s.sched.ticks, d.credit+defragBudget*int64(e.len)
 	}
 }
 
@@ -52,7 +54,7 @@ func (d *defragmenter) step() bool {
 	s := d.s
 	s.mu.Lock()
 	defer s.unlock()
-	if !d.mayGoOn() || s.freeSegments() < s.lowWater() {
+	if d.credit <= 0 || !d.mayGoOn() || s.freeSegments() < s.lowWater() {
 		return false
 	}
 	var id chunk.ID
@@ -99,6 +101,9 @@ func (d *defragmenter) defragment(id chunk.ID) error {
 		return nil
 	}
 	c.begin(d.scatteredOver(id), id)
+	if r := s.index.find(id); r != nil {
+		d.credit -= int64(r.length)
+	}
 	r := readers.Get().(*reader)
 	defer r.recycle()
 	var err error
@@ -136,10 +141,9 @@ func (d *defragmenter) scatteredOver(id chunk.ID) (list []*segment) {
 	var seen bitset
 	seeks, bytes, needed := 0, 0, 0
 	for rest := s.index.unpacked(r.extents()); len(rest) > 0; rest = rest[1:] {
-		if e := rest[0]; !e.zero() {
-			g := s.segs[e.seg]
+		if e, g := rest[0], s.segs[rest[0].seg]; !e.zero() && g.state == segSealed && g.durablySealed() { // only these move
 			spans, needed = append(spans, (&source{extent: e, g: g}).span()), needed+int(e.len)
-			if g.state == segSealed && g.durablySealed() && seen.add(g.n) {
+			if seen.add(g.n) {
 				list = append(list, g)
 			}
 		}

@@ -175,7 +175,7 @@ func (s *Store) measure() error {
 // where small blocks are written at random, and that is on SSDs.
 func (s *Store) leftToHost(total uint64) uint64 {
 	if s.sched.hdd {
-		return max(total/100, min(total/100*3, 256<<20))
+		return max(total/100*2, min(total/100*3, 256<<20))
 	}
 	return total / 100 * 3
 }

@@ -303,7 +303,7 @@ func (s *Store) logMoved(f *frame, e *entry, imp *Import, sums []uint32) {
 
 // reserveClean finds a place in the clean head. mu is held; it is given up to wait.
 func (s *Store) reserveClean(off, n uint32, pieces int) (*frame, uint32, error) {
-	for {
+	for provided := false; ; {
 		if err := s.usable(); err != nil {
 			return nil, 0, err
 		}
@@ -311,9 +311,15 @@ func (s *Store) reserveClean(off, n uint32, pieces int) (*frame, uint32, error) 
 		if f, pos, ok := s.tryReserve(h, &part{off: off}, true, n, pieces); ok {
 			return f, pos, nil
 		}
-		if s.sched.hdd && s.frames.full(h) { // a batch is on its way
+		switch {
+		case s.free.atHand() == 0 && !provided: // the caller is the keeper, for whom others would wait
+			s.unlock()
+			s.provide()
+			s.mu.Lock()
+			provided = true
+		case s.sched.hdd && s.frames.full(h): // a batch is on its way
 			s.await()
-		} else {
+		default:
 			s.wait()
 		}
 	}

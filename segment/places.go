@@ -30,6 +30,7 @@ func (s *Store) Places(id chunk.ID, lowest, highest chunk.Version, off, n uint32
 	}
 	s.mu.Lock()
 	defer s.unlock()
+	s.sched.demand += s.sched.model.Cost(int(n)) // the caller reads the disk itself
 	rec, err := s.readable(id, lowest, highest)
 	if err != nil {
 		return list, sums, err

@@ -60,7 +60,7 @@ func TestCrashDuringReuse(t *testing.T) {
 			}
 			idle(w.s, w.disk, defragRest+1)
 			if w.medium == engine.HDD {
-				w.s.defrag.noted, w.s.defrag.seeks = map[chunk.ID]uint64{1: 0}, 1
+				w.s.defrag.noted, w.s.defrag.seeks, w.s.defrag.credit = map[chunk.ID]uint64{1: 0}, 1, 1
 			}
 			for w.s.keepOnce() || w.s.checkpoints.take(false) == nil && w.s.trimOne() {
 			}
@@ -309,7 +309,35 @@ func TestLargeDiskHoldsData(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	if data := float64(s.Space().Total) * (1 << 20) / float64(wholeCost(256)); data < 0.935*size {
+	if data := float64(s.Space().Total) * (1 << 20) / float64(wholeCost(256)); data < 0.93*size {
 		t.Errorf("%.2f %% of the disk hold data", 100*data/size)
 	}
+}
+
+// TestManySharers: their entries take more segments than are at hand, or than are left.
+func TestManySharers(t *testing.T) {
+	const blocks, clones = 7, 1400
+	d := sim.New(sim.Config{Seed: 1, Mode: sim.Manual})
+	s, err := OpenManual(Config{Disk: d, SegmentSize: minSegment, ContainerSegments: 4, Limit: 400 * minSegment,
+		Create: &testIdentity, Log: testLog}, d.Step)
+	p := &spindle{Manual: s, t: t, disk: d, want: make(map[chunk.ID][]byte)}
+	p.must(err)
+	for i := range blocks {
+		p.must(p.put(1, i*blockSize, blockSize).Wait())
+	}
+	for id := range chunk.ID(clones) {
+		p.must(p.Clone(1, 1, id+2, 1))
+	}
+	g := p.segs[p.index.all(p.index.find(1).extents())[0].seg]
+	most := p.maxSegments
+	p.maxSegments = len(p.segs)
+	v := selection{s: p.Store, most: 1}
+	if v.add(g); len(v.list) > 0 {
+		t.Errorf("it is picked with %d free segments", p.freeSegments())
+	}
+	p.maxSegments, p.inKeep = most, true
+	if p.picker.evict(g); !p.cleaner.clean() || g.state != segFree {
+		t.Errorf("the segment is %v", g.state)
+	}
+	p.get(1, 0, blocks*blockSize)
 }

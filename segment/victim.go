@@ -47,6 +47,7 @@ type picker struct {
 type ranking struct {
 	list []*segment
 	left int    // victims that may be taken until it is out of date
+	live int64  // of the store then: large deletions put it out of date, too
 	next uint64 // tick before which no survey is made without need: the last one was in vain
 }
 
@@ -78,6 +79,7 @@ func (p *picker) passSize() int { return max(3, min(p.s.maxSegments/64, passMost
 
 // selection is the victims of a pass so far.
 type selection struct {
+	s        *Store
 	list     []*segment
 	live     int64
 	most     int   // victims
@@ -85,15 +87,31 @@ type selection struct {
 	unsealed []*segment
 }
 
+// moveCost is the bytes that it takes to empty a segment: what is alive, and an entry for each further chunk that has some
+// of it. mu is held.
+func (s *Store) moveCost(g *segment) int64 {
+	cost := g.live
+	if h := s.index.shares[g.n]; h != nil {
+		for _, r := range h.runs {
+			cost += int64(max(r.refs, 1)-1) * entryCost
+		}
+	}
+	return cost
+}
+
 // add takes a segment if it may be emptied, and reports whether there is room for more.
 func (v *selection) add(g *segment) bool {
 	if !g.emptiable() || g.follows(v.unsealed) || g.unsealed || g.evict && len(v.list) > 0 || slices.Contains(v.list, g) {
 		return true
 	}
-	if len(v.list) == v.most || len(v.list) > 0 && v.live+g.live > v.room {
+	load := v.s.moveCost(g)
+	if load > v.s.payload()*int64(max(v.s.freeSegments()-1, 1)) && load > g.live {
+		return true // the entries of its sharers would not fit
+	}
+	if len(v.list) == v.most || len(v.list) > 0 && v.live+load > v.room {
 		return false
 	}
-	if v.list, v.live = append(v.list, g), v.live+g.live; g.evict {
+	if v.list, v.live = append(v.list, g), v.live+load; g.evict {
 		v.most = 1
 	}
 	return true
@@ -108,7 +126,7 @@ func (p *picker) pick() []*segment {
 	if s.index.live < p.leastLive {
 		p.progress()
 	}
-	v := selection{most: p.passSize(), room: s.payload() / 2}
+	v := selection{s: s, most: p.passSize(), room: s.payload() / 2}
 	if spare := s.free.atHand() - dataFloor; spare >= 0 {
 		v.room = s.payload() * int64(min(1+spare, passPayload))
 	}
@@ -206,7 +224,7 @@ func (p *picker) addRanked(v *selection, r *ranking, value func(*segment) float6
 	if before == v.most {
 		return
 	}
-	if r.left > 0 {
+	if r.left > 0 && s.index.live > r.live-r.live/1000 {
 		if take(); len(v.list) > 0 {
 			return
 		}
@@ -214,7 +232,7 @@ func (p *picker) addRanked(v *selection, r *ranking, value func(*segment) float6
 	if !need && s.sched.ticks < r.next {
 		return
 	}
-	r.left = len(s.segs) / rankedPart
+	r.left, r.live = len(s.segs)/rankedPart, s.index.live
 	r.list = p.survey(r.left+passMost, value)
 	if take(); len(v.list) == 0 {
 		r.next = s.sched.ticks + uint64(len(s.segs)/surveySlice)
