@@ -46,13 +46,14 @@ type Header struct {
 	Snap   delta.Snap `json:"snapshot"` // that the pass ends with
 	Writes Writes     `json:"writes"`
 
-	Cluster uint64                          `json:"cluster"`
-	Version uint64                          `json:"version"`
-	Time    uint32                          `json:"time"`
-	Classes map[uint8]Class                 `json:"classes"`
-	Quotas  map[metadata.Ino]metadata.Quota `json:"quotas"`
-	Locked  []metadata.ChunkID              `json:"locked"` // were being written, in order
-	Highest metadata.ChunkID                `json:"highest_chunk"`
+	Cluster  uint64                          `json:"cluster"`
+	Version  uint64                          `json:"version"`
+	Time     uint32                          `json:"time"`
+	Replayed bool                            `json:"replayed"`
+	Classes  map[uint8]Class                 `json:"classes"`
+	Quotas   map[metadata.Ino]metadata.Quota `json:"quotas"`
+	Locked   []metadata.ChunkID              `json:"locked"` // were being written, in order
+	Highest  metadata.ChunkID                `json:"highest_chunk"`
 }
 
 // Writes is what the changelog has said of changes in place since the previous manifest. The lists are in order.

@@ -41,7 +41,7 @@ func Write(to io.Writer, t *metadata.Tree, top metadata.Ino, h Header) error {
 		Header: h, tree: t, out: bufio.NewWriterSize(io.MultiWriter(to, sum), 1<<20), locked: map[metadata.ChunkID]bool{},
 		offsets: make([]uint64, 0, names), inodes: make([]uint32, uint64(t.Highest())+1), keys: make([]Key, 0, chunks),
 	}
-	w.Cluster, w.Version, w.Time = t.Cluster, t.Version, t.Time
+	w.Cluster, w.Version, w.Time, w.Replayed = t.Cluster, t.Version, t.Time, t.Replayed
 	w.Classes, w.Quotas = map[uint8]Class{}, map[metadata.Ino]metadata.Quota{}
 	for id, c := range t.Classes {
 		w.Classes[id] = ClassOf(c)

@@ -69,7 +69,7 @@ func (t *Tree) Apply(l Line) error {
 		return fmt.Errorf("the operation %.40q of change %d %w", l.Op, l.Version, ErrUnknown)
 	}
 	r := replay{Tree: t, Line: &l, now: l.Time, misfit: l.Version != t.Version}
-	if t.Time = l.Time; op.apply != nil && !r.misfit {
+	if t.Time, t.Replayed = l.Time, true; op.apply != nil && !r.misfit {
 		op.apply(&r)
 	}
 	switch t.Version++; {

@@ -105,9 +105,10 @@ const trashBuckets = 4096
 
 // Tree is the metadata of a cluster at one version.
 type Tree struct {
-	Cluster uint64
-	Version uint64 // of the next line of the changelog
-	Time    uint32 // of the last line, or the latest ctime of an image
+	Cluster  uint64
+	Version  uint64 // of the next line of the changelog
+	Time     uint32 // of the last line, or the latest ctime of an image
+	Replayed bool   // Time is that of a line
 
 	Classes  map[uint8]Class
 	Quotas   map[Ino]Quota

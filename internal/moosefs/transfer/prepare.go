@@ -27,15 +27,20 @@ const (
 
 // watcher gathers manifest.Writes.
 type watcher struct {
-	base   *manifest.Header
-	next   uint64
-	gap    bool
-	from   uint32 // the time of the first line behind the last gap
-	chunks map[metadata.ChunkID]bool
-	files  map[metadata.Ino]bool
+	base    *manifest.Header
+	next    uint64
+	gap     bool
+	setBack bool   // the last line of the base is another one now
+	from    uint32 // the time of the first line behind the last gap
+	chunks  map[metadata.ChunkID]bool
+	files   map[metadata.Ino]bool
 }
 
 func (w *watcher) see(l metadata.Line) {
+	if l.Version < w.base.Version {
+		w.setBack = w.base.Replayed && l.Time != w.base.Time
+		return
+	}
 	if l.Version != w.next {
 		w.gap, w.from = true, l.Time
 	}
@@ -78,7 +83,7 @@ func (im *Import) load(ctx context.Context, current bool) (*metadata.Tree, manif
 	if err != nil {
 		return nil, manifest.Writes{}, err
 	}
-	tree, log, err := im.Metadata.Load(ctx, w.next, w.see)
+	tree, log, err := im.Metadata.Load(ctx, w.next-1, w.see)
 	if earlier := cmp.Or(im.next, im.base); err == nil && earlier.Len() > 0 && tree.Cluster != earlier.Cluster {
 		err = fmt.Errorf("the metadata in %s is of cluster %016X, but the earlier passes were of %016X; check --metadata",
 			im.Metadata, tree.Cluster, earlier.Cluster)
@@ -98,9 +103,9 @@ func (im *Import) load(ctx context.Context, current bool) (*metadata.Tree, manif
 	case err != nil:
 	case tree.Version > live:
 		err = im.errOtherCluster(fmt.Sprintf("it has version %d, and the mount's master only %d", tree.Version, live))
-	case live < im.base.until:
-		err = fmt.Errorf("the mount's master is at version %d, but was at %d in the last pass; check --from. If MooseFS "+
-			"was set back, remove %s and copy everything again with --anew", live, im.base.until, im.State)
+	case live < im.base.until || w.setBack:
+		err = fmt.Errorf("the mount's master lacks changes that the last pass has seen; check --from. If MooseFS was set "+
+			"back, remove %s and copy everything again with --anew", im.State)
 	case tree.Version < im.base.until:
 		err = im.errBehind(tree.Version, im.base.until, "what the last pass has read")
 	case tree.Version < live && current:

@@ -284,6 +284,17 @@ func TestPromotionIsNoFinish(t *testing.T) {
 	}), "without a last pass")
 }
 
+func TestSourceThatWasSetBack(t *testing.T) {
+	m := newSmallMove(t)
+	ok(t, m.run(bg))
+	m.restart([]byte("MFSM NEW"), nil, false)
+	m.tree.Time = 500
+	for m.do("SETMETAID(1)"); m.tree.Version < 20; {
+		m.do("ACCESS(1)")
+	}
+	m.fails(m.run(bg), "was set back")
+}
+
 func TestWrongMetadataAndLostState(t *testing.T) {
 	m, other := newSmallMove(t), newMoose(t, 1)
 	other.restart([]byte("MFSM NEW"), nil, false)
