@@ -52,6 +52,7 @@ type Client struct {
 	ses       *session.Session
 	proto     fileproto.Mount
 	table     *table
+	pager     cachePager
 	activity  *Activity
 	servers   *servers.Set
 	reporter  *health.Reporter

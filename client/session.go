@@ -19,7 +19,7 @@ func (c *Client) sessionConfig() session.Config {
 	cfg := session.Config{
 		Masters: c.cfg.Masters, Host: c.cfg.Host, Mount: c.cfg.Mount, Path: c.cfg.Path, Timeout: c.cfg.Timeout,
 		Link: c.linkConfig(wire.RoleMaster), Tell: c.activity.tell, Paths: masterPaths{c.servers.Health()}, LocksLost: c.locksLost,
-		Rule: sessionOwner{c}.Rule, Opened: c.opened, State: c.state,
+		Rule: sessionOwner{c}.Rule, Opened: c.opened, State: c.state, Summarizer: sessionOwner{c},
 	}
 	if c.identity != nil {
 		cfg.Credential = c.identity
@@ -33,9 +33,24 @@ type sessionOwner struct{ c *Client }
 // Describe tells a master what must outlive the connection.
 func (o sessionOwner) Describe(open *wire.SessionOpen) {
 	o.c.succession.Load().describe(open)
+	o.describe(open, o.c.table.all())
+}
+
+// Summarize is Describe without a look at the nodes that are only cached.
+func (o sessionOwner) Summarize(open *wire.SessionOpen) {
+	if o.c.succession.Load() != nil {
+		o.Describe(open)
+		return
+	}
+	o.describe(open, o.c.table.allActive())
+	open.Cached = o.c.table.filter() // afterwards, so that it has the nodes that have just ceased to be active
+}
+
+// describe names some nodes, and unpins them.
+func (o sessionOwner) describe(open *wire.SessionOpen, nodes []*node) {
 	open.ReadOnly = o.c.readOnly.Load()
 	var claims reconnect.Claims
-	for _, n := range o.c.table.all() {
+	for _, n := range nodes {
 		n.mu.Lock()
 		h := wire.Held{Ino: n.ino, Rights: n.caps.Held(), Open: n.opens > 0 || n.told}
 		if h.Open {
@@ -52,13 +67,27 @@ func (o sessionOwner) Describe(open *wire.SessionOpen) {
 func (o sessionOwner) Began(id uint64, cluster string) { o.c.early.begin(id, cluster) }
 
 // Kept takes away the capabilities that the master no longer confirms.
-func (o sessionOwner) Kept(kept []wire.Held) {
+func (o sessionOwner) Kept(kept []wire.Held) { o.confirm(o.c.table.all(), kept) }
+
+// KeptNamed is Kept for the inodes that Summarize has named.
+func (o sessionOwner) KeptNamed(open *wire.SessionOpen, kept []wire.Held) {
+	var nodes []*node
+	for _, h := range open.Held {
+		if n := o.c.table.find(h.Ino); n != nil {
+			nodes = append(nodes, n)
+		}
+	}
+	o.confirm(nodes, kept)
+}
+
+// confirm leaves some nodes what is kept, and unpins them.
+func (o sessionOwner) confirm(nodes []*node, kept []wire.Held) {
 	confirmed := make(map[inode.Ino]inode.Rights, len(kept))
 	for _, k := range kept {
 		confirmed[k.Ino] = k.Rights
 	}
 	var gone []*node
-	for _, n := range o.c.table.all() {
+	for _, n := range nodes {
 		if n.confirm(confirmed[n.ino]) {
 			gone = append(gone, n)
 		} else {
@@ -143,6 +172,9 @@ func (o sessionOwner) Serve(r *link.Request) {
 		return
 	case wire.KindRecallChunk:
 		c.recallChunk(r)
+		return
+	case wire.KindListCached:
+		c.listCached(r)
 		return
 	case wire.KindReadTail:
 		c.serveTail(r)

@@ -17,11 +17,13 @@ type table struct {
 	nodes map[inode.Ino]*node
 	byUse lru.List[node]
 	names atomic.Int64 // names cached in all directories
+
+	active activeSet
 }
 
 func newTable(c *Client, limit int64) *table {
 	t := &table{
-		c: c, nodes: make(map[inode.Ino]*node),
+		c: c, nodes: make(map[inode.Ino]*node), active: activeSet{inos: make(map[inode.Ino]struct{})},
 		byUse: lru.List[node]{Of: func(n *node) *lru.Links[node] { return &n.Links }},
 	}
 	t.limit.Store(limit)
@@ -96,6 +98,9 @@ func (t *table) evict() {
 			}
 			n.forgetCached()
 			n.setMark(false)
+			if n.active {
+				t.active.set(n.ino, false)
+			}
 			if n.saved.record != nil {
 				t.c.state.Inodes.Remove(n.saved.key)
 			}

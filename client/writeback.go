@@ -73,7 +73,11 @@ type nodeLock struct {
 func (l *nodeLock) Unlock() {
 	defer l.Mutex.Unlock()
 	l.n.proto.Dispatch()
-	if state := l.n.c.state; state != nil && l.n.pins.Load() > 0 { // else it may have been evicted
+	if l.n.pins.Load() == 0 { // it may have been evicted
+		return
+	}
+	l.n.noteActive()
+	if state := l.n.c.state; state != nil {
 		l.n.save(state)
 	}
 }

@@ -1,6 +1,8 @@
 package master
 
 import (
+	"time"
+
 	"github.com/varvefs/varve/inode"
 	"github.com/varvefs/varve/master/internal/wait"
 	"github.com/varvefs/varve/wire"
@@ -10,9 +12,10 @@ import (
 // that the changelog knows has returned and reported what it holds, or has expired. Until then, requests that might
 // conflict with one of them wait for wait.GraceOver.
 type grace struct {
-	returning   int   // mounts not heard of since this master leads
-	lastEntry   int64 // the time of the last entry before this master led
-	locksLogged bool  // see logUnknownLocks
+	since       time.Time // when this master began to lead
+	returning   int       // mounts not heard of since this master leads
+	lastEntry   int64     // the time of the last entry before this master led
+	locksLogged bool      // see logUnknownLocks
 }
 
 // inGrace tells whether some mount has not been heard of yet.

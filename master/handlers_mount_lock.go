@@ -2,6 +2,7 @@ package master
 
 import (
 	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/lockset"
 	"github.com/varvefs/varve/master/internal/turns"
 	"github.com/varvefs/varve/master/locks"
 	"github.com/varvefs/varve/master/state"
@@ -127,7 +128,11 @@ func (l *loop) takeUpLocks(s *session, m *wire.SessionOpen) (kept bool, unlocked
 			}
 		}
 	}
-	claims, tenant := make([]locks.Request, 0, len(m.Locks)), s.lockTenant(l)
+	tenant, late := s.lockTenant(l), s.mayHaveLost(l, m.Lapsed, state.LostLock)
+	if len(lost) == 0 && !late && l.locks.Expects(s.id) && l.locks.Postpone(s.id, tenant, asLockset(m.Locks)) {
+		return true, nil
+	}
+	claims := make([]locks.Request, 0, len(m.Locks))
 	for _, h := range m.Locks {
 		if !lost[holder{h.Ino, h.Owner, h.Flock}] {
 			claim := s.lockClaim(&h)
@@ -135,7 +140,7 @@ func (l *loop) takeUpLocks(s *session, m *wire.SessionOpen) (kept bool, unlocked
 			claims = append(claims, claim)
 		}
 	}
-	kept, woken := l.locks.Reclaim(s.id, claims, s.mayHaveLost(l, m.Lapsed, state.LostLock))
+	kept, woken := l.locks.Reclaim(s.id, claims, late)
 	l.wakeLocks(woken)
 	if len(unlocked) > wire.MaxHeldLocks { // no reply could name them
 		l.locks.Lose(s.id)
@@ -151,6 +156,14 @@ func (l *loop) takeUpLocks(s *session, m *wire.SessionOpen) (kept bool, unlocked
 			"session", s.id, "host", s.host, "mount", s.mount, "locks", len(claims))
 	}
 	return kept, unlocked
+}
+
+func asLockset(claims []wire.HeldLock) []lockset.Lock {
+	list := make([]lockset.Lock, len(claims))
+	for i, h := range claims {
+		list[i] = lockset.Lock{Ino: h.Ino, Owner: h.Owner, Start: h.Start, End: h.End, Pid: h.Pid, Type: h.Type, Flock: h.Flock}
+	}
+	return list
 }
 
 // lostLock reports whether the rule of a confined session forbids a lock that it claims, or that has ended meanwhile.

@@ -159,6 +159,9 @@ func (l *loop) makeInode(q *request, m *wire.Make) {
 		if l.barriers.MadeBehind(m) || c.s.access().MadeBarred(m) {
 			rights &^= inode.W
 		}
+		if !res.Repeat {
+			l.caps.Made(res.Ino)
+		}
 		reply.Rights = l.caps.GrantMade(c.s.id, res.Ino, rights, m)
 		if res.Repeat && m.Time != 0 { // also what is being revoked: the mount has to write what it did under that
 			reply.Rights |= l.caps.Held(res.Ino, c.s.id)

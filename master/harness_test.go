@@ -120,7 +120,8 @@ type mount struct {
 	open    map[inode.Ino]bool
 	before  func(wire.RecallItem) // runs before an answer, in a goroutine of its own
 
-	announced *auth.Rule // by the master, last
+	announced *auth.Rule         // by the master, last
+	asked     chan *link.Request // about its cache; the test answers
 }
 
 // dialMount connects without a session, as a mount that does not ask about quotas before it accepts.
@@ -131,7 +132,7 @@ func dialMount(t *testing.T, m *Master) *mount {
 
 func dialMountWithout(t *testing.T, m *Master, omit wire.Features) *mount {
 	t.Helper()
-	mt := &mount{t: t, open: map[inode.Ino]bool{}}
+	mt := &mount{t: t, open: map[inode.Ino]bool{}, asked: make(chan *link.Request, 16)}
 	conn, err := link.Dial(context.Background(), "tcp", m.ClientAddr().String(), link.Config{
 		Key: testKey, Role: wire.RoleMount, Want: wire.RoleMaster, Client: "test mount", Omit: omit,
 	}, link.HandlerFunc(mt.serve))
@@ -197,6 +198,11 @@ func (mt *mount) serve(_ *link.Conn, r *link.Request) {
 				r.Reply(&wire.GlimpseReply{Files: mt.shows}, nil, nil)
 			}
 		})
+		return
+	}
+	if r.Kind == wire.KindListCached || r.Kind == wire.KindShed {
+		r.Free()
+		mt.asked <- r
 		return
 	}
 	var m wire.Recall

@@ -233,6 +233,7 @@ func (l *loop) tick() {
 		l.credentials.Tick()
 		l.throttle.Tick()
 		l.checkSessions()
+		l.catchUpWithMounts()
 		l.quota.Tick()
 		if !l.chunks.Rollback.Behind() {
 			l.classes.Tick()
@@ -274,7 +275,7 @@ func (l *loop) lead() {
 		s.state = sessionReturning
 		l.locks.Expect(s.id)
 	}
-	l.grace = grace{returning: len(l.sessions), lastEntry: l.st.Time()}
+	l.grace = grace{since: l.now, returning: len(l.sessions), lastEntry: l.st.Time()}
 	l.caughtUp()
 	l.guardClock()
 	l.events = events.New(host{l}, l.st)

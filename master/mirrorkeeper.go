@@ -53,6 +53,10 @@ func (h mirrorHost) RevokeBelow(dir inode.Ino, done func()) {
 		if l.caps != table { // this master was deposed
 			return
 		}
+		if table.AnyUnlisted() {
+			h.After(tickTime, func() { scan(cursor) })
+			return
+		}
 		held := map[inode.Ino]bool{} // a revocation may change the table
 		next := table.Each(cursor, capsPerTurn, func(ino inode.Ino, _ uint64, _ inode.Rights) {
 			if !ino.ReadOnly() && l.st.Within(ino, dir) {

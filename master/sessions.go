@@ -53,6 +53,7 @@ type session struct {
 
 	rootLogged bool // see recordRoot
 	absence
+	listing   cacheListing
 	tailReads []*request // that it serves now
 
 	// A mount that came with a credential is confined by its rule.
@@ -211,7 +212,7 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 	kept := l.confirm(s, m, returning, late)
 	l.slog.Info("mount is back", "session", s.id, "host", s.host, "mount", s.mount, "addr", s.addr, "held", len(m.Held), "kept", len(kept))
 	reply := l.sessionReply(s, kept)
-	reply.LocksLost, reply.Unlocked = !locked, unlocked
+	reply.LocksLost, reply.Unlocked, reply.KeptCached = !locked, unlocked, l.caps.KeepsCached(s.id)
 	if m.Successor {
 		s.welcomeSuccessor(l, q, reply)
 	} else {
@@ -223,7 +224,10 @@ func (l *loop) sessionTakeUp(q *request, m *wire.SessionOpen) {
 
 // confirm makes s hold and have open just what it claims and may have. late: no capability.
 func (l *loop) confirm(s *session, m *wire.SessionOpen, returning, late bool) []wire.Held {
-	kept := l.caps.Confirm(s.id, grants.Claims{Held: m.Held, Returning: returning, Late: late, Successor: m.Successor})
+	kept := l.caps.Confirm(s.id, grants.Claims{
+		Held: m.Held, Cached: m.Cached, Returning: returning, Late: late, Successor: m.Successor,
+	})
+	s.listing = cacheListing{}
 	l.releaseStale(s)
 	return kept
 }
@@ -334,6 +338,7 @@ func (l *loop) sessionClose(q *request, _ *wire.SessionClose) {
 // closeSession takes all rights from a session and logs its end.
 func (l *loop) closeSession(s *session, why string, done func(error)) {
 	s.state = sessionClosing
+	l.caps.DropUnlisted(s.id)
 	l.caps.SeizeRevoked(s.id)
 	l.checkGrace()
 	l.log1(&state.SessionClose{ID: s.id}, func(_ state.Result, err error) {
@@ -437,6 +442,7 @@ func (l *loop) expire(s *session) {
 	}
 	s.state, s.conn, s.expiredAt = sessionExpired, nil, cmp.Or(state.ExpiredAt(l.st, s.id), l.wall())
 	l.quota.EndSession(s.id)
+	l.caps.DropUnlisted(s.id)
 	l.caps.SeizeRevoked(s.id)
 	l.checkGrace()
 }

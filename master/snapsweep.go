@@ -37,9 +37,11 @@ func (w *snapSweeper) applied(op state.Op) {
 	}
 }
 
-// busy reports whether a mount may still read a removed snapshot. Of one that has not returned nothing is known.
+// busy reports whether a mount may still read a removed snapshot. Of one that has not returned, or not
+// listed what it has cached, nothing is known.
 func (w *snapSweeper) busy() bool {
-	return w.passes > 0 || w.answers.Waiting() || w.l.inGrace() && state.SnapsOf(w.l.st).Ever()
+	unknown := w.l.inGrace() || w.l.caps.AnyUnlisted()
+	return w.passes > 0 || w.answers.Waiting() || unknown && state.SnapsOf(w.l.st).Ever()
 }
 
 func (w *snapSweeper) step() {

@@ -103,6 +103,9 @@ const (
 	KindChunkReply
 	KindRecallChunk // master to mount
 	KindThrottle    // master to mount
+	KindListCached  // master to mount
+	KindCachedPage
+	KindShed // master to mount
 )
 
 // A chunkserver to the master and back.

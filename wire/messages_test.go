@@ -26,7 +26,7 @@ func messages() []Message {
 		&HasRoom{}, &SmallFiles{}, &RuleChange{}, &Enrol{}, &NewParts{}, &PartsReply{}, &SealStripe{}, &Hide{},
 		&VerifyStripe{}, &LocateChunks{}, &Located{}, &ListDelta{}, &DeltaPage{}, &Receive{}, &Received{},
 		&Glimpse{}, &GlimpseReply{}, &ReadTail{}, &TailReply{}, &Hold{}, &PeekNote{},
-		&AcquireChunk{}, &ChunkReply{}, &RecallChunk{},
+		&AcquireChunk{}, &ChunkReply{}, &RecallChunk{}, &ListCached{}, &CachedPage{}, &Shed{},
 		&Register{}, &RegisterReply{}, &Report{}, &Beat{}, &Trouble{}, &Delete{}, &SetVersion{}, &Replicate{}, &Digest{}, &DigestReply{}, &Lead{}, &ReadNote{}, &NoteReply{}, &OldNotes{}, &OldNotesReply{}, &Clone{}, &DiskLoad{},
 		&BeatReply{}, &AskOrigins{}, &OriginsReply{}, &Audit{}, &AuditReply{},
 		&ReplicateMany{}, &ReplicateManyReply{}, &MoveCopies{}, &DrainDisks{}, &Revocations{}, &Charge{}, &ChargeReply{}, &Exempt{}, &Throttle{}, &VoidTokens{},

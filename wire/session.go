@@ -33,6 +33,9 @@ type SessionOpen struct {
 	Probe bool
 	// More says that the message has only Locks, which belong to the next SessionOpen on the connection. Reply: Empty.
 	More bool
+	// Cached, if it is not empty, has the inodes on which the mount may hold R and D without naming them in Held. It is for
+	// a new leader, which asks for the list later: see ListCached.
+	Cached inode.Filter
 }
 
 // MaxHeldLocks is how many locks a SessionOpen or its reply has room for, beside the rest.
@@ -94,6 +97,7 @@ func (m *SessionOpen) Fields(c *codec.Codec) {
 	}
 	if has(c, Release5) {
 		c.Bool(&m.More)
+		codec.List(c, (*[]uint64)(&m.Cached), inode.MaxFilter, 8, (*codec.Codec).U64)
 	}
 }
 
@@ -115,6 +119,8 @@ type SessionReply struct {
 	Unlocked []HeldLock
 	// Reserved tells a successor the inode numbers that the session has not used yet.
 	Reserved []inode.Ino
+	// KeptCached says that the mount keeps R and D on the inodes that its Held has not named; see SessionOpen.Cached.
+	KeptCached bool
 }
 
 func (*SessionReply) Kind() Kind { return KindSessionReply }
@@ -138,6 +144,9 @@ func (m *SessionReply) Fields(c *codec.Codec) {
 	}
 	if has(c, Successors) {
 		codec.List(c, &m.Reserved, maxItems, 8, codec.Uint[inode.Ino])
+	}
+	if has(c, Release5) {
+		c.Bool(&m.KeptCached)
 	}
 }
 

@@ -143,9 +143,7 @@ func claimAhead(ctx context.Context, conn *link.Conn, locks []wire.HeldLock) (un
 		return locks, nil
 	}
 	for part := range slices.Chunk(locks, maxLocks) {
-		limited, cancel := context.WithTimeout(ctx, connectTime)
-		err := conn.Call(limited, &wire.SessionOpen{Locks: part, More: true}, nil, nil)
-		if cancel(); err != nil {
+		if err := conn.Call(ctx, &wire.SessionOpen{Locks: part, More: true}, nil, nil); err != nil {
 			conn.Close() // the master would add the earlier parts to the next attempt
 			return nil, err
 		}

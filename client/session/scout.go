@@ -237,15 +237,21 @@ func (s *Session) next(first *offer) *link.Conn {
 			s.failedOver, s.newLeader = time.Now(), o.conn.Value().(*handler).addr
 			s.mu.Unlock()
 		}
-		err := s.openOn(s.ctx, o.conn)
-		if reconnect.Expired(err) && o.conn.Err() == nil {
+		var err error
+		if first, err = s.takeUp(o); first == nil && reconnect.Expired(err) && o.conn.Err() == nil {
 			if s.ending.Load() {
 				s.ended.Store(true)
 				o.taken <- false
 				return nil
 			}
 			s.lost()
-			err = s.openOn(s.ctx, o.conn)
+			first, err = s.takeUp(o)
+		}
+		if first != nil {
+			s.detach()
+			part(o.conn)
+			o.taken <- true
+			continue
 		}
 		if err == nil {
 			o.taken <- true
@@ -258,5 +264,25 @@ func (s *Session) next(first *offer) *link.Conn {
 		s.log.Warn("the leading master does not take the session", "err", err, "unanswered", s.Waiting())
 		o.conn.Close()
 		o.taken <- true
+	}
+}
+
+// takeUp opens the session at the master of an offer. If a later leader offers itself meanwhile, it closes the connection
+// and returns that offer.
+func (s *Session) takeUp(o offer) (later *offer, _ error) {
+	done := make(chan error, 1)
+	go func() { done <- s.openOn(s.ctx, o.conn, o.epoch) }()
+	for offers := s.offers; ; {
+		select {
+		case err := <-done:
+			return later, err
+		case other := <-offers:
+			if other.epoch <= o.epoch {
+				other.taken <- false
+				continue
+			}
+			later, offers = &other, nil
+			o.conn.Close()
+		}
 	}
 }

@@ -24,7 +24,7 @@ import (
 const (
 	backoffMin  = reconnect.Shortest
 	backoffMax  = time.Second
-	connectTime = 3 * time.Second // for connection, handshake and SessionOpen
+	connectTime = 3 * time.Second // for connection, handshake and the first SessionOpen
 	doubtAfter  = time.Second     // a ping that takes longer may be stuck behind a large packet
 )
 
@@ -49,8 +49,18 @@ type Config struct {
 	// Opened (may be nil) hears each SessionReply last of all, on the read goroutine.
 	Opened func(*wire.SessionReply)
 
+	Summarizer Summarizer // nil: a new leader gets all that Owner.Describe says
+
 	// State (may be nil) keeps the session and its locks for a successor. A session that it has already goes on.
 	State *saved.State
+}
+
+// Summarizer spares a new leader the list of what the Owner merely has cached.
+type Summarizer interface {
+	// Summarize takes the place of Owner.Describe, and fills in Cached, too.
+	Summarize(open *wire.SessionOpen)
+	// KeptNamed takes the place of Owner.Kept if the master confirms all that open has not named.
+	KeptNamed(open *wire.SessionOpen, held []wire.Held)
 }
 
 // Paths knows which paths to masters lose large packets.
@@ -440,20 +450,24 @@ func tryEach(masters []string, try func(addr string) (named []string, err error)
 	return errors.Join(errs...)
 }
 
-// openOn opens the session, or takes it up, on a connection to the master that leads.
-func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
+// openOn opens the session, or takes it up, on a connection to the master that leads in epoch; 0: that is not known. It
+// waits for as long as ctx and the connection last: to send all again would only add to the work of a busy master.
+func (s *Session) openOn(ctx context.Context, conn *link.Conn, epoch uint64) error {
 	s.latest.Store(conn)
 	reopens := s.reopens.Load()
+	defer time.AfterFunc(connectTime, conn.Value().(*handler).doubt).Stop()
 	locks, more := s.lockClaims()
 	unclaimed, err := claimAhead(ctx, conn, more)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, connectTime)
-	defer cancel()
 	open := s.core.Open()
 	open.Host, open.Mount, open.Path, open.Locks = s.cfg.Host, s.cfg.Mount, s.cfg.Path, locks
-	s.owner.Describe(open)
+	if s.cfg.Summarizer != nil && s.core.Summarizes(epoch, conn.Features()) {
+		s.cfg.Summarizer.Summarize(open)
+	} else {
+		s.owner.Describe(open)
+	}
 	sent := clock.Boot()
 	open.Lapsed = s.core.Lapsed(sent)
 	done, refused := make(chan error, 1), false
@@ -470,7 +484,7 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
 			if f := conn.Value().(*handler).file; f != nil {
 				s.cfg.Credential.Accepted(f)
 			}
-			s.attach(&reply, o, sent)
+			s.attach(open, &reply, o, sent)
 		}
 		done <- err
 	})
@@ -495,7 +509,7 @@ func (s *Session) openOn(ctx context.Context, conn *link.Conn) error {
 }
 
 // attach runs on the read goroutine, before the new connection brings any revocation.
-func (s *Session) attach(reply *wire.SessionReply, o reconnect.Outcome, sent time.Duration) {
+func (s *Session) attach(open *wire.SessionOpen, reply *wire.SessionReply, o reconnect.Outcome, sent time.Duration) {
 	s.notes.Store(false) // until this master says so
 	lease := time.Duration(reply.LeaseMillis) * time.Millisecond
 	s.mu.Lock()
@@ -508,7 +522,11 @@ func (s *Session) attach(reply *wire.SessionReply, o reconnect.Outcome, sent tim
 	if o.Began {
 		s.owner.Began(reply.Session, reply.Cluster)
 	}
-	s.owner.Kept(reply.Kept)
+	if o.KeptCached && len(open.Cached) > 0 {
+		s.cfg.Summarizer.KeptNamed(open, reply.Kept)
+	} else {
+		s.owner.Kept(reply.Kept)
+	}
 	s.reportLostLocks()
 	s.save()
 	s.extendLease(sent, lease)

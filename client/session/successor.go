@@ -76,12 +76,14 @@ func (s *Session) extendLease(sent, lease time.Duration) {
 
 // openFirst is openOn for the first connection, when an inherited session or its key may have been forgotten.
 func (s *Session) openFirst(ctx context.Context, conn *link.Conn) error {
-	err := s.openOn(ctx, conn)
+	ctx, cancel := context.WithTimeout(ctx, connectTime) // no scout tells of another leader yet
+	defer cancel()
+	err := s.openOn(ctx, conn, 0)
 	switch code := status.CodeOf(err); {
 	case !s.cfg.State.Inherited():
 	case reconnect.Expired(err) && s.ID() != 0:
 		s.lost()
-		return s.openOn(ctx, conn)
+		return s.openOn(ctx, conn, 0)
 	case code == status.LockedOut && s.cfg.Credential != nil:
 		if err = s.readmit(conn, err); err == nil {
 			return status.Errorf(status.Again, "the key of the mount was enrolled again")

@@ -62,12 +62,21 @@ func (m *Machine[K, C]) Wants(epoch uint64) bool {
 	return epoch > m.Epoch.Load() || epoch == m.Epoch.Load() && !m.connected()
 }
 
+// Summarizes reports whether the SessionOpen for a master that leads in epoch may have a filter in place of the cached
+// capabilities. Only a new leader needs that. The one that has granted them compares the claims with its table.
+func (m *Machine[K, C]) Summarizes(epoch uint64, has wire.Features) bool {
+	return m.ID.Load() != 0 && epoch > m.Epoch.Load() && has.Has(wire.Release5)
+}
+
+// MustName reports whether no filter can stand for a claim.
+func MustName(h wire.Held) bool { return h.Open || h.Rights&inode.W != 0 }
+
 // Claims gathers SessionOpen.Held.
 type Claims struct{ first, rest []wire.Held }
 
 // Add notes what the mount has of an inode.
 func (c *Claims) Add(h wire.Held) {
-	if h.Open || h.Rights&inode.W != 0 {
+	if MustName(h) {
 		c.first = append(c.first, h)
 	} else if h.Rights != 0 {
 		c.rest = append(c.rest, h)
@@ -82,9 +91,10 @@ func (c *Claims) List() []wire.Held {
 
 // Outcome is what a SessionReply means. The owner acts on it before it renews the lease or looks at a later frame.
 type Outcome struct {
-	Began     bool            // the session is a new one
-	Kept      []wire.Held     // all other capabilities are lost
-	LostLocks []wire.HeldLock // with the other locks of the same owners on the same files
+	Began      bool            // the session is a new one
+	Kept       []wire.Held     // all other capabilities are lost
+	KeptCached bool            // but for those that the SessionOpen has not named
+	LostLocks  []wire.HeldLock // with the other locks of the same owners on the same files
 	// Reopen says that all locks are lost, and the connection is to be closed. The next SessionOpen claims none, so
 	// that the master frees what it has kept of them.
 	Reopen bool
@@ -98,7 +108,7 @@ func (m *Machine[K, C]) Opened(reply *wire.SessionReply, unclaimed []wire.HeldLo
 		o.LostLocks = slices.Concat(unclaimed, o.LostLocks)
 	}
 	if !o.Began {
-		o.Kept = reply.Kept
+		o.Kept, o.KeptCached = reply.Kept, reply.KeptCached
 	}
 	return o
 }
@@ -113,4 +123,19 @@ func (m *Machine[K, C]) Expire() { m.ID.Store(0) }
 func Elsewhere(err error) bool {
 	code := status.CodeOf(err)
 	return code == status.NotLeader || code == status.OldEpoch || code == status.Closed
+}
+
+// Pager answers wire.ListCached.
+type Pager struct{ list []inode.Ino }
+
+// Page returns the answer to m. list is called for the first page.
+func (p *Pager) Page(m *wire.ListCached, list func() []inode.Ino) *wire.CachedPage {
+	if m.From == 0 {
+		p.list = list()
+	}
+	rest := p.list[min(int(m.From), len(p.list)):]
+	if len(rest) < wire.MaxCachedPage {
+		p.list = nil
+	}
+	return &wire.CachedPage{Inos: rest[:min(len(rest), wire.MaxCachedPage)]}
 }

@@ -165,6 +165,15 @@ func (t *Table) EndAll(id uint64, each func(*Revocation)) {
 	s.unsent = nil
 }
 
+// End takes from a session all that it holds on ino, and ends its revocations there. A late answer to them does no harm.
+func (t *Table) End(ino inode.Ino, id uint64) {
+	s := t.sessions[id]
+	t.keep(ino, s, 0)
+	for _, r := range slices.Clone(s.revoked[ino]) {
+		s.end(r)
+	}
+}
+
 // Repeat has all that a session has not answered leave with the next Send.
 func (t *Table) Repeat(id uint64) {
 	s := t.sessions[id]

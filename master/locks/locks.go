@@ -115,6 +115,7 @@ type Table struct {
 	priorities    rand.PCG // of nodes
 
 	recovery recovery
+	backlogs backlogs
 }
 
 // New makes an empty table.
@@ -131,6 +132,7 @@ func (t *Table) Len() (held, waiting int) { return t.held, t.waiting }
 
 // file returns nil for one without locks.
 func (t *Table) file(k key) *file {
+	t.settleFile(k.ino)
 	found, _ := t.files.Get(indexed{key: k})
 	return found.file
 }

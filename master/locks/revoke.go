@@ -50,6 +50,7 @@ func (t *Table) Forget(ino inode.Ino) (woken []Woken) {
 
 // Holds reports whether the owner of r has any lock of its kind on its file.
 func (t *Table) Holds(r *Request) bool {
+	t.settleFile(r.Ino)
 	if s := t.sessions[r.Owner.Session]; s != nil {
 		for range s.held.Overlapping(r.key().entry(r.Lock).Whole()) {
 			return true
@@ -58,8 +59,12 @@ func (t *Table) Holds(r *Request) bool {
 	return false
 }
 
-// Files counts the files that have locks, once for each kind.
-func (t *Table) Files() int { return len(t.list) }
+// Files counts the files that have locks, once for each kind. It may lack those that only sessions without a tenant have
+// postponed claims on.
+func (t *Table) Files() int {
+	t.settleTenants()
+	return len(t.list)
+}
 
 // FileAt is the file at a place below Files. Files only move to lower places, so a caller that goes from the last place
 // to the first meets each one that has locks all the time, however the table changes meanwhile.

@@ -74,6 +74,7 @@ func (t *Table) CloseSession(session uint64) (woken []Woken) {
 	if s == nil {
 		return nil
 	}
+	t.dropBacklog(s)
 	for _, tag := range t.DropWaits(session) {
 		woken = append(woken, Woken{tag, status.Interrupted})
 	}

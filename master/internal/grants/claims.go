@@ -10,15 +10,22 @@ import (
 // Claims is what a mount says that it holds when it opens its session on a new connection.
 type Claims struct {
 	Held      []wire.Held
-	Returning bool // it is the first connection to this leader, and within the grace time
-	Late      bool // a former leader may have granted its capabilities to others
-	Successor bool // a new process of the mount, which does not know all that its kernel relies on
+	Cached    inode.Filter // see wire.SessionOpen
+	Returning bool         // it is the first connection to this leader, and within the grace time
+	Late      bool         // a former leader may have granted its capabilities to others
+	Successor bool         // a new process of the mount, which does not know all that its kernel relies on
 }
+
+// KeepsCached reports whether Confirm has left a session the capabilities of Claims.Cached.
+func (m *Manager) KeepsCached(id uint64) bool { return m.sessions[id].filters != nil }
 
 // Confirm makes a session hold and have open just what it claims and may have, and returns that. Resume follows the
 // reply.
 func (m *Manager) Confirm(id uint64, c Claims) (kept []wire.Held) {
 	s, st := m.sessions[id], m.host.State()
+	if c.Late || c.Successor || !c.Returning && s.filters == nil {
+		c.Cached = nil
+	}
 	claimed := make(map[inode.Ino]inode.Rights, len(c.Held))
 	opened := make(map[inode.Ino]struct{})
 	for _, h := range c.Held {
@@ -49,10 +56,25 @@ func (m *Manager) Confirm(id uint64, c Claims) (kept []wire.Held) {
 		}
 		kept = append(kept, h)
 	}
+	m.keepClaimed(s, claimed, &c)
+	m.recoverUnheld(id)
+	m.openers.replace(s, opened)
+	if c.Successor {
+		m.dropUnsized(id, kept)
+	}
+	return kept
+}
+
+// keepClaimed takes from a session all that its claims do not stand for.
+func (m *Manager) keepClaimed(s *session, claimed map[inode.Ino]inode.Rights, c *Claims) {
 	var ended []inode.Ino
-	m.table.KeepOnly(id, func(ino inode.Ino, held inode.Rights) inode.Rights {
+	m.table.KeepOnly(s.id, func(ino inode.Ino, held inode.Rights) inode.Rights {
 		rights, named := claimed[ino]
-		if !named && c.Successor && !c.Late {
+		switch {
+		case named:
+		case c.Cached.Has(ino):
+			rights = cacheRights
+		case c.Successor && !c.Late:
 			rights = claimable(s, ino, inode.R|inode.D)
 		}
 		if held&^rights&inode.W != 0 {
@@ -61,14 +83,13 @@ func (m *Manager) Confirm(id uint64, c Claims) (kept []wire.Held) {
 		return rights
 	})
 	for _, ino := range ended {
-		m.endTenure(id, ino)
+		m.endTenure(s.id, ino)
 	}
-	m.recoverUnheld(id)
-	m.openers.replace(s, opened)
-	if c.Successor {
-		m.dropUnsized(id, kept)
+	if len(c.Cached) > 0 {
+		m.setFilters(s, c.Cached)
+	} else {
+		m.setFilters(s)
 	}
-	return kept
 }
 
 // confirmed returns the part of one claim that no other session may have got meanwhile.
@@ -87,7 +108,7 @@ func (m *Manager) confirmed(s *session, a *inode.Attr, claimed inode.Rights, c *
 	case m.Shares(s.id, a.Ino) != (claimed&inode.S != 0):
 		return 0 // after Inherit, a former leader may have granted its chunks to others before it had logged the loss
 	default:
-		claimed &= m.table.Held(a.Ino, s.id)
+		claimed &= m.heldOrUnlisted(s, a.Ino)
 	}
 	if m.table.Revoking(a.Ino, s.id) && !c.Successor {
 		claimed &^= inode.D // it was to be told of names
@@ -108,16 +129,16 @@ func (m *Manager) dropUnsized(id uint64, kept []wire.Held) {
 	}
 }
 
-// Resume deals with the revocations that a session had not answered on its old connection. A successor gets them again.
-// Otherwise they end, and the requests that waited revoke again if need be.
+// Resume deals with the revocations that a session had not answered on its old connection. A successor gets them again,
+// and so does a mount that has kept names without claiming them. Otherwise they end, and the requests that waited revoke again if need be.
 func (m *Manager) Resume(id uint64, successor bool) {
-	if successor {
-		m.table.Repeat(id)
-		return
-	}
 	s := m.sessions[id]
-	m.table.EndAll(id, nil)
-	clear(s.spared)
+	if successor || s.filters != nil {
+		m.table.Repeat(id)
+	} else {
+		m.table.EndAll(id, nil)
+		clear(s.spared)
+	}
 	for _, ino := range s.outside {
 		m.Revoke(nil, id, ino, 0)
 	}

@@ -32,6 +32,9 @@ func (m *Manager) grant(id uint64, ino inode.Ino, want inode.Rights, since Momen
 	if s == nil || m.frozen(s, ino) || m.host.MarkedByOthers(ino, id) || m.Shares(id, ino) {
 		return m.table.Holds(ino, id)
 	}
+	if want&inode.W != 0 {
+		m.resolve(ino)
+	}
 	wrote := want&inode.W != 0 && m.writes(id, ino)
 	got := m.table.Grant(ino, id, m.allowed(s, ino, want))
 	if got&inode.R != 0 {
@@ -68,7 +71,7 @@ func (m *Manager) GrantAlone(id uint64, dir inode.Ino, want bool) inode.Rights {
 	if !want || s == nil || m.writes(id, dir) || s.TooOld(dir) || m.paused(s, dir) || m.Contended(id, dir) || m.Queued(dir) {
 		return m.table.Holds(dir, id)
 	}
-	if m.table.Others(dir, id) != 0 {
+	if m.resolve(dir); m.table.Others(dir, id) != 0 {
 		if m.contended.InRow(dir, id) >= aloneAfter {
 			m.RevokeOthers(nil, id, dir, caps.All)
 		}

@@ -9,6 +9,7 @@
 //   - patterns.go saves revocations where it knows how an inode is used.
 //   - dirturns.go lets a few mounts take turns in a directory that they all keep changing.
 //   - claims.go decides what a mount keeps on a new connection.
+//   - unlisted.go stands in for what mounts have cached until a new leader has their lists.
 //   - openers.go knows where a file is open without R.
 //
 // The master's loop owns the Manager for one term of leadership: there is no lock. Sessions are their numbers; 0 is the
@@ -104,6 +105,7 @@ type View interface {
 type Manager struct {
 	View
 	patterns
+	unlisted
 
 	host      Host
 	table     *caps.Table
@@ -158,7 +160,8 @@ type session struct {
 	open   map[inode.Ino]struct{} // see openers
 	spared map[inode.Ino]struct{} // of its revocations, those that only RevokeSparing waits for
 
-	outside []inode.Ino // between Confirm and Resume: what it still holds, but no longer reaches
+	filters []inode.Filter // of its unlisted capabilities; nil: it has none
+	outside []inode.Ino    // between Confirm and Resume: what it still holds, but no longer reaches
 }
 
 // New makes a Manager without sessions.
@@ -193,6 +196,7 @@ func (m *Manager) Leave(id uint64) {
 		m.endTenure(id, ino)
 	}
 	m.openers.replace(s, nil)
+	m.setFilters(s)
 	delete(m.sessions, id)
 	m.recoverUnheld(id)
 }

@@ -16,7 +16,7 @@ const MaxRevoked = 4096
 // answers.
 func (m *Manager) RevokeOthers(w *wait.Group, but uint64, ino inode.Ino, drop inode.Rights) {
 	var few [4]caps.Holder
-	for _, h := range m.table.Holders(few[:0], ino, but, drop) {
+	for _, h := range m.Holders(few[:0], ino, but, drop) {
 		m.Revoke(w, h.Session, ino, h.Held&^drop)
 	}
 }
@@ -87,7 +87,7 @@ func (m *Manager) RevokeName(w *wait.Group, by uint64, dir inode.Ino, name strin
 	m.countChange(by, dir)
 	contended := m.contended.Changed(dir, by, m.host.Nanos())
 	var few [4]caps.Holder
-	holders := m.table.Holders(few[:0], dir, by, inode.D)
+	holders := m.Holders(few[:0], dir, by, inode.D)
 	if contended && len(holders) > 0 {
 		a, _ := m.host.State().Attr(dir)
 		contended = m.contended.Outweighs(dir, a.Size)

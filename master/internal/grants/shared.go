@@ -95,6 +95,7 @@ func (m *Manager) GrantTaken(id uint64, ino inode.Ino) {
 // caller has made sure that no change has marked the file, but for the commits of such writers.
 func (m *Manager) GrantShared(id uint64, ino inode.Ino) {
 	s := m.sessions[id]
+	m.resolve(ino)
 	locks, shared := m.shared[ino]
 	if s == nil || shared && locks == nil || m.table.Held(ino, id) != 0 || m.frozen(s, ino) || m.paused(s, ino) {
 		return

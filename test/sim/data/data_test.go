@@ -33,6 +33,7 @@ var worlds = []struct {
 	{"snapshots", 36, RunWithSnaps, nil},
 	{"sharing", 15, RunWithSharing, nil},
 	{"parallel", 48, RunInParallel, []uint64{4103, 4797}},
+	{"warm", 48, RunWarm, nil},
 }
 
 // enoughRuns reach every path of erasure coding, also the rarest, which about one seed in 50 takes.
@@ -53,6 +54,9 @@ func TestSeeds(t *testing.T) {
 			t.Logf("%+v", sum)
 			if s := sum.Shared; kind.name == "parallel" && runs >= kind.seeds && min(s.Beside, s.Yields, s.Syncs) < 3*runs {
 				t.Errorf("%d seeds have shared W too rarely: %+v", runs, s)
+			}
+			if s := sum.Warm; kind.name == "warm" && runs >= kind.seeds && min(s.Unlisted, s.Together) < runs {
+				t.Errorf("%d seeds have met too few caches and lost mounts: %+v", runs, s)
 			}
 			for path, n := range sum.Stripes {
 				if n == 0 && kind.name == "stripes" && runs >= enoughRuns {
@@ -75,6 +79,7 @@ func (s *Stats) add(o *Stats) {
 	s.Sick, s.Left, s.Refills = s.Sick+o.Sick, s.Left+o.Left, s.Refills+o.Refills
 	s.Async, s.MovedOut, s.Narrowed = s.Async+o.Async, s.MovedOut+o.MovedOut, s.Narrowed+o.Narrowed
 	s.Revoked, s.Failovers, s.Unlocked = s.Revoked+o.Revoked, s.Failovers+o.Failovers, s.Unlocked+o.Unlocked
+	s.Warm.Unlisted, s.Warm.Together = s.Warm.Unlisted+o.Warm.Unlisted, s.Warm.Together+o.Warm.Together
 	a, b := &s.Shared, &o.Shared
 	a.Writes, a.Syncs, a.Stats, a.Yields, a.Beside = a.Writes+b.Writes, a.Syncs+b.Syncs, a.Stats+b.Stats, a.Yields+b.Yields, a.Beside+b.Beside
 	a.Killed, a.Lost, a.Regained = a.Killed+b.Killed, a.Lost+b.Lost, a.Regained+b.Regained

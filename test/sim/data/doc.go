@@ -66,4 +66,7 @@
 //
 // TestSeeds/parallel has worlds of the first three kinds, also under snapshots, in which mounts mostly write the same files
 // and so share W (parallel.go).
+//
+// TestSeeds/warm has worlds of the first two kinds in which programs rest with full caches, leaders fail often, and mounts
+// are lost or delayed with them (warm.go).
 package data

@@ -37,6 +37,10 @@ func (m *mount) program() {
 		if len(w.files) == 0 {
 			continue
 		}
+		if w.plan.rests > 0 && w.One(w.plan.rests) {
+			m.restProgram(opened)
+			continue
+		}
 		if len(w.cold) > 0 && w.One(coldOdds) {
 			m.useCold(pick(w, w.cold), w.One(2))
 			continue

@@ -36,6 +36,15 @@ func (d *recallDesk) Serve(_ *link.Conn, r *link.Request) {
 		m.yieldChunk(&msg, func() { r.Reply(&wire.Empty{}, nil, nil) })
 		return
 	}
+	if r.Kind == wire.KindListCached {
+		var msg wire.ListCached
+		err := r.Decode(&msg)
+		if r.Free(); err != nil {
+			m.w.Failf("%s: %v", m.host, err)
+		}
+		m.Go(func() { r.Reply(m.pager.Page(&msg, m.cached), nil, nil) })
+		return
+	}
 	var msg wire.Recall
 	err := r.Decode(&msg)
 	r.Free()

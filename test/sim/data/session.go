@@ -25,6 +25,7 @@ type mount struct {
 	n      int // of its host
 	ses    reconnect.Machine[*request, *link.Conn]
 	pace   reconnect.Pace
+	pager  reconnect.Pager
 	closed seed.Cond // a connection to a master has ended
 	at     int       // master that is tried next
 	cfg    writeback.Config
@@ -151,6 +152,9 @@ func (m *mount) open(addr string) (*link.Conn, error) {
 	}
 	open := m.ses.Open()
 	open.Host, open.Mount, open.Held, open.Lapsed = m.host.name, "/mnt", m.held(), m.ses.Lapsed(time.Duration(w.Now))
+	if m.ses.Summarizes(who.Epoch, c.Features()) {
+		m.summarize(open)
+	}
 	if g := m.guest; g != nil {
 		open.Path, open.Locks = mountPath, g.locks.claims()
 	}
@@ -160,7 +164,7 @@ func (m *mount) open(addr string) (*link.Conn, error) {
 		var reply wire.SessionReply
 		err = r.Decode(&reply)
 		r.Free()
-		if err == nil && m.attach(&reply, sent).Reopen {
+		if err == nil && m.attach(open, &reply, sent).Reopen {
 			err = status.Errorf(status.Again, "the next SessionOpen claims no locks")
 		}
 		answered = true
@@ -187,7 +191,7 @@ func (m *mount) open(addr string) (*link.Conn, error) {
 }
 
 // attach takes over the answer to a SessionOpen.
-func (m *mount) attach(reply *wire.SessionReply, sent seed.Nanos) reconnect.Outcome {
+func (m *mount) attach(open *wire.SessionOpen, reply *wire.SessionReply, sent seed.Nanos) reconnect.Outcome {
 	o := m.ses.Opened(reply, nil)
 	if m.guest != nil {
 		m.ruled(reply, o)
@@ -203,6 +207,12 @@ func (m *mount) attach(reply *wire.SessionReply, sent seed.Nanos) reconnect.Outc
 		kept[k.Ino] = k.Rights
 	}
 	for _, f := range m.sorted() {
+		if o.KeptCached && !slices.ContainsFunc(open.Held, func(h wire.Held) bool { return h.Ino == f.ino }) {
+			if f.caps.Held() != 0 {
+				m.w.stats.Warm.Unlisted++
+			}
+			continue
+		}
 		f.confirm(kept[f.ino])
 		// Others may have seen the file without what the mount goes on with. What the answer to a change of
 		// size or time says comes later.
@@ -261,6 +271,29 @@ func (m *mount) held() []wire.Held {
 		claims.Add(wire.Held{Ino: f.ino, Rights: f.caps.Held(), Open: f.opens > 0})
 	}
 	return claims.List()
+}
+
+// summarize puts a filter in place of the claims that need no name.
+func (m *mount) summarize(open *wire.SessionOpen) {
+	open.Cached = inode.NewFilter(len(m.files))
+	for _, f := range m.sorted() {
+		if f.caps.Held() != 0 || m.w.One(4) { // the product's has false positives
+			open.Cached.Add(f.ino)
+		}
+	}
+	open.Held = slices.DeleteFunc(open.Held, func(h wire.Held) bool {
+		return !reconnect.MustName(h) && m.files[h.Ino].early == 0
+	})
+}
+
+// cached lists the inodes for wire.ListCached.
+func (m *mount) cached() (inos []inode.Ino) {
+	for _, f := range m.sorted() {
+		if f.caps.Held() != 0 {
+			inos = append(inos, f.ino)
+		}
+	}
+	return inos
 }
 
 func (m *mount) sorted() []*file {

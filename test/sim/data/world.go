@@ -80,6 +80,7 @@ type plan struct {
 	copy     int        // of so many calls one copies a file
 	trash    bool       // removed files are kept
 	others   int        // of so many calls one is not of workInParallel; 0: none is
+	rests    int        // of so many calls one is followed by a rest; 0: none is
 	chores   int        // a bit for each of the operator's chores that this run has
 
 	credentials int        // that the mounts but the first share; 0: they have the cluster key
@@ -103,6 +104,7 @@ type Stats struct {
 	Pages, Laundered                                               int // cached pages that were checked; dirty ones that an invalidation wrote
 	Snaps, SnapReads                                               int // read-only ones
 	Shared                                                         SharedStats
+	Warm                                                           WarmStats
 	Stripes                                                        StripeStats
 	Disasters                                                      DisasterStats
 	Virtual                                                        time.Duration

@@ -1,0 +1,101 @@
+package client
+
+import (
+	"sync"
+
+	"github.com/varvefs/varve/inode"
+	"github.com/varvefs/varve/internal/reconnect"
+	"github.com/varvefs/varve/link"
+	"github.com/varvefs/varve/status"
+	"github.com/varvefs/varve/wire"
+)
+
+// A new leader is told by name only of the active nodes. It gets a filter of all others, and asks for their list later.
+
+// activeSet has the inodes of the active nodes. mu is a leaf.
+type activeSet struct {
+	mu   sync.Mutex
+	inos map[inode.Ino]struct{}
+}
+
+func (s *activeSet) set(ino inode.Ino, active bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if active {
+		s.inos[ino] = struct{}{}
+	} else {
+		delete(s.inos, ino)
+	}
+}
+
+// noteActive follows each change of a node. mu is held.
+func (n *node) noteActive() {
+	active := n.early > 0 || reconnect.MustName(wire.Held{Rights: n.caps.Held(), Open: n.opens > 0 || n.told})
+	if active != n.active {
+		n.active = active
+		n.c.table.active.set(n.ino, active)
+	}
+}
+
+// allActive returns the active nodes, pinned.
+func (t *table) allActive() []*node {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.active.mu.Lock()
+	defer t.active.mu.Unlock()
+	list := make([]*node, 0, len(t.active.inos))
+	for ino := range t.active.inos {
+		if n := t.nodes[ino]; n != nil {
+			n.pins.Add(1)
+			list = append(list, n)
+		}
+	}
+	return list
+}
+
+// filter has every inode on which the mount or its kernel may rely on a capability.
+func (t *table) filter() inode.Filter {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	f := inode.NewFilter(len(t.nodes))
+	for ino := range t.nodes {
+		f.Add(ino)
+	}
+	return f
+}
+
+// cached lists those inodes.
+func (t *table) cached() (inos []inode.Ino) {
+	for _, n := range t.all() {
+		n.mu.Lock()
+		if n.caps.Held() != 0 {
+			inos = append(inos, n.ino)
+		}
+		n.mu.Unlock()
+		n.unpin()
+	}
+	return inos
+}
+
+// cachePager serves wire.ListCached.
+type cachePager struct {
+	mu sync.Mutex // taken before all other locks
+	reconnect.Pager
+}
+
+func (c *Client) listCached(r *link.Request) {
+	var m wire.ListCached
+	err := r.Decode(&m)
+	if r.Free(); err != nil {
+		r.Fail(err)
+		return
+	}
+	started := c.spawn(func() {
+		c.pager.mu.Lock()
+		defer c.pager.mu.Unlock()
+		r.Reply(c.pager.Page(&m, c.table.cached), nil, nil)
+	})
+	if !started {
+		r.Fail(status.Errorf(status.Closed, "the client is closed"))
+	}
+}
